@@ -521,6 +521,21 @@ static int check_advertise(const struct options *o, struct err *err)
 	return 0;
 }
 
+/* weftd could replace whatever lies in a directory of its own, and root would trust that. */
+static int check_outside(const struct options *o, const char *own, struct err *err)
+{
+	const char *paths[] = {
+		o->conf,         o->secret_file,  o->peers_file, o->cni_shim, o->cni_bin_dir,
+		o->cni_bin_also, o->cni_conf_dir, o->state,      o->run,      NULL
+	};
+
+	for (const char **path = paths; *path; path++)
+		if (*path != own && begins_with(*path, own) && strchr("/", (*path)[strlen(own)]))
+			return err_refuse(err, EINVAL, "weftd may write %s: move %s out of it", own,
+					  *path);
+	return 0;
+}
+
 /* Checks that involve several flags. */
 static int check_whole(struct options *o, const char *hostname, struct err *err)
 {
@@ -551,6 +566,8 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 			err, EINVAL,
 			"--name: the host name '%.80s' is not a valid node name: choose one",
 			hostname);
+	if (check_outside(o, o->state, err) < 0 || check_outside(o, o->run, err) < 0)
+		return -EINVAL;
 	result = check_encrypt(o, err);
 	return result < 0 ? result : check_advertise(o, err);
 }

@@ -13,6 +13,8 @@ struct ledger;
 
 struct core *core_new(void);
 void core_free(struct core *core);
+/* Returns the i-th heap block that holds private keys for the life of the core, or NULL. */
+void *core_key_block(struct core *core, size_t i);
 
 /* Fold one event into the state. The result is valid until the next call; the caller carries it out
  * in order. */

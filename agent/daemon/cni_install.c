@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Installs the CNI program and the network's configuration for the container runtime, and checks
- * both every minute. It reports problems with them to the core, together with the progress of a
+ * Decides when weft-helper installs the CNI program and the network's configuration, and has both
+ * checked every minute. It reports problems with them to the core, together with the progress of a
  * migration from Weave Net.
  */
 #include "daemon/daemon.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "io/os/cni_install.h"
+#include "io/os/helper.h"
 #include "io/weave/weave.h"
-#include "wire/cni/cni.h"
 
 AGENT_PART(cni, agent_cni);
 
@@ -42,9 +40,16 @@ static void note_problem(struct agent *agent, char text[static TEXT_LEN_MAX + 1]
 		log_line(agent->log, level, "%s -> %s", now, decision);
 }
 
-static int copy_program(struct agent *agent, const char *dir, struct err *err)
+static const char *retry_decision(int result)
 {
-	int result = cni_host_install(agent->options->cni_shim, dir, err);
+	return result == -EROFS ? "retrying every minute; under systemd, add it to ReadWritePaths"
+				: "retrying every minute";
+}
+
+static int copy_program(struct agent *agent, enum helper_verb verb, const char *dir,
+			struct helper_reply *ret)
+{
+	int result = helper_ask(verb, ret);
 
 	if (result > 0)
 		log_line(agent->log, LOG_INFO,
@@ -58,26 +63,26 @@ static void install_program(struct agent *agent)
 {
 	const struct options *options = agent->options;
 	char trouble[TEXT_LEN_MAX + 1] = "";
-	struct err err = { 0 }, second = { 0 };
-	int result = copy_program(agent, options->cni_bin_dir, &err);
+	struct helper_reply reply, second;
+	int result = copy_program(agent, HELPER_PROGRAM, options->cni_bin_dir, &reply);
 
-	if (access(options->cni_bin_also, F_OK) == 0 &&
-	    copy_program(agent, options->cni_bin_also, &second) < 0 && !self(agent)->configured)
+	if (copy_program(agent, HELPER_PROGRAM_ALSO, options->cni_bin_also, &second) < 0 &&
+	    !self(agent)->configured)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> a container runtime that looks there cannot use Weft",
-			 ERR_TEXT(&second));
+			 ERR_TEXT(&second.err));
 	if (result < 0)
 		snprintf(trouble, sizeof(trouble), "the CNI program cannot be installed (%s)",
-			 ERR_TEXT(&err));
-	note_problem(agent, self(agent)->trouble, trouble, LOG_ERR,
-		     "not ready, retrying every minute");
+			 ERR_TEXT(&reply.err));
+	note_problem(agent, self(agent)->trouble, trouble, LOG_ERR, retry_decision(result));
 }
 
 /* Runtimes use the first configuration by name, so warn if that is another network's. */
 static void check_other_networks(struct agent *agent)
 {
 	const char *dir = agent->options->cni_conf_dir;
-	char other[CNI_NAME_MAX + 1], warning[TEXT_LEN_MAX + 1] = "";
+	struct helper_reply first;
+	char warning[TEXT_LEN_MAX + 1] = "";
 	const char *decision = "remove it if it is no longer needed";
 
 	if (self(agent)->weave_stage == MIGRATION_WEAVE) {
@@ -85,43 +90,17 @@ static void check_other_networks(struct agent *agent)
 				"next step");
 		decision = "waiting";
 		self(agent)->warning_code = FAULT_WEAVE_FIRST;
-	} else if (cni_host_is_shadowed(dir, CNI_CONF_NAME, other) &&
-		   strcmp(other, MIGRATION_CONF_NAME) != 0) {
+	} else if (helper_ask(HELPER_FIRST, &first) == 0 && first.name[0] &&
+		   strcmp(first.name, CNI_CONF_NAME) < 0 &&
+		   strcmp(first.name, MIGRATION_CONF_NAME) != 0) {
 		snprintf(warning, sizeof(warning),
 			 "%.80s/%.80s sorts before Weft's " CNI_CONF_NAME
 			 ": container runtimes give new "
 			 "pods to that network",
-			 dir, other);
+			 dir, first.name);
 		self(agent)->warning_code = FAULT_CNI_NOT_FIRST;
 	}
 	note_problem(agent, self(agent)->warning, warning, LOG_WARN, decision);
-}
-
-static int write_conflist(struct agent *agent, const char *name, const char *network, bool portmap,
-			  struct err *err)
-{
-	struct cni_conflist list = { .network = network,
-				     .newest = agent->options->cni_status,
-				     .portmap = portmap,
-				     .bandwidth = agent->options->bandwidth,
-				     .annotations = agent->options->pod_annotations };
-	SCOPED_ARENA(arena);
-
-	return cni_host_configure(agent->options->cni_conf_dir, name,
-				  bytes_of(cni_conflist(&list, &arena)), err);
-}
-
-/* `weftctl migrate` makes and removes the file MIGRATION_CONF_NAME; we only keep it up to date. */
-static int write_conflists(struct agent *agent, bool portmap, struct err *err)
-{
-	char path[OPTIONS_PATH_MAX + sizeof("/" MIGRATION_CONF_NAME)];
-	int result = 0;
-
-	snprintf(path, sizeof(path), "%s/" MIGRATION_CONF_NAME, agent->options->cni_conf_dir);
-	if (access(path, F_OK) == 0)
-		result =
-			write_conflist(agent, MIGRATION_CONF_NAME, MIGRATION_NETWORK, portmap, err);
-	return result < 0 ? result : write_conflist(agent, CNI_CONF_NAME, "weft", portmap, err);
 }
 
 /* containerd deletes a pod with the current configuration, not the one that created it. If portmap
@@ -139,21 +118,19 @@ static bool wants_portmap(struct agent *agent)
 static void configure_runtime(struct agent *agent)
 {
 	const struct options *options = agent->options;
-	const char *lacking = cni_host_lacking(options->cni_bin_dir, options->cni_bin_also,
-					       "portmap", agent->config.k8s);
 	char warning[TEXT_LEN_MAX + 1];
-	struct err err = { 0 };
-	int result = write_conflists(agent, wants_portmap(agent) && !lacking, &err);
+	struct helper_reply reply;
+	int result = helper_ask(wants_portmap(agent) ? HELPER_CONFLIST_PORTMAP : HELPER_CONFLIST,
+				&reply);
 
 	if (result < 0) {
 		snprintf(
 			warning, sizeof(warning),
 			"the CNI configuration cannot be written (%s): the container runtime gives "
 			"Weft no new pods",
-			ERR_TEXT(&err));
+			ERR_TEXT(&reply.err));
 		self(agent)->warning_code = FAULT_CNI_CONFIG;
-		note_problem(agent, self(agent)->warning, warning, LOG_ERR,
-			     "retrying every minute");
+		note_problem(agent, self(agent)->warning, warning, LOG_ERR, retry_decision(result));
 		return;
 	}
 	if (result > 0)
@@ -161,11 +138,19 @@ static void configure_runtime(struct agent *agent)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	check_other_networks(agent);
-	if (lacking && self(agent)->keeps_portmap && (result > 0 || !self(agent)->configured))
+	if (reply.name[0] && (result > 0 || !self(agent)->configured))
 		log_line(agent->log, LOG_WARN,
 			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
-			 lacking);
+			 reply.name);
 	self(agent)->configured = true;
+}
+
+int agent_cni_migration(struct agent *agent, struct migration *ret, struct err *err)
+{
+	struct helper_reply first;
+
+	return migration_read(kernel_route_socket(agent->kernel),
+			      helper_ask(HELPER_FIRST, &first) < 0 ? NULL : first.name, ret, err);
 }
 
 /* Returns true if the stage has changed. A node that cannot count its pods reports
@@ -175,9 +160,7 @@ static bool read_migration(struct agent *agent)
 	uint32_t stage = self(agent)->weave_stage, pods = self(agent)->weave_pods;
 	struct migration now = { MIGRATION_NONE };
 
-	if (!agent->config.gossip_only &&
-	    migration_read(kernel_route_socket(agent->kernel), agent->options->cni_conf_dir, &now,
-			   &(struct err){ 0 }) < 0)
+	if (!agent->config.gossip_only && agent_cni_migration(agent, &now, &(struct err){ 0 }) < 0)
 		now = (struct migration){ MIGRATION_UNKNOWN };
 	self(agent)->weave_stage = now.stage;
 	self(agent)->weave_pods = now.pods;
@@ -212,14 +195,14 @@ void agent_cni_open(struct agent *agent)
  * be created with it. */
 void agent_cni_start(struct agent *agent, size_t n_pods)
 {
-	const char *dir = agent->options->cni_conf_dir;
+	struct helper_reply reply;
 
-	if (!dir[0] || agent->options->portmap ||
-	    !cni_host_mentions(dir, CNI_CONF_NAME, "\"portmap\""))
+	if (!agent->options->cni_conf_dir[0] || agent->options->portmap ||
+	    helper_ask(HELPER_USES_PORTMAP, &reply) <= 0)
 		return;
 	read_migration(agent);
 	self(agent)->keeps_portmap = n_pods > 0 || self(agent)->weave_stage == MIGRATION_UNKNOWN;
-	if (wants_portmap(agent) || write_conflists(agent, false, &(struct err){ 0 }) < 0) {
+	if (wants_portmap(agent) || helper_ask(HELPER_CONFLIST, &reply) < 0) {
 		self(agent)->keeps_portmap = true;
 		log_line(agent->log, LOG_INFO,
 			 "pods here may have rules of portmap -> portmap maps hostPorts until the "

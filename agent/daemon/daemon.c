@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include <malloc.h>
 
 #include "io/os/instance_lock.h"
 
@@ -197,6 +198,7 @@ static int open_parts(struct agent *agent, struct err *err)
 {
 	struct ip only_ip = agent->config.gossip_only ? agent->options->node_ip : (struct ip){ 0 };
 	int result = loop_init(&agent->loop, &loop_owner, agent, err);
+	void *keys;
 
 	if (result < 0)
 		return result;
@@ -226,6 +228,8 @@ static int open_parts(struct agent *agent, struct err *err)
 	if (result == 0)
 		result = agent_reload_open(agent, err);
 	agent->core = core_new();
+	for (size_t i = 0; (keys = core_key_block(agent->core, i)); i++)
+		agent_lock_memory(agent, keys, malloc_usable_size(keys));
 	return result;
 }
 
@@ -241,10 +245,13 @@ int agent_start(struct daemon *whole, struct setup *setup, struct log *log, stru
 	};
 	agent->config = setup->options.config;
 	arena_init(&agent->parts, ARENA_UNLIMITED);
+	agent_lock_memory(agent, agent, sizeof(*agent));
 	agent_events_open(agent, execute);
 	result = agent_secret_read(agent, err);
 	if (result == 0)
 		result = agent_claim(agent, err);
+	if (result == 0)
+		result = agent_confine(agent, err);
 	if (result == 0)
 		result = agent_kernel_open(agent, err);
 	if (result == 0) {

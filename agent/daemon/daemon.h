@@ -8,6 +8,7 @@
  * Each file is one part with private state. A part calls only those above it in this list:
  *
  *   parts.c        finds the state of a part
+ *   confine.c      gives up root's rights
  *   events.c       passes events to the core, one at a time
  *   secret.c       the cluster's secret: from its file, or from weft-kube
  *   wal.c          the logs: read back at the start, written to from then on
@@ -144,14 +145,22 @@ struct agent {
 int setup_read(struct setup *ret, const struct options_sources *sources, struct err *err);
 void setup_log_notes(const struct setup *setup, struct log *log);
 void setup_done(struct setup *setup);
-/* Blocks SIGHUP, so that it stays pending until the agent can reload. Call this before the first
- * thread starts, because threads inherit the mask. */
+/* Blocks SIGHUP and SIGCHLD, so that they stay pending until the loop runs. Call this before the
+ * first thread starts, because threads inherit the mask. */
 void agent_reload_hold_signal(void);
 
-/* Runs an agent until the node has left its cluster, or gives up. Returns true if it has left. */
+/* Runs an agent until the node has left its cluster, or gives up. Returns true if it has left.
+ * The process stays confined. */
 bool agent_run_to_leave(struct setup *setup, struct log *log);
 
 /* ---- between the files of the agent */
+
+/* confine.c */
+/* Starts weft-helper, and builds all walls. The directories must be claimed. */
+int agent_confine(struct agent *agent, struct err *err);
+/* For a process that only decodes bytes which weftd has written. */
+void confine_decoder(void);
+void agent_lock_memory(struct agent *agent, const void *secrets, size_t size);
 
 /* events.c */
 typedef void (*agent_executor)(struct agent *agent, const struct action *action);
@@ -254,6 +263,8 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 
 /* cni_install.c: the CNI program and configuration on the host, if we are to install them */
 void agent_cni_open(struct agent *agent);
+struct migration;
+int agent_cni_migration(struct agent *agent, struct migration *ret, struct err *err);
 /* Before the core starts: decides whether this node stops using the portmap plugin. */
 void agent_cni_start(struct agent *agent, size_t n_pods);
 /* Writes the network's configuration as soon as an ADD would succeed. */

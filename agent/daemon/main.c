@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <fcntl.h>
 
 #include "config/config.h"
 #include "daemon/top.h"
@@ -60,8 +61,11 @@ static void prepare_process(const struct options *options)
 	/* Chooses the fastest code for this processor. */
 	if (sodium_init() < 0)
 		abort();
-	/* Our files are for root only. */
+	/* Our files are for us only. */
 	umask(077);
+	/* weft-helper's socket will replace standard input, so no other file may get its number. */
+	if (fcntl(STDIN_FILENO, F_GETFD) < 0)
+		(void)open("/dev/null", O_RDONLY);
 	/* Workers allocate little, so a heap for each thread would only waste memory. */
 	mallopt(M_ARENA_MAX, 1);
 	/* Return large arrays to the system. A pod's netlink batch, 96 KiB, stays in the heap. */
@@ -131,7 +135,9 @@ static int run_agent(struct setup *setup)
 		code = agent_run(&whole.agent);
 	} else {
 		log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
-			 err.code == EWOULDBLOCK ? "stop it first; " : "");
+			 err.code == EWOULDBLOCK ? "stop it first; "
+			 : err.code == EROFS     ? "under systemd, add it to ReadWritePaths; "
+						 : "");
 		/* ACTION_DIE has already sent a better reason. */
 		if (whole.agent.end != AGENT_DIED)
 			notify_failure(ERR_TEXT(&err));

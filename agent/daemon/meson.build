@@ -3,6 +3,7 @@
 daemon_sources = files(
 	'capture.c',
 	'cni_install.c',
+	'confine.c',
 	'conns.c',
 	'conntrack.c',
 	'ctl.c',
@@ -27,3 +28,11 @@ daemon_sources = files(
 	'wal.c',
 	'watch.c',
 )
+
+# Both are empty in a release. The leak checker stops the threads from a process of its own, and a
+# coverage build writes its counters when it ends.
+confine_args = [
+	'-DSANITIZER_CALLS="@0@"'.format(
+		get_option('b_sanitize') == 'none' ? '' : ' clone ptrace prctl wait4 getppid'),
+	'-DCOVERAGE_DIR="@0@"'.format(get_option('b_coverage') ? meson.project_build_root() : ''),
+]

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/envfile.h"
+#include "io/os/helper.h"
 
 AGENT_PART(reload, agent_reload);
 
@@ -140,43 +141,51 @@ void agent_reload(struct agent *agent, struct answer *ret)
 	log_line(agent->log, LOG_WARN, "%s -> reload refused", ret->text);
 }
 
-/* ---- SIGHUP */
+/* ---- SIGHUP, and the end of weft-helper */
 
-static sigset_t hangup_set(void)
+static sigset_t held_signals(void)
 {
 	sigset_t set;
 
 	sigemptyset(&set);
 	sigaddset(&set, SIGHUP);
+	sigaddset(&set, SIGCHLD);
 	return set;
 }
 
 void agent_reload_hold_signal(void)
 {
-	sigset_t set = hangup_set();
+	sigset_t set = held_signals();
 
 	sigprocmask(SIG_BLOCK, &set, NULL);
 }
 
-static void on_hangup(void *arg)
+static void on_signal(void *arg)
 {
 	struct agent *agent = arg;
 	struct signalfd_siginfo info;
 
-	if (read(self(agent)->signal_fd, &info, sizeof(info)) > 0)
+	if (read(self(agent)->signal_fd, &info, sizeof(info)) > 0 && info.ssi_signo == SIGHUP)
 		agent_reload(agent, &(struct answer){ 0 });
+	/* Only a new start, as root, can replace it. */
+	if (helper_is_gone()) {
+		log_line(agent->log, LOG_ERR,
+			 "weft-helper has ended -> the agent stops, pods keep their network");
+		agent->end = AGENT_DIED;
+		loop_stop(&agent->loop);
+	}
 }
 
 int agent_reload_open(struct agent *agent, struct err *err)
 {
-	sigset_t set = hangup_set();
+	sigset_t set = held_signals();
 	int fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 
 	if (fd < 0)
 		return err_set(err, errno, "listen to SIGHUP");
 	*agent_reload_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
 	self(agent)->signal_fd = fd;
-	return loop_watch_init(&agent->loop, &self(agent)->watch, fd, on_hangup, agent, err);
+	return loop_watch_init(&agent->loop, &self(agent)->watch, fd, on_signal, agent, err);
 }
 
 void agent_reload_close(struct agent *agent)

@@ -18,6 +18,9 @@
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 
 #include "core/ledger/ledger.h"
 #include "io/dataplane/dataplane.h"
@@ -41,15 +44,33 @@ static const char *const run_files[] = {
 	"wg.log",    "boot",      IDENTITY_FILE,         WEFT_FAST_SOCKET_NAME
 };
 
+/* This memory is shared with the confined child that decodes the logs. */
+struct role {
+	size_t n_blocks;  /* blocks that the ledger may still reserve for this node */
+	size_t n_orphans; /* other nodes that need the ledger, if only this node keeps it */
+	int kept_ledger;
+};
+
 struct reset {
 	const struct options *options;
 	struct log *log;
 	struct claim claim;
-	size_t n_blocks;  /* blocks that the ledger may still reserve for this node */
-	size_t n_orphans; /* other nodes that need the ledger, if only this node keeps it */
-	bool kept_ledger;
+	struct role *role;
 	bool found, failed;
 };
+
+/* The reset needs root's rights to its end. So a confined child does all that reads the network or
+ * weftd's files. Returns true in the child. The parent waits, and sets *ret_ok. */
+static bool enter_child(bool *ret_ok)
+{
+	pid_t child = fork();
+	int status;
+
+	if (child == 0)
+		prctl(PR_SET_PDEATHSIG, (long)SIGKILL);
+	*ret_ok = child > 0 && waitpid(child, &status, 0) == child && status == 0;
+	return child == 0;
+}
 
 /* ---- this node's role in its cluster */
 
@@ -63,41 +84,42 @@ static size_t count_others(const struct ledger *ledger)
 	return n;
 }
 
-/* A log that cannot be read is ignored here, and removed like the others. */
-static void read_log(struct reset *reset, enum store_file file)
+/* A log that cannot be read is ignored here, and removed like the others. Returns false if the
+ * child has failed. */
+static bool read_log(struct reset *reset, enum store_file file)
 {
 	struct leader *leader;
 	struct wire_records reader;
 	struct bytes content = { 0 };
 	struct record record;
+	bool ok;
 
-	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL) <
-	    0)
-		return;
+	if (!enter_child(&ok))
+		return ok;
+	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL))
+		_exit(EXIT_SUCCESS);
+	confine_decoder();
 	leader = leader_new();
 	wire_records_init(&reader, file, content);
 	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE) {
 		if (record.type == RECORD_NODE)
-			reset->n_blocks = record.node.n_blocks; /* none once it has left */
+			reset->role->n_blocks = record.node.n_blocks; /* none once it has left */
 		else if (record.type == RECORD_LEADER)
 			(void)leader_saved(leader, &record.leader);
 	}
-	reset->n_orphans += count_others(leader_value(leader));
-	reset->kept_ledger = reset->kept_ledger || leader_value(leader)->version > 0;
-	leader_free(leader);
-	wire_records_done(&reader);
-	bytes_free(content);
+	reset->role->n_orphans += count_others(leader_value(leader));
+	reset->role->kept_ledger |= leader_value(leader)->version > 0;
+	_exit(EXIT_SUCCESS);
 }
 
 static int claim_node(struct reset *reset, struct err *err)
 {
 	int result = claim_acquire(&reset->claim, reset->options, reset->log, err);
 
-	reset->n_orphans = 0;
-	if (result == 0) {
-		read_log(reset, STORE_NODE);
-		read_log(reset, STORE_LEADER);
-	}
+	reset->role->n_orphans = 0;
+	if (result == 0 && !(read_log(reset, STORE_NODE) && read_log(reset, STORE_LEADER)) &&
+	    reset->options->reset != RESET_FORCE)
+		return err_refuse(err, EIO, "the logs cannot be decoded: try --reset=force");
 	return result;
 }
 
@@ -105,7 +127,7 @@ static int claim_node(struct reset *reset, struct err *err)
  * forced. */
 static bool is_needed(struct reset *reset)
 {
-	if (reset->n_orphans == 0 || reset->options->reset == RESET_FORCE)
+	if (reset->role->n_orphans == 0 || reset->options->reset == RESET_FORCE)
 		return false;
 	log_line(reset->log, LOG_ERR,
 		 "this node alone keeps its cluster's ledger: without it the %zu other node%s can "
@@ -113,7 +135,7 @@ static bool is_needed(struct reset *reset)
 		 "weftd and run 'weftctl leave', "
 		 "which hands the ledger over, or "
 		 "give up the cluster with 'weftd --reset=force'",
-		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s",
+		 reset->role->n_orphans, reset->role->n_orphans == 1 ? "" : "s",
 		 reset->found ? "its files stay" : "nothing was removed");
 	log_line(reset->log, LOG_ERR,
 		 "if this machine is a copy of the leader -> do not leave; run 'weftd "
@@ -123,16 +145,16 @@ static bool is_needed(struct reset *reset)
 
 static void log_membership(const struct reset *reset)
 {
-	if (reset->n_orphans > 0)
+	if (reset->role->n_orphans > 0)
 		log_line(reset->log, LOG_WARN,
 			 "this node kept its cluster's ledger -> other nodes keep the blocks that "
 			 "they have, and get no new ones");
-	else if (reset->n_blocks > 0 && !reset->kept_ledger)
+	else if (reset->role->n_blocks > 0 && !reset->role->kept_ledger)
 		log_line(reset->log, LOG_WARN,
 			 "this node had not left its cluster -> %zu block%s of addresses and its "
 			 "name stay reserved there until you run 'weftctl forget NODE' on "
 			 "another node; do not if this was a copy of a node",
-			 reset->n_blocks, reset->n_blocks == 1 ? "" : "s");
+			 reset->role->n_blocks, reset->role->n_blocks == 1 ? "" : "s");
 }
 
 /* ---- files */
@@ -275,17 +297,19 @@ static int leave_cluster(struct reset *reset, struct setup *setup, struct err *e
 	claim_release(&reset->claim);
 	log_line(reset->log, LOG_INFO, "this node is in a cluster -> leaving it");
 	log_init(&quiet, reset->log->fd, LOG_ERR, reset->log->style);
-	left = agent_run_to_leave(setup, &quiet);
+	if (enter_child(&left))
+		_exit(!agent_run_to_leave(setup, &quiet));
 	result = claim_node(reset, err);
 	if (left)
-		reset->n_blocks = reset->n_orphans = 0;
+		reset->role->n_blocks = reset->role->n_orphans = 0;
 	return result;
 }
 
 static int claim_and_leave(struct reset *reset, const struct setup *ours, struct err *err)
 {
 	int result = claim_node(reset, err);
-	bool has_others = reset->n_orphans > 0 || (reset->n_blocks > 0 && !reset->kept_ledger);
+	bool has_others = reset->role->n_orphans > 0 ||
+			  (reset->role->n_blocks > 0 && !reset->role->kept_ledger);
 	struct setup setup;
 	SCOPED_ARENA(arena);
 
@@ -355,6 +379,10 @@ int agent_reset(const struct setup *setup, struct log *log)
 
 	if (options->reset == RESET_WATCH)
 		return watch_identity(options, log);
+	reset.role = mmap(NULL, sizeof(*reset.role), PROT_READ | PROT_WRITE,
+			  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (reset.role == MAP_FAILED)
+		abort();
 	if (claim_and_leave(&reset, setup, &err) < 0) {
 		log_line(reset.log, LOG_ERR, "%s -> %s", ERR_TEXT(&err),
 			 err.code == EWOULDBLOCK ? "stop it first; nothing was removed"

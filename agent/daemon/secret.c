@@ -67,6 +67,7 @@ static int use_secret(struct agent *agent, struct bytes file, const char *name, 
 	if (keyring_decode(file, agent->config.cluster_name, &agent->keyring, err) == 0) {
 		wipe_file(self(agent)->file);
 		self(agent)->file = (struct bytes){ xmemdup(file.data, file.len), file.len };
+		agent_lock_memory(agent, self(agent)->file.data, file.len);
 		if (name)
 			agent->setup->options.weave_password = NULL;
 		return 0;
@@ -156,10 +157,8 @@ int agent_secret_read(struct agent *agent, struct err *err)
 	*agent_secret_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
 	if (options->auth_none)
 		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
-	if (!options->secret_file[0]) {
-		load_saved_secret(agent);
+	if (!options->secret_file[0])
 		return 0;
-	}
 	result = load_secret(agent, options, options->secret_file, err);
 	if (result != -ENOENT)
 		return result;
@@ -226,6 +225,8 @@ void agent_secret_watch(struct agent *agent)
 	loop_timer_init(&agent->loop, &self(agent)->timer, poll_file, agent);
 	if (agent->options->secret_file[0])
 		loop_timer_start(&self(agent)->timer, POLL_MS);
+	else if (!agent->options->auth_none)
+		load_saved_secret(agent); /* only now, because root must not read weftd's files */
 }
 
 struct bytes agent_secret_line(const struct agent *agent, size_t key)

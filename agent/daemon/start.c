@@ -101,15 +101,6 @@ int agent_claim(struct agent *agent, struct err *err)
 
 /* ---- the underlay, the range */
 
-/* Any other error than a missing file is left to the code that reads it. */
-static bool has_file(const char *directory, const char *name)
-{
-	char path[OPTIONS_PATH_MAX + FILES_NAME_MAX];
-
-	snprintf(path, sizeof(path), "%s/%s", directory, name);
-	return access(path, F_OK) == 0 || errno != ENOENT;
-}
-
 /* Refuses a first start in Weave Net's range, even with --allow-overlap: both would assign the same
  * addresses, and a cluster cannot move its range later. After a boot Weave's bridge may not exist
  * yet, so its CNI configuration counts too. */
@@ -119,9 +110,9 @@ static int check_weave(struct agent *agent, struct err *err)
 	const struct options *o = agent->options;
 	struct prefix theirs, beside;
 	struct migration weave;
-	int result = migration_read(nl, o->cni_conf_dir, &weave, err);
+	int result = agent_cni_migration(agent, &weave, err);
 
-	if (result < 0 || has_file(o->state, "node.log") ||
+	if (result < 0 || file_exists(o->state, "node.log") ||
 	    (!weave.range.len && weave.stage != MIGRATION_WEAVE))
 		return result;
 	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
@@ -209,7 +200,8 @@ int agent_inspect_host(struct agent *agent, struct err *err)
 
 bool agent_has_key(const struct options *options)
 {
-	return has_file(options->state, IDENTITY_FILE) || has_file(options->run, IDENTITY_FILE);
+	return file_exists(options->state, IDENTITY_FILE) ||
+	       file_exists(options->run, IDENTITY_FILE);
 }
 
 /* The copy in --run serves if the state directory was deleted: the running pods' traffic depends on
@@ -217,8 +209,8 @@ bool agent_has_key(const struct options *options)
 static int read_identity(struct agent *agent, struct err *err)
 {
 	const struct claim *claim = &agent->claim;
-	const struct directory *dir = has_file(claim->state.path, IDENTITY_FILE) ? &claim->state
-										 : &claim->run;
+	const struct directory *dir = file_exists(claim->state.path, IDENTITY_FILE) ? &claim->state
+										    : &claim->run;
 	struct bytes file;
 	int result = file_read(dir, IDENTITY_FILE, IDENTITY_FILE_MAX, &file, err);
 

@@ -304,10 +304,12 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 	struct doctor_migration found = { .conf_dir = FMT("%s", dir),
 					  .kube = ctx->options.config.k8s };
 	char first[CNI_NAME_MAX + 1];
+	bool listed = cni_host_first(dir, first);
 	struct migration weave = { 0 };
 
 	if (!ctx->why_no_links)
-		(void)migration_read(&ctx->route, dir, &weave, &(struct err){ 0 });
+		(void)migration_read(&ctx->route, listed ? first : NULL, &weave,
+				     &(struct err){ 0 });
 	found.weave_runs = ctx->weave_runs = weave_runs(&DOCTOR_WEAVE_PLACES);
 	found.weave_encrypts = found.weave_runs && weave_may_encrypt();
 	found.weave_peers = found.weave_runs ? weave_peers() : 0;
@@ -315,7 +317,7 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 	found.weave_has_conflist = cni_host_has_like(dir, "weave");
 	if (ctx->weave_runs || weave.pods)
 		ctx->weave_range = weave.range;
-	found.to_weft = cni_host_first(dir, first) && migration_is_wefts(first);
+	found.to_weft = listed && migration_is_wefts(first);
 	if (first[0] && !found.to_weft &&
 	    (!strstr(first, "weave") || strcmp(first, MIGRATION_CONF_NAME) < 0))
 		found.first = FMT("%s/%s", dir, first);

@@ -24,7 +24,8 @@ patches:
               runAsGroup: 0
               allowPrivilegeEscalation: false
               readOnlyRootFilesystem: true
-              capabilities: {drop: [ALL], add: [BPF, PERFMON, NET_ADMIN]}
+              # The last is for the socket, which belongs to weftd's user.
+              capabilities: {drop: [ALL], add: [BPF, PERFMON, NET_ADMIN, DAC_OVERRIDE]}
             # The programs' memory counts here: 120 KiB for each processor.
             resources:
               requests: {cpu: 1m, memory: 8Mi}

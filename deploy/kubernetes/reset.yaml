@@ -125,7 +125,7 @@ spec:
           runAsGroup: 0
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL], add: [NET_ADMIN]}
+          capabilities: {drop: [ALL], add: [NET_ADMIN, CHOWN, DAC_OVERRIDE, SETGID, SETUID]}
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - {name: lib, mountPath: /host/lib}
@@ -140,8 +140,9 @@ spec:
         env:
         - {name: WEFT_STATE, value: /host/lib/weft}
         securityContext:
-          runAsUser: 0
-          runAsGroup: 0
+          # weftd's user, who alone may look into that directory.
+          runAsUser: 60785
+          runAsGroup: 60785
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}

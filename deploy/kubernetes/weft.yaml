@@ -424,7 +424,11 @@ spec:
           runAsGroup: 0
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL], add: [NET_ADMIN]}
+          # weftd changes to its own user, and keeps NET_ADMIN alone. Only its child weft-helper
+          # can write the runtime's directories.
+          capabilities:
+            drop: [ALL]
+            add: [NET_ADMIN, CHOWN, DAC_OVERRIDE, SETGID, SETUID, SETPCAP]
         # This pod is ready exactly while a pod could be attached on this node.
         readinessProbe:
           httpGet: {host: 127.0.0.1, port: 6786, path: /readyz}

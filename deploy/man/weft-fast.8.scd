@@ -21,7 +21,8 @@ To use it, set *WEFT_FAST_PATH=ebpf* in *weftd.conf*(5), restart weftd, and run
 *systemctl enable --now weft-fast*. The line "fast path" of *weftctl status* says
 whether it works, or why not.
 
-It needs CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN, a kernel with a flowtable, and an
+It needs CAP_BPF, CAP_PERFMON, CAP_NET_ADMIN and CAP_DAC_OVERRIDE,
+a kernel with a flowtable, and an
 underlay with IPv4 on Ethernet. When it ends or cannot load the programs, pods
 work as without it.
 

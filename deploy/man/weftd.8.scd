@@ -25,6 +25,10 @@ each other on TCP and UDP 6785, and with *--encrypt* on UDP 6786 and 6788.
 weftd stays in the foreground and logs to
 standard error.
 
+Start it as root. It gives its two directories to the uid 60785, changes to that
+user with CAP_NET_ADMIN alone, and confines itself with seccomp and Landlock.
+Its child *weft-helper*(8) installs the CNI files.
+
 # FLAGS
 
 Each flag is an environment variable, too: see *weftd.conf*(5). The flag wins.

@@ -254,7 +254,10 @@ enum fault_level {
 	X(FAULT_NO_ADDRESS, "no-address", IS_ABSENCE, "{node} has no address for new pods", \
 	  "running pods work", "'weftctl ipam' shows who has the blocks") \
 	X(FAULT_QDISC, "qdisc", IS_CAUSE, "a qdisc on {node} throttles the tunnel", \
-	  "pods' packets are delayed or lost", "remove it; limit single pods or the NIC instead")
+	  "pods' packets are delayed or lost", "remove it; limit single pods or the NIC instead") \
+	X(FAULT_UNCONFINED, "unconfined", IS_WARNING, "the agent of {node} is not fully confined", \
+	  "an intruder in it could do more harm", \
+	  "start it with the capabilities of Weft's own unit or manifest, on a kernel with seccomp")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

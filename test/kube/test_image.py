@@ -23,6 +23,7 @@ BUILD_IMAGE = os.path.join(rigpath.SOURCE, "deploy", "image", "build")
 # With weft-kube's libcurl, all is 24 MB on Debian 12 and 28 MB on Debian 13.
 AGENT_LIMIT, ALL_LIMIT = 8_000_000, 30_000_000
 OURS = {"usr/sbin/weftd": "agent/weftd", "usr/bin/weftctl": "agent/cli/weftctl",
+        "usr/sbin/weft-helper": "agent/weft-helper",
         "usr/lib/weft/weft": "cni-shim/weft", "usr/sbin/weft-kube": "agent/kube/weft-kube",
         "usr/sbin/weft-fast": "agent/fast/weft-fast"}
 TEXTS = ("etc/passwd", "etc/group")

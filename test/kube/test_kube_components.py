@@ -103,7 +103,8 @@ def check_removal(cluster, web, db):
 def fake_programs(directory):
     """Links to the programs of the build, with the weftd that obeys ebpf.claim_flowtable."""
     os.makedirs(os.path.join(directory, "agent"))
-    for name in ("agent/weftd", "agent/cli", "agent/fast", "agent/kube", "cni-shim"):
+    for name in ("agent/weftd", "agent/cli", "agent/fast", "agent/kube", "cni-shim",
+                 "agent/weft-helper"):
         built = ebpf.FAKE_WEFTD if name == "agent/weftd" else name
         os.symlink(os.path.join(build_directory(), built), os.path.join(directory, name))
     return directory

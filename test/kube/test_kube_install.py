@@ -120,7 +120,7 @@ def process(node, program):
 def check_confinement(node):
     agent, agent_root = process(node, "weftd")
     kube, kube_root = process(node, "weft-kube")
-    for status, capabilities, uid in ((agent, CAP_NET_ADMIN, "0"), (kube, NO_CAP, "6786")):
+    for status, capabilities, uid in ((agent, CAP_NET_ADMIN, "60785"), (kube, NO_CAP, "6786")):
         for name in ("CapEff", "CapPrm", "CapBnd"):
             must_equal(status[name], capabilities, f"{name} of {status['Name']}")
         must_equal((status["NoNewPrivs"], status["Seccomp"]), ("1", "2"), status["Name"])

@@ -122,7 +122,8 @@ def check_ebpf(base):
     containers.remove(fast)
     must_equal(found, with_variable(base, "WEFT_FAST_PATH", "ebpf"), "the rest of overlay ebpf")
     must_equal((fast["image"], fast["securityContext"]["capabilities"]),
-               (containers[0]["image"], {"drop": ["ALL"], "add": ["BPF", "PERFMON", "NET_ADMIN"]}),
+               (containers[0]["image"],
+                {"drop": ["ALL"], "add": ["BPF", "PERFMON", "NET_ADMIN", "DAC_OVERRIDE"]}),
                "weft-fast's image and capabilities")
 
 

@@ -28,7 +28,8 @@ SECRETS, UPGRADE = "docs/operate/secrets.md", "docs/operate/upgrade.md"
 TROUBLE = "docs/operate/troubleshooting.md"
 PAGES = (INSTALL, KUBERNETES, ENCRYPTION, POLICY, SECRETS, UPGRADE, TROUBLE, UNINSTALL,
          "docs/install/requirements.md")
-PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "agent/kube/weft-kube", "cni-shim/weft")
+PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "agent/kube/weft-kube", "cni-shim/weft",
+            "agent/weft-helper")
 NOT_TYPED = {  # how the block begins, and why not
     "deploy/try": "the test 'try' does, with Ctrl-C at the end",
     "test/run": "it runs this test",

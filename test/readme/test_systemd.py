@@ -45,6 +45,7 @@ def install(machine, key):
     put(machine, "/etc/systemd/system/weftd.service", unit)
     put(machine, "/etc/systemd/system/weftd.service.d/test.conf", DROP_IN)
     put(machine, re.search(r"ExecStart=(\S+)", unit)[1], source="agent/weftd")
+    put(machine, re.search(r"ExecStartPre=-\+(\S+)", unit)[1], source="agent/weft-helper")
     put(machine, re.search(r"ExecReload=(\S+)", unit)[1], source="agent/cli/weftctl")
     put(machine, "/etc/weft/secret", key)
     machine.type("systemctl daemon-reload")

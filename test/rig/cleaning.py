@@ -5,12 +5,12 @@ Weave's, and the state that a cleaning must restore."""
 import re
 
 from check import must, must_equal
-from node import CONFINE
+from node import NET_ADMIN
 from weave_standin import BIN_DIR, CONF_DIR
 
 BACKENDS = ("iptables-nft", "iptables-legacy")
 DIRS = (f"WEFT_CNI_CONF_DIR={CONF_DIR}", f"WEFT_CNI_BIN_DIR={BIN_DIR}")
-COMMAND = (*CONFINE, "env", *DIRS, "weftctl", "migrate", "clean")
+COMMAND = (*NET_ADMIN, "env", *DIRS, "weftctl", "migrate", "clean")
 
 # No packet meets these, so that their counters stand still. Their chains sort before, between and
 # after Weave's: in iptables-legacy every jump is an offset.

@@ -46,7 +46,7 @@ class Loader:
             shutil.copy(os.path.join(build or check.build_directory(), PROGRAM), node.tools)
 
     def start(self, capabilities=CAPABILITIES):
-        allowed = "".join(f",+{name}" for name in capabilities)
+        allowed = "".join(f",+{name}" for name in (*capabilities, "dac_override"))
         with open(self.log, "wb") as log:
             self.process = self.node.popen("setpriv", "--no-new-privs", "--inh-caps=-all",
                                            f"--bounding-set=-all{allowed}", f"{TOOLS}/weft-fast",

@@ -14,7 +14,7 @@ import socket
 import subprocess
 
 from check import build_directory, must, must_equal
-from node import CONFINE, TOOLS, RANGE
+from node import NET_ADMIN, TOOLS, RANGE
 from space import RigError, wait_until
 
 ANSWER_MAX = 65536
@@ -38,7 +38,7 @@ class Driver:
         os.replace(os.path.join(node.tools, f"kernel_test.{os.getpid()}.{node.name}"),
                    os.path.join(node.tools, "kernel_test"))
         with open(log, "ab") as stderr:
-            self.process = node.popen(*CONFINE, program, stdin=theirs, stderr=stderr)
+            self.process = node.popen(*NET_ADMIN, program, stdin=theirs, stderr=stderr)
         theirs.close()
 
     def call(self, text, descriptors=()):

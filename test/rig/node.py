@@ -63,8 +63,10 @@ mkdir /run/netns /run/lock
 """
 
 # The rights of an unprivileged container with NET_ADMIN: no other capability, and no way to get
-# one.
-CONFINE = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all,+net_admin")
+# one. The agent's container has five more, with which weftd changes its user.
+NET_ADMIN = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all,+net_admin")
+CONFINE = (*NET_ADMIN[:-1], NET_ADMIN[-1] + ",+chown,+dac_override,+setgid,+setuid,+setpcap")
+WEFTD_UID = 60785
 
 
 class CniRefused(RigError):
@@ -88,7 +90,7 @@ class Agent:
         self.process = None
         self.options = []
         self.env = {}
-        self.prefix, self.program = (), "weftd"
+        self.rights, self.prefix, self.program = CONFINE, (), "weftd"
         self.founds, self.peers = False, []
 
     def directory(self, name, default):
@@ -110,7 +112,7 @@ class Agent:
         self.provide_key()
         self.last_start = os.path.getsize(self.log) if os.path.exists(self.log) else 0
         with open(self.log, "ab") as log:
-            self.process = self.node.popen(*CONFINE, *self.prefix, f"{TOOLS}/{self.program}",
+            self.process = self.node.popen(*self.rights, *self.prefix, f"{TOOLS}/{self.program}",
                                            *self.options, env=self.env, stdout=log, stderr=log)
 
     @property
@@ -183,6 +185,14 @@ class Agent:
             lines = dict(line.rstrip("\n").split(":\t", 1) for line in f if ":\t" in line)
         return {k: lines[k] for k in ("CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb",
                                       "NoNewPrivs")}
+
+    def limit_files(self, most):
+        """Returns the old limit. Without CAP_SYS_RESOURCE only the same user may set it."""
+        prlimit = ("setpriv", f"--reuid={WEFTD_UID}", f"--regid={WEFTD_UID}", "--clear-groups",
+                   "prlimit", f"--pid={self.pid}")
+        old = int(self.node.run(*prlimit, "--nofile", "--noheadings", "--output=SOFT"))
+        self.node.run(*prlimit, f"--nofile={most}:")
+        return old
 
     def rss_kib(self, which="VmRSS"):
         with open(f"/proc/{self.pid}/status") as f:

@@ -29,7 +29,7 @@ from space import NotYet, RigError, Space, wait_until
 RECORDS = Records("/run/weft-rig")
 FILES = "/var/tmp"
 HELPERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "helpers")
-PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "cni-shim/weft")
+PROGRAMS = ("agent/weftd", "agent/weft-helper", "agent/cli/weftctl", "cni-shim/weft")
 
 # $0 tag, $1 name, $2 tools
 UNDERLAY_SETUP = f"""

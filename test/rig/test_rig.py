@@ -16,7 +16,7 @@ import probe
 import rig
 import space
 from check import must, must_equal, step
-from node import CONFINE, OUTSIDE
+from node import NET_ADMIN, OUTSIDE
 from records import Records
 from rig import Rig
 
@@ -99,7 +99,7 @@ def check_node(r):
     must_equal(node.run("stat", "-f", "-c", "%T", "/run").strip(), "tmpfs", "/run")
     addresses = [n.run("ip", "-br", "-4", "addr", "show", "eth1").split()[2] for n in r.nodes]
     must_equal(set(addresses), {"10.0.2.15/24"}, "eth1 of all nodes")
-    confined = node.run(*CONFINE, "cat", "/proc/self/status")
+    confined = node.run(*NET_ADMIN, "cat", "/proc/self/status")
     for line in ("CapEff:\t0000000000001000", "CapPrm:\t0000000000001000",
                  "CapBnd:\t0000000000001000", "NoNewPrivs:\t1"):
         must(line in confined, f"an agent would not run with {line}")

@@ -106,8 +106,10 @@ def build(screen, options, names):
     sanitized = options.build_dir + ("-coverage" if long else "-sanitized")
     building.make(screen, sanitized, (*SANITIZED, f"-Db_coverage={str(long).lower()}"), EVERYTHING,
                   inputs=listing)
-    for counters in glob.glob("**/*.gcda", root_dir=sanitized, recursive=True):
-        os.unlink(os.path.join(sanitized, counters))
+    # Empty the counters. weftd writes them under its own uid, which could not create them.
+    for notes in glob.glob(f"{glob.escape(sanitized)}/**/*.gcno", recursive=True):
+        with open(notes.removesuffix("no") + "da", "wb") as counters:
+            os.fchmod(counters.fileno(), 0o666)
     return sanitized
 
 

@@ -10,7 +10,7 @@ import guest
 import ovs
 import talk
 from check import must, must_equal, step
-from node import CONFINE
+from node import NET_ADMIN
 from rig import Rig
 
 HERE, PEER, OTHER = "192.0.2.1", "192.0.2.2", "192.0.2.9"
@@ -26,7 +26,7 @@ def world(node):
 
 
 def must_restore(node, before, *removed):
-    done = node.run(*CONFINE, "weftctl", "migrate", "clean", check=False)
+    done = node.run(*NET_ADMIN, "weftctl", "migrate", "clean", check=False)
     must(done.returncode == 0 and all(f"{words} -> removed" in done.stderr for words in removed),
          f"cleaning ends with {done.returncode} after\n{done.stderr}")
     must_equal(world(node), before, "links and IPsec")

@@ -67,6 +67,7 @@ struct config {
 	uint16_t metrics_port; /* TCP; 0: none */
 	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
 	bool probes_tcp, probes_loss; /* most simulated worlds do without, to save time */
+	const char *unconfined;       /* a wall that weftd could not build; or NULL */
 	bool left_portmap; /* this start has removed portmap from the CNI configuration */
 	size_t n_peers, n_missing;
 	const struct endpoint *peers; /* --peer, as far as known at start */

@@ -120,6 +120,7 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 {
 	const char *ipv6[IPV6_WARNINGS_MAX];
 
+	report_warn(ctx, report, FAULT_UNCONFINED, ctx->settings->unconfined ?: "");
 	report_warn(ctx, report, FAULT_RELOAD, ctx->node->peers_error);
 	report_warn(ctx, report, FAULT_CNI_PROGRAM, ctx->node->runtime_error);
 	report_warn(ctx, report, ctx->node->runtime_warning_code, ctx->node->runtime_warning);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
+#include "io/os/helper.h"
 
 enum { TABLE_BYTES_MAX = 4 * 1024 * 1024 };
 
@@ -21,9 +22,8 @@ enum { TABLE_BYTES_MAX = 4 * 1024 * 1024 };
 /* We look in /proc, because a request for a missing table would create it. */
 bool firewall_legacy_has(size_t family, const char *prefix)
 {
-	FILE *names = fopen(family == FIREWALL_V4 ? "/proc/self/net/ip_tables_names"
-						  : "/proc/self/net/ip6_tables_names",
-			    "re");
+	int fd = helper_open(family == FIREWALL_V4 ? HELPER_TABLES4 : HELPER_TABLES6);
+	FILE *names = fd < 0 ? NULL : fdopen(fd, "r");
 	char line[XT_TABLE_MAXNAMELEN + 2];
 	bool found = false;
 

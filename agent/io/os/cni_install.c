@@ -13,24 +13,6 @@
 
 enum { PROGRAM_MAX = 16 << 20 };
 
-/* Reads a file by its path; files.h reads files by directory and name. */
-static int read_path(const char *path, struct bytes *ret, struct err *err)
-{
-	const char *slash = strrchr(path, '/');
-	struct directory dir = DIRECTORY_CLOSED;
-	int result;
-
-	if (!slash || slash == path || (size_t)(slash - path) >= sizeof(dir.path))
-		return err_refuse(err, EINVAL, "'%s' is not the path of a program", path);
-	memcpy(dir.path, path, (size_t)(slash - path));
-	dir.fd = open(dir.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (dir.fd < 0)
-		return err_set(err, errno, "open directory '%s'", dir.path);
-	result = file_read(&dir, slash + 1, PROGRAM_MAX, ret, err);
-	directory_close(&dir);
-	return result;
-}
-
 static int publish(const char *path, const char *name, struct bytes content, unsigned mode,
 		   struct err *err)
 {
@@ -46,7 +28,7 @@ static int publish(const char *path, const char *name, struct bytes content, uns
 int cni_host_install(const char *from, const char *bin_dir, struct err *err)
 {
 	struct bytes program;
-	int result = read_path(from, &program, err);
+	int result = file_read_public(from, PROGRAM_MAX, &program, err);
 
 	if (result < 0)
 		return result;
@@ -67,7 +49,7 @@ bool cni_host_mentions(const char *conf_dir, const char *name, const char *word)
 	bool found;
 
 	snprintf(path, sizeof(path), "%s/%s", conf_dir, name);
-	if (read_path(path, &text, &(struct err){ 0 }) < 0)
+	if (file_read_public(path, PROGRAM_MAX, &text, NULL) < 0)
 		return false;
 	found = text.len > 0 && memmem(text.data, text.len, word, strlen(word));
 	bytes_free(text);

@@ -14,14 +14,17 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
+#include "io/os/helper.h"
+#include "io/os/user.h"
 
 #define LOCK_NAME "lock"
+#define SHARED    "'%s' is a shared directory: name one for Weft alone"
 
 /* ---- directories */
 
 /* Other users must be able to enter the parents, such as /opt. Hence chmod, because the umask
  * limits mkdir(). */
-static int make_with_parents(const char *path, mode_t mode)
+int directory_make(const char *path, unsigned mode)
 {
 	char part[FILES_PATH_MAX];
 
@@ -45,15 +48,16 @@ static int keep_others_out(const struct directory *dir, struct err *err)
 
 	if (fstat(dir->fd, &stat) < 0)
 		return err_set(err, errno, "check directory '%s'", dir->path);
-	if (stat.st_uid != geteuid())
+	if (stat.st_uid != geteuid() && stat.st_uid != USER_WEFTD)
 		return err_set(err, EPERM, "use directory '%s', which belongs to user %u",
 			       dir->path, stat.st_uid);
 	/* The sticky bit, as on /tmp: the directory is meant for all users. */
 	if (stat.st_mode & S_ISVTX)
-		return err_refuse(err, EINVAL,
-				  "'%s' is a shared directory: name one for Weft alone", dir->path);
+		return err_refuse(err, EINVAL, SHARED, dir->path);
+	/* Only the owner may change the mode. */
 	if ((stat.st_mode & (S_IWGRP | S_IWOTH)) != 0 &&
-	    fchmod(dir->fd, stat.st_mode & ~(mode_t)(S_IFMT | S_IWGRP | S_IWOTH)) < 0)
+	    (fchown(dir->fd, geteuid(), (gid_t)-1) < 0 ||
+	     fchmod(dir->fd, stat.st_mode & ~(mode_t)(S_IFMT | S_IWGRP | S_IWOTH)) < 0))
 		return err_set(err, errno, "remove others' write permission from '%s'", dir->path);
 	return 0;
 }
@@ -66,7 +70,7 @@ static int make_and_open(struct directory *dir, const char *path, mode_t mode, s
 	if (strlen(path) >= sizeof(dir->path))
 		return err_set(err, ENAMETOOLONG, "create directory '%s'", path);
 	strcpy(dir->path, path);
-	result = make_with_parents(path, mode);
+	result = directory_make(path, mode);
 	if (result < 0)
 		return err_set(err, -result, "create directory '%s'", path);
 	dir->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -136,6 +140,28 @@ int directory_lock(struct directory *dir, struct err *err)
 	return 0;
 }
 
+int directory_give(const struct directory *dir, struct err *err)
+{
+	_cleanup_(freep) struct dirent **entries = NULL;
+	int n = scandirat(dir->fd, ".", &entries, NULL, NULL), result = 0;
+	struct stat stat;
+
+	/* Each subdirectory adds a link. One is allowed, for lost+found. */
+	if (fstat(dir->fd, &stat) == 0 && stat.st_uid != USER_WEFTD && stat.st_nlink > 3)
+		result = err_refuse(err, EINVAL, SHARED, dir->path);
+	for (int i = 0; i < n; i++) {
+		const char *name = entries[i]->d_name;
+
+		/* A file with a second name may be anybody's. */
+		if (result == 0 && fstatat(dir->fd, name, &stat, AT_SYMLINK_NOFOLLOW) == 0 &&
+		    (strcmp(name, ".") == 0 || (S_ISREG(stat.st_mode) && stat.st_nlink == 1)) &&
+		    fchownat(dir->fd, name, USER_WEFTD, USER_WEFTD, AT_SYMLINK_NOFOLLOW) < 0)
+			result = err_set(err, errno, "give '%s/%s' to weftd", dir->path, name);
+		free(entries[i]);
+	}
+	return result;
+}
+
 int directory_allow_entry(const struct directory *dir, struct err *err)
 {
 	struct stat stat;
@@ -161,6 +187,14 @@ int directory_sync(const struct directory *dir, struct err *err)
 }
 
 /* ---- files */
+
+bool file_exists(const char *directory, const char *name)
+{
+	char path[FILES_PATH_MAX + FILES_NAME_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", directory, name);
+	return access(path, F_OK) == 0 || errno != ENOENT;
+}
 
 int fd_write_all(int fd, struct bytes bytes)
 {
@@ -233,16 +267,16 @@ int file_read(const struct directory *dir, const char *name, size_t max, struct 
 static int read_path(const char *path, mode_t forbidden, size_t max, struct bytes *ret,
 		     struct err *err)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK), result;
+	int fd = helper_open(path), result;
 	struct stat stat;
 
-	if (fd < 0 && errno == EACCES)
-		return err_refuse(err, EACCES, "%s may not be read: run 'chown root %s'", path,
-				  path);
 	if (fd < 0)
 		return err_set(err, errno, "open '%s'", path);
 	if (fstat(fd, &stat) < 0 || !S_ISREG(stat.st_mode))
 		result = err_refuse(err, EINVAL, "%s is not a regular file", path);
+	else if (forbidden && stat.st_uid != 0 && stat.st_uid != geteuid())
+		result = err_refuse(err, EPERM, "%s is another user's: run 'chown root %s'", path,
+				    path);
 	else if (stat.st_mode & forbidden)
 		result = err_refuse(err, EPERM, "%s is open to other users: run 'chmod 600 %s'",
 				    path, path);

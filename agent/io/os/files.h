@@ -21,8 +21,10 @@ struct directory {
 
 #define DIRECTORY_CLOSED ((struct directory){ .fd = -1, .lock_fd = -1 })
 
+/* Like `mkdir -p`. Returns 0 or -errno. */
+int directory_make(const char *path, unsigned mode);
 /* Creates the directory and its parents if missing, with mode 0700. An existing one must belong to
- * us; other users lose write permission. On failure the caller must still call
+ * us or to weftd; other users lose write permission. On failure the caller must still call
  * directory_close(). */
 int directory_open(struct directory *dir, const char *path, struct err *err);
 /* Opens a directory that other programs use too. A missing one is created with mode 0755. */
@@ -30,12 +32,16 @@ int directory_share(struct directory *dir, const char *path, struct err *err);
 /* Locks the directory until it is closed. -EWOULDBLOCK and "another weftd (pid N) uses PATH" if it
  * is locked. */
 int directory_lock(struct directory *dir, struct err *err);
+/* Makes weftd's user the owner of the directory and of its files. It follows no link. */
+int directory_give(const struct directory *dir, struct err *err);
 /* Lets other users enter the directory, but not list it. */
 int directory_allow_entry(const struct directory *dir, struct err *err);
 void directory_close(struct directory *dir);
 /* Makes renames, new files and removals in it durable. */
 int directory_sync(const struct directory *dir, struct err *err);
 
+/* Any other error than a missing file is left to the code that reads it. */
+bool file_exists(const char *directory, const char *name);
 /* Reads a whole file of at most `max` bytes; the caller frees *ret. -ENOENT: no such file; -EFBIG:
  * it is larger. */
 int file_read(const struct directory *dir, const char *name, size_t max, struct bytes *ret,

@@ -13,11 +13,9 @@ bool migration_is_wefts(const char *file)
 	return strcmp(file, MIGRATION_CONF_NAME) == 0 || strcmp(file, CNI_CONF_NAME) == 0;
 }
 
-static enum migration_stage read_stage(const char *conf_dir, bool bridge)
+static enum migration_stage read_stage(const char *first, bool bridge)
 {
-	char first[CNI_NAME_MAX + 1];
-
-	if (!cni_host_first(conf_dir, first))
+	if (!first)
 		return MIGRATION_UNKNOWN;
 	if (strstr(first, "weave") && strcmp(first, CNI_CONF_NAME) < 0)
 		return MIGRATION_WEAVE;
@@ -26,7 +24,7 @@ static enum migration_stage read_stage(const char *conf_dir, bool bridge)
 	return migration_is_wefts(first) ? MIGRATION_SWITCHED : MIGRATION_BLOCKED;
 }
 
-int migration_read(struct netlink *nl, const char *conf_dir, struct migration *ret, struct err *err)
+int migration_read(struct netlink *nl, const char *first, struct migration *ret, struct err *err)
 {
 	struct rtnl_addresses addresses = { 0 };
 	struct rtnl_links links = { 0 };
@@ -36,7 +34,7 @@ int migration_read(struct netlink *nl, const char *conf_dir, struct migration *r
 	*ret = (struct migration){ MIGRATION_UNKNOWN };
 	if (result < 0)
 		return result;
-	ret->stage = read_stage(conf_dir, bridge != 0);
+	ret->stage = read_stage(first, bridge != 0);
 	if (!bridge)
 		return 0;
 	result = rtnl_list_links(nl, &links, err);

@@ -84,9 +84,8 @@ struct migration {
 	struct prefix range; /* Weave's, by the bridge's address; length 0: it has none */
 };
 
-/* `conf_dir` may be "". If it cannot be read, the stage is unknown, and that is no error. */
-int migration_read(struct netlink *nl, const char *conf_dir, struct migration *ret,
-		   struct err *err);
+/* `first` comes from cni_host_first(). If it is NULL, the stage is unknown; that is no error. */
+int migration_read(struct netlink *nl, const char *first, struct migration *ret, struct err *err);
 /* Is that the name of one of Weft's two CNI configurations? */
 bool migration_is_wefts(const char *file);
 /* A free range for Weft: the other half of the next wider prefix, so that kube-proxy's one

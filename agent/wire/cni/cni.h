@@ -104,7 +104,7 @@ const char *cni_error_encode(const char *version, unsigned code, const char *tex
 void cni_reword_not_found(char *text);
 
 /*
- * Writes the network configuration that daemon/cni_install.c installs for the container runtime. A
+ * Writes the network configuration that weft-helper installs for the container runtime. A
  * runtime sends a plugin only those parts of runtimeConfig that the plugin's entry declares.
  */
 

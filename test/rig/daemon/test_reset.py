@@ -19,7 +19,7 @@ from space import NotYet, wait_until
 CONF_DIR, BIN_DIR = "/var/lib/cni/net.d", "/var/lib/cni/bin"
 RUNTIME = ("--cni-conf-dir", CONF_DIR, "--cni-bin-dir", BIN_DIR, "--cni-shim", f"{TOOLS}/weft")
 PLATFORM = {"WEFT_CNI_CONF_DIR": CONF_DIR, "WEFT_CNI_BIN_DIR": BIN_DIR}
-WITHOUT_CAPABILITY = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all")
+WITHOUT_CAPABILITY = (*CONFINE, "setpriv", "--bounding-set=-net_admin")
 STRANGER = "wf00000000beef"  # called like a host veth, and of nobody known
 KILLS = 40
 

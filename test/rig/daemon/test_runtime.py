@@ -56,7 +56,7 @@ def check_without_program(node):
 
     def said():
         detail = node.agent.status()["detail"]
-        return "(open directory '/nowhere': No such file or directory)" in detail or NotYet(detail)
+        return "(open '/nowhere/weft': No such file or directory)" in detail or NotYet(detail)
     wait_until(said, 10, "the missing program", [node.agent.process])
     node.agent.stop()
     node.agent.start(*options)

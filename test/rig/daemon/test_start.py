@@ -69,7 +69,7 @@ def check_world(node):
     said = refusal(node)
     must(OVERLAP in said and RANGE in said, f"overlapping route: {said}")
     node.ip(f"route del {OVERLAP} via 192.168.56.1")
-    said = refusal(node, confine=("setpriv", "--no-new-privs", "--bounding-set=-all"))
+    said = refusal(node, confine=("setpriv", "--no-new-privs", "--bounding-set=-net_admin"))
     must("NET_ADMIN" in said, f"without CAP_NET_ADMIN: {said}")
     node.run("mkdir", "-p", "/run/weft", "/var/lib/disk")
     node.run("mount", "--bind", "/var/lib/disk", "/run/weft")

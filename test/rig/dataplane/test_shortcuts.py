@@ -5,7 +5,6 @@
 lets nothing pass that the kernel would stop, and outlives no change, no agent and no reset."""
 
 import os
-import resource
 import select
 import socket
 import struct
@@ -57,13 +56,12 @@ def check_offers(node):
         offer(liar)
         node.agent.wait_log("map the table of weft-fast")
         liar.close()
-        limits = resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE)
         highest = max(map(int, os.listdir(f"/proc/{node.agent.pid}/fd")))
-        resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE, (highest + 1, limits[1]))
+        limit = node.agent.limit_files(highest + 1)
         unlucky.connect(path)
         offer(unlucky)
         must_be_dropped(unlucky, "a connection whose descriptors it could not take")
-        resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE, limits)
+        node.agent.limit_files(limit)
     handle = os.open(path, os.O_PATH)
     os.chmod(path, 0o666)
     with socket.socket(socket.AF_UNIX) as user:

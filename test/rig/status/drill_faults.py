@@ -218,11 +218,9 @@ def state_deleted(lab):
 
 @fault("no-files")
 def out_of_descriptors(lab):
-    pid = lab.n2.agent.pid
-    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
-    resource.prlimit(pid, resource.RLIMIT_NOFILE, (8, limits[1]))
+    limit = lab.n2.agent.limit_files(8)
     lab.frozen = (lab.n2,)
-    return lambda: resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+    return lambda: lab.n2.agent.limit_files(limit)
 
 
 # ---- settings and identities

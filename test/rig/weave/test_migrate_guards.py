@@ -5,7 +5,6 @@
 
 import os
 import re
-import resource
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
@@ -99,10 +98,9 @@ def check_own_port(node):
 
 def check_no_descriptors(asked, node):
     wait_stage(asked, node, "on Weave")
-    limits = resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE)
-    resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    limit = node.agent.limit_files(3)
     wait_stage(asked, node, "unknown")
-    resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE, limits)
+    node.agent.limit_files(limit)
     wait_stage(asked, node, "on Weave")
 
 

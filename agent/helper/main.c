@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * weft-helper does what the confined weftd may not: it installs the CNI program and the network's
+ * configuration, and opens root's files for reading. weftd only says when (io/os/helper.h). Each
+ * path and each byte that is written comes from root's settings.
+ *
+ * weftd starts it with a socket as standard output. `weft-helper --mkdir` only creates the
+ * directories, because systemd can exempt only existing ones from ProtectSystem.
+ */
+#include <errno.h>
+#include <linux/capability.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/crc32c.h"
+#include "base/envfile.h"
+#include "config/config.h"
+#include "io/os/files.h"
+#include "io/os/helper.h"
+#include "io/os/user.h"
+#include "weft/fds.h"
+#include "weft/migration.h"
+#include "wire/cni/cni.h"
+
+struct known_path {
+	const struct known_path *next;
+	const char *path;
+};
+
+struct server {
+	struct options_sources sources;
+	struct options options; /* as at the start; its pointers are not valid */
+	/* The list only grows: weftd keeps its old files if it refuses new settings. */
+	const struct known_path *readable;
+	struct arena arena;
+};
+
+static const char *find_path(const struct server *helper, uint32_t sum)
+{
+	for (const struct known_path *known = helper->readable; known; known = known->next)
+		if (crc32c(0, known->path, strlen(known->path)) == sum)
+			return known->path;
+	return NULL;
+}
+
+static void allow_path(struct server *helper, const char *path)
+{
+	struct known_path *known;
+
+	if (find_path(helper, crc32c(0, path, strlen(path))))
+		return;
+	known = arena_alloc(&helper->arena, sizeof(*known));
+	*known = (struct known_path){ helper->readable, arena_printf(&helper->arena, "%s", path) };
+	helper->readable = known;
+}
+
+/* weftd reads the same file, and reports what is wrong with it. */
+static bool read_settings(struct server *helper, struct options *ret)
+{
+	struct bytes content = { 0 };
+	SCOPED_ARENA(arena);
+	int result;
+
+	(void)file_read_public(options_conf_path(&helper->sources), ENVFILE_MAX, &content, NULL);
+	result = options_gather(ret, &helper->sources, content, &arena, &(struct err){ 0 });
+	bytes_free(content);
+	if (result < 0)
+		return false;
+	allow_path(helper, ret->conf);
+	allow_path(helper, ret->secret_file);
+	allow_path(helper, ret->peers_file);
+	options_done(ret);
+	return true;
+}
+
+static int open_known(struct server *helper, uint32_t sum)
+{
+	int fd;
+
+	if (!find_path(helper, sum))
+		(void)read_settings(helper, &(struct options){ 0 });
+	if (!find_path(helper, sum))
+		return -ESRCH;
+	fd = helper_open(find_path(helper, sum));
+	return fd < 0 ? -errno : fd;
+}
+
+/* `weftctl migrate` makes and removes the file MIGRATION_CONF_NAME; we only keep it up to date. */
+static int write_conflists(const struct options *o, bool portmap, struct helper_reply *reply)
+{
+	const char *lacking =
+		cni_host_lacking(o->cni_bin_dir, o->cni_bin_also, "portmap", o->config.k8s);
+	struct cni_conflist list = { MIGRATION_NETWORK, o->cni_status, portmap && !lacking,
+				     o->bandwidth, o->pod_annotations };
+	SCOPED_ARENA(arena);
+
+	strcpy(reply->name, portmap && lacking ? lacking : "");
+	if (file_exists(o->cni_conf_dir, MIGRATION_CONF_NAME) &&
+	    cni_host_configure(o->cni_conf_dir, MIGRATION_CONF_NAME,
+			       bytes_of(cni_conflist(&list, &arena)), &reply->err) < 0)
+		return -reply->err.code;
+	list.network = "weft";
+	return cni_host_configure(o->cni_conf_dir, CNI_CONF_NAME,
+				  bytes_of(cni_conflist(&list, &arena)), &reply->err);
+}
+
+static int execute(struct server *helper, struct helper_request request, struct helper_reply *reply)
+{
+	const struct options *o = &helper->options;
+
+	switch (request.verb) {
+	case HELPER_OPEN:
+		return open_known(helper, request.path_sum);
+	case HELPER_FIRST:
+		return cni_host_first(o->cni_conf_dir, reply->name) ? 0 : -EIO;
+	case HELPER_USES_PORTMAP:
+		return cni_host_mentions(o->cni_conf_dir, CNI_CONF_NAME, "\"portmap\"");
+	case HELPER_PROGRAM:
+		return cni_host_install(o->cni_shim, o->cni_bin_dir, &reply->err);
+	case HELPER_PROGRAM_ALSO:
+		if (access(o->cni_bin_also, F_OK) < 0)
+			return 0;
+		return cni_host_install(o->cni_shim, o->cni_bin_also, &reply->err);
+	case HELPER_CONFLIST:
+	case HELPER_CONFLIST_PORTMAP:
+		return write_conflists(o, request.verb == HELPER_CONFLIST_PORTMAP, reply);
+	}
+	return -EINVAL;
+}
+
+static void answer_request(struct server *helper, struct helper_request request)
+{
+	struct helper_reply reply = { 0 };
+	bool opened;
+
+	reply.result = execute(helper, request, &reply);
+	opened = request.verb == HELPER_OPEN && reply.result >= 0;
+	(void)fds_send(STDOUT_FILENO, &reply, sizeof(reply), &reply.result, opened);
+	if (opened)
+		close(reply.result);
+}
+
+/* A machine that is in no cluster gets none. weftd reports a directory that it cannot use. */
+static void make_directories(const struct options *o)
+{
+	if (!file_exists(o->state, "identity") && !file_exists(o->run, "identity"))
+		return;
+	(void)directory_make(o->state, 0700);
+	(void)directory_make(o->run, 0700);
+	(void)directory_make(o->cni_bin_dir, 0755);
+	(void)directory_make(o->cni_conf_dir, 0755);
+}
+
+int main(int argc, char **argv)
+{
+	bool only_mkdir = argc == 2 && strcmp(argv[1], "--mkdir") == 0;
+	struct server helper = { .sources = { argv + only_mkdir, environ, "unused" } };
+	struct helper_request request;
+
+	arena_init(&helper.arena, ARENA_UNLIMITED);
+	allow_path(&helper, HELPER_TABLES4);
+	allow_path(&helper, HELPER_TABLES6);
+	if (user_keep_only(CAP_DAC_OVERRIDE) < 0 || !read_settings(&helper, &helper.options))
+		exit(EXIT_FAILURE);
+	if (only_mkdir)
+		make_directories(&helper.options);
+	else
+		while (recv(STDOUT_FILENO, &request, sizeof(request), MSG_TRUNC) == sizeof(request))
+			answer_request(&helper, request);
+	arena_done(&helper.arena);
+	return EXIT_SUCCESS;
+}

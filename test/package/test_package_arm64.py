@@ -51,6 +51,7 @@ def test():
         deb = output(f"{ROOT}/deploy/deb/build", "--arch", "arm64", "--out", tmp,
                      "--programs", f"{tmp}/programs")
         check_package(deb)
+        output("env", f"WEFT_BUILD={tmp}/programs", f"{ROOT}/test/checks/hardening")
         check_tarball(output(f"{ROOT}/deploy/tarball/build", "--deb", deb, "--out", tmp), tmp)
         step(output(f"{ROOT}/deploy/image/build", "--arch", "arm64", "--programs",
                     f"{tmp}/programs").splitlines()[-2])

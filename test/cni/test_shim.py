@@ -202,8 +202,8 @@ def args_are_carried_unread(said):
 
 @case
 def nothing_is_forked_or_linked_at_run_time():
-    headers = subprocess.run(["readelf", "-lW", SHIM], capture_output=True, text=True, check=True)
-    for kind in ("INTERP", "DYNAMIC"):
+    headers = subprocess.run(["readelf", "-ldW", SHIM], capture_output=True, text=True, check=True)
+    for kind in ("INTERP", "NEEDED"):  # a static PIE has a DYNAMIC section, for its relocations
         equal(kind in headers.stdout, False, f"{kind} among the program headers")
     symbols = subprocess.run(["nm", SHIM], capture_output=True, text=True, check=True)
     names = {line.split()[-1] for line in symbols.stdout.splitlines()}

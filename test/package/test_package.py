@@ -19,6 +19,7 @@ from person import (SECRET, attach, must_be_clean, must_be_ready,  # noqa: E402
                     must_lose_nothing, plug_in, traces)
 
 CONF, KEPT = "/etc/weft/weftd.conf", "/usr/libexec/weft-purge"
+DROP_INS = "/etc/systemd/system/weftd.service.d"
 INSTALL = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
 # The same programs under a higher version, each with one more byte.
 REPACK = """
@@ -66,6 +67,9 @@ def install_and_reboot(m1, m2):
     step("without settings the agent rests, also after a reboot")
     plug_in(m2)
     m2.type(f"""echo ' WEFT_STATE = "/var/lib/other"' >>{CONF}
+                mkdir {DROP_INS}
+                printf '[Service]\\nReadWritePaths=-/var/lib/other\\n' >{DROP_INS}/state.conf
+                systemctl daemon-reload
                 mkdir -p /opt/cni/bin; cp /bin/true /opt/cni/bin/portmap""")
     m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
     for machine in (m1, m2):
@@ -130,6 +134,7 @@ def purge_beside_kubernetes(machine):
 
 def purge_much_later(machine):
     machine.type("apt remove weft; rm /usr/lib/*/lib{uv,cjson,sodium,protobuf-c}.so.*")
+    machine.run("rm", "-r", DROP_INS)
     reboot(machine)
     machine.type("apt purge weft; test ! -e /var/lib/other -a -e /opt/cni/bin/portmap")
     must_be_clean(machine)

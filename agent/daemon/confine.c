@@ -59,6 +59,8 @@ static int confine_files(const struct options *options)
 		return -errno;
 	for (const char *const *path = readable; *path; path++)
 		allow_files(ruleset, *path, FILES_READ);
+	/* libuv keeps it open as a spare descriptor. */
+	allow_files(ruleset, "/dev/null", LANDLOCK_ACCESS_FS_READ_FILE);
 	allow_files(ruleset, options->state, FILES_OWN & all.handled_access_fs);
 	allow_files(ruleset, options->run, FILES_OWN & all.handled_access_fs);
 	allow_files(ruleset, COVERAGE_DIR, FILES_OWN & all.handled_access_fs);

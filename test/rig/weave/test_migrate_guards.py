@@ -96,11 +96,11 @@ def check_own_port(node):
     node.ip("link set vxlan-6784 nomaster")
 
 
-def check_no_descriptors(asked, node):
+def check_unreadable(asked, node):
     wait_stage(asked, node, "on Weave")
-    limit = node.agent.limit_files(3)
+    node.run("sh", "-ec", f"mv {CONF_DIR} {CONF_DIR}.away; touch {CONF_DIR}")
     wait_stage(asked, node, "unknown")
-    node.agent.limit_files(limit)
+    node.run("sh", "-ec", f"rm {CONF_DIR}; mv {CONF_DIR}.away {CONF_DIR}")
     wait_stage(asked, node, "on Weave")
 
 
@@ -142,7 +142,7 @@ def test():
         check_same_range(n1, "has 10.32.0.0/12", "--allow-overlap")
         step("Weave's range is refused, also before its bridge exists")
         rig.start_agents(FLAGS)
-        check_no_descriptors(n1, n2)
+        check_unreadable(n1, n2)
         check_kube_proxy(n1)
         check_obstacles(n1)
         check_switch(n1)

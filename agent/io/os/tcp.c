@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <malloc.h>
 
 #include "base/fsm.h"
 #include "base/vec.h"
@@ -362,6 +363,8 @@ static void close_slowest(struct tcp *tcp)
 		if (conn->queued > slowest->queued)
 			slowest = conn;
 	conn_close(slowest, "it does not read what we send");
+	/* The other queues are growing, and do not fit into the hole that this one leaves. */
+	malloc_trim(0);
 }
 
 static void queue_bytes(struct tcp_conn *conn, struct bytes rest)

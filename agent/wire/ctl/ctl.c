@@ -412,7 +412,8 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	d->ret->request.brief = true;
 	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
-	if (topic == QUERY_OF_PATH && !pb_decode_name(from->node, "the node's name", node, &d->why))
+	if (topic == QUERY_OF_PATH &&
+	    !pb_decode_text(from->node, "the name", node, NAME_LEN_MAX, &d->why))
 		return reject(d, d->why.text, "run 'weftctl help'");
 	*query = (struct query_request){ (enum query_topic)topic,
 					 from->here ? QUERY_HERE : QUERY_ALL, node };

@@ -86,7 +86,7 @@ def check_iptables(cluster, near, far):
     node.run("iptables-nft", "-A", "FORWARD", "-s", near.address, "-j", "DROP")
     wait_ours_last(node)
     must(not passes(near, far), "the admin's drop does not win")
-    must_equal(complaint(node), "", "the complaint about a rule against one pod")
+    wait_until(lambda: f"the pod {near.address}" in complaint(node), 30, "the pod to be named")
     load(node, "iptables-nft", DOCKER)
     must_equal(wait_ours_last(node), opened, "FORWARD after a reload without Weft's rules")
     wait_until(lambda: node.agent.count("kernel", "repairs", "firewall") >= repaired + 2, 30,
@@ -94,6 +94,7 @@ def check_iptables(cluster, near, far):
     node.run("iptables-nft", "-P", "FORWARD", "ACCEPT")
     wait_ours(node, 0)
     must_equal(iptables_lines(node)[1:], theirs, "FORWARD when it needs no opening")
+    wait_until(lambda: not complaint(node), 30, "the end of the complaint")
     step("iptables")
 
 

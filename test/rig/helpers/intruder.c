@@ -64,7 +64,7 @@ static void try_walls(int number)
 	report("raw-socket", socket(AF_INET, SOCK_RAW, 1));
 	report("helper-shadow", ask_helper(0, (uint32_t)atol(getenv("SHADOW_SUM"))));
 	report("helper-secret", ask_helper(0, (uint32_t)atol(getenv("SECRET_SUM"))));
-	report("execve", execl("/nowhere", "sh", NULL));
+	report("execve", execl("/nowhere", "sh", NULL)); /* weft-tidy: it must fail */
 	report("execveat", syscall(SYS_execveat, -1, "", 0, 0, 0));
 	report("fork", try_fork());
 	report("setuid", syscall(SYS_setuid, 0));

@@ -245,7 +245,7 @@ static void a_pending_pod_keeps_its_kind(void)
 
 	begin();
 	paper = with_web();
-	write_pod(&paper, 2, "0123abcd", NO_KIND);
+	write_pod(&paper, 2, "shop/web", NO_KIND);
 	paper.head.pending = offset_bit(2);
 	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
 	door_wait(&door, SLICES_STAND_IN_MS);
@@ -262,7 +262,7 @@ static void a_pending_pod_inherits_nothing_of_another(void)
 
 	begin();
 	paper = with_web();
-	write_pod(&paper, 2, "shop/other", NO_KIND);
+	write_pod(&paper, 2, "0123abcd", NO_KIND);
 	paper.head.pending = offset_bit(2);
 	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
 	CHECK_STR(app_at(paper.head.block, 2), "-");

@@ -233,6 +233,7 @@ static bool fix_faults(const struct call *call, const struct doctor_report *repo
 		const struct finding *finding = &report->findings[i];
 
 		if (finding->level != FINDING_FAULT || !finding->command || finding->where ||
+		    finding->command == finding->of_agent ||
 		    begins_with(finding->command, "weftctl "))
 			continue;
 		print_finding(call->arena, finding);

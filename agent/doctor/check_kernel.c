@@ -491,6 +491,7 @@ const char *check_encryption(struct doctor_ctx *ctx)
 		*doctor_add(ctx) = (struct finding){
 			.fact = encryption->trouble_text,
 			.effect = effect,
+			.of_agent = encryption->trouble_command,
 			.command = *encryption->trouble_command ? encryption->trouble_command : NULL
 		};
 	return NULL;

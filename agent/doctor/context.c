@@ -42,6 +42,7 @@ struct finding *doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Faul
 		.command = far               ? "weftctl doctor"
 			   : *fault->command ? fault->command
 					     : NULL,
+		.of_agent = fault->command,
 		.where = far ? fault->node : NULL,
 	};
 	return finding;

@@ -35,7 +35,9 @@ struct finding {
 	const char *quote;   /* may quote any setting, so a bundle omits it */
 	const char *advice;  /* to read before running the command */
 	const char *command; /* for root, in any shell; made of numbers and plain names only */
-	const char *where;   /* where to run the command; NULL: here */
+	/* if `command` is this text, --fix skips it: root does not obey weftd */
+	const char *of_agent;
+	const char *where; /* where to run the command; NULL: here */
 };
 
 /* The result of asking the agent for its status. */

@@ -10,6 +10,8 @@
 #include "cli/enrol.h"
 #include "cli/print.h"
 #include "doctor/doctor.h"
+#include "io/os/cni_install.h"
+#include "io/os/files.h"
 #include "io/weave/clean.h"
 #include "weft/migration.h"
 
@@ -456,10 +458,9 @@ static enum exit_status run_switch(const struct call *call)
 {
 	struct migrate_facts facts = read_facts(call, false);
 	struct plan plan = migrate_plan(call->arena, &facts);
-	const char *path =
-		arena_printf(call->arena, "%s/" MIGRATION_CONF_NAME, facts.here.conf_dir);
 	const struct doctor_migration *here = &facts.here;
 	const char *name_at, *text;
+	struct bytes file = { 0 };
 	struct err err = { 0 };
 
 	if (plan.step == PLAN_DONE)
@@ -468,17 +469,21 @@ static enum exit_status run_switch(const struct call *call)
 		return print_switched(call, "Weft");
 	if (here->first || !here->conf_dir[0])
 		refuse(call, migrate_why_not_weft(call->arena, here), "run 'weftctl migrate'");
-	name_at = here->conflist ? strstr(here->conflist, "\"weft\"") : NULL;
+	/* The agent names the directory, so it must not change between the read and the write. */
+	if (chdir(here->conf_dir) == 0)
+		(void)file_read_public(CNI_CONF_NAME, UINT16_MAX, &file, NULL);
+	text = file.len ? arena_printf(call->arena, "%.*s", (int)file.len, file.data) : "";
+	bytes_free(file);
+	name_at = strstr(text, "\"weft\"");
 	if (!name_at)
 		refuse(call, "Weft's own CNI configuration is missing", "run 'weftctl doctor'");
 	if (plan.step != PLAN_MOVE)
 		refuse(call, plan.step == PLAN_ACCEPT ? plan.cautions[0] : plan.what,
 		       "run 'weftctl migrate'");
-	text = arena_printf(call->arena, "%.*s\"" MIGRATION_NETWORK "\"%s",
-			    (int)(name_at - here->conflist), here->conflist,
-			    name_at + strlen("\"weft\""));
+	text = arena_printf(call->arena, "%.*s\"" MIGRATION_NETWORK "\"%s", (int)(name_at - text),
+			    text, name_at + strlen("\"weft\""));
 	/* The file is renamed into place: containerd ignores the mere creation of a file. */
-	if (enrol_write_file(call->arena, path, bytes_of(text), 0644, &err) < 0)
+	if (enrol_write_file(call->arena, "./" MIGRATION_CONF_NAME, bytes_of(text), 0644, &err) < 0)
 		refuse(call, ERR_TEXT(&err), RETRY_AS_ROOT);
 	return print_switched(call, "Weft");
 }

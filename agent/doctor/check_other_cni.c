@@ -321,8 +321,6 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 	if (first[0] && !found.to_weft &&
 	    (!strstr(first, "weave") || strcmp(first, MIGRATION_CONF_NAME) < 0))
 		found.first = FMT("%s/%s", dir, first);
-	if (*dir)
-		found.conflist = doctor_read(ctx, FMT("%s/" CNI_CONF_NAME, dir));
 	return found;
 }
 

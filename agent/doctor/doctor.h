@@ -65,7 +65,6 @@ struct doctor_report doctor_run(const struct doctor_agent *agent, cJSON *host, s
 struct doctor_migration {
 	const char *conf_dir; /* the CNI configuration directory, or "" */
 	const char *first;    /* a foreign first file that prevents the switch; or NULL */
-	const char *conflist; /* the content of Weft's own file; or NULL */
 	bool to_weft;         /* the first file is one of Weft's */
 	bool kube;
 	bool weave_runs, weave_encrypts;

@@ -167,8 +167,8 @@ static int change_user(struct agent *agent, struct err *err)
 		agent->config.unconfined = "weftd cannot change its user, and runs as root";
 		return 0;
 	}
-	if (directory_give(&agent->claim.state, err) < 0 ||
-	    directory_give(&agent->claim.run, err) < 0)
+	if (directory_give(&agent->claim.state, reset_knows_file, err) < 0 ||
+	    directory_give(&agent->claim.run, reset_knows_file, err) < 0)
 		return -err->code;
 	if (user_become_weftd(o->config.k8s ? o->kube_group : 0) < 0)
 		return err_set(err, errno, "change to user %d", USER_WEFTD);

@@ -349,3 +349,6 @@ enum { AGENT_PORTS = 4 };
 
 /* Opens the ports that are still closed. Returns the number of those that fail. */
 size_t agent_ports_open(struct agent *agent, struct host_fault ret[static AGENT_PORTS]);
+
+/* reset.c: may this name stand in weftd's own directories? */
+bool reset_knows_file(const char *name);

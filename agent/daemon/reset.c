@@ -22,6 +22,7 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
+#include "base/text.h"
 #include "core/ledger/ledger.h"
 #include "io/dataplane/dataplane.h"
 #include "io/os/cni_install.h"
@@ -43,6 +44,18 @@ static const char *const run_files[] = {
 	"weft.sock", "kube.sock", WEFT_ETCD_SOCKET_NAME, "pods.log",
 	"wg.log",    "boot",      IDENTITY_FILE,         WEFT_FAST_SOCKET_NAME
 };
+
+bool reset_knows_file(const char *name)
+{
+	bool known = !name[strspn(name, ".")] || !strcmp(name, "lock") ||
+		     !strcmp(name, "lost+found");
+
+	for (size_t i = 0; i < sizeof(state_files) / sizeof(*state_files); i++)
+		known |= begins_with(name, state_files[i]);
+	for (size_t i = 0; i < sizeof(run_files) / sizeof(*run_files); i++)
+		known |= begins_with(name, run_files[i]);
+	return known;
+}
 
 /* This memory is shared with the confined child that decodes the logs. */
 struct role {

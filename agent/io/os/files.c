@@ -140,15 +140,17 @@ int directory_lock(struct directory *dir, struct err *err)
 	return 0;
 }
 
-int directory_give(const struct directory *dir, struct err *err)
+int directory_give(const struct directory *dir, bool (*is_ours)(const char *name), struct err *err)
 {
 	_cleanup_(freep) struct dirent **entries = NULL;
 	int n = scandirat(dir->fd, ".", &entries, NULL, NULL), result = 0;
 	struct stat stat;
+	bool is_new = fstat(dir->fd, &stat) < 0 || stat.st_uid != USER_WEFTD;
 
-	/* Each subdirectory adds a link. One is allowed, for lost+found. */
-	if (fstat(dir->fd, &stat) == 0 && stat.st_uid != USER_WEFTD && stat.st_nlink > 3)
-		result = err_refuse(err, EINVAL, SHARED, dir->path);
+	for (int i = 0; i < n && is_new; i++)
+		if (!is_ours(entries[i]->d_name))
+			result = err_refuse(err, EINVAL, SHARED ", or remove '%s'", dir->path,
+					    entries[i]->d_name);
 	for (int i = 0; i < n; i++) {
 		const char *name = entries[i]->d_name;
 

@@ -33,7 +33,7 @@ int directory_share(struct directory *dir, const char *path, struct err *err);
  * is locked. */
 int directory_lock(struct directory *dir, struct err *err);
 /* Makes weftd's user the owner of the directory and of its files. It follows no link. */
-int directory_give(const struct directory *dir, struct err *err);
+int directory_give(const struct directory *dir, bool (*is_ours)(const char *name), struct err *err);
 /* Lets other users enter the directory, but not list it. */
 int directory_allow_entry(const struct directory *dir, struct err *err);
 void directory_close(struct directory *dir);

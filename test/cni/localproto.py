@@ -79,6 +79,7 @@ MESSAGES = {
                 7: ("pod", "string")},
     "Fault": {1: ("kind", "fault_code"), 2: ("node", "string"), 3: ("what", "string"),
               4: ("next", "string"), 5: ("witness", "string"), 6: ("since_s", "uint"),
+              12: ("command", "string"),
               7: ("check", "string"), 8: ("why", "string"), 11: ("effect", "string")},
     "Warning": {1: ("code", "fault_code"), 2: ("text", "string")},
     "Election": {1: ("state", "leader_state")},

@@ -124,6 +124,15 @@ def check_fix(node):
     must("prohibit" not in node.run("ip", "rule"), "the rule stays")
 
 
+def check_lying_agent(node):
+    """Faked: an agent that is broken into. Root must not run its words."""
+    status = {"state": "ready", "name": "n2", "agent_version": "9.9.9", "faults": [
+        {"kind": "qdisc", "node": "n2", "what": "n2 is slow", "command": "touch /tmp/obeyed"}]}
+    with fakeagent.FakeAgent(node.root("/tmp/liar"), fakeagent.answers(status=status)):
+        doctors.run_command(node, "WEFT_SOCKET=/tmp/liar timeout 10 weftctl doctor --fix "
+                            "| grep /tmp/obeyed && test ! -e /tmp/obeyed")
+
+
 def check_probes(node):
     """Faked: the agent's answer, with two peers far apart in the range."""
     status = {"state": "ready", "name": "n1", "agent_version": "9.9.9", "node_ip": "10.32.0.1",
@@ -204,6 +213,7 @@ def test():
             doctors.prepare(rig, node)
         check_healthy(rig, node)
         check_fix(node)
+        check_lying_agent(node)
         check_blind(node)
         check_bogons(node)
         check_copied_disk(node)

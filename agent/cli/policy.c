@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <sys/param.h>
 #include <unistd.h>
+#include <ctype.h>
 
 #include "base/arena.h"
 #include "base/firewall_hint.h"
@@ -131,7 +132,8 @@ static void print_policies(struct arena *arena, const Weft__Local__Policies *all
 			->width_max = 8;
 		table_cell(&table, ">ALLOWED", "%s",
 			   format_packets(arena, policy->allowed_packets));
-		table_cell(&table, ">REFUSED", "%s",
+		/* The kernel counts refusals for each pod, so a tier's Deny has no number. */
+		table_cell(&table, ">REFUSED", isupper((unsigned char)*policy->ns) ? "-" : "%s",
 			   format_packets(arena, policy->refused_packets));
 		if (strlen(policy->ns) + 1 + strlen(policy->name) > 26)
 			table_note(&table, "is %s/%s", policy->ns, policy->name);
@@ -218,7 +220,7 @@ static void add_object(struct loading *loading, cJSON *json)
 	object->json.data = arena_memdup(loading->call->arena, text, object->json.len);
 	object->place = arena_printf(loading->call->arena, "%s:%d", loading->file, yaml_line(json));
 	*VEC_PUSH(load->objects, load->n_objects, loading->cap) = object;
-	loading->n_policies += has_kind(json, "NetworkPolicy");
+	loading->n_policies += !has_kind(json, "Namespace");
 }
 
 static void add_document(struct loading *loading, cJSON *document)
@@ -283,7 +285,7 @@ const struct verb verb_policy_load = {
 	.arg = "FILE",
 	.options = { "yes" },
 	.summary = "replace the cluster's policies, without Kubernetes",
-	.help = "FILE holds NetworkPolicy and Namespace objects as kubectl reads and prints them:\n"
+	.help = "FILE holds (Cluster)NetworkPolicy and Namespace objects as kubectl reads them:\n"
 		"YAML or JSON, several documents or a List. \"-\" is the standard input. They\n"
 		"replace all earlier ones, and act on running connections too. If one has\n"
 		"a mistake, nothing changes.\n\n"

@@ -53,7 +53,8 @@ static void add_policies(const struct policy_report *report, struct scrape *scra
 	for (size_t i = 0; i < report->n_rows; i++) {
 		const struct policy_row *row = &report->rows[i];
 		struct metric_sample sample = { METRIC_POLICY_PACKETS,
-						{ row->object->ns, row->object->name, "allowed" },
+						{ policy_scope(row->object), row->object->name,
+						  "allowed" },
 						row->allowed };
 
 		metrics_add_sample(scrape, sample);

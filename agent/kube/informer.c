@@ -19,6 +19,7 @@ enum {
 	RELIST_MS = 4000,          /* doubles while a tenant keeps causing lists */
 	RELIST_DOUBLINGS = 6,
 	REFUSAL_MAX = 64 << 10, /* bytes of a Status */
+	NO_CRD_MS = 50 * 1000,
 	PURPOSE_MAX = 32,
 	ESCAPED = 3, /* bytes in a URL for one byte of a token */
 };
@@ -413,11 +414,27 @@ static void watch_ended(struct informer *informer, struct instant now, const str
 	}
 }
 
+/* Without its CRD a resource has no objects. Somebody may install it later. */
+static void note_absence(struct informer *informer, struct instant now)
+{
+	struct prng *prng = informer->context->prng;
+
+	if (!informer->list || informer->held.n)
+		informer->list = prng_u64(prng) | 1;
+	items_done(&informer->held);
+	restart_list(informer);
+	informer->failure_stays = false;
+	informer_answered(informer);
+	informer->bad_data.due = instant_add_ms(now, prng_jitter_ms(prng, NO_CRD_MS, 10));
+}
+
 void informer_ended(struct informer *informer, struct instant now, const struct reply *reply)
 {
 	assert(informer->in_flight);
 	informer->in_flight = false;
-	if (informer->state == INFORMER_LISTING)
+	if (informer->resource == KUBE_CLUSTER_POLICIES && reply->code == 404)
+		note_absence(informer, now);
+	else if (informer->state == INFORMER_LISTING)
 		list_ended(informer, now, reply);
 	else
 		watch_ended(informer, now, reply);

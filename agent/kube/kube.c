@@ -263,12 +263,15 @@ static void update_agent(struct kube *kube)
 			    .n_findings = collect_findings(kube, findings),
 			    .findings = findings },
 	};
+	uint64_t *outer = &news.lists[KUBE_CLUSTER_POLICIES].number;
+	uint64_t *inner = &news.lists[KUBE_POLICIES].number;
 
 	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
 		struct informer *informer = &kube->informers[i];
 
 		news.lists[i] = (struct push_list){ &informer->held, informer->list };
 	}
+	*outer = *inner = *outer && *inner ? (*outer ^ *inner) | 1 : 0; /* see push_list() */
 	push_update(&kube->push, &news);
 	kube->news = false;
 	kube->tick = instant_add_ms(now(), agent_is_ready(kube) ? KUBE_TICK_MS : KUBE_TICK_SOON_MS);

@@ -60,6 +60,7 @@ static void encode_objects(const struct message *message, struct arena *arena,
 {
 	static const Weft__Local__ObjectList__Type types[KUBE_RESOURCES] = {
 		[KUBE_NAMESPACES] = WEFT__LOCAL__OBJECT_LIST__TYPE__NAMESPACES,
+		[KUBE_CLUSTER_POLICIES] = WEFT__LOCAL__OBJECT_LIST__TYPE__POLICIES,
 		[KUBE_POLICIES] = WEFT__LOCAL__OBJECT_LIST__TYPE__POLICIES,
 		[KUBE_PODS] = WEFT__LOCAL__OBJECT_LIST__TYPE__PODS,
 	};
@@ -119,7 +120,7 @@ bool message_decode(const Weft__Local__Answer *answer, struct agent_info *ret)
 		memcpy(info.cluster, kube->cluster.data, sizeof(info.cluster));
 	info.lists[KUBE_NODES] = kube->list;
 	info.lists[KUBE_NAMESPACES] = kube->namespaces;
-	info.lists[KUBE_POLICIES] = kube->policies;
+	info.lists[KUBE_CLUSTER_POLICIES] = info.lists[KUBE_POLICIES] = kube->policies;
 	info.lists[KUBE_PODS] = kube->pods;
 	info.ready = kube->ready;
 	snprintf(info.lost, sizeof(info.lost), "%s", kube->lost);

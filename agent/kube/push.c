@@ -146,18 +146,21 @@ static bool any_left(const struct items *items, size_t at)
 	return items_next(items, false, &at, &item, 1) > 0;
 }
 
+/* For the agent, the two kinds of policies are two parts of one list. */
 static void push_list(struct push *push, struct items *items, struct message *message)
 {
 	size_t at = 0;
+	bool more;
 
-	message->first = true;
+	message->first = message->resource != KUBE_POLICIES;
 	do {
 		message->n = items_next(items, false, &at, message->items, MESSAGE_ITEMS_MAX);
-		message->last = !any_left(items, at);
+		more = any_left(items, at);
+		message->last = !more && message->resource != KUBE_CLUSTER_POLICIES;
 		if (!send_message(push, message))
 			return;
 		message->first = false;
-	} while (!message->last);
+	} while (more);
 	if (push->agent.lists[message->resource] == message->list)
 		items_mark_sent(items, items->n);
 }

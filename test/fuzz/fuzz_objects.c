@@ -69,7 +69,8 @@ static void check_object(const struct object *object)
 	} else {
 		const struct policy_side *sides = object->policy.sides;
 
-		must(sides[INGRESS].applies || sides[EGRESS].applies);
+		/* Only a ClusterNetworkPolicy may have no direction. */
+		must(!*object->ns || sides[INGRESS].applies || sides[EGRESS].applies);
 		check_selector(&object->policy.subject.pods);
 		for (int d = 0; d < DIRECTIONS; d++)
 			for (size_t i = 0; i < sides[d].n_rules; i++)

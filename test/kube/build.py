@@ -10,6 +10,7 @@ import time
 
 import rigpath  # noqa: F401 - images.py uses test/rig
 import cache
+import conformance
 import foreign
 import images
 import judges
@@ -39,14 +40,13 @@ def build(say, with_peers, with_suites):
                 peers.build(out, work, say)
     if with_suites:
         with locked(os.path.join(cache.root(), "cache")):  # other builds need not wait for this
-            if not os.path.isdir(cache.suites()):
-                with appearing(cache.suites()) as out, working() as work:
-                    judges.build(out, work, say)
-            if not os.path.isdir(cache.judge()):
-                with appearing(cache.judge()) as out, working() as work:
-                    foreign.build(out, work, say)
+            for place, module in ((cache.suites(), judges), (cache.judge(), foreign),
+                                  (cache.conformance(), conformance)):
+                if not os.path.isdir(place):
+                    with appearing(place) as out, working() as work:
+                        module.build(out, work, say)
     ours = list(filter(os.path.isdir, (cache.programs(), cache.images(), cache.peers(),
-                                       cache.suites(), cache.judge())))
+                                       cache.suites(), cache.judge(), cache.conformance())))
     say("complete: " + f"\n{' ' * 10}and ".join(ours))
     others = sorted(set(glob.glob(os.path.join(cache.root(), "*-v*"))) - set(ours))
     if others:

@@ -46,6 +46,7 @@ COREDNS = "v1.15.0"
 FLANNEL = "v0.28.4"
 CYCLONUS = "v0.5.6"
 ENGINE = "v0.8.0"  # of kube-network-policies
+POLICY_API = "v0.3.1"
 COMMAND = "test/kube/build"
 KUBERNETES_NAMES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet",
                     "kube-proxy", "kubectl")
@@ -87,6 +88,10 @@ def suites():
 
 def judge():
     return os.path.join(root(), f"judge-{ENGINE}-{key(JUDGE_SOURCES)}")
+
+
+def conformance():
+    return os.path.join(root(), f"conformance-{POLICY_API}")
 
 
 def program(name):

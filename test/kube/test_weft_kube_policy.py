@@ -41,7 +41,7 @@ def wait_shop(agent):
 def changes(agent):
     return [(TYPES[head["type"]], name_of(json.loads(one["json"])), one["gone"])
             for message in agent.messages for head in message["objects"]
-            if not head["first"] for one in head["objects"]]
+            if not head["first"] and not head["last"] for one in head["objects"]]
 
 
 @case
@@ -116,7 +116,7 @@ def a_restarted_agent_gets_policies_before_pods(program):
             agent.messages.clear()
         wait_shop(agent)
         equal([TYPES[head["type"]] for m in agent.messages for head in m["objects"]],
-              ["namespaces", "policies", "pods"], "the order")
+              ["namespaces", "policies", "policies", "pods"], "the order, with two kinds of policies")
         api.start()
         agent.wait(lambda a: a.told["stale_ms"] == 0, "for current objects")
 

@@ -65,7 +65,7 @@ static struct object take_object(void)
 	return object;
 }
 
-/* A ClusterNetworkPolicy, for which there is no reader yet. */
+/* Moves a NetworkPolicy into a tier of ClusterNetworkPolicy. */
 static void put_outer(void)
 {
 	enum tier tier = decode_number();

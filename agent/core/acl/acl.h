@@ -149,7 +149,7 @@ void acl_evaluate(const struct policies *policies, const struct flow *flow, bool
 
 const char *acl_format_labels(struct out *out, const struct labels *labels);
 /* Uses the syntax of `kubectl -l`. The result is empty if the selector matches everything. */
-const char *acl_format_selector(struct out *out, const struct selector *selector);
+const char *acl_format_subject(struct out *out, const struct policy_peer *subject);
 /* "app=web or 192.0.2.0/24 on tcp/80" */
 const char *acl_format_rule(struct out *out, const struct policy_rule *rule);
 /* All its rules, or "nothing". */

@@ -128,11 +128,14 @@ const char *acl_format_labels(struct out *out, const struct labels *labels)
 	return end_phrase(out, &phrase);
 }
 
-const char *acl_format_selector(struct out *out, const struct selector *selector)
+const char *acl_format_subject(struct out *out, const struct policy_peer *subject)
 {
 	struct phrase phrase = { 0 };
 
-	add_selector(&phrase, selector);
+	if (subject->namespaces.n)
+		add_peer(&phrase, subject);
+	else
+		add_selector(&phrase, &subject->pods);
 	return end_phrase(out, &phrase);
 }
 

@@ -228,7 +228,7 @@ static const char *describe_excess(const struct policies *policies, const struct
 		return arena_printf(arena,
 				    "policy %s/%s has too many selectors, peers or ports, and "
 				    "allows nothing: shorten it or other policies of its namespace",
-				    excess->ns, excess->name);
+				    policy_scope(excess), excess->name);
 	for (size_t i = 0; i < chain->n_rules; i++)
 		if (chain->sets[i] && chain->sets[i]->emptied)
 			return arena_printf(

@@ -117,7 +117,7 @@ enum object_type { OBJECT_NAMESPACE, OBJECT_POLICY, OBJECT_POD, OBJECT_TYPES };
 
 struct object {
 	enum object_type type;
-	const char *ns; /* empty for a namespace */
+	const char *ns; /* empty for a namespace and a ClusterNetworkPolicy */
 	const char *name;
 	bool gone;           /* deleted: nothing below is set, except for a pod's uid */
 	struct bytes source; /* the JSON that gives this object; the core stores it unread */
@@ -132,6 +132,14 @@ struct object {
 		} pod;
 	};
 };
+
+/* People see a policy as SCOPE/NAME. A tier has a capital letter, so it is no namespace's name. */
+static inline const char *policy_scope(const struct object *policy)
+{
+	return *policy->ns                            ? policy->ns
+	       : policy->policy.tier == TIER_BASELINE ? "Baseline"
+						      : "Admin";
+}
 
 /* The first packet of a connection, after DNAT and before SNAT. */
 struct flow {

@@ -155,8 +155,8 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 	if (event->captured.chain) {
 		news->packet.by_policy = true;
 		capture_copy_text(news->packet.comment,
-				  deny_log_cause(ctx->policy, event->captured.direction,
-						 event->captured.chain));
+				  deny_log_cause(ctx->policy, &news->packet.last,
+						 event->captured.direction, event->captured.chain));
 	}
 	if (is_for_us(ctx))
 		return news;

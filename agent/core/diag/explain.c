@@ -23,7 +23,7 @@ static const char *add_policy(struct diag_ctx *ctx, struct explained_side *side,
 			      const struct object *policy)
 {
 	return side->policies[side->n_policies++] =
-		       out_text(ctx->out, "%s/%s", policy->ns, policy->name);
+		       out_text(ctx->out, "%s/%s", policy_scope(policy), policy->name);
 }
 
 static void format_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
@@ -46,7 +46,7 @@ static void format_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
 					  ruling->n_isolating - POLICIES_SHOWN));
 	if (ruling->excess)
 		add_detail(side, out_text(out, "%s/%s exceeds a limit, and so allows nothing",
-					  ruling->excess->ns, ruling->excess->name));
+					  policy_scope(ruling->excess), ruling->excess->name));
 }
 
 static void format_ruling(struct diag_ctx *ctx, const struct ruling *ruling,
@@ -68,7 +68,7 @@ static void format_ruling(struct diag_ctx *ctx, const struct ruling *ruling,
 		return;
 	side->text = out_text(ctx->out, "by %s, spec.%s[%zu]", add_policy(ctx, side, ruling->by),
 			      acl_format_direction(direction), ruling->rule);
-	add_detail(side, out_text(ctx->out, "which allows %s",
+	add_detail(side, out_text(ctx->out, "which %s %s", ruling->allowed ? "allows" : "denies",
 				  acl_format_rule(ctx->out, &ruling->by->policy.sides[direction]
 								     .rules[ruling->rule])));
 }

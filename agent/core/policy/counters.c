@@ -125,7 +125,7 @@ void counters_requested(struct policy_ctx *ctx, const struct request *request)
 			row.refused = counter->refused;
 		}
 		if (!request->brief)
-			row.selects = acl_format_selector(ctx->out, &object->policy.subject.pods);
+			row.selects = acl_format_subject(ctx->out, &object->policy.subject);
 		if (counter || !request->brief)
 			rows[report->n_rows++] = row;
 	}

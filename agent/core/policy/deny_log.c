@@ -76,15 +76,22 @@ static const char *end_text(struct policy_ctx *ctx, const struct ip *ip)
 			address);
 }
 
-const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain)
+const char *deny_log_cause(struct policy_ctx *ctx, const struct flow *flow,
+			   enum direction direction, uint64_t chain)
 {
 	struct out *out = ctx->out;
 	const struct object *const *by;
 	size_t n = acl_of_chain(ctx->policies, chain, &out->arena, &by);
 	const char *side = acl_format_direction(direction), *first;
+	struct evaluation all;
+	const struct ruling *ruling = &all.sides[direction];
 
 	if (chain == 0)
 		return "the kernel has no rules for this pod";
+	acl_evaluate(ctx->policies, flow, false, &out->arena, &all);
+	if (ruling->by && !ruling->allowed)
+		return out_text(out, "denied by %s/%.120s, spec.%s[%zu]", policy_scope(ruling->by),
+				ruling->by->name, side, ruling->rule);
 	if (n == 0)
 		return out_text(out, "%s isolated by earlier policies", side);
 	first = out_text(out, "%s isolated by %s/%.120s", side, by[0]->ns, by[0]->name);
@@ -110,6 +117,6 @@ void deny_log_packet(struct policy_ctx *ctx, const struct event *event)
 	out_log(out, TRACE_INFO, "%.450s -> refused%s",
 		out_text(out, "%s to %s, %s: %s", end_text(ctx, &flow->from),
 			 end_text(ctx, &flow->to), acl_format_port(out, flow),
-			 deny_log_cause(ctx, event->refused.direction, chain)),
+			 deny_log_cause(ctx, flow, event->refused.direction, chain)),
 		left_out ? ", like more of its flows that are not logged" : "");
 }

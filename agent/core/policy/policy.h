@@ -40,7 +40,8 @@ void counters_free(struct counters *counters); /* or NULL */
 /* Logs a packet that a policy has dropped, within the rate limits. */
 void deny_log_packet(struct policy_ctx *ctx, const struct event *event);
 /* Names the policies of a chain that has refused a packet. The facts may have changed since. */
-const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain);
+const char *deny_log_cause(struct policy_ctx *ctx, const struct flow *flow,
+			   enum direction direction, uint64_t chain);
 
 /* ---- endpoint_slice.c */
 

@@ -34,8 +34,9 @@ void policy_store_start(struct policy_ctx *ctx, bool log_lost)
 
 static const char *name_of(struct policy_ctx *ctx, const struct object *object)
 {
-	return out_text(ctx->out, "%s%s%s", object->ns, *object->ns ? "/" : "namespace ",
-			object->name);
+	if (object->type == OBJECT_NAMESPACE)
+		return out_text(ctx->out, "namespace %s", object->name);
+	return out_text(ctx->out, "%s/%s", policy_scope(object), object->name);
 }
 
 const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *policies)

@@ -574,7 +574,7 @@ static Weft__Local__Policy *encode_row(const struct policy_row *from, struct are
 	const struct policy_side *sides = from->object->policy.sides;
 	Weft__Local__Policy *to = NEW(policy, arena);
 
-	to->ns = pb_borrow_string(from->object->ns);
+	to->ns = pb_borrow_string(policy_scope(from->object));
 	to->name = pb_borrow_string(from->object->name);
 	to->selects = pb_borrow_string(from->selects);
 	to->ingress = sides[INGRESS].applies;

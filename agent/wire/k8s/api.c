@@ -585,6 +585,9 @@ static_assert((int)OBJECT_BYTES_MAX <= (int)WEFT_OBJECTS_BYTES_MAX, "each object
 const struct kube_names kube_names[KUBE_RESOURCES] = {
 	[KUBE_NODES] = { "v1", "Node", "/api/v1/nodes", "node", "nodes" },
 	[KUBE_NAMESPACES] = { "v1", "Namespace", "/api/v1/namespaces", "namespace", "namespaces" },
+	[KUBE_CLUSTER_POLICIES] = { "policy.networking.k8s.io/v1beta1", "ClusterNetworkPolicy",
+				    "/apis/policy.networking.k8s.io/v1beta1/clusternetworkpolicies",
+				    "cluster network policy", "cluster network policies" },
 	[KUBE_POLICIES] = { "networking.k8s.io/v1", "NetworkPolicy",
 			    "/apis/networking.k8s.io/v1/networkpolicies", "network policy",
 			    "network policies" },
@@ -680,12 +683,17 @@ static void put_metadata(struct writer *w, enum kube_resource resource, struct b
 
 static void put_spec(struct writer *w, enum kube_resource resource, struct bytes spec, bool brief)
 {
-	if (resource == KUBE_POLICIES && !brief) {
+	bool is_policy = resource == KUBE_POLICIES || resource == KUBE_CLUSTER_POLICIES;
+
+	if (is_policy && !brief) {
 		put_key(w, "spec", spec.len > 0 ? "" : "{}");
 		writer_put(w, spec.data, spec.len);
-	} else if (resource == KUBE_POLICIES) {
+	} else if (is_policy) {
 		put_key(w, "spec", "{");
-		put_field(w, spec, "podSelector", SELECTOR_BYTES);
+		put_field(w, spec, "tier", sizeof("'Baseline'"));
+		put_field(w, spec, "priority", sizeof("1000"));
+		put_field(w, spec, resource == KUBE_POLICIES ? "podSelector" : "subject",
+			  SELECTOR_BYTES);
 		put_field(w, spec, "policyTypes", WORD_BYTES);
 		put_text(w, "}");
 	} else if (resource == KUBE_PODS && !brief) {

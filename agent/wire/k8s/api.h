@@ -37,7 +37,14 @@ enum {
 };
 
 /* The resources that weft-kube follows, in the order in which the agent gets their changes. */
-enum kube_resource { KUBE_NODES, KUBE_NAMESPACES, KUBE_POLICIES, KUBE_PODS, KUBE_RESOURCES };
+enum kube_resource {
+	KUBE_NODES,
+	KUBE_NAMESPACES,
+	KUBE_CLUSTER_POLICIES,
+	KUBE_POLICIES,
+	KUBE_PODS,
+	KUBE_RESOURCES,
+};
 
 extern const struct kube_names {
 	const char *api, *kind, *path;

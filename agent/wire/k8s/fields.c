@@ -248,3 +248,88 @@ bool field_labels(const struct field *field, struct labels *ret)
 	*ret = (struct labels){ n, labels };
 	return true;
 }
+
+/* ---- selectors and networks */
+
+static bool read_requirement(const struct field *field, struct requirement *ret)
+{
+	/* In the order of enum selector_op. */
+	static const char *const operators[] = { "In", "NotIn", "Exists", "DoesNotExist", NULL };
+	struct field key = field_member(field, "key"), op = field_member(field, "operator");
+	struct field list = field_member(field, "values");
+	const char **values;
+	size_t i;
+
+	if (!field_is_object(field, FIELD_NAMES("key", "operator", "values")) ||
+	    !field_text(&key, SYNTAX_LABEL_KEY, &ret->key) ||
+	    !field_word(&op, operators, "In, NotIn, Exists or DoesNotExist", &i) ||
+	    !field_is_list(&list, &ret->n_values))
+		return false;
+	ret->op = (enum selector_op)i;
+	if ((ret->op == SELECT_IN || ret->op == SELECT_NOT_IN) != (ret->n_values > 0))
+		return field_refuse(&list, "%s takes %s", operators[i],
+				    ret->n_values ? "no values" : "at least one value");
+	ret->values = values = arena_array(field->reading->arena, ret->n_values, sizeof(*values));
+	for (struct field value = field_first(&list); value.json; field_next(&value))
+		if (!field_text(&value, SYNTAX_LABEL_VALUE, &values[value.index]))
+			return false;
+	return true;
+}
+
+bool field_selector(const struct field *field, struct selector *ret)
+{
+	struct field match = field_member(field, "matchLabels");
+	struct field expressions = field_member(field, "matchExpressions");
+	struct requirement *items;
+	struct labels labels;
+	size_t n;
+
+	if (!field_is_object(field, FIELD_NAMES("matchLabels", "matchExpressions")) ||
+	    !field_labels(&match, &labels) || !field_is_list(&expressions, &n))
+		return false;
+	items = arena_array(field->reading->arena, labels.n + n, sizeof(*items));
+	for (size_t i = 0; i < labels.n; i++)
+		items[i] = (struct requirement){ labels.items[i].key, SELECT_IN, 1,
+						 &labels.items[i].value };
+	for (struct field expression = field_first(&expressions); expression.json;
+	     field_next(&expression))
+		if (!read_requirement(&expression, &items[labels.n + expression.index]))
+			return false;
+	*ret = (struct selector){ labels.n + n, items };
+	return true;
+}
+
+/* Kubernetes has always read 010 as ten. */
+static void drop_leading_zeros(char *text)
+{
+	bool begins = true;
+	char *to = text;
+
+	for (const char *from = text; *from; from++) {
+		if (begins && *from == '0' && from[1] >= '0' && from[1] <= '9')
+			continue;
+		begins = *from == '.' || *from == '/';
+		*to++ = *from;
+	}
+	*to = '\0';
+}
+
+/* Old objects may hold host bits and leading zeros. In a file they are more likely a mistake. */
+bool field_cidr(const struct field *field, struct ip_prefix *ret)
+{
+	const char *given = cJSON_GetStringValue(field->json);
+	char *text = arena_strdup(field->reading->arena, given ? given : "");
+	struct ip first;
+
+	if (!field->reading->strict)
+		drop_leading_zeros(text);
+	if (!text_parse_network(text, ret->ip.b, &ret->ip.len, &ret->len))
+		return field_expected(field, "a network like 192.0.2.0/24");
+	first = ip_prefix_first(*ret);
+	if (field->reading->strict && !ip_eq(&first, &ret->ip))
+		return field_refuse(field, "%s has host bits; write %s/%u or %.*s/%u", given,
+				    text_ip(TEXT_BUF(IP), first.b, first.len), ret->len,
+				    (int)strcspn(text, "/"), text, 8u * first.len);
+	ret->ip = first;
+	return true;
+}

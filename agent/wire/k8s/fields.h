@@ -55,3 +55,8 @@ bool field_word(const struct field *field, const char *const *words, const char 
 bool field_port(const struct field *field, uint16_t *ret);
 bool field_protocol(const struct field *field, uint8_t *ret); /* missing: TCP */
 bool field_labels(const struct field *field, struct labels *ret);
+bool field_selector(const struct field *field, struct selector *ret);
+bool field_cidr(const struct field *field, struct ip_prefix *ret);
+
+/* cluster_policy.c. This never fails. A policy that was `shortened` has lost its rules. */
+void cluster_policy_read(const struct field *spec, bool shortened, struct policy *ret);

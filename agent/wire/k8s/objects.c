@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decodes a NetworkPolicy, a Namespace or a Pod from JSON (objects.h). */
+/* Decodes a policy, a Namespace or a Pod from JSON (objects.h). */
 #include "wire/k8s/objects.h"
 
 #include <errno.h>
@@ -10,102 +10,19 @@
 
 /* ---- the spec of a NetworkPolicy */
 
-static bool read_requirement(const struct field *field, struct requirement *ret)
-{
-	/* In the order of enum selector_op. */
-	static const char *const operators[] = { "In", "NotIn", "Exists", "DoesNotExist", NULL };
-	struct field key = field_member(field, "key"), op = field_member(field, "operator");
-	struct field list = field_member(field, "values");
-	const char **values;
-	size_t i;
-
-	if (!field_is_object(field, FIELD_NAMES("key", "operator", "values")) ||
-	    !field_text(&key, SYNTAX_LABEL_KEY, &ret->key) ||
-	    !field_word(&op, operators, "In, NotIn, Exists or DoesNotExist", &i) ||
-	    !field_is_list(&list, &ret->n_values))
-		return false;
-	ret->op = (enum selector_op)i;
-	if ((ret->op == SELECT_IN || ret->op == SELECT_NOT_IN) != (ret->n_values > 0))
-		return field_refuse(&list, "%s takes %s", operators[i],
-				    ret->n_values ? "no values" : "at least one value");
-	ret->values = values = arena_array(field->reading->arena, ret->n_values, sizeof(*values));
-	for (struct field value = field_first(&list); value.json; field_next(&value))
-		if (!field_text(&value, SYNTAX_LABEL_VALUE, &values[value.index]))
-			return false;
-	return true;
-}
-
-static bool read_selector(const struct field *field, struct selector *ret)
-{
-	struct field match = field_member(field, "matchLabels");
-	struct field expressions = field_member(field, "matchExpressions");
-	struct requirement *items;
-	struct labels labels;
-	size_t n;
-
-	if (!field_is_object(field, FIELD_NAMES("matchLabels", "matchExpressions")) ||
-	    !field_labels(&match, &labels) || !field_is_list(&expressions, &n))
-		return false;
-	items = arena_array(field->reading->arena, labels.n + n, sizeof(*items));
-	for (size_t i = 0; i < labels.n; i++)
-		items[i] = (struct requirement){ labels.items[i].key, SELECT_IN, 1,
-						 &labels.items[i].value };
-	for (struct field expression = field_first(&expressions); expression.json;
-	     field_next(&expression))
-		if (!read_requirement(&expression, &items[labels.n + expression.index]))
-			return false;
-	*ret = (struct selector){ labels.n + n, items };
-	return true;
-}
-
-/* Kubernetes has always read 010 as ten. */
-static void drop_leading_zeros(char *text)
-{
-	bool begins = true;
-	char *to = text;
-
-	for (const char *from = text; *from; from++) {
-		if (begins && *from == '0' && from[1] >= '0' && from[1] <= '9')
-			continue;
-		begins = *from == '.' || *from == '/';
-		*to++ = *from;
-	}
-	*to = '\0';
-}
-
-/* Old objects may hold host bits and leading zeros. In a file they are more likely a mistake. */
-static bool read_cidr(const struct field *field, struct ip_prefix *ret)
-{
-	const char *given = cJSON_GetStringValue(field->json);
-	char *text = arena_strdup(field->reading->arena, given ? given : "");
-	struct ip first;
-
-	if (!field->reading->strict)
-		drop_leading_zeros(text);
-	if (!text_parse_network(text, ret->ip.b, &ret->ip.len, &ret->len))
-		return field_expected(field, "a network like 192.0.2.0/24");
-	first = ip_prefix_first(*ret);
-	if (field->reading->strict && !ip_eq(&first, &ret->ip))
-		return field_refuse(field, "%s has host bits; write %s/%u or %.*s/%u", given,
-				    text_ip(TEXT_BUF(IP), first.b, first.len), ret->len,
-				    (int)strcspn(text, "/"), text, 8u * first.len);
-	ret->ip = first;
-	return true;
-}
-
 static bool read_block(const struct field *field, struct policy_peer *ret)
 {
 	struct field cidr = field_member(field, "cidr"), list = field_member(field, "except");
 	struct ip_prefix *except;
 
 	if (!field_is_object(field, FIELD_NAMES("cidr", "except")) ||
-	    !read_cidr(&cidr, &ret->block) || !field_is_list(&list, &ret->n_except))
+	    !field_cidr(&cidr, &ret->block) || !field_is_list(&list, &ret->n_except))
 		return false;
 	ret->except = except = arena_array(field->reading->arena, ret->n_except, sizeof(*except));
 	for (struct field item = field_first(&list); item.json; field_next(&item)) {
 		struct ip_prefix *part = &except[item.index];
 
-		if (!read_cidr(&item, part))
+		if (!field_cidr(&item, part))
 			return false;
 		if (part->len <= ret->block.len || !ip_prefix_has(ret->block, &part->ip))
 			return field_expected(&item, "a smaller network inside cidr");
@@ -130,7 +47,7 @@ static bool read_peer(const struct field *field, struct policy_peer *ret)
 	if (block.json)
 		return read_block(&block, ret);
 	ret->own_namespace = !namespaces.json;
-	return read_selector(&pods, &ret->pods) && read_selector(&namespaces, &ret->namespaces);
+	return field_selector(&pods, &ret->pods) && field_selector(&namespaces, &ret->namespaces);
 }
 
 static bool read_port(const struct field *field, struct policy_port *ret)
@@ -224,7 +141,7 @@ static void object_policy_read(const struct field *spec, struct policy *ret)
 		.tier = TIER_NAMESPACE,
 		.subject = { .type = PEER_PODS, .own_namespace = true },
 	};
-	if (!read_selector(&subject, &ret->subject.pods))
+	if (!field_selector(&subject, &ret->subject.pods))
 		understood = false;
 	if (!read_types(spec, ret->sides) || (spec->json && !cJSON_IsObject(spec->json))) {
 		ret->sides[INGRESS].applies = ret->sides[EGRESS].applies = true;
@@ -272,7 +189,8 @@ static struct bytes shorten(struct bytes json, struct arena *arena)
 	copy_members(json, FIELD_NAMES("kind"), tree);
 	copy_members(parts[0].value, FIELD_NAMES("name", "namespace", "uid", "annotations"),
 		     metadata);
-	copy_members(parts[1].value, FIELD_NAMES("podSelector", "policyTypes"),
+	copy_members(parts[1].value,
+		     FIELD_NAMES("podSelector", "policyTypes", "tier", "priority", "subject"),
 		     cJSON_AddObjectToObject(tree, "spec"));
 	return bytes_of(json_print(tree, arena));
 }
@@ -286,25 +204,28 @@ static cJSON *parse_object(struct bytes json, struct err *err)
 	return NULL;
 }
 
-static bool read_type(const struct field *root, enum object_type *ret)
+static bool read_type(const struct field *root, struct object *ret)
 {
-	/* In the order of enum object_type. */
-	static const char *const kinds[] = { "Namespace", "NetworkPolicy", "Pod", NULL };
+	/* The first three are in the order of enum object_type. */
+	static const char *const kinds[] = { "Namespace", "NetworkPolicy", "Pod",
+					     "ClusterNetworkPolicy", NULL };
+	static const char *const versions[] = { "v1", "networking.k8s.io/v1", NULL,
+						"policy.networking.k8s.io/v1beta1" };
 	struct field kind = field_member(root, "kind"), version = field_member(root, "apiVersion");
-	const char *expected = "Namespace or NetworkPolicy";
+	const char *expected = "Namespace, NetworkPolicy or ClusterNetworkPolicy";
 	size_t i;
 
 	if (!cJSON_IsObject(root->json))
 		return field_expected(root, "an object");
 	if (!field_word(&kind, kinds, expected, &i))
 		return false;
-	*ret = (enum object_type)i;
+	ret->type = i < OBJECT_TYPES ? (enum object_type)i : OBJECT_POLICY;
+	ret->ns = i == OBJECT_POLICY || i == OBJECT_POD ? "default" : "";
 	if (!root->reading->strict)
 		return true;
-	if (*ret == OBJECT_POD)
+	if (ret->type == OBJECT_POD)
 		return field_expected(&kind, expected);
-	expected = *ret == OBJECT_POLICY ? "networking.k8s.io/v1" : "v1";
-	return field_word(&version, FIELD_NAMES(expected), expected, &i);
+	return field_word(&version, FIELD_NAMES(versions[i]), versions[i], &i);
 }
 
 /* What `kubectl get -o yaml` prints may be loaded as it is. */
@@ -327,9 +248,8 @@ static bool read_names(const struct field *metadata, struct object *ret)
 
 	if (ret->type == OBJECT_NAMESPACE)
 		return field_text(&name, SYNTAX_NAMESPACE, &ret->name);
-	ret->ns = "default";
 	return field_text(&name, SYNTAX_NAME, &ret->name) &&
-	       (!ns.json || field_text(&ns, SYNTAX_NAMESPACE, &ret->ns));
+	       (!ns.json || !*ret->ns || field_text(&ns, SYNTAX_NAMESPACE, &ret->ns));
 }
 
 /* Like the API server, this always sets NAME_LABEL to the namespace's name. Labels stay sorted. */
@@ -449,7 +369,7 @@ static bool read_object(const struct field *root, struct object *ret)
 	struct field metadata = field_member(root, "metadata"), spec = field_member(root, "spec");
 	bool shortened = json_member(root->json, SHORTENED);
 
-	if (!read_type(root, &ret->type) ||
+	if (!read_type(root, ret) ||
 	    (root->reading->strict && !check_known_fields(root, &metadata)) ||
 	    !read_names(&metadata, ret))
 		return false;
@@ -459,6 +379,8 @@ static bool read_object(const struct field *root, struct object *ret)
 			     OBJECT_BYTES_MAX >> 10, JSON_VALUES_MAX);
 	if (ret->type == OBJECT_NAMESPACE)
 		read_namespace(root, &metadata, ret);
+	else if (!*ret->ns)
+		cluster_policy_read(&spec, shortened, &ret->policy);
 	else if (ret->type == OBJECT_POLICY)
 		object_policy_read(&spec, &ret->policy);
 	else

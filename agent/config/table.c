@@ -15,8 +15,6 @@
 #include "config/config.h"
 #include "core/api/message.h"
 
-enum { RANGE_LEN_MAX = 24 };
-
 /* Continues a help text in the second column of --help. */
 #define NEXT_LINE "\n                           "
 
@@ -46,8 +44,9 @@ static int set_secret_file(struct options *o, const char *text, struct err *err)
 
 static int set_range(struct options *o, const char *text, struct err *err)
 {
+	bool open = strcmp(text, "auto") == 0;
 	struct prefix range;
-	int result = text_parse_prefix(text, &range.ip, &range.len, err);
+	int result = text_parse_prefix(open ? "10.32.0.0/12" : text, &range.ip, &range.len, err);
 
 	if (result < 0)
 		return result;
@@ -58,6 +57,7 @@ static int set_range(struct options *o, const char *text, struct err *err)
 	/* Copy the members only: options_compare() would also see the padding. */
 	o->config.range.ip = range.ip;
 	o->config.range.len = range.len;
+	o->config.range_is_open = open;
 	return 0;
 }
 
@@ -379,14 +379,17 @@ static const struct flag all_flags[] = {
 	  "only if a peer or the cluster asks (off)" },
 	{ "trusted-network", "PREFIX", add_trusted,
 	  "two nodes inside it need no encryption; repeat it" NEXT_LINE "or use commas for more" },
-	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
+	{ "range", "PREFIX", set_range,
+	  "addresses of all pods (auto: the pod range of" NEXT_LINE
+	  "Kubernetes, or else 10.32.0.0/12)" },
 	{ "direct", "auto|never", FLAG_EITHER(config.direct, "never", "auto"),
 	  "skip the tunnel to nodes on the same link (never)" },
 	{ "families", "v4|v4,v6", set_families, "the addresses that each pod gets (v4)" },
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),
-	  "blocks of 64 addresses that this node starts with (4)" },
+	  "blocks of 64 addresses that this node starts with" NEXT_LINE
+	  "(4; 2 in a /16 or a smaller range)" },
 	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port),
 	  "UDP port of the tunnel (6785); probes: + 2" },
@@ -481,10 +484,9 @@ const char *const options_defaults[] = {
 	"WEFT_CLUSTER=weft",
 	"WEFT_AUTH=secret",
 	"WEFT_ENCRYPT=off",
-	"WEFT_RANGE=10.32.0.0/12",
+	"WEFT_RANGE=auto",
 	"WEFT_DIRECT=never",
 	"WEFT_FAMILIES=v4",
-	"WEFT_BLOCKS=4", /* 252 pods, so that most nodes never need the leader again */
 	"WEFT_PORT=6785",
 	"WEFT_VXLAN_PORT=6785",
 	"WEFT_VNI=6785",
@@ -541,6 +543,7 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 {
 	int result;
 
+	o->config.range_is_open &= o->config.k8s;
 	if (o->reset)
 		return 0;
 	if (!o->config.ipv6 && !prefix48_is_none(o->config.v6_prefix))

@@ -4,6 +4,13 @@
 
 static void dispatch_update(struct core *core, const struct request *request)
 {
+	if (request->k8s->no_range)
+		out_add(&core->node.out, ACTION_DIE)->die =
+			out_text(&core->node.out, "%s", request->k8s->no_range);
+	if (range_chosen(&core->ipam, request->k8s->range)) {
+		route_range_changed(&core->route);
+		lifecycle_adopt_foreign(&core->pod);
+	}
 	k8s_update(&core->node, request);
 	policy_store_update(&core->policy, request->k8s);
 	labels_update(&core->policy, request->k8s);

@@ -308,6 +308,8 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 		agent_kernel_refresh(agent);
 	if (request->type == REQUEST_QUERY && request->query->scope != QUERY_CACHED)
 		agent_cni_refresh(agent, 0);
+	if (request->type == REQUEST_K8S)
+		request->k8s = agent_k8s_settings(agent, request->k8s, &arena);
 	if (request->type == REQUEST_ROTATE)
 		randombytes_buf(request->random, sizeof(request->random));
 	if (request->type == REQUEST_POLICIES)
@@ -363,7 +365,8 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 			client->request.asked.start =
 				(struct status_start){ o->n_arguments, o->n_variables, o->arguments,
 						       o->variables, o->origins };
-		agent_secret_received(agent, client->request.secret);
+		if (!agent->awaits_range)
+			agent_secret_received(agent, client->request.secret);
 		ask_core(agent, client);
 	}
 	arena_done(&arena);

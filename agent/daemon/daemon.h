@@ -103,7 +103,10 @@ struct agent {
 	struct keyring keyring; /* empty until weft-kube brings one */
 	struct config config;
 	struct underlay underlay;
-	struct prefix range; /* --range at first, later the cluster's range */
+	struct prefix range;        /* --range at first, later the cluster's range */
+	struct prefix chosen_range; /* by k8s_settings.c */
+	bool awaits_range;          /* until then it touches neither the kernel nor its peers */
+	uint32_t advertised;        /* by its Node; or 0 */
 	size_t n_peers;
 	/* owned; the known addresses of --peer, then those of --peers-file */
 	struct endpoint *peers;
@@ -192,8 +195,10 @@ void agent_store(struct agent *agent, const struct action *action);
 
 int agent_claim(struct agent *agent, struct err *err);        /* takes the locks */
 int agent_inspect_host(struct agent *agent, struct err *err); /* peers, underlay, overlap */
-int agent_identify(struct agent *agent, struct err *err);     /* identity, boot, settings */
-void agent_renew_identity(struct agent *agent);               /* for the next start */
+/* Fails if this host has another use for the range. */
+int agent_check_range(struct agent *agent, struct prefix range, struct err *err);
+int agent_identify(struct agent *agent, struct err *err); /* identity, boot, settings */
+void agent_renew_identity(struct agent *agent);           /* for the next start */
 /* Records the cluster beside the key as soon as there is one, so that it is never founded again. */
 void agent_pin_cluster(struct agent *agent);
 bool agent_has_key(const struct options *options);
@@ -342,6 +347,13 @@ struct underlay_config agent_underlay_hints(const struct agent *agent);
 /* Returns the exit code. RESET_WATCH removes nothing: it waits for a signal, and fails as soon as
  * the node has an identity of Weft's again. */
 int agent_reset(const struct setup *setup, struct log *log);
+
+/* ---- k8s_settings.c */
+
+void agent_advertised_read(struct agent *agent);
+/* Returns a copy of the news, with our choice of the range. */
+const struct k8s_news *agent_k8s_settings(struct agent *agent, const struct k8s_news *from,
+					  struct arena *arena);
 
 /* ---- ports.c */
 

@@ -178,9 +178,10 @@ static void follow_range(struct agent *agent, struct prefix range)
 
 void agent_forward(struct agent *agent, const struct forward *forward)
 {
-	if (agent->config.gossip_only)
+	agent->awaits_range = forward->config->range_is_open;
+	if (agent->config.gossip_only || agent->awaits_range)
 		return; /* Without a desired state, a pass does nothing. */
-	if (forward->range.len != agent->range.len)
+	if (!prefix_eq(forward->range, agent->range))
 		follow_range(agent, forward->range);
 	kernel_want(agent->kernel, forward);
 	plan_pass(agent);
@@ -194,7 +195,10 @@ struct underlay_config agent_underlay_hints(const struct agent *agent)
 {
 	return (struct underlay_config){
 		.node_ip = agent->options->node_ip,
-		.advertise = agent->options->advertise,
+		.advertise = agent->advertised && !agent->options->advertise.len &&
+					     agent->options->node_ip.len != 16
+				     ? ip_from4(agent->advertised)
+				     : agent->options->advertise,
 		.iface = agent->options->iface,
 		.n_peers = agent->n_peers,
 		.peers = agent->peers,
@@ -213,7 +217,7 @@ void agent_check_underlay(struct agent *agent)
 	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && mac_eq(&is.nic, &was->nic) && is.link_len == was->link_len &&
-	    strcmp(is.dev, was->dev) == 0)
+	    ip_eq(&is.advertised, &was->advertised) && strcmp(is.dev, was->dev) == 0)
 		return;
 	*was = is;
 	agent_event(agent, &(struct event){ .type = EVENT_UNDERLAY, .underlay = was });

@@ -14,6 +14,7 @@ daemon_sources = files(
 	'events.c',
 	'join.c',
 	'main.c',
+	'k8s_settings.c',
 	'metrics.c',
 	'parts.c',
 	'ports.c',

@@ -104,7 +104,7 @@ int agent_claim(struct agent *agent, struct err *err)
 /* Refuses a first start in Weave Net's range, even with --allow-overlap: both would assign the same
  * addresses, and a cluster cannot move its range later. After a boot Weave's bridge may not exist
  * yet, so its CNI configuration counts too. */
-static int check_weave(struct agent *agent, struct err *err)
+static int check_weave(struct agent *agent, struct prefix range, struct err *err)
 {
 	struct netlink *nl = kernel_route_socket(agent->kernel);
 	const struct options *o = agent->options;
@@ -116,8 +116,7 @@ static int check_weave(struct agent *agent, struct err *err)
 	    (!weave.range.len && weave.stage != MIGRATION_WEAVE))
 		return result;
 	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
-	if (!prefix_has(theirs, agent->config.range.ip) &&
-	    !prefix_has(agent->config.range, theirs.ip))
+	if (!prefix_has(theirs, range.ip) && !prefix_has(range, theirs.ip))
 		return 0;
 	beside = migration_range_beside(nl, theirs);
 	return err_refuse(
@@ -133,11 +132,11 @@ static int check_weave(struct agent *agent, struct err *err)
 		agent->config.k8s ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
 }
 
-static int check_overlap(struct agent *agent, struct err *err)
+static int check_overlap(struct agent *agent, struct prefix range, struct err *err)
 {
 	struct err overlap = { 0 };
-	int result = host_range_overlap(kernel_route_socket(agent->kernel),
-					ip_prefix_from4(agent->config.range), &overlap);
+	int result = host_range_overlap(kernel_route_socket(agent->kernel), ip_prefix_from4(range),
+					&overlap);
 
 	if (result == 0)
 		return 0;
@@ -152,6 +151,11 @@ static int check_overlap(struct agent *agent, struct err *err)
 	}
 	log_line(agent->log, LOG_WARN, "%s -> shared", overlap.text);
 	return 0;
+}
+
+int agent_check_range(struct agent *agent, struct prefix range, struct err *err)
+{
+	return check_weave(agent, range, err) ?: check_overlap(agent, range, err);
 }
 
 /* With an overlap, our nftables rules would treat the hosts of that network as pods, and close
@@ -176,12 +180,12 @@ int agent_inspect_host(struct agent *agent, struct err *err)
 	struct underlay_config wish;
 	int result;
 
-	agent->range = agent->config.range;
+	/* An open range must not keep a node's address from being its underlay. */
+	agent->range = agent->config.range_is_open ? (struct prefix){ 0, 32 } : agent->config.range;
+	agent_advertised_read(agent);
 	result = agent_peers_read(agent, err);
-	if (result == 0)
-		result = check_weave(agent, err);
-	if (result == 0)
-		result = check_overlap(agent, err);
+	if (result == 0 && !agent->config.range_is_open)
+		result = agent_check_range(agent, agent->range, err);
 	if (result == 0)
 		result = check_overlap6(agent, err);
 	if (result < 0)

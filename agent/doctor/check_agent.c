@@ -11,7 +11,7 @@
 
 enum {
 	CLOCK_APART_S = 5,
-	FREE_PERCENT_MIN = 10,
+	FREE_PERCENT_MIN = 20,
 };
 
 /* ---- the agent */
@@ -173,7 +173,7 @@ static void check_free_blocks(struct doctor_ctx *ctx)
 		.advice = "the range cannot grow: free blocks with 'weftctl forget NODE'",
 	};
 
-	if (status->blocks_free * 100ULL >= (uint64_t)status->blocks_total * FREE_PERCENT_MIN)
+	if (status->blocks_free * 100ULL > (uint64_t)status->blocks_total * FREE_PERCENT_MIN)
 		return;
 	finding.fact = FMT("%u of the %u blocks of %s are free", status->blocks_free,
 			   status->blocks_total, status->range);

@@ -86,6 +86,7 @@ static enum items_change fill_item(struct items *items, struct item *item,
 	item->json = (struct bytes){ json.len ? xmemdup(json.data, json.len) : NULL, json.len };
 	item->weight = *from->uid ? weight_of(json) : 0;
 	item->address = from->address;
+	item->advertised = from->advertised;
 	memcpy(item->address6, from->address6, sizeof(item->address6));
 	strcpy(item->uid, from->uid);
 	mark_unsent(items, item);

@@ -28,6 +28,7 @@ struct item {
 	uint32_t leaders_crc; /* of its annotation weft/leaders; 0: none */
 	bool network_ours;    /* Weft has written that condition */
 	bool network_up;      /* NetworkUnavailable is False; not sent to the agent */
+	bool advertised;
 };
 
 struct items {

@@ -37,6 +37,8 @@ static struct task_state state_of_task(struct kube *kube, size_t task)
 {
 	if (task == SLOT_SECRET)
 		return (struct task_state){ &kube->secret.failure, &kube->secret.backoff };
+	if (task == SLOT_RANGES)
+		return (struct task_state){ &kube->ranges.failure, &kube->ranges.backoff };
 	if (task == SLOT_CONDITION)
 		return (struct task_state){ &kube->condition.failure, &kube->condition.backoff };
 	if (task == SLOT_RESET)
@@ -175,6 +177,8 @@ static void on_reply(void *arg, size_t slot, const struct reply *reply)
 		informer_ended(&kube->informers[slot], now(), reply);
 	else if (slot == SLOT_SECRET)
 		secret_ended(&kube->secret, now(), reply);
+	else if (slot == SLOT_RANGES)
+		ranges_ended(&kube->ranges, now(), reply);
 	else if (slot == SLOT_CONDITION)
 		condition_ended(&kube->condition, now(), reply);
 	else if (slot == SLOT_RESET)
@@ -228,6 +232,11 @@ static bool agent_is_ready(const struct kube *kube)
 	return kube->push.state == PUSH_ANSWERS && kube->push.agent.ready;
 }
 
+static bool agent_lacks_cluster(const struct kube *kube)
+{
+	return kube->push.state == PUSH_ANSWERS && !kube->push.agent.has_cluster;
+}
+
 static uint64_t measure_stale_ms(struct kube *kube)
 {
 	bool stale = false;
@@ -256,6 +265,9 @@ static void update_agent(struct kube *kube)
 	char token[WEFT_TOKEN_MAX + 1];
 	struct push_input news = {
 		.common = { .secret = secret_file(&kube->secret),
+			    .ranges = kube->ranges.complete && agent_lacks_cluster(kube)
+					      ? kube->ranges.found
+					      : NULL,
 			    .failure = first_failure(kube),
 			    .stale_ms = measure_stale_ms(kube),
 			    .role = role_of(kube),
@@ -292,6 +304,11 @@ static void start_due(struct kube *kube, struct arena *arena)
 			api_start(&kube->api, i, &request);
 	}
 	kube->secret.only_reads = role_of(kube) == ROLE_WORKER;
+	if (!kube->api.calls[SLOT_RANGES].running && !agent_lacks_cluster(kube))
+		kube->ranges = (struct ranges){ .context = &kube->context };
+	else if (!kube->api.calls[SLOT_RANGES].running &&
+		 ranges_request(&kube->ranges, now(), arena, &request))
+		api_start(&kube->api, SLOT_RANGES, &request);
 	randomize(key, sizeof(key));
 	if (secret_request(&kube->secret, now(), key, arena, &request))
 		api_start(&kube->api, SLOT_SECRET, &request);
@@ -377,6 +394,7 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	*kube = (struct kube){
 		.options = options,
 		.log = log,
+		.ranges.context = &kube->context,
 		.secret.context = &kube->context,
 		.condition.context = &kube->context,
 		.notice.context = &kube->context,

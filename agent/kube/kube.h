@@ -7,6 +7,7 @@
  *
  *   informer, cache   list and watch Nodes, namespaces, policies and this node's pods
  *   secret            reads or creates the cluster's key file
+ *   ranges            looks up the ranges of pods and Services
  *   own_node          writes the condition and the Event of this Node
  *   call              carries the agent's own requests: ledger, Lease, token reviews
  *
@@ -21,6 +22,7 @@
 #include "kube/options.h"
 #include "kube/own_node.h"
 #include "kube/push.h"
+#include "kube/ranges.h"
 #include "kube/secret.h"
 
 enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };
@@ -29,6 +31,7 @@ enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };
  * Only the errors of the first KUBE_TASK_COUNT slots are reported in the agent's status. */
 enum {
 	SLOT_SECRET = KUBE_RESOURCES,
+	SLOT_RANGES,
 	SLOT_CONDITION,
 	SLOT_RESET,
 	KUBE_TASK_COUNT,
@@ -47,6 +50,7 @@ struct kube {
 	struct informer informers[KUBE_RESOURCES];
 	struct instant stale_at; /* when an informer for network policy began to fail; or 0 */
 	struct secret secret;
+	struct ranges ranges;
 	struct kube_call calls[2]; /* for SLOT_LEDGER and SLOT_LEASE */
 	struct question questions[WEFT_QUESTIONS_MAX];
 	enum failure_kind question_failure; /* of the last question */

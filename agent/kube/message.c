@@ -30,6 +30,7 @@ static Weft__Local__KubeNode *encode_node(const struct item *node, struct arena 
 		to->address = arena_strdup(arena, text_ip4(TEXT_BUF(IP4), node->address));
 	if (node->address6[0] != 0)
 		to->address6 = arena_strdup(arena, text_ip(TEXT_BUF(IP), node->address6, 16));
+	to->advertised = node->advertised;
 	to->gone = node->gone;
 	return to;
 }
@@ -95,6 +96,10 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 		encode_nodes(message, arena, kube);
 	else
 		encode_objects(message, arena, kube);
+	kube->ranges_unknown = !message->ranges;
+	kube->ranges = arena_array(arena, WEFT_RANGES, sizeof(char *));
+	for (; message->ranges && kube->n_ranges < WEFT_RANGES; kube->n_ranges++)
+		kube->ranges[kube->n_ranges] = message->ranges[kube->n_ranges];
 	kube->stale_ms = message->stale_ms;
 	kube->token = pb_borrow_string(message->token);
 	kube->n_findings = message->n_findings;

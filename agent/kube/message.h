@@ -16,7 +16,8 @@ struct message {
 	bool first, last;
 	size_t n;
 	const struct item **items;
-	struct bytes secret; /* the key file; empty: not known */
+	struct bytes secret;             /* the key file; empty: not known */
+	char (*ranges)[KUBE_RANGE_SIZE]; /* WEFT_RANGES of them; or NULL */
 	const char *failure, *token;
 	uint64_t stale_ms; /* how long the informers for network policy have been failing */
 	enum node_role role;

@@ -38,6 +38,11 @@ rules:
 - apiGroups: [policy.networking.k8s.io]
   resources: [clusternetworkpolicies]
   verbs: [list, watch]
+# A new cluster takes its range from these two.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [kube-proxy, kubeadm-config]
+  verbs: [get]
 - apiGroups: [""]
   resources: [namespaces, pods]
   verbs: [list, watch]

@@ -83,7 +83,7 @@ enum fault_level {
 	  "with one-to-one NAT, set WEFT_ADVERTISE there to the outer address. With a shared " \
 	  "outer address, also run 'weftctl set encrypt all'. " \
 	  "If it only has two addresses, allow UDP {udp}", \
-	  "start its kubelet with a --node-ip that the other nodes reach without NAT") \
+	  "with one-to-one NAT, run 'kubectl annotate node {node} weft/advertise=OUTER_ADDRESS'") \
 	X(FAULT_WRONG_SECRET, "wrong-secret", IS_CAUSE, \
 	  "{node} and {peer} have different secrets", \
 	  "the two do not connect, and learn no new routes", \
@@ -230,6 +230,9 @@ enum fault_level {
 	  "they may not act as written", "run 'weftctl policy explain FROM TO PORT'") \
 	X(FAULT_ORPHANS, "orphans", IS_WARNING, "{node} has pods that Kubernetes does not know", \
 	  "they keep their addresses", "run 'weftctl pods'") \
+	X(FAULT_RANGE_LOW, "range-low", IS_WARNING, "80% of the range is given to nodes", \
+	  "when all is, no node joins or gets a new block", \
+	  "enlarge it with 'weftctl range', or forget nodes that are gone") \
 	X(FAULT_IPV6, "ipv6", IS_WARNING, "IPv6 is incomplete", "some pods lack it", \
 	  "give all nodes the same families") \
 	X(FAULT_NO_UNDERLAY, "no-underlay", IS_WARNING, "{node} has no usable address", \

@@ -52,6 +52,7 @@ struct ledger_head {
 	uint64_t term, version;
 	struct sign_pk term_pk;
 	struct hash root;
+	struct prefix range; /* only written: weft-kube reads it for a new node */
 };
 
 enum call_type {

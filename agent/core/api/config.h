@@ -24,7 +24,8 @@ struct config {
 	uint16_t port;             /* TCP of peers */
 	uint16_t vxlan_port;
 	uint32_t vni;
-	uint32_t first_blocks; /* blocks of the first grant */
+	bool range_is_open; /* `range` is only the default, and Kubernetes may know a better one */
+	uint32_t first_blocks; /* blocks of the first grant; 0: by the size of the range */
 	bool k8s;              /* the agent runs in Kubernetes, with weft-kube */
 	bool etcd;             /* --store: weft-etcd runs beside the agent */
 	bool gossip_only;      /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */

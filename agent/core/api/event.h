@@ -12,6 +12,7 @@
 #include "core/api/action.h"
 #include "core/api/message.h"
 #include "core/api/record.h"
+#include "weft/limits.h"
 
 enum event_type {
 	EVENT_SAVED,          /* one record read back from a log, before START */
@@ -142,6 +143,7 @@ struct k8s_node {
 	uint32_t ip;                /* 0: none yet */
 	uint8_t ip6[16];            /* all zero: none */
 	bool gone;
+	bool advertised; /* `ip` is what its agent shall advertise */
 };
 
 enum finding_result {
@@ -198,6 +200,10 @@ struct k8s_news {
 	size_t n_lists;
 	const struct object_list *lists;
 	uint64_t stale_ms; /* how long the watches have been broken; 0: they work */
+	bool ranges_unknown;
+	struct prefix ranges[WEFT_RANGES]; /* without a length: none */
+	struct prefix range;               /* the daemon's choice among them; or none */
+	const char *no_range;              /* why it has found none; or NULL */
 };
 
 struct leader_request {        /* `weftctl leader move` */

@@ -34,6 +34,7 @@ enum {
 	BLOCK_LEN = 26, /* every cluster's; carried by messages and logs, refused if other */
 	BLOCK_SIZE = 64,
 	RANGE_LEN_MIN = 12,
+	RANGE_LEN_MAX = 24,
 	IP6_MTU_MIN = 1280,    /* RFC 8200 section 5; below it a link has no IPv6 at all */
 	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The leader enforces it */
 	OWN_BLOCKS_USUAL = 16, /* the default of max-blocks */
@@ -386,6 +387,11 @@ static inline uint32_t prefix_mask(uint8_t len)
 static inline uint32_t prefix_last(struct prefix p)
 {
 	return p.ip | ~prefix_mask(p.len);
+}
+
+static inline bool prefix_eq(struct prefix a, struct prefix b)
+{
+	return a.ip == b.ip && a.len == b.len;
 }
 
 static inline bool prefix_has(struct prefix p, uint32_t ip)

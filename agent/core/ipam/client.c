@@ -127,10 +127,10 @@ static void attach_if_needed(struct ipam_ctx *ctx)
 static uint32_t first_grant(const struct ipam_ctx *ctx)
 {
 	uint32_t share = ledger_fair_share(ctx->view, (uint32_t)ctx->view->n_attached);
+	/* With 252 pods most nodes never need the leader again, but a /16 must hold 500 nodes. */
+	uint32_t wanted = ctx->settings->first_blocks ?: ctx->settings->range.len < 16 ? 4 : 2;
 
-	return GUARD(first_grant_is_fair, ctx->settings->first_blocks <= share)
-		       ? ctx->settings->first_blocks
-		       : share;
+	return GUARD(first_grant_is_fair, wanted <= share) ? wanted : share;
 }
 
 /* How many blocks to ask for now: the first grant, or one more at low water. */

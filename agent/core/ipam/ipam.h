@@ -313,6 +313,8 @@ void pods_purge_address(struct ipam_ctx *ctx, uint32_t ip, bool remote);
 const char *range_start(struct ipam_ctx *ctx);
 /* Returns true if the range has changed. */
 bool range_view_changed(struct ipam_ctx *ctx);
+/* Likewise for the range from Kubernetes, which counts until this node has a cluster. */
+bool range_chosen(struct ipam_ctx *ctx, struct prefix range);
 /* Returns why the range must not grow to this one, or NULL. */
 const char *range_objection(struct ipam_ctx *ctx, struct prefix range);
 

@@ -27,6 +27,11 @@ const char *range_start(struct ipam_ctx *ctx)
 				"remove Weft from this node first (%s; its pods "
 				"lose their network)",
 				node->block_len, BLOCK_LEN, node_reset_name(ctx->node));
+	if (ctx->settings->range_is_open && !was_member)
+		return NULL;
+	if (ctx->settings->range_is_open)
+		flag = range;
+	ctx->settings->range_is_open = false;
 	if (range.ip != flag.ip || range.len < RANGE_LEN_MIN || range.len > BLOCK_LEN)
 		return out_text(ctx->out,
 				"this node's disk belongs to a cluster with --range %s, but weftd "
@@ -41,6 +46,19 @@ const char *range_start(struct ipam_ctx *ctx)
 	ctx->settings->range = range;
 	out_log(ctx->out, TRACE_INFO, "ipalloc: pods on all nodes get addresses from %s", text);
 	return NULL;
+}
+
+bool range_chosen(struct ipam_ctx *ctx, struct prefix range)
+{
+	if (!range.len || node_in_cluster(ctx->node) || ctx->node->founding ||
+	    (!ctx->settings->range_is_open && range.ip == ctx->settings->range.ip))
+		return false;
+	ctx->settings->range_is_open = false;
+	ctx->settings->range = range;
+	blocks_set_range(&ctx->blocks, range);
+	out_log(ctx->out, TRACE_INFO, "ipalloc: pods on all nodes get addresses from %s",
+		range_text(ctx, range));
+	return true;
 }
 
 bool range_view_changed(struct ipam_ctx *ctx)

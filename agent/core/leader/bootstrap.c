@@ -92,7 +92,7 @@ static void found_cluster(struct leader_ctx *ctx, const char *why)
 static bool may_found(const struct leader_ctx *ctx)
 {
 	return !node_in_cluster(ctx->node) && !ctx->node->founding && !ctx->node->stopping &&
-	       !ctx->node->logs_lost && ctx->keys->ids.n > 0 &&
+	       !ctx->settings->range_is_open && !ctx->node->logs_lost && ctx->keys->ids.n > 0 &&
 	       !member_is_offered_cluster(ctx->member);
 }
 

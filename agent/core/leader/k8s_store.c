@@ -457,7 +457,8 @@ static void write_value(struct leader_ctx *ctx, const struct ledger *value)
 					   .term = value->config.term,
 					   .version = value->version,
 					   .term_pk = value->config.term_pk,
-					   .root = value->root };
+					   .root = value->root,
+					   .range = value->config.range };
 	memcpy(call->head.node, ctx->settings->name, sizeof(call->head.node));
 	leader_unshared_rows(ctx->node->leader, &ctx->out->arena, &call->rows);
 	ctx->shared.written = call->head;

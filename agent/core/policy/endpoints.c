@@ -290,7 +290,7 @@ static void export_range(struct policy_ctx *ctx)
 {
 	struct slices *slices = ctx->slices;
 
-	if (slices->range.len == ctx->settings->range.len &&
+	if (prefix_eq(slices->range, ctx->settings->range) &&
 	    prefix48_eq(slices->prefix6, ctx->ipv6->prefix))
 		return;
 	slices->range = ctx->settings->range;
@@ -421,7 +421,7 @@ void slices_view_changed(struct policy_ctx *ctx)
 	struct slices *slices = ctx->slices;
 	const struct ledger *view = ctx->view;
 	bool anew = slices->version == 0 || slices->generation != view->generation ||
-		    slices->range.len != ctx->settings->range.len;
+		    !prefix_eq(slices->range, ctx->settings->range);
 
 	export_range(ctx);
 	if (anew) {

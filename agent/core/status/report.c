@@ -140,6 +140,8 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 		report_warn(ctx, report, FAULT_IPV6, ipv6[i]);
 	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_family(ctx));
 	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_pods(ctx));
+	if (ctx->view->n_taken && 5 * ctx->view->n_taken >= 4 * ctx->view->n_blocks)
+		report_add(ctx, report, (struct status_fault){ FAULT_RANGE_LOW });
 	if (ctx->out->counters[METRIC_FALSE_LEDGER_COPIES])
 		report_add(ctx, report, (struct status_fault){ FAULT_FALSE_LEDGER });
 	if (ctx->node->kernel.dropped[DROP_SPOOFED])

@@ -171,7 +171,7 @@ SAME_NUMBER(CALL_CHANGED, WEFT__LOCAL__CALLED__RESULT__CHANGED);
 
 static bool decode_node(const Weft__Local__KubeNode *from, struct k8s_node *ret, struct err *err)
 {
-	*ret = (struct k8s_node){ .gone = from->gone };
+	*ret = (struct k8s_node){ .advertised = from->advertised, .gone = from->gone };
 	if (!pb_decode_name(from->name, "KubeNode.name", ret->name, err))
 		return false;
 	if (strlen(from->uid) > NODE_REF_MAX)
@@ -216,6 +216,10 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 	for (size_t i = 0; i < from->n_findings; i++)
 		if (!decode_finding(from->findings[i], &findings[i], err))
 			return false;
+	ret->ranges_unknown = from->ranges_unknown;
+	for (size_t i = 0; i < from->n_ranges && i < WEFT_RANGES; i++)
+		(void)text_parse_prefix(from->ranges[i], &ret->ranges[i].ip, &ret->ranges[i].len,
+					NULL);
 	decode_lists(from, arena, ret);
 	return pb_decode_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }

@@ -27,9 +27,10 @@ char *configmap_head_encode(const struct ledger_head *head, struct arena *arena)
 {
 	return arena_printf(arena,
 			    "format=%d node=%s term=%" PRIu64 " version=%" PRIu64
-			    " cluster=%s leader=%s key=%s root=%s",
+			    " cluster=%s leader=%s key=%s root=%s range=%s",
 			    FORMAT, head->node, head->term, head->version, HEX(head->cluster),
-			    HEX(head->leader), HEX(head->term_pk), HEX(head->root));
+			    HEX(head->leader), HEX(head->term_pk), HEX(head->root),
+			    text_prefix(TEXT_BUF(PREFIX), head->range.ip, head->range.len));
 }
 
 /* The value of the next word, which must begin with `label`. */

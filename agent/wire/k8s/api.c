@@ -112,7 +112,7 @@ static struct bytes first_of(struct bytes array)
 
 /* ---- an item */
 
-static void find_addresses(struct bytes addresses, struct kube_item *ret)
+static void find_addresses(struct bytes addresses, const char *type, struct kube_item *ret)
 {
 	struct bytes one;
 	struct json_cut cut;
@@ -123,7 +123,7 @@ static void find_addresses(struct bytes addresses, struct kube_item *ret)
 	while (json_cut_element(&cut, &one)) {
 		cJSON *address;
 
-		if (!bytes_are(json_cut_field(one, "type"), "\"InternalIP\""))
+		if (!bytes_are(json_cut_field(one, "type"), type))
 			continue;
 		address = parse(json_cut_field(one, "address"));
 		if (ret->address == 0)
@@ -156,12 +156,20 @@ static void decode_node(struct bytes metadata, struct bytes status, struct kube_
 	struct bytes os = json_cut_field(labels, "kubernetes.io/os");
 	struct bytes leaders = json_cut_field(json_cut_field(metadata, "annotations"), LEADERS);
 	struct json_field fields[] = { { .name = "addresses" }, { .name = "conditions" } };
+	cJSON *advertise =
+		parse(json_cut_field(json_cut_field(metadata, "annotations"), "weft/advertise"));
 
 	ret->control_plane = json_cut_field(labels, "node-role.kubernetes.io/control-plane").len;
 	ret->leaders_crc = leaders.len > 2 ? crc32c(0, leaders.data + 1, leaders.len - 2) : 0;
 	ret->ignored = os.len > 0 && !bytes_are(os, "\"linux\"");
 	(void)json_cut_fields(status, fields, 2);
-	find_addresses(fields[0].value, ret);
+	if (strcmp(string_of(advertise), "ExternalIP") == 0)
+		find_addresses(fields[0].value, "\"ExternalIP\"", ret);
+	else
+		(void)text_parse_ip4(string_of(advertise), &ret->address, NULL);
+	cJSON_Delete(advertise);
+	ret->advertised = ret->address != 0;
+	find_addresses(fields[0].value, "\"InternalIP\"", ret);
 	find_network(fields[1].value, ret);
 }
 
@@ -213,6 +221,27 @@ static int decode_item(enum kube_resource resource, struct bytes json, struct ar
 	else if (result == 0)
 		kube_cut(resource, &parts, arena, ret);
 	return result;
+}
+
+void kube_range_decode(struct bytes json, const char *part, const char *key,
+		       char ret[static KUBE_RANGE_SIZE])
+{
+	struct bytes text = json_cut_field(json, part);
+	SCOPED_ARENA(arena);
+	char *at = text.len ? strstr(arena_printf(&arena, "%.*s", (int)text.len, text.data), key)
+			    : NULL;
+	uint32_t ip;
+	uint8_t len;
+
+	*ret = '\0';
+	if (!at)
+		return;
+	at += strlen(key);
+	at += strspn(at, " \\\"'");
+	at[strspn(at, "0123456789abcdefABCDEF.:/, ")] = '\0';
+	while (at && !*ret)
+		if (text_parse_prefix(strsep(&at, ", "), &ip, &len, NULL) == 0)
+			text_prefix(ret, ip, len);
 }
 
 int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)

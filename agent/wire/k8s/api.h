@@ -34,6 +34,7 @@ enum {
 	KUBE_BRIEF_MAX = 2048,
 	KUBE_OBJECT_WEIGHT = 80, /* the agent's bytes for one JSON object of a policy, at most */
 	KUBE_MEMBER_WEIGHT = 40,
+	KUBE_RANGE_SIZE = 19,
 };
 
 /* The resources that weft-kube follows, in the order in which the agent gets their changes. */
@@ -64,6 +65,7 @@ struct kube_item {
 	uint8_t address6[16]; /* the same of IPv6; all zero: none */
 	bool control_plane;
 	uint32_t leaders_crc; /* of its annotation weft/leaders; 0: none */
+	bool advertised;      /* `address` is from its annotation weft/advertise instead */
 	bool network_up;      /* its condition NetworkUnavailable is False */
 	bool network_ours;    /* Weft has set that condition */
 };
@@ -179,3 +181,8 @@ struct kube_parts {
 /* Sets `json`, `brief` and `ignored`. The texts are in the arena, which has no limit. */
 void kube_cut(enum kube_resource resource, const struct kube_parts *parts, struct arena *arena,
 	      struct kube_item *ret);
+
+/* Finds the IPv4 prefix in the list that follows `key` in one part of an object, or gives "". The
+ * key may stand in a text: kubeadm keeps YAML in its ConfigMaps. */
+void kube_range_decode(struct bytes json, const char *part, const char *key,
+		       char ret[static KUBE_RANGE_SIZE]);

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Takes two settings from Kubernetes, unless they are given: the range, and the advertised
+ * address. */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+
+#define ADVERTISED "advertised"
+
+/* ---- the range */
+
+/* Only kubeadm tells the range of the Services, but every pod is told one of them. */
+static int try_range(struct agent *agent, const struct prefix *known, struct prefix range,
+		     struct err *err)
+{
+	struct prefix services = known[RANGE_OF_SERVICES];
+
+	if (!services.len &&
+	    text_parse_ip4(getenv("KUBERNETES_SERVICE_HOST") ?: "", &services.ip, NULL) == 0)
+		services.len = 32;
+	if (range.len > RANGE_LEN_MAX)
+		return err_refuse(err, EINVAL, "it is smaller than a /%d", RANGE_LEN_MAX);
+	if (services.len && (prefix_has(services, range.ip) || prefix_has(range, services.ip)))
+		return err_refuse(err, EEXIST, "the range %s overlaps the Services: set WEFT_RANGE",
+				  text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
+	return agent_check_range(agent, range, err);
+}
+
+static struct prefix choose_range(struct agent *agent, const struct prefix *known, struct err *err)
+{
+	const struct {
+		struct prefix range;
+		const char *source;
+	} choices[] = {
+		{ known[RANGE_OF_KUBE_PROXY], "kube-proxy's clusterCIDR" },
+		{ known[RANGE_OF_KUBEADM], "kubeadm's podSubnet" },
+		{ agent->config.range, "Weft's default range" },
+	};
+
+	for (size_t i = 0; i < sizeof(choices) / sizeof(choices[0]); i++) {
+		struct prefix range = choices[i].range, node = known[RANGE_OF_NODE];
+		const char *text = text_prefix(TEXT_BUF(PREFIX), range.ip, range.len);
+		bool fits = !node.len || prefix_has(range, node.ip);
+
+		if (!range.len)
+			continue;
+		range.len = range.len < RANGE_LEN_MIN ? RANGE_LEN_MIN : range.len;
+		if (try_range(agent, known, range, err) == 0) {
+			log_line(agent->log, fits ? LOG_INFO : LOG_WARN,
+				 "%s is %s%s -> a new cluster takes it", choices[i].source, text,
+				 fits ? "" : ", without this Node's podCIDR");
+			return range;
+		}
+		log_line(agent->log, LOG_WARN, "%s is %s, but %.*s -> not taken", choices[i].source,
+			 text, (int)strcspn(err->text, ":"), err->text);
+	}
+	return (struct prefix){ 0 };
+}
+
+/* The choice is repeated in each update, because the core ignores it while it tries to found. */
+static void offer_range(struct agent *agent, struct k8s_news *news, struct arena *arena)
+{
+	struct prefix ledger = news->ranges[RANGE_OF_LEDGER], *chosen = &agent->chosen_range;
+	struct err err = { 0 };
+
+	if (ledger.len >= RANGE_LEN_MIN && ledger.len <= RANGE_LEN_MAX && ledger.ip != chosen->ip)
+		*chosen = agent_check_range(agent, ledger, &err) < 0 ? (struct prefix){ 0 }
+								     : ledger;
+	else if (!chosen->len)
+		*chosen = choose_range(agent, news->ranges, &err);
+	news->range = *chosen;
+	news->no_range = chosen->len ? NULL : arena_printf(arena, "%s", err.text);
+}
+
+/* ---- the advertised address */
+
+/* It is kept on the disk, so that a restart announces no other address. */
+void agent_advertised_read(struct agent *agent)
+{
+	struct bytes saved = { 0 };
+
+	(void)file_read(&agent->claim.state, ADVERTISED, sizeof(uint32_t), &saved,
+			&(struct err){ 0 });
+	if (saved.len == sizeof(uint32_t))
+		memcpy(&agent->advertised, saved.data, saved.len);
+	bytes_free(saved);
+}
+
+static void follow_own_node(struct agent *agent, const struct k8s_node *node)
+{
+	uint32_t ip = node->advertised ? node->ip : 0;
+
+	if (node->gone || ip == agent->advertised)
+		return;
+	agent->advertised = ip;
+	(void)file_replace(&agent->claim.state, ADVERTISED,
+			   (struct bytes){ (uint8_t *)&ip, sizeof(ip) }, &(struct err){ 0 });
+	agent_check_underlay(agent);
+}
+
+const struct k8s_news *agent_k8s_settings(struct agent *agent, const struct k8s_news *from,
+					  struct arena *arena)
+{
+	struct k8s_news *news = arena_memdup(arena, from, sizeof(*from));
+
+	if (agent->config.range_is_open && !news->ranges_unknown)
+		offer_range(agent, news, arena);
+	for (size_t i = 0; i < news->n; i++)
+		if (strcmp(news->nodes[i].name, agent->config.name) == 0)
+			follow_own_node(agent, &news->nodes[i]);
+	return news;
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Looks up the ranges of pods and Services (ranges.h). */
+#include "kube/ranges.h"
+
+#define SYSTEM "/api/v1/namespaces/kube-system/configmaps/"
+
+enum { REQUEST_MS = 15 * 1000, AGAIN_MS = 2000 };
+
+static const struct {
+	const char *path, *part, *key;
+} lookups[WEFT_RANGES] = {
+	[RANGE_OF_KUBE_PROXY] = { SYSTEM "kube-proxy", "data", "clusterCIDR:" },
+	[RANGE_OF_KUBEADM] = { SYSTEM "kubeadm-config", "data", "podSubnet:" },
+	[RANGE_OF_SERVICES] = { SYSTEM "kubeadm-config", "data", "serviceSubnet:" },
+	[RANGE_OF_NODE] = { NULL, "spec", "\"podCIDR\":" },
+	[RANGE_OF_LEDGER] = { NULL, "metadata", " range=" },
+};
+
+bool ranges_request(struct ranges *ranges, struct instant now, struct arena *arena,
+		    struct request *ret)
+{
+	const struct context *context = ranges->context;
+
+	*ret = (struct request){ "GET", lookups[ranges->next].path, .answer_max = KUBE_ANSWER_MAX,
+				 .limit_ms = REQUEST_MS,
+				 .metadata_only = ranges->next == RANGE_OF_LEDGER };
+	if (ranges->next == RANGE_OF_NODE)
+		ret->path = arena_printf(arena, "/api/v1/nodes/%s", context->node);
+	else if (ranges->next == RANGE_OF_LEDGER)
+		ret->path = arena_printf(arena, "/api/v1/namespaces/%s/configmaps/weft-ledger",
+					 context->namespace);
+	return backoff_over(&ranges->backoff, now);
+}
+
+void ranges_ended(struct ranges *ranges, struct instant now, const struct reply *reply)
+{
+	size_t i = ranges->next;
+
+	if (!reply_succeeded(reply) && reply->code != 404) {
+		reply_explain(reply, ranges->context, "look up the pods' range", &ranges->failure);
+		backoff_fail(&ranges->backoff, ranges->context->prng, now, reply->retry_after_ms);
+		return;
+	}
+	kube_range_decode(reply->body, lookups[i].part, lookups[i].key, ranges->found[i]);
+	ranges->failure = (struct failure){ 0 };
+	backoff_reset(&ranges->backoff);
+	ranges->complete = i == RANGE_OF_LEDGER;
+	if (ranges->complete)
+		ranges->backoff.due = instant_add_ms(now, AGAIN_MS);
+	else
+		ranges->next++;
+}

@@ -175,6 +175,7 @@ static void check_free_blocks(struct doctor_ctx *ctx)
 
 	if (status->blocks_free * 100ULL > (uint64_t)status->blocks_total * FREE_PERCENT_MIN)
 		return;
+	(void)doctor_claim(ctx, FAULT_RANGE_LOW);
 	finding.fact = FMT("%u of the %u blocks of %s are free", status->blocks_free,
 			   status->blocks_total, status->range);
 	if (larger.len >= RANGE_LEN_MIN && !(larger.ip & ~prefix_mask(larger.len)) &&

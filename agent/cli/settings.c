@@ -30,7 +30,8 @@ void config_print(const struct call *call, cJSON *json, const char *name, const 
 static struct origin find_given(struct arena *arena, const Weft__Local__Status *status,
 				const char *flag, const char *variable)
 {
-	bool is_list = strcmp(flag, "peer") == 0 || strcmp(flag, "trusted-network") == 0;
+	bool is_list = strcmp(flag, "peer") == 0 || strcmp(flag, "trusted-network") == 0 ||
+		       strcmp(flag, "no-masquerade-to") == 0;
 	char **argv = arena_array(arena, status->n_arguments + 2, sizeof(*argv));
 	const char *value, *given = NULL;
 

@@ -288,7 +288,7 @@ static int set_encrypt(struct options *o, const char *text, struct err *err)
 	return text_refuse(err, "'off', 'prefer', 'untrusted' or 'all'", text);
 }
 
-static int add_network(struct options *o, const char *text, struct err *err)
+static int add_network(struct ip_prefix *list, size_t *n, const char *text, struct err *err)
 {
 	struct ip_prefix network;
 	struct ip first;
@@ -298,16 +298,14 @@ static int add_network(struct options *o, const char *text, struct err *err)
 	first = ip_prefix_first(network);
 	if (!ip_eq(&first, &network.ip))
 		return text_refuse(err, "a network with no bits set behind its length", text);
-	if (o->config.n_trusted == TRUSTED_NETWORKS_MAX)
-		return err_refuse(err, EINVAL,
-				  "at most %d networks: a node needs only those that it is in",
-				  TRUSTED_NETWORKS_MAX);
-	o->config.trusted[o->config.n_trusted++] = network;
+	if (*n == TRUSTED_NETWORKS_MAX)
+		return err_refuse(err, EINVAL, "at most %d networks", TRUSTED_NETWORKS_MAX);
+	list[(*n)++] = network;
 	return 0;
 }
 
 /* text: prefixes, and commas between them. */
-static int add_trusted(struct options *o, const char *text, struct err *err)
+static int add_networks(struct ip_prefix *list, size_t *n, const char *text, struct err *err)
 {
 	int result = 0;
 
@@ -316,10 +314,20 @@ static int add_trusted(struct options *o, const char *text, struct err *err)
 		char one[64];
 
 		snprintf(one, sizeof(one), "%.*s", (int)len, text);
-		result = add_network(o, one, err);
+		result = add_network(list, n, one, err);
 		text += len;
 	}
 	return result;
+}
+
+static int add_trusted(struct options *o, const char *text, struct err *err)
+{
+	return add_networks(o->config.trusted, &o->config.n_trusted, text, err);
+}
+
+static int add_unmasqueraded(struct options *o, const char *text, struct err *err)
+{
+	return add_networks(o->config.unmasqueraded, &o->config.n_unmasqueraded, text, err);
 }
 
 /* The default follows the tunnel's port, so a cluster that has moved that one has no clash. */
@@ -406,6 +414,8 @@ static const struct flag all_flags[] = {
 	  "pods reach the outside with the node's address (on)" },
 	{ "no-masquerade-nodes", "[]", FLAG_INVERTED(config.masquerade_nodes),
 	  "but reach other nodes with their own address" },
+	{ "no-masquerade-to", "PREFIX", add_unmasqueraded,
+	  "and this network; repeat it or use commas for more" },
 	{ "open-forward", "WHEN", FLAG_EITHER(config.open_forward, "never", "auto"),
 	  "'auto' or 'never' open FORWARD for pods (auto)" },
 	{ "lock-table", "WHEN", FLAG_EITHER(config.lock_table, "never", "auto"),

@@ -32,6 +32,8 @@ struct config {
 	bool keep_lost;        /* --on-lost=keep: pods in a lost block keep their routes */
 	bool plain_nodes;      /* hosts that Kubernetes does not list may join */
 	bool masquerade, masquerade_nodes;
+	size_t n_unmasqueraded;
+	struct ip_prefix unmasqueraded[TRUSTED_NETWORKS_MAX];
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool lock_table;   /* keep other programs out of our nftables table once it has policies */
 	bool fast_path;

@@ -38,8 +38,9 @@ enum {
 	SENDERS_KNOWN = 1 << 10,
 	NAT = 1 << 11, /* the kernel has it */
 	MASQUERADING = 1 << 12,
-	NODES_SEE_PODS = 1 << 13, /* pods reach other nodes without masquerading */
+	NODES_SEE_PODS = 1 << 13, /* pods may reach a node without masquerading */
 	IPV6_UNDERLAY = 1 << 14,
+	ALL_NODES_SEE_PODS = 1 << 15,
 };
 
 bool nft_has_flowtable(const struct nft_settings *settings)
@@ -64,7 +65,11 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->host_ports ? HOST_PORTS : 0;
 	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
 	now |= config->masquerade ? MASQUERADING : 0;
-	now |= !config->masquerade || !config->masquerade_nodes ? NODES_SEE_PODS : 0;
+	now |= !config->masquerade || !config->masquerade_nodes ? ALL_NODES_SEE_PODS : 0;
+	now |= now & ALL_NODES_SEE_PODS ? NODES_SEE_PODS : 0;
+	for (size_t i = 0; i < config->n_unmasqueraded; i++)
+		now |= ip_prefix_has(config->unmasqueraded[i], &settings->local_ip) ? NODES_SEE_PODS
+										    : 0;
 	return (now & when) == when;
 }
 
@@ -180,7 +185,16 @@ const struct nft_chain_kind nft_chains[] = {
 /* ---- rules */
 
 /* A rule is left out while it names an address, a device or a port that is not known yet. */
-enum network { RANGE, NODE_IP, UNDERLAY_IP, LOOPBACK, POD_LINK_LOCAL, LINK_LOCAL, MULTICAST };
+enum network {
+	RANGE,
+	NODE_IP,
+	UNDERLAY_IP,
+	LOOPBACK,
+	POD_LINK_LOCAL,
+	LINK_LOCAL,
+	MULTICAST,
+	EACH_UNMASQUERADED /* as a first step, it repeats its row for each such network */,
+};
 /* OVERLAY is the tunnel or a WireGuard device. The node's own packets come from NO_DEVICE. */
 enum device { VETH, OVERLAY, WIREGUARD, UNDERLAY, NO_DEVICE, LO, BRIDGE };
 enum port { WG0, WG1, VXLAN };
@@ -447,16 +461,18 @@ static const struct row {
 	  { { OIF, OVERLAY }, { ACCEPT } } },
 	{ "postrouting", "stays in the range", MASQUERADING,
 	  { { OIF, VETH }, { ACCEPT } } },
+	{ "postrouting", "sees pods' own addresses", MASQUERADING,
+	  { { DADDR, EACH_UNMASQUERADED }, { ACCEPT } } },
 	{ "postrouting", "kube-proxy decides about these", MASQUERADING,
 	  { { KUBE_MARK }, { ACCEPT } } },
-	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | NODES_SEE_PODS,
+	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | ALL_NODES_SEE_PODS,
 	  { { DADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
 	/* The source matters, because the chain also sees the host's own traffic. */
 	{ "postrouting", "leaves the range", MASQUERADING,
 	  { { SADDR, RANGE }, { MASQUERADE } } },
 	{ "postrouting", "stays in the range", MASQUERADING | IPV6,
 	  { { DADDR, RANGE }, { ACCEPT } } },
-	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | NODES_SEE_PODS | IPV6,
+	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | ALL_NODES_SEE_PODS | IPV6,
 	  { { DADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
 	{ "postrouting", "leaves the range", MASQUERADING | IPV6,
 	  { { SADDR, RANGE }, { MASQUERADE } } },
@@ -583,6 +599,7 @@ struct builder {
 	struct nftnl_rule *rule;
 	const struct nft_settings *settings;
 	bool six;
+	struct ip_prefix each;
 	bool incomplete; /* an operand is not known yet */
 };
 
@@ -600,6 +617,7 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 		[RANGE] = b->six ? b->settings->range6 : b->settings->range,
 		[NODE_IP] = ip_prefix_of_host(node_ip_of(b)),
 		[UNDERLAY_IP] = ip_prefix_of_host(b->settings->local_ip),
+		[EACH_UNMASQUERADED] = b->each,
 		[LOOPBACK] = { ip_from4(0x7f000000), 8 },
 		[POD_LINK_LOCAL] = { ip6_link_local(WEFT_POD_LINK_LOCAL), 128 },
 		[LINK_LOCAL] = { ip6_link_local(0), 10 },
@@ -877,11 +895,11 @@ static void add_statement(struct builder *b, const struct step *step)
 	}
 }
 
-static void visit_row(const struct row *row, const struct nft_settings *settings, bool six,
-		      nft_rule_visit visit, void *arg)
+static void visit_row(const struct row *row, struct builder b, nft_rule_visit visit, void *arg)
 {
-	struct builder b = { nft_new_rule(NFPROTO_INET, NFT_TABLE, row->chain), settings, six };
+	const struct nft_settings *settings = b.settings;
 
+	b.rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, row->chain);
 	for (const struct step *step = row->steps; step < row->steps + STEPS_MAX; step++) {
 		if (step->keyword == END || !nft_holds(settings, step->when))
 			continue;
@@ -901,13 +919,23 @@ void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, v
 {
 	for (const struct row *row = rules; row < rules + sizeof(rules) / sizeof(*row); row++) {
 		const struct nft_chain_kind *chain = nft_chains;
+		const struct config *config = settings->config;
+		bool repeats = row->steps[0].keyword == DADDR &&
+			       row->steps[0].operand == EACH_UNMASQUERADED;
 
 		while (strcmp(chain->name, row->chain) != 0)
 			chain++;
 		if (!nft_holds(settings, chain->when | row->when))
 			continue;
-		visit_row(row, settings, row->when & IPV6, visit, arg);
+		for (size_t i = 0; repeats && i < config->n_unmasqueraded; i++)
+			visit_row(row,
+				  (struct builder){ NULL, settings,
+						    .each = config->unmasqueraded[i] },
+				  visit, arg);
+		if (!repeats)
+			visit_row(row, (struct builder){ NULL, settings, row->when & IPV6 }, visit,
+				  arg);
 		if ((row->when & DUAL) && nft_holds(settings, IPV6))
-			visit_row(row, settings, true, visit, arg);
+			visit_row(row, (struct builder){ NULL, settings, true }, visit, arg);
 	}
 }

@@ -414,7 +414,7 @@ static const struct flag all_flags[] = {
 	  "pods reach the outside with the node's address (on)" },
 	{ "no-masquerade-nodes", "[]", FLAG_INVERTED(config.masquerade_nodes),
 	  "but reach other nodes with their own address" },
-	{ "no-masquerade-to", "PREFIX", add_unmasqueraded,
+	{ "no-masquerade-to", "CIDR", add_unmasqueraded,
 	  "and this network; repeat it or use commas for more" },
 	{ "open-forward", "WHEN", FLAG_EITHER(config.open_forward, "never", "auto"),
 	  "'auto' or 'never' open FORWARD for pods (auto)" },

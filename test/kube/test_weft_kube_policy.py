@@ -116,7 +116,7 @@ def a_restarted_agent_gets_policies_before_pods(program):
             agent.messages.clear()
         wait_shop(agent)
         equal([TYPES[head["type"]] for m in agent.messages for head in m["objects"]],
-              ["namespaces", "policies", "policies", "pods"], "the order, with two kinds of policies")
+              ["namespaces", "policies", "policies", "pods"], "the order (two kinds of policies)")
         api.start()
         agent.wait(lambda a: a.told["stale_ms"] == 0, "for current objects")
 

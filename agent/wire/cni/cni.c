@@ -47,7 +47,7 @@ static bool check_present(const struct cni_env *env, bool add, struct cni_proble
 	char missing[64] = "";
 
 	add_missing(missing, sizeof(missing), env->container_id, wording->container_id);
-	if (add)
+	if (add && !env->update)
 		add_missing(missing, sizeof(missing), env->netns, wording->netns);
 	add_missing(missing, sizeof(missing), env->ifname, wording->ifname);
 	return !*missing || cni_fail(problem, CNI_BAD_ENVIRONMENT, "", "required %s [%s] missing",
@@ -233,8 +233,7 @@ bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname
 		       struct arena *arena, struct cni_config *ret, struct cni_problem *ret_problem)
 {
 	struct err why = { 0 };
-	cJSON *config;
-	bool good;
+	SCOPED_JSON(config, NULL);
 
 	*ret = (struct cni_config){ 0 };
 	strcpy(ret->version, CNI_VERSION_NEWEST);
@@ -248,16 +247,12 @@ bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname
 	if (!config)
 		return cni_fail(ret_problem, CNI_BAD_JSON, "",
 				"error parsing the configuration on stdin: %.150s", why.text);
-	if (cJSON_IsObject(config))
-		good = decode_name(config, ret, ret_problem) &&
-		       decode_version(config, ret, ret_problem) &&
-		       cni_version_allows(ret->version, verb, ret_problem) &&
-		       decode_for_verb(config, verb, ifname, arena, ret, ret_problem);
-	else
-		good = cni_fail(ret_problem, CNI_BAD_JSON, "",
+	if (!cJSON_IsObject(config))
+		return cni_fail(ret_problem, CNI_BAD_JSON, "",
 				"the configuration on stdin is not a JSON object");
-	cJSON_Delete(config);
-	return good;
+	return decode_name(config, ret, ret_problem) && decode_version(config, ret, ret_problem) &&
+	       cni_version_allows(ret->version, verb, ret_problem) &&
+	       decode_for_verb(config, verb, ifname, arena, ret, ret_problem);
 }
 
 /* ---- CNI_ARGS */

@@ -63,7 +63,8 @@ struct cni_config {
 /* The runtime's environment; "" is unset. */
 struct cni_env {
 	const char *command, *container_id, *netns, *ifname;
-	bool plain; /* from weftctl: errors name its options, not the variables */
+	bool plain;  /* from weftctl: errors name its options, not the variables */
+	bool update; /* this ADD needs no namespace */
 };
 
 struct cni_result {

@@ -15,25 +15,6 @@
 #define ONE_RANGE "a cluster has one range (weftd --range), and several are not supported yet"
 #define NO_ROUTES "remove it; \"defaultRoute\": false leaves out the default route"
 
-/* Recurses, because podman sends aliases as a map of lists, which may all be empty. */
-static bool is_empty(const cJSON *value)
-{
-	const cJSON *child;
-
-	if (!value || cJSON_IsNull(value))
-		return true;
-	if (cJSON_IsString(value))
-		return !*value->valuestring;
-	if (!cJSON_IsArray(value) && !cJSON_IsObject(value))
-		return false;
-	cJSON_ArrayForEach(child, value)
-	{
-		if (!is_empty(child))
-			return false;
-	}
-	return true;
-}
-
 static bool refuse_unsupported(const cJSON *config, struct cni_problem *problem)
 {
 	static const struct {
@@ -61,8 +42,8 @@ static bool refuse_unsupported(const cJSON *config, struct cni_problem *problem)
 	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
 		const char *parent = keys[i].parent;
 
-		if (!is_empty(json_member_in_any_case(parent ? json_member(config, parent) : config,
-						      keys[i].key)))
+		if (!json_is_empty(json_member_in_any_case(
+			    parent ? json_member(config, parent) : config, keys[i].key)))
 			return cni_fail(problem, CNI_UNSUPPORTED_FIELD, keys[i].why,
 					"%s%s%s cannot be honoured", parent ? parent : "",
 					parent ? "." : "", keys[i].key);
@@ -84,12 +65,9 @@ static bool is_address(const char *text)
 
 static bool copy_list(const cJSON *list, const char *name, cJSON *to, struct cni_problem *problem)
 {
-	const cJSON *entry;
-
 	if (list && !cJSON_IsArray(list))
 		return cni_fail(problem, CNI_BAD_CONFIG, "", "dns: %s is not a list", name);
-	cJSON_ArrayForEach(entry, list)
-	{
+	JSON_FOR_EACH (entry, list) {
 		if (!cJSON_IsString(entry))
 			return cni_fail(problem, CNI_BAD_CONFIG, "",
 					"dns: %s has an entry that is not a string", name);
@@ -107,30 +85,28 @@ static bool copy_list(const cJSON *list, const char *name, cJSON *to, struct cni
 static bool decode_dns(const cJSON *config, char ret[static CNI_DNS_MAX],
 		       struct cni_problem *problem)
 {
-	bool own = !is_empty(json_member(config, "dns"));
+	bool own = !json_is_empty(json_member(config, "dns"));
 	const cJSON *dns =
 		json_member_in_any_case(own ? config : json_member(config, "runtimeConfig"), "dns");
 	const cJSON *domain = json_member_in_any_case(dns, "domain");
-	cJSON *result;
+	SCOPED_JSON(result, cJSON_CreateObject());
 	bool good;
 
-	if (is_empty(dns))
+	if (json_is_empty(dns))
 		return true;
 	if (!cJSON_IsObject(dns) || (domain && !cJSON_IsString(domain)))
 		return cni_fail(problem, CNI_BAD_CONFIG, "",
 				"dns is not an object, or its domain is not a string");
-	result = cJSON_CreateObject();
 	good = copy_list(json_member_in_any_case(dns, own ? "nameservers" : "servers"),
 			 "nameservers", result, problem) &&
 	       copy_list(json_member_in_any_case(dns, own ? "search" : "searches"), "search",
 			 result, problem) &&
 	       copy_list(json_member_in_any_case(dns, "options"), "options", result, problem);
-	if (!is_empty(domain))
+	if (!json_is_empty(domain))
 		cJSON_AddStringToObject(result, "domain", domain->valuestring);
 	if (good && !cJSON_PrintPreallocated(result, ret, CNI_DNS_MAX, false))
 		good = cni_fail(problem, CNI_BAD_CONFIG, "use fewer or shorter names",
 				"dns takes more than %d bytes", CNI_DNS_MAX);
-	cJSON_Delete(result);
 	return good;
 }
 
@@ -354,23 +330,13 @@ bool cni_version_allows(const char *version, enum cni_verb verb, struct cni_prob
 			version, name);
 }
 
-static const char *string_member(const cJSON *object, const char *name)
-{
-	const cJSON *member = json_member_in_any_case(object, name);
-
-	return cJSON_IsString(member) ? member->valuestring : "";
-}
-
 /* ---- CHECK */
 
 static void decode_previous_ips(const cJSON *ips, int interface, struct cni_previous *ret)
 {
-	const cJSON *entry;
-
-	cJSON_ArrayForEach(entry, ips)
-	{
+	JSON_FOR_EACH (entry, ips) {
 		const cJSON *index = json_member(entry, "interface");
-		const char *address = string_member(entry, "address");
+		const char *address = json_text_of(entry, "address");
 		char text[TEXT_IP4_MAX + 1];
 
 		snprintf(text, sizeof(text), "%.*s", (int)strcspn(address, "/"), address);
@@ -385,7 +351,7 @@ static void decode_previous_ips(const cJSON *ips, int interface, struct cni_prev
 bool cni_previous_decode(const cJSON *config, const char *ifname, struct cni_previous *ret,
 			 struct cni_problem *ret_problem)
 {
-	const cJSON *previous = json_member(config, "prevResult"), *interface;
+	const cJSON *previous = json_member(config, "prevResult");
 	int index = 0;
 
 	if (!previous)
@@ -393,11 +359,10 @@ bool cni_previous_decode(const cJSON *config, const char *ifname, struct cni_pre
 				"required prevResult missing");
 	if (!cJSON_IsObject(previous))
 		return cni_fail(ret_problem, CNI_BAD_JSON, "", "prevResult is not a JSON object");
-	cJSON_ArrayForEach(interface, json_member(previous, "interfaces"))
-	{
-		if (strcmp(string_member(interface, "name"), ifname) == 0 &&
-		    *string_member(interface, "sandbox")) {
-			(void)cni_parse_mac(string_member(interface, "mac"), &ret->mac);
+	JSON_FOR_EACH (interface, json_member(previous, "interfaces")) {
+		if (strcmp(json_text_of(interface, "name"), ifname) == 0 &&
+		    *json_text_of(interface, "sandbox")) {
+			(void)cni_parse_mac(json_text_of(interface, "mac"), &ret->mac);
 			decode_previous_ips(json_member(previous, "ips"), index, ret);
 			break;
 		}
@@ -415,7 +380,7 @@ bool cni_attachments_decode(const cJSON *config, struct arena *arena, struct gc_
 	const char *key = cJSON_GetObjectItemCaseSensitive(config, ATTACHMENTS)
 				  ? ATTACHMENTS
 				  : "cni.dev/attachments";
-	const cJSON *list = json_member(config, key), *entry;
+	const cJSON *list = json_member(config, key);
 	struct attachment *valid;
 
 	if (!cJSON_GetObjectItemCaseSensitive(config, key))
@@ -428,10 +393,9 @@ bool cni_attachments_decode(const cJSON *config, struct arena *arena, struct gc_
 				"%s is not a list", key);
 	ret->has_list = list != NULL;
 	ret->valid = valid = encode_alloc(arena, (size_t)cJSON_GetArraySize(list), sizeof(*valid));
-	cJSON_ArrayForEach(entry, list)
-	{
-		const char *id = string_member(entry, "containerID");
-		const char *ifname = string_member(entry, "ifname");
+	JSON_FOR_EACH (entry, list) {
+		const char *id = json_text_of(entry, "containerID");
+		const char *ifname = json_text_of(entry, "ifname");
 
 		if (!*id || !*ifname)
 			return cni_fail(ret_problem, CNI_BAD_CONFIG, "nothing was removed",

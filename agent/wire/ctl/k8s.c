@@ -80,25 +80,22 @@ bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struc
 static bool read_labels(const struct field *list, struct labels *ret)
 {
 	struct field map = *list;
-	cJSON *pairs;
-	bool good = true;
+	SCOPED_JSON(pairs, cJSON_CreateObject());
 	size_t n;
 
 	if (!field_is_list(list, &n))
 		return false;
-	map.json = pairs = cJSON_CreateObject();
-	for (struct field item = field_first(list); good && item.json; field_next(&item)) {
+	map.json = pairs;
+	for (struct field item = field_first(list); item.json; field_next(&item)) {
 		struct field key = field_member(&item, "key"), value = field_member(&item, "value");
 		struct label label = { .value = "" };
 
-		good = field_text(&key, SYNTAX_LABEL_KEY, &label.key) &&
-		       (!value.json || field_text(&value, SYNTAX_LABEL_VALUE, &label.value));
-		if (good)
-			cJSON_AddStringToObject(pairs, label.key, label.value);
+		if (!field_text(&key, SYNTAX_LABEL_KEY, &label.key) ||
+		    (value.json && !field_text(&value, SYNTAX_LABEL_VALUE, &label.value)))
+			return false;
+		cJSON_AddStringToObject(pairs, label.key, label.value);
 	}
-	good = good && field_labels(&map, ret);
-	cJSON_Delete(pairs);
-	return good;
+	return field_labels(&map, ret);
 }
 
 static bool read_ports(const struct field *list, struct pod_identity *ret)
@@ -143,8 +140,7 @@ bool local_decode_identity(struct bytes config, const char *pod, struct arena *a
 			   const struct pod_identity **ret, struct err *err)
 {
 	struct reading reading = { .arena = arena, .strict = true };
-	cJSON *tree;
-	bool good;
+	SCOPED_JSON(tree, NULL);
 
 	*ret = NULL;
 	if (config.len == 0)
@@ -153,11 +149,10 @@ bool local_decode_identity(struct bytes config, const char *pod, struct arena *a
 	if (!tree)
 		return false;
 	arena->limit = ARENA_UNLIMITED;
-	good = read_identity(&(struct field){ .reading = &reading, .json = tree }, pod, ret);
-	cJSON_Delete(tree);
-	if (!good)
-		err_refuse(err, EINVAL, "%s", reading.error);
-	return good;
+	if (read_identity(&(struct field){ .reading = &reading, .json = tree }, pod, ret))
+		return true;
+	err_refuse(err, EINVAL, "%s", reading.error);
+	return false;
 }
 
 /* ---- updates from weft-kube */

@@ -49,13 +49,12 @@ static const char *string_of(const cJSON *json)
 static int decode_word(struct bytes value, const char *field, char *ret, size_t max,
 		       struct err *err)
 {
-	cJSON *json = parse(value);
+	SCOPED_JSON(json, parse(value));
 	const char *text = string_of(json);
 	bool good = text_is_name(text, max);
 
 	if (good)
 		memcpy(ret, text, strlen(text) + 1);
-	cJSON_Delete(json);
 	return good ? 0
 		    : err_refuse(err, EBADMSG, "%s: expected 1 to %zu printable characters", field,
 				 max);
@@ -70,11 +69,10 @@ static int decode_version(struct bytes metadata, char *ret, struct err *err)
 /* Copies a string for display. A long one is truncated, and a missing one becomes "". */
 static void decode_text(struct bytes value, char *ret, size_t max)
 {
-	cJSON *json = parse(value);
+	SCOPED_JSON(json, parse(value));
 	const char *text = string_of(json);
 
 	text_copy_printable(ret, text, strnlen(text, max));
-	cJSON_Delete(json);
 }
 
 /* Checks the size of a JSON object, and finds its fields. `what` names the object in an error. */
@@ -328,7 +326,7 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 		{ .name = "kind" }, { .name = "code" }, { .name = "reason" }, { .name = "message" }
 	};
 	int result = cut_object(json, "the answer", status, 4, err);
-	cJSON *code;
+	SCOPED_JSON(code, NULL);
 
 	*ret = (struct kube_status){ 0 };
 	if (result < 0)
@@ -338,7 +336,6 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 	code = parse(status[1].value);
 	if (cJSON_IsNumber(code) && code->valueint >= 100 && code->valueint < 600)
 		ret->code = (unsigned)code->valueint;
-	cJSON_Delete(code);
 	decode_text(status[2].value, ret->reason, KUBE_TEXT_MAX);
 	decode_text(status[3].value, ret->message, KUBE_TEXT_MAX);
 	decode_text(json_cut_field(json_cut_field(json, "details"), "name"), ret->name,

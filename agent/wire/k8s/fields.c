@@ -150,7 +150,7 @@ static bool is_label_key(const char *text)
 }
 
 /* Follows k8s.io/apimachinery/pkg/util/validation, except for some rules on dots and dashes. */
-static bool has_syntax(const char *text, enum field_syntax syntax)
+bool field_has_syntax(const char *text, enum field_syntax syntax)
 {
 	size_t len = strlen(text);
 
@@ -186,7 +186,7 @@ bool field_text(const struct field *field, enum field_syntax syntax, const char 
 
 	if (cJSON_IsNumber(field->json) || cJSON_IsBool(field->json))
 		return field_expected(field, "a text in quotes");
-	if (!text || !has_syntax(text, syntax))
+	if (!text || !field_has_syntax(text, syntax))
 		return field_expected(field, expected[syntax]);
 	*ret = arena_strdup(field->reading->arena, text);
 	return true;

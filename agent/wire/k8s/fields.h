@@ -48,6 +48,7 @@ enum field_syntax {
 	SYNTAX_PORT_NAME,
 };
 
+bool field_has_syntax(const char *text, enum field_syntax syntax);
 bool field_text(const struct field *field, enum field_syntax syntax, const char **ret);
 /* The index of the field's text among the words. */
 bool field_word(const struct field *field, const char *const *words, const char *expected,

@@ -3,6 +3,7 @@
 #include "wire/util/http.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <strings.h>
 
 /* The first line without CRLF; empty if it has a character that no request line may have. */
@@ -57,6 +58,17 @@ struct bytes http_header(struct bytes head, const char *name)
 			return reader_trimmed(&line, '\n');
 	}
 	return (struct bytes){ 0 };
+}
+
+bool http_split(struct bytes message, struct bytes *ret_body)
+{
+	const uint8_t *end = memmem(message.data, message.len, "\r\n\r\n", 4);
+	size_t head_len = end ? (size_t)(end - message.data) + 4 : message.len;
+	char len[24];
+
+	*ret_body = (struct bytes){ message.data + head_len, message.len - head_len };
+	(void)snprintf(len, sizeof(len), "%zu", ret_body->len);
+	return end && bytes_are(http_header(message, "Content-Length"), len);
 }
 
 struct bytes http_encode(enum http_asked asked, bool good, const char *text, bool body,

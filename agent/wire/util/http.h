@@ -25,6 +25,9 @@ enum http_asked http_decode(struct bytes head, bool *ret_body);
  * header. */
 struct bytes http_target(struct bytes head);
 struct bytes http_header(struct bytes head, const char *name);
+/* Finds the body of a request or an answer, as far as it has come. Returns true if it has reached
+ * its Content-Length. */
+bool http_split(struct bytes message, struct bytes *ret_body);
 /* The whole answer, in the arena. `text` is the body, without its last newline; this module has its
  * own text for a request that it refuses. The status is 200 if `good` is true, and 503
  * otherwise. */

@@ -420,3 +420,35 @@ struct bytes json_decode_base64(struct bytes string, struct arena *arena)
 	cJSON_Delete(json);
 	return (struct bytes){ data, len };
 }
+
+const char *json_text_of(const cJSON *object, const char *name)
+{
+	const char *text = cJSON_GetStringValue(json_member_in_any_case(object, name));
+
+	return text ? text : "";
+}
+
+uint16_t json_u16_of(const cJSON *object, const char *name)
+{
+	double number = cJSON_GetNumberValue(json_member(object, name));
+
+	return number >= 0 && number <= UINT16_MAX ? (uint16_t)number : 0;
+}
+
+/* Recurses, because podman sends aliases as a map of lists, which may all be empty. */
+bool json_is_empty(const cJSON *value)
+{
+	if (!value || cJSON_IsNull(value))
+		return true;
+	if (cJSON_IsString(value))
+		return !*value->valuestring;
+	JSON_FOR_EACH (child, value)
+		if (!json_is_empty(child))
+			return false;
+	return cJSON_IsArray(value) || cJSON_IsObject(value);
+}
+
+void json_deletep(cJSON **json)
+{
+	cJSON_Delete(*json);
+}

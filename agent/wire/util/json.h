@@ -22,6 +22,18 @@ cJSON *json_parse(struct bytes text, struct err *err);
 const cJSON *json_member(const cJSON *object, const char *name);
 /* The same without regard to case, as Go does: its programs write one name in several ways. */
 const cJSON *json_member_in_any_case(const cJSON *object, const char *name);
+/* These return "" or 0 for a member that is missing, or is no such value. */
+const char *json_text_of(const cJSON *object, const char *name);
+uint16_t json_u16_of(const cJSON *object, const char *name);
+/* True if the value holds no text, number or boolean. */
+bool json_is_empty(const cJSON *value);
+
+#define JSON_FOR_EACH(item, parent) \
+	for (const cJSON *item = cJSON_GetArrayItem(parent, 0); item; item = item->next)
+/* Declares a tree that is deleted at the end of the enclosing block. */
+#define SCOPED_JSON(name, tree) __attribute__((cleanup(json_deletep))) cJSON *name = tree
+void json_deletep(cJSON **json);
+
 /* These add a member to an object, or with the name NULL an item to an array. They return the new
  * value, and abort if memory runs out. */
 cJSON *json_add(cJSON *to, const char *name, cJSON *value);

@@ -36,6 +36,11 @@ void core_metrics(struct core *core, struct scrape *scrape);
 /* The input of the checks whose result is EVENT_HOST. */
 void core_host_view(const struct core *core, struct host_view *ret);
 
+/* Lists the DNS names of all pods. The version changes with them. It is 0 while a new agent learns
+ * them again, and the last agent's list is better. */
+void core_names(const struct core *core, const struct name_sink *sink);
+uint64_t core_names_version(const struct core *core);
+
 /* For the next EVENT_START. The caller saves it when convenient, or never. */
 const struct peer_cache *core_peer_cache(const struct core *core);
 

@@ -38,7 +38,11 @@ void requests_dispatch(struct core *core, const struct request *request)
 {
 	switch (request->type) {
 	case REQUEST_ADD:
-		if (labels_asked(&core->policy, request))
+		if (!labels_asked(&core->policy, request))
+			break;
+		if (request->pod.update)
+			pod_requests_update(&core->pod, request);
+		else
 			pod_requests_add(&core->pod, request);
 		break;
 	case REQUEST_DEL:

@@ -188,6 +188,8 @@ int agent_confine(struct agent *agent, struct err *err)
 	prctl(PR_SET_PDEATHSIG, (long)death_signal);
 	if (user_keep_only(CAP_NET_ADMIN) < 0)
 		return err_set(err, errno, "drop capabilities");
+	if (agent_names_prepare(agent, err) < 0)
+		return -err->code;
 	/* Many healthy machines lack Landlock, so status does not warn of that. */
 	if (confine_files(agent->options) < 0)
 		log_notice(agent->log, "no Landlock here -> only permissions protect files");

@@ -113,6 +113,7 @@ static void on_turn(void *arg)
 	tcp_turn(&agent->tcp);
 	agent_kernel_turn(agent);
 	agent_cni_turn(agent);
+	agent_names_turn(agent);
 	agent_snapshot_turn(agent);
 	log_flush(agent->log);
 	if (agent->end == AGENT_STOPPING && agent_conns_count(agent) == 0 &&
@@ -217,6 +218,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_metrics_open(agent);
+	agent_names_open(agent);
 	agent_snapshot_open(agent);
 	agent_notify_open(agent);
 	agent_probes_init(agent);

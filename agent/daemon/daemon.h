@@ -287,6 +287,13 @@ void agent_filter_written(struct agent *agent);
 /* Call it every few seconds. */
 void agent_filter_tick(struct agent *agent);
 
+/* names.c */
+int agent_names_prepare(struct agent *agent, struct err *err); /* before Landlock forbids mkdir */
+void agent_names_open(struct agent *agent);
+void agent_names_turn(struct agent *agent);
+bool agent_names_fault(struct agent *agent, struct host_fault *ret);
+void agent_names_remove(const struct directory *run);
+
 /* watch.c */
 void agent_watch_open(struct agent *agent);
 void agent_watch_close(struct agent *agent);

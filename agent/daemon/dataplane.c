@@ -327,6 +327,9 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 	int fds[LOCAL_FDS_MAX];
 	size_t n;
 
+	if (asked->request.pod.update)
+		return asked->request.pod.caps.n_ports ? kernel_open_ports(agent->kernel, pod, err)
+						       : 0;
 	if (previous_lacks(&asked->previous, pod->ip))
 		return err_refuse(err, EINVAL,
 				  "%s of the pod has %s, which prevResult does not list",

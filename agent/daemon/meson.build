@@ -16,6 +16,7 @@ daemon_sources = files(
 	'main.c',
 	'k8s_settings.c',
 	'metrics.c',
+	'names.c',
 	'parts.c',
 	'ports.c',
 	'probes.c',

@@ -19,7 +19,7 @@ void agent_metrics_open(struct agent *agent)
 
 void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded)
 {
-	if (client->asked_ns)
+	if (client->asked_ns && !client->request.request.pod.update)
 		metrics_count_request(self(agent), client->request.request.type, succeeded,
 				      (uv_hrtime() - client->asked_ns) / 1000);
 }

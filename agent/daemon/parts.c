@@ -23,6 +23,7 @@ SLOT(filter, agent_filter);
 SLOT(fast, agent_fast);
 SLOT(capture, agent_capture);
 SLOT(cni, agent_cni);
+SLOT(names, agent_names);
 SLOT(wal, agent_wal);
 SLOT(snapshot, agent_snapshot);
 SLOT(reload, agent_reload);

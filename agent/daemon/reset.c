@@ -343,6 +343,8 @@ static void remove_all(struct reset *reset)
 	remove_network(reset);
 	sweep_runtime(reset, options->cni_bin_dir, "weft", "");
 	sweep_runtime(reset, options->cni_bin_also, "weft", "");
+	agent_names_remove(&reset->claim.run);
+	unlinkat(reset->claim.run.fd, WEFT_NAMES_DIR, AT_REMOVEDIR);
 	sweep_files(reset, &reset->claim.run, COUNT(run_files), run_files, "");
 	sweep_files(reset, &reset->claim.state, COUNT(state_files), state_files, "");
 }

@@ -22,6 +22,7 @@ struct daemon {
 	struct agent_fast *fast;
 	struct agent_capture *capture;
 	struct agent_cni *cni;
+	struct agent_names *names;
 	struct agent_wal *wal;
 	struct agent_snapshot *snapshot;
 	struct agent_reload *reload;

@@ -21,12 +21,13 @@ static void checks_run(void *arg)
 static void checks_done(void *arg)
 {
 	struct agent *agent = arg;
-	struct host_fault faults[AGENT_PORTS + WATCH_CHECKS];
+	struct host_fault faults[AGENT_PORTS + WATCH_CHECKS + 1];
 	struct event event = { .type = EVENT_HOST, .host.faults = faults };
 
 	if (agent->end != AGENT_RUNNING)
 		return;
 	event.host.n = agent_ports_open(agent, faults);
+	event.host.n += agent_names_fault(agent, &faults[event.host.n]);
 	event.host.probe_port = agent->config.probe_port;
 	for (size_t i = 0; i < WATCH_CHECKS; i++)
 		if (self(agent)->watch.found[i].code)

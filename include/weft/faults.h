@@ -260,7 +260,9 @@ enum fault_level {
 	  "pods' packets are delayed or lost", "remove it; limit single pods or the NIC instead") \
 	X(FAULT_UNCONFINED, "unconfined", IS_WARNING, "the agent of {node} is not fully confined", \
 	  "an intruder in it could do more harm", \
-	  "start it with the capabilities of Weft's own unit or manifest, on a kernel with seccomp")
+	  "start it with the capabilities of Weft's own unit or manifest, with seccomp") \
+	X(FAULT_NAMES, "names", IS_WARNING, "{node} does not serve the names of pods", \
+	  "names in .weft are missing or old there", "start dnsmasq, or make room in /run")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -4,7 +4,8 @@
 
 /* The gateway of every pod, 169.254.1.1. No host has this address: the pod gets a permanent
  * neighbour entry for it, and if it loses that, its host veth answers ARP. */
-#define WEFT_POD_GATEWAY 0xa9fe0101U
+#define WEFT_POD_GATEWAY      0xa9fe0101U
+#define WEFT_POD_GATEWAY_TEXT "169.254.1.1"
 /* With IPv6 the host veth has this gateway in fe80::/96, and every pod has the next address. */
 #define WEFT_POD_LINK_LOCAL (WEFT_POD_GATEWAY + 1)
 

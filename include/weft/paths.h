@@ -12,6 +12,10 @@
 /* Beside the socket. The agent writes it at each ADD and DEL. */
 #define WEFT_PODS_LOG "pods.log"
 
+/* Beside the socket too, with --names. Everybody may read it. */
+#define WEFT_NAMES_DIR  "names"
+#define WEFT_HOSTS_FILE "hosts"
+
 /* weft-kube's own (its group's, 0660): the agent accepts its reports only there */
 #define WEFT_KUBE_SOCKET_PATH "/run/weft/kube.sock"
 

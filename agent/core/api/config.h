@@ -41,6 +41,7 @@ struct config {
 	uint16_t wg_ports[WG_DEVICES]; /* UDP */
 	size_t n_trusted;
 	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
+	bool names;      /* --names=on: the hosts file needs the endpoint slices of all nodes */
 	bool policy_off; /* --policy=off */
 	/* The host has routes inside the range, so only our own blocks get unreachable routes. */
 	bool allow_overlap;

@@ -134,6 +134,8 @@ struct pod_request {
 	const struct pod_identity *identity;
 	struct pod_caps caps; /* of an ADD; borrowed for the step */
 	bool declares_ports;  /* of an ADD: its configuration gives portMappings to Weft */
+	bool labels_follow;   /* of an ADD: an update will bring them */
+	bool update; /* of an ADD: an attached pod gets this name and identity, or else ports */
 };
 
 /* A node that Kubernetes lists. */
@@ -318,6 +320,12 @@ struct host_view {
 		struct ip ip;
 		bool encrypted, path_fails;
 	} peers[HOST_PEERS_MAX];
+};
+
+/* Receives the DNS names of pods. The name is valid during the call. */
+struct name_sink {
+	void (*add)(void *arg, const struct ip *ip, const char *name);
+	void *arg;
 };
 
 struct host_fault {

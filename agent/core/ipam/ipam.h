@@ -203,6 +203,7 @@ struct pod {
 	struct instant suspect_since;
 	struct instant no_veth_until; /* when a pod that has lost its host veth is freed */
 	char *failure;                /* owned; the error for an ADD that is being rolled back */
+	char *renamed;                /* owned, or NULL; holds a later `name` and `netns` */
 	struct pod *next_busy;
 	char host_if[IFNAME_LEN_MAX + 1];
 	char uid[POD_UID_MAX + 1]; /* in Kubernetes; or empty */
@@ -262,6 +263,8 @@ void pods_done(struct pods *pods);
 /* The table. A pod that is removed is freed. */
 struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum pod_state first,
 			struct instant now);
+void pods_rename(struct pods *pods, struct pod *pod, const char *name, const char *netns,
+		 struct bytes identity);
 void pods_remove(struct pods *pods, struct pod *pod);
 struct pod *pods_find(const struct pods *pods, const char *container_id, const char *ifname);
 /* The place in `items` where this container's interfaces begin, if it has any. */

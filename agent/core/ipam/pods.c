@@ -73,6 +73,7 @@ static void pod_free(struct pods *pods, struct pod *pod)
 {
 	identity_release(pods->policies, pod->identity);
 	caps_free(&pod->caps);
+	free(pod->renamed);
 	free(pod->failure);
 	free(pod);
 }
@@ -274,6 +275,19 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 	pod_become(pods, pod, first, now);
 	*VEC_INSERT(pods->items, pods->n, pods->cap, position) = pod;
 	return pod;
+}
+
+void pods_rename(struct pods *pods, struct pod *pod, const char *name, const char *netns,
+		 struct bytes identity)
+{
+	char *at = xmalloc(strlen(name) + strlen(netns) + 2);
+
+	free(pod->renamed);
+	pod->renamed = at;
+	pod->name = put_string(&at, name);
+	pod->netns = put_string(&at, netns);
+	identity_release(pods->policies, pod->identity);
+	pod->identity = identity.len > 0 ? identity_hold(pods->policies, identity) : NULL;
 }
 
 void pods_remove(struct pods *pods, struct pod *pod)

@@ -397,7 +397,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 		add_new(ctx, request, ip);
 }
 
-/* ---- CHECK */
+/* ---- CHECK and updates */
 
 static void answer_checked(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
@@ -422,6 +422,30 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 			      text_ip4(TEXT_BUF(IP4), pod->ip));
 	else
 		answer_checked(ctx, pod, request->client);
+}
+
+/* Docker names a container and its ports only after the ADD (plugin/docker.h). The daemon opens
+ * the ports before it sends the answer. */
+void pod_requests_update(struct pod_ctx *ctx, const struct request *request)
+{
+	const struct pod_request *asked = &request->pod;
+	struct pod *pod = pods_find(ctx->pods, asked->container_id, asked->ifname);
+	struct record_pod labelled = { 0 };
+	struct answer why;
+
+	answer_set(&why, ANSWER_FAILED, "restart the container", "it is not attached");
+	if (!pod || pod->state != POD_UP ||
+	    (!asked->pod[0] && !ports_change(ctx, pod, asked, &why))) {
+		answer_refuse_as(ctx->node, request->client, &why);
+		return;
+	}
+	if (asked->pod[0]) {
+		ctx->hooks->add_labels(ctx->top, request, &labelled);
+		pods_rename(ctx->pods, pod, asked->pod, asked->netns, labelled.identity);
+		ctx->hooks->added(ctx->top, pod);
+	}
+	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
+	answer_checked(ctx, pod, request->client);
 }
 
 /* ---- DEL */

@@ -172,6 +172,21 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 
 /* ---- pods that exist */
 
+bool ports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
+		  struct answer *ret_why)
+{
+	size_t n_before = pod->caps.n_ports;
+
+	pod->caps.n_ports = 0; /* Its own ports are not in the way. */
+	if (!ports_claim(ctx, asked, ret_why)) {
+		pod->caps.n_ports = n_before;
+		return false;
+	}
+	replace_ports(pod, asked->caps.n_ports, asked->caps.ports);
+	route_node_changed(ctx->route);
+	return true;
+}
+
 /* Restores an adopted pod's hostPorts from the kernel. They cannot be written to pods.log, because
  * a record of them needs the network's name, which is unknown. */
 static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)

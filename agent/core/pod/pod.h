@@ -40,7 +40,7 @@ struct pod_hooks {
 	bool (*labels_may_come)(const struct core *top, const struct pod_request *asked);
 	void (*add_labels)(struct core *top, const struct request *request,
 			   struct record_pod *record);
-	void (*added)(struct core *top, struct pod *pod); /* before it gets its veth */
+	void (*added)(struct core *top, struct pod *pod); /* before its veth, or with new labels */
 	void (*removed)(struct core *top, struct pod *pod);
 };
 
@@ -50,6 +50,7 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why);
 
 void pod_requests_done(struct pod_requests *requests);
 void pod_requests_add(struct pod_ctx *ctx, const struct request *request);
+void pod_requests_update(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_check(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_del(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client);

@@ -41,6 +41,9 @@ bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *aske
 /* Checks the requested hostPorts, and takes them away from pods that have ended. Call this directly
  * before the pod is recorded. */
 bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
+/* The same for an attached pod, whose ports it then replaces. */
+bool ports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
+		  struct answer *ret_why);
 /* The first port that names an IPv6 address; or NULL. */
 const struct host_port *ports_find_ipv6(const struct pod_caps *caps);
 /* Recovers unrecorded hostPorts from the kernel, and drops those that Weft now needs itself. Call

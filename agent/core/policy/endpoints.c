@@ -293,6 +293,7 @@ static void export_range(struct policy_ctx *ctx)
 	if (prefix_eq(slices->range, ctx->settings->range) &&
 	    prefix48_eq(slices->prefix6, ctx->ipv6->prefix))
 		return;
+	slices->n_local_changes++;
 	slices->range = ctx->settings->range;
 	slices->prefix6 = ctx->ipv6->prefix;
 	acl_set_range(ctx->policies, slices->range, slices->prefix6);

@@ -50,6 +50,7 @@ void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 	}
 	if (name)
 		*VEC_INSERT(slices->pods, slices->n_pods, slices->cap_pods, at) = pod;
+	slices->n_local_changes++;
 	pod_changed(ctx, ip);
 }
 

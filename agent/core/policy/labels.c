@@ -265,6 +265,8 @@ void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 	const struct announced_pod *announced = find_announced(all, asked->pod, asked->uid);
 	size_t add = find_add(all, request->client);
 
+	if (asked->labels_follow)
+		return;
 	if (!ctx->settings->k8s) {
 		ret->identity = add < all->n_adds
 					? identity_bytes(all->adds[add].identity, &ctx->out->arena)

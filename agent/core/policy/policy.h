@@ -176,6 +176,11 @@ void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 		       struct record_pod *ret);
 void labels_run(struct policy_ctx *ctx);
 
+/* ---- names.c: see core_names() */
+
+void names_list(const struct policy_ctx *ctx, const struct name_sink *sink);
+uint64_t names_version(const struct policy_ctx *ctx);
+
 /* ---- orphans.c */
 
 void orphans_look(struct policy_ctx *ctx);

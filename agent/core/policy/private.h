@@ -116,6 +116,7 @@ struct slices {
 	struct bitmap known, with_node;
 	struct bitmap missing; /* another member's, and its pods are not all known */
 	struct instant stand_ins_end_at;
+	uint64_t n_local_changes; /* of own pods and of the range, which `digest` may not show */
 
 	/* endpoints_local.c */
 	size_t n_pods, cap_pods;

@@ -203,8 +203,10 @@ int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struc
 {
 	struct want_pod want = attach_pod_want(pod);
 	struct netlink_batch batch = { .nl = &kernel->route };
-	int result = kernel_ports_follow(kernel, err);
+	int result;
 
+	kernel_pods_put(&kernel->pods, &want); /* An update brings other ports than the ADD. */
+	result = kernel_ports_follow(kernel, err);
 	if (result == 0)
 		result = nft_open_ports(kernel->nft, want.host_if, err);
 	if (result < 0)

@@ -16,6 +16,7 @@
 #include "base/xalloc.h"
 #include "io/os/helper.h"
 #include "io/os/user.h"
+#include "weft/paths.h"
 
 #define LOCK_NAME "lock"
 #define SHARED    "'%s' is a shared directory: name one for Weft alone"
@@ -156,7 +157,9 @@ int directory_give(const struct directory *dir, bool (*is_ours)(const char *name
 
 		/* A file with a second name may be anybody's. */
 		if (result == 0 && fstatat(dir->fd, name, &stat, AT_SYMLINK_NOFOLLOW) == 0 &&
-		    (strcmp(name, ".") == 0 || (S_ISREG(stat.st_mode) && stat.st_nlink == 1)) &&
+		    (S_ISDIR(stat.st_mode)
+			     ? strcmp(name, ".") == 0 || strcmp(name, WEFT_NAMES_DIR) == 0
+			     : S_ISREG(stat.st_mode) && stat.st_nlink == 1) &&
 		    fchownat(dir->fd, name, USER_WEFTD, USER_WEFTD, AT_SYMLINK_NOFOLLOW) < 0)
 			result = err_set(err, errno, "give '%s/%s' to weftd", dir->path, name);
 		free(entries[i]);

@@ -33,8 +33,8 @@ static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
 bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *arena,
 		      struct local_request *ret, struct cni_problem *ret_problem)
 {
-	struct cni_env env = { cni->command, cni->container_id, cni->netns, cni->ifname,
-			       cni->plain };
+	struct cni_env env = { cni->command, cni->container_id, cni->netns,
+			       cni->ifname,  cni->plain,        cni->update };
 	struct bytes json = { cni->config.data, cni->config.len };
 	struct pod_request *pod = &ret->request.pod;
 	enum cni_verb verb = verb_of(cni->command);
@@ -45,7 +45,7 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 	ret->plain = cni->plain;
 	ret->request.type = (enum request_type)verb;
 	good = cni_check_env(&env, ret_problem) &&
-	       (cni->plain || (verb == CNI_DEL && cni->config_too_long) ||
+	       ((cni->plain && !cni->plugin) || (verb == CNI_DEL && cni->config_too_long) ||
 		cni_config_decode(json, verb, cni->ifname, arena, &config, ret_problem));
 	strcpy(ret->cni_version, config.version);
 	if (!good)
@@ -60,7 +60,9 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 	ret->has_packet_socket = cni->has_packet_socket;
 	if (verb != CNI_ADD)
 		return true;
-	ret->wants_fds = true;
+	ret->wants_fds = !cni->update;
+	pod->update = cni->update;
+	pod->labels_follow = cni->plugin && !pod->pod[0];
 	strcpy(ret->dns, config.dns);
 	return cni_read_requested(&config, cni->args, pod, ret_problem) &&
 	       (!labels || local_decode_identity(json, pod->pod, arena, &pod->identity, &why) ||

@@ -117,7 +117,7 @@ static bool wait_for_agent(int fd, short events, struct deadlines *deadlines)
 
 /* Connecting to a Unix socket does not wait: it works, or errno says why not (EAGAIN: the agent's
  * queue is full). Returns the socket or -errno. */
-static int dial_agent(const char *path)
+int talk_dial(const char *path)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	int fd, error;
@@ -149,7 +149,7 @@ static int reach_agent(const struct talk *talk, int64_t deadline_ms)
 	int64_t begun_ms = talk_now_ms(), pause_ms = PAUSE_MIN_MS;
 
 	for (;;) {
-		int fd = dial_agent(talk->socket);
+		int fd = talk_dial(talk->socket);
 		int64_t at_ms = talk_now_ms(), until_ms = begun_ms + retry_limit_ms(talk, -fd);
 
 		if (until_ms > deadline_ms)

@@ -53,6 +53,9 @@ enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *requ
 int talk_begin(const struct talk *talk, const Weft__Local__Request *request);
 enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer **ret);
 
+/* Returns a non-blocking connection to a Unix socket, or -errno. */
+int talk_dial(const char *path);
+
 /* The monotonic clock, by which all waits are counted. */
 int64_t talk_now_ms(void);
 

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The plugins' requests to the agent (client.h). */
+#include "plugin/client.h"
+
+#include <errno.h>
+
+#include "cni-shim/host_veth.h"
+#include "cni-shim/netns.h"
+#include "cni-shim/talk.h"
+#include "weft/limits.h"
+
+enum { REACH_MS = 4000, TOTAL_MS = 20000 }; /* Docker gives up after 30 s. */
+
+void client_done(struct client *client)
+{
+	if (client->answer)
+		weft__local__answer__free_unpacked(client->answer, NULL);
+	*client = (struct client){ 0 };
+}
+
+/* Returns -ECONNREFUSED if no agent runs. */
+static int ask_agent(struct client *client, Weft__Local__Request *request, int reach_ms,
+		     const int *fds)
+{
+	struct talk talk = { talk_socket(), reach_ms, REACH_MS, TOTAL_MS };
+	int error = 0;
+
+	client_done(client);
+	request->version = WEFT_LOCAL_VERSION;
+	talk_ask(&talk, request, fds, fds ? TALK_FDS_MAX : 0, &client->answer, &error);
+	if (error == ENOENT || error == ECONNREFUSED)
+		return err_refuse(&client->err, ECONNREFUSED,
+				  "the agent is not running on this node: see 'systemctl status "
+				  "weftd'");
+	if (!client->answer)
+		return err_refuse(&client->err, EIO,
+				  "the agent on this node does not answer: see 'journalctl -u "
+				  "weftd'");
+	if (client->answer->exit_code)
+		return err_refuse(&client->err, client->answer->try_later ? EAGAIN : EINVAL, "%s",
+				  client->answer->error);
+	return 0;
+}
+
+static int ask_cni(struct client *client, Weft__Local__Cni cni, int reach_ms, const int *fds)
+{
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+
+	cni.number = talk_number();
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CNI;
+	request.cni = &cni;
+	return ask_agent(client, &request, reach_ms, fds);
+}
+
+const Weft__Local__Status *client_status(struct client *client)
+{
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
+
+	ask.pods = true;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
+	request.status = &ask;
+	return ask_agent(client, &request, REACH_MS, NULL) < 0 ? NULL : client->answer->status;
+}
+
+const Weft__Local__Pod *client_add(struct client *client, const struct plugin_pod *pod)
+{
+	char why[NETNS_WHY_SIZE];
+	int fds[TALK_FDS_MAX];
+	SCOPED_ARENA(arena);
+
+	if (netns_open(pod->netns, &fds[0], why) < 0 ||
+	    netns_route_socket(fds[0], &fds[1], why) < 0)
+		err_refuse(&client->err, EINVAL, "%s", why);
+	else if (ask_cni(client, plugin_encode(pod, "ADD", &arena), REACH_MS, fds) == 0)
+		return client->answer->pod;
+	return NULL;
+}
+
+/* A container that stops loses its ports first, and that must not wait for an agent. */
+int client_update(struct client *client, const struct plugin_pod *pod)
+{
+	SCOPED_ARENA(arena);
+	Weft__Local__Cni cni = plugin_encode(pod, "ADD", &arena);
+	int reach_ms = pod->name || pod->ports->child ? REACH_MS : 0;
+
+	cni.update = true;
+	return ask_cni(client, cni, reach_ms, NULL);
+}
+
+/* run_del() in cni-shim/main.c explains why this asks twice. */
+int client_del(struct client *client, const struct plugin_pod *pod)
+{
+	SCOPED_ARENA(arena);
+	Weft__Local__Cni cni = plugin_encode(pod, "DEL", &arena);
+	int result = ask_cni(client, cni, 0, NULL);
+
+	if (result != -ECONNREFUSED || host_veth_remove(pod->id, pod->ifname) < 0)
+		return result;
+	result = ask_cni(client, cni, 0, NULL);
+	return result == -ECONNREFUSED ? 0 : result;
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * This folder has the plugins for podman (netavark.c) and Docker (docker*.c). wire/plugin turns
+ * their input into CNI requests, and this module sends those to the agent, as the CNI program does.
+ */
+#include "wire/plugin/plugin.h"
+
+/* Serves one call of a runtime. After NULL or a negative result, `err` has the reason. */
+struct client {
+	struct err err;
+	Weft__Local__Answer *answer; /* owned; each result is valid until the next request */
+};
+
+void client_done(struct client *client);
+#define SCOPED_CLIENT(name) __attribute__((cleanup(client_done))) struct client name = { 0 }
+
+const Weft__Local__Status *client_status(struct client *client);
+/* The process enters pod->netns, and stays there. */
+const Weft__Local__Pod *client_add(struct client *client, const struct plugin_pod *pod);
+/* Replaces the name and the labels of an attached pod; or its ports, if pod->name is NULL. */
+int client_update(struct client *client, const struct plugin_pod *pod);
+/* Also works without an agent. */
+int client_del(struct client *client, const struct plugin_pod *pod);

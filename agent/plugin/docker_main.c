@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The processes of weft-docker (docker.h): one accepts, one sweeps, and one serves each call. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "io/os/files.h"
+#include "io/os/unix_server.h"
+#include "plugin/docker.h"
+#include "weft/version.h"
+
+#define PLUGINS "/run/docker/plugins"
+
+enum { SYSTEMD_FD = 3, GATHER_MS = 100, RETRY_MS = 1000 };
+
+/* Ends when all other processes have closed the pipe. */
+static void sweep_after_calls(int pipe_fd, const char *api, struct log *log)
+{
+	char calls[4096];
+
+	do {
+		poll(&(struct pollfd){ pipe_fd, POLLIN }, 1,
+		     docker_sweep(api, log) ? -1 : RETRY_MS);
+		poll(NULL, 0, GATHER_MS);
+	} while (read(pipe_fd, calls, sizeof(calls)) != 0);
+}
+
+/* Returns if the sweeping process has died. */
+static void accept_calls(int listener, int pipe_fd, const char *api)
+{
+	struct pollfd fds[] = { { listener, POLLIN }, { pipe_fd } };
+
+	while (poll(fds, 2, -1) > 0 && !fds[1].revents) {
+		int fd = accept(listener, NULL, NULL);
+
+		if (fd >= 0 && fork() == 0) {
+			close(listener);
+			docker_serve(fd, api);
+			exit(write(pipe_fd, "", 1) < 0);
+		}
+		close(fd);
+	}
+}
+
+int main(int argc, char **argv)
+{
+	const char *api = argc > 1 ? argv[1] : "/run/docker.sock";
+	struct local_address place = { PLUGINS "/weft.sock" };
+	struct err err = { 0 };
+	int listener, calls[2];
+	struct log log;
+
+	if (strcmp(api, "--version") == 0)
+		return printf("weft-docker %s\n", weft_version_text) < 0;
+	if (argc > 2 || *api != '/') {
+		puts("usage: weft-docker [SOCKET OF DOCKER'S API]; see 'man weft-docker'");
+		return strcmp(api, "--help") == 0 ? EXIT_SUCCESS : 2;
+	}
+	log_init(&log, STDERR_FILENO, LOG_INFO,
+		 log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM")));
+	signal(SIGPIPE, SIG_IGN);
+	signal(SIGCHLD, SIG_IGN);
+	(void)directory_make(PLUGINS, 0700);
+	listener = getenv("LISTEN_FDS") ? SYSTEMD_FD : local_socket_listen(&place, &err);
+	if (listener < 0 ||
+	    (pipe2(calls, O_NONBLOCK) < 0 && err_set(&err, errno, "create a pipe"))) {
+		log_line(&log, LOG_ERR, "%s -> not started", ERR_TEXT(&err));
+		return EXIT_FAILURE;
+	}
+	if (fork() == 0) {
+		close(listener);
+		close(calls[1]);
+		sweep_after_calls(calls[0], api, &log);
+		return EXIT_SUCCESS;
+	}
+	close(calls[0]);
+	accept_calls(listener, calls[1], api);
+	log_line(&log, LOG_ERR, "the sweeping process has ended -> weft-docker stops");
+	return EXIT_FAILURE;
+}

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The plugin for podman, which netavark executes with a verb, and with JSON on stdin. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "plugin/client.h"
+#include "weft/limits.h"
+#include "weft/version.h"
+
+/* Rootless podman is root in a user namespace of its own, and names the real user here. */
+static bool is_rootless(void)
+{
+	const char *uid = getenv("_CONTAINERS_ROOTLESS_UID");
+
+	return geteuid() != 0 || (uid && strcmp(uid, "0") != 0);
+}
+
+/* The status comes last, because a node that has just started gets its address while the ADD
+ * waits. */
+static int attach_container(struct client *client, const struct plugin_pod *pod, cJSON *ret)
+{
+	const Weft__Local__Status *status;
+
+	if (!client_add(client, pod))
+		return -EIO;
+	netavark_encode(client->answer->pod, ret);
+	status = client_status(client);
+	if (status && status->names)
+		json_add_string(json_add(ret, "dns_server_ips", cJSON_CreateArray()), NULL,
+				status->node_ip);
+	return status ? 0 : -EIO;
+}
+
+static int run_verb(struct client *client, const char *verb, const char *netns, cJSON **ret)
+{
+	SCOPED_ARENA(arena);
+	uint8_t *text = arena_alloc(&arena, WEFT_CONFIG_MAX);
+	struct bytes input = { text, fread(text, 1, WEFT_CONFIG_MAX, stdin) };
+	SCOPED_JSON(call, json_parse(input, &client->err));
+	bool setup = strcmp(verb, "setup") == 0;
+	SCOPED_POD(pod, "");
+
+	if (is_rootless())
+		return plugin_refuse(&client->err, "rootless podman", "run podman as root");
+	if (!cJSON_IsObject(call))
+		return err_refuse(&client->err, EINVAL, "expected a JSON object on stdin");
+	*ret = netns ? cJSON_CreateObject() : cJSON_Duplicate(call, true);
+	if (!netns)
+		return netavark_create(*ret, &client->err);
+	if (netavark_decode(call, setup, &pod, &client->err) < 0)
+		return -EINVAL;
+	pod.netns = netns;
+	return setup ? attach_container(client, &pod, *ret) : client_del(client, &pod);
+}
+
+int main(int argc, char **argv)
+{
+	const char *verb = argc > 1 ? argv[1] : "";
+	bool has_netns = strcmp(verb, "setup") == 0 || strcmp(verb, "teardown") == 0;
+	cJSON *answer = NULL;
+	SCOPED_CLIENT(client);
+	SCOPED_ARENA(arena);
+	int result;
+
+	if (strcmp(verb, "info") == 0)
+		return puts("{\"version\":\"" WEFT_VERSION "\",\"api_version\":\"1.0.0\"}") < 0;
+	if (argc != 2 + has_netns || (!has_netns && strcmp(verb, "create") != 0)) {
+		fputs("podman executes this plugin after 'podman network create -d weft weft'\n",
+		      stderr);
+		return 2;
+	}
+	result = run_verb(&client, verb, argv[2], &answer);
+	if (result < 0) {
+		cJSON_Delete(answer);
+		answer = cJSON_CreateObject();
+		json_add_string(answer, "error", client.err.text);
+	}
+	puts(json_print(answer, &arena));
+	return result < 0;
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Translates the JSON of podman's netavark and of Docker into CNI requests, and the agent's answers
+ * back. Only the programs in agent/plugin link this. The agent checks the values as for any CNI
+ * request, so this folder refuses only what CNI cannot express.
+ */
+#include "proto/local.pb-c.h"
+#include "wire/util/json.h"
+
+/* ---- request.c */
+
+/* One interface of a container. The texts are borrowed from the decoded JSON, or NULL. */
+struct plugin_pod {
+	const char *id, *ifname, *netns, *name, *ns;
+	cJSON *config;                   /* owned: the CNI configuration */
+	cJSON *runtime, *ports, *labels; /* parts of it */
+};
+
+struct plugin_pod plugin_pod_new(const char *id);
+void plugin_pod_done(struct plugin_pod *pod);
+#define SCOPED_POD(name, id) \
+	__attribute__((cleanup(plugin_pod_done))) struct plugin_pod name = plugin_pod_new(id)
+
+/* Returns false, and adds nothing, if no policy could name this label. */
+bool plugin_add_label(struct plugin_pod *pod, const char *key, const char *value);
+void plugin_add_aliases(struct plugin_pod *pod, const cJSON *list, const char *container_id);
+int plugin_add_port(struct plugin_pod *pod, const char *protocol, const char *host_ip,
+		    int host_port, int pod_port, struct err *err);
+int plugin_refuse(struct err *err, const char *option, const char *why);
+/* The result borrows from the pod and the arena. Call this once for a pod. */
+Weft__Local__Cni plugin_encode(const struct plugin_pod *pod, const char *command,
+			       struct arena *arena);
+
+/* ---- netavark.c */
+
+/* Checks a new network, and changes it into the form that podman stores. */
+int netavark_create(cJSON *network, struct err *err);
+int netavark_decode(const cJSON *call, bool setup, struct plugin_pod *ret, struct err *err);
+void netavark_encode(const Weft__Local__Pod *pod, cJSON *ret);
+
+/* ---- docker.c */
+
+/* Docker does not tell a driver the container. So a pod's id is "docker-NETWORK-ENDPOINT", with the
+ * short ids of both, and the driver needs no state of its own. */
+struct docker_id {
+	char network[13], endpoint[13];
+	char pod[sizeof("docker--") + 24];
+	char link[sizeof("wd") + 12]; /* the container's end of the veth, until Docker moves it */
+};
+
+bool docker_parse_id(const char *pod_id, struct docker_id *ret);
+bool docker_decode_id(const cJSON *call, struct docker_id *ret);
+int docker_check_network(const cJSON *call, struct err *err);
+int docker_decode_endpoint(const cJSON *call, struct plugin_pod *ret, struct err *err);
+int docker_decode_ports(const cJSON *call, struct plugin_pod *ret, struct err *err);
+/* Returns the name of the endpoint's container, or NULL if the network has no such endpoint. */
+const char *docker_find_name(const cJSON *network, const struct docker_id *id);
+/* `json` is a list of containers, or the details of one. Returns false if ret->name is not
+ * there. */
+bool docker_decode_container(const cJSON *json, const struct docker_id *id, struct plugin_pod *ret);
+void docker_encode_endpoint(const cJSON *call, const Weft__Local__Pod *pod, cJSON *ret);
+/* range6 is "" for a pod without IPv6. */
+void docker_encode_join(const struct docker_id *id, const char *range, const char *range6,
+			cJSON *ret);

@@ -25,7 +25,7 @@ INSTALL = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
 REPACK = """
 dpkg-deb --raw-extract weft.deb next
 sed -i 's/^Version: .*/&+1/' next/DEBIAN/control
-for file in sbin/weftd libexec/cni/weft; do echo >>next/usr/$file; done
+for file in sbin/weftd sbin/weft-docker libexec/cni/weft; do echo >>next/usr/$file; done
 rm next/DEBIAN/md5sums
 dpkg-deb -Znone --build next weft.deb
 rm -r next
@@ -37,6 +37,15 @@ mount -t overlay -o lowerdir=/,upperdir=changes,workdir=spare chroot root
 for directory in proc run dev; do mount --rbind /$directory root/$directory; done
 chroot root dpkg --purge weft
 test ! -e root/var/lib/other -a ! -e root/etc/weft -a ! -e root/usr/lib/cni/weft
+"""
+# Docker's calls for one link, through the socket unit and the driver's sandbox.
+AS_DOCKER = """
+for call in CreateEndpoint DeleteEndpoint; do
+    curl -s --unix-socket /run/docker/plugins/weft.sock http://x/NetworkDriver.$call \\
+        -d '{"NetworkID": "aaaaaaaaaaaa", "EndpointID": "bbbbbbbbbbbb"}' | grep -v Err
+done
+cmp /proc/$(systemctl show -P MainPID weft-docker)/exe /usr/sbin/weft-docker
+/usr/libexec/netavark/weft info
 """
 
 
@@ -87,9 +96,10 @@ def must_not_be_fast(machine):
 
 
 def upgrade(machine):
-    machine.type(f"{REPACK}\n{INSTALL}")
+    machine.type(f"{AS_DOCKER}\n{REPACK}\n{INSTALL}")
     must_not_be_fast(machine)
     must_be_ready([machine], links=1)
+    machine.type(AS_DOCKER)
     pid, = unit(machine, "MainPID")
     machine.type(f"""dpkg-query -W weft | grep '+1$'; cmp /proc/{pid}/exe /usr/sbin/weftd
                      cmp /usr/lib/cni/weft /usr/libexec/cni/weft; test ! -e {KEPT}""")

@@ -1,0 +1,10 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=docker12 time=600 needs=root tier=long
+"""The Docker of Debian 12; see dockerd.py."""
+
+import dockerd
+import check
+
+if __name__ == "__main__":
+    check.main(lambda: dockerd.test("bookworm"))

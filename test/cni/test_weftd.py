@@ -142,7 +142,8 @@ def a_full_disk_while_the_secret_is_saved(program):
         return (place.run("cat", f"{disk}/state/kube-secret").stdout,
                 warning in ask("weft", status={}))
     place.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m", "weft-d", disk).check_returncode()
-    process = start(program, "--metrics-address=off", auth="--kube", state=f"{disk}/state")
+    process = start(program, "--metrics-address=off", "--range=10.32.0.0/12", auth="--kube",
+                    state=f"{disk}/state")
     try:
         wait_for_line(process, "ipalloc: ")
         equal(tell(old), (old, False), "file and warning at first")

@@ -81,5 +81,5 @@ int main(int argc, char **argv, char **env)
 						     .type = INIT_ACK },
 				    &peer);
 	}
-	return execv("/real/agnhost", argv);
+	return execv("/real/agnhost", argv); /* weft-tidy: this is no agent */
 }

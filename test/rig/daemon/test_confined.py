@@ -102,7 +102,7 @@ def check_traps(node):
     node.agent.wait_ready()
     for name in ("soft", "hard", "shared"):
         must_equal(os.stat(node.root(f"/var/lib/{name}")).st_uid, 0, f"the owner of {name}")
-    node.run("rm", "/var/lib/weft/soft", "/var/lib/weft/hard")
+    node.run("rm", "/var/lib/weft/soft", "/var/lib/weft/hard", "/var/lib/weft/own")
 
 
 def restart_with_warning(node, rights, words):

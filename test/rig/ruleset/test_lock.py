@@ -46,12 +46,13 @@ def test():
                     node.agent.wait_ready()
                 must_equal(node.weft_table()[1]["table"]["handle"], handle, "the table's handle")
                 step("reloads and restarts leave the table alone")
+                must_equal(stream.end()["lost"], 0, "allowed packets that were lost")
+                # To unlock the table the agent replaces it, which may drop packets (limits.md).
                 node.agent.stop()
                 node.agent.start(*node.agent.options, "--lock-table=never")
                 wait_until(lambda: "\n\tflags" not in node.run("nft", "list", "ruleset"), 30,
                            "the table to be unlocked")
                 must_be_silent(server, "during restarts")
-            must_equal(stream.end()["lost"], 0, "allowed packets that were lost")
         reload_saved(node)
 
 

@@ -76,10 +76,11 @@ static void the_head_may_grow_but_not_shrink(void)
 
 	random_bytes(&prng, &head, sizeof(head));
 	random_name(&prng, head.node);
+	head.range = (struct prefix){ 0 }; /* only weft-kube reads it */
 	text = configmap_head_encode(&head, &arena);
 	REQUIRE(configmap_head_decode(arena_printf(&arena, "%s more=1", text), &back, NULL) == 0);
 	CHECK_STR(configmap_head_encode(&back, &arena), text);
-	for (size_t len = strlen(text); len-- > 0;) {
+	for (size_t len = (size_t)(strstr(text, " range=") - text); len-- > 0;) {
 		text[len] = '\0';
 		CHECK_INT(configmap_head_decode(text, &back, NULL), -EBADMSG);
 	}

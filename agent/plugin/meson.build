@@ -13,7 +13,8 @@ plugin_dep = declare_dependency(
 # netavark takes the name of the file as the name of the driver.
 weft_netavark = executable('weft', 'netavark.c',
 	dependencies: plugin_dep,
-	link_whole: version_lib,
+	link_with: version_lib,
+	link_args: '-Wl,-u,weft_version_text', # for 'strings', and with it the mark of FORTIFY
 	implicit_include_directories: false,
 	install: true,
 	install_dir: get_option('libexecdir') / 'netavark')

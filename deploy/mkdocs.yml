@@ -11,7 +11,9 @@ nav:
 - Install:
   - install/requirements.md
   - install/kubernetes.md
-  - install/overlays.md
+  - install/helm.md
+  - install/distributions.md
+  - install/gitops.md
   - install/linux.md
   - install/other-linux.md
   - install/automation.md

@@ -171,6 +171,8 @@ enum exit_status client_watch(struct call call, client_watcher *show, void *stat
 void client_confirm(const struct call *call, const char *question);
 /* The same, but it returns the answer. */
 bool client_agrees(const struct call *call, const char *question);
+/* Returns a shell's word for `kubectl -n`. Only Weft's own pods know the namespace itself. */
+const char *client_namespace(void);
 
 /* The rest serves the verbs that query other nodes: status --all, events, ping and test. */
 

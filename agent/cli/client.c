@@ -16,6 +16,12 @@
 
 static const char look_at_log[] = "journalctl -u weftd -n 50, or the log of this node's weft pod";
 
+const char *client_namespace(void)
+{
+	return getenv("WEFT_NAMESPACE")
+		       ?: "$(kubectl get clusterrolebinding weft -o 'jsonpath={..namespace}')";
+}
+
 static void explain_unreachable(const struct call *call, const char *socket, int error)
 {
 	if (error == EACCES || error == EPERM)
@@ -29,7 +35,8 @@ static void explain_unreachable(const struct call *call, const char *socket, int
 			call, "not-running",
 			"the agent is not running on this node: tried %s (%s)\n%s"
 			"  next: weftctl doctor, which works without the agent\n"
-			"  also: systemctl status weftd, or kubectl -n weft get pods -o wide",
+			"  also: systemctl status weftd, or kubectl get pods -A -o wide | grep "
+			"weft",
 			socket, talk_reason(error),
 			strcmp(socket, WEFT_SOCKET_PATH) == 0
 				? ""
@@ -91,9 +98,10 @@ static void advise_kubectl(const struct call *call, const char *node)
 	bool has_file = call->verb == &verb_policy_load && strcmp(call->arg, "-") != 0;
 
 	fprintf(stderr,
-		"  next: kubectl -n weft exec -i -c weftd $(kubectl -n weft get pod -o name "
+		"  next: kubectl -n %s exec -i -c weftd $(kubectl -n %s get pod -o name "
 		"--field-selector spec.nodeName=%s) -- weftctl %s%s",
-		hint_is_plain(node) ? node : "LEADER", call->verb->name, has_file ? " - <" : "");
+		client_namespace(), client_namespace(), hint_is_plain(node) ? node : "LEADER",
+		call->verb->name, has_file ? " - <" : "");
 	for (char *const *word = call->args; *word; word++)
 		fprintf(stderr, " %s", *word);
 	fprintf(stderr, "%s%s\n", call->stolen ? " --stolen" : "",

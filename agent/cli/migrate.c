@@ -225,19 +225,20 @@ static void plan_move(struct arena *arena, const struct migrate_facts *facts,
 			"if Weave's pods remain, they are static pods: restart those, or reboot "
 			"the node";
 	else
-		add_command(plan, "kubectl -n weft rollout status daemonset/weft");
+		add_command(plan,
+			    FMT("kubectl -n %s rollout status daemonset/weft", client_namespace()));
 	add_command(plan, FMT("kubectl drain %s --ignore-daemonsets", name));
 	if (!switched)
-		add_command(plan, FMT("kubectl -n weft exec -c weftd $(kubectl -n weft get pod -o "
+		add_command(plan, FMT("kubectl -n %s exec -c weftd $(kubectl -n %s get pod -o "
 				      "name --field-selector spec.nodeName=%s) -- %s",
-				      name, verb));
+				      client_namespace(), client_namespace(), name, verb));
 	add_command(plan, FMT("kubectl delete pod -A --field-selector "
 			      "spec.nodeName=%s,spec.hostNetwork=false",
 			      name));
 	add_command(plan, FMT("kubectl uncordon %s", name));
 }
 
-static void plan_remove(const struct migrate_facts *facts, struct plan *plan)
+static void plan_remove(struct arena *arena, const struct migrate_facts *facts, struct plan *plan)
 {
 	plan->step = PLAN_REMOVE;
 	plan->what = "remove Weave Net, which has no pod any more";
@@ -253,7 +254,7 @@ static void plan_remove(const struct migrate_facts *facts, struct plan *plan)
 		return;
 	}
 	plan->where = KUBECTL ", in the directory of weft.yaml";
-	add_command(plan, "kubectl -n weft rollout status daemonset/weft");
+	add_command(plan, FMT("kubectl -n %s rollout status daemonset/weft", client_namespace()));
 	add_command(plan, "kubectl -n kube-system delete daemonset weave-net --ignore-not-found "
 			  "--cascade=foreground");
 	add_command(plan, "kubectl apply -f clean-weave.yaml");
@@ -286,7 +287,7 @@ static struct plan migrate_plan(struct arena *arena, const struct migrate_facts 
 	} else if (counts.next) {
 		plan_move(arena, facts, &counts, &plan);
 	} else if (counts.n_with_weave) {
-		plan_remove(facts, &plan);
+		plan_remove(arena, facts, &plan);
 	} else {
 		plan.step = PLAN_DONE;
 		plan.what = "nothing: no node uses Weave Net";

@@ -354,8 +354,8 @@ static void temp_pod_leave(struct temp_pod *temp)
  * the JSON stands in those. */
 #define BREAK "'\" \"'"
 #define POD_COMMAND                                                                             \
-	"kubectl -n weft run " WEFT_TEST_NAME " --rm -i --restart=Never --image=$(kubectl -n "  \
-	"weft get ds weft -o 'jsonpath={.spec.template.spec.containers[0].image}') "            \
+	"kubectl -n %s run " WEFT_TEST_NAME " --rm -i --restart=Never --image=$(kubectl -n "    \
+	"%s get ds weft -o 'jsonpath={.spec.template.spec.containers[0].image}') "              \
 	"--override-type=strategic --overrides='{\"spec\":{\"nodeName\":" BREAK "\"%s\"," BREAK \
 	"\"containers\":[{\"name\":\"" WEFT_TEST_NAME "\"," BREAK                               \
 	"\"volumeMounts\":[{\"name\":\"run\",\"mountPath\":\"/run/weft\"}]}]," BREAK            \
@@ -618,7 +618,8 @@ static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status)
 static void fail_without_pod(struct plan *plan, int error)
 {
 	const char *node = plan->status->name;
-	const char *command = arena_printf(plan->call->arena, POD_COMMAND,
+	const char *command = arena_printf(plan->call->arena, POD_COMMAND, client_namespace(),
+					   client_namespace(),
 					   node[strspn(node, TEXT_SMALL "-.")] ? "NODE" : node);
 
 	if (error == EIO)
@@ -654,10 +655,9 @@ static void test_pods(const struct call *call, struct test_score *score)
 	if (host && port && !temp.answer)
 		reach_service(&plan, host, port);
 	else if (plan.kubernetes)
-		test_skip(
-			score, 2,
-			"a Service and DNS need a pod of Kubernetes. 'kubectl -n weft exec ds/weft "
-			"-- weftctl test --pods' prints the command that starts one");
+		test_skip(score, 2,
+			  "a Service and DNS need a pod of Kubernetes. In one of Weft's pods, "
+			  "'weftctl test --pods' prints the command that starts one");
 }
 
 /* ---- the verb */

@@ -127,6 +127,12 @@ static int set_fast_path(struct options *o, const char *text, struct err *err)
 	return err_refuse(err, EINVAL, "'%.40s' is not 'auto', 'ebpf' or 'off'", text);
 }
 
+static int set_namespace(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_word(text, o->config.k8s_namespace, sizeof(o->config.k8s_namespace) - 1,
+			       TEXT_SMALL "-", "at most 63 small letters, digits and '-'", err);
+}
+
 static int set_node_ref(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_word(text, o->config.node_ref, NODE_REF_MAX, NAME_LETTERS ":/",
@@ -445,6 +451,8 @@ static const struct flag all_flags[] = {
 	  "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
 	  "group of weft-kube (root) or weft-etcd (its own)" },
+	{ "namespace", "NAME", set_namespace,
+	  "with --kube: where Weft's pods are, for hints (weft)" },
 	{ "plain-nodes", "[]", FLAG_SWITCH(config.plain_nodes),
 	  "with --kube: hosts that are no Nodes may join" },
 	{ "metrics-address", "ADDR", set_metrics_address,
@@ -494,6 +502,7 @@ const struct flags options_flags = {
 
 const char *const options_defaults[] = {
 	"WEFT_CLUSTER=weft",
+	"WEFT_NAMESPACE=weft",
 	"WEFT_AUTH=secret",
 	"WEFT_ENCRYPT=off",
 	"WEFT_RANGE=auto",

@@ -110,6 +110,7 @@ static int check_weave(struct agent *agent, struct prefix range, struct err *err
 	const struct options *o = agent->options;
 	struct prefix theirs, beside;
 	struct migration weave;
+	SCOPED_ARENA(arena);
 	int result = agent_cni_migration(agent, &weave, err);
 
 	if (result < 0 || file_exists(o->state, "node.log") ||
@@ -125,8 +126,11 @@ static int check_weave(struct agent *agent, struct prefix range, struct err *err
 		"deleted, %s",
 		weave.range.len ? "has" : "may have",
 		text_prefix(TEXT_BUF(PREFIX), theirs.ip, theirs.len),
-		agent->config.k8s ? "run 'kubectl -n weft set env daemonset/weft -c weftd "
-				  : "set ",
+		agent->config.k8s
+			? arena_printf(&arena,
+				       "run 'kubectl -n %s set env daemonset/weft -c weftd ",
+				       agent->config.k8s_namespace)
+			: "set ",
 		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
 		agent->config.k8s ? "'" : " on all nodes",
 		agent->config.k8s ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");

@@ -117,7 +117,8 @@ const char *check_versions(struct doctor_ctx *ctx)
 			.advice = FMT("install the newer Weft on %s first",
 				      behind ? "this node" : name),
 			.command = ctx->options.config.k8s
-					   ? "kubectl -n weft rollout restart daemonset/weft"
+					   ? FMT("kubectl -n %s rollout restart daemonset/weft",
+						 ctx->options.config.k8s_namespace)
 					   : "systemctl restart weftd",
 			.where = behind ? NULL : name,
 		};

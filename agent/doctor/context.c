@@ -114,17 +114,18 @@ const char *doctor_restart_command(struct doctor_ctx *ctx)
 	if (!ctx->options.config.k8s)
 		return "systemctl restart weftd";
 	if (!*ctx->options.config.name)
-		return "kubectl -n weft rollout restart daemonset/weft";
-	return FMT("kubectl -n weft delete pod --field-selector spec.nodeName=%s",
-		   ctx->options.config.name);
+		return FMT("kubectl -n %s rollout restart daemonset/weft",
+			   ctx->options.config.k8s_namespace);
+	return FMT("kubectl -n %s delete pod --field-selector spec.nodeName=%s",
+		   ctx->options.config.k8s_namespace, ctx->options.config.name);
 }
 
 /* Appending to the file is enough, because the last line for a variable wins. */
 const char *doctor_set_command(struct doctor_ctx *ctx, const char *variable, const char *value)
 {
 	if (ctx->options.config.k8s)
-		return FMT("kubectl -n weft set env daemonset/weft -c weftd %s=%s", variable,
-			   value);
+		return FMT("kubectl -n %s set env daemonset/weft -c weftd %s=%s",
+			   ctx->options.config.k8s_namespace, variable, value);
 	return FMT("echo %s=%s >>" DOCTOR_CONF " && systemctl restart weftd", variable, value);
 }
 

@@ -220,6 +220,11 @@ static void keep_budget(struct informer *informer, struct items *items, bool par
 	}
 }
 
+static void mark_control_plane(const struct informer *informer, struct kube_item *item)
+{
+	item->control_plane = kube_node_has_label(item, informer->context->leader_label);
+}
+
 /* Returns false if the page cannot be used. The list must then begin again. */
 static bool read_page(struct informer *informer, struct bytes body)
 {
@@ -232,6 +237,8 @@ static bool read_page(struct informer *informer, struct bytes body)
 				      &informer->failure);
 		return false;
 	}
+	for (size_t i = 0; i < page.n; i++)
+		mark_control_plane(informer, &page.items[i]);
 	for (size_t i = 0; i < page.n; i++)
 		if (items_put(&informer->arriving, &page.items[i]) == ITEMS_TOO_MANY) {
 			reply_explain_size(informer->context, plural_of(informer),
@@ -357,10 +364,13 @@ static void handle_line(struct informer *informer, struct bytes line)
 	struct err err = { 0 };
 	SCOPED_ARENA(arena);
 
-	if (kube_event_decode(informer->resource, line, &arena, &event, &err) < 0)
+	if (kube_event_decode(informer->resource, line, &arena, &event, &err) < 0) {
 		require_relist(informer, &err);
-	else
+	} else {
+		if (event.type == KUBE_EVENT_THERE)
+			mark_control_plane(informer, &event.item);
 		apply_event(informer, &event);
+	}
 	if (informer->verdict == INFORMER_GOOD && informer->failure_stays) {
 		informer->failure_stays = false;
 		informer_answered(informer);

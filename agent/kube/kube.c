@@ -396,12 +396,14 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 		.log = log,
 		.ranges.context = &kube->context,
 		.secret.context = &kube->context,
+		.secret.existing = *options->secret ? options->secret : NULL,
 		.condition.context = &kube->context,
 		.notice.context = &kube->context,
 		.reset.context = &kube->context,
 		.push = { options->socket, log, &push_owner, kube, .wait_fd = -1 },
 		.context = { options->url, options->token_file, options->ca_file,
-			     options->namespace, options->node, &kube->prng, log },
+			     options->namespace, options->node, &kube->prng, log,
+			     .leader_label = options->leader_label },
 	};
 	result = watch_signals(kube, err);
 	if (result < 0)

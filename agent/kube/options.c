@@ -40,6 +40,18 @@ static int set_node(struct options *o, const char *text, struct err *err)
 			       "the node's name as kubectl get nodes shows it", err);
 }
 
+static int set_secret(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_word(text, o->secret, KUBE_NAME_MAX, TEXT_SMALL "-.",
+			       "the name of a Secret", err);
+}
+
+static int set_leader_label(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_word(text, o->leader_label, KUBE_NAME_MAX, TEXT_ALNUM "-._/",
+			       "the key of a label", err);
+}
+
 static int set_log_level(struct options *o, const char *text, struct err *err)
 {
 	return log_parse_level(text, &o->log_level, err);
@@ -62,12 +74,16 @@ static const struct flag all_flags[] = {
 	  "the CA of the API server (the service account's)" },
 	{ "namespace", "NAME", options_set_namespace,
 	  "where Weft's objects are (the service account's)" },
+	{ "own-secret", "NAME", set_secret,
+	  "only read this Secret (create and read the Secret weft)" },
+	{ "leader-label", "KEY", set_leader_label,
+	  "of the Nodes that may lead (the control plane's)" },
 	/* Not WEFT_SOCKET: weft and weftctl use that for the agent's other socket. */
 	{ "socket", "FILE", FLAG_PATH(socket),
 	  "where the agent listens (" WEFT_KUBE_SOCKET_PATH ")", "WEFT_KUBE_SOCKET" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
 	{ "reset", "[]", FLAG_SWITCH(reset),
-	  "when --namespace is gone, and Weft with it: remove" NEXT_LINE
+	  "when the ClusterRoleBinding weft is gone: remove" NEXT_LINE
 	  "Weft's condition from this node's Node, and exit" },
 	{ "help", "[]", FLAG_FINAL(help), "print this", "" },
 	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
@@ -114,10 +130,6 @@ static int check_whole(struct options *o, char *const *environment, struct err *
 		return err_refuse(err, EINVAL,
 				  "--node: expected the node's name as kubectl get nodes shows it, "
 				  "here or in WEFT_NAME");
-	if (o->reset && !*o->namespace)
-		return err_refuse(
-			err, EINVAL,
-			"--namespace: expected the one that Weft was applied in, with --reset");
 	return *o->url ? 0 : use_service_address(o, environment, err);
 }
 
@@ -127,6 +139,7 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		.token_file = OPTIONS_ACCOUNT "/token",
 		.proof_file = OPTIONS_ACCOUNT "/proof",
 		.ca_file = OPTIONS_ACCOUNT "/ca.crt",
+		.leader_label = "node-role.kubernetes.io/control-plane",
 		.socket = WEFT_KUBE_SOCKET_PATH,
 		.log_level = LOG_INFO,
 	};

@@ -30,9 +30,11 @@ struct options {
 	char proof_file[OPTIONS_PATH_MAX + 1];
 	char namespace[OPTIONS_NAMESPACE_MAX + 1]; /* empty: OPTIONS_ACCOUNT/namespace has it */
 	char node[KUBE_NAME_MAX + 1];
+	char leader_label[KUBE_NAME_MAX + 1];
+	char secret[KUBE_NAME_MAX + 1]; /* empty: the Secret weft */
 	char socket[OPTIONS_SOCKET_MAX + 1];
 	enum log_level log_level;
-	bool reset;         /* then `namespace` is the one that Weft was in */
+	bool reset;
 	bool help, version; /* print that and exit */
 };
 

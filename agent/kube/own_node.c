@@ -151,7 +151,7 @@ bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 				 .answer_max = KUBE_ANSWER_MAX,
 				 .limit_ms = REQUEST_MS };
 	if (reset->state == RESET_WAITING) {
-		ret->path = arena_printf(arena, "/api/v1/namespaces/%s", reset->context->namespace);
+		ret->path = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/weft";
 	} else if (reset->state == RESET_READING) {
 		ret->path = arena_printf(arena, "/api/v1/nodes/%s", reset->context->node);
 	} else {
@@ -165,7 +165,7 @@ bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 
 static const char *reset_purpose(const struct reset *reset)
 {
-	return reset->state == RESET_WAITING   ? "look for Weft's namespace"
+	return reset->state == RESET_WAITING   ? "look for Weft"
 	       : reset->state == RESET_READING ? "read this node"
 					       : "remove this node's condition";
 }
@@ -195,9 +195,8 @@ static void keep_waiting(struct reset *reset, struct instant now)
 	reset->again = instant_add_ms(now, RESET_POLL_MS);
 	if (!reset->logged)
 		log_line(reset->context->log, LOG_WARN,
-			 "namespace %s still exists, and Weft with it -> nothing is removed, "
-			 "waiting for kubectl delete -f weft.yaml",
-			 reset->context->namespace);
+			 "ClusterRoleBinding weft still exists, and Weft with it -> nothing is "
+			 "removed, waiting for kubectl delete -f weft.yaml, or helm uninstall");
 	reset->logged = true;
 }
 

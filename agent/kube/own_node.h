@@ -63,20 +63,21 @@ void notice_ended(struct notice *notice, const struct reply *reply);
  *    +--+               +----------------+                 |
  *                       +-----not ours, or no Node---------+
  *
- * Waits while Weft's namespace exists: the next step of the reset removes everything from the node,
- * and must not do that to a node that still serves pods, or serves them again. The condition is
+ * Waits while Weft's ClusterRoleBinding exists, whatever its namespace is: the next step of the
+ * reset removes everything from the node, and must not do that to a node that still serves pods.
+ * Without the binding, no agent that is still ending can set the condition again. The condition is
  * removed only if the Node still has the version that we read. If it has changed, perhaps because
  * another network has set the condition, we read it again.
  */
 
-enum { RESET_POLL_MS = 2000 }; /* between two checks of the namespace */
+enum { RESET_POLL_MS = 2000 }; /* between two checks of the binding */
 
 enum reset_state { RESET_WAITING, RESET_READING, RESET_REMOVING, RESET_OVER };
 
 struct reset {
 	enum reset_state state;
 	bool logged;           /* the wait has been logged */
-	struct instant again;  /* the next check of the namespace */
+	struct instant again;  /* the next check of the binding */
 	struct kube_item node; /* as it was read */
 	bool in_flight;
 	struct backoff backoff;

@@ -66,6 +66,7 @@ struct context {
 	struct prng *prng;
 	struct log *log;
 	const char *cert_file, *key_file; /* weft-etcd has no token, and may have these */
+	const char *leader_label;
 };
 
 /* Returns true if the API server itself has refused, for this reason and about the object of this

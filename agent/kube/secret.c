@@ -24,6 +24,11 @@ struct bytes secret_file(const struct secret *secret)
 	return (struct bytes){ secret->file.data, secret->file.len };
 }
 
+static const char *secret_name(const struct secret *secret)
+{
+	return secret->existing ?: NAME;
+}
+
 static const char *encode_secret(const char *namespace,
 				 const uint8_t key[static SECRET_RANDOM_BYTES], struct arena *arena)
 {
@@ -48,8 +53,9 @@ bool secret_request(struct secret *secret, struct instant now,
 	secret->creating = !reads;
 	*ret = (struct request){
 		.method = reads ? "GET" : "POST",
-		.path = arena_printf(arena, "/api/v1/namespaces/%s/secrets%s",
-				     secret->context->namespace, reads ? "/" NAME : ""),
+		.path = arena_printf(arena, "/api/v1/namespaces/%s/secrets%s%s",
+				     secret->context->namespace, reads ? "/" : "",
+				     reads ? secret_name(secret) : ""),
 		.body = reads ? NULL : encode_secret(secret->context->namespace, fresh, arena),
 		.type = "application/json",
 		.answer_max = KUBE_ANSWER_MAX,
@@ -79,20 +85,31 @@ static void secret_read(struct secret *secret, struct instant now, struct bytes 
 	if (kube_secret_decode(body, &file, &err) < 0) {
 		secret->failure.kind = FAILURE_CONTENT;
 		snprintf(secret->failure.text, sizeof(secret->failure.text),
-			 "Secret %s/" NAME " at %.60s: %.80s -> repair it with 'kubectl -n %s edit "
-			 "secret " NAME "', or delete it to get a new key",
-			 context->namespace, context->url, err.text, context->namespace);
+			 "Secret %s/%s at %.60s: %.80s -> repair it with 'kubectl -n %s edit "
+			 "secret %s'%s",
+			 context->namespace, secret_name(secret), context->url, err.text,
+			 context->namespace, secret_name(secret),
+			 secret->existing ? "" : ", or delete it to get a new key");
 		return;
 	}
 	if (bytes_equal((struct bytes){ file.data, file.len }, secret_file(secret)))
 		return;
-	log_line(secret->context->log, LOG_INFO, "Secret %s/" NAME " %s -> sent to the agent",
-		 context->namespace, secret->file.len > 0 ? "has changed" : "was read");
+	log_line(secret->context->log, LOG_INFO, "Secret %s/%s %s -> sent to the agent",
+		 context->namespace, secret_name(secret),
+		 secret->file.len > 0 ? "has changed" : "was read");
 	secret->file = file;
 }
 
 static void secret_missed(struct secret *secret, struct instant now)
 {
+	if (secret->existing) {
+		secret->failure.kind = FAILURE_CONTENT;
+		snprintf(secret->failure.text, sizeof(secret->failure.text),
+			 "Secret %s/%s does not exist -> waiting for you to create it",
+			 secret->context->namespace, secret->existing);
+		backoff_fail(&secret->backoff, secret->context->prng, now, 0);
+		return;
+	}
 	if (secret->state == SECRET_KNOWN)
 		log_line(secret->context->log, LOG_WARN,
 			 "Secret %s/" NAME " was deleted -> created again with a new key; hosts "
@@ -128,8 +145,9 @@ void secret_ended(struct secret *secret, struct instant now, const struct reply 
 		secret_missed(secret, now);
 	} else {
 		reply_explain_unquoted(reply, secret->context,
-				       secret->creating ? "create the Secret " NAME
-							: "read the Secret " NAME,
+				       secret->creating   ? "create the Secret " NAME
+				       : secret->existing ? "read your Secret"
+							  : "read the Secret " NAME,
 				       &secret->failure);
 		backoff_fail(&secret->backoff, secret->context->prng, now, reply->retry_after_ms);
 	}

@@ -17,6 +17,7 @@ enum { SECRET_RANDOM_BYTES = 32, SECRET_AGAIN_MS = 60 * 1000 };
 
 struct secret {
 	enum secret_state { SECRET_UNKNOWN, SECRET_ABSENT, SECRET_KNOWN } state;
+	const char *existing; /* the user's own Secret, which no node creates; or NULL */
 	bool in_flight;
 	bool only_reads;         /* a worker waits for a control-plane node to create it */
 	bool unconfirmed;        /* the Secret should appear, but we have not read it yet */

@@ -1,3 +1,5 @@
+# Written by deploy/render from deploy/chart.
+#
 # Removes from every node what Weft left there when it was deleted: pods' links, tunnel, routes,
 # the nft table, the CNI program and configuration, and the node's state and identity. Removes from
 # its Node the condition NetworkUnavailable=False, if Weft set it. Pods that still use the network
@@ -8,7 +10,7 @@
 #   kubectl -n weft-reset rollout status ds/weft-reset    every node is clean
 #   kubectl delete -f reset.yaml
 #
-# While the namespace weft exists nothing is removed; the pods wait, and their logs say so. Do not
+# While Weft is still installed, nothing is removed; the pods wait, and their logs say so. Do not
 # skip the last step: if Weft is started again on a node, the pod there ends with an error. Delete
 # this file's objects before you remove Weft another time.
 # After an upgrade, replace the three images below with the image that the nodes have now.
@@ -17,7 +19,10 @@ kind: Namespace
 metadata:
   name: weft-reset
   labels:
+    # A pod network needs the host's network, CAP_NET_ADMIN and four of its directories.
     pod-security.kubernetes.io/enforce: privileged
+    pod-security.kubernetes.io/audit: privileged
+    pod-security.kubernetes.io/warn: privileged
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -41,8 +46,8 @@ rules:
   resources: [nodes/status]
   verbs: [patch]
 # Find out whether Weft is deleted.
-- apiGroups: [""]
-  resources: [namespaces]
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterrolebindings]
   resourceNames: [weft]
   verbs: [get]
 ---
@@ -66,7 +71,8 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: weft-reset}
   updateStrategy:
-    rollingUpdate: {maxUnavailable: 100%}
+    # Helm 3 would not wait for as many nodes as may be unavailable.
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 100%}
   template:
     metadata:
       labels: {app.kubernetes.io/name: weft-reset}
@@ -96,7 +102,6 @@ spec:
         env:
         - name: WEFT_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-        - {name: WEFT_NAMESPACE, value: weft}
         securityContext:
           runAsUser: 6786
           runAsGroup: 6786

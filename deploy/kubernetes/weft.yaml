@@ -1,6 +1,8 @@
+# Written by deploy/render from deploy/chart.
+#
 # Weft for Kubernetes 1.30 or later: kubectl apply -f weft.yaml. Nothing to edit if the nodes have
 # their CNI directories at /etc/cni/net.d and /opt/cni/bin (volumes cni-conf and cni-bin below).
-# For k3s, MicroK8s and kind, use an overlay instead: see docs/install/overlays.md.
+# For k3s, MicroK8s, kind or another namespace, use the chart: see docs/install/helm.md.
 # Removal: kubectl delete -f weft.yaml, then follow the steps at the top of reset.yaml.
 apiVersion: v1
 kind: Namespace
@@ -52,7 +54,7 @@ rules:
   verbs: [create]
 # Set NetworkUnavailable on its own node, so that the scheduler avoids a node without an agent.
 # A control-plane node also writes its annotation weft/leaders. RBAC cannot restrict this to one
-# node; the ValidatingAdmissionPolicy below does.
+# node; the ValidatingAdmissionPolicy weft does.
 - apiGroups: [""]
   resources: [nodes/status]
   verbs: [patch]
@@ -65,6 +67,69 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: weft
+subjects:
+- {kind: ServiceAccount, name: weft, namespace: weft}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: weft
+  namespace: weft
+rules:
+# RBAC does not see the name of an object that is being created; the admission policies do.
+- apiGroups: [""]
+  resources: [configmaps, secrets]
+  verbs: [create]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [create]
+# The cluster's secret: the first node creates it, and all read it.
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [weft]
+  verbs: [get]
+# The ledger says which node owns which addresses.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [weft-ledger]
+  verbs: [get, update]
+# The Lease says which node writes the ledger.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [weft-leader]
+  verbs: [get, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: weft-event
+  namespace: default
+rules:
+- apiGroups: [""]
+  resources: [events]
+  verbs: [create, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: weft
+  namespace: weft
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: weft
+subjects:
+- {kind: ServiceAccount, name: weft, namespace: weft}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: weft-event
+  namespace: default
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: weft-event
 subjects:
 - {kind: ServiceAccount, name: weft, namespace: weft}
 ---
@@ -115,14 +180,6 @@ spec:
     message: weft-kube may write only the condition NetworkUnavailable and weft/leaders
     reason: Forbidden
 ---
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: weft
-spec:
-  policyName: weft
-  validationActions: [Deny]
----
 # It may write only one ConfigMap and one Lease, and may take that Lease only for its own node. It
 # cannot make them immutable or undeletable.
 apiVersion: admissionregistration.k8s.io/v1
@@ -159,14 +216,6 @@ spec:
       !has(object.metadata.ownerReferences)
     message: weft-kube may not set immutable, finalizers or ownerReferences
     reason: Forbidden
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: weft-store
-spec:
-  policyName: weft-store
-  validationActions: [Deny]
 ---
 # If the cluster has control-plane Nodes, only they may write the Lease, the ledger and the Secret.
 # A kubelet cannot give itself their label. The API server runs this policy once for each of them,
@@ -210,18 +259,6 @@ spec:
       params.metadata.name + ' does not list this node: start Weft there, or unlabel it'
     reason: Forbidden
 ---
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: weft-leaders
-spec:
-  policyName: weft-leaders
-  paramRef:
-    selector:
-      matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
-    parameterNotFoundAction: Allow
-  validationActions: [Deny]
----
 # It may create only one Secret, the cluster's. The type matters: Kubernetes writes a token that
 # never expires into a Secret of the type kubernetes.io/service-account-token.
 apiVersion: admissionregistration.k8s.io/v1
@@ -247,55 +284,6 @@ spec:
   - expression: object.metadata.name == 'weft' && object.type == 'Opaque'
     message: weft-kube may create only the Secret weft of the type Opaque
     reason: Forbidden
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: weft-secret
-spec:
-  policyName: weft-secret
-  validationActions: [Deny]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: weft
-  namespace: weft
-rules:
-# RBAC does not see the name of an object that is being created; the policies above do.
-- apiGroups: [""]
-  resources: [configmaps, secrets]
-  verbs: [create]
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  verbs: [create]
-# The cluster's secret: the first node creates it, and all read it.
-- apiGroups: [""]
-  resources: [secrets]
-  resourceNames: [weft]
-  verbs: [get]
-# The ledger says which node owns which addresses.
-- apiGroups: [""]
-  resources: [configmaps]
-  resourceNames: [weft-ledger]
-  verbs: [get, update]
-# The Lease says which node writes the ledger.
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  resourceNames: [weft-leader]
-  verbs: [get, update]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: weft
-  namespace: weft
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: weft
-subjects:
-- {kind: ServiceAccount, name: weft, namespace: weft}
 ---
 # Each node may write one Event about itself, which names pods that have lost their addresses.
 # Kubernetes keeps the Events of Nodes in the namespace default.
@@ -331,32 +319,46 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  name: weft
+spec:
+  policyName: weft
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: weft-store
+spec:
+  policyName: weft-store
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: weft-leaders
+spec:
+  policyName: weft-leaders
+  paramRef:
+    selector:
+      matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: weft-secret
+spec:
+  policyName: weft-secret
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
   name: weft-event
 spec:
   policyName: weft-event
   validationActions: [Deny]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: weft-event
-  namespace: default
-rules:
-- apiGroups: [""]
-  resources: [events]
-  verbs: [create, update]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: weft-event
-  namespace: default
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: weft-event
-subjects:
-- {kind: ServiceAccount, name: weft, namespace: weft}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -402,6 +404,7 @@ spec:
         env:
         - name: WEFT_NAME
           valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
+        - {name: WEFT_NAMESPACE, value: weft}
         - name: WEFT_NODE_IP
           valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.hostIP}}
         # A node requests this many blocks of 64 addresses when it joins: room for 110 pods.
@@ -450,10 +453,12 @@ spec:
           periodSeconds: 20
           timeoutSeconds: 10
           failureThreshold: 3
-        # No CPU limit: it would delay new pods.
         resources:
-          requests: {cpu: 20m, memory: 16Mi}
-          limits: {memory: 256Mi}
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 20m
+            memory: 16Mi
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - {name: run, mountPath: /run/weft}
@@ -467,6 +472,7 @@ spec:
         env:
         - name: WEFT_NAME
           valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
+        - {name: WEFT_LEADER_LABEL, value: node-role.kubernetes.io/control-plane}
         securityContext:
           runAsUser: 6786
           runAsGroup: 6786
@@ -475,8 +481,11 @@ spec:
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
         resources:
-          requests: {cpu: 10m, memory: 16Mi}
-          limits: {memory: 256Mi}
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 10m
+            memory: 16Mi
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         # For the socket that the agent opens for weft-kube. Its user can open nothing else there.

@@ -1,5 +1,5 @@
 # A configuration of a Prometheus that runs in Kubernetes without the operator, and may list and
-# watch the pods of the namespace weft. Apply listen.yaml first.
+# watch the pods of the namespace weft. Set the chart's value monitoring.enabled first.
 rule_files: [alerts.yaml]
 scrape_configs:
 - job_name: weft

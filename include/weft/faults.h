@@ -125,7 +125,7 @@ enum fault_level {
 	X(FAULT_STORE_REFUSES, "store-refuses", IS_NODE, \
 	  "{node} cannot write the ledger{: detail}", NO_NEW_BLOCKS, \
 	  "check etcd's health, quota and permissions", \
-	  "check the API server, and exempt the namespace weft from admission webhooks and " \
+	  "check the API server, and exempt the namespace {ns} from admission webhooks and " \
 	  "quotas") \
 	X(FAULT_PORT_CLOSED, "port-closed", IS_NODE, "other nodes dial {node} in vain", \
 	  "pods work, but it cannot lead, and two such nodes do not connect", \
@@ -160,7 +160,7 @@ enum fault_level {
 	  "start its machine or its agent. If it is off for good, run 'weftctl leader move " \
 	  "--force' on one node", \
 	  "another node takes over, but only one of the control plane if that has Nodes: run " \
-	  "'kubectl -n weft get nodes,lease,pods -o wide'") \
+	  "'kubectl -n {ns} get nodes,lease,pods -o wide'") \
 	X(FAULT_SILENT, "silent", IS_ABSENCE, "{node} does not answer", \
 	  "its pods may be unreachable from here", \
 	  "cause unknown. Check that its agent runs, and allow TCP {tcp} and UDP {udp} between " \

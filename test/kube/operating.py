@@ -139,8 +139,8 @@ def check_test_pods(cluster):
         dns = components.service_address(cluster.services, components.DNS_HOST)
         cluster.kubectl("apply", "-f", "-", stdin=re.sub("(clusterIP:) .*", rf"\1 {dns}", f.read()))
     cluster.kubectl("-n", "kube-system", "rollout", "status", "deploy/coredns", "--timeout=90s")
-    said = wait_says(cluster, ("test", "--pods"), "kubectl -n weft run", code=3)
-    command = re.search("kubectl -n weft run.*</dev/null", said, re.S)[0]
+    said = wait_says(cluster, ("test", "--pods"), f"kubectl -n {weft.NAMESPACE} run", code=3)
+    command = re.search(f"kubectl -n {weft.NAMESPACE} run.*</dev/null", said, re.S)[0]
     shell = Place()
     shell.name, shell.enter = "an operator's shell", ("sh", "-c")
     said = shell.run(f'kubectl() {{ {shlex.join(kubectl.command(cluster))} "$@"; }}\n{command}',

@@ -15,6 +15,7 @@ import sys
 import tempfile
 
 import rigpath
+import chart
 import check
 import containerd
 import test_image_import
@@ -118,6 +119,8 @@ def check_release(space, tmp):
          and not os.path.exists(repository.out), f"a release without a password: {done}")
     space.run(*argv, env=TRUSTING)
     texts = [repository.read(f"{repository.out}/{name}") for name in ("weft.yaml", "reset.yaml")]
+    texts.append(chart.render(source=f"{repository.out}/weft-{tagged.VERSION}.tgz").stdout)
+    must("image: " in texts[-1], "helm cannot render the chart of the release")
     must(not any("localhost/weft" in text or "Policy: Never" in text for text in texts),
          "a manifest would not pull its image")
     name, = {name for text in texts for name in re.findall(r"image: (\S+)", text)}

@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-components time=600 needs=root tier=long
-"""The components for encryption and eBPF come to a running cluster and go again, with the rights
-that their manifests give. On a kernel without WireGuard the rollout must stop; without a
+"""The chart's parts for encryption and eBPF come to a running cluster and go again, with the
+rights that it gives. On a kernel without WireGuard the rollout must stop; without a
 flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no Kubernetes."""
 
 import os
 
 import rigpath  # noqa: F401 - test/rig's modules
+import chart
 import ebpf
 import kubetest
-import overlays
 import probe
 import shop
 import weft
@@ -21,10 +21,8 @@ from space import NotYet, wait_until
 WAIT_S = 90
 
 
-def apply(cluster, *components):
-    names = ", ".join(f"../deploy/{name}" for name in components)
-    cluster.kubectl("apply", "-k", overlays.site(
-        cluster.path("checkout"), f"resources: [../deploy/kubernetes]\ncomponents: [{names}]\n"))
+def apply(cluster, values):
+    cluster.kubectl("apply", "-f", "-", stdin=chart.render("--set", values).stdout)
 
 
 def wait_pairs(cluster, state):
@@ -44,7 +42,7 @@ def wait_filters(cluster, count):
 def check_ebpf(cluster, web, db):
     for node in cluster.nodes:
         ebpf.claim_flowtable(node)
-    apply(cluster, "ebpf")
+    apply(cluster, "fastPath=ebpf")
     weft.wait_rolled_out(cluster)
     wait_filters(cluster, 2)
     shop.wait_served(web, db.address)
@@ -75,7 +73,7 @@ def check_rollout_stops(cluster, web, db):
 def check_encryption(cluster, web, db):
     tried = cluster.nodes[0].run("sh", "-c", "ip link add w type wireguard && ip link del w",
                                  check=False)
-    apply(cluster, "ebpf", "encryption")
+    apply(cluster, "fastPath=ebpf,encryption=all")
     if tried.returncode:
         check_rollout_stops(cluster, web, db)
         return
@@ -111,6 +109,7 @@ def fake_programs(directory):
 
 
 def test():
+    chart.helm_directory()
     with kubetest.told(Cluster(2, "iptables", build_directory())) as cluster:
         weft.load_image(cluster, fake_programs(cluster.path("programs")))
         weft.install(cluster)

@@ -218,7 +218,7 @@ def wait_reset_waits(cluster):
     def waits():
         said = cluster.kubectl("-n", "weft-reset", "logs", "ds/weft-reset", "-c", "condition",
                                "--all-pods", check=False).stdout
-        return said.count("namespace weft still exists") == len(cluster.nodes) or \
+        return said.count("Binding weft still exists") == len(cluster.nodes) or \
             NotYet(said[-300:])
     wait_until(waits, 60, "a reset that waits")
     for node in cluster.nodes:

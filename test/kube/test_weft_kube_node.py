@@ -18,6 +18,7 @@ from fakeapi import (LISTED, LOOKED, NETWORK_UP, PATCHED, SECRET_READ, WAIT_S, F
                      refuses, says)
 
 LEDGER = "GET /api/v1/namespaces/weft/configmaps/weft-ledger"
+BINDING = "GET /apis/rbac.authorization.k8s.io/v1/clusterrolebindings/weft"
 LEASE = "GET /apis/coordination.k8s.io/v1/namespaces/weft/leases/weft-leader"
 THERE = says({"metadata": {"resourceVersion": "7"}})
 
@@ -247,12 +248,12 @@ def reset_without_rights(program):
 @case
 @each_program
 def reset_waits_until_weft_is_gone(program):
-    there = says('{"kind":"Namespace"}')
+    there = says('{"kind":"ClusterRoleBinding"}')
     with FakeApi(CERTIFICATE, [node("n1", conditions=[NETWORK_UP])]) as api:
-        api.plans["GET /api/v1/namespaces/weft"] = [there, there]
-        reset(program, api, "namespace weft still exists, and Weft with it -> nothing is removed",
+        api.plans[BINDING] = [there, there]
+        reset(program, api, "Binding weft still exists, and Weft with it -> nothing is removed",
               "-> removed")
-        equal(api.count("GET /api/v1/namespaces/weft"), 3, "looks")
+        equal(api.count(BINDING), 3, "looks")
 
 
 @case

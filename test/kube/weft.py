@@ -13,12 +13,13 @@ from check import build_directory, must_equal, source_directory, step
 from node import TOOLS, ask_weftctl
 from space import NotYet, RigError
 
-NAMESPACE = "weft"
+NAMESPACE = "weft"  # A test of another namespace sets this first.
 MANIFESTS = os.path.join(source_directory(), "deploy", "kubernetes")
 MANIFEST = os.path.join(MANIFESTS, "weft.yaml")
 RESET = os.path.join(MANIFESTS, "reset.yaml")
 CLEAN_WEAVE = os.path.join(MANIFESTS, "clean-weave.yaml")
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+LABEL = "app.kubernetes.io/name=weft"
 READY_S = 120
 IMAGE = re.compile(r"^( *image: )(\S+)$", re.M)
 
@@ -75,7 +76,7 @@ def wait_rolled_out(cluster, seconds=READY_S):
 def agent_pods(cluster):
     """Node's name -> the pod of Weft there."""
     return {pod["spec"]["nodeName"]: pod
-            for pod in cluster.get("pods", "-n", NAMESPACE)["items"]}
+            for pod in cluster.get("pods", "-n", NAMESPACE, "-l", LABEL)["items"]}
 
 
 def logs(cluster, container="weftd"):

@@ -16,7 +16,8 @@ import packing  # noqa: E402
 VERSION = packing.version()
 TAG = f"v{VERSION}"
 COPIED = (".gitignore", "meson.build", "include/weft/version.h", "deploy/release", "deploy/*.py",
-          "deploy/image/*.py", "deploy/kubernetes/*.yaml", "test/rig/kept.py")
+          "deploy/image/*.py", "deploy/kubernetes/*.yaml", "test/rig/kept.py",
+          "deploy/chart/*.*", "deploy/chart/*/*")
 # $FAKE_WAIT names a FIFO. The fake writes its pid there, and then waits for a signal.
 FAKE = f"""#!/usr/bin/python3 -BS
 import json, os, signal, sys

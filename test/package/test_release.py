@@ -43,6 +43,7 @@ def check_checkout(repository):
 def check_versions(repository):
     for name, old, new, said in (("meson.build", VERSION, "0.0.1", "0.0.1"),
                                  ("deploy/kubernetes/reset.yaml", VERSION, "0.0.1", "0.0.1"),
+                                 ("deploy/chart/Chart.yaml", VERSION, "0.0.1", "0.0.1"),
                                  ("CHANGELOG.md", VERSION, "0.0.1", "0.0.1"),
                                  ("CHANGELOG.md", "Unreleased", "Unreleased\nNew.", "Unreleased")):
         before = repository.read(name)
@@ -80,7 +81,8 @@ def check_whole(repository):
     names = set(os.listdir(repository.out))
     must_equal({line.partition(":")[0] for line in checked.splitlines()}, names - {"SHA256SUMS"},
                "the files with a checksum")
-    wanted = {f"weft-{VERSION}.tar.gz", "weft.yaml", "reset.yaml", "SOURCES.md"} | {
+    wanted = {f"weft-{VERSION}.tar.gz", f"weft-{VERSION}.tgz", "weft.yaml", "reset.yaml",
+              "SOURCES.md"} | {
         name for arch in ("amd64", "arm64") for name in
         (f"fake-deb-{arch}", f"fake-tarball-{arch}", f"weft-{VERSION}-image-{arch}.tar",
          f"weft-{VERSION}-image-{arch}.cdx.json")}

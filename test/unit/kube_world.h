@@ -26,6 +26,7 @@ static struct context world_context = { .url = "https://10.96.0.1:443",
 					.token_file = "/token",
 					.ca_file = "/ca.crt",
 					.namespace = "weft",
+					.leader_label = "node-role.kubernetes.io/control-plane",
 					.node = "n1" };
 
 static inline void world_init(struct world *world, uint64_t seed)

@@ -17,6 +17,7 @@ struct config {
 	char name[NAME_LEN_MAX + 1];
 	char cluster_name[64]; /* peers must have the same (wire/peer/peer.h) */
 	char node_ref[NODE_REF_MAX + 1];
+	char k8s_namespace[64]; /* for the commands in hints */
 	struct prefix range;
 	bool direct;               /* --direct=auto */
 	bool ipv6;                 /* --families v4,v6 */

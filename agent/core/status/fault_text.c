@@ -13,6 +13,8 @@ static const char *value_of(struct status_ctx *ctx, const struct status_fault *f
 		return node;
 	if (begins_with(word, "{peer}"))
 		return fault->peer ?: "another node";
+	if (begins_with(word, "{ns}"))
+		return ctx->settings->k8s_namespace;
 	if (begins_with(word, "{tcp}"))
 		return out_text(ctx->out, "%u", ctx->settings->port);
 	if (begins_with(word, "{probe}"))

@@ -157,7 +157,7 @@ static void decode_node(struct bytes metadata, struct bytes status, struct kube_
 	cJSON *advertise =
 		parse(json_cut_field(json_cut_field(metadata, "annotations"), "weft/advertise"));
 
-	ret->control_plane = json_cut_field(labels, "node-role.kubernetes.io/control-plane").len;
+	ret->labels = labels;
 	ret->leaders_crc = leaders.len > 2 ? crc32c(0, leaders.data + 1, leaders.len - 2) : 0;
 	ret->ignored = os.len > 0 && !bytes_are(os, "\"linux\"");
 	(void)json_cut_fields(status, fields, 2);
@@ -240,6 +240,11 @@ void kube_range_decode(struct bytes json, const char *part, const char *key,
 	while (at && !*ret)
 		if (text_parse_prefix(strsep(&at, ", "), &ip, &len, NULL) == 0)
 			text_prefix(ret, ip, len);
+}
+
+bool kube_node_has_label(const struct kube_item *node, const char *key)
+{
+	return node->labels.len > 0 && json_cut_field(node->labels, key).len > 0;
 }
 
 int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)

@@ -63,7 +63,8 @@ struct kube_item {
 	/* Only a Node has the members below. */
 	uint32_t address;     /* its first InternalIP that is IPv4; 0: none */
 	uint8_t address6[16]; /* the same of IPv6; all zero: none */
-	bool control_plane;
+	struct bytes labels;  /* borrowed from the decoded text */
+	bool control_plane;   /* it has --leader-label; kube/informer.c sets this */
 	uint32_t leaders_crc; /* of its annotation weft/leaders; 0: none */
 	bool advertised;      /* `address` is from its annotation weft/advertise instead */
 	bool network_up;      /* its condition NetworkUnavailable is False */
@@ -121,6 +122,8 @@ struct kube_secret {
 	size_t len;
 	uint8_t data[WEFT_SECRET_FILE_MAX];
 };
+
+bool kube_node_has_label(const struct kube_item *node, const char *key);
 
 /* Each returns 0, or -EBADMSG with err saying what was expected where; then *ret is undefined.
  * The arenas have no limit. */

@@ -140,9 +140,6 @@ static void refuses(void)
 	    "--log-level: expected err, warn, info or debug, got 'loud'");
 	bad("--nodes n", SERVICE, "there is no --nodes; did you mean --node?");
 	bad("n", SERVICE, "expected flags that begin with --, got 'n'");
-	bad("--node n --reset", SERVICE,
-	    "--namespace: expected the one that Weft was applied in, "
-	    "with --reset");
 	bad("--node n --reset=go", SERVICE, "--reset: expected on or off, got 'go'");
 	bad("--node", SERVICE, "--node: expected NAME after it");
 }
@@ -159,7 +156,7 @@ static void help_needs_nothing_else(void)
 	CHECK(o.version);
 	while (flags_help(&options_flags, n, line, sizeof(line)))
 		n++;
-	CHECK_UINT(n, 11);
+	CHECK_UINT(n, 13);
 }
 
 int main(void)

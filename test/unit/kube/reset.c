@@ -47,7 +47,8 @@ static void begin_reading(void)
 {
 	begin();
 	must_ask("GET");
-	CHECK_STR(world.request.path, "/api/v1/namespaces/weft");
+	CHECK_STR(world.request.path,
+		  "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/weft");
 	answer(404, "{}");
 	must_ask("GET");
 	CHECK_STR(world.request.path, "/api/v1/nodes/n1");
@@ -128,8 +129,9 @@ static void waits_until_weft_is_gone(void)
 	begin();
 	for (unsigned i = 0; i < 100; i++) {
 		REQUIRE(asks());
-		CHECK_STR(world.request.path, "/api/v1/namespaces/weft");
-		answer(200, "{\"kind\":\"Namespace\"}");
+		CHECK_STR(world.request.path,
+			  "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/weft");
+		answer(200, "{\"kind\":\"ClusterRoleBinding\"}");
 		CHECK_INT(reset.failure.kind, FAILURE_NONE);
 		CHECK(!asks());
 		world_wait(&world, RESET_POLL_MS);

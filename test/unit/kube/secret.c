@@ -105,8 +105,23 @@ static void does_not_create_without_a_pause(void)
 	world_done(&world);
 }
 
+static void never_creates_an_own_one(void)
+{
+	begin();
+	secret.existing = "ours";
+	next_minute(404, "{}");
+	CHECK_STR(world.request.path, "/api/v1/namespaces/weft/secrets/ours");
+	CHECK_INT(secret.failure.kind, FAILURE_CONTENT);
+	CHECK(holds("one\n"));
+	next_minute(200, TWO);
+	CHECK_INT(secret.failure.kind, FAILURE_NONE);
+	CHECK(holds("two\n"));
+	world_done(&world);
+}
+
 int main(void)
 {
+	RUN(never_creates_an_own_one);
 	RUN(does_not_create_without_a_pause);
 	RUN(follows_a_change);
 	RUN(replaces_a_deleted_one);

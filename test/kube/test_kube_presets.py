@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-overlays time=900 needs=root tier=long
-"""The API server accepts each overlay. Then those for k3s and MicroK8s run, and are removed. To
-save a cluster, the first of them also serves operating.py.
+# weft-test: name=kube-presets time=900 needs=root tier=long
+"""The chart's presets for k3s and MicroK8s run in kube-system, and are removed; the second with
+Helm 3. To save a cluster, the first also serves operating.py.
 
 The distributions are fakes: plain nodes with their pod range, CNI directories and links to plugins.
 The Services have k3s' range throughout. Kubernetes, containerd and the plugins are real."""
@@ -10,32 +10,22 @@ The Services have k3s' range throughout. Kubernetes, containerd and the plugins 
 import ipaddress
 
 import rigpath  # noqa: F401 - test/rig's modules
+import chart
 import containerd
 import kubetest
 import networks
 import operating
-import overlays
 import pods
 import shop
 import weft
+from chart import DISTRIBUTIONS, SNAP
 from check import must, must_equal, step
 from cluster import PLUGINS, STANDARD_PLUGINS, Cluster
 from node import kernel_state
-from overlays import DISTRIBUTIONS, SNAP
 from space import wait_until
 
 HOST_PORT = 8099
 K3S_DATA = "/var/lib/rancher/k3s/data"
-
-
-def check_accepted(cluster):
-    """A dry run creates no namespace for the objects that follow."""
-    cluster.kubectl("create", "namespace", "--save-config", weft.NAMESPACE)
-    for name in (*DISTRIBUTIONS, "monitoring"):
-        said = cluster.kubectl("apply", "--dry-run=server", "--validate=strict",
-                               "--warnings-as-errors", "-k", overlays.path(name))
-        must("daemonset.apps/weft created (server dry run)" in said, f"{name}: {said}")
-    step("the API server accepts each overlay")
 
 
 def put_plugins(node, directory):
@@ -48,7 +38,7 @@ def imitate_k3s(node):
     node.run("rm", "-r", "/opt/cni")
     put_plugins(node, f"{K3S_DATA}/0123abcd/bin")
     node.run("ln", "-s", f"{K3S_DATA}/0123abcd", f"{K3S_DATA}/current")
-    node.run("sh", "-ec", overlays.block("mkdir -p /opt/cni/bin").partition("k3s ctr")[0])
+    node.run("sh", "-ec", chart.block("mkdir -p /opt/cni/bin").partition("k3s ctr")[0])
 
 
 def imitate_microk8s(node):
@@ -72,11 +62,10 @@ def state(node, facts):
             "table": "weft" in node.run("nft", "list", "tables")}
 
 
-def install(cluster, directory, facts):
+def install(cluster, desk, facts, **values):
     """Returns the pods web and db."""
     cluster.switch_proxy("iptables", facts.pods)
-    cluster.kubectl("apply", "-k", directory)
-    weft.wait_rolled_out(cluster)
+    desk.install(**values)
     networks.wait_ready(cluster)
     db, service = shop.database("n2")
     db["spec"]["containers"][0]["ports"] = [{"containerPort": shop.HTTP_PORT,
@@ -106,42 +95,39 @@ def check_metrics(cluster, web):
     step("a pod reads /metrics of each node")
 
 
-def check_removal(cluster, directory, reset, facts, before):
+def check_removal(cluster, desk, facts, before):
     cluster.kubectl("-n", shop.SHOP, "delete", "pod", "--all", "--grace-period=1")
-    cluster.kubectl("delete", "-k", directory, "--timeout=120s")
-    cluster.kubectl("apply", "-f", "-", stdin=reset)
-    cluster.kubectl("-n", "weft-reset", "rollout", "status", "ds/weft-reset", "--timeout=120s")
-    cluster.kubectl("delete", "-f", weft.RESET, "--timeout=120s")
+    desk.reset()
     must_equal([state(node, facts) for node in cluster.nodes], before, "the nodes after the reset")
     step("removed: every node is as before")
 
 
 def check_k3s(cluster):
-    facts, directory = DISTRIBUTIONS["k3s"], overlays.monitored(cluster.path("checkout"), "k3s")
+    facts, desk = DISTRIBUTIONS["k3s"], chart.Desk(cluster)
     for node in cluster.nodes:
         imitate_k3s(node)
     before = [state(node, facts) for node in cluster.nodes]
-    web, db = install(cluster, directory, facts)
+    web, db = install(cluster, desk, facts, preset="k3s", monitoring={"enabled": True})
     check_traffic(cluster, facts, web, db)
     check_metrics(cluster, web)
     operating.check_all(cluster, web, db, facts.pods)
-    with open(weft.RESET, encoding="ascii") as f:
-        check_removal(cluster, directory, f.read(), facts, before)
+    check_removal(cluster, desk, facts, before)
 
 
 def check_microk8s(cluster):
-    facts, directory = DISTRIBUTIONS["microk8s"], overlays.path("microk8s")
+    facts, desk = DISTRIBUTIONS["microk8s"], chart.Desk(cluster, chart.HELM_3)
     for node in cluster.nodes:
         imitate_microk8s(node)
     before = [state(node, facts) for node in cluster.nodes]
-    check_traffic(cluster, facts, *install(cluster, directory, facts))
-    check_removal(cluster, directory, cluster.kubectl(*overlays.RENDER_RESET), facts, before)
+    check_traffic(cluster, facts, *install(cluster, desk, facts, preset="microk8s"))
+    check_removal(cluster, desk, facts, before)
 
 
 def test():
+    weft.NAMESPACE = "kube-system"
+    chart.helm_directory()
     with kubetest.told(Cluster(2, services=DISTRIBUTIONS["k3s"].services)) as cluster:
         weft.load_image(cluster)
-        check_accepted(cluster)
         check_k3s(cluster)
         check_microk8s(cluster)
 

@@ -1,0 +1,62 @@
+# k3s, microk8s or kind: that distribution's range and CNI directories. Your own values win.
+preset: ""
+
+image:
+  repository: localhost/weft
+  # The default is the chart's version. A digest may follow the tag: TAG@sha256:...
+  tag: ""
+  pullPolicy: IfNotPresent
+# For example [{name: registry}].
+imagePullSecrets: []
+
+# The pods' addresses. The default is kubeadm's range, else 10.32.0.0/12. A cluster keeps the range
+# of its first install.
+range: ""
+# all, untrusted or prefer. Read docs/guides/encryption.md first: a node without WireGuard is cut
+# off. The rule outlasts this value, until `weftctl set encrypt off`.
+encryption: ""
+# auto, ebpf or "off": see docs/guides/fast-path.md.
+fastPath: auto
+# Other settings of docs/reference/settings.md, for example {WEFT_FAMILIES: "v4,v6"}.
+env: {}
+
+# The container runtime's directories, if they are not /etc/cni/net.d and /opt/cni/bin.
+cni:
+  confDir: ""
+  binDir: ""
+
+# If Nodes have this label, only they may lead. A kubelet must not be able to give itself the label,
+# so it begins with node-role.kubernetes.io/ or node-restriction.kubernetes.io/.
+leaderLabel: node-role.kubernetes.io/control-plane
+# https://HOST:PORT. The default is the Service kubernetes, which needs kube-proxy.
+apiServer: ""
+# Your Secret in Weft's namespace, with the key `secret`. By default Weft creates the Secret weft.
+existingSecret: ""
+
+monitoring:
+  # Opens /metrics to all that reach TCP 6786 of a node, and adds the dashboard for Grafana.
+  enabled: false
+  # "[::]" if the nodes' addresses are IPv6.
+  address: 0.0.0.0
+  # Also adds a PodMonitor and a PrometheusRule, with these labels. kube-prometheus-stack selects
+  # only those with {release: ITS-RELEASE}.
+  operator: false
+  labels: {}
+
+resources:
+  # A CPU limit would delay new pods.
+  weftd:
+    requests: {cpu: 20m, memory: 16Mi}
+    limits: {memory: 256Mi}
+  kube:
+    requests: {cpu: 10m, memory: 16Mi}
+    limits: {memory: 256Mi}
+  # The memory of the eBPF programs counts here: 120 KiB for each processor.
+  fast:
+    requests: {cpu: 1m, memory: 8Mi}
+    limits: {memory: 256Mi}
+
+# For `helm template` and Argo CD: adds the Namespace, with its labels for Pod Security.
+createNamespace: false
+# REMOVES Weft from every node, and pods lose their network: see docs/operate/uninstall.md.
+reset: false

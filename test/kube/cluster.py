@@ -77,7 +77,7 @@ class Cluster(rig.Owned):
             self.show_logs()
             self.close()
             raise
-        step(f"{self.size} nodes registered in {time.monotonic() - self.begun:.1f} s, run "
+        step(f"{self.size} nodes made in {time.monotonic() - self.begun:.1f} s, run "
              f"{self.id}, kube-proxy {self.proxy_mode}")
         return self
 
@@ -134,13 +134,16 @@ class Cluster(rig.Owned):
         for name in [w[0] for w in wanted if w[0] not in ("apiserver", "front-proxy-client")]:
             pki.kubeconfig(name, self.url)
 
-    def make_machines(self):
+    def make_underlay(self):
         self.underlay = self.outside = rig.Underlay("outside", self.tag, self.tools)
         self.underlay.ip(f"""link add lan type bridge
                              addr add {OUTSIDE}/24 dev lan
                              link set lan up""")
         if self.dual:
             self.underlay.ip(f"addr add {OUTSIDE6}/64 dev lan nodad")
+
+    def make_machines(self):
+        self.make_underlay()
         self.control = self.make_machine("cp", 100)
         for number in range(1, self.size + 1):
             self.make_node(f"n{number}", number)
@@ -201,16 +204,20 @@ class Cluster(rig.Owned):
             return said == "ok" or NotYet(said[-200:] or "no answer")
         wait_until(ready, seconds, "API server ready")
 
-    def start_nodes(self, nodes, before_kubelet=lambda: None):
+    def start_runtimes(self, nodes):
         for node in nodes:
             node.write(containerd.CONFIG, containerd.config())
             node.run("cp", *(f"{PLUGINS}/{name}" for name in STANDARD_PLUGINS), "/opt/cni/bin")
             node.start("containerd", "containerd", "-c", containerd.CONFIG)
-            node.write("/etc/kubelet.json", components.kubelet_config(node.name, self.services))
         for node in nodes:
             wait_until(lambda: node.run("test", "-S", containerd.SOCKET,
                                         check=False).returncode == 0,
                        30, f"containerd on {node.name}", [node.daemons["containerd"].process])
+
+    def start_nodes(self, nodes, before_kubelet=lambda: None):
+        self.start_runtimes(nodes)
+        for node in nodes:
+            node.write("/etc/kubelet.json", components.kubelet_config(node.name, self.services))
             before_kubelet()
             node_ip = f"{node.address},{address6(node)}" if self.dual else node.address
             node.start("kubelet", cache.program("kubelet"), "--config=/etc/kubelet.json",

@@ -3,6 +3,7 @@
 Weft have to say when the test fails."""
 
 import contextlib
+import subprocess
 
 import rigpath  # noqa: F401 - test/rig's modules
 import cache
@@ -29,7 +30,7 @@ def told(cluster):
     with cluster:
         try:
             yield cluster
-        except RigError:
+        except (RigError, subprocess.TimeoutExpired):
             cluster.show_trouble()
             weft.show(cluster)
             raise

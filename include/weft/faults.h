@@ -171,7 +171,7 @@ enum fault_level {
 	  "run 'weftctl forget {node}'", \
 	  "start the machine or Weft's pod there, or allow TCP {tcp} to it. If it is gone for " \
 	  "good, run 'kubectl delete node {node}'") \
-	X(FAULT_FLAPPING, "flapping", IS_ABSENCE, \
+	X(FAULT_FLAPPING, "flapping", IS_NODE, \
 	  "the connection between {node} and {peer} breaks again and again", \
 	  "their pods' connections may hang", \
 	  "cause unknown. Check that no other machine has the MAC or the address of either") \

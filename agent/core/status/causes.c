@@ -259,6 +259,12 @@ void report_causes(struct status_ctx *ctx, struct status_report *report)
 	if (refusal)
 		report_add(ctx, report,
 			   (struct status_fault){ FAULT_STORE_REFUSES, self, .detail = refusal });
+	if (ctx->conns->flaps.n >= 3 &&
+	    instant_diff_ms(ctx->out->now, ctx->conns->flaps.at) < CONN_FLAP_MS)
+		report_add(ctx, report,
+			   (struct status_fault){
+				   FAULT_FLAPPING, self,
+				   .peer = node_name_of(ctx->node, &ctx->conns->flaps.peer) });
 	if (dial_back_fails(ctx->member))
 		report_add(ctx, report, (struct status_fault){ FAULT_PORT_CLOSED, self });
 	add_own(ctx, report, FAULT_POLICY_BUDGET, acl_excess(ctx->policies, &ctx->out->arena),

@@ -230,7 +230,6 @@ static void add_absences(struct status_ctx *ctx, struct status_report *report,
 	/* A node that is alone cannot know whether the leader runs, so that is not its first
 	 * line. */
 	bool alone = is_alone(ctx, groups, n_others), only_leader;
-	const struct conn_flaps *flaps = &ctx->conns->flaps;
 
 	if (alone)
 		report_add(ctx, report, fault_of_alone(ctx, groups, n_others));
@@ -240,10 +239,6 @@ static void add_absences(struct status_ctx *ctx, struct status_report *report,
 		add_group(ctx, report, &groups[SILENT], FAULT_SILENT, "do not answer");
 	if (!alone && !only_leader)
 		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down");
-	if (flaps->n >= 3 && instant_diff_ms(ctx->out->now, flaps->at) < CONN_FLAP_MS)
-		report_add(ctx, report,
-			   (struct status_fault){ FAULT_FLAPPING, report->name,
-						  .peer = node_name_of(ctx->node, &flaps->peer) });
 	add_group(ctx, report, &groups[OFF], FAULT_OFF, "were replaced, or are off for long");
 	for (size_t i = 0; i < report->n_faults; i++)
 		report->faults[i].check = check_of(ctx, &report->faults[i], &groups[PRESENT]);

@@ -90,7 +90,7 @@ def check_paths(cluster):
     old, = (node for node in cluster.nodes if node.agent.program == OLD)
     a, b = (node for node in cluster.nodes if node is not old)
     firewall(b, inbound=f"ip saddr {a.address} {TUNNEL} drop")
-    wait_verdict([a, b], f"{b.name} does not hear {a.name} .*", "an unreachable path")
+    wait_verdict([a, b], f"the firewall of {b.name} drops .*", "an unreachable path")
     must(path_of(a, old)["path"] in ("not measured", "reachable"), "the old agent is judged")
     firewall(b)
     wait_verdict([a, b], "", "fixed")

@@ -123,6 +123,8 @@ def check_lost_block(cluster, client, far):
         client.order(f"open {name} udp {address}")
     client.wait_fast(nodes, "to the node that will be forgotten")
     n2.agent.kill()
+    wait_until(lambda: n1.agent.count("connections_up") == 0, 30, "n1 to be alone")
+    n1.run("weftctl", "leader", "move", "--force")  # A lone leader writes nothing.
     wait_until(lambda: n1.run("weftctl", "forget", "n2", "--yes", check=False).returncode == 0, 90,
                "n2 being forgotten", poll_s=1)
     wait_until(lambda: not n1.route_to(far.pod.address), 30, "the route to n2 going")

@@ -27,7 +27,8 @@ void view_changed(struct core *core)
 	}
 	hello_view_changed(&core->member);
 	gossip_view_changed(&core->member);
-	route_view_changed(&core->route);
+	route_view_changed(&core->route,
+			   core->node.view.version < core->replica.trust.least_version);
 	transports_view_changed(&core->route);
 	slices_view_changed(&core->policy);
 	session_view_changed(&core->ipam);

@@ -12,9 +12,6 @@ static bool is_usable(struct replica_ctx *ctx, const struct feed *feed)
 
 	if (feed->want || !node_in_cluster(ctx->node) || feed->up_to <= ctx->view->version)
 		return false;
-	/* An older version than the last process had would take routes out of the kernel. */
-	if (feed->complete && !GUARD(backup_not_behind, feed->up_to >= ctx->trust.least_version))
-		return false;
 	return !config || (GUARD(backup_of_term, config->term >= ctx->trust.term) &&
 			   !sync_why_foreign(ctx, config));
 }

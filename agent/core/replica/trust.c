@@ -90,12 +90,14 @@ void trust_view_changed(struct replica_ctx *ctx)
 	struct trust *trust = &ctx->trust;
 	bool newcomer = sign_pk_is_zero(&trust->term_pk);
 
-	trust->least_version = ctx->view->version;
+	if (trust->least_version < ctx->view->version)
+		trust->least_version = ctx->view->version;
 	/* This is permanent: a ledger never leaves a shared store, whatever a former leader
 	 * signs. */
 	trust->obeys_store |= config->shared;
 	if (sign_pk_eq(&trust->term_pk, &config->term_pk))
 		return;
+	trust->least_version = ctx->view->version;
 	trust->term_pk = config->term_pk;
 	trust->term = config->term;
 	trust->missing_since = instant_never();

@@ -111,7 +111,7 @@ static void follow_changes(const struct route_ctx *ctx, struct nexthops *nexthop
 			follow_block(view, nexthops, blocks.block);
 }
 
-void route_view_changed(struct route_ctx *ctx)
+void route_view_changed(struct route_ctx *ctx, bool is_behind)
 {
 	struct forwarding *forwarding = &ctx->forwarding;
 
@@ -120,8 +120,9 @@ void route_view_changed(struct route_ctx *ctx)
 	else
 		follow_all(ctx, &forwarding->nexthops);
 	remove_rowless(ctx);
-	if (forwarding->version == 0)
-		route_node_changed(ctx); /* from now on io/ removes what is not wanted */
+	if (!forwarding->peers_known)
+		route_node_changed(ctx);
+	forwarding->peers_known |= GUARD(backup_not_behind, !is_behind);
 	forwarding->version = ctx->view->version;
 	forwarding->generation = ctx->view->generation;
 }
@@ -320,7 +321,7 @@ void route_emit(struct route_ctx *ctx)
 		return;
 	forward = out_alloc(ctx->out, sizeof(*forward));
 	forward->peers_only = !forwarding->node_changed;
-	forward->peers_known = ctx->view->version > 0;
+	forward->peers_known = forwarding->peers_known;
 	forwarding->node_ip = blocks_node_ip(ctx->blocks);
 	forward->node_ip = lost ? 0 : forwarding->node_ip;
 	forward->node_ip_lost = lost;

@@ -88,7 +88,8 @@ struct forwarding {
 	bool begun;                        /* the first ACTION_FORWARD was emitted */
 	uint32_t node_ip;                  /* as in the last ACTION_FORWARD */
 	bool node_ip_lost;
-	bool isolates; /* the last list of pods had an isolated one */
+	bool peers_known; /* from now on io/ removes what is not wanted */
+	bool isolates;    /* the last list of pods had an isolated one */
 };
 
 /* Call this when the underlay changes, or when pods change other than by ACTION_ATTACH and
@@ -99,8 +100,9 @@ void route_blocks_changed(struct route_ctx *ctx);
 void route_pod_attached(struct route_ctx *ctx, uint32_t ip);
 /* Call this after the member's record was added, changed or removed. */
 void route_member_changed(struct route_ctx *ctx, const struct uid *uid);
-/* Call this after our copy of the ledger got a new version or was replaced. */
-void route_view_changed(struct route_ctx *ctx);
+/* Call this after our copy of the ledger got a new version or was replaced. `is_behind`: the last
+ * process had a newer one, so the kernel may hold good routes that this copy lacks. */
+void route_view_changed(struct route_ctx *ctx, bool is_behind);
 void route_range_changed(struct route_ctx *ctx);
 void route_underlay_changed(struct route_ctx *ctx);
 /* Call this only at the end of a step, because the action points into the table of nexthops. */

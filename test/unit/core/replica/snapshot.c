@@ -14,7 +14,7 @@ static bool accepts(struct door *door, const struct ledger *saved)
 	return core_inspect_view(door->core)->version > 0;
 }
 
-static void an_old_file_counts_only_after_a_boot_and_in_its_term(void)
+static void an_old_file_removes_no_newer_route_and_counts_only_in_its_term(void)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -24,11 +24,14 @@ static void an_old_file_counts_only_after_a_boot_and_in_its_term(void)
 	ledger_copy(&old, &door->ledger);
 	door_attach(door, cluster.leader, 2, 2);
 	door_again(door);
-	CHECK(!accepts(door, &old));
+	CHECK(accepts(door, &old) && !door->forward.peers_known);
+	door_again(door);
+	CHECK(accepts(door, &old) && !door->forward.peers_known);
+	CHECK(accepts(door, &door->ledger) && door->forward.peers_known);
 	reboot(door);
 	door->ledger.peers[0].last_seq++;
 	CHECK(!accepts(door, &door->ledger));
-	CHECK(accepts(door, &old));
+	CHECK(accepts(door, &old) && door->forward.peers_known);
 	for (size_t i = 0; i < door->n_saved; i++)
 		if (door->saved[i].type == RECORD_NODE)
 			door->saved[i].node.term = 2;
@@ -40,6 +43,6 @@ static void an_old_file_counts_only_after_a_boot_and_in_its_term(void)
 
 int main(void)
 {
-	RUN(an_old_file_counts_only_after_a_boot_and_in_its_term);
+	RUN(an_old_file_removes_no_newer_route_and_counts_only_in_its_term);
 	return check_report();
 }

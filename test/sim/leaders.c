@@ -547,8 +547,11 @@ static void tell_unfit_backups(struct world *world)
 	for (uint32_t n = 2; n <= 4; n++) {
 		host_on(world, n);
 		pass(world, 15000);
-		expect(world, nth(world, n)->core->node.view.version == 0,
-		       "an unfit backup is shown");
+		expect(world, (nth(world, n)->core->node.view.version > 0) == (n == 2),
+		       "an unfit backup is shown, or an old one is not");
+		expect(world, !nth(world, n)->kernel.want.peers_known, "it may remove routes");
+		if (n == 2)
+			host_off(world, n);
 	}
 }
 
@@ -587,7 +590,7 @@ const struct story leaders[] = {
 	{ "backups-restore-the-log", "... or only its leader.log", 4, tell_backup_restores_log },
 	{ "backups-restore-the-object", "... or the ConfigMap too", 4,
 	  tell_backup_restores_object },
-	{ "backups-unfit", "old or false ones are ignored", 5, tell_unfit_backups },
+	{ "backups-unfit", "old or false ones remove no route", 5, tell_unfit_backups },
 	{ "the-last-of-nine", "it suspects nobody, and can take", 9, tell_last_survivor },
 	{ 0 },
 };

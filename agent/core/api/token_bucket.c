@@ -22,11 +22,15 @@ static void forget_paid(struct quota *quota, struct instant now)
 	quota->n = n;
 }
 
+static struct quota_entry *find_entry(const struct quota *quota, const struct uid *sender)
+{
+	return VEC_FIND(quota->entries, quota->n, i, uid_cmp(&quota->entries[i].sender, sender));
+}
+
 bool quota_admit(struct quota *quota, const struct uid *sender, int64_t interval_ms,
 		 struct instant now)
 {
-	struct quota_entry *entry =
-		VEC_FIND(quota->entries, quota->n, i, uid_cmp(&quota->entries[i].sender, sender));
+	struct quota_entry *entry = find_entry(quota, sender);
 
 	if (!entry) {
 		size_t at;
@@ -42,5 +46,16 @@ bool quota_admit(struct quota *quota, const struct uid *sender, int64_t interval
 	if (instant_diff_ms(entry->paid_at, now) > (QUOTA_BURST - 1) * interval_ms)
 		return false;
 	entry->paid_at = instant_add_ms(instant_max(entry->paid_at, now), interval_ms);
+	return true;
+}
+
+bool quota_admit_once(struct quota *quota, const struct uid *sender, uint64_t request,
+		      int64_t interval_ms, struct instant now)
+{
+	const struct quota_entry *entry = find_entry(quota, sender);
+
+	if (!(entry && entry->request == request) && !quota_admit(quota, sender, interval_ms, now))
+		return false;
+	find_entry(quota, sender)->request = request;
 	return true;
 }

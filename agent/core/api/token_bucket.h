@@ -13,10 +13,14 @@ struct quota {
 	struct quota_entry {
 		struct uid sender;
 		struct instant paid_at; /* from then on it has its whole burst again */
-	} * entries;                    /* owned; in order of sender */
+		uint64_t request;
+	} * entries; /* owned; in order of sender */
 };
 
 void quota_done(struct quota *quota);
 /* Counts the request if it is allowed. */
 bool quota_admit(struct quota *quota, const struct uid *sender, int64_t interval_ms,
 		 struct instant now);
+/* The same, but the sender may repeat its last request for free. */
+bool quota_admit_once(struct quota *quota, const struct uid *sender, uint64_t request,
+		      int64_t interval_ms, struct instant now);

@@ -279,5 +279,7 @@ bool token_review_admit_return(struct leader_ctx *ctx, const struct command *com
 					    : row->name)
 		       .b,
 	       sizeof(node.b));
-	return quota_admit(&ctx->reviews.quota, &node, LEADER_COOL_MS, ctx->out->now);
+	/* A command is repeated until it has changed the row, which may take long. */
+	return quota_admit_once(&ctx->reviews.quota, &node, row ? row->changed : 0, LEADER_COOL_MS,
+				ctx->out->now);
 }

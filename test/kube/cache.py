@@ -5,7 +5,7 @@ it once, outside the checkout; this module says where it is, and whether it is c
   $WEFT_KUBE_CACHE, else $XDG_CACHE_HOME/weft-kube, else ~/.cache/weft-kube
     programs-VERSION-KEY   Kubernetes as one binary and its names, CoreDNS, test servers
     images-VERSION-KEY     image archives, and a containerd's directory that has them imported
-    peers-VERSION-KEY      another network's image, for test/bench/kube; only build --peers makes it
+    peers-VERSION-KEY      flannel's image; only build --peers makes it
     suites-VERSION-KEY     others' tests of network policy; only build --suites makes it
     judge-VERSION-KEY      another engine for network policy, for test/policy; the same
     cache                  Go's modules and objects

@@ -148,11 +148,14 @@ class Cluster(rig.Owned):
         for number in range(1, self.size + 1):
             self.make_node(f"n{number}", number)
 
-    def make_node(self, name, number):
-        """A machine with a new disk; `number` ends its address."""
+    def certify_node(self, name, number):
         self.pki.certificate(name, f"/O=system:nodes/CN=system:node:{name}",
                              "clientAuth,serverAuth", f"DNS:{name},IP:{UNDERLAY}.{number}")
         self.pki.kubeconfig(name, self.url)
+
+    def make_node(self, name, number):
+        """A machine with a new disk; `number` ends its address."""
+        self.certify_node(name, number)
         shutil.rmtree(self.path(name), ignore_errors=True)
         self.nodes.append(self.make_machine(name, number))
         return self.nodes[-1]
@@ -224,6 +227,9 @@ class Cluster(rig.Owned):
                        f"--kubeconfig={components.PKI}/{node.name}.conf",
                        f"--hostname-override={node.name}", f"--node-ip={node_ip}")
             self.start_proxy(node, self.proxy_mode)
+        self.wait_registered(nodes)
+
+    def wait_registered(self, nodes):
         for node in nodes:  # of several, kubectl waits for the first alone
             self.kubectl("wait", "--for=create", f"--timeout={UP_S}s", f"node/{node.name}")
 

@@ -127,3 +127,13 @@ class Kubeadm(Cluster):
     def join(self, node):
         command = self.kubeadm(self.control, "token", "create", "--print-join-command")
         self.enrol(node, *command.split()[1:])
+
+    def reboot(self, node):
+        self.power_off(node)
+        self.power_on(node)
+        node.run("sh", "-ec", PREPARE)
+        for daemon in node.daemons.values():
+            daemon.start()
+            wait_until(lambda: os.path.exists(node.root(containerd.SOCKET)), 30, "containerd")
+        wait_until(lambda: self.kubectl("get", "nodes", check=False).returncode == 0, UP_S,
+                   "the API server answers", poll_s=1)

@@ -25,15 +25,20 @@ def main(test):
 
 
 @contextlib.contextmanager
+def telling(cluster):
+    """On failure, shows what the running cluster and Weft say about it."""
+    try:
+        yield
+    except (RigError, subprocess.TimeoutExpired):
+        cluster.show_trouble()
+        weft.show(cluster)
+        raise
+
+
+@contextlib.contextmanager
 def told(cluster):
-    """The cluster; on failure also what it and Weft say about it."""
-    with cluster:
-        try:
-            yield cluster
-        except (RigError, subprocess.TimeoutExpired):
-            cluster.show_trouble()
-            weft.show(cluster)
-            raise
+    with cluster, telling(cluster):
+        yield cluster
 
 
 @contextlib.contextmanager

@@ -43,7 +43,7 @@ def workload(kind, name, container, ns="default", more=None, **spec):
                 "spec": {"containers": [container], **spec}}}}
 
 
-OBJECTS = [
+WORKLOADS = [
     # A server outlives its endpoint, or any drain would lose requests.
     workload("Deployment", "web", {**SERVER, "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}},
              more={"replicas": 3}),
@@ -55,16 +55,16 @@ OBJECTS = [
     workload("DaemonSet", "edge",
              {**SERVER, "ports": [{"containerPort": 8080, "hostPort": HOST_PORT}]},
              terminationGracePeriodSeconds=1),
-    workload("DaemonSet", "weave-net",
-             {"name": "it", "image": "weft.test/pause:1", "imagePullPolicy": "Never"},
-             "kube-system", hostNetwork=True, terminationGracePeriodSeconds=1),
 ]
+WEAVE = workload("DaemonSet", "weave-net",
+                 {"name": "it", "image": "weft.test/pause:1", "imagePullPolicy": "Never"},
+                 "kube-system", hostNetwork=True, terminationGracePeriodSeconds=1)
 
 
-def type_in(cluster, command):
+def type_in(cluster, command, directory=weft.MANIFESTS):
     step(command.strip())
     function = f'kubectl() {{ {shlex.join(kubectl.command(cluster))} "$@"; }}'
-    space.Place().run("sh", "-c", f"{function}\ncd {weft.MANIFESTS}\n{command}", timeout_s=400)
+    space.Place().run("sh", "-c", f"{function}\ncd {directory}\n{command}", timeout_s=400)
 
 
 def migrate(cluster, *options):
@@ -138,7 +138,7 @@ def test():
         cluster.switch_proxy("iptables", RANGE)
         weave = weave_real.RealWeave(cluster.nodes, False, CONFLISTS, CNI_BIN).install()
         networks.wait_ready(cluster)
-        shop.apply(cluster, *OBJECTS)
+        shop.apply(cluster, *WORKLOADS, WEAVE)
         loads = {}
         check_workloads(cluster, loads)
         loads["outside"] = Load(cluster.outside, cluster.nodes[0].address, NODE_PORT)

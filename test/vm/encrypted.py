@@ -82,8 +82,8 @@ def hold_port(node, port):
 class Capture(contextlib.AbstractContextManager):
     """The first packets on the node's card that match."""
 
-    def __init__(self, node, match=READABLE):
-        self.process = node.popen("tcpdump", "-Z", "root", "--immediate-mode", "-lnni", "eth0",
+    def __init__(self, node, match=READABLE, card="eth0"):
+        self.process = node.popen("tcpdump", "-Z", "root", "--immediate-mode", "-lnni", card,
                                   "-c5", match, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                   bufsize=0)
         while "listening" not in probe.wait_line(self.process, WAIT_S, "tcpdump"):

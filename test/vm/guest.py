@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs a program of this machine on Debian's kernel, which has modules that this machine's may
 lack. QEMU needs no hardware help and no privilege. The guest sees this machine's files, so it runs
-the very same build; what it writes stays in its memory. It has no network card.
+the very same build; what it writes stays in its memory.
 
 A test first calls `guest.need()` with the features that it needs, or `guest.enter()` if it needs a
 special kernel. By hand: test/vm/run.
 
 A nanosecond of the guest is one instruction while it works, and a real nanosecond while it idles.
 So the time of work that never waits is a count of instructions, and no wait for such work runs
-out, whatever the load of this machine.
+out, whatever the load of this machine. Only a guest with network cards has the real time, because
+it talks to programs outside.
 """
 
 import os
@@ -33,8 +34,8 @@ PASSED_ON = ("WEFT_", "ASAN_", "UBSAN_", "LSAN_", "PYTHON", "LANG", "HOME")
 MEMORY_MIB = 2048
 # With fixed addresses QEMU can use again what it has translated for another process. The settings
 # of the clocks spare their calibration: a busy wait is the slowest thing to emulate.
-BOOT = ("console=ttyS0 quiet mitigations=off cryptomgr.notests norandmaps nokaslr "
-        "no_timer_check nolapic_timer tsc=reliable tsc_early_khz=1000000")
+BOOT = "console=ttyS0 quiet mitigations=off cryptomgr.notests norandmaps nokaslr no_timer_check"
+OWN_CLOCK = "nolapic_timer tsc=reliable tsc_early_khz=1000000"
 # (processor, more boot options): those for which the tests' counts of instructions hold, and
 # those that are emulated fastest.
 COUNTING = ("max", "")
@@ -111,17 +112,22 @@ def write_initramfs(out, kernel, script):
     initramfs.write(out, {**files, **initramfs.often_used("copies")})
 
 
-def qemu_command(kernel, archive, console, ports, counting, boot):
+def qemu_command(kernel, archive, console, ports, counting, boot, taps):
     cpu, tuning = COUNTING if counting else QUICK
     argv = ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-M", "q35", "-accel", "tcg",
-            "-cpu", cpu, "-icount", "shift=0,sleep=on", "-m", str(MEMORY_MIB), "-nodefaults",
+            "-cpu", cpu, "-m", str(MEMORY_MIB), "-nodefaults",
             "-display", "none", "-no-reboot", "-kernel", kernel.image,
             "-initrd", f"/dev/fd/{archive}",
-            "-append", f"{BOOT} {tuning} panic=-1 oops=panic {boot}",
+            "-append", f"{BOOT} {'' if taps else OWN_CLOCK} {tuning} panic=-1 oops=panic {boot}",
             "-serial", f"file:/dev/fd/{console}",
             "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",
             "-device", "virtio-9p-pci,fsdev=host,mount_tag=host",
             "-device", "virtio-rng-pci", "-device", "virtio-serial-pci"]
+    if not taps:
+        argv += ["-icount", "shift=0,sleep=on"]
+    for tap in taps:
+        argv += ["-netdev", f"tap,id={tap},ifname={tap},script=no,downscript=no",
+                 "-device", f"virtio-net-pci,netdev={tap},romfile="]
     for name, fd in zip(("out", "err"), ports):
         argv += ["-chardev", f"socket,id={name},fd={fd}",
                  "-device", f"virtserialport,chardev={name},name={name}"]
@@ -146,10 +152,11 @@ def relay(targets, token):
     return code
 
 
-def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot=""):
+def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot="", taps=()):
     """Returns the program's exit code. `without`: modules that do not load. `stdout`: a binary file
     in place of ours. `boot`: more of the kernel's command line. `counting`: the program counts
-    instructions. Raises Skip if this machine cannot start a guest."""
+    instructions. `taps`: devices that become its cards. Raises Skip if this machine cannot
+    start a guest."""
     kernel, token = Kernel(kernel), secrets.token_hex(16)
     (out, guest_out), (err, guest_err) = socket.socketpair(), socket.socketpair()
     sys.stdout.flush()
@@ -158,7 +165,7 @@ def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot=""):
         write_initramfs(archive, kernel, job(kernel, argv, without, token))
         with guest_out, guest_err:
             fds = [f.fileno() for f in (archive, console, guest_out, guest_err)]
-            qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], counting, boot),
+            qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], counting, boot, taps),
                                     pass_fds=fds, stdin=subprocess.DEVNULL)
         try:
             code = relay({out: stdout or sys.stdout.buffer, err: sys.stderr.buffer}, token)

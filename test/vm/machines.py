@@ -40,7 +40,7 @@ CPU, TUNING = guest.QUICK
 # They cost seconds at each boot or login, and have nothing to do with a network.
 MASKED = ("systemd-logind.service", "getty@tty1.service", "e2scrub_reap.service", "timers.target",
           "modprobe@.service")
-KERNEL = " ".join((guest.BOOT, TUNING, "rw net.ifnames=0 systemd.show_status=0",
+KERNEL = " ".join((guest.BOOT, guest.OWN_CLOCK, TUNING, "rw net.ifnames=0 systemd.show_status=0",
                    "systemd.journald.forward_to_console=1",
                    *(f"systemd.mask={unit}" for unit in MASKED)))
 CARD = "auto eth1\niface eth1 inet static\n  address"

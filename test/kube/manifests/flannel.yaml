@@ -1,4 +1,4 @@
-# flannel as its users have it: VXLAN, the node's podCIDR, iptables; for test/bench/kube.
+# flannel as its users have it: VXLAN, the node's podCIDR, iptables.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -25,7 +25,7 @@ subjects: [{kind: ServiceAccount, name: flannel, namespace: kube-flannel}]
 ---
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: flannel, namespace: kube-flannel}
+metadata: {name: kube-flannel-cfg, namespace: kube-flannel}
 data:
   # The plugin of 2021 speaks no later version.
   cni-conf.json: |
@@ -37,7 +37,7 @@ data:
 ---
 apiVersion: apps/v1
 kind: DaemonSet
-metadata: {name: flannel, namespace: kube-flannel}
+metadata: {name: kube-flannel-ds, namespace: kube-flannel}
 spec:
   selector: {matchLabels: {app: flannel}}
   template:
@@ -79,5 +79,5 @@ spec:
       - {name: run, hostPath: {path: /run/flannel, type: DirectoryOrCreate}}
       - {name: cni-bin, hostPath: {path: /opt/cni/bin}}
       - {name: cni-conf, hostPath: {path: /etc/cni/net.d}}
-      - {name: config, configMap: {name: flannel}}
+      - {name: config, configMap: {name: kube-flannel-cfg}}
       - {name: xtables-lock, hostPath: {path: /run/xtables.lock, type: FileOrCreate}}

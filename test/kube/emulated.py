@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A cluster whose nodes run on Debian's kernel. Emulation is slow, so the control plane and the
+test stay on this machine, and one guest of test/vm holds all nodes. Each node has a card of its
+own, whose tap device on the underlay's bridge has the node's name. A test reaches the nodes through
+kubectl alone. The guest runs this file as a program."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+import rigpath
+import groups
+import networks
+import probe
+import weft
+from check import SKIP, Skip, build_directory, must, step
+from cluster import OUTSIDE, Cluster
+from pki import Pki
+from space import Place
+
+NAMES = ("n1", "n2")
+KERNEL = "6.1"  # Debian's 6.12 lacks two of the control groups that groups.py needs.
+STARTED = "the nodes have Weft's image"
+
+
+@contextlib.contextmanager
+def nodes(cluster):
+    """Adds the nodes to a cluster that has none."""
+    with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as shared:
+        for number, name in enumerate(NAMES, 1):
+            cluster.certify_node(name, number)
+            cluster.underlay.ip(f"tuntap add {name} mode tap\nlink set {name} master lan up")
+        shutil.copytree(cluster.pki.directory, f"{shared}/pki")
+        weft.build_image(f"{shared}/weft.tar", build_directory())
+        guest = cluster.underlay.network_only().popen(
+            "setpriv", "--pdeathsig", "KILL", os.path.join(rigpath.SOURCE, "test", "vm", "run"),
+            f"--kernel={KERNEL}", *(f"--tap={name}" for name in NAMES), "python3", "-B",
+            os.path.abspath(__file__), shared, env=os.environ, stdout=subprocess.PIPE, text=True)
+        try:
+            for line in guest.stdout:
+                step(f"guest: {line.strip()}")
+                if STARTED in line:
+                    break
+            else:
+                must(guest.wait() == SKIP, "the guest has ended")
+                raise Skip(line.strip())
+            for name in NAMES:
+                cluster.kubectl("wait", "--for=create", "--timeout=600s", f"node/{name}")
+            yield
+        finally:
+            guest.send_signal(signal.SIGINT)  # It then ends QEMU and waits for it.
+            guest.wait()
+            probe.stop(guest)
+
+
+class Nodes(Cluster):
+    """The guest's half of the cluster."""
+
+    def __init__(self, shared):
+        super().__init__(len(NAMES), "nftables")
+        self.shared = shared
+
+    def make_certificates(self):
+        self.pki = Pki(self.path("pki"))
+        shutil.copytree(f"{self.shared}/pki", self.pki.directory, dirs_exist_ok=True)
+
+    def make_machines(self):
+        self.nodes = [self.make_machine(name, number) for number, name in enumerate(NAMES, 1)]
+
+    def plug(self, machine):
+        Place().ip(f"link set eth{NAMES.index(machine.name)} netns {machine.holder.pid} name eth0")
+        machine.ip(f"""addr add {machine.address}/24 dev eth0
+                       link set eth0 up
+                       route add default via {OUTSIDE}""")
+
+    def start_runtimes(self, nodes):
+        super().start_runtimes(nodes)
+        networks.load(self, f"{self.shared}/weft.tar")
+
+    def start_control_plane(self):
+        """It runs outside."""
+
+    def wait_registered(self, nodes):
+        """The test waits, because its kubectl is not emulated."""
+
+
+def run_nodes(shared):
+    here = Place()
+    here.run("modprobe", "virtio_net")
+    here.run("mount", "-t", "tmpfs", "groups", groups.MOUNTS)
+    for hierarchy in groups.NEEDED:
+        here.run("mount", "--mkdir", "-t", "cgroup", "-o", hierarchy.replace("name=", "none,name="),
+                 "cgroup", f"{groups.MOUNTS}/{hierarchy.removeprefix('name=')}")
+    with Nodes(shared) as cluster:
+        print(f"Linux {os.uname().release}: {STARTED}", flush=True)
+        sys.stdout = sys.stderr  # The test reads no further, and the logs must be seen.
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+        for node in cluster.nodes:
+            node.must_run()
+
+
+if __name__ == "__main__":
+    run_nodes(sys.argv[1])

@@ -11,14 +11,19 @@
 #include "cli/print.h"
 #include "cni-shim/netns.h"
 #include "cni-shim/talk.h"
+#include "doctor/doctor.h"
 #include "weft/cni.h"
 
-static bool any_has_ipv6(const Weft__Local__Status *status)
+/* A pod without IPv4 has its IPv6 address in the first column. */
+static bool needs_ipv6_column(const Weft__Local__Status *status)
 {
-	for (size_t i = 0; i < status->n_pods; i++)
-		if (*status->pods[i]->ip6)
+	for (size_t i = 0; i < status->n_pods; i++) {
+		const Weft__Local__Pod *pod = status->pods[i];
+
+		if (*pod->ip ? *pod->ip6 || *status->range6 : !pod->ip6_routed)
 			return true;
-	return *status->range6;
+	}
+	return false;
 }
 
 /* Uses the largest unit that needs no rounding. */
@@ -58,7 +63,7 @@ static void note_ports(struct table *table, const Weft__Local__Pod *pod)
 static void print_pods(struct arena *arena, const Weft__Local__Status *status)
 {
 	struct table table = { arena };
-	bool ipv6 = any_has_ipv6(status);
+	bool ipv6 = needs_ipv6_column(status);
 
 	if (status->n_pods == 0) {
 		show_line("no pods on %s", status->name);
@@ -67,7 +72,7 @@ static void print_pods(struct arena *arena, const Weft__Local__Status *status)
 	for (size_t i = 0; i < status->n_pods; i++) {
 		const Weft__Local__Pod *pod = status->pods[i];
 
-		table_cell(&table, "ADDRESS", "%s", pod->ip);
+		table_cell(&table, "ADDRESS", "%s", pod_address(pod));
 		table_cell(&table, "POD", "%s", *pod->pod ? pod->pod : pod->container_id)
 			->width_max = 20;
 		table_cell(&table, "STATE", "%s", pod_status_name(pod->state));
@@ -279,8 +284,8 @@ static enum exit_status run_attach(const struct call *call)
 		json_end(call, json_of(&answer->pod->base));
 	else
 		show_sentence("%s has %s%s%s on %s (host veth %s)", path, answer->pod->ip,
-			      *answer->pod->ip6 ? " and " : "", answer->pod->ip6,
-			      answer->pod->ifname, answer->pod->host_if);
+			      *answer->pod->ip && *answer->pod->ip6 ? " and " : "",
+			      answer->pod->ip6, answer->pod->ifname, answer->pod->host_if);
 	return EXIT_OK;
 }
 
@@ -358,7 +363,8 @@ static enum exit_status run_detach(const struct call *call)
 		json_end(call, json_of(&pod->base));
 	else
 		show_sentence("%s no longer has %s on %s",
-			      *pod->netns ? pod->netns : pod->container_id, pod->ip, pod->ifname);
+			      *pod->netns ? pod->netns : pod->container_id, pod_address(pod),
+			      pod->ifname);
 	return EXIT_OK;
 }
 

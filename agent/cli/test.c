@@ -434,7 +434,7 @@ static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 		plan->n_unknown++;
 		return true;
 	}
-	for (size_t i = 0; i < 2 && *froms[i]; i++)
+	for (size_t i = *froms[0] ? 0 : 1; i < 2 && *froms[i]; i++)
 		if (!add_target(plan, (struct target){ peer, froms[i], false }) ||
 		    !add_target(plan, (struct target){ peer, froms[i], true }))
 			return false;
@@ -595,22 +595,25 @@ static void reach_service(struct plan *plan, const char *host, const char *port)
 
 /* ---- the pod */
 
-/* Finds the pod in which this process runs, by its source address. Returns NULL outside a pod. */
-static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status)
+/* Finds the pod in which this process runs, by its source address towards the node. Returns NULL
+ * outside a pod. */
+static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status, const char *node_ip)
 {
-	struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(9) };
-	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	char own[INET_ADDRSTRLEN] = "";
+	struct addrinfo hints = { .ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_DGRAM }, *to;
+	char own[INET6_ADDRSTRLEN] = "";
+	int fd;
 
-	if (fd < 0)
+	if (getaddrinfo(node_ip, "9", &hints, &to) != 0)
 		return NULL;
-	if (inet_pton(AF_INET, status->node_ip, &address.sin_addr) == 1 &&
-	    connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
-	    getsockname(fd, (struct sockaddr *)&address, &(socklen_t){ sizeof(address) }) == 0)
-		inet_ntop(AF_INET, &address.sin_addr, own, sizeof(own));
+	fd = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
+	    getsockname(fd, to->ai_addr, &to->ai_addrlen) == 0)
+		(void)getnameinfo(to->ai_addr, to->ai_addrlen, own, sizeof(own), NULL, 0,
+				  NI_NUMERICHOST);
 	close(fd);
+	freeaddrinfo(to);
 	for (size_t i = 0; *own && i < status->n_pods; i++)
-		if (strcmp(status->pods[i]->ip, own) == 0)
+		if (strcmp(pod_address(status->pods[i]), own) == 0)
 			return status->pods[i];
 	return NULL;
 }
@@ -642,7 +645,8 @@ static void test_pods(const struct call *call, struct test_score *score)
 	struct plan plan = { call, score, client_ask_status(call, WITH_PEERS | WITH_PODS) };
 	int result = 0;
 
-	plan.pod = find_own_pod(plan.status);
+	plan.pod = find_own_pod(plan.status, plan.status->node_ip)
+			   ?: find_own_pod(plan.status, plan.status->node_ip6);
 	if (!plan.pod)
 		result = temp_pod_enter(&temp, call);
 	if (result < 0) {

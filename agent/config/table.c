@@ -63,10 +63,12 @@ static int set_range(struct options *o, const char *text, struct err *err)
 
 static int set_families(struct options *o, const char *text, struct err *err)
 {
-	o->config.ipv6 = strcmp(text, "v4,v6") == 0;
+	o->config.ipv6_only = strcmp(text, "v6") == 0;
+	o->config.ipv6_first = o->config.ipv6_only || strcmp(text, "v6,v4") == 0;
+	o->config.ipv6 = o->config.ipv6_first || strcmp(text, "v4,v6") == 0;
 	if (o->config.ipv6 || strcmp(text, "v4") == 0)
 		return 0;
-	return text_refuse(err, "'v4' or 'v4,v6' (pods always have IPv4, and have it first)", text);
+	return text_refuse(err, "'v4', 'v6', 'v4,v6' or 'v6,v4'", text);
 }
 
 static int set_v6_prefix(struct options *o, const char *text, struct err *err)
@@ -398,7 +400,7 @@ static const struct flag all_flags[] = {
 	  "Kubernetes, or else 10.32.0.0/12)" },
 	{ "direct", "auto|never", FLAG_EITHER(config.direct, "never", "auto"),
 	  "skip the tunnel to nodes on the same link (never)" },
-	{ "families", "v4|v4,v6", set_families, "the addresses that each pod gets (v4)" },
+	{ "families", "v4|v6|v4,v6|v6,v4", set_families, "the addresses that each pod gets (v4)" },
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),

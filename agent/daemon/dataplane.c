@@ -310,10 +310,10 @@ static struct pods_sockets sockets_of(struct agent *agent)
 	};
 }
 
-static bool previous_lacks(const struct cni_previous *previous, uint32_t ip)
+static bool previous_lacks(const struct cni_previous *previous, struct ip ip)
 {
 	for (size_t i = 0; i < previous->n_ips; i++)
-		if (previous->ips[i] == ip)
+		if (ip_eq(&previous->ips[i], &ip))
 			return false;
 	return previous->n_ips > 0;
 }
@@ -324,16 +324,17 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 {
 	struct pods_sockets sockets = sockets_of(agent);
 	struct pod_check check = { pod, -1, -1, asked->previous.mac, asked->has_packet_socket };
+	struct ip ip = attach_pod_ip(pod);
 	int fds[LOCAL_FDS_MAX];
 	size_t n;
 
 	if (asked->request.pod.update)
 		return asked->request.pod.caps.n_ports ? kernel_open_ports(agent->kernel, pod, err)
 						       : 0;
-	if (previous_lacks(&asked->previous, pod->ip))
+	if (previous_lacks(&asked->previous, ip))
 		return err_refuse(err, EINVAL,
 				  "%s of the pod has %s, which prevResult does not list",
-				  pod->pod_if, text_ip4(TEXT_BUF(IP4), pod->ip));
+				  pod->pod_if, text_ip(TEXT_BUF(IP), ip.b, ip.len));
 	if (local_server_fds(caller.server, caller.id, fds, &n) && n == LOCAL_FDS_MAX &&
 	    netlink_is_route(fds[1])) {
 		check.netns_fd = fds[0];

@@ -76,7 +76,8 @@ static bool is_simple(const struct doctor_ctx *ctx, struct visit *visit)
 			return false;
 	return !pod->no_default_route && hint_is_plain(pod->ifname) &&
 	       streq(pod->ifname, visit->view.link.name) &&
-	       pod_routes_read(&visit->view.inside, AF_INET, &there, &(struct err){ 0 }) >= 0 &&
+	       pod_routes_read(&visit->view.inside, *pod->ip ? AF_INET : AF_INET6, &there,
+			       &(struct err){ 0 }) >= 0 &&
 	       (!there.any || (there.ours && there.worst == 0));
 }
 
@@ -86,7 +87,7 @@ static const char *repair_command(struct doctor_ctx *ctx, const struct visit *vi
 {
 	const char *dev = visit->pod->ifname, *steps = FMT("ip link set dev %s up", dev);
 
-	for (size_t i = 0; i < 2 && visit->view.ips[i].len > 0; i++) {
+	for (size_t i = pod_check_first(&visit->view); i < 2 && visit->view.ips[i].len > 0; i++) {
 		struct ip gateway = i ? ip6_link_local(WEFT_POD_GATEWAY)
 				      : ip_from4(WEFT_POD_GATEWAY);
 		struct ip local = ip6_link_local(WEFT_POD_LINK_LOCAL);
@@ -110,7 +111,7 @@ static void report_pod(struct doctor_ctx *ctx, struct visit *visit, const char *
 	bool simple = is_simple(ctx, visit);
 
 	*doctor_add(ctx) = (struct finding){
-		.fact = FMT("the pod %s %s", pod->ip, error),
+		.fact = FMT("the pod %s %s", pod_address(pod), error),
 		.quote = FMT("%s of %s", pod->ifname, *pod->pod ? pod->pod : pod->netns),
 		.effect = "it neither reaches other pods nor answers them",
 		.advice = simple ? NULL : "recreate the pod, or detach and attach it again",
@@ -163,7 +164,7 @@ const char *check_pods(struct doctor_ctx *ctx)
 
 		if ((pod->state == POD_IS_UP || pod->state == POD_IS_ORPHAN) &&
 		    !visit_pod(ctx, pod, &n_broken) && !n_unseen++)
-			first_unseen = pod->ip;
+			first_unseen = pod_address(pod);
 	}
 	if (setns(home, CLONE_NEWNET) < 0)
 		abort(); /* later checks would run inside a pod */

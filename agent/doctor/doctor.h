@@ -82,3 +82,8 @@ struct ip;
 bool doctor_parse_ip(const char *text, struct ip *ret);
 /* Returns an O_PATH descriptor for a pod's namespace, or -1 if the path is absent or unsafe. */
 int doctor_find_netns(const char *path);
+
+static inline const char *pod_address(const Weft__Local__Pod *pod)
+{
+	return *pod->ip ? pod->ip : pod->ip6;
+}

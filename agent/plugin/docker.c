@@ -113,6 +113,12 @@ static int create_endpoint(struct client *client, const cJSON *call, const struc
 		return err_set(&client->err, errno, "create a network namespace");
 	if (docker_decode_endpoint(call, &pod, &client->err) < 0 || !client_add(client, &pod))
 		return -EINVAL;
+	/* Without an IPv4 gateway, Docker adds a bridge of its own and gives that the ports. */
+	if (!*client->answer->pod->ip) {
+		(void)client_del(client, &pod);
+		return err_refuse(&client->err, EINVAL,
+				  "Docker needs IPv4: set WEFT_FAMILIES=v6,v4 in place of v6");
+	}
 	docker_encode_endpoint(call, client->answer->pod, ret);
 	return move_link(&pod, id->link, node_fd, &client->err);
 }

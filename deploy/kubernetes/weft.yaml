@@ -413,7 +413,7 @@ spec:
         # tunnel is not authenticated: a host that forges a node's address and sends to UDP port
         # 6785 reaches pods. Use a firewall that opens that port to the nodes only, or set
         # WEFT_ENCRYPT to "all": see docs/guides/encryption.md.
-        # "v4,v6" in a dual-stack cluster: see docs/guides/ipv6.md.
+        # "v4,v6", "v6,v4" or "v6", as the Services have: see docs/guides/ipv6.md.
         - {name: WEFT_FAMILIES, value: "v4"}
         # "never": add no rules to a FORWARD chain with policy drop.
         # See "Firewalls" in docs/install/requirements.md.

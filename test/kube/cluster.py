@@ -48,11 +48,12 @@ def address6(machine):
 
 class Cluster(rig.Owned):
     url = f"https://{API_ADDRESS}:{components.API_PORT}"
+    lan = f"{UNDERLAY}."  # A machine's number completes its address.
 
     def __init__(self, nodes=3, proxy="iptables", build=None, dual=False,
                  services=components.SERVICE_RANGE):
         """`build`: directory of Weft's programs for the machines' PATH. `dual`: machines and
-        Services have IPv6 too. `services`: their IPv4 range."""
+        Services have IPv6 too. `services`: their first range."""
         self.size, self.proxy_mode, self.build, self.dual = nodes, proxy, build, dual
         self.services = services
         self.api_service = components.service_address(services, components.API_HOST)
@@ -119,7 +120,7 @@ class Cluster(rig.Owned):
         pki.key_pair("sa")
         names = ("kubernetes", "kubernetes.default", "kubernetes.default.svc",
                  f"kubernetes.default.svc.{components.DOMAIN}", "localhost")
-        addresses = (self.api_service, API_ADDRESS, "127.0.0.1")
+        addresses = (self.api_service, f"{self.lan}100", "127.0.0.1")
         wanted = [
             ("apiserver", "/CN=kube-apiserver", "serverAuth",
              ",".join([f"DNS:{n}" for n in names] + [f"IP:{a}" for a in addresses])),
@@ -150,7 +151,7 @@ class Cluster(rig.Owned):
 
     def certify_node(self, name, number):
         self.pki.certificate(name, f"/O=system:nodes/CN=system:node:{name}",
-                             "clientAuth,serverAuth", f"DNS:{name},IP:{UNDERLAY}.{number}")
+                             "clientAuth,serverAuth", f"DNS:{name},IP:{self.lan}{number}")
         self.pki.kubeconfig(name, self.url)
 
     def make_node(self, name, number):
@@ -164,7 +165,7 @@ class Cluster(rig.Owned):
         disk = self.path(name)
         shutil.copytree(self.pki.directory, os.path.join(disk, "pki"))
         template = "" if name == "cp" else os.path.join(cache.images(), "containerd")
-        machine = Machine(name, self.tag, f"{UNDERLAY}.{number}", disk, self.tools,
+        machine = Machine(name, self.tag, f"{self.lan}{number}", disk, self.tools,
                           self.groups.add(name), template)
         self.plug(machine)
         return machine
@@ -173,6 +174,9 @@ class Cluster(rig.Owned):
         self.underlay.ip(f"""link add {machine.name} master lan type veth peer name eth0 netns \
                              {machine.holder.pid}
                              link set {machine.name} up""")
+        self.give_addresses(machine)
+
+    def give_addresses(self, machine):
         machine.ip(f"""addr add {machine.address}/24 dev eth0
                        link set eth0 up
                        route add default via {OUTSIDE}""")
@@ -185,8 +189,8 @@ class Cluster(rig.Owned):
 
     def start_control_plane(self):
         self.control.start("etcd", *components.etcd())
-        self.start_component("kube-apiserver", components.apiserver, API_ADDRESS, self.services,
-                             self.dual)
+        self.start_component("kube-apiserver", components.apiserver, self.control.address,
+                             self.services, self.dual)
         # Before that its rules for the other components are not there, and they exit.
         self.wait_api()
         step("API server ready")

@@ -72,9 +72,10 @@ def with_kubeconfig(program, path, **values):
 
 def controller_manager(program, services, dual=False):
     """A node that is away is found out in 20 s instead of 50."""
+    pods = POD_RANGE6 if ":" in services else POD_RANGE
     return with_kubeconfig(
         program, f"{PKI}/controller-manager.conf", use_service_account_credentials="true",
-        allocate_node_cidrs="true", cluster_cidr=f"{POD_RANGE},{POD_RANGE6}" if dual else POD_RANGE,
+        allocate_node_cidrs="true", cluster_cidr=f"{pods},{POD_RANGE6}" if dual else pods,
         service_cluster_ip_range=service_ranges(services, dual), root_ca_file=f"{PKI}/ca.crt",
         service_account_private_key_file=f"{PKI}/sa.key",
         cluster_signing_cert_file=f"{PKI}/ca.crt", cluster_signing_key_file=f"{PKI}/ca.key",

@@ -18,7 +18,7 @@ import networks
 import probe
 import weft
 from check import SKIP, Skip, build_directory, must, step
-from cluster import OUTSIDE, Cluster
+from cluster import Cluster
 from pki import Pki
 from space import Place
 
@@ -73,9 +73,7 @@ class Nodes(Cluster):
 
     def plug(self, machine):
         Place().ip(f"link set eth{NAMES.index(machine.name)} netns {machine.holder.pid} name eth0")
-        machine.ip(f"""addr add {machine.address}/24 dev eth0
-                       link set eth0 up
-                       route add default via {OUTSIDE}""")
+        self.give_addresses(machine)
 
     def start_runtimes(self, nodes):
         super().start_runtimes(nodes)

@@ -5,17 +5,17 @@ import json
 
 from space import Netns, RigError
 
-LIST = 'for n in $(ls /run/netns); do printf "%s " "$n"; ip -n "$n" -j -4 addr; done'
+LIST = 'for n in $(ls /run/netns); do printf "%s " "$n"; ip -n "$n" -j addr; done'
 
 
 def namespaces(machine):
-    """IPv4 address -> name of the pod's namespace on this machine."""
+    """Address -> name of the pod's namespace on this machine."""
     found = {}
     for line in machine.run("sh", "-c", LIST).splitlines():
         name, _, links = line.partition(" ")
         for link in filter(None, json.loads(links or "[]")):
             found.update({a["local"]: name for a in link["addr_info"]
-                          if not a["local"].startswith("127.")})
+                          if a["scope"] == "global"})
     return found
 
 

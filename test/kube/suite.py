@@ -71,7 +71,9 @@ class Suite:
     def install(self):
         """Everything at once: what is slow is slow together."""
         self.cluster.kubectl("create", "namespace", NAMESPACE)
-        self.cluster.kubectl("apply", "-f", manifest("coredns"))
+        dns = components.service_address(self.cluster.services, components.DNS_HOST)
+        with open(manifest("coredns"), encoding="ascii") as f:
+            self.cluster.kubectl("apply", "-f", "-", stdin=f.read().replace("10.96.0.10", dns))
         self.kubectl("apply", "-f", manifest("workloads"))
         self.cluster.kubectl("-n", "kube-system", "rollout", "status", "deploy/coredns",
                              "--timeout=90s")
@@ -83,6 +85,7 @@ class Suite:
     def wait_services(self, seconds=30):
         """Until kube-proxy has told every node's kernel, in its mode and no other."""
         address, _ = self.service("web")
+        address = f"[{address}]" if ":" in address else address
 
         def told(node):
             rules = self.cluster.proxy_rules(node)

@@ -23,9 +23,9 @@ SERVICES = (("six", "web", "SingleStack", ["IPv6"]),
             ("one-six", "one", "SingleStack", ["IPv6"]))
 
 
-def install(cluster):
+def install(cluster, families="v4,v6"):
     with open(weft.MANIFEST, encoding="ascii") as f:
-        text = f.read().replace('FAMILIES, value: "v4"', 'FAMILIES, value: "v4,v6"')
+        text = f.read().replace('FAMILIES, value: "v4"', f'FAMILIES, value: "{families}"')
     with open(cluster.path("weft.yaml"), "w", encoding="ascii") as copy:
         copy.write(text)
     weft.load_image(cluster)
@@ -116,7 +116,7 @@ def host_port(suite):
     pods.http(suite.cluster.outside, url(address6(suite.cluster.node("n1")), 8099, "hostname"))
 
 
-def weftctl_test(suite):
+def weftctl_test(suite, families=2):
     """As an operator does it: the agent's container prints a command, and a shell runs that."""
     cluster = suite.cluster
     done = cluster.kubectl("-n", "weft", "exec", "ds/weft", "-c", "weftd", "--", "weftctl", "test",
@@ -129,9 +129,9 @@ def weftctl_test(suite):
                           check=False)
     must(done.returncode == 0 and "{" in done.stdout, f"the printed command: {done}")
     said, _ = json.JSONDecoder().raw_decode(done.stdout[done.stdout.index("{"):])
-    # The other node and a pod there, in two families and two sizes; a Service; DNS.
+    # The other node and a pod there, in each family and two sizes; a Service; DNS.
     must_equal((said["passed"] - weft.ask(cluster.nodes[0], "test")["passed"], said["not_tested"]),
-               (8 + 2, 0), f"checks of pods in {said}")
+               (4 * families + 2, 0), f"checks of pods in {said}")
     must_equal(len(cluster.get("pods", "-n", "weft")["items"]), 2, "pods of Weft afterwards")
     said = weft.ask(cluster.nodes[0], "test", "--pods")
     must_equal(said["not_tested"], 2, f"what a node cannot test by itself, in {said}")

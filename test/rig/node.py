@@ -248,26 +248,26 @@ class Pod(Netns):
             if not condition:
                 raise RigError(f"{self.name}: CNI result: {what}: {json.dumps(result)}")
         must(result.get("cniVersion") == config["cniVersion"], "cniVersion is another")
-        most = 2 if "v4,v6" in self.node.agent.options else 1
-        must(1 <= len(result.get("ips", [])) <= most, "not exactly one address of a family")
+        families = next((word for word in self.node.agent.options
+                         if word in ("v6", "v4,v6", "v6,v4")), "v4")
+        told = [ip["address"] for ip in result.get("ips", [])]
+        must(",".join("v6" if ":" in address else "v4" for address in told)
+             in (families, "v6" if families == "v6" else "v4"), f"not the families {families}")
         ip, interfaces = result["ips"][0], result.get("interfaces", [])
         must(isinstance(ip.get("interface"), int) and ip["interface"] < len(interfaces),
              "the address names no interface")
         inside = interfaces[ip["interface"]]
         must(inside.get("name") == "eth0" and inside.get("sandbox") == self.path,
              "the address is not on the pod's eth0")
-        address, _, length = ip["address"].partition("/")
-        must(length == "32", "a pod's address is a /32")
+        must(all(a.endswith("/128" if ":" in a else "/32") for a in told), "not single addresses")
         link = self.link("eth0")
-        have = [(a["local"], a["prefixlen"]) for a in link["addr_info"] if a["family"] == "inet"]
-        must(have == [(address, 32)], f"the pod has {have}")
         have = [f"{a['local']}/{a['prefixlen']}" for a in link["addr_info"]
-                if a["family"] == "inet6" and a["scope"] == "global"]
-        must(have == [ip["address"] for ip in result["ips"][1:]], f"the pod has {have}")
-        self.address6 = have[0].removesuffix("/128") if have else None
+                if a["family"] == "inet" or a["scope"] == "global"]
+        must(sorted(have) == sorted(told), f"the pod has {have}")
+        self.address6 = next((a.removesuffix("/128") for a in have if ":" in a), None)
         must(inside.get("mac") == link["address"], "another MAC than the pod's")
         must([i for i in interfaces if not i.get("sandbox")], "no host veth among the interfaces")
-        return address
+        return told[0].partition("/")[0]
 
     @property
     def host_end(self):

@@ -14,6 +14,7 @@ import releases
 from check import must, must_equal, step
 from node import TOOLS
 from plugins import SERVER, fetch, must_refuse, must_resolve, shell, type_guide
+from space import wait_until
 
 MAC = "02:11:22:33:44:55"
 # crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
@@ -57,6 +58,14 @@ def check_refusals(node):
     for option, words in ((":a=b", "honour a"), (":label.a=/", "honour label.a"),
                           (" --ip 172.16.0.9", "10.32.0.0/12")):
         must_refuse(node, f"podman run --rm --network weft{option} {SERVER}", words)
+
+
+def check_ipv6_only(node, friend):
+    node.agent.stop()
+    node.agent.start(*("v6" if word == "v4,v6" else word for word in node.agent.options))
+    node.agent.wait_ready()
+    wait_until(lambda: not plugins.resolve(node, "web.weft"), 20, "names without IPv4")
+    must_equal(type_guide(node, "podman run --rm"), friend.host_name, "the answer over IPv6")
 
 
 def check_rootless(node):
@@ -108,6 +117,7 @@ def test():
         must_refuse(n1, f"podman run --rm --network weft {SERVER}", "the agent is not running")
         n1.agent.start()
         books.must_agree(n1, [])
+        check_ipv6_only(n1, friend)
         check_rootless(n1)
 
 

@@ -87,6 +87,7 @@ struct attach_pod {
 	struct mac host_mac, pod_mac;
 	struct ip ip6, node_ip6; /* or none */
 	struct ip_prefix range6; /* with ip6: of all pods */
+	bool ipv6_only;          /* the pod does not get `ip` */
 	bool replace;            /* an interrupted ADD may have left a veth: remove it first */
 	struct pod_caps caps;
 };
@@ -143,7 +144,8 @@ struct answer {
 	/* The result of a successful ADD. */
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct ip ip6; /* or none */
-	uint32_t ip;
+	uint32_t ip;   /* or 0 */
+	bool ipv6_first;
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
 	/* The only destinations of a pod that gets no default route. */
@@ -212,15 +214,22 @@ struct nexthop_change {
 struct want_pod {
 	char host_if[IFNAME_LEN_MAX + 1];
 	uint32_t ip;
-	bool isolated; /* no route: nothing reaches it, and the source check drops what it sends */
-	bool ipv6;     /* it has an address under forward.prefix6 */
-	uint32_t mtu;  /* of both ends; 0: not known */
+	bool isolated;  /* no route: nothing reaches it, and the source check drops what it sends */
+	bool ipv6;      /* it has an address under forward.prefix6 */
+	bool ipv6_only; /* `ip` gets no route */
+	uint32_t mtu;   /* of both ends; 0: not known */
 	struct mac pod_mac;
 	char alias[256];
 	struct rate_limit ingress, egress; /* none: the kernel's limits stay as they are */
 	size_t n_ports;
 	const struct host_port *ports;
 };
+
+/* The address that the pod cannot do without. */
+static inline struct ip attach_pod_ip(const struct attach_pod *pod)
+{
+	return pod->ipv6_only ? pod->ip6 : ip_from4(pod->ip);
+}
 
 static inline struct want_pod attach_pod_want(const struct attach_pod *pod)
 {
@@ -230,6 +239,7 @@ static inline struct want_pod attach_pod_want(const struct attach_pod *pod)
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	memcpy(want.alias, pod->alias, sizeof(want.alias));
+	want.ipv6_only = pod->ipv6_only;
 	want.ingress = pod->caps.ingress;
 	want.egress = pod->caps.egress;
 	want.n_ports = pod->caps.n_ports;

@@ -19,10 +19,11 @@ struct config {
 	char node_ref[NODE_REF_MAX + 1];
 	char k8s_namespace[64]; /* for the commands in hints */
 	struct prefix range;
-	bool direct;               /* --direct=auto */
-	bool ipv6;                 /* --families v4,v6 */
-	struct prefix48 v6_prefix; /* none: whichever the cluster has */
-	uint16_t port;             /* TCP of peers */
+	bool direct;                /* --direct=auto */
+	bool ipv6;                  /* --families names v6 */
+	bool ipv6_first, ipv6_only; /* the second implies the first */
+	struct prefix48 v6_prefix;  /* none: whichever the cluster has */
+	uint16_t port;              /* TCP of peers */
 	uint16_t vxlan_port;
 	uint32_t vni;
 	bool range_is_open; /* `range` is only the default, and Kubernetes may know a better one */

@@ -53,6 +53,7 @@ struct host_veth {
 	char ifname[IFNAME_LEN_MAX + 1];
 	uint32_t ip;             /* of its host route; 0: none */
 	struct prefix48 prefix6; /* of its IPv6 route, or none */
+	bool ipv6_only;          /* it has no IPv4 route: `ip` is the end of its IPv6 address */
 	uint32_t mtu;
 	size_t n_ports; /* only at the start: those that lead to it in the kernel */
 	const struct host_port *ports;

@@ -84,6 +84,7 @@ struct record_pod {
 	char ifname[IFNAME_LEN_MAX + 1];
 	uint32_t ip;
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
+	bool ipv6_only;          /* `ip` is only its key in the block */
 	uint64_t number;         /* of the request that made it */
 	char pod[POD_NAME_MAX + 1];
 	char netns[NETNS_PATH_MAX + 1];

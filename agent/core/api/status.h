@@ -108,7 +108,7 @@ struct status_pod {
 };
 
 struct status_cluster_pod {
-	uint32_t ip; /* 0: the pods of one block of that node are not known */
+	struct ip ip; /* none: the pods of one block of that node are not known */
 	const char *pod, *node;
 };
 

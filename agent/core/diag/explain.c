@@ -7,6 +7,7 @@
 
 #include <sys/param.h>
 
+#include "base/text.h"
 #include "base/vec.h"
 #include "core/api/ratelimit.h"
 #include "weft/test.h"
@@ -131,7 +132,16 @@ static bool find_port(const struct pod_identity *kind, const char *name, struct 
 	return false;
 }
 
-/* A name stands for an IPv4 address, unless the other end is an IPv6 address. */
+static bool prefers_ipv6(const struct diag_ctx *ctx, const struct explain_request *asked)
+{
+	uint32_t ip;
+
+	return ctx->settings->ipv6_first && !prefix48_is_none(ctx->ipv6->prefix) &&
+	       text_parse_ip4(asked->from, &ip, NULL) < 0 &&
+	       text_parse_ip4(asked->to, &ip, NULL) < 0;
+}
+
+/* A name gets the family of the other end. Two names get the first of --families. */
 static bool find_addresses(struct diag_ctx *ctx, const struct request *request, struct flow *flow)
 {
 	const char *why_not = flow_end_find(ctx->policy, request->explain->from, &flow->from);
@@ -146,6 +156,8 @@ static bool find_addresses(struct diag_ctx *ctx, const struct request *request, 
 		return false;
 	}
 	len = flow->from.len > flow->to.len ? flow->from.len : flow->to.len;
+	if (prefers_ipv6(ctx, request->explain))
+		len = 16;
 	flow->from = flow_end_twin(ctx->policy, &flow->from, len);
 	flow->to = flow_end_twin(ctx->policy, &flow->to, len);
 	if (flow->from.len && flow->to.len)

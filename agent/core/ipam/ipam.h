@@ -127,6 +127,8 @@ struct instant ipv6_deadline(const struct ipam_ctx *ctx);
 struct prefix48 ipv6_for_new_pod(const struct ipam_ctx *ctx);
 /* The address that the pod was given, or none. */
 struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod);
+/* Its IPv4 address if it has one, else its IPv6 address. The text lives for this step. */
+const char *pod_address_text(struct ipam_ctx *ctx, const struct pod *pod);
 /* Returns why new pods get no IPv6 address despite --families, and what to do, or NULL. This text
  * and the warnings are valid until the next step. */
 const char *ipv6_trouble(struct ipam_ctx *ctx);
@@ -190,6 +192,7 @@ struct pod {
 	uint64_t made_at_s;                   /* wall clock */
 	uint32_t ip, mtu;
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
+	bool ipv6_only;          /* `ip` is only its key in the block */
 	enum pod_state state;
 	bool has_veth; /* its host veth exists, as far as we know */
 	bool earlier;  /* an earlier process recorded it, and may not have answered the ADD */

@@ -4,6 +4,7 @@
  * routes need no state of their own: io/ derives them from IPv4 and this prefix (api/types.h).
  *
  * Nothing here stops IPv4. While IPv6 cannot work, new pods get IPv4 alone, and status says why.
+ * With --families v6 they are refused instead (pod/cni.c).
  */
 #include "core/ipam/private.h"
 
@@ -34,7 +35,8 @@ static bool serve_prefix(struct ipam_ctx *ctx, struct prefix48 prefix)
 		return false;
 	ctx->ipv6.prefix = prefix;
 	if (!prefix48_is_none(prefix))
-		out_log(ctx->out, TRACE_INFO, "ipalloc: pods also get IPv6 addresses from %s",
+		out_log(ctx->out, TRACE_INFO, "ipalloc: pods %s IPv6 addresses from %s",
+			ctx->settings->ipv6_only ? "get only" : "also get",
 			prefix_text(ctx, prefix));
 	return true;
 }
@@ -117,8 +119,9 @@ static void log_errors(struct ipam_ctx *ctx)
 		return;
 	ctx->ipv6.logged = errors;
 	if (errors)
-		out_log(ctx->out, TRACE_WARN,
-			"no IPv6 on this node: %s -> new pods get IPv4 alone%s", ipv6_trouble(ctx),
+		out_log(ctx->out, TRACE_WARN, "no IPv6 on this node: %s -> new pods %s%s",
+			ipv6_trouble(ctx),
+			ctx->settings->ipv6_only ? "are refused" : "get IPv4 alone",
 			ipv6_exceeds_mtu(ctx) ? ", and running pods lose IPv6 to other nodes" : "");
 	else
 		out_event(ctx->out, TRACE_INFO, "IPv6 can work on this node -> new pods get it");
@@ -157,6 +160,13 @@ struct prefix48 ipv6_for_new_pod(const struct ipam_ctx *ctx)
 struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod)
 {
 	return ip6_of(pod->prefix6, ctx->settings->range, pod->ip);
+}
+
+const char *pod_address_text(struct ipam_ctx *ctx, const struct pod *pod)
+{
+	struct ip ip = pod->ipv6_only ? ipv6_of_pod(ctx, pod) : ip_from4(pod->ip);
+
+	return out_text(ctx->out, "%s", text_ip(TEXT_BUF(IP), ip.b, ip.len));
 }
 
 /* ---- status */
@@ -216,7 +226,7 @@ static const char *warn_of_pods(struct ipam_ctx *ctx, unsigned n, const char *wh
 size_t ipv6_warnings(struct ipam_ctx *ctx, const char *ret[static IPV6_WARNINGS_MAX])
 {
 	const char *others = warn_of_others(ctx);
-	unsigned without = 0, dead = 0;
+	unsigned without = 0, without4 = 0, dead = 0;
 	size_t n = 0;
 
 	for (size_t i = 0; i < ctx->pods.n; i++) {
@@ -226,6 +236,8 @@ size_t ipv6_warnings(struct ipam_ctx *ctx, const char *ret[static IPV6_WARNINGS_
 			without++;
 		else if (!pod_is_under(pod, ctx->ipv6.prefix))
 			dead++;
+		else if (pod->ipv6_only && !ctx->settings->ipv6_only)
+			without4++;
 	}
 	if (others)
 		ret[n++] = others;
@@ -233,5 +245,7 @@ size_t ipv6_warnings(struct ipam_ctx *ctx, const char *ret[static IPV6_WARNINGS_
 		ret[n++] = warn_of_pods(ctx, dead, "an IPv6 address that is no longer routed");
 	if (without > 0 && ctx->settings->ipv6 && !ipv6_trouble(ctx))
 		ret[n++] = warn_of_pods(ctx, without, "no IPv6 address");
+	else if (without4 > 0)
+		ret[n++] = warn_of_pods(ctx, without4, "no IPv4 address");
 	return n;
 }

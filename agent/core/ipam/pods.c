@@ -266,6 +266,7 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 	pod->made_at_s = record->made_at_s;
 	pod->ip = record->ip;
 	pod->prefix6 = record->prefix6;
+	pod->ipv6_only = record->ipv6_only;
 	pod->mtu = record->mtu;
 	memcpy(pod->uid, record->uid, sizeof(pod->uid));
 
@@ -351,6 +352,7 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 	memcpy(ret->netns, pod->netns, strlen(pod->netns));
 	ret->ip = pod->ip;
 	ret->prefix6 = pod->prefix6;
+	ret->ipv6_only = pod->ipv6_only;
 	ret->number = pod->number;
 	ret->mtu = pod->mtu;
 	ret->made_at_s = pod->made_at_s;

@@ -101,7 +101,7 @@ static void log_isolated_pod(struct ipam_ctx *ctx)
 		out_log(ctx->out, TRACE_WARN,
 			"pod %s has %s, which is outside this node's blocks -> %s; "
 			"recreate it ('weftctl pods' lists all such pods)",
-			pod->container_id, text_ip4(TEXT_BUF(IP4), pod->ip),
+			pod->container_id, pod_address_text(ctx, pod),
 			ctx->settings->keep_lost ? "only this node reaches it" : "isolated");
 		return;
 	}

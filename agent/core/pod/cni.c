@@ -187,6 +187,16 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 	return false;
 }
 
+static bool has_family(const struct pod_ctx *ctx, struct answer *ret_why)
+{
+	if (!ctx->settings->ipv6_only || !prefix48_is_none(ipv6_for_new_pod(ctx->ipam)))
+		return true;
+	answer_set(ret_why, ANSWER_TRY_LATER, "run 'weftctl status' on this node to see why",
+		   "pods get only IPv6, which does not work on this node");
+	ret_why->cause = FAULT_NO_IPV6;
+	return false;
+}
+
 /* Whether one more ADD can get an address within POD_WAIT_MS. Quarantined addresses count, because
  * their quarantine is shortened when no other address is free. */
 static bool has_address(const struct pod_ctx *ctx)
@@ -248,7 +258,7 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		answer_set(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
 	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->blocks->paused) {
-		return ctx->hooks->admits(ctx->top, ret_why);
+		return has_family(ctx, ret_why) && ctx->hooks->admits(ctx->top, ret_why);
 	} else {
 		explain_no_address(ctx, ret_why);
 		ret_why->cause = blocks_count(ctx->blocks).confirmed ? FAULT_NO_ADDRESS
@@ -339,7 +349,7 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 		answer_refuse(ctx->node, request->client, ANSWER_DUPLICATE,
 			      "the runtime must send DEL before it sends ADD again",
 			      "%s of this pod has an address already: %s on %s",
-			      request->pod.ifname, text_ip4(TEXT_BUF(IP4), pod->ip), pod->host_if);
+			      request->pod.ifname, pod_address_text(ctx->ipam, pod), pod->host_if);
 	} else if (!pod->earlier && pod->has_veth) {
 		answer_pod(ctx, pod, request->client);
 	} else {
@@ -359,6 +369,7 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 	struct record_pod record = {
 		.ip = ip,
 		.prefix6 = ipv6_for_new_pod(ctx->ipam),
+		.ipv6_only = ctx->settings->ipv6_only,
 		.number = asked->number,
 		.mtu = transports_pod_mtu(ctx->route),
 		.made_at_s = asked->wall_s,
@@ -366,7 +377,7 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 	};
 	struct answer why;
 
-	if (!ports_claim(ctx, asked, &why)) {
+	if (!has_family(ctx, &why) || !ports_claim(ctx, asked, &why)) {
 		blocks_untake(ctx->blocks, ip);
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
@@ -403,7 +414,7 @@ static void answer_checked(struct pod_ctx *ctx, const struct pod *pod, uint32_t 
 {
 	struct attach_pod *attach = lifecycle_describe(ctx, pod);
 
-	if (!pod_is_under(pod, ctx->ipv6->prefix))
+	if (!pod->ipv6_only && !pod_is_under(pod, ctx->ipv6->prefix))
 		attach->ip6 = (struct ip){ 0 }; /* the node no longer serves it */
 	answer_new(ctx->node, client)->check = attach;
 }
@@ -419,7 +430,7 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 	else if (!ipam_may_own(ctx->ipam, pod->ip))
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
 			      "this node has lost the block of %s",
-			      text_ip4(TEXT_BUF(IP4), pod->ip));
+			      pod_address_text(ctx->ipam, pod));
 	else
 		answer_checked(ctx, pod, request->client);
 }

@@ -58,17 +58,18 @@ bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *aske
 	return false;
 }
 
-const struct host_port *ports_find_ipv6(const struct pod_caps *caps)
+const struct host_port *ports_find_family(const struct pod_caps *caps, uint8_t ip_len)
 {
 	for (size_t i = 0; i < caps->n_ports; i++)
-		if (caps->ports[i].host_ip.len == 16)
+		if (caps->ports[i].host_ip.len == ip_len)
 			return &caps->ports[i];
 	return NULL;
 }
 
 static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct answer *ret_why)
 {
-	const struct host_port *six = ports_find_ipv6(caps);
+	uint8_t lacking = ctx->settings->ipv6_only ? 4 : 16;
+	const struct host_port *port = ports_find_family(caps, lacking);
 
 	for (size_t i = 0; i < caps->n_ports; i++) {
 		const char *flag = flag_of(ctx, &caps->ports[i]);
@@ -79,11 +80,12 @@ static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct a
 			   "%s is Weft's own (weftd %s)", format_port(ctx, &caps->ports[i]), flag);
 		return false;
 	}
-	if (six && prefix48_is_none(ipv6_for_new_pod(ctx->ipam)))
+	if (port && (lacking == 4 || prefix48_is_none(ipv6_for_new_pod(ctx->ipam))))
 		answer_set(ret_why, ANSWER_BAD_CONFIG,
 			   "remove that hostIP, or start weftd with --families v4,v6",
-			   "%s has the hostIP %s, and pods on this node get no IPv6",
-			   format_port(ctx, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
+			   "%s has the hostIP %s, and pods on this node get no %s",
+			   format_port(ctx, port), text_ip(TEXT_BUF(IP), port->host_ip.b, lacking),
+			   ip_family_name(lacking));
 	else if (caps->no_default_route)
 		answer_set(ret_why, ANSWER_BAD_CONFIG, "map the port on the pod's first network",
 			   "%s needs the default route for its answers, and defaultRoute is false",

@@ -35,6 +35,7 @@ struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod
 	attach->ip6 = ipv6_of_pod(ctx->ipam, pod);
 	attach->node_ip6 = ip6_of(pod->prefix6, range, attach->node_ip);
 	attach->range6 = ip6_of_blocks(pod->prefix6, range, range);
+	attach->ipv6_only = pod->ipv6_only;
 	attach->mtu = pod->mtu;
 	attach->host_mac = pod_host_mac();
 	attach->pod_mac = pod_mac(pod);
@@ -103,7 +104,7 @@ static void purge_quarantined(struct pod_ctx *ctx)
 
 static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const char *text)
 {
-	const char *ip = text_ip4(TEXT_BUF(IP4), pod->ip);
+	const char *ip = pod_address_text(ctx->ipam, pod);
 
 	/* Free the address even if the write failed. Its next ALLOC record implies the missing
 	 * FREE. */
@@ -184,7 +185,11 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 		attach_failed(ctx, pod, text);
 		return;
 	}
-	if (ipv4_only && ports_find_ipv6(&pod->caps)) {
+	if (ipv4_only && pod->ipv6_only) {
+		attach_failed(ctx, pod, "pods get only IPv6, and the sysctl disable_ipv6 is set");
+		return;
+	}
+	if (ipv4_only && ports_find_family(&pod->caps, 16)) {
 		attach_failed(ctx, pod, "a hostIP is IPv6, and the sysctl disable_ipv6 is set");
 		return;
 	}
@@ -199,7 +204,7 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	pod->earlier = false;
 	ctx->out->counters[METRIC_PODS_ATTACHED]++;
 	out_log(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s",
-		text_ip4(TEXT_BUF(IP4), pod->ip), pod->container_id, pod->name[0] ? " " : "",
+		pod_address_text(ctx->ipam, pod), pod->container_id, pod->name[0] ? " " : "",
 		pod->name, pod->host_if);
 	if (!MUTANT(answer_first))
 		answer_pod(ctx, pod, pod->client);
@@ -293,13 +298,14 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 
 	memcpy(record.container_id, end->container_id, sizeof(record.container_id));
 	memcpy(record.ifname, end->ifname, sizeof(record.ifname));
+	record.ipv6_only = end->ipv6_only;
 	pod = pods_insert(ctx->pods, &record, POD_UP, ctx->out->now);
 	pod->earlier = pod->has_veth = true;
 	route_node_changed(ctx->route);
 	blocks_use(ctx->blocks, end->ip);
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	out_log(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
-		end->container_id, end->host_if, text_ip4(TEXT_BUF(IP4), end->ip));
+		end->container_id, end->host_if, pod_address_text(ctx->ipam, pod));
 }
 
 void lifecycle_adopt_foreign(struct pod_ctx *ctx)
@@ -466,7 +472,8 @@ void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 	struct answer *ok = answer_new(ctx->node, client);
 
 	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
-	ok->ip = pod->ip;
+	ok->ip = pod->ipv6_only ? 0 : pod->ip;
+	ok->ipv6_first = ctx->settings->ipv6_first;
 	ok->ip6 = ip6_of(pod->prefix6, ctx->settings->range, pod->ip);
 	ok->mtu = pod->mtu;
 	ok->host_mac = pod_host_mac();

@@ -44,8 +44,8 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 /* The same for an attached pod, whose ports it then replaces. */
 bool ports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
 		  struct answer *ret_why);
-/* The first port that names an IPv6 address; or NULL. */
-const struct host_port *ports_find_ipv6(const struct pod_caps *caps);
+/* The first port that names an address of this length; or NULL. */
+const struct host_port *ports_find_family(const struct pod_caps *caps, uint8_t ip_len);
 /* Recovers unrecorded hostPorts from the kernel, and drops those that Weft now needs itself. Call
  * this after the pods were reconciled with these host veths. */
 void ports_review(struct pod_ctx *ctx, const struct host_veths *found);

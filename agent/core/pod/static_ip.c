@@ -65,6 +65,12 @@ bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *ask
 	struct ip given = ip6_of(prefix, ctx->settings->range, asked->ip);
 	char text[TEXT_IP_MAX];
 
+	if (ctx->settings->ipv6_only && asked->ip && asked->ip6.len == 0) {
+		answer_set(ret_why, ANSWER_BAD_CONFIG, "request an IPv6 address, or none",
+			   "%s cannot be served: this node gives no IPv4 addresses",
+			   text_ip4(text, asked->ip));
+		return false;
+	}
 	if (asked->ip6.len == 0 || ip_eq(&asked->ip6, &given))
 		return true;
 	text_ip(text, asked->ip6.b, asked->ip6.len);
@@ -73,9 +79,12 @@ bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *ask
 			   "request an IPv4 address, or run 'weftctl status' on this node",
 			   "%s cannot be served: this node gives no IPv6 addresses", text);
 	else
-		answer_set(ret_why, ANSWER_BAD_CONFIG,
-			   "request an IPv4 address alone: the IPv6 address follows from it",
-			   "%s is not an address that Weft gives", text);
+		answer_set(
+			ret_why, ANSWER_BAD_CONFIG,
+			ctx->settings->ipv6_only
+				? advice
+				: "request an IPv4 address alone: the IPv6 address follows from it",
+			"%s is not an address that Weft gives", text);
 	return false;
 }
 

@@ -28,7 +28,8 @@ static void list_name(const struct policy_ctx *ctx, const struct name_sink *sink
 
 	if (!is_host_name(name))
 		return;
-	sink->add(sink->arg, &ip, name);
+	if (!ctx->settings->ipv6_only)
+		sink->add(sink->arg, &ip, name);
 	if (ip6.len)
 		sink->add(sink->arg, &ip6, name);
 }

@@ -190,6 +190,7 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		want->ip = pod->ip;
 		want->mtu = pod->mtu;
 		want->isolated = isolates(ctx, pod->ip);
+		want->ipv6_only = pod->ipv6_only;
 		want->ipv6 = pod_is_under(pod, ctx->ipv6->prefix);
 		want->pod_mac = pod_mac(pod);
 		pod_alias(pod, want->alias);

@@ -178,9 +178,13 @@ void report_all_pods(struct status_ctx *ctx, struct status_report *report, uint3
 			pods[report->n_all_pods++] = pod;
 			continue;
 		}
-		for (pod.ip = base; pod.ip < base + BLOCK_SIZE; pod.ip++)
-			if ((pod.pod = slices_name_of(ctx->policy, pod.ip)))
+		for (uint32_t ip = base; ip < base + BLOCK_SIZE; ip++) {
+			pod.ip = ctx->settings->ipv6_first ? ip6_of(ledger_prefix6(ctx->view),
+								    ctx->settings->range, ip)
+							   : ip_from4(ip);
+			if ((pod.pod = slices_name_of(ctx->policy, ip)))
 				pods[report->n_all_pods++] = pod;
+		}
 	}
 	report->all_pods = pods;
 	report->next_block = block < ctx->view->n_blocks ? block : 0;

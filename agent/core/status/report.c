@@ -82,7 +82,7 @@ static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint
 			.pod = pod->name,
 			.netns = pod->netns,
 			.state = is_foreign(ctx, pod) ? POD_IS_FOREIGN : pod_status_of(pod),
-			.ip = pod->ip,
+			.ip = pod->ipv6_only ? 0 : pod->ip,
 			.ip6 = ipv6_of_pod(ctx->ipam, pod),
 			.no_default_route = pod->caps.no_default_route,
 			.ip6_dead = !prefix48_is_none(pod->prefix6) &&

@@ -263,9 +263,15 @@ struct pod_iface {
 	struct netlink inside; /* the caller's */
 	uint32_t ifindex;
 	struct rtnl_link link;
-	struct ip ips[2]; /* the expected addresses: IPv4, and IPv6 or none */
+	struct ip ips[2]; /* the expected addresses: IPv4 and IPv6; one may be none */
 	bool has[2];
 };
+
+/* The index of the first address that the pod should have. */
+static inline size_t pod_check_first(const struct pod_iface *iface)
+{
+	return iface->ips[0].len > 0 ? 0 : 1;
+}
 
 /* Returns the index of the host veth's other end if that end is in this namespace, or 0. We ask the
  * kernel, because the paths and process ids of namespaces are reused. */

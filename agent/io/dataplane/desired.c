@@ -250,11 +250,13 @@ static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit
 
 	if (pod->ifindex == 0 || pod->want.isolated)
 		return;
-	emit_neigh(&to, pods_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
-	emit_route(&to, (struct rtnl_route){ .dst = { ip_from4(pod->want.ip), 32 },
-					     .scope = RT_SCOPE_LINK,
-					     .oif = pod->ifindex,
-					     .src = source_of(kernel) });
+	if (!pod->want.ipv6_only) {
+		emit_neigh(&to, pods_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
+		emit_route(&to, (struct rtnl_route){ .dst = { ip_from4(pod->want.ip), 32 },
+						     .scope = RT_SCOPE_LINK,
+						     .oif = pod->ifindex,
+						     .src = source_of(kernel) });
+	}
 	emit_pod6(&to, kernel, pod);
 }
 

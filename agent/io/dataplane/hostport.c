@@ -62,7 +62,7 @@ static void add_mapping(struct port_mappings *mappings, const struct kernel *ker
 		.rank = (uint8_t)(ip_is_any(named) + (named->len == 0)),
 	};
 
-	if (ip.len == 0 || (ip.len == 16 && (!pod->ipv6 || mapping.pod_ip.len == 0)))
+	if (ip.len == 0 || (ip.len == 4 ? pod->ipv6_only : !pod->ipv6 || mapping.pod_ip.len == 0))
 		return;
 	if (named->len == 0 || (named->len == ip.len && (ip_is_any(named) || ip_eq(named, &ip))))
 		*VEC_PUSH(mappings->items, mappings->n, mappings->cap) = mapping;
@@ -141,7 +141,8 @@ static bool serves_loopback(const struct want_pod *pod)
 	for (size_t i = 0; i < pod->n_ports; i++) {
 		const struct ip *named = &pod->ports[i].host_ip;
 
-		if (named->len != 16 && (ip_is_any(named) || ip_is_loopback4(named)))
+		if (!pod->ipv6_only && named->len != 16 &&
+		    (ip_is_any(named) || ip_is_loopback4(named)))
 			return true;
 	}
 	return false;

@@ -161,7 +161,8 @@ struct kernel_pod *kernel_pods_learn(struct kernel_pods *pods, const struct rtnl
 {
 	struct kernel_pod *pod = kernel_pod_on(pods, neigh->ifindex);
 
-	if (!pod || ip_to4(&neigh->ip) != pod->want.ip || mac_eq(&pod->mac, &neigh->mac) ||
+	if (!pod || neigh->ip.len != (pod->want.ipv6_only ? 16 : 4) ||
+	    ip_last4(&neigh->ip) != pod->want.ip || mac_eq(&pod->mac, &neigh->mac) ||
 	    !(neigh->state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
 		return NULL;
 	pod->mac = neigh->mac;

@@ -344,7 +344,7 @@ static int set_up_inside(struct setup *setup, struct err *err)
 	if (setup->pod_ifindex == 0)
 		return err_set(err, ENODEV, "%s vanished from the pod's network namespace",
 			       pod->pod_if);
-	result = pod_routes_read(&setup->inside, AF_INET, &there, err);
+	result = pod_routes_read(&setup->inside, pod->ipv6_only ? AF_INET6 : AF_INET, &there, err);
 	if (result == 0 && there.any)
 		result = refuse_udp_ports(pod, err);
 	if (result < 0)
@@ -357,11 +357,14 @@ static int set_up_inside(struct setup *setup, struct err *err)
 	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, setup->pod_ifindex, pod->pod_if,
 					IFF_UP, IFF_UP, "the link"),
 			  1, &arp_notify, false);
-	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, text_ip4(ip, pod->ip));
-	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
-		       "the gateway's neighbour");
-	pod_routes_put(&batch, &there, setup->pod_ifindex, address.ip,
-		       ip_prefix_from4(setup->host->range), pod);
+	if (!pod->ipv6_only) {
+		rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text,
+				 text_ip4(ip, pod->ip));
+		rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
+			       "the gateway's neighbour");
+		pod_routes_put(&batch, &there, setup->pod_ifindex, address.ip,
+			       ip_prefix_from4(setup->host->range), pod);
+	}
 	result = netlink_batch_finish(&batch, err);
 	if (result < 0)
 		err_wrap(err, "set up %s in the pod's network namespace", pod->pod_if);
@@ -413,9 +416,9 @@ static int put_host(const struct setup *setup, const struct rtnl_route *route, s
 	struct rtnl_address gateway = pods_gateway6(setup->host_ifindex);
 	struct netlink_batch batch = { .nl = setup->host->route };
 
-	if (neigh.family == AF_INET)
+	if (neigh.family == AF_INET || pod->ipv6_only)
 		put_host_start(&batch, setup);
-	else
+	if (neigh.family == AF_INET6)
 		rtnl_put_address(&batch, RTM_NEWADDR, &gateway, netlink_name_text, "the gateway");
 	pods_put_neigh(&batch, &neigh, netlink_name_text, "the pod's neighbour");
 	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_EXCL, route, netlink_name_text,
@@ -524,7 +527,7 @@ int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod
 		result = set_up_inside(&setup, err);
 	if (result == 0) /* before the route: no packet may reach a pod without its chains */
 		result = nft_allow_pod(sockets->nft, pod->host_if, pod->ip, err);
-	if (result == 0)
+	if (result == 0 && !pod->ipv6_only)
 		result =
 			set_up_host(&setup, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
 	if (result == 0 && pod->ip6.len > 0)

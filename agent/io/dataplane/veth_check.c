@@ -43,7 +43,7 @@ bool pod_check_read(struct pod_iface *iface)
 {
 	if (!rtnl_get_link_at(&iface->inside, iface->ifindex, &iface->link))
 		return false;
-	if (!iface->link.ipv6_is_on && (iface->link.flags & IFF_UP))
+	if (iface->ips[0].len > 0 && !iface->link.ipv6_is_on && (iface->link.flags & IFF_UP))
 		iface->ips[1] = (struct ip){ 0 };
 	return rtnl_dump(&iface->inside, RTM_GETADDR, AF_UNSPEC, 0, decode_address, NULL, iface,
 			 NULL) == 0;
@@ -87,7 +87,7 @@ const char *pod_check_error(struct pod_iface *iface)
 {
 	if (!(iface->link.flags & IFF_UP))
 		return "has its link down";
-	for (size_t i = 0; i < 2 && iface->ips[i].len > 0; i++) {
+	for (size_t i = pod_check_first(iface); i < 2 && iface->ips[i].len > 0; i++) {
 		if (!iface->has[i])
 			return i ? "has lost its IPv6 address" : "has lost its IPv4 address";
 		if (!has_route_out(iface, iface->ips[i]))
@@ -99,7 +99,7 @@ const char *pod_check_error(struct pod_iface *iface)
 
 bool pod_check_is_sandbox(const struct pod_iface *iface, bool has_packet_socket)
 {
-	return (iface->link.flags & IFF_UP) && !iface->has[0] &&
+	return (iface->link.flags & IFF_UP) && !iface->has[pod_check_first(iface)] &&
 	       (iface->link.master || has_packet_socket);
 }
 
@@ -132,7 +132,8 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 	const struct attach_pod *pod = check->pod;
 	uint32_t ifindex = pods_ifindex(host->route, pod->host_if);
 	struct want_pod want = attach_pod_want(pod);
-	struct pod_iface iface = { .ips = { ip_from4(pod->ip), pod->ip6 } };
+	struct ip ip = attach_pod_ip(pod);
+	struct pod_iface iface = { .ips = { ip_from4_or_none(ip_to4(&ip)), pod->ip6 } };
 	struct rtnl_route route;
 	struct rtnl_link link;
 	int result;
@@ -141,11 +142,10 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 		return err_refuse(err, ENODEV, "the host veth %s is missing", pod->host_if);
 	if (!(link.flags & IFF_UP))
 		return err_refuse(err, ENETDOWN, "the host veth %s is down", pod->host_if);
-	if (rtnl_find_route(host->route, ip_from4(pod->ip), &route, NULL) < 0 ||
-	    route.oif != ifindex)
+	if (rtnl_find_route(host->route, ip, &route, NULL) < 0 || route.oif != ifindex)
 		return err_refuse(err, ENETUNREACH,
 				  "the node does not route %s to the host veth %s",
-				  text_ip4(TEXT_BUF(IP4), pod->ip), pod->host_if);
+				  text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if);
 	result = shaping_check(host->route, &want, ifindex, err);
 	if (result < 0 || check->route_fd < 0)
 		return result;

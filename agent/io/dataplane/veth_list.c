@@ -39,16 +39,19 @@ static void decode_pod_route(void *arg, const struct nlmsghdr *message)
 {
 	const struct listing *listing = arg;
 	struct rtnl_route route;
+	struct host_veth *veth;
 
 	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
 	    route.table != RT_TABLE_MAIN || route.dst.len != 8 * route.dst.ip.len ||
 	    !kernel_is_ours(listing->have, route.oif))
 		return;
-	if (route.dst.ip.len == 4)
-		veth_at(listing, route.oif)->ip = ip_to4(&route.dst.ip);
-	else
-		memcpy(&veth_at(listing, route.oif)->prefix6, route.dst.ip.b,
-		       sizeof(struct prefix48));
+	veth = veth_at(listing, route.oif);
+	if (route.dst.ip.len == 16)
+		memcpy(&veth->prefix6, route.dst.ip.b, sizeof(veth->prefix6));
+	if (route.dst.ip.len == 4 || veth->ip == 0) {
+		veth->ip = ip_last4(&route.dst.ip);
+		veth->ipv6_only = route.dst.ip.len == 16;
+	}
 }
 
 static int compare_veths(const void *a, const void *b)

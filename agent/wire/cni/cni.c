@@ -421,12 +421,17 @@ const char *cni_result_encode(const struct cni_result *result, struct arena *are
 	routes = json_add(json, "routes", cJSON_CreateArray());
 	add_interface(interfaces, result, result->host_if, &result->host_mac, NULL);
 	add_interface(interfaces, result, result->pod_if, &result->pod_mac, result->netns);
-	/* IPv4 comes first, because runtimes use the first address as the pod's primary one. */
-	add_ip(ips, result, ip_from4(result->ip), ip_from4(result->gateway));
-	add_route(routes, result->range, ip_from4(result->gateway));
-	if (result->ip6.len) {
-		add_ip(ips, result, result->ip6, ip6_link_local(result->gateway));
-		add_route(routes, result->range6, ip6_link_local(result->gateway));
+	/* Runtimes use the first address as the pod's primary one. */
+	for (int i = 0; i < 2; i++) {
+		bool six = i == (result->ipv6_first ? 0 : 1);
+		struct ip ip = six ? result->ip6 : ip_from4_or_none(result->ip);
+		struct ip gateway = six ? ip6_link_local(result->gateway)
+					: ip_from4(result->gateway);
+
+		if (ip.len == 0)
+			continue;
+		add_ip(ips, result, ip, gateway);
+		add_route(routes, six ? result->range6 : result->range, gateway);
 	}
 	json_add(json, "dns", cJSON_CreateRaw(result->dns && *result->dns ? result->dns : "{}"));
 	return json_print(json, arena);

@@ -46,7 +46,7 @@ struct cni_requested {
 struct cni_previous {
 	struct mac mac; /* or zero */
 	size_t n_ips;
-	uint32_t ips[CNI_PREVIOUS_IPS_MAX];
+	struct ip ips[CNI_PREVIOUS_IPS_MAX];
 };
 
 struct cni_config {
@@ -70,7 +70,8 @@ struct cni_env {
 struct cni_result {
 	const char *version, *host_if, *pod_if, *netns;
 	struct mac host_mac, pod_mac;
-	uint32_t ip, gateway, mtu;
+	uint32_t ip, gateway, mtu; /* `ip` may be 0 */
+	bool ipv6_first;
 	struct ip ip6;                  /* or none */
 	struct ip_prefix range, range6; /* the routes' destinations; length 0: the default route */
 	const char *dns;                /* JSON, "" or NULL */

@@ -337,12 +337,12 @@ static void decode_previous_ips(const cJSON *ips, int interface, struct cni_prev
 	JSON_FOR_EACH (entry, ips) {
 		const cJSON *index = json_member(entry, "interface");
 		const char *address = json_text_of(entry, "address");
-		char text[TEXT_IP4_MAX + 1];
+		char text[TEXT_IP_MAX + 1];
 
 		snprintf(text, sizeof(text), "%.*s", (int)strcspn(address, "/"), address);
 		if (cJSON_IsNumber(index) && index->valueint == interface &&
 		    ret->n_ips < CNI_PREVIOUS_IPS_MAX &&
-		    text_parse_ip4(text, &ret->ips[ret->n_ips], NULL) == 0)
+		    text_parse_ip(text, ret->ips[ret->n_ips].b, &ret->ips[ret->n_ips].len))
 			ret->n_ips++;
 	}
 }

@@ -102,6 +102,7 @@ static struct bytes answer_result(const struct local_request *request, const str
 		.pod_mac = answer->pod_mac,
 		.ip = answer->ip,
 		.ip6 = answer->ip6,
+		.ipv6_first = answer->ipv6_first,
 		.gateway = WEFT_POD_GATEWAY,
 		.mtu = answer->mtu,
 		.range = answer->range,
@@ -125,7 +126,7 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	pod.ifname = pb_borrow_string(asked->ifname);
 	pod.netns = pb_borrow_string(asked->netns);
 	pod.pod = pb_borrow_string(asked->pod);
-	pod.ip = pb_borrow_string(text_ip4(TEXT_BUF(IP4), answer->ip));
+	pod.ip = pb_borrow_string(answer->ip ? text_ip4(TEXT_BUF(IP4), answer->ip) : "");
 	if (answer->ip6.len)
 		pod.ip6 = pb_borrow_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
 	pod.host_if = pb_borrow_string(answer->host_if);

@@ -165,7 +165,7 @@ static Weft__Local__ClusterPod *encode_cluster_pod(const struct status_cluster_p
 {
 	Weft__Local__ClusterPod *to = NEW(cluster_pod, arena);
 
-	to->ip = encode_ip(from->ip, arena);
+	to->ip = encode_any_ip(from->ip, arena);
 	to->pod = encode_str(from->pod);
 	to->node = encode_str(from->node);
 	return to;

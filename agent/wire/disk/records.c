@@ -180,14 +180,15 @@ static struct host_port code_port(struct codec *c, struct host_port port)
 	return port;
 }
 
-static void code_caps(struct codec *c, struct pod_caps *caps)
+static void code_caps(struct codec *c, struct record_pod *pod)
 {
+	struct pod_caps *caps = &pod->caps;
 	const char *network = code_name(c, caps->network, NAME_LEN_MAX);
 	struct host_port *ports;
 
 	caps->network = *network ? network : NULL;
 	BYTES(c, caps->mac.b);
-	NUMBER(c, caps->no_default_route, 1);
+	code_flags(c, 2, (bool *[]){ &caps->no_default_route, &pod->ipv6_only });
 	NUMBER(c, caps->ingress.bits_per_s, 8);
 	NUMBER(c, caps->ingress.burst_bits, 8);
 	NUMBER(c, caps->egress.bits_per_s, 8);
@@ -218,7 +219,7 @@ static void code_pod(struct codec *c, struct record_pod *pod, enum record_type t
 	code_string(c, pod->uid, sizeof(pod->uid));
 	pod->identity = code_blob(c, pod->identity);
 	BYTES(c, pod->prefix6.b);
-	code_caps(c, &pod->caps);
+	code_caps(c, pod);
 }
 
 static void code_token(struct codec *c, struct record_token *token)

@@ -333,9 +333,12 @@ static void read_address(const cJSON *status, uint32_t *ret)
 {
 	const char *phase = cJSON_GetStringValue(json_member(status, "phase"));
 	const char *ip = cJSON_GetStringValue(json_member(status, "podIP"));
+	struct ip parsed;
 
-	if (ip && !(phase && (strcmp(phase, "Succeeded") == 0 || strcmp(phase, "Failed") == 0)))
-		(void)text_parse_ip4(ip, ret, NULL);
+	if (phase && (strcmp(phase, "Succeeded") == 0 || strcmp(phase, "Failed") == 0))
+		return;
+	if (ip && text_parse_ip(ip, parsed.b, &parsed.len))
+		*ret = ip_last4(&parsed); /* A pod's IPv6 address ends in its key. */
 }
 
 /* The runtime knows a static pod by the uid that its mirror has in an annotation. */

@@ -220,9 +220,8 @@ static void wrong_values(void)
 	refused("--range 127.16.0.0/16", "",
 		"--range: expected addresses that pods can have, got '127.16.0.0/16'");
 	refused("--masquerade maybe", "", "--masquerade: expected on or off, got 'maybe'");
-	refused("--families v6", "",
-		"--families: expected 'v4' or 'v4,v6' (pods always have IPv4, and have it first), "
-		"got 'v6'");
+	refused("--families v6,v6", "",
+		"--families: expected 'v4', 'v6', 'v4,v6' or 'v6,v4', got 'v6,v6'");
 	refused("--v6-prefix fd12::/64", "",
 		"--v6-prefix: expected an IPv6 /48 like fd12:3456:789a::/48, got 'fd12::/64'");
 	refused("--v6-prefix fd12::1/48", "",

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the core says about one address. */
 #include "core/api/status.h"
-#include "doors.h"
+#include "neighbours.h"
 
 enum { RANGE = 0x0a200000, RANGE_SIZE = 4096 };
 
@@ -87,8 +87,58 @@ static void a_block_of_a_booting_node_is_not_elsewhere(void)
 	door_done(&door);
 }
 
+/* Each node asks for as many blocks as a real one does without --blocks. */
+static void a_16_holds_500_nodes(void)
+{
+	struct ledger ledger = ledger_of(16);
+	struct door door;
+
+	door_init_alone(&door);
+	door.settings.range.len = 16;
+	door.settings.first_blocks = 0;
+	door_start(&door);
+	door_wait(&door, 10000);
+	for (unsigned n = 1; n <= 500; n++) {
+		struct command acquire = acquire_of(n, 1, core_inspect_view(door.core)->n_taken);
+		char name[16];
+
+		snprintf(name, sizeof(name), "node-%u", n);
+		must(&ledger, attach_of(n, name));
+		acquire.observed.members = n;
+		if (must(&ledger, acquire).n_blocks < 2) /* Kubernetes allows 110 pods. */
+			must(&ledger, acquire_of(n, 2, 1));
+	}
+	CHECK_UINT(ledger.n_taken, 1000);
+	ledger_done(&ledger);
+	door_done(&door);
+}
+
+/* Of 16 blocks, 12 are 75 % and 13 are 81 %. */
+static void status_warns_at_80_percent(void)
+{
+	struct door door;
+
+	door_init_alone(&door);
+	door.settings.range.len = 22;
+	door_start(&door);
+	door_wait(&door, 10000);
+	for (unsigned n = 0; core_inspect_view(door.core)->n_taken < 13 && n < 1000; n++) {
+		char name[16];
+
+		CHECK(!warns(&door, "80% of the range"));
+		snprintf(name, sizeof(name), "pod-%u", n);
+		door_ask(&door, REQUEST_ADD, name);
+		door_wait(&door, 100);
+	}
+	CHECK_UINT(core_inspect_view(door.core)->n_taken, 13);
+	CHECK(warns(&door, "80% of the range"));
+	door_done(&door);
+}
+
 int main(void)
 {
+	RUN(a_16_holds_500_nodes);
+	RUN(status_warns_at_80_percent);
 	RUN(an_address_of_this_node);
 	RUN(each_block_of_another_node_has_its_own_version);
 	RUN(a_block_of_a_booting_node_is_not_elsewhere);

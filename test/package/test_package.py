@@ -85,6 +85,7 @@ def install_and_reboot(m1, m2):
         reboot(machine)
     must_be_ready([m1, m2])
     m1.type("test -x /usr/lib/cni/weft -a ! -e /opt/cni; ! grep portmap /etc/cni/net.d/*")
+    m1.type("test -f /etc/ufw/applications.d/weft -a -f /usr/lib/firewalld/services/weft.xml")
     m2.type("test -x /opt/cni/bin/weft; grep portMappings /etc/cni/net.d/10-weft.conflist")
     m2.type("test $(grep -c portmap /etc/cni/net.d/10-weft.conflist) = 0")
     step("ready after a reboot, with the CNI program where runtimes look")

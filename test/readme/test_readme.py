@@ -36,7 +36,7 @@ NOT_TYPED = {  # how the block begins, and why not
     "podman": "these machines have no registry to get a base image from",
     "weftctl set encrypt": "the test 'encrypt-readme' does, on a kernel with WireGuard",
     "weftctl rotate-key": "likewise",
-    "ufw allow": "which firewall there is, and whether, is the reader's affair",
+    "ufw allow": "the test 'firewall-profiles' does",
     "firewall-cmd": "likewise",
 }
 # Of the Kubernetes page: without a cluster only the files can be looked at that they name.

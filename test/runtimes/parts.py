@@ -22,6 +22,7 @@ COMMAND = "test/runtimes/build"
 MODULES = {"cnitool": ("github.com/containernetworking/cni", "v1.3.0"),
            "ocicni": ("github.com/cri-o/ocicni", "v0.5.1"),
            "multus": ("gopkg.in/k8snetworkplumbingwg/multus-cni.v4", "v4.2.2"),
+           "nerdctl": ("github.com/containerd/nerdctl/v2", "v2.4.2"),
            "containerd": ("github.com/containerd/containerd/v2", "v2.4.2")}
 
 

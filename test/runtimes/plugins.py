@@ -25,6 +25,7 @@ from blocks import Manual  # noqa: E402
 GUIDE = "docs/guides/containers.md"
 IMAGE = f"{TOOLS}/busybox.tar"
 SERVER = "busybox httpd -f -h /etc"
+APPLETS = ("httpd", "wget", "nslookup", "ip", "sh", "watch")
 ENV = {"HOME": "/run/home", "PODMAN_IGNORE_CGROUPSV1_WARNING": "1"}
 POLICY = """
 apiVersion: networking.k8s.io/v1
@@ -40,7 +41,8 @@ for top in /etc /usr/share /usr/libexec /opt /var/cache; do
 	mkdir -p /var/tmp/u$top /var/tmp/w$top
 	mount -t overlay -o lowerdir=$top,upperdir=/var/tmp/u$top,workdir=/var/tmp/w$top x $top
 done
-rm -rf /etc/resolv.conf /etc/docker /etc/weft /etc/dnsmasq.d
+rm -rf /etc/resolv.conf /etc/docker /etc/weft /etc/dnsmasq.d /etc/cni /opt/cni
+ln -s /var/lib/cni /etc/cni; ln -s /var/lib/cni /opt/cni
 echo 'options timeout:2' >/etc/resolv.conf
 mkdir -p /etc/weft /etc/dnsmasq.d /usr/share/weft /usr/libexec/netavark /run/home
 cp {TOOLS}/dnsmasq.conf /usr/share/weft/
@@ -60,7 +62,7 @@ class Cluster(engine.WithEngines):
         shutil.copy(f"{kept.SOURCE}/deploy/names/dnsmasq.conf", self.tools)
         write_image(f"{self.tools}/busybox.tar", "docker.io/library/busybox:latest",
                     {"/bin/busybox": shutil.which("busybox")},
-                    {f"/bin/{name}": "busybox" for name in ("httpd", "wget", "nslookup", "ip")})
+                    {f"/bin/{name}": "busybox" for name in APPLETS})
         super().start_agents(extra)
         for node in self.nodes:
             node.engine.run("sh", "-ec", SETUP)

@@ -146,6 +146,7 @@ struct answer {
 	struct ip ip6; /* or none */
 	uint32_t ip;   /* or 0 */
 	bool ipv6_first;
+	struct ip name_server; /* or none */
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
 	/* The only destinations of a pod that gets no default route. */

@@ -470,11 +470,16 @@ void lifecycle_run(struct pod_ctx *ctx)
 void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
 	struct answer *ok = answer_new(ctx->node, client);
+	uint32_t node_ip = blocks_node_ip(ctx->blocks);
 
 	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
 	ok->ip = pod->ipv6_only ? 0 : pod->ip;
 	ok->ipv6_first = ctx->settings->ipv6_first;
 	ok->ip6 = ip6_of(pod->prefix6, ctx->settings->range, pod->ip);
+	if (ctx->settings->names)
+		ok->name_server = pod->ipv6_only
+					  ? ip6_of(pod->prefix6, ctx->settings->range, node_ip)
+					  : ip_from4_or_none(node_ip);
 	ok->mtu = pod->mtu;
 	ok->host_mac = pod_host_mac();
 	ok->pod_mac = pod_mac(pod);

@@ -281,12 +281,28 @@ static void find_arg(const char *args, const char *key, char *ret, size_t cap)
 	}
 }
 
+/* A group of Nomad is called GROUP.JOB. nerdctl tells only the container's host name. */
+static void find_name(const char *args, char *ret, size_t cap)
+{
+	char group[POD_NAME_MAX + 1], job[POD_NAME_MAX + 1];
+
+	find_arg(args, "K8S_POD_NAME", ret, cap);
+	if (!*ret)
+		find_arg(args, "NERDCTL_CNI_DHCP_HOSTNAME", ret, cap);
+	find_arg(args, "NOMAD_GROUP_NAME", group, sizeof(group));
+	find_arg(args, "NOMAD_JOB_ID", job, sizeof(job));
+	if (!*ret && *group && *job)
+		(void)snprintf(ret, cap, "%s.%s", group, job);
+}
+
 void cni_args_pod(const char *args, char *ret, size_t cap)
 {
 	char namespace[POD_NAME_MAX + 1], name[POD_NAME_MAX + 1];
 
-	find_arg(args, "K8S_POD_NAMESPACE", namespace, sizeof(namespace));
-	find_arg(args, "K8S_POD_NAME", name, sizeof(name));
+	find_arg(args, "NOMAD_NAMESPACE", namespace, sizeof(namespace));
+	if (!*namespace) /* Nomad's own wins, because a job can add any other argument. */
+		find_arg(args, "K8S_POD_NAMESPACE", namespace, sizeof(namespace));
+	find_name(args, name, sizeof(name));
 	(void)snprintf(ret, cap, "%s%s%s", namespace, *namespace && *name ? "/" : "", name);
 }
 

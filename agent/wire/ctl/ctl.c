@@ -109,7 +109,11 @@ static struct bytes answer_result(const struct local_request *request, const str
 		.range6 = answer->range6,
 		.dns = request->dns,
 	};
+	const struct ip *server = &answer->name_server;
 
+	if (!*request->dns && server->len)
+		result.dns = arena_printf(arena, "{\"nameservers\":[\"%s\"]}",
+					  text_ip(TEXT_BUF(IP), server->b, server->len));
 	return answer_output(cni_result_encode(&result, arena), 0, arena);
 }
 

@@ -318,6 +318,9 @@ static void pods_from_args(void)
 	args(";;=;K8S_POD_NAME;K8S_POD_NAMEX=1;K8S_POD_NAME=", "");
 	args("K8S_POD_NAME=a=b", "a=b");
 	args("K8S_POD_NAME=a\nb\x1b[2J", "a?b?[2J");
+	args("NERDCTL_CNI_DHCP_HOSTNAME=web", "web");
+	args("NOMAD_NAMESPACE=a;NOMAD_JOB_ID=shop;NOMAD_GROUP_NAME=db;K8S_POD_NAMESPACE=b",
+	     "a/db.shop");
 	cni_args_pod("K8S_POD_NAMESPACE=default;K8S_POD_NAME=web-0", small, sizeof(small));
 	CHECK_STR(small, "default");
 }

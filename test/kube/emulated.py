@@ -23,7 +23,7 @@ from pki import Pki
 from space import Place
 
 NAMES = ("n1", "n2")
-KERNEL = "6.1"  # Debian's 6.12 lacks two of the control groups that groups.py needs.
+KERNEL = "6.1"  # Since Linux 6.11 some control groups of version 1 are optional.
 STARTED = "the nodes have Weft's image"
 
 

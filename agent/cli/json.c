@@ -143,6 +143,7 @@ static const struct field_rule {
 	{ FIELD(Status, state), .code_name = agent_state_name },
 	{ FIELD(Status, health), .code_name = health_state_name, .omitted = true },
 	{ FIELD(Status, enforcing), .key = "policy" },
+	{ FIELD(Status, ipv6_only), .omitted = true },
 	{ FIELD(Status, names), .omitted = true },
 	{ FIELD(Status, auth_none), .omitted = true },
 	{ FIELD(Status, cluster_uuid), .omitted = true },

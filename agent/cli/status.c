@@ -411,10 +411,12 @@ static void print_obstacles(struct arena *arena, const Weft__Local__Status *stat
 /* With the verdict, encryption and policies, this must stay within 8 lines of 80 columns. */
 static void print_brief(const Weft__Local__Status *status)
 {
+	const char *range = status->ipv6_only && *status->range6 ? "" : status->range;
+
 	show_paragraph("this node", "%s%s%s", show_node(TEXT_BUF(NODE), status->name),
 		       *status->underlay ? " at " : "", status->underlay);
-	show_paragraph("pods", "%u here, in %s%s%s", status->pods_up, status->range,
-		       *status->range6 ? " and " : "", status->range6);
+	show_paragraph("pods", "%u here, in %s%s%s", status->pods_up, range,
+		       *range && *status->range6 ? " and " : "", status->range6);
 	if (*status->leader)
 		show_paragraph("leader", "%.67s", status->is_leader ? "this node" : status->leader);
 	if (*status->leader && status->election && status->election->any_may_lead)

@@ -400,7 +400,7 @@ static const struct flag all_flags[] = {
 	  "Kubernetes, or else 10.32.0.0/12)" },
 	{ "direct", "auto|never", FLAG_EITHER(config.direct, "never", "auto"),
 	  "skip the tunnel to nodes on the same link (never)" },
-	{ "families", "v4|v6|v4,v6|v6,v4", set_families, "the addresses that each pod gets (v4)" },
+	{ "families", "LIST", set_families, "what pods get: v4, v6, v4,v6 or v6,v4 (v4)" },
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),

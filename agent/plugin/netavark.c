@@ -22,16 +22,14 @@ static bool is_rootless(void)
 static int attach_container(struct client *client, const struct plugin_pod *pod, cJSON *ret)
 {
 	const Weft__Local__Status *status;
-	bool has_ipv4;
 
 	if (!client_add(client, pod))
 		return -EIO;
 	netavark_encode(client->answer->pod, ret);
-	has_ipv4 = *client->answer->pod->ip;
 	status = client_status(client);
 	if (status && status->names)
 		json_add_string(json_add(ret, "dns_server_ips", cJSON_CreateArray()), NULL,
-				has_ipv4 ? status->node_ip : status->node_ip6);
+				status->ipv6_only ? status->node_ip6 : status->node_ip);
 	return status ? 0 : -EIO;
 }
 

@@ -144,7 +144,7 @@ struct status_report {
 	enum agent_state state;
 	enum fault_code detail_code;
 	struct uid uid;
-	bool auth_none, is_leader, names;
+	bool auth_none, is_leader, names, ipv6_only;
 	uint32_t pid;
 	uint16_t port; /* TCP, of the peers' links */
 	struct uuid cluster;

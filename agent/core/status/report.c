@@ -185,6 +185,7 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->agent_version = ctx->settings->facts.agent_version;
 	report->name = ctx->settings->name;
 	report->uid = ctx->settings->uid;
+	report->ipv6_only = ctx->settings->ipv6_only;
 	report->names = ctx->settings->names;
 	report->auth_none = key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
 	report->n_keys = keys_report(ctx->member, &report->keys);

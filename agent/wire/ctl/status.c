@@ -265,6 +265,7 @@ static void encode_node(const struct status_report *report, Weft__Local__Status 
 	to->agent_version = encode_str(report->agent_version);
 	to->name = encode_str(report->name);
 	to->uid = pb_borrow_bytes(&report->uid, sizeof(report->uid));
+	to->ipv6_only = report->ipv6_only;
 	to->names = report->names;
 	to->auth_none = report->auth_none;
 	to->state = report->state;

@@ -43,6 +43,7 @@ def check_tools(near, far):
                  ("weftctl", "who", "far"), ("weftctl", "trace", "near", "far")):
         print(said := node.run(*argv))
         must(far.address in said and key_of(far) not in said, f"{argv} names another address")
+    must("1 here, in fd" in (said := node.run("weftctl", "status")), said)
     for place in (node, near):
         said = place.json("weftctl", "test", "--pods", "-o", "json")
         must_equal((said["failed"], said["not_tested"]), (0, 0), f"weftctl test in {said}")

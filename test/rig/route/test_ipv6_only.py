@@ -13,7 +13,7 @@ import dual
 import probe
 from check import must, must_equal, step
 from node import CONFIG
-from space import wait_until
+from space import NotYet, wait_until
 
 MAC = "02:11:22:33:44:55"
 PORT = {"hostPort": 8080, "containerPort": 80, "protocol": "tcp"}
@@ -104,10 +104,11 @@ def check_restarts(cluster, near, far):
 def check_new_mac(near, far):
     near.ip(f"link set eth0 address {MAC}")
     dual.reach(near, far.address)
-    near.node.agent.kill()
-    near.node.agent.start()
-    near.node.agent.wait_ready()
-    must(MAC in near.node.run("ip", "neigh", "show", near.address), "the old MAC is back")
+    near.node.ip(f"neigh replace {near.address} dev {near.host_end} lladdr 02:00:00:00:00:01")
+
+    def repaired():
+        return MAC in (said := near.node.run("ip", "neigh", "show", near.address)) or NotYet(said)
+    wait_until(repaired, 10, "the agent repairs the neighbour with the new MAC")
 
 
 def test():

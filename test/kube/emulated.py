@@ -36,7 +36,10 @@ def nodes(cluster):
             cluster.underlay.ip(f"tuntap add {name} mode tap\nlink set {name} master lan up")
         shutil.copytree(cluster.pki.directory, f"{shared}/pki")
         weft.build_image(f"{shared}/weft.tar", build_directory())
+        # The guest's timers run in real time. With half a CPU it starts no pod before they expire,
+        # so it needs the cluster's share.
         guest = cluster.underlay.network_only().popen(
+            *cluster.groups.add("guest"),
             "setpriv", "--pdeathsig", "KILL", os.path.join(rigpath.SOURCE, "test", "vm", "run"),
             f"--kernel={KERNEL}", *(f"--tap={name}" for name in NAMES), "python3", "-B",
             os.path.abspath(__file__), shared, env=os.environ, stdout=subprocess.PIPE, text=True)

@@ -63,11 +63,13 @@ def check_offloaded(cluster):
 
 
 def check(cluster):
-    shop.apply(cluster, *shop.namespace(shop.SHOP), *shop.database("n2"),
-               shop.pod("web", "n1", {"app": "web"}, *IDLE), shop.pod("other", "n1", {}, *IDLE),
-               *(shop.pod(name, name, {}, *IDLE, hostNetwork=True) for name in emulated.NAMES))
-    cluster.kubectl("-n", shop.SHOP, "wait", "--for=condition=Ready", "pod", "--all",
-                    f"--timeout={SLOW_S}s")
+    shop.apply(cluster, *shop.namespace(shop.SHOP))
+    for thing in (*shop.database("n2"), shop.pod("web", "n1", {"app": "web"}, *IDLE),
+                  shop.pod("other", "n1", {}, *IDLE),
+                  *(shop.pod(name, name, {}, *IDLE, hostNetwork=True) for name in emulated.NAMES)):
+        shop.apply(cluster, thing)  # All at once, they might miss the kubelet's deadline.
+        cluster.kubectl("-n", shop.SHOP, "wait", "--for=condition=Ready", "pod", "--all",
+                        f"--timeout={SLOW_S}s")
     step("the pods run")
     with Capture(cluster.underlay, card="n1") as readable, \
             Capture(cluster.underlay, "udp[8:4] = 0x04000000", "n1") as sealed:

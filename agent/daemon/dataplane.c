@@ -138,7 +138,7 @@ static void on_audit_timer(void *arg)
 		scan_host_veths(agent);
 	self(agent)->timed_at = loop_now();
 	kernel_audit(agent->kernel);
-	run_pass(agent);
+	plan_pass(agent);
 }
 
 /* Runs at most one pass per iteration of the loop, however many actions the core has sent. An ADD
@@ -148,8 +148,12 @@ void agent_kernel_turn(struct agent *agent)
 	struct agent_passes *k = self(agent);
 
 	if ((k->pass_due || nft_filter_is_due(kernel_nft(agent->kernel))) &&
-	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_RUNNING)
-		run_pass(agent);
+	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_RUNNING) {
+		if (kernel_read_ahead(agent->kernel))
+			loop_soon(&agent->loop);
+		else
+			run_pass(agent);
+	}
 	if (agent->end == AGENT_RUNNING)
 		agent_purge_after_pass(agent);
 }

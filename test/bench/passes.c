@@ -140,6 +140,20 @@ static void take_tunnel_down(void)
 	netlink_close(&nl);
 }
 
+static void time_slices(struct stage *stage)
+{
+	kernel_audit(stage->kernel);
+	for (bool more = true; more;) {
+		begin_figure(stage);
+		more = kernel_read_ahead(stage->kernel);
+		end_figure(stage, "audit_slice");
+	}
+	begin_figure(stage);
+	(void)settle_kernel(stage);
+	end_figure(stage, "audit_last_slice");
+	must_succeed((int)kernel_sent(stage->kernel), "an audit in slices has found a difference");
+}
+
 static void time_weft(struct stage *stage)
 {
 	begin_figure(stage);
@@ -150,6 +164,7 @@ static void time_weft(struct stage *stage)
 	(void)settle_kernel(stage);
 	end_figure(stage, "audit");
 	must_succeed((int)kernel_sent(stage->kernel), "an audit has found a difference");
+	time_slices(stage);
 	for (uint32_t i = 1; i <= MOVES; i++) {
 		begin_figure(stage);
 		nexthops_set_peer(&stage->nexthops, &stage->last, ip_from4(UNDERLAY - i));

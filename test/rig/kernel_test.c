@@ -295,6 +295,13 @@ static int64_t now_us(void)
 	return clock_us(CLOCK_MONOTONIC);
 }
 
+/* Begins an audit, and stops after its first slice. */
+static void run_ahead(struct test *test, struct order *order)
+{
+	kernel_audit(test->kernel);
+	answer(order, "%s", kernel_read_ahead(test->kernel) ? "paused" : "ended");
+}
+
 /* "pass" is an audit; "due" does what is due. */
 static void run_pass(struct test *test, struct order *order)
 {
@@ -305,6 +312,8 @@ static void run_pass(struct test *test, struct order *order)
 
 	if (strcmp(word(order, 0), "pass") == 0)
 		kernel_audit(test->kernel);
+	while (kernel_read_ahead(test->kernel))
+		continue;
 	audited = kernel_pass(test->kernel, &report);
 	for (size_t i = 0; i < DRIFT_KINDS; i++)
 		repaired += report.repaired[i];
@@ -505,6 +514,7 @@ static const struct {
 	{ "leave", run_leave },
 	{ "free", run_free },
 	{ "change", run_want },
+	{ "ahead", run_ahead },
 	{ "due", run_pass },
 	{ "peer", run_peer },
 	{ "peers", run_peers },

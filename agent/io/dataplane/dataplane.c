@@ -56,7 +56,7 @@ int kernel_new(struct log *log, struct kernel **ret, struct err *err)
 	kernel->epoll = -1;
 	kernel->has_foreign_routes = true;
 	kernel->route = kernel->filter = kernel->wg.socket.nl = NETLINK_CLOSED;
-	kernel->route_monitor = kernel->filter_monitor = NETLINK_CLOSED;
+	kernel->route_monitor = kernel->filter_monitor = kernel->ahead.nl = NETLINK_CLOSED;
 	kernel->nft = nft_new(log, &kernel->filter, &kernel->filter_monitor);
 	result = open_sockets(kernel, err);
 	if (result < 0) {
@@ -67,12 +67,19 @@ int kernel_new(struct log *log, struct kernel **ret, struct err *err)
 	return 0;
 }
 
+static void drop_ahead(struct kernel *kernel)
+{
+	netlink_close(&kernel->ahead.nl);
+	kernel_have_done(&kernel->ahead.have);
+}
+
 void kernel_free(struct kernel *kernel)
 {
 	if (!kernel)
 		return;
 	if (kernel->epoll >= 0)
 		close(kernel->epoll);
+	drop_ahead(kernel);
 	netlink_close(&kernel->route);
 	netlink_close(&kernel->filter);
 	netlink_close(&kernel->route_monitor);
@@ -112,7 +119,7 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 	kernel->want.pods = NULL;
 	kernel->want.changes = NULL;
 	kernel->want.n_pods = kernel->want.n_changes = 0;
-	kernel->wanting = true;
+	kernel->wanting = kernel->ahead.outdated = true;
 	if (blocks)
 		kernel_note_node(kernel, false);
 	if (forward->peers_only) {
@@ -129,6 +136,7 @@ void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod)
 {
 	struct want_pod want = attach_pod_want(pod);
 
+	kernel->ahead.outdated = true;
 	kernel_pods_set_link(&kernel->pods, kernel_pods_put(&kernel->pods, &want), 0);
 	if (kernel->fast.state == FAST_PATH_FLOWTABLE)
 		nft_devices_add(&kernel->fast.new_veths, pod->host_if);
@@ -198,8 +206,34 @@ static void read_ipv6(struct kernel_pass *pass, const struct rtnl_link *tunnel)
 	note_ipv6_disabled(kernel, tunnel);
 }
 
+/* With many peers the dump is most of an audit. It is compared with the links of the last audit, so
+ * read_kernel() uses it only if they are still the same. A node that never rests gives up. */
+bool kernel_read_ahead(struct kernel *kernel)
+{
+	enum { TRIES = 4 };
+	struct kernel_ahead *ahead = &kernel->ahead;
+	struct err err = { 0 };
+
+	if (kernel->due != KERNEL_DUE_AUDIT || !kernel->is_known || bitmap_any(&kernel->retained) ||
+	    nft_filter_is_due(kernel->nft))
+		return false;
+	if (ahead->outdated || !ahead->nl.paused) {
+		drop_ahead(kernel);
+		ahead->have.expected = kernel;
+		if (ahead->tries++ >= TRIES ||
+		    kernel_dump_links(&kernel->route, kernel->want.tunnel.name, &ahead->have,
+				      &err) < 0 ||
+		    netlink_open(&ahead->nl, NETLINK_ROUTE, &err) < 0)
+			return false;
+		ahead->nl.stepwise = true;
+	}
+	ahead->outdated = kernel_dump_state(&ahead->nl, &ahead->have, &err) < 0 &&
+			  !ahead->nl.paused;
+	return ahead->nl.paused;
+}
+
 /* Links are read first, because all other desired objects refer to their indices. */
-static int read_kernel(struct kernel_pass *pass, struct err *err)
+static int read_kernel(struct kernel_pass *pass, bool has_items, struct err *err)
 {
 	struct kernel *kernel = pass->kernel;
 	struct kernel_have *have = &pass->have;
@@ -225,9 +259,10 @@ static int read_kernel(struct kernel_pass *pass, struct err *err)
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
 
 		link = kernel_link_named(have, pod->want.host_if);
+		has_items &= !pod->suspect && pod->ifindex == (link ? link->ifindex : 0);
 		kernel_pods_set_link(&kernel->pods, pod, link ? link->ifindex : 0);
 	}
-	return kernel_dump_state(&kernel->route, have, err);
+	return has_items && pass->reports_drift ? 0 : kernel_dump_state(&kernel->route, have, err);
 }
 
 /* The table must guard the tunnel before it is up, and list a device before we switch its
@@ -268,14 +303,19 @@ static void run_audit(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
 	struct err err = { 0 };
+	struct kernel_ahead *ahead = &kernel->ahead;
+	bool has_items = ahead->nl.fd >= 0 && !ahead->nl.paused && !ahead->outdated;
 	int result;
 
+	pass->have = ahead->have;
 	pass->have.expected = kernel;
-	result = read_kernel(pass, &err);
+	netlink_close(&ahead->nl);
+	*ahead = (struct kernel_ahead){ NETLINK_CLOSED };
+	result = read_kernel(pass, has_items, &err);
 	if (result < 0)
 		kernel_table_pass(pass);
 	else if (repair_links(pass))
-		result = read_kernel(pass, &err);
+		result = read_kernel(pass, false, &err);
 	if (result < 0) {
 		kernel_fail(pass, &err);
 		for (size_t which = 0; which < WG_DEVICES; which++)

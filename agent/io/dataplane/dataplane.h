@@ -67,6 +67,9 @@ enum kernel_due {
 enum kernel_due kernel_due(const struct kernel *kernel);
 /* Makes the next pass an audit. Call it every 60 s, and to retry after a failure. */
 void kernel_audit(struct kernel *kernel);
+/* If an audit is due, reads one datagram of its dump. Returns true if it should be called again
+ * before kernel_pass(). Any other function may be called in between. */
+bool kernel_read_ahead(struct kernel *kernel);
 /* Returns true if it was an audit. With nothing due it only reads the table's counters; before the
  * first kernel_want() it does nothing. */
 bool kernel_pass(struct kernel *kernel, struct kernel_report *ret);

@@ -214,7 +214,7 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 
 	if (!kernel || !kernel_in_range(kernel, route))
 		return;
-	kernel->has_foreign_routes = true;
+	have->has_foreign_routes = true;
 	len = kernel_dst4(kernel, route).len;
 	if (kernel_nexthop_of(kernel, item, &nexthop) &&
 	    (len > nexthop.run.len || (len == nexthop.run.len && route->metric <= nexthop.metric)))
@@ -287,15 +287,14 @@ static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_k
 	int result;
 
 	have->reading = kind;
-	forget_kind(have);
+	if (!nl->paused)
+		forget_kind(have);
 	if (kind == KERNEL_FDB && have->tunnel == 0)
 		return 0;
-	if (kernel && kind == KERNEL_ROUTES)
-		kernel->has_foreign_routes = false;
 	result = rtnl_dump(nl, kernel_kinds[kind].dump, kind == KERNEL_FDB ? AF_BRIDGE : AF_UNSPEC,
 			   only, decode_item, forget_kind, have, err);
-	if (kernel && kind == KERNEL_ROUTES && result < 0)
-		kernel->has_foreign_routes = true;
+	if (kernel && kind == KERNEL_ROUTES && result == 0)
+		kernel->has_foreign_routes = have->has_foreign_routes;
 	return result;
 }
 
@@ -303,14 +302,18 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 {
 	int result = 0;
 
-	have->state.n = have->n_retained = 0;
-	have->shadowing.code = 0;
-	memset(have->retains_wg, 0, sizeof(have->retains_wg));
-	if (have->expected)
-		bitmap_done(&have->expected->retained);
-	for (int kind = KERNEL_KINDS; result == 0 && kind-- > 0;)
+	if (!nl->paused) {
+		have->reading = KERNEL_ROUTES;
+		have->state.n = have->n_retained = 0;
+		have->shadowing.code = 0;
+		memset(have->retains_wg, 0, sizeof(have->retains_wg));
+		if (have->expected)
+			bitmap_done(&have->expected->retained);
+	}
+	for (int kind = (int)have->reading; result == 0 && kind >= 0; kind--)
 		result = dump_kind(nl, have, (enum kernel_kind)kind, err);
-	kernel_state_sort(&have->state);
+	if (!nl->paused)
+		kernel_state_sort(&have->state);
 	return result;
 }
 

@@ -160,6 +160,7 @@ struct kernel_have {
 	struct kernel *expected;
 	struct bitmap as_wanted[KERNEL_KINDS];
 	enum kernel_kind reading;
+	bool has_foreign_routes; /* inside the range */
 	size_t n_retained, cap_retained;
 	struct kernel_retained {
 		uint32_t hop;
@@ -260,6 +261,14 @@ struct kernel {
 	/* a peer in `retained` has changed, so unwanted items may be our own */
 	bool retained_changed;
 
+	/* The dump of the next audit, as far as kernel_read_ahead() has come. */
+	struct kernel_ahead {
+		struct netlink nl; /* closed: there is no such dump */
+		struct kernel_have have;
+		bool outdated; /* the kernel or the desired state has changed since it began */
+		unsigned tries;
+	} ahead;
+
 	/* As of the last audit. */
 	uint32_t tunnel, default_oif; /* as in kernel_have */
 	uint32_t tunnel_mtu;
@@ -295,6 +304,7 @@ const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kerne
 static inline void kernel_schedule(struct kernel *kernel, enum kernel_due due)
 {
 	kernel->due = due > kernel->due ? due : kernel->due;
+	kernel->ahead.outdated = true;
 }
 
 /* Schedules an audit, because the kernel may differ from what the last pass has left. */

@@ -456,14 +456,17 @@ static enum reading read_message(struct exchange *exchange, const struct nlmsghd
 
 static enum reading read_replies(struct netlink *nl, struct exchange *exchange)
 {
-	struct netlink_cursor answers = { nl, INT_MAX };
+	struct netlink_cursor answers = { nl, nl->stepwise ? 1 : INT_MAX };
 	enum reading reading = READ_MORE;
 
 	while (reading == READ_MORE && netlink_next(&answers)) {
 		exchange->changed |= answers.error == ENOBUFS;
 		reading = read_message(exchange, answers.message);
+		if (exchange->changed) /* A pause would forget this. */
+			answers.budget = INT_MAX;
 	}
-	if (reading != READ_MORE)
+	nl->paused = reading == READ_MORE && answers.budget < 0 && !answers.error;
+	if (reading != READ_MORE || nl->paused)
 		return reading;
 	exchange->code = answers.error && answers.error != ENOBUFS ? answers.error : ENODATA;
 	return READ_END;
@@ -481,12 +484,14 @@ static int run_request(struct netlink *nl, struct nlmsghdr *request, struct exch
 			restart(exchange->arg);
 		exchange->changed = exchange->answered = false;
 		exchange->code = 0;
-		request->nlmsg_seq = exchange->seq = ++nl->seq;
-		result = send_datagram(nl, request, request->nlmsg_len);
+		request->nlmsg_seq = exchange->seq = nl->paused ? nl->seq : ++nl->seq;
+		result = nl->paused ? 0 : send_datagram(nl, request, request->nlmsg_len);
 		if (result < 0)
 			return err_set(err, -result, "send a request to the kernel");
 		reading = read_replies(nl, exchange);
 	}
+	if (nl->paused)
+		return err_set(err, EINPROGRESS, "the dump is paused");
 	if (reading == READ_AGAIN)
 		return err_refuse(err, EAGAIN,
 				  "the kernel's table changes faster than it can be read");

@@ -38,6 +38,9 @@ struct netlink {
 	bool owned;
 	uint32_t portid; /* notifications about our own changes carry this number */
 	uint32_t seq;
+	/* With `stepwise`, a dump pauses after each datagram and returns -EINPROGRESS. The same
+	 * call continues it. */
+	bool stepwise, paused;
 	uint8_t *buffer; /* of one received datagram */
 };
 

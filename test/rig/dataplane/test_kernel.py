@@ -44,7 +44,11 @@ def check_pass(kernels):
         kernel.quiet_pass("after the first")
         kernel.attach("a")
         kernel.quiet_pass("after a pod was wired")
+        must_equal(kernel.driver.call("ahead"), "paused", "an audit after its first slice")
         kernel.attach("b")
+        report = kernel.driver.ask("due")
+        must_equal([report[key] for key in ("audited", "sent", "failed")], [True, 0, 0],
+                   "an audit that an ADD has interrupted")
         kernel.quiet_pass("after another one was")
 
 

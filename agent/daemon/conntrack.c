@@ -14,31 +14,30 @@
 AGENT_PART(purge, agent_purge);
 
 /* One dump serves all addresses that are freed within GATHER_MS. The delay is safe, because their
- * quarantine is much longer. Pods on other nodes end all the time, so for their addresses the delay
- * grows with the duration of the last dump. */
-enum { GATHER_MS = 1000, GATHER_MAX_MS = 4000, GATHER_PER_READING = 30 };
+ * quarantine is much longer. Pods on other nodes end all the time, so their addresses wait
+ * longer. */
+enum { GATHER_MS = 1000, GATHER_REMOTE_MS = 3000 };
 
 struct agent_purge {
 	struct agent_freed {
 		size_t n, cap;
 		struct conntrack_address *items; /* owned */
 		struct prefix48 prefix6;         /* of the latest address that had an IPv6 prefix */
-		bool has_own, has_moves;
 	} waiting, running;
 	struct port_mappings ports;   /* for the running dump */
 	struct conntrack_moves moves; /* for the running dump */
 	struct loop_timer timer;
-	struct instant began_at; /* of the last dump */
-	int64_t took_ms;
-	struct err err; /* written by the worker */
-	bool failing;   /* the last dump failed, which is logged only once */
+	struct instant due; /* of the timer; 0: it is idle */
+	struct err err;     /* written by the worker */
+	bool failing;       /* the last dump failed, which is logged only once */
 };
 
-static void start_gathering(struct agent_purge *purge)
+static void dump_within(struct agent_purge *purge, uint32_t ms)
 {
-	int64_t ms = GATHER_MS + (purge->waiting.has_own ? 0 : GATHER_PER_READING * purge->took_ms);
-
-	loop_timer_start(&purge->timer, (uint64_t)(ms < GATHER_MAX_MS ? ms : GATHER_MAX_MS));
+	if (purge->due.ms != 0 && instant_diff_ms(purge->due, loop_now()) <= ms)
+		return;
+	purge->due = instant_add_ms(loop_now(), ms);
+	loop_timer_start(&purge->timer, ms);
 }
 
 static size_t place_of_address(const struct agent_freed *freed, uint32_t ip)
@@ -75,7 +74,6 @@ static void purge_done(void *arg)
 			 "stale conntrack entries cannot be removed: %s -> they stay "
 			 "until they expire; try 'modprobe nf_conntrack_netlink'",
 			 ERR_TEXT(&purge->err));
-	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);
 	purge->failing = purge->err.code != 0;
 	port_mappings_done(&purge->ports);
 	free(purge->moves.runs);
@@ -98,14 +96,13 @@ static void on_purge_timer(void *arg)
 		loop_timer_start(&purge->timer, GATHER_MS);
 		return;
 	}
+	purge->due.ms = 0;
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
 	kernel_pop_new_ports(agent->kernel, &purge->ports);
 	kernel_pop_moves(agent->kernel, &purge->moves);
-	if (!has_work(purge))
-		return;
-	purge->began_at = loop_now();
-	loop_work(&agent->loop, purge_run, purge_done, agent);
+	if (has_work(purge))
+		loop_work(&agent->loop, purge_run, purge_done, agent);
 }
 
 void agent_purge_open(struct agent *agent)
@@ -118,13 +115,10 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 {
 	struct agent_freed *waiting = &self(agent)->waiting;
 	size_t at = place_of_address(waiting, ip);
-	bool first = remote ? waiting->n == 0 : !waiting->has_own;
 
 	if (!prefix48_is_none(prefix6))
 		waiting->prefix6 = prefix6;
-	waiting->has_own |= !remote;
-	if (first)
-		start_gathering(self(agent));
+	dump_within(self(agent), remote ? GATHER_REMOTE_MS : GATHER_MS);
 	if (!set_reused(waiting, ip, false)) {
 		(void)VEC_INSERT(waiting->items, waiting->n, waiting->cap, at);
 		waiting->items[at].ip = ip;
@@ -135,17 +129,8 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 
 void agent_purge_after_pass(struct agent *agent)
 {
-	struct agent_freed *waiting = &self(agent)->waiting;
-
-	if (waiting->has_own)
-		return;
-	if (kernel_has_new_ports(agent->kernel))
-		waiting->has_own = true;
-	else if (waiting->n == 0 && !waiting->has_moves && kernel_has_moves(agent->kernel))
-		waiting->has_moves = true;
-	else
-		return;
-	start_gathering(self(agent));
+	if (kernel_has_new_ports(agent->kernel) || kernel_has_moves(agent->kernel))
+		dump_within(self(agent), GATHER_MS);
 }
 
 void agent_purge_cancel(struct agent *agent, uint32_t ip)

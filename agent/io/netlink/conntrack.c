@@ -6,6 +6,7 @@
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
+#include <netinet/in.h>
 #include <sys/socket.h>
 
 #include "base/vec.h"
@@ -135,16 +136,48 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 		(void)netlink_batch_run(&purge->deletions, &purge->failure);
 }
 
+/* Asks only for flows of this protocol, or with 0 for those that are not assured. */
+static void put_filter(struct nlmsghdr *request, uint8_t protocol)
+{
+	enum { FILTER_PROTO_NUM = 1 << 3 }; /* net/netfilter/nf_internals.h */
+	struct nlattr *outer, *inner;
+
+	if (protocol == 0) {
+		attr_put_be32(request, CTA_STATUS, 0);
+		attr_put_be32(request, CTA_STATUS_MASK, IPS_ASSURED);
+		return;
+	}
+	outer = mnl_attr_nest_start(request, CTA_FILTER);
+	mnl_attr_put_u32(request, CTA_FILTER_ORIG_FLAGS, FILTER_PROTO_NUM);
+	mnl_attr_nest_end(request, outer);
+	outer = mnl_attr_nest_start(request, CTA_TUPLE_ORIG);
+	inner = mnl_attr_nest_start(request, CTA_TUPLE_PROTO);
+	mnl_attr_put_u8(request, CTA_PROTO_NUM, protocol);
+	mnl_attr_nest_end(request, inner);
+	mnl_attr_nest_end(request, outer);
+}
+
+/* Pods of other nodes concern only flows without a handshake, but no filter says "not TCP". These
+ * three protocols are the only such flows that conntrack ever calls assured. */
 static int purge_family(struct purge *purge, struct netlink *reader, uint8_t family)
 {
-	uint32_t buffer[16];
-	struct nlmsghdr *request =
-		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
-	int result;
+	static const uint8_t protocols[] = { IPPROTO_UDP, IPPROTO_UDPLITE, IPPROTO_GRE, 0 };
+	bool filters = purge->ports->n == 0 && purge->moves->n == 0;
+	int result = 0;
 
 	purge->family = family;
-	result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, purge,
-			      &purge->failure);
+	for (size_t i = 0; i < purge->n; i++)
+		filters &= purge->addresses[i].remote;
+	for (size_t i = 0; result == 0 && i < (filters ? sizeof(protocols) : 1); i++) {
+		uint32_t buffer[16] = { 0 };
+		struct nlmsghdr *request = netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET,
+							   sizeof(struct nfgenmsg));
+
+		if (filters)
+			put_filter(request, protocols[i]);
+		result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, purge,
+				      &purge->failure);
+	}
 	return result < 0 ? result : netlink_batch_run(&purge->deletions, &purge->failure);
 }
 

@@ -186,8 +186,11 @@ def check_inherited_flow(db, node):
             return db.node.run("conntrack", "-L", "-p", protocol, "-d", address, "--dport", "7")
         flows.wait_ticks(2)
         must(tracked("udp"), "the flow is not tracked")
+        for flow in ("-p udp --sport 1 --dport 9 -u SEEN_REPLY,ASSURED", "-p 253 -u SEEN_REPLY"):
+            db.node.run("conntrack", "-I", "-s", db.address, "-d", address, "-t", 99, *flow.split())
         asked.cni("DEL")
-        wait_until(lambda: not tracked("udp") or NotYet("tracked"), 20, "n1 to forget the flow")
+        wait_until(lambda: all(line.startswith("tcp") for line in db.node.run(
+            "conntrack", "-L", "-d", address).splitlines()), 20, "n1 to forget the flows")
         must(tracked("tcp"), "TCP is forgotten too, which would cut a pod that still lives")
     step("the next pod with an address inherits no flow on other nodes")
 

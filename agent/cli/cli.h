@@ -127,6 +127,7 @@ struct bytes cli_read_file(const struct call *call, size_t max);
 
 enum {
 	CLIENT_SLOW_MS = 1000,     /* after this time, tell the user that we still wait */
+	CLIENT_AGAIN_MS = 50,      /* the pause while the agent gathers other nodes' pods */
 	CLIENT_SHOW_MS = 5000,     /* timeout for reading the status */
 	CLIENT_TRACE_MS = 20000,   /* a trace waits for a real packet */
 	CLIENT_CHANGE_MS = 30000,  /* a change gets as long as a CNI call */

@@ -187,7 +187,11 @@ static Weft__Local__Answer *send_request(const struct call *call,
 	enum talk_end end;
 	int error = 0;
 
-	end = talk_ask(&talk, request, fds, n_fds, &answer, &error);
+	while ((end = talk_ask(&talk, request, fds, n_fds, &answer, &error)) == TALK_ANSWERED &&
+	       answer->again) {
+		*VEC_PUSH(call->answers->items, call->answers->n, call->answers->cap) = answer;
+		(void)poll(NULL, 0, CLIENT_AGAIN_MS);
+	}
 	if (end != TALK_ANSWERED) {
 		explain_no_answer(call, end, &talk, error);
 		if (reached && (total_ms == CLIENT_CHANGE_MS || total_ms == CLIENT_ROTATE_MS))

@@ -259,7 +259,7 @@ static const Weft__Local__Pod *pod_with(const Weft__Local__Status *status, const
 	return NULL;
 }
 
-static void print_address(const Weft__Local__Status *status, const char *ip)
+static void print_address(const Weft__Local__Status *status, const char *ip, bool silent)
 {
 	const Weft__Local__Address *address = status->address;
 	const Weft__Local__Pod *pod = pod_with(status, ip);
@@ -295,10 +295,8 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 			       pod_status_name(pod->state), show_age(TEXT_BUF(AGE), pod->since_ms),
 			       pod->host_if);
 	if (address->state == ADDRESS_IS_ELSEWHERE && !*address->pod)
-		show_paragraph(
-			"next",
-			"no pod with it is known here; to be sure, run 'weftctl who %s' on %s", ip,
-			address->owner);
+		show_paragraph("pod", "%s",
+			       silent ? "not known: the owner does not answer" : "none");
 }
 
 static void print_address_json(const struct call *call, const Weft__Local__Status *status,
@@ -335,24 +333,38 @@ static bool looks_like_address(const char *word)
 	return strchr(word, ':') || word[strspn(word, "0123456789./")] == '\0';
 }
 
-/* Resolves the name of a pod or node. The agent does this for both ends of a flow, so we ask it to
+/* Resolves a pod, node or address. The agent does this for both ends of a flow, so we ask it to
  * explain a flow from `name` to itself. */
-static const char *find_address(const struct call *call, char *name)
+static Weft__Local__Explanation *resolve(const struct call *call, char *name, bool ask_nodes)
 {
 	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
 
 	flow.from = flow.to = name;
 	flow.protocol = IPPROTO_ICMP;
-	return client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS)
-		->explanation->from->address;
+	flow.ask_nodes = ask_nodes;
+	return client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_TRACE_MS)->explanation;
+}
+
+/* Returns false if the owner is silent. The names are swapped, because each answer frees its
+ * own. */
+static bool ask_owner(const struct call *call, char *ip, Weft__Local__Address *address)
+{
+	Weft__Local__Explanation *told = resolve(call, ip, true);
+	char *empty = address->pod;
+
+	address->pod = told->to->name;
+	told->to->name = empty;
+	return told->to->type != END_UNKNOWN;
 }
 
 static enum exit_status run_who(const struct call *call)
 {
 	Weft__Local__Answer *answer;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	const char *ip = looks_like_address(call->arg) ? call->arg
-						       : find_address(call, call->args[0]);
+	char *ip = looks_like_address(call->arg)
+			   ? call->args[0]
+			   : resolve(call, call->args[0], false)->from->address;
+	bool silent = false;
 	struct err err = { 0 };
 	uint8_t ip6[16] = { 0 };
 
@@ -362,10 +374,13 @@ static enum exit_status run_who(const struct call *call)
 	answer = client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
 	if (!answer->status->address)
 		die(call, EXIT_FAILED, "no pod has the address %s", ip);
+	if (answer->status->address->state == ADDRESS_IS_ELSEWHERE &&
+	    !*answer->status->address->pod)
+		silent = !ask_owner(call, ip, answer->status->address);
 	if (call->json)
 		print_address_json(call, answer->status, ip);
 	else
-		print_address(answer->status, ip);
+		print_address(answer->status, ip, silent);
 	return EXIT_OK;
 }
 

@@ -55,7 +55,8 @@ void requests_dispatch(struct core *core, const struct request *request)
 		pod_gc_requested(&core->pod, request);
 		break;
 	case REQUEST_STATUS:
-		report_status(&core->status, request);
+		if (!request->all_pods || slices_demand(&core->policy, request->client))
+			report_status(&core->status, request);
 		break;
 	case REQUEST_LEADER:
 		admin_move(&core->leader, request->client, request->leader);

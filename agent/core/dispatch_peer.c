@@ -56,7 +56,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		sync_ping(&core->replica, conn, &message->ping);
 		catch_up_ping(&core->leader, conn, &message->ping);
 		records_sync_ping(&core->member, conn, &message->ping);
-		slices_sync_ping(&core->policy, conn, &message->ping);
+		slices_ping(&core->policy, conn, &message->ping);
 		break;
 	case MESSAGE_DELTA:
 		if (!unjoined_include(&core->member, conn))
@@ -86,7 +86,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		slices_sync_digest(&core->policy, conn, &message->digest);
 		break;
 	case MESSAGE_WANT_SLICES:
-		slices_sync_request(&core->policy, conn, &message->want_slices);
+		slices_sync_request(conn, &message->want_slices);
 		break;
 	case MESSAGE_FEED:
 		if (sync_receive(&core->replica, conn, &message->feed))

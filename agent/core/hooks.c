@@ -27,6 +27,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->node_ip = blocks_node_ip(&core->ipam.blocks);
 	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
 	body->oldest_pod_s = pods_oldest_s(&core->ipam.pods);
+	body->no_pods_yet = core->policy.slices->no_pods_yet;
 	body->nic = direct_own_nic(&core->route);
 	body->wg = transports_own_part(&core->route.transports);
 	body->n_faults = core->route.paths.n_announced;
@@ -43,9 +44,9 @@ static void on_send_endpoints(struct core *core, struct conn *conn)
 	slices_send(&core->policy, conn);
 }
 
-static uint64_t on_endpoints_digest(const struct core *core)
+static void on_complete_ping(const struct core *core, const struct conn *conn, struct ping *ping)
 {
-	return slices_digest(&core->policy);
+	slices_complete_ping(&core->policy, conn, ping);
 }
 
 static void on_id_state_changed(struct core *core)
@@ -59,7 +60,7 @@ static const struct member_hooks member_hooks = {
 	.complete_record = on_complete_record,
 	.send_ledger = on_send_ledger,
 	.send_endpoints = on_send_endpoints,
-	.endpoints_digest = on_endpoints_digest,
+	.complete_ping = on_complete_ping,
 	.id_state_changed = on_id_state_changed,
 };
 
@@ -133,9 +134,9 @@ static const struct ipam_hooks ipam_hooks = {
 
 /* ---- pod/ */
 
-static bool on_admits(const struct core *core, struct answer *ret_why)
+static bool on_admits(const struct core *core, bool at_once, struct answer *ret_why)
 {
-	return enforce_admits(&core->policy, ret_why);
+	return enforce_admits(&core->policy, at_once, ret_why);
 }
 
 static bool on_labels_may_come(const struct core *core, const struct pod_request *asked)

@@ -302,7 +302,7 @@ static bool agrees(const struct core *core, const struct core *leader)
 	return core_ready(core) && !leader->leader.witness.asking &&
 	       hash_eq(&core->node.view.root, &leader->node.view.root) &&
 	       core->member.members.digest == leader->member.members.digest &&
-	       slices_digest(&core->policy) == slices_digest(&leader->policy) &&
+	       core->policy.slices->digest == leader->policy.slices->digest &&
 	       core->member.members.n == core->node.view.n_peers;
 }
 
@@ -523,6 +523,10 @@ void stage_play(struct stage *stage, uint32_t number, unsigned what)
 	bool dials = !held;
 	uint32_t link = dials ? stage_connect(stage, number, hello.hello.listen) : held->id;
 
+	if (stage->pods_each > 0) { /* Slices spread only while some node needs them. */
+		stage->cores[0]->node.settings.names = true;
+		(void)slices_demand(&stage->cores[0]->policy, 0);
+	}
 	if (dials)
 		stage_send(stage, link, &hello);
 	if (what & PLAY_ATTACH)
@@ -531,7 +535,7 @@ void stage_play(struct stage *stage, uint32_t number, unsigned what)
 		send_command(stage, link, number, COMMAND_ACQUIRE);
 	if (what & PLAY_SAY)
 		send_record(stage, link, number, what & PLAY_MOVED);
-	if (what & (PLAY_ATTACH | PLAY_ACQUIRE | PLAY_PODS))
+	if (stage->pods_each > 0 && (what & (PLAY_ATTACH | PLAY_ACQUIRE | PLAY_PODS)))
 		stage_send_slices(stage, link, number, &hello.hello.uid, key_of(number));
 	if (dials)
 		stage_close(stage, link);

@@ -187,7 +187,9 @@ def ten_thousand_peers(program):
 
 
 def shown(program, changes, *words):
-    with FakeAgent(new_path(), answers(status={**NODE, **changes})) as agent:
+    end, ruling = {"type": "unknown"}, {"verdict": 1}
+    flow = {"from": end, "to": end, "egress": ruling, "ingress": ruling}
+    with FakeAgent(new_path(), answers(status={**NODE, **changes}, explanation=flow)) as agent:
         done = weftctl(program, agent.path, *words)
     equal((done.returncode, done.stderr), (OK, ""), "end")
     return done.stdout
@@ -248,7 +250,7 @@ def ipam_without_a_ledger(program):
   block      10.32.1.0/26
   owner      n2
   since      ledger version 5 (now 7)
-  next       no pod with it is known here; to be sure, run 'weftctl who 10.32.1.9' on n2
+  pod        not known: the owner does not answer
 """), ("reclaimed", "10.32.1.9", ("free", "10.32.1.0/26", "", 6, 1800000000, "node-deleted"),
        None, """\
 10.32.1.9 is free: no node owns its block

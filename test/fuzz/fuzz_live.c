@@ -329,6 +329,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		return -1;
 	world = world_new(&(struct world_options){ .seed = 1, .nodes = LIAR, .story = true });
 	arena_init(&stage.arena, ARENA_UNLIMITED);
+	world->climate.pod_slices = 1;
 	begin_world(world, &stage);
 	for (size_t i = 0; i < size / sizeof(*lies) && !world->failed; i++) {
 		tell_lie(world, &stage, &lies[i]);

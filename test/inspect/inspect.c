@@ -85,6 +85,22 @@ static bool unsound(char text[256], const char *what)
 	return false;
 }
 
+static bool slices_are_sound(const struct policy_ctx *ctx)
+{
+	uint64_t sums[MEMBER_BUCKETS] = { 0 }, digest = 0;
+
+	for (size_t i = 0; i < ctx->slices->n; i++) {
+		const struct slice *slice = ctx->slices->items[i];
+		uint64_t leaf = slice->lacking ? 0 : slice_leaf(&slice->head);
+
+		if (!ctx->slices->spreading || !slices_signer(ctx, &slice->head))
+			return false;
+		sums[slices_bucket(slice->head.block)] += leaf;
+		digest += leaf;
+	}
+	return digest == ctx->slices->digest && memcmp(sums, ctx->slices->sums, sizeof(sums)) == 0;
+}
+
 bool core_inspect_sound(const struct core *core, char text[256])
 {
 	uint64_t used[OWN_BLOCKS_MAX] = { 0 }, buckets[MEMBER_BUCKETS];

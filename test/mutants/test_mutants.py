@@ -45,6 +45,8 @@ SIMULATED = {
     "no_hold": "a-restart-without-slices",
     "no_wait_for_slices": "a-restart-without-slices",
     "known_with_kinds": "a-restart-without-slices",
+    "first_policy_at_once": "the-first-policy",
+    "first_policy_admits": "the-first-policy",
     "slice_own_block": "a-word-for-a-foreign-pod",
 }
 

@@ -12,7 +12,7 @@ static bool agrees(const struct world *world, const struct node *node)
 
 	return core_ready(core) && core->node.view.version == leader->node.view.version &&
 	       core->member.members.digest == leader->member.members.digest &&
-	       slices_digest(&core->policy) == slices_digest(&leader->policy) &&
+	       core->policy.slices->digest == leader->policy.slices->digest &&
 	       core->member.members.n == core->node.view.n_attached;
 }
 

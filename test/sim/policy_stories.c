@@ -18,11 +18,13 @@ static const char *unrest(const struct world *world)
 	for (const struct node *node = world->nodes; node < world->nodes + world->n_nodes; node++) {
 		if (!node->core || !core_ready(node->core) || !work_settled(node))
 			return "a node is not ready, or a pod is not up";
-		if (world->tenants->nodes[node->index].n_changes != world->tenants->n_changes)
+		if (world->tenants->nodes[node->index].n_changes != world->tenants->n_changes ||
+		    world->tenants->nodes[node->index].half)
 			return "weft-kube has not told all changes";
-		if (slices_missing(&node->core->policy) ||
-		    slices_digest(&node->core->policy) !=
-			    slices_digest(&world->nodes[0].core->policy))
+		if (node->core->policy.slices->spreading &&
+		    (slices_missing(&node->core->policy) ||
+		     node->core->policy.slices->digest !=
+			     world->nodes[0].core->policy.slices->digest))
 			return "a slice is missing";
 		if (node->core->policy.enforcing.keeps &&
 		    acl_count(node->core->policy.policies, OBJECT_POLICY))
@@ -180,6 +182,39 @@ static void tell_reuse_in_hold(struct world *world)
 	rest(world);
 }
 
+static void end_all_policies(struct world *world)
+{
+	for (uint32_t i = 0; i < TENANT_POLICIES; i++)
+		set_policy(world, i, (struct tenant_policy){ 0 });
+	rest(world);
+}
+
+/* WEB's address goes to a JOB while no slices spread. DB's node hears of the pods late. */
+static void tell_first_policy(struct world *world)
+{
+	struct tenant_pod *web, *db;
+
+	begin_shop(world);
+	end_all_policies(world);
+	pass(world, SLICES_LEASE_MS + 5000);
+	web = &world->tenants->pods[0];
+	del(world, 1, web->name);
+	tenants_delete_pod(world, web);
+	pass(world, 1000);
+	work_add_exact(world, nth(world, 1), tenants_add_pod(world, 0, 0, JOB)->name, web->ip);
+	start_pod(world, 3, WEB);
+	rest(world);
+	cut_off(world, 2);
+	set_policy(world, 0,
+		   (struct tenant_policy){ true, DB, INGRESS, true, .app = WEB, .port = 1 });
+	while (!world->failed && !enforce_has_work(&nth(world, 2)->core->policy))
+		pass(world, 10);
+	db = start_pod(world, 2, DB);
+	pass(world, SLICES_GATHER_MS - 500);
+	expect_up(world, 2, db->name, false);
+	rest(world);
+}
+
 static void tell_foreign_word(struct world *world)
 {
 	begin_shop(world);
@@ -301,6 +336,10 @@ static void tell_random_policies(struct world *world)
 	for (uint32_t i = 0; i < 8; i++)
 		add_any_pod(world, &world->nodes[i % world->n_nodes], 0);
 	for (int round = 0; round < 12 && !world->failed; round++) {
+		if (below(world, 5) == 0) { /* The lease ends before this round, or during it. */
+			end_all_policies(world);
+			pass(world, SLICES_LEASE_MS - 10000 + below(world, 20000));
+		}
 		rest(world);
 		for (uint32_t n = 4 + below(world, 12); n > 0 && !world->failed; n--) {
 			struct node *node = &world->nodes[below(world, world->n_nodes)];
@@ -328,6 +367,8 @@ const struct story policy_stories[] = {
 	  tell_first_chain },
 	{ "an-address-reused-in-a-hold", "its new pod does not get the former pod's rights", 3,
 	  tell_reuse_in_hold },
+	{ "the-first-policy", "it cuts no allowed flow, and knows no former pod", 3,
+	  tell_first_policy },
 	{ "a-word-for-a-foreign-pod", "no kernel believes it", 4, tell_foreign_word },
 	{ "random-policies",
 	  "policies, labels, partitions and restarts; another world for each seed", 5,

@@ -51,7 +51,7 @@ static const char *app_seen_by(struct world *world, uint32_t n, uint32_t owner, 
 static void expect_app(struct world *world, uint32_t owner, uint32_t offset, const char *app)
 {
 	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
-		if (strcmp(app_seen_by(world, n, owner, offset), app) != 0)
+		if (nth(world, n)->core && strcmp(app_seen_by(world, n, owner, offset), app) != 0)
 			world_violation(world, "slices", "n%u takes pod %u of n%u for %s, not %s",
 					n, offset, owner, app_seen_by(world, n, owner, offset),
 					app);
@@ -59,6 +59,7 @@ static void expect_app(struct world *world, uint32_t owner, uint32_t offset, con
 
 static void begin_story(struct world *world)
 {
+	world->climate.pod_slices = 1;
 	start_all(world);
 	pass(world, 10000);
 	set_pod(world, VICTIM, FIRST, "web");
@@ -131,6 +132,7 @@ static void tell_restart(struct world *world)
 	static size_t counts[2];
 	char app[32];
 
+	world->climate.pod_slices = 1;
 	start_all(world);
 	pass(world, 10000);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
@@ -156,6 +158,87 @@ static void tell_restart(struct world *world)
 				counts[0], counts[1]);
 }
 
+static bool count_copies(struct world *world, struct node *from, const struct node *to,
+			 struct message *message, void *context)
+{
+	(void)world, (void)from, (void)to;
+	if (message->type == MESSAGE_SLICES)
+		*(size_t *)context += message->slices.n_slices;
+	return true;
+}
+
+/* Each node starts a pod. Returns the number of slices that this sends. */
+static size_t start_pods(struct world *world, uint32_t offset)
+{
+	size_t copies = 0;
+
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		liar_rewrite(nth(world, n), count_copies, &copies);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		set_pod(world, n, offset, "web");
+	pass(world, 100);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		liar_rewrite(nth(world, n), NULL, NULL);
+	return copies;
+}
+
+static void expect_no_slices(struct world *world)
+{
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		expect(world, nth(world, n)->core->policy.slices->n == 0, "a node keeps a slice");
+}
+
+static void tell_demand(struct world *world)
+{
+	start_all(world);
+	pass(world, 10000);
+	for (uint32_t round = 0; round < 2; round++) {
+		expect(world, start_pods(world, FIRST + round) == 0, "a slice spreads unasked");
+		nth(world, WITNESS)->core->node.settings.names = true;
+		node_feed(world, nth(world, WITNESS), &(struct event){ .type = EVENT_TIME });
+		pass(world, 200);
+		expect_app(world, VICTIM, FIRST + round, "web");
+		pass(world, 2 * SLICES_LEASE_MS);
+		expect_app(world, VICTIM, FIRST + round, "web");
+		nth(world, WITNESS)->core->node.settings.names = false;
+		pass(world, SLICES_LEASE_MS + 5000);
+		expect_no_slices(world);
+	}
+}
+
+static void expect_one_copy(struct world *world, uint32_t offset)
+{
+	size_t copies = start_pods(world, offset), least = world->n_nodes * (world->n_nodes - 1);
+
+	if (copies > least + least / 10)
+		world_violation(world, "quiet", "%zu copies, where %zu would do", copies, least);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		expect_app(world, n, offset, "web");
+}
+
+/* The root is among the nodes that are killed. */
+static void tell_tree(struct world *world)
+{
+	world->climate.pod_slices = 1;
+	start_all(world);
+	pass(world, 15000);
+	expect_no_slices(world);
+	expect(world, !slices_missing(&nth(world, 1)->core->policy),
+	       "a joiner's record is not enough");
+	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++) {
+		uint32_t owner = n % world->n_nodes + 1;
+
+		expect_one_copy(world, FIRST + n);
+		node_kill(world, nth(world, n), "the story");
+		pass(world, 300);
+		set_pod(world, owner, FIRST, "db");
+		pass(world, 100);
+		expect_app(world, owner, FIRST, "db");
+		start(world, n);
+		pass(world, 30000);
+	}
+}
+
 /* ---- with a liar */
 
 static bool drop_kinds(struct world *world, struct node *liar, const struct node *to,
@@ -172,8 +255,9 @@ static void tell_withheld_kinds(struct world *world)
 	begin_story(world);
 	liar_rewrite(nth(world, LIAR), drop_kinds, NULL);
 	cut_pair(world, VICTIM, WITNESS);
+	pass(world, CONN_DEAD_MS);
 	set_pod(world, VICTIM, FIRST, "db");
-	pass(world, 500);
+	pass(world, CONN_PING_MS + 500);
 	expect_app(world, VICTIM, FIRST, "db");
 }
 
@@ -243,7 +327,7 @@ static void tell_replay(struct world *world)
 	entry.identity = pod->entry.identity;
 	set_pod(world, VICTIM, FIRST + 1, "web");
 	set_pod(world, VICTIM, FIRST, NULL);
-	pass(world, 100);
+	pass(world, SLICES_END_MS + 100);
 	for (int i = 0; i < 100; i++) {
 		liar_send(world, nth(world, LIAR), NULL,
 			  &(struct message){ .type = MESSAGE_SLICES, .slices = { 1, 0, &old } });
@@ -259,15 +343,33 @@ static bool drop_slices(struct world *world, struct node *liar, const struct nod
 	return message->type < MESSAGE_SLICES;
 }
 
+static void tell_mute_relay(struct world *world)
+{
+	begin_story(world);
+	for (uint32_t n = 1; n <= world->n_nodes; n++) {
+		uint32_t owner = n % world->n_nodes + 1;
+
+		liar_rewrite(nth(world, n), drop_slices, NULL);
+		set_pod(world, owner, FIRST + n, "db");
+		pass(world, CONN_PING_MS + 500);
+		expect_app(world, owner, FIRST + n, "db");
+		liar_rewrite(nth(world, n), NULL, NULL);
+		pass(world, 10000);
+	}
+}
+
 static void tell_flood(struct world *world)
 {
 	unsigned n_changes = 0;
 	char name[32];
 
 	begin_story(world);
+	set_pod(world, LIAR, FIRST, "job");
+	pass(world, 100);
 	liar_rewrite(nth(world, LIAR), drop_slices, NULL);
 	cut_pair(world, LIAR, WITNESS);
 	cut_pair(world, LIAR, VICTIM);
+	pass(world, CONN_DEAD_MS); /* The tree now avoids the cuts. */
 	for (int i = 0; i < 500 && !world->failed; i++) {
 		uint64_t version = head_at(world, WITNESS, LIAR).version;
 
@@ -285,6 +387,12 @@ const struct story slice_stories[] = {
 	{ "slices-across-a-cut", "a node that is down keeps its slice; healing brings the changes",
 	  4, tell_partition },
 	{ "slices-after-a-kill", "the agent gets each pod and each kind once", 12, tell_restart },
+	{ "slices-on-demand", "they spread while one node needs them, and only then", 8,
+	  tell_demand },
+	{ "one-copy-of-a-slice", "a join sends none, and the tree survives each death", 9,
+	  tell_tree },
+	{ "a-mute-relay", "lazy connections bring the slice with their next PING", 8,
+	  tell_mute_relay },
 	{ "withheld-kinds", "another neighbour brings them", 4, tell_withheld_kinds },
 	{ "a-slice-of-a-foreign-block", "no node keeps it, and a forger loses its connection", 4,
 	  tell_foreign_block },

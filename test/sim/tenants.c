@@ -5,10 +5,11 @@
 
 #include "api.h"
 #include "base/xalloc.h"
+#include "core/private.h"
 #include "node.h"
 #include "wire/k8s/objects.h"
 
-enum { CAPTURE_MS = 200 }; /* from the API server to an agent, at most */
+enum { TELL_MS = 200 }; /* from the API server to an agent, at most */
 
 struct tenants *tenants_begin(struct world *world)
 {
@@ -25,7 +26,7 @@ struct tenants *tenants_begin(struct world *world)
 
 static void tell_soon(struct world *world, const struct node *node)
 {
-	api_tell_once(world, node, 1 + (int64_t)world_choose(world, RNG_API, CAPTURE_MS));
+	api_tell_once(world, node, 1 + (int64_t)world_choose(world, RNG_API, TELL_MS));
 }
 
 static void note_change(struct world *world)
@@ -186,6 +187,8 @@ static struct object_list make_list(const struct tenants *tenants, const struct 
 static void note_told(struct tenants *tenants, const struct node *node)
 {
 	struct tenant_node *own = &tenants->nodes[node->index];
+	bool is_first = !enforce_has_work(&node->core->policy) &&
+			slices_missing(&node->core->policy);
 
 	own->latest = UINT64_C(1) << own->telling;
 	own->heard |= own->latest;
@@ -193,6 +196,7 @@ static void note_told(struct tenants *tenants, const struct node *node)
 		if (pod->node != node->index)
 			continue;
 		pod->states |= own->latest;
+		pod->held |= pod->ip && is_first;
 		if (pod->deleted || pod->told == pod->app)
 			continue;
 		pod->former |= 1U << pod->told;

@@ -53,7 +53,7 @@ struct tenant_pod {
 	uint32_t seen_at;    /* bits: nodes whose agent has heard of it at its address */
 	uint32_t current_at; /* bits: nodes whose agent has `told` */
 	uint64_t states;     /* bits: those that may judge it */
-	bool held;           /* it is older than its agent, which has not released it */
+	bool held;           /* it is older than its agent or the first policy, and not released */
 	bool rested, deleted;
 	bool run_lost; /* on its node, since the last rest */
 };

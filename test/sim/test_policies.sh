@@ -16,3 +16,5 @@ if [ -n "${WEFT_BUILD_SANITIZED:-}" ]; then
 fi
 # A pod that had lost its name with /run got the labels of an earlier pod at its address.
 "$WEFT_BUILD/test/sim/sim" --story random-policies --seed 836497013676
+# The first policy did not wait for the pods of an agent that had just been killed.
+"$WEFT_BUILD/test/sim/sim" --story random-policies --seed 72

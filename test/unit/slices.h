@@ -103,8 +103,10 @@ static inline void begin_alone(void)
 	heard.n = 0;
 	door_init(&door);
 	door.settings.policy_off = false;
+	door.settings.names = true;
 	door.overhear = overhear;
 	door_start(&door);
+	door.core->policy.slices->no_pods_yet = false; /* as after a restart */
 }
 
 static inline void meet_neighbours(unsigned without_record)

@@ -80,6 +80,10 @@ static inline void random_ping(struct prng *prng, struct ping *ping)
 	ping->slices_digest = random_u64(prng);
 	ping->ledger_version = random_u64(prng);
 	ping->ledger_digest = random_u64(prng);
+	ping->slices_lease_ms = random_u32(prng);
+	ping->tree.root = random_u64(prng);
+	ping->tree.rank = (uint8_t)random_u32(prng);
+	ping->tree.lazy = random_bool(prng);
 	ping->want_low = random_bool(prng);
 }
 
@@ -326,7 +330,7 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		random_slices(prng, arena, &message->slices);
 		break;
 	case MESSAGE_WANT_SLICES:
-		random_want_slices(prng, arena, &message->want_slices);
+		random_want_slices(prng, &message->want_slices);
 		break;
 	case MESSAGE_DIGEST:
 	case MESSAGE_SLICE_DIGEST:
@@ -388,7 +392,8 @@ static inline bool same_bye(const struct bye *a, const struct bye *b)
 static inline bool same_ping(const struct ping *a, const struct ping *b)
 {
 	return SAME(seq) && SAME(members_digest) && SAME(slices_digest) && SAME(ledger_version) &&
-	       SAME(ledger_digest) && SAME(want_low);
+	       SAME(ledger_digest) && SAME(want_low) && SAME(slices_lease_ms) && SAME(tree.root) &&
+	       SAME(tree.rank) && SAME(tree.lazy);
 }
 
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)

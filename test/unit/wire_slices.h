@@ -42,14 +42,12 @@ static inline void random_slices(struct prng *prng, struct arena *arena, struct 
 	ret->n_done = random_u32(prng);
 }
 
-static inline void random_want_slices(struct prng *prng, struct arena *arena,
-				      struct want_slices *ret)
+static inline void random_want_slices(struct prng *prng, struct want_slices *ret)
 {
-	uint32_t *blocks = arena_array(arena, FRAME_SLICES_MAX, sizeof(*blocks));
-	uint64_t *leaves = arena_array(arena, FRAME_SLICES_MAX, sizeof(*leaves));
-	struct identity_id *kinds = arena_array(arena, FRAME_IDENTITIES_MAX, sizeof(*kinds));
+	uint32_t *blocks = ret->blocks;
+	uint64_t *leaves = ret->leaves;
+	struct identity_id *kinds = ret->identities;
 
-	*ret = (struct want_slices){ .blocks = blocks, .leaves = leaves, .identities = kinds };
 	ret->n_blocks = prng_below(prng, FRAME_SLICES_MAX + 1);
 	ret->n_identities = prng_below(prng, FRAME_IDENTITIES_MAX + 1);
 	for (size_t i = 0; i < ret->n_blocks; i++) {

@@ -76,14 +76,14 @@ static void owner_changed(struct policies *policies, uint32_t ip, struct holder 
 	sets_update(policies, ip, before, after);
 }
 
-void acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6)
+bool acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6)
 {
-	if (range.ip == policies->range.ip && range.len == policies->range.len &&
-	    prefix48_eq(prefix6, policies->prefix6))
-		return;
+	if (prefix_eq(range, policies->range) && prefix48_eq(prefix6, policies->prefix6))
+		return false;
 	policies->range = range;
 	policies->prefix6 = prefix6;
 	sets_outdate(policies);
+	return true;
 }
 
 void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *identity)

@@ -79,7 +79,8 @@ uint64_t policy_id(const struct object *policy);
 /* If `expected`, every namespace will get an object. The labels of a namespace without an object
  * then count as unknown, not as empty. */
 void acl_expect_namespaces(struct policies *policies, bool expected);
-void acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
+/* Returns true if that is a change. */
+bool acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
 /* Sets the identity of another node's pod. Pass NULL if the pod is gone, or its labels are
  * unknown. */
 void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *identity);
@@ -116,6 +117,8 @@ void acl_set_time(struct policies *policies, struct instant now);
 struct instant acl_deadline(const struct policies *policies);
 /* Whether the filter may have changed since the last acl_export(). */
 bool acl_changed(const struct policies *policies);
+/* Whether some local pod has a chain, or may have one in the kernel. */
+bool acl_isolates(const struct policies *policies);
 void acl_export(struct policies *policies, struct arena *arena, struct filter *ret);
 /* Whether the local pod's chain for this direction denies the flow (see `refuses` in struct
  * filter). Unlike acl_evaluate(), this includes the effect of a namespace's budgets on this

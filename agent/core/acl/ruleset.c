@@ -152,13 +152,22 @@ bool acl_changed(const struct policies *policies)
 	       policies->n_changes > 0;
 }
 
+bool acl_isolates(const struct policies *policies)
+{
+	bool any = policies->chains.n > 0;
+
+	for (size_t i = 0; !any && i < policies->locals.n; i++)
+		any = ((const struct local *)policies->locals.at[i])->pod.held;
+	return any;
+}
+
 void acl_export(struct policies *policies, struct arena *arena, struct filter *ret)
 {
 	chains_settle(policies);
 	sets_settle(policies);
 	*ret = (struct filter){
 		.state = policies,
-		.needed = policies->chains.n > 0,
+		.needed = acl_isolates(policies),
 		.set = get_set,
 		.chain = get_chain,
 		.pod = get_pod,
@@ -174,8 +183,6 @@ void acl_export(struct policies *policies, struct arena *arena, struct filter *r
 	};
 	ret->changes =
 		arena_memdup(arena, policies->changes, ret->n_changes * sizeof(*ret->changes));
-	for (size_t i = 0; i < policies->locals.n; i++)
-		ret->needed |= ((const struct local *)policies->locals.at[i])->pod.held;
 	policies->n_changes = 0;
 	policies->outdated = policies->too_many = false;
 }

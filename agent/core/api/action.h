@@ -110,6 +110,7 @@ enum answer_code {
 	ANSWER_NOT_READY = 50,
 	ANSWER_FAILED = 100,
 	ANSWER_DUPLICATE = 101,
+	ANSWER_AGAIN = 102, /* only for weftctl, which repeats the request */
 };
 
 /* A question that weft-kube passes to the API server. It is sent once, and the core asks a new one

@@ -72,6 +72,7 @@ struct peer_ruling {
 	enum verdict verdict;
 	enum ruling_reason reason;
 	char text[CAPTURE_TEXT_MAX + 1];
+	char pod[POD_NAME_MAX + 1]; /* at the end that this direction protects; or empty */
 };
 
 struct capture_message {

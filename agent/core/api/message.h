@@ -77,9 +77,18 @@ struct bye {
 	struct endpoint try_instead[TRY_INSTEAD_MAX];
 };
 
+/* A node's place in the tree along which slices travel (protocol.md 2.14). */
+struct tree_place {
+	uint64_t root; /* its nonce */
+	uint8_t rank;  /* 1 + the hops to the root; 0: it is in no tree */
+	bool lazy;     /* it does not need this connection for the tree */
+};
+
 struct ping {
 	uint32_t seq;
 	uint64_t members_digest, slices_digest;
+	uint32_t slices_lease_ms; /* for so long some node needs all slices */
+	struct tree_place tree;
 	uint64_t ledger_version;
 	uint64_t ledger_digest;
 	bool want_low;   /* from the dialler: this connection may be displaced */
@@ -194,7 +203,8 @@ struct member_body {
 	struct mac nic;          /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
-	bool reads_etcd; /* etcd has answered this process */
+	bool no_pods_yet; /* a block of this node that has no slice is empty */
+	bool reads_etcd;  /* etcd has answered this process */
 	struct member_wg wg;
 	struct facts facts;
 	size_t n_faults;
@@ -296,9 +306,9 @@ struct slice_batch {
 /* Requests these identities, and the slice of each block whose hash differs from the given leaf. */
 struct want_slices {
 	size_t n_blocks, n_identities;
-	const uint32_t *blocks;
-	const uint64_t *leaves;
-	const struct identity_id *identities;
+	uint32_t blocks[FRAME_SLICES_MAX];
+	uint64_t leaves[FRAME_SLICES_MAX];
+	struct identity_id identities[FRAME_IDENTITIES_MAX];
 };
 
 /* ---- the ledger's rows */

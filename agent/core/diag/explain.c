@@ -170,10 +170,14 @@ static bool find_addresses(struct diag_ctx *ctx, const struct request *request, 
 bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret)
 {
 	const struct explain_request *asked = request->explain;
+	bool needs_pods = request->type == REQUEST_TRACE || asked->any_pod || *asked->port_name ||
+			  flow_end_is_pod_name(ctx->policy, asked->from) ||
+			  flow_end_is_pod_name(ctx->policy, asked->to);
 	struct flow_end to;
 
 	*ret = (struct flow){ .protocol = asked->protocol, .port = asked->port };
-	if (!find_addresses(ctx, request, ret))
+	if ((needs_pods && !slices_demand(ctx->policy, request->client)) ||
+	    !find_addresses(ctx, request, ret))
 		return false;
 	to = flow_end_at(ctx->policy, &ret->to);
 	if (!*asked->port_name ||
@@ -270,15 +274,19 @@ void explain_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture
 {
 	struct capture_message news = { ask->number, CAPTURE_JUDGED };
 	struct instant fast = { ctx->out->now.ms * EXPLAIN_PER_SECOND };
-	const struct explained_side *sides;
+	const struct explanation *all;
 
 	if (!ledger_member(ctx->view, &conn->uid) || !instant_is_never(conn->blocked_since) ||
 	    !pace_admit(&ctx->explain_paced, 10 * EXPLAIN_PER_SECOND, fast))
 		return;
-	sides = explain_flow(ctx, &ask->flow)->sides;
+	all = explain_flow(ctx, &ask->flow);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
-		news.rulings[d] = (struct peer_ruling){ sides[d].verdict, sides[d].reason };
-		capture_copy_text(news.rulings[d].text, sides[d].text);
+		const char *pod = d == INGRESS ? all->to.name : all->from.name;
+
+		news.rulings[d] =
+			(struct peer_ruling){ all->sides[d].verdict, all->sides[d].reason };
+		capture_copy_text(news.rulings[d].text, all->sides[d].text);
+		memcpy(news.rulings[d].pod, pod, strnlen(pod, POD_NAME_MAX));
 	}
 	conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = news;
 }
@@ -297,13 +305,17 @@ void explain_answered(struct diag_ctx *ctx, struct conn *conn, const struct capt
 }
 
 /* Our own details stay only if the node that decides has come to the same result. */
-static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge,
+static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge, struct flow_end *end,
 			 struct explained_side *side)
 {
 	const char *node = node_name_of(ctx->node, &judge->uid);
 	const struct peer_ruling *ruling = &judge->ruling;
 	struct explained_side own = *side;
 
+	if (!judge->awaited && end->type == END_UNKNOWN) {
+		end->type = *ruling->pod ? END_POD : END_UNUSED;
+		end->name = out_text(ctx->out, "%s", ruling->pod);
+	}
 	if (judge->awaited)
 		*side = (struct explained_side){
 			VERDICT_UNKNOWN, RULING_UNKNOWN,
@@ -342,7 +354,8 @@ static bool advance_waiter(struct diag_ctx *ctx, struct explain_waiter *waiter)
 	all = explain_flow(ctx, &waiter->flow);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++)
 		if (!uid_is_zero(&judges[d].uid))
-			apply_ruling(ctx, &judges[d], &all->sides[d]);
+			apply_ruling(ctx, &judges[d], d == INGRESS ? &all->to : &all->from,
+				     &all->sides[d]);
 	all->verdict = MAX(all->sides[INGRESS].verdict, all->sides[EGRESS].verdict);
 	answer_new(ctx->node, waiter->client)->explanation = all;
 	return true;

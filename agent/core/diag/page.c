@@ -15,7 +15,7 @@ static struct overview_block read_block(const struct diag_ctx *ctx, uint32_t ind
 
 	return (struct overview_block){
 		.ip = ctx->view->config.range.ip + index * BLOCK_SIZE,
-		.known = own || slice,
+		.known = slice || !slices_lack(ctx->policy, index),
 		.used = own     ? own->used
 			: slice ? slice->head.used
 				: 0,
@@ -89,6 +89,7 @@ const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_
 	int64_t age_ms = 0;
 
 	assert(n_rows <= OVERVIEW_ROWS);
+	(void)slices_demand(ctx->policy, 0);
 	overview->trace = trace_kept(ctx, &age_ms);
 	overview->traced_s = (ctx->out->now.ms - age_ms + ctx->out->wall_offset_ms) / 1000;
 	overview->first_row = first_row;

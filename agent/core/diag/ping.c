@@ -32,6 +32,8 @@ static const struct peer_row *find_node(struct diag_ctx *ctx, uint32_t client, c
 	struct ip ip;
 	const char *why_not = row ? NULL : flow_end_find(ctx->policy, word, &ip);
 
+	if (flow_end_is_pod_name(ctx->policy, word) && !slices_demand(ctx->policy, client))
+		return NULL;
 	if (!row && !why_not)
 		row = ledger_peer(ctx->view, flow_end_at(ctx->policy, &ip).node);
 	if (row && row->status == PEER_ATTACHED)

@@ -146,12 +146,12 @@ static void send_ping(struct member_ctx *ctx, struct conn *conn)
 	message->ping = (struct ping){
 		.seq = ++conn->ping_seq,
 		.members_digest = ctx->members.digest,
-		.slices_digest = ctx->hooks->endpoints_digest(ctx->top),
 		.ledger_version = ctx->view->version,
 		.ledger_digest = ctx->view->digest,
 		.want_low = dial_wants_low(ctx, conn),
 		.wall_s = ctx->out->wall_s,
 	};
+	ctx->hooks->complete_ping(ctx->top, conn, &message->ping);
 	if (instant_reached(ctx->out->now, ctx->gossip.ping_at))
 		ctx->gossip.ping_at = instant_add_ms(
 			ctx->out->now, prng_jitter_ms(&ctx->node->prng, CONN_PING_MS, 10));
@@ -365,10 +365,15 @@ static bool has_more(const struct member_ctx *ctx, const struct conn *conn)
 		(bitmap_any(&conn->dirty) || bitmap_any(&conn->dirty_slices)));
 }
 
+int64_t gossip_tick_ms(const struct member_ctx *ctx)
+{
+	return CONN_FLUSH_MS + ctx->backpressure.slack_ms;
+}
+
 static void flush(struct member_ctx *ctx, struct conn *conn)
 {
 	conn->flush_at = instant_never();
-	conn->next_tick = instant_add_ms(ctx->out->now, CONN_FLUSH_MS + ctx->backpressure.slack_ms);
+	conn->next_tick = instant_add_ms(ctx->out->now, gossip_tick_ms(ctx));
 	ctx->hooks->send_ledger(ctx->top, conn);
 	/* The neighbour ignores a record or a slice whose row it lacks. */
 	if (!feeds_pending(ctx, conn) && !conn->feed.paused) {

@@ -153,6 +153,7 @@ struct conn_slices {
 	struct bitmap wanted; /* the blocks that we still have to ask for */
 	size_t n_asked;
 	uint16_t asked[FRAME_SLICES_MAX]; /* the blocks of the unanswered request */
+	struct tree_place ours, theirs;   /* policy/endpoints_demand.c */
 };
 
 struct conn {
@@ -515,7 +516,7 @@ struct member_hooks {
 	/* A connection sends the ledger first, then member records, then endpoints. */
 	void (*send_ledger)(struct core *top, struct conn *conn);
 	void (*send_endpoints)(struct core *top, struct conn *conn);
-	uint64_t (*endpoints_digest)(const struct core *top);
+	void (*complete_ping)(const struct core *top, const struct conn *conn, struct ping *ping);
 
 	void (*id_state_changed)(struct core *top);
 };
@@ -536,8 +537,9 @@ void gossip_announce(struct member_ctx *ctx, bool has_block); /* our own record,
 void gossip_conn_up(struct member_ctx *ctx, struct conn *conn);
 void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
 void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
-void gossip_view_changed(struct member_ctx *ctx); /* removes the records of former members */
-void gossip_flush(struct member_ctx *ctx);        /* what is due on writable connections */
+void gossip_view_changed(struct member_ctx *ctx);     /* removes the records of former members */
+int64_t gossip_tick_ms(const struct member_ctx *ctx); /* between two frames that can wait */
+void gossip_flush(struct member_ctx *ctx);            /* what is due on writable connections */
 struct instant gossip_deadline(const struct member_ctx *ctx);
 bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn);
 

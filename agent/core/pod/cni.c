@@ -258,7 +258,7 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		answer_set(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
 	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->blocks->paused) {
-		return has_family(ctx, ret_why) && ctx->hooks->admits(ctx->top, ret_why);
+		return has_family(ctx, ret_why) && ctx->hooks->admits(ctx->top, false, ret_why);
 	} else {
 		explain_no_address(ctx, ret_why);
 		ret_why->cause = blocks_count(ctx->blocks).confirmed ? FAULT_NO_ADDRESS
@@ -280,7 +280,7 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 	char text[TEXT_LEN_MAX + 1];
 	struct answer why;
 
-	if (has_address(ctx) && !ctx->hooks->admits(ctx->top, &why)) {
+	if (has_address(ctx) && !ctx->hooks->admits(ctx->top, true, &why)) {
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
 	}
@@ -301,7 +301,7 @@ static bool lacks_policy_data(const struct pod_ctx *ctx, const struct request *r
 {
 	struct answer why;
 
-	return !ctx->hooks->admits(ctx->top, &why) ||
+	return !ctx->hooks->admits(ctx->top, true, &why) ||
 	       (patient && !MUTANT(no_wait_for_labels) &&
 		ctx->hooks->labels_may_come(ctx->top, &request->pod));
 }

@@ -36,7 +36,7 @@ struct pod_requests {
 
 /* These hooks let network policy delay an ADD, and follow the pods. See core/hooks.c. */
 struct pod_hooks {
-	bool (*admits)(const struct core *top, struct answer *ret_why);
+	bool (*admits)(const struct core *top, bool at_once, struct answer *ret_why);
 	bool (*labels_may_come)(const struct core *top, const struct pod_request *asked);
 	void (*add_labels)(struct core *top, const struct request *request,
 			   struct record_pod *record);

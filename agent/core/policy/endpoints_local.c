@@ -11,12 +11,25 @@
 
 /* ---- pods */
 
-static void pod_changed(struct policy_ctx *ctx, uint32_t ip)
-{
-	size_t block = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
+_Static_assert((int)SLICES_END_MS < (int)QUARANTINE_MIN_MS, "an end leaves before its address");
 
-	if (block < BLOCKS_MAX)
-		slices_own_changed(ctx, block);
+/* An end waits for the next full second of the wall clock, so that those of all nodes travel
+ * together. Any other change leaves at once, with the ends before it. */
+static void pod_changed(struct policy_ctx *ctx, uint32_t ip, bool ended)
+{
+	int64_t wall_ms = ctx->out->now.ms + ctx->out->wall_offset_ms;
+	int64_t wait_ms = ended ? SLICES_END_MS - wall_ms % SLICES_END_MS : 0;
+
+	slices_own_changed(ctx, (ip - ctx->settings->range.ip) / BLOCK_SIZE,
+			   instant_add_ms(ctx->out->now, wait_ms));
+}
+
+/* The new record makes slices_member_changed() announce each of our blocks. */
+static void begin_signing(struct policy_ctx *ctx)
+{
+	if (ctx->slices->no_pods_yet && !MUTANT(record_hides_pods))
+		gossip_self_changed(ctx->member);
+	ctx->slices->no_pods_yet = false;
 }
 
 /* Makes the name valid on the wire, because neighbours close the connection at an invalid one. */
@@ -51,23 +64,14 @@ void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 	if (name)
 		*VEC_INSERT(slices->pods, slices->n_pods, slices->cap_pods, at) = pod;
 	slices->n_local_changes++;
-	pod_changed(ctx, ip);
+	begin_signing(ctx);
+	pod_changed(ctx, ip, !name);
 }
 
 static bool is_pending(const struct slices *slices, const struct own_pod *pod)
 {
 	return !slices->complete && GUARD(pending_only_early, pod->early) &&
 	       (!pod->identity || pod->identity->unlabelled);
-}
-
-void slices_own_complete(struct policy_ctx *ctx)
-{
-	struct slices *slices = ctx->slices;
-
-	for (size_t i = 0; !slices->complete && i < slices->n_pods; i++)
-		if (is_pending(slices, &slices->pods[i]))
-			pod_changed(ctx, slices->pods[i].ip);
-	slices->complete = true;
 }
 
 /* ---- slices */
@@ -275,6 +279,7 @@ void slices_refute(struct policy_ctx *ctx, const struct conn *conn, const struct
 	struct slices *slices = ctx->slices;
 
 	count_from(slices, head);
+	begin_signing(ctx);
 	if (bitmap_test(&slices->to_refute, head->block))
 		return;
 	out_log(ctx->out, TRACE_DEBUG,
@@ -291,10 +296,10 @@ void slices_refute(struct policy_ctx *ctx, const struct conn *conn, const struct
 static void know_own_blocks(struct policy_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->blocks->n; i++) {
-		uint32_t block = ctx->blocks->own[i]->index;
+		const struct own_block *block = ctx->blocks->own[i];
 
-		if (!bitmap_test(&ctx->slices->known, block) && !span_of(ctx, block).pending)
-			slices_set_known(ctx, block, true);
+		if (!acl_know(ctx->policies, block->base) && !span_of(ctx, block->index).pending)
+			acl_set_known(ctx->policies, block->base, true);
 	}
 }
 
@@ -311,7 +316,7 @@ void slices_announce(struct policy_ctx *ctx)
 	     block++) {
 		if (bitmap_test(&slices->to_refute, block))
 			slices->refute_at = instant_add_ms(ctx->out->now, GOSSIP_REFUTE_MS);
-		if (slices_speaks_for(ctx, slices_owner(ctx, block)))
+		if (slices->spreading && slices_speaks_for(ctx, slices_owner(ctx, block)))
 			announce_block(ctx, (uint32_t)block);
 		bitmap_clear(&slices->unannounced, block);
 	}

@@ -42,7 +42,7 @@ static struct slice *receive_newer(struct policy_ctx *ctx, struct conn *conn,
 		if (update->given == head->used)
 			ban_forger(ctx, conn, signer);
 		else
-			slices_want(ctx, conn, head->block);
+			slices_want(conn, head->block);
 		return NULL;
 	}
 	if (!verify_head(ctx, conn, signer, head))
@@ -69,8 +69,10 @@ static bool receive_slice(struct policy_ctx *ctx, struct conn *conn,
 	struct slice *slice;
 
 	if (!signer) {
+		/* Our view may be behind. Its bucket is fetched when that is over. */
 		if (!batch->page && ctx->view->version < conn->has_version)
-			slices_want_later(ctx, conn, head->block);
+			bucket_set_add(&conn->exchanges[TABLE_SLICES].differ,
+				       slices_bucket(head->block));
 		return false;
 	}
 	if (order < 0 && !(batch->page && is_abandoned(ctx, old)) && !MUTANT(slice_replayed)) {
@@ -88,17 +90,6 @@ static bool receive_slice(struct policy_ctx *ctx, struct conn *conn,
 	}
 	slices_replace(ctx, slice);
 	slices_spread(ctx, head->block, conn);
-	return true;
-}
-
-/* True: its slice got an identity. */
-static bool complete_slice(struct policy_ctx *ctx, struct conn *conn, uint32_t block)
-{
-	struct slice *slice = slices_at(ctx, block);
-
-	if (!slice || !slice->lacking || !slices_resolve(ctx, slice))
-		return false;
-	slices_spread(ctx, block, conn);
 	return true;
 }
 
@@ -129,9 +120,12 @@ static bool receive_identities(struct policy_ctx *ctx, struct conn *conn,
 	for (size_t i = 0; i < batch->n_identities; i++)
 		identities[i] = identity_hold(ctx->policies, batch->identities[i]);
 	for (size_t i = 0; i < n; i++) {
-		gained |= complete_slice(ctx, conn, blocks[i]);
+		if (slices_resolve(ctx, slices_at(ctx, blocks[i]))) {
+			slices_spread(ctx, blocks[i], conn);
+			gained = true;
+		}
 		if (!batch->page && lacks_identities(ctx, blocks[i]))
-			slices_want(ctx, conn, blocks[i]);
+			slices_want(conn, blocks[i]);
 	}
 	for (size_t i = 0; i < batch->n_identities; i++)
 		identity_release(ctx->policies, identities[i]);
@@ -142,7 +136,8 @@ void slices_receive(struct policy_ctx *ctx, struct conn *conn, const struct slic
 {
 	bool gained = false;
 
-	if (GUARD(slices_no_guest, !unjoined_include(ctx->member, conn))) {
+	if (ctx->slices->spreading &&
+	    GUARD(slices_no_guest, !unjoined_include(ctx->member, conn))) {
 		for (size_t i = 0; i < batch->n_slices && conn->state == CONN_UP; i++)
 			gained |= receive_slice(ctx, conn, batch, &batch->slices[i]);
 		gained |= receive_identities(ctx, conn, batch);
@@ -164,7 +159,8 @@ void slices_run(struct policy_ctx *ctx)
 struct instant slices_deadline(const struct policy_ctx *ctx)
 {
 	const struct slices *slices = ctx->slices;
+	struct instant at = instant_min(slices->stand_ins_end_at, slices->announce_at);
 
-	return instant_min(instant_min(slices->stand_ins_end_at, slices->announce_at),
-			   instant_min(slices->release_at, slices_sync_deadline(ctx)));
+	return instant_min(instant_min(at, slices_demand_deadline(ctx)),
+			   instant_min(slices->release_at, anti_entropy_deadline(&slices->engine)));
 }

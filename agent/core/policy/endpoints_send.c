@@ -1,18 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Floods changed slices. A frame carries only the entries that have changed, and each owner's
- * changes are passed on at a limited rate. */
+/* Sends changed slices along the tree. A frame carries only the entries that have changed, and each
+ * owner's changes are passed on at a limited rate. */
 #include "core/policy/private.h"
 
-#include "base/vec.h"
+#include "base/xalloc.h"
 
 /* ---- frames */
 
 enum { AROUND_SLICE = 190, AROUND_ITEM = 3 }; /* the head, and tags */
-
-void slice_frame_init(struct slice_frame *frame)
-{
-	frame->n_slices = frame->n_identities = frame->bytes = 0;
-}
 
 static size_t entry_bytes(const struct slice_entry *entry)
 {
@@ -46,22 +41,19 @@ void slice_frame_add_identity(struct slice_frame *frame, const struct held_ident
 	frame->bytes += AROUND_ITEM + identity->len;
 }
 
-struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_frame *frame)
+struct slice_batch *slice_frame_send(struct policy_ctx *ctx, struct conn *conn,
+				     const struct slice_frame *frame)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
-	struct slice_update *slices = out_alloc(ctx->out, frame->n_slices * sizeof(*slices));
+	struct slice_batch *batch = &conn_send_new(conn, MESSAGE_SLICES, ctx->out)->slices;
 	struct bytes *identities = out_alloc(ctx->out, frame->n_identities * sizeof(*identities));
+	struct arena *arena = &ctx->out->arena;
 
-	for (size_t i = 0; i < frame->n_slices; i++)
-		slices[i] = frame->slices[i];
 	for (size_t i = 0; i < frame->n_identities; i++)
-		identities[i] = identity_bytes(frame->identities[i], &ctx->out->arena);
-	message->type = MESSAGE_SLICES;
-	message->slices = (struct slice_batch){ .n_slices = frame->n_slices,
-						.slices = slices,
-						.n_identities = frame->n_identities,
-						.identities = identities };
-	return message;
+		identities[i] = identity_bytes(frame->identities[i], arena);
+	*batch = (struct slice_batch){ frame->n_slices, frame->n_identities, NULL, identities };
+	batch->slices =
+		arena_memdup(arena, frame->slices, frame->n_slices * sizeof(*frame->slices));
+	return batch;
 }
 
 /* ---- sending */
@@ -70,26 +62,8 @@ void slices_mark(struct policy_ctx *ctx, struct conn *conn, const struct slice *
 {
 	bitmap_set(&conn->dirty_slices, slice->head.block);
 	conn_touch(conn, ctx->out->now);
-	if (slice->urgent && !MUTANT(slice_waits_for_tick))
+	if (slice->fresh && !MUTANT(slice_waits_for_tick))
 		conn->flush_at = instant_min(conn->flush_at, ctx->out->now);
-}
-
-/* Returns the rate limit of an owner. Entries whose time has passed hold no information, and are
- * removed on the way. */
-static struct instant *pace_of(struct policy_ctx *ctx, const struct uid *uid)
-{
-	struct slices *slices = ctx->slices;
-	size_t i = 0;
-
-	while (i < slices->n_origins) {
-		if (instant_reached(ctx->out->now, slices->origins[i].paced))
-			slices->origins[i] = slices->origins[--slices->n_origins];
-		else if (uid_eq(&slices->origins[i++].uid, uid))
-			return &slices->origins[i - 1].paced;
-	}
-	VEC_RESERVE(slices->origins, slices->cap_origins, i + 1);
-	slices->origins[slices->n_origins++] = (struct slices_origin){ *uid, ctx->out->now };
-	return &slices->origins[i].paced;
 }
 
 static size_t news_bytes(const struct slice *slice)
@@ -107,11 +81,14 @@ static size_t news_bytes(const struct slice *slice)
 	return bytes;
 }
 
-/* If the owner is over its rate, the block is held back, and its newest slice is sent later. */
+/* If the owner is over its rate, the block is held back, and its newest slice is sent later.
+ * Our own never wait, because the address of a pod that has ended may soon be given again. */
 void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *except)
 {
 	struct slices *slices = ctx->slices;
 	const struct slice *slice = slices_at(ctx, block);
+	/* If the tree has lost the slice, our lazy neighbours may lack it too. */
+	bool lost = except && except->slices.ours.lazy && except->slices.theirs.lazy;
 	struct instant *paced, due;
 
 	bitmap_clear(&slices->held, block);
@@ -121,9 +98,14 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 		slices->got_bulk = true;
 		return;
 	}
-	paced = pace_of(ctx, &slice->head.owner);
+	if (!slices->paced)
+		slices->paced = xcalloc(BLOCKS_MAX, sizeof(*slices->paced));
+	paced = &slices->paced[nexthops_first_of(&ctx->forwarding->nexthops, &slice->head.owner) %
+			       BLOCKS_MAX];
+	*paced = instant_max(*paced, ctx->out->now);
 	due = instant_add_ms(*paced, (int64_t)(1 - SLICES_BURST) * SLICES_PACE_MS);
-	if (!GUARD(slices_paced, instant_reached(ctx->out->now, due))) {
+	if (!uid_eq(&slice->head.owner, &ctx->settings->uid) &&
+	    !GUARD(slices_paced, instant_reached(ctx->out->now, due))) {
 		bitmap_set(&slices->held, block);
 		slices->release_at = instant_min(slices->release_at, due);
 		return;
@@ -132,6 +114,8 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 								 SLICES_PACE_BYTES_PER_MS);
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn != except &&
+		    GUARD(slices_by_tree,
+			  lost || !conn->slices.ours.lazy || !conn->slices.theirs.lazy) &&
 		    !backpressure_is_quiet(ctx->member, conn))
 			slices_mark(ctx, conn, slice);
 	}
@@ -160,13 +144,14 @@ void slices_replace(struct policy_ctx *ctx, struct slice *slice)
 {
 	const struct slice *old = slices_at(ctx, slice->head.block);
 
-	slice->urgent = slice->fresh || (old && old->head.used != slice->head.used);
 	if (old && !has_left(ctx, old) && !MUTANT(slice_forgets_news)) {
 		slice->fresh |= old->fresh & slice->head.used;
 		slice->novel |= old->novel & slice->head.used;
-		slice->urgent |= old->urgent;
 	}
-	slices_keep(ctx, slice);
+	slice->since = ctx->out->now;
+	if (slice->lacking && instant_is_never(ctx->slices->stand_ins_end_at))
+		ctx->slices->stand_ins_end_at = instant_add_ms(slice->since, SLICES_STAND_IN_MS);
+	slices_put(ctx, slice->head.block, slice);
 }
 
 /* Identities that do not fit the frame are left out. The neighbour then asks for them. */
@@ -185,9 +170,8 @@ static void add_news(struct policy_ctx *ctx, struct slice_frame *frame, const st
 /* Continues after the block sent last, so that busy low blocks starve no others. */
 void slices_send(struct policy_ctx *ctx, struct conn *conn)
 {
-	struct slice_frame frame;
+	struct slice_frame frame = { 0 };
 
-	slice_frame_init(&frame);
 	while (frame.n_slices < FRAME_SLICES_MAX && frame.bytes < GOSSIP_TURN_BYTES) {
 		size_t block = bitmap_next(&conn->dirty_slices, conn->dirty_slices_from);
 		const struct slice *slice = slices_at(ctx, block);
@@ -200,5 +184,5 @@ void slices_send(struct policy_ctx *ctx, struct conn *conn)
 			add_news(ctx, &frame, slice);
 	}
 	if (frame.n_slices > 0)
-		conn_send(conn, slice_frame_message(ctx, &frame), ctx->out);
+		(void)slice_frame_send(ctx, conn, &frame);
 }

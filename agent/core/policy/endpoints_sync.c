@@ -15,20 +15,18 @@ enum {
 	SERVE_BYTES_PER_MS = 4096, /* to all neighbours together */
 };
 
-struct slices_request {
-	size_t n_blocks, n_identities;
-	uint32_t blocks[FRAME_SLICES_MAX];
-	uint64_t leaves[FRAME_SLICES_MAX];
-	struct identity_id identities[FRAME_IDENTITIES_MAX];
-};
-
 /* ---- digests */
 
+/* A lazy neighbour that differs gets a digest at once, because the tree may be broken. In a rush of
+ * joins all differ, and the engine's delay applies. */
 void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	anti_entropy_ping(&ctx->slices->engine, conn, ping,
-			  ping->slices_digest != ctx->slices->digest);
-	ctx->slices->sync_pending |= conn->exchanges[TABLE_SLICES].digest_due;
+	bool differ = ping->slices_digest != ctx->slices->digest;
+
+	anti_entropy_ping(&ctx->slices->engine, conn, ping, differ);
+	if (differ && conn->slices.theirs.lazy && gossip_tick_ms(ctx->member) == CONN_FLUSH_MS &&
+	    !MUTANT(tree_repaired_late))
+		conn->exchanges[TABLE_SLICES].digest_due = true;
 }
 
 static void send_digest(void *owner, struct conn *conn)
@@ -43,21 +41,14 @@ static void send_digest(void *owner, struct conn *conn)
 void slices_sync_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest)
 {
 	anti_entropy_compare(&conn->exchanges[TABLE_SLICES], digest, ctx->slices->sums);
-	ctx->slices->sync_pending = true;
 }
 
 /* ---- fetching */
 
-void slices_want(struct policy_ctx *ctx, struct conn *conn, size_t block)
+void slices_want(struct conn *conn, size_t block)
 {
 	bitmap_set(&conn->slices.wanted, block);
-	conn->exchanges[TABLE_SLICES].wants_page = ctx->slices->sync_pending = true;
-}
-
-void slices_want_later(struct policy_ctx *ctx, struct conn *conn, uint32_t block)
-{
-	bucket_set_add(&conn->exchanges[TABLE_SLICES].differ, slices_bucket(block));
-	ctx->slices->sync_pending = true;
+	conn->exchanges[TABLE_SLICES].wants_page = true;
 }
 
 /* Turns the buckets that differ into blocks. This waits for the neighbour's ledger, because a new
@@ -66,19 +57,20 @@ static void want_differing(struct policy_ctx *ctx, struct conn *conn)
 {
 	struct exchange *exchange = &conn->exchanges[TABLE_SLICES];
 
-	if (!bucket_set_any(&exchange->differ) || exchange->wants_page || exchange->awaits_page ||
-	    ctx->view->version == 0 || ctx->view->version < conn->has_version)
+	if (!ctx->slices->spreading || !bucket_set_any(&exchange->differ) || exchange->wants_page ||
+	    exchange->awaits_page || ctx->view->version == 0 ||
+	    ctx->view->version < conn->has_version)
 		return;
 	for (uint32_t block = 0; block < ctx->view->n_blocks; block++)
 		if (ctx->view->blocks[block].state == BLOCK_OWNED &&
 		    bucket_set_has(&exchange->differ, slices_bucket(block)))
-			slices_want(ctx, conn, block);
+			slices_want(conn, block);
 	exchange->differ = (struct bucket_set){ 0 };
 }
 
 /* We do not ask for an identity that we have from another slice. It is filled in when the page
  * arrives. */
-static void list_identity(struct policy_ctx *ctx, struct slices_request *request,
+static void list_identity(struct policy_ctx *ctx, struct want_slices *request,
 			  const struct identity_id *id)
 {
 	const struct held_identity *held = identity_hold_id(ctx->policies, id);
@@ -93,19 +85,15 @@ static void list_identity(struct policy_ctx *ctx, struct slices_request *request
 }
 
 /* False: the request has no room for its identities. */
-static bool list_block(struct policy_ctx *ctx, struct slices_request *request, uint32_t block)
+static bool list_block(struct policy_ctx *ctx, struct want_slices *request, uint32_t block)
 {
 	const struct slice *slice = slices_at(ctx, block);
 	uint64_t lacking = slice ? slice->lacking : 0;
 
 	if (request->n_identities + (size_t)__builtin_popcountll(lacking) > FRAME_IDENTITIES_MAX)
 		return false;
-	FOR_EACH_OFFSET (offset, lacking) {
-		const struct slice_pod *pod = slice_pod_at(slice, offset);
-
-		if (pod)
-			list_identity(ctx, request, &pod->entry.identity);
-	}
+	FOR_EACH_OFFSET (offset, lacking)
+		list_identity(ctx, request, &slice_pod_at(slice, offset)->entry.identity);
 	request->leaves[request->n_blocks] = slice ? slice_leaf(&slice->head) : 0;
 	request->blocks[request->n_blocks++] = block;
 	return true;
@@ -115,8 +103,8 @@ static void send_request(void *owner, struct conn *conn)
 {
 	struct policy_ctx *ctx = owner;
 	struct conn_slices *state = &conn->slices;
-	struct slices_request *request = out_alloc(ctx->out, sizeof(*request));
-	struct message *message = conn_send_new(conn, MESSAGE_WANT_SLICES, ctx->out);
+	struct want_slices *request =
+		&conn_send_new(conn, MESSAGE_WANT_SLICES, ctx->out)->want_slices;
 	size_t block = 0;
 
 	while ((block = bitmap_next(&state->wanted, block)) != BITMAP_NONE &&
@@ -125,11 +113,6 @@ static void send_request(void *owner, struct conn *conn)
 		bitmap_clear(&state->wanted, block);
 	}
 	conn->exchanges[TABLE_SLICES].wants_page = block != BITMAP_NONE;
-	message->want_slices = (struct want_slices){ .n_blocks = request->n_blocks,
-						     .blocks = request->blocks,
-						     .leaves = request->leaves,
-						     .n_identities = request->n_identities,
-						     .identities = request->identities };
 }
 
 /* A neighbour that brought nothing is not asked for those identities again until its next
@@ -142,41 +125,37 @@ void slices_paged(struct policy_ctx *ctx, struct conn *conn, uint32_t n_done, bo
 		const struct slice *slice = slices_at(ctx, state->asked[i]);
 
 		if (i >= n_done || (gained && slice && slice->lacking))
-			slices_want(ctx, conn, state->asked[i]);
+			slices_want(conn, state->asked[i]);
 	}
 	state->n_asked = 0;
 	conn->exchanges[TABLE_SLICES].awaits_page = false;
 	conn->exchanges[TABLE_SLICES].ask_at =
 		instant_add_ms(ctx->out->now, gained ? 0 : CONN_FLUSH_MS);
+	if (!ctx->slices->got_bulk || conn->exchanges[TABLE_SLICES].wants_page)
+		return;
+	/* The slices of large pages were not passed on, so each neighbour gets a digest. */
+	ctx->slices->got_bulk = false;
+	FOR_EACH_CONN (other, ctx->conns)
+		other->exchanges[TABLE_SLICES].digest_due |=
+			other->exchanges[TABLE_SLICES].compared;
 }
 
 /* ---- serving */
 
-void slices_sync_request(struct policy_ctx *ctx, struct conn *conn,
-			 const struct want_slices *request)
+void slices_sync_request(struct conn *conn, const struct want_slices *request)
 {
-	struct slices_request *copy = xcalloc(1, sizeof(*copy));
-
-	for (; copy->n_blocks < request->n_blocks; copy->n_blocks++) {
-		copy->blocks[copy->n_blocks] = request->blocks[copy->n_blocks];
-		copy->leaves[copy->n_blocks] = request->leaves[copy->n_blocks];
-	}
-	for (; copy->n_identities < request->n_identities; copy->n_identities++)
-		copy->identities[copy->n_identities] = request->identities[copy->n_identities];
 	free(conn->exchanges[TABLE_SLICES].request);
-	conn->exchanges[TABLE_SLICES].request = copy;
-	ctx->slices->sync_pending = true;
+	conn->exchanges[TABLE_SLICES].request = xmemdup(request, sizeof(*request));
 }
 
 static void send_page(void *owner, struct conn *conn, const void *asked)
 {
-	const struct slices_request *request = asked;
+	const struct want_slices *request = asked;
 	struct policy_ctx *ctx = owner;
-	struct slice_frame frame;
-	struct message *message;
+	struct slice_frame frame = { 0 };
+	struct slice_batch *page;
 	uint32_t n_done = 0;
 
-	slice_frame_init(&frame);
 	/* Identities get only half of the page, so that repeated requests for them cannot keep all
 	 * slices out. */
 	for (size_t i = 0; i < request->n_identities && frame.bytes < PAGE_BYTES / 2; i++) {
@@ -195,10 +174,9 @@ static void send_page(void *owner, struct conn *conn, const void *asked)
 		slice_frame_add(ctx, &frame, slice, slice->head.used);
 		bitmap_clear(&conn->dirty_slices, slice->head.block);
 	}
-	message = slice_frame_message(ctx, &frame);
-	message->slices.page = true;
-	message->slices.n_done = n_done;
-	conn_send(conn, message, ctx->out);
+	page = slice_frame_send(ctx, conn, &frame);
+	page->page = true;
+	page->n_done = n_done;
 	if (!MUTANT(slices_served_unpaced))
 		ctx->slices->engine.serve_at =
 			instant_add_ms(ctx->out->now, (int64_t)frame.bytes / SERVE_BYTES_PER_MS);
@@ -206,47 +184,19 @@ static void send_page(void *owner, struct conn *conn, const void *asked)
 
 /* ---- each step */
 
-/* The slices of large pages are not flooded. When all have come, each neighbour gets a digest. */
-static void announce_bulk(struct policy_ctx *ctx)
-{
-	FOR_EACH_CONN (conn, ctx->conns)
-		if (conn->state == CONN_UP && (conn->exchanges[TABLE_SLICES].wants_page ||
-					       conn->exchanges[TABLE_SLICES].awaits_page))
-			return;
-	ctx->slices->got_bulk = false;
-	FOR_EACH_CONN (conn, ctx->conns)
-		conn->exchanges[TABLE_SLICES].digest_due |= conn->exchanges[TABLE_SLICES].compared;
-}
-
-void slices_sync_init(struct policy_ctx *ctx)
+void slices_init(struct policy_ctx *ctx)
 {
 	static const struct anti_entropy_ops ops = { TABLE_SLICES, 0, send_digest, send_request,
 						     send_page };
 
+	ctx->slices = xcalloc(1, sizeof(*ctx->slices));
 	ctx->slices->engine =
 		(struct anti_entropy){ .ops = &ops, .owner = ctx, .member = ctx->member };
 }
 
 void slices_sync_run(struct policy_ctx *ctx)
 {
-	if (!ctx->slices->sync_pending && !ctx->slices->got_bulk)
-		return;
-	if (ctx->slices->got_bulk)
-		announce_bulk(ctx);
 	FOR_EACH_CONN (conn, ctx->conns)
 		want_differing(ctx, conn);
 	anti_entropy_run(&ctx->slices->engine);
-	ctx->slices->sync_pending = false;
-	FOR_EACH_CONN (conn, ctx->conns) {
-		const struct exchange *exchange = &conn->exchanges[TABLE_SLICES];
-
-		ctx->slices->sync_pending |= exchange->digest_due || exchange->wants_page ||
-					     exchange->request || bucket_set_any(&exchange->differ);
-	}
-}
-
-struct instant slices_sync_deadline(const struct policy_ctx *ctx)
-{
-	return ctx->slices->sync_pending ? anti_entropy_deadline(&ctx->slices->engine)
-					 : instant_never();
 }

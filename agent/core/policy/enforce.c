@@ -4,7 +4,7 @@
  * judged from its first packet on. A pod that ran before is kept as it is until all facts are
  * known, because half of them would cut connections that all of them allow:
  *
- *   (ran at the start)
+ *   (ran at the start, or before the first policy)
  *        |
  *        v
  *      kept: held if this node has enforced, else open --all facts are known--> judged
@@ -32,8 +32,18 @@ static bool labels_are_known(const struct policy_ctx *ctx)
 
 /* ---- new pods */
 
-bool enforce_admits(const struct policy_ctx *ctx, struct answer *ret_why)
+static bool awaits_first_slices(const struct policy_ctx *ctx)
 {
+	return enforce_has_work(ctx) && !has_begun(ctx) && slices_are_arriving(ctx);
+}
+
+bool enforce_admits(const struct policy_ctx *ctx, bool at_once, struct answer *ret_why)
+{
+	if (at_once && awaits_first_slices(ctx) && !MUTANT(first_policy_admits)) {
+		answer_set(ret_why, ANSWER_TRY_LATER, "retry in a few seconds",
+			   "the network policies wait for the pods of %s", slices_missing(ctx));
+		return false;
+	}
 	if (ctx->settings->policy_off || GUARD(policies_before_pods, policy_store_is_usable(ctx)))
 		return true;
 	if (ctx->settings->k8s)
@@ -68,8 +78,7 @@ static void put_on_slice(struct policy_ctx *ctx, const struct pod *pod, const ch
 
 	if (!pod->identity && (!pod->earlier || labels_are_known(ctx)))
 		unlabelled = identity_hold_unlabelled(ctx->policies, ns);
-	slices_set_own(ctx, pod->ip, pod->name[0] ? pod->name : pod->container_id,
-		       pod->identity ? pod->identity : unlabelled);
+	slices_set_own(ctx, pod->ip, pod_title(pod), pod->identity ? pod->identity : unlabelled);
 	identity_release(ctx->policies, unlabelled);
 }
 
@@ -114,9 +123,7 @@ void enforce_all_pods(struct policy_ctx *ctx)
 
 void enforce_start(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = &ctx->enforcing;
-
-	enforcing->slices_until = instant_never();
+	ctx->enforcing.slices_until = instant_never();
 	for (size_t i = 0; i < ctx->pods->n; i++)
 		ctx->pods->items[i]->kept = !ctx->settings->policy_off && !MUTANT(no_hold);
 }
@@ -176,16 +183,14 @@ static bool may_release(const struct policy_ctx *ctx)
 	       (has_begun(ctx) || has_policies(ctx));
 }
 
-/* This reads all blocks, so it runs only every ENFORCE_LOOK_MS. */
 static void look_at_kept(struct policy_ctx *ctx)
 {
 	struct enforcing *enforcing = &ctx->enforcing;
 	bool late = instant_reached(ctx->out->now, enforcing->slices_until);
 	const char *node;
 
-	if (!may_release(ctx) || !instant_reached(ctx->out->now, enforcing->look_at))
+	if (!may_release(ctx))
 		return;
-	enforcing->look_at = instant_add_ms(ctx->out->now, ENFORCE_LOOK_MS);
 	node = has_policies(ctx) && !enforcing->slices_over ? slices_missing(ctx) : NULL;
 	if (node && !late && !MUTANT(no_wait_for_slices))
 		return;
@@ -210,14 +215,32 @@ static void note_begun(struct policy_ctx *ctx)
 	if (ctx->settings->policy_off)
 		policy_store_log_enforces(ctx, false);
 	else if ((has_begun(ctx) || ctx->view->version > 0) && !enforcing->keeps &&
-		 policy_store_is_usable(ctx))
+		 !awaits_first_slices(ctx) && policy_store_is_usable(ctx))
 		policy_store_log_enforces(ctx, has_policies(ctx));
+}
+
+/* Other nodes' pods are not known before the first policy, so running pods stay open for now. */
+static void follow_first_policy(struct policy_ctx *ctx)
+{
+	struct enforcing *enforcing = &ctx->enforcing;
+
+	enforcing->had_work = enforce_has_work(ctx);
+	if (enforcing->had_work && !has_begun(ctx) && slices_missing(ctx) &&
+	    !MUTANT(first_policy_at_once)) {
+		enforcing->slices_until = instant_never();
+		enforcing->slices_over = false;
+		for (size_t i = 0; i < ctx->pods->n; i++)
+			ctx->pods->items[i]->kept |= ctx->pods->items[i]->state == POD_UP;
+	}
+	enforce_all_pods(ctx);
 }
 
 void enforce_run(struct policy_ctx *ctx)
 {
 	struct enforcing *enforcing = &ctx->enforcing;
 
+	if (enforcing->had_work != enforce_has_work(ctx))
+		follow_first_policy(ctx);
 	if (ctx->forwarding->node_changed || ctx->forwarding->blocks_changed)
 		enforce_all_pods(ctx); /* one may have been adopted, or have lost its block */
 	if (!ctx->settings->policy_off && instant_is_never(enforcing->slices_until) &&
@@ -231,10 +254,10 @@ void enforce_run(struct policy_ctx *ctx)
 struct instant enforce_deadline(const struct policy_ctx *ctx)
 {
 	const struct enforcing *enforcing = &ctx->enforcing;
-	bool looks = may_release(ctx) && (!enforcing->slices_over || labels_are_known(ctx));
+	bool looks = may_release(ctx) && !enforcing->slices_over;
 
 	return instant_min(instant_min(policy_store_log_deadline(ctx), acl_deadline(ctx->policies)),
-			   looks ? enforcing->look_at : instant_never());
+			   looks ? enforcing->slices_until : instant_never());
 }
 
 void enforce_emit(struct policy_ctx *ctx)

@@ -167,7 +167,18 @@ static const char *find_pod(struct policy_ctx *ctx, const char *word, uint32_t *
 							    : NULL;
 	}
 	*ret = find_attached(ctx, word);
+	if (!*ret && slices_missing(ctx))
+		return out_text(
+			ctx->out,
+			"no pod or node is called '%.100s', but the pods of %.60s are not known",
+			word, slices_missing(ctx));
 	return *ret ? NULL : out_text(ctx->out, "no pod or node is called '%.100s'", word);
+}
+
+bool flow_end_is_pod_name(const struct policy_ctx *ctx, const char *word)
+{
+	return !ledger_peer(ctx->view, word) && !strchr(word, ':') &&
+	       text_parse_ip4(word, &(uint32_t){ 0 }, NULL) < 0;
 }
 
 const char *flow_end_find(struct policy_ctx *ctx, const char *word, struct ip *ret)

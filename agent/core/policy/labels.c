@@ -202,8 +202,8 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 			remove_announced(all, ctx->policies, i);
 	all->whole = all->arriving;
 	all->arriving = 0;
+	ctx->slices->complete = true;
 	enforce_all_pods(ctx);
-	slices_own_complete(ctx);
 }
 
 void labels_update(struct policy_ctx *ctx, const struct k8s_news *news)
@@ -238,8 +238,7 @@ void labels_start(struct policy_ctx *ctx)
 		all_known &= pod->identity != NULL;
 		enforce_pod(ctx, pod);
 	}
-	if (all_known || !ctx->settings->k8s)
-		slices_own_complete(ctx);
+	ctx->slices->complete = all_known || !ctx->settings->k8s;
 }
 
 /* A second interface without labels gets those of the first, so that it does not bypass the pod's

@@ -34,14 +34,15 @@ static void list_name(const struct policy_ctx *ctx, const struct name_sink *sink
 		sink->add(sink->arg, &ip6, name);
 }
 
-static void list_pod(const struct policy_ctx *ctx, const struct name_sink *sink, uint32_t ip,
-		     const char *name, const struct held_identity *identity)
+static void list_pod(const struct policy_ctx *ctx, const struct name_sink *sink, uint32_t ip)
 {
+	const struct held_identity *identity = acl_identity_at(ctx->policies, ip);
+	const char *name = slices_name_at(ctx, ip);
 	const struct labels *labels;
 	const char *domain = "weft";
 	SCOPED_ARENA(arena);
 
-	if (!identity || identity->unlabelled)
+	if (!identity)
 		return;
 	if (strcmp(identity->ns, DEFAULT_NAMESPACE) != 0)
 		domain = arena_printf(&arena, "%s.weft", identity->ns);
@@ -59,22 +60,8 @@ static void list_pod(const struct policy_ctx *ctx, const struct name_sink *sink,
 
 void names_list(const struct policy_ctx *ctx, const struct name_sink *sink)
 {
-	const struct slices *all = ctx->slices;
-
-	for (size_t i = 0; i < all->n_pods; i++)
-		list_pod(ctx, sink, all->pods[i].ip, all->pods[i].name, all->pods[i].identity);
-	for (size_t i = 0; i < all->table.n_whole; i++) {
-		const struct slice *slice = all->table.whole[i];
-
-		if (uid_eq(&slice->head.owner, &ctx->settings->uid))
-			continue;
-		FOR_EACH_OFFSET (offset, slice->head.used) {
-			const struct slice_pod *pod = slice_pod_at(slice, offset);
-
-			list_pod(ctx, sink, slices_base(ctx, slice->head.block) + (uint32_t)offset,
-				 pod->entry.name, pod->identity);
-		}
-	}
+	for (uint32_t ip = 0; (ip = slices_find(ctx, NULL, ip));)
+		list_pod(ctx, sink, ip);
 }
 
 uint64_t names_version(const struct policy_ctx *ctx)

@@ -54,7 +54,6 @@ struct slice {
 	/* How it is passed on (endpoints_send.c) */
 	uint64_t fresh; /* entries that neighbours may lack */
 	uint64_t novel; /* the same of their identities */
-	bool urgent;    /* a pod came, went or changed */
 	bool bulk;      /* one of many in a page: the other neighbours get a digest instead */
 
 	struct slice_pod {
@@ -63,18 +62,24 @@ struct slice {
 	} pods[];                                     /* one for each bit of head.used */
 };
 
+/* ---- endpoints_demand.c */
+
+/* Makes slices spread for a while. False: they are still arriving, and the client was told to ask
+ * again. Client 0 does not wait. */
+bool slices_demand(struct policy_ctx *ctx, uint32_t client);
+void slices_complete_ping(const struct policy_ctx *ctx, const struct conn *conn, struct ping *ping);
+void slices_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
+void slices_demand_run(struct policy_ctx *ctx); /* after new policies, and before new pods */
+
 /* ---- endpoints_sync.c */
 
-void slices_sync_init(struct policy_ctx *ctx);
-void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
+void slices_init(struct policy_ctx *ctx);
 void slices_sync_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest);
-void slices_sync_request(struct policy_ctx *ctx, struct conn *conn,
-			 const struct want_slices *request);
+void slices_sync_request(struct conn *conn, const struct want_slices *request);
 void slices_sync_run(struct policy_ctx *ctx);
 
 /* ---- endpoints.c */
 
-struct slices *slices_new(void);
 void slices_free(struct policy_ctx *ctx); /* before core->policies */
 
 /* Of the pod at this address, on any node; in the step's arena, or NULL. */
@@ -87,20 +92,19 @@ void slices_receive(struct policy_ctx *ctx, struct conn *conn, const struct slic
 /* Before gossip_flush(). Messages borrow from the table, which stays as it is from then on. */
 void slices_run(struct policy_ctx *ctx);
 void slices_send(struct policy_ctx *ctx, struct conn *conn); /* one frame, if a slice is dirty */
-uint64_t slices_digest(const struct policy_ctx *ctx);
 struct instant slices_deadline(const struct policy_ctx *ctx);
 
-/* NULL: there is none. An empty slice may be a copy that lasts until the caller's closing brace. */
-#define slices_at(ctx, block) slices_look_up(ctx, block, &(struct slice){ 0 })
-struct slice *slices_look_up(const struct policy_ctx *ctx, size_t block, struct slice *room);
+struct slice *slices_at(const struct policy_ctx *ctx, size_t block); /* or NULL */
+/* The block is another member's, and its pods are not all known. */
+bool slices_lack(const struct policy_ctx *ctx, size_t block);
 
 /* ---- enforce.c */
 
 struct enforcing {
+	bool had_work;               /* enforce_has_work() in the last step */
 	bool keeps;                  /* some pod may be kept */
 	struct instant slices_until; /* never: other facts are missing too */
 	bool slices_over;            /* they have come, or their time is over */
-	struct instant look_at;
 	struct {
 		uint32_t client; /* 0: nobody waits */
 		struct instant until;
@@ -110,8 +114,8 @@ struct enforcing {
 
 /* Before labels_start(). */
 void enforce_start(struct policy_ctx *ctx);
-/* False: a new pod cannot be judged yet. */
-bool enforce_admits(const struct policy_ctx *ctx, struct answer *ret_why);
+/* False: a new pod cannot be judged yet. Unless `at_once`, a short wait does not count. */
+bool enforce_admits(const struct policy_ctx *ctx, bool at_once, struct answer *ret_why);
 /* True if the pod gets no chains, whatever the policies say. */
 bool enforce_is_open(const struct policy_ctx *ctx, const struct pod *pod);
 /* A pod is about to be wired, was found, or has other labels. */
@@ -137,6 +141,7 @@ struct instant enforce_load_deadline(const struct policy_ctx *ctx);
 struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip);
 /* NULL: it is no pod, or nothing is known of it. */
 const struct pod_identity *flow_end_identity(struct policy_ctx *ctx, const struct flow_end *end);
+bool flow_end_is_pod_name(const struct policy_ctx *ctx, const char *word);
 /* `word` is an address, a pod or a node. NULL: found; else a sentence that says why not. */
 const char *flow_end_find(struct policy_ctx *ctx, const char *word, struct ip *ret);
 /* The same pod's or node's address in this family; or none. */

@@ -58,35 +58,46 @@ struct slice_size {
 	const struct held_identity *identities[BLOCK_SIZE];
 };
 
+/* ---- endpoints_demand.c */
+
+enum {
+	SLICES_LEASE_MS = 120000,
+	SLICES_LEASE_STEP_MS = 15000,
+	SLICES_GATHER_MS = 2000, /* without a further block; then the missing ones are given up */
+	SLICES_GATHER_MAX_MS = 20000,
+};
+
+/* Slices have just begun to spread, and more are expected. */
+bool slices_are_arriving(const struct policy_ctx *ctx);
+struct instant slices_demand_deadline(const struct policy_ctx *ctx);
+
 /* ---- endpoints_sync.c */
 
-struct instant slices_sync_deadline(const struct policy_ctx *ctx);
+void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
 
 /* ---- endpoints.c */
 
 /* For core/policy/labels. `name` is "namespace/name", or a container's id; NULL: the address is
- * free. The slice leaves at the end of the step. Pods from before the start must be set in its
+ * free. A new pod leaves at the end of the step. Pods from before the start must be set in its
  * step. */
 void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 		    const struct held_identity *identity);
-/* The labels of this node's pods are known, as far as they ever will be. Until then a pod from
- * before the start that has none is pending: other nodes keep what they know of it. */
-void slices_own_complete(struct policy_ctx *ctx);
 
-/* The name of a member that is not DOWN, and of which a complete slice is missing; or NULL.
+/* The name of a member of which a complete slice is missing; or NULL. Its pods may run while its
+ * agent is down, so it counts until it has been silent for ENFORCE_SLICES_MS.
  * Without a ledger it is "the other nodes". */
 const char *slices_missing(const struct policy_ctx *ctx);
 /* The lowest address above `after` whose pod has this name; or 0. A name that begins with a slash
- * stands for that name in any namespace. Reads all slices. */
+ * stands for that name in any namespace, and NULL for any name. */
 uint32_t slices_find(const struct policy_ctx *ctx, const char *name, uint32_t after);
-
-/* Checks the table's invariants, for the simulator. */
-bool slices_are_sound(const struct policy_ctx *ctx);
+/* Like slices_name_of(), but valid only until the next change of a pod. */
+const char *slices_name_at(const struct policy_ctx *ctx, uint32_t ip);
 
 enum {
 	SLICES_PACE_MS = 50,            /* for each slice of one origin */
 	SLICES_PACE_BYTES_PER_MS = 128, /* ... and for its news */
 	SLICES_BURST = 64,
+	SLICES_END_MS = 1000, /* the end of a pod waits so long at most */
 	SLICES_STAND_IN_MS = 5000,
 	SLICES_BULK = 8, /* more in one page are not flooded */
 };
@@ -98,30 +109,29 @@ struct own_pod {
 	const struct held_identity *identity; /* a reference; or NULL */
 };
 
-/* Both arrays are in order of block, and a block is in one at most. */
-struct slice_table {
-	size_t n_whole, cap_whole, n_blanks, cap_blanks;
-	struct slice **whole; /* owned, like each; all slices with pods are here */
-	struct blank *blanks; /* owned */
-	struct hash empty_hash;
-};
-
 struct slices {
-	struct slice_table table;
+	size_t n, cap;
+	struct slice **items;          /* owned, like each; in order of block */
 	uint64_t digest;               /* the sum of the leaves of slices that lack no identity */
 	uint64_t sums[MEMBER_BUCKETS]; /* the same by slices_bucket() */
 	uint64_t version, generation;  /* of the view that the table follows */
-	struct prefix range;           /* as core/acl was told, like the next three */
-	struct prefix48 prefix6;
-	struct bitmap known, with_node;
-	struct bitmap missing; /* another member's, and its pods are not all known */
+	struct bitmap missing;         /* another member's, and its pods are not all known */
 	struct instant stand_ins_end_at;
 	uint64_t n_local_changes; /* of own pods and of the range, which `digest` may not show */
 
+	/* endpoints_demand.c */
+	bool spreading;
+	bool gathering; /* the first slices may still be on their way, and there is no tree yet */
+	struct instant lease_until, began_at;
+	struct instant gained_at; /* a missing block came */
+
 	/* endpoints_local.c */
+	bool no_pods_yet; /* our record says so, and we sign no slice */
 	size_t n_pods, cap_pods;
 	struct own_pod *pods; /* owned; in order of address */
 	bool begun;           /* the step of the start is over */
+	/* The labels of our pods are known, as far as they ever will be. Until then an early pod
+	 * without labels is pending: other nodes keep what they know of it. */
 	bool complete;
 	uint64_t incarnation, own_version;
 	struct bitmap unannounced; /* may need a new slice */
@@ -130,21 +140,16 @@ struct slices {
 	struct instant announce_at, refute_at;
 
 	/* endpoints_send.c */
-	size_t n_origins, cap_origins;
-	struct slices_origin {
-		struct uid uid;
-		struct instant paced;
-	} * origins;        /* owned; those that spoke lately */
-	struct bitmap held; /* their origin speaks too often */
+	struct instant *paced; /* owned, or NULL; each owner's rate limit, at its first block */
+	struct bitmap held;    /* their origin speaks too often */
 	struct instant release_at;
 
 	/* endpoints_sync.c */
-	bool sync_pending; /* some connection may have work: most steps look at none */
 	bool got_bulk;
 	struct anti_entropy engine;
 };
 
-/* One SLICES message in the making. Begin with slice_frame_init(). */
+/* One SLICES message in the making. */
 struct slice_frame {
 	size_t n_slices, n_identities, bytes;
 	struct slice_update slices[FRAME_SLICES_MAX];
@@ -162,11 +167,11 @@ const struct peer_row *slices_owner(const struct policy_ctx *ctx, size_t block);
 
 /* The owner's row if a slice with this head counts now; else NULL. */
 const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct slice_head *head);
-void slices_keep(struct policy_ctx *ctx, struct slice *slice); /* takes it, like slices_store() */
+void slices_put(struct policy_ctx *ctx, uint32_t block, struct slice *now); /* takes it; or NULL */
+void slices_follow_all(struct policy_ctx *ctx);
 bool slices_resolve(struct policy_ctx *ctx, struct slice *slice); /* true: it got an identity */
-void slices_set_known(struct policy_ctx *ctx, size_t block, bool known);
 bool slices_speaks_for(const struct policy_ctx *ctx, const struct peer_row *owner);
-void slices_own_changed(struct policy_ctx *ctx, size_t block);
+void slices_own_changed(struct policy_ctx *ctx, size_t block, struct instant at);
 const struct own_pod *slices_own_pod(const struct policy_ctx *ctx, uint32_t ip);
 size_t slices_own_place(const struct slices *slices, uint32_t ip); /* in `pods` */
 void slices_end_stand_ins(struct policy_ctx *ctx);                 /* those that are due */
@@ -180,15 +185,13 @@ void slices_replace(struct policy_ctx *ctx, struct slice *slice);
 void slices_mark(struct policy_ctx *ctx, struct conn *conn, const struct slice *slice);
 void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *except);
 void slices_release(struct policy_ctx *ctx);
-void slice_frame_init(struct slice_frame *frame);
 void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice,
 		     uint64_t given);
 void slice_frame_add_identity(struct slice_frame *frame, const struct held_identity *identity);
-struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_frame *frame);
+struct slice_batch *slice_frame_send(struct policy_ctx *ctx, struct conn *conn,
+				     const struct slice_frame *frame);
 
-void slices_want(struct policy_ctx *ctx, struct conn *conn, size_t block);
-/* The view may be behind this neighbour's: ask for the block's bucket when it is not. */
-void slices_want_later(struct policy_ctx *ctx, struct conn *conn, uint32_t block);
+void slices_want(struct conn *conn, size_t block);
 /* After a page was received. `gained`: it brought a slice or an identity. */
 void slices_paged(struct policy_ctx *ctx, struct conn *conn, uint32_t n_done, bool gained);
 uint32_t slices_base(const struct policy_ctx *ctx, size_t block);
@@ -197,8 +200,7 @@ uint32_t slices_base(const struct policy_ctx *ctx, size_t block);
 
 enum {
 	ENFORCE_SLICES_MS = 60000, /* then pods are judged without the missing ones */
-	ENFORCE_LOOK_MS = 100,
-	ENFORCE_LOAD_MS = 4000, /* `policy load` waits this long for kept pods */
+	ENFORCE_LOAD_MS = 4000,    /* `policy load` waits this long for kept pods */
 };
 
 /* There are policies, and they act on a new pod. */

@@ -174,7 +174,7 @@ void report_all_pods(struct status_ctx *ctx, struct status_report *report, uint3
 			continue;
 		n++;
 		pod.node = node_name_of(ctx->node, &ctx->view->blocks[block].owner);
-		if (!slices_at(ctx->policy, block) && strcmp(pod.node, report->name) != 0) {
+		if (!slices_at(ctx->policy, block) && slices_lack(ctx->policy, block)) {
 			pods[report->n_all_pods++] = pod;
 			continue;
 		}

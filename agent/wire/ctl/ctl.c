@@ -169,6 +169,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		to.run_on = pb_borrow_string(answer->run_on ? answer->run_on : "");
 		to.fault = answer->code == ANSWER_IO ? FAULT_DISK : answer->cause;
 		to.try_later = answer->code == ANSWER_TRY_LATER;
+		to.again = answer->code == ANSWER_AGAIN;
 		return frame_answer(&to, arena);
 	}
 	if (answer->code != ANSWER_OK)

@@ -65,6 +65,10 @@ static const struct pb_field ping_fields[] = {
 	{ FIELD(PING, seq, seq), PB_NUMBER },
 	{ FIELD(PING, members, members_digest), PB_NUMBER },
 	{ FIELD(PING, slices, slices_digest), PB_NUMBER },
+	{ FIELD(PING, slices_lease_ms, slices_lease_ms), PB_NUMBER },
+	{ FIELD(PING, root, tree.root), PB_NUMBER },
+	{ FIELD(PING, rank, tree.rank), PB_NUMBER },
+	{ FIELD(PING, lazy, tree.lazy), PB_BOOL },
 	{ FIELD(PING, ledger_version, ledger_version), PB_NUMBER },
 	{ FIELD(PING, ledger_digest, ledger_digest), PB_NUMBER },
 	{ FIELD(PING, want_low, want_low), PB_BOOL },
@@ -219,6 +223,7 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, nic, nic), PB_BYTES_OR_NONE },
 	{ FIELD(MEMBER_BODY, ipv6, ipv6), PB_BOOL },
 	{ FIELD(MEMBER_BODY, answers_probes, answers_probes), PB_BOOL },
+	{ FIELD(MEMBER_BODY, no_pods_yet, no_pods_yet), PB_BOOL },
 	{ FIELD(MEMBER_BODY, reads_etcd, reads_etcd), PB_BOOL },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
 };
@@ -421,37 +426,22 @@ static const struct pb_table slices_table = { &weft__peer__slices__descriptor,
 
 #define WANT_SLICES Weft__Peer__WantSlices, struct want_slices
 static const struct pb_field want_slices_fields[] = {
-	{ LIST(WANT_SLICES, blocks, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
-	{ LIST(WANT_SLICES, leaves, leaves, n_blocks), PB_NUMBER },
+	{ ARRAY(WANT_SLICES, blocks, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+	{ ARRAY(WANT_SLICES, leaves, leaves, n_blocks), PB_NUMBER },
+	{ ARRAY(WANT_SLICES, identities, identities, n_identities), PB_BYTES },
 };
 
 static bool decode_want_slices(struct pb_decoder *d, const void *pb, void *ours)
 {
 	const Weft__Peer__WantSlices *from = pb;
-	struct want_slices *ret = ours;
 
-	if (from->n_leaves != from->n_blocks)
-		return pb_refuse(d, "WantSlices has columns of different lengths");
-	ret->n_identities = from->identities.len / sizeof(struct identity_id);
-	ret->identities = (const struct identity_id *)from->identities.data;
-	return (from->identities.len % sizeof(struct identity_id) == 0 &&
-		ret->n_identities <= FRAME_IDENTITIES_MAX) ||
-	       pb_refuse(d, "WantSlices.identities has too many ids, or a part of one");
-}
-
-static void encode_want_slices(const void *ours, void *pb, struct arena *arena)
-{
-	const struct want_slices *from = ours;
-	Weft__Peer__WantSlices *to = pb;
-
-	(void)arena;
-	to->identities =
-		pb_borrow_bytes(from->identities, from->n_identities * sizeof(*from->identities));
+	(void)ours;
+	return from->n_leaves == from->n_blocks ||
+	       pb_refuse(d, "WantSlices has columns of different lengths");
 }
 
 static const struct pb_table want_slices_table = { &weft__peer__want_slices__descriptor,
-						   FIELDS(want_slices_fields), decode_want_slices,
-						   encode_want_slices };
+						   FIELDS(want_slices_fields), decode_want_slices };
 
 /* ---- captures, for `weftctl trace` */
 
@@ -539,6 +529,7 @@ static const struct pb_field ruling_fields[] = {
 	{ FIELD(RULING, verdict, verdict), PB_LENIENT, VERDICT_REFUSED, VERDICT_UNKNOWN },
 	{ FIELD(RULING, reason, reason), PB_LENIENT, RULING_UNKNOWN, RULING_UNKNOWN },
 	{ FIELD(RULING, text, text), PB_TEXT },
+	{ FIELD(RULING, pod, pod), PB_TEXT },
 };
 
 static const struct pb_table ruling_table = { &weft__peer__ruling__descriptor,

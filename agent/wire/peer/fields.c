@@ -24,6 +24,7 @@ static const struct unpack_count counts[] = {
 	{ &weft__peer__slices__descriptor, 2, FRAME_IDENTITIES_MAX },
 	{ &weft__peer__want_slices__descriptor, 1, FRAME_SLICES_MAX },
 	{ &weft__peer__want_slices__descriptor, 2, FRAME_SLICES_MAX },
+	{ &weft__peer__want_slices__descriptor, 4, FRAME_IDENTITIES_MAX },
 	{ &weft__peer__query_answers__descriptor, 4, QUERY_ANSWERS_MAX },
 	{ &weft__peer__query_body__descriptor, 9, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 10, QUERY_PATHS_MAX },

@@ -91,6 +91,11 @@ def check_query(agents):
     step(f"{len(agents)} agents answer a query in {seconds:.1f} s")
 
 
+def cpu_s(agent):
+    with open(f"/proc/{agent.pid}/schedstat", encoding="ascii") as f:
+        return int(f.read().split()[0]) / 1e9
+
+
 def check_crowd(rig, size):
     node = rig.nodes[0]
     node.ip("\n".join(f"addr add {address_of(i)}/32 dev eth0" for i in range(size)))
@@ -99,6 +104,7 @@ def check_crowd(rig, size):
     wait_agreed(agents)
     step(f"{size} agents agree {time.monotonic() - begun:.1f} s after the first start, at a load "
          f"of {os.getloadavg()[0]:.0f}; the largest has {max(a.rss_kib() for a in agents)} KiB")
+    step(f"they have used {sum(map(cpu_s, agents)):.1f} s of CPU")
     status = agents[-1].status()
     must_equal(status["blocks_total"] - status["blocks_free"], size, "owned blocks")
     check_query(agents)

@@ -3,7 +3,7 @@
 # weft-test: name=crowd-thousand time=600 needs=root tier=long parallel=no agents=release
 """test_crowd.py with 1,000 agents. It prints their time: the goal is two minutes when idle.
 
-Each agent verifies a record and a slice of every other. A machine that is too slow for that stalls
+Each agent verifies the record of every other. A machine that is too slow for that stalls
 for longer than connections wait, and never recovers. There the test is skipped. If it is the only
 test of the run, it first tries as many agents as fit."""
 
@@ -18,7 +18,7 @@ import check
 from member.test_crowd import test
 
 AGENTS = 1000
-SIGNATURES_S = 40  # of all processors
+SIGNATURES_S = 50  # of all processors
 
 
 def verifying_s():
@@ -38,7 +38,7 @@ def verifying_s():
 
 def test_most():
     one_s = verifying_s()
-    fit = math.isqrt(int(SIGNATURES_S * len(os.sched_getaffinity(0)) / (2 * one_s)))
+    fit = math.isqrt(int(SIGNATURES_S * len(os.sched_getaffinity(0)) / one_s))
     if fit < AGENTS and os.environ.get("WEFT_PACED"):
         raise check.Skip(f"{AGENTS} agents need more processors; `test/run --only crowd-thousand` "
                          f"tries {fit}")

@@ -584,6 +584,10 @@ static void the_page_yields_to_operators(void)
 	door_done(&door);
 
 	begin_unreachable();
+	/* The first request is put off, because the other nodes' pods may still come. */
+	request_trace(CLIENT, underlay_of(3), underlay_of(2));
+	CHECK(!door.core->diag.trace && door.n_answers == 1);
+	door_wait(&door, SLICES_GATHER_MS);
 	CHECK(look());
 	request_trace(CLIENT, underlay_of(3), underlay_of(2));
 	CHECK(sent(link_b).step == CAPTURE_STOP && sent(link_a).step == CAPTURE_ASK);

@@ -142,7 +142,6 @@ static void a_slice_outlasts_an_attach_but_no_reclaim(void)
 	end();
 }
 
-/* It is stored without most of its head. The last version does not fit that form. */
 static void an_empty_slice_is_passed_on_as_signed_until_its_grant_ends(void)
 {
 	const uint64_t versions[] = { 0, UINT32_MAX - 1, UINT32_MAX };
@@ -153,20 +152,19 @@ static void an_empty_slice_is_passed_on_as_signed_until_its_grant_ends(void)
 		uint64_t digest;
 
 		begin();
-		digest = slices_digest(&door.core->policy);
+		digest = door.core->policy.slices->digest;
 		paper = paper_of(4, block_of(4, 0));
 		paper.head.version = versions[i];
 		tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
-		CHECK_UINT(door.core->policy.slices->table.n_whole, versions[i] == UINT32_MAX);
 		door_wait(&door, CONN_FLUSH_MS);
 		slice_statement(&last_slice(link_b)->head, &door.ledger.config.cluster, &got);
 		CHECK(sign_verify(&row_by_number(&door.ledger, 4)->sign_pk, &got,
 				  &last_slice(link_b)->head.signature));
 		attach_again(4);
-		CHECK_UINT(slices_digest(&door.core->policy), digest + slice_leaf(&paper.head));
+		CHECK_UINT(door.core->policy.slices->digest, digest + slice_leaf(&paper.head));
 		forget_node(&door.ledger, 4);
 		show_news();
-		CHECK_UINT(slices_digest(&door.core->policy), digest);
+		CHECK_UINT(door.core->policy.slices->digest, digest);
 		CHECK(knows(paper.head.block));
 		end();
 	}
@@ -310,7 +308,7 @@ static void knowledge_needs_ledger_record_labels_and_kinds(void)
 	end();
 }
 
-static void only_a_member_that_is_down_is_excused(void)
+static void only_a_member_that_is_long_down_is_excused(void)
 {
 	struct uid uid = uid_of(4);
 
@@ -321,6 +319,8 @@ static void only_a_member_that_is_down_is_excused(void)
 			&(struct suspicion){ uid_of(2), sign_key_of(2).pk, { { 0 } } }, door.now);
 	CHECK_STR(slices_missing(&door.core->policy), "node-4");
 	door_wait(&door, SUSPICIONS_DIGIT_MS);
+	CHECK_STR(slices_missing(&door.core->policy), "node-4");
+	door_wait(&door, ENFORCE_SLICES_MS - SUSPICIONS_DIGIT_MS);
 	CHECK(!slices_missing(&door.core->policy) && !knows(block_of(4, 0)));
 	end();
 }
@@ -361,8 +361,32 @@ static void a_liars_kinds_are_bounded(void)
 	end();
 }
 
+/* test_policy.py has the node with an isolated pod. */
+static void an_end_purges_nothing_without_an_isolated_pod(void)
+{
+	struct message message = { .type = MESSAGE_SLICES };
+	const struct actions *actions;
+	struct slice_update update;
+	struct paper paper;
+
+	begin();
+	paper = with_web();
+	paper.head.used = 0;
+	update = signed_by(4, &paper, WHOLE);
+	message.slices = (struct slice_batch){ 1, 0, &update };
+	actions = core_step(door.core,
+			    &(struct event){ .type = EVENT_CONN_MESSAGE,
+					     .now = door.core->node.out.now,
+					     .conn = { .conn = link_a, .message = &message } });
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	for (size_t i = 0; i < actions->n; i++)
+		CHECK(actions->items[i].type != ACTION_PURGE);
+	end();
+}
+
 int main(void)
 {
+	RUN(an_end_purges_nothing_without_an_isolated_pod);
 	RUN(a_slice_names_pods);
 	RUN(nobody_speaks_for_a_foreign_block);
 	RUN(a_forger_loses_its_link);
@@ -377,7 +401,7 @@ int main(void)
 	RUN(a_pending_pod_inherits_nothing_of_another);
 	RUN(a_pending_pod_keeps_its_kind);
 	RUN(knowledge_needs_ledger_record_labels_and_kinds);
-	RUN(only_a_member_that_is_down_is_excused);
+	RUN(only_a_member_that_is_long_down_is_excused);
 	RUN(a_liars_kinds_are_bounded);
 	return check_report();
 }

@@ -21,9 +21,26 @@ static void a_pod_leaves_in_its_step(void)
 	set_own(2, "shop/web-1", kind_of("web"));
 	step();
 	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
-	set_own(2, NULL, NO_KIND);
-	step();
-	CHECK_UINT(last_slice(link_a)->head.used, offset_bit(3));
+	end();
+}
+
+/* Also after a burst that has used up this node's rate. */
+static void ends_leave_together_within_a_second(void)
+{
+	begin();
+	for (uint32_t i = 0; i < 2 * SLICES_BURST; i++) {
+		set_own(2 + i % 3, "shop/job", kind_sized(arena_printf(&scratch, "a%u", i), 3900));
+		step();
+	}
+	heard.n = 0;
+	for (uint32_t offset = 2; offset <= 3; offset++) {
+		set_own(offset, NULL, NO_KIND);
+		step();
+	}
+	CHECK_UINT(heard.n, 0);
+	door_wait(&door, SLICES_END_MS);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 1);
+	CHECK_UINT(last_slice(link_a)->head.used, offset_bit(4));
 	end();
 }
 
@@ -46,7 +63,8 @@ static void only_pods_from_before_are_pending(void)
 	set_own(4, "shop/late", NO_KIND);
 	step();
 	CHECK_UINT(last_slice(link_a)->head.pending, offset_bit(2));
-	slices_own_complete(&door.core->policy);
+	door.core->policy.slices->complete = true;
+	set_own(2, "0123abcd", NO_KIND);
 	door_wait(&door, CONN_FLUSH_MS);
 	CHECK_UINT(last_slice(link_a)->head.pending, 0);
 	end();
@@ -200,6 +218,43 @@ static void an_origin_is_paced(void)
 	end();
 }
 
+/* The core is a root here, and so is its neighbour. */
+static void a_connection_to_another_tree_is_not_lazy(void)
+{
+	struct message ping = { .type = MESSAGE_PING };
+
+	begin();
+	door_wait(&door, SLICES_GATHER_MS);
+	ping.ping.tree = (struct tree_place){ door.settings.nonce, 1, true };
+	door_hear(&door, link_a, &ping);
+	ping.ping.tree.root++;
+	door_hear(&door, link_b, &ping);
+	set_own(2, "shop/web", kind_of("web"));
+	step();
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 0);
+	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 1);
+	end();
+}
+
+static void the_last_part_of_a_lease_starts_nothing(void)
+{
+	struct message ping = { .type = MESSAGE_PING };
+
+	begin();
+	door.core->node.settings.names = false;
+	door.core->policy.slices->lease_until.ms = 0;
+	step();
+	ping.ping.slices_lease_ms = SLICES_LEASE_STEP_MS;
+	door_hear(&door, link_a, &ping);
+	CHECK(!door.core->policy.slices->spreading);
+	ping.ping.slices_lease_ms = UINT32_MAX;
+	door_hear(&door, link_a, &ping);
+	CHECK(door.core->policy.slices->spreading);
+	door_wait(&door, SLICES_LEASE_MS);
+	CHECK(!door.core->policy.slices->spreading);
+	end();
+}
+
 /* ---- repair */
 
 static void a_change_that_does_not_fit_is_fetched_whole(void)
@@ -263,7 +318,7 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 	size_t n_listed = 0;
 
 	begin();
-	ping.ping.slices_digest = slices_digest(&door.core->policy);
+	ping.ping.slices_digest = door.core->policy.slices->digest;
 	door_hear(&door, link_b, &ping);
 	tell_digest(link_a);
 	tell_digest(link_b);
@@ -288,10 +343,10 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 static void pages_fit_a_frame_and_are_paced(void)
 {
 	char *name = memset(calloc(1, POD_NAME_MAX + 1), 'n', POD_NAME_MAX);
-	uint32_t blocks[OWN_BLOCKS_USUAL];
-	uint64_t leaves[OWN_BLOCKS_USUAL] = { 0 };
 	struct message request = { .type = MESSAGE_WANT_SLICES,
-				   .want_slices = { OWN_BLOCKS_USUAL, 0, blocks, leaves, NULL } };
+				   .want_slices = { OWN_BLOCKS_USUAL } };
+	uint32_t *blocks = request.want_slices.blocks;
+	uint64_t *leaves = request.want_slices.leaves;
 
 	begin();
 	for (unsigned i = 0; i < OWN_BLOCKS_USUAL; i++) {
@@ -321,7 +376,7 @@ static void digests_that_stay_apart_are_compared(void)
 	begin();
 	ping.ping.ledger_version = door.ledger.version;
 	ping.ping.ledger_digest = door.ledger.digest;
-	ping.ping.slices_digest = slices_digest(&door.core->policy);
+	ping.ping.slices_digest = door.core->policy.slices->digest;
 	door_hear(&door, link_a, &ping);
 	(void)with_web();
 	door_hear(&door, link_a, &ping);
@@ -352,6 +407,7 @@ static void the_slice_of_a_silent_rival_is_replaced(void)
 int main(void)
 {
 	RUN(a_pod_leaves_in_its_step);
+	RUN(ends_leave_together_within_a_second);
 	RUN(an_empty_block_has_a_slice);
 	RUN(only_pods_from_before_are_pending);
 	RUN(the_heaviest_kinds_are_left_out);
@@ -361,6 +417,8 @@ int main(void)
 	RUN(only_the_news_is_passed_on);
 	RUN(a_slow_link_gets_all_news_in_one);
 	RUN(an_origin_is_paced);
+	RUN(a_connection_to_another_tree_is_not_lazy);
+	RUN(the_last_part_of_a_lease_starts_nothing);
 	RUN(a_change_that_does_not_fit_is_fetched_whole);
 	RUN(a_withheld_kind_comes_from_another_neighbour);
 	RUN(a_joiner_asks_one_neighbour_at_a_time);

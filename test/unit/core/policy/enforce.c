@@ -18,7 +18,7 @@ static void old_pods_are_held_until_slices_come(void)
 	door_wait(&door, ENFORCE_SLICES_MS - 1);
 	CHECK(filtered(&door, old).held && !filtered(&door, new).held && !is_open(&door, new));
 	CHECK_STR(policy_state_name(status_of(&door)->enforcing.state), "holding");
-	door_wait(&door, 1 + ENFORCE_LOOK_MS);
+	door_wait(&door, 1);
 	CHECK(!filtered(&door, old).held && refuses(&door, new, old));
 	CHECK(door_said(&door, "are not known after 60 s"));
 	door_done(&door);
@@ -41,7 +41,7 @@ static void the_disk_ends_no_hold(void)
 	tell_policies(&door, OBJECTS(DENY_ALL));
 	CHECK(!filtered(&door, known).held && filtered(&door, unknown).held);
 	tell_list(&door, OBJECT_POD, 1, WHOLE, NO_OBJECTS);
-	door_wait(&door, ENFORCE_LOOK_MS);
+	door_wait(&door, 1);
 	CHECK(!filtered(&door, unknown).held);
 	door_done(&door);
 }

@@ -410,9 +410,12 @@ static void slices_are_bounded(void)
 	pb_number(&p.w, 1, 7);
 	refused(&p, MESSAGE_WANT_SLICES, "WantSlices has columns of different lengths");
 	probe_begin(&p);
-	pb_bytes(&p.w, 3, ids, sizeof(ids));
-	refused(&p, MESSAGE_WANT_SLICES,
-		"WantSlices.identities has too many ids, or a part of one");
+	pb_bytes(&p.w, 4, ids, 15);
+	refused(&p, MESSAGE_WANT_SLICES, "WantSlices.identities has 15 bytes, expected 16");
+	probe_begin(&p);
+	for (int i = 0; i <= FRAME_IDENTITIES_MAX; i++)
+		pb_bytes(&p.w, 4, ids, sizeof(struct identity_id));
+	refused(&p, MESSAGE_WANT_SLICES, "WantSlices.identities occurs more often than 128");
 }
 
 int main(void)

@@ -9,6 +9,7 @@ import subprocess
 
 import plugins
 import books
+import check
 import probe
 import releases
 from check import must, must_equal, step
@@ -23,11 +24,18 @@ def wait_docker(node):
                [node.dockerd.process])
 
 
+def unit_capabilities():
+    with open(f"{check.source_directory()}/deploy/systemd/weft-docker.service.in") as unit:
+        line = next(line for line in unit if line.startswith("CapabilityBoundingSet="))
+    return "".join(f",+{name[4:].lower()}" for name in line.partition("=")[2].split())
+
+
 def start(node):
     shell(node, "mkdir -p /run/docker .docker/cli-plugins; ln -s /run/netns /run/docker/netns\n"
                 f"ln -s {releases.programs('trixie')}/docker-compose .docker/cli-plugins/")
     shell(node, """echo 'disabled_plugins = ["cri"]' >/run/containerd.toml""")
-    node.driver = Server(node, "weft-docker")
+    node.driver = Server(node, "setpriv", f"--bounding-set=-all{unit_capabilities()}",
+                         "weft-docker")
     Server(node, "containerd", "--config", "/run/containerd.toml")
     node.dockerd = Server(node, "dockerd", "--storage-driver=vfs", "--shutdown-timeout=1",
                           "--containerd=/run/containerd/containerd.sock",

@@ -27,9 +27,12 @@ static int attach_container(struct client *client, const struct plugin_pod *pod,
 		return -EIO;
 	netavark_encode(client->answer->pod, ret);
 	status = client_status(client);
-	if (status && status->names)
+	if (status && status->names) {
+		json_add_string(json_add(ret, "dns_search_domains", cJSON_CreateArray()), NULL,
+				"weft");
 		json_add_string(json_add(ret, "dns_server_ips", cJSON_CreateArray()), NULL,
 				status->ipv6_only ? status->node_ip6 : status->node_ip);
+	}
 	return status ? 0 : -EIO;
 }
 

@@ -97,6 +97,10 @@ def test():
         must_equal((fixed.address, fixed.mac), (wanted, MAC), "--ip and --mac-address")
         shell(n1, "podman network reload fixed")
         plugins.must_publish(cluster, n1, 9080, fixed.host_name)
+        shell(n1, "podman network connect podman fixed")
+        plugins.must_publish(cluster, n1, 9080, fixed.host_name)
+        must_equal(shell(n2, "podman run --rm --network weft busybox wget -qO- fixed/hostname"),
+                   fixed.host_name, "a short name, beside a bridge")
         shell(n1, "podman rm -f -t 0 fixed")
         must_resolve(cluster.nodes, "fixed.weft", [])
         books.must_agree(n1, [web])

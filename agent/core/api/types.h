@@ -149,6 +149,7 @@ struct pod_caps {
 	const char *network; /* its name in the configuration. NULL: the rest is zero, too */
 	struct mac mac;      /* zero: it is made from the address */
 	bool no_default_route;
+	uint16_t route_metric; /* the least, so that a later interface can win; not stored */
 	struct rate_limit ingress, egress; /* as the pod sees them */
 	size_t n_ports;
 	const struct host_port *ports; /* in the order of host_port_cmp() */

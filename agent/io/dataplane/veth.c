@@ -106,6 +106,8 @@ static uint32_t choose_metric(const struct pod_routes *there, const struct attac
 {
 	if (pod->caps.no_default_route)
 		return N_TABLES / 2 + crc32c(0, pod->pod_if, strlen(pod->pod_if)) % (N_TABLES / 2);
+	if (there->worst < pod->caps.route_metric)
+		return pod->caps.route_metric;
 	return there->any ? there->worst + (there->worst < UINT32_MAX) : 0;
 }
 
@@ -148,7 +150,7 @@ static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes 
 		put_route(batch, &gateway, "the route to the gateway");
 	if (default_route)
 		put_route(batch, &all, "the default route");
-	if (default_route && !there->any && !there->to_pods)
+	if (default_route && !there->any && !there->to_pods && !pod->caps.route_metric)
 		return;
 	if (!default_route && there->ours && range.len > 0)
 		keep_first_route(batch, there, pods);

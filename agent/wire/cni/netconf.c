@@ -120,6 +120,7 @@ bool cni_network_decode(const cJSON *config, struct cni_config *ret,
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, "",
 				"defaultRoute is neither true nor false");
 	ret->caps.no_default_route = cJSON_IsFalse(default_route);
+	ret->caps.route_metric = json_u16_of(config, "routeMetric");
 	return refuse_unsupported(config, ret_problem) && decode_dns(config, ret->dns, ret_problem);
 }
 

@@ -76,6 +76,8 @@ int netavark_decode(const cJSON *call, bool setup, struct plugin_pod *ret, struc
 	if (!setup)
 		return 0;
 	ret->name = json_text_of(call, "container_name");
+	/* A bridge's ports work only with its own default route, whose metric is 100. */
+	json_add(ret->config, "routeMetric", cJSON_CreateNumber(200));
 	plugin_add_aliases(ret, json_member(own, "aliases"), ret->id);
 	json_add_string(ret->runtime, "mac", json_text_of(own, "static_mac"));
 	if (ips)

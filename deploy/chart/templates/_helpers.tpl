@@ -1,5 +1,5 @@
 {{- define "weft.preset" -}}
-{{ get (.Files.Get "files/presets.yaml" | fromYaml) .Values.preset | default dict | toYaml }}
+{{ get (.Files.Get "files/presets.yaml" | fromYaml) (default "" .Values.preset) | default dict | toYaml }}
 {{- end }}
 
 {{- define "weft.image" -}}

@@ -1,5 +1,5 @@
 {{- if not .Values.reset }}
-{{- $env := deepCopy .Values.env }}
+{{- $env := deepCopy (default dict .Values.env) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -2,12 +2,12 @@
 {{- $values := dict "RANGE" "range" "ENCRYPT" "encryption" "FAST_PATH" "fastPath"
   "METRICS_ADDRESS" "monitoring" "CNI_BIN_DIR" "cni.binDir" "CNI_CONF_DIR" "cni.confDir" }}
 {{- range $name, $value := $values }}
-  {{- if hasKey $.Values.env (print "WEFT_" $name) }}
+  {{- if hasKey (default dict $.Values.env) (print "WEFT_" $name) }}
     {{- fail (printf "env.WEFT_%s cannot be set: use the value %s" $name $value) }}
   {{- end }}
 {{- end }}
 {{- range list "NAME" "NAMESPACE" "NODE_IP" "KUBE" "KUBE_GROUP" "STATE" "RUN" }}
-  {{- if hasKey $.Values.env (print "WEFT_" .) }}
+  {{- if hasKey (default dict $.Values.env) (print "WEFT_" .) }}
     {{- fail (printf "env.WEFT_%s cannot be set, because the chart chooses it: remove it" .) }}
   {{- end }}
 {{- end }}

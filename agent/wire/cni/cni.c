@@ -292,7 +292,7 @@ static void find_name(const char *args, char *ret, size_t cap)
 	find_arg(args, "NOMAD_GROUP_NAME", group, sizeof(group));
 	find_arg(args, "NOMAD_JOB_ID", job, sizeof(job));
 	if (!*ret && *group && *job)
-		(void)snprintf(ret, cap, "%s.%s", group, job);
+		(void)snprintf(ret, cap, "%.150s.%.150s", group, job);
 }
 
 void cni_args_pod(const char *args, char *ret, size_t cap)

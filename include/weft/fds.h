@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends descriptors to weftd: from the CNI program, weft-fast and weft-helper. */
+/* Passes descriptors to weftd: from the CNI program, weft-fast and weft-helper. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -25,4 +26,24 @@ static inline ssize_t fds_send(int to, const void *data, size_t len, const int *
 		message.msg_controllen = (socklen_t)CMSG_SPACE(n * sizeof(int));
 	}
 	return sendmsg(to, &message, MSG_NOSIGNAL);
+}
+
+/* Like recv(). It appends descriptors to `fds` until *n is `max`. *ret_lost says that more were
+ * sent, or that this process has no room for them. */
+static inline ssize_t fds_receive(int from, struct iovec data, int *fds, size_t *n, size_t max,
+				  bool *ret_lost)
+{
+	_Alignas(struct cmsghdr) char control[CMSG_SPACE(FDS_MAX * sizeof(int))] = { 0 };
+	struct cmsghdr *rights = (struct cmsghdr *)control;
+	struct msghdr message = { .msg_iov = &data, .msg_iovlen = 1, .msg_control = control };
+	ssize_t len;
+
+	message.msg_controllen = (socklen_t)CMSG_LEN((max - *n) * sizeof(int));
+	len = recvmsg(from, &message, MSG_CMSG_CLOEXEC);
+	*ret_lost = message.msg_flags & MSG_CTRUNC;
+	if (rights->cmsg_level == SOL_SOCKET && rights->cmsg_type == SCM_RIGHTS) {
+		memcpy(fds + *n, CMSG_DATA(rights), rights->cmsg_len - CMSG_LEN(0));
+		*n += (rights->cmsg_len - CMSG_LEN(0)) / sizeof(int);
+	}
+	return len;
 }

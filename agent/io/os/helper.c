@@ -16,6 +16,7 @@
 
 #include "base/crc32c.h"
 #include "base/xalloc.h"
+#include "weft/fds.h"
 
 /* All signals are blocked: a terminal and systemd send theirs to both processes. */
 static int spawn_helper(const char *path, char *const *argv, int fd)
@@ -67,23 +68,20 @@ bool helper_is_gone(void)
 /* Returns the reply's descriptor if it has one, or else its result. */
 static int exchange(struct helper_request request, struct helper_reply *ret)
 {
-	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
-	struct msghdr message = { .msg_iov = &(struct iovec){ ret, sizeof(*ret) },
-				  .msg_iovlen = 1,
-				  .msg_control = control,
-				  .msg_controllen = sizeof(control) };
+	struct iovec reply = { ret, sizeof(*ret) };
+	bool lost = false;
+	size_t n = 0;
 	ssize_t len;
 
 	flockfile(stdin);
 	len = send(STDIN_FILENO, &request, sizeof(request), MSG_NOSIGNAL);
 	if (len > 0)
-		len = TEMP_FAILURE_RETRY(recvmsg(STDIN_FILENO, &message, 0));
+		len = TEMP_FAILURE_RETRY(
+			fds_receive(STDIN_FILENO, reply, &ret->result, &n, 1, &lost));
 	funlockfile(stdin);
 	if (len != sizeof(*ret))
 		*ret = (struct helper_reply){ -EPIPE, { EPIPE, true, "weft-helper has ended" } };
-	else if (message.msg_controllen > 0)
-		memcpy(&ret->result, CMSG_DATA((struct cmsghdr *)control), sizeof(int));
-	return message.msg_flags & MSG_CTRUNC ? -EMFILE : ret->result;
+	return lost ? -EMFILE : ret->result;
 }
 
 int helper_ask(enum helper_verb verb, struct helper_reply *ret)

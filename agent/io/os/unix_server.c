@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "io/os/sockaddr.h"
+#include "weft/fds.h"
 
 /* ---- the listening socket */
 
@@ -342,48 +343,14 @@ static void on_connection(uv_poll_t *handle, int status, int events)
 
 /* ---- the request */
 
-/* Returns false if the client broke a rule. */
-static bool keep_fds(struct local_client *client, struct msghdr *message)
-{
-	bool fits = !(message->msg_flags & MSG_CTRUNC);
-
-	for (struct cmsghdr *c = CMSG_FIRSTHDR(message); c; c = CMSG_NXTHDR(message, c)) {
-		size_t n = (c->cmsg_len - CMSG_LEN(0)) / sizeof(int);
-
-		if (c->cmsg_level != SOL_SOCKET || c->cmsg_type != SCM_RIGHTS)
-			continue;
-		for (size_t i = 0; i < n; i++) {
-			int fd;
-
-			memcpy(&fd, CMSG_DATA(c) + i * sizeof(fd), sizeof(fd));
-			if (client->n_fds < LOCAL_FDS_MAX) {
-				client->fds[client->n_fds++] = fd;
-			} else {
-				close(fd);
-				fits = false;
-			}
-		}
-	}
-	return fits;
-}
-
 /* As read(): how many bytes, 0 at the end, -errno. */
 static ssize_t read_client(struct local_client *client, uint8_t *data, size_t size)
 {
-	union {
-		struct cmsghdr header;
-		char space[CMSG_SPACE(LOCAL_FDS_MAX * sizeof(int))];
-	} control;
-	struct iovec iov = { .iov_base = data, .iov_len = size };
-	struct msghdr message = { .msg_iov = &iov,
-				  .msg_iovlen = 1,
-				  .msg_control = &control,
-				  .msg_controllen = sizeof(control) };
-	ssize_t n = recvmsg(client->fd, &message, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
+	bool lost;
+	ssize_t n = fds_receive(client->fd, (struct iovec){ data, size }, client->fds,
+				&client->n_fds, LOCAL_FDS_MAX, &lost);
 
-	if (n < 0)
-		return -errno;
-	return keep_fds(client, &message) ? n : -E2BIG;
+	return n < 0 ? -errno : lost ? -E2BIG : n;
 }
 
 static void asked(struct local_client *client)

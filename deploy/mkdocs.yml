@@ -49,6 +49,7 @@ nav:
   - internals/architecture.md
   - internals/protocol.md
   - internals/policy.md
+  - internals/ebpf.md
   - internals/decisions.md
   - internals/house.md
   - internals/releasing.md

@@ -526,16 +526,13 @@ static void print_fast_path(uint32_t state)
 		[FAST_PATH_NO_FLOWTABLE] =
 			"no: the kernel has no flowtable (module nft_flow_offload)",
 		[FAST_PATH_OLD_KERNEL] = "no: it needs Linux 5.14",
-		[FAST_PATH_EBPF] = "yes: eBPF (weft-fast) and the kernel's flowtable",
-		[FAST_PATH_EBPF_ABSENT] = "the flowtable only: weft-fast does not run; start it",
-		[FAST_PATH_EBPF_NOT_PERMITTED] = "the flowtable only: weft-fast needs CAP_BPF, "
+		[FAST_PATH_EBPF] = "yes: eBPF (weft-fast)",
+		[FAST_PATH_EBPF_ABSENT] = "no eBPF: weft-fast does not run; start it",
+		[FAST_PATH_EBPF_NOT_PERMITTED] = "no eBPF: weft-fast needs CAP_BPF, "
 						 "CAP_PERFMON and CAP_NET_ADMIN; see its log",
-		[FAST_PATH_EBPF_REFUSED] = "the flowtable only: the programs of weft-fast were "
-					   "rejected; see 'weftctl events'",
-		[FAST_PATH_EBPF_UNDERLAY] =
-			"the flowtable only: eBPF needs an underlay with IPv4 on Ethernet",
-		[FAST_PATH_EBPF_SYSCTL] = "the flowtable only: eBPF needs the sysctl "
-					  "net.ipv4.ip_forward_update_priority=1",
+		[FAST_PATH_EBPF_REFUSED] = "no eBPF: the kernel refuses it; see 'weftctl events'",
+		[FAST_PATH_EBPF_UNDERLAY] = "no eBPF: it needs an underlay with IPv4 on Ethernet",
+		[FAST_PATH_EBPF_IPSEC] = "no eBPF: it would bypass the IPsec policies of this host",
 	};
 
 	if (state != FAST_PATH_UNKNOWN && state < sizeof(texts) / sizeof(texts[0]))

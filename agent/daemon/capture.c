@@ -111,7 +111,7 @@ static void on_capture_timer(void *arg)
 void agent_capture(struct agent *agent, const struct want_capture *want)
 {
 	self(agent)->want = *want;
-	agent_fast_suspend(agent, want->number != 0);
+	agent_fast_trace(agent, want);
 	loop_timer_start(&self(agent)->timer, 0);
 }
 

@@ -324,12 +324,12 @@ void agent_done(struct agent *agent)
 	if (daemon_of(agent)->conns)
 		tcp_done(&agent->tcp);
 	agent_probes_close(agent);
-	agent_fast_close(agent);
 	agent_capture_close(agent);
 	if (daemon_of(agent)->has_loop)
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	if (daemon_of(agent)->conns)
 		tcp_free(&agent->tcp);
+	agent_fast_close(agent);
 	agent_reload_close(agent);
 	agent_filter_close(agent);
 	agent_store_close(agent);

@@ -127,6 +127,7 @@ struct agent {
 	/* daemon.c closes these. */
 	struct core *core;
 	struct kernel *kernel;
+	struct ebpf *ebpf; /* NULL without the programs of weft-fast */
 	struct loop loop;
 	struct tcp tcp;
 
@@ -319,13 +320,11 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram);
 /* ebpf.c */
 int agent_fast_open(struct agent *agent, struct err *err);
 void agent_fast_close(struct agent *agent);
-/* Call the first before routes or rules change, and the second afterwards. */
-void agent_fast_hold(struct agent *agent);
-void agent_fast_resume(struct agent *agent);
-void agent_fast_suspend(struct agent *agent, bool suspended);
-/* The fast path of a node that has a flowtable. */
-enum fast_path agent_fast_path(const struct agent *agent);
-struct shortcut_counts agent_fast_counts(const struct agent *agent);
+/* A capture sees only packets that take the kernel's path. */
+void agent_fast_trace(struct agent *agent, const struct want_capture *want);
+/* Returns `without` if eBPF is not asked for. */
+enum fast_path agent_fast_path(const struct agent *agent, enum fast_path without);
+uint64_t agent_fast_count(const struct agent *agent, enum ebpf_counter counter);
 
 /* capture.c */
 void agent_capture_open(struct agent *agent);

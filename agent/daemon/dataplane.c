@@ -101,11 +101,10 @@ static void run_pass(struct agent *agent)
 		/* The last ACTION_FORWARD was dropped, so the core's nexthops may not match it. */
 		return;
 	k->pass_due = false;
-	agent_fast_hold(agent);
+	ebpf_sync(agent->ebpf);
 	audited = kernel_pass(agent->kernel, &report);
-	agent_fast_resume(agent);
-	if (report.fast_path == FAST_PATH_FLOWTABLE)
-		report.fast_path = agent_fast_path(agent);
+	ebpf_sync(agent->ebpf);
+	report.fast_path = agent_fast_path(agent, report.fast_path);
 	report.ipvs = agent->config.k8s &&
 		      pods_link_index(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
@@ -370,6 +369,7 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 		(void)kernel_open_ports(agent->kernel, pod, &err);
 	/* The next pass adds the new veth to the fast path. */
 	loop_timer_start_if_idle(&self(agent)->debounce_timer, DEBOUNCE_MS);
+	ebpf_sync(agent->ebpf);
 	agent_filter_written(agent);
 	event.pod.ipv4_only = result == PODS_IPV4_ONLY;
 	event.pod.error = err.code;

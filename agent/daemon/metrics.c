@@ -29,7 +29,7 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 	struct kernel *kernel = agent->kernel;
 	uint32_t tunnel = kernel_transport_index(kernel, TRANSPORT_TUNNEL);
 	uint32_t wg = kernel_transport_index(kernel, TRANSPORT_WG);
-	struct shortcut_counts ebpf = agent_fast_counts(agent);
+	static const char *const labels[] = { "in", "out", "local", "full", "unsure" };
 	uint64_t in, out;
 
 	if (wg && rtnl_count_bytes(kernel_route_socket(kernel), wg, &in, &out)) {
@@ -38,12 +38,12 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 	}
 	if (!tunnel || !rtnl_count_bytes(kernel_route_socket(kernel), tunnel, &in, &out))
 		return;
-	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + ebpf.bytes[SHORTCUT_IN]);
-	metrics_add(scrape, METRIC_TUNNEL_BYTES, "out", out + ebpf.bytes[SHORTCUT_OUT]);
-	if (agent->options->ebpf) {
-		metrics_add(scrape, METRIC_EBPF_PACKETS, "in", ebpf.packets[SHORTCUT_IN]);
-		metrics_add(scrape, METRIC_EBPF_PACKETS, "out", ebpf.packets[SHORTCUT_OUT]);
-	}
+	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + agent_fast_count(agent, EBPF_BYTES_IN));
+	metrics_add(scrape, METRIC_TUNNEL_BYTES, "out",
+		    out + agent_fast_count(agent, EBPF_BYTES_OUT));
+	for (enum ebpf_counter i = 0; agent->options->ebpf && i <= EBPF_UNSURE; i++)
+		metrics_add(scrape, i < EBPF_FULL ? METRIC_EBPF_PACKETS : METRIC_EBPF_FALLBACKS,
+			    labels[i], agent_fast_count(agent, i));
 }
 
 static void add_policies(const struct policy_report *report, struct scrape *scrape)

@@ -157,6 +157,7 @@ static void report_traffic(void *arg)
 
 	probes->may_dump_at = instant_add_ms(probes->dumped_at,
 					     pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+	ebpf_find_traffic(((struct agent *)arg)->ebpf, &probes->traffic.blocks);
 	agent_event(arg, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &probes->traffic.blocks });
 	bitmap_done(&probes->traffic.blocks);
 }

@@ -226,26 +226,6 @@ static void remove_directory(struct directory *dir)
 	(void)rmdir(dir->path);
 }
 
-/* An agent that was killed has left its tc filters on the underlay's device. */
-static void reset_shortcuts(struct reset *reset)
-{
-	struct netlink route = NETLINK_CLOSED;
-	struct err err = { 0 };
-	int result = netlink_open(&route, NETLINK_ROUTE, &err);
-
-	if (result == 0)
-		result = shortcuts_sweep(&route, &err);
-	netlink_close(&route);
-	if (result > 0)
-		log_line(reset->log, LOG_INFO,
-			 "the tc filters of weft-fast -> removed; the qdisc clsact stays on the "
-			 "underlay, since other programs may use it");
-	if (result < 0)
-		log_line(reset->log, LOG_ERR, "%s -> run the reset again", ERR_TEXT(&err));
-	reset->found = reset->found || result > 0;
-	reset->failed = reset->failed || result < 0;
-}
-
 static void reset_kernel(struct reset *reset)
 {
 	struct kernel_reset kernel;
@@ -253,8 +233,6 @@ static void reset_kernel(struct reset *reset)
 	kernel_reset(reset->log, &kernel);
 	reset->found = reset->found || kernel.found;
 	reset->failed = reset->failed || kernel.failed;
-	if (!kernel.failed)
-		reset_shortcuts(reset);
 	if (kernel.pods > 0)
 		log_line(reset->log, LOG_WARN,
 			 "%u pod%s without a network now -> delete %s, or restart %s when another "

@@ -163,7 +163,7 @@ static void check_forwarding(struct doctor_ctx *ctx)
 void check_rp_filter(struct doctor_ctx *ctx)
 {
 	const struct rtnl_link *nic = rtnl_link_named(&ctx->links, ctx->underlay.dev);
-	long long all = doctor_read_number(ctx, "/proc/sys/net/ipv4/conf/all/rp_filter");
+	long long all = host_read_number("/proc/sys/net/ipv4/conf/all/rp_filter", -1);
 	struct rtnl_route route;
 
 	if (!nic || (nic->flags & (IFF_LOOPBACK | IFF_NOARP)) || !hint_is_plain(nic->name) ||
@@ -384,8 +384,8 @@ static bool is_full(long long used, long long max)
 
 const char *check_conntrack(struct doctor_ctx *ctx)
 {
-	long long used = doctor_read_number(ctx, "/proc/sys/net/netfilter/nf_conntrack_count");
-	long long max = doctor_read_number(ctx, "/proc/sys/net/netfilter/nf_conntrack_max");
+	long long used = host_read_number("/proc/sys/net/netfilter/nf_conntrack_count", -1);
+	long long max = host_read_number("/proc/sys/net/netfilter/nf_conntrack_max", -1);
 	long long failed = ctx->watch ? 0
 				      : read_statistic(ctx, "nf_conntrack", "insert_failed", true);
 
@@ -433,8 +433,7 @@ static void reset_count(void *arg)
 static bool check_table(struct doctor_ctx *ctx, uint8_t family, const char *file, const char *ip)
 {
 	long long used = read_statistic(ctx, file, "entries", false), permanent = 0;
-	long long max =
-		doctor_read_number(ctx, FMT("/proc/sys/net/%s/neigh/default/gc_thresh3", ip));
+	long long max = host_read_number(FMT("/proc/sys/net/%s/neigh/default/gc_thresh3", ip), -1);
 
 	if (used < 0 || max < 0 ||
 	    rtnl_dump(&ctx->route, RTM_GETNEIGH, family, 0, count_permanent, reset_count,
@@ -464,6 +463,8 @@ const char *check_neighbours(struct doctor_ctx *ctx)
 
 /* ---- encryption */
 
+#define WG_THREADED "/sys/class/net/" WEFT_WG_NAME "/threaded"
+
 /* The check `tunnel` covers WireGuard's ports, and `status` the pairs. */
 const char *check_encryption(struct doctor_ctx *ctx)
 {
@@ -480,6 +481,12 @@ const char *check_encryption(struct doctor_ctx *ctx)
 			add_missing_modules(ctx, missing, "this node cannot encrypt");
 		return doctor_unseen(ctx, DOCTOR_NO_AGENT);
 	}
+	if (host_read_number(WG_THREADED, -1) == 0)
+		*doctor_add(ctx) = (struct finding){
+			FINDING_NOTE, .fact = WEFT_WG_NAME " receives without threaded NAPI",
+			.effect = "at high packet rates, one busy core may drop packets",
+			.command = "echo 1 >" WG_THREADED
+		};
 	if (encryption->trouble == WG_NO_TROUBLE)
 		return "this node can set up WireGuard";
 	doctor_claim(ctx, FAULT_NO_WIREGUARD);

@@ -179,13 +179,6 @@ char *doctor_read(struct doctor_ctx *ctx, const char *path)
 	return text;
 }
 
-long long doctor_read_number(struct doctor_ctx *ctx, const char *path)
-{
-	const char *text = doctor_read(ctx, path);
-
-	return text && isdigit((unsigned char)*text) ? strtoll(text, NULL, 10) : -1;
-}
-
 char *doctor_next_line(char **rest)
 {
 	char *line = strsep(rest, "\n");

@@ -98,8 +98,6 @@ uint64_t doctor_repairs(const struct doctor_ctx *ctx, enum drift_kind kind);
 
 /* Reads up to 4 MiB of a text file, also in /proc. On failure it returns NULL and sets errno. */
 char *doctor_read(struct doctor_ctx *ctx, const char *path);
-/* Returns the number in such a file, or -1. */
-long long doctor_read_number(struct doctor_ctx *ctx, const char *path);
 /* Cuts the next line off *rest, without blanks at its ends. NULL after the last. */
 char *doctor_next_line(char **rest);
 

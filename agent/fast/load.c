@@ -9,11 +9,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static const char *const program_names[SHORTCUT_FDS] = {
-	[SHORTCUT_FD_FROM_POD] = "weft_from_pod",
-	[SHORTCUT_FD_TO_POD] = "weft_to_pod",
-	[SHORTCUT_FD_FROM_UNDERLAY] = "weft_from_underlay",
-	[SHORTCUT_FD_TO_UNDERLAY] = "weft_to_underlay",
+static const char *const programs[EBPF_FDS] = {
+	[EBPF_FROM_POD] = "weft_from_pod",
+	[EBPF_FROM_UNDERLAY] = "weft_from_underlay",
+	[EBPF_FROM_KERNEL] = "weft_from_kernel",
 };
 
 static bool has_capability(unsigned number)
@@ -39,30 +38,7 @@ static int check_capabilities(struct err *err)
 			  lacking + strlen(", "));
 }
 
-static int find_fd(const struct bpf_object *object, enum shortcut_fd which)
-{
-	if (which == SHORTCUT_FD_TABLE)
-		return bpf_object__find_map_fd_by_name(object, ".bss");
-	return bpf_program__fd(bpf_object__find_program_by_name(object, program_names[which]));
-}
-
-static int copy_fds(const struct bpf_object *object, int ret_fds[static SHORTCUT_FDS])
-{
-	for (int i = 0; i < SHORTCUT_FDS; i++) {
-		int error;
-
-		ret_fds[i] = dup(find_fd(object, (enum shortcut_fd)i));
-		if (ret_fds[i] >= 0)
-			continue;
-		error = errno;
-		while (i-- > 0)
-			close(ret_fds[i]);
-		return -error;
-	}
-	return 0;
-}
-
-int load_programs(int ret_fds[static SHORTCUT_FDS], bool verbose, struct err *err)
+int load_programs(int ret_fds[static EBPF_FDS], bool verbose, struct err *err)
 {
 	LIBBPF_OPTS(bpf_object_open_opts, options, .object_name = "weft");
 	struct bpf_object *object;
@@ -74,9 +50,8 @@ int load_programs(int ret_fds[static SHORTCUT_FDS], bool verbose, struct err *er
 		libbpf_set_print(NULL);
 	object = bpf_object__open_mem(load_object, load_object_size, &options);
 	result = object ? bpf_object__load(object) : -errno;
-	if (result == 0)
-		result = copy_fds(object, ret_fds);
-	bpf_object__close(object);
+	if (result < 0)
+		bpf_object__close(object);
 	if (result == -EPERM)
 		return err_refuse(err, EPERM,
 				  "bpf() is not permitted: allow it in the seccomp profile or "
@@ -86,5 +61,8 @@ int load_programs(int ret_fds[static SHORTCUT_FDS], bool verbose, struct err *er
 				  "the kernel rejects the eBPF programs (%s): run weft-fast with "
 				  "--log-level=debug for its reasons",
 				  strerror(-result));
+	ret_fds[EBPF_TABLES] = bpf_object__find_map_fd_by_name(object, ".bss");
+	for (int i = EBPF_TABLES + 1; i < EBPF_FDS; i++)
+		ret_fds[i] = bpf_program__fd(bpf_object__find_program_by_name(object, programs[i]));
 	return 0;
 }

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * weft-fast: loads the eBPF programs and gives them to the agent of this node, anew for each agent.
- * It reads nothing from anybody. When it cannot load them it tells the agent and stays: a container
- * that exits would make the agent's pod unready.
+ * weft-fast: loads the eBPF programs and gives them to the agent of this node. Each agent gets the
+ * same ones, so it finds the flows that a killed agent has left. weft-fast reads nothing from the
+ * agent. When it cannot load the programs it says so and stays: a container that exits would make
+ * the agent's pod unready.
  */
 #include <errno.h>
+#include <linux/netlink.h>
+#include <linux/xfrm.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -21,7 +24,7 @@
 #include "weft/paths.h"
 #include "weft/version.h"
 
-enum { EXIT_USAGE = 2, RETRY_MS = 1000, SHORTAGE_MS = 30000 };
+enum { EXIT_USAGE = 2, RETRY_MS = 250, WATCH_MS = 1000, SHORTAGE_MS = 30000 };
 
 struct options {
 	struct sockaddr_un agent;
@@ -34,24 +37,12 @@ static int set_log_level(struct options *o, const char *text, struct err *err)
 	return log_parse_level(text, &o->log_level, err);
 }
 
-static int set_help(struct options *o, const char *text, struct err *err)
-{
-	(void)text, (void)err;
-	return o->help = true;
-}
-
-static int set_version(struct options *o, const char *text, struct err *err)
-{
-	(void)text, (void)err;
-	return o->version = true;
-}
-
 static const struct flag all_flags[] = {
 	{ "socket", "FILE", FLAG_PATH(agent.sun_path),
 	  "where the agent listens (" WEFT_FAST_SOCKET_PATH ")", "WEFT_FAST_SOCKET" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
-	{ "help", "[]", set_help, "print this", "" },
-	{ "version", "[]", set_version, "print the version", "" },
+	{ "help", "[]", FLAG_FINAL(help), "print this", "" },
+	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
 
 static const struct flags flags = {
@@ -67,8 +58,8 @@ static void print_help(void)
 	char line[320];
 
 	puts("weft-fast runs beside 'weftd --fast-path=ebpf', and loads eBPF programs for it.\n"
-	     "They shorten the way of established connections between pods of two nodes. It\n"
-	     "needs CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN. Without it, the flowtable serves.\n"
+	     "They forward packets between pods, past the host's routes and firewall. It\n"
+	     "needs CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN. Pods also work without it.\n"
 	     "\n"
 	     "Each flag is an environment variable too; the flag wins. Defaults are in\n"
 	     "parentheses.\n");
@@ -95,33 +86,42 @@ static int wait_for_agent(const struct options *options, struct log *log)
 	}
 }
 
-/* Closes the descriptors. A failure shows as the end of the connection. */
-static void send_offer(int agent, struct shortcut_offer offer, const int fds[static SHORTCUT_FDS])
+/* The programs would bypass such policies. The agent may not ask: this socket also gives keys. */
+static bool has_ipsec(int xfrm)
 {
-	if (fds_send(agent, &offer, sizeof(offer), fds, offer.error ? 0 : SHORTCUT_FDS) < 0)
-		shutdown(agent, SHUT_RDWR);
-	for (int i = 0; offer.error == 0 && i < SHORTCUT_FDS; i++)
-		close(fds[i]);
+	struct {
+		struct nlmsghdr header;
+		__u32 flags;
+		struct nlattr attribute;
+		struct xfrmu_spdinfo policies;
+	} message = { { NLMSG_LENGTH(sizeof(__u32)), XFRM_MSG_GETSPDINFO, NLM_F_REQUEST } };
+
+	return send(xfrm, &message, message.header.nlmsg_len, 0) > 0 &&
+	       recv(xfrm, &message, sizeof(message), 0) == sizeof(message) &&
+	       message.header.nlmsg_type == XFRM_MSG_NEWSPDINFO &&
+	       message.policies.incnt + message.policies.outcnt > 0;
 }
 
-static bool is_shortage(int error)
+static void serve_agent(const struct options *options, int xfrm, int *fds, struct log *log)
 {
-	return error == ENOMEM || error == EMFILE || error == ENFILE || error == EAGAIN;
-}
-
-static void serve_agent(const struct options *options, struct log *log)
-{
-	int agent = wait_for_agent(options, log), fds[SHORTCUT_FDS] = { 0 };
+	int agent = wait_for_agent(options, log);
+	struct ebpf_offer offer = { EBPF_VERSION };
+	struct pollfd hangup = { agent, POLLIN };
+	bool ipsec = has_ipsec(xfrm);
 	struct err err = { 0 };
 
-	if (load_programs(fds, options->log_level == LOG_DEBUG, &err) < 0)
+	if (fds[0] < 0 && load_programs(fds, options->log_level == LOG_DEBUG, &err) < 0)
 		log_line(log, LOG_ERR, "%s -> pods work without eBPF", err.text);
-	else
+	else if (!ipsec)
 		log_line(log, LOG_INFO, "the eBPF programs are loaded -> given to the agent");
-	send_offer(agent, (struct shortcut_offer){ SHORTCUT_VERSION, (__u32)err.code }, fds);
-	if (poll(&(struct pollfd){ agent, POLLIN }, 1, is_shortage(err.code) ? SHORTAGE_MS : -1) >
-	    0)
-		log_line(log, LOG_INFO, "the agent has closed the connection -> connecting again");
+	offer.error = ipsec ? EBPF_IPSEC : (__u32)err.code;
+	if (fds_send(agent, &offer, sizeof(offer), fds, offer.error ? 0 : EBPF_FDS) < 0)
+		shutdown(agent, SHUT_RDWR);
+	if (err.code == ENOMEM || err.code == ENFILE || err.code == EAGAIN)
+		poll(&hangup, 1, SHORTAGE_MS);
+	else
+		while (poll(&hangup, 1, WATCH_MS) <= 0 && ipsec == has_ipsec(xfrm))
+			continue;
 	close(agent);
 	poll(NULL, 0, RETRY_MS);
 }
@@ -138,6 +138,7 @@ int main(int argc, char **argv)
 	struct options options = { .agent = { AF_UNIX, WEFT_FAST_SOCKET_PATH },
 				   .log_level = LOG_INFO };
 	struct err err = { 0 };
+	int fds[EBPF_FDS] = { -1 };
 	struct log log;
 
 	(void)argc; /* argv ends with NULL */
@@ -155,6 +156,6 @@ int main(int argc, char **argv)
 	signal(SIGINT, exit_at_once);
 	log_init(&log, STDERR_FILENO, options.log_level,
 		 log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM")));
-	for (;;)
-		serve_agent(&options, &log);
+	for (int xfrm = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_XFRM);;)
+		serve_agent(&options, xfrm, fds, &log);
 }

@@ -24,18 +24,18 @@ if not has_fast
 	subdir_done()
 endif
 
-fast_object = custom_target('shortcut.bpf.o',
-	input: 'shortcut.bpf.c',
-	output: 'shortcut.bpf.o',
-	depfile: 'shortcut.bpf.d',
+fast_object = custom_target('forward.bpf.o',
+	input: 'forward.bpf.c',
+	output: 'forward.bpf.o',
+	depfile: 'forward.bpf.d',
 	env: {'CCACHE_DISABLE': '1'}, # it ignores comments, and the object has their checksum
 	command: [bpf_compile, werror, '-Irooms/fast',
 		'-fdebug-compilation-dir=.', '-fdebug-prefix-map=@0@/='.format(relative_source),
 		'-fdebug-prefix-map=@0@=/usr/include'.format(libbpf_include),
 		'-MD', '-MF', '@DEPFILE@', '-c', '@INPUT@', '-o', '@OUTPUT@'])
-fast_bytes = custom_target('shortcut_bytes.c',
+fast_bytes = custom_target('forward_bytes.c',
 	input: fast_object,
-	output: 'shortcut_bytes.c',
+	output: 'forward_bytes.c',
 	command: [files('embed.py'), '@INPUT@', '@OUTPUT@'])
 
 executable('weft-fast', files('main.c', 'load.c'), fast_bytes,

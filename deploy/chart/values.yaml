@@ -51,9 +51,9 @@ resources:
   kube:
     requests: {cpu: 10m, memory: 16Mi}
     limits: {memory: 256Mi}
-  # The memory of the eBPF programs counts here: 120 KiB for each processor.
+  # The memory of the eBPF programs counts here: 6 MiB.
   fast:
-    requests: {cpu: 1m, memory: 8Mi}
+    requests: {cpu: 1m, memory: 12Mi}
     limits: {memory: 256Mi}
 
 # For `helm template` and Argo CD: adds the Namespace, with its labels for Pod Security.

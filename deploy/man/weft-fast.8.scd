@@ -12,9 +12,9 @@ weft-fast - load the eBPF programs of Weft's fast path
 
 # DESCRIPTION
 
-weft-fast loads four eBPF programs and gives them to the agent of this node. They
-carry established TCP and UDP connections between pods and the underlay's device,
-past the flowtable and the tunnel's device. Packets on the wire stay VXLAN, so
+weft-fast loads three eBPF programs and gives them to the agent of this node. They
+forward TCP and UDP between pods from the first packet, past the host's routes
+and firewall. Packets on the wire stay VXLAN, so
 other nodes need not run it.
 
 To use it, set *WEFT_FAST_PATH=ebpf* in *weftd.conf*(5), restart weftd, and run
@@ -22,7 +22,7 @@ To use it, set *WEFT_FAST_PATH=ebpf* in *weftd.conf*(5), restart weftd, and run
 whether it works, or why not.
 
 It needs CAP_BPF, CAP_PERFMON, CAP_NET_ADMIN and CAP_DAC_OVERRIDE,
-a kernel with a flowtable, and an
+Linux 6.1, and an
 underlay with IPv4 on Ethernet. When it ends or cannot load the programs, pods
 work as without it.
 

@@ -62,7 +62,7 @@ CODE_NAMES(health_state_name, HEALTH_STATE_LIST)
 enum pod_status { POD_STATUS_LIST(CODE_ENUM) };
 CODE_NAMES(pod_status_name, POD_STATUS_LIST)
 
-/* None of these is a fault. With the codes after FAST_PATH_EBPF, the flowtable serves alone. */
+/* None of these is a fault. With the codes after FAST_PATH_EBPF, only a flowtable may serve. */
 #define FAST_PATH_LIST(X) \
 	X(FAST_PATH_UNKNOWN, "") \
 	X(FAST_PATH_FLOWTABLE, "flowtable") \
@@ -74,7 +74,7 @@ CODE_NAMES(pod_status_name, POD_STATUS_LIST)
 	X(FAST_PATH_EBPF_NOT_PERMITTED, "ebpf_not_permitted") \
 	X(FAST_PATH_EBPF_REFUSED, "ebpf_refused") \
 	X(FAST_PATH_EBPF_UNDERLAY, "ebpf_underlay") \
-	X(FAST_PATH_EBPF_SYSCTL, "ebpf_sysctl")
+	X(FAST_PATH_EBPF_IPSEC, "ebpf_ipsec")
 enum fast_path { FAST_PATH_LIST(CODE_ENUM) };
 CODE_NAMES(fast_path_name, FAST_PATH_LIST)
 

@@ -333,9 +333,9 @@ def peers_port(cluster, at):
                  [(at[name], address) for name in ("steady", "guest") for address in addresses])
 
 
-def run(mode):
+def run(mode, with_ebpf=False):
     """The checks that count packets come first: a connection that was cut goes on sending."""
-    with kubetest.weft_cluster(proxy=mode) as cluster:
+    with kubetest.weft_cluster(proxy=mode, with_ebpf=with_ebpf) as cluster:
         suite, at = Suite(cluster), open_shop(cluster)
         must_equal([cluster.proxy_rules(node) for node in cluster.nodes], [[mode]] * 3, "modes")
         suite.check("a refusal is explained", explained, cluster, at)

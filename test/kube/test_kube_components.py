@@ -2,10 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-components time=600 needs=root tier=long
 """The chart's parts for encryption and eBPF come to a running cluster and go again, with the
-rights that it gives. On a kernel without WireGuard the rollout must stop; without a
-flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no Kubernetes."""
-
-import os
+rights that it gives. On a kernel without WireGuard the rollout must stop."""
 
 import rigpath  # noqa: F401 - test/rig's modules
 import chart
@@ -40,11 +37,9 @@ def wait_filters(cluster, count):
 
 
 def check_ebpf(cluster, web, db):
-    for node in cluster.nodes:
-        ebpf.claim_flowtable(node)
     apply(cluster, "fastPath=ebpf")
     weft.wait_rolled_out(cluster)
-    wait_filters(cluster, 2)
+    wait_filters(cluster, 1)
     shop.wait_served(web, db.address)
     step("weft-fast loads its programs in a container, and the agent attaches them")
 
@@ -98,20 +93,10 @@ def check_removal(cluster, web, db):
     step("weft.yaml takes both away, and the pods talk again")
 
 
-def fake_programs(directory):
-    """Links to the programs of the build, with the weftd that obeys ebpf.claim_flowtable."""
-    os.makedirs(os.path.join(directory, "agent"))
-    for name in ("agent/weftd", "agent/cli", "agent/fast", "agent/kube", "cni-shim",
-                 "agent/weft-helper"):
-        built = ebpf.FAKE_WEFTD if name == "agent/weftd" else name
-        os.symlink(os.path.join(build_directory(), built), os.path.join(directory, name))
-    return directory
-
-
 def test():
     chart.helm_directory()
     with kubetest.told(Cluster(2, "iptables", build_directory())) as cluster:
-        weft.load_image(cluster, fake_programs(cluster.path("programs")))
+        weft.load_image(cluster)
         weft.install(cluster)
         shop.apply(cluster, *shop.namespace(shop.SHOP), *shop.database("n2"),
                    shop.pod("web", "n1", {}))

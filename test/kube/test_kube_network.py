@@ -11,8 +11,8 @@ from check import step
 from suite import CHECKS, Suite
 
 
-def test():
-    with kubetest.weft_cluster() as cluster:
+def test(with_ebpf=False):
+    with kubetest.weft_cluster(with_ebpf=with_ebpf) as cluster:
         suite = Suite(cluster)
         suite.install()
         step("CoreDNS and the workloads are ready")

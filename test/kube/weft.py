@@ -8,6 +8,7 @@ import re
 import subprocess
 
 import kubectl
+import chart
 import networks
 from check import build_directory, must_equal, source_directory, step
 from node import TOOLS, ask_weftctl
@@ -45,11 +46,13 @@ def load_image(cluster, build=None):
     step("Weft's image is on every node")
 
 
-def manifest_for_plain_nodes(cluster):
+def manifest_for_plain_nodes(cluster, with_ebpf=False):
     """A copy with the one change that the manual names for hosts outside Kubernetes."""
     with open(MANIFEST, encoding="ascii") as f, open(cluster.path("weft.yaml"), "w",
                                                      encoding="ascii") as copy:
-        copy.write(f.read().replace('PLAIN_NODES, value: "off"', 'PLAIN_NODES, value: "on"'))
+        text = (chart.render("--set", "fastPath=ebpf,createNamespace=true").stdout if with_ebpf
+                else f.read())
+        copy.write(text.replace('PLAIN_NODES, value: "off"', 'PLAIN_NODES, value: "on"'))
     return copy.name
 
 

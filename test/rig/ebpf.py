@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the tests of weft-fast share: the program on a node, and what its shortcuts must keep."""
+"""What the tests of weft-fast share: the program on a node, and checks of single packets."""
 
 import contextlib
 import ctypes
@@ -25,6 +25,20 @@ IP_MTU_DISCOVER, IP_PMTUDISC_DO, IP_RECVTTL = 10, 2, 12
 SIOCETHTOOL, ETHTOOL_STXCSUM, ETHTOOL_SGRO = 0x8946, 0x17, 0x2c
 ECT0, CE = 2, 3
 ETH_P_ALL = 3
+FLAGS = ("--families", "v4,v6", "--fast-path=ebpf")
+SERVICE, SERVICE6 = "10.96.0.7", "2001:db8:100::7"
+# As kube-proxy's, and a counter of the flows that begin on the kernel's path.
+PROXY = """table inet proxy {
+    counter invalid {}
+    counter slow {}
+    chain services { type nat hook prerouting priority dstnat; }
+    chain forward {
+        type filter hook forward priority filter
+        ct state invalid counter name invalid drop
+        ct state new counter name slow
+    }
+}
+"""
 
 
 def is_built(build):
@@ -65,14 +79,32 @@ class Loader:
         self.process.kill()
         self.process.wait()
 
-    def wait_attached(self, *devices):
-        """On the underlay's device, and on each host veth."""
-        wanted = [*(devices or ["eth0"]), *(n for n in self.node.weft_links() if n[:2] == "wf")]
+    def wait_attached(self, device="eth0"):
+        wait_until(lambda: programs(self.node, device) or NotYet(self.said()[-3000:]), WAIT_S,
+                   f"the filter on {self.node.name}", [self.process], 0.2)
 
-        def attached():
-            lacking = [name for name in wanted if len(programs(self.node, name)) != 2]
-            return not lacking or NotYet(f"not on {lacking}; it says: {self.said()[-3000:]}")
-        wait_until(attached, WAIT_S, f"the filters on {self.node.name}", [self.process], 0.2)
+
+def wait_detached(node):
+    wait_until(lambda: not programs(node, "eth0") or NotYet("still there"), WAIT_S,
+               "the filters going", poll_s=0.2)
+
+
+def serve(node, pod):
+    node.nft(f"""flush chain inet proxy services
+                 add rule inet proxy services ip daddr {SERVICE} dnat ip to {pod.address}
+                 add rule inet proxy services ip6 daddr {SERVICE6} dnat ip6 to {pod.address6}""")
+
+
+def tap(place):
+    with talk.inside(place):
+        wire = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
+        wire.bind(("eth0", ETH_P_ALL))
+    return wire
+
+
+def tunnel_mac(node):
+    return bytes.fromhex(node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
+                         .replace(":", ""))
 
 
 def programs(node, device):
@@ -83,16 +115,16 @@ def programs(node, device):
 
 
 def metric(node, name):
-    """In, and out."""
+    """Its values: in, out and local; or full and unsure."""
     with talk.inside(node):
         sock = socket.create_connection(("127.0.0.1", 6786), WAIT_S)
     with sock, sock.makefile(encoding="utf-8") as answer:
         sock.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
-        return [int(n) for n in re.findall(rf'(?m)^{name}{{direction="\w+"}} (\d+)', answer.read())]
+        return [int(n) for n in re.findall(rf'(?m)^{name}{{\w+="\w+"}} (\d+)', answer.read())]
 
 
 def carried(nodes):
-    return [count for node in nodes for count in metric(node, "weft_ebpf_packets_total")]
+    return [count for node in nodes for count in metric(node, "weft_ebpf_packets_total")[:2]]
 
 
 def wait_carried(nodes, traffic, what):
@@ -102,18 +134,36 @@ def wait_carried(nodes, traffic, what):
         traffic()
         more = [now - was for now, was in zip(carried(nodes), before)]
         return all(more) or NotYet(f"packets in and out, by node: {more}")
-    wait_until(all_rise, WAIT_S, f"shortcuts {what}")
+    wait_until(all_rise, WAIT_S, f"eBPF {what}")
+
+
+def wait_open(client, *servers, nodes=None):
+    """Until new flows between these pods begin in the programs, on both nodes or on `nodes`."""
+    def totals():
+        return [sum(metric(node, "weft_ebpf_packets_total"))
+                for node in nodes or (client.node, server.node)]
+
+    def is_carried():
+        before = totals()
+        with Pair(client, server) as pair, contextlib.suppress(TimeoutError):
+            for end in pair.ends:
+                end.settimeout(1)
+            pair.echo(20)
+        more = [now - was for now, was in zip(totals(), before)]
+        return min(more) >= 40 or NotYet(f"packets by node: {more}")
+    for server in servers:
+        wait_until(is_carried, WAIT_S, f"eBPF from {client.name} to {server.name}", poll_s=0.2)
 
 
 def must_carry_none(nodes, traffic, what):
     before = carried(nodes)
     traffic()
-    must_equal(carried(nodes), before, f"packets on shortcuts {what}")
+    must_equal(carried(nodes), before, f"packets through eBPF {what}")
 
 
 @contextlib.contextmanager
 def one_processor():
-    """Each has its own shortcuts."""
+    """Packets then keep their order."""
     all_of_them = os.sched_getaffinity(0)
     os.sched_setaffinity(0, [min(all_of_them)])
     try:
@@ -160,12 +210,11 @@ class Pair(contextlib.AbstractContextManager):
                 struct.pack("!4H", sport, dport, 8 + len(data), 0) + data)
 
     def tunnel_packet(self, data, **fields):
-        mac = self.nodes[1].json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
-        return (struct.pack("!II", 0x08000000, 6785 << 8) + bytes.fromhex(mac.replace(":", "")) +
+        return (struct.pack("!II", 0x08000000, 6785 << 8) + tunnel_mac(self.nodes[1]) +
                 b"\x02\0\0\0\0\x01\x08\0" + self.packet(data, **fields))
 
     def must_not_pass(self, send, what):
-        """Each one follows a genuine packet, so that it finds a shortcut."""
+        """Each one follows a genuine packet, so that it finds its flow in the table."""
         def mixed():
             for _ in range(20):
                 self.echo(3)
@@ -173,10 +222,10 @@ class Pair(contextlib.AbstractContextManager):
             self.echo(1)
         with one_processor():
             wait_carried(self.nodes, mixed, f"beside {what}")
-        step(f"no shortcut for {what}")
+        step(f"no way for {what}")
 
     def mark_after(self, change):
-        """Keeps the shortcuts open while `change` runs, and sends b"after" when it returns."""
+        """Keeps the flow busy while `change` runs, and sends b"after" when it returns."""
         done = threading.Event()
 
         def keep_open():
@@ -209,16 +258,6 @@ def check_forgeries(cluster, client, near, far):
                            "a pod with its neighbour's address")
         pair.must_not_pass(lambda: stranger.sendto(forged, (far.node.address, 6785)),
                            "a host that is no member")
-    with Pair(client, near) as pair, one_processor(), \
-            talk.new_socket(cluster.router, False, socket.SOCK_DGRAM) as stranger:
-        forged = pair.tunnel_packet(b"forged")
-        pair.echo()
-        for _ in range(100):  # the genuine packets go through all 4,095 turns of a slot
-            stranger.sendto(forged, (near.node.address, 6785))
-            for _ in range(50):
-                pair.client.send(b"genuine")
-                must_equal(pair.server.recv(2048), b"genuine", "the next datagram")
-    step("a flow within a node opens no shortcut for a stranger")
 
 
 def check_headers(client, far):
@@ -248,10 +287,7 @@ def check_headers(client, far):
 
 def check_numbers(client, far):
     """Flows that each count their outer packets would meet, and their fragments be mixed."""
-    with talk.inside(far.node):
-        wire = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
-        wire.bind(("eth0", ETH_P_ALL))
-    with wire, Pair(client, far) as pair, one_processor():
+    with tap(far.node) as wire, Pair(client, far) as pair, one_processor():
         wire.setsockopt(socket.SOL_SOCKET, talk.SO_RCVBUFFORCE, 16 << 20)
         wait_carried(pair.nodes, lambda: pair.echo(50, b"numbered"), "of numbered packets")
         source, numbers = socket.inet_aton(client.node.address), []
@@ -263,12 +299,13 @@ def check_numbers(client, far):
     must(jumps > 0, f"the outer packets are counted: {numbers}")
 
 
-def transfer(client, server, data):
+def transfer(client, server, data, six=False):
     """Over TCP. Returns when both ends have closed."""
     with talk.inside(server):
-        listener = socket.create_server((server.address, 0))
+        listener = socket.create_server((server.address6 if six else server.address, 0),
+                                        family=socket.AF_INET6 if six else socket.AF_INET)
     with listener, talk.inside(client):
-        sending = socket.create_connection(listener.getsockname(), WAIT_S)
+        sending = socket.create_connection(listener.getsockname()[:2], WAIT_S)
         receiving = listener.accept()[0]
 
     def send():
@@ -291,19 +328,22 @@ def set_offload(node, command, on):
 
 def check_streams(client, far):
     """Veths alone would neither cut a packet into segments, nor look at its checksums."""
+    def streams():
+        for six in (False, True):
+            transfer(client, far, data, six)
     nodes, data = [client.node, far.node], os.urandom(2 << 20)
     counted = metric(far.node, "weft_tunnel_bytes_total")[0]
-    wait_carried(nodes, lambda: transfer(client, far, data), "of a stream")
+    wait_carried(nodes, streams, "of a stream")
     must(metric(far.node, "weft_tunnel_bytes_total")[0] - counted > len(data),
-         "the tunnel's bytes lack those of the shortcuts")
-    for node, device in ((client.node, "eth0"), (far.node, far.host_end)):
+         "the tunnel's bytes lack those of eBPF")
+    for node, device in ((client.node, "eth0"), (client, "eth0")):
         node.run("tc", *f"qdisc add dev {device} root tbf rate 9gbit burst 9k limit 9m".split())
-        wait_carried(nodes, lambda: transfer(client, far, data), f"with segments at {device}")
+        wait_carried(nodes, streams, f"with segments at {device}")
         node.run("tc", "qdisc", "del", "dev", device, "root")
     set_offload(client.node, ETHTOOL_STXCSUM, False)
     for gro in (True, False):
         set_offload(far.node, ETHTOOL_SGRO, gro)
-        wait_carried(nodes, lambda: transfer(client, far, data), f"with checksums, GRO {gro}")
+        wait_carried(nodes, streams, f"with checksums, GRO {gro}")
     set_offload(client.node, ETHTOOL_STXCSUM, True)
     for pod in (client, far):
         errors = pod.json("nstat", "-asjz", "TcpInCsumErrors", "IpInHdrErrors")["kernel"]
@@ -311,12 +351,13 @@ def check_streams(client, far):
     step("streams arrive whole")
 
 
-def check_limits(client, loader):
+def check_limits(client, node):
     rate, data = 400_000_000, bytes(1 << 20)
-    node = loader.node
     pod = node.pod("limited").attach({**CONFIG, "runtimeConfig": {"bandwidth": {
         "ingressRate": rate, "egressRate": rate}}})
-    loader.wait_attached()
+    later = node.pod("later").attach()
+    wait_open(client, later)
+    later.remove()
     wait_carried([client.node], lambda: transfer(client, pod, data), "to a pod with limits")
     transfer(pod, client, data)
     shaped = [qdisc["bytes"] for qdisc in node.json("tc", "-s", "-j", "qdisc", "show")
@@ -334,7 +375,7 @@ def check_mtu(client, far):
                NotYet("not yet"), WAIT_S, "the route's lower MTU")
     with Pair(client, far) as pair, one_processor():
         pair.client.setsockopt(socket.IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_DO)
-        pair.warm().echo()
+        pair.echo()
         pair.client.send(bytes(1400))
         select.select([pair.client], [], [], WAIT_S)
         must(pair.client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR),
@@ -343,36 +384,9 @@ def check_mtu(client, far):
     step("a packet above the route's MTU is refused")
 
 
-def check_packets(cluster, client, near, far, loaders):
+def check_packets(cluster, client, near, far):
     check_headers(client, far)
     check_numbers(client, far)
     check_forgeries(cluster, client, near, far)
     check_streams(client, far)
-    check_limits(client, loaders[1])
-
-
-# ---- without a flowtable
-
-UPDATES_PRIORITY = "net/ipv4/ip_forward_update_priority"
-FAKE_MARK = "/run/weft/fake-flowtable"
-FAKE_WEFTD = "test/rig/weftd_fake_flowtable"  # the released weftd ignores the mark
-
-
-def install_fake_weftd(rig):
-    """For the agents that start from now on."""
-    os.unlink(os.path.join(rig.tools, "weftd"))
-    shutil.copy(os.path.join(rig.build, FAKE_WEFTD), os.path.join(rig.tools, "weftd"))
-
-
-def claim_flowtable(node):
-    """FAKE_WEFTD adds its filters although the kernel may have none."""
-    node.run("touch", FAKE_MARK)
-
-
-def fake_flowtable(node):
-    """A FAKE for kernels without one. The programs take each forwarded packet for the flowtable's,
-    the agent does not see the setting, and conntrack is as lenient as for offloaded flows."""
-    claim_flowtable(node)
-    node.run("sh", "-ec", f"echo 1 >/tmp/one; mount --bind /tmp/one /proc/sys/{UPDATES_PRIORITY}")
-    node.sysctl(UPDATES_PRIORITY, 0)
-    node.sysctl("net/netfilter/nf_conntrack_tcp_be_liberal", 1)
+    check_limits(client, far.node)

@@ -46,10 +46,9 @@ PROBES = {
     "wireguard": "ip link add probe type wireguard",
     "flowtable": "nft 'table inet t { flowtable f { hook ingress priority 0; }; "
                  "chain c { type filter hook forward priority 0; flow add @f; }; }'",
-    "ebpf": "tc qdisc add dev lo clsact && test -e /proc/sys/net/ipv4/ip_forward_update_priority",
+    "ebpf": "tc qdisc add dev lo clsact",
     "esp": "ip xfrm state add src 192.0.2.1 dst 192.0.2.2 proto esp spi 256 "
            f"aead 'rfc4106(gcm(aes))' 0x{'5a' * 20} 128",
-    "tftp": "nft 'table inet t { ct helper h { type \"tftp\" protocol udp; }; }'",
     "openvswitch": "genl ctrl get name ovs_datapath",
 }
 OLDEST = (6, 1)  # no test has run on an older kernel

@@ -57,8 +57,9 @@ def check_ebpf(pair):
     ebpf.must_carry_none(pair.nodes, pair.echo, "without weft-fast")
     for loader in [Loader(node).start() for node in pair.nodes]:
         loader.wait_attached()
-    pair.warm()
-    step("eBPF: both nodes carry the flow, in and out")
+    ebpf.wait_open(*pair.pods)
+    pair.echo()
+    step("eBPF: both nodes carry new flows, and the old one goes on")
 
 
 def frames_of_echoes(pair):
@@ -95,6 +96,7 @@ def test():
             check_flowtable(pair)
             if has_ebpf:
                 check_ebpf(pair)
+        with Pair(*pods) as pair:
             check_wireguard(pair)
     ebpf.must_be_built()
 

@@ -129,6 +129,10 @@ def test():
         db = n2.pod("db").attach(talk.config(app="db"))
         rig.wait_connected(WAIT_S)
         check_switch(rig.nodes)
+        for node in rig.nodes:  # Newer kernels switch it on by themselves.
+            for hint in doctors.troubles(node):
+                if "threaded NAPI" in hint["fact"]:
+                    doctors.run_command(node, hint["command"])
         doctors.wait_healthy(n1)
         check_keys(n1, n2)
         check_policy(rig, web, db)

@@ -63,7 +63,9 @@ struct metric {
 	X(METRIC_TUNNEL_BYTES, "weft_tunnel_bytes_total", "counter", "Bytes through the tunnel.", \
 	  { "direction" }) \
 	X(METRIC_EBPF_PACKETS, "weft_ebpf_packets_total", "counter", \
-	  "Packets of the tunnel that weft-fast carried.", { "direction" }) \
+	  "Packets that eBPF forwarded.", { "direction" }) \
+	X(METRIC_EBPF_FALLBACKS, "weft_ebpf_fallbacks_total", "counter", \
+	  "Packets between pods that eBPF left to the kernel.", { "reason" }) \
 	X(METRIC_ENCRYPTION_PAIRS, "weft_encryption_pairs", "gauge", \
 	  "The pairs of this node and another.", { "state" }) \
 	X(METRIC_WIREGUARD_BYTES, "weft_wireguard_bytes_total", "counter", \

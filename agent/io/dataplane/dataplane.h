@@ -31,7 +31,7 @@
 #include "core/api/action.h"
 #include "core/api/event.h"
 #include "io/netlink/netlink.h"
-#include "weft/shortcut.h"
+#include "weft/ebpf.h"
 
 /* ---- dataplane.c */
 
@@ -126,12 +126,6 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport);
 /* TRANSPORT_TUNNEL for any link but the WireGuard devices. */
 enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex);
-
-bool kernel_has_flowtable(const struct kernel *kernel);
-/* Returns NULL while there is no underlay. */
-const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel);
-/* Returns the indices of all pods' host veths in ascending order. The caller frees the array. */
-uint32_t *kernel_veth_indices(const struct kernel *kernel, size_t *ret_n);
 
 /* The socket for requests by netlink/netlink.h and veth.c on the loop's thread. */
 struct netlink *kernel_route_socket(struct kernel *kernel);
@@ -324,41 +318,38 @@ bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME
 /* Returns the index of the ifb that belongs to this host veth, or 0. */
 uint32_t shaping_find_ifb(struct netlink *route, const char *host_if);
 
-/* ---- ebpf.c */
+/* ---- ebpf.c and ebpf_tables.c */
 
 /*
- * Puts the eBPF programs of weft-fast on the underlay's device and the host veths, and says when
- * they may act (weft/shortcut.h). daemon/ebpf.c calls it. It needs CAP_NET_ADMIN and no bpf().
+ * Attaches the eBPF programs of weft-fast, and fills their tables from the desired state
+ * (docs/internals/ebpf.md). daemon/ebpf.c calls it. It needs CAP_NET_ADMIN and no bpf().
  *
- * Any subset of the filters is safe: a packet without a shortcut takes the flowtable. The filters
- * come last, so limits and other programs' filters act first. The qdisc clsact is never removed:
+ * The filters come last, so other programs' filters act first. The qdisc clsact is never removed:
  * the device would drop packets for a moment, and other programs may use it.
  */
 
-struct shortcuts;
+struct ebpf;
 
-/* Owns the descriptors, also after a failure. */
-int shortcuts_new(struct netlink *route, const int fds[static SHORTCUT_FDS], struct shortcuts **ret,
-		  struct err *err);
-/* Removes the filters. */
-void shortcuts_free(struct shortcuts *shortcuts);
+/* After success it owns the descriptors. It borrows `traced`, the addresses of two pods whose
+ * packets must take the kernel's path. Both functions hand all flows over to conntrack. */
+int ebpf_new(struct kernel *kernel, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
+	     struct ebpf **ret, struct err *err);
+void ebpf_free(struct ebpf *ebpf);
 
-/* Call both once a second: they take the time for granted. `tunnel` has an IPv4 address on an
- * Ethernet device; NULL: there is no such tunnel. The host veths' numbers ascend. */
-int shortcuts_follow_tunnel(struct shortcuts *shortcuts, const struct want_tunnel *tunnel,
-			    struct prefix range, struct err *err);
-int shortcuts_follow_ends(struct shortcuts *shortcuts, size_t n, const uint32_t *ifindexes,
-			  struct err *err);
+/* Installs missing filters. Call it once a second. `err` explains FAST_PATH_EBPF_REFUSED. */
+enum fast_path ebpf_tick(struct ebpf *ebpf, bool ethernet, struct err *err);
+/* Updates the tables, if any. Call it before routes change, and after policies have changed. */
+void ebpf_sync(struct ebpf *ebpf);
 
-/* Lets the programs act for the next SHORTCUT_LEASE_S. */
-void shortcuts_allow(struct shortcuts *shortcuts);
-/* From its return on, each packet takes the kernel's path. Shortcuts are then learned anew. */
-void shortcuts_hold(struct shortcuts *shortcuts);
+/* Seeding tells the programs of conntrack's UDP flows that are older than a filter. If the first
+ * function returns true, call the second in a worker, and then the third. */
+bool ebpf_seed_begin(struct ebpf *ebpf);
+int ebpf_seed(struct ebpf *ebpf, struct err *err);
+void ebpf_seed_end(struct ebpf *ebpf, bool complete);
 
-void shortcuts_add_counts(const struct shortcuts *shortcuts, struct shortcut_counts *sum);
-
-/* Returns false if the programs could not tell the flowtable's packets from others. */
-bool shortcuts_host_fits(void);
+/* These two accept NULL. The second adds the blocks that got packets since its last call. */
+uint64_t ebpf_count(const struct ebpf *ebpf, enum ebpf_counter counter);
+void ebpf_find_traffic(struct ebpf *ebpf, struct bitmap *blocks);
 
 /* Removes the filters of any agent from all links. Returns their number, or a negative errno. */
-int shortcuts_sweep(struct netlink *route, struct err *err);
+int ebpf_sweep(struct netlink *route, struct err *err);

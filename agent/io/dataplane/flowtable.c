@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "base/vec.h"
-#include "base/xalloc.h"
 #include "io/ruleset/ruleset.h"
 
 struct list_change {
@@ -165,28 +164,4 @@ void kernel_fast_pass(struct kernel_pass *pass, bool audited)
 	pass->kernel->fast.state = find_state(pass);
 	if (pass->nft.flowtable)
 		repair_list(pass);
-}
-
-/* ---- for weft-fast */
-
-bool kernel_has_flowtable(const struct kernel *kernel)
-{
-	return kernel->fast.state == FAST_PATH_FLOWTABLE;
-}
-
-const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel)
-{
-	return kernel->want.have_tunnel ? &kernel->want.tunnel : NULL;
-}
-
-uint32_t *kernel_veth_indices(const struct kernel *kernel, size_t *ret_n)
-{
-	uint32_t *numbers = xcalloc(kernel->pods.n + 1, sizeof(*numbers));
-
-	*ret_n = 0;
-	for (size_t i = 0; i < kernel->pods.n; i++) {
-		numbers[*ret_n] = kernel->pods.by[KERNEL_BY_LINK].items[i]->ifindex;
-		*ret_n += numbers[*ret_n] != 0;
-	}
-	return numbers;
 }

@@ -70,6 +70,13 @@ void kernel_state_done(struct kernel_state *state);
 
 /* ---- wanted pods */
 
+/* The tc filters of weft-fast on one link. */
+struct ebpf_link {
+	uint32_t ifindex;
+	uint32_t due; /* the tick of their next check */
+	bool attached;
+};
+
 struct kernel_pod {
 	struct want_pod want; /* its ports are owned */
 	uint32_t ifindex;     /* of its host veth; 0: there is none */
@@ -81,6 +88,7 @@ struct kernel_pod {
 	bool flooded;         /* its ARP flood has been logged */
 	bool had_ifb;         /* an audit has seen an ifb, even if `want` has no limit */
 	bool stale;           /* kernel_pods_replace() will remove it */
+	struct ebpf_link filters;
 };
 
 enum kernel_pods_order { KERNEL_BY_NAME, KERNEL_BY_IP, KERNEL_BY_LINK, KERNEL_ORDERS };
@@ -457,3 +465,31 @@ void kernel_remove_stray_ifbs(struct kernel_pass *pass);
 
 /* Call it at the end of a pass, when the tunnel's ifindex is known. */
 void kernel_fast_pass(struct kernel_pass *pass, bool audited);
+
+/* ---- eBPF (ebpf.c and ebpf_tables.c) */
+
+struct ebpf {
+	struct kernel *kernel;
+	struct ebpf_tables *tables; /* mapped */
+	const uint32_t *traced;
+	int fds[EBPF_FDS];
+	struct ebpf_link underlay, tunnel, direct; /* the last is the underlay's egress */
+	uint64_t serial;                           /* of the desired state that the blocks show */
+	uint32_t ticks, cursor;
+	uint32_t seeds, stamp;      /* the number of the latest seeding, and what it writes */
+	bool doubted, has_new_pods; /* since that one began */
+	uint8_t last_page;
+};
+
+static inline bool ebpf_is_attached(const struct ebpf_link *link, uint32_t ifindex)
+{
+	return link->attached && link->ifindex == ifindex;
+}
+
+bool ebpf_wants_pod(const struct ebpf *ebpf, const struct kernel_pod *pod);
+/* Hands all flows over to conntrack, and empties the tables. */
+void ebpf_clear(struct ebpf *ebpf);
+/* The programs may have missed a flow of the kernel. None of theirs begins before a new seeding. */
+void ebpf_doubt(struct ebpf *ebpf);
+/* Checks for some more blocks whether their node is on our link, which saves a route lookup. */
+void ebpf_find_neighbours(struct ebpf *ebpf);

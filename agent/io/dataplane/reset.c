@@ -352,6 +352,20 @@ static void close_firewalls(struct reset *reset)
 	reset->ret->found = reset->ret->found || result > 0;
 }
 
+/* An agent that was killed has left its tc filters on the underlay's device. */
+static void remove_ebpf(struct reset *reset)
+{
+	struct err err = { 0 };
+	int result = reset->ret->failed ? 0 : ebpf_sweep(&reset->route, &err);
+
+	if (result < 0)
+		log_failure(reset, "the tc filters of weft-fast", &err);
+	if (result > 0)
+		log_line(reset->log, LOG_INFO,
+			 "weft-fast's filters -> removed; qdisc clsact stays");
+	reset->ret->found = reset->ret->found || result > 0;
+}
+
 /* ---- the reset */
 
 void kernel_reset(struct log *log, struct kernel_reset *ret)
@@ -373,6 +387,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 		close_firewalls(&reset);
 		nft_capture_sweep(&reset.filter);
 		remove_table(&reset, &removed);
+		remove_ebpf(&reset);
 	}
 	ret->pods = removed.pods;
 	if (describe_counts(list, &removed)[0])

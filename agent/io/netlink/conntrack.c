@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <netinet/in.h>
@@ -309,4 +310,64 @@ void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 		census.entries[top] = 0;
 	}
 	free(census.entries);
+}
+
+/* ---- for the eBPF programs */
+
+static void visit_answer(void *arg, const struct nlmsghdr *entry)
+{
+	const struct conntrack_visitor *visitor = arg;
+	struct tuple t = decode_tuple(attr_find(entry, sizeof(struct nfgenmsg), CTA_TUPLE_REPLY));
+	struct conntrack_entry answer = { { t.ip, t.to_ip }, { t.port, t.to_port }, t.protocol };
+
+	visitor->visit(visitor->arg, &answer);
+}
+
+int conntrack_each_answer(struct conntrack_visitor *visitor, struct err *err)
+{
+	return dump_flows(0, visit_answer, visitor, err);
+}
+
+static void put_tuple(struct nlmsghdr *message, const struct conntrack_entry *entry, bool reply)
+{
+	struct nlattr *tuple = mnl_attr_nest_start(message, CTA_TUPLE_ORIG + reply);
+	struct nlattr *part = mnl_attr_nest_start(message, CTA_TUPLE_IP);
+	bool six = entry->ips[0].len == 16;
+
+	set_family(six ? AF_INET6 : AF_INET, message);
+	attr_put_ip(message, six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, &entry->ips[reply]);
+	attr_put_ip(message, six ? CTA_IP_V6_DST : CTA_IP_V4_DST, &entry->ips[!reply]);
+	mnl_attr_nest_end(message, part);
+	part = mnl_attr_nest_start(message, CTA_TUPLE_PROTO);
+	mnl_attr_put_u8(message, CTA_PROTO_NUM, entry->protocol);
+	mnl_attr_put_u16(message, CTA_PROTO_SRC_PORT, htobe16(entry->ports[reply]));
+	mnl_attr_put_u16(message, CTA_PROTO_DST_PORT, htobe16(entry->ports[!reply]));
+	mnl_attr_nest_end(message, part);
+	mnl_attr_nest_end(message, tuple);
+}
+
+void conntrack_put_entry(struct netlink_batch *batch, const struct conntrack_entry *entry,
+			 uint32_t timeout_s)
+{
+	struct nf_ct_tcp_flags liberal = { IP_CT_TCP_FLAG_BE_LIBERAL, IP_CT_TCP_FLAG_BE_LIBERAL };
+	struct nlmsghdr *message;
+	struct nlattr *info, *tcp;
+
+	message = netlink_batch_add(batch, CTNETLINK | IPCTNL_MSG_CT_DELETE, 0,
+				    sizeof(struct nfgenmsg), netlink_name_text, "a connection");
+	put_tuple(message, entry, true);
+	netlink_batch_tolerate(batch, ENOENT);
+	message = netlink_batch_add(batch, CTNETLINK | IPCTNL_MSG_CT_NEW, NLM_F_CREATE | NLM_F_EXCL,
+				    sizeof(struct nfgenmsg), netlink_name_text, "a connection");
+	put_tuple(message, entry, false);
+	put_tuple(message, entry, true);
+	attr_put_be32(message, CTA_TIMEOUT, timeout_s);
+	attr_put_be32(message, CTA_STATUS, IPS_CONFIRMED | IPS_SEEN_REPLY | IPS_ASSURED);
+	info = mnl_attr_nest_start(message, CTA_PROTOINFO); /* UDP ignores it. */
+	tcp = mnl_attr_nest_start(message, CTA_PROTOINFO_TCP);
+	mnl_attr_put_u8(message, CTA_PROTOINFO_TCP_STATE, TCP_CONNTRACK_ESTABLISHED);
+	mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(liberal), &liberal);
+	mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(liberal), &liberal);
+	mnl_attr_nest_end(message, tcp);
+	mnl_attr_nest_end(message, info);
 }

@@ -18,6 +18,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 #include <netinet/tcp.h>
+#include <sys/utsname.h>
 
 #include "base/text.h"
 
@@ -360,6 +361,21 @@ static void read_line(const char *path, char *out, size_t size)
 	out[got > 0 ? strcspn(out, "\n") : 0] = 0;
 }
 
+long host_read_number(const char *path, long absent)
+{
+	char line[64] = "";
+
+	read_line(path, line, sizeof(line));
+	return line[0] ? strtol(line + strcspn(line, "-0123456789"), NULL, 10) : absent;
+}
+
+bool host_kernel_is_at_least(const char *version)
+{
+	struct utsname system;
+
+	return uname(&system) == 0 && strverscmp(system.release, version) >= 0;
+}
+
 void host_facts(struct netlink *nl, struct host_facts *ret)
 {
 	socklen_t size = sizeof(ret->netns_cookie);
@@ -429,11 +445,10 @@ bool host_has_ipv6(void)
 /* Returns the first digit of an IPv6 sysctl, or -1 if it does not exist. */
 static int read_setting(const char *link, const char *name)
 {
-	char path[96], digit[2];
+	char path[96];
 
 	snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/%s", link, name);
-	read_line(path, digit, sizeof(digit));
-	return digit[0] ? digit[0] - '0' : -1;
+	return (int)host_read_number(path, -1);
 }
 
 /* Finds a NIC whose default route comes from router advertisements. Switching forwarding on would

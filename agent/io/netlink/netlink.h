@@ -351,6 +351,7 @@ struct rtnl_link {
 	char name[IFNAME_LEN_MAX + 1]; /* for our links, the name that we gave them */
 	bool renamed;                  /* it has another name now */
 	char kind[IFNAME_LEN_MAX + 1]; /* "vxlan", "veth"; "" for hardware */
+	char qdisc[IFNAME_LEN_MAX + 1];
 	char alias[256];
 	bool has_inet;
 	uint32_t inet[IPV4_DEVCONF_ROUTE_LOCALNET + 1]; /* indexed by IPV4_DEVCONF_... */
@@ -622,6 +623,25 @@ int conntrack_offloaded(struct conntrack_flows *flows, struct err *err);
 void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 			 struct conntrack_user ret[static CONNTRACK_USERS]);
 
+/* One direction of a flow. Index 0 is its source. */
+struct conntrack_entry {
+	struct ip ips[2];
+	uint16_t ports[2];
+	uint8_t protocol;
+};
+
+struct conntrack_visitor {
+	void (*visit)(void *arg, const struct conntrack_entry *answer);
+	void *arg;
+};
+
+/* Visits each flow as its answers arrive. It reads the whole table, too. */
+int conntrack_each_answer(struct conntrack_visitor *visitor, struct err *err);
+/* Adds an established flow, from its client. It replaces any flow with these addresses and ports,
+ * and its TCP window is not checked. */
+void conntrack_put_entry(struct netlink_batch *batch, const struct conntrack_entry *entry,
+			 uint32_t timeout_s);
+
 /* ---- host.c */
 
 /*
@@ -664,6 +684,9 @@ struct host_facts {
 };
 
 void host_facts(struct netlink *nl, struct host_facts *ret);
+/* Returns the first number in the file's first line. */
+long host_read_number(const char *path, long absent);
+bool host_kernel_is_at_least(const char *version);
 
 /* The resources that this process uses. */
 struct host_usage {

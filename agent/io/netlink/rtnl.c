@@ -138,6 +138,7 @@ bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 	};
 	attr_copy(at[IFLA_ADDRESS], ret->mac.b, sizeof(ret->mac.b));
 	attr_text(at[IFLA_IFNAME], ret->name, sizeof(ret->name));
+	attr_text(at[IFLA_QDISC], ret->qdisc, sizeof(ret->qdisc));
 	attr_text(at[IFLA_IFALIAS], ret->alias, sizeof(ret->alias));
 	attr_text(info[IFLA_INFO_KIND], ret->kind, sizeof(ret->kind));
 	read_settings(at[IFLA_AF_SPEC], ret);

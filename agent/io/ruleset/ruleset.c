@@ -647,6 +647,11 @@ void nft_report_errors(const struct nft *nft, struct kernel_report *report)
 	report->table_reads = nft->reads;
 }
 
+bool nft_isolates(const struct nft *nft, const char *host_if)
+{
+	return !nft->filter.adopted || nft_filter_isolates(&nft->filter, host_if);
+}
+
 bool nft_has_narrowed(struct nft *nft)
 {
 	bool narrowed = nft->narrowed;

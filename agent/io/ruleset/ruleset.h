@@ -306,6 +306,8 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
 
 /* Returns true once after each change of the rules that may refuse an offloaded flow. */
 bool nft_has_narrowed(struct nft *nft);
+/* Returns true if a policy selects the pod, or if that is not known yet. */
+bool nft_isolates(const struct nft *nft, const char *host_if);
 
 /* Counts the packets that a policy has allowed or a chain has refused. The counter exists only
  * while a chain uses it. */

@@ -6,22 +6,14 @@
 
 #include <inttypes.h>
 #include <linux/netfilter/nf_tables.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/utsname.h>
 
 /* Linux 5.10 keeps a flow's first route for as long as the flow sends, even after the block has
  * moved to another node. Later kernels call dst_check(); 5.14 is the oldest of them that a
  * distribution has. */
 bool nft_offload_is_safe(void)
 {
-	struct utsname system = { 0 };
-	char *rest;
-	long major;
-
-	uname(&system);
-	major = strtol(system.release, &rest, 10);
-	return major > 5 || (major == 5 && *rest == '.' && strtol(rest + 1, NULL, 10) >= 14);
+	return host_kernel_is_at_least("5.14");
 }
 
 void nft_settings_fill(struct nft_settings *settings, const struct forward *forward)

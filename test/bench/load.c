@@ -3,8 +3,9 @@
  * Puts one kind of load on the path between two network namespaces, and prints how much got through
  * in a second: bytes, round trips, packets or connections. test/bench/dataplane calls it.
  *
- *   load KIND CLIENT_NETNS SERVER_NETNS SERVER_ADDRESS MILLISECONDS [cpu]
+ *   load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS [cpu]
  *
+ * ADDRESS is the server's, or that of a Service which leads there.
  * With "cpu" it is a second of the ends' CPU time, which other programs hardly disturb.
  * Each end is a process that is pinned to a CPU and counts in shared memory. The two ends of a
  * round trip share one CPU: waking another takes ten times as long as the path, in a virtual
@@ -24,12 +25,14 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 enum { ENDS_MAX = 8, CHUNK = 128 << 10, PACKET = 64, BURST = 64, WARM_UP_PARTS = 5, LIMIT_S = 30 };
+enum { POOL = 1000, POOL_ROUNDS = 3 };
 
 struct load {
 	int client_netns, server_netns;
@@ -39,6 +42,9 @@ struct load {
 	pid_t ends[ENDS_MAX];
 	int n_ends;
 	bool by_cpu;
+	int reader;        /* of datagrams */
+	int pool[2][POOL]; /* the clients' ends, and the servers' */
+	int least;         /* a run and its warm-up each last for more than this count */
 };
 
 typedef void (*end_work)(struct load *load, int fd);
@@ -65,13 +71,15 @@ static int open_socket(int type)
  * the client's namespace. */
 static int open_server(struct load *load, int type)
 {
-	socklen_t len = sizeof(load->server);
+	struct sockaddr_in any = { AF_INET };
+	socklen_t len = sizeof(any);
 	int fd;
 
 	must(setns(load->server_netns, CLONE_NEWNET), "setns");
 	fd = open_socket(type);
-	must(bind(fd, (struct sockaddr *)&load->server, len), "bind");
-	must(getsockname(fd, (struct sockaddr *)&load->server, &len), "getsockname");
+	must(bind(fd, (struct sockaddr *)&any, len), "bind");
+	must(getsockname(fd, (struct sockaddr *)&any, &len), "getsockname");
+	load->server.sin_port = any.sin_port;
 	if (type == SOCK_STREAM)
 		must(listen(fd, ENDS_MAX), "listen");
 	must(setns(load->client_netns, CLONE_NEWNET), "setns");
@@ -161,15 +169,40 @@ static void accept_and_answer(struct load *load, int listener)
 	close(fd);
 }
 
+/* The server closes first, so TIME_WAIT holds no port of the client. */
+static void connect_and_finish(struct load *load, int fd)
+{
+	fd = open_client(load, SOCK_STREAM);
+	ask_once(load, fd);
+	must(recv(fd, chunk, 1, 0), "recv");
+	close(fd);
+}
+
+static void accept_and_finish(struct load *load, int listener)
+{
+	int fd = (int)must(accept(listener, NULL, NULL), "accept");
+
+	answer_once(load, fd);
+	close(fd);
+}
+
+static void use_pool(struct load *load, int side)
+{
+	for (int i = 0; i < POOL; i++)
+		(side ? answer_once : ask_once)(load, load->pool[side][i]);
+}
+
 static void send_packets(struct load *load, int fd)
 {
 	struct iovec packet = { chunk, PACKET };
 	struct mmsghdr burst[BURST];
 
-	(void)load;
 	for (int i = 0; i < BURST; i++)
 		burst[i] = (struct mmsghdr){ .msg_hdr = { .msg_iov = &packet, .msg_iovlen = 1 } };
 	must(sendmmsg(fd, burst, BURST, 0), "sendmmsg");
+	if (load->sink < 0)
+		*load->done += (unsigned long long)must(
+			recvmmsg(load->reader, burst, BURST, MSG_WAITFORONE, NULL), "recvmmsg");
 }
 
 /* ---- the kinds */
@@ -193,15 +226,29 @@ static void start_round_trips(struct load *load)
 	start_end(load, answer_once, (int)must(accept(listener, NULL, NULL), "accept"), 0);
 }
 
-static void start_connections(struct load *load)
+static void start_pool(struct load *load)
 {
-	start_end(load, accept_and_answer, open_server(load, SOCK_STREAM), 0);
-	start_end(load, connect_and_ask, -1, 0);
+	int listener = open_server(load, SOCK_STREAM);
+
+	must(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ 3 * POOL, 3 * POOL }), "setrlimit");
+	for (int i = 0; i < POOL; i++) {
+		load->pool[0][i] = open_client(load, SOCK_STREAM);
+		load->pool[1][i] = (int)must(accept(listener, NULL, NULL), "accept");
+	}
+	load->least = POOL_ROUNDS * POOL;
+	for (int side = 0; side < 2; side++)
+		start_end(load, use_pool, side, 0);
 }
 
-/* The sink answers once, which makes the flow an established one. Then it reads no more, and its
- * socket counts what arrives as dropped. So the sender's CPU pays for the path and nothing else. */
-static void start_packets(struct load *load)
+static void start_connections(struct load *load, end_work server, end_work client)
+{
+	start_end(load, server, open_server(load, SOCK_STREAM), 0);
+	start_end(load, client, -1, 0);
+}
+
+/* The sink answers once, which makes the flow an established one. Unless it `reads`, its socket
+ * then counts what arrives as dropped, and the sender's CPU pays for the path alone. */
+static void start_packets(struct load *load, bool reads)
 {
 	struct sockaddr_in from;
 	socklen_t len = sizeof(from);
@@ -213,6 +260,9 @@ static void start_packets(struct load *load)
 	must(recvfrom(load->sink, chunk, 1, 0, (struct sockaddr *)&from, &len), "recvfrom");
 	must(sendto(load->sink, chunk, 1, 0, (struct sockaddr *)&from, len), "sendto");
 	must(recv(fd, chunk, 1, 0), "recv");
+	load->reader = load->sink;
+	if (reads)
+		load->sink = -1;
 	start_end(load, send_packets, fd, 0);
 }
 
@@ -225,9 +275,15 @@ static bool start_kind(struct load *load, const char *kind)
 	else if (strcmp(kind, "round_trips") == 0)
 		start_round_trips(load);
 	else if (strcmp(kind, "packets") == 0)
-		start_packets(load);
+		start_packets(load, false);
+	else if (strcmp(kind, "datagrams") == 0)
+		start_packets(load, true);
+	else if (strcmp(kind, "pooled_round_trips") == 0)
+		start_pool(load);
 	else if (strcmp(kind, "connections") == 0)
-		start_connections(load);
+		start_connections(load, accept_and_answer, connect_and_ask);
+	else if (strcmp(kind, "fin_connections") == 0)
+		start_connections(load, accept_and_finish, connect_and_finish);
 	return load->n_ends > 0;
 }
 
@@ -303,10 +359,12 @@ int main(int argc, char **argv)
 		fprintf(stderr, "load: the kind %s is unknown\n", argv[1]);
 		return 2;
 	}
-	first = sample_after(&load, us / WARM_UP_PARTS);
+	do
+		first = sample_after(&load, us / WARM_UP_PARTS);
+	while (first.done < load.least);
 	do /* on a busy machine the ends may not have had a CPU */
 		last = sample_after(&load, us);
-	while (last.done <= first.done);
+	while (last.done <= first.done + load.least);
 	if (!stop_ends(&load))
 		return 1;
 	printf("%.1f\n", (last.done - first.done) / (last.at_s - first.at_s));

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-dataplane time=60 needs=root
+# weft-test: name=bench-dataplane time=120 needs=root
 """test/bench/dataplane runs, and each load gets through each network."""
 
 import json
@@ -19,8 +19,8 @@ def run_bench(*options):
 
 
 def test():
-    _, rows = run_bench("--runs", "1", "--ms", "100")
-    check.must_equal(len(rows), 10, "rows")
+    _, rows = run_bench("--runs", "1", "--ms", "10")
+    check.must_equal(len(rows), 17, "rows")
 
 
 if __name__ == "__main__":

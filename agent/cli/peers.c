@@ -44,6 +44,8 @@ static void add_path(struct table *table, const Weft__Local__Peer *peer)
 					     peer->path == QUERY_PATH_REACHABLE,
 					     peer->path_since_ms),
 				    peer->direct ? ", direct" : "");
+	if (*peer->relay)
+		text = arena_printf(table->arena, "%s, via %s", text, peer->relay);
 	table_cell(table, "PATH", "%s", text)->colour =
 		colour_of(query_path_is_faulty(peer->path), peer->path == QUERY_PATH_SILENT);
 	table_cell(table, ">RTT", "%s",
@@ -88,7 +90,8 @@ static void print_peers(struct arena *arena, const Weft__Local__Status *status, 
 		add_path(&table, peer);
 		if (encrypts)
 			add_encryption(&table, peer);
-		table_cell(&table, "ADDRESS", "%s", *peer->underlay ? peer->underlay : "-");
+		table_cell(&table, "ADDRESS", "%s%s", *peer->underlay ? peer->underlay : "-",
+			   peer->behind_nat ? " (NAT)" : "");
 		if (verbose) {
 			table_cell(&table, "CONN", "%s", peer_conn_name(peer->connection));
 			table_cell(&table, "ENDPOINT", "%s",
@@ -143,7 +146,7 @@ const struct verb verb_peers = {
 		"just be away). RTT is the round trip from agent to agent, and LOSS the share of\n"
 		"recent probes that did not reach the peer. Above 30 nodes, only busy peers and\n"
 		"a changing sample have a PATH. \"direct\" means without the tunnel\n"
-		"(weftd --direct).\n"
+		"(weftd --direct), and \"via\" names the node that relays the packets.\n"
 		"\n"
 		"PAIR appears with encryption: \"encrypted\", \"changing\", \"plain\" (no\n"
 		"rule asks for it), \"fallback\" (in clear, as 'prefer' allows), \"exposed\"\n"

@@ -165,6 +165,7 @@ void conn_events_dispatch(struct core *core, const struct event *event)
 			dial_back_end(&core->member, conn, true);
 	} else if (event->type == EVENT_CONN_SECURED && conn->state == CONN_HANDSHAKE) {
 		conn->heard = core->node.out.now;
+		conn->local = event->conn.local;
 		if (keys_admit(&core->member, conn, event->conn.key_id))
 			hello_secured(&core->member, conn, &core->replica.trust.term_pk);
 	}

@@ -13,12 +13,14 @@ static void on_record_changed(struct core *core, const struct uid *uid,
 	direct_follow_record(&core->route, uid, body);
 	pairs_follow(&core->route, uid, body);
 	paths_resume(&core->route, uid, body);
+	relays_follow_record(&core->route, uid, body);
 	route_member_changed(&core->route, uid);
 	slices_member_changed(&core->policy, uid);
 }
 
 static void on_record_removed(struct core *core, const struct uid *uid)
 {
+	relays_follow_record(&core->route, uid, &(struct member_body){ 0 });
 	route_member_changed(&core->route, uid);
 }
 
@@ -32,6 +34,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->wg = transports_own_part(&core->route.transports);
 	body->n_faults = core->route.paths.n_announced;
 	body->faults = core->route.paths.announced;
+	body->relays = relays_own_entries(&core->route);
 }
 
 static void on_send_ledger(struct core *core, struct conn *conn)

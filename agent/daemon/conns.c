@@ -99,6 +99,8 @@ static void conn_event(struct agent *agent, const struct agent_conn *conn, enum 
 	event.conn.conn = conn->id;
 	event.conn.from = conn->remote;
 	event.conn.key_id = conn->wire.key_id;
+	if (type == EVENT_CONN_SECURED)
+		event.conn.local = tcp_local_ip(conn->tcp);
 	agent_event(agent, &event);
 }
 

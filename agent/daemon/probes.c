@@ -6,19 +6,23 @@
 #include "io/netlink/netlink.h"
 #include "io/os/tcp_probe.h"
 #include "io/os/udp.h"
+#include "io/ruleset/ruleset.h"
 #include "wire/peer/peer.h"
 
 AGENT_PART(probes, agent_probes);
 
 /* A large conntrack table is dumped less often, but before the core forgets the last result. */
 enum { PAUSE_PER_DUMP = 30, PAUSE_MAX_MS = 25000 };
+enum { NEW_FLOWS_MS = 1000 };
 
 struct agent_probes {
-	struct udp udp; /* open if config.probe_port is set */
+	struct udp udp;  /* open if config.probe_port is set */
+	struct udp udp6; /* for direct echoes on an IPv6 underlay; open if `six` is set */
 	struct tcp_probes tcp;
 	bool has_tcp;
 	struct conntrack_traffic traffic;
 	struct instant dumped_at, may_dump_at;
+	struct loop_timer new_flows;
 };
 
 /* The core's clock has milliseconds, which is too coarse for a round trip. This stamp may wrap,
@@ -57,18 +61,35 @@ static bool connect_tcp(struct agent *agent, struct datagram *datagram)
 static void on_datagram(void *arg, const struct udp_datagram *received)
 {
 	struct agent *agent = arg;
+	struct ip from = endpoint_ip(&received->remote);
 	struct datagram datagram;
 
 	if (agent->end != AGENT_RUNNING ||
 	    !datagram_decode(received->head, received->len, &datagram))
 		return;
-	datagram.from_ip = received->from_ip;
-	datagram.to_ip = received->to_ip;
+	datagram.from_ip = ip_to4(&from);
+	datagram.to_ip = ip_to4(&received->local);
+	if (from.len == 16 || ip_eq(&received->local, &agent->underlay.ip))
+		datagram.underlay = received->remote;
 	datagram.came_by = kernel_transport_of(agent->kernel, received->ifindex);
 	datagram.rtt_us = stamp_now_us() - datagram.stamp_us;
 	datagram.tcp_passed = datagram.type == DATAGRAM_TCP_READY &&
 			      has_tcp_passed(agent, &datagram);
 	agent_event(agent, &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
+}
+
+static void report_new_flows(void *arg)
+{
+	struct agent *agent = arg;
+	struct bitmap blocks = { 0 };
+
+	if (agent->end != AGENT_RUNNING)
+		return;
+	nft_read_new_flows(kernel_nft(agent->kernel), &blocks);
+	if (bitmap_any(&blocks))
+		agent_event(agent, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
+	bitmap_done(&blocks);
+	loop_timer_start(&self(agent)->new_flows, NEW_FLOWS_MS);
 }
 
 void agent_probes_init(struct agent *agent)
@@ -78,6 +99,7 @@ void agent_probes_init(struct agent *agent)
 					 .received = on_datagram,
 					 .arg = agent };
 	agent->config.probes_loss = agent->config.probes_tcp = true;
+	loop_timer_init(&agent->loop, &self(agent)->new_flows, report_new_flows, agent);
 }
 
 int agent_probes_open_udp(struct agent *agent, struct err *err)
@@ -103,6 +125,8 @@ void agent_probes_close(struct agent *agent)
 {
 	if (agent->config.probe_port)
 		udp_close(&self(agent)->udp);
+	if (self(agent) && self(agent)->udp6.six)
+		udp_close(&self(agent)->udp6);
 	if (self(agent) && self(agent)->has_tcp)
 		tcp_probes_close(&self(agent)->tcp);
 }
@@ -116,14 +140,44 @@ static uint32_t find_device(const struct agent *agent, enum datagram_via via)
 									 : TRANSPORT_TUNNEL);
 }
 
+static void open_udp6(struct agent *agent)
+{
+	struct udp *udp = &self(agent)->udp6;
+
+	*udp = (struct udp){
+		.port = agent->config.probe_port, .six = true, .received = on_datagram, .arg = agent
+	};
+	udp->six = udp_open(udp, &agent->loop, agent->config.nonce, &(struct err){ 0 }) == 0;
+}
+
+static void send_on_underlay(struct agent *agent, const struct datagram *echo)
+{
+	struct udp *udp = self(agent)->udp6.six && echo->underlay.ip_len == 16 ? &self(agent)->udp6
+									       : &self(agent)->udp;
+	struct udp_datagram sent = { agent->underlay.ip, echo->underlay };
+	uint8_t room[DATAGRAM_WRAPPED_LEN];
+
+	sent.head = mac_is_zero(&echo->vxlan_to)
+			    ? (struct bytes){ room, datagram_encode(echo, room) }
+			    : datagram_wrap(echo, &agent->config, room);
+	udp_send(udp, &sent);
+}
+
 void agent_datagram(struct agent *agent, const struct datagram *datagram)
 {
 	struct datagram stamped = *datagram;
 	uint8_t head[DATAGRAM_HEAD_LEN];
-	struct udp_datagram sent = { .from_ip = datagram->from_ip,
-				     .to_ip = datagram->to_ip,
+	struct udp_datagram sent = { .local = ip_from4(datagram->from_ip),
+				     .remote = endpoint_at(ip_from4(datagram->to_ip),
+							   agent->config.probe_port),
 				     .head = { head, sizeof(head) } };
 
+	if (agent->underlay.ip.len == 16 && !self(agent)->udp6.six)
+		open_udp6(agent);
+	if (datagram->underlay.ip_len) {
+		send_on_underlay(agent, datagram);
+		return;
+	}
 	if (datagram->leaves_by != VIA_ROUTE) {
 		sent.ifindex = find_device(agent, datagram->leaves_by);
 		if (sent.ifindex == 0)
@@ -131,7 +185,7 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 	}
 	if (datagram->type == DATAGRAM_PROBE)
 		stamped.stamp_us = stamp_now_us();
-	if (datagram->type >= DATAGRAM_TCP_ASK &&
+	if ((datagram->type == DATAGRAM_TCP_ASK || datagram->type == DATAGRAM_TCP_READY) &&
 	    !(self(agent)->has_tcp && connect_tcp(agent, &stamped)))
 		return;
 	sent.len = datagram_encode(&stamped, head);
@@ -166,6 +220,8 @@ void agent_find_traffic(struct agent *agent, struct prefix range)
 {
 	struct agent_probes *probes = self(agent);
 
+	if (agent->config.uses_relays)
+		loop_timer_start_if_idle(&probes->new_flows, NEW_FLOWS_MS);
 	if (!instant_reached(loop_now(), probes->may_dump_at))
 		return;
 	probes->dumped_at = loop_now();

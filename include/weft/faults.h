@@ -262,7 +262,10 @@ enum fault_level {
 	  "an intruder in it could do more harm", \
 	  "start it with the capabilities of Weft's own unit or manifest, with seccomp") \
 	X(FAULT_NAMES, "names", IS_WARNING, "{node} does not serve the names of pods", \
-	  "names in .weft are missing or old there", "start dnsmasq, or make room in /run")
+	  "names in .weft are missing or old there", "start dnsmasq, or make room in /run") \
+	X(FAULT_RELAYED, "relayed", IS_WARNING, "{node} reaches {peer} through a relay", \
+	  "pods work, but their packets take a longer path", \
+	  "repair the link or route, or allow UDP {udp} {detail}")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

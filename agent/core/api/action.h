@@ -184,9 +184,16 @@ struct want_nexthop {
 	bool sealed;              /* no unencrypted packet may go to it, or come from it */
 	bool standby;             /* keep extra routes into the tunnel, for probes */
 	bool keepalive;           /* one of the two is behind NAT */
+	struct want_via via;
 	/* A nexthop without `dst` keeps the entries that the kernel has for its runs. */
 	struct want_wg_peer wg[WG_DEVICES];
 };
+
+/* The address to which the tunnel sends this peer's packets. */
+static inline struct ip nexthop_vtep(const struct want_nexthop *nexthop)
+{
+	return nexthop->via.relayed && nexthop->via.relay.len ? nexthop->via.relay : nexthop->dst;
+}
 
 /* Peers may share an underlay address. It is DST_SEALED if all of them are sealed. */
 enum dst_use { DST_UNUSED, DST_PLAIN, DST_SEALED };
@@ -281,6 +288,7 @@ struct forward {
 	/* Each pod whose host veth exists gets a route, a neighbour, sysctls and a source check. */
 	const struct want_pod *pods;
 	struct want_nexthops nexthops;
+	struct want_relays relays;
 	size_t n_changes; /* since the last ACTION_FORWARD */
 	const struct nexthop_change *changes;
 	bool too_many; /* the changes are not listed: any nexthop may have changed */

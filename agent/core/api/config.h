@@ -39,6 +39,7 @@ struct config {
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool lock_table;   /* keep other programs out of our nftables table once it has policies */
 	bool fast_path;
+	bool uses_relays, is_relay;
 	enum encrypt_rule encrypt;
 	uint16_t wg_ports[WG_DEVICES]; /* UDP */
 	size_t n_trusted;

@@ -288,6 +288,7 @@ struct kernel_report {
 	uint32_t repaired[DRIFT_KINDS];
 	enum fast_path fast_path;
 	uint64_t dropped[DROP_REASONS];  /* packets */
+	uint64_t relayed_bytes;          /* for other nodes */
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	enum fault_code cause;           /* of that failure */
 	struct hint conflict;            /* its parts, if that is FAULT_ROUTE_CONFLICT */
@@ -350,6 +351,7 @@ struct event {
 		struct {
 			uint32_t conn;
 			struct endpoint from; /* ACCEPTED: the other side's address */
+			struct ip local;      /* SECURED: our own address on it; or none */
 			const struct message *message;
 			const char *reason;        /* CLOSED: one clause, never NULL */
 			enum conn_fault fault;     /* CLOSED */

@@ -10,6 +10,7 @@
 #include "core/api/capture_message.h"
 #include "core/api/k8s_objects.h"
 #include "core/api/query_message.h"
+#include "core/api/relay.h"
 #include "core/api/transport.h"
 #include "core/api/types.h"
 
@@ -46,7 +47,8 @@ struct hello {
 	uint64_t incarnation;
 	uint64_t nonce;
 	struct endpoint listen; /* where others can dial the sender */
-	uint16_t tunnel_port;   /* 0: it does not say */
+	struct ip seen;       /* the receiver's address on this connection, as the sender sees it */
+	uint16_t tunnel_port; /* 0: it does not say */
 	struct prefix range;
 	uint8_t block_len;
 	enum conn_want want;
@@ -116,7 +118,8 @@ struct trial_message {
 	uint64_t ends;  /* a hash of both processes and node addresses, as the asker knows them */
 };
 
-enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
+enum { DATAGRAM_SIZE_MIN = 72 };                    /* with the headers of IPv4 and UDP */
+enum { DATAGRAM_UDP_LEN = DATAGRAM_SIZE_MIN - 20 }; /* no packet of WireGuard has this length */
 
 /* The protocol's numbers. An answer repeats the token, the size and the stamp of its question. */
 enum datagram_type {
@@ -126,6 +129,8 @@ enum datagram_type {
 	DATAGRAM_REPORT,  /* of the `size` beacons before number `stamp`, `lost` did not arrive */
 	DATAGRAM_TCP_ASK, /* connect to my port `size`; stamp: the number of the connection */
 	DATAGRAM_TCP_READY,
+	DATAGRAM_ECHO, /* stamp: the number of its tick */
+	DATAGRAM_ECHO_REPLY,
 };
 
 /* VIA_ROUTE follows the routes of pod traffic. The other values choose a device. The numbers are
@@ -146,9 +151,15 @@ struct datagram {
 	uint16_t size;     /* of the probe's IP packet; its answer repeats this, and is small */
 	uint32_t stamp_us; /* the prober's clock, set by its agent; an answer repeats it */
 	uint32_t rtt_us;   /* of a received answer */
-	uint16_t lost;
-	uint8_t repeats; /* it stands for so many more of the same; not sent */
-	bool tcp_passed; /* set by the daemon in a received TCP_READY */
+	union {
+		uint16_t lost;
+		uint16_t echo; /* enum echo_path */
+	};
+	/* An echo that bypasses our routes goes to this endpoint, or came from it; else none. */
+	struct endpoint underlay;
+	struct mac vxlan_to; /* the daemon wraps it in VXLAN for this MAC; zero: it does not */
+	uint8_t repeats;     /* it stands for so many more of the same; not sent */
+	bool tcp_passed;     /* set by the daemon in a received TCP_READY */
 };
 
 /* All nodes derive the probe port in this way. The port in between is for WireGuard (decisions.md
@@ -205,6 +216,9 @@ struct member_body {
 	bool answers_probes;
 	bool no_pods_yet; /* a block of this node that has no slice is empty */
 	bool reads_etcd;  /* etcd has answered this process */
+	bool uses_relays, is_relay, behind_nat;
+	struct endpoint outer; /* of its WireGuard, on the far side of a NAT; or none */
+	struct bytes relays;   /* for relay_entry_read(); borrowed like `faults` */
 	struct member_wg wg;
 	struct facts facts;
 	size_t n_faults;

@@ -58,6 +58,10 @@ struct metric {
 	  "Changes that the kernel refused in the last check.") \
 	X(METRIC_REPAIRS, "weft_repairs_total", "counter", \
 	  "Kernel objects that another program changed, and the agent restored.", { "object" }) \
+	X(METRIC_RELAYED_BYTES, "weft_relayed_bytes_total", "counter", \
+	  "Bytes that this node carried as a relay for other nodes.") \
+	X(METRIC_RELAYED_PEERS, "weft_relayed_peers", "gauge", \
+	  "Peers that this node reaches through a relay.", { "cause" }) \
 	X(METRIC_DROPPED_PACKETS, "weft_dropped_packets_total", "counter", \
 	  "Packets that this node dropped.", { "reason" }) \
 	X(METRIC_TUNNEL_BYTES, "weft_tunnel_bytes_total", "counter", "Bytes through the tunnel.", \

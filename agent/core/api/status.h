@@ -28,6 +28,8 @@ struct status_peer {
 	struct ip vtep_ip;
 	uint32_t node_ip, mtu, n_blocks;
 	bool ipv6, direct;
+	bool behind_nat;
+	const char *relay; /* through which our packets reach it; or NULL */
 	uint64_t epoch;
 	struct mac vtep_mac;
 	uint64_t since_ms, incarnation;

@@ -29,6 +29,7 @@ void gossip_body(const struct member_ctx *ctx, const struct member *member, stru
 	gossip_whole_body(ctx, member, &arena, ret);
 	ret->n_faults = 0;
 	ret->faults = NULL;
+	ret->relays = (struct bytes){ 0 };
 }
 
 uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)
@@ -108,6 +109,10 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret)
 		.facts = ctx->settings->facts,
 		.answers_probes = ctx->settings->probe_port != 0,
 		.reads_etcd = ctx->settings->etcd && ctx->node->k8s.head_read,
+		.uses_relays = ctx->settings->uses_relays,
+		.is_relay = ctx->settings->is_relay,
+		.behind_nat = node_is_behind_nat(ctx->node),
+		.outer = ctx->node->outer,
 	};
 	ctx->hooks->complete_record(ctx->top, ret);
 }

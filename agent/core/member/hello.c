@@ -25,6 +25,7 @@ void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_
 	hello->incarnation = ctx->gossip.incarnation;
 	hello->nonce = ctx->settings->nonce;
 	hello->listen = node_listen(ctx->node);
+	hello->seen = endpoint_ip(&conn->remote);
 	hello->tunnel_port = ctx->settings->vxlan_port;
 	hello->range = ctx->settings->range;
 	hello->block_len = ctx->settings->block_len;
@@ -326,6 +327,36 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 	return true;
 }
 
+/* A node behind NAT demands encryption of all its pairs, so it believes only the leader and its
+ * --peer. A node in the same home sees no NAT, so that counts only after our address has
+ * changed. */
+static void notice_nat(struct member_ctx *ctx, struct conn *conn, struct ip seen)
+{
+	struct node_ctx *node = ctx->node;
+	struct ip outer = endpoint_ip(&node->outer);
+	bool differs = !ip_eq(&seen, &conn->local), was = node_is_behind_nat(node);
+
+	if (seen.len != 4 || !ip_is_host(&seen) || !ip_eq(&conn->local, &node->underlay.ip))
+		return;
+	conn->translated = differs && conn->dialled;
+	if (differs && !ip_eq(&seen, &outer) && !node->underlay.advertised.len) {
+		node->outer = endpoint_at(seen, ctx->settings->wg_ports[0]);
+		gossip_self_changed(ctx);
+	}
+	if (!conn->dialled ||
+	    !GUARD(nat_from_trusted, ledger_is_leader(ctx->view, &conn->uid) ||
+					     dial_target(&ctx->dial, &conn->remote)->configured))
+		return;
+	if (differs || node->nat_seen_at != ip_to4(&conn->local))
+		node->nat_seen_at = differs ? ip_to4(&conn->local) : 0;
+	if (was == node_is_behind_nat(node))
+		return;
+	gossip_self_changed(ctx);
+	out_event(ctx->out, TRACE_INFO, "%s sees this node at %s -> %s", conn->name,
+		  text_ip(TEXT_BUF(IP), seen.b, seen.len),
+		  was ? "no longer behind NAT" : "behind NAT, so all its packets are encrypted");
+}
+
 bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
 	struct ip from = endpoint_ip(&conn->remote);
@@ -334,6 +365,7 @@ bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello 
 		ctx->conns.wrong_key = (struct wrong_key){ 0 };
 	conn->greeted = true;
 	dial_greeted(ctx, conn, hello);
+	notice_nat(ctx, conn, hello->seen);
 	if (!keep_if_meant(ctx, conn) || !keep_one(ctx, conn))
 		return false;
 	conn_move(conn, CONN_UP, ctx->out->now);

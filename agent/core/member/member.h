@@ -166,6 +166,8 @@ struct conn {
 	bool placed;         /* a PING came: the other side has a place for this connection */
 	enum conn_want want; /* how much the side that dialled needs this connection */
 	struct endpoint remote;
+	struct ip local;
+	bool translated; /* we have dialled, and the peer sees another address than `local` */
 	struct endpoint listens;  /* where the other side can be dialled, once greeted */
 	struct endpoint declares; /* the same as its HELLO says; NAT makes a difference */
 	uint32_t dialled_for; /* the connection that has asked for this test of its port; or 0 */
@@ -321,7 +323,8 @@ struct member {
 	uint16_t mtu; /* of the body, like the addresses; gossip_body() has the rest */
 	uint16_t raw_len, control_port;
 	uint8_t control_ip_len, vtep_at, vtep_len;
-	bool ipv6 : 1, has_faults : 1;
+	bool ipv6 : 1, has_faults : 1, has_relays : 1;
+	bool uses_relays : 1, is_relay : 1, behind_nat : 1;
 	uint8_t unreachable_from_all : 2; /* enum unreachable: the fault whose peer is zero */
 	/* The control address, and the tunnel's at `vtep_at`: 0 if they are the same. Then, for
 	 * each 8 bytes of the body, a mask and those that differ. */

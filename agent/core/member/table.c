@@ -196,6 +196,10 @@ uint32_t members_put(struct members *members, const struct member_update *update
 		.vtep_at = vtep_at,
 		.vtep_len = vtep.len,
 		.ipv6 = update->body.ipv6,
+		.has_relays = update->body.relays.len > 0,
+		.uses_relays = update->body.uses_relays,
+		.is_relay = update->body.is_relay,
+		.behind_nat = update->body.behind_nat,
 		.raw_len = (uint16_t)update->raw.len,
 	};
 	memcpy(member->packed, control->ip, control->ip_len);

@@ -118,6 +118,9 @@ struct node_ctx {
 	uint8_t underlay_len; /* of its address, or of its last one: the tunnel's family */
 	uint32_t last_mtu; /* the tunnel's, also while there is no underlay; 0: there never was */
 
+	uint32_t nat_seen_at;  /* our own address when a NAT was noticed; 0: there is none */
+	struct endpoint outer; /* as in struct member_body */
+
 	struct k8s k8s;
 
 	struct ledger view;  /* our current copy of the ledger */
@@ -146,6 +149,8 @@ bool node_update_floor(struct node_ctx *ctx);
 /* What removes Weft from this node, for a hint. */
 const char *node_reset_name(const struct node_ctx *ctx);
 bool node_in_cluster(const struct node_ctx *ctx);
+/* With --advertise the operator has taken care of the NAT, and this is false. */
+bool node_is_behind_nat(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */
 struct ip node_underlay_ip(const struct node_ctx *ctx);

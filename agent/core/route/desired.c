@@ -22,8 +22,9 @@ uint16_t route_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 
 	if (!member || member->mtu == 0)
 		return learnt;
-	announced = (uint16_t)node_transport_mtu(member->mtu, member->vtep_len,
-						 transports_transport_to(ctx, uid));
+	announced = (uint16_t)relay_mtu(ctx, uid,
+					node_transport_mtu(member->mtu, member->vtep_len,
+							   transports_transport_to(ctx, uid)));
 	if (announced < PATH_MTU_MIN)
 		announced = PATH_MTU_MIN;
 	return learnt != 0 && learnt < announced ? learnt : announced;
@@ -39,11 +40,14 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 	struct nexthop_transport transport =
 		pair_nexthop(transports_find(&ctx->transports, &row->uid));
 
-	/* An FDB entry with our own address would be a forwarding loop. */
-	if (ip_eq(&dst, &ctx->node->underlay.ip))
+	/* An FDB entry with our own address would be a forwarding loop. Two homes may have the same
+	 * private address, but their pair uses no FDB. */
+	if (ip_eq(&dst, &ctx->node->underlay.ip) &&
+	    !(transport.sealed && nat_separates(ctx, &row->uid)))
 		dst = (struct ip){ 0 };
 	if (transport.sealed)
 		direct = NULL;
+	transport.via = relay_via(ctx, &row->uid);
 	nexthops->dst_len = ctx->node->underlay_len;
 	nexthops_set_peer(nexthops, &row->uid, reachable ? dst : (struct ip){ 0 });
 	/* A node that joins again is new: it has no readable route that would have to move. */
@@ -239,8 +243,9 @@ static void want_wireguard(struct route_ctx *ctx, struct forward *forward)
 	const struct underlay *underlay = &ctx->node->underlay;
 
 	/* The side behind NAT keeps its mapping alive. */
-	ctx->forwarding.nexthops.keepalive = underlay->advertised.len > 0 &&
-					     !ip_eq(&underlay->advertised, &underlay->ip);
+	ctx->forwarding.nexthops.keepalive =
+		ctx->relays.behind_nat ||
+		(underlay->advertised.len > 0 && !ip_eq(&underlay->advertised, &underlay->ip));
 	for (size_t i = 0; i < WG_DEVICES; i++) {
 		const struct transport_device *device = &ctx->transports.devices[i];
 		struct want_wg_device *want = &forward->wg[i];
@@ -336,6 +341,7 @@ void route_emit(struct route_ctx *ctx)
 	want_tunnel(ctx, forward);
 	want_wireguard(ctx, forward);
 	want_unreachable(ctx, forward);
+	relays_export(ctx, &forward->relays);
 	nexthops_export(&forwarding->nexthops, forward);
 	if (!forward->peers_only)
 		add_pods(ctx, forward);

@@ -127,6 +127,17 @@ static void end_round(struct route_ctx *ctx, struct direct_peer *peer)
 		move_peer(ctx, peer);
 }
 
+void direct_doubt(struct route_ctx *ctx, const struct uid *uid)
+{
+	struct direct_peer *peer = direct_find(&ctx->direct, uid);
+
+	if (!peer || !peer->on)
+		return;
+	peer->n_against = DIRECT_ROUNDS - 1;
+	peer->in_round = false;
+	peer->due = ctx->direct.due = ctx->out->now;
+}
+
 void direct_run(struct route_ctx *ctx)
 {
 	struct direct *direct = &ctx->direct;

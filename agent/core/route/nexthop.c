@@ -113,6 +113,7 @@ static bool describe_nexthop(const struct nexthops *nexthops, const struct nexth
 	ret->transport = transport->transport;
 	ret->sealed = transport->sealed;
 	ret->standby = transport->standby;
+	ret->via = transport->via;
 	ret->keepalive = nexthops->keepalive;
 	memcpy(ret->wg, transport->wg, sizeof(ret->wg));
 	return true;
@@ -394,6 +395,8 @@ void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struc
 bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nexthop_transport *b)
 {
 	return a->transport == b->transport && a->sealed == b->sealed && a->standby == b->standby &&
+	       a->via.relayed == b->via.relayed && a->via.roams == b->via.roams &&
+	       ip_eq(&a->via.relay, &b->via.relay) && endpoint_eq(&a->via.wg, &b->via.wg) &&
 	       memcmp(a->wg, b->wg, sizeof(a->wg)) == 0;
 }
 

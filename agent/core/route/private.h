@@ -55,12 +55,17 @@ enum {
 	DIRECT_CLOSING_MS = 30000,
 };
 
+/* The tunnel to this peer was broken, so one failed round is enough to end a direct route. */
+void direct_doubt(struct route_ctx *ctx, const struct uid *uid);
+
 /* ---- probe.c */
 
 /* Returns the measured path MTU, but at least PATH_MTU_MIN. Returns 0 if no limit was found. */
 uint16_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid);
 struct path *paths_add(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms);
 void paths_beacon(struct route_ctx *ctx, const struct datagram *beacon);
+/* The packets take another path now, so what was measured is void. */
+void paths_rerouted(struct route_ctx *ctx, const struct uid *uid);
 
 /* ---- probe_packet.c */
 
@@ -121,6 +126,102 @@ enum {
 /* Call this after a path was measured, or with NULL after one was removed. */
 void path_faults_measured(struct route_ctx *ctx, struct path *path);
 void path_faults_run(struct route_ctx *ctx);
+
+/* ---- relay.c */
+
+struct relay_pair {
+	struct uid uid;
+	uint16_t block;      /* names the peer */
+	uint16_t relay;      /* in our record; or RELAY_NONE */
+	bool direct_is_good; /* our packets need the relay no more */
+	bool lossy;          /* as in struct relay_entry */
+	bool proven;         /* an echo has passed this relay */
+	uint8_t n_failed;    /* relays in a row that were never proven */
+	struct want_via via; /* zeroed until both records agree */
+	struct instant moved_at;
+
+	struct relay_entry theirs;   /* in the peer's record */
+	uint64_t nonce;              /* of the process that has signed it */
+	struct instant theirs_until; /* a later process must repeat it by then */
+
+	/* Bit 0 of a history is set if the echo of the last tick was answered. */
+	uint32_t tick, route, direct, indirect;
+	uint8_t lag;     /* the ticks that a reply takes */
+	uint32_t streak; /* direct replies in a row */
+	uint16_t hold;   /* the streak that ends the use of the relay */
+	uint16_t candidate;
+	uint32_t asked;          /* a bit for each tick since it was chosen */
+	uint32_t cursor;         /* of the search among the members */
+	struct endpoint seen_at; /* the source of the peer's last direct echo */
+	struct instant heard_at; /* the last reply on the route */
+	struct instant hurried_at, due;
+};
+
+struct relays {
+	size_t n, cap;
+	struct relay_pair *pairs; /* owned; in order of uid */
+	struct instant due;
+	bool changed;            /* the kernel may need an update */
+	bool known, notes_flows; /* as in struct want_relays */
+
+	size_t n_carried, cap_carried;
+	struct carried_pair {
+		struct uid uid; /* whose record asks for it */
+		uint16_t blocks[2];
+	} * carried; /* owned */
+
+	bool behind_nat; /* as the nexthops have it */
+	struct instant observe_at;
+};
+
+/* Returns NULL if the pair has no entry. The pointer is valid until the table changes. */
+struct relay_pair *relays_find(const struct relays *relays, const struct uid *uid);
+/* Begins to compare the paths to this peer. Returns NULL if the table is full. */
+struct relay_pair *relay_doubt(struct route_ctx *ctx, const struct uid *uid);
+bool relay_is_controlling(const struct route_ctx *ctx, const struct uid *peer);
+bool relay_is_silent(const struct route_ctx *ctx, const struct relay_pair *pair);
+bool relay_is_direct(const struct route_ctx *ctx, const struct uid *peer);
+/* Whether the owner of this block may relay to the peer. We must reach it directly, and a pair in
+ * clear cannot use a node to which we must encrypt. */
+bool relay_fits(const struct route_ctx *ctx, const struct uid *peer, uint16_t block);
+struct want_via relay_via(const struct route_ctx *ctx, const struct uid *uid);
+/* Returns what is left of this MTU if the pair has WireGuard inside another tunnel. */
+uint32_t relay_mtu(const struct route_ctx *ctx, const struct uid *uid, uint32_t mtu);
+void relays_export(struct route_ctx *ctx, struct want_relays *ret);
+
+/* ---- relay_carry.c */
+
+void carried_follow_record(struct route_ctx *ctx, const struct uid *uid,
+			   const struct member_body *body);
+void carried_export(const struct route_ctx *ctx, struct want_relays *ret);
+
+/* ---- relay_echo.c */
+
+uint16_t relay_block_of(const struct route_ctx *ctx, uint32_t node_ip);
+uint32_t relay_address_of(const struct route_ctx *ctx, uint16_t block);
+bool relay_is_own_block(const struct route_ctx *ctx, uint16_t block);
+
+uint64_t echo_token(const struct route_ctx *ctx, const struct uid *peer, enum echo_path path);
+void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
+	       bool searches);
+/* Whether this node sends heartbeats to the peer. */
+bool echo_watches(const struct route_ctx *ctx, const struct member *peer);
+void echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
+/* Any answer of the peer makes the next heartbeat needless. */
+void echo_path_works(struct route_ctx *ctx, struct path *path);
+void echo_datagram(struct route_ctx *ctx, const struct path_ends *from,
+		   const struct datagram *datagram);
+
+/* ---- nat.c */
+
+/* Returns where the peer's WireGuard is reached without a relay, as far as we know. */
+struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *peer);
+bool nat_needs_relay(const struct route_ctx *ctx, const struct uid *peer);
+void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *ends,
+			       struct endpoint seen_at, struct datagram echo);
+void nat_endpoint_answered(struct route_ctx *ctx, const struct uid *peer, struct endpoint at);
+void nat_observed(struct route_ctx *ctx, struct endpoint outer);
+void nat_run(struct route_ctx *ctx);
 
 /* ---- wg.c */
 
@@ -197,6 +298,7 @@ struct route_ctx {
 
 	struct paths paths;
 	struct direct direct;
+	struct relays relays;
 	struct transports transports;
 	struct forwarding forwarding;
 };

@@ -315,9 +315,10 @@ static bool path_answers(const struct path *path)
 
 static struct instant path_deadline(const struct path *path)
 {
-	return path_answers(path)
-		       ? instant_min(path->due, instant_min(path->loss.due, path->tcp.due))
-		       : path->due;
+	struct instant at = instant_min(path->due, path->echo_at);
+
+	return path_answers(path) ? instant_min(at, instant_min(path->loss.due, path->tcp.due))
+				  : at;
 }
 
 /* Handles the path's timers. Returns false if the peer cannot be probed any more. */
@@ -327,6 +328,9 @@ static bool advance_path(struct route_ctx *ctx, struct path *path)
 
 	if (!path_ends_find(ctx, &path->uid, &ends))
 		return false;
+	if (instant_is_never(path->echo_at) ? echo_watches(ctx, ends.member)
+					    : instant_reached(ctx->out->now, path->echo_at))
+		echo_heartbeat(ctx, path, &ends);
 	if (path_answers(path) && instant_reached(ctx->out->now, path->loss.due))
 		path_loss_send(ctx, path, &ends);
 	if (path_answers(path) && instant_reached(ctx->out->now, path->tcp.due))
@@ -402,6 +406,8 @@ void paths_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks)
 			continue;
 		path = add_path(ctx, &ctx->view->blocks[block].owner, &n_added);
 		if (path) {
+			if (!path->busy && instant_is_never(path->echo_at))
+				path->echo_at = ctx->paths.due = ctx->out->now;
 			path->busy = true;
 			path->sampled_until = instant_add_ms(ctx->out->now, PATH_SAMPLED_MS);
 		}
@@ -432,6 +438,18 @@ bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 		path->tcp.due = ctx->out->now;
 	paths->due = instant_min(paths->due, path_deadline(path));
 	return true;
+}
+
+void paths_rerouted(struct route_ctx *ctx, const struct uid *uid)
+{
+	struct path *path = paths_find(&ctx->paths, uid);
+
+	if (!path)
+		return;
+	path->loss = (struct path_loss){ .due = path->loss.due };
+	path->n_lost = path->n_odd = 0;
+	path->in_round = false;
+	path->due = ctx->paths.due = ctx->out->now;
 }
 
 static void review_paths(struct route_ctx *ctx)
@@ -513,6 +531,8 @@ void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 	struct path *path = paths_find(&ctx->paths, &datagram->sender);
 	struct datagram answer = *datagram;
 
+	if (path && (datagram->type == DATAGRAM_ANSWER || datagram->type == DATAGRAM_REPORT))
+		echo_path_works(ctx, path);
 	if (datagram->type == DATAGRAM_PROBE) {
 		answer.type = DATAGRAM_ANSWER;
 		path_ends_send(ctx, ends, answer);
@@ -569,6 +589,7 @@ struct path *paths_add(struct route_ctx *ctx, const struct uid *uid, int64_t wai
 		.since = ctx->out->now,
 		.sampled_until = instant_add_ms(ctx->out->now, PATH_SAMPLED_MS),
 		.due = due,
+		.echo_at = never,
 		.second = (uint8_t)(paths->n / PATHS_PER_SECOND % (PATH_PERIOD_MS / 1000)),
 		.loss.due = ctx->settings->probes_loss
 				    ? instant_add_ms(due, spread_ms % PATH_TRAIN_MS)

@@ -14,6 +14,7 @@ static uint16_t full_size(const struct route_ctx *ctx, const struct member *peer
 	/* WireGuard pads to a multiple of 16, up to the MTU of the sender's device. */
 	if (transport_is_wg(transport) && peer->mtu != ctx->node->underlay.mtu)
 		size -= size % 16;
+	size = relay_mtu(ctx, &peer->uid, size);
 	return size > DATAGRAM_SIZE_MIN ? (uint16_t)size : DATAGRAM_SIZE_MIN;
 }
 
@@ -73,18 +74,25 @@ void path_send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum d
 
 void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 {
+	bool is_echo = datagram->type >= DATAGRAM_ECHO, from_outside = datagram->underlay.ip_len;
 	struct path_ends ends;
 
+	if (from_outside &&
+	    !(is_echo && (datagram->echo == ECHO_DIRECT || datagram->echo == ECHO_OBSERVE)))
+		return;
 	if (datagram->key == ctx->settings->nonce && datagram->type == DATAGRAM_BEACON) {
 		paths_beacon(ctx, datagram);
 		return;
 	}
 	/* The datagram must be for this process, and come from the node that it names. */
 	if (datagram->key != ctx->settings->nonce ||
-	    !path_ends_find(ctx, &datagram->sender, &ends) || datagram->from_ip != ends.peer_ip ||
-	    datagram->to_ip != ends.own_ip)
+	    !path_ends_find(ctx, &datagram->sender, &ends) ||
+	    (!from_outside &&
+	     (datagram->from_ip != ends.peer_ip || datagram->to_ip != ends.own_ip)))
 		return;
-	if (datagram->via == VIA_ROUTE)
+	if (is_echo)
+		echo_datagram(ctx, &ends, datagram);
+	else if (datagram->via == VIA_ROUTE)
 		paths_datagram(ctx, &ends, datagram);
 	else if (datagram->via == VIA_LINK || !transports_datagram(ctx, &ends, datagram))
 		direct_datagram(ctx, &ends, datagram);

@@ -16,6 +16,10 @@
  * MTU of a path. If they are lost, probe_direction.c finds out in which direction. probe_loss.c
  * measures the rate of loss, and probe_tcp.c tests TCP. probe_faults.c puts a fault into this
  * node's record, so that every node can show it.
+ *
+ * If a path fails while a third node reaches both ends, relay.c sends the packets through that
+ * node. relay_echo.c compares the paths, relay_carry.c is the relay's side, and nat.c finds the
+ * endpoints of nodes behind NAT.
  */
 #include "core/api/action.h"
 #include "core/api/event.h"
@@ -33,6 +37,7 @@ struct nexthop_transport {
 	enum transport transport;
 	bool sealed, standby;
 	struct want_wg_peer wg[WG_DEVICES];
+	struct want_via via;
 };
 
 struct nexthop {
@@ -243,6 +248,11 @@ struct path {
 	struct direction_test trial;
 	struct path_loss loss;
 	struct path_tcp tcp;
+
+	struct instant echo_at; /* the next heartbeat, or its timeout; never: none is needed */
+	bool echo_sent;
+	uint16_t hold; /* of the pair's last relay, which began or ended at this time: */
+	struct instant relayed_at;
 };
 
 /* The state as it is reported, which includes the direction of a fault. */
@@ -363,6 +373,23 @@ uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *
 /* Puts this cause into our record. A zeroed one withdraws it. */
 void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause);
 
+/* ---- relay.c, relay_echo.c, nat.c */
+
+/* Returns the name of the node through which our packets reach this peer, or NULL. */
+const char *relay_name_to(const struct route_ctx *ctx, const struct uid *uid);
+/* Returns the owner of the block, or NULL. */
+const struct member *relay_member_of(const struct route_ctx *ctx, uint16_t block);
+/* Whether this node or the peer is behind NAT. */
+bool nat_separates(const struct route_ctx *ctx, const struct uid *peer);
+
+struct relays;
+
+void relays_done(struct relays *relays);
+void relays_follow_record(struct route_ctx *ctx, const struct uid *uid,
+			  const struct member_body *body);
+struct bytes relays_own_entries(const struct route_ctx *ctx); /* in the step's arena */
+void relays_run(struct route_ctx *ctx);
+
 /* ---- wg.c */
 
 enum pair_rule {
@@ -425,6 +452,8 @@ struct pair {
 	bool is_new;      /* only within one call */
 	uint8_t n_probes; /* since the last progress */
 	struct pair_key keys[WG_DEVICES];
+	struct endpoint endpoint;       /* where its WireGuard has answered across a NAT; or none */
+	bool punched;                   /* that path leads through the NATs of both nodes */
 	uint64_t last_keys[WG_DEVICES]; /* a hash of its last valid key there; 0: none yet */
 	uint64_t nonce;                 /* of the peer's process */
 	uint64_t token;        /* of our probes; a new one with each wanted transport and key */

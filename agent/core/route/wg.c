@@ -67,7 +67,9 @@ static void follow_self(struct route_ctx *ctx)
 
 static enum encrypt_rule strictest_rule(const struct route_ctx *ctx)
 {
-	enum encrypt_rule rule = ctx->settings->encrypt;
+	/* VXLAN cannot pass a NAT, because its answers do not go to the source port. */
+	enum encrypt_rule rule = node_is_behind_nat(ctx->node) ? ENCRYPT_ALL
+							       : ctx->settings->encrypt;
 
 	if (rule < ctx->node->floor.encrypt)
 		rule = ctx->node->floor.encrypt;
@@ -161,8 +163,8 @@ void transports_view_changed(struct route_ctx *ctx)
 		transports->wg_policy.rule = strictest_rule(ctx);
 		transports->view_version = 0;
 		gossip_self_changed(ctx->member);
-		out_log(ctx->out, TRACE_INFO,
-			"the ledger sets encryption -> this node's rule is '%s'",
+		out_log(ctx->out, TRACE_INFO, "%s sets encryption -> this node's rule is '%s'",
+			node_is_behind_nat(ctx->node) ? "NAT" : "the ledger",
 			encrypt_rule_name(transports->wg_policy.rule));
 	}
 	if (transports->n_found > 0)

@@ -337,6 +337,7 @@ static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	if (direct && pair->transport != TRANSPORT_TUNNEL)
 		direct->on = direct->in_round = false;
 	log_pair(ctx, pair, was);
+	ctx->relays.changed |= ctx->relays.n > 0;
 	pair->serial = route_next_serial(ctx);
 	if (after.sealed && !before.sealed)
 		pair->seal_serial = pair->serial;

@@ -60,6 +60,8 @@ static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 {
 	const struct path *path = paths_find(ctx->paths, uid);
 
+	if (relay_name_to(ctx->route, uid) && !nat_separates(ctx->route, uid))
+		return true;
 	return path && path_code(path) != QUERY_PATH_UNKNOWN &&
 	       path_code(path) < QUERY_PATH_REACHABLE &&
 	       suspicions_presence(ctx->member, uid) < LIVENESS_OFF;
@@ -149,6 +151,7 @@ static const char *find_same_address(struct status_ctx *ctx)
 		struct ip theirs = members_vtep(member);
 
 		if (ip_eq(&theirs, &own) && !uid_eq(&member->uid, &ctx->settings->uid) &&
+		    !nat_separates(ctx->route, &member->uid) &&
 		    (conns_up_with(ctx->conns, &member->uid) ||
 		     (member->has_faults && !member->suspicion) ||
 		     detector_path_fault(ctx->member, &member->uid)))
@@ -167,7 +170,7 @@ static void add_nat(struct status_ctx *ctx, struct status_report *report, const 
 	const struct path *path = paths_find(ctx->paths, &conn->uid);
 
 	if (named.len == seen.len && !ip_eq(&named, &seen) && path &&
-	    path->unreachable == UNREACHABLE_BOTH &&
+	    !nat_separates(ctx->route, &conn->uid) && path->unreachable == UNREACHABLE_BOTH &&
 	    instant_diff_ms(path->since, conn->since) < PATH_JUDGED_MS)
 		report_add(ctx, report,
 			   (struct status_fault){

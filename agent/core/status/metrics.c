@@ -104,6 +104,22 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 		metrics_add(scrape, METRIC_PATHS, names[i], n[i]);
 }
 
+static void add_relays(const struct status_ctx *ctx, struct scrape *scrape)
+{
+	uint32_t n[2] = { 0 };
+
+	for (size_t i = 0; i < ctx->members->n; i++) {
+		const struct uid *uid = &ctx->members->slots[i]->uid;
+
+		if (relay_name_to(ctx->route, uid))
+			n[nat_separates(ctx->route, uid)]++;
+	}
+	metrics_add(scrape, METRIC_RELAYED_PEERS, "fault", n[false]);
+	metrics_add(scrape, METRIC_RELAYED_PEERS, "nat", n[true]);
+	if (ctx->node->kernel.wanted)
+		metrics_add(scrape, METRIC_RELAYED_BYTES, NULL, ctx->node->kernel.relayed_bytes);
+}
+
 static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const reasons[DROP_REASONS] = {
@@ -175,6 +191,7 @@ void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
 	add_faults(ctx, scrape);
 	add_paths(ctx, scrape);
 	add_kernel(ctx, scrape);
+	add_relays(ctx, scrape);
 	add_addresses(ctx, scrape);
 	if (report_pairs_count(ctx, &pairs))
 		for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)

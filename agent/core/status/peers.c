@@ -10,6 +10,7 @@ static void show_body(const struct member_body *body, struct status_peer *peer)
 	peer->vtep_mac = uid_mac(&peer->uid);
 	peer->mtu = body->mtu;
 	peer->ipv6 = body->ipv6;
+	peer->behind_nat = body->behind_nat;
 	peer->facts = body->facts;
 }
 
@@ -98,6 +99,7 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;
 	show_liveness(ctx, member, peer);
 	show_direct(ctx, &body, peer);
+	peer->relay = relay_name_to(ctx->route, &member->uid);
 	show_path(ctx, paths_find(ctx->paths, &member->uid), peer);
 }
 

@@ -59,6 +59,7 @@ void report_blocks(struct status_ctx *ctx, struct status_report *report);
 void report_all_pods(struct status_ctx *ctx, struct status_report *report, uint32_t block);
 /* Call this after the node's facts and warnings are filled in. */
 void report_faults(struct status_ctx *ctx, struct status_report *report);
+void report_relays(struct status_ctx *ctx, struct status_report *report);
 /* Call this after report_faults(). */
 void report_verdict(struct status_ctx *ctx, struct status_report *report);
 

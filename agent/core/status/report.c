@@ -224,6 +224,7 @@ const struct status_report *report_gather(struct status_ctx *ctx, const struct r
 	report_causes(ctx, report);
 	fill_warnings(ctx, report);
 	report_faults(ctx, report);
+	report_relays(ctx, report);
 	report_verdict(ctx, report);
 	fill_counters(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);

@@ -27,7 +27,6 @@ enum {
 };
 
 #define TBF_HANDLE     TC_H_MAKE(1u << 16, 0)
-#define FILTER_PARENT  TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_INGRESS)
 #define FILTER_INFO    TC_H_MAKE((uint32_t)FILTER_PRIORITY << 16, htobe16(ETH_P_ALL))
 
 #define LACKS(modules) "the kernel lacks it: run 'modprobe " modules "' on this node"
@@ -148,32 +147,6 @@ static void put_tbf(struct netlink_batch *batch, uint32_t ifindex, struct bucket
 	netlink_batch_explain(batch, ENOENT, LACKS("sch_tbf"));
 }
 
-/* u32 without a key matches every frame, and more kernels have it than matchall. */
-static void put_redirect(struct netlink_batch *batch, uint32_t host_ifindex, uint32_t ifb)
-{
-	struct nlmsghdr *message =
-		netlink_batch_add(batch, RTM_NEWTFILTER, NLM_F_CREATE | NLM_F_EXCL,
-				  sizeof(struct tcmsg), netlink_name_text, "filter u32 or mirred");
-	struct tc_u32_sel all = { .flags = TC_U32_TERMINAL };
-	struct tc_mirred mirred = { .action = TC_ACT_STOLEN,
-				    .eaction = TCA_EGRESS_REDIR,
-				    .ifindex = ifb };
-	struct nlattr *nests[4];
-
-	tc_address(message, host_ifindex, FILTER_PARENT, 0, FILTER_INFO);
-	mnl_attr_put_strz(message, TCA_KIND, "u32");
-	nests[0] = mnl_attr_nest_start(message, TCA_OPTIONS);
-	mnl_attr_put(message, TCA_U32_SEL, sizeof(all), &all);
-	nests[1] = mnl_attr_nest_start(message, TCA_U32_ACT);
-	nests[2] = mnl_attr_nest_start(message, 1); /* the first action */
-	mnl_attr_put_strz(message, TCA_ACT_KIND, "mirred");
-	nests[3] = mnl_attr_nest_start(message, TCA_ACT_OPTIONS);
-	mnl_attr_put(message, TCA_MIRRED_PARMS, sizeof(mirred), &mirred);
-	for (size_t i = 4; i-- > 0;)
-		mnl_attr_nest_end(message, nests[i]);
-	netlink_batch_explain(batch, ENOENT, LACKS("-a cls_u32 act_mirred"));
-}
-
 /* ---- reading */
 
 struct filters {
@@ -201,16 +174,6 @@ static void decode_filter(void *arg, const struct nlmsghdr *message)
 		attr_copy(attr_in(u32, TCA_U32_SEL), &all, sizeof(all)) &&
 		attr_copy(attr_in(options, TCA_MIRRED_PARMS), &mirred, sizeof(mirred)) &&
 		mirred.eaction == TCA_EGRESS_REDIR && mirred.ifindex == filters->ifb;
-}
-
-static int read_filters(struct netlink *route, uint32_t host_ifindex, struct filters *filters,
-			struct err *err)
-{
-	char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETTFILTER, sizeof(struct tcmsg));
-
-	tc_address(request, host_ifindex, FILTER_PARENT, 0, 0);
-	return netlink_dump(route, request, decode_filter, NULL, filters, err);
 }
 
 struct comparison {
@@ -269,7 +232,7 @@ static int check_egress(struct netlink *route, const struct want_pod *pod, uint3
 
 	if (!(ifb.flags & IFF_UP))
 		return err_refuse(err, ESTALE, "the ifb of %s is missing or down", pod->host_if);
-	result = read_filters(route, host_ifindex, &filters, err);
+	result = tc_read_filters(route, host_ifindex, decode_filter, &filters, err);
 	if (result < 0)
 		return result;
 	if (!filters.redirects)
@@ -301,17 +264,15 @@ static int limit_egress(struct netlink *route, const struct want_pod *pod, uint3
 	int result = make_ifb(route, pod->host_if, &filters.ifb, err);
 
 	if (result == 0)
-		result = read_filters(route, host_ifindex, &filters, err);
+		result = tc_read_filters(route, host_ifindex, decode_filter, &filters, err);
 	if (result < 0)
 		return result;
 	put_tbf(&batch, filters.ifb, bucket_of(&pod->egress, pod->mtu));
 	tc_put_clsact(&batch, host_ifindex);
 	if (filters.any && !filters.redirects)
-		tc_address(netlink_batch_add(&batch, RTM_DELTFILTER, 0, sizeof(struct tcmsg),
-					     netlink_name_text, "the old filter"),
-			   host_ifindex, FILTER_PARENT, 0, FILTER_PRIORITY << 16);
+		tc_put_removal(&batch, host_ifindex, FILTER_PRIORITY);
 	if (!filters.redirects)
-		put_redirect(&batch, host_ifindex, filters.ifb);
+		tc_put_redirect(&batch, host_ifindex, FILTER_PRIORITY, filters.ifb);
 	return run_batch(&batch, err);
 }
 

@@ -115,9 +115,11 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 	if (blocks)
 		kernel_note_node(kernel, true);
 	kernel_wg_note_want(kernel, forward);
+	kernel_want_relays(kernel, &forward->relays);
 	kernel->want = *forward;
 	kernel->want.pods = NULL;
 	kernel->want.changes = NULL;
+	kernel->want.relays = (struct want_relays){ .known = forward->relays.known };
 	kernel->want.n_pods = kernel->want.n_changes = 0;
 	kernel->wanting = kernel->ahead.outdated = true;
 	if (blocks)
@@ -328,6 +330,7 @@ static void run_audit(struct kernel_pass *pass)
 		kernel_repair_all(pass);
 		kernel_wg_remove_unwanted(pass);
 		kernel_send(pass);
+		kernel_repair_relay(pass);
 		kernel->n_wanted = pass->wanted - count_of_pods(kernel);
 	}
 	kernel_have_done(&pass->have);
@@ -352,6 +355,7 @@ static bool run_changes(struct kernel_pass *pass)
 	kernel_wg_send_peers(pass);
 	kernel_repair_changes(pass);
 	kernel_send(pass);
+	kernel_repair_relay(pass);
 	pass->kernel->n_wanted += pass->wanted;
 	accepted = pass->failed == 0;
 	pass->wanted = pass->failed = 0;
@@ -398,6 +402,7 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
 	nft_report_errors(kernel->nft, ret);
 	memcpy(ret->dropped, pass->nft.dropped, sizeof(ret->dropped));
+	ret->relayed_bytes = pass->nft.relayed_bytes;
 }
 
 /* Logs a failure when it begins, when it changes and when it is over, not at each pass. */

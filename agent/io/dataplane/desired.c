@@ -238,7 +238,7 @@ void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nex
 					     .state = NUD_PERMANENT,
 					     .flags = NTF_SELF,
 					     .ifindex = kernel->tunnel,
-					     .dst = nexthop->dst,
+					     .dst = nexthop_vtep(nexthop),
 					     .mac = nexthop->mac });
 	emit_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip_from4(nexthop->hop), nexthop->mac));
 }

@@ -283,7 +283,8 @@ struct kernel {
 	bool tunnel_is_up, leads_to_gateway;
 	bool host_has_ipv6, tunnel_has_ipv6;
 	char ipv6_disabled_on[IFNAME_LEN_MAX + 1]; /* one of our links that needs it; or empty */
-	bool has_foreign_routes; /* another program may have a route inside the range */
+	bool has_foreign_routes;         /* another program may have a route inside the range */
+	bool relays_vxlan, has_no_relay; /* the filters of relay.c are wanted; they are absent */
 	/* the gateways (last 16 bits) of kept routes to peers without a record */
 	struct bitmap retained;
 	bool audited, is_settled;          /* an audit has run; a pass has succeeded */
@@ -435,6 +436,11 @@ void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
 				const struct nexthop_change *changes);
 void kernel_table_want_all(struct kernel_pass *pass);
 void kernel_table_pass(struct kernel_pass *pass);
+
+/* ---- relay.c */
+
+void kernel_want_relays(struct kernel *kernel, const struct want_relays *want);
+void kernel_repair_relay(struct kernel_pass *pass);
 
 /* ---- hostPorts (hostport.c) */
 

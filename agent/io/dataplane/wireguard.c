@@ -75,9 +75,12 @@ static bool is_peer(const struct want_nexthop *nexthop, size_t which)
 
 static struct wg_entry peer_of(const struct want_nexthop *nexthop, size_t which)
 {
+	const struct endpoint *at = &nexthop->via.wg;
+	bool has_port = at->ip_len && (which == 0 || nexthop->via.relayed);
+
 	return (struct wg_entry){ .pk = nexthop->wg[which].pk,
-				  .dst = nexthop->dst,
-				  .port = nexthop->wg[which].port,
+				  .dst = at->ip_len ? endpoint_ip(at) : nexthop->dst,
+				  .port = has_port ? at->port : nexthop->wg[which].port,
 				  .keepalive_s = nexthop->keepalive ? KEEPALIVE_S : 0 };
 }
 
@@ -207,10 +210,14 @@ static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate 
 	struct wg_entry want = peer_of(nexthop, c->which);
 	bool differs = !first->had || have->preshared || have->keepalive_s != want.keepalive_s;
 	bool moved = !ip_eq(&have->dst, &want.dst) || have->port != want.port;
+	bool has_relay = nexthop->via.relayed ||
+			 prefix_has(c->pass->kernel->want.range, ip_to4(&have->dst));
+	bool roams = (first->hop == 0 && nexthop->via.roams) ||
+		     (c->reports_drift && nexthop->keepalive);
 
 	want.handshake = !first->had && c->handshakes &&
 			 nexthop->transport == TRANSPORT_WG + c->which;
-	if (differs || (moved && !(c->reports_drift && nexthop->keepalive)))
+	if (differs || (moved && (has_relay || !roams)))
 		queue_entry(c, want);
 	return differs;
 }

@@ -488,6 +488,20 @@ struct nlmsghdr *tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t
  * directions. If the link has either qdisc already, that one stays. */
 void tc_put_clsact(struct netlink_batch *batch, uint32_t ifindex);
 
+/* These are about the filters at a link's ingress (tc.c). */
+
+struct tc_u32_key;
+
+/* Begins a filter that matches the key, or all frames if that is NULL. No later filter sees such a
+ * frame. The caller may add actions, and must end the nest. */
+struct nlmsghdr *tc_put_u32(struct netlink_batch *batch, uint32_t ifindex, uint16_t priority,
+			    const struct tc_u32_key *key, struct nlattr **ret_options);
+/* Sends all frames out of the link `to`. */
+void tc_put_redirect(struct netlink_batch *batch, uint32_t ifindex, uint16_t priority, uint32_t to);
+void tc_put_removal(struct netlink_batch *batch, uint32_t ifindex, uint16_t priority);
+int tc_read_filters(struct netlink *route, uint32_t ifindex, netlink_visit visit, void *arg,
+		    struct err *err);
+
 /* ---- wireguard.c */
 
 /*

@@ -420,10 +420,35 @@ void nft_clamp_mss(struct nftnl_rule *rule)
 
 void nft_translate_source(struct nftnl_rule *rule, struct ip ip)
 {
+	struct nftnl_expr *expr;
+
+	nft_load_constant(rule, ip.b, ip.len);
+	expr = nft_nat(rule, NFT_NAT_SNAT, ip.len != 4);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY);
+}
+
+void nft_load_constant(struct nftnl_rule *rule, const void *data, uint32_t len)
+{
 	struct nftnl_expr *expr = nft_add_expr(rule, "immediate");
 
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_1);
-	nftnl_expr_set(expr, NFTNL_EXPR_IMM_DATA, ip.b, ip.len);
-	expr = nft_nat(rule, NFT_NAT_SNAT, ip.len != 4);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY);
+	nftnl_expr_set(expr, NFTNL_EXPR_IMM_DATA, data, len);
+}
+
+void nft_rewrite(struct nftnl_rule *rule, uint32_t field)
+{
+	enum { UDP_CHECKSUM = 6, IP_CHECKSUM_AT = 10 };
+	struct nftnl_expr *expr = nft_add_expr(rule, "payload");
+	bool is_port = field <= DPORT;
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_BASE,
+			   is_port ? NFT_PAYLOAD_TRANSPORT_HEADER : NFT_PAYLOAD_NETWORK_HEADER);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_OFFSET, field);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_LEN, is_port ? 2 : 4);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_CSUM_TYPE, NFT_PAYLOAD_CSUM_INET);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_CSUM_OFFSET,
+			   is_port ? UDP_CHECKSUM : IP_CHECKSUM_AT);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_FLAGS,
+			   is_port ? 0 : NFT_PAYLOAD_L4CSUM_PSEUDOHDR);
 }

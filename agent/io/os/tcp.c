@@ -651,3 +651,14 @@ bool tcp_is_open(const struct tcp_conn *conn)
 {
 	return conn->state == CONN_OPEN;
 }
+
+struct ip tcp_local_ip(const struct tcp_conn *conn)
+{
+	struct sockaddr_storage address = { 0 };
+	struct endpoint local;
+
+	(void)uv_tcp_getsockname(&conn->tcp_handle, (struct sockaddr *)&address,
+				 &(int){ sizeof(address) });
+	local = endpoint_of_sockaddr((struct sockaddr *)&address);
+	return endpoint_ip(&local);
+}

@@ -120,6 +120,7 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 /* A pointer for the owner's use. */
 void tcp_set_user(struct tcp_conn *conn, void *user);
 void *tcp_user(const struct tcp_conn *conn);
+struct ip tcp_local_ip(const struct tcp_conn *conn);
 /* The peer has proved the secret, so the backlog prefers to evict other conns. */
 void tcp_trust(struct tcp_conn *conn);
 /* The peer is identified: the conn leaves the backlog. */

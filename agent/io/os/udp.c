@@ -8,6 +8,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "io/os/sockaddr.h"
+
 enum {
 	READS_PER_TURN = 256,
 	UDP_HEADER = 8,
@@ -15,17 +17,18 @@ enum {
 	 * against it. */
 	QUEUE_BYTES = 4 << 20,
 	ZEROS = 1024,
+	PRIVILEGED = 0x10, /* our rules close the tunnel's port to sockets without this priority */
 };
 
 union pktinfo_buffer {
 	struct cmsghdr align;
-	uint8_t b[CMSG_SPACE(sizeof(struct in_pktinfo))];
+	uint8_t b[CMSG_SPACE(sizeof(struct in6_pktinfo))];
 };
 
 static bool receive_datagram(struct udp *udp)
 {
 	uint8_t head[UDP_HEAD_MAX];
-	struct sockaddr_in from;
+	struct sockaddr_storage from;
 	union pktinfo_buffer control;
 	struct msghdr message = { .msg_name = &from,
 				  .msg_namelen = sizeof(from),
@@ -39,16 +42,16 @@ static bool receive_datagram(struct udp *udp)
 
 	if (got < 0)
 		return false;
-	if (message.msg_controllen < CMSG_LEN(sizeof(info)))
-		return true;
-	memcpy(&info, control.b + CMSG_LEN(0), sizeof(info));
 	datagram = (struct udp_datagram){
-		.from_ip = ntohl(from.sin_addr.s_addr),
-		.to_ip = ntohl(info.ipi_addr.s_addr),
-		.ifindex = (uint32_t)info.ipi_ifindex,
+		.remote = endpoint_of_sockaddr((struct sockaddr *)&from),
 		.head = { head, got < UDP_HEAD_MAX ? (size_t)got : UDP_HEAD_MAX },
 		.len = (size_t)got,
 	};
+	if (message.msg_controllen >= CMSG_LEN(sizeof(info))) {
+		memcpy(&info, control.b + CMSG_LEN(0), sizeof(info));
+		datagram.local = ip_from4(ntohl(info.ipi_addr.s_addr));
+		datagram.ifindex = (uint32_t)info.ipi_ifindex;
+	}
 	udp->received(udp->arg, &datagram);
 	return true;
 }
@@ -98,18 +101,24 @@ void udp_change_flow(struct udp *udp)
 
 int udp_open(struct udp *udp, struct loop *loop, uint64_t key, struct err *err)
 {
-	struct sockaddr_in any = { .sin_family = AF_INET, .sin_port = htons(udp->port) };
-	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), result;
+	struct endpoint at = { .ip_len = udp->six ? 16 : 4, .port = udp->port };
+	struct sockaddr_storage any;
+	socklen_t len = sockaddr_of_endpoint(&at, &any);
+	int fd = socket(any.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), result;
 
 	if (fd < 0)
 		return err_set(err, errno, "open a UDP socket");
-	make_flow_hash(fd);
+	if (udp->six)
+		(void)set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
+	else
+		make_flow_hash(fd);
+	(void)set_option(fd, SOL_SOCKET, SO_PRIORITY, PRIVILEGED);
 	/* In a user namespace these fail, and the default sizes must do. */
 	(void)set_option(fd, SOL_SOCKET, SO_RCVBUFFORCE, QUEUE_BYTES);
 	(void)set_option(fd, SOL_SOCKET, SO_SNDBUFFORCE, QUEUE_BYTES);
 	if (filter_by_key(fd, key) < 0 || set_option(fd, IPPROTO_IP, IP_PKTINFO, 1) < 0 ||
 	    set_option(fd, IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_PROBE) < 0 ||
-	    bind(fd, (const struct sockaddr *)&any, sizeof(any)) < 0)
+	    bind(fd, (const struct sockaddr *)&any, len) < 0)
 		result = err_set(err, errno, "listen at UDP port %u", udp->port);
 	else
 		result = loop_watch_init(loop, &udp->watch, fd, on_readable, udp, err);
@@ -119,24 +128,39 @@ int udp_open(struct udp *udp, struct loop *loop, uint64_t key, struct err *err)
 	return result;
 }
 
+static size_t put_source(union pktinfo_buffer *control, const struct udp_datagram *datagram)
+{
+	struct in_pktinfo four = { .ipi_ifindex = (int)datagram->ifindex,
+				   .ipi_spec_dst.s_addr = htonl(ip_to4(&datagram->local)) };
+
+	if (datagram->local.len == 16) {
+		control->align.cmsg_len = CMSG_LEN(sizeof(struct in6_pktinfo));
+		control->align.cmsg_level = IPPROTO_IPV6;
+		control->align.cmsg_type = IPV6_PKTINFO;
+		memcpy(control->b + CMSG_LEN(0), datagram->local.b, 16);
+	} else {
+		control->align.cmsg_len = CMSG_LEN(sizeof(four));
+		control->align.cmsg_level = IPPROTO_IP;
+		control->align.cmsg_type = IP_PKTINFO;
+		memcpy(control->b + CMSG_LEN(0), &four, sizeof(four));
+	}
+	return control->align.cmsg_len;
+}
+
 void udp_send(struct udp *udp, const struct udp_datagram *datagram)
 {
-	struct sockaddr_in to = { .sin_family = AF_INET,
-				  .sin_port = htons(udp->port),
-				  .sin_addr.s_addr = htonl(datagram->to_ip) };
-	struct in_pktinfo info = { .ipi_ifindex = (int)datagram->ifindex,
-				   .ipi_spec_dst.s_addr = htonl(datagram->from_ip) };
+	struct sockaddr_storage to;
 	union pktinfo_buffer control = { .b = { 0 } };
 	uint8_t zeros[ZEROS] = { 0 };
 	struct iovec parts[1 + (UINT16_MAX + 1) / ZEROS] = {
 		{ (void *)(uintptr_t)datagram->head.data, datagram->head.len }
 	};
 	struct msghdr message = { .msg_name = &to,
-				  .msg_namelen = sizeof(to),
+				  .msg_namelen = sockaddr_of_endpoint(&datagram->remote, &to),
 				  .msg_iov = parts,
 				  .msg_iovlen = 1,
 				  .msg_control = &control,
-				  .msg_controllen = sizeof(control) };
+				  .msg_controllen = put_source(&control, datagram) };
 
 	if (datagram->len > UINT16_MAX)
 		return;
@@ -145,10 +169,6 @@ void udp_send(struct udp *udp, const struct udp_datagram *datagram)
 
 		parts[message.msg_iovlen++] = (struct iovec){ zeros, left < ZEROS ? left : ZEROS };
 	}
-	control.align.cmsg_len = CMSG_LEN(sizeof(info));
-	control.align.cmsg_level = IPPROTO_IP;
-	control.align.cmsg_type = IP_PKTINFO;
-	memcpy(control.b + CMSG_LEN(0), &info, sizeof(info));
 	(void)sendmsg(udp->fd, &message, 0);
 }
 

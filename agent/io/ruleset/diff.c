@@ -239,7 +239,7 @@ static void decode_counter(void *arg, const struct nlmsghdr *message)
 	char name[64];
 	const struct nlattr *data = read_counter(message, name, sizeof(name));
 
-	for (size_t i = 0; data && i < DROP_REASONS; i++)
+	for (size_t i = 0; data && i < NFT_COUNTERS; i++)
 		if (strcmp(nft_counters[i], name) == 0) {
 			counts->packets[i] = attr_be64(attr_in(data, NFTA_COUNTER_PACKETS), 0);
 			counts->bytes[i] = attr_be64(attr_in(data, NFTA_COUNTER_BYTES), 0);
@@ -254,7 +254,7 @@ int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *co
 	if (!among_many)
 		return nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ, NULL), decode_counter,
 				NULL, counts, err);
-	for (size_t i = 0; i < DROP_REASONS; i++) {
+	for (size_t i = 0; i < NFT_COUNTERS; i++) {
 		struct nlmsghdr *request =
 			nft_request_ours(buffer, NFT_MSG_GETOBJ, nft_counters[i]);
 		struct err refused = { 0 };
@@ -316,7 +316,7 @@ void nft_items_want(struct nft_items *items, const struct nft_settings *settings
 			nft_items_add_chain(items, chain, NF_ACCEPT);
 	nft_rules_each(settings, want_rule, items);
 	nft_items_add_table(items, settings->table_flags);
-	for (size_t i = 0; i < DROP_REASONS; i++)
+	for (size_t i = 0; i < NFT_COUNTERS; i++)
 		nft_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
 	for (const struct nft_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
 		if (nft_holds(settings, set->when))
@@ -511,8 +511,8 @@ void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 	}
 	if (!notes || !nftnl_udata_put_u32(notes, NFTNL_UDATA_SET_KEYBYTEORDER, set->key_order))
 		abort();
-	if (set == &nft_sets[NFT_SENDERS] || set == &nft_sets[NFT_SENDERS6])
-		put_senders_type(notes, set == &nft_sets[NFT_SENDERS6]);
+	if (set->key_type % (1 << TYPE_BITS) == TYPE_INTEGER)
+		put_senders_type(notes, set->key_type >> TYPE_BITS == TYPE_IP6ADDR);
 	mnl_attr_put(message, NFTA_SET_USERDATA, nftnl_udata_buf_len(notes),
 		     nftnl_udata_buf_data(notes));
 	nftnl_udata_buf_free(notes);
@@ -614,7 +614,7 @@ void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 	if (is_due(&change, NFT_ITEM_TABLE, NFT_TABLE))
 		attr_put_be32(nft_put_table(batch, NFT_MSG_NEWTABLE, CREATE), NFTA_TABLE_FLAGS,
 			      settings->table_flags);
-	for (size_t i = 0; i < DROP_REASONS; i++)
+	for (size_t i = 0; i < NFT_COUNTERS; i++)
 		if (is_due(&change, NFT_ITEM_OBJECT, nft_counters[i]))
 			nft_put_counter(batch, nft_counters[i], counts->packets[i],
 					counts->bytes[i]);

@@ -41,6 +41,8 @@ enum {
 	NODES_SEE_PODS = 1 << 13, /* pods may reach a node without masquerading */
 	IPV6_UNDERLAY = 1 << 14,
 	ALL_NODES_SEE_PODS = 1 << 15,
+	RELAYING = 1 << 20, /* this node is a relay, or controls an encrypted pair that has one */
+	NOTING_FLOWS = 1 << 21,
 };
 
 bool nft_has_flowtable(const struct nft_settings *settings)
@@ -63,6 +65,8 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
 	now |= settings->filtering ? POLICY : 0;
 	now |= settings->host_ports ? HOST_PORTS : 0;
+	now |= settings->relaying ? RELAYING : 0;
+	now |= settings->notes_flows ? NOTING_FLOWS : 0;
 	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
 	now |= config->masquerade ? MASQUERADING : 0;
 	now |= !config->masquerade || !config->masquerade_nodes ? ALL_NODES_SEE_PODS : 0;
@@ -101,14 +105,30 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_NO_VXLAN6] = { "muted6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
 			    ENCRYPTION },
 	[NFT_SENDERS] = { "senders", TYPE_IPADDR << TYPE_BITS | TYPE_INTEGER, 8, ORDER_MIXED,
-			  NFT_EXTRA_WAITS, ALWAYS, SENDERS_SET_SIZE },
+			  NFT_EXTRA_RELAY, ALWAYS, SENDERS_SET_SIZE },
 	[NFT_SENDERS6] = { "senders6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER, 20, ORDER_MIXED,
-			   NFT_EXTRA_WAITS, ALWAYS },
+			   NFT_EXTRA_RELAY, ALWAYS },
 	[NFT_NICS] = { "nics", TYPE_ETHER << TYPE_BITS | TYPE_IPADDR, 12, ORDER_MIXED,
 		       NFT_EXTRA_WAITS, DIRECT },
 	[NFT_ENCRYPTED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
 	[NFT_ENCRYPTED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
 			     ENCRYPTION | IPV6 },
+	[NFT_CARRIED] = { "carried", TYPE_IPADDR << TYPE_BITS | TYPE_INTEGER, 8, ORDER_MIXED,
+			  NFT_EXTRA_RELAY, RELAYING },
+	[NFT_CARRIED6] = { "carried6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER, 20, ORDER_MIXED,
+			   NFT_EXTRA_RELAY, RELAYING },
+	[NFT_RELAY_TO] = { "relay_to", TYPE_IPADDR << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
+			   NFT_EXTRA_RELAY, RELAYING, 0, NFT_SET_MAP, TYPE_IPADDR, 4 },
+	[NFT_RELAY_PORT] = { "relay_port", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_RELAY, RELAYING,
+			     0, NFT_SET_MAP, TYPE_PORT, 2 },
+	[NFT_IGNORED] = { "ignored", TYPE_IPADDR << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
+			  NFT_EXTRA_RELAY, RELAYING },
+	[NFT_IGNORED6] = { "ignored6", TYPE_IP6ADDR << TYPE_BITS | TYPE_PORT, 20, ORDER_NETWORK,
+			   NFT_EXTRA_RELAY, RELAYING },
+	[NFT_NEW_FLOWS] = { "new_flows", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_REMOVED,
+			    NOTING_FLOWS, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+	[NFT_NEW_FLOWS6] = { "new_flows6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
+			     NOTING_FLOWS | IPV6, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, ALWAYS },
 	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, ALWAYS },
@@ -126,13 +146,14 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_EGRESS_BACK] = CHAIN_MAP("egress_back_of"),
 };
 
-const char *const nft_counters[DROP_REASONS] = {
+const char *const nft_counters[NFT_COUNTERS] = {
 	[DROP_SPOOFED] = "spoofed",
 	[DROP_FORGED] = "pod_from_outside",
 	[DROP_NOT_NODE] = "port_not_node",
 	[DROP_STRANGER] = "vxlan_not_member",
 	[DROP_LOOPBACK] = "loopback_from_outside",
 	[DROP_NOT_OWNER] = "vxlan_not_owner",
+	[NFT_RELAYED] = "relayed",
 };
 
 /*
@@ -161,6 +182,7 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "from_sockets", NULL, 0, 0, ALWAYS },
 	{ "pod_errors", NULL, 0, 0, ALWAYS },
 	{ "input6", NULL, 0, 0, ALWAYS },
+	{ "relay_vxlan", NULL, 0, 0, RELAYING },
 	{ "asking", NULL, 0, 0, POLICY },
 	{ "asking_pod", NULL, 0, 0, POLICY },
 	{ "answering", NULL, 0, 0, POLICY },
@@ -169,13 +191,17 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "judge_forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER, POLICY },
 	{ "judge_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, POLICY },
 	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW_BEFORE_DEFRAG, ALWAYS },
+	{ "relay_wg", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, RELAYING },
 	{ "to_ports", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
 	{ "node_to_ports", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
 	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, ALWAYS },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, ALWAYS },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, ALWAYS },
+	{ "to_wg", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1000, ENCRYPTION },
 	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, FLOWTABLE },
 	{ "direct", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, DIRECT | NAT },
+	{ "first_packets", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
+	  NOTING_FLOWS | NAT },
 	{ "transports", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, NAT },
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
@@ -197,7 +223,7 @@ enum network {
 };
 /* OVERLAY is the tunnel or a WireGuard device. The node's own packets come from NO_DEVICE. */
 enum device { VETH, OVERLAY, WIREGUARD, UNDERLAY, NO_DEVICE, LO, BRIDGE };
-enum port { WG0, WG1, VXLAN };
+enum port { WG0, WG1, VXLAN, PROBES };
 
 enum keyword {
 	END,
@@ -211,6 +237,10 @@ enum keyword {
 	NIC_OWNS,      /* the source is in a block of the node with this source MAC */
 	MEMBER_OWNS,   /* enum nft_set: VXLAN's inner source is in a block of its outer source */
 	INNER_FOREIGN, /* VXLAN's inner source is outside the range */
+	NOT_OUR_MAC,   /* VXLAN's inner destination is another node */
+	NOT_CARRIED,   /* enum nft_set: we relay nothing from this sender to that node */
+	SOURCE_IN,     /* enum nft_set: the source address and port */
+	FROM_NODE_IP,  /* the source is the reserved address of its block */
 	SENDER_OWNS,   /* the sending pod has the packet's IP_SADDR or IP_DADDR */
 	RECEIVER_OWNS,
 	SENDER_OWNS_FLOW, /* it has the source address of this direction of the connection */
@@ -224,6 +254,7 @@ enum keyword {
 	UNPRIVILEGED, /* a program of this host has sent it, with a priority that anybody may set */
 	UDP_SPORT,    /* enum port */
 	UDP_DPORT,
+	ECHO_LENGTH,
 	TO_WEFT_PORT,   /* this match is slow, so it comes last */
 	REVERSE_PASSED, /* the opposite direction has just met NOTE_PASSED */
 	TCP_SYN,
@@ -250,9 +281,16 @@ enum keyword {
 	MASQUERADE,
 	SNAT_TO_NODE, /* to its address in the range */
 	DNAT_HOST_PORT,
+	/* Statements for relays. Those that rewrite a header use no conntrack. */
+	COUNT_RELAYED,
+	NOTE_FLOW,
+	SET_SPORT, /* enum port */
+	SET_DPORT,
+	SET_SADDR_TO_NODE,
+	SET_RELAY_TARGET, /* by NFT_RELAY_TO and NFT_RELAY_PORT */
 };
 
-enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, PASSED_MS = 1000 };
+enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, PASSED_MS = 1000, NEW_FLOW_MS = 2000 };
 
 struct step {
 	uint8_t keyword, operand, op; /* op: IS, which is 0, or NOT */
@@ -314,6 +352,16 @@ static const struct row {
 	{ "prerouting", "127.0.0.0/8 never comes from outside", ALWAYS,
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 
+	/* A's packet to our port for B becomes our packet to B, from the port for A. Routing
+	 * refuses our own source address, so chain `leaving` sets that. This chain follows
+	 * reassembly. */
+	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
+	  { { UDP_SPORT, WG0 }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
+	    { SET_DPORT, WG0 }, { NOTRACK }, { COUNT_RELAYED } } },
+	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
+	  { { UDP_SPORT, WG1 }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
+	    { SET_DPORT, WG1 }, { NOTRACK }, { COUNT_RELAYED } } },
+
 	{ "arriving", "a pod lowers a path MTU", DUAL,
 	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "pod_errors" } } },
 	{ "arriving", "members send directly", DIRECT,
@@ -344,6 +392,8 @@ static const struct row {
 
 	{ "output", "tunnel packets need no conntrack", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { SADDR, UNDERLAY_IP }, { NOTRACK }, { ACCEPT } } },
+	{ "output", "direct echoes share WireGuard's port", ENCRYPTION,
+	  { { UDP_SPORT, PROBES }, { SADDR, UNDERLAY_IP }, { SET_SPORT, WG0 } } },
 	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
 	  { { UDP_SPORT, WG0 }, { NOTRACK }, { ACCEPT } } },
 	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
@@ -357,12 +407,20 @@ static const struct row {
 	 * NFT_ENCRYPTED does not cover it. */
 	{ "input", "this node must send encrypted", ENCRYPTION,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_NO_VXLAN }, { COUNT_DROP, DROP_STRANGER } } },
+	{ "input", "a tunnel packet for another node", RELAYING,
+	  { { UDP_DPORT, VXLAN }, { NOT_OUR_MAC }, { JUMP, .chain = "relay_vxlan" } } },
 	/* A shortcut past rules that cannot match: that device is not the tunnel, no member has an
 	 * address in the range (core/route/nexthop.c), and one that must encrypt is no sender. */
 	{ "input", "a member's tunnel packet", IPV4_UNDERLAY | DUAL,
 	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_SENDERS }, { ACCEPT } } },
 	{ "input", "a member's tunnel packet", IPV6_UNDERLAY | DUAL,
 	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_SENDERS6 }, { ACCEPT } } },
+	{ "input", "WireGuard's packets from a relay", ENCRYPTION,
+	  { { DADDR, NODE_IP }, { UDP_DPORT, WG0 }, { IIF, OVERLAY }, { FROM_NODE_IP },
+	    { ACCEPT } } },
+	{ "input", "WireGuard's packets from a relay", ENCRYPTION,
+	  { { DADDR, NODE_IP }, { UDP_DPORT, WG1 }, { IIF, OVERLAY }, { FROM_NODE_IP },
+	    { ACCEPT } } },
 	/* Agents and tunnels use underlay addresses only. A packet from the range, or from the
 	 * tunnel, is not from an agent. */
 	{ "input", "Weft's ports are closed to pods", ALWAYS,
@@ -376,6 +434,22 @@ static const struct row {
 	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
 	{ "input", "the source inside a tunnel packet", SENDERS_KNOWN,
 	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "from_members" } } },
+
+	/* Chain `input` then checks the inner source, and dataplane/relay.c sends the frame on. */
+	{ "relay_vxlan", "only for pairs that have asked", ALWAYS,
+	  { { NOT_CARRIED, NFT_CARRIED }, { DROP } } },
+	{ "relay_vxlan", "only for pairs that have asked", ALWAYS,
+	  { { NOT_CARRIED, NFT_CARRIED6 }, { DROP } } },
+	{ "relay_vxlan", "VXLAN between two other nodes", ALWAYS,
+	  { { COUNT_RELAYED } } },
+
+	/* This chain follows the host's firewall, which thus needs no further open port. */
+	{ "to_wg", "direct echoes share WireGuard's port", ALWAYS,
+	  { { UDP_DPORT, WG0 }, { ECHO_LENGTH }, { SET_DPORT, PROBES } } },
+	{ "to_wg", "the peer has moved away from this path", RELAYING,
+	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_IGNORED }, { DROP } } },
+	{ "to_wg", "the peer has moved away from this path", RELAYING | IPV6_UNDERLAY,
+	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_IGNORED6 }, { DROP } } },
 
 	/* We look into the packet before the tunnel unwraps it. Afterwards its sender is forgotten,
 	 * and the flowtable takes it past all chains. */
@@ -418,6 +492,9 @@ static const struct row {
 	 * back into the flowtable. */
 	{ "forward", "the host's firewall passes this direction", DUAL,
 	  { { OIF, VETH }, { SADDR, RANGE }, { NOTE_PASSED } } },
+
+	{ "first_packets", "the path of a new flow is probed", DUAL,
+	  { { IIF, NO_DEVICE, NOT }, { DADDR, RANGE }, { NOTE_FLOW } } },
 
 	/* A packet on a direct route gets the source that it would get in the tunnel (protocol.md
 	 * 3.12). Masquerading would take the NIC's address. That one is outside the range, so the
@@ -481,6 +558,12 @@ static const struct row {
 	 * takes the place of one that is gone. */
 	{ "leaving", "this destination must go encrypted", ENCRYPTION | DUAL,
 	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_ENCRYPTED }, { DROP } } },
+	{ "leaving", "relayed packets come from the relay", RELAYING,
+	  { { UDP_DPORT, WG0 }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
+	    { SET_SADDR_TO_NODE } } },
+	{ "leaving", "relayed packets come from the relay", RELAYING,
+	  { { UDP_DPORT, WG1 }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
+	    { SET_SADDR_TO_NODE } } },
 	/* We clamp only towards a peer. The peer clamps the packets that it sends to us. */
 	{ "leaving", "TCP segments fit the tunnel", ALWAYS,
 	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
@@ -629,11 +712,11 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 }
 
 static const uint8_t block4[4] = { 255, 255, 255, 256 - BLOCK_SIZE };
+static const uint8_t block6[16] = { 255, 255, 255, 255, 255, 255, 255, 255 };
 
 /* NFT_ENCRYPTED has one element for each block, because a hash is faster than intervals. */
 static void match_set(struct builder *b, uint32_t field, const struct step *step)
 {
-	static const uint8_t block6[16] = { 255, 255, 255, 255, 255, 255, 255, 255 };
 	const struct nft_set_kind *set = &nft_sets[step->operand + b->six];
 
 	nft_load_ip(b->rule, field, (uint8_t)set->key_len);
@@ -706,6 +789,18 @@ static void match_pod(struct builder *b, const struct step *step)
 	nft_look_up(b->rule, nft_sets[b->six ? NFT_PODS6 : NFT_PODS].name, false);
 }
 
+/* Loads the source address, and a field of the transport header, as a key of this set. */
+static const char *load_source_and(struct builder *b, enum nft_set set, uint32_t field,
+				   uint32_t len)
+{
+	uint32_t ip_len = nft_sets[set].key_len - 4;
+
+	nft_load_ip(b->rule, IP_SADDR, (uint8_t)ip_len);
+	nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER, field, len,
+			 NFT_REG32_00 + ip_len / 4);
+	return nft_sets[set].name;
+}
+
 static void add_address_match(struct builder *b, const struct step *step)
 {
 	switch (step->keyword) {
@@ -734,6 +829,22 @@ static void add_address_match(struct builder *b, const struct step *step)
 	case INNER_FOREIGN:
 		match_inner_source(b, step);
 		break;
+	case NOT_OUR_MAC:
+		nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER, VXLAN_MAC_END, 4,
+				 NFT_REG_1);
+		nft_compare(b->rule, NOT, b->settings->config->vtep_mac.b + 2, 4);
+		break;
+	case NOT_CARRIED:
+		nft_look_up(b->rule, load_source_and(b, step->operand, VXLAN_MAC_END, 4), true);
+		break;
+	case SOURCE_IN:
+		nft_look_up(b->rule, load_source_and(b, step->operand, SPORT, 2), false);
+		break;
+	case FROM_NODE_IP:
+		nft_load_ip(b->rule, IP_SADDR, 4);
+		nft_mask(b->rule, NFT_REG_1, ip_from4(BLOCK_SIZE - 1).b, 4);
+		nft_compare(b->rule, IS, ip_from4(1).b, 4);
+		break;
 	case SENDER_OWNS:
 	case RECEIVER_OWNS:
 	case SENDER_OWNS_FLOW:
@@ -761,11 +872,21 @@ static void load_ports(struct nftnl_rule *rule, uint32_t first, uint32_t second)
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, second, 2, NFT_REG32_01);
 }
 
+/* A relay without encryption carries WireGuard's packets too, so it must know their ports. */
+static uint16_t port_of(struct builder *b, enum port which)
+{
+	const struct nft_settings *settings = b->settings;
+	const uint16_t *wg = settings->relaying ? settings->config->wg_ports : settings->wg_ports;
+	uint16_t port = which < VXLAN ? wg[which] : settings->port;
+
+	b->incomplete |= port == 0;
+	return which == PROBES ? probe_port_beside(port) : port;
+}
+
 static void add_protocol_match(struct builder *b, const struct step *step)
 {
 	const struct nft_settings *settings = b->settings;
 	struct nftnl_rule *rule = b->rule;
-	uint16_t port;
 
 	switch (step->keyword) {
 	case FAMILY:
@@ -786,9 +907,11 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		break;
 	case UDP_SPORT:
 	case UDP_DPORT:
-		port = step->operand == VXLAN ? settings->port : settings->wg_ports[step->operand];
-		b->incomplete |= port == 0;
-		nft_match_udp_port(rule, step->keyword == UDP_SPORT ? SPORT : DPORT, port);
+		nft_match_udp_port(rule, step->keyword == UDP_SPORT ? SPORT : DPORT,
+				   port_of(b, step->operand));
+		break;
+	case ECHO_LENGTH:
+		nft_match_udp_port(rule, UDP_LENGTH, DATAGRAM_UDP_LEN);
 		break;
 	case TO_WEFT_PORT:
 		load_protocol_and_port(rule, NFT_REG32_00);
@@ -895,6 +1018,41 @@ static void add_statement(struct builder *b, const struct step *step)
 	}
 }
 
+static void add_relay_statement(struct builder *b, const struct step *step)
+{
+	struct nftnl_rule *rule = b->rule;
+
+	switch (step->keyword) {
+	case COUNT_RELAYED:
+		nft_count(rule, nft_counters[NFT_RELAYED]);
+		break;
+	case NOTE_FLOW:
+		nft_load_address(rule, IP_DADDR, b->six ? 16 : 4, NFT_REG_1);
+		nft_mask(rule, NFT_REG_1, b->six ? block6 : block4, b->six ? 16 : 4);
+		nft_remember(rule, nft_sets[NFT_NEW_FLOWS + b->six].name, NEW_FLOW_MS);
+		break;
+	case SET_SPORT:
+	case SET_DPORT:
+		nft_load_constant(rule, &(uint16_t){ htons(port_of(b, step->operand)) }, 2);
+		nft_rewrite(rule, step->keyword == SET_SPORT ? SPORT : DPORT);
+		break;
+	case SET_SADDR_TO_NODE:
+		b->incomplete |= b->settings->node_ip == 0;
+		nft_load_constant(rule, node_ip_of(b).b, 4);
+		nft_rewrite(rule, IP_SADDR);
+		break;
+	case SET_RELAY_TARGET:
+		nft_map(rule, load_source_and(b, NFT_RELAY_TO, DPORT, 2), NFT_REG_1);
+		nft_rewrite(rule, IP_DADDR);
+		nft_load_address(rule, IP_SADDR, 4, NFT_REG_1);
+		nft_map(rule, nft_sets[NFT_RELAY_PORT].name, NFT_REG_1);
+		nft_rewrite(rule, SPORT);
+		break;
+	default:
+		assert(false && "not a statement for relays");
+	}
+}
+
 static void visit_row(const struct row *row, struct builder b, nft_rule_visit visit, void *arg)
 {
 	const struct nft_settings *settings = b.settings;
@@ -907,8 +1065,10 @@ static void visit_row(const struct row *row, struct builder b, nft_rule_visit vi
 			add_address_match(&b, step);
 		else if (step->keyword < ACCEPT)
 			add_protocol_match(&b, step);
-		else
+		else if (step->keyword < COUNT_RELAYED)
 			add_statement(&b, step);
+		else
+			add_relay_statement(&b, step);
 	}
 	if (!b.incomplete)
 		nft_offer_rule(b.rule, row->comment, settings->lacks, visit, arg);

@@ -169,10 +169,19 @@ static void want_sender(struct nft_elements *set, struct bytes sender, uint32_t 
 	nft_elements_want(set, key, wanted);
 }
 
+static void want_vxlan_from(struct nft *nft, struct ip from, uint32_t block, bool wanted)
+{
+	struct nft_elements *senders = &nft->sets[NFT_SENDERS + (from.len == 16)];
+	struct ip six = nft_ip6_of(&nft->settings, block);
+	struct bytes sender = { from.b, from.len };
+
+	want_sender(senders, sender, block, wanted);
+	if (six.len > 0)
+		want_sender(senders, sender, six.b[6] * 256u + six.b[7], wanted);
+}
+
 void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool wanted)
 {
-	struct nft_elements *senders = &nft->sets[NFT_SENDERS + (nexthop->dst.len == 16)];
-	struct bytes dst = { nexthop->dst.b, nexthop->dst.len };
 	struct bytes nic = { nexthop->nic.b, sizeof(nexthop->nic) };
 
 	for (uint32_t block = nexthop->run.ip; prefix_has(nexthop->run, block);
@@ -184,13 +193,86 @@ void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool want
 			nft_elements_want(&nft->sets[NFT_ENCRYPTED], ip_from4(block).b, wanted);
 			if (six.len > 0)
 				nft_elements_want(&nft->sets[NFT_ENCRYPTED6], six.b, wanted);
-		} else if (dst.len > 0) {
-			want_sender(senders, dst, block, wanted);
-			if (six.len > 0)
-				want_sender(senders, dst, six.b[6] * 256u + six.b[7], wanted);
+		} else if (nexthop->dst.len > 0) {
+			want_vxlan_from(nft, nexthop->dst, block, wanted);
+			if (nexthop->via.relay.len && !ip_eq(&nexthop->via.relay, &nexthop->dst))
+				want_vxlan_from(nft, nexthop->via.relay, block, wanted);
 			if (!mac_is_zero(&nexthop->nic))
 				want_sender(&nft->sets[NFT_NICS], nic, block, wanted);
 		}
+	}
+}
+
+/* The key is an address and up to two numbers. A port fills the first half of a number. */
+static void want_tuple(struct nft *nft, enum nft_set set, struct ip ip, uint32_t a, uint32_t b)
+{
+	uint8_t key[NFT_KEY_MAX] = { 0 };
+	struct writer w = writer_to(key, sizeof(key));
+
+	writer_put(&w, ip.b, ip.len);
+	writer_be32(&w, a);
+	writer_be32(&w, b);
+	if (ip.len > 0)
+		nft_elements_want(&nft->sets[set + (ip.len == 16)], key, true);
+}
+
+bool nft_want_relays(struct nft *nft, const struct want_relays *want)
+{
+	struct nft_settings *settings = &nft->settings;
+	bool relaying = want->n_carried > 0 || want->n_ignored > 0 ||
+			(settings->relaying && !want->known);
+	bool differs = relaying != settings->relaying || want->known != settings->relays_known ||
+		       want->notes_flows != settings->notes_flows;
+
+	if (!relaying && !differs)
+		return false;
+	for (enum nft_set set = NFT_CARRIED; set <= NFT_IGNORED6; set++)
+		nft_elements_want_none(&nft->sets[set]);
+	for (size_t i = 0; i < want->n_carried; i++) {
+		const struct want_carried *c = &want->carried[i];
+		struct reader mac = reader_of((struct bytes){ c->to_mac.b + 2, 4 });
+		struct ip from = ip_from4(c->from_ip);
+
+		want_tuple(nft, NFT_CARRIED, c->from_underlay, reader_be32(&mac), 0);
+		want_tuple(nft, NFT_RELAY_TO, from, (uint32_t)c->to_port << 16, c->to_ip);
+		want_tuple(nft, NFT_RELAY_PORT, from, (uint32_t)c->from_port << 16, 0);
+	}
+	for (size_t i = 0; i < want->n_ignored; i++)
+		want_tuple(nft, NFT_IGNORED, endpoint_ip(&want->ignored[i]),
+			   (uint32_t)want->ignored[i].port << 16, 0);
+	settings->relaying = relaying;
+	settings->relays_known = want->known;
+	settings->notes_flows = want->notes_flows;
+	if (differs && nft->want.n > 0)
+		follow_settings(nft);
+	return true;
+}
+
+struct new_flows {
+	struct bitmap *blocks;
+	uint32_t range;
+	bool six;
+};
+
+static void mark_new_flow(void *arg, const uint8_t *key)
+{
+	const struct new_flows *flows = arg;
+	struct reader r = reader_of((struct bytes){ key, key ? 8 : 0 });
+	uint64_t block = flows->six ? reader_be64(&r)
+				    : (reader_be32(&r) - flows->range) / BLOCK_SIZE;
+
+	bitmap_set(flows->blocks, block % BLOCKS_MAX);
+}
+
+void nft_read_new_flows(struct nft *nft, struct bitmap *blocks)
+{
+	for (unsigned six = 0; six < 2; six++) {
+		struct new_flows flows = { blocks, ip_to4(&nft->settings.range.ip), six };
+		const struct nft_set_kind *set = &nft_sets[NFT_NEW_FLOWS + six];
+
+		if (nft_items_find(&nft->have, NFT_ITEM_SET, set->name))
+			(void)nft_read_elements(nft->nl, set, mark_new_flow, &flows,
+						&(struct err){ 0 });
 	}
 }
 
@@ -344,6 +426,8 @@ static void adopt_table(struct nft *nft, const struct nft_items *is)
 			      TABLE_LOCKED);
 		nft->settings.table_flags = nft_commit(&batch, NULL) == 0 ? TABLE_LOCKED : 0;
 	}
+	nft->settings.relaying |= !nft->settings.relays_known &&
+				  nft_items_find(is, NFT_ITEM_CHAIN, "relay_vxlan");
 	nft->settings.upgraded = table && !nft_items_find(is, NFT_ITEM_CHAIN, "from_members");
 	nft_items_want(&nft->want, &nft->settings);
 }
@@ -396,7 +480,7 @@ static int read_table(struct nft *nft, struct err *err)
 	if (result >= 0)
 		result = nft_read_counters(nft->nl, false, &nft->counts, err);
 	for (enum nft_set set = 0; set < NFT_SETS && result >= 0; set++)
-		if (set != NFT_PASSED &&
+		if (!(nft_sets[set].flags & NFT_SET_EVAL) &&
 		    nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
 			result = nft_elements_read(&nft->sets[set], nft->nl, report_change, nft,
 						   err);
@@ -468,7 +552,9 @@ static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
 static void put_elements(struct nft *nft, enum nft_set set, bool recreate,
 			 struct netlink_batch *batch)
 {
-	bool keep = nft_sets[set].extra == NFT_EXTRA_WAITS && !nft->settings.peers_known;
+	enum nft_extra extra = nft_sets[set].extra;
+	bool keep = (extra >= NFT_EXTRA_WAITS && !nft->settings.peers_known) ||
+		    (extra == NFT_EXTRA_RELAY && !nft->settings.relays_known);
 
 	if (nft->differs && (recreate || !nft_items_agree(&nft->have, &nft->want, NFT_ITEM_SET,
 							  nft_sets[set].name)))
@@ -477,7 +563,7 @@ static void put_elements(struct nft *nft, enum nft_set set, bool recreate,
 		return;
 	if (set == NFT_PASSED && nft->renew) /* without a list, this removes all elements */
 		nft_put_ours(batch, NFT_MSG_DELSETELEM, 0, nft_sets[set].name);
-	if (nft_sets[set].data_len > 0) /* a key may come again, with other data */
+	if (nft_sets[set].data_len > 0 && !keep) /* a key may come again, with other data */
 		nft_elements_put(&nft->sets[set], batch, NFT_MSG_DELSETELEM);
 	nft_elements_put(&nft->sets[set], batch, NFT_MSG_NEWSETELEM);
 	if (!keep)
@@ -617,6 +703,7 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 		result =
 			nft_read_counters(nft->nl, nft->settings.filtering, &nft->counts, &refused);
 	memcpy(ret->dropped, nft->counts.packets, sizeof(ret->dropped));
+	ret->relayed_bytes = nft->counts.bytes[NFT_RELAYED];
 	ret->wanted = (uint32_t)nft->want.n;
 	for (enum nft_set set = 0; set < (nft->settings.filtering ? NFT_SETS : NFT_INGRESS); set++)
 		ret->wanted += (uint32_t)nft->sets[set].keys.n;

@@ -26,6 +26,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/bitmap.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "core/api/action.h"
@@ -57,6 +58,15 @@ enum nft_set {
 	NFT_NICS,      /* MAC . block that it may send from without the tunnel */
 	NFT_ENCRYPTED, /* blocks that only WireGuard may carry */
 	NFT_ENCRYPTED6,
+	NFT_CARRIED, /* underlay address . the end of a MAC to which we relay its VXLAN packets */
+	NFT_CARRIED6,
+	/* maps a node address . one of our relay ports to the target's node address */
+	NFT_RELAY_TO,
+	NFT_RELAY_PORT, /* maps a node address to its relay port */
+	NFT_IGNORED,    /* address . port whose WireGuard packets are dropped */
+	NFT_IGNORED6,
+	NFT_NEW_FLOWS, /* blocks to which pods have just begun a flow; rules fill it */
+	NFT_NEW_FLOWS6,
 	NFT_PODS,   /* host veth . address that it may send from */
 	NFT_OPENED, /* devices whose forwarding we switched on */
 	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
@@ -106,6 +116,7 @@ struct nft_settings {
 	struct prefix48 prefix6;
 	const struct config *config;
 	bool peers_known;
+	bool relays_known, relaying, notes_flows; /* nft_want_relays() sets these */
 	uint32_t nic;    /* index of the device with direct routes; 0: none */
 	bool transports; /* there are WireGuard devices beside the tunnel, or should be */
 	uint16_t wg_ports[WG_DEVICES]; /* 0 without WireGuard */
@@ -120,8 +131,9 @@ struct nft_settings {
 /* What happens to an element that the kernel has and nobody wants. */
 enum nft_extra {
 	NFT_EXTRA_REMOVED,
-	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
 	NFT_EXTRA_ADOPTED, /* it is wanted from then on: the set is our memory across restarts */
+	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
+	NFT_EXTRA_RELAY,   /* and until the relays are known */
 };
 
 struct nft_set_kind {
@@ -145,7 +157,8 @@ struct nft_chain_kind {
 
 extern const struct nft_set_kind nft_sets[NFT_SETS];
 extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
-extern const char *const nft_counters[DROP_REASONS];
+enum { NFT_RELAYED = DROP_REASONS, NFT_COUNTERS };
+extern const char *const nft_counters[NFT_COUNTERS];
 
 /* Do the conditions of a row hold? */
 bool nft_holds(const struct nft_settings *settings, unsigned when);
@@ -251,6 +264,7 @@ struct nft_report {
 	bool read;         /* the table was read, or got a new flowtable, since the last pass */
 	bool flowtable;    /* NFT_FLOWTABLE exists; it may be new if `sent` > 0 */
 	uint64_t dropped[DROP_REASONS]; /* packets, since the table was first made */
+	uint64_t relayed_bytes;
 };
 
 /* Borrows all three. `monitor` listens to NFNLGRP_NFTABLES; NULL: only audits notice changes. */
@@ -266,6 +280,10 @@ void nft_want(struct nft *nft, const struct forward *forward);
 void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
 /* Likewise a run of blocks, and who may send from it: only WireGuard, or `dst` and `nic`. */
 void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool wanted);
+/* Returns true if a pass is needed. */
+bool nft_want_relays(struct nft *nft, const struct want_relays *want);
+/* Sets the bit of each block to which a pod has begun a flow in the last two seconds. */
+void nft_read_new_flows(struct nft *nft, struct bitmap *blocks);
 
 /* A host veth and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
@@ -417,7 +435,7 @@ struct nft_items {
 };
 
 struct nft_counts {
-	uint64_t packets[DROP_REASONS], bytes[DROP_REASONS];
+	uint64_t packets[NFT_COUNTERS], bytes[NFT_COUNTERS];
 };
 
 void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type);

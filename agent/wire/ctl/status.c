@@ -93,6 +93,8 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	to->node_ip = encode_ip(peer->node_ip, arena);
 	to->ipv6 = peer->ipv6;
 	to->direct = peer->direct;
+	to->behind_nat = peer->behind_nat;
+	to->relay = encode_text(peer->relay ?: "", arena);
 	to->tcp_blocked = peer->tcp_blocked;
 	to->why = encode_str(peer->why);
 	to->path = peer->path;

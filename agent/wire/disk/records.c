@@ -131,6 +131,7 @@ static void code_node(struct codec *c, struct record_node *node)
 	BYTES(c, node->term_pk.b);
 	NUMBER(c, node->term, 8);
 	NUMBER(c, node->obeys_store, 1);
+	NUMBER(c, node->nat_seen_at, 4);
 	NUMBER(c, node->floor.encrypt, 1);
 	require(c, node->floor.encrypt <= ENCRYPT_ALL);
 	NUMBER(c, node->floor.encrypt_in, 8);

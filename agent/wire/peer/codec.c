@@ -5,6 +5,7 @@
 #include <assert.h>
 
 #include "base/text.h"
+#include "core/api/config.h"
 #include "wire/peer/fields.h"
 
 SAME_NUMBER(CONN_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
@@ -32,6 +33,7 @@ static const struct pb_field hello_fields[] = {
 	{ FIELD(HELLO, incarnation, incarnation), PB_NUMBER },
 	{ FIELD(HELLO, nonce, nonce), PB_NUMBER },
 	{ FIELD(HELLO, listen, listen), PB_ENDPOINT },
+	{ FIELD(HELLO, seen, seen), PB_IP },
 	{ FIELD(HELLO, tunnel_port, tunnel_port), PB_NUMBER },
 	{ FIELD(HELLO, range_v4, range.ip), PB_NUMBER },
 	{ FIELD(HELLO, range_len, range.len), PB_NUMBER },
@@ -225,6 +227,11 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, answers_probes, answers_probes), PB_BOOL },
 	{ FIELD(MEMBER_BODY, no_pods_yet, no_pods_yet), PB_BOOL },
 	{ FIELD(MEMBER_BODY, reads_etcd, reads_etcd), PB_BOOL },
+	{ FIELD(MEMBER_BODY, uses_relays, uses_relays), PB_BOOL },
+	{ FIELD(MEMBER_BODY, is_relay, is_relay), PB_BOOL },
+	{ FIELD(MEMBER_BODY, behind_nat, behind_nat), PB_BOOL },
+	{ FIELD(MEMBER_BODY, outer, outer), PB_ENDPOINT },
+	{ FIELD(MEMBER_BODY, relays, relays), PB_BLOB, .max = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
 };
 
@@ -806,7 +813,7 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 	ret->lost = reader_be16(&r);
 	transport = reader_be16(&r);
 	ret->transport = transport < TRANSPORT_NONE ? (enum transport)transport : TRANSPORT_NONE;
-	if (type < DATAGRAM_PROBE || type > DATAGRAM_TCP_READY || via >= DATAGRAM_VIAS)
+	if (type < DATAGRAM_PROBE || type > DATAGRAM_ECHO_REPLY || via >= DATAGRAM_VIAS)
 		return false;
 	ret->type = (enum datagram_type)type;
 	ret->via = (enum datagram_via)via;
@@ -814,5 +821,36 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 		return ret->size == len + IP_AND_UDP;
 	if (type == DATAGRAM_ANSWER)
 		return ret->size >= DATAGRAM_SIZE_MIN;
+	if (type >= DATAGRAM_ECHO)
+		return via == VIA_ROUTE && ret->echo < ECHO_PATHS;
 	return via == VIA_ROUTE && ret->size > ret->lost;
+}
+
+struct bytes datagram_wrap(const struct datagram *datagram, const struct config *config,
+			   uint8_t ret[static DATAGRAM_WRAPPED_LEN])
+{
+	enum { VXLAN_HAS_VNI = 0x08000000, IPV4 = 0x0800, IP_FIRST = 0x4500, TTL_UDP = 0x4011 };
+	struct writer w = writer_to(ret, DATAGRAM_WRAPPED_LEN);
+	uint64_t sum = (uint64_t)datagram->from_ip + datagram->to_ip + IP_FIRST +
+		       DATAGRAM_SIZE_MIN + TTL_UDP;
+
+	writer_be32(&w, VXLAN_HAS_VNI);
+	writer_be32(&w, config->vni << 8);
+	writer_put(&w, datagram->vxlan_to.b, sizeof(struct mac));
+	writer_put(&w, config->vtep_mac.b, sizeof(struct mac));
+	writer_be16(&w, IPV4);
+
+	writer_be16(&w, IP_FIRST);
+	writer_be16(&w, DATAGRAM_SIZE_MIN);
+	writer_be32(&w, 0);
+	writer_be16(&w, TTL_UDP);
+	writer_be16(&w, (uint16_t) ~(sum % UINT16_MAX)); /* RFC 1071 */
+	writer_be32(&w, datagram->from_ip);
+	writer_be32(&w, datagram->to_ip);
+
+	writer_be16(&w, config->probe_port);
+	writer_be16(&w, config->probe_port);
+	writer_be16(&w, DATAGRAM_UDP_LEN);
+	writer_be16(&w, 0);
+	return (struct bytes){ ret, w.len + datagram_encode(datagram, ret + w.len) };
 }

@@ -322,6 +322,11 @@ enum { DATAGRAM_HEAD_LEN = 44, DATAGRAM_BEACON_LEN = 24 };
 
 /* Returns the length of the whole UDP payload. */
 size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN]);
+/* Encodes an echo as the payload of a VXLAN packet, so that it needs no entry in our FDB. */
+enum { DATAGRAM_WRAPPED_LEN = 8 + 14 + DATAGRAM_SIZE_MIN };
+struct config;
+struct bytes datagram_wrap(const struct datagram *datagram, const struct config *config,
+			   uint8_t ret[static DATAGRAM_WRAPPED_LEN]);
 /* `head` is the beginning of a payload of `len` bytes. Leaves the addresses and rtt_us at 0. */
 bool datagram_decode(struct bytes head, size_t len, struct datagram *ret);
 

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds the WireGuard endpoint of a peer when either node is behind NAT (protocol.md 3.16).
+ * member/hello.c notices the NAT.
+ *
+ * Our nftables rules let direct echoes leave and arrive at WireGuard's own port. So they use the
+ * routers' mappings that WireGuard will use. They show us our outer port, open both routers, and
+ * prove the path, while pods' packets still go through the relay.
+ */
+#include "core/route/private.h"
+
+enum { OBSERVE_MS = 5000 };
+
+bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
+{
+	const struct member *member = members_by_uid(ctx->members, peer);
+
+	return member && (member->behind_nat || ctx->relays.behind_nat);
+}
+
+/* During a key rotation the pair uses the second device, for whose port no router is open. */
+bool nat_needs_relay(const struct route_ctx *ctx, const struct uid *peer)
+{
+	const struct pair *pair = transports_find(&ctx->transports, peer);
+
+	return pair && pair->punched &&
+	       pair_open_transports(pair) & transport_bit(TRANSPORT_DETOUR);
+}
+
+struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *peer)
+{
+	const struct member *member = members_by_uid(ctx->members, peer);
+	const struct pair *pair = transports_find(&ctx->transports, peer);
+	struct member_body body;
+	bool is_outside;
+
+	if (!member || !pair)
+		return (struct endpoint){ 0 };
+	if (pair->endpoint.ip_len && nat_separates(ctx, peer))
+		return pair->endpoint;
+	gossip_body(ctx->member, member, &body);
+	is_outside = ctx->relays.behind_nat && !body.behind_nat && body.outer.ip_len;
+	return endpoint_at(is_outside ? endpoint_ip(&body.outer) : body.vtep_ip,
+			   body.wg.keys[0].port);
+}
+
+/* A router that chooses random ports shows the right one only in the peer's own echo. Any member
+ * could forge that echo, so the address must be the one in the peer's record. */
+void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *ends,
+			       struct endpoint seen_at, struct datagram echo)
+{
+	struct ip seen = endpoint_ip(&seen_at), outer;
+	struct member_body body;
+
+	gossip_body(ctx->member, ends->member, &body);
+	outer = endpoint_ip(&body.outer);
+	echo.underlay = endpoint_at(body.vtep_ip, body.wg.keys[0].port);
+	path_ends_send(ctx, ends, echo);
+	if (!outer.len || !nat_separates(ctx, &ends->member->uid))
+		return;
+	echo.underlay = body.outer;
+	path_ends_send(ctx, ends, echo);
+	echo.underlay = seen_at;
+	if (ip_eq(&seen, &outer) && seen_at.port != body.outer.port)
+		path_ends_send(ctx, ends, echo);
+}
+
+/* The first reply of a tick counts, which within one home comes from the private address. */
+void nat_endpoint_answered(struct route_ctx *ctx, const struct uid *peer, struct endpoint at)
+{
+	const struct member *member = members_by_uid(ctx->members, peer);
+	struct pair *pair = transports_find(&ctx->transports, peer);
+	struct ip inner = members_vtep(member), answered = endpoint_ip(&at);
+
+	if (!pair || !at.ip_len || !nat_separates(ctx, peer) || endpoint_eq(&pair->endpoint, &at))
+		return;
+	pair->endpoint = at;
+	pair->punched = ctx->relays.behind_nat && member->behind_nat && !ip_eq(&inner, &answered);
+	ctx->relays.changed = true;
+}
+
+/* ---- this node */
+
+void nat_observed(struct route_ctx *ctx, struct endpoint outer)
+{
+	struct ip ip = endpoint_ip(&outer);
+
+	if (!ip_is_host(&ip) || !outer.port || endpoint_eq(&ctx->node->outer, &outer))
+		return;
+	ctx->node->outer = outer;
+	gossip_self_changed(ctx->member);
+}
+
+/* We ask the same neighbour each time, because some routers show another port to each. */
+static void observe_self(struct route_ctx *ctx)
+{
+	struct datagram echo = { DATAGRAM_ECHO, .echo = ECHO_OBSERVE };
+	struct path_ends ends;
+
+	FOR_EACH_CONN (conn, ctx->conns) {
+		if (conn->state != CONN_UP || !conn->translated ||
+		    !path_ends_find(ctx, &conn->uid, &ends))
+			continue;
+		echo.token = echo_token(ctx, &conn->uid, ECHO_OBSERVE);
+		echo.underlay = nat_endpoint_of(ctx, &conn->uid);
+		path_ends_send(ctx, &ends, echo);
+		ctx->relays.observe_at = instant_add_ms(ctx->out->now, OBSERVE_MS);
+		return;
+	}
+}
+
+/* This needs no deadline, because PINGs wake us. */
+void nat_run(struct route_ctx *ctx)
+{
+	if (ctx->relays.behind_nat != node_is_behind_nat(ctx->node)) {
+		ctx->relays.behind_nat = !ctx->relays.behind_nat;
+		if (ctx->view->version > 0)
+			transports_view_changed(ctx);
+		route_underlay_changed(ctx);
+		route_node_changed(ctx);
+	}
+	if (ctx->relays.behind_nat && instant_reached(ctx->out->now, ctx->relays.observe_at))
+		observe_self(ctx);
+}

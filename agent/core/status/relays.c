@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Warns of the relayed pairs that the members' records name. NAT explains a relay, and is none. */
+#include "core/status/private.h"
+
+enum { RELAYS_SHOWN = 3 };
+
+static const char *name_of(const struct status_ctx *ctx, const struct member *member)
+{
+	return node_name_of(ctx->node, &member->uid);
+}
+
+/* Returns false unless the member's record names this peer. */
+static bool find_entry(const struct status_ctx *ctx, const struct member *member,
+		       const struct member *peer, struct relay_entry *ret)
+{
+	struct member_body body;
+	SCOPED_ARENA(arena);
+
+	gossip_whole_body(ctx->member, member, &arena, &body);
+	for (struct reader r = reader_of(body.relays); relay_entry_read(&r, ret);)
+		if (relay_member_of(ctx->route, ret->peer) == peer)
+			return true;
+	return false;
+}
+
+/* A pair that relays both directions is shown once. */
+static bool add_entry(struct status_ctx *ctx, struct status_report *report,
+		      const struct member *member, struct relay_entry entry)
+{
+	const struct member *peer = relay_member_of(ctx->route, entry.peer);
+	const struct member *relay = relay_member_of(ctx->route, entry.relay);
+	struct status_fault fault = { FAULT_RELAYED, name_of(ctx, member) };
+	struct relay_entry back;
+
+	if (!entry.in_use || !peer || !relay || peer->behind_nat || peer->suspicion ||
+	    !find_entry(ctx, peer, member, &back) || back.relay != entry.relay ||
+	    (back.in_use && strcmp(fault.node, name_of(ctx, peer)) > 0))
+		return false;
+	fault.peer = name_of(ctx, peer);
+	fault.detail = out_text(ctx->out, back.in_use ? "between %s and %s" : "from %s to %s",
+				fault.node, fault.peer);
+	fault.what = out_text(ctx->out, "%s reaches %s through %s", fault.node, fault.peer,
+			      name_of(ctx, relay));
+	fault.why = out_text(ctx->out, "%s, because %s packets %s are lost", fault.what,
+			     entry.lossy || back.lossy ? "many" : "the", fault.detail);
+	if (entry.lossy || back.lossy)
+		fault.next = "check the cables, switches and NICs between them";
+	report_add(ctx, report, fault);
+	return true;
+}
+
+void report_relays(struct status_ctx *ctx, struct status_report *report)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < ctx->members->n && n < RELAYS_SHOWN; i++) {
+		const struct member *member = ctx->members->slots[ctx->members->ring[i]];
+		struct relay_entry entry;
+		struct member_body body;
+
+		if (!member->has_relays || member->behind_nat || member->suspicion)
+			continue;
+		gossip_whole_body(ctx->member, member, &ctx->out->arena, &body);
+		for (struct reader r = reader_of(body.relays);
+		     n < RELAYS_SHOWN && relay_entry_read(&r, &entry);)
+			n += add_entry(ctx, report, member, entry);
+	}
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Relays VXLAN packets. Two tc filters on the tunnel send each frame for another node's MAC back
+ * into the tunnel, which gives it a new outer header. Our nftables table has checked the sender
+ * before. The frame is not routed, so it meets no forward chain and no conntrack, and causes no
+ * ICMP redirect.
+ */
+#include "io/dataplane/private.h"
+
+#include <linux/if_ether.h>
+#include <linux/pkt_cls.h>
+#include <linux/pkt_sched.h>
+
+enum { PRIORITY_OWN = 65000, PRIORITY_OTHERS };
+
+static void put_own_frames(struct netlink_batch *batch, uint32_t tunnel, const struct mac *mac)
+{
+	/* Offsets count from the IP header, and must be multiples of four. */
+	struct tc_u32_key key = { .mask = UINT32_MAX, .off = 2 - ETH_HLEN };
+	struct nlattr *options;
+	struct nlmsghdr *message;
+
+	memcpy(&key.val, mac->b + 2, sizeof(key.val));
+	message = tc_put_u32(batch, tunnel, PRIORITY_OWN, &key, &options);
+	mnl_attr_nest_end(message, options);
+}
+
+static void note_filter(void *found, const struct nlmsghdr *message)
+{
+	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
+	uint32_t which = (header->tcm_info >> 16) - PRIORITY_OWN;
+
+	if (which < 2)
+		((bool *)found)[which] = true;
+}
+
+void kernel_want_relays(struct kernel *kernel, const struct want_relays *want)
+{
+	kernel->relays_vxlan = false;
+	for (size_t i = 0; i < want->n_carried; i++)
+		kernel->relays_vxlan |= want->carried[i].from_underlay.len > 0;
+	if (nft_want_relays(kernel->nft, want))
+		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
+}
+
+/* The second filter must never exist alone, because it would take this node's own frames. */
+void kernel_repair_relay(struct kernel_pass *pass)
+{
+	struct kernel *kernel = pass->kernel;
+	struct netlink_batch batch = { .nl = &kernel->route };
+	bool found[2] = { false }, wanted = kernel->relays_vxlan;
+	struct err err = { 0 };
+
+	if (!kernel->tunnel || (!wanted && (kernel->has_no_relay || !kernel->want.relays.known)))
+		return;
+	(void)tc_read_filters(&kernel->route, kernel->tunnel, note_filter, found, NULL);
+	if (wanted && !found[0]) {
+		tc_put_clsact(&batch, kernel->tunnel);
+		put_own_frames(&batch, kernel->tunnel, &kernel->want.tunnel.mac);
+	}
+	if (wanted && !found[1])
+		tc_put_redirect(&batch, kernel->tunnel, PRIORITY_OTHERS, kernel->tunnel);
+	for (uint16_t which = 2; !wanted && which-- > 0;)
+		if (found[which])
+			tc_put_removal(&batch, kernel->tunnel, PRIORITY_OWN + which);
+	if (batch.n > 0 && netlink_batch_finish(&batch, &err) < 0) {
+		err_wrap(&err, "relay for other nodes");
+		kernel_fail(pass, &err);
+	}
+	kernel->has_no_relay = !wanted && err.code == 0;
+}

@@ -19,6 +19,7 @@ sys.path[:0] = [os.path.join(ROOT, "test", "rig"), os.path.join(ROOT, "deploy")]
 import building  # noqa: E402
 import doorway  # noqa: E402
 import probe  # noqa: E402
+import relays  # noqa: E402
 from rig import Rig  # noqa: E402
 from space import NotYet, RigError, wait_until  # noqa: E402
 
@@ -120,6 +121,24 @@ def kill_under_stream(screen, rig, pods):
     return result["lost"]
 
 
+def cut_under_stream(screen, rig, pods):
+    source, target = pods[0], pods[2]
+    a, b = source.node, target.node
+    with probe.Stream(source, target) as stream:
+        relays.cut(rig, *relays.both(a, b))
+        screen.step(f"the cable between {a.name} and {b.name} is cut, while {source.name} sends "
+                    f"to {target.name} ...")
+        relay = relays.wait_relays(a, b, True, True, NOTICE_S)
+        stream.wait_more(PACKETS_AROUND_KILL)
+        verdict = a.agent.status()["verdict"]
+        relays.cut(rig)
+        result = stream.end()
+    screen.step(f"after {result['longest_gap_ms'] / 1000:.1f} s the stream goes on through {relay}")
+    screen.detail(f"weftctl status: {verdict}")
+    relays.wait_relays(a, b, False, False, HEAL_S)
+    screen.step("the cable is back, and so is the direct path")
+
+
 def links_of(node):
     status = node.agent.status()
     return status["connections_up"] if status else 0
@@ -211,6 +230,7 @@ def tour(screen, rig, outcome, watched):
               "the outside; each node to each pod")
     show_status(screen, rig)
     outcome["lost"] = kill_under_stream(screen, rig, pods)
+    cut_under_stream(screen, rig, pods)
     partition(screen, rig, pods, pings, watched)
     pings.run(probe.matrix(rig, pods), "all of it again, the new pod included")
     return pods

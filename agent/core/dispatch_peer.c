@@ -31,7 +31,7 @@ static void conn_closed(struct core *core, struct conn *conn, const char *reason
 			(struct wrong_key){ endpoint_ip(&conn->remote), core->node.out.now };
 	if (conn->dialled_for)
 		dial_back_end(&core->member, conn, false);
-	if (conn->dialled)
+	if (conn->dialled && !conn->proxied)
 		dial_ended(&core->member, conn, reason);
 	detector_conn_closed(&core->member, conn);
 	leader_conn_closed(core->node.leader, conn->id);
@@ -50,6 +50,9 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		break;
 	case MESSAGE_HELPER:
 		direction_test_helped(&core->route, conn, &message->helper);
+		break;
+	case MESSAGE_STREAM:
+		proxy_pass(&core->member, conn, &message->stream);
 		break;
 	case MESSAGE_PING:
 		gossip_ping(&core->member, conn, &message->ping);
@@ -139,8 +142,9 @@ void conn_events_dispatch(struct core *core, const struct event *event)
 	struct conn *conn = conns_find(&core->member.conns, event->conn.conn);
 
 	if (event->type == EVENT_CONN_ACCEPTED) {
-		(void)conns_add(&core->member.conns, event->conn.conn, false, &event->conn.from,
-				core->node.out.now);
+		conn = conns_add(&core->member.conns, event->conn.conn, false, &event->conn.from,
+				 core->node.out.now);
+		conn->proxied = event->conn.proxied;
 		return;
 	}
 	if (!conn)

@@ -3,6 +3,8 @@
  * Joins each TCP connection to another agent (io/os/tcp.h) with its codec (wire/peer/peer.h).
  * Received bytes become events, and the core's messages become bytes. The core knows a connection
  * only by its id.
+ *
+ * The bytes of a proxied connection travel inside another one (core/member/proxy.c).
  */
 #include "daemon/conns.h"
 
@@ -15,7 +17,7 @@
 #include "base/xalloc.h"
 #include "io/netlink/netlink.h"
 
-enum { JOIN_DRAIN_MS = 5000 };
+enum { JOIN_DRAIN_MS = 5000, STREAMS_PER_PROXY = 16 };
 
 /* ---- the table */
 
@@ -69,10 +71,81 @@ static void drop_conn(struct agent *agent, struct agent_conn *conn)
 	free(conn);
 }
 
+/* ---- bytes, by TCP or through a proxy */
+
+static bool is_open(const struct agent_conn *conn)
+{
+	return conn->tcp ? tcp_is_open(conn->tcp) : !conn->closed;
+}
+
+static void send_stream(struct agent *agent, struct agent_conn *conn, struct bytes data)
+{
+	struct message message = { MESSAGE_STREAM, .stream = conn->stream };
+
+	message.stream.data = data;
+	conn->stream.first = false;
+	conn->owes_writable = true;
+	agent_send(agent, conn->through, &message);
+}
+
+static void send_bytes(struct agent *agent, struct agent_conn *conn, struct bytes bytes)
+{
+	if (conn->tcp) {
+		tcp_send(conn->tcp, bytes);
+	} else if (bytes.len > 0 && !conn->closed) {
+		/* The bytes may be in the buffer in which the outer frame is encoded. */
+		uint8_t *copy = xmemdup(bytes.data, bytes.len);
+
+		for (size_t at = 0; at < bytes.len; at += STREAM_DATA_MAX)
+			send_stream(agent, conn,
+				    (struct bytes){ copy + at,
+						    MIN(bytes.len - at, STREAM_DATA_MAX) });
+		free(copy);
+	}
+}
+
+/* The connection is freed in a later turn, because our callers may still be reading from it. */
+static void close_conn(struct agent *agent, struct agent_conn *conn, uint32_t drain_ms,
+		       const char *reason)
+{
+	if (conn->tcp) {
+		tcp_hangup(conn->tcp, drain_ms, reason);
+	} else if (!conn->closed) {
+		send_stream(agent, conn, (struct bytes){ 0 });
+		conn->closed = true;
+		loop_timer_start(&self(agent)->reap, 0);
+	}
+}
+
+static void report_closed(struct agent *agent, struct agent_conn *conn, const char *reason)
+{
+	struct event event = { .type = EVENT_CONN_CLOSED };
+
+	event.conn.conn = conn->id;
+	event.conn.reason = reason;
+	if (conn->tcp)
+		event.conn.fault = conn->displaced ? CONN_FAULT_DISPLACED
+						   : wire_conn_fault(&conn->wire);
+	event.conn.curve_operations = conn->wire.handshake.noise.curve_operations;
+	drop_conn(agent, conn);
+	for (size_t i = 0; i < self(agent)->n; i++)
+		if (self(agent)->items[i]->through == event.conn.conn)
+			close_conn(agent, self(agent)->items[i], 0, reason);
+	agent_event(agent, &event);
+}
+
+static void reap_proxied(void *agent)
+{
+	for (size_t i = self(agent)->n; i-- > 0;)
+		if (self(agent)->items[i]->closed)
+			report_closed(agent, self(agent)->items[i], "closed through the proxy");
+}
+
 void agent_conns_open(struct agent *agent)
 {
 	*agent_conns_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
 	self(agent)->frame = xmalloc(WIRE_ENCODED_MAX);
+	loop_timer_init(&agent->loop, &self(agent)->reap, reap_proxied, agent);
 }
 
 size_t agent_conns_count(const struct agent *agent)
@@ -99,7 +172,8 @@ static void conn_event(struct agent *agent, const struct agent_conn *conn, enum 
 	event.conn.conn = conn->id;
 	event.conn.from = conn->remote;
 	event.conn.key_id = conn->wire.key_id;
-	if (type == EVENT_CONN_SECURED)
+	event.conn.proxied = !conn->tcp;
+	if (type == EVENT_CONN_SECURED && conn->tcp)
 		event.conn.local = tcp_local_ip(conn->tcp);
 	agent_event(agent, &event);
 }
@@ -134,17 +208,63 @@ static void on_connected(void *arg, struct tcp_conn *tcp)
 	conn_event(agent, conn, EVENT_CONN_CONNECTED);
 }
 
+static void receive_bytes(struct agent *agent, struct agent_conn *conn, struct bytes bytes);
+
+/* Finds or accepts the connection to which this message belongs. Returns NULL if there is none. */
+static struct agent_conn *conn_of_stream(struct agent *agent, const struct agent_conn *proxy,
+					 const struct stream *stream)
+{
+	struct agent_conn *conn;
+	size_t n = 0;
+
+	for (size_t i = 0; i < self(agent)->n; i++) {
+		conn = self(agent)->items[i];
+		n += conn->through == proxy->id;
+		if (conn->through == proxy->id && conn->stream.number == stream->number &&
+		    conn->stream.answer != stream->answer &&
+		    uid_eq(&conn->stream.peer, &stream->peer))
+			return conn;
+	}
+	if (!stream->first || stream->answer || n >= STREAMS_PER_PROXY ||
+	    self(agent)->n >= TCP_ACCEPTED_MAX || agent->keyring.ids.n == 0)
+		return NULL;
+	conn = add_conn(agent, unused_accepted_id(agent), &proxy->remote);
+	conn->through = proxy->id;
+	conn->stream = (struct stream){ stream->peer, stream->number, .answer = true };
+	send_bytes(agent, conn, wire_conn_output(&conn->wire));
+	return conn;
+}
+
+static void on_stream(struct agent *agent, const struct agent_conn *proxy,
+		      const struct stream *stream)
+{
+	struct agent_conn *conn = conn_of_stream(agent, proxy, stream);
+
+	if (!conn)
+		return;
+	if (!conn->connected)
+		conn_event(agent, conn,
+			   stream->answer ? EVENT_CONN_CONNECTED : EVENT_CONN_ACCEPTED);
+	conn->connected = true;
+	if (stream->data.len == 0)
+		close_conn(agent, conn, 0, NULL);
+	receive_bytes(agent, conn, stream->data);
+}
+
 static void on_message(struct agent *agent, struct agent_conn *conn, const struct message *message)
 {
 	struct event event = { .type = EVENT_CONN_MESSAGE };
 
-	if (message->type == MESSAGE_HELLO)
+	if (message->type == MESSAGE_HELLO && conn->tcp)
 		tcp_identified(conn->tcp);
 	if (message->type == MESSAGE_QUERY)
 		agent_cni_refresh(agent, 100); /* rate-limited: a peer may flood us with queries */
 	event.conn.conn = conn->id;
 	event.conn.message = message;
 	agent_event(agent, &event);
+	/* The core has closed the connection by now, if it was not up. */
+	if (message->type == MESSAGE_STREAM && message->stream.passed && conn->tcp && is_open(conn))
+		on_stream(agent, conn, &message->stream);
 }
 
 static void log_closing(struct agent *agent, const struct agent_conn *conn, const char *why)
@@ -164,8 +284,8 @@ static void receive_messages(struct agent *agent, struct agent_conn *conn)
 	for (;;) {
 		enum wire_conn_result result = wire_conn_next(&conn->wire, &message);
 
-		tcp_send(conn->tcp, wire_conn_output(&conn->wire));
-		if (conn->wire.handshake.trusted)
+		send_bytes(agent, conn, wire_conn_output(&conn->wire));
+		if (conn->wire.handshake.trusted && conn->tcp)
 			tcp_trust(conn->tcp);
 		switch (result) {
 		case WIRE_CONN_MORE:
@@ -178,9 +298,20 @@ static void receive_messages(struct agent *agent, struct agent_conn *conn)
 			break;
 		case WIRE_CONN_BROKEN:
 			log_closing(agent, conn, conn->wire.err.text);
-			tcp_hangup(conn->tcp, 0, conn->wire.err.text);
+			close_conn(agent, conn, 0, conn->wire.err.text);
 			return;
 		}
+	}
+}
+
+static void receive_bytes(struct agent *agent, struct agent_conn *conn, struct bytes bytes)
+{
+	while (bytes.len > 0 && is_open(conn)) {
+		size_t taken = wire_conn_feed(&conn->wire, bytes);
+
+		bytes.data += taken;
+		bytes.len -= taken;
+		receive_messages(agent, conn);
 	}
 }
 
@@ -213,38 +344,31 @@ static void on_received(void *arg, struct tcp_conn *tcp, struct bytes bytes)
 	struct agent *agent = arg;
 	struct agent_conn *conn = tcp_user(tcp);
 
-	if (conn->join.data || begins_join(conn, bytes)) {
+	if (conn->join.data || begins_join(conn, bytes))
 		receive_join(agent, conn, bytes);
-		return;
-	}
-	while (bytes.len > 0 && tcp_is_open(tcp)) {
-		size_t taken = wire_conn_feed(&conn->wire, bytes);
-
-		bytes.data += taken;
-		bytes.len -= taken;
-		receive_messages(agent, conn);
-	}
+	else
+		receive_bytes(agent, conn, bytes);
 }
 
 static void on_writable(void *arg, struct tcp_conn *tcp)
 {
-	conn_event(arg, tcp_user(tcp), EVENT_CONN_WRITABLE);
+	struct agent_conn *conn = tcp_user(tcp);
+
+	conn_event(arg, conn, EVENT_CONN_WRITABLE);
+	for (size_t i = 0; i < self(arg)->n; i++) {
+		struct agent_conn *inner = self(arg)->items[i];
+
+		if (inner->through == conn->id && inner->owes_writable) {
+			inner->owes_writable = false;
+			conn_event(arg, inner, EVENT_CONN_WRITABLE);
+		}
+	}
 }
 
 static void on_closed(void *arg, struct tcp_conn *tcp, const char *reason)
 {
-	struct agent *agent = arg;
-	struct agent_conn *conn = tcp_user(tcp);
-	struct event event = { .type = EVENT_CONN_CLOSED };
-
-	if (!conn)
-		return;
-	event.conn.conn = conn->id;
-	event.conn.reason = reason;
-	event.conn.fault = conn->displaced ? CONN_FAULT_DISPLACED : wire_conn_fault(&conn->wire);
-	event.conn.curve_operations = conn->wire.handshake.noise.curve_operations;
-	drop_conn(agent, conn);
-	agent_event(agent, &event);
+	if (tcp_user(tcp))
+		report_closed(arg, tcp_user(tcp), reason);
 }
 
 static void on_displaced(void *arg, struct tcp_conn *tcp)
@@ -273,15 +397,25 @@ void agent_dial(struct agent *agent, uint32_t id, const struct endpoint *to)
 	conn->tcp = tcp_dial(&agent->tcp, to, conn);
 }
 
+void agent_dial_through(struct agent *agent, uint32_t id, uint32_t proxy, const struct uid *to)
+{
+	const struct agent_conn *outer = find_conn(agent, proxy);
+	struct agent_conn *conn = add_conn(agent, id, &outer->remote);
+
+	conn->through = proxy;
+	conn->stream = (struct stream){ *to, id, .first = true };
+	send_bytes(agent, conn, wire_conn_output(&conn->wire));
+}
+
 void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 {
 	struct agent_conn *conn = find_conn(agent, id);
 	size_t len;
 
-	if (!conn || !tcp_is_open(conn->tcp))
+	if (!conn || !is_open(conn))
 		return; /* The core gets EVENT_CONN_CLOSED next. */
 	len = wire_conn_encode(&conn->wire, message, self(agent)->frame, WIRE_ENCODED_MAX);
-	tcp_send(conn->tcp, (struct bytes){ .data = self(agent)->frame, .len = len });
+	send_bytes(agent, conn, (struct bytes){ .data = self(agent)->frame, .len = len });
 }
 
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)
@@ -291,5 +425,5 @@ void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const cha
 	if (!conn)
 		return;
 	wire_conn_drop_input(&conn->wire);
-	tcp_hangup(conn->tcp, drain_ms, reason);
+	close_conn(agent, conn, drain_ms, reason);
 }

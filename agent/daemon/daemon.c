@@ -32,7 +32,11 @@ static void execute(struct agent *agent, const struct action *action)
 {
 	switch (action->type) {
 	case ACTION_DIAL:
-		agent_dial(agent, action->dial.conn, &action->dial.to);
+		if (action->dial.through)
+			agent_dial_through(agent, action->dial.conn, action->dial.through,
+					   &action->dial.uid);
+		else
+			agent_dial(agent, action->dial.conn, &action->dial.to);
 		break;
 	case ACTION_SEND:
 		agent_send(agent, action->send.conn, action->send.message);

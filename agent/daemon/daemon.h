@@ -244,6 +244,7 @@ extern const struct tcp_owner agent_tcp_owner;
 void agent_conns_open(struct agent *agent);
 size_t agent_conns_count(const struct agent *agent);
 void agent_dial(struct agent *agent, uint32_t id, const struct endpoint *to);
+void agent_dial_through(struct agent *agent, uint32_t id, uint32_t proxy, const struct uid *to);
 void agent_send(struct agent *agent, uint32_t id, const struct message *message);
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason);
 void agent_conns_free(struct agent *agent);

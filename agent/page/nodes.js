@@ -8,7 +8,8 @@ const lossOf = node => d3.max(node.paths.values(), path => path.loss);
 
 function cellsOf(node, status) {
   const state = node.away ? node.state
-    : node.blamed ? "has a fault" : node.silent ? "no answer" : "alive";
+    : node.blamed ? "has a fault" : node.silent ? "no answer"
+    : node.relay ? `relayed by ${shorten(node.relay, 26)}` : "alive";
   const loss = lossOf(node);
   return [
     [shorten(node.name, 26) + (node.name === status.leader ? " (leader)" : "")],

@@ -22,7 +22,7 @@
 #include "tenants.h"
 #include "wire/peer/peer.h"
 
-enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_QUERY_ANSWERS + 1, KEPT = 8, CHANGES = 2 };
+enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_STREAM + 1, KEPT = 8, CHANGES = 2 };
 enum { TO_MEMBER = 1, AS_OWN = 2, LONG_PAUSE = 4 | 8 | 16 };
 
 struct lie {

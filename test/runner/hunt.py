@@ -83,6 +83,7 @@ def prepare(kind, screen, build):
                 for row in discover.rows(TESTS) if row[0] == "script" and row[4] == "soak"]
     sim = f"{build}/test/sim/sim"
     return [functools.partial(try_command, sim, "--story", "random-policies"),
+            functools.partial(try_command, sim, "--story", "random-cuts"),
             functools.partial(try_command, sim, "--nodes", "40", "--minutes", "3"),
             *[functools.partial(try_world, sim, TESTS / "sim/cases")] * 10]
 

@@ -10,6 +10,7 @@
 #include "net_conn.h"
 #include "node.h"
 #include "plan.h"
+#include "relays.h"
 #include "wire/peer/peer.h"
 #include "wireguard.h"
 
@@ -23,12 +24,14 @@ struct datagrams *datagrams_new(const struct world *world)
 	size_t n = (size_t)world->n_nodes * world->n_nodes;
 
 	datagrams->largest = memset(xcalloc(n, sizeof(uint16_t)), 0xff, n * sizeof(uint16_t));
+	datagrams->relays = xcalloc(64 * 64, sizeof(*datagrams->relays));
 	return datagrams;
 }
 
 void datagrams_free(struct datagrams *datagrams)
 {
 	free(datagrams->largest);
+	free(datagrams->relays);
 	free(datagrams->flying);
 	free(datagrams);
 }
@@ -112,13 +115,26 @@ static unsigned count_survivors(struct world *world, const struct node *from, co
 	return n_left;
 }
 
+/* Returns how many of these packets get from one machine to the next. */
+static unsigned cross(struct world *world, const struct node *from, const struct node *to,
+		      unsigned n, size_t size, int64_t *delay_ms)
+{
+	size_t pair = from->index * world->n_nodes + to->index;
+
+	if (!net_passes(world, from->index, to->index) || size > world->datagrams->largest[pair])
+		return 0;
+	*delay_ms += world->net->latency_ms[pair];
+	return count_survivors(world, from, to, n, size);
+}
+
 /* Repeats arrive as one event, which saves much time. */
 void datagrams_send(struct world *world, struct node *node, const struct datagram *datagram)
 {
 	struct datagrams *datagrams = world->datagrams;
-	const struct node *to = receiver_of(world, node, datagram);
+	const struct node *to = receiver_of(world, node, datagram), *hop;
 	uint8_t head[DATAGRAM_HEAD_LEN];
-	size_t len = datagram_encode(datagram, head), pair;
+	size_t len = datagram_encode(datagram, head);
+	int64_t delay_ms = datagrams->delay_ms;
 	size_t size = len + DATAGRAM_SIZE_MIN - DATAGRAM_HEAD_LEN;
 	struct datagram decoded, sent = *datagram;
 	unsigned n = datagram->repeats + 1U;
@@ -132,14 +148,18 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	}
 	if (!datagram_decode((struct bytes){ head, sizeof(head) }, len, &decoded))
 		world_violation(world, "wire", "n%u sends a bad datagram", node->index + 1);
-	if (world->failed || !to || !net_passes(world, node->index, to->index))
+	if (world->failed || !to)
 		return;
-	pair = node->index * world->n_nodes + to->index;
+	hop = datagram->underlay.ip_len ? to : relays_first_hop(world, node, to);
+	if (datagram->underlay.ip_len && mac_is_zero(&datagram->vxlan_to))
+		decoded.underlay = endpoint_at(ip_from4(node->ip), datagram->underlay.port);
 	decoded.came_by = wireguard_carries(world, node, to, datagram->leaves_by);
-	if (decoded.came_by == TRANSPORT_NONE || size > datagrams->largest[pair] ||
+	if (decoded.came_by == TRANSPORT_NONE || !hop ||
 	    size + (decoded.came_by == TRANSPORT_TUNNEL ? TUNNEL_HEADERS : WG_HEADERS) > to->mtu)
 		return;
-	n = count_survivors(world, node, to, n, size);
+	n = cross(world, node, hop, n, size, &delay_ms);
+	if (hop != to)
+		n = cross(world, hop, to, n, size, &delay_ms);
 	if (n == 0)
 		return;
 	decoded.repeats = (uint8_t)(n - 1);
@@ -150,7 +170,7 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	decoded.to_ip = datagram->to_ip;
 	if (decoded.type == DATAGRAM_PROBE)
 		decoded.stamp_us = now_us(world);
-	world_push(world, world->net->latency_ms[pair] + datagrams->delay_ms,
+	world_push(world, delay_ms,
 		   (struct task){ .kind = TASK_DATAGRAM,
 				  .node = to->index,
 				  .life = to->life,

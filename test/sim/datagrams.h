@@ -15,6 +15,7 @@ enum {
 struct datagrams {
 	uint16_t *largest; /* owned; n_nodes squared, from * n + to */
 	uint32_t loss_percent;
+	struct relay_state *relays; /* owned; like `largest` */
 	/* More loss, from and to these nodes. They count from 1, and 0 is any node. */
 	struct loss {
 		uint32_t from, to, per_mille;

@@ -12,6 +12,7 @@
 #include "mutant.h"
 #include "node.h"
 #include "reach.h"
+#include "relays.h"
 #include "tenants.h"
 #include "wireguard.h"
 #include "work.h"
@@ -373,6 +374,7 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 		isolate_pods(kernel, forward);
 	kernel->want = *forward;
 	kernel->has_want = true;
+	relays_install(world, node, forward);
 	kernel->want_waits = forward->peers_only && world->n_nodes > WORLD_SMALL;
 	if (!kernel->want_waits)
 		install_want(world, node);

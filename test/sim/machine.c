@@ -10,6 +10,7 @@
 #include "network.h"
 #include "node.h"
 #include "reach.h"
+#include "relays.h"
 #include "wireguard.h"
 
 /* ---- the host's life */
@@ -131,6 +132,7 @@ void node_crash(struct world *world, struct node *node, bool keep_run)
 	kernel_host_died(node);
 	reach_host_died(world, node);
 	wireguard_host_died(world, node);
+	relays_host_died(world, node);
 	work_host_died(node);
 	new_kernel(world, node); /* what was meant for the old one is void from here on */
 	node->host_up = false;

@@ -105,9 +105,10 @@ static const struct story stories[] = {
 };
 
 static const struct story *const tables[] = {
-	stories,      leaders,     addresses,     promises,       stores,        deletions,
-	ledger_liars, member_lies, slice_stories, troubles,       lives,         snapshots,
-	failures,     commands,    path_stories,  policy_stories, query_stories, transport_stories,
+	stories,        leaders,       addresses,     promises,          stores,
+	deletions,      ledger_liars,  member_lies,   slice_stories,     troubles,
+	lives,          snapshots,     failures,      commands,          path_stories,
+	policy_stories, query_stories, relay_stories, transport_stories,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };

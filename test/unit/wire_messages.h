@@ -280,7 +280,7 @@ static const enum message_type all_types[] = {
 	MESSAGE_WANT_MEMBERS,  MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
 	MESSAGE_DIGEST,        MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SLICES,
 	MESSAGE_SLICE_DIGEST,  MESSAGE_WANT_SLICES, MESSAGE_CAPTURE, MESSAGE_QUERY,
-	MESSAGE_QUERY_ANSWERS,
+	MESSAGE_QUERY_ANSWERS, MESSAGE_STREAM,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -296,6 +296,14 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		break;
 	case MESSAGE_BYE:
 		random_bye(prng, &message->bye);
+		break;
+	case MESSAGE_STREAM:
+		message->stream = (struct stream){ .number = (uint32_t)prng_u64(prng),
+						   .data = bytes_of("noise") };
+		random_uid(prng, &message->stream.peer);
+		message->stream.answer = random_bool(prng);
+		message->stream.first = random_bool(prng);
+		message->stream.passed = random_bool(prng);
 		break;
 	case MESSAGE_HELPER:
 		random_bytes(prng, message->helper.target.b, sizeof(struct uid));
@@ -530,6 +538,9 @@ static inline bool same_message(const struct message *a, const struct message *b
 		return same_hello(&a->hello, &b->hello);
 	case MESSAGE_BYE:
 		return same_bye(&a->bye, &b->bye);
+	case MESSAGE_STREAM:
+		return SAME_BYTES(stream.peer) && SAME(stream.number) && SAME(stream.answer) &&
+		       SAME(stream.first) && SAME(stream.passed) && SAME(stream.data.len);
 	case MESSAGE_HELPER:
 		return SAME_BYTES(helper);
 	case MESSAGE_TRIAL:

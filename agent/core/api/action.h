@@ -314,6 +314,8 @@ struct action {
 		struct {
 			uint32_t conn; /* chosen by the core, below CONN_ACCEPTED_BIT */
 			struct endpoint to;
+			uint32_t through; /* instead, the connection with a proxy; or 0 */
+			struct uid uid;   /* whom the proxy must reach */
 		} dial;
 		struct {
 			uint32_t conn;

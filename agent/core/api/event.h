@@ -351,6 +351,7 @@ struct event {
 		struct {
 			uint32_t conn;
 			struct endpoint from; /* ACCEPTED: the other side's address */
+			bool proxied;         /* ACCEPTED: `from` is only the proxy */
 			struct ip local;      /* SECURED: our own address on it; or none */
 			const struct message *message;
 			const char *reason;        /* CLOSED: one clause, never NULL */

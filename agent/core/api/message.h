@@ -33,6 +33,7 @@ enum message_type {
 	MESSAGE_CAPTURE = 16,
 	MESSAGE_QUERY = 17,
 	MESSAGE_QUERY_ANSWERS = 18,
+	MESSAGE_STREAM = 19,
 };
 
 /* ---- connections */
@@ -101,6 +102,18 @@ struct ping {
 struct helper {
 	struct uid target;
 	bool answer, reachable;
+};
+
+enum { STREAM_DATA_MAX = 8192 };
+
+/* Bytes of a connection that runs through a neighbour (member/proxy.c). */
+struct stream {
+	struct uid peer;   /* the end to which it goes; once passed, the end from which it comes */
+	uint32_t number;   /* chosen by the end that has dialled */
+	bool answer;       /* it goes to that end */
+	bool first;        /* it opens the connection */
+	bool passed;       /* the neighbour sends it */
+	struct bytes data; /* borrowed; empty: the connection is closed */
 };
 
 /* ---- paths (protocol.md 2.13) */
@@ -542,6 +555,7 @@ struct message {
 		struct bye bye;
 		struct ping ping;
 		struct helper helper;
+		struct stream stream;
 		struct trial_message trial;
 		struct capture_message capture;
 		struct query_question query;

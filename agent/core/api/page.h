@@ -23,6 +23,7 @@ struct overview_block {
 struct overview_node {
 	uint32_t pods, n_blocks;
 	bool among_fullest;
+	const char *relay;                             /* one that it uses; or NULL */
 	struct overview_block blocks[OVERVIEW_BLOCKS]; /* the fullest first */
 };
 

@@ -45,10 +45,13 @@ static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 		const struct peer_row *row = ledger_peer(ctx->view, name);
 		enum transport transport = row ? transports_transport_to(ctx->route, &row->uid)
 					       : TRANSPORT_TUNNEL;
+		struct endpoint via;
 
 		if (!transport_is_wg(transport))
 			continue;
-		want->wg_peer = members_underlay_ip(ctx->members, &row->uid);
+		via = relay_via(ctx->route, &row->uid).wg;
+		want->wg_peer = via.ip_len ? endpoint_ip(&via)
+					   : members_underlay_ip(ctx->members, &row->uid);
 		want->wg_port =
 			want->wg_peer.len ? ctx->settings->wg_ports[transport - TRANSPORT_WG] : 0;
 		want->wg_sends = sends;

@@ -56,7 +56,11 @@ static void add_blocks(struct diag_ctx *ctx, const struct query_row *rows,
 
 	for (size_t i = 0; i < overview->n_rows; i++) {
 		const struct peer_row *row = ledger_peer(view, rows[i].name);
+		struct relay_entry entry;
 
+		if (row && relay_find_entry(ctx->route, &row->uid, NULL, &entry))
+			overview->nodes[i].relay =
+				node_name_of(ctx->node, &view->blocks[entry.relay].owner);
 		if (row)
 			places[row - view->peers] = (uint8_t)(i + 1);
 	}

@@ -433,7 +433,7 @@ static void dial_silent(struct diag_ctx *ctx)
 			continue;
 		queries->silent[queries->n_silent++] = member->uid;
 		if (!conns_with(ctx->conns, &member->uid))
-			(void)dial_probe(ctx->member, member);
+			dial_somehow(ctx->member, member);
 	}
 }
 

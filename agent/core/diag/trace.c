@@ -179,7 +179,7 @@ void diag_dial(struct diag_ctx *ctx, const struct uid *uid)
 	const struct member *member = members_by_uid(ctx->members, uid);
 
 	if (member && dial_is_candidate(ctx->member, member) && !conns_with(ctx->conns, uid))
-		(void)dial_probe(ctx->member, member);
+		dial_somehow(ctx->member, member);
 }
 
 /* Returns false if neither end is on a node of the cluster. */

@@ -431,12 +431,29 @@ static void report_end(struct hop_builder *t, const struct packet_trace *seen, s
 			 out_text(t->out, "leaves %s, and Weft sees no further", t->node), "");
 }
 
+static void report_relay(struct hop_builder *t)
+{
+	const struct trace_side *sides = t->facts->sides;
+	struct relay_entry entry;
+
+	if (!relay_find_entry(t->ctx->route, &sides[SENDER].uid, &sides[RECEIVER].uid, &entry) ||
+	    !entry.in_use)
+		return;
+	t->node = out_text(t->out, "%s",
+			   node_name_of(t->ctx->node,
+					&relay_member_of(t->ctx->route, entry.relay)->uid));
+	add_hop(t, is_lost_between(t->facts) ? HOP_UNKNOWN : HOP_OK,
+		out_text(t->out, "goes through the relay %s, which was not watched", t->node), "");
+}
+
 /* Adds the hops of one node. Returns false if the packet was dropped there. */
 static bool report_side(struct hop_builder *t, size_t which)
 {
 	const struct trace_side *side = &t->facts->sides[which];
 	const struct capture_message *news = &side->news;
 
+	if (which == RECEIVER)
+		report_relay(t);
 	t->node = out_text(t->out, "%s", side->name);
 	t->which = which;
 	if (!has_captured(side)) {

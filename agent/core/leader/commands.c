@@ -31,8 +31,9 @@ static void refuse_command(struct leader_ctx *ctx, struct conn *conn, const stru
 /* Replace whatever the sender put there with what this leader observes. */
 static void stamp(struct leader_ctx *ctx, const struct conn *conn, struct command *command)
 {
-	command->observed = (struct observed){ .endpoint = conn->listens,
-					       .members = (uint32_t)ctx->members->n };
+	command->observed =
+		(struct observed){ .endpoint = conn->proxied ? conn->declares : conn->listens,
+				   .members = (uint32_t)ctx->members->n };
 }
 
 /* Rate limits go by address, because an insider can invent uids. It can also invent addresses
@@ -62,8 +63,9 @@ static bool admit_command(struct leader_ctx *ctx, struct conn *conn, const struc
 }
 
 /* A node may take the name of one that is not heard (protocol.md 3.3). Returns false while we
- * wait to see whether the holder refutes our suspicion. */
-static bool stamp_name(struct leader_ctx *ctx, struct command *command)
+ * wait to see whether the holder refutes our suspicion. Behind a proxy, its address is only a
+ * claim. */
+static bool stamp_name(struct leader_ctx *ctx, struct command *command, bool proxied)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, command->attach.name);
 	const struct member *member;
@@ -74,7 +76,7 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command)
 		return true;
 	member = members_by_uid(ctx->members, &row->uid);
 	control = member ? members_control(member) : row->endpoint;
-	if (!endpoint_eq(&control, &command->observed.endpoint)) {
+	if (proxied || !endpoint_eq(&control, &command->observed.endpoint)) {
 		/* A leader without a row cannot sign a suspicion, but has just asked all
 		 * members. */
 		bool can_ask = member && node_own_row(ctx->node);
@@ -98,7 +100,7 @@ bool commands_submit_own(struct leader_ctx *ctx, struct command *command)
 {
 	if (command->op == COMMAND_ATTACH) {
 		token_review_stamp_own(ctx, command);
-		if (!stamp_name(ctx, command))
+		if (!stamp_name(ctx, command, false))
 			return false;
 	}
 	return !k8s_store_defers(ctx, command) &&
@@ -116,7 +118,7 @@ static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct comma
 		refuse_command(ctx, conn, command, outcome, why);
 		return false;
 	}
-	if (!stamp_name(ctx, command)) {
+	if (!stamp_name(ctx, command, conn->proxied)) {
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader checks whether the other node of this name still runs");
 		return false;

@@ -207,7 +207,7 @@ static struct conn *conn_to_successor(struct leader_ctx *ctx)
 			return conn;
 	}
 	if (member && !conns_with(ctx->conns, wanted))
-		(void)dial_probe(ctx->member, member);
+		dial_somehow(ctx->member, member);
 	return NULL;
 }
 

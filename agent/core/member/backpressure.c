@@ -50,6 +50,8 @@ bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *ro
  * CPU. */
 bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn)
 {
+	if (conn->proxied)
+		return true;
 	if (conn->want != CONN_WANT_COMMAND || !backpressure_is_here(ctx))
 		return false;
 	FOR_EACH_CONN (other, &ctx->conns)

@@ -303,6 +303,21 @@ bool member_is_offered_cluster(const struct member_ctx *ctx)
 
 /* ---- the choice */
 
+/* Returns where we can dial the member. That is nowhere if it is behind another NAT than ours. */
+static struct endpoint address_of(const struct member_ctx *ctx, const struct member *member)
+{
+	struct ip own = endpoint_ip(&ctx->node->outer), outer;
+	struct member_body body;
+
+	if (!member->behind_nat && !node_is_behind_nat(ctx->node))
+		return members_control(member);
+	gossip_body(ctx, member, &body);
+	outer = endpoint_ip(&body.outer);
+	if (!outer.len || ip_eq(&outer, &own))
+		return body.control;
+	return body.behind_nat ? (struct endpoint){ 0 } : endpoint_at(outer, body.control.port);
+}
+
 /* Dials for indirect pings are not counted, so that a neighbour's requests cannot block our own
  * dials. */
 static size_t in_flight(const struct conns *conns)
@@ -357,7 +372,7 @@ static struct conn *dial(struct member_ctx *ctx, const struct endpoint *endpoint
 
 static void dial_member(struct member_ctx *ctx, const struct member *member, enum conn_want want)
 {
-	struct endpoint control = members_control(member);
+	struct endpoint control = address_of(ctx, member);
 
 	dial(ctx, &control, want)->meant = member->uid;
 }
@@ -383,12 +398,29 @@ struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoi
 
 bool dial_probe(struct member_ctx *ctx, const struct member *member)
 {
-	struct endpoint control = members_control(member);
+	struct endpoint control = address_of(ctx, member);
 	struct conn *conn = dial_probe_at(ctx, &control);
 
 	if (conn)
 		conn->meant = member->uid;
 	return conn != NULL;
+}
+
+void dial_somehow(struct member_ctx *ctx, const struct member *member)
+{
+	(void)dial_probe(ctx, member);
+	proxy_want(ctx, &member->uid);
+}
+
+bool dial_gets_no_answer(const struct member_ctx *ctx, const struct member *member)
+{
+	struct endpoint control = address_of(ctx, member);
+	const struct dial_target *target = dial_find(&ctx->dial, &control);
+	const struct conn *conn = conns_to(&ctx->conns, &control);
+
+	if (conn)
+		return conn->state == CONN_CONNECT;
+	return !target || (target->why && target->state == TARGET_NO_ANSWER);
 }
 
 const struct uid *dial_missed(const struct member_ctx *ctx, const struct conn *conn)
@@ -452,7 +484,7 @@ static bool is_spared(const struct member_ctx *ctx, const struct dial_target *ta
  * timer, because PINGs wake us. */
 static bool member_is_due(const struct member_ctx *ctx, const struct member *member)
 {
-	struct endpoint control = members_control(member);
+	struct endpoint control = address_of(ctx, member);
 	const struct dial_target *target = dial_find(&ctx->dial, &control);
 
 	if (target && is_spared(ctx, target) &&
@@ -475,7 +507,7 @@ static bool has_our_address(const struct member_ctx *ctx, const struct member *m
  * reports it instead. */
 static bool another_answers_for(const struct member_ctx *ctx, const struct member *member)
 {
-	struct endpoint control = members_control(member);
+	struct endpoint control = address_of(ctx, member);
 	const struct conn *conn = conns_to(&ctx->conns, &control);
 
 	return (conn && conn->state == CONN_UP) || has_lost_address(ctx, member, &control) ||
@@ -493,7 +525,7 @@ static void dial_successor(struct member_ctx *ctx)
 		const struct member *member = members->slots[members->ring[(at + i) % members->n]];
 		struct conn *conn = conns_with(&ctx->conns, &member->uid);
 
-		if (conn && conn->state == CONN_UP)
+		if (conn && conn->state == CONN_UP && !conn->proxied)
 			return;
 		if (!member->suspicion && another_answers_for(ctx, member))
 			ctx->dial.supplanted = member->uid;
@@ -515,7 +547,7 @@ static const struct member *next_suspected(const struct member_ctx *ctx)
 
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[(at + i) % members->n]];
-		struct endpoint control = members_control(member);
+		struct endpoint control = address_of(ctx, member);
 		const struct dial_target *target = dial_find(&ctx->dial, &control);
 
 		if (conns_up_with(&ctx->conns, &member->uid))
@@ -763,7 +795,8 @@ static void dial_leader(struct member_ctx *ctx)
 	if (!row)
 		return;
 	member = members_by_uid(&ctx->members, uid);
-	control = member ? members_control(member) : row->endpoint;
+	control = member ? address_of(ctx, member) : row->endpoint;
+	proxy_want(ctx, uid);
 	backpressure_queue_at_leader(ctx, conns_to(&ctx->conns, &control));
 	if (!may_dial(ctx))
 		return;
@@ -905,6 +938,7 @@ void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 	state->needs = *needs;
 	free_places(ctx);
 	dial_leader(ctx);
+	proxy_run(ctx);
 	inputs = (struct dial_inputs){
 		.up = conns_count_all(&ctx->conns, CONN_UP),
 		.lasting = conns_count_lasting(&ctx->conns),
@@ -925,7 +959,7 @@ void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 
 struct instant dial_deadline(const struct member_ctx *ctx)
 {
-	struct instant at = ctx->dial.due_at;
+	struct instant at = instant_min(ctx->dial.due_at, proxy_deadline(&ctx->proxy));
 
 	FOR_EACH_CONN (conn, &ctx->conns)
 		if (done_commanding(ctx, conn))

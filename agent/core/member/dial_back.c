@@ -17,7 +17,7 @@ void dial_back_run(struct member_ctx *ctx)
 	if (!instant_reached(ctx->out->now, test->due))
 		return;
 	test->due = instant_add_ms(ctx->out->now, AGAIN_MS);
-	if (ctx->conns.n == 0 || !node_own_row(ctx->node) ||
+	if (ctx->conns.n == 0 || !node_own_row(ctx->node) || node_is_behind_nat(ctx->node) ||
 	    conns_count(&ctx->conns, CONN_UP, false) > 0) {
 		test->failures = 0;
 		return;

@@ -101,6 +101,8 @@ static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
 
 	if (old->incarnation != conn->incarnation)
 		return conn->incarnation > old->incarnation;
+	if (old->proxied != conn->proxied)
+		return old->proxied;
 	if (old->dialled == conn->dialled)
 		return true;
 	return conn->dialled == ours_is_smaller;
@@ -118,14 +120,25 @@ static struct conn *twin_of(const struct member_ctx *ctx, const struct conn *con
 	return NULL;
 }
 
+enum conn_class { CLASS_LASTING, CLASS_NAT, CLASS_COMMAND };
+
+static enum conn_class class_of(const struct conn *conn)
+{
+	if (conn->want == CONN_WANT_COMMAND)
+		return CLASS_COMMAND;
+	return conn->want == CONN_WANT_HIGH && conn_is_elsewhere(conn, &conn->listens)
+		       ? CLASS_NAT
+		       : CLASS_LASTING;
+}
+
 /* Counts the accepted connections of one class. */
-static size_t accepted(const struct conns *conns, bool for_commands, const struct conn *except)
+static size_t accepted(const struct conns *conns, enum conn_class class, const struct conn *except)
 {
 	size_t n = 0;
 
 	FOR_EACH_CONN (conn, conns)
 		n += conn != except && !conn->dialled && conn->state == CONN_UP &&
-		     (conn->want == CONN_WANT_COMMAND) == for_commands;
+		     class_of(conn) == class;
 	return n;
 }
 
@@ -200,8 +213,9 @@ static bool reclaim_command_place(struct member_ctx *ctx)
  * peer with too few connections, it closes another one. */
 static bool find_place(struct member_ctx *ctx, const struct conn *conn, const struct conn *old)
 {
-	size_t taken = accepted(&ctx->conns, conn->want == CONN_WANT_COMMAND, old);
+	size_t taken = accepted(&ctx->conns, class_of(conn), old);
 	size_t places = conn->want == CONN_WANT_COMMAND ? CONN_COMMAND_PLACES
+			: class_of(conn) == CLASS_NAT   ? CONN_ACCEPTED_NAT
 			: conn->want == CONN_WANT_HIGH  ? CONN_ACCEPTED_HARD
 							: CONN_ACCEPTED_SOFT;
 	bool unjoined = unjoined_include(ctx, conn);
@@ -269,7 +283,7 @@ static void learn(struct member_ctx *ctx, struct conn *conn, const struct hello 
 	duplicate_id_mark_conns(ctx, &conn->uid);
 	conn->has_version = hello->ledger_version;
 	if (!conn->dialled)
-		conn->want = hello->want;
+		conn->want = conn->proxied ? CONN_WANT_COMMAND : hello->want;
 }
 
 static void refuse(struct member_ctx *ctx, struct conn *conn, const struct hello *hello,
@@ -364,14 +378,17 @@ bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello 
 	if (ip_eq(&from, &ctx->conns.wrong_key.ip))
 		ctx->conns.wrong_key = (struct wrong_key){ 0 };
 	conn->greeted = true;
-	dial_greeted(ctx, conn, hello);
+	if (!conn->proxied)
+		dial_greeted(ctx, conn, hello);
 	notice_nat(ctx, conn, hello->seen);
 	if (!keep_if_meant(ctx, conn) || !keep_one(ctx, conn))
 		return false;
 	conn_move(conn, CONN_UP, ctx->out->now);
 	ctx->out->counters[METRIC_CONNS_OPENED]++;
 	out_log(ctx->out, TRACE_INFO, "connection to %s up (%s)", conn->name,
-		conn->dialled ? "we dialled" : "it dialled");
+		conn->proxied   ? "through a neighbour"
+		: conn->dialled ? "we dialled"
+				: "it dialled");
 	return true;
 }
 

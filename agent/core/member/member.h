@@ -117,6 +117,7 @@ enum {
 	CONN_ENOUGH = 3,         /* an agent with so many does not redial a full peer */
 	CONN_ACCEPTED_SOFT = 12,
 	CONN_ACCEPTED_HARD = 16,
+	CONN_ACCEPTED_NAT = 128,   /* nodes behind NAT may have nobody else to dial */
 	CONN_DISPLACE_MS = 600000, /* between two displacements for one uid */
 	CONN_DISPLACERS_MAX = 64,  /* uids that may displace a connection in that time */
 	CONN_BAN_MS = 600000,
@@ -163,6 +164,8 @@ struct conn {
 	bool greeted; /* the other side's HELLO was good: uid and the like are known */
 	bool refused; /* we have refused its HELLO */
 	bool was_up;
+	bool proxied;        /* it runs through a neighbour, so `remote` says nothing of the peer */
+	size_t n_passed;     /* bytes that we have queued on it as a proxy */
 	bool placed;         /* a PING came: the other side has a place for this connection */
 	enum conn_want want; /* how much the side that dialled needs this connection */
 	struct endpoint remote;
@@ -429,6 +432,8 @@ bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member
 /* Dials the member for an indirect ping, and ignores the back-off. Returns false if no new dial is
  * needed or possible. */
 bool dial_probe(struct member_ctx *ctx, const struct member *member);
+/* The same for a question. If the member does not answer, a neighbour is tried as a proxy. */
+void dial_somehow(struct member_ctx *ctx, const struct member *member);
 /* The same for any agent at this endpoint. NULL: no new dial. */
 struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* Of the platform's node i; NULL: it was not dialled. */
@@ -569,6 +574,10 @@ void keys_changed(struct member_ctx *ctx, const struct key_ids *ids, const char 
 bool keys_admit(struct member_ctx *ctx, struct conn *conn, uint64_t key_id);
 /* This node's keys, then some that only others have; in the step's arena. */
 size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
+
+/* ---- proxy.c */
+
+void proxy_pass(struct member_ctx *ctx, struct conn *from, const struct stream *stream);
 
 /* ---- suspicion.c */
 

@@ -98,6 +98,7 @@ void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, co
 const struct uid *dial_missed(const struct member_ctx *ctx, const struct conn *conn);
 /* We dialled this connection as HIGH, and no longer depend on it. */
 bool dial_wants_low(const struct member_ctx *ctx, const struct conn *conn);
+bool dial_gets_no_answer(const struct member_ctx *ctx, const struct member *member);
 void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* The agent there has refused or displaced our connection for lack of room, or we gave its place
  * back. */
@@ -257,6 +258,24 @@ bool unjoined_claim_address(struct member_ctx *ctx, const struct conn *conn);
  * more than `excess` of these places. */
 bool unjoined_make_room(struct member_ctx *ctx, const struct conn *conn, size_t excess);
 
+/* ---- proxy.c */
+
+enum { PROXY_TARGETS_MAX = 4 };
+
+struct proxy {
+	size_t turn; /* the position of the neighbour that was tried last */
+	struct proxy_target {
+		struct uid uid; /* zero: a free slot */
+		struct instant try_at, until;
+		uint32_t n_tries, conn;
+	} targets[PROXY_TARGETS_MAX];
+};
+
+/* Tries for some seconds to reach this member through a neighbour, unless a dial succeeds. */
+void proxy_want(struct member_ctx *ctx, const struct uid *uid);
+void proxy_run(struct member_ctx *ctx);
+struct instant proxy_deadline(const struct proxy *proxy);
+
 struct member_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
 	struct node_ctx *node;
@@ -275,6 +294,7 @@ struct member_ctx {
 	struct conns conns;
 	struct keys keys;
 	struct dial dial;
+	struct proxy proxy;
 	struct detector detector;
 	struct dial_back dial_back;
 	struct probes probes;

@@ -146,7 +146,7 @@ static void dial_leader_of(struct replica_ctx *ctx, const struct conn *rival)
 
 	if (member && dial_is_candidate(ctx->member, member) &&
 	    !conns_with(ctx->conns, &member->uid))
-		(void)dial_probe(ctx->member, member);
+		dial_somehow(ctx->member, member);
 }
 
 void trust_run(struct replica_ctx *ctx)

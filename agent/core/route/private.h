@@ -184,7 +184,6 @@ bool relay_is_direct(const struct route_ctx *ctx, const struct uid *peer);
 /* Whether the owner of this block may relay to the peer. We must reach it directly, and a pair in
  * clear cannot use a node to which we must encrypt. */
 bool relay_fits(const struct route_ctx *ctx, const struct uid *peer, uint16_t block);
-struct want_via relay_via(const struct route_ctx *ctx, const struct uid *uid);
 /* Returns what is left of this MTU if the pair has WireGuard inside another tunnel. */
 uint32_t relay_mtu(const struct route_ctx *ctx, const struct uid *uid, uint32_t mtu);
 void relays_export(struct route_ctx *ctx, struct want_relays *ret);

@@ -111,7 +111,7 @@ void direction_test_advance(struct route_ctx *ctx, struct path *path, const stru
 	if (trial->result != TRIAL_VOID) {
 		path->unreachable = (trial->heard ? 0 : UNREACHABLE_IN) |
 				    (trial->result == TRIAL_HEARD ? 0 : UNREACHABLE_OUT);
-		path->cut = false;
+		path->cut = conn && conn->proxied;
 		end_test(ctx, path,
 			 conn && conn_is_lasting(conn) ? TRIAL_AGAIN_MS : TRIAL_AGAIN_DIALLED_MS);
 	} else if (ends->member->suspicion ||

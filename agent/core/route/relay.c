@@ -227,12 +227,13 @@ static void choose_direction(struct route_ctx *ctx, struct relay_pair *pair)
 
 /* ---- the two records */
 
-static struct relay_entry find_own_entry(const struct route_ctx *ctx, struct bytes entries)
+static struct relay_entry find_entry(const struct route_ctx *ctx, struct bytes entries,
+				     const struct uid *peer)
 {
 	struct relay_entry entry;
 
 	for (struct reader r = reader_of(entries); relay_entry_read(&r, &entry);)
-		if (relay_is_own_block(ctx, entry.peer))
+		if (!peer || node_owns_address(ctx->node, peer, relay_address_of(ctx, entry.peer)))
 			return entry;
 	return (struct relay_entry){ .relay = RELAY_NONE };
 }
@@ -242,7 +243,7 @@ static struct relay_entry find_own_entry(const struct route_ctx *ctx, struct byt
 void relays_follow_record(struct route_ctx *ctx, const struct uid *uid,
 			  const struct member_body *body)
 {
-	struct relay_entry entry = find_own_entry(ctx, body->relays);
+	struct relay_entry entry = find_entry(ctx, body->relays, &ctx->settings->uid);
 	struct relay_pair *pair = relays_find(&ctx->relays, uid);
 	bool resumes = !pair && !ctx->relays.known;
 
@@ -268,6 +269,19 @@ void relays_follow_record(struct route_ctx *ctx, const struct uid *uid,
 	pair->nonce = body->nonce;
 	if (resumes)
 		set_relay(ctx, pair, entry.relay);
+}
+
+bool relay_find_entry(const struct route_ctx *ctx, const struct uid *origin, const struct uid *peer,
+		      struct relay_entry *ret)
+{
+	const struct member *member = members_by_uid(ctx->members, origin);
+	struct member_body body = { 0 };
+	SCOPED_ARENA(arena);
+
+	if (member && member->has_relays)
+		gossip_whole_body(ctx->member, member, &arena, &body);
+	*ret = find_entry(ctx, body.relays, peer);
+	return relay_member_of(ctx, ret->relay) != NULL;
 }
 
 struct bytes relays_own_entries(const struct route_ctx *ctx)

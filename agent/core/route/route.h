@@ -377,6 +377,10 @@ void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause);
 
 /* Returns the name of the node through which our packets reach this peer, or NULL. */
 const char *relay_name_to(const struct route_ctx *ctx, const struct uid *uid);
+struct want_via relay_via(const struct route_ctx *ctx, const struct uid *uid);
+/* Returns false unless the record of `origin` names a relay for this peer; NULL: for any. */
+bool relay_find_entry(const struct route_ctx *ctx, const struct uid *origin, const struct uid *peer,
+		      struct relay_entry *ret);
 /* Returns the owner of the block, or NULL. */
 const struct member *relay_member_of(const struct route_ctx *ctx, uint16_t block);
 /* Whether this node or the peer is behind NAT. */

@@ -28,7 +28,9 @@ static void show_self(struct status_ctx *ctx, struct status_peer *peer)
 static void show_liveness(struct status_ctx *ctx, const struct member *member,
 			  struct status_peer *peer)
 {
-	const struct peer_row *helper = detector_path_fault(ctx->member, &member->uid);
+	const struct peer_row *helper = nat_separates(ctx->route, &member->uid)
+						? NULL
+						: detector_path_fault(ctx->member, &member->uid);
 	bool other_family = ctx->node->underlay.have && member->vtep_len &&
 			    member->vtep_len != ctx->node->underlay_len;
 
@@ -93,7 +95,8 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 	show_body(&body, peer);
 	peer->incarnation = member->incarnation;
 	peer->conn = !up ? PEER_CONN_NONE : up->dialled ? PEER_CONN_DIALLED : PEER_CONN_ACCEPTED;
-	if (!up && conns_count(ctx->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
+	if (!up && !nat_separates(ctx->route, &member->uid) &&
+	    conns_count(ctx->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
 		peer->why = "no connection: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;

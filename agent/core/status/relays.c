@@ -9,20 +9,6 @@ static const char *name_of(const struct status_ctx *ctx, const struct member *me
 	return node_name_of(ctx->node, &member->uid);
 }
 
-/* Returns false unless the member's record names this peer. */
-static bool find_entry(const struct status_ctx *ctx, const struct member *member,
-		       const struct member *peer, struct relay_entry *ret)
-{
-	struct member_body body;
-	SCOPED_ARENA(arena);
-
-	gossip_whole_body(ctx->member, member, &arena, &body);
-	for (struct reader r = reader_of(body.relays); relay_entry_read(&r, ret);)
-		if (relay_member_of(ctx->route, ret->peer) == peer)
-			return true;
-	return false;
-}
-
 /* A pair that relays both directions is shown once. */
 static bool add_entry(struct status_ctx *ctx, struct status_report *report,
 		      const struct member *member, struct relay_entry entry)
@@ -33,7 +19,8 @@ static bool add_entry(struct status_ctx *ctx, struct status_report *report,
 	struct relay_entry back;
 
 	if (!entry.in_use || !peer || !relay || peer->behind_nat || peer->suspicion ||
-	    !find_entry(ctx, peer, member, &back) || back.relay != entry.relay ||
+	    !relay_find_entry(ctx->route, &peer->uid, &member->uid, &back) ||
+	    back.relay != entry.relay ||
 	    (back.in_use && strcmp(fault.node, name_of(ctx, peer)) > 0))
 		return false;
 	fault.peer = name_of(ctx, peer);

@@ -49,8 +49,8 @@ void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn);
 void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn);
 
 enum {
-	/* 320: the core's connections, and some that drain */
-	TCP_ACCEPTED_MAX = BACKLOG_MAX + 320,
+	/* 448: the core's connections, and some that drain */
+	TCP_ACCEPTED_MAX = BACKLOG_MAX + 448,
 	TCP_USER_TIMEOUT_MS = 10000,
 	TCP_UNSENT_MAX = 64 << 10,  /* in the kernel, for one conn; the rest is queued here */
 	TCP_QUEUES_MAX = 640 << 10, /* for all conns; above it, the fullest one is closed */

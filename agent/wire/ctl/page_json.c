@@ -199,7 +199,7 @@ static void add_node(struct writer *json, const struct query_report *query, size
 	const struct query_row *row = &query->rows[at];
 	const struct ip *ip = &row->underlay;
 
-	if (outline && !node->among_fullest && row->liveness == LIVENESS_ALIVE) {
+	if (outline && !node->among_fullest && !node->relay && row->liveness == LIVENESS_ALIVE) {
 		add_string(json, "[", row->name);
 		add_raw(json, ",%u%s", node->pods, row->facts ? "," : "");
 		if (row->facts)
@@ -212,6 +212,8 @@ static void add_node(struct writer *json, const struct query_report *query, size
 	add_string(json, ",\"address\":", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
 	add_string(json, ",\"version\":", row->version);
 	add_string(json, ",\"encrypt\":", encrypt_rule_name(row->encrypt));
+	if (node->relay)
+		add_string(json, ",\"relay\":", node->relay);
 	add_blocks(json, node);
 	add_raw(json, ",\"answered\":%s,\"paths\":", json_bool(row->facts));
 	add_raw(json, ",\"left_out\":%zu}", add_paths(json, row->facts, at, outline));

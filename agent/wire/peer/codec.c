@@ -87,6 +87,18 @@ static const struct pb_field helper_fields[] = {
 static const struct pb_table helper_table = { &weft__peer__helper__descriptor,
 					      FIELDS(helper_fields) };
 
+#define STREAM Weft__Peer__Stream, struct stream
+static const struct pb_field stream_fields[] = {
+	{ FIELD(STREAM, peer, peer), PB_UID },
+	{ FIELD(STREAM, number, number), PB_NUMBER },
+	{ FIELD(STREAM, answer, answer), PB_BOOL },
+	{ FIELD(STREAM, first, first), PB_BOOL },
+	{ FIELD(STREAM, passed, passed), PB_BOOL },
+	{ FIELD(STREAM, data, data), PB_BLOB, .max = STREAM_DATA_MAX },
+};
+static const struct pb_table stream_table = { &weft__peer__stream__descriptor,
+					      FIELDS(stream_fields) };
+
 #define TRIAL Weft__Peer__Trial, struct trial_message
 static const struct pb_field trial_fields[] = {
 	{ FIELD(TRIAL, number, number), PB_NUMBER },
@@ -738,6 +750,7 @@ static const struct {
 	[MESSAGE_CAPTURE] = { &capture_table },
 	[MESSAGE_QUERY] = { &query_table },
 	[MESSAGE_QUERY_ANSWERS] = { &query_answers_table },
+	[MESSAGE_STREAM] = { &stream_table },
 };
 
 bool peer_knows(uint8_t type)

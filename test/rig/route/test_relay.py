@@ -67,8 +67,22 @@ def check_traffic(web, job, db):
     probe.stop(server)
 
 
+def check_commands(cluster, n1, n2, relay):
+    """n1 is the leader. Neither n2 nor a new node can dial it."""
+    new = cluster.add_node(5)
+    cut(cluster, *both(n1, n2), *both(n1, new))
+    cluster.start_agent(new, dual.FLAGS)
+    new.agent.wait_ready()
+    n2.run("weftctl", "set", "max-blocks", "20")
+    new.run("weftctl", "leave")
+    cluster.power_off(new)
+    trace = n1.run("weftctl", "trace", "n1", "n2")
+    must(f"relay {relay.name}" in trace, f"the trace names no relay: {trace}")
+    step("a node joins, and commands and traces pass, through a neighbour")
+
+
 def run(cluster):
-    n1, n2, *others = nodes = cluster.nodes
+    n1, n2, *others = nodes = cluster.nodes[:]
     web, job, db = (talk.attach(node, name, app=name)
                     for node, name in ((n1, "web"), (n1, "job"), (n2, "db")))
     talk.load(nodes, [POLICY])
@@ -94,6 +108,7 @@ def run(cluster):
         for node in n1, n2, relay:
             restart(node)
             must_equal(wait_relays(n1, n2, True, True), name, "the relay after a restart")
+        check_commands(cluster, n1, n2, relay)
         relay.agent.kill()
     under_stream(web, db, "restarts, and a relay without its agent", restart_all, lossless=True)
     under_stream(web, db, "the relay's machine dies", lambda: cluster.power_off(relay))

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reaches an agent that we cannot dial through a neighbour (protocol.md 2.2). The neighbour passes
+ * the bytes of a whole connection in STREAM messages. The handshake is between the two ends, so the
+ * neighbour can neither read nor forge a command. daemon/conns.c has those ends.
+ *
+ * Such a connection is only for commands and questions, and closes when it is idle.
+ */
+#include "core/member/private.h"
+
+#include "core/api/ratelimit.h"
+
+enum {
+	TRY_MS = 1000, /* for the direct dial, and then for each try through a neighbour */
+	WANTED_MS = 8000,
+	QUEUED_MAX = 128 << 10, /* bytes; more would endanger our own connection with the target */
+};
+
+/* ---- the node that dials */
+
+void proxy_want(struct member_ctx *ctx, const struct uid *uid)
+{
+	struct proxy_target *target = NULL, *all = ctx->proxy.targets;
+
+	if (!ctx->settings->uses_relays || conns_with(&ctx->conns, uid))
+		return;
+	for (struct proxy_target *at = all; at < all + PROXY_TARGETS_MAX; at++)
+		if (uid_eq(&at->uid, uid) || (!target && uid_is_zero(&at->uid)))
+			target = at;
+	if (!target)
+		return;
+	if (uid_is_zero(&target->uid))
+		*target = (struct proxy_target){ *uid, instant_add_ms(ctx->out->now, TRY_MS) };
+	target->until = instant_add_ms(ctx->out->now, WANTED_MS);
+}
+
+/* Each neighbour gets two tries, because it may have to dial the target first. */
+static const struct conn *next_neighbour(struct member_ctx *ctx, uint32_t n_tries)
+{
+	for (size_t i = n_tries % 2 == 0; i <= ctx->conns.n && ctx->conns.n > 0; i++) {
+		const struct conn *conn = ctx->conns.items[(ctx->proxy.turn + i) % ctx->conns.n];
+
+		if (conn_is_lasting(conn) && ledger_member(ctx->view, &conn->uid)) {
+			ctx->proxy.turn += i;
+			return conn;
+		}
+	}
+	return NULL;
+}
+
+static void try_target(struct member_ctx *ctx, struct proxy_target *target)
+{
+	const struct member *member = members_by_uid(&ctx->members, &target->uid);
+	const struct conn *neighbour;
+	struct endpoint label;
+	struct action *action;
+	struct conn *conn;
+
+	if (!member || member->suspicion || !dial_is_candidate(ctx, member) ||
+	    !dial_gets_no_answer(ctx, member) || conns_find(&ctx->conns, target->conn) ||
+	    !(neighbour = next_neighbour(ctx, target->n_tries++)))
+		return;
+	/* Without a port, this never counts as a dial of the member's address. */
+	label = endpoint_at(members_vtep(member), 0);
+	conn = conns_add(&ctx->conns, ++ctx->conns.last_id, true, &label, ctx->out->now);
+	conn->want = CONN_WANT_COMMAND;
+	conn->probe = conn->proxied = true;
+	conn->meant = target->uid;
+	conn->deadline = instant_add_ms(ctx->out->now, TRY_MS * 9 / 10);
+	target->conn = conn->id;
+	action = out_add(ctx->out, ACTION_DIAL);
+	action->dial.conn = conn->id;
+	action->dial.through = neighbour->id;
+	action->dial.uid = target->uid;
+}
+
+void proxy_run(struct member_ctx *ctx)
+{
+	for (size_t i = 0; i < PROXY_TARGETS_MAX; i++) {
+		struct proxy_target *target = &ctx->proxy.targets[i];
+
+		if (uid_is_zero(&target->uid))
+			continue;
+		if (conns_with(&ctx->conns, &target->uid) ||
+		    instant_reached(ctx->out->now, target->until)) {
+			target->uid = (struct uid){ 0 };
+		} else if (instant_reached(ctx->out->now, target->try_at)) {
+			target->try_at = instant_add_ms(ctx->out->now, TRY_MS);
+			try_target(ctx, target);
+		}
+	}
+}
+
+struct instant proxy_deadline(const struct proxy *proxy)
+{
+	struct instant at = instant_never();
+
+	for (size_t i = 0; i < PROXY_TARGETS_MAX; i++)
+		if (!uid_is_zero(&proxy->targets[i].uid))
+			at = instant_min(at, proxy->targets[i].try_at);
+	return at;
+}
+
+/* ---- the neighbour */
+
+/* A node that has not joined yet may only talk to the leader. */
+static bool may_pass(const struct member_ctx *ctx, const struct conn *from, const struct uid *to)
+{
+	return !from->proxied && (ledger_member(ctx->view, &from->uid) ||
+				  GUARD(proxy_only_to_leader, ledger_is_leader(ctx->view, to)));
+}
+
+/* Bytes that we drop break the encrypted stream, so both ends notice. */
+void proxy_pass(struct member_ctx *ctx, struct conn *from, const struct stream *stream)
+{
+	const struct member *member = members_by_uid(&ctx->members, &stream->peer);
+	struct conn *to = conns_up_with(&ctx->conns, &stream->peer);
+	struct stream *passed;
+
+	if (stream->passed || !may_pass(ctx, from, &stream->peer))
+		return;
+	if (!to && member && dial_is_candidate(ctx, member) &&
+	    pace_admit(&from->questions_paced, PROBE_BURST, ctx->out->now))
+		(void)dial_probe(ctx, member);
+	if (!to || to->proxied)
+		return;
+	if (instant_is_never(to->blocked_since))
+		to->n_passed = 0;
+	to->n_passed += sizeof(*stream) + stream->data.len;
+	if (!GUARD(proxy_queue_limit, to->n_passed <= QUEUED_MAX))
+		return;
+	to->commanded_at = ctx->out->now;
+	passed = &conn_send_new(to, MESSAGE_STREAM, ctx->out)->stream;
+	*passed = *stream;
+	passed->peer = from->uid;
+	passed->passed = true;
+	passed->data.data = arena_memdup(&ctx->out->arena, stream->data.data, stream->data.len);
+}

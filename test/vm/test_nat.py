@@ -1,0 +1,142 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=nat time=3000 needs=root tier=long
+"""The cluster of docs/guides/homes.md. n1 is behind a cloud's one-to-one NAT. n2 and n3 are in two
+homes, with the same private address, and n4 is beside n2. Nobody has a setting for that. The home
+routers forget UDP after 30 s, and are of one kind after the other."""
+
+import time
+
+import rigpath  # noqa: F401 - test/rig's modules
+import check
+import encrypted
+import guest
+import probe
+from check import Cluster, must, must_equal, step
+from node import BEYOND, NAT_ADDRESS, NAT_ROUTER
+from relays import restart, under_stream, wait_relays
+from space import Netns, NotYet, wait_until
+
+BESIDE, CLOUD, RATE_HZ = "10.0.2.16", "172.31.0.5", 40
+
+
+class Homes(Cluster):
+    def box(self, node):
+        return Netns(self.underlay, f"nat-{node.name}")
+
+    def set_router(self, node, ports="", strangers="drop", outer=None):
+        """The router restarts, and forgets its mappings."""
+        box = self.box(node)
+        box.nft(f"""flush ruleset
+            table ip nat {{
+                chain out {{ type nat hook postrouting priority srcnat
+                             oifname eth1 masquerade {ports}; }}
+                chain in {{ type filter hook input priority 0; iifname eth1 {strangers}; }}
+            }}""")
+        for name in "udp_timeout", "udp_timeout_stream":
+            box.sysctl(f"net/netfilter/nf_conntrack_{name}", 30)
+        if outer:
+            box.ip(f"addr flush dev eth1\naddr add {outer}/24 dev eth1")
+        box.run("conntrack", "-F")
+
+    def start_agents(self, extra=()):
+        n1, n2, n3, n4 = self.nodes
+        for node in self.nodes:
+            node.ip("link del eth0")
+            node.install()
+        self.box(n1).ip(f"route add {CLOUD} dev n1-nat")
+        self.box(n1).nft(f"""table ip nat {{ chain in {{ type nat hook prerouting priority dstnat
+                             iifname eth1 dnat to {CLOUD}; }}; }}""")
+        self.box(n4).ip("link set n4-nat netns nat-n2")
+        self.box(n2).ip(f"""link add home up type bridge
+                            addr flush dev n2-nat
+                            addr add {NAT_ROUTER}/24 dev home
+                            link set n2-nat master home
+                            link set n4-nat master home up""")
+        for node, address in (n1, CLOUD), (n4, BESIDE):
+            node.ip(f"""addr flush dev eth1\naddr add {address}/24 dev eth1
+                        route add default via {NAT_ROUTER} dev eth1 onlink""")
+        self.set_router(n2)
+        self.set_router(n3)
+        n1.enrol("init")
+        token = n1.weftctl("token").split()[-1]
+        for node in n2, n3, n4:
+            node.enrol("join", f"{BEYOND}.21", token)
+
+
+def endpoint_of(node, peer):
+    key = peer.run("wg", "show", "weft-wg", "public-key").strip()
+    return dict(map(str.split, node.run("wg", "show", "weft-wg", "endpoints").splitlines()))[key]
+
+
+def wait_all_answer(pods, what):
+    begun = time.monotonic()
+    for a in pods:
+        for b in pods:
+            wait_until(lambda: not probe.ping(a, b.address, 1), 60, f"{a.name} to reach {b.name}")
+    step(f"{what}: all pods answer after {time.monotonic() - begun:.0f} s")
+
+
+def wait_well(nodes):
+    for node in nodes:
+        def well():
+            status = node.agent.status()
+            return (status["verdict"].startswith("all is well") or
+                    NotYet(f"{status['verdict']} {status['warnings']}"))
+        wait_until(well, 90, f"{node.name} to be well", poll_s=1)
+
+
+def wait_direct(a, b, outer):
+    wait_until(lambda: endpoint_of(a, b).startswith(f"{outer}:") or NotYet(endpoint_of(a, b)), 120,
+               f"a direct path from {a.name} to {b.name}", poll_s=1)
+    wait_relays(a, b, False, False)
+
+
+def test():
+    encrypted.must_have_wg()
+    guest.need("wireguard")
+    with Homes(4) as cluster:
+        n1, n2, n3, n4 = nodes = cluster.nodes
+        pods = cluster.attach_pods(1)
+
+        def stream(what, action, **how):
+            return under_stream(pods[1], pods[2], what, action, rate=RATE_HZ, **how)
+
+        wait_all_answer(pods, "routers that keep ports")
+        wait_direct(n2, n3, f"{BEYOND}.23")
+        wait_direct(n4, n3, f"{BEYOND}.23")
+        must_equal((endpoint_of(n2, n4), endpoint_of(n4, n2)),
+                   (f"{BESIDE}:6786", f"{NAT_ADDRESS}:6786"), "the endpoints within one home")
+        wait_well(nodes)
+        print(n2.run("weftctl", "peers"))
+        stream("restarts", lambda: [restart(node) for node in (n1, n2, n3)], lossless=True)
+        stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
+        wait_direct(n2, n3, f"{BEYOND}.23")
+
+        result = stream("a new outer address", lambda: cluster.set_router(n3, outer=f"{BEYOND}.93"))
+        must(result["longest_gap_ms"] < 30000, "the new address took too long")
+        wait_direct(n2, n3, f"{BEYOND}.93")
+
+        for what, how in (("track strangers", {"strangers": "accept"}),
+                          ("choose random ports", {"ports": "fully-random"})):
+            stream(f"routers that {what}",
+                   lambda: [cluster.set_router(node, **how) for node in (n2, n3)])
+            wait_all_answer(pods, f"routers that {what}")
+        must_equal(wait_relays(n2, n3, True, True), "n1", "the relay")
+        wait_well(nodes)
+        print(n2.run("weftctl", "peers"))
+        print(n2.run("weftctl", "trace", "n2", "n3"))
+        n2.run("weftctl", "test")
+        n2.run("weftctl", "doctor")
+
+        for node in nodes:
+            node.agent.kill()
+        cluster.box(n3).run("bash", "-c", f"echo >/dev/udp/{BEYOND}.10/9")
+        wait_until(lambda: "dport=9 " not in cluster.box(n3).run("conntrack", "-L"), 90,
+                   "the router to forget an idle flow", poll_s=2)
+        must_equal(probe.ping(pods[0], pods[2].address, 2), None, "into an idle home")
+        step("without agents, the kernels keep the mappings alive")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -80,8 +80,7 @@ enum fault_level {
 	X(FAULT_BEHIND_NAT, "behind-nat", IS_CAUSE, \
 	  "{node} is behind NAT, or names the wrong address", \
 	  "its tunnel packets are dropped as a stranger's", \
-	  "with one-to-one NAT, set WEFT_ADVERTISE there to the outer address. With a shared " \
-	  "outer address, also run 'weftctl set encrypt all'. " \
+	  "correct or remove its WEFT_ADVERTISE, and give it a WEFT_PEER outside the NAT. " \
 	  "If it only has two addresses, allow UDP {udp}", \
 	  "with one-to-one NAT, run 'kubectl annotate node {node} weft/advertise=OUTER_ADDRESS'") \
 	X(FAULT_WRONG_SECRET, "wrong-secret", IS_CAUSE, \

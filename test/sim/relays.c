@@ -51,7 +51,7 @@ static void install_peer(struct world *world, const struct node *node, const str
 	/* In a random world, addresses and keys move between the machines. */
 	if (world->options.story &&
 	    bit_of(state->believes) & ~relays_state(world, peer->index, node->index)->ever_named)
-		world_violation(world, "V2", "n%u believes n%u for n%u, which has not asked",
+		world_violation(world, "F2", "n%u believes n%u for n%u, which has not asked",
 				node->index + 1, relay, peer->index + 1);
 }
 
@@ -77,7 +77,7 @@ void relays_install(struct world *world, const struct node *node, const struct f
 			continue;
 		relays_state(world, node->index, from - 1)->carries_to |= bit_of(to);
 		if (world->options.story && relays_state(world, node->index, to - 1)->through)
-			world_violation(world, "V1", "n%u relays to n%u through another relay",
+			world_violation(world, "F1", "n%u relays to n%u through another relay",
 					node->index + 1, to);
 	}
 }

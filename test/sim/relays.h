@@ -5,8 +5,8 @@
  * packet on by its own FDB. NAT, WireGuard's roaming and proxied connections are not modelled:
  * test/rig and test/vm have them.
  *
- *   V1  no packet passes two relays, so none can loop
- *   V2  a node believes a relay for a peer only if that peer has named the relay
+ *   F1  no packet passes two relays, so none can loop
+ *   F2  a node believes a relay for a peer only if that peer has named the relay
  */
 #include "core/api/action.h"
 #include "world.h"

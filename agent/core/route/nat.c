@@ -22,9 +22,15 @@ bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 bool nat_needs_relay(const struct route_ctx *ctx, const struct uid *peer)
 {
 	const struct pair *pair = transports_find(&ctx->transports, peer);
+	const struct member *member = members_by_uid(ctx->members, peer);
+	struct member_body body;
 
-	return pair && pair->punched &&
-	       pair_open_transports(pair) & transport_bit(TRANSPORT_DETOUR);
+	if (!pair || !member || !member->behind_nat || !ctx->relays.behind_nat ||
+	    !(pair_open_transports(pair) & transport_bit(TRANSPORT_DETOUR)))
+		return false;
+	gossip_body(ctx->member, member, &body);
+	body.outer.port = ctx->node->outer.port;
+	return !endpoint_eq(&body.outer, &ctx->node->outer);
 }
 
 struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *peer)
@@ -68,14 +74,11 @@ void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *en
 /* The first reply of a tick counts, which within one home comes from the private address. */
 void nat_endpoint_answered(struct route_ctx *ctx, const struct uid *peer, struct endpoint at)
 {
-	const struct member *member = members_by_uid(ctx->members, peer);
 	struct pair *pair = transports_find(&ctx->transports, peer);
-	struct ip inner = members_vtep(member), answered = endpoint_ip(&at);
 
 	if (!pair || !at.ip_len || !nat_separates(ctx, peer) || endpoint_eq(&pair->endpoint, &at))
 		return;
 	pair->endpoint = at;
-	pair->punched = ctx->relays.behind_nat && member->behind_nat && !ip_eq(&inner, &answered);
 	ctx->relays.changed = true;
 }
 

@@ -150,7 +150,7 @@ struct relay_pair {
 	uint32_t streak; /* direct replies in a row */
 	uint16_t hold;   /* the streak that ends the use of the relay */
 	uint16_t candidate;
-	uint32_t asked;          /* a bit for each tick since it was chosen */
+	uint32_t n_asked;        /* ticks since it was chosen */
 	uint32_t cursor;         /* of the search among the members */
 	struct endpoint seen_at; /* the source of the peer's last direct echo */
 	struct instant heard_at; /* the last reply on the route */

@@ -27,8 +27,9 @@ enum {
 	TRIAL_MS = 3 * TICK_MS,
 	RESTART_MS = 10000, /* a restarted agent has the records by then */
 
-	WINS_DEAD = 3,  /* in a row */
-	WINS_LOSSY = 8, /* of the last 32 ticks */
+	WINS_DEAD = 3,       /* in a row */
+	WINS_LOSSY = 8,      /* of the last 32 ticks */
+	FLAWLESS_TICKS = 48, /* of a candidate that is to replace a lossy path */
 
 	/* So many direct echoes in a row end the use of a relay. A pair that needs one again soon
 	 * doubles the number. */
@@ -160,13 +161,16 @@ static bool has_losses(const struct route_ctx *ctx, const struct relay_pair *pai
 	return ~present_history(ctx, pair) >> pair->lag & UINT16_MAX;
 }
 
+/* A lossy path often misses a few echoes in a row, so its earlier losses ask for more evidence. */
 static bool is_candidate_better(const struct route_ctx *ctx, const struct relay_pair *pair)
 {
 	uint32_t present = present_history(ctx, pair), wins = pair->indirect & ~present;
 	uint32_t since_last_reply = (present & -present) - 1;
+	int n_earlier = __builtin_popcount(~(present | since_last_reply));
 
-	return __builtin_popcount(wins & since_last_reply) >= WINS_DEAD ||
-	       __builtin_popcount(wins >> pair->lag) >= WINS_LOSSY;
+	return __builtin_popcount(wins & since_last_reply) >= WINS_DEAD + 2 * n_earlier ||
+	       (pair->n_asked >= FLAWLESS_TICKS &&
+		__builtin_popcount(wins >> pair->lag) >= WINS_LOSSY);
 }
 
 static bool is_direct_up(const struct relay_pair *pair, uint16_t streak)

@@ -15,7 +15,6 @@ enum {
 	REPLY_MS = 250,
 	CANDIDATES_PER_TICK = 4,
 	LAG_MAX = 6,
-	MISSES_MAX = 2,   /* of a candidate, in 32 ticks */
 	HOLD_LOSSY = 64,  /* no lossy path answers so often in a row */
 	STREAK_FAST = 32, /* a longer wait uses slow ticks */
 };
@@ -73,6 +72,7 @@ static void send_direct(struct route_ctx *ctx, const struct relay_pair *pair,
 	path_ends_send(ctx, ends, echo);
 }
 
+/* Another home is a poor relay, so one behind NAT must be our neighbour. */
 static void send_indirect(struct route_ctx *ctx, const struct relay_pair *pair,
 			  const struct uid *relay)
 {
@@ -80,20 +80,22 @@ static void send_indirect(struct route_ctx *ctx, const struct relay_pair *pair,
 	struct path_ends ends;
 
 	echo.size = pair->block;
-	if (path_ends_find(ctx, relay, &ends) && relay_block_of(ctx, ends.peer_ip) != pair->relay &&
+	if (path_ends_find(ctx, relay, &ends) &&
+	    (!ends.member->behind_nat || conns_up_with(ctx->conns, relay)) &&
+	    relay_block_of(ctx, ends.peer_ip) != pair->relay &&
 	    relay_fits(ctx, &pair->uid, relay_block_of(ctx, ends.peer_ip)))
 		path_ends_send(ctx, &ends, echo);
 }
 
-/* The first node that delivers an echo becomes the candidate. Each pair begins at another member,
- * which spreads the load. A node behind NAT may reach few of them, so we try a neighbour too. */
+/* The first node that delivers an echo is the candidate until it loses one. Each pair begins at
+ * another member, which spreads the load. A node behind NAT may reach few of them, so we try a
+ * neighbour too. */
 static void search_relay(struct route_ctx *ctx, struct relay_pair *pair)
 {
 	const struct member *candidate = relay_member_of(ctx, pair->candidate);
 	const struct members *members = ctx->members;
 
-	if (candidate &&
-	    __builtin_popcount((pair->asked & ~pair->indirect) >> LAG_MAX) <= MISSES_MAX) {
+	if (candidate && (pair->n_asked++ < LAG_MAX || pair->indirect >> LAG_MAX & 1)) {
 		send_indirect(ctx, pair, &candidate->uid);
 		return;
 	}
@@ -116,7 +118,6 @@ void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path
 	pair->route <<= 1;
 	pair->direct <<= 1;
 	pair->indirect = searches ? pair->indirect << 1 : 0;
-	pair->asked = pair->asked << 1 | 1;
 	if (!searches)
 		pair->candidate = RELAY_NONE;
 	if (ends->member->suspicion && relay_is_silent(ctx, pair) && !pair->indirect &&
@@ -201,7 +202,7 @@ static void count_indirect(struct route_ctx *ctx, struct relay_pair *pair, uint1
 {
 	if (pair->candidate == RELAY_NONE && relay != pair->relay) {
 		pair->candidate = relay;
-		pair->asked = 0;
+		pair->n_asked = 0;
 	}
 	if (pair->candidate == relay)
 		pair->indirect |= 1U << age;

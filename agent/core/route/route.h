@@ -457,7 +457,6 @@ struct pair {
 	uint8_t n_probes; /* since the last progress */
 	struct pair_key keys[WG_DEVICES];
 	struct endpoint endpoint;       /* where its WireGuard has answered across a NAT; or none */
-	bool punched;                   /* that path leads through the NATs of both nodes */
 	uint64_t last_keys[WG_DEVICES]; /* a hash of its last valid key there; 0: none yet */
 	uint64_t nonce;                 /* of the peer's process */
 	uint64_t token;        /* of our probes; a new one with each wanted transport and key */

@@ -74,7 +74,7 @@ def check_commands(cluster, n1, n2, relay):
     cluster.start_agent(new, dual.FLAGS)
     new.agent.wait_ready()
     n2.run("weftctl", "set", "max-blocks", "20")
-    new.run("weftctl", "leave")
+    new.run("weftctl", "leave", "--yes")
     cluster.power_off(new)
     trace = n1.run("weftctl", "trace", "n1", "n2")
     must(f"relay {relay.name}" in trace, f"the trace names no relay: {trace}")

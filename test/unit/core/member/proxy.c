@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What an agent passes on as a proxy, and whom it believes about NAT (protocol.md 2.2, 3.16). */
+#include "sessions.h"
+
+static bool passes(struct door *door, uint32_t from, unsigned to, size_t len)
+{
+	static const uint8_t data[STREAM_DATA_MAX];
+	struct stream stream = { door_hello_of(door, to).uid, .data = { data, len } };
+
+	door_forget(door);
+	door_hear(door, from, &(struct message){ MESSAGE_STREAM, .stream = stream });
+	return door_count_sent(door, MESSAGE_STREAM) == 1;
+}
+
+static void a_stranger_reaches_only_the_leader_and_fills_no_queue(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t member, stranger;
+	unsigned n = 0;
+
+	ready(&cluster);
+	door_attach(door, cluster.leader, 2, 2);
+	member = door_accept(door, door_hello_of(door, 2));
+	stranger = door_accept(door, door_hello_of(door, 3));
+	CHECK(!passes(door, stranger, 2, 1) && passes(door, stranger, 1, 1));
+	CHECK(passes(door, cluster.leader, 3, 1) && passes(door, cluster.leader, 2, 1));
+	door->slow = cluster.leader;
+	for (int i = 0; i < 100; i++)
+		n += passes(door, member, 1, STREAM_DATA_MAX);
+	CHECK(n > 8 && n <= 16);
+	door_done(door);
+}
+
+/* The agent dials this node, which sees it at that address. */
+static bool believes_in_nat(struct door *door, unsigned number, struct ip seen)
+{
+	struct message hello = { MESSAGE_HELLO, .hello = door_hello_of(door, number) };
+	struct event secured = { EVENT_CONN_SECURED, .conn.local = door->core->node.underlay.ip };
+	uint32_t conn = 1000;
+
+	conns_add(&door->core->member.conns, conn, true, &hello.hello.listen, door->now);
+	door_step(door, (struct event){ EVENT_CONN_CONNECTED, .conn.conn = conn });
+	secured.conn.conn = conn;
+	secured.conn.key_id = door->key_id;
+	door_step(door, secured);
+	hello.hello.seen = seen;
+	door_hear(door, conn, &hello);
+	door_close(door, conn);
+	return node_is_behind_nat(&door->core->node);
+}
+
+static void only_the_leader_puts_a_node_behind_nat_and_it_stays_there(void)
+{
+	struct ip outer = ip_from4(0xcb007105);
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready(&cluster);
+	door_attach(door, cluster.leader, 2, 2);
+	CHECK(!believes_in_nat(door, 2, outer));
+	CHECK(believes_in_nat(door, 1, outer));
+	CHECK(believes_in_nat(door, 1, door->core->node.underlay.ip));
+	reboot(door);
+	CHECK(door->core->route.transports.wg_policy.rule == ENCRYPT_ALL);
+	door_done(door);
+}
+
+int main(void)
+{
+	RUN(a_stranger_reaches_only_the_leader_and_fills_no_queue);
+	RUN(only_the_leader_puts_a_node_behind_nat_and_it_stays_there);
+	return check_report();
+}

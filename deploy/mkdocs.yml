@@ -20,6 +20,7 @@ nav:
 - Guides:
   - guides/addresses.md
   - guides/underlay.md
+  - guides/homes.md
   - guides/ipv6.md
   - guides/fast-path.md
   - guides/encryption.md

@@ -145,7 +145,7 @@ void agent_conns_open(struct agent *agent)
 {
 	*agent_conns_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
 	self(agent)->frame = xmalloc(WIRE_ENCODED_MAX);
-	loop_timer_init(&agent->loop, &self(agent)->reap, reap_proxied, agent);
+	loop_timer_init(agent->tcp.loop, &self(agent)->reap, reap_proxied, agent);
 }
 
 size_t agent_conns_count(const struct agent *agent)

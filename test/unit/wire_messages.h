@@ -73,6 +73,15 @@ static inline struct suspicion *random_suspicion(struct prng *prng, struct arena
 	return suspicion;
 }
 
+static inline void random_stream(struct prng *prng, struct stream *stream)
+{
+	*stream = (struct stream){ .number = (uint32_t)prng_u64(prng), .data = bytes_of("noise") };
+	random_uid(prng, &stream->peer);
+	stream->answer = random_bool(prng);
+	stream->first = random_bool(prng);
+	stream->passed = random_bool(prng);
+}
+
 static inline void random_ping(struct prng *prng, struct ping *ping)
 {
 	ping->seq = random_u32(prng);
@@ -298,12 +307,7 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		random_bye(prng, &message->bye);
 		break;
 	case MESSAGE_STREAM:
-		message->stream = (struct stream){ .number = (uint32_t)prng_u64(prng),
-						   .data = bytes_of("noise") };
-		random_uid(prng, &message->stream.peer);
-		message->stream.answer = random_bool(prng);
-		message->stream.first = random_bool(prng);
-		message->stream.passed = random_bool(prng);
+		random_stream(prng, &message->stream);
 		break;
 	case MESSAGE_HELPER:
 		random_bytes(prng, message->helper.target.b, sizeof(struct uid));

@@ -24,7 +24,8 @@ def counter_of(place, name):
 
 def check_relay(relay, a, b):
     relay.nft(f"""table ip spy {{ counter pods {{ }}; chain seen {{
-        type filter hook prerouting priority -500; ip saddr {a.address} counter name pods; }}; }}""")
+        type filter hook prerouting priority -500
+        ip saddr {a.address} counter name pods; }}; }}""")
     before = counter_of(a.node, "IpFragCreates")
     server = probe.start_server(b, "tcp", "b", 7100)
     probe.ask(a, b.address, 7100, 1 << 18)

@@ -72,16 +72,17 @@ static void send_direct(struct route_ctx *ctx, const struct relay_pair *pair,
 	path_ends_send(ctx, ends, echo);
 }
 
-/* Another home is a poor relay, so one behind NAT must be our neighbour. */
+/* A home is a poor relay. A node behind NAT is one only if we could dial it from outside. */
 static void send_indirect(struct route_ctx *ctx, const struct relay_pair *pair,
 			  const struct uid *relay)
 {
 	struct datagram echo = echo_of(ctx, &pair->uid, ECHO_TO_RELAY, pair->tick);
+	const struct conn *conn = conns_up_with(ctx->conns, relay);
 	struct path_ends ends;
 
 	echo.size = pair->block;
 	if (path_ends_find(ctx, relay, &ends) &&
-	    (!ends.member->behind_nat || conns_up_with(ctx->conns, relay)) &&
+	    (!ends.member->behind_nat || (conn && conn->translated)) &&
 	    relay_block_of(ctx, ends.peer_ip) != pair->relay &&
 	    relay_fits(ctx, &pair->uid, relay_block_of(ctx, ends.peer_ip)))
 		path_ends_send(ctx, &ends, echo);

@@ -332,7 +332,7 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 58);
+	CHECK_UINT(n, 60);
 	CHECK(accepted("--version", "").version);
 }
 

@@ -47,7 +47,6 @@ static struct agent *world_init(void)
 
 	world = (struct world){ .whole.agent = { .log = &world.log } };
 	arena_init(&agent->parts, ARENA_UNLIMITED);
-	agent_conns_open(agent);
 	log_init(&world.log, STDOUT_FILENO, LOG_INFO, LOG_PLAIN);
 	fixture_init(&world.fixture);
 	world.fixture.turn = on_turn;
@@ -55,6 +54,7 @@ static struct agent *world_init(void)
 	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 });
 	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->keyring, NULL) == 0);
 	tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, &agent_tcp_owner, agent);
+	agent_conns_open(agent);
 	REQUIRE(tcp_listen(&agent->tcp, 0, NULL) == 0);
 	return agent;
 }

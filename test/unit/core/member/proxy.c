@@ -58,6 +58,7 @@ static void only_the_leader_puts_a_node_behind_nat_and_it_stays_there(void)
 
 	ready(&cluster);
 	door_attach(door, cluster.leader, 2, 2);
+	door->core->node.settings.wg_ports[0] = 6786;
 	CHECK(!believes_in_nat(door, 2, outer));
 	CHECK(believes_in_nat(door, 1, outer));
 	CHECK(believes_in_nat(door, 1, door->core->node.underlay.ip));

@@ -279,9 +279,9 @@ static void member_bodies_are_bounded(void)
 	refuse_body(6, "\x0a\x00\x00", 3, "MemberBody.vtep_ip4 has 3 bytes, expected 4");
 	refuse_body(50, "zzzzz", 5, "MemberBody.nic has 5 bytes, expected 6");
 
-	pb_bytes(&body, 1000, filler, 1100);
+	pb_bytes(&body, 1000, filler, 1700);
 	delta_of(&p, &body);
-	refused(&p, MESSAGE_DELTA, "Member.body has 1104 bytes, at most 1024 are allowed");
+	refused(&p, MESSAGE_DELTA, "Member.body has 1704 bytes, at most 1600 are allowed");
 
 	body = writer_to(room, sizeof(room));
 	put_body(&body);
@@ -354,9 +354,9 @@ static void knows_its_types(void)
 
 	for (unsigned type = 0; type < 256; type++)
 		n += peer_knows((uint8_t)type);
-	CHECK_UINT(n, 17);
+	CHECK_UINT(n, 18);
 	CHECK(!peer_knows(0) && peer_knows(MESSAGE_HELPER) && peer_knows(MESSAGE_REPLY) &&
-	      !peer_knows(19));
+	      !peer_knows(20));
 	CHECK(peer_is_critical(MESSAGE_COMMAND) && !peer_is_critical(MESSAGE_PING));
 	CHECK(!peer_is_critical(MESSAGE_QUERY) && !peer_is_critical(MESSAGE_QUERY_ANSWERS));
 }

@@ -57,6 +57,8 @@ static void the_smallest_come_back(void)
 		}
 		if (message.type == MESSAGE_COMMAND)
 			message.command.uid.b[15] = 1;
+		if (message.type == MESSAGE_STREAM)
+			message.stream.peer.b[15] = 1;
 		if (message.type == MESSAGE_HELPER)
 			message.helper.target.b[15] = 1;
 		if (message.type == MESSAGE_QUERY)

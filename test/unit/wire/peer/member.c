@@ -107,6 +107,10 @@ static void the_largest_body_fits(void)
 	body.n_faults = PATH_FAULTS_MAX;
 	body.faults = faults;
 	arena_init(&arena, ARENA_UNLIMITED);
+	body.uses_relays = body.is_relay = body.behind_nat = true;
+	body.outer = body.control;
+	body.relays.len = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN;
+	body.relays.data = arena_alloc(&arena, body.relays.len);
 	CHECK(member_codec.encode(&body, &arena).len <= MEMBER_BODY_MAX);
 	arena_done(&arena);
 }

@@ -38,7 +38,7 @@ static void an_answer_is_small(void)
 	(void)datagram_encode(&answer, head);
 	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
 	(void)datagram_encode(&probe, head);
-	head[8] = DATAGRAM_TCP_READY + 1;
+	head[8] = DATAGRAM_ECHO_REPLY + 1;
 	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
 }
 

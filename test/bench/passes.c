@@ -102,6 +102,7 @@ static void start_stage(struct stage *stage, uint32_t n)
 	stage->forward = (struct forward){
 		.config = &config,
 		.peers_known = true,
+		.relays.known = true,
 		.have_tunnel = true,
 		.tunnel = { .name = "weft-vx",
 			    .vni = 6785,

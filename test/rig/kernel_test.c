@@ -137,7 +137,9 @@ static void run_clear(struct test *test, struct order *order)
 	(void)order;
 	nexthops_done(&want->nexthops);
 	free(want->pods);
-	*want = (struct want){ .forward = { .config = configs[0], .peers_known = true } };
+	*want = (struct want){
+		.forward = { .config = configs[0], .peers_known = true, .relays.known = true }
+	};
 	nexthops_init(&want->nexthops, &(struct uid){ 0 }, (struct prefix){ RANGE, 12 });
 }
 
@@ -162,7 +164,7 @@ static void run_range(struct test *test, struct order *order)
 	forward->range = prefix(order, 1);
 	forward->node_ip = ip(order, 2);
 	forward->config = &configs[number(order, 3)][number(order, 4)];
-	forward->peers_known = number(order, 5);
+	forward->relays.known = forward->peers_known = number(order, 5);
 	forward->prefix6.b[0] = number(order, 6) ? 0xfd : 0;
 }
 

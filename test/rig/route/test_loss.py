@@ -39,7 +39,7 @@ def only_fault(node, kind):
 
 
 def test():
-    with Walled(3) as cluster:
+    with Walled(3, ["--relay=never"]) as cluster:
         n1, n2, n3 = nodes = cluster.nodes
         wait_whole(nodes)
         must_equal(ping(n1, n3)["verdict"], "reachable", "a path between two firewalls")

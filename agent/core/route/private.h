@@ -204,7 +204,7 @@ uint64_t echo_token(const struct route_ctx *ctx, const struct uid *peer, enum ec
 void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
 	       bool searches);
 /* Whether this node sends heartbeats to the peer. */
-bool echo_watches(const struct route_ctx *ctx, const struct member *peer);
+bool echo_watches(const struct route_ctx *ctx, const struct path *path, const struct member *peer);
 void echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 /* Any answer of the peer makes the next heartbeat needless. */
 void echo_path_works(struct route_ctx *ctx, struct path *path);

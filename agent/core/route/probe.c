@@ -328,7 +328,7 @@ static bool advance_path(struct route_ctx *ctx, struct path *path)
 
 	if (!path_ends_find(ctx, &path->uid, &ends))
 		return false;
-	if (instant_is_never(path->echo_at) ? echo_watches(ctx, ends.member)
+	if (instant_is_never(path->echo_at) ? echo_watches(ctx, path, ends.member)
 					    : instant_reached(ctx->out->now, path->echo_at))
 		echo_heartbeat(ctx, path, &ends);
 	if (path_answers(path) && instant_reached(ctx->out->now, path->loss.due))

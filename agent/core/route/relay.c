@@ -396,12 +396,13 @@ void relays_export(struct route_ctx *ctx, struct want_relays *ret)
 
 /* ---- ticks */
 
-/* All pairs tick together, so that one record has all their changes. */
+/* All pairs tick together, so that one record has all their changes. An agent that is
+ * short of CPU must not add to its load. */
 static struct instant next_tick(const struct route_ctx *ctx, const struct relay_pair *pair)
 {
 	bool hurries = ms_since(ctx, pair->hurried_at) < PROVE_MS ||
 		       (relay_is_silent(ctx, pair) && ms_since(ctx, pair->heard_at) < HANDSHAKE_MS);
-	int64_t period_ms = hurries ? TICK_MS : SLOW_TICK_MS;
+	int64_t period_ms = hurries && ms_since(ctx, pair->due) < TICK_MS ? TICK_MS : SLOW_TICK_MS;
 
 	return instant_add_ms(ctx->out->now,
 			      period_ms - ms_since(ctx, ctx->node->started_at) % period_ms);

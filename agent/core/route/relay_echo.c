@@ -139,22 +139,26 @@ void echo_path_works(struct route_ctx *ctx, struct path *path)
 	path->echo_sent = false;
 }
 
-/* One node's echo tests both directions, but in a large cluster only one may know the path. */
-bool echo_watches(const struct route_ctx *ctx, const struct member *peer)
+/* One node's echo tests both directions. In a large cluster only one of the two may know the path,
+ * and an idle one is left to the ordinary probes until they are lost. */
+bool echo_watches(const struct route_ctx *ctx, const struct path *path, const struct member *peer)
 {
-	return nat_separates(ctx, &peer->uid) ||
-	       (ctx->settings->uses_relays && peer->uses_relays && ctx->members->n > 2 &&
-		(relay_is_controlling(ctx, &peer->uid) || paths_are_sampled(ctx)));
+	if (nat_separates(ctx, &peer->uid))
+		return true;
+	return ctx->settings->uses_relays && peer->uses_relays && ctx->members->n > 2 &&
+	       (paths_are_sampled(ctx) ? path->busy || path->n_lost > 1
+				       : relay_is_controlling(ctx, &peer->uid));
 }
 
 void echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
-	bool was_sent = path->echo_sent;
+	/* After our own stall the reply may still wait in the socket. */
+	bool was_sent = path->echo_sent && instant_diff_ms(ctx->out->now, path->echo_at) < REPLY_MS;
 	struct relay_pair *pair;
 
 	path->echo_at = ctx->out->now;
 	echo_path_works(ctx, path);
-	if (!echo_watches(ctx, ends->member)) {
+	if (!echo_watches(ctx, path, ends->member)) {
 		path->echo_at = instant_never();
 	} else if (relays_find(&ctx->relays, &path->uid)) {
 		return;
@@ -231,6 +235,7 @@ static void receive_reply(struct route_ctx *ctx, const struct uid *peer,
 	} else if (sent_as == ECHO_ROUTE) {
 		pair->lag = age < LAG_MAX ? (uint8_t)age : LAG_MAX;
 		count_route(ctx, pair, age);
+		pair->direct |= (uint32_t)(reply->stamp_us == 0) << age; /* a late heartbeat */
 	} else if (!nat_needs_relay(ctx, peer) && !(pair->direct >> age & 1)) {
 		if (pair->via.relayed || relay_is_silent(ctx, pair))
 			nat_endpoint_answered(ctx, peer, reply->underlay);

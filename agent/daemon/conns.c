@@ -17,7 +17,7 @@
 #include "base/xalloc.h"
 #include "io/netlink/netlink.h"
 
-enum { JOIN_DRAIN_MS = 5000, STREAMS_PER_PROXY = 16 };
+enum { JOIN_DRAIN_MS = 5000, STREAMS_PER_PEER = 2, STREAMS_PER_PROXY = 16 };
 
 /* ---- the table */
 
@@ -215,18 +215,20 @@ static struct agent_conn *conn_of_stream(struct agent *agent, const struct agent
 					 const struct stream *stream)
 {
 	struct agent_conn *conn;
-	size_t n = 0;
+	size_t n = 0, n_all = 0;
 
 	for (size_t i = 0; i < self(agent)->n; i++) {
 		conn = self(agent)->items[i];
-		n += conn->through == proxy->id;
-		if (conn->through == proxy->id && conn->stream.number == stream->number &&
-		    conn->stream.answer != stream->answer &&
-		    uid_eq(&conn->stream.peer, &stream->peer))
+		n_all += conn->through == proxy->id;
+		if (conn->through != proxy->id || !uid_eq(&conn->stream.peer, &stream->peer))
+			continue;
+		n++;
+		if (conn->stream.number == stream->number && conn->stream.answer != stream->answer)
 			return conn;
 	}
-	if (!stream->first || stream->answer || n >= STREAMS_PER_PROXY ||
-	    self(agent)->n >= TCP_ACCEPTED_MAX || agent->keyring.ids.n == 0)
+	if (!stream->first || stream->answer || n >= STREAMS_PER_PEER ||
+	    n_all >= STREAMS_PER_PROXY || self(agent)->n >= TCP_ACCEPTED_MAX ||
+	    agent->keyring.ids.n == 0)
 		return NULL;
 	conn = add_conn(agent, unused_accepted_id(agent), &proxy->remote);
 	conn->through = proxy->id;

@@ -80,7 +80,8 @@ enum fault_level {
 	X(FAULT_BEHIND_NAT, "behind-nat", IS_CAUSE, \
 	  "{node} is behind NAT, or names the wrong address", \
 	  "its tunnel packets are dropped as a stranger's", \
-	  "correct or remove its WEFT_ADVERTISE, and give it a WEFT_PEER outside the NAT. " \
+	  "give it WireGuard and a WEFT_PEER outside the NAT; or set its WEFT_ADVERTISE to the " \
+	  "address from which its packets come. " \
 	  "If it only has two addresses, allow UDP {udp}", \
 	  "with one-to-one NAT, run 'kubectl annotate node {node} weft/advertise=OUTER_ADDRESS'") \
 	X(FAULT_WRONG_SECRET, "wrong-secret", IS_CAUSE, \

@@ -157,6 +157,31 @@ static void tell_settings(struct world *world)
 	await_pair(world, 1, 2, BUSY_MS);
 }
 
+/* Three peers each propose the next as their relay to the node with the largest uid. */
+static void tell_cycle(struct world *world)
+{
+	struct node *victim = world->nodes;
+	struct route_ctx *route;
+
+	start_relaying(world);
+	for (uint32_t n = 2; n <= 4; n++)
+		victim = uid_cmp(&nth(world, n)->uid, &victim->uid) > 0 ? nth(world, n) : victim;
+	route = &victim->core->route;
+	for (uint32_t i = 1; i < 4; i++) {
+		const struct node *next = &world->nodes[(victim->index + i % 3 + 1) % 4];
+
+		relay_doubt(route, &world->nodes[(victim->index + i) % 4].uid)->theirs.relay =
+			relay_block_of(route, next->kernel.node_ip);
+	}
+	for (size_t i = 0; i < route->relays.n; i++)
+		expect(world,
+		       !relay_fits(route, &route->relays.pairs[i].uid,
+				   route->relays.pairs[i].theirs.relay),
+		       "it agrees to a cycle");
+	route->relays.changed = true;
+	pass(world, 5000);
+}
+
 /* The daemon reports a new flow within a second. */
 static void tell_first_packet(struct world *world)
 {
@@ -215,6 +240,7 @@ const struct story relay_stories[] = {
 	{ "relay-encrypted", "the same with WireGuard", 4, tell_encrypted_cut },
 	{ "relay-damping", "loss and a flapping link move a pair seldom", 4, tell_damping },
 	{ "relay-settings", "nodes that use no relay, or are none", 3, tell_settings },
+	{ "relay-cycle", "proposals that exclude each other", 4, tell_cycle },
 	{ "relay-first-packet", "a pair whose path nobody probes", 50, tell_first_packet },
 	{ "random-cuts", "a common neighbour implies delivery", 8, tell_random_cuts },
 	{ "random-cuts-30", "the same in the largest cluster that probes all paths", 30,

@@ -56,8 +56,8 @@ class Homes(Cluster):
         for node, address in (n1, CLOUD), (n4, BESIDE):
             node.ip(f"""addr flush dev eth1\naddr add {address}/24 dev eth1
                         route add default via {NAT_ROUTER} dev eth1 onlink""")
-        self.set_router(n2)
-        self.set_router(n3)
+        for node in n2, n3:
+            self.set_router(node, "fully-random")
         n1.enrol("init")
         token = n1.weftctl("token").split()[-1]
         for node in n2, n3, n4:
@@ -102,32 +102,35 @@ def test():
         def stream(what, action, **how):
             return under_stream(pods[1], pods[2], what, action, rate=RATE_HZ, **how)
 
-        wait_all_answer(pods, "routers that keep ports")
-        wait_direct(n2, n3, f"{BEYOND}.23")
-        wait_direct(n4, n3, f"{BEYOND}.23")
-        must_equal((endpoint_of(n2, n4), endpoint_of(n4, n2)),
-                   (f"{BESIDE}:6786", f"{NAT_ADDRESS}:6786"), "the endpoints within one home")
-        wait_well(nodes)
-        print(n2.run("weftctl", "peers"))
-        stream("restarts", lambda: [restart(node) for node in (n1, n2, n3)], lossless=True)
-        stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
-        wait_direct(n2, n3, f"{BEYOND}.23")
-
-        result = stream("a new outer address", lambda: cluster.set_router(n3, outer=f"{BEYOND}.93"))
-        must(result["longest_gap_ms"] < 30000, "the new address took too long")
-        wait_direct(n2, n3, f"{BEYOND}.93")
-
-        for what, how in (("track strangers", {"strangers": "accept"}),
-                          ("choose random ports", {"ports": "fully-random"})):
-            stream(f"routers that {what}",
-                   lambda: [cluster.set_router(node, **how) for node in (n2, n3)])
-            wait_all_answer(pods, f"routers that {what}")
+        wait_all_answer(pods, "routers that choose random ports")
         must_equal(wait_relays(n2, n3, True, True), "n1", "the relay")
         wait_well(nodes)
         print(n2.run("weftctl", "peers"))
         print(n2.run("weftctl", "trace", "n2", "n3"))
         n2.run("weftctl", "test")
         n2.run("weftctl", "doctor")
+        must_equal(endpoint_of(n4, n2), f"{NAT_ADDRESS}:6786", "the endpoint within one home")
+
+        stream("routers that keep ports",
+               lambda: [cluster.set_router(node, outer=f"{BEYOND}.{40 + node.number}")
+                        for node in (n2, n3)])
+        wait_direct(n2, n3, f"{BEYOND}.43")
+        wait_direct(n4, n3, f"{BEYOND}.43")
+        must_equal((endpoint_of(n2, n4), endpoint_of(n4, n2)),
+                   (f"{BESIDE}:6786", f"{NAT_ADDRESS}:6786"), "the endpoints within one home")
+        wait_well(nodes)
+        print(n2.run("weftctl", "peers"))
+        stream("restarts", lambda: [restart(node) for node in (n1, n2, n3)], lossless=True)
+        stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
+        wait_direct(n2, n3, f"{BEYOND}.43")
+
+        result = stream("a new outer address", lambda: cluster.set_router(n3, outer=f"{BEYOND}.93"))
+        must(result["longest_gap_ms"] < 30000, "the new address took too long")
+        wait_direct(n2, n3, f"{BEYOND}.93")
+
+        stream("routers that track strangers",
+               lambda: [cluster.set_router(node, strangers="accept") for node in (n2, n3)])
+        wait_all_answer(pods, "routers that track strangers")
 
         for node in nodes:
             node.agent.kill()

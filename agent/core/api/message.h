@@ -48,7 +48,8 @@ struct hello {
 	uint64_t incarnation;
 	uint64_t nonce;
 	struct endpoint listen; /* where others can dial the sender */
-	struct ip seen;       /* the receiver's address on this connection, as the sender sees it */
+	struct ip seen; /* the receiver's address on this connection, as the sender sees it */
+	bool behind_nat;
 	uint16_t tunnel_port; /* 0: it does not say */
 	struct prefix range;
 	uint8_t block_len;

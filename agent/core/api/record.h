@@ -60,7 +60,7 @@ struct record_node {
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (replica/trust.c) */
 	uint64_t term;
 	bool obeys_store;
-	uint32_t nat_seen_at; /* as in struct node_ctx */
+	bool nat_seen; /* as in struct node_ctx */
 	struct floor floor;
 	struct prefix range;
 	uint8_t block_len;

@@ -43,8 +43,7 @@ static bool is_outdated(const struct ipam_ctx *ctx)
 
 	return ctx->durable.changed || node->term != ctx->trust->term ||
 	       node->obeys_store != ctx->trust->obeys_store ||
-	       node->nat_seen_at != ctx->node->nat_seen_at ||
-	       node->range.len != ctx->settings->range.len;
+	       node->nat_seen != ctx->node->nat_seen || node->range.len != ctx->settings->range.len;
 }
 
 static void update_record(struct ipam_ctx *ctx)
@@ -54,7 +53,7 @@ static void update_record(struct ipam_ctx *ctx)
 		.term_pk = ctx->trust->term_pk,
 		.term = ctx->trust->term,
 		.obeys_store = ctx->trust->obeys_store,
-		.nat_seen_at = ctx->node->nat_seen_at,
+		.nat_seen = ctx->node->nat_seen,
 		.floor = ctx->node->floor,
 		.range = ctx->settings->range,
 		.block_len = ctx->settings->block_len,

@@ -63,7 +63,7 @@ static const struct peer_row *row_behind(const struct leader_ctx *ctx, const str
 {
 	const struct peer_row *own = ledger_member(ctx->view, &conn->uid);
 
-	for (size_t i = 0; !own && i < ctx->view->n_peers; i++) {
+	for (size_t i = 0; !own && !conn->proxied && i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
 
 		if (row->status == PEER_ATTACHED && endpoint_eq(&row->endpoint, &conn->listens) &&

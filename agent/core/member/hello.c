@@ -26,6 +26,7 @@ void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_
 	hello->nonce = ctx->settings->nonce;
 	hello->listen = node_listen(ctx->node);
 	hello->seen = endpoint_ip(&conn->remote);
+	hello->behind_nat = node_is_behind_nat(ctx->node);
 	hello->tunnel_port = ctx->settings->vxlan_port;
 	hello->range = ctx->settings->range;
 	hello->block_len = ctx->settings->block_len;
@@ -120,25 +121,22 @@ static struct conn *twin_of(const struct member_ctx *ctx, const struct conn *con
 	return NULL;
 }
 
-enum conn_class { CLASS_LASTING, CLASS_NAT, CLASS_COMMAND };
-
-static enum conn_class class_of(const struct conn *conn)
+/* Each class of connections has its own places. */
+static size_t places_of(const struct conn *conn)
 {
-	if (conn->want == CONN_WANT_COMMAND)
-		return CLASS_COMMAND;
-	return conn->want == CONN_WANT_HIGH && conn_is_elsewhere(conn, &conn->listens)
-		       ? CLASS_NAT
-		       : CLASS_LASTING;
+	if (conn->want == CONN_WANT_HIGH && conn_is_elsewhere(conn, &conn->listens))
+		return CONN_ACCEPTED_NAT;
+	return conn->want == CONN_WANT_COMMAND ? CONN_COMMAND_PLACES : CONN_ACCEPTED_HARD;
 }
 
 /* Counts the accepted connections of one class. */
-static size_t accepted(const struct conns *conns, enum conn_class class, const struct conn *except)
+static size_t accepted(const struct conns *conns, size_t places, const struct conn *except)
 {
 	size_t n = 0;
 
 	FOR_EACH_CONN (conn, conns)
 		n += conn != except && !conn->dialled && conn->state == CONN_UP &&
-		     class_of(conn) == class;
+		     places_of(conn) == places;
 	return n;
 }
 
@@ -213,11 +211,8 @@ static bool reclaim_command_place(struct member_ctx *ctx)
  * peer with too few connections, it closes another one. */
 static bool find_place(struct member_ctx *ctx, const struct conn *conn, const struct conn *old)
 {
-	size_t taken = accepted(&ctx->conns, class_of(conn), old);
-	size_t places = conn->want == CONN_WANT_COMMAND ? CONN_COMMAND_PLACES
-			: class_of(conn) == CLASS_NAT   ? CONN_ACCEPTED_NAT
-			: conn->want == CONN_WANT_HIGH  ? CONN_ACCEPTED_HARD
-							: CONN_ACCEPTED_SOFT;
+	size_t taken = accepted(&ctx->conns, places_of(conn), old);
+	size_t places = conn->want >= CONN_WANT_HIGH ? places_of(conn) : CONN_ACCEPTED_SOFT;
 	bool unjoined = unjoined_include(ctx, conn);
 
 	if (unjoined && !unjoined_claim_address(ctx, conn))
@@ -342,27 +337,31 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 }
 
 /* A node behind NAT demands encryption of all its pairs, so it believes only the leader and its
- * --peer. A node in the same home sees no NAT, so that counts only after our address has
- * changed. */
-static void notice_nat(struct member_ctx *ctx, struct conn *conn, struct ip seen)
+ * --peer. Of those, one in the same home cannot show that the NAT is gone.
+ *
+ * The first node that joins from outside tells us our outer address, and members may correct it. */
+static void notice_nat(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
 	struct node_ctx *node = ctx->node;
-	struct ip outer = endpoint_ip(&node->outer);
+	struct ip seen = hello->seen, outer = endpoint_ip(&node->outer);
 	bool differs = !ip_eq(&seen, &conn->local), was = node_is_behind_nat(node);
+	bool trusted =
+		conn->dialled &&
+		GUARD(nat_from_trusted, ledger_is_leader(ctx->view, &conn->uid) ||
+						dial_target(&ctx->dial, &conn->remote)->configured);
 
-	if (seen.len != 4 || !ip_is_host(&seen) || !ip_eq(&conn->local, &node->underlay.ip))
+	if (seen.len != 4 || conn->local.len != 4 || !ip_is_host(&seen) ||
+	    !ip_eq(&conn->local, &node->underlay.ip))
 		return;
 	conn->translated = differs && conn->dialled;
-	if (differs && !ip_eq(&seen, &outer) && !node->underlay.advertised.len) {
+	if (trusted && (differs || !hello->behind_nat))
+		node->nat_seen = differs;
+	if ((differs || (outer.len && !was && conn_is_elsewhere(conn, &conn->listens))) &&
+	    !ip_eq(&seen, &outer) && !node->underlay.advertised.len &&
+	    (trusted || !outer.len || ledger_member(ctx->view, &conn->uid))) {
 		node->outer = endpoint_at(seen, ctx->settings->wg_ports[0]);
 		gossip_self_changed(ctx);
 	}
-	if (!conn->dialled ||
-	    !GUARD(nat_from_trusted, ledger_is_leader(ctx->view, &conn->uid) ||
-					     dial_target(&ctx->dial, &conn->remote)->configured))
-		return;
-	if (differs || node->nat_seen_at != ip_to4(&conn->local))
-		node->nat_seen_at = differs ? ip_to4(&conn->local) : 0;
 	if (was == node_is_behind_nat(node))
 		return;
 	gossip_self_changed(ctx);
@@ -380,7 +379,7 @@ bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello 
 	conn->greeted = true;
 	if (!conn->proxied)
 		dial_greeted(ctx, conn, hello);
-	notice_nat(ctx, conn, hello->seen);
+	notice_nat(ctx, conn, hello);
 	if (!keep_if_meant(ctx, conn) || !keep_one(ctx, conn))
 		return false;
 	conn_move(conn, CONN_UP, ctx->out->now);

@@ -11,7 +11,7 @@ bool node_in_cluster(const struct node_ctx *ctx)
 
 bool node_is_behind_nat(const struct node_ctx *ctx)
 {
-	return ctx->nat_seen_at != 0 && ctx->underlay.advertised.len == 0;
+	return ctx->nat_seen && ctx->underlay.advertised.len == 0;
 }
 
 void node_clear_store_error(struct node_ctx *ctx, enum store_file file)

@@ -118,7 +118,7 @@ struct node_ctx {
 	uint8_t underlay_len; /* of its address, or of its last one: the tunnel's family */
 	uint32_t last_mtu; /* the tunnel's, also while there is no underlay; 0: there never was */
 
-	uint32_t nat_seen_at;  /* our own address when a NAT was noticed; 0: there is none */
+	bool nat_seen;         /* a trusted peer has seen us at another address */
 	struct endpoint outer; /* as in struct member_body */
 
 	struct k8s k8s;

@@ -55,20 +55,25 @@ struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *p
 void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *ends,
 			       struct endpoint seen_at, struct datagram echo)
 {
+	const struct conn *conn = conns_up_with(ctx->conns, &ends->member->uid);
 	struct ip seen = endpoint_ip(&seen_at), outer;
 	struct member_body body;
 
 	gossip_body(ctx->member, ends->member, &body);
 	outer = endpoint_ip(&body.outer);
 	echo.underlay = endpoint_at(body.vtep_ip, body.wg.keys[0].port);
-	path_ends_send(ctx, ends, echo);
+	echo_send(ctx, ends, echo);
 	if (!outer.len || !nat_separates(ctx, &ends->member->uid))
 		return;
 	echo.underlay = body.outer;
-	path_ends_send(ctx, ends, echo);
+	/* A member may have told the peer a false outer address. Our own dial is better
+	 * evidence. */
+	if (conn && conn->translated)
+		echo.underlay = endpoint_at(endpoint_ip(&conn->remote), body.wg.keys[0].port);
+	echo_send(ctx, ends, echo);
 	echo.underlay = seen_at;
 	if (ip_eq(&seen, &outer) && seen_at.port != body.outer.port)
-		path_ends_send(ctx, ends, echo);
+		echo_send(ctx, ends, echo);
 }
 
 /* The first reply of a tick counts, which within one home comes from the private address. */
@@ -104,9 +109,8 @@ static void observe_self(struct route_ctx *ctx)
 		if (conn->state != CONN_UP || !conn->translated ||
 		    !path_ends_find(ctx, &conn->uid, &ends))
 			continue;
-		echo.token = echo_token(ctx, &conn->uid, ECHO_OBSERVE);
 		echo.underlay = nat_endpoint_of(ctx, &conn->uid);
-		path_ends_send(ctx, &ends, echo);
+		echo_send(ctx, &ends, echo);
 		ctx->relays.observe_at = instant_add_ms(ctx->out->now, OBSERVE_MS);
 		return;
 	}

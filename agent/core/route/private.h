@@ -150,10 +150,11 @@ struct relay_pair {
 	uint32_t streak; /* direct replies in a row */
 	uint16_t hold;   /* the streak that ends the use of the relay */
 	uint16_t candidate;
-	uint32_t n_asked;        /* ticks since it was chosen */
-	uint32_t cursor;         /* of the search among the members */
-	struct endpoint seen_at; /* the source of the peer's last direct echo */
-	struct instant heard_at; /* the last reply on the route */
+	uint32_t n_asked;            /* ticks since it was chosen */
+	uint32_t cursor;             /* of the search among the members */
+	struct endpoint seen_at;     /* the source of the peer's last direct echo */
+	struct endpoint answered_at; /* and of its last direct reply */
+	struct instant heard_at;     /* the last reply on the route */
 	struct instant hurried_at, due;
 };
 
@@ -200,7 +201,7 @@ uint16_t relay_block_of(const struct route_ctx *ctx, uint32_t node_ip);
 uint32_t relay_address_of(const struct route_ctx *ctx, uint16_t block);
 bool relay_is_own_block(const struct route_ctx *ctx, uint16_t block);
 
-uint64_t echo_token(const struct route_ctx *ctx, const struct uid *peer, enum echo_path path);
+void echo_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram echo);
 void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
 	       bool searches);
 /* Whether this node sends heartbeats to the peer. */

@@ -97,11 +97,14 @@ struct relay_pair *relay_doubt(struct route_ctx *ctx, const struct uid *uid)
 
 /* ---- the relay */
 
+/* A mere proposal counts too. Three peers that propose each other would else keep us busy for
+ * ever. */
 bool relay_is_direct(const struct route_ctx *ctx, const struct uid *peer)
 {
 	const struct relay_pair *pair = relays_find(&ctx->relays, peer);
 
-	return !pair || pair->relay == RELAY_NONE;
+	return !pair || (pair->relay == RELAY_NONE &&
+			 GUARD(relay_not_in_cycle, pair->theirs.relay == RELAY_NONE));
 }
 
 bool relay_fits(const struct route_ctx *ctx, const struct uid *peer, uint16_t block)
@@ -370,13 +373,14 @@ const char *relay_name_to(const struct route_ctx *ctx, const struct uid *uid)
 {
 	const struct relay_pair *pair = relays_find(&ctx->relays, uid);
 
-	return pair && pair->via.relayed && pair->relay != RELAY_NONE
+	return pair && pair->via.relayed && relay_member_of(ctx, pair->relay)
 		       ? node_name_of(ctx->node, &ctx->view->blocks[pair->relay].owner)
 		       : NULL;
 }
 
 /* WireGuard answers to the source of the last packet. Packets that are still on the old path would
- * pull both kernels back to it, so the controlling node drops them. */
+ * pull both kernels back to it, so the controlling node drops them. A dead path needs no such
+ * filter, and its private address may be another peer's too. */
 void relays_export(struct route_ctx *ctx, struct want_relays *ret)
 {
 	struct endpoint *ignored = out_alloc(ctx->out, (ctx->relays.n + 1) * sizeof(*ignored));
@@ -385,11 +389,11 @@ void relays_export(struct route_ctx *ctx, struct want_relays *ret)
 				     .ignored = ignored };
 	for (size_t i = 0; i < ctx->relays.n; i++) {
 		const struct relay_pair *pair = &ctx->relays.pairs[i];
+		struct endpoint old = pair->via.relayed ? pair->answered_at : pair->via.wg;
 
 		if (pair->via.wg.ip_len && relay_is_controlling(ctx, &pair->uid) &&
 		    is_encrypted(ctx, &pair->uid))
-			ignored[ret->n_ignored++] =
-				pair->via.relayed ? nat_endpoint_of(ctx, &pair->uid) : pair->via.wg;
+			ignored[ret->n_ignored++] = old;
 	}
 	carried_export(ctx, ret);
 }

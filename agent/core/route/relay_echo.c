@@ -45,19 +45,29 @@ const struct member *relay_member_of(const struct route_ctx *ctx, uint16_t block
 
 /* ---- sending */
 
-/* Each path has its own token, so that a relay cannot answer for the direct path. */
-uint64_t echo_token(const struct route_ctx *ctx, const struct uid *peer, enum echo_path path)
+/* Each path has its own token. So a relay cannot answer for the direct path, and whoever sees an
+ * echo on the Internet cannot answer it from another address. */
+static uint64_t token_of(const struct route_ctx *ctx, const struct uid *peer,
+			 const struct datagram *echo)
 {
-	uint64_t input = path_ends_token(ctx, peer) + path;
+	uint64_t input[4] = { path_ends_token(ctx, peer),
+			      echo->echo == ECHO_RELAYED ? ECHO_TO_RELAY : echo->echo };
 
-	return siphash24(ctx->settings->term_seed, &input, sizeof(input));
+	if (mac_is_zero(&echo->vxlan_to))
+		memcpy(&input[2], echo->underlay.ip, echo->underlay.ip_len);
+	return siphash24(ctx->settings->term_seed, input, sizeof(input));
 }
 
-static struct datagram echo_of(const struct route_ctx *ctx, const struct uid *peer,
-			       enum echo_path path, uint32_t tick)
+void echo_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram echo)
 {
-	return (struct datagram){ DATAGRAM_ECHO, .echo = (uint16_t)path, .stamp_us = tick,
-				  .token = echo_token(ctx, peer, path) };
+	if (echo.type == DATAGRAM_ECHO)
+		echo.token = token_of(ctx, &ends->member->uid, &echo);
+	path_ends_send(ctx, ends, echo);
+}
+
+static struct datagram echo_of(enum echo_path path, uint32_t tick)
+{
+	return (struct datagram){ DATAGRAM_ECHO, .echo = (uint16_t)path, .stamp_us = tick };
 }
 
 static void send_direct(struct route_ctx *ctx, const struct relay_pair *pair,
@@ -69,18 +79,19 @@ static void send_direct(struct route_ctx *ctx, const struct relay_pair *pair,
 	}
 	echo.underlay = endpoint_at(members_vtep(ends->member), ctx->settings->vxlan_port);
 	echo.vxlan_to = uid_mac(&pair->uid);
-	path_ends_send(ctx, ends, echo);
+	echo_send(ctx, ends, echo);
 }
 
 /* A home is a poor relay. A node behind NAT is one only if we could dial it from outside. */
 static void send_indirect(struct route_ctx *ctx, const struct relay_pair *pair,
 			  const struct uid *relay)
 {
-	struct datagram echo = echo_of(ctx, &pair->uid, ECHO_TO_RELAY, pair->tick);
+	struct datagram echo = echo_of(ECHO_TO_RELAY, pair->tick);
 	const struct conn *conn = conns_up_with(ctx->conns, relay);
 	struct path_ends ends;
 
 	echo.size = pair->block;
+	echo.token = token_of(ctx, &pair->uid, &echo);
 	if (path_ends_find(ctx, relay, &ends) &&
 	    (!ends.member->behind_nat || (conn && conn->translated)) &&
 	    relay_block_of(ctx, ends.peer_ip) != pair->relay &&
@@ -124,8 +135,8 @@ void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path
 	if (ends->member->suspicion && relay_is_silent(ctx, pair) && !pair->indirect &&
 	    pair->tick % SUSPECT_TICKS)
 		return;
-	path_ends_send(ctx, ends, echo_of(ctx, &pair->uid, ECHO_ROUTE, pair->tick));
-	send_direct(ctx, pair, ends, echo_of(ctx, &pair->uid, ECHO_DIRECT, pair->tick));
+	echo_send(ctx, ends, echo_of(ECHO_ROUTE, pair->tick));
+	send_direct(ctx, pair, ends, echo_of(ECHO_DIRECT, pair->tick));
 	if (searches)
 		search_relay(ctx, pair);
 }
@@ -163,7 +174,7 @@ void echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_
 	} else if (relays_find(&ctx->relays, &path->uid)) {
 		return;
 	} else if (!was_sent && !nat_needs_relay(ctx, &path->uid)) {
-		path_ends_send(ctx, ends, echo_of(ctx, &path->uid, ECHO_ROUTE, 0));
+		echo_send(ctx, ends, echo_of(ECHO_ROUTE, 0));
 		path->echo_sent = true;
 		path->echo_at = instant_add_ms(ctx->out->now, REPLY_MS + path->rtt_us / 1000);
 	} else if ((pair = relay_doubt(ctx, &path->uid))) {
@@ -217,26 +228,29 @@ static void count_indirect(struct route_ctx *ctx, struct relay_pair *pair, uint1
 static void receive_reply(struct route_ctx *ctx, const struct uid *peer,
 			  const struct path_ends *from, const struct datagram *reply)
 {
-	enum echo_path sent_as = reply->echo == ECHO_RELAYED ? ECHO_TO_RELAY : reply->echo;
 	struct relay_pair *pair = relays_find(&ctx->relays, peer);
 	struct path *path = paths_find(&ctx->paths, peer);
 	uint32_t age = pair ? pair->tick - reply->stamp_us : UINT32_MAX;
 
-	if (reply->token != echo_token(ctx, peer, sent_as))
+	if (reply->token != token_of(ctx, peer, reply))
 		return;
-	if (path && sent_as == ECHO_ROUTE)
+	if (path && reply->echo == ECHO_ROUTE)
 		echo_path_works(ctx, path);
-	if (sent_as == ECHO_OBSERVE) {
+	if (reply->echo == ECHO_OBSERVE) {
 		nat_observed(ctx, endpoint_at(ip_from4(reply->stamp_us), reply->size));
 	} else if (age >= 32) {
 		return;
-	} else if (sent_as == ECHO_TO_RELAY) {
+	} else if (reply->echo == ECHO_RELAYED) {
 		count_indirect(ctx, pair, relay_block_of(ctx, from->peer_ip), age);
-	} else if (sent_as == ECHO_ROUTE) {
+	} else if (reply->echo == ECHO_ROUTE) {
 		pair->lag = age < LAG_MAX ? (uint8_t)age : LAG_MAX;
 		count_route(ctx, pair, age);
 		pair->direct |= (uint32_t)(reply->stamp_us == 0) << age; /* a late heartbeat */
-	} else if (!nat_needs_relay(ctx, peer) && !(pair->direct >> age & 1)) {
+	} else if (!(pair->direct >> age & 1)) {
+		ctx->relays.changed |= !endpoint_eq(&pair->answered_at, &reply->underlay);
+		pair->answered_at = reply->underlay;
+		if (nat_needs_relay(ctx, peer))
+			return;
 		if (pair->via.relayed || relay_is_silent(ctx, pair))
 			nat_endpoint_answered(ctx, peer, reply->underlay);
 		count_direct(ctx, pair, age);

@@ -252,6 +252,9 @@ void report_causes(struct status_ctx *ctx, struct status_report *report)
 	for (size_t i = 0; i < ctx->n_host_faults; i++)
 		add_host(ctx, report, &ctx->host_faults[i]);
 	add_own(ctx, report, FAULT_SAME_ADDRESS, find_same_address(ctx), NULL);
+	if (node_is_behind_nat(ctx->node) && ctx->transports->trouble)
+		add_own(ctx, report, FAULT_BEHIND_NAT, "it must therefore encrypt, and cannot",
+			NULL);
 	add_wrong_secret(ctx, report);
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state != CONN_UP || conn->is_copy)

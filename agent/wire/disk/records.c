@@ -130,8 +130,7 @@ static void code_node(struct codec *c, struct record_node *node)
 	BYTES(c, node->cluster.b);
 	BYTES(c, node->term_pk.b);
 	NUMBER(c, node->term, 8);
-	NUMBER(c, node->obeys_store, 1);
-	NUMBER(c, node->nat_seen_at, 4);
+	code_flags(c, 2, (bool *const[]){ &node->obeys_store, &node->nat_seen });
 	NUMBER(c, node->floor.encrypt, 1);
 	require(c, node->floor.encrypt <= ENCRYPT_ALL);
 	NUMBER(c, node->floor.encrypt_in, 8);

@@ -34,6 +34,7 @@ static const struct pb_field hello_fields[] = {
 	{ FIELD(HELLO, nonce, nonce), PB_NUMBER },
 	{ FIELD(HELLO, listen, listen), PB_ENDPOINT },
 	{ FIELD(HELLO, seen, seen), PB_IP },
+	{ FIELD(HELLO, behind_nat, behind_nat), PB_BOOL },
 	{ FIELD(HELLO, tunnel_port, tunnel_port), PB_NUMBER },
 	{ FIELD(HELLO, range_v4, range.ip), PB_NUMBER },
 	{ FIELD(HELLO, range_len, range.len), PB_NUMBER },

@@ -33,7 +33,7 @@ static void a_stranger_reaches_only_the_leader_and_fills_no_queue(void)
 }
 
 /* The agent dials this node, which sees it at that address. */
-static bool believes_in_nat(struct door *door, unsigned number, struct ip seen)
+static bool believes_in_nat(struct door *door, unsigned number, struct ip seen, bool at_home)
 {
 	struct message hello = { MESSAGE_HELLO, .hello = door_hello_of(door, number) };
 	struct event secured = { EVENT_CONN_SECURED, .conn.local = door->core->node.underlay.ip };
@@ -45,6 +45,7 @@ static bool believes_in_nat(struct door *door, unsigned number, struct ip seen)
 	secured.conn.key_id = door->key_id;
 	door_step(door, secured);
 	hello.hello.seen = seen;
+	hello.hello.behind_nat = at_home;
 	door_hear(door, conn, &hello);
 	door_close(door, conn);
 	return node_is_behind_nat(&door->core->node);
@@ -59,9 +60,11 @@ static void only_the_leader_puts_a_node_behind_nat_and_it_stays_there(void)
 	ready(&cluster);
 	door_attach(door, cluster.leader, 2, 2);
 	door->core->node.settings.wg_ports[0] = 6786;
-	CHECK(!believes_in_nat(door, 2, outer));
-	CHECK(believes_in_nat(door, 1, outer));
-	CHECK(believes_in_nat(door, 1, door->core->node.underlay.ip));
+	CHECK(!believes_in_nat(door, 2, outer, false));
+	CHECK(believes_in_nat(door, 1, outer, false));
+	CHECK(believes_in_nat(door, 1, door->core->node.underlay.ip, true));
+	CHECK(!believes_in_nat(door, 1, door->core->node.underlay.ip, false));
+	CHECK(believes_in_nat(door, 1, outer, false));
 	reboot(door);
 	CHECK(door->core->route.transports.wg_policy.rule == ENCRYPT_ALL);
 	door_done(door);

@@ -11,7 +11,7 @@
 #include "core/api/ratelimit.h"
 
 enum {
-	TRY_MS = 1000, /* for the direct dial, and then for each try through a neighbour */
+	TRY_MS = 1000, /* for each try through a neighbour; the direct dial gets a quarter */
 	WANTED_MS = 8000,
 	QUEUED_MAX = 128 << 10, /* bytes; more would endanger our own connection with the target */
 };
@@ -30,17 +30,19 @@ void proxy_want(struct member_ctx *ctx, const struct uid *uid)
 	if (!target)
 		return;
 	if (uid_is_zero(&target->uid))
-		*target = (struct proxy_target){ *uid, instant_add_ms(ctx->out->now, TRY_MS) };
+		*target = (struct proxy_target){ *uid, instant_add_ms(ctx->out->now, TRY_MS / 4) };
 	target->until = instant_add_ms(ctx->out->now, WANTED_MS);
 }
 
-/* Each neighbour gets two tries, because it may have to dial the target first. */
+/* Each neighbour gets two tries, because it may have to dial the target first. One in our own
+ * home reaches no more than we do. */
 static const struct conn *next_neighbour(struct member_ctx *ctx, uint32_t n_tries)
 {
 	for (size_t i = n_tries % 2 == 0; i <= ctx->conns.n && ctx->conns.n > 0; i++) {
 		const struct conn *conn = ctx->conns.items[(ctx->proxy.turn + i) % ctx->conns.n];
 
-		if (conn_is_lasting(conn) && ledger_member(ctx->view, &conn->uid)) {
+		if (conn_is_lasting(conn) && (conn->translated || !node_is_behind_nat(ctx->node)) &&
+		    ledger_member(ctx->view, &conn->uid)) {
 			ctx->proxy.turn += i;
 			return conn;
 		}

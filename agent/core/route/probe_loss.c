@@ -17,7 +17,7 @@ enum {
 	IDLE_TRAIN = 9,
 	FAST_TRAIN = 25,
 	FAST_MS = 250,
-	FAST_PATHS_MAX = 10,
+	FAST_PATHS_MAX = 15,
 	UNREPORTED_MAX = 16, /* trains; then the peer is away, and haste is useless */
 
 	/* The score rises above 2 % of loss. At 0.5 %, one loss in ten million leads to the top. */

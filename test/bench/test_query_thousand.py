@@ -113,7 +113,7 @@ def check_page(node, growth):
         keep_shot(browser, "outline")
         step(f"the page has taken {first} bytes")
         must(first < WIRE_MAX, "too many bytes")
-        must(re.search(r"29,9\d\d of (29,9\d\d|30,0\d\d)", browser.text("#facts")), "the paths")
+        must(re.search(r"15,9\d\d of (15,9\d\d|16,0\d\d)", browser.text("#facts")), "the paths")
         must("unreachable" in browser.text("#cell-info") and DEAF in browser.text("#trace-title"),
              "the fault")
         must_equal(browser.value("[...document.querySelectorAll('#blocks svg')].map("

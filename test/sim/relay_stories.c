@@ -213,7 +213,7 @@ static bool find_broken(struct world *world, uint32_t *a, uint32_t *b)
 /* Each direction is cut by itself. More cuts come while the first ones are relayed. */
 static void tell_random_cuts(struct world *world)
 {
-	uint32_t percent = 2 + (uint32_t)world_choose(world, RNG_NET, 14), a, b;
+	uint32_t percent = 2 + (uint32_t)world_choose(world, RNG_NET, 14), a = 0, b = 0;
 
 	if (world_chance(world, RNG_NET, 30))
 		encrypt_all(world);

@@ -54,9 +54,25 @@ static const char *other_port(struct member_ctx *ctx, const struct hello *hello)
 
 static const char banned[] = "its identity was reported stolen: run 'weftd --reset' there";
 
+static void set_nat_seen(struct member_ctx *ctx, const struct conn *conn)
+{
+	bool was = node_is_behind_nat(ctx->node);
+
+	ctx->node->nat_seen = conn->translated;
+	if (was == node_is_behind_nat(ctx->node))
+		return;
+	gossip_self_changed(ctx);
+	out_event(ctx->out, TRACE_INFO, "%s sees this node at %s -> %s", conn->name,
+		  text_ip(TEXT_BUF(IP), conn->seen.b, conn->seen.len),
+		  was ? "no longer behind NAT" : "behind NAT, so all its packets are encrypted");
+}
+
 void hello_view_changed(struct member_ctx *ctx)
 {
 	FOR_EACH_CONN (conn, &ctx->conns) {
+		/* A new node without a --peer learns only now that it has dialled the leader. */
+		if (conn->translated && ledger_is_leader(ctx->view, &conn->uid))
+			set_nat_seen(ctx, conn);
 		if (conn->state == CONN_UP &&
 		    !GUARD(link_not_banned, !ledger_bans(ctx->view, &conn->uid)))
 			conn_bye(conn, BYE_BANNED, banned, ctx->out);
@@ -354,20 +370,15 @@ static void notice_nat(struct member_ctx *ctx, struct conn *conn, const struct h
 	    !ip_eq(&conn->local, &node->underlay.ip))
 		return;
 	conn->translated = differs && conn->dialled;
-	if (trusted && (differs || !hello->behind_nat))
-		node->nat_seen = differs;
+	conn->seen = seen;
 	if ((differs || (outer.len && !was && conn_is_elsewhere(conn, &conn->listens))) &&
 	    !ip_eq(&seen, &outer) && !node->underlay.advertised.len &&
 	    (trusted || !outer.len || ledger_member(ctx->view, &conn->uid))) {
 		node->outer = endpoint_at(seen, ctx->settings->wg_ports[0]);
 		gossip_self_changed(ctx);
 	}
-	if (was == node_is_behind_nat(node))
-		return;
-	gossip_self_changed(ctx);
-	out_event(ctx->out, TRACE_INFO, "%s sees this node at %s -> %s", conn->name,
-		  text_ip(TEXT_BUF(IP), seen.b, seen.len),
-		  was ? "no longer behind NAT" : "behind NAT, so all its packets are encrypted");
+	if (trusted && (differs || !hello->behind_nat))
+		set_nat_seen(ctx, conn);
 }
 
 bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)

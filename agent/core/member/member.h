@@ -170,6 +170,7 @@ struct conn {
 	enum conn_want want; /* how much the side that dialled needs this connection */
 	struct endpoint remote;
 	struct ip local;
+	struct ip seen;  /* our address, as its HELLO says */
 	bool translated; /* we have dialled, and the peer sees another address than `local` */
 	struct endpoint listens;  /* where the other side can be dialled, once greeted */
 	struct endpoint declares; /* the same as its HELLO says; NAT makes a difference */
@@ -555,7 +556,7 @@ bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn);
 
 void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk);
 void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye);
-/* Closes the connections with banned agents. */
+/* Closes the connections with banned agents, and believes a new leader about NAT. */
 void hello_view_changed(struct member_ctx *ctx);
 /* Does the peer belong in this cluster? If not, it gets a BYE. */
 bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *hello);

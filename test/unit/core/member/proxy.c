@@ -33,7 +33,7 @@ static void a_stranger_reaches_only_the_leader_and_fills_no_queue(void)
 }
 
 /* The agent dials this node, which sees it at that address. */
-static bool believes_in_nat(struct door *door, unsigned number, struct ip seen, bool at_home)
+static uint32_t dial(struct door *door, unsigned number, struct ip seen, bool at_home)
 {
 	struct message hello = { MESSAGE_HELLO, .hello = door_hello_of(door, number) };
 	struct event secured = { EVENT_CONN_SECURED, .conn.local = door->core->node.underlay.ip };
@@ -47,7 +47,12 @@ static bool believes_in_nat(struct door *door, unsigned number, struct ip seen, 
 	hello.hello.seen = seen;
 	hello.hello.behind_nat = at_home;
 	door_hear(door, conn, &hello);
-	door_close(door, conn);
+	return conn;
+}
+
+static bool believes_in_nat(struct door *door, unsigned number, struct ip seen, bool at_home)
+{
+	door_close(door, dial(door, number, seen, at_home));
 	return node_is_behind_nat(&door->core->node);
 }
 
@@ -70,9 +75,28 @@ static void only_the_leader_puts_a_node_behind_nat_and_it_stays_there(void)
 	door_done(door);
 }
 
+static void a_new_node_believes_the_leader_once_the_ledger_names_it(void)
+{
+	for (unsigned number = 1; number <= 2; number++) {
+		struct door door;
+		uint32_t conn;
+
+		door_init(&door);
+		door.settings.wg_ports[0] = 6786;
+		door_start(&door);
+		conn = dial(&door, number, ip_from4(0xcb007105), false);
+		CHECK(!node_is_behind_nat(&door.core->node));
+		door_attach(&door, conn, 1, 2);
+		CHECK(door.core->node.view.version > 0);
+		CHECK(node_is_behind_nat(&door.core->node) == (number == 1));
+		door_done(&door);
+	}
+}
+
 int main(void)
 {
 	RUN(a_stranger_reaches_only_the_leader_and_fills_no_queue);
 	RUN(only_the_leader_puts_a_node_behind_nat_and_it_stays_there);
+	RUN(a_new_node_believes_the_leader_once_the_ledger_names_it);
 	return check_report();
 }

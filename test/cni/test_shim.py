@@ -296,7 +296,7 @@ def ADD_carries_everything():
         request = agent.only_request()
         number = request["cni"].pop("number")
         equal(request, {"version": 1, "status": None, "leave": None, "kube": None, "wait": False,
-                    "called": None, "query": None, "cni": {
+                    "called": None, "query": None, "explain": None, "cni": {
             "command": "ADD", "container_id": "c0ffee", "netns": netns.path, "ifname": "eth0",
             "args": "A=b", "config": CONFIG, "plain": False}}, "request")
         equal(number != 0, True, "number is set")

@@ -251,7 +251,7 @@ static inline void door_step(struct door *door, struct event event)
 {
 	const struct actions *actions;
 	struct event *answers;
-	bool wired = false;
+	bool wired = false, has_report = false;
 	size_t n = 0;
 
 	event.now = door->now;
@@ -261,6 +261,7 @@ static inline void door_step(struct door *door, struct event event)
 	for (size_t i = 0; i < actions->n; i++) {
 		door_keep(door, &actions->items[i]);
 		wired |= actions->items[i].type == ACTION_ATTACH;
+		has_report |= actions->items[i].type == ACTION_ANSWER && door->answer.trace;
 		if (actions->items[i].type == ACTION_FILTER) {
 			door->filter = *actions->items[i].filter;
 			door->wired_unfiltered |= wired;
@@ -268,7 +269,8 @@ static inline void door_step(struct door *door, struct event event)
 		answers[n] = door_answer(door, &actions->items[i]);
 		n += answers[n].type != EVENT_TYPE_COUNT;
 	}
-	for (size_t i = 0; i < n; i++)
+	/* Another step would free a trace's report before the test has read it. */
+	for (size_t i = 0; i < n && !has_report; i++)
 		door_step(door, answers[i]);
 	free(answers);
 }

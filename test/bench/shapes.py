@@ -4,13 +4,14 @@ one veth, so no network's rules see another's packets. All but the bare link hav
 kube-proxy's, with one Service. The rivals' shapes are rebuilt by hand, and no rival runs."""
 
 import dataclasses
+import subprocess
 
 import bench  # noqa: F401 - test/rig's modules
 import ebpf
 import talk
 from policy_objects import pods, policy, rule
 from rig import Rig
-from space import NotYet, wait_until
+from space import NotYet, RigError, wait_until
 
 PLACES = ACROSS, BY_SERVICE, LOCAL = "across nodes", "through a Service", "on one node"
 FLANNEL = "10.244.0.0/16"
@@ -115,6 +116,13 @@ class Path:
     client: str
     server: str
     address: str
+
+    def measure(self, build, load, ms):
+        done = subprocess.run([f"{build}/test/bench/load", load, self.client, self.server,
+                               self.address, str(ms)], capture_output=True, text=True)
+        if done.returncode:
+            raise RigError(f"{load} to {self.address}: {done.stderr.strip() or 'nothing arrived'}")
+        return float(done.stdout)
 
 
 def pod_paths(client, beside, remote):

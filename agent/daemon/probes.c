@@ -86,6 +86,7 @@ static void report_new_flows(void *arg)
 	if (agent->end != AGENT_RUNNING)
 		return;
 	nft_read_new_flows(kernel_nft(agent->kernel), &blocks);
+	ebpf_find_traffic(agent->ebpf, &blocks);
 	if (bitmap_any(&blocks))
 		agent_event(agent, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
 	bitmap_done(&blocks);

@@ -198,7 +198,8 @@ static bool close_pods(struct ebpf *ebpf)
 	return closed;
 }
 
-/* A peer with a lower MTU is left to the kernel, which clamps the MSS. */
+/* A peer with a lower MTU is left to the kernel, which clamps the MSS. So is a pair that has a
+ * relay in either direction: conntrack must see both. */
 static bool sync_block(struct ebpf *ebpf, uint32_t number)
 {
 	const struct forward *want = &ebpf->kernel->want;
@@ -208,8 +209,9 @@ static bool sync_block(struct ebpf *ebpf, uint32_t number)
 
 	if (!want->nexthops.run_of(want->nexthops.nexthops, want->range.ip + number * BLOCK_SIZE,
 				   &hop) ||
-	    hop.dst.len != 4 || hop.sealed || hop.transport != TRANSPORT_TUNNEL ||
-	    (hop.mtu && hop.mtu < want->tunnel.mtu) || (hop.direct && !has_direct)) {
+	    hop.dst.len != 4 || hop.sealed || hop.via.relay.len ||
+	    hop.transport != TRANSPORT_TUNNEL || (hop.mtu && hop.mtu < want->tunnel.mtu) ||
+	    (hop.direct && !has_direct)) {
 		have->open = false;
 		return was_open;
 	}

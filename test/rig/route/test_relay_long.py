@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=relay-long time=900 needs=root tier=long
-"""Relays on an IPv6 underlay, beside direct routes, and in a cluster that samples its paths."""
+"""Relays on an IPv6 underlay, beside direct routes and eBPF, and where paths are sampled."""
 
 import time
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
 import dual
+import ebpf
 import probe
 import talk
 from check import Cluster, must, step
@@ -27,6 +28,26 @@ def cut_and_repair(cluster, what):
                  lambda: (cut(cluster), wait_relays(n1, n2, False, False)), lossless=True)
 
 
+def cut_under_ebpf(cluster):
+    n1, n2, _ = cluster.nodes
+    a, b = n1.pod("from").attach(), n2.pod("to").attach()
+    for node in cluster.nodes:
+        node.nft(ebpf.PROXY)
+        ebpf.Loader(node).start().wait_attached()
+    wait_whole(cluster.nodes)
+    for directions in (both(n1, n2), [(n2, n1)]):
+        ebpf.wait_open(a, b)
+        with ebpf.Pair(a, b) as running:
+            running.warm()
+            cut(cluster, *directions)
+            wait_relays(n1, n2, len(directions) == 2, True)
+            talk.wait_open(talk.Door(a, b), talk.Door(b, a))
+            running.echo()
+        ebpf.transfer(a, b, bytes(1 << 20))
+        under_stream(a, b, "eBPF: the return",
+                     lambda: (cut(cluster), wait_relays(n1, n2, False, False)), lossless=True)
+
+
 def first_packet(cluster, six):
     a = cluster.nodes[-1 - six]
     b = next(node for node in cluster.nodes[:-2]
@@ -43,6 +64,9 @@ def first_packet(cluster, six):
 
 
 def test():
+    ebpf.must_be_built()
+    with Cluster(3, ebpf.FLAGS) as cluster:
+        cut_under_ebpf(cluster)
     with Cluster(3, ipv6_lan=True) as cluster:
         cut_and_repair(cluster, "IPv6 underlay")
     with Cluster(3, ["--direct=auto"]) as cluster:

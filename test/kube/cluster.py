@@ -42,6 +42,10 @@ STANDARD_PLUGINS = ("loopback", "portmap")
 UP_S = 120                # with ten others at work; 10 s on a machine of its own
 
 
+def gateway(address):
+    return f"{address.rpartition('.')[0]}.254"
+
+
 def address6(machine):
     return f"{UNDERLAY6}:{machine.address.rpartition('.')[2]}"
 
@@ -49,6 +53,7 @@ def address6(machine):
 class Cluster(rig.Owned):
     url = f"https://{API_ADDRESS}:{components.API_PORT}"
     lan = f"{UNDERLAY}."  # A machine's number completes its address.
+    elsewhere = {}        # The addresses of machines behind routers, by name.
 
     def __init__(self, nodes=3, proxy="iptables", build=None, dual=False,
                  services=components.SERVICE_RANGE):
@@ -149,9 +154,13 @@ class Cluster(rig.Owned):
         for number in range(1, self.size + 1):
             self.make_node(f"n{number}", number)
 
+    def address_of(self, name, number):
+        return self.elsewhere.get(name, f"{self.lan}{number}")
+
     def certify_node(self, name, number):
         self.pki.certificate(name, f"/O=system:nodes/CN=system:node:{name}",
-                             "clientAuth,serverAuth", f"DNS:{name},IP:{self.lan}{number}")
+                             "clientAuth,serverAuth",
+                             f"DNS:{name},IP:{self.address_of(name, number)}")
         self.pki.kubeconfig(name, self.url)
 
     def make_node(self, name, number):
@@ -165,7 +174,7 @@ class Cluster(rig.Owned):
         disk = self.path(name)
         shutil.copytree(self.pki.directory, os.path.join(disk, "pki"))
         template = "" if name == "cp" else os.path.join(cache.images(), "containerd")
-        machine = Machine(name, self.tag, f"{self.lan}{number}", disk, self.tools,
+        machine = Machine(name, self.tag, self.address_of(name, number), disk, self.tools,
                           self.groups.add(name), template)
         self.plug(machine)
         return machine
@@ -179,7 +188,7 @@ class Cluster(rig.Owned):
     def give_addresses(self, machine):
         machine.ip(f"""addr add {machine.address}/24 dev eth0
                        link set eth0 up
-                       route add default via {OUTSIDE}""")
+                       route add default via {gateway(machine.address)}""")
         if self.dual:
             machine.sysctl("net/ipv6/conf/all/forwarding", 1)
             machine.ip(f"""addr add {address6(machine)}/64 dev eth0 nodad

@@ -5,6 +5,7 @@ own, whose tap device on the underlay's bridge has the node's name. A test reach
 kubectl alone. The guest runs this file as a program."""
 
 import contextlib
+import json
 import os
 import shutil
 import signal
@@ -28,12 +29,13 @@ STARTED = "the nodes have Weft's image"
 
 
 @contextlib.contextmanager
-def nodes(cluster):
+def nodes(cluster, bridge_of=lambda name: "lan"):
     """Adds the nodes to a cluster that has none."""
     with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as shared:
         for number, name in enumerate(NAMES, 1):
             cluster.certify_node(name, number)
-            cluster.underlay.ip(f"tuntap add {name} mode tap\nlink set {name} master lan up")
+            cluster.underlay.ip(f"tuntap add {name} mode tap\n"
+                                f"link set {name} master {bridge_of(name)} up")
         shutil.copytree(cluster.pki.directory, f"{shared}/pki")
         weft.build_image(f"{shared}/weft.tar", build_directory())
         # The guest's timers run in real time. With half a CPU it starts no pod before they expire,
@@ -42,7 +44,8 @@ def nodes(cluster):
             *cluster.groups.add("guest"),
             "setpriv", "--pdeathsig", "KILL", os.path.join(rigpath.SOURCE, "test", "vm", "run"),
             f"--kernel={KERNEL}", *(f"--tap={name}" for name in NAMES), "python3", "-B",
-            os.path.abspath(__file__), shared, env=os.environ, stdout=subprocess.PIPE, text=True)
+            os.path.abspath(__file__), shared, json.dumps(cluster.elsewhere),
+            env=os.environ, stdout=subprocess.PIPE, text=True)
         try:
             for line in guest.stdout:
                 step(f"guest: {line.strip()}")
@@ -63,9 +66,9 @@ def nodes(cluster):
 class Nodes(Cluster):
     """The guest's half of the cluster."""
 
-    def __init__(self, shared):
+    def __init__(self, shared, elsewhere):
         super().__init__(len(NAMES), "nftables")
-        self.shared = shared
+        self.shared, self.elsewhere = shared, elsewhere
 
     def make_certificates(self):
         self.pki = Pki(self.path("pki"))
@@ -89,14 +92,14 @@ class Nodes(Cluster):
         """The test waits, because its kubectl is not emulated."""
 
 
-def run_nodes(shared):
+def run_nodes(shared, elsewhere):
     here = Place()
     here.run("modprobe", "virtio_net")
     here.run("mount", "-t", "tmpfs", "groups", groups.MOUNTS)
     for hierarchy in groups.NEEDED:
         here.run("mount", "--mkdir", "-t", "cgroup", "-o", hierarchy.replace("name=", "none,name="),
                  "cgroup", f"{groups.MOUNTS}/{hierarchy.removeprefix('name=')}")
-    with Nodes(shared) as cluster:
+    with Nodes(shared, elsewhere) as cluster:
         print(f"Linux {os.uname().release}: {STARTED}", flush=True)
         sys.stdout = sys.stderr  # The test reads no further, and the logs must be seen.
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
@@ -105,4 +108,4 @@ def run_nodes(shared):
 
 
 if __name__ == "__main__":
-    run_nodes(sys.argv[1])
+    run_nodes(sys.argv[1], json.loads(sys.argv[2]))

@@ -123,7 +123,7 @@ def check_ufw(cluster, web, db):
 def test():
     if not shutil.which("ufw"):
         raise check.Skip("ufw is missing: deploy/install-packages ufw")
-    with check.Cluster(3, flags=["--open-forward=never"]) as cluster:
+    with check.Cluster(3, flags=["--open-forward=never", "--relay=never"]) as cluster:
         n1, n2, _ = cluster.nodes
         web, db = talk.attach(n1, "web"), talk.attach(n2, "db")
         talk.wait_open(talk.Door(web, db))

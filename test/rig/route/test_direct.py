@@ -212,7 +212,7 @@ def switch_off(a, b):
 
 
 def test():
-    with Cluster(4) as cluster:
+    with Cluster(4, ["--relay=never"]) as cluster:
         pods = a, b, plain, _ = cluster.attach_pods(1)
         cluster.wait_connected()
         switch_on(cluster, pods)

@@ -83,7 +83,7 @@ def udp_on_one_node():
 
 
 def udp_on_both_ends():
-    with Cluster(3) as cluster:
+    with Cluster(3, ["--relay=never"]) as cluster:
         n1, n2, _ = cluster.nodes
         firewall(n1, inbound=f"ip saddr {n2.address} {DROP_ALL}")
         firewall(n2, inbound=f"ip saddr {n1.address} {DROP_ALL}")

@@ -99,6 +99,7 @@ static void on_purge_timer(void *arg)
 	purge->due.ms = 0;
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
+	ebpf_purge(agent->ebpf, purge->running.n, purge->running.items);
 	kernel_pop_new_ports(agent->kernel, &purge->ports);
 	kernel_pop_moves(agent->kernel, &purge->moves);
 	if (has_work(purge))

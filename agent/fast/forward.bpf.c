@@ -43,7 +43,8 @@ enum {
 
 enum { FIN = 0x01, SYN = 0x02, RST = 0x04, ACK = 0x10 };
 enum { NOT_ECT, ECT1, ECT0, CE }; /* RFC 3168 section 5 */
-/* How long an idle flow keeps its place. The last two are conntrack's defaults. */
+/* How long an idle flow keeps its place. The last two are conntrack's defaults. TCP that one
+ * side has closed counts as UDP, because the other pod may be gone. */
 enum { ENDED_S = 2, UNANSWERED_S = 30, UDP_S = 120, TCP_S = 5 * 86400 };
 
 struct outer {
@@ -280,6 +281,7 @@ INLINE bool follow_flow(struct ebpf_flow *flow, const struct packet *packet, __u
 	bool side = packet->from > packet->to, tcp = packet->protocol == IPPROTO_TCP;
 	/* A SYN may have data (TCP Fast Open). */
 	bool acks_syn = (packet->flags & ACK) && packet->ack - flow->syn - 1 <= 0xffff;
+	__u32 idle_s;
 
 	if (packet->flags == (SYN | ACK) && !acks_syn) {
 		forget_flow(flow);
@@ -296,7 +298,8 @@ INLINE bool follow_flow(struct ebpf_flow *flow, const struct packet *packet, __u
 	for (int i = 0; i < 2; i++)
 		if (packet->flags & (i == side ? RST | FIN : RST))
 			flow->ended[i] = true;
-	now += has_ended(flow) ? ENDED_S : !flow->answered ? UNANSWERED_S : tcp ? TCP_S : UDP_S;
+	idle_s = tcp && !flow->ended[0] && !flow->ended[1] ? TCP_S : UDP_S;
+	now += has_ended(flow) ? ENDED_S : !flow->answered ? UNANSWERED_S : idle_s;
 	if (flow->until_s != now) /* Two processors share this cache line. */
 		flow->until_s = now;
 	return true;
@@ -361,7 +364,7 @@ INLINE bool is_open(const struct ebpf_pod *pod)
 
 INLINE bool fits_pod(const struct packet *packet, const struct ebpf_pod *pod)
 {
-	return packet->ttl > 1 && packet->size <= pod->mtu && packet->ipv6 <= pod->ipv6;
+	return packet->ttl > 1 && packet->size <= pod->mtu && pod->families >> packet->ipv6 & 1;
 }
 
 /* ---- changing packets */

@@ -37,8 +37,8 @@ struct ebpf_pod {
 	__u32 since;   /* flows may begin once `seeded` has reached this */
 	__u32 mtu;
 	__be16 mac[3];
-	__u8 ipv6;
-	__u8 open; /* 0: no flow begins, and the running ones are about to be handed over */
+	__u8 families; /* 1: IPv4, 2: IPv6, 3: both */
+	__u8 open;     /* 0: no flow begins, and the running ones are about to be handed over */
 };
 
 /* A block of another node. */

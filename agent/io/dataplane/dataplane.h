@@ -347,6 +347,8 @@ bool ebpf_seed_begin(struct ebpf *ebpf);
 int ebpf_seed(struct ebpf *ebpf, struct err *err);
 void ebpf_seed_end(struct ebpf *ebpf, bool complete);
 
+/* Ends the flows with remote pods that conntrack_purge() would end. Accepts NULL. */
+void ebpf_purge(struct ebpf *ebpf, size_t n, const struct conntrack_address *freed);
 /* These two accept NULL. The second adds the blocks that got packets since its last call. */
 uint64_t ebpf_count(const struct ebpf *ebpf, enum ebpf_counter counter);
 void ebpf_find_traffic(struct ebpf *ebpf, struct bitmap *blocks);

@@ -8,6 +8,8 @@
 
 #include <time.h>
 
+#include "base/vec.h"
+
 _Static_assert((int)EBPF_BLOCKS == BLOCKS_MAX && (int)EBPF_BLOCK_SIZE == BLOCK_SIZE, "one layout");
 
 enum {
@@ -85,6 +87,20 @@ static void hand_over(struct ebpf *ebpf)
 			tables->blocks[i].node = 0;
 	if (err.code)
 		log_line(ebpf->kernel->log, LOG_WARN, "conntrack refuses %s -> ignored", err.text);
+}
+
+void ebpf_purge(struct ebpf *ebpf, size_t n, const struct conntrack_address *freed)
+{
+	for (size_t i = 0; ebpf && n > 0 && i < EBPF_FLOWS; i++) {
+		struct ebpf_flow *flow = &ebpf->tables->flows[i];
+		uint32_t server = flow->key.ips[!flow->client];
+		size_t at = flow->key.protocol == PROTOCOL_UDP
+				    ? VEC_LOWER_BOUND(n, k, freed[k].ip < server)
+				    : n;
+
+		if (at < n && freed[at].ip == server && freed[at].remote)
+			flow->until_s = 0;
+	}
 }
 
 void ebpf_clear(struct ebpf *ebpf)
@@ -242,7 +258,8 @@ static void open_pod(struct ebpf *ebpf, const struct kernel_pod *pod)
 	}
 	memcpy(have->mac, &pod->mac, sizeof(have->mac));
 	have->mtu = pod->want.mtu;
-	have->ipv6 = pod->want.ipv6 && !pod->lacks_ipv6;
+	have->families = (pod->want.ipv6_only ? 0 : 1) |
+			 (pod->want.ipv6 && !pod->lacks_ipv6 ? 2 : 0);
 	have->ifindex = pod->ifindex;
 	__atomic_store_n(&have->open, true, __ATOMIC_RELEASE);
 }

@@ -16,6 +16,7 @@ import talk
 from check import must, must_equal, step
 from dual import DualCluster
 from ebpf import SERVICE, SERVICE6, WAIT_S, Loader, Pair, wait_open
+from route.test_ipv6_only import key_of
 from node import CONFIG
 from policy_objects import policy, port, rule
 from route.test_direct import wait_device
@@ -310,6 +311,42 @@ def check_full(nodes, client, near, far):
     step("a full table loses no flow, and empties without the agent")
 
 
+def check_reused_address(nodes):
+    """Only a node with an isolated pod learns of a remote pod's end."""
+    def purged():
+        return not any(f"dst={address} " in line and line.split()[2] == "udp"
+                       for line in nodes[0].run("cat", "/proc/net/nf_conntrack").splitlines())
+    for node in nodes:
+        Loader(node).start()
+    client = talk.attach(nodes[0], "client")
+    isolated, old = talk.attach(nodes[0], "isolated", app="isolated"), talk.attach(nodes[1], "old")
+    address = old.address
+    talk.load(nodes, [policy("some", {"app": "isolated"}, [])])
+    wait_open(client, old)
+    with Pair(client, old) as pair, Pair(isolated, old) as in_conntrack:
+        pair.warm()
+        in_conntrack.echo()
+        old.detach()
+        wait_until(purged, WAIT_S, "the purge")
+        talk.load(nodes, [policy("all", {}, [])])
+        talk.must_judge([], [Door(isolated, client)], "with a policy for all pods")
+        must(purged(), "conntrack has got a flow to an address that is free again")
+    step("a flow to a pod that has ended is not handed over")
+
+
+def check_hidden_key(cluster):
+    pods = [node.pod("six").attach() for node in cluster.nodes]
+    for node in cluster.nodes:
+        Loader(node).start()
+    ebpf.wait_carried(cluster.nodes, lambda: ebpf.transfer(*pods, bytes(1 << 20), True), "of IPv6")
+    for pod in pods:
+        mac = pod.node.json("ip", "-j", "link", "show", pod.host_end)[0]["address"]
+        pod.ip(f"addr add {key_of(pod)} dev eth0\n"
+               f"route add default via 169.254.1.1 dev eth0 onlink\n"
+               f"neigh replace 169.254.1.1 dev eth0 lladdr {mac}")
+    talk.must_judge([], [Door(*pods, "udp/99", key_of(pods[1]))], "IPv4 with IPv6 alone")
+
+
 def check_all(cluster):
     n1, n2 = nodes = cluster.nodes
     client, near, far = pods = (talk.attach(n1, "client"), talk.attach(n1, "near", app="server"),
@@ -343,6 +380,10 @@ def test():
         check_direct(cluster.nodes, *pods)
         check_direct_stranger(cluster, pods[0], pods[2])
         check_full(cluster.nodes, *pods)
+    with DualCluster(2, ebpf.FLAGS) as cluster:
+        check_reused_address(cluster.nodes)
+    with DualCluster(2, ("--families", "v6", "--fast-path=ebpf")) as cluster:
+        check_hidden_key(cluster)
 
 
 if __name__ == "__main__":

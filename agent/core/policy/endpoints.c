@@ -315,7 +315,7 @@ bool slices_lack(const struct policy_ctx *ctx, size_t block)
 	return bitmap_test(&ctx->slices->missing, block);
 }
 
-const char *slices_missing(const struct policy_ctx *ctx)
+static const char *find_missing(const struct policy_ctx *ctx, int64_t excused_after_ms)
 {
 	const struct bitmap *missing = &ctx->slices->missing;
 
@@ -327,10 +327,20 @@ const char *slices_missing(const struct policy_ctx *ctx)
 						    : NULL;
 
 		if (owner && (!member || !member->suspicion ||
-			      instant_diff_ms(ctx->out->now, member->since) < ENFORCE_SLICES_MS))
+			      instant_diff_ms(ctx->out->now, member->since) < excused_after_ms))
 			return owner->name;
 	}
 	return NULL;
+}
+
+const char *slices_missing(const struct policy_ctx *ctx)
+{
+	return find_missing(ctx, ENFORCE_SLICES_MS);
+}
+
+const char *slices_unknown(const struct policy_ctx *ctx)
+{
+	return find_missing(ctx, INT64_MAX);
 }
 
 const char *slices_name_at(const struct policy_ctx *ctx, uint32_t ip)

@@ -191,8 +191,8 @@ static void look_at_kept(struct policy_ctx *ctx)
 
 	if (!may_release(ctx))
 		return;
-	node = has_policies(ctx) && !enforcing->slices_over ? slices_missing(ctx) : NULL;
-	if (node && !late && !MUTANT(no_wait_for_slices))
+	node = has_policies(ctx) && !enforcing->slices_over ? slices_unknown(ctx) : NULL;
+	if (node && slices_missing(ctx) && !late && !MUTANT(no_wait_for_slices))
 		return;
 	if (node)
 		out_log(ctx->out, TRACE_WARN,

@@ -167,11 +167,11 @@ static const char *find_pod(struct policy_ctx *ctx, const char *word, uint32_t *
 							    : NULL;
 	}
 	*ret = find_attached(ctx, word);
-	if (!*ret && slices_missing(ctx))
+	if (!*ret && slices_unknown(ctx))
 		return out_text(
 			ctx->out,
 			"no pod or node is called '%.100s', but the pods of %.60s are not known",
-			word, slices_missing(ctx));
+			word, slices_unknown(ctx));
 	return *ret ? NULL : out_text(ctx->out, "no pod or node is called '%.100s'", word);
 }
 

@@ -87,6 +87,8 @@ void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
  * agent is down, so it counts until it has been silent for ENFORCE_SLICES_MS.
  * Without a ledger it is "the other nodes". */
 const char *slices_missing(const struct policy_ctx *ctx);
+/* The same for messages: it excuses nobody. */
+const char *slices_unknown(const struct policy_ctx *ctx);
 /* The lowest address above `after` whose pod has this name; or 0. A name that begins with a slash
  * stands for that name in any namespace, and NULL for any name. */
 uint32_t slices_find(const struct policy_ctx *ctx, const char *name, uint32_t after);

@@ -322,6 +322,7 @@ static void only_a_member_that_is_long_down_is_excused(void)
 	CHECK_STR(slices_missing(&door.core->policy), "node-4");
 	door_wait(&door, ENFORCE_SLICES_MS - SUSPICIONS_DIGIT_MS);
 	CHECK(!slices_missing(&door.core->policy) && !knows(block_of(4, 0)));
+	CHECK_STR(slices_unknown(&door.core->policy), "node-4");
 	end();
 }
 

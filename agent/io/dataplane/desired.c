@@ -234,12 +234,14 @@ void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nex
 	if (tunnel_wants_ipv6(kernel))
 		emit_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip6_link_local(nexthop->hop),
 						     nexthop->mac));
-	emit_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
-					     .state = NUD_PERMANENT,
-					     .flags = NTF_SELF,
-					     .ifindex = kernel->tunnel,
-					     .dst = nexthop_vtep(nexthop),
-					     .mac = nexthop->mac });
+	/* A node in another home may have our private address. Only WireGuard reaches it. */
+	if (!ip_eq(&nexthop->dst, &kernel->want.tunnel.local_ip))
+		emit_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
+						     .state = NUD_PERMANENT,
+						     .flags = NTF_SELF,
+						     .ifindex = kernel->tunnel,
+						     .dst = nexthop_vtep(nexthop),
+						     .mac = nexthop->mac });
 	emit_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip_from4(nexthop->hop), nexthop->mac));
 }
 

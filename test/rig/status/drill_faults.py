@@ -300,12 +300,14 @@ def hide_behind_nat(lab, nodes):
     return advertise
 
 
-@fault("behind-nat", words=f"{BEYOND}.22", also="port-closed")
+# NAT is a fault only on a kernel without WireGuard.
+@fault("behind-nat|well", "no-encryption|well", also="port-closed|in-clear")
 def behind_nat(lab):
     return hide_behind_nat(lab, [lab.n2])
 
 
-@fault("same-address", "same-address|behind-nat", also="port-closed", culprit="n[23]")
+@fault("behind-nat|well", "behind-nat|no-encryption|well", also="port-closed|in-clear|same-address",
+       culprit="n[23]")
 def same_address(lab):
     def undo():
         must(NAT_ADDRESS not in lab.n2.run("bridge", "fdb", "show", "dev", "weft-vx"),
@@ -377,15 +379,15 @@ in_network("loss-5", on_cable(f"{LOSS} 5 drop"), "packet-loss")
 in_network("loss-30", on_cable(f"{LOSS} 30 drop"), "packet-loss", within_s=20)
 in_network("loss-70", on_cable(f"{LOSS} 70 drop"), ANY, also="down|leader-missing")
 in_network("loss-5-one-way", in_pair(f"{LOSS} 5 drop")[:1], "packet-loss")
-in_network("loss-30-pair", in_pair(f"{LOSS} 30 drop"), "packet-loss", within_s=20)
+in_network("loss-30-pair", in_pair(f"{LOSS} 30 drop"), "packet-loss|relayed", within_s=20)
 # A bad cable hits long frames. A bundle chooses its link by the source port.
 in_network("loss-of-large", on_cable(f"meta length gt 1000 {LOSS} 40 drop"), ANY)
 in_network("bundle-link-dead", on_cable(f"{TUNNEL} udp sport & 3 == 1 drop"), "packet-loss")
 # A veth has no offload to break, so the switch drops what a wrong checksum would.
 in_network("tcp-lost", [f"iifname n2 {INNER_TCP} drop"], "tcp-lost")
 in_network("tcp-data-lost", [f"iifname n2 {INNER_TCP} meta length gt 1000 drop"], "tcp-lost")
-in_network("pair-cut", in_pair("drop"), "unreachable", within_s=30)
-in_network("pair-cut-one-way", in_pair("drop")[:1], "unreachable", within_s=30)
+in_network("pair-cut", in_pair("drop"), "relayed", within_s=30)
+in_network("pair-cut-one-way", in_pair("drop")[:1], "relayed", within_s=30)
 in_network("node-cut", on_cable("drop"), "alone", "down", aged=True, within_s=30)
 in_network("udp-in", [f"oifname n2 {TUNNEL} drop"], "unreachable-in", within_s=30)
 in_network("udp-out", [f"iifname n2 {TUNNEL} drop"], "unreachable-out", within_s=30)
@@ -452,9 +454,9 @@ on_host("harmless-rule", f"ip route add 100.64.0.0/10 via {NAT_ROUTER} table 52\
 on_host("foreign-route", f"ip route add $far via {NAT_ROUTER}", "ip route flush $far", ANY,
         also="route-conflict")
 on_host("peer-blackholed", f"ip route add blackhole {UNDERLAY}.11", f"ip route del {UNDERLAY}.11",
-        ANY)
+        "relayed")
 on_host("stale-static-arp", f"ip neigh replace {UNDERLAY}.11 lladdr 02:00:00:00:00:99 dev eth0",
-        f"ip neigh del {UNDERLAY}.11 dev eth0", ANY)
+        f"ip neigh del {UNDERLAY}.11 dev eth0", "relayed")
 on_host("ipsec-policy", f"ip xfrm policy add dst {RANGE} dir out action block",
         "ip xfrm policy flush", ANY)
 on_host("address-lost", "ip -4 addr flush dev eth0", f"ip addr add {UNDERLAY}.12/24 dev eth0", ANY,

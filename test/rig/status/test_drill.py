@@ -84,7 +84,7 @@ class Watch:
         if not self.expected(node):
             return status["health"] == "broken"
         if status["health"] != "broken" and self.concerns(node) and not among(
-                status["code"], "well|off"):
+                status["code"], "well|off|relayed"):
             return False
         return among(status["code"], self.expected(node)) and (
             status["code"] == "well" or re.search(self.row.culprit, status["verdict"]))

@@ -157,10 +157,12 @@ void agent_kernel_turn(struct agent *agent)
 		agent_purge_after_pass(agent);
 }
 
+/* Status must not call policies enforced while their rules wait for the next pass. */
 void agent_kernel_refresh(struct agent *agent)
 {
 	if (!agent->config.gossip_only &&
-	    instant_diff_ms(loop_now(), self(agent)->passed_at) >= FRESH_MS)
+	    (nft_filter_is_due(kernel_nft(agent->kernel)) ||
+	     instant_diff_ms(loop_now(), self(agent)->passed_at) >= FRESH_MS))
 		run_pass(agent);
 }
 

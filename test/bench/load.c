@@ -39,6 +39,7 @@ struct load {
 	struct sockaddr_in server;
 	int sink; /* of packets; -1: the ends count */
 	atomic_ullong *done;
+	_Atomic double *burst_end_s; /* of datagrams: a run is too short to count half a burst */
 	pid_t ends[ENDS_MAX];
 	int n_ends;
 	bool by_cpu;
@@ -56,6 +57,22 @@ static long must(long result, const char *what)
 		exit(1);
 	}
 	return result;
+}
+
+static double seconds_of(clockid_t clock)
+{
+	struct timespec now = { 0 };
+
+	clock_gettime(clock, &now);
+	return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
+static void *share_memory(size_t size)
+{
+	void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+
+	must(memory == MAP_FAILED ? -1 : 0, "mmap");
+	return memory;
 }
 
 static int open_socket(int type)
@@ -200,9 +217,11 @@ static void send_packets(struct load *load, int fd)
 	for (int i = 0; i < BURST; i++)
 		burst[i] = (struct mmsghdr){ .msg_hdr = { .msg_iov = &packet, .msg_iovlen = 1 } };
 	must(sendmmsg(fd, burst, BURST, 0), "sendmmsg");
-	if (load->sink < 0)
-		*load->done += (unsigned long long)must(
-			recvmmsg(load->reader, burst, BURST, MSG_WAITFORONE, NULL), "recvmmsg");
+	if (load->sink >= 0)
+		return;
+	*load->done += (unsigned long long)must(
+		recvmmsg(load->reader, burst, BURST, MSG_WAITFORONE, NULL), "recvmmsg");
+	*load->burst_end_s = seconds_of(CLOCK_MONOTONIC);
 }
 
 /* ---- the kinds */
@@ -293,14 +312,6 @@ struct sample {
 	double at_s, done;
 };
 
-static double seconds_of(clockid_t clock)
-{
-	struct timespec now = { 0 };
-
-	clock_gettime(clock, &now);
-	return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
-}
-
 static double cpu_seconds(const struct load *load)
 {
 	double sum = 0;
@@ -320,6 +331,8 @@ static struct sample sample_after(const struct load *load, long us)
 	usleep((useconds_t)us); /* weft-tidy: the length of a run */
 	if (load->sink >= 0)
 		must(getsockopt(load->sink, SOL_SOCKET, SO_MEMINFO, memory, &len), "SO_MEMINFO");
+	if (!load->by_cpu && *load->burst_end_s > 0)
+		return (struct sample){ *load->burst_end_s, (double)*load->done };
 	return (struct sample){ load->by_cpu ? cpu_seconds(load) : seconds_of(CLOCK_MONOTONIC),
 				(double)(*load->done + memory[SK_MEMINFO_DROPS]) };
 }
@@ -352,9 +365,8 @@ int main(int argc, char **argv)
 	alarm(LIMIT_S); /* a socket's own time limit would add a timer to each round trip */
 	load.client_netns = (int)must(open(argv[2], O_RDONLY), argv[2]);
 	load.server_netns = (int)must(open(argv[3], O_RDONLY), argv[3]);
-	load.done = mmap(NULL, sizeof(*load.done), PROT_READ | PROT_WRITE,
-			 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	must(load.done == MAP_FAILED ? -1 : 0, "mmap");
+	load.done = share_memory(sizeof(*load.done));
+	load.burst_end_s = share_memory(sizeof(*load.burst_end_s));
 	if (!start_kind(&load, argv[1])) {
 		fprintf(stderr, "load: the kind %s is unknown\n", argv[1]);
 		return 2;

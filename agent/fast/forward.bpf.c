@@ -87,7 +87,10 @@ INLINE void *bytes_at(const struct __sk_buff *skb, __u32 offset, __u32 len)
 	asm volatile("%0 = *(u32 *)(%2 + %3); %1 = *(u32 *)(%2 + %4)"
 		     : "=&r"(data), "=r"(end)
 		     : "r"(skb), "i"(FIELD(data)), "i"(FIELD(data_end)));
-	return data + offset + len <= end ? data + offset : NULL;
+	if (data + offset + len > end)
+		return NULL;
+	__builtin_assume(data + offset != NULL); /* This spares each caller a second test. */
+	return data + offset;
 }
 
 /* Some cards leave headers in pages. Earlier pointers into the packet become invalid. */

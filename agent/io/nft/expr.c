@@ -388,14 +388,12 @@ void nft_match_marked(struct nftnl_rule *rule)
 	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
 }
 
-void nft_match_syn(struct nftnl_rule *rule)
+void nft_match_tcp_flags(struct nftnl_rule *rule, uint8_t mask, uint32_t op, uint8_t flags)
 {
-	uint8_t syn = 2, syn_rst = 2 | 4;
-
 	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
-	nft_mask(rule, NFT_REG_1, &syn_rst, 1);
-	nft_compare(rule, NFT_CMP_EQ, &syn, 1);
+	nft_mask(rule, NFT_REG_1, &mask, 1);
+	nft_compare(rule, op, &flags, 1);
 }
 
 void nft_clamp_mss(struct nftnl_rule *rule)

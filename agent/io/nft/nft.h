@@ -187,7 +187,7 @@ void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value);
 /* Matches packets that kube-proxy has marked for masquerading. */
 void nft_match_marked(struct nftnl_rule *rule);
-void nft_match_syn(struct nftnl_rule *rule);
+void nft_match_tcp_flags(struct nftnl_rule *rule, uint8_t mask, uint32_t op, uint8_t flags);
 /* Lowers the segment size of a SYN to what its route carries. */
 void nft_clamp_mss(struct nftnl_rule *rule);
 /* SNAT with fully random ports. */

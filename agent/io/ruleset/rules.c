@@ -16,6 +16,7 @@
 #include <net/ethernet.h>
 #include <net/if_arp.h>
 #include <netinet/icmp6.h>
+#include <netinet/tcp.h>
 #include <string.h>
 
 #include "io/ruleset/ruleset.h"
@@ -258,6 +259,7 @@ enum keyword {
 	TO_WEFT_PORT,   /* this match is slow, so it comes last */
 	REVERSE_PASSED, /* the opposite direction has just met NOTE_PASSED */
 	TCP_SYN,
+	TCP_BEGINS_OR_ENDS, /* the first SYN, a FIN or a RST */
 	NEIGHBOUR_DISCOVERY,
 	ANY_DISCOVERY, /* also router discovery and redirects */
 	UNFRAGMENTED,  /* must follow a match of UNDERLAY_IP */
@@ -477,6 +479,8 @@ static const struct row {
 	{ "input6", "Weft's ports are closed to pods", IPV6,
 	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 
+	{ "forward", "these packets never add a flow", ALWAYS,
+	  { { TCP_BEGINS_OR_ENDS }, { ACCEPT } } },
 	/* Only a packet from a pod may add a flow, which then serves both directions. The kernel
 	 * looks for the way back through the device that the packet came from. For a packet from
 	 * the tunnel that way does not exist while this node sends to the peer directly, and the
@@ -484,10 +488,10 @@ static const struct row {
 	 * as ICMP and connections with a helper. */
 	{ "forward", "fast path to other nodes", ALWAYS,
 	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { REVERSE_PASSED },
-	    { OFFLOAD } } },
+	    { OFFLOAD }, { ACCEPT } } },
 	{ "forward", "fast path on this node", ALWAYS,
 	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { REVERSE_PASSED },
-	    { OFFLOAD } } },
+	    { OFFLOAD }, { ACCEPT } } },
 	/* A new rule of the host may drop only one direction. The other one must not bring the flow
 	 * back into the flowtable. */
 	{ "forward", "the host's firewall passes this direction", DUAL,
@@ -922,7 +926,10 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_look_up(rule, nft_sets[NFT_PASSED].name, false);
 		break;
 	case TCP_SYN:
-		nft_match_syn(rule);
+		nft_match_tcp_flags(rule, TH_SYN | TH_RST, IS, TH_SYN);
+		break;
+	case TCP_BEGINS_OR_ENDS:
+		nft_match_tcp_flags(rule, TH_FIN | TH_RST | TH_ACK, NOT, TH_ACK);
 		break;
 	case NEIGHBOUR_DISCOVERY:
 		nft_match_icmp6(rule, ND_NEIGHBOR_SOLICIT, ND_NEIGHBOR_ADVERT);

@@ -131,10 +131,10 @@ def cut_under_stream(screen, rig, pods):
         relay = relays.wait_relays(a, b, True, True, NOTICE_S)
         stream.wait_more(PACKETS_AROUND_KILL)
         verdict = a.agent.status()["verdict"]
-        relays.cut(rig)
         result = stream.end()
     screen.step(f"after {result['longest_gap_ms'] / 1000:.1f} s the stream goes on through {relay}")
     screen.detail(f"weftctl status: {verdict}")
+    relays.cut(rig)
     relays.wait_relays(a, b, False, False, HEAL_S)
     screen.step("the cable is back, and so is the direct path")
 

@@ -233,7 +233,8 @@ static const char *fetch_offer(const struct enrolment *e, const struct peer_name
 		else
 			why = arena_printf(e->arena,
 					   "cannot be reached (%s): does weftd run there, and is "
-					   "TCP %u open?",
+					   "TCP %u open? From another network, use its public "
+					   "address",
 					   strerror(errno == EINPROGRESS ? ETIMEDOUT : errno),
 					   ret_at->port);
 		close(fd);

@@ -253,7 +253,7 @@ static const struct alias aliases[] = {
 	{ "HAIRPIN_MODE", LOG_INFO, "not needed: a pod always reaches itself through its Service" },
 	{ "IPTABLES_BACKEND", LOG_INFO, "not needed: Weft has an nftables table of its own" },
 	{ "WEAVE_NO_FASTDP", LOG_INFO,
-	  "ignored: the kernel's VXLAN carries all packets; there is no sleeve, and no relay" },
+	  "ignored: the kernel's VXLAN carries all packets; there is no sleeve" },
 	{ "WEAVE_NO_BRIDGED_FASTDP", LOG_INFO, "not needed: Weft routes and has no bridge" },
 	{ "CHECKPOINT_DISABLE", LOG_INFO, "not needed: Weft never checks for new versions" },
 	{ "DB_PREFIX", LOG_INFO, "ignored: Weft's files are in WEFT_STATE (/var/lib/weft)" },

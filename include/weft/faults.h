@@ -79,7 +79,7 @@ enum fault_level {
 	  "start both kubelets with a --node-ip of their own") \
 	X(FAULT_BEHIND_NAT, "behind-nat", IS_CAUSE, \
 	  "{node} is behind NAT, or names the wrong address", \
-	  "its tunnel packets are dropped as a stranger's", \
+	  "its pods reach no other node", \
 	  "give it WireGuard and a WEFT_PEER outside the NAT; or set its WEFT_ADVERTISE to the " \
 	  "address from which its packets come. " \
 	  "If it only has two addresses, allow UDP {udp}", \
@@ -264,8 +264,9 @@ enum fault_level {
 	X(FAULT_NAMES, "names", IS_WARNING, "{node} does not serve the names of pods", \
 	  "names in .weft are missing or old there", "start dnsmasq, or make room in /run") \
 	X(FAULT_RELAYED, "relayed", IS_WARNING, "{node} reaches {peer} through a relay", \
-	  "pods work, but their packets take a longer path", \
-	  "repair the link or route, or allow UDP {udp} {detail}")
+	  "their pods' packets take a longer path", \
+	  "repair the link or route, or allow UDP {udp} {detail}; 'weftctl doctor' on both " \
+	  "checks their firewalls")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

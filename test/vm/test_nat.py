@@ -92,6 +92,16 @@ def wait_direct(a, b, outer):
     wait_relays(a, b, False, False)
 
 
+def check_without_relay(cloud, home):
+    options = cloud.agent.options
+    cloud.agent.kill()
+    cloud.agent.start(*options, "--be-relay=off")
+    wait_until(lambda: "WEFT_BE_RELAY=on" in str(faults := home.agent.status()["faults"]) or
+               NotYet(str(faults)), 90, "the advice to have a relay", poll_s=1)
+    cloud.agent.kill()
+    cloud.agent.start(*options, "--be-relay=on")
+
+
 def test():
     encrypted.must_have_wg()
     guest.need("wireguard")
@@ -110,6 +120,9 @@ def test():
         n2.run("weftctl", "test")
         n2.run("weftctl", "doctor")
         must_equal(endpoint_of(n4, n2), f"{NAT_ADDRESS}:6786", "the endpoint within one home")
+
+        check_without_relay(n1, n3)
+        wait_all_answer(pods, "the relay is back")
 
         stream("routers that keep ports",
                lambda: [cluster.set_router(node, outer=f"{BEYOND}.{40 + node.number}")

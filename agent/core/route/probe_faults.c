@@ -68,8 +68,8 @@ static void evaluate_self(struct route_ctx *ctx)
 	paths->unreachable_from_all = unreachable;
 	if (unreachable)
 		out_event(ctx->out, TRACE_WARN,
-			  "%s -> reported as this node's fault; check that UDP %u may pass here",
-			  facts[unreachable], ctx->settings->vxlan_port);
+			  "%s -> reported as this node's fault; see 'weftctl status'",
+			  facts[unreachable]);
 	else
 		out_event(ctx->out, TRACE_INFO,
 			  "not all paths of this node are unreachable any more -> its fault is "

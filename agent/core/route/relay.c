@@ -314,7 +314,7 @@ static void log_move(struct route_ctx *ctx, const struct relay_pair *pair)
 	const char *peer = node_name_of(ctx->node, &pair->uid);
 
 	if (!pair->via.relayed)
-		out_event(ctx->out, TRACE_INFO, "%s is no longer relayed -> direct path", peer);
+		out_event(ctx->out, TRACE_INFO, "%s is no longer relayed", peer);
 	else
 		out_event(ctx->out, nat_separates(ctx, &pair->uid) ? TRACE_INFO : TRACE_WARN,
 			  "the direct path to %s fails -> relayed through %s", peer,

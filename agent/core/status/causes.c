@@ -255,7 +255,7 @@ void report_causes(struct status_ctx *ctx, struct status_report *report)
 	add_own(ctx, report, FAULT_SAME_ADDRESS, find_same_address(ctx), NULL);
 	if (node_is_behind_nat(ctx->node) && ctx->transports->trouble)
 		add_own(ctx, report, FAULT_BEHIND_NAT, "it must therefore encrypt, and cannot",
-			NULL);
+			ctx->transports->trouble == WG_NO_MODULE ? "modprobe wireguard" : NULL);
 	add_wrong_secret(ctx, report);
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state != CONN_UP || conn->is_copy)

@@ -252,6 +252,14 @@ static struct edge merge_group(struct fault_list *found, struct group group)
 	return sum;
 }
 
+static bool is_behind_nat(const struct status_ctx *ctx, const char *name)
+{
+	const struct peer_row *row = ledger_peer(ctx->view, name);
+	const struct member *member = row ? members_by_uid(ctx->members, &row->uid) : NULL;
+
+	return member && member->behind_nat;
+}
+
 static void add_group(struct fault_list *found, struct group group)
 {
 	struct status_ctx *ctx = found->ctx;
@@ -272,6 +280,8 @@ static void add_group(struct fault_list *found, struct group group)
 	if (sum.kind == FAULT_UNREACHABLE) { /* otherwise a trace's one packet may well pass */
 		fault.from = group.first->from;
 		fault.to = group.first->to;
+		if (is_behind_nat(ctx, fault.from) && is_behind_nat(ctx, fault.to))
+			fault.next = "behind NAT they need a public node with WEFT_BE_RELAY=on";
 	}
 	if (sum.kind == FAULT_SMALL_PACKETS) {
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",

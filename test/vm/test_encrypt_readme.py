@@ -132,6 +132,7 @@ def test():
         for node in rig.nodes:  # Newer kernels switch it on by themselves.
             for hint in doctors.troubles(node):
                 if "threaded NAPI" in hint["fact"]:
+                    node.run("mount", "-o", "remount,rw", "/sys")
                     doctors.run_command(node, hint["command"])
         doctors.wait_healthy(n1)
         check_keys(n1, n2)

@@ -89,7 +89,8 @@ def make(screen, directory, options=RELEASE, targets=("all",), env=None, inputs=
 
     env = {**os.environ, **(env or {})}
     path = pathlib.Path(directory)
-    stamp, wanted = path / "weft-stamp", [f"{ROOT} {env.get('CC', 'cc')}", f"{options} {inputs}"]
+    fixed = [str(ROOT), env.get("CC", "cc"), *(o for o in options if o.startswith("--cross-file="))]
+    stamp, wanted = path / "weft-stamp", [" ".join(fixed), f"{options} {inputs}"]
     screen.step(f"building in {os.path.relpath(directory)}")
     with contextlib.ExitStack() as stack:
         # Two runs share the directory: one builds, the other waits for it.

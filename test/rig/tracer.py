@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """One call of the CNI program under tracer.c, which stops it and the agent at each system call."""
 
+import contextlib
 import collections
 import functools
 import json
@@ -54,8 +55,8 @@ class Traced:
             self.process = pod.node.popen("tracer", pod.node.agent.pid, f"{TOOLS}/weft", *mode,
                                           env=pod.cni_env(command), stdin=subprocess.PIPE,
                                           stdout=subprocess.PIPE, stderr=theirs)
-        self.process.stdin.write(json.dumps(config).encode())
-        self.process.stdin.close()
+        with contextlib.suppress(BrokenPipeError), self.process.stdin:  # It may be killed already.
+            self.process.stdin.write(json.dumps(config).encode())
         self.unread = b""
         self.plugin_ended = self.killed = False
 

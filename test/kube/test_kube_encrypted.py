@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-encrypted time=1800 needs=root tier=long
+# weft-test: name=kube-encrypted time=1800 needs=root tier=long parallel=no
 """Kubernetes on a kernel with WireGuard and the flowtable, with WEFT_ENCRYPT=all. A Service works
 across nodes, the cable shows nothing readable, both nodes offload the connection, and a policy
 holds."""

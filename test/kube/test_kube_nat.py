@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-nat time=1800 needs=root tier=long
+# weft-test: name=kube-nat time=1800 needs=root tier=long parallel=no
 """The section "Kubernetes" of docs/guides/homes.md, with the manifest as it is. n1 is the control
 plane's node, behind a cloud's one-to-one NAT. n2 is behind a home router that forwards no port."""
 

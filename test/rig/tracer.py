@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """One call of the CNI program under tracer.c, which stops it and the agent at each system call."""
 
-import contextlib
 import collections
+import contextlib
 import functools
 import json
 import re

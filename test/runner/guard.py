@@ -30,7 +30,7 @@ SKIP = 77
 INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 CLEANUP_S = 10  # for a test that is told to end
-QUEUE_MAX, QUEUE_WAIT_S = 2, 120  # threads that want each CPU; the longest wait for fewer
+QUEUE_MAX, QUEUE_WAIT_S = 2, 600  # threads that want each CPU; the longest wait for fewer
 NAMESPACES, LINKS = "/run/netns", "/sys/class/net"
 WEFT_LINK = re.compile(r"weft-vx6?|w[fb][0-9a-f]{12}")
 

@@ -37,6 +37,7 @@ enum {
 	AF_INET = 2,
 	OUTER_LEN = ETH_HLEN + WEFT_TUNNEL_OVERHEAD, /* all before the inner IP header */
 	ICMP_LEN = 8,
+	IP_WITHOUT_OPTIONS = 0x45, /* the first byte */
 	IP_FRAGMENT = 0x3fff,
 	VXLAN_FLAGS = 0x08000000, /* RFC 7348 section 5 */
 };
@@ -47,11 +48,15 @@ enum { NOT_ECT, ECT1, ECT0, CE }; /* RFC 3168 section 5 */
  * side has closed counts as UDP, because the other pod may be gone. */
 enum { ENDED_S = 2, UNANSWERED_S = 30, UDP_S = 120, TCP_S = 5 * 86400 };
 
+struct ether {
+	__be16 to[3], from[3], type;
+};
+
 struct outer {
 	struct iphdr ip;
 	struct udphdr udp;
 	__be32 flags, vni;
-	__be16 to_mac[3], from_mac[3], type;
+	struct ether ether;
 };
 
 struct packet {
@@ -108,7 +113,7 @@ INLINE bool same_48_bits(const __be16 *a, const __be16 *b)
 
 INLINE bool is_plain_ip(const struct iphdr *ip)
 {
-	return *(const __u8 *)ip == 0x45 && !(ip->frag_off & bpf_htons(IP_FRAGMENT));
+	return *(const __u8 *)ip == IP_WITHOUT_OPTIONS && !(ip->frag_off & bpf_htons(IP_FRAGMENT));
 }
 
 /* The inverse of ip6_of(). Returns 0 for an address that no pod can have. */
@@ -141,6 +146,8 @@ INLINE bool read_ip(struct __sk_buff *skb, __u32 at, __be16 type, struct packet 
 		ret->ttl = ip6->hop_limit;
 		ret->ecn = ip6->flow_lbl[0] >> 4 & CE;
 		ret->plain = ret->ipv6 = true;
+	} else {
+		return false;
 	}
 	return ret->to - tables.node.range < tables.node.range_size &&
 	       ret->from - tables.node.range < tables.node.range_size && ret->from != ret->to;
@@ -303,8 +310,7 @@ INLINE bool follow_flow(struct ebpf_flow *flow, const struct packet *packet, __u
 			flow->ended[i] = true;
 	idle_s = tcp && !flow->ended[0] && !flow->ended[1] ? TCP_S : UDP_S;
 	now += has_ended(flow) ? ENDED_S : !flow->answered ? UNANSWERED_S : idle_s;
-	if (flow->until_s != now) /* Two processors share this cache line. */
-		flow->until_s = now;
+	flow->until_s = now;
 	return true;
 }
 
@@ -352,6 +358,14 @@ __noinline int claim_packet(struct __sk_buff *skb, const struct packet *packet, 
 	return false;
 }
 
+/* Most packets need no claim_packet(): an earlier one has renewed their flow in this second. */
+INLINE bool is_renewed(const struct packet *packet)
+{
+	const struct ebpf_flow *flow = packet->flags & ~ACK ? NULL : find_flow(&packet->key);
+
+	return flow && flow->until_s == now_s() + (packet->protocol == IPPROTO_UDP ? UDP_S : TCP_S);
+}
+
 INLINE bool read_flow(struct __sk_buff *skb, __u32 at, struct packet *packet, bool from_pod)
 {
 	if (read_transport(skb, at, packet) || read_error(skb, at, packet, from_pod))
@@ -396,15 +410,15 @@ INLINE void lower_ttl(struct __sk_buff *skb, __u32 at, const struct packet *pack
 	}
 }
 
-INLINE int deliver(struct __sk_buff *skb, const struct packet *packet, const struct ebpf_pod *pod)
+INLINE int deliver(struct __sk_buff *skb, const struct ebpf_pod *pod)
 {
-	struct ethhdr *ether = bytes_at(skb, 0, ETH_HLEN);
+	struct ether *ether = bytes_at(skb, 0, ETH_HLEN);
 
 	if (!ether)
 		return TC_ACT_SHOT;
-	__builtin_memcpy((__be16 *)ether, pod->mac, ETH_ALEN);
-	__builtin_memcpy(ether->h_source, (__u8[]){ WEFT_HOST_MAC }, ETH_ALEN);
-	ether->h_proto = bpf_htons(packet->ipv6 ? ETH_P_IPV6 : ETH_P_IP);
+	__builtin_memcpy(ether->to, pod->mac, ETH_ALEN);
+	__builtin_memcpy(ether->from, (__u8[]){ WEFT_HOST_MAC }, ETH_ALEN);
+	ether->type = skb->protocol;
 	if (!tables.node.by_veth)
 		return bpf_redirect_peer(pod->ifindex, 0);
 	skb->tc_index = OURS;
@@ -432,7 +446,7 @@ INLINE int encapsulate(struct __sk_buff *skb, const struct packet *packet,
 		       const struct ebpf_block *block)
 {
 	__u32 len = skb->len + WEFT_TUNNEL_OVERHEAD - ETH_HLEN, sum = 0;
-	__u16 port = 0x8000 | bpf_get_hash_recalc(skb) >> 18;
+	__u32 hash = skb->hash ?: bpf_get_hash_recalc(skb);
 	__be16 type = skb->protocol;
 	struct outer *outer;
 
@@ -445,7 +459,9 @@ INLINE int encapsulate(struct __sk_buff *skb, const struct packet *packet,
 	outer = bytes_at(skb, ETH_HLEN, WEFT_TUNNEL_OVERHEAD);
 	if (!outer)
 		return TC_ACT_SHOT;
-	outer->ip = (struct iphdr){ .version = 4, .ihl = 5, .ttl = 64, .protocol = IPPROTO_UDP };
+	*(__u8 *)&outer->ip = IP_WITHOUT_OPTIONS; /* The new room is zeroed. */
+	outer->ip.ttl = 64;
+	outer->ip.protocol = IPPROTO_UDP;
 	outer->ip.tos = packet->ecn == CE ? ECT0 : packet->ecn;
 	outer->ip.tot_len = bpf_htons(len);
 	outer->ip.id = (__be16)bpf_get_prandom_u32(); /* Routers may fragment it. */
@@ -454,13 +470,13 @@ INLINE int encapsulate(struct __sk_buff *skb, const struct packet *packet,
 	for (unsigned i = 0; i < sizeof(outer->ip) / 2; i++)
 		sum += ((const __u16 *)outer)[i];
 	outer->ip.check = fold_sum(sum);
-	outer->udp = (struct udphdr){ bpf_htons(port), tables.node.port,
+	outer->udp = (struct udphdr){ bpf_htons(0x8000 | hash >> 18), tables.node.port,
 				      .len = bpf_htons(len - sizeof(outer->ip)) };
 	outer->flags = bpf_htonl(VXLAN_FLAGS);
 	outer->vni = tables.node.vni;
-	__builtin_memcpy(outer->to_mac, block->mac, ETH_ALEN);
-	__builtin_memcpy(outer->from_mac, tables.node.mac, ETH_ALEN);
-	outer->type = type;
+	__builtin_memcpy(outer->ether.to, block->mac, ETH_ALEN);
+	__builtin_memcpy(outer->ether.from, tables.node.mac, ETH_ALEN);
+	outer->ether.type = type;
 	count(EBPF_BYTES_OUT, skb->len - WEFT_TUNNEL_OVERHEAD);
 	return send_to_underlay(block->neighbour);
 }
@@ -480,23 +496,25 @@ INLINE bool decapsulate(struct __sk_buff *skb, const struct packet *packet)
 
 /* ---- the programs */
 
-SEC("tc") int weft_from_pod(struct __sk_buff *skb)
+INLINE int send(struct __sk_buff *skb, __be16 type)
 {
 	struct packet packet = { 0 };
 	struct ebpf_pod *from, *to;
 	struct ebpf_block *block;
-	bool local;
+	bool local, fits;
 
-	if (!read_ip(skb, ETH_HLEN, skb->protocol, &packet))
+	if (!read_ip(skb, ETH_HLEN, type, &packet))
 		return TO_KERNEL;
 	from = ebpf_pod_of(&tables, packet.from);
 	to = ebpf_pod_of(&tables, packet.to);
 	block = block_of(packet.to);
 	local = to->ifindex != 0;
 	if (from->ifindex != skb->ifindex || !(local || block->node) || skb->vlan_present ||
-	    skb->pkt_type != PACKET_HOST || !read_flow(skb, ETH_HLEN, &packet, true) ||
-	    !claim_packet(skb, &packet,
-			  fits_pod(&packet, from) && (!local || fits_pod(&packet, to)),
+	    skb->pkt_type != PACKET_HOST || !read_flow(skb, ETH_HLEN, &packet, true))
+		return TO_KERNEL;
+	fits = fits_pod(&packet, from) && (!local || fits_pod(&packet, to));
+	if (!(fits && is_renewed(&packet)) &&
+	    !claim_packet(skb, &packet, fits,
 			  is_open(from) && (local ? is_open(to) : block->open && !block->silent)))
 		return TO_KERNEL;
 	if (!block->busy)
@@ -506,10 +524,18 @@ SEC("tc") int weft_from_pod(struct __sk_buff *skb)
 	lower_ttl(skb, ETH_HLEN, &packet, packet.ecn);
 	if (local) {
 		count(EBPF_LOCAL, 1);
-		return deliver(skb, &packet, to);
+		return deliver(skb, to);
 	}
 	skb->tc_index = OURS;
 	return send_to_underlay(block->direct);
+}
+
+/* With a constant type, the compiler makes shorter code for IPv4. */
+SEC("tc") int weft_from_pod(struct __sk_buff *skb)
+{
+	if (skb->protocol == bpf_htons(ETH_P_IP))
+		return send(skb, bpf_htons(ETH_P_IP));
+	return send(skb, skb->protocol);
 }
 
 /* `outer` is a copy of the tunnel's IP header, or NULL on a direct route. The sender must own the
@@ -537,7 +563,8 @@ INLINE int receive(struct __sk_buff *skb, __be16 type, const struct iphdr *outer
 	if (!read_flow(skb, at, &packet, false))
 		return TO_KERNEL;
 	fits = fits_pod(&packet, to) && !(ecn == CE && packet.ecn == NOT_ECT);
-	if (!claim_packet(skb, &packet, fits, is_open(to) && block->open))
+	if (!(fits && is_renewed(&packet)) &&
+	    !claim_packet(skb, &packet, fits, is_open(to) && block->open))
 		return TO_KERNEL;
 	if (outer && !decapsulate(skb, &packet))
 		return TC_ACT_SHOT;
@@ -545,7 +572,7 @@ INLINE int receive(struct __sk_buff *skb, __be16 type, const struct iphdr *outer
 		ecn = packet.ecn;
 	lower_ttl(skb, ETH_HLEN, &packet, ecn);
 	count(EBPF_IN, 1);
-	return deliver(skb, &packet, to);
+	return deliver(skb, to);
 }
 
 SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
@@ -564,9 +591,11 @@ SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
 		return TO_KERNEL;
 	outer = pull_bytes(skb, ETH_HLEN, WEFT_TUNNEL_OVERHEAD);
 	if (!outer || outer->flags != bpf_htonl(VXLAN_FLAGS) || outer->vni != tables.node.vni ||
-	    !same_48_bits(outer->to_mac, tables.node.mac))
+	    !same_48_bits(outer->ether.to, tables.node.mac))
 		return TO_KERNEL;
-	return receive(skb, outer->type, &ip);
+	if (outer->ether.type == bpf_htons(ETH_P_IP))
+		return receive(skb, bpf_htons(ETH_P_IP), &ip);
+	return receive(skb, outer->ether.type, &ip);
 }
 
 /*

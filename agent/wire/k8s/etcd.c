@@ -2,6 +2,7 @@
 /* Encodes etcd's transactions, and decodes their answers (etcd.h). */
 #include "wire/k8s/etcd.h"
 
+#include <assert.h>
 #include <errno.h>
 
 #include "base/text.h"
@@ -12,6 +13,7 @@ static cJSON *add_key(cJSON *to, const char *prefix, enum etcd_key key)
 	static const char *const names[ETCD_KEY_COUNT] = { "revision", "head", "value" };
 	SCOPED_ARENA(arena);
 
+	assert(key < ETCD_KEY_COUNT);
 	json_add_base64(to, "key", bytes_of(arena_printf(&arena, "%s/%s", prefix, names[key])));
 	return to;
 }

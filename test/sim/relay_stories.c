@@ -157,6 +157,24 @@ static void tell_settings(struct world *world)
 	await_pair(world, 1, 2, BUSY_MS);
 }
 
+/* n1's record goes on asking for a relay that now needs a relay itself. */
+static void tell_second_hop(struct world *world)
+{
+	uint32_t relay;
+
+	start_relaying(world);
+	cut_pair(world, 1, 2);
+	await_pair(world, 1, 2, BUSY_MS);
+	if (world->failed)
+		return;
+	relay = relay_of(world, 1, 2);
+	node_kill(world, nth(world, 1), "killed");
+	cut_pair(world, relay, 2);
+	await_pair(world, relay, 2, IDLE_MS);
+	start(world, 1);
+	await_pair(world, 1, 2, IDLE_MS);
+}
+
 /* Three peers each propose the next as their relay to the node with the largest uid. */
 static void tell_cycle(struct world *world)
 {
@@ -240,6 +258,7 @@ const struct story relay_stories[] = {
 	{ "relay-encrypted", "the same with WireGuard", 4, tell_encrypted_cut },
 	{ "relay-damping", "loss and a flapping link move a pair seldom", 4, tell_damping },
 	{ "relay-settings", "nodes that use no relay, or are none", 3, tell_settings },
+	{ "relay-second-hop", "no packet passes two relays", 4, tell_second_hop },
 	{ "relay-cycle", "proposals that exclude each other", 4, tell_cycle },
 	{ "relay-first-packet", "a pair whose path nobody probes", 50, tell_first_packet },
 	{ "random-cuts", "a common neighbour implies delivery", 8, tell_random_cuts },

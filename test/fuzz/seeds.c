@@ -42,6 +42,8 @@ static const char *type_name(enum message_type type)
 		return "bye";
 	case MESSAGE_HELPER:
 		return "helper";
+	case MESSAGE_STREAM:
+		return "stream";
 	case MESSAGE_TRIAL:
 		return "trial";
 	case MESSAGE_CAPTURE:

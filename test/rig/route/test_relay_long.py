@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=relay-long time=900 needs=root tier=long
+# weft-test: name=relay-long time=900 needs=root tier=long agents=release
 """Relays on an IPv6 underlay, beside direct routes and eBPF, and where paths are sampled."""
 
 import time

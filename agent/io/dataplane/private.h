@@ -285,6 +285,7 @@ struct kernel {
 	char ipv6_disabled_on[IFNAME_LEN_MAX + 1]; /* one of our links that needs it; or empty */
 	bool has_foreign_routes;         /* another program may have a route inside the range */
 	bool relays_vxlan, has_no_relay; /* the filters of relay.c are wanted; they are absent */
+	uint32_t prepared_tunnel;        /* the last one that got its qdisc */
 	/* the gateways (last 16 bits) of kept routes to peers without a record */
 	struct bitmap retained;
 	bool audited, is_settled;          /* an audit has run; a pass has succeeded */

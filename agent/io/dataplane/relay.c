@@ -43,6 +43,17 @@ void kernel_want_relays(struct kernel *kernel, const struct want_relays *want)
 		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 }
 
+/* A device drops packets while it gets a qdisc, so a new tunnel gets it before it has traffic. A
+ * failure matters only once we relay. */
+static void prepare_tunnel(struct kernel *kernel)
+{
+	struct netlink_batch batch = { .nl = &kernel->route };
+
+	kernel->prepared_tunnel = kernel->tunnel;
+	tc_put_clsact(&batch, kernel->tunnel);
+	(void)netlink_batch_finish(&batch, &(struct err){ 0 });
+}
+
 /* The second filter must never exist alone, because it would take this node's own frames. */
 void kernel_repair_relay(struct kernel_pass *pass)
 {
@@ -51,6 +62,9 @@ void kernel_repair_relay(struct kernel_pass *pass)
 	bool found[2] = { false }, wanted = kernel->relays_vxlan;
 	struct err err = { 0 };
 
+	if (kernel->tunnel && kernel->tunnel != kernel->prepared_tunnel &&
+	    kernel->want.config->is_relay)
+		prepare_tunnel(kernel);
 	if (!kernel->tunnel || (!wanted && (kernel->has_no_relay || !kernel->want.relays.known)))
 		return;
 	(void)tc_read_filters(&kernel->route, kernel->tunnel, note_filter, found, NULL);

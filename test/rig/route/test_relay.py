@@ -92,6 +92,9 @@ def run(cluster):
         node.nft("table inet docker { chain f { type filter hook forward priority 0; "
                  "policy drop; ct state invalid drop; }; }")
     wait_whole(nodes)
+    for node in others:
+        must("clsact" in node.run("tc", "qdisc", "show", "dev", "weft-vx"),
+             "a relay would lose its own packets while it adds the qdisc")
 
     under_stream(web, db, "a cut", lambda: cut(cluster, *both(n1, n2)))
     name = wait_relays(n1, n2, True, True)

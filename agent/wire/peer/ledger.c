@@ -88,7 +88,7 @@ static const struct pb_table policies_table = { &weft__peer__policies__descripto
 
 #define MOVE Weft__Peer__Move, struct move_leader
 static const struct pb_field move_fields[] = {
-	{ FIELD(MOVE, name, name), PB_NAME },
+	{ FIELD(MOVE, name, name), PB_TEXT }, /* a node, or a store such as "store:etcd" */
 };
 static const struct pb_table move_table = { &weft__peer__move__descriptor, FIELDS(move_fields) };
 

@@ -177,7 +177,8 @@ void check_rp_filter(struct doctor_ctx *ctx)
 		struct sysctl_line line;
 
 		/* Skip a working path: it must use a source rule that our lookup ignores. */
-		if (node->ip.len != 4 || (node->peer && node->peer->path_mtu > 0) ||
+		if (node->ip.len != 4 ||
+		    (node->peer && node->peer->path_mtu > 0 && !*node->peer->relay) ||
 		    rtnl_find_route(&ctx->route, node->ip, &route, NULL) < 0 ||
 		    route.oif == nic->ifindex)
 			continue;

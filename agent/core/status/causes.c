@@ -59,8 +59,12 @@ static void add_kernel(struct status_ctx *ctx, struct status_report *report)
 static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 {
 	const struct path *path = paths_find(ctx->paths, uid);
+	struct relay_entry back;
+	bool relayed =
+		relay_name_to(ctx->route, uid) ||
+		(relay_find_entry(ctx->route, uid, &ctx->settings->uid, &back) && back.in_use);
 
-	if (relay_name_to(ctx->route, uid) && !nat_separates(ctx->route, uid))
+	if (relayed && !nat_separates(ctx->route, uid))
 		return true;
 	return path && path_code(path) != QUERY_PATH_UNKNOWN &&
 	       path_code(path) < QUERY_PATH_REACHABLE &&

@@ -471,7 +471,7 @@ on_host("veth-in-bridge", "ip link add br0 up type bridge; ip link set $veth mas
         "ip link del br0", ANY)
 
 
-@fault("rp-filter")
+@fault("rp-filter", also="relayed")
 def rp_filter(lab):
     """n2 reaches n1 through its other card, which works until a hardening script runs."""
     box = Netns(lab.underlay, "nat-n2")

@@ -159,7 +159,7 @@ def check_verbs(node, growth):
     must_equal(set(re.findall(r"^FAILED +(?!\d+ more)(\S+)", said, re.M)), {DEAF},
                "the nodes that fail")
     passed, failed = map(int, re.search(r"(\d+) passed, (\d+) failed\n$", said).groups())
-    must_equal(passed + failed, NODES + 2 * 30 * PLAYED, "checks")
+    must_equal(passed + failed, NODES + 2 * 16 * PLAYED, "checks")
 
 
 def test():

@@ -38,6 +38,8 @@ NOT_TYPED = {  # how the block begins, and why not
     "weftctl rotate-key": "likewise",
     "ufw allow": "the test 'firewall-profiles' does",
     "firewall-cmd": "likewise",
+    "kubectl apply -f deploy/kubernetes/reset.yaml": "it needs a cluster: see the suite 'kube'",
+    "helm upgrade": "likewise",
 }
 # Of the Kubernetes page: without a cluster only the files can be looked at that they name.
 NEED_A_CLUSTER = ("ctr", "kubectl")
@@ -161,6 +163,7 @@ def test():
         step("three machines are ready")
         pods = [attach(machine) for machine in machines[:2]]
         machines[0].type(manual.take(TROUBLE, "systemctl status"))
+        machines[0].type(manual.take("docs/install/requirements.md", "nft list ruleset"))
         upgrade = manual.take(UPGRADE, "apt install --reinstall")
         must_lose_nothing(pods, "an upgrade", lambda: machines[1].type(upgrade))
         must_lose_nothing(pods, "kill -9", lambda: kill_agent(machines[1]))

@@ -84,13 +84,17 @@ static void tell_power_cut(struct world *world)
 
 static void tell_quiet_cluster(struct world *world)
 {
-	uint64_t dials;
+	uint64_t dials, port_tests = 0;
 
 	world->same_peers = true;
 	start_all(world);
 	pass(world, 120000);
 	dials = in_a_minute(world, &world->counters.dials);
-	if (dials > 0)
+	/* A node that has accepted no connection has its port tested (protocol.md 2.6). */
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		if (conns_count(&nth(world, n)->core->member.conns, CONN_UP, false) == 0)
+			port_tests += 2;
+	if (dials > port_tests)
 		world_violation(world, "quiet", "idle nodes dial %" PRIu64 " times a minute",
 				dials);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)

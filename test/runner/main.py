@@ -4,9 +4,9 @@ options it runs the gate. The last line is always "N passed, N failed, N skipped
 
 import argparse
 import contextlib
-import glob
 import json
 import os
+import pathlib
 import shlex
 import signal
 import subprocess
@@ -107,8 +107,8 @@ def build(screen, options, names):
     building.make(screen, sanitized, (*SANITIZED, f"-Db_coverage={str(long).lower()}"), EVERYTHING,
                   inputs=listing)
     # Empty the counters. weftd writes them under its own uid, which could not create them.
-    for notes in glob.glob(f"{glob.escape(sanitized)}/**/*.gcno", recursive=True):
-        with open(notes.removesuffix("no") + "da", "wb") as counters:
+    for notes in pathlib.Path(sanitized).rglob("*.gcno"):
+        with open(notes.with_suffix(".gcda"), "wb") as counters:
             os.fchmod(counters.fileno(), 0o666)
     return sanitized
 

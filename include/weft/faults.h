@@ -23,6 +23,7 @@ enum fault_level {
 };
 
 #define PODS_APART    "pods of these nodes do not reach each other"
+#define NOT_DIRECTLY  "pods of these nodes reach each other only by a relay, or not at all"
 #define NO_NEW_BLOCKS "pods run and start, but no node joins or gets a new block"
 #define FREE_PORT     "stop the program that holds it; the agent retries by itself"
 #define ALLOW_UDP     "cause unknown. Most often a firewall must allow UDP {udp} "
@@ -39,13 +40,13 @@ enum fault_level {
 	X(FAULT_FIREWALL, "firewall", IS_CAUSE, "{node} drops pods' packets in its firewall", \
 	  "these pods reach no other pod", "accept these packets in that chain") \
 	X(FAULT_UDP_BLOCKED, "udp-blocked", IS_CAUSE, \
-	  "the firewall of {node} drops the tunnel's packets", PODS_APART, \
+	  "the firewall of {node} drops the tunnel's packets", NOT_DIRECTLY, \
 	  "allow UDP {udp} there for all nodes") \
 	X(FAULT_IP_RULE, "ip-rule", IS_CAUSE, "an 'ip rule' on {node} takes pods' packets", \
 	  "they do not reach their pods", \
 	  "exclude the pods' range in the program that makes the rule, such as a VPN client") \
 	X(FAULT_RP_FILTER, "rp-filter", IS_CAUSE, \
-	  "rp_filter on {node} drops packets of other nodes", PODS_APART, \
+	  "rp_filter on {node} drops packets of other nodes", NOT_DIRECTLY, \
 	  "set rp_filter to 2 on the underlay interface") \
 	X(FAULT_ROUTE_CONFLICT, "route-conflict", IS_CAUSE, \
 	  "another program's route on {node} covers pods' addresses", \

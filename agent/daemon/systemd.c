@@ -22,11 +22,14 @@ AGENT_PART(notify, agent_notify);
 
 /* The status changes more often while something is wrong, so it is then sent more often. */
 enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, KEEPALIVES_PER_PERIOD = 4 };
+/* A verdict looks at each member. This pause keeps its share of the CPU the same at any size. */
+enum { PAUSE_PER_MEMBER_MS = 15 };
 
 struct agent_notify {
 	const char *socket;   /* NULL: no service manager listens */
 	uint64_t watchdog_ms; /* 0: none */
 	struct loop_timer timer;
+	struct instant verdict_at;
 	bool well;
 	uint32_t noted; /* the sum of the last event's fault and node; 0: all was well */
 	char status[NOTIFY_STATUS_MAX + 1];
@@ -50,6 +53,8 @@ void agent_notify_verdict(struct agent *agent, const struct status_report *repor
 	bool explained = verdict->why && *verdict->why;
 
 	self(agent)->well = report->health == HEALTH_WELL;
+	self(agent)->verdict_at =
+		instant_add_ms(loop_now(), (int64_t)report->members * PAUSE_PER_MEMBER_MS);
 	if (report->uptime_ms >= TICK_WELL_MS)
 		note_verdict(agent, verdict);
 	snprintf(self(agent)->status, sizeof(self(agent)->status), "%s%s%s", verdict->what,
@@ -66,7 +71,8 @@ static void on_tick(void *arg)
 	if (agent->end != AGENT_RUNNING)
 		return;
 	request.brief = true;
-	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
+	if (instant_reached(loop_now(), notify->verdict_at))
+		agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	notify_try_send(notify->socket, notify->watchdog_ms ? "WATCHDOG=1" : "", notify->status);
 	tick_ms = notify->well || !notify->socket ? TICK_WELL_MS : TICK_UNWELL_MS;
 	loop_timer_start(&notify->timer, notify->watchdog_ms && keepalive_ms < tick_ms
@@ -99,6 +105,7 @@ void agent_notify_reloading(struct agent *agent)
 void agent_notify_reloaded(struct agent *agent)
 {
 	(void)notify_send(self(agent)->socket, "READY=1", NULL, NULL);
+	self(agent)->verdict_at = loop_now();
 	if (self(agent)->socket)
 		loop_timer_start(&self(agent)->timer, 0);
 }

@@ -48,6 +48,8 @@ void keys_changed(struct member_ctx *ctx, const struct key_ids *ids, const char 
 				      "10 s");
 
 	keys->ids = *ids;
+	for (size_t i = 0; i < ctx->members.n; i++)
+		ctx->members.slots[i]->has_our_keys = false;
 	text_line(keys->trouble, "%s", trouble);
 	if (trouble[0])
 		out_log(ctx->out, TRACE_ERR, "%s", trouble);
@@ -82,14 +84,29 @@ static size_t add_keys_shown(struct status_key *shown, size_t n, const struct ke
 	return n;
 }
 
-static void count_holder(struct status_key *key, const struct key_ids *ids, const char *name)
+static void count_holder(const struct member_ctx *ctx, struct status_key *key,
+			 const struct key_ids *ids, const struct uid *uid)
 {
 	bool has = key_ids_have(ids, key->id);
 
 	key->nodes_with += has;
 	key->nodes_without += !has;
 	if (has != key->here)
-		key->differs_on = name;
+		key->differs_on = node_name_of(ctx->node, uid);
+}
+
+/* Status runs every few seconds, and must not decode all records each time. */
+static struct key_ids keys_of(struct member_ctx *ctx, struct member *member)
+{
+	const struct key_ids *ours = &ctx->keys.ids;
+	struct member_body body;
+
+	if (member->has_our_keys || uid_eq(&member->uid, &ctx->settings->uid))
+		return *ours;
+	gossip_body(ctx, member, &body);
+	member->has_our_keys = body.keys.n == ours->n &&
+			       memcmp(body.keys.id, ours->id, ours->n * sizeof(*ours->id)) == 0;
+	return body.keys;
 }
 
 /* Status must not call a rotation complete while a node may lack the new key. */
@@ -102,7 +119,7 @@ static void count_unheard(const struct member_ctx *ctx, struct status_key *shown
 		    members_by_uid(&ctx->members, &row->uid))
 			continue;
 		for (size_t k = 0; k < n; k++)
-			count_holder(&shown[k], &(struct key_ids){ 0 }, row->name);
+			count_holder(ctx, &shown[k], &(struct key_ids){ 0 }, &row->uid);
 	}
 }
 
@@ -110,27 +127,24 @@ size_t keys_report(struct member_ctx *ctx, const struct status_key **ret)
 {
 	struct status_key *shown = out_alloc(ctx->out, KEYS_SHOWN_MAX * sizeof(*shown));
 	size_t n = add_keys_shown(shown, 0, &ctx->keys.ids);
-	struct member_body body;
 
 	for (size_t i = 0; i < ctx->members.n; i++) {
-		if (uid_eq(&ctx->members.slots[i]->uid, &ctx->settings->uid))
-			continue;
-		gossip_body(ctx, ctx->members.slots[i], &body);
-		n = add_keys_shown(shown, n, &body.keys);
+		struct key_ids ids = keys_of(ctx, ctx->members.slots[i]);
+
+		n = add_keys_shown(shown, n, &ids);
 	}
 	for (size_t k = 0; k < n; k++) {
 		shown[k].here = key_ids_have(&ctx->keys.ids, shown[k].id);
-		count_holder(&shown[k], &ctx->keys.ids, ctx->settings->name);
+		count_holder(ctx, &shown[k], &ctx->keys.ids, &ctx->settings->uid);
 	}
 	for (size_t i = 0; i < ctx->members.n; i++) {
-		const struct member *member = ctx->members.slots[i];
+		struct member *member = ctx->members.slots[i];
+		struct key_ids ids = keys_of(ctx, member);
 
 		if (uid_eq(&member->uid, &ctx->settings->uid))
 			continue;
-		gossip_body(ctx, member, &body);
 		for (size_t k = 0; k < n; k++)
-			count_holder(&shown[k], &body.keys,
-				     ledger_member(ctx->view, &member->uid)->name);
+			count_holder(ctx, &shown[k], &ids, &member->uid);
 	}
 	count_unheard(ctx, shown, n);
 	*ret = shown;

@@ -329,6 +329,7 @@ struct member {
 	uint8_t control_ip_len, vtep_at, vtep_len;
 	bool ipv6 : 1, has_faults : 1, has_relays : 1;
 	bool uses_relays : 1, is_relay : 1, behind_nat : 1;
+	bool has_our_keys : 1;            /* keyring.c has found that; false: not known */
 	uint8_t unreachable_from_all : 2; /* enum unreachable: the fault whose peer is zero */
 	/* The control address, and the tunnel's at `vtep_at`: 0 if they are the same. Then, for
 	 * each 8 bytes of the body, a mask and those that differ. */

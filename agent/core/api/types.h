@@ -178,9 +178,10 @@ enum conn_fault {
 	CONN_FAULT_COUNT,
 };
 
+/* Uids are hashes, so the first byte usually decides, and that saves a call. */
 static inline int uid_cmp(const struct uid *a, const struct uid *b)
 {
-	return memcmp(a->b, b->b, sizeof(a->b));
+	return a->b[0] - b->b[0] ?: memcmp(a->b, b->b, sizeof(a->b));
 }
 
 static inline bool uid_eq(const struct uid *a, const struct uid *b)

@@ -3,7 +3,8 @@
 # weft-test: name=nat time=3000 needs=root tier=long
 """The cluster of docs/guides/homes.md. n1 is behind a cloud's one-to-one NAT. n2 and n3 are in two
 homes, with the same private address, and n4 is beside n2. Nobody has a setting for that. The home
-routers forget UDP after 30 s, and are of one kind after the other."""
+routers forget UDP after 30 s, and are of one kind after the other. At the end n5 joins in the
+cloud, and n1 dies."""
 
 import time
 
@@ -12,12 +13,17 @@ import check
 import encrypted
 import guest
 import probe
-from check import Cluster, must, must_equal, step
+from check import Cluster, must_equal, step
 from node import BEYOND, NAT_ADDRESS, NAT_ROUTER
 from relays import restart, under_stream, wait_relays
 from space import Netns, NotYet, wait_until
 
-BESIDE, CLOUD, RATE_HZ = "10.0.2.16", "172.31.0.5", 40
+BESIDE, CLOUD, CLOUD2, RATE_HZ = "10.0.2.16", "172.31.0.5", "172.31.1.5", 40
+
+
+def set_address(node, address):
+    node.ip(f"""addr flush dev eth1\naddr add {address}/24 dev eth1
+                route add default via {NAT_ROUTER} dev eth1 onlink""")
 
 
 class Homes(Cluster):
@@ -39,23 +45,38 @@ class Homes(Cluster):
             box.ip(f"addr flush dev eth1\naddr add {outer}/24 dev eth1")
         box.run("conntrack", "-F")
 
+    def put_in_cloud(self, node, address):
+        set_address(node, address)
+        self.box(node).ip(f"route add {address} dev {node.name}-nat")
+        self.box(node).nft(f"""table ip nat {{ chain in {{ type nat hook prerouting priority dstnat
+                               iifname eth1 dnat to {address}; }}; }}""")
+
+    def add_cloud_node(self):
+        n1, n5 = self.nodes[0], self.add_node(5)
+        n5.ip("link del eth0")
+        n5.install()
+        self.put_in_cloud(n5, CLOUD2)
+        self.box(n1).ip("link add private type veth peer name private netns nat-n5")
+        for node, own, other, to in (n1, 1, 2, CLOUD2), (n5, 2, 1, CLOUD):
+            self.box(node).ip(f"""addr add 172.31.9.{own}/24 dev private
+                                  link set private up
+                                  route add {to} via 172.31.9.{other}""")
+        n5.enrol("join", CLOUD, n1.weftctl("token").split()[-1])
+        return n5
+
     def start_agents(self, extra=()):
         n1, n2, n3, n4 = self.nodes
         for node in self.nodes:
             node.ip("link del eth0")
             node.install()
-        self.box(n1).ip(f"route add {CLOUD} dev n1-nat")
-        self.box(n1).nft(f"""table ip nat {{ chain in {{ type nat hook prerouting priority dstnat
-                             iifname eth1 dnat to {CLOUD}; }}; }}""")
+        self.put_in_cloud(n1, CLOUD)
         self.box(n4).ip("link set n4-nat netns nat-n2")
         self.box(n2).ip(f"""link add home up type bridge
                             addr flush dev n2-nat
                             addr add {NAT_ROUTER}/24 dev home
                             link set n2-nat master home
                             link set n4-nat master home up""")
-        for node, address in (n1, CLOUD), (n4, BESIDE):
-            node.ip(f"""addr flush dev eth1\naddr add {address}/24 dev eth1
-                        route add default via {NAT_ROUTER} dev eth1 onlink""")
+        set_address(n4, BESIDE)
         for node in n2, n3:
             self.set_router(node, "fully-random")
         n1.enrol("init")
@@ -102,6 +123,23 @@ def check_without_relay(cloud, home):
     cloud.agent.start(*options, "--be-relay=on")
 
 
+def check_second_cloud_node(cluster, pods):
+    """No home is told n5's public address. Returns the pod of n5."""
+    n1, n2, n3, _ = cluster.nodes
+    for node in n2, n3:
+        cluster.set_router(node, "fully-random")
+    must_equal(wait_relays(n2, n3, True, True), "n1", "the relay")
+    n5 = cluster.add_cloud_node()
+    pod = n5.pod("late").attach()
+    for node in n2, n3:
+        wait_direct(node, n5, f"{BEYOND}.25")
+    wait_all_answer([*pods, pod], "a second cloud node")
+    under_stream(pods[1], pods[2], "the relay's machine dies", lambda: cluster.power_off(n1),
+                 rate=RATE_HZ)
+    must_equal(wait_relays(n2, n3, True, True), "n5", "the next relay")
+    return pod
+
+
 def test():
     encrypted.must_have_wg()
     guest.need("wireguard")
@@ -137,20 +175,23 @@ def test():
         stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
         wait_direct(n2, n3, f"{BEYOND}.43")
 
-        result = stream("a new outer address", lambda: cluster.set_router(n3, outer=f"{BEYOND}.93"))
-        must(result["longest_gap_ms"] < 30000, "the new address took too long")
+        def move():
+            cluster.set_router(n3, outer=f"{BEYOND}.93")
+            wait_until(lambda: not probe.ping(pods[1], pods[2].address, 1), 30, "the new address")
+        stream("a new outer address", move)
         wait_direct(n2, n3, f"{BEYOND}.93")
 
         stream("routers that track strangers",
                lambda: [cluster.set_router(node, strangers="accept") for node in (n2, n3)])
         wait_all_answer(pods, "routers that track strangers")
 
-        for node in nodes:
+        in_cloud = check_second_cloud_node(cluster, pods)
+        for node in cluster.nodes[1:]:
             node.agent.kill()
         cluster.box(n3).run("bash", "-c", f"echo >/dev/udp/{BEYOND}.10/9")
         wait_until(lambda: "dport=9 " not in cluster.box(n3).run("conntrack", "-L"), 90,
                    "the router to forget an idle flow", poll_s=2)
-        must_equal(probe.ping(pods[0], pods[2].address, 2), None, "into an idle home")
+        must_equal(probe.ping(in_cloud, pods[2].address, 2), None, "into an idle home")
         step("without agents, the kernels keep the mappings alive")
 
 

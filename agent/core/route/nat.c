@@ -116,16 +116,40 @@ static void observe_self(struct route_ctx *ctx)
 	}
 }
 
+/* A cloud machine that has joined by a private address is never seen from outside, so homes could
+ * not find it. An echo to a neighbour's public address passes our own one-to-one NAT. */
+static void observe_self_in_cloud(struct route_ctx *ctx)
+{
+	struct datagram echo = { DATAGRAM_ECHO, .echo = ECHO_OBSERVE };
+	struct member_body body;
+	struct path_ends ends;
+
+	ctx->relays.observe_at = instant_add_ms(ctx->out->now, OBSERVE_MS);
+	FOR_EACH_CONN (conn, ctx->conns) {
+		if (conn->state != CONN_UP || !path_ends_find(ctx, &conn->uid, &ends))
+			continue;
+		gossip_body(ctx->member, ends.member, &body);
+		echo.underlay = body.outer;
+		if (body.outer.ip_len && !body.behind_nat)
+			echo_send(ctx, &ends, echo);
+	}
+}
+
 /* This needs no deadline, because PINGs wake us. */
 void nat_run(struct route_ctx *ctx)
 {
 	if (ctx->relays.behind_nat != node_is_behind_nat(ctx->node)) {
 		ctx->relays.behind_nat = !ctx->relays.behind_nat;
+		ctx->relays.observe_at = ctx->out->now;
 		if (ctx->view->version > 0)
 			transports_view_changed(ctx);
 		route_underlay_changed(ctx);
 		route_node_changed(ctx);
 	}
-	if (ctx->relays.behind_nat && instant_reached(ctx->out->now, ctx->relays.observe_at))
+	if (!instant_reached(ctx->out->now, ctx->relays.observe_at))
+		return;
+	if (ctx->relays.behind_nat)
 		observe_self(ctx);
+	else if (!ctx->node->outer.ip_len && !ctx->node->underlay.advertised.len)
+		observe_self_in_cloud(ctx);
 }

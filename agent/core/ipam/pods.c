@@ -449,7 +449,8 @@ void pods_run(struct ipam_ctx *ctx)
 	struct pods *pods = &ctx->pods;
 	bool repair = instant_reached(ctx->out->now, pods->rewrite_at);
 
-	if (repair || pods->log_records > 4 * pods->n + LOG_SLACK)
+	/* The limit must lie above all that a rewrite keeps, or each would cause the next. */
+	if (repair || pods->log_records > 4 * pods->n + 2 * count_quarantined(ctx) + LOG_SLACK)
 		rewrite_log(ctx);
 }
 

@@ -6,7 +6,8 @@
 #include "doors.h"
 #include "weft/host_veth.h"
 
-enum { MANY = 1000 };
+/* Their quarantined addresses alone exceed LOG_SLACK, which once made the rewrites endless. */
+enum { MANY = 1100 };
 
 static struct host_veth end_of(unsigned number, uint32_t ip)
 {
@@ -82,7 +83,7 @@ static void what_went_before_the_start_is_freed_soon(void)
 	door_wait(&door, POD_NO_VETH_EARLIER_MS);
 	CHECK_UINT(door.n_unwires, 10);
 	CHECK_UINT(core_inspect_pods(door.core, left, MANY), MANY - 10);
-	CHECK(door_said(&door, "ipalloc: 10.32.3.233 of pod-0999 freed"));
+	CHECK(door_said(&door, "ipalloc: 10.32.4.77 of pod-1099 freed"));
 	door_done(&door);
 }
 

@@ -144,6 +144,17 @@ static void tell_damping(struct world *world)
 	expect(world, n_moves <= 5, "the pair follows a flapping link");
 }
 
+/* The stopped n3 stands for the queue in which echoes wait for ARP, until n2's link is back. */
+static void tell_late_echoes(struct world *world)
+{
+	start_relaying(world);
+	nth(world, 3)->frozen_until_ms = world->now_ms + 5000;
+	cut_pair(world, 1, 2);
+	pass(world, 5000);
+	net_mend_all(world);
+	expect(world, watch_pair(world, 10000, true) == 0, "a path that works again is relayed");
+}
+
 static void tell_settings(struct world *world)
 {
 	start_relaying(world);
@@ -257,6 +268,7 @@ const struct story relay_stories[] = {
 	{ "relay", "a cut pair through restarts, a dead relay and its repair", 4, tell_cut },
 	{ "relay-encrypted", "the same with WireGuard", 4, tell_encrypted_cut },
 	{ "relay-damping", "loss and a flapping link move a pair seldom", 4, tell_damping },
+	{ "relay-late-echoes", "old echoes that come at once move nothing", 3, tell_late_echoes },
 	{ "relay-settings", "nodes that use no relay, or are none", 3, tell_settings },
 	{ "relay-second-hop", "no packet passes two relays", 4, tell_second_hop },
 	{ "relay-cycle", "proposals that exclude each other", 4, tell_cycle },

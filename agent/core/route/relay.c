@@ -171,6 +171,9 @@ static bool is_candidate_better(const struct route_ctx *ctx, const struct relay_
 	uint32_t since_last_reply = (present & -present) - 1;
 	int n_earlier = __builtin_popcount(~(present | since_last_reply));
 
+	/* When a link returns, the echoes that have waited for ARP all arrive at once. */
+	if (!GUARD(relay_wins_take_time, pair->n_asked >= WINS_DEAD - 1))
+		return false;
 	return __builtin_popcount(wins & since_last_reply) >= WINS_DEAD + 2 * n_earlier ||
 	       (pair->n_asked >= FLAWLESS_TICKS &&
 		__builtin_popcount(wins >> pair->lag) >= WINS_LOSSY);

@@ -45,6 +45,16 @@ class Homes(Cluster):
             box.ip(f"addr flush dev eth1\naddr add {outer}/24 dev eth1")
         box.run("conntrack", "-F")
 
+    def keep_ports(self):
+        """n2 and n4 race for one port, so n2 may get another one towards n3 than towards n1.
+        Here it always does."""
+        _, n2, n3, _ = self.nodes
+        self.set_router(n3, outer=f"{BEYOND}.43")
+        self.set_router(n2, "fully-random", outer=f"{BEYOND}.42")
+        box, flow = self.box(n2), f"src={NAT_ADDRESS} dst={BEYOND}.43 sport=6786 dport=6786"
+        wait_until(lambda: flow in box.run("conntrack", "-L"), 90, "a wrong mapping", poll_s=1)
+        box.nft("flush chain ip nat out\nadd rule ip nat out oifname eth1 masquerade")
+
     def put_in_cloud(self, node, address):
         set_address(node, address)
         self.box(node).ip(f"route add {address} dev {node.name}-nat")
@@ -108,7 +118,7 @@ def wait_well(nodes):
 
 
 def wait_direct(a, b, outer):
-    wait_until(lambda: endpoint_of(a, b).startswith(f"{outer}:") or NotYet(endpoint_of(a, b)), 120,
+    wait_until(lambda: endpoint_of(a, b).startswith(f"{outer}:") or NotYet(endpoint_of(a, b)), 180,
                f"a direct path from {a.name} to {b.name}", poll_s=1)
     wait_relays(a, b, False, False)
 
@@ -162,9 +172,7 @@ def test():
         check_without_relay(n1, n3)
         wait_all_answer(pods, "the relay is back")
 
-        stream("routers that keep ports",
-               lambda: [cluster.set_router(node, outer=f"{BEYOND}.{40 + node.number}")
-                        for node in (n2, n3)])
+        stream("routers that keep ports", cluster.keep_ports)
         wait_direct(n2, n3, f"{BEYOND}.43")
         wait_direct(n4, n3, f"{BEYOND}.43")
         must_equal((endpoint_of(n2, n4), endpoint_of(n4, n2)),

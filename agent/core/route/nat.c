@@ -9,7 +9,11 @@
  */
 #include "core/route/private.h"
 
-enum { OBSERVE_MS = 5000 };
+enum {
+	OBSERVE_MS = 5000,
+	PAUSE_MS = 40000, /* Linux forgets an unanswered mapping after 30 s */
+	PAUSE_EVERY_MS = 60000,
+};
 
 bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 {
@@ -48,6 +52,15 @@ struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *p
 	is_outside = ctx->relays.behind_nat && !body.behind_nat && body.outer.ip_len;
 	return endpoint_at(is_outside ? endpoint_ip(&body.outer) : body.vtep_ip,
 			   body.wg.keys[0].port);
+}
+
+/* When two nodes of one home race for a port, the router may give us another one towards the peer
+ * than our record names. Echoes without a pause would keep that mapping alive for ever. */
+bool nat_pauses(const struct route_ctx *ctx, const struct relay_pair *pair,
+		const struct member *peer)
+{
+	return peer->behind_nat && ctx->relays.behind_nat && pair->via.relayed && !pair->direct &&
+	       instant_diff_ms(ctx->out->now, ctx->node->started_at) % PAUSE_EVERY_MS < PAUSE_MS;
 }
 
 /* A router that chooses random ports shows the right one only in the peer's own echo. Any member

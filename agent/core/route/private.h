@@ -221,6 +221,8 @@ void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *en
 			       struct endpoint seen_at, struct datagram echo);
 void nat_endpoint_answered(struct route_ctx *ctx, const struct uid *peer, struct endpoint at);
 void nat_observed(struct route_ctx *ctx, struct endpoint outer);
+bool nat_pauses(const struct route_ctx *ctx, const struct relay_pair *pair,
+		const struct member *peer);
 void nat_run(struct route_ctx *ctx);
 
 /* ---- wg.c */

@@ -136,7 +136,8 @@ void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path
 	    pair->tick % SUSPECT_TICKS)
 		return;
 	echo_send(ctx, ends, echo_of(ECHO_ROUTE, pair->tick));
-	send_direct(ctx, pair, ends, echo_of(ECHO_DIRECT, pair->tick));
+	if (!nat_pauses(ctx, pair, ends->member))
+		send_direct(ctx, pair, ends, echo_of(ECHO_DIRECT, pair->tick));
 	if (searches)
 		search_relay(ctx, pair);
 }

@@ -39,7 +39,7 @@ NEEDS = {
     "page": ("page",),
     "policy": ("kube", KUBERNETES),
     "readme": ("deb boot",),
-    "rig": ("metrics ufw firewalld",),
+    "rig": ("etcd metrics ufw firewalld",),
     "runtimes": ("podman", "test/runtimes/build"),
     "vm": ("vm deb cross vagrantfile",),
 }

@@ -152,7 +152,7 @@ def no_fault():
         n1, n2, n3 = cluster.nodes
         pods = cluster.attach_pods(1)
         wait_whole(cluster.nodes)
-        check_flood(n1, pods)
+        check_flood(cluster.nodes, pods)
         n3.agent.process.send_signal(signal.SIGSTOP)
         wait_path(n1, n3, "silent")
         n3.agent.process.send_signal(signal.SIGCONT)
@@ -173,13 +173,17 @@ def no_fault():
         must_have_blamed_nobody(cluster.nodes)
 
 
-def check_flood(node, pods):
-    """The kernel drops it all: nothing is queued for the stopped agent, and nothing answered."""
-    node.agent.process.send_signal(signal.SIGSTOP)
+def check_flood(nodes, pods):
+    """The kernel drops it all: nothing is queued for the stopped agent, and nothing answered.
+    The other agents stop too, because their probes would fill the queue."""
+    node = nodes[0]
+    for each in nodes:
+        each.agent.process.send_signal(signal.SIGSTOP)
     for pod in pods[:2]:
         must_equal(pod.run("python3", "-c", FLOOD, node.overlay_address()), "", "answers")
     queued = int(node.run("ss", "-Huan", f"sport = {PROBE_PORT}").split()[1])
-    node.agent.process.send_signal(signal.SIGCONT)
+    for each in nodes:
+        each.agent.process.send_signal(signal.SIGCONT)
     must(queued < 100000, f"a pod has put {queued} bytes into the probe socket")
 
 

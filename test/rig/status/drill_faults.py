@@ -300,14 +300,14 @@ def hide_behind_nat(lab, nodes):
     return advertise
 
 
-# NAT is a fault only on a kernel without WireGuard.
-@fault("behind-nat|well", "no-encryption|well", also="port-closed|in-clear")
+# NAT is a fault only on a kernel without WireGuard, where the hint's modprobe cannot help.
+@fault("behind-nat|well", "no-encryption|well", also="port-closed|in-clear", paste=False)
 def behind_nat(lab):
     return hide_behind_nat(lab, [lab.n2])
 
 
 @fault("behind-nat|well", "behind-nat|no-encryption|well", also="port-closed|in-clear|same-address",
-       culprit="n[23]")
+       culprit="n[23]", paste=False)
 def same_address(lab):
     def undo():
         must(NAT_ADDRESS not in lab.n2.run("bridge", "fdb", "show", "dev", "weft-vx"),
@@ -377,7 +377,8 @@ def conntrack_full(lab):
 
 in_network("loss-5", on_cable(f"{LOSS} 5 drop"), "packet-loss")
 in_network("loss-30", on_cable(f"{LOSS} 30 drop"), "packet-loss", within_s=20)
-in_network("loss-70", on_cable(f"{LOSS} 70 drop"), ANY, also="down|leader-missing")
+# By chance the direct path may lose 32 echoes in a row, while a relay delivers a few.
+in_network("loss-70", on_cable(f"{LOSS} 70 drop"), ANY, also="down|leader-missing|relayed")
 in_network("loss-5-one-way", in_pair(f"{LOSS} 5 drop")[:1], "packet-loss")
 in_network("loss-30-pair", in_pair(f"{LOSS} 30 drop"), "packet-loss|relayed", within_s=20)
 # A bad cable hits long frames. A bundle chooses its link by the source port.

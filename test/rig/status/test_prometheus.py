@@ -76,7 +76,7 @@ def check_unreachable(prometheus, node):
     alert = prometheus.wait(lambda: prometheus.alerts() or NotYet("none"), "an alert")[0]
     step(f"after {time.monotonic() - begun:.0f} s: {alert['annotations']}")
     must_equal(alert["annotations"]["summary"], f"Weft: udp-blocked at {node.name}: pods of these "
-               "nodes do not reach each other", "the summary")
+               "nodes reach each other only by a relay, or not at all", "the summary")
     said = node.run(*alert["annotations"]["run"].split(), check=False).stdout
     must(f"the firewall of {node.name} drops" in said, f"the alert's command says: {said}")
 

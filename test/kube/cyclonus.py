@@ -21,7 +21,7 @@ def generate(cluster, tags):
     failed = [case.get("name") for case in cases if case.find("failure") is not None]
     step(f"kube-proxy {cluster.proxy_mode}: {len(cases) - len(failed)} of {len(cases)} passed")
     if failed:
-        print(done.stdout[-50_000:], flush=True)
+        print(done.stdout[max(0, done.stdout.find("Discrepancy") - 5000):][:50_000], flush=True)
     must(not failed, f"failed: {'; '.join(failed)}")
     must(len(cases) >= (CASES if tags == TAGS else 1), f"only {len(cases)} cases ran")
 

@@ -23,7 +23,8 @@ def start(node):
 def must_serve(cluster, n1, n2):
     address = shell(n1, "nerdctl inspect -f '{{.NetworkSettings.IPAddress}}' web")
     wait_until(lambda: plugins.resolve(n2, "web.weft") == [address], 5, f"web.weft is {address}")
-    must_equal(type_guide(n2, "dns=").splitlines()[-1], "web", "the guide's answer")
+    lines = [line for line in type_guide(n2, "dns=").splitlines() if " level=" not in line]
+    must_equal(lines[-1], "web", "the guide's answer, without nerdctl's log")
     plugins.must_publish(cluster, n1, 8080, "web")
 
 

@@ -97,7 +97,8 @@ class Homes(Cluster):
 
 def endpoint_of(node, peer):
     key = peer.run("wg", "show", "weft-wg", "public-key").strip()
-    return dict(map(str.split, node.run("wg", "show", "weft-wg", "endpoints").splitlines()))[key]
+    lines = node.run("wg", "show", "weft-wg", "endpoints").splitlines()
+    return dict(map(str.split, lines)).get(key, "no such peer")
 
 
 def wait_all_answer(pods, what):

@@ -11,7 +11,7 @@ import bench
 import check
 
 RSS_MIB = 10.3  # the goal of 10; the start ends just above it, and shared pages vary
-HEAP_MIB = {"core_heap_mib": 4.9, "leader_heap_mib": 4.9}  # with 10,000 peers; equal in all runs
+HEAP_MIB = {"core_heap_mib": 4.8, "leader_heap_mib": 4.8}  # with 10,000 peers; equal in all runs
 GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 35,
          "statement_kernel_wants": 0, "move_kernel_wants": 1, "version_kernel_wants": 1}
 

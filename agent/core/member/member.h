@@ -326,7 +326,7 @@ struct member {
 	struct instant paced;        /* each statement that we pass on moves this by a second */
 	uint16_t mtu; /* of the body, like the addresses; gossip_body() has the rest */
 	uint16_t raw_len, control_port;
-	uint8_t control_ip_len, vtep_at, vtep_len;
+	uint16_t control_ip_len : 5, vtep_at : 5, vtep_len : 5;
 	bool ipv6 : 1, has_faults : 1, has_relays : 1;
 	bool uses_relays : 1, is_relay : 1, behind_nat : 1;
 	bool has_our_keys : 1;            /* keyring.c has found that; false: not known */

@@ -74,7 +74,7 @@ func main() {
 	interpreter := connectivity.NewInterpreter(ours, pods, &connectivity.InterpreterConfig{
 		ResetClusterBeforeTestCase:       true,
 		VerifyClusterStateBeforeTestCase: true,
-		KubeProbeRetries:                 1,
+		KubeProbeRetries:                 3, // together as patient as cyclonus's wait of 5 s
 		PerturbationWaitSeconds:          1,
 		BatchJobs:                        true,
 		IgnoreLoopback:                   true,

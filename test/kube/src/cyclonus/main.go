@@ -74,7 +74,7 @@ func main() {
 	interpreter := connectivity.NewInterpreter(ours, pods, &connectivity.InterpreterConfig{
 		ResetClusterBeforeTestCase:       true,
 		VerifyClusterStateBeforeTestCase: true,
-		KubeProbeRetries:                 3, // together as patient as cyclonus's wait of 5 s
+		KubeProbeRetries:                 1,
 		PerturbationWaitSeconds:          1,
 		BatchJobs:                        true,
 		IgnoreLoopback:                   true,

@@ -150,6 +150,9 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 		world_violation(world, "wire", "n%u sends a bad datagram", node->index + 1);
 	if (world->failed || !to)
 		return;
+	if (!datagram->underlay.ip_len && datagrams->route_taken.from &&
+	    loss_applies(datagrams->route_taken, node, to))
+		return;
 	hop = datagram->underlay.ip_len ? to : relays_first_hop(world, node, to);
 	if (datagram->underlay.ip_len && mac_is_zero(&datagram->vxlan_to))
 		decoded.underlay = endpoint_at(ip_from4(node->ip), datagram->underlay.port);

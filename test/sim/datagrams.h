@@ -21,6 +21,7 @@ struct datagrams {
 		uint32_t from, to, per_mille;
 		bool and_back, only_large;
 	} loss;
+	struct loss route_taken;  /* a foreign route takes all that the sender routes */
 	uint32_t no_tcp;          /* the node whose TCP is lost in the tunnel, or 0 */
 	uint32_t delay_ms;        /* on top of the latency */
 	uint64_t n_sent, n_bytes; /* bytes on the Ethernet, with those of TCP tests */

@@ -155,6 +155,15 @@ static void tell_late_echoes(struct world *world)
 	expect(world, watch_pair(world, 10000, true) == 0, "a path that works again is relayed");
 }
 
+static void tell_route_taken(struct world *world)
+{
+	start_relaying(world);
+	for (uint32_t n = 1; n <= 2; n++) {
+		world->datagrams->route_taken = (struct loss){ n, 3 - n };
+		expect(world, watch_pair(world, 60000, false) == 0, "it tries a useless relay");
+	}
+}
+
 static void tell_settings(struct world *world)
 {
 	start_relaying(world);
@@ -269,6 +278,7 @@ const struct story relay_stories[] = {
 	{ "relay-encrypted", "the same with WireGuard", 4, tell_encrypted_cut },
 	{ "relay-damping", "loss and a flapping link move a pair seldom", 4, tell_damping },
 	{ "relay-late-echoes", "old echoes that come at once move nothing", 3, tell_late_echoes },
+	{ "relay-route-taken", "no relay helps against a foreign route", 3, tell_route_taken },
 	{ "relay-settings", "nodes that use no relay, or are none", 3, tell_settings },
 	{ "relay-second-hop", "no packet passes two relays", 4, tell_second_hop },
 	{ "relay-cycle", "proposals that exclude each other", 4, tell_cycle },

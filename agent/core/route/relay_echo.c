@@ -70,15 +70,15 @@ static struct datagram echo_of(enum echo_path path, uint32_t tick)
 	return (struct datagram){ DATAGRAM_ECHO, .echo = (uint16_t)path, .stamp_us = tick };
 }
 
-static void send_direct(struct route_ctx *ctx, const struct relay_pair *pair,
-			const struct path_ends *ends, struct datagram echo)
+static void send_direct(struct route_ctx *ctx, const struct path_ends *ends,
+			struct endpoint seen_at, struct datagram echo)
 {
-	if (transports_transport_to(ctx, &pair->uid) != TRANSPORT_TUNNEL) {
-		nat_send_to_each_endpoint(ctx, ends, pair->seen_at, echo);
+	if (transports_transport_to(ctx, &ends->member->uid) != TRANSPORT_TUNNEL) {
+		nat_send_to_each_endpoint(ctx, ends, seen_at, echo);
 		return;
 	}
 	echo.underlay = endpoint_at(members_vtep(ends->member), ctx->settings->vxlan_port);
-	echo.vxlan_to = uid_mac(&pair->uid);
+	echo.vxlan_to = uid_mac(&ends->member->uid);
 	echo_send(ctx, ends, echo);
 }
 
@@ -137,7 +137,7 @@ void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path
 		return;
 	echo_send(ctx, ends, echo_of(ECHO_ROUTE, pair->tick));
 	if (!nat_pauses(ctx, pair, ends->member))
-		send_direct(ctx, pair, ends, echo_of(ECHO_DIRECT, pair->tick));
+		send_direct(ctx, ends, pair->seen_at, echo_of(ECHO_DIRECT, pair->tick));
 	if (searches)
 		search_relay(ctx, pair);
 }
@@ -277,8 +277,12 @@ static void answer_echo(struct route_ctx *ctx, const struct uid *peer, const str
 		reply.size = echo->underlay.port;
 	} else if (pair && echo->underlay.ip_len) {
 		pair->seen_at = echo->underlay;
-	} else if (pair && echo->echo == ECHO_DIRECT && pair->via.relayed) {
-		send_direct(ctx, pair, from, reply); /* our route may lead to a dead relay */
+	} else if (echo->echo == ECHO_DIRECT && !echo->underlay.ip_len) {
+		/* A broken route must not look like a broken link, because no relay can cure it.
+		 * The copy through the relay lets the peer's direction return without ours. */
+		send_direct(ctx, from, (struct endpoint){ 0 }, reply);
+		if (!pair || !pair->via.relayed)
+			return;
 	}
 	path_ends_send(ctx, from, reply);
 }

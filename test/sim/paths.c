@@ -350,6 +350,29 @@ static void tell_flapping(struct world *world)
 	expect_hint(world);
 }
 
+/* A switch does this if two machines have one MAC address. A loss of 2 % neither raises nor lowers
+ * the score of the loss test. */
+static void tell_almost_dead(struct world *world)
+{
+	start_probing(world);
+	for (int i = 0; i < 30 && !world->failed; i++) {
+		limit_pair(world, 1, 2, 0);
+		pass(world, DATAGRAMS_NOTICED_MS);
+		datagrams_mend_all(world);
+		for (int ms = 0; ms < 10000 && path_of(world, 1, 2)->n_lost; ms++)
+			pass(world, 1);
+		limit_pair(world, 1, 2, 0);
+		for (int s = 0; s < 20; s++) {
+			pass(world, 1000);
+			expect(world, path_of(world, 1, 2)->unreachable, "one answer ends a fault");
+		}
+		datagrams_mend_all(world);
+		world->datagrams->loss = (struct loss){ 1, 2, 20 };
+		pass(world, 15000);
+		expect(world, !path_of(world, 1, 2)->unreachable, "a light loss hides the repair");
+	}
+}
+
 static void tell_lossy_node(struct world *world)
 {
 	static const struct {
@@ -695,6 +718,7 @@ const struct story path_stories[] = {
 	{ "loss-times", "5 % of loss are named in 60 s, and 30 % in 20 s", 2, tell_loss_times },
 	{ "lasting-loss", "loss is never taken for a cut or an MTU hole", 2, tell_lasting_loss },
 	{ "flapping-link", "a link is dead for two seconds of five", 2, tell_flapping },
+	{ "almost-dead", "a dead path works for a moment", 2, tell_almost_dead },
 	{ "lossy-node", "a node that loses packets or TCP is blamed once", 4, tell_lossy_node },
 	{ "lossy-node-30", "the same with the most paths", 30, tell_lossy_node },
 	{ "lossy-sample", "the same where paths are sampled", 50, tell_lossy_node },

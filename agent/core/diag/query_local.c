@@ -61,6 +61,7 @@ struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *pe
 	ret.peer = ends.peer_ip;
 	ret.state = path_code(path);
 	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_unsettled(path);
+	ret.unsettled |= path->unreachable && !path->n_lost;
 	if (ret.state > QUERY_PATH_SILENT) {
 		ret.unsettled |= path->loss.fast || (path->tcp.n_in_vain > 1 && !path->tcp.lost);
 		ret.size = path->mtu ? path->mtu : path->full;

@@ -107,6 +107,7 @@ void direction_test_respond(struct route_ctx *ctx);
 void path_loss_doubt(struct route_ctx *ctx, struct path_loss *loss);
 /* Tests with beacons of the full size, because a bad cable loses mostly large packets. */
 void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss);
+bool path_loss_is_decided(const struct path_loss *loss);
 void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct datagram *report);
 void path_loss_beacon(struct route_ctx *ctx, uint32_t block, const struct datagram *beacon);

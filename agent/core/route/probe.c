@@ -8,7 +8,7 @@
  * The state follows from the last rounds, so every move is legal:
  *
  *   UNKNOWN --answers--> REACHABLE, LOSSY, --3 rounds lost--> SILENT --test--> UNREACHABLE
- *                        NO_TCP or SMALL <------ an answer ------+----------------+
+ *                        NO_TCP or SMALL <------- answers -------+----------------+
  */
 #include "core/route/private.h"
 
@@ -119,6 +119,9 @@ static void log_path(struct route_ctx *ctx, const struct path *path, const struc
 
 static void evaluate_path(struct route_ctx *ctx, struct path *path, const struct path *was)
 {
+	/* One answer ends no fault, because an almost dead path gives one now and then. */
+	if (!path->n_lost && path_loss_is_decided(&path->loss))
+		path->unreachable = 0;
 	path->state = state_of(path);
 	if (path->state != was->state) {
 		path->since = ctx->out->now;
@@ -207,7 +210,7 @@ static uint8_t count_round(uint8_t n)
 
 static void count_answered(struct path *path)
 {
-	path->n_lost = path->unreachable = 0;
+	path->n_lost = 0;
 	path->trial = (struct direction_test){ 0 };
 	path->rtt_us = path->best_rtt_us;
 	if (path->best >= path->full) {
@@ -288,6 +291,8 @@ static void end_round(struct route_ctx *ctx, struct path *path, const struct pat
 {
 	struct path was = *path;
 
+	if (path->best && path->unreachable && path->n_lost == PATH_ROUNDS)
+		path_loss_doubt(ctx, &path->loss);
 	/* A full probe was lost. Trains of them tell loss from an MTU hole, in which none arrives.
 	 * A stalled peer answers late. */
 	if (path->measured && path->best && path->best_rtt_us < PATH_ROUND_MS * 1000 &&

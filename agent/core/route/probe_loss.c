@@ -74,6 +74,12 @@ void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss)
 	loss->due = ctx->out->now;
 }
 
+/* Near 2 % of loss the score neither rises nor falls, so the wait has a bound. */
+bool path_loss_is_decided(const struct path_loss *loss)
+{
+	return loss->score == 0 || loss->named || loss->n_reports >= 2 * REPORTS_MIN;
+}
+
 void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	struct path_loss *loss = &path->loss;

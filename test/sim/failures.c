@@ -118,19 +118,13 @@ static void tell_dead_rack(struct world *world)
 		expect_down_by(world, n, by_ms);
 }
 
-static void cut_both_ways(struct world *world, uint32_t a, uint32_t b)
-{
-	net_cut(world, a - 1, b - 1, true);
-	net_cut(world, b - 1, a - 1, true);
-}
-
 static void tell_path_fault(struct world *world)
 {
 	uint64_t before;
 
 	start_and_age(world);
 	before = all_versions(world);
-	cut_both_ways(world, 2, 3);
+	cut_pair(world, 2, 3);
 	pass_unsuspected(world, 180000);
 	expect_between(world, "withdrawals", all_versions(world) - before, 0, 0);
 }
@@ -143,7 +137,7 @@ static void tell_halves(struct world *world)
 		node_crash(world, nth(world, n), false);
 	for (uint32_t a = 4; a <= 9; a++)
 		for (uint32_t b = 10; b <= 15; b++)
-			cut_both_ways(world, a, b);
+			cut_pair(world, a, b);
 	pass(world, 180000);
 	for (uint32_t n = 4; n <= 15; n++)
 		expect_between(world, "nodes show a cut node as not down",
@@ -157,7 +151,7 @@ static void tell_long_cuts(struct world *world)
 {
 	start_and_age(world);
 	for (int i = 0; i < 8; i++) {
-		cut_both_ways(world, 1, 2);
+		cut_pair(world, 1, 2);
 		pass(world, 300000);
 		net_mend_all(world);
 		expect_no_suspicion(world, 15000);

@@ -399,10 +399,9 @@ static void tell_lossy_node(struct world *world)
 	expect_hint(world);
 }
 
-static void cut_pair(struct world *world, uint32_t a, uint32_t b)
+static void cut_and_mend(struct world *world, uint32_t a, uint32_t b)
 {
-	net_cut(world, a - 1, b - 1, true);
-	net_cut(world, b - 1, a - 1, true);
+	cut_pair(world, a, b);
 	expect_verdict(world, "n* neither hears nor is heard by n*");
 	pass(world, 100000);
 	expect_one_fault(world);
@@ -414,7 +413,7 @@ static void tell_cut_pair(struct world *world)
 {
 	start_probing(world);
 	for (uint32_t n = 2; n <= world->n_nodes; n += 1 + n / 3)
-		cut_pair(world, 1, n);
+		cut_and_mend(world, 1, n);
 }
 
 static void tell_busy_pair(struct world *world)
@@ -436,7 +435,7 @@ static void tell_busy_pair(struct world *world)
 		       "traffic is not followed");
 	}
 	bitmap_done(&blocks);
-	cut_pair(world, 1, peer);
+	cut_and_mend(world, 1, peer);
 }
 
 static void tell_idle_cost(struct world *world)

@@ -48,12 +48,6 @@ static uint32_t relay_of(struct world *world, uint32_t from, uint32_t to)
 	return relays_state(world, from - 1, to - 1)->through;
 }
 
-static void cut_pair(struct world *world, uint32_t a, uint32_t b)
-{
-	net_cut(world, a - 1, b - 1, true);
-	net_cut(world, b - 1, a - 1, true);
-}
-
 static void await_pair(struct world *world, uint32_t a, uint32_t b, int64_t within_ms)
 {
 	for (int64_t ms = 0; ms < within_ms && !works(world, a, b); ms += POLL_MS)

@@ -43,6 +43,12 @@ void host_on(struct world *world, uint32_t n)
 	start(world, n);
 }
 
+void cut_pair(struct world *world, uint32_t a, uint32_t b)
+{
+	net_cut(world, a - 1, b - 1, true);
+	net_cut(world, b - 1, a - 1, true);
+}
+
 void cut_node(struct world *world, uint32_t n)
 {
 	for (uint32_t i = 0; i < world->n_nodes; i++) {

@@ -42,6 +42,7 @@ void host_off(struct world *world, uint32_t n);
 void host_on(struct world *world, uint32_t n);
 /* Cuts the node off from all others, in both directions. */
 void cut_node(struct world *world, uint32_t n);
+void cut_pair(struct world *world, uint32_t a, uint32_t b);
 void add(struct world *world, uint32_t n, const char *pod);
 /* The pods p0, p1 and so on, ten a second. */
 void add_many(struct world *world, uint32_t n, int count);

@@ -67,12 +67,6 @@ static void begin_story(struct world *world)
 	expect_app(world, VICTIM, FIRST, "web");
 }
 
-static void cut_pair(struct world *world, uint32_t a, uint32_t b)
-{
-	net_cut(world, a - 1, b - 1, true);
-	net_cut(world, b - 1, a - 1, true);
-}
-
 /* ---- among honest nodes */
 
 /* Each pod has a kind of its own. No pace and no tick may hold one up. */

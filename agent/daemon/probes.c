@@ -72,6 +72,7 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 	if (from.len == 16 || ip_eq(&received->local, &agent->underlay.ip))
 		datagram.underlay = received->remote;
 	datagram.came_by = kernel_transport_of(agent->kernel, received->ifindex);
+	datagram.backlog = received->backlog;
 	datagram.rtt_us = stamp_now_us() - datagram.stamp_us;
 	datagram.tcp_passed = datagram.type == DATAGRAM_TCP_READY &&
 			      has_tcp_passed(agent, &datagram);

@@ -174,6 +174,7 @@ struct datagram {
 	struct mac vxlan_to; /* the daemon wraps it in VXLAN for this MAC; zero: it does not */
 	uint8_t repeats;     /* it stands for so many more of the same; not sent */
 	bool tcp_passed;     /* set by the daemon in a received TCP_READY */
+	bool backlog;        /* set by the daemon if datagrams arrive faster than it reads them */
 };
 
 /* All nodes derive the probe port in this way. The port in between is for WireGuard (decisions.md

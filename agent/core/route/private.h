@@ -162,7 +162,7 @@ struct relay_pair {
 struct relays {
 	size_t n, cap;
 	struct relay_pair *pairs; /* owned; in order of uid */
-	struct instant due;
+	struct instant due, paused_until;
 	bool changed;            /* the kernel may need an update */
 	bool known, notes_flows; /* as in struct want_relays */
 

@@ -488,6 +488,7 @@ void relays_run(struct route_ctx *ctx)
 	relays->known = known;
 	relays->notes_flows = notes_flows;
 	nat_run(ctx);
+	relays->due = instant_max(relays->due, relays->paused_until);
 	if (instant_reached(ctx->out->now, relays->due))
 		tick_all(ctx);
 	/* A peer that has just got a relay can no longer be the relay of another. */

@@ -13,6 +13,7 @@
 enum {
 	HEARTBEAT_MS = 2100, /* one fits between two reports of probe_loss.c */
 	REPLY_MS = 250,
+	BACKLOG_PAUSE_MS = 3000, /* the other nodes' queues must drain too */
 	CANDIDATES_PER_TICK = 4,
 	LAG_MAX = 6,
 	HOLD_LOSSY = 64,  /* no lossy path answers so often in a row */
@@ -278,7 +279,7 @@ static void answer_echo(struct route_ctx *ctx, const struct uid *peer, const str
 	} else if (pair && echo->underlay.ip_len) {
 		pair->seen_at = echo->underlay;
 	} else if (echo->echo == ECHO_DIRECT && !echo->underlay.ip_len) {
-		/* A broken route must not look like a broken link, because no relay can cure it.
+		/* A broken route must not look like a broken link, because no relay can fix it.
 		 * The copy through the relay lets the peer's direction return without ours. */
 		send_direct(ctx, from, (struct endpoint){ 0 }, reply);
 		if (!pair || !pair->via.relayed)
@@ -306,6 +307,10 @@ void echo_datagram(struct route_ctx *ctx, const struct path_ends *from,
 
 	if (!peer || uid_eq(&peer->uid, &ctx->settings->uid))
 		return;
+	/* Replies that wait in our socket look lost. More searches would lengthen every node's
+	 * queue, and the overload would outlast its cause. */
+	if (datagram->backlog)
+		ctx->relays.paused_until = instant_add_ms(ctx->out->now, BACKLOG_PAUSE_MS);
 	if (datagram->echo == ECHO_TO_RELAY)
 		pass_on(ctx, &peer->uid, from, *datagram);
 	else if (datagram->type == DATAGRAM_ECHO)

@@ -12,6 +12,7 @@
 
 enum {
 	READS_PER_TURN = 256,
+	SLOW_TURN_NS = 100 * 1000 * 1000, /* with enough CPU, a burst is read much faster */
 	UDP_HEADER = 8,
 	/* This is a limit, not an allocation. Datagrams for a dead host wait 3 s for ARP, and count
 	 * against it. */
@@ -46,6 +47,7 @@ static bool receive_datagram(struct udp *udp)
 		.remote = endpoint_of_sockaddr((struct sockaddr *)&from),
 		.head = { head, got < UDP_HEAD_MAX ? (size_t)got : UDP_HEAD_MAX },
 		.len = (size_t)got,
+		.backlog = udp->backlog,
 	};
 	if (message.msg_controllen >= CMSG_LEN(sizeof(info))) {
 		memcpy(&info, control.b + CMSG_LEN(0), sizeof(info));
@@ -58,8 +60,13 @@ static bool receive_datagram(struct udp *udp)
 
 static void on_readable(void *arg)
 {
-	for (int i = 0; i < READS_PER_TURN && receive_datagram(arg); i++)
-		continue;
+	struct udp *udp = arg;
+	uint64_t begun = uv_hrtime();
+	int n = 0;
+
+	while (n < READS_PER_TURN && receive_datagram(udp))
+		n++;
+	udp->backlog = n == READS_PER_TURN && uv_hrtime() - begun > SLOW_TURN_NS;
 }
 
 static int set_option(int fd, int level, int name, int value)

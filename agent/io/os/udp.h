@@ -17,12 +17,13 @@ struct udp_datagram {
 	uint32_t ifindex;  /* where it arrived; where it must leave, or 0 */
 	struct bytes head; /* at most UDP_HEAD_MAX bytes are read */
 	size_t len;        /* of the payload; zeros are sent behind the head */
+	bool backlog;      /* the last turn of the loop was slow, and did not empty the queue */
 };
 
 struct udp {
 	int fd;
 	uint16_t port;
-	bool six;
+	bool six, backlog;
 	struct loop_watch watch;
 	void (*received)(void *arg, const struct udp_datagram *datagram);
 	void *arg;

@@ -1,0 +1,36 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=overload time=600 needs=root tier=long parallel=no agents=release
+"""60 agents get almost no CPU for a while. Their replies are late, so every pair searches for a
+relay. These searches must not keep the CPUs busy after the other load has ended."""
+
+import os
+import subprocess
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+from member.test_many import Many
+from verdicts import wait_verdict
+
+BUSY_LOOP = "read; SECONDS=0; while ((SECONDS < 90)); do :; done"
+
+
+def starve():
+    # The scheduler may share the CPUs among sessions, and each agent has its own.
+    loops = [subprocess.Popen(["bash", "-c", BUSY_LOOP], stdin=subprocess.PIPE,
+                              start_new_session=True) for _ in range(600)]
+    for loop in loops:
+        loop.stdin.close()
+    for loop in loops:
+        loop.wait()
+
+
+def test():
+    os.sched_setaffinity(0, list(os.sched_getaffinity(0))[:2])
+    with Many(60) as cluster:
+        starve()
+        wait_verdict(cluster.nodes, "", "all is well again")
+
+
+if __name__ == "__main__":
+    check.main(test)

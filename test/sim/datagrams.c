@@ -189,6 +189,7 @@ void datagrams_task(struct world *world, const struct task *task)
 	datagrams->flying[task->a].type = 0;
 	if (task->a < datagrams->first_free)
 		datagrams->first_free = task->a;
+	datagram.backlog = datagrams->backlog;
 	datagram.rtt_us = now_us(world) - datagram.stamp_us;
 	if (task->life == node->life)
 		node_feed(world, node,

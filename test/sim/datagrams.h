@@ -13,6 +13,7 @@ enum {
 };
 
 struct datagrams {
+	bool backlog;      /* every agent is told that it reads too slowly */
 	uint16_t *largest; /* owned; n_nodes squared, from * n + to */
 	uint32_t loss_percent;
 	struct relay_state *relays; /* owned; like `largest` */

@@ -127,6 +127,10 @@ static void tell_damping(struct world *world)
 	watch_pair(world, 45000, false);
 	expect(world, relay_of(world, 1, 2), "a heavy loss is not relayed");
 	expect(world, watch_pair(world, 600000, true) == 0, "a lossy path flaps");
+	for (int i = 0; i < 40; i++) {
+		world->datagrams->backlog = i % 2 == 0;
+		expect(world, watch_pair(world, 5000, true) == 0, "an overload ends the relay");
+	}
 	datagrams_mend_all(world);
 	pass(world, 600000);
 	for (int i = 0; i < 40; i++) {

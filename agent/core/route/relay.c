@@ -409,7 +409,9 @@ static struct instant next_tick(const struct route_ctx *ctx, const struct relay_
 {
 	bool hurries = ms_since(ctx, pair->hurried_at) < PROVE_MS ||
 		       (relay_is_silent(ctx, pair) && ms_since(ctx, pair->heard_at) < HANDSHAKE_MS);
-	int64_t period_ms = hurries && ms_since(ctx, pair->due) < TICK_MS ? TICK_MS : SLOW_TICK_MS;
+	bool keeps_up = ms_since(ctx, pair->due) < TICK_MS &&
+			instant_reached(ctx->out->now, ctx->relays.paused_until);
+	int64_t period_ms = hurries && keeps_up ? TICK_MS : SLOW_TICK_MS;
 
 	return instant_add_ms(ctx->out->now,
 			      period_ms - ms_since(ctx, ctx->node->started_at) % period_ms);
@@ -488,7 +490,6 @@ void relays_run(struct route_ctx *ctx)
 	relays->known = known;
 	relays->notes_flows = notes_flows;
 	nat_run(ctx);
-	relays->due = instant_max(relays->due, relays->paused_until);
 	if (instant_reached(ctx->out->now, relays->due))
 		tick_all(ctx);
 	/* A peer that has just got a relay can no longer be the relay of another. */

@@ -127,6 +127,7 @@ void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path
 	enum { SUSPECT_TICKS = 8 };
 
 	searches &= ends->member->uses_relays;
+	searches &= instant_reached(ctx->out->now, ctx->relays.paused_until);
 	pair->tick++;
 	pair->route <<= 1;
 	pair->direct <<= 1;

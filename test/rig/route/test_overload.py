@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=overload time=600 needs=root tier=long parallel=no agents=release
 """60 agents get almost no CPU for a while. Their replies are late, so every pair searches for a
-relay. These searches must not keep the CPUs busy after the other load has ended."""
+relay. These searches must not keep the CPUs busy after the other load has ended.
+On CPUs that are fast enough for all these searches, this test proves less."""
 
 import os
 import subprocess

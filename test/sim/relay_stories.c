@@ -94,7 +94,11 @@ static void tell_cut(struct world *world)
 		watch_pair(world, 40000, true);
 		expect(world, !relay_of(world, from + 1, 2 - from), "a whole direction is relayed");
 		cut_pair(world, 1, 2);
-		await_pair(world, 1, 2, BUSY_MS);
+		for (int64_t ms = 0; ms < BUSY_MS; ms += POLL_MS) {
+			pass(world, POLL_MS);
+			expect(world, arrives(world, 2 - from, from + 1), "a good relay is left");
+		}
+		await_pair(world, 1, 2, 0);
 	}
 	net_mend_all(world);
 	expect(world, watch_pair(world, 60000, true) == 1, "the pair does not return once");

@@ -188,7 +188,9 @@ static void choose_relay(struct route_ctx *ctx, struct relay_pair *pair)
 {
 	int64_t patience_ms = is_encrypted(ctx, &pair->uid) ? HANDSHAKE_MS : PROVE_MS;
 	bool has_relay = pair->relay != RELAY_NONE;
-	bool fails = !pair->proven || relay_is_silent(ctx, pair);
+	/* If the direct path has fallen silent at the same tick, the relay is not the cause. */
+	bool direct_wins = (pair->direct & ~pair->route) << (30 - pair->lag) != 0;
+	bool fails = !pair->proven || (relay_is_silent(ctx, pair) && direct_wins);
 
 	if (has_relay && !pair->proven &&
 	    ms_since(ctx, pair->moved_at) < patience_ms << pair->n_failed)

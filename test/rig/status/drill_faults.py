@@ -388,7 +388,8 @@ in_network("bundle-link-dead", on_cable(f"{TUNNEL} udp sport & 3 == 1 drop"), "p
 in_network("tcp-lost", [f"iifname n2 {INNER_TCP} drop"], "tcp-lost")
 in_network("tcp-data-lost", [f"iifname n2 {INNER_TCP} meta length gt 1000 drop"], "tcp-lost")
 in_network("pair-cut", in_pair("drop"), "relayed", within_s=30)
-in_network("pair-cut-one-way", in_pair("drop")[:1], "relayed", within_s=30)
+# ARP passes. Else the other direction would fail too, at a random time: that is a second fault.
+in_network("pair-cut-one-way", in_pair("ether type ip drop")[:1], "relayed", within_s=30)
 in_network("node-cut", on_cable("drop"), "alone", "down", aged=True, within_s=30)
 in_network("udp-in", [f"oifname n2 {TUNNEL} drop"], "unreachable-in", within_s=30)
 in_network("udp-out", [f"iifname n2 {TUNNEL} drop"], "unreachable-out", within_s=30)

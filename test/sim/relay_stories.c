@@ -128,6 +128,9 @@ static void tell_damping(struct world *world)
 	world->datagrams->loss = (struct loss){ 0, 2, 300 };
 	expect(world, watch_pair(world, 300000, false) <= 1, "it moves between equal paths");
 	world->datagrams->loss = (struct loss){ 1, 2, 300 };
+	world->datagrams->backlog = true;
+	expect(world, watch_pair(world, 120000, false) == 0, "an overloaded agent searches");
+	world->datagrams->backlog = false;
 	watch_pair(world, 45000, false);
 	expect(world, relay_of(world, 1, 2), "a heavy loss is not relayed");
 	expect(world, watch_pair(world, 600000, true) == 0, "a lossy path flaps");

@@ -50,7 +50,7 @@ static const char *const run_files[] = {
 bool reset_knows_file(const char *name)
 {
 	bool known = !name[strspn(name, ".")] || !strcmp(name, "lock") ||
-		     !strcmp(name, "lost+found");
+		     !strcmp(name, "lost+found") || !strcmp(name, WEFT_NAMES_DIR);
 
 	for (size_t i = 0; i < sizeof(state_files) / sizeof(*state_files); i++)
 		known |= begins_with(name, state_files[i]);

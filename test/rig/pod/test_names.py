@@ -56,6 +56,14 @@ def test():
         must_list(n2, *pods)
         step("a full /run is reported, and the file catches up")
 
+        cluster.power_off(n2)
+        cluster.power_on(n2)
+        n2.run("mkdir", "-p", NAMES)
+        n2.agent.start()
+        n2.agent.wait_ready()
+        must_list(n2, n2.pod("web").attach())
+        step("the agent starts after a boot at which dnsmasq's unit has made the directory")
+
         n1.agent.stop()
         n1.agent.start(*n1.agent.options, "--names", "off")
         n1.agent.wait_ready()

@@ -43,23 +43,29 @@ static void check_start(struct doctor_ctx *ctx)
 const char *check_agent(struct doctor_ctx *ctx)
 {
 	const struct doctor_agent *agent = ctx->agent;
-	const char *fact = "the agent's answer cannot be read";
+	struct finding finding = {
+		.fact = "the agent's answer cannot be read",
+		.effect = "no pod can start or stop here, and new nodes get no routes; running "
+			  "pods keep their traffic",
+	};
 
 	if (ctx->status)
 		return FMT("weftd %s answers", ctx->status->agent_version);
 	if (doctor_access_denied(ctx->agent))
 		return doctor_unseen(ctx, "only root may ask the agent: use sudo");
-	if (agent->end == TALK_UNREACHABLE && agent->error != EAGAIN)
-		fact = "the agent is not running";
-	else if (agent->end != TALK_GARBLED)
-		fact = "the agent runs, but does not answer";
+	if (agent->end == TALK_UNREACHABLE && agent->error != EAGAIN) {
+		finding.fact = "the agent is not running";
+		finding.quote = service_failure(ctx);
+	} else if (agent->end != TALK_GARBLED) {
+		finding.fact = "the agent runs, but does not answer";
+	}
+	/* A restart alone would fail in the same way, so `doctor --fix` must not offer it. */
+	if (finding.quote)
+		finding.advice = "remove this cause, and then run 'systemctl restart weftd'";
+	else
+		finding.command = doctor_restart_command(ctx);
 	check_start(ctx);
-	*doctor_add(ctx) = (struct finding){
-		.fact = fact,
-		.effect = "no pod can start or stop here, and new nodes get no "
-			  "routes; running pods keep their traffic",
-		.command = doctor_restart_command(ctx),
-	};
+	*doctor_add(ctx) = finding;
 	return NULL;
 }
 

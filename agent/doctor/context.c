@@ -158,13 +158,18 @@ const char *doctor_prefix(struct doctor_ctx *ctx, struct prefix prefix)
 
 char *doctor_read(struct doctor_ctx *ctx, const char *path)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK), error;
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+
+	return fd < 0 ? NULL : doctor_read_and_close(ctx, fd);
+}
+
+char *doctor_read_and_close(struct doctor_ctx *ctx, int fd)
+{
 	size_t len = 0, cap = 0;
 	char *data = NULL, *text = NULL;
 	ssize_t got;
+	int error;
 
-	if (fd < 0)
-		return NULL;
 	do {
 		VEC_RESERVE(data, cap, len + READ_STEP);
 		got = read(fd, data + len, READ_STEP);

@@ -13,6 +13,7 @@ doctor_sources = files(
 	'context.c',
 	'doctor.c',
 	'kube_proxy.c',
+	'service.c',
 	'watch.c',
 )
 # The hint for a network manager writes the lines that the package installs, as words of a shell.

@@ -98,6 +98,7 @@ uint64_t doctor_repairs(const struct doctor_ctx *ctx, enum drift_kind kind);
 
 /* Reads up to 4 MiB of a text file, also in /proc. On failure it returns NULL and sets errno. */
 char *doctor_read(struct doctor_ctx *ctx, const char *path);
+char *doctor_read_and_close(struct doctor_ctx *ctx, int fd);
 /* Cuts the next line off *rest, without blanks at its ends. NULL after the last. */
 char *doctor_next_line(char **rest);
 
@@ -124,6 +125,11 @@ struct proxy_rules {
 };
 
 int proxy_rules_read(struct netlink *nl, struct proxy_rules *proxy, struct err *err);
+
+/* ---- service.c */
+
+/* Why weftd.service has failed. NULL if it has not, or if there is no systemd to ask. */
+const char *service_failure(struct doctor_ctx *ctx);
 
 /* ---- the checks */
 

@@ -15,7 +15,9 @@ import time
 
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 # As in the packages. -O3 would add 100 KB to the memory of each agent.
-RELEASE = ("-Doptimization=2", "-Ddebug=false", "-Dtests=false", "-Dwerror=false")
+# Only the CI makes warnings errors: a user's newer compiler must not break the build.
+RELEASE = ("-Doptimization=2", "-Ddebug=false",
+           f"-Dwerror={os.environ.get('WEFT_WERROR', 'false')}")
 WIDTH = 90
 
 
@@ -78,7 +80,7 @@ def run_build_command(screen, argv, env, log):
     return process.returncode
 
 
-def make(screen, directory, options=RELEASE, targets=("all",), env=None, inputs=""):
+def make(screen, directory, options, targets=("all",), env=None, inputs=""):
     """Configures the directory if needed, and builds the targets. `inputs` is what meson reads but
     cannot watch: a change of it configures again."""
     def run(*argv):
@@ -123,5 +125,5 @@ def build(screen, directory=None, target=None, targets=("all",)):
         return ready
     directory = directory or os.path.join(ROOT, f"build-{foreign}" if foreign else "build")
     cross = [f"--cross-file={target.meson_file}"] if foreign else []
-    make(screen, directory, (*RELEASE, *cross), targets)
+    make(screen, directory, (*RELEASE, "-Dtests=false", *cross), targets)
     return directory

@@ -1,4 +1,4 @@
-# test/run on several distributions and compilers.
+# test/run on several distributions and compilers, and .ci/run on one.
 # Checked with actionlint only: this workflow has not run yet.
 name: test
 on:
@@ -24,6 +24,7 @@ jobs:
       options: --privileged --init --volume /tmp --volume /var/tmp
     env:
       CC: ${{ matrix.cc }}
+      WEFT_WERROR: "true"
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
@@ -33,6 +34,18 @@ jobs:
         with:
           name: logs-${{ strategy.job-index }}
           path: build*/meson-logs
+
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    container:
+      image: debian:13
+      # The journeys' disks are loop devices, with their images in /dev/shm.
+      options: --privileged --init --volume /tmp --volume /var/tmp --volume /dev:/dev
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - run: .ci/run
 
   # Without dpkg, the user installs the libraries.
   fedora:

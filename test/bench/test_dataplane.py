@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-dataplane time=120 needs=root
+# weft-test: name=bench-dataplane time=120 needs=root tier=ci
 """test/bench/dataplane runs, and each load gets through each network."""
 
 import json

@@ -20,7 +20,7 @@ kept.use_tools()
 def command(*argv, cwd=SOURCE, text_in=None):
     """(exit code, output and errors together). Without the program, the check is skipped."""
     if "/" not in str(argv[0]) and not shutil.which(argv[0]):
-        print(f"{argv[0]} is not installed: run deploy/install-packages test")
+        print(f"{argv[0]} is not installed: run deploy/install-packages lint")
         sys.exit(77)
     done = subprocess.run(argv, cwd=cwd, input=text_in, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, errors="replace", check=False)
@@ -40,7 +40,7 @@ def pinned(program):
     wanted = re.search(rf"(?m) {program}==(\S+)", read("deploy/packages"))[1]
     path = shutil.which(program)
     if not path or wanted not in must(path, "--version").split():
-        print(f"{program} {wanted} is not installed: run deploy/install-packages test")
+        print(f"{program} {wanted} is not installed: run deploy/install-packages lint")
         sys.exit(77)
     return path
 

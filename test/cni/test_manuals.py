@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=manuals time=120 needs=root
+# weft-test: name=manuals time=120 needs=root tier=ci
 """What `ninja install` brings besides the programs: completion in the real shells, and the manual
 pages in the real man. Also weftctl's answers to Weave's commands. Without zsh, fish or man it runs
 the other cases, and counts as skipped."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weftctl time=120 needs=root
+# weft-test: name=weftctl time=120 needs=root ci=again
 """The real weftctl against a FAKE agent (fakeagent.py) that gives canned answers: what people and
 scripts see, what is asked, and what is said when there is no answer. Every case runs with the
 release build and with the sanitized one."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weftctl-faults time=60
+# weft-test: name=weftctl-faults time=60 ci=again
 """The verdict at the head of `weftctl status`, its colour, and --wait, with a fake agent."""
 
 import contextlib

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weftctl-test time=60
+# weft-test: name=weftctl-test time=60 ci=again
 """How `weftctl test` judges a query, with a fake agent. Its first query has one node, which
 spares the wait for new probes."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weftd time=120 needs=root
+# weft-test: name=weftd time=120 needs=root ci=again
 """The real weftd at its door: whom it turns away, in which one sentence, and that nothing stays
 behind. It runs in a network and a file system of its own."""
 

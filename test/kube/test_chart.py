@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=chart time=300
+# weft-test: name=chart time=300 tier=ci
 """The manifests are what the chart renders today. Each value changes exactly its own lines, and a
 wrong value is refused by name. No cluster runs."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=image time=120 needs=root
+# weft-test: name=image time=120 needs=root tier=ci
 """The container image: the same bits every time, what it holds and nothing else, small enough, and
 its programs start with nothing but the image around them."""
 

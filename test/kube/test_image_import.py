@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=image-import time=120 needs=root
+# weft-test: name=image-import time=120 needs=root tier=ci
 """containerd takes the container image: it is there under its name and digest, for this machine,
 its programs start from what containerd unpacked, and removed it is gone."""
 

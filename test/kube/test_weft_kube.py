@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weft-kube time=300
+# weft-test: name=weft-kube time=300 ci=again
 """The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): what a real API
 server cannot be made to do with its nodes. 410 Gone, garbage, an answer byte by byte, one cut off,
 429 and 500, another token, the wrong CA, redirects. The last case has the real agent instead of

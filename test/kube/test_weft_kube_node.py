@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weft-kube-node time=200
+# weft-test: name=weft-kube-node time=200 ci=again
 """The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): the agent's calls
 and questions, this node's condition, --reset, and the program itself. Every case
 runs with the release build and with the sanitized one."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weft-kube-policy time=200
+# weft-test: name=weft-kube-policy time=200 ci=again
 """The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): namespaces, policies
 and pods. What it requests, what it passes on and in which order, and what tenants can do to it."""
 

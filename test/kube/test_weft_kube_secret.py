@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weft-kube-secret time=200
+# weft-test: name=weft-kube-secret time=200 ci=again
 """The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): the Secret with the
 cluster's key file. Every case logs at the level debug, and ends with a search for the keys. A
 changed or deleted Secret shows only after a minute: test/unit/kube/secret.c has those cases."""

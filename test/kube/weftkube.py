@@ -20,8 +20,8 @@ from fakeagent import FakeAgent, frame
 from fakeapi import TOKEN, WAIT_S, FakeApi, node
 
 PROGRAMS = cases.programs("agent", "kube", "weft-kube")
-if os.environ.get("WEFT_TIER") == "gate":
-    del PROGRAMS[:-1]  # The cases wait for real timers, so the gate runs only the sanitized build.
+if os.environ.get("WEFT_TIER") == "ci":
+    del PROGRAMS[:-1]  # The cases wait for real timers, and the gate has run the release build.
 each_program = cases.with_each(PROGRAMS)
 once = cases.with_each(PROGRAMS[:1])
 UID = bytes(range(1, 17))

@@ -61,7 +61,7 @@ def base_image():
 
 def test():
     if lacking := [name for name in ("podman", "runc", "mmdebstrap") if not shutil.which(name)]:
-        raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages test podman")
+        raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages image podman")
     base = base_image()
     step("the base image is there")
     with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as tmp:

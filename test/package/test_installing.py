@@ -87,7 +87,7 @@ def start(m1, m2):
 
 def on_busybox(cable, founder, tarball, address):
     if not os.path.exists(BUSYBOX):
-        raise Skip("all else passed, but there is no busybox here: deploy/install-packages test")
+        raise Skip("all else passed, but there is no busybox here: deploy/install-packages image")
     machine = boot.Machine(cable, "m3")
     machine.power_on()
     plug_in(machine)

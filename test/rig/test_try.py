@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=try time=300 needs=root agents=release
+# weft-test: name=try time=300 needs=root agents=release tier=ci
 """deploy/try as people run it: two side by side, --once --json, Ctrl-C, without root, and after a
 run that was killed. The host is as before each time."""
 

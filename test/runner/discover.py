@@ -8,14 +8,18 @@ this header in its first ten lines:
 
   time=SECONDS    It fails if it takes longer; a busy machine gets more time (patience.py).
                   Tests with a higher limit start earlier.
-  needs=root      It is skipped for other users.
-  tier=long       It is not part of the gate.
+  needs=root      It makes namespaces, and is skipped where that is not allowed.
+  tier=ci         It is not part of the gate, which is a plain test/run. `test/run --ci` runs it.
+  ci=again        It is part of the gate, and `test/run --ci` repeats it, because it can use the
+                  build with sanitizers or a guest kernel.
+  tier=long       Only `test/run --long` runs it.
   tier=soak       It repeats a random test for ten minutes or more: `test/hunt --only soak` runs it.
   suite=NAME      The default is the name of its folder in test/.
   parallel=no     It runs last, with the machine for itself.
   args=A,B        Its arguments. They make a benchmark small: as a test, it only has to work.
   agents=release  In the long tier, the suite `rig` runs sanitized agents. This test does not.
 
+A script beside a conftest.py is run by pytest.
 docs/CONTRIBUTING.md says what a script finds in its environment.
 """
 
@@ -25,8 +29,8 @@ import sys
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 HEADER = re.compile(r"^# weft-test:(.*)$", re.M)
-FIELDS = {"name": r"[\w./-]+", "time": r"[1-9]\d*", "needs": "root", "tier": "long|soak",
-          "suite": r"[a-z]+", "parallel": "no", "agents": "release", "args": r"\S+"}
+FIELDS = {"name": r"[\w./-]+", "time": r"[1-9]\d*", "needs": "root", "tier": "ci|long|soak",
+          "ci": "again", "suite": r"[a-z]+", "parallel": "no", "agents": "release", "args": r"\S+"}
 
 
 def header(path):

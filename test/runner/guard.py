@@ -33,6 +33,9 @@ CLEANUP_S = 10  # for a test that is told to end
 QUEUE_MAX, QUEUE_WAIT_S = 2, 600  # threads that want each CPU; the longest wait for fewer
 NAMESPACES, LINKS = "/run/netns", "/sys/class/net"
 WEFT_LINK = re.compile(r"weft-vx6?|w[fb][0-9a-f]{12}")
+NAMESPACE_TRIAL = """echo 0 >/proc/sys/net/ipv4/ip_forward
+mount -t sysfs trial /sys
+ip link add trial type vxlan id 1 dstport 6785"""
 
 
 def prctl(option, value):
@@ -129,24 +132,43 @@ def wait_for_cpu():
 
 
 def environment(build, test):
-    env = {"WEFT_BUILD": build, "WEFT_TIER": "gate", **os.environ, "PYTHONHASHSEED": "0",
+    tier = "gate" if test["tier"] == "gate" else "ci"
+    env = {"WEFT_BUILD": build, "WEFT_TIER": tier, **os.environ, "PYTHONHASHSEED": "0",
            "WEFT_RUN_ID": secrets.token_hex(4), "PYTHONDONTWRITEBYTECODE": "1"}
     if env["WEFT_TIER"] == "long" and test["suite"] == "rig" and "agents" not in test:
         env["WEFT_BUILD"] = env.get("WEFT_BUILD_SANITIZED", env["WEFT_BUILD"])
     return env
 
 
+def why_no_namespaces():
+    """Returns "" if tests can make their hosts here."""
+    if os.geteuid() != 0:
+        return "they need root, to make network namespaces"
+    done = subprocess.run(["unshare", "--net", "--mount", "--uts", "sh", "-ec", NAMESPACE_TRIAL],
+                          capture_output=True, text=True, check=False)
+    if done.returncode == 0:
+        return ""
+    return ("they need network namespaces with VXLAN; a container must be privileged "
+            f"({' '.join(done.stderr.split())})")
+
+
+def command(script, test):
+    arguments = filter(None, test.get("args", "").split(","))
+    if pathlib.Path(script).with_name("conftest.py").exists():
+        return ["pytest", script, *arguments]
+    return [script, *arguments]
+
+
 def guard(build, script):
     test = discover.header(pathlib.Path(script))
-    if "needs" in test and os.geteuid() != 0:
-        print("needs root")
+    if "needs" in test and (reason := why_no_namespaces()):
+        print(reason)
         return SKIP
     if os.environ.get("WEFT_PACED") and not wait_for_cpu():
         return 1
     env, links, begun = environment(build, test), names_in(LINKS), time.monotonic()
     with tempfile.TemporaryDirectory(prefix="weft-test-", ignore_cleanup_errors=True) as tmp:
-        argv = [script, *filter(None, test.get("args", "").split(","))]
-        code = run(argv, {**env, "WEFT_TMP": tmp}, int(test["time"]))
+        code = run(command(script, test), {**env, "WEFT_TMP": tmp}, int(test["time"]))
         left = remove_leftovers(env["WEFT_RUN_ID"], links)
     print(f"{time.monotonic() - begun:.0f} s, {sum(os.times()[2:4]):.0f} s of CPU", file=sys.stderr)
     if code is None:

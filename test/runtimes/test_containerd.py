@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=containerd time=180 needs=root
+# weft-test: name=containerd time=180 needs=root tier=ci
 """Debian's containerd makes and removes pods through the CRI, with the configuration that the agent
 installs: addresses, hostPorts, bandwidth, and the agent or containerd killed."""
 

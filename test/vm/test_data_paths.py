@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=data-paths time=600 needs=root
+# weft-test: name=data-paths time=600 needs=root ci=again
 """Packets between the pods of two nodes take the flowtable, then eBPF, then WireGuard. These are
 the gate's short tests of the three. They share one cluster, and so at most one boot of QEMU."""
 

@@ -115,21 +115,26 @@ class Machine(Place):
     """Made switched off. It begins with the disk of `like`, which is never switched on again."""
 
     directory = "/root"  # where a person types
+    nspawn = NSPAWN
 
     def __init__(self, cable, name, like=None):
         self.name, self.cable, self.disk = name, cable, cable.disk(name)
+        self.tag = f"{cable.tag}-{name}"
         self.lower = f"{like.disk}/changes:" if like else ""
         self.groups = [os.path.join(top, name) for top in cable.groups]
         for path in (self.disk, *self.groups):
             os.mkdir(path)
 
+    def make_space(self):
+        """Returns new namespaces, with the machine's root mounted at /run/root."""
+        return Space(self.name, self.tag, SETUP, [self.name, self.disk, self.lower])
+
     def power_on(self):
         """Returns when everything that starts at boot has started, or has failed."""
-        self.space = Space(self.name, f"{self.cable.tag}-{self.name}", SETUP,
-                           [self.name, self.disk, self.lower])
+        self.space = self.make_space()
         self.cable.plug(self.space)
         self.supervisor = self.space.popen(
-            "sh", "-c", groups.JOIN, "join", " ".join(self.groups), *NSPAWN,
+            "sh", "-c", groups.JOIN, "join", " ".join(self.groups), *self.nspawn,
             f"--machine={self.name}", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         wait_until(self.has_booted, BOOT_S, f"{self.name} boots", [self.supervisor])
 
@@ -142,6 +147,11 @@ class Machine(Place):
         """As a person does it; the disk stays."""
         self.run("systemctl", "poweroff")
         self.supervisor.wait(BOOT_S)
+        self.unplug()
+
+    def unplug(self):
+        # The kernel removes a namespace's links in the background: too late for the next boot.
+        self.cable.lan.ip(f"link del {self.name}")
         self.space.destroy()
 
     @property

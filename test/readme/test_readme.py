@@ -33,6 +33,8 @@ PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "agent/kube/weft-kube", "cni-shi
 NOT_TYPED = {  # how the block begins, and why not
     "deploy/try": "the test 'try' does, with Ctrl-C at the end",
     "test/run": "it runs this test",
+    "docker": "the journey 'first-day' does",
+    "podman network": "likewise",
     "podman": "these machines have no registry to get a base image from",
     "weftctl set encrypt": "the test 'encrypt-readme' does, on a kernel with WireGuard",
     "weftctl rotate-key": "likewise",

@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=journey/first-day time=900 needs=root tier=ci parallel=no
+"""Follows docs/install/linux.md on three Docker hosts, with the default settings."""
+
+import json
+
+import pytest
+
+import steps
+from space import wait_until
+
+
+@pytest.fixture(scope="module")
+def cluster(hosts):
+    steps.on_each(hosts, steps.install)
+    steps.create_cluster(hosts)
+    steps.start_servers(hosts)
+    return hosts
+
+
+def test_containers_talk(cluster):
+    steps.check_containers_talk(cluster)
+
+
+def test_doctor_finds_no_fault(cluster):
+    for host in cluster:
+        host.type("weftctl doctor")
+
+
+def test_doctor_says_why_the_agent_did_not_start(cluster):
+    host = cluster[-1]
+
+    def names_the_cause():
+        report = json.loads(host.type("weftctl doctor -o json", check=False).stdout)
+        return any("stray-file" in (finding.get("quote") or "") for finding in report["findings"])
+
+    host.type("systemctl stop weftd; chown root /run/weft; touch /run/weft/stray-file")
+    assert host.type("systemctl start weftd", check=False).returncode != 0
+    # systemd tries again every few seconds, and knows no cause while an attempt is running.
+    wait_until(names_the_cause, 20, "doctor to name the file")
+    host.type("rm /run/weft/stray-file")
+    steps.wait_all_is_well(cluster)
+
+
+def test_reboot_beside_dnsmasq(cluster):
+    """The package has a drop-in for dnsmasq, which makes /run/weft before the agent does."""
+    cluster[0].type("apt install dnsmasq")
+    steps.reboot(cluster)
+
+
+def test_power_cut(cluster):
+    cluster[0].type("sync; echo lost >unsynced")
+    for host in cluster:
+        host.lose_power()
+    steps.power_on(cluster)
+    assert cluster[0].type("cat unsynced", check=False).stdout == "", "the disk had time to write"
+
+
+def test_upgrade(cluster):
+    steps.upgrade(cluster)
+
+
+def test_purge(cluster):
+    steps.purge(cluster)

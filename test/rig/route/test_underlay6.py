@@ -3,6 +3,7 @@
 # weft-test: name=underlay6 time=240 needs=root
 """The nodes share a lan that has IPv6 only; the way outside is IPv4, through each node's NAT."""
 
+import contextlib
 import os
 import socket
 
@@ -48,12 +49,24 @@ def underlay_of(node):
     return node.agent.status()["underlay"]
 
 
+@contextlib.contextmanager
+def like_a_tcp_probe(node, peer):
+    """Agents test TCP between their addresses in the range, but only now and then."""
+    with talk.listen(peer, False, "tcp", 0) as server:
+        with talk.inside(node):
+            client = socket.create_connection((peer.overlay_address(), server.getsockname()[1]))
+        with client:
+            yield
+
+
 def check_choice(cluster):
     must_equal([underlay_of(n) for n in cluster.nodes], [n.address for n in cluster.nodes],
                "the chosen addresses")
     node = cluster.nodes[1]
     wait_until(lambda: node.agent.count("connections_up") == 2 or NotYet("fewer"), 30, "two links")
-    links = node.run("ss", "-Htn", "state", "established").split()
+    with like_a_tcp_probe(node, cluster.nodes[0]):
+        links = node.run("ss", "-Htn", "state", "established",
+                         f"( sport = {PORT} or dport = {PORT} )").split()
     must_equal({word.rpartition(":")[0] for word in links if ":" in word},
                {f"[{n.address}]" for n in cluster.nodes}, "the addresses of links")
 

@@ -91,13 +91,15 @@ def check_stranger(cluster, pods):
     """The same datagram passes from a member, so only the sender's address stops it."""
     node = pods[2].node
     mac = node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
+    # A peer's probes are counted too, if they arrive before this node has heard of that peer.
+    before = node.drop_counters()["vxlan_not_member"]
     for sender, arrive in ((cluster.router, 0), (cluster.nodes[0], 20)):
         listener = Listener(pods[2], "eth0")
         sender.run(*probe.python("spoof"), "vxlan", node.address, PORT, PORT, mac,
                    pods[0].address, pods[2].address, 7100, 20)
         probe.must_all_answer([(sender, node.address, node.name)])
         must_equal(listener.end()["tokens"], arrive, f"VXLAN from {sender.name}")
-    must_equal(node.drop_counters()["vxlan_not_member"], 20, "counted")
+    must_equal(node.drop_counters()["vxlan_not_member"] - before, 20, "counted")
 
 
 def check_ports(pods):

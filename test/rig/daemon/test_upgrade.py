@@ -87,6 +87,8 @@ def test():
         probe.must_all_answer(probe.matrix(cluster, pods))
         for node in cluster.nodes:
             node.nft(DROP_INVALID)
+        for pod in pods:
+            pod.node.wait_in_flowtable(pod)
         monitors = [Monitor(node) for node in cluster.nodes]
         with Traffic(pods[0], pods[1]) as traffic:
             come_and_go(cluster, traffic)

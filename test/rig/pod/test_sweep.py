@@ -70,6 +70,7 @@ class Bench:
     def __init__(self, cluster, node, config):
         self.node, self.config = node, config
         self.bystander = node.pod("bystander").attach()
+        node.wait_in_flowtable(self.bystander)
         self.stream = probe.Stream(self.bystander, cluster.outside, OUTSIDE, rate=50,
                                    port=7000 + node.number)
         self.pod = node.pod("swept")
@@ -90,6 +91,7 @@ class Bench:
         """Notes what an ADD must leave, and returns the points of ADD and DEL."""
         points = {"ADD": self.rehearse("ADD")}
         self.pod.check_result(self.pod.result, self.config)
+        self.node.wait_in_flowtable(self.pod)
         self.attached = self.inventory.take()
         must_equal([part for part in self.without if self.attached[part] == self.without[part]],
                    ["shaping"] if self.config is CONFIG else [], "parts that show no pod")

@@ -136,6 +136,7 @@ def test():
         far, near = cluster.attach_pods(1)
         cluster.wait_connected()
         node = near.node
+        node.wait_in_flowtable(near)
         node.nft(THEIRS)
         # The audit of each minute reads, and may fall into one of two rounds.
         if check_commits_of_others(node) > 0:

@@ -17,7 +17,7 @@ from space import NotYet, wait_until
 from traffic import Traffic
 
 # As kube-proxy has it: a connection whose state conntrack loses is cut.
-DROP_INVALID = """table inet proxy {
+DROP_INVALID = """table inet kube-proxy {
     chain forward { type filter hook forward priority 0; ct state invalid drop; }
 }
 """
@@ -38,7 +38,9 @@ class Monitor:
     def mark(self, number):
         def seen():
             self.node.ip(f"route add unreachable 192.0.2.{number}\nroute del 192.0.2.{number}")
-            self.node.nft(f"add table ip mark{number}\ndelete table ip mark{number}")
+            # Another program's table would make the agent replace its flowtable.
+            self.node.nft(f"table ip kube-proxy {{ chain mark{number} {{ }}; }}")
+            self.node.nft("delete table ip kube-proxy")
             with open(self.path) as f:
                 text = f.read()
             return text if f"192.0.2.{number}" in text and f"mark{number}" in text else NotYet("")
@@ -53,7 +55,7 @@ class Monitor:
         # multicast addresses when other namespaces fill the neighbour table that all share.
         return [line for line in text[self.begin:].splitlines()[1:]
                 if "proto 87" in line or not any(word in line for word in (
-                    "192.0.2.", " mark", "(nft)", " eth0", " eth1", "REACHABLE", "STALE",
+                    "192.0.2.", " ip kube-proxy", "(nft)", " eth0", " eth1", "REACHABLE", "STALE",
                     "Deleted ff02::"))]
 
 

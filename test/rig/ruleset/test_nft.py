@@ -16,8 +16,9 @@ from space import NotYet, wait_until
 
 T = "inet weft"
 COMMITS = 1000
+# After a change of a table with any other name, the agent replaces its flowtable on purpose.
 THEIRS = """table ip weft { chain input { type filter hook input priority 0; counter; }; }
-table inet kube {
+table inet kube-proxy {
     set ips { type ipv4_addr; elements = { 192.0.2.1 }; }
     chain services { ip daddr @ips return; }
     chain forward { type filter hook forward priority 0; jump services; }
@@ -44,7 +45,7 @@ def objects(node):
 
 def theirs(node):
     return [node.run("nft", "-a", "-s", "list", "table", *name.split())
-            for name in ("ip weft", "inet kube")]
+            for name in ("ip weft", "inet kube-proxy")]
 
 
 def repairs(node):
@@ -116,13 +117,13 @@ def check_commits_of_others(node):
     def reads():
         return node.agent.count("counters", "nft_table_reads")
     before, own = reads(), objects(node)
-    lines = "".join(f"add rule inet kube services tcp dport {n + 1} return\n" if n % 2 else
-                    f"add chain inet kube svc{n}\n" for n in range(COMMITS))
+    lines = "".join(f"add rule inet kube-proxy services tcp dport {n + 1} return\n" if n % 2 else
+                    f"add chain inet kube-proxy svc{n}\n" for n in range(COMMITS))
     program = node.popen("nft", "-i", stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
     program.stdin.write(lines.encode())
     program.stdin.close()
     wait_until(lambda: reads() and program.poll() is not None, 120, f"{COMMITS} commits")
-    must_equal(node.run("nft", "list", "chain", "inet", "kube", "services").count("dport"),
+    must_equal(node.run("nft", "list", "chain", "inet", "kube-proxy", "services").count("dport"),
                COMMITS // 2, "their rules")
     pod = node.pod("late")
     pod.attach()
@@ -140,10 +141,10 @@ def test():
         node.nft(THEIRS)
         # The audit of each minute reads, and may fall into one of two rounds.
         if check_commits_of_others(node) > 0:
-            node.nft(f"delete table inet kube\n{THEIRS}")
+            node.nft(f"delete table inet kube-proxy\n{THEIRS}")
             must_equal(check_commits_of_others(node), 0, f"readings during {COMMITS} commits")
         step(f"{COMMITS} commits of another program caused no reading")
-        node.nft(f"delete table inet kube\n{THEIRS}")
+        node.nft(f"delete table inet kube-proxy\n{THEIRS}")
         before = theirs(node)
         check_parts(node, near, far.node)
         must_equal(theirs(node), before, "other programs' tables")

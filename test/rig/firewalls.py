@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Forward chains in the shape that other programs give them, and how to see what they do."""
 
+import os
 import re
 
 import probe
@@ -105,6 +106,12 @@ def wait_complaint(node, words):
 def wait_no_complaint(node):
     wait_until(lambda: not complaint(node) or NotYet(complaint(node)), 30,
                f"{node.name} to stop complaining", poll_s=0.3)
+
+
+def legacy_tables(node):
+    """The file exists only once the host has loaded the module ip_tables."""
+    path = "/proc/net/ip_tables_names"
+    return node.run("cat", path) if os.path.exists(path) else ""
 
 
 def ours(node):

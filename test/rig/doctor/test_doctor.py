@@ -16,7 +16,7 @@ import doctors
 import verdicts
 from check import must, must_equal, step
 from doctors import CONF, Behind, follow_hint, examine, troubles
-from firewalls import DOCKER, load, wait_ours
+from firewalls import DOCKER, legacy_tables, load, wait_ours
 from node import CONFINE, RANGE, SECRET
 from rig import Rig
 from space import wait_until
@@ -63,7 +63,7 @@ def check_healthy(rig, node):
     text = node.run("weftctl", "doctor", "-v")
     must("well    forward" in text and max(map(len, text.splitlines())) <= 80, f"-v says:\n{text}")
     must_equal((doctors.state(node), node.state()), before, "the node after the examination")
-    must_equal(node.run("cat", "/proc/net/ip_tables_names"), "", "legacy tables")
+    must_equal(legacy_tables(node), "", "legacy tables")
     step("no finding beside Docker and kube-proxy, and no change")
 
 

@@ -8,8 +8,8 @@ import rigroot  # noqa: F401 - test/rig's modules
 import check
 import probe
 from check import Cluster, must, must_equal, step
-from firewalls import (DOCKER, FIREWALLD, PORT, REJECT, UFW, complaint, load, ours, own_table,
-                       passes, wait_complaint, wait_no_complaint)
+from firewalls import (DOCKER, FIREWALLD, PORT, REJECT, UFW, complaint, legacy_tables, load, ours,
+                       own_table, passes, wait_complaint, wait_no_complaint)
 from node import OUTSIDE, RANGE
 
 OPEN = "*filter\n:FORWARD ACCEPT\nCOMMIT\n"
@@ -93,7 +93,7 @@ def test():
         far, near = cluster.attach_pods(1)
         cluster.wait_connected()
         servers = [probe.start_server(pod, "tcp", pod.name, PORT) for pod in (near, far)]
-        must_equal(near.node.run("cat", "/proc/net/ip_tables_names"), "", "legacy tables")
+        must_equal(legacy_tables(near.node), "", "legacy tables")
         for how, cases in (("nft", NFT), ("iptables-nft", IPTABLES), ("iptables-legacy", IPTABLES)):
             for rules, words in cases:
                 check_judgement(near, far, how, rules, words)
@@ -103,7 +103,7 @@ def test():
         check_hint(cluster.router, near, far, "iptables-nft", UFW, "ufw route prepend allow",
                    f"iptables-nft -A ufw-user-forward -s {RANGE} -j ACCEPT")
         check_hint(cluster.router, near, far, "iptables-legacy", DOCKER, "iptables-legacy")
-        must_equal(far.node.run("cat", "/proc/net/ip_tables_names"), "", "legacy tables")
+        must_equal(legacy_tables(far.node), "", "legacy tables")
         for server in servers:
             probe.stop(server)
 

@@ -93,7 +93,7 @@ def check_repairs(pod, far):
             ("address", f"ip addr add 192.0.2.9/32 dev {end}"),
             ("host_veth route", f"ip link set {end} down"),
             ("host_veth", f"ip link set {end} address {OTHER_MAC}"),
-            ("route host_end?", f"printf 'link set {end} down\\nlink set {end} up' | ip -batch -"),
+            ("route host_veth?", f"printf 'link set {end} down\\nlink set {end} up' | ip -batch -"),
             ("route", f"ip route del {pod.address}"),
             ("route", f"ip route del {way}"),
             ("route", f"ip route replace {way} via 169.254.9.9 {TUNNEL} onlink proto 87"),

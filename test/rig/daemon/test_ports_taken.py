@@ -47,6 +47,7 @@ def test():
         n1, n2 = cluster.nodes
         old, new = n1.pod("old"), n2.pod("new")
         old.attach()
+        cluster.wait_connected()
         n2.agent.kill()
         with hold(n2, "6787/tcp"):
             with hold(n2, *PORTS):

@@ -136,6 +136,7 @@ def check_cni(cluster, far):
 def test():
     with Cluster(2) as cluster:
         far = cluster.nodes[1].pod("far").attach()
+        cluster.wait_connected()
         check_weftctl(cluster, far)
         check_foreign(cluster, far)
         check_cni(cluster, far)

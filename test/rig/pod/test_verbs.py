@@ -191,6 +191,7 @@ def check_secondary(cluster, far):
 def test():
     with Cluster(2) as cluster:
         node, far = cluster.nodes[0], cluster.nodes[1].pod("far").attach()
+        cluster.wait_connected()
         check_secondary(cluster, far)
         check_check(node)
         check_gc(node)

@@ -179,6 +179,7 @@ def test():
     with DualCluster(2, (), ()) as cluster:
         n1, n2 = cluster.nodes
         old = cluster.attach_pods(1)
+        cluster.wait_connected()
         with probe.Stream(*old, rate=200) as stream:
             near, far = check_switch_on(cluster, n1, n2)
             check_switch_off(cluster, near, far)

@@ -91,9 +91,10 @@ def check_after_kill():
     process, lines = start(stderr=subprocess.STDOUT), []
     run_id = read_until(process, r"\(run ([0-9a-f]{8})\)", lines)[1]
     read_until(process, "agents ready", lines)
+    # Before the kill, because after it any test that starts a rig removes the remains.
+    must(rig.leftovers(run_id), "kill -9 would leave nothing: what is tested here?")
     process.kill()
     process.communicate()
-    must(rig.leftovers(run_id), "kill -9 left nothing: what is tested here?")
     with rig.Rig(1):
         must_equal(rig.leftovers(run_id), [], "left of a killed run")
 

@@ -269,14 +269,22 @@ def answers_without_end_are_refused(program):
               ["100", "50", "25", "12", "6", "3", "1", *"111"], "nodes asked for at once")
 
 
+def timed(plan, times):
+    """The server notes when it is asked, because the case may get its turn much later."""
+    def answer(conn, request):
+        times.append(time.monotonic())
+        plan(conn, request)
+    return answer
+
+
 @case
 @each_program
 def it_waits_as_long_as_it_is_asked_to(program):
-    with World(program, plans={LISTED: [refuses(429, "Retry-After: 3\r\n")]}) as (api, agent, kube):
-        api.wait(lambda a: a.count(LISTED) == 1, "for a list")
-        began = time.monotonic()
+    times = []
+    refusal = timed(refuses(429, "Retry-After: 3\r\n"), times)
+    with World(program, plans={LISTED: [refusal]}) as (api, agent, kube):
         api.wait(lambda a: a.count(LISTED) == 2, "for a second list")
-        equal(time.monotonic() - began > 2.9, True, "it waits 3 s")
+        equal(time.monotonic() - times[0] > 2.9, True, "it waits 3 s")
 
 
 @case
@@ -294,11 +302,11 @@ def what_was_answered_to_one_question_lets_others_ask(program):
 @case
 @each_program
 def it_waits_longer_each_time(program):
-    with World(program, plans={LISTED: [refuses(500)] * 4}) as (api, agent, kube):
-        began = time.monotonic()
+    times = []
+    with World(program, plans={LISTED: [timed(refuses(500), times)] * 4}) as (api, agent, kube):
         agent.wait_nodes(TOLD_THREE)
         # at least half of 0.5, 1, 2 and 4 s
-        equal(time.monotonic() - began > 3.75, True, "more than 3.75 s")
+        equal(time.monotonic() - times[0] > 3.75, True, "more than 3.75 s")
     equal(kube.count(" warn the API server"), 1, "lines")
 
 
@@ -306,10 +314,10 @@ def it_waits_longer_each_time(program):
 @once
 def too_slow(program):
     """At once, because each takes its 15 s: byte by byte, and not at all."""
+    began = time.monotonic()
     with World(program, plans={LISTED: [dribbles("{")]}) as (api, agent, kube), \
             World(program, plans={LISTED: [hangs], SECRET_READ: [hangs]}
                   ) as (api2, agent2, kube2):
-        began = time.monotonic()
         agent.wait_trouble("does not answer in time when asked to list nodes")
         equal(time.monotonic() - began > 14, True, "it waits 15 s")
         agent2.wait_trouble("does not answer in time")

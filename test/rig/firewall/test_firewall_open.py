@@ -119,8 +119,8 @@ def check_nft(cluster, near, far):
 def check_fight(node):
     """Another program empties its chain whenever our rules are back. The agent writes 16 times
     between two ticks, which are 10 s apart."""
-    node.nft(own_table())
     began = time.monotonic()
+    node.nft(own_table())
     for _ in range(2 * 16 + 1):
         wait_ours(node, RULES)
         node.nft("flush chain inet mine fw")

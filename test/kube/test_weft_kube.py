@@ -214,8 +214,8 @@ GARBAGE = "cannot be read"
 @each_program
 def nonsense_in_a_watch(program, line, words):
     with watch_then(program, streams(line, end=None)) as (api, agent, kube):
-        agent.wait_trouble(words)
-        contains(agent.told["trouble"], api.url, "trouble")
+        told = agent.wait_trouble(words)
+        contains(told["trouble"], api.url, "trouble")
         api.wait(lambda a: a.count(LISTED) == 2 and a.streams == 1, "for a second list")
         api.happens("ADDED", node("n4", address="192.0.2.4"))
         agent.wait_nodes({**TOLD_THREE, "n4": ("uid-of-n4", "192.0.2.4")})
@@ -245,9 +245,9 @@ def a_list(*items):
 @each_program
 def a_list_fails(program, plan, words):
     with World(program, plans={LISTED: [plan]}) as (api, agent, kube):
-        agent.wait_trouble(words)
-        contains(agent.told["trouble"], api.url, "trouble")
-        contains(agent.told["trouble"], " -> ", "trouble")
+        told = agent.wait_trouble(words)
+        contains(told["trouble"], api.url, "trouble")
+        contains(told["trouble"], " -> ", "trouble")
         agent.wait_nodes(TOLD_THREE)
         agent.wait_no_trouble()
         kube.wait_line("works again")

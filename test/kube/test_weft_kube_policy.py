@@ -127,8 +127,7 @@ def the_role_of_an_older_manifest(program):
     plan = [refuses(403, message='networkpolicies.networking.k8s.io is forbidden: User "system:'
                     'serviceaccount:weft:weft" cannot list resource "networkpolicies" in API')] * 2
     with World(program, things=SHOP, plans={"list NetworkPolicy": plan}) as (api, agent, kube):
-        agent.wait_trouble("forbids us to list network policies (403: networkpolicies")
-        told = agent.told
+        told = agent.wait_trouble("forbids us to list network policies (403: networkpolicies")
         contains(told["trouble"], "apply the manifest of this version of Weft", "trouble")
         equal(told["stale_ms"] > 0, True, "the objects count as stale")
         agent.wait_nodes(TOLD_THREE)

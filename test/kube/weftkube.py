@@ -177,8 +177,11 @@ class Agent(FakeAgent):
         self.wait(lambda agent: agent.list and agent.nodes == nodes, f"for nodes {nodes}")
 
     def wait_trouble(self, part):
-        self.wait(lambda agent: agent.told and part in agent.told["trouble"],
-                  f"for trouble {part!r}")
+        """Returns the first message with it. A retry may have ended the trouble by now."""
+        def first(agent):
+            return next((told for told in agent.messages if part in told["trouble"]), None)
+        self.wait(first, f"for trouble {part!r}")
+        return first(self)
 
     def wait_no_trouble(self):
         self.wait(lambda agent: agent.told and not agent.told["trouble"], "for no trouble")

@@ -5,6 +5,7 @@
 and questions, this node's condition, --reset, and the program itself. Every case
 runs with the release build and with the sanitized one."""
 
+import calendar
 import json
 import subprocess
 import time
@@ -96,9 +97,8 @@ def the_condition_is_set_when_the_agent_is_ready(program):
         equal(request.path, "/api/v1/nodes/n1/status", "path")
         condition = json.loads(request.body)["status"]["conditions"][0]
         equal({**condition, **NETWORK_UP}, condition, "condition")
-        equal(abs(time.mktime(time.strptime(condition["lastTransitionTime"],
-                                            "%Y-%m-%dT%H:%M:%SZ")) - time.timezone
-                  - time.time()) < 60, True, "its time is now")
+        utc = time.strptime(condition["lastTransitionTime"], "%Y-%m-%dT%H:%M:%SZ")
+        equal(abs(calendar.timegm(utc) - time.time()) < 60, True, "its time is now")
         agent.wait(lambda a: len(a.messages) > 3, "for more messages")
         equal(api.count(PATCHED), 1, "patches")
 

@@ -4,18 +4,8 @@
 
 import json
 
-import pytest
-
 import steps
 from space import wait_until
-
-
-@pytest.fixture(scope="module")
-def cluster(hosts):
-    steps.on_each(hosts, steps.install)
-    steps.create_cluster(hosts)
-    steps.start_servers(hosts)
-    return hosts
 
 
 def test_containers_talk(cluster):

@@ -24,7 +24,7 @@ NEEDED = ("qemu-system-x86_64", "busybox", "depmod", "modprobe", "apt-get", "dpk
 # The modules that a guest can use. Nearly all others are drivers of hardware.
 MODULES = re.compile(r"(arch|crypto|lib|net(?!/(bluetooth|mac80211|wireless|sunrpc|ceph))|"
                      r"fs/(9p|netfs|fscache|overlayfs)|drivers/(virtio|char|net/(vxlan|wireguard)))"
-                     r"/|drivers/net/[^/]*$")
+                     r"/|drivers/net/[^/]*$|drivers/block/loop|fs/(ext4|jbd2|mbcache)")
 SIGNED = b"~Module signature appended~\n"
 
 

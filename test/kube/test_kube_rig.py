@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-rig time=240 needs=root tier=long
+# weft-test: name=kube-rig time=240 needs=root tier=long parallel=no
 """The cluster itself, without Weft: nodes that wait for a network and are Ready with one, two
 clusters side by side, nothing of the host changed, nothing left on any way out."""
 

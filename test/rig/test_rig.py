@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=rig time=120 needs=root tier=long
+# weft-test: name=rig time=120 needs=root tier=long parallel=no
 """The rig itself, with kernel tools alone: what it promises about its networks and its removal.
 A rig that leaves something behind, or that cannot see a lost packet, makes every other test lie."""
 

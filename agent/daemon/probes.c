@@ -100,7 +100,6 @@ void agent_probes_init(struct agent *agent)
 	self(agent)->udp = (struct udp){ .port = probe_port_beside(agent->config.vxlan_port),
 					 .received = on_datagram,
 					 .arg = agent };
-	agent->config.probes_loss = agent->config.probes_tcp = true;
 	loop_timer_init(&agent->loop, &self(agent)->new_flows, report_new_flows, agent);
 }
 

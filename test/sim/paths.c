@@ -17,7 +17,7 @@ enum { VICTIM = 3, OTHER = 2, LIAR = 4, POLL_MS = 250, FULL = 1450 };
 
 static void start_probing(struct world *world)
 {
-	world->climate.probes = world->n_nodes < 100 ? 2 : 1;
+	world->climate.probes = 1;
 	world->same_peers = true;
 	start_all(world);
 	pass(world, 15000);

@@ -38,7 +38,7 @@ static const struct setting {
 	{ "kernel-percent", offsetof(struct plan, climate.kernel_percent), 0, 10, 50 },
 	{ "disk-slow-percent", offsetof(struct plan, climate.disk_slow_percent), 0, 5, 40 },
 	{ "encrypt", offsetof(struct plan, climate.encrypt), 0, 1, 20 },
-	{ "probes", offsetof(struct plan, climate.probes), 0, 2, BY_SIZE },
+	{ "probes", offsetof(struct plan, climate.probes), 0, 1, BY_SIZE },
 	{ "relays", offsetof(struct plan, climate.relays), 0, 1, BY_SIZE },
 	{ "pod-slices", offsetof(struct plan, climate.pod_slices), 0, 1, BY_SIZE },
 	{ 0 },
@@ -124,8 +124,6 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 	while (plan->climate.blocks < blocks && plan->climate.blocks < 4096)
 		plan->climate.blocks *= 2;
 	plan->climate.latency_max_ms += below(choices, below(choices, 5) ? 40 : 300);
-	/* Trains triple the datagrams, so only some small worlds have them. */
-	plan->climate.probes += nodes <= 8 && plan->climate.latency_max_ms % 4 == 0;
 	plan->climate.relays = nodes <= 8 && plan->climate.latency_max_ms % 3 == 0;
 }
 

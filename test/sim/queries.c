@@ -9,6 +9,7 @@
 #include "script.h"
 
 enum { FULL = 1450, PATIENCE_MS = 60000, POLL_MS = 10 };
+enum { GOOD_PING_MS = 2500 }; /* the beacons that rule out loss take 2 s */
 
 /* What is left of a report after its step. */
 struct seen {
@@ -116,7 +117,8 @@ static void tell_ping(struct world *world)
 	start_probing(world, 15000);
 	seen = ping(world, 2, 3);
 	expect(world,
-	       seen.first[0].size == FULL && seen.first[1].size == FULL && seen.took_ms < 500,
+	       seen.first[0].size == FULL && seen.first[1].size == FULL &&
+		       seen.took_ms < GOOD_PING_MS,
 	       "a whole path is not measured at once");
 	datagrams_limit(world, 2, 1, 1300);
 	seen = ping(world, 2, 3);
@@ -137,7 +139,7 @@ static void tell_ping(struct world *world)
 	datagrams_limit(world, 2, 1, 1300);
 	(void)ping(world, 2, 3);
 	while ((path = paths_find(&nth(world, 3)->core->route.paths, &nth(world, 2)->uid)) &&
-	       !path->in_round)
+	       !path->in_round && !world->failed)
 		pass(world, 100);
 	pass(world, 100);
 	datagrams_mend_all(world);

@@ -14,7 +14,7 @@ enum { POLL_MS = 50, BUSY_MS = 5000, IDLE_MS = 15000 };
 
 static void start_relaying(struct world *world)
 {
-	world->climate.probes = world->n_nodes < 20 ? 2 : 1;
+	world->climate.probes = 1;
 	world->climate.relays = 1;
 	world->same_peers = true;
 	start_all(world);

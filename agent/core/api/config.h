@@ -69,13 +69,12 @@ struct config {
 	struct mac vtep_mac;
 	struct facts facts;
 	uint8_t block_len;
-	uint32_t pid;          /* for people */
-	uint16_t probe_port;   /* UDP; 0: this agent has no such socket, and measures no path */
-	uint16_t metrics_port; /* TCP; 0: none */
-	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
-	bool probes_tcp, probes_loss; /* most simulated worlds do without, to save time */
-	const char *unconfined;       /* a wall that weftd could not build; or NULL */
-	bool left_portmap; /* this start has removed portmap from the CNI configuration */
+	uint32_t pid;           /* for people */
+	uint16_t probe_port;    /* UDP; 0: this agent has no such socket, and measures no path */
+	uint16_t metrics_port;  /* TCP; 0: none */
+	struct key_ids keys;    /* at start; none: weft-kube has not brought the secret yet */
+	const char *unconfined; /* a wall that weftd could not build; or NULL */
+	bool left_portmap;      /* this start has removed portmap from the CNI configuration */
 	size_t n_peers, n_missing;
 	const struct endpoint *peers; /* --peer, as far as known at start */
 	const char *const *missing;   /* names among them without address yet */

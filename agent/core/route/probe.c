@@ -439,7 +439,7 @@ bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 	path->round_is_old |= path->in_round && !path->wanted;
 	path->wanted = true;
 	path_loss_doubt(ctx, &path->loss);
-	if (ctx->settings->probes_tcp && (path->tcp.asked || !path->tcp.n_in_vain))
+	if (path->tcp.asked || !path->tcp.n_in_vain)
 		path->tcp.due = ctx->out->now;
 	paths->due = instant_min(paths->due, path_deadline(path));
 	return true;
@@ -587,19 +587,17 @@ struct path *paths_add(struct route_ctx *ctx, const struct uid *uid, int64_t wai
 {
 	struct paths *paths = &ctx->paths;
 	size_t at = VEC_LOWER_BOUND(paths->n, i, uid_cmp(&paths->items[i].uid, uid) < 0);
-	struct instant due = instant_add_ms(ctx->out->now, wait_ms), never = instant_never();
+	struct instant due = instant_add_ms(ctx->out->now, wait_ms);
 	int64_t spread_ms = (int64_t)(path_ends_token(ctx, uid) % 32 + 1) * 1000;
 	struct path path = {
 		.uid = *uid,
 		.since = ctx->out->now,
 		.sampled_until = instant_add_ms(ctx->out->now, PATH_SAMPLED_MS),
 		.due = due,
-		.echo_at = never,
+		.echo_at = instant_never(),
 		.second = (uint8_t)(paths->n / PATHS_PER_SECOND % (PATH_PERIOD_MS / 1000)),
-		.loss.due = ctx->settings->probes_loss
-				    ? instant_add_ms(due, spread_ms % PATH_TRAIN_MS)
-				    : never,
-		.tcp.due = ctx->settings->probes_tcp ? instant_add_ms(due, spread_ms) : never,
+		.loss.due = instant_add_ms(due, spread_ms % PATH_TRAIN_MS),
+		.tcp.due = instant_add_ms(due, spread_ms),
 	};
 
 	*VEC_INSERT(paths->items, paths->n, paths->cap, at) = path;

@@ -57,7 +57,7 @@ void path_loss_doubt(struct route_ctx *ctx, struct path_loss *loss)
 	 * requests cannot prevent every report. */
 	if (!loss->fast || loss->n_sent > 2 * FAST_TRAIN)
 		loss->n_sent = loss->reported = 0;
-	if (loss->fast || !ctx->settings->probes_loss)
+	if (loss->fast)
 		return;
 	loss->score = loss->named ? SCORE_TOP - WEIGHT : 3 * WEIGHT;
 	loss->fast = true;
@@ -66,7 +66,7 @@ void path_loss_doubt(struct route_ctx *ctx, struct path_loss *loss)
 
 void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss)
 {
-	if (loss->large || !ctx->settings->probes_loss)
+	if (loss->large)
 		return;
 	loss->score = loss->score ?: WEIGHT;
 	loss->first_large = loss->n_sent;

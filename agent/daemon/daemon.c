@@ -180,6 +180,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	if (result < 0)
 		return result;
 	start->routes = routes;
+	start->found_filter = !agent->config.gossip_only && kernel_found_filter(agent->kernel);
 	/* Listen before our first dial, because the peer may dial back. */
 	for (size_t i = agent_ports_open(agent, closed); i-- > 0;)
 		log_line(agent->log, LOG_WARN, "%s -> started without that port, trying again",

@@ -117,6 +117,14 @@ void sieve_clear(struct sieve *sieve)
 	*sieve = (struct sieve){ 0 };
 }
 
+bool sieve_isolates(const struct sieve *sieve)
+{
+	for (const struct sieve_pod *pod = sieve->pods; pod; pod = pod->next)
+		if (pod->chains[INGRESS].n_rules > 0 || pod->chains[EGRESS].n_rules > 0)
+			return true;
+	return false;
+}
+
 static bool set_has_ip(const struct sieve_set *set, uint32_t ip)
 {
 	for (const struct sieve_element *it = set ? set->elements : NULL; it; it = it->next)

@@ -19,6 +19,8 @@ void sieve_follow(struct sieve *sieve, const struct filter *filter);
 void sieve_add_pod(struct sieve *sieve, uint32_t ip);
 /* It is empty afterwards, as after a boot. */
 void sieve_clear(struct sieve *sieve);
+/* Does any pod have a chain? */
+bool sieve_isolates(const struct sieve *sieve);
 /* Of a TCP connection between the pod at this host veth and another address. */
 bool sieve_passes(const struct sieve *sieve, const char *host_if, enum direction direction,
 		  uint32_t other, uint16_t port);

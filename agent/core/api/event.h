@@ -95,6 +95,7 @@ struct start {
 	struct underlay underlay;
 	size_t n_routes;
 	const struct found_route *routes;
+	bool found_filter;                 /* the kernel has an earlier agent's policy chains */
 	bool store_lost[STORE_FILE_COUNT]; /* the log exists, but cannot be read */
 };
 

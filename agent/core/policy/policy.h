@@ -229,7 +229,7 @@ struct policy_store {
 };
 
 void policy_store_done(struct policy_store *store);
-void policy_store_start(struct policy_ctx *ctx, bool log_lost);
+void policy_store_start(struct policy_ctx *ctx, const struct start *start);
 /* Without Kubernetes: installs the ledger's policies if they are new. */
 void policy_store_follow(struct policy_ctx *ctx);
 /* Namespaces and policies; the lists of pods are for core/policy/labels. */

@@ -19,14 +19,19 @@ void policy_store_done(struct policy_store *store)
 	drop_arriving(&store->lists[OBJECT_POLICY]);
 }
 
-/* Without Kubernetes an empty log is complete, unless there is a sign that it had more. */
-void policy_store_start(struct policy_ctx *ctx, bool log_lost)
+void policy_store_start(struct policy_ctx *ctx, const struct start *start)
 {
 	struct policy_store *store = &ctx->store;
+	bool may_have_had_policies;
 
 	acl_expect_namespaces(ctx->policies, ctx->settings->k8s);
-	if (!ctx->settings->k8s && !log_lost && !store->log.enforces &&
-	    !ctx->node->floor.policies_in)
+	/* The kernel overrides our files, because any of them can be lost while pods run. */
+	if (start->found_filter)
+		policy_store_log_enforces(ctx, true);
+	may_have_had_policies = start->store_lost[STORE_POLICY] || store->log.enforces ||
+				ctx->node->floor.policies_in;
+	/* Without Kubernetes an empty log is complete, unless there is a sign that it had more. */
+	if (!ctx->settings->k8s && !may_have_had_policies)
 		store->complete = true;
 	if (store->log.stale && !MUTANT(stale_log_counts))
 		store->complete = false;

@@ -122,6 +122,8 @@ void kernel_pop_moves(struct kernel *kernel, struct conntrack_moves *ret);
 /* Lists the routes to peers that an earlier agent has left. The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
 			struct err *err);
+/* Has an earlier agent left policy chains for its pods? */
+bool kernel_found_filter(struct kernel *kernel);
 /* Returns the index of the transport's device as of the last audit, or 0. */
 uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport);
 /* TRANSPORT_TUNNEL for any link but the WireGuard devices. */

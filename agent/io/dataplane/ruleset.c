@@ -123,3 +123,22 @@ void kernel_table_pass(struct kernel_pass *pass)
 	pass->repaired[DRIFT_FIREWALL] += pass->nft.reopened;
 	pass->added += pass->nft.added;
 }
+
+static void note_element(void *arg, const uint8_t *key)
+{
+	bool *found = arg;
+
+	(void)key;
+	*found = true;
+}
+
+/* The map exists only while some pod is isolated, and then it lists all pods. An error is ignored,
+ * because the agent must start on a kernel without nftables to report that. */
+bool kernel_found_filter(struct kernel *kernel)
+{
+	bool found = false;
+
+	(void)nft_read_elements(&kernel->filter, &nft_sets[NFT_INGRESS], note_element, &found,
+				&(struct err){ 0 });
+	return found;
+}

@@ -28,6 +28,8 @@ bool core_ready(const struct core *core);
 
 /* Zero until this node has joined, or its founding is durable. */
 const struct uuid *core_cluster(const struct core *core);
+/* The pods' range. It is the cluster's once this node has a cluster, whatever --range says. */
+struct prefix core_range(const struct core *core);
 /* Does a node of this name seem to run, at another address than `except`? */
 bool core_hears_name(const struct core *core, const char *name, const struct endpoint *except);
 

@@ -37,6 +37,34 @@ struct bytes agent_join_token(struct agent *agent, uint32_t ttl_s, struct arena 
 		join_token_text(TEXT_BUF(TOKEN), &token), arena);
 }
 
+static const char *trusted_networks_text(const struct config *config, struct arena *arena)
+{
+	const char *text = "";
+
+	for (size_t i = 0; i < config->n_trusted; i++) {
+		const struct ip_prefix *network = &config->trusted[i];
+
+		text = arena_printf(arena, "%s%s%s/%u", text, i ? "," : "",
+				    text_ip(TEXT_BUF(IP), network->ip.b, network->ip.len),
+				    network->len);
+	}
+	return text;
+}
+
+/* Two settings can differ from the text of their option. The range may come from Kubernetes or may
+ * have grown, and trusted networks may come from several flags. */
+static const char *value_in_effect(const struct agent *agent, const char *variable,
+				   struct arena *arena)
+{
+	struct prefix range = core_range(agent->core);
+
+	if (strcmp(variable, "WEFT_RANGE") == 0)
+		return arena_strdup(arena, text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
+	if (strcmp(variable, "WEFT_TRUSTED_NETWORK") == 0)
+		return trusted_networks_text(&agent->config, arena);
+	return options_value(agent->options, variable);
+}
+
 /* The offer has only the key that made the token. With the whole file, the holder of a stolen key,
  * or of `none`, could fetch the key that is to replace it. */
 static void fill_offer(const struct agent *agent, size_t key, struct join_offer *offer)
@@ -49,7 +77,7 @@ static void fill_offer(const struct agent *agent, size_t key, struct join_offer 
 	snprintf(offer->secret, sizeof(offer->secret), "%.*s", (int)line.len, line.data);
 	for (const char *const *name = options_agreed; *name; name++) {
 		const char *text = arena_printf(&arena, "%s=%s\n", *name,
-						options_value(agent->options, *name));
+						value_in_effect(agent, *name, &arena));
 
 		writer_put(&settings, text, strlen(text));
 	}

@@ -11,7 +11,7 @@ for seed in $(seq "$seeds"); do
 	printf 'seed %s: ' "$seed"
 	"$WEFT_BUILD/test/sim/sim" --story random-policies --seed "$seed"
 done
-if [ -n "${WEFT_BUILD_SANITIZED:-}" ]; then
+if [ "${WEFT_TIER:-}" = long ]; then
 	"$WEFT_BUILD_SANITIZED/test/sim/sim" --story random-policies
 fi
 # A pod that had lost its name with /run got the labels of an earlier pod at its address.

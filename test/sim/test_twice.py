@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=sim/twice time=900
-"""Each seed runs in the release build and in the sanitized one: no violation, and the same trace. A
-trace that depends on addresses, on uninitialised memory or on the compiler differs."""
+"""Each seed runs twice: no violation, and the same trace. A trace that depends on addresses or on
+uninitialised memory differs. If WEFT_BUILD_SANITIZED is set, the second run uses that build, which
+also finds a dependence on the compiler."""
 
 import json
 import os

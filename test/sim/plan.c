@@ -13,7 +13,6 @@ enum {
 	PROBING_NODES_MAX = 20, /* the cost of probes and of slices is quadratic */
 	LONG_CUT_NODES_MAX = 5,
 	LONG_CUT_MS = 15 * 60000,
-	BY_SIZE = 101, /* as `percent` of the last settings: they take no draw */
 };
 
 static const struct setting {
@@ -25,7 +24,7 @@ static const struct setting {
 	{ "nodes", offsetof(struct plan, nodes), 1, WORLD_NODES_MAX, 0 },
 	{ "blocks", offsetof(struct plan, climate.blocks), 4, 4096, 0 },
 	{ "doublings", offsetof(struct plan, climate.doublings), 0, 2, 50 },
-	{ "first-blocks", offsetof(struct plan, climate.first_blocks), 1, 2, 50 },
+	{ "first-blocks", offsetof(struct plan, climate.first_blocks), 1, 2, 0 },
 	{ "same-peers", offsetof(struct plan, climate.same_peers), 0, 1, 50 },
 	{ "shared", offsetof(struct plan, climate.shared), 0, 1, 40 },
 	{ "latency-ms", offsetof(struct plan, climate.latency_max_ms), 1, 300, 0 },
@@ -37,10 +36,11 @@ static const struct setting {
 	{ "late-ms", offsetof(struct plan, climate.late_ms), 0, 30, 70 },
 	{ "kernel-percent", offsetof(struct plan, climate.kernel_percent), 0, 10, 50 },
 	{ "disk-slow-percent", offsetof(struct plan, climate.disk_slow_percent), 0, 5, 40 },
-	{ "encrypt", offsetof(struct plan, climate.encrypt), 0, 1, 20 },
-	{ "probes", offsetof(struct plan, climate.probes), 0, 1, BY_SIZE },
-	{ "relays", offsetof(struct plan, climate.relays), 0, 1, BY_SIZE },
-	{ "pod-slices", offsetof(struct plan, climate.pod_slices), 0, 1, BY_SIZE },
+	{ "encrypt", offsetof(struct plan, climate.encrypt), 0, 1, 0 },
+	{ "probes", offsetof(struct plan, climate.probes), 0, 1, 0 },
+	{ "relays", offsetof(struct plan, climate.relays), 0, 1, 0 },
+	{ "pod-slices", offsetof(struct plan, climate.pod_slices), 0, 1, 0 },
+	{ "defaults", offsetof(struct plan, climate.defaults), 0, 1, 0 },
 	{ 0 },
 };
 
@@ -116,15 +116,30 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 	/* Tight: about as many blocks as nodes; usual: some for everybody; wide. */
 	uint32_t blocks = nodes * (shape < 2 ? 1 : shape < 8 ? 4 : 12);
 
-	for (const struct setting *s = settings; s->name && s->percent != BY_SIZE; s++)
+	for (const struct setting *s = settings; s->name; s++)
 		setting_put(plan, s, s->least + sometimes(choices, s->percent, s->most - s->least));
 	plan->nodes = nodes;
-	plan->climate.probes = plan->climate.pod_slices = nodes <= PROBING_NODES_MAX;
-	plan->climate.encrypt &= plan->climate.probes;
 	while (plan->climate.blocks < blocks && plan->climate.blocks < 4096)
 		plan->climate.blocks *= 2;
 	plan->climate.latency_max_ms += below(choices, below(choices, 5) ? 40 : 300);
-	plan->climate.relays = nodes <= 8 && plan->climate.latency_max_ms % 3 == 0;
+}
+
+/* Three seeds in five run the agent as shipped. The seed decides and no draw, so that a short row
+ * of seeds has that share too. Five is coprime to the periods of the other kinds of worlds. */
+static void draw_agent_settings(struct plan *plan, struct choices *choices, uint64_t seed)
+{
+	struct climate *climate = &plan->climate;
+	bool affords_probes = plan->nodes <= PROBING_NODES_MAX;
+
+	climate->defaults = affords_probes && seed % 5 < 3;
+	if (climate->defaults)
+		return;
+	climate->first_blocks += sometimes(choices, 25, 1);
+	if (!affords_probes)
+		return;
+	climate->probes = climate->pod_slices = 1;
+	climate->relays = sometimes(choices, 50, 1);
+	climate->encrypt = sometimes(choices, 50, 1);
 }
 
 /* Each fault of this world, once for each point of its weight. */
@@ -182,6 +197,7 @@ void plan_draw(struct plan *ret, const struct world_options *options)
 	*ret = (struct plan){ 0 };
 	choices_init(&choices, options->seed, 0, options->log_choices);
 	draw_settings(ret, &choices, options->nodes);
+	draw_agent_settings(ret, &choices, options->seed);
 	if (options->seed % 6 == 1 && ret->nodes > 1 && ret->nodes <= LONG_CUT_NODES_MAX) {
 		at_ms = draw_long_cut(ret, &choices);
 		end_ms = end_ms > at_ms ? end_ms : at_ms;

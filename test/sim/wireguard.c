@@ -53,8 +53,6 @@ void wireguard_agent_starts(struct world *world, const struct node *node, struct
 	if (host->running != host->rule)
 		host->running_since_ms = world->now_ms;
 	settings->encrypt = host->running = host->rule;
-	settings->wg_ports[0] = NET_PORT + 1;
-	settings->wg_ports[1] = NET_PORT + 3;
 	settings->n_trusted = host->trusted.ip.len > 0;
 	settings->trusted[0] = host->trusted;
 	start->routes = routes = xcalloc(world->n_nodes, sizeof(*routes));

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "check.h"
+#include "defaults.h"
 
 enum { ARGUMENTS_MAX = 20, HELP_COLUMN = 27 };
 
@@ -68,6 +69,18 @@ static void defaults(void)
 	CHECK(o.config.fast_path);
 	CHECK_UINT(o.n_peers, 0);
 	CHECK_INT(o.log_level, LOG_INFO);
+	options_done(&o);
+}
+
+/* If this fails, copy the changed default to defaults.h. */
+static void the_simulator_has_the_defaults(void)
+{
+	struct options o = accepted("", "");
+
+	memset(o.config.name, 0, sizeof(o.config.name));
+	CHECK(bytes_equal((struct bytes){ (const uint8_t *)&o.config, sizeof(o.config) },
+			  (struct bytes){ (const uint8_t *)&default_config,
+					  sizeof(default_config) }));
 	options_done(&o);
 }
 
@@ -376,6 +389,7 @@ int main(void)
 {
 	RUN(addresses_of_both_families);
 	RUN(defaults);
+	RUN(the_simulator_has_the_defaults);
 	RUN(every_flag);
 	RUN(encryption);
 	RUN(in_a_platform);

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The settings of a weftd without flags, its name apart. Simulated agents start from these.
+ * config/config.c fails if a single byte differs from what weftd's own parser gives.
+ */
+#include "core/api/config.h"
+
+static const struct config default_config = {
+	.cluster_name = "weft",
+	.k8s_namespace = "weft",
+	.range = { 10U << 24 | 32U << 16, 12 },
+	.port = 6785,
+	.vxlan_port = 6785,
+	.vni = 6785,
+	.wg_ports = { 6786, 6788 },
+	.masquerade = true,
+	.masquerade_nodes = true,
+	.open_forward = true,
+	.lock_table = true,
+	.fast_path = true,
+	.uses_relays = true,
+	.is_relay = true,
+};

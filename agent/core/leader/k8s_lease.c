@@ -90,6 +90,8 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 		out_log(ctx->out, TRACE_WARN, "%s has taken the Lease -> giving way",
 			lease->holder);
 		lease_give_up(ctx, LEASE_DURATION_MS);
+		/* We will not retry a failed write, and the holder reports its own failures. */
+		ctx->shared.call.refusal[0] = '\0';
 	}
 	if (admin_wants_lease(ctx) && !ctx->shared.unfit[0])
 		lease->not_before = ctx->out->now;

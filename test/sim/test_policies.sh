@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sim/policies time=300
+# weft-test: name=sim/policies time=300 ci=again
 # Random policies, labels, partitions and restarts, judged by the rules of tenants.h. A run that
 # fails is repeated by: sim --story random-policies --seed N --verbose
 set -eu
@@ -11,7 +11,7 @@ for seed in $(seq "$seeds"); do
 	printf 'seed %s: ' "$seed"
 	"$WEFT_BUILD/test/sim/sim" --story random-policies --seed "$seed"
 done
-if [ "${WEFT_TIER:-}" = long ]; then
+if [ -n "${WEFT_BUILD_SANITIZED:-}" ]; then
 	"$WEFT_BUILD_SANITIZED/test/sim/sim" --story random-policies
 fi
 # A pod that had lost its name with /run got the labels of an earlier pod at its address.

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sim/twice time=900
+# weft-test: name=sim/twice time=900 ci=again
 """Each seed runs twice: no violation, and the same trace. A trace that depends on addresses or on
 uninitialised memory differs. If WEFT_BUILD_SANITIZED is set, the second run uses that build, which
 also finds a dependence on the compiler."""

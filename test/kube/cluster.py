@@ -175,7 +175,7 @@ class Cluster(rig.Owned):
         shutil.copytree(self.pki.directory, os.path.join(disk, "pki"))
         template = "" if name == "cp" else os.path.join(cache.images(), "containerd")
         machine = Machine(name, self.tag, self.address_of(name, number), disk, self.tools,
-                          self.groups.add(name), template)
+                          self.groups, template)
         self.plug(machine)
         return machine
 

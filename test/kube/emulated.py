@@ -14,7 +14,6 @@ import sys
 import tempfile
 
 import rigpath
-import groups
 import networks
 import probe
 import weft
@@ -24,7 +23,6 @@ from pki import Pki
 from space import Place
 
 NAMES = ("n1", "n2")
-KERNEL = "6.1"  # Since Linux 6.11 some control groups of version 1 are optional.
 STARTED = "the nodes have Weft's image"
 
 
@@ -41,9 +39,9 @@ def nodes(cluster, bridge_of=lambda name: "lan"):
         # The guest's timers run in real time. With half a CPU it starts no pod before they expire,
         # so it needs the cluster's share.
         guest = cluster.underlay.network_only().popen(
-            *cluster.groups.add("guest"),
+            *cluster.groups.boot("guest"),
             "setpriv", "--pdeathsig", "KILL", os.path.join(rigpath.SOURCE, "test", "vm", "run"),
-            f"--kernel={KERNEL}", *(f"--tap={name}" for name in NAMES), "python3", "-B",
+            *(f"--tap={name}" for name in NAMES), "python3", "-B",
             os.path.abspath(__file__), shared, json.dumps(cluster.elsewhere),
             env=os.environ, stdout=subprocess.PIPE, text=True)
         try:
@@ -93,12 +91,7 @@ class Nodes(Cluster):
 
 
 def run_nodes(shared, elsewhere):
-    here = Place()
-    here.run("modprobe", "virtio_net")
-    here.run("mount", "-t", "tmpfs", "groups", groups.MOUNTS)
-    for hierarchy in groups.NEEDED:
-        here.run("mount", "--mkdir", "-t", "cgroup", "-o", hierarchy.replace("name=", "none,name="),
-                 "cgroup", f"{groups.MOUNTS}/{hierarchy.removeprefix('name=')}")
+    Place().run("modprobe", "virtio_net")
     with Nodes(shared, elsewhere) as cluster:
         print(f"Linux {os.uname().release}: {STARTED}", flush=True)
         sys.stdout = sys.stderr  # The test reads no further, and the logs must be seen.

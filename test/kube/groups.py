@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Control groups of a cluster: one group in every hierarchy of version 1, and one below it for
-each machine, which is the root that the machine's kubelet sees.
+"""Control groups of a cluster, in the one hierarchy of version 2 or in each of version 1:
 
-They are the proof that a cluster is gone: a process that survived everything would still be in
+    CLUSTER/MACHINE         the root that the machine's kubelet or runtime sees
+    CLUSTER/MACHINE/system  its PID 1 and its daemons
+
+In version 2 only the host's root may both hold processes and pass controllers on. That is why
+`system` exists, and why CLUSTER is below the host's root there, and not below our own group.
+
+The groups prove that a cluster is gone: a process that survived everything would still be in
 one of them, and a group with a process in it cannot be removed.
 """
 
@@ -11,29 +16,55 @@ import os
 from space import NotYet, RigError, wait_until
 
 MOUNTS = "/sys/fs/cgroup"
-NEEDED = ("cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "blkio", "pids",
-          "name=systemd")
-# At 1024 a whole cluster is worth one busy process of the host, and misses every deadline
+V2 = os.path.exists(f"{MOUNTS}/cgroup.controllers")
+V2_CONTROLLERS = ("cpu", "cpuset", "io", "memory", "pids")
+V1_HIERARCHIES = ("cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "blkio", "pids",
+                  "name=systemd")
+ENABLE = " ".join(f"+{name}" for name in V2_CONTROLLERS)
+# By default a whole cluster is worth one busy process of the host, and misses every deadline
 # beside a build.
-CPU_SHARES = 4096
+CPU_FACTOR = 4
+
+# Shell commands that mount a machine's groups in its fresh /sys.
+MOUNT_V2 = f"""
+mount -t cgroup2 cgroup2 {MOUNTS}
+echo {ENABLE} >{MOUNTS}/cgroup.subtree_control
+"""
+MOUNT_V1 = f"""
+mount -t tmpfs -o mode=755 tmpfs {MOUNTS}
+for hierarchy in {" ".join(V1_HIERARCHIES)}; do
+	name=${{hierarchy#name=}}
+	mkdir "{MOUNTS}/$name"
+	[ "$name" = "$hierarchy" ] || hierarchy="none,$hierarchy"
+	mount -t cgroup -o "$hierarchy" cgroup "{MOUNTS}/$name"
+done
+"""
+MOUNT = MOUNT_V2 if V2 else MOUNT_V1
 
 # Puts the shell into the groups of $1 (by blanks), then becomes the rest of its arguments.
 JOIN = 'for d in $1; do echo $$ >"$d/cgroup.procs" || exit 1; done; shift; exec "$@"'
 
 
-def own_paths():
-    """Hierarchy -> the path of our own group in it, as /proc/self/cgroup tells."""
+def parents():
+    """Hierarchy -> the group in which clusters are made."""
+    if V2:
+        return {"unified": MOUNTS}
     with open("/proc/self/cgroup", encoding="ascii") as f:
         fields = (line.rstrip("\n").split(":", 2) for line in f)
-        return {names: path for number, names, path in fields if number != "0"}
+        return {name: os.path.join(MOUNTS, name.removeprefix("name="), own.strip("/"))
+                for _, name, own in fields if name in V1_HIERARCHIES}
 
 
 def unsupported():
     """Why no cluster can be made here, in a sentence; "" when it can."""
-    missing = sorted(set(NEEDED) - set(own_paths()))
-    if missing:
-        return ("needs control groups of version 1 with a hierarchy each; here is none for "
-                + ", ".join(missing))
+    if not V2:
+        if missing := sorted(set(V1_HIERARCHIES) - set(parents())):
+            return ("needs control groups of version 2, or of version 1 with a separate hierarchy "
+                    f"for each of {', '.join(missing)}")
+    elif missing := sorted(set(V2_CONTROLLERS) - set(read(MOUNTS, "cgroup.controllers").split())):
+        return f"needs these controllers in {MOUNTS}: {', '.join(missing)}"
+    elif os.path.exists(f"{MOUNTS}/cgroup.type") and read(MOUNTS, "cgroup.procs"):
+        return f"{MOUNTS} is a container's group and holds processes: move them to a group below it"
     return ""
 
 
@@ -81,30 +112,43 @@ def pids_in(directories):
     return sorted(found)
 
 
+def joining(directories):
+    return ("sh", "-c", JOIN, "join", " ".join(directories))
+
+
 class Groups:
     def __init__(self, name):
         reason = unsupported()
         if reason:
             raise RigError(reason)
-        self.tops = {}
-        for hierarchy, own in own_paths().items():
-            if hierarchy in NEEDED:
-                mount = os.path.join(MOUNTS, hierarchy.removeprefix("name="))
-                self.tops[hierarchy] = os.path.join(mount, own.strip("/"), name)
+        self.tops = {hierarchy: os.path.join(parent, name)
+                     for hierarchy, parent in parents().items()}
 
     def make(self):
         for hierarchy, top in self.tops.items():
             make(top, hierarchy)
-        write(self.tops["cpu"], "cpu.shares", CPU_SHARES)
+        if V2:
+            # They stay enabled in the root, as after runc: others may have begun to use them.
+            for group in (MOUNTS, self.tops["unified"]):
+                write(group, "cgroup.subtree_control", ENABLE)
+            write(self.tops["unified"], "cpu.weight", CPU_FACTOR * 100)
+        else:
+            write(self.tops["cpu"], "cpu.shares", CPU_FACTOR * 1024)
 
-    def add(self, machine):
-        """The machine's own groups; what runs through `join` of the result is in them."""
-        paths = []
-        for hierarchy, top in self.tops.items():
-            paths.append(os.path.join(top, machine))
-            if not os.path.isdir(paths[-1]):
-                make(paths[-1], hierarchy)
-        return ("sh", "-c", JOIN, "join", " ".join(paths))
+    def boot(self, machine):
+        """Makes the machine's groups. Returns the command that leads its first process into them,
+        in a new cgroup namespace. Those of an earlier boot are removed: their root would refuse
+        that process, and a kubelet would wait for seconds at the group of each dead container."""
+        roots = [os.path.join(top, machine) for top in self.tops.values()]
+        remove_trees(roots)
+        for hierarchy, root in zip(self.tops, roots):
+            make(root, hierarchy)
+            make(os.path.join(root, "system"), hierarchy)
+        return (*joining(roots), "unshare", "--cgroup", *self.join(machine))
+
+    def join(self, machine):
+        """The command that leads into the groups of a machine that has booted."""
+        return joining(os.path.join(top, machine, "system") for top in self.tops.values())
 
     def pids(self):
         return pids_in(self.tops.values())

@@ -14,7 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 import components
 import conda
 import containerd
-import groups
 import networks
 import peers
 from check import build_directory, step
@@ -131,8 +130,6 @@ class Kubeadm(Cluster):
 
     def reboot(self, node):
         self.power_off(node)
-        # The kubelet would wait for seconds at the control group of each dead container.
-        groups.remove_trees([f"{top}/{node.name}/kubepods" for top in self.groups.tops.values()])
         self.power_on(node)
         node.run("sh", "-ec", PREPARE)
         for daemon in node.daemons.values():

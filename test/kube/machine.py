@@ -19,7 +19,7 @@ import subprocess
 
 import containerd
 import space
-from groups import NEEDED
+from groups import MOUNT
 from node import TOOLS
 from space import RigError, Space, wait_until
 
@@ -28,8 +28,8 @@ HOST_SYSCTLS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/panic":
                 "kernel/panic_on_oops": 1, "kernel/keys/root_maxkeys": 1000000,
                 "kernel/keys/root_maxbytes": 25000000}
 
-# $0 tag, $1 name, $2 disk, $3 tools, $4 hierarchies, $5 address, $6 the cache's containerd or
-# nothing. /etc/cni and /opt/cni are emptied once: a container engine of the host may have left a
+# $0 tag, $1 name, $2 disk, $3 tools, $4 address, $5 the cache's containerd or nothing.
+# /etc/cni and /opt/cni are emptied once: a container engine of the host may have left a
 # network there, and nodes would be Ready at once with the wrong one. /sys is unmounted before it
 # is mounted: with the old one below, each control group is there twice and runc takes the wrong
 # one. SIGCHLD ignored: the kernel reaps.
@@ -45,7 +45,7 @@ done
 if [ ! -e /mnt/installed ]; then
 	rm -rf /etc/cni /opt/cni /var/lib/weft
 	mkdir -p /etc/cni/net.d /opt/cni/bin /etc/containerd /var/lib/containerd /var/lib/kubelet
-	printf '127.0.0.1 localhost\\n%s %s\\n' "$5" "$1" >/etc/hosts
+	printf '127.0.0.1 localhost\\n%s %s\\n' "$4" "$1" >/etc/hosts
 	echo "$1" >/etc/hostname
 	tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 	: >/etc/resolv.conf
@@ -53,12 +53,12 @@ if [ ! -e /mnt/installed ]; then
 fi
 mount --bind /mnt/containerd /var/lib/containerd
 mount --bind /mnt/kubelet /var/lib/kubelet
-if [ -n "$6" ]; then
+if [ -n "$5" ]; then
 	cd /var/lib/containerd
 	mkdir -p CONTENT /mnt/content /mnt/content-work
-	mount -t overlay -o "lowerdir=$6/CONTENT,upperdir=/mnt/content,workdir=/mnt/content-work" \
+	mount -t overlay -o "lowerdir=$5/CONTENT,upperdir=/mnt/content,workdir=/mnt/content-work" \
 		"$0" CONTENT
-	for snapshot in "$6"/SNAPSHOTS/*; do
+	for snapshot in "$5"/SNAPSHOTS/*; do
 		mkdir -p "SNAPSHOTS/${snapshot##*/}"
 		mount --bind "$snapshot" "SNAPSHOTS/${snapshot##*/}"
 		mount -o remount,bind,ro "SNAPSHOTS/${snapshot##*/}"
@@ -68,13 +68,7 @@ fi
 mount --bind "$3" TOOLS
 umount -l /sys
 mount -t sysfs sysfs /sys
-mount -t tmpfs -o mode=755 "$0" /sys/fs/cgroup
-for hierarchy in $4; do
-	name=${hierarchy#name=}
-	mkdir "/sys/fs/cgroup/$name"
-	[ "$name" = "$hierarchy" ] || hierarchy="none,$hierarchy"
-	mount -t cgroup -o "$hierarchy" cgroup "/sys/fs/cgroup/$name"
-done
+MOUNT_GROUPS
 mount -o remount,bind,ro /
 mount -t tmpfs -o mode=1777 "$0" /tmp
 mount -t tmpfs -o mode=755 "$0" /run
@@ -99,10 +93,10 @@ for family in ip ip6; do
 done
 trap '' CHLD
 """.replace("TOOLS", TOOLS).replace("CONTENT", containerd.CONTENT).replace(
-    "SNAPSHOTS", containerd.SNAPSHOTS).replace(
+    "SNAPSHOTS", containerd.SNAPSHOTS).replace("MOUNT_GROUPS", MOUNT).replace(
     "SYSCTLS", " ".join(f"{path}={value}" for path, value in HOST_SYSCTLS.items()))
 
-UNSHARE = ("unshare", "--net", "--mount", "--uts", "--ipc", "--pid", "--cgroup", "--fork",
+UNSHARE = ("unshare", "--net", "--mount", "--uts", "--ipc", "--pid", "--fork",
            "--kill-child=KILL", "--mount-proc", "--propagation", "private")
 
 
@@ -165,9 +159,9 @@ def child_of(pid):
 
 
 class Machine(Space):
-    def __init__(self, name, tag, address, disk, tools, join, template=""):
+    def __init__(self, name, tag, address, disk, tools, groups, template=""):
         self.name, self.tag, self.address = name, f"{tag}-{name}", address
-        self.disk, self.tools, self.join, self.template = disk, tools, join, template
+        self.disk, self.tools, self.groups, self.template = disk, tools, groups, template
         self.daemons = {}
         self.killed = False  # when it was told to end and did not
         os.makedirs(disk, exist_ok=True)
@@ -179,8 +173,8 @@ class Machine(Space):
     def boot(self):
         script = f"set -e\n{SETUP}\necho ready\nexec cat >/dev/null\n"
         self.holder = subprocess.Popen(
-            [*self.join, *UNSHARE, "sh", "-c", script, self.tag, self.name, self.disk, self.tools,
-             " ".join(NEEDED), self.address, self.template],
+            [*self.groups.boot(self.name), *UNSHARE, "sh", "-c", script, self.tag, self.name,
+             self.disk, self.tools, self.address, self.template],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
             env=space.environment(), start_new_session=True, cwd="/")
         if self.holder.stdout.readline() != "ready\n":
@@ -198,7 +192,8 @@ class Machine(Space):
 
     def popen_inside(self, *argv, **kwargs):
         """As `popen`, in the machine's control groups too, and ending with the nsenter."""
-        enter = (*self.join, *self.enter[:-1], "-C", "--", "setpriv", "--pdeathsig", "KILL")
+        enter = (*self.groups.join(self.name), *self.enter[:-1], "-C", "--",
+                 "setpriv", "--pdeathsig", "KILL")
         return subprocess.Popen([*enter, *map(str, argv)], env=space.environment(), cwd="/",
                                 stdin=subprocess.DEVNULL, start_new_session=True, **kwargs)
 

@@ -39,17 +39,11 @@ mount --bind /run/netns /run/netns
 mount --make-shared /run/netns
 """
 
-# $0 tag, $1 hierarchies. For /sys and SIGCHLD see test/kube/machine.py.
-SETUP = """
+# $0 tag. For /sys and SIGCHLD see test/kube/machine.py.
+SETUP = f"""
 umount -l /sys
 mount -t sysfs sysfs /sys
-mount -t tmpfs -o mode=755 "$0" /sys/fs/cgroup
-for hierarchy in $1; do
-	name=${hierarchy#name=}
-	mkdir "/sys/fs/cgroup/$name"
-	[ "$name" = "$hierarchy" ] || hierarchy="none,$hierarchy"
-	mount -t cgroup -o "$hierarchy" cgroup "/sys/fs/cgroup/$name"
-done
+{groups.MOUNT}
 mount -t tmpfs "$0" /dev/shm
 mount -t tmpfs "$0" /var/tmp
 mount --bind /proc/sys /proc/sys
@@ -60,21 +54,21 @@ trap '' CHLD
 echo ready
 exec cat >/dev/null
 """
-UNSHARE = ("unshare", "--mount", "--ipc", "--pid", "--cgroup", "--fork", "--kill-child=KILL",
+UNSHARE = ("unshare", "--mount", "--ipc", "--pid", "--fork", "--kill-child=KILL",
            "--mount-proc", "--propagation", "unchanged")
 
 
 class Engine(Place):
-    def __init__(self, node, join):
-        """`join`: the command that leads into its control groups."""
-        self.node, self.name, self.join = node, node.name, join
+    def __init__(self, node, cluster_groups):
+        self.node, self.name = node, node.name
         self.holder = subprocess.Popen(
-            [*join, *node.enter, *UNSHARE, "sh", "-ec", SETUP, node.tag, " ".join(groups.NEEDED)],
+            [*cluster_groups.boot(node.name), *node.enter, *UNSHARE, "sh", "-ec", SETUP, node.tag],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
             env=environment(), start_new_session=True, cwd="/")
         if (said := self.holder.stdout.readline()) != "ready\n":
             raise RigError(f"no place for a runtime on {node.name}: {said}")
-        self.enter = (*join, "nsenter", "-t", str(child_of(self.holder.pid)), "-a", "--")
+        self.enter = (*cluster_groups.join(node.name),
+                      "nsenter", "-t", str(child_of(self.holder.pid)), "-a", "--")
 
     def end(self):
         """Before the rig kills the rest. If an nsenter died first, its child would go to whoever
@@ -135,7 +129,7 @@ class WithEngines(Installed):
         self.remove_dead_groups()
         self.groups.make()
         for node in self.nodes:
-            node.engine = Engine(node, self.groups.add(node.name))
+            node.engine = Engine(node, self.groups)
 
     def remove_dead_groups(self):
         """Of runs that were killed: the rig has removed their processes and their records."""

@@ -64,6 +64,10 @@ $b mkdir /own/files /own/work
 $b mount -t overlay -o lowerdir=/copies:/host,upperdir=/own/files,workdir=/own/work root /new
 $b mount -t proc proc /new/proc
 $b mount -t sysfs sys /new/sys
+# As under systemd: control groups of version 2 alone, and the job is not in their root.
+$b mount -t cgroup2 -o nsdelegate cgroup2 /new/sys/fs/cgroup
+$b mkdir /new/sys/fs/cgroup/job
+echo $$ >/new/sys/fs/cgroup/job/cgroup.procs
 $b mount -t devtmpfs dev /new/dev
 $b mkdir -p /new/dev/shm /new/dev/pts
 $b mount -t devpts pts /new/dev/pts

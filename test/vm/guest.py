@@ -69,6 +69,9 @@ $b mount -t cgroup2 -o nsdelegate cgroup2 /new/sys/fs/cgroup
 $b mkdir /new/sys/fs/cgroup/job
 echo $$ >/new/sys/fs/cgroup/job/cgroup.procs
 $b mount -t devtmpfs dev /new/dev
+$b ln -s fd/0 /new/dev/stdin
+$b ln -s fd/1 /new/dev/stdout
+$b ln -s fd/2 /new/dev/stderr
 $b mkdir -p /new/dev/shm /new/dev/pts
 $b mount -t devpts pts /new/dev/pts
 for place in dev/shm run; do $b mount -t tmpfs tmpfs /new/$place; done

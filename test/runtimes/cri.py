@@ -176,7 +176,7 @@ class Cluster(engine.WithEngines):
     """Every node has a `runtime`: Debian's containerd, or the one of the cache if `major` is 2."""
 
     def __init__(self, nodes, major=1, flags=()):
-        parts.installed("test", "containerd", "ctr", "curl")
+        parts.installed("image", "containerd", "ctr", "curl")
         self.programs = parts.built("containerd") if major == 2 else None
         super().__init__(nodes, containerd.PAUSE, flags)
 

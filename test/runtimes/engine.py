@@ -114,7 +114,7 @@ class WithEngines(Installed):
     """Every node has an `engine`, and the archive of the image `image`."""
 
     def __init__(self, nodes, image, flags=()):
-        parts.installed("test", "runc", "busybox")
+        parts.installed("image", "runc", "busybox")
         if reason := groups.unsupported():
             raise Skip(reason)
         super().__init__(nodes, flags)

@@ -14,7 +14,7 @@ import cgroup2  # noqa: E402
 
 
 def test():
-    parts.installed("test", "containerd", "runc")
+    parts.installed("image", "containerd", "runc")
     cgroup2.run("test/runtimes/test_containerd.py")
 
 

@@ -49,7 +49,7 @@ class RealWeave:
     def install(self):
         for node in self.nodes:
             node.sysctl("net/ipv4/ip_forward", 1)
-            node.sysctl("net/bridge/bridge-nf-call-iptables", 1)
+            weave_standin.filter_bridges(node)
             weave_standin.add_files(node, self.conf_dir, self.bin_dir)
             node.run("cp", f"{TOOLS}/weaveutil", f"{self.bin_dir}/weave-plugin-2.8.1")
             os.makedirs(node.root(STATE_DIR), exist_ok=True)

@@ -23,6 +23,7 @@ import subprocess
 import sys
 
 import probe
+from check import Skip
 
 RANGE = "10.32.0.0/12"
 CONF_DIR, BIN_DIR, STATE_DIR = "/tmp/cni/conf", "/tmp/cni/bin", "/var/lib/weave"
@@ -144,6 +145,14 @@ def tell_npc(nodes, address, verb="add"):
             f"{verb} {name} {address}\n" for name in (INGRESS, EGRESS, ALL_PODS)))
 
 
+def filter_bridges(node):
+    """A test must not load the module, because that would also filter the host's own bridges."""
+    key = "net/bridge/bridge-nf-call-iptables"
+    if not os.path.exists(f"/proc/sys/{key}"):
+        raise Skip("Weave Net needs the module br_netfilter: run 'modprobe br_netfilter'")
+    node.sysctl(key, 1)
+
+
 def add_files(node, conf_dir=CONF_DIR, bin_dir=BIN_DIR):
     """What the init container leaves."""
     for directory in (conf_dir, bin_dir):
@@ -179,7 +188,7 @@ class Weave:
 
     def add_links(self, node):
         node.sysctl("net/ipv4/ip_forward", 1)
-        node.sysctl("net/bridge/bridge-nf-call-iptables", 1)
+        filter_bridges(node)
         node.ip(f"""link add weave address {self.mac(node)} mtu {MTU} type bridge
             link add vethwe-bridge mtu {MTU} master weave type veth peer name vethwe-datapath \
                 mtu {MTU}

@@ -124,8 +124,9 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 	plan->climate.latency_max_ms += below(choices, below(choices, 5) ? 40 : 300);
 }
 
-/* Three seeds in five run the agent as shipped. The seed decides and no draw, so that a short row
- * of seeds has that share too. Five is coprime to the periods of the other kinds of worlds. */
+/* Three seeds in five run the agent as shipped. The choice follows the seed's number and is not
+ * random, so that a few consecutive seeds have that share too. Five is coprime to the periods of
+ * the other kinds of worlds. */
 static void draw_agent_settings(struct plan *plan, struct choices *choices, uint64_t seed)
 {
 	struct climate *climate = &plan->climate;

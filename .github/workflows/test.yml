@@ -41,10 +41,12 @@ jobs:
     container:
       image: debian:13
       # The journeys' disks are loop devices, with their images in /dev/shm.
-      options: --privileged --init --volume /tmp --volume /var/tmp --volume /dev:/dev
+      options: --privileged --cgroupns=host --init --volume /tmp --volume /var/tmp --volume /dev:/dev
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
+      - run: apt-get install -y --no-install-recommends bzip2
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
 
   # Without dpkg, the user installs the libraries.

@@ -8,9 +8,11 @@ import copy
 import json
 import os
 import re
+import shutil
 import socket
 import ssl
 import subprocess
+import sys
 import threading
 import urllib.parse
 
@@ -32,6 +34,9 @@ Request = collections.namedtuple("Request", "kind method path query headers body
 # ---- certificates
 
 def openssl(directory, *arguments):
+    if not shutil.which("openssl"):
+        print("openssl is not installed: run deploy/install-packages test as root")
+        sys.exit(77)
     subprocess.run(["openssl", *arguments], cwd=directory, check=True, stdout=subprocess.DEVNULL,
                    stderr=subprocess.PIPE)
 

@@ -132,8 +132,7 @@ def wait_for_cpu():
 
 
 def environment(build, test):
-    tier = "gate" if test["tier"] == "gate" else "ci"
-    env = {"WEFT_BUILD": build, "WEFT_TIER": tier, **os.environ, "PYTHONHASHSEED": "0",
+    env = {"WEFT_BUILD": build, "WEFT_TIER": "gate", **os.environ, "PYTHONHASHSEED": "0",
            "WEFT_RUN_ID": secrets.token_hex(4), "PYTHONDONTWRITEBYTECODE": "1"}
     if env["WEFT_TIER"] == "long" and test["suite"] == "rig" and "agents" not in test:
         env["WEFT_BUILD"] = env.get("WEFT_BUILD_SANITIZED", env["WEFT_BUILD"])

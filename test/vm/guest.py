@@ -196,8 +196,6 @@ def enter(**options):
     """Returns only in a guest. Outside it starts this script again in one, with the options of
     `run`, and exits with its code."""
     if not EMULATED:
-        if os.environ.get("WEFT_TIER") == "gate":
-            raise Skip("only `test/run --ci` boots the guest kernel that this test needs")
         compile_imports()
         sys.exit(run(["python3", "-B", *sys.argv], **options))
 

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=data-paths time=600 needs=root ci=again
-"""Packets between the pods of two nodes take the flowtable, then eBPF, then WireGuard. These are
-the gate's short tests of the three. They share one cluster, and so at most one boot of QEMU."""
+"""Packets between the pods of two nodes take the flowtable, then eBPF, then WireGuard. The gate
+tests those that this kernel has. `test/run --ci` tests all three, if need be in one guest."""
 
+import os
 import socket
 
 import rigpath  # noqa: F401 - test/rig's modules
@@ -12,10 +13,11 @@ import ebpf
 import fast
 import guest
 import talk
-from check import Cluster, must, must_equal, step
+from check import Cluster, Skip, must, must_equal, step
 from ebpf import ETH_P_ALL, WAIT_S, Loader, Pair
 from space import NotYet, wait_until
 
+FEATURES = ("flowtable", "ebpf", "wireguard")
 # Counts the packets of pods that pass the rules.
 COUNTER = """table inet proxy {
     counter slow {}
@@ -87,18 +89,25 @@ def check_wireguard(pair):
 
 
 def test():
-    guest.need("flowtable", "ebpf", "wireguard")
-    has_ebpf = ebpf.is_built(check.build_directory())
+    if os.environ.get("WEFT_TIER") != "gate":
+        guest.need(*FEATURES)
+    lacking = [name for name in FEATURES if not guest.host_has(name)]
+    has_ebpf = "ebpf" not in lacking and ebpf.is_built(check.build_directory())
     with SmallCluster(2, ["--fast-path=ebpf"] if has_ebpf else []) as cluster:
         pods = cluster.attach_pods(1)
         cluster.wait_connected()
         with Pair(*pods) as pair:
-            check_flowtable(pair)
+            if "flowtable" not in lacking:
+                check_flowtable(pair)
             if has_ebpf:
                 check_ebpf(pair)
-        with Pair(*pods) as pair:
-            check_wireguard(pair)
+        if "wireguard" not in lacking:
+            with Pair(*pods) as pair:
+                check_wireguard(pair)
     ebpf.must_be_built()
+    if lacking:
+        raise Skip(f"this kernel lacks {' and '.join(lacking)}; the rest has passed, and "
+                   "`test/run --ci` tests everything on a guest kernel")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-cannot time=120 needs=root ci=again
+# weft-test: name=encrypt-cannot time=120 needs=root tier=ci
 """On a kernel without WireGuard, status, peers, doctor and /metrics say which pairs are in clear
 or cut off, and why. If this machine's kernel has WireGuard, a virtual machine withholds it."""
 

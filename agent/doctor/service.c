@@ -4,18 +4,26 @@
  * which works even if it could not write to any of its directories.
  */
 #include <fcntl.h>
+#include <poll.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "doctor/private.h"
 
+enum { ASK_EVERY_MS = 50, ASK_TIMES_MAX = 100 };
+
+struct service {
+	const char *state, *result, *status;
+};
+
 /* Returns lines of the form NAME=VALUE, or NULL. One call reads them all, so that they describe the
  * same attempt to start. */
 static char *read_properties(struct doctor_ctx *ctx)
 {
-	static const char *const argv[] = { "systemctl", "show", "--property=Result,StatusText",
-					    "weftd", NULL };
+	static const char *const argv[] = { "systemctl", "show",
+					    "--property=SubState,Result,StatusText", "weftd",
+					    NULL };
 	posix_spawn_file_actions_t actions;
 	char *text;
 	int output[2], error;
@@ -35,22 +43,36 @@ static char *read_properties(struct doctor_ctx *ctx)
 	return text;
 }
 
-const char *service_failure(struct doctor_ctx *ctx)
+static struct service read_service(struct doctor_ctx *ctx)
 {
-	const char *result = "success", *status = "";
+	struct service service = { .state = "", .result = "success", .status = "" };
 	char *rest = read_properties(ctx), *line;
 
 	while ((line = doctor_next_line(&rest))) {
-		if (begins_with(line, "Result="))
-			result = strchr(line, '=') + 1;
+		if (begins_with(line, "SubState="))
+			service.state = strchr(line, '=') + 1;
+		else if (begins_with(line, "Result="))
+			service.result = strchr(line, '=') + 1;
 		else if (begins_with(line, "StatusText="))
-			status = strchr(line, '=') + 1;
+			service.status = strchr(line, '=') + 1;
 	}
-	if (streq(result, "success"))
+	return service;
+}
+
+const char *service_failure(struct doctor_ctx *ctx)
+{
+	struct service service = read_service(ctx);
+
+	/* systemd retries every few seconds, and forgets the last failure when an attempt begins. */
+	for (int i = 0; i < ASK_TIMES_MAX && begins_with(service.state, "start"); i++) {
+		(void)poll(NULL, 0, ASK_EVERY_MS);
+		service = read_service(ctx);
+	}
+	if (streq(service.result, "success"))
 		return NULL;
 	/* After a signal or a timeout, the status is only the last verdict of a working agent. */
-	if (streq(result, "exit-code") && *status)
-		return status;
+	if (streq(service.result, "exit-code") && *service.status)
+		return service.status;
 	return FMT("systemd reports the result '%s'; 'journalctl -u weftd' has the details",
-		   result);
+		   service.result);
 }

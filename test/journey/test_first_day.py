@@ -5,7 +5,6 @@
 import json
 
 import steps
-from space import wait_until
 
 
 def test_containers_talk(cluster):
@@ -19,15 +18,11 @@ def test_doctor_finds_no_fault(cluster):
 
 def test_doctor_says_why_the_agent_did_not_start(cluster):
     host = cluster[-1]
-
-    def names_the_cause():
-        report = json.loads(host.type("weftctl doctor -o json", check=False).stdout)
-        return any("stray-file" in (finding.get("quote") or "") for finding in report["findings"])
-
     host.type("systemctl stop weftd; chown root /run/weft; touch /run/weft/stray-file")
-    assert host.type("systemctl start weftd", check=False).returncode != 0
-    # systemd tries again every few seconds, and knows no cause while an attempt is running.
-    wait_until(names_the_cause, 20, "doctor to name the file")
+    # Doctor asks after a failed attempt to start, and then in the middle of one.
+    for start in ("! systemctl start weftd", "systemctl restart --no-block weftd"):
+        report = json.loads(host.type(f"{start}; weftctl doctor -o json", check=False).stdout)
+        assert any("stray-file" in (finding.get("quote") or "") for finding in report["findings"])
     host.type("rm /run/weft/stray-file")
     steps.wait_all_is_well(cluster)
 

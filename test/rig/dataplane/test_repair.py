@@ -230,6 +230,7 @@ def check_no_audit(cluster, pod):
     must_repair(pod, pod, "route", f"ip route del {pod.address}")
     node, trace = pod.node, Trace(pod.node)
     passing = node.pod("passing").attach()
+    node.wait_in_flowtable(passing)  # A DEL that overtakes this step does cause an audit.
     for _ in range(3):
         passing.ip("link set eth0 down\nlink set eth0 up")
     passing.remove()

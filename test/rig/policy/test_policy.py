@@ -32,7 +32,9 @@ def at_node(pod, what):
 
 
 def policy_objects(node):
-    return [item for item in node.weft_table() if "judge" in str(item) or "gress" in str(item)]
+    """The flowtable is none, although its hook is called "ingress"."""
+    return [item for item in node.weft_table()
+            if "flowtable" not in item and ("judge" in str(item) or "gress" in str(item))]
 
 
 def check_ingress(cluster, db, web, far, other):

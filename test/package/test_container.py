@@ -40,7 +40,7 @@ mount -t tmpfs podman /dev/shm
 {
 	podman import --quiet "$1" localhost/base
 	podman build --network=host --build-arg BASE=localhost/base \\
-		--build-arg PURPOSES="build try" -t weft-dev -f deploy/Containerfile .
+		--build-arg PURPOSES="build ebpf try" -t weft-dev -f deploy/Containerfile .
 } >&2
 podman run --rm --privileged --network=none weft-dev deploy/try --once --json
 """

@@ -83,12 +83,13 @@ def check_routing(_, node):
         must_equal(node.run("ip", "rule"), before, "the rules after the fix")
     node.ip("rule add pref 50 lookup 7777\nroute add 203.0.113.0/24 dev eth1 table 7777")
     must_equal(troubles(node), [], "findings for a table without pods' addresses")
-    node.ip("route add default dev eth1 table 7777")
-    for harmless in ("route add throw 10.0.0.0/8 table 7777",
-                     "rule add pref 40 lookup main suppress_prefixlength 0"):
+    # The default route is never without a shield here, or the agent's own check might see it.
+    throw = "throw 10.0.0.0/8 table 7777"
+    for harmless in (f"route add {throw}\nroute add default dev eth1 table 7777",
+                     f"rule add pref 40 lookup main suppress_prefixlength 0\nroute del {throw}"):
         node.ip(harmless)
         must_equal(troubles(node), [], f"findings after {harmless}")
-        node.ip(harmless.replace("add", "del"))
+    node.ip("rule del pref 40")
     follow_hint(node, "routing", "pref 50 lookup 7777")
     must(pod.host_end in node.run("ip", "route", "get", pod.address), "the way after the fix")
     node.ip("rule del pref 50\nrule del pref 49\nroute flush table 7777")

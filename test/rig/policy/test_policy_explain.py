@@ -166,14 +166,14 @@ def check_overflow(db, web):
                                  udp dport 55 log group 6785 queue-threshold 1 drop; }; }""")
 
     def overflows():
-        send(web, db, [55] * 1000)
+        send(web, db, [55] * 20000)  # the socket holds about twice as many
         return netfilter_drops(node) > before
 
     def logs_again():
         send(web, db, [54])
         return any("plain-web" in line and "udp/54" in line for line in refusals(node))
     with talk.stopped(node.agent):
-        wait_until(overflows, 10, "the socket of nflog overflows", poll_s=0.01)
+        wait_until(overflows, 10, "the socket of nflog overflows")
     wait_until(logs_again, 20, "a refusal is logged after the overflow")
     step("the log goes on after the socket of nflog has overflowed")
 

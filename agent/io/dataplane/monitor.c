@@ -241,6 +241,10 @@ static void on_item(struct kernel *kernel, const struct nlmsghdr *message,
 
 	if (!kernel_item_read(message, &item))
 		return;
+	/* Linux 6.12 and earlier announce each FDB change twice. The copy has no destination, so
+	 * even our own entries would look wrong. */
+	if (item.kind == KERNEL_FDB && item.neigh.dst.len == 0)
+		return;
 	gone = type == kernel_kinds[item.kind].removal;
 	if (item.kind == KERNEL_NEIGHS && message->nlmsg_pid == 0 &&
 	    kernel_filter_drops(kernel, &item.neigh))

@@ -100,7 +100,7 @@ def check_foreign(cluster, far):
     pod = node.pod("foreign")
     be_strict(pod)
     other = node.pod("other")
-    node.ip(f"link add eth0 netns {pod.name} type veth peer name eth0 netns {other.name}")
+    pod.ip(f"link add eth0 type veth peer name eth0 netns {other.name}")
     other.ip(f"addr add {FOREIGN}.1/24 dev eth0\nlink set eth0 up")
     pod.ip(f"""addr add {FOREIGN}.2/24 dev eth0
                link set eth0 up

@@ -41,7 +41,7 @@ jobs:
     container:
       image: debian:13
       # The journeys' disks are loop devices, with their images in /dev/shm.
-      options: --privileged --cgroupns=host --init --volume /tmp --volume /var/tmp --volume /dev:/dev
+      options: --privileged --cgroupns=host --init -v /tmp -v /var/tmp -v /dev:/dev
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4

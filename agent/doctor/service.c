@@ -14,7 +14,7 @@
 enum { ASK_EVERY_MS = 50, ASK_TIMES_MAX = 100 };
 
 struct service {
-	const char *state, *result, *status;
+	const char *phase, *result, *status;
 };
 
 /* Returns lines of the form NAME=VALUE, or NULL. One call reads them all, so that they describe the
@@ -45,12 +45,12 @@ static char *read_properties(struct doctor_ctx *ctx)
 
 static struct service read_service(struct doctor_ctx *ctx)
 {
-	struct service service = { .state = "", .result = "success", .status = "" };
+	struct service service = { .phase = "", .result = "success", .status = "" };
 	char *rest = read_properties(ctx), *line;
 
 	while ((line = doctor_next_line(&rest))) {
 		if (begins_with(line, "SubState="))
-			service.state = strchr(line, '=') + 1;
+			service.phase = strchr(line, '=') + 1;
 		else if (begins_with(line, "Result="))
 			service.result = strchr(line, '=') + 1;
 		else if (begins_with(line, "StatusText="))
@@ -63,8 +63,8 @@ const char *service_failure(struct doctor_ctx *ctx)
 {
 	struct service service = read_service(ctx);
 
-	/* systemd retries every few seconds, and forgets the last failure when an attempt begins. */
-	for (int i = 0; i < ASK_TIMES_MAX && begins_with(service.state, "start"); i++) {
+	/* systemd retries every few seconds, and each new attempt clears the last failure. */
+	for (int i = 0; i < ASK_TIMES_MAX && begins_with(service.phase, "start"); i++) {
 		(void)poll(NULL, 0, ASK_EVERY_MS);
 		service = read_service(ctx);
 	}

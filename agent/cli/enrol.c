@@ -229,7 +229,7 @@ void enrol_commit(struct enrolment *e, const struct uuid *cluster)
 		    "%s has the files of another node: run 'weftd --reset' first", state.path);
 	randombytes_buf(random, sizeof(random));
 	identity_make(&e->identity, random);
-	e->identity.founds = !cluster;
+	e->identity.creates = !cluster;
 	if (cluster)
 		e->identity.cluster = *cluster;
 	key.len = identity_encode(&e->identity, file);

@@ -26,9 +26,9 @@ void enrol_set(struct enrolment *e, const char *variable, const char *value);
 void enrol_set_address(struct enrolment *e, const char *address);
 /* Returns false if the machine has no secret yet. */
 bool enrol_keyring(const struct enrolment *e, struct keyring *ret);
-/* Checks that an agent could work here. `member` is NULL for the founder. */
+/* Checks that an agent could work here. `member` is NULL in `weftctl init`. */
 void enrol_check_host(const struct enrolment *e, const struct endpoint *member);
-/* Writes secret, settings and a new key, or nothing. `cluster` is NULL for the founder. */
+/* Writes secret, settings and a new key, or nothing. `cluster` is NULL in `weftctl init`. */
 void enrol_commit(struct enrolment *e, const struct uuid *cluster);
 /* Replaces a file whole. One that exists keeps its mode, and a symbolic link stays. */
 int enrol_write_file(struct arena *arena, const char *path, struct bytes content, unsigned mode,

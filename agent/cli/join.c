@@ -174,11 +174,11 @@ static enum exit_status run_init(const struct call *call)
 const struct verb verb_init = {
 	.name = "init",
 	.arg = "[ADDRESS]",
-	.summary = "found a new cluster on this machine",
+	.summary = "create a new cluster on this machine",
 	.help = "Makes the cluster's secret unless it exists, starts weftd with the settings of\n"
 		"/etc/weft/weftd.conf (or $WEFT_CONF), and prints the command for the other\n"
 		"machines. ADDRESS is where they reach this one, if not at the address of its\n"
-		"default route. On a node of a cluster, this founds nothing.\n",
+		"default route. On a node of a cluster, this creates nothing.\n",
 	.run = run_init,
 };
 
@@ -308,7 +308,7 @@ static enum exit_status run_join(const struct call *call)
 		die(call, EXIT_USAGE,
 		    "this is not a whole token: 'weftctl token' on a node prints one");
 	if (enrol_begin(call, &e, call->arena)) {
-		if (e.identity.founds || !join_token_fits(&token, &e.identity.cluster))
+		if (e.identity.creates || !join_token_fits(&token, &e.identity.cluster))
 			die(call, EXIT_FAILED,
 			    "this machine is a node of another cluster: stop weftd "
 			    "and run 'weftd --reset' first");

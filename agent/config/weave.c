@@ -249,7 +249,7 @@ static const struct alias aliases[] = {
 	{ "CONN_LIMIT", LOG_INFO,
 	  "not needed: an agent holds few connections in a cluster of any size" },
 	{ "IPALLOC_INIT", LOG_INFO,
-	  "not needed: one node founds the cluster. Outside Kubernetes, run 'weftctl init'" },
+	  "not needed: one node creates the cluster. Outside Kubernetes, run 'weftctl init'" },
 	{ "HAIRPIN_MODE", LOG_INFO, "not needed: a pod always reaches itself through its Service" },
 	{ "IPTABLES_BACKEND", LOG_INFO, "not needed: Weft has an nftables table of its own" },
 	{ "WEAVE_NO_FASTDP", LOG_INFO,

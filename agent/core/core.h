@@ -26,7 +26,7 @@ struct instant core_deadline(const struct core *core);
 /* Would an ADD of a new pod succeed now? */
 bool core_ready(const struct core *core);
 
-/* Zero until this node has joined, or its founding is durable. */
+/* Zero until this node has joined, or its new cluster is durable. */
 const struct uuid *core_cluster(const struct core *core);
 /* The pods' range. It is the cluster's once this node has a cluster, whatever --range says. */
 struct prefix core_range(const struct core *core);

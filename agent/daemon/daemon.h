@@ -200,7 +200,7 @@ int agent_inspect_host(struct agent *agent, struct err *err); /* peers, underlay
 int agent_check_range(struct agent *agent, struct prefix range, struct err *err);
 int agent_identify(struct agent *agent, struct err *err); /* identity, boot, settings */
 void agent_renew_identity(struct agent *agent);           /* for the next start */
-/* Records the cluster beside the key as soon as there is one, so that it is never founded again. */
+/* Records the cluster beside the key as soon as there is one, so that it is never created again. */
 void agent_pin_cluster(struct agent *agent);
 bool agent_has_key(const struct options *options);
 

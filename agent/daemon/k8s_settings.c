@@ -60,7 +60,7 @@ static struct prefix choose_range(struct agent *agent, const struct prefix *know
 	return (struct prefix){ 0 };
 }
 
-/* The choice is repeated in each update, because the core ignores it while it tries to found. */
+/* The choice is repeated in each update, because the core ignores it while creating a cluster. */
 static void offer_range(struct agent *agent, struct k8s_news *news, struct arena *arena)
 {
 	struct prefix ledger = news->ranges[RANGE_OF_LEDGER], *chosen = &agent->chosen_range;

@@ -231,7 +231,7 @@ static int read_identity(struct agent *agent, struct err *err)
 	if (result < 0)
 		return err_wrap(err, "%s/identity is damaged (restore it, or run 'weftd --reset')",
 				dir->path);
-	agent->identity.founds &= dir == &claim->state;
+	agent->identity.creates &= dir == &claim->state;
 	return 0;
 }
 
@@ -269,7 +269,7 @@ void agent_pin_cluster(struct agent *agent)
 		struct err err = { 0 };
 
 		agent->identity.cluster = *core_cluster(agent->core);
-		agent->identity.founds = false;
+		agent->identity.creates = false;
 		if (write_identity(agent, &err) < 0)
 			log_line(agent->log, LOG_WARN, "%s -> retrying at the next start",
 				 ERR_TEXT(&err));
@@ -357,9 +357,9 @@ static void fill_settings(struct agent *agent)
 	config->event_ring = agent->log->event_ring;
 	config->sign_key = identity_sign_key(&agent->identity);
 	config->incarnation = agent->identity.incarnation;
-	/* In Kubernetes the Lease chooses the founder, and the ConfigMap names the cluster. */
+	/* In Kubernetes the Lease chooses the first leader, and the ConfigMap names the cluster. */
 	if (!config->k8s) {
-		config->init = agent->identity.founds;
+		config->init = agent->identity.creates;
 		config->adopted = agent->identity.cluster;
 	}
 	config->vtep_mac = uid_mac(&config->uid);

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Looks up the ranges that Kubernetes knows, while the agent has no cluster. daemon/k8s_settings.c
- * chooses among them. The ledger's range is read again and again, because another node may found
+ * chooses among them. The ledger's range is read again and again, because another node may create
  * the cluster first.
  */
 #include "kube/request.h"

@@ -139,7 +139,7 @@ int main(int argc, char **argv)
 	assert(cluster.most > FIRST_GRANT && cluster.most <= OWN_BLOCKS_USUAL);
 	cluster.peers = xcalloc(cluster.n, sizeof(*cluster.peers));
 	prng_seed(&cluster.prng, 1);
-	ledger_found(&cluster.ledger, &config);
+	ledger_create(&cluster.ledger, &config);
 	for (uint32_t step = 0; step < (1 + ROUNDS) * cluster.n; step++) {
 		struct peer *peer =
 			&cluster.peers[step < cluster.n ? step

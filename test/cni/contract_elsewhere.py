@@ -69,7 +69,7 @@ ELSEWHERE = [
          "side.", "rig/pod/test_away.py check_del_overtakes_add",
          "rig/pod/test_away.py check_crowd"),
     note("SA7", "The host veth's name follows from container id and interface name, and its alias "
-         "has both.", "cni/test_shim.py no_agent_DEL", "unit/core/core.c founds_and_serves"),
+         "has both.", "cni/test_shim.py no_agent_DEL", "unit/core/core.c creates_and_serves"),
     note("SA8", "A DEL without the daemon is queued in a file. Weft needs no queue: the program "
          "removes the host veth, and the agent notices that.",
          "rig/pod/test_kill.py check_pods_end_without_agent"),

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-replace time=2700 needs=root tier=long
-"""Both nodes of a real cluster are replaced one after the other, the founder first, under a stream
+"""Both nodes of a real cluster are replaced one after the other, the creator first, under a stream
 and with pods coming and going. Then their blocks come back by themselves. No time of Weft's is
 shortened: 5 min of silence, one row in 10 min, 10 min of cooling (protocol.md 3.5)."""
 
@@ -57,17 +57,17 @@ def free_blocks(node):
 
 def test():
     with fleet.installed(2) as cluster:
-        founder = weft.leader(cluster)
-        second, = (node for node in cluster.nodes if node is not founder)
+        creator = weft.leader(cluster)
+        second, = (node for node in cluster.nodes if node is not creator)
         pod = fleet.start_pod(cluster, second)
-        before = free_blocks(founder)
-        third = replace(cluster, founder, pod, 3)
+        before = free_blocks(creator)
+        third = replace(cluster, creator, pod, 3)
         fourth = replace(cluster, second, third, 4)
         refused = cluster.get("events", "--field-selector=reason=FailedCreatePodSandBox")["items"]
         must_equal([event["message"] for event in refused], [], "pods that got no address")
         node = third.machine
         with probe.Stream(third, fourth, rate=20) as stream:
-            fleet.timed(lambda: not all(fleet.blocks_of(n.name, node) for n in (founder, second)),
+            fleet.timed(lambda: not all(fleet.blocks_of(n.name, node) for n in (creator, second)),
                         420, "a deleted Node has lost its blocks")
             fleet.timed(lambda: free_blocks(node) == before or NotYet(f"{free_blocks(node)} free"),
                         1500, "the range is as free as before")

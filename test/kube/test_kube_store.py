@@ -111,7 +111,7 @@ def check_move(cluster):
     cluster.kubectl("-n", weft.NAMESPACE, "delete", "configmap/weft-ledger", "lease/weft-leader")
     secret = base64.b64decode(cluster.get("secret", "weft", "-n", weft.NAMESPACE)["data"]["secret"])
     host.run("sh", "-c", "umask 077; cat >/run/secret", stdin=secret.decode())
-    keys.provide(host.root("/var/lib/weft"), founds=True)
+    keys.provide(host.root("/var/lib/weft"), creates=True)
     argv = ("weftd", f"{TOOLS}/weftd", "--name=n1", "--node-ip", host.address)
     weftd = host.start(*argv, "--secret-file=/run/secret")
     networks.wait_weftd(host)

@@ -115,12 +115,12 @@ def wipe(node):
 
 
 def check_own_ledger(cluster):
-    """Before there is a ConfigMap, the worker founds a cluster of its own with the secret."""
+    """Before there is a ConfigMap, the worker creates a cluster of its own with the secret."""
     n1, _, n3 = cluster.nodes
     cluster.kubectl("-n", "weft", "wait", "--for=create", "secret/weft", "--timeout=90s")
     n3.run("sh", "-c", "umask 077; base64 -d >/run/secret",
            stdin=cluster.get("-n", "weft", "secret", "weft")["data"]["secret"])
-    keys.provide(n3.root("/var/lib/weft"), founds=True)
+    keys.provide(n3.root("/var/lib/weft"), creates=True)
     start_agent(n3, "--secret-file=/run/secret")
     fleet.wait_agent(n3)
     start_agent(n1)

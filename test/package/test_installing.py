@@ -37,10 +37,10 @@ if chroot . /bin/sh weft-*/install; then exit 1; fi
 test -z "$(find usr/local -type f)"
 umount usr/local
 chroot . /bin/sh weft-*/install | sed 's/.*run: //' >command
-echo '192.0.2.11 founder' >etc/hosts
+echo '192.0.2.11 creator' >etc/hosts
 echo 'hosts: myhostname resolve [!UNAVAIL=return] files dns' >etc/nsswitch.conf
 cp -p {SECRET} etc/weft/
-chroot . /usr/local/bin/weftctl join founder
+chroot . /usr/local/bin/weftctl join creator
 chroot . $(cat command) >log 2>&1 &
 trap 'cat log >&2' EXIT
 until test -S run/weft/weft.sock; do kill -0 $!; done 2>/dev/null
@@ -85,7 +85,7 @@ def start(m1, m2):
                ! grep '\\.so' /proc/$pid/maps | grep -v /usr/local/lib/weft/""")
 
 
-def on_busybox(cable, founder, tarball, address):
+def on_busybox(cable, creator, tarball, address):
     if not os.path.exists(BUSYBOX):
         raise Skip("all else passed, but there is no busybox here: deploy/install-packages image")
     machine = boot.Machine(cable, "m3")
@@ -93,7 +93,7 @@ def on_busybox(cable, founder, tarball, address):
     plug_in(machine)
     machine.put(tarball, "weft.tar.gz")
     machine.run("mkdir", "/etc/weft")
-    copy_secret([founder, machine])
+    copy_secret([creator, machine])
     machine.run("unshare", "--mount", "bash", "-exc", ON_BUSYBOX, "bash", address,
                 timeout_s=boot.TYPED_S)
     step("installed, joined, reached and purged on a root of busybox")

@@ -117,7 +117,7 @@ def try_policy(machine, manual):
 
 
 def reboot(machines):
-    """All of them at once, and nobody types anything. The founder comes back at another address."""
+    """All of them at once, and nobody types anything. The creator comes back at another address."""
     for machine in machines:
         machine.power_off()
     for machine in machines:

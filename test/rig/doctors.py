@@ -56,7 +56,7 @@ def read(node, path):
 
 def configure(rig, node, **settings):
     first = rig.nodes[0]
-    node.agent.founds = node is first
+    node.agent.creates = node is first
     settings = {"NODE_IP": node.address, "SECRET_FILE": SECRET,
                 **({} if node is first else {"PEER": first.address}), **settings}
     write(node, CONF, "".join(f"WEFT_{name}={value}\n" for name, value in settings.items()))

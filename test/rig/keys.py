@@ -17,18 +17,18 @@ def crc32c(data):
     return crc ^ 0xffffffff
 
 
-def new_key(founds=False):
-    body = b"weft-id\1" + os.urandom(32) + bytes(32) + bytes([founds])
+def new_key(creates=False):
+    body = b"weft-id\1" + os.urandom(32) + bytes(32) + bytes([creates])
     return body + crc32c(body).to_bytes(4, "big")
 
 
-def provide(state, founds=False):
+def provide(state, creates=False):
     """Unless that directory has a key."""
     path = Path(state, "identity")
     if not path.exists():
         path.parent.mkdir(0o700, parents=True, exist_ok=True)
         path.touch(0o600)
-        path.write_bytes(new_key(founds))
+        path.write_bytes(new_key(creates))
 
 
 def has_cluster(state):

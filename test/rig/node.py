@@ -91,7 +91,7 @@ class Agent:
         self.options = []
         self.env = {}
         self.rights, self.prefix, self.program = CONFINE, (), "weftd"
-        self.founds, self.peers = False, []
+        self.creates, self.peers = False, []
 
     def directory(self, name, default):
         words = [part for option in self.options for part in option.split("=", 1)]
@@ -99,11 +99,11 @@ class Agent:
         return self.node.root(given or self.env.get(f"WEFT_{name.upper()}", default))
 
     def provide_key(self):
-        """As the manual's recipes do, this founds only if no peer has a cluster."""
+        """As the manual's recipes do, this creates only if no peer has a cluster."""
         if "--kube" in self.options or os.path.exists(
                 self.directory("run", "/run/weft") + "/identity"):
             return
-        keys.provide(self.directory("state", "/var/lib/weft"), self.founds and not any(
+        keys.provide(self.directory("state", "/var/lib/weft"), self.creates and not any(
             keys.has_cluster(f"{peer.directory}/var-lib/weft") for peer in self.peers))
 
     def start(self, *options):
@@ -340,7 +340,7 @@ class Node(Space):
         options = ["--name", self.name, "--node-ip", self.address]
         options += [] if "--auth=none" in extra else ["--secret-file", SECRET]
         options += [word for peer in peers for word in ("--peer", peer.address)]
-        self.agent.founds, self.agent.peers = init, peers
+        self.agent.creates, self.agent.peers = init, peers
         self.agent.start(*options, *extra)
 
     def install(self, *settings):

@@ -577,7 +577,7 @@ static void tell_damaged(struct world *world)
 }
 
 const struct story stores[] = {
-	{ "shared-first-start", "all start at once: one founds, and few read", 30,
+	{ "shared-first-start", "all start at once: one creates, and few read", 30,
 	  tell_first_start },
 	{ "shared-crowd", "the same with many", 200, tell_first_start },
 	{ "shared-leader-dies", "the next one serves within 30 s", 4, tell_leader_dies },
@@ -592,7 +592,7 @@ const struct story stores[] = {
 	{ "shared-leader-cut-off", "it reaches only the API server", 4, tell_leader_cut_off },
 	{ "shared-disk-fails", "the leader's disk is full, then hangs", 4, tell_disk_fails },
 	{ "shared-two-leaders", "each serves one half of a partition", 4, tell_two_leaders },
-	{ "shared-one-by-one", "all nodes are replaced, the founder first", 6, tell_one_by_one },
+	{ "shared-one-by-one", "all nodes are replaced, the creator first", 6, tell_one_by_one },
 	{ "shared-all-at-once", "all nodes go, new ones come an hour later", 4, tell_all_at_once },
 	{ "shared-api-away", "owned blocks serve, and the term goes on", 3, tell_api_away },
 	{ "shared-writes-refused", "after a power cut pods start all the same", 3,

@@ -119,7 +119,7 @@ static void tell_reboot_elsewhere(struct world *world)
 	reboot_elsewhere(world, 3);
 }
 
-static void tell_founder_reboots_elsewhere(struct world *world)
+static void tell_creator_reboots_elsewhere(struct world *world)
 {
 	reboot_elsewhere(world, 1);
 }
@@ -144,7 +144,7 @@ static void tell_reboot_behind_nat(struct world *world)
 	expect_joined(world, 2);
 }
 
-static void tell_founder_without_address(struct world *world)
+static void tell_creator_without_address(struct world *world)
 {
 	nth(world, 1)->no_underlay = true;
 	start_all(world);
@@ -243,13 +243,13 @@ const struct story troubles[] = {
 	{ "a-large-quiet-cluster", "the same for 100", 100, tell_quiet_cluster },
 	{ "a-reboot-with-another-address", "a machine that comes back elsewhere joins again", 3,
 	  tell_reboot_elsewhere },
-	{ "a-founder-that-reboots-with-another-address", "the same for the only leader", 3,
-	  tell_founder_reboots_elsewhere },
+	{ "a-creator-that-reboots-with-another-address", "the same for the only leader", 3,
+	  tell_creator_reboots_elsewhere },
 	{ "a-new-lease-and-a-reboot", "an address that changed long ago locks nobody out", 3,
 	  tell_new_lease_then_reboot },
 	{ "a-reboot-behind-nat", "nor does another source address", 2, tell_reboot_behind_nat },
-	{ "a-founder-without-an-address-yet", "its interface comes up later, and the others join",
-	  3, tell_founder_without_address },
+	{ "a-creator-without-an-address-yet", "its interface comes up later, and the others join",
+	  3, tell_creator_without_address },
 	{ "an-agent-without-a-disk", "its many identities do not keep the others busy", 4,
 	  tell_no_disk },
 	{ "a-copied-node", "its original keeps its traffic", 3, tell_copied_node },

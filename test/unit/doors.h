@@ -307,7 +307,7 @@ static inline void door_init(struct door *door)
 	};
 }
 
-/* Will found a cluster of its own, as its only leader. */
+/* Will create a cluster of its own, as its only leader. */
 static inline void door_init_alone(struct door *door)
 {
 	door_init(door);

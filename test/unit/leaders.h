@@ -124,14 +124,14 @@ static inline bool desk_start(struct desk *desk, unsigned number)
 	return active;
 }
 
-static inline void desk_found(struct desk *desk, uint8_t range_len)
+static inline void desk_create(struct desk *desk, uint8_t range_len)
 {
 	struct ledger_config config = config_of(range_len);
 	struct uid uid = uid_of(1);
 
 	CHECK(!desk_start(desk, 1));
 	desk_step(desk);
-	leader_found(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
+	leader_create(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
 	desk_look(desk);
 }
 

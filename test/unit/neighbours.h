@@ -33,7 +33,7 @@ static inline void start_as_leader(struct door *door, struct ledger_config confi
 
 	config.leader = uid_of(DOOR_SELF);
 	ledger_done(&door->ledger);
-	ledger_found(&door->ledger, &config);
+	ledger_create(&door->ledger, &config);
 	for (unsigned i = 6; i <= last; i++)
 		must(&door->ledger, attach_of(i, door_hello_of(door, i).name));
 	arena_init(&arena, ARENA_UNLIMITED);

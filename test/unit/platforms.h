@@ -119,7 +119,7 @@ static inline void offer_kept_store(struct door *door, struct uuid of)
 	offer_store(door);
 }
 
-static inline bool founded(const struct door *door)
+static inline bool created(const struct door *door)
 {
 	return ledger_is_leader(core_inspect_view(door->core), &door->settings.uid);
 }
@@ -148,5 +148,5 @@ static inline void start_alone(struct door *door)
 {
 	start_among(door, 0);
 	offer_store(door);
-	CHECK(founded(door));
+	CHECK(created(door));
 }

@@ -22,7 +22,7 @@ static inline void meet_leader(struct cluster *cluster)
 }
 
 /* There is a leader, and this core has not started. */
-static inline void cluster_found(struct cluster *cluster)
+static inline void cluster_create(struct cluster *cluster)
 {
 	door_init(&cluster->door);
 	must(&cluster->door.ledger, attach_of(1, "node-1"));
@@ -30,7 +30,7 @@ static inline void cluster_found(struct cluster *cluster)
 
 static inline void cluster_init(struct cluster *cluster)
 {
-	cluster_found(cluster);
+	cluster_create(cluster);
 	door_start(&cluster->door);
 	meet_leader(cluster);
 }

@@ -193,7 +193,7 @@ class Emulated(Machine):
         self.fresh_state = self.kernel_state()
         self.type(told("apt install ./"))
 
-    def found(self, others):
+    def create_cluster(self, others):
         join = self.type(f"weftctl init {self.address}").splitlines()[-1]
         for other in others:
             other.type(f"{join} --wait {SLOW_S}")
@@ -227,7 +227,7 @@ class Cluster(check.Cluster):
     def start_agents(self, extra=()):
         """Installed as the manual says, and rebooted."""
         at_once(Emulated.install, self.nodes)
-        self.nodes[0].found(self.nodes[1:])
+        self.nodes[0].create_cluster(self.nodes[1:])
         step("the package is installed")
         at_once(Emulated.reboot, self.nodes)
         at_once(lambda machine: machine.agent.wait_ready(), self.nodes)

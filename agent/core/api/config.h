@@ -60,8 +60,8 @@ struct config {
 	uint64_t incarnation;
 	uint64_t nonce;          /* random per start */
 	uint64_t seed;           /* for choices that may be predicted */
-	bool init;               /* found a cluster now, unless this node has one */
-	struct uuid new_cluster; /* random; used if this agent founds a cluster */
+	bool init;               /* create a cluster now, unless this node has one */
+	struct uuid new_cluster; /* random; used if this agent creates a cluster */
 	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
 	uint8_t term_seed[32];   /* random, secret: the source of term keys */
 	uint8_t wg_seed[32];     /* the source of WireGuard keys; never written to disk */

@@ -50,7 +50,7 @@ const char *range_start(struct ipam_ctx *ctx)
 
 bool range_chosen(struct ipam_ctx *ctx, struct prefix range)
 {
-	if (!range.len || node_in_cluster(ctx->node) || ctx->node->founding ||
+	if (!range.len || node_in_cluster(ctx->node) || ctx->node->creating ||
 	    (!ctx->settings->range_is_open && range.ip == ctx->settings->range.ip))
 		return false;
 	ctx->settings->range_is_open = false;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Founding the cluster: on plain Linux at the first start after `weftctl init`; in Kubernetes on
+ * Creating the cluster: on plain Linux at the first start after `weftctl init`; in Kubernetes on
  * the holder of the Lease, once the listed nodes say so. It is tried at the end of every step.
  */
 #include "core/leader/private.h"
@@ -33,7 +33,8 @@ static void k8s_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_
 		text_line(text, "asking the other nodes whether a Weft cluster exists; waiting "
 				"up to 30 s for those that do not answer");
 	else if (ctx->lease.holder[0])
-		text_line(text, "%s founds the cluster: waiting for its ledger", ctx->lease.holder);
+		text_line(text, "%s creates the cluster: waiting for its ledger",
+			  ctx->lease.holder);
 	else
 		text_line(text,
 			  "waiting for a node that Kubernetes lists to take the Lease weft-leader");
@@ -58,21 +59,21 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 	else if (ctx->node->logs_lost)
 		text_line(text,
 			  "the logs of this node's earlier cluster cannot be read, so it "
-			  "founds no new one: waiting to reach the other nodes; "
+			  "creates no new one: waiting to reach the other nodes; "
 			  "'%s' gives that cluster up",
 			  node_reset_name(ctx->node));
 	else if (ctx->settings->k8s)
 		k8s_waiting_for(ctx, text);
-	else if (ctx->node->founding)
-		text_line(text, "founding the cluster: waiting for the disk");
+	else if (ctx->node->creating)
+		text_line(text, "creating the cluster: waiting for the disk");
 	else
 		text_line(text, "no cluster found yet: WEFT_PEER must name one of its nodes; if "
 				"none is left, run 'weftd --reset'");
 }
 
-/* ---- founding */
+/* ---- creating */
 
-static void found_cluster(struct leader_ctx *ctx, const char *why)
+static void create_cluster(struct leader_ctx *ctx, const char *why)
 {
 	struct ledger_config config = { .number = 1 };
 
@@ -83,29 +84,29 @@ static void found_cluster(struct leader_ctx *ctx, const char *why)
 	config.range = ctx->settings->range;
 	config.block_len = ctx->settings->block_len;
 	memcpy(config.ula48, ctx->settings->v6_prefix.b, sizeof(config.ula48));
-	ctx->node->founding = true;
-	out_log(ctx->out, TRACE_INFO, "%s -> founding a cluster here", why);
-	leader_found(ctx->node->leader, &config, &ctx->settings->uid, ctx->settings->term_seed,
-		     ctx->out);
+	ctx->node->creating = true;
+	out_log(ctx->out, TRACE_INFO, "%s -> creating a cluster here", why);
+	leader_create(ctx->node->leader, &config, &ctx->settings->uid, ctx->settings->term_seed,
+		      ctx->out);
 }
 
-static bool may_found(const struct leader_ctx *ctx)
+static bool may_create(const struct leader_ctx *ctx)
 {
-	return !node_in_cluster(ctx->node) && !ctx->node->founding && !ctx->node->stopping &&
+	return !node_in_cluster(ctx->node) && !ctx->node->creating && !ctx->node->stopping &&
 	       !ctx->settings->range_is_open && !ctx->node->logs_lost && ctx->keys->ids.n > 0 &&
 	       !member_is_offered_cluster(ctx->member);
 }
 
 bool bootstrap_try_shared(struct leader_ctx *ctx)
 {
-	if (!may_found(ctx) || !GUARD(found_after_asking, dial_k8s_asked(ctx->member)))
+	if (!may_create(ctx) || !GUARD(create_after_asking, dial_k8s_asked(ctx->member)))
 		return false;
-	found_cluster(ctx, "neither the API server nor another node has a ledger");
+	create_cluster(ctx, "neither the API server nor another node has a ledger");
 	return true;
 }
 
 void bootstrap_try(struct leader_ctx *ctx)
 {
-	if (ctx->settings->init && may_found(ctx))
-		found_cluster(ctx, "weftctl init");
+	if (ctx->settings->init && may_create(ctx))
+		create_cluster(ctx, "weftctl init");
 }

@@ -34,7 +34,7 @@ static void move_shared(struct leader_ctx *ctx, enum k8s_store_state next)
 	if (next != K8S_STORE_ASKING)
 		ledger_done(&shared->value);
 	if (next != K8S_STORE_LEADING)
-		ctx->node->founding = false;
+		ctx->node->creating = false;
 }
 
 /* Kubernetes nodes may have joined a cluster whose ledger is a file. */
@@ -47,8 +47,8 @@ static bool is_in_use(const struct leader_ctx *ctx)
 		trust_obeys_store(ctx->replica));
 }
 
-/* Only a member of a cluster that has moved to etcd asks for its lease. So no node founds a cluster
- * there, and a node with a wrong secret cannot take the ledger. */
+/* Only a member of a cluster that has moved to etcd asks for its lease. So no node creates a
+ * cluster there, and a node with a wrong secret cannot take the ledger. */
 static bool uses_lease(const struct leader_ctx *ctx)
 {
 	return ctx->node->k8s.head_read && (!ctx->settings->etcd || ctx->view->config.shared ||

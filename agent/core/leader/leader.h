@@ -42,7 +42,7 @@ struct instant admin_deadline(const struct leader_ctx *ctx);
 /* ---- bootstrap.c */
 
 void bootstrap_try(struct leader_ctx *ctx);
-/* A sentence on why no cluster is founded or joined yet; empty: it is. */
+/* A sentence on why no cluster is created or joined yet; empty: it is. */
 void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
 
 /* ---- catch_up.c */

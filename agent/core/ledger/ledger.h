@@ -77,7 +77,7 @@ static inline uint64_t ledger_term_of(uint64_t version)
 }
 
 /* The first value: version 1, one leader, everything FREE. The ledger is empty before. */
-void ledger_found(struct ledger *ledger, const struct ledger_config *config);
+void ledger_create(struct ledger *ledger, const struct ledger_config *config);
 
 /* The law. Reads the ledger and the command with its stamp, nothing else. True: a new version
  * exists. *reply is always filled; reply->text says in a sentence why not. */
@@ -232,10 +232,10 @@ bool leader_saved(struct leader *leader, const struct record_leader *record);
 /* True if leader.log has a value to show: it names `uid` as leader, or it hands the ledger over.
  * log_lost: the file was there and could not be read. The trace says why not. */
 bool leader_start(struct leader *leader, const struct uid *uid, bool log_lost, struct out *out);
-/* Found a cluster: version 1 with this leader, on its way to disk; chosen when stored. Tried
+/* Create a cluster: version 1 with this leader, on its way to disk; chosen when stored. Tried
  * again by leader_expire if the disk is full. Nothing was saved before. */
-void leader_found(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
-		  const uint8_t term_seed[32], struct out *out);
+void leader_create(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
+		   const uint8_t term_seed[32], struct out *out);
 /* The same with a later term on any value. It ends a term that this agent has. */
 void leader_begin(struct leader *leader, const struct leader_term *term, struct out *out);
 /* Submits the last command of this term (successor: this node, for a move into the shared store);

@@ -139,17 +139,17 @@ void leader_log_erased(struct leader_log *log, int error, const char *text, stru
  *
  *   SILENT --leader.log is good--> IDLE <--durable, or refused-- STORING
  *     |                              ^ |                            ^
- *     found, begin                   | +------commands wait---------+
+ *     create, begin                  | +------commands wait---------+
  *     v                              |
- *   FOUNDING --durable---------------+      from everywhere: SILENT, when the term is over
+ *   CREATING --durable---------------+      from everywhere: SILENT, when the term is over
  *     v ^                                   after a failed sync: DEAD, and the process ends
- *   FOUND_LATER: the disk was full
+ *   CREATE_LATER: the disk was full
  */
 
 enum writer_state {
 	LEADER_SILENT,
-	LEADER_FOUNDING,
-	LEADER_FOUND_LATER,
+	LEADER_CREATING,
+	LEADER_CREATE_LATER,
 	LEADER_IDLE,
 	LEADER_STORING,
 	LEADER_DEAD,
@@ -191,7 +191,7 @@ struct leader {
 	size_t n_expected; /* the next round waits for so many, until `gather_until` */
 	struct instant gather_until;
 	struct jobs round;
-	struct ledger next; /* STORING: only what the round changes; FOUNDING: the whole value */
+	struct ledger next; /* STORING: only what the round changes; CREATING: the whole value */
 	size_t n_expired;   /* blocks that this round makes FREE */
 	uint32_t first_expired;
 

@@ -32,10 +32,10 @@
 enum { TAG_NUMBER_BITS = 56 };
 
 static const unsigned may_become[LEADER_STATE_COUNT] = {
-	[LEADER_SILENT] = MAY(LEADER_FOUNDING) | MAY(LEADER_IDLE),
-	[LEADER_FOUNDING] = MAY(LEADER_FOUND_LATER) | MAY(LEADER_IDLE) | MAY(LEADER_SILENT) |
+	[LEADER_SILENT] = MAY(LEADER_CREATING) | MAY(LEADER_IDLE),
+	[LEADER_CREATING] = MAY(LEADER_CREATE_LATER) | MAY(LEADER_IDLE) | MAY(LEADER_SILENT) |
 			    MAY(LEADER_DEAD),
-	[LEADER_FOUND_LATER] = MAY(LEADER_FOUNDING) | MAY(LEADER_SILENT),
+	[LEADER_CREATE_LATER] = MAY(LEADER_CREATING) | MAY(LEADER_SILENT),
 	[LEADER_IDLE] = MAY(LEADER_STORING) | MAY(LEADER_SILENT),
 	[LEADER_STORING] = MAY(LEADER_IDLE) | MAY(LEADER_SILENT) | MAY(LEADER_DEAD),
 	[LEADER_DEAD] = 0,
@@ -389,9 +389,9 @@ void leader_expire(struct leader *leader, struct out *out)
 {
 	if (leader->state == LEADER_IDLE)
 		run(leader, out);
-	else if (leader->state == LEADER_FOUND_LATER &&
+	else if (leader->state == LEADER_CREATE_LATER &&
 		 instant_reached(out->now, leader->not_before))
-		leader_store_next(leader, LEADER_FOUNDING, out);
+		leader_store_next(leader, LEADER_CREATING, out);
 }
 
 static void forget_conn(struct jobs *jobs, uint32_t conn)
@@ -410,7 +410,7 @@ void leader_conn_closed(struct leader *leader, uint32_t conn)
 
 struct instant leader_deadline(const struct leader *leader)
 {
-	if (leader->state == LEADER_FOUND_LATER)
+	if (leader->state == LEADER_CREATE_LATER)
 		return leader->not_before;
 	if (leader->state != LEADER_IDLE || leader->held || leader->suspended)
 		return instant_never();
@@ -429,7 +429,7 @@ static void disk_stored(struct leader *leader, struct out *out)
 
 	leader_log_written(&leader->log, &leader->next);
 	ledger_sign(leader->log.value, &leader->term_key);
-	if (leader->state == LEADER_FOUNDING) {
+	if (leader->state == LEADER_CREATING) {
 		leader_review_cooling(leader, out->now);
 	} else {
 		forget_cooled(leader);
@@ -458,10 +458,10 @@ static void disk_refused(struct leader *leader, const char *text, struct out *ou
 	}
 	leader_log_not_written(&leader->log);
 	leader->not_before = instant_add_ms(out->now, LEADER_RETRY_MS);
-	if (leader->state == LEADER_FOUNDING) {
-		leader_become(leader, LEADER_FOUND_LATER);
+	if (leader->state == LEADER_CREATING) {
+		leader_become(leader, LEADER_CREATE_LATER);
 		out_log(out, TRACE_ERR, "%s: %s -> retrying",
-			leader->next.version == 1 ? "the cluster cannot be founded"
+			leader->next.version == 1 ? "the cluster cannot be created"
 						  : "this node cannot become the leader",
 			text);
 		return;
@@ -501,7 +501,7 @@ bool leader_stored(struct leader *leader, uint64_t tag, int error, const char *t
 	if (!GUARD(stored_in_this_term, tag == (LEADER_TAG | leader->n_stores)) ||
 	    tag == LEADER_TAG || leader->state == LEADER_DEAD)
 		return true;
-	assert(leader->state == LEADER_STORING || leader->state == LEADER_FOUNDING);
+	assert(leader->state == LEADER_STORING || leader->state == LEADER_CREATING);
 	if (error == ENOSPC || error == EDQUOT)
 		disk_refused(leader, text, out);
 	else if (error)
@@ -533,7 +533,7 @@ void leader_stop(struct leader *leader, struct out *out)
 	refuse(leader, &leader->waiting, OUTCOME_NO_LEADER, not_the_leader);
 }
 
-/* How this agent becomes the leader: by its log, by founding, or with a new term. And how it
+/* How this agent becomes the leader: by its log, by creating it, or with a new term. And how it
  * ends. */
 
 bool leader_saved(struct leader *leader, const struct record_leader *record)
@@ -588,14 +588,14 @@ static void use_seed(struct leader *leader, const uint8_t term_seed[32])
 	leader->term_key = sign_key_from_seed(term_seed);
 }
 
-void leader_found(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
-		  const uint8_t term_seed[32], struct out *out)
+void leader_create(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
+		   const uint8_t term_seed[32], struct out *out)
 {
 	struct ledger_config first = *config;
 
 	if (leader->log.contradictory) {
 		out_log(out, TRACE_ERR,
-			"leader.log exists, but cannot be trusted -> no cluster founded; move "
+			"leader.log exists, but cannot be trusted -> no cluster created; move "
 			"it away if its cluster is not needed");
 		return;
 	}
@@ -605,8 +605,8 @@ void leader_found(struct leader *leader, const struct ledger_config *config, con
 	use_seed(leader, term_seed);
 	first.term = 1;
 	first.term_pk = leader->term_key.pk;
-	ledger_found(&leader->next, &first);
-	leader_store_next(leader, LEADER_FOUNDING, out);
+	ledger_create(&leader->next, &first);
+	leader_store_next(leader, LEADER_CREATING, out);
 }
 
 void leader_begin(struct leader *leader, const struct leader_term *term, struct out *out)
@@ -628,7 +628,7 @@ void leader_begin(struct leader *leader, const struct leader_term *term, struct 
 		out_log(out, TRACE_ERR, "%s -> this node does not keep the ledger", reply.text);
 		return;
 	}
-	leader_store_next(leader, LEADER_FOUNDING, out);
+	leader_store_next(leader, LEADER_CREATING, out);
 }
 
 bool leader_hand_over(struct leader *leader, const struct peer_row *successor, struct out *out)
@@ -656,7 +656,7 @@ void leader_erase(struct leader *leader, const struct sign_pk *current, struct o
 
 bool leader_is_writing(const struct leader *leader)
 {
-	return leader->state == LEADER_FOUNDING || leader->state == LEADER_STORING;
+	return leader->state == LEADER_CREATING || leader->state == LEADER_STORING;
 }
 
 const struct ledger *leader_unshared(const struct leader *leader)
@@ -698,7 +698,7 @@ void leader_suspend(struct leader *leader, struct out *out)
 		return;
 	leader_refuse_suspended(leader, &leader->round);
 	ledger_done(&leader->next);
-	if (leader->state == LEADER_FOUNDING)
+	if (leader->state == LEADER_CREATING)
 		leader_stop(leader, out);
 	else
 		leader_become(leader, LEADER_IDLE);

@@ -567,7 +567,7 @@ bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello 
 /* ---- keyring.c */
 
 struct keys {
-	struct key_ids ids;             /* none: this node neither dials nor founds a cluster */
+	struct key_ids ids;             /* none: this node neither dials nor creates a cluster */
 	char trouble[TEXT_LEN_MAX + 1]; /* the secret cannot be read; or empty */
 };
 

@@ -125,7 +125,7 @@ struct node_ctx {
 
 	struct ledger view;  /* our current copy of the ledger */
 	struct uuid cluster; /* from disk or the view; zero: none yet */
-	bool started_in_cluster, founding;
+	bool started_in_cluster, creating;
 	bool logs_lost; /* a log was unreadable, so this node must not bootstrap a cluster */
 	struct leader *leader;
 	struct floor floor;

@@ -56,7 +56,7 @@ bool trust_admits(const struct replica_ctx *ctx, const struct conn *conn)
 	if (node_in_cluster(ctx->node))
 		return !trust_differs(ctx, conn) || trust_follows_term(ctx, conn) ||
 		       trust_lost_own_log(ctx, conn);
-	if (ctx->node->founding || sign_pk_is_zero(&conn->feed.shows))
+	if (ctx->node->creating || sign_pk_is_zero(&conn->feed.shows))
 		return false;
 	if (!ctx->settings->k8s || sign_pk_eq(&ctx->trust.store_pk, &conn->feed.shows))
 		return true;

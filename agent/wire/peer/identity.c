@@ -100,7 +100,7 @@ size_t identity_encode(const struct identity *identity, uint8_t buf[static IDENT
 	writer_be64(&w, identity->incarnation);
 	writer_put(&w, identity->cluster.b, sizeof(identity->cluster.b));
 	writer_be64(&w, identity->node);
-	writer_u8(&w, identity->founds);
+	writer_u8(&w, identity->creates);
 	writer_be32(&w, crc32c(0, buf, w.len));
 	assert(!w.broken && w.len == FILE_LEN);
 	return w.len;
@@ -110,7 +110,7 @@ int identity_decode(struct bytes file, struct identity *ret, struct err *err)
 {
 	struct reader r = reader_of(file);
 	struct identity identity;
-	uint8_t founds;
+	uint8_t creates;
 
 	if (file.len < sizeof(magic) + 1 || memcmp(file.data, magic, sizeof(magic)) != 0)
 		return err_refuse(err, EBADMSG, "this is not an identity file");
@@ -125,9 +125,9 @@ int identity_decode(struct bytes file, struct identity *ret, struct err *err)
 	identity.incarnation = reader_be64(&r);
 	reader_copy(&r, identity.cluster.b, sizeof(identity.cluster.b));
 	identity.node = reader_be64(&r);
-	founds = reader_u8(&r);
-	identity.founds = founds;
-	if (founds > 1 || reader_be32(&r) != crc32c(0, file.data, FILE_LEN - 4))
+	creates = reader_u8(&r);
+	identity.creates = creates;
+	if (creates > 1 || reader_be32(&r) != crc32c(0, file.data, FILE_LEN - 4))
 		return err_refuse(err, EBADMSG, "its checksum is wrong: the file is damaged");
 	assert(reader_done(&r));
 	derive_public_key(identity.secret_key, identity.public_key);

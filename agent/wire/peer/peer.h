@@ -39,7 +39,7 @@ struct identity {
 	uint64_t incarnation;
 	struct uuid cluster; /* the only one that this key may join; zero: not known yet */
 	uint64_t node;       /* in Kubernetes, identity_node() of the Node's name; else 0 */
-	bool founds;         /* from `weftctl init` until the founding is durable */
+	bool creates;        /* from `weftctl init` until the new cluster is durable */
 };
 
 /* Creates an identity from 32 random bytes. The caller must raise its incarnation from 0, and sync
@@ -53,7 +53,7 @@ uint64_t identity_node(const char *name);
 struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,
 			     const uint8_t run_random[16]);
 
-/* The file: magic and format 8 | secret key 32 | incarnation 8 | cluster 16 | node 8 | founds 1 |
+/* The file: magic and format 8 | secret key 32 | incarnation 8 | cluster 16 | node 8 | creates 1 |
  * CRC-32C 4. The file is replaced atomically. */
 #define IDENTITY_FILE "identity"
 enum { IDENTITY_FILE_MAX = 256 };

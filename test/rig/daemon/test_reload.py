@@ -191,7 +191,7 @@ def test():
         for node in rig.nodes:
             node.run("sh", "-ec", doctors.OWN_ETC)
             node.agent.env = {"WEFT_CONF": CONF}
-        n1.agent.founds = True
+        n1.agent.creates = True
         key = check_weave(n1, n2)
         base = "WEFT_RANGE=10.2.0.0/16"
         configure(n3, base)

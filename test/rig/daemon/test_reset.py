@@ -273,7 +273,7 @@ def check_watch(node):
 
 def check_lone_leader(node):
     """It keeps a ledger that nobody else needs."""
-    node.agent.founds, node.agent.peers = True, []
+    node.agent.creates, node.agent.peers = True, []
     node.agent.start("--name", "n1", "--auth=none", "--node-ip", node.address)
     node.agent.wait_ready()
     node.agent.stop()

@@ -36,7 +36,7 @@ INSIDE = "10.47.255.1"  # of others, and in the range
 def refusal(node, *options, env=None, confine=CONFINE, lines_told=1):
     """Start an agent that must not start. Returns its last words."""
     words = ("--name", node.name, "--auth=none", "--node-ip", node.address)
-    keys.provide(node.root("/var/lib/weft"), founds=True)
+    keys.provide(node.root("/var/lib/weft"), creates=True)
     try:
         done = node.run(*confine, f"{TOOLS}/weftd", *words, *options, env=env, check=False,
                         timeout_s=REFUSAL_S)

@@ -37,7 +37,7 @@ class Natted(Cluster):
 
     def start_agent(self, node, extra=()):
         """All get one list of peers, as from one configuration file."""
-        node.agent.founds = node.name == "n1"
+        node.agent.creates = node.name == "n1"
         node.agent.start("--name", node.name, "--secret-file", SECRET,
                          "--peer", ",".join(map(self.outer, self.nodes)),
                          *([] if node.name == "n3" else ["--advertise", self.outer(node)]))

@@ -37,45 +37,45 @@ def must_say(node, target, state, reason):
     must_equal(node.agent.status()["cluster_uuid"], "", "a cluster beside the first")
 
 
-def check_newcomer(founder, node, state, reason, *extra, target=None, verdict=None):
+def check_newcomer(creator, node, state, reason, *extra, target=None, verdict=None):
     if verdict:
-        founder.nft(FILTER.format(verdict=verdict))
-    node.start_agent([] if target else [founder], extra=extra)
-    must_say(node, target or founder.address, state, reason)
+        creator.nft(FILTER.format(verdict=verdict))
+    node.start_agent([] if target else [creator], extra=extra)
+    must_say(node, target or creator.address, state, reason)
     node.agent.kill()
     if verdict:
-        founder.nft("delete table inet fw")
+        creator.nft("delete table inet fw")
     step(f"{verdict or ' '.join(extra)}: {reason}")
 
 
-def check_member(founder, node):
+def check_member(creator, node):
     """It goes on; a person who reads the log or the status is told."""
-    node.start_agent([founder])
+    node.start_agent([creator])
     node.agent.wait_ready()
     must_equal(node.agent.status()["targets"], [], "whom a connected node misses")
-    founder.agent.kill()
+    creator.agent.kill()
     words = f"no other node can be reached: pods here and their routes keep working; " \
-            f"no connection to {founder.address}: connection refused on TCP 6785"
+            f"no connection to {creator.address}: connection refused on TCP 6785"
     wait_until(lambda: words in node.agent.log_text() or NotYet(node.agent.log_text()[-400:]),
                WAIT_S, f"{node.name} to log that it is alone", [node.agent.process])
-    text = node.run("weftctl", "status", check=False).stdout  # the founder may be down by now
-    must(f"dialling   {founder.address}  connection refused" in text, f"status:\n{text}")
+    text = node.run("weftctl", "status", check=False).stdout  # the creator may be down by now
+    must(f"dialling   {creator.address}  connection refused" in text, f"status:\n{text}")
 
 
 def test():
     with Rig(2, build_directory()) as rig:
-        founder, node = rig.nodes
-        founder.start_agent([], init=True)
-        founder.agent.wait_ready()
-        check_newcomer(founder, node, "no answer", "no answer on TCP 6785", verdict="drop")
-        check_newcomer(founder, node, "no answer", "connection refused on TCP 6785",
+        creator, node = rig.nodes
+        creator.start_agent([], init=True)
+        creator.agent.wait_ready()
+        check_newcomer(creator, node, "no answer", "no answer on TCP 6785", verdict="drop")
+        check_newcomer(creator, node, "no answer", "connection refused on TCP 6785",
                        verdict="reject")
-        check_newcomer(founder, node, "refuses", "its --range is 10.32.0.0/12",
+        check_newcomer(creator, node, "refuses", "its --range is 10.32.0.0/12",
                        "--range", "10.64.0.0/12")
-        check_newcomer(founder, node, "refuses", "its --cluster differs", "--cluster", "other")
-        check_newcomer(founder, node, "no address", "has no address now",
+        check_newcomer(creator, node, "refuses", "its --cluster differs", "--cluster", "other")
+        check_newcomer(creator, node, "no address", "has no address now",
                        "--peer", "n3.example", target="n3.example")
-        check_member(founder, node)
+        check_member(creator, node)
         step("a member that is alone says so")
 
 

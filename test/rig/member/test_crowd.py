@@ -33,7 +33,7 @@ class Gossiper(Agent):
         super().__init__(rig.nodes[0], os.path.join(rig.logs, f"g{number}.log"))
         self.name, self.address = f"g{number}", address_of(number)
         self.socket = f"/run/{self.name}/{os.path.basename(SOCKET)}"
-        self.founds = number == 0
+        self.creates = number == 0
         self.start(OFF, "--name", self.name, "--node-ip", self.address, "--port", 7000,
                    "--peer", ",".join(map(address_of, range(3))), "--secret-file", SECRET,
                    "--state", f"/var/lib/{self.name}", "--run", f"/run/{self.name}",

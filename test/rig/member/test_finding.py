@@ -32,7 +32,7 @@ def warnings(node):
     return " ".join(node.agent.wait_listening()["warnings"])
 
 
-def check_file(founder, node):
+def check_file(creator, node):
     disk(node, "peers").write_text("")
     node.start_agent([], extra=("--peers-file", "/var/lib/peers"))
     must(missed(node) == ["/var/lib/peers"], "status does not name an empty file")
@@ -43,44 +43,44 @@ def check_file(founder, node):
     wait(node, "a warning", lambda: "/var/lib/peers: line 2" in node.agent.log_text())
     must("/var/lib/peers: line 2" in warnings(node), "status hides the bad file")
     must(missed(node) == [NOBODY], "a bad file has changed the list")
-    disk(node, "peers").write_text(f"# rack 1\n\n {founder.address} # n1\r\n")
+    disk(node, "peers").write_text(f"# rack 1\n\n {creator.address} # n1\r\n")
     node.agent.wait_ready()
     must(not missed(node), "an address that left the file is still missed")
     must("/var/lib/peers" not in warnings(node), "status warns of a repaired file")
-    step("a node joins when its file names the founder")
+    step("a node joins when its file names the creator")
 
 
-def check_cache(rig, founder, node):
-    for one, other in ((founder, node), (node, founder)):
+def check_cache(rig, creator, node):
+    for one, other in ((creator, node), (node, creator)):
         cache = disk(one, "weft/cache")
         wait(one, "a cache", lambda: cache.exists() and other.address in cache.read_text())
     for one in rig.nodes:
         rig.power_off(one)
-    disk(founder, "weft/cache").write_bytes(bytes(100))
+    disk(creator, "weft/cache").write_bytes(bytes(100))
     for one in rig.nodes:
         rig.power_on(one)
         one.start_agent([])
     for one in rig.nodes:
         one.agent.wait_ready()
-    must("the cache of peers: line 1" in founder.agent.log_text(), "the damage is not logged")
+    must("the cache of peers: line 1" in creator.agent.log_text(), "the damage is not logged")
     step("after a power cut one good cache is enough")
 
 
-def check_who(founder, node):
+def check_who(creator, node):
     pod = node.pod("sought").attach()
     here = node.agent.status("who", pod.address)
     must((here["state"], here["pod"]["ip"]) == ("used", pod.address), here)
-    there = founder.agent.status("who", pod.address)
+    there = creator.agent.status("who", pod.address)
     must((there["state"], there["owner"]) == ("elsewhere", here["node"]), there)
     must(there["since_version"] > 0, there)
-    name = wait_until(lambda: founder.agent.status("who", pod.address)["pod_name"], 40,
+    name = wait_until(lambda: creator.agent.status("who", pod.address)["pod_name"], 40,
                       "the name of another node's pod")
-    text = founder.run("weftctl", "who", name)
+    text = creator.run("weftctl", "who", name)
     must(text.startswith(f"{pod.address} is the pod {name} on {here['node']}\n"), text)
-    done = founder.run("weftctl", "who", "nobody", check=False)
+    done = creator.run("weftctl", "who", "nobody", check=False)
     must(done.returncode == 1 and "no pod or node is called 'nobody'" in done.stderr, done)
     node_ip = node.agent.status()["node_ip"]
-    wait_until(lambda: founder.agent.status("who", node_ip)["state"] == "node", 40,
+    wait_until(lambda: creator.agent.status("who", node_ip)["state"] == "node", 40,
                "the other node's own address")
     outside = node.agent.status("who", node.address)
     must((outside["state"], outside["block"]) == ("outside", ""), outside)
@@ -90,40 +90,40 @@ def check_who(founder, node):
     step("each node finds the owner of an address")
 
 
-def check_other_format(founder):
-    founder.agent.stop()
-    log = disk(founder, "weft/node.log")
-    ours, before = log.read_bytes(), founder.state()
+def check_other_format(creator):
+    creator.agent.stop()
+    log = disk(creator, "weft/node.log")
+    ours, before = log.read_bytes(), creator.state()
     newer = ours[:7] + bytes([ours[7] + 1]) + ours[8:]
     log.write_bytes(newer)
-    founder.agent.start()
-    wait_until(lambda: not founder.agent.alive, 40, "a refused start")
-    must("run the version that wrote it" in founder.agent.log_text(), founder.agent.log_text())
+    creator.agent.start()
+    wait_until(lambda: not creator.agent.alive, 40, "a refused start")
+    must("run the version that wrote it" in creator.agent.log_text(), creator.agent.log_text())
     must(log.read_bytes() == newer, "the other version's log was changed")
-    check.fail_on_difference(before, founder.state(), "a refused start")
+    check.fail_on_difference(before, creator.state(), "a refused start")
 
 
-def check_lost_logs(founder):
+def check_lost_logs(creator):
     for name in ("node.log", "leader.log"):
-        disk(founder, f"weft/{name}").write_text("damaged beyond repair")
-    founder.run("rm", "/run/weft/pods.log")  # it has a copy of node.log
+        disk(creator, f"weft/{name}").write_text("damaged beyond repair")
+    creator.run("rm", "/run/weft/pods.log")  # it has a copy of node.log
     for _ in range(2):
-        founder.start_agent([], init=True)
-        detail = founder.agent.wait_listening()["detail"]
-        must("founds no new one" in detail, f"a founder without its logs says '{detail}'")
-        founder.agent.stop()
+        creator.start_agent([], init=True)
+        detail = creator.agent.wait_listening()["detail"]
+        must("creates no new one" in detail, f"a creator without its logs says '{detail}'")
+        creator.agent.stop()
 
 
 def test():
     with Rig(2, build_directory()) as rig:
-        founder, node = rig.nodes
-        founder.start_agent([], init=True)
-        check_file(founder, node)
-        check_cache(rig, founder, node)
-        check_who(founder, node)
+        creator, node = rig.nodes
+        creator.start_agent([], init=True)
+        check_file(creator, node)
+        check_cache(rig, creator, node)
+        check_who(creator, node)
         node.agent.stop()
-        check_other_format(founder)
-        check_lost_logs(founder)
+        check_other_format(creator)
+        check_lost_logs(creator)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=join time=300 needs=root
 """`weftctl init`, `token` and `join` on machines without systemd. A refusal is one sentence and
-leaves nothing, a founder never founds twice, and a reset leaves the cluster."""
+leaves nothing, a creator never creates twice, and a reset leaves the cluster."""
 
 import glob
 import os
@@ -103,7 +103,7 @@ def check_join(n1, n2, n3):
     step(f"any member accepts a token, also while the leader is away:\n{said}")
 
 
-def check_founder(rig, n1, n2):
+def check_creator(rig, n1, n2):
     """A second cluster would give out the addresses of the first."""
     n1.run("weftctl", "leader", "move", "n2")
     before, pods = n1.agent.status(), [node.pod("kept").attach() for node in (n1, n2)]
@@ -123,7 +123,7 @@ def check_founder(rig, n1, n2):
     must_rest(n1)
     n1.enrol(*invitation(n2))
     must_equal(n1.agent.status()["cluster_uuid"], before["cluster_uuid"], "the cluster")
-    step("a founder that loses its state or its disk founds nothing, and joins under its name")
+    step("a creator that loses its state or its disk creates nothing, and joins under its name")
 
 
 def check_rounds(n1, n2):
@@ -152,12 +152,12 @@ def check_one_key(n1, n2):
     must_equal(n2.run("cat", OWN_SECRET), "none\n", "the fetched secret")
 
 
-def check_founds_once(node):
+def check_creates_once(node):
     node.agent.kill()
     node.run("sh", "-c", "rm /var/lib/weft/*.log")
     node.agent.start()
     node.agent.wait_listening()
-    must("founding" not in node.agent.log_text(True), "a founder without its logs founds again")
+    must("creating" not in node.agent.log_text(True), "a creator without its logs creates again")
 
 
 def check_kubernetes(node):
@@ -183,8 +183,8 @@ def test():
         check_refusals(n1, n2, n3)
         check_join(n1, n2, n3)
         must("TRUSTED_NETWORK=192.0.2.0/24" in n2.run("cat", CONF), "no trusted network")
-        must("WEFT_IFACE=" in n1.run("cat", CONF), "a new DHCP lease would stop the founder")
-        check_founder(rig, n1, n2)
+        must("WEFT_IFACE=" in n1.run("cat", CONF), "a new DHCP lease would stop the creator")
+        check_creator(rig, n1, n2)
     with Rig(2, build_directory()) as rig:
         n1, n2 = rig.nodes
         key = secrets.token_hex(32)
@@ -195,7 +195,7 @@ def test():
         check_rounds(n1, n2)
         check_one_key(n1, n2)
         check_kubernetes(n2)
-        check_founds_once(n1)
+        check_creates_once(n1)
 
 
 if __name__ == "__main__":

@@ -102,11 +102,11 @@ def test():
     previous = build_previous()
     for programs in ((OLD, "weftd", OLD), ("weftd", OLD, OLD)):
         with Mixed(previous, programs) as cluster:
-            founder, successor, _ = cluster.nodes
+            creator, successor, _ = cluster.nodes
             pods = cluster.attach_pods(1)
             addresses.must_work(cluster.nodes)
             with probe.Stream(pods[0], pods[1]) as stream:
-                founder.run("weftctl", "leader", "move", successor.name)
+                creator.run("weftctl", "leader", "move", successor.name)
                 successor.agent.wait_log("this node keeps the ledger")
                 for node in reversed(cluster.nodes):
                     upgrade(node)
@@ -114,7 +114,7 @@ def test():
                         check_paths(cluster)
                 must_equal(stream.end()["lost"], 0, "lost packets")
             addresses.must_work(cluster.nodes)
-            must(programs[0] == OLD or has_prefix(founder),
+            must(programs[0] == OLD or has_prefix(creator),
                  "the prefix did not outlive an old leader")
             step(f"{programs[0]} was the leader, then {programs[1]}; all are upgraded")
 

@@ -83,17 +83,17 @@ def record(cluster, node, *keys):
 
 def check_listening(cluster):
     """The same recording without a key shows that the search can find. Returns one stream."""
-    founder, node = cluster.nodes[:2]
+    creator, node = cluster.nodes[:2]
     planted = [fact for status in (n.agent.status() for n in cluster.nodes[:-1]) for fact in (
         status["name"].encode(), bytes.fromhex(status["uid"]),
         socket.inet_aton(status["underlay"]), socket.inet_aton(status["node_ip"]))]
-    write_secret(founder, cluster.key, "none")
-    wait_status(founder, "auth=NONE")
+    write_secret(creator, cluster.key, "none")
+    wait_status(creator, "auth=NONE")
     wait_status(node, "planted-n1 accepts connections without authentication")
     clear = b"".join(record(cluster, node, "none"))
     must_equal([fact for fact in planted if fact not in clear], [], "not found without a key")
-    write_secret(founder, cluster.key)
-    wait_status(founder, "auth=secret")
+    write_secret(creator, cluster.key)
+    wait_status(creator, "auth=secret")
     streams = record(cluster, node, cluster.key)
     must_equal([fact for fact in (*planted, CLUSTER.encode()) if fact in b"".join(streams)], [],
                "readable on the cable")
@@ -118,13 +118,13 @@ def check_strangers(cluster, recorded):
 
 
 def check_between(cluster):
-    founder, node = cluster.nodes[0], cluster.nodes[-1]
+    creator, node = cluster.nodes[0], cluster.nodes[-1]
     for counter, at in (("false_handshakes", 14),  # the highest version
                         ("curve_operations_wasted", FIRST_FRAME - 1),
                         ("wrong_frame_lengths", FIRST_FRAME), ("false_frames", FIRST_FRAME + 9)):
-        relay = helper(cluster.router, "stranger", "flip", founder.address, at)
+        relay = helper(cluster.router, "stranger", "flip", creator.address, at)
         probe.wait_line(relay, WAIT_S, "relay")
-        must_count(founder, counter, lambda: cluster.start(
+        must_count(creator, counter, lambda: cluster.start(
             node, cluster.key, peers=[], extra=["--peer", f"{UNDERLAY}.1"]))
         node.agent.kill()
         probe.stop(relay)
@@ -132,7 +132,7 @@ def check_between(cluster):
 
 
 def check_newcomer(cluster):
-    founder, node = cluster.nodes[0], cluster.nodes[-1]
+    creator, node = cluster.nodes[0], cluster.nodes[-1]
     cluster.start(node, "password:not the right one")
     wait_status(node, "its secret differs")
     wait_status(node, "is on this node; others are not known")
@@ -141,8 +141,8 @@ def check_newcomer(cluster):
     node.agent.kill()
     sources = [f"{UNDERLAY}.{number}" for number in range(201, 205)]
     cluster.router.ip("\n".join(f"addr add {source}/24 dev eth0" for source in sources))
-    flood = must_count(founder, "displaced_connections", lambda: helper(
-        cluster.router, "stranger", "flood", founder.address, *sources))
+    flood = must_count(creator, "displaced_connections", lambda: helper(
+        cluster.router, "stranger", "flood", creator.address, *sources))
     begun = time.monotonic()
     cluster.start(node, cluster.key)
     node.agent.wait_ready()

@@ -192,7 +192,7 @@ def check_restart_under_calls(node, ends):
 
 
 def check_exhausted(node):
-    """The node founds a cluster of its own, in which it may have one block."""
+    """The node creates a cluster of its own, in which it may have one block."""
     node.agent.stop()
     node.run("rm", "/var/lib/weft/identity", "/run/weft/identity")
     node.start_agent([], True, ("--blocks", "1"))

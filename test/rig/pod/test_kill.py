@@ -3,7 +3,7 @@
 # weft-test: name=kill time=240 needs=root
 """kill -9 of any agent at any time: no packet is lost, addresses, links and routes stay as they
 were; also in the middle of ADD and DEL. Pods end while there is no agent, and an agent that comes
-back knows. Without the founder pods keep their addresses and new pods start in blocks that are
+back knows. Without the creator pods keep their addresses and new pods start in blocks that are
 owned."""
 
 import concurrent.futures
@@ -257,7 +257,7 @@ def check_without_init(cluster, pods):
     probe.must_all_answer(probe.matrix(cluster, pods + fresh))
     for pod in fresh:
         pod.remove()
-    fail_on_difference(before, everything(cluster, pods), "while the founder's agent was away")
+    fail_on_difference(before, everything(cluster, pods), "while the creator's agent was away")
     cluster.start_agent(first)
     first.agent.wait_ready()
 
@@ -278,7 +278,7 @@ def test():
         check_hung_agent(cluster.nodes[1])
         step("a hung agent carries out what still counts")
         check_without_init(cluster, pods)
-        step("without the founder: addresses stay, new pods start")
+        step("without the creator: addresses stay, new pods start")
         check_pods_end_without_agent(cluster, dice)
         step(f"{ENDING} pods ended without an agent, nothing of them is left")
 

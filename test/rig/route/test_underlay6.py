@@ -27,7 +27,7 @@ class Six(Cluster):
         how = {"n1": ["--node-ip", node.address], "n2": [], "n3": ["--iface", "eth0"]}
         if node.name != "n1":
             add_bad_addresses(node)
-        node.agent.founds = node.name == "n1"
+        node.agent.creates = node.name == "n1"
         node.agent.start("--name", node.name, "--secret-file", SECRET, *how[node.name],
                          "--peer", ",".join(f"[{n.address}]:{PORT}" for n in self.nodes))
 

@@ -20,12 +20,12 @@ from weave_standin import CONF_DIR, Weave, add_files
 
 
 def check_same_range(node, words, *flags):
-    keys.provide(node.root("/var/lib/weft"), founds=node.number == 1)
+    keys.provide(node.root("/var/lib/weft"), creates=node.number == 1)
     done = node.run("weftd", "--secret-file", SECRET, "--cni-conf-dir", CONF_DIR,
                     *flags, check=False, timeout_s=10)
     must(done.returncode == 1 and words in done.stderr and f"WEFT_RANGE={RANGE}" in done.stderr,
          f"weftd in Weave's range: {done}")
-    must(not os.path.exists(node.root("/var/lib/weft/node.log")), "it has founded nothing")
+    must(not os.path.exists(node.root("/var/lib/weft/node.log")), "it has created nothing")
 
 
 def check_kube_proxy(node):

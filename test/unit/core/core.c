@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One core that founds a cluster alone, through its door. Many cores, time, faults and the network
+ * One core that creates a cluster alone, through its door. Many cores, time, faults and the network
  * are the simulator's (test/sim).
  */
 #include "core/core.h"
@@ -8,7 +8,7 @@
 #include "core/api/status.h"
 #include "doors.h"
 
-static void founded(struct door *door)
+static void created(struct door *door)
 {
 	door_init_alone(door);
 	door_start(door);
@@ -16,19 +16,19 @@ static void founded(struct door *door)
 	REQUIRE(core_inspect_view(door->core)->version > 0);
 }
 
-/* Its next life is not told to found. */
+/* Its next life is not told to create a cluster. */
 static void crash(struct door *door)
 {
 	door->settings.init = false;
 	door_again(door);
 }
 
-static void founds_and_serves(void)
+static void creates_and_serves(void)
 {
 	struct door door;
 	struct answer first, again, other;
 
-	founded(&door);
+	created(&door);
 	first = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	CHECK_UINT(door.n_answers, 1);
 	CHECK_INT(first.code, ANSWER_OK);
@@ -53,7 +53,7 @@ static void del_frees_and_repeats(void)
 	struct door door;
 	struct answer added, gone;
 
-	founded(&door);
+	created(&door);
 	added = door_ask(&door, REQUEST_ADD, "pod-a");
 	for (int i = 0; i < 3; i++) {
 		gone = door_ask(&door, REQUEST_DEL, "pod-a");
@@ -70,7 +70,7 @@ static void a_full_run_directory_refuses(void)
 	struct door door;
 	struct answer refused, added;
 
-	founded(&door);
+	created(&door);
 	door.refused_stores = 1 << STORE_PODS;
 	refused = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(refused.code, ANSWER_IO);
@@ -89,7 +89,7 @@ static void what_the_kernel_refuses_is_undone(void)
 	struct answer refused;
 	struct inspect_pod pods[4];
 
-	founded(&door);
+	created(&door);
 	door.refuse_wires = true;
 	refused = door_ask(&door, REQUEST_ADD, "pod-a");
 	CHECK_INT(refused.code, ANSWER_FAILED);
@@ -130,7 +130,7 @@ static void goes_on_after_a_crash(void)
 	struct door door;
 	struct answer added, again;
 
-	founded(&door);
+	created(&door);
 	added = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	crash(&door);
 	again = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
@@ -148,7 +148,7 @@ static void a_failed_repeat_leaves_nothing(void)
 {
 	struct door door;
 
-	founded(&door);
+	created(&door);
 	(void)door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	crash(&door);
 	door.refuse_wires = true;
@@ -162,7 +162,7 @@ static void a_reboot_asks_first(void)
 {
 	struct door door;
 
-	founded(&door);
+	created(&door);
 	door.settings.boot = boot_of(77);
 	crash(&door);
 	CHECK_UINT(core_inspect_epoch(door.core), 0);
@@ -187,7 +187,7 @@ static void underlay(struct door *door, bool have)
 }
 
 /* Its row says where it listens: with half an endpoint no other node could take the ledger. */
-static void a_founder_waits_for_an_address(void)
+static void a_creator_waits_for_an_address(void)
 {
 	struct door door;
 
@@ -222,7 +222,7 @@ static void no_pod_without_an_underlay(void)
 {
 	struct door door;
 
-	founded(&door);
+	created(&door);
 	ready_is_what_an_add_meets(&door, true, "");
 	underlay(&door, false);
 	ready_is_what_an_add_meets(&door, false, "eth0 has no address");
@@ -257,7 +257,7 @@ static void a_full_range_is_asked_once(void)
 int main(void)
 {
 	RUN(a_full_range_is_asked_once);
-	RUN(founds_and_serves);
+	RUN(creates_and_serves);
 	RUN(no_pod_without_an_underlay);
 	RUN(del_frees_and_repeats);
 	RUN(a_full_run_directory_refuses);
@@ -266,6 +266,6 @@ int main(void)
 	RUN(goes_on_after_a_crash);
 	RUN(a_failed_repeat_leaves_nothing);
 	RUN(a_reboot_asks_first);
-	RUN(a_founder_waits_for_an_address);
+	RUN(a_creator_waits_for_an_address);
 	return check_report();
 }

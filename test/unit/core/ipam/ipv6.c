@@ -63,7 +63,7 @@ static bool gets_ipv6(struct door *door, const char *id)
 	return answer.ip6.len > 0;
 }
 
-static void the_prefix_is_the_founders_flag_or_made_of_the_uuid(void)
+static void the_prefix_is_the_creators_flag_or_made_of_the_uuid(void)
 {
 	struct door door;
 
@@ -262,7 +262,7 @@ static void only_the_leader_sets_the_prefix(void)
 int main(void)
 {
 	RUN(addresses_follow_from_ipv4);
-	RUN(the_prefix_is_the_founders_flag_or_made_of_the_uuid);
+	RUN(the_prefix_is_the_creators_flag_or_made_of_the_uuid);
 	RUN(a_restart_knows_the_prefix_before_the_ledger);
 	RUN(old_pods_keep_what_they_have);
 	RUN(trouble_leaves_ipv4);

@@ -64,7 +64,7 @@ static void holds_pass_the_setting_but_not_the_ceiling(void)
 
 /* ---- a node */
 
-static void found_alone(struct door *door, uint32_t max_blocks)
+static void create_alone(struct door *door, uint32_t max_blocks)
 {
 	door_init_alone(door);
 	door->settings.range.len = RANGE_LEN;
@@ -107,21 +107,21 @@ static void expect_limit(struct door *door, uint32_t limit, const char *words)
 		CHECK_STR(door->answer.text, words);
 }
 
-static void a_founder_gets_16_blocks(void)
+static void a_creator_gets_16_blocks(void)
 {
 	struct door door;
 
-	found_alone(&door, 16);
+	create_alone(&door, 16);
 	expect_limit(&door, 16, "may own 16; run 'weftctl set max-blocks");
 	CHECK(door.n_records[STORE_NODE] > 1);
 	door_done(&door);
 }
 
-static void a_founder_with_the_setting_gets_64(void)
+static void a_creator_with_the_setting_gets_64(void)
 {
 	struct door door;
 
-	found_alone(&door, 64);
+	create_alone(&door, 64);
 	expect_limit(&door, 64, "may own 64, the highest max-blocks");
 	CHECK_UINT(door.forward.n_unreachable, 64 + 1);
 	door_done(&door);
@@ -160,8 +160,8 @@ int main(void)
 {
 	RUN(the_17th_block_needs_the_setting);
 	RUN(holds_pass_the_setting_but_not_the_ceiling);
-	RUN(a_founder_gets_16_blocks);
-	RUN(a_founder_with_the_setting_gets_64);
+	RUN(a_creator_gets_16_blocks);
+	RUN(a_creator_with_the_setting_gets_64);
 	RUN(an_attach_holds_all_blocks);
 	return check_report();
 }

@@ -94,7 +94,7 @@ static void the_ledger_and_then_the_disk_beat_the_flag(void)
 	struct cluster cluster;
 	struct door *door = &cluster.door;
 
-	cluster_found(&cluster);
+	cluster_create(&cluster);
 	door->settings.range.len = 12;
 	door_start(door);
 	meet_leader(&cluster);
@@ -117,7 +117,7 @@ static uint32_t start_under_a_far_pod(struct cluster *cluster)
 				 .ip = FIRST_IP + 200 * BLOCK_SIZE + 2 };
 	struct door *door = &cluster->door;
 
-	cluster_found(cluster);
+	cluster_create(cluster);
 	must(&door->ledger, range_of(1, FIRST_IP, 18));
 	door_start(door);
 	host_veth_name(end.container_id, end.ifname, end.host_if);

@@ -8,7 +8,7 @@
 #include "weft/host_veth.h"
 
 enum {
-	FIRST_EPOCH = 3, /* after the founding and the ATTACH of the leader */
+	FIRST_EPOCH = 3, /* after the creation and the ATTACH of the leader */
 	RETRY_MS = 5000,
 	HUNGRY_PODS = 58, /* of a block: so few are left then that one more is asked for */
 };
@@ -88,7 +88,7 @@ static void nothing_leaves_before_it_is_durable(void)
 	struct cluster cluster;
 	struct door *door = &cluster.door;
 
-	cluster_found(&cluster);
+	cluster_create(&cluster);
 	door->refused_stores = DOOR_ALL_STORES;
 	door_start(door);
 	meet_leader(&cluster);
@@ -369,7 +369,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	struct request news = { .type = REQUEST_K8S, .client = 99, .k8s = &(struct k8s_news){ 0 } };
 
 	host_veth_name("old", "eth0", end.host_if);
-	cluster_found(&cluster);
+	cluster_create(&cluster);
 	rival.attach.holds[rival.attach.n_holds++] = 0x342 / BLOCK_SIZE;
 	must(&door->ledger, rival);
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
@@ -481,7 +481,7 @@ static void a_node_asks_for_no_more_than_its_share(void)
 	struct cluster cluster;
 	struct door *door = &cluster.door;
 
-	cluster_found(&cluster);
+	cluster_create(&cluster);
 	door->settings.first_blocks = 16;
 	door_start(door);
 	meet_leader(&cluster);

@@ -4,7 +4,7 @@
 
 #include "doors.h"
 
-static void found(struct door *door)
+static void create_cluster(struct door *door)
 {
 	door_init_alone(door);
 	door_start(door);
@@ -44,7 +44,7 @@ static void eight_commands_then_one_a_second(void)
 {
 	struct door door;
 
-	found(&door);
+	create_cluster(&door);
 	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
 	CHECK_INT(join_from(&door, 3, 3), OUTCOME_OK);
 	for (unsigned seq = 1; seq <= 9; seq++)
@@ -61,7 +61,7 @@ static void guests_of_one_address_share_a_quota_and_only_attach(void)
 {
 	struct door door;
 
-	found(&door);
+	create_cluster(&door);
 	for (unsigned i = 0; i < 9; i++)
 		CHECK_INT(send_from(&door, 2, acquire_of(10 + i, 1, 1)),
 			  i < 8 ? OUTCOME_FENCED : OUTCOME_BUSY);
@@ -76,11 +76,11 @@ static enum outcome join_from_lan(struct door *door, uint8_t high, uint8_t low, 
 	return send_after(door, hello, attach_of(number, hello.name));
 }
 
-static void found_on_ipv6(struct door *door)
+static void create_on_ipv6(struct door *door)
 {
 	struct underlay underlay = { .have = true, .ip = { { 0xfd, 1 }, 16 }, .mtu = 1500 };
 
-	found(door);
+	create_cluster(door);
 	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }
 
@@ -89,7 +89,7 @@ static void a_cluster_on_ipv4_counts_a_lan_of_ipv6_as_one_address(void)
 {
 	struct door door;
 
-	found(&door);
+	create_cluster(&door);
 	for (uint8_t i = 0; i <= QUOTA_BURST; i++)
 		CHECK_INT(join_from_lan(&door, 0, i, 40u + i),
 			  i < QUOTA_BURST ? OUTCOME_OK : OUTCOME_BUSY);
@@ -100,7 +100,7 @@ static void a_lan_of_ipv6_has_many_nodes_but_not_endless_quotas(void)
 {
 	struct door door;
 
-	found_on_ipv6(&door);
+	create_on_ipv6(&door);
 	for (uint8_t i = 10; i < 30; i++)
 		CHECK_INT(join_from_lan(&door, i, 0, i), OUTCOME_OK);
 	for (uint8_t i = 0; i <= QUOTA_BURST; i++)
@@ -149,7 +149,7 @@ static void a_name_is_taken_only_if_its_holder_refutes_no_suspicion(void)
 	uint32_t holder;
 
 	claim.observed.silent = uid_of(2); /* a lie */
-	found(&door);
+	create_cluster(&door);
 	CHECK_INT(send_from(&door, 9, attach_of(9, "node-5")), OUTCOME_DENIED);
 	holder = door_join(&door, 2);
 	CHECK_INT(send_from(&door, 9, claim), OUTCOME_DENIED);
@@ -171,7 +171,7 @@ static void only_a_sender_at_the_holders_address_need_not_wait(void)
 	struct hello hello;
 	struct door door;
 
-	found(&door);
+	create_cluster(&door);
 	door_tell(&door, door_join(&door, 2), door_member_of(2, 1, 1));
 	hello = door_hello_of(&door, 2);
 	hello.uid = uid_of(9);

@@ -89,7 +89,7 @@ static void a_holder_that_cannot_write_lets_the_lease_run_out(void)
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 2);
 	api.failing = 0;
 	door_wait(&door, K8S_STORE_RETRY_MAX_MS);
-	CHECK(founded(&door));
+	CHECK(created(&door));
 	door_done(&door);
 }
 

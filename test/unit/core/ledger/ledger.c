@@ -21,7 +21,7 @@ static struct peer_row row_of(unsigned number, uint64_t changed)
 	return row;
 }
 
-static void founded_with_everything_free(void)
+static void created_with_everything_free(void)
 {
 	struct ledger ledger = ledger_of(20);
 	struct uid leader = uid_of(1), other = uid_of(2);
@@ -274,7 +274,7 @@ static void the_layout_of_the_root_is_fixed(void)
 	};
 	struct ledger ledger = { 0 };
 
-	ledger_found(&ledger, &config);
+	ledger_create(&ledger, &config);
 	ledger_put_block(&ledger, 4101,
 			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
 	ledger_put_peer(&ledger, &row);
@@ -286,7 +286,7 @@ int main(void)
 	RUN(the_layout_of_the_root_is_fixed);
 	RUN(a_row_keeps_its_signing_key);
 	RUN(a_mac_is_in_one_row);
-	RUN(founded_with_everything_free);
+	RUN(created_with_everything_free);
 	RUN(blocks_are_prefixes_of_the_range);
 	RUN(one_block_is_a_range);
 	RUN(an_empty_ledger_answers);

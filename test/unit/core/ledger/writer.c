@@ -2,13 +2,13 @@
 /* Rounds, answers, expiring and refusals. Logs are in core/ledger/writer_log.c. */
 #include "leaders.h"
 
-static struct desk *founded(struct disk *disk, uint8_t range_len)
+static struct desk *created(struct disk *disk, uint8_t range_len)
 {
 	struct desk *desk;
 
 	disk_init(disk);
 	desk = desk_new(disk);
-	desk_found(desk, range_len);
+	desk_create(desk, range_len);
 	desk_stored(desk, 0);
 	CHECK(desk->done.chosen);
 	return desk;
@@ -28,14 +28,14 @@ static void end(struct desk *desk)
 
 /* ---- rounds */
 
-static void founding(void)
+static void creating(void)
 {
 	static struct disk disk;
 	struct desk *desk;
 
 	disk_init(&disk);
 	desk = desk_new(&disk);
-	desk_found(desk, 20);
+	desk_create(desk, 20);
 	CHECK(desk->storing && desk->replace);
 	CHECK(!leader_is_active(desk->leader));
 	CHECK_UINT(leader_value(desk->leader)->version, 0);
@@ -49,7 +49,7 @@ static void founding(void)
 static void answers_wait_for_the_disk(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	struct uid leader = uid_of(1);
 
 	CHECK(desk_submit(desk, 7, numbered(attach_of(2, "node-b"), 21)));
@@ -73,7 +73,7 @@ static void a_round_leaves_no_trace_until_it_is_stored(void)
 {
 	static struct disk disk;
 	static struct history history;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	const struct ledger *value = leader_value(desk->leader);
 
 	history_init(&history, 1, 20);
@@ -99,7 +99,7 @@ static void a_round_leaves_no_trace_until_it_is_stored(void)
 static void what_waits_is_one_round(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	char name[16];
 
 	desk_submit(desk, 1, attach_of(1, "node-01"));
@@ -128,7 +128,7 @@ static void what_waits_is_one_round(void)
 static void what_changes_nothing_needs_no_disk(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	struct command acquire = acquire_of(1, 1, 2);
 	unsigned stores;
 
@@ -153,7 +153,7 @@ static void what_changes_nothing_needs_no_disk(void)
 static void the_queue_is_bounded(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 
 	desk_submit(desk, 1, attach_of(1, "node-a"));
 	for (unsigned i = 0; i < LEADER_WAITING_MAX; i++)
@@ -171,7 +171,7 @@ static void the_queue_is_bounded(void)
 static void a_closed_link_gets_nothing_but_its_commands_act(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 
 	desk_submit(desk, 5, attach_of(1, "node-a"));
 	desk_submit(desk, 5, attach_of(2, "node-b"));
@@ -189,7 +189,7 @@ static void a_closed_link_gets_nothing_but_its_commands_act(void)
 static void other_stores_are_not_ours(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	struct leader_chosen chosen;
 
 	CHECK(!leader_stored(desk->leader, (UINT64_C(2) << 56) | 1, 0, NULL, &desk->out, &chosen));
@@ -202,7 +202,7 @@ static void other_stores_are_not_ours(void)
 static void a_full_disk_refuses(int error)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	uint64_t before;
 
 	desk_do(desk, attach_of(1, "node-a"));
@@ -246,7 +246,7 @@ static void any_other_failure_ends_the_process(void)
 	static struct disk disk;
 
 	for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
-		struct desk *desk = founded(&disk, 20);
+		struct desk *desk = created(&disk, 20);
 
 		desk_submit(desk, 3, attach_of(1, "node-a"));
 		desk_stored(desk, errors[i]);
@@ -259,17 +259,17 @@ static void any_other_failure_ends_the_process(void)
 	}
 }
 
-static void founding_on_a_full_disk_is_tried_again(void)
+static void creating_on_a_full_disk_is_tried_again(void)
 {
 	static struct disk disk;
 	struct desk *desk;
 
 	disk_init(&disk);
 	desk = desk_new(&disk);
-	desk_found(desk, 20);
+	desk_create(desk, 20);
 	desk_stored(desk, ENOSPC);
 	CHECK(!desk->done.chosen && !desk->died && !leader_is_active(desk->leader));
-	CHECK(desk_said(desk, "the cluster cannot be founded"));
+	CHECK(desk_said(desk, "the cluster cannot be created"));
 	CHECK_INT(leader_deadline(desk->leader).ms, LEADER_RETRY_MS);
 	desk_expire(desk);
 	CHECK(!desk->storing);
@@ -292,7 +292,7 @@ static enum block_state state_of(const struct desk *desk, uint32_t block)
 static void blocks_cool_for_thirty_seconds(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	uint32_t block;
 
 	desk->now.ms = 1000;
@@ -332,7 +332,7 @@ static uint32_t cooling(struct desk *desk)
 static void a_new_process_cools_anew(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20), *next;
+	struct desk *desk = created(&disk, 20), *next;
 
 	(void)cooling(desk);
 	next = desk_new(&disk);
@@ -346,7 +346,7 @@ static void a_new_process_cools_anew(void)
 static void leaving_cools_all_and_expires_all(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 14);
+	struct desk *desk = created(&disk, 14);
 
 	for (unsigned number = 1; number <= 10; number++) {
 		desk_do(desk, attach_of(number, "node-a"));
@@ -366,7 +366,7 @@ static void leaving_cools_all_and_expires_all(void)
 static void a_command_may_have_what_cooled_at_that_moment(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 26); /* one block */
+	struct desk *desk = created(&disk, 26); /* one block */
 
 	(void)cooling(desk);
 	desk_do(desk, attach_of(2, "node-b"));
@@ -388,7 +388,7 @@ static void a_command_may_have_what_cooled_at_that_moment(void)
 static void one_cooling_is_not_another(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 26);
+	struct desk *desk = created(&disk, 26);
 
 	(void)cooling(desk);
 	desk_submit(desk, 3, attach_of(2, "node-b"));
@@ -408,7 +408,7 @@ static void one_cooling_is_not_another(void)
 static void a_full_disk_delays_expiring(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	uint32_t block = cooling(desk);
 
 	desk->now.ms = LEADER_COOL_MS;
@@ -427,7 +427,7 @@ static void a_full_disk_delays_expiring(void)
 static void nobody_else_expires(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 	uint32_t block = cooling(desk);
 
 	CHECK_INT(desk_do(desk, expire_of(1, block)).outcome, OUTCOME_DENIED);
@@ -454,7 +454,7 @@ static void a_node_that_is_no_leader_says_so(void)
 static void a_distrusted_leader_is_silent(void)
 {
 	static struct disk disk;
-	struct desk *desk = founded(&disk, 20);
+	struct desk *desk = created(&disk, 20);
 
 	desk_submit(desk, 3, attach_of(1, "node-a"));
 	desk_submit(desk, 4, attach_of(2, "node-b"));
@@ -472,7 +472,7 @@ static void a_distrusted_leader_is_silent(void)
 
 int main(void)
 {
-	RUN(founding);
+	RUN(creating);
 	RUN(answers_wait_for_the_disk);
 	RUN(a_round_leaves_no_trace_until_it_is_stored);
 	RUN(what_waits_is_one_round);
@@ -482,7 +482,7 @@ int main(void)
 	RUN(other_stores_are_not_ours);
 	RUN(no_space_and_quota_refuse);
 	RUN(any_other_failure_ends_the_process);
-	RUN(founding_on_a_full_disk_is_tried_again);
+	RUN(creating_on_a_full_disk_is_tried_again);
 	RUN(blocks_cool_for_thirty_seconds);
 	RUN(a_new_process_cools_anew);
 	RUN(leaving_cools_all_and_expires_all);

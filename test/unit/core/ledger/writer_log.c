@@ -55,13 +55,13 @@ static void live(struct desk *desk, struct history *history, unsigned rounds, un
 	}
 }
 
-static struct desk *founded(struct disk *disk, uint8_t range_len, struct chosen *chosen)
+static struct desk *created(struct disk *disk, uint8_t range_len, struct chosen *chosen)
 {
 	struct desk *desk;
 
 	disk_init(disk);
 	desk = desk_new(disk);
-	desk_found(desk, range_len);
+	desk_create(desk, range_len);
 	desk_stored(desk, 0);
 	chosen->n = 0;
 	note(chosen, desk, desk->records[0].write);
@@ -113,7 +113,7 @@ static void every_prefix_is_a_value_that_was_chosen(void)
 	static struct chosen chosen;
 
 	for (uint64_t seed = 1; seed <= 6; seed++) {
-		struct desk *desk = founded(&disk, 20, &chosen);
+		struct desk *desk = created(&disk, 20, &chosen);
 		struct history history;
 
 		history_init(&history, seed, 20);
@@ -157,7 +157,7 @@ static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
 	static uint8_t file[2 * WIRE_RECORD_MAX];
 	const struct command commands[] = { attach_of(1, "node-a"), acquire_of(1, 1, 2),
 					    release_of(1, 2, 1) };
-	struct desk *desk = founded(&disk, 20, &chosen);
+	struct desk *desk = created(&disk, 20, &chosen);
 	size_t len = wire_records_header(STORE_LEADER, file, sizeof(file)), ends[4];
 	int64_t whole = 0;
 
@@ -198,7 +198,7 @@ static void values_in_parts(void)
 {
 	static struct disk disk;
 	static struct chosen chosen;
-	struct desk *desk = founded(&disk, 12, &chosen);
+	struct desk *desk = created(&disk, 12, &chosen);
 	unsigned parts = 0;
 
 	for (unsigned first = 1; first < 1000; first += 250) {
@@ -224,7 +224,7 @@ static void life_after_a_partial_value(void)
 {
 	static struct disk disk;
 	static struct chosen chosen;
-	struct desk *desk = founded(&disk, 12, &chosen);
+	struct desk *desk = created(&disk, 12, &chosen);
 	struct ledger value;
 	uint64_t partial;
 
@@ -305,7 +305,7 @@ static void the_log_does_not_grow_for_ever(void)
 {
 	static struct disk disk;
 	static struct chosen chosen;
-	struct desk *desk = founded(&disk, 20, &chosen);
+	struct desk *desk = created(&disk, 20, &chosen);
 	uint64_t seq = 0;
 	unsigned replaces = 0;
 
@@ -330,7 +330,7 @@ static void write_numbers_are_never_used_again(void)
 {
 	static struct disk disk;
 	static struct chosen chosen;
-	struct desk *desk = founded(&disk, 20, &chosen);
+	struct desk *desk = created(&disk, 20, &chosen);
 	struct history history;
 
 	history_init(&history, 3, 20);
@@ -353,7 +353,7 @@ static struct disk a_log;
 static void write_a_log(void)
 {
 	static struct chosen chosen;
-	struct desk *desk = founded(&a_log, 20, &chosen);
+	struct desk *desk = created(&a_log, 20, &chosen);
 
 	desk_do(desk, attach_of(1, "node-a"));
 	desk_do(desk, acquire_of(1, 1, 2));
@@ -373,12 +373,12 @@ static void not_believed(const char *what)
 		printf("believed: %s\n", what);
 	CHECK(!leader_is_active(desk->leader));
 	CHECK(desk_said(desk, "-> not used"));
-	/* And no cluster is founded over it. */
+	/* And no cluster is created over it. */
 	desk_step(desk);
-	leader_found(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
+	leader_create(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
 	desk_look(desk);
 	CHECK(!desk->storing);
-	CHECK(desk_said(desk, "no cluster founded"));
+	CHECK(desk_said(desk, "no cluster created"));
 	desk_free(desk);
 	arena_done(&a_log.arena);
 }

@@ -121,7 +121,7 @@ static void a_transfer_under_way_does_not_change_the_cluster(void)
 	between_two(&door, &a, &b);
 	config.cluster.b[0] = 0xc2;
 	other = (struct ledger){ 0 };
-	ledger_found(&other, &config);
+	ledger_create(&other, &config);
 	must(&other, attach_of(2, "node-2"));
 	must(&other, attach_of(3, "node-3"));
 	frame_of(&door, &other, 0, a);

@@ -43,7 +43,7 @@ static void a_handshake_that_outlives_its_key_gets_no_hello(void)
 	door_done(&door);
 }
 
-static void without_a_key_nothing_is_dialled_or_founded(void)
+static void without_a_key_nothing_is_dialled_or_created(void)
 {
 	struct endpoint peer = endpoint_of(1);
 	struct door door;
@@ -54,9 +54,9 @@ static void without_a_key_nothing_is_dialled_or_founded(void)
 	door.settings.peers = &peer;
 	door_start(&door);
 	door_wait(&door, 60000);
-	CHECK(door.n_dials == 0 && !door_said(&door, "founding"));
+	CHECK(door.n_dials == 0 && !door_said(&door, "creating"));
 	set_keys(&door, &new_alone);
-	CHECK(door.n_dials == 1 && door_said(&door, "founding"));
+	CHECK(door.n_dials == 1 && door_said(&door, "creating"));
 	door_done(&door);
 }
 
@@ -79,7 +79,7 @@ int main(void)
 {
 	RUN(links_end_with_their_key);
 	RUN(a_handshake_that_outlives_its_key_gets_no_hello);
-	RUN(without_a_key_nothing_is_dialled_or_founded);
+	RUN(without_a_key_nothing_is_dialled_or_created);
 	RUN(a_node_that_is_not_heard_of_has_no_key);
 	return check_report();
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* News from the platform, through a core's door: which node may found, and which are asked first.
+/* News from the platform, through a core's door: which node may create the cluster, and which are
+ * asked first.
  */
 #include "core/private.h"
 
@@ -28,7 +29,7 @@ static void says_none(struct door *door, unsigned number)
 	door_close(door, door->dials[at].conn);
 }
 
-static void alone_it_founds_at_once(void)
+static void alone_it_creates_at_once(void)
 {
 	struct uid self = uid_of(DOOR_SELF);
 	struct door door;
@@ -41,9 +42,9 @@ static void alone_it_founds_at_once(void)
 	CHECK_UINT(door.k8s.list, 5);
 	CHECK(!door.k8s.ready && door.k8s.detail[0]);
 	CHECK_MEM(&door.k8s.uid, &self, sizeof(self));
-	CHECK(!founded(&door));
+	CHECK(!created(&door));
 	offer_store(&door);
-	CHECK(founded(&door));
+	CHECK(created(&door));
 	REQUIRE(core_inspect_view(door.core)->n_peers == 1);
 	CHECK_STR(core_inspect_view(door.core)->peers[0].node_ref, "ref-of-5");
 	wait(&door, 0);
@@ -60,13 +61,13 @@ static void others_are_asked_first(void)
 	CHECK_UINT(door.n_dials, 2);
 	CHECK(!dial_k8s_asked(&door.core->member));
 	offer_store(&door);
-	CHECK(!founded(&door));
+	CHECK(!created(&door));
 	/* Nobody is there yet: agents that start may have a cluster on their disks. */
 	dials_fail(&door, SIZE_MAX);
 	wait(&door, K8S_WAIT_MS - 1000);
-	CHECK(!founded(&door));
+	CHECK(!created(&door));
 	wait(&door, 1000);
-	CHECK(founded(&door));
+	CHECK(created(&door));
 	door_done(&door);
 }
 
@@ -146,13 +147,13 @@ static void without_the_lease_it_waits(void)
 	api_touch(&api.lease);
 	offer_store(&door);
 	door_wait(&door, LEASE_DURATION_MS - 1);
-	CHECK(strstr(detail(&door), "node-11 founds the cluster") != NULL);
+	CHECK(strstr(detail(&door), "node-11 creates the cluster") != NULL);
 	door_wait(&door, 2000);
-	CHECK(founded(&door));
+	CHECK(created(&door));
 	door_done(&door);
 }
 
-static void lost_logs_found_nothing(void)
+static void lost_logs_create_nothing(void)
 {
 	static const enum store_file logs[] = { STORE_NODE, STORE_LEADER };
 	struct door door;
@@ -161,7 +162,7 @@ static void lost_logs_found_nothing(void)
 		start(&door, 1u << logs[i]);
 		tell_nodes(&door, 5, 11, 0);
 		offer_store(&door);
-		CHECK(!founded(&door) && strstr(detail(&door), "cannot be read"));
+		CHECK(!created(&door) && strstr(detail(&door), "cannot be read"));
 		door_done(&door);
 	}
 }
@@ -208,7 +209,7 @@ static void a_list_that_was_cut_off_is_forgotten(void)
 }
 
 /* Without the Lease two links are enough: gossip tells of the rest. */
-static void only_the_founder_asks_all(void)
+static void only_the_creator_asks_all(void)
 {
 	struct door door;
 	size_t n = 0;
@@ -217,14 +218,14 @@ static void only_the_founder_asks_all(void)
 	for (int holds = 0; holds < 2; holds++) {
 		for (int i = 0; i < 40; i++, wait(&door, 1))
 			for (; n < door.n_dials; n++) {
-				CHECK(!founded(&door));
+				CHECK(!created(&door));
 				door_reach(&door, door.dials[n].conn,
 					   door_hello_of(&door, door.dials[n].to.ip[3]));
 			}
 		CHECK(holds ? n == 20 : n <= DIAL_IN_FLIGHT_MAX + 1);
 		offer_store(&door);
 	}
-	CHECK(founded(&door));
+	CHECK(created(&door));
 	door_done(&door);
 }
 
@@ -240,7 +241,7 @@ static void who_dialled_us_is_not_dialled_for_ever(void)
 	tell_nodes(&door, 5, 11, 1);
 	dials_fail(&door, SIZE_MAX);
 	wait(&door, K8S_WAIT_MS);
-	CHECK(founded(&door));
+	CHECK(created(&door));
 	dials_fail(&door, SIZE_MAX);
 	hello = door_hello_of(&door, 11);
 	hello.cluster = cluster;
@@ -265,9 +266,9 @@ static void who_is_listed_no_more_does_not_count(void)
 	tell_nodes(&door, 6, 12, 1);
 	CHECK(!dial_k8s_asked(&door.core->member));
 	offer_store(&door);
-	CHECK(!founded(&door));
+	CHECK(!created(&door));
 	says_none(&door, 12);
-	CHECK(founded(&door));
+	CHECK(created(&door));
 	door_done(&door);
 }
 
@@ -334,15 +335,15 @@ int main(void)
 	RUN(who_failed_and_is_listed_no_more_does_not_count);
 	RUN(who_comes_back_late_is_asked_anew);
 	RUN(who_dialled_us_is_not_dialled_for_ever);
-	RUN(alone_it_founds_at_once);
+	RUN(alone_it_creates_at_once);
 	RUN(others_are_asked_first);
 	RUN(another_cluster_stops_new_pods);
 	RUN(joins_the_cluster_that_is_named);
 	RUN(an_unfit_host_is_not_ready);
 	RUN(without_the_lease_it_waits);
-	RUN(lost_logs_found_nothing);
+	RUN(lost_logs_create_nothing);
 	RUN(lists_are_kept_apart);
 	RUN(a_list_that_was_cut_off_is_forgotten);
-	RUN(only_the_founder_asks_all);
+	RUN(only_the_creator_asks_all);
 	return check_report();
 }

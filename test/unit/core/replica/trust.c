@@ -43,7 +43,7 @@ static void no_neighbour_overrules_the_store(void)
 	}
 }
 
-static void no_cluster_is_founded_beside_an_unconfirmed_one(void)
+static void no_cluster_is_created_beside_an_unconfirmed_one(void)
 {
 	struct door door;
 
@@ -51,7 +51,7 @@ static void no_cluster_is_founded_beside_an_unconfirmed_one(void)
 	CHECK(!accepts_from(&door, 20));
 	tell_nodes(&door, 5, 11, 0);
 	offer_store(&door);
-	CHECK(!founded(&door));
+	CHECK(!created(&door));
 	door_done(&door);
 }
 
@@ -59,6 +59,6 @@ int main(void)
 {
 	RUN(a_newcomer_waits_for_weft_kube);
 	RUN(no_neighbour_overrules_the_store);
-	RUN(no_cluster_is_founded_beside_an_unconfirmed_one);
+	RUN(no_cluster_is_created_beside_an_unconfirmed_one);
 	return check_report();
 }

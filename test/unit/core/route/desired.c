@@ -276,7 +276,7 @@ static void a_peer_that_moves_is_followed(void)
 	door_done(&door);
 }
 
-/* 192.0.2.5 founds a cluster and has a block. */
+/* 192.0.2.5 creates a cluster and has a block. */
 static void start_alone(struct door *door)
 {
 	door_init_alone(door);

@@ -87,11 +87,11 @@ static void the_file_comes_back(void)
 	identity.incarnation = 0x0102030405060708;
 	identity.cluster.b[15] = 9;
 	identity.node = identity_node("n1");
-	identity.founds = true;
+	identity.creates = true;
 	len = identity_encode(&identity, file);
 	CHECK_UINT(len, 77);
 	REQUIRE(identity_decode((struct bytes){ file, len }, &back, NULL) == 0);
-	CHECK_MEM(&back, &identity, offsetof(struct identity, founds) + 1);
+	CHECK_MEM(&back, &identity, offsetof(struct identity, creates) + 1);
 }
 
 static void refused(const uint8_t *file, size_t len, const char *why)

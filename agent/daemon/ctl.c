@@ -14,6 +14,7 @@
 #include <time.h>
 #include <sodium.h>
 
+#include "base/ratelimit.h"
 #include "base/arena.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
@@ -39,8 +40,8 @@ struct agent_listener {
 	enum listener_type type;
 	bool open; /* `server` is initialised */
 	struct local_server server;
-	struct instant count_at;   /* HTTP clients get cached counters until then */
-	struct instant page_paced; /* limits the rate of the page's documents */
+	struct instant count_at;     /* HTTP clients get cached counters until then */
+	struct ratelimit page_limit; /* limits the rate of the page's documents */
 };
 
 struct agent_ctl {
@@ -153,12 +154,8 @@ enum {
 
 static bool admit_document(struct agent_listener *listener)
 {
-	struct instant now = loop_now();
-
-	if (instant_diff_ms(listener->page_paced, now) >= (int64_t)DOCUMENTS_BURST * DOCUMENT_MS)
-		return false;
-	listener->page_paced = instant_add_ms(instant_max(listener->page_paced, now), DOCUMENT_MS);
-	return true;
+	return ratelimit_admit(&listener->page_limit, rate_every_ms(DOCUMENT_MS, DOCUMENTS_BURST),
+			       loop_now());
 }
 
 /* `id` is the server's number of the client. The result may be a refusal. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Formats log lines, and limits their rate with one token bucket for each source (log.h). */
+/* Formats log lines, and limits their rate for each source (log.h). */
 #include "log/log.h"
 
 #include <errno.h>
@@ -10,12 +10,12 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { LINE_MAX_BYTES = 1024, LINE = 1000 /* the tokens that one line costs */ };
+enum { LINE_MAX_BYTES = 1024 };
 
 /* Together, these limits let outsiders cause at most ten lines in any second. That includes bursts,
  * alarms, and the lines that report omitted ones. */
 static const struct {
-	int64_t per_second, burst;
+	int per_second, burst;
 } limits[LOG_SOURCE_COUNT] = {
 	[LOG_OUTSIDER] = { .per_second = 3, .burst = 3 },
 	[LOG_ALARM] = { .per_second = 1, .burst = 1 },
@@ -41,10 +41,6 @@ static int64_t now_ms(clockid_t clock)
 void log_init(struct log *log, int fd, enum log_level level, enum log_style style)
 {
 	*log = (struct log){ .fd = fd, .level = level, .style = style };
-	for (int source = 0; source < LOG_SOURCE_COUNT; source++) {
-		log->buckets[source].at_ms = now_ms(CLOCK_MONOTONIC);
-		log->buckets[source].tokens = limits[source].burst * LINE;
-	}
 }
 
 enum log_style log_style_for(int fd, const char *journal_stream)
@@ -125,24 +121,22 @@ void log_notice(struct log *log, const char *format, ...)
 	log_line(log, LOG_INFO, "%s", text);
 }
 
-static void refill(struct log_bucket *bucket, enum log_source source)
+static struct instant now_monotonic(void)
 {
-	int64_t at_ms = now_ms(CLOCK_MONOTONIC);
-
-	bucket->tokens += (at_ms - bucket->at_ms) * limits[source].per_second;
-	if (bucket->tokens > limits[source].burst * LINE)
-		bucket->tokens = limits[source].burst * LINE;
-	bucket->at_ms = at_ms;
+	return (struct instant){ now_ms(CLOCK_MONOTONIC) };
 }
 
-/* Wait for a full second's worth of tokens: otherwise every second line would report omitted
- * ones. */
+/* Waits until a full second's worth of lines is allowed again: otherwise every second line would
+ * report omitted ones. */
 static void report_skipped(struct log *log, enum log_source source)
 {
 	struct log_bucket *bucket = &log->buckets[source];
 	uint64_t skipped = bucket->skipped;
+	int per_second = limits[source].per_second;
+	struct rate with_reserve =
+		rate_per_second(per_second, limits[source].burst - per_second + 1);
 
-	if (skipped == 0 || bucket->tokens < limits[source].per_second * LINE)
+	if (skipped == 0 || !ratelimit_allows(&bucket->limit, with_reserve, now_monotonic()))
 		return;
 	bucket->skipped = 0;
 	log_line(log, LOG_PEER, "%llu more lines like the last ones -> left out",
@@ -152,17 +146,17 @@ static void report_skipped(struct log *log, enum log_source source)
 static bool may_print(struct log *log, enum log_source source)
 {
 	struct log_bucket *bucket = &log->buckets[source];
+	struct rate rate;
 
 	if (source == LOG_OURS || log->level == LOG_DEBUG)
 		return true;
-	refill(bucket, source);
+	rate = rate_per_second(limits[source].per_second, limits[source].burst);
 	report_skipped(log, source);
 	/* Print nothing else before the omitted lines are reported: the log would seem complete. */
-	if (bucket->skipped > 0 || bucket->tokens < LINE) {
+	if (bucket->skipped > 0 || !ratelimit_admit(&bucket->limit, rate, now_monotonic())) {
 		bucket->skipped++;
 		return false;
 	}
-	bucket->tokens -= LINE;
 	return true;
 }
 
@@ -193,10 +187,7 @@ void log_of_nodes(struct log *log, enum log_source source, enum log_level level,
 void log_flush(struct log *log)
 {
 	for (enum log_source source = LOG_OUTSIDER; source < LOG_SOURCE_COUNT; source++)
-		if (log->buckets[source].skipped > 0) {
-			refill(&log->buckets[source], source);
-			report_skipped(log, source);
-		}
+		report_skipped(log, source);
 }
 
 const char *log_level_name(enum log_level level)

@@ -10,6 +10,7 @@
 #include <stdarg.h>
 #include <stdint.h>
 
+#include "base/ratelimit.h"
 #include "base/err.h"
 #include "base/event_ring.h"
 
@@ -46,8 +47,7 @@ struct log {
 	/* borrowed, or NULL; gets LOG_WARN and above, also if not printed */
 	struct event_ring *event_ring;
 	struct log_bucket {
-		int64_t at_ms;    /* the time of the last refill */
-		int64_t tokens;   /* in thousandths of a line */
+		struct ratelimit limit;
 		uint64_t skipped; /* lines left out since the last that was printed */
 	} buckets[LOG_SOURCE_COUNT];
 };

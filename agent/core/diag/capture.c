@@ -8,7 +8,6 @@
 #include "core/diag/private.h"
 
 #include "base/text.h"
-#include "core/api/ratelimit.h"
 
 void capture_copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text)
 {
@@ -79,7 +78,7 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 				     .asker = *asker,
 				     .number = ask->number,
 				     .until = instant_add_ms(ctx->out->now, CAPTURE_MS),
-				     .paced = capture->paced };
+				     .ratelimit = capture->ratelimit };
 	want = (struct want_capture){ capture->serial, ask->flow, ctx->settings->vxlan_port,
 				      ask->send && is_here(ctx, ask->answer ? &ask->flow.to
 									    : &ask->flow.from),
@@ -99,15 +98,15 @@ static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn
 				   const struct capture_message *ask)
 {
 	struct flow flow = flow_turned_if(ask->answer, ask->flow);
-	struct instant slow = { ctx->out->now.ms / CAPTURE_PACE_S };
+	struct rate rate =
+		rate_every_ms(CAPTURE_INTERVAL_MS, ask->yields ? CAPTURE_BURST / 2 : CAPTURE_BURST);
 
 	if (!ledger_member(ctx->view, &conn->uid))
 		return "it does not know the asking node as a member";
 	if (ctx->capture->wanted && !uid_eq(&ctx->capture->asker, &conn->uid) &&
 	    (ask->yields || !ctx->capture->yields))
 		return "another trace runs there";
-	if (!pace_admit(&ctx->capture->paced, ask->yields ? CAPTURE_BURST / 2 : CAPTURE_BURST,
-			slow))
+	if (!ratelimit_admit(&ctx->capture->ratelimit, rate, ctx->out->now))
 		return "other nodes have asked it for too many traces";
 	if (!is_here(ctx, &flow.from) && !is_here(ctx, &flow.to))
 		return "it has neither of the two addresses";

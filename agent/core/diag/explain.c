@@ -9,7 +9,6 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "core/api/ratelimit.h"
 #include "weft/test.h"
 
 enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4, PODS_TRIED_MAX = 256 };
@@ -273,11 +272,11 @@ void explain_requested(struct diag_ctx *ctx, const struct request *request)
 void explain_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask)
 {
 	struct capture_message news = { ask->number, CAPTURE_JUDGED };
-	struct instant fast = { ctx->out->now.ms * EXPLAIN_PER_SECOND };
+	struct rate rate = rate_per_second(EXPLAIN_PER_SECOND, 10 * EXPLAIN_PER_SECOND);
 	const struct explanation *all;
 
 	if (!ledger_member(ctx->view, &conn->uid) || !instant_is_never(conn->blocked_since) ||
-	    !pace_admit(&ctx->explain_paced, 10 * EXPLAIN_PER_SECOND, fast))
+	    !ratelimit_admit(&ctx->explain_limit, rate, ctx->out->now))
 		return;
 	all = explain_flow(ctx, &ask->flow);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {

@@ -7,14 +7,15 @@
 #include "core/node/node.h"
 #include "core/policy/policy.h"
 #include "core/route/route.h"
+#include "base/ratelimit.h"
 #include "core/status/status.h"
 
 /* ---- capture.c */
 
 enum {
-	CAPTURE_MS = 15000, /* a capture ends by itself; longer than any trace */
-	CAPTURE_BURST = 64, /* requests, from all members together; a trace needs two */
-	CAPTURE_PACE_S = 5, /* after the burst, one request per interval */
+	CAPTURE_MS = 15000,         /* a capture ends by itself; longer than any trace */
+	CAPTURE_BURST = 64,         /* requests, from all members together; a trace needs two */
+	CAPTURE_INTERVAL_MS = 5000, /* after the burst, one request per interval */
 };
 
 struct capture {
@@ -23,7 +24,7 @@ struct capture {
 	struct uid asker;
 	uint32_t number; /* the asker's number for its trace */
 	struct instant until;
-	struct instant paced;
+	struct ratelimit ratelimit;
 };
 
 void capture_copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text);
@@ -99,7 +100,7 @@ const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_
 struct query_asker {
 	struct uid uid;
 	uint64_t nonce, number; /* of its last flood */
-	struct instant floods_paced, directs_paced;
+	struct ratelimit floods_limit, directs_limit;
 };
 
 /* The reverse path of one flooded query, on which answers travel to the asker. */
@@ -301,7 +302,7 @@ struct diag_ctx {
 	struct queries *queries;
 	size_t n_explains, cap_explains;
 	struct explain_waiter *explains; /* owned; at most one for each client */
-	struct instant explain_paced;
+	struct ratelimit explain_limit;
 	struct capture *capture;
 	struct trace *trace;           /* NULL: none runs */
 	struct trace_kept *trace_kept; /* the page's last trace, or NULL */

@@ -10,7 +10,6 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/api/ratelimit.h"
 
 enum { ANSWER_OVERHEAD = 104 }; /* uid, epoch, signature and their tags */
 
@@ -53,11 +52,11 @@ static struct query_asker *keep_asker(struct diag_ctx *ctx, const struct uid *ui
 static void answer_directly(struct diag_ctx *ctx, struct conn *conn,
 			    const struct query_question *question)
 {
-	struct instant fast = { ctx->out->now.ms * QUERY_DIRECT_PER_SECOND };
+	struct rate rate = rate_per_second(QUERY_DIRECT_PER_SECOND, QUERY_DIRECT_BURST);
 	struct query_answer *answer;
 
 	if (!uid_eq(&question->id.asker, &conn->uid) ||
-	    !pace_admit(&keep_asker(ctx, &conn->uid)->directs_paced, QUERY_DIRECT_BURST, fast))
+	    !ratelimit_admit(&keep_asker(ctx, &conn->uid)->directs_limit, rate, ctx->out->now))
 		return;
 	if (question->topic == QUERY_OF_PATH &&
 	    (question->begin || !paths_find(ctx->paths, &conn->uid)))
@@ -102,13 +101,9 @@ static struct query_route *choose_route(struct diag_ctx *ctx, const struct query
 
 static bool admit_flood(struct diag_ctx *ctx, struct query_asker *asker)
 {
-	int64_t spread_ms = query_spread_ms(ctx);
-	struct instant now = ctx->out->now;
+	struct rate rate = rate_every_ms(query_spread_ms(ctx), QUERY_ASKER_BURST);
 
-	if (instant_diff_ms(asker->floods_paced, now) > (QUERY_ASKER_BURST - 1) * spread_ms)
-		return false;
-	asker->floods_paced = instant_add_ms(instant_max(asker->floods_paced, now), spread_ms);
-	return true;
+	return ratelimit_admit(&asker->floods_limit, rate, ctx->out->now);
 }
 
 /* Accepts a query only if it comes from the asker's current process, is newer than its last query,

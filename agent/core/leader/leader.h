@@ -20,7 +20,7 @@
  */
 #include "base/bitmap.h"
 #include "core/api/event.h"
-#include "core/api/token_bucket.h"
+#include "core/api/quota.h"
 #include "core/api/types.h"
 #include "core/ledger/ledger.h"
 #include "core/member/member.h"

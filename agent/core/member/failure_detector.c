@@ -12,7 +12,6 @@
 #include "core/member/private.h"
 
 #include "base/fsm.h"
-#include "core/api/ratelimit.h"
 
 static const unsigned may_become[CHECK_STATE_COUNT] = {
 	[CHECK_WAITING] = MAY(CHECK_ASKING),
@@ -184,7 +183,8 @@ static bool ask_helpers(struct member_ctx *ctx, struct peer_check *check)
 {
 	size_t n = ctx->conns.n, start;
 
-	if (!pace_admit(&ctx->detector.paced, DETECTOR_BURST, ctx->out->now))
+	if (!ratelimit_admit(&ctx->detector.ratelimit, rate_per_second(1, DETECTOR_BURST),
+			     ctx->out->now))
 		return false;
 	start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 	check->n_asked = check->n_no = 0;
@@ -247,7 +247,8 @@ static bool advance_check(struct member_ctx *ctx, struct peer_check *check)
 		if (ask_helpers(ctx, check))
 			move_check(ctx, check, CHECK_ASKING, stretch_ms(ctx, DETECTOR_ASK_MS));
 		else
-			check->until = pace_due(ctx->detector.paced, DETECTOR_BURST);
+			check->until = ratelimit_next(&ctx->detector.ratelimit,
+						      rate_per_second(1, DETECTOR_BURST));
 		return true;
 	}
 	if (check->n_asked > 0 && check->n_no == 0)

@@ -9,8 +9,6 @@
  */
 #include "core/member/private.h"
 
-#include "core/api/ratelimit.h"
-
 void gossip_whole_body(const struct member_ctx *ctx, const struct member *member,
 		       struct arena *arena, struct member_body *ret)
 {
@@ -62,9 +60,9 @@ static void spread_paced(struct member_ctx *ctx, uint32_t slot, const struct con
 {
 	struct member *member = ctx->members.slots[slot];
 	struct instant now = ctx->out->now;
-	struct instant due = pace_due(member->paced, GOSSIP_BURST);
+	struct instant due = ratelimit_next(&member->ratelimit, rate_per_second(1, GOSSIP_BURST));
 
-	if (!pace_admit(&member->paced, GOSSIP_BURST, now)) {
+	if (!ratelimit_admit(&member->ratelimit, rate_per_second(1, GOSSIP_BURST), now)) {
 		bitmap_set(&ctx->gossip.held, slot);
 		ctx->gossip.release_at = instant_min(ctx->gossip.release_at, due);
 		return;

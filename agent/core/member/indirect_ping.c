@@ -7,8 +7,6 @@
  */
 #include "core/member/private.h"
 
-#include "core/api/ratelimit.h"
-
 void indirect_ping_send(struct member_ctx *ctx, struct conn *conn, struct helper helper)
 {
 	struct message *message = conn_send_new(conn, MESSAGE_HELPER, ctx->out);
@@ -47,7 +45,8 @@ void indirect_ping_asked(struct member_ctx *ctx, struct conn *conn, const struct
 	}
 	if (!member || !ledger_member(ctx->view, &conn->uid) ||
 	    ctx->probes.n == INDIRECT_PING_MAX ||
-	    !pace_admit(&conn->questions_paced, PROBE_BURST, ctx->out->now))
+	    !ratelimit_admit(&conn->questions_limit, rate_per_second(1, PROBE_BURST),
+			     ctx->out->now))
 		return;
 	if (uid_eq(target, &conn->uid)) {
 		dial_back_start(ctx, conn, member);

@@ -18,6 +18,7 @@
  * which the peer can refute with a newer record. A suspicion changes no route: the peer's kernel
  * may still forward packets while its agent restarts.
  */
+#include "base/ratelimit.h"
 #include "base/bitmap.h"
 #include "base/instant.h"
 #include "core/api/event.h"
@@ -133,7 +134,7 @@ struct conn_feed {
 	bool asked;      /* it wants all frames up to our version */
 	bool paused;     /* it was offered the first of several frames, and has not asked */
 	bool offer;      /* it may not know our term: the next frame has the config */
-	struct instant rewinds_paced;
+	struct ratelimit rewinds_limit;
 
 	struct ledger_receiver receiver;
 	struct sign_pk shows;   /* the term key that the neighbour follows; zero: none */
@@ -193,7 +194,7 @@ struct conn {
 	bool probe;   /* we dialled it for an indirect ping */
 	bool lost;    /* we closed it because the peer was silent or did not read */
 	bool checked; /* the failure detector has noticed its silence */
-	struct instant questions_paced;
+	struct ratelimit questions_limit;
 
 	/* spreading */
 	struct bitmap dirty;          /* member slots whose newest record the neighbour may lack */
@@ -323,7 +324,7 @@ struct member {
 	struct signature signature;
 	struct suspicion *suspicion; /* owned; NULL: none */
 	struct instant since;        /* when it last started, or became or ceased to be suspect */
-	struct instant paced;        /* each statement that we pass on moves this by a second */
+	struct ratelimit ratelimit;  /* of its statements that we pass on */
 	uint16_t mtu; /* of the body, like the addresses; gossip_body() has the rest */
 	uint16_t raw_len, control_port;
 	uint16_t control_ip_len : 5, vtep_at : 5, vtep_len : 5;
@@ -502,7 +503,7 @@ struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_
 
 enum {
 	GOSSIP_TURN_BYTES = 16384,
-	GOSSIP_BURST = 8, /* statements of one origin (api/ratelimit.h) */
+	GOSSIP_BURST = 8, /* statements of one origin (base/ratelimit.h) */
 	GOSSIP_REFUTE_MS = 5000,
 };
 

@@ -125,7 +125,8 @@ struct peer_check {
 struct detector {
 	size_t n;
 	struct peer_check checks[DETECTOR_CHECKS_MAX];
-	struct instant paced, mute_until;
+	struct ratelimit ratelimit;
+	struct instant mute_until;
 	int64_t health; /* 0 is best */
 	struct instant health_at;
 	size_t conns_before; /* how many we had before the recent losses */
@@ -230,7 +231,7 @@ enum suspicion_result { SUSPICION_IGNORED, SUSPICION_KEPT, SUSPICION_OF_US };
 struct reporter {
 	struct uid uid;
 	uint64_t epoch; /* of its row, when its suspicions were last checked */
-	struct instant paced;
+	struct ratelimit ratelimit;
 };
 
 struct suspicions {

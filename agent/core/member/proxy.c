@@ -8,8 +8,6 @@
  */
 #include "core/member/private.h"
 
-#include "core/api/ratelimit.h"
-
 enum {
 	TRY_MS = 1000, /* for each try through a neighbour; the direct dial gets a quarter */
 	WANTED_MS = 8000,
@@ -122,7 +120,7 @@ void proxy_pass(struct member_ctx *ctx, struct conn *from, const struct stream *
 	if (stream->passed || !may_pass(ctx, from, &stream->peer))
 		return;
 	if (!to && member && dial_is_candidate(ctx, member) &&
-	    pace_admit(&from->questions_paced, PROBE_BURST, ctx->out->now))
+	    ratelimit_admit(&from->questions_limit, rate_per_second(1, PROBE_BURST), ctx->out->now))
 		(void)dial_probe(ctx, member);
 	if (!to || to->proxied)
 		return;

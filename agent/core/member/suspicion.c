@@ -10,7 +10,6 @@
 #include "core/member/private.h"
 
 #include "base/vec.h"
-#include "core/api/ratelimit.h"
 
 void suspicions_statement(const struct member_update *suspected, const struct uuid *cluster,
 			  struct statement *ret)
@@ -39,15 +38,15 @@ static size_t reporter_position(const struct suspicions *all, const struct uid *
 	return VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->reporters[i].uid, uid) < 0);
 }
 
-static struct instant *reporter_pace(struct member_ctx *ctx, const struct peer_row *row)
+static struct ratelimit *reporter_ratelimit(struct member_ctx *ctx, const struct peer_row *row)
 {
 	struct suspicions *all = &ctx->suspicions;
 	size_t at = reporter_position(all, &row->uid);
 
 	if (at == all->n || !uid_eq(&all->reporters[at].uid, &row->uid))
 		*VEC_INSERT(all->reporters, all->n, all->cap, at) =
-			(struct reporter){ row->uid, row->epoch, ctx->out->now };
-	return &all->reporters[at].paced;
+			(struct reporter){ .uid = row->uid, .epoch = row->epoch };
+	return &all->reporters[at].ratelimit;
 }
 
 static bool sign_suspicion(struct member_ctx *ctx, uint32_t slot)
@@ -57,7 +56,8 @@ static bool sign_suspicion(struct member_ctx *ctx, uint32_t slot)
 	struct member_update suspected;
 	struct statement statement;
 
-	if (!row || !pace_admit(reporter_pace(ctx, row), SUSPICIONS_BURST, ctx->out->now))
+	if (!row || !ratelimit_admit(reporter_ratelimit(ctx, row),
+				     rate_per_second(1, SUSPICIONS_BURST), ctx->out->now))
 		return false;
 	members_update_of(ctx->members.slots[slot], &suspected);
 	suspected.suspicion = &suspicion;
@@ -100,12 +100,13 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 	bool of_us = uid_eq(&update->uid, &ctx->settings->uid) &&
 		     update->body.nonce == ctx->settings->nonce && node_own_row(ctx->node);
 	struct statement statement;
-	struct instant paced;
+	struct ratelimit ratelimit;
 
 	if (!row || ctx->members.slots[slot]->suspicion)
 		return SUSPICION_IGNORED;
-	paced = *reporter_pace(ctx, row);
-	if (!of_us && !pace_admit(&paced, SUSPICIONS_BURST, ctx->out->now)) {
+	ratelimit = *reporter_ratelimit(ctx, row);
+	if (!of_us &&
+	    !ratelimit_admit(&ratelimit, rate_per_second(1, SUSPICIONS_BURST), ctx->out->now)) {
 		/* the digests differ, so repair brings it again */
 		ctx->out->counters[METRIC_SUSPICIONS_OVER_THE_RATE]++;
 		return SUSPICION_IGNORED;
@@ -126,7 +127,8 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 			  row->name);
 		return SUSPICION_OF_US;
 	}
-	*reporter_pace(ctx, row) = paced; /* only now, so that a forger cannot use up its rate */
+	/* Only now, so that a forger cannot use up the reporter's rate. */
+	*reporter_ratelimit(ctx, row) = ratelimit;
 	members_suspect(&ctx->members, slot, suspicion, ctx->out->now);
 	return SUSPICION_KEPT;
 }

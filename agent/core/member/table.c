@@ -189,7 +189,7 @@ uint32_t members_put(struct members *members, const struct member_update *update
 		.since = old && !old->suspicion && old->incarnation == update->incarnation
 				 ? old->since
 				 : now,
-		.paced = old ? old->paced : now,
+		.ratelimit.full_at = old ? old->ratelimit.full_at : now,
 		.mtu = (uint16_t)update->body.mtu,
 		.control_port = control->port,
 		.control_ip_len = control->ip_len & 31U,

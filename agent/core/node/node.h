@@ -16,7 +16,7 @@
 #include "core/api/message.h"
 #include "core/api/mutants.h"
 #include "core/api/out.h"
-#include "core/api/token_bucket.h"
+#include "core/api/quota.h"
 #include "core/ledger/ledger.h"
 
 struct node_ctx;

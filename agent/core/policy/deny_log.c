@@ -7,18 +7,17 @@
 
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "core/api/ratelimit.h"
 
 struct sender {
-	struct flow flow;     /* of its last line */
-	uint64_t chain;       /* the same */
-	struct instant said;  /* the same */
-	struct instant paced; /* its budget is full from then on */
-	bool left_out;        /* another flow, since then */
+	struct flow flow;    /* of its last line */
+	uint64_t chain;      /* the same */
+	struct instant said; /* the same */
+	struct ratelimit ratelimit;
+	bool left_out; /* another flow, since then */
 };
 
 struct refusals {
-	struct instant paced;
+	struct ratelimit ratelimit;
 	struct sender senders[DENY_LOG_BURST];
 };
 
@@ -30,7 +29,7 @@ static struct sender *find_sender(struct refusals *refusals, const struct ip *ip
 	for (struct sender *s = refusals->senders; s < refusals->senders + DENY_LOG_BURST; s++) {
 		if (ip_eq(&s->flow.from, ip))
 			return s;
-		if (instant_after(oldest->paced, s->paced))
+		if (instant_after(oldest->ratelimit.full_at, s->ratelimit.full_at))
 			oldest = s;
 	}
 	return oldest;
@@ -51,17 +50,20 @@ static bool may_be_logged(struct policy_ctx *ctx, const struct flow *flow, uint6
 	struct sender *entry = find_sender(ctx->refusals, &flow->from);
 	bool known = ip_eq(&entry->flow.from, &flow->from);
 	struct instant now = ctx->out->now;
-	struct instant paced = known && instant_after(entry->paced, now) ? entry->paced : now;
+	struct ratelimit ratelimit = known ? entry->ratelimit : (struct ratelimit){ 0 };
 
 	if (known && is_repeated(entry, flow, chain, now))
 		return false;
-	if (instant_diff_ms(paced, now) > (DENY_LOG_SENDER_BURST - 1) * DENY_LOG_SENDER_MS ||
-	    !pace_admit(&ctx->refusals->paced, DENY_LOG_BURST, now)) {
+	if (!ratelimit_admit(&ratelimit, rate_every_ms(DENY_LOG_SENDER_MS, DENY_LOG_SENDER_BURST),
+			     now) ||
+	    !ratelimit_admit(&ctx->refusals->ratelimit, rate_per_second(1, DENY_LOG_BURST), now)) {
 		entry->left_out |= known;
 		return false;
 	}
 	*ret_left_out = known && entry->left_out;
-	*entry = (struct sender){ *flow, chain, now, instant_add_ms(paced, DENY_LOG_SENDER_MS) };
+	*entry = (struct sender){
+		.flow = *flow, .chain = chain, .said = now, .ratelimit = ratelimit
+	};
 	return true;
 }
 

@@ -35,7 +35,7 @@ void slices_free(struct policy_ctx *ctx)
 	bitmap_done(&slices->too_heavy);
 	bitmap_done(&slices->held);
 	free(slices->pods);
-	free(slices->paced);
+	free(slices->ratelimits);
 	free(slices);
 }
 

@@ -89,7 +89,9 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 	const struct slice *slice = slices_at(ctx, block);
 	/* If the tree has lost the slice, our lazy neighbours may lack it too. */
 	bool lost = except && except->slices.ours.lazy && except->slices.theirs.lazy;
-	struct instant *paced, due;
+	struct ratelimit *ratelimit;
+	struct instant due;
+	size_t first;
 
 	bitmap_clear(&slices->held, block);
 	if (!slice || slice->lacking)
@@ -98,20 +100,20 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 		slices->got_bulk = true;
 		return;
 	}
-	if (!slices->paced)
-		slices->paced = xcalloc(BLOCKS_MAX, sizeof(*slices->paced));
-	paced = &slices->paced[nexthops_first_of(&ctx->forwarding->nexthops, &slice->head.owner) %
-			       BLOCKS_MAX];
-	*paced = instant_max(*paced, ctx->out->now);
-	due = instant_add_ms(*paced, (int64_t)(1 - SLICES_BURST) * SLICES_PACE_MS);
+	if (!slices->ratelimits)
+		slices->ratelimits = xcalloc(BLOCKS_MAX, sizeof(*slices->ratelimits));
+	first = nexthops_first_of(&ctx->forwarding->nexthops, &slice->head.owner) % BLOCKS_MAX;
+	ratelimit = &slices->ratelimits[first];
+	due = ratelimit_next(ratelimit, rate_every_ms(SLICES_PACE_MS, SLICES_BURST));
 	if (!uid_eq(&slice->head.owner, &ctx->settings->uid) &&
 	    !GUARD(slices_paced, instant_reached(ctx->out->now, due))) {
 		bitmap_set(&slices->held, block);
 		slices->release_at = instant_min(slices->release_at, due);
 		return;
 	}
-	*paced = instant_add_ms(*paced, SLICES_PACE_MS + (int64_t)news_bytes(slice) /
-								 SLICES_PACE_BYTES_PER_MS);
+	ratelimit_charge(ratelimit,
+			 SLICES_PACE_MS + (int64_t)news_bytes(slice) / SLICES_PACE_BYTES_PER_MS,
+			 ctx->out->now);
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn != except &&
 		    GUARD(slices_by_tree,

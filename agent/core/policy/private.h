@@ -6,6 +6,7 @@
 #include "core/node/node.h"
 #include "core/pod/pod.h"
 #include "core/policy/policy.h"
+#include "base/ratelimit.h"
 #include "core/route/route.h"
 
 /* ---- deny_log.c */
@@ -142,8 +143,8 @@ struct slices {
 	struct instant announce_at, refute_at;
 
 	/* endpoints_send.c */
-	struct instant *paced; /* owned, or NULL; each owner's rate limit, at its first block */
-	struct bitmap held;    /* their origin speaks too often */
+	struct ratelimit *ratelimits; /* owned, or NULL; each owner's, at its first block */
+	struct bitmap held;           /* their origin speaks too often */
 	struct instant release_at;
 
 	/* endpoints_sync.c */

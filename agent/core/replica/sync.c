@@ -10,7 +10,6 @@
 #include "core/replica/private.h"
 
 #include "base/text.h"
-#include "core/api/ratelimit.h"
 
 enum {
 	FRAME_BYTES = 16384,
@@ -71,7 +70,8 @@ static void grant_request(struct replica_ctx *ctx, struct conn *conn, const stru
 {
 	/* An honest neighbour asks again when our PINGs still show more than it has. */
 	if (feed->after < conn->feed.cursor &&
-	    !pace_admit(&conn->feed.rewinds_paced, REWINDS_BURST, ctx->out->now))
+	    !ratelimit_admit(&conn->feed.rewinds_limit, rate_per_second(1, REWINDS_BURST),
+			     ctx->out->now))
 		return;
 	conn->has_version = feed->up_to;
 	conn->feed.cursor = feed->after;

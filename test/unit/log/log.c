@@ -53,7 +53,7 @@ static unsigned lines(const char *text)
 static void pass_ms(struct world *w, int64_t ms)
 {
 	for (int source = 0; source < LOG_SOURCE_COUNT; source++)
-		w->log.buckets[source].at_ms -= ms;
+		w->log.buckets[source].limit.full_at.ms -= ms;
 }
 
 static void levels_are_told_apart(void)

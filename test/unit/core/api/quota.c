@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/api/token_bucket.h"
+#include "core/api/quota.h"
 
 #include "check.h"
 

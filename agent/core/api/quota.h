@@ -2,9 +2,10 @@
 #pragma once
 /*
  * Limits the rate of each of many senders: a burst after silence, then one request in each
- * interval. leader/commands.c uses this. A sender whose bucket is full needs no entry.
+ * interval. core/leader uses this. A sender whose bucket is full needs no entry.
  */
 #include "core/api/types.h"
+#include "base/ratelimit.h"
 
 enum { QUOTA_BURST = 8, QUOTA_SENDERS_MAX = 2 * MEMBERS_MAX };
 
@@ -12,9 +13,9 @@ struct quota {
 	size_t n, cap;
 	struct quota_entry {
 		struct uid sender;
-		struct instant paid_at; /* from then on it has its whole burst again */
-		uint64_t request;
-	} * entries; /* owned; in order of sender */
+		struct ratelimit limit;
+		uint64_t request; /* the last one of quota_admit_once() */
+	} * entries;              /* owned; in order of sender */
 };
 
 void quota_done(struct quota *quota);

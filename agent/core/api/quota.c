@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A token bucket for each sender, stored as the time at which the bucket is full again. */
-#include "core/api/token_bucket.h"
+/* A table of rate limiters, one for each sender (quota.h). */
+#include "core/api/quota.h"
 
 #include <stdlib.h>
 
@@ -12,12 +12,12 @@ void quota_done(struct quota *quota)
 	*quota = (struct quota){ 0 };
 }
 
-static void forget_paid(struct quota *quota, struct instant now)
+static void forget_idle_senders(struct quota *quota, struct instant now)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < quota->n; i++)
-		if (instant_after(quota->entries[i].paid_at, now))
+		if (instant_after(quota->entries[i].limit.full_at, now))
 			quota->entries[n++] = quota->entries[i];
 	quota->n = n;
 }
@@ -36,17 +36,14 @@ bool quota_admit(struct quota *quota, const struct uid *sender, int64_t interval
 		size_t at;
 
 		if (quota->n == quota->cap || quota->n == QUOTA_SENDERS_MAX)
-			forget_paid(quota, now);
+			forget_idle_senders(quota, now);
 		if (quota->n == QUOTA_SENDERS_MAX)
 			return false;
 		at = VEC_LOWER_BOUND(quota->n, i, uid_cmp(&quota->entries[i].sender, sender) < 0);
 		entry = VEC_INSERT(quota->entries, quota->n, quota->cap, at);
-		*entry = (struct quota_entry){ .sender = *sender, .paid_at = now };
+		*entry = (struct quota_entry){ .sender = *sender };
 	}
-	if (instant_diff_ms(entry->paid_at, now) > (QUOTA_BURST - 1) * interval_ms)
-		return false;
-	entry->paid_at = instant_add_ms(instant_max(entry->paid_at, now), interval_ms);
-	return true;
+	return ratelimit_admit(&entry->limit, rate_every_ms(interval_ms, QUOTA_BURST), now);
 }
 
 bool quota_admit_once(struct quota *quota, const struct uid *sender, uint64_t request,

@@ -17,6 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "weft/limits.h"
 #include "weft/version.h"
 
@@ -371,7 +372,7 @@ static const struct command {
 
 static int run_command(const struct env *env, struct problem *problem)
 {
-	for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
 		if (strcmp(commands[i].name, env->command) == 0)
 			return env_check(env, commands[i].needs, problem)
 				       ? commands[i].run(env, problem)

@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/array.h"
+
 static const char hex_digits[] = "0123456789abcdef";
 
 static char *put_number(char *at, uint32_t value, unsigned base)
@@ -436,7 +438,7 @@ int text_parse_switch(const char *text, bool *ret, struct err *err)
 	static const char *const yes[] = { "yes", "on", "true", "1" };
 	static const char *const no[] = { "no", "off", "false", "0" };
 
-	for (size_t i = 0; i < sizeof(yes) / sizeof(yes[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(yes); i++) {
 		if (strcmp(text, yes[i]) == 0 || strcmp(text, no[i]) == 0) {
 			*ret = strcmp(text, yes[i]) == 0;
 			return 0;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <poll.h>
 
+#include "base/array.h"
 #include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "cli/cli.h"
@@ -388,7 +389,7 @@ const char *query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us)
 
 void query_names_add(struct query_names *names, const char *name)
 {
-	for (size_t i = 0; i <= names->n && i < sizeof(names->first) / sizeof(*names->first); i++)
+	for (size_t i = 0; i <= names->n && i < ARRAY_SIZE(names->first); i++)
 		if (i == names->n || strverscmp(name, names->first[i]) < 0) {
 			const char *later = names->first[i];
 

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/array.h"
 #include "base/err.h"
 #include "base/text.h"
 #include "cli/cli.h"
@@ -273,9 +274,8 @@ static void print_address(const Weft__Local__Status *status, const char *ip, boo
 		show_sentence("%s is the pod %s on %s", ip, address->pod, address->owner);
 	else
 		show_sentence("%s is %s", ip,
-			      address->state < sizeof(states) / sizeof(states[0])
-				      ? states[address->state]
-				      : "not known");
+			      address->state < ARRAY_SIZE(states) ? states[address->state]
+								  : "not known");
 	if (*address->block)
 		show_paragraph("block", "%s", address->block);
 	else

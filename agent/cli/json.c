@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
@@ -180,7 +181,7 @@ static const struct field_rule {
 
 static struct field_rule find_rule(const ProtobufCMessage *message, size_t offset)
 {
-	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(rules); i++)
 		if (rules[i].offset == offset &&
 		    strcmp(rules[i].message, message->descriptor->short_name) == 0)
 			return rules[i];

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
@@ -69,7 +70,7 @@ static const struct listed_verb {
 	{ &verb_help },
 };
 
-enum { N_VERBS = sizeof(verbs) / sizeof(verbs[0]) };
+enum { N_VERBS = ARRAY_SIZE(verbs) };
 
 struct bytes cli_read_file(const struct call *call, size_t max)
 {
@@ -150,7 +151,7 @@ static const struct cli_option options[] = {
 };
 
 enum {
-	N_OPTIONS = sizeof(options) / sizeof(options[0]),
+	N_OPTIONS = ARRAY_SIZE(options),
 	FIRST_CODE = 256, /* getopt_long's code for options[0]; letters are below */
 	SECONDS_MAX = 365 * 86400,
 };
@@ -160,7 +161,7 @@ _Static_assert(N_OPTIONS <= 32, "call.given has a bit for each");
 /* `verb` may be NULL. */
 static bool has_option(const struct verb *verb, const struct cli_option *option)
 {
-	for (size_t i = 0; verb && i < sizeof(verb->options) / sizeof(verb->options[0]); i++)
+	for (size_t i = 0; verb && i < ARRAY_SIZE(verb->options); i++)
 		if (verb->options[i] && strcmp(verb->options[i], option->name) == 0)
 			return true;
 	return option->common;
@@ -213,7 +214,7 @@ static unsigned read_seconds(const struct call *call, const char *name, const ch
 	size_t digits = strspn(text, "0123456789");
 	unsigned long count = strtoul(text, NULL, 10);
 
-	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(units); i++)
 		if (digits > 0 && strcmp(text + digits, units[i].suffix) == 0 &&
 		    count <= SECONDS_MAX / units[i].seconds)
 			return (unsigned)count * units[i].seconds;
@@ -283,7 +284,7 @@ static void read_option(const struct cli_option *option, const char *text, struc
 		break;
 	case OPTION_TEXTS:
 		values = field;
-		if (values->n == sizeof(values->items) / sizeof(values->items[0]))
+		if (values->n == ARRAY_SIZE(values->items))
 			die(call, EXIT_USAGE, "--%s: at most %zu times", option->name, values->n);
 		values->items[values->n++] = text;
 		break;

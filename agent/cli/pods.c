@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/array.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
 #include "cli/print.h"
@@ -34,7 +35,7 @@ static const char *format_rate(struct arena *arena, uint64_t bits_per_s)
 
 	if (bits_per_s == 0)
 		return "unlimited";
-	for (; bits_per_s % 1000 == 0 && unit + 1 < sizeof(units) / sizeof(units[0]); unit++)
+	for (; bits_per_s % 1000 == 0 && unit + 1 < ARRAY_SIZE(units); unit++)
 		bits_per_s /= 1000;
 	return arena_printf(arena, "%ju %sbit/s", (uintmax_t)bits_per_s, units[unit]);
 }

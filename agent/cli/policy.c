@@ -11,6 +11,7 @@
 #include <ctype.h>
 
 #include "base/arena.h"
+#include "base/array.h"
 #include "base/firewall_hint.h"
 #include "base/text.h"
 #include "base/vec.h"
@@ -30,7 +31,7 @@ static bool parse_protocol(const char *text, struct port *ret)
 			  { "UDP", IPPROTO_UDP },
 			  { "SCTP", IPPROTO_SCTP } };
 
-	for (size_t i = 0; i < sizeof(protocols) / sizeof(protocols[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++) {
 		if (strcasecmp(text, protocols[i].name) != 0)
 			continue;
 		ret->protocol = protocols[i].number;

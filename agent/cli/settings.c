@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <sys/random.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "cli/cli.h"
 #include "cli/print.h"
@@ -71,7 +72,7 @@ static struct origin find_in_force(struct arena *arena, const Weft__Local__Statu
 		  { "default", arena_printf(arena, "%.0u", wg ? wg->port : 0) } },
 	};
 
-	for (size_t i = 0; i < sizeof(facts) / sizeof(facts[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(facts); i++)
 		if (strcmp(flag, facts[i].flag) == 0 && (facts[i].overrules || !*given.value) &&
 		    strcmp(given.value, facts[i].origin.value) != 0)
 			return facts[i].origin;

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "base/array.h"
 #include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
@@ -535,7 +536,7 @@ static void print_fast_path(uint32_t state)
 		[FAST_PATH_EBPF_IPSEC] = "no eBPF: it would bypass the IPsec policies of this host",
 	};
 
-	if (state != FAST_PATH_UNKNOWN && state < sizeof(texts) / sizeof(texts[0]))
+	if (state != FAST_PATH_UNKNOWN && state < ARRAY_SIZE(texts))
 		show_paragraph("fast path", "%s", texts[state]);
 }
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "cli/cli.h"
 #include "cli/print.h"
 
@@ -49,7 +50,7 @@ static const struct {
 	{ "bridge-type", NO_BRIDGE },
 };
 
-enum { N_COMMANDS = sizeof(commands) / sizeof(commands[0]) };
+enum { N_COMMANDS = ARRAY_SIZE(commands) };
 
 void weave_advise(const struct call *call, char *const *words)
 {

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "base/vec.h"
 #include "config/config.h"
@@ -500,7 +501,7 @@ static const struct flag all_flags[] = {
 const struct flags options_flags = {
 	.program = "weftd",
 	.all = all_flags,
-	.n = sizeof(all_flags) / sizeof(all_flags[0]),
+	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 24,
 };
 

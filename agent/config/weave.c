@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "config/private.h"
 
 #define SEPARATORS " \t\n,"
@@ -266,7 +267,7 @@ static const struct alias aliases[] = {
 	{ "WEAVE_VERSION", LOG_INFO, NO_PROGRAM },
 };
 
-enum { N_ALIASES = sizeof(aliases) / sizeof(aliases[0]) };
+enum { N_ALIASES = ARRAY_SIZE(aliases) };
 
 static_assert((int)N_ALIASES <= (int)FLAGS_MAX, "room in front of the variables");
 

@@ -21,6 +21,7 @@
 #include <sys/prctl.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "io/os/helper.h"
 #include "io/os/user.h"
 
@@ -119,7 +120,7 @@ static int allow_by_arguments(scmp_filter_ctx filter)
 	};
 	int result = 0;
 
-	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]) && result == 0; i++)
+	for (size_t i = 0; i < ARRAY_SIZE(rules) && result == 0; i++)
 		result = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, rules[i].call,
 						rules[i].args[1].op ? 2 : 1, rules[i].args);
 	return result;

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/text.h"
 
 #define ADVERTISED "advertised"
@@ -40,7 +41,7 @@ static struct prefix choose_range(struct agent *agent, const struct prefix *know
 		{ agent->config.range, "Weft's default range" },
 	};
 
-	for (size_t i = 0; i < sizeof(choices) / sizeof(choices[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(choices); i++) {
 		struct prefix range = choices[i].range, node = known[RANGE_OF_NODE];
 		const char *text = text_prefix(TEXT_BUF(PREFIX), range.ip, range.len);
 		bool fits = !node.len || prefix_has(range, node.ip);

@@ -22,6 +22,7 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "core/ledger/ledger.h"
 #include "io/dataplane/dataplane.h"
@@ -33,8 +34,6 @@
 #include "wire/disk/disk.h"
 
 enum { WATCH_S = 2 };
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* The identity goes first: without it this node can never act as its old self again, even if the
  * reset is interrupted. */
@@ -52,9 +51,9 @@ bool reset_knows_file(const char *name)
 	bool known = !name[strspn(name, ".")] || !strcmp(name, "lock") ||
 		     !strcmp(name, "lost+found") || !strcmp(name, WEFT_NAMES_DIR);
 
-	for (size_t i = 0; i < sizeof(state_files) / sizeof(*state_files); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(state_files); i++)
 		known |= begins_with(name, state_files[i]);
-	for (size_t i = 0; i < sizeof(run_files) / sizeof(*run_files); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(run_files); i++)
 		known |= begins_with(name, run_files[i]);
 	return known;
 }
@@ -323,8 +322,8 @@ static void remove_all(struct reset *reset)
 	sweep_runtime(reset, options->cni_bin_also, "weft", "");
 	agent_names_remove(&reset->claim.run);
 	unlinkat(reset->claim.run.fd, WEFT_NAMES_DIR, AT_REMOVEDIR);
-	sweep_files(reset, &reset->claim.run, COUNT(run_files), run_files, "");
-	sweep_files(reset, &reset->claim.state, COUNT(state_files), state_files, "");
+	sweep_files(reset, &reset->claim.run, ARRAY_SIZE(run_files), run_files, "");
+	sweep_files(reset, &reset->claim.state, ARRAY_SIZE(state_files), state_files, "");
 }
 
 static void conclude(struct reset *reset)

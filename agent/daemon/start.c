@@ -16,6 +16,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "io/netlink/netlink.h"
 #include "io/os/instance_lock.h"
@@ -287,8 +288,7 @@ static int drop_other_node(struct agent *agent, struct err *err)
 		 "%s comes from a Node of another name -> starting with a new key",
 		 agent->claim.state.path);
 	new_identity(agent);
-	return sweep_directory(&agent->claim.state, sizeof(names) / sizeof(names[0]), names,
-			       &removed, err);
+	return sweep_directory(&agent->claim.state, ARRAY_SIZE(names), names, &removed, err);
 }
 
 /* Reads our identity and saves it with a higher start count, by which peers tell our restarts

@@ -5,6 +5,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "doctor/private.h"
 #include "io/os/cni_install.h"
 #include "io/os/files.h"
@@ -48,7 +49,7 @@ const char *check_managers(struct doctor_ctx *ctx)
 			    doctor_repairs(ctx, DRIFT_ROUTE) + doctor_repairs(ctx, DRIFT_HOST_VETH);
 	bool found = false;
 
-	for (size_t i = 0; i < sizeof(managers) / sizeof(managers[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
 		const struct manager *manager = &managers[i];
 		const char *path = FMT("%s/%s", manager->dir, manager->file);
 		const char *link = find_managed_link(ctx, manager);
@@ -172,7 +173,7 @@ static void report_portmap(struct doctor_ctx *ctx, const char *dir)
 			  "uses it within a minute",
 	};
 
-	for (size_t i = 0; i < sizeof(places) / sizeof(places[0]) && !finding.command; i++)
+	for (size_t i = 0; i < ARRAY_SIZE(places) && !finding.command; i++)
 		if (cni_host_has_plugin(places[i], "portmap", false) && doctor_is_plain_path(dir)) {
 			finding.advice = "the agent uses the copy within a minute";
 			finding.command = FMT("cp %s/portmap %s", places[i], dir);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "doctor/private.h"
 #include "io/netlink/netlink.h"
 #include "io/os/cni_install.h"
@@ -126,7 +127,7 @@ static void check_conflists(struct doctor_ctx *ctx)
 const char *check_networks(struct doctor_ctx *ctx)
 {
 	check_conflists(ctx);
-	for (size_t i = 0; i < sizeof(leftovers) / sizeof(leftovers[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(leftovers); i++) {
 		const struct rtnl_link *link = rtnl_link_named(&ctx->links, leftovers[i].link);
 
 		if (link)
@@ -148,7 +149,7 @@ static const char *find_free_range(struct doctor_ctx *ctx)
 
 	if (beside.len && !prefix_has(beside, ctx->range.ip))
 		return doctor_prefix(ctx, beside);
-	for (size_t i = 0; i < sizeof(firsts) / sizeof(firsts[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(firsts); i++) {
 		struct prefix range = { firsts[i], RANGE_LEN_MIN };
 
 		if (!prefix_has(range, ctx->range.ip) &&

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/firewall_hint.h"
 #include "cni-shim/netns.h"
 #include "doctor/private.h"
@@ -34,7 +35,7 @@ int doctor_find_netns(const char *path)
 					     "/var/run/docker/netns/" };
 	int end = 0;
 
-	for (size_t i = 0; i < sizeof(homes) / sizeof(homes[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(homes); i++)
 		if (begins_with(path, homes[i]) && hint_is_plain(path + strlen(homes[i])))
 			return open(path, O_PATH | O_CLOEXEC | O_NOFOLLOW);
 	if (sscanf(path, "/proc/%*[0-9]/ns/net%n", &end) == 0 && end > 0 && !path[end])

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "doctor/private.h"
 
 /* A check that lacks one of these is reported as unseen. */
@@ -83,7 +84,7 @@ struct doctor_report doctor_run(const struct doctor_agent *agent, cJSON *host, s
 	struct doctor_ctx ctx;
 
 	collect_gather(&ctx, agent, arena);
-	for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(checks); i++) {
 		const char *lack = find_missing_input(&ctx, checks[i].needs), *well;
 		size_t before = ctx.report.n_findings;
 

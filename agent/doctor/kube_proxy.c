@@ -10,6 +10,7 @@
 #include <linux/netfilter_ipv4/ip_tables.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "doctor/private.h"
 #include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
@@ -115,7 +116,7 @@ static int read_nft(struct netlink *nl, struct proxy_rules *proxy, struct err *e
 	char buffer[128];
 	int result = 0;
 
-	for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]) && result == 0; i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(tables) && result == 0; i++) {
 		struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETRULE, NFPROTO_IPV4);
 
 		mnl_attr_put_strz(request, NFTA_RULE_TABLE, tables[i]);

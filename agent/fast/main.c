@@ -17,6 +17,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/flags.h"
 #include "fast/load.h"
 #include "log/log.h"
@@ -48,7 +49,7 @@ static const struct flag all_flags[] = {
 static const struct flags flags = {
 	.program = "weft-fast",
 	.all = all_flags,
-	.n = sizeof(all_flags) / sizeof(all_flags[0]),
+	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 20,
 	.variable_width = 17,
 };

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "base/array.h"
 #include "kube/api.h"
 #include "kube/call.h"
 #include "kube/push.h"
@@ -127,7 +128,7 @@ static const char *explain_reply(const struct context *context, const struct rep
 		etcd_error_decode(reply->body, text);
 		return arena_printf(arena, "%s (HTTP %u)", text, reply->code);
 	}
-	for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
 		ssize_t n = files[i] ? api_read_file(files[i], text, 1) : 0;
 
 		if (n < 0)

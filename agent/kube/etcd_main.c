@@ -7,6 +7,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/flags.h"
 #include "base/text.h"
 #include "kube/etcd.h"
@@ -47,7 +48,7 @@ static const struct flag all_flags[] = {
 static const struct flags flags = {
 	.program = "weft-etcd",
 	.all = all_flags,
-	.n = sizeof(all_flags) / sizeof(all_flags[0]),
+	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 20,
 	.variable_width = 17,
 };

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "weft/paths.h"
 
@@ -92,7 +93,7 @@ static const struct flag all_flags[] = {
 const struct flags options_flags = {
 	.program = "weft-kube",
 	.all = all_flags,
-	.n = sizeof(all_flags) / sizeof(all_flags[0]),
+	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 20,
 	.variable_width = 17,
 };

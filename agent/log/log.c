@@ -10,6 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/array.h"
+
 enum { LINE_MAX_BYTES = 1024 };
 
 /* Together, these limits let outsiders cause at most ten lines in any second. That includes bursts,
@@ -199,7 +201,7 @@ int log_parse_level(const char *text, enum log_level *ret, struct err *err)
 {
 	static const enum log_level settable[] = { LOG_ERR, LOG_WARN, LOG_INFO, LOG_DEBUG };
 
-	for (size_t i = 0; i < sizeof(settable) / sizeof(settable[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(settable); i++) {
 		if (strcmp(text, levels[settable[i]].name) == 0) {
 			*ret = settable[i];
 			return 0;

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "core/api/query_result.h"
 #include "core/diag/private.h"
 #include "core/member/private.h"
@@ -300,7 +301,7 @@ static void begin_world(struct world *world, struct stage *stage)
 		  .want_members = { .buckets = { { 255 } }, .n_leaves = 3, .leaves = sums } },
 	};
 
-	for (size_t i = 0; i < sizeof(rare) / sizeof(rare[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(rare); i++)
 		keep_message(stage, &rare[i]);
 	for (uint32_t n = 1; n <= LIAR; n++) {
 		liar_rewrite(nth(world, n), overhear, stage);

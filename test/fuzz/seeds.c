@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "proto/local.pb-c.h"
 #include "wire/disk/disk.h"
 #include "wire/peer/peer.h"
@@ -175,7 +176,7 @@ static void records(struct prng *prng)
 		{ "wg", STORE_WG, RECORD_WG },
 	};
 
-	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
 		static uint8_t buf[WIRE_RECORD_MAX + 64];
 		struct record record = { .type = kinds[i].type };
 		struct rows *rows = &record.leader.rows;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/vec.h"
 #include "checker.h"
 #include "core/private.h"
@@ -303,7 +304,7 @@ static const char *const figure_names[] = { "sessions", "attached", "owned",  "c
 					    "banned",   "leader",   "blocks", "limit" };
 
 struct figures {
-	int64_t of[sizeof(figure_names) / sizeof(figure_names[0])];
+	int64_t of[ARRAY_SIZE(figure_names)];
 };
 
 static struct figures take_figures(struct world *world, const struct tap *tap)
@@ -326,7 +327,7 @@ static void expect_effect(struct world *world, struct figures before, struct fig
 {
 	char found[256] = "";
 
-	for (size_t i = 0; i < sizeof(after.of) / sizeof(after.of[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(after.of); i++)
 		if (after.of[i] != before.of[i])
 			snprintf(found + strlen(found), 32, "%.10s%+d ", figure_names[i],
 				 (int)(after.of[i] - before.of[i]));

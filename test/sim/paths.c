@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "core/api/status.h"
 #include "core/private.h"
 #include "datagrams.h"
@@ -191,7 +192,7 @@ static void tell_small(struct world *world)
 	char sentence[64];
 
 	start_probing(world);
-	for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
 		limit_node(world, VICTIM, UNREACHABLE_IN, sizes[i]);
 		snprintf(sentence, sizeof(sentence),
 			 "packets above %u bytes from * do not reach n3", sizes[i]);
@@ -319,7 +320,7 @@ static void tell_lasting_loss(struct world *world)
 	static const uint32_t percents[] = { 5, 30, 50 };
 
 	start_probing(world);
-	for (size_t i = 0; i < sizeof(percents) / sizeof(percents[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(percents); i++) {
 		uint64_t records;
 		uint32_t measured;
 
@@ -385,7 +386,7 @@ static void tell_lossy_node(struct world *world)
 	};
 
 	start_probing(world);
-	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		world->datagrams->loss = cases[i].loss;
 		(void)await_verdict(world, cases[i].sentence, i < 2 ? 60000 : 20000);
 		pass(world, 30000);

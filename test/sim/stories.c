@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/vec.h"
 #include "script.h"
 
@@ -111,7 +112,7 @@ static const struct story *const tables[] = {
 	policy_stories, query_stories, relay_stories, transport_stories,
 };
 
-enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };
+enum { N_TABLES = ARRAY_SIZE(tables), SMALL = 4, LARGE = 100 };
 
 /* ---- telling and comparing */
 

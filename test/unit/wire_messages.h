@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/arena.h"
+#include "base/array.h"
 #include "base/prng.h"
 #include "core/api/message.h"
 #include "wire/peer/peer.h"
@@ -292,7 +293,7 @@ static const enum message_type all_types[] = {
 	MESSAGE_QUERY_ANSWERS, MESSAGE_STREAM,
 };
 
-enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
+enum { N_TYPES = ARRAY_SIZE(all_types) };
 
 static inline void random_message(struct prng *prng, struct arena *arena, enum message_type type,
 				  struct message *message)

@@ -6,6 +6,7 @@
  */
 #include "core/diag/private.h"
 
+#include "base/array.h"
 #include "weft/net.h"
 
 /* kube-proxy's chains get no hint. It drops on purpose, for example for a Service without pods, and
@@ -34,7 +35,7 @@ const char *trace_hint_device(const char *name)
 {
 	static const char *const devices[] = { WEFT_TUNNEL_NAME, WEFT_WG_NAME, WEFT_DETOUR_NAME };
 
-	for (size_t i = 0; i < sizeof(devices) / sizeof(devices[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(devices); i++)
 		if (strcmp(name, devices[i]) == 0)
 			return devices[i];
 	return NULL;

@@ -2,6 +2,7 @@
 /* Names and addresses of a flow's ends, in both directions; for explanations and traces. */
 #include "core/policy/private.h"
 
+#include "base/array.h"
 #include "base/text.h"
 
 enum { NAMESAKES_SHOWN = 3 };
@@ -158,7 +159,7 @@ static const char *find_pod(struct policy_ctx *ctx, const char *word, uint32_t *
 		if (pod->name[0] && strcmp(pod->container_id, word) == 0)
 			return NULL;
 	}
-	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++) {
 		const char *name = out_text(ctx->out, "%s%s", prefixes[i], word);
 
 		*ret = slices_find(ctx, name, 0);

@@ -11,6 +11,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/xalloc.h"
 #include "io/dataplane/private.h"
 
@@ -27,7 +28,7 @@ static int open_sockets(struct kernel *kernel, struct err *err)
 	if (netlink_open(&kernel->route, NETLINK_ROUTE, err) < 0 ||
 	    netlink_open(&kernel->filter, NETLINK_NETFILTER, err) < 0 ||
 	    netlink_open(monitor, NETLINK_ROUTE, err) < 0 ||
-	    netlink_subscribe(monitor, sizeof(route) / sizeof(*route), route, err) < 0 ||
+	    netlink_subscribe(monitor, ARRAY_SIZE(route), route, err) < 0 ||
 	    netlink_open(&kernel->filter_monitor, NETLINK_NETFILTER, err) < 0 ||
 	    netlink_subscribe(&kernel->filter_monitor, 1, filter, err) < 0)
 		return -err->code;

@@ -2,6 +2,7 @@
 /* Removes all of Weft's objects from the kernel, for `weftd --reset`. */
 #include <netinet/in.h> /* before the kernel's own */
 
+#include "base/array.h"
 #include "io/dataplane/dataplane.h"
 
 #include <errno.h>
@@ -22,7 +23,7 @@
 /* No agent creates weft-vx6 yet, but a later version may have run on this node. */
 static const char *const tunnels[] = { "weft-vx", "weft-vx6", WEFT_WG_NAME, WEFT_DETOUR_NAME };
 
-enum { TUNNELS = sizeof(tunnels) / sizeof(tunnels[0]), PARTS_MAX = 600 };
+enum { TUNNELS = ARRAY_SIZE(tunnels), PARTS_MAX = 600 };
 
 /* Counts of Weft's objects. */
 struct counts {

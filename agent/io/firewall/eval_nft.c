@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/vec.h"
 #include "io/nft/nft.h"
 
@@ -304,7 +305,7 @@ static void run_expression(struct run *run, const struct firewall_expr *expr)
 		{ "log", NULL, NFT_CONTINUE },
 	};
 
-	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
 		if (strcmp(expr->name, kinds[i].name) != 0)
 			continue;
 		if (kinds[i].run)

@@ -2,6 +2,7 @@
 /* Finds the firewall chain that drops packets between agents, for `weftctl doctor`. */
 #include <netinet/in.h> /* before the kernel's own */
 
+#include "base/array.h"
 #include "io/firewall/firewall.h"
 
 #include <linux/netfilter.h>
@@ -93,7 +94,7 @@ int firewall_ports_check(struct netlink *nl, struct firewall_packet *packets, si
 	struct firewall_chains chains = { 0 };
 	int result = 0;
 
-	for (size_t h = 0; h < sizeof(hooks) / sizeof(hooks[0]) && result == 0; h++) {
+	for (size_t h = 0; h < ARRAY_SIZE(hooks) && result == 0; h++) {
 		if (n > 0 && packets->forwarded && !meets_hook(packets, hooks[h]))
 			continue;
 		chains.hook = hooks[h];

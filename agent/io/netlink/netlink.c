@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 
@@ -112,7 +113,7 @@ void netlink_ignore(struct netlink *nl, uint32_t portid)
 		BPF_STMT(BPF_RET | BPF_K, 0),
 		BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),
 	};
-	struct sock_fprog filter = { sizeof(code) / sizeof(*code), code };
+	struct sock_fprog filter = { ARRAY_SIZE(code), code };
 
 	(void)setsockopt(nl->fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter));
 }

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/siphash.h"
 
 enum { LOGS_PER_SECOND = 10, LOGS_AT_ONCE = 50, LOGGED_BYTES = 128 };
@@ -59,7 +60,7 @@ static int check_expression(struct nftnl_expr *expr, void *arg)
 	const char *name = nftnl_expr_get_str(expr, NFTNL_EXPR_NAME);
 	const bool *lacks = *(const bool **)arg;
 
-	for (size_t i = 0; i < sizeof(uses) / sizeof(uses[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(uses); i++)
 		if (lacks[uses[i].part] && strcmp(name, uses[i].expression) == 0)
 			return -1;
 	return 0;

@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "io/os/sockaddr.h"
 
 enum {
@@ -87,7 +88,7 @@ static int filter_by_key(int fd, uint64_t key)
 	struct sock_fprog program;
 
 	memset(&program, 0, sizeof(program));
-	program.len = sizeof(code) / sizeof(code[0]);
+	program.len = ARRAY_SIZE(code);
 	program.filter = code;
 	return setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program));
 }

@@ -2,6 +2,7 @@
 /* Reads the chains, sets and counters of table inet weft, and writes those that differ. */
 #include <netinet/in.h> /* before the kernel's own */
 
+#include "base/array.h"
 #include "io/ruleset/ruleset.h"
 
 #include <linux/netfilter.h>
@@ -209,7 +210,7 @@ int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err)
 					  NFT_MSG_GETFLOWTABLE, NFT_MSG_GETCHAIN, NFT_MSG_GETRULE };
 	int result = 0;
 
-	for (size_t i = 0; i < sizeof(dumps) / sizeof(dumps[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(dumps); i++) {
 		struct reading_items reading = { items, items->n };
 		char buffer[128];
 

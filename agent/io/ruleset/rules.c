@@ -19,6 +19,7 @@
 #include <netinet/tcp.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "io/ruleset/ruleset.h"
 #include "weft/net.h"
 
@@ -1084,7 +1085,7 @@ static void visit_row(const struct row *row, struct builder b, nft_rule_visit vi
 
 void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg)
 {
-	for (const struct row *row = rules; row < rules + sizeof(rules) / sizeof(*row); row++) {
+	for (const struct row *row = rules; row < rules + ARRAY_SIZE(rules); row++) {
 		const struct nft_chain_kind *chain = nft_chains;
 		const struct config *config = settings->config;
 		bool repeats = row->steps[0].keyword == DADDR &&

@@ -2,6 +2,7 @@
 /* Marks a few packets of one flow, and follows them through the kernel's nftrace reports. */
 #include <netinet/in.h> /* before the kernel's own */
 
+#include "base/array.h"
 #include "io/trace/trace.h"
 
 #include <linux/netfilter.h>
@@ -63,7 +64,7 @@ static const struct chain {
 	{ "local", NFT_CAPTURE_LOCAL, NF_INET_LOCAL_IN, LAST },
 };
 
-enum { N_CHAINS = sizeof(chains) / sizeof(chains[0]) };
+enum { N_CHAINS = ARRAY_SIZE(chains) };
 
 static enum nft_capture_role nft_capture_role_of(const char *chain)
 {

@@ -4,6 +4,7 @@
  * ignore registers. */
 #include <netinet/in.h> /* before the kernel's own */
 
+#include "base/array.h"
 #include "io/trace/trace.h"
 
 #include <linux/netfilter.h>
@@ -173,7 +174,7 @@ static void add_states(struct printer *w, const struct value *value)
 	uint32_t states;
 
 	memcpy(&states, w->mask.len ? w->mask.b : value->b, sizeof(states));
-	for (size_t bit = 0; bit < sizeof(names) / sizeof(names[0]); bit++)
+	for (size_t bit = 0; bit < ARRAY_SIZE(names); bit++)
 		if (names[bit] && (states >> bit & 1))
 			strcat(strcat(list, *list ? "," : ""), names[bit]);
 	append_text(w, "%s", list);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "io/weave/private.h"
 
 /* ---- Open vSwitch */
@@ -101,7 +102,7 @@ void weave_sweep_links(struct weave_sweep *sweep)
 		weave_sweep_fail(sweep, &err, "links and rules stay; recreate the pod in Weft");
 		links.n = 0;
 	}
-	for (size_t turn = 0; turn < sizeof(order) / sizeof(order[0]); turn++)
+	for (size_t turn = 0; turn < ARRAY_SIZE(order); turn++)
 		for (size_t i = 0; i < links.n; i++)
 			if (weave_list_link(&links.items[i]) == order[turn])
 				sweep_link(sweep, &nl, &links.items[i]);

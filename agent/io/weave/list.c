@@ -9,9 +9,8 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "io/weave/weave.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 static bool fits(const char *pattern, const char *name)
 {
@@ -49,7 +48,7 @@ static const struct {
 
 enum weave_link weave_list_link(const struct rtnl_link *link)
 {
-	for (size_t i = 0; i < COUNT(links); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(links); i++)
 		if (fits(links[i].name, link->name) && strcmp(links[i].kind, link->kind) == 0)
 			return links[i].role;
 	return WEAVE_LINK_NOT;
@@ -108,7 +107,7 @@ bool weave_list_has_rule(const char *table, const char *chain, const struct xt_r
 	/* We match this rule by its comment, because its port depends on WEAVE_HTTP_ADDR. */
 	if (strcmp(rule->comment, CONTROL_PORT_COMMENT) == 0)
 		return strcmp(chain, "INPUT") == 0 && strcmp(rule->target, "DROP") == 0;
-	for (size_t i = 0; i < COUNT(rules) && !rule->comment[0]; i++)
+	for (size_t i = 0; i < ARRAY_SIZE(rules) && !rule->comment[0]; i++)
 		if (strcmp(rules[i].chain, chain) == 0 &&
 		    strcmp(rules[i].conditions, rule->conditions) == 0 &&
 		    strcmp(rules[i].target, rule->target) == 0)

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "weft/limits.h"
 #include "weft/net.h"
@@ -16,7 +17,7 @@ static const char *const versions[] = { CNI_VERSIONS(COMMA) };
 
 _Static_assert((int)CNI_IFNAME_LEN_MAX == (int)IFNAME_LEN_MAX, "what CNI lets pass has room");
 
-enum { N_VERSIONS = sizeof(versions) / sizeof(versions[0]) };
+enum { N_VERSIONS = ARRAY_SIZE(versions) };
 
 /* ---- environment */
 
@@ -475,7 +476,7 @@ void cni_reword_not_found(char *text)
 		{ "no such file or directory", "the path is missing" },
 	};
 
-	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(words); i++) {
 		size_t len = strlen(words[i].phrase), new_len = strlen(words[i].instead);
 		char *at;
 

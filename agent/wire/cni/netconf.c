@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdarg.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "core/api/k8s_objects.h"
 #include "wire/cni/cni.h"
@@ -39,7 +40,7 @@ static bool refuse_unsupported(const cJSON *config, struct cni_problem *problem)
 		{ "runtimeConfig", "infinibandGUID", "a pod of weft gets a veth, and no device" },
 	};
 
-	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
 		const char *parent = keys[i].parent;
 
 		if (!json_is_empty(json_member_in_any_case(

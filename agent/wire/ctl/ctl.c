@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "core/api/query_result.h"
 #include "proto/local.pb-c.h"
@@ -29,7 +30,7 @@ static const struct unpack_count counts[] = {
 
 /* Only root's programs connect, but the shim passes on text that users of the runtime wrote. */
 static const struct unpack_limits limits = {
-	.n_counts = sizeof(counts) / sizeof(counts[0]),
+	.n_counts = ARRAY_SIZE(counts),
 	.counts = counts,
 	.nesting = 4,
 	.string_len = LOCAL_STRING_MAX,

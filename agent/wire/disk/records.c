@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "base/array.h"
 #include "base/crc32c.h"
 #include "wire/k8s/objects.h"
 #include "wire/peer/fields.h"
@@ -37,8 +38,7 @@ static bool belongs(enum store_file file, uint8_t type)
 		[RECORD_POLICY_MARK] = STORE_PODS, [RECORD_WG] = STORE_WG,
 	};
 
-	return type >= RECORD_NODE && type < sizeof(files) / sizeof(files[0]) &&
-	       files[type] == file;
+	return type >= RECORD_NODE && type < ARRAY_SIZE(files) && files[type] == file;
 }
 
 /* ---- fields */

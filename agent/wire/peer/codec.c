@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "core/api/config.h"
 #include "wire/peer/fields.h"
@@ -120,7 +121,7 @@ const struct fact_field fact_fields[] = {
 	{ FACT(agent_version) },
 	{ FACT(kernel_version) },
 };
-const size_t n_fact_fields = sizeof(fact_fields) / sizeof(fact_fields[0]);
+const size_t n_fact_fields = ARRAY_SIZE(fact_fields);
 
 /* A fact that is too long stays empty. A later version may allow more. */
 static void decode_facts(const Weft__Peer__MemberBody *from, struct facts *ret)
@@ -756,7 +757,7 @@ static const struct {
 
 bool peer_knows(uint8_t type)
 {
-	return type < sizeof(types) / sizeof(types[0]) && types[type].table;
+	return type < ARRAY_SIZE(types) && types[type].table;
 }
 
 bool peer_is_critical(enum message_type type)

@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "core/api/query_result.h"
 
@@ -52,7 +53,7 @@ const struct unpack_limits peer_limits = {
 	.nesting = 4,
 	.string_len = WIRE_STRING_MAX,
 	.unknown = 64,
-	.n_counts = sizeof(counts) / sizeof(counts[0]),
+	.n_counts = ARRAY_SIZE(counts),
 	.counts = counts,
 };
 

@@ -10,6 +10,7 @@
  *   2. each row checks its field and copies it;
  *   3. the table's own function checks the rules that concern several fields.
  */
+#include "base/array.h"
 #include "core/api/message.h"
 #include "proto/peer.pb-c.h"
 #include "wire/util/protobuf.h"
@@ -55,7 +56,7 @@ struct pb_decoder {
 	const char *message, *field; /* for the error */
 };
 
-#define FIELDS(fields) fields, sizeof(fields) / sizeof((fields)[0])
+#define FIELDS(fields) fields, ARRAY_SIZE(fields)
 
 /* Each of the functions may be NULL. */
 struct pb_table {

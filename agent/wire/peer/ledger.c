@@ -6,6 +6,7 @@
  */
 #include <assert.h>
 
+#include "base/array.h"
 #include "wire/peer/fields.h"
 #include "wire/peer/peer.h"
 
@@ -144,7 +145,7 @@ static bool decode_command(struct pb_decoder *d, const void *pb, void *ours)
 	struct command *ret = ours;
 
 	ret->op = COMMAND_UNKNOWN;
-	for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(operations); i++) {
 		const struct pb_table *argument = operations[i].argument;
 
 		if (operations[i].op_case == from->op_case && (argument || from->leave)) {
@@ -160,7 +161,7 @@ static void encode_command(const void *ours, void *pb, struct arena *arena)
 	const struct command *from = ours;
 	Weft__Peer__Command *to = pb;
 
-	for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(operations); i++) {
 		if (operations[i].op != from->op)
 			continue;
 		to->op_case = operations[i].op_case;
@@ -350,7 +351,7 @@ struct owners { /* A hash table of the owners so far. A uid is a hash already. *
  * owner. */
 static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 {
-	size_t n_slots = sizeof(owners->slots) / sizeof(owners->slots[0]), at;
+	size_t n_slots = ARRAY_SIZE(owners->slots), at;
 	uint32_t hash;
 
 	if (uid_is_zero(uid))

@@ -2,6 +2,7 @@
 /* The JSON of netavark's plugin API 1.0.0 (plugin-API.md in its source). */
 #include "wire/plugin/plugin.h"
 
+#include "base/array.h"
 #include "base/text.h"
 
 /* podman tells a plugin nothing of the container's own labels, so they come as options. */
@@ -36,7 +37,7 @@ int netavark_create(cJSON *network, struct err *err)
 	const char *ipam = json_text_of(json_member(network, "ipam_options"), "driver");
 	SCOPED_POD(pod, "");
 
-	for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(refused); i++) {
 		const cJSON *value = json_member(network, refused[i].key);
 
 		if (!json_is_empty(value) && !cJSON_IsFalse(value))

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "base/array.h"
 #include "base/bytes.h"
 #include "check.h"
 
@@ -132,7 +133,7 @@ static void reads_lines(void)
 	static const char *const lines[] = { "a # b", "", "", "last", "" };
 	struct reader r = reader_of(bytes_of(" \ta # b \r\n\n \nlast"));
 
-	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
 		CHECK(bytes_are(reader_trimmed(&r, '\n'), lines[i]));
 	CHECK(reader_done(&r));
 }

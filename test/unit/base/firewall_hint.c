@@ -2,6 +2,7 @@
 /* The rig's tests run these commands. Here are the cases in which there must be none. */
 #include "base/firewall_hint.h"
 
+#include "base/array.h"
 #include "check.h"
 
 static const struct hint_net range = { { 10, 33, 1, 2 }, 4, 12 };
@@ -41,7 +42,7 @@ static void only_plain_names_get_in(void)
 		"a'",    "a123456789b123456789c123456789d123456789e123456789f123456789g123"
 	};
 
-	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		CHECK_STR(for_range((struct hint_chain){ HINT_NFT, "inet", names[i], "c" }, &range),
 			  "");
 		CHECK_STR(for_range((struct hint_chain){ HINT_NFT, "inet", "t", names[i] }, &range),

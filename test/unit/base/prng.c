@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "base/array.h"
 #include "base/prng.h"
 #include "check.h"
 
@@ -33,7 +34,7 @@ static void follows_the_reference(void)
 	};
 	struct prng prng = { .s = { 1, 2, 3, 4 } };
 
-	for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(expected); i++)
 		CHECK_UINT(prng_u64(&prng), expected[i]);
 }
 

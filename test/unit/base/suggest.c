@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "check.h"
 
 static const char *const names[] = {
@@ -10,7 +11,7 @@ static const char *const names[] = {
 	"vxlan-port", "vni",  "node-ip", "node-ref", "no-masquerade-nodes"
 };
 
-enum { N_NAMES = sizeof(names) / sizeof(names[0]) };
+enum { N_NAMES = ARRAY_SIZE(names) };
 
 static const char *name_at(const void *table, size_t i)
 {

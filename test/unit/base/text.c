@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "base/array.h"
 #include "check.h"
 
 static void formats_ip4(void)
@@ -35,7 +36,7 @@ static void formats_ip6(void)
 		  "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff" },
 	};
 
-	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		char expected[TEXT_ENDPOINT_MAX];
 		uint8_t back[16];
 
@@ -76,7 +77,7 @@ static void parses_ip4(void)
 	CHECK_UINT(ip, 0x0a200001);
 	CHECK_INT(text_parse_ip4("255.255.255.255", &ip, NULL), 0);
 	CHECK_UINT(ip, UINT32_MAX);
-	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		struct err err = { 0 };
 
 		CHECK(text_parse_ip4(wrong[i], &ip, &err) < 0);
@@ -101,7 +102,7 @@ static void parses_prefixes(void)
 	CHECK_UINT(len, 0);
 	CHECK_INT(text_parse_prefix("10.0.0.1/32", &ip, &len, NULL), 0);
 	CHECK_UINT(len, 32);
-	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		CHECK(text_parse_prefix(wrong[i], &ip, &len, &err) < 0);
 		CHECK(strstr(err.text, "expected a range like 10.32.0.0/12, got '") == err.text);
 	}
@@ -159,13 +160,13 @@ static void parses_endpoints(void)
 	uint8_t ip[16], ip_len = 0;
 	uint16_t port;
 
-	for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(right); i++) {
 		CHECK_INT(text_parse_endpoint(right[i].text, 6785, ip, &ip_len, &port, NULL), 0);
 		CHECK_UINT(ip_len, right[i].ip_len);
 		CHECK_UINT(port, right[i].port);
 		CHECK_STR(text_endpoint(TEXT_BUF(ENDPOINT), ip, ip_len, port), right[i].back);
 	}
-	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		struct err err = { 0 };
 
 		if (!CHECK(text_parse_endpoint(wrong[i], 6785, ip, &ip_len, &port, &err) < 0))

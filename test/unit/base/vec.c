@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/vec.h"
 
+#include "base/array.h"
 #include "base/xalloc.h"
 #include "aborts.h"
 #include "check.h"
@@ -70,7 +71,7 @@ static void the_first_that_is_not_before(void)
 		size_t at;
 	} rows[] = { { 9, 0 }, { 10, 0 }, { 11, 1 }, { 20, 1 }, { 21, 3 }, { 30, 3 }, { 31, 4 } };
 
-	for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
+	for (size_t r = 0; r < ARRAY_SIZE(rows); r++) {
 		CHECK_UINT(VEC_LOWER_BOUND(4, i, sorted[i] < rows[r].key), rows[r].at);
 		CHECK_UINT(VEC_LOWER_BOUND(0, i, sorted[i] < rows[r].key), 0);
 	}

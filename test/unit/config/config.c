@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "check.h"
 #include "defaults.h"
@@ -371,7 +372,7 @@ static void addresses_of_both_families(void)
 	refused("--advertise 192.0.2.7:80", "",
 		"--advertise: expected an address like 192.0.2.7 or 2001:db8::7, "
 		"got '192.0.2.7:80'");
-	for (size_t i = 0; i < sizeof(no_hosts) / sizeof(*no_hosts); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(no_hosts); i++) {
 		snprintf(flag, sizeof(flag), "--advertise %s", no_hosts[i]);
 		snprintf(words, sizeof(words),
 			 "--advertise: expected an address that other hosts can send to, got '%s'",

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "base/array.h"
 #include "check.h"
 
 static struct arena arena;
@@ -117,9 +118,9 @@ static void a_typing_error_in_the_environment_is_named(void)
 	static const char *const others[] = { "WEFT_ENCRYPT=off", "WEFT_BUILD=b", "WEFT_=1",
 					      "WEFT_SERVICE_HOST=10.96.0.9", "ENCRYPT=all" };
 
-	for (size_t i = 0; i < sizeof(typed) / sizeof(typed[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(typed); i++)
 		has_one_note(good("", typed[i], ""), LOG_WARN, "did you mean WEFT_ENCRYPT?");
-	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 		CHECK(!good("", others[i], "").notes);
 }
 

@@ -2,6 +2,7 @@
 /* The items of a resource: sorted, and what the agent must still be told. */
 #include "kube/cache.h"
 
+#include "base/array.h"
 #include "base/prng.h"
 
 #include "check.h"
@@ -226,7 +227,7 @@ enum { LARGE = WEFT_OBJECTS_BYTES_MAX / 2 }; /* 128 of them fill the budget */
 static void drops_the_largest_in_any_order(void)
 {
 	static const size_t sizes[] = { 30, 31, 28, 32, 29, 27, 1 };
-	enum { N = sizeof(sizes) / sizeof(*sizes) };
+	enum { N = ARRAY_SIZE(sizes) };
 	SCOPED_ARENA(arena);
 
 	for (size_t shift = 0; shift < N; shift++) {

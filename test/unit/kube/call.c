@@ -5,6 +5,7 @@
 #define ZLIB_CONST
 #include <zlib.h>
 
+#include "base/array.h"
 #include "kube_world.h"
 
 #define TYPE(name)   WEFT__LOCAL__CALL__TYPE__##name
@@ -80,7 +81,7 @@ static void only_the_api_server_says_absent_or_changed(void)
 		{ 200, "{}", RESULT(FAILED), RESULT(FAILED) },
 	};
 
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		CHECK_INT(answer(TYPE(READ_LEDGER), rows[i].code, rows[i].body)->result,
 			  rows[i].of_read);
 		CHECK_INT(answer(TYPE(WRITE_LEDGER), rows[i].code, rows[i].body)->result,

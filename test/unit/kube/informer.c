@@ -4,6 +4,7 @@
 
 #include <stdarg.h>
 
+#include "base/array.h"
 #include "kube_world.h"
 
 static struct world world;
@@ -164,7 +165,7 @@ static void goes_on_where_a_watch_ended(void)
 	};
 
 	begin_watching();
-	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
 		CHECK(piece(i % 2 ? BOOKMARK("201") : BOOKMARK("200")));
 		CHECK(piece("half a li"));
 		world_wait(&world, ways[i].after_ms);
@@ -470,7 +471,7 @@ static void asks_for_fewer_when_they_are_large(void)
 {
 	static const char *const limits[] = { "limit=100&", "limit=50&", "limit=25&", "limit=12&",
 					      "limit=6&",   "limit=3&",  "limit=1&" };
-	enum { N = sizeof(limits) / sizeof(limits[0]) };
+	enum { N = ARRAY_SIZE(limits) };
 
 	begin();
 	wait_for_request();

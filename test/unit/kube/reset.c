@@ -2,6 +2,7 @@
 /* Taking back the Node's condition: only if it is ours, and only from what was read. */
 #include "kube/own_node.h"
 
+#include "base/array.h"
 #include "kube_world.h"
 
 #define NODE(conditions)                                                                          \
@@ -81,7 +82,7 @@ static void leaves_what_is_not_ours(void)
 	static const char *const bodies[] = { NODE(""), NODE(NETWORK("False", "OtherIsUp")),
 					      NODE(NETWORK("True", "NoRouteCreated")) };
 
-	for (size_t i = 0; i < sizeof(bodies) / sizeof(bodies[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(bodies); i++) {
 		begin_reading();
 		answer(200, bodies[i]);
 		must_be_over();

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "policy_world.h"
 
+#include "base/array.h"
+
 #define BYTES(text) ((struct bytes){ (const uint8_t *)(text), sizeof(text) - 1 })
 
 static void a_kind_has_one_form_and_is_held_once(void)
@@ -90,7 +92,7 @@ static void other_bytes_are_no_kind(void)
 	struct bytes good;
 
 	begin_world();
-	for (size_t i = 0; i < sizeof(bad) / sizeof(*bad); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
 		CHECK(!identity_hold(policies, bad[i]));
 	good = kind_of("n", "'a':'b'", "{'name':'p','containerPort':1}");
 	while (good.len-- > 0)

@@ -2,6 +2,8 @@
 /* Each rule of policy.md 2, asked of the judge and of the filter. */
 #include "policy_world.h"
 
+#include "base/array.h"
+
 enum { WEB = 1, DB, BARE, OTHER_WEB, OTHER_DB, NEW, NODE = 64 };
 
 #define OF_DB    "'podSelector':{'matchLabels':{'app':'db'}}"
@@ -113,7 +115,7 @@ static void selectors_treat_a_missing_key_as_kubernetes_does(void)
 	};
 
 	begin();
-	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		admit(TEXT("{'namespaceSelector':{},'podSelector':{'matchExpressions':[%s]}}",
 			   cases[i][0]));
 		CHECK_STR(clients(), cases[i][1]);

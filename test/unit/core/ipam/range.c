@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The range grows (protocol.md 3.4): the law, the feed, and agents that knew another length. */
+#include "base/array.h"
 #include "sessions.h"
 #include "weft/host_veth.h"
 
@@ -29,7 +30,7 @@ static void only_the_leader_and_only_larger(void)
 	struct ledger ledger = ledger_of(20);
 	struct reply reply;
 
-	for (size_t i = 0; i < sizeof(denied) / sizeof(denied[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(denied); i++)
 		CHECK_INT(apply(&ledger, denied[i], false).outcome, OUTCOME_DENIED);
 	must(&ledger, range_of(1, FIRST_IP, 16));
 	CHECK_INT(apply(&ledger, range_of(1, FIRST_IP, 16), false).outcome, OUTCOME_OK);

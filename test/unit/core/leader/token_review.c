@@ -2,6 +2,7 @@
 /* The pod's token as proof (protocol.md 2.1). Honest lives are in test/sim/deletions.c. */
 #include "core/leader/private.h"
 
+#include "base/array.h"
 #include "tokens.h"
 
 static void only_a_yes_for_this_node_admits(void)
@@ -19,7 +20,7 @@ static void only_a_yes_for_this_node_admits(void)
 		{ { 0, FINDING_FAILED, "node-11" }, 0, OUTCOME_BUSY },
 	};
 
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		struct k8s_result finding = rows[i].finding;
 		struct command command;
 		struct door door;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Guards that another guard usually hides: in each case here, one of them decides alone. */
+#include "base/array.h"
 #include "core/ledger/private.h"
 #include "core/private.h"
 #include "leaders.h"
@@ -47,7 +48,7 @@ static void a_log_only_goes_forward(void)
 		{ .write = 2, .last = true, .base_version = 5, .version = 5 },
 	};
 
-	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
 		struct leader_log log;
 
 		leader_log_init(&log);

@@ -2,6 +2,8 @@
 /* Rounds, answers, expiring and refusals. Logs are in core/ledger/writer_log.c. */
 #include "leaders.h"
 
+#include "base/array.h"
+
 static struct desk *created(struct disk *disk, uint8_t range_len)
 {
 	struct desk *desk;
@@ -245,7 +247,7 @@ static void any_other_failure_ends_the_process(void)
 	static const int errors[] = { EIO, EROFS, EBADF, EINVAL };
 	static struct disk disk;
 
-	for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(errors); i++) {
 		struct desk *desk = created(&disk, 20);
 
 		desk_submit(desk, 3, attach_of(1, "node-a"));

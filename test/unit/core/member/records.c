@@ -2,6 +2,7 @@
 /* Which records gossip keeps and passes on, seen through the door of a core that is number 5. */
 #include "core/member/member.h"
 
+#include "base/array.h"
 #include "neighbours.h"
 
 static void news_go_to_all_but_who_brought_them(void)
@@ -94,7 +95,7 @@ static void no_number_is_too_high_to_be_outdone(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	for (size_t i = 0; i < sizeof(lies) / sizeof(lies[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(lies); i++) {
 		struct member_update lie =
 			door_member_of(DOOR_SELF, lies[i].incarnation, lies[i].version);
 

@@ -2,6 +2,8 @@
 /* Whose slice counts, and what core/acl is told (protocol.md 2.14). */
 #include "slices.h"
 
+#include "base/array.h"
+
 static void a_slice_names_pods(void)
 {
 	struct paper paper;
@@ -146,7 +148,7 @@ static void an_empty_slice_is_passed_on_as_signed_until_its_grant_ends(void)
 {
 	const uint64_t versions[] = { 0, UINT32_MAX - 1, UINT32_MAX };
 
-	for (size_t i = 0; i < sizeof(versions) / sizeof(*versions); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(versions); i++) {
 		struct statement got;
 		struct paper paper;
 		uint64_t digest;

@@ -2,6 +2,7 @@
 /* The first sentence of `weftctl status`. The core is the leader, and 6 and 7 join it. */
 #include "core/private.h"
 
+#include "base/array.h"
 #include "neighbours.h"
 
 static struct door door;
@@ -250,7 +251,7 @@ static void each_hint_fits_the_place_where_it_is_read(void)
 		const struct fault_row *row = fault_row(code);
 
 		CHECK(!strstr(row->hint, "kubectl"));
-		for (size_t i = 0; i < sizeof(of_linux) / sizeof(of_linux[0]); i++)
+		for (size_t i = 0; i < ARRAY_SIZE(of_linux); i++)
 			CHECK(!strstr(row->k8s_hint ?: row->hint, of_linux[i]));
 	}
 }

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "io_fixture.h"
 
 static void put(const char *dir, const char *name, const char *text)
@@ -56,7 +57,7 @@ static void everybody_may_pass(const char *dir)
 	char path[400];
 	struct stat stat;
 
-	for (size_t i = 0; i < sizeof(made) / sizeof(made[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(made); i++) {
 		snprintf(path, sizeof(path), "%s/%s", dir, made[i]);
 		REQUIRE(lstat(path, &stat) == 0);
 		CHECK_UINT(stat.st_mode & 07777, 0755);

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
+#include "base/array.h"
 #include "local_world.h"
 
 enum { CROWD = LOCAL_CLIENTS_MAX + 5 };
@@ -332,7 +333,7 @@ static void broken_questions_are_refused(void)
 	struct world w;
 
 	world_init(&w);
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		int fd = dial(&w);
 
 		w.refused = 0;

@@ -10,11 +10,12 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "io_fixture.h"
 
 static const char *const names[] = { "identity", "node.log", "weft.sock" };
 
-enum { N_NAMES = sizeof(names) / sizeof(names[0]) };
+enum { N_NAMES = ARRAY_SIZE(names) };
 
 static void put(const struct directory *dir, const char *name)
 {
@@ -60,12 +61,12 @@ static void ours_goes_with_what_became_of_it(void)
 	uint32_t n = 0;
 
 	opened(&dir, path);
-	for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(ours); i++)
 		put(&dir, ours[i]);
 	put_socket(&dir, "weft.sock");
 	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), 0);
-	CHECK_UINT(n, sizeof(ours) / sizeof(ours[0]) + 1);
-	for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++)
+	CHECK_UINT(n, ARRAY_SIZE(ours) + 1);
+	for (size_t i = 0; i < ARRAY_SIZE(ours); i++)
 		CHECK(!is_there(&dir, ours[i]));
 	CHECK(!is_there(&dir, "weft.sock"));
 	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), 0);
@@ -86,13 +87,13 @@ static void what_is_not_ours_stays(void)
 	uint32_t n = 9;
 
 	opened(&dir, path);
-	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 		put(&dir, others[i]);
 	REQUIRE(mkdirat(dir.fd, "identity", 0700) == 0);
 	REQUIRE(symlinkat("identity2", dir.fd, "node.log") == 0);
 	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), 0);
 	CHECK_UINT(n, 0);
-	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 		CHECK(is_there(&dir, others[i]));
 	CHECK(is_there(&dir, "identity"));
 	CHECK(is_there(&dir, "node.log"));

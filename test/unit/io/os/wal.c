@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
+#include "base/array.h"
 #include "io_fixture.h"
 
 enum { MANY = 300 };
@@ -310,7 +311,7 @@ static void failed_sync_leaves_no_trace(void)
 	struct world w;
 
 	world_with_a_record(&w);
-	for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(errors); i++) {
 		sync_error = errors[i];
 		CHECK_INT(write_log(&w, false, "appended"), errors[i]);
 		sync_error = errors[i];

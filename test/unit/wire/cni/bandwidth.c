@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/cni/private.h"
 
+#include "base/array.h"
 #include "base/xalloc.h"
 
 #include "check.h"
@@ -66,7 +67,7 @@ static void unlimited_bursts(void)
 					      "34359738360", "18446744073709551615" };
 	char text[100];
 
-	for (size_t i = 0; i < sizeof(bursts) / sizeof(bursts[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(bursts); i++) {
 		snprintf(text, sizeof(text), "{\"egressRate\":1000,\"egressBurst\":%s}", bursts[i]);
 		CHECK(gives(with(text), NONE, LIMIT(1000, 0)));
 	}
@@ -92,7 +93,7 @@ static void refusals(void)
 		{ "{\"unshapedSubnets\":[\"10.0.0.0/8\"]}", 2, "unshapedSubnets cannot" },
 	};
 
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		if (!CHECK(!decode(with(rows[i].bandwidth), CNI_ADD) &&
 			   strstr(problem.text, rows[i].words)))
 			printf("  %s: %s\n", rows[i].bandwidth, problem.text);

@@ -2,6 +2,7 @@
 /* The CNI contract, rule by rule: ENV, CFG, RES and ERR of the notes. */
 #include "wire/cni/cni.h"
 
+#include "base/array.h"
 #include "weft/limits.h"
 #include "wire/util/json.h"
 
@@ -85,7 +86,7 @@ static void container_ids(void)
 	env_bad(&env, "CNI_CONTAINERID has 201 characters, at most 200 are allowed");
 	env.command = "DEL";
 	env_good(&env); /* there is nothing to undo; wire/ctl/ctl.c answers */
-	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		char text[64];
 
 		snprintf(text, sizeof(text), "CNI_CONTAINERID '%s' is not a container id",
@@ -120,11 +121,11 @@ static void interface_names(void)
 	};
 	struct cni_env env = env_of("ADD");
 
-	for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(right); i++) {
 		env.ifname = right[i];
 		env_good(&env);
 	}
-	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		char text[128];
 
 		snprintf(text, sizeof(text), "CNI_IFNAME '%s' %s", wrong[i].name, wrong[i].fault);
@@ -202,7 +203,7 @@ static void malformed(void)
 {
 	static const char *const wrong[] = { "", "{", "garbage", "{\"name\":\"a\"} trailing" };
 
-	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		struct cni_problem problem = { 0 };
 		struct cni_config config;
 
@@ -237,7 +238,7 @@ static void configured_versions(void)
 					     "v1.0.0", "2.0.0", "1.1.1", "x.y" };
 	char json[128], details[128];
 
-	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		snprintf(json, sizeof(json), "{\"cniVersion\":\"%s\",\"name\":\"a\"}", wrong[i]);
 		snprintf(details, sizeof(details),
 			 "config is \"%s\", plugin supports "
@@ -442,7 +443,7 @@ static void results(void)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		struct cni_result result = some_result(cases[i].version);
 
 		CHECK_STR(cni_result_encode(&result, &arena),
@@ -458,7 +459,7 @@ static void results_with_ipv6(void)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(versions); i++) {
 		struct cni_result result = some_result(versions[i]);
 		const char *json;
 

@@ -2,6 +2,7 @@
 /* portMappings as runtimes write them, and as they should not (CFG9 and CFG10 of the notes). */
 #include "wire/cni/private.h"
 
+#include "base/array.h"
 #include "base/text.h"
 #include "core/api/k8s_objects.h"
 
@@ -99,7 +100,7 @@ static void faults_are_named(void)
 		  "1/tcp leads to two ports" },
 	};
 
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		if (!CHECK(strstr(ports_of(rows[i][0]), rows[i][1])))
 			printf("  %s: %s\n", rows[i][0], ports_of(rows[i][0]));
 }

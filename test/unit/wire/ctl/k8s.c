@@ -2,6 +2,7 @@
 /* weft-kube's updates and their answers, on its own socket. */
 #include <errno.h>
 
+#include "base/array.h"
 #include "proto/local.pb-c.h"
 #include "wire/ctl/ctl.h"
 
@@ -210,7 +211,7 @@ static void a_bad_value_is_never_absent(void)
 	request.called = &called;
 	called.type = WEFT__LOCAL__CALL__TYPE__READ_LEDGER;
 	called.result = WEFT__LOCAL__CALLED__RESULT__DONE;
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		called.revision = (char *)rows[i].revision;
 		called.head = (char *)rows[i].head;
 		REQUIRE(tell(&talk, LOCAL_SOCKET_KUBE, &request) == 0);

@@ -2,6 +2,7 @@
 /* The text of /metrics. test/rig/status/test_metrics.py checks that real numbers reach it. */
 #include "wire/ctl/ctl.h"
 
+#include "base/array.h"
 #include "check.h"
 
 static struct arena arena;
@@ -79,14 +80,14 @@ static void unknown_numbers_are_left_out(void)
 				      "process_resident", "unreachable_percentage" };
 
 	begin();
-	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		CHECK(!strstr(encoded(), names[i]));
 	metrics_add(&scrape, METRIC_DROPPED_PACKETS, "spoofed", 0);
 	metrics_add(&scrape, METRIC_TUNNEL_BYTES, "in", 0);
 	metrics_add(&scrape, METRIC_BLOCKS, "free", 0);
 	metrics_add(&scrape, METRIC_RESIDENT_MEMORY_BYTES, NULL, 1);
 	metrics_add(&scrape, METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL, 25390625);
-	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		CHECK(strstr(encoded(), names[i]) != NULL);
 	CHECK(has_line(encoded(), "weave_ipam_unreachable_percentage 25.390625"));
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "check.h"
 
 static const struct page_file files[] = {
@@ -38,9 +39,9 @@ static void only_loopback_names_count(void)
 		"Accept: */*\r\n\r\nHost: localhost",
 	};
 
-	for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(good); i++)
 		CHECK_INT(get("/", good[i]).asked, PAGE_FILE);
-	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
 		CHECK_INT(get("/", bad[i]).asked, PAGE_FOREIGN);
 		CHECK_INT(get("/status.json", bad[i]).asked, PAGE_FOREIGN);
 	}

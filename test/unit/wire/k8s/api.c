@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdarg.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 
@@ -385,7 +386,7 @@ static void passes_over_what_it_does_not_need(void)
 		{ "{\"metadata\":", "7", "}" },
 	};
 
-	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		struct kube_event ret;
 		struct err err;
 		char *odd;

@@ -3,6 +3,7 @@
  * them. */
 #include "wire/peer/peer.h"
 
+#include "base/array.h"
 #include "base/text.h"
 #include "check.h"
 #include "protobuf.h"
@@ -159,7 +160,7 @@ static void unknown_commands_are_unknown(void)
 	static const uint32_t ops[] = { 13, 17, 18, 19, 29 };
 	struct probe p;
 
-	for (size_t i = 0; i < sizeof(ops) / sizeof(ops[0]); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(ops); i++) {
 		probe_begin(&p);
 		pb_bytes(&p.w, 1, some_uid, 16);
 		pb_bytes(&p.w, ops[i], NULL, 0);

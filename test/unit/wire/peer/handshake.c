@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Connections with a secret, and what a host between two agents can do to them. */
+#include "base/array.h"
 #include "check.h"
 #include "conns.h"
 
@@ -48,7 +49,7 @@ static void another_key_gets_the_preamble_alone(void)
 		{ KEY_A, KEY_B "none" },
 	};
 
-	for (size_t p = 0; p < sizeof(pairs) / sizeof(pairs[0]); p++) {
+	for (size_t p = 0; p < ARRAY_SIZE(pairs); p++) {
 		struct end ends[2];
 
 		ends_begin(ends, pairs[p][0], pairs[p][1]);

@@ -5,6 +5,7 @@
 
 #include <sodium.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "check.h"
 
@@ -131,7 +132,7 @@ static void check_vector(const struct vector *vector)
 
 static void published_vectors_pass(void)
 {
-	for (size_t i = 0; i < sizeof(vectors) / sizeof(vectors[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(vectors); i++)
 		check_vector(&vectors[i]);
 }
 

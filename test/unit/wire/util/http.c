@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "check.h"
 
 static enum http_asked asked(const char *head, bool *body)
@@ -35,7 +36,7 @@ static void requests(void)
 	};
 	bool body;
 
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		CHECK_INT(asked(rows[i].head, &body), rows[i].asked);
 	(void)asked("HEAD /readyz HTTP/1.1\r\n\r\n", &body);
 	CHECK(!body);

@@ -2,6 +2,7 @@
 /* JSON to the letter, and no more of it than is allowed. */
 #include "wire/util/json.h"
 
+#include "base/array.h"
 #include "check.h"
 
 static cJSON *parse(const char *text, size_t len, struct err *err)
@@ -50,7 +51,7 @@ static void takes_json(void)
 		"{\"a\":1,\"a\":2}",
 	};
 
-	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
 		good(texts[i]);
 }
 

@@ -2,6 +2,7 @@
 /* The walk before protobuf-c: each limit is met exactly, and refused one beyond. */
 #include "wire/util/protobuf.h"
 
+#include "base/array.h"
 #include "core/api/types.h"
 #include "proto/peer.pb-c.h"
 #include "wire/peer/peer.h"
@@ -61,7 +62,7 @@ static void every_repeated_field_has_a_limit(void)
 	const ProtobufCMessageDescriptor *queue[64];
 	size_t n = 0, n_repeated = 0;
 
-	for (size_t i = 0; i < sizeof(roots) / sizeof(roots[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(roots); i++)
 		queue[n++] = roots[i];
 	for (size_t at = 0; at < n; at++) {
 		CHECK(queue[at]->n_fields <= UNPACK_FIELDS_MAX);

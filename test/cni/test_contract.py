@@ -82,7 +82,7 @@ def check_lists():
     must_equal(len({row.name for row in ROWS}), len(ROWS), "different names of rows")
     for test in (test for note in ELSEWHERE for test in note.tests):
         path, function = test.split()
-        must(re.search(rf"^(def|static void) {function}\(", read("..", path), re.M),
+        must(re.search(rf"^(def {function}\(|TEST\({function}\))", read("..", path), re.M),
              f"contract_elsewhere.py names {test}, which does not exist")
     decisions = " ".join(read("..", "..", "docs", "internals", "decisions.md").split())
     for row, (_, quotation) in WEFT_FAILS.items():

@@ -87,7 +87,7 @@ def hunt(names, tests, say=print):
         for name in sorted(alive.intersection(rules)):
             reached[name] += 1
             if said := objection(test, name):
-                say(f"{name:26} {os.path.basename(test[-1])}: {said}")
+                say(f"{name:26} {test[-1]}: {said}")
                 alive.remove(name)
 
     alive, reached, costly, failed = set(names), collections.Counter(), [], []
@@ -110,11 +110,12 @@ def hunt(names, tests, say=print):
 
 
 def units():
-    names = sorted("_".join(path.relative_to(SOURCE / "test/unit").with_suffix("").parts)
-                   for path in SOURCE.glob("test/unit/core/**/*.c"))
-    names.sort(key=lambda name: "ledger" not in name)
-    names.remove("core_ledger_history")  # takes longer than all others together
-    return [[BUILD / f"test/unit/unit_{name}"] for name in names]
+    """One command for each file of the core's tests, those of the ledger first."""
+    program = BUILD / "test/unit/unit-core"
+    files = sorted({name.rpartition("/")[0] for name in checklib.must(program, "--list").split()})
+    files.sort(key=lambda name: "ledger" not in name)
+    files.remove("core/ledger/history")  # takes longer than all others together
+    return [[program, f"{name}/"] for name in files]
 
 
 def stories():

@@ -57,7 +57,8 @@ def must_be_test(path):
 def rows(top):
     names = set()
     for path in sorted(top.glob("unit/**/*.c")):
-        yield "unit", str(path.relative_to(top / "unit").with_suffix(""))
+        if path.parent.name != "lib":
+            yield "unit", str(path.relative_to(top / "unit").with_suffix(""))
     for path in sorted(filter(pathlib.Path.is_file, [*top.glob("*/*"), *top.glob("rig/*/*")])):
         if path.suffix == ".c":
             if path.name.startswith("fuzz_"):

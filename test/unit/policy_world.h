@@ -25,7 +25,10 @@ static inline void end_world(void)
 
 static inline void begin_world(void)
 {
-	end_world();
+	if (policies)
+		end_world();
+	else
+		atexit(end_world); /* LeakSanitizer then sees what acl_free() forgets */
 	arena_init(&arena, ARENA_UNLIMITED);
 	policies = acl_new();
 	acl_set_range(policies, RANGE, PREFIX6);

@@ -4,4 +4,4 @@
 # core/member/unjoined.c with all of its million guests.
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"
-WEFT_MILLION=1 exec "$WEFT_BUILD/test/unit/unit_core_member_unjoined"
+WEFT_MILLION=1 exec "$WEFT_BUILD/test/unit/unit-core" core/member/unjoined/

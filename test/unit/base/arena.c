@@ -13,7 +13,7 @@ static bool all_zero(const unsigned char *bytes, size_t len)
 	return true;
 }
 
-static void memory_is_zeroed_and_aligned(void)
+TEST(memory_is_zeroed_and_aligned)
 {
 	struct arena arena;
 
@@ -33,7 +33,7 @@ static void memory_is_zeroed_and_aligned(void)
 	arena_done(&arena);
 }
 
-static void pieces_do_not_overlap(void)
+TEST(pieces_do_not_overlap)
 {
 	struct arena arena;
 	unsigned char *pieces[500];
@@ -50,7 +50,7 @@ static void pieces_do_not_overlap(void)
 	arena_done(&arena);
 }
 
-static void the_limit_holds(void)
+TEST(the_limit_holds)
 {
 	struct arena arena;
 	size_t given = 0;
@@ -71,7 +71,7 @@ static void the_limit_holds(void)
 	arena_done(&arena);
 }
 
-static void sizes_do_not_wrap(void)
+TEST(sizes_do_not_wrap)
 {
 	struct arena arena;
 	volatile size_t huge = SIZE_MAX;
@@ -84,7 +84,7 @@ static void sizes_do_not_wrap(void)
 	arena_done(&arena);
 }
 
-static void a_reset_keeps_the_first_chunk(void)
+TEST(a_reset_keeps_the_first_chunk)
 {
 	struct arena arena;
 	void *first;
@@ -98,7 +98,7 @@ static void a_reset_keeps_the_first_chunk(void)
 	arena_done(&arena);
 }
 
-static void copies_and_prints(void)
+TEST(copies_and_prints)
 {
 	struct arena arena;
 	char *text, *copy;
@@ -112,15 +112,4 @@ static void copies_and_prints(void)
 	CHECK_MEM(arena_memdup(&arena, "a\0b", 3), "a\0b", 3);
 	CHECK(arena_memdup(&arena, NULL, 0) != NULL);
 	arena_done(&arena);
-}
-
-int main(void)
-{
-	RUN(memory_is_zeroed_and_aligned);
-	RUN(pieces_do_not_overlap);
-	RUN(the_limit_holds);
-	RUN(sizes_do_not_wrap);
-	RUN(a_reset_keeps_the_first_chunk);
-	RUN(copies_and_prints);
-	return check_report();
 }

@@ -6,7 +6,7 @@
 
 #define BITS 1000
 
-static void empty(void)
+TEST(empty)
 {
 	struct bitmap bitmap;
 
@@ -19,7 +19,7 @@ static void empty(void)
 	bitmap_done(&bitmap);
 }
 
-static void word_edges(void)
+TEST(word_edges)
 {
 	static const size_t edges[] = { 0, 63, 64, 127, 128, 640 };
 	struct bitmap bitmap;
@@ -40,7 +40,7 @@ static void word_edges(void)
 }
 
 /* Against an array of bools. */
-static void random_moves(void)
+TEST(random_moves)
 {
 	struct bitmap bitmap;
 	bool model[BITS] = { false };
@@ -67,12 +67,4 @@ static void random_moves(void)
 		CHECK(model[bit]);
 	CHECK_UINT(seen, count);
 	bitmap_done(&bitmap);
-}
-
-int main(void)
-{
-	RUN(empty);
-	RUN(word_edges);
-	RUN(random_moves);
-	return check_report();
 }

@@ -10,7 +10,7 @@ static struct reader read_first(size_t len)
 	return reader_of((struct bytes){ .data = eight, .len = len });
 }
 
-static void reads_both_orders(void)
+TEST(reads_both_orders)
 {
 	struct reader r = read_first(8);
 
@@ -29,7 +29,7 @@ static void reads_both_orders(void)
 	CHECK(reader_done(&r));
 }
 
-static void a_broken_reader_stays_broken(void)
+TEST(a_broken_reader_stays_broken)
 {
 	struct reader r = read_first(3);
 
@@ -40,7 +40,7 @@ static void a_broken_reader_stays_broken(void)
 	CHECK(!reader_done(&r));
 }
 
-static void what_is_left_over_is_not_done(void)
+TEST(what_is_left_over_is_not_done)
 {
 	struct reader r = read_first(3);
 
@@ -49,7 +49,7 @@ static void what_is_left_over_is_not_done(void)
 	CHECK(!r.broken);
 }
 
-static void hands_out_bytes(void)
+TEST(hands_out_bytes)
 {
 	struct reader r = read_first(8);
 	uint8_t out[4] = { 9, 9, 9, 9 };
@@ -69,7 +69,7 @@ static void hands_out_bytes(void)
 	CHECK(r.broken);
 }
 
-static void writes_what_is_read(void)
+TEST(writes_what_is_read)
 {
 	uint8_t buffer[32];
 	struct writer w = writer_to(buffer, sizeof(buffer));
@@ -99,7 +99,7 @@ static void writes_what_is_read(void)
 	CHECK(reader_done(&r));
 }
 
-static void a_full_writer_writes_nothing_more(void)
+TEST(a_full_writer_writes_nothing_more)
 {
 	uint8_t buffer[8] = { 0 };
 	struct writer w = writer_to(buffer, 4);
@@ -116,7 +116,7 @@ static void a_full_writer_writes_nothing_more(void)
 	CHECK(writer_reserve(&w, SIZE_MAX) == NULL);
 }
 
-static void equality(void)
+TEST(equality)
 {
 	struct bytes none = { 0 };
 
@@ -128,7 +128,7 @@ static void equality(void)
 			   (struct bytes){ (const uint8_t *)"ac", 2 }));
 }
 
-static void reads_lines(void)
+TEST(reads_lines)
 {
 	static const char *const lines[] = { "a # b", "", "", "last", "" };
 	struct reader r = reader_of(bytes_of(" \ta # b \r\n\n \nlast"));
@@ -136,17 +136,4 @@ static void reads_lines(void)
 	for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
 		CHECK(bytes_are(reader_trimmed(&r, '\n'), lines[i]));
 	CHECK(reader_done(&r));
-}
-
-int main(void)
-{
-	RUN(reads_both_orders);
-	RUN(a_broken_reader_stays_broken);
-	RUN(what_is_left_over_is_not_done);
-	RUN(hands_out_bytes);
-	RUN(writes_what_is_read);
-	RUN(a_full_writer_writes_nothing_more);
-	RUN(equality);
-	RUN(reads_lines);
-	return check_report();
 }

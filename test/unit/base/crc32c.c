@@ -4,7 +4,7 @@
 
 #include "check.h"
 
-static void known_values(void)
+TEST(known_values)
 {
 	uint8_t data[32];
 
@@ -20,7 +20,7 @@ static void known_values(void)
 	CHECK_UINT(crc32c(0, data, sizeof(data)), 0x46dd794e);
 }
 
-static void pieces_are_the_whole(void)
+TEST(pieces_are_the_whole)
 {
 	static const char text[] = "the quick brown fox";
 
@@ -29,7 +29,7 @@ static void pieces_are_the_whole(void)
 			   crc32c(0, text, sizeof(text)));
 }
 
-static void every_flip_shows(void)
+TEST(every_flip_shows)
 {
 	uint8_t data[40] = { 1, 2, 3 };
 	uint32_t crc = crc32c(0, data, sizeof(data));
@@ -39,12 +39,4 @@ static void every_flip_shows(void)
 		CHECK(crc32c(0, data, sizeof(data)) != crc);
 		data[bit / 8] ^= (uint8_t)(1 << bit % 8);
 	}
-}
-
-int main(void)
-{
-	RUN(known_values);
-	RUN(pieces_are_the_whole);
-	RUN(every_flip_shows);
-	return check_report();
 }

@@ -31,7 +31,7 @@ static void reads(const char *text, const char *expected)
 	reads_bytes(bytes_of(text), expected);
 }
 
-static void lines(void)
+TEST(lines)
 {
 	reads_bytes((struct bytes){ 0 }, "0");
 	reads("A=1\nB=\nA=2", "A=2|B=|A=1|0");
@@ -39,7 +39,7 @@ static void lines(void)
 	reads("# ends with \\\nA=1\n", "A=1|0");
 }
 
-static void quotes_and_escapes(void)
+TEST(quotes_and_escapes)
 {
 	reads("A='x \\ \"y\" '\n", "A=x \\ \"y\" |0");
 	reads("A=\"\\\"\\$\\\\\\n\\\nx\"\n", "A=\"$\\\\nx|0");
@@ -47,26 +47,17 @@ static void quotes_and_escapes(void)
 	reads("A=\"x\ny\"\n", "A=x\ny|0");
 }
 
-static void odd_lines_are_counted(void)
+TEST(odd_lines_are_counted)
 {
 	reads("A='\n'\nB\nexport C=1\n=2\nD=3\n", "D=3|A=\n|3");
 	reads("export C=1\n", "1");
 }
 
-static void damage_is_refused_and_never_quoted(void)
+TEST(damage_is_refused_and_never_quoted)
 {
 	reads("A=1\nB=\"secret\n", "line 2 has a quote that is not closed");
 	reads("A='x\nB=secret\n# the node's\n", "line 1 has a quote that is not closed");
 	reads("A=\"x\\", "line 1 has a quote that is not closed");
 	reads_bytes((struct bytes){ (const uint8_t *)"A=1\n\0\0", 6 },
 		    "it is no text: it has a byte 0");
-}
-
-int main(void)
-{
-	RUN(lines);
-	RUN(quotes_and_escapes);
-	RUN(odd_lines_are_counted);
-	RUN(damage_is_refused_and_never_quoted);
-	return check_report();
 }

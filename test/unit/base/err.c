@@ -5,7 +5,7 @@
 
 #include "check.h"
 
-static void sets_a_sentence(void)
+TEST(sets_a_sentence)
 {
 	struct err err = { 0 };
 
@@ -14,7 +14,7 @@ static void sets_a_sentence(void)
 	CHECK_STR(err.text, "open '/run/x'");
 }
 
-static void whole_sentences_stay_whole(void)
+TEST(whole_sentences_stay_whole)
 {
 	struct err err = { 0 };
 
@@ -26,7 +26,7 @@ static void whole_sentences_stay_whole(void)
 	CHECK(!err.whole);
 }
 
-static void wraps_on_the_way_up(void)
+TEST(wraps_on_the_way_up)
 {
 	struct err err = { 0 };
 
@@ -37,13 +37,13 @@ static void wraps_on_the_way_up(void)
 	CHECK_INT(err.code, EACCES);
 }
 
-static void nobody_need_listen(void)
+TEST(nobody_need_listen)
 {
 	CHECK_INT(err_set(NULL, EIO, "read"), -EIO);
 	CHECK_INT(err_wrap(NULL, "load"), -EINVAL);
 }
 
-static void cuts_what_does_not_fit(void)
+TEST(cuts_what_does_not_fit)
 {
 	struct err err = { 0 };
 	const size_t room = sizeof(err.text) - 1;
@@ -64,14 +64,4 @@ static void cuts_what_does_not_fit(void)
 		CHECK_INT(err_wrap(&err, "%.*s", (int)len, longer), -EIO);
 		CHECK(strlen(err.text) <= room);
 	}
-}
-
-int main(void)
-{
-	RUN(sets_a_sentence);
-	RUN(whole_sentences_stay_whole);
-	RUN(wraps_on_the_way_up);
-	RUN(nobody_need_listen);
-	RUN(cuts_what_does_not_fit);
-	return check_report();
 }

@@ -12,7 +12,7 @@ static void add(int64_t at_ms, const char *text)
 	event_ring_add(&event_ring, (struct instant){ at_ms }, EVENT_RING_WARN, false, text);
 }
 
-static void a_repeated_line_is_counted(void)
+TEST(a_repeated_line_is_counted)
 {
 	add(1, "unreachable -> shown");
 	add(2, "unreachable -> shown");
@@ -24,7 +24,7 @@ static void a_repeated_line_is_counted(void)
 	event_ring_done(&event_ring);
 }
 
-static void a_flood_leaves_other_lines_alone(void)
+TEST(a_flood_leaves_other_lines_alone)
 {
 	char text[64];
 
@@ -40,7 +40,7 @@ static void a_flood_leaves_other_lines_alone(void)
 	event_ring_done(&event_ring);
 }
 
-static void the_oldest_line_goes_first(void)
+TEST(the_oldest_line_goes_first)
 {
 	for (int i = 0; i < 300; i++)
 		add(i, (char[]){ (char)('a' + i % 26), '\0' });
@@ -49,7 +49,7 @@ static void the_oldest_line_goes_first(void)
 	event_ring_done(&event_ring);
 }
 
-static void a_text_is_short_and_plain(void)
+TEST(a_text_is_short_and_plain)
 {
 	char text[1000] = "\033[2J\n\xc3";
 
@@ -58,13 +58,4 @@ static void a_text_is_short_and_plain(void)
 	CHECK_UINT(strlen(event_ring.lines[0]->text), EVENT_RING_TEXT_MAX);
 	CHECK_MEM(event_ring.lines[0]->text, "?[2J??x", 7);
 	event_ring_done(&event_ring);
-}
-
-int main(void)
-{
-	RUN(a_repeated_line_is_counted);
-	RUN(a_flood_leaves_other_lines_alone);
-	RUN(the_oldest_line_goes_first);
-	RUN(a_text_is_short_and_plain);
-	return check_report();
 }

@@ -24,7 +24,7 @@ static const char *for_port(enum hint_tool tool, struct hint_port port)
 	return text;
 }
 
-static void tools_are_told_apart(void)
+TEST(tools_are_told_apart)
 {
 	CHECK_UINT(hint_tool_of("ip", "filter", "INPUT", false), HINT_IPTABLES);
 	CHECK_UINT(hint_tool_of("ip6", "filter", "INPUT", true), HINT_UFW);
@@ -33,7 +33,7 @@ static void tools_are_told_apart(void)
 	CHECK_UINT(hint_tool_of("inet", "firewalld", "filter_INPUT", false), HINT_FIREWALLD);
 }
 
-static void only_plain_names_get_in(void)
+TEST(only_plain_names_get_in)
 {
 	static const char *const names[] = {
 		"",      "a;reboot",
@@ -56,7 +56,7 @@ static void only_plain_names_get_in(void)
 		  "ufw route prepend allow from 10.32.0.0/12");
 }
 
-static void ports_open_to_a_net_only(void)
+TEST(ports_open_to_a_net_only)
 {
 	CHECK_STR(for_port(HINT_IPTABLES_LEGACY, (struct hint_port){ true, true, true, 7, range6 }),
 		  "ip6tables-legacy -t raw -I OUTPUT -d fd01::/64 -p tcp --dport 7 -j ACCEPT && "
@@ -72,7 +72,7 @@ static void ports_open_to_a_net_only(void)
 		  "");
 }
 
-static void a_net_grows_to_a_limit(void)
+TEST(a_net_grows_to_a_limit)
 {
 	struct hint_net net = { 0 };
 
@@ -83,13 +83,4 @@ static void a_net_grows_to_a_limit(void)
 	CHECK(!hint_net_widen(&net, (uint8_t[]){ 192, 1, 2, 1 }, 4) && net.bits == 29);
 	CHECK(!hint_net_widen(&net, range6.ip, 16) && net.bits == 29);
 	CHECK(hint_net_widen(&net, (uint8_t[]){ 192, 0, 255, 1 }, 4) && net.bits == 16);
-}
-
-int main(void)
-{
-	RUN(tools_are_told_apart);
-	RUN(only_plain_names_get_in);
-	RUN(ports_open_to_a_net_only);
-	RUN(a_net_grows_to_a_limit);
-	return check_report();
 }

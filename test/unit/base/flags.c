@@ -84,7 +84,7 @@ static void refused(struct given given, const char *why)
 	CHECK_STR(err.text, why);
 }
 
-static void values(void)
+TEST(values)
 {
 	struct options o = taken((struct given){ { "--colour", "red", "--node-ip=1.2" } });
 
@@ -94,7 +94,7 @@ static void values(void)
 	CHECK_STR(taken((struct given){ { "--colour=a", "--colour", "b" } }).colour, "b");
 }
 
-static void bare(void)
+TEST(bare)
 {
 	struct options o = taken((struct given){ { "--wait", "--colour", "red" } });
 
@@ -103,7 +103,7 @@ static void bare(void)
 	CHECK(!taken((struct given){ { "--wait", "--wait=off" } }).wait);
 }
 
-static void variables(void)
+TEST(variables)
 {
 	struct options o = taken(
 		(struct given){ .environment = { "WEFT_NODE_IP=9", "WEFT_OTHER_SOCKET=/s" } });
@@ -120,7 +120,7 @@ static void variables(void)
 	CHECK(o.wait);
 }
 
-static void flags_win(void)
+TEST(flags_win)
 {
 	struct given given = { { "--node-ip", "1" }, { "WEFT_NODE_IP=!", "WEFT_COLOUR=red" } };
 	struct options o = taken(given);
@@ -129,7 +129,7 @@ static void flags_win(void)
 	CHECK_STR(o.colour, "red");
 }
 
-static void help_ends_it(void)
+TEST(help_ends_it)
 {
 	struct given given = { { "--wait", "--help", "--bogus" }, { "WEFT_COLOUR=!" } };
 	struct options o;
@@ -140,7 +140,7 @@ static void help_ends_it(void)
 		"there is no --bogus; run 'painter --help' for a list");
 }
 
-static void culprits(void)
+TEST(culprits)
 {
 	refused((struct given){ { "--colour=RED" } }, "--colour: expected a colour, got 'RED'");
 	refused((struct given){ { "--colour=" } }, "--colour: expected a colour, got ''");
@@ -158,7 +158,7 @@ static void culprits(void)
 	refused((struct given){ { "--" } }, "expected flags that begin with --, got '--'");
 }
 
-static void looks_up(void)
+TEST(looks_up)
 {
 	char *environment[] = { (char[]){ "A=1" }, (char[]){ "AB=2=3" }, NULL };
 
@@ -168,7 +168,7 @@ static void looks_up(void)
 	CHECK_STR(flags_look_up(NULL, "A"), "");
 }
 
-static void helps(void)
+TEST(helps)
 {
 	struct flags wide = flags;
 	char line[100];
@@ -186,17 +186,4 @@ static void helps(void)
 		  "  --socket FILE    WEFT_OTHER_SOCKET a path");
 	CHECK_STR(flags_help(&wide, 4, line, sizeof(line)),
 		  "  --help                             print this");
-}
-
-int main(void)
-{
-	RUN(values);
-	RUN(bare);
-	RUN(variables);
-	RUN(flags_win);
-	RUN(help_ends_it);
-	RUN(culprits);
-	RUN(looks_up);
-	RUN(helps);
-	return check_report();
 }

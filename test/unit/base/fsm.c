@@ -12,7 +12,7 @@ static const unsigned may_become[LAMP_COUNT] = {
 	[BROKEN] = 0,
 };
 
-static void legal_moves_are_made(void)
+TEST(legal_moves_are_made)
 {
 	enum lamp lamp = OFF;
 
@@ -29,14 +29,7 @@ static void light_a_broken_lamp(void)
 	STATE_MOVE(may_become, lamp, ON);
 }
 
-static void any_other_aborts(void)
+TEST(any_other_aborts)
 {
 	CHECK(aborts(light_a_broken_lamp));
-}
-
-int main(void)
-{
-	RUN(legal_moves_are_made);
-	RUN(any_other_aborts);
-	return check_report();
 }

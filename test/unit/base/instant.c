@@ -7,13 +7,13 @@ static struct instant at(int64_t ms)
 	return (struct instant){ .ms = ms };
 }
 
-static void adds(void)
+TEST(adds)
 {
 	CHECK_INT(instant_add_ms(at(100), 50).ms, 150);
 	CHECK_INT(instant_add_ms(at(100), -150).ms, -50);
 }
 
-static void never_stays_never(void)
+TEST(never_stays_never)
 {
 	CHECK(instant_is_never(instant_add_ms(instant_never(), -1)));
 	CHECK(instant_is_never(instant_add_ms(at(INT64_MAX - 5), 10)));
@@ -21,7 +21,7 @@ static void never_stays_never(void)
 	CHECK(!instant_is_never(at(0)));
 }
 
-static void orders(void)
+TEST(orders)
 {
 	CHECK(instant_after(at(2), at(1)));
 	CHECK(!instant_after(at(1), at(1)));
@@ -30,7 +30,7 @@ static void orders(void)
 	CHECK_INT(instant_min(at(3), at(-3)).ms, -3);
 }
 
-static void deadlines_come_on_time(void)
+TEST(deadlines_come_on_time)
 {
 	CHECK(!instant_reached(at(9), at(10)));
 	CHECK(instant_reached(at(10), at(10)));
@@ -38,19 +38,9 @@ static void deadlines_come_on_time(void)
 	CHECK(!instant_reached(instant_never(), instant_never()));
 }
 
-static void differences_are_clamped(void)
+TEST(differences_are_clamped)
 {
 	CHECK_INT(instant_diff_ms(at(7), at(10)), -3);
 	CHECK_INT(instant_diff_ms(at(INT64_MAX), at(-1)), INT64_MAX);
 	CHECK_INT(instant_diff_ms(at(INT64_MIN), at(1)), INT64_MIN);
-}
-
-int main(void)
-{
-	RUN(adds);
-	RUN(never_stays_never);
-	RUN(orders);
-	RUN(deadlines_come_on_time);
-	RUN(differences_are_clamped);
-	return check_report();
 }

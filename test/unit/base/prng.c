@@ -5,7 +5,7 @@
 
 /* splitmix64 of seed 0 is published with the algorithm (prng.di.unimi.it/splitmix64.c); the
  * first words of its stream are our state. */
-static void seeds_by_splitmix(void)
+TEST(seeds_by_splitmix)
 {
 	struct prng prng;
 
@@ -18,7 +18,7 @@ static void seeds_by_splitmix(void)
 
 /* Known answers for the state 1, 2, 3, 4, as the Rust crate rand_xoshiro tests them against the
  * reference implementation. */
-static void follows_the_reference(void)
+TEST(follows_the_reference)
 {
 	static const uint64_t expected[] = {
 		11520,
@@ -38,7 +38,7 @@ static void follows_the_reference(void)
 		CHECK_UINT(prng_u64(&prng), expected[i]);
 }
 
-static void equal_seeds_equal_runs(void)
+TEST(equal_seeds_equal_runs)
 {
 	struct prng a, b, other;
 
@@ -50,7 +50,7 @@ static void equal_seeds_equal_runs(void)
 	CHECK(prng_u64(&a) != prng_u64(&other));
 }
 
-static void below_is_below_and_even(void)
+TEST(below_is_below_and_even)
 {
 	unsigned counts[7] = { 0 };
 	struct prng prng;
@@ -75,7 +75,7 @@ static void below_is_below_and_even(void)
 	CHECK(lower > 4700 && lower < 5300);
 }
 
-static void jitter_stays_inside(void)
+TEST(jitter_stays_inside)
 {
 	struct prng prng;
 	bool low = false, high = false;
@@ -91,14 +91,4 @@ static void jitter_stays_inside(void)
 	CHECK(low && high);
 	CHECK_INT(prng_jitter_ms(&prng, 0, 100), 0);
 	CHECK_INT(prng_jitter_ms(&prng, 5000, 0), 5000);
-}
-
-int main(void)
-{
-	RUN(seeds_by_splitmix);
-	RUN(follows_the_reference);
-	RUN(equal_seeds_equal_runs);
-	RUN(below_is_below_and_even);
-	RUN(jitter_stays_inside);
-	return check_report();
 }

@@ -23,7 +23,7 @@ static void fill(uint8_t key[16], uint8_t message[VECTORS])
 		message[i] = (uint8_t)i;
 }
 
-static void follows_the_reference(void)
+TEST(follows_the_reference)
 {
 	uint8_t key[16], message[VECTORS];
 
@@ -32,7 +32,7 @@ static void follows_the_reference(void)
 		CHECK_UINT(siphash24(key, message, len), vectors[len]);
 }
 
-static void cuts_do_not_matter(void)
+TEST(cuts_do_not_matter)
 {
 	uint8_t key[16], message[VECTORS];
 
@@ -50,7 +50,7 @@ static void cuts_do_not_matter(void)
 	}
 }
 
-static void numbers_are_eight_bytes(void)
+TEST(numbers_are_eight_bytes)
 {
 	uint8_t key[16], message[VECTORS];
 	struct siphash hash;
@@ -65,12 +65,4 @@ static void numbers_are_eight_bytes(void)
 	siphash_update(&hash, message, 3);
 	siphash_u64(&hash, UINT64_C(0x0a09080706050403));
 	CHECK_UINT(siphash_final(&hash), vectors[11]);
-}
-
-int main(void)
-{
-	RUN(follows_the_reference);
-	RUN(cuts_do_not_matter);
-	RUN(numbers_are_eight_bytes);
-	return check_report();
 }

@@ -27,7 +27,7 @@ static const char *guess(const char *typed)
 	return i < N_NAMES ? names[i] : "nothing";
 }
 
-static void near_ones(void)
+TEST(near_ones)
 {
 	CHECK_STR(guess("pear"), "peer");      /* another letter */
 	CHECK_STR(guess("pee"), "peer");       /* the beginning */
@@ -40,7 +40,7 @@ static void near_ones(void)
 }
 
 /* Each has letters in common with a name and is no slip of it. */
-static void far_ones(void)
+TEST(far_ones)
 {
 	CHECK_STR(guess("bogus"), "nothing");
 	CHECK_STR(guess("pod"), "nothing");
@@ -52,15 +52,7 @@ static void far_ones(void)
 	CHECK_STR(guess("no-masquerade-nodes-and-forty-letters-more"), "nothing");
 }
 
-static void only_the_bytes_given(void)
+TEST(only_the_bytes_given)
 {
 	CHECK_UINT(guess_name("init=alone", 4, names, N_NAMES, name_at), 1);
-}
-
-int main(void)
-{
-	RUN(near_ones);
-	RUN(far_ones);
-	RUN(only_the_bytes_given);
-	return check_report();
 }

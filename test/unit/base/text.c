@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "check.h"
 
-static void formats_ip4(void)
+TEST(formats_ip4)
 {
 	CHECK_STR(text_ip4(TEXT_BUF(IP4), 0), "0.0.0.0");
 	CHECK_STR(text_ip4(TEXT_BUF(IP4), 0x0a20ff01), "10.32.255.1");
@@ -16,7 +16,7 @@ static void formats_ip4(void)
 	CHECK_STR(text_prefix(TEXT_BUF(PREFIX), UINT32_MAX, 32), "255.255.255.255/32");
 }
 
-static void formats_ip6(void)
+TEST(formats_ip6)
 {
 	static const struct {
 		uint8_t ip[16];
@@ -47,7 +47,7 @@ static void formats_ip6(void)
 	}
 }
 
-static void formats_the_rest(void)
+TEST(formats_the_rest)
 {
 	static const uint8_t some[16] = { 0xde, 0xad, 0xbe, 0xef, 0, 1, 2,    3,
 					  4,    5,    6,    7,    8, 9, 0x0a, 0xff };
@@ -64,7 +64,7 @@ static void formats_the_rest(void)
 	CHECK_STR(text_endpoint(TEXT_BUF(ENDPOINT), some, 0, 1), "-");
 }
 
-static void parses_ip4(void)
+TEST(parses_ip4)
 {
 	static const char *const wrong[] = { "",          "1.2.3",     "1.2.3.4.5",
 					     "256.1.1.1", "01.2.3.4",  "1.2.3.4 ",
@@ -86,7 +86,7 @@ static void parses_ip4(void)
 	}
 }
 
-static void parses_prefixes(void)
+TEST(parses_prefixes)
 {
 	static const char *const wrong[] = { "10.32.0.0",    "10.32.0.0/",    "10.32.0.0/33",
 					     "10.32.0.0/-1", "10.32.0.0/012", "10.32.0.0/12x",
@@ -113,7 +113,7 @@ static void parses_prefixes(void)
 	CHECK_UINT(len, 32);
 }
 
-static void parses_endpoints(void)
+TEST(parses_endpoints)
 {
 	static const struct {
 		const char *text;
@@ -175,7 +175,7 @@ static void parses_endpoints(void)
 	}
 }
 
-static void parses_hex(void)
+TEST(parses_hex)
 {
 	uint8_t two[2] = { 9, 9 };
 
@@ -189,7 +189,7 @@ static void parses_hex(void)
 	CHECK_INT(text_parse_hex("", two, 0, NULL), 0);
 }
 
-static void parses_numbers(void)
+TEST(parses_numbers)
 {
 	struct err err = { 0 };
 	uint64_t value = 7;
@@ -212,7 +212,7 @@ static void parses_numbers(void)
 	CHECK_UINT(value, 65535);
 }
 
-static void tells_names(void)
+TEST(tells_names)
 {
 	CHECK(text_is_name("a", 1));
 	CHECK(text_is_name("node-1.example.org~", 253));
@@ -225,7 +225,7 @@ static void tells_names(void)
 	CHECK(!text_is_name("n\xc3\xb6", 9));
 }
 
-static void parses_switches(void)
+TEST(parses_switches)
 {
 	struct err err = { 0 };
 	bool on = false;
@@ -241,7 +241,7 @@ static void parses_switches(void)
 	CHECK(on);
 }
 
-static void parses_words(void)
+TEST(parses_words)
 {
 	char word[5] = "";
 	struct err err = { 0 };
@@ -257,7 +257,7 @@ static void parses_words(void)
 	CHECK_INT(text_parse_word("Zz0", word, 4, TEXT_ALNUM, "", NULL), 0);
 }
 
-static void parses_paths(void)
+TEST(parses_paths)
 {
 	char path[6] = "";
 	struct err err = { 0 };
@@ -270,21 +270,4 @@ static void parses_paths(void)
 	CHECK_STR(err.text, "expected an absolute path of at most 5 bytes, got '/abcde'");
 	CHECK(text_parse_path("a/b", path, 5, NULL) < 0);
 	CHECK(text_parse_path("", path, 5, NULL) < 0);
-}
-
-int main(void)
-{
-	RUN(formats_ip4);
-	RUN(formats_ip6);
-	RUN(formats_the_rest);
-	RUN(tells_names);
-	RUN(parses_ip4);
-	RUN(parses_prefixes);
-	RUN(parses_endpoints);
-	RUN(parses_hex);
-	RUN(parses_numbers);
-	RUN(parses_switches);
-	RUN(parses_words);
-	RUN(parses_paths);
-	return check_report();
 }

@@ -6,7 +6,7 @@
 #include "aborts.h"
 #include "check.h"
 
-static void appends_keep_their_items(void)
+TEST(appends_keep_their_items)
 {
 	_cleanup_(freep) uint32_t *items = NULL;
 	size_t cap = 0, moves = 0;
@@ -25,7 +25,7 @@ static void appends_keep_their_items(void)
 	CHECK(moves <= 30);
 }
 
-static void room_is_kept(void)
+TEST(room_is_kept)
 {
 	_cleanup_(freep) uint64_t *items = NULL;
 	uint64_t *before;
@@ -39,7 +39,7 @@ static void room_is_kept(void)
 	CHECK(items == before);
 }
 
-static void gaps_open_and_close(void)
+TEST(gaps_open_and_close)
 {
 	_cleanup_(freep) int *items = NULL;
 	size_t cap = 0, count = 0;
@@ -63,7 +63,7 @@ static void gaps_open_and_close(void)
 	CHECK_MEM(items, closed, sizeof(closed));
 }
 
-static void the_first_that_is_not_before(void)
+TEST(the_first_that_is_not_before)
 {
 	static const int sorted[] = { 10, 20, 20, 30 };
 	static const struct {
@@ -85,12 +85,12 @@ static void overflow(void)
 	free(vec_reserve(NULL, &cap, need, 8));
 }
 
-static void overflow_aborts(void)
+TEST(overflow_aborts)
 {
 	CHECK(aborts(overflow));
 }
 
-static void typed_macros_keep_an_array_sorted(void)
+TEST(typed_macros_keep_an_array_sorted)
 {
 	int *items = NULL;
 	size_t n = 0, cap = 0;
@@ -109,15 +109,4 @@ static void typed_macros_keep_an_array_sorted(void)
 		CHECK(key < 0 || key == 50 || key > 100 ? !found : found && *found == key);
 	}
 	free(items);
-}
-
-int main(void)
-{
-	RUN(typed_macros_keep_an_array_sorted);
-	RUN(appends_keep_their_items);
-	RUN(room_is_kept);
-	RUN(gaps_open_and_close);
-	RUN(the_first_that_is_not_before);
-	RUN(overflow_aborts);
-	return check_report();
 }

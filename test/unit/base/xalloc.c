@@ -4,7 +4,7 @@
 #include "aborts.h"
 #include "check.h"
 
-static void empty_is_not_null(void)
+TEST(empty_is_not_null)
 {
 	_cleanup_(freep) void *a = xmalloc(0);
 	_cleanup_(freep) void *b = xcalloc(0, 8);
@@ -13,7 +13,7 @@ static void empty_is_not_null(void)
 	CHECK(a && b && c);
 }
 
-static void copies(void)
+TEST(copies)
 {
 	_cleanup_(freep) char *text = xstrdup("weft");
 	_cleanup_(freep) char *part = xmemdup(text, 2);
@@ -24,7 +24,7 @@ static void copies(void)
 	CHECK_STR(text, "weft");
 }
 
-static void calloc_zeroes(void)
+TEST(calloc_zeroes)
 {
 	static const char zeroes[64];
 	_cleanup_(freep) char *memory = xcalloc(8, 8);
@@ -39,16 +39,7 @@ static void ask_for_too_much(void)
 	free(xrealloc(NULL, huge, 4));
 }
 
-static void impossible_sizes_abort(void)
+TEST(impossible_sizes_abort)
 {
 	CHECK(aborts(ask_for_too_much));
-}
-
-int main(void)
-{
-	RUN(empty_is_not_null);
-	RUN(copies);
-	RUN(calloc_zeroes);
-	RUN(impossible_sizes_abort);
-	return check_report();
 }

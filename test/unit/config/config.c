@@ -52,7 +52,7 @@ static struct options accepted(const char *arguments, const char *environment)
 	return options;
 }
 
-static void defaults(void)
+TEST(defaults)
 {
 	struct options o = accepted("--auth=none", "");
 
@@ -74,7 +74,7 @@ static void defaults(void)
 }
 
 /* If this fails, copy the changed default to defaults.h. */
-static void the_simulator_has_the_defaults(void)
+TEST(the_simulator_has_the_defaults)
 {
 	struct options o = accepted("", "");
 
@@ -85,7 +85,7 @@ static void the_simulator_has_the_defaults(void)
 	options_done(&o);
 }
 
-static void every_flag(void)
+TEST(every_flag)
 {
 	struct options o =
 		accepted("--auth none --name n1 --cluster=c --range 10.64.0.0/16 --blocks 3 "
@@ -117,7 +117,7 @@ static void every_flag(void)
 	options_done(&o);
 }
 
-static void encryption(void)
+TEST(encryption)
 {
 	struct options o = accepted("", "");
 
@@ -157,7 +157,7 @@ static void encryption(void)
 		"and 6787: choose another");
 }
 
-static void in_a_platform(void)
+TEST(in_a_platform)
 {
 	struct options o = accepted("--auth=none", "WEFT_KUBE=on WEFT_KUBE_GROUP=6786 "
 						   "WEFT_CNI_BIN_DIR=/opt/cni/bin "
@@ -182,7 +182,7 @@ static void in_a_platform(void)
 	CHECK_INT(accepted("", "WEFT_RESET=force").reset, RESET_FORCE);
 }
 
-static void environment_counts_less(void)
+TEST(environment_counts_less)
 {
 	struct options o = accepted("--port 1 --peer 192.0.2.1",
 				    "WEFT_PORT=2 WEFT_AUTH=none WEFT_PEER=192.0.2.2,n3:99 "
@@ -201,7 +201,7 @@ static void environment_counts_less(void)
 	options_done(&o);
 }
 
-static void peers(void)
+TEST(peers)
 {
 	struct options o = accepted(
 		"--auth=none --peer 192.0.2.1 --peer=192.0.2.2:7,n3 --peer node-4.example:65535",
@@ -218,7 +218,7 @@ static void peers(void)
 	options_done(&o);
 }
 
-static void wrong_values(void)
+TEST(wrong_values)
 {
 	refused("--port 0", "", "--port: expected a number from 1 to 65535, got '0'");
 	refused("", "WEFT_PORT=tcp://10.0.0.1:80",
@@ -268,7 +268,7 @@ static void wrong_values(void)
 		"--log-level: expected err, warn, info or debug, got 'loud'");
 }
 
-static void wrong_flags(void)
+TEST(wrong_flags)
 {
 	refused("--pear 192.0.2.1", "", "there is no --pear; did you mean --peer?");
 	refused("--nodeip=192.0.2.1", "", "there is no --nodeip; did you mean --node-ip?");
@@ -282,7 +282,7 @@ static void wrong_flags(void)
 	refused("--", "", "expected flags that begin with --, got '--'");
 }
 
-static void no_authentication_must_be_asked_for(void)
+TEST(no_authentication_must_be_asked_for)
 {
 	struct options o = accepted("", "");
 
@@ -297,7 +297,7 @@ static void no_authentication_must_be_asked_for(void)
 		"add the line 'none' to the file");
 }
 
-static void too_many_peers(void)
+TEST(too_many_peers)
 {
 	char list[9 * (OPTIONS_PEERS_MAX + 1) + 1] = "", *argv[4];
 	struct options options;
@@ -313,7 +313,7 @@ static void too_many_peers(void)
 	CHECK(strstr(err.text, "at most 256 peers") != NULL);
 }
 
-static void host_name_may_not_do(void)
+TEST(host_name_may_not_do)
 {
 	char *argv[] = { (char[]){ "weftd" }, (char[]){ "--auth=none" }, NULL };
 	struct options options;
@@ -333,7 +333,7 @@ static void fits_a_terminal(const char *text)
 	}
 }
 
-static void help_names_every_flag(void)
+TEST(help_names_every_flag)
 {
 	struct options o = accepted("--help", "WEFT_PORT=nonsense");
 	char line[320];
@@ -350,7 +350,7 @@ static void help_names_every_flag(void)
 	CHECK(accepted("--version", "").version);
 }
 
-static void addresses_of_both_families(void)
+TEST(addresses_of_both_families)
 {
 	static const char *const no_hosts[] = { "0.0.0.0",   "127.0.0.1",
 						"224.0.0.1", "::",
@@ -384,23 +384,4 @@ static void addresses_of_both_families(void)
 	refused("--advertise 10.40.0.1", "",
 		"--advertise is inside the pods' range 10.32.0.0/12: give the NAT's outer "
 		"address, or choose another --range");
-}
-
-int main(void)
-{
-	RUN(addresses_of_both_families);
-	RUN(defaults);
-	RUN(the_simulator_has_the_defaults);
-	RUN(every_flag);
-	RUN(encryption);
-	RUN(in_a_platform);
-	RUN(environment_counts_less);
-	RUN(peers);
-	RUN(wrong_values);
-	RUN(wrong_flags);
-	RUN(no_authentication_must_be_asked_for);
-	RUN(too_many_peers);
-	RUN(host_name_may_not_do);
-	RUN(help_names_every_flag);
-	return check_report();
 }

@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "check.h"
 
-static struct arena arena;
+static struct arena arena = { .limit = ARENA_UNLIMITED };
 static struct err err;
 
 /* `arguments` and `environment` are split at '|'. */
@@ -58,7 +58,7 @@ static void has_one_note(struct options o, enum log_level level, const char *wor
 		printf("  the note: %s\n", o.notes->text);
 }
 
-static void flag_then_file_then_environment(void)
+TEST(flag_then_file_then_environment)
 {
 	CHECK_UINT(good("--port|1", "WEFT_PORT=3", "WEFT_PORT=2").config.port, 1);
 	CHECK_UINT(good("", "WEFT_PORT=3", "WEFT_PORT=4\nWEFT_PORT=2").config.port, 2);
@@ -68,7 +68,7 @@ static void flag_then_file_then_environment(void)
 	CHECK(good("--help", "IPALLOC_RANGE=wrong", "").help);
 }
 
-static void no_file_orders_a_reset(void)
+TEST(no_file_orders_a_reset)
 {
 	struct options o = good("", "", "WEFT_RESET=force");
 
@@ -76,7 +76,7 @@ static void no_file_orders_a_reset(void)
 	has_one_note(o, LOG_WARN, "/c: WEFT_RESET is a command");
 }
 
-static void a_reset_takes_only_directories_from_the_file(void)
+TEST(a_reset_takes_only_directories_from_the_file)
 {
 	const char *file = "WEFT_LOG_LEVEL=loud\nWEFT_STATE=/s\nWEFT_CNI_CONF_DIR=/n";
 	struct options o;
@@ -95,7 +95,7 @@ static const char *path_for(const char *argument, const char *variable)
 	return options_conf_path(&(struct options_sources){ argv, environment, "host" });
 }
 
-static void a_bare_reset_reads_the_file_of_the_service(void)
+TEST(a_bare_reset_reads_the_file_of_the_service)
 {
 	CHECK_STR(path_for("--reset", "A=1"), OPTIONS_CONF);
 	CHECK_STR(path_for("--reset=force", "WEFT_CONF=/c"), "/c");
@@ -104,7 +104,7 @@ static void a_bare_reset_reads_the_file_of_the_service(void)
 	CHECK_STR(path_for("--kube", "A=1"), "");
 }
 
-static void lines_that_set_nothing_are_named(void)
+TEST(lines_that_set_nothing_are_named)
 {
 	has_one_note(good("", "OTHER=1", "WEFT_RANG=10.0.0.0/16"), LOG_WARN,
 		     "/c: WEFT_RANG is no setting of weftd -> ignored; did you mean WEFT_RANGE?");
@@ -112,7 +112,7 @@ static void lines_that_set_nothing_are_named(void)
 		     "/c: line 2 is not NAME=value");
 }
 
-static void a_typing_error_in_the_environment_is_named(void)
+TEST(a_typing_error_in_the_environment_is_named)
 {
 	static const char *const typed[] = { "WEFT_ENCRYPTION=all", "WEFT_ENCRPYT=all" };
 	static const char *const others[] = { "WEFT_ENCRYPT=off", "WEFT_BUILD=b", "WEFT_=1",
@@ -139,7 +139,7 @@ static void translates(const char *environment, const char *variables, enum log_
 	}
 }
 
-static void aliases(void)
+TEST(aliases)
 {
 	translates("IPALLOC_RANGE=10.2.0.0/16", "WEFT_RANGE=10.2.0.0/16", LOG_INFO,
 		   "Weave's IPALLOC_RANGE -> taken as WEFT_RANGE=10.2.0.0/16");
@@ -158,7 +158,7 @@ static void aliases(void)
 	translates("WEAVE_PORT=6783", "", LOG_WARN, "6785");
 }
 
-static void own_name_wins(void)
+TEST(own_name_wins)
 {
 	translates("IPALLOC_RANGE=wrong|WEFT_RANGE=10.3.0.0/16", "WEFT_RANGE=10.3.0.0/16", LOG_WARN,
 		   "WEFT_RANGE wins");
@@ -168,7 +168,7 @@ static void own_name_wins(void)
 		   16);
 }
 
-static void wrong_values_are_refused_under_their_name(void)
+TEST(wrong_values_are_refused_under_their_name)
 {
 	struct options o;
 
@@ -179,7 +179,7 @@ static void wrong_values_are_refused_under_their_name(void)
 	CHECK_INT(gather("", "KUBE_PEERS=a :6783", "", &o), -EINVAL);
 }
 
-static void password(void)
+TEST(password)
 {
 	struct options o = good("", "", "WEAVE_PASSWORD=p");
 
@@ -202,7 +202,7 @@ static void password(void)
 	CHECK(!good("", "WEAVE_PASSWORD=p|WEFT_SECRET_FILE=/s", "").weave_password);
 }
 
-static void each_has_one_line_and_only_aliases_show_a_value(void)
+TEST(each_has_one_line_and_only_aliases_show_a_value)
 {
 	const char *name, *text;
 
@@ -229,7 +229,7 @@ static void changes(const char *arguments, const char *before, const char *after
 	CHECK_STR(found.for_restart, for_restart);
 }
 
-static void a_reload_compares_effects(void)
+TEST(a_reload_compares_effects)
 {
 	changes("", "WEFT_PEER=a\nWEFT_LOG_LEVEL=err", "WEFT_PEER=b\nWEFT_SECRET_FILE=/s",
 		"WEFT_PEER, WEFT_SECRET_FILE, WEFT_LOG_LEVEL", "");
@@ -250,23 +250,4 @@ static void a_reload_compares_effects(void)
 	changes("", "", "WEFT_ENCRYPT=off\nWEFT_WIREGUARD_PORT=6786", "", "");
 	changes("--encrypt=untrusted", "WEFT_TRUSTED_NETWORK=10.0.0.0/8,::/0",
 		"WEFT_TRUSTED_NETWORK=10.0.0.0/8", "", "WEFT_TRUSTED_NETWORK");
-}
-
-int main(void)
-{
-	arena_init(&arena, ARENA_UNLIMITED);
-	RUN(flag_then_file_then_environment);
-	RUN(no_file_orders_a_reset);
-	RUN(a_reset_takes_only_directories_from_the_file);
-	RUN(a_bare_reset_reads_the_file_of_the_service);
-	RUN(lines_that_set_nothing_are_named);
-	RUN(a_typing_error_in_the_environment_is_named);
-	RUN(aliases);
-	RUN(own_name_wins);
-	RUN(wrong_values_are_refused_under_their_name);
-	RUN(password);
-	RUN(each_has_one_line_and_only_aliases_show_a_value);
-	RUN(a_reload_compares_effects);
-	arena_done(&arena);
-	return check_report();
 }

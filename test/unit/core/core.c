@@ -23,7 +23,7 @@ static void crash(struct door *door)
 	door_again(door);
 }
 
-static void creates_and_serves(void)
+TEST(creates_and_serves)
 {
 	struct door door;
 	struct answer first, again, other;
@@ -48,7 +48,7 @@ static void creates_and_serves(void)
 	door_done(&door);
 }
 
-static void del_frees_and_repeats(void)
+TEST(del_frees_and_repeats)
 {
 	struct door door;
 	struct answer added, gone;
@@ -65,7 +65,7 @@ static void del_frees_and_repeats(void)
 	door_done(&door);
 }
 
-static void a_full_run_directory_refuses(void)
+TEST(a_full_run_directory_refuses)
 {
 	struct door door;
 	struct answer refused, added;
@@ -83,7 +83,7 @@ static void a_full_run_directory_refuses(void)
 	door_done(&door);
 }
 
-static void what_the_kernel_refuses_is_undone(void)
+TEST(what_the_kernel_refuses_is_undone)
 {
 	struct door door;
 	struct answer refused;
@@ -114,7 +114,7 @@ static void dies_of(struct prefix range, uint8_t block_len, const char *why)
 	door_done(&door);
 }
 
-static void what_the_disk_knows_wins(void)
+TEST(what_the_disk_knows_wins)
 {
 	dies_of((struct prefix){ 0x0a280000, 13 }, 26,
 		"dies: this node's disk belongs to a cluster with --range 10.40.0.0/13, but "
@@ -125,7 +125,7 @@ static void what_the_disk_knows_wins(void)
 }
 
 /* kill -9: the next life reads the same records, in the same boot, and needs nobody. */
-static void goes_on_after_a_crash(void)
+TEST(goes_on_after_a_crash)
 {
 	struct door door;
 	struct answer added, again;
@@ -144,7 +144,7 @@ static void goes_on_after_a_crash(void)
 
 /* The request of the crashed life comes again and the kernel refuses: what that life had made must
  * go too. */
-static void a_failed_repeat_leaves_nothing(void)
+TEST(a_failed_repeat_leaves_nothing)
 {
 	struct door door;
 
@@ -158,7 +158,7 @@ static void a_failed_repeat_leaves_nothing(void)
 }
 
 /* The same records in another boot: no address is given on the word of the disk. */
-static void a_reboot_asks_first(void)
+TEST(a_reboot_asks_first)
 {
 	struct door door;
 
@@ -187,7 +187,7 @@ static void underlay(struct door *door, bool have)
 }
 
 /* Its row says where it listens: with half an endpoint no other node could take the ledger. */
-static void a_creator_waits_for_an_address(void)
+TEST(a_creator_waits_for_an_address)
 {
 	struct door door;
 
@@ -218,7 +218,7 @@ static void ready_is_what_an_add_meets(struct door *door, bool ready, const char
 	CHECK(strstr(add.text, why) != NULL);
 }
 
-static void no_pod_without_an_underlay(void)
+TEST(no_pod_without_an_underlay)
 {
 	struct door door;
 
@@ -236,7 +236,7 @@ static void no_pod_without_an_underlay(void)
 }
 
 /* Asking again and again for what is not there would make a version of the ledger each time. */
-static void a_full_range_is_asked_once(void)
+TEST(a_full_range_is_asked_once)
 {
 	struct door door;
 	uint64_t version;
@@ -252,20 +252,4 @@ static void a_full_range_is_asked_once(void)
 	CHECK_UINT(core_inspect_view(door.core)->version, version);
 	CHECK_INT(door_ask(&door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_full_range_is_asked_once);
-	RUN(creates_and_serves);
-	RUN(no_pod_without_an_underlay);
-	RUN(del_frees_and_repeats);
-	RUN(a_full_run_directory_refuses);
-	RUN(what_the_kernel_refuses_is_undone);
-	RUN(what_the_disk_knows_wins);
-	RUN(goes_on_after_a_crash);
-	RUN(a_failed_repeat_leaves_nothing);
-	RUN(a_reboot_asks_first);
-	RUN(a_creator_waits_for_an_address);
-	return check_report();
 }

@@ -86,7 +86,7 @@ static struct agent_conn *dial_self(struct agent *agent, uint32_t id)
 	return self(agent)->items[self(agent)->n - 1];
 }
 
-static void the_number_of_a_living_link_is_not_used_again(void)
+TEST(the_number_of_a_living_link_is_not_used_again)
 {
 	struct agent *agent = world_init();
 	uint32_t first = dial_self(agent, 1)->id;
@@ -96,7 +96,7 @@ static void the_number_of_a_living_link_is_not_used_again(void)
 	world_done();
 }
 
-static void each_connection_has_keys_of_its_own(void)
+TEST(each_connection_has_keys_of_its_own)
 {
 	struct agent *agent = world_init();
 	const struct agent_conn *first = dial_self(agent, 1), *second = dial_self(agent, 2);
@@ -105,7 +105,7 @@ static void each_connection_has_keys_of_its_own(void)
 	world_done();
 }
 
-static void the_backlog_learns_of_secret_and_greeting(void)
+TEST(the_backlog_learns_of_secret_and_greeting)
 {
 	struct agent *agent = world_init();
 	struct message hello = {
@@ -121,7 +121,7 @@ static void the_backlog_learns_of_secret_and_greeting(void)
 	world_done();
 }
 
-static void a_link_that_we_close_holds_no_input(void)
+TEST(a_link_that_we_close_holds_no_input)
 {
 	struct agent *agent = world_init();
 	struct agent_conn *conn = dial_self(agent, 1);
@@ -137,13 +137,4 @@ static void a_link_that_we_close_holds_no_input(void)
 	agent_hangup(agent, conn->id, PATIENCE_MS, "replaced");
 	CHECK_INT(wire_conn_fault(&conn->wire), CONN_FAULT_NONE);
 	world_done();
-}
-
-int main(void)
-{
-	RUN(the_number_of_a_living_link_is_not_used_again);
-	RUN(each_connection_has_keys_of_its_own);
-	RUN(the_backlog_learns_of_secret_and_greeting);
-	RUN(a_link_that_we_close_holds_no_input);
-	return check_report();
 }

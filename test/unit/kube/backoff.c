@@ -33,7 +33,7 @@ static void range(unsigned failures, int64_t asked_ms, int64_t from_ms, int64_t 
 	CHECK(least < from_ms + (to_ms - from_ms) / 4 && most > to_ms - (to_ms - from_ms) / 4);
 }
 
-static void doubles_up_to_half_a_minute(void)
+TEST(doubles_up_to_half_a_minute)
 {
 	range(0, 0, 250, 500);
 	range(1, 0, 500, 1000);
@@ -44,7 +44,7 @@ static void doubles_up_to_half_a_minute(void)
 	range(1000000000, 0, 15000, 30000);
 }
 
-static void keeps_what_is_asked_for(void)
+TEST(keeps_what_is_asked_for)
 {
 	range(0, 2000, 2000, 2500);
 	range(0, 60000, 60000, 75000);
@@ -53,7 +53,7 @@ static void keeps_what_is_asked_for(void)
 	range(7, 1000, 15000, 30000);
 }
 
-static void is_over_when_due(void)
+TEST(is_over_when_due)
 {
 	struct backoff backoff = { 0 };
 	struct instant now = { 5000 };
@@ -67,12 +67,4 @@ static void is_over_when_due(void)
 	CHECK(backoff_over(&backoff, backoff.due));
 	backoff_reset(&backoff);
 	CHECK(backoff_over(&backoff, now));
-}
-
-int main(void)
-{
-	RUN(doubles_up_to_half_a_minute);
-	RUN(keeps_what_is_asked_for);
-	RUN(is_over_when_due);
-	return check_report();
 }

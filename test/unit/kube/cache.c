@@ -40,7 +40,7 @@ static const char *list(const struct items *nodes, bool unsent)
 	return text;
 }
 
-static void tells_what_changes(void)
+TEST(tells_what_changes)
 {
 	struct items nodes;
 
@@ -67,7 +67,7 @@ static void tells_what_changes(void)
 	items_done(&nodes);
 }
 
-static void removes_only_whom_it_knows(void)
+TEST(removes_only_whom_it_knows)
 {
 	struct items nodes;
 
@@ -83,7 +83,7 @@ static void removes_only_whom_it_knows(void)
 	items_done(&nodes);
 }
 
-static void another_machine_under_the_same_name(void)
+TEST(another_machine_under_the_same_name)
 {
 	struct items nodes;
 
@@ -103,7 +103,7 @@ static void another_machine_under_the_same_name(void)
 	items_done(&nodes);
 }
 
-static void keeps_the_condition_to_itself(void)
+TEST(keeps_the_condition_to_itself)
 {
 	struct kube_item node = made("a", "ua", 1);
 	struct items nodes;
@@ -117,7 +117,7 @@ static void keeps_the_condition_to_itself(void)
 	items_done(&nodes);
 }
 
-static void tells_page_by_page(void)
+TEST(tells_page_by_page)
 {
 	const struct item *page[3];
 	struct items nodes;
@@ -135,7 +135,7 @@ static void tells_page_by_page(void)
 	items_done(&nodes);
 }
 
-static void takes_no_more_than_it_may(void)
+TEST(takes_no_more_than_it_may)
 {
 	struct items nodes;
 	char name[16];
@@ -153,7 +153,7 @@ static void takes_no_more_than_it_may(void)
 }
 
 /* Held against a model that is too simple to be wrong. */
-static void does_what_a_simple_table_does(void)
+TEST(does_what_a_simple_table_does)
 {
 	struct {
 		uint32_t address; /* 0: not there */
@@ -188,7 +188,7 @@ static void does_what_a_simple_table_does(void)
 	items_done(&nodes);
 }
 
-static void leaves_out_what_is_no_linux(void)
+TEST(leaves_out_what_is_no_linux)
 {
 	struct kube_item node = { .name = "w", .uid = "u", .ignored = true };
 	struct items nodes;
@@ -224,7 +224,7 @@ static enum items_change put_json(struct items *items, const char *ns, size_t nu
 
 enum { LARGE = WEFT_OBJECTS_BYTES_MAX / 2 }; /* 128 of them fill the budget */
 
-static void drops_the_largest_in_any_order(void)
+TEST(drops_the_largest_in_any_order)
 {
 	static const size_t sizes[] = { 30, 31, 28, 32, 29, 27, 1 };
 	enum { N = ARRAY_SIZE(sizes) };
@@ -247,7 +247,7 @@ static void drops_the_largest_in_any_order(void)
 	}
 }
 
-static void bounds_each_namespace(void)
+TEST(bounds_each_namespace)
 {
 	SCOPED_ARENA(arena);
 
@@ -269,7 +269,7 @@ static void bounds_each_namespace(void)
 	}
 }
 
-static void bounds_an_update_and_unsent_deletions(void)
+TEST(bounds_an_update_and_unsent_deletions)
 {
 	const struct item *page[10];
 	struct items items = { 0 };
@@ -280,20 +280,4 @@ static void bounds_an_update_and_unsent_deletions(void)
 	CHECK(n < 999);
 	CHECK_UINT(items_next(&items, true, &at, page, 10), 2);
 	items_done(&items);
-}
-
-int main(void)
-{
-	RUN(drops_the_largest_in_any_order);
-	RUN(bounds_each_namespace);
-	RUN(bounds_an_update_and_unsent_deletions);
-	RUN(tells_what_changes);
-	RUN(removes_only_whom_it_knows);
-	RUN(another_machine_under_the_same_name);
-	RUN(keeps_the_condition_to_itself);
-	RUN(tells_page_by_page);
-	RUN(takes_no_more_than_it_may);
-	RUN(does_what_a_simple_table_does);
-	RUN(leaves_out_what_is_no_linux);
-	return check_report();
 }

@@ -38,18 +38,21 @@ static const Weft__Local__Called *answer(Weft__Local__Call__Type type, unsigned 
 	return call_ended(&call, &reply, &world_context, &world.arena);
 }
 
-static void only_the_head_may_come_from_a_cache(void)
+TEST(only_the_head_may_come_from_a_cache)
 {
+	world_init(&world, 1);
 	CHECK_STR(ask(TYPE(READ_HEAD), ""), "GET " MAPS "/weft-ledger?resourceVersion=0");
 	CHECK(world.request.metadata_only);
 	CHECK_STR(ask(TYPE(READ_LEDGER), ""), "GET " MAPS "/weft-ledger");
 	CHECK_STR(ask(TYPE(READ_LEASE), ""), "GET " LEASES "/weft-leader");
+	world_done(&world);
 }
 
-static void a_write_names_what_it_replaces(void)
+TEST(a_write_names_what_it_replaces)
 {
 	const Weft__Local__Called *read;
 
+	world_init(&world, 1);
 	CHECK_STR(ask(TYPE(WRITE_LEDGER), ""), "POST " MAPS);
 	CHECK_STR(ask(TYPE(WRITE_LEDGER), "41"), "PUT " MAPS "/weft-ledger");
 	read = answer(TYPE(READ_LEDGER), 200, world.request.body);
@@ -63,9 +66,10 @@ static void a_write_names_what_it_replaces(void)
 	read = answer(TYPE(READ_LEASE), 200, world.request.body);
 	CHECK_STR(read->revision, "42");
 	CHECK_STR(read->holder, "n1");
+	world_done(&world);
 }
 
-static void only_the_api_server_says_absent_or_changed(void)
+TEST(only_the_api_server_says_absent_or_changed)
 {
 	static const struct {
 		unsigned code;
@@ -81,6 +85,7 @@ static void only_the_api_server_says_absent_or_changed(void)
 		{ 200, "{}", RESULT(FAILED), RESULT(FAILED) },
 	};
 
+	world_init(&world, 1);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		CHECK_INT(answer(TYPE(READ_LEDGER), rows[i].code, rows[i].body)->result,
 			  rows[i].of_read);
@@ -92,6 +97,7 @@ static void only_the_api_server_says_absent_or_changed(void)
 			  ->text,
 		  "the API server at https://10.96.0.1:443 forbids us to write the Lease "
 		  "weft-leader (403: no)");
+	world_done(&world);
 }
 
 /* Of so many zeroes, stored without the last `cut` bytes. */
@@ -114,20 +120,11 @@ static size_t length_read(uInt len, size_t cut)
 	return read->value.len;
 }
 
-static void a_bomb_or_a_unreachable_value_is_empty(void)
+TEST(a_bomb_or_a_unreachable_value_is_empty)
 {
+	world_init(&world, 1);
 	CHECK_UINT(length_read(WEFT_LEDGER_MAX, 0), WEFT_LEDGER_MAX);
 	CHECK_UINT(length_read(WEFT_LEDGER_MAX + 1, 0), 0);
 	CHECK_UINT(length_read(100, 1), 0);
-}
-
-int main(void)
-{
-	world_init(&world, 1);
-	RUN(only_the_head_may_come_from_a_cache);
-	RUN(a_write_names_what_it_replaces);
-	RUN(only_the_api_server_says_absent_or_changed);
-	RUN(a_bomb_or_a_unreachable_value_is_empty);
 	world_done(&world);
-	return check_report();
 }

@@ -51,7 +51,7 @@ static void sets_it(const char *uid, unsigned code)
 	answer(code);
 }
 
-static void sets_it_when_the_agent_is_ready(void)
+TEST(sets_it_when_the_agent_is_ready)
 {
 	begin();
 	ready = false;
@@ -72,7 +72,7 @@ static void sets_it_when_the_agent_is_ready(void)
 	end();
 }
 
-static void a_minute_without_the_agent_makes_it_true(void)
+TEST(a_minute_without_the_agent_makes_it_true)
 {
 	begin();
 	put("u", true);
@@ -93,7 +93,7 @@ static void a_minute_without_the_agent_makes_it_true(void)
 	end();
 }
 
-static void leaves_it_alone_when_it_is_there(void)
+TEST(leaves_it_alone_when_it_is_there)
 {
 	begin();
 	CHECK(!asks()); /* nobody knows this node */
@@ -102,7 +102,7 @@ static void leaves_it_alone_when_it_is_there(void)
 	end();
 }
 
-static void sets_it_again_when_it_is_lost(void)
+TEST(sets_it_again_when_it_is_lost)
 {
 	begin();
 	sets_it("u", 200);
@@ -113,7 +113,7 @@ static void sets_it_again_when_it_is_lost(void)
 }
 
 /* The node was deleted and registered again: at once, whatever was before. */
-static void sets_it_for_another_node_of_the_name(void)
+TEST(sets_it_for_another_node_of_the_name)
 {
 	begin();
 	sets_it("u", 403);
@@ -149,19 +149,8 @@ static void waits_longer_each_time(unsigned code)
 	end();
 }
 
-static void does_not_insist(void)
+TEST(does_not_insist)
 {
 	waits_longer_each_time(200);
 	waits_longer_each_time(403);
-}
-
-int main(void)
-{
-	RUN(sets_it_when_the_agent_is_ready);
-	RUN(a_minute_without_the_agent_makes_it_true);
-	RUN(leaves_it_alone_when_it_is_there);
-	RUN(sets_it_again_when_it_is_lost);
-	RUN(sets_it_for_another_node_of_the_name);
-	RUN(does_not_insist);
-	return check_report();
 }

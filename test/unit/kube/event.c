@@ -19,8 +19,9 @@ static bool writes_after(int64_t ms, const char *text, unsigned code)
 	return true;
 }
 
-static void one_event_is_written_once_a_minute_at_most(void)
+TEST(one_event_is_written_once_a_minute_at_most)
 {
+	world_init(&world, 1);
 	CHECK(!notice_request(&notice, world.now, 0, "a", NULL, &world.arena, &world.request));
 	CHECK(!writes_after(0, "", 201));
 	REQUIRE(writes_after(0, "a", 201));
@@ -32,12 +33,5 @@ static void one_event_is_written_once_a_minute_at_most(void)
 	CHECK(!writes_after(NOTICE_REFRESH_MS - 1, "b", 200));
 	CHECK(writes_after(1, "b", 200));
 	CHECK(!writes_after(NOTICE_REFRESH_MS, "", 200));
-}
-
-int main(void)
-{
-	world_init(&world, 1);
-	RUN(one_event_is_written_once_a_minute_at_most);
 	world_done(&world);
-	return check_report();
 }

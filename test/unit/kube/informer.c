@@ -97,7 +97,7 @@ static void begin_watching(void)
 	informer_began(&informer, world.now);
 }
 
-static void lists_page_by_page(void)
+TEST(lists_page_by_page)
 {
 	begin();
 	CHECK_INT(wait_for_request(), 0);
@@ -116,7 +116,7 @@ static void lists_page_by_page(void)
 	end();
 }
 
-static void watches_from_the_list_on(void)
+TEST(watches_from_the_list_on)
 {
 	int seconds;
 
@@ -133,7 +133,7 @@ static void watches_from_the_list_on(void)
 	end();
 }
 
-static void takes_what_changes(void)
+TEST(takes_what_changes)
 {
 	begin_watching();
 	items_mark_sent(&informer.held, informer.held.n);
@@ -152,7 +152,7 @@ static void takes_what_changes(void)
 	end();
 }
 
-static void goes_on_where_a_watch_ended(void)
+TEST(goes_on_where_a_watch_ended)
 {
 	static const struct {
 		enum reply_end end;
@@ -178,7 +178,7 @@ static void goes_on_where_a_watch_ended(void)
 	end();
 }
 
-static void notices_silence(void)
+TEST(notices_silence)
 {
 	begin_watching();
 	/* nothing has happened yet, so there is nothing to say */
@@ -198,7 +198,7 @@ static void notices_silence(void)
 	end();
 }
 
-static void begins_anew_when_a_list_is_forgotten(void)
+TEST(begins_anew_when_a_list_is_forgotten)
 {
 	begin();
 	wait_for_request();
@@ -215,7 +215,7 @@ static void begins_anew_when_a_list_is_forgotten(void)
 	end();
 }
 
-static void asks_for_the_same_page_again(void)
+TEST(asks_for_the_same_page_again)
 {
 	begin();
 	wait_for_request();
@@ -259,13 +259,13 @@ static void lists_anew_when_the_past_is_forgotten(bool as_event)
 	end();
 }
 
-static void lists_anew_after_410(void)
+TEST(lists_anew_after_410)
 {
 	lists_anew_when_the_past_is_forgotten(false);
 	lists_anew_when_the_past_is_forgotten(true);
 }
 
-static void waits_as_asked(void)
+TEST(waits_as_asked)
 {
 	struct reply reply = world_answer(429, "{}");
 	int64_t ms;
@@ -303,7 +303,7 @@ static void does_not_list_without_end(const char *answered)
 	end();
 }
 
-static void does_not_list_without_a_pause(void)
+TEST(does_not_list_without_a_pause)
 {
 	does_not_list_without_end(NULL);
 	does_not_list_without_end("nonsense\n");
@@ -311,7 +311,7 @@ static void does_not_list_without_a_pause(void)
 	does_not_list_without_end(EVENT("ERROR", "{\"kind\":\"Status\",\"code\":500}"));
 }
 
-static void does_not_watch_without_a_pause(void)
+TEST(does_not_watch_without_a_pause)
 {
 	int64_t ms = 0;
 
@@ -350,7 +350,7 @@ static void nonsense(const char *text, const char *detail)
 	end();
 }
 
-static void lists_anew_after_nonsense(void)
+TEST(lists_anew_after_nonsense)
 {
 	static char line[KUBE_ANSWER_MAX + 2];
 
@@ -362,7 +362,7 @@ static void lists_anew_after_nonsense(void)
 	nonsense(line, "a line of more than 16777216 bytes");
 }
 
-static void a_watch_that_is_refused(void)
+TEST(a_watch_that_is_refused)
 {
 	begin_watching();
 	world_wait(&world, 300000);
@@ -405,7 +405,7 @@ static void unavailable(enum reply_end how, enum failure_kind kind)
 	end();
 }
 
-static void goes_on_when_the_api_server_was_away(void)
+TEST(goes_on_when_the_api_server_was_away)
 {
 	unavailable(REPLY_UNREACHABLE, FAILURE_UNAVAILABLE);
 	unavailable(REPLY_SILENT, FAILURE_UNAVAILABLE);
@@ -415,7 +415,7 @@ static void goes_on_when_the_api_server_was_away(void)
 }
 
 /* The API server has often forgotten the changes meanwhile: then we list at once. */
-static void lists_at_once_when_it_was_away_for_long(void)
+TEST(lists_at_once_when_it_was_away_for_long)
 {
 	begin_watching();
 	world_wait(&world, 60000);
@@ -453,7 +453,7 @@ static void list_fails(enum reply_end how, unsigned code, const char *body, enum
 	end();
 }
 
-static void each_way_a_list_fails(void)
+TEST(each_way_a_list_fails)
 {
 	list_fails(REPLY_ANSWERED, 200, "{}", FAILURE_UNEXPECTED);
 	list_fails(REPLY_ANSWERED, 200, PAGE("1", "", "{}"), FAILURE_UNEXPECTED);
@@ -467,7 +467,7 @@ static void each_way_a_list_fails(void)
 }
 
 /* Nodes so large that a page of the usual number is too much: not one of them is left out. */
-static void asks_for_fewer_when_they_are_large(void)
+TEST(asks_for_fewer_when_they_are_large)
 {
 	static const char *const limits[] = { "limit=100&", "limit=50&", "limit=25&", "limit=12&",
 					      "limit=6&",   "limit=3&",  "limit=1&" };
@@ -492,7 +492,7 @@ static void asks_for_fewer_when_they_are_large(void)
 }
 
 /* As many in one page as there may be, in the second one more. */
-static void takes_no_more_nodes_than_it_may(void)
+TEST(takes_no_more_nodes_than_it_may)
 {
 	size_t room = 100 * (KUBE_LIST_MAX + 1);
 	char *body = malloc(room);
@@ -517,27 +517,4 @@ static void takes_no_more_nodes_than_it_may(void)
 	CHECK_UINT(informer.list, 0);
 	end();
 	free(body);
-}
-
-int main(void)
-{
-	RUN(lists_page_by_page);
-	RUN(watches_from_the_list_on);
-	RUN(takes_what_changes);
-	RUN(goes_on_where_a_watch_ended);
-	RUN(notices_silence);
-	RUN(begins_anew_when_a_list_is_forgotten);
-	RUN(asks_for_the_same_page_again);
-	RUN(lists_anew_after_410);
-	RUN(waits_as_asked);
-	RUN(does_not_list_without_a_pause);
-	RUN(does_not_watch_without_a_pause);
-	RUN(lists_anew_after_nonsense);
-	RUN(a_watch_that_is_refused);
-	RUN(goes_on_when_the_api_server_was_away);
-	RUN(lists_at_once_when_it_was_away_for_long);
-	RUN(each_way_a_list_fails);
-	RUN(asks_for_fewer_when_they_are_large);
-	RUN(takes_no_more_nodes_than_it_may);
-	return check_report();
 }

@@ -29,7 +29,7 @@ static void feed(struct lines *lines, const char *text, size_t len, char *all)
 	free(copy);
 }
 
-static void finds_lines_however_they_are_cut(void)
+TEST(finds_lines_however_they_are_cut)
 {
 	static const char text[] = "one\n\ntwo\nlonger than the others\n\nrest";
 	struct prng prng;
@@ -53,7 +53,7 @@ static void finds_lines_however_they_are_cut(void)
 	}
 }
 
-static void bounds_a_line(void)
+TEST(bounds_a_line)
 {
 	struct lines lines;
 	char all[200] = "", line[64];
@@ -73,7 +73,7 @@ static void bounds_a_line(void)
 	lines_done(&lines);
 }
 
-static void forgets_for_a_new_stream(void)
+TEST(forgets_for_a_new_stream)
 {
 	struct lines lines;
 	char all[200] = "";
@@ -86,7 +86,7 @@ static void forgets_for_a_new_stream(void)
 	lines_done(&lines);
 }
 
-static void gives_back_the_room_of_a_long_line(void)
+TEST(gives_back_the_room_of_a_long_line)
 {
 	size_t len = 1 << 20;
 	char *text = malloc(len);
@@ -104,13 +104,4 @@ static void gives_back_the_room_of_a_long_line(void)
 	CHECK_UINT(lines.cap, 0);
 	lines_done(&lines);
 	free(text);
-}
-
-int main(void)
-{
-	RUN(finds_lines_however_they_are_cut);
-	RUN(bounds_a_line);
-	RUN(forgets_for_a_new_stream);
-	RUN(gives_back_the_room_of_a_long_line);
-	return check_report();
 }

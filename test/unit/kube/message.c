@@ -24,7 +24,7 @@ static Weft__Local__Request *through_the_wire(const struct message *message)
 	return back;
 }
 
-static void tells_nodes(void)
+TEST(tells_nodes)
 {
 	char first[] = "n1", second[] = "n2";
 	struct item nodes[2] = {
@@ -56,7 +56,7 @@ static void tells_nodes(void)
 	weft__local__request__free_unpacked(request, NULL);
 }
 
-static void tells_nothing(void)
+TEST(tells_nothing)
 {
 	Weft__Local__Request *request = through_the_wire(&(struct message){ .failure = "" });
 
@@ -66,7 +66,7 @@ static void tells_nothing(void)
 }
 
 /* 256 nodes with the longest of everything fit what an agent takes. */
-static void the_largest_message(void)
+TEST(the_largest_message)
 {
 	char name[KUBE_NAME_MAX + 1];
 	struct item node = { .name = name, .address = UINT32_MAX };
@@ -87,7 +87,7 @@ static void the_largest_message(void)
 	weft__local__request__free_unpacked(request, NULL);
 }
 
-static void understands_answers(void)
+TEST(understands_answers)
 {
 	static uint8_t uid[16] = { 1 }, cluster[16] = { 2 };
 	static char name[] = "n1";
@@ -112,7 +112,7 @@ static void understands_answers(void)
 	CHECK(!info.has_cluster);
 }
 
-static void refuses_answers(void)
+TEST(refuses_answers)
 {
 	static uint8_t bytes[17];
 	Weft__Local__Answer answer = WEFT__LOCAL__ANSWER__INIT;
@@ -136,14 +136,4 @@ static void refuses_answers(void)
 	CHECK_UINT(info.lists[KUBE_NODES], 5);
 	name[1] = '\0';
 	CHECK(message_decode(&answer, &info));
-}
-
-int main(void)
-{
-	RUN(tells_nodes);
-	RUN(tells_nothing);
-	RUN(the_largest_message);
-	RUN(understands_answers);
-	RUN(refuses_answers);
-	return check_report();
 }

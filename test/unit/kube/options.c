@@ -45,7 +45,7 @@ static void bad(const char *arguments, const char *environment, const char *why)
 
 #define SERVICE "KUBERNETES_SERVICE_HOST=10.96.0.1 KUBERNETES_SERVICE_PORT=443"
 
-static void in_a_pod_the_name_is_enough(void)
+TEST(in_a_pod_the_name_is_enough)
 {
 	struct options o;
 
@@ -60,7 +60,7 @@ static void in_a_pod_the_name_is_enough(void)
 	CHECK(!o.help && !o.version);
 }
 
-static void the_api_server(void)
+TEST(the_api_server)
 {
 	struct options o;
 
@@ -87,7 +87,7 @@ static void the_api_server(void)
 	    "--api-server: expected https://HOST:PORT, got 'https://u@a'");
 }
 
-static void flags_win(void)
+TEST(flags_win)
 {
 	struct options o;
 
@@ -108,7 +108,7 @@ static void flags_win(void)
 	CHECK_STR(o.url, "https://e");
 }
 
-static void resets(void)
+TEST(resets)
 {
 	struct options o;
 
@@ -118,7 +118,7 @@ static void resets(void)
 	CHECK(o.reset);
 }
 
-static void refuses(void)
+TEST(refuses)
 {
 	bad("", SERVICE,
 	    "--node: expected the node's name as kubectl get nodes shows it, here or in WEFT_NAME");
@@ -144,7 +144,7 @@ static void refuses(void)
 	bad("--node", SERVICE, "--node: expected NAME after it");
 }
 
-static void help_needs_nothing_else(void)
+TEST(help_needs_nothing_else)
 {
 	struct options o;
 	char line[320];
@@ -157,15 +157,4 @@ static void help_needs_nothing_else(void)
 	while (flags_help(&options_flags, n, line, sizeof(line)))
 		n++;
 	CHECK_UINT(n, 13);
-}
-
-int main(void)
-{
-	RUN(in_a_pod_the_name_is_enough);
-	RUN(the_api_server);
-	RUN(flags_win);
-	RUN(resets);
-	RUN(refuses);
-	RUN(help_needs_nothing_else);
-	return check_report();
 }

@@ -20,7 +20,7 @@ static void sentence(const struct reply *reply, enum failure_kind kind, const ch
 	CHECK_STR(failure.text, expected);
 }
 
-static void ends(void)
+TEST(ends)
 {
 	sentence(&(struct reply){ .end = REPLY_UNREACHABLE, .text = "Connection refused" },
 		 FAILURE_UNAVAILABLE,
@@ -59,7 +59,7 @@ static void code(unsigned number, const char *message, enum failure_kind kind, c
 	sentence(&reply, kind, expected);
 }
 
-static void codes(void)
+TEST(codes)
 {
 	code(401, "Unauthorized", FAILURE_TOKEN,
 	     SERVER " does not accept the token in " TOKEN_FILE " (401) -> is the service account "
@@ -89,7 +89,7 @@ static void codes(void)
 	     "apply the manifest of this version of Weft");
 }
 
-static void an_answer_that_is_no_status(void)
+TEST(an_answer_that_is_no_status)
 {
 	sentence(&(struct reply){ .end = REPLY_ANSWERED,
 				  .code = 502,
@@ -99,7 +99,7 @@ static void an_answer_that_is_no_status(void)
 		 SERVER " does not list nodes (204) -> is it an API server?");
 }
 
-static void content(void)
+TEST(content)
 {
 	struct failure failure = { 0 };
 	struct err err = { 0 };
@@ -115,21 +115,11 @@ static void content(void)
 	CHECK(strstr(failure.text, "has more than 16384 nodes"));
 }
 
-static void who_must_act(void)
+TEST(who_must_act)
 {
 	CHECK(failure_is_transient(FAILURE_NONE) && failure_is_transient(FAILURE_UNAVAILABLE) &&
 	      failure_is_transient(FAILURE_BUSY));
 	CHECK(!failure_is_transient(FAILURE_IDENTITY) && !failure_is_transient(FAILURE_TOKEN) &&
 	      !failure_is_transient(FAILURE_FORBIDDEN) &&
 	      !failure_is_transient(FAILURE_UNEXPECTED) && !failure_is_transient(FAILURE_CONTENT));
-}
-
-int main(void)
-{
-	RUN(ends);
-	RUN(codes);
-	RUN(an_answer_that_is_no_status);
-	RUN(content);
-	RUN(who_must_act);
-	return check_report();
 }

@@ -63,7 +63,7 @@ static void must_be_over(void)
 	world_done(&world);
 }
 
-static void removes_ours(void)
+TEST(removes_ours)
 {
 	begin_reading();
 	answer(200, NODE(NETWORK("False", "WeftIsUp")));
@@ -77,7 +77,7 @@ static void removes_ours(void)
 	must_be_over();
 }
 
-static void leaves_what_is_not_ours(void)
+TEST(leaves_what_is_not_ours)
 {
 	static const char *const bodies[] = { NODE(""), NODE(NETWORK("False", "OtherIsUp")),
 					      NODE(NETWORK("True", "NoRouteCreated")) };
@@ -93,7 +93,7 @@ static void leaves_what_is_not_ours(void)
 }
 
 /* Another network said so of itself between our question and our answer. */
-static void reads_again_what_was_changed(void)
+TEST(reads_again_what_was_changed)
 {
 	begin_reading();
 	answer(200, NODE(NETWORK("False", "WeftIsUp")));
@@ -105,7 +105,7 @@ static void reads_again_what_was_changed(void)
 	must_be_over();
 }
 
-static void tries_until_it_may(void)
+TEST(tries_until_it_may)
 {
 	begin_reading();
 	answer(403, "{\"kind\":\"Status\",\"code\":403,\"message\":\"nodes n1 is forbidden\"}");
@@ -125,7 +125,7 @@ static void tries_until_it_may(void)
 	must_be_over();
 }
 
-static void waits_until_weft_is_gone(void)
+TEST(waits_until_weft_is_gone)
 {
 	begin();
 	for (unsigned i = 0; i < 100; i++) {
@@ -146,14 +146,4 @@ static void waits_until_weft_is_gone(void)
 	CHECK_INT(reset.failure.kind, FAILURE_NONE);
 	CHECK_INT(reset.state, RESET_READING);
 	world_done(&world);
-}
-
-int main(void)
-{
-	RUN(waits_until_weft_is_gone);
-	RUN(removes_ours);
-	RUN(leaves_what_is_not_ours);
-	RUN(reads_again_what_was_changed);
-	RUN(tries_until_it_may);
-	return check_report();
 }

@@ -41,8 +41,9 @@ static Weft__Local__Finding__Result review(const char *valid, const char *audien
 				    valid, audience, account, node));
 }
 
-static void only_an_agents_pod_proves_its_node(void)
+TEST(only_an_agents_pod_proves_its_node)
 {
+	world_init(&world, 1);
 	CHECK_INT(review("true", "weft", "weft:weft", "n3"), RESULT(YES));
 	CHECK(strstr(world.request.body, "{\"audiences\":[\"weft\"],\"token\":\"a.b.c\"}"));
 	CHECK_STR(question.finding.node, "n3");
@@ -56,31 +57,26 @@ static void only_an_agents_pod_proves_its_node(void)
 	CHECK_INT(finding("a.b.c", 500, "{\"kind\":\"Status\",\"message\":\"a.b.c\"}"),
 		  RESULT(FAILED));
 	CHECK(*failure.text && !strstr(failure.text, "a.b.c"));
+	world_done(&world);
 }
 
-static void only_the_api_server_says_gone(void)
+TEST(only_the_api_server_says_gone)
 {
+	world_init(&world, 1);
 	CHECK_INT(finding("", 200, "{}"), RESULT(YES));
 	CHECK_STR(world.request.path, "/api/v1/nodes/n2");
 	CHECK_INT(finding("", 404, REFUSAL("NotFound", "n2")), RESULT(NO));
 	CHECK_INT(finding("", 404, REFUSAL("NotFound", "")), RESULT(FAILED));
 	CHECK_INT(finding("", 404, "<html>"), RESULT(FAILED));
 	CHECK_INT(finding("", 403, REFUSAL("Forbidden", "n2")), RESULT(FAILED));
+	world_done(&world);
 }
 
-static void a_liar_does_not_choose_the_request(void)
+TEST(a_liar_does_not_choose_the_request)
 {
+	world_init(&world, 1);
 	CHECK(!asks("", "n1/proxy") && !asks("", "..") && !asks("", "n?watch=1") && !asks("", ""));
 	CHECK(!asks("a\nb", ""));
 	CHECK_INT(question.state, QUESTION_ANSWERED);
-}
-
-int main(void)
-{
-	world_init(&world, 1);
-	RUN(only_an_agents_pod_proves_its_node);
-	RUN(only_the_api_server_says_gone);
-	RUN(a_liar_does_not_choose_the_request);
 	world_done(&world);
-	return check_report();
 }

@@ -48,7 +48,7 @@ static void next_minute(unsigned code, const char *body)
 	exchange("GET", code, body);
 }
 
-static void follows_a_change(void)
+TEST(follows_a_change)
 {
 	begin();
 	next_minute(200, TWO);
@@ -56,7 +56,7 @@ static void follows_a_change(void)
 	world_done(&world);
 }
 
-static void replaces_a_deleted_one(void)
+TEST(replaces_a_deleted_one)
 {
 	begin();
 	next_minute(404, "{}");
@@ -67,7 +67,7 @@ static void replaces_a_deleted_one(void)
 	world_done(&world);
 }
 
-static void keeps_the_last_good_file(void)
+TEST(keeps_the_last_good_file)
 {
 	begin();
 	next_minute(200, SECRET("dHdv!"));
@@ -85,7 +85,7 @@ static void keeps_the_last_good_file(void)
 }
 
 /* A quota; or somebody deletes it again and again. */
-static void does_not_create_without_a_pause(void)
+TEST(does_not_create_without_a_pause)
 {
 	struct instant began;
 
@@ -105,7 +105,7 @@ static void does_not_create_without_a_pause(void)
 	world_done(&world);
 }
 
-static void never_creates_an_own_one(void)
+TEST(never_creates_an_own_one)
 {
 	begin();
 	secret.existing = "ours";
@@ -117,14 +117,4 @@ static void never_creates_an_own_one(void)
 	CHECK_INT(secret.failure.kind, FAILURE_NONE);
 	CHECK(holds("two\n"));
 	world_done(&world);
-}
-
-int main(void)
-{
-	RUN(never_creates_an_own_one);
-	RUN(does_not_create_without_a_pause);
-	RUN(follows_a_change);
-	RUN(replaces_a_deleted_one);
-	RUN(keeps_the_last_good_file);
-	return check_report();
 }

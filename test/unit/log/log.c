@@ -56,7 +56,7 @@ static void pass_ms(struct world *w, int64_t ms)
 		w->log.buckets[source].limit.full_at.ms -= ms;
 }
 
-static void levels_are_told_apart(void)
+TEST(levels_are_told_apart)
 {
 	struct world w;
 
@@ -68,7 +68,7 @@ static void levels_are_told_apart(void)
 	world_done(&w);
 }
 
-static void styles(void)
+TEST(styles)
 {
 	struct world w;
 
@@ -85,7 +85,7 @@ static void styles(void)
 	world_done(&w);
 }
 
-static void journal_must_be_ours(void)
+TEST(journal_must_be_ours)
 {
 	char path[] = "/tmp/weft-log-XXXXXX", name[64];
 	int fd = mkstemp(path);
@@ -104,7 +104,7 @@ static void journal_must_be_ours(void)
 	close(fd);
 }
 
-static void one_event_is_one_line(void)
+TEST(one_event_is_one_line)
 {
 	char much[3000];
 	struct world w;
@@ -121,7 +121,7 @@ static void one_event_is_one_line(void)
 	world_done(&w);
 }
 
-static void outsiders_are_limited(void)
+TEST(outsiders_are_limited)
 {
 	struct world w;
 	unsigned first, n;
@@ -158,7 +158,7 @@ static void outsiders_are_limited(void)
 	world_done(&w);
 }
 
-static void debug_is_asked_for(void)
+TEST(debug_is_asked_for)
 {
 	struct world w;
 
@@ -169,7 +169,7 @@ static void debug_is_asked_for(void)
 	world_done(&w);
 }
 
-static void the_event_ring_keeps_trouble_that_is_not_printed(void)
+TEST(the_event_ring_keeps_trouble_that_is_not_printed)
 {
 	static struct world w;
 	struct event_ring event_ring = { 0 };
@@ -192,7 +192,7 @@ static void the_event_ring_keeps_trouble_that_is_not_printed(void)
 	world_done(&w);
 }
 
-static void words_of_errors(void)
+TEST(words_of_errors)
 {
 	char words[LOG_ERROR_TEXT_MAX];
 	struct err err = { 0 };
@@ -209,17 +209,4 @@ static void words_of_errors(void)
 	CHECK_INT(level, LOG_DEBUG);
 	CHECK_INT(log_parse_level("peer", &level, &err), -EINVAL);
 	CHECK_STR(err.text, "expected err, warn, info or debug, got 'peer'");
-}
-
-int main(void)
-{
-	RUN(levels_are_told_apart);
-	RUN(styles);
-	RUN(journal_must_be_ours);
-	RUN(one_event_is_one_line);
-	RUN(outsiders_are_limited);
-	RUN(debug_is_asked_for);
-	RUN(the_event_ring_keeps_trouble_that_is_not_printed);
-	RUN(words_of_errors);
-	return check_report();
 }

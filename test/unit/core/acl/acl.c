@@ -2,7 +2,7 @@
 /*
  * Random facts change in random order. After each few changes the filter equals one that is made
  * from scratch, judges like acl_evaluate(), and equals a copy that follows its listed changes.
- * The argument is the number of worlds.
+ * WEFT_WORLDS sets the number of worlds.
  */
 #include "base/prng.h"
 #include "policy_world.h"
@@ -378,19 +378,20 @@ static void check_flow(size_t seen[static 2])
 	seen[1] += is_enforced(to) && evaluation.sides[INGRESS].reason == RULING_RULE;
 }
 
-int main(int argc, char **argv)
+TEST(random_changes_give_the_same_filter)
 {
-	uint64_t worlds = argc > 1 ? strtoul(argv[1], NULL, 10) : 20;
+	const char *wanted = getenv("WEFT_WORLDS");
+	uint64_t worlds = wanted ? strtoul(wanted, NULL, 10) : 20;
 	size_t seen[2] = { 0 };
 
-	for (uint64_t seed = 1; seed <= worlds && check.failures == 0; seed++) {
+	for (uint64_t seed = 1; seed <= worlds && !check_failed(); seed++) {
 		prng_seed(&prng, seed);
 		begin_world();
 		for (size_t slot = 0; slot < SLOTS; slot++) {
 			change_fact(slot, seed % 4 == 0);
 			tell_fact(policies, slot);
 		}
-		for (int round = 0; round < 60 && check.failures == 0; round++) {
+		for (int round = 0; round < 60 && !check_failed(); round++) {
 			for (size_t n = 1 + below(4); n > 0; n--) {
 				size_t slot = below(SLOTS);
 
@@ -402,12 +403,10 @@ int main(int argc, char **argv)
 			for (int i = 0; i < 100; i++)
 				check_flow(seen);
 		}
-		if (check.failures > 0)
+		if (check_failed())
 			printf("seed %" PRIu64 "\n", seed);
 	}
 	printf("seeds 1 to %" PRIu64 ": %zu flows refused, %zu decided by a rule\n", worlds,
 	       seen[0], seen[1]);
 	CHECK(seen[0] > 100 * worlds && seen[1] > 100 * worlds);
-	end_world();
-	return check_report();
 }

@@ -5,7 +5,7 @@
 
 #define BYTES(text) ((struct bytes){ (const uint8_t *)(text), sizeof(text) - 1 })
 
-static void a_kind_has_one_form_and_is_held_once(void)
+TEST(a_kind_has_one_form_and_is_held_once)
 {
 	struct label labels[] = { { "b", "" }, { "a", "1" } };
 	struct named_port port = { "p", PROTOCOL_TCP, 0x150 };
@@ -32,7 +32,7 @@ static void a_kind_has_one_form_and_is_held_once(void)
 }
 
 /* Each order of release: a pattern may go before its borrowers. */
-static void kinds_that_are_alike_share_their_texts(void)
+TEST(kinds_that_are_alike_share_their_texts)
 {
 	enum { N = 3 };
 
@@ -64,7 +64,7 @@ static void kinds_that_are_alike_share_their_texts(void)
 	}
 }
 
-static void a_small_kind_keeps_no_large_one_in_memory(void)
+TEST(a_small_kind_keeps_no_large_one_in_memory)
 {
 	const struct held_identity *large, *small;
 
@@ -75,7 +75,7 @@ static void a_small_kind_keeps_no_large_one_in_memory(void)
 	CHECK(identity_label(small, "app") != identity_label(large, "app"));
 }
 
-static void other_bytes_are_no_kind(void)
+TEST(other_bytes_are_no_kind)
 {
 	const struct bytes bad[] = {
 		{ 0 },
@@ -99,7 +99,7 @@ static void other_bytes_are_no_kind(void)
 		CHECK(!identity_hold(policies, good));
 }
 
-static void a_kind_that_is_too_large_is_not_packed(void)
+TEST(a_kind_that_is_too_large_is_not_packed)
 {
 	struct label label = { "k" };
 	struct pod_identity kind = { "n", { 1, &label } };
@@ -111,7 +111,7 @@ static void a_kind_that_is_too_large_is_not_packed(void)
 	CHECK_UINT(identity_pack(&kind, &arena).len, 0);
 }
 
-static void unknown_labels_are_not_no_labels(void)
+TEST(unknown_labels_are_not_no_labels)
 {
 	const struct held_identity *kind;
 
@@ -122,16 +122,4 @@ static void unknown_labels_are_not_no_labels(void)
 	CHECK(identity_hold(policies, kind_of("n", "", "")) != kind);
 	CHECK(!identity_hold_unlabelled(policies, "") &&
 	      !identity_hold_unlabelled(policies, TEXT("%064d", 0)));
-}
-
-int main(void)
-{
-	RUN(a_kind_has_one_form_and_is_held_once);
-	RUN(kinds_that_are_alike_share_their_texts);
-	RUN(a_small_kind_keeps_no_large_one_in_memory);
-	RUN(other_bytes_are_no_kind);
-	RUN(a_kind_that_is_too_large_is_not_packed);
-	RUN(unknown_labels_are_not_no_labels);
-	end_world();
-	return check_report();
 }

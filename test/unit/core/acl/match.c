@@ -44,7 +44,7 @@ static const char *clients(void)
 	return text;
 }
 
-static void a_policy_isolates_its_own_pods_for_its_types(void)
+TEST(a_policy_isolates_its_own_pods_for_its_types)
 {
 	begin();
 	CHECK(reaches(WEB, DB, 80) && !filter.needed);
@@ -59,7 +59,7 @@ static void a_policy_isolates_its_own_pods_for_its_types(void)
 	CHECK(reaches(WEB, DB, 80) && !filter.needed);
 }
 
-static void policies_add_up_and_both_ends_must_agree(void)
+TEST(policies_add_up_and_both_ends_must_agree)
 {
 	struct ruling ruling;
 
@@ -75,7 +75,7 @@ static void policies_add_up_and_both_ends_must_agree(void)
 	CHECK(!reaches(WEB, DB, 1) && reaches(WEB, DB, 2) && !reaches(WEB, DB, 3));
 }
 
-static void an_empty_rule_allows_all_and_ports_admit_no_icmp(void)
+TEST(an_empty_rule_allows_all_and_ports_admit_no_icmp)
 {
 	begin();
 	put_policy("a", "p", OF_DB ",'ingress':[]");
@@ -87,7 +87,7 @@ static void an_empty_rule_allows_all_and_ports_admit_no_icmp(void)
 	CHECK(!allows(OUTSIDE, pod4(DB), PROTOCOL_ICMP, 0) && !reaches(WEB, DB, 80));
 }
 
-static void one_peer_is_and_two_are_or(void)
+TEST(one_peer_is_and_two_are_or)
 {
 	begin();
 	admit("{" OF_WEB "," TEAM_B "}");
@@ -101,7 +101,7 @@ static void one_peer_is_and_two_are_or(void)
 	CHECK(!allows(OUTSIDE, pod4(DB), TCP, 80) && !reaches(NODE, DB, 80));
 }
 
-static void selectors_treat_a_missing_key_as_kubernetes_does(void)
+TEST(selectors_treat_a_missing_key_as_kubernetes_does)
 {
 	static const char *const cases[][2] = {
 		{ "{'key':'app','operator':'In','values':['x','web']}", "14" },
@@ -122,7 +122,7 @@ static void selectors_treat_a_missing_key_as_kubernetes_does(void)
 	}
 }
 
-static void a_namespace_that_was_not_heard_of_has_its_name_alone(void)
+TEST(a_namespace_that_was_not_heard_of_has_its_name_alone)
 {
 	begin();
 	put_local(NEW, "c", "", "");
@@ -140,7 +140,7 @@ static void a_namespace_that_was_not_heard_of_has_its_name_alone(void)
 	CHECK(reaches(NEW, DB, 80) && !reaches(WEB, DB, 80));
 }
 
-static void a_range_of_ports_includes_both_ends(void)
+TEST(a_range_of_ports_includes_both_ends)
 {
 	begin();
 	put_policy("a", "p", OF_DB ",'ingress':[{'ports':[{'port':80,'endPort':90}]}]");
@@ -149,7 +149,7 @@ static void a_range_of_ports_includes_both_ends(void)
 	CHECK(!allows(pod4(WEB), pod4(DB), UDP, 80));
 }
 
-static void the_receiver_names_the_port(void)
+TEST(the_receiver_names_the_port)
 {
 	begin();
 	put_policy("a", "p", "'podSelector':{},'ingress':[{'ports':[{'port':'main'}]}]");
@@ -168,7 +168,7 @@ static void the_receiver_names_the_port(void)
 	CHECK(!allows(pod6(WEB), pod6(OTHER_DB), TCP, 3306));
 }
 
-static void an_exception_holds_for_its_own_block_only(void)
+TEST(an_exception_holds_for_its_own_block_only)
 {
 	begin();
 	admit("{'ipBlock':{'cidr':'0.0.0.0/0','except':['10.32.0.0/30',"
@@ -181,7 +181,7 @@ static void an_exception_holds_for_its_own_block_only(void)
 	CHECK_STR(clients(), "3");
 }
 
-static void selectors_cover_both_families_and_blocks_one(void)
+TEST(selectors_cover_both_families_and_blocks_one)
 {
 	struct ip forged = pod6(WEB);
 
@@ -196,7 +196,7 @@ static void selectors_cover_both_families_and_blocks_one(void)
 	CHECK(!reaches(WEB, DB, 80) && allows(pod6(WEB), pod6(DB), TCP, 80));
 }
 
-static void a_block_that_names_a_node_admits_its_address_in_the_range(void)
+TEST(a_block_that_names_a_node_admits_its_address_in_the_range)
 {
 	begin();
 	admit("{'ipBlock':{'cidr':'192.0.2.7/32'}}");
@@ -216,7 +216,7 @@ static void a_block_that_names_a_node_admits_its_address_in_the_range(void)
 	CHECK(!reaches(NODE, DB, 80));
 }
 
-static void a_pod_is_reached_by_itself_and_by_its_node(void)
+TEST(a_pod_is_reached_by_itself_and_by_its_node)
 {
 	struct flow flow = { OUTSIDE, pod4(DB), TCP, 80 };
 	struct evaluation evaluation;
@@ -228,7 +228,7 @@ static void a_pod_is_reached_by_itself_and_by_its_node(void)
 	CHECK(evaluation.allowed && evaluation.sides[INGRESS].reason == RULING_OWN_NODE);
 }
 
-static void unknown_labels_match_empty_selectors_only(void)
+TEST(unknown_labels_match_empty_selectors_only)
 {
 	begin();
 	put_local(NEW, "a", NULL, "");
@@ -264,7 +264,7 @@ static void put_outer(const char *name, enum tier tier, uint32_t priority, enum 
 	put(object);
 }
 
-static void tiers_are_asked_in_order(void)
+TEST(tiers_are_asked_in_order)
 {
 	begin();
 	put_outer("z", TIER_ADMIN, 1, RULE_ALLOW, 9);
@@ -276,24 +276,4 @@ static void tiers_are_asked_in_order(void)
 	put_policy("a", "p", OF_DB ",'ingress':[{'ports':[{'port':6},{'port':8}]}]");
 	CHECK(reaches(WEB, DB, 9) && reaches(WEB, DB, 8) && !reaches(WEB, DB, 7));
 	CHECK(!reaches(WEB, DB, 6) && !reaches(WEB, OTHER_DB, 8));
-}
-
-int main(void)
-{
-	RUN(a_policy_isolates_its_own_pods_for_its_types);
-	RUN(policies_add_up_and_both_ends_must_agree);
-	RUN(an_empty_rule_allows_all_and_ports_admit_no_icmp);
-	RUN(one_peer_is_and_two_are_or);
-	RUN(selectors_treat_a_missing_key_as_kubernetes_does);
-	RUN(a_namespace_that_was_not_heard_of_has_its_name_alone);
-	RUN(a_range_of_ports_includes_both_ends);
-	RUN(the_receiver_names_the_port);
-	RUN(an_exception_holds_for_its_own_block_only);
-	RUN(selectors_cover_both_families_and_blocks_one);
-	RUN(a_block_that_names_a_node_admits_its_address_in_the_range);
-	RUN(a_pod_is_reached_by_itself_and_by_its_node);
-	RUN(unknown_labels_match_empty_selectors_only);
-	RUN(tiers_are_asked_in_order);
-	end_world();
-	return check_report();
 }

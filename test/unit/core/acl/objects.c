@@ -53,7 +53,7 @@ static void check_excess(const char *name)
 	check_victim();
 }
 
-static void peers_and_ports_do_not_multiply(void)
+TEST(peers_and_ports_do_not_multiply)
 {
 	begin();
 	put_rules("p", TEXT("{'from':[%s],'ports':[%s]}", many(1000, WIDE_HEAD, WIDE_TAIL),
@@ -63,7 +63,7 @@ static void peers_and_ports_do_not_multiply(void)
 	check_excess(NULL);
 }
 
-static void a_policy_with_too_many_rules_allows_nothing(void)
+TEST(a_policy_with_too_many_rules_allows_nothing)
 {
 	begin();
 	put_rules("large", TEXT("{'ports':[%s]}", many(1025, "{'port':", "}")));
@@ -75,7 +75,7 @@ static void a_policy_with_too_many_rules_allows_nothing(void)
 	check_excess(NULL);
 }
 
-static void the_selectors_of_a_namespace_are_bounded_together(void)
+TEST(the_selectors_of_a_namespace_are_bounded_together)
 {
 	const char *rule;
 
@@ -90,7 +90,7 @@ static void the_selectors_of_a_namespace_are_bounded_together(void)
 	check_excess("b");
 }
 
-static void named_ports_multiply_the_cost_of_peers(void)
+TEST(named_ports_multiply_the_cost_of_peers)
 {
 	begin();
 	put_policy("tenant", "p",
@@ -99,7 +99,7 @@ static void named_ports_multiply_the_cost_of_peers(void)
 	CHECK_UINT(chain_of(TENANT, EGRESS).n_rules, 1);
 }
 
-static void the_networks_of_a_namespace_are_bounded_together(void)
+TEST(the_networks_of_a_namespace_are_bounded_together)
 {
 	struct filter_set set;
 	const char *rule;
@@ -130,7 +130,7 @@ static size_t count_elements(void)
 	return n;
 }
 
-static void sets_that_grow_too_large_together_are_empty(void)
+TEST(sets_that_grow_too_large_together_are_empty)
 {
 	struct flow flow = { pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 1 };
 	const char *text;
@@ -168,7 +168,7 @@ static bool is_tenant_closed(void)
 			      &(struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 1 });
 }
 
-static void the_rules_of_a_namespace_on_a_node_are_bounded(void)
+TEST(the_rules_of_a_namespace_on_a_node_are_bounded)
 {
 	begin();
 	put_rules("p", TEXT("{'ports':[%s]}", many(1023, "{'port':", "}")));
@@ -203,7 +203,7 @@ static size_t rules_lent_for(const char *host_if)
 }
 
 /* No set lists these pods, so a new one is the only change. */
-static void a_pod_that_comes_alone_meets_the_budget(void)
+TEST(a_pod_that_comes_alone_meets_the_budget)
 {
 	begin_world();
 	put_policy("tenant", "p",
@@ -223,7 +223,7 @@ static void a_pod_that_comes_alone_meets_the_budget(void)
 	CHECK(rules_lent_for("we4") > 1);
 }
 
-static void the_sets_of_a_namespace_on_a_node_are_bounded(void)
+TEST(the_sets_of_a_namespace_on_a_node_are_bounded)
 {
 	begin();
 	put_rules("p", many(512, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
@@ -234,7 +234,7 @@ static void the_sets_of_a_namespace_on_a_node_are_bounded(void)
 	check_warning("512 sets");
 }
 
-static void a_policy_with_too_large_a_subject_isolates_its_namespace(void)
+TEST(a_policy_with_too_large_a_subject_isolates_its_namespace)
 {
 	const char *spec;
 
@@ -250,7 +250,7 @@ static void a_policy_with_too_large_a_subject_isolates_its_namespace(void)
 }
 
 /* The set has one element, so only the effort can be too much. */
-static void a_search_that_grows_too_long_finds_nobody(void)
+TEST(a_search_that_grows_too_long_finds_nobody)
 {
 	begin();
 	put_rules("p", TEXT("{'from':[{'namespaceSelector':{},'podSelector':{'matchExpressions':["
@@ -266,7 +266,7 @@ static void a_search_that_grows_too_long_finds_nobody(void)
 	check_excess(NULL);
 }
 
-static void a_list_of_namespaces_costs_each_pod_one_entry(void)
+TEST(a_list_of_namespaces_costs_each_pod_one_entry)
 {
 	begin();
 	put_rules("p", TEXT("{'from':[{'namespaceSelector':{}},%s]}",
@@ -289,7 +289,7 @@ static clock_t time_for_wide_selectors(unsigned n)
 }
 
 /* CPU time. Filling all sets would take 32 times as long. */
-static void no_set_is_filled_once_the_budget_is_spent(void)
+TEST(no_set_is_filled_once_the_budget_is_spent)
 {
 	clock_t few = time_for_wide_selectors(16);
 
@@ -309,7 +309,7 @@ static void exhaust_credit(unsigned seconds)
 	CHECK_UINT(rules_lent_for("we1"), 1001);
 }
 
-static void a_costly_change_delays_only_its_namespace(void)
+TEST(a_costly_change_delays_only_its_namespace)
 {
 	begin();
 	exhaust_credit(1);
@@ -324,7 +324,7 @@ static void a_costly_change_delays_only_its_namespace(void)
 	CHECK(rules_lent_for("we1") == 2 && instant_is_never(acl_deadline(policies)));
 }
 
-static void a_new_pod_gets_the_newest_policies(void)
+TEST(a_new_pod_gets_the_newest_policies)
 {
 	begin();
 	exhaust_credit(1);
@@ -332,25 +332,4 @@ static void a_new_pod_gets_the_newest_policies(void)
 	put_local(9, "tenant", "", "");
 	lend();
 	CHECK(rules_lent_for("we9") == 2 && rules_lent_for("we1") == 2);
-}
-
-int main(void)
-{
-	RUN(a_costly_change_delays_only_its_namespace);
-	RUN(a_new_pod_gets_the_newest_policies);
-	RUN(peers_and_ports_do_not_multiply);
-	RUN(a_policy_with_too_many_rules_allows_nothing);
-	RUN(the_selectors_of_a_namespace_are_bounded_together);
-	RUN(named_ports_multiply_the_cost_of_peers);
-	RUN(the_networks_of_a_namespace_are_bounded_together);
-	RUN(sets_that_grow_too_large_together_are_empty);
-	RUN(the_rules_of_a_namespace_on_a_node_are_bounded);
-	RUN(a_pod_that_comes_alone_meets_the_budget);
-	RUN(the_sets_of_a_namespace_on_a_node_are_bounded);
-	RUN(a_policy_with_too_large_a_subject_isolates_its_namespace);
-	RUN(a_search_that_grows_too_long_finds_nobody);
-	RUN(a_list_of_namespaces_costs_each_pod_one_entry);
-	RUN(no_set_is_filled_once_the_budget_is_spent);
-	end_world();
-	return check_report();
 }

@@ -5,7 +5,7 @@
 #define FROM_WEB \
 	"'podSelector':{},'ingress':[{'from':[{'podSelector':{'matchLabels':{'app':'web'}}}]}]"
 
-static void a_change_lists_what_it_touches_and_no_more(void)
+TEST(a_change_lists_what_it_touches_and_no_more)
 {
 	begin_world();
 	put_local(1, "a", "", "");
@@ -27,7 +27,7 @@ static void a_change_lists_what_it_touches_and_no_more(void)
 	CHECK_UINT(chain_of(1, INGRESS).id, chain_of(2, INGRESS).id);
 }
 
-static void a_new_pod_is_never_shown_without_its_chains(void)
+TEST(a_new_pod_is_never_shown_without_its_chains)
 {
 	struct filter_pod pod;
 
@@ -40,7 +40,7 @@ static void a_new_pod_is_never_shown_without_its_chains(void)
 	CHECK(chain_of(1, INGRESS).id != 0);
 }
 
-static void tenants_with_equal_policies_share_nothing(void)
+TEST(tenants_with_equal_policies_share_nothing)
 {
 	const struct object *const *found;
 
@@ -58,7 +58,7 @@ static void tenants_with_equal_policies_share_nothing(void)
 	CHECK(reaches(64, 1, 80) && !reaches(64, 2, 80));
 }
 
-static void no_refusal_rests_on_what_is_not_known(void)
+TEST(no_refusal_rests_on_what_is_not_known)
 {
 	struct flow flow = { pod4(64), pod4(1), PROTOCOL_TCP, 80 };
 
@@ -77,14 +77,4 @@ static void no_refusal_rests_on_what_is_not_known(void)
 	CHECK(!filter.refuses(filter.state, &flow));
 	delete_policy("a", "p");
 	CHECK(chain_of(1, INGRESS).id == 0 && filter.needed);
-}
-
-int main(void)
-{
-	RUN(a_change_lists_what_it_touches_and_no_more);
-	RUN(a_new_pod_is_never_shown_without_its_chains);
-	RUN(tenants_with_equal_policies_share_nothing);
-	RUN(no_refusal_rests_on_what_is_not_known);
-	end_world();
-	return check_report();
 }

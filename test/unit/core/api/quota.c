@@ -10,7 +10,7 @@ static bool spend(struct quota *quota, unsigned sender, int64_t now_ms)
 	return quota_admit(quota, &uid, 1000, (struct instant){ now_ms });
 }
 
-static void silence_saves_one_burst(void)
+TEST(silence_saves_one_burst)
 {
 	struct quota quota = { 0 };
 
@@ -23,7 +23,7 @@ static void silence_saves_one_burst(void)
 	quota_done(&quota);
 }
 
-static void senders_are_bounded_and_forgotten(void)
+TEST(senders_are_bounded_and_forgotten)
 {
 	struct quota quota = { 0 };
 
@@ -33,11 +33,4 @@ static void senders_are_bounded_and_forgotten(void)
 	CHECK(spend(&quota, QUOTA_SENDERS_MAX, 1000));
 	CHECK_UINT(quota.n, 1);
 	quota_done(&quota);
-}
-
-int main(void)
-{
-	RUN(silence_saves_one_burst);
-	RUN(senders_are_bounded_and_forgotten);
-	return check_report();
 }

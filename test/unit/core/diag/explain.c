@@ -21,7 +21,7 @@ static const char *reason(struct door *door, const char *from, const char *to)
 	return all ? ruling_reason_name(all->sides[INGRESS].reason) : door->answer.text;
 }
 
-static void finds_the_ends(void)
+TEST(finds_the_ends)
 {
 	struct door door;
 	struct attach_pod web;
@@ -55,7 +55,7 @@ static void add_named(struct door *door, const char *id, const char *name)
 	ask(door, request);
 }
 
-static void finds_a_bare_name_in_any_namespace(void)
+TEST(finds_a_bare_name_in_any_namespace)
 {
 	struct door door;
 
@@ -73,7 +73,7 @@ static void finds_a_bare_name_in_any_namespace(void)
 	door_done(&door);
 }
 
-static void does_not_guess_of_an_unknown_block(void)
+TEST(does_not_guess_of_an_unknown_block)
 {
 	struct door door;
 	const char *address;
@@ -94,7 +94,7 @@ static void does_not_guess_of_an_unknown_block(void)
 	door_done(&door);
 }
 
-static void says_when_nothing_is_enforced(void)
+TEST(says_when_nothing_is_enforced)
 {
 	struct door door;
 
@@ -109,7 +109,7 @@ static void says_when_nothing_is_enforced(void)
 }
 
 /* Each selector matches each pod, and together they exceed 262,144 addresses (policy.md 2.1). */
-static void knows_of_a_spent_budget(void)
+TEST(knows_of_a_spent_budget)
 {
 	enum { SELECTORS = 128, PODS = 2200 };
 	char rules[SELECTORS * 120], policy[sizeof(rules) + 200];
@@ -152,7 +152,7 @@ static bool refuse(struct door *door, uint32_t from, struct attach_pod to, uint1
 	return strstr(door->said, "-> refused");
 }
 
-static void a_flood_hides_no_other_pod(void)
+TEST(a_flood_hides_no_other_pod)
 {
 	struct attach_pod db, job, scanner;
 	struct door door;
@@ -191,7 +191,7 @@ static const struct policy_report *count(struct door *door, size_t n,
 	return door->answer.policies;
 }
 
-static void counters_never_fall(void)
+TEST(counters_never_fall)
 {
 	struct filter_count kernel[2] = { { true, 0, 10 }, { false, 0, 7 } };
 	const struct policy_report *report;
@@ -215,16 +215,4 @@ static void counters_never_fall(void)
 	ask(&door, (struct request){ REQUEST_POLICIES, .brief = true });
 	CHECK(door.answer.policies->n_policies == 2 && door.answer.policies->n_rows == 1);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(finds_the_ends);
-	RUN(finds_a_bare_name_in_any_namespace);
-	RUN(does_not_guess_of_an_unknown_block);
-	RUN(says_when_nothing_is_enforced);
-	RUN(knows_of_a_spent_budget);
-	RUN(a_flood_hides_no_other_pod);
-	RUN(counters_never_fall);
-	return check_report();
 }

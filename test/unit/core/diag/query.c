@@ -60,7 +60,7 @@ static const struct query_row *row_of(unsigned number)
 	abort();
 }
 
-static void clients_share_a_query_that_ends_with_its_last_answer(void)
+TEST(clients_share_a_query_that_ends_with_its_last_answer)
 {
 	struct query_id id;
 
@@ -80,7 +80,7 @@ static void clients_share_a_query_that_ends_with_its_last_answer(void)
 	door_done(&door);
 }
 
-static void a_member_whose_slot_moves_is_still_awaited(void)
+TEST(a_member_whose_slot_moves_is_still_awaited)
 {
 	struct uid leaver = uid_of(2);
 	struct query_id id;
@@ -99,7 +99,7 @@ static void a_member_whose_slot_moves_is_still_awaited(void)
 	door_done(&door);
 }
 
-static void the_page_decodes_no_record_outside_its_part(void)
+TEST(the_page_decodes_no_record_outside_its_part)
 {
 	struct query_request asked = { QUERY_OF_STATE, QUERY_CACHED, .first_row = 2, .n_rows = 1 };
 	struct request request = { REQUEST_QUERY, CLIENT, .brief = true, .query = &asked };
@@ -113,7 +113,7 @@ static void the_page_decodes_no_record_outside_its_part(void)
 	door_done(&door);
 }
 
-static void another_topic_waits_for_its_turn(void)
+TEST(another_topic_waits_for_its_turn)
 {
 	struct query_id id;
 
@@ -128,7 +128,7 @@ static void another_topic_waits_for_its_turn(void)
 	door_done(&door);
 }
 
-static void a_silent_node_is_asked_directly_and_not_blamed(void)
+TEST(a_silent_node_is_asked_directly_and_not_blamed)
 {
 	const struct door_sent *sent;
 	struct query_id id;
@@ -147,7 +147,7 @@ static void a_silent_node_is_asked_directly_and_not_blamed(void)
 	door_done(&door);
 }
 
-static void a_liar_speaks_only_for_itself(void)
+TEST(a_liar_speaks_only_for_itself)
 {
 	struct query_id id;
 
@@ -177,7 +177,7 @@ static uint32_t encode_block(unsigned number)
 	return door.settings.range.ip + number * BLOCK_SIZE + 1;
 }
 
-static void a_liar_has_one_path_to_each_other_node(void)
+TEST(a_liar_has_one_path_to_each_other_node)
 {
 	struct query_facts facts = query_no_facts();
 	struct query_path paths[5] = { { .peer = 0x08080808 }, { .peer = 0x0a200f01 } };
@@ -198,7 +198,7 @@ static void a_liar_has_one_path_to_each_other_node(void)
 	door_done(&door);
 }
 
-static void the_page_causes_few_floods_and_is_forgotten(void)
+TEST(the_page_causes_few_floods_and_is_forgotten)
 {
 	size_t n_floods = 0;
 
@@ -226,7 +226,7 @@ static void the_page_causes_few_floods_and_is_forgotten(void)
 	door_done(&door);
 }
 
-static void a_client_does_not_share_the_flood_of_the_page(void)
+TEST(a_client_does_not_share_the_flood_of_the_page)
 {
 	struct query_id id;
 
@@ -242,7 +242,7 @@ static void a_client_does_not_share_the_flood_of_the_page(void)
 	door_done(&door);
 }
 
-static void an_answer_keeps_its_budget(void)
+TEST(an_answer_keeps_its_budget)
 {
 	struct query_question question = { .topic = QUERY_OF_EVENTS };
 	struct event_ring event_ring = { 0 };
@@ -268,7 +268,7 @@ static void an_answer_keeps_its_budget(void)
 	event_ring_done(&event_ring);
 }
 
-static void a_node_without_a_cluster_answers_at_once(void)
+TEST(a_node_without_a_cluster_answers_at_once)
 {
 	door_init(&door);
 	door_start(&door);
@@ -276,20 +276,4 @@ static void a_node_without_a_cluster_answers_at_once(void)
 	REQUIRE(door.n_answers == 1);
 	CHECK(door.answer.query->isolated && door.answer.query->n_rows == 1);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(clients_share_a_query_that_ends_with_its_last_answer);
-	RUN(a_member_whose_slot_moves_is_still_awaited);
-	RUN(the_page_decodes_no_record_outside_its_part);
-	RUN(another_topic_waits_for_its_turn);
-	RUN(a_silent_node_is_asked_directly_and_not_blamed);
-	RUN(a_liar_speaks_only_for_itself);
-	RUN(a_liar_has_one_path_to_each_other_node);
-	RUN(the_page_causes_few_floods_and_is_forgotten);
-	RUN(a_client_does_not_share_the_flood_of_the_page);
-	RUN(an_answer_keeps_its_budget);
-	RUN(a_node_without_a_cluster_answers_at_once);
-	return check_report();
 }

@@ -9,7 +9,7 @@ static struct query_answer junk_of(const struct query_id *id, unsigned origin, s
 	return answer_of(id, origin, origin, (struct bytes){ junk, len });
 }
 
-static void a_question_is_passed_on_and_answered_once(void)
+TEST(a_question_is_passed_on_and_answered_once)
 {
 	begin_cluster();
 	CHECK(hear_question(link_a, question_of(7, 1, false)));
@@ -21,7 +21,7 @@ static void a_question_is_passed_on_and_answered_once(void)
 	door_done(&door);
 }
 
-static void a_recorded_question_is_never_flooded_again(void)
+TEST(a_recorded_question_is_never_flooded_again)
 {
 	struct query_question other;
 
@@ -41,7 +41,7 @@ static void a_recorded_question_is_never_flooded_again(void)
 	door_done(&door);
 }
 
-static void a_restarted_asker_counts_anew(void)
+TEST(a_restarted_asker_counts_anew)
 {
 	struct member_update record = door_member_of(7, 2, 1);
 	struct query_question question;
@@ -55,7 +55,7 @@ static void a_restarted_asker_counts_anew(void)
 	door_done(&door);
 }
 
-static void a_forged_question_costs_its_victim_nothing(void)
+TEST(a_forged_question_costs_its_victim_nothing)
 {
 	struct query_question forged;
 
@@ -69,7 +69,7 @@ static void a_forged_question_costs_its_victim_nothing(void)
 	door_done(&door);
 }
 
-static void a_guest_neither_asks_nor_hears(void)
+TEST(a_guest_neither_asks_nor_hears)
 {
 	struct query_question direct = { .id = { uid_of(12) }, .topic = 1, .direct = true };
 	uint32_t guest;
@@ -84,7 +84,7 @@ static void a_guest_neither_asks_nor_hears(void)
 	door_done(&door);
 }
 
-static void an_asker_gets_one_flood_in_a_spread(void)
+TEST(an_asker_gets_one_flood_in_a_spread)
 {
 	uint64_t number = 1;
 
@@ -99,7 +99,7 @@ static void an_asker_gets_one_flood_in_a_spread(void)
 	door_done(&door);
 }
 
-static void pages_leave_places_for_people(void)
+TEST(pages_leave_places_for_people)
 {
 	begin_cluster();
 	CHECK(hear_question(link_a, question_of(2, 1, true)));
@@ -113,7 +113,7 @@ static void pages_leave_places_for_people(void)
 	door_done(&door);
 }
 
-static void a_topic_from_the_future_is_passed_on(void)
+TEST(a_topic_from_the_future_is_passed_on)
 {
 	struct query_question question;
 
@@ -127,7 +127,7 @@ static void a_topic_from_the_future_is_passed_on(void)
 	door_done(&door);
 }
 
-static void one_true_answer_of_each_origin_is_relayed(void)
+TEST(one_true_answer_of_each_origin_is_relayed)
 {
 	struct query_answer stale;
 	struct query_id id, other;
@@ -152,7 +152,7 @@ static void one_true_answer_of_each_origin_is_relayed(void)
 	door_done(&door);
 }
 
-static void a_slow_link_gets_a_bounded_queue(void)
+TEST(a_slow_link_gets_a_bounded_queue)
 {
 	struct query_id id;
 
@@ -177,7 +177,7 @@ static void a_slow_link_gets_a_bounded_queue(void)
 	door_done(&door);
 }
 
-static void direct_questions_have_a_budget_for_each_asker(void)
+TEST(direct_questions_have_a_budget_for_each_asker)
 {
 	struct query_question direct = { .id = { uid_of(2) }, .topic = 1, .direct = true };
 
@@ -190,20 +190,4 @@ static void direct_questions_have_a_budget_for_each_asker(void)
 	(void)hear_question(link_b, direct);
 	CHECK_UINT(n_relayed, QUERY_DIRECT_BURST + 1);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_question_is_passed_on_and_answered_once);
-	RUN(a_recorded_question_is_never_flooded_again);
-	RUN(a_restarted_asker_counts_anew);
-	RUN(a_forged_question_costs_its_victim_nothing);
-	RUN(a_guest_neither_asks_nor_hears);
-	RUN(an_asker_gets_one_flood_in_a_spread);
-	RUN(pages_leave_places_for_people);
-	RUN(a_topic_from_the_future_is_passed_on);
-	RUN(one_true_answer_of_each_origin_is_relayed);
-	RUN(a_slow_link_gets_a_bounded_queue);
-	RUN(direct_questions_have_a_budget_for_each_asker);
-	return check_report();
 }

@@ -65,7 +65,7 @@ static struct capture_message left_by_tunnel(uint32_t number, enum capture_step 
 					 .tunnel = { PACKET_IS_LEFT, .out = "eth0" } };
 }
 
-static void a_silent_node_is_not_blamed(void)
+TEST(a_silent_node_is_not_blamed)
 {
 	const struct trace_report *report;
 	uint32_t number;
@@ -105,7 +105,7 @@ static enum hop_result verdict_of_no_arrival(int64_t late_ms, bool lossy)
 	return verdict;
 }
 
-static void only_an_unbroken_watch_proves_a_loss(void)
+TEST(only_an_unbroken_watch_proves_a_loss)
 {
 	CHECK_UINT(verdict_of_no_arrival(0, false), HOP_DROPPED);
 	CHECK_UINT(verdict_of_no_arrival(0, true), HOP_UNKNOWN);
@@ -113,7 +113,7 @@ static void only_an_unbroken_watch_proves_a_loss(void)
 }
 
 /* Only its tunnel packets pass a hook. */
-static void a_flow_on_the_fast_path_has_no_verdict(void)
+TEST(a_flow_on_the_fast_path_has_no_verdict)
 {
 	struct capture_message news = { .step = CAPTURE_ENDED,
 					.tunnel = { PACKET_IS_LOCAL, .in = "eth0" } };
@@ -128,7 +128,7 @@ static void a_flow_on_the_fast_path_has_no_verdict(void)
 	door_done(&door);
 }
 
-static void a_liar_speaks_only_for_itself(void)
+TEST(a_liar_speaks_only_for_itself)
 {
 	struct capture_message lie = { .step = CAPTURE_ENDED,
 				       .packet = { PACKET_IS_DROPPED, .family = "ip",
@@ -147,7 +147,7 @@ static void a_liar_speaks_only_for_itself(void)
 	door_done(&door);
 }
 
-static void a_refusal_is_shown_with_its_reason(void)
+TEST(a_refusal_is_shown_with_its_reason)
 {
 	struct message refusal = { .type = MESSAGE_CAPTURE,
 				   .capture = { 0, CAPTURE_REFUSED, .text = "no" } };
@@ -165,7 +165,7 @@ static void a_refusal_is_shown_with_its_reason(void)
 	door_done(&door);
 }
 
-static void a_node_without_a_link_is_dialled(void)
+TEST(a_node_without_a_link_is_dialled)
 {
 	struct endpoint control = endpoint_of(4);
 
@@ -178,7 +178,7 @@ static void a_node_without_a_link_is_dialled(void)
 	door_done(&door);
 }
 
-static void one_trace_runs_until_its_client_leaves(void)
+TEST(one_trace_runs_until_its_client_leaves)
 {
 	begin();
 	request_trace(CLIENT, underlay_of(2), underlay_of(3));
@@ -189,7 +189,7 @@ static void one_trace_runs_until_its_client_leaves(void)
 	door_done(&door);
 }
 
-static void members_get_few_watches(void)
+TEST(members_get_few_watches)
 {
 	struct capture_message ask = { 1, CAPTURE_ASK };
 
@@ -211,7 +211,7 @@ static void members_get_few_watches(void)
 	door_done(&door);
 }
 
-static void a_member_has_us_send_only_within_the_cluster(void)
+TEST(a_member_has_us_send_only_within_the_cluster)
 {
 	struct capture_message ask = { 1, CAPTURE_ASK, .send = true };
 
@@ -232,7 +232,7 @@ static void a_member_has_us_send_only_within_the_cluster(void)
 	}
 }
 
-static void a_watch_ends_with_its_link(void)
+TEST(a_watch_ends_with_its_link)
 {
 	begin();
 	hear(link_a,
@@ -284,7 +284,7 @@ static bool next_names_device(const char *device, enum route_lookup_state onward
 }
 
 /* Another node chooses the name, and root pastes the command. */
-static void only_a_plain_device_gets_into_a_command(void)
+TEST(only_a_plain_device_gets_into_a_command)
 {
 	CHECK(next_names_device("eth7", ROUTE_LOOKUP_DOWN));
 	CHECK(!next_names_device("e;reboot", ROUTE_LOOKUP_DOWN));
@@ -301,7 +301,7 @@ static const char *next_after(struct packet_trace packet, struct packet_trace tu
 	return next;
 }
 
-static void only_what_weft_needs_has_a_hint(void)
+TEST(only_what_weft_needs_has_a_hint)
 {
 	struct packet_trace none = { 0 },
 			    drop = { PACKET_IS_DROPPED, .in = "eth0", .family = "ip",
@@ -353,7 +353,7 @@ static bool advises_deletion(const char *table, const char *base_chain, enum por
 	return advised;
 }
 
-static void only_nfts_rule_for_a_port_is_to_be_deleted(void)
+TEST(only_nfts_rule_for_a_port_is_to_be_deleted)
 {
 	CHECK(advises_deletion("t", "b", ONE_PORT));
 	CHECK(!advises_deletion("t", "b", ANY_PORT));
@@ -383,7 +383,7 @@ static struct packet_trace drop_in(const char *table, const char *chain, const c
 	return drop;
 }
 
-static void a_drop_before_routing_has_a_hint(void)
+TEST(a_drop_before_routing_has_a_hint)
 {
 	struct packet_trace none = { 0 }, drop = drop_in("raw", "PREROUTING", "weft-vx", "");
 
@@ -406,7 +406,7 @@ static bool has_note(const struct trace_report *report, const char *words)
 	return found;
 }
 
-static void the_tunnels_hint_leads_to_doctor(void)
+TEST(the_tunnels_hint_leads_to_doctor)
 {
 	struct packet_trace none = { 0 }, drop = drop_in("filter", "INPUT", "eth0", "");
 
@@ -425,7 +425,7 @@ static const struct trace_report *report_between(struct ip from, struct capture_
 	return trace_hops_report(&door.core->diag, &facts);
 }
 
-static void the_size_is_called_untested(void)
+TEST(the_size_is_called_untested)
 {
 	struct capture_message news = { .step = CAPTURE_ENDED,
 					.onward = { ROUTE_LOOKUP_REACHABLE, .mtu = 1450 } };
@@ -435,7 +435,7 @@ static void the_size_is_called_untested(void)
 		       "not tested. 'weftctl ping node-3' on node-2"));
 }
 
-static void a_hint_for_the_whole_range_says_so(void)
+TEST(a_hint_for_the_whole_range_says_so)
 {
 	struct packet_trace none = { 0 }, drop = drop_in("filter", "FORWARD", "weft-vx", "wf1");
 
@@ -518,7 +518,7 @@ static const struct trace_report *kept_after(enum capture_step step)
 	return trace_kept(&door.core->diag, &(int64_t){ 0 });
 }
 
-static void the_page_traces_the_worst_path_after_each_pause(void)
+TEST(the_page_traces_the_worst_path_after_each_pause)
 {
 	const struct trace_report *report;
 
@@ -534,7 +534,7 @@ static void the_page_traces_the_worst_path_after_each_pause(void)
 	door_done(&door);
 }
 
-static void a_hint_is_not_shown_after_it_has_worked(void)
+TEST(a_hint_is_not_shown_after_it_has_worked)
 {
 	struct uid uid = uid_of(3);
 
@@ -545,7 +545,7 @@ static void a_hint_is_not_shown_after_it_has_worked(void)
 	door_done(&door);
 }
 
-static void another_fault_waits_for_the_pause(void)
+TEST(another_fault_waits_for_the_pause)
 {
 	begin_unreachable();
 	CHECK(look() && kept_after(CAPTURE_ENDED));
@@ -556,7 +556,7 @@ static void another_fault_waits_for_the_pause(void)
 	door_done(&door);
 }
 
-static void a_refused_attempt_is_repeated_after_the_pause(void)
+TEST(a_refused_attempt_is_repeated_after_the_pause)
 {
 	begin_unreachable();
 	CHECK(look() && kept_after(CAPTURE_REFUSED));
@@ -566,7 +566,7 @@ static void a_refused_attempt_is_repeated_after_the_pause(void)
 	door_done(&door);
 }
 
-static void the_page_yields_to_operators(void)
+TEST(the_page_yields_to_operators)
 {
 	struct capture_message ask = { 1, CAPTURE_ASK };
 
@@ -595,7 +595,7 @@ static void the_page_yields_to_operators(void)
 	door_done(&door);
 }
 
-static void the_pages_of_members_yield_too(void)
+TEST(the_pages_of_members_yield_too)
 {
 	struct capture_message page = { 1, CAPTURE_ASK, .yields = true }, ask;
 
@@ -610,32 +610,4 @@ static void the_pages_of_members_yield_too(void)
 	hear(link_a, page);
 	CHECK(strstr(sent(link_a).text, "another trace"));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_silent_node_is_not_blamed);
-	RUN(only_an_unbroken_watch_proves_a_loss);
-	RUN(a_flow_on_the_fast_path_has_no_verdict);
-	RUN(a_liar_speaks_only_for_itself);
-	RUN(a_refusal_is_shown_with_its_reason);
-	RUN(a_node_without_a_link_is_dialled);
-	RUN(one_trace_runs_until_its_client_leaves);
-	RUN(members_get_few_watches);
-	RUN(a_member_has_us_send_only_within_the_cluster);
-	RUN(a_watch_ends_with_its_link);
-	RUN(only_a_plain_device_gets_into_a_command);
-	RUN(only_what_weft_needs_has_a_hint);
-	RUN(only_nfts_rule_for_a_port_is_to_be_deleted);
-	RUN(a_drop_before_routing_has_a_hint);
-	RUN(the_tunnels_hint_leads_to_doctor);
-	RUN(the_size_is_called_untested);
-	RUN(a_hint_for_the_whole_range_says_so);
-	RUN(the_page_traces_the_worst_path_after_each_pause);
-	RUN(a_hint_is_not_shown_after_it_has_worked);
-	RUN(another_fault_waits_for_the_pause);
-	RUN(a_refused_attempt_is_repeated_after_the_pause);
-	RUN(the_page_yields_to_operators);
-	RUN(the_pages_of_members_yield_too);
-	return check_report();
 }

@@ -16,7 +16,7 @@ static void with_block(struct blocks *blocks, uint32_t index, bool random)
 	blocks_add(blocks, index, &prng, start);
 }
 
-static void paused_blocks_give_nothing(void)
+TEST(paused_blocks_give_nothing)
 {
 	struct blocks blocks;
 	uint32_t ip;
@@ -27,7 +27,7 @@ static void paused_blocks_give_nothing(void)
 	blocks_done(&blocks);
 }
 
-static void reserved_are_never_given(void)
+TEST(reserved_are_never_given)
 {
 	struct blocks first, last;
 	uint32_t ip, given = 0;
@@ -46,7 +46,7 @@ static void reserved_are_never_given(void)
 	blocks_done(&last);
 }
 
-static void freed_rests(void)
+TEST(freed_rests)
 {
 	struct blocks blocks;
 	struct instant later = instant_add_ms(start, QUARANTINE_MS);
@@ -71,7 +71,7 @@ static void freed_rests(void)
 }
 
 /* Next-fit: an address comes back only after all the others were tried. */
-static void comes_back_late(void)
+TEST(comes_back_late)
 {
 	struct blocks blocks;
 	struct instant now = start;
@@ -92,7 +92,7 @@ static void comes_back_late(void)
 	blocks_done(&blocks);
 }
 
-static void surplus_is_never_the_first(void)
+TEST(surplus_is_never_the_first)
 {
 	struct blocks blocks;
 	struct prng prng;
@@ -121,7 +121,7 @@ static void surplus_is_never_the_first(void)
 	blocks_done(&blocks);
 }
 
-static void node_address_is_of_the_earliest(void)
+TEST(node_address_is_of_the_earliest)
 {
 	struct blocks blocks;
 	struct prng prng;
@@ -138,7 +138,7 @@ static void node_address_is_of_the_earliest(void)
 }
 
 /* Against two plain arrays: used, and when freed. */
-static void random_history(void)
+TEST(random_history)
 {
 	struct blocks blocks;
 	struct prng prng;
@@ -171,16 +171,4 @@ static void random_history(void)
 		}
 	}
 	blocks_done(&blocks);
-}
-
-int main(void)
-{
-	RUN(paused_blocks_give_nothing);
-	RUN(reserved_are_never_given);
-	RUN(freed_rests);
-	RUN(comes_back_late);
-	RUN(surplus_is_never_the_first);
-	RUN(node_address_is_of_the_earliest);
-	RUN(random_history);
-	return check_report();
 }

@@ -12,7 +12,7 @@ static const struct prefix48 none;
 
 #define CHECK_IP(ip, text) CHECK_STR(text_ip(TEXT_BUF(IP), (ip).b, (ip).len), text)
 
-static void addresses_follow_from_ipv4(void)
+TEST(addresses_follow_from_ipv4)
 {
 	struct prefix range = { 0x0a200000, 12 };
 	struct ip low = ip6_of(first, range, 0x0a200002), high = ip6_of(first, range, 0x0a2ffffe);
@@ -63,7 +63,7 @@ static bool gets_ipv6(struct door *door, const char *id)
 	return answer.ip6.len > 0;
 }
 
-static void the_prefix_is_the_creators_flag_or_made_of_the_uuid(void)
+TEST(the_prefix_is_the_creators_flag_or_made_of_the_uuid)
 {
 	struct door door;
 
@@ -82,7 +82,7 @@ static void the_prefix_is_the_creators_flag_or_made_of_the_uuid(void)
 	door_done(&door);
 }
 
-static void a_restart_knows_the_prefix_before_the_ledger(void)
+TEST(a_restart_knows_the_prefix_before_the_ledger)
 {
 	struct door door;
 
@@ -95,7 +95,7 @@ static void a_restart_knows_the_prefix_before_the_ledger(void)
 	door_done(&door);
 }
 
-static void old_pods_keep_what_they_have(void)
+TEST(old_pods_keep_what_they_have)
 {
 	struct door door;
 
@@ -112,7 +112,7 @@ static void old_pods_keep_what_they_have(void)
 	door_done(&door);
 }
 
-static void trouble_leaves_ipv4(void)
+TEST(trouble_leaves_ipv4)
 {
 	struct kernel_report report = { .no_ipv6.text = "forwarding is off" };
 	struct underlay small = { .have = true, .dev = "eth0", .mtu = 1329 };
@@ -146,7 +146,7 @@ static enum answer_code add_exact(struct door *door, uint32_t ip, struct ip ip6)
 	return door->answer.code;
 }
 
-static void a_named_address_must_be_the_derived_one(void)
+TEST(a_named_address_must_be_the_derived_one)
 {
 	struct door door;
 	struct ip right, wrong;
@@ -171,7 +171,7 @@ static void hear_of(struct door *door, uint32_t conn, unsigned number, bool ipv6
 	door_wait(door, 2 * IPV6_LOOK_MS);
 }
 
-static void nodes_that_differ_are_named(void)
+TEST(nodes_that_differ_are_named)
 {
 	for (int here = 0; here < 2; here++) {
 		struct door door;
@@ -198,7 +198,7 @@ static bool decode_and_count(struct bytes raw, struct arena *arena, struct membe
 }
 
 /* A runtime asks for the status every few seconds, and there may be 10,000 records. */
-static void the_warnings_decode_no_record(void)
+TEST(the_warnings_decode_no_record)
 {
 	struct member_codec codec = { member_codec.encode, decode_and_count };
 	const char *texts[IPV6_WARNINGS_MAX];
@@ -227,7 +227,7 @@ static void start_leader(struct door *door, struct prefix48 flag)
 	start_as_leader(door, config, 6);
 }
 
-static void the_leader_changes_only_a_prefix_that_no_node_uses(void)
+TEST(the_leader_changes_only_a_prefix_that_no_node_uses)
 {
 	struct door door;
 	uint32_t conn;
@@ -245,7 +245,7 @@ static void the_leader_changes_only_a_prefix_that_no_node_uses(void)
 	door_done(&door);
 }
 
-static void only_the_leader_sets_the_prefix(void)
+TEST(only_the_leader_sets_the_prefix)
 {
 	struct command command = command_of(2, 0, COMMAND_PREFIX);
 	struct ledger ledger = ledger_of(20);
@@ -257,19 +257,4 @@ static void only_the_leader_sets_the_prefix(void)
 	apply(&ledger, command, false);
 	CHECK(prefix48_eq(ledger_prefix6(&ledger), first));
 	ledger_done(&ledger);
-}
-
-int main(void)
-{
-	RUN(addresses_follow_from_ipv4);
-	RUN(the_prefix_is_the_creators_flag_or_made_of_the_uuid);
-	RUN(a_restart_knows_the_prefix_before_the_ledger);
-	RUN(old_pods_keep_what_they_have);
-	RUN(trouble_leaves_ipv4);
-	RUN(a_named_address_must_be_the_derived_one);
-	RUN(nodes_that_differ_are_named);
-	RUN(the_warnings_decode_no_record);
-	RUN(the_leader_changes_only_a_prefix_that_no_node_uses);
-	RUN(only_the_leader_sets_the_prefix);
-	return check_report();
 }

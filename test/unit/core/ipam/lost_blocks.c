@@ -29,7 +29,7 @@ static void restart_after(struct door *door, int64_t ms)
 	door_again(door);
 }
 
-static void continuity_needs_a_mark_younger_than_eight_minutes(void)
+TEST(continuity_needs_a_mark_younger_than_eight_minutes)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -45,7 +45,7 @@ static void continuity_needs_a_mark_younger_than_eight_minutes(void)
 	door_done(door);
 }
 
-static void a_restart_does_not_lift_the_isolation(void)
+TEST(a_restart_does_not_lift_the_isolation)
 {
 	for (int stopped = 0; stopped < 2; stopped++) {
 		struct cluster cluster;
@@ -62,7 +62,7 @@ static void a_restart_does_not_lift_the_isolation(void)
 	}
 }
 
-static void the_node_address_goes_with_its_block(void)
+TEST(the_node_address_goes_with_its_block)
 {
 	for (int stopped = 0; stopped < 2; stopped++) {
 		struct cluster cluster;
@@ -82,7 +82,7 @@ static void the_node_address_goes_with_its_block(void)
 	}
 }
 
-static void a_view_from_before_the_grant_isolates_nothing(void)
+TEST(a_view_from_before_the_grant_isolates_nothing)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -108,7 +108,7 @@ static void a_view_from_before_the_grant_isolates_nothing(void)
 	door_done(door);
 }
 
-static void an_interface_that_was_left_alone_is_isolated_and_held(void)
+TEST(an_interface_that_was_left_alone_is_isolated_and_held)
 {
 	struct host_veth end = { .host_if = "other", .container_id = "old", .ifname = "eth0" };
 	struct cluster cluster;
@@ -127,7 +127,7 @@ static void an_interface_that_was_left_alone_is_isolated_and_held(void)
 	door_done(door);
 }
 
-static void a_waiting_leave_does_not_wake_a_stopping_agent(void)
+TEST(a_waiting_leave_does_not_wake_a_stopping_agent)
 {
 	struct request request = { .type = REQUEST_LEAVE, .client = 1 };
 	struct cluster cluster;
@@ -173,13 +173,13 @@ static void lose_commands(size_t n_lost)
 	door_done(door);
 }
 
-static void a_lost_grant_or_row_comes_back_with_holds(void)
+TEST(a_lost_grant_or_row_comes_back_with_holds)
 {
 	lose_commands(1);
 	lose_commands(2);
 }
 
-static void a_command_that_we_never_sent_raises_our_number(void)
+TEST(a_command_that_we_never_sent_raises_our_number)
 {
 	struct cluster cluster;
 	struct command command;
@@ -196,7 +196,7 @@ static void a_command_that_we_never_sent_raises_our_number(void)
 	door_done(&cluster.door);
 }
 
-static void a_full_disk_does_not_keep_a_lost_block_serving(void)
+TEST(a_full_disk_does_not_keep_a_lost_block_serving)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -222,7 +222,7 @@ static struct record_node *last_node_record(struct door *door)
 	return &door->saved[at].node;
 }
 
-static void an_older_node_log_isolates_no_pod_of_ours(void)
+TEST(an_older_node_log_isolates_no_pod_of_ours)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -236,7 +236,7 @@ static void an_older_node_log_isolates_no_pod_of_ours(void)
 	door_done(door);
 }
 
-static void a_pod_in_a_lost_block_fails_check_and_may_be_kept(void)
+TEST(a_pod_in_a_lost_block_fails_check_and_may_be_kept)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -251,20 +251,4 @@ static void a_pod_in_a_lost_block_fails_check_and_may_be_kept(void)
 	door_again(door);
 	CHECK(!is_isolated(door));
 	door_done(door);
-}
-
-int main(void)
-{
-	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
-	RUN(a_restart_does_not_lift_the_isolation);
-	RUN(the_node_address_goes_with_its_block);
-	RUN(a_view_from_before_the_grant_isolates_nothing);
-	RUN(an_interface_that_was_left_alone_is_isolated_and_held);
-	RUN(a_waiting_leave_does_not_wake_a_stopping_agent);
-	RUN(a_lost_grant_or_row_comes_back_with_holds);
-	RUN(a_command_that_we_never_sent_raises_our_number);
-	RUN(a_full_disk_does_not_keep_a_lost_block_serving);
-	RUN(an_older_node_log_isolates_no_pod_of_ours);
-	RUN(a_pod_in_a_lost_block_fails_check_and_may_be_kept);
-	return check_report();
 }

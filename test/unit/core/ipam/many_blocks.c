@@ -43,7 +43,7 @@ static uint32_t acquire_all(uint32_t max_blocks)
 	return n;
 }
 
-static void the_17th_block_needs_the_setting(void)
+TEST(the_17th_block_needs_the_setting)
 {
 	CHECK_UINT(acquire_all(0), 16);
 	CHECK_UINT(acquire_all(17), 17);
@@ -51,7 +51,7 @@ static void the_17th_block_needs_the_setting(void)
 	CHECK_UINT(acquire_all(UINT32_MAX), 64);
 }
 
-static void holds_pass_the_setting_but_not_the_ceiling(void)
+TEST(holds_pass_the_setting_but_not_the_ceiling)
 {
 	struct ledger ledger = ledger_with(0);
 
@@ -107,7 +107,7 @@ static void expect_limit(struct door *door, uint32_t limit, const char *words)
 		CHECK_STR(door->answer.text, words);
 }
 
-static void a_creator_gets_16_blocks(void)
+TEST(a_creator_gets_16_blocks)
 {
 	struct door door;
 
@@ -117,7 +117,7 @@ static void a_creator_gets_16_blocks(void)
 	door_done(&door);
 }
 
-static void a_creator_with_the_setting_gets_64(void)
+TEST(a_creator_with_the_setting_gets_64)
 {
 	struct door door;
 
@@ -130,7 +130,7 @@ static void a_creator_with_the_setting_gets_64(void)
 /* ---- ATTACH */
 
 /* The node has pods in 20 blocks, and no row. */
-static void an_attach_holds_all_blocks(void)
+TEST(an_attach_holds_all_blocks)
 {
 	const struct door_sent *sent;
 	struct door door;
@@ -154,14 +154,4 @@ static void an_attach_holds_all_blocks(void)
 	REQUIRE(sent && sent->message.command.op == COMMAND_ATTACH);
 	CHECK_UINT(sent->message.command.attach.n_holds, 20);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(the_17th_block_needs_the_setting);
-	RUN(holds_pass_the_setting_but_not_the_ceiling);
-	RUN(a_creator_gets_16_blocks);
-	RUN(a_creator_with_the_setting_gets_64);
-	RUN(an_attach_holds_all_blocks);
-	return check_report();
 }

@@ -14,7 +14,7 @@ static void ask_for_a_block_of_pods(struct door *door, enum request_type type)
 }
 
 /* Each round acquires a second block and releases it. */
-static void logs_do_not_grow_for_ever(void)
+TEST(logs_do_not_grow_for_ever)
 {
 	struct door door;
 
@@ -32,7 +32,7 @@ static void logs_do_not_grow_for_ever(void)
 	door_done(&door);
 }
 
-static void records_of_earlier_lives_count(void)
+TEST(records_of_earlier_lives_count)
 {
 	struct door door;
 
@@ -45,11 +45,4 @@ static void records_of_earlier_lives_count(void)
 	door_agree(&door, CONN_ACCEPTED_BIT | 1);
 	CHECK_UINT(door.n_records[STORE_NODE], 1);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(logs_do_not_grow_for_ever);
-	RUN(records_of_earlier_lives_count);
-	return check_report();
 }

@@ -23,7 +23,7 @@ static void attach_holding(struct ledger *ledger, unsigned number, uint32_t bloc
 	must(ledger, command);
 }
 
-static void only_the_leader_and_only_larger(void)
+TEST(only_the_leader_and_only_larger)
 {
 	const struct command denied[] = { range_of(2, FIRST_IP, 19), range_of(1, FIRST_IP, 21),
 					  range_of(1, FIRST_IP, 11) };
@@ -66,7 +66,7 @@ static enum receiver_result transfer(struct ledger *to, const struct ledger *fro
 	return result;
 }
 
-static void a_feed_carries_the_range_and_a_liar_changes_nothing(void)
+TEST(a_feed_carries_the_range_and_a_liar_changes_nothing)
 {
 	struct ledger ledger = ledger_of(20), view = { 0 }, before = { 0 };
 	struct ledger_config lie = config_of(24);
@@ -90,7 +90,7 @@ static void a_feed_carries_the_range_and_a_liar_changes_nothing(void)
 	ledger_done(&ledger);
 }
 
-static void the_ledger_and_then_the_disk_beat_the_flag(void)
+TEST(the_ledger_and_then_the_disk_beat_the_flag)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -128,7 +128,7 @@ static uint32_t start_under_a_far_pod(struct cluster *cluster)
 	return end.ip;
 }
 
-static void a_pod_beyond_the_flag_keeps_its_address(void)
+TEST(a_pod_beyond_the_flag_keeps_its_address)
 {
 	struct cluster cluster;
 	uint32_t ip = start_under_a_far_pod(&cluster);
@@ -137,7 +137,7 @@ static void a_pod_beyond_the_flag_keeps_its_address(void)
 	door_done(&cluster.door);
 }
 
-static void a_pod_beyond_a_range_that_went_back_is_isolated(void)
+TEST(a_pod_beyond_a_range_that_went_back_is_isolated)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -157,7 +157,7 @@ static void a_pod_beyond_a_range_that_went_back_is_isolated(void)
 	door_done(door);
 }
 
-static void a_range_must_not_cover_a_node(void)
+TEST(a_range_must_not_cover_a_node)
 {
 	struct request request = { .type = REQUEST_RANGE, .client = 1, .range = { FIRST_IP, 16 } };
 	struct underlay underlay = { .have = true, .ip = ip_from4(FIRST_IP + 40000), .mtu = 1500 };
@@ -177,7 +177,7 @@ static void a_range_must_not_cover_a_node(void)
 	door_done(&door);
 }
 
-static void the_limit_binds_a_liar_and_takes_no_block(void)
+TEST(the_limit_binds_a_liar_and_takes_no_block)
 {
 	struct command limit = command_of(1, 0, COMMAND_SET);
 	struct ledger ledger = ledger_of(20);
@@ -191,16 +191,4 @@ static void the_limit_binds_a_liar_and_takes_no_block(void)
 		CHECK_UINT(owned_by(&ledger, 2), 3);
 	}
 	ledger_done(&ledger);
-}
-
-int main(void)
-{
-	RUN(only_the_leader_and_only_larger);
-	RUN(a_feed_carries_the_range_and_a_liar_changes_nothing);
-	RUN(the_ledger_and_then_the_disk_beat_the_flag);
-	RUN(a_pod_beyond_the_flag_keeps_its_address);
-	RUN(a_pod_beyond_a_range_that_went_back_is_isolated);
-	RUN(a_range_must_not_cover_a_node);
-	RUN(the_limit_binds_a_liar_and_takes_no_block);
-	return check_report();
 }

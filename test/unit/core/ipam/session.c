@@ -28,7 +28,7 @@ static void reply(struct cluster *cluster, struct command command, enum outcome 
 	door_hear(&cluster->door, cluster->leader, &message);
 }
 
-static void blocks_come_by_what_the_view_shows(void)
+TEST(blocks_come_by_what_the_view_shows)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -56,7 +56,7 @@ static void blocks_come_by_what_the_view_shows(void)
 	door_done(door);
 }
 
-static void a_command_is_said_again_until_it_shows(void)
+TEST(a_command_is_said_again_until_it_shows)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -83,7 +83,7 @@ static void a_command_is_said_again_until_it_shows(void)
 	door_done(door);
 }
 
-static void nothing_leaves_before_it_is_durable(void)
+TEST(nothing_leaves_before_it_is_durable)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -121,7 +121,7 @@ static void ask_for_many(struct door *door, enum request_type type)
 	}
 }
 
-static void a_refusal_is_for_the_pod_that_waits(void)
+TEST(a_refusal_is_for_the_pod_that_waits)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -142,7 +142,7 @@ static void a_refusal_is_for_the_pod_that_waits(void)
 	door_done(door);
 }
 
-static void a_command_goes_where_it_is_sent_on(void)
+TEST(a_command_goes_where_it_is_sent_on)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -164,7 +164,7 @@ static void a_command_goes_where_it_is_sent_on(void)
 	door_done(door);
 }
 
-static void the_same_boot_goes_on_and_asks_nobody(void)
+TEST(the_same_boot_goes_on_and_asks_nobody)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -182,7 +182,7 @@ static void the_same_boot_goes_on_and_asks_nobody(void)
 
 /* Killed with a command under way: the next life does not know whether it acted, and never uses its
  * number again. */
-static void a_command_of_the_last_life_is_not_said_again(void)
+TEST(a_command_of_the_last_life_is_not_said_again)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -201,7 +201,7 @@ static void a_command_of_the_last_life_is_not_said_again(void)
 }
 
 /* Killed a moment earlier, when node.log had the number and the token had not. */
-static void a_token_behind_the_disk_is_ignored(void)
+TEST(a_token_behind_the_disk_is_ignored)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -222,7 +222,7 @@ static uint32_t addresses_quarantined(struct door *door)
 	return door_ask(door, REQUEST_STATUS, "").status->addresses_quarantined;
 }
 
-static void an_address_rests_once_however_often_the_agent_starts(void)
+TEST(an_address_rests_once_however_often_the_agent_starts)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -242,7 +242,7 @@ static void an_address_rests_once_however_often_the_agent_starts(void)
 
 /* A quarantined address is remembered until the ledger says again who owns its block. One pod is
  * detached before the agent dies, one before it serves again. */
-static void an_address_rests_while_the_agent_asks(void)
+TEST(an_address_rests_while_the_agent_asks)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -264,7 +264,7 @@ static void an_address_rests_while_the_agent_asks(void)
 	door_done(door);
 }
 
-static void a_refused_acquire_delays_no_attach(void)
+TEST(a_refused_acquire_delays_no_attach)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -279,7 +279,7 @@ static void a_refused_acquire_delays_no_attach(void)
 	door_done(door);
 }
 
-static void who_leaves_has_no_pods_and_no_blocks(void)
+TEST(who_leaves_has_no_pods_and_no_blocks)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -321,7 +321,7 @@ static const struct status_peer *peer_named(struct door *door, const char *name)
 }
 
 /* It is down since before this agent started: the ledger alone tells of it. */
-static void who_is_down_is_listed(void)
+TEST(who_is_down_is_listed)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -347,7 +347,7 @@ static void who_is_down_is_listed(void)
 }
 
 /* The records outlived the identity: whoever is node 5 now has another block. */
-static void pods_in_foreign_blocks_are_told_of(void)
+TEST(pods_in_foreign_blocks_are_told_of)
 {
 	struct record record = {
 		.type = RECORD_ALLOC,
@@ -395,7 +395,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	door_done(door);
 }
 
-static void the_token_of_another_uid_continues_nothing(void)
+TEST(the_token_of_another_uid_continues_nothing)
 {
 	struct cluster cluster;
 
@@ -406,7 +406,7 @@ static void the_token_of_another_uid_continues_nothing(void)
 	door_done(&cluster.door);
 }
 
-static void without_the_leader_a_node_stays(void)
+TEST(without_the_leader_a_node_stays)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -424,7 +424,7 @@ static void without_the_leader_a_node_stays(void)
 	door_done(door);
 }
 
-static void a_rebooted_node_asks_for_ten_seconds_and_then_serves(void)
+TEST(a_rebooted_node_asks_for_ten_seconds_and_then_serves)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -443,7 +443,7 @@ static void a_rebooted_node_asks_for_ten_seconds_and_then_serves(void)
 	door_done(door);
 }
 
-static void a_released_block_returns_only_after_a_later_command(void)
+TEST(a_released_block_returns_only_after_a_later_command)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -459,7 +459,7 @@ static void a_released_block_returns_only_after_a_later_command(void)
 	door_done(door);
 }
 
-static void a_member_whose_new_name_is_refused_still_gets_blocks(void)
+TEST(a_member_whose_new_name_is_refused_still_gets_blocks)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -476,7 +476,7 @@ static void a_member_whose_new_name_is_refused_still_gets_blocks(void)
 	door_done(door);
 }
 
-static void a_node_asks_for_no_more_than_its_share(void)
+TEST(a_node_asks_for_no_more_than_its_share)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -491,7 +491,7 @@ static void a_node_asks_for_no_more_than_its_share(void)
 	door_done(door);
 }
 
-static void a_rebooted_node_waits_for_a_shared_store(void)
+TEST(a_rebooted_node_waits_for_a_shared_store)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -506,30 +506,4 @@ static void a_rebooted_node_waits_for_a_shared_store(void)
 	door_wait(door, 20000);
 	CHECK_UINT(own_block(door), UINT32_MAX);
 	door_done(door);
-}
-
-int main(void)
-{
-	RUN(blocks_come_by_what_the_view_shows);
-	RUN(a_command_is_said_again_until_it_shows);
-	RUN(nothing_leaves_before_it_is_durable);
-	RUN(a_refusal_is_for_the_pod_that_waits);
-	RUN(a_command_goes_where_it_is_sent_on);
-	RUN(the_same_boot_goes_on_and_asks_nobody);
-	RUN(a_command_of_the_last_life_is_not_said_again);
-	RUN(a_token_behind_the_disk_is_ignored);
-	RUN(an_address_rests_once_however_often_the_agent_starts);
-	RUN(an_address_rests_while_the_agent_asks);
-	RUN(a_refused_acquire_delays_no_attach);
-	RUN(who_leaves_has_no_pods_and_no_blocks);
-	RUN(who_is_down_is_listed);
-	RUN(pods_in_foreign_blocks_are_told_of);
-	RUN(the_token_of_another_uid_continues_nothing);
-	RUN(without_the_leader_a_node_stays);
-	RUN(a_rebooted_node_asks_for_ten_seconds_and_then_serves);
-	RUN(a_released_block_returns_only_after_a_later_command);
-	RUN(a_member_whose_new_name_is_refused_still_gets_blocks);
-	RUN(a_node_asks_for_no_more_than_its_share);
-	RUN(a_rebooted_node_waits_for_a_shared_store);
-	return check_report();
 }

@@ -7,7 +7,7 @@ static struct command set_of(unsigned number, struct set_setting set)
 	return (struct command){ .uid = uid_of(number), .seq = 1, .op = COMMAND_SET, .set = set };
 }
 
-static void a_raise_undoes_no_verb_and_lowers_nothing(void)
+TEST(a_raise_undoes_no_verb_and_lowers_nothing)
 {
 	struct ledger ledger = ledger_of(20);
 	struct command raise =
@@ -32,7 +32,7 @@ static void a_raise_undoes_no_verb_and_lowers_nothing(void)
 	ledger_done(&ledger);
 }
 
-static void only_a_member_outside_kubernetes_sends_commands(void)
+TEST(only_a_member_outside_kubernetes_sends_commands)
 {
 	struct command set = set_of(11, (struct set_setting){ SETTING_MAX_BLOCKS, 3 });
 	struct door door;
@@ -59,7 +59,7 @@ static void set_beside_a_holder(struct door *door)
 	CHECK_UINT(door->n_answers, 1);
 }
 
-static void in_kubernetes_the_lease_decides(void)
+TEST(in_kubernetes_the_lease_decides)
 {
 	struct door door;
 
@@ -87,7 +87,7 @@ static void restart_with(struct door *door, enum encrypt_rule rule)
 		wait(door, 1000);
 }
 
-static void a_manifest_raises_nothing_while_a_node_lacks_it(void)
+TEST(a_manifest_raises_nothing_while_a_node_lacks_it)
 {
 	struct door door;
 
@@ -104,7 +104,7 @@ static void a_manifest_raises_nothing_while_a_node_lacks_it(void)
 	door_done(&door);
 }
 
-static void a_manifest_raises_the_rule_and_only_the_verb_lowers_it(void)
+TEST(a_manifest_raises_the_rule_and_only_the_verb_lowers_it)
 {
 	struct store_call backup = { .type = CALL_WRITE_LEDGER };
 	struct door door;
@@ -137,7 +137,7 @@ static enum answer_code restore(struct door *door, const struct feed *saved, boo
 	return door->answer.code;
 }
 
-static void a_restore_needs_a_true_and_newest_ledger(void)
+TEST(a_restore_needs_a_true_and_newest_ledger)
 {
 	struct feed saved;
 	struct door door;
@@ -156,7 +156,7 @@ static void a_restore_needs_a_true_and_newest_ledger(void)
 	door_done(&door);
 }
 
-static void older_policies_replace_none(void)
+TEST(older_policies_replace_none)
 {
 	struct door door;
 
@@ -166,16 +166,4 @@ static void older_policies_replace_none(void)
 	door_set(&door, SETTING_MAX_BLOCKS, 3);
 	CHECK(door.core->policy.store.followed < door.core->node.view.config.changed);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_raise_undoes_no_verb_and_lowers_nothing);
-	RUN(only_a_member_outside_kubernetes_sends_commands);
-	RUN(in_kubernetes_the_lease_decides);
-	RUN(a_manifest_raises_nothing_while_a_node_lacks_it);
-	RUN(a_manifest_raises_the_rule_and_only_the_verb_lowers_it);
-	RUN(a_restore_needs_a_true_and_newest_ledger);
-	RUN(older_policies_replace_none);
-	return check_report();
 }

@@ -40,7 +40,7 @@ static enum outcome join_from(struct door *door, unsigned from, unsigned number)
 	return send_from(door, from, attach_of(number, door_hello_of(door, number).name));
 }
 
-static void eight_commands_then_one_a_second(void)
+TEST(eight_commands_then_one_a_second)
 {
 	struct door door;
 
@@ -57,7 +57,7 @@ static void eight_commands_then_one_a_second(void)
 	door_done(&door);
 }
 
-static void guests_of_one_address_share_a_quota_and_only_attach(void)
+TEST(guests_of_one_address_share_a_quota_and_only_attach)
 {
 	struct door door;
 
@@ -85,7 +85,7 @@ static void create_on_ipv6(struct door *door)
 }
 
 /* Its port is open to IPv6 too, and each host has all of fe80::/64. */
-static void a_cluster_on_ipv4_counts_a_lan_of_ipv6_as_one_address(void)
+TEST(a_cluster_on_ipv4_counts_a_lan_of_ipv6_as_one_address)
 {
 	struct door door;
 
@@ -96,7 +96,7 @@ static void a_cluster_on_ipv4_counts_a_lan_of_ipv6_as_one_address(void)
 	door_done(&door);
 }
 
-static void a_lan_of_ipv6_has_many_nodes_but_not_endless_quotas(void)
+TEST(a_lan_of_ipv6_has_many_nodes_but_not_endless_quotas)
 {
 	struct door door;
 
@@ -109,7 +109,7 @@ static void a_lan_of_ipv6_has_many_nodes_but_not_endless_quotas(void)
 	door_done(&door);
 }
 
-static void an_interrupted_command_is_dropped(void)
+TEST(an_interrupted_command_is_dropped)
 {
 	struct reclaim forget = { .name = "node-2" };
 	struct request requests[] = {
@@ -142,7 +142,7 @@ static void an_interrupted_command_is_dropped(void)
 	}
 }
 
-static void a_name_is_taken_only_if_its_holder_refutes_no_suspicion(void)
+TEST(a_name_is_taken_only_if_its_holder_refutes_no_suspicion)
 {
 	struct command claim = attach_of(9, "node-2");
 	struct door door;
@@ -164,7 +164,7 @@ static void a_name_is_taken_only_if_its_holder_refutes_no_suspicion(void)
 	door_done(&door);
 }
 
-static void only_a_sender_at_the_holders_address_need_not_wait(void)
+TEST(only_a_sender_at_the_holders_address_need_not_wait)
 {
 	struct message claim = { .type = MESSAGE_COMMAND, .command = attach_of(9, "node-2") };
 	uint32_t conn = CONN_ACCEPTED_BIT | 99;
@@ -182,16 +182,4 @@ static void only_a_sender_at_the_holders_address_need_not_wait(void)
 	CHECK_INT(door_sent(&door, conn, MESSAGE_REPLY)->message.reply.outcome, OUTCOME_DENIED);
 	CHECK_INT(send_from(&door, 2, attach_of(10, "node-2")), OUTCOME_OK);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_cluster_on_ipv4_counts_a_lan_of_ipv6_as_one_address);
-	RUN(a_lan_of_ipv6_has_many_nodes_but_not_endless_quotas);
-	RUN(eight_commands_then_one_a_second);
-	RUN(guests_of_one_address_share_a_quota_and_only_attach);
-	RUN(an_interrupted_command_is_dropped);
-	RUN(a_name_is_taken_only_if_its_holder_refutes_no_suspicion);
-	RUN(only_a_sender_at_the_holders_address_need_not_wait);
-	return check_report();
 }

@@ -117,7 +117,7 @@ static void end(void)
 
 /* ---- following */
 
-static void a_version_must_be_of_its_term(void)
+TEST(a_version_must_be_of_its_term)
 {
 	struct sign_key key = sign_key_of(NEW_KEY + 2);
 
@@ -129,7 +129,7 @@ static void a_version_must_be_of_its_term(void)
 	end();
 }
 
-static void no_restart_leads_back_or_sideways(void)
+TEST(no_restart_leads_back_or_sideways)
 {
 	start_member(LAST);
 	meet(1, &later);
@@ -145,7 +145,7 @@ static void no_restart_leads_back_or_sideways(void)
 	end();
 }
 
-static void a_term_key_signs_no_other_term(void)
+TEST(a_term_key_signs_no_other_term)
 {
 	struct ledger_config config;
 
@@ -163,7 +163,7 @@ static void a_term_key_signs_no_other_term(void)
 	end();
 }
 
-static void a_relay_may_change_its_term_in_a_transfer(void)
+TEST(a_relay_may_change_its_term_in_a_transfer)
 {
 	start_member(LAST);
 	meet(1, &later);
@@ -173,7 +173,7 @@ static void a_relay_may_change_its_term_in_a_transfer(void)
 	end();
 }
 
-static void the_leader_gives_way_at_a_fork(void)
+TEST(the_leader_gives_way_at_a_fork)
 {
 	const struct door_sent *sent;
 
@@ -189,7 +189,7 @@ static void the_leader_gives_way_at_a_fork(void)
 
 /* ---- the leader */
 
-static void a_leader_yields_to_a_higher_term(void)
+TEST(a_leader_yields_to_a_higher_term)
 {
 	start_leader(3);
 	part(3);
@@ -200,7 +200,7 @@ static void a_leader_yields_to_a_higher_term(void)
 	end();
 }
 
-static void without_its_last_link_the_leader_asks_again(void)
+TEST(without_its_last_link_the_leader_asks_again)
 {
 	start_leader(2);
 	part(2);
@@ -216,7 +216,7 @@ static void without_its_last_link_the_leader_asks_again(void)
 	end();
 }
 
-static void a_witness_of_another_value_is_waited_for(void)
+TEST(a_witness_of_another_value_is_waited_for)
 {
 	start_leader(2);
 	part(2);
@@ -228,7 +228,7 @@ static void a_witness_of_another_value_is_waited_for(void)
 	end();
 }
 
-static void a_returning_leader_waits_among_rivals(void)
+TEST(a_returning_leader_waits_among_rivals)
 {
 	struct hello hello;
 
@@ -257,7 +257,7 @@ static void a_returning_leader_waits_among_rivals(void)
 	end();
 }
 
-static void a_late_successor_asks_first(void)
+TEST(a_late_successor_asks_first)
 {
 	start_member(LAST);
 	must(&door.ledger, (struct command){ .uid = uid_of(1),
@@ -275,7 +275,7 @@ static void write_elsewhere(unsigned number)
 	sign_as_leader(&door.ledger);
 }
 
-static void a_leader_that_went_back_begins_on_the_newest(void)
+TEST(a_leader_that_went_back_begins_on_the_newest)
 {
 	start_leader(3);
 	write_elsewhere(7);
@@ -303,7 +303,7 @@ static void type(struct leader_request typed)
 	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
-static void only_the_node_that_was_asked_can_agree(void)
+TEST(only_the_node_that_was_asked_can_agree)
 {
 	struct message yes = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_OK };
 
@@ -319,7 +319,7 @@ static void only_the_node_that_was_asked_can_agree(void)
 	end();
 }
 
-static void a_leader_leaves_only_to_a_willing_successor(void)
+TEST(a_leader_leaves_only_to_a_willing_successor)
 {
 	struct message no = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_DENIED };
 	struct message question = { .type = MESSAGE_COMMAND,
@@ -341,7 +341,7 @@ static void a_leader_leaves_only_to_a_willing_successor(void)
 	end();
 }
 
-static void an_interrupted_force_is_cancelled(void)
+TEST(an_interrupted_force_is_cancelled)
 {
 	start_member(LAST);
 	part(1);
@@ -352,7 +352,7 @@ static void an_interrupted_force_is_cancelled(void)
 	end();
 }
 
-static void a_forced_leader_begins_on_the_newest_version(void)
+TEST(a_forced_leader_begins_on_the_newest_version)
 {
 	start_member(LAST);
 	part(1);
@@ -368,7 +368,7 @@ static void a_forced_leader_begins_on_the_newest_version(void)
 	end();
 }
 
-static void a_force_that_failed_begins_no_term_later(void)
+TEST(a_force_that_failed_begins_no_term_later)
 {
 	start_member(LAST);
 	part(1);
@@ -381,7 +381,7 @@ static void a_force_that_failed_begins_no_term_later(void)
 	end();
 }
 
-static void a_leader_waits_while_its_key_is_contested(void)
+TEST(a_leader_waits_while_its_key_is_contested)
 {
 	start_leader(2);
 	door_tell(&door, conns[2], door_member_of(2, 1, 1));
@@ -394,7 +394,7 @@ static void a_leader_waits_while_its_key_is_contested(void)
 	end();
 }
 
-static void a_node_without_connections_misses_its_leader(void)
+TEST(a_node_without_connections_misses_its_leader)
 {
 	start_member(LAST);
 	door_tell(&door, conns[1], door_member_of(1, 1, 1));
@@ -404,7 +404,7 @@ static void a_node_without_connections_misses_its_leader(void)
 	end();
 }
 
-static void a_liar_cannot_use_up_the_terms_of_a_shared_store(void)
+TEST(a_liar_cannot_use_up_the_terms_of_a_shared_store)
 {
 	start_leader(3);
 	door.core->node.settings.k8s = door.core->replica.trust.obeys_store = true;
@@ -418,7 +418,7 @@ static void a_liar_cannot_use_up_the_terms_of_a_shared_store(void)
 	end();
 }
 
-static void a_starting_leader_trusts_its_log_only_so_far(void)
+TEST(a_starting_leader_trusts_its_log_only_so_far)
 {
 	struct record seen = { .type = RECORD_NODE };
 
@@ -436,29 +436,4 @@ static void a_starting_leader_trusts_its_log_only_so_far(void)
 		CHECK(behind || warns(&door, "hears no other member"));
 		end();
 	}
-}
-
-int main(void)
-{
-	RUN(a_version_must_be_of_its_term);
-	RUN(no_restart_leads_back_or_sideways);
-	RUN(a_term_key_signs_no_other_term);
-	RUN(a_relay_may_change_its_term_in_a_transfer);
-	RUN(the_leader_gives_way_at_a_fork);
-	RUN(a_leader_yields_to_a_higher_term);
-	RUN(without_its_last_link_the_leader_asks_again);
-	RUN(a_witness_of_another_value_is_waited_for);
-	RUN(a_leader_that_went_back_begins_on_the_newest);
-	RUN(only_the_node_that_was_asked_can_agree);
-	RUN(an_interrupted_force_is_cancelled);
-	RUN(a_returning_leader_waits_among_rivals);
-	RUN(a_late_successor_asks_first);
-	RUN(a_leader_leaves_only_to_a_willing_successor);
-	RUN(a_forced_leader_begins_on_the_newest_version);
-	RUN(a_force_that_failed_begins_no_term_later);
-	RUN(a_leader_waits_while_its_key_is_contested);
-	RUN(a_node_without_connections_misses_its_leader);
-	RUN(a_liar_cannot_use_up_the_terms_of_a_shared_store);
-	RUN(a_starting_leader_trusts_its_log_only_so_far);
-	return check_report();
 }

@@ -23,7 +23,7 @@ static const char *trouble_after(struct open_call *open, enum call_type type,
 	return open->trouble;
 }
 
-static void a_refusal_lasts_until_some_node_writes(void)
+TEST(a_refusal_lasts_until_some_node_writes)
 {
 	struct open_call open = { 0 };
 
@@ -33,10 +33,4 @@ static void a_refusal_lasts_until_some_node_writes(void)
 	CHECK_STR(trouble_after(&open, CALL_READ_HEAD, &second), "");
 	CHECK_STR(trouble_after(&open, CALL_WRITE_LEDGER, &refused), "a webhook");
 	CHECK_STR(trouble_after(&open, CALL_WRITE_LEDGER, &first), "");
-}
-
-int main(void)
-{
-	RUN(a_refusal_lasts_until_some_node_writes);
-	return check_report();
 }

@@ -37,7 +37,7 @@ static void deliver(struct door *door, struct call_answer answer)
 	door_step(door, (struct event){ .type = EVENT_CALLED, .called = &answer });
 }
 
-static void a_failed_write_shows_nothing_and_keeps_the_term(void)
+TEST(a_failed_write_shows_nothing_and_keeps_the_term)
 {
 	struct door door;
 
@@ -56,7 +56,7 @@ static void a_failed_write_shows_nothing_and_keeps_the_term(void)
 	door_done(&door);
 }
 
-static void an_answer_counts_once_and_in_time(void)
+TEST(an_answer_counts_once_and_in_time)
 {
 	struct call_answer earlier;
 	struct door door;
@@ -76,7 +76,7 @@ static void an_answer_counts_once_and_in_time(void)
 	door_done(&door);
 }
 
-static void a_holder_that_cannot_write_lets_the_lease_run_out(void)
+TEST(a_holder_that_cannot_write_lets_the_lease_run_out)
 {
 	struct door door;
 
@@ -93,7 +93,7 @@ static void a_holder_that_cannot_write_lets_the_lease_run_out(void)
 	door_done(&door);
 }
 
-static void a_full_object_warns_and_takes_no_new_name(void)
+TEST(a_full_object_warns_and_takes_no_new_name)
 {
 	struct command fresh, known;
 	struct door door;
@@ -114,7 +114,7 @@ static void a_full_object_warns_and_takes_no_new_name(void)
 	door_done(&door);
 }
 
-static void commands_that_wait_share_one_write(void)
+TEST(commands_that_wait_share_one_write)
 {
 	struct door door;
 
@@ -131,7 +131,7 @@ static void commands_that_wait_share_one_write(void)
 	door_done(&door);
 }
 
-static void a_crowd_is_gathered_for_a_moment(void)
+TEST(a_crowd_is_gathered_for_a_moment)
 {
 	struct door door;
 
@@ -152,7 +152,7 @@ static void a_crowd_is_gathered_for_a_moment(void)
 }
 
 /* No member would link with this leader. */
-static void a_banned_node_begins_no_term(void)
+TEST(a_banned_node_begins_no_term)
 {
 	struct command ban = { .op = COMMAND_RECLAIM, .reclaim = { "node-5", .stolen = true } };
 	struct command take = { .uid = uid_of(20), .op = COMMAND_LEADER, .term.term = 2 };
@@ -173,7 +173,7 @@ static void a_banned_node_begins_no_term(void)
 	door_done(&door);
 }
 
-static void one_of_many_rests_between_watches(void)
+TEST(one_of_many_rests_between_watches)
 {
 	struct door door;
 
@@ -188,7 +188,7 @@ static void one_of_many_rests_between_watches(void)
 	door_done(&door);
 }
 
-static void a_frozen_node_watches_the_lease_anew(void)
+TEST(a_frozen_node_watches_the_lease_anew)
 {
 	struct door door;
 
@@ -202,7 +202,7 @@ static void a_frozen_node_watches_the_lease_anew(void)
 }
 
 /* In term 3, where the store has term 2. Each has given block 0 away. */
-static void a_fork_shows_under_a_later_change_of_the_block(void)
+TEST(a_fork_shows_under_a_later_change_of_the_block)
 {
 	const uint64_t second = UINT64_C(1) << 32, third = 2 * second;
 	struct ledger *stored, *view;
@@ -234,7 +234,7 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 }
 
 /* Else the write's answer makes the leader read the value, and wait for the rival's term. */
-static void a_rival_interrupts_no_write(void)
+TEST(a_rival_interrupts_no_write)
 {
 	struct conn *rival;
 	struct door door;
@@ -254,20 +254,4 @@ static void a_rival_interrupts_no_write(void)
 	CHECK(door.core->leader.shared.state == K8S_STORE_LEADING);
 	CHECK_UINT(api.value.config.term, 3);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_failed_write_shows_nothing_and_keeps_the_term);
-	RUN(an_answer_counts_once_and_in_time);
-	RUN(a_holder_that_cannot_write_lets_the_lease_run_out);
-	RUN(a_full_object_warns_and_takes_no_new_name);
-	RUN(commands_that_wait_share_one_write);
-	RUN(a_crowd_is_gathered_for_a_moment);
-	RUN(a_banned_node_begins_no_term);
-	RUN(one_of_many_rests_between_watches);
-	RUN(a_frozen_node_watches_the_lease_anew);
-	RUN(a_fork_shows_under_a_later_change_of_the_block);
-	RUN(a_rival_interrupts_no_write);
-	return check_report();
 }

@@ -32,7 +32,7 @@ static void attach_again(struct door *door)
 		  OUTCOME_OK);
 }
 
-static void only_a_fresh_no_frees_blocks(void)
+TEST(only_a_fresh_no_frees_blocks)
 {
 	enum { GONE, EXISTS, FAILED, LATE, LISTED_AGAIN, LINKED, HELD, CASES };
 
@@ -67,7 +67,7 @@ static void only_a_fresh_no_frees_blocks(void)
 	}
 }
 
-static void the_count_begins_anew(void)
+TEST(the_count_begins_anew)
 {
 	enum { NEW_EPOCH, NEW_RECORD, NOT_WATCHED, CASES };
 
@@ -90,7 +90,7 @@ static void the_count_begins_anew(void)
 	}
 }
 
-static void a_node_with_a_record_must_be_down(void)
+TEST(a_node_with_a_record_must_be_down)
 {
 	struct uid uid = uid_of(11);
 	struct door door;
@@ -104,7 +104,7 @@ static void a_node_with_a_record_must_be_down(void)
 	door_done(&door);
 }
 
-static void never_in_manual_mode_and_never_a_plain_host(void)
+TEST(never_in_manual_mode_and_never_a_plain_host)
 {
 	struct command command;
 	struct door door;
@@ -121,7 +121,7 @@ static void never_in_manual_mode_and_never_a_plain_host(void)
 	door_done(&door);
 }
 
-static void status_names_a_node_that_waits(void)
+TEST(status_names_a_node_that_waits)
 {
 	struct door door;
 
@@ -132,14 +132,4 @@ static void status_names_a_node_that_waits(void)
 	CHECK(!question_within(&door, 599, 0));
 	CHECK(question_within(&door, 20, 0));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(only_a_fresh_no_frees_blocks);
-	RUN(the_count_begins_anew);
-	RUN(a_node_with_a_record_must_be_down);
-	RUN(never_in_manual_mode_and_never_a_plain_host);
-	RUN(status_names_a_node_that_waits);
-	return check_report();
 }

@@ -5,7 +5,7 @@
 #include "base/array.h"
 #include "tokens.h"
 
-static void only_a_yes_for_this_node_admits(void)
+TEST(only_a_yes_for_this_node_admits)
 {
 	static const struct {
 		struct k8s_result finding;
@@ -41,7 +41,7 @@ static void only_a_yes_for_this_node_admits(void)
 	}
 }
 
-static void a_plain_host_needs_the_flag_and_a_name_of_its_own(void)
+TEST(a_plain_host_needs_the_flag_and_a_name_of_its_own)
 {
 	for (int allowed = 0; allowed < 2; allowed++) {
 		struct door door;
@@ -58,7 +58,7 @@ static void a_plain_host_needs_the_flag_and_a_name_of_its_own(void)
 	}
 }
 
-static void bad_tokens_cost_few_reviews(void)
+TEST(bad_tokens_cost_few_reviews)
 {
 	struct door door;
 	size_t n = 0;
@@ -75,7 +75,7 @@ static void bad_tokens_cost_few_reviews(void)
 	door_done(&door);
 }
 
-static void many_addresses_fill_no_table(void)
+TEST(many_addresses_fill_no_table)
 {
 	struct door door;
 
@@ -106,7 +106,7 @@ static enum outcome claim_eleven(struct door *door, const char *ref, uint32_t li
 }
 
 /* A former leader has seen the token. */
-static void a_replayed_token_beats_no_running_agent(void)
+TEST(a_replayed_token_beats_no_running_agent)
 {
 	struct hello hello;
 	struct door door;
@@ -124,7 +124,7 @@ static void a_replayed_token_beats_no_running_agent(void)
 	door_done(&door);
 }
 
-static void a_row_replaces_the_token_for_its_own_name_only(void)
+TEST(a_row_replaces_the_token_for_its_own_name_only)
 {
 	struct door door;
 
@@ -146,7 +146,7 @@ static size_t token_sent(struct door *door, uint32_t conn)
 	return sent ? sent->message.command.attach.token.len : SIZE_MAX;
 }
 
-static void the_token_goes_to_the_leader_alone_and_only_for_a_row(void)
+TEST(the_token_goes_to_the_leader_alone_and_only_for_a_row)
 {
 	for (unsigned has_row = 0; has_row < 2; has_row++) {
 		struct reply redirect = { .seq = 1,
@@ -178,7 +178,7 @@ static void the_token_goes_to_the_leader_alone_and_only_for_a_row(void)
 	}
 }
 
-static void one_node_gets_few_identities(void)
+TEST(one_node_gets_few_identities)
 {
 	struct door door;
 
@@ -193,7 +193,7 @@ static void one_node_gets_few_identities(void)
 }
 
 /* Each new key claims running pods in as many free blocks as it can, and then asks for more. */
-static void one_node_cannot_own_the_range(void)
+TEST(one_node_cannot_own_the_range)
 {
 	uint32_t owned = 0;
 	struct door door;
@@ -220,7 +220,7 @@ static void one_node_cannot_own_the_range(void)
 	door_done(&door);
 }
 
-static void one_node_cannot_keep_the_range_cooling(void)
+TEST(one_node_cannot_keep_the_range_cooling)
 {
 	unsigned n = 0;
 	struct door door;
@@ -233,19 +233,4 @@ static void one_node_cannot_keep_the_range_cooling(void)
 	}
 	CHECK_UINT(n, QUOTA_BURST);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(one_node_cannot_own_the_range);
-	RUN(one_node_cannot_keep_the_range_cooling);
-	RUN(only_a_yes_for_this_node_admits);
-	RUN(a_plain_host_needs_the_flag_and_a_name_of_its_own);
-	RUN(bad_tokens_cost_few_reviews);
-	RUN(many_addresses_fill_no_table);
-	RUN(a_replayed_token_beats_no_running_agent);
-	RUN(a_row_replaces_the_token_for_its_own_name_only);
-	RUN(the_token_goes_to_the_leader_alone_and_only_for_a_row);
-	RUN(one_node_gets_few_identities);
-	return check_report();
 }

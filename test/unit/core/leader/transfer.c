@@ -54,7 +54,7 @@ static void end_term(unsigned successor)
 	door_show(&door, other, 0);
 }
 
-static void an_successor_writes_before_it_agrees(void)
+TEST(an_successor_writes_before_it_agrees)
 {
 	start_member();
 	CHECK_INT(ask_as(2, door_accept(&door, door_hello_of(&door, 2))).outcome, OUTCOME_DENIED);
@@ -71,7 +71,7 @@ static void an_successor_writes_before_it_agrees(void)
 	door_done(&door);
 }
 
-static void members_warn_of_a_move_that_lasts(void)
+TEST(members_warn_of_a_move_that_lasts)
 {
 	start_member();
 	pass_seconds(20);
@@ -92,7 +92,7 @@ static void move_to(const char *successor)
 	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
-static void a_leader_says_how_far_the_move_is(void)
+TEST(a_leader_says_how_far_the_move_is)
 {
 	struct message yes = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_OK };
 
@@ -112,12 +112,4 @@ static void a_leader_says_how_far_the_move_is(void)
 	CHECK_STR(door.answer.text,
 		  "the leader node-2 does not answer, so the change is not confirmed");
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(an_successor_writes_before_it_agrees);
-	RUN(members_warn_of_a_move_that_lasts);
-	RUN(a_leader_says_how_far_the_move_is);
-	return check_report();
 }

@@ -66,7 +66,7 @@ static unsigned routes_to(const struct ledger *ledger, unsigned number)
 	return routes;
 }
 
-static void beside_an_own_block_first(void)
+TEST(beside_an_own_block_first)
 {
 	struct ledger ledger = ledger_of(20);
 
@@ -85,7 +85,7 @@ static void beside_an_own_block_first(void)
 }
 
 /* Joining one after the other, growing one by one in turn: still one run each. */
-static void growing_keeps_one_route(void)
+TEST(growing_keeps_one_route)
 {
 	struct ledger ledger = ledger_of(12);
 	uint32_t blocks[2];
@@ -103,7 +103,7 @@ static void growing_keeps_one_route(void)
 	ledger_done(&ledger);
 }
 
-static void a_first_grant_is_aligned(void)
+TEST(a_first_grant_is_aligned)
 {
 	struct ledger ledger = ledger_of(12);
 	uint32_t blocks[16];
@@ -120,7 +120,7 @@ static void a_first_grant_is_aligned(void)
 }
 
 /* Ten thousand peers with one block each and no room to spare. */
-static void a_crowd_fits(void)
+TEST(a_crowd_fits)
 {
 	struct ledger ledger = ledger_of(12);
 	uint32_t block;
@@ -134,7 +134,7 @@ static void a_crowd_fits(void)
 }
 
 /* No super-block is free as a whole: the smallest run that is large enough, else the largest. */
-static void the_best_fit(void)
+TEST(the_best_fit)
 {
 	struct ledger ledger = ledger_of(20);
 
@@ -149,7 +149,7 @@ static void the_best_fit(void)
 	ledger_done(&ledger);
 }
 
-static void weak_blocks_last(void)
+TEST(weak_blocks_last)
 {
 	struct ledger ledger = ledger_of(22); /* 16 blocks */
 	uint32_t blocks[16];
@@ -168,7 +168,7 @@ static void weak_blocks_last(void)
 }
 
 /* FREE alone is given: not what cools, is held or is another's. */
-static void only_what_is_free(void)
+TEST(only_what_is_free)
 {
 	struct ledger ledger = ledger_of(24); /* 4 blocks */
 	struct block_row cooling = { .state = BLOCK_COOLING }, held = { .state = BLOCK_HELD };
@@ -185,7 +185,7 @@ static void only_what_is_free(void)
 	ledger_done(&ledger);
 }
 
-static void nobody_gets_more_than_one_may_own(void)
+TEST(nobody_gets_more_than_one_may_own)
 {
 	struct ledger ledger = ledger_of(12);
 
@@ -196,7 +196,7 @@ static void nobody_gets_more_than_one_may_own(void)
 	ledger_done(&ledger);
 }
 
-static void random_use_gives_everything_once(void)
+TEST(random_use_gives_everything_once)
 {
 	struct prng prng;
 
@@ -223,7 +223,7 @@ static void random_use_gives_everything_once(void)
 	}
 }
 
-static void a_fair_share(void)
+TEST(a_fair_share)
 {
 	struct ledger ledger = ledger_of(12);
 
@@ -233,19 +233,4 @@ static void a_fair_share(void)
 	CHECK_UINT(ledger_fair_share(&ledger, UINT32_MAX), 1);
 	CHECK_UINT(ledger_fair_share(&ledger, 0), 10922);
 	ledger_done(&ledger);
-}
-
-int main(void)
-{
-	RUN(beside_an_own_block_first);
-	RUN(growing_keeps_one_route);
-	RUN(a_first_grant_is_aligned);
-	RUN(a_crowd_fits);
-	RUN(the_best_fit);
-	RUN(weak_blocks_last);
-	RUN(only_what_is_free);
-	RUN(nobody_gets_more_than_one_may_own);
-	RUN(random_use_gives_everything_once);
-	RUN(a_fair_share);
-	return check_report();
 }

@@ -41,7 +41,7 @@ static struct reply refused(struct ledger *ledger, struct command command, enum 
 
 /* ---- ATTACH by what the name's row says */
 
-static void attach_none(void)
+TEST(attach_none)
 {
 	struct ledger ledger = ledger_of(20);
 	struct command command = attach_of(1, "node-a");
@@ -61,7 +61,7 @@ static void attach_none(void)
 	ledger_done(&ledger);
 }
 
-static void attach_holds_up_to_the_limit(void)
+TEST(attach_holds_up_to_the_limit)
 {
 	struct ledger ledger = ledger_of(19);
 	struct command command = attach_of(1, "node-a");
@@ -77,7 +77,7 @@ static void attach_holds_up_to_the_limit(void)
 	ledger_done(&ledger);
 }
 
-static void attach_after_leaving(void)
+TEST(attach_after_leaving)
 {
 	struct ledger ledger = with_a();
 	struct command command = attach_of(1, "node-a");
@@ -90,7 +90,7 @@ static void attach_after_leaving(void)
 	ledger_done(&ledger);
 }
 
-static void attach_fenced_same_uid(void)
+TEST(attach_fenced_same_uid)
 {
 	struct ledger ledger = with_a();
 	struct command command = attach_of(1, "node-a");
@@ -103,7 +103,7 @@ static void attach_fenced_same_uid(void)
 	ledger_done(&ledger);
 }
 
-static void attach_other_uid_left(void)
+TEST(attach_other_uid_left)
 {
 	struct ledger ledger = with_a();
 	struct reply reply;
@@ -118,7 +118,7 @@ static void attach_other_uid_left(void)
 	ledger_done(&ledger);
 }
 
-static void attach_needs_a_name_and_an_identity(void)
+TEST(attach_needs_a_name_and_an_identity)
 {
 	struct ledger ledger = ledger_of(20);
 	struct command command = attach_of(1, "");
@@ -130,7 +130,7 @@ static void attach_needs_a_name_and_an_identity(void)
 	ledger_done(&ledger);
 }
 
-static void the_cluster_is_bounded(void)
+TEST(the_cluster_is_bounded)
 {
 	struct ledger ledger = ledger_of(20);
 	struct peer_row row = { .epoch = 1, .status = PEER_ATTACHED };
@@ -156,7 +156,7 @@ static void the_cluster_is_bounded(void)
 
 /* ---- membership */
 
-static void who_left_or_was_fenced_commands_no_more(void)
+TEST(who_left_or_was_fenced_commands_no_more)
 {
 	struct ledger ledger = with_a();
 	struct reply reply;
@@ -170,7 +170,7 @@ static void who_left_or_was_fenced_commands_no_more(void)
 	ledger_done(&ledger);
 }
 
-static void an_unknown_command_is_denied(void)
+TEST(an_unknown_command_is_denied)
 {
 	struct ledger ledger = with_a();
 
@@ -180,7 +180,7 @@ static void an_unknown_command_is_denied(void)
 
 /* ---- ACQUIRE */
 
-static void acquire_when_nothing_is_left(void)
+TEST(acquire_when_nothing_is_left)
 {
 	struct ledger ledger = ledger_of(24);
 	struct reply reply;
@@ -203,7 +203,7 @@ static void acquire_when_nothing_is_left(void)
 	ledger_done(&ledger);
 }
 
-static void acquire_is_bounded(void)
+TEST(acquire_is_bounded)
 {
 	struct ledger ledger = ledger_of(14);
 	uint64_t seq = 0;
@@ -221,7 +221,7 @@ static void acquire_is_bounded(void)
 	ledger_done(&ledger);
 }
 
-static void the_first_grant_is_a_fair_share(void)
+TEST(the_first_grant_is_a_fair_share)
 {
 	struct ledger ledger = ledger_of(20); /* 64 blocks */
 	struct command command = acquire_of(1, 1, 16);
@@ -242,7 +242,7 @@ static void the_first_grant_is_a_fair_share(void)
 	ledger_done(&ledger);
 }
 
-static void release_frees_own_blocks_alone(void)
+TEST(release_frees_own_blocks_alone)
 {
 	struct ledger ledger = with_a();
 	struct command command;
@@ -264,7 +264,7 @@ static void release_frees_own_blocks_alone(void)
 	ledger_done(&ledger);
 }
 
-static void leave_cools_everything(void)
+TEST(leave_cools_everything)
 {
 	struct ledger ledger = with_a();
 	uint32_t cooling = 0;
@@ -278,7 +278,7 @@ static void leave_cools_everything(void)
 	ledger_done(&ledger);
 }
 
-static void expire_is_for_leaders_that_saw_it_cool(void)
+TEST(expire_is_for_leaders_that_saw_it_cool)
 {
 	struct ledger ledger = with_a();
 	struct command command;
@@ -301,7 +301,7 @@ static void expire_is_for_leaders_that_saw_it_cool(void)
 	ledger_done(&ledger);
 }
 
-static void weak_until_somebody_owned_it(void)
+TEST(weak_until_somebody_owned_it)
 {
 	struct ledger ledger = with_a();
 	struct block_row row = { .state = BLOCK_COOLING, .weak = true };
@@ -318,7 +318,7 @@ static void weak_until_somebody_owned_it(void)
 	ledger_done(&ledger);
 }
 
-static void reclaim_ends_only_the_session_that_it_names(void)
+TEST(reclaim_ends_only_the_session_that_it_names)
 {
 	struct ledger ledger = with_a();
 	struct command command = command_of(1, 0, COMMAND_RECLAIM);
@@ -344,7 +344,7 @@ static void reclaim_ends_only_the_session_that_it_names(void)
 	ledger_done(&ledger);
 }
 
-static void no_command_acts_twice_or_after_a_later_one(void)
+TEST(no_command_acts_twice_or_after_a_later_one)
 {
 	struct ledger ledger = with_a();
 
@@ -357,7 +357,7 @@ static void no_command_acts_twice_or_after_a_later_one(void)
 	ledger_done(&ledger);
 }
 
-static void a_new_name_and_address_keep_blocks_and_epoch(void)
+TEST(a_new_name_and_address_keep_blocks_and_epoch)
 {
 	struct ledger ledger = with_a();
 	struct command command = reattach_of(&ledger, 1, "node-b");
@@ -371,7 +371,7 @@ static void a_new_name_and_address_keep_blocks_and_epoch(void)
 	ledger_done(&ledger);
 }
 
-static void a_silent_node_loses_its_name_and_keeps_its_blocks(void)
+TEST(a_silent_node_loses_its_name_and_keeps_its_blocks)
 {
 	struct ledger ledger = with_a();
 	struct command command = attach_of(2, "node-a");
@@ -387,29 +387,4 @@ static void a_silent_node_loses_its_name_and_keeps_its_blocks(void)
 	CHECK(owned_by(&ledger, 1) == 2 && owned_by(&ledger, 2) == 0);
 	check_ledger(&ledger);
 	ledger_done(&ledger);
-}
-
-int main(void)
-{
-	RUN(attach_none);
-	RUN(attach_holds_up_to_the_limit);
-	RUN(attach_after_leaving);
-	RUN(attach_fenced_same_uid);
-	RUN(attach_other_uid_left);
-	RUN(attach_needs_a_name_and_an_identity);
-	RUN(the_cluster_is_bounded);
-	RUN(who_left_or_was_fenced_commands_no_more);
-	RUN(an_unknown_command_is_denied);
-	RUN(acquire_when_nothing_is_left);
-	RUN(acquire_is_bounded);
-	RUN(the_first_grant_is_a_fair_share);
-	RUN(release_frees_own_blocks_alone);
-	RUN(leave_cools_everything);
-	RUN(expire_is_for_leaders_that_saw_it_cool);
-	RUN(weak_until_somebody_owned_it);
-	RUN(reclaim_ends_only_the_session_that_it_names);
-	RUN(no_command_acts_twice_or_after_a_later_one);
-	RUN(a_new_name_and_address_keep_blocks_and_epoch);
-	RUN(a_silent_node_loses_its_name_and_keeps_its_blocks);
-	return check_report();
 }

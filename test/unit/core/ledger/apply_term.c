@@ -9,7 +9,7 @@ static struct command leader_command(unsigned sender, unsigned successor, uint64
 				 .term = { .leader = uid_of(successor), .term = term } };
 }
 
-static void nothing_follows_the_end_but_a_term(void)
+TEST(nothing_follows_the_end_but_a_term)
 {
 	struct ledger ledger = ledger_of(20);
 
@@ -25,7 +25,7 @@ static void nothing_follows_the_end_but_a_term(void)
 	ledger_done(&ledger);
 }
 
-static void each_term_has_its_own_versions(void)
+TEST(each_term_has_its_own_versions)
 {
 	struct ledger ledger = ledger_of(20);
 	struct command third = leader_command(2, 2, 3);
@@ -38,11 +38,4 @@ static void each_term_has_its_own_versions(void)
 	CHECK_INT(apply(&ledger, leader_command(2, 2, LEDGER_TERM_MAX + 1), false).outcome,
 		  OUTCOME_OLD);
 	ledger_done(&ledger);
-}
-
-int main(void)
-{
-	RUN(nothing_follows_the_end_but_a_term);
-	RUN(each_term_has_its_own_versions);
-	return check_report();
 }

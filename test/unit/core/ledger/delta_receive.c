@@ -96,7 +96,7 @@ static void spoilt(struct scene *scene, enum receiver_result expected, const cha
 		spoilt(&s, expected, #change);     \
 	} while (0)
 
-static void rows_that_are_not_the_ledger(void)
+TEST(rows_that_are_not_the_ledger)
 {
 	for (unsigned from = 0; from <= 40; from += 40) {
 		enum receiver_result lie = from ? RECEIVER_FALSE : RECEIVER_FORGED;
@@ -117,7 +117,7 @@ static void rows_that_are_not_the_ledger(void)
 	}
 }
 
-static void frames_that_break_the_order(void)
+TEST(frames_that_break_the_order)
 {
 	for (unsigned from = 0; from <= 40; from += 40) {
 		SPOILT(from, RECEIVER_REFUSED, s.peers[1].changed = s.peers[0].changed - 1);
@@ -136,7 +136,7 @@ static void frames_that_break_the_order(void)
 	}
 }
 
-static void rows_that_no_ledger_holds(void)
+TEST(rows_that_no_ledger_holds)
 {
 	for (unsigned from = 0; from <= 40; from += 40) {
 		SPOILT(from, RECEIVER_REFUSED, s.peers[0].name = "");
@@ -163,7 +163,7 @@ static void rows_that_no_ledger_holds(void)
 	SPOILT(0, RECEIVER_REFUSED, s.feed.rows.config = NULL);
 }
 
-static void another_cluster_is_refused(void)
+TEST(another_cluster_is_refused)
 {
 	static struct scene scene;
 	struct ledger_config other;
@@ -183,7 +183,7 @@ static void another_cluster_is_refused(void)
 	}
 }
 
-static void what_is_old_is_passed_over(void)
+TEST(what_is_old_is_passed_over)
 {
 	static struct scene scene;
 
@@ -196,7 +196,7 @@ static void what_is_old_is_passed_over(void)
 	scene_done(&scene);
 }
 
-static void a_missing_frame_is_a_gap(void)
+TEST(a_missing_frame_is_a_gap)
 {
 	static struct scene scene;
 	struct feed first, second;
@@ -216,7 +216,7 @@ static void a_missing_frame_is_a_gap(void)
 
 /* Rows of a newer version are held; an older sender then claims to be complete. It left out what
  * the newer one had not sent yet, so this is not a version. */
-static void an_older_end_does_not_complete_newer_rows(void)
+TEST(an_older_end_does_not_complete_newer_rows)
 {
 	static struct scene scene;
 	struct ledger older;
@@ -242,7 +242,7 @@ static void an_older_end_does_not_complete_newer_rows(void)
 
 /* A view that went wrong, by whatever mistake, is replaced by a full copy of the same version, and
  * rows that the truth does not know are gone. */
-static void a_full_copy_mends_a_view(void)
+TEST(a_full_copy_mends_a_view)
 {
 	static struct scene scene;
 	struct peer_row bogus = { .epoch = 1, .status = PEER_ATTACHED, .uid = uid_of(999) };
@@ -271,7 +271,7 @@ static void a_full_copy_mends_a_view(void)
 	scene_done(&scene);
 }
 
-static void a_liar_cannot_make_us_hold_more_than_a_ledger(void)
+TEST(a_liar_cannot_make_us_hold_more_than_a_ledger)
 {
 	struct ledger view = ledger_of(20);
 	struct ledger_receiver receiver;
@@ -305,7 +305,7 @@ static void a_liar_cannot_make_us_hold_more_than_a_ledger(void)
 /* ---- from a log */
 
 /* The uid of somebody whom the view shows under another name, which stays. */
-static void a_shown_uid_gets_no_second_name(void)
+TEST(a_shown_uid_gets_no_second_name)
 {
 	static struct scene s;
 	struct peer_row row;
@@ -333,7 +333,7 @@ static void a_shown_uid_gets_no_second_name(void)
 	scene_done(&s);
 }
 
-static void overlay_takes_all_or_nothing(void)
+TEST(overlay_takes_all_or_nothing)
 {
 	static struct scene scene;
 	struct peer_row twice[2];
@@ -357,7 +357,7 @@ static void overlay_takes_all_or_nothing(void)
 	scene_done(&scene);
 }
 
-static void overlay_needs_a_config(void)
+TEST(overlay_needs_a_config)
 {
 	static struct scene scene;
 
@@ -369,21 +369,4 @@ static void overlay_needs_a_config(void)
 	CHECK(ledger_overlay(&scene.view, 0, scene.feed.up_to, &scene.feed.rows));
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
-}
-
-int main(void)
-{
-	RUN(rows_that_are_not_the_ledger);
-	RUN(frames_that_break_the_order);
-	RUN(rows_that_no_ledger_holds);
-	RUN(another_cluster_is_refused);
-	RUN(what_is_old_is_passed_over);
-	RUN(a_missing_frame_is_a_gap);
-	RUN(an_older_end_does_not_complete_newer_rows);
-	RUN(a_full_copy_mends_a_view);
-	RUN(a_liar_cannot_make_us_hold_more_than_a_ledger);
-	RUN(a_shown_uid_gets_no_second_name);
-	RUN(overlay_takes_all_or_nothing);
-	RUN(overlay_needs_a_config);
-	return check_report();
 }

@@ -19,7 +19,7 @@ static struct feed next(const struct ledger *ledger, uint64_t after, size_t max_
 
 /* ---- what is sent */
 
-static void rows_come_in_order_and_once(void)
+TEST(rows_come_in_order_and_once)
 {
 	struct history history;
 	struct arena arena;
@@ -58,7 +58,7 @@ static void rows_come_in_order_and_once(void)
 	ledger_done(&history.ledger);
 }
 
-static void frames_are_about_as_large_as_asked(void)
+TEST(frames_are_about_as_large_as_asked)
 {
 	struct history history;
 	struct arena arena;
@@ -74,7 +74,7 @@ static void frames_are_about_as_large_as_asked(void)
 	ledger_done(&history.ledger);
 }
 
-static void nothing_new_is_an_empty_frame(void)
+TEST(nothing_new_is_an_empty_frame)
 {
 	struct ledger ledger = ledger_of(20);
 	struct arena arena;
@@ -94,7 +94,7 @@ static void nothing_new_is_an_empty_frame(void)
 }
 
 /* The largest thing that one command does: leaving with all the blocks one may own. */
-static void one_version_is_never_split(void)
+TEST(one_version_is_never_split)
 {
 	struct ledger ledger = ledger_of(12), view;
 	struct ledger_receiver receiver;
@@ -257,7 +257,7 @@ static void settle(struct net *net, const uint64_t *digests)
 	check_ledger(&net->view);
 }
 
-static void any_order_gives_the_same_ledger(void)
+TEST(any_order_gives_the_same_ledger)
 {
 	static struct net net;
 	static uint64_t digests[TURNS + 100];
@@ -282,7 +282,7 @@ static void any_order_gives_the_same_ledger(void)
 }
 
 /* Resumption saves work: what was received before a link broke does not come again. */
-static void a_broken_transfer_resumes(void)
+TEST(a_broken_transfer_resumes)
 {
 	struct history history;
 	struct ledger_receiver receiver;
@@ -311,15 +311,4 @@ static void a_broken_transfer_resumes(void)
 	ledger_done(&view);
 	arena_done(&arena);
 	ledger_done(&history.ledger);
-}
-
-int main(void)
-{
-	RUN(rows_come_in_order_and_once);
-	RUN(frames_are_about_as_large_as_asked);
-	RUN(nothing_new_is_an_empty_frame);
-	RUN(one_version_is_never_split);
-	RUN(any_order_gives_the_same_ledger);
-	RUN(a_broken_transfer_resumes);
-	return check_report();
 }

@@ -18,7 +18,7 @@ static struct command holding(struct command attach, uint32_t block)
 	return attach;
 }
 
-static void a_cooling_block_is_not_held_or_expired_on_old_news(void)
+TEST(a_cooling_block_is_not_held_or_expired_on_old_news)
 {
 	struct ledger ledger = ledger_of(20);
 	uint32_t block = attach_b(&ledger);
@@ -35,7 +35,7 @@ static void a_cooling_block_is_not_held_or_expired_on_old_news(void)
 	ledger_done(&ledger);
 }
 
-static void a_log_only_goes_forward(void)
+TEST(a_log_only_goes_forward)
 {
 	struct ledger ledger = ledger_of(20);
 	struct rows rows = { .config = &ledger.config };
@@ -59,7 +59,7 @@ static void a_log_only_goes_forward(void)
 	ledger_done(&ledger);
 }
 
-static void an_unfit_log_is_named(void)
+TEST(an_unfit_log_is_named)
 {
 	static const char *const reasons[] = { "no complete ledger", "blocks of another size",
 					       "lacks the key" };
@@ -83,7 +83,7 @@ static void an_unfit_log_is_named(void)
 	}
 }
 
-static void a_late_answer_of_the_store_is_none(void)
+TEST(a_late_answer_of_the_store_is_none)
 {
 	static struct node_ctx node;
 	struct leader_ctx leader = { .node = &node,
@@ -93,13 +93,4 @@ static void a_late_answer_of_the_store_is_none(void)
 	struct call_answer answer = { .id = 7, .result = CALL_DONE };
 
 	CHECK_INT(k8s_call_close(&leader, &open, &answer)->result, CALL_FAILED);
-}
-
-int main(void)
-{
-	RUN(a_cooling_block_is_not_held_or_expired_on_old_news);
-	RUN(a_log_only_goes_forward);
-	RUN(an_unfit_log_is_named);
-	RUN(a_late_answer_of_the_store_is_none);
-	return check_report();
 }

@@ -128,7 +128,7 @@ static void send_again(struct watch *watch)
 	send(watch, &command);
 }
 
-static void commands_act_once_in_any_order(void)
+TEST(commands_act_once_in_any_order)
 {
 	static struct watch watch;
 	const char *tier = getenv("WEFT_TIER");
@@ -154,10 +154,4 @@ static void commands_act_once_in_any_order(void)
 		CHECK(watch.n_joins > 50);
 		ledger_done(&watch.history.ledger);
 	}
-}
-
-int main(void)
-{
-	RUN(commands_act_once_in_any_order);
-	return check_report();
 }

@@ -21,7 +21,7 @@ static struct peer_row row_of(unsigned number, uint64_t changed)
 	return row;
 }
 
-static void created_with_everything_free(void)
+TEST(created_with_everything_free)
 {
 	struct ledger ledger = ledger_of(20);
 	struct uid leader = uid_of(1), other = uid_of(2);
@@ -37,7 +37,7 @@ static void created_with_everything_free(void)
 	ledger_done(&ledger);
 }
 
-static void blocks_are_prefixes_of_the_range(void)
+TEST(blocks_are_prefixes_of_the_range)
 {
 	struct ledger ledger = ledger_of(12);
 	struct prefix last = ledger_block_prefix(&ledger, 16383);
@@ -50,7 +50,7 @@ static void blocks_are_prefixes_of_the_range(void)
 	ledger_done(&ledger);
 }
 
-static void one_block_is_a_range(void)
+TEST(one_block_is_a_range)
 {
 	struct ledger ledger = ledger_of(26);
 
@@ -60,7 +60,7 @@ static void one_block_is_a_range(void)
 	ledger_done(&ledger);
 }
 
-static void an_empty_ledger_answers(void)
+TEST(an_empty_ledger_answers)
 {
 	struct ledger ledger, copy;
 
@@ -76,7 +76,7 @@ static void an_empty_ledger_answers(void)
 }
 
 /* Of 600 rows about 80 share a leaf. */
-static void the_order_of_arrival_does_not_matter(void)
+TEST(the_order_of_arrival_does_not_matter)
 {
 	enum { ROWS = 600 };
 	struct ledger up = ledger_of(20), down = ledger_of(20);
@@ -98,7 +98,7 @@ static void the_order_of_arrival_does_not_matter(void)
 	ledger_done(&down);
 }
 
-static void rows_that_change_uid_are_found(void)
+TEST(rows_that_change_uid_are_found)
 {
 	struct ledger ledger = ledger_of(20);
 	struct peer_row row;
@@ -156,7 +156,7 @@ static uint64_t digest_of_config(const struct ledger_config *config)
 }
 
 /* Every field counts: a copy that lost one would otherwise be believed. */
-static void every_field_is_in_the_digest(void)
+TEST(every_field_is_in_the_digest)
 {
 	struct peer_row base = row_of(1, 1), row;
 	struct block_row block = { .state = BLOCK_OWNED, .owner = uid_of(1), .changed = 1 }, other;
@@ -209,7 +209,7 @@ static void every_field_is_in_the_digest(void)
 
 /* A copy is its own: what happens to one does not show in the other, also when memory is used
  * again for a ledger of another size. */
-static void copies_are_independent(void)
+TEST(copies_are_independent)
 {
 	struct history large, small;
 	struct ledger copy;
@@ -235,7 +235,7 @@ static void copies_are_independent(void)
 	ledger_done(&small.ledger);
 }
 
-static void a_row_keeps_its_signing_key(void)
+TEST(a_row_keeps_its_signing_key)
 {
 	struct ledger ledger = ledger_of(20);
 	struct command again = attach_of(2, "node-2");
@@ -250,7 +250,7 @@ static void a_row_keeps_its_signing_key(void)
 	ledger_done(&ledger);
 }
 
-static void a_mac_is_in_one_row(void)
+TEST(a_mac_is_in_one_row)
 {
 	struct ledger ledger = ledger_of(20);
 	struct command first = attach_of(2, "node-2"), rival = attach_of(2, "rival");
@@ -266,7 +266,7 @@ static void a_mac_is_in_one_row(void)
 }
 
 /* The number is from a second implementation, in Python. It changes only with the protocol. */
-static void the_layout_of_the_root_is_fixed(void)
+TEST(the_layout_of_the_root_is_fixed)
 {
 	struct ledger_config config = { .term = 7, .range = { 0x0a200000, 12 }, .block_len = 26 };
 	struct peer_row row = {
@@ -279,20 +279,4 @@ static void the_layout_of_the_root_is_fixed(void)
 			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
 	ledger_put_peer(&ledger, &row);
 	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0x51e7447a23378bc8));
-}
-
-int main(void)
-{
-	RUN(the_layout_of_the_root_is_fixed);
-	RUN(a_row_keeps_its_signing_key);
-	RUN(a_mac_is_in_one_row);
-	RUN(created_with_everything_free);
-	RUN(blocks_are_prefixes_of_the_range);
-	RUN(one_block_is_a_range);
-	RUN(an_empty_ledger_answers);
-	RUN(the_order_of_arrival_does_not_matter);
-	RUN(rows_that_change_uid_are_found);
-	RUN(every_field_is_in_the_digest);
-	RUN(copies_are_independent);
-	return check_report();
 }

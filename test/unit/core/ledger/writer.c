@@ -30,7 +30,7 @@ static void end(struct desk *desk)
 
 /* ---- rounds */
 
-static void creating(void)
+TEST(creating)
 {
 	static struct disk disk;
 	struct desk *desk;
@@ -48,7 +48,7 @@ static void creating(void)
 	end(desk);
 }
 
-static void answers_wait_for_the_disk(void)
+TEST(answers_wait_for_the_disk)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -71,7 +71,7 @@ static void answers_wait_for_the_disk(void)
 }
 
 /* V12. After a refusal the whole value is written, which puts the changes in a second time. */
-static void a_round_leaves_no_trace_until_it_is_stored(void)
+TEST(a_round_leaves_no_trace_until_it_is_stored)
 {
 	static struct disk disk;
 	static struct history history;
@@ -98,7 +98,7 @@ static void a_round_leaves_no_trace_until_it_is_stored(void)
 	end(desk);
 }
 
-static void what_waits_is_one_round(void)
+TEST(what_waits_is_one_round)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -127,7 +127,7 @@ static void what_waits_is_one_round(void)
 	end(desk);
 }
 
-static void what_changes_nothing_needs_no_disk(void)
+TEST(what_changes_nothing_needs_no_disk)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -152,7 +152,7 @@ static void what_changes_nothing_needs_no_disk(void)
 	end(desk);
 }
 
-static void the_queue_is_bounded(void)
+TEST(the_queue_is_bounded)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -170,7 +170,7 @@ static void the_queue_is_bounded(void)
 	end(desk);
 }
 
-static void a_closed_link_gets_nothing_but_its_commands_act(void)
+TEST(a_closed_link_gets_nothing_but_its_commands_act)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -188,7 +188,7 @@ static void a_closed_link_gets_nothing_but_its_commands_act(void)
 	end(desk);
 }
 
-static void other_stores_are_not_ours(void)
+TEST(other_stores_are_not_ours)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -236,13 +236,13 @@ static void a_full_disk_refuses(int error)
 	end(desk);
 }
 
-static void no_space_and_quota_refuse(void)
+TEST(no_space_and_quota_refuse)
 {
 	a_full_disk_refuses(ENOSPC);
 	a_full_disk_refuses(EDQUOT);
 }
 
-static void any_other_failure_ends_the_process(void)
+TEST(any_other_failure_ends_the_process)
 {
 	static const int errors[] = { EIO, EROFS, EBADF, EINVAL };
 	static struct disk disk;
@@ -261,7 +261,7 @@ static void any_other_failure_ends_the_process(void)
 	}
 }
 
-static void creating_on_a_full_disk_is_tried_again(void)
+TEST(creating_on_a_full_disk_is_tried_again)
 {
 	static struct disk disk;
 	struct desk *desk;
@@ -291,7 +291,7 @@ static enum block_state state_of(const struct desk *desk, uint32_t block)
 	return leader_value(desk->leader)->blocks[block].state;
 }
 
-static void blocks_cool_for_thirty_seconds(void)
+TEST(blocks_cool_for_thirty_seconds)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -331,7 +331,7 @@ static uint32_t cooling(struct desk *desk)
 }
 
 /* The clock is this leader's own, from when it saw the change: after a restart from the start. */
-static void a_new_process_cools_anew(void)
+TEST(a_new_process_cools_anew)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20), *next;
@@ -345,7 +345,7 @@ static void a_new_process_cools_anew(void)
 	end(next);
 }
 
-static void leaving_cools_all_and_expires_all(void)
+TEST(leaving_cools_all_and_expires_all)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 14);
@@ -365,7 +365,7 @@ static void leaving_cools_all_and_expires_all(void)
 	end(desk);
 }
 
-static void a_command_may_have_what_cooled_at_that_moment(void)
+TEST(a_command_may_have_what_cooled_at_that_moment)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 26); /* one block */
@@ -387,7 +387,7 @@ static void a_command_may_have_what_cooled_at_that_moment(void)
 }
 
 /* Expired, granted and released again within one round: that it cooled once is over. */
-static void one_cooling_is_not_another(void)
+TEST(one_cooling_is_not_another)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 26);
@@ -407,7 +407,7 @@ static void one_cooling_is_not_another(void)
 	end(desk);
 }
 
-static void a_full_disk_delays_expiring(void)
+TEST(a_full_disk_delays_expiring)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -426,7 +426,7 @@ static void a_full_disk_delays_expiring(void)
 }
 
 /* "Cooled" is what this leader saw, not what a command says. */
-static void nobody_else_expires(void)
+TEST(nobody_else_expires)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -439,7 +439,7 @@ static void nobody_else_expires(void)
 
 /* ---- not the leader */
 
-static void a_node_that_is_no_leader_says_so(void)
+TEST(a_node_that_is_no_leader_says_so)
 {
 	static struct disk disk;
 	struct desk *desk;
@@ -453,7 +453,7 @@ static void a_node_that_is_no_leader_says_so(void)
 	end(desk);
 }
 
-static void a_distrusted_leader_is_silent(void)
+TEST(a_distrusted_leader_is_silent)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
@@ -470,29 +470,4 @@ static void a_distrusted_leader_is_silent(void)
 	CHECK_UINT(leader_value(desk->leader)->version, 1);
 	CHECK_INT(desk_do(desk, attach_of(3, "node-c")).outcome, OUTCOME_NO_LEADER);
 	end(desk);
-}
-
-int main(void)
-{
-	RUN(creating);
-	RUN(answers_wait_for_the_disk);
-	RUN(a_round_leaves_no_trace_until_it_is_stored);
-	RUN(what_waits_is_one_round);
-	RUN(what_changes_nothing_needs_no_disk);
-	RUN(the_queue_is_bounded);
-	RUN(a_closed_link_gets_nothing_but_its_commands_act);
-	RUN(other_stores_are_not_ours);
-	RUN(no_space_and_quota_refuse);
-	RUN(any_other_failure_ends_the_process);
-	RUN(creating_on_a_full_disk_is_tried_again);
-	RUN(blocks_cool_for_thirty_seconds);
-	RUN(a_new_process_cools_anew);
-	RUN(leaving_cools_all_and_expires_all);
-	RUN(a_command_may_have_what_cooled_at_that_moment);
-	RUN(one_cooling_is_not_another);
-	RUN(a_full_disk_delays_expiring);
-	RUN(nobody_else_expires);
-	RUN(a_node_that_is_no_leader_says_so);
-	RUN(a_distrusted_leader_is_silent);
-	return check_report();
 }

@@ -107,7 +107,7 @@ static void every_prefix(struct disk *disk, const struct chosen *chosen)
 	disk->n = whole;
 }
 
-static void every_prefix_is_a_value_that_was_chosen(void)
+TEST(every_prefix_is_a_value_that_was_chosen)
 {
 	static struct disk disk;
 	static struct chosen chosen;
@@ -150,7 +150,7 @@ static int64_t version_in(const uint8_t *data, size_t len, const struct chosen *
 }
 
 /* Each record of this log makes one version. Damage in the last one looks like a partial tail. */
-static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
+TEST(a_recorded_log_is_cut_and_corrupted_at_every_byte)
 {
 	static struct disk disk;
 	static struct chosen chosen;
@@ -194,7 +194,7 @@ static void attach_many(struct desk *desk, unsigned first, unsigned n)
 }
 
 /* More peers than fit one record: changes and wholes in parts, partial between any two of them. */
-static void values_in_parts(void)
+TEST(values_in_parts)
 {
 	static struct disk disk;
 	static struct chosen chosen;
@@ -220,7 +220,7 @@ static void values_in_parts(void)
 
 /* A crash between the parts of a value; the next process goes on from the value before, under a
  * number that the partial one never had, and its log is whole again. */
-static void life_after_a_partial_value(void)
+TEST(life_after_a_partial_value)
 {
 	static struct disk disk;
 	static struct chosen chosen;
@@ -256,7 +256,7 @@ static void life_after_a_partial_value(void)
 
 /* A config that changed late comes late in the order of changes, and a whole still begins with
  * it. */
-static void a_whole_begins_with_its_config(void)
+TEST(a_whole_begins_with_its_config)
 {
 	struct ledger ledger = ledger_of(20);
 	struct ledger_config config = ledger.config;
@@ -301,7 +301,7 @@ static size_t log_bytes(const struct disk *disk)
 }
 
 /* Processes come and go, and the log stays about as large as the bounds say. */
-static void the_log_does_not_grow_for_ever(void)
+TEST(the_log_does_not_grow_for_ever)
 {
 	static struct disk disk;
 	static struct chosen chosen;
@@ -326,7 +326,7 @@ static void the_log_does_not_grow_for_ever(void)
 	arena_done(&disk.arena);
 }
 
-static void write_numbers_are_never_used_again(void)
+TEST(write_numbers_are_never_used_again)
 {
 	static struct disk disk;
 	static struct chosen chosen;
@@ -398,7 +398,7 @@ static void swap_records(size_t a, size_t b)
 	a_log.records[b] = was;
 }
 
-static void logs_that_contradict_themselves(void)
+TEST(logs_that_contradict_themselves)
 {
 	struct record_leader *r = a_log.records;
 
@@ -420,7 +420,7 @@ static void logs_that_contradict_themselves(void)
 			     (struct uid){ 0 });
 }
 
-static void a_whole_of_another_cluster(void)
+TEST(a_whole_of_another_cluster)
 {
 	struct record_leader *r = a_log.records;
 
@@ -434,7 +434,7 @@ static void a_whole_of_another_cluster(void)
 	not_believed("another cluster");
 }
 
-static void a_lost_log_makes_no_leader(void)
+TEST(a_lost_log_makes_no_leader)
 {
 	static struct disk disk;
 	struct uid uid = uid_of(1);
@@ -450,7 +450,7 @@ static void a_lost_log_makes_no_leader(void)
 	arena_done(&disk.arena);
 }
 
-static void a_log_of_somebody_else_makes_no_leader(void)
+TEST(a_log_of_somebody_else_makes_no_leader)
 {
 	struct desk *desk;
 
@@ -460,20 +460,4 @@ static void a_log_of_somebody_else_makes_no_leader(void)
 	CHECK(desk_said(desk, "belongs to another node"));
 	desk_free(desk);
 	arena_done(&a_log.arena);
-}
-
-int main(void)
-{
-	RUN(every_prefix_is_a_value_that_was_chosen);
-	RUN(a_recorded_log_is_cut_and_corrupted_at_every_byte);
-	RUN(values_in_parts);
-	RUN(life_after_a_partial_value);
-	RUN(a_whole_begins_with_its_config);
-	RUN(the_log_does_not_grow_for_ever);
-	RUN(write_numbers_are_never_used_again);
-	RUN(logs_that_contradict_themselves);
-	RUN(a_whole_of_another_cluster);
-	RUN(a_lost_log_makes_no_leader);
-	RUN(a_log_of_somebody_else_makes_no_leader);
-	return check_report();
 }

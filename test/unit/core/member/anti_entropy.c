@@ -21,7 +21,7 @@ static void show_sum(struct door *door, uint32_t conn, uint64_t sum)
 		  &(struct message){ .type = MESSAGE_DIGEST, .digest = { MEMBER_BUCKETS, sums } });
 }
 
-static void a_new_link_gets_a_digest_and_no_records(void)
+TEST(a_new_link_gets_a_digest_and_no_records)
 {
 	struct door door;
 	uint32_t a, b, conn;
@@ -36,7 +36,7 @@ static void a_new_link_gets_a_digest_and_no_records(void)
 	door_done(&door);
 }
 
-static void false_pings_cost_a_digest_in_two_seconds(void)
+TEST(false_pings_cost_a_digest_in_two_seconds)
 {
 	for (unsigned behind = 0; behind < 2; behind++) {
 		struct door door;
@@ -53,7 +53,7 @@ static void false_pings_cost_a_digest_in_two_seconds(void)
 	}
 }
 
-static void a_digest_is_forced_within_90_seconds(void)
+TEST(a_digest_is_forced_within_90_seconds)
 {
 	struct door door;
 	uint32_t a, b;
@@ -70,7 +70,7 @@ static void a_digest_is_forced_within_90_seconds(void)
 	door_done(&door);
 }
 
-static void a_silent_neighbour_is_asked_once_and_stops_no_other(void)
+TEST(a_silent_neighbour_is_asked_once_and_stops_no_other)
 {
 	struct door door;
 	uint32_t a, b;
@@ -86,7 +86,7 @@ static void a_silent_neighbour_is_asked_once_and_stops_no_other(void)
 	door_done(&door);
 }
 
-static void pages_are_paced_and_wait_for_the_reader(void)
+TEST(pages_are_paced_and_wait_for_the_reader)
 {
 	struct message want = { .type = MESSAGE_WANT_MEMBERS };
 	struct door door;
@@ -198,7 +198,7 @@ static void repair_between(struct two_cores *pair, unsigned gap)
 	}
 }
 
-static void only_the_missing_records_travel(void)
+TEST(only_the_missing_records_travel)
 {
 	static struct two_cores pair;
 
@@ -207,7 +207,7 @@ static void only_the_missing_records_travel(void)
 	CHECK_UINT(pair.n_third_records, 7 + 2);
 }
 
-static void all_records_come_once_and_are_not_flooded(void)
+TEST(all_records_come_once_and_are_not_flooded)
 {
 	static struct two_cores pair;
 
@@ -218,7 +218,7 @@ static void all_records_come_once_and_are_not_flooded(void)
 	CHECK_UINT(pair.n_third_digests, 1);
 }
 
-static void records_that_came_before_the_ledger_are_fetched(void)
+TEST(records_that_came_before_the_ledger_are_fetched)
 {
 	struct door door;
 	uint32_t conn;
@@ -234,7 +234,7 @@ static void records_that_came_before_the_ledger_are_fetched(void)
 	door_done(&door);
 }
 
-static void a_large_page_is_no_way_around_the_pace(void)
+TEST(a_large_page_is_no_way_around_the_pace)
 {
 	struct member_update updates[ANTI_ENTROPY_FLOOD_MAX + 1] = { door_member_of(9, 1, 2) };
 	struct message page = { .type = MESSAGE_DELTA,
@@ -256,7 +256,7 @@ static void a_large_page_is_no_way_around_the_pace(void)
 	door_done(&door);
 }
 
-static void a_page_has_only_the_wanted_buckets(void)
+TEST(a_page_has_only_the_wanted_buckets)
 {
 	struct message want = { .type = MESSAGE_WANT_MEMBERS };
 	struct door door;
@@ -272,7 +272,7 @@ static void a_page_has_only_the_wanted_buckets(void)
 	door_done(&door);
 }
 
-static void a_page_waits_for_a_paused_feed(void)
+TEST(a_page_waits_for_a_paused_feed)
 {
 	struct door door;
 	uint32_t a, b, conn;
@@ -284,20 +284,4 @@ static void a_page_waits_for_a_paused_feed(void)
 	door_wait(&door, 100);
 	CHECK(door_sent(&door, conn, MESSAGE_FEED) && !door_sent(&door, conn, MESSAGE_DELTA));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_new_link_gets_a_digest_and_no_records);
-	RUN(false_pings_cost_a_digest_in_two_seconds);
-	RUN(a_digest_is_forced_within_90_seconds);
-	RUN(a_silent_neighbour_is_asked_once_and_stops_no_other);
-	RUN(pages_are_paced_and_wait_for_the_reader);
-	RUN(only_the_missing_records_travel);
-	RUN(all_records_come_once_and_are_not_flooded);
-	RUN(records_that_came_before_the_ledger_are_fetched);
-	RUN(a_large_page_is_no_way_around_the_pace);
-	RUN(a_page_has_only_the_wanted_buckets);
-	RUN(a_page_waits_for_a_paused_feed);
-	return check_report();
 }

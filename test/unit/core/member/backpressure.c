@@ -74,7 +74,7 @@ static uint32_t attach(struct door *door, uint32_t *ret_to_leader)
 	return conn;
 }
 
-static void a_newcomer_relies_on_one_link_for_a_minute(void)
+TEST(a_newcomer_relies_on_one_link_for_a_minute)
 {
 	struct door door;
 	uint32_t to_leader, conn = arrive(&door, &to_leader);
@@ -86,7 +86,7 @@ static void a_newcomer_relies_on_one_link_for_a_minute(void)
 	door_done(&door);
 }
 
-static void a_dial_keeps_its_place_in_the_leaders_queue(void)
+TEST(a_dial_keeps_its_place_in_the_leaders_queue)
 {
 	struct door door;
 	uint32_t to_leader, conn = arrive(&door, &to_leader);
@@ -99,7 +99,7 @@ static void a_dial_keeps_its_place_in_the_leaders_queue(void)
 	door_done(&door);
 }
 
-static void a_newcomer_sends_no_helper_to_the_leader(void)
+TEST(a_newcomer_sends_no_helper_to_the_leader)
 {
 	struct door door;
 	uint32_t to_leader, conn = arrive(&door, &to_leader);
@@ -115,7 +115,7 @@ static void a_newcomer_sends_no_helper_to_the_leader(void)
 	door_done(&door);
 }
 
-static void a_join_makes_one_record(void)
+TEST(a_join_makes_one_record)
 {
 	struct door door;
 	uint32_t to_leader, conn = attach(&door, &to_leader);
@@ -129,7 +129,7 @@ static void a_join_makes_one_record(void)
 	door_done(&door);
 }
 
-static void a_record_comes_without_a_block_too(void)
+TEST(a_record_comes_without_a_block_too)
 {
 	struct door door;
 	uint32_t to_leader, conn = attach(&door, &to_leader);
@@ -139,7 +139,7 @@ static void a_record_comes_without_a_block_too(void)
 	door_done(&door);
 }
 
-static void a_peer_is_a_member_like_any_other(void)
+TEST(a_peer_is_a_member_like_any_other)
 {
 	struct door door;
 	uint32_t to_leader, conn = attach(&door, &to_leader);
@@ -153,7 +153,7 @@ static void a_peer_is_a_member_like_any_other(void)
 	door_done(&door);
 }
 
-static void a_command_link_carries_only_what_a_command_needs(void)
+TEST(a_command_link_carries_only_what_a_command_needs)
 {
 	struct message command = { .type = MESSAGE_COMMAND };
 	uint64_t sums[MEMBER_BUCKETS] = { 1 };
@@ -208,7 +208,7 @@ static size_t relay(struct door *door, uint32_t from, uint32_t to, bool punctual
 	return door_count_sent(door, MESSAGE_DELTA);
 }
 
-static void a_late_agent_sends_fuller_frames_and_recovers(void)
+TEST(a_late_agent_sends_fuller_frames_and_recovers)
 {
 	struct door door;
 	uint32_t to_leader, from = arrive(&door, &to_leader), to = linked(&door, LAST);
@@ -238,7 +238,7 @@ static void a_late_agent_sends_fuller_frames_and_recovers(void)
 	door_done(&door);
 }
 
-static void all_links_get_their_ping_in_one_step(void)
+TEST(all_links_get_their_ping_in_one_step)
 {
 	struct door door;
 	uint32_t a, b;
@@ -252,7 +252,7 @@ static void all_links_get_their_ping_in_one_step(void)
 	door_done(&door);
 }
 
-static void a_full_peer_is_asked_less_and_less(void)
+TEST(a_full_peer_is_asked_less_and_less)
 {
 	struct message full = { .type = MESSAGE_BYE, .bye.reason = BYE_FULL };
 	struct endpoint peer = endpoint_of(FIRST);
@@ -287,7 +287,7 @@ static void refuse(struct door *door, uint32_t to_leader)
 	door_close(door, to_leader);
 }
 
-static void a_full_leader_is_asked_for_a_command_place_at_once(void)
+TEST(a_full_leader_is_asked_for_a_command_place_at_once)
 {
 	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(LEADER) };
 	struct door door;
@@ -313,7 +313,7 @@ static void a_full_leader_is_asked_for_a_command_place_at_once(void)
 	door_done(&door);
 }
 
-static void a_crowd_does_not_dial_a_dead_member_for_ever(void)
+TEST(a_crowd_does_not_dial_a_dead_member_for_ever)
 {
 	struct door door;
 	uint32_t to_leader, conn = attach(&door, &to_leader);
@@ -323,21 +323,4 @@ static void a_crowd_does_not_dial_a_dead_member_for_ever(void)
 	wait_linked(&door, conn, 20000);
 	CHECK_UINT(dials_to(&door, LAST + 1), 0);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_newcomer_relies_on_one_link_for_a_minute);
-	RUN(a_dial_keeps_its_place_in_the_leaders_queue);
-	RUN(a_newcomer_sends_no_helper_to_the_leader);
-	RUN(a_join_makes_one_record);
-	RUN(a_record_comes_without_a_block_too);
-	RUN(a_peer_is_a_member_like_any_other);
-	RUN(a_command_link_carries_only_what_a_command_needs);
-	RUN(a_late_agent_sends_fuller_frames_and_recovers);
-	RUN(all_links_get_their_ping_in_one_step);
-	RUN(a_full_peer_is_asked_less_and_less);
-	RUN(a_full_leader_is_asked_for_a_command_place_at_once);
-	RUN(a_crowd_does_not_dial_a_dead_member_for_ever);
-	return check_report();
 }

@@ -37,7 +37,7 @@ static void start_with_peer(struct door *door, unsigned number)
 	door_start(door);
 }
 
-static void waits_longer_each_time_and_never_long(void)
+TEST(waits_longer_each_time_and_never_long)
 {
 	struct door door;
 	int64_t waited_ms = 0, least_ms = DIAL_BACKOFF_FIRST_MS / 2;
@@ -60,7 +60,7 @@ static void waits_longer_each_time_and_never_long(void)
 	door_done(&door);
 }
 
-static void another_underlay_begins_anew(void)
+TEST(another_underlay_begins_anew)
 {
 	struct underlay underlay = { .have = true, .ip = ip_from4(0xc0000232), .mtu = 1500 };
 	struct door door;
@@ -118,7 +118,7 @@ static void may_dial_all(struct door *door)
 	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }
 
-static void the_successor_comes_first(void)
+TEST(the_successor_comes_first)
 {
 	unsigned ring[20];
 	struct door door;
@@ -145,7 +145,7 @@ static void the_successor_comes_first(void)
 
 /* Where somebody claims to listen is no reason to connect there: without a row, nobody is dialled.
  */
-static void strangers_are_not_dialled(void)
+TEST(strangers_are_not_dialled)
 {
 	struct door door;
 	uint32_t conn;
@@ -163,7 +163,7 @@ static void strangers_are_not_dialled(void)
 	door_done(&door);
 }
 
-static void few_at_a_time_while_nobody_answers(void)
+TEST(few_at_a_time_while_nobody_answers)
 {
 	struct door door;
 
@@ -214,7 +214,7 @@ static size_t dials_to_offered(const struct door *door, unsigned number)
 	return dials_at(door, offered_as(number));
 }
 
-static void whom_a_full_peer_names_is_dialled_once(void)
+TEST(whom_a_full_peer_names_is_dialled_once)
 {
 	struct door door;
 
@@ -239,7 +239,7 @@ static void whom_a_full_peer_names_is_dialled_once(void)
 	door_done(&door);
 }
 
-static void what_peers_name_is_bounded(void)
+TEST(what_peers_name_is_bounded)
 {
 	struct dial dial;
 	struct endpoint peer = endpoint_of(1);
@@ -272,7 +272,7 @@ static uint64_t count(struct door *door, const char *name)
 }
 
 /* Who was never linked is not lost. */
-static void only_links_that_were_opened_are_closed(void)
+TEST(only_links_that_were_opened_are_closed)
 {
 	struct door door;
 
@@ -298,7 +298,7 @@ static uint32_t last_dial_to(const struct door *door, unsigned number)
 	return 0;
 }
 
-static void a_command_link_is_used_at_once(void)
+TEST(a_command_link_is_used_at_once)
 {
 	struct door door;
 	uint32_t conn;
@@ -363,7 +363,7 @@ static uint32_t start_refused(struct door *door, enum bye_reason reason, bool is
 	return conn;
 }
 
-static void a_full_member_is_skipped_for_a_minute(void)
+TEST(a_full_member_is_skipped_for_a_minute)
 {
 	for (int displaced = 0; displaced < 2; displaced++) {
 		struct door door;
@@ -378,7 +378,7 @@ static void a_full_member_is_skipped_for_a_minute(void)
 	}
 }
 
-static void an_agent_with_two_links_skips_no_address(void)
+TEST(an_agent_with_two_links_skips_no_address)
 {
 	struct door door;
 	uint32_t conn = start_refused(&door, BYE_FULL, true);
@@ -400,7 +400,7 @@ static enum conn_want want_of_dial(struct door *door, unsigned number)
 	return hello->message.hello.want;
 }
 
-static void an_island_keeps_dialling_its_full_peer(void)
+TEST(an_island_keeps_dialling_its_full_peer)
 {
 	struct door door;
 
@@ -410,7 +410,7 @@ static void an_island_keeps_dialling_its_full_peer(void)
 	door_done(&door);
 }
 
-static void a_full_leader_is_dialled_for_a_command(void)
+TEST(a_full_leader_is_dialled_for_a_command)
 {
 	struct door door;
 
@@ -431,7 +431,7 @@ static bool says_low(const struct door *door, size_t dial)
 	return ping->message.ping.want_low;
 }
 
-static void with_three_links_only_the_successor_stays_high(void)
+TEST(with_three_links_only_the_successor_stays_high)
 {
 	struct door door;
 
@@ -469,7 +469,7 @@ static struct hello meet_reinstalled(struct door *door)
 	return hello;
 }
 
-static void a_member_is_not_sought_where_another_answers(void)
+TEST(a_member_is_not_sought_where_another_answers)
 {
 	for (unsigned linked = 0; linked < 2; linked++) {
 		struct door door;
@@ -488,7 +488,7 @@ static void a_member_is_not_sought_where_another_answers(void)
 	}
 }
 
-static void a_reinstalled_peer_is_linked(void)
+TEST(a_reinstalled_peer_is_linked)
 {
 	struct door door;
 	struct hello hello;
@@ -501,7 +501,7 @@ static void a_reinstalled_peer_is_linked(void)
 	door_done(&door);
 }
 
-static void a_peer_that_led_back_to_us_is_retried(void)
+TEST(a_peer_that_led_back_to_us_is_retried)
 {
 	struct door door;
 	struct hello own;
@@ -521,7 +521,7 @@ static void a_peer_that_led_back_to_us_is_retried(void)
 	door_done(&door);
 }
 
-static void the_cache_has_the_last_64_once_each(void)
+TEST(the_cache_has_the_last_64_once_each)
 {
 	const struct peer_cache *cache;
 	struct door door;
@@ -539,7 +539,7 @@ static void the_cache_has_the_last_64_once_each(void)
 	door_done(&door);
 }
 
-static void a_stale_cache_goes_first_and_delays_no_peer(void)
+TEST(a_stale_cache_goes_first_and_delays_no_peer)
 {
 	struct door door;
 	struct start start = { .settings = &door.settings };
@@ -555,28 +555,4 @@ static void a_stale_cache_goes_first_and_delays_no_peer(void)
 	CHECK_UINT(door.dials[0].to.ip[3], 100);
 	CHECK_UINT(door.dials[2].to.ip[3], 1);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(only_links_that_were_opened_are_closed);
-	RUN(whom_a_full_peer_names_is_dialled_once);
-	RUN(what_peers_name_is_bounded);
-	RUN(waits_longer_each_time_and_never_long);
-	RUN(another_underlay_begins_anew);
-	RUN(the_successor_comes_first);
-	RUN(strangers_are_not_dialled);
-	RUN(few_at_a_time_while_nobody_answers);
-	RUN(a_command_link_is_used_at_once);
-	RUN(a_full_member_is_skipped_for_a_minute);
-	RUN(an_agent_with_two_links_skips_no_address);
-	RUN(an_island_keeps_dialling_its_full_peer);
-	RUN(a_full_leader_is_dialled_for_a_command);
-	RUN(with_three_links_only_the_successor_stays_high);
-	RUN(a_member_is_not_sought_where_another_answers);
-	RUN(a_reinstalled_peer_is_linked);
-	RUN(a_peer_that_led_back_to_us_is_retried);
-	RUN(the_cache_has_the_last_64_once_each);
-	RUN(a_stale_cache_goes_first_and_delays_no_peer);
-	return check_report();
 }

@@ -45,7 +45,7 @@ static void wait_linked(struct door *door, const uint32_t conns[N_LINKS], int se
 	}
 }
 
-static void the_peer_goes_first_then_the_nearest(void)
+TEST(the_peer_goes_first_then_the_nearest)
 {
 	uint32_t conns[N_LINKS];
 	struct door door;
@@ -61,7 +61,7 @@ static void the_peer_goes_first_then_the_nearest(void)
 	door_done(&door);
 }
 
-static void a_young_link_replaces_no_old_one(void)
+TEST(a_young_link_replaces_no_old_one)
 {
 	uint32_t conns[N_LINKS];
 	struct door door;
@@ -80,7 +80,7 @@ static void a_young_link_replaces_no_old_one(void)
 	door_done(&door);
 }
 
-static void seven_members_keep_all_links(void)
+TEST(seven_members_keep_all_links)
 {
 	uint32_t conns[N_LINKS];
 	struct door door;
@@ -89,12 +89,4 @@ static void seven_members_keep_all_links(void)
 	wait_linked(&door, conns, 30);
 	CHECK_UINT(door.n_hung_up, 0);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(the_peer_goes_first_then_the_nearest);
-	RUN(a_young_link_replaces_no_old_one);
-	RUN(seven_members_keep_all_links);
-	return check_report();
 }

@@ -25,7 +25,7 @@ static enum id_state hear_rival(uint64_t incarnation, uint32_t oldest_pod_s)
 	return state_after(0);
 }
 
-static void a_booted_node_waits_for_records_and_for_a_newer_ledger(void)
+TEST(a_booted_node_waits_for_records_and_for_a_newer_ledger)
 {
 	struct hello ahead;
 
@@ -46,7 +46,7 @@ static void a_booted_node_waits_for_records_and_for_a_newer_ledger(void)
 	door_done(door);
 }
 
-static void a_silent_rival_loses_the_key(void)
+TEST(a_silent_rival_loses_the_key)
 {
 	ready(&cluster);
 	CHECK_INT(hear_rival(10, 0), ID_TENTATIVE);
@@ -55,7 +55,7 @@ static void a_silent_rival_loses_the_key(void)
 	door_done(door);
 }
 
-static void the_oldest_pod_keeps_the_key(void)
+TEST(the_oldest_pod_keeps_the_key)
 {
 	ready(&cluster);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
@@ -73,12 +73,4 @@ static void the_oldest_pod_keeps_the_key(void)
 	CHECK_INT(state_after(16), ID_OURS);
 	CHECK(!door->pods.pods[0].isolated);
 	door_done(door);
-}
-
-int main(void)
-{
-	RUN(a_booted_node_waits_for_records_and_for_a_newer_ledger);
-	RUN(a_silent_rival_loses_the_key);
-	RUN(the_oldest_pod_keeps_the_key);
-	return check_report();
 }

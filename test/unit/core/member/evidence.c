@@ -38,7 +38,7 @@ static uint32_t block_of(const struct ledger *ledger, unsigned number)
 	abort();
 }
 
-static void a_block_says_since_when_and_why(void)
+TEST(a_block_says_since_when_and_why)
 {
 	struct ledger ledger = with_owners(3);
 	uint32_t block = block_of(&ledger, 2);
@@ -55,7 +55,7 @@ static void a_block_says_since_when_and_why(void)
 	ledger_done(&ledger);
 }
 
-static void a_late_expire_ends_no_later_cooling(void)
+TEST(a_late_expire_ends_no_later_cooling)
 {
 	struct ledger ledger = with_owners(2);
 	struct command expire = expire_of(1, block_of(&ledger, 2));
@@ -68,7 +68,7 @@ static void a_late_expire_ends_no_later_cooling(void)
 	ledger_done(&ledger);
 }
 
-static void a_fifth_of_the_rows_cools_at_once(void)
+TEST(a_fifth_of_the_rows_cools_at_once)
 {
 	static const unsigned rows_and_most[][2] = { { 4, 1 }, { 15, 3 }, { 510, 100 } };
 
@@ -88,7 +88,7 @@ static void a_fifth_of_the_rows_cools_at_once(void)
 	}
 }
 
-static void a_ban_is_for_ever(void)
+TEST(a_ban_is_for_ever)
 {
 	struct ledger ledger = with_owners(BANNED_MAX + 2);
 
@@ -105,7 +105,7 @@ static void a_ban_is_for_ever(void)
 	ledger_done(&ledger);
 }
 
-static void no_link_with_a_banned_agent(void)
+TEST(no_link_with_a_banned_agent)
 {
 	struct door door;
 	uint32_t two, three;
@@ -125,7 +125,7 @@ static void no_link_with_a_banned_agent(void)
 	door_done(&door);
 }
 
-static void a_ban_by_hearsay_changes_only_the_status(void)
+TEST(a_ban_by_hearsay_changes_only_the_status)
 {
 	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_BANNED };
 	struct message ping = { .type = MESSAGE_PING };
@@ -146,15 +146,4 @@ static void a_ban_by_hearsay_changes_only_the_status(void)
 	door_close(&door, conn);
 	CHECK(health_agent_state(&door.core->status) == AGENT_IS_READY);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_block_says_since_when_and_why);
-	RUN(a_late_expire_ends_no_later_cooling);
-	RUN(a_fifth_of_the_rows_cools_at_once);
-	RUN(a_ban_is_for_ever);
-	RUN(no_link_with_a_banned_agent);
-	RUN(a_ban_by_hearsay_changes_only_the_status);
-	return check_report();
 }

@@ -91,7 +91,7 @@ static void lose_x(void)
 }
 
 /* In the first minute, when the lost link raises no check. No dial can fail afterwards. */
-static void a_member_whose_address_is_taken_goes_down(void)
+TEST(a_member_whose_address_is_taken_goes_down)
 {
 	struct endpoint peer = endpoint_of(X);
 	uint32_t conn;
@@ -116,7 +116,7 @@ static void a_member_whose_address_is_taken_goes_down(void)
 }
 
 /* This machine was reinstalled under another name, and X is its former agent. */
-static void a_member_at_our_own_address_goes_down(void)
+TEST(a_member_at_our_own_address_goes_down)
 {
 	struct member_update former = door_member_of(X, 1, 2);
 
@@ -134,7 +134,7 @@ static void a_member_at_our_own_address_goes_down(void)
 	door_done(&door);
 }
 
-static void silence_becomes_suspect_then_down(void)
+TEST(silence_becomes_suspect_then_down)
 {
 	start_among(5, D, 60);
 	n_silent = 1;
@@ -156,7 +156,7 @@ static void silence_becomes_suspect_then_down(void)
 	door_done(&door);
 }
 
-static void one_yes_is_a_path_fault(void)
+TEST(one_yes_is_a_path_fault)
 {
 	start_among(4, C, 60);
 	lose_x();
@@ -176,7 +176,7 @@ static void one_yes_is_a_path_fault(void)
 	door_done(&door);
 }
 
-static void silent_helpers_prove_nothing(void)
+TEST(silent_helpers_prove_nothing)
 {
 	for (int says_no = 0; says_no < 2; says_no++) {
 		start_among(4, C, 60);
@@ -189,7 +189,7 @@ static void silent_helpers_prove_nothing(void)
 	}
 }
 
-static void a_newer_record_ends_the_check(void)
+TEST(a_newer_record_ends_the_check)
 {
 	start_among(2, A, 60);
 	lose_x();
@@ -199,7 +199,7 @@ static void a_newer_record_ends_the_check(void)
 	door_done(&door);
 }
 
-static void alone_only_in_a_small_cluster_and_after_a_minute(void)
+TEST(alone_only_in_a_small_cluster_and_after_a_minute)
 {
 	static const struct {
 		unsigned last;
@@ -218,7 +218,7 @@ static void alone_only_in_a_small_cluster_and_after_a_minute(void)
 	}
 }
 
-static void the_loss_of_most_links_mutes(void)
+TEST(the_loss_of_most_links_mutes)
 {
 	for (unsigned lost = 2; lost <= 3; lost++) {
 		start_among(4, C, 60);
@@ -229,7 +229,7 @@ static void the_loss_of_most_links_mutes(void)
 	}
 }
 
-static void a_lagging_loop_waits_longer_for_a_while(void)
+TEST(a_lagging_loop_waits_longer_for_a_while)
 {
 	for (int rested = 0; rested < 2; rested++) {
 		start_among(4, C, 60);
@@ -243,7 +243,7 @@ static void a_lagging_loop_waits_longer_for_a_while(void)
 	}
 }
 
-static void a_helper_needs_a_fresh_word(void)
+TEST(a_helper_needs_a_fresh_word)
 {
 	start_among(2, A, 1);
 	for (int speaks = 0; speaks < 2; speaks++) {
@@ -262,7 +262,7 @@ static void a_helper_needs_a_fresh_word(void)
 	door_done(&door);
 }
 
-static void a_helper_dials_once_in_ten_seconds(void)
+TEST(a_helper_dials_once_in_ten_seconds)
 {
 	start_among(5, FAR, 1);
 	hear_suspicion(A, FAR, 1, A, A); /* so that the core does not dial it for itself */
@@ -277,7 +277,7 @@ static void a_helper_dials_once_in_ten_seconds(void)
 	door_done(&door);
 }
 
-static void questions_are_limited(void)
+TEST(questions_are_limited)
 {
 	start_among(2, A, 1);
 	hear_helper(door_accept(&door, door_hello_of(&door, 99)), X, false, false);
@@ -289,7 +289,7 @@ static void questions_are_limited(void)
 	door_done(&door);
 }
 
-static void only_the_target_withdraws(void)
+TEST(only_the_target_withdraws)
 {
 	start_among(3, B, 1);
 	hear_suspicion(A, X, 1, A, A);
@@ -310,7 +310,7 @@ static void only_the_target_withdraws(void)
 	door_done(&door);
 }
 
-static void one_suspicion_a_second(void)
+TEST(one_suspicion_a_second)
 {
 	start_among(2, 40, 1);
 	for (unsigned last = 27; last < 30; last++) {
@@ -329,7 +329,7 @@ static void one_suspicion_a_second(void)
 	door_done(&door);
 }
 
-static void an_suspicion_ends_with_its_reporters_row(void)
+TEST(an_suspicion_ends_with_its_reporters_row)
 {
 	uint64_t before;
 
@@ -347,7 +347,7 @@ static void an_suspicion_ends_with_its_reporters_row(void)
 	door_done(&door);
 }
 
-static void checks_are_paced(void)
+TEST(checks_are_paced)
 {
 	start_among(12, X + 11, 60);
 	n_silent = 6;
@@ -358,7 +358,7 @@ static void checks_are_paced(void)
 	door_done(&door);
 }
 
-static void a_relay_that_knows_another_key_is_no_forger(void)
+TEST(a_relay_that_knows_another_key_is_no_forger)
 {
 	struct suspicion suspicion = { .reporter = uid_of(A) };
 	struct member_update update = door_member_of(X, 1, 1);
@@ -371,7 +371,7 @@ static void a_relay_that_knows_another_key_is_no_forger(void)
 	door_done(&door);
 }
 
-static void the_digest_covers_suspicions(void)
+TEST(the_digest_covers_suspicions)
 {
 	uint64_t before;
 
@@ -385,7 +385,7 @@ static void the_digest_covers_suspicions(void)
 }
 
 /* The liar repeats the numbers and the signature of our record, with another nonce in the body. */
-static void a_false_body_does_not_make_us_keep_our_own_suspicion(void)
+TEST(a_false_body_does_not_make_us_keep_our_own_suspicion)
 {
 	struct member_update own;
 	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &own } };
@@ -418,7 +418,7 @@ static void a_false_body_does_not_make_us_keep_our_own_suspicion(void)
 	door_done(&door);
 }
 
-static void dials_for_others_leave_us_our_own(void)
+TEST(dials_for_others_leave_us_our_own)
 {
 	start_among(5, FAR + 3, 1);
 	for (unsigned number = FAR; number <= FAR + 3; number++) {
@@ -432,7 +432,7 @@ static void dials_for_others_leave_us_our_own(void)
 	door_done(&door);
 }
 
-static void a_beaten_record_does_not_return(void)
+TEST(a_beaten_record_does_not_return)
 {
 	start_among(2, A, 1);
 	for (uint64_t i = 1; i <= 3; i++) {
@@ -443,7 +443,7 @@ static void a_beaten_record_does_not_return(void)
 	door_done(&door);
 }
 
-static void links_of_one_address_do_not_mute_us(void)
+TEST(links_of_one_address_do_not_mute_us)
 {
 	uint32_t conns[5];
 
@@ -461,31 +461,4 @@ static void links_of_one_address_do_not_mute_us(void)
 	wait_s(20);
 	CHECK(n_helper_messages() > 0);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_member_whose_address_is_taken_goes_down);
-	RUN(a_member_at_our_own_address_goes_down);
-	RUN(silence_becomes_suspect_then_down);
-	RUN(one_yes_is_a_path_fault);
-	RUN(silent_helpers_prove_nothing);
-	RUN(a_newer_record_ends_the_check);
-	RUN(alone_only_in_a_small_cluster_and_after_a_minute);
-	RUN(the_loss_of_most_links_mutes);
-	RUN(a_lagging_loop_waits_longer_for_a_while);
-	RUN(a_helper_needs_a_fresh_word);
-	RUN(a_helper_dials_once_in_ten_seconds);
-	RUN(questions_are_limited);
-	RUN(only_the_target_withdraws);
-	RUN(one_suspicion_a_second);
-	RUN(an_suspicion_ends_with_its_reporters_row);
-	RUN(checks_are_paced);
-	RUN(a_relay_that_knows_another_key_is_no_forger);
-	RUN(the_digest_covers_suspicions);
-	RUN(a_false_body_does_not_make_us_keep_our_own_suspicion);
-	RUN(dials_for_others_leave_us_our_own);
-	RUN(a_beaten_record_does_not_return);
-	RUN(links_of_one_address_do_not_mute_us);
-	return check_report();
 }

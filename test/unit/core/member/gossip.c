@@ -20,7 +20,7 @@ static void between_two(struct door *door, uint32_t *ret_a, uint32_t *ret_b)
 	door_forget(door);
 }
 
-static void a_ledger_is_passed_on_and_only_forward(void)
+TEST(a_ledger_is_passed_on_and_only_forward)
 {
 	struct message old = { .type = MESSAGE_FEED };
 	const struct door_sent *feed;
@@ -47,7 +47,7 @@ static void a_ledger_is_passed_on_and_only_forward(void)
 	door_done(&door);
 }
 
-static void a_ledger_that_cannot_be_ours_ends_the_link(void)
+TEST(a_ledger_that_cannot_be_ours_ends_the_link)
 {
 	struct message feed = { .type = MESSAGE_FEED };
 	struct ledger_config config = config_of(20);
@@ -79,7 +79,7 @@ static void a_ledger_that_cannot_be_ours_ends_the_link(void)
 }
 
 /* It greets with our range, and its ledger owns blocks far outside it. */
-static void a_ledger_of_another_range_leads_nowhere(void)
+TEST(a_ledger_of_another_range_leads_nowhere)
 {
 	uint32_t a, b;
 	struct door door;
@@ -111,7 +111,7 @@ static void frame_of(struct door *door, const struct ledger *ledger, uint64_t af
 }
 
 /* Its config came while any cluster would have done, its last frame comes when one is ours. */
-static void a_transfer_under_way_does_not_change_the_cluster(void)
+TEST(a_transfer_under_way_does_not_change_the_cluster)
 {
 	struct ledger_config config = config_of(20);
 	struct ledger other;
@@ -136,7 +136,7 @@ static void a_transfer_under_way_does_not_change_the_cluster(void)
 	door_done(&door);
 }
 
-static void a_node_whose_mac_is_taken_gets_a_new_identity(void)
+TEST(a_node_whose_mac_is_taken_gets_a_new_identity)
 {
 	struct command rival = attach_of(DOOR_SELF, "rival");
 	uint32_t a, b;
@@ -149,14 +149,4 @@ static void a_node_whose_mac_is_taken_gets_a_new_identity(void)
 	CHECK_UINT(door.n_new_identities, 1);
 	CHECK(door_said(&door, "dies: rival has the same tunnel MAC"));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_node_whose_mac_is_taken_gets_a_new_identity);
-	RUN(a_ledger_is_passed_on_and_only_forward);
-	RUN(a_ledger_that_cannot_be_ours_ends_the_link);
-	RUN(a_ledger_of_another_range_leads_nowhere);
-	RUN(a_transfer_under_way_does_not_change_the_cluster);
-	return check_report();
 }

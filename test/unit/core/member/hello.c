@@ -22,7 +22,7 @@ static enum bye_reason bye_on(const struct door *door, uint32_t conn)
 	return bye ? bye->message.bye.reason : BYE_UNKNOWN;
 }
 
-static void a_peer_is_welcome(void)
+TEST(a_peer_is_welcome)
 {
 	const struct door_sent *hello;
 	struct door door;
@@ -41,7 +41,7 @@ static void a_peer_is_welcome(void)
 	door_done(&door);
 }
 
-static void who_cannot_be_one_of_us_is_told_why(void)
+TEST(who_cannot_be_one_of_us_is_told_why)
 {
 	struct door door;
 	struct hello other;
@@ -89,7 +89,7 @@ static void who_cannot_be_one_of_us_is_told_why(void)
 	door_done(&door);
 }
 
-static void a_dial_that_meets_itself_rests(void)
+TEST(a_dial_that_meets_itself_rests)
 {
 	struct endpoint own = endpoint_of(DOOR_SELF);
 	struct door door;
@@ -138,7 +138,7 @@ static void of_two_links_the_smaller_dialled_stays(unsigned number, bool dial_fi
 	door_done(&door);
 }
 
-static void two_links_with_one_peer(void)
+TEST(two_links_with_one_peer)
 {
 	unsigned larger = 0, smaller = 0;
 	struct uid self = uid_of(DOOR_SELF);
@@ -180,12 +180,12 @@ static void takes_the_place(uint64_t earlier, uint64_t later)
 	door_done(&door);
 }
 
-static void a_later_life_takes_the_place(void)
+TEST(a_later_life_takes_the_place)
 {
 	takes_the_place(1, 2);
 }
 
-static void nothing_is_said_before_the_greeting(void)
+TEST(nothing_is_said_before_the_greeting)
 {
 	struct message ping = { .type = MESSAGE_PING };
 	struct message hello = { .type = MESSAGE_HELLO };
@@ -217,7 +217,7 @@ static void nothing_is_said_before_the_greeting(void)
 	door_done(&door);
 }
 
-static void the_table_is_full_for_some_before_others(void)
+TEST(the_table_is_full_for_some_before_others)
 {
 	const struct door_sent *bye;
 	struct door door;
@@ -253,7 +253,7 @@ static void the_table_is_full_for_some_before_others(void)
 }
 
 /* A full table, and a second link with a peer that has one. */
-static void a_link_goes_when_the_next_has_its_place(void)
+TEST(a_link_goes_when_the_next_has_its_place)
 {
 	struct uid self = uid_of(DOOR_SELF), other;
 	unsigned number = 40;
@@ -308,7 +308,7 @@ static uint32_t fill_places(struct door *door, unsigned n, enum conn_want want)
 	return first;
 }
 
-static void every_member_is_an_alternative_some_time(void)
+TEST(every_member_is_an_alternative_some_time)
 {
 	bool named[256] = { false };
 	struct door door;
@@ -334,7 +334,7 @@ static void every_member_is_an_alternative_some_time(void)
 	door_done(&door);
 }
 
-static void the_command_place_idle_longest_is_reclaimed(void)
+TEST(the_command_place_idle_longest_is_reclaimed)
 {
 	struct message command = { .type = MESSAGE_COMMAND };
 	struct event event = { .type = EVENT_CONN_MESSAGE, .conn.message = &command };
@@ -363,7 +363,7 @@ static void the_command_place_idle_longest_is_reclaimed(void)
 	door_done(&door);
 }
 
-static void a_peer_displaces_one_link_only(void)
+TEST(a_peer_displaces_one_link_only)
 {
 	struct door door;
 	uint32_t conn = 0;
@@ -381,7 +381,7 @@ static void a_peer_displaces_one_link_only(void)
 	door_done(&door);
 }
 
-static void displacers_are_bounded_and_kept_ten_minutes(void)
+TEST(displacers_are_bounded_and_kept_ten_minutes)
 {
 	struct uid first = uid_of(0);
 	struct conns conns;
@@ -398,7 +398,7 @@ static void displacers_are_bounded_and_kept_ten_minutes(void)
 	conns_done(&conns);
 }
 
-static void a_link_that_says_low_may_be_displaced(void)
+TEST(a_link_that_says_low_may_be_displaced)
 {
 	struct message ping = { .type = MESSAGE_PING, .ping.want_low = true };
 	struct door door;
@@ -413,22 +413,4 @@ static void a_link_that_says_low_may_be_displaced(void)
 	CHECK(is_up(&door, accept_wanting(&door, 10, CONN_WANT_HIGH)));
 	CHECK_INT(bye_on(&door, first + 3), BYE_REBALANCE);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_peer_is_welcome);
-	RUN(who_cannot_be_one_of_us_is_told_why);
-	RUN(a_dial_that_meets_itself_rests);
-	RUN(two_links_with_one_peer);
-	RUN(a_later_life_takes_the_place);
-	RUN(nothing_is_said_before_the_greeting);
-	RUN(the_table_is_full_for_some_before_others);
-	RUN(a_link_goes_when_the_next_has_its_place);
-	RUN(every_member_is_an_alternative_some_time);
-	RUN(the_command_place_idle_longest_is_reclaimed);
-	RUN(a_peer_displaces_one_link_only);
-	RUN(displacers_are_bounded_and_kept_ten_minutes);
-	RUN(a_link_that_says_low_may_be_displaced);
-	return check_report();
 }

@@ -11,7 +11,7 @@ static void set_keys(struct door *door, const struct key_ids *ids)
 	door_step(door, (struct event){ .type = EVENT_KEYS, .keys = { ids, "" } });
 }
 
-static void links_end_with_their_key(void)
+TEST(links_end_with_their_key)
 {
 	for (int put_back = 0; put_back < 2; put_back++) {
 		struct door door;
@@ -30,7 +30,7 @@ static void links_end_with_their_key(void)
 	}
 }
 
-static void a_handshake_that_outlives_its_key_gets_no_hello(void)
+TEST(a_handshake_that_outlives_its_key_gets_no_hello)
 {
 	struct door door;
 
@@ -43,7 +43,7 @@ static void a_handshake_that_outlives_its_key_gets_no_hello(void)
 	door_done(&door);
 }
 
-static void without_a_key_nothing_is_dialled_or_created(void)
+TEST(without_a_key_nothing_is_dialled_or_created)
 {
 	struct endpoint peer = endpoint_of(1);
 	struct door door;
@@ -60,7 +60,7 @@ static void without_a_key_nothing_is_dialled_or_created(void)
 	door_done(&door);
 }
 
-static void a_node_that_is_not_heard_of_has_no_key(void)
+TEST(a_node_that_is_not_heard_of_has_no_key)
 {
 	const struct status_report *status;
 	struct door door;
@@ -73,13 +73,4 @@ static void a_node_that_is_not_heard_of_has_no_key(void)
 	CHECK_UINT(status->keys[0].nodes_without, 1);
 	CHECK_STR(status->keys[0].differs_on, "node-1");
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(links_end_with_their_key);
-	RUN(a_handshake_that_outlives_its_key_gets_no_hello);
-	RUN(without_a_key_nothing_is_dialled_or_created);
-	RUN(a_node_that_is_not_heard_of_has_no_key);
-	return check_report();
 }

@@ -12,7 +12,7 @@ static bool passes(struct door *door, uint32_t from, unsigned to, size_t len)
 	return door_count_sent(door, MESSAGE_STREAM) == 1;
 }
 
-static void a_stranger_reaches_only_the_leader_and_fills_no_queue(void)
+TEST(a_stranger_reaches_only_the_leader_and_fills_no_queue)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -56,7 +56,7 @@ static bool believes_in_nat(struct door *door, unsigned number, struct ip seen, 
 	return node_is_behind_nat(&door->core->node);
 }
 
-static void only_the_leader_puts_a_node_behind_nat_and_it_stays_there(void)
+TEST(only_the_leader_puts_a_node_behind_nat_and_it_stays_there)
 {
 	struct ip outer = ip_from4(0xcb007105);
 	struct cluster cluster;
@@ -75,7 +75,7 @@ static void only_the_leader_puts_a_node_behind_nat_and_it_stays_there(void)
 	door_done(door);
 }
 
-static void a_new_node_believes_the_leader_once_the_ledger_names_it(void)
+TEST(a_new_node_believes_the_leader_once_the_ledger_names_it)
 {
 	for (unsigned number = 1; number <= 2; number++) {
 		struct door door;
@@ -91,12 +91,4 @@ static void a_new_node_believes_the_leader_once_the_ledger_names_it(void)
 		CHECK(node_is_behind_nat(&door.core->node) == (number == 1));
 		door_done(&door);
 	}
-}
-
-int main(void)
-{
-	RUN(a_stranger_reaches_only_the_leader_and_fills_no_queue);
-	RUN(only_the_leader_puts_a_node_behind_nat_and_it_stays_there);
-	RUN(a_new_node_believes_the_leader_once_the_ledger_names_it);
-	return check_report();
 }

@@ -5,7 +5,7 @@
 #include "base/array.h"
 #include "neighbours.h"
 
-static void news_go_to_all_but_who_brought_them(void)
+TEST(news_go_to_all_but_who_brought_them)
 {
 	uint32_t a, b;
 	struct door door;
@@ -24,7 +24,7 @@ static void news_go_to_all_but_who_brought_them(void)
 	door_done(&door);
 }
 
-static void the_newer_statement_wins(void)
+TEST(the_newer_statement_wins)
 {
 	uint32_t a, b;
 	struct door door;
@@ -46,7 +46,7 @@ static void the_newer_statement_wins(void)
 }
 
 /* A mark means "the newest", not one statement: what changes often is said once. */
-static void a_burst_travels_as_its_last(void)
+TEST(a_burst_travels_as_its_last)
 {
 	uint32_t a, b;
 	struct door door;
@@ -60,7 +60,7 @@ static void a_burst_travels_as_its_last(void)
 	door_done(&door);
 }
 
-static void nobody_speaks_for_us(void)
+TEST(nobody_speaks_for_us)
 {
 	struct member_update lie = door_member_of(DOOR_SELF, 4, 70);
 	const struct member_update *ours;
@@ -83,7 +83,7 @@ static void nobody_speaks_for_us(void)
 
 /* No number is the last word about us: neither that of a life that cannot be, nor the next that is
  * said in its place. */
-static void no_number_is_too_high_to_be_outdone(void)
+TEST(no_number_is_too_high_to_be_outdone)
 {
 	static const struct {
 		uint64_t incarnation, version;
@@ -113,7 +113,7 @@ static void no_number_is_too_high_to_be_outdone(void)
 }
 
 /* A statement with the highest numbers does not stay: the node's own is newer. */
-static void a_lie_about_another_does_not_last(void)
+TEST(a_lie_about_another_does_not_last)
 {
 	struct member_update lie = door_member_of(9, UINT64_MAX, UINT64_MAX);
 	uint32_t a, b;
@@ -131,7 +131,7 @@ static void a_lie_about_another_does_not_last(void)
 	door_done(&door);
 }
 
-static void a_record_needs_the_epoch_of_its_row(void)
+TEST(a_record_needs_the_epoch_of_its_row)
 {
 	struct member_update stale = door_member_of(9, 1, 1);
 	uint32_t a, b;
@@ -149,7 +149,7 @@ static void a_record_needs_the_epoch_of_its_row(void)
 }
 
 /* The last slot moves into the gap, and its mark must follow. */
-static void a_record_goes_with_its_row(void)
+TEST(a_record_goes_with_its_row)
 {
 	uint32_t a, b;
 	struct door door;
@@ -170,7 +170,7 @@ static void a_record_goes_with_its_row(void)
 	door_done(&door);
 }
 
-static void the_ledger_goes_first(void)
+TEST(the_ledger_goes_first)
 {
 	uint32_t a, b;
 	struct door door;
@@ -189,7 +189,7 @@ static void the_ledger_goes_first(void)
 	door_done(&door);
 }
 
-static void each_signed_part_is_checked(void)
+TEST(each_signed_part_is_checked)
 {
 	for (int part = 0; part < 4; part++) {
 		struct member_update update = door_member_of(9, 1, 1);
@@ -217,7 +217,7 @@ static void each_signed_part_is_checked(void)
 	}
 }
 
-static void a_record_is_checked_once_and_relayed_as_it_came(void)
+TEST(a_record_is_checked_once_and_relayed_as_it_came)
 {
 	uint8_t raw[] = { 0xf8, 0x07, 42 /* field 127 */, 0x18, 0 /* epoch */ };
 	struct member_update update = door_member_of(9, 1, 1);
@@ -235,7 +235,7 @@ static void a_record_is_checked_once_and_relayed_as_it_came(void)
 	door_done(&door);
 }
 
-static void an_origin_speaks_once_a_second(void)
+TEST(an_origin_speaks_once_a_second)
 {
 	uint32_t a, b;
 	struct door door;
@@ -255,7 +255,7 @@ static void an_origin_speaks_once_a_second(void)
 	door_done(&door);
 }
 
-static void a_node_address_counts_in_an_own_block(void)
+TEST(a_node_address_counts_in_an_own_block)
 {
 	struct member_update owner = door_member_of(8, 1, 1), liar = door_member_of(9, 1, 1);
 	struct reply grant;
@@ -273,7 +273,7 @@ static void a_node_address_counts_in_an_own_block(void)
 	door_done(&door);
 }
 
-static void a_tentative_agent_signs_nothing(void)
+TEST(a_tentative_agent_signs_nothing)
 {
 	struct door door;
 	uint32_t a, b;
@@ -293,7 +293,7 @@ static void a_tentative_agent_signs_nothing(void)
 }
 
 /* What a slow neighbour has not read yet is not sent after: it gets the newest when it reads. */
-static void nothing_queues_behind_a_slow_reader(void)
+TEST(nothing_queues_behind_a_slow_reader)
 {
 	uint32_t a, b;
 	struct door door;
@@ -314,7 +314,7 @@ static void nothing_queues_behind_a_slow_reader(void)
 	door_done(&door);
 }
 
-static void a_new_epoch_begins_with_any_number(void)
+TEST(a_new_epoch_begins_with_any_number)
 {
 	uint32_t a, b;
 	struct door door;
@@ -327,25 +327,4 @@ static void a_new_epoch_begins_with_any_number(void)
 	door_tell(&door, a, door_member_of(9, 2, 1));
 	CHECK_UINT(shown(&door, 9)->incarnation, 2);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(news_go_to_all_but_who_brought_them);
-	RUN(the_newer_statement_wins);
-	RUN(a_burst_travels_as_its_last);
-	RUN(nobody_speaks_for_us);
-	RUN(no_number_is_too_high_to_be_outdone);
-	RUN(a_lie_about_another_does_not_last);
-	RUN(a_record_needs_the_epoch_of_its_row);
-	RUN(a_record_goes_with_its_row);
-	RUN(the_ledger_goes_first);
-	RUN(each_signed_part_is_checked);
-	RUN(a_record_is_checked_once_and_relayed_as_it_came);
-	RUN(an_origin_speaks_once_a_second);
-	RUN(a_node_address_counts_in_an_own_block);
-	RUN(a_tentative_agent_signs_nothing);
-	RUN(nothing_queues_behind_a_slow_reader);
-	RUN(a_new_epoch_begins_with_any_number);
-	return check_report();
 }

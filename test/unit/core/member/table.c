@@ -27,7 +27,7 @@ static int merge(struct members *members, const struct member_update *update)
 	return (order > 0) - (order < 0);
 }
 
-static void order_of_statements(void)
+TEST(order_of_statements)
 {
 	struct members members;
 	struct member_update update = said(7, 2, 5);
@@ -46,7 +46,7 @@ static void order_of_statements(void)
 	members_done(&members);
 }
 
-static void both_addresses_are_kept_in_any_combination(void)
+TEST(both_addresses_are_kept_in_any_combination)
 {
 	static const struct ip ips[] = { { { 0 }, 0 },
 					 { { 192, 0, 2, 1 }, 4 },
@@ -75,7 +75,7 @@ static void both_addresses_are_kept_in_any_combination(void)
 	members_done(&members);
 }
 
-static void the_greater_signature_wins(void)
+TEST(the_greater_signature_wins)
 {
 	struct member_update less = said(7, 2, 6), greater = less;
 	struct members members;
@@ -92,7 +92,7 @@ static void the_greater_signature_wins(void)
 }
 
 /* The same statements in any order give the same ring and the same digest. */
-static void order_does_not_matter(void)
+TEST(order_does_not_matter)
 {
 	struct members one, two;
 	uint64_t buckets[MEMBER_BUCKETS];
@@ -126,7 +126,7 @@ static void order_does_not_matter(void)
 	members_done(&two);
 }
 
-static void any_body_comes_back_byte_for_byte(void)
+TEST(any_body_comes_back_byte_for_byte)
 {
 	struct member_update update = said(7, 1, 1);
 	uint8_t body[MEMBER_BODY_MAX];
@@ -145,7 +145,7 @@ static void any_body_comes_back_byte_for_byte(void)
 	members_done(&members);
 }
 
-static void ring_wraps(void)
+TEST(ring_wraps)
 {
 	struct members members;
 	struct member_update low = said(1, 1, 1), high = said(9, 1, 1);
@@ -162,7 +162,7 @@ static void ring_wraps(void)
 	members_done(&members);
 }
 
-static void the_control_address_is_kept(void)
+TEST(the_control_address_is_kept)
 {
 	struct member_update update = said(7, 1, 1);
 	struct members members;
@@ -179,16 +179,4 @@ static void the_control_address_is_kept(void)
 		CHECK_INT(members_compare(&members, &update, members.slots[0]), 0);
 	}
 	members_done(&members);
-}
-
-int main(void)
-{
-	RUN(order_of_statements);
-	RUN(both_addresses_are_kept_in_any_combination);
-	RUN(the_greater_signature_wins);
-	RUN(order_does_not_matter);
-	RUN(any_body_comes_back_byte_for_byte);
-	RUN(ring_wraps);
-	RUN(the_control_address_is_kept);
-	return check_report();
 }

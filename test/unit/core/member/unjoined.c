@@ -17,7 +17,7 @@ static bool gets_in(struct door *door, unsigned number, unsigned address, enum c
 	return door_sent(door, door_accept(door, hello), MESSAGE_BYE) == NULL;
 }
 
-static void an_address_has_one_guest(void)
+TEST(an_address_has_one_guest)
 {
 	struct door door;
 	uint32_t a, b;
@@ -33,7 +33,7 @@ static void an_address_has_one_guest(void)
 	door_done(&door);
 }
 
-static void guests_displace_nobody_and_go_first(void)
+TEST(guests_displace_nobody_and_go_first)
 {
 	for (enum conn_want want = CONN_WANT_LOW; want <= CONN_WANT_COMMAND; want++) {
 		unsigned places = want == CONN_WANT_COMMAND ? 256
@@ -53,7 +53,7 @@ static void guests_displace_nobody_and_go_first(void)
 	}
 }
 
-static void a_guest_listens_until_it_has_a_row(void)
+TEST(a_guest_listens_until_it_has_a_row)
 {
 	struct message digest = { .type = MESSAGE_DIGEST, .digest = { 1, (uint64_t[]){ 1 } } };
 	struct door door;
@@ -74,7 +74,7 @@ static void a_guest_listens_until_it_has_a_row(void)
 	door_done(&door);
 }
 
-static void a_million_invented_identities_leave_nothing(void)
+TEST(a_million_invented_identities_leave_nothing)
 {
 	static struct member_update updates[250];
 	struct message message = { .type = MESSAGE_DELTA, .delta = { 250, updates } };
@@ -94,7 +94,7 @@ static void a_million_invented_identities_leave_nothing(void)
 	door_done(&door);
 }
 
-static void a_newcomer_finds_the_leader_by_its_row(void)
+TEST(a_newcomer_finds_the_leader_by_its_row)
 {
 	struct door door;
 
@@ -117,7 +117,7 @@ static void claim_address(struct door *door, unsigned liar, unsigned address)
 	door_greet(door, conn, hello);
 }
 
-static void a_claimed_address_does_not_hide_a_peer(void)
+TEST(a_claimed_address_does_not_hide_a_peer)
 {
 	struct endpoint peer = endpoint_of(1);
 	struct door door;
@@ -136,7 +136,7 @@ static void a_claimed_address_does_not_hide_a_peer(void)
 }
 
 /* The liar's record leads our dial to the leader, so that the address counts as taken over. */
-static void a_claimed_address_does_not_hide_the_leader(void)
+TEST(a_claimed_address_does_not_hide_the_leader)
 {
 	struct member_update lie = door_member_of(9, 1, 1);
 	struct door door;
@@ -206,7 +206,7 @@ static struct cost receive_guests(struct door *door, uint32_t member)
 }
 
 /* At the leader; all of them in test_million.sh. One round gives each address its eight names. */
-static void a_million_guests_leave_nothing(void)
+TEST(a_million_guests_leave_nothing)
 {
 	unsigned n = getenv("WEFT_MILLION") ? 1000000 : 3 * ROUND_GUESTS;
 	struct cost first, later = { 0 };
@@ -232,17 +232,4 @@ static void a_million_guests_leave_nothing(void)
 	       first.heap, later.heap);
 	CHECK_UINT(core_inspect_view(door.core)->n_peers, 2);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(an_address_has_one_guest);
-	RUN(guests_displace_nobody_and_go_first);
-	RUN(a_guest_listens_until_it_has_a_row);
-	RUN(a_million_invented_identities_leave_nothing);
-	RUN(a_newcomer_finds_the_leader_by_its_row);
-	RUN(a_claimed_address_does_not_hide_a_peer);
-	RUN(a_claimed_address_does_not_hide_the_leader);
-	RUN(a_million_guests_leave_nothing);
-	return check_report();
 }

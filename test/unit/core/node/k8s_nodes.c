@@ -29,7 +29,7 @@ static void says_none(struct door *door, unsigned number)
 	door_close(door, door->dials[at].conn);
 }
 
-static void alone_it_creates_at_once(void)
+TEST(alone_it_creates_at_once)
 {
 	struct uid self = uid_of(DOOR_SELF);
 	struct door door;
@@ -53,7 +53,7 @@ static void alone_it_creates_at_once(void)
 	door_done(&door);
 }
 
-static void others_are_asked_first(void)
+TEST(others_are_asked_first)
 {
 	struct door door;
 
@@ -72,7 +72,7 @@ static void others_are_asked_first(void)
 }
 
 /* Two clusters on one range: what one gives may be in use in the other. */
-static void another_cluster_stops_new_pods(void)
+TEST(another_cluster_stops_new_pods)
 {
 	struct answer refused;
 	struct door door;
@@ -99,7 +99,7 @@ static void another_cluster_stops_new_pods(void)
 }
 
 /* An old agent that was forgotten would otherwise take each new node into its own cluster. */
-static void joins_the_cluster_that_is_named(void)
+TEST(joins_the_cluster_that_is_named)
 {
 	struct hello old, right;
 	struct door door;
@@ -120,7 +120,7 @@ static void joins_the_cluster_that_is_named(void)
 }
 
 /* No ADD can come: it is not ready, and says why. */
-static void an_unfit_host_is_not_ready(void)
+TEST(an_unfit_host_is_not_ready)
 {
 	struct door door;
 
@@ -137,7 +137,7 @@ static void an_unfit_host_is_not_ready(void)
 	door_done(&door);
 }
 
-static void without_the_lease_it_waits(void)
+TEST(without_the_lease_it_waits)
 {
 	struct door door;
 
@@ -153,7 +153,7 @@ static void without_the_lease_it_waits(void)
 	door_done(&door);
 }
 
-static void lost_logs_create_nothing(void)
+TEST(lost_logs_create_nothing)
 {
 	static const enum store_file logs[] = { STORE_NODE, STORE_LEADER };
 	struct door door;
@@ -167,7 +167,7 @@ static void lost_logs_create_nothing(void)
 	}
 }
 
-static void lists_are_kept_apart(void)
+TEST(lists_are_kept_apart)
 {
 	struct k8s_node late = node_of(19);
 	struct k8s_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
@@ -193,7 +193,7 @@ static void lists_are_kept_apart(void)
 }
 
 /* weft-kube ended in the middle of a list; the next one begins another. */
-static void a_list_that_was_cut_off_is_forgotten(void)
+TEST(a_list_that_was_cut_off_is_forgotten)
 {
 	struct k8s_node late = node_of(19);
 	struct k8s_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
@@ -209,7 +209,7 @@ static void a_list_that_was_cut_off_is_forgotten(void)
 }
 
 /* Without the Lease two links are enough: gossip tells of the rest. */
-static void only_the_creator_asks_all(void)
+TEST(only_the_creator_asks_all)
 {
 	struct door door;
 	size_t n = 0;
@@ -230,7 +230,7 @@ static void only_the_creator_asks_all(void)
 }
 
 /* Number 11 dials us, after we had dialled it in vain: it is reached, and left in peace. */
-static void who_dialled_us_is_not_dialled_for_ever(void)
+TEST(who_dialled_us_is_not_dialled_for_ever)
 {
 	struct hello hello;
 	struct door door;
@@ -257,7 +257,7 @@ static void who_dialled_us_is_not_dialled_for_ever(void)
 }
 
 /* Number 11 said that there is no cluster and is listed no more: that is no word of number 12's. */
-static void who_is_listed_no_more_does_not_count(void)
+TEST(who_is_listed_no_more_does_not_count)
 {
 	struct door door;
 
@@ -273,7 +273,7 @@ static void who_is_listed_no_more_does_not_count(void)
 }
 
 /* Nor does a dial to 11 that failed: 12 has just come, and may be starting. */
-static void who_failed_and_is_listed_no_more_does_not_count(void)
+TEST(who_failed_and_is_listed_no_more_does_not_count)
 {
 	struct door door;
 
@@ -292,7 +292,7 @@ static void who_failed_and_is_listed_no_more_does_not_count(void)
 }
 
 /* An answer from an address minutes ago is forgotten when no Node has that address. */
-static void who_comes_back_late_is_asked_anew(void)
+TEST(who_comes_back_late_is_asked_anew)
 {
 	struct door door;
 
@@ -310,7 +310,7 @@ static void who_comes_back_late_is_asked_anew(void)
 	door_done(&door);
 }
 
-static void a_node_is_dialled_in_our_family(void)
+TEST(a_node_is_dialled_in_our_family)
 {
 	struct k8s_node nodes[] = { node_of(DOOR_SELF), node_of(11), node_of(12) };
 	struct underlay six = { .have = true, .ip = { { 0xfd, [15] = 5 }, 16 }, .mtu = 1500 };
@@ -326,24 +326,4 @@ static void a_node_is_dialled_in_our_family(void)
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &six });
 	CHECK_UINT(k8s_ip_of(&door.core->node, "node-11").len, 16);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_node_is_dialled_in_our_family);
-	RUN(who_is_listed_no_more_does_not_count);
-	RUN(who_failed_and_is_listed_no_more_does_not_count);
-	RUN(who_comes_back_late_is_asked_anew);
-	RUN(who_dialled_us_is_not_dialled_for_ever);
-	RUN(alone_it_creates_at_once);
-	RUN(others_are_asked_first);
-	RUN(another_cluster_stops_new_pods);
-	RUN(joins_the_cluster_that_is_named);
-	RUN(an_unfit_host_is_not_ready);
-	RUN(without_the_lease_it_waits);
-	RUN(lost_logs_create_nothing);
-	RUN(lists_are_kept_apart);
-	RUN(a_list_that_was_cut_off_is_forgotten);
-	RUN(only_the_creator_asks_all);
-	return check_report();
 }

@@ -35,7 +35,7 @@ static void set_underlay(struct door *door, struct ip ip, uint32_t mtu)
 	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }
 
-static void links_end_with_the_address(void)
+TEST(links_end_with_the_address)
 {
 	struct scene scene;
 
@@ -49,7 +49,7 @@ static void links_end_with_the_address(void)
 	door_done(&scene.door);
 }
 
-static void a_peers_mtu_has_a_floor(void)
+TEST(a_peers_mtu_has_a_floor)
 {
 	struct scene scene;
 
@@ -65,7 +65,7 @@ static void a_peers_mtu_has_a_floor(void)
 	door_done(&scene.door);
 }
 
-static void a_peer_of_the_other_family_is_named(void)
+TEST(a_peer_of_the_other_family_is_named)
 {
 	struct scene scene;
 
@@ -81,7 +81,7 @@ static void a_peer_of_the_other_family_is_named(void)
 	door_done(&scene.door);
 }
 
-static void an_underlay_that_comes_back_changes_no_mtu(void)
+TEST(an_underlay_that_comes_back_changes_no_mtu)
 {
 	struct ip own = ip_from4(0xc0000200 + DOOR_SELF);
 	struct scene scene;
@@ -125,7 +125,7 @@ static void begin_after_restart(struct scene *scene, uint32_t mtu)
 	CHECK_UINT(mtu_after_record(scene, mtu), 1300);
 }
 
-static void a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it(void)
+TEST(a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it)
 {
 	struct scene scene;
 
@@ -137,14 +137,4 @@ static void a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it(void)
 	begin_after_restart(&scene, 1350); /* nothing was learnt: the peer's interface is small */
 	CHECK_UINT(mtu_after_record(&scene, 1500), 1450);
 	door_done(&scene.door);
-}
-
-int main(void)
-{
-	RUN(links_end_with_the_address);
-	RUN(a_peers_mtu_has_a_floor);
-	RUN(a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it);
-	RUN(a_peer_of_the_other_family_is_named);
-	RUN(an_underlay_that_comes_back_changes_no_mtu);
-	return check_report();
 }

@@ -40,7 +40,7 @@ static void ask_and_wait(struct door *door, const char *id)
 
 /* A quarantined address is given after some seconds: an ADD waits for it, and so the node is
  * ready. */
-static void what_rests_is_waited_for(void)
+TEST(what_rests_is_waited_for)
 {
 	struct door door;
 	size_t all;
@@ -68,7 +68,7 @@ static void what_rests_is_waited_for(void)
 }
 
 /* Its DEL found no agent, so the record of it is there still, and the host veth is not. */
-static void detached_without_an_agent_and_attached_again(void)
+TEST(detached_without_an_agent_and_attached_again)
 {
 	struct door door;
 
@@ -85,7 +85,7 @@ static void detached_without_an_agent_and_attached_again(void)
 }
 
 /* The kernel refuses to remove what was left of it. */
-static void what_cannot_be_removed_is_not_tried_without_end(void)
+TEST(what_cannot_be_removed_is_not_tried_without_end)
 {
 	struct door door;
 
@@ -112,7 +112,7 @@ static void report(struct door *door, const char *text, const char *no_table, bo
 }
 
 /* One refused neighbour is no reason to give a node no pods. No guard and no tunnel are. */
-static void without_rules_or_tunnel_no_node_is_ready(void)
+TEST(without_rules_or_tunnel_no_node_is_ready)
 {
 	struct door door;
 
@@ -133,7 +133,7 @@ static void without_rules_or_tunnel_no_node_is_ready(void)
 }
 
 /* The door stores at once, so the moment between grant and node.log is set by hand. */
-static void the_last_block_is_waited_for(void)
+TEST(the_last_block_is_waited_for)
 {
 	struct door door;
 
@@ -150,7 +150,7 @@ static void the_last_block_is_waited_for(void)
 }
 
 /* No block can be confirmed while node.log cannot be written. */
-static void a_node_is_ready_while_a_block_may_come_in_time(void)
+TEST(a_node_is_ready_while_a_block_may_come_in_time)
 {
 	struct door door;
 	char id[16];
@@ -169,15 +169,4 @@ static void a_node_is_ready_while_a_block_may_come_in_time(void)
 	CHECK(!is_ready(&door));
 	CHECK(strstr(door.answer.text, "no free address"));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(the_last_block_is_waited_for);
-	RUN(without_rules_or_tunnel_no_node_is_ready);
-	RUN(what_rests_is_waited_for);
-	RUN(detached_without_an_agent_and_attached_again);
-	RUN(what_cannot_be_removed_is_not_tried_without_end);
-	RUN(a_node_is_ready_while_a_block_may_come_in_time);
-	return check_report();
 }

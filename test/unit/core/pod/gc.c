@@ -33,7 +33,7 @@ static enum answer_code collect(struct door *door, struct gc_request gc)
 	return door->answer.code;
 }
 
-static void gc_removes_only_what_its_list_can_know(void)
+TEST(gc_removes_only_what_its_list_can_know)
 {
 	struct attachment valid[] = { { "listed", "eth0" }, { "stale", "net1" } };
 	struct instant began;
@@ -53,7 +53,7 @@ static void gc_removes_only_what_its_list_can_know(void)
 	door_done(&door);
 }
 
-static void null_frees_only_records_without_a_host_end(void)
+TEST(null_frees_only_records_without_a_host_end)
 {
 	struct attach_pod a, b;
 	struct door door;
@@ -75,7 +75,7 @@ static void null_frees_only_records_without_a_host_end(void)
 }
 
 /* Such a record begins at the agent's start, which may be after the CNI program's. */
-static void gc_removes_a_pod_of_an_earlier_agent(void)
+TEST(gc_removes_a_pod_of_an_earlier_agent)
 {
 	struct instant began;
 	struct door door;
@@ -112,7 +112,7 @@ static uint32_t begin_slow_gc(struct door *door)
 	return door->core->pod.pod_gc.client;
 }
 
-static void gc_waits_for_its_own_pods_and_runs_alone(void)
+TEST(gc_waits_for_its_own_pods_and_runs_alone)
 {
 	struct door door;
 	uint32_t client = begin_slow_gc(&door);
@@ -128,7 +128,7 @@ static void gc_waits_for_its_own_pods_and_runs_alone(void)
 	door_done(&door);
 }
 
-static void only_the_end_of_its_own_caller_leaves_gc_unanswered(void)
+TEST(only_the_end_of_its_own_caller_leaves_gc_unanswered)
 {
 	for (uint32_t other = 0; other < 2; other++) {
 		struct door door;
@@ -142,7 +142,7 @@ static void only_the_end_of_its_own_caller_leaves_gc_unanswered(void)
 	}
 }
 
-static void caps_are_stored_first_and_outlive_the_agent(void)
+TEST(caps_are_stored_first_and_outlive_the_agent)
 {
 	struct door door;
 
@@ -165,7 +165,7 @@ static void caps_are_stored_first_and_outlive_the_agent(void)
 	door_done(&door);
 }
 
-static void the_log_does_not_grow(void)
+TEST(the_log_does_not_grow)
 {
 	struct door door;
 
@@ -191,7 +191,7 @@ static void audit_twice(struct door *door, struct attach_pod a, struct attach_po
 	find_ends(door, a, b);
 }
 
-static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
+TEST(a_pod_that_kubernetes_does_not_list_is_an_orphan)
 {
 	struct attach_pod a, b;
 	struct door door;
@@ -210,7 +210,7 @@ static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
 	door_done(&door);
 }
 
-static void so_is_the_older_sandbox_of_a_pod(void)
+TEST(so_is_the_older_sandbox_of_a_pod)
 {
 	struct attach_pod old, young;
 	struct door door;
@@ -226,7 +226,7 @@ static void so_is_the_older_sandbox_of_a_pod(void)
 	door_done(&door);
 }
 
-static void suspicion_must_last_and_is_logged_once(void)
+TEST(suspicion_must_last_and_is_logged_once)
 {
 	struct attach_pod a, b;
 	struct door door;
@@ -280,27 +280,11 @@ static void must_be_no_orphans(const char *ifname, const char *name, const char 
 	door_done(&door);
 }
 
-static void these_are_no_orphans(void)
+TEST(these_are_no_orphans)
 {
 	must_be_no_orphans("net1", "default/a", "a1", 1); /* a second network */
 	must_be_no_orphans("eth0", "default/b", "b1", 1); /* a younger pod */
 	must_be_no_orphans("eth0", "default/a", "a1", 0); /* which is the younger sandbox? */
 	must_be_no_orphans("eth0", "default/own", "", 1); /* podman's */
 	must_be_no_orphans("eth0", "", "nameless", 1);
-}
-
-int main(void)
-{
-	RUN(gc_removes_only_what_its_list_can_know);
-	RUN(null_frees_only_records_without_a_host_end);
-	RUN(gc_removes_a_pod_of_an_earlier_agent);
-	RUN(gc_waits_for_its_own_pods_and_runs_alone);
-	RUN(only_the_end_of_its_own_caller_leaves_gc_unanswered);
-	RUN(caps_are_stored_first_and_outlive_the_agent);
-	RUN(the_log_does_not_grow);
-	RUN(a_pod_that_kubernetes_does_not_list_is_an_orphan);
-	RUN(so_is_the_older_sandbox_of_a_pod);
-	RUN(suspicion_must_last_and_is_logged_once);
-	RUN(these_are_no_orphans);
-	return check_report();
 }

@@ -68,7 +68,7 @@ static void find_ends(struct door *door, const char *const *ids)
 	door_step(door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { n, ends } });
 }
 
-static void ports_that_overlap_are_refused(void)
+TEST(ports_that_overlap_are_refused)
 {
 	struct host_port both[] = { { .protocol = PROTOCOL_UDP, .port = 80, .pod_port = 1 },
 				    { .protocol = PROTOCOL_TCP, .port = 81, .pod_port = 1 } };
@@ -90,7 +90,7 @@ static void ports_that_overlap_are_refused(void)
 	door_done(&door);
 }
 
-static void what_cannot_work_is_refused(void)
+TEST(what_cannot_work_is_refused)
 {
 	struct host_port port = web;
 	struct door door;
@@ -111,7 +111,7 @@ static void what_cannot_work_is_refused(void)
 	door_done(&door);
 }
 
-static void a_pod_without_a_host_end_yields_for_good(void)
+TEST(a_pod_without_a_host_end_yields_for_good)
 {
 	struct door door;
 
@@ -130,7 +130,7 @@ static void a_pod_without_a_host_end_yields_for_good(void)
 	door_done(&door);
 }
 
-static void a_repeated_add_does_not_succeed_without_its_ports(void)
+TEST(a_repeated_add_does_not_succeed_without_its_ports)
 {
 	struct door door;
 
@@ -143,7 +143,7 @@ static void a_repeated_add_does_not_succeed_without_its_ports(void)
 }
 
 /* Only Kubernetes gives uids, so the records get theirs from the test. */
-static void a_sandbox_yields_to_the_next_of_its_pod(void)
+TEST(a_sandbox_yields_to_the_next_of_its_pod)
 {
 	struct door door;
 
@@ -162,7 +162,7 @@ static void a_sandbox_yields_to_the_next_of_its_pod(void)
 	door_done(&door);
 }
 
-static void a_port_that_has_become_wefts_own_is_dropped(void)
+TEST(a_port_that_has_become_wefts_own_is_dropped)
 {
 	struct door door;
 
@@ -176,7 +176,7 @@ static void a_port_that_has_become_wefts_own_is_dropped(void)
 	door_done(&door);
 }
 
-static void a_node_has_a_limit(void)
+TEST(a_node_has_a_limit)
 {
 	static struct host_port ports[POD_PORTS_MAX];
 	struct pod_caps caps = { .n_ports = POD_PORTS_MAX, .ports = ports };
@@ -195,16 +195,4 @@ static void a_node_has_a_limit(void)
 			  n < PORTS_MAX / POD_PORTS_MAX ? ANSWER_OK : ANSWER_TRY_LATER);
 	}
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_node_has_a_limit);
-	RUN(ports_that_overlap_are_refused);
-	RUN(what_cannot_work_is_refused);
-	RUN(a_pod_without_a_host_end_yields_for_good);
-	RUN(a_repeated_add_does_not_succeed_without_its_ports);
-	RUN(a_sandbox_yields_to_the_next_of_its_pod);
-	RUN(a_port_that_has_become_wefts_own_is_dropped);
-	return check_report();
 }

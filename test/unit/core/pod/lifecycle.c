@@ -52,7 +52,7 @@ static void found(struct door *door, size_t n, const struct host_veth *ends)
 }
 
 /* As when the runtime's directory of namespaces was emptied: no list of pods is made */
-static void a_thousand_pods_vanish_at_once(void)
+TEST(a_thousand_pods_vanish_at_once)
 {
 	static struct host_veth ends[MANY];
 	struct inspect_pod left;
@@ -72,7 +72,7 @@ static void a_thousand_pods_vanish_at_once(void)
 }
 
 /* Detached while no agent ran. */
-static void what_went_before_the_start_is_freed_soon(void)
+TEST(what_went_before_the_start_is_freed_soon)
 {
 	static struct host_veth ends[MANY];
 	struct inspect_pod left[MANY];
@@ -88,7 +88,7 @@ static void what_went_before_the_start_is_freed_soon(void)
 }
 
 /* A minute later most are there again: only the others are given up. */
-static void who_comes_back_stays(void)
+TEST(who_comes_back_stays)
 {
 	static struct host_veth ends[MANY];
 	struct door door;
@@ -104,7 +104,7 @@ static void who_comes_back_stays(void)
 }
 
 /* Both what exists and what is recorded are true. */
-static void host_ends_are_held_against_records(void)
+TEST(host_ends_are_held_against_records)
 {
 	static struct host_veth ends[MANY];
 	struct host_veth seen[4];
@@ -126,7 +126,7 @@ static void host_ends_are_held_against_records(void)
 }
 
 /* Its address is of another range: it goes on as it is until its DEL, and is said once. */
-static void who_is_another_agents_is_left(void)
+TEST(who_is_another_agents_is_left)
 {
 	static struct host_veth ends[MANY];
 	struct host_veth foreign = end_of(5000, 0x0a630002), nowhere = end_of(5001, 0);
@@ -156,7 +156,7 @@ static void who_is_another_agents_is_left(void)
 }
 
 /* One host veth can be found again and again: nothing that is wanted changes. */
-static void what_is_found_again_changes_nothing(void)
+TEST(what_is_found_again_changes_nothing)
 {
 	static struct host_veth ends[MANY];
 	struct door door;
@@ -179,7 +179,7 @@ static uint32_t start_alone_with_a_pod(struct door *door)
 	return door->answer.ip;
 }
 
-static void an_adopted_address_is_not_given(void)
+TEST(an_adopted_address_is_not_given)
 {
 	struct door door;
 	struct host_veth end = end_of(1, start_alone_with_a_pod(&door) + 1);
@@ -204,7 +204,7 @@ static struct event add_slowly(struct door *door)
 	return door_answer(door, &actions->items[0]);
 }
 
-static void an_add_whose_client_left_is_undone(void)
+TEST(an_add_whose_client_left_is_undone)
 {
 	struct inspect_pod pods[2];
 	struct event stored;
@@ -219,7 +219,7 @@ static void an_add_whose_client_left_is_undone(void)
 	door_done(&door);
 }
 
-static void a_rewritten_log_keeps_a_pod_that_is_being_recorded(void)
+TEST(a_rewritten_log_keeps_a_pod_that_is_being_recorded)
 {
 	struct door door;
 	size_t n = 0;
@@ -236,18 +236,4 @@ static void a_rewritten_log_keeps_a_pod_that_is_being_recorded(void)
 		     strcmp(door.saved[i].pod.container_id, "slow") == 0;
 	CHECK_UINT(n, 1);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_thousand_pods_vanish_at_once);
-	RUN(what_went_before_the_start_is_freed_soon);
-	RUN(who_comes_back_stays);
-	RUN(host_ends_are_held_against_records);
-	RUN(who_is_another_agents_is_left);
-	RUN(what_is_found_again_changes_nothing);
-	RUN(an_adopted_address_is_not_given);
-	RUN(an_add_whose_client_left_is_undone);
-	RUN(a_rewritten_log_keeps_a_pod_that_is_being_recorded);
-	return check_report();
 }

@@ -30,7 +30,7 @@ static struct command exact_of(uint64_t seq, uint32_t block)
 	return command;
 }
 
-static void a_hopeless_request_is_refused_at_once_and_takes_no_block(void)
+TEST(a_hopeless_request_is_refused_at_once_and_takes_no_block)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -56,7 +56,7 @@ static void a_hopeless_request_is_refused_at_once_and_takes_no_block(void)
 	door_done(door);
 }
 
-static void a_waiting_request_holds_up_no_other_and_ends(void)
+TEST(a_waiting_request_holds_up_no_other_and_ends)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -69,7 +69,7 @@ static void a_waiting_request_holds_up_no_other_and_ends(void)
 	door_done(door);
 }
 
-static void the_block_must_serve_and_the_address_must_rest(void)
+TEST(the_block_must_serve_and_the_address_must_rest)
 {
 	struct blocks blocks;
 	struct own_block *block;
@@ -86,7 +86,7 @@ static void the_block_must_serve_and_the_address_must_rest(void)
 	blocks_done(&blocks);
 }
 
-static void a_liar_stays_in_the_range_and_below_the_limit(void)
+TEST(a_liar_stays_in_the_range_and_below_the_limit)
 {
 	struct ledger ledger = ledger_of(20);
 
@@ -96,13 +96,4 @@ static void a_liar_stays_in_the_range_and_below_the_limit(void)
 		must(&ledger, exact_of(block, block));
 	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_USUAL);
 	ledger_done(&ledger);
-}
-
-int main(void)
-{
-	RUN(a_hopeless_request_is_refused_at_once_and_takes_no_block);
-	RUN(a_waiting_request_holds_up_no_other_and_ends);
-	RUN(the_block_must_serve_and_the_address_must_rest);
-	RUN(a_liar_stays_in_the_range_and_below_the_limit);
-	return check_report();
 }

@@ -4,7 +4,7 @@
 
 #include "base/array.h"
 
-static void a_slice_names_pods(void)
+TEST(a_slice_names_pods)
 {
 	struct paper paper;
 	uint32_t block;
@@ -30,7 +30,7 @@ static void a_slice_names_pods(void)
 	end();
 }
 
-static void nobody_speaks_for_a_foreign_block(void)
+TEST(nobody_speaks_for_a_foreign_block)
 {
 	struct paper paper;
 
@@ -46,7 +46,7 @@ static void nobody_speaks_for_a_foreign_block(void)
 	end();
 }
 
-static void a_forger_loses_its_link(void)
+TEST(a_forger_loses_its_link)
 {
 	struct slice_update update;
 	struct paper paper;
@@ -66,7 +66,7 @@ static void a_forger_loses_its_link(void)
 	end();
 }
 
-static void a_guest_is_not_heard(void)
+TEST(a_guest_is_not_heard)
 {
 	struct paper paper;
 
@@ -77,7 +77,7 @@ static void a_guest_is_not_heard(void)
 	end();
 }
 
-static void an_old_slice_is_answered_with_the_new_one(void)
+TEST(an_old_slice_is_answered_with_the_new_one)
 {
 	struct slice_update old;
 	struct paper paper;
@@ -98,7 +98,7 @@ static void an_old_slice_is_answered_with_the_new_one(void)
 	end();
 }
 
-static void two_slices_of_one_version_end_as_one(void)
+TEST(two_slices_of_one_version_end_as_one)
 {
 	const char *winner[2];
 
@@ -127,7 +127,7 @@ static void attach_again(unsigned number)
 	show_news();
 }
 
-static void a_slice_outlasts_an_attach_but_no_reclaim(void)
+TEST(a_slice_outlasts_an_attach_but_no_reclaim)
 {
 	struct paper paper;
 
@@ -144,7 +144,7 @@ static void a_slice_outlasts_an_attach_but_no_reclaim(void)
 	end();
 }
 
-static void an_empty_slice_is_passed_on_as_signed_until_its_grant_ends(void)
+TEST(an_empty_slice_is_passed_on_as_signed_until_its_grant_ends)
 {
 	const uint64_t versions[] = { 0, UINT32_MAX - 1, UINT32_MAX };
 
@@ -172,7 +172,7 @@ static void an_empty_slice_is_passed_on_as_signed_until_its_grant_ends(void)
 	}
 }
 
-static void a_slice_ends_with_its_grant(void)
+TEST(a_slice_ends_with_its_grant)
 {
 	struct command again;
 	struct paper paper;
@@ -192,7 +192,7 @@ static void a_slice_ends_with_its_grant(void)
 	end();
 }
 
-static void the_last_kind_stands_in_for_a_while(void)
+TEST(the_last_kind_stands_in_for_a_while)
 {
 	struct paper paper;
 	uint32_t block;
@@ -219,7 +219,7 @@ static void the_last_kind_stands_in_for_a_while(void)
 	end();
 }
 
-static void a_slice_that_nobody_completes_gives_way(void)
+TEST(a_slice_that_nobody_completes_gives_way)
 {
 	struct slice_update older;
 	struct paper paper, next;
@@ -239,7 +239,7 @@ static void a_slice_that_nobody_completes_gives_way(void)
 	end();
 }
 
-static void a_pending_pod_keeps_its_kind(void)
+TEST(a_pending_pod_keeps_its_kind)
 {
 	struct paper paper;
 
@@ -256,7 +256,7 @@ static void a_pending_pod_keeps_its_kind(void)
 	end();
 }
 
-static void a_pending_pod_inherits_nothing_of_another(void)
+TEST(a_pending_pod_inherits_nothing_of_another)
 {
 	struct paper paper;
 
@@ -278,7 +278,7 @@ static void tell_empty_slices(unsigned number, unsigned n)
 	}
 }
 
-static void knowledge_needs_ledger_record_labels_and_kinds(void)
+TEST(knowledge_needs_ledger_record_labels_and_kinds)
 {
 	struct paper paper;
 	uint32_t block, free_block = 0;
@@ -310,7 +310,7 @@ static void knowledge_needs_ledger_record_labels_and_kinds(void)
 	end();
 }
 
-static void only_a_member_that_is_long_down_is_excused(void)
+TEST(only_a_member_that_is_long_down_is_excused)
 {
 	struct uid uid = uid_of(4);
 
@@ -338,7 +338,7 @@ static size_t count_held(const struct bytes *kinds, size_t n)
 }
 
 /* The liar fills its block with large kinds, then calls those pods pending and adds more. */
-static void a_liars_kinds_are_bounded(void)
+TEST(a_liars_kinds_are_bounded)
 {
 	enum { FIT = SLICE_WEIGHT_MAX / 4000 };
 	struct bytes kinds[BLOCK_SIZE];
@@ -365,7 +365,7 @@ static void a_liars_kinds_are_bounded(void)
 }
 
 /* test_policy.py has the node with an isolated pod. */
-static void an_end_purges_nothing_without_an_isolated_pod(void)
+TEST(an_end_purges_nothing_without_an_isolated_pod)
 {
 	struct message message = { .type = MESSAGE_SLICES };
 	const struct actions *actions;
@@ -385,26 +385,4 @@ static void an_end_purges_nothing_without_an_isolated_pod(void)
 	for (size_t i = 0; i < actions->n; i++)
 		CHECK(actions->items[i].type != ACTION_PURGE);
 	end();
-}
-
-int main(void)
-{
-	RUN(an_end_purges_nothing_without_an_isolated_pod);
-	RUN(a_slice_names_pods);
-	RUN(nobody_speaks_for_a_foreign_block);
-	RUN(a_forger_loses_its_link);
-	RUN(a_guest_is_not_heard);
-	RUN(an_old_slice_is_answered_with_the_new_one);
-	RUN(two_slices_of_one_version_end_as_one);
-	RUN(a_slice_outlasts_an_attach_but_no_reclaim);
-	RUN(an_empty_slice_is_passed_on_as_signed_until_its_grant_ends);
-	RUN(a_slice_ends_with_its_grant);
-	RUN(the_last_kind_stands_in_for_a_while);
-	RUN(a_slice_that_nobody_completes_gives_way);
-	RUN(a_pending_pod_inherits_nothing_of_another);
-	RUN(a_pending_pod_keeps_its_kind);
-	RUN(knowledge_needs_ledger_record_labels_and_kinds);
-	RUN(only_a_member_that_is_long_down_is_excused);
-	RUN(a_liars_kinds_are_bounded);
-	return check_report();
 }

@@ -4,7 +4,7 @@
 
 /* ---- own slices */
 
-static void a_pod_leaves_in_its_step(void)
+TEST(a_pod_leaves_in_its_step)
 {
 	begin();
 	set_own(2, "shop/web-1", kind_of("web"));
@@ -25,7 +25,7 @@ static void a_pod_leaves_in_its_step(void)
 }
 
 /* Also after a burst that has used up this node's rate. */
-static void ends_leave_together_within_a_second(void)
+TEST(ends_leave_together_within_a_second)
 {
 	begin();
 	for (uint32_t i = 0; i < 2 * SLICES_BURST; i++) {
@@ -44,7 +44,7 @@ static void ends_leave_together_within_a_second(void)
 	end();
 }
 
-static void an_empty_block_has_a_slice(void)
+TEST(an_empty_block_has_a_slice)
 {
 	begin_alone();
 	meet_neighbours(0);
@@ -53,7 +53,7 @@ static void an_empty_block_has_a_slice(void)
 	end();
 }
 
-static void only_pods_from_before_are_pending(void)
+TEST(only_pods_from_before_are_pending)
 {
 	begin();
 	door.core->policy.slices->begun = door.core->policy.slices->complete = false;
@@ -75,7 +75,7 @@ static bool is_told(const struct slice_entry *entry, struct bytes kind)
 	return memcmp(entry->identity.b, id_of(kind).b, sizeof(entry->identity.b)) == 0;
 }
 
-static void the_heaviest_kinds_are_left_out(void)
+TEST(the_heaviest_kinds_are_left_out)
 {
 	const struct bytes unlabelled = { (const uint8_t *)"shop\0\xff\xff", 7 };
 	const struct slice_update *slice;
@@ -94,7 +94,7 @@ static void the_heaviest_kinds_are_left_out(void)
 }
 
 /* The tenant's kinds are smaller than its neighbour's, and at first ordinary. */
-static void a_heavy_namespace_hurts_only_itself(void)
+TEST(a_heavy_namespace_hurts_only_itself)
 {
 	for (size_t size = 900; size < 3000; size += 1000) {
 		const struct slice_update *slice;
@@ -114,7 +114,7 @@ static void a_heavy_namespace_hurts_only_itself(void)
 	}
 }
 
-static void many_namespaces_displace_no_ordinary_kind(void)
+TEST(many_namespaces_displace_no_ordinary_kind)
 {
 	const struct slice_update *slice;
 
@@ -132,7 +132,7 @@ static void many_namespaces_displace_no_ordinary_kind(void)
 	end();
 }
 
-static void a_slice_from_a_later_disk_is_outbid(void)
+TEST(a_slice_from_a_later_disk_is_outbid)
 {
 	struct paper paper;
 
@@ -157,7 +157,7 @@ static void a_slice_from_a_later_disk_is_outbid(void)
 
 /* ---- the flood */
 
-static void only_the_news_is_passed_on(void)
+TEST(only_the_news_is_passed_on)
 {
 	struct slice_update update;
 	struct paper paper;
@@ -175,7 +175,7 @@ static void only_the_news_is_passed_on(void)
 	end();
 }
 
-static void a_slow_link_gets_all_news_in_one(void)
+TEST(a_slow_link_gets_all_news_in_one)
 {
 	struct paper paper;
 
@@ -193,7 +193,7 @@ static void a_slow_link_gets_all_news_in_one(void)
 }
 
 /* With all its blocks together. */
-static void an_origin_is_paced(void)
+TEST(an_origin_is_paced)
 {
 	struct paper papers[2];
 	size_t n;
@@ -219,7 +219,7 @@ static void an_origin_is_paced(void)
 }
 
 /* The core is a root here, and so is its neighbour. */
-static void a_connection_to_another_tree_is_not_lazy(void)
+TEST(a_connection_to_another_tree_is_not_lazy)
 {
 	struct message ping = { .type = MESSAGE_PING };
 
@@ -236,7 +236,7 @@ static void a_connection_to_another_tree_is_not_lazy(void)
 	end();
 }
 
-static void the_last_part_of_a_lease_starts_nothing(void)
+TEST(the_last_part_of_a_lease_starts_nothing)
 {
 	struct message ping = { .type = MESSAGE_PING };
 
@@ -257,7 +257,7 @@ static void the_last_part_of_a_lease_starts_nothing(void)
 
 /* ---- repair */
 
-static void a_change_that_does_not_fit_is_fetched_whole(void)
+TEST(a_change_that_does_not_fit_is_fetched_whole)
 {
 	struct slice_update update;
 	struct paper paper;
@@ -277,7 +277,7 @@ static void a_change_that_does_not_fit_is_fetched_whole(void)
 	end();
 }
 
-static void a_withheld_kind_comes_from_another_neighbour(void)
+TEST(a_withheld_kind_comes_from_another_neighbour)
 {
 	struct slice_update update;
 	struct paper paper;
@@ -310,7 +310,7 @@ static void tell_digest(uint32_t conn)
 				     .digest = { MEMBER_BUCKETS, sums } });
 }
 
-static void a_joiner_asks_one_neighbour_at_a_time(void)
+TEST(a_joiner_asks_one_neighbour_at_a_time)
 {
 	struct slice_update updates[OWN_BLOCKS_USUAL];
 	const struct want_slices *want;
@@ -340,7 +340,7 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 	end();
 }
 
-static void pages_fit_a_frame_and_are_paced(void)
+TEST(pages_fit_a_frame_and_are_paced)
 {
 	char *name = memset(calloc(1, POD_NAME_MAX + 1), 'n', POD_NAME_MAX);
 	struct message request = { .type = MESSAGE_WANT_SLICES,
@@ -369,7 +369,7 @@ static void pages_fit_a_frame_and_are_paced(void)
 	end();
 }
 
-static void digests_that_stay_apart_are_compared(void)
+TEST(digests_that_stay_apart_are_compared)
 {
 	struct message ping = { .type = MESSAGE_PING };
 
@@ -387,7 +387,7 @@ static void digests_that_stay_apart_are_compared(void)
 	end();
 }
 
-static void the_slice_of_a_silent_rival_is_replaced(void)
+TEST(the_slice_of_a_silent_rival_is_replaced)
 {
 	struct member_update rival = door_member_of(DOOR_SELF, 9, 1);
 	struct paper paper;
@@ -402,28 +402,4 @@ static void the_slice_of_a_silent_rival_is_replaced(void)
 	door_wait(&door, SUSPICIONS_REFUTE_MS + CONN_FLUSH_MS);
 	CHECK_UINT(last_slice(link_b)->head.used, 0);
 	end();
-}
-
-int main(void)
-{
-	RUN(a_pod_leaves_in_its_step);
-	RUN(ends_leave_together_within_a_second);
-	RUN(an_empty_block_has_a_slice);
-	RUN(only_pods_from_before_are_pending);
-	RUN(the_heaviest_kinds_are_left_out);
-	RUN(a_heavy_namespace_hurts_only_itself);
-	RUN(many_namespaces_displace_no_ordinary_kind);
-	RUN(a_slice_from_a_later_disk_is_outbid);
-	RUN(only_the_news_is_passed_on);
-	RUN(a_slow_link_gets_all_news_in_one);
-	RUN(an_origin_is_paced);
-	RUN(a_connection_to_another_tree_is_not_lazy);
-	RUN(the_last_part_of_a_lease_starts_nothing);
-	RUN(a_change_that_does_not_fit_is_fetched_whole);
-	RUN(a_withheld_kind_comes_from_another_neighbour);
-	RUN(a_joiner_asks_one_neighbour_at_a_time);
-	RUN(pages_fit_a_frame_and_are_paced);
-	RUN(digests_that_stay_apart_are_compared);
-	RUN(the_slice_of_a_silent_rival_is_replaced);
-	return check_report();
 }

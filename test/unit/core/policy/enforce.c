@@ -4,7 +4,7 @@
 
 #include "enforcers.h"
 
-static void old_pods_are_held_until_slices_come(void)
+TEST(old_pods_are_held_until_slices_come)
 {
 	struct attach_pod old, new;
 	struct door door;
@@ -24,7 +24,7 @@ static void old_pods_are_held_until_slices_come(void)
 	door_done(&door);
 }
 
-static void the_disk_ends_no_hold(void)
+TEST(the_disk_ends_no_hold)
 {
 	struct attach_pod known, unknown;
 	struct door door;
@@ -46,7 +46,7 @@ static void the_disk_ends_no_hold(void)
 	door_done(&door);
 }
 
-static void without_policies_nothing_is_held(void)
+TEST(without_policies_nothing_is_held)
 {
 	struct attach_pod pod;
 	struct door door;
@@ -61,7 +61,7 @@ static void without_policies_nothing_is_held(void)
 	door_done(&door);
 }
 
-static void the_first_enforcement_waits_for_all_facts(void)
+TEST(the_first_enforcement_waits_for_all_facts)
 {
 	struct attach_pod web, db;
 	struct door door;
@@ -88,7 +88,7 @@ static void the_first_enforcement_waits_for_all_facts(void)
 }
 
 /* The list of pods does not come, so the node has not begun. */
-static void a_restart_opens_no_new_pod(void)
+TEST(a_restart_opens_no_new_pod)
 {
 	struct attach_pod old, new;
 	struct door door;
@@ -106,7 +106,7 @@ static void a_restart_opens_no_new_pod(void)
 	door_done(&door);
 }
 
-static void a_repeated_add_is_not_held(void)
+TEST(a_repeated_add_is_not_held)
 {
 	struct request request = { REQUEST_ADD, .client = 1, .pod = { "a", "eth0", .number = 7 } };
 	struct event event = { .type = EVENT_REQUEST, .request = &request };
@@ -122,7 +122,7 @@ static void a_repeated_add_is_not_held(void)
 	door_done(&door);
 }
 
-static void it_can_be_switched_off(void)
+TEST(it_can_be_switched_off)
 {
 	struct attach_pod pod;
 	struct door door;
@@ -143,7 +143,7 @@ static void it_can_be_switched_off(void)
 	door_done(&door);
 }
 
-static void status_says_what_weakens_policies(void)
+TEST(status_says_what_weakens_policies)
 {
 	struct door door;
 
@@ -155,17 +155,4 @@ static void status_says_what_weakens_policies(void)
 	CHECK(warns(&door, "can pose as any pod") && warns(&door, "IPVS"));
 	CHECK(warns(&door, "default/odd: spec.ingress[0].ports[0].protocol"));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(old_pods_are_held_until_slices_come);
-	RUN(the_disk_ends_no_hold);
-	RUN(without_policies_nothing_is_held);
-	RUN(the_first_enforcement_waits_for_all_facts);
-	RUN(a_restart_opens_no_new_pod);
-	RUN(a_repeated_add_is_not_held);
-	RUN(it_can_be_switched_off);
-	RUN(status_says_what_weakens_policies);
-	return check_report();
 }

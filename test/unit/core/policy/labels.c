@@ -14,7 +14,7 @@ static struct attach_pod start_with_db(struct door *door)
 	return add(door, "db", "0", NULL);
 }
 
-static void an_add_waits_for_its_labels(void)
+TEST(an_add_waits_for_its_labels)
 {
 	struct door door;
 	struct attach_pod db = start_with_db(&door);
@@ -28,7 +28,7 @@ static void an_add_waits_for_its_labels(void)
 	door_done(&door);
 }
 
-static void without_labels_it_starts_closed(void)
+TEST(without_labels_it_starts_closed)
 {
 	struct door door;
 	struct attach_pod db = start_with_db(&door);
@@ -47,7 +47,7 @@ static void without_labels_it_starts_closed(void)
 	door_done(&door);
 }
 
-static void a_del_ends_the_wait(void)
+TEST(a_del_ends_the_wait)
 {
 	struct door door;
 
@@ -59,7 +59,7 @@ static void a_del_ends_the_wait(void)
 	door_done(&door);
 }
 
-static void labels_last_from_add_to_del(void)
+TEST(labels_last_from_add_to_del)
 {
 	struct door door;
 	struct attach_pod db = start_with_db(&door), a;
@@ -80,7 +80,7 @@ static void labels_last_from_add_to_del(void)
 	door_done(&door);
 }
 
-static void a_new_list_ends_old_announcements(void)
+TEST(a_new_list_ends_old_announcements)
 {
 	struct door door;
 
@@ -97,7 +97,7 @@ static void a_new_list_ends_old_announcements(void)
 	"{'kind':'Pod','metadata':{'name':'a','uid':'1','labels':{'app':'web'}}," \
 	"'status':{'phase':'%s','podIP':'%s'}}"
 
-static void an_adopted_pod_is_found_by_its_address(void)
+TEST(an_adopted_pod_is_found_by_its_address)
 {
 	struct door door;
 	struct attach_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
@@ -117,7 +117,7 @@ static void an_adopted_pod_is_found_by_its_address(void)
 	door_done(&door);
 }
 
-static void also_if_its_announcement_came_first(void)
+TEST(also_if_its_announcement_came_first)
 {
 	struct door door;
 	struct attach_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
@@ -132,7 +132,7 @@ static void also_if_its_announcement_came_first(void)
 	door_done(&door);
 }
 
-static void without_kubernetes_the_add_has_them(void)
+TEST(without_kubernetes_the_add_has_them)
 {
 	static char long_value[IDENTITY_BYTES_MAX + 1];
 	struct attach_pod db, web;
@@ -155,17 +155,4 @@ static void without_kubernetes_the_add_has_them(void)
 	CHECK(!filtered(&door, db).held && !refuses(&door, web, db) && refuses(&door, db, web));
 	CHECK_UINT(status_of(&door)->enforcing.unknown_pods, 0);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(an_add_waits_for_its_labels);
-	RUN(without_labels_it_starts_closed);
-	RUN(a_del_ends_the_wait);
-	RUN(labels_last_from_add_to_del);
-	RUN(a_new_list_ends_old_announcements);
-	RUN(an_adopted_pod_is_found_by_its_address);
-	RUN(also_if_its_announcement_came_first);
-	RUN(without_kubernetes_the_add_has_them);
-	return check_report();
 }

@@ -9,7 +9,7 @@ static uint32_t n_policies(struct door *door)
 	return status_of(door)->enforcing.policies;
 }
 
-static void a_list_acts_when_it_is_whole(void)
+TEST(a_list_acts_when_it_is_whole)
 {
 	struct door door;
 
@@ -29,7 +29,7 @@ static void a_list_acts_when_it_is_whole(void)
 	door_done(&door);
 }
 
-static void the_same_list_again_writes_nothing(void)
+TEST(the_same_list_again_writes_nothing)
 {
 	struct door door;
 
@@ -40,7 +40,7 @@ static void the_same_list_again_writes_nothing(void)
 	door_done(&door);
 }
 
-static void no_pod_starts_before_the_policies(void)
+TEST(no_pod_starts_before_the_policies)
 {
 	struct door door;
 
@@ -57,7 +57,7 @@ static void no_pod_starts_before_the_policies(void)
 	door_done(&door);
 }
 
-static void the_disk_counts_only_while_the_api_server_is_away(void)
+TEST(the_disk_counts_only_while_the_api_server_is_away)
 {
 	struct door door;
 
@@ -75,7 +75,7 @@ static void the_disk_counts_only_while_the_api_server_is_away(void)
 	door_done(&door);
 }
 
-static void a_full_disk_delays_nothing_and_is_not_believed(void)
+TEST(a_full_disk_delays_nothing_and_is_not_believed)
 {
 	struct attach_pod pod;
 	struct door door;
@@ -99,7 +99,7 @@ static void a_full_disk_delays_nothing_and_is_not_believed(void)
 	door_done(&door);
 }
 
-static void a_load_is_all_or_nothing(void)
+TEST(a_load_is_all_or_nothing)
 {
 	struct door door;
 
@@ -118,7 +118,7 @@ static void a_load_is_all_or_nothing(void)
 	door_done(&door);
 }
 
-static void a_load_says_what_it_could_not_do(void)
+TEST(a_load_says_what_it_could_not_do)
 {
 	struct door door;
 
@@ -136,7 +136,7 @@ static void a_load_says_what_it_could_not_do(void)
 	door_done(&door);
 }
 
-static void a_lost_log_is_not_an_empty_one(void)
+TEST(a_lost_log_is_not_an_empty_one)
 {
 	struct attach_pod pod;
 	struct door door;
@@ -154,17 +154,4 @@ static void a_lost_log_is_not_an_empty_one(void)
 	show_policies(&door, door_accept(&door, door_hello_of(&door, 2)), NO_OBJECTS);
 	CHECK(is_open(&door, pod) && core_ready(door.core));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_list_acts_when_it_is_whole);
-	RUN(the_same_list_again_writes_nothing);
-	RUN(no_pod_starts_before_the_policies);
-	RUN(the_disk_counts_only_while_the_api_server_is_away);
-	RUN(a_full_disk_delays_nothing_and_is_not_believed);
-	RUN(a_load_is_all_or_nothing);
-	RUN(a_load_says_what_it_could_not_do);
-	RUN(a_lost_log_is_not_an_empty_one);
-	return check_report();
 }

@@ -42,7 +42,7 @@ static enum receiver_result feed_all(struct ledger_receiver *receiver, struct le
 	return result;
 }
 
-static void all_copies_drop_the_same_rows(void)
+TEST(all_copies_drop_the_same_rows)
 {
 	enum { FED, BEGUN, CAUGHT_UP, FAR_BEHIND, LOGGED, COPIES };
 	struct ledger ledger = ledger_of(20), before = { 0 }, copies[COPIES] = { 0 };
@@ -93,7 +93,7 @@ static void all_copies_drop_the_same_rows(void)
 	ledger_done(&ledger);
 }
 
-static void a_slow_copy_is_no_forgery(void)
+TEST(a_slow_copy_is_no_forgery)
 {
 	struct ledger ledger = ledger_of(20), copy = { 0 };
 	struct ledger_receiver receiver = { 0 };
@@ -109,7 +109,7 @@ static void a_slow_copy_is_no_forgery(void)
 	ledger_done(&ledger);
 }
 
-static void an_agent_far_behind_gets_a_full_copy(void)
+TEST(an_agent_far_behind_gets_a_full_copy)
 {
 	const struct door_sent *sent;
 	struct door door;
@@ -128,12 +128,4 @@ static void an_agent_far_behind_gets_a_full_copy(void)
 	door_show(&door, two, 0);
 	CHECK(same_ledger(core_inspect_view(door.core), &door.ledger));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(all_copies_drop_the_same_rows);
-	RUN(a_slow_copy_is_no_forgery);
-	RUN(an_agent_far_behind_gets_a_full_copy);
-	return check_report();
 }

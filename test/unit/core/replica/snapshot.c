@@ -14,7 +14,7 @@ static bool accepts(struct door *door, const struct ledger *saved)
 	return core_inspect_view(door->core)->version > 0;
 }
 
-static void an_old_file_removes_no_newer_route_and_counts_only_in_its_term(void)
+TEST(an_old_file_removes_no_newer_route_and_counts_only_in_its_term)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -39,10 +39,4 @@ static void an_old_file_removes_no_newer_route_and_counts_only_in_its_term(void)
 	CHECK(!accepts(door, &old));
 	ledger_done(&old);
 	door_done(door);
-}
-
-int main(void)
-{
-	RUN(an_old_file_removes_no_newer_route_and_counts_only_in_its_term);
-	return check_report();
 }

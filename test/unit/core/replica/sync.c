@@ -57,7 +57,7 @@ static bool is_asked(uint32_t conn, uint64_t after)
 	return sent && sent->message.feed.want && sent->message.feed.after == after;
 }
 
-static void a_forger_is_shunned_for_ten_minutes(void)
+TEST(a_forger_is_shunned_for_ten_minutes)
 {
 	struct feed feed;
 	uint32_t conn;
@@ -78,7 +78,7 @@ static void a_forger_is_shunned_for_ten_minutes(void)
 	end();
 }
 
-static void false_rows_cost_their_sender_a_full_copy(void)
+TEST(false_rows_cost_their_sender_a_full_copy)
 {
 	uint32_t liar, other;
 	struct feed feed;
@@ -100,7 +100,7 @@ static void false_rows_cost_their_sender_a_full_copy(void)
 	end();
 }
 
-static void copies_are_requested_ever_more_rarely(void)
+TEST(copies_are_requested_ever_more_rarely)
 {
 	struct message ping = { .type = MESSAGE_PING, .ping.ledger_version = 1 };
 	unsigned n = 0;
@@ -120,7 +120,7 @@ static void copies_are_requested_ever_more_rarely(void)
 	end();
 }
 
-static void a_joiner_asks_one_neighbour_at_a_time(void)
+TEST(a_joiner_asks_one_neighbour_at_a_time)
 {
 	uint32_t slow, second, third;
 	struct feed first;
@@ -160,7 +160,7 @@ static void init_with_peer(struct door *ret)
 	door_was_member(ret);
 }
 
-static void a_dialled_link_goes_first_and_gets_more_time(void)
+TEST(a_dialled_link_goes_first_and_gets_more_time)
 {
 	uint32_t first, second, dialled;
 
@@ -184,7 +184,7 @@ static void a_dialled_link_goes_first_and_gets_more_time(void)
 	end();
 }
 
-static void only_its_own_signature_stops_the_leader(void)
+TEST(only_its_own_signature_stops_the_leader)
 {
 	for (uint64_t ahead = 0; ahead < 2; ahead++) {
 		struct sign_key key = sign_key_of(2);
@@ -205,7 +205,7 @@ static void only_its_own_signature_stops_the_leader(void)
 	}
 }
 
-static void an_old_version_does_not_end_a_continued_session(void)
+TEST(an_old_version_does_not_end_a_continued_session)
 {
 	struct feed old;
 	uint32_t leader;
@@ -228,7 +228,7 @@ static void an_old_version_does_not_end_a_continued_session(void)
 	end();
 }
 
-static void a_dialled_liar_costs_one_turn(void)
+TEST(a_dialled_liar_costs_one_turn)
 {
 	uint32_t liar, honest;
 	int seconds = 0;
@@ -248,7 +248,7 @@ static void a_dialled_liar_costs_one_turn(void)
 	end();
 }
 
-static void a_guest_gets_few_full_copies(void)
+TEST(a_guest_gets_few_full_copies)
 {
 	uint32_t guest;
 
@@ -265,7 +265,7 @@ static void a_guest_gets_few_full_copies(void)
 	end();
 }
 
-static void a_restart_does_not_go_back_to_an_old_ledger(void)
+TEST(a_restart_does_not_go_back_to_an_old_ledger)
 {
 	for (int empty = 0; empty < 2; empty++) {
 		struct feed first, old;
@@ -294,19 +294,4 @@ static void a_restart_does_not_go_back_to_an_old_ledger(void)
 		CHECK(door.forward.peers_known);
 		end();
 	}
-}
-
-int main(void)
-{
-	RUN(a_forger_is_shunned_for_ten_minutes);
-	RUN(false_rows_cost_their_sender_a_full_copy);
-	RUN(copies_are_requested_ever_more_rarely);
-	RUN(a_joiner_asks_one_neighbour_at_a_time);
-	RUN(a_dialled_link_goes_first_and_gets_more_time);
-	RUN(only_its_own_signature_stops_the_leader);
-	RUN(an_old_version_does_not_end_a_continued_session);
-	RUN(a_dialled_liar_costs_one_turn);
-	RUN(a_guest_gets_few_full_copies);
-	RUN(a_restart_does_not_go_back_to_an_old_ledger);
-	return check_report();
 }

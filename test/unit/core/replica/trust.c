@@ -13,7 +13,7 @@ static bool accepts_from(struct door *door, unsigned number)
 	return core_inspect_view(door->core)->version > 0;
 }
 
-static void a_newcomer_waits_for_weft_kube(void)
+TEST(a_newcomer_waits_for_weft_kube)
 {
 	for (int by_store = 0; by_store < 2; by_store++) {
 		struct door door;
@@ -28,7 +28,7 @@ static void a_newcomer_waits_for_weft_kube(void)
 	}
 }
 
-static void no_neighbour_overrules_the_store(void)
+TEST(no_neighbour_overrules_the_store)
 {
 	for (int away = 0; away < 2; away++) {
 		struct door door;
@@ -43,7 +43,7 @@ static void no_neighbour_overrules_the_store(void)
 	}
 }
 
-static void no_cluster_is_created_beside_an_unconfirmed_one(void)
+TEST(no_cluster_is_created_beside_an_unconfirmed_one)
 {
 	struct door door;
 
@@ -53,12 +53,4 @@ static void no_cluster_is_created_beside_an_unconfirmed_one(void)
 	offer_store(&door);
 	CHECK(!created(&door));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_newcomer_waits_for_weft_kube);
-	RUN(no_neighbour_overrules_the_store);
-	RUN(no_cluster_is_created_beside_an_unconfirmed_one);
-	return check_report();
 }

@@ -99,7 +99,7 @@ static uint32_t start_among(struct door *door)
 	return conn;
 }
 
-static void each_peer_has_its_way(void)
+TEST(each_peer_has_its_way)
 {
 	struct door door;
 
@@ -116,7 +116,7 @@ static void each_peer_has_its_way(void)
 	door_done(&door);
 }
 
-static void who_left_has_no_way(void)
+TEST(who_left_has_no_way)
 {
 	struct door door;
 	uint32_t conn = start_among(&door), block = first_block_of(&door, PEER_GONE);
@@ -139,7 +139,7 @@ static void who_left_has_no_way(void)
 }
 
 /* A member without a row opens no way into the tunnel, whatever it says of itself. */
-static void strangers_have_no_way(void)
+TEST(strangers_have_no_way)
 {
 	struct door door;
 	uint32_t conn = start_among(&door);
@@ -163,7 +163,7 @@ static bool keeps_way_to(const struct door *door, unsigned number)
 
 /* Just started: of who owns blocks and was not heard of yet the kernel may know more than we do.
  * That goes for them alone: one node that is dead for ever keeps nobody else's ways. */
-static void who_is_not_heard_of_yet_keeps_its_way(void)
+TEST(who_is_not_heard_of_yet_keeps_its_way)
 {
 	struct door door;
 	uint32_t conn, via;
@@ -194,7 +194,7 @@ static void who_is_not_heard_of_yet_keeps_its_way(void)
 }
 
 /* The dead one's blocks are given up in the ledger: what is there of them goes. */
-static void who_left_unheard_keeps_nothing(void)
+TEST(who_left_unheard_keeps_nothing)
 {
 	struct door door;
 	uint32_t conn;
@@ -216,7 +216,7 @@ static void who_left_unheard_keeps_nothing(void)
 	door_done(&door);
 }
 
-static void news_that_is_none_for_the_kernel_causes_no_pass(void)
+TEST(news_that_is_none_for_the_kernel_causes_no_pass)
 {
 	struct door door;
 	uint32_t conn = start_among(&door);
@@ -235,7 +235,7 @@ static void news_that_is_none_for_the_kernel_causes_no_pass(void)
 }
 
 /* No entry changes, but the kernel may have those of peers that left while no agent ran. */
-static void the_first_ledger_allows_removals(void)
+TEST(the_first_ledger_allows_removals)
 {
 	struct door door;
 
@@ -247,7 +247,7 @@ static void the_first_ledger_allows_removals(void)
 }
 
 /* The feed brings the new row alone: this node never sees the old one leave. */
-static void a_name_that_changes_its_uid_leaves_no_way(void)
+TEST(a_name_that_changes_its_uid_leaves_no_way)
 {
 	struct door door;
 	uint32_t conn = start_among(&door);
@@ -260,7 +260,7 @@ static void a_name_that_changes_its_uid_leaves_no_way(void)
 	door_done(&door);
 }
 
-static void a_peer_that_moves_is_followed(void)
+TEST(a_peer_that_moves_is_followed)
 {
 	struct door door;
 	uint32_t conn = start_among(&door);
@@ -285,7 +285,7 @@ static void start_alone(struct door *door)
 	door_forget(door);
 }
 
-static void a_pod_causes_no_list_of_pods(void)
+TEST(a_pod_causes_no_list_of_pods)
 {
 	static const char *const ids[] = { "pod-c", "pod-a", "pod-e", "pod-b", "pod-d" };
 	struct door door;
@@ -306,7 +306,7 @@ static void a_pod_causes_no_list_of_pods(void)
 	door_done(&door);
 }
 
-static void a_further_block_causes_no_list_of_pods(void)
+TEST(a_further_block_causes_no_list_of_pods)
 {
 	struct door door;
 	size_t before;
@@ -323,7 +323,7 @@ static void a_further_block_causes_no_list_of_pods(void)
 	door_done(&door);
 }
 
-static void masquerades_as_it_is_told(void)
+TEST(masquerades_as_it_is_told)
 {
 	for (int on = 0; on < 2; on++) {
 		struct door door;
@@ -337,21 +337,4 @@ static void masquerades_as_it_is_told(void)
 		CHECK_INT(door.forward.config->masquerade_nodes, !on);
 		door_done(&door);
 	}
-}
-
-int main(void)
-{
-	RUN(each_peer_has_its_way);
-	RUN(who_left_has_no_way);
-	RUN(strangers_have_no_way);
-	RUN(who_is_not_heard_of_yet_keeps_its_way);
-	RUN(who_left_unheard_keeps_nothing);
-	RUN(news_that_is_none_for_the_kernel_causes_no_pass);
-	RUN(the_first_ledger_allows_removals);
-	RUN(a_name_that_changes_its_uid_leaves_no_way);
-	RUN(a_peer_that_moves_is_followed);
-	RUN(a_pod_causes_no_list_of_pods);
-	RUN(a_further_block_causes_no_list_of_pods);
-	RUN(masquerades_as_it_is_told);
-	return check_report();
 }

@@ -129,7 +129,7 @@ static int64_t play(struct scene *scene, const char *rounds)
 	return instant_diff_ms(scene->door.now, begun);
 }
 
-static void three_answers_in_a_row_make_it_direct(void)
+TEST(three_answers_in_a_row_make_it_direct)
 {
 	struct scene scene;
 
@@ -142,7 +142,7 @@ static void three_answers_in_a_row_make_it_direct(void)
 	door_done(&scene.door);
 }
 
-static void silence_moves_nothing_and_each_fall_waits_longer(void)
+TEST(silence_moves_nothing_and_each_fall_waits_longer)
 {
 	struct scene scene;
 
@@ -158,7 +158,7 @@ static void silence_moves_nothing_and_each_fall_waits_longer(void)
 	door_done(&scene.door);
 }
 
-static void only_a_peer_on_the_link_is_accepted(void)
+TEST(only_a_peer_on_the_link_is_accepted)
 {
 	struct scene scene;
 
@@ -175,7 +175,7 @@ static void only_a_peer_on_the_link_is_accepted(void)
 	door_done(&scene.door);
 }
 
-static void a_liar_gets_no_other_peers_mac(void)
+TEST(a_liar_gets_no_other_peers_mac)
 {
 	struct scene scene;
 
@@ -186,13 +186,4 @@ static void a_liar_gets_no_other_peers_mac(void)
 	CHECK(!is_accepted(&scene, OTHER));
 	CHECK(is_accepted(&scene, PEER));
 	door_done(&scene.door);
-}
-
-int main(void)
-{
-	RUN(three_answers_in_a_row_make_it_direct);
-	RUN(silence_moves_nothing_and_each_fall_waits_longer);
-	RUN(only_a_peer_on_the_link_is_accepted);
-	RUN(a_liar_gets_no_other_peers_mac);
-	return check_report();
 }

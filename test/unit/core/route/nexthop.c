@@ -133,7 +133,7 @@ static void check_lookups(const struct want_nexthops *nexthops)
 	CHECK(!nexthops->by_hop(nexthops->nexthops, nexthop.hop ^ 0x10000, &found));
 }
 
-static void the_order_of_changes_leaves_no_trace(void)
+TEST(the_order_of_changes_leaves_no_trace)
 {
 	static struct model model;
 	struct forward forward = { 0 };
@@ -168,7 +168,7 @@ static bool has_changed(struct nexthops *nexthops)
 	return changed;
 }
 
-static void only_a_new_list_counts_as_a_change(void)
+TEST(only_a_new_list_counts_as_a_change)
 {
 	struct uid self = uid_of(1), peer = uid_of(2);
 	struct nexthops nexthops;
@@ -192,7 +192,7 @@ static void only_a_new_list_counts_as_a_change(void)
 }
 
 /* An address of the other family, or in the range. Unlike an unheard peer, it keeps nothing. */
-static void a_peer_that_the_tunnel_cannot_reach_has_no_way(void)
+TEST(a_peer_that_the_tunnel_cannot_reach_has_no_way)
 {
 	const struct ip useless[] = { { { 0xfd, [15] = 9 }, 16 }, ip_from4(RANGE + 70) };
 	struct uid self = uid_of(1), peer = uid_of(2);
@@ -213,7 +213,7 @@ static void a_peer_that_the_tunnel_cannot_reach_has_no_way(void)
 	nexthops_done(&nexthops);
 }
 
-static void too_many_changes_are_not_listed(void)
+TEST(too_many_changes_are_not_listed)
 {
 	struct uid self = uid_of(1);
 	struct forward forward;
@@ -232,13 +232,4 @@ static void too_many_changes_are_not_listed(void)
 	CHECK(forward.changes[0].before && ip_to4(&forward.changes[0].nexthop.dst) == 1);
 	CHECK(!forward.changes[1].before && ip_to4(&forward.changes[1].nexthop.dst) == 2);
 	nexthops_done(&nexthops);
-}
-
-int main(void)
-{
-	RUN(a_peer_that_the_tunnel_cannot_reach_has_no_way);
-	RUN(too_many_changes_are_not_listed);
-	RUN(only_a_new_list_counts_as_a_change);
-	RUN(the_order_of_changes_leaves_no_trace);
-	return check_report();
 }

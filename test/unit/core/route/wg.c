@@ -180,7 +180,7 @@ static void begin_move(void)
 	pass_with_kernel(FIRST_PROBE);
 }
 
-static void the_stricter_rule_wins(void)
+TEST(the_stricter_rule_wins)
 {
 	struct ip near = ip_from4(0x0a000001), far = ip_from4(0x0a000101);
 	struct wg_policy off = { ENCRYPT_OFF, { far, 0 } }, prefer = { ENCRYPT_PREFER, { far, 0 } };
@@ -196,7 +196,7 @@ static void the_stricter_rule_wins(void)
 	CHECK_INT(pair_rule_of(&prefer, &(struct wg_policy){ ENCRYPT_ALL }), PAIR_MUST);
 }
 
-static void without_a_rule_nothing_is_made(void)
+TEST(without_a_rule_nothing_is_made)
 {
 	begin(ENCRYPT_OFF, 1);
 	pass_with_kernel(1000);
@@ -212,7 +212,7 @@ static void without_a_rule_nothing_is_made(void)
 	door_done(&door);
 }
 
-static void a_transport_closes_when_both_kernels_have_left(void)
+TEST(a_transport_closes_when_both_kernels_have_left)
 {
 	begin_move();
 	CHECK(way_of(PEER).transport == TRANSPORT_TUNNEL && way_of(PEER).wg[0].port == 6786);
@@ -235,7 +235,7 @@ static void a_transport_closes_when_both_kernels_have_left(void)
 	door_done(&door);
 }
 
-static void only_a_fresh_answer_on_the_transport_counts(void)
+TEST(only_a_fresh_answer_on_the_transport_counts)
 {
 	struct datagram old = { DATAGRAM_ANSWER, VIA_WG, .transport = TRANSPORT_WG };
 
@@ -252,7 +252,7 @@ static void only_a_fresh_answer_on_the_transport_counts(void)
 	door_done(&door);
 }
 
-static void an_answer_keeps_its_transport_open(void)
+TEST(an_answer_keeps_its_transport_open)
 {
 	begin_move();
 	CHECK_INT(probe(TRANSPORT_DETOUR).type, 0);
@@ -268,7 +268,7 @@ static void an_answer_keeps_its_transport_open(void)
 }
 
 /* Such a record may be an old one that a liar has kept. */
-static void a_record_alone_makes_no_route_readable(void)
+TEST(a_record_alone_makes_no_route_readable)
 {
 	begin_move();
 	move_to(TRANSPORT_WG);
@@ -281,7 +281,7 @@ static void a_record_alone_makes_no_route_readable(void)
 	door_done(&door);
 }
 
-static void a_direct_route_ends_but_its_mac_is_accepted_until_sealed(void)
+TEST(a_direct_route_ends_but_its_mac_is_accepted_until_sealed)
 {
 	struct underlay underlay;
 	struct uid uid = uid_of(PEER);
@@ -304,7 +304,7 @@ static void a_direct_route_ends_but_its_mac_is_accepted_until_sealed(void)
 	door_done(&door);
 }
 
-static void a_key_counts_for_one_member(void)
+TEST(a_key_counts_for_one_member)
 {
 	begin(ENCRYPT_ALL, 1);
 	tell(OTHER, part_of(PEER, ENCRYPT_ALL, 100));
@@ -323,7 +323,7 @@ static void a_key_counts_for_one_member(void)
 	door_done(&door);
 }
 
-static void a_silent_pair_is_sealed_at_its_deadline(void)
+TEST(a_silent_pair_is_sealed_at_its_deadline)
 {
 	begin_move();
 	door_wait(&door, PATIENCE - 2 * FIRST_PROBE);
@@ -333,7 +333,7 @@ static void a_silent_pair_is_sealed_at_its_deadline(void)
 	door_done(&door);
 }
 
-static void a_lost_device_gets_time_to_return(void)
+TEST(a_lost_device_gets_time_to_return)
 {
 	begin(ENCRYPT_PREFER, 1);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
@@ -348,7 +348,7 @@ static void a_lost_device_gets_time_to_return(void)
 	door_done(&door);
 }
 
-static void a_flapping_rule_costs_few_records(void)
+TEST(a_flapping_rule_costs_few_records)
 {
 	uint64_t before;
 
@@ -362,7 +362,7 @@ static void a_flapping_rule_costs_few_records(void)
 	door_done(&door);
 }
 
-static void a_key_is_stored_before_it_is_used(void)
+TEST(a_key_is_stored_before_it_is_used)
 {
 	struct want_wg_device before;
 
@@ -407,7 +407,7 @@ static void restart_with_route(struct found_route *route, unsigned number)
 	door_again(&door);
 }
 
-static void a_restart_wants_what_the_kernel_has(void)
+TEST(a_restart_wants_what_the_kernel_has)
 {
 	struct found_route route = { .transport = TRANSPORT_WG,
 				     .sealed = true,
@@ -451,14 +451,14 @@ static struct wg_pk key_from(uint8_t term_seed, uint8_t wg_seed, uint8_t random)
 	return pk;
 }
 
-static void no_stored_or_earlier_secret_gives_a_key(void)
+TEST(no_stored_or_earlier_secret_gives_a_key)
 {
 	CHECK(memcmp(key_from(0, 1, 0).b, key_from(1, 1, 0).b, 32) == 0);
 	CHECK(memcmp(key_from(0, 1, 0).b, key_from(0, 2, 0).b, 32) != 0);
 	CHECK(memcmp(key_from(0, 1, 1).b, key_from(0, 1, 2).b, 32) != 0);
 }
 
-static void a_route_of_the_last_owner_counts_for_nothing(void)
+TEST(a_route_of_the_last_owner_counts_for_nothing)
 {
 	for (unsigned owner = PEER; owner <= OTHER; owner++) {
 		struct found_route route = { .transport = TRANSPORT_TUNNEL };
@@ -472,7 +472,7 @@ static void a_route_of_the_last_owner_counts_for_nothing(void)
 	}
 }
 
-static void a_may_pair_begins_anew_when_the_peer_has_rebooted(void)
+TEST(a_may_pair_begins_anew_when_the_peer_has_rebooted)
 {
 	for (enum encrypt_rule rule = ENCRYPT_PREFER; rule <= ENCRYPT_ALL; rule += 2) {
 		begin(ENCRYPT_OFF, 1);
@@ -497,7 +497,7 @@ static void a_may_pair_begins_anew_when_the_peer_has_rebooted(void)
 	}
 }
 
-static void what_the_kernel_refused_is_not_claimed(void)
+TEST(what_the_kernel_refused_is_not_claimed)
 {
 	struct kernel_report kernel = { .wg_up = { true } };
 	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
@@ -520,7 +520,7 @@ static void what_the_kernel_refused_is_not_claimed(void)
 	door_done(&door);
 }
 
-static void a_cut_pair_returns_only_after_an_answer(void)
+TEST(a_cut_pair_returns_only_after_an_answer)
 {
 	begin_move();
 	move_to(TRANSPORT_WG);
@@ -535,7 +535,7 @@ static void a_cut_pair_returns_only_after_an_answer(void)
 	door_done(&door);
 }
 
-static void a_record_without_probes_must_last(void)
+TEST(a_record_without_probes_must_last)
 {
 	begin_move();
 	move_to(TRANSPORT_WG);
@@ -549,7 +549,7 @@ static void a_record_without_probes_must_last(void)
 	door_done(&door);
 }
 
-static void a_refused_table_blames_no_peer_and_breaks_no_seal(void)
+TEST(a_refused_table_blames_no_peer_and_breaks_no_seal)
 {
 	struct found_route route = { .transport = TRANSPORT_WG, .sealed = true, .wg = { true } };
 	struct kernel_report kernel = { .wg_up = { true }, .no_table = "refused" };
@@ -567,29 +567,4 @@ static void a_refused_table_blames_no_peer_and_breaks_no_seal(void)
 	door_step(&door, event);
 	CHECK_UINT(status().pairs.in_state[PAIR_IS_ENCRYPTED], 1);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(the_stricter_rule_wins);
-	RUN(without_a_rule_nothing_is_made);
-	RUN(a_transport_closes_when_both_kernels_have_left);
-	RUN(only_a_fresh_answer_on_the_transport_counts);
-	RUN(an_answer_keeps_its_transport_open);
-	RUN(a_record_alone_makes_no_route_readable);
-	RUN(a_direct_route_ends_but_its_mac_is_accepted_until_sealed);
-	RUN(a_key_counts_for_one_member);
-	RUN(a_silent_pair_is_sealed_at_its_deadline);
-	RUN(a_lost_device_gets_time_to_return);
-	RUN(a_flapping_rule_costs_few_records);
-	RUN(a_key_is_stored_before_it_is_used);
-	RUN(a_restart_wants_what_the_kernel_has);
-	RUN(no_stored_or_earlier_secret_gives_a_key);
-	RUN(a_route_of_the_last_owner_counts_for_nothing);
-	RUN(a_may_pair_begins_anew_when_the_peer_has_rebooted);
-	RUN(what_the_kernel_refused_is_not_claimed);
-	RUN(a_cut_pair_returns_only_after_an_answer);
-	RUN(a_record_without_probes_must_last);
-	RUN(a_refused_table_blames_no_peer_and_breaks_no_seal);
-	return check_report();
 }

@@ -13,7 +13,7 @@ static struct status_address who(struct door *door, uint32_t ip)
 	return door->answer.status->address;
 }
 
-static void an_address_of_this_node(void)
+TEST(an_address_of_this_node)
 {
 	struct door door;
 	uint32_t ip;
@@ -46,7 +46,7 @@ static uint32_t acquire_block(struct door *door, unsigned number, uint64_t seq)
 	return RANGE + must(&door->ledger, command).blocks[0] * BLOCK_SIZE;
 }
 
-static void each_block_of_another_node_has_its_own_version(void)
+TEST(each_block_of_another_node_has_its_own_version)
 {
 	struct door door;
 	uint32_t conn, first, second;
@@ -72,7 +72,7 @@ static void each_block_of_another_node_has_its_own_version(void)
 	door_done(&door);
 }
 
-static void a_block_of_a_booting_node_is_not_elsewhere(void)
+TEST(a_block_of_a_booting_node_is_not_elsewhere)
 {
 	struct door door;
 	uint32_t ip;
@@ -88,7 +88,7 @@ static void a_block_of_a_booting_node_is_not_elsewhere(void)
 }
 
 /* Each node asks for as many blocks as a real one does without --blocks. */
-static void a_16_holds_500_nodes(void)
+TEST(a_16_holds_500_nodes)
 {
 	struct ledger ledger = ledger_of(16);
 	struct door door;
@@ -114,7 +114,7 @@ static void a_16_holds_500_nodes(void)
 }
 
 /* Of 16 blocks, 12 are 75 % and 13 are 81 %. */
-static void status_warns_at_80_percent(void)
+TEST(status_warns_at_80_percent)
 {
 	struct door door;
 
@@ -133,14 +133,4 @@ static void status_warns_at_80_percent(void)
 	CHECK_UINT(core_inspect_view(door.core)->n_taken, 13);
 	CHECK(warns(&door, "80% of the range"));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_16_holds_500_nodes);
-	RUN(status_warns_at_80_percent);
-	RUN(an_address_of_this_node);
-	RUN(each_block_of_another_node_has_its_own_version);
-	RUN(a_block_of_a_booting_node_is_not_elsewhere);
-	return check_report();
 }

@@ -40,7 +40,7 @@ static void stay_silent(struct door *door)
 	door->n_hung_up = door->n_dials = 0;
 }
 
-static void each_is_listed_with_its_reason(void)
+TEST(each_is_listed_with_its_reason)
 {
 	struct endpoint peers[] = { endpoint_of(7), endpoint_of(8), endpoint_of(9) };
 	const char *missing[] = { "n3.example" };
@@ -104,7 +104,7 @@ static void refuse_all(struct door *door)
 	door->n_dials = 0;
 }
 
-static void what_lasts_is_said_once(void)
+TEST(what_lasts_is_said_once)
 {
 	static const char words[] = "no connection to 192.0.2.7: no answer on TCP 6785";
 	struct endpoint peer = endpoint_of(7);
@@ -132,7 +132,7 @@ static void what_lasts_is_said_once(void)
 }
 
 /* Its link works, and the tunnel to it leads nowhere. */
-static void a_peer_with_our_own_address_is_named(void)
+TEST(a_peer_with_our_own_address_is_named)
 {
 	struct member_update peer = door_member_of(9, 1, 1);
 	struct door door;
@@ -153,7 +153,7 @@ static void a_peer_with_our_own_address_is_named(void)
 	door_done(&door);
 }
 
-static void a_late_failure_does_not_hide_our_own_address(void)
+TEST(a_late_failure_does_not_hide_our_own_address)
 {
 	struct endpoint peer = endpoint_of(DOOR_SELF);
 	struct hello own;
@@ -173,13 +173,4 @@ static void a_late_failure_does_not_hide_our_own_address(void)
 	door_wait(&door, 5000);
 	CHECK(door.n_dials > 2);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_late_failure_does_not_hide_our_own_address);
-	RUN(each_is_listed_with_its_reason);
-	RUN(what_lasts_is_said_once);
-	RUN(a_peer_with_our_own_address_is_named);
-	return check_report();
 }

@@ -25,7 +25,7 @@ static void start_ready(struct door *door)
 	CHECK_STR(agent_state_name(status(door)->state), "ready");
 }
 
-static void trouble_is_shown_until_it_is_over(void)
+TEST(trouble_is_shown_until_it_is_over)
 {
 	struct k8s_news news = { .trouble = "the API server is away -> does it run?" };
 	struct door door;
@@ -46,7 +46,7 @@ static void trouble_is_shown_until_it_is_over(void)
 	door_done(&door);
 }
 
-static void silence_is_shown_until_it_is_over(void)
+TEST(silence_is_shown_until_it_is_over)
 {
 	struct k8s_news news = { .trouble = "the API server is away" };
 	struct door door;
@@ -73,7 +73,7 @@ static void silence_is_shown_until_it_is_over(void)
 	door_done(&door);
 }
 
-static void nodes_without_agent_are_shown(void)
+TEST(nodes_without_agent_are_shown)
 {
 	struct door door;
 
@@ -101,7 +101,7 @@ static void nodes_without_agent_are_shown(void)
 	door_done(&door);
 }
 
-static void few_of_many_nodes_are_named(void)
+TEST(few_of_many_nodes_are_named)
 {
 	struct door door;
 
@@ -141,7 +141,7 @@ static size_t times(const char *text, const char *part)
 	return n;
 }
 
-static void a_list_that_is_too_long_is_said(void)
+TEST(a_list_that_is_too_long_is_said)
 {
 	struct door door;
 
@@ -167,14 +167,4 @@ static void a_list_that_is_too_long_is_said(void)
 	CHECK_UINT(door.k8s.list, 8);
 	CHECK_UINT(status(&door)->n_warnings, 0);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(trouble_is_shown_until_it_is_over);
-	RUN(silence_is_shown_until_it_is_over);
-	RUN(nodes_without_agent_are_shown);
-	RUN(few_of_many_nodes_are_named);
-	RUN(a_list_that_is_too_long_is_said);
-	return check_report();
 }

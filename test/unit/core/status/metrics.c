@@ -36,7 +36,7 @@ static void suspect(uint32_t conn, unsigned target, unsigned reporter)
 	door_tell(&door, conn, update);
 }
 
-static void blocks_are_unreachable_while_their_owner_is_away(void)
+TEST(blocks_are_unreachable_while_their_owner_is_away)
 {
 	uint32_t conn;
 
@@ -71,7 +71,7 @@ static void blocks_are_unreachable_while_their_owner_is_away(void)
 	door_done(&door);
 }
 
-static void a_node_without_a_cluster(void)
+TEST(a_node_without_a_cluster)
 {
 	door_init(&door);
 	door_start(&door);
@@ -87,11 +87,4 @@ static void a_node_without_a_cluster(void)
 	door_wait(&door, 6000);
 	CHECK_UINT(sample(METRIC_WEAVE_PENDING_ALLOCATES, NULL), 0);
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(blocks_are_unreachable_while_their_owner_is_away);
-	RUN(a_node_without_a_cluster);
-	return check_report();
 }

@@ -65,7 +65,7 @@ static struct path *set_path(unsigned number, enum path_state state, int64_t age
 	return path;
 }
 
-static void a_node_without_a_cluster_says_so_first(void)
+TEST(a_node_without_a_cluster_says_so_first)
 {
 	door_init(&door);
 	door_start(&door);
@@ -75,7 +75,7 @@ static void a_node_without_a_cluster_says_so_first(void)
 	door_done(&door);
 }
 
-static void all_is_well_only_after_the_paths_are_measured(void)
+TEST(all_is_well_only_after_the_paths_are_measured)
 {
 	start_three();
 	check_verdict("unsure", "node-5 is ready, and still measures 2 paths");
@@ -89,7 +89,7 @@ static void all_is_well_only_after_the_paths_are_measured(void)
 	door_done(&door);
 }
 
-static void a_node_that_is_down_is_named_with_its_time(void)
+TEST(a_node_that_is_down_is_named_with_its_time)
 {
 	uint64_t since_s;
 
@@ -115,7 +115,7 @@ static void a_node_that_is_down_is_named_with_its_time(void)
 	door_done(&door);
 }
 
-static void silence_that_lasts_is_a_fault(void)
+TEST(silence_that_lasts_is_a_fault)
 {
 	start_three();
 	wait_s(60);
@@ -126,7 +126,7 @@ static void silence_that_lasts_is_a_fault(void)
 	door_done(&door);
 }
 
-static void a_node_without_links_is_not_well_though_its_probes_pass(void)
+TEST(a_node_without_links_is_not_well_though_its_probes_pass)
 {
 	start_three();
 	wait_s(60);
@@ -140,7 +140,7 @@ static void a_node_without_links_is_not_well_though_its_probes_pass(void)
 	door_done(&door);
 }
 
-static void a_unreachable_path_comes_before_a_node_that_is_down(void)
+TEST(a_unreachable_path_comes_before_a_node_that_is_down)
 {
 	start_three();
 	suspect(7);
@@ -154,7 +154,7 @@ static void a_unreachable_path_comes_before_a_node_that_is_down(void)
 	door_done(&door);
 }
 
-static void a_wrong_secret_has_its_own_code(void)
+TEST(a_wrong_secret_has_its_own_code)
 {
 	struct endpoint peer = endpoint_of(6);
 
@@ -172,7 +172,7 @@ static void a_wrong_secret_has_its_own_code(void)
 	door_done(&door);
 }
 
-static void a_node_that_its_peers_refuse_is_not_well(void)
+TEST(a_node_that_its_peers_refuse_is_not_well)
 {
 	struct endpoint peers[] = { endpoint_of(6), endpoint_of(7) }, stranger = endpoint_of(8);
 
@@ -191,7 +191,7 @@ static void a_node_that_its_peers_refuse_is_not_well(void)
 	door_done(&door);
 }
 
-static void a_node_that_is_off_for_long_is_a_warning(void)
+TEST(a_node_that_is_off_for_long_is_a_warning)
 {
 	start_three();
 	wait_s(60);
@@ -204,7 +204,7 @@ static void a_node_that_is_off_for_long_is_a_warning(void)
 	door_done(&door);
 }
 
-static void a_cause_comes_before_its_symptom_and_is_announced(void)
+TEST(a_cause_comes_before_its_symptom_and_is_announced)
 {
 	struct host_fault rule = { FAULT_IP_RULE, .fact = "rule 5",
 				   .command = "ip rule del pref 5" };
@@ -223,7 +223,7 @@ static void a_cause_comes_before_its_symptom_and_is_announced(void)
 	door_done(&door);
 }
 
-static void a_stranger_with_another_secret_breaks_nothing(void)
+TEST(a_stranger_with_another_secret_breaks_nothing)
 {
 	struct event event = { EVENT_CONN_ACCEPTED,
 			       .conn = { CONN_ACCEPTED_BIT | 999, endpoint_of(99), .reason = "" } };
@@ -241,7 +241,7 @@ static void a_stranger_with_another_secret_breaks_nothing(void)
 	door_done(&door);
 }
 
-static void each_hint_fits_the_place_where_it_is_read(void)
+TEST(each_hint_fits_the_place_where_it_is_read)
 {
 	static const char *const of_linux[] = { "systemctl",      "weftd --",    "restart weftd",
 						"weftctl forget", "leader move", "policy load",
@@ -256,7 +256,7 @@ static void each_hint_fits_the_place_where_it_is_read(void)
 	}
 }
 
-static void the_old_key_of_a_reinstalled_machine_is_no_fault(void)
+TEST(the_old_key_of_a_reinstalled_machine_is_no_fault)
 {
 	struct message message = { .type = MESSAGE_COMMAND, .command = attach_of(8, "node-7") };
 	struct hello hello;
@@ -272,22 +272,4 @@ static void the_old_key_of_a_reinstalled_machine_is_no_fault(void)
 	CHECK_UINT(status()->n_faults, 0);
 	CHECK(warns(&door, "was replaced"));
 	door_done(&door);
-}
-
-int main(void)
-{
-	RUN(a_node_without_a_cluster_says_so_first);
-	RUN(all_is_well_only_after_the_paths_are_measured);
-	RUN(a_node_that_is_down_is_named_with_its_time);
-	RUN(silence_that_lasts_is_a_fault);
-	RUN(a_node_without_links_is_not_well_though_its_probes_pass);
-	RUN(a_unreachable_path_comes_before_a_node_that_is_down);
-	RUN(a_wrong_secret_has_its_own_code);
-	RUN(a_node_that_its_peers_refuse_is_not_well);
-	RUN(a_node_that_is_off_for_long_is_a_warning);
-	RUN(a_cause_comes_before_its_symptom_and_is_announced);
-	RUN(a_stranger_with_another_secret_breaks_nothing);
-	RUN(each_hint_fits_the_place_where_it_is_read);
-	RUN(the_old_key_of_a_reinstalled_machine_is_no_fault);
-	return check_report();
 }

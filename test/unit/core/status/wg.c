@@ -35,7 +35,7 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 	door_done(&door);
 }
 
-static void a_pair_is_encrypted_only_when_the_tunnel_is_closed(void)
+TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 {
 	struct pair pair = { .rule = PAIR_MUST, .transport = TRANSPORT_WG, .wanted = TRANSPORT_WG };
 
@@ -48,7 +48,7 @@ static void a_pair_is_encrypted_only_when_the_tunnel_is_closed(void)
 	check_pair(pair, PAIR_IS_FALLBACK, "well", "does not answer on UDP 6786");
 }
 
-static void a_cut_pair_is_a_fault_with_its_reason(void)
+TEST(a_cut_pair_is_a_fault_with_its_reason)
 {
 	struct pair pair = { .rule = PAIR_MUST,
 			     .transport = TRANSPORT_NONE,
@@ -61,7 +61,7 @@ static void a_cut_pair_is_a_fault_with_its_reason(void)
 	check_pair(pair, PAIR_IS_CUT, "broken", "cannot open WireGuard's port");
 }
 
-static void a_change_that_hangs_names_its_port(void)
+TEST(a_change_that_hangs_names_its_port)
 {
 	struct pair pair = { .rule = PAIR_MUST,
 			     .transport = TRANSPORT_WG,
@@ -72,12 +72,4 @@ static void a_change_that_hangs_names_its_port(void)
 	pair.rule = PAIR_PLAIN;
 	pair.wanted = TRANSPORT_TUNNEL;
 	check_pair(pair, PAIR_IS_CHANGING, "unsure", "cannot finish a change");
-}
-
-int main(void)
-{
-	RUN(a_pair_is_encrypted_only_when_the_tunnel_is_closed);
-	RUN(a_cut_pair_is_a_fault_with_its_reason);
-	RUN(a_change_that_hangs_names_its_port);
-	return check_report();
 }

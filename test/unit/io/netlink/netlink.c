@@ -26,7 +26,7 @@ static void count_link(void *arg, const struct nlmsghdr *message)
 }
 
 /* The first borrower dies before it reads, or after the first datagram. */
-static void a_borrowed_socket_forgets_an_abandoned_dump(void)
+TEST(a_borrowed_socket_forgets_an_abandoned_dump)
 {
 	for (int reads = 0; reads < 2; reads++) {
 		struct links_request request = all_links;
@@ -45,10 +45,4 @@ static void a_borrowed_socket_forgets_an_abandoned_dump(void)
 		netlink_close(&borrower);
 		netlink_close(&owner);
 	}
-}
-
-int main(void)
-{
-	RUN(a_borrowed_socket_forgets_an_abandoned_dump);
-	return check_report();
 }

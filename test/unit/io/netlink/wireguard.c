@@ -7,7 +7,7 @@
 enum { ENTRIES = 2000, LONE_PREFIX6_BYTES = 84 };
 
 /* As when IPv6 is switched on: each peer gets one prefix more. */
-static void prefixes_of_many_peers_fit_the_buffer(void)
+TEST(prefixes_of_many_peers_fit_the_buffer)
 {
 	static struct wg_entry entries[ENTRIES];
 	struct wg wg = { NETLINK_CLOSED, UINT16_MAX };
@@ -22,10 +22,4 @@ static void prefixes_of_many_peers_fit_the_buffer(void)
 	CHECK(wg_write_peers(&wg, 1, ENTRIES, entries, &n, &err) < 0);
 	CHECK(n > 0 && n * LONE_PREFIX6_BYTES < NETLINK_MESSAGE_MAX);
 	netlink_close(&wg.nl);
-}
-
-int main(void)
-{
-	RUN(prefixes_of_many_peers_fit_the_buffer);
-	return check_report();
 }

@@ -64,7 +64,7 @@ static void everybody_may_pass(const char *dir)
 	}
 }
 
-static void program_is_copied_once(void)
+TEST(program_is_copied_once)
 {
 	char *dir = fixture_directory(), from[300], bin[300], weft[400];
 	struct err err = { 0 };
@@ -107,7 +107,7 @@ static void put_plugin(const char *dir, const char *name)
 	REQUIRE(chmod(path, 0755) == 0);
 }
 
-static void each_runtime_needs_the_plugin(void)
+TEST(each_runtime_needs_the_plugin)
 {
 	char *bin = fixture_directory(), *also = fixture_directory();
 
@@ -127,7 +127,7 @@ static void each_runtime_needs_the_plugin(void)
 	fixture_remove(also);
 }
 
-static void configuration_is_put_there(void)
+TEST(configuration_is_put_there)
 {
 	char *dir = fixture_directory(), path[400], other[CNI_NAME_MAX + 1];
 	struct bytes text = { (const uint8_t *)"{}", 2 };
@@ -172,7 +172,7 @@ static void check_renamed_to(int watch, const char *name)
 
 /* A program that is being written cannot be executed, and containerd does not notice a
  * configuration that comes from another directory. */
-static void files_come_by_rename(void)
+TEST(files_come_by_rename)
 {
 	char *dir = fixture_directory(), from[300];
 	int watch = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
@@ -191,7 +191,7 @@ static void files_come_by_rename(void)
 	fixture_remove(dir);
 }
 
-static void failing_leaves_the_old(void)
+TEST(failing_leaves_the_old)
 {
 	char *dir = fixture_directory(), path[400];
 	struct err err = { 0 };
@@ -202,14 +202,4 @@ static void failing_leaves_the_old(void)
 	CHECK(strstr(err.text, path) != NULL);
 	CHECK_UINT(files_in(dir), 1);
 	fixture_remove(dir);
-}
-
-int main(void)
-{
-	RUN(program_is_copied_once);
-	RUN(each_runtime_needs_the_plugin);
-	RUN(configuration_is_put_there);
-	RUN(files_come_by_rename);
-	RUN(failing_leaves_the_old);
-	return check_report();
 }

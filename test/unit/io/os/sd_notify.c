@@ -35,7 +35,7 @@ static void hears(const char *name)
 	close(fd);
 }
 
-static void manager_is_told(void)
+TEST(manager_is_told)
 {
 	char *dir = fixture_directory(), path[90], abstract[100];
 
@@ -46,7 +46,7 @@ static void manager_is_told(void)
 	fixture_remove(dir);
 }
 
-static void nobody_may_be_there(void)
+TEST(nobody_may_be_there)
 {
 	struct err err = { 0 };
 	char name[200];
@@ -58,7 +58,7 @@ static void nobody_may_be_there(void)
 	CHECK_INT(notify_send(name, "READY=1", NULL, &err), -ENAMETOOLONG);
 }
 
-static void a_status_is_one_line_and_never_waits(void)
+TEST(a_status_is_one_line_and_never_waits)
 {
 	char *dir = fixture_directory(), path[90], got[100] = "";
 	int fd;
@@ -73,20 +73,11 @@ static void a_status_is_one_line_and_never_waits(void)
 	fixture_remove(dir);
 }
 
-static void the_watchdog_may_be_meant_for_another(void)
+TEST(the_watchdog_may_be_meant_for_another)
 {
 	CHECK_UINT(notify_watchdog_ms("60000000", "7", 7), 60000);
 	CHECK_UINT(notify_watchdog_ms("1", NULL, 7), 1);
 	CHECK_UINT(notify_watchdog_ms("60000000", "8", 7), 0);
 	CHECK_UINT(notify_watchdog_ms("soon", "7", 7), 0);
 	CHECK_UINT(notify_watchdog_ms(NULL, NULL, 7), 0);
-}
-
-int main(void)
-{
-	RUN(manager_is_told);
-	RUN(nobody_may_be_there);
-	RUN(a_status_is_one_line_and_never_waits);
-	RUN(the_watchdog_may_be_meant_for_another);
-	return check_report();
 }

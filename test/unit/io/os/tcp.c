@@ -192,7 +192,7 @@ static void say(struct tcp_conn *conn, const char *text)
 	tcp_send(conn, (struct bytes){ .data = (const uint8_t *)text, .len = strlen(text) });
 }
 
-static void bytes_arrive(void)
+TEST(bytes_arrive)
 {
 	struct world w;
 
@@ -210,7 +210,7 @@ static void bytes_arrive(void)
 }
 
 /* The last message arrives although its sender hangs up at once and has not read its own input. */
-static void last_words_arrive(void)
+TEST(last_words_arrive)
 {
 	struct world w;
 
@@ -241,7 +241,7 @@ static bool client_closed(const struct world *w)
 }
 
 /* The other side neither reads nor closes: the time for draining ends it. */
-static void draining_ends(void)
+TEST(draining_ends)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -267,7 +267,7 @@ static void draining_ends(void)
 	world_done(&w);
 }
 
-static void hangup_at_once(void)
+TEST(hangup_at_once)
 {
 	struct world w;
 
@@ -282,7 +282,7 @@ static void hangup_at_once(void)
 	world_done(&w);
 }
 
-static void nobody_there(void)
+TEST(nobody_there)
 {
 	struct world w, other;
 	struct endpoint to;
@@ -299,7 +299,7 @@ static void nobody_there(void)
 }
 
 /* More than sockets hold, in small pieces, then a hang-up: all arrives, in order. */
-static void much_at_once(void)
+TEST(much_at_once)
 {
 	size_t len = TCP_QUEUES_MAX;
 	uint8_t *data = xmalloc(len);
@@ -331,7 +331,7 @@ static bool both_are_through(const struct world *w)
 }
 
 /* If a conn with a long queue were not read, each side would wait for the other. */
-static void both_send_much(void)
+TEST(both_send_much)
 {
 	static const uint8_t much[TCP_QUEUES_MAX / 2];
 	struct world w;
@@ -347,7 +347,7 @@ static void both_send_much(void)
 	world_done(&w);
 }
 
-static void costly_bytes_end_the_turn(void)
+TEST(costly_bytes_end_the_turn)
 {
 	static const uint8_t some[8 * TCP_READ_MAX];
 	struct world w;
@@ -367,7 +367,7 @@ static bool is_writable(const struct world *w)
 	return w->writable >= 1;
 }
 
-static void writable_once_per_turn(void)
+TEST(writable_once_per_turn)
 {
 	struct world w;
 
@@ -385,7 +385,7 @@ static void writable_once_per_turn(void)
 }
 
 /* A peer that never reads costs a bounded amount of memory, then its connection is closed. */
-static void slow_reader_is_given_up(void)
+TEST(slow_reader_is_given_up)
 {
 	static uint8_t data[1 << 20];
 	struct world w;
@@ -418,7 +418,7 @@ static bool crowd_is_seen(const struct world *w)
 	return w->accepted == w->wanted;
 }
 
-static void half_open_are_limited(void)
+TEST(half_open_are_limited)
 {
 	unsigned before = fixture_open_fds();
 	int fds[CROWD];
@@ -447,7 +447,7 @@ static void half_open_are_limited(void)
 	CHECK_UINT(fixture_open_fds(), before);
 }
 
-static void port_is_taken(void)
+TEST(port_is_taken)
 {
 	static const struct tcp_owner nobody = { 0 };
 	struct err err = { 0 };
@@ -471,7 +471,7 @@ static int accept_one(struct world *w)
 	return fd;
 }
 
-static void draining_conns_keep_no_newcomer_out(void)
+TEST(draining_conns_keep_no_newcomer_out)
 {
 	enum { N = 4 };
 	int fds[N + 1];
@@ -496,7 +496,7 @@ static void draining_conns_keep_no_newcomer_out(void)
 	world_done(&w);
 }
 
-static void costly_newcomers_end_the_turn(void)
+TEST(costly_newcomers_end_the_turn)
 {
 	struct world w;
 	int fds[8];
@@ -512,7 +512,7 @@ static void costly_newcomers_end_the_turn(void)
 	world_done(&w);
 }
 
-static void the_longest_queue_pays_for_all(void)
+TEST(the_longest_queue_pays_for_all)
 {
 	static const uint8_t some[1024];
 	static const size_t tenths[] = { 2, 7, 10 }; /* queued in all, after each conn */
@@ -550,7 +550,7 @@ static void count_if_tuned(uv_handle_t *handle, void *n)
 		     tcp_option(handle, TCP_USER_TIMEOUT) == 10000;
 }
 
-static void both_ends_have_their_options(void)
+TEST(both_ends_have_their_options)
 {
 	struct world w;
 	int n = 0;
@@ -560,25 +560,4 @@ static void both_ends_have_their_options(void)
 	uv_walk(&w.fixture.loop.uv, count_if_tuned, &n);
 	CHECK_INT(n, 2);
 	world_done(&w);
-}
-
-int main(void)
-{
-	RUN(bytes_arrive);
-	RUN(last_words_arrive);
-	RUN(draining_ends);
-	RUN(hangup_at_once);
-	RUN(nobody_there);
-	RUN(much_at_once);
-	RUN(both_send_much);
-	RUN(costly_bytes_end_the_turn);
-	RUN(writable_once_per_turn);
-	RUN(slow_reader_is_given_up);
-	RUN(half_open_are_limited);
-	RUN(port_is_taken);
-	RUN(draining_conns_keep_no_newcomer_out);
-	RUN(costly_newcomers_end_the_turn);
-	RUN(the_longest_queue_pays_for_all);
-	RUN(both_ends_have_their_options);
-	return check_report();
 }

@@ -22,7 +22,7 @@ static long enter(struct backlog *backlog, size_t conn, size_t source, uint8_t i
 }
 
 /* From an IPv4 address, and from the many addresses of one /64. */
-static void a_flood_displaces_its_own_oldest(void)
+TEST(a_flood_displaces_its_own_oldest)
 {
 	for (uint8_t ip_len = 4; ip_len <= 16; ip_len += 12) {
 		struct backlog backlog = { 0 };
@@ -37,7 +37,7 @@ static void a_flood_displaces_its_own_oldest(void)
 	}
 }
 
-static void a_crowd_displaces_nobody_who_has_shown_the_secret(void)
+TEST(a_crowd_displaces_nobody_who_has_shown_the_secret)
 {
 	struct backlog backlog = { 0 };
 
@@ -51,7 +51,7 @@ static void a_crowd_displaces_nobody_who_has_shown_the_secret(void)
 }
 
 /* The addresses differ in the last byte of their /64, and all have shown the secret. */
-static void among_equals_the_oldest_goes(void)
+TEST(among_equals_the_oldest_goes)
 {
 	struct endpoint from = { .ip = { 0x20 }, .ip_len = 16 };
 	struct backlog backlog = { 0 };
@@ -62,12 +62,4 @@ static void among_equals_the_oldest_goes(void)
 		backlog_trust(&backlog, &conns[i]);
 	}
 	CHECK_INT(enter(&backlog, BACKLOG_MAX, 1, 4), 1);
-}
-
-int main(void)
-{
-	RUN(a_flood_displaces_its_own_oldest);
-	RUN(a_crowd_displaces_nobody_who_has_shown_the_secret);
-	RUN(among_equals_the_oldest_goes);
-	return check_report();
 }

@@ -70,7 +70,7 @@ static char may(struct world *w, gid_t group)
 	return verdict.said;
 }
 
-static void group_may_ask(void)
+TEST(group_may_ask)
 {
 	gid_t group = geteuid() == 0 ? GROUP : getegid();
 	struct stat stat;
@@ -92,7 +92,7 @@ static void group_may_ask(void)
 	world_done(&w);
 }
 
-static void http_request_and_answer(void)
+TEST(http_request_and_answer)
 {
 	static const char head[] = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n";
 	struct sockaddr_in at = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
@@ -117,11 +117,4 @@ static void http_request_and_answer(void)
 	CHECK_INT(recv(fd, answer, sizeof(answer), MSG_WAITALL), 4);
 	close(fd);
 	world_done(&w);
-}
-
-int main(void)
-{
-	RUN(group_may_ask);
-	RUN(http_request_and_answer);
-	return check_report();
 }

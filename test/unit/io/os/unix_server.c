@@ -87,7 +87,7 @@ static size_t hear(struct world *w, int fd, char *buf, size_t size)
 	}
 }
 
-static void question_and_answer(void)
+TEST(question_and_answer)
 {
 	char answer[100];
 	struct stat stat;
@@ -113,7 +113,7 @@ static void question_and_answer(void)
 	CHECK(access(w.path, F_OK) < 0);
 }
 
-static void question_in_pieces(void)
+TEST(question_in_pieces)
 {
 	static const char text[] = "\0\0\0\5hello";
 	char answer[100];
@@ -180,7 +180,7 @@ static void nothing(void *arg)
 }
 
 /* More than a socket holds, both ways. */
-static void large_ones(void)
+TEST(large_ones)
 {
 	struct speech speech = { .len = QUESTION_MAX };
 	struct listening listening = { 0 };
@@ -200,7 +200,7 @@ static void large_ones(void)
 	world_done(&w);
 }
 
-static void descriptors_come_along(void)
+TEST(descriptors_come_along)
 {
 	unsigned before = fixture_open_fds();
 	int sent[2], got[LOCAL_FDS_MAX], fd;
@@ -243,7 +243,7 @@ static void send_surplus(int fd, bool at_once)
 	send_with_fds(fd, "\0\1x", 3, fds, 1);
 }
 
-static void surplus_descriptors_are_closed(void)
+TEST(surplus_descriptors_are_closed)
 {
 	unsigned before = fixture_open_fds();
 
@@ -263,7 +263,7 @@ static void surplus_descriptors_are_closed(void)
 	}
 }
 
-static void leaving_is_noticed(void)
+TEST(leaving_is_noticed)
 {
 	struct world w;
 	int fd;
@@ -282,7 +282,7 @@ static void leaving_is_noticed(void)
 }
 
 /* The server was stopped or busy meanwhile: the owner decides about complete requests. */
-static void who_left_before_is_heard(void)
+TEST(who_left_before_is_heard)
 {
 	struct world w;
 	int fds[LOCAL_FDS_MAX], fd;
@@ -302,7 +302,7 @@ static void who_left_before_is_heard(void)
 }
 
 /* At once, before the loop has heard of it. */
-static void descriptors_of_who_left_are_of_no_use(void)
+TEST(descriptors_of_who_left_are_of_no_use)
 {
 	int fds[LOCAL_FDS_MAX], fd;
 	struct world w;
@@ -319,7 +319,7 @@ static void descriptors_of_who_left_are_of_no_use(void)
 	world_done(&w);
 }
 
-static void broken_questions_are_refused(void)
+TEST(broken_questions_are_refused)
 {
 	static const struct {
 		const char *bytes;
@@ -346,7 +346,7 @@ static void broken_questions_are_refused(void)
 	world_done(&w);
 }
 
-static void silent_ones_are_closed(void)
+TEST(silent_ones_are_closed)
 {
 	char buf[10];
 	struct world w;
@@ -364,7 +364,7 @@ static void silent_ones_are_closed(void)
 }
 
 /* A client that never reads its answer. */
-static void answers_are_not_kept_for_ever(void)
+TEST(answers_are_not_kept_for_ever)
 {
 	static uint8_t answer[4 << 20];
 	struct world w;
@@ -395,7 +395,7 @@ static bool all_asked(const struct world *w)
 }
 
 /* A client that comes when all places are taken waits, and is served when one is free. */
-static void crowd_waits(void)
+TEST(crowd_waits)
 {
 	int fds[CROWD];
 	struct world w;
@@ -419,7 +419,7 @@ static void crowd_waits(void)
 }
 
 /* Any process on the host may open connections over HTTP, and a probe must still get its answer. */
-static void silence_keeps_no_place(void)
+TEST(silence_keeps_no_place)
 {
 	static const char head[] = "GET /healthz HTTP/1.1\r\n\r\n";
 	int fds[CROWD], fd;
@@ -445,7 +445,7 @@ static void silence_keeps_no_place(void)
 }
 
 /* A name that an agent left when it was killed is taken over; anything else stays. */
-static void stale_socket_is_replaced(void)
+TEST(stale_socket_is_replaced)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	int stale = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -475,23 +475,4 @@ static void stale_socket_is_replaced(void)
 	CHECK(strstr(err.text, "another file is there") != NULL);
 	CHECK(access(address.sun_path, F_OK) == 0);
 	world_done(&w);
-}
-
-int main(void)
-{
-	RUN(question_and_answer);
-	RUN(question_in_pieces);
-	RUN(large_ones);
-	RUN(descriptors_come_along);
-	RUN(surplus_descriptors_are_closed);
-	RUN(leaving_is_noticed);
-	RUN(who_left_before_is_heard);
-	RUN(descriptors_of_who_left_are_of_no_use);
-	RUN(broken_questions_are_refused);
-	RUN(silent_ones_are_closed);
-	RUN(answers_are_not_kept_for_ever);
-	RUN(crowd_waits);
-	RUN(silence_keeps_no_place);
-	RUN(stale_socket_is_replaced);
-	return check_report();
 }

@@ -51,7 +51,7 @@ static void opened(struct directory *dir, char *path)
 	REQUIRE(directory_open(dir, path, &err) == 0);
 }
 
-static void ours_goes_with_what_became_of_it(void)
+TEST(ours_goes_with_what_became_of_it)
 {
 	static const char *const ours[] = { "identity", "identity.new", "node.log",
 					    "node.log.lost-1", "node.log.lost-4294967296" };
@@ -75,7 +75,7 @@ static void ours_goes_with_what_became_of_it(void)
 	fixture_remove(path);
 }
 
-static void what_is_not_ours_stays(void)
+TEST(what_is_not_ours_stays)
 {
 	static const char *const others[] = { "identity2",        "node.log.lost-",
 					      "node.log.lost-1a", "node.log.lost-1.new",
@@ -102,7 +102,7 @@ static void what_is_not_ours_stays(void)
 }
 
 /* The directory is deleted meanwhile: every removal fails, and the first failure is reported. */
-static void a_failure_names_the_file(void)
+TEST(a_failure_names_the_file)
 {
 	struct directory dir = DIRECTORY_CLOSED;
 	struct err err = { 0 };
@@ -112,12 +112,4 @@ static void a_failure_names_the_file(void)
 	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), -EBADF);
 	CHECK_UINT(n, 0);
 	CHECK_STR(err.text, "check '/nowhere/identity'");
-}
-
-int main(void)
-{
-	RUN(ours_goes_with_what_became_of_it);
-	RUN(what_is_not_ours_stays);
-	RUN(a_failure_names_the_file);
-	return check_report();
 }

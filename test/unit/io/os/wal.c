@@ -64,6 +64,7 @@ static void world_init(struct world *w)
 	REQUIRE(directory_open(&w->disk, w->disk_path, &err) == 0);
 	REQUIRE(directory_open(&w->run, w->run_path, &err) == 0);
 	open_store(w);
+	signal(SIGXFSZ, SIG_IGN);
 }
 
 static void world_done(struct world *w)
@@ -103,7 +104,7 @@ static void check_content(const struct directory *dir, const char *name, const c
 	bytes_free(content);
 }
 
-static void appends_keep_their_order(void)
+TEST(appends_keep_their_order)
 {
 	char expected[5 * MANY + 5] = "HEAD", one[8];
 	struct world w;
@@ -124,7 +125,7 @@ static void appends_keep_their_order(void)
 	world_done(&w);
 }
 
-static void replacement_has_its_place(void)
+TEST(replacement_has_its_place)
 {
 	struct world w;
 
@@ -145,7 +146,7 @@ static void replacement_has_its_place(void)
 	world_done(&w);
 }
 
-static void memory_is_written_at_once(void)
+TEST(memory_is_written_at_once)
 {
 	struct world w;
 
@@ -161,7 +162,7 @@ static void memory_is_written_at_once(void)
 	world_done(&w);
 }
 
-static void partial_end_is_cut(void)
+TEST(partial_end_is_cut)
 {
 	struct bytes content = { 0 };
 	struct err err = { 0 };
@@ -182,7 +183,7 @@ static void partial_end_is_cut(void)
 	world_done(&w);
 }
 
-static void lost_is_kept_aside(void)
+TEST(lost_is_kept_aside)
 {
 	struct err err = { 0 };
 	struct world w;
@@ -198,7 +199,7 @@ static void lost_is_kept_aside(void)
 	world_done(&w);
 }
 
-static void too_large_is_not_read(void)
+TEST(too_large_is_not_read)
 {
 	struct bytes content = { 0 };
 	struct err err = { 0 };
@@ -251,12 +252,12 @@ static void failed_write_leaves_no_trace(enum store_file file, bool on_disk)
 	world_done(&w);
 }
 
-static void full_disk(void)
+TEST(full_disk)
 {
 	failed_write_leaves_no_trace(STORE_NODE, true);
 }
 
-static void full_memory(void)
+TEST(full_memory)
 {
 	failed_write_leaves_no_trace(STORE_PODS, false);
 }
@@ -305,7 +306,7 @@ static void world_with_a_record(struct world *w)
 	CHECK_INT(write_log(w, false, "first"), 0);
 }
 
-static void failed_sync_leaves_no_trace(void)
+TEST(failed_sync_leaves_no_trace)
 {
 	static const int errors[] = { EIO, ENOSPC };
 	struct world w;
@@ -322,7 +323,7 @@ static void failed_sync_leaves_no_trace(void)
 	world_done(&w);
 }
 
-static void nothing_is_appended_before_a_bad_end_is_cut(void)
+TEST(nothing_is_appended_before_a_bad_end_is_cut)
 {
 	struct world w;
 
@@ -336,7 +337,7 @@ static void nothing_is_appended_before_a_bad_end_is_cut(void)
 	world_done(&w);
 }
 
-static void compaction_is_not_stored_before_its_name(void)
+TEST(compaction_is_not_stored_before_its_name)
 {
 	struct world w;
 
@@ -346,7 +347,7 @@ static void compaction_is_not_stored_before_its_name(void)
 	world_done(&w);
 }
 
-static void compaction_overwrites_what_a_crash_left(void)
+TEST(compaction_overwrites_what_a_crash_left)
 {
 	struct world w;
 
@@ -357,7 +358,7 @@ static void compaction_overwrites_what_a_crash_left(void)
 	world_done(&w);
 }
 
-static void a_log_that_cannot_be_synced_does_not_begin(void)
+TEST(a_log_that_cannot_be_synced_does_not_begin)
 {
 	struct world w;
 
@@ -383,7 +384,7 @@ static void may_override(bool may)
 }
 
 /* The file that a replacement made cannot be opened by its name: it need not be. */
-static void replacement_is_not_opened_again(void)
+TEST(replacement_is_not_opened_again)
 {
 	mode_t before;
 	struct world w;
@@ -403,7 +404,7 @@ static void replacement_is_not_opened_again(void)
 	may_override(true);
 }
 
-static void files_are_private(void)
+TEST(files_are_private)
 {
 	struct stat stat;
 	struct world w;
@@ -417,7 +418,7 @@ static void files_are_private(void)
 	world_done(&w);
 }
 
-static void one_owner_per_directory(void)
+TEST(one_owner_per_directory)
 {
 	char *path = fixture_directory(), deep[300], expected[400];
 	struct directory first, second;
@@ -439,7 +440,7 @@ static void one_owner_per_directory(void)
 	fixture_remove(path);
 }
 
-static void others_are_kept_out(void)
+TEST(others_are_kept_out)
 {
 	char *path = fixture_directory();
 	struct directory dir;
@@ -466,7 +467,7 @@ static void others_are_kept_out(void)
 	fixture_remove(path);
 }
 
-static void odd_files_are_refused(void)
+TEST(odd_files_are_refused)
 {
 	char *path = fixture_directory();
 	struct bytes content = { 0 };
@@ -485,28 +486,4 @@ static void odd_files_are_refused(void)
 	CHECK(directory_open(&dir, "/proc/1/no/such", &err) < 0);
 	directory_close(&dir);
 	fixture_remove(path);
-}
-
-int main(void)
-{
-	signal(SIGXFSZ, SIG_IGN);
-	RUN(appends_keep_their_order);
-	RUN(replacement_has_its_place);
-	RUN(memory_is_written_at_once);
-	RUN(partial_end_is_cut);
-	RUN(lost_is_kept_aside);
-	RUN(too_large_is_not_read);
-	RUN(full_disk);
-	RUN(full_memory);
-	RUN(failed_sync_leaves_no_trace);
-	RUN(nothing_is_appended_before_a_bad_end_is_cut);
-	RUN(compaction_is_not_stored_before_its_name);
-	RUN(compaction_overwrites_what_a_crash_left);
-	RUN(a_log_that_cannot_be_synced_does_not_begin);
-	RUN(replacement_is_not_opened_again);
-	RUN(files_are_private);
-	RUN(one_owner_per_directory);
-	RUN(others_are_kept_out);
-	RUN(odd_files_are_refused);
-	return check_report();
 }

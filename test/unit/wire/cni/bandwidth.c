@@ -41,7 +41,7 @@ static bool gives(const char *json, struct rate_limit ingress, struct rate_limit
 #define LIMIT(rate, burst) ((struct rate_limit){ rate, burst })
 #define NONE               LIMIT(0, 0)
 
-static void limits(void)
+TEST(limits)
 {
 	CHECK(gives(containerd_add, LIMIT(1000000, 0), LIMIT(1000000, 0)));
 	CHECK(gives(with("{\"ingressRate\":8,\"ingressBurst\":1,\"EGRESSRATE\":9007199254740991,"
@@ -50,7 +50,7 @@ static void limits(void)
 	CHECK(gives(with("{\"egressRate\":1e6,\"unshapedSubnets\":[]}"), NONE, LIMIT(1000000, 0)));
 }
 
-static void no_limits(void)
+TEST(no_limits)
 {
 	CHECK(gives(podman_add, NONE, NONE));
 	CHECK(gives(with("null"), NONE, NONE));
@@ -61,7 +61,7 @@ static void no_limits(void)
 		    NONE, NONE));
 }
 
-static void unlimited_bursts(void)
+TEST(unlimited_bursts)
 {
 	static const char *const bursts[] = { "2147483647", "4294967295", "34359738359",
 					      "34359738360", "18446744073709551615" };
@@ -73,7 +73,7 @@ static void unlimited_bursts(void)
 	}
 }
 
-static void refusals(void)
+TEST(refusals)
 {
 	static const struct {
 		const char *bandwidth;
@@ -100,13 +100,4 @@ static void refusals(void)
 		CHECK_INT(problem.code, rows[i].code);
 		CHECK(decode(with(rows[i].bandwidth), CNI_DEL));
 	}
-}
-
-int main(void)
-{
-	RUN(limits);
-	RUN(no_limits);
-	RUN(unlimited_bursts);
-	RUN(refusals);
-	return check_report();
 }

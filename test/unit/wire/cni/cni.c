@@ -33,7 +33,7 @@ static void env_bad(const struct cni_env *env, const char *text)
 	CHECK_STR(problem.text, text);
 }
 
-static void commands(void)
+TEST(commands)
 {
 	struct cni_env env = env_of("ADD");
 
@@ -47,7 +47,7 @@ static void commands(void)
 }
 
 /* ENV3: all that are missing, in one message */
-static void missing_variables(void)
+TEST(missing_variables)
 {
 	struct cni_env env = { "ADD", "", "", "", false };
 
@@ -66,7 +66,7 @@ static void missing_variables(void)
 }
 
 /* ENV5 */
-static void container_ids(void)
+TEST(container_ids)
 {
 	static const char *const wrong[] = { "-a",  ".a",  "_a",  "a/b",     "a+b",
 					     "a%b", "a b", "a\n", "\xc3\xa9" };
@@ -97,7 +97,7 @@ static void container_ids(void)
 }
 
 /* ENV6 */
-static void interface_names(void)
+TEST(interface_names)
 {
 	static const char *const right[] = { "e",   "eth0",        "0123456789abcde", "a.b",
 					     "...", "\xc3\xa9th0", "\xe2\x82\xac" };
@@ -134,7 +134,7 @@ static void interface_names(void)
 	}
 }
 
-static void paths(void)
+TEST(paths)
 {
 	struct cni_env env = env_of("ADD");
 	char path[NETNS_PATH_MAX + 2];
@@ -186,7 +186,7 @@ static void config_bad(const char *json, int code, const char *text, const char 
 		CHECK_STR(problem.details, details);
 }
 
-static void real_configs(void)
+TEST(real_configs)
 {
 	config_good(containerd_add, true, "1.0.0", "weft");
 	config_good(containerd_del, false, "0.4.0", "weft");
@@ -199,7 +199,7 @@ static void real_configs(void)
 }
 
 /* CFG2 */
-static void malformed(void)
+TEST(malformed)
 {
 	static const char *const wrong[] = { "", "{", "garbage", "{\"name\":\"a\"} trailing" };
 
@@ -219,7 +219,7 @@ static void malformed(void)
 }
 
 /* CFG3 */
-static void names(void)
+TEST(names)
 {
 	config_bad("{\"cniVersion\":\"1.0.0\"}", 7, "missing network name", NULL);
 	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"\"}", 7, "missing network name", NULL);
@@ -232,7 +232,7 @@ static void names(void)
 }
 
 /* CFG4, CFG5 */
-static void configured_versions(void)
+TEST(configured_versions)
 {
 	static const char *const wrong[] = { "0.1.0",  "0.2.0", "1.0",   "1.1", "1.0.0 ",
 					     "v1.0.0", "2.0.0", "1.1.1", "x.y" };
@@ -259,7 +259,7 @@ static void configured_versions(void)
 }
 
 /* PREV1, CFG12 */
-static void nothing_is_dropped_in_silence(void)
+TEST(nothing_is_dropped_in_silence)
 {
 	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"prevResult\":{}}", 7,
 		   "another plugin has already made an interface (prevResult)",
@@ -281,7 +281,7 @@ static void nothing_is_dropped_in_silence(void)
 }
 
 /* CFG11 */
-static void sizes(void)
+TEST(sizes)
 {
 	static const char head[] = "{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"x\":\"";
 	char *json = malloc(WEFT_CONFIG_MAX + 2);
@@ -305,7 +305,7 @@ static void args(const char *given, const char *expected)
 	CHECK_STR(pod, expected);
 }
 
-static void pods_from_args(void)
+TEST(pods_from_args)
 {
 	char small[8];
 
@@ -348,7 +348,7 @@ static uint32_t wish(const char *more, const char *given, const char *refusal)
 #define ANNOTATED(key, value) \
 	"\"runtimeConfig\":{\"" CNI_ANNOTATIONS "\":{\"" key "\":\"" value "\"}}"
 
-static void addresses_of_the_callers_choice(void)
+TEST(addresses_of_the_callers_choice)
 {
 	static const char none[] = "\"type\":\"weft\"";
 	static const char reloaded[] = "\"runtimeConfig\":{\"ips\":[\"10.32.0.2\",\"10.32.0.2\"]}";
@@ -412,7 +412,7 @@ static struct cni_result some_result(const char *version)
 }
 
 /* RES, whole: also what is not printed for an older version. */
-static void results(void)
+TEST(results)
 {
 	static const char v0[] =
 		"\"interfaces\":[{\"name\":\"wf0123456789ab\","
@@ -453,7 +453,7 @@ static void results(void)
 	arena_done(&arena);
 }
 
-static void results_with_ipv6(void)
+TEST(results_with_ipv6)
 {
 	static const char *const versions[] = { "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0" };
 	struct arena arena;
@@ -482,7 +482,7 @@ static void results_with_ipv6(void)
 }
 
 /* ERR1 */
-static void errors(void)
+TEST(errors)
 {
 	struct arena arena;
 
@@ -496,7 +496,7 @@ static void errors(void)
 }
 
 /* ERR6 */
-static void swallowed_words(void)
+TEST(swallowed_words)
 {
 	char text[] = "link not found: No such file or directory, Not Found";
 
@@ -505,26 +505,4 @@ static void swallowed_words(void)
 	strcpy(text, "nothing to see");
 	cni_reword_not_found(text);
 	CHECK_STR(text, "nothing to see");
-}
-
-int main(void)
-{
-	RUN(commands);
-	RUN(missing_variables);
-	RUN(container_ids);
-	RUN(interface_names);
-	RUN(paths);
-	RUN(real_configs);
-	RUN(malformed);
-	RUN(names);
-	RUN(configured_versions);
-	RUN(nothing_is_dropped_in_silence);
-	RUN(sizes);
-	RUN(pods_from_args);
-	RUN(addresses_of_the_callers_choice);
-	RUN(results);
-	RUN(results_with_ipv6);
-	RUN(errors);
-	RUN(swallowed_words);
-	return check_report();
 }

@@ -52,7 +52,7 @@ static const char *ports_of(const char *list)
 		CNI_ADD);
 }
 
-static void keys_and_protocols_have_any_case(void)
+TEST(keys_and_protocols_have_any_case)
 {
 	CHECK_STR(decode(containerd_add, CNI_ADD), "- 18081/tcp 80;");
 	CHECK_STR(ports_of("[{'hostPort':65535,'containerPort':1,'protocol':'Sctp','hostIP':'::'},"
@@ -61,7 +61,7 @@ static void keys_and_protocols_have_any_case(void)
 		  "127.0.0.2 53/tcp 55;0.0.0.0 53/udp 54;:: 65535/sctp 1;");
 }
 
-static void some_entries_ask_for_nothing(void)
+TEST(some_entries_ask_for_nothing)
 {
 	CHECK_STR(ports_of("null"), "");
 	CHECK_STR(ports_of("[]"), "");
@@ -71,7 +71,7 @@ static void some_entries_ask_for_nothing(void)
 		  "- 1/tcp 3;- 2/tcp 3;");
 }
 
-static void only_runtime_config_of_an_add_counts(void)
+TEST(only_runtime_config_of_an_add_counts)
 {
 	CHECK_STR(decode(config_with("'args':{'cni':{'portMappings':[{'hostPort':1,"
 				     "'containerPort':1}]}}"),
@@ -80,7 +80,7 @@ static void only_runtime_config_of_an_add_counts(void)
 	CHECK_STR(decode(config_with("'runtimeConfig':{'portMappings':7}"), CNI_DEL), "");
 }
 
-static void faults_are_named(void)
+TEST(faults_are_named)
 {
 	static const char *const rows[][2] = {
 		{ "{}", "is not a list" },
@@ -117,20 +117,9 @@ static const char *many_ports(unsigned n)
 	return ports_of(list);
 }
 
-static void the_limit_is_named(void)
+TEST(the_limit_is_named)
 {
 	CHECK(strstr(many_ports(POD_PORTS_MAX), "- 1024/tcp 1;"));
 	CHECK_STR(many_ports(POD_PORTS_MAX + 1),
 		  "portMappings has 1025 ports, at most 1024 are allowed");
-}
-
-int main(void)
-{
-	RUN(keys_and_protocols_have_any_case);
-	RUN(some_entries_ask_for_nothing);
-	RUN(only_runtime_config_of_an_add_counts);
-	RUN(faults_are_named);
-	RUN(the_limit_is_named);
-	arena_done(&arena);
-	return check_report();
 }

@@ -93,7 +93,7 @@ static const struct call add_call = { "ADD",
 				      containerd_add,
 				      false };
 
-static void add_is_decoded(void)
+TEST(add_is_decoded)
 {
 	struct talk talk;
 
@@ -118,7 +118,7 @@ static struct answer good_answer(void)
 				.pod_mac = { { 2, 0, 0, 0, 0, 2 } } };
 }
 
-static void add_is_answered(void)
+TEST(add_is_answered)
 {
 	struct answer answer = good_answer();
 	const Weft__Local__Answer *read;
@@ -136,7 +136,7 @@ static void add_is_answered(void)
 	talk_end(&talk);
 }
 
-static void plain_add_is_answered_with_a_pod(void)
+TEST(plain_add_is_answered_with_a_pod)
 {
 	struct call call = add_call;
 	struct answer answer = good_answer();
@@ -189,7 +189,7 @@ static void add_is_refused(const struct answer *answer, const char *output, cons
 	talk_end(&talk);
 }
 
-static void refusals_take_the_clients_form(void)
+TEST(refusals_take_the_clients_form)
 {
 	struct answer busy = { .code = ANSWER_TRY_LATER, .text = "no block", .details = "wait" };
 	struct answer there = { .code = ANSWER_DUPLICATE, .text = "there", .details = "send DEL" };
@@ -206,7 +206,7 @@ static void refusals_take_the_clients_form(void)
 		"there; 'weftctl detach abc123 --ifname eth0' removes it, --ifname adds another");
 }
 
-static void del_is_careful_with_words(void)
+TEST(del_is_careful_with_words)
 {
 	struct call call = add_call;
 	struct answer answer = { .code = ANSWER_FAILED,
@@ -232,7 +232,7 @@ static void del_is_careful_with_words(void)
 }
 
 /* DEL of what ADD refuses is done already: an error would keep the pod for ever. */
-static void del_of_the_impossible_succeeds(void)
+TEST(del_of_the_impossible_succeeds)
 {
 	struct call call = add_call;
 	char id[CONTAINER_ID_MAX + 10], path[NETNS_PATH_MAX + 10];
@@ -272,7 +272,7 @@ static void refused(const struct call *call, const char *output, const char *why
 	talk_end(&talk);
 }
 
-static void bad_calls_are_refused(void)
+TEST(bad_calls_are_refused)
 {
 	struct call call = add_call;
 
@@ -306,7 +306,7 @@ static void bad_calls_are_refused(void)
 }
 
 /* It is told the same as at its ADD, and must be carried out. */
-static void del_may_name_an_address(void)
+TEST(del_may_name_an_address)
 {
 	struct call call = add_call;
 	struct talk talk;
@@ -329,7 +329,7 @@ static void strangers_are_refused(struct talk *talk, const char *error)
 	talk_end(talk);
 }
 
-static void unreadable_questions(void)
+TEST(unreadable_questions)
 {
 	char text[LOCAL_STRING_MAX + 1];
 	uint8_t room[LOCAL_STRING_MAX + 100];
@@ -369,7 +369,7 @@ static void unreadable_questions(void)
 }
 
 /* Wrong input from a runtime's user gets an error in CNI's form. */
-static void odd_characters_are_not_unreadable(void)
+TEST(odd_characters_are_not_unreadable)
 {
 	struct call call = add_call;
 	struct talk talk;
@@ -389,7 +389,7 @@ static void odd_characters_are_not_unreadable(void)
 }
 
 /* One version apart during an upgrade: unknown fields are no reason to refuse. */
-static void newer_clients_are_understood(void)
+TEST(newer_clients_are_understood)
 {
 	uint8_t room[64];
 	struct writer ask = writer_to(room, sizeof(room));
@@ -408,7 +408,7 @@ static void newer_clients_are_understood(void)
 	talk_end(&talk);
 }
 
-static void leaving_needs_a_word(void)
+TEST(leaving_needs_a_word)
 {
 	uint8_t room[8];
 	struct writer leave = writer_to(room, sizeof(room));
@@ -449,7 +449,7 @@ static void ask_status(const char *config, const char *refusal)
 	talk_end(&talk);
 }
 
-static void status_is_of_newer_configurations(void)
+TEST(status_is_of_newer_configurations)
 {
 	ask_status(NULL, NULL);
 	ask_status("{\"cniVersion\":\"1.1.0\",\"name\":\"a\"}", NULL);
@@ -458,7 +458,7 @@ static void status_is_of_newer_configurations(void)
 		   "allow STATUS\"}\n");
 }
 
-static void status_is_answered(void)
+TEST(status_is_answered)
 {
 	struct status_report report = { .name = "node-1", .state = AGENT_IS_READY };
 	struct answer answer = { .status = &report };
@@ -477,23 +477,4 @@ static void status_is_answered(void)
 	CHECK_STR(read->error, "not yet");
 	CHECK(!read->status);
 	talk_end(&talk);
-}
-
-int main(void)
-{
-	RUN(add_is_decoded);
-	RUN(add_is_answered);
-	RUN(plain_add_is_answered_with_a_pod);
-	RUN(refusals_take_the_clients_form);
-	RUN(del_is_careful_with_words);
-	RUN(del_of_the_impossible_succeeds);
-	RUN(bad_calls_are_refused);
-	RUN(del_may_name_an_address);
-	RUN(unreadable_questions);
-	RUN(odd_characters_are_not_unreadable);
-	RUN(newer_clients_are_understood);
-	RUN(leaving_needs_a_word);
-	RUN(status_is_of_newer_configurations);
-	RUN(status_is_answered);
-	return check_report();
 }

@@ -38,7 +38,7 @@ static int tell_kube(struct talk *talk, Weft__Local__Kube *kube)
 	return tell(talk, LOCAL_SOCKET_KUBE, &request);
 }
 
-static void news_are_decoded(void)
+TEST(news_are_decoded)
 {
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
 	Weft__Local__KubeNode one = WEFT__LOCAL__KUBE_NODE__INIT,
@@ -79,7 +79,7 @@ static void refused(struct talk *talk, int result, const char *why)
 	arena_done(&talk->arena);
 }
 
-static void what_is_wrong_is_named(void)
+TEST(what_is_wrong_is_named)
 {
 	static Weft__Local__KubeNode *many[300];
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
@@ -109,7 +109,7 @@ static void what_is_wrong_is_named(void)
 	refused(&talk, tell_kube(&talk, &kube), "nodes");
 }
 
-static void the_secret_is_copied_and_bounded(void)
+TEST(the_secret_is_copied_and_bounded)
 {
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
 	uint8_t file[WEFT_SECRET_FILE_MAX + 1];
@@ -130,7 +130,7 @@ static void the_secret_is_copied_and_bounded(void)
 }
 
 /* Updates from weft-kube are accepted only on its own socket, which accepts nothing else. */
-static void doors_are_kept_apart(void)
+TEST(doors_are_kept_apart)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
@@ -150,7 +150,7 @@ static void doors_are_kept_apart(void)
 	refused(&talk, tell(&talk, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
 }
 
-static void etcd_brings_no_secret_and_no_nodes(void)
+TEST(etcd_brings_no_secret_and_no_nodes)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
@@ -168,7 +168,7 @@ static void etcd_brings_no_secret_and_no_nodes(void)
 	refused(&talk, tell(&talk, LOCAL_SOCKET_ETCD, &request), "this socket serves");
 }
 
-static void state_is_answered(void)
+TEST(state_is_answered)
 {
 	struct k8s_answer k8s = {
 		.uid = { { 1 } }, .name = "n1", .list = 5, .detail = "no block yet"
@@ -192,7 +192,7 @@ static void state_is_answered(void)
 	arena_done(&talk.arena);
 }
 
-static void a_bad_value_is_never_absent(void)
+TEST(a_bad_value_is_never_absent)
 {
 	static const struct {
 		const char *revision, *head;
@@ -220,16 +220,4 @@ static void a_bad_value_is_never_absent(void)
 		arena_done(&talk.arena);
 	}
 	refused(&talk, tell(&talk, LOCAL_SOCKET_ROOT, &request), "does not know the request");
-}
-
-int main(void)
-{
-	RUN(a_bad_value_is_never_absent);
-	RUN(news_are_decoded);
-	RUN(what_is_wrong_is_named);
-	RUN(the_secret_is_copied_and_bounded);
-	RUN(doors_are_kept_apart);
-	RUN(etcd_brings_no_secret_and_no_nodes);
-	RUN(state_is_answered);
-	return check_report();
 }

@@ -5,7 +5,7 @@
 #include "base/array.h"
 #include "check.h"
 
-static struct arena arena;
+static struct arena arena = { .limit = ARENA_UNLIMITED };
 static struct metrics metrics;
 static struct scrape scrape;
 static bool per_peer;
@@ -26,14 +26,14 @@ static const char *encoded(void)
 	return metrics_encode(&metrics, &scrape, per_peer, &arena);
 }
 
-static void no_label_value_leaves_its_quotes(void)
+TEST(no_label_value_leaves_its_quotes)
 {
 	begin();
 	metrics_add(&scrape, METRIC_BUILD_INFO, "a\"b\\c\nd\r\xff", 1);
 	CHECK(has_line(encoded(), "weft_build_info{version=\"a\\\"b\\\\c\\nd??\"} 1"));
 }
 
-static void a_bucket_includes_its_bound_and_all_below(void)
+TEST(a_bucket_includes_its_bound_and_all_below)
 {
 	const char *text;
 
@@ -56,7 +56,7 @@ static void a_bucket_includes_its_bound_and_all_below(void)
 	CHECK(has_line(text, "weft_path_rtt_seconds_count 0"));
 }
 
-static void peers_are_named_only_on_request(void)
+TEST(peers_are_named_only_on_request)
 {
 	const char *text;
 
@@ -74,7 +74,7 @@ static void peers_are_named_only_on_request(void)
 }
 
 /* The kernel's counters outlive an agent: a 0 in between would count them all again. */
-static void unknown_numbers_are_left_out(void)
+TEST(unknown_numbers_are_left_out)
 {
 	const char *const names[] = { "reason=\"spoofed\"", "weft_tunnel_bytes", "weft_blocks",
 				      "process_resident", "unreachable_percentage" };
@@ -90,16 +90,4 @@ static void unknown_numbers_are_left_out(void)
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		CHECK(strstr(encoded(), names[i]) != NULL);
 	CHECK(has_line(encoded(), "weave_ipam_unreachable_percentage 25.390625"));
-}
-
-int main(void)
-{
-	arena_init(&arena, ARENA_UNLIMITED);
-	RUN(no_label_value_leaves_its_quotes);
-	RUN(a_bucket_includes_its_bound_and_all_below);
-	RUN(peers_are_named_only_on_request);
-	RUN(unknown_numbers_are_left_out);
-	arena_done(&arena);
-	free(scrape.items);
-	return check_report();
 }

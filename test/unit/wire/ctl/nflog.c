@@ -4,7 +4,7 @@
 #include "check.h"
 #include "packets.h"
 
-static void ports_lie_behind_options(void)
+TEST(ports_lie_behind_options)
 {
 	struct flow flow;
 
@@ -16,7 +16,7 @@ static void ports_lie_behind_options(void)
 	CHECK(flow.protocol == PROTOCOL_UDP && flow.port == 80);
 }
 
-static void an_answer_names_its_flow(void)
+TEST(an_answer_names_its_flow)
 {
 	struct flow flow;
 
@@ -24,7 +24,7 @@ static void an_answer_names_its_flow(void)
 	CHECK(ip_to4(&flow.from) == 0x0a200002 && flow.port == 0x1234);
 }
 
-static void a_later_fragment_has_no_port(void)
+TEST(a_later_fragment_has_no_port)
 {
 	uint8_t four[sizeof(packet4)], six[sizeof(packet6)];
 	struct flow flow;
@@ -36,20 +36,11 @@ static void a_later_fragment_has_no_port(void)
 	CHECK(packet_flow((struct bytes){ six, sizeof(six) }, false, &flow) && flow.port == 0);
 }
 
-static void a_cut_header_is_refused(void)
+TEST(a_cut_header_is_refused)
 {
 	struct flow flow;
 
 	CHECK(!packet_flow((struct bytes){ 0 }, false, &flow));
 	CHECK(!packet_flow((struct bytes){ packet4, 19 }, false, &flow));
 	CHECK(!packet_flow((struct bytes){ packet6, 39 }, false, &flow));
-}
-
-int main(void)
-{
-	RUN(ports_lie_behind_options);
-	RUN(an_answer_names_its_flow);
-	RUN(a_later_fragment_has_no_port);
-	RUN(a_cut_header_is_refused);
-	return check_report();
 }

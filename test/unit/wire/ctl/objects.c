@@ -31,7 +31,7 @@ static Weft__Local__Object object_of(const char *json)
 	return object;
 }
 
-static void what_is_not_understood_leaves_the_rest_of_a_list(void)
+TEST(what_is_not_understood_leaves_the_rest_of_a_list)
 {
 	Weft__Local__Object all[] = { object_of(""), object_of(NAMESPACE), object_of(POD) };
 	Weft__Local__Object *objects[] = { &all[0], &all[1], &all[2] };
@@ -60,7 +60,7 @@ static void what_is_not_understood_leaves_the_rest_of_a_list(void)
 	CHECK(news->lists->objects->gone && bytes_are(news->lists->objects->source, POD));
 }
 
-static void a_load_is_refused_with_its_place(void)
+TEST(a_load_is_refused_with_its_place)
 {
 	Weft__Local__Object all[] = { object_of(NAMESPACE), object_of(POD) };
 	Weft__Local__Object *objects[] = { &all[0], &all[1] };
@@ -95,7 +95,7 @@ static bool decode_add(enum local_socket door, const char *cni_args)
 	return decode(door, &request);
 }
 
-static void an_add_brings_labels(void)
+TEST(an_add_brings_labels)
 {
 	const struct pod_identity *kind;
 
@@ -113,13 +113,4 @@ static void an_add_brings_labels(void)
 	CHECK(strstr(err.text, "args.cni.labels[0].key"));
 	CHECK(decode_add(LOCAL_SOCKET_ROOT_IN_KUBE, "\"labels\":7") &&
 	      !decoded.request.pod.identity);
-}
-
-int main(void)
-{
-	RUN(what_is_not_understood_leaves_the_rest_of_a_list);
-	RUN(a_load_is_refused_with_its_place);
-	RUN(an_add_brings_labels);
-	arena_done(&arena);
-	return check_report();
 }

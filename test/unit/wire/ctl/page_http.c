@@ -20,7 +20,7 @@ static struct page_request get(const char *target, const char *headers)
 	return page_http_decode(bytes_of(head), true, files);
 }
 
-static void only_loopback_names_count(void)
+TEST(only_loopback_names_count)
 {
 	static const char *const good[] = {
 		"Host: localhost", "host:LOCALHOST:8080 ", "Host: 127.0.0.1:6786",
@@ -52,7 +52,7 @@ static void only_loopback_names_count(void)
 	CHECK_INT(get("/other", "Host: evil.example").asked, PAGE_NOTHING);
 }
 
-static void other_sites_get_no_document(void)
+TEST(other_sites_get_no_document)
 {
 #define FROM "Host: localhost\r\nSec-Fetch-Site: "
 	CHECK_INT(get("/status.json", FROM "cross-site").asked, PAGE_FOREIGN);
@@ -62,7 +62,7 @@ static void other_sites_get_no_document(void)
 	CHECK_INT(get("/", FROM "cross-site").asked, PAGE_FILE);
 }
 
-static void the_query_names_a_row(void)
+TEST(the_query_names_a_row)
 {
 	CHECK_INT(get("/nodes.json", "Host: localhost").first_row, 0);
 	CHECK_INT(get("/nodes.json?from=64", "Host: localhost").first_row, 64);
@@ -84,7 +84,7 @@ static bool answer_has(struct page_request request, bool body, const char *words
 	return found;
 }
 
-static void a_known_version_is_not_sent(void)
+TEST(a_known_version_is_not_sent)
 {
 #define HOLDS "Host: localhost\r\nIf-None-Match: "
 	CHECK(answer_has(get("/", HOLDS "\"00000abc\""), true, " 304 "));
@@ -94,13 +94,4 @@ static void a_known_version_is_not_sent(void)
 	CHECK(answer_has(get("/status.json", HOLDS "\"00000abc\""), true, "\r\n\r\n123456789"));
 	CHECK(answer_has(get("/status.json", "If-None-Match: \"e3069283\""), true, " 403 "));
 	CHECK(!answer_has(get("/status.json", "Host: evil.example"), true, "123456789"));
-}
-
-int main(void)
-{
-	RUN(only_loopback_names_count);
-	RUN(other_sites_get_no_document);
-	RUN(the_query_names_a_row);
-	RUN(a_known_version_is_not_sent);
-	return check_report();
 }

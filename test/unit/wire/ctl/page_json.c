@@ -68,7 +68,7 @@ static cJSON *parse_written(const struct writer *json)
 	return tree;
 }
 
-static void the_status_stays_json(void)
+TEST(the_status_stays_json)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
 	cJSON *tree;
@@ -79,7 +79,7 @@ static void the_status_stays_json(void)
 	cJSON_Delete(tree);
 }
 
-static void a_part_ends_with_a_whole_node(void)
+TEST(a_part_ends_with_a_whole_node)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
 	cJSON *tree;
@@ -92,7 +92,7 @@ static void a_part_ends_with_a_whole_node(void)
 	cJSON_Delete(tree);
 }
 
-static void an_outline_keeps_faults_and_the_slowest_path(void)
+TEST(an_outline_keeps_faults_and_the_slowest_path)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
 	const cJSON *nodes, *node, *path;
@@ -126,7 +126,7 @@ static void an_outline_keeps_faults_and_the_slowest_path(void)
 	cJSON_Delete(tree);
 }
 
-static void events_name_no_pod(void)
+TEST(events_name_no_pod)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
 	struct event_ring event_ring = { 0 };
@@ -145,13 +145,4 @@ static void events_name_no_pod(void)
 	CHECK_INT(json_member(events->child, "at_s")->valueint, 42);
 	cJSON_Delete(tree);
 	event_ring_done(&event_ring);
-}
-
-int main(void)
-{
-	RUN(the_status_stays_json);
-	RUN(a_part_ends_with_a_whole_node);
-	RUN(an_outline_keeps_faults_and_the_slowest_path);
-	RUN(events_name_no_pod);
-	return check_report();
 }

@@ -122,7 +122,7 @@ static Weft__Local__Status *over_the_wire(const struct status_report *report,
 	return read;
 }
 
-static void the_node_is_told(void)
+TEST(the_node_is_told)
 {
 	struct status_report report = full_report();
 	Weft__Local__Status *status = over_the_wire(&report, (struct status_asked){ 0 });
@@ -160,7 +160,7 @@ static void the_node_is_told(void)
 	weft__local__status__free_unpacked(status, NULL);
 }
 
-static void the_sums_are_told(void)
+TEST(the_sums_are_told)
 {
 	struct status_report report = full_report();
 	Weft__Local__Status *status = over_the_wire(&report, (struct status_asked){ 0 });
@@ -190,7 +190,7 @@ static void the_sums_are_told(void)
 	weft__local__status__free_unpacked(status, NULL);
 }
 
-static void lists_are_told_when_asked(void)
+TEST(lists_are_told_when_asked)
 {
 	struct status_report report = full_report();
 	Weft__Local__Status *status =
@@ -239,7 +239,7 @@ static void lists_are_told_when_asked(void)
 	weft__local__status__free_unpacked(status, NULL);
 }
 
-static void each_list_has_its_own_question(void)
+TEST(each_list_has_its_own_question)
 {
 	struct status_report report = full_report();
 
@@ -255,7 +255,7 @@ static void each_list_has_its_own_question(void)
 }
 
 /* A fresh agent knows little: nothing is NULL to whoever reads it. */
-static void the_unknown_is_empty(void)
+TEST(the_unknown_is_empty)
 {
 	struct status_report report = { 0 };
 	Weft__Local__Status *status =
@@ -274,14 +274,4 @@ static void the_unknown_is_empty(void)
 	CHECK_STR(status->peers[0]->endpoint, "");
 	CHECK_STR(status->peers[0]->name, "");
 	weft__local__status__free_unpacked(status, NULL);
-}
-
-int main(void)
-{
-	RUN(the_node_is_told);
-	RUN(the_sums_are_told);
-	RUN(lists_are_told_when_asked);
-	RUN(each_list_has_its_own_question);
-	RUN(the_unknown_is_empty);
-	return check_report();
 }

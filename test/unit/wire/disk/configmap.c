@@ -10,7 +10,7 @@
 #include "wire_messages.h"
 
 static struct prng prng;
-static struct arena arena;
+static struct arena arena = { .limit = ARENA_UNLIMITED };
 
 static struct rows many_rows(size_t n_peers, size_t n_blocks)
 {
@@ -18,6 +18,7 @@ static struct rows many_rows(size_t n_peers, size_t n_blocks)
 	struct peer_row *peers = arena_array(&arena, n_peers, sizeof(*peers));
 	struct block_change *blocks = arena_array(&arena, n_blocks, sizeof(*blocks));
 
+	prng_seed(&prng, 1);
 	random_config(&prng, config);
 	for (size_t i = 0; i < n_peers; i++)
 		random_peer_row(&prng, &arena, &peers[i]);
@@ -26,7 +27,7 @@ static struct rows many_rows(size_t n_peers, size_t n_blocks)
 	return (struct rows){ config, n_peers, n_blocks, peers, blocks };
 }
 
-static void the_largest_value_fits_the_agents_arena(void)
+TEST(the_largest_value_fits_the_agents_arena)
 {
 	struct rows rows = many_rows(MEMBERS_MAX, BLOCKS_MAX), back;
 	struct arena limited;
@@ -38,7 +39,7 @@ static void the_largest_value_fits_the_agents_arena(void)
 	arena_done(&limited);
 }
 
-static void a_cut_value_is_refused(void)
+TEST(a_cut_value_is_refused)
 {
 	struct rows rows = many_rows(65, 3), back;
 	struct bytes value = configmap_value_encode(&rows, &arena);
@@ -57,7 +58,7 @@ static void a_cut_value_is_refused(void)
 	}
 }
 
-static void surplus_rows_are_refused(void)
+TEST(surplus_rows_are_refused)
 {
 	struct rows rows = many_rows(2, 2), back;
 
@@ -69,11 +70,12 @@ static void surplus_rows_are_refused(void)
 	}
 }
 
-static void the_head_may_grow_but_not_shrink(void)
+TEST(the_head_may_grow_but_not_shrink)
 {
 	struct ledger_head head, back;
 	char *text;
 
+	prng_seed(&prng, 1);
 	random_bytes(&prng, &head, sizeof(head));
 	random_name(&prng, head.node);
 	head.range = (struct prefix){ 0 }; /* only weft-kube reads it */
@@ -84,16 +86,4 @@ static void the_head_may_grow_but_not_shrink(void)
 		text[len] = '\0';
 		CHECK_INT(configmap_head_decode(text, &back, NULL), -EBADMSG);
 	}
-}
-
-int main(void)
-{
-	prng_seed(&prng, 1);
-	arena_init(&arena, ARENA_UNLIMITED);
-	RUN(the_largest_value_fits_the_agents_arena);
-	RUN(a_cut_value_is_refused);
-	RUN(surplus_rows_are_refused);
-	RUN(the_head_may_grow_but_not_shrink);
-	arena_done(&arena);
-	return check_report();
 }

@@ -318,7 +318,7 @@ static void check_flip(const struct log *log, size_t bit)
 		printf("  file %d bit %zu of %zu bytes\n", log->file, bit, log->len);
 }
 
-static void all_records_come_back(void)
+TEST(all_records_come_back)
 {
 	struct prng prng;
 
@@ -336,7 +336,7 @@ static void all_records_come_back(void)
 	}
 }
 
-static void cuts_and_flips(void)
+TEST(cuts_and_flips)
 {
 	struct prng prng;
 
@@ -362,7 +362,7 @@ static void cuts_and_flips(void)
 }
 
 /* A file grown by a crash before its data came: zeroes, or old bytes of something else. */
-static void garbage_at_the_end_is_cut(void)
+TEST(garbage_at_the_end_is_cut)
 {
 	static const uint8_t zeroes[5000];
 	struct log log;
@@ -391,7 +391,7 @@ static void expect_lost(enum store_file file, const void *data, size_t len, cons
 	wire_records_done(&reader);
 }
 
-static void other_files_are_lost(void)
+TEST(other_files_are_lost)
 {
 	uint8_t buf[256];
 	struct record record = { .type = RECORD_TOKEN };
@@ -432,7 +432,7 @@ static void refuse_body(enum store_file file, uint8_t type, const void *body, si
 	expect_lost(file, buf, log_of_body(file, type, body, body_len, buf), why);
 }
 
-static void nonsense_is_lost(void)
+TEST(nonsense_is_lost)
 {
 	static const char node[] = "node.log has an invalid record at byte 8";
 	static const char pods[] = "pods.log has an invalid record at byte 8";
@@ -463,14 +463,4 @@ static void nonsense_is_lost(void)
 	refuse_body(
 		STORE_LEADER, RECORD_LEADER, zeroes, 59,
 		"leader.log has an invalid record at byte 8: Rows.config reaches beyond the end");
-}
-
-int main(void)
-{
-	RUN(all_records_come_back);
-	RUN(cuts_and_flips);
-	RUN(garbage_at_the_end_is_cut);
-	RUN(other_files_are_lost);
-	RUN(nonsense_is_lost);
-	return check_report();
 }

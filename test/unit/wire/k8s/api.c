@@ -63,7 +63,7 @@ static int page(struct bytes json, struct arena *arena, struct kube_page *ret, s
 	return kube_page_decode(KUBE_NODES, json, arena, ret, err);
 }
 
-static void reads_a_page(void)
+TEST(reads_a_page)
 {
 	struct kube_page *ret = malloc(sizeof(*ret));
 	struct err err = { 0 };
@@ -91,7 +91,7 @@ static void reads_a_page(void)
 	free(ret);
 }
 
-static void reads_an_empty_page(void)
+TEST(reads_an_empty_page)
 {
 	static const char *const items[] = { "[]", "null", " [ ] " };
 
@@ -126,7 +126,7 @@ static void no_page(struct bytes json, const char *why)
 
 #define HEAD "{\"kind\":\"NodeList\",\"metadata\":{\"resourceVersion\":\"1\"},"
 
-static void refuses_pages(void)
+TEST(refuses_pages)
 {
 	no_page(text("%s", ""), "the list: expected a whole JSON object");
 	no_page(text("[]"), "the list: expected a whole JSON object");
@@ -161,7 +161,7 @@ static char *repeat(const char *one, size_t n)
 	return all;
 }
 
-static void bounds_pages(void)
+TEST(bounds_pages)
 {
 	char *many = repeat("{},", KUBE_LIST_MAX), *blanks = repeat(" ", KUBE_ANSWER_MAX);
 
@@ -176,7 +176,7 @@ static void bounds_pages(void)
 }
 
 /* A thousand nodes of 16 KB: 16 MB that never become one tree. */
-static void reads_a_large_page(void)
+TEST(reads_a_large_page)
 {
 	struct kube_page *ret = malloc(sizeof(*ret));
 	char *images = repeat("{\"names\":[\"registry.test/a@sha256:00\"],\"sizeBytes\":1},", 280);
@@ -222,7 +222,7 @@ static void name_is(const char *name, bool good)
 		CHECK_STR(ret.item.name, name);
 }
 
-static void checks_names(void)
+TEST(checks_names)
 {
 	char *longest = repeat("n", KUBE_NAME_MAX), *longer = repeat("n", KUBE_NAME_MAX + 1);
 
@@ -252,7 +252,7 @@ static void address_is(const char *addresses, const char *expected)
 }
 
 /* A Node that has none yet is a Node. */
-static void finds_the_address(void)
+TEST(finds_the_address)
 {
 	address_is("null", "0.0.0.0");
 	address_is("7", "0.0.0.0");
@@ -269,7 +269,7 @@ static void finds_the_address(void)
 
 /* ---- watches */
 
-static void reads_events(void)
+TEST(reads_events)
 {
 	static const struct {
 		const char *type;
@@ -292,7 +292,7 @@ static void reads_events(void)
 	}
 }
 
-static void reads_bookmarks(void)
+TEST(reads_bookmarks)
 {
 	struct kube_event ret;
 	struct err err;
@@ -306,7 +306,7 @@ static void reads_bookmarks(void)
 	CHECK_STR(ret.item.version, "12746");
 }
 
-static void reads_errors(void)
+TEST(reads_errors)
 {
 	struct kube_event ret;
 	struct err err;
@@ -331,7 +331,7 @@ static void no_event(struct bytes line, const char *why)
 	CHECK_STR(err.text, why);
 }
 
-static void refuses_events(void)
+TEST(refuses_events)
 {
 	no_event(text("%s", ""), "the event: expected a whole JSON object");
 	no_event(text("{}"), "object.kind: expected Node");
@@ -360,7 +360,7 @@ static void no_linux_is(const char *labels, bool expected)
 	CHECK_INT(ret.item.ignored, expected);
 }
 
-static void finds_the_system(void)
+TEST(finds_the_system)
 {
 	no_linux_is("null", false);
 	no_linux_is("{}", false);
@@ -370,7 +370,7 @@ static void finds_the_system(void)
 
 /* Text that an API server accepts and that Weft does not need, anywhere in a Node:
  * what no C string can hold, values without number, levels without end, more than a megabyte. */
-static void passes_over_what_it_does_not_need(void)
+TEST(passes_over_what_it_does_not_need)
 {
 	char *many = repeat("1,", 40000), *deep = repeat("[", 1000), *ends = repeat("]", 1000),
 	     *longer = repeat("x", 2 << 20);
@@ -416,7 +416,7 @@ static void passes_over_what_it_does_not_need(void)
 
 /* ---- Status */
 
-static void reads_a_status(void)
+TEST(reads_a_status)
 {
 	struct kube_status ret;
 	struct err err = { 0 };
@@ -440,7 +440,7 @@ static void reads_a_status(void)
 	free(longer);
 }
 
-static void writes_the_condition(void)
+TEST(writes_the_condition)
 {
 	struct arena arena;
 
@@ -451,24 +451,4 @@ static void writes_the_condition(void)
 		  "their addresses\",\"lastHeartbeatTime\":\"2026-01-02T03:04:05Z\","
 		  "\"lastTransitionTime\":\"2026-01-02T03:04:05Z\"}]}}");
 	arena_done(&arena);
-}
-
-int main(void)
-{
-	RUN(reads_a_page);
-	RUN(reads_an_empty_page);
-	RUN(refuses_pages);
-	RUN(bounds_pages);
-	RUN(reads_a_large_page);
-	RUN(checks_names);
-	RUN(finds_the_address);
-	RUN(reads_events);
-	RUN(reads_bookmarks);
-	RUN(reads_errors);
-	RUN(refuses_events);
-	RUN(finds_the_system);
-	RUN(passes_over_what_it_does_not_need);
-	RUN(reads_a_status);
-	RUN(writes_the_condition);
-	return check_report();
 }

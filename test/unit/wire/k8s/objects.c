@@ -8,7 +8,7 @@
 
 #define POLICY "'apiVersion':'networking.k8s.io/v1','kind':'NetworkPolicy','metadata':{'name':'p'}"
 
-static struct arena arena;
+static struct arena arena = { .limit = ARENA_UNLIMITED };
 static struct object object;
 static struct err err;
 
@@ -89,7 +89,7 @@ static void bad(const char *spec, const char *complaint, const char *meaning)
 	CHECK_STR(show_policy(), meaning);
 }
 
-static void fills_in_defaults(void)
+TEST(fills_in_defaults)
 {
 	good("", "own/0 in");
 	CHECK_STR(object.ns, "default");
@@ -106,7 +106,7 @@ static void fills_in_defaults(void)
 	     "own/0 in[own/0;0/0;1/2;::/0-1;]");
 }
 
-static void closes_a_bad_peer_or_port(void)
+TEST(closes_a_bad_peer_or_port)
 {
 	bad("'ingress':[{'from':[{'podselector':{}},{'podSelector':{}}]}]",
 	    "spec.ingress[0].from[0].podselector: unknown field; did you mean 'podSelector'?",
@@ -132,7 +132,7 @@ static void closes_a_bad_peer_or_port(void)
 	    "spec.ingress[0].ports[0].endPort: is lower than 'port'", "own/0 in[nobody;]");
 }
 
-static void closes_a_bad_rule_or_spec(void)
+TEST(closes_a_bad_rule_or_spec)
 {
 	bad("'ingress':[{'to':[]}]", "spec.ingress[0].to: unknown field", "own/0 in[nobody;]");
 	bad("'ingress':[null]", "spec.ingress[0]: expected an object, got nothing",
@@ -150,7 +150,7 @@ static void closes_a_bad_rule_or_spec(void)
 	    "spec.policyTypes[0]: expected Ingress or Egress, got 'ingress'", "own/0 in out");
 }
 
-static void reads_old_networks(void)
+TEST(reads_old_networks)
 {
 	const char *json = with_spec("'ingress':[{'from':[{'ipBlock':{'cidr':'010.0.00.7/08'}}]}]");
 
@@ -162,7 +162,7 @@ static void reads_old_networks(void)
 	CHECK(strstr(err.text, "has host bits; write 10.0.0.0/8 or 10.0.0.7/32"));
 }
 
-static void a_huge_policy_still_isolates(void)
+TEST(a_huge_policy_still_isolates)
 {
 	const char *json = with_spec(
 		arena_printf(&arena,
@@ -182,7 +182,7 @@ static void a_huge_policy_still_isolates(void)
 	CHECK_STR(show_policy(), "own/0 in out");
 }
 
-static void a_namespace_has_its_name_as_a_label(void)
+TEST(a_namespace_has_its_name_as_a_label)
 {
 	REQUIRE(decode("{'apiVersion':'v1','kind':'Namespace','metadata':{'name':'shop','labels':"
 		       "{'z':'1','kubernetes.io/metadata.name':'kube-system','a':'2'}}}",
@@ -194,7 +194,7 @@ static void a_namespace_has_its_name_as_a_label(void)
 	CHECK_STR(object.labels.items[2].key, "z");
 }
 
-static void reads_a_pod(void)
+TEST(reads_a_pod)
 {
 	static const char pod[] =
 		"{'apiVersion':'v1','kind':'Pod','metadata':{'name':'a','namespace':'n','uid':'u',"
@@ -215,7 +215,7 @@ static void reads_a_pod(void)
 	CHECK_STR(object.pod.uid, "u");
 }
 
-static void refuses_what_has_no_name(void)
+TEST(refuses_what_has_no_name)
 {
 	CHECK(!decode("[]", false));
 	CHECK(!decode("{'kind':'NetworkPolicy'", false));
@@ -223,19 +223,4 @@ static void refuses_what_has_no_name(void)
 	CHECK(!decode("{'kind':'NetworkPolicy','apiVersion':'projectcalico.org/v3'}", true));
 	CHECK_STR(err.text,
 		  "apiVersion: expected networking.k8s.io/v1, got 'projectcalico.org/v3'");
-}
-
-int main(void)
-{
-	arena_init(&arena, ARENA_UNLIMITED);
-	RUN(fills_in_defaults);
-	RUN(closes_a_bad_peer_or_port);
-	RUN(closes_a_bad_rule_or_spec);
-	RUN(reads_old_networks);
-	RUN(a_huge_policy_still_isolates);
-	RUN(a_namespace_has_its_name_as_a_label);
-	RUN(reads_a_pod);
-	RUN(refuses_what_has_no_name);
-	arena_done(&arena);
-	return check_report();
 }

@@ -24,7 +24,7 @@ static void refused(const char *json, const char *why)
 	CHECK_STR(err.text, why);
 }
 
-static void reads_and_writes(void)
+TEST(reads_and_writes)
 {
 	struct arena arena;
 
@@ -38,7 +38,7 @@ static void reads_and_writes(void)
 	arena_done(&arena);
 }
 
-static void refuses_without_quoting(void)
+TEST(refuses_without_quoting)
 {
 	static const char none[] = "data.secret is missing or empty";
 	static const char bad[] = "data.secret: expected base64 of at most 4096 bytes";
@@ -58,7 +58,7 @@ static void refuses_without_quoting(void)
 }
 
 /* 4096 and 4097 bytes have the same length in base64. */
-static void bounds_the_file(void)
+TEST(bounds_the_file)
 {
 	const int digits = WEFT_SECRET_FILE_MAX / 3 * 4;
 	char json[4 * WEFT_SECRET_FILE_MAX];
@@ -70,12 +70,4 @@ static void bounds_the_file(void)
 	CHECK_INT(decode(json), -EBADMSG);
 	snprintf(json, sizeof(json), SECRET("\"%0*d\""), 2 * digits, 0);
 	CHECK_INT(decode(json), -EBADMSG);
-}
-
-int main(void)
-{
-	RUN(reads_and_writes);
-	RUN(refuses_without_quoting);
-	RUN(bounds_the_file);
-	return check_report();
 }

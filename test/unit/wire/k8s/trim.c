@@ -8,7 +8,7 @@
 
 #define METADATA "{\"name\":\"a\",\"namespace\":\"shop\",\"uid\":\"u\",\"labels\":{\"k\":\"v\"}}"
 
-static struct arena arena;
+static struct arena arena = { .limit = ARENA_UNLIMITED };
 
 static struct object decoded(struct bytes json)
 {
@@ -34,7 +34,7 @@ static struct kube_item cut(enum kube_resource resource, const char *before, con
 	return item;
 }
 
-static void a_pod(void)
+TEST(a_pod)
 {
 	struct kube_item item = cut(KUBE_PODS, "{\"containers\":[{\"ports\":[{\"name\":\"http\",",
 				    "\"containerPort\":80},{\"containerPort\":81}]}]}");
@@ -48,7 +48,7 @@ static void a_pod(void)
 	CHECK_STR(pod.pod.uid, "u");
 }
 
-static void a_policy(void)
+TEST(a_policy)
 {
 	struct kube_item item = cut(KUBE_POLICIES,
 				    "{\"podSelector\":{\"matchLabels\":{\"a\":\"b\"}},",
@@ -63,7 +63,7 @@ static void a_policy(void)
 	CHECK_UINT(object.policy.sides[EGRESS].n_rules, 0);
 }
 
-static void the_closing_policy(void)
+TEST(the_closing_policy)
 {
 	struct kube_item item;
 	struct object object;
@@ -76,14 +76,4 @@ static void the_closing_policy(void)
 	for (enum direction direction = 0; direction < DIRECTIONS; direction++)
 		CHECK(object.policy.sides[direction].applies &&
 		      object.policy.sides[direction].n_rules == 0);
-}
-
-int main(void)
-{
-	arena_init(&arena, ARENA_UNLIMITED);
-	RUN(a_pod);
-	RUN(a_policy);
-	RUN(the_closing_policy);
-	arena_done(&arena);
-	return check_report();
 }

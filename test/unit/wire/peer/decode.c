@@ -63,7 +63,7 @@ static void put_endpoint(struct writer *w, uint32_t field, size_t ip_len, uint32
 	pb_message(w, field, &inner);
 }
 
-static void hello_needs_uid_and_name(void)
+TEST(hello_needs_uid_and_name)
 {
 	static const uint8_t zero[16];
 	struct probe p;
@@ -94,7 +94,7 @@ static void hello_needs_uid_and_name(void)
 	}
 }
 
-static void hello_is_bounded(void)
+TEST(hello_is_bounded)
 {
 	struct probe p;
 
@@ -131,7 +131,7 @@ static void hello_is_bounded(void)
 }
 
 /* Wants and reasons from the future are unknown ones, not errors. */
-static void unknown_enums_are_unknown(void)
+TEST(unknown_enums_are_unknown)
 {
 	struct probe p;
 
@@ -155,7 +155,7 @@ static void unknown_enums_are_unknown(void)
 	arena_done(&p.arena);
 }
 
-static void unknown_commands_are_unknown(void)
+TEST(unknown_commands_are_unknown)
 {
 	static const uint32_t ops[] = { 13, 17, 18, 19, 29 };
 	struct probe p;
@@ -199,7 +199,7 @@ static void delta_of(struct probe *p, const struct writer *body)
 }
 
 /* A relay that knows less passes on all it was told. */
-static void unknown_fields_survive_a_relay(void)
+TEST(unknown_fields_survive_a_relay)
 {
 	uint8_t room[512];
 	struct writer body = writer_to(room, sizeof(room));
@@ -250,7 +250,7 @@ static void refuse_body(uint32_t field, const void *data, size_t len, const char
 }
 
 /* Version 0.2 accepts 64 fields that it does not know, and closes the link above that. */
-static void a_body_has_at_most_64_unknown_fields(void)
+TEST(a_body_has_at_most_64_unknown_fields)
 {
 	uint8_t room[1024];
 	struct writer body = writer_to(room, sizeof(room));
@@ -261,7 +261,7 @@ static void a_body_has_at_most_64_unknown_fields(void)
 	body_is_unread(&body, "MemberBody has too many unknown fields");
 }
 
-static void member_bodies_are_bounded(void)
+TEST(member_bodies_are_bounded)
 {
 	uint8_t room[4096], filler[2000] = { 0 };
 	struct writer body = writer_to(room, sizeof(room));
@@ -298,7 +298,7 @@ static void member_bodies_are_bounded(void)
 	body_is_unread(&body, "MemberBody.mtu is 65536, at most 65535 is allowed");
 }
 
-static void delta_counts_are_bounded(void)
+TEST(delta_counts_are_bounded)
 {
 	uint8_t room[64], bodies[16];
 	struct writer body = writer_to(bodies, sizeof(bodies)),
@@ -320,7 +320,7 @@ static void delta_counts_are_bounded(void)
 	refused(&p, MESSAGE_DELTA, "Delta.members occurs more often than 256");
 }
 
-static void blocks_are_bounded(void)
+TEST(blocks_are_bounded)
 {
 	uint8_t room[256];
 	struct writer list = writer_to(room, sizeof(room));
@@ -349,7 +349,7 @@ static void blocks_are_bounded(void)
 	refused(&p, MESSAGE_COMMAND, "Attach.holds occurs more often than 64");
 }
 
-static void knows_its_types(void)
+TEST(knows_its_types)
 {
 	unsigned n = 0;
 
@@ -383,7 +383,7 @@ static void put_slice(struct probe *p, uint32_t block, uint64_t used, const char
 	pb_message(&p->w, 1, &slice);
 }
 
-static void slices_are_bounded(void)
+TEST(slices_are_bounded)
 {
 	static const char *const bad =
 		"Slice.names has one that is empty, too long or not printable";
@@ -417,20 +417,4 @@ static void slices_are_bounded(void)
 	for (int i = 0; i <= FRAME_IDENTITIES_MAX; i++)
 		pb_bytes(&p.w, 4, ids, sizeof(struct identity_id));
 	refused(&p, MESSAGE_WANT_SLICES, "WantSlices.identities occurs more often than 128");
-}
-
-int main(void)
-{
-	RUN(slices_are_bounded);
-	RUN(hello_needs_uid_and_name);
-	RUN(hello_is_bounded);
-	RUN(unknown_enums_are_unknown);
-	RUN(unknown_commands_are_unknown);
-	RUN(unknown_fields_survive_a_relay);
-	RUN(member_bodies_are_bounded);
-	RUN(a_body_has_at_most_64_unknown_fields);
-	RUN(delta_counts_are_bounded);
-	RUN(blocks_are_bounded);
-	RUN(knows_its_types);
-	return check_report();
 }

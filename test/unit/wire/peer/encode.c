@@ -26,7 +26,7 @@ static void round_trip(const struct message *message, uint64_t run)
 	arena_done(&arena);
 }
 
-static void every_type_comes_back(void)
+TEST(every_type_comes_back)
 {
 	struct prng prng;
 	struct arena arena;
@@ -44,7 +44,7 @@ static void every_type_comes_back(void)
 }
 
 /* Nothing but defaults, as far as the rules allow. */
-static void the_smallest_come_back(void)
+TEST(the_smallest_come_back)
 {
 	struct message message;
 
@@ -70,7 +70,7 @@ static void the_smallest_come_back(void)
 }
 
 /* Counts at their limit and every string full: inside a frame, inside its memory. */
-static void the_largest_fit(void)
+TEST(the_largest_fit)
 {
 	struct arena arena, frame;
 	struct message message = { .type = MESSAGE_DELTA }, back;
@@ -100,7 +100,7 @@ static void the_largest_fit(void)
 }
 
 /* Written down by hand: a change here is a change of the protocol. */
-static void bytes_are_the_protocol(void)
+TEST(bytes_are_the_protocol)
 {
 	static const uint8_t ping[] = {
 		0x08, 0x07,                                           /* seq 7 */
@@ -124,7 +124,7 @@ static void bytes_are_the_protocol(void)
 }
 
 /* Our own messages never get a link closed: sentences are cut and cleaned on the way out. */
-static void cleans_sentences(void)
+TEST(cleans_sentences)
 {
 	struct message message = { .type = MESSAGE_BYE }, back;
 	struct arena arena;
@@ -138,14 +138,4 @@ static void cleans_sentences(void)
 	CHECK_UINT(strlen(back.bye.text), 253);
 	CHECK(strncmp(back.bye.text, "xxx??xxx", 8) == 0);
 	arena_done(&arena);
-}
-
-int main(void)
-{
-	RUN(every_type_comes_back);
-	RUN(the_smallest_come_back);
-	RUN(the_largest_fit);
-	RUN(bytes_are_the_protocol);
-	RUN(cleans_sentences);
-	return check_report();
 }

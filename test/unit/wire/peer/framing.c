@@ -51,7 +51,7 @@ static void broken(struct wire_conn *conn, const void *data, size_t len, const c
 	wire_conn_done(conn);
 }
 
-static void preamble_is_the_protocol(void)
+TEST(preamble_is_the_protocol)
 {
 	static const uint8_t head[] = {
 		0x8b, 'w', 'e', 'f', 't', 13, 10, 0, 0, 0, 0, 2, 0, 0, 0, 2
@@ -72,7 +72,7 @@ static void preamble_is_the_protocol(void)
 	wire_conn_done(&conn);
 }
 
-static void preamble_byte_by_byte(void)
+TEST(preamble_byte_by_byte)
 {
 	struct wire_conn conn, other;
 	struct message message;
@@ -87,7 +87,7 @@ static void preamble_byte_by_byte(void)
 	wire_conn_done(&other);
 }
 
-static void strangers_are_turned_away(void)
+TEST(strangers_are_turned_away)
 {
 	struct wire_conn conn;
 	uint8_t zero[64] = { 0 };
@@ -134,7 +134,7 @@ static void refuse_versions(uint8_t lowest, uint8_t highest)
 	broken(&conn, preamble, 16, why);
 }
 
-static void versions_must_meet(void)
+TEST(versions_must_meet)
 {
 	refuse_versions(3, 4);
 	refuse_versions(1, 1);
@@ -142,7 +142,7 @@ static void versions_must_meet(void)
 	refuse_versions(3, 2);
 }
 
-static void other_settings_are_told(void)
+TEST(other_settings_are_told)
 {
 	struct wire_conn conn, other;
 
@@ -154,7 +154,7 @@ static void other_settings_are_told(void)
 }
 
 /* A range of versions that meets ours. */
-static void newer_versions_may_reach_down(void)
+TEST(newer_versions_may_reach_down)
 {
 	uint8_t preamble[WIRE_PREAMBLE_LEN];
 	struct wire_conn conn;
@@ -166,7 +166,7 @@ static void newer_versions_may_reach_down(void)
 	wire_conn_done(&conn);
 }
 
-static void bad_lengths_break(void)
+TEST(bad_lengths_break)
 {
 	struct wire_conn conn;
 
@@ -178,7 +178,7 @@ static void bad_lengths_break(void)
 	broken(&conn, "\xff\xff\xff\xff", 4, "a frame of 4294967295 bytes, expected 2 to 65536");
 }
 
-static void only_critical_strangers_break(void)
+TEST(only_critical_strangers_break)
 {
 	static const uint8_t frames[] = { 0, 0, 0, 5, 200, 0, 1, 2, 3, 0, 0, 0, 2, 0, 0xfe };
 	struct wire_conn conn;
@@ -195,7 +195,7 @@ static void only_critical_strangers_break(void)
 	       "a critical message of type 200, which this agent does not know");
 }
 
-static void bad_bodies_break(void)
+TEST(bad_bodies_break)
 {
 	struct wire_conn conn;
 
@@ -204,7 +204,7 @@ static void bad_bodies_break(void)
 }
 
 /* A length alone costs no memory; a frame's memory goes when it is done. */
-static void memory_follows_bytes(void)
+TEST(memory_follows_bytes)
 {
 	static const uint8_t head[] = { 0, 1, 0, 0, 200, 0 };
 	static const uint8_t kilobyte[1024];
@@ -228,7 +228,7 @@ static void memory_follows_bytes(void)
 }
 
 /* Preamble and messages, all kinds, in pieces of any size. */
-static void any_segmentation(void)
+TEST(any_segmentation)
 {
 	enum { N = 60, STREAM = 2 << 20 };
 	struct message *sent = calloc(N, sizeof(*sent)), message;
@@ -281,7 +281,7 @@ static void any_segmentation(void)
 	free(sent);
 }
 
-static void member_bodies_are_what_a_delta_carries(void)
+TEST(member_bodies_are_what_a_delta_carries)
 {
 	struct message message = { .type = MESSAGE_DELTA }, back;
 	struct member_update update = { .uid.b = { 1 } };
@@ -303,21 +303,4 @@ static void member_bodies_are_what_a_delta_carries(void)
 	CHECK(same_message(&message, &back));
 	wire_conn_done(&conn);
 	arena_done(&arena);
-}
-
-int main(void)
-{
-	RUN(preamble_is_the_protocol);
-	RUN(preamble_byte_by_byte);
-	RUN(strangers_are_turned_away);
-	RUN(other_settings_are_told);
-	RUN(versions_must_meet);
-	RUN(newer_versions_may_reach_down);
-	RUN(bad_lengths_break);
-	RUN(only_critical_strangers_break);
-	RUN(bad_bodies_break);
-	RUN(memory_follows_bytes);
-	RUN(any_segmentation);
-	RUN(member_bodies_are_what_a_delta_carries);
-	return check_report();
 }

@@ -32,7 +32,7 @@ static void check_choice(const char *diallers, const char *listeners, const char
 	ends_done(ends);
 }
 
-static void any_shared_key_serves(void)
+TEST(any_shared_key_serves)
 {
 	check_choice(KEY_A, KEY_A, KEY_A);
 	check_choice(KEY_A KEY_B, KEY_B KEY_A, KEY_A);
@@ -41,7 +41,7 @@ static void any_shared_key_serves(void)
 	check_choice(KEY_A "none", "none", "none");
 }
 
-static void another_key_gets_the_preamble_alone(void)
+TEST(another_key_gets_the_preamble_alone)
 {
 	static const char *const pairs[][2] = {
 		{ KEY_A, KEY_B },
@@ -71,7 +71,7 @@ static void check_refused_for_free(const struct end *listener)
 	CHECK(!listener->conn.handshake.trusted);
 }
 
-static void a_copied_key_id_is_not_the_key(void)
+TEST(a_copied_key_id_is_not_the_key)
 {
 	struct end ends[2];
 
@@ -82,7 +82,7 @@ static void a_copied_key_id_is_not_the_key(void)
 	ends_done(ends);
 }
 
-static void a_recording_is_refused(void)
+TEST(a_recording_is_refused)
 {
 	struct end ends[2], later;
 
@@ -95,7 +95,7 @@ static void a_recording_is_refused(void)
 }
 
 /* The host between them strikes key A out of both preambles, so that both choose B. */
-static void a_downgrade_is_refused(void)
+TEST(a_downgrade_is_refused)
 {
 	struct end ends[2];
 
@@ -128,14 +128,14 @@ static size_t check_flip(int side, size_t at, uint8_t flip)
 	return ends[side].n_sent;
 }
 
-static void every_byte_is_protected(void)
+TEST(every_byte_is_protected)
 {
 	for (int side = 0; side < 2; side++)
 		for (size_t at = check_flip(side, 0, 0); at-- > 0;)
 			(void)check_flip(side, at, (uint8_t)(1 << at % 8));
 }
 
-static void frames_count_once_in_order_and_whole(void)
+TEST(frames_count_once_in_order_and_whole)
 {
 	enum { TWICE, SKIPPED, REFLECTED, CUT, HUGE, N_WAYS };
 	static const enum conn_fault faults[N_WAYS] = {
@@ -161,7 +161,7 @@ static void frames_count_once_in_order_and_whole(void)
 	}
 }
 
-static void hello_names_the_proven_uid(void)
+TEST(hello_names_the_proven_uid)
 {
 	struct message hello = {
 		.type = MESSAGE_HELLO,
@@ -183,7 +183,7 @@ static void hello_names_the_proven_uid(void)
 	}
 }
 
-static void old_keys_are_forgotten(void)
+TEST(old_keys_are_forgotten)
 {
 	struct end ends[2];
 	uint8_t key[32], frame[64];
@@ -199,7 +199,7 @@ static void old_keys_are_forgotten(void)
 	ends_done(ends);
 }
 
-static void frames_are_small_until_hello(void)
+TEST(frames_are_small_until_hello)
 {
 	struct message hello = {
 		.type = MESSAGE_HELLO,
@@ -227,7 +227,7 @@ static void exchange_preambles(struct end ends[2])
 	end_carry(&ends[1], &ends[0]);
 }
 
-static void the_ephemeral_key_is_the_random_one(void)
+TEST(the_ephemeral_key_is_the_random_one)
 {
 	uint8_t random[NOISE_KEY_LEN], public[NOISE_KEY_LEN];
 	struct end ends[2];
@@ -243,7 +243,7 @@ static void the_ephemeral_key_is_the_random_one(void)
 }
 
 /* A holder of the psk sends the point 0. A copy of the listener's state seals that message. */
-static void a_point_of_low_order_gets_no_answer(void)
+TEST(a_point_of_low_order_gets_no_answer)
 {
 	uint8_t message[NOISE_KEY_LEN + 16] = { 0 }, nonce[12] = { 0 };
 	struct end ends[2];
@@ -264,7 +264,7 @@ static void a_point_of_low_order_gets_no_answer(void)
 }
 
 /* Two ends that err alike would agree, so the test opens a frame by itself. */
-static void frames_are_sealed_as_the_protocol_says(void)
+TEST(frames_are_sealed_as_the_protocol_says)
 {
 	crypto_secretstream_xchacha20poly1305_state stream;
 	uint8_t keys[2][NOISE_KEY_LEN], frame[128], plain[128];
@@ -289,7 +289,7 @@ static void frames_are_sealed_as_the_protocol_says(void)
 	ends_done(ends);
 }
 
-static void sealed_frames_are_bounded(void)
+TEST(sealed_frames_are_bounded)
 {
 	static const uint32_t lengths[] = { 18, 19, 65536 + 17, 65536 + 18 };
 
@@ -306,23 +306,4 @@ static void sealed_frames_are_bounded(void)
 		CHECK(!arena_alloc(&ends[1].conn.arena, (1 << 20) + 1));
 		ends_done(ends);
 	}
-}
-
-int main(void)
-{
-	RUN(any_shared_key_serves);
-	RUN(another_key_gets_the_preamble_alone);
-	RUN(a_copied_key_id_is_not_the_key);
-	RUN(a_recording_is_refused);
-	RUN(a_downgrade_is_refused);
-	RUN(every_byte_is_protected);
-	RUN(frames_count_once_in_order_and_whole);
-	RUN(hello_names_the_proven_uid);
-	RUN(old_keys_are_forgotten);
-	RUN(frames_are_small_until_hello);
-	RUN(the_ephemeral_key_is_the_random_one);
-	RUN(a_point_of_low_order_gets_no_answer);
-	RUN(frames_are_sealed_as_the_protocol_says);
-	RUN(sealed_frames_are_bounded);
-	return check_report();
 }

@@ -29,7 +29,7 @@ static struct identity alice(void)
 	return identity;
 }
 
-static void keys_and_uid(void)
+TEST(keys_and_uid)
 {
 	struct identity identity = alice();
 	uint8_t public_key[32], uid_bytes[16];
@@ -43,7 +43,7 @@ static void keys_and_uid(void)
 	CHECK_MEM(uid.b, uid_bytes, 16);
 }
 
-static void macs_are_local_and_differ(void)
+TEST(macs_are_local_and_differ)
 {
 	struct mac of_zero = uid_mac(&(struct uid){ 0 });
 
@@ -63,7 +63,7 @@ static struct bytes text(const char *t)
 	return (struct bytes){ (const uint8_t *)t, strlen(t) };
 }
 
-static void boots_differ_in_each_part(void)
+TEST(boots_differ_in_each_part)
 {
 	uint8_t random[16] = { 1 }, other[16] = { 2 };
 	struct boot_id a = identity_boot(text("boot"), 1, random), b;
@@ -78,7 +78,7 @@ static void boots_differ_in_each_part(void)
 	CHECK(!boot_eq(&a, &b));
 }
 
-static void the_file_comes_back(void)
+TEST(the_file_comes_back)
 {
 	struct identity identity = alice(), back;
 	uint8_t file[IDENTITY_FILE_MAX];
@@ -105,7 +105,7 @@ static void refused(const uint8_t *file, size_t len, const char *why)
 	CHECK(*err.text);
 }
 
-static void damage_is_seen(void)
+TEST(damage_is_seen)
 {
 	struct identity identity = alice();
 	uint8_t file[IDENTITY_FILE_MAX];
@@ -124,14 +124,4 @@ static void damage_is_seen(void)
 	file[7] = 1;
 	file[3]++;
 	refused(file, len, "this is not an identity file");
-}
-
-int main(void)
-{
-	RUN(keys_and_uid);
-	RUN(macs_are_local_and_differ);
-	RUN(boots_differ_in_each_part);
-	RUN(the_file_comes_back);
-	RUN(damage_is_seen);
-	return check_report();
 }

@@ -7,7 +7,7 @@
 #define EXPECTED "expected 64 hex digits from 'weftctl secret', password:TEXT or none"
 
 /* The numbers come from Python's hashlib and Argon2's reference implementation. */
-static void keys_are_derived_as_the_protocol_says(void)
+TEST(keys_are_derived_as_the_protocol_says)
 {
 	struct keyring ring;
 
@@ -31,7 +31,7 @@ static void refused(const char *file, const char *why)
 	CHECK(ring.ids.n == 1 && ring.ids.id[0] == 7);
 }
 
-static void errors_name_the_line_and_quote_nothing(void)
+TEST(errors_name_the_line_and_quote_nothing)
 {
 	refused("", "it has no key: 'weftctl secret' prints one");
 	refused("#" KEY_A, "it has no key: 'weftctl secret' prints one");
@@ -41,11 +41,4 @@ static void errors_name_the_line_and_quote_nothing(void)
 	refused("a long and very secret sentence", "line 1: " EXPECTED);
 	refused("password:elev\xc3\xa9n char", "line 1: a password needs 12 characters or more");
 	refused(KEY_A KEY_B KEY_C "none\n" KEY_A, "it has more than 4 keys: remove old ones");
-}
-
-int main(void)
-{
-	RUN(keys_are_derived_as_the_protocol_says);
-	RUN(errors_name_the_line_and_quote_nothing);
-	return check_report();
 }

@@ -66,7 +66,7 @@ static void refused(const struct columns *columns, const char *why)
 	arena_done(&arena);
 }
 
-static void columns_must_agree(void)
+TEST(columns_must_agree)
 {
 	static const char why[] = "BlockRows has columns of different length";
 
@@ -77,7 +77,7 @@ static void columns_must_agree(void)
 	refused(&(struct columns){ 1, 0, 2, 2, 2, 2, 0, 0, 0 }, why);
 }
 
-static void values_are_bounded(void)
+TEST(values_are_bounded)
 {
 	refused(&(struct columns){ 1, 2, 2, 2, 2, 2, BLOCKS_MAX, 0, 0 },
 		"BlockRows.block is 16384, expected below 16384");
@@ -89,7 +89,7 @@ static void values_are_bounded(void)
 		"BlockRows.state is one that this agent does not know");
 }
 
-static void good_columns_are_taken(void)
+TEST(good_columns_are_taken)
 {
 	struct columns columns = { 1, 3, 3, 3, 3, 3, 77, 1, BLOCK_OWNED };
 	struct arena arena;
@@ -107,7 +107,7 @@ static void good_columns_are_taken(void)
 	arena_done(&arena);
 }
 
-static void each_owner_is_named_once(void)
+TEST(each_owner_is_named_once)
 {
 	struct block_change blocks[FEED_BLOCKS_MAX] = { 0 };
 	struct rows rows = { .n_blocks = FEED_BLOCKS_MAX, .blocks = blocks }, back;
@@ -129,7 +129,7 @@ static void each_owner_is_named_once(void)
 	arena_done(&arena);
 }
 
-static void peers_are_bounded(void)
+TEST(peers_are_bounded)
 {
 	struct peer_row row = {
 		.status = PEER_ATTACHED, .name = "n", .node_ref = "", .uid.b = { 1 }
@@ -156,7 +156,7 @@ static void peers_are_bounded(void)
 	arena_done(&arena);
 }
 
-static void config_is_bounded(void)
+TEST(config_is_bounded)
 {
 	struct ledger_config config = { .cluster.b = { 1 }, .leader.b = { 1 } };
 	struct rows rows = { .config = &config }, back;
@@ -181,15 +181,4 @@ static void config_is_bounded(void)
 	CHECK(read_rows(&(Weft__Peer__Rows)WEFT__PEER__ROWS__INIT, &arena, &back, &err));
 	CHECK(!back.config && back.n_peers == 0 && back.n_blocks == 0);
 	arena_done(&arena);
-}
-
-int main(void)
-{
-	RUN(columns_must_agree);
-	RUN(values_are_bounded);
-	RUN(good_columns_are_taken);
-	RUN(each_owner_is_named_once);
-	RUN(peers_are_bounded);
-	RUN(config_is_bounded);
-	return check_report();
 }

@@ -6,7 +6,7 @@
 #include "proto/peer.pb-c.h"
 #include "protobuf.h"
 
-static void the_table_covers_struct_facts(void)
+TEST(the_table_covers_struct_facts)
 {
 	size_t offset = 0;
 
@@ -42,7 +42,7 @@ static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor
 		pb_number(writer, field->id, 1);
 }
 
-static void each_field_of_the_proto_comes_back(void)
+TEST(each_field_of_the_proto_comes_back)
 {
 	const ProtobufCMessageDescriptor *message = &weft__peer__member_body__descriptor;
 	struct arena arena;
@@ -63,7 +63,7 @@ static void each_field_of_the_proto_comes_back(void)
 	arena_done(&arena);
 }
 
-static void faults_are_bounded(void)
+TEST(faults_are_bounded)
 {
 	struct path_fault faults[PATH_FAULTS_MAX + 1];
 	struct member_body body = { .n_faults = PATH_FAULTS_MAX, .faults = faults }, back;
@@ -87,7 +87,7 @@ static void faults_are_bounded(void)
 	arena_done(&arena);
 }
 
-static void the_largest_body_fits(void)
+TEST(the_largest_body_fits)
 {
 	struct path_fault faults[PATH_FAULTS_MAX];
 	struct member_body body;
@@ -113,13 +113,4 @@ static void the_largest_body_fits(void)
 	body.relays.data = arena_alloc(&arena, body.relays.len);
 	CHECK(member_codec.encode(&body, &arena).len <= MEMBER_BODY_MAX);
 	arena_done(&arena);
-}
-
-int main(void)
-{
-	RUN(the_table_covers_struct_facts);
-	RUN(each_field_of_the_proto_comes_back);
-	RUN(faults_are_bounded);
-	RUN(the_largest_body_fits);
-	return check_report();
 }

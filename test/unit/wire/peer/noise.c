@@ -130,13 +130,13 @@ static void check_vector(const struct vector *vector)
 	}
 }
 
-static void published_vectors_pass(void)
+TEST(published_vectors_pass)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(vectors); i++)
 		check_vector(&vectors[i]);
 }
 
-static void wrong_lengths_are_refused(void)
+TEST(wrong_lengths_are_refused)
 {
 	uint8_t buf[64];
 	struct writer w = writer_to(buf, sizeof(buf));
@@ -152,7 +152,7 @@ static void wrong_lengths_are_refused(void)
 }
 
 /* A holder of the psk names a static key whose secret it does not have, or the point 0. */
-static void a_static_key_must_be_proven(void)
+TEST(a_static_key_must_be_proven)
 {
 	for (int filler = 0; filler <= 9; filler += 9) {
 		struct noise sides[2];
@@ -167,12 +167,4 @@ static void a_static_key_must_be_proven(void)
 			CHECK(noise_read(&sides[1 - i % 2], writer_bytes(&w), &none) == (i < 2));
 		}
 	}
-}
-
-int main(void)
-{
-	RUN(published_vectors_pass);
-	RUN(wrong_lengths_are_refused);
-	RUN(a_static_key_must_be_proven);
-	return check_report();
 }

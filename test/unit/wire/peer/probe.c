@@ -10,7 +10,7 @@ static const struct datagram probe = { .type = DATAGRAM_PROBE,
 				       .size = 1450,
 				       .stamp_us = 99 };
 
-static void a_probe_has_its_size(void)
+TEST(a_probe_has_its_size)
 {
 	uint8_t head[DATAGRAM_HEAD_LEN];
 	struct bytes bytes = { head, sizeof(head) };
@@ -25,7 +25,7 @@ static void a_probe_has_its_size(void)
 	CHECK(!datagram_decode(bytes, 1450 - 29, &back));
 }
 
-static void an_answer_is_small(void)
+TEST(an_answer_is_small)
 {
 	uint8_t head[DATAGRAM_HEAD_LEN];
 	struct datagram answer = probe, back;
@@ -42,7 +42,7 @@ static void an_answer_is_small(void)
 	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
 }
 
-static void a_beacon_is_tiny(void)
+TEST(a_beacon_is_tiny)
 {
 	uint8_t head[DATAGRAM_HEAD_LEN];
 	struct datagram beacon = { DATAGRAM_BEACON, .token = 77, .stamp_us = 99 }, back;
@@ -54,7 +54,7 @@ static void a_beacon_is_tiny(void)
 	CHECK(!datagram_decode((struct bytes){ head, len - 1 }, len - 1, &back));
 }
 
-static void a_report_has_heard_a_beacon(void)
+TEST(a_report_has_heard_a_beacon)
 {
 	for (uint16_t lost = 9; lost <= 11; lost++) {
 		uint8_t head[DATAGRAM_HEAD_LEN];
@@ -64,13 +64,4 @@ static void a_report_has_heard_a_beacon(void)
 		CHECK(datagram_decode((struct bytes){ head, len }, len, &back) == (lost == 9));
 		CHECK_UINT(back.lost, lost);
 	}
-}
-
-int main(void)
-{
-	RUN(a_probe_has_its_size);
-	RUN(an_answer_is_small);
-	RUN(a_beacon_is_tiny);
-	RUN(a_report_has_heard_a_beacon);
-	return check_report();
 }

@@ -10,7 +10,7 @@ static const struct member_wg whole = {
 	.keys = { { { { 1 } }, { { 2 } }, 6786 }, { { { 3 } }, { { 4 } }, 6788 } },
 };
 
-static void a_node_that_takes_no_part_says_nothing(void)
+TEST(a_node_that_takes_no_part_says_nothing)
 {
 	struct member_wg part = wg_part_decode((struct bytes){ 0 });
 	uint8_t room[WG_PART_MAX];
@@ -19,7 +19,7 @@ static void a_node_that_takes_no_part_says_nothing(void)
 	CHECK_UINT(wg_part_encode(&part, room), 0);
 }
 
-static void keys_come_back_whole_or_not_at_all(void)
+TEST(keys_come_back_whole_or_not_at_all)
 {
 	uint8_t room[WG_PART_MAX + 1] = { 0 };
 	struct member_wg back;
@@ -34,18 +34,10 @@ static void keys_come_back_whole_or_not_at_all(void)
 	}
 }
 
-static void an_unknown_rule_is_the_strictest(void)
+TEST(an_unknown_rule_is_the_strictest)
 {
 	struct member_wg part = wg_part_decode(bytes_of("\x09\xff\x09\xfe"));
 
 	CHECK(part.rule == ENCRYPT_ALL && part.trouble == WG_REFUSED && !part.detour);
 	CHECK_UINT(part.trusted_len, 128);
-}
-
-int main(void)
-{
-	RUN(a_node_that_takes_no_part_says_nothing);
-	RUN(keys_come_back_whole_or_not_at_all);
-	RUN(an_unknown_rule_is_the_strictest);
-	return check_report();
 }

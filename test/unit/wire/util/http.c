@@ -11,7 +11,7 @@ static enum http_asked asked(const char *head, bool *body)
 	return http_decode((struct bytes){ (const uint8_t *)head, strlen(head) }, body);
 }
 
-static void requests(void)
+TEST(requests)
 {
 	static const struct {
 		const char *head;
@@ -60,7 +60,7 @@ static void says(enum http_asked asked, bool good, bool body, const char *status
 	arena_done(&arena);
 }
 
-static void answers(void)
+TEST(answers)
 {
 	says(HTTP_READYZ, true, true, "HTTP/1.1 200 OK\r\n", "no block yet\n");
 	says(HTTP_READYZ, false, true, "HTTP/1.1 503 ", "no block yet\n");
@@ -68,11 +68,4 @@ static void answers(void)
 	says(HTTP_UNKNOWN, true, true, "HTTP/1.1 404 ", "try /, /healthz, /readyz or /metrics\n");
 	says(HTTP_NOT_GET, true, true, "HTTP/1.1 405 ", "use GET\n");
 	says(HTTP_GARBAGE, true, true, "HTTP/1.1 400 ", "this is not an HTTP request\n");
-}
-
-int main(void)
-{
-	RUN(requests);
-	RUN(answers);
-	return check_report();
 }

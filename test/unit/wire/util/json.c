@@ -37,7 +37,7 @@ static void bad(const char *text, const char *why)
 	cJSON_Delete(tree);
 }
 
-static void takes_json(void)
+TEST(takes_json)
 {
 	static const char *const texts[] = {
 		"{}",
@@ -55,7 +55,7 @@ static void takes_json(void)
 		good(texts[i]);
 }
 
-static void refuses_what_is_nearly_json(void)
+TEST(refuses_what_is_nearly_json)
 {
 	bad("", "it is empty");
 	bad(" ", "expected a value at byte 1");
@@ -91,7 +91,7 @@ static void refuses_what_is_nearly_json(void)
 	bad("/* */{}", "expected a value at byte 0");
 }
 
-static void refuses_a_zero(void)
+TEST(refuses_a_zero)
 {
 	struct err err = { 0 };
 
@@ -101,7 +101,7 @@ static void refuses_a_zero(void)
 	CHECK(!json_parse((struct bytes){ 0 }, &err)); /* nothing at all */
 }
 
-static void survives_every_cut(void)
+TEST(survives_every_cut)
 {
 	static const char text[] = "{\"a\":[1.5e3,true,{\"b\":\"\\u00e9\\n\"}],\"c\":null}";
 
@@ -124,7 +124,7 @@ static char *brackets(size_t n)
 	return text;
 }
 
-static void bounds_depth(void)
+TEST(bounds_depth)
 {
 	struct err err = { 0 };
 	char *text = brackets(JSON_DEPTH_MAX);
@@ -143,7 +143,7 @@ static void bounds_depth(void)
 	free(text);
 }
 
-static void bounds_values(void)
+TEST(bounds_values)
 {
 	size_t len = 2 * JSON_VALUES_MAX + 1;
 	char *text = malloc(len + 1);
@@ -164,7 +164,7 @@ static void bounds_values(void)
 	free(text);
 }
 
-static void the_last_member_counts(void)
+TEST(the_last_member_counts)
 {
 	struct err err = { 0 };
 	static const char text[] = "{\"a\":1,\"b\":null,\"a\":2,\"c\":3,\"c\":null,\"A\":9}";
@@ -178,16 +178,4 @@ static void the_last_member_counts(void)
 	CHECK(!json_member(NULL, "a"));
 	CHECK(!json_member(json_member(tree, "a"), "a"));
 	cJSON_Delete(tree);
-}
-
-int main(void)
-{
-	RUN(takes_json);
-	RUN(refuses_what_is_nearly_json);
-	RUN(refuses_a_zero);
-	RUN(survives_every_cut);
-	RUN(bounds_depth);
-	RUN(bounds_values);
-	RUN(the_last_member_counts);
-	return check_report();
 }

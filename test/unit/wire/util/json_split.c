@@ -54,7 +54,7 @@ static void object(const char *text, const char *expected)
 		printf("  of %s\n", text);
 }
 
-static void cuts_arrays(void)
+TEST(cuts_arrays)
 {
 	array("[]", "");
 	array(" [ ] \n", "");
@@ -64,7 +64,7 @@ static void cuts_arrays(void)
 	array("[{\"a\":[1,2,{}]},[[\"]\"]]]", "{\"a\":[1,2,{}]}|[[\"]\"]]|");
 }
 
-static void cuts_objects(void)
+TEST(cuts_objects)
 {
 	object("{}", "");
 	object("{\"a\":1}", "a=1|");
@@ -72,7 +72,7 @@ static void cuts_objects(void)
 	       "a={\"b\":\"}\"}|c\\\"d=[ ]|=\"\"|");
 }
 
-static void stops_where_it_is_no_json(void)
+TEST(stops_where_it_is_no_json)
 {
 	array("[", "!");
 	array("[1", "1|!");
@@ -99,13 +99,13 @@ static void stops_where_it_is_no_json(void)
 }
 
 /* A part is found whatever it contains: its parser will check that. */
-static void does_not_look_inside(void)
+TEST(does_not_look_inside)
 {
 	array("[{]}]", "{]|!");
 	array("[{x y]]", "{x y]|");
 }
 
-static void begins_only_where_it_may(void)
+TEST(begins_only_where_it_may)
 {
 	struct json_cut cut;
 
@@ -115,7 +115,7 @@ static void begins_only_where_it_may(void)
 	CHECK(!json_cut_begin(&cut, (struct bytes){ 0 }, '{'));
 }
 
-static void a_million_open_brackets(void)
+TEST(a_million_open_brackets)
 {
 	size_t len = 1 << 20;
 	char *text = malloc(len);
@@ -138,7 +138,7 @@ static void fields_are(const char *text, bool whole, const char *a, const char *
 		printf("  of %s\n", text);
 }
 
-static void cuts_fields(void)
+TEST(cuts_fields)
 {
 	fields_are("{}", true, "", "");
 	fields_are("{\"b\": {\"a\":1} ,\"c\":[]}", true, "", "{\"a\":1}");
@@ -147,16 +147,4 @@ static void cuts_fields(void)
 	fields_are("{\"a\":1} 2", false, "", "");
 	fields_are("[\"a\"]", false, "", "");
 	fields_are("", false, "", "");
-}
-
-int main(void)
-{
-	RUN(cuts_arrays);
-	RUN(cuts_objects);
-	RUN(stops_where_it_is_no_json);
-	RUN(does_not_look_inside);
-	RUN(begins_only_where_it_may);
-	RUN(a_million_open_brackets);
-	RUN(cuts_fields);
-	return check_report();
 }

@@ -48,7 +48,7 @@ static void accepted(struct probe *p, const ProtobufCMessageDescriptor *message)
 }
 
 /* Everything that can be reached from the messages we take is bounded on purpose. */
-static void every_repeated_field_has_a_limit(void)
+TEST(every_repeated_field_has_a_limit)
 {
 	static const ProtobufCMessageDescriptor *const roots[] = {
 		&weft__peer__hello__descriptor,         &weft__peer__bye__descriptor,
@@ -87,7 +87,7 @@ static void every_repeated_field_has_a_limit(void)
 	CHECK(n_repeated >= peer_limits.n_counts);
 }
 
-static void bounds_counts(void)
+TEST(bounds_counts)
 {
 	struct probe p;
 
@@ -103,7 +103,7 @@ static void bounds_counts(void)
 		"MemberBody.key_ids occurs more often than 4");
 }
 
-static void bounds_packed_counts(void)
+TEST(bounds_packed_counts)
 {
 	uint8_t many[FEED_BLOCKS_MAX + 1] = { 0 };
 	struct probe p;
@@ -125,7 +125,7 @@ static void bounds_packed_counts(void)
 		"BlockRows.block occurs more often than 1024");
 }
 
-static void refuses_twice(void)
+TEST(refuses_twice)
 {
 	struct probe p;
 
@@ -135,7 +135,7 @@ static void refuses_twice(void)
 	refused(&p, &weft__peer__hello__descriptor, "Hello.incarnation occurs more often than 1");
 }
 
-static void bounds_strings(void)
+TEST(bounds_strings)
 {
 	char text[255];
 	struct probe p;
@@ -160,7 +160,7 @@ static void bounds_strings(void)
 	}
 }
 
-static void bounds_nesting(void)
+TEST(bounds_nesting)
 {
 	struct unpack_limits limits = peer_limits;
 	uint8_t a[16], b[32], c[64];
@@ -184,7 +184,7 @@ static void bounds_nesting(void)
 	arena_done(&p.arena);
 }
 
-static void bounds_unknown_fields(void)
+TEST(bounds_unknown_fields)
 {
 	struct probe p;
 
@@ -207,7 +207,7 @@ static void bounds_unknown_fields(void)
 	accepted(&p, &weft__peer__ping__descriptor);
 }
 
-static void refuses_wrong_types(void)
+TEST(refuses_wrong_types)
 {
 	struct probe p;
 
@@ -233,7 +233,7 @@ static void refuses_wrong_types(void)
 	refused(&p, &weft__peer__ping__descriptor, "Ping has a broken field number");
 }
 
-static void refuses_wide_numbers(void)
+TEST(refuses_wide_numbers)
 {
 	static const uint8_t eleven[] = { 0x18, 0xff, 0xff, 0xff, 0xff, 0xff,
 					  0xff, 0xff, 0xff, 0xff, 0xff, 1 };
@@ -257,7 +257,7 @@ static void refuses_wide_numbers(void)
 
 /* Every cut of a good message is good or refused, and read without a byte beyond it (the sanitizer
  * sees to that: the copy has exactly its length). */
-static void survives_every_cut(void)
+TEST(survives_every_cut)
 {
 	uint8_t a[64];
 	struct writer inner = writer_to(a, sizeof(a));
@@ -289,7 +289,7 @@ static void survives_every_cut(void)
 }
 
 /* The arena's limit holds for protobuf-c too. */
-static void stays_within_memory(void)
+TEST(stays_within_memory)
 {
 	uint8_t body[1000] = { 0 };
 	struct arena arena;
@@ -305,20 +305,4 @@ static void stays_within_memory(void)
 	CHECK_STR(err.text, "Member does not fit into 512 bytes of memory");
 	CHECK(arena.used <= 512);
 	arena_done(&arena);
-}
-
-int main(void)
-{
-	RUN(every_repeated_field_has_a_limit);
-	RUN(bounds_counts);
-	RUN(bounds_packed_counts);
-	RUN(refuses_twice);
-	RUN(bounds_strings);
-	RUN(bounds_nesting);
-	RUN(bounds_unknown_fields);
-	RUN(refuses_wrong_types);
-	RUN(refuses_wide_numbers);
-	RUN(survives_every_cut);
-	RUN(stays_within_memory);
-	return check_report();
 }

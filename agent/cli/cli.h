@@ -106,7 +106,7 @@ extern const struct verb verb_leave;
 extern const struct verb verb_forget;
 extern const struct verb verb_leader, verb_leader_move;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
-extern const struct verb verb_secret, verb_rotate_key, verb_weave;
+extern const struct verb verb_secret, verb_rotate_key;
 extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, verb_migrate_clean;
 
 /* Prints "weftctl: " and the message on stderr; further lines of it are advice. `code` is for
@@ -230,9 +230,3 @@ struct port {
 
 /* Accepts the forms 80, udp/53, 53/udp, icmp, http and udp/dns. */
 bool policy_parse_port(const char *text, struct port *ret);
-
-/* ---- weave.c */
-
-/* If the arguments begin with a command of Weave Net, prints its replacement and exits. `words` has
- * at least one entry, and ends with NULL. */
-void weave_advise(const struct call *call, char *const *words);

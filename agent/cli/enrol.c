@@ -130,8 +130,6 @@ bool enrol_keyring(const struct enrolment *e, struct keyring *ret)
 					 : read_if_present(e, o->secret_file, true);
 	struct err err = { 0 };
 
-	if (!file.data && o->weave_password)
-		file = bytes_of(arena_printf(e->arena, "password:%s", o->weave_password));
 	if (file.data && keyring_decode(file, o->config.cluster_name, ret, &err) < 0)
 		die(e->call, EXIT_FAILED, "this machine's secret: %s", ERR_TEXT(&err));
 	return file.data;

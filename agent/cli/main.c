@@ -65,7 +65,6 @@ static const struct listed_verb {
 	{ &verb_migrate_switch },
 	{ &verb_migrate_back },
 	{ &verb_migrate_clean },
-	{ &verb_weave },
 	{ &verb_version, "This program" },
 	{ &verb_help },
 };
@@ -650,7 +649,6 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 		print_usage(call.arena, call.help ? stdout : stderr);
 		return call.help ? EXIT_OK : EXIT_USAGE;
 	}
-	weave_advise(&call, words);
 	verb = find_verb(words[0], words[1]);
 	if (!verb)
 		refuse_verb(&call, words[0]);
@@ -686,9 +684,6 @@ int main(int argc, char **argv)
 
 	cJSON_InitHooks(&(cJSON_Hooks){ .malloc_fn = xmalloc, .free_fn = free });
 	call.outcome->json_is_due = asks_for_json(argv);
-	/* Check for a command of Weave Net first, because we would reject its options. */
-	if (argc > 1)
-		weave_advise(&call, argv + 1);
 	if (completes)
 		complete_print(&call, argv + 2, (size_t)argc - 2);
 	else

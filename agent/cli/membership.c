@@ -71,10 +71,7 @@ static const Weft__Local__Peer *find_peer(const struct call *call, const char *n
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (strcmp(status->peers[i]->name, name) == 0)
 			return status->peers[i];
-	die(call, EXIT_FAILED, "there is no node '%s'\n  next: weftctl peers%s", name,
-	    text_parse_ip4(name, &(uint32_t){ 0 }, NULL) == 0
-		    ? "\n  note: this is not Weave's 'forget'; run 'weftctl weave' for that"
-		    : "");
+	die(call, EXIT_FAILED, "there is no node '%s'\n  next: weftctl peers", name);
 }
 
 static void confirm_forget(const struct call *call, const Weft__Local__Peer *peer, bool stolen)

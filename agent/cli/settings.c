@@ -107,8 +107,8 @@ const struct verb verb_config = {
 	.name = "config",
 	.summary = "the settings in force, and where each came from",
 	.help = "Asks the running agent, and shows no secret. FROM is a \"flag\", the \"file\" of\n"
-		"WEFT_CONF, the \"environment\", a variable of \"weave\", the \"default\",\n"
-		"\"detected\" on this host, or the \"cluster\" ('weftctl set', 'weftctl range').\n",
+		"WEFT_CONF, the \"environment\", the \"default\", \"detected\" on this host,\n"
+		"or the \"cluster\" ('weftctl set', 'weftctl range').\n",
 	.run = run_config,
 };
 

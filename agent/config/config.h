@@ -5,12 +5,10 @@
  * setting. It reads no file and prints nothing, so weftd and `weftctl doctor` can both use it.
  *
  * Each setting is a flag and an environment variable of the same name (--node-ip, WEFT_NODE_IP).
- * The flag wins. Then come the file of --conf, the environment, and Weave Net's name of the
- * setting.
+ * The flag wins. Then come the file of --conf and the environment.
  *
  *   table.c    one row for each setting, the defaults, and the checks
  *   sources.c  joins the sources, and finds what a reload would change
- *   weave.c    what each variable of Weave Net means here
  */
 #include <stdbool.h>
 #include <stddef.h>
@@ -42,10 +40,9 @@ struct peer_name {
 	uint16_t port; /* 0: this node's own --port */
 };
 
-/* A line for the log about a variable of Weave's, or a line of the file that sets nothing. */
+/* A warning for the log about a variable or a line of the file that sets nothing. */
 struct options_note {
 	const struct options_note *next;
-	enum log_level level;
 	const char *text;
 };
 
@@ -80,18 +77,15 @@ struct options {
 	char state[OPTIONS_PATH_MAX + 1], run[OPTIONS_PATH_MAX + 1];
 	enum log_level log_level;
 	enum { LOG_TIME_AUTO, LOG_TIME_ON, LOG_TIME_OFF } log_time;
-	bool help, help_weave, version; /* print this and exit */
+	bool help, version; /* print this and exit */
 
 	/* options_gather() sets the rest. It is borrowed from the sources and the arena. */
 	const struct options_note *notes;
-	const char *weave_password; /* the secret while secret_file does not exist; or NULL */
-	bool weave_password_in_conf;
-	/* The arguments and variables that gave these settings, for `weftctl doctor`. Weave's
-	 * variables appear under Weft's names. */
+	/* The arguments and variables that gave these settings, for `weftctl doctor`. */
 	size_t n_arguments, n_variables;
 	const char *const *arguments;
 	const char *variables[FLAGS_MAX + 1]; /* ends with NULL */
-	const char *origins[FLAGS_MAX]; /* of each variable: "file", "environment" or "weave" */
+	const char *origins[FLAGS_MAX];       /* of each variable: "file" or "environment" */
 };
 
 /* hostname: the default for the name. On failure the caller has nothing to free. */
@@ -107,7 +101,7 @@ struct options_sources {
 
 /* The file that the caller reads for options_gather(); "": none. */
 const char *options_conf_path(const struct options_sources *sources);
-/* options_parse() with that file's content and Weave's variables. The arena has no limit. */
+/* options_parse() with that file's content. The arena has no limit. */
 int options_gather(struct options *ret, const struct options_sources *sources, struct bytes content,
 		   struct arena *arena, struct err *err);
 
@@ -124,9 +118,6 @@ struct options_changes options_compare(const struct options *running, const stru
 extern const char *const options_agreed[];
 /* The text that a variable or its flag was given, after options_gather(); "": the default. */
 const char *options_value(const struct options *options, const char *variable);
-
-/* The name of Weave's i-th variable, and what it means here; NULL after the last. */
-const char *options_weave_help(size_t i, const char **ret_text);
 
 /* As "NAME=value"; ends with NULL. Any other setting is empty, "no", or derived from others. */
 extern const char *const options_defaults[];

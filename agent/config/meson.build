@@ -3,7 +3,6 @@
 config_sources = files(
 	'sources.c',
 	'table.c',
-	'weave.c',
 )
 config_lib = static_library('config', config_sources,
 	c_args: '-DSHIM_PATH="@0@/weft"'.format(shim_dir),

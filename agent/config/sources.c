@@ -1,17 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts the settings together from flags, the file of --conf, the environment and Weave's variables,
- * and compares two such results for a reload. weftd and doctor call it; they read the file.
+ * Puts the settings together from flags, the file of --conf and the environment, and compares
+ * two such results for a reload. weftd and doctor call it; they read the file.
  */
 #include <string.h>
 
 #include "base/envfile.h"
 #include "base/text.h"
-#include "config/private.h"
+#include "config/config.h"
 
 #define HEAD "WEFT_"
 
 enum { UNKNOWN_LOGGED_MAX = 5 };
+
+/* The working state of options_gather(). */
+struct gathering {
+	char **variables; /* those of the file, then those of the environment */
+	struct arena *arena;
+	const struct options_note *notes, **last_note;
+};
+
+static void add_note(struct gathering *g, const char *text)
+{
+	struct options_note *note = arena_alloc(g->arena, sizeof(*note));
+
+	*note = (struct options_note){ .text = text };
+	*g->last_note = note;
+	g->last_note = &note->next;
+}
+
+#define NOTE(g, ...) add_note(g, arena_printf((g)->arena, __VA_ARGS__))
 
 /* --help and --version must work even if the settings are invalid. */
 static bool only_prints(const struct options_sources *sources)
@@ -103,7 +121,7 @@ static const char *unknown_name(const struct names *known, const char *variable,
 	for (size_t i = 0; i < known->n; i++)
 		if (strcmp(known->all[i], name) == 0)
 			return NULL;
-	return options_weave_knows(name) ? NULL : name;
+	return name;
 }
 
 /* Other programs also use variables that begin with WEFT_, so only likely typing errors are
@@ -121,7 +139,7 @@ static void note_typing_errors(struct gathering *g, const struct names *known,
 
 		if (near == known->n)
 			continue;
-		NOTE(g, LOG_WARN, "%.60s is no setting of weftd -> ignored; did you mean %s?", name,
+		NOTE(g, "%.60s is no setting of weftd -> ignored; did you mean %s?", name,
 		     known->all[near]);
 		named++;
 	}
@@ -138,37 +156,35 @@ static void warn_of_unknown(struct gathering *g, const struct names *known,
 		if (!name)
 			continue;
 		near = guess_name(name, strlen(name), known->all, known->n, name_in_list);
-		NOTE(g, LOG_WARN, "%s: %.60s is no setting of weftd -> ignored; %s", path, name,
+		NOTE(g, "%s: %.60s is no setting of weftd -> ignored; %s", path, name,
 		     near < known->n ? arena_printf(g->arena, "did you mean %s?", known->all[near])
 				     : "weftd.conf(5) lists them");
 		named++;
 	}
 	if (*flags_look_up(file->variables, "WEFT_RESET"))
-		NOTE(g, LOG_WARN, "%s: WEFT_RESET is a command, no setting -> ignored; remove it",
-		     path);
+		NOTE(g, "%s: WEFT_RESET is a command, no setting -> ignored; remove it", path);
 	if (file->odd_line)
-		NOTE(g, LOG_WARN, "%s: line %u is not NAME=value -> ignored", path, file->odd_line);
+		NOTE(g, "%s: line %u is not NAME=value -> ignored", path, file->odd_line);
 }
 
-/* The first entry of a name wins, so the file precedes the environment. The free entries in front
- * are for the translations of Weave's variables. */
+/* The first entry of a name wins, so the file precedes the environment. */
 static char **join_variables(const struct envfile *file, const struct options_sources *sources,
 			     struct arena *arena)
 {
 	char *const *environment = sources->environment;
 	bool reset = is_reset(sources);
-	size_t n = 0, at = FLAGS_MAX;
+	size_t n = 0, at = 0;
 	char **all;
 
 	while (environment[n])
 		n++;
-	all = arena_array(arena, FLAGS_MAX + file->n + n + 1, sizeof(*all));
+	all = arena_array(arena, file->n + n + 1, sizeof(*all));
 	for (size_t i = 0; i < file->n; i++)
 		if (is_used(file->variables[i], reset))
 			all[at++] = file->variables[i];
 	for (size_t i = 0; i < n; i++)
 		all[at++] = environment[i];
-	return all + FLAGS_MAX;
+	return all;
 }
 
 static bool is_among(const char *variable, char *const *list)
@@ -181,7 +197,7 @@ static bool is_among(const char *variable, char *const *list)
 int options_gather(struct options *ret, const struct options_sources *sources, struct bytes content,
 		   struct arena *arena, struct err *err)
 {
-	struct gathering g = { .argv = sources->argv, .arena = arena };
+	struct gathering g = { .arena = arena };
 	const char *path = options_conf_path(sources);
 	struct envfile file;
 	struct names known;
@@ -194,9 +210,7 @@ int options_gather(struct options *ret, const struct options_sources *sources, s
 	list_names(&known, arena);
 	warn_of_unknown(&g, &known, &file, path);
 	note_typing_errors(&g, &known, sources->environment);
-	result = only_prints(sources) ? 0 : options_weave_translate(&g, err);
-	if (result == 0)
-		result = options_parse(ret, sources->argv, g.variables, sources->hostname, err);
+	result = options_parse(ret, sources->argv, g.variables, sources->hostname, err);
 	if (result < 0)
 		return result;
 	ret->arguments = (const char *const *)sources->argv;
@@ -205,12 +219,8 @@ int options_gather(struct options *ret, const struct options_sources *sources, s
 	ret->n_variables = flags_variables(&options_flags, g.variables, ret->variables);
 	for (size_t i = 0; i < ret->n_variables; i++)
 		ret->origins[i] = is_among(ret->variables[i], file.variables) ? "file"
-				  : is_among(ret->variables[i], sources->environment)
-					  ? "environment"
-					  : "weave";
+									      : "environment";
 	ret->notes = g.notes;
-	ret->weave_password = g.password;
-	ret->weave_password_in_conf = *flags_look_up(file.variables, WEAVE_PASSWORD) != '\0';
 	return 0;
 }
 
@@ -268,13 +278,6 @@ struct options_changes options_compare(const struct options *running, const stru
 		list = is_live(flag->name, running, fresh) ? &changes.live : &changes.for_restart;
 		*list = arena_printf(arena, "%s%s%s", *list, **list ? ", " : "", name);
 	}
-	/* Replacing the password while running would end all connections. To rotate without that,
-	 * move to a secret file that has both keys. */
-	if (running->weave_password && fresh->weave_password &&
-	    strcmp(running->weave_password, fresh->weave_password) != 0)
-		changes.for_restart = arena_printf(arena, "%s%s" WEAVE_PASSWORD,
-						   changes.for_restart,
-						   *changes.for_restart ? ", " : "");
 	return changes;
 }
 

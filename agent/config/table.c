@@ -3,7 +3,7 @@
  * The table of weftd's settings. A row has the flag, the type and place of its value, and its help.
  * Each value is checked alone first, and check_whole() then looks at combinations.
  */
-#include "config/private.h"
+#include "config/config.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -13,8 +13,9 @@
 #include "base/array.h"
 #include "base/text.h"
 #include "base/vec.h"
-#include "config/config.h"
 #include "core/api/message.h"
+
+#define NAME_LETTERS TEXT_ALNUM "-_."
 
 /* Continues a help text in the second column of --help. */
 #define NEXT_LINE "\n                           "
@@ -207,14 +208,6 @@ static int set_log_time(struct options *o, const char *text, struct err *err)
 	if (result == 0)
 		o->log_time = on ? LOG_TIME_ON : LOG_TIME_OFF;
 	return result;
-}
-
-static int set_help(struct options *o, const char *text, struct err *err)
-{
-	o->help_weave = strcmp(text, "weave") == 0;
-	if (o->help_weave)
-		return 1;
-	return text_parse_switch(text, &o->help, err) < 0 ? -EINVAL : o->help;
 }
 
 /* ---- the list of --peer; the agent resolves its names later */
@@ -494,7 +487,7 @@ static const struct flag all_flags[] = {
 	{ "run", "DIR", FLAG_PATH(run), "in memory: socket and pods' records (/run/weft)" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
 	{ "log-time", "on|off", set_log_time, "time in each line (on, unless journald reads it)" },
-	{ "help", "[weave]", set_help, "print this help, or Weave Net's variables", "" },
+	{ "help", "[]", FLAG_FINAL(help), "print this help", "" },
 	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
 

@@ -16,7 +16,6 @@
 #include "weft/version.h"
 
 enum { EXIT_USAGE = 2, EXIT_UNSET = 78 }; /* the second is EX_CONFIG; weftd.service knows both */
-enum { HELP_WIDTH = 75 };
 
 static void print_help(void)
 {
@@ -33,26 +32,6 @@ static void print_help(void)
 	     "wins. Defaults are in parentheses.\n");
 	for (size_t i = 0; flags_help(&options_flags, i, line, sizeof(line)); i++)
 		puts(line);
-}
-
-static void print_weave_help(void)
-{
-	const char *name, *text;
-
-	puts("Weave Net's variables, in weftd's environment or in its --conf. Weft's own name\n"
-	     "wins. weftd logs one line for each that is set.");
-	for (size_t i = 0; (name = options_weave_help(i, &text)); i++) {
-		printf("\n%s\n", name);
-		while (*text) {
-			size_t len = strlen(text);
-
-			if (len > HELP_WIDTH)
-				for (len = HELP_WIDTH; text[len] != ' ';)
-					len--;
-			printf("    %.*s\n", (int)len, text);
-			text += len + (text[len] == ' ');
-		}
-	}
 }
 
 /* Must run before the first thread starts. */
@@ -167,8 +146,6 @@ int main(int argc, char **argv)
 	prepare_process(&setup.options);
 	if (setup.options.help)
 		print_help();
-	else if (setup.options.help_weave)
-		print_weave_help();
 	else if (setup.options.version)
 		printf("weftd %s\n", weft_version_text);
 	else

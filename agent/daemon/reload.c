@@ -50,7 +50,7 @@ int setup_read(struct setup *ret, const struct options_sources *sources, struct 
 void setup_log_notes(const struct setup *setup, struct log *log)
 {
 	for (const struct options_note *note = setup->options.notes; note; note = note->next)
-		log_line(log, note->level, "%s", note->text);
+		log_line(log, LOG_WARN, "%s", note->text);
 }
 
 void setup_done(struct setup *setup)
@@ -81,8 +81,6 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 		result = agent_secret_reload(agent, &fresh->options, err);
 	if (result < 0)
 		return result;
-	if (!agent->options->weave_password) /* A secret file has replaced it permanently. */
-		fresh->options.weave_password = NULL;
 	*agent->setup = *fresh;
 	*fresh = old;
 	agent->log->level = agent->options->log_level;
@@ -95,10 +93,7 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 
 static const char *first_warning(const struct options *options)
 {
-	for (const struct options_note *note = options->notes; note; note = note->next)
-		if (note->level == LOG_WARN)
-			return note->text;
-	return "";
+	return options->notes ? options->notes->text : "";
 }
 
 static void reload_setup(struct agent *agent, struct answer *ret)

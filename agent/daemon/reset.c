@@ -272,7 +272,7 @@ static bool read_agent_setup(const struct setup *ours, struct arena *arena, stru
 	o->ebpf = false;
 	o->cni_conf_dir[0] = o->cni_bin_dir[0] = o->cni_bin_also[0] = '\0';
 	return !o->config.k8s && agent_has_key(o) &&
-	       (o->auth_none || o->weave_password || access(o->secret_file, F_OK) == 0);
+	       (o->auth_none || access(o->secret_file, F_OK) == 0);
 }
 
 /* The pods go first, because other nodes will get their addresses. */

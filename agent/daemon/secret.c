@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Loads the cluster's secret into agent->keyring, and follows its changes. The secret comes from a
- * file, from weft-kube, or from Weave's password. If a new secret is invalid, the old keys stay in
- * use.
+ * file or from weft-kube. If a new secret is invalid, the old keys stay in use.
  */
 #include "daemon/daemon.h"
 
 #include <errno.h>
 #include <stdio.h>
 
-#include "base/envfile.h"
 #include "base/xalloc.h"
 #include "weft/limits.h"
 
@@ -19,10 +17,7 @@ AGENT_PART(secret, agent_secret);
 enum { POLL_MS = 1000 };
 
 /* The last secret from weft-kube is saved here, so the agent can start without the API server. */
-#define SAVED      "kube-secret"
-
-#define PASSWORD   "WEAVE_PASSWORD"
-#define REPLACE_IT "give all nodes a secret file instead, see 'weftctl help secret'"
+#define SAVED "kube-secret"
 
 struct agent_secret {
 	/* Hashes of the content, or of the read error: the one read last, and the one processed
@@ -60,22 +55,14 @@ static bool consume_change(struct agent_secret *secret)
 	return changed;
 }
 
-/* `name` is NULL for Weave's password. Once another secret is used, that password never is
- * again. */
 static int use_secret(struct agent *agent, struct bytes file, const char *name, struct err *err)
 {
-	if (keyring_decode(file, agent->config.cluster_name, &agent->keyring, err) == 0) {
-		wipe_file(self(agent)->file);
-		self(agent)->file = (struct bytes){ xmemdup(file.data, file.len), file.len };
-		agent_lock_memory(agent, self(agent)->file.data, file.len);
-		if (name)
-			agent->setup->options.weave_password = NULL;
-		return 0;
-	}
-	if (!name && err->code == EINVAL)
-		return err_refuse(err, EINVAL,
-				  PASSWORD " is shorter than 12 characters: " REPLACE_IT);
-	return err_wrap(err, "%s", name ? name : PASSWORD);
+	if (keyring_decode(file, agent->config.cluster_name, &agent->keyring, err) < 0)
+		return err_wrap(err, "%s", name);
+	wipe_file(self(agent)->file);
+	self(agent)->file = (struct bytes){ xmemdup(file.data, file.len), file.len };
+	agent_lock_memory(agent, self(agent)->file.data, file.len);
+	return 0;
 }
 
 static void report_keys(struct agent *agent, const struct err *err, const char *decision)
@@ -88,46 +75,10 @@ static void report_keys(struct agent *agent, const struct err *err, const char *
 					    .keys = { &agent->keyring.ids, trouble } });
 }
 
-/* Formats Weave's password as a secret file. If the password is in the file of settings, that file
- * must have the strict permissions of a secret file. */
-static int read_password(const struct options *options, struct bytes *ret, struct err *err)
-{
-	static const char mark[] = "password:";
-	const char *password = options->weave_password;
-	size_t len = strcspn(password, "\n");
-	struct bytes conf = { 0 };
-	uint8_t *line;
-
-	if (password[len + strspn(password + len, "\n")])
-		return err_refuse(err, EINVAL, PASSWORD " has several lines: " REPLACE_IT);
-	if (options->weave_password_in_conf &&
-	    file_read_private(options->conf, ENVFILE_MAX, &conf, err) < 0)
-		return err_wrap(err, PASSWORD);
-	wipe_file(conf);
-	line = xmalloc(strlen(mark) + len);
-	memcpy(mempcpy(line, mark, strlen(mark)), password, len);
-	*ret = (struct bytes){ line, strlen(mark) + len };
-	return 0;
-}
-
-/* *path becomes NULL if Weave's password stands in for the file. */
-static int read_secret(const struct agent *agent, const struct options *options, const char **path,
-		       struct bytes *ret, struct err *err)
-{
-	int result = file_read_private(*path, WEFT_SECRET_FILE_MAX, ret, err);
-
-	if (result != -ENOENT || !options->weave_password || !agent->options->weave_password)
-		return result;
-	*err = (struct err){ 0 };
-	*path = NULL;
-	return read_password(options, ret, err);
-}
-
-static int load_secret(struct agent *agent, const struct options *options, const char *path,
-		       struct err *err)
+static int load_secret(struct agent *agent, const char *path, struct err *err)
 {
 	struct bytes file = { 0 };
-	int result = read_secret(agent, options, &path, &file, err);
+	int result = file_read_private(path, WEFT_SECRET_FILE_MAX, &file, err);
 
 	if (result == 0)
 		result = use_secret(agent, file, path, err);
@@ -145,7 +96,7 @@ static void load_saved_secret(struct agent *agent)
 	struct err err = { 0 };
 
 	snprintf(path, sizeof(path), "%s/" SAVED, agent->options->state);
-	if (load_secret(agent, agent->options, path, &err) < 0 && err.code != ENOENT)
+	if (load_secret(agent, path, &err) < 0 && err.code != ENOENT)
 		log_line(agent->log, LOG_WARN, "%s -> waiting for weft-kube", ERR_TEXT(&err));
 }
 
@@ -159,7 +110,7 @@ int agent_secret_read(struct agent *agent, struct err *err)
 		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
 	if (!options->secret_file[0])
 		return 0;
-	result = load_secret(agent, options, options->secret_file, err);
+	result = load_secret(agent, options->secret_file, err);
 	if (result != -ENOENT)
 		return result;
 	return err_refuse(err, ENOENT,
@@ -173,7 +124,7 @@ int agent_secret_reload(struct agent *agent, const struct options *options, stru
 
 	if (!options->secret_file[0])
 		return 0;
-	result = load_secret(agent, options, options->secret_file, err);
+	result = load_secret(agent, options->secret_file, err);
 	if (result == 0)
 		report_keys(agent, &(struct err){ 0 }, "");
 	return result;
@@ -206,7 +157,7 @@ static void poll_file(void *arg)
 	const char *path = agent->options->secret_file;
 	struct bytes file = { 0 };
 	struct err err = { 0 };
-	int result = read_secret(agent, agent->options, &path, &file, &err);
+	int result = file_read_private(path, WEFT_SECRET_FILE_MAX, &file, &err);
 
 	/* Wait until two reads agree, because a half-written file could lack a key. */
 	if (see_secret(self(agent), result < 0 ? bytes_of(err.text) : file) &&

@@ -29,8 +29,7 @@ static void check_start(struct doctor_ctx *ctx)
 			.effect = "weftd does not start",
 			.advice = "correct it in " DOCTOR_CONF " or in the DaemonSet",
 		};
-	else if (!ctx->why_no_options && *secret && !options->weave_password &&
-		 access(secret, F_OK) < 0 && errno == ENOENT)
+	else if (!ctx->why_no_options && *secret && access(secret, F_OK) < 0 && errno == ENOENT)
 		*doctor_add(ctx) = (struct finding){
 			.fact = "the file with the cluster's secret does not exist",
 			.quote = FMT("%s", secret),

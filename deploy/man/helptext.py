@@ -3,7 +3,6 @@
 
 Each program is given as the words of the command that runs it."""
 
-import json
 import re
 import subprocess
 
@@ -47,10 +46,6 @@ def options(weftctl):
     return re.findall(r"(?m)^  (-\S+(?: \S+)?)  +(.*)", output(*weftctl, "help"))
 
 
-def weave_commands(weftctl):
-    return json.loads(output(*weftctl, "weave", "-o", "json")).items()
-
-
 def flags(weftd):
     """Name, the rest of the usage, and the text."""
     pattern = r"(?m)^  --([a-z0-9-]+)(\[\S+| [^\s]+)? +(.*(?:\n {4}.*)*)"
@@ -64,8 +59,3 @@ def variables(weftd):
         if name not in NOT_SETTINGS:
             value = re.sub(r"^\[=(.*)\]$", r"yes|no|\1", value.strip()) or "yes|no"
             yield "WEFT_" + name.upper().replace("-", "_"), value, text
-
-
-def weave_variables(weftd):
-    for name, text in re.findall(r"(?m)^([A-Z_]+)\n((?: .*\n)+)", output(*weftd, "--help=weave")):
-        yield name, " ".join(text.split())

@@ -55,10 +55,6 @@ Every verb has these.
 *NO\_COLOR*
 	If it is not empty, a terminal gets no colours. *TERM=dumb* does the same.
 
-# COMING FROM WEAVE NET
-
-@WEAVE@
-
 # SEE ALSO
 
 *weftd*(8), *weftd.conf*(5)

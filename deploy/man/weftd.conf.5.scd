@@ -33,13 +33,6 @@ parentheses.
 
 @VARIABLES@
 
-# VARIABLES OF WEAVE NET
-
-weftd logs one line for each that is set, here or in its environment. Weft's own
-name wins.
-
-@ALIASES@
-
 # EXAMPLE
 
 On the first node, before *weftctl init*. *weftctl join* copies both lines.

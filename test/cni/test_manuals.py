@@ -2,8 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=manuals time=120 needs=root tier=ci
 """What `ninja install` brings besides the programs: completion in the real shells, and the manual
-pages in the real man. Also weftctl's answers to Weave's commands. Without zsh, fish or man it runs
-the other cases, and counts as skipped."""
+pages in the real man. Without zsh, fish or man it runs the other cases, and counts as skipped."""
 
 import os
 import pty
@@ -153,32 +152,9 @@ def the_pages_say_what_help_says(man):
         contains(pages["weftctl.8"], words_of(text), "weftctl(8)")
     for flag in flags:
         contains(pages["weftd.8"], words_of(flag), "weftd(8)")
-    contains(pages["weftd.conf.5"], words_of(output("weftd", "--help=weave").split("\n\n", 1)[1]),
-             "weftd.conf(5)")
     with open(installed("/etc/weft/weftd.conf"), encoding="utf-8") as file:
         for variable in re.findall(r"(?m)^#(WEFT_\w+=)", file.read()):
             contains(pages["weftd.conf.5"], variable.lower(), "weftd.conf(5)")
-
-
-@table([(command, command) for command in (
-    "launch --password x", "prime", "stop", "reset --force", "setup", "setup-cni",
-    "connect --replace h", "rmpeer n2", "status connections", "status peers", "status targets",
-    "status ipam", "status dns", "report -f x", "ps", "expose", "hide", "dns-add", "dns-remove",
-    "dns-lookup", "dns-args", "env", "docker-bridge-ip", "attach-bridge", "bridge-type",
-    "help ps", "weave ps", "-o text status ipam")])
-def a_command_of_weave_gets_wefts_word(command):
-    done = subprocess.run(["weftctl", *command.split()], env=env, capture_output=True, text=True)
-    equal((done.returncode, done.stdout), (2, ""), "the end")
-    contains(done.stderr, "weftctl: instead of Weave's '", "stderr")
-
-
-@case
-def the_advice_names_only_what_exists():
-    advice = output("weftctl", "weave", "-o", "json")
-    for verb in re.findall(r"'weftctl ([a-z]+)", advice):
-        output("weftctl", "help", verb)
-    for command, flag in re.findall(r"'(weftd|weftctl \w+) (--[a-z-]+)", advice):
-        contains(output(*command.split(), "--help"), flag, f"the help of {command}")
 
 
 @case

@@ -423,11 +423,6 @@ def detach_finds_not_one(program, words, code, text):
         ("very long", ["x" * 10_000], "run 'weftctl help'"),
         ("empty", [""], "run 'weftctl help'"),
         ("help for a typing error", ["help", "peer"], "did you mean 'weftctl peers'?"),
-        *[(f"Weave's {word}", [word], f"instead of Weave's '{word}': {here}")
-          for word, here in (("ps", "'weftctl pods'"),
-                             ("rmpeer", "'weftctl leave'"), ("reset", "'weftd --reset'"),
-                             ("connect", "'weftd --peer ADDR'"), ("expose", "nothing, as"),
-                             ("report", "'weftctl status -o json'"))],
         ("option of another verb", ["status", "--id", "x"], "'status' has no --id"),
         ("another option of another verb", ["pods", "--ifname", "x"], "'pods' has no --ifname"),
         ("a form that is none", ["status", "-o", "yaml"], "-o yaml: expected json or text"),

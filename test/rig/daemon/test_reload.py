@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=reload time=180 needs=root tier=long
-"""weftd.conf while the agent runs: `weftctl reload` and SIGHUP apply all changes or none. And a
-cluster that has only Weave Net's variables. test/readme/test_systemd.py has the real systemd."""
+"""weftd.conf while the agent runs: `weftctl reload` and SIGHUP apply all changes or none.
+test/readme/test_systemd.py has the real systemd."""
 
 import os
 import secrets
@@ -16,7 +16,6 @@ from doctors import CONF, write
 from rig import Rig
 from space import NotYet, wait_until
 
-PASSWORD = "correct horse battery"
 SECRET = "/etc/weft/secret"
 APPLIED = "was read again -> applied "
 REFUSED = (  # more lines, and words of the refusal
@@ -31,8 +30,8 @@ REFUSED = (  # more lines, and words of the refusal
 )
 
 
-def configure(node, text, mode=0o600):
-    write(node, CONF, f"WEFT_NODE_IP={node.address}\n{text}\n", mode)
+def configure(node, text):
+    write(node, CONF, f"WEFT_NODE_IP={node.address}\n{text}\n", 0o600)
 
 
 def reload(node, text):
@@ -40,60 +39,31 @@ def reload(node, text):
     node.run("weftctl", "reload")
 
 
-def must_not_start(node, text, words, mode=0o600):
-    configure(node, text, mode)
+def must_not_start(node, text, words):
+    configure(node, text)
     node.agent.start()
     must_equal(node.agent.process.wait(30), 1, "the exit status")
     must(words in node.agent.log_text(True), f"'{words}' is not logged")
 
 
-def check_weave(n1, n2):
-    must_not_start(n1, "WEAVE_PASSWORD=hunter2", "WEAVE_PASSWORD is shorter than 12 characters")
-    must_not_start(n1, f"WEAVE_PASSWORD='{PASSWORD}\nnone'", "WEAVE_PASSWORD has several lines")
-    must_not_start(n1, f"WEAVE_PASSWORD={PASSWORD}", f"run 'chmod 600 {CONF}'", 0o644)
-    weave = f"WEAVE_PASSWORD={PASSWORD}\nIPALLOC_RANGE=10.2.0.0/16\nWEFT_ENCRYPT=off"
-    configure(n1, f"{weave}\nEXTRA_ARGS=--password={PASSWORD}")
-    n1.agent.start()
-    configure(n2, "")
-    n2.agent.env.update(WEAVE_PASSWORD=f"{PASSWORD}\n", IPALLOC_RANGE="10.2.0.0/16",
-                        KUBE_PEERS=f"{n1.address}:6783 {n2.address}:6783", WEFT_ENCRYPT="off")
-    n2.agent.start()
+def start_pair(n1, n2, base, key):
+    for node, peer in ((n1, ""), (n2, n1.address)):
+        configure(node, f"{base}\nWEFT_PEER={peer}")
+        write(node, SECRET, f"{key}\n", 0o600)
+        node.agent.start()
     must_equal(n2.agent.wait_ready()["range"], "10.2.0.0/16", "the range")
-    for node in (n1, n2):
-        node.run("weftctl", "doctor", "--bundle", "/tmp/bundle", check=False)
-        bundle = doctors.read(node, "/tmp/bundle")
-        must("WEFT_RANGE=10.2.0.0/16" in bundle, "doctor does not know the range")
-        shown = [node.run("weftctl", verb, "-o", "json", check=False).stdout
-                 for verb in ("status", "peers", "events", "config")]
-        for text in (bundle, node.agent.log_text(), *shown):
-            must("horse" not in text and "hunter2" not in text, f"the password is in {text}")
-        must_equal(node.agent.log_text(True).count("warn Weave's WEAVE_PASSWORD"), 1, "warnings")
-    step("Weave's variables alone make a cluster, and the password shows nowhere")
-
-    configure(n1, f"{weave}\nWEAVE_PASSWORD=another {PASSWORD}")
-    done = n1.run("weftctl", "reload", check=False)
-    must("only a restart changes WEAVE_PASSWORD:" in done.stderr, f"another password: {done}")
-    reload(n1, weave)
-
-    key = secrets.token_hex(32)
-    for content, n_keys in ((f"password:{PASSWORD}\n{key}\n", 2), (f"{key}\n", 1)):
-        for node in (n1, n2):
-            write(node, SECRET, content, 0o600)
-        wait_keys(n1, [2] * n_keys)
-    step("a secret file takes over from the password while the agents run")
-    check_password_retired(n1, key)
-    return key
+    n1.run("weftctl", "doctor", "--bundle", "/tmp/bundle", check=False)
+    must(base in doctors.read(n1, "/tmp/bundle"), "doctor does not know the range")
+    step("the file alone makes a cluster")
 
 
-def check_password_retired(node, key):
-    """weftd.conf still has the password."""
-    node.run("weftctl", "reload")
+def check_missing_secret(node, key):
     os.unlink(node.root(SECRET))
     node.agent.wait_log("the old keys stay in use")
     must_equal(node.run("weftctl", "reload", check=False).returncode, 1, "without the file")
     wait_keys(node, [2])
     write(node, SECRET, f"{key}\n", 0o600)
-    step("the password does not return when the file is missing")
+    step("the keys stay in use while the secret's file is missing")
 
 
 def wait_keys(node, nodes_with):
@@ -192,8 +162,9 @@ def test():
             node.run("sh", "-ec", doctors.OWN_ETC)
             node.agent.env = {"WEFT_CONF": CONF}
         n1.agent.creates = True
-        key = check_weave(n1, n2)
-        base = "WEFT_RANGE=10.2.0.0/16"
+        base, key = "WEFT_RANGE=10.2.0.0/16", secrets.token_hex(32)
+        start_pair(n1, n2, base, key)
+        check_missing_secret(n1, key)
         configure(n3, base)
         write(n3, SECRET, f"{key}\n", 0o600)
         check_peers(n3, n1, base)

@@ -24,7 +24,7 @@ POD = "kube-prometheus-stack-kube-state-metrics-7d9c6b5f48-"
 SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "pods --all",
            "events", "events --all", "doctor -v", f"ping {NAMES[1]}", f"trace {POD}1 {POD}2",
            "test", f"who {POD}2", "policy", "policy list", f"policy explain {POD}1 {POD}2 80",
-           "config", "set", "reload", "secret", "ipam", "leader", "migrate", "weave", "version",
+           "config", "set", "reload", "secret", "ipam", "leader", "migrate", "version",
            "help", "forget nobody-" + NAMES[1] * 2)
 # These print one sentence, or a command to paste.
 CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger"}
@@ -35,7 +35,7 @@ class Cloud(dual.DualCluster):
 
     def start_agent(self, node, extra=()):
         node.run("tee", CONF, stdin="WEFT_BLOCKS=16\nWEFT_LOG_LEVEL=info\nWEFT_NAME=overruled")
-        node.agent.env.update(WEFT_BLOCKS="2", WEFT_ON_LOST="keep", IPALLOC_RANGE="10.32.0.0/13")
+        node.agent.env.update(WEFT_BLOCKS="2", WEFT_ON_LOST="keep", WEFT_RANGE="10.32.0.0/13")
         super().start_agent(node, (*extra, "--name", NAMES[node.number - 1], "--conf", CONF))
 
 
@@ -67,7 +67,8 @@ def check_config(cluster):
     n1.run("weftctl", "set", "max-blocks", "40")
     want = {"WEFT_NAME": (NAMES[0], "flag"), "WEFT_PEER": (f"{n2.address},{n3.address}", "flag"),
             "WEFT_BLOCKS": ("16", "file"), "WEFT_LOG_LEVEL": ("info", "file"),
-            "WEFT_ON_LOST": ("keep", "environment"), "WEFT_RANGE": ("10.32.0.0/13", "weave"),
+            "WEFT_ON_LOST": ("keep", "environment"),
+            "WEFT_RANGE": ("10.32.0.0/13", "environment"),
             "WEFT_VNI": ("6785", "default"), "WEFT_IFACE": ("eth0", "detected"),
             "max-blocks": ("40", "cluster")}
 

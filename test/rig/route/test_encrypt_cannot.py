@@ -67,7 +67,7 @@ def check_prefer(cluster, node, pods):
 
 
 def check_cut(cluster, node, pods):
-    restart(node, WEAVE_PASSWORD="the secret's file wins")
+    restart(node, WEFT_ENCRYPT="all")
     status = wait_pair(node, "cut", WHY)
     must_equal((status["encryption"]["rule"], status["health"], status["verdict"]),
                ("all", "broken", f"n1 and n2 must encrypt, and are cut off: {WHY}"), "the verdict")
@@ -85,7 +85,7 @@ def check_cut(cluster, node, pods):
     ports = {"portMappings": [{"hostPort": 6788, "containerPort": 53, "protocol": "udp"}]}
     refusal = node.pod("port").cni("ADD", {**talk.CONFIG, "runtimeConfig": ports})
     must("--wireguard-port" in str(refusal), f"a hostPort at WireGuard's: {refusal}")
-    step("Weave's password means all: the pair is cut off, and every tool says why")
+    step("all: the pair is cut off, and every tool says why")
 
 
 def test():

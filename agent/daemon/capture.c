@@ -15,8 +15,6 @@
 #include "io/trace/trace.h"
 #include "wire/ctl/ctl.h"
 
-AGENT_PART(capture, agent_capture);
-
 enum { READ_MS = 20 };
 
 struct agent_capture {
@@ -49,7 +47,7 @@ static void remove_capture(struct agent_capture *w)
 
 static void begin_capture(struct agent *agent)
 {
-	struct agent_capture *w = self(agent);
+	struct agent_capture *w = agent->capture;
 	struct nft_capture kernel;
 	struct err err = { 0 };
 
@@ -69,7 +67,7 @@ static void begin_capture(struct agent *agent)
 
 static void read_capture(struct agent *agent, bool ends)
 {
-	struct agent_capture *w = self(agent);
+	struct agent_capture *w = agent->capture;
 	struct nft_capture *kernel = w->kernel;
 	bool emptied = nft_capture_read(kernel);
 	struct event event = { .type = EVENT_CAPTURED,
@@ -94,7 +92,7 @@ static void read_capture(struct agent *agent, bool ends)
 static void on_capture_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_capture *w = self(agent);
+	struct agent_capture *w = agent->capture;
 	struct flow probe = flow_turned_if(w->want.answer, w->want.flow);
 
 	if (w->kernel)
@@ -110,9 +108,9 @@ static void on_capture_timer(void *arg)
 
 void agent_capture(struct agent *agent, const struct want_capture *want)
 {
-	self(agent)->want = *want;
+	agent->capture->want = *want;
 	agent_fast_trace(agent, want);
-	loop_timer_start(&self(agent)->timer, 0);
+	loop_timer_start(&agent->capture->timer, 0);
 }
 
 /* Before Linux 5.12, an agent that was killed during a capture has left its table. */
@@ -120,8 +118,8 @@ void agent_capture_open(struct agent *agent)
 {
 	struct netlink nl;
 
-	*agent_capture_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	loop_timer_init(&agent->loop, &self(agent)->timer, on_capture_timer, agent);
+	agent->capture = arena_alloc(&agent->parts, sizeof(*agent->capture));
+	loop_timer_init(&agent->loop, &agent->capture->timer, on_capture_timer, agent);
 	if (agent->config.gossip_only ||
 	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
 		return;
@@ -131,6 +129,6 @@ void agent_capture_open(struct agent *agent)
 
 void agent_capture_close(struct agent *agent)
 {
-	if (self(agent))
-		remove_capture(self(agent));
+	if (agent->capture)
+		remove_capture(agent->capture);
 }

@@ -12,8 +12,6 @@
 #include "io/os/helper.h"
 #include "io/weave/weave.h"
 
-AGENT_PART(cni, agent_cni);
-
 enum { POLL_MS = 60000 };
 
 struct agent_cni {
@@ -35,7 +33,7 @@ static void note_problem(struct agent *agent, char text[static TEXT_LEN_MAX + 1]
 	if (strcmp(text, now) == 0)
 		return;
 	snprintf(text, TEXT_LEN_MAX + 1, "%s", now);
-	self(agent)->changed = true;
+	agent->cni_install->changed = true;
 	if (now[0])
 		log_line(agent->log, level, "%s -> %s", now, decision);
 }
@@ -67,14 +65,14 @@ static void install_program(struct agent *agent)
 	int result = copy_program(agent, HELPER_PROGRAM, options->cni_bin_dir, &reply);
 
 	if (copy_program(agent, HELPER_PROGRAM_ALSO, options->cni_bin_also, &second) < 0 &&
-	    !self(agent)->configured)
+	    !agent->cni_install->configured)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> a container runtime that looks there cannot use Weft",
 			 ERR_TEXT(&second.err));
 	if (result < 0)
 		snprintf(trouble, sizeof(trouble), "the CNI program cannot be installed (%s)",
 			 ERR_TEXT(&reply.err));
-	note_problem(agent, self(agent)->trouble, trouble, LOG_ERR, retry_decision(result));
+	note_problem(agent, agent->cni_install->trouble, trouble, LOG_ERR, retry_decision(result));
 }
 
 /* Runtimes use the first configuration by name, so warn if that is another network's. */
@@ -85,11 +83,11 @@ static void check_other_networks(struct agent *agent)
 	char warning[TEXT_LEN_MAX + 1] = "";
 	const char *decision = "remove it if it is no longer needed";
 
-	if (self(agent)->weave_stage == MIGRATION_WEAVE) {
+	if (agent->cni_install->weave_stage == MIGRATION_WEAVE) {
 		strcpy(warning, "new pods here still go to Weave Net: 'weftctl migrate' shows the "
 				"next step");
 		decision = "waiting";
-		self(agent)->warning_code = FAULT_WEAVE_FIRST;
+		agent->cni_install->warning_code = FAULT_WEAVE_FIRST;
 	} else if (helper_ask(HELPER_FIRST, &first) == 0 && first.name[0] &&
 		   strcmp(first.name, CNI_CONF_NAME) < 0 &&
 		   strcmp(first.name, MIGRATION_CONF_NAME) != 0) {
@@ -98,9 +96,9 @@ static void check_other_networks(struct agent *agent)
 			 ": container runtimes give new "
 			 "pods to that network",
 			 dir, first.name);
-		self(agent)->warning_code = FAULT_CNI_NOT_FIRST;
+		agent->cni_install->warning_code = FAULT_CNI_NOT_FIRST;
 	}
-	note_problem(agent, self(agent)->warning, warning, LOG_WARN, decision);
+	note_problem(agent, agent->cni_install->warning, warning, LOG_WARN, decision);
 }
 
 /* containerd deletes a pod with the current configuration, not the one that created it. If portmap
@@ -108,9 +106,10 @@ static void check_other_networks(struct agent *agent)
  * for pods of Weave Net. */
 static bool wants_portmap(struct agent *agent)
 {
-	self(agent)->keeps_portmap |= agent->options->portmap || self(agent)->weave_pods > 0 ||
-				      self(agent)->weave_stage == MIGRATION_WEAVE;
-	return self(agent)->keeps_portmap;
+	agent->cni_install->keeps_portmap |= agent->options->portmap ||
+					     agent->cni_install->weave_pods > 0 ||
+					     agent->cni_install->weave_stage == MIGRATION_WEAVE;
+	return agent->cni_install->keeps_portmap;
 }
 
 /* Write the configuration, also when another program removed it. An agent that cannot serve pods
@@ -129,8 +128,9 @@ static void configure_runtime(struct agent *agent)
 			"the CNI configuration cannot be written (%s): the container runtime gives "
 			"Weft no new pods",
 			ERR_TEXT(&reply.err));
-		self(agent)->warning_code = FAULT_CNI_CONFIG;
-		note_problem(agent, self(agent)->warning, warning, LOG_ERR, retry_decision(result));
+		agent->cni_install->warning_code = FAULT_CNI_CONFIG;
+		note_problem(agent, agent->cni_install->warning, warning, LOG_ERR,
+			     retry_decision(result));
 		return;
 	}
 	if (result > 0)
@@ -138,11 +138,11 @@ static void configure_runtime(struct agent *agent)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	check_other_networks(agent);
-	if (reply.name[0] && (result > 0 || !self(agent)->configured))
+	if (reply.name[0] && (result > 0 || !agent->cni_install->configured))
 		log_line(agent->log, LOG_WARN,
 			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
 			 reply.name);
-	self(agent)->configured = true;
+	agent->cni_install->configured = true;
 }
 
 int agent_cni_migration(struct agent *agent, struct migration *ret, struct err *err)
@@ -157,15 +157,16 @@ int agent_cni_migration(struct agent *agent, struct migration *ret, struct err *
  * MIGRATION_UNKNOWN, so that it does not seem to have finished. */
 static bool read_migration(struct agent *agent)
 {
-	uint32_t stage = self(agent)->weave_stage, pods = self(agent)->weave_pods;
+	struct agent_cni *cni_install = agent->cni_install;
+	uint32_t stage = cni_install->weave_stage, pods = cni_install->weave_pods;
 	struct migration now = { MIGRATION_NONE };
 
 	if (!agent->config.gossip_only && agent_cni_migration(agent, &now, &(struct err){ 0 }) < 0)
 		now = (struct migration){ MIGRATION_UNKNOWN };
-	self(agent)->weave_stage = now.stage;
-	self(agent)->weave_pods = now.pods;
-	self(agent)->weave_read_at = loop_now();
-	self(agent)->changed = self(agent)->changed || stage != now.stage || pods != now.pods;
+	cni_install->weave_stage = now.stage;
+	cni_install->weave_pods = now.pods;
+	cni_install->weave_read_at = loop_now();
+	cni_install->changed = cni_install->changed || stage != now.stage || pods != now.pods;
 	return stage != now.stage;
 }
 
@@ -178,17 +179,17 @@ static void on_poll_timer(void *arg)
 		install_program(agent);
 	if (agent->options->cni_conf_dir[0] && core_ready(agent->core))
 		configure_runtime(agent);
-	loop_timer_start(&self(agent)->timer, POLL_MS);
+	loop_timer_start(&agent->cni_install->timer, POLL_MS);
 }
 
 void agent_cni_open(struct agent *agent)
 {
-	*agent_cni_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	loop_timer_init(&agent->loop, &self(agent)->timer, on_poll_timer, agent);
+	agent->cni_install = arena_alloc(&agent->parts, sizeof(*agent->cni_install));
+	loop_timer_init(&agent->loop, &agent->cni_install->timer, on_poll_timer, agent);
 	if (agent->options->cni_bin_dir[0])
 		install_program(agent);
 	if (agent->options->cni_bin_dir[0] || agent->options->cni_conf_dir[0])
-		loop_timer_start(&self(agent)->timer, POLL_MS);
+		loop_timer_start(&agent->cni_install->timer, POLL_MS);
 }
 
 /* portmap is removed from the file before the agent is ready, because waiting pods would otherwise
@@ -201,9 +202,10 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 	    helper_ask(HELPER_USES_PORTMAP, &reply) <= 0)
 		return;
 	read_migration(agent);
-	self(agent)->keeps_portmap = n_pods > 0 || self(agent)->weave_stage == MIGRATION_UNKNOWN;
+	agent->cni_install->keeps_portmap = n_pods > 0 ||
+					    agent->cni_install->weave_stage == MIGRATION_UNKNOWN;
 	if (wants_portmap(agent) || helper_ask(HELPER_CONFLIST, &reply) < 0) {
-		self(agent)->keeps_portmap = true;
+		agent->cni_install->keeps_portmap = true;
 		log_line(agent->log, LOG_INFO,
 			 "pods here may have rules of portmap -> portmap maps hostPorts until the "
 			 "agent starts without pods, as at a boot");
@@ -215,21 +217,23 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 
 static void notify_core(struct agent *agent)
 {
-	if (!self(agent)->changed)
+	struct agent_cni *cni_install = agent->cni_install;
+
+	if (!cni_install->changed)
 		return;
-	self(agent)->changed = false;
+	cni_install->changed = false;
 	agent_event(agent, &(struct event){ .type = EVENT_RUNTIME,
-					    .runtime = { .trouble = self(agent)->trouble,
-							 .warning = self(agent)->warning,
-							 .warning_code = self(agent)->warning_code,
-							 .weave_stage = self(agent)->weave_stage,
-							 .weave_pods = self(agent)->weave_pods } });
+					    .runtime = { .trouble = cni_install->trouble,
+							 .warning = cni_install->warning,
+							 .warning_code = cni_install->warning_code,
+							 .weave_stage = cni_install->weave_stage,
+							 .weave_pods = cni_install->weave_pods } });
 }
 
 void agent_cni_turn(struct agent *agent)
 {
-	if (agent->options->cni_conf_dir[0] && !self(agent)->configured &&
-	    !self(agent)->warning[0] && core_ready(agent->core)) {
+	if (agent->options->cni_conf_dir[0] && !agent->cni_install->configured &&
+	    !agent->cni_install->warning[0] && core_ready(agent->core)) {
 		read_migration(agent);
 		configure_runtime(agent);
 	}
@@ -238,9 +242,9 @@ void agent_cni_turn(struct agent *agent)
 
 void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
 {
-	if (instant_diff_ms(loop_now(), self(agent)->weave_read_at) < fresh_ms)
+	if (instant_diff_ms(loop_now(), agent->cni_install->weave_read_at) < fresh_ms)
 		return;
-	if (read_migration(agent) && self(agent)->configured)
+	if (read_migration(agent) && agent->cni_install->configured)
 		configure_runtime(agent);
 	notify_core(agent);
 }

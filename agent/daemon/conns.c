@@ -23,9 +23,9 @@ enum { JOIN_DRAIN_MS = 5000, STREAMS_PER_PEER = 2, STREAMS_PER_PROXY = 16 };
 
 static struct agent_conn *find_conn(const struct agent *agent, uint32_t id)
 {
-	for (size_t i = 0; i < self(agent)->n; i++)
-		if (self(agent)->items[i]->id == id)
-			return self(agent)->items[i];
+	for (size_t i = 0; i < agent->conns->n; i++)
+		if (agent->conns->items[i]->id == id)
+			return agent->conns->items[i];
 	return NULL;
 }
 
@@ -35,7 +35,7 @@ static uint32_t unused_accepted_id(struct agent *agent)
 	uint32_t id;
 
 	do
-		id = CONN_ACCEPTED_BIT | ++self(agent)->next_conn;
+		id = CONN_ACCEPTED_BIT | ++agent->conns->next_conn;
 	while (find_conn(agent, id));
 	return id;
 }
@@ -55,7 +55,7 @@ static struct agent_conn *add_conn(struct agent *agent, uint32_t id, const struc
 	randombytes_buf(&settings.random, sizeof(settings.random));
 	wire_conn_init(&conn->wire, &settings);
 	sodium_memzero(&settings, sizeof(settings));
-	*VEC_PUSH(self(agent)->items, self(agent)->n, self(agent)->cap) = conn;
+	*VEC_PUSH(agent->conns->items, agent->conns->n, agent->conns->cap) = conn;
 	return conn;
 }
 
@@ -63,9 +63,9 @@ static void drop_conn(struct agent *agent, struct agent_conn *conn)
 {
 	size_t i = 0;
 
-	while (self(agent)->items[i] != conn)
+	while (agent->conns->items[i] != conn)
 		i++;
-	VEC_REMOVE(self(agent)->items, self(agent)->n, i);
+	VEC_REMOVE(agent->conns->items, agent->conns->n, i);
 	wire_conn_done(&conn->wire);
 	free(conn->join.data);
 	free(conn);
@@ -113,7 +113,7 @@ static void close_conn(struct agent *agent, struct agent_conn *conn, uint32_t dr
 	} else if (!conn->closed) {
 		send_stream(agent, conn, (struct bytes){ 0 });
 		conn->closed = true;
-		loop_timer_start(&self(agent)->reap, 0);
+		loop_timer_start(&agent->conns->reap, 0);
 	}
 }
 
@@ -128,39 +128,43 @@ static void report_closed(struct agent *agent, struct agent_conn *conn, const ch
 						   : wire_conn_fault(&conn->wire);
 	event.conn.curve_operations = conn->wire.handshake.noise.curve_operations;
 	drop_conn(agent, conn);
-	for (size_t i = 0; i < self(agent)->n; i++)
-		if (self(agent)->items[i]->through == event.conn.conn)
-			close_conn(agent, self(agent)->items[i], 0, reason);
+	for (size_t i = 0; i < agent->conns->n; i++)
+		if (agent->conns->items[i]->through == event.conn.conn)
+			close_conn(agent, agent->conns->items[i], 0, reason);
 	agent_event(agent, &event);
 }
 
-static void reap_proxied(void *agent)
+static void reap_proxied(void *arg)
 {
-	for (size_t i = self(agent)->n; i-- > 0;)
-		if (self(agent)->items[i]->closed)
-			report_closed(agent, self(agent)->items[i], "closed through the proxy");
+	struct agent *agent = arg;
+
+	for (size_t i = agent->conns->n; i-- > 0;)
+		if (agent->conns->items[i]->closed)
+			report_closed(agent, agent->conns->items[i], "closed through the proxy");
 }
 
 void agent_conns_open(struct agent *agent)
 {
-	*agent_conns_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	self(agent)->frame = xmalloc(WIRE_ENCODED_MAX);
-	loop_timer_init(agent->tcp.loop, &self(agent)->reap, reap_proxied, agent);
+	agent->conns = arena_alloc(&agent->parts, sizeof(*agent->conns));
+	agent->conns->frame = xmalloc(WIRE_ENCODED_MAX);
+	loop_timer_init(agent->tcp.loop, &agent->conns->reap, reap_proxied, agent);
 }
 
 size_t agent_conns_count(const struct agent *agent)
 {
-	return self(agent)->n;
+	return agent->conns->n;
 }
 
 void agent_conns_free(struct agent *agent)
 {
-	if (!self(agent))
+	struct agent_conns *conns = agent->conns;
+
+	if (!conns)
 		return;
-	while (self(agent)->n > 0)
-		drop_conn(agent, self(agent)->items[0]);
-	free(self(agent)->items);
-	free(self(agent)->frame);
+	while (conns->n > 0)
+		drop_conn(agent, conns->items[0]);
+	free(conns->items);
+	free(conns->frame);
 }
 
 /* ---- what happens to connections */
@@ -217,8 +221,8 @@ static struct agent_conn *conn_of_stream(struct agent *agent, const struct agent
 	struct agent_conn *conn;
 	size_t n = 0, n_all = 0;
 
-	for (size_t i = 0; i < self(agent)->n; i++) {
-		conn = self(agent)->items[i];
+	for (size_t i = 0; i < agent->conns->n; i++) {
+		conn = agent->conns->items[i];
 		n_all += conn->through == proxy->id;
 		if (conn->through != proxy->id || !uid_eq(&conn->stream.peer, &stream->peer))
 			continue;
@@ -227,7 +231,7 @@ static struct agent_conn *conn_of_stream(struct agent *agent, const struct agent
 			return conn;
 	}
 	if (!stream->first || stream->answer || n >= STREAMS_PER_PEER ||
-	    n_all >= STREAMS_PER_PROXY || self(agent)->n >= TCP_ACCEPTED_MAX ||
+	    n_all >= STREAMS_PER_PROXY || agent->conns->n >= TCP_ACCEPTED_MAX ||
 	    agent->keyring.ids.n == 0)
 		return NULL;
 	conn = add_conn(agent, unused_accepted_id(agent), &proxy->remote);
@@ -326,7 +330,7 @@ static bool begins_join(const struct agent_conn *conn, struct bytes bytes)
 /* To the core this is a handshake that never ends, so its timeout and the backlog apply. */
 static void receive_join(struct agent *agent, struct agent_conn *conn, struct bytes bytes)
 {
-	struct writer answer = writer_to(self(agent)->frame, WIRE_ENCODED_MAX);
+	struct writer answer = writer_to(agent->conns->frame, WIRE_ENCODED_MAX);
 	const char *outcome;
 
 	if (!conn->join.data)
@@ -354,11 +358,12 @@ static void on_received(void *arg, struct tcp_conn *tcp, struct bytes bytes)
 
 static void on_writable(void *arg, struct tcp_conn *tcp)
 {
+	struct agent *agent = arg;
 	struct agent_conn *conn = tcp_user(tcp);
 
 	conn_event(arg, conn, EVENT_CONN_WRITABLE);
-	for (size_t i = 0; i < self(arg)->n; i++) {
-		struct agent_conn *inner = self(arg)->items[i];
+	for (size_t i = 0; i < agent->conns->n; i++) {
+		struct agent_conn *inner = agent->conns->items[i];
 
 		if (inner->through == conn->id && inner->owes_writable) {
 			inner->owes_writable = false;
@@ -416,8 +421,8 @@ void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 
 	if (!conn || !is_open(conn))
 		return; /* The core gets EVENT_CONN_CLOSED next. */
-	len = wire_conn_encode(&conn->wire, message, self(agent)->frame, WIRE_ENCODED_MAX);
-	send_bytes(agent, conn, (struct bytes){ .data = self(agent)->frame, .len = len });
+	len = wire_conn_encode(&conn->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
+	send_bytes(agent, conn, (struct bytes){ .data = agent->conns->frame, .len = len });
 }
 
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)

@@ -24,5 +24,3 @@ struct agent_conns {
 	struct loop_timer reap;
 	uint8_t *frame; /* owned; the buffer for encoding one frame */
 };
-
-AGENT_PART(conns, agent_conns);

@@ -11,8 +11,6 @@
 #include "base/vec.h"
 #include "io/netlink/netlink.h"
 
-AGENT_PART(purge, agent_purge);
-
 /* One dump serves all addresses that are freed within GATHER_MS. The delay is safe, because their
  * quarantine is much longer. Pods on other nodes end all the time, so their addresses wait
  * longer. */
@@ -58,7 +56,8 @@ static bool set_reused(struct agent_freed *freed, uint32_t ip, bool reused)
 
 static void purge_run(void *arg)
 {
-	struct agent_purge *purge = self(arg);
+	struct agent *agent = arg;
+	struct agent_purge *purge = agent->conntrack;
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
 			      &purge->ports, &purge->moves, &purge->err);
@@ -67,7 +66,7 @@ static void purge_run(void *arg)
 static void purge_done(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = self(agent);
+	struct agent_purge *purge = agent->conntrack;
 
 	if (purge->err.code && !purge->failing)
 		log_line(agent->log, LOG_WARN,
@@ -90,7 +89,7 @@ static bool has_work(const struct agent_purge *purge)
 static void on_purge_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = self(agent);
+	struct agent_purge *purge = agent->conntrack;
 
 	if (has_work(purge)) {
 		loop_timer_start(&purge->timer, GATHER_MS);
@@ -99,7 +98,7 @@ static void on_purge_timer(void *arg)
 	purge->due.ms = 0;
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
-	ebpf_purge(agent->ebpf, purge->running.n, purge->running.items);
+	ebpf_purge(agent->ebpf_programs, purge->running.n, purge->running.items);
 	kernel_pop_new_ports(agent->kernel, &purge->ports);
 	kernel_pop_moves(agent->kernel, &purge->moves);
 	if (has_work(purge))
@@ -108,18 +107,18 @@ static void on_purge_timer(void *arg)
 
 void agent_purge_open(struct agent *agent)
 {
-	*agent_purge_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	loop_timer_init(&agent->loop, &self(agent)->timer, on_purge_timer, agent);
+	agent->conntrack = arena_alloc(&agent->parts, sizeof(*agent->conntrack));
+	loop_timer_init(&agent->loop, &agent->conntrack->timer, on_purge_timer, agent);
 }
 
 void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote)
 {
-	struct agent_freed *waiting = &self(agent)->waiting;
+	struct agent_freed *waiting = &agent->conntrack->waiting;
 	size_t at = place_of_address(waiting, ip);
 
 	if (!prefix48_is_none(prefix6))
 		waiting->prefix6 = prefix6;
-	dump_within(self(agent), remote ? GATHER_REMOTE_MS : GATHER_MS);
+	dump_within(agent->conntrack, remote ? GATHER_REMOTE_MS : GATHER_MS);
 	if (!set_reused(waiting, ip, false)) {
 		(void)VEC_INSERT(waiting->items, waiting->n, waiting->cap, at);
 		waiting->items[at].ip = ip;
@@ -131,17 +130,17 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 void agent_purge_after_pass(struct agent *agent)
 {
 	if (kernel_has_new_ports(agent->kernel) || kernel_has_moves(agent->kernel))
-		dump_within(self(agent), GATHER_MS);
+		dump_within(agent->conntrack, GATHER_MS);
 }
 
 void agent_purge_cancel(struct agent *agent, uint32_t ip)
 {
-	(void)set_reused(&self(agent)->waiting, ip, true);
-	(void)set_reused(&self(agent)->running, ip, true);
+	(void)set_reused(&agent->conntrack->waiting, ip, true);
+	(void)set_reused(&agent->conntrack->running, ip, true);
 }
 
 void agent_purge_close(struct agent *agent)
 {
-	if (self(agent))
-		free(self(agent)->waiting.items);
+	if (agent->conntrack)
+		free(agent->conntrack->waiting.items);
 }

@@ -26,8 +26,6 @@
 #include "weft/paths.h"
 #include "wire/ctl/ctl.h"
 
-AGENT_PART(ctl, agent_ctl);
-
 /* Reading the kernel's counters is expensive and /metrics needs no login, so the rate is
  * limited. */
 enum { METRICS_FRESH_MS = 500 };
@@ -61,26 +59,28 @@ static size_t client_index(const struct agent *agent, uint32_t id)
 {
 	size_t i = 0;
 
-	while (i < self(agent)->n_clients && self(agent)->clients[i]->id != id)
+	while (i < agent->ctl->n_clients && agent->ctl->clients[i]->id != id)
 		i++;
 	return i;
 }
 
 static void drop_client(struct agent *agent, size_t i)
 {
-	free(self(agent)->clients[i]);
-	VEC_REMOVE(self(agent)->clients, self(agent)->n_clients, i);
+	free(agent->ctl->clients[i]);
+	VEC_REMOVE(agent->ctl->clients, agent->ctl->n_clients, i);
 }
 
 void agent_clients_free(struct agent *agent)
 {
-	if (!self(agent))
+	struct agent_ctl *ctl = agent->ctl;
+
+	if (!ctl)
 		return;
-	for (size_t i = 0; i < self(agent)->n_clients; i++)
-		free(self(agent)->clients[i]);
-	free(self(agent)->clients);
-	bytes_free(self(agent)->calls[0].framed);
-	bytes_free(self(agent)->calls[1].framed);
+	for (size_t i = 0; i < ctl->n_clients; i++)
+		free(ctl->clients[i]);
+	free(ctl->clients);
+	bytes_free(ctl->calls[0].framed);
+	bytes_free(ctl->calls[1].framed);
 }
 
 /* ---- listeners */
@@ -93,7 +93,7 @@ static uint32_t number_of(const struct agent_listener *listener, uint32_t id)
 
 static struct agent_listener *listener_of(struct agent *agent, uint32_t number)
 {
-	return &self(agent)->listeners[number % LISTENER_COUNT];
+	return &agent->ctl->listeners[number % LISTENER_COUNT];
 }
 
 struct agent_caller agent_caller(struct agent *agent, uint32_t client)
@@ -113,12 +113,12 @@ static void send_reply(struct agent *agent, uint32_t number, struct bytes answer
  * no longer wants it. */
 static void hand_out_call(struct agent *agent)
 {
-	for (size_t i = 0; i < 2 && self(agent)->kube_waiter; i++) {
-		struct agent_call *call = &self(agent)->calls[i];
+	for (size_t i = 0; i < 2 && agent->ctl->kube_waiter; i++) {
+		struct agent_call *call = &agent->ctl->calls[i];
 
 		if (call->framed.len > 0 && !instant_reached(loop_now(), call->until)) {
-			send_reply(agent, self(agent)->kube_waiter, call->framed);
-			self(agent)->kube_waiter = 0;
+			send_reply(agent, agent->ctl->kube_waiter, call->framed);
+			agent->ctl->kube_waiter = 0;
 		}
 		bytes_free(call->framed);
 		*call = (struct agent_call){ 0 };
@@ -128,7 +128,7 @@ static void hand_out_call(struct agent *agent)
 void agent_call(struct agent *agent, const struct store_call *call)
 {
 	bool of_lease = call->type == CALL_READ_LEASE || call->type == CALL_WRITE_LEASE;
-	struct agent_call *kept = &self(agent)->calls[!of_lease];
+	struct agent_call *kept = &agent->ctl->calls[!of_lease];
 	SCOPED_ARENA(arena);
 
 	bytes_free(kept->framed);
@@ -291,7 +291,7 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 static void ask_core(struct agent *agent, struct agent_client *client)
 {
 	struct request *request = &client->request.request;
-	struct agent_ctl *ctl = self(agent);
+	struct agent_ctl *ctl = agent->ctl;
 	SCOPED_ARENA(arena);
 
 	client->asked_ns = uv_hrtime();
@@ -339,9 +339,9 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 				    "local client: %s -> rejected", err.text);
 		send_reply(agent, client->id, answer);
 	} else if (client->request.waits) {
-		if (self(agent)->kube_waiter)
-			send_reply(agent, self(agent)->kube_waiter, (struct bytes){ 0 });
-		self(agent)->kube_waiter = client->id;
+		if (agent->ctl->kube_waiter)
+			send_reply(agent, agent->ctl->kube_waiter, (struct bytes){ 0 });
+		agent->ctl->kube_waiter = client->id;
 		hand_out_call(agent);
 	} else if (client->request.reloads) {
 		struct answer outcome = { 0 };
@@ -409,11 +409,11 @@ static void on_gone(void *arg, uint32_t id)
 	uint32_t number = number_of(listener, id);
 	size_t i = client_index(listener->agent, number);
 
-	if (number == self(listener->agent)->kube_waiter)
-		self(listener->agent)->kube_waiter = 0;
-	if (i == self(listener->agent)->n_clients)
+	if (number == listener->agent->ctl->kube_waiter)
+		listener->agent->ctl->kube_waiter = 0;
+	if (i == listener->agent->ctl->n_clients)
 		return;
-	agent_metrics_count(listener->agent, self(listener->agent)->clients[i], false);
+	agent_metrics_count(listener->agent, listener->agent->ctl->clients[i], false);
 	drop_client(listener->agent, i);
 	agent_event(listener->agent,
 		    &(struct event){ .type = EVENT_REQUEST_GONE, .client = number });
@@ -463,12 +463,12 @@ void agent_answer(struct agent *agent, const struct answer *what)
 		agent_notify_verdict(agent, what->status);
 	if (what->client == AGENT_LEAVE_CLIENT)
 		agent->leave.state = what->code == ANSWER_OK ? LEAVE_DONE : LEAVE_UNASKED;
-	if (i == self(agent)->n_clients)
+	if (i == agent->ctl->n_clients)
 		return; /* the client is gone */
 	if (what->check)
-		answer_check(agent, self(agent)->clients[i], what->check);
+		answer_check(agent, agent->ctl->clients[i], what->check);
 	else
-		answer_client(agent, self(agent)->clients[i], what);
+		answer_client(agent, agent->ctl->clients[i], what);
 	drop_client(agent, i);
 }
 
@@ -477,7 +477,7 @@ void agent_answer(struct agent *agent, const struct answer *what)
 static int open_listener(struct agent *agent, enum listener_type type,
 			 const struct local_address *place, struct err *err)
 {
-	struct agent_listener *listener = &self(agent)->listeners[type];
+	struct agent_listener *listener = &agent->ctl->listeners[type];
 	bool http = type == LISTENER_HTTP;
 	int result;
 
@@ -522,7 +522,7 @@ int agent_http_open(struct agent *agent, struct err *err)
 {
 	struct local_address place = { .http = agent->options->metrics };
 
-	if (self(agent)->listeners[LISTENER_HTTP].open || !place.http.ip_len)
+	if (agent->ctl->listeners[LISTENER_HTTP].open || !place.http.ip_len)
 		return 0;
 	return open_listener(agent, LISTENER_HTTP, &place, err);
 }
@@ -532,7 +532,7 @@ int agent_local_open(struct agent *agent, struct err *err)
 	const struct options *options = agent->options;
 	int result;
 
-	*agent_ctl_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	agent->ctl = arena_alloc(&agent->parts, sizeof(*agent->ctl));
 	result = open_socket(agent, LISTENER_ROOT, "weft.sock", 0, err);
 	if (result == 0 && agent->config.k8s && options->kube_group)
 		result = directory_allow_entry(&agent->claim.run, err);
@@ -546,13 +546,13 @@ int agent_local_open(struct agent *agent, struct err *err)
 void agent_local_close_listeners(struct agent *agent)
 {
 	for (int i = 0; i < LISTENER_COUNT; i++)
-		if (self(agent)->listeners[i].open)
-			local_server_close_listener(&self(agent)->listeners[i].server);
+		if (agent->ctl->listeners[i].open)
+			local_server_close_listener(&agent->ctl->listeners[i].server);
 }
 
 void agent_local_done(struct agent *agent)
 {
-	for (int i = 0; self(agent) && i < LISTENER_COUNT; i++)
-		if (self(agent)->listeners[i].open)
-			local_server_done(&self(agent)->listeners[i].server);
+	for (int i = 0; agent->ctl && i < LISTENER_COUNT; i++)
+		if (agent->ctl->listeners[i].open)
+			local_server_done(&agent->ctl->listeners[i].server);
 }

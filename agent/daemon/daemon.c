@@ -3,7 +3,7 @@
  * Starts and stops the parts of the agent, runs its event loop, and passes each action of the core
  * to the part that executes it.
  */
-#include "daemon/top.h"
+#include "daemon/daemon.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -24,7 +24,7 @@ enum { LEAVE_MS = 20000, LEAVE_POLL_MS = 50 };
 static void end_run(struct agent *agent, enum agent_end how)
 {
 	agent->end = how;
-	if (daemon_of(agent)->has_loop)
+	if (agent->has_loop)
 		loop_stop(&agent->loop);
 }
 
@@ -105,7 +105,7 @@ static void begin_stop(struct agent *agent)
 	tcp_close_listener(&agent->tcp);
 	agent_local_close_listeners(agent);
 	agent_event(agent, &(struct event){ .type = EVENT_STOP });
-	loop_timer_start(&daemon_of(agent)->stop_timer, STOP_MS);
+	loop_timer_start(&agent->stop_timer, STOP_MS);
 	loop_soon(&agent->loop);
 }
 
@@ -208,11 +208,11 @@ static int open_parts(struct agent *agent, struct err *err)
 
 	if (result < 0)
 		return result;
-	daemon_of(agent)->has_loop = true;
-	loop_timer_init(&agent->loop, &daemon_of(agent)->stop_timer, on_stop_timer, agent);
+	agent->has_loop = true;
+	loop_timer_init(&agent->loop, &agent->stop_timer, on_stop_timer, agent);
 	if (agent->claim.network >= 0)
-		result = loop_watch_init(&agent->loop, &daemon_of(agent)->claim_watch,
-					 agent->claim.network, on_another, agent, err);
+		result = loop_watch_init(&agent->loop, &agent->claim_watch, agent->claim.network,
+					 on_another, agent, err);
 	if (result < 0)
 		return result;
 	agent_cni_open(agent);
@@ -240,13 +240,11 @@ static int open_parts(struct agent *agent, struct err *err)
 	return result;
 }
 
-int agent_start(struct daemon *whole, struct setup *setup, struct log *log, struct err *err)
+int agent_start(struct agent *agent, struct setup *setup, struct log *log, struct err *err)
 {
-	struct agent *agent = &whole->agent;
 	struct start start = { 0 };
 	int result;
 
-	*whole = (struct daemon){ 0 };
 	*agent = (struct agent){
 		.setup = setup, .options = &setup->options, .log = log, .claim = CLAIM_NONE
 	};
@@ -309,30 +307,29 @@ static void on_leave_timer(void *arg)
 
 bool agent_run_to_leave(struct setup *setup, struct log *log)
 {
-	struct daemon whole;
-	struct agent *agent = &whole.agent;
+	struct agent agent;
 
-	if (agent_start(&whole, setup, log, &(struct err){ 0 }) == 0) {
-		agent->leave.until = instant_add_ms(loop_now(), LEAVE_MS);
-		loop_timer_init(&agent->loop, &agent->leave.timer, on_leave_timer, agent);
-		loop_timer_start(&agent->leave.timer, LEAVE_POLL_MS);
-		loop_run(&agent->loop);
+	if (agent_start(&agent, setup, log, &(struct err){ 0 }) == 0) {
+		agent.leave.until = instant_add_ms(loop_now(), LEAVE_MS);
+		loop_timer_init(&agent.loop, &agent.leave.timer, on_leave_timer, &agent);
+		loop_timer_start(&agent.leave.timer, LEAVE_POLL_MS);
+		loop_run(&agent.loop);
 	}
-	agent_done(agent);
-	return agent->leave.state == LEAVE_DONE;
+	agent_done(&agent);
+	return agent.leave.state == LEAVE_DONE;
 }
 
 void agent_done(struct agent *agent)
 {
 	agent->end = agent->end == AGENT_DIED ? AGENT_DIED : AGENT_STOPPED;
 	agent_local_done(agent);
-	if (daemon_of(agent)->conns)
+	if (agent->conns)
 		tcp_done(&agent->tcp);
 	agent_probes_close(agent);
 	agent_capture_close(agent);
-	if (daemon_of(agent)->has_loop)
+	if (agent->has_loop)
 		loop_done(&agent->loop); /* nothing is called back from here on */
-	if (daemon_of(agent)->conns)
+	if (agent->conns)
 		tcp_free(&agent->tcp);
 	agent_fast_close(agent);
 	agent_reload_close(agent);

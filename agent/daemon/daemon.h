@@ -7,7 +7,6 @@
  *
  * Each file is one part with private state. A part calls only those above it in this list:
  *
- *   parts.c        finds the state of a part
  *   confine.c      gives up root's rights
  *   events.c       passes events to the core, one at a time
  *   secret.c       the cluster's secret: from its file, or from weft-kube
@@ -90,7 +89,6 @@ struct setup {
 	struct arena arena;
 };
 
-/* The parts share this struct. The rest of the agent is in top.h, which they do not include. */
 struct agent {
 	struct setup *setup; /* borrowed, like the log; a reload replaces its content */
 	/* points into `setup`; read `config` below, not its copy there */
@@ -127,23 +125,44 @@ struct agent {
 	/* daemon.c closes these. */
 	struct core *core;
 	struct kernel *kernel;
-	struct ebpf *ebpf; /* NULL without the programs of weft-fast */
+	struct ebpf *ebpf_programs; /* NULL without the programs of weft-fast */
 	struct loop loop;
-	struct tcp tcp;
+	bool has_loop;
+	struct tcp tcp; /* open if `conns` is set */
+	struct loop_timer stop_timer;
+	struct loop_watch claim_watch;
 
-	/* The state of each part is private to its file. It is NULL until the part is opened, and
-	 * then lives in this arena until the loop has closed its timers. */
+	/* The state of each part, which only the file of that name defines. It is NULL until the
+	 * part is opened, and then lives in this arena until the loop has closed its timers. */
 	struct arena parts;
+	struct agent_capture *capture;
+	struct agent_cni *cni_install;
+	struct agent_conns *conns;
+	struct agent_purge *conntrack;
+	struct agent_ctl *ctl;
+	struct agent_passes *dataplane;
+	struct agent_fast *ebpf;
+	struct agent_events *events;
+	struct agent_filter *filter;
+	struct metrics *metrics;
+	struct agent_names *names;
+	struct agent_probes *probes;
+	struct agent_reload *reload;
+	struct agent_secret *secret;
+	struct agent_seeds *seeds;
+	struct agent_snapshot *snapshot;
+	struct agent_notify *systemd;
+	struct agent_wal *wal;
+	struct agent_watch *watch;
 };
 
-/* Gives a part self(), which returns its own state, and the slot that it sets when it opens. */
-#define AGENT_PART(name, tag)                                        \
-	struct tag **agent_##name##_slot(const struct agent *agent); \
-	static inline struct tag *self(const struct agent *agent)    \
-	{                                                            \
-		return *agent_##name##_slot(agent);                  \
-	}                                                            \
-	struct tag
+/* Starts everything, up to serving clients and peers. On failure the caller must still call
+ * agent_done(). */
+int agent_start(struct agent *agent, struct setup *setup, struct log *log, struct err *err);
+/* Runs until SIGTERM, SIGINT or a fatal error of the core. Returns the exit code. */
+int agent_run(struct agent *agent);
+/* Leaves the data plane as it is. */
+void agent_done(struct agent *agent);
 
 /* On failure the caller must still call setup_done(). */
 int setup_read(struct setup *ret, const struct options_sources *sources, struct err *err);

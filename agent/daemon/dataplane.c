@@ -19,8 +19,6 @@
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
 
-AGENT_PART(passes, agent_passes);
-
 enum {
 	DEBOUNCE_MS = 50, /* Netlink events come in bursts, so wait and handle them together. */
 	AUDIT_MS = 60000,
@@ -49,8 +47,8 @@ struct agent_passes {
 
 int agent_kernel_open(struct agent *agent, struct err *err)
 {
-	*agent_passes_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	self(agent)->timed_at = loop_now();
+	agent->dataplane = arena_alloc(&agent->parts, sizeof(*agent->dataplane));
+	agent->dataplane->timed_at = loop_now();
 	return kernel_new(agent->log, &agent->kernel, err);
 }
 
@@ -58,7 +56,7 @@ int agent_kernel_open(struct agent *agent, struct err *err)
 
 static void plan_pass(struct agent *agent)
 {
-	struct agent_passes *k = self(agent);
+	struct agent_passes *k = agent->dataplane;
 	enum kernel_due due = kernel_due(agent->kernel);
 	int64_t wait_ms = instant_diff_ms(k->paused_until, loop_now());
 
@@ -88,7 +86,7 @@ static void plan_audit(struct agent_passes *k, const struct kernel_report *repor
 
 static void run_pass(struct agent *agent)
 {
-	struct agent_passes *k = self(agent);
+	struct agent_passes *k = agent->dataplane;
 	struct kernel_report report = { 0 };
 	struct instant begin = loop_now();
 	bool audited;
@@ -101,9 +99,9 @@ static void run_pass(struct agent *agent)
 		/* The last ACTION_FORWARD was dropped, so the core's nexthops may not match it. */
 		return;
 	k->pass_due = false;
-	ebpf_sync(agent->ebpf);
+	ebpf_sync(agent->ebpf_programs);
 	audited = kernel_pass(agent->kernel, &report);
-	ebpf_sync(agent->ebpf);
+	ebpf_sync(agent->ebpf_programs);
 	report.fast_path = agent_fast_path(agent, report.fast_path);
 	report.ipvs = agent->config.k8s &&
 		      pods_link_index(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
@@ -135,7 +133,7 @@ static void on_audit_timer(void *arg)
 
 	if (!agent->config.gossip_only && agent->end == AGENT_RUNNING)
 		scan_host_veths(agent);
-	self(agent)->timed_at = loop_now();
+	agent->dataplane->timed_at = loop_now();
 	kernel_audit(agent->kernel);
 	plan_pass(agent);
 }
@@ -144,7 +142,7 @@ static void on_audit_timer(void *arg)
  * may have written the changes already. */
 void agent_kernel_turn(struct agent *agent)
 {
-	struct agent_passes *k = self(agent);
+	struct agent_passes *k = agent->dataplane;
 
 	if ((k->pass_due || nft_filter_is_due(kernel_nft(agent->kernel))) &&
 	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_RUNNING) {
@@ -162,7 +160,7 @@ void agent_kernel_refresh(struct agent *agent)
 {
 	if (!agent->config.gossip_only &&
 	    (nft_filter_is_due(kernel_nft(agent->kernel)) ||
-	     instant_diff_ms(loop_now(), self(agent)->passed_at) >= FRESH_MS))
+	     instant_diff_ms(loop_now(), agent->dataplane->passed_at) >= FRESH_MS))
 		run_pass(agent);
 }
 
@@ -177,8 +175,8 @@ static void follow_range(struct agent *agent, struct prefix range)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> pods and hosts with such addresses may be unreachable from here",
 			 overlap.text);
-	self(agent)->news.underlay = true;
-	loop_timer_start(&self(agent)->debounce_timer, DEBOUNCE_MS);
+	agent->dataplane->news.underlay = true;
+	loop_timer_start(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 }
 
 void agent_forward(struct agent *agent, const struct forward *forward)
@@ -218,7 +216,7 @@ void agent_check_underlay(struct agent *agent)
 	struct underlay *was = &agent->underlay, is;
 	struct underlay_config wish = agent_underlay_hints(agent);
 
-	self(agent)->news.underlay = false;
+	agent->dataplane->news.underlay = false;
 	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && mac_eq(&is.nic, &was->nic) && is.link_len == was->link_len &&
@@ -249,8 +247,8 @@ static void on_debounce_timer(void *arg)
 	struct kernel_notices news;
 
 	on_kernel_events(agent); /* Learn the ifindex of a host veth that was just created. */
-	news = self(agent)->news;
-	self(agent)->news = (struct kernel_notices){ 0 };
+	news = agent->dataplane->news;
+	agent->dataplane->news = (struct kernel_notices){ 0 };
 	if (agent->end != AGENT_RUNNING)
 		return;
 	if (news.underlay)
@@ -264,7 +262,7 @@ static void on_debounce_timer(void *arg)
 static void on_kernel_events(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_notices *all = &self(agent)->news, news;
+	struct kernel_notices *all = &agent->dataplane->news, news;
 
 	if (agent->end >= AGENT_STOPPED)
 		return;
@@ -275,14 +273,14 @@ static void on_kernel_events(void *arg)
 	all->underlay = all->underlay || news.underlay;
 	all->pods = all->pods || news.pods;
 	if (all->drift || all->underlay || all->pods)
-		loop_timer_start_if_idle(&self(agent)->debounce_timer, DEBOUNCE_MS);
+		loop_timer_start_if_idle(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 }
 
 static void on_tick_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	loop_timer_start(&self(agent)->tick_timer, NFT_TICK_MS);
+	loop_timer_start(&agent->dataplane->tick_timer, NFT_TICK_MS);
 	agent_filter_tick(agent);
 	if (agent->end == AGENT_RUNNING && nft_tick(kernel_nft(agent->kernel)))
 		run_pass(agent);
@@ -290,7 +288,7 @@ static void on_tick_timer(void *arg)
 
 int agent_kernel_watch(struct agent *agent, struct err *err)
 {
-	struct agent_passes *k = self(agent);
+	struct agent_passes *k = agent->dataplane;
 	int result = loop_watch_init(&agent->loop, &k->watch, kernel_events_fd(agent->kernel),
 				     on_kernel_events, agent, err);
 
@@ -370,8 +368,8 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)kernel_open_ports(agent->kernel, pod, &err);
 	/* The next pass adds the new veth to the fast path. */
-	loop_timer_start_if_idle(&self(agent)->debounce_timer, DEBOUNCE_MS);
-	ebpf_sync(agent->ebpf);
+	loop_timer_start_if_idle(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
+	ebpf_sync(agent->ebpf_programs);
 	agent_filter_written(agent);
 	event.pod.ipv4_only = result == PODS_IPV4_ONLY;
 	event.pod.error = err.code;
@@ -423,7 +421,7 @@ static bool report_deleted_veth(struct agent *agent, uint32_t ifindex)
 {
 	bool ours = false;
 
-	for (struct removal *u = self(agent)->removals; u; u = u->next)
+	for (struct removal *u = agent->dataplane->removals; u; u = u->next)
 		if (u->ifindex == ifindex) {
 			if (u->ifb == 0)
 				report_detached(u);
@@ -434,7 +432,7 @@ static bool report_deleted_veth(struct agent *agent, uint32_t ifindex)
 
 static void detach_done(void *arg)
 {
-	struct removal *removal = arg, **at = &self(removal->agent)->removals;
+	struct removal *removal = arg, **at = &removal->agent->dataplane->removals;
 
 	/* Read the deletion's event now, or it would look like drift. */
 	on_kernel_events(removal->agent);
@@ -453,10 +451,10 @@ void agent_detach(struct agent *agent, uint32_t job, const char *host_if)
 	removal->ifb = kernel_ifb_of(agent->kernel, host_if);
 	kernel_forget_pod(agent->kernel, host_if);
 	/* one pass for many DELs */
-	loop_timer_start_if_idle(&self(agent)->debounce_timer, DEBOUNCE_MS);
+	loop_timer_start_if_idle(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 	removal->agent = agent;
-	removal->next = self(agent)->removals;
-	self(agent)->removals = removal;
+	removal->next = agent->dataplane->removals;
+	agent->dataplane->removals = removal;
 	removal->job = job;
 	memcpy(removal->host_if, host_if, sizeof(removal->host_if));
 	loop_work(&agent->loop, detach_run, detach_done, removal);

@@ -16,8 +16,6 @@
 #include "io/ruleset/ruleset.h"
 #include "wire/ctl/ctl.h"
 
-AGENT_PART(filter, agent_filter);
-
 enum {
 	REFUSALS_PER_SECOND = 200, /* of all chains together */
 	GATHER_MS = 300,           /* One dump of conntrack serves all changes within this time. */
@@ -42,7 +40,7 @@ struct agent_filter {
 static void report_denial(void *arg, const struct nflog_refusal *refusal)
 {
 	struct agent *agent = arg;
-	struct agent_filter *f = self(agent);
+	struct agent_filter *f = agent->filter;
 	struct event event = { .type = EVENT_REFUSED };
 
 	if (instant_diff_ms(loop_now(), f->second) >= 0) {
@@ -58,13 +56,15 @@ static void report_denial(void *arg, const struct nflog_refusal *refusal)
 
 static void on_refusals(void *arg)
 {
-	nflog_receive(&self(arg)->log, report_denial, arg);
+	struct agent *agent = arg;
+
+	nflog_receive(&agent->filter->log, report_denial, arg);
 }
 
 /* A missing kernel module is not logged here, because io/ruleset reports it. */
 static void listen_to_refusals(struct agent *agent)
 {
-	struct agent_filter *f = self(agent);
+	struct agent_filter *f = agent->filter;
 	struct err err = { 0 };
 
 	f->listens =
@@ -81,7 +81,7 @@ static void listen_to_refusals(struct agent *agent)
 
 void agent_filter_tick(struct agent *agent)
 {
-	if (self(agent)->failed && self(agent)->lent.needed)
+	if (agent->filter->failed && agent->filter->lent.needed)
 		listen_to_refusals(agent);
 }
 
@@ -89,7 +89,8 @@ void agent_filter_tick(struct agent *agent)
 
 static void read_flows(void *arg)
 {
-	struct agent_filter *f = self(arg);
+	struct agent *agent = arg;
+	struct agent_filter *f = agent->filter;
 
 	f->err = (struct err){ 0 };
 	(void)conntrack_offloaded(&f->flows, &f->err);
@@ -97,7 +98,7 @@ static void read_flows(void *arg)
 
 static bool is_unknown(const struct agent *agent, const struct ip *end)
 {
-	const struct filter *lent = &self(agent)->lent;
+	const struct filter *lent = &agent->filter->lent;
 
 	return prefix_has(agent->range, ip_last4(end)) && !lent->knows(lent->state, ip_last4(end));
 }
@@ -106,7 +107,7 @@ static bool is_unknown(const struct agent *agent, const struct ip *end)
 static void evaluate_flows(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_filter *f = self(agent);
+	struct agent_filter *f = agent->filter;
 	bool refused = f->err.code != 0;
 
 	f->unsure = false;
@@ -129,25 +130,25 @@ static void on_gather_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	if (self(agent)->reading) {
-		loop_timer_start(&self(agent)->timer, GATHER_MS);
+	if (agent->filter->reading) {
+		loop_timer_start(&agent->filter->timer, GATHER_MS);
 		return;
 	}
-	self(agent)->reading = true;
+	agent->filter->reading = true;
 	loop_work(&agent->loop, read_flows, evaluate_flows, agent);
 }
 
 void agent_filter_written(struct agent *agent)
 {
-	if (self(agent)->lent.state && nft_has_narrowed(kernel_nft(agent->kernel)))
-		loop_timer_start_if_idle(&self(agent)->timer, GATHER_MS);
+	if (agent->filter->lent.state && nft_has_narrowed(kernel_nft(agent->kernel)))
+		loop_timer_start_if_idle(&agent->filter->timer, GATHER_MS);
 }
 
 /* ---- the filter */
 
 void agent_filter(struct agent *agent, const struct filter *filter)
 {
-	struct agent_filter *f = self(agent);
+	struct agent_filter *f = agent->filter;
 
 	if (agent->config.gossip_only)
 		return;
@@ -163,12 +164,12 @@ void agent_filter(struct agent *agent, const struct filter *filter)
 
 void agent_filter_open(struct agent *agent)
 {
-	*agent_filter_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	loop_timer_init(&agent->loop, &self(agent)->timer, on_gather_timer, agent);
+	agent->filter = arena_alloc(&agent->parts, sizeof(*agent->filter));
+	loop_timer_init(&agent->loop, &agent->filter->timer, on_gather_timer, agent);
 }
 
 void agent_filter_close(struct agent *agent)
 {
-	if (self(agent) && self(agent)->listens)
-		netlink_close(&self(agent)->log);
+	if (agent->filter && agent->filter->listens)
+		netlink_close(&agent->filter->log);
 }

@@ -19,8 +19,6 @@
 #include "weft/fds.h"
 #include "weft/paths.h"
 
-AGENT_PART(fast, agent_fast);
-
 enum { TICK_MS = 1000, TAKEOVER_MS = 1000 };
 
 struct agent_fast {
@@ -28,7 +26,7 @@ struct agent_fast {
 	enum fast_path state;            /* UNKNOWN: eBPF is not asked for */
 	int listener, connection;
 	bool has_offer;
-	bool seeding; /* a worker uses agent->ebpf, and writes `unseeded` */
+	bool seeding; /* a worker uses agent->ebpf_programs, and writes `unseeded` */
 	uint32_t traced[2];
 	struct loop_timer timer;
 	struct err logged, unseeded;
@@ -37,7 +35,7 @@ struct agent_fast {
 /* Logs an error when it begins or changes. */
 static void refuse_programs(struct agent *agent, enum fast_path state, const struct err *err)
 {
-	struct agent_fast *fast = self(agent);
+	struct agent_fast *fast = agent->ebpf;
 
 	if (strcmp(fast->logged.text, err->text) != 0)
 		log_line(agent->log, LOG_WARN, "%s -> pods work without eBPF", ERR_TEXT(err));
@@ -49,15 +47,15 @@ static void refuse_programs(struct agent *agent, enum fast_path state, const str
 
 static void drop_connection(struct agent *agent)
 {
-	struct agent_fast *fast = self(agent);
+	struct agent_fast *fast = agent->ebpf;
 
 	for (enum ebpf_counter i = 0; i < EBPF_COUNTERS; i++)
-		fast->earlier[i] += ebpf_count(agent->ebpf, i);
-	if (agent->ebpf)
-		ebpf_free(agent->ebpf);
+		fast->earlier[i] += ebpf_count(agent->ebpf_programs, i);
+	if (agent->ebpf_programs)
+		ebpf_free(agent->ebpf_programs);
 	if (fast->connection >= 0)
 		close(fast->connection);
-	agent->ebpf = NULL;
+	agent->ebpf_programs = NULL;
 	fast->connection = -1;
 	fast->has_offer = false;
 	fast->state = FAST_PATH_EBPF_ABSENT;
@@ -80,7 +78,8 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 		err_refuse(&err, offer.error == EPERM ? EPERM : EINVAL,
 			   "weft-fast %s load its programs: see its log",
 			   offer.error == EPERM ? "is not permitted to" : "cannot");
-	else if (ebpf_new(agent->kernel, fds, self(agent)->traced, &agent->ebpf, &err) == 0)
+	else if (ebpf_new(agent->kernel, fds, agent->ebpf->traced, &agent->ebpf_programs, &err) ==
+		 0)
 		return true;
 	for (size_t i = 0; i < n; i++)
 		close(fds[i]);
@@ -95,7 +94,7 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 /* False: the connection has ended, carries more than one offer, or should be made again. */
 static bool read_connection(struct agent *agent)
 {
-	struct agent_fast *fast = self(agent);
+	struct agent_fast *fast = agent->ebpf;
 	struct ebpf_offer offer = { 0 };
 	int fds[EBPF_FDS];
 	size_t n = 0;
@@ -124,11 +123,11 @@ static bool is_trusted(int connection)
 /* A second weft-fast waits in the socket's queue until the first has gone. */
 static void follow_connection(struct agent *agent)
 {
-	struct agent_fast *fast = self(agent);
+	struct agent_fast *fast = agent->ebpf;
 
 	if (fast->connection >= 0 && read_connection(agent))
 		return;
-	if (agent->ebpf)
+	if (agent->ebpf_programs)
 		log_line(agent->log, LOG_INFO, "weft-fast has gone -> its programs are removed");
 	drop_connection(agent);
 	fast->connection = accept4(fast->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
@@ -140,15 +139,18 @@ static void follow_connection(struct agent *agent)
 
 static void run_seeding(void *arg)
 {
-	(void)ebpf_seed(((struct agent *)arg)->ebpf, &self(arg)->unseeded);
+	struct agent *agent = arg;
+
+	(void)ebpf_seed(agent->ebpf_programs, &agent->ebpf->unseeded);
 }
 
 static void end_seeding(void *arg)
 {
-	struct agent_fast *fast = self(arg);
+	struct agent *agent = arg;
+	struct agent_fast *fast = agent->ebpf;
 
 	fast->seeding = false;
-	ebpf_seed_end(((struct agent *)arg)->ebpf, fast->unseeded.code == 0);
+	ebpf_seed_end(agent->ebpf_programs, fast->unseeded.code == 0);
 	if (fast->unseeded.code == 0)
 		return;
 	err_wrap(&fast->unseeded, "read conntrack (module nf_conntrack_netlink)");
@@ -157,9 +159,9 @@ static void end_seeding(void *arg)
 
 static void follow_links(struct agent *agent)
 {
-	struct agent_fast *fast = self(agent);
+	struct agent_fast *fast = agent->ebpf;
 	struct err err = { 0 };
-	enum fast_path state = ebpf_tick(agent->ebpf, agent->underlay.ethernet, &err);
+	enum fast_path state = ebpf_tick(agent->ebpf_programs, agent->underlay.ethernet, &err);
 
 	if (state == FAST_PATH_EBPF_REFUSED) {
 		err_wrap(&err, "add weft-fast to %s", agent->underlay.dev);
@@ -171,7 +173,7 @@ static void follow_links(struct agent *agent)
 		fast->state = state;
 	}
 	fast->unseeded = (struct err){ 0 };
-	fast->seeding = ebpf_seed_begin(agent->ebpf);
+	fast->seeding = ebpf_seed_begin(agent->ebpf_programs);
 	if (fast->seeding)
 		loop_work(&agent->loop, run_seeding, end_seeding, agent);
 }
@@ -180,29 +182,29 @@ static void on_fast_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	loop_timer_start(&self(agent)->timer, TICK_MS);
-	if (self(agent)->seeding || agent->end != AGENT_RUNNING)
+	loop_timer_start(&agent->ebpf->timer, TICK_MS);
+	if (agent->ebpf->seeding || agent->end != AGENT_RUNNING)
 		return;
 	follow_connection(agent);
-	if (agent->ebpf)
+	if (agent->ebpf_programs)
 		follow_links(agent);
 }
 
 void agent_fast_trace(struct agent *agent, const struct want_capture *want)
 {
-	self(agent)->traced[0] = want->number ? ip_last4(&want->flow.from) : 0;
-	self(agent)->traced[1] = want->number ? ip_last4(&want->flow.to) : 0;
-	ebpf_sync(agent->ebpf);
+	agent->ebpf->traced[0] = want->number ? ip_last4(&want->flow.from) : 0;
+	agent->ebpf->traced[1] = want->number ? ip_last4(&want->flow.to) : 0;
+	ebpf_sync(agent->ebpf_programs);
 }
 
 enum fast_path agent_fast_path(const struct agent *agent, enum fast_path without)
 {
-	return self(agent)->state == FAST_PATH_UNKNOWN ? without : self(agent)->state;
+	return agent->ebpf->state == FAST_PATH_UNKNOWN ? without : agent->ebpf->state;
 }
 
 uint64_t agent_fast_count(const struct agent *agent, enum ebpf_counter counter)
 {
-	return self(agent)->earlier[counter] + ebpf_count(agent->ebpf, counter);
+	return agent->ebpf->earlier[counter] + ebpf_count(agent->ebpf_programs, counter);
 }
 
 /* ---- making and ending */
@@ -210,7 +212,7 @@ uint64_t agent_fast_count(const struct agent *agent, enum ebpf_counter counter)
 /* Only weft-fast still has the tables of a killed agent's programs. */
 static int take_over(struct agent *agent, struct err *err)
 {
-	struct agent_fast *fast = self(agent);
+	struct agent_fast *fast = agent->ebpf;
 
 	poll(&(struct pollfd){ fast->listener, POLLIN }, 1, TAKEOVER_MS);
 	follow_connection(agent);
@@ -229,7 +231,7 @@ int agent_fast_open(struct agent *agent, struct err *err)
 	bool wanted = agent->options->ebpf && !agent->config.gossip_only;
 	char path[sizeof(((struct sockaddr_un *)0)->sun_path)];
 
-	*agent_fast_slot(agent) = fast;
+	agent->ebpf = fast;
 	if (!wanted && !was_killed)
 		return 0;
 	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
@@ -253,11 +255,11 @@ int agent_fast_open(struct agent *agent, struct err *err)
 /* The socket's file stays if a filter may be left, so that the next agent removes it. */
 void agent_fast_close(struct agent *agent)
 {
-	if (!self(agent) || self(agent)->state == FAST_PATH_UNKNOWN)
+	if (!agent->ebpf || agent->ebpf->state == FAST_PATH_UNKNOWN)
 		return;
 	drop_connection(agent);
-	close(self(agent)->listener);
-	self(agent)->state = FAST_PATH_UNKNOWN;
+	close(agent->ebpf->listener);
+	agent->ebpf->state = FAST_PATH_UNKNOWN;
 	if (ebpf_sweep(kernel_route_socket(agent->kernel), NULL) >= 0)
 		(void)unlinkat(agent->claim.run.fd, WEFT_FAST_SOCKET_NAME, 0);
 }

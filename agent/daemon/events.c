@@ -11,8 +11,6 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-AGENT_PART(events, agent_events);
-
 /* A queued event, with the text that it points to. */
 struct agent_waiting {
 	struct event event;
@@ -34,7 +32,7 @@ void agent_log_decision(struct agent *agent, enum trace_level level, bool of_nod
 		[TRACE_DEBUG] = LOG_DEBUG, [TRACE_INFO] = LOG_INFO, [TRACE_WARN] = LOG_WARN,
 		[TRACE_ERR] = LOG_ERR,     [TRACE_PEER] = LOG_PEER,
 	};
-	enum log_source source = level == TRACE_PEER ? LOG_OUTSIDER : self(agent)->source;
+	enum log_source source = level == TRACE_PEER ? LOG_OUTSIDER : agent->events->source;
 
 	if (source == LOG_OUTSIDER && level == TRACE_ERR)
 		source = LOG_ALARM;
@@ -92,12 +90,12 @@ static void step_core(struct agent *agent, const struct event *event)
 
 	timed.now = loop_now();
 	timed.wall_offset_ms = loop_wall_offset_ms();
-	self(agent)->source = source_of(event->type);
-	self(agent)->stepping = true;
+	agent->events->source = source_of(event->type);
+	agent->events->stepping = true;
 	actions = core_step(agent->core, &timed);
 	for (size_t i = 0; i < actions->n && agent->end < AGENT_STOPPED; i++)
-		self(agent)->execute(agent, &actions->items[i]);
-	self(agent)->stepping = false;
+		agent->events->execute(agent, &actions->items[i]);
+	agent->events->stepping = false;
 }
 
 /* Only events that actions cause are queued, and of these only two types have a text. */
@@ -111,35 +109,36 @@ static void enqueue_event(struct agent *agent, const struct event *event)
 		waiting.event.pod.text = waiting.text = xstrdup(event->pod.text);
 	else
 		assert(event->type == EVENT_STORED || event->type == EVENT_POD_ATTACHED);
-	*VEC_PUSH(self(agent)->waiting, self(agent)->n_waiting, self(agent)->cap_waiting) = waiting;
+	*VEC_PUSH(agent->events->waiting, agent->events->n_waiting, agent->events->cap_waiting) =
+		waiting;
 }
 
 void agent_event(struct agent *agent, const struct event *event)
 {
 	if (agent->end >= AGENT_STOPPED)
 		return;
-	if (self(agent)->stepping) {
+	if (agent->events->stepping) {
 		enqueue_event(agent, event);
 		return;
 	}
 	step_core(agent, event);
-	for (size_t i = 0; i < self(agent)->n_waiting; i++) {
-		struct agent_waiting next = self(agent)->waiting[i]; /* the array may move */
+	for (size_t i = 0; i < agent->events->n_waiting; i++) {
+		struct agent_waiting next = agent->events->waiting[i]; /* the array may move */
 
 		if (agent->end < AGENT_STOPPED)
 			step_core(agent, &next.event);
 		free(next.text);
 	}
-	self(agent)->n_waiting = 0;
+	agent->events->n_waiting = 0;
 }
 
 void agent_events_open(struct agent *agent, agent_executor execute)
 {
-	*agent_events_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	self(agent)->execute = execute;
+	agent->events = arena_alloc(&agent->parts, sizeof(*agent->events));
+	agent->events->execute = execute;
 }
 
 void agent_events_close(struct agent *agent)
 {
-	free(self(agent)->waiting);
+	free(agent->events->waiting);
 }

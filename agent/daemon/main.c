@@ -10,7 +10,7 @@
 #include <fcntl.h>
 
 #include "config/config.h"
-#include "daemon/top.h"
+#include "daemon/daemon.h"
 #include "io/os/sd_notify.h"
 #include "log/log.h"
 #include "weft/version.h"
@@ -95,7 +95,7 @@ static int stay_unset(const struct setup *setup, struct log *log)
 static int run_agent(struct setup *setup)
 {
 	const struct options *options = &setup->options;
-	struct daemon whole;
+	struct agent agent;
 	struct err err = { 0 };
 	struct event_ring event_ring = { 0 };
 	struct log log;
@@ -109,19 +109,19 @@ static int run_agent(struct setup *setup)
 	log.event_ring = &event_ring;
 	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->config.name);
 	setup_log_notes(setup, &log);
-	if (agent_start(&whole, setup, &log, &err) == 0) {
+	if (agent_start(&agent, setup, &log, &err) == 0) {
 		notify_ready(&log);
-		code = agent_run(&whole.agent);
+		code = agent_run(&agent);
 	} else {
 		log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
 			 err.code == EWOULDBLOCK ? "stop it first; "
 			 : err.code == EROFS     ? "under systemd, add it to ReadWritePaths; "
 						 : "");
 		/* ACTION_DIE has already sent a better reason. */
-		if (whole.agent.end != AGENT_DIED)
+		if (agent.end != AGENT_DIED)
 			notify_failure(ERR_TEXT(&err));
 	}
-	agent_done(&whole.agent);
+	agent_done(&agent);
 	event_ring_done(&event_ring);
 	return code;
 }

@@ -17,7 +17,6 @@ daemon_sources = files(
 	'k8s_settings.c',
 	'metrics.c',
 	'names.c',
-	'parts.c',
 	'ports.c',
 	'probes.c',
 	'reload.c',

@@ -10,17 +10,15 @@
 #include "io/netlink/netlink.h"
 #include "wire/ctl/ctl.h"
 
-AGENT_PART(metrics, metrics);
-
 void agent_metrics_open(struct agent *agent)
 {
-	*agent_metrics_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	agent->metrics = arena_alloc(&agent->parts, sizeof(*agent->metrics));
 }
 
 void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded)
 {
 	if (client->asked_ns && !client->request.request.pod.update)
-		metrics_count_request(self(agent), client->request.request.type, succeeded,
+		metrics_count_request(agent->metrics, client->request.request.type, succeeded,
 				      (uv_hrtime() - client->asked_ns) / 1000);
 }
 
@@ -79,7 +77,7 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 		metrics_add(&scrape, METRIC_RESIDENT_MEMORY_BYTES, NULL, usage.resident_bytes);
 	for (enum log_level i = 0; i < LOG_LEVEL_COUNT; i++)
 		metrics_add(&scrape, METRIC_LOG_LINES, log_level_name(i), agent->log->lines[i]);
-	text = metrics_encode(self(agent), &scrape, agent->options->path_metrics, arena);
+	text = metrics_encode(agent->metrics, &scrape, agent->options->path_metrics, arena);
 	free(scrape.items);
 	return text;
 }

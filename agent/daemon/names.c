@@ -15,8 +15,6 @@
 #include "base/xalloc.h"
 #include "weft/paths.h"
 
-AGENT_PART(names, agent_names);
-
 enum { GATHER_MS = 100, RETRY_MS = 1000, DNS_PORT = 53 };
 
 struct agent_names {
@@ -34,7 +32,7 @@ static void print_name(void *file, const struct ip *ip, const char *name)
 static void write_hosts(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_names *names = self(agent);
+	struct agent_names *names = agent->names;
 	uint64_t version = core_names_version(agent->core);
 	_cleanup_(freep) char *text = NULL;
 	size_t len;
@@ -51,7 +49,7 @@ static void write_hosts(void *arg)
 
 void agent_names_turn(struct agent *agent)
 {
-	struct agent_names *names = self(agent);
+	struct agent_names *names = agent->names;
 
 	if (names && names->version != core_names_version(agent->core))
 		loop_timer_start_if_idle(&names->timer, names->err.code ? RETRY_MS : GATHER_MS);
@@ -72,10 +70,12 @@ static bool lacks_dns_server(void)
 
 bool agent_names_fault(struct agent *agent, struct host_fault *ret)
 {
+	struct agent_names *names = agent->names;
+
 	*ret = (struct host_fault){ FAULT_NAMES, .fact = "no DNS server listens at 127.0.0.1" };
-	if (self(agent) && self(agent)->err.code)
-		snprintf(ret->fact, sizeof(ret->fact), "%s", ERR_TEXT(&self(agent)->err));
-	return self(agent) && (self(agent)->err.code || lacks_dns_server());
+	if (names && names->err.code)
+		snprintf(ret->fact, sizeof(ret->fact), "%s", ERR_TEXT(&names->err));
+	return names && (names->err.code || lacks_dns_server());
 }
 
 int agent_names_prepare(struct agent *agent, struct err *err)
@@ -86,16 +86,16 @@ int agent_names_prepare(struct agent *agent, struct err *err)
 		agent_names_remove(&agent->claim.run);
 		return 0;
 	}
-	*agent_names_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	if (directory_share(&self(agent)->dir, path, err) < 0)
+	agent->names = arena_alloc(&agent->parts, sizeof(*agent->names));
+	if (directory_share(&agent->names->dir, path, err) < 0)
 		return -err->code;
 	return directory_allow_entry(&agent->claim.run, err);
 }
 
 void agent_names_open(struct agent *agent)
 {
-	if (self(agent))
-		loop_timer_init(&agent->loop, &self(agent)->timer, write_hosts, agent);
+	if (agent->names)
+		loop_timer_init(&agent->loop, &agent->names->timer, write_hosts, agent);
 }
 
 /* A reset runs as root, and a link to /etc must not cost the machine its own hosts file. */

@@ -9,8 +9,6 @@
 #include "io/ruleset/ruleset.h"
 #include "wire/peer/peer.h"
 
-AGENT_PART(probes, agent_probes);
-
 /* A large conntrack table is dumped less often, but before the core forgets the last result. */
 enum { PAUSE_PER_DUMP = 30, PAUSE_MAX_MS = 25000 };
 enum { NEW_FLOWS_MS = 1000 };
@@ -36,7 +34,7 @@ static bool has_tcp_passed(struct agent *agent, const struct datagram *ready)
 {
 	struct tcp_probe want = { ready->to_ip, ready->from_ip, ready->stamp_us,
 				  .peer_port = agent->config.probe_port };
-	struct tcp_probe *probe = tcp_probe_find(&self(agent)->tcp, want);
+	struct tcp_probe *probe = tcp_probe_find(&agent->probes->tcp, want);
 
 	return probe && tcp_probe_advance(probe);
 }
@@ -49,7 +47,7 @@ static bool connect_tcp(struct agent *agent, struct datagram *datagram)
 	struct tcp_probe want = { datagram->from_ip, datagram->to_ip, datagram->stamp_us,
 				  .own_port = asks ? 0 : port,
 				  .peer_port = asks ? port : datagram->size };
-	struct tcp_probe *probe = tcp_probe_connect(&self(agent)->tcp, want);
+	struct tcp_probe *probe = tcp_probe_connect(&agent->probes->tcp, want);
 
 	if (probe && asks) {
 		datagram->size = probe->own_port;
@@ -87,34 +85,34 @@ static void report_new_flows(void *arg)
 	if (agent->end != AGENT_RUNNING)
 		return;
 	nft_read_new_flows(kernel_nft(agent->kernel), &blocks);
-	ebpf_find_traffic(agent->ebpf, &blocks);
+	ebpf_find_traffic(agent->ebpf_programs, &blocks);
 	if (bitmap_any(&blocks))
 		agent_event(agent, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
 	bitmap_done(&blocks);
-	loop_timer_start(&self(agent)->new_flows, NEW_FLOWS_MS);
+	loop_timer_start(&agent->probes->new_flows, NEW_FLOWS_MS);
 }
 
 void agent_probes_init(struct agent *agent)
 {
-	*agent_probes_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	self(agent)->udp = (struct udp){ .port = probe_port_beside(agent->config.vxlan_port),
-					 .received = on_datagram,
-					 .arg = agent };
-	loop_timer_init(&agent->loop, &self(agent)->new_flows, report_new_flows, agent);
+	agent->probes = arena_alloc(&agent->parts, sizeof(*agent->probes));
+	agent->probes->udp = (struct udp){ .port = probe_port_beside(agent->config.vxlan_port),
+					   .received = on_datagram,
+					   .arg = agent };
+	loop_timer_init(&agent->loop, &agent->probes->new_flows, report_new_flows, agent);
 }
 
 int agent_probes_open_udp(struct agent *agent, struct err *err)
 {
 	if (agent->config.probe_port || agent->config.gossip_only)
 		return 0;
-	if (udp_open(&self(agent)->udp, &agent->loop, agent->config.nonce, err) == 0)
-		agent->config.probe_port = self(agent)->udp.port;
+	if (udp_open(&agent->probes->udp, &agent->loop, agent->config.nonce, err) == 0)
+		agent->config.probe_port = agent->probes->udp.port;
 	return -err->code;
 }
 
 int agent_probes_open_tcp(struct agent *agent, struct err *err)
 {
-	struct agent_probes *probes = self(agent);
+	struct agent_probes *probes = agent->probes;
 
 	if (!probes->has_tcp && agent->config.probe_port)
 		probes->has_tcp =
@@ -124,12 +122,14 @@ int agent_probes_open_tcp(struct agent *agent, struct err *err)
 
 void agent_probes_close(struct agent *agent)
 {
+	struct agent_probes *probes = agent->probes;
+
 	if (agent->config.probe_port)
-		udp_close(&self(agent)->udp);
-	if (self(agent) && self(agent)->udp6.six)
-		udp_close(&self(agent)->udp6);
-	if (self(agent) && self(agent)->has_tcp)
-		tcp_probes_close(&self(agent)->tcp);
+		udp_close(&probes->udp);
+	if (probes && probes->udp6.six)
+		udp_close(&probes->udp6);
+	if (probes && probes->has_tcp)
+		tcp_probes_close(&probes->tcp);
 }
 
 static uint32_t find_device(const struct agent *agent, enum datagram_via via)
@@ -143,7 +143,7 @@ static uint32_t find_device(const struct agent *agent, enum datagram_via via)
 
 static void open_udp6(struct agent *agent)
 {
-	struct udp *udp = &self(agent)->udp6;
+	struct udp *udp = &agent->probes->udp6;
 
 	*udp = (struct udp){
 		.port = agent->config.probe_port, .six = true, .received = on_datagram, .arg = agent
@@ -153,8 +153,9 @@ static void open_udp6(struct agent *agent)
 
 static void send_on_underlay(struct agent *agent, const struct datagram *echo)
 {
-	struct udp *udp = self(agent)->udp6.six && echo->underlay.ip_len == 16 ? &self(agent)->udp6
-									       : &self(agent)->udp;
+	struct udp *udp = agent->probes->udp6.six && echo->underlay.ip_len == 16
+				  ? &agent->probes->udp6
+				  : &agent->probes->udp;
 	struct udp_datagram sent = { agent->underlay.ip, echo->underlay };
 	uint8_t room[DATAGRAM_WRAPPED_LEN];
 
@@ -173,7 +174,7 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 							   agent->config.probe_port),
 				     .head = { head, sizeof(head) } };
 
-	if (agent->underlay.ip.len == 16 && !self(agent)->udp6.six)
+	if (agent->underlay.ip.len == 16 && !agent->probes->udp6.six)
 		open_udp6(agent);
 	if (datagram->underlay.ip_len) {
 		send_on_underlay(agent, datagram);
@@ -187,14 +188,14 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 	if (datagram->type == DATAGRAM_PROBE)
 		stamped.stamp_us = stamp_now_us();
 	if ((datagram->type == DATAGRAM_TCP_ASK || datagram->type == DATAGRAM_TCP_READY) &&
-	    !(self(agent)->has_tcp && connect_tcp(agent, &stamped)))
+	    !(agent->probes->has_tcp && connect_tcp(agent, &stamped)))
 		return;
 	sent.len = datagram_encode(&stamped, head);
 	if (sent.len < sent.head.len)
 		sent.head.len = sent.len;
-	udp_change_flow(&self(agent)->udp);
+	udp_change_flow(&agent->probes->udp);
 	for (int i = 0; i <= datagram->repeats; i++)
-		udp_send(&self(agent)->udp, &sent);
+		udp_send(&agent->probes->udp, &sent);
 }
 
 /* ---- traffic */
@@ -202,24 +203,27 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 /* Without conntrack's netlink module only the random sample is probed. conntrack.c logs that. */
 static void dump_traffic(void *arg)
 {
-	(void)conntrack_find_traffic(&self(arg)->traffic, &(struct err){ 0 });
+	struct agent *agent = arg;
+
+	(void)conntrack_find_traffic(&agent->probes->traffic, &(struct err){ 0 });
 }
 
 static void report_traffic(void *arg)
 {
-	struct agent_probes *probes = self(arg);
+	struct agent *agent = arg;
+	struct agent_probes *probes = agent->probes;
 	int64_t pause_ms = PAUSE_PER_DUMP * instant_diff_ms(loop_now(), probes->dumped_at);
 
 	probes->may_dump_at = instant_add_ms(probes->dumped_at,
 					     pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
-	ebpf_find_traffic(((struct agent *)arg)->ebpf, &probes->traffic.blocks);
+	ebpf_find_traffic(agent->ebpf_programs, &probes->traffic.blocks);
 	agent_event(arg, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &probes->traffic.blocks });
 	bitmap_done(&probes->traffic.blocks);
 }
 
 void agent_find_traffic(struct agent *agent, struct prefix range)
 {
-	struct agent_probes *probes = self(agent);
+	struct agent_probes *probes = agent->probes;
 
 	if (agent->config.uses_relays)
 		loop_timer_start_if_idle(&probes->new_flows, NEW_FLOWS_MS);

@@ -16,8 +16,6 @@
 #include "base/envfile.h"
 #include "io/os/helper.h"
 
-AGENT_PART(reload, agent_reload);
-
 struct agent_reload {
 	int signal_fd;
 	struct loop_watch watch;
@@ -160,7 +158,7 @@ static void on_signal(void *arg)
 	struct agent *agent = arg;
 	struct signalfd_siginfo info;
 
-	if (read(self(agent)->signal_fd, &info, sizeof(info)) > 0 && info.ssi_signo == SIGHUP)
+	if (read(agent->reload->signal_fd, &info, sizeof(info)) > 0 && info.ssi_signo == SIGHUP)
 		agent_reload(agent, &(struct answer){ 0 });
 	/* Only a new start, as root, can replace it. */
 	if (helper_is_gone()) {
@@ -178,13 +176,13 @@ int agent_reload_open(struct agent *agent, struct err *err)
 
 	if (fd < 0)
 		return err_set(err, errno, "listen to SIGHUP");
-	*agent_reload_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	self(agent)->signal_fd = fd;
-	return loop_watch_init(&agent->loop, &self(agent)->watch, fd, on_signal, agent, err);
+	agent->reload = arena_alloc(&agent->parts, sizeof(*agent->reload));
+	agent->reload->signal_fd = fd;
+	return loop_watch_init(&agent->loop, &agent->reload->watch, fd, on_signal, agent, err);
 }
 
 void agent_reload_close(struct agent *agent)
 {
-	if (self(agent))
-		close(self(agent)->signal_fd);
+	if (agent->reload)
+		close(agent->reload->signal_fd);
 }

@@ -11,8 +11,6 @@
 #include "base/xalloc.h"
 #include "weft/limits.h"
 
-AGENT_PART(secret, agent_secret);
-
 /* Polling sees every way to replace a file: an editor, a rename, a new link, a mount. */
 enum { POLL_MS = 1000 };
 
@@ -59,9 +57,9 @@ static int use_secret(struct agent *agent, struct bytes file, const char *name, 
 {
 	if (keyring_decode(file, agent->config.cluster_name, &agent->keyring, err) < 0)
 		return err_wrap(err, "%s", name);
-	wipe_file(self(agent)->file);
-	self(agent)->file = (struct bytes){ xmemdup(file.data, file.len), file.len };
-	agent_lock_memory(agent, self(agent)->file.data, file.len);
+	wipe_file(agent->secret->file);
+	agent->secret->file = (struct bytes){ xmemdup(file.data, file.len), file.len };
+	agent_lock_memory(agent, agent->secret->file.data, file.len);
 	return 0;
 }
 
@@ -83,8 +81,8 @@ static int load_secret(struct agent *agent, const char *path, struct err *err)
 	if (result == 0)
 		result = use_secret(agent, file, path, err);
 	if (result == 0) {
-		(void)see_secret(self(agent), file);
-		(void)consume_change(self(agent));
+		(void)see_secret(agent->secret, file);
+		(void)consume_change(agent->secret);
 	}
 	wipe_file(file);
 	return result;
@@ -105,7 +103,7 @@ int agent_secret_read(struct agent *agent, struct err *err)
 	const struct options *options = agent->options;
 	int result;
 
-	*agent_secret_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	agent->secret = arena_alloc(&agent->parts, sizeof(*agent->secret));
 	if (options->auth_none)
 		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
 	if (!options->secret_file[0])
@@ -132,7 +130,7 @@ int agent_secret_reload(struct agent *agent, const struct options *options, stru
 
 void agent_secret_received(struct agent *agent, struct bytes file)
 {
-	struct agent_secret *secret = self(agent);
+	struct agent_secret *secret = agent->secret;
 	struct err err = { 0 };
 	bool changed;
 
@@ -160,33 +158,33 @@ static void poll_file(void *arg)
 	int result = file_read_private(path, WEFT_SECRET_FILE_MAX, &file, &err);
 
 	/* Wait until two reads agree, because a half-written file could lack a key. */
-	if (see_secret(self(agent), result < 0 ? bytes_of(err.text) : file) &&
-	    consume_change(self(agent))) {
+	if (see_secret(agent->secret, result < 0 ? bytes_of(err.text) : file) &&
+	    consume_change(agent->secret)) {
 		if (result == 0)
 			(void)use_secret(agent, file, path, &err);
 		report_keys(agent, &err,
 			    "the old keys stay in use, but weftd would not start again with them");
 	}
 	wipe_file(file);
-	loop_timer_start(&self(agent)->timer, POLL_MS);
+	loop_timer_start(&agent->secret->timer, POLL_MS);
 }
 
 void agent_secret_watch(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &self(agent)->timer, poll_file, agent);
+	loop_timer_init(&agent->loop, &agent->secret->timer, poll_file, agent);
 	if (agent->options->secret_file[0])
-		loop_timer_start(&self(agent)->timer, POLL_MS);
+		loop_timer_start(&agent->secret->timer, POLL_MS);
 	else if (!agent->options->auth_none)
 		load_saved_secret(agent); /* only now, because root must not read weftd's files */
 }
 
 struct bytes agent_secret_line(const struct agent *agent, size_t key)
 {
-	return (struct bytes){ self(agent)->file.data + agent->keyring.keys[key].line_at,
+	return (struct bytes){ agent->secret->file.data + agent->keyring.keys[key].line_at,
 			       agent->keyring.keys[key].line_len };
 }
 
 void agent_secret_free(struct agent *agent)
 {
-	wipe_file(self(agent)->file);
+	wipe_file(agent->secret->file);
 }

@@ -18,8 +18,6 @@
 #include "io/os/resolver.h"
 #include "wire/peer/peer.h"
 
-AGENT_PART(seeds, agent_seeds);
-
 enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
 
 enum { AGENT_PEERS_MAX = 1024 };
@@ -108,12 +106,13 @@ static bool add_resolved(struct agent *agent, struct agent_name *name)
 
 static size_t list_missing_names(struct agent *agent)
 {
+	struct agent_seeds *seeds = agent->seeds;
 	size_t n = 0;
 
-	for (size_t i = 0; i < self(agent)->n_names; i++)
-		if (self(agent)->names[i].asked.n == 0)
-			self(agent)->missing[n++] = self(agent)->names[i].asked.host;
-	self(agent)->n_missing = n;
+	for (size_t i = 0; i < seeds->n_names; i++)
+		if (seeds->names[i].asked.n == 0)
+			seeds->missing[n++] = seeds->names[i].asked.host;
+	seeds->n_missing = n;
 	return n;
 }
 
@@ -122,15 +121,15 @@ static size_t count_missing(struct agent *agent)
 {
 	const char *file = agent->options->peers_file;
 
-	self(agent)->missing[self(agent)->n_missing] = file;
-	return self(agent)->n_missing + (file[0] && self(agent)->file.n == 0);
+	agent->seeds->missing[agent->seeds->n_missing] = file;
+	return agent->seeds->n_missing + (file[0] && agent->seeds->file.n == 0);
 }
 
 static void append_file_peers(struct agent *agent)
 {
-	agent->n_peers = self(agent)->n_given;
-	for (size_t i = 0; i < self(agent)->file.n; i++)
-		(void)add_address(agent, &self(agent)->file.peers[i]);
+	agent->n_peers = agent->seeds->n_given;
+	for (size_t i = 0; i < agent->seeds->file.n; i++)
+		(void)add_address(agent, &agent->seeds->file.peers[i]);
 }
 
 static void report_peers(struct agent *agent, bool changed)
@@ -140,9 +139,9 @@ static void report_peers(struct agent *agent, bool changed)
 	event.peers.n = agent->n_peers;
 	event.peers.peers = agent->peers;
 	event.peers.n_missing = count_missing(agent);
-	event.peers.missing = self(agent)->missing;
-	event.peers.trouble = self(agent)->refusal[0] ? self(agent)->refusal
-						      : self(agent)->file.trouble;
+	event.peers.missing = agent->seeds->missing;
+	event.peers.trouble = agent->seeds->refusal[0] ? agent->seeds->refusal
+						       : agent->seeds->file.trouble;
 	agent_event(agent, &event);
 	if (changed)
 		agent_check_underlay(agent);
@@ -150,7 +149,7 @@ static void report_peers(struct agent *agent, bool changed)
 
 void agent_peers_report(struct agent *agent, const char *refusal)
 {
-	strcpy(self(agent)->refusal, refusal);
+	strcpy(agent->seeds->refusal, refusal);
 	report_peers(agent, true);
 }
 
@@ -167,8 +166,8 @@ static int use_file(struct agent *agent, struct bytes content, struct err *err)
 			 "%s has more than %d addresses -> the rest is ignored",
 			 agent->options->peers_file, n);
 	}
-	self(agent)->file.n = (size_t)n;
-	memcpy(self(agent)->file.peers, peers, (size_t)n * sizeof(*peers));
+	agent->seeds->file.n = (size_t)n;
+	memcpy(agent->seeds->file.peers, peers, (size_t)n * sizeof(*peers));
 	append_file_peers(agent);
 	return 0;
 }
@@ -177,7 +176,7 @@ static int use_file(struct agent *agent, struct bytes content, struct err *err)
  * half-written file, a newcomer would ask too few agents. */
 static int read_file(struct agent *agent, bool at_start, struct err *err)
 {
-	struct agent_peers_file *file = &self(agent)->file;
+	struct agent_peers_file *file = &agent->seeds->file;
 	struct bytes content = { 0 };
 	int result =
 		file_read_public(agent->options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
@@ -204,46 +203,47 @@ static void poll_file(void *arg)
 		return; /* A reload has removed the setting. */
 	result = read_file(agent, false, &err);
 	if (result < 0) {
-		snprintf(self(agent)->file.trouble, sizeof(self(agent)->file.trouble),
+		snprintf(agent->seeds->file.trouble, sizeof(agent->seeds->file.trouble),
 			 "%s -> the old list stays in use, but weftd would not start again",
 			 ERR_TEXT(&err));
-		log_line(agent->log, LOG_WARN, "%s", self(agent)->file.trouble);
+		log_line(agent->log, LOG_WARN, "%s", agent->seeds->file.trouble);
 	} else if (result > 0) {
-		self(agent)->file.trouble[0] = '\0';
+		agent->seeds->file.trouble[0] = '\0';
 	}
 	if (result != 0)
 		report_peers(agent, result > 0);
-	loop_timer_start(&self(agent)->file.timer, FILE_AGAIN_MS);
+	loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 }
 
 static void on_resolved(void *arg)
 {
 	struct agent *agent = arg;
-	bool outdated = self(agent)->resolving != self(agent)->names;
+	bool outdated = agent->seeds->resolving != agent->seeds->names;
 	bool changed = false;
 
 	if (outdated)
-		free(self(agent)->resolving);
-	self(agent)->resolving = NULL;
+		free(agent->seeds->resolving);
+	agent->seeds->resolving = NULL;
 	if (agent->end != AGENT_RUNNING)
 		return;
 	if (outdated) {
-		loop_timer_start(&self(agent)->names_timer, 0);
+		loop_timer_start(&agent->seeds->names_timer, 0);
 		return;
 	}
-	agent->n_peers = self(agent)->n_given;
-	for (size_t i = 0; i < self(agent)->n_names; i++)
-		changed = add_resolved(agent, &self(agent)->names[i]) || changed;
-	self(agent)->n_given = agent->n_peers;
+	agent->n_peers = agent->seeds->n_given;
+	for (size_t i = 0; i < agent->seeds->n_names; i++)
+		changed = add_resolved(agent, &agent->seeds->names[i]) || changed;
+	agent->seeds->n_given = agent->n_peers;
 	append_file_peers(agent);
-	loop_timer_start(&self(agent)->names_timer,
+	loop_timer_start(&agent->seeds->names_timer,
 			 list_missing_names(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
 	report_peers(agent, changed);
 }
 
 static void resolve_on_worker(void *arg)
 {
-	const struct agent_seeds *seeds = self(arg);
+	struct agent *agent = arg;
+	const struct agent_seeds *seeds = agent->seeds;
 
 	for (size_t i = 0; i < seeds->n_resolving; i++)
 		dns_resolve(&seeds->resolving[i].asked);
@@ -254,25 +254,26 @@ static void resolve_names(void *arg)
 	struct agent *agent = arg;
 	struct underlay_config hints = agent_underlay_hints(agent);
 
-	if (self(agent)->resolving || self(agent)->n_names == 0)
+	if (agent->seeds->resolving || agent->seeds->n_names == 0)
 		return;
-	self(agent)->resolving = self(agent)->names;
-	self(agent)->n_resolving = self(agent)->n_names;
+	agent->seeds->resolving = agent->seeds->names;
+	agent->seeds->n_resolving = agent->seeds->n_names;
 	hints.n_peers = 0; /* Earlier results of DNS must not choose the address family. */
-	for (size_t i = 0; i < self(agent)->n_names; i++)
-		self(agent)->names[i].asked.prefer_ipv6 = host_family(&hints) == 16;
+	for (size_t i = 0; i < agent->seeds->n_names; i++)
+		agent->seeds->names[i].asked.prefer_ipv6 = host_family(&hints) == 16;
 	loop_work(&agent->loop, resolve_on_worker, on_resolved, agent);
 }
 
 static void load_given_peers(struct agent *agent)
 {
+	struct agent_seeds *seeds = agent->seeds;
 	const struct options *options = agent->options;
 
-	agent->n_peers = self(agent)->n_names = 0;
-	self(agent)->names = xcalloc(options->n_peers + 1, sizeof(*self(agent)->names));
+	agent->n_peers = seeds->n_names = 0;
+	seeds->names = xcalloc(options->n_peers + 1, sizeof(*seeds->names));
 	for (size_t i = 0; i < options->n_peers; i++) {
 		const struct peer_name *given = &options->peers[i];
-		struct agent_name *name = &self(agent)->names[self(agent)->n_names];
+		struct agent_name *name = &seeds->names[seeds->n_names];
 		struct endpoint peer;
 		struct ip ip;
 
@@ -283,15 +284,15 @@ static void load_given_peers(struct agent *agent)
 		}
 		name->given = *given;
 		name->asked.host = name->given.host;
-		self(agent)->n_names++;
+		seeds->n_names++;
 	}
-	self(agent)->n_given = agent->n_peers;
+	seeds->n_given = agent->n_peers;
 	(void)list_missing_names(agent);
 }
 
 int agent_peers_read(struct agent *agent, struct err *err)
 {
-	*agent_seeds_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	agent->seeds = arena_alloc(&agent->parts, sizeof(*agent->seeds));
 	agent->peers = xcalloc(AGENT_PEERS_MAX, sizeof(*agent->peers));
 	load_given_peers(agent);
 	if (agent->options->peers_file[0] && read_file(agent, true, err) < 0)
@@ -299,7 +300,7 @@ int agent_peers_read(struct agent *agent, struct err *err)
 	agent->config.n_peers = agent->n_peers;
 	agent->config.peers = agent->peers;
 	agent->config.n_missing = count_missing(agent);
-	agent->config.missing = self(agent)->missing;
+	agent->config.missing = agent->seeds->missing;
 	return 0;
 }
 
@@ -330,13 +331,13 @@ static bool have_same_peers(const struct options *a, const struct options *b)
 
 void agent_peers_reload(struct agent *agent, const struct options *old)
 {
-	struct agent_peers_file *file = &self(agent)->file;
+	struct agent_peers_file *file = &agent->seeds->file;
 	struct err err = { 0 };
 
 	/* An unchanged list keeps its resolved addresses, because DNS may be down now. */
 	if (!have_same_peers(agent->options, old)) {
-		if (self(agent)->names != self(agent)->resolving)
-			free(self(agent)->names);
+		if (agent->seeds->names != agent->seeds->resolving)
+			free(agent->seeds->names);
 		load_given_peers(agent);
 	}
 	file->n = 0;
@@ -362,13 +363,13 @@ static void save_cache(void *arg)
 	char text[CACHE_BYTES];
 	struct bytes content = endpoints_encode(cache->at, cache->n, text);
 	uint32_t sum = crc32c(0, content.data, content.len);
-	bool changed = sum != self(agent)->cache_sum;
+	bool changed = sum != agent->seeds->cache_sum;
 	struct err err = { 0 };
 
 	if (changed && file_swap(&agent->claim.state, CACHE, content, false, &err) == 0)
-		self(agent)->cache_sum = sum;
+		agent->seeds->cache_sum = sum;
 	agent->cache_ip_len = cache->n > 0 ? cache->at[0].ip_len : 0;
-	loop_timer_start(&self(agent)->cache_timer, cache->n > 0 ? SAVE_MS : POLL_MS);
+	loop_timer_start(&agent->seeds->cache_timer, cache->n > 0 ? SAVE_MS : POLL_MS);
 }
 
 void agent_cache_read(struct agent *agent, struct peer_cache *ret)
@@ -390,23 +391,23 @@ void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 
 void agent_peers_open(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &self(agent)->cache_timer, save_cache, agent);
-	loop_timer_start(&self(agent)->cache_timer, POLL_MS);
-	loop_timer_init(&agent->loop, &self(agent)->names_timer, resolve_names, agent);
-	loop_timer_init(&agent->loop, &self(agent)->file.timer, poll_file, agent);
+	loop_timer_init(&agent->loop, &agent->seeds->cache_timer, save_cache, agent);
+	loop_timer_start(&agent->seeds->cache_timer, POLL_MS);
+	loop_timer_init(&agent->loop, &agent->seeds->names_timer, resolve_names, agent);
+	loop_timer_init(&agent->loop, &agent->seeds->file.timer, poll_file, agent);
 }
 
 void agent_peers_start(struct agent *agent)
 {
 	if (agent->options->peers_file[0])
-		loop_timer_start(&self(agent)->file.timer, FILE_AGAIN_MS);
+		loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 	resolve_names(agent);
 }
 
 void agent_peers_free(struct agent *agent)
 {
-	if (!self(agent))
+	if (!agent->seeds)
 		return;
 	free(agent->peers);
-	free(self(agent)->names);
+	free(agent->seeds->names);
 }

@@ -16,8 +16,6 @@
 #include "core/ledger/ledger.h"
 #include "wire/peer/peer.h"
 
-AGENT_PART(snapshot, agent_snapshot);
-
 #define BACKUP "ledger-backup"
 #define FRESH  BACKUP ".new"
 
@@ -98,7 +96,7 @@ static int append_frame(int dir_fd, const struct agent_snapshot *snapshot)
 static void write_frame(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *snapshot = self(agent);
+	struct agent_snapshot *snapshot = agent->snapshot;
 	const struct directory *dir = &agent->claim.state;
 	int result = append_frame(dir->fd, snapshot);
 
@@ -114,7 +112,7 @@ static void frame_written(void *arg);
 
 static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64_t after)
 {
-	struct agent_snapshot *snapshot = self(agent);
+	struct agent_snapshot *snapshot = agent->snapshot;
 	struct message message = { .type = MESSAGE_FEED };
 
 	arena_init(&snapshot->arena, ARENA_UNLIMITED);
@@ -130,7 +128,7 @@ static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64
 static void frame_written(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *snapshot = self(agent);
+	struct agent_snapshot *snapshot = agent->snapshot;
 	const struct ledger *ledger = core_snapshot(agent->core);
 
 	arena_done(&snapshot->arena);
@@ -153,7 +151,7 @@ static void frame_written(void *arg)
 
 void agent_snapshot_turn(struct agent *agent)
 {
-	struct agent_snapshot *snapshot = self(agent);
+	struct agent_snapshot *snapshot = agent->snapshot;
 	const struct ledger *ledger = core_snapshot(agent->core);
 
 	if (snapshot->busy || agent->end != AGENT_RUNNING || ledger->version == 0 ||
@@ -169,12 +167,12 @@ static void on_backup_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	self(agent)->busy = false;
+	agent->snapshot->busy = false;
 	agent_snapshot_turn(agent);
 }
 
 void agent_snapshot_open(struct agent *agent)
 {
-	*agent_snapshot_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	loop_timer_init(&agent->loop, &self(agent)->timer, on_backup_timer, agent);
+	agent->snapshot = arena_alloc(&agent->parts, sizeof(*agent->snapshot));
+	loop_timer_init(&agent->loop, &agent->snapshot->timer, on_backup_timer, agent);
 }

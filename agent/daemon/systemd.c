@@ -18,8 +18,6 @@
 #include "core/api/status.h"
 #include "io/os/sd_notify.h"
 
-AGENT_PART(notify, agent_notify);
-
 /* The status changes more often while something is wrong, so it is then sent more often. */
 enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, KEEPALIVES_PER_PERIOD = 4 };
 /* A verdict looks at each member. This pause keeps its share of the CPU the same at any size. */
@@ -39,11 +37,11 @@ struct agent_notify {
 static void note_verdict(struct agent *agent, const struct status_fault *verdict)
 {
 	const char *node = verdict->node ? verdict->node : "";
-	uint32_t sum = self(agent)->well ? 0 : crc32c(verdict->kind, node, strlen(node) + 1);
+	uint32_t sum = agent->systemd->well ? 0 : crc32c(verdict->kind, node, strlen(node) + 1);
 
-	if (sum == self(agent)->noted || verdict->kind == FAULT_MEASURING)
+	if (sum == agent->systemd->noted || verdict->kind == FAULT_MEASURING)
 		return;
-	self(agent)->noted = sum;
+	agent->systemd->noted = sum;
 	log_of_nodes(agent->log, LOG_OUTSIDER, LOG_DEBUG, verdict->what);
 }
 
@@ -52,19 +50,19 @@ void agent_notify_verdict(struct agent *agent, const struct status_report *repor
 	const struct status_fault *verdict = &report->verdict;
 	bool explained = verdict->why && *verdict->why;
 
-	self(agent)->well = report->health == HEALTH_WELL;
-	self(agent)->verdict_at =
+	agent->systemd->well = report->health == HEALTH_WELL;
+	agent->systemd->verdict_at =
 		instant_add_ms(loop_now(), (int64_t)report->members * PAUSE_PER_MEMBER_MS);
 	if (report->uptime_ms >= TICK_WELL_MS)
 		note_verdict(agent, verdict);
-	snprintf(self(agent)->status, sizeof(self(agent)->status), "%s%s%s", verdict->what,
+	snprintf(agent->systemd->status, sizeof(agent->systemd->status), "%s%s%s", verdict->what,
 		 explained ? ": " : "", explained ? verdict->why : "");
 }
 
 static void on_tick(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_notify *notify = self(agent);
+	struct agent_notify *notify = agent->systemd;
 	struct request request = { .type = REQUEST_STATUS, .client = AGENT_OWN_CLIENT };
 	uint64_t tick_ms, keepalive_ms = notify->watchdog_ms / KEEPALIVES_PER_PERIOD;
 
@@ -84,7 +82,7 @@ void agent_notify_open(struct agent *agent)
 {
 	struct agent_notify *notify = arena_alloc(&agent->parts, sizeof(*notify));
 
-	*agent_notify_slot(agent) = notify;
+	agent->systemd = notify;
 	loop_timer_init(&agent->loop, &notify->timer, on_tick, agent);
 	notify->socket = getenv("NOTIFY_SOCKET");
 	notify->watchdog_ms =
@@ -99,18 +97,18 @@ void agent_notify_reloading(struct agent *agent)
 
 	snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%llu",
 		 (unsigned long long)uv_hrtime() / 1000);
-	(void)notify_send(self(agent)->socket, state, NULL, NULL);
+	(void)notify_send(agent->systemd->socket, state, NULL, NULL);
 }
 
 void agent_notify_reloaded(struct agent *agent)
 {
-	(void)notify_send(self(agent)->socket, "READY=1", NULL, NULL);
-	self(agent)->verdict_at = loop_now();
-	if (self(agent)->socket)
-		loop_timer_start(&self(agent)->timer, 0);
+	(void)notify_send(agent->systemd->socket, "READY=1", NULL, NULL);
+	agent->systemd->verdict_at = loop_now();
+	if (agent->systemd->socket)
+		loop_timer_start(&agent->systemd->timer, 0);
 }
 
 void agent_notify_stopping(struct agent *agent, const char *why)
 {
-	(void)notify_send(self(agent)->socket, "STOPPING=1", why, NULL);
+	(void)notify_send(agent->systemd->socket, "STOPPING=1", why, NULL);
 }

@@ -14,8 +14,6 @@
 #include "io/os/wal.h"
 #include "wire/disk/disk.h"
 
-AGENT_PART(wal, agent_wal);
-
 struct agent_wal {
 	struct store store;
 	uint8_t *record; /* owned; the buffer for encoding one record */
@@ -38,14 +36,14 @@ static void open_store(struct agent *agent)
 	struct store_settings settings = { .disk = &agent->claim.state, .run = &agent->claim.run };
 	uint8_t headers[STORE_FILE_COUNT][STORE_HEADER_MAX];
 
-	*agent_wal_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	agent->wal = arena_alloc(&agent->parts, sizeof(*agent->wal));
 	for (int file = 0; file < STORE_FILE_COUNT; file++) {
 		settings.headers[file].data = headers[file];
 		settings.headers[file].len =
 			wire_records_header((enum store_file)file, headers[file], STORE_HEADER_MAX);
 	}
-	self(agent)->record = xmalloc(WIRE_RECORD_MAX);
-	store_init(&self(agent)->store, &agent->loop, &settings, on_stored, agent);
+	agent->wal->record = xmalloc(WIRE_RECORD_MAX);
+	store_init(&agent->wal->store, &agent->loop, &settings, on_stored, agent);
 }
 
 /* ---- start */
@@ -78,7 +76,7 @@ static int lose_file(struct agent *agent, enum store_file file, const struct err
 
 	log_line(agent->log, LOG_ERR, "%s -> renamed to %s.lost-%llu, started without it",
 		 ERR_TEXT(why), store_name(file), (unsigned long long)number);
-	return store_lose(&self(agent)->store, file, number, err);
+	return store_lose(&agent->wal->store, file, number, err);
 }
 
 static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost, struct err *err)
@@ -86,7 +84,7 @@ static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost
 	struct bytes content = { 0 };
 	struct err why = { 0 };
 	uint64_t good_len = 0;
-	int result = store_read(&self(agent)->store, file, &content, &why);
+	int result = store_read(&agent->wal->store, file, &content, &why);
 
 	/* Read it twice: if the end is damaged, the core must not have seen the beginning. */
 	*ret_lost = result < 0 || !read_through(NULL, file, content, &good_len, &why);
@@ -106,9 +104,9 @@ static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost
 	/* A log that an earlier start has renamed still counts as lost. Without this, the node
 	 * would look new, and could bootstrap a second cluster. */
 	if (!store_is_in_run(file) && good_len <= WIRE_RECORDS_HEADER_LEN)
-		*ret_lost |= store_was_lost(&self(agent)->store, file);
+		*ret_lost |= store_was_lost(&agent->wal->store, file);
 	return result < 0 ? result
-			  : store_begin(&self(agent)->store, file, *ret_lost ? 0 : good_len, err);
+			  : store_begin(&agent->wal->store, file, *ret_lost ? 0 : good_len, err);
 }
 
 int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err)
@@ -127,7 +125,7 @@ int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err)
 
 void agent_store(struct agent *agent, const struct action *action)
 {
-	struct agent_wal *wal = self(agent);
+	struct agent_wal *wal = agent->wal;
 	uint8_t *records = NULL;
 	size_t len = 0, cap = 0;
 
@@ -144,8 +142,8 @@ void agent_store(struct agent *agent, const struct action *action)
 
 void agent_store_close(struct agent *agent)
 {
-	if (!self(agent))
+	if (!agent->wal)
 		return;
-	store_done(&self(agent)->store);
-	free(self(agent)->record);
+	store_done(&agent->wal->store);
+	free(agent->wal->record);
 }

@@ -6,8 +6,6 @@
 
 #include "doctor/watch.h"
 
-AGENT_PART(watch, agent_watch);
-
 struct agent_watch {
 	struct loop_timer timer;
 	struct watch watch; /* the worker's, while the timer does not run */
@@ -15,7 +13,9 @@ struct agent_watch {
 
 static void checks_run(void *arg)
 {
-	watch_run(&self(arg)->watch, loop_now());
+	struct agent *agent = arg;
+
+	watch_run(&agent->watch->watch, loop_now());
 }
 
 static void checks_done(void *arg)
@@ -30,16 +30,16 @@ static void checks_done(void *arg)
 	event.host.n += agent_names_fault(agent, &faults[event.host.n]);
 	event.host.probe_port = agent->config.probe_port;
 	for (size_t i = 0; i < WATCH_CHECKS; i++)
-		if (self(agent)->watch.found[i].code)
-			faults[event.host.n++] = self(agent)->watch.found[i];
+		if (agent->watch->watch.found[i].code)
+			faults[event.host.n++] = agent->watch->watch.found[i];
 	agent_event(agent, &event);
-	loop_timer_start(&self(agent)->timer, WATCH_MS);
+	loop_timer_start(&agent->watch->timer, WATCH_MS);
 }
 
 static void on_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct watch *watch = &self(agent)->watch;
+	struct watch *watch = &agent->watch->watch;
 
 	core_host_view(agent->core, &watch->view);
 	watch->config = agent->config;
@@ -51,14 +51,14 @@ void agent_watch_open(struct agent *agent)
 {
 	if (agent->options->config.gossip_only)
 		return;
-	*agent_watch_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	self(agent)->watch.state_dir = arena_printf(&agent->parts, "%s", agent->options->state);
-	loop_timer_init(&agent->loop, &self(agent)->timer, on_timer, agent);
-	loop_timer_start(&self(agent)->timer, WATCH_MS / 3);
+	agent->watch = arena_alloc(&agent->parts, sizeof(*agent->watch));
+	agent->watch->watch.state_dir = arena_printf(&agent->parts, "%s", agent->options->state);
+	loop_timer_init(&agent->loop, &agent->watch->timer, on_timer, agent);
+	loop_timer_start(&agent->watch->timer, WATCH_MS / 3);
 }
 
 void agent_watch_close(struct agent *agent)
 {
-	if (self(agent))
-		free(self(agent)->watch.neighbours);
+	if (agent->watch)
+		free(agent->watch->watch.neighbours);
 }

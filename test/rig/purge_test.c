@@ -4,14 +4,14 @@
  * addresses are freed. A new pod gets the first while the purge waits, and the second when the
  * worker has it already. The third gets a pod and is freed again. test_blocks.py counts what stays.
  */
-#include "daemon/top.h"
+#include "daemon/daemon.h"
 
 #include <semaphore.h>
 #include <stdlib.h>
 
 #include "base/text.h"
 
-static struct daemon whole;
+static struct agent agent;
 static uint32_t ips[3];
 static sem_t gate;
 
@@ -28,11 +28,11 @@ static void do_nothing(void *arg)
 
 static void on_turn(void *arg)
 {
-	if (loop_working(&whole.agent.loop) == 2) { /* the purge waits behind block_worker() */
+	if (loop_working(&agent.loop) == 2) { /* the purge waits behind block_worker() */
 		agent_purge_cancel(arg, ips[1]);
 		sem_post(&gate);
-	} else if (loop_working(&whole.agent.loop) == 0) {
-		loop_stop(&whole.agent.loop);
+	} else if (loop_working(&agent.loop) == 0) {
+		loop_stop(&agent.loop);
 	}
 }
 
@@ -42,27 +42,27 @@ int main(int argc, char **argv)
 	static struct log log;
 
 	log_init(&log, 2, LOG_INFO, LOG_PLAIN);
-	whole.agent.log = &log;
+	agent.log = &log;
 	setenv("UV_THREADPOOL_SIZE", "1", 1);
 	sem_init(&gate, 0, 0);
-	if (argc != 4 || kernel_new(&log, &whole.agent.kernel, &(struct err){ 0 }) < 0 ||
-	    loop_init(&whole.agent.loop, &owner, &whole.agent, NULL) < 0)
+	if (argc != 4 || kernel_new(&log, &agent.kernel, &(struct err){ 0 }) < 0 ||
+	    loop_init(&agent.loop, &owner, &agent, NULL) < 0)
 		return EXIT_FAILURE;
-	arena_init(&whole.agent.parts, ARENA_UNLIMITED);
-	agent_purge_open(&whole.agent);
+	arena_init(&agent.parts, ARENA_UNLIMITED);
+	agent_purge_open(&agent);
 	for (int i = 0; i < 3; i++) {
 		if (text_parse_ip4(argv[i + 1], &ips[i], NULL) < 0)
 			return EXIT_FAILURE;
-		agent_purge(&whole.agent, ips[i], (struct prefix48){ 0 }, false);
+		agent_purge(&agent, ips[i], (struct prefix48){ 0 }, false);
 	}
-	agent_purge_cancel(&whole.agent, ips[0]);
-	agent_purge_cancel(&whole.agent, ips[2]);
-	agent_purge(&whole.agent, ips[2], (struct prefix48){ 0 }, false);
-	loop_work(&whole.agent.loop, block_worker, do_nothing, &gate);
-	loop_run(&whole.agent.loop);
-	loop_done(&whole.agent.loop);
-	kernel_free(whole.agent.kernel);
-	agent_purge_close(&whole.agent);
-	arena_done(&whole.agent.parts);
+	agent_purge_cancel(&agent, ips[0]);
+	agent_purge_cancel(&agent, ips[2]);
+	agent_purge(&agent, ips[2], (struct prefix48){ 0 }, false);
+	loop_work(&agent.loop, block_worker, do_nothing, &gate);
+	loop_run(&agent.loop);
+	loop_done(&agent.loop);
+	kernel_free(agent.kernel);
+	agent_purge_close(&agent);
+	arena_done(&agent.parts);
 	return log.lines[LOG_WARN] > 0;
 }

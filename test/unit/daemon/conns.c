@@ -3,11 +3,10 @@
 #include "daemon/conns.h"
 
 #include "conns.h"
-#include "daemon/top.h"
 #include "io_fixture.h"
 
 static struct world {
-	struct daemon whole;
+	struct agent agent;
 	struct fixture fixture;
 	struct log log;
 	uint8_t frame[WIRE_ENCODED_MAX];
@@ -43,9 +42,9 @@ static void on_turn(void *arg)
 
 static struct agent *world_init(void)
 {
-	struct agent *agent = &world.whole.agent;
+	struct agent *agent = &world.agent;
 
-	world = (struct world){ .whole.agent = { .log = &world.log } };
+	world = (struct world){ .agent = { .log = &world.log } };
 	arena_init(&agent->parts, ARENA_UNLIMITED);
 	log_init(&world.log, STDOUT_FILENO, LOG_INFO, LOG_PLAIN);
 	fixture_init(&world.fixture);
@@ -61,11 +60,11 @@ static struct agent *world_init(void)
 
 static void world_done(void)
 {
-	tcp_done(&world.whole.agent.tcp);
+	tcp_done(&world.agent.tcp);
 	fixture_done(&world.fixture);
-	tcp_free(&world.whole.agent.tcp);
-	agent_conns_free(&world.whole.agent);
-	arena_done(&world.whole.agent.parts);
+	tcp_free(&world.agent.tcp);
+	agent_conns_free(&world.agent);
+	arena_done(&world.agent.parts);
 }
 
 static void await_event(enum event_type type)
@@ -83,7 +82,7 @@ static struct agent_conn *dial_self(struct agent *agent, uint32_t id)
 
 	agent_dial(agent, id, &to);
 	await_event(EVENT_CONN_SECURED);
-	return self(agent)->items[self(agent)->n - 1];
+	return agent->conns->items[agent->conns->n - 1];
 }
 
 TEST(the_number_of_a_living_link_is_not_used_again)
@@ -91,7 +90,7 @@ TEST(the_number_of_a_living_link_is_not_used_again)
 	struct agent *agent = world_init();
 	uint32_t first = dial_self(agent, 1)->id;
 
-	self(agent)->next_conn += CONN_ACCEPTED_BIT - 1;
+	agent->conns->next_conn += CONN_ACCEPTED_BIT - 1;
 	CHECK(dial_self(agent, 2)->id != first);
 	world_done();
 }
@@ -125,7 +124,7 @@ TEST(a_link_that_we_close_holds_no_input)
 {
 	struct agent *agent = world_init();
 	struct agent_conn *conn = dial_self(agent, 1);
-	size_t len = wire_conn_encode(&self(agent)->items[0]->wire,
+	size_t len = wire_conn_encode(&agent->conns->items[0]->wire,
 				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
 				      sizeof(world.frame));
 

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The only way into the core. Given the same seed, settings and events, a core takes the same
- * decisions: it has no clock, socket, file or log. The agent's loop (daemon/daemon.c) drives one
+ * decisions: it has no clock, socket, file or log. The agent's loop (daemon/agent.c) drives one
  * core; the simulator drives many in one process.
  */
 #include "core/api/event.h"

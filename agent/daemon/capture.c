@@ -109,7 +109,7 @@ static void on_capture_timer(void *arg)
 void agent_capture(struct agent *agent, const struct want_capture *want)
 {
 	agent->capture->want = *want;
-	agent_fast_trace(agent, want);
+	agent_ebpf_trace(agent, want);
 	loop_timer_start(&agent->capture->timer, 0);
 }
 

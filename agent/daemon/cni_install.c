@@ -14,7 +14,7 @@
 
 enum { POLL_MS = 60000 };
 
-struct agent_cni {
+struct agent_cni_install {
 	struct loop_timer timer;
 	bool configured;                /* the runtime has our network's configuration */
 	char trouble[TEXT_LEN_MAX + 1]; /* the CNI program cannot be installed */
@@ -145,7 +145,7 @@ static void configure_runtime(struct agent *agent)
 	agent->cni_install->configured = true;
 }
 
-int agent_cni_migration(struct agent *agent, struct migration *ret, struct err *err)
+int agent_cni_install_migration(struct agent *agent, struct migration *ret, struct err *err)
 {
 	struct helper_reply first;
 
@@ -157,11 +157,12 @@ int agent_cni_migration(struct agent *agent, struct migration *ret, struct err *
  * MIGRATION_UNKNOWN, so that it does not seem to have finished. */
 static bool read_migration(struct agent *agent)
 {
-	struct agent_cni *cni_install = agent->cni_install;
+	struct agent_cni_install *cni_install = agent->cni_install;
 	uint32_t stage = cni_install->weave_stage, pods = cni_install->weave_pods;
 	struct migration now = { MIGRATION_NONE };
 
-	if (!agent->config.gossip_only && agent_cni_migration(agent, &now, &(struct err){ 0 }) < 0)
+	if (!agent->config.gossip_only &&
+	    agent_cni_install_migration(agent, &now, &(struct err){ 0 }) < 0)
 		now = (struct migration){ MIGRATION_UNKNOWN };
 	cni_install->weave_stage = now.stage;
 	cni_install->weave_pods = now.pods;
@@ -182,7 +183,7 @@ static void on_poll_timer(void *arg)
 	loop_timer_start(&agent->cni_install->timer, POLL_MS);
 }
 
-void agent_cni_open(struct agent *agent)
+void agent_cni_install_open(struct agent *agent)
 {
 	agent->cni_install = arena_alloc(&agent->parts, sizeof(*agent->cni_install));
 	loop_timer_init(&agent->loop, &agent->cni_install->timer, on_poll_timer, agent);
@@ -194,7 +195,7 @@ void agent_cni_open(struct agent *agent)
 
 /* portmap is removed from the file before the agent is ready, because waiting pods would otherwise
  * be created with it. */
-void agent_cni_start(struct agent *agent, size_t n_pods)
+void agent_cni_install_start(struct agent *agent, size_t n_pods)
 {
 	struct helper_reply reply;
 
@@ -217,7 +218,7 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 
 static void notify_core(struct agent *agent)
 {
-	struct agent_cni *cni_install = agent->cni_install;
+	struct agent_cni_install *cni_install = agent->cni_install;
 
 	if (!cni_install->changed)
 		return;
@@ -230,7 +231,7 @@ static void notify_core(struct agent *agent)
 							 .weave_pods = cni_install->weave_pods } });
 }
 
-void agent_cni_turn(struct agent *agent)
+void agent_cni_install_turn(struct agent *agent)
 {
 	if (agent->options->cni_conf_dir[0] && !agent->cni_install->configured &&
 	    !agent->cni_install->warning[0] && core_ready(agent->core)) {
@@ -240,7 +241,7 @@ void agent_cni_turn(struct agent *agent)
 	notify_core(agent);
 }
 
-void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
+void agent_cni_install_refresh(struct agent *agent, int64_t fresh_ms)
 {
 	if (instant_diff_ms(loop_now(), agent->cni_install->weave_read_at) < fresh_ms)
 		return;

@@ -148,7 +148,7 @@ static int confine_calls(void)
 
 /* ---- all walls */
 
-void confine_decoder(void)
+void agent_confine_decoder(void)
 {
 	(void)user_become_weftd(0);
 	if (user_keep_only(CAP_NET_ADMIN) < 0)
@@ -168,8 +168,8 @@ static int change_user(struct agent *agent, struct err *err)
 		agent->config.unconfined = "weftd cannot change its user, and runs as root";
 		return 0;
 	}
-	if (directory_give(&agent->claim.state, reset_knows_file, err) < 0 ||
-	    directory_give(&agent->claim.run, reset_knows_file, err) < 0)
+	if (directory_give(&agent->claim.state, agent_reset_knows_file, err) < 0 ||
+	    directory_give(&agent->claim.run, agent_reset_knows_file, err) < 0)
 		return -err->code;
 	if (user_become_weftd(o->config.k8s ? o->kube_group : 0) < 0)
 		return err_set(err, errno, "change to user %d", USER_WEFTD);
@@ -201,7 +201,7 @@ int agent_confine(struct agent *agent, struct err *err)
 	return 0;
 }
 
-void agent_lock_memory(struct agent *agent, const void *secrets, size_t size)
+void agent_confine_lock_memory(struct agent *agent, const void *secrets, size_t size)
 {
 	if (mlock2(secrets, size, MLOCK_ONFAULT) < 0)
 		log_notice(agent->log, "'ulimit -l' is too low -> keys may be written to swap");

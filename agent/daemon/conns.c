@@ -85,7 +85,7 @@ static void send_stream(struct agent *agent, struct agent_conn *conn, struct byt
 	message.stream.data = data;
 	conn->stream.first = false;
 	conn->owes_writable = true;
-	agent_send(agent, conn->through, &message);
+	agent_conns_send(agent, conn->through, &message);
 }
 
 static void send_bytes(struct agent *agent, struct agent_conn *conn, struct bytes bytes)
@@ -264,7 +264,8 @@ static void on_message(struct agent *agent, struct agent_conn *conn, const struc
 	if (message->type == MESSAGE_HELLO && conn->tcp)
 		tcp_identified(conn->tcp);
 	if (message->type == MESSAGE_QUERY)
-		agent_cni_refresh(agent, 100); /* rate-limited: a peer may flood us with queries */
+		agent_cni_install_refresh(agent,
+					  100); /* rate-limited: a peer may flood us with queries */
 	event.conn.conn = conn->id;
 	event.conn.message = message;
 	agent_event(agent, &event);
@@ -386,7 +387,7 @@ static void on_displaced(void *arg, struct tcp_conn *tcp)
 	log_closing(arg, conn, "too many unidentified connections");
 }
 
-const struct tcp_owner agent_tcp_owner = {
+const struct tcp_owner agent_conns_tcp_owner = {
 	.accepted = on_accepted,
 	.connected = on_connected,
 	.received = on_received,
@@ -397,14 +398,15 @@ const struct tcp_owner agent_tcp_owner = {
 
 /* ---- what the core asks for */
 
-void agent_dial(struct agent *agent, uint32_t id, const struct endpoint *to)
+void agent_conns_dial(struct agent *agent, uint32_t id, const struct endpoint *to)
 {
 	struct agent_conn *conn = add_conn(agent, id, to);
 
 	conn->tcp = tcp_dial(&agent->tcp, to, conn);
 }
 
-void agent_dial_through(struct agent *agent, uint32_t id, uint32_t proxy, const struct uid *to)
+void agent_conns_dial_through(struct agent *agent, uint32_t id, uint32_t proxy,
+			      const struct uid *to)
 {
 	const struct agent_conn *outer = find_conn(agent, proxy);
 	struct agent_conn *conn = add_conn(agent, id, &outer->remote);
@@ -414,7 +416,7 @@ void agent_dial_through(struct agent *agent, uint32_t id, uint32_t proxy, const 
 	send_bytes(agent, conn, wire_conn_output(&conn->wire));
 }
 
-void agent_send(struct agent *agent, uint32_t id, const struct message *message)
+void agent_conns_send(struct agent *agent, uint32_t id, const struct message *message)
 {
 	struct agent_conn *conn = find_conn(agent, id);
 	size_t len;
@@ -425,7 +427,7 @@ void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 	send_bytes(agent, conn, (struct bytes){ .data = agent->conns->frame, .len = len });
 }
 
-void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)
+void agent_conns_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)
 {
 	struct agent_conn *conn = find_conn(agent, id);
 

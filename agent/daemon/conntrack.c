@@ -16,7 +16,7 @@
  * longer. */
 enum { GATHER_MS = 1000, GATHER_REMOTE_MS = 3000 };
 
-struct agent_purge {
+struct agent_conntrack {
 	struct agent_freed {
 		size_t n, cap;
 		struct conntrack_address *items; /* owned */
@@ -30,7 +30,7 @@ struct agent_purge {
 	bool failing;       /* the last dump failed, which is logged only once */
 };
 
-static void dump_within(struct agent_purge *purge, uint32_t ms)
+static void dump_within(struct agent_conntrack *purge, uint32_t ms)
 {
 	if (purge->due.ms != 0 && instant_diff_ms(purge->due, loop_now()) <= ms)
 		return;
@@ -57,7 +57,7 @@ static bool set_reused(struct agent_freed *freed, uint32_t ip, bool reused)
 static void purge_run(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = agent->conntrack;
+	struct agent_conntrack *purge = agent->conntrack;
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
 			      &purge->ports, &purge->moves, &purge->err);
@@ -66,7 +66,7 @@ static void purge_run(void *arg)
 static void purge_done(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = agent->conntrack;
+	struct agent_conntrack *purge = agent->conntrack;
 
 	if (purge->err.code && !purge->failing)
 		log_line(agent->log, LOG_WARN,
@@ -81,7 +81,7 @@ static void purge_done(void *arg)
 	purge->running = (struct agent_freed){ 0 };
 }
 
-static bool has_work(const struct agent_purge *purge)
+static bool has_work(const struct agent_conntrack *purge)
 {
 	return purge->running.n > 0 || purge->ports.n > 0 || purge->moves.n > 0;
 }
@@ -89,7 +89,7 @@ static bool has_work(const struct agent_purge *purge)
 static void on_purge_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = agent->conntrack;
+	struct agent_conntrack *purge = agent->conntrack;
 
 	if (has_work(purge)) {
 		loop_timer_start(&purge->timer, GATHER_MS);
@@ -105,13 +105,13 @@ static void on_purge_timer(void *arg)
 		loop_work(&agent->loop, purge_run, purge_done, agent);
 }
 
-void agent_purge_open(struct agent *agent)
+void agent_conntrack_open(struct agent *agent)
 {
 	agent->conntrack = arena_alloc(&agent->parts, sizeof(*agent->conntrack));
 	loop_timer_init(&agent->loop, &agent->conntrack->timer, on_purge_timer, agent);
 }
 
-void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote)
+void agent_conntrack_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote)
 {
 	struct agent_freed *waiting = &agent->conntrack->waiting;
 	size_t at = place_of_address(waiting, ip);
@@ -127,19 +127,19 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 	waiting->items[at].remote = remote;
 }
 
-void agent_purge_after_pass(struct agent *agent)
+void agent_conntrack_after_pass(struct agent *agent)
 {
 	if (kernel_has_new_ports(agent->kernel) || kernel_has_moves(agent->kernel))
 		dump_within(agent->conntrack, GATHER_MS);
 }
 
-void agent_purge_cancel(struct agent *agent, uint32_t ip)
+void agent_conntrack_cancel_purge(struct agent *agent, uint32_t ip)
 {
 	(void)set_reused(&agent->conntrack->waiting, ip, true);
 	(void)set_reused(&agent->conntrack->running, ip, true);
 }
 
-void agent_purge_close(struct agent *agent)
+void agent_conntrack_close(struct agent *agent)
 {
 	if (agent->conntrack)
 		free(agent->conntrack->waiting.items);

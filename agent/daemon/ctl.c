@@ -70,7 +70,7 @@ static void drop_client(struct agent *agent, size_t i)
 	VEC_REMOVE(agent->ctl->clients, agent->ctl->n_clients, i);
 }
 
-void agent_clients_free(struct agent *agent)
+void agent_ctl_free(struct agent *agent)
 {
 	struct agent_ctl *ctl = agent->ctl;
 
@@ -96,7 +96,7 @@ static struct agent_listener *listener_of(struct agent *agent, uint32_t number)
 	return &agent->ctl->listeners[number % LISTENER_COUNT];
 }
 
-struct agent_caller agent_caller(struct agent *agent, uint32_t client)
+struct agent_caller agent_ctl_caller(struct agent *agent, uint32_t client)
 {
 	return (struct agent_caller){ &listener_of(agent, client)->server,
 				      client / LISTENER_COUNT };
@@ -125,7 +125,7 @@ static void hand_out_call(struct agent *agent)
 	}
 }
 
-void agent_call(struct agent *agent, const struct store_call *call)
+void agent_ctl_call(struct agent *agent, const struct store_call *call)
 {
 	bool of_lease = call->type == CALL_READ_LEASE || call->type == CALL_WRITE_LEASE;
 	struct agent_call *kept = &agent->ctl->calls[!of_lease];
@@ -246,7 +246,7 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 		.text = "the request came without the pod's network namespace and its route socket",
 		.details = "use the CNI program and the agent of the same version",
 	};
-	struct agent_caller caller = agent_caller(agent, client->id);
+	struct agent_caller caller = agent_ctl_caller(agent, client->id);
 	int fds[LOCAL_FDS_MAX];
 	size_t n;
 
@@ -302,9 +302,9 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	*VEC_PUSH(ctl->clients, ctl->n_clients, ctl->cap_clients) =
 		xmemdup(client, sizeof(*client));
 	if (request->type == REQUEST_STATUS)
-		agent_kernel_refresh(agent);
+		agent_dataplane_refresh(agent);
 	if (request->type == REQUEST_QUERY && request->query->scope != QUERY_CACHED)
-		agent_cni_refresh(agent, 0);
+		agent_cni_install_refresh(agent, 0);
 	if (request->type == REQUEST_K8S)
 		request->k8s = agent_k8s_settings(agent, request->k8s, &arena);
 	if (request->type == REQUEST_ROTATE)
@@ -446,8 +446,8 @@ static void answer_check(struct agent *agent, const struct agent_client *client,
 	struct answer answer = { .code = ANSWER_OK };
 	struct err err = { 0 };
 
-	if (agent_check_pod(agent, agent_caller(agent, client->id), &client->request, pod, &err) <
-	    0) {
+	if (agent_dataplane_check_pod(agent, agent_ctl_caller(agent, client->id), &client->request,
+				      pod, &err) < 0) {
 		answer = (struct answer){ .code = ANSWER_FAILED,
 					  .details = "run 'weftctl doctor', or recreate the pod" };
 		snprintf(answer.text, sizeof(answer.text), "%.*s", TEXT_LEN_MAX, err.text);
@@ -455,12 +455,12 @@ static void answer_check(struct agent *agent, const struct agent_client *client,
 	answer_client(agent, client, &answer);
 }
 
-void agent_answer(struct agent *agent, const struct answer *what)
+void agent_ctl_answer(struct agent *agent, const struct answer *what)
 {
 	size_t i = client_index(agent, what->client);
 
 	if (what->client == AGENT_OWN_CLIENT && what->status)
-		agent_notify_verdict(agent, what->status);
+		agent_systemd_verdict(agent, what->status);
 	if (what->client == AGENT_LEAVE_CLIENT)
 		agent->leave.state = what->code == ANSWER_OK ? LEAVE_DONE : LEAVE_UNASKED;
 	if (i == agent->ctl->n_clients)
@@ -518,7 +518,7 @@ static int open_etcd_socket(struct agent *agent, struct err *err)
 			   err);
 }
 
-int agent_http_open(struct agent *agent, struct err *err)
+int agent_ctl_open_http(struct agent *agent, struct err *err)
 {
 	struct local_address place = { .http = agent->options->metrics };
 
@@ -527,7 +527,7 @@ int agent_http_open(struct agent *agent, struct err *err)
 	return open_listener(agent, LISTENER_HTTP, &place, err);
 }
 
-int agent_local_open(struct agent *agent, struct err *err)
+int agent_ctl_open(struct agent *agent, struct err *err)
 {
 	const struct options *options = agent->options;
 	int result;
@@ -543,14 +543,14 @@ int agent_local_open(struct agent *agent, struct err *err)
 	return result;
 }
 
-void agent_local_close_listeners(struct agent *agent)
+void agent_ctl_close_listeners(struct agent *agent)
 {
 	for (int i = 0; i < LISTENER_COUNT; i++)
 		if (agent->ctl->listeners[i].open)
 			local_server_close_listener(&agent->ctl->listeners[i].server);
 }
 
-void agent_local_done(struct agent *agent)
+void agent_ctl_done(struct agent *agent)
 {
 	for (int i = 0; agent->ctl && i < LISTENER_COUNT; i++)
 		if (agent->ctl->listeners[i].open)

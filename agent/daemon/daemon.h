@@ -5,8 +5,11 @@
  * into events, calls the core, and carries out the resulting actions in order. Everything runs on
  * one thread, except for slow calls to the disk, the kernel and DNS, which go to workers.
  *
- * Each file is one part with private state. A part calls only those above it in this list:
+ * Each file is one part: NAME.c keeps its state in a private `struct agent_NAME`, and its functions
+ * begin with agent_NAME. A part calls only those above it in this list:
  *
+ *   setup.c        reads the settings
+ *   claim.c        the locks against a second weftd
  *   confine.c      gives up root's rights
  *   events.c       passes events to the core, one at a time
  *   secret.c       the cluster's secret: from its file, or from weft-kube
@@ -21,14 +24,15 @@
  *   capture.c      `weftctl trace`: the kernel's reports about the packets of one flow
  *   conntrack.c    removes the conntrack entries of freed addresses
  *   watch.c        the doctor's cheap checks of the host, every few seconds
- *   deny_log.c     network policy: refused packets, and refused flows in the flowtable
+ *   filter.c       network policy: refused packets, and refused flows in the flowtable
  *   dataplane.c    when the kernel is brought to the desired state; attaching pods
  *   seeds.c        the first addresses to dial: --peer, --peers-file, the last connections
- *   reload.c       the settings: read at the start, and again on request
+ *   reload.c       reads the settings again on request
  *   metrics.c      the numbers of /metrics
  *   ctl.c          local clients: weftctl, the CNI program, weft-kube, HTTP and the page
- *   start.c        what a start finds: locks, directories, underlay, identity
- *   daemon.c       opens and closes the parts, and hands each action to its part
+ *   host.c         what a start finds: the underlay, other users of the range
+ *   identity.c     the node's key
+ *   agent.c        opens and closes the parts, and hands each action to its part
  *   reset.c        `weftd --reset`
  *   main.c         reads the flags, and runs the agent
  */
@@ -122,7 +126,7 @@ struct agent {
 		struct loop_timer timer;
 	} leave;
 
-	/* daemon.c closes these. */
+	/* agent.c closes these. */
 	struct core *core;
 	struct kernel *kernel;
 	struct ebpf *ebpf_programs; /* NULL without the programs of weft-fast */
@@ -136,12 +140,12 @@ struct agent {
 	 * part is opened, and then lives in this arena until the loop has closed its timers. */
 	struct arena parts;
 	struct agent_capture *capture;
-	struct agent_cni *cni_install;
+	struct agent_cni_install *cni_install;
 	struct agent_conns *conns;
-	struct agent_purge *conntrack;
+	struct agent_conntrack *conntrack;
 	struct agent_ctl *ctl;
-	struct agent_passes *dataplane;
-	struct agent_fast *ebpf;
+	struct agent_dataplane *dataplane;
+	struct agent_ebpf *ebpf;
 	struct agent_events *events;
 	struct agent_filter *filter;
 	struct metrics *metrics;
@@ -151,7 +155,7 @@ struct agent {
 	struct agent_secret *secret;
 	struct agent_seeds *seeds;
 	struct agent_snapshot *snapshot;
-	struct agent_notify *systemd;
+	struct agent_systemd *systemd;
 	struct agent_wal *wal;
 	struct agent_watch *watch;
 };
@@ -182,15 +186,15 @@ bool agent_run_to_leave(struct setup *setup, struct log *log);
 /* Starts weft-helper, and builds all walls. The directories must be claimed. */
 int agent_confine(struct agent *agent, struct err *err);
 /* For a process that only decodes bytes which weftd has written. */
-void confine_decoder(void);
-void agent_lock_memory(struct agent *agent, const void *secrets, size_t size);
+void agent_confine_decoder(void);
+void agent_confine_lock_memory(struct agent *agent, const void *secrets, size_t size);
 
 /* events.c */
 typedef void (*agent_executor)(struct agent *agent, const struct action *action);
 void agent_events_open(struct agent *agent, agent_executor execute);
 void agent_events_close(struct agent *agent);
-void agent_log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
-			const char *text);
+void agent_events_log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
+			       const char *text);
 /* Pass an event to the core and fill in its `now`. The data that it points to is borrowed; the text
  * of a queued event is copied. */
 void agent_event(struct agent *agent, const struct event *event);
@@ -202,38 +206,44 @@ void agent_reload_close(struct agent *agent);
 void agent_reload(struct agent *agent, struct answer *ret);
 
 /* systemd.c */
-void agent_notify_open(struct agent *agent);
-void agent_notify_verdict(struct agent *agent, const struct status_report *report);
-void agent_notify_reloading(struct agent *agent);
-void agent_notify_reloaded(struct agent *agent);
-void agent_notify_stopping(struct agent *agent, const char *why);
+void agent_systemd_open(struct agent *agent);
+void agent_systemd_verdict(struct agent *agent, const struct status_report *report);
+void agent_systemd_reloading(struct agent *agent);
+void agent_systemd_reloaded(struct agent *agent);
+void agent_systemd_stopping(struct agent *agent, const char *why);
 
 /* wal.c */
-int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err);
-void agent_store_close(struct agent *agent);
-void agent_store(struct agent *agent, const struct action *action);
+int agent_wal_replay(struct agent *agent, struct start *ret, struct err *err);
+void agent_wal_close(struct agent *agent);
+void agent_wal_store(struct agent *agent, const struct action *action);
 
-int agent_claim(struct agent *agent, struct err *err);        /* takes the locks */
-int agent_inspect_host(struct agent *agent, struct err *err); /* peers, underlay, overlap */
+/* claim.c */
+/* Like claim_acquire(), but first checks that --run does not survive a reboot. */
+int claim_for_agent(struct agent *agent, struct err *err);
+
+/* host.c */
+int agent_host_inspect(struct agent *agent, struct err *err); /* peers, underlay, overlap */
 /* Fails if this host has another use for the range. */
-int agent_check_range(struct agent *agent, struct prefix range, struct err *err);
-int agent_identify(struct agent *agent, struct err *err); /* identity, boot, settings */
-void agent_renew_identity(struct agent *agent);           /* for the next start */
+int agent_host_check_range(struct agent *agent, struct prefix range, struct err *err);
+
+/* identity.c */
+bool agent_identity_exists(const struct options *options);
+int agent_identity_load(struct agent *agent, struct err *err); /* completes agent->config */
+void agent_identity_renew(struct agent *agent);                /* for the next start */
 /* Records the cluster beside the key as soon as there is one, so that it is never created again. */
-void agent_pin_cluster(struct agent *agent);
-bool agent_has_key(const struct options *options);
+void agent_identity_pin_cluster(struct agent *agent);
 
 /* seeds.c */
-int agent_peers_read(struct agent *agent, struct err *err);
-void agent_peers_open(struct agent *agent);
-void agent_peers_start(struct agent *agent);
+int agent_seeds_read(struct agent *agent, struct err *err);
+void agent_seeds_open(struct agent *agent);
+void agent_seeds_start(struct agent *agent);
 /* Checks that the --peers-file of these settings is valid, without using it. */
-int agent_peers_check(const struct options *options, struct err *err);
-void agent_peers_reload(struct agent *agent, const struct options *old);
+int agent_seeds_check(const struct options *options, struct err *err);
+void agent_seeds_reload(struct agent *agent, const struct options *old);
 /* Tells the core of the peers, and why the reload was refused; "" if it was not. */
-void agent_peers_report(struct agent *agent, const char *refusal);
-void agent_peers_free(struct agent *agent);
-void agent_cache_read(struct agent *agent, struct peer_cache *ret);
+void agent_seeds_report(struct agent *agent, const char *refusal);
+void agent_seeds_free(struct agent *agent);
+void agent_seeds_read_cache(struct agent *agent, struct peer_cache *ret);
 
 /* snapshot.c */
 void agent_snapshot_open(struct agent *agent);
@@ -259,25 +269,26 @@ const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, stru
 			      const struct endpoint *from, struct writer *to);
 
 /* conns.c */
-extern const struct tcp_owner agent_tcp_owner;
+extern const struct tcp_owner agent_conns_tcp_owner;
 void agent_conns_open(struct agent *agent);
 size_t agent_conns_count(const struct agent *agent);
-void agent_dial(struct agent *agent, uint32_t id, const struct endpoint *to);
-void agent_dial_through(struct agent *agent, uint32_t id, uint32_t proxy, const struct uid *to);
-void agent_send(struct agent *agent, uint32_t id, const struct message *message);
-void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason);
+void agent_conns_dial(struct agent *agent, uint32_t id, const struct endpoint *to);
+void agent_conns_dial_through(struct agent *agent, uint32_t id, uint32_t proxy,
+			      const struct uid *to);
+void agent_conns_send(struct agent *agent, uint32_t id, const struct message *message);
+void agent_conns_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason);
 void agent_conns_free(struct agent *agent);
 
 /* ctl.c */
-int agent_local_open(struct agent *agent, struct err *err);
-int agent_http_open(struct agent *agent, struct err *err);
-void agent_local_close_listeners(struct agent *agent);
-void agent_local_done(struct agent *agent);
-void agent_answer(struct agent *agent, const struct answer *answer);
+int agent_ctl_open(struct agent *agent, struct err *err);
+int agent_ctl_open_http(struct agent *agent, struct err *err);
+void agent_ctl_close_listeners(struct agent *agent);
+void agent_ctl_done(struct agent *agent);
+void agent_ctl_answer(struct agent *agent, const struct answer *answer);
 /* Keeps a request to the API server until weft-kube fetches it. */
-void agent_call(struct agent *agent, const struct store_call *call);
-struct agent_caller agent_caller(struct agent *agent, uint32_t client);
-void agent_clients_free(struct agent *agent);
+void agent_ctl_call(struct agent *agent, const struct store_call *call);
+struct agent_caller agent_ctl_caller(struct agent *agent, uint32_t client);
+void agent_ctl_free(struct agent *agent);
 
 /* metrics.c */
 void agent_metrics_open(struct agent *agent);
@@ -288,18 +299,18 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 			       struct arena *arena);
 
 /* cni_install.c: the CNI program and configuration on the host, if we are to install them */
-void agent_cni_open(struct agent *agent);
+void agent_cni_install_open(struct agent *agent);
 struct migration;
-int agent_cni_migration(struct agent *agent, struct migration *ret, struct err *err);
+int agent_cni_install_migration(struct agent *agent, struct migration *ret, struct err *err);
 /* Before the core starts: decides whether this node stops using the portmap plugin. */
-void agent_cni_start(struct agent *agent, size_t n_pods);
+void agent_cni_install_start(struct agent *agent, size_t n_pods);
 /* Writes the network's configuration as soon as an ADD would succeed. */
-void agent_cni_turn(struct agent *agent);
+void agent_cni_install_turn(struct agent *agent);
 /* Before a query: tells the core how far this node has moved from Weave Net, unless it has heard
  * that within `fresh_ms`. */
-void agent_cni_refresh(struct agent *agent, int64_t fresh_ms);
+void agent_cni_install_refresh(struct agent *agent, int64_t fresh_ms);
 
-/* deny_log.c */
+/* filter.c */
 void agent_filter_open(struct agent *agent);
 void agent_filter_close(struct agent *agent);
 void agent_filter(struct agent *agent, const struct filter *filter);
@@ -320,31 +331,31 @@ void agent_watch_open(struct agent *agent);
 void agent_watch_close(struct agent *agent);
 
 /* conntrack.c */
-void agent_purge_open(struct agent *agent);
-void agent_purge_close(struct agent *agent);
+void agent_conntrack_open(struct agent *agent);
+void agent_conntrack_close(struct agent *agent);
 /* Schedules the removal of conntrack entries that a new hostPort or a move to WireGuard has made
  * stale. This is cheap if there are none. */
-void agent_purge_after_pass(struct agent *agent);
-void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote);
+void agent_conntrack_after_pass(struct agent *agent);
+void agent_conntrack_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote);
 /* Call this when a new pod gets the address, because a late purge would cut its connections. */
-void agent_purge_cancel(struct agent *agent, uint32_t ip);
+void agent_conntrack_cancel_purge(struct agent *agent, uint32_t ip);
 
 /* probes.c */
 void agent_probes_init(struct agent *agent);
 int agent_probes_open_udp(struct agent *agent, struct err *err); /* sets config.probe_port */
 int agent_probes_open_tcp(struct agent *agent, struct err *err);
 void agent_probes_close(struct agent *agent);
-void agent_find_traffic(struct agent *agent, struct prefix range);
-void agent_datagram(struct agent *agent, const struct datagram *datagram);
+void agent_probes_find_traffic(struct agent *agent, struct prefix range);
+void agent_probes_send(struct agent *agent, const struct datagram *datagram);
 
 /* ebpf.c */
-int agent_fast_open(struct agent *agent, struct err *err);
-void agent_fast_close(struct agent *agent);
+int agent_ebpf_open(struct agent *agent, struct err *err);
+void agent_ebpf_close(struct agent *agent);
 /* A capture sees only packets that take the kernel's path. */
-void agent_fast_trace(struct agent *agent, const struct want_capture *want);
+void agent_ebpf_trace(struct agent *agent, const struct want_capture *want);
 /* Returns `without` if eBPF is not asked for. */
-enum fast_path agent_fast_path(const struct agent *agent, enum fast_path without);
-uint64_t agent_fast_count(const struct agent *agent, enum ebpf_counter counter);
+enum fast_path agent_ebpf_path(const struct agent *agent, enum fast_path without);
+uint64_t agent_ebpf_count(const struct agent *agent, enum ebpf_counter counter);
 
 /* capture.c */
 void agent_capture_open(struct agent *agent);
@@ -352,21 +363,22 @@ void agent_capture_close(struct agent *agent);
 void agent_capture(struct agent *agent, const struct want_capture *want);
 
 /* dataplane.c */
-int agent_kernel_open(struct agent *agent, struct err *err);
-int agent_kernel_watch(struct agent *agent, struct err *err);
-void agent_kernel_turn(struct agent *agent);
+int agent_dataplane_open(struct agent *agent, struct err *err);
+int agent_dataplane_watch(struct agent *agent, struct err *err);
+void agent_dataplane_turn(struct agent *agent);
 /* Reads the underlay's address and device again, and tells the core if they have changed. */
-void agent_check_underlay(struct agent *agent);
+void agent_dataplane_check_underlay(struct agent *agent);
 /* Updates the kernel's counters before a status request, at most once a second. */
-void agent_kernel_refresh(struct agent *agent);
-void agent_forward(struct agent *agent, const struct forward *forward);
-int agent_check_pod(struct agent *agent, struct agent_caller caller,
-		    const struct local_request *asked, const struct attach_pod *pod,
-		    struct err *err);
-void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod);
-void agent_detach(struct agent *agent, uint32_t job, const char *host_if);
+void agent_dataplane_refresh(struct agent *agent);
+void agent_dataplane_forward(struct agent *agent, const struct forward *forward);
+int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
+			      const struct local_request *asked, const struct attach_pod *pod,
+			      struct err *err);
+void agent_dataplane_attach(struct agent *agent, struct agent_caller caller,
+			    const struct attach_pod *pod);
+void agent_dataplane_detach(struct agent *agent, uint32_t job, const char *host_if);
 struct underlay_config;
-struct underlay_config agent_underlay_hints(const struct agent *agent);
+struct underlay_config agent_dataplane_underlay_hints(const struct agent *agent);
 
 /* ---- weftd --reset */
 
@@ -376,7 +388,7 @@ int agent_reset(const struct setup *setup, struct log *log);
 
 /* ---- k8s_settings.c */
 
-void agent_advertised_read(struct agent *agent);
+void agent_k8s_settings_read_advertised(struct agent *agent);
 /* Returns a copy of the news, with our choice of the range. */
 const struct k8s_news *agent_k8s_settings(struct agent *agent, const struct k8s_news *from,
 					  struct arena *arena);
@@ -389,4 +401,4 @@ enum { AGENT_PORTS = 4 };
 size_t agent_ports_open(struct agent *agent, struct host_fault ret[static AGENT_PORTS]);
 
 /* reset.c: may this name stand in weftd's own directories? */
-bool reset_knows_file(const char *name);
+bool agent_reset_knows_file(const char *name);

@@ -32,7 +32,7 @@ enum {
 	PAUSE_MAX_MS = 300,
 };
 
-struct agent_passes {
+struct agent_dataplane {
 	struct loop_watch watch;
 	struct loop_timer debounce_timer, pause_timer, audit_timer, tick_timer;
 	struct kernel_notices news; /* netlink events that are not handled yet */
@@ -45,7 +45,7 @@ struct agent_passes {
 	char failure[TEXT_LEN_MAX + 1]; /* the last one that was logged */
 };
 
-int agent_kernel_open(struct agent *agent, struct err *err)
+int agent_dataplane_open(struct agent *agent, struct err *err)
 {
 	agent->dataplane = arena_alloc(&agent->parts, sizeof(*agent->dataplane));
 	agent->dataplane->timed_at = loop_now();
@@ -56,7 +56,7 @@ int agent_kernel_open(struct agent *agent, struct err *err)
 
 static void plan_pass(struct agent *agent)
 {
-	struct agent_passes *k = agent->dataplane;
+	struct agent_dataplane *k = agent->dataplane;
 	enum kernel_due due = kernel_due(agent->kernel);
 	int64_t wait_ms = instant_diff_ms(k->paused_until, loop_now());
 
@@ -68,7 +68,7 @@ static void plan_pass(struct agent *agent)
 	}
 }
 
-static void plan_audit(struct agent_passes *k, const struct kernel_report *report)
+static void plan_audit(struct agent_dataplane *k, const struct kernel_report *report)
 {
 	uint64_t most_ms = report->no_tunnel || report->wg_trouble == WG_PORT_TAKEN
 				   ? RETRY_TUNNEL_MS
@@ -86,7 +86,7 @@ static void plan_audit(struct agent_passes *k, const struct kernel_report *repor
 
 static void run_pass(struct agent *agent)
 {
-	struct agent_passes *k = agent->dataplane;
+	struct agent_dataplane *k = agent->dataplane;
 	struct kernel_report report = { 0 };
 	struct instant begin = loop_now();
 	bool audited;
@@ -94,7 +94,7 @@ static void run_pass(struct agent *agent)
 	/* The kernel deletes the tunnel together with its underlay device. Notice that first, or it
 	 * would be reported as drift. */
 	if (k->news.underlay && agent->end == AGENT_RUNNING)
-		agent_check_underlay(agent);
+		agent_dataplane_check_underlay(agent);
 	if (agent->end >= AGENT_STOPPED)
 		/* The last ACTION_FORWARD was dropped, so the core's nexthops may not match it. */
 		return;
@@ -102,7 +102,7 @@ static void run_pass(struct agent *agent)
 	ebpf_sync(agent->ebpf_programs);
 	audited = kernel_pass(agent->kernel, &report);
 	ebpf_sync(agent->ebpf_programs);
-	report.fast_path = agent_fast_path(agent, report.fast_path);
+	report.fast_path = agent_ebpf_path(agent, report.fast_path);
 	report.ipvs = agent->config.k8s &&
 		      pods_link_index(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
@@ -140,9 +140,9 @@ static void on_audit_timer(void *arg)
 
 /* Runs at most one pass per iteration of the loop, however many actions the core has sent. An ADD
  * may have written the changes already. */
-void agent_kernel_turn(struct agent *agent)
+void agent_dataplane_turn(struct agent *agent)
 {
-	struct agent_passes *k = agent->dataplane;
+	struct agent_dataplane *k = agent->dataplane;
 
 	if ((k->pass_due || nft_filter_is_due(kernel_nft(agent->kernel))) &&
 	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_RUNNING) {
@@ -152,11 +152,11 @@ void agent_kernel_turn(struct agent *agent)
 			run_pass(agent);
 	}
 	if (agent->end == AGENT_RUNNING)
-		agent_purge_after_pass(agent);
+		agent_conntrack_after_pass(agent);
 }
 
 /* Status must not call policies enforced while their rules wait for the next pass. */
-void agent_kernel_refresh(struct agent *agent)
+void agent_dataplane_refresh(struct agent *agent)
 {
 	if (!agent->config.gossip_only &&
 	    (nft_filter_is_due(kernel_nft(agent->kernel)) ||
@@ -179,7 +179,7 @@ static void follow_range(struct agent *agent, struct prefix range)
 	loop_timer_start(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 }
 
-void agent_forward(struct agent *agent, const struct forward *forward)
+void agent_dataplane_forward(struct agent *agent, const struct forward *forward)
 {
 	agent->awaits_range = forward->config->range_is_open;
 	if (agent->config.gossip_only || agent->awaits_range)
@@ -194,7 +194,7 @@ static bool report_deleted_veth(struct agent *agent, uint32_t ifindex);
 
 /* ---- netlink events */
 
-struct underlay_config agent_underlay_hints(const struct agent *agent)
+struct underlay_config agent_dataplane_underlay_hints(const struct agent *agent)
 {
 	return (struct underlay_config){
 		.node_ip = agent->options->node_ip,
@@ -211,10 +211,10 @@ struct underlay_config agent_underlay_hints(const struct agent *agent)
 	};
 }
 
-void agent_check_underlay(struct agent *agent)
+void agent_dataplane_check_underlay(struct agent *agent)
 {
 	struct underlay *was = &agent->underlay, is;
-	struct underlay_config wish = agent_underlay_hints(agent);
+	struct underlay_config wish = agent_dataplane_underlay_hints(agent);
 
 	agent->dataplane->news.underlay = false;
 	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
@@ -252,7 +252,7 @@ static void on_debounce_timer(void *arg)
 	if (agent->end != AGENT_RUNNING)
 		return;
 	if (news.underlay)
-		agent_check_underlay(agent);
+		agent_dataplane_check_underlay(agent);
 	if (news.pods && !agent->config.gossip_only)
 		scan_host_veths(agent);
 	kernel_offload_new_veths(agent->kernel);
@@ -286,9 +286,9 @@ static void on_tick_timer(void *arg)
 		run_pass(agent);
 }
 
-int agent_kernel_watch(struct agent *agent, struct err *err)
+int agent_dataplane_watch(struct agent *agent, struct err *err)
 {
-	struct agent_passes *k = agent->dataplane;
+	struct agent_dataplane *k = agent->dataplane;
 	int result = loop_watch_init(&agent->loop, &k->watch, kernel_events_fd(agent->kernel),
 				     on_kernel_events, agent, err);
 
@@ -321,9 +321,9 @@ static bool previous_lacks(const struct cni_previous *previous, struct ip ip)
 	return previous->n_ips > 0;
 }
 
-int agent_check_pod(struct agent *agent, struct agent_caller caller,
-		    const struct local_request *asked, const struct attach_pod *pod,
-		    struct err *err)
+int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
+			      const struct local_request *asked, const struct attach_pod *pod,
+			      struct err *err)
 {
 	struct pods_sockets sockets = sockets_of(agent);
 	struct pod_check check = { pod, -1, -1, asked->previous.mac, asked->has_packet_socket };
@@ -350,7 +350,8 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 
 /* This runs on the loop's thread, because passing it to a worker would take longer than the
  * work. */
-void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod)
+void agent_dataplane_attach(struct agent *agent, struct agent_caller caller,
+			    const struct attach_pod *pod)
 {
 	struct pods_sockets sockets = sockets_of(agent);
 	struct event event = { .type = EVENT_POD_ATTACHED, .pod.job = pod->job };
@@ -443,7 +444,7 @@ static void detach_done(void *arg)
 	free(removal);
 }
 
-void agent_detach(struct agent *agent, uint32_t job, const char *host_if)
+void agent_dataplane_detach(struct agent *agent, uint32_t job, const char *host_if)
 {
 	struct removal *removal = xcalloc(1, sizeof(*removal));
 

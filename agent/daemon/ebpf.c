@@ -21,7 +21,7 @@
 
 enum { TICK_MS = 1000, TAKEOVER_MS = 1000 };
 
-struct agent_fast {
+struct agent_ebpf {
 	uint64_t earlier[EBPF_COUNTERS]; /* by programs that are gone */
 	enum fast_path state;            /* UNKNOWN: eBPF is not asked for */
 	int listener, connection;
@@ -35,30 +35,30 @@ struct agent_fast {
 /* Logs an error when it begins or changes. */
 static void refuse_programs(struct agent *agent, enum fast_path state, const struct err *err)
 {
-	struct agent_fast *fast = agent->ebpf;
+	struct agent_ebpf *ebpf = agent->ebpf;
 
-	if (strcmp(fast->logged.text, err->text) != 0)
+	if (strcmp(ebpf->logged.text, err->text) != 0)
 		log_line(agent->log, LOG_WARN, "%s -> pods work without eBPF", ERR_TEXT(err));
-	fast->logged = *err;
-	fast->state = state;
+	ebpf->logged = *err;
+	ebpf->state = state;
 }
 
 /* ---- the connection */
 
 static void drop_connection(struct agent *agent)
 {
-	struct agent_fast *fast = agent->ebpf;
+	struct agent_ebpf *ebpf = agent->ebpf;
 
 	for (enum ebpf_counter i = 0; i < EBPF_COUNTERS; i++)
-		fast->earlier[i] += ebpf_count(agent->ebpf_programs, i);
+		ebpf->earlier[i] += ebpf_count(agent->ebpf_programs, i);
 	if (agent->ebpf_programs)
 		ebpf_free(agent->ebpf_programs);
-	if (fast->connection >= 0)
-		close(fast->connection);
+	if (ebpf->connection >= 0)
+		close(ebpf->connection);
 	agent->ebpf_programs = NULL;
-	fast->connection = -1;
-	fast->has_offer = false;
-	fast->state = FAST_PATH_EBPF_ABSENT;
+	ebpf->connection = -1;
+	ebpf->has_offer = false;
+	ebpf->state = FAST_PATH_EBPF_ABSENT;
 }
 
 /* Takes the descriptors. False: a new offer may fare better. */
@@ -94,17 +94,17 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 /* False: the connection has ended, carries more than one offer, or should be made again. */
 static bool read_connection(struct agent *agent)
 {
-	struct agent_fast *fast = agent->ebpf;
+	struct agent_ebpf *ebpf = agent->ebpf;
 	struct ebpf_offer offer = { 0 };
 	int fds[EBPF_FDS];
 	size_t n = 0;
 	bool lost;
-	ssize_t len = fds_receive(fast->connection, (struct iovec){ &offer, sizeof(offer) }, fds,
-				  &n, fast->has_offer ? 0 : EBPF_FDS, &lost);
+	ssize_t len = fds_receive(ebpf->connection, (struct iovec){ &offer, sizeof(offer) }, fds,
+				  &n, ebpf->has_offer ? 0 : EBPF_FDS, &lost);
 
-	if (len <= 0 || fast->has_offer)
+	if (len <= 0 || ebpf->has_offer)
 		return len < 0 && errno == EAGAIN;
-	fast->has_offer = true;
+	ebpf->has_offer = true;
 	if (len != sizeof(offer))
 		offer.version = 0;
 	return accept_offer(agent, offer, n, fds, lost && n < EBPF_FDS);
@@ -123,15 +123,15 @@ static bool is_trusted(int connection)
 /* A second weft-fast waits in the socket's queue until the first has gone. */
 static void follow_connection(struct agent *agent)
 {
-	struct agent_fast *fast = agent->ebpf;
+	struct agent_ebpf *ebpf = agent->ebpf;
 
-	if (fast->connection >= 0 && read_connection(agent))
+	if (ebpf->connection >= 0 && read_connection(agent))
 		return;
 	if (agent->ebpf_programs)
 		log_line(agent->log, LOG_INFO, "weft-fast has gone -> its programs are removed");
 	drop_connection(agent);
-	fast->connection = accept4(fast->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-	if (fast->connection >= 0 && !(is_trusted(fast->connection) && read_connection(agent)))
+	ebpf->connection = accept4(ebpf->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+	if (ebpf->connection >= 0 && !(is_trusted(ebpf->connection) && read_connection(agent)))
 		drop_connection(agent);
 }
 
@@ -147,38 +147,38 @@ static void run_seeding(void *arg)
 static void end_seeding(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_fast *fast = agent->ebpf;
+	struct agent_ebpf *ebpf = agent->ebpf;
 
-	fast->seeding = false;
-	ebpf_seed_end(agent->ebpf_programs, fast->unseeded.code == 0);
-	if (fast->unseeded.code == 0)
+	ebpf->seeding = false;
+	ebpf_seed_end(agent->ebpf_programs, ebpf->unseeded.code == 0);
+	if (ebpf->unseeded.code == 0)
 		return;
-	err_wrap(&fast->unseeded, "read conntrack (module nf_conntrack_netlink)");
-	refuse_programs(arg, FAST_PATH_EBPF_REFUSED, &fast->unseeded);
+	err_wrap(&ebpf->unseeded, "read conntrack (module nf_conntrack_netlink)");
+	refuse_programs(arg, FAST_PATH_EBPF_REFUSED, &ebpf->unseeded);
 }
 
 static void follow_links(struct agent *agent)
 {
-	struct agent_fast *fast = agent->ebpf;
+	struct agent_ebpf *ebpf = agent->ebpf;
 	struct err err = { 0 };
 	enum fast_path state = ebpf_tick(agent->ebpf_programs, agent->underlay.ethernet, &err);
 
 	if (state == FAST_PATH_EBPF_REFUSED) {
 		err_wrap(&err, "add weft-fast to %s", agent->underlay.dev);
 		refuse_programs(agent, state, &err);
-	} else if (state != fast->state && fast->unseeded.code == 0) {
+	} else if (state != ebpf->state && ebpf->unseeded.code == 0) {
 		log_line(agent->log, LOG_INFO, "weft-fast runs -> fast path: %s",
 			 fast_path_name(state));
-		fast->logged = (struct err){ 0 };
-		fast->state = state;
+		ebpf->logged = (struct err){ 0 };
+		ebpf->state = state;
 	}
-	fast->unseeded = (struct err){ 0 };
-	fast->seeding = ebpf_seed_begin(agent->ebpf_programs);
-	if (fast->seeding)
+	ebpf->unseeded = (struct err){ 0 };
+	ebpf->seeding = ebpf_seed_begin(agent->ebpf_programs);
+	if (ebpf->seeding)
 		loop_work(&agent->loop, run_seeding, end_seeding, agent);
 }
 
-static void on_fast_timer(void *arg)
+static void on_timer(void *arg)
 {
 	struct agent *agent = arg;
 
@@ -190,19 +190,19 @@ static void on_fast_timer(void *arg)
 		follow_links(agent);
 }
 
-void agent_fast_trace(struct agent *agent, const struct want_capture *want)
+void agent_ebpf_trace(struct agent *agent, const struct want_capture *want)
 {
 	agent->ebpf->traced[0] = want->number ? ip_last4(&want->flow.from) : 0;
 	agent->ebpf->traced[1] = want->number ? ip_last4(&want->flow.to) : 0;
 	ebpf_sync(agent->ebpf_programs);
 }
 
-enum fast_path agent_fast_path(const struct agent *agent, enum fast_path without)
+enum fast_path agent_ebpf_path(const struct agent *agent, enum fast_path without)
 {
 	return agent->ebpf->state == FAST_PATH_UNKNOWN ? without : agent->ebpf->state;
 }
 
-uint64_t agent_fast_count(const struct agent *agent, enum ebpf_counter counter)
+uint64_t agent_ebpf_count(const struct agent *agent, enum ebpf_counter counter)
 {
 	return agent->ebpf->earlier[counter] + ebpf_count(agent->ebpf_programs, counter);
 }
@@ -212,48 +212,48 @@ uint64_t agent_fast_count(const struct agent *agent, enum ebpf_counter counter)
 /* Only weft-fast still has the tables of a killed agent's programs. */
 static int take_over(struct agent *agent, struct err *err)
 {
-	struct agent_fast *fast = agent->ebpf;
+	struct agent_ebpf *ebpf = agent->ebpf;
 
-	poll(&(struct pollfd){ fast->listener, POLLIN }, 1, TAKEOVER_MS);
+	poll(&(struct pollfd){ ebpf->listener, POLLIN }, 1, TAKEOVER_MS);
 	follow_connection(agent);
-	if (fast->connection >= 0 && !fast->has_offer) {
-		poll(&(struct pollfd){ fast->connection, POLLIN }, 1, TAKEOVER_MS);
+	if (ebpf->connection >= 0 && !ebpf->has_offer) {
+		poll(&(struct pollfd){ ebpf->connection, POLLIN }, 1, TAKEOVER_MS);
 		follow_connection(agent);
 	}
 	return ebpf_sweep(kernel_route_socket(agent->kernel), err);
 }
 
-int agent_fast_open(struct agent *agent, struct err *err)
+int agent_ebpf_open(struct agent *agent, struct err *err)
 {
-	struct agent_fast *fast = arena_alloc(&agent->parts, sizeof(*fast));
+	struct agent_ebpf *ebpf = arena_alloc(&agent->parts, sizeof(*ebpf));
 	const struct directory *run = &agent->claim.run;
 	bool was_killed = faccessat(run->fd, WEFT_FAST_SOCKET_NAME, F_OK, 0) == 0;
 	bool wanted = agent->options->ebpf && !agent->config.gossip_only;
 	char path[sizeof(((struct sockaddr_un *)0)->sun_path)];
 
-	agent->ebpf = fast;
+	agent->ebpf = ebpf;
 	if (!wanted && !was_killed)
 		return 0;
 	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
 	    (int)sizeof(path))
 		return err_set(err, ENAMETOOLONG, "create a socket in '%s'", run->path);
-	fast->listener = local_socket_listen(&(struct local_address){ path }, err);
-	if (fast->listener < 0)
-		return fast->listener;
-	fast->connection = -1;
-	fast->state = FAST_PATH_EBPF_ABSENT;
+	ebpf->listener = local_socket_listen(&(struct local_address){ path }, err);
+	if (ebpf->listener < 0)
+		return ebpf->listener;
+	ebpf->connection = -1;
+	ebpf->state = FAST_PATH_EBPF_ABSENT;
 	if (was_killed && take_over(agent, err) < 0)
 		return -err->code;
-	loop_timer_init(&agent->loop, &fast->timer, on_fast_timer, agent);
+	loop_timer_init(&agent->loop, &ebpf->timer, on_timer, agent);
 	if (wanted)
-		loop_timer_start(&fast->timer, TICK_MS);
+		loop_timer_start(&ebpf->timer, TICK_MS);
 	else
-		agent_fast_close(agent);
+		agent_ebpf_close(agent);
 	return 0;
 }
 
 /* The socket's file stays if a filter may be left, so that the next agent removes it. */
-void agent_fast_close(struct agent *agent)
+void agent_ebpf_close(struct agent *agent)
 {
 	if (!agent->ebpf || agent->ebpf->state == FAST_PATH_UNKNOWN)
 		return;

@@ -25,8 +25,8 @@ struct agent_events {
 	enum log_source source;        /* who caused the step, for the limits of the log */
 };
 
-void agent_log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
-			const char *text)
+void agent_events_log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
+			       const char *text)
 {
 	static const enum log_level as[] = {
 		[TRACE_DEBUG] = LOG_DEBUG, [TRACE_INFO] = LOG_INFO, [TRACE_WARN] = LOG_WARN,

@@ -27,7 +27,7 @@ static int try_range(struct agent *agent, const struct prefix *known, struct pre
 	if (services.len && (prefix_has(services, range.ip) || prefix_has(range, services.ip)))
 		return err_refuse(err, EEXIST, "the range %s overlaps the Services: set WEFT_RANGE",
 				  text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
-	return agent_check_range(agent, range, err);
+	return agent_host_check_range(agent, range, err);
 }
 
 static struct prefix choose_range(struct agent *agent, const struct prefix *known, struct err *err)
@@ -68,8 +68,8 @@ static void offer_range(struct agent *agent, struct k8s_news *news, struct arena
 	struct err err = { 0 };
 
 	if (ledger.len >= RANGE_LEN_MIN && ledger.len <= RANGE_LEN_MAX && ledger.ip != chosen->ip)
-		*chosen = agent_check_range(agent, ledger, &err) < 0 ? (struct prefix){ 0 }
-								     : ledger;
+		*chosen = agent_host_check_range(agent, ledger, &err) < 0 ? (struct prefix){ 0 }
+									  : ledger;
 	else if (!chosen->len)
 		*chosen = choose_range(agent, news->ranges, &err);
 	news->range = *chosen;
@@ -79,7 +79,7 @@ static void offer_range(struct agent *agent, struct k8s_news *news, struct arena
 /* ---- the advertised address */
 
 /* It is kept on the disk, so that a restart announces no other address. */
-void agent_advertised_read(struct agent *agent)
+void agent_k8s_settings_read_advertised(struct agent *agent)
 {
 	struct bytes saved = { 0 };
 
@@ -99,7 +99,7 @@ static void follow_own_node(struct agent *agent, const struct k8s_node *node)
 	agent->advertised = ip;
 	(void)file_replace(&agent->claim.state, ADVERTISED,
 			   (struct bytes){ (uint8_t *)&ip, sizeof(ip) }, &(struct err){ 0 });
-	agent_check_underlay(agent);
+	agent_dataplane_check_underlay(agent);
 }
 
 const struct k8s_news *agent_k8s_settings(struct agent *agent, const struct k8s_news *from,

@@ -104,7 +104,7 @@ static int run_agent(struct setup *setup)
 	log_init(&log, STDERR_FILENO, options->log_level, style_of(options));
 	if (options->reset)
 		return agent_reset(setup, &log);
-	if (!options->config.k8s && !agent_has_key(options))
+	if (!options->config.k8s && !agent_identity_exists(options))
 		return stay_unset(setup, &log);
 	log.event_ring = &event_ring;
 	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->config.name);

@@ -36,12 +36,12 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 	}
 	if (!tunnel || !rtnl_count_bytes(kernel_route_socket(kernel), tunnel, &in, &out))
 		return;
-	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + agent_fast_count(agent, EBPF_BYTES_IN));
+	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + agent_ebpf_count(agent, EBPF_BYTES_IN));
 	metrics_add(scrape, METRIC_TUNNEL_BYTES, "out",
-		    out + agent_fast_count(agent, EBPF_BYTES_OUT));
+		    out + agent_ebpf_count(agent, EBPF_BYTES_OUT));
 	for (enum ebpf_counter i = 0; agent->options->ebpf && i <= EBPF_UNSURE; i++)
 		metrics_add(scrape, i < EBPF_FULL ? METRIC_EBPF_PACKETS : METRIC_EBPF_FALLBACKS,
-			    labels[i], agent_fast_count(agent, i));
+			    labels[i], agent_ebpf_count(agent, i));
 }
 
 static void add_policies(const struct policy_report *report, struct scrape *scrape)

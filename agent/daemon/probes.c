@@ -165,7 +165,7 @@ static void send_on_underlay(struct agent *agent, const struct datagram *echo)
 	udp_send(udp, &sent);
 }
 
-void agent_datagram(struct agent *agent, const struct datagram *datagram)
+void agent_probes_send(struct agent *agent, const struct datagram *datagram)
 {
 	struct datagram stamped = *datagram;
 	uint8_t head[DATAGRAM_HEAD_LEN];
@@ -221,7 +221,7 @@ static void report_traffic(void *arg)
 	bitmap_done(&probes->traffic.blocks);
 }
 
-void agent_find_traffic(struct agent *agent, struct prefix range)
+void agent_probes_find_traffic(struct agent *agent, struct prefix range)
 {
 	struct agent_probes *probes = agent->probes;
 

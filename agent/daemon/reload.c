@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the settings: at the start, and again for `weftctl reload` and SIGHUP. A reload applies all
- * changes or none. Settings depend on each other, so the agent always runs with one whole version
- * of the file.
+ * Reads the settings again, for `weftctl reload` and SIGHUP. A reload applies all changes or none.
+ * Settings depend on each other, so the agent always runs with one whole version of the file.
  */
 #include "daemon/daemon.h"
 
@@ -10,52 +9,14 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/signalfd.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/envfile.h"
 #include "io/os/helper.h"
 
 struct agent_reload {
 	int signal_fd;
 	struct loop_watch watch;
 };
-
-/* Only the default file may be missing. A symbolic link without a target is an error even there. */
-static int read_conf(const char *path, struct bytes *ret, struct err *err)
-{
-	struct stat link;
-
-	if (!*path ||
-	    (strcmp(path, OPTIONS_CONF) == 0 && lstat(path, &link) < 0 && errno == ENOENT))
-		return 0;
-	return file_read_public(path, ENVFILE_MAX, ret, err);
-}
-
-int setup_read(struct setup *ret, const struct options_sources *sources, struct err *err)
-{
-	struct bytes content = { 0 };
-	int result = read_conf(options_conf_path(sources), &content, err);
-
-	*ret = (struct setup){ .sources = *sources };
-	arena_init(&ret->arena, ARENA_UNLIMITED);
-	if (result == 0)
-		result = options_gather(&ret->options, sources, content, &ret->arena, err);
-	bytes_free(content);
-	return result;
-}
-
-void setup_log_notes(const struct setup *setup, struct log *log)
-{
-	for (const struct options_note *note = setup->options.notes; note; note = note->next)
-		log_line(log, LOG_WARN, "%s", note->text);
-}
-
-void setup_done(struct setup *setup)
-{
-	options_done(&setup->options);
-	arena_done(&setup->arena);
-}
 
 /* On success *fresh has the old settings. */
 static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err)
@@ -74,7 +35,7 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 		return err_refuse(err, EINVAL,
 				  "only a restart changes %.100s: run 'systemctl restart weftd'",
 				  changes.for_restart);
-	result = agent_peers_check(&fresh->options, err);
+	result = agent_seeds_check(&fresh->options, err);
 	if (result == 0)
 		result = agent_secret_reload(agent, &fresh->options, err);
 	if (result < 0)
@@ -82,7 +43,7 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 	*agent->setup = *fresh;
 	*fresh = old;
 	agent->log->level = agent->options->log_level;
-	agent_peers_reload(agent, &old.options);
+	agent_seeds_reload(agent, &old.options);
 	log_notice(agent->log, "%s was read again -> %s%s", agent->options->conf,
 		   *changes.live ? "applied " : "no setting has changed", changes.live);
 	setup_log_notes(agent->setup, agent->log);
@@ -100,7 +61,7 @@ static void reload_setup(struct agent *agent, struct answer *ret)
 	struct err err = { 0 };
 	struct setup fresh;
 
-	agent_notify_reloading(agent);
+	agent_systemd_reloading(agent);
 	if (setup_read(&fresh, &agent->setup->sources, &err) < 0 ||
 	    apply_setup(agent, &fresh, &err) < 0) {
 		ret->code = ANSWER_FAILED;
@@ -115,8 +76,8 @@ static void reload_setup(struct agent *agent, struct answer *ret)
 		snprintf(ret->text, sizeof(ret->text), "%s", first_warning(agent->options));
 	}
 	setup_done(&fresh);
-	agent_peers_report(agent, refusal);
-	agent_notify_reloaded(agent);
+	agent_seeds_report(agent, refusal);
+	agent_systemd_reloaded(agent);
 }
 
 void agent_reload(struct agent *agent, struct answer *ret)

@@ -46,7 +46,7 @@ static const char *const run_files[] = {
 	"wg.log",    "boot",      IDENTITY_FILE,         WEFT_FAST_SOCKET_NAME
 };
 
-bool reset_knows_file(const char *name)
+bool agent_reset_knows_file(const char *name)
 {
 	bool known = !name[strspn(name, ".")] || !strcmp(name, "lock") ||
 		     !strcmp(name, "lost+found") || !strcmp(name, WEFT_NAMES_DIR);
@@ -112,7 +112,7 @@ static bool read_log(struct reset *reset, enum store_file file)
 		return ok;
 	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL))
 		_exit(EXIT_SUCCESS);
-	confine_decoder();
+	agent_confine_decoder();
 	leader = leader_new();
 	wire_records_init(&reader, file, content);
 	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE) {
@@ -271,7 +271,7 @@ static bool read_agent_setup(const struct setup *ours, struct arena *arena, stru
 	o->config.encrypt = ENCRYPT_OFF;
 	o->ebpf = false;
 	o->cni_conf_dir[0] = o->cni_bin_dir[0] = o->cni_bin_also[0] = '\0';
-	return !o->config.k8s && agent_has_key(o) &&
+	return !o->config.k8s && agent_identity_exists(o) &&
 	       (o->auth_none || access(o->secret_file, F_OK) == 0);
 }
 

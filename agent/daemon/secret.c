@@ -59,7 +59,7 @@ static int use_secret(struct agent *agent, struct bytes file, const char *name, 
 		return err_wrap(err, "%s", name);
 	wipe_file(agent->secret->file);
 	agent->secret->file = (struct bytes){ xmemdup(file.data, file.len), file.len };
-	agent_lock_memory(agent, agent->secret->file.data, file.len);
+	agent_confine_lock_memory(agent, agent->secret->file.data, file.len);
 	return 0;
 }
 

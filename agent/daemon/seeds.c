@@ -23,7 +23,7 @@ enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
 enum { AGENT_PEERS_MAX = 1024 };
 
 /* A --peer that is a name. */
-struct agent_name {
+struct seed_name {
 	struct dns_query asked;
 	struct peer_name given; /* a copy: a worker may outlive the settings */
 	bool missing;           /* the name does not resolve, which is logged only once */
@@ -31,7 +31,7 @@ struct agent_name {
 
 struct agent_seeds {
 	size_t n_given; /* the first n_given of agent->peers come from --peer */
-	struct agent_peers_file {
+	struct agent_seeds_file {
 		size_t n;
 		struct endpoint peers[OPTIONS_PEERS_MAX];
 		uint32_t seen, handled; /* checksums of the content or the error */
@@ -39,14 +39,14 @@ struct agent_seeds {
 		struct loop_timer timer;
 	} file;
 	size_t n_names;
-	struct agent_name *names; /* owned; those of --peer that are names */
+	struct seed_name *names; /* owned; those of --peer that are names */
 	/* The unresolved names, followed by --peers-file if that file is empty. */
 	const char *missing[OPTIONS_PEERS_MAX + 1];
 	size_t n_missing;
 	struct loop_timer names_timer;
 	/* The names that the worker resolves now, or NULL. If a reload replaces `names` meanwhile,
 	 * on_resolved() frees these. */
-	struct agent_name *resolving;
+	struct seed_name *resolving;
 	size_t n_resolving;
 	char refusal[TEXT_LEN_MAX + 1]; /* why the last reload failed; or empty */
 	struct loop_timer cache_timer;
@@ -76,7 +76,7 @@ static bool add_address(struct agent *agent, const struct endpoint *peer)
 }
 
 /* Logs each change: the name cannot be resolved, or it can. */
-static void log_name(struct agent *agent, struct agent_name *name, bool is_new)
+static void log_name(struct agent *agent, struct seed_name *name, bool is_new)
 {
 	const struct dns_query *asked = &name->asked;
 
@@ -91,7 +91,7 @@ static void log_name(struct agent *agent, struct agent_name *name, bool is_new)
 	name->missing = asked->n == 0;
 }
 
-static bool add_resolved(struct agent *agent, struct agent_name *name)
+static bool add_resolved(struct agent *agent, struct seed_name *name)
 {
 	bool any = false;
 
@@ -144,10 +144,10 @@ static void report_peers(struct agent *agent, bool changed)
 						       : agent->seeds->file.trouble;
 	agent_event(agent, &event);
 	if (changed)
-		agent_check_underlay(agent);
+		agent_dataplane_check_underlay(agent);
 }
 
-void agent_peers_report(struct agent *agent, const char *refusal)
+void agent_seeds_report(struct agent *agent, const char *refusal)
 {
 	strcpy(agent->seeds->refusal, refusal);
 	report_peers(agent, true);
@@ -176,7 +176,7 @@ static int use_file(struct agent *agent, struct bytes content, struct err *err)
  * half-written file, a newcomer would ask too few agents. */
 static int read_file(struct agent *agent, bool at_start, struct err *err)
 {
-	struct agent_peers_file *file = &agent->seeds->file;
+	struct agent_seeds_file *file = &agent->seeds->file;
 	struct bytes content = { 0 };
 	int result =
 		file_read_public(agent->options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
@@ -252,7 +252,7 @@ static void resolve_on_worker(void *arg)
 static void resolve_names(void *arg)
 {
 	struct agent *agent = arg;
-	struct underlay_config hints = agent_underlay_hints(agent);
+	struct underlay_config hints = agent_dataplane_underlay_hints(agent);
 
 	if (agent->seeds->resolving || agent->seeds->n_names == 0)
 		return;
@@ -273,7 +273,7 @@ static void load_given_peers(struct agent *agent)
 	seeds->names = xcalloc(options->n_peers + 1, sizeof(*seeds->names));
 	for (size_t i = 0; i < options->n_peers; i++) {
 		const struct peer_name *given = &options->peers[i];
-		struct agent_name *name = &seeds->names[seeds->n_names];
+		struct seed_name *name = &seeds->names[seeds->n_names];
 		struct endpoint peer;
 		struct ip ip;
 
@@ -290,7 +290,7 @@ static void load_given_peers(struct agent *agent)
 	(void)list_missing_names(agent);
 }
 
-int agent_peers_read(struct agent *agent, struct err *err)
+int agent_seeds_read(struct agent *agent, struct err *err)
 {
 	agent->seeds = arena_alloc(&agent->parts, sizeof(*agent->seeds));
 	agent->peers = xcalloc(AGENT_PEERS_MAX, sizeof(*agent->peers));
@@ -304,7 +304,7 @@ int agent_peers_read(struct agent *agent, struct err *err)
 	return 0;
 }
 
-int agent_peers_check(const struct options *options, struct err *err)
+int agent_seeds_check(const struct options *options, struct err *err)
 {
 	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
 	struct bytes content = { 0 };
@@ -329,9 +329,9 @@ static bool have_same_peers(const struct options *a, const struct options *b)
 	return a->n_peers == b->n_peers;
 }
 
-void agent_peers_reload(struct agent *agent, const struct options *old)
+void agent_seeds_reload(struct agent *agent, const struct options *old)
 {
-	struct agent_peers_file *file = &agent->seeds->file;
+	struct agent_seeds_file *file = &agent->seeds->file;
 	struct err err = { 0 };
 
 	/* An unchanged list keeps its resolved addresses, because DNS may be down now. */
@@ -346,7 +346,7 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 		/* The file became invalid after the check. The next poll reports that. */
 		file->handled = ~file->seen;
 	append_file_peers(agent);
-	agent_peers_start(agent);
+	agent_seeds_start(agent);
 }
 
 /* ---- the addresses of the last connections, for the next start */
@@ -372,7 +372,7 @@ static void save_cache(void *arg)
 	loop_timer_start(&agent->seeds->cache_timer, cache->n > 0 ? SAVE_MS : POLL_MS);
 }
 
-void agent_cache_read(struct agent *agent, struct peer_cache *ret)
+void agent_seeds_read_cache(struct agent *agent, struct peer_cache *ret)
 {
 	struct bytes content = { 0 };
 	struct err err = { 0 };
@@ -389,7 +389,7 @@ void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 
 /* ---- the timers */
 
-void agent_peers_open(struct agent *agent)
+void agent_seeds_open(struct agent *agent)
 {
 	loop_timer_init(&agent->loop, &agent->seeds->cache_timer, save_cache, agent);
 	loop_timer_start(&agent->seeds->cache_timer, POLL_MS);
@@ -397,14 +397,14 @@ void agent_peers_open(struct agent *agent)
 	loop_timer_init(&agent->loop, &agent->seeds->file.timer, poll_file, agent);
 }
 
-void agent_peers_start(struct agent *agent)
+void agent_seeds_start(struct agent *agent)
 {
 	if (agent->options->peers_file[0])
 		loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 	resolve_names(agent);
 }
 
-void agent_peers_free(struct agent *agent)
+void agent_seeds_free(struct agent *agent)
 {
 	if (!agent->seeds)
 		return;

@@ -23,7 +23,7 @@ enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, KEEPALIVES_PER_PERIOD = 4 };
 /* A verdict looks at each member. This pause keeps its share of the CPU the same at any size. */
 enum { PAUSE_PER_MEMBER_MS = 15 };
 
-struct agent_notify {
+struct agent_systemd {
 	const char *socket;   /* NULL: no service manager listens */
 	uint64_t watchdog_ms; /* 0: none */
 	struct loop_timer timer;
@@ -45,7 +45,7 @@ static void note_verdict(struct agent *agent, const struct status_fault *verdict
 	log_of_nodes(agent->log, LOG_OUTSIDER, LOG_DEBUG, verdict->what);
 }
 
-void agent_notify_verdict(struct agent *agent, const struct status_report *report)
+void agent_systemd_verdict(struct agent *agent, const struct status_report *report)
 {
 	const struct status_fault *verdict = &report->verdict;
 	bool explained = verdict->why && *verdict->why;
@@ -62,36 +62,36 @@ void agent_notify_verdict(struct agent *agent, const struct status_report *repor
 static void on_tick(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_notify *notify = agent->systemd;
+	struct agent_systemd *systemd = agent->systemd;
 	struct request request = { .type = REQUEST_STATUS, .client = AGENT_OWN_CLIENT };
-	uint64_t tick_ms, keepalive_ms = notify->watchdog_ms / KEEPALIVES_PER_PERIOD;
+	uint64_t tick_ms, keepalive_ms = systemd->watchdog_ms / KEEPALIVES_PER_PERIOD;
 
 	if (agent->end != AGENT_RUNNING)
 		return;
 	request.brief = true;
-	if (instant_reached(loop_now(), notify->verdict_at))
+	if (instant_reached(loop_now(), systemd->verdict_at))
 		agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
-	notify_try_send(notify->socket, notify->watchdog_ms ? "WATCHDOG=1" : "", notify->status);
-	tick_ms = notify->well || !notify->socket ? TICK_WELL_MS : TICK_UNWELL_MS;
-	loop_timer_start(&notify->timer, notify->watchdog_ms && keepalive_ms < tick_ms
-						 ? keepalive_ms + 1
-						 : tick_ms);
+	notify_try_send(systemd->socket, systemd->watchdog_ms ? "WATCHDOG=1" : "", systemd->status);
+	tick_ms = systemd->well || !systemd->socket ? TICK_WELL_MS : TICK_UNWELL_MS;
+	loop_timer_start(&systemd->timer, systemd->watchdog_ms && keepalive_ms < tick_ms
+						  ? keepalive_ms + 1
+						  : tick_ms);
 }
 
-void agent_notify_open(struct agent *agent)
+void agent_systemd_open(struct agent *agent)
 {
-	struct agent_notify *notify = arena_alloc(&agent->parts, sizeof(*notify));
+	struct agent_systemd *systemd = arena_alloc(&agent->parts, sizeof(*systemd));
 
-	agent->systemd = notify;
-	loop_timer_init(&agent->loop, &notify->timer, on_tick, agent);
-	notify->socket = getenv("NOTIFY_SOCKET");
-	notify->watchdog_ms =
+	agent->systemd = systemd;
+	loop_timer_init(&agent->loop, &systemd->timer, on_tick, agent);
+	systemd->socket = getenv("NOTIFY_SOCKET");
+	systemd->watchdog_ms =
 		notify_watchdog_ms(getenv("WATCHDOG_USEC"), getenv("WATCHDOG_PID"), getpid());
-	loop_timer_start(&notify->timer, notify->socket ? 0 : TICK_WELL_MS);
+	loop_timer_start(&systemd->timer, systemd->socket ? 0 : TICK_WELL_MS);
 }
 
 /* The time lets Type=notify-reload of systemd 253 tell this reload from an earlier one. */
-void agent_notify_reloading(struct agent *agent)
+void agent_systemd_reloading(struct agent *agent)
 {
 	char state[64];
 
@@ -100,7 +100,7 @@ void agent_notify_reloading(struct agent *agent)
 	(void)notify_send(agent->systemd->socket, state, NULL, NULL);
 }
 
-void agent_notify_reloaded(struct agent *agent)
+void agent_systemd_reloaded(struct agent *agent)
 {
 	(void)notify_send(agent->systemd->socket, "READY=1", NULL, NULL);
 	agent->systemd->verdict_at = loop_now();
@@ -108,7 +108,7 @@ void agent_notify_reloaded(struct agent *agent)
 		loop_timer_start(&agent->systemd->timer, 0);
 }
 
-void agent_notify_stopping(struct agent *agent, const char *why)
+void agent_systemd_stopping(struct agent *agent, const char *why)
 {
 	(void)notify_send(agent->systemd->socket, "STOPPING=1", why, NULL);
 }

@@ -109,7 +109,7 @@ static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost
 			  : store_begin(&agent->wal->store, file, *ret_lost ? 0 : good_len, err);
 }
 
-int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err)
+int agent_wal_replay(struct agent *agent, struct start *ret, struct err *err)
 {
 	int result = 0;
 
@@ -123,7 +123,7 @@ int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err)
 
 /* ---- writing */
 
-void agent_store(struct agent *agent, const struct action *action)
+void agent_wal_store(struct agent *agent, const struct action *action)
 {
 	struct agent_wal *wal = agent->wal;
 	uint8_t *records = NULL;
@@ -140,7 +140,7 @@ void agent_store(struct agent *agent, const struct action *action)
 	free(records);
 }
 
-void agent_store_close(struct agent *agent)
+void agent_wal_close(struct agent *agent)
 {
 	if (!agent->wal)
 		return;

@@ -29,7 +29,7 @@ static void do_nothing(void *arg)
 static void on_turn(void *arg)
 {
 	if (loop_working(&agent.loop) == 2) { /* the purge waits behind block_worker() */
-		agent_purge_cancel(arg, ips[1]);
+		agent_conntrack_cancel_purge(arg, ips[1]);
 		sem_post(&gate);
 	} else if (loop_working(&agent.loop) == 0) {
 		loop_stop(&agent.loop);
@@ -49,20 +49,20 @@ int main(int argc, char **argv)
 	    loop_init(&agent.loop, &owner, &agent, NULL) < 0)
 		return EXIT_FAILURE;
 	arena_init(&agent.parts, ARENA_UNLIMITED);
-	agent_purge_open(&agent);
+	agent_conntrack_open(&agent);
 	for (int i = 0; i < 3; i++) {
 		if (text_parse_ip4(argv[i + 1], &ips[i], NULL) < 0)
 			return EXIT_FAILURE;
-		agent_purge(&agent, ips[i], (struct prefix48){ 0 }, false);
+		agent_conntrack_purge(&agent, ips[i], (struct prefix48){ 0 }, false);
 	}
-	agent_purge_cancel(&agent, ips[0]);
-	agent_purge_cancel(&agent, ips[2]);
-	agent_purge(&agent, ips[2], (struct prefix48){ 0 }, false);
+	agent_conntrack_cancel_purge(&agent, ips[0]);
+	agent_conntrack_cancel_purge(&agent, ips[2]);
+	agent_conntrack_purge(&agent, ips[2], (struct prefix48){ 0 }, false);
 	loop_work(&agent.loop, block_worker, do_nothing, &gate);
 	loop_run(&agent.loop);
 	loop_done(&agent.loop);
 	kernel_free(agent.kernel);
-	agent_purge_close(&agent);
+	agent_conntrack_close(&agent);
 	arena_done(&agent.parts);
 	return log.lines[LOG_WARN] > 0;
 }

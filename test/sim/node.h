@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A host and the twin of daemon/daemon.c in it: feeds one core what its world reports, carries out
+ * A host and the twin of daemon/agent.c in it: feeds one core what its world reports, carries out
  * what the core asks for, in order, and can be killed between any two of these actions. The host
  * outlives the process, the disk outlives the host.
  */

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The configuration of one agent. The table in config/table.c writes the operator's settings
- * straight into this struct, daemon/start.c adds what it finds on the machine, and EVENT_START
+ * straight into this struct, the daemon adds what it finds on the machine, and EVENT_START
  * hands it to the core. The core lends it to the data plane with each ACTION_FORWARD.
  *
  * So a new setting needs a member here, a row in that table, and the code that reads it.

@@ -380,7 +380,7 @@ int nft_flow_change(struct netlink *nl, const struct nft_devices *added,
 /* ---- refused packets (nflog.c) */
 
 /*
- * Receives the packets that a policy's chain refuses, for daemon/deny_log.c. The rules
+ * Receives the packets that a policy's chain refuses, for daemon/filter.c. The rules
  * (ruleset/policy.h) send a few each second. Without a listener they refuse just the same.
  */
 

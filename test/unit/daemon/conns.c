@@ -13,7 +13,7 @@ static struct world {
 	enum event_type awaited; /* on an accepted link */
 } world;
 
-void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
+void agent_cni_install_refresh(struct agent *agent, int64_t fresh_ms)
 {
 	(void)agent;
 	(void)fresh_ms;
@@ -29,7 +29,7 @@ const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, stru
 void agent_event(struct agent *agent, const struct event *event)
 {
 	if (event->type == EVENT_CONN_MESSAGE && event->conn.message->type == MESSAGE_BYE)
-		agent_hangup(agent, event->conn.conn, PATIENCE_MS, "refused");
+		agent_conns_hangup(agent, event->conn.conn, PATIENCE_MS, "refused");
 	if (event->type != world.awaited || !(event->conn.conn & CONN_ACCEPTED_BIT))
 		return;
 	fixture_satisfy(&world.fixture);
@@ -52,7 +52,7 @@ static struct agent *world_init(void)
 	world.fixture.arg = &agent->tcp;
 	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 });
 	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->keyring, NULL) == 0);
-	tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, &agent_tcp_owner, agent);
+	tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, &agent_conns_tcp_owner, agent);
 	agent_conns_open(agent);
 	REQUIRE(tcp_listen(&agent->tcp, 0, NULL) == 0);
 	return agent;
@@ -80,7 +80,7 @@ static struct agent_conn *dial_self(struct agent *agent, uint32_t id)
 			       .ip_len = 4,
 			       .port = port_of(agent->tcp.fd) };
 
-	agent_dial(agent, id, &to);
+	agent_conns_dial(agent, id, &to);
 	await_event(EVENT_CONN_SECURED);
 	return agent->conns->items[agent->conns->n - 1];
 }
@@ -114,7 +114,7 @@ TEST(the_backlog_learns_of_secret_and_greeting)
 
 	hello.hello.uid = dial_self(agent, 1)->wire.proven;
 	CHECK(agent->tcp.backlog.n == 1 && agent->tcp.backlog.entries[0].trusted);
-	agent_send(agent, 1, &hello);
+	agent_conns_send(agent, 1, &hello);
 	await_event(EVENT_CONN_MESSAGE);
 	CHECK_UINT(agent->tcp.backlog.n, 0);
 	world_done();
@@ -128,12 +128,12 @@ TEST(a_link_that_we_close_holds_no_input)
 				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
 				      sizeof(world.frame));
 
-	agent_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len });
+	agent_conns_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len });
 	CHECK(!tcp_is_open(conn->tcp));
 	CHECK_UINT(conn->wire.arena.used, 0);
 	conn = dial_self(agent, 2);
-	agent_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len - 1 });
-	agent_hangup(agent, conn->id, PATIENCE_MS, "replaced");
+	agent_conns_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len - 1 });
+	agent_conns_hangup(agent, conn->id, PATIENCE_MS, "replaced");
 	CHECK_INT(wire_conn_fault(&conn->wire), CONN_FAULT_NONE);
 	world_done();
 }

@@ -33,45 +33,47 @@ static void execute(struct agent *agent, const struct action *action)
 	switch (action->type) {
 	case ACTION_DIAL:
 		if (action->dial.through)
-			agent_dial_through(agent, action->dial.conn, action->dial.through,
-					   &action->dial.uid);
+			agent_conns_dial_through(agent, action->dial.conn, action->dial.through,
+						 &action->dial.uid);
 		else
-			agent_dial(agent, action->dial.conn, &action->dial.to);
+			agent_conns_dial(agent, action->dial.conn, &action->dial.to);
 		break;
 	case ACTION_SEND:
-		agent_send(agent, action->send.conn, action->send.message);
+		agent_conns_send(agent, action->send.conn, action->send.message);
 		break;
 	case ACTION_FIND_TRAFFIC:
-		agent_find_traffic(agent, action->traffic_range);
+		agent_probes_find_traffic(agent, action->traffic_range);
 		break;
 	case ACTION_DATAGRAM:
-		agent_datagram(agent, action->datagram);
+		agent_probes_send(agent, action->datagram);
 		break;
 	case ACTION_HANGUP:
-		agent_hangup(agent, action->hangup.conn, action->hangup.drain_ms,
-			     action->hangup.reason);
+		agent_conns_hangup(agent, action->hangup.conn, action->hangup.drain_ms,
+				   action->hangup.reason);
 		break;
 	case ACTION_STORE:
-		agent_store(agent, action);
+		agent_wal_store(agent, action);
 		break;
 	case ACTION_CALL:
-		agent_call(agent, action->call);
+		agent_ctl_call(agent, action->call);
 		break;
 	case ACTION_ATTACH:
-		agent_purge_cancel(agent, action->wire->ip);
-		agent_attach(agent, agent_caller(agent, action->wire->client), action->wire);
+		agent_conntrack_cancel_purge(agent, action->wire->ip);
+		agent_dataplane_attach(agent, agent_ctl_caller(agent, action->wire->client),
+				       action->wire);
 		break;
 	case ACTION_DETACH:
-		agent_detach(agent, action->detach.job, action->detach.host_if);
+		agent_dataplane_detach(agent, action->detach.job, action->detach.host_if);
 		break;
 	case ACTION_PURGE:
-		agent_purge(agent, action->purge_ip, action->purge_prefix6, action->purge_remote);
+		agent_conntrack_purge(agent, action->purge_ip, action->purge_prefix6,
+				      action->purge_remote);
 		break;
 	case ACTION_ANSWER:
-		agent_answer(agent, action->answer);
+		agent_ctl_answer(agent, action->answer);
 		break;
 	case ACTION_FORWARD:
-		agent_forward(agent, action->forward);
+		agent_dataplane_forward(agent, action->forward);
 		break;
 	case ACTION_FILTER:
 		agent_filter(agent, action->filter);
@@ -80,16 +82,16 @@ static void execute(struct agent *agent, const struct action *action)
 		agent_capture(agent, &action->capture);
 		break;
 	case ACTION_TRACE:
-		agent_log_decision(agent, action->trace.level, action->trace.of_nodes,
-				   action->trace.text);
+		agent_events_log_decision(agent, action->trace.level, action->trace.of_nodes,
+					  action->trace.text);
 		break;
 	case ACTION_NEW_IDENTITY:
-		agent_renew_identity(agent);
+		agent_identity_renew(agent);
 		break;
 	case ACTION_DIE:
 		log_line(agent->log, LOG_ERR, "%s -> the agent stops, pods keep their network",
 			 action->die);
-		agent_notify_stopping(agent, action->die);
+		agent_systemd_stopping(agent, action->die);
 		end_run(agent, AGENT_DIED);
 		break;
 	case ACTION_TYPE_COUNT:
@@ -103,7 +105,7 @@ static void begin_stop(struct agent *agent)
 {
 	agent->end = AGENT_STOPPING;
 	tcp_close_listener(&agent->tcp);
-	agent_local_close_listeners(agent);
+	agent_ctl_close_listeners(agent);
 	agent_event(agent, &(struct event){ .type = EVENT_STOP });
 	loop_timer_start(&agent->stop_timer, STOP_MS);
 	loop_soon(&agent->loop);
@@ -113,10 +115,10 @@ static void on_turn(void *arg)
 {
 	struct agent *agent = arg;
 
-	agent_pin_cluster(agent);
+	agent_identity_pin_cluster(agent);
 	tcp_turn(&agent->tcp);
-	agent_kernel_turn(agent);
-	agent_cni_turn(agent);
+	agent_dataplane_turn(agent);
+	agent_cni_install_turn(agent);
 	agent_names_turn(agent);
 	agent_snapshot_turn(agent);
 	log_flush(agent->log);
@@ -140,7 +142,7 @@ static void on_stop(void *arg, const char *signal)
 {
 	struct agent *agent = arg;
 
-	agent_notify_stopping(agent, "the agent is stopped; pods keep their network");
+	agent_systemd_stopping(agent, "the agent is stopped; pods keep their network");
 	if (agent->end != AGENT_RUNNING) {
 		end_run(agent, AGENT_STOPPED); /* A second signal ends the agent at once. */
 		return;
@@ -168,7 +170,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	start->underlay = agent->underlay;
 	/* Listen before we read the host veths: while no agent listens, DEL removes them by
 	 * itself. */
-	result = agent_local_open(agent, err);
+	result = agent_ctl_open(agent, err);
 	if (result < 0)
 		return result;
 	if (!agent->config.gossip_only)
@@ -185,13 +187,13 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	for (size_t i = agent_ports_open(agent, closed); i-- > 0;)
 		log_line(agent->log, LOG_WARN, "%s -> started without that port, trying again",
 			 closed[i].fact);
-	agent_cni_start(agent, start->host_veths.n);
+	agent_cni_install_start(agent, start->host_veths.n);
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
 	free(routes);
 	if (agent->end == AGENT_DIED)
 		return err_refuse(err, EINVAL, "cannot start");
 	agent_snapshot_read(agent);
-	agent_peers_start(agent);
+	agent_seeds_start(agent);
 	return 0;
 }
 
@@ -215,28 +217,28 @@ static int open_parts(struct agent *agent, struct err *err)
 					 on_another, agent, err);
 	if (result < 0)
 		return result;
-	agent_cni_open(agent);
-	agent_purge_open(agent);
+	agent_cni_install_open(agent);
+	agent_conntrack_open(agent);
 	agent_watch_open(agent);
 	agent_filter_open(agent);
 	agent_capture_open(agent);
 	agent_secret_watch(agent);
-	agent_peers_open(agent);
+	agent_seeds_open(agent);
 	agent_metrics_open(agent);
 	agent_names_open(agent);
 	agent_snapshot_open(agent);
-	agent_notify_open(agent);
+	agent_systemd_open(agent);
 	agent_probes_init(agent);
-	tcp_init(&agent->tcp, &agent->loop, only_ip, &agent_tcp_owner, agent);
+	tcp_init(&agent->tcp, &agent->loop, only_ip, &agent_conns_tcp_owner, agent);
 	agent_conns_open(agent);
-	result = agent_kernel_watch(agent, err);
+	result = agent_dataplane_watch(agent, err);
 	if (result == 0)
-		result = agent_fast_open(agent, err);
+		result = agent_ebpf_open(agent, err);
 	if (result == 0)
 		result = agent_reload_open(agent, err);
 	agent->core = core_new();
 	for (size_t i = 0; (keys = core_key_block(agent->core, i)); i++)
-		agent_lock_memory(agent, keys, malloc_usable_size(keys));
+		agent_confine_lock_memory(agent, keys, malloc_usable_size(keys));
 	return result;
 }
 
@@ -250,25 +252,25 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 	};
 	agent->config = setup->options.config;
 	arena_init(&agent->parts, ARENA_UNLIMITED);
-	agent_lock_memory(agent, agent, sizeof(*agent));
+	agent_confine_lock_memory(agent, agent, sizeof(*agent));
 	agent_events_open(agent, execute);
 	result = agent_secret_read(agent, err);
 	if (result == 0)
-		result = agent_claim(agent, err);
+		result = claim_for_agent(agent, err);
 	if (result == 0)
 		result = agent_confine(agent, err);
 	if (result == 0)
-		result = agent_kernel_open(agent, err);
+		result = agent_dataplane_open(agent, err);
 	if (result == 0) {
-		agent_cache_read(agent, &start.cache);
-		result = agent_inspect_host(agent, err);
+		agent_seeds_read_cache(agent, &start.cache);
+		result = agent_host_inspect(agent, err);
 	}
 	if (result == 0)
 		result = open_parts(agent, err);
 	if (result == 0)
-		result = agent_identify(agent, err);
+		result = agent_identity_load(agent, err);
 	if (result == 0)
-		result = agent_replay_logs(agent, &start, err);
+		result = agent_wal_replay(agent, &start, err);
 	if (result == 0)
 		result = start_core(agent, &start, err);
 	return result;
@@ -322,7 +324,7 @@ bool agent_run_to_leave(struct setup *setup, struct log *log)
 void agent_done(struct agent *agent)
 {
 	agent->end = agent->end == AGENT_DIED ? AGENT_DIED : AGENT_STOPPED;
-	agent_local_done(agent);
+	agent_ctl_done(agent);
 	if (agent->conns)
 		tcp_done(&agent->tcp);
 	agent_probes_close(agent);
@@ -331,15 +333,15 @@ void agent_done(struct agent *agent)
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	if (agent->conns)
 		tcp_free(&agent->tcp);
-	agent_fast_close(agent);
+	agent_ebpf_close(agent);
 	agent_reload_close(agent);
 	agent_filter_close(agent);
-	agent_store_close(agent);
-	agent_purge_close(agent);
+	agent_wal_close(agent);
+	agent_conntrack_close(agent);
 	agent_watch_close(agent);
 	agent_conns_free(agent);
-	agent_clients_free(agent);
-	agent_peers_free(agent);
+	agent_ctl_free(agent);
+	agent_seeds_free(agent);
 	agent_secret_free(agent);
 	agent_events_close(agent);
 	core_free(agent->core);

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The locks that keep a second weftd out of this network namespace, --state and --run. */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "io/os/instance_lock.h"
+
+/* The lock is the name of an abstract socket, which any user can bind. An unprivileged user must
+ * not be able to block the agent in this way. */
+static int claim_network(struct claim *claim, struct log *log, struct err *err)
+{
+	struct ucred holder;
+	char who[64] = "in another container";
+	int result = instance_lock_acquire(&claim->network, &holder, err);
+
+	if (result <= 0)
+		return result;
+	if (holder.pid != 0)
+		snprintf(who, sizeof(who), "pid %d", holder.pid);
+	if (holder.uid == 0 || holder.uid == geteuid())
+		return err_refuse(err, EWOULDBLOCK, "another weftd (%s) runs in this network", who);
+	if (holder.uid == INSTANCE_LOCK_NO_UID)
+		log_line(log, LOG_WARN,
+			 "another program holds weftd's name in this network ('ss -xlp' shows "
+			 "which) -> started anyway; do not start a second weftd here");
+	else
+		log_line(log, LOG_WARN,
+			 "a program of user %u (%s) holds weftd's name in this network -> started "
+			 "anyway; do not start a second weftd here",
+			 holder.uid, who);
+	return 0;
+}
+
+static int claim_directory(struct directory *dir, const char *path, struct err *err)
+{
+	int result = directory_open(dir, path, err);
+
+	return result < 0 ? result : directory_lock(dir, err);
+}
+
+/* Claim the network first: a refused start must leave no directories. */
+int claim_acquire(struct claim *claim, const struct options *options, struct log *log,
+		  struct err *err)
+{
+	int result =
+		options->config.gossip_only && !options->reset ? 0 : claim_network(claim, log, err);
+
+	if (result == 0)
+		result = claim_directory(&claim->state, options->state, err);
+	if (result == 0)
+		result = claim_directory(&claim->run, options->run, err);
+	return result;
+}
+
+void claim_release(struct claim *claim)
+{
+	directory_close(&claim->run);
+	directory_close(&claim->state);
+	if (claim->network >= 0)
+		close(claim->network);
+	claim->network = -1;
+}
+
+/* Check first: a refused start must leave no files. */
+int claim_for_agent(struct agent *agent, struct err *err)
+{
+	bool in_memory;
+	int result = host_is_memory(agent->options->run, &in_memory, err);
+
+	if (result >= 0 && !in_memory)
+		return err_refuse(
+			err, EINVAL,
+			"%s is on a disk, but its files must not survive a reboot: mount a tmpfs, "
+			"or name another directory with --run",
+			agent->options->run);
+	return result < 0 ? result : claim_acquire(&agent->claim, agent->options, agent->log, err);
+}

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Before the core starts: checks that the pods' range is free on this host, and finds the
+ * underlay. */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <net/if.h>
+
+#include "base/text.h"
+#include "io/netlink/netlink.h"
+#include "io/weave/weave.h"
+
+/* Refuses a first start in Weave Net's range, even with --allow-overlap: both would assign the same
+ * addresses, and a cluster cannot move its range later. After a boot Weave's bridge may not exist
+ * yet, so its CNI configuration counts too. */
+static int check_weave(struct agent *agent, struct prefix range, struct err *err)
+{
+	struct netlink *nl = kernel_route_socket(agent->kernel);
+	const struct options *o = agent->options;
+	struct prefix theirs, beside;
+	struct migration weave;
+	SCOPED_ARENA(arena);
+	int result = agent_cni_install_migration(agent, &weave, err);
+
+	if (result < 0 || file_exists(o->state, "node.log") ||
+	    (!weave.range.len && weave.stage != MIGRATION_WEAVE))
+		return result;
+	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
+	if (!prefix_has(theirs, range.ip) && !prefix_has(range, theirs.ip))
+		return 0;
+	beside = migration_range_beside(nl, theirs);
+	return err_refuse(
+		err, EEXIST,
+		"Weave Net %s %s here: to move from it, %sWEFT_RANGE=%s%s; if it is "
+		"deleted, %s",
+		weave.range.len ? "has" : "may have",
+		text_prefix(TEXT_BUF(PREFIX), theirs.ip, theirs.len),
+		agent->config.k8s
+			? arena_printf(&arena,
+				       "run 'kubectl -n %s set env daemonset/weft -c weftd ",
+				       agent->config.k8s_namespace)
+			: "set ",
+		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
+		agent->config.k8s ? "'" : " on all nodes",
+		agent->config.k8s ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
+}
+
+static int check_overlap(struct agent *agent, struct prefix range, struct err *err)
+{
+	struct err overlap = { 0 };
+	int result = host_range_overlap(kernel_route_socket(agent->kernel), ip_prefix_from4(range),
+					&overlap);
+
+	if (result == 0)
+		return 0;
+	if (result == -EEXIST && !agent->config.allow_overlap)
+		return err_refuse(err, EEXIST,
+				  "%s: choose another --range, the same on all nodes, or share it "
+				  "with --allow-overlap",
+				  overlap.text);
+	if (result != -EEXIST) {
+		*err = overlap;
+		return result;
+	}
+	log_line(agent->log, LOG_WARN, "%s -> shared", overlap.text);
+	return 0;
+}
+
+int agent_host_check_range(struct agent *agent, struct prefix range, struct err *err)
+{
+	return check_weave(agent, range, err) ?: check_overlap(agent, range, err);
+}
+
+/* With an overlap, our nftables rules would treat the hosts of that network as pods, and close
+ * Weft's ports to them. */
+static int check_overlap6(struct agent *agent, struct err *err)
+{
+	struct err overlap = { 0 };
+
+	if (prefix48_is_none(agent->config.v6_prefix) ||
+	    host_range_overlap(kernel_route_socket(agent->kernel),
+			       ip6_of_blocks(agent->config.v6_prefix, agent->config.range,
+					     agent->config.range),
+			       &overlap) != -EEXIST)
+		return 0;
+	return err_refuse(err, EEXIST,
+			  "%s: give --v6-prefix a /48 that only pods use, or remove the flag",
+			  overlap.text);
+}
+
+int agent_host_inspect(struct agent *agent, struct err *err)
+{
+	struct underlay_config wish;
+	int result;
+
+	/* An open range must not keep a node's address from being its underlay. */
+	agent->range = agent->config.range_is_open ? (struct prefix){ 0, 32 } : agent->config.range;
+	agent_k8s_settings_read_advertised(agent);
+	result = agent_seeds_read(agent, err);
+	if (result == 0 && !agent->config.range_is_open)
+		result = agent_host_check_range(agent, agent->range, err);
+	if (result == 0)
+		result = check_overlap6(agent, err);
+	if (result < 0)
+		return result;
+	/* An interface without an address is worth waiting for; a name that does not exist is a
+	 * mistake. */
+	if (agent->options->iface[0] && if_nametoindex(agent->options->iface) == 0)
+		return err_refuse(err, EINVAL, "--iface: there is no network interface '%s'",
+				  agent->options->iface);
+	wish = agent_dataplane_underlay_hints(agent);
+	host_underlay(kernel_route_socket(agent->kernel), &wish, &agent->underlay);
+	return 0;
+}

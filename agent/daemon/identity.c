@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The node's key and the number of its boot, on disk and in /run. Together with fresh random
+ * seeds they complete agent->config. */
+#include "daemon/daemon.h"
+
+#include <sodium.h>
+#include <string.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include "base/array.h"
+#include "weft/version.h"
+#include "wire/disk/disk.h"
+
+bool agent_identity_exists(const struct options *options)
+{
+	return file_exists(options->state, IDENTITY_FILE) ||
+	       file_exists(options->run, IDENTITY_FILE);
+}
+
+/* The copy in --run serves if the state directory was deleted: the running pods' traffic depends on
+ * the tunnel's MAC, and so on the key. */
+static int read_identity(struct agent *agent, struct err *err)
+{
+	const struct claim *claim = &agent->claim;
+	const struct directory *dir = file_exists(claim->state.path, IDENTITY_FILE) ? &claim->state
+										    : &claim->run;
+	struct bytes file;
+	int result = file_read(dir, IDENTITY_FILE, IDENTITY_FILE_MAX, &file, err);
+
+	if (result < 0)
+		return result;
+	result = identity_decode(file, &agent->identity, err);
+	bytes_free(file);
+	/* Never replace a damaged identity automatically: under a new one a leader could not write
+	 * the ledger any more. */
+	if (result < 0)
+		return err_wrap(err, "%s/identity is damaged (restore it, or run 'weftd --reset')",
+				dir->path);
+	agent->identity.creates &= dir == &claim->state;
+	return 0;
+}
+
+static void new_identity(struct agent *agent)
+{
+	uint8_t random[32];
+
+	randombytes_buf(random, sizeof(random));
+	identity_make(&agent->identity, random);
+	agent->identity.cluster = agent->config.adopted;
+}
+
+static int write_identity(struct agent *agent, struct err *err)
+{
+	uint8_t buf[IDENTITY_FILE_MAX];
+	struct bytes file = { buf, identity_encode(&agent->identity, buf) };
+	int result = file_replace_sector(&agent->claim.state, IDENTITY_FILE, file, err);
+
+	return result < 0 ? result
+			  : file_replace_sector(&agent->claim.run, IDENTITY_FILE, file, err);
+}
+
+void agent_identity_renew(struct agent *agent)
+{
+	struct err err = { 0 };
+
+	new_identity(agent);
+	if (write_identity(agent, &err) < 0)
+		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", err.text);
+}
+
+void agent_identity_pin_cluster(struct agent *agent)
+{
+	if (uuid_is_zero(&agent->identity.cluster) && !uuid_is_zero(core_cluster(agent->core))) {
+		struct err err = { 0 };
+
+		agent->identity.cluster = *core_cluster(agent->core);
+		agent->identity.creates = false;
+		if (write_identity(agent, &err) < 0)
+			log_line(agent->log, LOG_WARN, "%s -> retrying at the next start",
+				 ERR_TEXT(&err));
+	}
+}
+
+/* A disk that comes from another Node, as in an image, must not act as that Node. The old key is
+ * replaced last, so a killed start repeats this. */
+static int drop_other_node(struct agent *agent, struct err *err)
+{
+	static const char *const names[] = { "node.log", "leader.log", "ledger-backup" };
+	uint32_t removed;
+
+	log_line(agent->log, LOG_WARN,
+		 "%s comes from a Node of another name -> starting with a new key",
+		 agent->claim.state.path);
+	new_identity(agent);
+	return sweep_directory(&agent->claim.state, ARRAY_SIZE(names), names, &removed, err);
+}
+
+/* Reads our identity and saves it with a higher start count, by which peers tell our restarts
+ * apart. Only in Kubernetes does the agent create one. */
+static int load_identity(struct agent *agent, struct err *err)
+{
+	uint64_t node = agent->config.k8s ? identity_node(agent->config.name) : 0;
+	int result = 0;
+
+	if (agent->config.k8s && !agent_identity_exists(agent->options))
+		new_identity(agent);
+	else
+		result = read_identity(agent, err);
+	if (result == 0 && node && agent->identity.node && agent->identity.node != node)
+		result = drop_other_node(agent, err);
+	if (result < 0)
+		return result;
+	agent->identity.node = node;
+	agent->identity.incarnation++;
+	return write_identity(agent, err);
+}
+
+enum { BOOT_RANDOM = 16 };
+
+/* Reads or creates random bytes in /run. They change whenever the content of /run is lost. */
+static int read_boot(struct agent *agent, uint8_t ret[BOOT_RANDOM], struct err *err)
+{
+	struct bytes file = { 0 };
+	bool found = file_read(&agent->claim.run, "boot", BOOT_RANDOM, &file, NULL) == 0 &&
+		     file.len == BOOT_RANDOM;
+
+	if (found)
+		memcpy(ret, file.data, BOOT_RANDOM);
+	bytes_free(file);
+	if (found)
+		return 0;
+	randombytes_buf(ret, BOOT_RANDOM);
+	return file_swap(&agent->claim.run, "boot",
+			 (struct bytes){ .data = ret, .len = BOOT_RANDOM }, false, err);
+}
+
+static void draw_secrets(struct config *config)
+{
+	randombytes_buf(&config->nonce, sizeof(config->nonce));
+	randombytes_buf(&config->seed, sizeof(config->seed));
+	randombytes_buf(config->new_cluster.b, sizeof(config->new_cluster.b));
+	randombytes_buf(config->term_seed, sizeof(config->term_seed));
+	randombytes_buf(config->wg_seed, sizeof(config->wg_seed));
+	/* Zero means "none" for both the nonce and the UUID. The version bits of a random UUID make
+	 * it nonzero (RFC 9562 section 5.4). */
+	config->nonce |= config->nonce == 0;
+	config->new_cluster.b[6] = (config->new_cluster.b[6] & 0x0f) | 0x40;
+	config->new_cluster.b[8] = (config->new_cluster.b[8] & 0x3f) | 0x80;
+}
+
+static void fill_settings(struct agent *agent)
+{
+	const struct options *options = agent->options;
+	struct config *config = &agent->config;
+	struct utsname host;
+
+	config->uid = identity_uid(agent->identity.public_key);
+	config->member_codec = &member_codec;
+	config->query_codec = &query_codec;
+	config->unpack_policies = policies_unpack;
+	config->event_ring = agent->log->event_ring;
+	config->sign_key = identity_sign_key(&agent->identity);
+	config->incarnation = agent->identity.incarnation;
+	/* In Kubernetes the Lease chooses the first leader, and the ConfigMap names the cluster. */
+	if (!config->k8s) {
+		config->init = agent->identity.creates;
+		config->adopted = agent->identity.cluster;
+	}
+	config->vtep_mac = uid_mac(&config->uid);
+	strcpy(config->facts.agent_version, WEFT_VERSION);
+	if (uname(&host) == 0)
+		strcpy(config->facts.kernel_version, host.release);
+	config->block_len = BLOCK_LEN;
+	config->direct &= !config->gossip_only;
+	config->pid = (uint32_t)getpid();
+	config->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
+	config->keys = agent->keyring.ids;
+	draw_secrets(config);
+}
+
+int agent_identity_load(struct agent *agent, struct err *err)
+{
+	uint8_t run_random[BOOT_RANDOM];
+	struct host_facts facts;
+	int result;
+
+	host_facts(kernel_route_socket(agent->kernel), &facts);
+	result = load_identity(agent, err);
+	if (result == 0)
+		result = read_boot(agent, run_random, err);
+	if (result < 0)
+		return result;
+	fill_settings(agent);
+	agent->config.boot = identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);
+	return 0;
+}

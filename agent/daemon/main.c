@@ -42,7 +42,7 @@ static void prepare_process(const struct options *options)
 		abort();
 	/* Our files are for us only. */
 	umask(077);
-	/* weft-helper's socket will replace standard input, so no other file may get its number. */
+	/* libuv aborts when it closes a descriptor that has the number of standard input. */
 	if (fcntl(STDIN_FILENO, F_GETFD) < 0)
 		(void)open("/dev/null", O_RDONLY);
 	/* Workers allocate little, so a heap for each thread would only waste memory. */

@@ -2,21 +2,30 @@
 /* Starts weft-helper, and sends it requests. */
 #include "io/os/helper.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
-#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
-#include <stdlib.h>
 
 #include "base/crc32c.h"
 #include "base/xalloc.h"
 #include "weft/fds.h"
+
+/* Like the uid that makes it necessary, the helper belongs to the whole process: any code that
+ * reads a file may need it, on any thread. */
+static struct {
+	int socket;           /* -1: this process has no helper; set before any thread starts */
+	pthread_mutex_t lock; /* held from a request until its reply */
+} helper = { .socket = -1, .lock = PTHREAD_MUTEX_INITIALIZER };
 
 /* All signals are blocked: a terminal and systemd send theirs to both processes. */
 static int spawn_helper(const char *path, char *const *argv, int fd)
@@ -54,15 +63,19 @@ int helper_start(char *const *argv, struct err *err)
 	renamed[0] = path; /* or `pidof weftd` would find both */
 	error = spawn_helper(path, renamed, ends[1]);
 	free(renamed);
-	dup3(ends[0], STDIN_FILENO, O_CLOEXEC);
-	close(ends[0]);
 	close(ends[1]);
-	return error ? err_set(err, error, "start %s", path) : 0;
+	if (error) {
+		close(ends[0]);
+		return err_set(err, error, "start %s", path);
+	}
+	assert(helper.socket < 0);
+	helper.socket = ends[0];
+	return 0;
 }
 
 bool helper_is_gone(void)
 {
-	return poll(&(struct pollfd){ STDIN_FILENO }, 1, 0) > 0;
+	return poll(&(struct pollfd){ helper.socket }, 1, 0) > 0;
 }
 
 /* Returns the reply's descriptor if it has one, or else its result. */
@@ -73,12 +86,12 @@ static int exchange(struct helper_request request, struct helper_reply *ret)
 	size_t n = 0;
 	ssize_t len;
 
-	flockfile(stdin);
-	len = send(STDIN_FILENO, &request, sizeof(request), MSG_NOSIGNAL);
+	pthread_mutex_lock(&helper.lock);
+	len = send(helper.socket, &request, sizeof(request), MSG_NOSIGNAL);
 	if (len > 0)
 		len = TEMP_FAILURE_RETRY(
-			fds_receive(STDIN_FILENO, reply, &ret->result, &n, 1, &lost));
-	funlockfile(stdin);
+			fds_receive(helper.socket, reply, &ret->result, &n, 1, &lost));
+	pthread_mutex_unlock(&helper.lock);
 	if (len != sizeof(*ret))
 		*ret = (struct helper_reply){ -EPIPE, { EPIPE, true, "weft-helper has ended" } };
 	return lost ? -EMFILE : ret->result;
@@ -92,13 +105,8 @@ int helper_ask(enum helper_verb verb, struct helper_reply *ret)
 int helper_open(const char *path)
 {
 	struct helper_request request = { HELPER_OPEN, crc32c(0, path, strlen(path)) };
-	int type = 0, fd;
+	int fd = helper.socket >= 0 ? exchange(request, &(struct helper_reply){ 0 }) : -ESRCH;
 
-	/* An inherited standard input cannot have this flag. */
-	if (fcntl(STDIN_FILENO, F_GETFD) == FD_CLOEXEC)
-		(void)getsockopt(STDIN_FILENO, SOL_SOCKET, SO_TYPE, &type,
-				 &(socklen_t){ sizeof(type) });
-	fd = type == SOCK_SEQPACKET ? exchange(request, &(struct helper_reply){ 0 }) : -ESRCH;
 	if (fd == -ESRCH)
 		return open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	errno = fd < 0 ? -fd : 0;

@@ -3,9 +3,7 @@
 /*
  * weftd's side of the conversation with weft-helper (agent/helper), which stays root when weftd
  * gives that up. A request is two numbers, so a broken-into weftd can name no path and no content.
- *
- * The socket is weftd's standard input. Like the uid that makes it necessary, it belongs to the
- * whole process, and any thread may ask.
+ * A process has at most one helper, and any thread may ask it.
  */
 #include <stdint.h>
 

@@ -13,7 +13,7 @@
 
 enum { USAGE_SIZE = 64, SHOWN_MAX = 80 };
 
-/* Replaces snprintf, which base/ may not link (test/checks/purity). Truncation is a bug. */
+/* Replaces snprintf, which base/ may not link (test/lint/test_purity.py). Truncation is a bug. */
 __attribute__((format(printf, 3, 4))) static const char *put_text(char *buf, size_t size,
 								  const char *format, ...)
 {

@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-instructions time=1800 needs=root tier=long
 """The way from pod to pod does not get longer. Counts of instructions on Debian's Linux 6.12 do not
 depend on this machine's load."""
 
 import os
-import sys
 
-import bench
-import check
-import ebpf
-from shapes import ACROSS, BY_SERVICE, LOCAL
-from test_dataplane import run_bench
+import pytest
 
-sys.path.append(os.path.join(bench.ROOT, "test", "vm"))
+from wefttest import build_directory, ebpf
+from wefttest.bench.shapes import ACROSS, BY_SERVICE, LOCAL
+from wefttest.shared.bench_dataplane import run_bench
+from wefttest.vm.kernels import Kernel
 
-from kernels import Kernel  # noqa: E402
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800)]
 
 # Thousand instructions with eBPF. Counters and checks may add SLACK.
 EBPF_GOALS = {("connections", ACROSS): 155, ("connections", BY_SERVICE): 245,
@@ -32,20 +28,16 @@ GOALS = {("round_trips", ACROSS): {"weft": 57, "weft_off": 86, "weft_wireguard":
          ("datagrams", LOCAL): {"weft": 11.3, "weft_off": 17.3}}
 
 
-def test():
+def test_instructions():
     os.environ["WEFT_VM_KERNEL"] = "6.12"
     Kernel("6.12")
     machine, rows = run_bench("--instructions")
-    check.must_equal(machine["fast_path"], "flowtable", "the fast path")
-    has_ebpf = ebpf.is_built(check.build_directory())
+    assert machine["fast_path"] == "flowtable", "the fast path"
+    has_ebpf = ebpf.is_built(build_directory())
     goals = [(key, name, most * 1000) for key in GOALS for name, most in GOALS[key].items()]
     goals += [(key, name, rows[key][other] * factor) for key in rows
               for name, other, factor in BOUNDS + EBPF_BOUNDS * has_ebpf]
     goals += [(key, "weft_ebpf", most * 1000 * SLACK) for key, most in EBPF_GOALS.items()
               if has_ebpf]
-    check.must_equal([f"{key}: {name} takes {rows[key][name]}, the goal is {most:.0f}"
-                      for key, name, most in goals if rows[key][name] > most], [], "missed goals")
-
-
-if __name__ == "__main__":
-    check.main(test)
+    assert [f"{key}: {name} takes {rows[key][name]}, the goal is {most:.0f}"
+                  for key, name, most in goals if rows[key][name] > most] == [], "missed goals"

@@ -1,6 +1,4 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=query-thousand time=600 needs=root tier=long
 """The page, status --all, events --all and test on one real agent among 1,000 nodes.
 
 The leader is a real core. The 998 others are played (stage_queries.c): their answers are signed
@@ -13,21 +11,16 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import time
 
-import bench
-import check
-import doorway
-from check import must, must_equal, step
-from node import RANGE, TOOLS
-from rig import Rig
-from space import NotYet, wait_until
+import pytest
 
-sys.path.append(os.path.join(bench.ROOT, "test", "page"))
+from wefttest import Cluster, NotYet, port_forward, step, wait_until
+from wefttest.layout import RANGE, TOOLS
+from wefttest.page.browser import Browser, need_chromium
+from wefttest.shared.page_page import WIRE_MAX, keep_shot, must_have_stayed_at
 
-from browser import Browser, need_chromium  # noqa: E402
-from test_page import WIRE_MAX, keep_shot, must_have_stayed_at  # noqa: E402
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(600)]
 
 NODES, PLAYED = 1000, 998
 LEADER, SECRET = "198.18.0.1", "1" * 64  # as in stage.c
@@ -56,7 +49,7 @@ def join(rig):
     stage.ip(f"addr add {LEADER}/32 dev eth0")
     node.ip(f"route add {LEADER} via {stage.address}")
     played = stage.popen(f"{TOOLS}/played", NODES, "answer", stdout=subprocess.PIPE, text=True)
-    must_equal(played.stdout.readline(), "serving\n", "the first line of played")
+    assert played.stdout.readline() == "serving\n", "the first line of played"
     node.run("sh", "-c", f"umask 077; echo {SECRET} >/run/secret")
     node.agent.start("--name=guest", "--node-ip", node.address, "--peer", LEADER,
                      "--secret-file", "/run/secret")
@@ -106,19 +99,20 @@ def load_page(browser, url):
 
 
 def check_page(node, growth):
-    url = doorway.open_to(node)
+    url = port_forward.open_to(node)
     with Browser() as browser:
         browser.screen()
         first = load_page(browser, url)
         keep_shot(browser, "outline")
         step(f"the page has taken {first} bytes")
-        must(first < WIRE_MAX, "too many bytes")
-        must(re.search(r"15,9\d\d of (15,9\d\d|16,0\d\d)", browser.text("#facts")), "the paths")
-        must("unreachable" in browser.text("#cell-info") and DEAF in browser.text("#trace-title"),
-             "the fault")
-        must_equal(browser.value("[...document.querySelectorAll('#blocks svg')].map("
-                                 "svg => +svg.ariaLabel.match(/: (\\d+) pods/)[1]).sort()"),
-                   [29] * 9 + [30] * 33, "pods of the fullest nodes")
+        assert first < WIRE_MAX, "too many bytes"
+        assert re.search(r"15,9\d\d of (15,9\d\d|16,0\d\d)", browser.text("#facts")), "the paths"
+        assert (
+            "unreachable" in browser.text("#cell-info") and DEAF in browser.text("#trace-title")), (
+            "the fault")
+        assert (browser.value("[...document.querySelectorAll('#blocks svg')].map("
+                              "svg => +svg.ariaLabel.match(/: (\\d+) pods/)[1]).sort()") ==
+                [29] * 9 + [30] * 33), "pods of the fullest nodes"
         browser.press("Tab", "Enter")
         browser.wait_text("#cell-info", "nothing arrives")
         browser.wait_text("#hops", " at 198.18.1.145")  # the outline lacks the address
@@ -127,13 +121,13 @@ def check_page(node, growth):
         peak = growth.peak()
         step(f"{browser.received - first} more bytes with an open group; the agent has grown by "
              f"{growth.now()} KiB, at most by {peak} KiB")
-        must(peak <= GROWTH_KIB, "the page takes too much memory")
+        assert peak <= GROWTH_KIB, "the page takes too much memory"
 
 
 def weftctl(node, growth, code, *argv):
     begun = time.monotonic()
     done = node.run("weftctl", *argv, check=False, timeout_s=PATIENCE_S)
-    must_equal(done.returncode, code, f"exit code of {argv}: {done.stdout[:999]}{done.stderr}")
+    assert done.returncode == code, f"exit code of {argv}: {done.stdout[:999]}{done.stderr}"
     seconds = time.monotonic() - begun
     node.agent.status()  # the next step frees the report
     peak = growth.peak()
@@ -142,34 +136,30 @@ def weftctl(node, growth, code, *argv):
         print("\n".join(lines if len(lines) < 20 else [*lines[:8], "...", *lines[-8:]]))
     step(f"{' '.join(argv)}: {seconds:.1f} s; the agent has grown by {growth.now()} KiB, at most "
          f"by {peak} KiB")
-    must(peak <= PEAK_KIB, "the answer takes too much memory")
-    must(growth.now() <= GROWTH_KIB, "the answer's memory is not returned")
+    assert peak <= PEAK_KIB, "the answer takes too much memory"
+    assert growth.now() <= GROWTH_KIB, "the answer's memory is not returned"
     return done.stdout
 
 
 def check_verbs(node, growth):
     said = weftctl(node, growth, 3, "status", "--all")
-    must(said.startswith(f"{DEAF} is not well\n") and "no answer" not in said, "the verdict")
-    must_equal(len(re.findall(r"^\S+ +ready ", said, re.M)), NODES - 1, "rows of ready nodes")
+    assert said.startswith(f"{DEAF} is not well\n") and "no answer" not in said, "the verdict"
+    assert len(re.findall(r"^\S+ +ready ", said, re.M)) == NODES - 1, "rows of ready nodes"
     found = json.loads(weftctl(node, growth, 0, "events", "--all", "-o", "json"))
-    must_equal((found["no_answer"], len(found["incomplete"])), ([], PLAYED), "absent and cut")
-    must_equal(len({event["node"] for event in found["events"]} - {"guest"}), PLAYED,
-               "nodes with events")
+    assert (found["no_answer"], len(found["incomplete"])) == ([], PLAYED), "absent and cut"
+    assert len({event["node"] for event in found["events"]} - {"guest"}) == PLAYED, (
+        "nodes with events")
     said = weftctl(node, growth, 3, "test")
-    must_equal(set(re.findall(r"^FAILED +(?!\d+ more)(\S+)", said, re.M)), {DEAF},
-               "the nodes that fail")
+    assert set(re.findall(r"^FAILED +(?!\d+ more)(\S+)", said, re.M)) == {DEAF}, (
+        "the nodes that fail")
     passed, failed = map(int, re.search(r"(\d+) passed, (\d+) failed\n$", said).groups())
-    must_equal(passed + failed, NODES + 2 * 16 * PLAYED, "checks")
+    assert passed + failed == NODES + 2 * 16 * PLAYED, "checks"
 
 
-def test():
+def test_query_thousand():
     need_chromium()
-    with Rig(2, check.build_directory()) as rig:
+    with Cluster(2, start=False) as rig:
         node = join(rig)
         growth = Growth(node.agent)
         check_page(node, growth)
         check_verbs(node, growth)
-
-
-if __name__ == "__main__":
-    check.main(test)

@@ -1,6 +1,4 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=model time=300 tier=long
 """The rules of the ledger, by exhaustive search: no model finds a duplicate address block, and with
 any one rule taken out it finds one. A rule in small letters is the GUARD or MUTANT of that name in
 agent/core. --long searches further. With arguments: only the models of these names."""
@@ -13,10 +11,13 @@ import subprocess
 import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.append(os.path.join(HERE, "..", "mutants"))
+import pytest
 
-import guards  # noqa: E402
+from wefttest import guards, is_long
+
+pytestmark = pytest.mark.slow
+
+HERE = os.path.dirname(os.path.abspath(__file__))
 
 SOUND, DUPLICATE = "no duplicate", "a duplicate"
 MODELS = sorted(name[:-4] for name in os.listdir(HERE) if name.endswith(".pml"))
@@ -99,7 +100,7 @@ def search(model, defined, expected):
     """(what was found, how many states that took)"""
     optimise = "-O0" if expected == DUPLICATE else "-O1"  # a short search is not worth compiling
     table = "-w20" if expected == DUPLICATE else "-w24"  # nor 128 MB of hash table
-    with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as where:
+    with tempfile.TemporaryDirectory() as where:
         flags = ["-D" + name for name in defined.split() if name.isupper()]
         flags += [f"-Dwithout_{rule}={int(rule in defined.split())}" for rule in rules_of(model)]
         must(["spin", *flags, "-a", os.path.join(HERE, model + ".pml")], where)
@@ -124,7 +125,7 @@ def untried():
 
 def main():
     failed = [f"{model}.pml: no run takes out {knob}" for model, knob in untried()]
-    runs = RUNS + LONG_RUNS * (os.environ.get("WEFT_TIER") == "long")
+    runs = RUNS + LONG_RUNS * (is_long())
     runs = [run for run in runs if run[0] in sys.argv or len(sys.argv) == 1]
     failed += [f"{model}.pml: agent/core has no rule {rule}" for model in MODELS
                for rule in rules_of(model) - set(guards.names())]
@@ -141,5 +142,5 @@ def main():
     return 1 if failed else 0
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_models():
+    assert not main()

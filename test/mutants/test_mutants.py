@@ -1,6 +1,4 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=mutants time=900 tier=long
 """Each refusal of the ledger and its stores has a named guard (core/api/mutants.h), and some test
 fails without that guard. With arguments: only the rules of these names.
 
@@ -13,15 +11,17 @@ import pathlib
 import re
 import resource
 import subprocess
-import sys
+
+import pytest
+
+from wefttest import guards, lint
+from wefttest.lint import assert_clean
+
+pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("WEFT_BUILD", SOURCE / "build"))
 SIM = BUILD / "test/sim/sim"
-sys.path.append(str(SOURCE / "test/checks"))
-
-import checklib  # noqa: E402
-import guards  # noqa: E402
 
 CPU_LIMIT_S, MEMORY_LIMIT = 30, 2 << 30
 CHEAP_S = 0.15  # a test that needs more CPU waits for the rules that the cheap ones leave
@@ -112,7 +112,7 @@ def hunt(names, tests, say=print):
 def units():
     """One command for each file of the core's tests, those of the ledger first."""
     program = BUILD / "test/unit/unit-core"
-    files = sorted({name.rpartition("/")[0] for name in checklib.must(program, "--list").split()})
+    files = sorted({name.rpartition("/")[0] for name in lint.must(program, "--list").split()})
     files.sort(key=lambda name: "ledger" not in name)
     files.remove("core/ledger/history")  # takes longer than all others together
     return [[program, f"{name}/"] for name in files]
@@ -120,12 +120,12 @@ def units():
 
 def stories():
     """Those below ten nodes, the smallest first."""
-    listed = re.findall(r"^(\S+) \((\d) nodes\)", checklib.must(SIM, "--list-stories"), re.M)
+    listed = re.findall(r"^(\S+) \((\d) nodes\)", lint.must(SIM, "--list-stories"), re.M)
     return [[SIM, "--story", name] for name, _ in sorted(listed, key=lambda row: int(row[1]))]
 
 
 def hunt_all():
-    names = set(sys.argv[1:] or [*guards.names(), *SIMULATED])
+    names = set([] or [*guards.names(), *SIMULATED])
     seeds = [[SIM, "--seed", str(seed)] for seed in range(1, 21)]
     complaints = guards.complaints() + hunt(names - set(SIMULATED), units() + stories())
     for story in dict.fromkeys(SIMULATED.values()):
@@ -149,6 +149,11 @@ def self_test():
     return broken
 
 
-if __name__ == "__main__":
-    sys.exit(checklib.main(hunt_all, self_test, "Name the guard, and write a unit test or a story "
-                           "that fails with WEFT_MUTANT=NAME."))
+def test_mutants():
+    assert_clean(hunt_all(),
+                 "Name the guard, and write a unit test or a story "
+                 "that fails with WEFT_MUTANT=NAME.")
+
+
+def test_the_check_sees_faults():
+    assert self_test() == []

@@ -1,48 +1,44 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sim/worlds time=900
-"""Random worlds with fixed seeds. Prints the command of each world that fails. At least half of the
-worlds must run the settings that we ship."""
+"""Random worlds with fixed seeds. test/hunt tries other seeds."""
 
-import os
-import pathlib
-import subprocess
-import sys
+import pytest
 
-import worlds
+from wefttest import worlds
 
-BUILD = os.environ.get("WEFT_BUILD", pathlib.Path(__file__).resolve().parents[2] / "build")
-COUNT = 200 if os.environ.get("WEFT_TIER") == "long" else 13
+IN_GATE = 13
 
 
-def command(seed):
-    return [f"{BUILD}/test/sim/sim", *worlds.arguments(seed)]
+def seeds(in_gate, total):
+    return [pytest.param(seed, marks=[pytest.mark.slow] * (seed > in_gate))
+            for seed in range(1, total + 1)]
 
 
-def has_defaults(seed):
-    plan = subprocess.check_output([*command(seed), "--plan"], text=True)
-    return "defaults 1" in plan.splitlines()
+@pytest.mark.parametrize("seed", seeds(IN_GATE, len(worlds.SIZES)))
+def test_world(sim, seed):
+    sim(*worlds.arguments(seed))
 
 
-def check_share(count):
-    share = sum(map(has_defaults, range(1, count + 1)))
-    print(f"{share} of {count} worlds have the default settings")
-    if 2 * share < count:
-        sys.exit("FAIL that is less than half")
+@pytest.mark.parametrize("count", [IN_GATE, len(worlds.SIZES)])
+def test_most_worlds_have_the_default_settings(sim, count):
+    plans = [sim(*worlds.arguments(seed), "--plan") for seed in range(1, count + 1)]
+    assert sum("defaults 1" in plan.splitlines() for plan in plans) >= count / 2
 
 
-def fails(seed):
-    argv = command(seed)
-    done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          errors="replace", check=False)
-    if done.returncode:
-        print("FAIL " + " ".join(argv), *done.stdout.splitlines()[-3:], sep="\n     ", flush=True)
-    return done.returncode != 0
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 25))
+def test_crowd(sim, seed):
+    """Enough nodes for the rules of protocol.md 2.12."""
+    sim("--seed", seed, "--nodes", 40, "--minutes", 3)
 
 
-if __name__ == "__main__":
-    for count in sorted({COUNT, len(worlds.SIZES)}):
-        check_share(count)
-    failed = sum(map(fails, range(1, COUNT + 1)))
-    print(f"{COUNT} worlds, {failed} failed")
-    sys.exit(failed > 0)
+@pytest.mark.parametrize("seed", [
+    pytest.param(1, marks=pytest.mark.sanitized, id="sanitized"),
+    *seeds(10, 200)[1:],
+    # A pod that had lost its name with /run got the labels of an earlier pod at its address.
+    pytest.param(836497013676, id="labels of an earlier pod"),
+    # The first policy did not wait for the pods of an agent that had just been killed.
+    pytest.param(72, id="first policy after a kill"),
+])
+def test_random_policies(sim, seed):
+    """Policies, labels, partitions and restarts, judged by the rules of tenants.h."""
+    sim("--story", "random-policies", "--seed", seed)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may change the ledger, and what may lower encryption. test/rig/admin has real clusters. */
+/* Who may change the ledger, and what may lower encryption. test/system/admin has real clusters. */
 #include "tokens.h"
 
 static struct command set_of(unsigned number, struct set_setting set)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GC, orphans, and the capabilities that both depend on. test/rig/pod/test_verbs.py has the real
+/* GC, orphans, and the capabilities that both depend on. test/system/pod/test_verbs.py has the real
  * kernel. */
 #include "core/private.h"
 #include "enforcers.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The text of /metrics. test/rig/status/test_metrics.py checks that real numbers reach it. */
+/* The text of /metrics. test/system/status/test_metrics.py checks that real numbers reach it. */
 #include "wire/ctl/ctl.h"
 
 #include "base/array.h"

@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Each section of docs/internals that the project cites, as in "protocol.md 3.3", is there."""
+
+import re
+
+import pytest
+
+from wefttest import lint
+from wefttest.lint import assert_clean
+
+pytestmark = pytest.mark.ci
+
+PAGES = "docs/internals/"
+NUMBER = r"[1-9][0-9]*(?:\.[1-9][0-9]*)?"
+CITED = re.compile(rf"\b([a-z]+\.md) ({NUMBER}(?:(?:, | and ){NUMBER})*)")
+BARE = re.compile(rf"\(({NUMBER})\)")  # a page of docs/ that cites itself
+SECTION = re.compile(rf"^#+ ({NUMBER})\b", re.M)
+ENDINGS = (".c", ".h", ".md", ".pml", ".proto", ".py", ".sh", ".yaml", ".build", "")
+
+
+def citations(name, text):
+    """(page, section) for each"""
+    text = re.sub(r"\s*\n[\s*#/]*", " ", text)  # a comment's line may end within one
+    for page, numbers in CITED.findall(text):
+        yield from ((page, number) for number in re.findall(NUMBER, numbers))
+    if name.startswith(PAGES):
+        yield from ((name.removeprefix(PAGES), number) for number in BARE.findall(text)
+                    if "." in number)
+
+
+def missing(name, text, sections):
+    return [f"{name} cites {page} {number}, and {PAGES} has no such section"
+            for page, number in citations(name, text) if number not in sections.get(page, ())]
+
+
+def self_test():
+    sections = {"a.md": ["1", "1.2"]}
+    broken = [f"it does not miss {text!r}" for text in
+              ("see a.md 1.3", "a.md 1.2 and 2", "a.md\n * 3", "b.md 1")
+              if not missing("x.c", text, sections)]
+    return broken + missing("x.c", "a.md 1.2, and a.md 1; a.md is (1.9)", sections)
+
+
+def run():
+    pages = [name for name in lint.project_files(".md") if name.startswith(PAGES)]
+    sections = {name.removeprefix(PAGES): SECTION.findall(lint.read(name))
+                for name in pages}
+    names = lint.project_files(*ENDINGS)
+    if not any(page == "protocol.md" for name in names
+               for page, _ in citations(name, lint.read(name))):
+        return ["no citation was found"]
+    return [complaint for name in names if name != "test/lint/test_cited.py"
+            for complaint in missing(name, lint.read(name), sections)]
+
+
+def test_cited():
+    assert_clean(run(),
+                 "Cite the section that has the rule now.")
+
+
+def test_the_check_sees_faults():
+    assert self_test() == []

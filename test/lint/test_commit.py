@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`--version` names the true commit or none: deploy/commit, run by ninja as the build runs it, in a
+checkout that changes, in an archive, and in a copy inside another project's checkout."""
+
+import os
+import re
+import shutil
+import tempfile
+
+import pytest
+
+from wefttest import SOURCE, lint
+from wefttest.lint import assert_clean
+
+pytestmark = pytest.mark.ci
+
+GIT = ("git", "-c", "user.name=test", "-c", "user.email=test@example.org",
+       "-c", "commit.gpgsign=no")
+NINJA = """rule commit
+  command = ../deploy/commit $out version.d "$$GIVEN"
+  depfile = version.d
+  deps = gcc
+  restat = 1
+build version.c: commit
+"""
+
+
+def write(path, text):
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(text)
+
+
+def named(top, given=""):
+    build = os.path.join(top, "build")
+    write(os.path.join(build, "build.ninja"), NINJA)
+    code, _ = lint.command("env", f"GIVEN={given}", "ninja", cwd=build)
+    if code:
+        return "refused"
+    if "no work to do" not in (said := lint.must("ninja", "-n", cwd=build)):
+        return f"a second build has work to do: {said}"
+    with open(os.path.join(build, "version.c"), encoding="utf-8") as file:
+        return re.search(r'WEFT_VERSION "(?: \(commit (.*)\))?"', file.read())[1]
+
+
+def cases(top):
+    """What was done, the commit that the build names, and the true one."""
+    def commit():
+        lint.must(*GIT, "commit", "-qam", "one more", "--allow-empty", cwd=top)
+        return lint.must(*GIT, "rev-parse", "HEAD", cwd=top)[:12]
+
+    def copy(name):
+        os.makedirs(os.path.join(top, name, "deploy"))
+        for path in ("deploy/commit", ".gitattributes"):
+            shutil.copy(os.path.join(SOURCE, path), os.path.join(top, name, path))
+        # In an archive of this project the script is filled in already.
+        write(os.path.join(top, name, "deploy/commit"),
+              re.sub(r'(?m)^ARCHIVED = "\w+"', 'ARCHIVED = "$Format:%H$"',
+                     lint.read("deploy/commit")))
+        return os.path.join(top, name)
+
+    write(os.path.join(copy(""), "a file"), "one")
+    lint.must(*GIT, "init", "-q", cwd=top)
+    lint.must(*GIT, "add", ".", cwd=top)
+    first = commit()
+    yield "a checkout", named(top), first
+    write(os.path.join(top, "a file"), "two")
+    yield "a changed file", named(top), f"{first}-dirty"
+    second = commit()
+    yield "a commit", named(top), second
+    lint.must(*GIT, "checkout", "-q", first, cwd=top)
+    yield "an older commit", named(top), first
+    lint.must("sh", "-ec", "git archive --prefix=archive/ HEAD | tar x", cwd=top)
+    commit()
+    yield "an archive", named(os.path.join(top, "archive")), first
+    yield "a copy", named(copy("copy")), None
+    yield "-Dcommit=", named(copy("given"), "0123456789abcdef-dirty"), "0123456789ab-dirty"
+    yield "a wrong -Dcommit=", named(copy("wrong"), 'v1"'), "refused"
+
+
+def run():
+    with tempfile.TemporaryDirectory() as directory:
+        return [f"{what}: the build names {have}, not {want}"
+                for what, have, want in cases(os.path.join(directory, "a checkout"))
+                if have != want]
+
+
+def test_commit():
+    assert_clean(run(),
+                 "See deploy/commit.")

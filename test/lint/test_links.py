@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Links between documents lead to a file and a heading, each page that any file names is there,
+the manual's index and the site's menu have all pages, and README is short."""
+
+import os
+import re
+
+import pytest
+
+from wefttest import SOURCE, lint
+from wefttest.lint import assert_clean
+
+pytestmark = pytest.mark.ci
+
+README_LINES, README_WORDS, README_COLUMNS = 150, 1300, 110
+FENCED = re.compile(r"^ *```.*?^ *```$", re.M | re.S)
+LINK = re.compile(r"\]\((?![a-z]+:)([^)#\s]*)(?:#([^)\s]+))?\)")
+NAMED_PAGE = re.compile(r"(?<![\w/.-])_?(docs/[\w/-]+\.md)")
+ENDINGS = (".c", ".h", ".md", ".proto", ".py", ".sh", ".yaml", ".yml", ".conf", ".scd", ".rb", "")
+
+
+def anchors(text):
+    """As GitHub makes them. The check 'site' follows the links with the anchors of mkdocs."""
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+            for heading in re.findall(r"(?m)^#+ (.*)", FENCED.sub("", text))}
+
+
+def links(name, text):
+    for path, anchor in LINK.findall(FENCED.sub("", text)):
+        yield os.path.normpath(os.path.join(os.path.dirname(name), path)) if path else name, anchor
+
+
+def broken(name, text):
+    targets = [(page, "") for page in NAMED_PAGE.findall(text)]
+    for target, anchor in targets + (list(links(name, text)) if name.endswith(".md") else []):
+        if not os.path.exists(os.path.join(SOURCE, target)):
+            yield f"{name} names {target}, which is not there"
+        elif anchor and anchor not in anchors(lint.read(target)):
+            yield f"{name} links to {target}#{anchor}, and there is no such heading"
+
+
+def too_long(text):
+    lines = text.splitlines()
+    for have, limit, unit in ((len(lines), README_LINES, "lines"),
+                              (len(text.split()), README_WORDS, "words"),
+                              (max(map(len, lines)), README_COLUMNS, "columns")):
+        if have > limit:
+            yield f"README.md has {have} {unit}, and {limit} are allowed"
+
+
+def unlisted(pages, index, menu):
+    linked = {target for target, _ in links("docs/index.md", index)} | {"docs/index.md"}
+    for page in pages:
+        if page not in linked:
+            yield f"docs/index.md lacks {page}"
+        if f" {page.removeprefix('docs/')}\n" not in menu:
+            yield f"deploy/mkdocs.yml lacks {page}"
+
+
+def self_test():
+    cases = {"a missing file": (broken("README.md", "[a](none.md)"), 1),
+             "a missing heading": (broken("README.md", "[a](#none) [b](#weft)"), 1),
+             "a missing page in code": (broken("a.c", "see docs/" + "none.md"), 1),
+             "a long README": (too_long(("word " * 30 + "\n") * 151), 3),
+             "an unlisted page": (unlisted(["docs/" + "a.md"], "[b](b.md)", "- b.md\n"), 2)}
+    return [what for what, (found, wanted) in cases.items() if len(list(found)) != wanted]
+
+
+def run():
+    pages = [name for name in lint.project_files(".md") if name.startswith("docs/")]
+    return [*(complaint for name in lint.project_files(*ENDINGS)
+              for complaint in broken(name, lint.read(name))),
+            *unlisted(pages, lint.read("docs/index.md"), lint.read("deploy/mkdocs.yml")),
+            *too_long(lint.read("README.md"))]
+
+
+def test_links():
+    assert_clean(run(),
+                 "Correct the documents.")
+
+
+def test_the_check_sees_faults():
+    assert self_test() == []

@@ -1,1 +1,0 @@
-../rigroot.py

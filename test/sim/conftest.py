@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+import subprocess
+
+import pytest
+
+from wefttest import build_directory
+
+
+@pytest.fixture
+def sim():
+    """sim(ARGUMENT...) runs the simulator, which must find no violation, and returns its output."""
+    def run(*arguments, plan=None):
+        argv = [f"{build_directory()}/test/sim/sim", *map(str, arguments)]
+        done = subprocess.run(argv, input=plan, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, errors="replace", check=False)
+        if done.returncode:
+            pytest.fail("\n".join([*done.stdout.splitlines()[-40:],
+                                   f"To see each step: {' '.join(argv)} --verbose"]), pytrace=False)
+        return done.stdout
+    return run

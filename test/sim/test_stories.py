@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Each scripted world must take the decisions that stories/NAME.trace lists, or find what it
+expects. `sim --list-stories` names them."""
+
+import subprocess
+
+import pytest
+
+from wefttest import build_directory
+from wefttest.screens import is_blessing
+
+THOUSAND_NODES = """\
+nodes 1000
+blocks 2048
+same-peers 1
+latency-ms 3
+0 pods n500 70
+20000 partition n901 n940 15000
+21000 power-off n7 5000
+22000 kill n1
+23000 freeze n300 12000
+35000 heal
+"""
+
+
+def test_the_invariants_can_fail(sim):
+    sim("--self-test")
+
+
+@pytest.mark.time_limit(900)
+@pytest.mark.parametrize("size", [
+    "small",
+    pytest.param("small", marks=[pytest.mark.slow, pytest.mark.sanitized], id="small-sanitized"),
+    pytest.param("all", marks=pytest.mark.slow, id="below-100-nodes"),
+    pytest.param("large", marks=pytest.mark.slow),
+])
+def test_stories(sim, size):
+    sim("--story", size, *["--bless"] * is_blessing())
+
+
+@pytest.mark.slow
+@pytest.mark.time_limit(1500)
+def test_a_thousand_nodes(sim):
+    """They start at once with the same three --peer, lose their leader and a rack, and heal."""
+    sim("--replay", "/dev/stdin", plan=THOUSAND_NODES)
+
+
+@pytest.mark.slow
+@pytest.mark.time_limit(600)
+def test_ten_thousand_members():
+    """Five of them are real, and agree again after kills and cuts, the leader's too."""
+    subprocess.run([f"{build_directory()}/test/bench/shaken", "10000"], check=True)

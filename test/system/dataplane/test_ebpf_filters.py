@@ -1,0 +1,208 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The filters of weft-fast come, stay and go as they should, beside those of other programs."""
+
+import os
+import select
+import socket
+import struct
+
+import pytest
+
+from wefttest import Cluster, NotYet, Skip, ebpf, step, traffic, wait_until
+from wefttest.agent import CONFINE
+from wefttest.ebpf import WAIT_S, Loader, Pair, programs
+
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
+              pytest.mark.time_limit(400)]
+
+# Another program's: it matches nothing.
+FOREIGN = "filter add dev eth0 ingress prio 7 protocol ip u32 match ip dst 203.0.113.1 flowid :1"
+
+
+def check_refusals(node, loader):
+    loader.start(["net_admin"])
+    node.agent.wait_log("weft-fast is not permitted to load its programs")
+    assert "lacks CAP_BPF, CAP_PERFMON:" in loader.said(), f"weft-fast says: {loader.said()}"
+    loader.stop()
+    for offer, fds in ((struct.pack("II", 99, 0), [0] * 4), (b"x", []), (struct.pack("II", 2, 0),
+                                                                         [0] * 40)):
+        with socket.socket(socket.AF_UNIX) as liar:
+            liar.connect(node.root("/run/weft/fast.sock"))
+            socket.send_fds(liar, [offer], fds)
+            liar.send(b"more than an offer")
+            assert select.select([liar], [], [], WAIT_S)[0], "the agent keeps a liar's connection"
+    node.agent.wait_log("of another version")
+    assert programs(node, "eth0") == [], "filters after refused offers"
+    step("missing capabilities and wrong offers are named")
+
+
+def check_offers(node):
+    path = node.root("/run/weft/fast.sock")
+
+    def offer(sock):
+        socket.send_fds(sock, [struct.pack("II", 2, 0)], [empty.fileno()] * 4)
+
+    def must_be_dropped(sock, what):
+        assert select.select([sock], [], [], WAIT_S)[0], f"the agent keeps {what}"
+    with open(os.memfd_create("empty"), "rb") as empty, socket.socket(socket.AF_UNIX) as liar, \
+            socket.socket(socket.AF_UNIX) as unlucky:
+        liar.connect(path)
+        offer(liar)
+        node.agent.wait_log("map the table of weft-fast")
+        liar.close()
+        used = set(map(int, os.listdir(f"/proc/{node.agent.pid}/fd")))
+        limit = node.agent.limit_files(min(set(range(1000)) - used) + 1)
+        unlucky.connect(path)
+        offer(unlucky)
+        must_be_dropped(unlucky, "a connection whose descriptors it could not take")
+        node.agent.limit_files(limit)
+    handle = os.open(path, os.O_PATH)
+    os.chmod(path, 0o666)
+    with socket.socket(socket.AF_UNIX) as user:
+        os.seteuid(65534)
+        try:
+            user.connect(f"/proc/self/fd/{handle}")
+        finally:
+            os.seteuid(0)
+            os.close(handle)
+        must_be_dropped(user, "the connection of another user")
+    step("an empty table, a lack of descriptors and another user do no harm")
+
+
+def on_tunnel(node):
+    return node.json("ip", "-s", "-j", "link", "show", "weft-vx")[0]["stats64"]["tx"]["packets"]
+
+
+def wait_quiet(node, pair, what):
+    """Until all packets take the tunnel's device. It does not ask the agent."""
+    def all_slow():
+        before = on_tunnel(node)
+        pair.echo(200)
+        return on_tunnel(node) - before >= 200 or NotYet("eBPF carries some")
+    wait_until(all_slow, WAIT_S, f"the end of eBPF {what}", poll_s=0.2)
+
+
+def check_ingress_card(loader):
+    node = loader.node
+    loader.stop()
+    ebpf.wait_detached(node)
+    node.run("tc", "-batch", "-", stdin="qdisc del dev eth0 clsact\nqdisc add dev eth0 ingress\n")
+    loader.start()
+    node.agent.wait_log("the qdisc ingress is in its place")
+    assert programs(node, "eth0") == [], "filters on a card with the qdisc ingress"
+    node.run("tc", "qdisc", "del", "dev", "eth0", "ingress")
+    loader.wait_attached()
+    step("a card with the qdisc ingress is named, and used once that is gone")
+
+
+def check_trace(client, far):
+    node = client.node
+    with Pair(client, far) as pair, open(os.devnull, "wb") as nothing:
+        pair.warm()
+        trace = node.popen("weftctl", "trace", client.address, far.address, "9", "--watch",
+                           stdout=nothing)
+        wait_quiet(node, pair, "during a trace")
+        trace.terminate()
+        trace.wait()
+    ebpf.wait_open(client, far)
+    step("a trace sees all packets")
+
+
+def check_moved(loader, client, far):
+    node = loader.node
+    node.sysctl("net/ipv4/conf/eth0/arp_ignore", 1)  # else packets may still come in by eth0
+    node.ip(f"""link add moved link eth0 type macvlan mode bridge
+                addr del {node.address}/24 dev eth0
+                addr add {node.address}/24 dev moved
+                link set moved up""")
+    far.node.ip("neigh flush dev eth0")
+    loader.wait_attached("moved")
+    assert programs(node, "eth0") == [], "filters on the old underlay"
+    wait_until(lambda: node.route_to(far.address), WAIT_S, "the route in the new tunnel")
+    ebpf.wait_open(client, far)
+    step("the filters follow the underlay")
+
+
+def is_loaded(number):
+    attributes = struct.pack("III", number, 0, 0)
+    fd = traffic.LIBC.syscall({"x86_64": 321, "aarch64": 280}[os.uname().machine],
+                           13, attributes, len(attributes))  # bpf(BPF_PROG_GET_FD_BY_ID)
+    return fd >= 0 and not os.close(fd)
+
+
+def check_foreign_qdiscs(client, node):
+    """As the bandwidth plugin leaves them."""
+    pods = []
+    for qdisc in ("ingress", "root tbf rate 1gbit burst 1m limit 1m", None):
+        pods.append(node.pod(f"chained{len(pods)}").attach())
+        if qdisc:
+            node.run("tc", "qdisc", "add", "dev", pods[-1].host_end, *qdisc.split())
+    ebpf.wait_open(client, pods[2])
+    for pod in pods[:2]:
+        with Pair(client, pod) as pair:
+            ebpf.must_carry_none([node], pair.echo, "to a pod with another program's qdisc")
+    step("a pod with another program's qdisc takes the kernel's path")
+
+
+def check_repair(client, far):
+    node = client.node
+    for device in ("eth0", "weft-vx", client.host_end):
+        before = programs(node, device)
+        node.run("tc", "qdisc", "del", "dev", device, "clsact")
+        wait_until(lambda d=device, b=before: programs(node, d) == b or NotYet("missing"), WAIT_S,
+                   f"the filters of {device}", poll_s=0.2)
+    node.ip("link del weft-vx")
+    wait_until(lambda: node.route_to(far.address), WAIT_S, "the route in the new tunnel")
+    far.ip("link set eth0 address 02:aa:00:00:00:01")
+    ebpf.wait_open(client, far)
+    step("deleted filters come back")
+
+
+def check_ipsec(client, far):
+    node = client.node
+    node.ip("xfrm policy add dst 203.0.113.1 dir out tmpl proto esp")
+    ebpf.wait_detached(node)
+    wait_until(lambda: (have := node.agent.count("kernel", "fast_path")) == "ebpf_ipsec" or
+               NotYet(have), WAIT_S, "the status naming IPsec", poll_s=0.3)
+    node.ip("xfrm policy flush")
+    ebpf.wait_open(client, far)
+    step("a host with IPsec policies has no eBPF")
+
+
+def check_reset(loader, far):
+    node = loader.node
+    numbers = programs(node, "eth0") + programs(node, far.host_end)
+    node.agent.kill()
+    loader.kill()
+    assert [is_loaded(number) for number in numbers] == [True] * 3, "loaded programs"
+    node.run(*CONFINE, "weftd", "--reset=force")
+    wait_until(lambda: not any(map(is_loaded, numbers)) or NotYet("still loaded"), WAIT_S,
+               "the programs going with a reset")
+    assert "pref 7 u32" in node.run("tc", "filter", "show", "dev", "eth0", "ingress"), (
+        "another program's filter is gone")
+    assert not os.path.exists(node.root("/run/weft")), "the reset leaves files"
+    step("the filters go with a reset; others stay")
+
+
+def test_ebpf_filters():
+    ebpf.must_be_built()
+    with Cluster(2, ["--fast-path=ebpf"]) as cluster:
+        n1, n2 = nodes = cluster.nodes
+        if n2.run("tc", "-batch", "-", stdin=f"qdisc add dev eth0 clsact\n{FOREIGN}\n",
+                  check=False).returncode:
+            raise Skip("this kernel lacks sch_ingress or cls_u32")
+        client, far = n1.pod("client").attach(), n2.pod("far").attach()
+        cluster.wait_connected()
+        loaders = [Loader(node) for node in nodes]
+        check_refusals(n1, loaders[0])
+        check_offers(n1)
+        for loader in loaders:
+            loader.start().wait_attached()
+        check_ingress_card(loaders[0])
+        check_foreign_qdiscs(client, n2)
+        check_trace(client, far)
+        check_repair(client, far)
+        check_ipsec(client, far)
+        ebpf.check_mtu(client, far)
+        check_moved(loaders[0], client, far)
+        check_reset(loaders[1], far)

@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The eBPF programs share flows with the kernel, behind rules like kube-proxy's. No answer to a
+translated flow bypasses the kernel, and a flow survives each way from the programs to conntrack."""
+
+import socket
+import struct
+
+import pytest
+
+from wefttest import NotYet, ebpf, step, traffic, wait_until
+from wefttest.agent import stopped
+from wefttest.dual import DualCluster
+from wefttest.ebpf import WAIT_S, Loader, Pair, wait_open
+from wefttest.policies import load_policies, policy
+from wefttest.shared.dataplane_ebpf_flows import (
+    check_all,
+    check_first_packet,
+    check_services,
+    close,
+    connect,
+    counted,
+    dials,
+    echo,
+    never,
+    restart,
+    services,
+)
+from wefttest.shared.route_direct import wait_device
+from wefttest.shared.route_ipv6_only import key_of
+from wefttest.traffic import Dial
+
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
+              pytest.mark.time_limit(600)]
+
+
+def check_direct(nodes, client, near, far):
+    for node in nodes:
+        restart(node, "--direct=auto")
+    for ends in ((client, far), (far, client)):
+        wait_device(*ends, "eth0", 60)
+    wait_open(client, near, far)
+    with Pair(client, far) as pair, ebpf.tap(far.node) as wire:
+        pair.echo(1, b"direct")
+        assert ([len(packet) for packet in ebpf.drain(wire) if packet.endswith(b"direct")] ==
+                [34, 34]), "the lengths of packets on the link"
+    check_first_packet(nodes, client, near, far, "on direct routes")
+    check_services(nodes, client, near, far)
+
+
+def check_direct_stranger(cluster, client, far):
+    mac = bytes.fromhex(far.node.json("ip", "-j", "link", "show", "eth0")[0]["address"]
+                        .replace(":", ""))
+    with Pair(client, far) as pair, ebpf.tap(cluster.router) as stranger:
+        pair.must_not_pass(lambda: stranger.sendto(pair.packet(b"forged"),
+                                                   ("eth0", 0x800, 0, 0, mac)),
+                           "a stranger on the link")
+
+
+def check_full(nodes, client, near, far):
+    old = [connect(dial) for dial in dials(client, far) + services(client, far)]
+    with traffic.new_socket(client, False, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
+        for ports in range(250_000):  # Nobody answers these SYNs, since they lack a checksum.
+            raw.sendto(struct.pack("!I8xBB6x", ports, 0x50, 2), (near.address, 0))
+    full = ebpf.metric(client.node, "weft_ebpf_fallbacks_total")[0]
+    assert full > 100_000, f"only {full} packets have found the table full"
+    with never(nodes, "invalid", "with a full table"):
+        new = [connect(dial) for dial in dials(client, near, far) + services(client, far)]
+        echo(*old, *new)
+        close(*old, *new)
+
+    def has_room():
+        before = counted(nodes, "slow")
+        close(*(connect(dials(client, near)[0]) for _ in range(20)))
+        return counted(nodes, "slow") == before or NotYet("the table is full")
+    with stopped(client.node.agent):
+        wait_until(has_room, 60, "flows ageing without the agent", poll_s=1)
+    step("a full table loses no flow, and empties without the agent")
+
+
+def check_reused_address(nodes):
+    """Only a node with an isolated pod learns of a remote pod's end."""
+    def purged():
+        return not any(f"dst={address} " in line and line.split()[2] == "udp"
+                       for line in nodes[0].run("cat", "/proc/net/nf_conntrack").splitlines())
+    for node in nodes:
+        Loader(node).start()
+    client = nodes[0].add_pod("client")
+    isolated, old = nodes[0].add_pod("isolated", app="isolated"), nodes[1].add_pod("old")
+    address = old.address
+    load_policies(nodes, [policy("some", {"app": "isolated"}, [])])
+    wait_open(client, old)
+    with Pair(client, old) as pair, Pair(isolated, old) as in_conntrack:
+        pair.warm()
+        in_conntrack.echo()
+        old.detach()
+        wait_until(purged, WAIT_S, "the purge")
+        load_policies(nodes, [policy("all", {}, [])])
+        traffic.assert_verdicts([], [Dial(isolated, client)], "with a policy for all pods")
+        assert purged(), "conntrack has got a flow to an address that is free again"
+    step("a flow to a pod that has ended is not handed over")
+
+
+def check_hidden_key(cluster):
+    pods = [node.pod("six").attach() for node in cluster.nodes]
+    for node in cluster.nodes:
+        Loader(node).start()
+    ebpf.wait_carried(cluster.nodes, lambda: ebpf.transfer(*pods, bytes(1 << 20), True), "of IPv6")
+    for pod in pods:
+        mac = pod.node.json("ip", "-j", "link", "show", pod.host_end)[0]["address"]
+        pod.ip(f"addr add {key_of(pod)} dev eth0\n"
+               f"route add default via 169.254.1.1 dev eth0 onlink\n"
+               f"neigh replace 169.254.1.1 dev eth0 lladdr {mac}")
+    traffic.assert_verdicts([], [Dial(*pods, "udp/99", key_of(pods[1]))], "IPv4 with IPv6 alone")
+
+
+def test_ebpf_flows():
+    ebpf.must_be_built()
+    with DualCluster(2, ebpf.FLAGS) as cluster:
+        pods = check_all(cluster)
+        check_direct(cluster.nodes, *pods)
+        check_direct_stranger(cluster, pods[0], pods[2])
+        check_full(cluster.nodes, *pods)
+    with DualCluster(2, ebpf.FLAGS) as cluster:
+        check_reused_address(cluster.nodes)
+    with DualCluster(2, ("--families", "v6", "--fast-path=ebpf")) as cluster:
+        check_hidden_key(cluster)

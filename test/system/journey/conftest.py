@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The fixtures of journeys. A journey is a module: it types a guide's commands on whole machines,
+and ends with a reboot, an upgrade and a purge. Its tests share the machines, and run in order."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from weftbuild import archive
+from wefttest.install import boot, built
+from wefttest.journey import debian, steps
+from wefttest.journey.hosts import (
+    DHCP_CLIENT,
+    LAN,
+    NETWORKD_AND_RESOLVED,
+    STATIC_ADDRESS,
+    UFW,
+    Host,
+    Lan,
+)
+from wefttest.vm import guest
+
+PROGRAMS = ("systemd-nspawn", "mmdebstrap", "dnsmasq", "mkfs.ext4", "busybox")
+# Each host is named after the way it gets its resolv.conf.
+SETUPS = {"static": STATIC_ADDRESS, "resolved": NETWORKD_AND_RESOLVED + UFW, "dhcp": DHCP_CLIENT}
+
+
+def check_this_host():
+    if guest.EMULATED:
+        subprocess.run(["modprobe", "loop"], check=True)
+    if os.geteuid() != 0 or not boot.group_parents() or not os.path.exists("/dev/loop-control"):
+        pytest.skip("journeys need root, writable control groups and loop devices")
+    if missing := [name for name in PROGRAMS if not shutil.which(name)]:
+        pytest.skip(f"{', '.join(missing)} not installed: run deploy/install-packages deb journey")
+
+
+def find_package():
+    return os.environ.get("WEFT_DEB") or built.deb()
+
+
+def pytest_before_guest():
+    """The guest reaches no package source, and would compile for an hour."""
+    check_this_host()
+    os.environ["WEFT_DEB"] = find_package()
+    debian.root(os.environ["WEFT_DEB"])
+
+
+@pytest.fixture(scope="session")
+def package():
+    check_this_host()
+    return find_package()
+
+
+@pytest.fixture(scope="module")
+def hosts(request, package):
+    """Running machines with weft.deb in root's directory: all of SETUPS, or those that the module
+    names in HOSTS."""
+    root = debian.root(package)
+    with Lan() as lan:
+        lan.start_router()
+        image = lan.disk("busybox.tar")
+        archive.write_image(image, "docker.io/library/busybox:latest",
+                            {"/bin/busybox": shutil.which("busybox")},
+                            {f"/bin/{name}": "busybox" for name in ("httpd", "sh", "wget")})
+        made = [Host(lan, name, root) for name in getattr(request.module, "HOSTS", SETUPS)]
+
+        def set_up(host):
+            host.set_up(f"{LAN}.{11 + made.index(host)}", SETUPS[host.name], image)
+            host.put(package, "weft.deb")
+        steps.on_each(made, set_up)
+        yield made
+
+
+@pytest.fixture(scope="module")
+def cluster(hosts):
+    """The same machines after docs/install/linux.md. Each runs a container `web`."""
+    steps.on_each(hosts, steps.install)
+    steps.create_cluster(hosts)
+    steps.start_servers(hosts)
+    return hosts
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """Adds the machines' journals to the report of a failure."""
+    report = (yield).get_result()
+    if report.failed and report.when != "teardown":
+        for host in item.funcargs.get("hosts", ()):
+            journal = host.run("journalctl", "--boot", "--lines=15", "--unit=weft*",
+                               "--unit=docker", check=False)
+            report.sections.append((f"journal of {host.name}", journal.stdout))

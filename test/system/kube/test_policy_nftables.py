@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Network policy on a real cluster (enforcement.py), with kube-proxy in nftables mode."""
+
+import pytest
+
+from wefttest.kube import enforcement, kubetest
+
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1200)]
+
+
+def test_policy_nftables():
+    kubetest.main(lambda: enforcement.run("nftables"))

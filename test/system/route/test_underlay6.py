@@ -1,0 +1,189 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The nodes share a lan that has IPv6 only; the way outside is IPv4, through each node's NAT."""
+
+import contextlib
+import os
+import socket
+
+import pytest
+
+from wefttest import Cluster, NotYet, Skip, mtu, step, traffic, wait_until
+from wefttest.layout import NAT_ADDRESS, OUTSIDE, SECRET, UNDERLAY, UNDERLAY6
+from wefttest.shared.ruleset_spoof import Listener
+
+pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+
+PORT = 6785
+
+
+class Six(Cluster):
+    """n1 is told its address; n2 follows its peers, among bad addresses; n3 has --iface."""
+
+    def start_agent(self, node, extra=()):
+        how = {"n1": ["--node-ip", node.address], "n2": [], "n3": ["--iface", "eth0"]}
+        if node.name != "n1":
+            add_bad_addresses(node)
+        node.agent.creates = node.name == "n1"
+        node.agent.start("--name", node.name, "--secret-file", SECRET, *how[node.name],
+                         "--peer", ",".join(f"[{n.address}]:{PORT}" for n in self.nodes))
+
+
+def add_bad_addresses(node):
+    """A deprecated and a temporary one, which the kernel prefers, and one that stays tentative."""
+    for key, value in (("use_tempaddr", 2), ("accept_dad", 0)):
+        node.sysctl(f"net/ipv6/conf/eth0/{key}", value)
+    node.ip(f"""addr add {UNDERLAY6}:d{node.number}/64 dev eth0 nodad preferred_lft 0
+                addr change {node.address}/64 dev eth0 nodad mngtmpaddr""")
+    wait_until(lambda: "temporary" in node.run("ip", "-6", "addr", "show", "eth0", "-tentative")
+               or NotYet("none"), 30, "a temporary address")
+    for key, value in (("accept_dad", 1), ("dad_transmits", 1000)):
+        node.sysctl(f"net/ipv6/conf/eth0/{key}", value)
+    node.ip(f"addr add {UNDERLAY6}:e{node.number}/64 dev eth0")
+
+
+def underlay_of(node):
+    return node.agent.status()["underlay"]
+
+
+@contextlib.contextmanager
+def like_a_tcp_probe(node, peer):
+    """Agents test TCP between their addresses in the range, but only now and then."""
+    with traffic.listen(peer, False, "tcp", 0) as server:
+        with traffic.inside(node):
+            client = socket.create_connection((peer.overlay_address(), server.getsockname()[1]))
+        with client:
+            yield
+
+
+def check_choice(cluster):
+    assert [underlay_of(n) for n in cluster.nodes] == [n.address for n in cluster.nodes], (
+        "the chosen addresses")
+    node = cluster.nodes[1]
+    wait_until(lambda: node.agent.count("connections_up") == 2 or NotYet("fewer"), 30, "two links")
+    with like_a_tcp_probe(node, cluster.nodes[0]):
+        links = node.run("ss", "-Htn", "state", "established",
+                         f"( sport = {PORT} or dport = {PORT} )").split()
+    assert ({word.rpartition(":")[0] for word in links if ":" in word} ==
+            {f"[{n.address}]" for n in cluster.nodes}), "the addresses of links"
+
+
+def check_untracked(node):
+    tracked = node.run("cat", "/proc/net/nf_conntrack").splitlines()
+    assert tracked, "conntrack lists nothing at all"
+    assert [l for l in tracked if " udp " in l and f"dport={PORT}" in l] == [], "tracked"
+
+
+def check_fragments(sender, node):
+    """Linux does not fragment a tunnel's IPv6 packets, so this is a plain datagram to its port."""
+    with traffic.new_socket(sender, True, socket.SOCK_DGRAM) as sock:
+        ipv4_inside = bytes(20) + b"\x08\x00" + bytes(3000)
+        traffic.as_tunnel(sock).sendto(ipv4_inside, (node.address, PORT))
+        ports = f"sport={sock.getsockname()[1]} dport={PORT}"
+    wait_until(lambda: ports in node.run("cat", "/proc/net/nf_conntrack") or NotYet("not tracked"),
+               10, "fragments to be joined")
+
+
+def check_stranger(cluster, pods):
+    """The same datagram passes from a member, so only the sender's address stops it."""
+    node = pods[2].node
+    mac = node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
+    # A peer's probes are counted too, if they arrive before this node has heard of that peer.
+    before = node.drop_counters()["vxlan_not_member"]
+    for sender, arrive in ((cluster.router, 0), (cluster.nodes[0], 20)):
+        listener = Listener(pods[2], "eth0")
+        sender.run(*traffic.python("spoof"), "vxlan", node.address, PORT, PORT, mac,
+                   pods[0].address, pods[2].address, 7100, 20)
+        traffic.assert_all_answer([(sender, node.address, node.name)])
+        assert listener.end()["tokens"] == arrive, f"VXLAN from {sender.name}"
+    assert node.drop_counters()["vxlan_not_member"] - before == 20, "counted"
+
+
+def check_ports(pods):
+    for node in (pods[0].node, pods[1].node):
+        server = traffic.start_server(node, "tcp", node.name, 8080)
+        assert pods[0].json(*traffic.python("tcp"), "knock",
+                            f"{node.overlay_address()},{PORT},8080") == [], (
+            f"ports of {node.name} that answer a pod")
+        traffic.stop(server)
+
+
+def wait_underlay(node, address):
+    wait_until(lambda: underlay_of(node) == address or NotYet(underlay_of(node)), 30,
+               f"the underlay of {node.name} to be '{address}'")
+
+
+def wait_answers(pods):
+    pairs = [(a, b.address, b.name) for a in pods for b in pods]
+    wait_until(lambda: not traffic.ping_all(pairs, 1)[1] or NotYet("some do not"), 60,
+               "all pods to answer")
+
+
+def check_moves(cluster, pods):
+    """Without its address a node waits, though it has IPv4; a further address moves nothing."""
+    node, moved = cluster.nodes[1], f"{UNDERLAY6}:99"
+    node.ip(f"addr add {moved}/64 dev eth0 nodad")
+    node.ip("link set eth0 mtu 1400")
+    mtu.wait_tunnel(node, 1330)
+    assert underlay_of(node) == node.address, "the address, beside a newer one"
+    node.sysctl("net/ipv6/conf/eth0/mtu", 1300)  # as a router's advertisement does
+    node.ip(f"addr del {moved}/64 dev eth0")
+    mtu.wait_route(cluster.nodes[0], pods[1], 1230)
+    node.ip(f"addr del {node.address}/64 dev eth0")
+    wait_underlay(node, "")
+    node.ip(f"addr add {moved}/64 dev eth0 nodad")
+    wait_underlay(node, moved)
+    wait_answers(pods)
+    assert NAT_ADDRESS not in node.agent.log_text(), "it has tried IPv4"
+
+
+def first_bytes(source, target):
+    """An agent speaks first."""
+    return int(source.run("bash", "-c", f"head -c 1 </dev/tcp/{target.address}/6785 | wc -c"))
+
+
+def traces_of(node, pod):
+    """The route to the pod, and its node's address in forwarding entries and in the table."""
+    texts = node.run("bridge", "fdb", "show", "dev", "weft-vx"), str(node.weft_table())
+    return [text for text in texts if pod.node.address in text] or node.route_to(pod.address)
+
+
+def check_other_family(cluster, pods):
+    """n3 goes to IPv4, where it is alone, and comes back."""
+    n1, _, n3 = cluster.nodes
+    options = n3.agent.options
+    n3.ip(f"addr add {UNDERLAY}.13/24 dev eth0")
+    n3.agent.stop()
+    n3.agent.start(*options, "--node-ip", f"{UNDERLAY}.13")
+    for node, words in ((n1, "n3 has an IPv4 underlay"), (n3, "and others have an IPv6 underlay")):
+        wait_until(lambda: words in str((node.agent.status() or {}).get("warnings"))
+                   or NotYet("no warning"), 60, f"{node.name} to say '{words}'")
+    mtu.wait_tunnel(n3, 1450)
+    wait_until(lambda: not traces_of(n1, pods[2]) or NotYet(traces_of(n1, pods[2])), 30,
+               "n1 to remove what leads to n3")
+    assert "by another program" not in n1.agent.log_text(), "n1 takes that for a repair"
+    assert [first_bytes(n3, n1), first_bytes(n1, n3)] == [1, 0], "bytes from agents over IPv6"
+    assert [n.agent.count("kernel", "failed") for n in (n1, n3)] == [0, 0], "failed objects"
+    n3.agent.stop()
+    n3.agent.start(*options)
+    wait_answers(pods)
+
+
+def test_underlay6():
+    if not os.path.exists("/proc/sys/net/ipv6"):
+        raise Skip("this kernel has no IPv6")
+    with Six(3, ipv6_lan=True) as cluster:
+        mtu.cut_into_frames(cluster)
+        pods = cluster.attach_pods(1)
+        cluster.wait_connected()
+        traffic.assert_all_answer(traffic.matrix(cluster, pods))
+        step(f"pods reach each other, and {OUTSIDE} by masquerade")
+        check_choice(cluster)
+        mtu.must_carry(pods[0], pods[1], 1430)
+        check_untracked(cluster.nodes[0])
+        check_fragments(*cluster.nodes[:2])
+        check_stranger(cluster, pods)
+        check_ports(pods)
+        step("only members use the tunnel")
+        check_moves(cluster, pods)
+        step("an address was lost, and another one found")
+        check_other_family(cluster, pods)

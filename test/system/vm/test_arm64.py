@@ -1,0 +1,249 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The arm64 image runs on Debian's arm64 kernel, in one cluster with amd64 agents. The emulated
+machine has the image's files, busybox and the kernel's modules. Each architecture reads a ledger
+that the other has signed; `char` is unsigned on one and signed on the other."""
+
+import contextlib
+import glob
+import io
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import tarfile
+import tempfile
+import time
+
+import pytest
+
+from weftbuild import caches, cross
+from wefttest import Cluster, NotYet, Skip, build_directory, step, traffic, wait_until
+from wefttest.layout import UNDERLAY
+from wefttest.pod import CONFIG, cni_config
+from wefttest.policies import pods, policy, rule
+from wefttest.shared.kube_image import (
+    BUILD_IMAGE,
+    Archive,
+    check_contents,
+    check_entries,
+    check_sbom,
+    check_sizes,
+)
+from wefttest.vm import initramfs
+from wefttest.vm.kernels import Kernel, read_file
+
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500)]
+
+ADDRESS = f"{UNDERLAY}.64"
+SLOW_S = 400
+MODULES = ("virtio_mmio", "virtio_net", "veth", "vxlan", "crc32c")
+# Each line of the console is a command; "@@ CODE" ends its output.
+INIT = f"""#!/busybox sh
+/busybox tar -xf /image.tar && /busybox tar -xf /modules.tar
+/busybox mkdir -p /bin /sbin /proc /sys /run /tmp /var/lib && /busybox --install -s /bin
+ln -s /busybox /sbin/modprobe
+export PATH=/usr/sbin:/usr/bin:/bin
+mount -t proc proc /proc; mount -t sysfs sys /sys; mount -t devtmpfs dev /dev
+mount -t tmpfs -o mode=755 run /run
+chmod 755 /; chmod 600 /secret
+modprobe -a virtio_mmio virtio_net
+ip link set lo up; ip link set eth0 up; ip addr add {ADDRESS}/24 dev eth0
+echo 00000000000000000000000000000064 >/etc/machine-id
+stty -echo
+echo @@ 0
+while read -r line; do eval "$line" </dev/null; echo "@@ $?"; done
+"""
+
+
+def debian_parts():
+    """(the kernel, the path of busybox)"""
+    top = os.path.join(caches.root("vm"), "arm64-packages")
+    with caches.locked(caches.root("vm")):
+        if not os.path.isdir(top):
+            with caches.appearing(top) as out, cross.apt("arm64") as apt_get:
+                wanted = cross.versions(apt_get, ["linux-image-cloud-arm64", "busybox-static"])
+                cross.output(*apt_get, "download", *(name for name in wanted if name.startswith(
+                    ("linux-image-6", "busybox-static"))), cwd=out)
+                cross.output("dpkg-deb", "-x", *glob.glob(f"{out}/busybox*.deb"), out)
+    return Kernel(*glob.glob(f"{top}/linux-image*.deb")), f"{top}/bin/busybox"
+
+
+def modules_archive(kernel):
+    top = os.path.join(kernel.top, "lib", "modules", kernel.version)
+    netfilter = [os.path.basename(path).partition(".")[0]
+                 for path in glob.glob(f"{top}/kernel/net/netfilter/nf*")]
+    content = io.BytesIO()
+    with tarfile.open(fileobj=content, mode="w") as archive:
+        for path in (*kernel.module_files([*MODULES, *netfilter]), f"{top}/modules.dep",
+                     f"{top}/modules.alias"):
+            archive.add(path, os.path.relpath(path, kernel.top))
+    return content.getvalue()
+
+
+class Arm:
+    """The emulated machine, with a cable to the rig's LAN."""
+
+    def __init__(self, rig, layer, tmp):
+        kernel, busybox = debian_parts()
+        with open(os.path.join(tmp, "initramfs"), "wb") as out:
+            initramfs.write(out, {
+                "init": INIT.encode(), "busybox": read_file(busybox), "image.tar": layer,
+                "modules.tar": modules_archive(kernel),
+                "secret": read_file(os.path.join(rig.tools, "secret"))})
+        rig.underlay.ip("tuntap add arm mode tap\nlink set arm master lan up")
+        self.qemu = rig.underlay.popen(
+            "qemu-system-aarch64", "-M", "virt", "-accel", "tcg", "-cpu", "cortex-a72", "-m", 512,
+            "-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio",
+            "-kernel", kernel.image, "-initrd", out.name,
+            "-append", "console=ttyAMA0 quiet panic=-1 oops=panic cryptomgr.notests",
+            "-netdev", "tap,id=lan,ifname=arm,script=no,downscript=no",
+            "-device", "virtio-net-device,netdev=lan",
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        print(self.answer()[1], end="")
+        self.run(f"date -s @{time.time():.0f}")
+
+    def answer(self):
+        text = ""
+        while not (line := traffic.wait_line(self.qemu, SLOW_S, f"arm64, after {text!r}")
+                   ).rpartition("@@ ")[1]:
+            text += line + "\n"
+        rest, _, code = line.rpartition("@@ ")
+        return int(code), text + rest
+
+    def attempt(self, command):
+        """(exit code, output)"""
+        self.qemu.stdin.write(f"{{ {command}; }}\n".encode())
+        self.qemu.stdin.flush()
+        return self.answer()
+
+    def run(self, command):
+        code, said = self.attempt(command)
+        assert code == 0, f"on arm64 '{command}' ended with {code}: {said}"
+        return said
+
+    def wait(self, command):
+        """Repeats it until it works: weftctl and the CNI program give up by the wall clock."""
+        def works():
+            code, said = self.attempt(command)
+            return [said] if code == 0 else NotYet(said)
+        return wait_until(works, SLOW_S, f"'{command}' on arm64", poll_s=2)[0]
+
+    def start_agent(self, peer):
+        self.run("printf 'WEFT_NAME=arm\\nWEFT_SECRET_FILE=/secret\\n' >/conf")
+        self.wait(f"WEFT_CONF=/conf weftctl join {peer.address}")
+        self.run(f"weftd --name arm --node-ip {ADDRESS} --secret-file /secret --peer {peer.address}"
+                 " >>/log 2>&1 & agent=$!")
+        self.wait("weftctl status -o json | grep -q '\"state\":.\"ready\"'")
+
+    def attach(self, name, config=None):
+        """By the image's CNI program. Returns the address; $NAME is a process of the pod."""
+        self.run(f"unshare -n sleep 1d & {name}=$!")
+        self.wait(f"[ $(readlink /proc/${name}/ns/net) != $(readlink /proc/1/ns/net) ]")
+        result = self.wait(f"echo {shlex.quote(json.dumps(config or CONFIG))} | CNI_COMMAND=ADD "
+                           f"CNI_CONTAINERID={name} CNI_NETNS=/proc/${name}/ns/net CNI_IFNAME=eth0 "
+                           f"CNI_PATH=/ CNI_ARGS='K8S_POD_NAMESPACE=rig;K8S_POD_NAME={name}' "
+                           "/usr/lib/weft/weft")
+        return json.loads(result)["ips"][0]["address"].removesuffix("/32")
+
+
+@contextlib.contextmanager
+def booted(*arguments):
+    arm = Arm(*arguments)
+    try:
+        yield arm
+    except AssertionError:
+        print("--- agent on arm64\n" + arm.attempt("tail -n 40 /log")[1])
+        raise
+
+
+def build_image(tmp):
+    """Returns the layer. It must pass what the amd64 image passes."""
+    out, bill = os.path.join(tmp, "arm64.tar"), os.path.join(tmp, "sbom.json")
+    listed = subprocess.run([BUILD_IMAGE, "--arch", "arm64", "--out", out, "--sbom",
+                             bill, "--build-dir", build_directory() + "-arm64"], text=True,
+                            stdout=subprocess.PIPE, check=True).stdout
+    archive = Archive(out)
+    assert archive.config["architecture"] == "arm64", "the image's architecture"
+    held = check_entries(archive, listed)
+    tree = archive.unpack(os.path.join(tmp, "tree"))
+    programs = check_contents(tree, held)
+    check_sizes(tree, held, programs, listed)
+    check_sbom(bill, archive, tree, held)
+    assert caches.root("cross").encode() not in archive.layer, "the image names the sysroot"
+    step(f"built: {listed.splitlines()[-2]}")
+    return archive.layer
+
+
+def must_ping(place, address):
+    wait_until(lambda: not (why := traffic.ping(place, address, 5, "-s", "1422", "-M", "do"))
+               or NotYet(why), SLOW_S, f"{place.name} reaches {address}")
+
+
+def check_traffic(arm, near):
+    first, second = arm.attach("first"), arm.attach("second")
+    must_ping(near, first)
+    for address in (second, near.address, near.node.address):
+        arm.wait(f"nsenter -t $first -n ping -c 1 -W 5 {address}")
+    step(f"pods {first} and {second} on arm64 and {near.address} on amd64 reach each other")
+    return first
+
+
+def check_leader(rig, arm, address):
+    """A node that joins later has its blocks from the arm64 agent."""
+    old, late = rig.nodes
+    old.run("weftctl", "leader", "move", "arm", timeout_s=SLOW_S)
+    late.agent.start("--name", late.name, "--node-ip", late.address, "--peer", ADDRESS,
+                     "--secret-file", "/usr/local/sbin/secret")
+    late.agent.wait_ready(SLOW_S)
+    must_ping(late.pod("late").attach(), address)
+    step("the ledger moved to arm64, which gave blocks to a new amd64 node")
+
+
+def check_policy(arm, node):
+    """Labels cross the architectures, and the filter has the byte order that the kernel wants."""
+    rules = policy("db", {"app": "db"}, [rule([pods(app="web")], [{"port": 5432}])])
+    arm.wait(f"echo {shlex.quote(json.dumps(rules))} >/policy && weftctl policy load /policy")
+    address = arm.attach("db", cni_config(app="db"))
+    arm.run("for port in 5432 5433; do nsenter -t $db -n nc -ll -p $port -e true & done")
+    web, job = (node.pod(app).attach(cni_config(app=app)) for app in ("web", "job"))
+
+    def connects(pod, port):
+        return not pod.run("bash", "-c", f"timeout 3 bash -c ': </dev/tcp/{address}/{port}'",
+                           check=False).returncode
+    wait_until(lambda: connects(web, 5432), SLOW_S, "the allowed connection")
+    assert not connects(job, 5432) and not connects(web, 5433), "arm64 lets a refused flow in"
+    step("a policy on arm64 tells pods of amd64 apart")
+
+
+def check_restart(arm, near, address):
+    arm.run("kill -9 $agent; wait $agent; true")
+    must_ping(near, address)
+    arm.start_agent(near.node)
+    assert address in arm.wait("weftctl pods"), f"after kill -9 the agent has forgotten {address}"
+    must_ping(near, arm.attach("third"))
+    status = json.loads(arm.wait("weftctl status -o json 2>/dev/null || [ $? = 3 ]"))
+    assert status["kernel"]["failed"] == 0, "kernel objects that failed on arm64"
+    step("after kill -9 it reads its files, and attaches a pod")
+
+
+def test_arm64():
+    if lacking := [name for name in ("qemu-system-aarch64", "qemu-aarch64", "aarch64-linux-gnu-gcc")
+                   if not shutil.which(name)]:
+        raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages vm cross once")
+    if not os.path.exists("/dev/net/tun"):
+        raise Skip("there is no /dev/net/tun for the virtual machine's cable")
+    with tempfile.TemporaryDirectory() as tmp:
+        layer = build_image(tmp)
+        with Cluster(2, start=False) as rig, booted(rig, layer, tmp) as arm:
+            step(arm.run("uname -mr; weftd --version; weft-kube --version").replace("\n", "; "))
+            node = rig.nodes[0]
+            node.start_agent([], init=True)
+            node.agent.wait_ready()
+            arm.start_agent(node)
+            step("the arm64 agent has joined the amd64 agent's cluster")
+            near = node.pod("near").attach()
+            address = check_traffic(arm, near)
+            check_policy(arm, node)
+            check_leader(rig, arm, address)
+            check_restart(arm, near, address)

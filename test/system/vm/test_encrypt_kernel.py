@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The kernel's side of encryption, driven by test/drivers/kernel_test.c in the place of an agent: drift
+is repaired, changes leave what an audit wants, unheard peers keep their entries, and 10,000 peers
+are added in passes so short that a pod need not wait. The peers are made up."""
+
+import base64
+import random
+import secrets
+
+import pytest
+
+from wefttest import Cluster, step
+from wefttest.kernel_node import KernelNode
+from wefttest.vm import encrypted
+
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800),
+              pytest.mark.guest(counting=True)]
+
+TUNNEL, WG, DETOUR, NONE = range(4)
+DEVICES = ("wg 0 6786 1440 1", "wg 1 6788 1440 2")
+# A core of 3 GHz does at least 6 of these in a nanosecond: X25519 is nearly all of them.
+INSTRUCTIONS_PER_US = 6000
+A, B = "98:00:00:00:0a:00", "98:00:00:00:0b:00"
+
+
+def key(number):
+    return base64.b64encode(number.to_bytes(4, "little").ljust(32, b"\x01")).decode()
+
+
+def transport(uid, which=WG, sealed=1, standby=0, keys=(7, 0)):
+    return f"transport {uid} {which} {sealed} {standby} {keys[0]} {keys[1]}"
+
+
+def settle(kernel):
+    while (report := kernel.driver.ask("due"))["sent"] or report["audited"]:
+        assert report["us"] < 20e6, f"a long pass: {report}"
+        assert report["text"] == "", "the failure"
+
+
+def routes(node, block):
+    return [route["dev"] for route in node.json("ip", "-j", "route", "show", "match",
+                                                f"10.32.{block // 4}.{block % 4 * 64}")
+            if "169.254" in route.get("gateway", "")]
+
+
+def check_drift(kernel):
+    node = kernel.node
+    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", transport(A))
+    kernel.good_pass()
+    kernel.quiet_pass("with a peer")
+    assert encrypted.allowed(node) == {key(7): ["10.32.1.0/25", "fd00:0:0:4::/63"]}, "the peers"
+    before = encrypted.settings(node)
+    for change in ("link del weft-wg", "link set weft-wg down", "link set weft-wg mtu 1200",
+                   "link set weft-wg down\nlink set weft-wg name mine", "link del weft-wg1",
+                   "addr flush dev weft-wg", "route flush dev weft-wg"):
+        kernel.must_mend(change, lambda c=change: node.ip(c), "by another program -> ")
+        assert (encrypted.settings(node), routes(node, 4)) == (before, ["weft-wg"]), change
+    for change in (f"peer {key(7)} remove", f"peer {key(7)} allowed-ips 0.0.0.0/0",
+                   f"peer {key(7)} preshared-key /dev/fd/0", "private-key /dev/fd/0",
+                   f"peer {key(9)} allowed-ips 10.32.1.0/25", "listen-port 7"):
+        node.run("wg", "set", "weft-wg", *change.split(), stdin=key(5))
+        assert kernel.good_pass()["repaired"], f"no repair after 'wg set {change}'"
+        assert encrypted.settings(node) == before, f"after 'wg set {change}'"
+        kernel.quiet_pass(f"after 'wg set {change}'")
+    step("drift of devices and peers is repaired")
+
+
+def check_sealed(kernel):
+    node = kernel.node
+    kernel.change(transport(A, sealed=0, standby=1))
+    assert (routes(node, 4), encrypted.sealed(node)) == (["weft-wg", "weft-vx"], 0), "standby"
+    kernel.change(transport(A, standby=1))
+    assert (routes(node, 4), encrypted.sealed(node)) == (["weft-wg"], 2), "sealed"
+    node.ip("route add 10.32.1.9 via 192.168.56.1")
+    done = node.run("bash", "-c", "echo >/dev/udp/10.32.1.9/9", check=False)
+    assert "not permitted" in done.stderr, f"a foreign route carries a sealed block: {done.stderr}"
+    node.ip("route del 10.32.1.9")
+    for which in (TUNNEL, NONE):
+        kernel.change(transport(A, which))
+        assert routes(node, 4) == [], f"routes of a sealed peer on transport {which}"
+    step("a sealed peer has no readable way")
+
+
+def check_unheard(kernel):
+    node = kernel.node
+    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", transport(A),
+                f"peer {B} 192.168.56.101 8",
+                transport(B, TUNNEL, 0, keys=(8, 0)))
+    kernel.good_pass()
+    before = encrypted.settings(node), node.state()
+    kernel.restart()
+    assert kernel.driver.call("found") == "10.32.1.0/25 1 1 1 0;10.32.2.0/26 0 0 1 0;", (
+        "the routes found, with transport, seal and devices")
+    for known, lines in ((0, ()), (1, (*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8"))):
+        kernel.settings["peers_known"] = known
+        kernel.want(*lines)
+        kernel.good_pass()
+        assert (encrypted.settings(node), node.state()) == before, f"with {lines}"
+    kernel.want(*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8", transport(B, TUNNEL))
+    kernel.good_pass()
+    assert (routes(node, 4), routes(node, 8)) == (["weft-wg"], []), "routes when B is sealed"
+    kernel.want(*DEVICES)
+    kernel.good_pass()
+    assert encrypted.allowed(node) == {}, "peers without a row"
+    step("unheard peers keep their entries, but no readable route once they are sealed")
+
+
+def check_random_changes(kernel):
+    seed = secrets.randbits(32)
+    print(f"seed {seed}")
+    dice = random.Random(seed)
+    uids = [f"98:00:00:00:{n:02x}:00" for n in range(1, 5)]
+
+    def some_change():
+        n = dice.randrange(len(uids))
+        peer = f"peer {uids[n]} 192.168.{dice.choice((56, 57))}.{100 + n}"
+        keys = [dice.choice((0, 10 * n + 10, 10 * n + 11)) for _ in range(2)]
+        return dice.choice((
+            f"{peer} {dice.randrange(4, 12)}", f"{peer} {dice.randrange(4, 12)}",
+            f"free {dice.randrange(4, 12)}", f"{peer}\nleave {uids[n]}",
+            f"{peer}\n" + transport(uids[n], dice.randrange(4), dice.randrange(2),
+                                    dice.randrange(2),
+                               keys)))
+    for _ in range(100):
+        lines = [some_change() for _ in range(dice.randint(1, 4))]
+        report = kernel.change(*lines)
+        assert (report["audited"], report["text"]) == (False, ""), f"the pass for {lines}"
+        kernel.quiet_pass(f"after {lines}")
+    step("100 random changes leave nothing to an audit")
+
+
+def check_many(kernel):
+    kernel.settings["ipv6"] = 0
+    kernel.want("peers 10000", DEVICES[0])
+    settle(kernel)  # weft-wg1 goes, with audits
+    kernel.driver.call("peers 10000 encrypted\nchange")
+    reports = [kernel.driver.ask("due")]
+    pod = kernel.add_pod("a")
+    assert kernel.wire(pod).split()[0] == "ok", "a pod among the passes"
+    while reports[-1]["sent"]:
+        reports.append(kernel.driver.ask("due"))
+    assert len(encrypted.allowed(kernel.node)) == 10000, "peers"
+    audit_ms, *others = (report["cpu_us"] / INSTRUCTIONS_PER_US for report in reports)
+    all_ms = audit_ms + sum(others)
+    step(f"10,000 peers, reckoned from instructions: {all_ms:.0f} ms, in an audit of "
+         f"{audit_ms:.0f} ms and {len(others)} passes of at most {max(others):.1f} ms")
+    assert all_ms <= 1500 and max(others) <= 3, "that is above 1,500 ms, or leaves ADD no 2 of 5 ms"
+    kernel.want()
+    kernel.good_pass()
+    settle(kernel)
+    assert ((encrypted.devices(kernel.node), "weft-wg" in str(kernel.node.weft_table())) ==
+            ([], False)), "devices and rules when nothing is wanted"
+
+
+def test_encrypt_kernel():
+    encrypted.must_have_wg()
+    with Cluster(1, start=False) as rig:
+        kernel = KernelNode(rig.nodes[0], rig.logs)
+        kernel.settings["ipv6"] = 1
+        try:
+            check_drift(kernel)
+            check_sealed(kernel)
+            check_unheard(kernel)
+            check_random_changes(kernel)
+            check_many(kernel)
+        except BaseException:
+            print(*kernel.driver.lines()[-30:], sep="\n")
+            raise
+        kernel.driver.end()

@@ -1,0 +1,202 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The cluster of docs/guides/homes.md. n1 is behind a cloud's one-to-one NAT. n2 and n3 are in two
+homes, with the same private address, and n4 is beside n2. Nobody has a setting for that. The home
+routers forget UDP after 30 s, and are of one kind after the other. At the end n5 joins in the
+cloud, and n1 dies."""
+
+import time
+
+import pytest
+
+from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest.layout import BEYOND, NAT_ADDRESS, NAT_ROUTER
+from wefttest.place import Netns
+from wefttest.relays import restart, under_stream, wait_relays
+from wefttest.vm import encrypted
+
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(3000),
+              pytest.mark.kernel("wireguard")]
+
+BESIDE, CLOUD, CLOUD2, RATE_HZ = "10.0.2.16", "172.31.0.5", "172.31.1.5", 40
+
+
+def set_address(node, address):
+    node.ip(f"""addr flush dev eth1\naddr add {address}/24 dev eth1
+                route add default via {NAT_ROUTER} dev eth1 onlink""")
+
+
+class Homes(Cluster):
+    def box(self, node):
+        return Netns(self.underlay, f"nat-{node.name}")
+
+    def set_router(self, node, ports="", strangers="drop", outer=None):
+        """The router restarts, and forgets its mappings."""
+        box = self.box(node)
+        box.nft(f"""flush ruleset
+            table ip nat {{
+                chain out {{ type nat hook postrouting priority srcnat
+                             oifname eth1 masquerade {ports}; }}
+                chain in {{ type filter hook input priority 0; iifname eth1 {strangers}; }}
+            }}""")
+        for name in "udp_timeout", "udp_timeout_stream":
+            box.sysctl(f"net/netfilter/nf_conntrack_{name}", 30)
+        if outer:
+            box.ip(f"addr flush dev eth1\naddr add {outer}/24 dev eth1")
+        box.run("conntrack", "-F")
+
+    def keep_ports(self):
+        """n2 and n4 race for one port, so n2 may get another one towards n3 than towards n1.
+        Here it always does."""
+        _, n2, n3, _ = self.nodes
+        self.set_router(n3, outer=f"{BEYOND}.43")
+        self.set_router(n2, "fully-random", outer=f"{BEYOND}.42")
+        box, flow = self.box(n2), f"src={NAT_ADDRESS} dst={BEYOND}.43 sport=6786 dport=6786"
+        wait_until(lambda: flow in box.run("conntrack", "-L"), 90, "a wrong mapping", poll_s=1)
+        box.nft("flush chain ip nat out\nadd rule ip nat out oifname eth1 masquerade")
+
+    def put_in_cloud(self, node, address):
+        set_address(node, address)
+        self.box(node).ip(f"route add {address} dev {node.name}-nat")
+        self.box(node).nft(f"""table ip nat {{ chain in {{ type nat hook prerouting priority dstnat
+                               iifname eth1 dnat to {address}; }}; }}""")
+
+    def add_cloud_node(self):
+        n1, n5 = self.nodes[0], self.add_node(5)
+        n5.ip("link del eth0")
+        n5.install()
+        self.put_in_cloud(n5, CLOUD2)
+        self.box(n1).ip("link add private type veth peer name private netns nat-n5")
+        for node, own, other, to in (n1, 1, 2, CLOUD2), (n5, 2, 1, CLOUD):
+            self.box(node).ip(f"""addr add 172.31.9.{own}/24 dev private
+                                  link set private up
+                                  route add {to} via 172.31.9.{other}""")
+        n5.enrol("join", CLOUD, n1.weftctl("token").split()[-1])
+        return n5
+
+    def start_agents(self, extra=()):
+        n1, n2, n3, n4 = self.nodes
+        for node in self.nodes:
+            node.ip("link del eth0")
+            node.install()
+        self.put_in_cloud(n1, CLOUD)
+        self.box(n4).ip("link set n4-nat netns nat-n2")
+        self.box(n2).ip(f"""link add home up type bridge
+                            addr flush dev n2-nat
+                            addr add {NAT_ROUTER}/24 dev home
+                            link set n2-nat master home
+                            link set n4-nat master home up""")
+        set_address(n4, BESIDE)
+        for node in n2, n3:
+            self.set_router(node, "fully-random")
+        n1.enrol("init")
+        token = n1.weftctl("token").split()[-1]
+        for node in n2, n3, n4:
+            node.enrol("join", f"{BEYOND}.21", token)
+
+
+def endpoint_of(node, peer):
+    key = peer.run("wg", "show", "weft-wg", "public-key").strip()
+    lines = node.run("wg", "show", "weft-wg", "endpoints").splitlines()
+    return dict(map(str.split, lines)).get(key, "no such peer")
+
+
+def wait_all_answer(pods, what):
+    begun = time.monotonic()
+    for a in pods:
+        for b in pods:
+            wait_until(lambda: not traffic.ping(a, b.address, 1), 60, f"{a.name} to reach {b.name}")
+    step(f"{what}: all pods answer after {time.monotonic() - begun:.0f} s")
+
+
+def wait_well(nodes):
+    for node in nodes:
+        def well():
+            status = node.agent.status()
+            return (status["verdict"].startswith("all is well") or
+                    NotYet(f"{status['verdict']} {status['warnings']}"))
+        wait_until(well, 90, f"{node.name} to be well", poll_s=1)
+
+
+def wait_direct(a, b, outer):
+    wait_until(lambda: endpoint_of(a, b).startswith(f"{outer}:") or NotYet(endpoint_of(a, b)), 180,
+               f"a direct path from {a.name} to {b.name}", poll_s=1)
+    wait_relays(a, b, False, False)
+
+
+def check_without_relay(cloud, home):
+    options = cloud.agent.options
+    cloud.agent.kill()
+    cloud.agent.start(*options, "--be-relay=off")
+    wait_until(lambda: "WEFT_BE_RELAY=on" in str(faults := home.agent.status()["faults"]) or
+               NotYet(str(faults)), 90, "the advice to have a relay", poll_s=1)
+    cloud.agent.kill()
+    cloud.agent.start(*options, "--be-relay=on")
+
+
+def check_second_cloud_node(cluster, pods):
+    """No home is told n5's public address. Returns the pod of n5."""
+    n1, n2, n3, _ = cluster.nodes
+    for node in n2, n3:
+        cluster.set_router(node, "fully-random")
+    assert wait_relays(n2, n3, True, True) == "n1", "the relay"
+    n5 = cluster.add_cloud_node()
+    pod = n5.pod("late").attach()
+    for node in n2, n3:
+        wait_direct(node, n5, f"{BEYOND}.25")
+    wait_all_answer([*pods, pod], "a second cloud node")
+    under_stream(pods[1], pods[2], "the relay's machine dies", lambda: cluster.power_off(n1),
+                 rate=RATE_HZ)
+    assert wait_relays(n2, n3, True, True) == "n5", "the next relay"
+    return pod
+
+
+def test_nat():
+    encrypted.must_have_wg()
+    with Homes(4) as cluster:
+        n1, n2, n3, n4 = nodes = cluster.nodes
+        pods = cluster.attach_pods(1)
+
+        def stream(what, action, **how):
+            return under_stream(pods[1], pods[2], what, action, rate=RATE_HZ, **how)
+
+        wait_all_answer(pods, "routers that choose random ports")
+        assert wait_relays(n2, n3, True, True) == "n1", "the relay"
+        wait_well(nodes)
+        print(n2.run("weftctl", "peers"))
+        print(n2.run("weftctl", "trace", "n2", "n3"))
+        n2.run("weftctl", "test")
+        n2.run("weftctl", "doctor")
+        assert endpoint_of(n4, n2) == f"{NAT_ADDRESS}:6786", "the endpoint within one home"
+
+        check_without_relay(n1, n3)
+        wait_all_answer(pods, "the relay is back")
+
+        stream("routers that keep ports", cluster.keep_ports)
+        wait_direct(n2, n3, f"{BEYOND}.43")
+        wait_direct(n4, n3, f"{BEYOND}.43")
+        assert ((endpoint_of(n2, n4), endpoint_of(n4, n2)) ==
+                (f"{BESIDE}:6786", f"{NAT_ADDRESS}:6786")), "the endpoints within one home"
+        wait_well(nodes)
+        print(n2.run("weftctl", "peers"))
+        stream("restarts", lambda: [restart(node) for node in (n1, n2, n3)], lossless=True)
+        stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
+        wait_direct(n2, n3, f"{BEYOND}.43")
+
+        def move():
+            cluster.set_router(n3, outer=f"{BEYOND}.93")
+            wait_until(lambda: not traffic.ping(pods[1], pods[2].address, 1), 30, "the new address")
+        stream("a new outer address", move)
+        wait_direct(n2, n3, f"{BEYOND}.93")
+
+        stream("routers that track strangers",
+               lambda: [cluster.set_router(node, strangers="accept") for node in (n2, n3)])
+        wait_all_answer(pods, "routers that track strangers")
+
+        in_cloud = check_second_cloud_node(cluster, pods)
+        for node in cluster.nodes[1:]:
+            node.agent.kill()
+        cluster.box(n3).run("bash", "-c", f"echo >/dev/udp/{BEYOND}.10/9")
+        wait_until(lambda: "dport=9 " not in cluster.box(n3).run("conntrack", "-L"), 90,
+                   "the router to forget an idle flow", poll_s=2)
+        assert traffic.ping(in_cloud, pods[2].address, 2) is None, "into an idle home"
+        step("without agents, the kernels keep the mappings alive")

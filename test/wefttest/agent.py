@@ -1,0 +1,157 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The weftd of a host: starting and stopping it, and reading its status and its log."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+
+from wefttest import keys
+from wefttest.layout import TOOLS
+from wefttest.wait import NotYet, RigError, wait_until
+
+READY_S = 90  # a leader may wait 30 s for witnesses, and a denied node 30 s to ask again
+
+# The rights of an unprivileged container with NET_ADMIN: no other capability, and no way to get
+# one. The agent's container has five more, with which weftd changes its user.
+NET_ADMIN = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all,+net_admin")
+CONFINE = (*NET_ADMIN[:-1], NET_ADMIN[-1] + ",+chown,+dac_override,+setgid,+setuid,+setpcap")
+WEFTD_UID = 60785
+
+
+def ask_weftctl(place, *argv, program="weftctl"):
+    return place.run(program, *argv, "-o", "json", check=False)
+
+
+class Agent:
+    """One weftd process after another on one node; all write to one log."""
+
+    def __init__(self, node, log):
+        self.node, self.log = node, log
+        self.process = None
+        self.options = []
+        self.env = {}
+        self.rights, self.prefix, self.program = CONFINE, (), "weftd"
+        self.creates, self.peers = False, []
+
+    def directory(self, name, default):
+        words = [part for option in self.options for part in option.split("=", 1)]
+        given = dict(zip(words, words[1:])).get(f"--{name}")
+        return self.node.root(given or self.env.get(f"WEFT_{name.upper()}", default))
+
+    def provide_key(self):
+        """As the manual's recipes do, this creates only if no peer has a cluster."""
+        if "--kube" in self.options or os.path.exists(
+                self.directory("run", "/run/weft") + "/identity"):
+            return
+        keys.provide(self.directory("state", "/var/lib/weft"), self.creates and not any(
+            keys.has_cluster(f"{peer.directory}/var-lib/weft") for peer in self.peers))
+
+    def start(self, *options):
+        """Start with these options, or with those of the last start."""
+        self.options = list(map(str, options)) or self.options
+        self.provide_key()
+        self.last_start = os.path.getsize(self.log) if os.path.exists(self.log) else 0
+        with open(self.log, "ab") as log:
+            self.process = self.node.popen(*self.rights, *self.prefix, f"{TOOLS}/{self.program}",
+                                           *self.options, env=self.env, stdout=log, stderr=log)
+
+    @property
+    def pid(self):
+        return self.process.pid
+
+    @property
+    def alive(self):
+        return self.process is not None and self.process.poll() is None
+
+    def kill(self):
+        """kill -9; returns when the process is gone."""
+        self.process.send_signal(signal.SIGKILL)
+        self.process.wait()
+
+    def stop(self, seconds=20):
+        """SIGTERM; the agent leaves the data plane as it is and exits with 0."""
+        self.process.send_signal(signal.SIGTERM)
+        try:
+            code = self.process.wait(seconds)
+        except subprocess.TimeoutExpired:
+            raise RigError(f"agent on {self.node.name}: SIGTERM, and alive {seconds} s later"
+                           ) from None
+        if code:
+            raise RigError(f"agent on {self.node.name}: SIGTERM ended it with {code}")
+
+    def restart(self, *options):
+        """Stops it if it runs, starts it as start() does, and waits until it is ready."""
+        if self.alive:
+            self.stop()
+        self.start(*options)
+        return self.wait_ready()
+
+    def status(self, *sections):
+        """`weftctl status -o json`, or NotYet with its sentence when nobody answers. That the agent
+        is not ready is an answer."""
+        done = ask_weftctl(self.node, *(sections or ("status",)))
+        if done.returncode not in (0, 3):
+            return NotYet((done.stderr or done.stdout).strip() or "weftctl says nothing")
+        return json.loads(done.stdout)
+
+    def count(self, *keys):
+        """A number of the status, to wait for: 0 while nobody answers."""
+        value = self.status()
+        for key in keys:
+            value = value[key] if value else 0
+        return value
+
+    def wait_ready(self, seconds=READY_S):
+        def ready():
+            status = self.status()
+            if not status or status.get("state") == "ready":
+                return status
+            return NotYet(f"{status.get('state')}: {status.get('detail')}")
+        return wait_until(ready, seconds, f"agent on {self.node.name} ready", [self.process])
+
+    def wait_listening(self, seconds=READY_S):
+        """Until the local socket is there; says nothing about the cluster."""
+        return wait_until(lambda: self.status() or NotYet("no answer on the local socket"),
+                          seconds, f"agent on {self.node.name} answers", [self.process])
+
+    def log_text(self, last_start_only=False):
+        try:
+            with open(self.log, encoding="utf-8", errors="replace") as f:
+                f.seek(self.last_start if last_start_only else 0)
+                return f.read()
+        except OSError:
+            return ""
+
+    def wait_log(self, words, seconds=60):
+        wait_until(lambda: words in self.log_text(True) or NotYet("not logged"), seconds,
+                   f"{self.node.name} to say '{words}'", [self.process])
+
+    def confinement(self):
+        """The lines of /proc/PID/status that tell what the process may do."""
+        with open(f"/proc/{self.pid}/status") as f:
+            lines = dict(line.rstrip("\n").split(":\t", 1) for line in f if ":\t" in line)
+        return {k: lines[k] for k in ("CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb",
+                                      "NoNewPrivs")}
+
+    def limit_files(self, most):
+        """Returns the old limit. Without CAP_SYS_RESOURCE only the same user may set it."""
+        prlimit = ("setpriv", f"--reuid={WEFTD_UID}", f"--regid={WEFTD_UID}", "--clear-groups",
+                   "prlimit", f"--pid={self.pid}")
+        old = int(self.node.run(*prlimit, "--nofile", "--noheadings", "--output=SOFT"))
+        self.node.run(*prlimit, f"--nofile={most}:")
+        return old
+
+    def rss_kib(self, which="VmRSS"):
+        with open(f"/proc/{self.pid}/status") as f:
+            return next(int(line.split()[1]) for line in f if line.startswith(which))
+
+
+@contextlib.contextmanager
+def stopped(agent):
+    os.kill(agent.pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(agent.pid, signal.SIGCONT)

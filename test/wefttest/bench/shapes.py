@@ -1,0 +1,256 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The networks that test/bench/dataplane compares. Each is a pair of nodes of its own, joined by
+one veth, so no network's rules see another's packets. All but the bare link have rules like
+kube-proxy's, with one Service. The rivals' shapes are rebuilt by hand, and no rival runs."""
+
+import dataclasses
+import subprocess
+
+from wefttest import Cluster, NotYet, RigError, ebpf, wait_until
+from wefttest.policies import load_policies, pods, policy, rule
+
+PLACES = ACROSS, BY_SERVICE, LOCAL = "across nodes", "through a Service", "on one node"
+FLANNEL = "10.244.0.0/16"
+# As flannel 0.28 writes them with --ip-masq, which its manifest sets.
+FLANNEL_RULES = """*nat
+:FLANNEL-POSTRTG -
+-A POSTROUTING {masq} -j FLANNEL-POSTRTG
+-A FLANNEL-POSTRTG -m mark --mark 0x4000/0x4000 {masq} -j RETURN
+-A FLANNEL-POSTRTG -s {own} -d {all} {masq} -j RETURN
+-A FLANNEL-POSTRTG -s {all} -d {own} {masq} -j RETURN
+-A FLANNEL-POSTRTG ! -s {all} -d {own} {masq} -j RETURN
+-A FLANNEL-POSTRTG -s {all} ! -d 224.0.0.0/4 {masq} -j MASQUERADE --random-fully
+-A FLANNEL-POSTRTG ! -s {all} -d {all} {masq} -j MASQUERADE --random-fully
+COMMIT
+*filter
+:FLANNEL-FWD -
+-A FORWARD {forward} -j FLANNEL-FWD
+-A FLANNEL-FWD -s {all} {forward} -j ACCEPT
+-A FLANNEL-FWD -d {all} {forward} -j ACCEPT
+COMMIT
+"""
+# The chains that a packet passes in kube-proxy's nftables mode. The Service has all ports.
+PROXY_RULES = """table ip kube-proxy {
+    set cluster-ips { type ipv4_addr; elements = { $service }; }
+    set nodeport-ips { type ipv4_addr; elements = { $node }; }
+    map firewall-ips { type ipv4_addr . inet_proto . inet_service : verdict; }
+    map no-endpoint-services { type ipv4_addr . inet_proto . inet_service : verdict; }
+    map service-nodeports { type inet_proto . inet_service : verdict; }
+    chain endpoint { ip saddr $server meta mark set mark | 0x4000; dnat to $server; }
+    chain service { goto endpoint; }
+    map service-ips { type ipv4_addr . inet_proto : verdict
+        elements = { $service . tcp : goto service, $service . udp : goto service }; }
+    chain services { ip daddr . meta l4proto vmap @service-ips
+        ip daddr @nodeport-ips meta l4proto . th dport vmap @service-nodeports; }
+    chain firewall-check { ip daddr . meta l4proto . th dport vmap @firewall-ips; }
+    chain endpoints-check { ip daddr . meta l4proto . th dport vmap @no-endpoint-services; }
+    chain cluster-ips-check { ip daddr @cluster-ips drop; }
+    chain masquerading { mark & 0x4000 == 0 return; masquerade fully-random; }
+    chain filter-prerouting { type filter hook prerouting priority -110
+        ct state new jump firewall-check; }
+    chain filter-input { type filter hook input priority -110
+        ct state new jump endpoints-check; }
+    chain filter-forward { type filter hook forward priority -110
+        ct state new jump endpoints-check; ct state new jump cluster-ips-check; }
+    chain filter-output { type filter hook output priority -110
+        ct state new jump endpoints-check; ct state new jump firewall-check; }
+    chain nat-prerouting { type nat hook prerouting priority -100; jump services; }
+    chain nat-output { type nat hook output priority -100; jump services; }
+    chain nat-postrouting { type nat hook postrouting priority 100; jump masquerading; }
+}
+"""
+# The chains that a packet passes in Felix's iptables mode, with VXLAN and without a policy.
+CALICO_RULES = """*raw
+:cali-PREROUTING -
+-A PREROUTING -j cali-PREROUTING
+-A cali-PREROUTING -j MARK --set-xmark 0/0xf0000
+-A cali-PREROUTING -p udp --dport 4789 -j NOTRACK
+-A cali-PREROUTING -i cali+ -j MARK --set-xmark 0x40000/0x40000
+-A cali-PREROUTING -m mark --mark 0x40000/0x40000 -m rpfilter --validmark --invert -j DROP
+-A OUTPUT -j MARK --set-xmark 0/0xf0000
+-A OUTPUT -p udp --dport 4789 -j NOTRACK
+COMMIT
+*mangle
+-A PREROUTING -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
+-A POSTROUTING -m mark --mark 0x10000/0x10000 -j RETURN
+-A POSTROUTING -j MARK --set-xmark 0/0xf0000
+COMMIT
+*nat
+-A POSTROUTING -s {all} ! -d {all} -j MASQUERADE --random-fully
+COMMIT
+*filter
+:cali-FORWARD -
+:cali-from-wl-dispatch -
+:cali-to-wl-dispatch -
+:cali-workload -
+:cali-profile -
+-A INPUT -p udp --dport 4789 -s {peer} -m addrtype --dst-type LOCAL -j ACCEPT
+-A OUTPUT -p udp --dport 4789 -d {peer} -m addrtype --src-type LOCAL -j ACCEPT
+-A FORWARD -j cali-FORWARD
+-A FORWARD -m mark --mark 0x10000/0x10000 -j ACCEPT
+-A cali-FORWARD -j MARK --set-xmark 0/0xe0000
+-A cali-FORWARD -i cali+ -j cali-from-wl-dispatch
+-A cali-FORWARD -o cali+ -j cali-to-wl-dispatch
+-A cali-from-wl-dispatch -i cali2 -g cali-workload
+-A cali-from-wl-dispatch -i cali3 -g cali-workload
+-A cali-to-wl-dispatch -o cali2 -g cali-workload
+-A cali-to-wl-dispatch -o cali3 -g cali-workload
+-A cali-workload -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
+-A cali-workload -m conntrack --ctstate INVALID -j DROP
+-A cali-workload -j MARK --set-xmark 0/0x30000
+-A cali-workload -j cali-profile
+-A cali-workload -m mark --mark 0x10000/0x10000 -j RETURN
+-A cali-workload -j DROP
+-A cali-profile -j MARK --set-xmark 0x10000/0x10000
+COMMIT
+"""
+
+
+@dataclasses.dataclass(frozen=True)
+class Path:
+    """The namespaces are files."""
+    client: str
+    server: str
+    address: str
+
+    def measure(self, build, load, ms):
+        done = subprocess.run([f"{build}/test/bench/load", load, self.client, self.server,
+                               self.address, str(ms)], capture_output=True, text=True)
+        if done.returncode:
+            raise RigError(f"{load} to {self.address}: {done.stderr.strip() or 'nothing arrived'}")
+        return float(done.stdout)
+
+
+def pod_paths(client, beside, remote):
+    """Also makes the Service."""
+    for node in (client.node, remote.node):
+        node.nft(f"define service = {ebpf.SERVICE}; define server = {remote.address}; "
+                 f"define node = {node.address}\n{PROXY_RULES}")
+    return {where: Path(client.node.root(client.path), pod.node.root(pod.path),
+                        ebpf.SERVICE if where == BY_SERVICE else pod.address)
+            for where, pod in zip(PLACES, (remote, remote, beside))}
+
+
+class Pairs(Cluster):
+    """Each method that adds a network returns its paths, by where they lead."""
+
+    def __init__(self, build):
+        super().__init__(0, build)
+
+    def make_underlay(self):
+        pass
+
+    def make_nat(self, node):
+        pass
+
+    def plug_node(self, node):
+        pass
+
+    def add_pair(self):
+        first, second = (self.add_node(len(self.nodes) + 1) for _ in range(2))
+        first.ip(f"link add eth0 type veth peer name eth0 netns {second.holder.pid}")
+        for node in (first, second):
+            node.ip(f"addr add {node.address}/24 dev eth0\nlink set eth0 up")
+        return first, second
+
+    def add_bare(self):
+        first, second = self.add_pair()
+        return Path(*(f"/proc/{node.holder.pid}/ns/net" for node in (first, second)),
+                    second.address)
+
+    def add_weft(self, *flags, isolated=False):
+        first, second = self.add_pair()
+        first.start_agent([second], True, flags)
+        second.start_agent([first], False, flags)
+        for node in (first, second):
+            node.agent.wait_ready()
+        if isolated:
+            load_policies([first, second], [policy("p", {"app": "server"}, [rule([pods(app="a")])])])
+        client, beside, remote = (first.add_pod("a", app="a"),
+                                  first.add_pod("b", app="server"),
+                                  second.add_pod("c", app="server"))
+        for node, pod in ((first, remote), (second, client)):
+            wait_until(lambda: node.route_to(pod.address) or NotYet("no route"), 30,
+                       f"{node.name}'s route to the other node")
+        if "--encrypt=all" in flags:  # the first packet waits for a handshake
+            first.run("weftctl", "status", "--wait", "50")
+        if "--fast-path=ebpf" in flags:
+            for loader in [ebpf.Loader(node, self.build).start() for node in (first, second)]:
+                loader.wait_attached()
+            ebpf.wait_open(client, remote, nodes=[first] if isolated else None)
+        return pod_paths(client, beside, remote)
+
+    def add_calico(self):
+        first, second = self.add_pair()
+        for node, peer in ((first, second), (second, first)):
+            make_tunnel(node, peer, "vxlan.calico", 4789)
+            node.run("iptables-restore", stdin=CALICO_RULES.format(all=FLANNEL, peer=peer.address))
+        return pod_paths(make_calico_pod(first, 2), make_calico_pod(first, 3),
+                         make_calico_pod(second, 2))
+
+    def add_flannel(self):
+        first, second = self.add_pair()
+        for node, peer in ((first, second), (second, first)):
+            make_flannel_node(node, peer)
+        return pod_paths(make_flannel_pod(first, 2), make_flannel_pod(first, 3),
+                         make_flannel_pod(second, 2))
+
+
+def has_wireguard(node):
+    return not node.run("unshare", "-n", "ip", "link", "add", "w", "type", "wireguard",
+                        check=False).returncode
+
+
+def subnet(node):
+    return f"10.244.{node.number}"
+
+
+def make_tunnel(node, peer, name, port):
+    node.sysctl("net/ipv4/ip_forward", 1)
+    node.ip(f"""link add {name} address {node.macs[1]} mtu 1450 type vxlan id 1 dev eth0 \
+                    local {node.address} dstport {port} nolearning
+                addr add {subnet(node)}.0/32 dev {name}
+                link set {name} up
+                neigh add {subnet(peer)}.0 lladdr {peer.macs[1]} dev {name} nud permanent
+                route add {subnet(peer)}.0/24 via {subnet(peer)}.0 dev {name} onlink""")
+    node.run("bridge", "fdb", "add", peer.macs[1], "dev", name, "dst", peer.address, "self",
+             "permanent")
+
+
+def make_flannel_node(node, peer):
+    """flanneld's VXLAN backend and the bridge plugin. flanneld does not start without br_netfilter,
+    and Services need it; where this kernel has none, the shape is faster than flannel can be."""
+    make_tunnel(node, peer, "flannel.1", 8472)
+    node.run("modprobe", "br_netfilter", check=False)
+    node.ip(f"""link add cni0 mtu 1450 type bridge
+                addr add {subnet(node)}.1/24 dev cni0
+                link set cni0 up""")
+    node.run("iptables-restore", stdin=FLANNEL_RULES.format(
+        own=f"{subnet(node)}.0/24", all=FLANNEL, masq='-m comment --comment "flanneld masq"',
+        forward='-m comment --comment "flanneld forward"'))
+
+
+def make_flannel_pod(node, number):
+    pod = node.pod(f"pod{number}")
+    pod.address = f"{subnet(node)}.{number}"
+    node.ip(f"""link add veth{number} mtu 1450 master cni0 type veth peer name eth0 mtu 1450 \
+                    netns {pod.name}
+                link set veth{number} type bridge_slave hairpin on
+                link set veth{number} up""")
+    pod.ip(f"""addr add {pod.address}/24 dev eth0
+               link set eth0 up
+               route add default via {subnet(node)}.1""")
+    return pod
+
+
+def make_calico_pod(node, number):
+    pod, mac = node.pod(f"pod{number}"), "ee:ee:ee:ee:ee:ee"
+    pod.address = f"{subnet(node)}.{number}"
+    node.ip(f"""link add cali{number} address {mac} mtu 1450 up type veth peer name eth0 mtu 1450 \
+                    netns {pod.name}
+                route add {pod.address} dev cali{number}""")
+    pod.ip(f"""addr add {pod.address}/32 dev eth0
+               link set eth0 up
+               neigh add 169.254.1.1 lladdr {mac} dev eth0
+               route add default via 169.254.1.1 dev eth0 onlink""")
+    return pod

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Three real members of etcd on a rig's LAN, which demand client certificates, and weft-etcd."""
+
+import os
+import shutil
+import subprocess
+
+from wefttest import NotYet, Skip, wait_until
+from wefttest.layout import TOOLS, UNDERLAY
+
+GROUP = 6785
+CA, CERT, KEY = (f"{TOOLS}/{name}" for name in ("ca.crt", "client.crt", "client.key"))
+MEMBERS = {f"e{i}": f"{UNDERLAY}.{200 + i}" for i in (1, 2, 3)}
+URLS = ",".join(f"https://{address}:2379" for address in MEMBERS.values())
+FLAGS = ("--store", URLS, "--store-ca", CA, "--store-cert", CERT, "--store-key", KEY)
+
+
+def find_program(name):
+    if not (path := shutil.which(name)):
+        raise Skip(f"{name} is missing: run 'deploy/install-packages etcd'")
+    return path
+
+
+def as_user(number):
+    return ("setpriv", f"--reuid={number}", f"--regid={number}", "--clear-groups", "--no-new-privs")
+
+
+def peer_url(name):
+    return f"http://{MEMBERS[name]}:2380"
+
+
+class Etcd:
+    def __init__(self, rig):
+        self.rig, self.places, self.processes, self.helpers = rig, {}, {}, {}
+        self.server, self.client = find_program("etcd"), find_program("etcdctl")
+        shutil.copy(f"{rig.build}/agent/kube/weft-etcd", rig.tools)
+        rig.underlay.run("sh", "-c", "mkdir /run/etcd && mount -t tmpfs etcd /run/etcd")
+        signed = ("-CA", "ca.crt", "-CAkey", "ca.key")
+        names = ",".join(f"IP:{address}" for address in MEMBERS.values())
+        self.make_certificate("ca")
+        self.make_certificate("stranger")
+        self.make_certificate("client", *signed)
+        self.make_certificate("server", *signed, "-addext", f"subjectAltName={names}")
+        for name, address in MEMBERS.items():
+            self.places[name] = rig.underlay.add_netns(name)
+            rig.plug(self.places[name], "lan", name, "eth0", f"{address}/24")
+            self.start(name)
+        self.ctl("endpoint", "health")
+
+    def make_certificate(self, name, *flags):
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+                        "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}", "-keyout",
+                        f"{name}.key", "-out", f"{name}.crt", *flags],
+                       cwd=self.rig.tools, check=True, capture_output=True)
+        os.chown(f"{self.rig.tools}/{name}.key", 0, GROUP)
+        os.chmod(f"{self.rig.tools}/{name}.key", 0o640)
+
+    def identity(self, name):
+        return ("--name", name, "--data-dir", f"/run/etcd/{name}", "--initial-advertise-peer-urls",
+                peer_url(name), "--initial-cluster",
+                ",".join(f"{member}={peer_url(member)}" for member in MEMBERS))
+
+    def start(self, name, *flags):
+        url = f"https://{MEMBERS[name]}:2379"
+        with open(f"{self.rig.logs}/{name}.log", "ab") as log:
+            self.processes[name] = self.places[name].popen(
+                self.server, *self.identity(name), "--listen-peer-urls", peer_url(name),
+                "--listen-client-urls", url, "--advertise-client-urls", url, "--client-cert-auth",
+                "--trusted-ca-file", CA, "--cert-file", f"{TOOLS}/server.crt", "--key-file",
+                f"{TOOLS}/server.key", *flags, stdout=log, stderr=log)
+
+    def kill(self, name):
+        self.processes[name].kill()
+        self.processes[name].wait()
+
+    def restart_all(self, *flags):
+        for name in MEMBERS:
+            self.kill(name)
+            self.start(name, *flags)
+        self.ctl("get", "anything")
+
+    def ctl(self, *argv, urls=URLS):
+        """Retries, because etcd refuses much for some seconds after a change."""
+        def attempt():
+            done = self.rig.router.run(self.client, "--endpoints", urls, "--cacert", CA, "--cert",
+                                       CERT, "--key", KEY, *argv, check=False)
+            return NotYet(done.stderr) if done.returncode else done
+        return wait_until(attempt, 60, f"etcdctl {argv}", poll_s=0.5).stdout
+
+    def replace(self, name):
+        rows = (line.split(", ") for line in self.ctl("member", "list").splitlines())
+        self.ctl("member", "remove", next(row[0] for row in rows if row[2] == name))
+        self.ctl("member", "add", name, "--peer-urls", peer_url(name))
+        self.rig.underlay.run("rm", "-r", f"/run/etcd/{name}")
+        self.start(name, "--initial-cluster-state", "existing")
+        self.ctl("endpoint", "health")
+
+    def save(self):
+        self.ctl("snapshot", "save", "/run/etcd/snapshot", urls=URLS.split(",")[0])
+
+    def restore(self):
+        """All members must be down."""
+        for name in MEMBERS:
+            self.rig.underlay.run("rm", "-r", f"/run/etcd/{name}")
+            self.ctl("snapshot", "restore", "/run/etcd/snapshot", *self.identity(name))
+        self.restart_all()
+
+    def start_helper(self, node, *flags, user=GROUP):
+        if old := self.helpers.get(node.name):
+            old.kill()
+            old.wait()
+        with open(f"{self.rig.logs}/{node.name}-etcd.log", "ab") as log:
+            self.helpers[node.name] = node.popen(*as_user(user), "weft-etcd", *FLAGS, *flags,
+                                                 stdout=log, stderr=log)
+
+    def start_node(self, node):
+        if node.agent.alive:
+            node.agent.stop()
+        node.start_agent([other for other in self.rig.nodes if other is not node],
+                         extra=(*FLAGS, "--kube-group", GROUP))
+        node.agent.wait_listening()
+        self.start_helper(node)

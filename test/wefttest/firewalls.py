@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Forward chains in the shape that other programs give them, and how to see what they do."""
+
+import os
+import re
+
+from wefttest import NotYet, traffic, wait_until
+from wefttest.agent import ask_weftctl
+from wefttest.layout import RANGE
+
+PORT = 8080
+MARK = "weftd --open-forward"
+
+DOCKER = """*filter
+:FORWARD DROP
+:DOCKER-USER -
+:KUBE-FORWARD -
+-A FORWARD -m comment --comment "kubernetes forwarding rules" -j KUBE-FORWARD
+-A FORWARD -j DOCKER-USER
+-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
+-A FORWARD -i docker0 ! -o docker0 -j ACCEPT
+-A DOCKER-USER -j RETURN
+-A KUBE-FORWARD -m conntrack --ctstate INVALID -j DROP
+-A KUBE-FORWARD -m mark --mark 0x4000/0x4000 -j ACCEPT
+COMMIT
+"""
+
+UFW = """*filter
+:FORWARD DROP
+:ufw-before-forward -
+:ufw-user-forward -
+-A FORWARD -j ufw-before-forward
+-A FORWARD -m limit --limit 3/min -j LOG
+-A ufw-before-forward -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
+-A ufw-before-forward -p icmp --icmp-type 8 -j ACCEPT
+-A ufw-before-forward -j ufw-user-forward
+-A ufw-user-forward -p tcp --dport 443 -j ACCEPT
+-A ufw-user-forward -p tcp -m multiport --dports 22,1000:2000 -j ACCEPT
+COMMIT
+"""
+
+# Red Hat's iptables-services, and the images of Oracle's cloud.
+REJECT = """*filter
+:FORWARD ACCEPT
+-A FORWARD -m state --state RELATED,ESTABLISHED -j ACCEPT
+-A FORWARD -j REJECT --reject-with icmp-host-prohibited
+COMMIT
+"""
+
+FIREWALLD = """table inet firewalld {
+    chain filter_FWD_public { reject with icmpx admin-prohibited; }
+    chain filter_FWD_trusted { accept; }
+    chain filter_FORWARD_ZONES {
+        iifname "eth0" goto filter_FWD_public
+        goto filter_FWD_public
+    }
+    chain filter_FORWARD {
+        type filter hook forward priority 10; policy accept;
+        ct state { established, related } accept
+        ct status dnat accept
+        iifname "lo" accept
+        ip6 daddr { ::/96, 2002::/24 } reject with icmpv6 addr-unreachable
+        jump filter_FORWARD_ZONES
+        reject with icmpx admin-prohibited
+    }
+}"""
+
+
+def own_table(rules="", policy="drop", table="inet mine", more=""):
+    return (f"table {table} {{\n{more}\nchain fw {{\n"
+            f"type filter hook forward priority 0; policy {policy};\n{rules}\n}}\n}}\n")
+
+
+def load(node, how, rules):
+    """`how`: nft, iptables-nft, ip6tables-legacy and so on."""
+    if how == "nft":
+        node.nft(rules)
+    else:
+        node.run(f"{how}-restore", stdin=rules)
+
+
+def passes(source, target, address=None, port=PORT):
+    """For what must not pass. What must pass gets more time: probe.ask."""
+    return source.run("timeout", "0.5", *traffic.python("tcp"), "ask", address or target.address,
+                      port, check=False).returncode == 0
+
+
+def complaint(node):
+    faults = node.agent.wait_listening()["faults"]
+    return next((f"{fault['why']}: {fault['next']}" for fault in faults
+                 if fault["what"] == f"{node.name} drops pods' packets in its firewall"), "")
+
+
+def wait_complaint(node, words):
+    """The promise is 30 s. Returns the command that the sentence names."""
+    def said():
+        text = complaint(node)
+        return text if words in text else NotYet(f"it says '{text}'")
+    text = wait_until(said, 30, f"{node.name} to name {words}", poll_s=0.3)
+    assert ask_weftctl(node, "status").returncode == 3, "the exit code of status"
+    assert RANGE in text or "::/" in text, f"no range in: {text}"
+    return re.search("run '(.*)'", text)[1]
+
+
+def wait_no_complaint(node):
+    wait_until(lambda: not complaint(node) or NotYet(complaint(node)), 30,
+               f"{node.name} to stop complaining", poll_s=0.3)
+
+
+def legacy_tables(node):
+    """The file exists only once the host has loaded the module ip_tables."""
+    path = "/proc/net/ip_tables_names"
+    return node.run("cat", path) if os.path.exists(path) else ""
+
+
+def ours(node):
+    """Weft's rules in other programs' chains, as the kernel has them."""
+    return [line for line in node.run("nft", "list", "ruleset").splitlines() if MARK in line]
+
+
+def wait_ours(node, count):
+    wait_until(lambda: len(ours(node)) == count or NotYet(f"{ours(node)}"), 30,
+               f"{count} rules of Weft in other chains of {node.name}")

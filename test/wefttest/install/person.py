@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a person does and looks at on machines that boot (boot.py), whichever way Weft came there.
+The test of README and those of test/package share it."""
+
+import json
+import os
+
+from wefttest import SOURCE, NotYet, Skip, step, traffic, wait_until
+from wefttest.layout import TOOLS
+from wefttest.place import Place
+
+READY_S = 60
+SECRET = "/etc/weft/secret"
+CLONE = "/root/weft"
+
+
+def clone(image):
+    """Clones the source as it is here, with changes that are not committed yet."""
+    source = SOURCE
+    git = ("git", "-c", "safe.directory=*", "-C", source)
+    if image.space.run(*git, "rev-parse", check=False).returncode:
+        raise Skip(f"{source} is no git repository that could be cloned")
+    bare = "/run/root/srv/weft.git"
+    image.space.run(*git, "clone", "--quiet", "--bare", source, bare)
+    # The checkout may be on no branch, as a CI's often is; whoever upgrades pulls from one.
+    image.space.run("git", "-C", bare, "update-ref", "refs/heads/main", "HEAD")
+    image.space.run("git", "-C", bare, "symbolic-ref", "HEAD", "refs/heads/main")
+    image.type(f"git clone --quiet /srv/weft.git {CLONE}")
+    changed = image.space.run(*git, "ls-files", "-z", "-m", "-o", "--exclude-standard")
+    for name in filter(None, changed.split("\0")):
+        if os.path.exists(os.path.join(source, name)):
+            image.put(os.path.join(source, name), f"{CLONE}/{name}")
+    image.directory = CLONE
+
+
+def plug_in(machine, net=10):
+    """Sets the address as DHCP would, and as late: 192.0.2.11 for m1."""
+    machine.ip(f"addr add 192.0.2.{net + int(machine.name[1:])}/24 dev eth0\nlink set eth0 up")
+
+
+def copy_secret(machines):
+    """In the place of the manual's scp."""
+    secret = machines[0].run("cat", SECRET)
+    for machine in machines[1:]:
+        machine.type(f"umask 077; echo '{secret}' >{SECRET}")
+
+
+def must_be_ready(machines, links=None):
+    links = len(machines) - 1 if links is None else links
+
+    def ready(machine):
+        done = machine.run("weftctl", "status", "-o", "json", check=False)
+        status = json.loads(done.stdout or "{}")
+        return (status.get("state") == "ready" and status["connections_up"] == links
+                or NotYet(f"{done.stdout}{done.stderr}"))
+    for machine in machines:
+        wait_until(lambda m=machine: ready(m), READY_S, f"{machine.name} ready, with {links} links")
+
+
+class Pod(Place):
+    """Its programs stay outside the machine's PID namespace. There nsenter would fork, a killed one
+    would leave an orphan to test/run, and the machine cannot end before that is reaped."""
+
+    def __init__(self, machine):
+        self.machine, self.name = machine, f"the pod of {machine.name}"
+        self.enter = (*(word for word in machine.enter if word != "-p"),
+                      "nsenter", "--net=/run/netns/pod")
+        link, = self.json("ip", "-j", "-4", "addr", "show", "eth0")
+        self.address = link["addr_info"][0]["local"]
+
+
+def attach(machine):
+    """A pod called "pod"."""
+    machine.type("ip netns add pod\nweftctl attach /run/netns/pod")
+    return Pod(machine)
+
+
+def must_lose_nothing(pods, what, act):
+    """Of a stream of 1 kHz between two pods, there and back."""
+    for pod in pods:
+        pod.machine.put(os.path.join(SOURCE, "test/wefttest/programs/stream.py"),
+                        f"{TOOLS}/stream.py")
+    with traffic.Stream(*pods) as stream:
+        act()
+        stream.wait_more(200)
+        result = stream.end()
+    assert result["lost"] == 0, f"{what}: lost of {result}"
+    step(f"{what}: none of {result['sent']} datagrams lost")
+
+
+def traces(machine):
+    """Files, links and tables that are Weft's by their names."""
+    return machine.type(
+        "find /etc /opt /run /usr/lib/cni /usr/libexec /usr/local /var/lib -name '*weft*' -prune "
+        "2>/dev/null || true\nip -o link | grep -e weft -e ': wf' || true\n"
+        "nft list tables | grep weft || true").splitlines()
+
+
+def must_be_clean(machine):
+    assert traces(machine) == [], f"left of Weft on {machine.name}"

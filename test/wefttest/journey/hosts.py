@@ -1,0 +1,158 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Whole machines on a LAN. Each is a container on this kernel, with systemd as PID 1, Debian 13's
+root (debian.py) and a disk of its own for all that it changes.
+
+Two things stand in for the internet: apt's source is on the disk, and the image `busybox` is
+already loaded into Docker and podman.
+"""
+
+import fcntl
+import os
+import pathlib
+import struct
+import subprocess
+
+from wefttest import wait_until
+from wefttest.cluster import PROGRAM_SOURCES
+from wefttest.install import boot
+from wefttest.kube import groups, machine
+from wefttest.layout import TOOLS
+from wefttest.place import Space
+
+LAN = "192.0.2"  # as in the manual's examples
+ROUTER = f"{LAN}.1"
+
+LOOP_MAJOR = 7
+EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
+
+# $0 tag, $1 image of the disk, $2 Debian's root. The runtimes cannot keep their overlays in an
+# overlay, so their directories are directly on the disk.
+MOUNT_ROOT = """
+mount -t tmpfs -o mode=755 "$0" /run
+mkdir /run/disk /run/root
+mount -t ext4 -o loop "$1" /run/disk
+cd /run/disk
+mkdir -p changes spare docker containers
+mount -t overlay -o "lowerdir=$2,upperdir=changes,workdir=spare" "$0" /run/root
+echo "$0" | md5sum | cut -c1-32 >/run/root/etc/machine-id
+echo 0 >/proc/sys/net/ipv4/ip_forward  # a new namespace inherits this host's value
+"""
+
+STATIC_ADDRESS = f"""
+cat >/etc/network/interfaces.d/eth0 <<END
+auto eth0
+iface eth0 inet static
+    address $ADDRESS/24
+    gateway {ROUTER}
+END
+ifup eth0
+echo nameserver {ROUTER} >/etc/resolv.conf
+"""
+DHCP_CLIENT = """
+apt install dhcpcd-base
+printf 'noarp\nnodelay\n' >>/etc/dhcpcd.conf  # saves six seconds at each boot
+printf 'auto eth0\niface eth0 inet dhcp\n' >/etc/network/interfaces.d/eth0
+ifup eth0
+"""
+NETWORKD_AND_RESOLVED = f"""
+cat >/etc/systemd/network/eth0.network <<END
+[Match]
+Name=eth0
+[Network]
+Address=$ADDRESS/24
+Gateway={ROUTER}
+DNS={ROUTER}
+END
+apt install systemd-resolved
+systemctl enable --now systemd-networkd systemd-networkd-wait-online
+"""
+UFW = """
+apt install ufw
+ufw --force enable
+"""
+# If this host has bound its controllers to cgroup v1, the machines' cgroup v2 has none.
+ADAPT_PODMAN = """
+grep -qw pids /sys/fs/cgroup/cgroup.controllers ||
+    printf '[containers]\npids_limit = 0\n' >/etc/containers/containers.conf
+"""
+
+
+class Lan(boot.Cable):
+    """A switch, and a router that serves DHCP and DNS but leads nowhere."""
+
+    def start_router(self):
+        # The mount's name marks the router's processes for the clean-up: see space.py.
+        self.lan.run("mount", "-t", "tmpfs", self.lan.tag, "/run")
+        self.lan.run("mount", "--bind", PROGRAM_SOURCES, TOOLS)
+        self.lan.ip(f"addr add {ROUTER}/24 dev lan")
+        self.lan.popen("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv",
+                       "--no-hosts", "--no-ping", "--leasefile-ro", "--local=/#/",
+                       f"--dhcp-range={LAN}.100,{LAN}.200", f"--host-record=router.lan,{ROUTER}",
+                       stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+class Host(boot.Machine):
+    # Only the network's sysctls are writable, because the others belong to this host too.
+    nspawn = ("env", "SYSTEMD_NSPAWN_API_VFS_WRITABLE=network",
+              "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1", *boot.NSPAWN,
+              "--capability=CAP_BPF,CAP_PERFMON,CAP_IPC_LOCK",
+              "--system-call-filter=@keyring bpf landlock_create_ruleset landlock_add_rule "
+              "landlock_restrict_self",
+              "--bind=/run/disk/docker:/var/lib/docker",
+              "--bind=/run/disk/containers:/var/lib/containers")
+
+    def __init__(self, lan, name, root):
+        super().__init__(lan, name)
+        self.root = root
+        self.image = os.path.join(self.disk, "ext4")
+        subprocess.run(["mkfs.ext4", "-q", self.image, "2G"], check=True)
+
+    def make_space(self):
+        return Space(self.name, self.tag, MOUNT_ROOT, [self.image, self.root])
+
+    def set_up(self, address, commands, image):
+        """Does what the machine's owner did before hearing of Weft."""
+        self.power_on()
+        self.put(image, "busybox.tar")
+        self.type(f"""ADDRESS={address}
+                      apt update
+                      {commands}
+                      {ADAPT_PODMAN}
+                      getent hosts router.lan
+                      docker load -i busybox.tar
+                      podman load -i busybox.tar""")
+
+    def type(self, text, check=True):
+        """Runs lines in root's shell until one fails. The machine's systemd starts that shell, so
+        it has the machine's limits and control groups, as after a login."""
+        print(f"{self.name}# {text.strip()}")
+        return self.run("systemd-run", "--quiet", "--pipe", "--wait", "--collect", "--uid=root",
+                        "--working-directory=/root", "--expand-environment=no",
+                        "--property=KillMode=process", "bash", "-e", "-o", "pipefail", "-c", text,
+                        check=check, timeout_s=boot.TYPED_S)
+
+    def live_path(self, path):
+        """Unlike `path`, this also leads into what the machine has mounted, such as /proc."""
+        return f"/proc/{machine.child_of(self.supervisor.pid)}/root{path}"
+
+    def unit(self, name, key):
+        return self.run("systemctl", "show", "--value", "--property", key, name).strip()
+
+    def lose_power(self):
+        """No program gets a warning, and whatever was not synced to the disk is lost."""
+        self.cable.lan.ip(f"link set {self.name} down")
+        disk = os.open(self.space.root("/run/disk"), os.O_RDONLY)
+        try:
+            assert os.major(os.fstat(disk).st_dev) == LOOP_MAJOR, "this is not the machine's disk"
+            fcntl.ioctl(disk, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
+        finally:
+            os.close(disk)
+        self.unplug()
+        self.supervisor.wait()
+
+    def unplug(self):
+        super().unplug()
+        groups.remove_trees([group for top in self.groups for group in pathlib.Path(top).iterdir()
+                             if group.is_dir()])
+        wait_until(lambda: not subprocess.check_output(["losetup", "--associated", self.image]),
+                   boot.BOOT_S, f"the kernel to release the disk of {self.name}")

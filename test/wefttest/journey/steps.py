@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The steps that journeys share. Each takes its commands from the manual."""
+
+import json
+import re
+from concurrent.futures import ThreadPoolExecutor
+
+from wefttest import NotYet, traffic, wait_until
+from wefttest.install import person
+from wefttest.install.blocks import INSTALL, UNINSTALL, Manual
+from wefttest.place import Place
+
+REQUIREMENTS, UPGRADE = "docs/install/requirements.md", "docs/operate/upgrade.md"
+WAIT_S = 120
+
+
+def guide(page, first_words, **blanks):
+    """A block of commands as it stands. `blanks` fills in what the page leaves to its reader."""
+    text = Manual().take(page, first_words)
+    for blank, value in blanks.items():
+        assert blank.isupper() and blank in text
+        text = text.replace(blank, value)
+    return text
+
+
+def on_each(hosts, function):
+    with ThreadPoolExecutor() as pool:
+        return list(pool.map(function, hosts))
+
+
+def install(host):
+    host.type(guide(INSTALL, "apt install"))
+    if host.unit("ufw", "LoadState") == "loaded":
+        host.type(guide(REQUIREMENTS, "ufw allow"))
+
+
+def create_cluster(hosts):
+    printed = hosts[0].type(guide(INSTALL, "weftctl init"))
+    address, token = re.search(r"weftctl join (\S+) (\S+)", printed).groups()
+    for host in hosts[1:]:
+        host.type(guide(INSTALL, "weftctl join", ADDRESS=address, TOKEN=token))
+
+
+def wait_all_is_well(hosts):
+    def is_well(host):
+        done = host.run("weftctl", "status", "-o", "json", check=False)
+        is_complete = json.loads(done.stdout).get("connections_up") == len(hosts) - 1
+        return (done.returncode == 0 and is_complete) or NotYet(done.stdout[:1000])
+    for host in hosts:
+        wait_until(lambda host=host: is_well(host), WAIT_S, f"all to be well on {host.name}")
+
+
+class Container(Place):
+    """A running container of Docker. Its `run` starts this host's programs in its network."""
+
+    def __init__(self, host, name):
+        found, = host.json("docker", "inspect", name)
+        assert found["State"]["Running"], found["State"]
+        self.name = f"{name} on {host.name}"
+        self.address = found["NetworkSettings"]["Networks"]["weft"]["IPAddress"]
+        network = host.live_path(f"/proc/{found['State']['Pid']}/ns/net")
+        self.enter = (*host.cable.lan.enter, "nsenter", f"--net={network}")
+
+
+def start_servers(hosts):
+    for host in hosts:
+        host.type(guide(INSTALL, "docker network create"))
+        printed = host.type(guide(INSTALL, "docker run -d"))
+        assert printed.split()[-1] == Container(host, "web").address
+
+
+def check_containers_talk(hosts):
+    """New containers of both runtimes on each host ask the server on the next host."""
+    for client, server in zip(hosts, hosts[1:] + hosts[:1]):
+        address = Container(server, "web").address
+        for first_words in ("docker run --rm", "podman network create"):
+            assert client.type(guide(INSTALL, first_words, ADDRESS=address)).split()[-1] == "web"
+
+
+def power_on(hosts):
+    """Everything must come back without anybody typing a command."""
+    on_each(hosts, lambda host: host.power_on())
+    for host in hosts:
+        assert host.run("systemctl", "--failed", "--no-legend") == ""
+        assert host.unit("weftd", "SubState") == "running", host.unit("weftd", "StatusText")
+        assert host.unit("weftd", "NRestarts") == "0"
+    wait_all_is_well(hosts)
+    check_containers_talk(hosts)
+
+
+def reboot(hosts):
+    on_each(hosts, lambda host: host.power_off())
+    power_on(hosts)
+
+
+def upgrade(hosts):
+    """Weft has had no release yet, so the package replaces itself."""
+    with traffic.Stream(Container(hosts[0], "web"), Container(hosts[1], "web"), rate=100) as stream:
+        for host in hosts:
+            old_agent = host.unit("weftd", "MainPID")
+            host.type(guide(UPGRADE, "apt install"))
+            assert host.unit("weftd", "MainPID") not in (old_agent, "0")
+            wait_all_is_well(hosts)
+        assert stream.end()["lost"] == 0
+    check_containers_talk(hosts)
+
+
+def purge(hosts):
+    """The first host is the leader, so the others must also survive its leaving."""
+    for number, host in enumerate(hosts):
+        host.type("docker rm -f web")
+        host.type(guide(UNINSTALL, "docker network rm"))
+        host.type(guide(UNINSTALL, "apt purge"))
+        assert person.traces(host) == []
+        wait_all_is_well(hosts[number + 1:])

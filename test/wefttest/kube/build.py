@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""test/tools/build-kube, once its packages are there."""
+
+import argparse
+import glob
+import os
+import sys
+import tempfile
+import time
+
+from weftbuild.archive import ImageError
+from weftbuild.caches import appearing, locked
+from wefttest import RigError
+from wefttest.kube import cache, conformance, foreign, images, judges, peers, programs
+
+LOWEST = 10  # niceness: whoever waits for this has something else to do meanwhile
+
+
+def working():
+    return tempfile.TemporaryDirectory(dir=cache.root(), prefix="work-")
+
+
+def build(say, with_peers, with_suites):
+    with locked(cache.root()):
+        if not os.path.isdir(cache.programs()):
+            with appearing(cache.programs()) as out, working() as work:
+                programs.build(out, work, say)
+        if not os.path.isdir(cache.images()):
+            with appearing(cache.images()) as out:
+                images.build(out, say)
+        if with_peers and not os.path.isdir(cache.peers()):
+            with appearing(cache.peers()) as out, working() as work:
+                peers.build(out, work, say)
+    if with_suites:
+        with locked(os.path.join(cache.root(), "cache")):  # other builds need not wait for this
+            for place, build in ((cache.suites(), judges.build), (cache.judge(), foreign.build),
+                                  (cache.conformance(), conformance.build)):
+                if not os.path.isdir(place):
+                    with appearing(place) as out, working() as work:
+                        build(out, work, say)
+    ours = list(filter(os.path.isdir, (cache.programs(), cache.images(), cache.peers(),
+                                       cache.suites(), cache.judge(), cache.conformance())))
+    say("complete: " + f"\n{' ' * 10}and ".join(ours))
+    others = sorted(set(glob.glob(os.path.join(cache.root(), "*-v*"))) - set(ours))
+    if others:
+        say(f"of other versions or checkouts, may be removed: {' '.join(others)}")
+
+
+def main(argv):
+    parser = argparse.ArgumentParser(
+        prog=cache.COMMAND, epilog="WEFT_KUBE_VERSION=v1.36.3 asks for another Kubernetes, "
+        "WEFT_KUBE_BINARIES=DIR for the one in that directory, WEFT_KUBE_CACHE=DIR for another "
+        "place.",
+        description=f"Build Kubernetes {cache.KUBERNETES} and what its tests need.")
+    parser.add_argument("--peers", action="store_true",
+                        help="also the networks that test/bench/kube holds Weft against")
+    parser.add_argument("--suites", action="store_true",
+                        help="also Kubernetes' own tests of network policy, and cyclonus")
+    options = parser.parse_args(argv)
+    begun = time.monotonic()
+
+    def say(text):
+        print(f"[{time.monotonic() - begun:5.0f} s] {text}", flush=True)
+    os.nice(LOWEST)
+    try:
+        build(say, options.peers, options.suites)
+    except (programs.BuildError, ImageError, RigError) as error:
+        print(f"{cache.COMMAND}: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The cache of Kubernetes' programs and images, which Debian does not have. test/tools/build-kube fills
+it once, outside the checkout; this module says where it is, and whether it is complete.
+
+  $WEFT_KUBE_CACHE, else $XDG_CACHE_HOME/weft-kube, else ~/.cache/weft-kube
+    programs-VERSION-KEY   Kubernetes as one binary and its names, CoreDNS, test servers
+    images-VERSION-KEY     image archives, and a containerd's directory that has them imported
+    peers-VERSION-KEY      flannel's image; only build --peers makes it
+    suites-VERSION-KEY     others' tests of network policy; only build --suites makes it
+    judge-VERSION-KEY      another engine for network policy, for test/judge; the same
+    cache                  Go's modules and objects
+
+With WEFT_KUBE_BINARIES=DIR the programs of that directory are copied and not built, as from a
+release's archive. Go then builds only what the directory lacks: agnhost, and perhaps CoreDNS.
+
+A key is a hash of the files that made the directory, so another checkout makes its own. A
+directory appears under its name when it is complete.
+"""
+
+import functools
+import glob
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+from weftbuild import caches
+
+
+def version():
+    if not BINARIES:
+        return os.environ.get("WEFT_KUBE_VERSION", "v1.35.4")
+    kubelet = os.path.join(BINARIES, "kubelet")
+    if not os.access(kubelet, os.X_OK):
+        sys.exit(f"WEFT_KUBE_BINARIES must name a directory with Kubernetes' programs, and there "
+                 f"is no {kubelet}")
+    said = subprocess.check_output([kubelet, "--version"], text=True)
+    return re.search(r"v\d+\.\d+\.\d+", said)[0]
+
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+BINARIES = os.environ.get("WEFT_KUBE_BINARIES")
+KUBERNETES = version()
+COREDNS = "v1.15.0"
+FLANNEL = "v0.28.4"
+CYCLONUS = "v0.5.6"
+ENGINE = "v0.8.0"  # of kube-network-policies
+POLICY_API = "v0.3.1"
+COMMAND = "test/tools/build-kube"
+KUBERNETES_NAMES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet",
+                    "kube-proxy", "kubectl")
+PROGRAM_SOURCES = ("programs.py", "src/*")
+IMAGE_SOURCES = (*PROGRAM_SOURCES, "images.py", "containerd.py")
+PEER_SOURCES = ("peers.py",)
+SUITE_SOURCES = ("programs.py", "judges.py", "src/*/*")
+JUDGE_SOURCES = ("programs.py", "foreign.py", "../policy/foreign/*")
+# Programs that a cluster needs and a minimal Debian has not; deploy/packages, group kube.
+NEEDED = ("etcd", "containerd", "ctr", "runc", "iptables", "nft", "conntrack", "curl", "openssl")
+
+
+def root():
+    return caches.root("kube")
+
+
+@functools.cache
+def key(patterns):
+    """Of the files as they were when it was first asked for."""
+    found = [path for pattern in patterns for path in glob.glob(os.path.join(HERE, pattern))]
+    return caches.key(COREDNS, filter(os.path.isfile, found))
+
+
+def programs():
+    return os.path.join(root(), f"programs-{KUBERNETES}-{key(PROGRAM_SOURCES)}")
+
+
+def images():
+    return os.path.join(root(), f"images-{KUBERNETES}-{key(IMAGE_SOURCES)}")
+
+
+def peers():
+    return os.path.join(root(), f"peers-{FLANNEL}-{key(PEER_SOURCES)}")
+
+
+def suites():
+    return os.path.join(root(), f"suites-{KUBERNETES}-{CYCLONUS}-{key(SUITE_SOURCES)}")
+
+
+def judge():
+    return os.path.join(root(), f"judge-{ENGINE}-{key(JUDGE_SOURCES)}")
+
+
+def conformance():
+    return os.path.join(root(), f"conformance-{POLICY_API}")
+
+
+def program(name):
+    return os.path.join(programs(), name)
+
+
+def missing():
+    """Why no cluster can be started yet, in a sentence with the command; "" when it can."""
+    lacking = [name for name in NEEDED if not shutil.which(name)]
+    if lacking:
+        return f"{', '.join(lacking)} not installed: run {COMMAND} once"
+    for directory in (programs(), images()):
+        if not os.path.isdir(directory):
+            return (f"Kubernetes {KUBERNETES} is not built ({directory} is not there): run "
+                    f"{COMMAND} once, it takes 10 minutes")
+    return ""
+
+
+def missing_peers():
+    if not os.path.isdir(peers()):
+        return (f"flannel {FLANNEL} is not built ({peers()} is not there): run {COMMAND} --peers "
+                "once, it takes 4 minutes")
+    return ""
+
+
+def missing_suites():
+    if not os.path.isdir(suites()):
+        return (f"the suites for network policy are not built ({suites()} is not there): run "
+                f"{COMMAND} --suites once, it takes 5 minutes")
+    return ""

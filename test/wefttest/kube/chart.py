@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+"""deploy/chart for tests: the real helm, what distributions are like, and what their users type."""
+
+import collections
+import functools
+import json
+import os
+import re
+import subprocess
+
+from wefttest import SOURCE
+from wefttest.kube import cache, conda
+from wefttest.place import Place
+
+CHART = os.path.join(SOURCE, "deploy", "chart")
+HELM_3, HELM_4 = "3.14.4", "4.2.0"
+SNAP = "/var/snap/microk8s/current"
+# As each is installed by default, without its own network. presets.yaml cites the sources.
+Distribution = collections.namedtuple("Distribution", "pods services conf bin")
+DISTRIBUTIONS = {
+    "k3s": Distribution("10.42.0.0/16", "10.43.0.0/16", "/etc/cni/net.d", "/opt/cni/bin"),
+    "kind": Distribution("10.244.0.0/16", "10.96.0.0/16", "/etc/cni/net.d", "/opt/cni/bin"),
+    "microk8s": Distribution("10.1.0.0/16", "10.152.183.0/24", f"{SNAP}/args/cni-network",
+                             f"{SNAP}/opt/cni/bin"),
+}
+
+
+def manual(page="install/distributions.md"):
+    with open(os.path.join(SOURCE, "docs", page), encoding="utf-8") as f:
+        return f.read()
+
+
+def block(beginning, *page):
+    """The manual's fenced block that begins so."""
+    (found,) = [text for text in re.findall(r"^```\w*\n(.*?)^```$", manual(*page), re.M | re.S)
+                if text.startswith(beginning)]
+    return found
+
+
+@functools.cache
+def helm_directory(version=HELM_4):
+    return conda.programs("kubernetes-helm", version)
+
+
+def render(*flags, source=CHART, stdin=None):
+    """Returns the CompletedProcess."""
+    return subprocess.run([f"{helm_directory()}/helm", "template", "weft", source, "-n", "weft",
+                           *flags], input=stdin, capture_output=True, text=True, check=False)
+
+
+class Desk(Place):
+    """An operator's shell with helm and kubectl. Its directory has deploy/ and weft-values.yaml."""
+
+    name = "an operator's shell"
+
+    def __init__(self, cluster, version=HELM_4):
+        self.home = cluster.path(f"desk-{version}")
+        os.mkdir(self.home)
+        os.symlink(os.path.dirname(CHART), f"{self.home}/deploy")
+        self.enter = ("nsenter", "-t", str(cluster.control.init), "-n", "env", "-i", "-C",
+                      self.home, f"HOME={self.home}",
+                      f"KUBECONFIG={cluster.pki.path('admin.conf')}",
+                      f"PATH={helm_directory(version)}:{cache.programs()}:{os.defpath}",
+                      "sh", "-ec")
+
+    def type(self, commands):
+        return self.run(commands, timeout_s=300)
+
+    def install(self, **values):
+        """Into kube-system. The same command upgrades."""
+        with open(f"{self.home}/weft-values.yaml", "w", encoding="ascii") as f:
+            json.dump(values, f)
+        self.type(block("helm upgrade --install", "install/helm.md"))
+
+    def reset(self):
+        self.type(block("helm upgrade --install", "operate/uninstall.md"))

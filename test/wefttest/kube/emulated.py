@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A cluster whose nodes run on Debian's kernel. Emulation is slow, so the control plane and the
+test stay on this machine, and one guest of test/vm holds all nodes. Each node has a card of its
+own, whose tap device on the underlay's bridge has the node's name. A test reaches the nodes through
+kubectl alone. The guest runs this file as a program."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+from wefttest import SOURCE, Skip, build_directory, step, traffic
+from wefttest.context import SKIP
+from wefttest.kube import networks, weft
+from wefttest.kube.kubernetes import Kubernetes
+from wefttest.kube.pki import Pki
+from wefttest.place import Place
+
+NAMES = ("n1", "n2")
+STARTED = "the nodes have Weft's image"
+
+
+@contextlib.contextmanager
+def nodes(cluster, bridge_of=lambda name: "lan"):
+    """Adds the nodes to a cluster that has none."""
+    with tempfile.TemporaryDirectory() as shared:
+        for number, name in enumerate(NAMES, 1):
+            cluster.certify_node(name, number)
+            cluster.underlay.ip(f"tuntap add {name} mode tap\n"
+                                f"link set {name} master {bridge_of(name)} up")
+        shutil.copytree(cluster.pki.directory, f"{shared}/pki")
+        weft.build_image(f"{shared}/weft.tar", build_directory())
+        # The guest's timers run in real time. With half a CPU it starts no pod before they expire,
+        # so it needs the cluster's share.
+        guest = cluster.underlay.network_only().popen(
+            *cluster.groups.boot("guest"),
+            "setpriv", "--pdeathsig", "KILL", os.path.join(SOURCE, "test", "vm", "run"),
+            *(f"--tap={name}" for name in NAMES), "python3", "-B",
+            os.path.abspath(__file__), shared, json.dumps(cluster.elsewhere),
+            env=os.environ, stdout=subprocess.PIPE, text=True)
+        try:
+            for line in guest.stdout:
+                step(f"guest: {line.strip()}")
+                if STARTED in line:
+                    break
+            else:
+                assert guest.wait() == SKIP, "the guest has ended"
+                raise Skip(line.strip())
+            for name in NAMES:
+                cluster.kubectl("wait", "--for=create", "--timeout=600s", f"node/{name}")
+            yield
+        finally:
+            guest.send_signal(signal.SIGINT)  # It then ends QEMU and waits for it.
+            guest.wait()
+            traffic.stop(guest)
+
+
+class Nodes(Kubernetes):
+    """The guest's half of the cluster."""
+
+    def __init__(self, shared, elsewhere):
+        super().__init__(len(NAMES), "nftables")
+        self.shared, self.elsewhere = shared, elsewhere
+
+    def make_certificates(self):
+        self.pki = Pki(self.path("pki"))
+        shutil.copytree(f"{self.shared}/pki", self.pki.directory, dirs_exist_ok=True)
+
+    def make_machines(self):
+        self.nodes = [self.make_machine(name, number) for number, name in enumerate(NAMES, 1)]
+
+    def plug(self, machine):
+        Place().ip(f"link set eth{NAMES.index(machine.name)} netns {machine.holder.pid} name eth0")
+        self.give_addresses(machine)
+
+    def start_runtimes(self, nodes):
+        super().start_runtimes(nodes)
+        networks.load(self, f"{self.shared}/weft.tar")
+
+    def start_control_plane(self):
+        """It runs outside."""
+
+    def wait_registered(self, nodes):
+        """The test waits, because its kubectl is not emulated."""
+
+
+def run_nodes(shared, elsewhere):
+    Place().run("modprobe", "virtio_net")
+    with Nodes(shared, elsewhere) as cluster:
+        print(f"Linux {os.uname().release}: {STARTED}", flush=True)
+        sys.stdout = sys.stderr  # The test reads no further, and the logs must be seen.
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+        for node in cluster.nodes:
+            node.must_run()
+
+
+if __name__ == "__main__":
+    run_nodes(sys.argv[1], json.loads(sys.argv[2]))

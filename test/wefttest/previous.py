@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Builds the previous version of Weft: the last release tag before this commit.
+
+Until there is one, HEAD stands in, so that the tests which need it keep running."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+
+from wefttest import SOURCE, Skip, step
+
+
+def git(*argv):
+    done = subprocess.run(["git", "-C", SOURCE, *argv], capture_output=True)
+    return done.stdout if done.returncode == 0 else b""
+
+
+def build(target):
+    """Returns the directory of its sources; the programs are in build/ there."""
+    if not shutil.which("git") or git("rev-parse", "--is-shallow-repository") != b"false\n":
+        raise Skip("no git history in which to find the last release")
+    commit = git("describe", "--abbrev=0", "--match=v[0-9]*", "HEAD^").decode().strip() or "HEAD"
+    source = os.path.join(tempfile.gettempdir(), "previous")
+    os.mkdir(source)
+    subprocess.run(["tar", "-x"], input=git("archive", commit), cwd=source, check=True)
+    for argv in ("meson setup build -Doptimization=0 -Ddebug=false", f"ninja -C build {target}"):
+        done = subprocess.run(argv.split(), cwd=source, capture_output=True, text=True)
+        assert done.returncode == 0, f"{argv}: {done.stdout[-2000:]}{done.stderr}"
+    step(f"built {target} of {commit}")
+    return source

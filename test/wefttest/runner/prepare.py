@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Downloads and builds what the chosen tests need."""
+
+import os
+import pathlib
+import subprocess
+import sys
+
+import pytest
+
+from weftbuild import building
+from wefttest.context import SOURCE, release_build
+from wefttest.runner import selection, suites
+
+TARGETS = ("all", "test_programs", "unit_tests")
+# The options of each build, by what its directory adds to the name of the release build.
+OPTIONS = {
+    "": building.RELEASE,
+    "-sanitized": ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=1",
+                   "-Dwerror=true", "-Dmutants=true", "-Dc_args=-g1"),  # reports need only lines
+    "-coverage": ("-Db_coverage=true", "-Doptimization=0", "-Ddebug=false", "-Dmutants=true"),
+}
+
+
+def needs_of(item):
+    suite = suites.family(suites.of(item.path))
+    if selection.has_mark(item, "slow", "soak"):
+        return sum(suites.CI_NEEDS.values(), []) + suites.SLOW_NEEDS.get(suite, [])
+    if selection.tier(item.config) != "gate" or selection.has_mark(item, "ci"):
+        return suites.CI_NEEDS.get(suite, [])
+    return []
+
+
+def download(items, options):
+    """If one of these commands fails, it says why, and the tests that need it are skipped."""
+    needs = {need for item in items for need in needs_of(item)}
+    if options.coverage:
+        needs.add(("coverage",))
+    if options.guest:
+        needs.add(suites.GUEST)
+    if purposes := sorted({purpose for need in needs for purpose in need[0].split()}):
+        subprocess.run(["deploy/install-packages", *purposes], cwd=SOURCE, check=False)
+    for command in sorted({command for need in needs for command in need[1:]}):
+        subprocess.run(command.split(), cwd=SOURCE, check=False)
+
+
+def c_tests():
+    """meson finds these files by itself, but must be told when the list has changed."""
+    paths = [*suites.TESTS.glob("unit/**/*.c"), *suites.TESTS.glob("fuzz/*.c")]
+    return " ".join(sorted(str(path.relative_to(suites.TESTS)) for path in paths))
+
+
+def build(screen, suffix=""):
+    building.make(screen, release_build() + suffix, OPTIONS[suffix], TARGETS, inputs=c_tests())
+
+
+def reset_counters(directory):
+    """weftd writes its counters under its own user, who could not create the files."""
+    for notes in pathlib.Path(directory).rglob("*.gcno"):
+        with open(notes.with_suffix(".gcda"), "wb") as counters:
+            os.fchmod(counters.fileno(), 0o666)
+
+
+def download_and_build(session):
+    download(session.items, session.config.option)
+    screen = building.Screen(sys.stdout)
+    directories = {release_build(), *map(selection.build_for, session.items)}
+    try:
+        for directory in sorted(directories):
+            build(screen, directory.removeprefix(release_build()))
+    except building.BuildError as error:
+        pytest.exit(str(error), pytest.ExitCode.TESTS_FAILED)
+    if session.config.option.coverage:
+        reset_counters(release_build() + "-coverage")
+    screen.step(f"running {len(session.items)} tests")

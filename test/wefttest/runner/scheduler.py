@@ -1,0 +1,263 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs several test files at once, but only as many as the machine has cores for.
+
+A job is the tests of one file that share a build and a kernel. Each job has a guard (guard.py),
+which forks the worker that runs the tests. The worker writes pytest's reports to a pipe, one line
+each, and this process hands them to pytest as if the tests had run here. So the usual options work,
+and no test can change the process of another file. If the job needs a guest kernel, the worker is a
+pytest in that guest, and writes the same lines.
+
+With --pdb the tests run in this process, one after another and without a guard.
+"""
+
+import json
+import os
+import select
+import signal
+import sys
+import time
+import traceback
+
+import pytest
+
+from wefttest import Skip, owned
+from wefttest.place import why_no_namespaces
+from wefttest.runner import guard, selection
+from wefttest.vm import guest
+
+REPORT, PROBLEM = "weft-report ", "weft-problem "
+GRACE_S = 60  # beyond the limits of a job's tests, for a worker that does not react to them
+SANITIZER_OPTIONS = {
+    "ASAN_OPTIONS": "detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1",
+    "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
+    # Another user's program cannot write its counters, and must not print that in a test.
+    "GCOV_ERROR_FILE": "/dev/null",
+}
+
+
+def interrupt(*_):
+    """Ends the run as Ctrl-C does. A second signal must not cut the clean-up short."""
+    for number in owned.INTERRUPTS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
+def guest_options(item):
+    """The arguments of guest.run() for this test, or None if it runs on this kernel."""
+    if guest.EMULATED:
+        return None
+    if mark := item.get_closest_marker("guest"):
+        return mark.kwargs
+    if item.config.option.guest:
+        return {"kernel": item.config.option.guest}
+    mark = item.get_closest_marker("kernel")
+    if not mark or why_no_namespaces():
+        return None
+    unwanted = [mark.kwargs["without"]] if mark.kwargs else []
+    if all(map(guest.host_has, mark.args)) and not any(map(guest.host_has, unwanted)):
+        return None
+    return {"without": unwanted}
+
+
+def make_report(item, outcome, text):
+    """The report for a test whose worker has written none."""
+    reason = (str(item.path), 0, text) if outcome == "skipped" else text
+    return pytest.TestReport(item.nodeid, item.location, {}, outcome, reason, "call")
+
+
+class ReportWriter:
+    """The worker's only receiver of reports."""
+
+    def __init__(self, config, pipe):
+        self.config, self.pipe = config, pipe
+        self.failed = []  # the ids of tests
+
+    def write(self, kind, data):
+        # The first line break ends whatever a guest's programs have left unfinished.
+        self.pipe.write(f"\n{kind}{json.dumps(data)}\n".encode())
+        self.pipe.flush()
+
+    def pytest_runtest_logreport(self, report):
+        if report.failed:
+            self.failed.append(report.nodeid)
+        if report.passed and not self.config.option.reportchars.strip("N"):
+            report.sections = []  # nobody reads this output
+        self.write(REPORT, self.config.hook.pytest_report_to_serializable(config=self.config,
+                                                                          report=report))
+
+
+def run_tests(items, writer=None):
+    """Runs them in this process. A story ends at its first failed step."""
+    failed_steps = []
+    for item, following in zip(items, [*items[1:], None]):
+        if any(selection.is_same_story(step, item) for step in failed_steps):
+            item.add_marker(pytest.mark.skip(reason="an earlier step of their story has failed"))
+        if not guest.EMULATED:
+            os.environ["WEFT_TEST_BUILD"] = selection.build_for(item)
+        item.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
+        if writer and item.nodeid in writer.failed and selection.has_mark(item, "story"):
+            failed_steps.append(item)
+        if item.session.shouldfail or item.session.shouldstop:
+            break
+
+
+def redirect_reports(config, pipe):
+    """From now on this process prints no results, and sends them to the pipe."""
+    writer = ReportWriter(config, pipe)
+    config.pluginmanager.unregister(name="terminalreporter")
+    config.pluginmanager.register(writer)
+    return writer
+
+
+class Job:
+    def __init__(self, items, in_guest):
+        self.items, self.in_guest = items, in_guest
+        self.config = items[0].config
+        self.cores = max(map(selection.cores, items))
+        if in_guest is not None:
+            self.cores = max(self.cores, min(1, self.config.option.cores))  # for QEMU
+        self.limit_s = sum(map(selection.time_limit_s, items))
+        self.received = b""
+
+    def start(self):
+        self.fd, theirs = os.pipe()
+        self.begun = time.monotonic()
+        sys.stdout.flush()
+        self.pid = guard.start(self.work, self.limit_s + GRACE_S, theirs, PROBLEM)
+        os.close(theirs)
+
+    def work(self, pipe):
+        """Runs in the worker."""
+        for number in owned.INTERRUPTS:
+            signal.signal(number, interrupt)
+        capture = self.config.pluginmanager.getplugin("capturemanager")
+        capture.stop_global_capturing()  # its files are shared with all other workers
+        capture.start_global_capturing()
+        capture.suspend_global_capture()
+        writer = redirect_reports(self.config, pipe)
+        try:
+            if self.in_guest is None:
+                run_tests(self.items, writer)
+            else:
+                self.run_in_guest(writer)
+        except KeyboardInterrupt:
+            self.items[0].session._setupstate.teardown_exact(None)  # ends the fixtures
+        except BaseException:
+            writer.write(PROBLEM, traceback.format_exc())
+        finally:
+            owned.close_all()
+
+    def run_in_guest(self, writer):
+        os.environ["WEFT_TEST_BUILD"] = selection.build_for(self.items[0])
+        ids = [f"{self.config.rootpath}/{item.nodeid}" for item in self.items]
+        try:
+            self.items[0].ihook.pytest_before_guest(items=self.items)
+            guest.run(guest.pytest_command("--report-lines", f"-r{self.config.option.reportchars}",
+                                           *ids), stdout=writer.pipe, **self.in_guest)
+        except (Skip, pytest.skip.Exception) as reason:
+            for item in self.items:
+                writer.pytest_runtest_logreport(make_report(item, "skipped", str(reason)))
+
+    def receive(self):
+        """Returns False when the guard has ended."""
+        data = os.read(self.fd, 1 << 16)
+        self.received += data
+        return bool(data)
+
+    def finish(self):
+        """Waits for the guard, and notes what the job has cost."""
+        os.close(self.fd)
+        usage = os.wait4(self.pid, 0)[2]
+        self.cpu_s, self.wall_s = usage.ru_utime + usage.ru_stime, time.monotonic() - self.begun
+
+    def parse(self):
+        """Returns the reports of each test, and the text that explains a failure of the job."""
+        reports, problems, other = {item.nodeid: [] for item in self.items}, [], []
+        for line in self.received.decode(errors="replace").splitlines():
+            if line.startswith(REPORT) and line.endswith("}"):
+                report = self.config.hook.pytest_report_from_serializable(
+                    config=self.config, data=json.loads(line.removeprefix(REPORT)))
+                if report.skipped:
+                    report.longrepr = tuple(report.longrepr)  # JSON has made it a list
+                reports.get(report.nodeid, []).append(report)  # a guest may add a story's steps
+            elif line.startswith(PROBLEM):
+                problems.append(json.loads(line.removeprefix(PROBLEM)))
+            elif line:
+                other.append(line)
+        return reports, problems, other
+
+    def publish(self):
+        reports, problems, other = self.parse()
+        for item in self.items:
+            own = reports[item.nodeid]
+            has_result = any(one.when == "call" or not one.passed for one in own)
+            if not has_result and item.session.shouldfail:
+                break  # --exitfirst has stopped the worker too
+            if not has_result:
+                text = "\n".join([*other[-50:], *problems, "the test did not run to its end"])
+                own.append(make_report(item, "failed", text))
+                problems = other = []
+            elif problems and item is self.items[-1]:
+                own.append(make_report(item, "failed", "\n".join(problems)))
+            item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
+            for report in own:
+                item.ihook.pytest_runtest_logreport(report=report)
+            item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
+
+
+def make_jobs(items):
+    """Tests that mostly wait for timers come first, so that the others fill the gaps."""
+    groups = {}
+    for item in items:
+        key = (item.path, selection.build_for(item), json.dumps(guest_options(item)))
+        groups.setdefault(key, []).append(item)
+    jobs = [Job(some, guest_options(some[0])) for some in groups.values()]
+    return sorted(jobs, key=lambda job: (job.cores, -job.limit_s))
+
+
+def record_usage(config, job):
+    """For choosing the mark `cores`: see test/README.md."""
+    line = (f"{job.wall_s:6.1f} s, {job.cpu_s / job.wall_s:.2f} of {job.cores:.2f} cores  "
+            f"{job.items[0].nodeid.partition('::')[0]}\n")
+    with open(config.cache.mkdir("weft") / "usage.txt", "a", encoding="utf-8") as f:
+        f.write(line)
+
+
+def run_jobs(session, waiting):
+    running = {}
+    try:
+        while waiting or running:
+            for job in list(waiting):
+                booked = sum(other.cores for other in running.values())
+                if booked + job.cores <= session.config.option.cores + 1e-9:
+                    with owned.interrupts_blocked():
+                        job.start()
+                        running[job.fd] = job
+                    waiting.remove(job)
+            for fd in select.select(list(running), [], [])[0]:
+                if not running[fd].receive():
+                    job = running.pop(fd)
+                    job.finish()
+                    job.publish()
+                    record_usage(session.config, job)
+            if session.shouldfail:
+                raise session.Failed(session.shouldfail)
+    finally:
+        for job in running.values():
+            os.kill(job.pid, signal.SIGTERM)
+        for job in running.values():
+            while job.receive():
+                pass
+            job.finish()
+
+
+def run(session):
+    config = session.config
+    os.environ.update({**SANITIZER_OPTIONS, **os.environ})
+    if config.option.report_lines:
+        run_tests(session.items, redirect_reports(config, open(os.dup(1), "wb")))
+    elif config.option.usepdb or config.option.trace:
+        run_tests(session.items)
+    else:
+        (config.cache.mkdir("weft") / "usage.txt").write_text("")
+        run_jobs(session, make_jobs(session.items))

@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Chooses the tests of a run, and reads what their marks ask for."""
+
+import pytest
+
+from wefttest.context import release_build
+from wefttest.runner import suites
+
+DEFAULT_LIMIT_S = 300
+
+
+def tier(config):
+    options = config.option
+    return "long" if options.long or options.suite else "ci" if options.ci else "gate"
+
+
+def has_mark(item, *names):
+    return any(item.get_closest_marker(name) for name in names)
+
+
+def mark_value(item, name, default):
+    mark = item.get_closest_marker(name)
+    return mark.args[0] if mark else default
+
+
+def time_limit_s(item):
+    return mark_value(item, "time_limit", DEFAULT_LIMIT_S)
+
+
+def cores(item):
+    available = item.config.option.cores
+    if has_mark(item, "exclusive"):
+        return available
+    return min(mark_value(item, "cores", 1), available)
+
+
+def build_for(item):
+    """The directory of the programs that this test runs."""
+    if has_mark(item, "release"):
+        return release_build()
+    if item.config.option.coverage:
+        return release_build() + "-coverage"
+    run = tier(item.config)
+    by_mark = run != "gate" and has_mark(item, "sanitized")
+    by_suite = run == "long" and suites.family(suites.of(item.path)) in suites.SANITIZED_IF_LONG
+    return release_build() + ("-sanitized" if by_mark or by_suite else "")
+
+
+def is_in_tier(item, run):
+    if run == "gate":
+        return not has_mark(item, "ci", "slow", "soak")
+    if run == "ci":
+        return has_mark(item, "ci", "sanitized") and not has_mark(item, "slow", "soak")
+    return not has_mark(item, "soak")
+
+
+def shared_parameters(item):
+    """The variant of a story that a test belongs to: the parameters of its long-lived fixtures."""
+    if not hasattr(item, "callspec"):
+        return {}
+    return {name: item.callspec.indices[name] for name in item.callspec.params
+            if item._fixtureinfo.name2fixturedefs[name][-1].scope != "function"}
+
+
+def is_same_story(one, other):
+    return one.parent is other.parent and shared_parameters(one) == shared_parameters(other)
+
+
+class Selection:
+    def __init__(self, config):
+        self.config = config
+        self.siblings = {}  # for each file and class, all of its tests in their order
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_make_collect_report(self, collector):
+        """Sees the tests before --last-failed removes some."""
+        found = (yield).get_result().result
+        self.siblings[collector] = [one for one in found if isinstance(one, pytest.Item)]
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_collection_modifyitems(self, items):
+        """Runs after -k, -m and --last-failed have made their choice."""
+        yield
+        options = self.config.option
+        named = [item for item in items
+                 if not options.suite or suites.of(item.path) in options.suite]
+        chosen = [item for item in named if is_in_tier(item, tier(self.config))]
+        # Tests outside the tier run if they have failed, or if the user asks for no others.
+        if not chosen or (options.lf and self.config.cache.get("cache/lastfailed", None)):
+            chosen = named
+        chosen = self.with_earlier_steps(chosen)
+        kept = set(chosen)
+        self.config.hook.pytest_deselected(items=[item for item in items if item not in kept])
+        items[:] = chosen
+
+    def with_earlier_steps(self, items):
+        found = {}
+        for item in items:
+            if has_mark(item, "story"):
+                steps = self.siblings[item.parent]
+                earlier = steps[:[step.nodeid for step in steps].index(item.nodeid)]
+                for step in earlier:
+                    if is_same_story(step, item) and self.is_needed_by(step, item):
+                        found.setdefault(step.nodeid, step)
+            found.setdefault(item.nodeid, item)
+        return list(found.values())
+
+    def is_needed_by(self, step, later):
+        """A slow step in the middle of a story is optional for the faster steps after it."""
+        run = tier(self.config)
+        return is_in_tier(step, run) or is_in_tier(step, "gate") or not is_in_tier(later, run)

@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The suites. Each is a folder of tests, and a job of the nightly workflow.
+
+A suite's needs are purposes of deploy/packages, followed by commands that fill a cache. They are
+fetched before the first test, so that no test's time depends on the network.
+"""
+
+import pathlib
+
+from wefttest import SOURCE
+
+TESTS = pathlib.Path(SOURCE, "test")
+GUEST = ("qemu", "test/tools/guest --fetch")
+KUBERNETES = ("kube", "test/tools/build-kube --peers --suites")
+IMAGE = ("image", "deploy/image/build --download")
+
+# For the tests marked `ci` or `sanitized`.
+CI_NEEDS = {
+    "cli": [("shells",)],
+    "journey": [("deb journey",)],
+    "kube": [IMAGE],
+    "lint": [("lint",)],
+    "route": [GUEST],
+    "runtimes": [("image",)],
+    "vm": [GUEST],
+}
+# Slow tests need all of the above, and these.
+SLOW_NEEDS = {
+    "admin": [("etcd",)],
+    "bench": [("vm page",), KUBERNETES],
+    "firewall": [("ufw firewalld",)],
+    "diag": [("ufw",)],
+    "install": [("deb boot cross tarball lintian podman",)],
+    "kube": [("push registry",), KUBERNETES],
+    "leader": [("etcd",)],
+    "lint": [("metrics",)],
+    "model": [("model",)],
+    "page": [("page",)],
+    "judge": [KUBERNETES],
+    "runtimes": [("podman", "test/tools/build-runtimes")],
+    "status": [("etcd metrics",)],
+    "vm": [("vm deb cross vagrantfile",)],
+}
+# With --long, these suites run sanitized agents, except for the tests marked `release`.
+SANITIZED_IF_LONG = {"admin", "daemon", "dataplane", "diag", "doctor", "firewall", "ipam", "leader",
+                     "member", "pod", "policy", "route", "ruleset", "status", "weave"}
+
+
+def of(path):
+    """The suite of a test file: the folder that holds it, or `unit`."""
+    return "unit" if path.is_relative_to(TESTS / "unit") else path.parent.name
+
+
+def names():
+    files = [*TESTS.glob("*/test_*.py"), *TESTS.glob("*/*/test_*.py")]
+    return sorted({"unit", *map(of, files)})
+
+
+def family(suite):
+    """A folder such as kube_policy exists to keep each suite short, and has the needs of kube."""
+    return suite.partition("_")[0]
+
+
+if __name__ == "__main__":
+    print("\n".join(names()))

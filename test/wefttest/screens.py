@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Pins the product's sentences in files, so that no test has to repeat them.
+
+The screens of test/system/cli/test_weftd.py are in test/screens/system/cli/weftd.txt, each below a
+line "=== TITLE". `pytest --bless` writes them; read the result in `git diff`.
+"""
+
+import difflib
+import os
+import pathlib
+import re
+
+from wefttest.context import SOURCE
+
+TESTS = pathlib.Path(SOURCE, "test")
+TITLE = re.compile(r"^=== (.*)\n", re.M)
+
+
+def is_blessing():
+    return os.environ.get("WEFT_BLESS") == "1"
+
+
+def path_for(test_file):
+    path = TESTS / "screens" / pathlib.Path(test_file).relative_to(TESTS)
+    return path.with_name(path.stem.removeprefix("test_") + ".txt")
+
+
+def load(path):
+    parts = TITLE.split(path.read_text("utf-8") if path.exists() else "")
+    return dict(zip(parts[1::2], parts[2::2]))
+
+
+def compare(test_file, title, text):
+    __tracebackhide__ = True
+    path = path_for(test_file)
+    pinned = load(path)
+    text = text.encode(errors="backslashreplace").decode().removesuffix("\n") + "\n"
+    if pinned.get(title) == text:
+        return
+    if is_blessing():
+        pinned[title] = text
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("".join(f"=== {one}\n{pinned[one]}" for one in pinned), "utf-8")
+        return
+    diff = difflib.unified_diff(pinned.get(title, "").splitlines(True), text.splitlines(True),
+                                os.path.relpath(path, SOURCE), "now")
+    raise AssertionError(f"the screen '{title}' has changed; if that is right, run the test with "
+                         f"--bless\n{''.join(diff)}")

@@ -1,0 +1,492 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Traffic between pods and hosts, and what became of it.
+
+    ping, assert_all_answer    one echo request for each pair
+    Dial, assert_verdicts      which connections open, and which are silently refused
+    Flows                      open connections in which both ends keep sending
+    Stream                     numbered datagrams, to count losses
+    Traffic                    a Stream, iperf3 and new connections, all at once
+
+Dial and Flows use sockets of this process. The others run programs in the pods.
+"""
+
+import contextlib
+import ctypes
+import json
+import os
+import select
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from wefttest import Deadline, NotYet, RigError, wait_until
+from wefttest.layout import OUTSIDE, TOOLS
+from wefttest.place import Netns
+from wefttest.pod import cni_config
+
+AT_ONCE = 12             # pings in flight: two cores have to carry them
+STREAM_PORT = 7000
+RATE_HZ = 1000
+PING_S = 5               # an answer ends the wait; a loaded machine may take its time
+
+
+def python(helper):
+    """A helper (test/wefttest/programs) as a place can run it."""
+    return sys.executable, "-B", "-I", f"{TOOLS}/{helper}.py"
+
+
+def ping(place, address, seconds=PING_S, *options):
+    """One echo request. None when it was answered, else ping's own words."""
+    done = place.run("ping", "-n", "-c", "1", "-W", seconds, *options, address, check=False)
+    if done.returncode == 0:
+        return None
+    words = (done.stderr + done.stdout).strip().splitlines()
+    return words[-1] if words else "no answer"
+
+
+def ping_all(pairs, seconds=PING_S):
+    """`pairs`: (place, address, what it is). Returns (how many were answered, failures as text)."""
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        answers = list(pool.map(lambda pair: ping(pair[0], pair[1], seconds), pairs))
+    failures = [f"{place.name} -> {what} ({address}): {answer}"
+                for (place, address, what), answer in zip(pairs, answers) if answer]
+    return len(pairs) - len(failures), failures
+
+
+def matrix(rig, pods):
+    """Every pair that must work: pod to pod, to its own and the other nodes by both of their
+    addresses, and to the outside; node to every pod."""
+    targets = [(pod.address, pod.name) for pod in pods]
+    targets += [(node.address, node.name) for node in rig.nodes if ":" not in node.address]
+    targets += [(node.overlay_address(), f"{node.name} in the range") for node in rig.nodes]
+    targets.append((OUTSIDE, "the outside host"))
+    pairs = [(pod, address, what) for pod in pods for address, what in targets
+             if address != pod.address]
+    pairs += [(node, pod.address, pod.name) for node in rig.nodes for pod in pods]
+    return pairs
+
+
+def assert_all_answer(pairs, seconds=PING_S):
+    if not pairs:
+        raise RigError("nobody was asked: there is no pair to ping")
+    answered, failures = ping_all(pairs, seconds)
+    if failures:
+        raise RigError(f"{len(failures)} of {len(pairs)} pings were not answered:\n  " +
+                       "\n  ".join(failures[:20]))
+    return answered
+
+
+def wait_line(process, seconds, what):
+    """The next line of a program's output."""
+    fd = process.stdout.fileno()
+    patience = Deadline(seconds)
+    line = b""
+    while not line.endswith(b"\n"):
+        if not patience.wait_readable(fd):
+            raise RigError(f"{what}: no line within {seconds} s")
+        byte = os.read(fd, 1)
+        if not byte:
+            raise RigError(f"{what}: ended with {process.wait()}")
+        line += byte
+    return line.decode().strip()
+
+
+def start_server(place, helper, *arguments):
+    process = place.popen(*python(helper), "serve", *arguments, stdout=subprocess.PIPE)
+    wait_line(process, 30, f"{helper} server in {place.name}")
+    return process
+
+
+def stop(process):
+    process.kill()
+    process.wait()
+    process.stdout.close()
+
+
+class Stream:
+    """A running echo stream from one place to another. `with Stream(...) as s: ...; s.end()`"""
+
+    def __init__(self, source, target, address=None, rate=RATE_HZ, port=STREAM_PORT):
+        self.name = f"stream {source.name} -> {target.name}"
+        self.server = start_server(target, "stream", port)
+        self.sender = source.popen(*python("stream"), "send", address or target.address, port,
+                                   rate, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.result = None
+        self.heard = 0
+
+    def __enter__(self):
+        try:
+            self.wait_more(200)
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def wait_more(self, count, seconds=20):
+        """Until that many further echoes have come (in hundreds)."""
+        self.drain()
+        wanted = self.heard + count
+        while self.heard < wanted:
+            self.heard = int(wait_line(self.sender, seconds, self.name))
+
+    def drain(self):
+        """Skip the lines that say what was heard until now."""
+        while select.select([self.sender.stdout], [], [], 0)[0]:
+            self.heard = int(wait_line(self.sender, 1, self.name))
+
+    def end(self):
+        """Stop sending, wait for the last echoes and return what became of all of them."""
+        self.sender.stdin.close()
+        line = "0"
+        while not line.startswith("{"):
+            line = wait_line(self.sender, 30, self.name)
+        self.result = json.loads(line)
+        return self.result
+
+    def close(self):
+        for process in (self.sender, self.server):
+            stop(process)
+        if not self.sender.stdin.closed:
+            self.sender.stdin.close()
+
+
+def ask(place, address, port, length=0, *source):
+    """Connect from a place, from a source of one's choice; the server's name, the client it saw
+    and the bytes it echoed."""
+    done = place.run(*python("tcp"), "ask", address, port, length, *source, check=False)
+    if done.returncode:
+        words = done.stderr.strip().splitlines() or ["no reason given"]
+        raise RigError(f"{place.name} -> {address}:{port}: {words[-1]}")
+    return json.loads(done.stdout)
+
+
+LIBC = ctypes.CDLL(None, use_errno=True)
+CLONE_NEWNET, SO_RCVBUFFORCE = 0x40000000, 33
+KINDS = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}
+WAIT_S = 5
+GRACE_S = 0.1  # for a wrong answer, after all right ones have come
+NUMBER = struct.Struct("!Q")
+
+
+def attach(node, name, **more):
+    return node.pod(name).attach(cni_config(**more))
+
+
+@contextlib.contextmanager
+def inside(place):
+    path = (place.space.root(place.path) if isinstance(place, Netns) else
+            f"/proc/{place.holder.pid}/ns/net")
+    with open("/proc/thread-self/ns/net", "rb") as home, open(path, "rb") as there:
+        assert LIBC.setns(there.fileno(), CLONE_NEWNET) == 0, f"cannot enter {place.name}"
+        try:
+            yield
+        finally:
+            assert LIBC.setns(home.fileno(), CLONE_NEWNET) == 0, "cannot return"
+
+
+def new_socket(place, six, kind, protocol=0):
+    with inside(place):
+        sock = socket.socket(socket.AF_INET6 if six else socket.AF_INET, kind, protocol)
+    sock.setblocking(False)
+    sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 4 << 20)
+    return sock
+
+
+def as_tunnel(sock):
+    """Root may send to a tunnel's port, with a priority that users cannot set."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 16)
+    return sock
+
+
+def listen(place, six, protocol, port):
+    sock = new_socket(place, six, KINDS[protocol])
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    if six:
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+    sock.bind(("", port))
+    if protocol == "tcp":
+        sock.listen(256)
+    return sock
+
+
+def send_ping(sock, address):
+    """The kernel adds IPv6's checksum."""
+    head = b"\x80\0\0\0" if ":" in address else b"\x08\0\xf7\xfd"
+    sock.sendto(head + b"\0\1\0\1", (address, 0))
+
+
+class Dial:
+    """One try. `to` is the place where the address leads."""
+
+    def __init__(self, source, to, what="tcp/80", address=None):
+        self.source, self.to, self.address = source, to, address or to.address
+        self.protocol, _, port = what.partition("/")
+        self.port, self.six = int(port or 0), ":" in self.address
+        self.name = f"{source.name} -> {to.name} ({self.address}) {what}"
+
+    def start(self):
+        if self.protocol == "icmp":
+            sock = new_socket(self.source, self.six, socket.SOCK_RAW,
+                              socket.IPPROTO_ICMPV6 if self.six else socket.IPPROTO_ICMP)
+        else:
+            sock = new_socket(self.source, self.six, KINDS[self.protocol])
+        sock.connect_ex((self.address, self.port))
+        if self.protocol == "udp":
+            sock.send(b"?")
+        elif self.protocol == "icmp":
+            send_ping(sock, self.address)
+        return sock
+
+    def is_answered(self, sock):
+        """A reset or an ICMP error counts: a refusal must be silent."""
+        if self.protocol != "icmp":
+            return True
+        packet = sock.recv(2048)
+        return packet[0] == 129 if self.six else packet[20] == 0
+
+
+def answered(allowed, refused, seconds=WAIT_S):
+    """Knocks at all dials at once, the refused ones first. Returns the names of the open ones."""
+    with contextlib.ExitStack() as stack:
+        dials, found = [*refused, *allowed], set()
+        servers = {key: stack.enter_context(listen(*key))
+                   for key in {(d.to, d.six, d.protocol, d.port) for d in dials if d.port}}
+        echoes = [sock for key, sock in servers.items() if key[2] == "udp"]
+        waiting = {stack.enter_context(dial.start()): dial for dial in dials}
+        patience = Deadline(seconds)
+        while True:
+            complete = all(dial.name in found for dial in allowed) or patience.is_over()
+            tcp = [sock for sock, dial in waiting.items() if dial.protocol == "tcp"]
+            ready = sum(select.select([*echoes, *(waiting.keys() - tcp)], tcp, [], GRACE_S), [])
+            if complete and not ready:
+                return found
+            for sock in ready:
+                if sock in echoes:
+                    sock.sendto(*sock.recvfrom(64))
+                elif waiting[sock].is_answered(sock):
+                    found.add(waiting.pop(sock).name)
+
+
+def assert_verdicts(allowed, refused, what=""):
+    found = answered(allowed, refused)
+    assert [dial.name for dial in refused if dial.name in found] == [], f"let through {what}"
+    assert [dial.name for dial in allowed if dial.name not in found] == [], f"refused {what}"
+
+
+def wait_open(*dials):
+    wait_until(lambda: len(answered(dials, [], 0.2)) == len(dials) or NotYet("closed"), 90,
+               f"{dials[0].name} to open")
+
+
+class Hammer(contextlib.AbstractContextManager):
+    """Sends a datagram each millisecond, also while the pod has no address yet."""
+
+    def __init__(self, source, address, port):
+        self.sock = new_socket(source, False, socket.SOCK_DGRAM)
+        self.to, self.sent, self.over = (address, port), 0, threading.Event()
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+
+    def run(self):
+        while not self.over.wait(0.001):
+            with contextlib.suppress(OSError):
+                self.sock.sendto(b"!", self.to)
+                self.sent += 1
+
+    def wait_more(self, count):
+        goal = self.sent + count
+        wait_until(lambda: self.sent >= goal, 30, "the sender", poll_s=0.002)
+
+    def __exit__(self, *_):
+        self.over.set()
+        self.thread.join()
+        self.sock.close()
+
+
+class End:
+    """Sends numbers whether any come back or not, and counts those of the other end."""
+
+    def __init__(self, sock):
+        self.sock, self.sent, self.heard_bytes = sock, 0, 0
+
+    @property
+    def heard(self):
+        return self.heard_bytes // NUMBER.size
+
+    def send(self):
+        self.sent += 1
+        with contextlib.suppress(OSError):
+            self.sock.send(NUMBER.pack(self.sent))
+
+    def receive(self):
+        with contextlib.suppress(OSError):
+            while data := self.sock.recv(65536):
+                self.heard_bytes += len(data)
+
+
+class Flows(contextlib.AbstractContextManager):
+    """Connections in which both ends send all the time."""
+
+    def __init__(self, rate=100):
+        self.ends, self.ticks, self.sending = {}, 0, True
+        self.over = threading.Event()
+        self.thread = threading.Thread(target=self.run, args=(1 / rate,), daemon=True)
+        self.thread.start()
+
+    def __exit__(self, *_):
+        self.over.set()
+        self.thread.join()
+        for end in sum(self.ends.values(), ()):
+            end.sock.close()
+
+    def run(self, tick_s):
+        while not self.over.wait(tick_s):
+            for end in sum(list(self.ends.values()), ()):
+                if self.sending:
+                    end.send()
+                end.receive()
+            self.ticks += 1
+
+    def open(self, dial):
+        server = listen(dial.to, dial.six, dial.protocol, dial.port)
+        client = dial.start()
+        assert Deadline(WAIT_S).wait_readable(server.fileno()), f"{dial.name} is closed"
+        if dial.protocol == "udp":
+            server.connect(server.recvfrom(64)[1])
+        else:
+            with server:
+                server = server.accept()[0]
+            server.setblocking(False)
+            for sock in (client, server):
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.ends[dial] = End(client), End(server)
+        return dial
+
+    def heard(self, dials):
+        return {dial.name: [end.heard for end in self.ends[dial]] for dial in dials}
+
+    def wait_ticks(self, count):
+        goal = self.ticks + count
+        wait_until(lambda: self.ticks >= goal, 60, "the senders")
+
+    def wait_more(self, dials, count=10):
+        goals = [(dial, end, end.heard + count) for dial in dials for end in self.ends[dial]]
+
+        def more():
+            stuck = [dial.name for dial, end, goal in goals if end.heard < goal]
+            return not stuck or NotYet(f"stuck: {stuck}")
+        wait_until(more, 60, "flows going on")
+
+    def must_end(self, dials, seconds=1, quiet_ticks=60):
+        """Only a silence that began late can fail."""
+        patience = Deadline(seconds)
+        while True:
+            late, before = patience.is_over(), self.heard(dials)
+            self.wait_ticks(quiet_ticks // 6)
+            if self.heard(dials) == before:
+                self.wait_ticks(quiet_ticks)
+            if self.heard(dials) == before:
+                return
+            assert not late, f"flows go on after {seconds} s: {before}, then {self.heard(dials)}"
+
+    def must_have_lost_none(self, dials):
+        def whole():
+            short = [(dial.name, a.sent - b.heard, b.sent - a.heard) for dial in dials
+                     for a, b in [self.ends[dial]] if (a.sent, b.sent) != (b.heard, a.heard)]
+            return not short or NotYet(f"lost: {short}")
+        self.sending = False
+        self.wait_ticks(2)
+        wait_until(whole, 5, "all packets of allowed flows")
+        self.sending = True
+
+
+def send_half(source, claimed, to, number, half):
+    """Fragment 0 or 1 of a UDP datagram for port 7, from the address `claimed`."""
+    six = ":" in to
+    family = socket.AF_INET6 if six else socket.AF_INET
+    ends = socket.inet_pton(family, claimed) + socket.inet_pton(family, to)
+    datagram = bytearray(struct.pack("!HHHHQQQ", 7, 7, 32, 0, number, 0, 0))
+    total = sum(struct.unpack(f"!{len(ends) // 2 + 16}H", ends + datagram))
+    total += len(datagram) + socket.IPPROTO_UDP
+    datagram[6:8] = struct.pack("!H", 0xffff - total % 0xffff)
+    if six:
+        head = struct.pack("!IHBB32sBBHI", 6 << 28, 24, socket.IPPROTO_FRAGMENT, 64, ends,
+                           socket.IPPROTO_UDP, 0, 16 if half else 1, number)
+    else:
+        head = struct.pack("!BBHHHBBH8s", 0x45, 0, 36, number, 2 if half else 0x2000, 64,
+                           socket.IPPROTO_UDP, 0, ends)
+    with new_socket(source, six, socket.SOCK_RAW, socket.IPPROTO_RAW) as sock:
+        sock.sendto(head + datagram[16 * half:][:16], (to, 0))
+
+
+def forge_error(source, to, quoted):
+    """An ICMP error that quotes a UDP datagram: (source address, port, destination, port)."""
+    inner = struct.pack("!BBHIBBH4s4sHHHH", 0x45, 0, 28, 0, 64, socket.IPPROTO_UDP, 0,
+                        socket.inet_aton(quoted[0]), socket.inet_aton(quoted[2]), quoted[1],
+                        quoted[3], 8, 0)
+    packet = bytearray(b"\x03\x03" + bytes(6) + inner + os.urandom(8))
+    total = sum(struct.unpack(f"!{len(packet) // 2}H", packet))
+    packet[2:4] = struct.pack("!H", 0xffff - total % 0xffff)
+    with new_socket(source, False, socket.SOCK_RAW, socket.IPPROTO_ICMP) as sock:
+        sock.sendto(packet, (to.address, 0))
+
+
+TCP_PORT, IPERF_PORT = 7200, 7201
+
+
+def resent(pod, names=("TcpEstabResets", "TcpExtTCPSynRetrans")):
+    counters = json.loads(pod.run("nstat", "-asjz", *names))["kernel"]
+    return {name: counters[name] for name in names}
+
+
+class Traffic(contextlib.ExitStack):
+    """`with Traffic(a, b) as traffic: ...; traffic.must_be_unharmed()`"""
+
+    def __init__(self, source, target):
+        super().__init__()
+        self.source, self.target = source, target
+
+    def spawn(self, place, *argv):
+        process = place.popen(*argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.callback(stop, process)
+        return process
+
+    def wait_sockets(self, state, count):
+        wait_until(lambda: self.target.run("ss", "-Htn", "state", state, f"sport = {IPERF_PORT}")
+                   .count("\n") >= count or NotYet("no socket"), 30, f"iperf3 {state}")
+
+    def __enter__(self):
+        address = self.target.address
+        self.before = [resent(self.source), resent(self.target)]
+        self.callback(stop, start_server(self.target, "tcp", "target", TCP_PORT))
+        self.spawn(self.target, "iperf3", "-s", "-J", "-p", IPERF_PORT)
+        self.wait_sockets("listening", 1)
+        self.iperf = self.spawn(self.source, "iperf3", "-c", address, "-p", IPERF_PORT, "-J",
+                                "-t", 0, "-i", 0, "-b", "200M")
+        self.wait_sockets("established", 2)
+        self.caller = self.spawn(self.source, *python("tcp"), "repeat", address, TCP_PORT)
+        wait_line(self.caller, 30, "new connections")
+        self.stream = self.enter_context(Stream(self.source, self.target))
+        return self
+
+    def must_be_unharmed(self):
+        """Ends the traffic, and returns a sentence about it."""
+        self.stream.wait_more(100)
+        result = self.stream.end()
+        assert result["lost"] == 0, f"lost by the UDP stream: {result}"
+        self.caller.stdin.close()
+        connections = int(wait_line(self.caller, 30, "new connections"))
+        assert [resent(self.source), resent(self.target)] == self.before, "resets and lost SYNs"
+        assert self.iperf.poll() is None, "iperf3 has ended"
+        self.iperf.send_signal(signal.SIGINT)
+        report = json.loads(self.iperf.stdout.read())
+        assert "interrupt" in report["error"], f"iperf3: {report['error']}"
+        return (f"{result['sent']} datagrams, {connections} connections and "
+                f"{report['end']['sum_sent']['bytes'] >> 20} MiB of iperf3: none lost, no reset")

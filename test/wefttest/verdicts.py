@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Faults that only probes find (protocol.md 2.13), and what `weftctl status` says of them."""
+
+import re
+import time
+
+from wefttest import NotYet, step, wait_until
+
+NOTICED_S = 30  # a fault or its fix
+POLL_S = 0.5
+TUNNEL = "udp dport 6785"
+PROBE_PORT = 6787
+
+
+def firewall(node, inbound="", outbound="", policy="accept"):
+    """Replaces the node's own table of rules."""
+    node.nft(f"""table inet firewall
+        delete table inet firewall
+        table inet firewall {{
+            chain input {{
+                type filter hook input priority 10; policy {policy}
+                {inbound}
+            }}
+            chain output {{
+                type filter hook output priority 10
+                {outbound}
+            }}
+        }}
+        """)
+
+
+def wait_verdict(nodes, pattern, what, within_s=NOTICED_S):
+    """Until all these nodes begin their status with this fault; "": with none."""
+    begun, left = time.monotonic(), list(nodes)
+
+    def said():
+        while left:
+            status = left[0].agent.status()
+            fault = status["verdict"] if status and status["faults"] else ""
+            if not status or not re.fullmatch(pattern, fault):
+                return status and NotYet(f"{left[0].name} says '{status['verdict']}'")
+            left.pop(0)
+        return True
+    wait_until(said, within_s, what, [node.agent.process for node in nodes], POLL_S)
+    step(f"{what}: after {time.monotonic() - begun:.0f} s")
+
+
+def path_of(node, peer):
+    answer = node.agent.status("peers")
+    rows = [row for row in answer["peers"] if row["name"] == peer.name] if answer else []
+    return rows[0] if rows else {"path": "no row"}
+
+
+def wait_path(node, peer, word):
+    def shown():
+        row = path_of(node, peer)
+        return row if row["path"] == word else NotYet(row["path"])
+    return wait_until(shown, NOTICED_S, f"{node.name} shows its path to {peer.name} as {word}",
+                      [node.agent.process], POLL_S)
+
+
+def wait_whole(nodes):
+    for node in nodes:
+        for peer in nodes:
+            if peer is not node:
+                wait_path(node, peer, "reachable")
+
+
+def must_have_blamed_nobody(nodes):
+    """The log has every fault, also one that no status was asked about."""
+    for node in nodes:
+        found = re.findall(r"path to \S+ (?:is unreachable|carries|loses).*", node.agent.log_text())
+        assert not found, f"{node.name} has logged a false fault: {found[:3]}"

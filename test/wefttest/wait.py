@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Waiting for events. A limit only ends a test that hangs, so choose it generously: a time that
+Weft promises is checked in the simulator or in test/bench."""
+
+import os
+import select
+import sys
+import time
+
+POLL_S = 0.02
+CLOSE_CALL = 0.7  # a wait that needs more of its limit is logged: it may race with a timer
+# In a guest kernel, each start of a program costs the host a tenth of a CPU second.
+EMULATED = "WEFT_GUEST" in os.environ
+
+
+class RigError(AssertionError):
+    """A command failed, or something that a test waited for did not happen."""
+
+
+class NotYet(str):
+    """A falsy answer of a wait_until condition that says what is still missing."""
+
+    def __bool__(self):
+        return False
+
+    def __getitem__(self, key):
+        raise RigError(f"no '{key}': {self}")
+
+
+class Deadline:
+    def __init__(self, seconds):
+        self.end = time.monotonic() + seconds
+
+    @property
+    def left_s(self):
+        return max(0, self.end - time.monotonic())
+
+    def is_over(self):
+        return self.left_s == 0
+
+    def wait_readable(self, fd):
+        """Returns False if there is nothing to read by the deadline."""
+        return bool(select.select([fd], [], [], self.left_s)[0])
+
+
+def wait_until(condition, seconds, what, processes=(), poll_s=None):
+    """Polls until condition() is truthy, and returns its value.
+
+    The wait fails at once if one of `processes` ends. Most conditions start programs, so a long
+    wait polls less often, unless `poll_s` is given. A time-out quotes the last NotYet.
+    """
+    deadline, begun = Deadline(seconds), time.monotonic()
+    fds = [os.pidfd_open(p.pid) for p in processes if p.poll() is None]
+    try:
+        while True:
+            is_last_try = deadline.is_over()  # a slow condition gets one look after the deadline
+            value = condition()
+            waited_s = time.monotonic() - begun
+            if value:
+                if waited_s > CLOSE_CALL * seconds:
+                    print(f"close call: {what}: {waited_s:.1f} of {seconds} s", file=sys.stderr)
+                return value
+            for process in processes:
+                if process.poll() is not None:
+                    raise RigError(f"{what}: {os.path.basename(str(process.args[-1]))} "
+                                   f"(pid {process.pid}) ended with {process.returncode}")
+            if is_last_try:
+                reason = f" ({value})" if isinstance(value, str) and len(value) else ""
+                raise RigError(f"{what}: not within {seconds} s{reason}")
+            pause_s = poll_s or min(POLL_S + waited_s / 5, seconds / 20, 0.5)
+            if EMULATED:
+                pause_s = max(pause_s, 0.1, min(waited_s / 2, seconds / 20, 2))
+            select.select(fds, [], [], pause_s)
+    finally:
+        for fd in fds:
+            os.close(fd)

@@ -43,7 +43,7 @@ static void add_path(struct table *table, const Weft__Local__Peer *peer)
 				    with_age(table, query_path_state_name(peer->path),
 					     peer->path == QUERY_PATH_REACHABLE,
 					     peer->path_since_ms),
-				    peer->direct ? ", direct" : "");
+				    peer->native ? ", native" : "");
 	if (*peer->relay)
 		text = arena_printf(table->arena, "%s, via %s", text, peer->relay);
 	table_cell(table, "PATH", "%s", text)->colour =
@@ -145,8 +145,8 @@ const struct verb verb_peers = {
 		"reverse), \"unreachable\" (both), or \"silent\" (no answer, but its agent may\n"
 		"just be away). RTT is the round trip from agent to agent, and LOSS the share of\n"
 		"recent probes that did not reach the peer. Above 30 nodes, only busy peers and\n"
-		"a changing sample have a PATH. \"direct\" means without the tunnel\n"
-		"(weftd --direct), and \"via\" names the node that relays the packets.\n"
+		"a changing sample have a PATH. \"native\" means without the tunnel\n"
+		"(weftd --native-routing), and \"via\" names the node that relays the packets.\n"
 		"\n"
 		"PAIR appears with encryption: \"encrypted\", \"changing\", \"plain\" (no\n"
 		"rule asks for it), \"fallback\" (in clear, as 'prefer' allows), \"exposed\"\n"

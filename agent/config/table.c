@@ -392,7 +392,7 @@ static const struct flag all_flags[] = {
 	{ "range", "PREFIX", set_range,
 	  "addresses of all pods (auto: the pod range of" NEXT_LINE
 	  "Kubernetes, or else 10.32.0.0/12)" },
-	{ "direct", "auto|never", FLAG_EITHER(config.direct, "never", "auto"),
+	{ "native-routing", "auto|never", FLAG_EITHER(config.native_routing, "never", "auto"),
 	  "skip the tunnel to nodes on the same link (never)" },
 	{ "relay", "auto|never", FLAG_EITHER(config.uses_relays, "never", "auto"),
 	  "send through a third node if a path fails (auto)" },
@@ -506,7 +506,7 @@ const char *const options_defaults[] = {
 	"WEFT_AUTH=secret",
 	"WEFT_ENCRYPT=off",
 	"WEFT_RANGE=auto",
-	"WEFT_DIRECT=never",
+	"WEFT_NATIVE_ROUTING=never",
 	"WEFT_RELAY=auto",
 	"WEFT_BE_RELAY=on",
 	"WEFT_FAMILIES=v4",
@@ -574,11 +574,11 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 		return err_refuse(
 			err, EINVAL,
 			"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
-	if (o->config.direct && o->config.allow_overlap)
+	if (o->config.native_routing && o->config.allow_overlap)
 		return err_refuse(
 			err, EINVAL,
-			"--direct=auto and --allow-overlap: other hosts' packets would look "
-			"like forged ones; remove one of the two");
+			"--native-routing=auto and --allow-overlap: other hosts' packets would "
+			"look like forged ones; remove one of the two");
 	if (o->config.etcd && check_store(o, err) < 0)
 		return -EINVAL;
 	if (o->auth_none && o->secret_file[0])

@@ -10,7 +10,7 @@
 static void on_record_changed(struct core *core, const struct uid *uid,
 			      const struct member_body *body)
 {
-	direct_follow_record(&core->route, uid, body);
+	native_routing_follow_record(&core->route, uid, body);
 	pairs_follow(&core->route, uid, body);
 	paths_resume(&core->route, uid, body);
 	relays_follow_record(&core->route, uid, body);
@@ -30,7 +30,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
 	body->oldest_pod_s = pods_oldest_s(&core->ipam.pods);
 	body->no_pods_yet = core->policy.slices->no_pods_yet;
-	body->nic = direct_own_nic(&core->route);
+	body->nic = native_routing_own_nic(&core->route);
 	body->wg = transports_own_part(&core->route.transports);
 	body->n_faults = core->route.paths.n_announced;
 	body->faults = core->route.paths.announced;
@@ -307,7 +307,7 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->pods = &core->ipam.pods;
 	ctx->terms = &core->leader.terms;
 	ctx->paths = &core->route.paths;
-	ctx->direct = &core->route.direct;
+	ctx->native_routing = &core->route.native_routing;
 	ctx->transports = &core->route.transports;
 	ctx->pod_requests = &core->pod.pod_requests;
 	ctx->policies = core->policy.policies;

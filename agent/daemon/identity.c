@@ -172,7 +172,7 @@ static void fill_settings(struct agent *agent)
 	if (uname(&host) == 0)
 		strcpy(config->facts.kernel_version, host.release);
 	config->block_len = BLOCK_LEN;
-	config->direct &= !config->gossip_only;
+	config->native_routing &= !config->gossip_only;
 	config->pid = (uint32_t)getpid();
 	config->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
 	config->keys = agent->keyring.ids;

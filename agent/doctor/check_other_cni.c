@@ -173,7 +173,7 @@ static void propose_range(struct doctor_ctx *ctx, const char *fact, const char *
 
 	if (!range) {
 		finding.advice = "choose a --range that no host and no Service uses";
-	} else if (member && may_share && !ctx->options.config.direct) {
+	} else if (member && may_share && !ctx->options.config.native_routing) {
 		finding.advice = FMT(
 			"remove that route if it is not needed, or accept it with the "
 			"command: then hosts can forge pods' addresses. A new cluster could use %s",

@@ -519,7 +519,7 @@ INLINE int send(struct __sk_buff *skb, __be16 type)
 		return TO_KERNEL;
 	if (!block->busy)
 		block->busy = true;
-	if (!local && (packet.ipv6 || !block->direct))
+	if (!local && (packet.ipv6 || !block->native))
 		return encapsulate(skb, &packet, block);
 	lower_ttl(skb, ETH_HLEN, &packet, packet.ecn);
 	if (local) {
@@ -527,7 +527,7 @@ INLINE int send(struct __sk_buff *skb, __be16 type)
 		return deliver(skb, to);
 	}
 	skb->tc_index = OURS;
-	return send_to_underlay(block->direct);
+	return send_to_underlay(block->native);
 }
 
 /* With a constant type, the compiler makes shorter code for IPv4. */
@@ -538,7 +538,7 @@ SEC("tc") int weft_from_pod(struct __sk_buff *skb)
 	return send(skb, skb->protocol);
 }
 
-/* `outer` is a copy of the tunnel's IP header, or NULL on a direct route. The sender must own the
+/* `outer` is a copy of the tunnel's IP header, or NULL on a native route. The sender must own the
  * inner source's block. ECN: RFC 6040 section 4.2. */
 INLINE int receive(struct __sk_buff *skb, __be16 type, const struct iphdr *outer)
 {

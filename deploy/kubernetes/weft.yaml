@@ -421,7 +421,7 @@ spec:
         # "off" if firewall rules of the nodes must see each packet of pods, not only the first.
         - {name: WEFT_FAST_PATH, value: "auto"}
         # "auto" skips the tunnel between nodes on one link, where probes get through.
-        - {name: WEFT_DIRECT, value: "never"}
+        - {name: WEFT_NATIVE_ROUTING, value: "never"}
         # "off": Weft ignores NetworkPolicies, as it must beside another policy engine.
         - {name: WEFT_POLICY, value: "on"}
         - {name: WEFT_KUBE, value: "on"}

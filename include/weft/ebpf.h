@@ -28,7 +28,7 @@ struct ebpf_node {
 	__be32 local_ip, vni;   /* the second as in the header */
 	__be16 port, prefix6[3];
 	__be16 mac[3]; /* of the tunnel */
-	__u8 has_direct;
+	__u8 has_native;
 	__u8 by_veth; /* before Linux 6.7, a pod's counters would miss bpf_redirect_peer() */
 };
 
@@ -45,7 +45,7 @@ struct ebpf_pod {
 struct ebpf_block {
 	__be32 node;           /* as in the FDB; 0: the programs leave it alone */
 	__be32 neighbour;      /* the node again, if it is on our link; 0: look the route up */
-	__be32 direct;         /* the gateway of the direct route; 0: use the tunnel */
+	__be32 native;         /* the gateway of the native route; 0: use the tunnel */
 	__be16 mac[3], nic[3]; /* of its tunnel; and of its NIC, if it may send directly */
 	__u8 has_nic, open;
 	/* The programs set these two. */

@@ -177,7 +177,7 @@ struct want_nexthop {
 	struct ip dst;
 	uint16_t mtu;             /* no larger packet reaches it; 0: not known */
 	struct mac nic;           /* of its NIC on our Ethernet; zero: only the tunnel reaches it */
-	bool direct;              /* pod traffic goes to that NIC; false: only probes do */
+	bool native;              /* pod traffic goes to that NIC; false: only probes do */
 	struct prefix run;        /* length 0: this is the peer itself */
 	uint32_t metric;          /* of the run's route */
 	enum transport transport; /* of its routes */
@@ -280,7 +280,7 @@ struct forward {
 	struct prefix range;
 	struct prefix48 prefix6;           /* every address and route has an IPv6 twin; or none */
 	const struct config *config;       /* stays valid; only its `range` ever changes */
-	bool accepts_direct, sends_direct; /* over the underlay's device */
+	bool accepts_native, sends_native; /* over the underlay's device */
 	uint16_t port;                     /* the TCP port for peer connections */
 	size_t n_unreachable;
 	struct prefix unreachable[OWN_BLOCKS_MAX + 1];

@@ -19,7 +19,7 @@ struct config {
 	char node_ref[NODE_REF_MAX + 1];
 	char k8s_namespace[64]; /* for the commands in hints */
 	struct prefix range;
-	bool direct;                /* --direct=auto */
+	bool native_routing;        /* --native-routing=auto */
 	bool ipv6;                  /* --families names v6 */
 	bool ipv6_first, ipv6_only; /* the second implies the first */
 	struct prefix48 v6_prefix;  /* none: whichever the cluster has */

@@ -77,12 +77,12 @@ struct underlay {
 	char text[TEXT_LEN_MAX + 1]; /* why this address was chosen */
 };
 
-/* A route to a peer that the last process left: a direct one in use, or one with an MTU. */
+/* A route to a peer that the last process left: a native one in use, or one with an MTU. */
 struct found_route {
 	struct prefix dst;
 	uint32_t hop; /* names the peer that it was made for */
 	uint16_t mtu; /* or 0 */
-	bool direct;
+	bool native;
 	enum transport transport;
 	bool sealed;         /* our table drops unencrypted packets from `dst` */
 	bool wg[WG_DEVICES]; /* a peer of this device may send from `dst` */

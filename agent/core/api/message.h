@@ -226,7 +226,7 @@ struct member_body {
 	uint32_t mtu;            /* of its underlay; 0: none yet */
 	struct key_ids keys;     /* of its secret */
 	uint32_t oldest_pod_s;   /* when its oldest running pod began, in Unix time; 0: no pod */
-	struct mac nic;          /* it wants direct routes to this MAC; zero: none */
+	struct mac nic;          /* it wants native routes to this MAC; zero: none */
 	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
 	bool no_pods_yet; /* a block of this node that has no slice is empty */

@@ -27,7 +27,7 @@ struct status_peer {
 	struct endpoint endpoint;
 	struct ip vtep_ip;
 	uint32_t node_ip, mtu, n_blocks;
-	bool ipv6, direct;
+	bool ipv6, native;
 	bool behind_nat;
 	const char *relay; /* through which our packets reach it; or NULL */
 	uint64_t epoch;

@@ -8,7 +8,7 @@
 
 /* The protocol's numbers. */
 enum transport {
-	TRANSPORT_TUNNEL, /* or a direct route; unencrypted */
+	TRANSPORT_TUNNEL, /* or a native route; unencrypted */
 	TRANSPORT_WG,
 	/* a second WireGuard device, while one of the two nodes changes its key */
 	TRANSPORT_DETOUR,

@@ -531,7 +531,7 @@ static void report_stray(struct hop_builder *t)
 	const struct trace_side *from = &t->facts->sides[SENDER];
 	const struct packet_trace *seen = &from->news.packet;
 	const struct ip *to = &t->facts->flow.to;
-	bool due = !t->ctx->settings->direct &&
+	bool due = !t->ctx->settings->native_routing &&
 		   (t->report->to.type == END_POD ||
 		    (to->len == 4 && prefix_has(t->ctx->settings->range, ip_last4(to))));
 

@@ -36,7 +36,8 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 {
 	bool reachable = row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid);
 	struct ip dst = members_underlay_ip(ctx->members, &row->uid);
-	const struct direct_peer *direct = direct_find(&ctx->direct, &row->uid);
+	const struct native_routing_peer *native =
+		native_routing_find(&ctx->native_routing, &row->uid);
 	struct nexthop_transport transport =
 		pair_nexthop(transports_find(&ctx->transports, &row->uid));
 
@@ -46,7 +47,7 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 	    !(transport.sealed && nat_separates(ctx, &row->uid)))
 		dst = (struct ip){ 0 };
 	if (transport.sealed)
-		direct = NULL;
+		native = NULL;
 	transport.via = relay_via(ctx, &row->uid);
 	nexthops->dst_len = ctx->node->underlay_len;
 	nexthops_set_peer(nexthops, &row->uid, reachable ? dst : (struct ip){ 0 });
@@ -54,8 +55,8 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 	if (!reachable)
 		nexthops_note_routed(nexthops, &row->uid, false);
 	nexthops_set_mtu(nexthops, &row->uid, reachable ? route_mtu_to(ctx, &row->uid) : 0);
-	nexthops_set_direct(nexthops, &row->uid, direct ? direct->nic : (struct mac){ 0 },
-			    direct && direct->on && transport.transport == TRANSPORT_TUNNEL);
+	nexthops_set_native(nexthops, &row->uid, native ? native->nic : (struct mac){ 0 },
+			    native && native->on && transport.transport == TRANSPORT_TUNNEL);
 	nexthops_set_transport(nexthops, &row->uid, &transport);
 }
 
@@ -334,8 +335,8 @@ void route_emit(struct route_ctx *ctx)
 	forward->range = ctx->settings->range;
 	forward->prefix6 = ctx->ipv6->prefix;
 	forward->config = ctx->settings;
-	forward->accepts_direct = ctx->direct.accepts;
-	forward->sends_direct = ctx->settings->direct;
+	forward->accepts_native = ctx->native_routing.accepts;
+	forward->sends_native = ctx->settings->native_routing;
 	forward->port = ctx->settings->port;
 	forward->serial = ++forwarding->serial;
 	want_tunnel(ctx, forward);

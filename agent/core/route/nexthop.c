@@ -105,7 +105,7 @@ static bool describe_nexthop(const struct nexthops *nexthops, const struct nexth
 				      .mac = uid_mac(&nexthop->uid),
 				      .dst = nexthop->dst,
 				      .nic = nexthop->nic,
-				      .direct = nexthop->direct,
+				      .native = nexthop->native,
 				      .mtu = nexthop->mtu };
 	if (!nexthop->has_transport)
 		return true;
@@ -378,17 +378,17 @@ void nexthops_set_mtu(struct nexthops *nexthops, const struct uid *uid, uint16_t
 	note_nexthop(nexthops, nexthop, false);
 }
 
-void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac nic,
-			 bool direct)
+void nexthops_set_native(struct nexthops *nexthops, const struct uid *uid, struct mac nic,
+			 bool native)
 {
 	struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
 	assert(nexthop);
-	if (mac_eq(&nexthop->nic, &nic) && nexthop->direct == direct)
+	if (mac_eq(&nexthop->nic, &nic) && nexthop->native == native)
 		return;
 	note_nexthop(nexthops, nexthop, true);
 	nexthop->nic = nic;
-	nexthop->direct = direct;
+	nexthop->native = native;
 	note_nexthop(nexthops, nexthop, false);
 }
 
@@ -497,7 +497,7 @@ uint32_t nexthops_first_of(const struct nexthops *nexthops, const struct uid *ui
 static bool nexthop_equal(const struct nexthop *a, const struct nexthop *b)
 {
 	return uid_eq(&a->uid, &b->uid) && ip_eq(&a->dst, &b->dst) && a->mtu == b->mtu &&
-	       mac_eq(&a->nic, &b->nic) && a->direct == b->direct && a->hop == b->hop &&
+	       mac_eq(&a->nic, &b->nic) && a->native == b->native && a->hop == b->hop &&
 	       a->first == b->first;
 }
 

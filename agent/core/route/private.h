@@ -13,8 +13,8 @@
 void nexthops_set_peer(struct nexthops *nexthops, const struct uid *uid, struct ip dst);
 /* The next three functions need a peer that nexthops_set_peer() has added. */
 void nexthops_set_mtu(struct nexthops *nexthops, const struct uid *uid, uint16_t mtu);
-void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac nic,
-			 bool direct);
+void nexthops_set_native(struct nexthops *nexthops, const struct uid *uid, struct mac nic,
+			 bool native);
 void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 			    const struct nexthop_transport *transport);
 bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nexthop_transport *b);
@@ -45,18 +45,18 @@ uint64_t route_next_serial(struct route_ctx *ctx);
 /* For the simulator: checks that the table equals one that is built from scratch. */
 bool route_is_sound(const struct route_ctx *ctx);
 
-/* ---- direct.c */
+/* ---- native_routing.c */
 
 enum {
-	DIRECT_PEERS_MAX = 1024, /* the others stay in the tunnel */
-	DIRECT_ROUNDS = 3,
-	DIRECT_ROUND_MS = 1000,
-	DIRECT_PERIOD_MS = 10000, /* or 100 ms for each peer, if that is longer */
-	DIRECT_CLOSING_MS = 30000,
+	NATIVE_PEERS_MAX = 1024, /* the others stay in the tunnel */
+	NATIVE_ROUNDS = 3,
+	NATIVE_ROUND_MS = 1000,
+	NATIVE_PERIOD_MS = 10000, /* or 100 ms for each peer, if that is longer */
+	NATIVE_CLOSING_MS = 30000,
 };
 
-/* The tunnel to this peer was broken, so one failed round is enough to end a direct route. */
-void direct_doubt(struct route_ctx *ctx, const struct uid *uid);
+/* The tunnel to this peer was broken, so one failed round is enough to end a native route. */
+void native_routing_doubt(struct route_ctx *ctx, const struct uid *uid);
 
 /* ---- probe.c */
 
@@ -80,8 +80,8 @@ bool transports_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 			 const struct datagram *datagram);
 void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 		    const struct datagram *datagram);
-void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
-		     const struct datagram *datagram);
+void native_routing_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+			     const struct datagram *datagram);
 
 /* ---- probe_direction.c */
 
@@ -300,7 +300,7 @@ struct route_ctx {
 	const struct pods *pods;
 
 	struct paths paths;
-	struct direct direct;
+	struct native_routing native_routing;
 	struct relays relays;
 	struct transports transports;
 	struct forwarding forwarding;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends and receives the UDP probes of probe.c, direct.c and wg.c. The addresses and keys of a
- * path's two ends come from the member records. */
+/* Sends and receives the UDP probes of probe.c, native_routing.c and wg.c. The addresses and keys
+ * of a path's two ends come from the member records. */
 #include "core/route/private.h"
 
 #include "base/siphash.h"
@@ -54,10 +54,11 @@ void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct 
 	sent->to_ip = ends->peer_ip;
 	sent->sender = ctx->settings->uid;
 	sent->key = ends->peer_key;
-	/* direct.c probes the direct route itself. Other probes for such a peer test the tunnel,
-	 * which IPv6 and the return traffic may still need. */
+	/* native_routing.c probes the native route itself. Other probes for such a peer test the
+	 * tunnel, which IPv6 and the return traffic may still need. */
 	sent->leaves_by =
-		datagram.via == VIA_ROUTE && direct_find(&ctx->direct, &ends->member->uid) &&
+		datagram.via == VIA_ROUTE &&
+				native_routing_find(&ctx->native_routing, &ends->member->uid) &&
 				transports_transport_to(ctx, &ends->member->uid) == TRANSPORT_TUNNEL
 			? VIA_TUNNEL
 			: datagram.via;
@@ -95,5 +96,5 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 	else if (datagram->via == VIA_ROUTE)
 		paths_datagram(ctx, &ends, datagram);
 	else if (datagram->via == VIA_LINK || !transports_datagram(ctx, &ends, datagram))
-		direct_datagram(ctx, &ends, datagram);
+		native_routing_datagram(ctx, &ends, datagram);
 }

@@ -213,7 +213,7 @@ static void count_route(struct route_ctx *ctx, struct relay_pair *pair, uint32_t
 	pair->n_failed = 0;
 	pair->route = UINT32_MAX;
 	paths_rerouted(ctx, &pair->uid);
-	direct_doubt(ctx, &pair->uid);
+	native_routing_doubt(ctx, &pair->uid);
 }
 
 static void count_indirect(struct route_ctx *ctx, struct relay_pair *pair, uint16_t relay,

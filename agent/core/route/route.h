@@ -8,9 +8,9 @@
  * Nothing here changes the kernel: io/dataplane compares the table with the kernel's routes, and
  * writes the difference.
  *
- * A nexthop normally leads into the VXLAN tunnel. direct.c bypasses the tunnel for a peer on the
- * same Ethernet, and wg.c moves a pair of nodes to WireGuard. Both probe the new path before they
- * use it.
+ * A nexthop normally leads into the VXLAN tunnel. native_routing.c bypasses the tunnel for a peer
+ * on the same Ethernet, and wg.c moves a pair of nodes to WireGuard. Both probe the new path before
+ * they use it.
  *
  * probe.c sends UDP probes along the routes that pods use. They give the round-trip time and the
  * MTU of a path. If they are lost, probe_direction.c finds out in which direction. probe_loss.c
@@ -43,7 +43,7 @@ struct nexthop_transport {
 struct nexthop {
 	struct uid uid;
 	struct ip dst;   /* its underlay address; none: not known, the kernel may know more */
-	bool direct : 1; /* as in struct want_nexthop, like `card` */
+	bool native : 1; /* as in struct want_nexthop, like `card` */
 	bool has_transport : 1; /* in nexthops.transports */
 	bool routed : 1;        /* the kernel has, or had, routes to it */
 	struct mac nic;
@@ -113,9 +113,9 @@ void route_underlay_changed(struct route_ctx *ctx);
 /* Call this only at the end of a step, because the action points into the table of nexthops. */
 void route_emit(struct route_ctx *ctx);
 
-/* ---- direct.c */
+/* ---- native_routing.c */
 
-struct direct_peer {
+struct native_routing_peer {
 	struct uid uid;
 	struct mac nic;
 	bool on;
@@ -125,30 +125,31 @@ struct direct_peer {
 	struct instant due;
 };
 
-struct direct {
+struct native_routing {
 	size_t n, cap;
-	struct direct_peer *peers; /* owned; in order of uid */
-	struct instant due;        /* the earliest of all */
-	bool accepts;              /* peers may send over the link */
-	/* After a restart with --direct=never, direct packets are still accepted until this
+	struct native_routing_peer *peers; /* owned; in order of uid */
+	struct instant due;                /* the earliest of all */
+	bool accepts;                      /* peers may send over the link */
+	/* After a restart with --native-routing=never, native packets are still accepted until this
 	 * time. */
 	struct instant closes;
 	size_t n_found;
-	uint32_t *found; /* owned; addresses that had a direct route at the start */
+	uint32_t *found; /* owned; addresses that had a native route at the start */
 };
 
-void direct_done(struct direct *direct);
-void direct_start(struct route_ctx *ctx, const struct start *start);
-void direct_underlay_changed(struct route_ctx *ctx);
-void direct_run(struct route_ctx *ctx);
+void native_routing_done(struct native_routing *native);
+void native_routing_start(struct route_ctx *ctx, const struct start *start);
+void native_routing_underlay_changed(struct route_ctx *ctx);
+void native_routing_run(struct route_ctx *ctx);
 
-/* The MAC for our record; zero: this node wants no direct routes, or can have none. */
-struct mac direct_own_nic(const struct route_ctx *ctx);
+/* The MAC for our record; zero: this node wants no native routes, or can have none. */
+struct mac native_routing_own_nic(const struct route_ctx *ctx);
 /* Call this before route_member_changed(), which reads the result. */
-void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
-			  const struct member_body *body);
+void native_routing_follow_record(struct route_ctx *ctx, const struct uid *uid,
+				  const struct member_body *body);
 /* The pointer lasts until the table changes. */
-struct direct_peer *direct_find(const struct direct *direct, const struct uid *uid);
+struct native_routing_peer *native_routing_find(const struct native_routing *native,
+						const struct uid *uid);
 
 /* ---- probe.c */
 
@@ -343,7 +344,7 @@ struct path_ends {
  * no probes, or no transport connects them. */
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
 
-/* Authenticates a received datagram, and passes it to wg.c, probe.c or direct.c. */
+/* Authenticates a received datagram, and passes it to wg.c, probe.c or native_routing.c. */
 void route_datagram(struct route_ctx *ctx, const struct datagram *datagram);
 
 /* ---- probe_direction.c */

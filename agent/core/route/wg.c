@@ -230,7 +230,7 @@ static void answer_probe(struct route_ctx *ctx, struct pair *pair, const struct 
 		      is_in_kernel(ctx, pair);
 	struct datagram answer = *probe;
 
-	/* The peer's direct.c needs an answer through the tunnel whatever we want. */
+	/* The peer's native_routing.c needs an answer through the tunnel whatever we want. */
 	if (!agrees && (probe->via != VIA_TUNNEL || pair->transport != TRANSPORT_TUNNEL))
 		return;
 	answer.type = DATAGRAM_ANSWER;

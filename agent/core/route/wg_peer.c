@@ -320,7 +320,7 @@ static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struc
 static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was)
 {
 	struct nexthop_transport before = pair_nexthop(was), after;
-	struct direct_peer *direct = direct_find(&ctx->direct, &pair->uid);
+	struct native_routing_peer *native = native_routing_find(&ctx->native_routing, &pair->uid);
 	struct transports *transports = &ctx->transports;
 
 	pair->used |= transport_bit(pair->transport);
@@ -334,8 +334,8 @@ static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	after = pair_nexthop(pair);
 	if (nexthop_transport_eq(&before, &after))
 		return;
-	if (direct && pair->transport != TRANSPORT_TUNNEL)
-		direct->on = direct->in_round = false;
+	if (native && pair->transport != TRANSPORT_TUNNEL)
+		native->on = native->in_round = false;
 	log_pair(ctx, pair, was);
 	ctx->relays.changed |= ctx->relays.n > 0;
 	pair->serial = route_next_serial(ctx);
@@ -416,8 +416,8 @@ static void remove_pair(struct route_ctx *ctx, struct pair *pair)
 	route_member_changed(ctx, &uid);
 }
 
-/* Once the entry is gone, direct.c answers the peer's probes, and states that our routes use the
- * tunnel. So the entry stays until that is true in the kernel. */
+/* Once the entry is gone, native_routing.c answers the peer's probes, and states that our routes
+ * use the tunnel. So the entry stays until that is true in the kernel. */
 static void remove_if_plain(struct route_ctx *ctx, struct pair *pair)
 {
 	if (ctx->transports.wg_policy.rule != ENCRYPT_OFF || pair->has_rule ||

@@ -67,20 +67,21 @@ static void show_path(const struct status_ctx *ctx, const struct path *path,
 	peer->path_mtu = path->mtu ? path->mtu : path->full;
 }
 
-static void show_direct(struct status_ctx *ctx, const struct member_body *body,
+static void show_native(struct status_ctx *ctx, const struct member_body *body,
 			struct status_peer *peer)
 {
-	const struct direct_peer *direct = direct_find(ctx->direct, &peer->uid);
+	const struct native_routing_peer *native =
+		native_routing_find(ctx->native_routing, &peer->uid);
 
-	peer->direct = direct && direct->on;
-	if (!ctx->settings->direct || peer->direct || *peer->why ||
+	peer->native = native && native->on;
+	if (!ctx->settings->native_routing || peer->native || *peer->why ||
 	    transports_transport_to(ctx->route, &peer->uid) != TRANSPORT_TUNNEL)
 		return;
-	if (direct)
-		peer->why = "no direct route yet: it needs answers without the tunnel; rp_filter=1 "
+	if (native)
+		peer->why = "no native route yet: it needs answers without the tunnel; rp_filter=1 "
 			    "or a cloud's address check drops them";
 	else if (mac_is_zero(&body->nic))
-		peer->why = "no direct route: it has --direct=never, NAT or no Ethernet";
+		peer->why = "no native route: it has --native-routing=never, NAT or no Ethernet";
 }
 
 static void show_member(struct status_ctx *ctx, const struct member *member,
@@ -101,7 +102,7 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 	peer->clock_known = up && up->clock_known;
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;
 	show_liveness(ctx, member, peer);
-	show_direct(ctx, &body, peer);
+	show_native(ctx, &body, peer);
 	peer->relay = relay_name_to(ctx->route, &member->uid);
 	show_path(ctx, paths_find(ctx->paths, &member->uid), peer);
 }

@@ -108,7 +108,7 @@ struct status_ctx {
 	const struct pods *pods;
 	const struct terms *terms;
 	const struct paths *paths;
-	const struct direct *direct;
+	const struct native_routing *native_routing;
 	const struct transports *transports;
 	const struct pod_requests *pod_requests;
 	struct policies *policies;

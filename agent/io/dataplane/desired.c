@@ -157,13 +157,13 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 	}
 }
 
-/* A direct route is like a tunnel route, but uses the underlay's NIC and the MAC of the peer's NIC.
+/* A native route is like a tunnel route, but uses the underlay's NIC and the MAC of the peer's NIC.
  * It keeps the tunnel's MTU, which the pods have too. */
-static void emit_direct(const struct kernel *kernel, const struct want_nexthop *nexthop,
+static void emit_native(const struct kernel *kernel, const struct want_nexthop *nexthop,
 			struct emitter *to)
 {
-	uint32_t nic = kernel_direct_nic(kernel), mtu = route_mtu(kernel, nexthop);
-	uint32_t metric = nexthop->direct ? nexthop->metric - 1 : nexthop->metric + 1;
+	uint32_t nic = kernel_native_nic(kernel), mtu = route_mtu(kernel, nexthop);
+	uint32_t metric = nexthop->native ? nexthop->metric - 1 : nexthop->metric + 1;
 	struct rtnl_route route = route_via(kernel, nexthop, nic, metric);
 	struct rtnl_neigh neigh = rtnl_permanent_neigh(nic, ip_from4(nexthop->hop), nexthop->nic);
 
@@ -225,7 +225,7 @@ void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nex
 
 	if (!nexthop->dst.len || !kernel->tunnel_is_up)
 		return;
-	emit_direct(kernel, nexthop, &to);
+	emit_native(kernel, nexthop, &to);
 	if (nexthop->run.len) {
 		emit_run(&to, kernel, nexthop);
 		emit_standby(&to, kernel, nexthop);
@@ -359,30 +359,30 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 	return search.found;
 }
 
-/* ---- direct routes */
+/* ---- native routes */
 
 /*
- * A direct route exists beside the tunnel's route to the same blocks. While it is in use, its
+ * A native route exists beside the tunnel's route to the same blocks. While it is in use, its
  * metric is lower by one. Otherwise its metric is higher by one, and only probes that are bound to
  * the NIC find it.
  */
 
-uint32_t kernel_direct_nic(const struct kernel *kernel)
+uint32_t kernel_native_nic(const struct kernel *kernel)
 {
-	return kernel->want.accepts_direct ? kernel->want.tunnel.dev_ifindex : 0;
+	return kernel->want.accepts_native ? kernel->want.tunnel.dev_ifindex : 0;
 }
 
-bool kernel_direct_is_in_use(const struct rtnl_route *route)
+bool kernel_native_is_in_use(const struct rtnl_route *route)
 {
 	return route->via.len == 4 && (route->metric + 1) % NEXTHOP_METRIC_STEP == route->dst.len;
 }
 
-bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item)
+bool kernel_native_may_stay(const struct kernel *kernel, const struct kernel_item *item)
 {
-	uint32_t nic = kernel_direct_nic(kernel);
+	uint32_t nic = kernel_native_nic(kernel);
 
 	if (nic == 0 || kernel_item_link(item) != nic)
 		return false;
-	return item->kind != KERNEL_ROUTES || kernel->want.sends_direct ||
-	       !kernel_direct_is_in_use(&item->route);
+	return item->kind != KERNEL_ROUTES || kernel->want.sends_native ||
+	       !kernel_native_is_in_use(&item->route);
 }

@@ -182,7 +182,7 @@ static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
 		kernel_wg_of_transport(kernel, kernel_transport_of(kernel, kernel_item_link(item)));
 
 	if (!wg && (have->tunnel == 0 || (kernel_item_link(item) != have->tunnel &&
-					  !kernel_direct_may_stay(kernel, item))))
+					  !kernel_native_may_stay(kernel, item))))
 		return false;
 	if (item->kind == KERNEL_ADDRESSES)
 		return (kernel->want.node_ip == 0 || (wg && !wg->up)) && !kernel->want.node_ip_lost;

@@ -155,7 +155,7 @@ enum fast_path ebpf_tick(struct ebpf *ebpf, bool ethernet, struct err *err)
 	bool fine =
 		follow_link(ebpf, &ebpf->underlay, nic, EBPF_FROM_UNDERLAY, err) && nic &&
 		follow_link(ebpf, &ebpf->tunnel, kernel->tunnel, EBPF_FROM_KERNEL, err) &&
-		follow_link(ebpf, &ebpf->direct, kernel_direct_nic(kernel), EBPF_FROM_KERNEL, err);
+		follow_link(ebpf, &ebpf->native, kernel_native_nic(kernel), EBPF_FROM_KERNEL, err);
 
 	ebpf->ticks++;
 	for (size_t i = 0, n = 0; fine && i < kernel->pods.n && n < PODS_PER_S; i++)

@@ -178,7 +178,7 @@ static struct ebpf_node wanted_node(const struct ebpf *ebpf)
 	node.local_ip = htobe32(ip_to4(&want->tunnel.local_ip));
 	node.vni = htobe32(want->tunnel.vni << 8);
 	node.port = htobe16(want->tunnel.port);
-	node.has_direct = ebpf_is_attached(&ebpf->direct, kernel_direct_nic(ebpf->kernel));
+	node.has_native = ebpf_is_attached(&ebpf->native, kernel_native_nic(ebpf->kernel));
 	memcpy(node.prefix6, &want->prefix6, sizeof(node.prefix6));
 	memcpy(node.mac, &want->tunnel.mac, sizeof(node.mac));
 	return node;
@@ -220,14 +220,14 @@ static bool sync_block(struct ebpf *ebpf, uint32_t number)
 {
 	const struct forward *want = &ebpf->kernel->want;
 	struct ebpf_block *have = &ebpf->tables->blocks[number];
-	bool was_open = have->open, has_direct = ebpf->tables->node.has_direct;
+	bool was_open = have->open, has_native = ebpf->tables->node.has_native;
 	struct want_nexthop hop;
 
 	if (!want->nexthops.run_of(want->nexthops.nexthops, want->range.ip + number * BLOCK_SIZE,
 				   &hop) ||
 	    hop.dst.len != 4 || hop.sealed || hop.via.relay.len ||
 	    hop.transport != TRANSPORT_TUNNEL || (hop.mtu && hop.mtu < want->tunnel.mtu) ||
-	    (hop.direct && !has_direct)) {
+	    (hop.native && !has_native)) {
 		have->open = false;
 		return was_open;
 	}
@@ -235,8 +235,8 @@ static bool sync_block(struct ebpf *ebpf, uint32_t number)
 		ebpf_doubt(ebpf); /* No filter has seen what went through WireGuard. */
 	memcpy(have->mac, &hop.mac, sizeof(have->mac));
 	memcpy(have->nic, &hop.nic, sizeof(have->nic));
-	have->has_nic = has_direct && !mac_is_zero(&hop.nic);
-	have->direct = have->has_nic && hop.direct ? htobe32(hop.hop) : 0;
+	have->has_nic = has_native && !mac_is_zero(&hop.nic);
+	have->native = have->has_nic && hop.native ? htobe32(hop.hop) : 0;
 	have->node = htobe32(ip_to4(&hop.dst));
 	if (have->neighbour != have->node)
 		have->neighbour = 0;

@@ -257,8 +257,8 @@ static void on_item(struct kernel *kernel, const struct nlmsghdr *message,
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
 		news->underlay = true;
 	if (type == RTM_DELADDR && item.address.ip.len == 4 &&
-	    item.address.ifindex == kernel_direct_nic(kernel)) {
-		kernel->is_known = false; /* a NIC loses our direct routes with its last address */
+	    item.address.ifindex == kernel_native_nic(kernel)) {
+		kernel->is_known = false; /* a NIC loses our native routes with its last address */
 		note_drift(kernel, news);
 	}
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0) {

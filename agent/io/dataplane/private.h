@@ -145,13 +145,13 @@ struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *
 bool kernel_wants_ipv6(const struct kernel *kernel);
 bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route);
 
-/* ---- direct routes (desired.c) */
+/* ---- native routes (desired.c) */
 
 /* The underlay's device, if peers may send to it without the tunnel; else 0. */
-uint32_t kernel_direct_nic(const struct kernel *kernel);
-bool kernel_direct_is_in_use(const struct rtnl_route *route);
-/* May this item of a direct route stay while its peer's record has not arrived? */
-bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item);
+uint32_t kernel_native_nic(const struct kernel *kernel);
+bool kernel_native_is_in_use(const struct rtnl_route *route);
+/* May this item of a native route stay while its peer's record has not arrived? */
+bool kernel_native_may_stay(const struct kernel *kernel, const struct kernel_item *item);
 
 /* ---- the kernel's state (dump.c) */
 
@@ -173,7 +173,7 @@ struct kernel_have {
 	struct kernel_retained {
 		uint32_t hop;
 		struct ip dst;  /* from its FDB entry; or none */
-		struct mac nic; /* from the neighbour of its direct routes; or zero */
+		struct mac nic; /* from the neighbour of its native routes; or zero */
 	} * retained; /* peers without a record yet, whose entries stay; in order of hop */
 	bool retains_wg[WG_DEVICES]; /* such a peer has routes into this device */
 	struct err shadowing;        /* names a foreign route that wins against ours; or code 0 */
@@ -480,7 +480,7 @@ struct ebpf {
 	struct ebpf_tables *tables; /* mapped */
 	const uint32_t *traced;
 	int fds[EBPF_FDS];
-	struct ebpf_link underlay, tunnel, direct; /* the last is the underlay's egress */
+	struct ebpf_link underlay, tunnel, native; /* the last is the underlay's egress */
 	uint64_t serial;                           /* of the desired state that the blocks show */
 	uint32_t ticks, cursor;
 	uint32_t seeds, stamp;      /* the number of the latest seeding, and what it writes */

@@ -151,7 +151,7 @@ static struct counts count_objects(const struct kernel_have *have, struct netlin
 		counts.routes += item->kind == KERNEL_ROUTES;
 		if (batch && item->kind == KERNEL_NEIGHS && item->neigh.protocol) {
 			rtnl_put_neigh(batch, RTM_DELNEIGH, &item->neigh, netlink_name_text,
-				       "the neighbour of a direct route");
+				       "the neighbour of a native route");
 		} else if (batch && item->kind == KERNEL_ROUTES) {
 			rtnl_put_route(batch, RTM_DELROUTE, 0, &item->route, name_route,
 				       &item->route);

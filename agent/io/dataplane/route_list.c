@@ -108,7 +108,7 @@ static void decode_route(void *arg, const struct nlmsghdr *message)
 	found = (struct found_route){ .dst = { ip_to4(&route.dst.ip), route.dst.len },
 				      .hop = ip_last4(&route.via),
 				      .mtu = (uint16_t)route.mtu,
-				      .direct = kernel_direct_is_in_use(&route),
+				      .native = kernel_native_is_in_use(&route),
 				      .transport = find_transport(listing, &route),
 				      .sealed = marks & MARK_ENCRYPTED };
 	for (size_t which = 0; which < WG_DEVICES; which++)

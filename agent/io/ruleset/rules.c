@@ -31,7 +31,7 @@ enum {
 	DUAL = 1 << 1, /* of a rule: it exists for IPv4, and again with IPV6 */
 	HAS_UNDERLAY = 1 << 2,
 	IPV4_UNDERLAY = 1 << 3,
-	DIRECT = 1 << 4,
+	NATIVE_ROUTING = 1 << 4,
 	ENCRYPTION = 1 << 5,
 	FLOWTABLE = 1 << 6,
 	NO_FLOWTABLE = 1 << 7,
@@ -62,7 +62,7 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->local_ip.len == 4 ? IPV4_UNDERLAY : 0;
 	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
 	now |= settings->peers_known || !settings->upgraded ? SENDERS_KNOWN : 0;
-	now |= settings->nic != 0 ? DIRECT : 0;
+	now |= settings->nic != 0 ? NATIVE_ROUTING : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
 	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
 	now |= settings->filtering ? POLICY : 0;
@@ -111,7 +111,7 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_SENDERS6] = { "senders6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER, 20, ORDER_MIXED,
 			   NFT_EXTRA_RELAY, ALWAYS },
 	[NFT_NICS] = { "nics", TYPE_ETHER << TYPE_BITS | TYPE_IPADDR, 12, ORDER_MIXED,
-		       NFT_EXTRA_WAITS, DIRECT },
+		       NFT_EXTRA_WAITS, NATIVE_ROUTING },
 	[NFT_ENCRYPTED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
 	[NFT_ENCRYPTED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
 			     ENCRYPTION | IPV6 },
@@ -201,7 +201,8 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, ALWAYS },
 	{ "to_wg", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1000, ENCRYPTION },
 	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, FLOWTABLE },
-	{ "direct", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, DIRECT | NAT },
+	{ "native_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10,
+	  NATIVE_ROUTING | NAT },
 	{ "first_packets", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
 	  NOTING_FLOWS | NAT },
 	{ "transports", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
@@ -367,12 +368,12 @@ static const struct row {
 
 	{ "arriving", "a pod lowers a path MTU", DUAL,
 	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "pod_errors" } } },
-	{ "arriving", "members send directly", DIRECT,
+	{ "arriving", "members use native routes", NATIVE_ROUTING,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { NIC_OWNS, .when = SENDERS_KNOWN }, { ACCEPT } } },
-	/* With a direct route the reverse path uses the NIC, so the next rule would accept any host
+	/* With a native route the reverse path uses the NIC, so the next rule would accept any host
 	 * on that LAN. */
-	{ "arriving", "only members send directly", DIRECT,
+	{ "arriving", "only members use native routes", NATIVE_ROUTING,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
 	    { COUNT_DROP, DROP_FORGED } } },
@@ -484,9 +485,9 @@ static const struct row {
 	  { { TCP_BEGINS_OR_ENDS }, { ACCEPT } } },
 	/* Only a packet from a pod may add a flow, which then serves both directions. The kernel
 	 * looks for the way back through the device that the packet came from. For a packet from
-	 * the tunnel that way does not exist while this node sends to the peer directly, and the
-	 * flow would lose every answer. The kernel itself leaves out what it cannot offload, such
-	 * as ICMP and connections with a helper. */
+	 * the tunnel that way does not exist while this node has a native route to the peer, and
+	 * the flow would lose every answer. The kernel itself leaves out what it cannot offload,
+	 * such as ICMP and connections with a helper. */
 	{ "forward", "fast path to other nodes", ALWAYS,
 	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { REVERSE_PASSED },
 	    { OFFLOAD }, { ACCEPT } } },
@@ -501,14 +502,14 @@ static const struct row {
 	{ "first_packets", "the path of a new flow is probed", DUAL,
 	  { { IIF, NO_DEVICE, NOT }, { DADDR, RANGE }, { NOTE_FLOW } } },
 
-	/* A packet on a direct route gets the source that it would get in the tunnel (protocol.md
+	/* A packet on a native route gets the source that it would get in the tunnel (protocol.md
 	 * 3.12). Masquerading would take the NIC's address. That one is outside the range, so the
 	 * peer's forward chain may drop it; and a NIC on an IPv6 LAN has none. */
-	{ "direct", "Services come from the node's address", ALWAYS,
+	{ "native_snat", "Services come from the node's address", ALWAYS,
 	  { { KUBE_MARK }, { OIF, UNDERLAY }, { DADDR, RANGE }, { SNAT_TO_NODE } } },
 	/* Docker, podman and libvirt masquerade what comes from their bridges, and set no mark. The
 	 * NIC itself may be a bridge. */
-	{ "direct", "containers come from the node's address", ALWAYS,
+	{ "native_snat", "containers come from the node's address", ALWAYS,
 	  { { SADDR, RANGE, NOT }, { IIF, BRIDGE }, { IIF, UNDERLAY, NOT }, { OIF, UNDERLAY },
 	    { DADDR, RANGE }, { SNAT_TO_NODE } } },
 
@@ -572,7 +573,7 @@ static const struct row {
 	/* We clamp only towards a peer. The peer clamps the packets that it sends to us. */
 	{ "leaving", "TCP segments fit the tunnel", ALWAYS,
 	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
-	{ "leaving", "TCP segments fit the direct route", DIRECT,
+	{ "leaving", "TCP segments fit the native route", NATIVE_ROUTING,
 	  { { TCP_SYN }, { OIF, UNDERLAY }, { DADDR, RANGE }, { CLAMP_MSS } } },
 	{ "leaving", "packets of this host's programs", ALWAYS,
 	  { { UNPRIVILEGED }, { JUMP, .chain = "from_sockets" } } },

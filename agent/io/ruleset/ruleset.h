@@ -117,7 +117,7 @@ struct nft_settings {
 	const struct config *config;
 	bool peers_known;
 	bool relays_known, relaying, notes_flows; /* nft_want_relays() sets these */
-	uint32_t nic;    /* index of the device with direct routes; 0: none */
+	uint32_t nic;    /* index of the device with native routes; 0: none */
 	bool transports; /* there are WireGuard devices beside the tunnel, or should be */
 	uint16_t wg_ports[WG_DEVICES]; /* 0 without WireGuard */
 	bool flowtable;                /* make NFT_FLOWTABLE, without devices */

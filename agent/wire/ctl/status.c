@@ -92,7 +92,7 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	encode_facts(&peer->facts, to, arena);
 	to->node_ip = encode_ip(peer->node_ip, arena);
 	to->ipv6 = peer->ipv6;
-	to->direct = peer->direct;
+	to->native = peer->native;
 	to->behind_nat = peer->behind_nat;
 	to->relay = encode_text(peer->relay ?: "", arena);
 	to->tcp_blocked = peer->tcp_blocked;

@@ -63,7 +63,7 @@ spec:
         # "off" if firewall rules of the nodes must see each packet of pods, not only the first.
         - {name: WEFT_FAST_PATH, value: {{ quote .Values.fastPath }}}
         # "auto" skips the tunnel between nodes on one link, where probes get through.
-        - {{ include "weft.setting" (list $env "WEFT_DIRECT" "never") }}
+        - {{ include "weft.setting" (list $env "WEFT_NATIVE_ROUTING" "never") }}
         # "off": Weft ignores NetworkPolicies, as it must beside another policy engine.
         - {{ include "weft.setting" (list $env "WEFT_POLICY" "on") }}
         - {name: WEFT_KUBE, value: "on"}

@@ -25,7 +25,7 @@ from wefttest.shared.dataplane_ebpf_flows import (
     restart,
     services,
 )
-from wefttest.shared.route_direct import wait_device
+from wefttest.shared.route_native_routing import wait_device
 from wefttest.shared.route_ipv6_only import key_of
 from wefttest.traffic import Dial
 
@@ -33,21 +33,21 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
               pytest.mark.time_limit(600)]
 
 
-def check_direct(nodes, client, near, far):
+def check_native(nodes, client, near, far):
     for node in nodes:
-        restart(node, "--direct=auto")
+        restart(node, "--native-routing=auto")
     for ends in ((client, far), (far, client)):
         wait_device(*ends, "eth0", 60)
     wait_open(client, near, far)
     with Pair(client, far) as pair, ebpf.tap(far.node) as wire:
-        pair.echo(1, b"direct")
-        assert ([len(packet) for packet in ebpf.drain(wire) if packet.endswith(b"direct")] ==
+        pair.echo(1, b"native")
+        assert ([len(packet) for packet in ebpf.drain(wire) if packet.endswith(b"native")] ==
                 [34, 34]), "the lengths of packets on the link"
-    check_first_packet(nodes, client, near, far, "on direct routes")
+    check_first_packet(nodes, client, near, far, "on native routes")
     check_services(nodes, client, near, far)
 
 
-def check_direct_stranger(cluster, client, far):
+def check_native_stranger(cluster, client, far):
     mac = bytes.fromhex(far.node.json("ip", "-j", "link", "show", "eth0")[0]["address"]
                         .replace(":", ""))
     with Pair(client, far) as pair, ebpf.tap(cluster.router) as stranger:
@@ -117,8 +117,8 @@ def test_ebpf_flows():
     ebpf.must_be_built()
     with DualCluster(2, ebpf.FLAGS) as cluster:
         pods = check_all(cluster)
-        check_direct(cluster.nodes, *pods)
-        check_direct_stranger(cluster, pods[0], pods[2])
+        check_native(cluster.nodes, *pods)
+        check_native_stranger(cluster, pods[0], pods[2])
         check_full(cluster.nodes, *pods)
     with DualCluster(2, ebpf.FLAGS) as cluster:
         check_reused_address(cluster.nodes)

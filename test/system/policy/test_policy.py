@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Packets are judged as policy.md 2 says: both directions and families, on one node, through the
-tunnel and over direct routes. A change ends running flows, and harms no allowed one."""
+tunnel and over native routes. A change ends running flows, and harms no allowed one."""
 
 import select
 
@@ -220,16 +220,16 @@ def check_unknown_end(db, web):
     step("a host veth that is in no map is closed, and the next agent repairs that")
 
 
-def use_direct(cluster, far, web):
+def use_native(cluster, far, web):
     for node in cluster.nodes:
         node.agent.stop()
-        node.agent.start(*node.agent.options, "--direct=auto")
+        node.agent.start(*node.agent.options, "--native-routing=auto")
     wait_until(lambda: all((a.node.route_to(b.address) or [0])[0] == "eth0"
-                           for a, b in ((far, web), (web, far))), 90, "direct routes")
+                           for a, b in ((far, web), (web, far))), 90, "native routes")
 
 
 def test_policy():
-    with dual.DualCluster(2, (*dual.FLAGS, "--direct=never")) as cluster:
+    with dual.DualCluster(2, (*dual.FLAGS, "--native-routing=never")) as cluster:
         n1, n2 = cluster.nodes
         db, web = n1.add_pod("db", app="db"), n1.add_pod("web", app="web", where="near")
         far = n2.add_pod("far", app="web", where="far")
@@ -252,8 +252,8 @@ def test_policy():
         for node in cluster.nodes:
             assert node.agent.count("kernel", "repaired") == 0, f"repairs on {node.name}"
         check_unknown_end(db, web)
-        use_direct(cluster, far, web)
-        step("now over direct routes")
+        use_native(cluster, far, web)
+        step("now over native routes")
         check_ingress(cluster, db, web, far, other)
         check_webhook(cluster, db, other)
         load_policies(cluster.nodes, [])

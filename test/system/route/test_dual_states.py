@@ -137,18 +137,18 @@ def check_new_prefix(cluster, n1, n2):
     return near, far
 
 
-def check_direct(cluster, near, far):
+def check_native(cluster, near, far):
     for node in cluster.nodes:
-        restart(cluster, node, *dual.FLAGS, *PREFIX, "--direct=auto")
+        restart(cluster, node, *dual.FLAGS, *PREFIX, "--native-routing=auto")
     for pod, other in ((near, far), (far, near)):
-        wait_until(lambda: pod.node.route_to(other.address)[0] == "eth0", 60, "a direct route")
+        wait_until(lambda: pod.node.route_to(other.address)[0] == "eth0", 60, "a native route")
         assert pod.node.route_to(other.address6)[0] == "weft-vx", "the way of IPv6"
     traffic.assert_all_answer([(near, far.address6, far.name)])
     verdicts.firewall(far.node, inbound=f"{verdicts.TUNNEL} drop")
     verdicts.wait_path(far.node, near.node, "unreachable in")
     verdicts.firewall(far.node)
     verdicts.wait_verdict(cluster.nodes, "", "the tunnel is whole again")
-    step("beside direct routes IPv6 stays in the tunnel, which is still measured")
+    step("beside native routes IPv6 stays in the tunnel, which is still measured")
 
 
 def check_lost_block(cluster, leader, pod):
@@ -183,5 +183,5 @@ def test_dual_states():
             check_mtu(near, far)
             near, far = check_new_prefix(cluster, n1, n2)
             assert stream.end()["lost"] == 0, "lost IPv4 packets"
-        check_direct(cluster, near, far)
+        check_native(cluster, near, far)
         check_lost_block(cluster, n1, far)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Relays on an IPv6 underlay, beside direct routes and eBPF, and where paths are sampled."""
+"""Relays on an IPv6 underlay, beside native routes and eBPF, and where paths are sampled."""
 
 import time
 
@@ -66,11 +66,11 @@ def test_relay_long():
         cut_under_ebpf(cluster)
     with Cluster(3, ipv6_lan=True) as cluster:
         cut_and_repair(cluster, "IPv6 underlay")
-    with Cluster(3, ["--direct=auto"]) as cluster:
+    with Cluster(3, ["--native-routing=auto"]) as cluster:
         n1, n2, _ = cluster.nodes
-        wait_until(lambda: path_of(n1, n2).get("direct") and path_of(n2, n1).get("direct"), 60,
-                   "direct routes")
-        cut_and_repair(cluster, "direct routes")
+        wait_until(lambda: path_of(n1, n2).get("native") and path_of(n2, n1).get("native"), 60,
+                   "native routes")
+        cut_and_repair(cluster, "native routes")
     with dual.DualCluster(50) as cluster:
         for node in cluster.nodes:
             wait_until(lambda: "all is well on 50" in node.agent.status()["verdict"], 90, "peace")

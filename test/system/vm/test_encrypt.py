@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Encryption goes on, gets new keys and goes off without a lost packet, and while it is on no
 packet is readable, whatever happens to device or agents. On Debian's kernel, with both families,
-from and to direct routes. The agents have CAP_NET_ADMIN alone, as in every test."""
+from and to native routes. The agents have CAP_NET_ADMIN alone, as in every test."""
 
 import base64
 
@@ -9,7 +9,7 @@ import pytest
 
 from wefttest import NotYet, step, traffic, wait_until
 from wefttest.dual import FLAGS, DualCluster
-from wefttest.shared.route_direct import wait_device
+from wefttest.shared.route_native_routing import wait_device
 from wefttest.vm import encrypted, fast
 from wefttest.vm.encrypted import WAIT_S, Capture, lossless, restart, wait_sealed
 
@@ -195,11 +195,11 @@ def check_reset(nodes, pods):
 
 def test_encrypt():
     encrypted.must_have_wg()
-    with DualCluster(2, (*FLAGS, "--direct=auto", "--no-masquerade-nodes")) as cluster:
+    with DualCluster(2, (*FLAGS, "--native-routing=auto", "--no-masquerade-nodes")) as cluster:
         nodes = cluster.nodes
         pods = cluster.attach_pods(1)
         wait_device(*pods, "eth0", WAIT_S)
-        step("the pods have a direct route")
+        step("the pods have a native route")
         tables = list(map(rules, nodes))
         nodes[0].nft(NODE_PORTS.format(pod=pods[1].address, flows=fast.PORT, port=NODE_PORT,
                                        target=TCP_PORT, service=SERVICE))

@@ -8,7 +8,7 @@ from wefttest import NotYet, step, wait_until
 from wefttest.dual import DualCluster
 from wefttest.layout import SECRET
 from wefttest.pod import CONFIG
-from wefttest.shared.route_direct import wait_device
+from wefttest.shared.route_native_routing import wait_device
 from wefttest.vm import fast
 from wefttest.vm.fast import SERVICE, Flows
 
@@ -34,15 +34,15 @@ def check_mac(nodes, client, far):
     step("flows follow a pod's new MAC")
 
 
-def check_direct(nodes, client, far):
+def check_native(nodes, client, far):
     for mode, device in (("auto", "eth0"), ("never", "weft-vx")):
         for node in nodes:
-            fast.restart(node, f"--direct={mode}")
+            fast.restart(node, f"--native-routing={mode}")
         wait_device(client.pod, far.pod, device, 60)
         client.wait_more(25)
-        client.must_have_lost_none(nodes, f"with --direct={mode}")
-    client.wait_fast(nodes, "after direct routes")
-    step("no packet is lost when direct routes come and go")
+        client.must_have_lost_none(nodes, f"with --native-routing={mode}")
+    client.wait_fast(nodes, "after native routes")
+    step("no packet is lost when native routes come and go")
 
 
 class Route:
@@ -53,7 +53,7 @@ class Route:
         found, = node.json("ip", "-j", "route", "get", "fibmatch", pod.address)
         self.key = f"{found['dst']} metric {found['metric']} proto 87"
         self.tunnel = f"via {found['gateway']} dev weft-vx onlink src {found['prefsrc']}"
-        self.direct = f"via {pod.node.address} dev eth0 src {found['prefsrc']}"
+        self.native = f"via {pod.node.address} dev eth0 src {found['prefsrc']}"
 
     def replace(self, way):
         self.node.ip(f"route replace {self.key} {way}")
@@ -72,7 +72,7 @@ def check_device(nodes, client, far, routes):
     """One node sends beside the tunnel, the other two seconds later, and back again."""
     for node in nodes:
         node.nft("flush chain inet weft arriving")
-    for way in ("direct", "tunnel"):
+    for way in ("native", "tunnel"):
         for route in routes:
             route.replace(getattr(route, way))
             client.wait_more(50)
@@ -80,7 +80,7 @@ def check_device(nodes, client, far, routes):
     client.must_have_lost_none(nodes, "while routes changed their device")
     step("no packet is lost while the two directions take different devices")
     nodes[0].nft(FROM_TUNNEL)
-    routes[0].replace(routes[0].direct)
+    routes[0].replace(routes[0].native)
     client.wait_more(75, sent=True)
     sent, echoed = client.counts()["udp4"]
     assert sent - echoed > 25, (
@@ -93,7 +93,7 @@ def check_reuse(nodes, client, near, far):
     """A policy now forbids new connections. The old ones had passed it, and must not come back."""
     n1, pod = nodes[0], near.pod
     fast.serve(n1, pod)
-    for sender, name, address in ((client, "direct", pod.address), (client, "service", SERVICE),
+    for sender, name, address in ((client, "pod", pod.address), (client, "service", SERVICE),
                                   (client, "v6", pod.address6), (far, "remote", pod.address)):
         sender.order(f"open {name} udp {address}")
     client.wait_fast(nodes, "to the pod that will go")
@@ -160,7 +160,7 @@ def test_fast_routes():
         check_mac(nodes, client, far)
         client.close_all()
         open_flows()
-        check_direct(nodes, client, far)
+        check_native(nodes, client, far)
         for node in nodes:
             node.agent.stop()
         routes = [Route(n1, far.pod), Route(n2, client.pod)]

@@ -122,7 +122,7 @@ def filled(kinds, values):
 PEER_KEYS = {"name": "", "state": "", "connection": "", "since_ms": 0, "endpoint": "",
              "underlay": "",
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
-             "agent_version": "", "why": "", "ipv6": False, "direct": False,
+             "agent_version": "", "why": "", "ipv6": False, "native": False,
              "encryption": "", "encryption_why": "", "wireguard_key": "",
              "path": "not measured", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0,
              "loss_percent": 0, "relay": "", "behind_nat": False}

@@ -148,7 +148,7 @@ def check_same_ports(client, far):
     for address in (far.address, SERVICE):
         echo(flow := connect(Dial(client, far, f"udp/{number}", address), number))
         close(flow)
-    step("a Service's connection and a direct one may have the same ports")
+    step("a Service's connection and one straight to its pod may have the same ports")
 
 
 def check_host_port(client, near, far):

@@ -100,7 +100,7 @@ static void begin(enum encrypt_rule rule, uint64_t key_id)
 {
 	door_init_alone(&door);
 	door.settings.encrypt = rule;
-	door.settings.direct = true;
+	door.settings.native_routing = true;
 	door.settings.probe_port = 6787;
 	door.settings.wg_ports[0] = 6786;
 	door.settings.wg_ports[1] = 6788;
@@ -281,7 +281,7 @@ TEST(a_record_alone_makes_no_route_readable)
 	door_done(&door);
 }
 
-TEST(a_direct_route_ends_but_its_mac_is_accepted_until_sealed)
+TEST(a_native_route_ends_but_its_mac_is_accepted_until_sealed)
 {
 	struct underlay underlay;
 	struct uid uid = uid_of(PEER);
@@ -291,14 +291,14 @@ TEST(a_direct_route_ends_but_its_mac_is_accepted_until_sealed)
 	underlay.nic = (struct mac){ { 2 } };
 	underlay.link_len = 24;
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
-	for (int i = 0; i <= DIRECT_ROUNDS; i++) {
-		pass_with_kernel(DIRECT_ROUND_MS);
+	for (int i = 0; i <= NATIVE_ROUNDS; i++) {
+		pass_with_kernel(NATIVE_ROUND_MS);
 		receive((struct datagram){ DATAGRAM_ANSWER, VIA_LINK,
 					   .token = path_ends_token(&door.core->route, &uid) });
 	}
-	CHECK(way_of(PEER).direct);
+	CHECK(way_of(PEER).native);
 	answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
-	CHECK(!way_of(PEER).direct && way_of(PEER).nic.b[0]);
+	CHECK(!way_of(PEER).native && way_of(PEER).nic.b[0]);
 	move_to(TRANSPORT_WG);
 	CHECK(way_of(PEER).sealed && !way_of(PEER).nic.b[0]);
 	door_done(&door);

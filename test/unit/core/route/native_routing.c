@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When a route becomes direct, and when it goes back to the tunnel (protocol.md 3.12). */
+/* When a route becomes native, and when it goes back to the tunnel (protocol.md 3.12). */
 #include "core/private.h"
 #include "doors.h"
 
-enum { PEER = 2, OTHER = 3, ROUND = DIRECT_ROUND_MS };
+enum { PEER = 2, OTHER = 3, ROUND = NATIVE_ROUND_MS };
 
 struct scene {
 	struct door door;
@@ -79,11 +79,11 @@ static uint32_t join(struct door *door, unsigned number)
 	return conn;
 }
 
-static void begin_scene(struct scene *scene, bool direct)
+static void begin_scene(struct scene *scene, bool native)
 {
 	*scene = (struct scene){ 0 };
 	door_init_alone(&scene->door);
-	scene->door.settings.direct = direct;
+	scene->door.settings.native_routing = native;
 	scene->door.settings.probe_port = 6787;
 	door_start(&scene->door);
 	door_wait(&scene->door, 100);
@@ -115,7 +115,8 @@ static int64_t play(struct scene *scene, const char *rounds)
 	uint64_t token = path_ends_token(&scene->door.core->route, &uid);
 
 	for (; *rounds; rounds++) {
-		const struct direct_peer *peer = direct_find(&scene->door.core->route.direct, &uid);
+		const struct native_routing_peer *peer =
+			native_routing_find(&scene->door.core->route.native_routing, &uid);
 
 		if (!peer->in_round)
 			door_wait(&scene->door, instant_diff_ms(peer->due, scene->door.now));
@@ -129,16 +130,16 @@ static int64_t play(struct scene *scene, const char *rounds)
 	return instant_diff_ms(scene->door.now, begun);
 }
 
-TEST(three_answers_in_a_row_make_it_direct)
+TEST(three_answers_in_a_row_make_it_native)
 {
 	struct scene scene;
 
 	begin_scene(&scene, true);
 	CHECK(is_accepted(&scene, PEER));
 	play(&scene, "LL-LLTFFFLL");
-	CHECK(!way_of(&scene, PEER).direct);
+	CHECK(!way_of(&scene, PEER).native);
 	play(&scene, "L");
-	CHECK(way_of(&scene, PEER).direct);
+	CHECK(way_of(&scene, PEER).native);
 	door_done(&scene.door);
 }
 
@@ -148,9 +149,9 @@ TEST(silence_moves_nothing_and_each_fall_waits_longer)
 
 	begin_scene(&scene, true);
 	play(&scene, "LLL-----TTLTT-TT");
-	CHECK(way_of(&scene, PEER).direct);
+	CHECK(way_of(&scene, PEER).native);
 	play(&scene, "T");
-	CHECK(!way_of(&scene, PEER).direct);
+	CHECK(!way_of(&scene, PEER).native);
 	CHECK(is_accepted(&scene, PEER));
 	CHECK_INT(play(&scene, "LLL"), 20000 + 3 * ROUND);
 	play(&scene, "TTT");

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/route/test_direct.py."""
+"""What other tests share with test/system/route/test_native_routing.py."""
 
 from wefttest import NotYet, wait_until
 

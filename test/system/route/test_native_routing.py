@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Direct routes (protocol.md 3.12). n1 and n2 get them; n3 does not want them; n4 wants them, but
+"""Native routes (protocol.md 3.12). n1 and n2 get them; n3 does not want them; n4 wants them, but
 its strict source check drops such packets. They are switched on and off and outlive restarts
 without a lost packet, let no stranger in, are repaired, and give way to the tunnel when a switch
 filters."""
@@ -9,7 +9,7 @@ import pytest
 from wefttest import Cluster, NotYet, mtu, step, verdicts, wait_until
 from wefttest.layout import RANGE
 from wefttest.shared.daemon_upgrade import Monitor
-from wefttest.shared.route_direct import device, wait_device
+from wefttest.shared.route_native_routing import device, wait_device
 from wefttest.shared.ruleset_ports import add_engine
 from wefttest.shared.ruleset_service import Service, rules
 from wefttest.shared.ruleset_spoof import COUNT, PORT, Listener, spoof
@@ -28,12 +28,12 @@ from wefttest.traffic import (
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
               pytest.mark.time_limit(400)]
 
-GUARD = "only members send directly"
+GUARD = "only members use native routes"
 
 
 def restart(node, mode):
     node.agent.stop()
-    node.agent.start(*node.agent.options, f"--direct={mode}")
+    node.agent.start(*node.agent.options, f"--native-routing={mode}")
     node.agent.wait_ready()
 
 
@@ -54,12 +54,12 @@ def switch_on(cluster, pods):
         wait_device(a, b, "eth0")
         tried.wait_more(1000)
         step("switched on: " + traffic.must_be_unharmed())
-        assert tried.end()["lost"] == 0, "lost towards a node that drops direct packets"
-    for pod, why in ((plain, "--direct=never"), (strict, "rp_filter=1")):
+        assert tried.end()["lost"] == 0, "lost towards a node that drops native packets"
+    for pod, why in ((plain, "--native-routing=never"), (strict, "rp_filter=1")):
         row = verdicts.path_of(a.node, pod.node)
-        assert not row["direct"] and why in row["why"], f"{pod.node.name} is shown as {row}"
+        assert not row["native"] and why in row["why"], f"{pod.node.name} is shown as {row}"
         assert (device(a, pod), device(pod, a)) == ("weft-vx",) * 2, f"routes of {pod.name}"
-    assert verdicts.path_of(a.node, b.node)["direct"], "weftctl peers hides the direct route"
+    assert verdicts.path_of(a.node, b.node)["native"], "weftctl peers hides the native route"
     assert_all_answer(matrix(cluster, pods))
 
 
@@ -111,7 +111,7 @@ def attack(cluster, a, b, plain):
     before = node.drop_counters()["pod_from_outside"]
     assert [from_lan(stranger), from_lan(stranger, plain), from_lan(plain.node.macs[0]),
             forged(engine, "eth0", "02:00:00:00:00:17", b.node.macs[0], b, a)] == [0] * 4, (
-        "from the LAN to a pod and to a remote pod, from a node without direct routes, and "
+        "from the LAN to a pod and to a remote pod, from a node without native routes, and "
         "from a container with a member's MAC")
     assert node.drop_counters()["pod_from_outside"] >= before + 4 * COUNT, "they were not counted"
     assert [forged(b.node, "eth0", node.macs[0], b.node.macs[0], source, a)
@@ -120,10 +120,10 @@ def attack(cluster, a, b, plain):
     tunnel = node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
     spoof(b, "vxlan", node.overlay_address(), 6785, 6785, tunnel, plain.address, a.address, PORT,
           COUNT)
-    assert listener.end()["tokens"] == 0, "VXLAN from a pod, over the direct route"
+    assert listener.end()["tokens"] == 0, "VXLAN from a pod, over the native route"
     server = start_server(node, "tcp", "open", 7787)
     assert b.json(*python("tcp"), "knock", f"{node.overlay_address()},6785,7787") == [], (
-        "agents that a pod reaches over the direct route")
+        "agents that a pod reaches over the native route")
     stop(server)
     node.agent.stop()
     rule = next(item["rule"] for item in node.weft_table()
@@ -210,7 +210,7 @@ def switch_off(a, b):
     assert on_card(b.node) == ("", [], []), "left after a reset"
 
 
-def test_direct():
+def test_native_routing():
     with Cluster(4, ["--relay=never"]) as cluster:
         pods = a, b, plain, _ = cluster.attach_pods(1)
         cluster.wait_connected()

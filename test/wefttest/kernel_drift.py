@@ -123,9 +123,9 @@ def check_drift_of_table(kernel, peer):
             ("deleted by", f"delete table {table}"),
             ("rule 'not the pod's own address", "delete rule inet weft from_pods handle "
              f"{handle('not the pod')}"),
-            ("rule '.*added", f"insert rule {table} leaving accept"),
+            ("rule '.*added", f"insert rule {table} postrouting_filter accept"),
             ("rule '127.0.0.0/8", "replace rule inet weft prerouting handle {} accept"),
-            ("policy", f"add chain {table} leaving {{ policy drop; }}"),
+            ("policy", f"add chain {table} postrouting_filter {{ policy drop; }}"),
             ("chain mine added", f"add chain {table} mine"),
             ("set mine", f"add set {table} mine {{ type ipv4_addr; }}"),
             ("flags", f"add table {table} {{ flags dormant; }}"),
@@ -133,7 +133,8 @@ def check_drift_of_table(kernel, peer):
              f"delete element {table} pods {{ {pod.host_if} . {pod.address} }}"),
             (f"{peer.address} deleted from set members",
              f"delete element {table} members {{ {peer.address} }}"),
-            ("UDP 6785 deleted from set ports", f"delete element {table} ports {{ udp . 6785 }}")):
+            ("UDP 6785 deleted from set weft_ports",
+             f"delete element {table} weft_ports {{ udp . 6785 }}")):
         if "{}" in command:
             command = command.format(handle("127.0.0.0/8"))
         elif "from_pods" in command:

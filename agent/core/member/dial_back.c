@@ -6,7 +6,7 @@
  */
 #include "core/member/private.h"
 
-enum { FIRST_MS = 10000, AGAIN_MS = 6000, PASSED_MS = 30000, FAILURES = 3 };
+enum { FIRST_MS = 10000, AGAIN_MS = 6000, CANDIDATE_MS = 30000, FAILURES = 3 };
 
 /* This needs no deadline, because PINGs wake us. */
 void dial_back_run(struct member_ctx *ctx)
@@ -39,7 +39,7 @@ void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool re
 	test->asked = 0;
 	test->failures = reached ? 0 : test->failures + 1;
 	if (reached)
-		test->due = instant_add_ms(ctx->out->now, PASSED_MS);
+		test->due = instant_add_ms(ctx->out->now, CANDIDATE_MS);
 }
 
 bool dial_back_fails(const struct member_ctx *ctx)

@@ -267,8 +267,9 @@ static int put_forwarding_off(struct reset *reset, struct netlink_batch *batch,
 	int result;
 
 	list[0] = '\0';
-	nft_keys_init(&names, nft_sets[NFT_OPENED].key_len);
-	result = nft_read_elements(&reset->filter, &nft_sets[NFT_OPENED], note_opened, &names, err);
+	nft_keys_init(&names, nft_sets[NFT_FORWARDING_ENABLED].key_len);
+	result = nft_read_elements(&reset->filter, &nft_sets[NFT_FORWARDING_ENABLED], note_opened,
+				   &names, err);
 	for (size_t i = 0; i < reset->have.links.n; i++) {
 		const struct rtnl_link *link = &reset->have.links.items[i];
 

@@ -71,8 +71,8 @@ static int read_marks(struct kernel *kernel, struct listing *listing, struct err
 		has_device |= listing->wg[which] != 0;
 	}
 	listing->marking = MARK_ENCRYPTED;
-	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_ENCRYPTED], mark_block, listing,
-				   has_device ? err : &(struct err){ 0 });
+	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_ENCRYPTED_BLOCKS], mark_block,
+				   listing, has_device ? err : &(struct err){ 0 });
 	return has_device ? result : 0;
 }
 
@@ -122,7 +122,7 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 	struct listing listing = { 0 };
 	int result;
 
-	nft_keys_init(&listing.marks, nft_sets[NFT_ENCRYPTED].key_len);
+	nft_keys_init(&listing.marks, nft_sets[NFT_ENCRYPTED_BLOCKS].key_len);
 	result = read_marks(kernel, &listing, err);
 	if (result == 0)
 		result = rtnl_dump(&kernel->route, RTM_GETROUTE, AF_INET, RTNL_PROTOCOL_WEFT,

@@ -23,7 +23,7 @@ static void note_address(struct kernel *kernel, const struct nexthop_change *cha
 		kernel_schedule_audit(kernel);
 	else
 		nft_want_member(kernel->nft, NFT_MEMBERS, nexthop->dst, use != DST_UNUSED);
-	nft_want_member(kernel->nft, NFT_NO_VXLAN, nexthop->dst, use == DST_SEALED);
+	nft_want_member(kernel->nft, NFT_ENCRYPTED_NODES, nexthop->dst, use == DST_SEALED);
 }
 
 void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
@@ -76,13 +76,14 @@ static bool next_nexthop(const struct kernel_pass *pass, size_t *cursor, struct 
 
 /* Call this first for the peers that require encryption, and then for the others. If two peers
  * share an address, the one that needs the plain tunnel wins. */
-static void want_no_vxlan(struct kernel_pass *pass, bool sealed)
+static void want_encrypted_nodes(struct kernel_pass *pass, bool sealed)
 {
 	struct want_nexthop nexthop;
 
 	for (size_t cursor = 0; next_nexthop(pass, &cursor, &nexthop) && !nexthop.run.len;)
 		if (nexthop.sealed == sealed)
-			nft_want_member(pass->kernel->nft, NFT_NO_VXLAN, nexthop.dst, sealed);
+			nft_want_member(pass->kernel->nft, NFT_ENCRYPTED_NODES, nexthop.dst,
+					sealed);
 }
 
 void kernel_table_want_all(struct kernel_pass *pass)
@@ -98,8 +99,8 @@ void kernel_table_want_all(struct kernel_pass *pass)
 		else
 			nft_want_member(kernel->nft, NFT_MEMBERS, nexthop.dst, true);
 	if (kernel->wg.in_use) {
-		want_no_vxlan(pass, true);
-		want_no_vxlan(pass, false);
+		want_encrypted_nodes(pass, true);
+		want_encrypted_nodes(pass, false);
 	}
 	kernel->ports.knows_ips = false;
 	for (size_t i = 0; i < kernel->pods.n; i++) {
@@ -138,7 +139,7 @@ bool kernel_found_filter(struct kernel *kernel)
 {
 	bool found = false;
 
-	(void)nft_read_elements(&kernel->filter, &nft_sets[NFT_INGRESS], note_element, &found,
-				&(struct err){ 0 });
+	(void)nft_read_elements(&kernel->filter, &nft_sets[NFT_INGRESS_POLICY], note_element,
+				&found, &(struct err){ 0 });
 	return found;
 }

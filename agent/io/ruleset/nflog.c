@@ -43,12 +43,12 @@ static bool read_refusal(const struct nlmsghdr *message, struct nflog_refusal *r
 	attr_table(message, sizeof(struct nfgenmsg), at, NFULA_PREFIX + 1);
 	attr_text(at[NFULA_PREFIX], prefix, sizeof(prefix));
 	if (message->nlmsg_type != (NFLOG | NFULNL_MSG_PACKET) || !at[NFULA_PAYLOAD] ||
-	    !nft_name_parse(prefix, &name) || name.role > NFT_ROLE_EGRESS_BACK)
+	    !nft_name_parse(prefix, &name) || name.role > NFT_ROLE_EGRESS_REPLY)
 		return false;
 	*ret = (struct nflog_refusal){
 		.chain = name.id,
 		.direction = (enum direction)((int)name.role % DIRECTIONS),
-		.answer = name.role >= NFT_ROLE_INGRESS_BACK,
+		.answer = name.role >= NFT_ROLE_INGRESS_REPLY,
 		.packet = attr_bytes(at[NFULA_PAYLOAD]),
 	};
 	return true;

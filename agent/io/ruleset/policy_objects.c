@@ -34,8 +34,8 @@ struct nft_object {
 
 static enum form form_of(enum nft_role role)
 {
-	if (role < NFT_ROLE_RANGES)
-		return role < NFT_ROLE_PEERS ? CHAIN : ELEMENTS;
+	if (role < NFT_ROLE_IP_BLOCKS)
+		return role < NFT_ROLE_SELECTED_PODS ? CHAIN : ELEMENTS;
 	return role < NFT_ROLE_ALLOWED ? RANGES : COUNTER;
 }
 

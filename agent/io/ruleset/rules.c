@@ -97,64 +97,69 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
  * KiB. Each member may have an old address and a new one. */
 enum { MEMBERS_SET_SIZE = 2 * MEMBERS_MAX };
 /* A block has an element for each family. The rest is room for the blocks that move. */
-enum { SENDERS_SET_SIZE = 3 * BLOCKS_MAX };
+enum { SOURCES_SET_SIZE = 3 * BLOCKS_MAX };
 
 const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS,
 			  MEMBERS_SET_SIZE },
 	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS },
-	[NFT_NO_VXLAN] = { "muted", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
-	[NFT_NO_VXLAN6] = { "muted6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
-			    ENCRYPTION },
-	[NFT_SENDERS] = { "senders", TYPE_IPADDR << TYPE_BITS | TYPE_INTEGER, 8, ORDER_MIXED,
-			  NFT_EXTRA_RELAY, ALWAYS, SENDERS_SET_SIZE },
-	[NFT_SENDERS6] = { "senders6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER, 20, ORDER_MIXED,
-			   NFT_EXTRA_RELAY, ALWAYS },
-	[NFT_NICS] = { "nics", TYPE_ETHER << TYPE_BITS | TYPE_IPADDR, 12, ORDER_MIXED,
-		       NFT_EXTRA_WAITS, NATIVE_ROUTING },
-	[NFT_ENCRYPTED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
-	[NFT_ENCRYPTED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
-			     ENCRYPTION | IPV6 },
-	[NFT_CARRIED] = { "carried", TYPE_IPADDR << TYPE_BITS | TYPE_INTEGER, 8, ORDER_MIXED,
-			  NFT_EXTRA_RELAY, RELAYING },
-	[NFT_CARRIED6] = { "carried6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER, 20, ORDER_MIXED,
-			   NFT_EXTRA_RELAY, RELAYING },
-	[NFT_RELAY_TO] = { "relay_to", TYPE_IPADDR << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
-			   NFT_EXTRA_RELAY, RELAYING, 0, NFT_SET_MAP, TYPE_IPADDR, 4 },
-	[NFT_RELAY_PORT] = { "relay_port", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_RELAY, RELAYING,
-			     0, NFT_SET_MAP, TYPE_PORT, 2 },
-	[NFT_IGNORED] = { "ignored", TYPE_IPADDR << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
-			  NFT_EXTRA_RELAY, RELAYING },
-	[NFT_IGNORED6] = { "ignored6", TYPE_IP6ADDR << TYPE_BITS | TYPE_PORT, 20, ORDER_NETWORK,
-			   NFT_EXTRA_RELAY, RELAYING },
+	[NFT_ENCRYPTED_NODES] = { "encrypted_nodes", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS,
+				  ENCRYPTION },
+	[NFT_ENCRYPTED_NODES6] = { "encrypted_nodes6", TYPE_IP6ADDR, 16, ORDER_NETWORK,
+				   NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_VXLAN_SOURCES] = { "vxlan_sources", TYPE_IPADDR << TYPE_BITS | TYPE_INTEGER, 8,
+				ORDER_MIXED, NFT_EXTRA_RELAY, ALWAYS, SOURCES_SET_SIZE },
+	[NFT_VXLAN_SOURCES6] = { "vxlan_sources6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER, 20,
+				 ORDER_MIXED, NFT_EXTRA_RELAY, ALWAYS },
+	[NFT_NATIVE_SOURCES] = { "native_sources", TYPE_ETHER << TYPE_BITS | TYPE_IPADDR, 12,
+				 ORDER_MIXED, NFT_EXTRA_WAITS, NATIVE_ROUTING },
+	[NFT_ENCRYPTED_BLOCKS] = { "encrypted_blocks", TYPE_IPADDR, 4, ORDER_NETWORK,
+				   NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_ENCRYPTED_BLOCKS6] = { "encrypted_blocks6", TYPE_IP6ADDR, 16, ORDER_NETWORK,
+				    NFT_EXTRA_WAITS, ENCRYPTION | IPV6 },
+	[NFT_RELAY_VXLAN_PAIRS] = { "relay_vxlan_pairs", TYPE_IPADDR << TYPE_BITS | TYPE_INTEGER, 8,
+				    ORDER_MIXED, NFT_EXTRA_RELAY, RELAYING },
+	[NFT_RELAY_VXLAN_PAIRS6] = { "relay_vxlan_pairs6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER,
+				     20, ORDER_MIXED, NFT_EXTRA_RELAY, RELAYING },
+	[NFT_RELAY_WG_TARGETS] = { "relay_wg_targets", TYPE_IPADDR << TYPE_BITS | TYPE_PORT, 8,
+				   ORDER_NETWORK, NFT_EXTRA_RELAY, RELAYING, 0, NFT_SET_MAP,
+				   TYPE_IPADDR, 4 },
+	[NFT_RELAY_WG_PORTS] = { "relay_wg_ports", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_RELAY,
+				 RELAYING, 0, NFT_SET_MAP, TYPE_PORT, 2 },
+	[NFT_STALE_WG_ENDPOINTS] = { "stale_wg_endpoints", TYPE_IPADDR << TYPE_BITS | TYPE_PORT, 8,
+				     ORDER_NETWORK, NFT_EXTRA_RELAY, RELAYING },
+	[NFT_STALE_WG_ENDPOINTS6] = { "stale_wg_endpoints6", TYPE_IP6ADDR << TYPE_BITS | TYPE_PORT,
+				      20, ORDER_NETWORK, NFT_EXTRA_RELAY, RELAYING },
 	[NFT_NEW_FLOWS] = { "new_flows", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_REMOVED,
 			    NOTING_FLOWS, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_NEW_FLOWS6] = { "new_flows6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
 			     NOTING_FLOWS | IPV6, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, ALWAYS },
-	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, ALWAYS },
-	[NFT_PORTS] = { "ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
-			NFT_EXTRA_REMOVED, ALWAYS },
-	[NFT_PASSED] = { "passed", TYPE_PORT << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
-			 NFT_EXTRA_REMOVED, FLOWTABLE, UINT16_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+	[NFT_FORWARDING_ENABLED] = { "forwarding_enabled", TYPE_IFNAME, 16, ORDER_HOST,
+				     NFT_EXTRA_ADOPTED, ALWAYS },
+	[NFT_WEFT_PORTS] = { "weft_ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
+			     NFT_EXTRA_REMOVED, ALWAYS },
+	[NFT_OFFLOAD_CANDIDATES] = { "offload_candidates", TYPE_PORT << TYPE_BITS | TYPE_PORT, 8,
+				     ORDER_NETWORK, NFT_EXTRA_REMOVED, FLOWTABLE, UINT16_MAX,
+				     NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_HOST_PORTS] = PORT_MAP("host_ports", TYPE_IPADDR, 4, HOST_PORTS),
 	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
 			NFT_EXTRA_REMOVED, IPV6 },
-	[NFT_INGRESS] = CHAIN_MAP("ingress_of"),
-	[NFT_EGRESS] = CHAIN_MAP("egress_of"),
-	[NFT_INGRESS_BACK] = CHAIN_MAP("ingress_back_of"),
-	[NFT_EGRESS_BACK] = CHAIN_MAP("egress_back_of"),
+	[NFT_INGRESS_POLICY] = CHAIN_MAP("ingress_policy"),
+	[NFT_EGRESS_POLICY] = CHAIN_MAP("egress_policy"),
+	[NFT_INGRESS_REPLY_POLICY] = CHAIN_MAP("ingress_reply_policy"),
+	[NFT_EGRESS_REPLY_POLICY] = CHAIN_MAP("egress_reply_policy"),
 };
 
 const char *const nft_counters[NFT_COUNTERS] = {
-	[DROP_SPOOFED] = "spoofed",
-	[DROP_FORGED] = "pod_from_outside",
-	[DROP_NOT_NODE] = "port_not_node",
-	[DROP_STRANGER] = "vxlan_not_member",
-	[DROP_LOOPBACK] = "loopback_from_outside",
-	[DROP_NOT_OWNER] = "vxlan_not_owner",
+	[DROP_SPOOFED] = "drop_spoofed_by_pod",
+	[DROP_FORGED] = "drop_forged_pod_address",
+	[DROP_NOT_NODE] = "drop_weft_port_not_node",
+	[DROP_STRANGER] = "drop_vxlan_from_stranger",
+	[DROP_LOOPBACK] = "drop_loopback_from_outside",
+	[DROP_NOT_OWNER] = "drop_vxlan_not_owner",
 	[NFT_RELAYED] = "relayed",
 };
 
@@ -179,35 +184,36 @@ const char *const nft_counters[NFT_COUNTERS] = {
  */
 const struct nft_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, ALWAYS },
-	{ "translated", NULL, 0, 0, ALWAYS },
-	{ "from_members", NULL, 0, 0, SENDERS_KNOWN },
-	{ "from_sockets", NULL, 0, 0, ALWAYS },
-	{ "pod_errors", NULL, 0, 0, ALWAYS },
+	{ "check_nat", NULL, 0, 0, ALWAYS },
+	{ "check_vxlan_source", NULL, 0, 0, SENDERS_KNOWN },
+	{ "from_local_programs", NULL, 0, 0, ALWAYS },
+	{ "check_pod_icmp", NULL, 0, 0, ALWAYS },
 	{ "input6", NULL, 0, 0, ALWAYS },
 	{ "relay_vxlan", NULL, 0, 0, RELAYING },
-	{ "asking", NULL, 0, 0, POLICY },
-	{ "asking_pod", NULL, 0, 0, POLICY },
-	{ "answering", NULL, 0, 0, POLICY },
-	{ "answering_pod", NULL, 0, 0, POLICY },
-	{ "exempt", NULL, 0, 0, POLICY },
-	{ "judge_forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER, POLICY },
-	{ "judge_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, POLICY },
+	{ "policy_request", NULL, 0, 0, POLICY },
+	{ "policy_request_from_pod", NULL, 0, 0, POLICY },
+	{ "policy_reply", NULL, 0, 0, POLICY },
+	{ "policy_reply_from_pod", NULL, 0, 0, POLICY },
+	{ "policy_exceptions", NULL, 0, 0, POLICY },
+	{ "policy_forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER, POLICY },
+	{ "policy_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, POLICY },
 	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW_BEFORE_DEFRAG, ALWAYS },
 	{ "relay_wg", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, RELAYING },
-	{ "to_ports", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
-	{ "node_to_ports", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
-	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, ALWAYS },
+	{ "host_ports_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 10,
+	  HOST_PORTS | NAT },
+	{ "host_ports_output", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
+	{ "antispoof", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, ALWAYS },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, ALWAYS },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, ALWAYS },
-	{ "to_wg", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1000, ENCRYPTION },
+	{ "wg_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1000, ENCRYPTION },
 	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, FLOWTABLE },
 	{ "native_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10,
 	  NATIVE_ROUTING | NAT },
-	{ "first_packets", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
+	{ "record_new_flows", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
 	  NOTING_FLOWS | NAT },
-	{ "transports", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
+	{ "wg_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, NAT },
-	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
+	{ "postrouting_filter", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
 	{ 0 },
 };
 
@@ -241,7 +247,7 @@ enum keyword {
 	MEMBER_OWNS,   /* enum nft_set: VXLAN's inner source is in a block of its outer source */
 	INNER_FOREIGN, /* VXLAN's inner source is outside the range */
 	NOT_OUR_MAC,   /* VXLAN's inner destination is another node */
-	NOT_CARRIED,   /* enum nft_set: we relay nothing from this sender to that node */
+	NOT_RELAYED,   /* enum nft_set: we relay nothing from this sender to that node */
 	SOURCE_IN,     /* enum nft_set: the source address and port */
 	FROM_NODE_IP,  /* the source is the reserved address of its block */
 	SENDER_OWNS,   /* the sending pod has the packet's IP_SADDR or IP_DADDR */
@@ -258,8 +264,8 @@ enum keyword {
 	UDP_SPORT,    /* enum port */
 	UDP_DPORT,
 	ECHO_LENGTH,
-	TO_WEFT_PORT,   /* this match is slow, so it comes last */
-	REVERSE_PASSED, /* the opposite direction has just met NOTE_PASSED */
+	TO_WEFT_PORT,         /* this match is slow, so it comes last */
+	REVERSE_IS_CANDIDATE, /* the opposite direction has just met NOTE_CANDIDATE */
 	TCP_SYN,
 	TCP_BEGINS_OR_ENDS, /* the first SYN, a FIN or a RST */
 	NEIGHBOUR_DISCOVERY,
@@ -279,7 +285,7 @@ enum keyword {
 	OIF_VMAP,
 	NOTRACK,
 	SET_PRIVILEGED,
-	NOTE_PASSED,
+	NOTE_CANDIDATE,
 	OFFLOAD,
 	CLAMP_MSS,
 	MASQUERADE,
@@ -291,10 +297,10 @@ enum keyword {
 	SET_SPORT, /* enum port */
 	SET_DPORT,
 	SET_SADDR_TO_NODE,
-	SET_RELAY_TARGET, /* by NFT_RELAY_TO and NFT_RELAY_PORT */
+	SET_RELAY_TARGET, /* by NFT_RELAY_WG_TARGETS and NFT_RELAY_WG_PORTS */
 };
 
-enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, PASSED_MS = 1000, NEW_FLOW_MS = 2000 };
+enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, CANDIDATE_MS = 1000, NEW_FLOW_MS = 2000 };
 
 struct step {
 	uint8_t keyword, operand, op; /* op: IS, which is 0, or NOT */
@@ -352,13 +358,14 @@ static const struct row {
 	/* We test the inner source, because anybody can forge a member's outer source, and a member
 	 * can forge any inner one. */
 	{ "prerouting", "this source must come encrypted", ENCRYPTION | DUAL,
-	  { { IIF, WIREGUARD, NOT }, { SADDR_IN, NFT_ENCRYPTED }, { COUNT_DROP, DROP_STRANGER } } },
+	  { { IIF, WIREGUARD, NOT }, { SADDR_IN, NFT_ENCRYPTED_BLOCKS },
+	    { COUNT_DROP, DROP_STRANGER } } },
 	{ "prerouting", "127.0.0.0/8 never comes from outside", ALWAYS,
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 
 	/* A's packet to our port for B becomes our packet to B, from the port for A. Routing
-	 * refuses our own source address, so chain `leaving` sets that. This chain follows
-	 * reassembly. */
+	 * refuses our own source address, so chain `postrouting_filter` sets that. This chain
+	 * follows reassembly. */
 	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
 	  { { UDP_SPORT, WG0 }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
 	    { SET_DPORT, WG0 }, { NOTRACK }, { COUNT_RELAYED } } },
@@ -366,32 +373,32 @@ static const struct row {
 	  { { UDP_SPORT, WG1 }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
 	    { SET_DPORT, WG1 }, { NOTRACK }, { COUNT_RELAYED } } },
 
-	{ "arriving", "a pod lowers a path MTU", DUAL,
-	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "pod_errors" } } },
-	{ "arriving", "members use native routes", NATIVE_ROUTING,
+	{ "antispoof", "a pod lowers a path MTU", DUAL,
+	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "check_pod_icmp" } } },
+	{ "antispoof", "members use native routes", NATIVE_ROUTING,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { NIC_OWNS, .when = SENDERS_KNOWN }, { ACCEPT } } },
 	/* With a native route the reverse path uses the NIC, so the next rule would accept any host
 	 * on that LAN. */
-	{ "arriving", "only members use native routes", NATIVE_ROUTING,
+	{ "antispoof", "only members use native routes", NATIVE_ROUTING,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
 	    { COUNT_DROP, DROP_FORGED } } },
 	/* This drops an outside packet that claims to go from pod to pod. A foreign network inside
 	 * the range (--allow-overlap) uses the device of its own route. Without masquerading, pods
 	 * also reach other nodes' Services this way, and there nothing tells the two apart. */
-	{ "arriving", "only pods use pods' addresses", DUAL,
+	{ "antispoof", "only pods use pods' addresses", DUAL,
 	  { { SADDR, RANGE }, { IIF, VETH, NOT }, { IIF, OVERLAY, NOT }, { DADDR, RANGE },
 	    { NO_REVERSE_PATH }, { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
 	    { COUNT_DROP, DROP_FORGED } } },
 
 	/* Linux believes "too big" from any sender, about any packet. A pod with a VPN or a
 	 * virtual machine inside has honest reasons to send one. */
-	{ "pod_errors", "about a client's own flow", DUAL,
+	{ "check_pod_icmp", "about a client's own flow", DUAL,
 	  { { SENDER_OWNS_FLOW, IP_CT_DIR_ORIGINAL }, { ACCEPT } } },
-	{ "pod_errors", "about a server's own flow", DUAL,
+	{ "check_pod_icmp", "about a server's own flow", DUAL,
 	  { { SENDER_OWNS_FLOW, IP_CT_DIR_REPLY }, { ACCEPT } } },
-	{ "pod_errors", "about the packets of others", DUAL,
+	{ "check_pod_icmp", "about the packets of others", DUAL,
 	  { { TOO_BIG }, { COUNT_DROP, DROP_SPOOFED } } },
 
 	{ "output", "tunnel packets need no conntrack", ALWAYS,
@@ -408,17 +415,20 @@ static const struct row {
 	{ "input", "Weft's ports are closed to DNAT", ALWAYS,
 	  { { CT_STATUS, IPS_DST_NAT }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 	/* We test the outer source too, because the inner one may be outside the range, where
-	 * NFT_ENCRYPTED does not cover it. */
+	 * NFT_ENCRYPTED_BLOCKS does not cover it. */
 	{ "input", "this node must send encrypted", ENCRYPTION,
-	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_NO_VXLAN }, { COUNT_DROP, DROP_STRANGER } } },
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_ENCRYPTED_NODES },
+	    { COUNT_DROP, DROP_STRANGER } } },
 	{ "input", "a tunnel packet for another node", RELAYING,
 	  { { UDP_DPORT, VXLAN }, { NOT_OUR_MAC }, { JUMP, .chain = "relay_vxlan" } } },
 	/* A shortcut past rules that cannot match: that device is not the tunnel, no member has an
 	 * address in the range (core/route/nexthop.c), and one that must encrypt is no sender. */
 	{ "input", "a member's tunnel packet", IPV4_UNDERLAY | DUAL,
-	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_SENDERS }, { ACCEPT } } },
+	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_VXLAN_SOURCES },
+	    { ACCEPT } } },
 	{ "input", "a member's tunnel packet", IPV6_UNDERLAY | DUAL,
-	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_SENDERS6 }, { ACCEPT } } },
+	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_VXLAN_SOURCES6 },
+	    { ACCEPT } } },
 	{ "input", "WireGuard's packets from a relay", ENCRYPTION,
 	  { { DADDR, NODE_IP }, { UDP_DPORT, WG0 }, { IIF, OVERLAY }, { FROM_NODE_IP },
 	    { ACCEPT } } },
@@ -437,38 +447,39 @@ static const struct row {
 	{ "input", "IPv6", ALWAYS,
 	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
 	{ "input", "the source inside a tunnel packet", SENDERS_KNOWN,
-	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "from_members" } } },
+	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "check_vxlan_source" } } },
 
 	/* Chain `input` then checks the inner source, and dataplane/relay.c sends the frame on. */
 	{ "relay_vxlan", "only for pairs that have asked", ALWAYS,
-	  { { NOT_CARRIED, NFT_CARRIED }, { DROP } } },
+	  { { NOT_RELAYED, NFT_RELAY_VXLAN_PAIRS }, { DROP } } },
 	{ "relay_vxlan", "only for pairs that have asked", ALWAYS,
-	  { { NOT_CARRIED, NFT_CARRIED6 }, { DROP } } },
+	  { { NOT_RELAYED, NFT_RELAY_VXLAN_PAIRS6 }, { DROP } } },
 	{ "relay_vxlan", "VXLAN between two other nodes", ALWAYS,
 	  { { COUNT_RELAYED } } },
 
 	/* This chain follows the host's firewall, which thus needs no further open port. */
-	{ "to_wg", "direct echoes share WireGuard's port", ALWAYS,
+	{ "wg_input", "direct echoes share WireGuard's port", ALWAYS,
 	  { { UDP_DPORT, WG0 }, { ECHO_LENGTH }, { SET_DPORT, PROBES } } },
-	{ "to_wg", "the peer has moved away from this path", RELAYING,
-	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_IGNORED }, { DROP } } },
-	{ "to_wg", "the peer has moved away from this path", RELAYING | IPV6_UNDERLAY,
-	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_IGNORED6 }, { DROP } } },
+	{ "wg_input", "the peer has moved away from this path", RELAYING,
+	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS }, { DROP } } },
+	{ "wg_input", "the peer has moved away from this path", RELAYING | IPV6_UNDERLAY,
+	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS6 }, { DROP } } },
 
 	/* We look into the packet before the tunnel unwraps it. Afterwards its sender is forgotten,
 	 * and the flowtable takes it past all chains. */
-	{ "from_members", "in a block of the sender", DUAL,
-	  { { MEMBER_OWNS, NFT_SENDERS }, { ACCEPT } } },
-	{ "from_members", "in a block of the sender", DUAL,
-	  { { MEMBER_OWNS, NFT_SENDERS6 }, { ACCEPT } } },
-	{ "from_members", "a Service's client outside the range", DUAL,
+	{ "check_vxlan_source", "in a block of the sender", DUAL,
+	  { { MEMBER_OWNS, NFT_VXLAN_SOURCES }, { ACCEPT } } },
+	{ "check_vxlan_source", "in a block of the sender", DUAL,
+	  { { MEMBER_OWNS, NFT_VXLAN_SOURCES6 }, { ACCEPT } } },
+	{ "check_vxlan_source", "a Service's client outside the range", DUAL,
 	  { { INNER_FOREIGN }, { ACCEPT } } },
 	/* This also drops frames with a VLAN tag, behind which the kernel would find a packet. */
-	{ "from_members", "not in a block of the sender", ALWAYS,
+	{ "check_vxlan_source", "not in a block of the sender", ALWAYS,
 	  { { COUNT_DROP, DROP_NOT_OWNER } } },
 
 	{ "input6", "this node must send encrypted", ENCRYPTION,
-	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_NO_VXLAN6 }, { COUNT_DROP, DROP_STRANGER } } },
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_ENCRYPTED_NODES6 },
+	    { COUNT_DROP, DROP_STRANGER } } },
 	/* This rule also exists on an IPv4 underlay, where the set is empty. An earlier tunnel over
 	 * IPv6 may still be there. */
 	{ "input6", "only members send through the tunnel", ALWAYS,
@@ -489,17 +500,17 @@ static const struct row {
 	 * the flow would lose every answer. The kernel itself leaves out what it cannot offload,
 	 * such as ICMP and connections with a helper. */
 	{ "forward", "fast path to other nodes", ALWAYS,
-	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { REVERSE_PASSED },
-	    { OFFLOAD }, { ACCEPT } } },
+	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH },
+	    { REVERSE_IS_CANDIDATE }, { OFFLOAD }, { ACCEPT } } },
 	{ "forward", "fast path on this node", ALWAYS,
-	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { REVERSE_PASSED },
-	    { OFFLOAD }, { ACCEPT } } },
+	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH },
+	    { REVERSE_IS_CANDIDATE }, { OFFLOAD }, { ACCEPT } } },
 	/* A new rule of the host may drop only one direction. The other one must not bring the flow
 	 * back into the flowtable. */
 	{ "forward", "the host's firewall passes this direction", DUAL,
-	  { { OIF, VETH }, { SADDR, RANGE }, { NOTE_PASSED } } },
+	  { { OIF, VETH }, { SADDR, RANGE }, { NOTE_CANDIDATE } } },
 
-	{ "first_packets", "the path of a new flow is probed", DUAL,
+	{ "record_new_flows", "the path of a new flow is probed", DUAL,
 	  { { IIF, NO_DEVICE, NOT }, { DADDR, RANGE }, { NOTE_FLOW } } },
 
 	/* A packet on a native route gets the source that it would get in the tunnel (protocol.md
@@ -515,21 +526,21 @@ static const struct row {
 
 	/* We use SNAT, because the kernel ends a masqueraded connection when its output device
 	 * changes, as it does between the tunnel and WireGuard. */
-	{ "transports", "Services come from the node's address", DUAL,
+	{ "wg_snat", "Services come from the node's address", DUAL,
 	  { { KUBE_MARK }, { OIF, OVERLAY }, { DADDR, RANGE }, { SNAT_TO_NODE } } },
 	/* The peer's WireGuard drops sources outside our blocks. Packets that the node merely
 	 * forwards are not translated: with the node's address they would pass a policy that admits
 	 * the node. */
-	{ "transports", "WireGuard carries the range only", DUAL,
+	{ "wg_snat", "WireGuard carries the range only", DUAL,
 	  { { IIF, NO_DEVICE }, { SADDR, RANGE, NOT }, { OIF, WIREGUARD }, { SNAT_TO_NODE } } },
 	/* Without this rule the other node would answer through WireGuard, from an address outside
 	 * its blocks. */
-	{ "transports", "nodes must not answer through WireGuard", NODES_SEE_PODS | DUAL,
+	{ "wg_snat", "nodes must not answer through WireGuard", NODES_SEE_PODS | DUAL,
 	  { { SADDR, RANGE }, { DADDR_IN, NFT_MEMBERS }, { MASQUERADE } } },
 
-	{ "to_ports", "hostPorts", DUAL,
+	{ "host_ports_prerouting", "hostPorts", DUAL,
 	  { { DNAT_HOST_PORT } } },
-	{ "node_to_ports", "hostPorts", DUAL,
+	{ "host_ports_output", "hostPorts", DUAL,
 	  { { DNAT_HOST_PORT } } },
 
 	/* A pod drops packets from its own address. Masquerading does not help: a host veth has no
@@ -562,62 +573,62 @@ static const struct row {
 
 	/* Another program's route may win against ours. And with --allow-overlap the default route
 	 * takes the place of one that is gone. */
-	{ "leaving", "this destination must go encrypted", ENCRYPTION | DUAL,
-	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_ENCRYPTED }, { DROP } } },
-	{ "leaving", "relayed packets come from the relay", RELAYING,
+	{ "postrouting_filter", "this destination must go encrypted", ENCRYPTION | DUAL,
+	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_ENCRYPTED_BLOCKS }, { DROP } } },
+	{ "postrouting_filter", "relayed packets come from the relay", RELAYING,
 	  { { UDP_DPORT, WG0 }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
 	    { SET_SADDR_TO_NODE } } },
-	{ "leaving", "relayed packets come from the relay", RELAYING,
+	{ "postrouting_filter", "relayed packets come from the relay", RELAYING,
 	  { { UDP_DPORT, WG1 }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
 	    { SET_SADDR_TO_NODE } } },
 	/* We clamp only towards a peer. The peer clamps the packets that it sends to us. */
-	{ "leaving", "TCP segments fit the tunnel", ALWAYS,
+	{ "postrouting_filter", "TCP segments fit the tunnel", ALWAYS,
 	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
-	{ "leaving", "TCP segments fit the native route", NATIVE_ROUTING,
+	{ "postrouting_filter", "TCP segments fit the native route", NATIVE_ROUTING,
 	  { { TCP_SYN }, { OIF, UNDERLAY }, { DADDR, RANGE }, { CLAMP_MSS } } },
-	{ "leaving", "packets of this host's programs", ALWAYS,
-	  { { UNPRIVILEGED }, { JUMP, .chain = "from_sockets" } } },
-	{ "leaving", "translated connections", ALWAYS,
-	  { { CT_STATUS, IPS_NAT_MASK }, { GOTO, .chain = "translated" } } },
+	{ "postrouting_filter", "packets of this host's programs", ALWAYS,
+	  { { UNPRIVILEGED }, { JUMP, .chain = "from_local_programs" } } },
+	{ "postrouting_filter", "translated connections", ALWAYS,
+	  { { CT_STATUS, IPS_NAT_MASK }, { GOTO, .chain = "check_nat" } } },
 
 	/* With IPV6_FREEBIND any user may choose any source. */
-	{ "from_sockets", "programs do not use pods' addresses", IPV6,
+	{ "from_local_programs", "programs do not use pods' addresses", IPV6,
 	  { { SADDR, RANGE }, { SADDR, NODE_IP, NOT }, { OIF, OVERLAY },
 	    { COUNT_DROP, DROP_FORGED } } },
 	/* A tunnel packet keeps the socket and the priority of the packet inside, so only the
 	 * priority can tell it from a program's imitation. */
-	{ "from_sockets", "the tunnel will wrap this packet", ALWAYS,
+	{ "from_local_programs", "the tunnel will wrap this packet", ALWAYS,
 	  { { OIF, OVERLAY }, { SET_PRIVILEGED } } },
-	{ "from_sockets", "the tunnel's port is closed to programs", ALWAYS,
+	{ "from_local_programs", "the tunnel's port is closed to programs", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { OIF, VETH, NOT }, { COUNT_DROP, DROP_NOT_NODE } } },
 
 	/* Answers go to the port that the client chose, which may be ours. TCP only: with UDP, a
 	 * pod that asks from our port could have a tunnel packet sent back to its node. */
-	{ "translated", "TCP answers", ALWAYS,
+	{ "check_nat", "TCP answers", ALWAYS,
 	  { { L4PROTO, IPPROTO_TCP }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
 	/* Peers would take a masqueraded pod, or a masqueraded container of another engine, for
 	 * this node. The node's own packets have no input device, and may be translated: many hosts
 	 * masquerade everything that leaves. Packets that a router forwards unchanged have the
 	 * sender's own address. Any machine may be or become a node, so the port is closed towards
 	 * all addresses, not only towards members. */
-	{ "translated", "other nodes' Weft ports are closed to SNAT", ALWAYS,
+	{ "check_nat", "other nodes' Weft ports are closed to SNAT", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { CT_STATUS, IPS_SRC_NAT },
 	    { IIF, NO_DEVICE, NOT }, { OIF, VETH, NOT }, { OIF, OVERLAY, NOT }, { TO_WEFT_PORT },
 	    { COUNT_DROP, DROP_NOT_NODE } } },
 	/* Without SNAT the packet keeps its source, which may be a member that masquerades a
 	 * pod. */
-	{ "translated", "a Service does not lead to a tunnel", ALWAYS,
+	{ "check_nat", "a Service does not lead to a tunnel", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { CT_STATUS, IPS_DST_NAT }, { CT_STATUS, IPS_SRC_NAT, NOT },
 	    { IIF, UNDERLAY }, { OIF, UNDERLAY }, { COUNT_DROP, DROP_NOT_NODE } } },
 	/* After NAT, an error about a pod's own flow is about a path between two nodes. */
-	{ "translated", "pods do not lower the MTU between nodes", DUAL,
+	{ "check_nat", "pods do not lower the MTU between nodes", DUAL,
 	  { { TOO_BIG }, { IIF, VETH }, { DADDR_IN, NFT_MEMBERS },
 	    { COUNT_DROP, DROP_SPOOFED } } },
-	{ "translated", "pods do not lower the MTU between nodes", DUAL,
+	{ "check_nat", "pods do not lower the MTU between nodes", DUAL,
 	  { { TOO_BIG }, { IIF, OVERLAY }, { DADDR_IN, NFT_MEMBERS },
 	    { COUNT_DROP, DROP_SPOOFED } } },
 	/* Answers to a connection whose destination was translated come from that destination. */
-	{ "translated", "other nodes' Weft ports are closed to SNAT", ALWAYS,
+	{ "check_nat", "other nodes' Weft ports are closed to SNAT", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { CT_STATUS, IPS_DST_NAT }, { IIF, NO_DEVICE, NOT },
 	    { OIF, VETH, NOT }, { OIF, OVERLAY, NOT }, { TO_WEFT_PORT },
 	    { COUNT_DROP, DROP_NOT_NODE } } },
@@ -625,60 +636,61 @@ static const struct row {
 	/*
 	 * These rules lead each packet to the policy chains of its pods (policy.md 3).
 	 *
-	 *   judge_forward -+- asking ---- asking_pod: sender's egress, then receiver's ingress
-	 *                  +- answering - answering_pod: the same two chains, mirrored
-	 *   judge_input ----------------- asking_pod
+	 *   policy_forward -+- policy_request - policy_request_from_pod: the sender's egress,
+	 *                   |                   and then the receiver's ingress
+	 *                   +- policy_reply --- policy_reply_from_pod: the same two, mirrored
+	 *   policy_input ---------------------- policy_request_from_pod
 	 *
-	 * A pod's chain returns if it allows. Before it refuses, it asks chain `exempt`.
+	 * A pod's chain returns if it allows. Before it refuses, it asks chain `policy_exceptions`.
 	 */
-	{ "judge_forward", "answers", ALWAYS,
-	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { GOTO, .chain = "answering" } } },
-	{ "judge_forward", "all other packets", ALWAYS,
-	  { { GOTO, .chain = "asking" } } },
+	{ "policy_forward", "answers", ALWAYS,
+	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { GOTO, .chain = "policy_reply" } } },
+	{ "policy_forward", "all other packets", ALWAYS,
+	  { { GOTO, .chain = "policy_request" } } },
 
-	{ "judge_input", "only pods are judged", ALWAYS,
+	{ "policy_input", "policies apply only to pods", ALWAYS,
 	  { { IIF, VETH, NOT }, { ACCEPT } } },
-	{ "judge_input", "the node reaches its pods", ALWAYS,
+	{ "policy_input", "the node reaches its pods", ALWAYS,
 	  { { CT_STATE, IP_CT_ESTABLISHED }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
-	{ "judge_input", "a pod and its gateway find each other", IPV6,
+	{ "policy_input", "a pod and its gateway find each other", IPV6,
 	  { { NEIGHBOUR_DISCOVERY }, { ACCEPT } } },
-	{ "judge_input", "the node is a destination like others", ALWAYS,
-	  { { GOTO, .chain = "asking_pod" } } },
+	{ "policy_input", "the node is a destination like others", ALWAYS,
+	  { { GOTO, .chain = "policy_request_from_pod" } } },
 
-	{ "asking", "the sender's egress", ALWAYS,
-	  { { IIF, VETH }, { JUMP, .chain = "asking_pod" } } },
-	{ "asking", "the receiver's ingress", ALWAYS,
-	  { { OIF_VMAP, NFT_INGRESS } } },
-	{ "asking", "an unknown pod is closed", ALWAYS,
+	{ "policy_request", "the sender's egress", ALWAYS,
+	  { { IIF, VETH }, { JUMP, .chain = "policy_request_from_pod" } } },
+	{ "policy_request", "the receiver's ingress", ALWAYS,
+	  { { OIF_VMAP, NFT_INGRESS_POLICY } } },
+	{ "policy_request", "an unknown pod is closed", ALWAYS,
 	  { { OIF, VETH }, { DROP } } },
-	{ "asking_pod", "the sender's egress", ALWAYS,
-	  { { IIF_VMAP, NFT_EGRESS } } },
-	{ "asking_pod", "an unknown pod is closed", ALWAYS,
+	{ "policy_request_from_pod", "the sender's egress", ALWAYS,
+	  { { IIF_VMAP, NFT_EGRESS_POLICY } } },
+	{ "policy_request_from_pod", "an unknown pod is closed", ALWAYS,
 	  { { DROP } } },
 
 	/* With a flowtable, an answer that passes unchecked would offload its flow, refused or
 	 * not. */
-	{ "answering", "TCP stalls without the client's packets", NO_FLOWTABLE,
+	{ "policy_reply", "TCP stalls without the client's packets", NO_FLOWTABLE,
 	  { { L4PROTO, IPPROTO_TCP }, { ACCEPT } } },
-	{ "answering", "any pod can write an ICMP error", ALWAYS,
-	  { { CT_STATE, IP_CT_RELATED }, { GOTO, .chain = "asking" } } },
-	{ "answering", "the server's ingress", ALWAYS,
-	  { { IIF, VETH }, { JUMP, .chain = "answering_pod" } } },
-	{ "answering", "the client's egress", ALWAYS,
-	  { { OIF_VMAP, NFT_EGRESS_BACK } } },
-	{ "answering", "an unknown pod is closed", ALWAYS,
+	{ "policy_reply", "any pod can write an ICMP error", ALWAYS,
+	  { { CT_STATE, IP_CT_RELATED }, { GOTO, .chain = "policy_request" } } },
+	{ "policy_reply", "the server's ingress", ALWAYS,
+	  { { IIF, VETH }, { JUMP, .chain = "policy_reply_from_pod" } } },
+	{ "policy_reply", "the client's egress", ALWAYS,
+	  { { OIF_VMAP, NFT_EGRESS_REPLY_POLICY } } },
+	{ "policy_reply", "an unknown pod is closed", ALWAYS,
 	  { { OIF, VETH }, { DROP } } },
-	{ "answering_pod", "the server's ingress", ALWAYS,
-	  { { IIF_VMAP, NFT_INGRESS_BACK } } },
-	{ "answering_pod", "an unknown pod is closed", ALWAYS,
+	{ "policy_reply_from_pod", "the server's ingress", ALWAYS,
+	  { { IIF_VMAP, NFT_INGRESS_REPLY_POLICY } } },
+	{ "policy_reply_from_pod", "an unknown pod is closed", ALWAYS,
 	  { { DROP } } },
 
-	{ "exempt", "a pod reaches itself through a Service", DUAL,
+	{ "policy_exceptions", "a pod reaches itself through a Service", DUAL,
 	  { { SENDER_OWNS, IP_DADDR }, { ACCEPT } } },
-	{ "exempt", "ICMP errors from elsewhere", DUAL,
+	{ "policy_exceptions", "ICMP errors from elsewhere", DUAL,
 	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { IIF, VETH, NOT }, { ACCEPT } } },
-	{ "exempt", "a pod's ICMP errors", DUAL,
-	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { JUMP, .chain = "pod_errors" } } },
+	{ "policy_exceptions", "a pod's ICMP errors", DUAL,
+	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { JUMP, .chain = "check_pod_icmp" } } },
 };
 /* clang-format on */
 
@@ -720,13 +732,13 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 static const uint8_t block4[4] = { 255, 255, 255, 256 - BLOCK_SIZE };
 static const uint8_t block6[16] = { 255, 255, 255, 255, 255, 255, 255, 255 };
 
-/* NFT_ENCRYPTED has one element for each block, because a hash is faster than intervals. */
+/* NFT_ENCRYPTED_BLOCKS lists each block, because a hash is faster than intervals. */
 static void match_set(struct builder *b, uint32_t field, const struct step *step)
 {
 	const struct nft_set_kind *set = &nft_sets[step->operand + b->six];
 
 	nft_load_ip(b->rule, field, (uint8_t)set->key_len);
-	if (step->operand == NFT_ENCRYPTED)
+	if (step->operand == NFT_ENCRYPTED_BLOCKS)
 		nft_mask(b->rule, NFT_REG_1, b->six ? block6 : block4, set->key_len);
 	nft_look_up(b->rule, set->name, step->op == NOT);
 }
@@ -739,7 +751,7 @@ static void match_inner_source(struct builder *b, const struct step *step)
 	struct ip_prefix range = b->six ? b->settings->range6 : b->settings->range;
 	uint32_t source = VXLAN_INNER_IP + (b->six ? IP6_SADDR : IP_SADDR);
 	uint16_t type = htons(b->six ? ETHERTYPE_IPV6 : ETHERTYPE_IP);
-	uint8_t outer_len = step->operand == NFT_SENDERS6 ? 16 : 4;
+	uint8_t outer_len = step->operand == NFT_VXLAN_SOURCES6 ? 16 : 4;
 	uint32_t reg = NFT_REG32_00 + outer_len / 4;
 
 	nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER, VXLAN_INNER_IP - 2, 2, NFT_REG_1);
@@ -829,7 +841,7 @@ static void add_address_match(struct builder *b, const struct step *step)
 				 NFT_REG_1);
 		nft_load_address(b->rule, IP_SADDR, 4, NFT_REG32_02);
 		nft_mask(b->rule, NFT_REG32_02, block4, 4);
-		nft_look_up(b->rule, nft_sets[NFT_NICS].name, false);
+		nft_look_up(b->rule, nft_sets[NFT_NATIVE_SOURCES].name, false);
 		break;
 	case MEMBER_OWNS:
 	case INNER_FOREIGN:
@@ -840,7 +852,7 @@ static void add_address_match(struct builder *b, const struct step *step)
 				 NFT_REG_1);
 		nft_compare(b->rule, NOT, b->settings->config->vtep_mac.b + 2, 4);
 		break;
-	case NOT_CARRIED:
+	case NOT_RELAYED:
 		nft_look_up(b->rule, load_source_and(b, step->operand, VXLAN_MAC_END, 4), true);
 		break;
 	case SOURCE_IN:
@@ -921,11 +933,11 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		break;
 	case TO_WEFT_PORT:
 		load_protocol_and_port(rule, NFT_REG32_00);
-		nft_look_up(rule, nft_sets[NFT_PORTS].name, false);
+		nft_look_up(rule, nft_sets[NFT_WEFT_PORTS].name, false);
 		break;
-	case REVERSE_PASSED:
+	case REVERSE_IS_CANDIDATE:
 		load_ports(rule, DPORT, SPORT);
-		nft_look_up(rule, nft_sets[NFT_PASSED].name, false);
+		nft_look_up(rule, nft_sets[NFT_OFFLOAD_CANDIDATES].name, false);
 		break;
 	case TCP_SYN:
 		nft_match_tcp_flags(rule, TH_SYN | TH_RST, IS, TH_SYN);
@@ -1000,9 +1012,9 @@ static void add_statement(struct builder *b, const struct step *step)
 	case SET_PRIVILEGED:
 		nft_set_privileged(rule);
 		break;
-	case NOTE_PASSED:
+	case NOTE_CANDIDATE:
 		load_ports(rule, SPORT, DPORT);
-		nft_remember(rule, nft_sets[NFT_PASSED].name, PASSED_MS);
+		nft_remember(rule, nft_sets[NFT_OFFLOAD_CANDIDATES].name, CANDIDATE_MS);
 		break;
 	case OFFLOAD:
 		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
@@ -1051,10 +1063,10 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 		nft_rewrite(rule, IP_SADDR);
 		break;
 	case SET_RELAY_TARGET:
-		nft_map(rule, load_source_and(b, NFT_RELAY_TO, DPORT, 2), NFT_REG_1);
+		nft_map(rule, load_source_and(b, NFT_RELAY_WG_TARGETS, DPORT, 2), NFT_REG_1);
 		nft_rewrite(rule, IP_DADDR);
 		nft_load_address(rule, IP_SADDR, 4, NFT_REG_1);
-		nft_map(rule, nft_sets[NFT_RELAY_PORT].name, NFT_REG_1);
+		nft_map(rule, nft_sets[NFT_RELAY_WG_PORTS].name, NFT_REG_1);
 		nft_rewrite(rule, SPORT);
 		break;
 	default:

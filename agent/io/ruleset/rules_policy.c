@@ -14,7 +14,7 @@ struct making {
 	void *arg;
 	struct nft_name chain; /* the pod's main chain, even while we build the one after a Pass */
 	char chain_text[NFT_NAME_SIZE]; /* the chain that gets the rules */
-	bool back;
+	bool reply;
 	const struct filter_rule *rule;
 	char set[NFT_NAME_SIZE]; /* empty: any address */
 	bool six, named;
@@ -23,20 +23,21 @@ struct making {
 enum nft_role nft_policy_role(enum filter_set_type type)
 {
 	if (type == FILTER_RANGES)
-		return NFT_ROLE_RANGES;
-	return type == FILTER_NAMED_PORT ? NFT_ROLE_NAMED : NFT_ROLE_PEERS;
+		return NFT_ROLE_IP_BLOCKS;
+	return type == FILTER_NAMED_PORT ? NFT_ROLE_NAMED_PORTS : NFT_ROLE_SELECTED_PODS;
 }
 
 static void load_port(struct nftnl_rule *rule, const struct making *m, uint32_t reg)
 {
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, m->back ? SPORT : DPORT, 2, reg);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, m->reply ? SPORT : DPORT, 2, reg);
 }
 
 /* The cheap tests come first. */
 static struct nftnl_rule *begin_rule(const struct making *m)
 {
 	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, m->chain_text);
-	bool by_source = m->chain.role == NFT_ROLE_INGRESS || m->chain.role == NFT_ROLE_EGRESS_BACK;
+	bool by_source = m->chain.role == NFT_ROLE_INGRESS ||
+			 m->chain.role == NFT_ROLE_EGRESS_REPLY;
 	uint16_t first = htons(m->rule->first), last = htons(m->rule->last);
 
 	if (m->rule->protocol != 0)
@@ -60,7 +61,7 @@ static void end_rule(const struct making *m, struct nftnl_rule *rule, const char
 {
 	char comment[2 * NFT_NAME_SIZE];
 
-	snprintf(comment, sizeof(comment), "%s%s%.31s", m->set, m->set[0] ? " " : "", text);
+	snprintf(comment, sizeof(comment), "%s%s%.47s", m->set, m->set[0] ? " " : "", text);
 	nft_offer_rule(rule, comment, m->settings->lacks, m->visit, m->arg);
 	nftnl_rule_free(rule);
 }
@@ -71,7 +72,7 @@ static void make_allowing(const struct making *m)
 	struct nftnl_rule *rule = begin_rule(m);
 	char counter[NFT_NAME_SIZE] = "answers";
 
-	if (!m->back)
+	if (!m->reply)
 		nft_count(rule, nft_name_text(counter, (struct nft_name){ NFT_ROLE_ALLOWED,
 									  m->rule->policy }));
 	nft_verdict(rule, NFT_RETURN, NULL);
@@ -85,7 +86,7 @@ static void make_refusing(const struct making *m)
 	struct nftnl_rule *rule = begin_rule(m);
 	char counter[NFT_NAME_SIZE], prefix[NFT_NAME_SIZE];
 
-	nft_verdict(rule, NFT_JUMP, "exempt");
+	nft_verdict(rule, NFT_JUMP, "policy_exceptions");
 	end_rule(m, rule, "exceptions");
 	rule = begin_rule(m);
 	nft_log(rule, nft_name_text(prefix, m->chain));
@@ -101,7 +102,7 @@ static void make_refusing(const struct making *m)
 static void make_passing(const struct making *m)
 {
 	struct nftnl_rule *rule = begin_rule(m);
-	struct nft_name passed = { NFT_ROLE_PASSED + m->chain.role, m->chain.id };
+	struct nft_name passed = { NFT_ROLE_AFTER_PASS + m->chain.role, m->chain.id };
 	char target[NFT_NAME_SIZE] = "passed";
 
 	if (m->rule->tier == TIER_ADMIN)
@@ -144,12 +145,12 @@ bool nft_policy_each(const struct filter *filter, struct nft_name name,
 	if (!filter->state || !filter->chain(filter->state, name.id, &chain))
 		return false;
 	nft_name_text(m.chain_text, name);
-	m.chain.role %= NFT_ROLE_PASSED;
-	m.back = m.chain.role >= NFT_ROLE_INGRESS_BACK;
+	m.chain.role %= NFT_ROLE_AFTER_PASS;
+	m.reply = m.chain.role >= NFT_ROLE_INGRESS_REPLY;
 	for (size_t i = 0; i < chain.n_rules; i++) {
 		m.rule = &chain.rules[i];
 		m.set[0] = '\0';
-		if (name.role >= NFT_ROLE_PASSED && m.rule->tier == TIER_ADMIN)
+		if (name.role >= NFT_ROLE_AFTER_PASS && m.rule->tier == TIER_ADMIN)
 			continue;
 		if (m.rule->set == 0)
 			make_rules(&m);

@@ -106,7 +106,7 @@ struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor
 	nft->stale = true;
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_init(&nft->sets[set], &nft_sets[set]);
-	nft_filter_init(&nft->filter, &nft->settings, &nft->sets[NFT_INGRESS]);
+	nft_filter_init(&nft->filter, &nft->settings, &nft->sets[NFT_INGRESS_POLICY]);
 	return nft;
 }
 
@@ -138,7 +138,7 @@ static void follow_settings(struct nft *nft)
 	firewall_want(nft->firewall, &firewall);
 	nft_items_want(&nft->want, &nft->settings);
 	nft->differs = nft->filter.review = true;
-	nft_ports_want_own(&nft->sets[NFT_PORTS], &nft->settings);
+	nft_ports_want_own(&nft->sets[NFT_WEFT_PORTS], &nft->settings);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_review(&nft->sets[set]);
 }
@@ -171,7 +171,7 @@ static void want_sender(struct nft_elements *set, struct bytes sender, uint32_t 
 
 static void want_vxlan_from(struct nft *nft, struct ip from, uint32_t block, bool wanted)
 {
-	struct nft_elements *senders = &nft->sets[NFT_SENDERS + (from.len == 16)];
+	struct nft_elements *senders = &nft->sets[NFT_VXLAN_SOURCES + (from.len == 16)];
 	struct ip six = nft_ip6_of(&nft->settings, block);
 	struct bytes sender = { from.b, from.len };
 
@@ -190,15 +190,16 @@ void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool want
 
 		memset(six.b + 8, 0, 8);
 		if (nexthop->sealed) {
-			nft_elements_want(&nft->sets[NFT_ENCRYPTED], ip_from4(block).b, wanted);
+			nft_elements_want(&nft->sets[NFT_ENCRYPTED_BLOCKS], ip_from4(block).b,
+					  wanted);
 			if (six.len > 0)
-				nft_elements_want(&nft->sets[NFT_ENCRYPTED6], six.b, wanted);
+				nft_elements_want(&nft->sets[NFT_ENCRYPTED_BLOCKS6], six.b, wanted);
 		} else if (nexthop->dst.len > 0) {
 			want_vxlan_from(nft, nexthop->dst, block, wanted);
 			if (nexthop->via.relay.len && !ip_eq(&nexthop->via.relay, &nexthop->dst))
 				want_vxlan_from(nft, nexthop->via.relay, block, wanted);
 			if (!mac_is_zero(&nexthop->nic))
-				want_sender(&nft->sets[NFT_NICS], nic, block, wanted);
+				want_sender(&nft->sets[NFT_NATIVE_SOURCES], nic, block, wanted);
 		}
 	}
 }
@@ -226,19 +227,19 @@ bool nft_want_relays(struct nft *nft, const struct want_relays *want)
 
 	if (!relaying && !differs)
 		return false;
-	for (enum nft_set set = NFT_CARRIED; set <= NFT_IGNORED6; set++)
+	for (enum nft_set set = NFT_RELAY_VXLAN_PAIRS; set <= NFT_STALE_WG_ENDPOINTS6; set++)
 		nft_elements_want_none(&nft->sets[set]);
 	for (size_t i = 0; i < want->n_carried; i++) {
 		const struct want_carried *c = &want->carried[i];
 		struct reader mac = reader_of((struct bytes){ c->to_mac.b + 2, 4 });
 		struct ip from = ip_from4(c->from_ip);
 
-		want_tuple(nft, NFT_CARRIED, c->from_underlay, reader_be32(&mac), 0);
-		want_tuple(nft, NFT_RELAY_TO, from, (uint32_t)c->to_port << 16, c->to_ip);
-		want_tuple(nft, NFT_RELAY_PORT, from, (uint32_t)c->from_port << 16, 0);
+		want_tuple(nft, NFT_RELAY_VXLAN_PAIRS, c->from_underlay, reader_be32(&mac), 0);
+		want_tuple(nft, NFT_RELAY_WG_TARGETS, from, (uint32_t)c->to_port << 16, c->to_ip);
+		want_tuple(nft, NFT_RELAY_WG_PORTS, from, (uint32_t)c->from_port << 16, 0);
 	}
 	for (size_t i = 0; i < want->n_ignored; i++)
-		want_tuple(nft, NFT_IGNORED, endpoint_ip(&want->ignored[i]),
+		want_tuple(nft, NFT_STALE_WG_ENDPOINTS, endpoint_ip(&want->ignored[i]),
 			   (uint32_t)want->ignored[i].port << 16, 0);
 	settings->relaying = relaying;
 	settings->relays_known = want->known;
@@ -290,7 +291,7 @@ void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted
 
 void nft_forget_peers_and_pods(struct nft *nft)
 {
-	for (enum nft_set set = NFT_MEMBERS; set <= NFT_ENCRYPTED6; set++)
+	for (enum nft_set set = NFT_MEMBERS; set <= NFT_ENCRYPTED_BLOCKS6; set++)
 		nft_elements_want_none(&nft->sets[set]);
 	nft_elements_want_none(&nft->sets[NFT_PODS]);
 	nft_elements_want_none(&nft->sets[NFT_PODS6]);
@@ -312,7 +313,7 @@ void nft_remember_opened(struct nft *nft, const char *dev)
 	uint8_t key[NFT_KEY_MAX] = { 0 };
 
 	memcpy(key, dev, strnlen(dev, IFNAME_LEN_MAX));
-	nft_elements_want(&nft->sets[NFT_OPENED], key, true);
+	nft_elements_want(&nft->sets[NFT_FORWARDING_ENABLED], key, true);
 }
 
 void nft_want_filter(struct nft *nft, const struct filter *filter)
@@ -428,7 +429,7 @@ static void adopt_table(struct nft *nft, const struct nft_items *is)
 	}
 	nft->settings.relaying |= !nft->settings.relays_known &&
 				  nft_items_find(is, NFT_ITEM_CHAIN, "relay_vxlan");
-	nft->settings.upgraded = table && !nft_items_find(is, NFT_ITEM_CHAIN, "from_members");
+	nft->settings.upgraded = table && !nft_items_find(is, NFT_ITEM_CHAIN, "check_vxlan_source");
 	nft_items_want(&nft->want, &nft->settings);
 }
 
@@ -540,10 +541,10 @@ static bool plan_lock(struct nft *nft)
 }
 
 /* The order matters: a map's elements refer to chains, and those refer to sets and to chain
- * `exempt`. */
+ * `policy_exceptions`. */
 static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
 {
-	for (enum nft_set map = NFT_INGRESS; map < NFT_SETS; map++)
+	for (enum nft_set map = NFT_INGRESS_POLICY; map < NFT_SETS; map++)
 		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[map].name))
 			nft_elements_put(&nft->sets[map], batch, NFT_MSG_DELSETELEM);
 	nft_objects_put_removals(&nft->filter.objects, batch);
@@ -561,7 +562,8 @@ static void put_elements(struct nft *nft, enum nft_set set, bool recreate,
 		nft_elements_note_empty(&nft->sets[set], keep);
 	if (!nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
 		return;
-	if (set == NFT_PASSED && nft->renew) /* without a list, this removes all elements */
+	if (set == NFT_OFFLOAD_CANDIDATES &&
+	    nft->renew) /* without a list, this removes all elements */
 		nft_put_ours(batch, NFT_MSG_DELSETELEM, 0, nft_sets[set].name);
 	if (nft_sets[set].data_len > 0 && !keep) /* a key may come again, with other data */
 		nft_elements_put(&nft->sets[set], batch, NFT_MSG_DELSETELEM);
@@ -705,7 +707,8 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	memcpy(ret->dropped, nft->counts.packets, sizeof(ret->dropped));
 	ret->relayed_bytes = nft->counts.bytes[NFT_RELAYED];
 	ret->wanted = (uint32_t)nft->want.n;
-	for (enum nft_set set = 0; set < (nft->settings.filtering ? NFT_SETS : NFT_INGRESS); set++)
+	for (enum nft_set set = 0; set < (nft->settings.filtering ? NFT_SETS : NFT_INGRESS_POLICY);
+	     set++)
 		ret->wanted += (uint32_t)nft->sets[set].keys.n;
 	ret->wanted += (uint32_t)nft->filter.objects.all.n;
 	if (result < 0) {

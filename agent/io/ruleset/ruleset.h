@@ -44,47 +44,49 @@
  * fixed ones. private.h has the objects that come and go.
  */
 
-#define NFT_FLOWTABLE "fast"
+#define NFT_FLOWTABLE "fastpath"
 
 enum nft_set {
-	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
-	NFT_MEMBERS6, /* the same for IPv6 */
-	NFT_NO_VXLAN, /* members that require encryption, and so must not send VXLAN */
-	NFT_NO_VXLAN6,
+	NFT_MEMBERS,         /* underlay addresses that may send VXLAN */
+	NFT_MEMBERS6,        /* the same for IPv6 */
+	NFT_ENCRYPTED_NODES, /* members that require encryption, and so must not send VXLAN */
+	NFT_ENCRYPTED_NODES6,
 	/* Underlay address . block that it may send from. A block is its IPv4 address, and again
 	 * its number for IPv6. Several addresses may have the same block. */
-	NFT_SENDERS,
-	NFT_SENDERS6,  /* the same for an IPv6 underlay */
-	NFT_NICS,      /* MAC . block that it may send from without the tunnel */
-	NFT_ENCRYPTED, /* blocks that only WireGuard may carry */
-	NFT_ENCRYPTED6,
-	NFT_CARRIED, /* underlay address . the end of a MAC to which we relay its VXLAN packets */
-	NFT_CARRIED6,
+	NFT_VXLAN_SOURCES,
+	NFT_VXLAN_SOURCES6,   /* the same for an IPv6 underlay */
+	NFT_NATIVE_SOURCES,   /* MAC . block that it may send from without the tunnel */
+	NFT_ENCRYPTED_BLOCKS, /* blocks that only WireGuard may carry */
+	NFT_ENCRYPTED_BLOCKS6,
+	/* underlay address . the end of a MAC to which we relay its VXLAN packets */
+	NFT_RELAY_VXLAN_PAIRS,
+	NFT_RELAY_VXLAN_PAIRS6,
 	/* maps a node address . one of our relay ports to the target's node address */
-	NFT_RELAY_TO,
-	NFT_RELAY_PORT, /* maps a node address to its relay port */
-	NFT_IGNORED,    /* address . port whose WireGuard packets are dropped */
-	NFT_IGNORED6,
+	NFT_RELAY_WG_TARGETS,
+	NFT_RELAY_WG_PORTS,     /* maps a node address to its relay port */
+	NFT_STALE_WG_ENDPOINTS, /* address . port whose WireGuard packets are dropped */
+	NFT_STALE_WG_ENDPOINTS6,
 	NFT_NEW_FLOWS, /* blocks to which pods have just begun a flow; rules fill it */
 	NFT_NEW_FLOWS6,
-	NFT_PODS,   /* host veth . address that it may send from */
-	NFT_OPENED, /* devices whose forwarding we switched on */
-	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
-	NFT_PASSED, /* source port . destination port of recent packets to pods; rules fill it */
+	NFT_PODS,               /* host veth . address that it may send from */
+	NFT_FORWARDING_ENABLED, /* devices whose forwarding we switched on */
+	NFT_WEFT_PORTS,         /* protocol . port where agents and tunnels listen */
+	/* source port . destination port of recent packets to pods; rules fill it */
+	NFT_OFFLOAD_CANDIDATES,
 	/* Maps from the node's address . protocol . port to a pod's address . port. */
 	NFT_HOST_PORTS,
 	NFT_HOST_PORTS6,
 	NFT_PODS6, /* host veth . its pod's IPv6 address */
 	/* Maps from a host veth to its chain (private.h), for packets of the side that began a
 	 * flow and for answers. */
-	NFT_INGRESS,
-	NFT_EGRESS,
-	NFT_INGRESS_BACK,
-	NFT_EGRESS_BACK,
+	NFT_INGRESS_POLICY,
+	NFT_EGRESS_POLICY,
+	NFT_INGRESS_REPLY_POLICY,
+	NFT_EGRESS_REPLY_POLICY,
 	NFT_SETS
 };
 
-enum { NFT_MAPS = NFT_SETS - NFT_INGRESS };
+enum { NFT_MAPS = NFT_SETS - NFT_INGRESS_POLICY };
 
 enum {
 	NFT_KEY_MAX = 44, /* with a map's data */
@@ -186,17 +188,17 @@ enum nft_role {
 	 * the side that began a flow, and for those that come back. */
 	NFT_ROLE_INGRESS,
 	NFT_ROLE_EGRESS,
-	NFT_ROLE_INGRESS_BACK,
-	NFT_ROLE_EGRESS_BACK,
+	NFT_ROLE_INGRESS_REPLY,
+	NFT_ROLE_EGRESS_REPLY,
 	/* The same four without the rules of the Admin tier. A Pass in that tier continues here. */
-	NFT_ROLE_PASSED,
+	NFT_ROLE_AFTER_PASS,
 	/* Sets, each followed by its IPv6 version. */
-	NFT_ROLE_PEERS = 2 * NFT_ROLE_PASSED,
-	NFT_ROLE_PEERS6,
-	NFT_ROLE_NAMED,
-	NFT_ROLE_NAMED6,
-	NFT_ROLE_RANGES,
-	NFT_ROLE_RANGES6,
+	NFT_ROLE_SELECTED_PODS = 2 * NFT_ROLE_AFTER_PASS,
+	NFT_ROLE_SELECTED_PODS6,
+	NFT_ROLE_NAMED_PORTS,
+	NFT_ROLE_NAMED_PORTS6,
+	NFT_ROLE_IP_BLOCKS,
+	NFT_ROLE_IP_BLOCKS6,
 	/* Counters: of a policy, of a chain. */
 	NFT_ROLE_ALLOWED,
 	NFT_ROLE_REFUSED,
@@ -208,7 +210,7 @@ struct nft_name {
 	uint64_t id;
 };
 
-enum { NFT_NAME_SIZE = 32 };
+enum { NFT_NAME_SIZE = 48 };
 
 const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name);
 /* Accepts only what nft_name_text() writes. */
@@ -276,7 +278,8 @@ void nft_free(struct nft *nft);
 /* Copies the settings, but not the pods or peers. This is cheap if nothing has changed. */
 void nft_want(struct nft *nft, const struct forward *forward);
 
-/* An address for NFT_MEMBERS or NFT_NO_VXLAN. While the peers are not known, none is removed. */
+/* An address for NFT_MEMBERS or NFT_ENCRYPTED_NODES. While the peers are not known, none is
+ * removed. */
 void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
 /* Likewise a run of blocks, and who may send from it: only WireGuard, or `dst` and `nic`. */
 void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool wanted);
@@ -294,8 +297,8 @@ void nft_forget_peers_and_pods(struct nft *nft);
 /* Replaces all hostPorts. nft_filter_is_due() is true afterwards. */
 void nft_want_ports(struct nft *nft, const struct port_mappings *mappings);
 
-/* Notes a device whose forwarding we switch on, in the table's set `opened`, where a later reset
- * finds it. */
+/* Notes a device whose forwarding we switch on, in the table's set `forwarding_enabled`, where a
+ * later reset finds it. */
 void nft_remember_opened(struct nft *nft, const char *dev);
 
 /* Follows the filter's changes, and keeps its functions for later passes. */
@@ -352,9 +355,9 @@ int nft_open_ports(struct nft *nft, const char *host_if, struct err *err);
 /* ---- the flowtable's devices (flowtable.c) */
 
 /*
- * Reads and changes the list of devices of flowtable `fast`, for dataplane/flowtable.c. ruleset.c
- * makes the flowtable, without devices: one device that has just gone would make the kernel reject
- * the whole table.
+ * Reads and changes the list of devices of flowtable `fastpath`, for dataplane/flowtable.c.
+ * ruleset.c makes the flowtable, without devices: one device that has just gone would make the
+ * kernel reject the whole table.
  */
 
 /* The kernel dumps a flowtable as one message of at most 32 KiB. It silently omits a longer one,
@@ -611,7 +614,7 @@ void nft_ranges_put(struct netlink_batch *batch, const struct nft_set_kind *kind
 
 /* `maps` points to NFT_HOST_PORTS, which NFT_HOST_PORTS6 follows. */
 void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings);
-/* Fills NFT_PORTS with the ports of agents and tunnels. That set always exists. */
+/* Fills NFT_WEFT_PORTS with the ports of agents and tunnels. That set always exists. */
 void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings);
 /* The kernel's elements, sorted. The caller frees them, after a failure too. */
 int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);

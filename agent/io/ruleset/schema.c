@@ -51,25 +51,25 @@ struct ip nft_ip6_of(const struct nft_settings *settings, uint32_t ip)
 static const char *const role_names[NFT_ROLES] = {
 	[NFT_ROLE_INGRESS] = "ingress",
 	[NFT_ROLE_EGRESS] = "egress",
-	[NFT_ROLE_INGRESS_BACK] = "ingress_back",
-	[NFT_ROLE_EGRESS_BACK] = "egress_back",
-	[NFT_ROLE_PASSED + NFT_ROLE_INGRESS] = "pass_in",
-	[NFT_ROLE_PASSED + NFT_ROLE_EGRESS] = "pass_out",
-	[NFT_ROLE_PASSED + NFT_ROLE_INGRESS_BACK] = "pass_in_back",
-	[NFT_ROLE_PASSED + NFT_ROLE_EGRESS_BACK] = "pass_out_back",
-	[NFT_ROLE_PEERS] = "peers",
-	[NFT_ROLE_PEERS6] = "peers6",
-	[NFT_ROLE_NAMED] = "named",
-	[NFT_ROLE_NAMED6] = "named6",
-	[NFT_ROLE_RANGES] = "ranges",
-	[NFT_ROLE_RANGES6] = "ranges6",
+	[NFT_ROLE_INGRESS_REPLY] = "ingress_reply",
+	[NFT_ROLE_EGRESS_REPLY] = "egress_reply",
+	[NFT_ROLE_AFTER_PASS + NFT_ROLE_INGRESS] = "ingress_after_pass",
+	[NFT_ROLE_AFTER_PASS + NFT_ROLE_EGRESS] = "egress_after_pass",
+	[NFT_ROLE_AFTER_PASS + NFT_ROLE_INGRESS_REPLY] = "ingress_reply_after_pass",
+	[NFT_ROLE_AFTER_PASS + NFT_ROLE_EGRESS_REPLY] = "egress_reply_after_pass",
+	[NFT_ROLE_SELECTED_PODS] = "selected_pods",
+	[NFT_ROLE_SELECTED_PODS6] = "selected_pods6",
+	[NFT_ROLE_NAMED_PORTS] = "named_ports",
+	[NFT_ROLE_NAMED_PORTS6] = "named_ports6",
+	[NFT_ROLE_IP_BLOCKS] = "ip_blocks",
+	[NFT_ROLE_IP_BLOCKS6] = "ip_blocks6",
 	[NFT_ROLE_ALLOWED] = "allowed",
 	[NFT_ROLE_REFUSED] = "refused",
 };
 
 const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name)
 {
-	snprintf(text, NFT_NAME_SIZE, "%.13s_%016" PRIx64, role_names[name.role], name.id);
+	snprintf(text, NFT_NAME_SIZE, "%.30s_%016" PRIx64, role_names[name.role], name.id);
 	return text;
 }
 
@@ -95,26 +95,26 @@ bool nft_name_less(struct nft_name a, struct nft_name b)
 
 unsigned nft_role_rank(enum nft_role role)
 {
-	return role < NFT_ROLE_PASSED ? 0 : role < NFT_ROLE_PEERS ? 1 : 2;
+	return role < NFT_ROLE_AFTER_PASS ? 0 : role < NFT_ROLE_SELECTED_PODS ? 1 : 2;
 }
 
 enum nft_role nft_role_of_map(const struct nft_set_kind *map)
 {
-	return (enum nft_role)(map - &nft_sets[NFT_INGRESS]);
+	return (enum nft_role)(map - &nft_sets[NFT_INGRESS_POLICY]);
 }
 
 struct nft_set_kind nft_set_of_role(enum nft_role role)
 {
-	bool six = (role - NFT_ROLE_PEERS) % 2;
+	bool six = (role - NFT_ROLE_SELECTED_PODS) % 2;
 	struct nft_set_kind set = { .key_type = six ? TYPE_IP6ADDR : TYPE_IPADDR,
 				    .key_len = six ? 16 : 4,
 				    .key_order = ORDER_NETWORK };
 
-	if (role == NFT_ROLE_NAMED || role == NFT_ROLE_NAMED6) {
+	if (role == NFT_ROLE_NAMED_PORTS || role == NFT_ROLE_NAMED_PORTS6) {
 		set.key_type = set.key_type << TYPE_BITS | TYPE_PORT;
 		set.key_len += 4;
 	}
-	if (role == NFT_ROLE_RANGES || role == NFT_ROLE_RANGES6)
+	if (role == NFT_ROLE_IP_BLOCKS || role == NFT_ROLE_IP_BLOCKS6)
 		set.flags = NFT_SET_INTERVAL;
 	return set;
 }

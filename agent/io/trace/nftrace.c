@@ -32,12 +32,12 @@
 enum nft_capture_role {
 	NFT_CAPTURE_PACKET,
 	NFT_CAPTURE_TUNNEL,
-	NFT_CAPTURE_LEFT,
-	NFT_CAPTURE_LOCAL,
+	NFT_CAPTURE_POSTROUTING,
+	NFT_CAPTURE_INPUT,
 	NFT_CAPTURE_NONE,
 };
 
-#define GATE "armed"
+#define GATE "trace_enabled"
 
 enum {
 	GATE_MS = 20000, /* longer than any capture */
@@ -54,14 +54,14 @@ static const struct chain {
 	uint32_t hook;
 	int32_t priority;
 } chains[] = {
-	{ "packet_in", NFT_CAPTURE_PACKET, NF_INET_PRE_ROUTING, FIRST },
-	{ "packet_out", NFT_CAPTURE_PACKET, NF_INET_LOCAL_OUT, FIRST },
-	{ "service_in", NFT_CAPTURE_PACKET, NF_INET_PRE_ROUTING, BEHIND_DNAT },
-	{ "service_out", NFT_CAPTURE_PACKET, NF_INET_LOCAL_OUT, BEHIND_DNAT },
-	{ "tunnel_in", NFT_CAPTURE_TUNNEL, NF_INET_PRE_ROUTING, FIRST },
-	{ "tunnel_out", NFT_CAPTURE_TUNNEL, NF_INET_LOCAL_OUT, FIRST },
-	{ "left", NFT_CAPTURE_LEFT, NF_INET_POST_ROUTING, LAST },
-	{ "local", NFT_CAPTURE_LOCAL, NF_INET_LOCAL_IN, LAST },
+	{ "mark_packet_in", NFT_CAPTURE_PACKET, NF_INET_PRE_ROUTING, FIRST },
+	{ "mark_packet_out", NFT_CAPTURE_PACKET, NF_INET_LOCAL_OUT, FIRST },
+	{ "mark_after_dnat_in", NFT_CAPTURE_PACKET, NF_INET_PRE_ROUTING, BEHIND_DNAT },
+	{ "mark_after_dnat_out", NFT_CAPTURE_PACKET, NF_INET_LOCAL_OUT, BEHIND_DNAT },
+	{ "mark_tunnel_in", NFT_CAPTURE_TUNNEL, NF_INET_PRE_ROUTING, FIRST },
+	{ "mark_tunnel_out", NFT_CAPTURE_TUNNEL, NF_INET_LOCAL_OUT, FIRST },
+	{ "end_of_postrouting", NFT_CAPTURE_POSTROUTING, NF_INET_POST_ROUTING, LAST },
+	{ "end_of_input", NFT_CAPTURE_INPUT, NF_INET_LOCAL_IN, LAST },
 };
 
 enum { N_CHAINS = ARRAY_SIZE(chains) };
@@ -358,7 +358,7 @@ static void note_drop(struct nft_capture *capture, const struct report *report,
 	if (seen->handle)
 		ask_for_rule(&capture->nl, report, followed);
 	if (nft_is_ours(report->message) && nft_name_parse(report->chain, &name) &&
-	    name.role < NFT_ROLE_PEERS) {
+	    name.role < NFT_ROLE_SELECTED_PODS) {
 		followed->chain = name.id;
 		followed->direction = (enum direction)((int)name.role % DIRECTIONS);
 	}
@@ -409,9 +409,9 @@ static void note_last_chain(const struct report *report, enum nft_capture_role r
 	read_device(report->at[NFTA_TRACE_OIF], out);
 	if (is_rule(report)) {
 		*followed = (struct nft_followed){ 0 };
-	} else if (role == NFT_CAPTURE_LOCAL || (*out && strcmp(out, "lo") != 0)) {
-		followed->packet_trace.verdict = role == NFT_CAPTURE_LEFT ? PACKET_IS_LEFT
-									  : PACKET_IS_LOCAL;
+	} else if (role == NFT_CAPTURE_INPUT || (*out && strcmp(out, "lo") != 0)) {
+		followed->packet_trace.verdict = role == NFT_CAPTURE_POSTROUTING ? PACKET_IS_LEFT
+										 : PACKET_IS_LOCAL;
 		memcpy(followed->packet_trace.out, out, sizeof(out));
 	}
 }
@@ -440,7 +440,7 @@ static void decode_report(struct nft_capture *capture, const struct nlmsghdr *me
 	note_chain(&report, followed);
 	if (is_drop(&report))
 		note_drop(capture, &report, followed);
-	else if (role == NFT_CAPTURE_LEFT || role == NFT_CAPTURE_LOCAL)
+	else if (role == NFT_CAPTURE_POSTROUTING || role == NFT_CAPTURE_INPUT)
 		note_last_chain(&report, role, followed);
 }
 

@@ -45,7 +45,7 @@ def add_foreign(node):
                link set foreign1 up
                addr add 203.0.113.1/24 dev foreign0
                route add 203.0.114.0/24 via 203.0.113.2 proto 99""")
-    node.nft("table inet other { set opened { type ifname; elements = { eth0 }; }; }")
+    node.nft("table inet other { set forwarding_enabled { type ifname; elements = { eth0 }; }; }")
     node.run("mkdir", "-p", CONF_DIR, BIN_DIR, "/var/lib/weft")
     node.run("chown", "60785", "/var/lib/weft")  # weftd takes no new directory with other files
     for path in (f"{CONF_DIR}/99-other.conflist", f"{BIN_DIR}/portmap", "/var/lib/weft/notes"):

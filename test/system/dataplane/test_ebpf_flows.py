@@ -25,8 +25,8 @@ from wefttest.shared.dataplane_ebpf_flows import (
     restart,
     services,
 )
-from wefttest.shared.route_native_routing import wait_device
 from wefttest.shared.route_ipv6_only import key_of
+from wefttest.shared.route_native_routing import wait_device
 from wefttest.traffic import Dial
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),

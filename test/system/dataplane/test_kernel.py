@@ -153,11 +153,11 @@ def check_guards(r, kernels):
     drops = first.node.drop_counters()
     send_udp(pod, first.address, 6785)
     send_udp(pod, second.address, 6785)
-    assert first.node.drop_counters()["port_not_node"] == drops["port_not_node"] + 2, (
-        "VXLAN from a pod")
+    assert (first.node.drop_counters()["drop_weft_port_not_node"] ==
+            drops["drop_weft_port_not_node"] + 2), "VXLAN from a pod"
     send_udp(r.outside, first.address, 6785)
-    assert first.node.drop_counters()["vxlan_not_member"] == drops["vxlan_not_member"] + 1, (
-        "VXLAN from an outsider")
+    assert (first.node.drop_counters()["drop_vxlan_from_stranger"] ==
+            drops["drop_vxlan_from_stranger"] + 1), "VXLAN from an outsider"
 
     # The table is the second line: without it the filter of the host veth holds, and the counters
     # go on where they were when it comes back.

@@ -19,18 +19,19 @@ def transport(uid, which, sealed):
     return f"transport {uid} {which} {sealed} 0 0 0"
 
 
-def check_muted(kernel, peer):
+def check_no_vxlan(kernel, peer):
     def expect(refused, why):
-        before = kernel.node.drop_counters()["vxlan_not_member"]
+        before = kernel.node.drop_counters()["drop_vxlan_from_stranger"]
         peer.node.run("bash", "-c", f"echo >/dev/udp/{kernel.address}/6785")
         peer.node.run("ping", "-c1", "-W10", kernel.address)  # it comes behind that packet
-        assert kernel.node.drop_counters()["vxlan_not_member"] - before == refused, (
+        assert kernel.node.drop_counters()["drop_vxlan_from_stranger"] - before == refused, (
             f"refused VXLAN packets {why}")
         kernel.quiet_pass(why)
 
     kernel.want()
     kernel.good_pass()
-    assert "muted" not in str(kernel.node.weft_table()), "a plain node's table knows of seals"
+    assert "encrypted_nodes" not in str(kernel.node.weft_table()), (
+        "a plain node's table knows of seals")
     kernel.change(transport(peer.uid, NONE, 1))
     expect(1, "of a sealed peer")
     kernel.change(f"peer {TWIN} {peer.address} 4")
@@ -86,7 +87,7 @@ def test_kernel_sealed():
     with Cluster(2, start=False) as rig:
         kernel, peer = KernelNode(rig.nodes[0], rig.logs), Peer(rig.nodes[1])
         kernel.peers = [peer]
-        check_muted(kernel, peer)
+        check_no_vxlan(kernel, peer)
         check_found(kernel, peer)
         check_standby(kernel, peer)
         check_confirmed(kernel, peer)

@@ -102,7 +102,7 @@ def deeds(node, rng):
                         if "dst" in e])
     rule = rng.choice([item["rule"] for item in node.weft_table() if "rule" in item])
     full = rng.choice([item["set"]["name"] for item in node.weft_table()
-                       if item.get("set", {}).get("name", "").startswith(("peers", "ranges"))
+                       if item.get("set", {}).get("name", "").startswith(("selected_", "ip_blocks"))
                        and "elem" in item["set"]])
     way = f"{route['dst']} metric {route['metric']}"
     return [
@@ -140,8 +140,8 @@ def deeds(node, rng):
         "nft flush set inet weft members",
         "nft flush set inet weft pods",
         f"nft flush set inet weft {full}",
-        "nft flush map inet weft egress_of",
-        f"nft 'delete element inet weft ingress_of {{ {end} }}'",
+        "nft flush map inet weft egress_policy",
+        f"nft 'delete element inet weft ingress_policy {{ {end} }}'",
         "echo 0 >/proc/sys/net/ipv4/conf/weft-vx/forwarding",
         "echo 0 >/proc/sys/net/ipv4/conf/eth0/forwarding",
         f"echo 0 >/proc/sys/net/ipv4/conf/{end}/rp_filter",

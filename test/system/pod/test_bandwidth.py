@@ -61,7 +61,8 @@ def check_rates(pod, far):
         "addresses of the ifb")
     pod.ip("addr add 10.32.9.9/32 dev eth0")
     traffic.ping(pod, far.address, 1, "-I", "10.32.9.9")
-    assert pod.node.drop_counters()["spoofed"] > 0, "the ifb leads past the source check"
+    assert pod.node.drop_counters()["drop_spoofed_by_pod"] > 0, (
+        "the ifb leads past the source check")
 
 
 def check_shown(node, far):

@@ -207,13 +207,13 @@ def check_inherited_flow(db, node):
 
 def policy_sets(node):
     return [item["set"].get("elem") for item in node.weft_table()
-            if item.get("set", {}).get("name", "").startswith("peers")]
+            if item.get("set", {}).get("name", "").startswith("selected_pods")]
 
 
 def check_unknown_end(db, web):
     db.node.agent.kill()
     db.node.nft("\n".join(f"delete element inet weft {name} {{ {web.host_end} }}"
-                          for name in ("ingress_of", "egress_of")))
+                          for name in ("ingress_policy", "egress_policy")))
     assert_verdicts(both(db.node, web), [*both(db, web), *at_node(web, "tcp/80")], "of an unknown pod")
     db.node.agent.start()
     traffic.wait_open(*both(db, web), *at_node(web, "tcp/80"))

@@ -64,7 +64,7 @@ def check_new_server(node, client):
 
 def handles(node):
     return sorted((kind, body["handle"]) for item in node.weft_table()[1:]
-                  for kind, body in item.items() if "gress" in str(body) or "peers" in str(body))
+                  for kind, body in item.items() if "gress" in str(body) or "selected" in str(body))
 
 
 def check_kills(nodes, db, web, stranger):

@@ -42,7 +42,7 @@ def on_card(node):
     sets = [item["set"] for item in node.weft_table() if "set" in item]
     return (node.run("ip", "route", "show", "dev", "eth0", "proto", "87"),
             sorted(node.run("ip", "neigh", "show", "dev", "eth0", "nud", "permanent").splitlines()),
-            [sorted(map(str, s.get("elem", []))) for s in sets if s["name"] == "nics"])
+            [sorted(map(str, s.get("elem", []))) for s in sets if s["name"] == "native_sources"])
 
 
 def switch_on(cluster, pods):
@@ -108,12 +108,13 @@ def attack(cluster, a, b, plain):
 
     def from_lan(mac, target=a):
         return forged(cluster.router, "eth0", node.macs[0], mac, b, target)
-    before = node.drop_counters()["pod_from_outside"]
+    before = node.drop_counters()["drop_forged_pod_address"]
     assert [from_lan(stranger), from_lan(stranger, plain), from_lan(plain.node.macs[0]),
             forged(engine, "eth0", "02:00:00:00:00:17", b.node.macs[0], b, a)] == [0] * 4, (
         "from the LAN to a pod and to a remote pod, from a node without native routes, and "
         "from a container with a member's MAC")
-    assert node.drop_counters()["pod_from_outside"] >= before + 4 * COUNT, "they were not counted"
+    assert node.drop_counters()["drop_forged_pod_address"] >= before + 4 * COUNT, (
+        "they were not counted")
     assert [forged(b.node, "eth0", node.macs[0], b.node.macs[0], source, a)
             for source in (b, plain)] == [COUNT, 0], "from a member, as its own pod and another"
     listener = Listener(a, "eth0")
@@ -167,7 +168,8 @@ def outlive_unheard(cluster, a, b):
 def repair(a, b):
     node, before = a.node, on_card(a.node)
     for damage in ("ip route flush dev eth0 proto 87", "ip neigh flush dev eth0 nud permanent",
-                   "nft flush set inet weft nics", "ip link set eth0 down; ip link set eth0 up"):
+                   "nft flush set inet weft native_sources",
+                   "ip link set eth0 down; ip link set eth0 up"):
         node.run("sh", "-c", damage, check=False)
         wait_until(lambda: on_card(node) == before or NotYet(str(on_card(node))), 30, damage)
     logged = len(node.agent.log_text())

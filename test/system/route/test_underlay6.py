@@ -88,14 +88,14 @@ def check_stranger(cluster, pods):
     node = pods[2].node
     mac = node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
     # A peer's probes are counted too, if they arrive before this node has heard of that peer.
-    before = node.drop_counters()["vxlan_not_member"]
+    before = node.drop_counters()["drop_vxlan_from_stranger"]
     for sender, arrive in ((cluster.router, 0), (cluster.nodes[0], 20)):
         listener = Listener(pods[2], "eth0")
         sender.run(*traffic.python("spoof"), "vxlan", node.address, PORT, PORT, mac,
                    pods[0].address, pods[2].address, 7100, 20)
         traffic.assert_all_answer([(sender, node.address, node.name)])
         assert listener.end()["tokens"] == arrive, f"VXLAN from {sender.name}"
-    assert node.drop_counters()["vxlan_not_member"] - before == 20, "counted"
+    assert node.drop_counters()["drop_vxlan_from_stranger"] - before == 20, "counted"
 
 
 def check_ports(pods):

@@ -91,10 +91,10 @@ class Scene:
 
 def check_gateway_port(scene):
     """From the pod's own address, which passes the source check."""
-    before = scene.n1.drop_counters()["port_not_node"]
+    before = scene.n1.drop_counters()["drop_weft_port_not_node"]
     asker = scene.attacker.popen(*traffic.python("tcp"), "ask", f"{GATEWAY}%eth0", WEFT_PORT, 0,
                                  scene.attacker.address6)
-    wait_until(lambda: scene.n1.drop_counters()["port_not_node"] > before, 20,
+    wait_until(lambda: scene.n1.drop_counters()["drop_weft_port_not_node"] > before, 20,
                "Weft's port at the gateway's address to drop a packet", [asker])
     asker.kill()
     asker.wait()
@@ -109,7 +109,7 @@ def test_dual_attacks():
         assert [name for name in done if done[name]] == [], "attacks that worked"
         assert dual.state(scene.n1) == wanted, "IPv6 objects of n1"
         counters = scene.n1.drop_counters()
-        assert counters["spoofed"] >= 4 and counters["pod_from_outside"] >= 1, (
+        assert counters["drop_spoofed_by_pod"] >= 4 and counters["drop_forged_pod_address"] >= 1, (
             f"counted: {counters}")
         traffic.assert_all_answer([(scene.far, pod.address6, pod.name)
                                for pod in (scene.attacker, scene.beside)])

@@ -89,13 +89,13 @@ def check_parts(node, pod, peer):
              ["input"]),
             (f"delete element {T} pods {{ {pod.host_end} . {pod.address} }}", pod.address, []),
             (f"flush set {T} members", f"{peer.address} deleted from set members", []),
-            (f"flush set {T} opened", "eth0 deleted from set opened", []),
+            (f"flush set {T} forwarding_enabled", "eth0 deleted from set forwarding_enabled", []),
             (f"add element {T} members {{ 192.0.2.9 }}", "192.0.2.9 added to set members", []),
             (f"add element {T} members {{ * }}", r"\* added to set members", None),
             (f"add chain {T} {'x' * 200}", "xxx added", None),
             (f"flush table {T}\ndelete set {T} members\nadd set {T} members {{ type ether_addr; }}",
              "set members changed", None),
-            (f"flush table {T}\ndelete counter {T} spoofed", "rule", None),
+            (f"flush table {T}\ndelete counter {T} drop_spoofed_by_pod", "rule", None),
             (f"add table {T} {{ flags dormant; }}", "flags 1", None),
             (f"delete table {T}", "weft deleted", None)):
         check_repair(node, command, words, written)

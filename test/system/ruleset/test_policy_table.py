@@ -91,7 +91,7 @@ class Table(contextlib.AbstractContextManager):
 
     def isolated(self):
         """The host veths with a chain for ingress."""
-        elements = self.listing().get(("map", "ingress_of"), [{}])[0].get("elem", [])
+        elements = self.listing().get(("map", "ingress_policy"), [{}])[0].get("elem", [])
         return [element.split("'")[1] for element in elements if "goto" in element]
 
     def named(self, kind, role):
@@ -155,8 +155,8 @@ def own(held):
 
 
 def check_repairs(table, whole):
-    chain, peers = table.named("chain", "ingress"), table.named("set", "named")
-    ranges, counter = table.named("set", "ranges"), table.named("counter", "refused")
+    chain, peers = table.named("chain", "ingress"), table.named("set", "named_ports")
+    ranges, counter = table.named("set", "ip_blocks"), table.named("counter", "refused")
     saved = table.space.run("nft", "list", "ruleset")
     table.space.run("nft", "-c", "-f", "-", stdin=saved)
     first = next(item["rule"] for item in table.space.json(
@@ -165,16 +165,17 @@ def check_repairs(table, whole):
             f'replace rule {T} {chain} handle {first["handle"]} accept '
             f'comment "{first["comment"]}"',
             f"flush chain {T} {chain}", f"insert rule {T} {chain} accept",
-            f"flush chain {T} judge_forward", f"flush chain {T} exempt",
+            f"flush chain {T} policy_forward", f"flush chain {T} policy_exceptions",
             f"flush set {T} {peers}", f"add element {T} {peers} {{ 10.32.1.9 . 80 }}",
-            f"flush set {T} {ranges}", f"flush map {T} ingress_of",
-            f"delete element {T} ingress_of {{ wf1 }}\n"
-            f"add element {T} ingress_of {{ wf1 : accept }}",
-            f"add element {T} egress_of {{ wf9 : return }}",
-            f"flush map {T} ingress_of\ndelete chain {T} {chain}",
+            f"flush set {T} {ranges}", f"flush map {T} ingress_policy",
+            f"delete element {T} ingress_policy {{ wf1 }}\n"
+            f"add element {T} ingress_policy {{ wf1 : accept }}",
+            f"add element {T} egress_policy {{ wf9 : return }}",
+            f"flush map {T} ingress_policy\ndelete chain {T} {chain}",
             f"flush table {T}\ndelete set {T} {peers}\ndelete counter {T} {counter}",
             f"flush table {T}\ndelete set {T} {peers}\nadd set {T} {peers} {{ type ether_addr; }}",
-            f"add chain {T} egress_{'1' * 16}; add set {T} peers_{'1' * 16} {{ type ipv4_addr; }}",
+            f"add chain {T} egress_{'1' * 16}\n"
+            f"add set {T} selected_pods_{'1' * 16} {{ type ipv4_addr; }}",
             f"add table {T} {{ flags dormant; }}", f"delete table {T}",
             f"flush ruleset\n{saved}"):
         table.space.nft(deed)
@@ -189,7 +190,8 @@ def check_restart(table, whole):
     table.start()
     assert table.do(*own(1), "pass")["sent"] == 0, "messages before the first filter"
     assert table.change()["sent"] == 0, "messages for held pods without policies"
-    table.space.nft(f"flush map {T} ingress_of; flush set {T} {table.named('set', 'named')}")
+    table.space.nft(f"flush map {T} ingress_policy\n"
+                    f"flush set {T} {table.named('set', 'named_ports')}")
     table.do("pass")
     table.must_be(whole, "of held pods after a repair")
     table.space.nft(f"add chain {T} {'x' * 200}")
@@ -208,7 +210,7 @@ def check_restart(table, whole):
                     f"add table {T} {{ flags dormant; }}")
     table.start()
     table.do("pass")
-    assert (table.listing()["map", "ingress_of"][0]["elem"] ==
+    assert (table.listing()["map", "ingress_policy"][0]["elem"] ==
             [str([f"wf{n}", {"return": None}]) for n in (2, 3)]), (
         "open host veths in a new table before the first filter")
     step("a new process keeps chains and elements until it knows better")
@@ -239,17 +241,20 @@ def check_reused_address():
     """wf1 is held, and admits app a by sets that the new process wants, or does not know."""
     def sets_with(address):
         return sorted(name[:-17] for (kind, name), body in table.listing().items()
-                      if kind == "set" and name[:5] in ("peers", "named") and address in str(body))
+                      if kind == "set" and name.startswith(("selected_pods", "named_ports"))
+                      and address in str(body))
     own_app = put("own", {"app": "a"}, [rule(PEERS[:1], PORTS[:1])], [rule(PEERS[:1], PORTS[3:4])])
     for policies in ([own_app], []):
         with Table() as table:
             table.do(ALL_KNOWN, own_app, *REMOTE, local(1, "a"), local(9, "a"), "lend", "pass")
             table.start()
             table.do(*policies, local(1, "a", 1), "lend", "pass")
-            assert sets_with("10.32.0.9") == ["named", "peers"], "sets with the former pod"
+            assert sets_with("10.32.0.9") == ["named_ports", "selected_pods"], (
+                "sets with the former pod")
             table.do(local(9, "x"), "lend", "allow wf9 10.32.0.9")
             assert sets_with("10.32.0.9") + sets_with("a20:9") == [], "sets with the new pod"
-            assert sets_with("10.32.1.1") == ["named", "peers"], "sets with an unknown pod"
+            assert sets_with("10.32.1.1") == ["named_ports", "selected_pods"], (
+                "sets with an unknown pod")
     step("a new pod does not inherit the elements that were kept for its address")
 
 
@@ -310,7 +315,7 @@ def check_pass():
         assert passing_ports(table) == [5, 7, 9], "ports that pass two tiers"
         table.change(put("p", {}, None, [rule(PEERS[5:6], [port(6, "UDP"), port(8, "UDP")])]))
         assert passing_ports(table) == [8], "ports that pass a NetworkPolicy, too"
-        whole, passed = table.listing(), table.named("chain", "pass_out")
+        whole, passed = table.listing(), table.named("chain", "egress_after_pass")
         table.space.nft(f"flush table {T}\ndelete chain {T} {passed}")
         table.do("pass")
         table.must_be(whole, "after a repair")
@@ -318,7 +323,7 @@ def check_pass():
         assert table.do(local(1, "a", 1), "pass")["sent"] == 0, "messages of a new process"
         table.space.nft(f"flush chain {T} {passed}")
         table.do("pass")
-        assert "elem" not in table.listing()["map", "egress_of"][0], "a damaged chain is kept"
+        assert "elem" not in table.listing()["map", "egress_policy"][0], "a damaged chain is kept"
         table.change(local(1, None))
         table.must_be(bare, "without pods")
     step("a Pass goes on with the next tier")
@@ -332,13 +337,14 @@ def check_size():
                 remote(f"10.32.{4 + 4 * n}.0", f"c{n}", 1000), local(n + 1, f"s{n}"),
                 put(f"p{n}", {"app": f"s{n}"}, [rule([pods(app=f"c{n}")], [port(80)])], ns="rig"))),
             "lend", "pass")
-        sets = [body[0] for (_, name), body in table.listing().items() if name.startswith("peers")]
+        sets = [body[0] for (_, name), body in table.listing().items()
+                if name.startswith("selected_pods")]
         assert sum(len(body["elem"]) for body in sets) == 110000, "elements"
         one = table.change(remote("10.32.4.1", None))
         assert one["sent"] == 2, "messages for one pod less"
         new = table.do(local(60, "s1"), "lend", "allow wf60 10.32.0.60")
         assert table.change()["sent"] == 0, "messages after an ADD"
-        table.space.nft(f"flush chain {T} exempt")
+        table.space.nft(f"flush chain {T} policy_exceptions")
         assert table.do("pass")["repaired"], "notifications are not heard after a large transaction"
         table.start()
         again = table.do(*(local(n + 1, f"s{n}", 1) for n in range(55)), local(60, "s1", 1), "pass")

@@ -121,7 +121,7 @@ def check_user(s):
 
 
 def check_root(s):
-    before = s.n1.drop_counters().get("vxlan_not_owner")
+    before = s.n1.drop_counters().get("drop_vxlan_not_owner")
     for six in (False, True):
         assert (s.heard(six, s.send_as_root) ==
                 {"foreign", "own", "own in fragments", "own with options"}), "root's packets"

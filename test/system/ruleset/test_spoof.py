@@ -100,9 +100,9 @@ def check_loopback(scene):
     node = scene.attacker.node
     for place, mac, source in ((scene.attacker, scene.gateway_mac, scene.attacker.address),
                                (scene.cluster.router, node.macs[0], f"{UNDERLAY}.1")):
-        before = node.drop_counters()["loopback_from_outside"]
+        before = node.drop_counters()["drop_loopback_from_outside"]
         spoof(place, "udp", "eth0", mac, "02:00:00:00:00:98", source, "127.0.0.1", PORT, 2)
-        wait_until(lambda: node.drop_counters()["loopback_from_outside"] == before + 2, 10,
+        wait_until(lambda: node.drop_counters()["drop_loopback_from_outside"] == before + 2, 10,
                    f"packets from {place.name} to 127.0.0.1 being dropped")
 
 

@@ -77,9 +77,9 @@ def check_ways(cluster, pods):
         "the source of a pod's connection")
     assert (traffic.ask(cluster.router, n1.address, NODE_PORT, 20000)["client"] ==
             n1.overlay_address()), "the source of a NodePort's connection"
-    before = n1.drop_counters()["port_not_node"]
+    before = n1.drop_counters()["drop_weft_port_not_node"]
     pods[0].run("bash", "-c", f"echo >/dev/udp/{n2.address}/6786; echo >/dev/udp/{n1.address}/6788")
-    assert n1.drop_counters()["port_not_node"] - before == 2, "drops at WireGuard's ports"
+    assert n1.drop_counters()["drop_weft_port_not_node"] - before == 2, "drops at WireGuard's ports"
     assert n1.run("conntrack", "-L", "-p", "udp", "--dport", 6786) == "", "tracked WireGuard"
     step("pods, nodes and a NodePort answer; WireGuard's ports are closed to pods")
 
@@ -105,11 +105,11 @@ def arrived(pod):
 def check_injection(nodes, pods):
     n1, n2 = nodes
     mac, = (link["address"] for link in n1.json("ip", "-j", "link", "show", "weft-vx"))
-    before = n1.drop_counters()["vxlan_not_member"], arrived(pods[0])
+    before = n1.drop_counters()["drop_vxlan_from_stranger"], arrived(pods[0])
     for source in (pods[1].address, "198.51.100.7"):
         n2.run(*traffic.python("spoof"), "vxlan", n1.address, 6785, 6785, mac, source,
                pods[0].address, 9, 5)
-    assert (n1.drop_counters()["vxlan_not_member"] - 10, arrived(pods[0])) == before, (
+    assert (n1.drop_counters()["drop_vxlan_from_stranger"] - 10, arrived(pods[0])) == before, (
         "the counter less 10, and datagrams at the pod")
     step("plain VXLAN from a peer that encrypts is dropped and counted")
 

@@ -34,8 +34,8 @@ def check_list(node):
     for verb, name, words in (("delete", pod.host_end, "deleted from"),
                               ("add", "eth1", "added to")):
         hook = "hook ingress priority 0; counter;" if verb == "add" else ""
-        node.nft(f"{verb} flowtable inet weft fast {{ {hook} devices = {{ {name} }}; }}")
-        node.agent.wait_log(f"{name} {words} flowtable fast by another program")
+        node.nft(f"{verb} flowtable inet weft fastpath {{ {hook} devices = {{ {name} }}; }}")
+        node.agent.wait_log(f"{name} {words} flowtable fastpath by another program")
         fast.wait_listed(node, f"after {name} was {words} it")
     assert node.agent.count("kernel", "repaired") == 2, "repairs"
     pod.remove()
@@ -54,8 +54,8 @@ def check_changes(cluster, client):
         client.wait_fast(nodes, what)
         client.must_have_lost_none(nodes, what)
         step(f"fast and unharmed {what}")
-    n1.nft("flush chain inet weft forward\ndelete flowtable inet weft fast")
-    n1.agent.wait_log("flowtable fast deleted by another program")
+    n1.nft("flush chain inet weft forward\ndelete flowtable inet weft fastpath")
+    n1.agent.wait_log("flowtable fastpath deleted by another program")
     goes_on("after the flowtable was deleted")
     n1.agent.kill()
     for node in nodes:

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500),
 
 # The rule that Weft must not have.
 FROM_TUNNEL = ('add rule inet weft forward iifname "weft-vx" oifname "wf*" ct state established '
-               'flow add @fast')
+               'flow add @fastpath')
 
 
 def must_hear_nothing(sender, receiver, what):
@@ -71,7 +71,7 @@ def check_mtu(nodes, client, far, route):
 def check_device(nodes, client, far, routes):
     """One node sends beside the tunnel, the other two seconds later, and back again."""
     for node in nodes:
-        node.nft("flush chain inet weft arriving")
+        node.nft("flush chain inet weft antispoof")
     for way in ("native", "tunnel"):
         for route in routes:
             route.replace(getattr(route, way))

@@ -28,7 +28,8 @@ def check_without(near, far):
     traffic.assert_all_answer([(near, far.address, far.name), (far, near.address, near.name)], 20)
     near.ip("addr add 10.32.9.9/32 dev eth0")
     assert traffic.ping(near, far.address, 1, "-I", "10.32.9.9"), "a forged source was answered"
-    assert node.drop_counters()["spoofed"] > 0, "the table did not see the forged source"
+    assert node.drop_counters()["drop_spoofed_by_pod"] > 0, (
+        "the table did not see the forged source")
     assert traffic.ping(near, OUTSIDE, 1), "the outside answers without masquerading"
     node.nft("table inet mine { chain fw { type filter hook forward priority 0; policy drop; }; }")
     node.agent.wait_log("2 rules for pods appended")

@@ -40,7 +40,7 @@ def allowed(node, device="weft-wg"):
 
 
 def sealed(node):
-    done = node.run("nft", "list", "set", "inet", "weft", "sealed", check=False)
+    done = node.run("nft", "list", "set", "inet", "weft", "encrypted_blocks", check=False)
     return len(re.findall(r"\b10\.\d+\.\d+\.\d+", done.stdout))
 
 

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Brings the core's filter into the table (policy.md 3), for ruleset.c. It decides which chains
- * each host veth has in the four maps; policies.c provides these chains and all that they
+ * each host veth has in the four maps; policy_objects.c provides these chains and all that they
  * use.
  *
  * The first dump adopts the chains that an earlier agent has left. Every host veth keeps them until
@@ -18,7 +18,7 @@
  * Turns a chain of the filter into rules (policy.md 3). Addresses and ports come from the packet,
  * because untracked packets have no others. A chain for answers has source and destination swapped.
  *
- * A rule's comment names the sets and counters that it uses. policies.c learns from it what a
+ * A rule's comment names the sets and counters that it uses. policy_objects.c learns from it what a
  * chain needs, also if the chain is a former agent's.
  */
 
@@ -29,7 +29,7 @@ bool nft_policy_each(const struct filter *filter, struct nft_name chain,
 /* The role of the set's IPv4 part. */
 enum nft_role nft_policy_role(enum filter_set_type type);
 
-/* ---- chains, sets and counters (policies.c) */
+/* ---- chains, sets and counters (policy_objects.c) */
 
 /*
  * The chains, sets and counters of network policy: which the kernel has, and which are in use. Only

@@ -15,7 +15,7 @@
  *   diff.c            reads, compares and writes chains, sets and counters
  *   elements.c        the same for the elements of a set; hostport.c fills the maps of hostPorts
  *   rules_policy.c    turns a compiled network policy into rules
- *   policies.c  keeps the chains and sets of policies for as long as a pod uses them
+ *   policy_objects.c  keeps the chains and sets of policies for as long as a pod uses them
  *   policy.c          says which chains each pod has
  *   features.c        finds the kernel modules that are missing
  *   ruleset.c         runs a pass
@@ -590,7 +590,7 @@ void nft_put_element(struct nft_list *list, const uint8_t *key);
 /* ---- interval sets */
 
 /*
- * The content of an interval set, for policies.c. It never changes under the set's name, so
+ * The content of an interval set, for policy_objects.c. It never changes under the set's name, so
  * it is written whole and compared by a digest.
  */
 

@@ -10,8 +10,8 @@ import pytest
 from wefttest import step
 from wefttest.page import made_up
 from wefttest.page.browser import DESKTOP, PHONE, Browser, need_chromium
-from wefttest.shared.harness_try import read_until, start
 from wefttest.shared.page_page import WIRE_MAX, keep_shot, must_have_stayed_at
+from wefttest.tour import read_until, start
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(600)]
 

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/harness/test_cluster.py."""
 
 import os
 import re
 import subprocess
+
+import pytest
 
 # Nodes and what is named after them, bridges, NATs, tunnel and host veths, directories of a run.
 RIGS_OWN = re.compile(r"(n[0-9]+|nat-n[0-9]+|cut[0-9]+|weft)([-.].*)?$|lan$|beyond$|outside$|"
@@ -26,3 +27,13 @@ def host_state():
     with open("/proc/sys/net/ipv4/ip_forward") as f:
         forward = f.read()
     return links, mounts, names, os.uname().nodename, forward, output("ip", "route")
+
+
+@pytest.fixture(autouse=True)
+def host_is_unchanged():
+    """Checks this after each test. A test can call it earlier too."""
+    def check():
+        assert host_state() == before
+    before = host_state()
+    yield check
+    check()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/harness/test_try.py."""
+"""Runs deploy/try, and reads what it prints."""
 
 import os
 import re

@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A failing CHECK fails its C test, whatever the compiler's flags, and says where."""
+
+import pytest
+
+from wefttest import lint
+
+pytestmark = pytest.mark.ci
+
+
+@pytest.fixture(scope="module")
+def run_c_test(tmp_path_factory):
+    top = tmp_path_factory.mktemp("checks")
+    flags = ("-O2", "-DNDEBUG", "-D_GNU_SOURCE", "-w", "-Itest/unit", "-Itest/unit/lib", "-Iagent")
+    for name in ("check", "main"):
+        lint.run("gcc", *flags, "-c", f"test/unit/lib/{name}.c", "-o", top / f"{name}.o")
+
+    def run(body):
+        text = f'#include "check.h"\nTEST(one)\n{{\n{body}\n}}'
+        return lint.command(lint.compile_c(top / "a", text, *flags, *top.glob("*.o")))
+    return run
+
+
+@pytest.mark.parametrize("body", [
+    "CHECK(1 == 2);", "CHECK_INT(-1, 1);", "CHECK_UINT(1, 2);", 'CHECK_STR("a", "b");',
+    'CHECK_STR(NULL, "b");', 'CHECK_MEM("ab", "ac", 2);', "REQUIRE(1 == 2);"])
+def test_a_failing_check_fails(run_c_test, body):
+    code, output = run_c_test(body)
+    assert code == 1 and "a.c:4: in one: " in output
+
+
+def test_a_test_without_a_check_fails(run_c_test):
+    assert run_c_test("")[0] == 1
+
+
+def test_checks_that_hold_pass(run_c_test):
+    body = 'CHECK(1); CHECK_INT(1, 1); CHECK_STR("a", "a"); CHECK_MEM("a", "a", 1);'
+    assert run_c_test(body)[0] == 0

@@ -1,0 +1,150 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The plugin in wefttest/runner, on small test files made here. It must see failures, hangs and
+leftovers, keep to the cores, and clean up after a killed run."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import textwrap
+
+import pytest
+
+from wefttest import SOURCE, build_directory
+from wefttest.cluster import leftovers
+
+pytestmark = pytest.mark.ci
+
+IMPORTS = "import os, pathlib, signal, subprocess, pytest\nfrom wefttest import Cluster\n"
+MAKE_NAMESPACE = """subprocess.run("ip netns add left-$WEFT_RUN_ID", shell=True, check=True)"""
+
+
+class Checkout:
+    """A tree with the real plugin and no tests but those that add() writes."""
+
+    def __init__(self, top):
+        self.top = top
+        for name in ("test/wefttest", "deploy/weftbuild"):
+            shutil.copytree(f"{SOURCE}/{name}", top / name)
+        for name in (".pytest.ini", "test/conftest.py"):
+            shutil.copy(f"{SOURCE}/{name}", top / name)
+
+    def add(self, name, text):
+        path = self.top / "test" / f"{os.path.dirname(name) or 'some'}"
+        path.mkdir(exist_ok=True)
+        (path / f"test_{os.path.basename(name)}.py").write_text(IMPORTS + textwrap.dedent(text))
+
+    def start(self, *arguments):
+        """It ignores SIGINT, as a program does that a shell starts with "&"."""
+        return subprocess.Popen([sys.executable, "-m", "pytest", *arguments], cwd=self.top,
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_IGN))
+
+    def run(self, *arguments):
+        """The numbers of passed, failed and skipped tests. `said` then holds the output."""
+        process = self.start(*arguments)
+        self.said = process.communicate()[0]
+        print(self.said)
+        counts = re.fullmatch(r"(\d+) passed, (\d+) failed, (\d+) skipped",
+                              self.said.splitlines()[-1])
+        assert (process.returncode == 0) == (counts[2] == "0")
+        return tuple(map(int, counts.groups()))
+
+
+@pytest.fixture
+def checkout(tmp_path, monkeypatch):
+    monkeypatch.setenv("WEFT_BUILD", build_directory())
+    return Checkout(tmp_path)
+
+
+@pytest.mark.parametrize("body, said", [
+    pytest.param("print('a clue'); assert False", "a clue", id="fails"),
+    pytest.param("signal.pause()", "within 1 s", id="hangs"),
+    pytest.param("os.kill(os.getpid(), signal.SIGKILL)", "SIGKILL", id="is killed"),
+    pytest.param("subprocess.Popen(['setsid', 'tail', '-f', '/dev/null'])", "left behind",
+                 id="leaves a process"),
+    pytest.param(MAKE_NAMESPACE, "left behind: netns left-", id="leaves a namespace",
+                 marks=pytest.mark.root),
+])
+def test_a_bad_test_fails_alone(checkout, body, said):
+    limit = 1 if "pause" in body else 60
+    checkout.add("bad", f"@pytest.mark.time_limit({limit})\ndef test_bad(): {body}")
+    checkout.add("good", "def test_good(): pass")
+    assert checkout.run() == (1, 1, 0)
+    assert said in checkout.said
+
+
+def test_skips_are_named_and_can_be_forbidden(checkout):
+    checkout.add("some", "def test_good(): pass\ndef test_absent(): pytest.skip('no vxlan')")
+    assert checkout.run() == (1, 0, 1)
+    assert "test_absent: no vxlan" in checkout.said
+    assert checkout.run("--no-skips") == (1, 1, 0)
+
+
+def test_tiers_and_suites(checkout):
+    checkout.add("one/tiers", """
+        def test_gate(): pass
+        @pytest.mark.sanitized
+        def test_both(): pass
+        @pytest.mark.ci
+        def test_heavy(): pass
+        @pytest.mark.slow
+        def test_late(): pass
+        @pytest.mark.soak
+        def test_endless(): assert False
+        """)
+    checkout.add("two/other", "def test_other(): pass")
+    for arguments, passed in (("", 3), ("--ci", 2), ("--long", 5), ("--suite one", 4),
+                              ("-k late", 1)):
+        assert checkout.run(*arguments.split()) == (passed, 0, 0), arguments
+    assert checkout.run("-k", "misspelt") == (0, 1, 0)
+
+
+def test_a_story_brings_its_earlier_steps(checkout):
+    checkout.add("story", """
+        pytestmark = pytest.mark.story
+        @pytest.fixture(scope="module", params=["red", "blue"])
+        def done(): return []
+        def test_first(done): done.append(1)
+        def test_second(done): assert done == [1] and os.path.exists("repaired")
+        def test_third(done): pass
+        """)
+    assert checkout.run("-k", "third and red") == (1, 1, 1)
+    (checkout.top / "repaired").touch()
+    assert checkout.run("--last-failed") == (2, 0, 0)
+
+
+def test_files_share_the_cores(checkout):
+    """Two files of half a core each can only end together. The third notices any company."""
+    os.mkfifo(checkout.top / "fifo")
+    for name, mode in (("reads", "r"), ("writes", "w")):
+        checkout.add(name, f"""
+            @pytest.mark.cores(0.5)
+            def test_meets():
+                open("fifo", "{mode}").close()
+                pathlib.Path("{name}").touch()
+            """)
+    checkout.add("alone", "def test_alone(): assert {'reads', 'writes'} <= set(os.listdir())")
+    assert checkout.run("--cores=1") == (3, 0, 0)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+def test_an_ended_run_leaves_nothing(checkout, number):
+    os.mkfifo(checkout.top / "fifo")
+    checkout.add("waits", f"""
+        def test_waits():
+            with Cluster(1) as cluster:
+                {MAKE_NAMESPACE}
+                pathlib.Path("fifo").write_text(f"{{cluster.id}} {{os.environ['WEFT_RUN_ID']}}")
+                signal.pause()
+        """)
+    process = checkout.start()
+    cluster_id, run_id = (checkout.top / "fifo").read_text().split()
+    process.send_signal(number)
+    said = process.communicate()[0]  # the guard holds this pipe until it has finished
+    assert number == signal.SIGKILL or said.endswith("\n0 passed, 1 failed, 0 skipped\n")
+    assert leftovers(cluster_id) == []
+    assert not os.path.exists(f"/run/netns/left-{run_id}")

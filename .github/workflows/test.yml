@@ -29,11 +29,6 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: test/run
-      - if: failure()
-        uses: actions/upload-artifact@v4
-        with:
-          name: logs-${{ strategy.job-index }}
-          path: build*/meson-logs
 
   ci:
     runs-on: ubuntu-24.04
@@ -64,11 +59,3 @@ jobs:
           libsodium-devel libyaml-devel libcurl-devel zlib-devel
       - uses: actions/checkout@v4
       - run: deploy/try --once
-
-  compilers:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 40
-    steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
-      - run: sudo env "PATH=$PATH" test/run --suite compilers --no-skips

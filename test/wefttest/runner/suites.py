@@ -5,6 +5,7 @@ A suite's needs are purposes of deploy/packages, followed by commands that fill 
 fetched before the first test, so that no test's time depends on the network.
 """
 
+import json
 import pathlib
 
 from wefttest import SOURCE
@@ -62,4 +63,4 @@ def family(suite):
 
 
 if __name__ == "__main__":
-    print("\n".join(names()))
+    print(json.dumps(names()))  # for the matrix of the nightly workflow

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the scripts in deploy/ share: compiling, cross-compiling, and writing packages and images."""
+"""What the scripts in deploy/ share: compiling, and writing packages and images."""

@@ -6,18 +6,16 @@ import json
 import os
 import re
 import shutil
-import sys
-import tempfile
 
 import pytest
 
 from wefttest import SOURCE, lint
-from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.slow
 
 SHIPPED = os.path.join(SOURCE, "deploy", "monitoring")
-MINUTES, NODES, MANY, SKIP = 40, range(1, 4), range(1, 13), 77
+MINUTES, NODES, MANY = 40, range(1, 4), range(1, 13)
+RULES = os.path.join(SHIPPED, "alerts.yaml")
 UP, READY, VERSION, DOWN = ("up{}", "weft_ready{}", "weft_ledger_version{}",
                             "weft_peers_longest_down_seconds{}")
 FREE, OWNED = 'weft_blocks{state="free"}', 'weft_blocks{state="owned"}'
@@ -159,31 +157,25 @@ def case_of(story, nodes, minute, alerts):
 
 
 def promtool(*arguments):
-    code, output = lint.command("promtool", *arguments)
-    return [output] if code else []
-
-
-def run():
-    rules = os.path.join(SHIPPED, "alerts.yaml")
-    with open(rules, encoding="utf-8") as f:
-        text = f.read()
-    told = {alert.split()[0] for *_, alerts in STORIES for alert in alerts}
-    complaints = [f"{alert.split()[0]} lacks a story in which it fires, or a command to run"
-                  for alert in text.split("- alert: ")[1:]
-                  if alert.split()[0] not in told or not re.search(r"\n +run: weftctl \w", alert)]
-    # Debian builds Prometheus without the discovery that prometheus-kubernetes.yml uses.
-    complaints += promtool("check", "config", os.path.join(SHIPPED, "prometheus.yml"))
-    with tempfile.TemporaryDirectory() as directory:
-        stories = os.path.join(directory, "stories")
-        with open(stories, "w", encoding="utf-8") as f:
-            json.dump({"rule_files": [rules], "evaluation_interval": "30s",
-                       "tests": [case_of(*story) for story in STORIES]}, f)
-        return complaints + promtool("test", "rules", stories)
-
-
-def test_alerts():
     if not shutil.which("promtool"):
-        print("promtool is not installed: run deploy/install-packages metrics once")
-        sys.exit(SKIP)
-    assert_clean(run(),
-                 "Correct deploy/monitoring/alerts.yaml.")
+        pytest.skip("promtool is not installed: run deploy/install-packages metrics")
+    lint.run("promtool", *arguments)
+
+
+def test_each_alert_has_a_story_and_a_command():
+    fired = {alert.split()[0] for *_, alerts in STORIES for alert in alerts}
+    for alert in lint.read(RULES).split("- alert: ")[1:]:
+        assert alert.split()[0] in fired
+        assert re.search(r"\n +run: weftctl \w", alert)
+
+
+def test_prometheus_accepts_the_configuration():
+    # Debian builds Prometheus without the discovery that prometheus-kubernetes.yml uses.
+    promtool("check", "config", os.path.join(SHIPPED, "prometheus.yml"))
+
+
+@pytest.mark.parametrize("story", STORIES, ids=lambda story: story[0])
+def test_story(tmp_path, story):
+    (tmp_path / "story").write_text(json.dumps(
+        {"rule_files": [RULES], "evaluation_interval": "30s", "tests": [case_of(*story)]}))
+    promtool("test", "rules", tmp_path / "story")

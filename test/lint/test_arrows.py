@@ -9,7 +9,7 @@ import re
 
 import pytest
 
-from wefttest import SOURCE, lint
+from wefttest import SOURCE, build_directory, lint
 from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.ci
@@ -55,36 +55,27 @@ def symbols_of(build, sources):
                                  os.path.join(SOURCE, "agent"))
         if source in sources and entry["output"].startswith("agent/"):
             objects[entry["output"]] = source
-    listed = lint.must("nm", "-g", "--portability", "--print-file-name", *objects, cwd=build)
+    listed = lint.run("nm", "-g", "--portability", "--print-file-name", *objects, cwd=build)
     return [(objects[path], kind, name)
             for path, name, kind in re.findall(r"^(\S+): (\S+) (\w)", listed, re.M)]
 
 
-def self_test():
-    found = backward_symbols([("base/a.c", "T", "a"), ("base/a.c", "U", "b"),
-                              ("log/b.c", "T", "b"), ("log/b.c", "U", "a")])
-    found += backward_includes({"base/private.h": '#include "log/b.h"',
-                                "base/a.c": '#include "base/private.h"',
-                                "log/b.h": '#include "base/private.h"'})
-    expected = ["base/a.c uses b of log/b.c", "base/private.h includes log/b.h",
-                "log/b.h includes base/private.h"]
-    return [] if found == expected else [f"of three wrong arrows it finds {found}"]
-
-
-def run():
+def test_folders_use_only_lower_ones():
     texts = {name.removeprefix("agent/"): lint.read(name)
              for name in lint.project_files(".c", ".h") if name.startswith("agent/")}
-    if differ := set(map(os.path.dirname, texts)) ^ set(ORDER):
-        return [f"ORDER and agent/ differ in {folder}/" for folder in sorted(differ)]
-    build = os.environ.get("WEFT_BUILD", os.path.join(SOURCE, "build"))
-    return backward_includes(texts) + backward_symbols(symbols_of(build, texts))
+    assert set(map(os.path.dirname, texts)) == set(ORDER)
+    assert_clean(backward_includes(texts) + backward_symbols(symbols_of(build_directory(), texts)),
+                 "Move what both need into the lower folder, or let the lower one call a hook.")
 
 
-def test_arrows():
-    assert_clean(run(),
-                 "Move what both need into the lower folder, or let "
-                 "the lower one call a hook (agent/core/hooks.c).")
+def test_a_backward_symbol_is_found():
+    symbols = [("base/a.c", "T", "a"), ("base/a.c", "U", "b"),
+               ("log/b.c", "T", "b"), ("log/b.c", "U", "a")]
+    assert backward_symbols(symbols) == ["base/a.c uses b of log/b.c"]
 
 
-def test_the_check_sees_faults():
-    assert self_test() == []
+def test_a_backward_include_is_found():
+    texts = {"base/private.h": '#include "log/b.h"', "base/a.c": '#include "base/private.h"',
+             "log/b.h": '#include "base/private.h"'}
+    assert backward_includes(texts) == ["base/private.h includes log/b.h",
+                                        "log/b.h includes base/private.h"]

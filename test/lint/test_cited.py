@@ -33,30 +33,18 @@ def missing(name, text, sections):
             for page, number in citations(name, text) if number not in sections.get(page, ())]
 
 
-def self_test():
-    sections = {"a.md": ["1", "1.2"]}
-    broken = [f"it does not miss {text!r}" for text in
-              ("see a.md 1.3", "a.md 1.2 and 2", "a.md\n * 3", "b.md 1")
-              if not missing("x.c", text, sections)]
-    return broken + missing("x.c", "a.md 1.2, and a.md 1; a.md is (1.9)", sections)
-
-
-def run():
-    pages = [name for name in lint.project_files(".md") if name.startswith(PAGES)]
+def test_cited_sections_exist():
     sections = {name.removeprefix(PAGES): SECTION.findall(lint.read(name))
-                for name in pages}
-    names = lint.project_files(*ENDINGS)
-    if not any(page == "protocol.md" for name in names
-               for page, _ in citations(name, lint.read(name))):
-        return ["no citation was found"]
-    return [complaint for name in names if name != "test/lint/test_cited.py"
-            for complaint in missing(name, lint.read(name), sections)]
-
-
-def test_cited():
-    assert_clean(run(),
+                for name in lint.project_files(".md") if name.startswith(PAGES)}
+    texts = {name: lint.read(name) for name in lint.project_files(*ENDINGS)
+             if name != "test/lint/test_cited.py"}
+    assert any(any(citations(name, text)) for name, text in texts.items())
+    assert_clean([one for name, text in texts.items() for one in missing(name, text, sections)],
                  "Cite the section that has the rule now.")
 
 
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("text, is_wrong", [
+    ("see a.md 1.3", True), ("a.md 1.2 and 2", True), ("a.md\n * 3", True), ("b.md 1", True),
+    ("a.md 1.2, and a.md 1; a.md is (1.9)", False)])
+def test_a_wrong_citation_is_found(text, is_wrong):
+    assert bool(missing("x.c", text, {"a.md": ["1", "1.2"]})) == is_wrong

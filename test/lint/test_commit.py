@@ -5,12 +5,10 @@ checkout that changes, in an archive, and in a copy inside another project's che
 import os
 import re
 import shutil
-import tempfile
 
 import pytest
 
 from wefttest import SOURCE, lint
-from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.ci
 
@@ -37,7 +35,7 @@ def named(top, given=""):
     code, _ = lint.command("env", f"GIVEN={given}", "ninja", cwd=build)
     if code:
         return "refused"
-    if "no work to do" not in (said := lint.must("ninja", "-n", cwd=build)):
+    if "no work to do" not in (said := lint.run("ninja", "-n", cwd=build)):
         return f"a second build has work to do: {said}"
     with open(os.path.join(build, "version.c"), encoding="utf-8") as file:
         return re.search(r'WEFT_VERSION "(?: \(commit (.*)\))?"', file.read())[1]
@@ -46,8 +44,8 @@ def named(top, given=""):
 def cases(top):
     """What was done, the commit that the build names, and the true one."""
     def commit():
-        lint.must(*GIT, "commit", "-qam", "one more", "--allow-empty", cwd=top)
-        return lint.must(*GIT, "rev-parse", "HEAD", cwd=top)[:12]
+        lint.run(*GIT, "commit", "-qam", "one more", "--allow-empty", cwd=top)
+        return lint.run(*GIT, "rev-parse", "HEAD", cwd=top)[:12]
 
     def copy(name):
         os.makedirs(os.path.join(top, name, "deploy"))
@@ -60,17 +58,17 @@ def cases(top):
         return os.path.join(top, name)
 
     write(os.path.join(copy(""), "a file"), "one")
-    lint.must(*GIT, "init", "-q", cwd=top)
-    lint.must(*GIT, "add", ".", cwd=top)
+    lint.run(*GIT, "init", "-q", cwd=top)
+    lint.run(*GIT, "add", ".", cwd=top)
     first = commit()
     yield "a checkout", named(top), first
     write(os.path.join(top, "a file"), "two")
     yield "a changed file", named(top), f"{first}-dirty"
     second = commit()
     yield "a commit", named(top), second
-    lint.must(*GIT, "checkout", "-q", first, cwd=top)
+    lint.run(*GIT, "checkout", "-q", first, cwd=top)
     yield "an older commit", named(top), first
-    lint.must("sh", "-ec", "git archive --prefix=archive/ HEAD | tar x", cwd=top)
+    lint.run("sh", "-ec", "git archive --prefix=archive/ HEAD | tar x", cwd=top)
     commit()
     yield "an archive", named(os.path.join(top, "archive")), first
     yield "a copy", named(copy("copy")), None
@@ -78,13 +76,6 @@ def cases(top):
     yield "a wrong -Dcommit=", named(copy("wrong"), 'v1"'), "refused"
 
 
-def run():
-    with tempfile.TemporaryDirectory() as directory:
-        return [f"{what}: the build names {have}, not {want}"
-                for what, have, want in cases(os.path.join(directory, "a checkout"))
-                if have != want]
-
-
-def test_commit():
-    assert_clean(run(),
-                 "See deploy/commit.")
+def test_the_build_names_the_true_commit(tmp_path):
+    for what, have, want in cases(str(tmp_path / "a checkout")):
+        assert have == want, what

@@ -13,15 +13,14 @@ import json
 import os
 import shlex
 import shutil
-import tempfile
 
 import pytest
 
 from weftbuild import caches
 from wefttest import lint, step
-from wefttest.context import SKIP
+from wefttest.lint import assert_clean
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(1500)]
+pytestmark = [pytest.mark.slow, pytest.mark.exclusive, pytest.mark.time_limit(1500)]
 
 WITHOUT = ("-Dpage=disabled", "-Dstatic_cni=disabled")
 WARNS = "int f(void) { int unused; return 0; }\n"
@@ -36,25 +35,9 @@ def newest():
         if not all(map(os.path.exists, compilers)):
             if not shutil.which("micromamba"):
                 return []
-            lint.must("micromamba", "create", "--yes", "--prefix", f"{top}/conda",
-                          "--override-channels", "--channel", "conda-forge", "gcc", "clang")
+            lint.run("micromamba", "create", "--yes", "--prefix", f"{top}/conda",
+                     "--override-channels", "--channel", "conda-forge", "gcc", "clang")
     return compilers
-
-
-def configure(build):
-    lint.must("env", "CC=clang", "meson", "setup", "--buildtype=release", "-Dwerror=true",
-                  *WITHOUT, build)
-
-
-def check_without_options(build):
-    lint.must("ninja", "-C", build)
-    lint.must(f"{build}/agent/weftd", "--version")
-    assert "without its page" in page_of(build), "weftd does not say that it has no page"
-    assert "INTERP" in lint.must("readelf", "-l", f"{build}/cni-shim/weft"), "a static program"
-    code, said = lint.command("env", "CNI_COMMAND=VERSION", f"{build}/cni-shim/weft",
-                                  text_in='{"cniVersion":"1.0.0"}')
-    assert code == 0 and "supportedVersions" in said, f"the CNI program says: {said}"
-    step("this machine's clang builds it without the page and without musl")
 
 
 def page_of(build):
@@ -77,10 +60,10 @@ def commands_of(build, gcc):
 
 def complaints_of(compiler, build):
     """A compiler of conda-forge has a C library of its own, and finds no other library."""
-    multiarch = lint.must("gcc", "-print-multiarch").strip()
+    multiarch = lint.run("gcc", "-print-multiarch").strip()
     start = [compiler, "-idirafter", f"/usr/include/{multiarch}", "-idirafter", "/usr/include",
              "-o", "/dev/null"]
-    version = lint.must(compiler, "--version").splitlines()[0]
+    version = lint.run(compiler, "--version").splitlines()[0]
     commands = commands_of(build, gcc := "clang" not in version)
     if gcc:  # Meson has left out the warnings that only gcc knows.
         start += ["-Wlogical-op", "-Wduplicated-cond"]
@@ -93,20 +76,30 @@ def complaints_of(compiler, build):
     return [said for code, said in results if code != 0]
 
 
-def main():
+@pytest.fixture(scope="module")
+def build(tmp_path_factory):
     if not shutil.which("clang"):
-        print("clang is not installed: run deploy/install-packages ebpf")
-        return SKIP
-    with tempfile.TemporaryDirectory() as build:
-        configure(build)
-        check_without_options(build)
-        if not (compilers := newest()):
-            print("the newest gcc and clang are missing: install micromamba, or set WEFT_COMPILERS")
-            return SKIP
-        complaints = [said for compiler in compilers for said in complaints_of(compiler, build)]
-    print(*complaints, sep="\n")
-    return 1 if complaints else 0
+        pytest.skip("clang is not installed: run deploy/install-packages ebpf")
+    build = str(tmp_path_factory.mktemp("build"))
+    lint.run("env", "CC=clang", "meson", "setup", "--buildtype=release", "-Dwerror=true", *WITHOUT,
+             build)
+    lint.run("ninja", "-C", build)
+    return build
 
 
-def test_compilers():
-    assert not main()
+def test_weftd_works_without_its_page(build):
+    lint.run(f"{build}/agent/weftd", "--version")
+    assert "without its page" in page_of(build)
+
+
+def test_the_cni_program_works_without_musl(build):
+    assert "INTERP" in lint.run("readelf", "-l", f"{build}/cni-shim/weft"), "it is static"
+    code, said = lint.command("env", "CNI_COMMAND=VERSION", f"{build}/cni-shim/weft",
+                              text_in='{"cniVersion":"1.0.0"}')
+    assert code == 0 and "supportedVersions" in said
+
+
+def test_the_newest_compilers_do_not_warn(build):
+    if not (compilers := newest()):
+        pytest.skip("the newest compilers are missing: install micromamba, or set WEFT_COMPILERS")
+    assert_clean([said for compiler in compilers for said in complaints_of(compiler, build)], "")

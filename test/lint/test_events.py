@@ -20,31 +20,17 @@ def judge_row(row, stories, scripts):
             for name in cell.split(", ") if name and name not in known]
 
 
-def self_test():
-    broken = [f"it accepts {row!r}" for row in ("| e | | b |", "| e | a, x | |", "| e | a | a |")
-              if not judge_row(row, {"a"}, {"b"})]
-    return broken + judge_row("| e | a | b |", {"a"}, {"b"})
-
-
-def find_names(pattern, directory, ending):
-    return {found for name in lint.project_files(ending) if name.startswith(directory)
-            for found in re.findall(pattern, lint.read(name))}
-
-
-def run():
+def test_each_event_names_its_tests():
     section = lint.read("docs/internals/protocol.md").split("\n### 3.11 ")[1].split("\n#")[0]
     rows = re.findall(r"^\|.*", section, re.M)[2:]
-    stories = find_names(r'\{ "([a-z0-9-]+)",\s+"', "test/sim/", ".c")
-    scripts = find_names(r"weft-test: name=(\S+)", "test/", ".py")
-    if not rows:
-        return ["no row was found"]
-    return [complaint for row in rows for complaint in judge_row(row, stories, scripts)]
-
-
-def test_events():
-    assert_clean(run(),
+    stories = {story for name in lint.project_files(".c") if name.startswith("test/sim/")
+               for story in re.findall(r'\{ "([a-z0-9-]+)",\s+"', lint.read(name))}
+    assert rows
+    assert_clean([one for row in rows for one in judge_row(row, stories, lint.system_tests())],
                  "Name the row's tests in its last two columns.")
 
 
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("row, is_wrong", [("| e | | b |", True), ("| e | a, x | |", True),
+                                           ("| e | a | a |", True), ("| e | a | b |", False)])
+def test_a_wrong_row_is_found(row, is_wrong):
+    assert bool(judge_row(row, {"a"}, {"b"})) == is_wrong

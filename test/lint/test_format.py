@@ -3,7 +3,6 @@
 
 import os
 import shutil
-import tempfile
 
 import pytest
 
@@ -12,43 +11,23 @@ from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.ci
 
-CLANG_FORMAT = lint.pinned("clang-format")
-
 
 def complaints_about(paths):
-    if not paths:
-        return []
-    code, output = lint.command(CLANG_FORMAT, "--dry-run", "-Werror", "--style=file", *paths)
+    assert paths
+    code, output = lint.command(lint.pinned("clang-format"), "--dry-run", "-Werror", "--style=file",
+                                *paths)
     found = [line for line in output.splitlines() if ": error: " in line]
     if code != 0 and not found:
         return [output]
     return [line.replace(SOURCE + "/", "") for line in found]
 
 
-def self_test():
-    with tempfile.TemporaryDirectory() as directory:
-        shutil.copy(os.path.join(SOURCE, ".clang-format"), directory)
-        bad = os.path.join(directory, "bad.c")
-        good = os.path.join(directory, "good.c")
-        with open(bad, "w", encoding="ascii") as f:
-            f.write("int f(void)\n{\n    return 1;\n}\n")
-        with open(good, "w", encoding="ascii") as f:
-            f.write("int f(void)\n{\n\treturn 1;\n}\n")
-        broken = [] if complaints_about([bad]) else ["spaces for a tab are accepted"]
-        return broken + complaints_about([good])
+def test_c_files_are_formatted():
+    assert_clean(complaints_about(lint.project_files(".c", ".h")), "Run clang-format -i on them.")
 
 
-def run():
-    names = lint.project_files(".c", ".h")
-    if not names:
-        return ["no C file was found"]
-    return complaints_about(names)
-
-
-def test_format():
-    assert_clean(run(),
-                 f"Run: {CLANG_FORMAT} -i FILE")
-
-
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("indent, is_wrong", [("    ", True), ("\t", False)])
+def test_spaces_for_a_tab_are_found(tmp_path, indent, is_wrong):
+    shutil.copy(os.path.join(SOURCE, ".clang-format"), tmp_path)
+    (tmp_path / "a.c").write_text(f"int f(void)\n{{\n{indent}return 1;\n}}\n")
+    assert bool(complaints_about([tmp_path / "a.c"])) == is_wrong

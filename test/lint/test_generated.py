@@ -3,43 +3,32 @@
 kept output of its bench."""
 
 import os
-import tempfile
 
 import pytest
 
-from wefttest import SOURCE, lint
+from wefttest import build_directory, lint
 from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.ci
 
-BUILD = os.path.abspath(os.environ.get("WEFT_BUILD") or os.path.join(SOURCE, "build"))
 
-
-def stale(fresh, kept, command):
-    return [f"{kept}/{name} is stale. Run: {command}" for name in sorted(os.listdir(fresh))
+def stale(fresh, kept):
+    return [f"{kept}/{name} is stale" for name in sorted(os.listdir(fresh))
             if lint.read(os.path.join(fresh, name)) != lint.read(f"{kept}/{name}")]
 
 
-def self_test():
-    with tempfile.TemporaryDirectory() as fresh:
-        with open(os.path.join(fresh, "settings.md"), "w", encoding="utf-8") as f:
-            f.write(lint.read("docs/reference/settings.md") + "| `WEFT_NEW` | | |\n")
-        return [] if stale(fresh, "docs/reference", "") else ["a new setting goes unnoticed"]
+def test_the_reference_is_current(tmp_path):
+    command = ["deploy/man/reference", build_directory()]
+    lint.run(*command, "--out", tmp_path)
+    assert_clean(stale(tmp_path, "docs/reference"), f"Run: {' '.join(command)}")
 
 
-def run():
-    with tempfile.TemporaryDirectory() as pages, tempfile.TemporaryDirectory() as docs:
-        lint.must("deploy/man/reference", BUILD, "--out", pages)
-        lint.must("test/bench/plot", "--out", docs)
-        return (stale(pages, "docs/reference", f"deploy/man/reference {BUILD}") +
-                stale(f"{docs}/images", "docs/images", "test/bench/plot") +
-                stale(f"{docs}/reference", "docs/reference", "test/bench/plot"))
+def test_the_plots_are_current(tmp_path):
+    lint.run("test/bench/plot", "--out", tmp_path)
+    assert_clean(stale(tmp_path / "images", "docs/images") +
+                 stale(tmp_path / "reference", "docs/reference"), "Run: test/bench/plot")
 
 
-def test_generated():
-    assert_clean(run(),
-                 "Commit the result.")
-
-
-def test_the_check_sees_faults():
-    assert self_test() == []
+def test_a_new_setting_is_noticed(tmp_path):
+    (tmp_path / "settings.md").write_text(lint.read("docs/reference/settings.md") + "| `NEW` |\n")
+    assert stale(tmp_path, "docs/reference")

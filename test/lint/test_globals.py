@@ -3,12 +3,12 @@
 Asked of the release build's objects, where such a variable is in .data or .bss."""
 
 import os
+import pathlib
 import re
-import tempfile
 
 import pytest
 
-from wefttest import SOURCE, lint
+from wefttest import build_directory, lint
 from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.ci
@@ -28,7 +28,7 @@ SYMBOL = re.compile(r"^[0-9a-f]+ .{7} (\S+)\s+[0-9a-f]+\s+(?:\.hidden )?([^.\s]\
 def variables(path):
     """(object file, variable) for each mutable one in an object or archive."""
     where = os.path.basename(path)
-    for line in lint.must("objdump", "-t", path).splitlines():
+    for line in lint.run("objdump", "-t", path).splitlines():
         member = re.match(r"^(\S+):\s+file format", line)
         if member:
             where = os.path.basename(member.group(1)).removesuffix(".o")
@@ -48,43 +48,17 @@ FIXTURES = {
 }
 
 
-def self_test():
-    broken = []
-    for what, (text, mutable) in FIXTURES.items():
-        with tempfile.TemporaryDirectory() as directory:
-            path = os.path.join(directory, "fixture")
-            with open(path + ".c", "w", encoding="ascii") as f:
-                f.write(text + "\n")
-            lint.must("gcc", "-O2", "-fPIC", "-c", path + ".c", "-o", path + ".o")
-            if bool(list(variables(path + ".o"))) != mutable:
-                broken.append(f"a variable that is {what} is "
-                              + ("not seen" if mutable else "called mutable"))
-    return broken
+def test_no_global_can_change():
+    objects = [(room, path) for room in ROOMS
+               for path in pathlib.Path(build_directory(), "agent", room).rglob("*.o")]
+    assert objects
+    assert_clean([f"agent/{room}/{source}: {variable} is a mutable global" for room, path in objects
+                  for source, variable in variables(str(path))
+                  if (room, source, variable) not in ALLOWED],
+                 "Make it const, or a field of the struct that owns it, so a test can have two.")
 
 
-def run():
-    build = os.environ.get("WEFT_BUILD", os.path.join(SOURCE, "build"))
-    complaints, asked = [], 0
-    for room in ROOMS:
-        where = os.path.join(build, "agent", room)
-        for directory, _, names in os.walk(where):
-            for name in sorted(names):
-                if name.endswith(".o"):
-                    asked += 1
-                    complaints += [f"agent/{room}/{source}: {variable} is a mutable global"
-                                   for source, variable in
-                                   variables(os.path.join(directory, name))
-                                   if (room, source, variable) not in ALLOWED]
-    if asked == 0:
-        complaints.append(f"{build} holds no object that could be asked: test/run --only globals")
-    return complaints
-
-
-def test_globals():
-    assert_clean(run(),
-                 "Make it const, or a field of the struct that owns it, so that a test "
-                 "can have two of them.")
-
-
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("text, is_mutable", FIXTURES.values(), ids=FIXTURES)
+def test_a_mutable_global_is_found(tmp_path, text, is_mutable):
+    path = lint.compile_c(tmp_path / "a.o", text, "-O2", "-fPIC", "-c")
+    assert any(variables(path)) == is_mutable

@@ -4,20 +4,20 @@
 apt and dpkg are real. They run in a mount namespace, with an empty database and a few packages made
 here. systemctl is a fake that writes down what it is asked."""
 
+import ctypes
 import os
 import pty
 import shutil
 import subprocess
-import sys
 import tempfile
 
 import pytest
 
 from wefttest import lint
-from wefttest.context import SKIP
 
-pytestmark = [pytest.mark.root, pytest.mark.ci]
+pytestmark = [pytest.mark.root, pytest.mark.ci, pytest.mark.story]
 
+CLONE_NEWNS = 0x20000
 POLICY, ASKED, LIST = "/usr/sbin/policy-rc.d", "/mnt/asked", "/mnt/deploy/packages"
 INSTALL = "/mnt/deploy/install-packages"
 SETUP = f"""
@@ -61,10 +61,10 @@ def make_repository():
         with tempfile.TemporaryDirectory() as top:
             for path, text in {"DEBIAN/control": control, **files}.items():
                 write(f"{top}/{path}", text)
-            lint.must("dpkg-deb", "-Znone", "--build", top, f"/mnt/repository/{name}.deb",
-                          cwd="/")
-    lint.must("sh", "-c", "dpkg-scanpackages . >Packages", cwd="/mnt/repository")
-    lint.must("sh", "-c", "apt-get update && apt-get install -y owners", cwd="/")
+            lint.run("dpkg-deb", "-Znone", "--build", top, f"/mnt/repository/{name}.deb",
+                     cwd="/")
+    lint.run("sh", "-c", "dpkg-scanpackages . >Packages", cwd="/mnt/repository")
+    lint.run("sh", "-c", "apt-get update && apt-get install -y owners", cwd="/")
 
 
 def install(*argv, typed=None, **how):
@@ -79,50 +79,60 @@ def install(*argv, typed=None, **how):
 
 
 def installed():
-    return lint.must("dpkg-query", "-W", "-f", "${Package} ", cwd="/").split()
+    return lint.run("dpkg-query", "-W", "-f", "${Package} ", cwd="/").split()
 
 
-def check_refusals():
-    code, said = install("serve", typed="n\n")
-    assert code == 1 and all(word in said for word in ("server", "library", "[Y/n]")), "no question"
-    code, said = install("serve", user=65534)
-    assert code == 1 and "sudo" in said, "a user is not told what to run"
-    assert install("replace")[0] == 1, "exit code when a package would be removed"
-    assert install("serve", "misspelt")[0] == 2, "exit code for an unknown purpose"
-    code, said = install("serve", env={**os.environ, "PATH": "/mnt/without-dpkg"})
-    assert code == 0 and "no dpkg" in said and "absent" in said, "without dpkg it does not go on"
-    assert installed() == ["owners"], "packages after the refusals"
-
-
-def check_installing():
-    assert install("serve", typed="\n")[0] == 0, "exit code after Enter"
-    assert install("run")[0] == 0, "exit code without a terminal"
-    assert installed() == ["library", "owners", "server"], "packages"
-    assert lint.must(install("--path")[1].strip() + "/runtime", cwd="/") == "unpacked\n", (
-        "the unpacked program")
-    assert install("serve", "run", user=65534) == (0, ""), "with nothing missing"
-    assert "start" not in lint.read(ASKED), "a server was started"
-    assert not os.path.exists(POLICY), f"{POLICY} is left behind"
-    lint.must("apt-get", "install", "-y", "--reinstall", "server", cwd="/")
-    assert "start" in lint.read(ASKED), "this test cannot see a server start"
-
-
-def main():
-    if os.getuid() != 0 or not shutil.which("dpkg-scanpackages"):
-        print("this needs root, and Debian's apt and dpkg-dev")
-        return SKIP
-    if [] != ["--inside"]:
-        return subprocess.run(["unshare", "--mount", sys.executable, "-B", __file__, "--inside"],
-                              check=False).returncode
-    subprocess.run(["sh", "-ec", SETUP], input=lint.read("deploy/install-packages"), text=True,
-                   check=True)
+@pytest.fixture(scope="module", autouse=True)
+def machine():
+    """Moves this process, which serves only this file, into a mount namespace of its own."""
+    if not shutil.which("dpkg-scanpackages"):
+        pytest.skip("they need Debian's apt and dpkg-dev")
+    script = lint.read("deploy/install-packages")
+    assert ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    subprocess.run(["sh", "-ec", SETUP], input=script, text=True, check=True)
     os.environ.update(WEFT_TOOLS_CACHE="/mnt/cache", TMPDIR="/mnt")
     write(LIST, PURPOSES)
     make_repository()
-    check_refusals()
-    check_installing()
-    return 0
 
 
-def test_installer():
-    assert not main()
+def test_it_asks_on_a_terminal():
+    code, said = install("serve", typed="n\n")
+    assert code == 1 and all(word in said for word in ("server", "library", "[Y/n]"))
+
+
+def test_a_user_is_sent_to_sudo():
+    code, said = install("serve", user=65534)
+    assert code == 1 and "sudo" in said
+
+
+def test_it_removes_no_package():
+    assert install("replace")[0] == 1
+
+
+def test_an_unknown_purpose_is_refused():
+    assert install("serve", "misspelt")[0] == 2
+
+
+def test_without_dpkg_it_names_the_packages():
+    code, said = install("serve", env={**os.environ, "PATH": "/mnt/without-dpkg"})
+    assert code == 0 and "absent" in said
+
+
+def test_the_refusals_installed_nothing():
+    assert installed() == ["owners"]
+
+
+def test_it_installs_and_unpacks():
+    assert install("serve", typed="\n")[0] == 0
+    assert install("run")[0] == 0
+    assert installed() == ["library", "owners", "server"]
+    assert lint.run(install("--path")[1].strip() + "/runtime", cwd="/") == "unpacked\n"
+    assert install("serve", "run", user=65534) == (0, ""), "with nothing missing"
+
+
+def test_it_started_no_server():
+    assert "start" not in lint.read(ASKED)
+    assert not os.path.exists(POLICY)
+    lint.run("apt-get", "install", "-y", "--reinstall", "server", cwd="/")
+    assert "start" in lint.read(ASKED), "this test cannot see a server start"

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Each source file names Weft's licence at its top. With --add it is written there."""
+"""Each source file names Weft's licence at its top. With --bless it is written there."""
 
 import os
+import pathlib
 
 import pytest
 
 from wefttest import SOURCE, lint
 from wefttest.lint import assert_clean
+from wefttest.screens import is_blessing
 
 pytestmark = pytest.mark.ci
 
@@ -30,33 +32,20 @@ def with_line(name, text):
     return text[:after] + line + text[after:]
 
 
-def self_test():
-    cases = [("a.c", "int a;\n", LINES[".c"] + "int a;\n"),
-             ("a.py", LINES[".py"], LINES[".py"]),
-             ("try", "#!/bin/sh\n:\n", "#!/bin/sh\n" + LINES[".sh"] + ":\n"),
-             ("packages", "gcc\n", "gcc\n")]
-    return [f"{name}: {text!r} becomes {with_line(name, text)!r}"
-            for name, text, wanted in cases if with_line(name, text) != wanted]
+def test_each_source_names_the_licence():
+    lacking = [name for name in lint.project_files(*LINES, "")
+               if with_line(name, lint.read(name)) != lint.read(name)]
+    if not is_blessing():
+        assert_clean(lacking, "Add the line with: pytest --bless test/lint/test_licensed.py")
+    for name in lacking:
+        pathlib.Path(SOURCE, name).write_text(with_line(name, lint.read(name)), "utf-8")
 
 
-def run():
-    complaints = []
-    for name in lint.project_files(*LINES, ""):
-        text = lint.read(name)
-        if with_line(name, text) == text:
-            continue
-        if [] != ["--add"]:
-            complaints.append(f"{name} does not name its licence")
-            continue
-        with open(os.path.join(SOURCE, name), "w", encoding="utf-8") as f:
-            f.write(with_line(name, text))
-    return complaints
-
-
-def test_licensed():
-    assert_clean(run(),
-                 "Run: test/lint/test_licensed.py --add")
-
-
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("name, text, wanted", [
+    ("a.c", "int a;\n", LINES[".c"] + "int a;\n"),
+    ("a.py", LINES[".py"], LINES[".py"]),
+    ("try", "#!/bin/sh\n:\n", "#!/bin/sh\n" + LINES[".sh"] + ":\n"),
+    ("packages", "gcc\n", "gcc\n"),
+], ids=["C", "present", "script", "no source"])
+def test_the_line_goes_to_the_top(name, text, wanted):
+    assert with_line(name, text) == wanted

@@ -57,27 +57,23 @@ def unlisted(pages, index, menu):
             yield f"deploy/mkdocs.yml lacks {page}"
 
 
-def self_test():
-    cases = {"a missing file": (broken("README.md", "[a](none.md)"), 1),
-             "a missing heading": (broken("README.md", "[a](#none) [b](#weft)"), 1),
-             "a missing page in code": (broken("a.c", "see docs/" + "none.md"), 1),
-             "a long README": (too_long(("word " * 30 + "\n") * 151), 3),
-             "an unlisted page": (unlisted(["docs/" + "a.md"], "[b](b.md)", "- b.md\n"), 2)}
-    return [what for what, (found, wanted) in cases.items() if len(list(found)) != wanted]
+def test_links_lead_somewhere():
+    assert_clean([one for name in lint.project_files(*ENDINGS)
+                  for one in broken(name, lint.read(name))], "Correct the documents.")
 
 
-def run():
+def test_index_and_menu_list_each_page():
     pages = [name for name in lint.project_files(".md") if name.startswith("docs/")]
-    return [*(complaint for name in lint.project_files(*ENDINGS)
-              for complaint in broken(name, lint.read(name))),
-            *unlisted(pages, lint.read("docs/index.md"), lint.read("deploy/mkdocs.yml")),
-            *too_long(lint.read("README.md"))]
+    assert list(unlisted(pages, lint.read("docs/index.md"), lint.read("deploy/mkdocs.yml"))) == []
 
 
-def test_links():
-    assert_clean(run(),
-                 "Correct the documents.")
+def test_readme_is_short():
+    assert list(too_long(lint.read("README.md"))) == []
 
 
-def test_the_check_sees_faults():
-    assert self_test() == []
+def test_faults_in_documents_are_found():
+    assert len(list(broken("README.md", "[a](none.md)"))) == 1
+    assert len(list(broken("README.md", "[a](#none) [b](#weft)"))) == 1
+    assert len(list(broken("a.c", "see docs/" + "none.md"))) == 1
+    assert len(list(too_long(("word " * 30 + "\n") * 151))) == 3
+    assert len(list(unlisted(["docs/" + "a.md"], "[b](b.md)", "- b.md\n"))) == 2

@@ -5,7 +5,6 @@ of their own, and with integer registers only: floating point does not compile."
 
 import os
 import platform
-import tempfile
 
 import pytest
 
@@ -65,14 +64,14 @@ def compile_files(directory, prefix, names, flags):
 
 
 def names_in(path):
-    return {line.split()[-1] for line in lint.must("nm", "-u", path).splitlines()
+    return {line.split()[-1] for line in lint.run("nm", "-u", path).splitlines()
             if line.strip() and not line.endswith(":")}
 
 
 def complaints_about(directory, objects):
     """Ask the linker what is left when the objects are joined."""
     joined = os.path.join(directory, "joined.o")
-    lint.must("ld", "-r", "-o", joined, *objects)
+    lint.run("ld", "-r", "-o", joined, *objects)
     complaints = []
     for name in sorted(names_in(joined) - ALLOWED):
         users = [os.path.basename(path)[:-2] for path in objects if name in names_in(path)]
@@ -80,41 +79,20 @@ def complaints_about(directory, objects):
     return complaints
 
 
-def self_test():
-    broken = []
-    for what, text in [*IMPURE.items(), (None, PURE)]:
-        with tempfile.TemporaryDirectory() as directory:
-            path = os.path.join(directory, "fixture.c")
-            with open(path, "w", encoding="ascii") as f:
-                f.write(text)
-            objects, complaints = compile_files(directory, "fixture", [path], [])
-            complaints = complaints or complaints_about(directory, objects)
-        if what and not complaints:
-            broken.append(f"{what} is accepted in the core")
-        if not what:
-            broken += complaints
-    return broken
+def test_the_core_only_computes(tmp_path):
+    objects = []
+    for room in ("base", "core"):
+        names = [name for name in lint.project_files(".c") if name.startswith(f"agent/{room}/")]
+        assert names
+        more, complaints = compile_room(tmp_path, room, names)
+        assert complaints == []
+        objects += more
+    assert_clean(complaints_about(tmp_path, objects), "The core gets time and secrets in events, "
+                 "and asks for work with actions. Move the call to io/ or log/.")
 
 
-def run():
-    with tempfile.TemporaryDirectory() as directory:
-        objects, complaints = [], []
-        for room in ("base", "core"):
-            names = [name for name in lint.project_files(".c")
-                     if name.startswith(f"agent/{room}/")]
-            if not names:
-                complaints.append(f"agent/{room} has no source that could be asked")
-            more, wrong = compile_room(directory, room, names)
-            objects += more
-            complaints += wrong
-        return complaints or complaints_about(directory, objects)
-
-
-def test_purity():
-    assert_clean(run(),
-                 "The core gets time and secrets in events, and asks for deeds with "
-                 "actions; move the call to io/ or log/.")
-
-
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("text", [*IMPURE.values(), PURE], ids=[*IMPURE, "pure"])
+def test_impure_code_is_found(tmp_path, text):
+    (tmp_path / "a.c").write_text(text)
+    objects, complaints = compile_files(tmp_path, "fixture", [str(tmp_path / "a.c")], [])
+    assert bool(complaints or complaints_about(tmp_path, objects)) == (text != PURE)

@@ -1,41 +1,45 @@
 # SPDX-License-Identifier: Apache-2.0
 """All Python passes the rules of .ruff.toml, also the scripts without an ending."""
 
-import tempfile
+import os
+import re
 
 import pytest
 
-from wefttest import lint
+from wefttest import SOURCE, lint
 from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.ci
 
-RUFF = lint.pinned("ruff")
-
 
 def complaints_about(paths):
-    code, output = lint.command(RUFF, "check", "--quiet", "--no-cache", "--config=.ruff.toml",
-                                    "--output-format=concise", *paths)
+    code, output = lint.command(lint.pinned("ruff"), "check", "--quiet", "--no-cache",
+                                "--config=.ruff.toml", "--output-format=concise", *paths)
     return (output.splitlines() or [f"ruff ended with {code}"]) if code else []
 
 
 def python_files():
     return lint.project_files(".py") + [
         name for name in lint.project_files("")
-        if lint.read(name).startswith("#!/usr/bin/env python3")]
+        if re.match("#!.*python", lint.read(name))]
 
 
-def self_test():
-    with tempfile.NamedTemporaryFile("w") as script:
-        print("print(misspelt)", file=script, flush=True)
-        broken = [] if "misspelt" in str(complaints_about([script.name])) else ["a typo passes"]
-    return broken + ["scripts are left out"] * ("test/lint/test_python.py" not in python_files())
+def test_ruff_accepts_all_python():
+    assert {"test/tools/guest", "deploy/commit"} <= set(python_files())
+    assert_clean(complaints_about(python_files()), "'ruff rule CODE' explains a rule.")
 
 
-def test_python():
-    assert_clean(complaints_about(python_files()),
-                 f"'{RUFF} rule CODE' explains a rule.")
+def test_a_typing_error_is_found(tmp_path):
+    (tmp_path / "script").write_text("print(misspelt)\n")
+    assert "misspelt" in str(complaints_about([tmp_path / "script"]))
 
 
-def test_the_check_sees_faults():
-    assert self_test() == []
+def test_imports_stay_plain():
+    """No file changes the module path or imports a test, and deploy/ does not need test/."""
+    for name in python_files():
+        text = lint.read(name)
+        assert not os.path.islink(os.path.join(SOURCE, name))
+        assert not re.search(r"\bsys\.path\b", text), name
+        assert not re.search(r"^\s*(from|import) .*\btest_\w+", text, re.M), name
+        if name.startswith("deploy/"):
+            assert not re.search(r"^\s*(from|import) wefttest", text, re.M), name

@@ -2,12 +2,8 @@
 """The manual builds as a site without a warning, and each link in it finds its heading. The mkdocs
 of Debian 12 does not check headings itself."""
 
-import glob
 import os
 import re
-import shutil
-import sys
-import tempfile
 
 import pytest
 
@@ -15,8 +11,6 @@ from wefttest import lint
 from wefttest.lint import assert_clean
 
 pytestmark = pytest.mark.ci
-
-SKIP = 77
 
 
 def dead_anchors(pages):
@@ -27,25 +21,12 @@ def dead_anchors(pages):
                 os.path.normpath(os.path.join(os.path.dirname(name), path)) if path else name, "")]
 
 
-def self_test():
-    found = dead_anchors({"a/b.html": 'href="../c.html#x" href="../c.html#y"', "c.html": 'id="x"'})
-    return [] if len(found) == 1 else [f"of one dead link it says {found}"]
+def test_the_site_builds(tmp_path):
+    lint.run("mkdocs", "build", "--strict", "-f", "deploy/mkdocs.yml", "--site-dir", tmp_path)
+    pages = {str(path.relative_to(tmp_path)): lint.read(path) for path in tmp_path.rglob("*.html")}
+    assert_clean(dead_anchors(pages), "Give the heading a name without punctuation.")
 
 
-def run():
-    with tempfile.TemporaryDirectory() as site:
-        lint.must("mkdocs", "build", "--strict", "-f", "deploy/mkdocs.yml", "--site-dir", site)
-        return dead_anchors({name: lint.read(os.path.join(site, name))
-                             for name in glob.glob("**/*.html", root_dir=site, recursive=True)})
-
-
-def test_site():
-    if not shutil.which("mkdocs"):
-        print("mkdocs is not installed: run deploy/install-packages docs")
-        sys.exit(SKIP)
-    assert_clean(run(),
-                 "Give the heading a name without punctuation.")
-
-
-def test_the_check_sees_faults():
-    assert self_test() == []
+def test_a_dead_anchor_is_found():
+    pages = {"a/b.html": 'href="../c.html#x" href="../c.html#y"', "c.html": 'id="x"'}
+    assert len(dead_anchors(pages)) == 1

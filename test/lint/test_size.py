@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """No function above 70 lines, no line above 100 columns (a tab is 8)."""
 
-import os
-import tempfile
 
 import pytest
 
@@ -20,7 +18,7 @@ LINE_ENDINGS = (".c", ".h", ".py", ".sh", ".build", ".proto", ".yml", ".yaml", "
 
 def functions(directory, names):
     """(name of file, name of function, first line, last line)"""
-    listed = lint.must(
+    listed = lint.run(
         "ctags", "-x", "--languages=C,Python", "--map-C=+.h", "--kinds-C=f",
         "--kinds-Python=fm", "--fields=+ne", "--_xformat=%F\t%N\t%n\t%{end}", *names,
         cwd=directory)
@@ -50,39 +48,21 @@ def long_lines(path, text):
     return complaints
 
 
-def self_test():
-    # ctags counts from the name's line to the brace: 70 lines are name, brace, 67 and brace.
-    def function(lines):
-        return "int f(int a)\n{\n" + "\ta++;\n" * (lines - 4) + "\treturn a;\n}\n"
-
-    with tempfile.TemporaryDirectory() as directory:
-        for name, lines in (("fits.c", FUNCTION_LINES), ("long.c", FUNCTION_LINES + 1)):
-            with open(os.path.join(directory, name), "w", encoding="ascii") as f:
-                f.write(function(lines))
-        found = long_functions(directory, ["fits.c", "long.c"])
-    broken = []
-    if len(found) != 1 or not found[0].startswith("long.c"):
-        broken.append(f"of functions with 70 and 71 lines it refuses: {found}")
-    if long_lines("a.c", "\t" + "x" * 92) or not long_lines("a.c", "\t" + "x" * 93):
-        broken.append("the limit of columns is not kept")
-    return broken
-
-
-def run():
+def test_functions_are_short():
     names = lint.project_files(*FUNCTION_ENDINGS)
-    if not names:
-        return ["no source file was found"]
-    complaints = long_functions(SOURCE, names)
-    for name in lint.project_files(*LINE_ENDINGS):
-        complaints += long_lines(name, lint.read(name))
-    return complaints
+    assert names
+    assert_clean(long_functions(SOURCE, names),
+                 "Split it by noun: the branching stays in the parent, the work goes into leaves.")
 
 
-def test_size():
-    assert_clean(run(),
-                 "Split by noun: the branching stays in the parent, the work goes "
-                 "into leaves.")
+def test_lines_are_short():
+    assert_clean([one for name in lint.project_files(*LINE_ENDINGS)
+                  for one in long_lines(name, lint.read(name))], "Break them.")
 
 
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("excess", [0, 1])
+def test_the_limits_are_exact(tmp_path, excess):
+    body = "\ta++;\n" * (FUNCTION_LINES + excess - 4)  # ctags counts from the name to the brace
+    (tmp_path / "a.c").write_text(f"int f(int a)\n{{\n{body}\treturn a;\n}}\n")
+    assert len(long_functions(tmp_path, ["a.c"])) == excess
+    assert len(long_lines("a.c", "\t" + "x" * (COLUMNS - 8 + excess))) == excess

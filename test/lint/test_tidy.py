@@ -72,35 +72,19 @@ def complaints_about(name, text):
     return complaints
 
 
-def self_test():
-    broken = []
-    for pattern, endings, instead, bad in RULES:
-        name = "fixture" + endings[0]
-        if not any(instead in complaint for complaint in complaints_about(name, bad + "\n")):
-            broken.append(f"'{bad}' is accepted in {name} by the rule '{instead}'")
-        if re.search(pattern, "int ledger_apply(struct ledger *ledger);"):
-            broken.append(f"the rule '{instead}' refuses everything")
-    if complaints_about("a.c", f"\tu" f"sleep(1); /* {EXCUSE} reason */\n"):
-        broken.append("an excuse is not heard")
-    return broken
+def test_the_tree_is_tidy():
+    texts = {name: lint.read(name) for name in lint.project_files(*ALL)}
+    assert [name for name, text in texts.items() if text and not text.endswith("\n")] == []
+    assert [name for name in texts if ".pb-c." in name] == [], "generated code is committed"
+    assert_clean([one for name, text in texts.items() for one in complaints_about(name, text)],
+                 "Each arrow says what to do instead.")
 
 
-def run():
-    complaints = []
-    for name in lint.project_files(*ALL):
-        text = lint.read(name)
-        complaints += complaints_about(name, text)
-        if text and not text.endswith("\n"):
-            complaints.append(f"{name}: its last line has no end")
-    generated = [name for name in lint.project_files(".c", ".h") if ".pb-c." in name]
-    complaints += [f"{name}: generated code is never committed" for name in generated]
-    return complaints
+@pytest.mark.parametrize("pattern, endings, instead, bad", RULES, ids=map(str, range(len(RULES))))
+def test_rule_finds_its_example(pattern, endings, instead, bad):
+    assert any(instead in one for one in complaints_about("a" + endings[0], bad + "\n"))
+    assert not re.search(pattern, "int ledger_apply(struct ledger *ledger);")
 
 
-def test_tidy():
-    assert_clean(run(),
-                 "Each arrow above says what to do instead.")
-
-
-def test_the_check_sees_faults():
-    assert self_test() == []
+def test_an_excuse_is_accepted():
+    assert not complaints_about("a.c", f"\tu" f"sleep(1); /* {EXCUSE} reason */\n")

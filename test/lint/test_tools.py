@@ -37,8 +37,8 @@ def fuzz_complaints(directory):
     """The replay of the kept input fails with the fault, and passes without it."""
     def compiled(name, fault, *flags):
         (directory / "planted.c").write_text(PLANTED.replace("FAULT", fault))
-        lint.must("clang", "-O1", "-D_GNU_SOURCE", "-fsanitize=address", *flags,
-                      f"{directory}/planted.c", "-o", f"{directory}/{name}")
+        lint.run("clang", "-O1", "-D_GNU_SOURCE", "-fsanitize=address", *flags,
+                 f"{directory}/planted.c", "-o", f"{directory}/{name}")
         return f"{directory}/{name}"
 
     corpus = directory / "corpus"

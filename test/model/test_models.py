@@ -1,19 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """The rules of the ledger, by exhaustive search: no model finds a duplicate address block, and with
 any one rule taken out it finds one. A rule in small letters is the GUARD or MUTANT of that name in
-agent/core. --long searches further. With arguments: only the models of these names."""
+agent/core."""
 
-import concurrent.futures
 import os
 import re
-import resource
-import subprocess
-import sys
 import tempfile
 
 import pytest
 
-from wefttest import guards, is_long
+from wefttest import guards, lint
 
 pytestmark = pytest.mark.slow
 
@@ -69,22 +65,12 @@ RUNS = [
     ("copy", "REACH", DUPLICATE),
     ("copy", "boot_asks_first", DUPLICATE),
     ("copy", "oldest_pod_wins", DUPLICATE),
-]
-LONG_RUNS = [
     ("terms", "V=6", SOUND),
     ("holds", "V=10", SOUND),
     ("store", "V=5 SLEEPER", SOUND),
     ("store", "V=6", SOUND),
     ("store", "V=5 RESTORE", SOUND),
 ]
-
-
-def must(argv, where):
-    done = subprocess.run(argv, cwd=where, text=True, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, check=False)
-    if done.returncode:
-        sys.exit(f"{' '.join(argv)} ended with {done.returncode}:\n{done.stdout}")
-    return done.stdout
 
 
 def read_model(model):
@@ -103,12 +89,13 @@ def search(model, defined, expected):
     with tempfile.TemporaryDirectory() as where:
         flags = ["-D" + name for name in defined.split() if name.isupper()]
         flags += [f"-Dwithout_{rule}={int(rule in defined.split())}" for rule in rules_of(model)]
-        must(["spin", *flags, "-a", os.path.join(HERE, model + ".pml")], where)
-        must(["gcc", optimise, "-w", "-DSAFETY", "-DMEMLIM=4000", "-o", "pan", "pan.c"], where)
+        lint.run("spin", *flags, "-a", os.path.join(HERE, model + ".pml"), cwd=where)
+        lint.run("gcc", optimise, "-w", "-DSAFETY", "-DMEMLIM=4000", "-o", "pan", "pan.c",
+                 cwd=where)
         # A state in which nobody can go on (-E) is no mistake: all commands may be spent.
-        said = must(["./pan", "-E", "-m100000", table], where)
+        said = lint.run("./pan", "-E", "-m100000", table, cwd=where)
     states = int(re.search(r"^ *(\d+) states, stored", said, re.M)[1])
-    if re.search(r"assertion violated", said):
+    if "assertion violated" in said:
         return DUPLICATE, states
     complete = "errors: 0" in said and not re.search(r"not completed|depth too small", said)
     return SOUND if complete else "the search was cut off:\n" + said, states
@@ -123,24 +110,17 @@ def untried():
         yield from ((model, knob) for knob in sorted(knobs) if (model, knob) not in tried)
 
 
-def main():
-    failed = [f"{model}.pml: no run takes out {knob}" for model, knob in untried()]
-    runs = RUNS + LONG_RUNS * (is_long())
-    runs = [run for run in runs if run[0] in sys.argv or len(sys.argv) == 1]
-    failed += [f"{model}.pml: agent/core has no rule {rule}" for model in MODELS
-               for rule in rules_of(model) - set(guards.names())]
-    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        found = pool.map(lambda run: search(*run), runs)
-        for (model, defined, expected), (result, states) in zip(runs, found):
-            what = f"{model}.pml {defined}"
-            print(f"{what:38} {states:>10,} states  {result}", flush=True)
-            if result != expected:
-                failed.append(f"{what}: {result}, expected {expected}")
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    print(f"{used.ru_utime + used.ru_stime:.0f} s of CPU")
-    print("\n".join(failed) or "as expected")
-    return 1 if failed else 0
+@pytest.mark.time_limit(900)
+@pytest.mark.parametrize("model, defined, expected", RUNS)
+def test_search(model, defined, expected):
+    found, states = search(model, defined, expected)
+    assert found == expected, f"after {states} states"
 
 
-def test_models():
-    assert not main()
+def test_each_rule_is_taken_out_once():
+    assert list(untried()) == []
+
+
+@pytest.mark.parametrize("model", MODELS)
+def test_the_core_has_each_rule(model):
+    assert rules_of(model) <= set(guards.names())

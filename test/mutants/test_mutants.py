@@ -1,27 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each refusal of the ledger and its stores has a named guard (core/api/mutants.h), and some test
-fails without that guard. With arguments: only the rules of these names.
+fails without that guard.
 
 A test first runs with all rules and prints those that it reaches. Then it runs without each of
 these that no earlier test has missed."""
 
 import collections
 import os
-import pathlib
 import re
 import resource
 import subprocess
 
 import pytest
 
-from wefttest import guards, lint
+from wefttest import build_directory, guards, lint
 from wefttest.lint import assert_clean
 
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
-
-SOURCE = pathlib.Path(__file__).resolve().parents[2]
-BUILD = pathlib.Path(os.environ.get("WEFT_BUILD", SOURCE / "build"))
-SIM = BUILD / "test/sim/sim"
 
 CPU_LIMIT_S, MEMORY_LIMIT = 30, 2 << 30
 CHEAP_S = 0.15  # a test that needs more CPU waits for the rules that the cheap ones leave
@@ -81,13 +76,13 @@ def objection(test, mutant):
     return None
 
 
-def hunt(names, tests, say=print):
+def hunt(names, tests):
     """Returns complaints."""
     def try_without(test, rules):
         for name in sorted(alive.intersection(rules)):
             reached[name] += 1
             if said := objection(test, name):
-                say(f"{name:26} {test[-1]}: {said}")
+                print(f"{name:26} {test[-1]}: {said}")
                 alive.remove(name)
 
     alive, reached, costly, failed = set(names), collections.Counter(), [], []
@@ -111,49 +106,54 @@ def hunt(names, tests, say=print):
 
 def units():
     """One command for each file of the core's tests, those of the ledger first."""
-    program = BUILD / "test/unit/unit-core"
-    files = sorted({name.rpartition("/")[0] for name in lint.must(program, "--list").split()})
+    program = f"{build_directory()}/test/unit/unit-core"
+    files = sorted({name.rpartition("/")[0] for name in lint.run(program, "--list").split()})
     files.sort(key=lambda name: "ledger" not in name)
     files.remove("core/ledger/history")  # takes longer than all others together
     return [[program, f"{name}/"] for name in files]
 
 
+def sim():
+    return f"{build_directory()}/test/sim/sim"
+
+
 def stories():
     """Those below ten nodes, the smallest first."""
-    listed = re.findall(r"^(\S+) \((\d) nodes\)", lint.must(SIM, "--list-stories"), re.M)
-    return [[SIM, "--story", name] for name, _ in sorted(listed, key=lambda row: int(row[1]))]
+    listed = re.findall(r"^(\S+) \((\d) nodes\)", lint.run(sim(), "--list-stories"), re.M)
+    return [[sim(), "--story", name] for name, _ in sorted(listed, key=lambda row: int(row[1]))]
 
 
-def hunt_all():
-    names = set([] or [*guards.names(), *SIMULATED])
-    seeds = [[SIM, "--seed", str(seed)] for seed in range(1, 21)]
-    complaints = guards.complaints() + hunt(names - set(SIMULATED), units() + stories())
-    for story in dict.fromkeys(SIMULATED.values()):
-        complaints += hunt([name for name in names & set(SIMULATED) if SIMULATED[name] == story],
-                           [[SIM, "--story", story]] if story else seeds)
-    print(f"{len(names)} mutants")
-    return complaints
+def test_each_refusal_has_a_name():
+    assert guards.complaints() == []
 
 
-def self_test():
-    objects = "echo V3 broken at 1; exit 1"
-    broken = guards.self_test()
-    for whole, mutated, is_caught in (("echo reached a", objects, True),
-                                      ("echo reached a", "exit 0", False),
-                                      ("echo reached a", "kill -9 $$", False),
-                                      ("echo reached b", objects, False),
-                                      ("echo reached a; exit 1", objects, False)):
-        script = f'if [ "$WEFT_MUTANT" = a ]; then {mutated}; else {whole}; fi'
-        if bool(hunt(["a"], [["sh", "-c", script]], say=str)) == is_caught:
-            broken.append(f"misjudged: {script}")
-    return broken
+def test_unit_tests_and_stories_kill_their_mutants():
+    assert_clean(hunt(set(guards.names()) - set(SIMULATED), units() + stories()),
+                 "Write a unit test or a story that fails with WEFT_MUTANT=NAME.")
 
 
-def test_mutants():
-    assert_clean(hunt_all(),
-                 "Name the guard, and write a unit test or a story "
-                 "that fails with WEFT_MUTANT=NAME.")
+@pytest.mark.parametrize("name, story", SIMULATED.items())
+def test_the_simulator_kills(name, story):
+    worlds = [[sim(), "--seed", str(seed)] for seed in range(1, 21)]
+    assert hunt([name], [[sim(), "--story", story]] if story else worlds) == []
 
 
-def test_the_check_sees_faults():
-    assert self_test() == []
+@pytest.mark.parametrize("whole, mutated, is_killed", [
+    ("echo reached a", "echo V3 broken at 1; exit 1", True),
+    ("echo reached a", "exit 0", False),
+    ("echo reached a", "kill -9 $$", False),
+    ("echo reached b", "echo V3 broken at 1; exit 1", False),
+    ("echo reached a; exit 1", "echo V3 broken at 1; exit 1", False),
+])
+def test_only_an_objection_kills(whole, mutated, is_killed):
+    script = f'if [ "$WEFT_MUTANT" = a ]; then {mutated}; else {whole}; fi'
+    assert (hunt(["a"], [["sh", "-c", script]]) == []) == is_killed
+
+
+@pytest.mark.parametrize("body, expected", [
+    ("if (a > b)\nledger_say(reply, OUTCOME_OLD);", ["a > b"]),
+    ("if (!GUARD(x, a || b) ||\nf(c)) {\nreturn false;", ["f(c)"]),
+    ("if (!row)\nreturn false;", []),
+])
+def test_a_refusal_without_a_name_is_found(body, expected):
+    assert list(guards.unnamed("bool may_act(void)\n{\n" + body + "\n}")) == expected

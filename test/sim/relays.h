@@ -3,7 +3,7 @@
 /*
  * A model of the kernels' part in relaying (protocol.md 3.15). Like the real one, a relay sends a
  * packet on by its own FDB. NAT, WireGuard's roaming and proxied connections are not modelled:
- * test/rig and test/vm have them.
+ * The tests in test/system have them.
  *
  *   F1  no packet passes two relays, so none can loop
  *   F2  a node believes a relay for a peer only if that peer has named the relay

@@ -14,6 +14,7 @@ A run is named by a random id: its record is /run/weft-rig/ID (records.py), its 
 /var/tmp/weft-ID. Each new run first removes those whose owner is gone.
 """
 
+import glob
 import os
 import re
 import secrets
@@ -88,7 +89,7 @@ def fill_tools(directory, build):
     """Programs and helpers are copied: the agent may not read everything that root may, and a
     rebuild must not change a cluster that runs."""
     os.mkdir(directory)
-    sources = [os.path.join(PROGRAM_SOURCES, n) for n in os.listdir(PROGRAM_SOURCES) if n.endswith(".py")]
+    sources = glob.glob(f"{PROGRAM_SOURCES}/*.py")
     if build:
         sources += [os.path.join(build, program) for program in PROGRAMS]
     for source in sources:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Builds Weft and shows it at work: three nodes on this machine, two pods on each, an outside host.
 
-Everything runs in namespaces made for this run (test/wefttest/cluster.py) and is removed at the end. The
+Everything runs in namespaces made for this run and is removed at the end. The
 host's links, rules and routes are not changed; one port of its 127.0.0.1 leads to n1's page.
 """
 

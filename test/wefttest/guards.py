@@ -54,9 +54,3 @@ def complaints():
              for condition in unnamed(path.read_text())])
 
 
-def self_test():
-    return [f"misjudged: {body}" for body, expected in (
-        ("if (a > b)\nledger_say(reply, OUTCOME_OLD);", ["a > b"]),
-        ("if (!GUARD(x, a || b) ||\nf(c)) {\nreturn false;", ["f(c)"]),
-        ("if (!row)\nreturn false;", []),
-    ) if list(unnamed("bool may_act(void)\n{\n" + body + "\n}")) != expected]

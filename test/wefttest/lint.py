@@ -19,10 +19,10 @@ def command(*argv, cwd=SOURCE, text_in=None):
     return done.returncode, done.stdout
 
 
-def must(*argv, cwd=SOURCE):
+def run(*argv, cwd=SOURCE):
+    """The output of a command that must succeed."""
     code, output = command(*argv, cwd=cwd)
-    if code != 0:
-        raise AssertionError(f"{' '.join(argv)}: exit code {code}\n{output}")
+    assert code == 0, f"{' '.join(map(str, argv))}:\n{output}"
     return output
 
 
@@ -31,14 +31,14 @@ def pinned(program):
     version would judge the same files differently."""
     wanted = re.search(rf"(?m) {program}==(\S+)", read("deploy/packages"))[1]
     path = shutil.which(program)
-    if not path or wanted not in must(path, "--version").split():
+    if not path or wanted not in run(path, "--version").split():
         raise Skip(f"{program} {wanted} is not installed: run deploy/install-packages lint")
     return path
 
 
 def global_symbols(objects):
     """(module, nm's letter, name) of each symbol. nm starts slowly, so one call reads all."""
-    for line in must("nm", "-g", "--portability", "--print-file-name", *objects).splitlines():
+    for line in run("nm", "-g", "--portability", "--print-file-name", *objects).splitlines():
         path, _, rest = line.partition(": ")
         name, kind = rest.split()[:2]
         yield os.path.basename(path).split(".")[0], kind, name
@@ -58,11 +58,25 @@ def project_files(*endings):
                   and os.path.isfile(os.path.join(SOURCE, name)))
 
 
+def system_tests():
+    """The names by which documents cite test/system/pod/test_kill.py and the others: pod/kill."""
+    return {"/".join(found.groups()) for name in project_files(".py")
+            if (found := re.fullmatch(r"test/(?:system/)?(\w+)/test_(\w+)\.py", name))}
+
+
 def read(name):
     with open(os.path.join(SOURCE, name), encoding="utf-8", errors="replace") as f:
         return f.read()
 
 
+def compile_c(path, text, *flags):
+    """Writes this source to PATH.c, and compiles it to `path`."""
+    path.with_suffix(".c").write_text(text + "\n")
+    run("gcc", *flags, path.with_suffix(".c"), "-o", path)
+    return str(path)
+
+
 def assert_clean(complaints, advice):
     __tracebackhide__ = True
-    assert not complaints, "\n".join([*complaints, advice])
+    if complaints:
+        raise AssertionError("\n".join([*complaints, advice]))

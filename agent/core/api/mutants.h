@@ -6,7 +6,7 @@
  *	if (!GUARD(seq_order, command->seq > row->last_seq))	the mutant always passes
  *	if (!MUTANT(no_rest))						a rule that is no condition
  *
- * The name is written nowhere else: `test/run --only mutants` finds it, and the test that notices.
+ * The name is written nowhere else: `test/run --suite mutants` finds it, and the test that notices.
  * Only the tests' own build of the core has mutants. In every other build a guard is its condition.
  */
 #include <stdbool.h>

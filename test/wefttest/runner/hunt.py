@@ -120,8 +120,8 @@ def main():
     parser = argparse.ArgumentParser(prog="test/hunt", description=__doc__)
     parser.add_argument("--minutes", type=float, default=10, help="after the build (10)")
     parser.add_argument("--only", choices=KINDS, action="append",
-                        help="system and soak need root. soak runs only if it is named: each of its "
-                             "tests takes 10 to 30 minutes")
+                        help="system and soak need root. soak runs only if it is named: each of "
+                             "its tests takes 10 to 30 minutes")
     parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N")
     options, screen = parser.parse_args(), building.Screen(sys.stdout)
     kinds = options.only or ["sim", "fuzz", *["system"] * (os.geteuid() == 0)]

@@ -68,7 +68,7 @@ def module_text(upstream):
     return "\n".join(lines) + "\n"
 
 
-def must_be_new_enough(wanted):
+def require_go(wanted):
     have = re.match(r"go version go(\d+)\.(\d+)", run("go", "version"))
     if not have or tuple(map(int, have.groups())) < tuple(map(int, wanted.split(".")[:2])):
         raise BuildError(f"Kubernetes {cache.KUBERNETES} wants Go {wanted}, and `go version` "
@@ -81,7 +81,7 @@ def kubernetes_module(directory):
                cwd=directory)
     source = json.loads(said)["Dir"]
     upstream = json.loads(run("go", "mod", "edit", "-json", os.path.join(source, "go.mod")))
-    must_be_new_enough(upstream["Go"])
+    require_go(upstream["Go"])
     write(os.path.join(directory, "go.mod"), module_text(upstream))
     with open(os.path.join(source, "go.sum"), encoding="utf-8") as f:
         write(os.path.join(directory, "go.sum"), f.read())

@@ -240,6 +240,16 @@ def start_time(pid):
     return None if fields[0] in "ZX" else fields[19]
 
 
+def child_of(pid):
+    """The first child of a process, such as the program below an nsenter; None if it has none."""
+    try:
+        with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as f:
+            found = f.read().split()
+    except OSError:
+        return None
+    return int(found[0]) if found else None
+
+
 def members(tag):
     """Pids that live in a mount namespace where `tag` begins the source of a mount: a trailing
     blank means this Space alone (n1, not n10), a trailing dash the whole run."""

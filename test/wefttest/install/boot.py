@@ -17,8 +17,7 @@ from weftbuild import caches
 from wefttest import NotYet, owned, wait_until
 from wefttest import place as space
 from wefttest.kube import groups, runs
-from wefttest.kube.machine import child_of
-from wefttest.place import Place, Space
+from wefttest.place import Place, Space, child_of
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 

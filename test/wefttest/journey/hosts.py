@@ -15,9 +15,9 @@ import subprocess
 from wefttest import wait_until
 from wefttest.cluster import PROGRAM_SOURCES
 from wefttest.install import boot
-from wefttest.kube import groups, machine
+from wefttest.kube import groups
 from wefttest.layout import TOOLS
-from wefttest.place import Space
+from wefttest.place import Space, child_of
 
 LAN = "192.0.2"  # as in the manual's examples
 ROUTER = f"{LAN}.1"
@@ -133,7 +133,7 @@ class Host(boot.Machine):
 
     def live_path(self, path):
         """Unlike `path`, this also leads into what the machine has mounted, such as /proc."""
-        return f"/proc/{machine.child_of(self.supervisor.pid)}/root{path}"
+        return f"/proc/{child_of(self.supervisor.pid)}/root{path}"
 
     def unit(self, name, key):
         return self.run("systemctl", "show", "--value", "--property", key, name).strip()

@@ -21,7 +21,7 @@ from wefttest import RigError, place, wait_until
 from wefttest.kube import containerd
 from wefttest.kube.groups import MOUNT
 from wefttest.layout import TOOLS
-from wefttest.place import Space
+from wefttest.place import Space, child_of
 
 # Kubelet sets these for the whole host. It gets files that already hold the values that it wants.
 HOST_SYSCTLS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/panic": 10,
@@ -147,15 +147,6 @@ class Daemon:
                 return f.read()
         except OSError:
             return ""
-
-
-def child_of(pid):
-    try:
-        with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as f:
-            found = f.read().split()
-    except OSError:
-        return None
-    return int(found[0]) if found else None
 
 
 class Machine(Space):

@@ -17,7 +17,8 @@ import urllib.parse
 import uuid
 
 from wefttest import NotYet, RigError, wait_until
-from wefttest.kube import containerd, machine
+from wefttest.kube import containerd
+from wefttest.place import child_of
 from wefttest.runtimes import engine, parts
 from wefttest.runtimes.books import Attached
 
@@ -121,7 +122,7 @@ class Containerd:
 
     def kill(self):
         """kill -9 of containerd alone: its pods stay."""
-        os.kill(machine.child_of(self.process.pid), signal.SIGKILL)
+        os.kill(child_of(self.process.pid), signal.SIGKILL)
         self.process.wait()
 
     def call(self, method, request, service="RuntimeService"):

@@ -17,9 +17,8 @@ from weftbuild.archive import write_image
 from wefttest import Cluster, NotYet, RigError, Skip, wait_until
 from wefttest.cluster import RECORDS
 from wefttest.kube import groups
-from wefttest.kube.machine import child_of
 from wefttest.layout import TOOLS
-from wefttest.place import Place, environment
+from wefttest.place import Place, child_of, environment
 from wefttest.runtimes import parts
 
 CONF_DIR, BIN_DIR = "/var/lib/cni/net.d", "/var/lib/cni/bin"

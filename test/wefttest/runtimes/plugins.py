@@ -11,8 +11,8 @@ from weftbuild import caches
 from weftbuild.archive import write_image
 from wefttest import NotYet, step, wait_until
 from wefttest.install.blocks import Manual
-from wefttest.kube.machine import child_of
 from wefttest.layout import TOOLS
+from wefttest.place import child_of
 from wefttest.runtimes import engine, releases
 
 GUIDE = "docs/guides/containers.md"

@@ -14,7 +14,7 @@ WAIT_S = 90
 
 
 def apply(cluster, values):
-    cluster.kubectl("apply", "-f", "-", stdin=chart.render("--set", values).stdout)
+    cluster.kubectl("apply", "-f", "-", stdin=chart.render("--set", values))
 
 
 def wait_pairs(cluster, state):

@@ -18,18 +18,10 @@ import time
 import pytest
 
 from weftbuild import caches, cross
-from wefttest import Cluster, NotYet, Skip, build_directory, step, traffic, wait_until
+from wefttest import Cluster, NotYet, Skip, build_directory, image, step, traffic, wait_until
 from wefttest.layout import UNDERLAY
 from wefttest.pod import CONFIG, cni_config
 from wefttest.policies import pods, policy, rule
-from wefttest.shared.kube_image import (
-    BUILD_IMAGE,
-    Archive,
-    check_contents,
-    check_entries,
-    check_sbom,
-    check_sizes,
-)
 from wefttest.vm import initramfs
 from wefttest.vm.kernels import Kernel, read_file
 
@@ -160,18 +152,14 @@ def booted(*arguments):
 def build_image(tmp):
     """Returns the layer. It must pass what the amd64 image passes."""
     out, bill = os.path.join(tmp, "arm64.tar"), os.path.join(tmp, "sbom.json")
-    listed = subprocess.run([BUILD_IMAGE, "--arch", "arm64", "--out", out, "--sbom",
-                             bill, "--build-dir", build_directory() + "-arm64"], text=True,
-                            stdout=subprocess.PIPE, check=True).stdout
-    archive = Archive(out)
-    assert archive.config["architecture"] == "arm64", "the image's architecture"
-    held = check_entries(archive, listed)
-    tree = archive.unpack(os.path.join(tmp, "tree"))
-    programs = check_contents(tree, held)
-    check_sizes(tree, held, programs, listed)
-    check_sbom(bill, archive, tree, held)
+    archive = image.build(out, "--arch", "arm64", "--sbom", bill, "--build-dir",
+                          build_directory() + "-arm64")
+    assert archive.config["architecture"] == "arm64"
+    archive.assert_entries()
+    archive.assert_contents()
+    archive.assert_sizes()
+    archive.assert_sbom(bill)
     assert caches.root("cross").encode() not in archive.layer, "the image names the sysroot"
-    step(f"built: {listed.splitlines()[-2]}")
     return archive.layer
 
 

@@ -42,10 +42,16 @@ def helm_directory(version=HELM_4):
     return conda.programs("kubernetes-helm", version)
 
 
-def render(*flags, source=CHART, stdin=None):
+def run_template(*flags, source=CHART, stdin=None):
     """Returns the CompletedProcess."""
     return subprocess.run([f"{helm_directory()}/helm", "template", "weft", source, "-n", "weft",
                            *flags], input=stdin, capture_output=True, text=True, check=False)
+
+
+def render(*flags, **how):
+    done = run_template(*flags, **how)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
 
 
 class Desk(Place):

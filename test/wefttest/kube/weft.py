@@ -48,7 +48,7 @@ def manifest_for_plain_nodes(cluster, with_ebpf=False):
     """A copy with the one change that the manual names for hosts outside Kubernetes."""
     with open(MANIFEST, encoding="ascii") as f, open(cluster.path("weft.yaml"), "w",
                                                      encoding="ascii") as copy:
-        text = (chart.render("--set", "fastPath=ebpf,createNamespace=true").stdout if with_ebpf
+        text = (chart.render("--set", "fastPath=ebpf,createNamespace=true") if with_ebpf
                 else f.read())
         copy.write(text.replace('PLAIN_NODES, value: "off"', 'PLAIN_NODES, value: "on"'))
     return copy.name

@@ -18,8 +18,8 @@ IMAGE = ("image", "deploy/image/build --download")
 # For the tests marked `ci` or `sanitized`.
 CI_NEEDS = {
     "cli": [("shells",)],
+    "image": [IMAGE],
     "journey": [("deb journey",)],
-    "kube": [IMAGE],
     "lint": [("lint",)],
     "route": [GUEST],
     "runtimes": [("image",)],
@@ -31,8 +31,9 @@ SLOW_NEEDS = {
     "bench": [("vm page",), KUBERNETES],
     "firewall": [("ufw firewalld",)],
     "diag": [("ufw",)],
+    "image": [("push registry",)],
     "install": [("deb boot cross tarball lintian podman",)],
-    "kube": [("push registry",), KUBERNETES],
+    "kube": [KUBERNETES],
     "leader": [("etcd",)],
     "lint": [("metrics",)],
     "model": [("model",)],

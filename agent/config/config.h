@@ -72,7 +72,6 @@ struct options {
 	char cni_bin_dir[OPTIONS_PATH_MAX + 1], cni_conf_dir[OPTIONS_PATH_MAX + 1];
 	char cni_bin_also[OPTIONS_PATH_MAX + 1]; /* like cni_bin_dir, but is never created */
 	char cni_shim[OPTIONS_PATH_MAX + 1];     /* the program that goes to cni_bin_dir */
-	bool portmap;                            /* --host-ports=portmap */
 	enum { RESET_NO, RESET_ALL, RESET_FORCE, RESET_WATCH } reset;
 	char state[OPTIONS_PATH_MAX + 1], run[OPTIONS_PATH_MAX + 1];
 	enum log_level log_level;

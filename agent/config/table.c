@@ -473,8 +473,6 @@ static const struct flag all_flags[] = {
 	  "any pod may choose by weft/ip and weft/mac" },
 	{ "bandwidth", "on|off", FLAG_SWITCH(bandwidth),
 	  "runtimes pass on pods' bandwidth limits (on)" },
-	{ "host-ports", "PLUGIN", FLAG_EITHER(portmap, "weft", "portmap"),
-	  "who maps hostPorts: weft (default) or portmap" },
 	{ "reset", "[force|watch]", set_reset,
 	  "leave the cluster, and remove all that Weft made;" NEXT_LINE
 	  "'force': without leaving, even on the leader;" NEXT_LINE
@@ -523,7 +521,6 @@ const char *const options_defaults[] = {
 	"WEFT_ON_LOST=isolate",
 	"WEFT_METRICS_ADDRESS=127.0.0.1:6786",
 	"WEFT_BANDWIDTH=on",
-	"WEFT_HOST_PORTS=weft",
 	"WEFT_STATE=/var/lib/weft",
 	"WEFT_RUN=/run/weft",
 	"WEFT_LOG_LEVEL=info",

@@ -101,13 +101,12 @@ static void check_other_networks(struct agent *agent)
 	note_problem(agent, agent->cni_install->warning, warning, LOG_WARN, decision);
 }
 
-/* containerd deletes a pod with the current configuration, not the one that created it. If portmap
- * were gone from there, the pod's portmap rules would stay and override Weft's. The same is true
- * for pods of Weave Net. */
+/* Pods of Weave Net have rules of the portmap plugin. containerd deletes a pod with the current
+ * configuration, not the one that created it. If portmap were gone from there, those rules would
+ * stay and override Weft's. */
 static bool wants_portmap(struct agent *agent)
 {
-	agent->cni_install->keeps_portmap |= agent->options->portmap ||
-					     agent->cni_install->weave_pods > 0 ||
+	agent->cni_install->keeps_portmap |= agent->cni_install->weave_pods > 0 ||
 					     agent->cni_install->weave_stage == MIGRATION_WEAVE;
 	return agent->cni_install->keeps_portmap;
 }
@@ -199,8 +198,7 @@ void agent_cni_install_start(struct agent *agent, size_t n_pods)
 {
 	struct helper_reply reply;
 
-	if (!agent->options->cni_conf_dir[0] || agent->options->portmap ||
-	    helper_ask(HELPER_USES_PORTMAP, &reply) <= 0)
+	if (!agent->options->cni_conf_dir[0] || helper_ask(HELPER_USES_PORTMAP, &reply) <= 0)
 		return;
 	read_migration(agent);
 	agent->cni_install->keeps_portmap = n_pods > 0 ||

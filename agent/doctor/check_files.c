@@ -162,30 +162,10 @@ static void check_program(struct doctor_ctx *ctx, const char *path)
 	bytes_free(theirs);
 }
 
-static void report_portmap(struct doctor_ctx *ctx, const char *dir)
-{
-	static const char *const places[] = { "/usr/lib/cni", "/usr/libexec/cni", "/opt/cni/bin" };
-	struct finding finding = {
-		.level = FINDING_NOTE,
-		.fact = FMT("the CNI plugin portmap is missing in %s", dir),
-		.effect = "Weft maps hostPorts itself, in spite of --host-ports=portmap",
-		.advice = "put it there from the package containernetworking-plugins; the agent "
-			  "uses it within a minute",
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(places) && !finding.command; i++)
-		if (cni_host_has_plugin(places[i], "portmap", false) && doctor_is_plain_path(dir)) {
-			finding.advice = "the agent uses the copy within a minute";
-			finding.command = FMT("cp %s/portmap %s", places[i], dir);
-		}
-	*doctor_add(ctx) = finding;
-}
-
 const char *check_cni(struct doctor_ctx *ctx)
 {
 	const char *bin = ctx->options.cni_bin_dir, *conf = ctx->options.cni_conf_dir;
 	const char *list = FMT("%s/" CNI_CONF_NAME, conf), *also = ctx->options.cni_bin_also;
-	const char *lacking = cni_host_lacking(bin, also, "portmap", ctx->in_container);
 
 	if (!*bin && !*conf)
 		return "the agent is to install nothing (--cni-bin-dir, --cni-conf-dir)";
@@ -195,8 +175,6 @@ const char *check_cni(struct doctor_ctx *ctx)
 		check_program(ctx, FMT("%s/weft", bin));
 	if (*bin && access(also, R_OK | W_OK | X_OK) == 0)
 		check_program(ctx, FMT("%s/weft", also));
-	if (*bin && lacking && ctx->options.portmap)
-		report_portmap(ctx, lacking);
 	if (*conf && ctx->status && ctx->status->state == AGENT_IS_READY && access(list, F_OK) < 0)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("%s is missing", list),

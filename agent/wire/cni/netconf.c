@@ -308,10 +308,9 @@ bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_caps 
 	if (!remove_duplicates(ports, &n, ret_problem))
 		return false;
 	if (n > POD_PORTS_MAX)
-		return cni_fail(
-			ret_problem, CNI_BAD_CONFIG,
-			"use the node's network for this pod, or weftd --host-ports=portmap",
-			"portMappings has %zu ports, at most %d are allowed", n, POD_PORTS_MAX);
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, "use the node's network for this pod",
+				"portMappings has %zu ports, at most %d are allowed", n,
+				POD_PORTS_MAX);
 	ret->n_ports = n;
 	ret->ports = ports;
 	return true;

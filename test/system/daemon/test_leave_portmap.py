@@ -36,25 +36,22 @@ def must_map(node, plugin):
     assert ("cniVersions" in conflist) == (plugin == "weft"), "the offer of CNI 1.1.0"
 
 
-def restart(node, *options):
+def restart(node):
     node.agent.stop()
-    node.agent.start(*options)
+    node.agent.start()
 
 
 def test_leave_portmap():
     with Installing(1) as cluster:
         node, = cluster.nodes
-        usual = node.agent.options
         must_map(node, "weft")
         pod = node.pod("old").attach()
-        restart(node, *usual, "--bandwidth=off")
-        wait_until(lambda: "bandwidth" not in node.run("cat", f"{DIR}/10-weft.conflist"), 20,
-                   "a configuration without bandwidth")
-        must_map(node, "weft")
-        restart(node, *usual, "--host-ports=portmap")
+        node.run("sh", "-c", f"echo '{{}}' >{DIR}/10-weave.conflist")
+        restart(node)
         must_map(node, "portmap")
-        step("portmap comes only when it is asked for")
-        restart(node, *usual)
+        step("portmap is there for the pods of Weave Net")
+        node.run("rm", f"{DIR}/10-weave.conflist")
+        restart(node)
         node.agent.wait_log("pods here may have rules of portmap")
         must_map(node, "portmap")
         step("it stays while there are pods")
@@ -68,7 +65,3 @@ def test_leave_portmap():
         must_map(node, "weft")
         pod.attach({**CONFIG, "capabilities": {"portMappings": True}})
         step("it goes at a start without pods")
-        node.run("sh", "-c", f"echo '{{}}' >{DIR}/10-weave.conflist")
-        restart(node)
-        must_map(node, "portmap")
-        step("it is there for the pods of Weave Net")

@@ -302,10 +302,9 @@ def check_disk(rig, node):
 
 def check_cni(rig, node):
     configure(rig, node, CNI_BIN_DIR="/tmp/cni/bin", CNI_CONF_DIR="/tmp/cni/conf",
-              CNI_SHIM=f"{TOOLS}/weft", HOST_PORTS="portmap")
+              CNI_SHIM=f"{TOOLS}/weft")
     doctors.restart(node)
     node.agent.wait_log("10-weft.conflist written")
-    assert follow_hint(node, "cni", "portmap is missing", "portmap")["level"] == "note", "its level"
     for name, words in (("bin/weft", "is missing"), ("conf/10-weft.conflist", "is missing")):
         os.unlink(node.root(f"/tmp/cni/{name}"))
         follow_hint(node, "cni", f"{name} {words}", f"{name}|conflist")

@@ -40,8 +40,9 @@ def add(node, name, asked=None, *expected):
 
 
 def check_with_portmap(node):
-    """Debian's portmap refuses 1.1.0, which would fail every ADD."""
-    node.agent.start(*node.agent.options, "--host-ports", "portmap")
+    """Debian's portmap refuses 1.1.0, which would fail every ADD on a node that leaves Weave."""
+    node.run("sh", "-c", f"echo '{{}}' >{engine.CONFLIST.replace('weft', 'weave')}")
+    node.agent.start()
     wait_until(lambda: '"portmap"' in engine.read(node, engine.CONFLIST), 30, "portmap is chained",
                [node.agent.process])
     result = json.loads(cnitool("add", node.add_netns("chained")))

@@ -436,8 +436,6 @@ static const struct flag all_flags[] = {
 	  "keep NAME.weft of all pods in a hosts file (off)" },
 	{ "allow-overlap", "[]", FLAG_SWITCH(config.allow_overlap),
 	  "start even if the host has routes in the range" },
-	{ "on-lost", "WHAT", FLAG_EITHER(config.keep_lost, "isolate", "keep"),
-	  "'isolate' or 'keep' pods of a lost block (isolate)" },
 	{ "data-plane", "on|off", FLAG_INVERTED(config.gossip_only),
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
 	  "one host can run an agent for each --node-ip (on)" },
@@ -518,7 +516,6 @@ const char *const options_defaults[] = {
 	"WEFT_FAST_PATH=auto",
 	"WEFT_POLICY=on",
 	"WEFT_NAMES=off",
-	"WEFT_ON_LOST=isolate",
 	"WEFT_METRICS_ADDRESS=127.0.0.1:6786",
 	"WEFT_BANDWIDTH=on",
 	"WEFT_STATE=/var/lib/weft",

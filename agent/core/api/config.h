@@ -31,7 +31,6 @@ struct config {
 	bool k8s;              /* the agent runs in Kubernetes, with weft-kube */
 	bool etcd;             /* --store: weft-etcd runs beside the agent */
 	bool gossip_only;      /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
-	bool keep_lost;        /* --on-lost=keep: pods in a lost block keep their routes */
 	bool plain_nodes;      /* hosts that Kubernetes does not list may join */
 	bool masquerade, masquerade_nodes;
 	size_t n_unmasqueraded;

@@ -99,10 +99,9 @@ static void log_isolated_pod(struct ipam_ctx *ctx)
 		if (pod->state != POD_UP || ipam_may_own(ctx, pod->ip))
 			continue;
 		out_log(ctx->out, TRACE_WARN,
-			"pod %s has %s, which is outside this node's blocks -> %s; "
+			"pod %s has %s, which is outside this node's blocks -> isolated; "
 			"recreate it ('weftctl pods' lists all such pods)",
-			pod->container_id, pod_address_text(ctx, pod),
-			ctx->settings->keep_lost ? "only this node reaches it" : "isolated");
+			pod->container_id, pod_address_text(ctx, pod));
 		return;
 	}
 }

@@ -96,7 +96,7 @@ void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 	if (pod->state == POD_RECORDING || pod->state == POD_FREEING)
 		return;
 	/* The address may be another node's by now, and its pod must not get this one's rights. */
-	if (!ipam_may_own(ctx->ipam, pod->ip) && !ctx->settings->keep_lost) {
+	if (!ipam_may_own(ctx->ipam, pod->ip)) {
 		enforce_pod_gone(ctx, pod);
 		return;
 	}

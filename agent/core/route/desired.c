@@ -166,7 +166,7 @@ bool route_is_sound(const struct route_ctx *ctx)
 
 static bool isolates(const struct route_ctx *ctx, uint32_t ip)
 {
-	return !ipam_may_own(ctx->ipam, ip) && !ctx->settings->keep_lost && !MUTANT(no_isolation);
+	return !ipam_may_own(ctx->ipam, ip) && !MUTANT(no_isolation);
 }
 
 static bool isolates_any(const struct route_ctx *ctx)

@@ -33,7 +33,7 @@ class Cloud(dual.DualCluster):
 
     def start_agent(self, node, extra=()):
         node.run("tee", CONF, stdin="WEFT_BLOCKS=16\nWEFT_LOG_LEVEL=info\nWEFT_NAME=overruled")
-        node.agent.env.update(WEFT_BLOCKS="2", WEFT_ON_LOST="keep", WEFT_RANGE="10.32.0.0/13")
+        node.agent.env.update(WEFT_BLOCKS="2", WEFT_BE_RELAY="off", WEFT_RANGE="10.32.0.0/13")
         super().start_agent(node, (*extra, "--name", NAMES[node.number - 1], "--conf", CONF))
 
 
@@ -65,7 +65,7 @@ def check_config(cluster):
     n1.run("weftctl", "set", "max-blocks", "40")
     want = {"WEFT_NAME": (NAMES[0], "flag"), "WEFT_PEER": (f"{n2.address},{n3.address}", "flag"),
             "WEFT_BLOCKS": ("16", "file"), "WEFT_LOG_LEVEL": ("info", "file"),
-            "WEFT_ON_LOST": ("keep", "environment"),
+            "WEFT_BE_RELAY": ("off", "environment"),
             "WEFT_RANGE": ("10.32.0.0/13", "environment"),
             "WEFT_VNI": ("6785", "default"), "WEFT_IFACE": ("eth0", "detected"),
             "max-blocks": ("40", "cluster")}

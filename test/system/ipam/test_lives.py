@@ -87,9 +87,6 @@ def come_back(node):
     assert echoes_received(node) == before, "packets from the isolated pod"
     code, result = pod.check()
     assert code and "has lost the block" in result["msg"], f"CHECK answers {result}"
-    node.agent.stop()
-    node.agent.start(*node.agent.options, "--on-lost=keep")
-    reach(pod, node)
     pod.remove()
     assert pod.check()[0], "CHECK finds a deleted pod"
     step("the forgotten machine returns and isolates its pod")

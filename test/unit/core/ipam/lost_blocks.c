@@ -236,7 +236,7 @@ TEST(an_older_node_log_isolates_no_pod_of_ours)
 	door_done(door);
 }
 
-TEST(a_pod_in_a_lost_block_fails_check_and_may_be_kept)
+TEST(a_pod_in_a_lost_block_fails_check)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -247,8 +247,5 @@ TEST(a_pod_in_a_lost_block_fails_check_and_may_be_kept)
 	forget_node(&door->ledger, DOOR_SELF);
 	show(&cluster);
 	CHECK(strstr(door_ask(door, REQUEST_CHECK, "pod-a").text, "lost the block") != NULL);
-	door->settings.keep_lost = true;
-	door_again(door);
-	CHECK(!is_isolated(door));
 	door_done(door);
 }

@@ -37,7 +37,6 @@ enum {
 	NO_FLOWTABLE = 1 << 7,
 	POLICY = 1 << 8,
 	HOST_PORTS = 1 << 9,
-	SENDERS_KNOWN = 1 << 10,
 	NAT = 1 << 11, /* the kernel has it */
 	MASQUERADING = 1 << 12,
 	NODES_SEE_PODS = 1 << 13, /* pods may reach a node without masquerading */
@@ -61,7 +60,6 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->local_ip.len > 0 ? HAS_UNDERLAY : 0;
 	now |= settings->local_ip.len == 4 ? IPV4_UNDERLAY : 0;
 	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
-	now |= settings->peers_known || !settings->upgraded ? SENDERS_KNOWN : 0;
 	now |= settings->nic != 0 ? NATIVE_ROUTING : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
 	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
@@ -185,7 +183,7 @@ const char *const nft_counters[NFT_COUNTERS] = {
 const struct nft_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, ALWAYS },
 	{ "check_nat", NULL, 0, 0, ALWAYS },
-	{ "check_vxlan_source", NULL, 0, 0, SENDERS_KNOWN },
+	{ "check_vxlan_source", NULL, 0, 0, ALWAYS },
 	{ "from_local_programs", NULL, 0, 0, ALWAYS },
 	{ "check_pod_icmp", NULL, 0, 0, ALWAYS },
 	{ "input6", NULL, 0, 0, ALWAYS },
@@ -377,7 +375,7 @@ static const struct row {
 	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "check_pod_icmp" } } },
 	{ "antispoof", "members use native routes", NATIVE_ROUTING,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
-	    { NIC_OWNS, .when = SENDERS_KNOWN }, { ACCEPT } } },
+	    { NIC_OWNS }, { ACCEPT } } },
 	/* With a native route the reverse path uses the NIC, so the next rule would accept any host
 	 * on that LAN. */
 	{ "antispoof", "only members use native routes", NATIVE_ROUTING,
@@ -446,7 +444,7 @@ static const struct row {
 	/* IPv4 pays one comparison for all rules of that chain. */
 	{ "input", "IPv6", ALWAYS,
 	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
-	{ "input", "the source inside a tunnel packet", SENDERS_KNOWN,
+	{ "input", "the source inside a tunnel packet", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "check_vxlan_source" } } },
 
 	/* Chain `input` then checks the inner source, and dataplane/relay.c sends the frame on. */

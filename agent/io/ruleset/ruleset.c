@@ -429,7 +429,6 @@ static void adopt_table(struct nft *nft, const struct nft_items *is)
 	}
 	nft->settings.relaying |= !nft->settings.relays_known &&
 				  nft_items_find(is, NFT_ITEM_CHAIN, "relay_vxlan");
-	nft->settings.upgraded = table && !nft_items_find(is, NFT_ITEM_CHAIN, "check_vxlan_source");
 	nft_items_want(&nft->want, &nft->settings);
 }
 

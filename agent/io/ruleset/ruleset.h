@@ -126,8 +126,7 @@ struct nft_settings {
 	bool filtering;                /* some pod has a chain; ruleset.c finds this out */
 	bool host_ports;               /* some pod has a hostPort; ruleset.c sets this */
 	uint32_t table_flags;          /* 0 or TABLE_LOCKED; ruleset.c sets this */
-	bool upgraded;         /* the table that we found checked no senders; ruleset.c sets this */
-	bool lacks[NFT_PARTS]; /* features.c sets this */
+	bool lacks[NFT_PARTS];         /* features.c sets this */
 };
 
 /* What happens to an element that the kernel has and nobody wants. */

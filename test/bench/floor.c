@@ -173,7 +173,7 @@ static void unwire_all(const struct pods *pods)
 /* With the table there, a pod's address goes into its set as on a node. */
 static struct nft *make_table(struct log *log, struct netlink *nl)
 {
-	static const struct config config = { .masquerade = true };
+	static const struct config config = { 0 };
 	struct forward forward = { .config = &config, .range = { RANGE, RANGE_LEN } };
 	struct nft *nft = nft_new(log, nl, NULL);
 	struct nft_report report;

@@ -42,10 +42,9 @@ struct order {
 };
 
 /* A configuration never changes, so another setting needs another one. */
-static const struct config configs[2][2] = {
-	[0][1] = { .masquerade_nodes = true },
-	[1][0] = { .masquerade = true },
-	[1][1] = { .masquerade = true, .masquerade_nodes = true },
+static const struct config masquerading = { 0 };
+static const struct config unmasqueraded = {
+	.n_unmasqueraded = 2, .unmasqueraded = { { .ip.len = 4 }, { .ip.len = 16 } }
 };
 
 struct want {
@@ -139,7 +138,7 @@ static void run_clear(struct test *test, struct order *order)
 	nexthops_done(&want->nexthops);
 	free(want->pods);
 	*want = (struct want){
-		.forward = { .config = configs[0], .peers_known = true, .relays.known = true }
+		.forward = { .config = &masquerading, .peers_known = true, .relays.known = true }
 	};
 	nexthops_init(&want->nexthops, &(struct uid){ 0 }, (struct prefix){ RANGE, 12 });
 }
@@ -164,9 +163,9 @@ static void run_range(struct test *test, struct order *order)
 
 	forward->range = prefix(order, 1);
 	forward->node_ip = ip(order, 2);
-	forward->config = &configs[number(order, 3)][number(order, 4)];
-	forward->relays.known = forward->peers_known = number(order, 5);
-	forward->prefix6.b[0] = number(order, 6) ? 0xfd : 0;
+	forward->config = number(order, 3) ? &masquerading : &unmasqueraded;
+	forward->relays.known = forward->peers_known = number(order, 4);
+	forward->prefix6.b[0] = number(order, 5) ? 0xfd : 0;
 }
 
 /* unreachable PREFIX */

@@ -137,7 +137,7 @@ static void read_trace(const struct netlink *nl)
 static void read_nftables(struct netlink *nl, bool open)
 {
 	struct netlink monitor = { .fd = MONITOR_FD, .buffer = nl->buffer };
-	struct config config = { .masquerade = true, .open_forward = open };
+	struct config config = { .open_forward = open };
 	struct forward forward = { .config = &config,
 				   .tunnel = { .name = "weft-vx", .port = 6785 },
 				   .range = range,

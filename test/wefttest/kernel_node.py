@@ -145,7 +145,7 @@ class KernelNode(Peer):
         self.driver = Driver(node, self.log)
         self.peers, self.pods = [], []
         self.overlap = False
-        self.settings = {"masquerade": 1, "masquerade_nodes": 1, "peers_known": 1}
+        self.settings = {"masquerade": 1, "peers_known": 1}
         self.tunnel = {"vni": 6785, "port": 6785, "mtu": MTU}
         found = self.underlay(node_ip=self.address)
         assert found["have"], f"no underlay: {found['text']}"
@@ -160,7 +160,7 @@ class KernelNode(Peer):
         yield "clear"
         yield (f"tunnel weft-vx {t['vni']} {t['port']} {self.vtep} {t['mtu']} {self.address} "
                f"{self.device['index']}")
-        yield (f"range {RANGE} {self.overlay} {s['masquerade']} {s['masquerade_nodes']} "
+        yield (f"range {RANGE} {self.overlay} {s['masquerade']} "
                f"{s['peers_known']} {s.get('ipv6', 0)}")
         for peer in self.peers:
             yield f"peer {peer.uid} {peer.address} {peer.block // 64}"

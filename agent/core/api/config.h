@@ -32,7 +32,6 @@ struct config {
 	bool etcd;             /* --store: weft-etcd runs beside the agent */
 	bool gossip_only;      /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
 	bool plain_nodes;      /* hosts that Kubernetes does not list may join */
-	bool masquerade, masquerade_nodes;
 	size_t n_unmasqueraded;
 	struct ip_prefix unmasqueraded[TRUSTED_NETWORKS_MAX];
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */

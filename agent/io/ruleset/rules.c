@@ -37,11 +37,9 @@ enum {
 	NO_FLOWTABLE = 1 << 7,
 	POLICY = 1 << 8,
 	HOST_PORTS = 1 << 9,
-	NAT = 1 << 11, /* the kernel has it */
-	MASQUERADING = 1 << 12,
+	NAT = 1 << 11,            /* the kernel has it */
 	NODES_SEE_PODS = 1 << 13, /* pods may reach a node without masquerading */
 	IPV6_UNDERLAY = 1 << 14,
-	ALL_NODES_SEE_PODS = 1 << 15,
 	RELAYING = 1 << 20, /* this node is a relay, or controls an encrypted pair that has one */
 	NOTING_FLOWS = 1 << 21,
 };
@@ -68,9 +66,6 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->relaying ? RELAYING : 0;
 	now |= settings->notes_flows ? NOTING_FLOWS : 0;
 	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
-	now |= config->masquerade ? MASQUERADING : 0;
-	now |= !config->masquerade || !config->masquerade_nodes ? ALL_NODES_SEE_PODS : 0;
-	now |= now & ALL_NODES_SEE_PODS ? NODES_SEE_PODS : 0;
 	for (size_t i = 0; i < config->n_unmasqueraded; i++)
 		now |= ip_prefix_has(config->unmasqueraded[i], &settings->local_ip) ? NODES_SEE_PODS
 										    : 0;
@@ -547,26 +542,22 @@ static const struct row {
 	  { { CT_STATUS, IPS_DST_NAT }, { RECEIVER_OWNS, IP_SADDR }, { SNAT_TO_NODE } } },
 	{ "postrouting", "the node's loopback reaches hostPorts", HOST_PORTS,
 	  { { SADDR, LOOPBACK }, { OIF, VETH }, { SNAT_TO_NODE } } },
-	{ "postrouting", "stays in the range", MASQUERADING,
+	{ "postrouting", "stays in the range", ALWAYS,
 	  { { DADDR, RANGE }, { ACCEPT } } },
-	{ "postrouting", "stays in the range", MASQUERADING,
+	{ "postrouting", "stays in the range", ALWAYS,
 	  { { OIF, OVERLAY }, { ACCEPT } } },
-	{ "postrouting", "stays in the range", MASQUERADING,
+	{ "postrouting", "stays in the range", ALWAYS,
 	  { { OIF, VETH }, { ACCEPT } } },
-	{ "postrouting", "sees pods' own addresses", MASQUERADING,
+	{ "postrouting", "sees pods' own addresses", ALWAYS,
 	  { { DADDR, EACH_UNMASQUERADED }, { ACCEPT } } },
-	{ "postrouting", "kube-proxy decides about these", MASQUERADING,
+	{ "postrouting", "kube-proxy decides about these", ALWAYS,
 	  { { KUBE_MARK }, { ACCEPT } } },
-	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | ALL_NODES_SEE_PODS,
-	  { { DADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
 	/* The source matters, because the chain also sees the host's own traffic. */
-	{ "postrouting", "leaves the range", MASQUERADING,
+	{ "postrouting", "leaves the range", ALWAYS,
 	  { { SADDR, RANGE }, { MASQUERADE } } },
-	{ "postrouting", "stays in the range", MASQUERADING | IPV6,
+	{ "postrouting", "stays in the range", IPV6,
 	  { { DADDR, RANGE }, { ACCEPT } } },
-	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | ALL_NODES_SEE_PODS | IPV6,
-	  { { DADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
-	{ "postrouting", "leaves the range", MASQUERADING | IPV6,
+	{ "postrouting", "leaves the range", IPV6,
 	  { { SADDR, RANGE }, { MASQUERADE } } },
 
 	/* Another program's route may win against ours. And with --allow-overlap the default route

@@ -22,7 +22,7 @@ static bool refuse_unsupported(const cJSON *config, struct cni_problem *problem)
 		const char *parent, *key, *why;
 	} keys[] = {
 		{ NULL, "mtu", "remove it: the MTU follows that of the node's network" },
-		{ NULL, "ipMasq", "remove it: weftd --masquerade decides for all pods" },
+		{ NULL, "ipMasq", "remove it: weftd masquerades for all pods" },
 		{ NULL, "routes", NO_ROUTES },
 		{ "ipam", "addresses", "name the address in runtimeConfig.ips or args.cni.ips" },
 		{ "ipam", "gateway", "remove it: every pod has the gateway 169.254.1.1" },

@@ -87,14 +87,13 @@ def check_sources(r, kernels):
         assert seen == want, f"whom {server.name} sees when {place.name} asks {address}"
 
 
-def check_masquerade_nodes(kernels):
-    """--no-masquerade-nodes: other nodes see a pod's own address. One change of the rules, none
-    of the sets."""
+def check_unmasqueraded(kernels):
+    """--no-masquerade-to=0.0.0.0/0,::/0: other nodes see a pod's own address."""
     first, second = kernels
     capture = second.node.popen("tcpdump", "-lnni", "eth0", "-c1", f"icmp and dst {second.address}",
                                 stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     assert b"listening" in capture.stderr.readline() + capture.stderr.readline(), "tcpdump"
-    first.settings["masquerade_nodes"] = 0
+    first.settings["masquerade"] = 0
     first.want()
     assert first.good_pass()["sent"] > 0, "other rules were not sent"
     traffic.ping(first.pods[0], second.address, 1)
@@ -102,7 +101,7 @@ def check_masquerade_nodes(kernels):
     traffic.stop(capture)
     capture.stderr.close()
     assert f"{first.pods[0].address} > {second.address}" in seen, f"n2 saw {seen}"
-    first.settings["masquerade_nodes"] = 1
+    first.settings["masquerade"] = 1
     first.want()
     first.good_pass()
 
@@ -534,7 +533,7 @@ def run(r, kernels):
     check_sources(r, kernels)
     check_masquerade_is_named(first)
     check_older_kernels(first)
-    check_masquerade_nodes(kernels)
+    check_unmasqueraded(kernels)
     check_segments(kernels)
     check_unreachable(kernels)
     check_guards(r, kernels)

@@ -295,11 +295,11 @@ def check_unmasqueraded(scene):
     """Nodes see pods' own addresses, so such may come from the nodes' network for a Service, and
     nobody can tell whether a pod sent them."""
     for node in scene.cluster.nodes:
-        node.agent.start(*node.agent.options, "--no-masquerade-nodes")
+        node.agent.start(*node.agent.options, f"--no-masquerade-to={UNDERLAY}.0/24")
     for node in scene.cluster.nodes:
         node.agent.wait_ready()
     assert scene.attack() == {"LAN as a pod to a Service"}, "what gets through unmasqueraded"
-    step("nothing else gets through with --no-masquerade-nodes")
+    step("nothing else gets through with --no-masquerade-to")
 
 
 def test_ports():

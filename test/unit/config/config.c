@@ -64,8 +64,7 @@ TEST(defaults)
 	CHECK_UINT(o.config.vni, 6785);
 	CHECK_STR(o.state, "/var/lib/weft");
 	CHECK_STR(o.run, "/run/weft");
-	CHECK(o.config.masquerade && o.config.masquerade_nodes && !o.config.allow_overlap &&
-	      o.auth_none);
+	CHECK(o.config.n_unmasqueraded == 0 && !o.config.allow_overlap && o.auth_none);
 	CHECK(o.config.open_forward);
 	CHECK(o.config.fast_path);
 	CHECK_UINT(o.n_peers, 0);
@@ -101,13 +100,13 @@ TEST(every_flag)
 	CHECK_UINT(o.config.vni, 7002);
 	options_done(&o);
 	o = accepted(
-		"--auth=none --node-ip 192.0.2.9 --iface eth1 --masquerade=off "
-		"--no-masquerade-nodes --allow-overlap --node-ref uid:1 --state /a/b/ --policy=off "
+		"--auth=none --node-ip 192.0.2.9 --iface eth1 --no-masquerade-to=0.0.0.0/0,::/0 "
+		"--allow-overlap --node-ref uid:1 --state /a/b/ --policy=off "
 		"--run=/c --log-level debug --log-time off --fast-path=off --open-forward=never",
 		"");
 	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
-	CHECK(!o.config.masquerade && !o.config.masquerade_nodes && o.config.allow_overlap);
+	CHECK(o.config.n_unmasqueraded == 2 && o.config.allow_overlap);
 	CHECK(!o.config.open_forward && o.config.policy_off);
 	CHECK_STR(o.config.node_ref, "uid:1");
 	CHECK_STR(o.state, "/a/b");
@@ -186,12 +185,12 @@ TEST(environment_counts_less)
 {
 	struct options o = accepted("--port 1 --peer 192.0.2.1",
 				    "WEFT_PORT=2 WEFT_AUTH=none WEFT_PEER=192.0.2.2,n3:99 "
-				    "WEFT_PATH_METRICS=1 WEFT_NO_MASQUERADE_NODES=true WEFT_NAME=");
+				    "WEFT_PATH_METRICS=1 WEFT_NAME=");
 
 	CHECK_UINT(o.config.port, 1);
 	CHECK_UINT(o.n_peers, 1);
 	CHECK_STR(o.peers[0].host, "192.0.2.1");
-	CHECK(o.path_metrics && !o.config.masquerade_nodes);
+	CHECK(o.path_metrics);
 	CHECK_STR(o.config.name, "host.example"); /* empty is not given */
 	options_done(&o);
 	o = accepted(
@@ -233,7 +232,7 @@ TEST(wrong_values)
 		"--range: expected a range between a /12 and a /24, got '10.0.0.0/8'");
 	refused("--range 127.16.0.0/16", "",
 		"--range: expected addresses that pods can have, got '127.16.0.0/16'");
-	refused("--masquerade maybe", "", "--masquerade: expected on or off, got 'maybe'");
+	refused("--be-relay maybe", "", "--be-relay: expected on or off, got 'maybe'");
 	refused("--families v6,v6", "",
 		"--families: expected 'v4', 'v6', 'v4,v6' or 'v6,v4', got 'v6,v6'");
 	refused("--v6-prefix fd12::/64", "",
@@ -272,8 +271,8 @@ TEST(wrong_flags)
 {
 	refused("--pear 192.0.2.1", "", "there is no --pear; did you mean --peer?");
 	refused("--nodeip=192.0.2.1", "", "there is no --nodeip; did you mean --node-ip?");
-	refused("--no-masquarade-nodes", "",
-		"there is no --no-masquarade-nodes; did you mean --no-masquerade-nodes?");
+	refused("--no-masquarade-to", "",
+		"there is no --no-masquarade-to; did you mean --no-masquerade-to?");
 	refused("--frobnicate", "", "there is no --frobnicate; run 'weftd --help' for a list");
 	refused("--bogus=1", "", "there is no --bogus; run 'weftd --help' for a list");
 	refused("--port", "", "--port: expected PORT after it");

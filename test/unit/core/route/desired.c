@@ -322,19 +322,3 @@ TEST(a_further_block_causes_no_list_of_pods)
 	CHECK(door.forward.n_unreachable > before);
 	door_done(&door);
 }
-
-TEST(masquerades_as_it_is_told)
-{
-	for (int on = 0; on < 2; on++) {
-		struct door door;
-
-		door_init_alone(&door);
-		door.settings.masquerade = on;
-		door.settings.masquerade_nodes = !on;
-		door_start(&door);
-		CHECK(door.n_forwards > 0);
-		CHECK_INT(door.forward.config->masquerade, on);
-		CHECK_INT(door.forward.config->masquerade_nodes, !on);
-		door_done(&door);
-	}
-}

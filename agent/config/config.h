@@ -59,7 +59,6 @@ struct options {
 	struct ip node_ip, advertise;          /* none: not given */
 	char iface[IFNAME_LEN_MAX + 1];
 	bool ebpf;
-	bool bandwidth;
 	uint32_t kube_group;     /* weft-kube's group; 0: root's */
 	struct endpoint metrics; /* ip_len 0: no HTTP */
 	bool path_metrics;
@@ -75,7 +74,6 @@ struct options {
 	enum { RESET_NO, RESET_ALL, RESET_FORCE, RESET_WATCH } reset;
 	char state[OPTIONS_PATH_MAX + 1], run[OPTIONS_PATH_MAX + 1];
 	enum log_level log_level;
-	enum { LOG_TIME_AUTO, LOG_TIME_ON, LOG_TIME_OFF } log_time;
 	bool help, version; /* print this and exit */
 
 	/* options_gather() sets the rest. It is borrowed from the sources and the arena. */

@@ -137,12 +137,6 @@ static int set_namespace(struct options *o, const char *text, struct err *err)
 			       TEXT_SMALL "-", "at most 63 small letters, digits and '-'", err);
 }
 
-static int set_node_ref(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_word(text, o->config.node_ref, NODE_REF_MAX, NAME_LETTERS ":/",
-			       "at most 64 letters, digits and '-', '_', '.', ':', '/'", err);
-}
-
 static int set_store(struct options *o, const char *text, struct err *err)
 {
 	o->config.etcd = true;
@@ -198,16 +192,6 @@ static int set_reset(struct options *o, const char *text, struct err *err)
 static int set_log_level(struct options *o, const char *text, struct err *err)
 {
 	return log_parse_level(text, &o->log_level, err);
-}
-
-static int set_log_time(struct options *o, const char *text, struct err *err)
-{
-	bool on = false;
-	int result = text_parse_switch(text, &on, err);
-
-	if (result == 0)
-		o->log_time = on ? LOG_TIME_ON : LOG_TIME_OFF;
-	return result;
 }
 
 /* ---- the list of --peer; the agent resolves its names later */
@@ -411,8 +395,6 @@ static const struct flag all_flags[] = {
 	  FLAG_FIELD(FIELD_PORT, uint16_t, config.wg_ports[0], 1, UINT16_MAX - 2),
 	  "UDP port of WireGuard; while keys change: + 2" NEXT_LINE
 	  "(the tunnel's + 1, which is 6786)" },
-	{ "vni", "N", FLAG_NUMBER(config.vni, 1, (1U << 24) - 1),
-	  "the tunnel's network identifier (6785)" },
 	{ "node-ip", "ADDR", set_node_ip, "this node's address, as other nodes reach it" },
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },
 	{ "advertise", "ADDR", set_advertise, "behind one-to-one NAT: this node's outer address" },
@@ -441,7 +423,6 @@ static const struct flag all_flags[] = {
 	{ "store-cert", "FILE", FLAG_PATH(store_cert), "this node's client certificate for etcd" },
 	{ "store-key", "FILE", FLAG_PATH(store_key),
 	  "its key, which the group weft-etcd may read" },
-	{ "node-ref", "TEXT", set_node_ref, "the platform's name for this node" },
 	{ "kube", "[]", FLAG_SWITCH(config.k8s),
 	  "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
@@ -466,8 +447,6 @@ static const struct flag all_flags[] = {
 	  "and a node without its agent becomes NotReady" },
 	{ "pod-annotations", "[]", FLAG_SWITCH(pod_annotations),
 	  "any pod may choose by weft/ip and weft/mac" },
-	{ "bandwidth", "on|off", FLAG_SWITCH(bandwidth),
-	  "runtimes pass on pods' bandwidth limits (on)" },
 	{ "reset", "[force|watch]", set_reset,
 	  "leave the cluster, and remove all that Weft made;" NEXT_LINE
 	  "'force': without leaving, even on the leader;" NEXT_LINE
@@ -479,7 +458,6 @@ static const struct flag all_flags[] = {
 	{ "state", "DIR", FLAG_PATH(state), "on disk: identity and logs (/var/lib/weft)" },
 	{ "run", "DIR", FLAG_PATH(run), "in memory: socket and pods' records (/run/weft)" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
-	{ "log-time", "on|off", set_log_time, "time in each line (on, unless journald reads it)" },
 	{ "help", "[]", FLAG_FINAL(help), "print this help", "" },
 	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
@@ -505,14 +483,12 @@ const char *const options_defaults[] = {
 	"WEFT_FAMILIES=v4",
 	"WEFT_PORT=6785",
 	"WEFT_VXLAN_PORT=6785",
-	"WEFT_VNI=6785",
 	"WEFT_OPEN_FORWARD=auto",
 	"WEFT_LOCK_TABLE=auto",
 	"WEFT_FAST_PATH=auto",
 	"WEFT_POLICY=on",
 	"WEFT_NAMES=off",
 	"WEFT_METRICS_ADDRESS=127.0.0.1:6786",
-	"WEFT_BANDWIDTH=on",
 	"WEFT_STATE=/var/lib/weft",
 	"WEFT_RUN=/run/weft",
 	"WEFT_LOG_LEVEL=info",

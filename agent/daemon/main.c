@@ -56,11 +56,12 @@ static void prepare_process(const struct options *options)
 	setenv("UV_THREADPOOL_SIZE", options->config.gossip_only ? "2" : "32", 0);
 }
 
+/* Somebody watches a reset as it runs, so its lines need no time. */
 static enum log_style style_of(const struct options *options)
 {
-	if (options->log_time != LOG_TIME_AUTO)
-		return options->log_time == LOG_TIME_ON ? LOG_STAMPED : LOG_PLAIN;
-	return log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM"));
+	enum log_style style = log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM"));
+
+	return style == LOG_STAMPED && options->reset ? LOG_PLAIN : style;
 }
 
 /* Ends the wait of `systemctl start`. weftctl can reach the agent from this moment on. */

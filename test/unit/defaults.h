@@ -12,7 +12,6 @@ static const struct config default_config = {
 	.range = { 10U << 24 | 32U << 16, 12 },
 	.port = 6785,
 	.vxlan_port = 6785,
-	.vni = 6785,
 	.wg_ports = { 6786, 6788 },
 	.open_forward = true,
 	.lock_table = true,

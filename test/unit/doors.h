@@ -300,7 +300,6 @@ static inline void door_init(struct door *door)
 		.block_len = 26,
 		.port = 6785,
 		.vxlan_port = 6785,
-		.vni = 6785,
 		.first_blocks = 1,
 		.policy_off = true, /* enforcers.h and slices.h switch it on */
 		.keys = { 1, { KEY_ID_NONE } },

@@ -12,11 +12,13 @@
 
 struct load_request;
 
+/* The same in all clusters: two clusters on one network differ in their ports. */
+enum { TUNNEL_VNI = 6785 };
+
 struct config {
 	/* The operator chooses these. */
 	char name[NAME_LEN_MAX + 1];
-	char cluster_name[64]; /* peers must have the same (wire/peer/peer.h) */
-	char node_ref[NODE_REF_MAX + 1];
+	char cluster_name[64];  /* peers must have the same (wire/peer/peer.h) */
 	char k8s_namespace[64]; /* for the commands in hints */
 	struct prefix range;
 	bool native_routing;        /* --native-routing=auto */
@@ -25,7 +27,6 @@ struct config {
 	struct prefix48 v6_prefix;  /* none: whichever the cluster has */
 	uint16_t port;              /* TCP of peers */
 	uint16_t vxlan_port;
-	uint32_t vni;
 	bool range_is_open; /* `range` is only the default, and Kubernetes may know a better one */
 	uint32_t first_blocks; /* blocks of the first grant; 0: by the size of the range */
 	bool k8s;              /* the agent runs in Kubernetes, with weft-kube */

@@ -164,7 +164,7 @@ uint64_t k8s_question_id(struct node_ctx *ctx)
 
 const char *k8s_node_ref(const struct node_ctx *ctx)
 {
-	return ctx->settings.node_ref[0] ? ctx->settings.node_ref : ctx->k8s.own_ref;
+	return ctx->k8s.own_ref;
 }
 
 const struct uuid *k8s_cluster(const struct node_ctx *ctx)

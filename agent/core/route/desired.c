@@ -230,7 +230,7 @@ static void want_tunnel(const struct route_ctx *ctx, struct forward *forward)
 	forward->have_tunnel = underlay->have;
 	forward->tunnel = (struct want_tunnel){
 		.name = WEFT_TUNNEL_NAME,
-		.vni = ctx->settings->vni,
+		.vni = TUNNEL_VNI,
 		.port = ctx->settings->vxlan_port,
 		.mac = ctx->settings->vtep_mac,
 		.mtu = node_pod_mtu(underlay),

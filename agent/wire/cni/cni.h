@@ -112,9 +112,9 @@ void cni_reword_not_found(char *text);
 
 struct cni_conflist {
 	const char *network;
-	bool newest;                 /* runtimes that know 1.1.0 use it, and send STATUS and GC */
-	bool portmap;                /* that plugin follows Weft, and provides hostPort */
-	bool bandwidth, annotations; /* the optional capabilities of Weft's entry */
+	bool newest;      /* runtimes that know 1.1.0 use it, and send STATUS and GC */
+	bool portmap;     /* that plugin follows Weft, and provides hostPort */
+	bool annotations; /* pods may choose their address and MAC */
 };
 
 /* The result is JSON in the arena. */

@@ -9,8 +9,8 @@ const char *cni_conflist(const struct cni_conflist *list, struct arena *arena)
 	const char *plugins = arena_printf(
 		arena,
 		"    { \"type\": \"weft\",\n"
-		"      \"capabilities\": { %s\"ips\": true, \"mac\": true%s%s } }%s",
-		list->bandwidth ? "\"bandwidth\": true, " : "",
+		"      \"capabilities\": { \"bandwidth\": true, \"ips\": true, "
+		"\"mac\": true%s%s } }%s",
 		list->annotations ? ", \"" CNI_ANNOTATIONS "\": true" : "",
 		list->portmap ? "" : ", \"portMappings\": true", list->portmap ? portmap : "");
 	bool newest = list->newest && !list->portmap; /* portmap before 1.6 rejects CNI 1.1.0 */

@@ -850,7 +850,7 @@ struct bytes datagram_wrap(const struct datagram *datagram, const struct config 
 		       DATAGRAM_SIZE_MIN + TTL_UDP;
 
 	writer_be32(&w, VXLAN_HAS_VNI);
-	writer_be32(&w, config->vni << 8);
+	writer_be32(&w, TUNNEL_VNI << 8);
 	writer_put(&w, datagram->vxlan_to.b, sizeof(struct mac));
 	writer_put(&w, config->vtep_mac.b, sizeof(struct mac));
 	writer_be16(&w, IPV4);

@@ -66,7 +66,7 @@ class Place:
 def weftd(program, *options, state="/run/state", run="/run/weft", auth="--auth=none"):
     if auth != "--kube":
         keys.provide(f"/proc/{place.holder.pid}/root{state}")
-    return [program, auth, "--name=n1", "--log-time=off", f"--state={state}",
+    return [program, auth, "--name=n1", f"--state={state}",
             f"--run={run}", *options]
 
 

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25)]
 SECRET = "/etc/weft/secret"
 APPLIED = "was read again -> applied "
 REFUSED = (  # more lines, and words of the refusal
-    ("WEFT_VNI=5", "only a restart changes WEFT_VNI: run 'systemctl restart weftd'"),
+    ("WEFT_PORT=5", "only a restart changes WEFT_PORT: run 'systemctl restart weftd'"),
     ("WEFT_RANGE=10.64.0.0/12", "WEFT_RANGE cannot move in a cluster: restore it"),
     ("WEFT_RANGE=10.2.0.0/15", "only a restart changes WEFT_RANGE:"),
     ("WEFT_CNI_STATUS=yes\nWEFT_PEER=", "only a restart changes WEFT_CNI_STATUS:"),

@@ -67,7 +67,7 @@ def check_config(cluster):
             "WEFT_BLOCKS": ("16", "file"), "WEFT_LOG_LEVEL": ("info", "file"),
             "WEFT_BE_RELAY": ("off", "environment"),
             "WEFT_RANGE": ("10.32.0.0/13", "environment"),
-            "WEFT_VNI": ("6785", "default"), "WEFT_IFACE": ("eth0", "detected"),
+            "WEFT_PORT": ("6785", "default"), "WEFT_IFACE": ("eth0", "detected"),
             "max-blocks": ("40", "cluster")}
 
     def compare(when):

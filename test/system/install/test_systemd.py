@@ -109,9 +109,9 @@ def check_other_range(machine):
 
 
 def check_reload(machine, pid):
-    configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_VNI=5")
+    configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_PORT=5")
     assert machine.type("systemctl reload weftd", check=False).returncode, "the reload succeeds"
-    wait_journal(machine, "weftctl: only a restart changes WEFT_VNI")
+    wait_journal(machine, "weftctl: only a restart changes WEFT_PORT")
     wait_shown(machine, "StatusText", "has refused new settings")
     configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_PATH_METRICS=yes")
     machine.type(f"kill -HUP {pid}")

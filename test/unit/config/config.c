@@ -61,7 +61,6 @@ TEST(defaults)
 	CHECK(o.config.range.ip == 0x0a200000 && o.config.range.len == 12);
 	CHECK_UINT(o.config.port, 6785);
 	CHECK_UINT(o.config.vxlan_port, 6785);
-	CHECK_UINT(o.config.vni, 6785);
 	CHECK_STR(o.state, "/var/lib/weft");
 	CHECK_STR(o.run, "/run/weft");
 	CHECK(o.config.n_unmasqueraded == 0 && !o.config.allow_overlap && o.auth_none);
@@ -88,7 +87,7 @@ TEST(every_flag)
 {
 	struct options o =
 		accepted("--auth none --name n1 --cluster=c --range 10.64.0.0/16 --blocks 3 "
-			 "--port=7000 --vxlan-port 7001 --vni 7002",
+			 "--port=7000 --vxlan-port 7001",
 			 "");
 
 	CHECK_STR(o.config.name, "n1");
@@ -97,22 +96,19 @@ TEST(every_flag)
 	CHECK_UINT(o.config.first_blocks, 3);
 	CHECK_UINT(o.config.port, 7000);
 	CHECK_UINT(o.config.vxlan_port, 7001);
-	CHECK_UINT(o.config.vni, 7002);
 	options_done(&o);
 	o = accepted(
 		"--auth=none --node-ip 192.0.2.9 --iface eth1 --no-masquerade-to=0.0.0.0/0,::/0 "
-		"--allow-overlap --node-ref uid:1 --state /a/b/ --policy=off "
-		"--run=/c --log-level debug --log-time off --fast-path=off --open-forward=never",
+		"--allow-overlap --state /a/b/ --policy=off "
+		"--run=/c --log-level debug --fast-path=off --open-forward=never",
 		"");
 	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
 	CHECK(o.config.n_unmasqueraded == 2 && o.config.allow_overlap);
 	CHECK(!o.config.open_forward && o.config.policy_off);
-	CHECK_STR(o.config.node_ref, "uid:1");
 	CHECK_STR(o.state, "/a/b");
 	CHECK_STR(o.run, "/c");
 	CHECK_INT(o.log_level, LOG_DEBUG);
-	CHECK_INT(o.log_time, LOG_TIME_OFF);
 	options_done(&o);
 }
 
@@ -222,8 +218,6 @@ TEST(wrong_values)
 	refused("--port 0", "", "--port: expected a number from 1 to 65535, got '0'");
 	refused("", "WEFT_PORT=tcp://10.0.0.1:80",
 		"WEFT_PORT: expected a number from 1 to 65535, got 'tcp://10.0.0.1:80'");
-	refused("--vni 16777216", "",
-		"--vni: expected a number from 1 to 16777215, got '16777216'");
 	refused("--blocks=17", "", "--blocks: expected a number from 1 to 16, got '17'");
 	refused("--range 10.33.0.0/12", "",
 		"--range: expected the first address of the range, 10.32.0.0/12, got "

@@ -136,12 +136,12 @@ TEST(a_reload_compares_effects)
 {
 	changes("", "WEFT_PEER=a\nWEFT_LOG_LEVEL=err", "WEFT_PEER=b\nWEFT_SECRET_FILE=/s",
 		"WEFT_PEER, WEFT_SECRET_FILE, WEFT_LOG_LEVEL", "");
-	changes("", "WEFT_CNI_STATUS=yes", "WEFT_VNI=1", "", "WEFT_VNI, WEFT_CNI_STATUS");
+	changes("", "WEFT_CNI_STATUS=yes", "WEFT_PORT=1", "", "WEFT_PORT, WEFT_CNI_STATUS");
 	changes("", "", "WEFT_RANGE=10.2.0.0/16", "", "WEFT_RANGE");
 	changes("", "WEFT_CNI_STATUS=yes\nWEFT_PORT=6785",
 		"WEFT_CNI_STATUS=on\nWEFT_RANGE=10.32.0.0/12", "", "");
 	changes("", "", "WEFT_METRICS_ADDRESS=127.0.0.1\nWEFT_NAME=host", "", "");
-	changes("--vni=5", "WEFT_VNI=1", "WEFT_VNI=2", "", "");
+	changes("--port=5", "WEFT_PORT=1", "WEFT_PORT=2", "", "");
 	changes("--kube", "", "WEFT_SECRET_FILE=/s", "", "WEFT_SECRET_FILE");
 	changes("", "WEFT_AUTH=none", "", "", "WEFT_AUTH");
 	changes("", "", "WEFT_ENCRYPT=off\nWEFT_WIREGUARD_PORT=6786", "", "");

@@ -157,8 +157,8 @@ const struct verb verb_reload = {
 	.name = "reload",
 	.summary = "let the agent read /etc/weft/weftd.conf again",
 	.help = "'systemctl reload weftd' runs this, and SIGHUP does the same. These settings\n"
-		"change while the agent runs: WEFT_PEER, WEFT_PEERS_FILE, WEFT_SECRET_FILE,\n"
-		"WEFT_LOG_LEVEL and WEFT_PATH_METRICS.\n\n"
+		"change while the agent runs: WEFT_PEER, WEFT_SECRET_FILE, WEFT_LOG_LEVEL and\n"
+		"WEFT_PATH_METRICS.\n\n"
 		"If another setting has changed, or one is wrong, the command names it and\n"
 		"fails, and all old settings stay. 'systemctl restart weftd' applies every\n"
 		"setting, but a cluster keeps the first address of its WEFT_RANGE.\n",

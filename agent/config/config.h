@@ -54,9 +54,8 @@ struct options {
 	bool auth_none;
 	char secret_file[OPTIONS_PATH_MAX + 1]; /* empty: --auth=none, or weft-kube brings it */
 	size_t n_peers, cap_peers;
-	struct peer_name *peers;               /* owned */
-	char peers_file[OPTIONS_PATH_MAX + 1]; /* empty: none */
-	struct ip node_ip, advertise;          /* none: not given */
+	struct peer_name *peers;      /* owned */
+	struct ip node_ip, advertise; /* none: not given */
 	char iface[IFNAME_LEN_MAX + 1];
 	bool ebpf;
 	uint32_t kube_group;     /* weft-kube's group; 0: root's */

@@ -230,8 +230,8 @@ static bool is_live(const char *flag, const struct options *running, const struc
 {
 	if (strcmp(flag, "secret-file") == 0)
 		return running->secret_file[0] && fresh->secret_file[0];
-	return strcmp(flag, "peer") == 0 || strcmp(flag, "peers-file") == 0 ||
-	       strcmp(flag, "log-level") == 0 || strcmp(flag, "path-metrics") == 0;
+	return strcmp(flag, "peer") == 0 || strcmp(flag, "log-level") == 0 ||
+	       strcmp(flag, "path-metrics") == 0;
 }
 
 static const char *value_of(const struct options *options, const char *variable)

@@ -359,8 +359,6 @@ static const struct flag all_flags[] = {
 	{ "name", "NAME", set_name, "this node's name in the cluster (the host name)" },
 	{ "cluster", "NAME", set_cluster, "agents of other clusters are rejected (weft)" },
 	{ "peer", "ADDR[:PORT]", add_peers, "another agent; repeat it or use commas for more" },
-	{ "peers-file", "FILE", FLAG_PATH(peers_file),
-	  "more of them, one address a line; may change" },
 	{ "secret-file", "FILE", set_secret_file,
 	  "the cluster's secret, see 'weftctl help secret'" NEXT_LINE "(" SECRET_FILE
 	  "; with --kube the Secret weft)" },
@@ -515,10 +513,9 @@ static int check_advertise(const struct options *o, struct err *err)
 /* weftd could replace whatever lies in a directory of its own, and root would trust that. */
 static int check_outside(const struct options *o, const char *own, struct err *err)
 {
-	const char *paths[] = {
-		o->conf,         o->secret_file,  o->peers_file, o->cni_shim, o->cni_bin_dir,
-		o->cni_bin_also, o->cni_conf_dir, o->state,      o->run,      NULL
-	};
+	const char *paths[] = { o->conf,        o->secret_file,  o->cni_shim,
+				o->cni_bin_dir, o->cni_bin_also, o->cni_conf_dir,
+				o->state,       o->run,          NULL };
 
 	for (const char **path = paths; *path; path++)
 		if (*path != own && begins_with(*path, own) && strchr("/", (*path)[strlen(own)]))

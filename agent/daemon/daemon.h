@@ -26,7 +26,7 @@
  *   watch.c        the doctor's cheap checks of the host, every few seconds
  *   filter.c       network policy: refused packets, and refused flows in the flowtable
  *   dataplane.c    when the kernel is brought to the desired state; attaching pods
- *   seeds.c        the first addresses to dial: --peer, --peers-file, the last connections
+ *   seeds.c        the first addresses to dial: --peer, and the last connections
  *   reload.c       reads the settings again on request
  *   metrics.c      the numbers of /metrics
  *   ctl.c          local clients: weftctl, the CNI program, weft-kube, HTTP and the page
@@ -110,7 +110,7 @@ struct agent {
 	bool awaits_range;          /* until then it touches neither the kernel nor its peers */
 	uint32_t advertised;        /* by its Node; or 0 */
 	size_t n_peers;
-	/* owned; the known addresses of --peer, then those of --peers-file */
+	/* owned; the known addresses of --peer */
 	struct endpoint *peers;
 	/* the cluster's address family, by the newest cached peer; 0: unknown */
 	uint8_t cache_ip_len;
@@ -234,11 +234,9 @@ void agent_identity_renew(struct agent *agent);                /* for the next s
 void agent_identity_pin_cluster(struct agent *agent);
 
 /* seeds.c */
-int agent_seeds_read(struct agent *agent, struct err *err);
+void agent_seeds_read(struct agent *agent);
 void agent_seeds_open(struct agent *agent);
 void agent_seeds_start(struct agent *agent);
-/* Checks that the --peers-file of these settings is valid, without using it. */
-int agent_seeds_check(const struct options *options, struct err *err);
 void agent_seeds_reload(struct agent *agent, const struct options *old);
 /* Tells the core of the peers, and why the reload was refused; "" if it was not. */
 void agent_seeds_report(struct agent *agent, const char *refusal);

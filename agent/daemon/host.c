@@ -91,13 +91,13 @@ static int check_overlap6(struct agent *agent, struct err *err)
 int agent_host_inspect(struct agent *agent, struct err *err)
 {
 	struct underlay_config wish;
-	int result;
+	int result = 0;
 
 	/* An open range must not keep a node's address from being its underlay. */
 	agent->range = agent->config.range_is_open ? (struct prefix){ 0, 32 } : agent->config.range;
 	agent_k8s_settings_read_advertised(agent);
-	result = agent_seeds_read(agent, err);
-	if (result == 0 && !agent->config.range_is_open)
+	agent_seeds_read(agent);
+	if (!agent->config.range_is_open)
 		result = agent_host_check_range(agent, agent->range, err);
 	if (result == 0)
 		result = check_overlap6(agent, err);

@@ -35,9 +35,7 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 		return err_refuse(err, EINVAL,
 				  "only a restart changes %.100s: run 'systemctl restart weftd'",
 				  changes.for_restart);
-	result = agent_seeds_check(&fresh->options, err);
-	if (result == 0)
-		result = agent_secret_reload(agent, &fresh->options, err);
+	result = agent_secret_reload(agent, &fresh->options, err);
 	if (result < 0)
 		return result;
 	*agent->setup = *fresh;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Collects the addresses that the core dials to find its cluster: those of --peer, those of
- * --peers-file, and the cached ones of the last run. A worker resolves names again periodically,
- * and the file is polled. Changes reach the core as EVENT_PEERS.
+ * Collects the addresses that the core dials to find its cluster: those of --peer, and the cached
+ * ones of the last run. A worker resolves names again periodically. Changes reach the core as
+ * EVENT_PEERS.
  */
 #include "daemon/daemon.h"
 
@@ -18,7 +18,7 @@
 #include "io/os/resolver.h"
 #include "wire/peer/peer.h"
 
-enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
+enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000 };
 
 enum { AGENT_PEERS_MAX = 1024 };
 
@@ -30,18 +30,9 @@ struct seed_name {
 };
 
 struct agent_seeds {
-	size_t n_given; /* the first n_given of agent->peers come from --peer */
-	struct agent_seeds_file {
-		size_t n;
-		struct endpoint peers[OPTIONS_PEERS_MAX];
-		uint32_t seen, handled; /* checksums of the content or the error */
-		char trouble[2 * LOG_ERROR_TEXT_MAX];
-		struct loop_timer timer;
-	} file;
 	size_t n_names;
-	struct seed_name *names; /* owned; those of --peer that are names */
-	/* The unresolved names, followed by --peers-file if that file is empty. */
-	const char *missing[OPTIONS_PEERS_MAX + 1];
+	struct seed_name *names;                /* owned; those of --peer that are names */
+	const char *missing[OPTIONS_PEERS_MAX]; /* the unresolved names */
 	size_t n_missing;
 	struct loop_timer names_timer;
 	/* The names that the worker resolves now, or NULL. If a reload replaces `names` meanwhile,
@@ -116,32 +107,15 @@ static size_t list_missing_names(struct agent *agent)
 	return n;
 }
 
-/* An empty file counts like a name without address, so that the status names it. */
-static size_t count_missing(struct agent *agent)
-{
-	const char *file = agent->options->peers_file;
-
-	agent->seeds->missing[agent->seeds->n_missing] = file;
-	return agent->seeds->n_missing + (file[0] && agent->seeds->file.n == 0);
-}
-
-static void append_file_peers(struct agent *agent)
-{
-	agent->n_peers = agent->seeds->n_given;
-	for (size_t i = 0; i < agent->seeds->file.n; i++)
-		(void)add_address(agent, &agent->seeds->file.peers[i]);
-}
-
 static void report_peers(struct agent *agent, bool changed)
 {
 	struct event event = { .type = EVENT_PEERS };
 
 	event.peers.n = agent->n_peers;
 	event.peers.peers = agent->peers;
-	event.peers.n_missing = count_missing(agent);
+	event.peers.n_missing = agent->seeds->n_missing;
 	event.peers.missing = agent->seeds->missing;
-	event.peers.trouble = agent->seeds->refusal[0] ? agent->seeds->refusal
-						       : agent->seeds->file.trouble;
+	event.peers.trouble = agent->seeds->refusal;
 	agent_event(agent, &event);
 	if (changed)
 		agent_dataplane_check_underlay(agent);
@@ -151,68 +125,6 @@ void agent_seeds_report(struct agent *agent, const char *refusal)
 {
 	strcpy(agent->seeds->refusal, refusal);
 	report_peers(agent, true);
-}
-
-static int use_file(struct agent *agent, struct bytes content, struct err *err)
-{
-	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
-	int n = endpoints_decode(content, agent->config.port, peers, OPTIONS_PEERS_MAX + 1, err);
-
-	if (n < 0)
-		return err_wrap(err, "%s", agent->options->peers_file);
-	if (n > OPTIONS_PEERS_MAX) {
-		n = OPTIONS_PEERS_MAX;
-		log_line(agent->log, LOG_WARN,
-			 "%s has more than %d addresses -> the rest is ignored",
-			 agent->options->peers_file, n);
-	}
-	agent->seeds->file.n = (size_t)n;
-	memcpy(agent->seeds->file.peers, peers, (size_t)n * sizeof(*peers));
-	append_file_peers(agent);
-	return 0;
-}
-
-/* Returns 1 for a new list, and 0 for no change. A change counts only when two reads agree: with a
- * half-written file, a newcomer would ask too few agents. */
-static int read_file(struct agent *agent, bool at_start, struct err *err)
-{
-	struct agent_seeds_file *file = &agent->seeds->file;
-	struct bytes content = { 0 };
-	int result =
-		file_read_public(agent->options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
-	uint32_t sum = result < 0 ? (uint32_t)result : crc32c(0, content.data, content.len);
-	bool changed = at_start || (sum == file->seen && sum != file->handled);
-
-	file->seen = sum;
-	if (changed && result == 0)
-		result = use_file(agent, content, err);
-	bytes_free(content);
-	if (!changed)
-		return 0;
-	file->handled = sum;
-	return result < 0 ? err_wrap(err, "--peers-file") : 1;
-}
-
-static void poll_file(void *arg)
-{
-	struct agent *agent = arg;
-	struct err err = { 0 };
-	int result;
-
-	if (!agent->options->peers_file[0])
-		return; /* A reload has removed the setting. */
-	result = read_file(agent, false, &err);
-	if (result < 0) {
-		snprintf(agent->seeds->file.trouble, sizeof(agent->seeds->file.trouble),
-			 "%s -> the old list stays in use, but weftd would not start again",
-			 ERR_TEXT(&err));
-		log_line(agent->log, LOG_WARN, "%s", agent->seeds->file.trouble);
-	} else if (result > 0) {
-		agent->seeds->file.trouble[0] = '\0';
-	}
-	if (result != 0)
-		report_peers(agent, result > 0);
-	loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 }
 
 static void on_resolved(void *arg)
@@ -230,11 +142,8 @@ static void on_resolved(void *arg)
 		loop_timer_start(&agent->seeds->names_timer, 0);
 		return;
 	}
-	agent->n_peers = agent->seeds->n_given;
 	for (size_t i = 0; i < agent->seeds->n_names; i++)
 		changed = add_resolved(agent, &agent->seeds->names[i]) || changed;
-	agent->seeds->n_given = agent->n_peers;
-	append_file_peers(agent);
 	loop_timer_start(&agent->seeds->names_timer,
 			 list_missing_names(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
 	report_peers(agent, changed);
@@ -286,38 +195,18 @@ static void load_given_peers(struct agent *agent)
 		name->asked.host = name->given.host;
 		seeds->n_names++;
 	}
-	seeds->n_given = agent->n_peers;
 	(void)list_missing_names(agent);
 }
 
-int agent_seeds_read(struct agent *agent, struct err *err)
+void agent_seeds_read(struct agent *agent)
 {
 	agent->seeds = arena_alloc(&agent->parts, sizeof(*agent->seeds));
 	agent->peers = xcalloc(AGENT_PEERS_MAX, sizeof(*agent->peers));
 	load_given_peers(agent);
-	if (agent->options->peers_file[0] && read_file(agent, true, err) < 0)
-		return -err->code;
 	agent->config.n_peers = agent->n_peers;
 	agent->config.peers = agent->peers;
-	agent->config.n_missing = count_missing(agent);
+	agent->config.n_missing = agent->seeds->n_missing;
 	agent->config.missing = agent->seeds->missing;
-	return 0;
-}
-
-int agent_seeds_check(const struct options *options, struct err *err)
-{
-	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
-	struct bytes content = { 0 };
-	int result;
-
-	if (!options->peers_file[0])
-		return 0;
-	result = file_read_public(options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
-	if (result == 0 &&
-	    endpoints_decode(content, options->config.port, peers, OPTIONS_PEERS_MAX + 1, err) < 0)
-		result = err_wrap(err, "%s", options->peers_file);
-	bytes_free(content);
-	return result < 0 ? err_wrap(err, "--peers-file") : 0;
 }
 
 static bool have_same_peers(const struct options *a, const struct options *b)
@@ -331,21 +220,12 @@ static bool have_same_peers(const struct options *a, const struct options *b)
 
 void agent_seeds_reload(struct agent *agent, const struct options *old)
 {
-	struct agent_seeds_file *file = &agent->seeds->file;
-	struct err err = { 0 };
-
 	/* An unchanged list keeps its resolved addresses, because DNS may be down now. */
 	if (!have_same_peers(agent->options, old)) {
 		if (agent->seeds->names != agent->seeds->resolving)
 			free(agent->seeds->names);
 		load_given_peers(agent);
 	}
-	file->n = 0;
-	file->trouble[0] = '\0';
-	if (agent->options->peers_file[0] && read_file(agent, true, &err) < 0)
-		/* The file became invalid after the check. The next poll reports that. */
-		file->handled = ~file->seen;
-	append_file_peers(agent);
 	agent_seeds_start(agent);
 }
 
@@ -394,13 +274,10 @@ void agent_seeds_open(struct agent *agent)
 	loop_timer_init(&agent->loop, &agent->seeds->cache_timer, save_cache, agent);
 	loop_timer_start(&agent->seeds->cache_timer, POLL_MS);
 	loop_timer_init(&agent->loop, &agent->seeds->names_timer, resolve_names, agent);
-	loop_timer_init(&agent->loop, &agent->seeds->file.timer, poll_file, agent);
 }
 
 void agent_seeds_start(struct agent *agent)
 {
-	if (agent->options->peers_file[0])
-		loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 	resolve_names(agent);
 }
 

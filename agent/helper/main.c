@@ -70,7 +70,6 @@ static bool read_settings(struct server *helper, struct options *ret)
 		return false;
 	allow_path(helper, ret->conf);
 	allow_path(helper, ret->secret_file);
-	allow_path(helper, ret->peers_file);
 	options_done(ret);
 	return true;
 }

@@ -382,7 +382,7 @@ struct event {
 			size_t n, n_missing;
 			const struct endpoint *peers; /* all that are known */
 			const char *const *missing;   /* names that have no address now */
-			const char *trouble;          /* a reload or --peers-file failed; or "" */
+			const char *trouble;          /* why a reload failed; or "" */
 		} peers;
 		/* One sentence each, or "": why no ADD can arrive; another warning. */
 		struct {

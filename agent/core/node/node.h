@@ -134,7 +134,7 @@ struct node_ctx {
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
 	enum id_state id_state;
 	enum store_file failed_store;
-	char peers_error[TEXT_LEN_MAX + 1];     /* of a reload or --peers-file; or empty */
+	char peers_error[TEXT_LEN_MAX + 1];     /* why the last reload failed; or empty */
 	char runtime_error[TEXT_LEN_MAX + 1];   /* no ADD can come; or empty */
 	char runtime_warning[TEXT_LEN_MAX + 1]; /* the runtime may not ask us; or empty */
 	enum fault_code runtime_warning_code;

@@ -94,7 +94,7 @@ int keyring_decode(struct bytes file, const char *cluster_name, struct keyring *
 /* ---- peers_file.c */
 
 /*
- * A list of agents as text, for --peers-file and for the cache in the state directory. Each line
+ * A list of agents as text, for the cache in the state directory. Each line
  * has one address, with or without a port. '#' begins a comment.
  */
 

@@ -86,7 +86,7 @@ TYPED = {"weftctl stat": "weftctl status",
          "weftctl who def": "weftctl who default/web-1",
          "weftctl policy load some": "weftctl policy load some-policies.yaml",
          "weftd --node-i": "weftd --node-ip",
-         "weftd --peers-file some": "weftd --peers-file some-policies.yaml"}
+         "weftd --secret-file some": "weftd --secret-file some-policies.yaml"}
 
 
 def read_until(terminal, pattern):

@@ -94,7 +94,7 @@ def check_helper(node):
 def check_traps(node):
     node.run("sh", "-ec", "cd /var/lib; touch soft hard; ln -s ../soft weft/; ln hard weft/; "
              "mkdir shared; touch shared/backup.sh")
-    for flag, words in (("--peers-file=/var/lib/weft/peers", "move /var/lib/weft/peers out"),
+    for flag, words in (("--secret-file=/var/lib/weft/key", "move /var/lib/weft/key out"),
                         ("--state=/var/lib/shared", "is a shared directory")):
         said = node.run("weftd", "--conf", CONF, flag, check=False).stderr
         assert words in said, f"{flag}: {said}"

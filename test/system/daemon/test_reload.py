@@ -23,7 +23,7 @@ REFUSED = (  # more lines, and words of the refusal
     ("WEFT_PEER=a b", "WEFT_PEER: expected an address"),
     ("WEFT_PEER='a", f"{CONF}: line 5 has a quote that is not closed"),
     ("WEFT_SECRET_FILE=/etc/weft/none", "/etc/weft/none"),
-    ("WEFT_SECRET_FILE=/etc/weft/other\nWEFT_PEERS_FILE=/etc/passwd", "--peers-file: /etc/passwd"),
+    ("WEFT_SECRET_FILE=/etc/weft/other\nWEFT_PORT=5", "only a restart changes WEFT_PORT"),
 )
 
 
@@ -100,12 +100,11 @@ def check_peers(node, first, base):
 
     def targets():
         return str(node.agent.status()["targets"])
-    write(node, "/etc/weft/peers", "192.168.56.99\n")
-    reload(node, f"{base}\nWEFT_PEER=first\nWEFT_PEERS_FILE=/etc/weft/peers")
-    wait_until(lambda: "56.99" in targets(), 60, "the file's peer to be dialled")
+    reload(node, f"{base}\nWEFT_PEER=first,192.168.56.99")
+    wait_until(lambda: "56.99" in targets(), 60, "the new peer to be dialled")
     reload(node, f"{base}\nWEFT_PEER=first")
-    assert "56.99" not in targets(), "the file's peer is still wanted"
-    step("a node without peers joins by a reload; a file of peers comes and goes")
+    assert "56.99" not in targets(), "the removed peer is still wanted"
+    step("a node without peers joins by a reload; another peer comes and goes")
 
 
 def check_refusals(node, base, key):

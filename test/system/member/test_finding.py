@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Agents find each other without --peer: by a file that changes, and after a power cut by their
-caches. A damaged cache stops no agent; another version's log does."""
+"""After a power cut agents find each other without --peer, by their caches. A damaged cache stops
+no agent; another version's log does."""
 
 from pathlib import Path
 
@@ -10,8 +10,6 @@ from wefttest import Cluster, NotYet, place, step, wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
-NOBODY = "192.168.56.1"
-
 
 def disk(node, name):
     return Path(node.directory, "var-lib", name)
@@ -20,32 +18,6 @@ def disk(node, name):
 def wait(node, what, condition):
     wait_until(lambda: condition() or NotYet(node.agent.log_text()[-400:]), 40,
                f"{node.name}: {what}", [node.agent.process])
-
-
-def missed(node):
-    return [target["target"] for target in node.agent.wait_listening()["targets"]]
-
-
-def warnings(node):
-    return " ".join(node.agent.wait_listening()["warnings"])
-
-
-def check_file(creator, node):
-    disk(node, "peers").write_text("")
-    node.start_agent([], extra=("--peers-file", "/var/lib/peers"))
-    assert missed(node) == ["/var/lib/peers"], "status does not name an empty file"
-    disk(node, "peers").write_text(f"{NOBODY}\n" * 257)
-    wait(node, "a long list", lambda: "more than 256 addresses" in node.agent.log_text())
-    wait(node, "the first list", lambda: missed(node) == [NOBODY])
-    disk(node, "peers").write_text("\nnonsense\n")
-    wait(node, "a warning", lambda: "/var/lib/peers: line 2" in node.agent.log_text())
-    assert "/var/lib/peers: line 2" in warnings(node), "status hides the bad file"
-    assert missed(node) == [NOBODY], "a bad file has changed the list"
-    disk(node, "peers").write_text(f"# rack 1\n\n {creator.address} # n1\r\n")
-    node.agent.wait_ready()
-    assert not missed(node), "an address that left the file is still missed"
-    assert "/var/lib/peers" not in warnings(node), "status warns of a repaired file"
-    step("a node joins when its file names the creator")
 
 
 def check_cache(rig, creator, node):
@@ -116,7 +88,8 @@ def test_finding():
     with Cluster(2, start=False) as rig:
         creator, node = rig.nodes
         creator.start_agent([], init=True)
-        check_file(creator, node)
+        node.start_agent([creator])
+        node.agent.wait_ready()
         check_cache(rig, creator, node)
         check_who(creator, node)
         node.agent.stop()

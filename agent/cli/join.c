@@ -281,7 +281,7 @@ static void accept_offer(struct enrolment *e, const struct join_offer *offer)
 		die(e->call, EXIT_FAILED,
 		    "this machine has another secret than the cluster: remove %s",
 		    access(e->options.secret_file, F_OK) == 0 ? e->options.secret_file
-							      : "WEFT_AUTH");
+							      : "WEFT_SECRET_FILE=none");
 }
 
 static struct join_token token_of_secret(const struct enrolment *e)

@@ -52,7 +52,8 @@ struct options {
 	/* Only the daemon uses the members below. It copies `config` once, to agent->config. */
 	char conf[OPTIONS_PATH_MAX + 1]; /* empty: none */
 	bool auth_none;
-	char secret_file[OPTIONS_PATH_MAX + 1]; /* empty: --auth=none, or weft-kube brings it */
+	char secret_file[OPTIONS_PATH_MAX +
+			 1]; /* empty: --secret-file=none, or weft-kube brings it */
 	size_t n_peers, cap_peers;
 	struct peer_name *peers;      /* owned */
 	struct ip node_ip, advertise; /* none: not given */

@@ -39,9 +39,12 @@ static int set_cluster(struct options *o, const char *text, struct err *err)
 /* The error does not quote the value: it may be the secret itself. */
 static int set_secret_file(struct options *o, const char *text, struct err *err)
 {
-	if (text_parse_path(text, o->secret_file, OPTIONS_PATH_MAX, NULL) == 0)
+	memset(o->secret_file, 0, sizeof(o->secret_file));
+	o->auth_none = strcmp(text, "none") == 0;
+	if (o->auth_none || text_parse_path(text, o->secret_file, OPTIONS_PATH_MAX, NULL) == 0)
 		return 0;
-	return err_refuse(err, EINVAL, "expected an absolute path, like " SECRET_FILE);
+	return err_refuse(err, EINVAL,
+			  "expected an absolute path, like " SECRET_FILE ", or 'none'");
 }
 
 static int set_range(struct options *o, const char *text, struct err *err)
@@ -339,9 +342,10 @@ static int check_ports(struct options *o, struct err *err)
 static int check_encrypt(struct options *o, struct err *err)
 {
 	if (o->config.encrypt && o->auth_none)
-		return err_refuse(err, EINVAL,
-				  "--encrypt and --auth=none: any host could join and bring its "
-				  "own key; give the cluster a secret, see 'weftctl help secret'");
+		return err_refuse(
+			err, EINVAL,
+			"--encrypt and --secret-file=none: any host could join and bring its "
+			"own key; give the cluster a secret, see 'weftctl help secret'");
 	if (o->config.encrypt && o->config.gossip_only)
 		return err_refuse(err, EINVAL,
 				  "--encrypt and --data-plane=off: there are no packets to "
@@ -360,10 +364,9 @@ static const struct flag all_flags[] = {
 	{ "cluster", "NAME", set_cluster, "agents of other clusters are rejected (weft)" },
 	{ "peer", "ADDR[:PORT]", add_peers, "another agent; repeat it or use commas for more" },
 	{ "secret-file", "FILE", set_secret_file,
-	  "the cluster's secret, see 'weftctl help secret'" NEXT_LINE "(" SECRET_FILE
+	  "the cluster's secret, see 'weftctl help secret';" NEXT_LINE
+	  "'none', for labs: any host can join" NEXT_LINE "(" SECRET_FILE
 	  "; with --kube the Secret weft)" },
-	{ "auth", "secret|none", FLAG_EITHER(auth_none, "secret", "none"),
-	  "'none', for labs: any host can join (secret)" },
 	{ "encrypt", "RULE", set_encrypt,
 	  "pods' traffic to other nodes, by WireGuard: 'all';" NEXT_LINE
 	  "'untrusted': outside --trusted-network; 'prefer':" NEXT_LINE
@@ -472,7 +475,6 @@ const struct flags options_flags = {
 const char *const options_defaults[] = {
 	"WEFT_CLUSTER=weft",
 	"WEFT_NAMESPACE=weft",
-	"WEFT_AUTH=secret",
 	"WEFT_ENCRYPT=off",
 	"WEFT_RANGE=auto",
 	"WEFT_NATIVE_ROUTING=never",
@@ -543,11 +545,6 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 			"look like forged ones; remove one of the two");
 	if (o->config.etcd && check_store(o, err) < 0)
 		return -EINVAL;
-	if (o->auth_none && o->secret_file[0])
-		return err_refuse(
-			err, EINVAL,
-			"--auth=none and --secret-file: remove one; to accept both kinds of "
-			"connections, add the line 'none' to the file");
 	if (!o->auth_none && !o->config.k8s && !o->secret_file[0])
 		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->config.name[0] && set_name(o, hostname, NULL) < 0)

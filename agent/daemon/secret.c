@@ -105,7 +105,7 @@ int agent_secret_read(struct agent *agent, struct err *err)
 
 	agent->secret = arena_alloc(&agent->parts, sizeof(*agent->secret));
 	if (options->auth_none)
-		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
+		return use_secret(agent, bytes_of(KEYRING_NONE), "--secret-file", err);
 	if (!options->secret_file[0])
 		return 0;
 	result = load_secret(agent, options->secret_file, err);

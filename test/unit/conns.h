@@ -98,7 +98,7 @@ static inline void ends_done(struct end ends[2])
 	wire_conn_done(&ends[1].conn);
 }
 
-/* With --auth=none. Its own preamble, which is sent already, serves as the other side's. */
+/* With --secret-file=none. Its own preamble, which is sent already, serves as the other side's. */
 static inline void conn_begin_clear(struct wire_conn *conn, const char *cluster)
 {
 	static const struct identity nobody;

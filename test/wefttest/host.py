@@ -89,7 +89,7 @@ class Host(Space):
 
     def start_agent(self, peers, init=False, extra=()):
         options = ["--name", self.name, "--node-ip", self.address]
-        options += [] if "--auth=none" in extra else ["--secret-file", SECRET]
+        options += [] if "--secret-file=none" in extra else ["--secret-file", SECRET]
         options += [word for peer in peers for word in ("--peer", peer.address)]
         self.agent.creates, self.agent.peers = init, peers
         self.agent.start(*options, *extra)

@@ -84,7 +84,7 @@ struct keyring {
 	} keys[KEY_IDS_MAX];                /* in the order of the ids */
 };
 
-/* The file that --auth=none stands for. */
+/* The file that --secret-file=none stands for. */
 #define KEYRING_NONE "none"
 
 /* Leaves *ret alone on failure. */

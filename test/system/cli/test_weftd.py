@@ -63,7 +63,7 @@ class Place:
         self.holder.stdout.close()
 
 
-def weftd(program, *options, state="/run/state", run="/run/weft", auth="--auth=none"):
+def weftd(program, *options, state="/run/state", run="/run/weft", auth="--secret-file=none"):
     if auth != "--kube":
         keys.provide(f"/proc/{place.holder.pid}/root{state}")
     return [program, auth, "--name=n1", f"--state={state}",

@@ -274,7 +274,7 @@ def check_watch(node):
 def check_lone_leader(node):
     """It keeps a ledger that nobody else needs."""
     node.agent.creates, node.agent.peers = True, []
-    node.agent.start("--name", "n1", "--auth=none", "--node-ip", node.address)
+    node.agent.start("--name", "n1", "--secret-file=none", "--node-ip", node.address)
     node.agent.wait_ready()
     node.agent.stop()
     must_not_say(must_reset(node), "kept its cluster's ledger", "had not left")

@@ -33,7 +33,7 @@ INSIDE = "10.47.255.1"  # of others, and in the range
 
 def refusal(node, *options, env=None, confine=CONFINE, lines_told=1):
     """Start an agent that must not start. Returns its last words."""
-    words = ("--name", node.name, "--auth=none", "--node-ip", node.address)
+    words = ("--name", node.name, "--secret-file=none", "--node-ip", node.address)
     keys.provide(node.root("/var/lib/weft"), creates=True)
     try:
         done = node.run(*confine, f"{TOOLS}/weftd", *words, *options, env=env, check=False,
@@ -51,12 +51,12 @@ def refusal(node, *options, env=None, confine=CONFINE, lines_told=1):
 def check_values(node):
     """A wrong value is named, and what was expected instead."""
     for option, value in (("--range", "10.32.0.0/33"), ("--range", "tomorrow"),
-                          ("--node-ip", "192.168.56"), ("--auth", "maybe"),
+                          ("--node-ip", "192.168.56"), ("--policy", "maybe"),
                           ("--peer", "a b"), ("--iface", "eth7")):
         for words, env in (((f"{option}={value}",), None),
                            ((), {"WEFT_" + option[2:].replace("-", "_").upper(): value})):
-            if env and option in ("--auth", "--node-ip"):
-                continue  # the command line, which has them already, goes first
+            if env and option == "--node-ip":
+                continue  # the command line, which has it already, goes first
             said = refusal(node, *words, env=env)
             assert value in said, f"{words or env}: the value is not named: {said}"
     assert "--colour" in refusal(node, "--colour=red"), "an unknown flag is not named"

@@ -167,9 +167,9 @@ def check_bundle(node):
     assert "rig/payroll" in make_bundle(node, secret, "named", "--pod-names")[0], "no pod's name"
     assert json.loads(node.run("weftctl", "doctor", "--bundle", "-", check=False).stdout)["findings"], "no findings on the standard output"
     node.agent.kill()
-    node.run("sh", "-c", f"echo WEFT_AUTH={secret} >>{CONF}")
+    node.run("sh", "-c", f"echo WEFT_PORT={secret} >>{CONF}")
     text, done = make_bundle(node, secret, "alone")
-    assert "WEFT_AUTH is not valid" in text and secret[:16] in done.stdout, f"it says {done.stdout}"
+    assert "WEFT_PORT is not valid" in text and secret[:16] in done.stdout, f"it says {done.stdout}"
     node.run("sh", "-c", "ln -s /tmp/victim /tmp/out/link; cat /dev/zero >/tmp/out/full; true")
     for name in ("new", "link", "plain"):
         done = node.run("weftctl", "doctor", "--bundle", f"/tmp/out/{name}", check=False)

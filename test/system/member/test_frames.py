@@ -195,7 +195,7 @@ def check_flood(cluster, peers, connections):
 def run_steps(sizes):
     seed = random_seed()
     # With a secret no damaged frame would get as far as the decoder.
-    with Cluster(3, ["--auth=none"], default_via="eth0") as cluster:
+    with Cluster(3, ["--secret-file=none"], default_via="eth0") as cluster:
         pods = [node.pod(f"{node.name}-a").attach() for node in cluster.nodes[:2]]
         cluster.wait_connected()
         peers = {**record_peers(cluster), "seed": seed}

@@ -54,7 +54,7 @@ static struct options accepted(const char *arguments, const char *environment)
 
 TEST(defaults)
 {
-	struct options o = accepted("--auth=none", "");
+	struct options o = accepted("--secret-file=none", "");
 
 	CHECK_STR(o.config.name, "host.example");
 	CHECK_STR(o.config.cluster_name, "weft");
@@ -86,7 +86,7 @@ TEST(the_simulator_has_the_defaults)
 TEST(every_flag)
 {
 	struct options o =
-		accepted("--auth none --name n1 --cluster=c --range 10.64.0.0/16 --blocks 3 "
+		accepted("--secret-file=none --name n1 --cluster=c --range 10.64.0.0/16 --blocks 3 "
 			 "--port=7000 --vxlan-port 7001",
 			 "");
 
@@ -98,7 +98,7 @@ TEST(every_flag)
 	CHECK_UINT(o.config.vxlan_port, 7001);
 	options_done(&o);
 	o = accepted(
-		"--auth=none --node-ip 192.0.2.9 --iface eth1 --no-masquerade-to=0.0.0.0/0,::/0 "
+		"--secret-file=none --node-ip 192.0.2.9 --iface eth1 --no-masquerade-to=0.0.0.0/0,::/0 "
 		"--allow-overlap --state /a/b/ --policy=off "
 		"--run=/c --log-level debug --fast-path=off --open-forward=never",
 		"");
@@ -133,8 +133,8 @@ TEST(encryption)
 	      o.config.trusted[2].len == 32);
 	refused("--encrypt=on", "",
 		"--encrypt: expected 'off', 'prefer', 'untrusted' or 'all', got 'on'");
-	refused("--encrypt=prefer --auth=none", "",
-		"--encrypt and --auth=none: any host could join and bring its own key; give the "
+	refused("--encrypt=prefer --secret-file=none", "",
+		"--encrypt and --secret-file=none: any host could join and bring its own key; give the "
 		"cluster a secret, see 'weftctl help secret'");
 	refused("--encrypt=untrusted", "",
 		"--encrypt=untrusted without a trusted network: add --trusted-network PREFIX, or "
@@ -154,9 +154,9 @@ TEST(encryption)
 
 TEST(in_a_platform)
 {
-	struct options o = accepted("--auth=none", "WEFT_KUBE=on WEFT_KUBE_GROUP=6786 "
-						   "WEFT_CNI_BIN_DIR=/opt/cni/bin "
-						   "WEFT_CNI_CONF_DIR=/etc/cni/net.d/");
+	struct options o = accepted("--secret-file=none", "WEFT_KUBE=on WEFT_KUBE_GROUP=6786 "
+							  "WEFT_CNI_BIN_DIR=/opt/cni/bin "
+							  "WEFT_CNI_CONF_DIR=/etc/cni/net.d/");
 
 	CHECK(o.config.k8s && o.kube_group == 6786);
 	CHECK_STR(o.cni_bin_dir, "/opt/cni/bin");
@@ -165,11 +165,11 @@ TEST(in_a_platform)
 	CHECK(o.metrics.ip_len == 4 && o.metrics.ip[0] == 127 && o.metrics.port == 6786);
 	CHECK_INT(o.reset, RESET_NO);
 	options_done(&o);
-	o = accepted("--auth=none --metrics-address off --cni-shim /x", "");
+	o = accepted("--secret-file=none --metrics-address off --cni-shim /x", "");
 	CHECK(!o.config.k8s && o.metrics.ip_len == 0 && !o.cni_bin_dir[0]);
 	CHECK_STR(o.cni_shim, "/x");
 	options_done(&o);
-	o = accepted("--auth=none --metrics-address [::1]:99", "");
+	o = accepted("--secret-file=none --metrics-address [::1]:99", "");
 	CHECK(o.metrics.ip_len == 16 && o.metrics.port == 99);
 	options_done(&o);
 	CHECK_INT(accepted("--reset", "").reset, RESET_ALL);
@@ -180,7 +180,7 @@ TEST(in_a_platform)
 TEST(environment_counts_less)
 {
 	struct options o = accepted("--port 1 --peer 192.0.2.1",
-				    "WEFT_PORT=2 WEFT_AUTH=none WEFT_PEER=192.0.2.2,n3:99 "
+				    "WEFT_PORT=2 WEFT_SECRET_FILE=none WEFT_PEER=192.0.2.2,n3:99 "
 				    "WEFT_PATH_METRICS=1 WEFT_NAME=");
 
 	CHECK_UINT(o.config.port, 1);
@@ -191,7 +191,7 @@ TEST(environment_counts_less)
 	options_done(&o);
 	o = accepted(
 		"",
-		"WEFT_AUTH=none WEFT_PATH_METRICS=no WEFT_SOCKET=/x WEFT_SERVICE_HOST=10.0.0.1");
+		"WEFT_SECRET_FILE=none WEFT_PATH_METRICS=no WEFT_SOCKET=/x WEFT_SERVICE_HOST=10.0.0.1");
 	CHECK(!o.path_metrics);
 	options_done(&o);
 }
@@ -199,7 +199,7 @@ TEST(environment_counts_less)
 TEST(peers)
 {
 	struct options o = accepted(
-		"--auth=none --peer 192.0.2.1 --peer=192.0.2.2:7,n3 --peer node-4.example:65535",
+		"--secret-file=none --peer 192.0.2.1 --peer=192.0.2.2:7,n3 --peer node-4.example:65535",
 		"");
 
 	CHECK_UINT(o.n_peers, 4);
@@ -239,7 +239,6 @@ TEST(wrong_values)
 		"'fe80::/48'");
 	refused("--v6-prefix fd12::/48", "",
 		"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
-	refused("--auth=psk", "", "--auth: expected 'secret' or 'none', got 'psk'");
 	refused("--state var", "",
 		"--state: expected an absolute path of at most 200 bytes, got 'var'");
 	refused("--metrics-address x", "",
@@ -284,10 +283,10 @@ TEST(no_authentication_must_be_asked_for)
 	o = accepted("--kube", "");
 	CHECK(!o.auth_none && !o.secret_file[0]);
 	refused("--secret-file=hunter2", "",
-		"--secret-file: expected an absolute path, like /etc/weft/secret");
-	refused("--secret-file=/s", "WEFT_AUTH=none",
-		"--auth=none and --secret-file: remove one; to accept both kinds of connections, "
-		"add the line 'none' to the file");
+		"--secret-file: expected an absolute path, like /etc/weft/secret, or 'none'");
+	o = accepted("--secret-file=/s", "WEFT_SECRET_FILE=none");
+	CHECK(!o.auth_none);
+	CHECK_STR(o.secret_file, "/s");
 }
 
 TEST(too_many_peers)
@@ -308,7 +307,7 @@ TEST(too_many_peers)
 
 TEST(host_name_may_not_do)
 {
-	char *argv[] = { (char[]){ "weftd" }, (char[]){ "--auth=none" }, NULL };
+	char *argv[] = { (char[]){ "weftd" }, (char[]){ "--secret-file=none" }, NULL };
 	struct options options;
 	struct err err = { 0 };
 
@@ -349,7 +348,7 @@ TEST(addresses_of_both_families)
 						"224.0.0.1", "::",
 						"::1",       "fe80::1",
 						"ff02::1",   "::ffff:c000:201" };
-	struct options o = accepted("--auth=none --node-ip fd00::7 --advertise 2001:db8::7 "
+	struct options o = accepted("--secret-file=none --node-ip fd00::7 --advertise 2001:db8::7 "
 				    "--peer [2001:DB8::1]:8,2001:db8::2",
 				    "");
 	char flag[64], words[128];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The door's links and its first secret are those of --auth=none. */
+/* The door's links and its first secret are those of --secret-file=none. */
 #include "core/member/private.h"
 
 #include "doors.h"

@@ -177,6 +177,21 @@ static int set_metrics_address(struct options *o, const char *text, struct err *
 			   text);
 }
 
+static int set_cni_bin_dirs(struct options *o, const char *text, struct err *err)
+{
+	size_t len = strcspn(text, ",");
+	const char *second = text[len] ? text + len + 1 : NULL;
+	char first[OPTIONS_PATH_MAX + 2]; /* one more than fits, so that a long path is refused */
+
+	if (second && strchr(second, ','))
+		return text_refuse(err, "one directory or two", text);
+	snprintf(first, sizeof(first), "%.*s", (int)len, text);
+	memset(o->cni_bin_also, 0, sizeof(o->cni_bin_also));
+	if (text_parse_path(first, o->cni_bin_dir, OPTIONS_PATH_MAX, err) < 0)
+		return -EINVAL;
+	return second ? text_parse_path(second, o->cni_bin_also, OPTIONS_PATH_MAX, err) : 0;
+}
+
 static int set_reset(struct options *o, const char *text, struct err *err)
 {
 	bool yes;
@@ -436,10 +451,9 @@ static const struct flag all_flags[] = {
 	  "HTTP probes and /metrics, or 'off' (127.0.0.1:6786)" },
 	{ "path-metrics", "[]", FLAG_SWITCH(path_metrics),
 	  "/metrics also has series for each probed peer" },
-	{ "cni-bin-dir", "DIR", FLAG_PATH(cni_bin_dir),
-	  "install the CNI program there, as 'weft'" },
-	{ "cni-bin-also", "DIR", FLAG_PATH(cni_bin_also),
-	  "and there too, if that directory exists" },
+	{ "cni-bin-dir", "DIR[,DIR]", set_cni_bin_dirs,
+	  "install the CNI program there, as 'weft'; in a" NEXT_LINE
+	  "second directory only if that exists" },
 	{ "cni-shim", "FILE", FLAG_PATH(cni_shim), "the CNI program (" SHIM_PATH ")" },
 	{ "cni-conf-dir", "DIR", FLAG_PATH(cni_conf_dir),
 	  "write 10-weft.conflist there when pods can attach" },

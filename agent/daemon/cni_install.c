@@ -55,7 +55,7 @@ static int copy_program(struct agent *agent, enum helper_verb verb, const char *
 	return result;
 }
 
-/* --cni-bin-also is only a guess at where the runtime looks. A failure there, such as a read-only
+/* The second directory is only a guess at where the runtime looks. A failure there, such as a read-only
  * /opt, must not keep the node from being ready. */
 static void install_program(struct agent *agent)
 {

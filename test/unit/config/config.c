@@ -172,6 +172,11 @@ TEST(in_a_platform)
 	o = accepted("--secret-file=none --metrics-address [::1]:99", "");
 	CHECK(o.metrics.ip_len == 16 && o.metrics.port == 99);
 	options_done(&o);
+	o = accepted("--cni-bin-dir=/a/,/b", "");
+	CHECK_STR(o.cni_bin_dir, "/a");
+	CHECK_STR(o.cni_bin_also, "/b");
+	refused("--cni-bin-dir=/a,/b,/c", "",
+		"--cni-bin-dir: expected one directory or two, got '/a,/b,/c'");
 	CHECK_INT(accepted("--reset", "").reset, RESET_ALL);
 	CHECK_INT(accepted("--reset=watch", "").reset, RESET_WATCH);
 	CHECK_INT(accepted("", "WEFT_RESET=force").reset, RESET_FORCE);

@@ -62,10 +62,7 @@ struct options {
 	uint32_t kube_group;     /* weft-kube's group; 0: root's */
 	struct endpoint metrics; /* ip_len 0: no HTTP */
 	bool path_metrics;
-	/* weft-etcd uses these. The agent only checks that the settings fit together. */
-	struct url_list store;
-	char store_ca[OPTIONS_PATH_MAX + 1];
-	char store_cert[OPTIONS_PATH_MAX + 1], store_key[OPTIONS_PATH_MAX + 1];
+	struct url_list store; /* for weft-etcd; the agent only checks it */
 	/* The directories of the container runtime; empty: write nothing there. */
 	bool cni_status, pod_annotations;
 	char cni_bin_dir[OPTIONS_PATH_MAX + 1], cni_conf_dir[OPTIONS_PATH_MAX + 1];

@@ -146,23 +146,6 @@ static int set_store(struct options *o, const char *text, struct err *err)
 	return url_list_parse(text, &o->store, err);
 }
 
-static int check_store(const struct options *o, struct err *err)
-{
-	if (o->config.k8s)
-		return err_refuse(
-			err, EINVAL,
-			"--store and --kube: Kubernetes keeps the ledger; remove --store");
-	if (o->store.tls && !o->store_ca[0])
-		return err_refuse(err, EINVAL, "--store with https: name etcd's CA in --store-ca");
-	if (!o->store.tls && (o->store_ca[0] || o->store_cert[0]))
-		return err_refuse(err, EINVAL,
-				  "--store with http uses no certificate: write https");
-	if (!o->store_cert[0] != !o->store_key[0])
-		return err_refuse(err, EINVAL,
-				  "--store-cert and --store-key: set both, or neither");
-	return 0;
-}
-
 static int set_metrics_address(struct options *o, const char *text, struct err *err)
 {
 	struct endpoint *at = &o->metrics;
@@ -435,10 +418,6 @@ static const struct flag all_flags[] = {
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
 	  "one host can run an agent for each --node-ip (on)" },
 	{ "store", "URLS", set_store, "etcd's members, for 'weftctl leader move store:etcd'" },
-	{ "store-ca", "FILE", FLAG_PATH(store_ca), "the CA of etcd's certificates" },
-	{ "store-cert", "FILE", FLAG_PATH(store_cert), "this node's client certificate for etcd" },
-	{ "store-key", "FILE", FLAG_PATH(store_key),
-	  "its key, which the group weft-etcd may read" },
 	{ "kube", "[]", FLAG_SWITCH(config.k8s),
 	  "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
@@ -557,8 +536,10 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 			err, EINVAL,
 			"--native-routing=auto and --allow-overlap: other hosts' packets would "
 			"look like forged ones; remove one of the two");
-	if (o->config.etcd && check_store(o, err) < 0)
-		return -EINVAL;
+	if (o->config.etcd && o->config.k8s)
+		return err_refuse(
+			err, EINVAL,
+			"--store and --kube: Kubernetes keeps the ledger; remove --store");
 	if (!o->auth_none && !o->config.k8s && !o->secret_file[0])
 		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->config.name[0] && set_name(o, hostname, NULL) < 0)

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* weft-etcd: reads and writes the ledger and its lease in etcd, for the agent of this node. */
 #include <curl/curl.h>
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "base/arena.h"
 #include "base/array.h"
 #include "base/flags.h"
 #include "base/text.h"
@@ -14,11 +16,13 @@
 #include "weft/paths.h"
 #include "weft/version.h"
 
-enum { EXIT_USAGE = 2, FILE_MAX = 200, SOCKET_MAX = 107, CLUSTER_MAX = 63 };
+#define TLS_DIR "/etc/weft/etcd"
+
+enum { EXIT_USAGE = 2, DIR_MAX = 200, SOCKET_MAX = 107, CLUSTER_MAX = 63 };
 
 struct options {
 	struct url_list members;
-	char ca[FILE_MAX + 1], cert[FILE_MAX + 1], key[FILE_MAX + 1];
+	char tls_dir[DIR_MAX + 1];
 	char cluster[CLUSTER_MAX + 1], socket[SOCKET_MAX + 1];
 	bool help, version;
 };
@@ -35,9 +39,8 @@ static int set_cluster(struct options *o, const char *text, struct err *err)
 
 static const struct flag all_flags[] = {
 	{ "store", "URLS", set_store, "etcd's members" },
-	{ "store-ca", "FILE", FLAG_PATH(ca), "the CA of etcd's certificates" },
-	{ "store-cert", "FILE", FLAG_PATH(cert), "this node's client certificate" },
-	{ "store-key", "FILE", FLAG_PATH(key), "its key" },
+	{ "tls-dir", "DIR", FLAG_PATH(tls_dir),
+	  "has ca.crt, client.crt and client.key (" TLS_DIR ")", "" },
 	{ "cluster", "NAME", set_cluster, "the keys begin with /weft/NAME/ (weft)" },
 	{ "socket", "FILE", FLAG_PATH(socket), "the agent's (" WEFT_ETCD_SOCKET_PATH ")",
 	  "WEFT_ETCD_SOCKET" },
@@ -62,19 +65,40 @@ static void print_help(void)
 		puts(line);
 }
 
+/* etcd may not ask for a client certificate. If half of one is there, the other half is reported
+ * as missing. */
+static void name_tls_files(struct context *context, const char *dir, struct arena *arena)
+{
+	const char *cert = arena_printf(arena, "%s/client.crt", dir);
+	const char *key = arena_printf(arena, "%s/client.key", dir);
+
+	context->ca_file = arena_printf(arena, "%s/ca.crt", dir);
+	if (access(cert, F_OK) < 0 && access(key, F_OK) < 0 && errno == ENOENT)
+		return;
+	context->cert_file = cert;
+	context->key_file = key;
+}
+
 static int run_etcd(const struct options *o)
 {
 	struct log log;
-	struct context context = { .ca_file = *o->ca ? o->ca : NULL,
-				   .cert_file = *o->cert ? o->cert : NULL,
-				   .key_file = *o->key ? o->key : NULL,
-				   .namespace = o->cluster,
-				   .log = &log };
+	struct context context = { .namespace = o->cluster, .log = &log };
+	SCOPED_ARENA(arena);
 
 	log_init(&log, STDERR_FILENO, LOG_INFO,
 		 log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM")));
 	if (o->members.n == 0) {
 		log_line(&log, LOG_INFO, "WEFT_STORE is not set -> weft-etcd is not needed");
+		return EX_CONFIG;
+	}
+	if (o->members.tls) {
+		name_tls_files(&context, o->tls_dir, &arena);
+	} else if (access(o->tls_dir, F_OK) == 0) {
+		log_line(
+			&log, LOG_ERR,
+			"WEFT_STORE with http would not use the certificates in %s -> not started; "
+			"write https",
+			o->tls_dir);
 		return EX_CONFIG;
 	}
 	if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
@@ -87,7 +111,9 @@ static int run_etcd(const struct options *o)
 
 int main(int argc, char **argv)
 {
-	struct options options = { .cluster = "weft", .socket = WEFT_ETCD_SOCKET_PATH };
+	struct options options = { .cluster = "weft",
+				   .tls_dir = TLS_DIR,
+				   .socket = WEFT_ETCD_SOCKET_PATH };
 	struct err err = { 0 };
 
 	(void)argc; /* argv ends with NULL */

@@ -8,7 +8,7 @@ weft-etcd - keep Weft's ledger of addresses in etcd
 
 # SYNOPSIS
 
-*weft-etcd* [*--store* _URLS_] [*--store-ca* _FILE_] [*--store-cert* _FILE_ *--store-key* _FILE_]
+*weft-etcd* [*--store* _URLS_] [*--tls-dir* _DIR_]
 
 # DESCRIPTION
 
@@ -17,6 +17,15 @@ weft-etcd, without capabilities. systemd starts it with weftd, and gives it the
 settings of *weftd.conf*(5). Without WEFT\_STORE it ends at once, with status 78.
 
 *weftctl status* shows its errors.
+
+# FILES
+
+_/etc/weft/etcd/ca.crt_
+	The CA of etcd's certificates. It is needed with https.
+
+_/etc/weft/etcd/client.crt_, _/etc/weft/etcd/client.key_
+	This node's client certificate and its key, if etcd asks for one. The group
+	weft-etcd must be able to read them.
 
 # SEE ALSO
 

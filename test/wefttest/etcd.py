@@ -12,7 +12,7 @@ GROUP = 6785
 CA, CERT, KEY = (f"{TOOLS}/{name}" for name in ("ca.crt", "client.crt", "client.key"))
 MEMBERS = {f"e{i}": f"{UNDERLAY}.{200 + i}" for i in (1, 2, 3)}
 URLS = ",".join(f"https://{address}:2379" for address in MEMBERS.values())
-FLAGS = ("--store", URLS, "--store-ca", CA, "--store-cert", CERT, "--store-key", KEY)
+FLAGS = ("--store", URLS)
 
 
 def find_program(name):
@@ -110,8 +110,8 @@ class Etcd:
             old.kill()
             old.wait()
         with open(f"{self.rig.logs}/{node.name}-etcd.log", "ab") as log:
-            self.helpers[node.name] = node.popen(*as_user(user), "weft-etcd", *FLAGS, *flags,
-                                                 stdout=log, stderr=log)
+            self.helpers[node.name] = node.popen(*as_user(user), "weft-etcd", *FLAGS,
+                                                 "--tls-dir", TOOLS, *flags, stdout=log, stderr=log)
 
     def start_node(self, node):
         if node.agent.alive:

@@ -29,22 +29,22 @@ def must(condition, what):
 def try_wrong_settings(node):
     for words, *flags in (("expected https://HOST:PORT", "etcd:2379"),
                           ("expected https://HOST:PORT", "https://a:1,http://b:1"),
-                          ("--store-ca", "https://a:1"),
-                          ("write https", "http://a:1", "--store-ca=/ca"),
-                          ("set both", "https://a:1", "--store-ca=/ca", "--store-key=/key"),
                           ("remove --store", "http://a:1", "--kube")):
         done = node.run("weftd", "--store", *flags, check=False)
         assert done.returncode == 2 and words in done.stderr, str(done)
+    done = node.run("weft-etcd", "--store=http://a:1", "--tls-dir", TOOLS, check=False)
+    assert done.returncode == 78 and "write https" in done.stderr, str(done)
 
 
 def try_wrong_credentials(etcd, node):
-    for words, *flags in (
-            ("cannot read /none", "--store-key", "/none"),
-            ("certificate", "--store-ca", f"{TOOLS}/stranger.crt"),
-            ("certificate", "--store-cert", f"{TOOLS}/stranger.crt", "--store-key",
-             f"{TOOLS}/stranger.key")):
+    for words, *files in (("cannot read /tmp/tls/client.key", "ca.crt", "client.crt", "none"),
+                          ("certificate", "stranger.crt", "client.crt", "client.key"),
+                          ("certificate", "ca.crt", "stranger.crt", "stranger.key")):
         node.agent.stop()
-        etcd.start_helper(node, *flags)
+        node.run("install", "-d", "/tmp/tls")
+        for name, file in zip(("ca.crt", "client.crt", "client.key"), files, strict=True):
+            node.run("ln", "-sf", f"{TOOLS}/{file}", f"/tmp/tls/{name}")
+        etcd.start_helper(node, "--tls-dir", "/tmp/tls")
         node.agent.start()
         wait_status(node, "etcd at https")
         step(node.agent.status()["warnings"])

@@ -91,7 +91,7 @@ static int split_argument(const struct flags *flags, char *const **at, size_t *r
 	if (name[len] == '=')
 		value = name + len + 1;
 	else if (may_be_bare(flag))
-		value = "yes";
+		value = "on";
 	else if ((*at)[1])
 		value = *++*at;
 	else

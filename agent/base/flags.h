@@ -55,7 +55,7 @@ struct flag_field {
 
 struct flag {
 	const char *name;
-	/* as --help shows it; a value in brackets is optional, and defaults to "yes" */
+	/* as --help shows it; a value in brackets is optional, and defaults to "on" */
 	const char *value;
 	/* Returns 0, a negative errno, or 1 to stop parsing, as --help does. */
 	int (*set)(struct options *options, const char *text, struct err *err);

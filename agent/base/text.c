@@ -435,16 +435,12 @@ int text_parse_number(const char *text, uint64_t min, uint64_t max, uint64_t *re
 
 int text_parse_switch(const char *text, bool *ret, struct err *err)
 {
-	static const char *const yes[] = { "yes", "on", "true", "1" };
-	static const char *const no[] = { "no", "off", "false", "0" };
+	bool on = strcmp(text, "on") == 0;
 
-	for (size_t i = 0; i < ARRAY_SIZE(yes); i++) {
-		if (strcmp(text, yes[i]) == 0 || strcmp(text, no[i]) == 0) {
-			*ret = strcmp(text, yes[i]) == 0;
-			return 0;
-		}
-	}
-	return text_refuse(err, "on or off", text);
+	if (!on && strcmp(text, "off") != 0)
+		return text_refuse(err, "on or off", text);
+	*ret = on;
+	return 0;
 }
 
 int text_parse_word(const char *text, char *ret, size_t max, const char *letters,

@@ -73,7 +73,7 @@ bool text_parse_network(const char *text, uint8_t ret_ip[static 16], uint8_t *re
 int text_parse_hex(const char *text, void *ret, size_t len, struct err *err);
 /* Decimal digits only, min..max. */
 int text_parse_number(const char *text, uint64_t min, uint64_t max, uint64_t *ret, struct err *err);
-/* yes, on, true, 1 or no, off, false, 0 */
+/* "on" or "off". Every switch is spelled so, in all programs. */
 int text_parse_switch(const char *text, bool *ret, struct err *err);
 
 #define TEXT_SMALL "abcdefghijklmnopqrstuvwxyz0123456789"

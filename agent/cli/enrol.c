@@ -167,7 +167,7 @@ void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
 	if (!o->config.allow_overlap &&
 	    host_range_overlap(&nl, ip_prefix_from4(o->config.range), &err) < 0)
 		die(e->call, EXIT_FAILED, "%s: %s in %s", ERR_TEXT(&err),
-		    member ? "remove that route, or set WEFT_ALLOW_OVERLAP=yes"
+		    member ? "remove that route, or set WEFT_ALLOW_OVERLAP=on"
 			   : "set another WEFT_RANGE",
 		    e->conf_path);
 	host_underlay(&nl, &wish, &underlay);

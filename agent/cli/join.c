@@ -23,7 +23,7 @@ static const char *const refusals[] = {
 	[JOIN_EXPIRED] = "says that the token has expired: run 'weftctl token' there for a new one",
 	[JOIN_NAME_IN_USE] = "hears another node with this machine's name: change the host name, "
 			     "or set WEFT_NAME in " OPTIONS_CONF,
-	[JOIN_NODES_ONLY] = "lets only Kubernetes' Nodes join: set WEFT_PLAIN_NODES=yes in Weft's "
+	[JOIN_NODES_ONLY] = "lets only Kubernetes' Nodes join: set WEFT_PLAIN_NODES=on in Weft's "
 			    "DaemonSet",
 	[JOIN_NOT_READY] = "has no cluster or no address yet: see its 'weftctl status'",
 };

@@ -41,7 +41,7 @@ static uint32_t parse_value(const struct call *call, const struct setting *setti
 		if (strcmp(text, setting->words[i]) == 0)
 			return i;
 	if (setting->is_age) {
-		if (strcmp(text, "never") == 0 || (value > 0 && digits <= 4 && !text[digits + 1]))
+		if (strcmp(text, "off") == 0 || (value > 0 && digits <= 4 && !text[digits + 1]))
 			return (uint32_t)value;
 	} else if (!setting->words[0] &&
 		   text_parse_number(text, setting->min, setting->max, &value, NULL) == 0) {
@@ -58,7 +58,7 @@ static const char *format_value(struct arena *arena, const struct setting *setti
 	if (!setting->is_age)
 		return arena_printf(arena, "%u", value);
 	if (value % 86400 == 0)
-		return value ? arena_printf(arena, "%ud", value / 86400) : "never";
+		return value ? arena_printf(arena, "%ud", value / 86400) : "off";
 	return value % 3600 ? arena_printf(arena, "%um", value / 60)
 			    : arena_printf(arena, "%uh", value / 3600);
 }
@@ -165,7 +165,7 @@ const struct verb verb_set = {
 		"  encrypt        off, prefer, untrusted or all. Only this command lowers it\n"
 		"  max-blocks     1 to 64\n"
 		"  reclaim        auto, or manual: by 'weftctl forget'\n"
-		"  reclaim-after  never, or an age like 30m, 12h or 7d. A node that is only cut\n"
+		"  reclaim-after  off, or an age like 30m, 12h or 7d. A node that is only cut\n"
 		"                 off for so long also loses its pods' addresses\n\n"
 		"  --force  set 'untrusted' or 'all' even if that cuts off a node\n",
 	.run = run_set,

@@ -56,7 +56,7 @@ static struct origin find_in_force(struct arena *arena, const Weft__Local__Statu
 {
 	const Weft__Local__Encryption *wg = status->encryption;
 	bool has_file = !status->auth_none &&
-			!*find_given(arena, status, "kube", "WEFT_KUBE").value;
+			strcmp(find_given(arena, status, "kube", "WEFT_KUBE").value, "on") != 0;
 	const struct {
 		const char *flag;
 		bool overrules;

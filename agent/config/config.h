@@ -113,6 +113,6 @@ extern const char *const options_agreed[];
 /* The text that a variable or its flag was given, after options_gather(); "": the default. */
 const char *options_value(const struct options *options, const char *variable);
 
-/* As "NAME=value"; ends with NULL. Any other setting is empty, "no", or derived from others. */
+/* As "NAME=value"; ends with NULL. Any other setting is empty, "off", or derived from others. */
 extern const char *const options_defaults[];
 extern const struct flags options_flags;

@@ -239,7 +239,7 @@ static const char *value_of(const struct options *options, const char *variable)
 	return flags_look_up((char *const *)options->variables, variable);
 }
 
-/* Compares the effect of a value and not its text: "on" equals "yes", and a new line may only state
+/* Compares the effect of a value and not its text: "/a/" equals "/a", and a new line may only state
  * the default. */
 static bool changes_nothing(const struct options *options, const struct flag *flag,
 			    const char *value)

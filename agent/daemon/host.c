@@ -56,7 +56,7 @@ static int check_overlap(struct agent *agent, struct prefix range, struct err *e
 	if (result == -EEXIST && !agent->config.allow_overlap)
 		return err_refuse(err, EEXIST,
 				  "%s: choose another --range, the same on all nodes, or share it "
-				  "with --allow-overlap",
+				  "with --allow-overlap=on",
 				  overlap.text);
 	if (result != -EEXIST) {
 		*err = overlap;

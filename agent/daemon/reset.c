@@ -262,7 +262,7 @@ static bool read_agent_setup(const struct setup *ours, struct arena *arena, stru
 	struct options *o = &ret->options;
 
 	sources.argv = memcpy(argv, sources.argv, n * sizeof(*argv));
-	argv[n] = arena_printf(arena, "--reset=no");
+	argv[n] = arena_printf(arena, "--reset=off");
 	argv[n + 1] = *conf ? arena_printf(arena, "--conf=%s", conf) : NULL;
 	if (setup_read(ret, &sources, &(struct err){ 0 }) < 0)
 		return false;

@@ -178,7 +178,7 @@ static void propose_range(struct doctor_ctx *ctx, const char *fact, const char *
 			"remove that route if it is not needed, or accept it with the "
 			"command: then hosts can forge pods' addresses. A new cluster could use %s",
 			range);
-		finding.command = doctor_set_command(ctx, "WEFT_ALLOW_OVERLAP", "yes");
+		finding.command = doctor_set_command(ctx, "WEFT_ALLOW_OVERLAP", "on");
 	} else if (member) {
 		finding.advice =
 			FMT("a cluster cannot change its range: remove Weft from all nodes "

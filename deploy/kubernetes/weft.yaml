@@ -415,13 +415,13 @@ spec:
         # WEFT_ENCRYPT to "all": see docs/guides/encryption.md.
         # "v4,v6", "v6,v4" or "v6", as the Services have: see docs/guides/ipv6.md.
         - {name: WEFT_FAMILIES, value: "v4"}
-        # "never": add no rules to a FORWARD chain with policy drop.
+        # "off": add no rules to a FORWARD chain with policy drop.
         # See "Firewalls" in docs/install/requirements.md.
         - {name: WEFT_OPEN_FORWARD, value: "auto"}
         # "off" if firewall rules of the nodes must see each packet of pods, not only the first.
         - {name: WEFT_FAST_PATH, value: "auto"}
         # "auto" skips the tunnel between nodes on one link, where probes get through.
-        - {name: WEFT_NATIVE_ROUTING, value: "never"}
+        - {name: WEFT_NATIVE_ROUTING, value: "off"}
         # "off": Weft ignores NetworkPolicies, as it must beside another policy engine.
         - {name: WEFT_POLICY, value: "on"}
         - {name: WEFT_KUBE, value: "on"}

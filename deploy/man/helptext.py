@@ -57,5 +57,4 @@ def variables(weftd):
     """Name, the form of its value, and the text."""
     for name, value, text in flags(weftd):
         if name not in NOT_SETTINGS:
-            value = re.sub(r"^\[=(.*)\]$", r"yes|no|\1", value.strip()) or "yes|no"
-            yield "WEFT_" + name.upper().replace("-", "_"), value, text
+            yield "WEFT_" + name.upper().replace("-", "_"), value.strip(), text

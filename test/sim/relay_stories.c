@@ -177,7 +177,7 @@ static void tell_settings(struct world *world)
 	expect(world, watch_pair(world, 20000, false) == 0, "--be-relay=off is ignored");
 	nth(world, 3)->core->node.settings.is_relay = true;
 	nth(world, 2)->core->node.settings.uses_relays = false;
-	expect(world, watch_pair(world, 20000, false) == 0, "--relay=never is ignored");
+	expect(world, watch_pair(world, 20000, false) == 0, "--relay=off is ignored");
 	nth(world, 2)->core->node.settings.uses_relays = true;
 	await_pair(world, 1, 2, BUSY_MS);
 }

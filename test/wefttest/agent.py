@@ -42,7 +42,7 @@ class Agent:
 
     def provide_key(self):
         """As the manual's recipes do, this creates only if no peer has a cluster."""
-        if "--kube" in self.options or os.path.exists(
+        if "--kube=on" in self.options or os.path.exists(
                 self.directory("run", "/run/weft") + "/identity"):
             return
         keys.provide(self.directory("state", "/var/lib/weft"), self.creates and not any(

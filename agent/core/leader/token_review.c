@@ -243,7 +243,7 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	/* Not DENIED: a fenced agent shows its token as soon as it has the ledger. */
 	*ret_why =
 		"in Kubernetes a node joins with the token of Weft's pod; a host that is no Node "
-		"needs a name of its own, and --plain-nodes in Weft's DaemonSet";
+		"needs a name of its own, and WEFT_PLAIN_NODES=on in Weft's DaemonSet";
 	if (token.len == 0)
 		return may_be_plain(ctx, command->attach.name) ? OUTCOME_OK : OUTCOME_BUSY;
 	review = review_of(ctx, source, command, token);

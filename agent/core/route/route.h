@@ -130,7 +130,7 @@ struct native_routing {
 	struct native_routing_peer *peers; /* owned; in order of uid */
 	struct instant due;                /* the earliest of all */
 	bool accepts;                      /* peers may send over the link */
-	/* After a restart with --native-routing=never, native packets are still accepted until this
+	/* After a restart with --native-routing=off, native packets are still accepted until this
 	 * time. */
 	struct instant closes;
 	size_t n_found;

@@ -81,7 +81,7 @@ static void show_native(struct status_ctx *ctx, const struct member_body *body,
 		peer->why = "no native route yet: it needs answers without the tunnel; rp_filter=1 "
 			    "or a cloud's address check drops them";
 	else if (mac_is_zero(&body->nic))
-		peer->why = "no native route: it has --native-routing=never, NAT or no Ethernet";
+		peer->why = "no native route: it has --native-routing=off, NAT or no Ethernet";
 }
 
 static void show_member(struct status_ctx *ctx, const struct member *member,

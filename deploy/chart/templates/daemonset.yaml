@@ -57,13 +57,13 @@ spec:
         # WEFT_ENCRYPT to "all": see docs/guides/encryption.md.
         # "v4,v6", "v6,v4" or "v6", as the Services have: see docs/guides/ipv6.md.
         - {{ include "weft.setting" (list $env "WEFT_FAMILIES" "v4") }}
-        # "never": add no rules to a FORWARD chain with policy drop.
+        # "off": add no rules to a FORWARD chain with policy drop.
         # See "Firewalls" in docs/install/requirements.md.
         - {{ include "weft.setting" (list $env "WEFT_OPEN_FORWARD" "auto") }}
         # "off" if firewall rules of the nodes must see each packet of pods, not only the first.
         - {name: WEFT_FAST_PATH, value: {{ quote .Values.fastPath }}}
         # "auto" skips the tunnel between nodes on one link, where probes get through.
-        - {{ include "weft.setting" (list $env "WEFT_NATIVE_ROUTING" "never") }}
+        - {{ include "weft.setting" (list $env "WEFT_NATIVE_ROUTING" "off") }}
         # "off": Weft ignores NetworkPolicies, as it must beside another policy engine.
         - {{ include "weft.setting" (list $env "WEFT_POLICY" "on") }}
         - {name: WEFT_KUBE, value: "on"}

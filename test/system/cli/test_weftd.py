@@ -64,7 +64,7 @@ class Place:
 
 
 def weftd(program, *options, state="/run/state", run="/run/weft", auth="--secret-file=none"):
-    if auth != "--kube":
+    if auth != "--kube=on":
         keys.provide(f"/proc/{place.holder.pid}/root{state}")
     return [program, auth, "--name=n1", f"--state={state}",
             f"--run={run}", *options]
@@ -95,7 +95,7 @@ def test_a_route_in_the_range(program):
     try:
         said = refused(program)
         contains(said, "the range 10.32.0.0/12 overlaps the route 10.40.0.0/16 on uplink", "what")
-        for advice in ("another --range", "--allow-overlap"):
+        for advice in ("another --range", "--allow-overlap=on"):
             equal(said.count(advice), 1, f"times that {advice} is advised in {said!r}")
         shared(program)
     finally:
@@ -137,7 +137,7 @@ def test_a_full_disk_while_the_secret_is_saved(program):
         return (place.run("cat", f"{disk}/state/kube-secret").stdout,
                 warning in ask("weft", status={}))
     place.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m", "weft-d", disk).check_returncode()
-    process = start(program, "--metrics-address=off", "--range=10.32.0.0/12", auth="--kube",
+    process = start(program, "--metrics-address=off", "--range=10.32.0.0/12", auth="--kube=on",
                     state=f"{disk}/state")
     try:
         wait_for_line(process, "ipalloc: ")
@@ -174,7 +174,7 @@ def end(process):
 
 def shared(program):
     """--allow-overlap starts, and says so."""
-    process = start(program, "--allow-overlap")
+    process = start(program, "--allow-overlap=on")
     try:
         wait_for_line(process, " -> shared\n")
     finally:

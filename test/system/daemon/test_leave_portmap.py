@@ -19,7 +19,7 @@ class Installing(Cluster):
     def start_agents(self, extra=()):
         self.nodes[0].run("install", "-D", "/dev/null", f"{DIR}/portmap")
         super().start_agents(("--cni-conf-dir", DIR, "--cni-bin-dir", DIR, "--cni-shim",
-                              f"{TOOLS}/weft", "--cni-status"))
+                              f"{TOOLS}/weft", "--cni-status=on"))
 
 
 def must_map(node, plugin):

@@ -19,7 +19,7 @@ REFUSED = (  # more lines, and words of the refusal
     ("WEFT_PORT=5", "only a restart changes WEFT_PORT: run 'systemctl restart weftd'"),
     ("WEFT_RANGE=10.64.0.0/12", "WEFT_RANGE cannot move in a cluster: restore it"),
     ("WEFT_RANGE=10.2.0.0/15", "only a restart changes WEFT_RANGE:"),
-    ("WEFT_CNI_STATUS=yes\nWEFT_PEER=", "only a restart changes WEFT_CNI_STATUS:"),
+    ("WEFT_CNI_STATUS=on\nWEFT_PEER=", "only a restart changes WEFT_CNI_STATUS:"),
     ("WEFT_PEER=a b", "WEFT_PEER: expected an address"),
     ("WEFT_PEER='a", f"{CONF}: line 5 has a quote that is not closed"),
     ("WEFT_SECRET_FILE=/etc/weft/none", "/etc/weft/none"),
@@ -126,7 +126,7 @@ def check_refusals(node, base, key):
 
 def check_ignored(node, base):
     for line, words in (("WEFT_POLCY=off", "did you mean WEFT_POLICY?"),
-                        ("WEFT_RESET=yes", "WEFT_RESET is a command")):
+                        ("WEFT_RESET=on", "WEFT_RESET is a command")):
         configure(node, f"{base}\n{line}")
         said = " ".join(node.run("weftctl", "reload").split())
         assert words in said, f"{line}: {said}"

@@ -81,7 +81,7 @@ def check_overlap(rig):
     node = rig.nodes[0]
     rig.router.ip(f"addr add {INSIDE}/32 dev lo")
     node.ip(f"route add {INSIDE} via 192.168.56.1")
-    node.start_agent([], init=True, extra=["--allow-overlap"])
+    node.start_agent([], init=True, extra=["--allow-overlap=on"])
     node.agent.wait_ready()
     pod = node.pod("overlapped").attach()
     rig.router.ip(f"route add {pod.address} via {node.address}")

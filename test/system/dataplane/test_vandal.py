@@ -185,7 +185,7 @@ def rounds(node, rng, seconds):
 
 def run_steps(options):
     rng = random.Random(random_seed())
-    with Cluster(3, ("--lock-table=never",)) as cluster:
+    with Cluster(3, ("--lock-table=off",)) as cluster:
         pods = cluster.attach_pods(2)
         cluster.wait_connected()
         node, took = cluster.nodes[0], []

@@ -228,7 +228,7 @@ def check_kill(nodes, web, db, before):
 
 
 def test_trace():
-    with Cluster(3, flags=["--open-forward=never"]) as cluster:
+    with Cluster(3, flags=["--open-forward=off"]) as cluster:
         nodes = n1, n2, _ = cluster.nodes
         web, job = attach(n1, "web", app="web"), attach(n1, "job", app="job")
         db = attach(n2, "db", app="db")

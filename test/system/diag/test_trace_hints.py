@@ -118,7 +118,7 @@ def check_ufw(cluster, web, db):
 def test_trace_hints():
     if not shutil.which("ufw"):
         raise Skip("ufw is missing: deploy/install-packages ufw")
-    with Cluster(3, flags=["--open-forward=never", "--relay=never"]) as cluster:
+    with Cluster(3, flags=["--open-forward=off", "--relay=off"]) as cluster:
         n1, n2, _ = cluster.nodes
         web, db = attach(n1, "web"), attach(n2, "db")
         wait_open(Dial(web, db))

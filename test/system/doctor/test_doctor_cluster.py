@@ -185,7 +185,7 @@ def test_doctor_cluster():
             small = {"RANGE": "10.32.0.0/24"} if row is check_ledger else {}
             for node in rig.nodes:
                 blocks = {"BLOCKS": 2 if node is rig.nodes[0] else 1} if small else {}
-                doctors.prepare(rig, node, RELAY="never", **small, **blocks)
+                doctors.prepare(rig, node, RELAY="off", **small, **blocks)
                 doctors.restart(node)
             verdicts.wait_whole(rig.nodes)
             for node in rig.nodes:

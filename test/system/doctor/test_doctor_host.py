@@ -60,7 +60,7 @@ def check_forward(rig, node):
         follow_hint(node, "forward", "drops pods' packets", "(?i)10.32.0.0/12.*accept")
         load(node, how, "*filter\n:FORWARD ACCEPT\nCOMMIT\n")
     node.agent.kill()
-    configure(rig, node, OPEN_FORWARD='"never"')
+    configure(rig, node, OPEN_FORWARD='"off"')
     load(node, "iptables-nft", DOCKER)
     follow_hint(node, "forward", "ip filter FORWARD", "10.32.0.0/12.*accept", but=AGENT)
 

@@ -78,7 +78,7 @@ def check_judgement(near, far, how, rules, words):
         assert complaint(node) == "", f"the complaint about {how}:\n{rules}"
         traffic.ask(near, far.address, PORT)
         traffic.ask(far, near.address, PORT)
-    assert ours(node) == [], "rules in other chains with --open-forward=never"
+    assert ours(node) == [], "rules in other chains with --open-forward=off"
     load(node, how, "flush ruleset" if how == "nft" else OPEN)
 
 
@@ -101,7 +101,7 @@ def check_hint(router, near, far, how, rules, words, hint=None):
 
 
 def test_firewall_named():
-    with Cluster(2, flags=("--open-forward=never",), default_via="eth0") as cluster:
+    with Cluster(2, flags=("--open-forward=off",), default_via="eth0") as cluster:
         far, near = cluster.attach_pods(1)
         cluster.wait_connected()
         servers = [traffic.start_server(pod, "tcp", pod.name, PORT) for pod in (near, far)]

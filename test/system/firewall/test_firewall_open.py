@@ -161,13 +161,13 @@ def check_owned(node):
 def check_removal(node):
     node.nft(own_table("tcp dport 1 accept"))
     load(node, "iptables-nft", DOCKER)
-    for then in ("never", "reset"):
+    for then in ("off", "reset"):
         wait_ours(node, 2 * RULES)
         options = node.agent.options
         node.agent.stop()
         load(node, "iptables-nft", node.run("iptables-nft-save"))
-        if then == "never":
-            node.agent.start(*options, "--open-forward=never")
+        if then == "off":
+            node.agent.start(*options, "--open-forward=off")
             wait_ours(node, 0)
             node.agent.stop()
             node.agent.start(*options)

@@ -126,7 +126,7 @@ def play(cable, manual, deb, tarball):
         "tarball, package, tarball": lambda: to_the_package_and_back(
             m1, "/usr/local/lib/weft/uninstall", "weft-tarball/install"),
         "the tarball's purge without a reset": lambda: m1.type(
-            f"WEFT_RESET=no timeout 300 {purge}\ntest -s {SECRET}\nweft-tarball/install"),
+            f"WEFT_RESET=off timeout 300 {purge}\ntest -s {SECRET}\nweft-tarball/install"),
         "source, package, source": lambda: to_the_package_and_back(
             m2, "ninja -C build uninstall",
             "ninja -C build install; systemctl daemon-reload; systemctl enable weftd"),

@@ -172,7 +172,7 @@ def test_package():
             "an upgrade of both": lambda: [upgrade(m1), upgrade(m2)],
             "removed and installed again": lambda: remove_and_install(m2),
             "a purge without a reset": lambda: purge_and_install(
-                m2, "WEFT_RESET=no apt purge weft", 0, "pods stay"),
+                m2, "WEFT_RESET=off apt purge weft", 0, "pods stay"),
             "a purge in a chroot": lambda: purge_in_a_chroot(m2),
             "a purge beside Kubernetes": lambda: purge_beside_kubernetes(m2),
         }.items():

@@ -113,7 +113,7 @@ def check_reload(machine, pid):
     assert machine.type("systemctl reload weftd", check=False).returncode, "the reload succeeds"
     wait_journal(machine, "weftctl: only a restart changes WEFT_PORT")
     wait_shown(machine, "StatusText", "has refused new settings")
-    configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_PATH_METRICS=yes")
+    configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_PATH_METRICS=on")
     machine.type(f"kill -HUP {pid}")
     wait_shown(machine, "StatusText", "all is well on 2 nodes")
     assert (show(machine, "ActiveState"), show(machine, "MainPID")) == ("active", pid), "after"

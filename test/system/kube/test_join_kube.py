@@ -30,7 +30,7 @@ def must_join(host, member, pod_range):
 def test_join_kube():
     with Cluster(3, start=False) as rig:
         member, first, second = rig.nodes
-        member.agent.start("--kube", "--plain-nodes", "--name", member.name,
+        member.agent.start("--kube=on", "--plain-nodes=on", "--name", member.name,
                            "--node-ip", member.address,
                            *(f"--trusted-network={network}" for network in TRUSTED))
         member.agent.wait_listening()

@@ -123,7 +123,7 @@ def check_move(cluster):
     networks.wait_weftd(host)
     blocks = fleet.blocks_of("n1", host)
     weftd.kill()
-    weftd = host.start(*argv, "--kube")
+    weftd = host.start(*argv, "--kube=on")
     wait_until(lambda: "the API server lists" in weftd.log_text(), 60, "weft-kube reports")
     networks.wait_weftd(host)
     assert not weft.head(cluster), "the ledger has moved by itself"

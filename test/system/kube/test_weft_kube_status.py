@@ -26,7 +26,7 @@ ip link add uplink type veth peer name cable
 ip addr add 192.0.2.1/24 dev uplink
 ip link set cable up
 ip link set uplink up
-exec "$@" --secret-file=none --kube --name=n1 --state=/run/state --metrics-address=off
+exec "$@" --secret-file=none --kube=on --name=n1 --state=/run/state --metrics-address=off
 """
 
     def __init__(self, program):

@@ -112,7 +112,7 @@ def check_hostile_agent(cluster):
         done = n3.run(f"{TOOLS}/weftctl", *verb.split(), check=False)
         assert done.returncode and "it is in Kubernetes" in done.stderr, f"{verb}: {done}"
     wipe(n3)
-    n3.start("weftd", f"{TOOLS}/weftd", "--name=n2", "--node-ip", n3.address, "--kube")
+    n3.start("weftd", f"{TOOLS}/weftd", "--name=n2", "--node-ip", n3.address, "--kube=on")
     wait_log(n3, "does not confirm")
     assert blocks and fleet.blocks_of("n2", n1) == blocks, "n2 has lost blocks"
     wipe(n3)

@@ -29,7 +29,7 @@ def must(condition, what):
 def try_wrong_settings(node):
     for words, *flags in (("expected https://HOST:PORT", "etcd:2379"),
                           ("expected https://HOST:PORT", "https://a:1,http://b:1"),
-                          ("remove --store", "http://a:1", "--kube")):
+                          ("remove --store", "http://a:1", "--kube=on")):
         done = node.run("weftd", "--store", *flags, check=False)
         assert done.returncode == 2 and words in done.stderr, str(done)
     done = node.run("weft-etcd", "--store=http://a:1", "--tls-dir", TOOLS, check=False)

@@ -161,7 +161,7 @@ def check_kubernetes(node):
     remove(node)
     uids = []
     for name in ("one", "one", "two"):
-        node.agent.start("--kube", "--name", name)
+        node.agent.start("--kube=on", "--name", name)
         uids.append(node.agent.wait_listening()["uid"])
         assert "WEFT_PLAIN_NODES" in node.run("weftctl", "token", check=False).stderr, "a token"
         node.agent.stop()

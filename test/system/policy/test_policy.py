@@ -229,7 +229,7 @@ def use_native(cluster, far, web):
 
 
 def test_policy():
-    with dual.DualCluster(2, (*dual.FLAGS, "--native-routing=never")) as cluster:
+    with dual.DualCluster(2, (*dual.FLAGS, "--native-routing=off")) as cluster:
         n1, n2 = cluster.nodes
         db, web = n1.add_pod("db", app="db"), n1.add_pod("web", app="web", where="near")
         far = n2.add_pod("far", app="web", where="far")

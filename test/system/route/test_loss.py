@@ -38,7 +38,7 @@ def only_fault(node, kind):
 
 
 def test_loss():
-    with Walled(3, ["--relay=never"]) as cluster:
+    with Walled(3, ["--relay=off"]) as cluster:
         n1, n2, n3 = nodes = cluster.nodes
         wait_whole(nodes)
         assert ping(n1, n3)["verdict"] == "reachable", "a path between two firewalls"

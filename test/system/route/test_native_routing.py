@@ -55,7 +55,7 @@ def switch_on(cluster, pods):
         tried.wait_more(1000)
         step("switched on: " + traffic.must_be_unharmed())
         assert tried.end()["lost"] == 0, "lost towards a node that drops native packets"
-    for pod, why in ((plain, "--native-routing=never"), (strict, "rp_filter=1")):
+    for pod, why in ((plain, "--native-routing=off"), (strict, "rp_filter=1")):
         row = verdicts.path_of(a.node, pod.node)
         assert not row["native"] and why in row["why"], f"{pod.node.name} is shown as {row}"
         assert (device(a, pod), device(pod, a)) == ("weft-vx",) * 2, f"routes of {pod.name}"
@@ -200,7 +200,7 @@ def fall_back(cluster, a, b):
 
 def switch_off(a, b):
     with Traffic(a, b) as traffic:
-        restart(a.node, "never")
+        restart(a.node, "off")
         wait_device(a, b, "weft-vx")
         step("switched off: " + traffic.must_be_unharmed())
     assert a.node.macs[0] not in str(on_card(b.node)), "n2 still accepts n1's MAC"
@@ -213,7 +213,7 @@ def switch_off(a, b):
 
 
 def test_native_routing():
-    with Cluster(4, ["--relay=never"]) as cluster:
+    with Cluster(4, ["--relay=off"]) as cluster:
         pods = a, b, plain, _ = cluster.attach_pods(1)
         cluster.wait_connected()
         switch_on(cluster, pods)

@@ -93,7 +93,7 @@ def udp_on_one_node():
 
 
 def udp_on_both_ends():
-    with Cluster(3, ["--relay=never"]) as cluster:
+    with Cluster(3, ["--relay=off"]) as cluster:
         n1, n2, _ = cluster.nodes
         firewall(n1, inbound=f"ip saddr {n2.address} {DROP_ALL}")
         firewall(n2, inbound=f"ip saddr {n1.address} {DROP_ALL}")
@@ -145,7 +145,7 @@ def large_on_both_ends():
 
 def forward_policy_drop():
     """Probes do not pass that chain: the agent reads it. The tunnel runs over IPv6 here."""
-    with Cluster(2, flags=("--open-forward=never",), ipv6_lan=True) as cluster:
+    with Cluster(2, flags=("--open-forward=off",), ipv6_lan=True) as cluster:
         n1, n2 = cluster.nodes
         assert wait_path(n1, n2, "reachable")["path_mtu"] == 1430, "the size over IPv6"
         n2.nft("add table inet firewall\nadd chain inet firewall forward "

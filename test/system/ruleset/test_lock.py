@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A reload of the host's nftables rules opens no isolated pod, also after kill -9 and a new start.
-A saved ruleset loads before the first policy, and with --lock-table=never."""
+A saved ruleset loads before the first policy, and with --lock-table=off."""
 
 import os
 import re
@@ -47,7 +47,7 @@ def test_lock():
                 assert stream.end()["lost"] == 0, "allowed packets that were lost"
                 # To unlock the table the agent replaces it, which may drop packets (limits.md).
                 node.agent.stop()
-                node.agent.start(*node.agent.options, "--lock-table=never")
+                node.agent.start(*node.agent.options, "--lock-table=off")
                 wait_until(lambda: "\n\tflags" not in node.run("nft", "list", "ruleset"), 30,
                            "the table to be unlocked")
                 must_be_silent(server, "during restarts")

@@ -41,7 +41,8 @@ def add(node, name, asked=None, *expected):
 
 def check_with_portmap(node):
     """Debian's portmap refuses 1.1.0, which would fail every ADD on a node that leaves Weave."""
-    node.run("sh", "-c", f"echo '{{}}' >{engine.CONFLIST.replace('weft', 'weave')}")
+    weave = {"cniVersion": "0.3.0", "name": "weave", "plugins": [{"type": "weave-net"}]}
+    node.run("tee", engine.CONFLIST.replace("10-weft", "10-weave"), stdin=json.dumps(weave))
     node.agent.start()
     wait_until(lambda: '"portmap"' in engine.read(node, engine.CONFLIST), 30, "portmap is chained",
                [node.agent.process])
@@ -51,7 +52,7 @@ def check_with_portmap(node):
 
 def test_cnitool():
     programs = parts.built("cnitool")
-    with engine.Installed(1, ["--cni-status"]) as cluster:
+    with engine.Installed(1, ["--cni-status=on"]) as cluster:
         cluster.install(programs)
         node, = cluster.nodes
         full, plain = add(node, "full", ASKED, PORTS, RATES), add(node, "plain")

@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.root, pytest.mark.slow]
 def check_status(node):
     options = node.agent.options
     node.agent.stop()
-    node.agent.start(*options, "--cni-status")
+    node.agent.start(*options, "--cni-status=on")
     wait_until(lambda: "1.1.0" in engine.read(node, engine.CONFLIST) or NotYet("no 1.1.0"), 30,
                "the new configuration", [node.agent.process])
     node.agent.kill()

@@ -84,7 +84,7 @@ def check_other_default(node, pods):
 
 def test_ocicni():
     programs = parts.built("ocicni")
-    with engine.Installed(1, ["--cni-status"]) as cluster:
+    with engine.Installed(1, ["--cni-status=on"]) as cluster:
         cluster.install(programs)
         node, = cluster.nodes
         ocicni(node, "status")

@@ -91,7 +91,7 @@ def check_restart(cluster, node, other):
     node.agent.kill()
     wait_samples(cluster, other, {"weave_connection_terminations_total": lambda n: n > 0,
                                   "weave_connections{state=established}": 0})
-    node.agent.start(*node.agent.options, "--path-metrics", "--open-forward=never")
+    node.agent.start(*node.agent.options, "--path-metrics=on", "--open-forward=off")
     wait_samples(cluster, node, {"weft_dropped_packets_total{reason=spoofed}": 7,
                                  f"weft_peer_path{{peer={other.name},state=reachable}}": 1,
                                  f"weft_peer_rtt_seconds{{peer={other.name}}}": lambda s: s > 0})

@@ -94,7 +94,7 @@ def test_prometheus():
     if not shutil.which("prometheus"):
         raise Skip("prometheus is not installed: run deploy/install-packages metrics once")
     with tempfile.TemporaryDirectory() as directory, \
-            Cluster(3, flags=(OPEN, "--path-metrics")) as cluster:
+            Cluster(3, flags=(OPEN, "--path-metrics=on")) as cluster:
         n1, _, n3 = cluster.nodes
         prometheus = Prometheus(cluster, directory)
         wait_whole(cluster.nodes)

@@ -35,7 +35,7 @@ def check_mac(nodes, client, far):
 
 
 def check_native(nodes, client, far):
-    for mode, device in (("auto", "eth0"), ("never", "weft-vx")):
+    for mode, device in (("auto", "eth0"), ("off", "weft-vx")):
         for node in nodes:
             fast.restart(node, f"--native-routing={mode}")
         wait_device(client.pod, far.pod, device, 60)

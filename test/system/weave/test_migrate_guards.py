@@ -146,7 +146,7 @@ def test_migrate_guards():
         add_files(n1, bin_dir="/tmp/early")
         check_same_range(n1, "may have 10.32.0.0/12")
         weave = Weave(rig.nodes, npc=False, encrypted=True).install()
-        check_same_range(n1, "has 10.32.0.0/12", "--allow-overlap")
+        check_same_range(n1, "has 10.32.0.0/12", "--allow-overlap=on")
         step("Weave's range is refused, also before its bridge exists")
         rig.start_agents(FLAGS)
         check_unreadable(n1, n2)

@@ -230,11 +230,12 @@ TEST(parses_switches)
 	struct err err = { 0 };
 	bool on = false;
 
-	CHECK_INT(text_parse_switch("yes", &on, NULL), 0);
+	CHECK_INT(text_parse_switch("on", &on, NULL), 0);
 	CHECK(on);
 	CHECK_INT(text_parse_switch("off", &on, NULL), 0);
 	CHECK(!on);
-	CHECK_INT(text_parse_switch("1", &on, NULL), 0);
+	CHECK_INT(text_parse_switch("on", &on, NULL), 0);
+	CHECK(text_parse_switch("no", &on, NULL) < 0);
 	CHECK_INT(text_parse_switch("ON", &on, &err), -EINVAL);
 	CHECK_STR(err.text, "expected on or off, got 'ON'");
 	CHECK(text_parse_switch("", &on, NULL) < 0);

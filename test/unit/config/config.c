@@ -97,11 +97,10 @@ TEST(every_flag)
 	CHECK_UINT(o.config.port, 7000);
 	CHECK_UINT(o.config.vxlan_port, 7001);
 	options_done(&o);
-	o = accepted(
-		"--secret-file=none --node-ip 192.0.2.9 --iface eth1 --no-masquerade-to=0.0.0.0/0,::/0 "
-		"--allow-overlap --state /a/b/ --policy=off "
-		"--run=/c --log-level debug --fast-path=off --open-forward=never",
-		"");
+	o = accepted("--node-ip 192.0.2.9 --iface eth1 --no-masquerade-to=0.0.0.0/0,::/0 "
+		     "--allow-overlap=on --state /a/b/ --policy=off "
+		     "--run=/c --log-level debug --fast-path=off --open-forward=off",
+		     "");
 	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
 	CHECK(o.config.n_unmasqueraded == 2 && o.config.allow_overlap);
@@ -134,8 +133,8 @@ TEST(encryption)
 	refused("--encrypt=on", "",
 		"--encrypt: expected 'off', 'prefer', 'untrusted' or 'all', got 'on'");
 	refused("--encrypt=prefer --secret-file=none", "",
-		"--encrypt and --secret-file=none: any host could join and bring its own key; give the "
-		"cluster a secret, see 'weftctl help secret'");
+		"--encrypt and --secret-file=none: any host could join and bring its own key; give "
+		"the cluster a secret, see 'weftctl help secret'");
 	refused("--encrypt=untrusted", "",
 		"--encrypt=untrusted without a trusted network: add --trusted-network PREFIX, or "
 		"use --encrypt=all");
@@ -186,7 +185,7 @@ TEST(environment_counts_less)
 {
 	struct options o = accepted("--port 1 --peer 192.0.2.1",
 				    "WEFT_PORT=2 WEFT_SECRET_FILE=none WEFT_PEER=192.0.2.2,n3:99 "
-				    "WEFT_PATH_METRICS=1 WEFT_NAME=");
+				    "WEFT_PATH_METRICS=on WEFT_NAME=");
 
 	CHECK_UINT(o.config.port, 1);
 	CHECK_UINT(o.n_peers, 1);
@@ -194,18 +193,15 @@ TEST(environment_counts_less)
 	CHECK(o.path_metrics);
 	CHECK_STR(o.config.name, "host.example"); /* empty is not given */
 	options_done(&o);
-	o = accepted(
-		"",
-		"WEFT_SECRET_FILE=none WEFT_PATH_METRICS=no WEFT_SOCKET=/x WEFT_SERVICE_HOST=10.0.0.1");
+	o = accepted("", "WEFT_PATH_METRICS=off WEFT_SOCKET=/x WEFT_SERVICE_HOST=10.0.0.1");
 	CHECK(!o.path_metrics);
 	options_done(&o);
 }
 
 TEST(peers)
 {
-	struct options o = accepted(
-		"--secret-file=none --peer 192.0.2.1 --peer=192.0.2.2:7,n3 --peer node-4.example:65535",
-		"");
+	struct options o =
+		accepted("--peer 192.0.2.1 --peer=192.0.2.2:7,n3 --peer node-4.example:65535", "");
 
 	CHECK_UINT(o.n_peers, 4);
 	CHECK_STR(o.peers[0].host, "192.0.2.1");
@@ -231,6 +227,8 @@ TEST(wrong_values)
 		"--range: expected a range between a /12 and a /24, got '10.0.0.0/8'");
 	refused("--range 127.16.0.0/16", "",
 		"--range: expected addresses that pods can have, got '127.16.0.0/16'");
+	refused("", "WEFT_KUBE=yes", "WEFT_KUBE: expected on or off, got 'yes'");
+	refused("--relay=never", "", "--relay: expected 'off' or 'auto', got 'never'");
 	refused("--be-relay maybe", "", "--be-relay: expected on or off, got 'maybe'");
 	refused("--families v6,v6", "",
 		"--families: expected 'v4', 'v6', 'v4,v6' or 'v6,v4', got 'v6,v6'");
@@ -285,7 +283,7 @@ TEST(no_authentication_must_be_asked_for)
 
 	CHECK(!o.auth_none);
 	CHECK_STR(o.secret_file, "/etc/weft/secret");
-	o = accepted("--kube", "");
+	o = accepted("--kube=on", "");
 	CHECK(!o.auth_none && !o.secret_file[0]);
 	refused("--secret-file=hunter2", "",
 		"--secret-file: expected an absolute path, like /etc/weft/secret, or 'none'");
@@ -343,7 +341,7 @@ TEST(help_names_every_flag)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 60);
+	CHECK(n <= 45 + 2); /* a limit of the design, without --help and --version */
 	CHECK(accepted("--version", "").version);
 }
 

@@ -82,7 +82,7 @@ TEST(a_reset_takes_only_directories_from_the_file)
 
 	CHECK_STR(variables_of(good("--reset", "", file)), "WEFT_CNI_CONF_DIR=/n WEFT_STATE=/s");
 	CHECK_STR(good("", "WEFT_RESET=force", file).state, "/s");
-	CHECK_INT(gather("--reset=no", "", file, &o), -EINVAL);
+	CHECK_INT(gather("--reset=off", "", file, &o), -EINVAL);
 	options_done(&o);
 }
 
@@ -99,8 +99,8 @@ TEST(a_bare_reset_reads_the_file_of_the_service)
 	CHECK_STR(path_for("--reset", "A=1"), OPTIONS_CONF);
 	CHECK_STR(path_for("--reset=force", "WEFT_CONF=/c"), "/c");
 	CHECK_STR(path_for("--reset", "WEFT_STATE=/s"), "");
-	CHECK_STR(path_for("--reset=no", "A=1"), "");
-	CHECK_STR(path_for("--kube", "A=1"), "");
+	CHECK_STR(path_for("--reset=off", "A=1"), "");
+	CHECK_STR(path_for("--kube=on", "A=1"), "");
 }
 
 TEST(lines_that_set_nothing_are_named)
@@ -136,13 +136,13 @@ TEST(a_reload_compares_effects)
 {
 	changes("", "WEFT_PEER=a\nWEFT_LOG_LEVEL=err", "WEFT_PEER=b\nWEFT_SECRET_FILE=/s",
 		"WEFT_PEER, WEFT_SECRET_FILE, WEFT_LOG_LEVEL", "");
-	changes("", "WEFT_CNI_STATUS=yes", "WEFT_PORT=1", "", "WEFT_PORT, WEFT_CNI_STATUS");
+	changes("", "WEFT_CNI_STATUS=on", "WEFT_PORT=1", "", "WEFT_PORT, WEFT_CNI_STATUS");
 	changes("", "", "WEFT_RANGE=10.2.0.0/16", "", "WEFT_RANGE");
-	changes("", "WEFT_CNI_STATUS=yes\nWEFT_PORT=6785",
+	changes("", "WEFT_CNI_STATUS=on\nWEFT_PORT=6785",
 		"WEFT_CNI_STATUS=on\nWEFT_RANGE=10.32.0.0/12", "", "");
 	changes("", "", "WEFT_METRICS_ADDRESS=127.0.0.1\nWEFT_NAME=host", "", "");
 	changes("--port=5", "WEFT_PORT=1", "WEFT_PORT=2", "", "");
-	changes("--kube", "", "WEFT_SECRET_FILE=/s", "", "WEFT_SECRET_FILE");
+	changes("--kube=on", "", "WEFT_SECRET_FILE=/s", "", "WEFT_SECRET_FILE");
 	changes("", "WEFT_SECRET_FILE=none", "", "", "WEFT_SECRET_FILE");
 	changes("", "", "WEFT_ENCRYPT=off\nWEFT_WIREGUARD_PORT=6786", "", "");
 	changes("--encrypt=untrusted", "WEFT_TRUSTED_NETWORK=10.0.0.0/8,::/0",

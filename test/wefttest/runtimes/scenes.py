@@ -8,7 +8,7 @@ from wefttest.runtimes import books
 from wefttest.runtimes.cri import Refused, Wish
 from wefttest.runtimes.engine import who_answers
 
-FLAGS = ("--pod-annotations",)
+FLAGS = ("--pod-annotations=on",)
 HOST_PORT, MAC = 8080, "02:11:22:33:44:55"
 AWAY = "the agent is not running"
 

@@ -35,7 +35,7 @@ def wait_guard(cluster, name, refused=True):
 
 def start_agent(node, *flags):
     node.start("weftd", f"{TOOLS}/weftd", f"--name={node.name}", "--node-ip", node.address,
-               *(flags or ["--kube"]))
+               *(flags or ["--kube=on"]))
 
 
 def wait_log(node, words):

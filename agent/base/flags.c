@@ -171,6 +171,9 @@ int flags_parse(const struct flags *flags, struct options *options, char *const 
 	int result = 0;
 
 	assert(flags->n <= FLAGS_MAX);
+	for (size_t i = 0; i < flags->n && result == 0; i++)
+		if (flags->all[i].by_default)
+			result = flags_set(&flags->all[i], options, flags->all[i].by_default, err);
 	for (argv++; *argv && result == 0; argv++)
 		result = parse_argument(flags, options, &argv, given, err);
 	for (size_t i = 0; i < flags->n && result == 0; i++)
@@ -248,7 +251,11 @@ const char *flags_help(const struct flags *flags, size_t i, char *buf, size_t si
 	else
 		put_text(usage, sizeof(usage), "--%s %s", flag->name, flag->value);
 	if (flags->variable_width == 0)
-		return put_text(buf, size, "  %-*s %s", flags->usage_width, usage, flag->help);
-	return put_text(buf, size, "  %-*s %-*s %s", flags->usage_width, usage,
-			flags->variable_width, flags_variable(flag, variable), flag->help);
+		put_text(buf, size, "  %-*s %s", flags->usage_width, usage, flag->help);
+	else
+		put_text(buf, size, "  %-*s %-*s %s", flags->usage_width, usage,
+			 flags->variable_width, flags_variable(flag, variable), flag->help);
+	if (flag->by_default)
+		put_text(buf + strlen(buf), size - strlen(buf), " (%s)", flag->by_default);
+	return buf;
 }

@@ -61,6 +61,9 @@ struct flag {
 	int (*set)(struct options *options, const char *text, struct err *err);
 	const char *help;     /* each further line must bring its own indentation */
 	const char *variable; /* NULL: derived from the name, as in WEFT_NODE_IP; "": no variable */
+	/* The value if none is given; --help shows it after the text. NULL: the member stays zero,
+	 * and the text says what the program does then. */
+	const char *by_default;
 	struct flag_field field; /* used if there is no setter */
 };
 
@@ -74,8 +77,8 @@ struct flags {
 	int variable_width; /* of the column of variables; 0: there is none */
 };
 
-/* argv and environment end with NULL; argv[0] is the program. Returns 1 if a flag such as --help
- * has stopped the parsing. */
+/* Sets the defaults, and then what is given. argv and environment end with NULL; argv[0] is the
+ * program. Returns 1 if a flag such as --help has stopped the parsing. */
 int flags_parse(const struct flags *flags, struct options *options, char *const *argv,
 		char *const *environment, struct err *err);
 

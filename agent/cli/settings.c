@@ -46,8 +46,7 @@ static struct origin find_given(struct arena *arena, const Weft__Local__Status *
 		if (*(value = flags_look_up((char *[]){ status->variables[i], NULL }, variable)))
 			return (struct origin){ i < status->n_origins ? status->origins[i] : "",
 						value };
-	return (struct origin){ "default",
-				flags_look_up((char *const *)options_defaults, variable) };
+	return (struct origin){ "default", flags_find(&options_flags, flag)->by_default ?: "" };
 }
 
 /* The cluster overrules some settings, and the agent chooses others unless they are given. */

@@ -7,7 +7,7 @@
  * Each setting is a flag and an environment variable of the same name (--node-ip, WEFT_NODE_IP).
  * The flag wins. Then come the file of --conf and the environment.
  *
- *   table.c    one row for each setting, the defaults, and the checks
+ *   table.c    one row for each setting, with its default, and the checks
  *   sources.c  joins the sources, and finds what a reload would change
  */
 #include <stdbool.h>
@@ -29,7 +29,6 @@ enum {
 	OPTIONS_PEERS_MAX = 256,
 	OPTIONS_CLUSTER_MAX = 63,
 	OPTIONS_PATH_MAX = 200,
-	OPTIONS_METRICS_PORT = 6786,
 };
 
 #define SECRET_FILE "/etc/weft/secret"
@@ -113,6 +112,4 @@ extern const char *const options_agreed[];
 /* The text that a variable or its flag was given, after options_gather(); "": the default. */
 const char *options_value(const struct options *options, const char *variable);
 
-/* As "NAME=value"; ends with NULL. Any other setting is empty, "off", or derived from others. */
-extern const char *const options_defaults[];
 extern const struct flags options_flags;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of weftd's settings. A row has the flag, the type and place of its value, and its help.
- * Each value is checked alone first, and check_whole() then looks at combinations.
+ * The table of weftd's settings. A row has the flag, the type and place of its value, its help
+ * and its default. Each value is checked alone first, and check_whole() then looks at combinations.
  */
 #include "config/config.h"
 
@@ -18,7 +18,10 @@
 #define NAME_LETTERS TEXT_ALNUM "-_."
 
 /* Continues a help text in the second column of --help. */
-#define NEXT_LINE "\n                           "
+#define NEXT_LINE    "\n                           "
+
+#define METRICS_PORT "6786"
+#define AUTO_RANGE   "10.32.0.0/12"
 
 /* ---- setters of unusual values */
 
@@ -51,7 +54,7 @@ static int set_range(struct options *o, const char *text, struct err *err)
 {
 	bool open = strcmp(text, "auto") == 0;
 	struct prefix range;
-	int result = text_parse_prefix(open ? "10.32.0.0/12" : text, &range.ip, &range.len, err);
+	int result = text_parse_prefix(open ? AUTO_RANGE : text, &range.ip, &range.len, err);
 
 	if (result < 0)
 		return result;
@@ -153,8 +156,8 @@ static int set_metrics_address(struct options *o, const char *text, struct err *
 	*at = (struct endpoint){ 0 };
 	if (strcmp(text, "off") == 0)
 		return 0;
-	if (text_parse_endpoint(text, OPTIONS_METRICS_PORT, at->ip, &at->ip_len, &at->port, NULL) ==
-	    0)
+	if (text_parse_endpoint(text, (uint16_t)atoi(METRICS_PORT), at->ip, &at->ip_len, &at->port,
+				NULL) == 0)
 		return 0;
 	return text_refuse(err, "off, or an address with or without a port, like 127.0.0.1:6786",
 			   text);
@@ -359,7 +362,8 @@ static int check_encrypt(struct options *o, struct err *err)
 
 static const struct flag all_flags[] = {
 	{ "name", "NAME", set_name, "this node's name in the cluster (the host name)" },
-	{ "cluster", "NAME", set_cluster, "agents of other clusters are rejected (weft)" },
+	{ "cluster", "NAME", set_cluster, "agents of other clusters are rejected",
+	  .by_default = "weft" },
 	{ "peer", "ADDR[:PORT]", add_peers, "another agent; repeat it or use commas for more" },
 	{ "secret-file", "FILE", set_secret_file,
 	  "the cluster's secret, see 'weftctl help secret';" NEXT_LINE
@@ -369,31 +373,33 @@ static const struct flag all_flags[] = {
 	  "pods' traffic to other nodes, by WireGuard: 'all';" NEXT_LINE
 	  "'untrusted': outside --trusted-network; 'prefer':" NEXT_LINE
 	  "where it works, and in clear elsewhere; 'off':" NEXT_LINE
-	  "only if a peer or the cluster asks (off)" },
+	  "only if a peer or the cluster asks",
+	  .by_default = "off" },
 	{ "trusted-network", "PREFIX", add_trusted,
 	  "two nodes inside it need no encryption; repeat it" NEXT_LINE "or use commas for more" },
 	{ "range", "PREFIX", set_range,
-	  "addresses of all pods (auto: the pod range of" NEXT_LINE
-	  "Kubernetes, or else 10.32.0.0/12)" },
+	  "addresses of all pods; 'auto': the pod range of" NEXT_LINE
+	  "Kubernetes, or else " AUTO_RANGE,
+	  .by_default = "auto" },
 	{ "native-routing", "auto|off", FLAG_EITHER(config.native_routing, "off", "auto"),
-	  "skip the tunnel to nodes on the same link (off)" },
+	  "skip the tunnel to nodes on the same link", .by_default = "off" },
 	{ "relay", "auto|off", FLAG_EITHER(config.uses_relays, "off", "auto"),
-	  "send through a third node if a path fails (auto)" },
-	{ "be-relay", "on|off", FLAG_SWITCH(config.is_relay),
-	  "carry the packets of other nodes (on)" },
-	{ "families", "LIST", set_families, "what pods get: v4, v6, v4,v6 or v6,v4 (v4)" },
+	  "send through a third node if a path fails", .by_default = "auto" },
+	{ "be-relay", "on|off", FLAG_SWITCH(config.is_relay), "carry the packets of other nodes",
+	  .by_default = "on" },
+	{ "families", "LIST", set_families, "what pods get: v4, v6, v4,v6 or v6,v4",
+	  .by_default = "v4" },
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),
 	  "blocks of 64 addresses that this node starts with" NEXT_LINE
 	  "(4; 2 in a /16 or a smaller range)" },
-	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers (6785)" },
-	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port),
-	  "UDP port of the tunnel (6785); probes: + 2" },
+	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers", .by_default = "6785" },
+	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port), "UDP port of the tunnel; probes: + 2",
+	  .by_default = "6785" },
 	{ "wireguard-port", "PORT",
 	  FLAG_FIELD(FIELD_PORT, uint16_t, config.wg_ports[0], 1, UINT16_MAX - 2),
-	  "UDP port of WireGuard; while keys change: + 2" NEXT_LINE
-	  "(the tunnel's + 1, which is 6786)" },
+	  "UDP port of WireGuard; while keys change: + 2" NEXT_LINE "(the tunnel's + 1)" },
 	{ "node-ip", "ADDR", set_node_ip, "this node's address, as other nodes reach it" },
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },
 	{ "advertise", "ADDR", set_advertise, "behind one-to-one NAT: this node's outer address" },
@@ -401,45 +407,49 @@ static const struct flag all_flags[] = {
 	  "this network sees pods' own addresses, others the" NEXT_LINE
 	  "node's; repeat it or use commas for more" },
 	{ "open-forward", "auto|off", FLAG_EITHER(config.open_forward, "off", "auto"),
-	  "open a FORWARD chain that drops, for pods (auto)" },
+	  "open a FORWARD chain that drops, for pods", .by_default = "auto" },
 	{ "lock-table", "auto|off", FLAG_EITHER(config.lock_table, "off", "auto"),
-	  "keep other programs from removing policies (auto)" },
+	  "keep other programs from removing policies", .by_default = "auto" },
 	{ "fast-path", "MODE", set_fast_path,
 	  "auto: pods' established connections bypass all" NEXT_LINE
 	  "firewall rules of the host, if the kernel can do it;" NEXT_LINE
-	  "ebpf: with weft-fast too; or off (auto)" },
+	  "ebpf: with weft-fast too; or off",
+	  .by_default = "auto" },
 	{ "policy", "on|off", FLAG_EITHER(config.policy_off, "on", "off"),
-	  "enforce network policies for this node's pods (on)" },
+	  "enforce network policies for this node's pods", .by_default = "on" },
 	{ "names", "on|off", FLAG_SWITCH(config.names),
-	  "keep NAME.weft of all pods in a hosts file (off)" },
+	  "keep NAME.weft of all pods in a hosts file", .by_default = "off" },
 	{ "allow-overlap", "on|off", FLAG_SWITCH(config.allow_overlap),
-	  "start even if the host has routes in the range (off)" },
+	  "start even if the host has routes in the range", .by_default = "off" },
 	{ "data-plane", "on|off", FLAG_INVERTED(config.gossip_only),
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
-	  "one host can run an agent for each --node-ip (on)" },
+	  "one host can run an agent for each --node-ip",
+	  .by_default = "on" },
 	{ "store", "URLS", set_store, "etcd's members, for 'weftctl leader move store:etcd'" },
-	{ "kube", "on|off", FLAG_SWITCH(config.k8s), "in Kubernetes, beside weft-kube (off)" },
+	{ "kube", "on|off", FLAG_SWITCH(config.k8s), "in Kubernetes, beside weft-kube",
+	  .by_default = "off" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
 	  "group of weft-kube (root) or weft-etcd (its own)" },
-	{ "namespace", "NAME", set_namespace,
-	  "with --kube: where Weft's pods are, for hints (weft)" },
+	{ "namespace", "NAME", set_namespace, "with --kube: where Weft's pods are, for hints",
+	  .by_default = "weft" },
 	{ "plain-nodes", "on|off", FLAG_SWITCH(config.plain_nodes),
-	  "with --kube: plain hosts may join too (off)" },
-	{ "metrics-address", "ADDR", set_metrics_address,
-	  "HTTP probes and /metrics, or 'off' (127.0.0.1:6786)" },
+	  "with --kube: plain hosts may join too", .by_default = "off" },
+	{ "metrics-address", "ADDR", set_metrics_address, "HTTP probes and /metrics, or 'off'",
+	  .by_default = "127.0.0.1:" METRICS_PORT },
 	{ "path-metrics", "on|off", FLAG_SWITCH(path_metrics),
-	  "/metrics has series for each probed peer (off)" },
+	  "/metrics has series for each probed peer", .by_default = "off" },
 	{ "cni-bin-dir", "DIR[,DIR]", set_cni_bin_dirs,
 	  "install the CNI program there, as 'weft'; in a" NEXT_LINE
 	  "second directory only if that exists" },
-	{ "cni-shim", "FILE", FLAG_PATH(cni_shim), "the CNI program (" SHIM_PATH ")" },
+	{ "cni-shim", "FILE", FLAG_PATH(cni_shim), "the CNI program", .by_default = SHIM_PATH },
 	{ "cni-conf-dir", "DIR", FLAG_PATH(cni_conf_dir),
 	  "write 10-weft.conflist there when pods can attach" },
 	{ "cni-status", "on|off", FLAG_SWITCH(cni_status),
 	  "offer CNI 1.1.0 there: runtimes send STATUS and GC," NEXT_LINE
-	  "and a node without its agent becomes NotReady (off)" },
+	  "and a node without its agent becomes NotReady",
+	  .by_default = "off" },
 	{ "pod-annotations", "on|off", FLAG_SWITCH(pod_annotations),
-	  "any pod may choose by weft/ip and weft/mac (off)" },
+	  "any pod may choose by weft/ip and weft/mac", .by_default = "off" },
 	{ "reset", "[force|watch]", set_reset,
 	  "leave the cluster, and remove all that Weft made;" NEXT_LINE
 	  "'force': without leaving, even on the leader;" NEXT_LINE
@@ -448,9 +458,11 @@ static const struct flag all_flags[] = {
 	  "variables in a file, for 'weftctl reload'; they" NEXT_LINE
 	  "win over the environment (none; for the systemd" NEXT_LINE
 	  "unit and --reset: " OPTIONS_CONF ")" },
-	{ "state", "DIR", FLAG_PATH(state), "on disk: identity and logs (/var/lib/weft)" },
-	{ "run", "DIR", FLAG_PATH(run), "in memory: socket and pods' records (/run/weft)" },
-	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
+	{ "state", "DIR", FLAG_PATH(state), "on disk: identity and logs",
+	  .by_default = "/var/lib/weft" },
+	{ "run", "DIR", FLAG_PATH(run), "in memory: socket and pods' records",
+	  .by_default = "/run/weft" },
+	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug", .by_default = "info" },
 	{ "help", "[]", FLAG_FINAL(help), "print this help", "" },
 	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
@@ -462,31 +474,7 @@ const struct flags options_flags = {
 	.usage_width = 24,
 };
 
-/* ---- the defaults, and the checks of several flags together */
-
-const char *const options_defaults[] = {
-	"WEFT_CLUSTER=weft",
-	"WEFT_NAMESPACE=weft",
-	"WEFT_ENCRYPT=off",
-	"WEFT_RANGE=auto",
-	"WEFT_NATIVE_ROUTING=off",
-	"WEFT_RELAY=auto",
-	"WEFT_BE_RELAY=on",
-	"WEFT_FAMILIES=v4",
-	"WEFT_PORT=6785",
-	"WEFT_VXLAN_PORT=6785",
-	"WEFT_OPEN_FORWARD=auto",
-	"WEFT_LOCK_TABLE=auto",
-	"WEFT_FAST_PATH=auto",
-	"WEFT_POLICY=on",
-	"WEFT_NAMES=off",
-	"WEFT_METRICS_ADDRESS=127.0.0.1:6786",
-	"WEFT_STATE=/var/lib/weft",
-	"WEFT_RUN=/run/weft",
-	"WEFT_LOG_LEVEL=info",
-	("WEFT_CNI_SHIM=" SHIM_PATH),
-	NULL,
-};
+/* ---- the checks of several flags together */
 
 static int check_advertise(const struct options *o, struct err *err)
 {
@@ -556,11 +544,8 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		  const char *hostname, struct err *err)
 {
 	struct options o = { 0 };
-	int result = flags_parse(&options_flags, &o, (char *[]){ argv[0], NULL },
-				 (char *const *)options_defaults, err);
+	int result = flags_parse(&options_flags, &o, argv, environment, err);
 
-	if (result == 0)
-		result = flags_parse(&options_flags, &o, argv, environment, err);
 	if (result == 0)
 		result = check_whole(&o, hostname, err);
 	if (result < 0) {

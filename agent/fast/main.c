@@ -39,9 +39,9 @@ static int set_log_level(struct options *o, const char *text, struct err *err)
 }
 
 static const struct flag all_flags[] = {
-	{ "socket", "FILE", FLAG_PATH(agent.sun_path),
-	  "where the agent listens (" WEFT_FAST_SOCKET_PATH ")", "WEFT_FAST_SOCKET" },
-	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
+	{ "socket", "FILE", FLAG_PATH(agent.sun_path), "where the agent listens",
+	  "WEFT_FAST_SOCKET", .by_default = WEFT_FAST_SOCKET_PATH },
+	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug", .by_default = "info" },
 	{ "help", "[]", FLAG_FINAL(help), "print this", "" },
 	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
@@ -136,8 +136,7 @@ static void exit_at_once(int number)
 
 int main(int argc, char **argv)
 {
-	struct options options = { .agent = { AF_UNIX, WEFT_FAST_SOCKET_PATH },
-				   .log_level = LOG_INFO };
+	struct options options = { .agent = { AF_UNIX } };
 	struct err err = { 0 };
 	int fds[EBPF_FDS] = { -1 };
 	struct log log;

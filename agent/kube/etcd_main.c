@@ -39,11 +39,11 @@ static int set_cluster(struct options *o, const char *text, struct err *err)
 
 static const struct flag all_flags[] = {
 	{ "store", "URLS", set_store, "etcd's members" },
-	{ "tls-dir", "DIR", FLAG_PATH(tls_dir),
-	  "has ca.crt, client.crt and client.key (" TLS_DIR ")", "" },
-	{ "cluster", "NAME", set_cluster, "the keys begin with /weft/NAME/ (weft)" },
-	{ "socket", "FILE", FLAG_PATH(socket), "the agent's (" WEFT_ETCD_SOCKET_PATH ")",
-	  "WEFT_ETCD_SOCKET" },
+	{ "tls-dir", "DIR", FLAG_PATH(tls_dir), "has ca.crt, client.crt and client.key", "",
+	  .by_default = TLS_DIR },
+	{ "cluster", "NAME", set_cluster, "the keys begin with /weft/NAME/", .by_default = "weft" },
+	{ "socket", "FILE", FLAG_PATH(socket), "the agent's", "WEFT_ETCD_SOCKET",
+	  .by_default = WEFT_ETCD_SOCKET_PATH },
 	{ "help", "[]", FLAG_FINAL(help), "print this", "" },
 	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
@@ -111,9 +111,7 @@ static int run_etcd(const struct options *o)
 
 int main(int argc, char **argv)
 {
-	struct options options = { .cluster = "weft",
-				   .tls_dir = TLS_DIR,
-				   .socket = WEFT_ETCD_SOCKET_PATH };
+	struct options options = { 0 };
 	struct err err = { 0 };
 
 	(void)argc; /* argv ends with NULL */

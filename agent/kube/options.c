@@ -80,9 +80,9 @@ static const struct flag all_flags[] = {
 	{ "leader-label", "KEY", set_leader_label,
 	  "of the Nodes that may lead (the control plane's)" },
 	/* Not WEFT_SOCKET: weft and weftctl use that for the agent's other socket. */
-	{ "socket", "FILE", FLAG_PATH(socket),
-	  "where the agent listens (" WEFT_KUBE_SOCKET_PATH ")", "WEFT_KUBE_SOCKET" },
-	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
+	{ "socket", "FILE", FLAG_PATH(socket), "where the agent listens", "WEFT_KUBE_SOCKET",
+	  .by_default = WEFT_KUBE_SOCKET_PATH },
+	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug", .by_default = "info" },
 	{ "reset", "[]", FLAG_SWITCH(reset),
 	  "when the ClusterRoleBinding weft is gone: remove" NEXT_LINE
 	  "Weft's condition from this node's Node, and exit" },
@@ -141,8 +141,6 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		.proof_file = OPTIONS_ACCOUNT "/proof",
 		.ca_file = OPTIONS_ACCOUNT "/ca.crt",
 		.leader_label = "node-role.kubernetes.io/control-plane",
-		.socket = WEFT_KUBE_SOCKET_PATH,
-		.log_level = LOG_INFO,
 	};
 	int result = flags_parse(&options_flags, &o, argv, environment, err);
 

@@ -38,7 +38,7 @@ static int set_help(struct options *o, const char *text, struct err *err)
 }
 
 static const struct flag all[] = {
-	{ "colour", "WORD", set_colour, "of all" },
+	{ "colour", "WORD", set_colour, "of all", .by_default = "grey" },
 	{ "node-ip", "ADDR", set_node_ip, "an address,\n      and more" },
 	{ "socket", "FILE", set_socket, "a path", "WEFT_OTHER_SOCKET" },
 	{ "wait", "[on|off]", set_wait, "or not" },
@@ -112,10 +112,10 @@ TEST(variables)
 	CHECK_STR(o.socket, "/s");
 	o = taken((struct given){ .environment = { "WEFT_SOCKET=x", "WEFT_COLOURS=x" } });
 	CHECK_STR(o.socket, "");
-	CHECK_STR(o.colour, "");
+	CHECK_STR(o.colour, "grey");
 	o = taken((struct given){ .environment = { "WEFT_HELP=on", "=on" } });
 	CHECK(!o.help);
-	o = taken((struct given){ .environment = { "WEFT_NODE_IP=", "WEFT_WAIT=1" } });
+	o = taken((struct given){ .environment = { "WEFT_NODE_IP=", "WEFT_WAIT=on" } });
 	CHECK_STR(o.node_ip, "");
 	CHECK(o.wait);
 }
@@ -173,7 +173,7 @@ TEST(helps)
 	struct flags wide = flags;
 	char line[100];
 
-	CHECK_STR(flags_help(&flags, 0, line, sizeof(line)), "  --colour WORD    of all");
+	CHECK_STR(flags_help(&flags, 0, line, sizeof(line)), "  --colour WORD    of all (grey)");
 	CHECK_STR(flags_help(&flags, 1, line, sizeof(line)),
 		  "  --node-ip ADDR   an address,\n      and more");
 	CHECK_STR(flags_help(&flags, 3, line, sizeof(line)), "  --wait[=on|off]  or not");

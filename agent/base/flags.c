@@ -9,9 +9,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arguments.h"
 #include "base/text.h"
 
-enum { USAGE_SIZE = 64, SHOWN_MAX = 80 };
+enum { USAGE_SIZE = 64 };
 
 /* Replaces snprintf, which base/ may not link (test/lint/test_purity.py). Truncation is a bug. */
 __attribute__((format(printf, 3, 4))) static const char *put_text(char *buf, size_t size,
@@ -42,63 +43,30 @@ static bool may_be_bare(const struct flag *flag)
 	return flag->value[0] == '[';
 }
 
-static const char *flag_name(const void *table, size_t i)
+static struct arguments_option option_of(const void *table, size_t i)
 {
 	const struct flag *all = table;
 
-	return all[i].name;
+	return (struct arguments_option){ .name = all[i].name, .value = all[i].value };
 }
 
-static int refuse_unknown(const struct flags *flags, const char *name, size_t len, struct err *err)
-{
-	size_t nearest = guess_name(name, len, flags->all, flags->n, flag_name);
-	int shown = (int)(len < SHOWN_MAX ? len : SHOWN_MAX);
-
-	if (nearest < flags->n)
-		return err_refuse(err, EINVAL, "there is no --%.*s; did you mean --%s?", shown,
-				  name, flags->all[nearest].name);
-	return err_refuse(err, EINVAL, "there is no --%.*s; run '%s --help' for a list", shown,
-			  name, flags->program);
-}
-
-static size_t find_flag(const struct flags *flags, const char *name, size_t len)
-{
-	size_t i = 0;
-
-	while (i < flags->n &&
-	       (strncmp(flags->all[i].name, name, len) != 0 || flags->all[i].name[len] != '\0'))
-		i++;
-	return i;
-}
-
-/* Finds the flag at *at and its value. If the value is a separate argument, *at advances to it. */
+/* Reads the flag at *at and its value. If the value is a separate argument, *at advances to it. */
 static int split_argument(const struct flags *flags, char *const **at, size_t *ret_i,
 			  const char **ret_value, struct err *err)
 {
-	const char *name = **at, *value;
-	const struct flag *flag;
-	size_t len, i;
+	struct arguments_syntax syntax = { flags->all, flags->n, option_of, flags->help_command };
+	struct arguments arguments = { &syntax, *at };
+	struct argument argument;
+	const char *word = **at;
 
-	if (strncmp(name, "--", 2) != 0 || name[2] == '\0')
+	if (strncmp(word, "--", 2) != 0 || word[2] == '\0')
 		return err_refuse(err, EINVAL, "expected flags that begin with --, got '%.80s'",
-				  name);
-	name += 2;
-	len = strcspn(name, "=");
-	i = find_flag(flags, name, len);
-	if (i == flags->n)
-		return refuse_unknown(flags, name, len, err);
-	flag = &flags->all[i];
-	if (name[len] == '=')
-		value = name + len + 1;
-	else if (may_be_bare(flag))
-		value = "on";
-	else if ((*at)[1])
-		value = *++*at;
-	else
-		return err_refuse(err, EINVAL, "--%s: expected %s after it", flag->name,
-				  flag->value);
-	*ret_i = i;
-	*ret_value = value;
+				  word);
+	if (arguments_next(&arguments, &argument, err) < 0)
+		return -EINVAL;
+	*at = arguments.rest - 1;
+	*ret_i = argument.option;
+	*ret_value = argument.value ? argument.value : "on";
 	return 0;
 }
 
@@ -184,8 +152,10 @@ int flags_parse(const struct flags *flags, struct options *options, char *const 
 
 const struct flag *flags_find(const struct flags *flags, const char *name)
 {
-	size_t i = find_flag(flags, name, strlen(name));
+	size_t i = 0;
 
+	while (i < flags->n && strcmp(flags->all[i].name, name) != 0)
+		i++;
 	assert(i < flags->n);
 	return &flags->all[i];
 }

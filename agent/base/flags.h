@@ -3,7 +3,7 @@
  * The command line of a background program: flags, and for each an environment variable; the flag
  * wins. A program has a table of flags. A row names a typed member of its options, or a setter for
  * an unusual value. An unknown flag or a rejected text gives an error that names the flag. This
- * module does no I/O.
+ * module does no I/O; arguments.h splits the command line for it.
  */
 #pragma once
 
@@ -70,7 +70,7 @@ struct flag {
 enum { FLAGS_MAX = 64, FLAGS_VARIABLE_SIZE = 40 };
 
 struct flags {
-	const char *program; /* its name, for 'run NAME --help' */
+	const char *help_command; /* as in "weftd --help" */
 	const struct flag *all;
 	size_t n;           /* at most FLAGS_MAX */
 	int usage_width;    /* of --help's first column */

@@ -3,13 +3,13 @@
 #include <cJSON.h>
 #include <dirent.h>
 #include <errno.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/array.h"
+#include "base/arguments.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
@@ -151,7 +151,6 @@ static const struct cli_option options[] = {
 
 enum {
 	N_OPTIONS = ARRAY_SIZE(options),
-	FIRST_CODE = 256, /* getopt_long's code for options[0]; letters are below */
 	SECONDS_MAX = 365 * 86400,
 };
 
@@ -176,32 +175,18 @@ static const char *options_usage(struct arena *arena, const struct cli_option *o
 	return arena_printf(arena, "--%s%s%s", option->name, blank, value);
 }
 
-static const char *option_name(const void *table, size_t i)
+static struct arguments_option option_syntax(const void *table, size_t i)
 {
 	const struct cli_option *all = table;
 
-	return all[i].name;
+	return (struct arguments_option){ all[i].name, all[i].letter, all[i].value };
 }
 
-/* Explains why getopt_long() rejected `word`. `known` is the value of optopt. */
-static _Noreturn void refuse_option(const struct call *call, struct arena *arena, const char *word,
-				    int known, bool lacks_value)
-{
-	bool is_long = strncmp(word, "--", 2) == 0;
-	const char *name = is_long ? arena_printf(arena, "%.*s", (int)strcspn(word, "="), word)
-				   : arena_printf(arena, "-%c", known);
-	size_t nearest =
-		is_long ? guess_name(name + 2, strlen(name + 2), options, N_OPTIONS, option_name)
-			: N_OPTIONS;
+static const struct arguments_syntax syntax = { options, N_OPTIONS, option_syntax, "weftctl help" };
 
-	if (lacks_value)
-		die(call, EXIT_USAGE, "%s: expected a value after it", name);
-	if (is_long && known != 0)
-		die(call, EXIT_USAGE, "%s takes no value", name);
-	if (nearest < N_OPTIONS)
-		die(call, EXIT_USAGE, "there is no %s; did you mean --%s?", name,
-		    options[nearest].name);
-	die(call, EXIT_USAGE, "there is no %s; run 'weftctl help' for a list", name);
+static bool is_option(const struct argument *argument, const char *name)
+{
+	return argument->option < N_OPTIONS && strcmp(options[argument->option].name, name) == 0;
 }
 
 static unsigned read_seconds(const struct call *call, const char *name, const char *text)
@@ -299,38 +284,25 @@ static void read_option(const struct cli_option *option, const char *text, struc
 	}
 }
 
-static int option_code(size_t i)
-{
-	return options[i].letter ? options[i].letter : FIRST_CODE + (int)i;
-}
-
 /* Stores the options in `call`. Returns the other arguments, which end with NULL. */
 static char **options_read(int argc, char **argv, struct call *call)
 {
-	struct option longs[N_OPTIONS + 1] = { 0 };
-	char shorts[2 * N_OPTIONS + 2] = ":", *end = shorts + 1;
-	int code;
+	char **words = arena_array(call->arena, (size_t)argc, sizeof(*words));
+	struct arguments arguments = { &syntax, argv + 1 };
+	struct argument argument;
+	struct err err = { 0 };
+	size_t n_words = 0;
+	int result;
 
-	for (size_t i = 0; i < N_OPTIONS; i++) {
-		longs[i] = (struct option){ .name = options[i].name,
-					    .has_arg = options[i].value != NULL,
-					    .val = option_code(i) };
-		if (options[i].letter)
-			*end++ = options[i].letter;
-		if (options[i].letter && options[i].value)
-			*end++ = ':';
+	while ((result = arguments_next(&arguments, &argument, &err)) != 0) {
+		if (result < 0)
+			die(call, EXIT_USAGE, "%s", err.text);
+		if (argument.word)
+			words[n_words++] = argument.word;
+		else
+			read_option(&options[argument.option], argument.value, call);
 	}
-	opterr = 0; /* we print more helpful messages than getopt does */
-	while ((code = getopt_long(argc, argv, shorts, longs, NULL)) != -1) {
-		size_t i = 0;
-
-		while (i < N_OPTIONS && option_code(i) != code)
-			i++;
-		if (i == N_OPTIONS)
-			refuse_option(call, call->arena, argv[optind - 1], optopt, code == ':');
-		read_option(&options[i], optarg, call);
-	}
-	return argv + optind;
+	return words;
 }
 
 /* ---- completion */
@@ -362,30 +334,30 @@ static void offer(const struct line *line, const char *word, const char *descrip
 		printf("%s%s%s\n", word, description ? "\t" : "", description ? description : "");
 }
 
-/* Returns the option that `word` names if it takes a value, and otherwise NULL. */
-static const struct cli_option *option_with_value(const char *word)
-{
-	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
-		if (word[1] == '-' ? strcmp(word + 2, option->name) == 0
-				   : word[1] && word[1] == option->letter && !word[2])
-			return option->value ? option : NULL;
-	return NULL;
-}
-
 static void read_word(struct line *line, const char *word)
 {
-	if (line->pending) {
-		if (strcmp(line->pending->name, "socket") == 0)
-			line->call->socket = word;
-		line->pending = NULL;
-	} else if (strncmp(word, "--socket=", strlen("--socket=")) == 0) {
-		line->call->socket = word + strlen("--socket=");
-	} else if (word[0] == '-') {
-		line->pending = option_with_value(word);
-	} else if (line->n_plain == 0 && !line->help && strcmp(word, "help") == 0) {
+	if (line->n_plain == 0 && !line->help && strcmp(word, "help") == 0)
 		line->help = true;
-	} else if (line->n_plain++ < 2) {
+	else if (line->n_plain++ < 2)
 		line->plain[line->n_plain - 1] = word;
+}
+
+/* Reads the words before the one that is being typed. They end with NULL. */
+static void read_line(struct line *line, char *const *words)
+{
+	struct arguments arguments = { &syntax, words };
+	struct argument argument;
+	int result;
+
+	while ((result = arguments_next(&arguments, &argument, NULL)) != 0) {
+		bool lacks_value = result < 0 && argument.option < N_OPTIONS && !argument.value;
+
+		if (lacks_value)
+			line->pending = &options[argument.option];
+		else if (argument.word)
+			read_word(line, argument.word);
+		else if (is_option(&argument, "socket"))
+			line->call->socket = argument.value;
 	}
 }
 
@@ -500,13 +472,14 @@ static void offer_argument(const struct line *line, const struct verb *verb)
 	offer_values(line, arena_printf(line->call->arena, "%.*s", (int)strcspn(at, " "), at));
 }
 
-static void complete_print(struct call *call, char *const *words, size_t n_words)
+static void complete_print(struct call *call, char **words, size_t n_words)
 {
 	struct line line = { call, n_words ? words[n_words - 1] : "" };
 	const struct verb *verb;
 
-	for (size_t i = 0; i + 1 < n_words; i++)
-		read_word(&line, words[i]);
+	if (n_words > 0)
+		words[n_words - 1] = NULL;
+	read_line(&line, words);
 	verb = find_verb(line.plain[0], line.plain[1]);
 	if (line.pending) {
 		offer_values(&line, line.pending->value);
@@ -607,10 +580,12 @@ static _Noreturn void refuse_verb(const struct call *call, const char *word)
 }
 
 /* Exits unless the options and the number of arguments fit the verb. */
-static void check_call(const struct verb *verb, const struct call *call, ptrdiff_t n_args)
+static void check_call(const struct verb *verb, const struct call *call)
 {
-	int n_wanted = verb->arg != NULL, n_optional = 0;
+	int n_wanted = verb->arg != NULL, n_optional = 0, n_args = 0;
 
+	while (call->args[n_args])
+		n_args++;
 	for (const char *c = verb->arg; c && *c; c++) {
 		n_wanted += *c == ' ';
 		n_optional += *c == '[';
@@ -659,17 +634,19 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 	call.args = words + (strcmp(verb->name, words[0]) == 0 ? 1 : 2);
 	call.arg = call.args[0];
 	call.verb = verb;
-	check_call(verb, &call, argv + argc - call.args);
+	check_call(verb, &call);
 	return verb->run(&call);
 }
 
 /* An error may stand before -o on the command line, so this looks ahead. */
 static bool asks_for_json(char *const *argv)
 {
-	for (; argv[0] && argv[1]; argv++)
-		if (strcmp(argv[1], "-ojson") == 0 || strcmp(argv[1], "--output=json") == 0 ||
-		    (strcmp(argv[1], "json") == 0 &&
-		     (strcmp(argv[0], "-o") == 0 || strcmp(argv[0], "--output") == 0)))
+	struct arguments arguments = { &syntax, argv + 1 };
+	struct argument argument;
+
+	while (arguments_next(&arguments, &argument, NULL) != 0)
+		if (is_option(&argument, "output") && argument.value &&
+		    strcmp(argument.value, "json") == 0)
 			return true;
 	return false;
 }

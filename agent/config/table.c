@@ -468,7 +468,7 @@ static const struct flag all_flags[] = {
 };
 
 const struct flags options_flags = {
-	.program = "weftd",
+	.help_command = "weftd --help",
 	.all = all_flags,
 	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 24,

@@ -47,7 +47,7 @@ static const struct flag all_flags[] = {
 };
 
 static const struct flags flags = {
-	.program = "weft-fast",
+	.help_command = "weft-fast --help",
 	.all = all_flags,
 	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 20,

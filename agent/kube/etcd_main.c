@@ -49,7 +49,7 @@ static const struct flag all_flags[] = {
 };
 
 static const struct flags flags = {
-	.program = "weft-etcd",
+	.help_command = "weft-etcd --help",
 	.all = all_flags,
 	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 20,

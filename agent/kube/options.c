@@ -91,7 +91,7 @@ static const struct flag all_flags[] = {
 };
 
 const struct flags options_flags = {
-	.program = "weft-kube",
+	.help_command = "weft-kube --help",
 	.all = all_flags,
 	.n = ARRAY_SIZE(all_flags),
 	.usage_width = 20,

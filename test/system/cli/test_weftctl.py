@@ -447,10 +447,10 @@ def test_usage_error(program, words, text):
         ("a typing error", ["--scoket", "/x", "pods"],
          "there is no --scoket; did you mean --socket?"),
         ("a letter", ["pods", "-x"], "there is no -x; run 'weftctl help' for a list"),
-        ("no value", ["pods", "-o"], "-o: expected a value after it"),
+        ("no value", ["pods", "-o"], "-o: expected json after it"),
         ("an empty value", ["attach", "ns", "--id", ""],
          "--id: expected a value that is not empty"),
-        ("no value for a long one", ["pods", "--socket"], "--socket: expected a value after it"),
+        ("no value for a long one", ["pods", "--socket"], "--socket: expected PATH after it"),
         ("a value for none", ["--help=yes"], "--help takes no value")])
 @each_program
 def test_wrong_option(program, words, text):

@@ -45,7 +45,7 @@ static const struct flag all[] = {
 	{ "help", "[]", set_help, "print this", "" },
 };
 
-static const struct flags flags = { "painter", all, ARRAY_SIZE(all), 16, 0 };
+static const struct flags flags = { "painter --help", all, ARRAY_SIZE(all), 16, 0 };
 
 /* Up to three arguments and two variables; NULL is none. */
 struct given {

@@ -6,13 +6,13 @@ void view_changed(struct core *core)
 {
 	if (!node_in_cluster(&core->node)) {
 		core->node.cluster = core->node.view.config.cluster;
-		if (!leader_is_active(core->node.leader))
+		if (!ledger_writer_is_active(core->node.writer))
 			out_log(&core->node.out, TRACE_INFO,
 				"found a cluster (ledger version %llu) -> joining it",
 				(unsigned long long)core->node.view.version);
 	}
 	trust_view_changed(&core->replica);
-	core->ipam.durable.changed |= node_update_floor(&core->node);
+	core->ipam.persist.changed |= node_update_floor(&core->node);
 	if (ipv6_view_changed(&core->ipam)) {
 		gossip_self_changed(&core->member);
 		route_node_changed(&core->route);

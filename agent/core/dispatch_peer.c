@@ -34,7 +34,7 @@ static void conn_closed(struct core *core, struct conn *conn, const char *reason
 	if (conn->dialled && !conn->proxied)
 		dial_ended(&core->member, conn, reason);
 	detector_conn_closed(&core->member, conn);
-	leader_conn_closed(core->node.leader, conn->id);
+	ledger_writer_conn_closed(core->node.writer, conn->id);
 	count_flap(&core->member.conns.flaps, conn, core->node.out.now);
 	if (conn->was_up)
 		core->member.conns.closed_at = core->node.out.now;

@@ -71,7 +71,7 @@ static const struct member_hooks member_hooks = {
 
 static void on_store_went_back(struct core *core, const char *peer, uint64_t version)
 {
-	election_went_back(&core->leader, peer, version);
+	election_store_rolled_back(&core->leader, peer, version);
 }
 
 static const struct replica_hooks replica_hooks = {
@@ -227,7 +227,7 @@ static void connect_leader(struct core *core, struct leader_ctx *ctx)
 	ctx->dial = &core->member.dial;
 	ctx->trust = &core->replica.trust;
 	ctx->session = &core->ipam.session;
-	ctx->durable = &core->ipam.durable;
+	ctx->persist = &core->ipam.persist;
 }
 
 static void connect_route(struct core *core, struct route_ctx *ctx)
@@ -305,7 +305,7 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
-	ctx->terms = &core->leader.terms;
+	ctx->election = &core->leader.election;
 	ctx->paths = &core->route.paths;
 	ctx->native_routing = &core->route.native_routing;
 	ctx->transports = &core->route.transports;

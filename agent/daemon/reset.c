@@ -102,7 +102,7 @@ static size_t count_others(const struct ledger *ledger)
  * child has failed. */
 static bool read_log(struct reset *reset, enum store_file file)
 {
-	struct leader *leader;
+	struct ledger_writer *leader;
 	struct wire_records reader;
 	struct bytes content = { 0 };
 	struct record record;
@@ -113,16 +113,16 @@ static bool read_log(struct reset *reset, enum store_file file)
 	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL))
 		_exit(EXIT_SUCCESS);
 	agent_confine_decoder();
-	leader = leader_new();
+	leader = ledger_writer_new();
 	wire_records_init(&reader, file, content);
 	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE) {
 		if (record.type == RECORD_NODE)
 			reset->role->n_blocks = record.node.n_blocks; /* none once it has left */
 		else if (record.type == RECORD_LEADER)
-			(void)leader_saved(leader, &record.leader);
+			(void)ledger_writer_load(leader, &record.leader);
 	}
-	reset->role->n_orphans += count_others(leader_value(leader));
-	reset->role->kept_ledger |= leader_value(leader)->version > 0;
+	reset->role->n_orphans += count_others(ledger_writer_value(leader));
+	reset->role->kept_ledger |= ledger_writer_value(leader)->version > 0;
 	_exit(EXIT_SUCCESS);
 }
 

@@ -135,7 +135,7 @@ static void frame_written(void *arg)
 	if (agent->end != AGENT_RUNNING)
 		return;
 	if (!snapshot->err.code && !snapshot->last && ledger->generation == snapshot->generation &&
-	    ledger_horizon(ledger->version) <= snapshot->version) {
+	    ledger_rows_kept_since(ledger->version) <= snapshot->version) {
 		begin_frame(agent, ledger, snapshot->cursor);
 		return;
 	}

@@ -299,7 +299,7 @@ void stage_pass(struct stage *stage, int64_t ms)
 
 static bool agrees(const struct core *core, const struct core *leader)
 {
-	return core_ready(core) && !leader->leader.witness.asking &&
+	return core_ready(core) && !leader->leader.catch_up.asking &&
 	       hash_eq(&core->node.view.root, &leader->node.view.root) &&
 	       core->member.members.digest == leader->member.members.digest &&
 	       core->policy.slices->digest == leader->policy.slices->digest &&

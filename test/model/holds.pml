@@ -26,7 +26,7 @@ byte timer; bool rang; /* the leader's, for the cooling that began in this versi
 #define may_hold (state == FREE || \
 	state == COOLING && GUARD(hold_own, owner == m))
 
-inline ledger_attach() {
+inline apply_attach() {
 	version++;
 	attached[m] = true;
 	if
@@ -46,7 +46,7 @@ proctype machine(byte m) {
 		routed[m] = routed[m] && MUTANT(no_isolation) }
 	:: d_step { pods[m] = false; routed[m] = false }
 	:: d_step { holds[m] = pods[m] } /* an ATTACH leaves, and may act much later */
-	:: d_step { version < V -> ledger_attach(); holds[m] = false }
+	:: d_step { version < V -> apply_attach(); holds[m] = false }
 	:: d_step { (version < V && attached[m] && state == FREE) -> /* ACQUIRE */
 		version++; set_block(OWNED, m) }
 	:: d_step { (version < V && attached[m]) -> version++; attached[m] = false; /* RECLAIM */

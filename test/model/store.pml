@@ -14,7 +14,7 @@
  *
  * PROPERTY: no two agents use the block.
  *
- * This is agent/core/leader/k8s_store.c without its Lease, which only saves writes. A leader that does not
+ * This is agent/core/leader/shared_store.c without its Lease, which only saves writes. A leader that does not
  * read its own last version begins a term. terms.pml has the other store.
  *
  * Beside the named rules, each of these must give a duplicate:
@@ -136,7 +136,7 @@ proctype leader(byte w) {
 proctype disaster() {
 	d_step { backup.owner = store.owner; backup.version = store.version }
 	d_step { put(backup); CLEAR(backup);
-#if !MUTANT(shared_witnessed)
+#if !MUTANT(shared_caught_up)
 		lose_store(0); lose_store(1);
 #endif
 #ifndef LATE

@@ -39,7 +39,7 @@ byte n_writes;
 #define may_apply (may_write && keeps[w] && heard[w] && GUARD(term_open, !mine.ended))
 #define is_newer(x) (term(x) > term(mine) || x.key == mine.key && x.version > mine.version)
 #define knows_no_more (term(shown) < term(mine) || \
-	GUARD(rival_is_no_witness, shown.key == mine.key) && !is_newer(shown))
+	GUARD(catch_up_ignores_rival, shown.key == mine.key) && !is_newer(shown))
 
 inline store_next() { n_writes++; mine.version++; COPY(disk[w], mine) }
 inline grant(c) { assert(!told[3 - c]); mine.owner = c; store_next() }
@@ -67,18 +67,18 @@ proctype node(bit w) {
 	:: d_step { (mine.version && is_followed) -> publish() }
 	:: d_step { (up[w] && is_newer(shown)) -> receive(shown) }
 	:: d_step { (up[w] && is_newer(stale)) -> receive(stale) }
-	:: d_step { (up[w] && GUARD(witness_knows_no_more, knows_no_more)) -> heard[w] = true }
+	:: d_step { (up[w] && GUARD(catch_up_knows_no_more, knows_no_more)) -> heard[w] = true }
 	:: d_step { (up[w] && GUARD(lone_leader_waits, false)) -> heard[w] = true }
 	:: d_step { (may_write && mine.version && mine.leader == w && !keeps[w] &&
 		(mine.ended && GUARD(successor_in_time, agreed[w]) ||
-		GUARD(resume_witnessed, heard[w]))) ->
+		GUARD(resume_caught_up, heard[w]))) ->
 		begin_term() } /* resume_leading */
 	:: d_step { (may_write && other_is_off && mine.version &&
 		GUARD(force_asks_first, knows_no_more)) -> begin_term(); publish() }
 	:: d_step { up[w] -> up[w] = false; keeps[w] = false; heard[w] = false;
 		agreed[w] = false; CLEAR(mine) }
 	:: d_step { !up[w] -> up[w] = true; COPY(mine, disk[w]); /* election_start */
-		keeps[w] = mine.version > 0; heard[w] = MUTANT(no_witness_at_start) }
+		keeps[w] = mine.version > 0; heard[w] = MUTANT(no_catch_up_at_start) }
 	:: d_step { (!restored && !backup.version) -> COPY(backup, disk[w]); backup_of = w }
 	:: d_step { (!restored && !up[w] && backup_of == w) -> COPY(disk[w], backup);
 		CLEAR(backup); restored = true }

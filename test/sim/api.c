@@ -300,7 +300,7 @@ void api_call(struct world *world, const struct node *node, const struct store_c
 	api->n_calls[call->type]++;
 	flight->call = *call;
 	flight->answer = (struct call_answer){ .id = call->id, .result = CALL_DONE };
-	if (writes && !ledger_overlay(&flight->value, 0, call->head.version, &call->rows))
+	if (writes && !ledger_load_rows(&flight->value, 0, call->head.version, &call->rows))
 		world_violation(world, "records", "%s writes rows that cannot be read", node->name);
 	send_flight(world, node, task, writes ? api->write_ms : 0);
 }

@@ -53,8 +53,9 @@ static bool a_leader_serves(const struct world *world)
 
 		if (!core || !core->leader.lease.held)
 			continue;
-		if (core->leader.shared.state != K8S_STORE_LEADING ||
-		    !catch_up_heard(&core->leader) || !leader_is_active(core->node.leader) ||
+		if (core->leader.store.state != SHARED_STORE_LEADING ||
+		    !catch_up_is_done(&core->leader) ||
+		    !ledger_writer_is_active(core->node.writer) ||
 		    core->node.view.version != api->ledger.value.version ||
 		    strcmp(api->lease.holder, world->nodes[i].name) != 0)
 			return false;
@@ -70,7 +71,7 @@ static bool a_call_may_be_lost(const struct world *world, int64_t healed_ms)
 		const struct core *core = world->nodes[i].core;
 
 		if (core && core->leader.lease.held &&
-		    (core->leader.lease.call.id || core->leader.shared.call.id))
+		    (core->leader.lease.call.id || core->leader.store.call.id))
 			return true;
 	}
 	return false;

@@ -283,9 +283,10 @@ static void watch_leader(struct world *world, const struct row *row, struct tap 
 	for (int64_t ms = 0; ms < 80000 + row->extra_ms && !world->failed; ms++) {
 		if (row->typed && (ms == 20000 || (ms == 0 && tap->manner == TWICE)))
 			row->cause(world);
-		if (kills && (tap->manner == KILLED_STORED
-				      ? value->version != version
-				      : leader_is_writing(leader_of(world)->core->node.leader))) {
+		if (kills &&
+		    (tap->manner == KILLED_STORED
+			     ? value->version != version
+			     : ledger_writer_is_writing(leader_of(world)->core->node.writer))) {
 			restart_agent(world, row->shared ? leader_of(world) : nth(world, 1));
 			kills = false;
 		}

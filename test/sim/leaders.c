@@ -20,7 +20,7 @@ static void expect_leader(struct world *world, uint32_t n, uint64_t term)
 			continue;
 		if (!ledger_is_leader(&core->node.view, &nth(world, n)->uid) ||
 		    core->node.view.config.term != term ||
-		    leader_is_active(core->node.leader) != (i == n))
+		    ledger_writer_is_active(core->node.writer) != (i == n))
 			world_violation(world, "story", "n%u does not follow n%u in term %u", i, n,
 					(unsigned)term);
 		if (has_log != (i == n))
@@ -48,7 +48,7 @@ static void move_to(struct world *world, uint32_t n)
 static void move_to_filling_disk(struct world *world, uint32_t n, int64_t full_ms)
 {
 	leader_move(world, nth(world, n));
-	for (int i = 0; i < 2000 && !nth(world, n)->core->leader.terms.asked_on; i++)
+	for (int i = 0; i < 2000 && !nth(world, n)->core->leader.election.asked_on; i++)
 		pass(world, 1);
 	nth(world, n)->disk.full_until_ms = world->now_ms + full_ms;
 	pass(world, 2000);
@@ -100,7 +100,7 @@ static void tell_all_leave(struct world *world)
 	expect_leader(world, 2, 2);
 	expect_joined(world, 2);
 	expect(world, !nth(world, 2)->core->ipam.session.leave_wanted, "n2 is still leaving");
-	expect(world, nth(world, 2)->core->ipam.durable.node.n_blocks == 1,
+	expect(world, nth(world, 2)->core->ipam.persist.node.n_blocks == 1,
 	       "n2 has not stored its block");
 }
 

@@ -183,7 +183,7 @@ static void expect_original_wins(struct world *world, uint32_t n)
 {
 	expect(world,
 	       !core_ready(nth(world, SPARE)->core) &&
-		       !leader_is_active(nth(world, SPARE)->core->node.leader),
+		       !ledger_writer_is_active(nth(world, SPARE)->core->node.writer),
 	       "the copy serves or leads");
 	expect(world, duplicate_id_warning(&nth(world, 2)->core->member),
 	       "n2 does not name the copy");

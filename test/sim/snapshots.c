@@ -137,7 +137,8 @@ static void tell_leader_restored(struct world *world)
 	net_mend_all(world);
 	pass(world, 25000);
 	add_many(world, 3, BLOCK_SIZE + 10);
-	expect(world, leader_is_active(nth(world, 1)->core->node.leader), "n1 keeps no ledger");
+	expect(world, ledger_writer_is_active(nth(world, 1)->core->node.writer),
+	       "n1 keeps no ledger");
 	expect(world, nth(world, 3)->core->ipam.blocks.n == 1, "n3 has got a block of n2");
 }
 

@@ -398,7 +398,7 @@ static void tell_lost_terms(struct world *world)
 	price_may_fork(world);
 	join_node(world, 3, 2 * NEXT_LEADER_MS);
 	start(world, 2);
-	pass(world, ELECTION_RIVAL_MS + K8S_STORE_MISSING_MS + 10000);
+	pass(world, ELECTION_RIVAL_MS + SHARED_STORE_MISSING_MS + 10000);
 	expect_that(world,
 		    stored(world)->n_attached == 3 &&
 			    core_inspect_view(nth(world, 2)->core)->version ==
@@ -421,7 +421,7 @@ static void sleep_through_restore(struct world *world)
 static void expect_store_prevails(struct world *world)
 {
 	start(world, 1);
-	pass(world, NEXT_LEADER_MS + K8S_STORE_MISSING_MS + 10000);
+	pass(world, NEXT_LEADER_MS + SHARED_STORE_MISSING_MS + 10000);
 	expect_that(world, !strstr(world->story, "restoring version"), "the lost ledger is back");
 	expect_that(world, stored(world)->config.term == 4, "n1 has no term to follow");
 	expect_joined(world, 1);
@@ -509,11 +509,11 @@ static void tell_only_strangers(struct world *world)
 	restore_under_stranger(world);
 	add(world, 3, "old");
 	price_may_fork(world);
-	pass(world, K8S_STORE_MISSING_MS);
+	pass(world, SHARED_STORE_MISSING_MS);
 	expect_that(world, !core_ready(nth(world, 4)->core), "n4 has a block too early");
 	expect_that(world, stored(world)->n_attached == 4, "n3 has not attached again");
 	price_end(world);
-	await_ready(world, 2, 4, K8S_STORE_HOLDS_MS);
+	await_ready(world, 2, 4, SHARED_STORE_HOLDS_MS);
 	expect_up(world, 3, "old", true);
 	expect_joined(world, 4);
 	expect_line(world, "continuing without it");
@@ -560,7 +560,7 @@ static void tell_liar_at_restore(struct world *world)
 	liar_rewrite(nth(world, 4), boast_of_term, NULL);
 	pass(world, 10000);
 	api_delete_ledger(world);
-	pass(world, K8S_STORE_MISSING_MS + NEXT_LEADER_MS);
+	pass(world, SHARED_STORE_MISSING_MS + NEXT_LEADER_MS);
 	expect_that(world, stored(world)->n_attached == 4, "the object is not back");
 }
 
@@ -573,7 +573,7 @@ static void tell_damaged(struct world *world)
 	expect_line(world, "its rows are damaged");
 	expect_that(world, stored(world)->config.term == 1, "the object was overwritten");
 	api_delete_ledger(world);
-	join_node(world, 3, K8S_STORE_UNFIT_MS);
+	join_node(world, 3, SHARED_STORE_UNFIT_MS);
 }
 
 const struct story stores[] = {

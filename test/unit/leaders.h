@@ -16,7 +16,7 @@ struct disk { /* leader.log as records; rows live in the arena */
 };
 
 struct desk {
-	struct leader *leader;
+	struct ledger_writer *leader;
 	struct out out;
 	struct instant now;
 	struct disk *disk; /* borrowed: it outlives the process */
@@ -26,8 +26,8 @@ struct desk {
 	size_t n_records;
 	struct record_leader records[512];
 	unsigned stores, replaces;
-	struct leader_chosen done; /* of the last call that gave some */
-	char said[2048];           /* trace lines of the last step */
+	struct ledger_writer_result done; /* of the last call that gave some */
+	char said[2048];                  /* trace lines of the last step */
 };
 
 static inline void disk_init(struct disk *disk)
@@ -95,7 +95,7 @@ static inline struct desk *desk_new(struct disk *disk)
 	struct desk *desk = calloc(1, sizeof(*desk));
 
 	REQUIRE(desk);
-	desk->leader = leader_new();
+	desk->leader = ledger_writer_new();
 	desk->disk = disk;
 	out_init(&desk->out);
 	desk_step(desk);
@@ -104,7 +104,7 @@ static inline struct desk *desk_new(struct disk *disk)
 
 static inline void desk_free(struct desk *desk)
 {
-	leader_free(desk->leader);
+	ledger_writer_free(desk->leader);
 	out_done(&desk->out);
 	free(desk);
 }
@@ -116,11 +116,11 @@ static inline bool desk_start(struct desk *desk, unsigned number)
 	bool active;
 
 	for (size_t i = 0; i < desk->disk->n; i++)
-		(void)leader_saved(desk->leader, &desk->disk->records[i]);
+		(void)ledger_writer_load(desk->leader, &desk->disk->records[i]);
 	desk_step(desk);
-	active = leader_start(desk->leader, &uid, false, &desk->out);
+	active = ledger_writer_start(desk->leader, &uid, false, &desk->out);
 	desk_look(desk);
-	CHECK(active == leader_is_active(desk->leader));
+	CHECK(active == ledger_writer_is_active(desk->leader));
 	return active;
 }
 
@@ -131,7 +131,8 @@ static inline void desk_create(struct desk *desk, uint8_t range_len)
 
 	CHECK(!desk_start(desk, 1));
 	desk_step(desk);
-	leader_create(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
+	ledger_writer_create_cluster(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed,
+				     &desk->out);
 	desk_look(desk);
 }
 
@@ -149,20 +150,20 @@ static inline void desk_stored(struct desk *desk, int error)
 		}
 	}
 	desk_step(desk);
-	CHECK(leader_stored(desk->leader, desk->tag, error,
-			    error ? "leader.log: something about the disk" : NULL, &desk->out,
-			    &desk->done));
+	CHECK(ledger_writer_stored(desk->leader, desk->tag, error,
+				   error ? "leader.log: something about the disk" : NULL,
+				   &desk->out, &desk->done));
 	desk_look(desk);
 }
 
-/* The replies that leader_answered has after a submit. */
+/* The replies that ledger_writer_take_replies has after a submit. */
 static inline bool desk_submit(struct desk *desk, uint32_t conn, struct command command)
 {
 	bool taken;
 
 	desk_step(desk);
-	taken = leader_submit(desk->leader, conn, &command, &desk->out);
-	leader_answered(desk->leader, &desk->out, &desk->done);
+	taken = ledger_writer_submit(desk->leader, conn, &command, &desk->out);
+	ledger_writer_take_replies(desk->leader, &desk->out, &desk->done);
 	desk_look(desk);
 	return taken;
 }
@@ -180,7 +181,7 @@ static inline struct reply desk_do(struct desk *desk, struct command command)
 static inline void desk_expire(struct desk *desk)
 {
 	desk_step(desk);
-	leader_expire(desk->leader, &desk->out);
+	ledger_writer_run(desk->leader, &desk->out);
 	desk_look(desk);
 }
 

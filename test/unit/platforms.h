@@ -80,7 +80,7 @@ static inline enum call_result api_write(struct call_answer *object, const struc
 		return CALL_DONE;
 	object->head = call->head;
 	ledger_done(&api.value);
-	REQUIRE(ledger_overlay(&api.value, 0, call->head.version, &call->rows));
+	REQUIRE(ledger_load_rows(&api.value, 0, call->head.version, &call->rows));
 	arena_reset(&api.arena);
 	ledger_all_rows(&api.value, &api.arena, &object->rows);
 	return CALL_DONE;

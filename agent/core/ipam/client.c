@@ -28,7 +28,7 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 	const struct peer_row *row = ledger_member(ctx->view, leader);
 
 	*ret_conn = NULL;
-	if (leader_is_active(ctx->node->leader) && !ctx->view->config.shared &&
+	if (ledger_writer_is_active(ctx->node->writer) && !ctx->view->config.shared &&
 	    !GUARD(leader_stays, op != COMMAND_LEAVE))
 		return "no other node has taken over the ledger yet";
 	if (uid_eq(leader, &ctx->settings->uid))
@@ -63,7 +63,7 @@ static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 	commands->command.seq = ++ctx->session.seq;
 	commands->pending = true;
 	commands->send_at = ctx->out->now;
-	ctx->durable.changed = true;
+	ctx->persist.changed = true;
 }
 
 /* Another node has our tunnel MAC, which is derived from the uid. We trust only the signed ledger
@@ -83,7 +83,7 @@ static void add_hold(const struct ipam_ctx *ctx, struct attach *attach, uint32_t
 {
 	uint32_t index = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 
-	if (!ledger_may_hold(ctx->view, index, &ctx->settings->uid))
+	if (!ledger_may_regain(ctx->view, index, &ctx->settings->uid))
 		return;
 	for (size_t i = 0; i < attach->n_holds; i++)
 		if (attach->holds[i] == index)
@@ -277,7 +277,7 @@ static bool may_begin(const struct ipam_ctx *ctx)
 static bool may_send(const struct ipam_ctx *ctx)
 {
 	return ctx->commands.pending && !ctx->blocks.paused &&
-	       GUARD(saved_before_sent, ctx->durable.saved_seq >= ctx->commands.command.seq);
+	       GUARD(saved_before_sent, ctx->persist.saved_seq >= ctx->commands.command.seq);
 }
 
 void client_run(struct ipam_ctx *ctx)

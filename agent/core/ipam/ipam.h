@@ -138,7 +138,7 @@ bool ipv6_exceeds_mtu(const struct ipam_ctx *ctx);
 
 /* ---- persist.c */
 
-struct durable {
+struct persist {
 	struct record_node node; /* the newest content of node.log */
 	struct record_token token;
 	bool changed; /* `node` lacks a change of our blocks or of our sequence number */

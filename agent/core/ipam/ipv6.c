@@ -129,8 +129,8 @@ static void log_errors(struct ipam_ctx *ctx)
 
 struct instant ipv6_deadline(const struct ipam_ctx *ctx)
 {
-	return flag_differs(ctx) && leader_is_active(ctx->node->leader) ? ctx->ipv6.look_at
-									: instant_never();
+	return flag_differs(ctx) && ledger_writer_is_active(ctx->node->writer) ? ctx->ipv6.look_at
+									       : instant_never();
 }
 
 void ipv6_run(struct ipam_ctx *ctx)
@@ -146,7 +146,8 @@ void ipv6_run(struct ipam_ctx *ctx)
 	command = (struct command){ .uid = ctx->settings->uid,
 				    .op = COMMAND_PREFIX,
 				    .prefix6 = ctx->settings->v6_prefix };
-	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* retried at look_at */
+	(void)ledger_writer_submit(ctx->node->writer, 0, &command,
+				   ctx->out); /* retried at look_at */
 }
 
 /* ---- pods */

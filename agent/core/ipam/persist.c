@@ -18,37 +18,37 @@ enum {
 
 bool persist_start(struct ipam_ctx *ctx)
 {
-	struct durable *durable = &ctx->durable;
-	const struct record_token *token = &durable->token;
+	struct persist *persist = &ctx->persist;
+	const struct record_token *token = &persist->token;
 
-	durable->saved_seq = durable->node.seq;
+	persist->saved_seq = persist->node.seq;
 	if (!GUARD(token_of_boot, boot_eq(&token->boot, &ctx->settings->boot)) ||
 	    !uid_eq(&token->uid, &ctx->settings->uid) ||
 	    !GUARD(token_not_behind,
-		   token->node.seq >= durable->node.seq &&
-			   token->node.confirmed_in >= durable->node.confirmed_in))
+		   token->node.seq >= persist->node.seq &&
+			   token->node.confirmed_in >= persist->node.confirmed_in))
 		return false;
-	durable->unsaved = token->node.seq != durable->node.seq ||
-			   token->node.term != durable->node.term ||
-			   token->node.floor.encrypt != durable->node.floor.encrypt ||
-			   token->node.floor.policies_in != durable->node.floor.policies_in ||
-			   token->node.confirmed_in != durable->node.confirmed_in;
-	durable->node = token->node;
+	persist->unsaved = token->node.seq != persist->node.seq ||
+			   token->node.term != persist->node.term ||
+			   token->node.floor.encrypt != persist->node.floor.encrypt ||
+			   token->node.floor.policies_in != persist->node.floor.policies_in ||
+			   token->node.confirmed_in != persist->node.confirmed_in;
+	persist->node = token->node;
 	return GUARD(token_is_recent, instant_after(token->valid_until, ctx->out->now));
 }
 
 static bool is_outdated(const struct ipam_ctx *ctx)
 {
-	const struct record_node *node = &ctx->durable.node;
+	const struct record_node *node = &ctx->persist.node;
 
-	return ctx->durable.changed || node->term != ctx->trust->term ||
+	return ctx->persist.changed || node->term != ctx->trust->term ||
 	       node->obeys_store != ctx->trust->obeys_store ||
 	       node->nat_seen != ctx->node->nat_seen || node->range.len != ctx->settings->range.len;
 }
 
 static void update_record(struct ipam_ctx *ctx)
 {
-	ctx->durable.node = (struct record_node){
+	ctx->persist.node = (struct record_node){
 		.cluster = ctx->node->cluster,
 		.term_pk = ctx->trust->term_pk,
 		.term = ctx->trust->term,
@@ -62,15 +62,15 @@ static void update_record(struct ipam_ctx *ctx)
 		.n_blocks = ctx->blocks.n,
 	};
 	for (size_t i = 0; i < ctx->blocks.n; i++)
-		ctx->durable.node.blocks[i] = ctx->blocks.own[i]->index;
-	ctx->durable.changed = false;
-	ctx->durable.unsaved = true;
+		ctx->persist.node.blocks[i] = ctx->blocks.own[i]->index;
+	ctx->persist.changed = false;
+	ctx->persist.unsaved = true;
 }
 
 /* The token is valid only while this agent serves, so a restart skips no check. */
 static struct instant token_due_at(const struct ipam_ctx *ctx)
 {
-	struct instant valid_until = ctx->durable.token.valid_until;
+	struct instant valid_until = ctx->persist.token.valid_until;
 
 	if (ctx->blocks.paused)
 		return instant_after(valid_until, ctx->out->now) ? ctx->out->now : instant_never();
@@ -79,39 +79,39 @@ static struct instant token_due_at(const struct ipam_ctx *ctx)
 
 static void write_token(struct ipam_ctx *ctx)
 {
-	ctx->durable.token = (struct record_token){
+	ctx->persist.token = (struct record_token){
 		.boot = ctx->settings->boot,
 		.uid = ctx->settings->uid,
 		.valid_until =
 			instant_add_ms(ctx->out->now, ctx->blocks.paused ? 0 : TOKEN_VALID_MS),
-		.node = ctx->durable.node,
+		.node = ctx->persist.node,
 	};
-	pods_log_append(ctx, RECORD_TOKEN, 0)->token = ctx->durable.token;
+	pods_log_append(ctx, RECORD_TOKEN, 0)->token = ctx->persist.token;
 }
 
 static void write_node(struct ipam_ctx *ctx, uint64_t tag, bool replace)
 {
-	ctx->durable.n_records = replace ? 1 : ctx->durable.n_records + 1;
+	ctx->persist.n_records = replace ? 1 : ctx->persist.n_records + 1;
 	*out_store(ctx->out, STORE_NODE, tag, replace, 1) =
-		(struct record){ .type = RECORD_NODE, .node = ctx->durable.node };
+		(struct record){ .type = RECORD_NODE, .node = ctx->persist.node };
 }
 
 bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag)
 {
-	if (ctx->durable.writing || ctx->durable.unsaved)
+	if (ctx->persist.writing || ctx->persist.unsaved)
 		return false;
 	write_node(ctx, tag, true);
 	return true;
 }
 
-static struct instant write_due_at(const struct durable *durable)
+static struct instant write_due_at(const struct persist *persist)
 {
-	return durable->unsaved && !durable->writing ? durable->after : instant_never();
+	return persist->unsaved && !persist->writing ? persist->after : instant_never();
 }
 
 void persist_run(struct ipam_ctx *ctx)
 {
-	struct durable *durable = &ctx->durable;
+	struct persist *persist = &ctx->persist;
 	bool outdated = is_outdated(ctx);
 
 	if (!node_in_cluster(ctx->node))
@@ -120,30 +120,30 @@ void persist_run(struct ipam_ctx *ctx)
 		update_record(ctx);
 	if (outdated || instant_reached(ctx->out->now, token_due_at(ctx)))
 		write_token(ctx);
-	if (!instant_reached(ctx->out->now, write_due_at(durable)))
+	if (!instant_reached(ctx->out->now, write_due_at(persist)))
 		return;
-	durable->unsaved = false;
-	durable->writing = true;
-	durable->writing_seq = durable->node.seq;
-	write_node(ctx, PERSIST_TAG, durable->rewrite || durable->n_records >= NODE_LOG_REWRITE);
+	persist->unsaved = false;
+	persist->writing = true;
+	persist->writing_seq = persist->node.seq;
+	write_node(ctx, PERSIST_TAG, persist->rewrite || persist->n_records >= NODE_LOG_REWRITE);
 }
 
 struct instant persist_deadline(const struct ipam_ctx *ctx)
 {
 	if (!node_in_cluster(ctx->node))
 		return instant_never();
-	return instant_min(token_due_at(ctx), write_due_at(&ctx->durable));
+	return instant_min(token_due_at(ctx), write_due_at(&ctx->persist));
 }
 
 void persist_stored(struct ipam_ctx *ctx, int error, const char *text)
 {
-	struct durable *durable = &ctx->durable;
+	struct persist *persist = &ctx->persist;
 
-	durable->writing = false;
-	durable->rewrite = error != 0;
+	persist->writing = false;
+	persist->rewrite = error != 0;
 	if (!error) {
 		node_clear_store_error(ctx->node, STORE_NODE);
-		durable->saved_seq = durable->writing_seq;
+		persist->saved_seq = persist->writing_seq;
 		return;
 	}
 	ctx->node->failed_store = STORE_NODE;
@@ -151,6 +151,6 @@ void persist_stored(struct ipam_ctx *ctx, int error, const char *text)
 	out_log(ctx->out, TRACE_ERR,
 		"%s -> no new blocks until it can be written; retrying in %d s", text,
 		DURABLE_RETRY_MS / 1000);
-	durable->unsaved = true;
-	durable->after = instant_add_ms(ctx->out->now, DURABLE_RETRY_MS);
+	persist->unsaved = true;
+	persist->after = instant_add_ms(ctx->out->now, DURABLE_RETRY_MS);
 }

@@ -425,7 +425,7 @@ static void rewrite_log(struct ipam_ctx *ctx)
 
 	records = out_store(ctx->out, STORE_PODS, PODS_TAG | ++pods->next_tag, true, total);
 	records[n].type = RECORD_TOKEN;
-	records[n++].token = ctx->durable.token;
+	records[n++].token = ctx->persist.token;
 	records[n].type = RECORD_VIEW;
 	records[n].view_prefix6 = ctx->ipv6.prefix;
 	records[n++].view_version = ctx->trust->least_version;

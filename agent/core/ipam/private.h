@@ -76,7 +76,7 @@ struct ipam_ctx {
 
 	struct session session;
 	struct ledger_client commands;
-	struct durable durable;
+	struct persist persist;
 	struct blocks blocks;
 	struct ipv6 ipv6;
 	struct pods pods;

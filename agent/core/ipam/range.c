@@ -15,7 +15,7 @@ static const char *range_text(struct ipam_ctx *ctx, struct prefix range)
 
 const char *range_start(struct ipam_ctx *ctx)
 {
-	const struct record_node *node = &ctx->durable.node;
+	const struct record_node *node = &ctx->persist.node;
 	bool was_member = !uuid_is_zero(&node->cluster);
 	struct prefix flag = ctx->settings->range, range = was_member ? node->range : flag;
 	const char *text = range_text(ctx, range);
@@ -70,7 +70,7 @@ bool range_view_changed(struct ipam_ctx *ctx)
 	/* A smaller range means that this ledger is old, or was restored from a backup. Keep our
 	 * range, so that pods outside the smaller one count as lost. */
 	if (range.len > ctx->settings->range.len &&
-	    !GUARD(range_stays, ctx->durable.node.confirmed_in == 0))
+	    !GUARD(range_stays, ctx->persist.node.confirmed_in == 0))
 		return false;
 	out_log(ctx->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
 		range_text(ctx, range), range_text(ctx, ctx->settings->range));

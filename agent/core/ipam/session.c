@@ -15,7 +15,7 @@
 /* Our blocks show in the kernel's routes, and the node address in our own member record. */
 static void blocks_changed(struct ipam_ctx *ctx)
 {
-	ctx->durable.changed = true;
+	ctx->persist.changed = true;
 	ctx->hooks->blocks_changed(ctx->top);
 	gossip_self_changed(ctx->member);
 }
@@ -43,7 +43,7 @@ void session_drop_block(struct ipam_ctx *ctx, uint32_t index)
 
 void session_start(struct ipam_ctx *ctx, bool continues)
 {
-	const struct record_node *node = &ctx->durable.node;
+	const struct record_node *node = &ctx->persist.node;
 
 	ctx->session = (struct session){
 		.state = node->n_blocks > 0 ? SESSION_ATTACHED : SESSION_NONE,
@@ -55,7 +55,7 @@ void session_start(struct ipam_ctx *ctx, bool continues)
 	for (size_t i = 0; i < node->n_blocks; i++)
 		if (!blocks_find(&ctx->blocks, node->blocks[i]))
 			add_block(ctx, node->blocks[i]);
-	ctx->durable.changed = false;
+	ctx->persist.changed = false;
 	if (node->n_blocks > 0)
 		out_log(ctx->out, TRACE_INFO, "this node has %zu block%s -> %s", node->n_blocks,
 			plural(node->n_blocks),
@@ -187,7 +187,7 @@ void session_view_changed(struct ipam_ctx *ctx)
 		return;
 	if (row && row->changed > session->version) {
 		session->version = row->changed;
-		ctx->durable.changed = true;
+		ctx->persist.changed = true;
 	}
 	if (drop_lost_blocks(ctx, ctx->view))
 		ledger_has_spoken(ctx);
@@ -230,7 +230,7 @@ static const char last_node[] = "this is the cluster's last node, so no other ca
 
 static bool is_last_node(const struct ipam_ctx *ctx)
 {
-	return leader_is_active(ctx->node->leader) && ctx->view->n_attached == 1;
+	return ledger_writer_is_active(ctx->node->writer) && ctx->view->n_attached == 1;
 }
 
 static void reconsider_leave(struct ipam_ctx *ctx)

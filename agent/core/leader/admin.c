@@ -210,7 +210,7 @@ static void raise_encryption(struct leader_ctx *ctx)
 	if (ctx->settings->k8s && ctx->settings->encrypt > raise.value)
 		raise.value = ctx->settings->encrypt;
 	if (raise.value <= ctx->view->config.encrypt || !node_own_row(ctx->node) ||
-	    (ctx->settings->k8s && !leader_is_active(ctx->node->leader)) ||
+	    (ctx->settings->k8s && !ledger_writer_is_active(ctx->node->writer)) ||
 	    !instant_reached(ctx->out->now, ctx->admin.raise_at))
 		return;
 	ctx->admin.raise_at = instant_add_ms(ctx->out->now, 2 * ADMIN_SILENCE_MS);
@@ -255,7 +255,7 @@ uint32_t admin_run(struct leader_ctx *ctx)
 	} else if (admin_wants_lease(ctx) && ctx->node->k8s.role == ROLE_WORKER) {
 		admin_not_allowed(ctx, "only control-plane nodes may");
 	} else if (instant_reached(ctx->out->now, admin->until)) {
-		fail_admin(ctx, k8s_store_refusal(ctx) ? FAULT_STORE_REFUSES : FAULT_NONE,
+		fail_admin(ctx, shared_store_refusal(ctx) ? FAULT_STORE_REFUSES : FAULT_NONE,
 			   out_text(ctx->out, "the change is not confirmed: %s", admin->why),
 			   "run 'weftctl status'");
 	} else if (instant_reached(ctx->out->now, silent_at(ctx))) {

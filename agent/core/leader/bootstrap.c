@@ -86,8 +86,8 @@ static void create_cluster(struct leader_ctx *ctx, const char *why)
 	memcpy(config.ula48, ctx->settings->v6_prefix.b, sizeof(config.ula48));
 	ctx->node->creating = true;
 	out_log(ctx->out, TRACE_INFO, "%s -> creating a cluster here", why);
-	leader_create(ctx->node->leader, &config, &ctx->settings->uid, ctx->settings->term_seed,
-		      ctx->out);
+	ledger_writer_create_cluster(ctx->node->writer, &config, &ctx->settings->uid,
+				     ctx->settings->term_seed, ctx->out);
 }
 
 static bool may_create(const struct leader_ctx *ctx)

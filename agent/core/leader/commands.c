@@ -103,8 +103,8 @@ bool commands_submit_own(struct leader_ctx *ctx, struct command *command)
 		if (!stamp_name(ctx, command, false))
 			return false;
 	}
-	return !k8s_store_defers(ctx, command) &&
-	       leader_submit(ctx->node->leader, 0, command, ctx->out);
+	return !shared_store_defers(ctx, command) &&
+	       ledger_writer_submit(ctx->node->writer, 0, command, ctx->out);
 }
 
 /* Completes the stamp. False: the ATTACH was refused. */
@@ -137,28 +137,28 @@ static void answer_as_successor(struct leader_ctx *ctx, struct conn *conn,
 		refuse_command(ctx, conn, command, OUTCOME_DENIED, objection);
 	} else if (!GUARD(successor_asked_by_leader, ledger_is_leader(ctx->view, &conn->uid))) {
 		refuse_command(ctx, conn, command, OUTCOME_DENIED, "it follows another leader");
-	} else if (ctx->terms.asked_on || !persist_rewrite(ctx->ipam, SUCCESSOR_TAG)) {
+	} else if (ctx->election.asked_on || !persist_rewrite(ctx->ipam, SUCCESSOR_TAG)) {
 		refuse_command(ctx, conn, command, OUTCOME_BUSY, "it waits for its disk");
 	} else {
-		ctx->terms.asked_on = conn->id;
-		ctx->terms.asked_seq = command->seq;
+		ctx->election.asked_on = conn->id;
+		ctx->election.asked_seq = command->seq;
 	}
 }
 
 void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text)
 {
-	struct conn *conn = conns_find(ctx->conns, ctx->terms.asked_on);
-	struct command question = { .op = COMMAND_LEADER, .seq = ctx->terms.asked_seq };
+	struct conn *conn = conns_find(ctx->conns, ctx->election.asked_on);
+	struct command question = { .op = COMMAND_LEADER, .seq = ctx->election.asked_seq };
 	const char *objection = GUARD(successor_can_write, !error) ? transfer_objection(ctx) : text;
 
-	ctx->terms.asked_on = 0;
+	ctx->election.asked_on = 0;
 	if (!conn || conn->state != CONN_UP)
 		return;
 	if (objection) {
 		refuse_command(ctx, conn, &question, OUTCOME_DENIED, objection);
 		return;
 	}
-	ctx->terms.successor_until = instant_add_ms(ctx->out->now, ELECTION_SUCCESSOR_MS);
+	ctx->election.successor_until = instant_add_ms(ctx->out->now, ELECTION_SUCCESSOR_MS);
 	reply_to(ctx, conn, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
 }
 
@@ -166,7 +166,7 @@ void commands_successor_stored(struct leader_ctx *ctx, int error, const char *te
 
 static const char *setting_objection(struct leader_ctx *ctx, const struct set_setting *set)
 {
-	if (set->setting == SETTING_RECLAIM_AFTER && set->value && !k8s_store_is_etcd(ctx))
+	if (set->setting == SETTING_RECLAIM_AFTER && set->value && !shared_store_is_etcd(ctx))
 		return "only a ledger in etcd frees blocks by age; run 'weftctl forget NODE'";
 	if (set->setting != SETTING_ENCRYPT || set->raise)
 		return NULL;
@@ -199,13 +199,14 @@ bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct com
 	*ret = (struct reply){ .seq = command->seq, .ledger_version = ctx->view->version };
 	if (objection)
 		ledger_reply(ret, OUTCOME_DENIED, "%s", objection);
-	else if (!leader_is_active(ctx->node->leader))
+	else if (!ledger_writer_is_active(ctx->node->writer))
 		ledger_reply(ret, OUTCOME_NO_LEADER, "the next leader has not stored the ledger");
 	else if (catch_up_obstacle(ctx))
 		ledger_reply(ret, OUTCOME_DENIED, "%s", catch_up_obstacle(ctx));
 	else if (command->op == COMMAND_MOVE)
 		transfer_requested(ctx, command, ret);
-	else if (!catch_up_heard(ctx) || !leader_submit(ctx->node->leader, conn, &own, ctx->out))
+	else if (!catch_up_is_done(ctx) ||
+		 !ledger_writer_submit(ctx->node->writer, conn, &own, ctx->out))
 		ledger_reply(ret, OUTCOME_BUSY, "the leader is busy");
 	else
 		return true;
@@ -244,7 +245,7 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 		answer_as_successor(ctx, conn, command);
 		return;
 	}
-	if (!leader_is_active(ctx->node->leader)) {
+	if (!ledger_writer_is_active(ctx->node->writer)) {
 		if (uid_eq(ledger_leader(ctx->view), &ctx->settings->uid) ||
 		    ctx->view->version == 0)
 			refuse_command(ctx, conn, command, OUTCOME_NO_LEADER,
@@ -266,24 +267,24 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 		return;
 	if (catch_up_obstacle(ctx))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY, catch_up_obstacle(ctx));
-	else if (!k8s_store_reserve_room(ctx, command))
+	else if (!shared_store_reserve_room(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       out_text(ctx->out, "%s is full: forget the nodes that are gone",
 					k8s_ledger_name(ctx->node)));
 	else if (!token_review_admit_return(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY, "it returns blocks too often");
-	else if (k8s_store_defers(ctx, command))
+	else if (shared_store_defers(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader waits for nodes with blocks of a lost term");
-	else if (!leader_submit(ctx->node->leader, conn->id, &stamped, ctx->out))
+	else if (!ledger_writer_submit(ctx->node->writer, conn->id, &stamped, ctx->out))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader has too many commands waiting");
 }
 
-void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen)
+void commands_reply(struct leader_ctx *ctx, const struct ledger_writer_result *chosen)
 {
 	for (size_t i = 0; i < chosen->n_replies; i++) {
-		struct leader_reply *reply = &chosen->replies[i];
+		struct ledger_writer_reply *reply = &chosen->replies[i];
 		struct conn *conn = conns_find(ctx->conns, reply->conn);
 
 		/* An operator should hear of a full disk at once. */

@@ -13,47 +13,47 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
 	return a > b ? a : b;
 }
 
-void election_went_back(struct leader_ctx *ctx, const char *who, uint64_t version)
+void election_store_rolled_back(struct leader_ctx *ctx, const char *who, uint64_t version)
 {
-	ctx->terms.proven = version;
-	leader_stop(ctx->node->leader, ctx->out);
+	ctx->election.proven = version;
+	ledger_writer_stop(ctx->node->writer, ctx->out);
 	out_log(ctx->out, TRACE_ERR,
 		"%s has seen ledger version %llu, the leader's store ends at %llu: it was "
 		"rolled back -> nothing is written until the newest version is here",
 		who, (unsigned long long)version,
-		(unsigned long long)leader_value(ctx->node->leader)->version);
+		(unsigned long long)ledger_writer_value(ctx->node->writer)->version);
 }
 
 bool election_start(struct leader_ctx *ctx, bool log_lost)
 {
-	const struct ledger *logged = leader_value(ctx->node->leader);
-	uint64_t seen = max_u64(ctx->trust->least_version, ctx->durable->node.confirmed_in);
+	const struct ledger *logged = ledger_writer_value(ctx->node->writer);
+	uint64_t seen = max_u64(ctx->trust->least_version, ctx->persist->node.confirmed_in);
 
-	ctx->terms.proven = seen;
-	ctx->terms.shown = ctx->trust->term;
+	ctx->election.proven = seen;
+	ctx->election.shown = ctx->trust->term;
 	if (logged->version > 0 && node_in_cluster(ctx->node) &&
 	    !GUARD(log_not_behind, logged->version >= seen)) {
 		if (logged->config.term >= ctx->trust->term && !logged->config.ended &&
 		    !logged->config.shared)
-			election_went_back(ctx, "this node", seen);
+			election_store_rolled_back(ctx, "this node", seen);
 		return false;
 	}
-	if (!leader_start(ctx->node->leader, &ctx->settings->uid, log_lost, ctx->out))
+	if (!ledger_writer_start(ctx->node->writer, &ctx->settings->uid, log_lost, ctx->out))
 		return false;
-	if (!MUTANT(no_witness_at_start))
-		catch_up_ask(ctx);
+	if (!MUTANT(no_catch_up_at_start))
+		catch_up_begin(ctx);
 	return true;
 }
 
 void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above)
 {
-	struct leader_term term = { .base = base, .uid = &ctx->settings->uid };
+	struct ledger_writer_term term = { .base = base, .uid = &ctx->settings->uid };
 	struct statement input;
 
-	above = max_u64(above,
-			max_u64(base->config.term, leader_value(ctx->node->leader)->config.term));
-	term.number = max_u64(above, max_u64(ctx->trust->term, ctx->terms.begun)) + 1;
-	ctx->terms.begun = term.number;
+	above = max_u64(above, max_u64(base->config.term,
+				       ledger_writer_value(ctx->node->writer)->config.term));
+	term.number = max_u64(above, max_u64(ctx->trust->term, ctx->election.begun)) + 1;
+	ctx->election.begun = term.number;
 	/* Time and root tell two lives of one memory snapshot apart. */
 	statement_begin(&input, "weft term key 1", &base->config.cluster);
 	statement_add_u64(&input, term.number);
@@ -61,7 +61,7 @@ void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t 
 	statement_add_bytes(&input, base->root.b, sizeof(base->root.b));
 	(void)crypto_generichash(term.seed, sizeof(term.seed), input.b, input.len,
 				 ctx->settings->term_seed, sizeof(ctx->settings->term_seed));
-	leader_begin(ctx->node->leader, &term, ctx->out);
+	ledger_writer_begin_term(ctx->node->writer, &term, ctx->out);
 }
 
 static const char *name_of(const struct leader_ctx *ctx, const struct uid *uid)
@@ -74,40 +74,40 @@ static const char *name_of(const struct leader_ctx *ctx, const struct uid *uid)
 bool election_view_changed(struct leader_ctx *ctx)
 {
 	const struct ledger_config *config = &ctx->view->config;
-	uint64_t before = ctx->terms.shown;
+	uint64_t before = ctx->election.shown;
 
-	ctx->terms.shown = config->term;
-	ctx->terms.changed_at = ctx->out->now;
+	ctx->election.shown = config->term;
+	ctx->election.changed_at = ctx->out->now;
 	if (before == 0 || before == config->term)
 		return false;
 	out_event(ctx->out, TRACE_INFO, "term %llu has begun -> %s keeps the ledger",
 		  (unsigned long long)config->term,
-		  leader_is_active(ctx->node->leader) ? "this node"
-						      : name_of(ctx, &config->leader));
+		  ledger_writer_is_active(ctx->node->writer) ? "this node"
+							     : name_of(ctx, &config->leader));
 	return true;
 }
 
 static void resume_leading(struct leader_ctx *ctx)
 {
-	struct terms *terms = &ctx->terms;
-	bool successor = ctx->view->config.ended && terms->begun <= ctx->view->config.term;
+	struct election *election = &ctx->election;
+	bool successor = ctx->view->config.ended && election->begun <= ctx->view->config.term;
 
 	/* Nothing follows the last version of a term. But a late successor may have been
 	 * replaced. */
-	if (!terms->named &&
+	if (!election->named &&
 	    !(successor &&
-	      GUARD(successor_in_time, instant_after(terms->successor_until, ctx->out->now))))
-		catch_up_ask(ctx);
-	terms->named = true;
-	if (!GUARD(resume_witnessed, catch_up_heard(ctx)))
+	      GUARD(successor_in_time, instant_after(election->successor_until, ctx->out->now))))
+		catch_up_begin(ctx);
+	election->named = true;
+	if (!GUARD(resume_caught_up, catch_up_is_done(ctx)))
 		return;
 	if (successor) {
 		election_begin(ctx, ctx->view, 0);
 		return;
 	}
-	if (!GUARD(resume_paced, instant_reached(ctx->out->now, terms->again_at)))
+	if (!GUARD(resume_paced, instant_reached(ctx->out->now, election->again_at)))
 		return;
-	terms->again_at = instant_add_ms(ctx->out->now, ELECTION_AGAIN_MS);
+	election->again_at = instant_add_ms(ctx->out->now, ELECTION_AGAIN_MS);
 	out_log(ctx->out, TRACE_ERR,
 		"leader.log lacks ledger version %llu, the newest that the other nodes "
 		"show -> restored from their copy",
@@ -146,14 +146,15 @@ static void outbid_rival(struct leader_ctx *ctx)
 {
 	const struct conn *rival = rival_to_outbid(ctx);
 
-	if (!rival || !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->terms.again_at)) ||
-	    !catch_up_heard(ctx) ||
-	    !GUARD(outbid_between_writes, !leader_unshared(ctx->node->leader)) ||
-	    (ctx->view->config.shared && ctx->shared.state != K8S_STORE_LEADING))
+	if (!rival ||
+	    !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->election.again_at)) ||
+	    !catch_up_is_done(ctx) ||
+	    !GUARD(outbid_between_writes, !ledger_writer_pending(ctx->node->writer)) ||
+	    (ctx->view->config.shared && ctx->store.state != SHARED_STORE_LEADING))
 		return;
-	ctx->terms.again_at = instant_add_ms(ctx->out->now, ctx->view->config.shared
-								    ? ELECTION_SHARED_AGAIN_MS
-								    : ELECTION_AGAIN_MS);
+	ctx->election.again_at = instant_add_ms(ctx->out->now, ctx->view->config.shared
+								       ? ELECTION_SHARED_AGAIN_MS
+								       : ELECTION_AGAIN_MS);
 	out_log(ctx->out, TRACE_WARN,
 		"%s follows a second leader, which this node refuses -> beginning a "
 		"later term, which it can follow",
@@ -168,16 +169,16 @@ void election_run(struct leader_ctx *ctx)
 	trust_run(ctx->replica);
 	catch_up_run(ctx);
 	if (ctx->node->id_state == ID_DUPLICATE)
-		leader_stop(ctx->node->leader, ctx->out);
+		ledger_writer_stop(ctx->node->writer, ctx->out);
 	if (ctx->force.client)
 		return;
-	if (named && leader_is_silent(ctx->node->leader) && !ctx->view->config.shared) {
+	if (named && ledger_writer_is_stopped(ctx->node->writer) && !ctx->view->config.shared) {
 		resume_leading(ctx);
 		return;
 	}
-	ctx->terms.named = false;
-	if (leader_is_active(ctx->node->leader))
+	ctx->election.named = false;
+	if (ledger_writer_is_active(ctx->node->writer))
 		outbid_rival(ctx);
 	else if (!named && ctx->view->version > 0)
-		leader_erase(ctx->node->leader, &ctx->trust->term_pk, ctx->out);
+		ledger_writer_erase_log(ctx->node->writer, &ctx->trust->term_pk, ctx->out);
 }

@@ -9,7 +9,7 @@
 /* A leader.log that went back is not shown, but may be all that is left. */
 const struct ledger *force_newest_value(const struct leader_ctx *ctx)
 {
-	const struct ledger *logged = leader_value(ctx->node->leader);
+	const struct ledger *logged = ledger_writer_value(ctx->node->writer);
 
 	return logged->version > ctx->view->version ? logged : ctx->view;
 }
@@ -30,7 +30,7 @@ void force_requested(struct leader_ctx *ctx, uint32_t client, const char *succes
 			      "the ledger is being moved already");
 	} else {
 		ctx->force = (struct force){ .client = client };
-		catch_up_ask(ctx);
+		catch_up_begin(ctx);
 	}
 }
 
@@ -58,13 +58,13 @@ static void begin_forced_term(struct leader_ctx *ctx)
 	out_log(ctx->out, TRACE_WARN,
 		"the operator makes this node the leader -> continuing from version %llu",
 		(unsigned long long)value->version);
-	election_begin(ctx, value, ledger_term_of(ctx->terms.proven));
+	election_begin(ctx, value, ledger_term_of(ctx->election.proven));
 	ctx->force.begun = true;
 }
 
 static void continue_restore(struct leader_ctx *ctx)
 {
-	size_t unheard = ctx->witness.n_done;
+	size_t unheard = ctx->catch_up.n_done;
 
 	if (conns_up_with(ctx->conns, ledger_leader(ctx->view)))
 		finish_force(ctx); /* That leader has this version, or fetches it from us. */
@@ -90,7 +90,7 @@ static void await_shared_store(struct leader_ctx *ctx)
 
 void force_run(struct leader_ctx *ctx)
 {
-	struct leader *writer = ctx->node->leader;
+	struct ledger_writer *writer = ctx->node->writer;
 	const char *older = ctx->force.restored ? restore_why_older(ctx, ctx->force.restored)
 						: NULL;
 
@@ -103,14 +103,14 @@ void force_run(struct leader_ctx *ctx)
 	} else if (ctx->force.restored && ctx->view->config.shared) {
 		await_shared_store(ctx);
 	} else if (!ctx->force.begun) {
-		if (GUARD(force_asks_first, catch_up_heard(ctx)))
+		if (GUARD(force_asks_first, catch_up_is_done(ctx)))
 			(ctx->force.restored ? continue_restore : begin_forced_term)(ctx);
-	} else if (leader_is_active(writer)) {
+	} else if (ledger_writer_is_active(writer)) {
 		finish_force(ctx);
-	} else if (!leader_is_writing(writer)) {
+	} else if (!ledger_writer_is_writing(writer)) {
 		/* A disk that has room again tomorrow must not begin a term by itself. */
 		if (!MUTANT(take_waits_for_ever))
-			leader_stop(writer, ctx->out);
+			ledger_writer_stop(writer, ctx->out);
 		fail_force(ctx, "this node could not store the ledger", "weftd's log says why");
 	}
 }

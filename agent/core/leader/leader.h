@@ -12,8 +12,8 @@
  * hands the role to another node, force.c takes it from a dead one, and election.c begins the new
  * term.
  *
- * In Kubernetes the ledger is a ConfigMap (k8s_store.c), and the holder of a Lease is the leader
- * (k8s_lease.c). node_gc.c frees the blocks of deleted Nodes.
+ * In Kubernetes the ledger is a ConfigMap (shared_store.c), and the holder of a Lease is the leader
+ * (lease.c). node_gc.c frees the blocks of deleted Nodes.
  *
  * Either store can be restored from an old backup. So a leader first asks the members for their
  * newest version (catch_up.c), and writes only after that.
@@ -26,7 +26,7 @@
 #include "core/member/member.h"
 
 struct leader_ctx;
-struct reviews;
+struct token_reviews;
 
 /* ---- admin.c */
 
@@ -47,9 +47,9 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 
 /* ---- catch_up.c */
 
-/* Earlier answers no longer count. An active leader is held until catch_up_heard(). */
-void catch_up_ask(struct leader_ctx *ctx);
-bool catch_up_heard(const struct leader_ctx *ctx);
+/* Earlier answers no longer count. An active leader is held until catch_up_is_done(). */
+void catch_up_begin(struct leader_ctx *ctx);
+bool catch_up_is_done(const struct leader_ctx *ctx);
 /* Returns why this node, which the ledger names as leader, accepts no command now; or NULL. */
 const char *catch_up_obstacle(const struct leader_ctx *ctx);
 void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping);
@@ -60,7 +60,7 @@ struct instant catch_up_deadline(const struct leader_ctx *ctx);
 void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command);
 /* A command of this agent. False: the leader is busy. */
 bool commands_submit_own(struct leader_ctx *ctx, struct command *command);
-void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen);
+void commands_reply(struct leader_ctx *ctx, const struct ledger_writer_result *chosen);
 /* The write by which a successor tests its disk has finished. */
 void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text);
 
@@ -68,7 +68,7 @@ void commands_successor_stored(struct leader_ctx *ctx, int error, const char *te
 
 /* ---- election.c */
 
-struct terms {
+struct election {
 	uint64_t begun;  /* the last term that this process tried */
 	uint64_t proven; /* this version was signed: no term begins by itself on less */
 	uint64_t shown;  /* the view's term */
@@ -83,7 +83,7 @@ struct terms {
 /* True: leader.log has a value to show. */
 bool election_start(struct leader_ctx *ctx, bool log_lost);
 /* `who` shows this leader's signature under a version that its store lacks. */
-void election_went_back(struct leader_ctx *ctx, const char *who, uint64_t version);
+void election_store_rolled_back(struct leader_ctx *ctx, const char *who, uint64_t version);
 bool election_view_changed(struct leader_ctx *ctx); /* true: to another term */
 void election_run(struct leader_ctx *ctx);
 
@@ -92,40 +92,40 @@ void election_run(struct leader_ctx *ctx);
 void force_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
 void force_run(struct leader_ctx *ctx);
 
-/* ---- k8s_store.c */
+/* ---- shared_store.c */
 
 /* NULL: only time has passed. */
-void k8s_store_answered(struct leader_ctx *ctx, const struct call_answer *answer);
+void shared_store_answered(struct leader_ctx *ctx, const struct call_answer *answer);
 /* After all that submits commands. */
-void k8s_store_run(struct leader_ctx *ctx);
-struct instant k8s_store_deadline(const struct leader_ctx *ctx);
+void shared_store_run(struct leader_ctx *ctx);
+struct instant shared_store_deadline(const struct leader_ctx *ctx);
 
 /* Why no block can be granted, now or soon, in the step's arena; or NULL. */
-const char *k8s_store_warning(struct leader_ctx *ctx);
+const char *shared_store_warning(struct leader_ctx *ctx);
 /* Why our last write has failed, until a write of any node succeeds; or NULL. */
-const char *k8s_store_refusal(const struct leader_ctx *ctx);
+const char *shared_store_refusal(const struct leader_ctx *ctx);
 /* The ledger has moved to etcd, whether this node has the setting or not. */
-bool k8s_store_is_etcd(const struct leader_ctx *ctx);
+bool shared_store_is_etcd(const struct leader_ctx *ctx);
 
 /* This node holds the Lease, and asks the listed nodes whether they have a ledger. */
-bool k8s_store_searches(const struct leader_ctx *ctx);
+bool shared_store_searches(const struct leader_ctx *ctx);
 /* The leader's node, if gossip does not bring its term; or NULL. */
-const char *k8s_store_node_to_dial(const struct leader_ctx *ctx);
+const char *shared_store_node_to_dial(const struct leader_ctx *ctx);
 /* This leader has gone on without such a term, so blocks that seem FREE may have pods. */
-bool k8s_store_defers(const struct leader_ctx *ctx, const struct command *command);
+bool shared_store_defers(const struct leader_ctx *ctx, const struct command *command);
 
 /* ---- node_gc.c */
 
 enum {
-	RECLAIM_LOOK_MS = 15000,
-	RECLAIM_GAP_MS = 60000, /* between two looks: the count begins anew */
-	RECLAIM_SILENCE_MS = 300000,
-	RECLAIM_QUESTIONS = 8, /* in one look */
+	NODE_GC_SCAN_MS = 15000,
+	NODE_GC_GAP_MS = 60000, /* between two looks: the count begins anew */
+	NODE_GC_SILENCE_MS = 300000,
+	NODE_GC_QUESTIONS = 8, /* in one look */
 };
 
 void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Returns how many questions there are. */
-size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS]);
+size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_GC_QUESTIONS]);
 /* For the leader's status; or NULL. */
 const char *node_gc_warning(struct leader_ctx *ctx);
 
@@ -137,7 +137,7 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request);
 
 /* ---- token_review.c */
 
-void token_review_done(struct reviews *reviews);
+void token_review_done(struct token_reviews *reviews);
 void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Returns how many new questions there are; at most `room` are open at once. */
 size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret);
@@ -151,7 +151,7 @@ void token_review_stamp_own(const struct leader_ctx *ctx, struct command *comman
 
 enum transfer_state { TRANSFER_NONE, TRANSFER_ASKING, TRANSFER_ENDING, TRANSFER_STATE_COUNT };
 
-struct handover {
+struct transfer {
 	enum transfer_state state;
 	uint64_t request;  /* the seq of the MOVE that has begun it; 0: this node leaves */
 	uint64_t term;     /* that shall end */
@@ -164,4 +164,4 @@ struct handover {
 /* The successor's answer, or any other reply. */
 void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply);
 void transfer_run(struct leader_ctx *ctx);
-struct instant transfer_deadline(const struct handover *handover);
+struct instant transfer_deadline(const struct transfer *transfer);

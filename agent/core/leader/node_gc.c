@@ -21,7 +21,7 @@ static const struct peer_row *row_of(const struct leader_ctx *ctx, const struct 
 
 static struct unlisted continue_unlisted(const struct leader_ctx *ctx, const struct peer_row *row)
 {
-	const struct reclaims *all = &ctx->reclaims;
+	const struct node_gc *all = &ctx->node_gc;
 	size_t at = VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->items[i].uid, &row->uid) < 0);
 
 	if (at < all->n && row_of(ctx, &all->items[at]) == row)
@@ -60,15 +60,15 @@ static void find_unlisted(struct leader_ctx *ctx)
 			continue;
 		*VEC_PUSH(found, n, cap) = continue_unlisted(ctx, row);
 	}
-	free(ctx->reclaims.items);
-	ctx->reclaims.items = found;
-	ctx->reclaims.n = n;
+	free(ctx->node_gc.items);
+	ctx->node_gc.items = found;
+	ctx->node_gc.n = n;
 }
 
 static bool is_due(const struct leader_ctx *ctx, const struct unlisted *unlisted)
 {
 	int64_t age_ms = ctx->settings->etcd ? (int64_t)ctx->view->config.reclaim_after_s * 1000
-					     : RECLAIM_SILENCE_MS;
+					     : NODE_GC_SILENCE_MS;
 
 	return GUARD(silence_is_long, instant_diff_ms(ctx->out->now, unlisted->since) >= age_ms);
 }
@@ -106,9 +106,9 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 static bool may_look(const struct leader_ctx *ctx)
 {
 	if (ctx->settings->etcd)
-		return ctx->shared.state == K8S_STORE_LEADING &&
+		return ctx->store.state == SHARED_STORE_LEADING &&
 		       ctx->view->config.reclaim_after_s > 0;
-	return leader_is_active(ctx->node->leader) && ctx->node->k8s.whole.number &&
+	return ledger_writer_is_active(ctx->node->writer) && ctx->node->k8s.whole.number &&
 	       GUARD(reclaim_mode, !ctx->view->config.reclaim_manual);
 }
 
@@ -131,18 +131,19 @@ static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 	    !GUARD(node_stays_silent, watch_silence(ctx, unlisted)))
 		return;
 	memcpy(command.reclaim.name, row->name, strlen(row->name) + 1);
-	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* the next look retries */
+	(void)ledger_writer_submit(ctx->node->writer, 0, &command,
+				   ctx->out); /* the next look retries */
 }
 
-size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS])
+size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_GC_QUESTIONS])
 {
-	struct reclaims *all = &ctx->reclaims;
+	struct node_gc *all = &ctx->node_gc;
 	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->looked_at);
 	size_t n = 0, room;
 
-	if (!GUARD(silence_was_watched, passed_ms <= RECLAIM_GAP_MS))
+	if (!GUARD(silence_was_watched, passed_ms <= NODE_GC_GAP_MS))
 		all->n = 0;
-	if (passed_ms < RECLAIM_LOOK_MS || !may_look(ctx))
+	if (passed_ms < NODE_GC_SCAN_MS || !may_look(ctx))
 		return 0;
 	all->looked_at = ctx->out->now;
 	find_unlisted(ctx);
@@ -151,7 +152,7 @@ size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAI
 		struct unlisted *unlisted = &all->items[i];
 
 		unlisted->question = 0;
-		if (!watch_silence(ctx, unlisted) || n == room || n == RECLAIM_QUESTIONS)
+		if (!watch_silence(ctx, unlisted) || n == room || n == NODE_GC_QUESTIONS)
 			continue;
 		if (ctx->settings->etcd) {
 			handle_result(ctx, unlisted, FINDING_NO);
@@ -169,7 +170,7 @@ size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAI
 
 void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 {
-	struct reclaims *all = &ctx->reclaims;
+	struct node_gc *all = &ctx->node_gc;
 
 	if (!GUARD(finding_is_fresh,
 		   instant_diff_ms(ctx->out->now, all->looked_at) <= K8S_QUESTION_MS))
@@ -183,7 +184,7 @@ void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 
 const char *node_gc_warning(struct leader_ctx *ctx)
 {
-	const struct reclaims *all = &ctx->reclaims;
+	const struct node_gc *all = &ctx->node_gc;
 	const char *name = NULL;
 	size_t n = 0;
 

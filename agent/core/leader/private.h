@@ -31,7 +31,7 @@ bool bootstrap_try_shared(struct leader_ctx *ctx);
 
 enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000 };
 
-struct witness {
+struct catch_up {
 	bool asking;
 	bool linked; /* with an agent of the cluster: since the question, or else now */
 	struct instant since, until;
@@ -42,7 +42,7 @@ struct witness {
 	uint64_t stored;      /* 0: not backdated */
 };
 
-/* After catch_up_ask(), for a node that takes another's Lease: the store has this version, and was
+/* After catch_up_begin(), for a node that takes another's Lease: the store has this version, and was
  * not restored since then. That time counts, too, unless this node or a neighbour knows more. */
 void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored);
 /* The asker knows by other means that no node has more. */
@@ -85,9 +85,9 @@ struct force {
 
 const struct ledger *force_newest_value(const struct leader_ctx *ctx);
 
-/* ---- k8s_call.c */
+/* ---- shared_call.c */
 
-struct open_call {
+struct shared_call {
 	uint64_t id; /* 0: none is open */
 	enum call_type type;
 	struct instant until;
@@ -97,18 +97,18 @@ struct open_call {
 };
 
 /* The caller completes the result, which lives in the step's arena. */
-struct store_call *k8s_call_open(struct leader_ctx *ctx, struct open_call *open,
-				 enum call_type type);
+struct store_call *shared_call_open(struct leader_ctx *ctx, struct shared_call *open,
+				    enum call_type type);
 /* What ends the call now; or NULL. `answer` may be another call's, or NULL. */
-const struct call_answer *k8s_call_close(const struct leader_ctx *ctx, struct open_call *open,
-					 const struct call_answer *answer);
+const struct call_answer *shared_call_close(const struct leader_ctx *ctx, struct shared_call *open,
+					    const struct call_answer *answer);
 
 static inline bool revision_eq(const struct revision *a, const struct revision *b)
 {
 	return strcmp(a->text, b->text) == 0;
 }
 
-/* ---- k8s_lease.c */
+/* ---- lease.c */
 
 enum {
 	LEASE_READ_MS = 2000,
@@ -120,7 +120,7 @@ enum {
 };
 
 struct lease {
-	struct open_call call;
+	struct shared_call call;
 	bool held;    /* until another holder is read, however long the API server is away */
 	bool current; /* the last call gave `revision` and `holder` */
 	struct revision revision;
@@ -141,42 +141,43 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer);
 void lease_give_up(struct leader_ctx *ctx, int64_t ms);
 struct instant lease_deadline(const struct leader_ctx *ctx);
 
-/* ---- k8s_store.c */
+/* ---- shared_store.c */
 
 enum {
-	K8S_STORE_RETRY_MS = 250, /* doubles with each call that leads nowhere, up to ... */
-	K8S_STORE_RETRY_MAX_MS = 2000,
-	K8S_STORE_HEAD_MS = 60000,     /* between two reads of a head that agrees with the view */
-	K8S_STORE_HEAD_NODES = 100,    /* each so many nodes add one such pause */
-	K8S_STORE_GOSSIP_MS = 5000,    /* a term has arrived by then, unless we are on an island */
-	K8S_STORE_MISSING_MS = 60000,  /* the search for a version that this node has once shown */
-	K8S_STORE_STRANDED_MS = 20000, /* a holder that knows our term has restored it by then */
-	K8S_STORE_HOLDS_MS = 30000,    /* nodes with blocks of a lost term have attached by then */
-	K8S_STORE_UNFIT_MS = 60000,
-	K8S_STORE_FAILURES_MAX = 8,
-	K8S_STORE_WARN_PERCENT = 90,
-	K8S_STORE_NAMES_PERCENT = 95, /* the rest is for blocks, and for rows that end */
-	K8S_STORE_BLOCKS_PERCENT = 99,
+	SHARED_STORE_RETRY_MS = 250, /* doubles with each call that leads nowhere, up to ... */
+	SHARED_STORE_RETRY_MAX_MS = 2000,
+	SHARED_STORE_HEAD_MS = 60000,  /* between two reads of a head that agrees with the view */
+	SHARED_STORE_HEAD_NODES = 100, /* each so many nodes add one such pause */
+	SHARED_STORE_GOSSIP_MS = 5000, /* a term has arrived by then, unless we are on an island */
+	SHARED_STORE_MISSING_MS =
+		60000, /* the search for a version that this node has once shown */
+	SHARED_STORE_STRANDED_MS = 20000, /* a holder that knows our term has restored it by then */
+	SHARED_STORE_HOLDS_MS = 30000, /* nodes with blocks of a lost term have attached by then */
+	SHARED_STORE_UNFIT_MS = 60000,
+	SHARED_STORE_FAILURES_MAX = 8,
+	SHARED_STORE_WARN_PERCENT = 90,
+	SHARED_STORE_NAMES_PERCENT = 95, /* the rest is for blocks, and for rows that end */
+	SHARED_STORE_BLOCKS_PERCENT = 99,
 };
 
-enum k8s_store_state {
-	K8S_STORE_FOLLOWING,
-	K8S_STORE_READING,
-	K8S_STORE_ASKING,
-	K8S_STORE_LEADING,
-	K8S_STORE_STATE_COUNT,
+enum shared_store_state {
+	SHARED_STORE_FOLLOWING,
+	SHARED_STORE_READING,
+	SHARED_STORE_ASKING,
+	SHARED_STORE_LEADING,
+	SHARED_STORE_STATE_COUNT,
 };
 
-struct shared {
-	enum k8s_store_state state;
+struct shared_store {
+	enum shared_store_state state;
 	struct instant since; /* of the state */
-	struct open_call call;
-	struct open_call check; /* of etcd, before transfer.c moves a file there */
+	struct shared_call call;
+	struct shared_call check; /* of etcd, before transfer.c moves a file there */
 	struct instant answered_at;
 	uint32_t n_tries;             /* calls since the last progress */
 	uint32_t n_failures;          /* of this holder, while its Lease works */
 	struct instant head_since;    /* the head has named its key; 0: there never was one */
-	struct instant behind_since;  /* k8s_store_is_behind() */
+	struct instant behind_since;  /* shared_store_is_behind() */
 	struct instant grants_at;     /* no new block before */
 	uint64_t claimed;             /* the neighbours' highest term, at the last read */
 	struct revision revision;     /* that the next write replaces */
@@ -187,20 +188,20 @@ struct shared {
 };
 
 /* False: the object is too full for this command. */
-bool k8s_store_reserve_room(struct leader_ctx *ctx, const struct command *command);
+bool shared_store_reserve_room(struct leader_ctx *ctx, const struct command *command);
 
-bool k8s_store_may_lead(const struct leader_ctx *ctx);
+bool shared_store_may_lead(const struct leader_ctx *ctx);
 /* This holder's reads, writes or disk fail, and another node's may work. */
-bool k8s_store_is_failing(const struct leader_ctx *ctx);
+bool shared_store_is_failing(const struct leader_ctx *ctx);
 /* The store named this node's term once, and now names none that the node can follow. */
-bool k8s_store_is_behind(const struct leader_ctx *ctx);
+bool shared_store_is_behind(const struct leader_ctx *ctx);
 /* ... and the holder of the Lease does not repair that, so this node must. */
-bool k8s_store_is_stranded(const struct leader_ctx *ctx);
+bool shared_store_is_stranded(const struct leader_ctx *ctx);
 /* The value that was read has a change which this node's later ledger cannot descend from. */
-bool k8s_store_has_forked(const struct leader_ctx *ctx);
+bool shared_store_has_forked(const struct leader_ctx *ctx);
 /* A node rests up to so long between two watches of the Lease. */
-int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx);
-size_t k8s_store_other_nodes(const struct leader_ctx *ctx);
+int64_t shared_store_jitter_ms(const struct leader_ctx *ctx);
+size_t shared_store_other_nodes(const struct leader_ctx *ctx);
 
 /* ---- node_gc.c */
 
@@ -214,7 +215,7 @@ struct unlisted {
 	uint64_t question;             /* of the last look; 0: none */
 };
 
-struct reclaims {
+struct node_gc {
 	size_t n;
 	struct unlisted *items; /* owned; in order of uid */
 	struct instant looked_at;
@@ -238,12 +239,18 @@ enum {
 	REVIEW_RETRY_MS = 2000,
 };
 
-enum review_state { REVIEW_WAITING, REVIEW_ASKED, REVIEW_PROVEN, REVIEW_REJECTED, REVIEW_FAILED };
+enum token_review_state {
+	REVIEW_WAITING,
+	REVIEW_ASKED,
+	REVIEW_PROVEN,
+	REVIEW_REJECTED,
+	REVIEW_FAILED
+};
 
-struct review {
+struct token_review {
 	struct hash key; /* of uid, name and token */
 	struct hash name;
-	enum review_state state;
+	enum token_review_state state;
 	struct instant until;
 	uint64_t question;
 	uint8_t *token; /* owned; while WAITING */
@@ -251,9 +258,9 @@ struct review {
 	char ref[NODE_REF_MAX + 1];
 };
 
-struct reviews {
+struct token_reviews {
 	size_t n, cap;
-	struct review *items; /* owned; the oldest first */
+	struct token_review *items; /* owned; the oldest first */
 	struct quota quota;
 	uint8_t *own_token; /* owned */
 	size_t own_len;
@@ -280,7 +287,7 @@ const char *transfer_objection(const struct leader_ctx *ctx);
 /* Our leader's answer to the last entry. */
 void transfer_stored(struct leader_ctx *ctx, const struct reply *reply);
 void transfer_etcd_answered(struct leader_ctx *ctx, const struct call_answer *answer);
-bool transfer_reads_etcd(const struct leader_ctx *ctx, const struct uid *uid);
+bool transfer_can_use_etcd(const struct leader_ctx *ctx, const struct uid *uid);
 
 struct leader_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -297,16 +304,16 @@ struct leader_ctx {
 	struct dial *dial;
 	struct trust *trust;
 	const struct session *session;
-	const struct durable *durable;
+	const struct persist *persist;
 
 	struct lease lease;
-	struct shared shared;
-	struct terms terms;
-	struct handover handover;
+	struct shared_store store;
+	struct election election;
+	struct transfer transfer;
 	struct force force;
-	struct witness witness;
+	struct catch_up catch_up;
 	struct quota command_quota; /* the leader's (leader/commands.c) */
-	struct reviews reviews;
-	struct reclaims reclaims;
+	struct token_reviews reviews;
+	struct node_gc node_gc;
 	struct admin admin;
 };

@@ -2,7 +2,7 @@
 /*
  * `weftctl ledger save` and `restore` (protocol.md 3.8). A saved ledger is a signed version like
  * any other, so it only becomes this node's view, and every newer one replaces it. Then force.c
- * begins a term on it, or k8s_store.c writes it back. Both ask the members first.
+ * begins a term on it, or shared_store.c writes it back. Both ask the members first.
  */
 #include "base/xalloc.h"
 #include "core/leader/private.h"
@@ -39,13 +39,14 @@ static const char *why_not_restored(struct leader_ctx *ctx, const struct ledger 
 		return "the file belongs to another cluster";
 	if (older)
 		return older;
-	if (ctx->force.client || ctx->admin.client || leader_is_writing(ctx->node->leader))
+	if (ctx->force.client || ctx->admin.client || ledger_writer_is_writing(ctx->node->writer))
 		return "another command is changing the ledger; try again";
 	if (!saved->config.shared && ctx->trust->obeys_store)
 		return "the file is from before the ledger moved to a shared store";
 	if (saved->config.shared && !ctx->settings->k8s && !ctx->settings->etcd)
 		return "the file is from a shared store; set WEFT_STORE first";
-	if (!force && (saved->version < ctx->terms.proven || saved->config.term < ctx->trust->term))
+	if (!force &&
+	    (saved->version < ctx->election.proven || saved->config.term < ctx->trust->term))
 		return "this node has seen a newer ledger; if all copies are lost, add --force";
 	if (!force && saved->config.shared && saved->version > ctx->view->version)
 		return "a node that is off may have a newer ledger; if none has, add --force";
@@ -68,13 +69,13 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request)
 				     .restored = saved.version,
 				     .needs_all = !request->force,
 				     .until = instant_add_ms(ctx->out->now, RESTORE_WAIT_MS) };
-	catch_up_ask(ctx);
+	catch_up_begin(ctx);
 	if (saved.version == ctx->view->version)
 		return false;
 	/* The next term must still be above the one that this node has followed. */
-	if (ctx->terms.begun < ctx->trust->term)
-		ctx->terms.begun = ctx->trust->term;
-	leader_stop(ctx->node->leader, ctx->out);
+	if (ctx->election.begun < ctx->trust->term)
+		ctx->election.begun = ctx->trust->term;
+	ledger_writer_stop(ctx->node->writer, ctx->out);
 	ledger_copy(ctx->view, &saved);
 	/* A new machine must now dial the ledger's members, as a node does after a boot. */
 	ctx->node->started_in_cluster = true;

@@ -13,7 +13,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-void token_review_done(struct reviews *reviews)
+void token_review_done(struct token_reviews *reviews)
 {
 	for (size_t i = 0; i < reviews->n; i++)
 		free(reviews->items[i].token);
@@ -50,7 +50,7 @@ static struct bytes copy_token(struct leader_ctx *ctx, const uint8_t *token, siz
 	return (struct bytes){ memcpy(out_alloc(ctx->out, len), token, len), len };
 }
 
-static void end_old_reviews(struct reviews *all, struct instant now)
+static void end_old_reviews(struct token_reviews *all, struct instant now)
 {
 	size_t n = 0;
 
@@ -62,7 +62,7 @@ static void end_old_reviews(struct reviews *all, struct instant now)
 	all->n = n;
 }
 
-static size_t count_reviews(const struct reviews *all, enum review_state state)
+static size_t count_reviews(const struct token_reviews *all, enum token_review_state state)
 {
 	size_t n = 0;
 
@@ -73,7 +73,7 @@ static size_t count_reviews(const struct reviews *all, enum review_state state)
 
 /* ---- weft-kube */
 
-static void settle_review(struct review *review, const struct k8s_result *finding,
+static void settle_review(struct token_review *review, const struct k8s_result *finding,
 			  struct instant now)
 {
 	struct hash node = hash_name(finding->node);
@@ -92,7 +92,7 @@ static void settle_review(struct review *review, const struct k8s_result *findin
 
 void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news)
 {
-	struct reviews *all = &ctx->reviews;
+	struct token_reviews *all = &ctx->reviews;
 
 	if (news->token.len) {
 		free(all->own_token);
@@ -109,11 +109,11 @@ void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news)
 
 size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret)
 {
-	struct reviews *all = &ctx->reviews;
+	struct token_reviews *all = &ctx->reviews;
 	size_t n = 0, n_asked = count_reviews(all, REVIEW_ASKED);
 
 	for (size_t i = 0; i < all->n && n_asked + n < room; i++) {
-		struct review *review = &all->items[i];
+		struct token_review *review = &all->items[i];
 
 		if (review->state != REVIEW_WAITING)
 			continue;
@@ -134,7 +134,7 @@ size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question
 bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
-	const struct reviews *all = &ctx->reviews;
+	const struct token_reviews *all = &ctx->reviews;
 
 	*ret = (struct bytes){ 0 };
 	if (!ctx->settings->k8s ||
@@ -148,7 +148,7 @@ bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct
 
 /* The oldest result is dropped first, because its sender has had the most time to repeat its
  * ATTACH. */
-static bool make_room(struct reviews *all)
+static bool make_room(struct token_reviews *all)
 {
 	size_t at = 0;
 
@@ -164,10 +164,10 @@ static bool make_room(struct reviews *all)
 }
 
 /* Finds or starts the review. Returns NULL if there are too many. */
-static const struct review *review_of(struct leader_ctx *ctx, const struct uid *source,
-				      const struct command *command, struct bytes token)
+static const struct token_review *review_of(struct leader_ctx *ctx, const struct uid *source,
+					    const struct command *command, struct bytes token)
 {
-	struct reviews *all = &ctx->reviews;
+	struct token_reviews *all = &ctx->reviews;
 	struct hash key = review_key(command, token);
 
 	end_old_reviews(all, ctx->out->now);
@@ -179,7 +179,7 @@ static const struct review *review_of(struct leader_ctx *ctx, const struct uid *
 		   quota_admit(&all->quota, source, REVIEW_INTERVAL_MS, ctx->out->now)))
 		return NULL;
 	VEC_RESERVE(all->items, all->cap, all->n + 1);
-	all->items[all->n] = (struct review){
+	all->items[all->n] = (struct token_review){
 		.key = key,
 		.name = hash_name(command->attach.name),
 		.until = instant_add_ms(ctx->out->now, REVIEW_VALID_MS),
@@ -232,7 +232,7 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 {
 	const struct peer_row *own = ledger_member(ctx->view, &command->uid);
 	struct bytes token = command->attach.token;
-	const struct review *review;
+	const struct token_review *review;
 
 	command->attach.token = (struct bytes){ 0 };
 	if (!ctx->settings->k8s)
@@ -280,6 +280,6 @@ bool token_review_admit_return(struct leader_ctx *ctx, const struct command *com
 		       .b,
 	       sizeof(node.b));
 	/* A command is repeated until it has changed the row, which may take long. */
-	return quota_admit_once(&ctx->reviews.quota, &node, row ? row->changed : 0, LEADER_COOL_MS,
+	return quota_admit_once(&ctx->reviews.quota, &node, row ? row->changed : 0, LEDGER_COOL_MS,
 				ctx->out->now);
 }

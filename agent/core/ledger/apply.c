@@ -28,14 +28,14 @@ static uint32_t count_blocks(const struct ledger *ledger, enum block_state state
 }
 
 /* How many blocks this ACQUIRE may give at most; the sentence says which bound it was. */
-static size_t acquire_bound(const struct ledger_chooser *chooser, uint32_t count,
-			    uint32_t node_room, struct reply *reply)
+static size_t acquire_bound(const struct allocator *allocator, uint32_t count, uint32_t node_room,
+			    struct reply *reply)
 {
 	size_t most = count;
-	uint32_t setting = ledger_max_blocks(chooser->ledger);
+	uint32_t setting = ledger_max_blocks(allocator->ledger);
 	uint32_t limit = setting < node_room ? setting : node_room;
-	size_t room = limit > chooser->n_own ? limit - chooser->n_own : 0;
-	uint32_t share = ledger_fair_share(chooser->ledger, chooser->members);
+	size_t room = limit > allocator->n_own ? limit - allocator->n_own : 0;
+	uint32_t share = ledger_fair_share(allocator->ledger, allocator->members);
 
 	/* This is not refused, because after a restart an honest agent may ask before it has seen
 	 * its last grant. */
@@ -49,11 +49,11 @@ static size_t acquire_bound(const struct ledger_chooser *chooser, uint32_t count
 		ledger_reply(reply, OUTCOME_OK, "%u blocks requested -> %zu, the most at once",
 			     count, most);
 	}
-	if (chooser->n_own == 0 && !GUARD(acquire_share, most <= share)) {
+	if (allocator->n_own == 0 && !GUARD(acquire_share, most <= share)) {
 		most = share;
 		ledger_reply(reply, OUTCOME_OK,
 			     "%u blocks requested -> %zu, the fair share of %u nodes", count, most,
-			     chooser->members);
+			     allocator->members);
 	}
 	return most;
 }
@@ -91,18 +91,18 @@ static void acquire_exact(struct ledger *ledger, const struct command *command, 
 static void acquire(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	const struct acquire *acquire = &command->acquire;
-	struct ledger_chooser chooser;
+	struct allocator allocator;
 	size_t most;
 	uint32_t block;
 
-	ledger_chooser_init(&chooser, ledger, &command->uid, command->observed.members);
-	most = acquire_bound(&chooser, acquire->count, ledger_node_room(ledger, &command->uid),
-			     reply);
+	allocator_init(&allocator, ledger, &command->uid, command->observed.members);
+	most = acquire_bound(&allocator, acquire->count,
+			     ledger_node_block_limit(ledger, &command->uid), reply);
 	if (acquire->exact && GUARD(exact_room, most > 0)) {
 		acquire_exact(ledger, command, reply);
 		return;
 	}
-	while (reply->n_blocks < most && ledger_choose(&chooser, most - reply->n_blocks, &block))
+	while (reply->n_blocks < most && allocator_next(&allocator, most - reply->n_blocks, &block))
 		grant(ledger, &command->uid, block, reply);
 	if (!GUARD(acquire_some, acquire->count > 0))
 		ledger_reply(reply, OUTCOME_DENIED, "no block requested -> none granted");
@@ -158,7 +158,7 @@ static bool apply_in_order(struct ledger *ledger, const struct command *command,
 		return false;
 	}
 	if (command->op == COMMAND_ATTACH)
-		return ledger_attach(ledger, command, reply);
+		return apply_attach(ledger, command, reply);
 	if (!row || !GUARD(session_attached, row->status == PEER_ATTACHED)) {
 		ledger_reply(reply, OUTCOME_FENCED, "this node is no member -> attach first");
 		return false;
@@ -372,8 +372,7 @@ static void refuse_range(struct prefix old, struct reply *reply)
 				   : "the present one: this range cannot grow");
 }
 
-static bool ledger_grow_range(struct ledger *ledger, const struct command *command,
-			      struct reply *reply)
+static bool apply_range(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
 	struct prefix old = config.range, range = command->range;
@@ -477,8 +476,7 @@ struct prefix48 ledger_prefix6(const struct ledger *ledger)
 	return prefix;
 }
 
-static bool ledger_set_prefix6(struct ledger *ledger, const struct command *command,
-			       struct reply *reply)
+static bool apply_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
 
@@ -498,8 +496,8 @@ static bool ledger_set_prefix6(struct ledger *ledger, const struct command *comm
  */
 
 /* False: the command must wait for the next leader. It has used no seq. */
-static bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
-			       struct reply *reply)
+static bool term_admits(const struct ledger *ledger, const struct command *command,
+			struct reply *reply)
 {
 	if (command->op == COMMAND_LEADER && command->term.term > 0)
 		return true;
@@ -552,8 +550,7 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 	return true;
 }
 
-static bool ledger_change_term(struct ledger *ledger, const struct command *command,
-			       struct reply *reply)
+static bool apply_leader(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	reply->outcome = OUTCOME_OK;
 	return (command->term.term ? begin_term : end_term)(ledger, command, reply);
@@ -569,11 +566,11 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 		.seq = command->seq,
 		.ledger_version = ledger->version,
 	};
-	if (!ledger_term_admits(ledger, command, reply))
+	if (!term_admits(ledger, command, reply))
 		return false;
 	switch (command->op) {
 	case COMMAND_LEADER:
-		changed = ledger_change_term(ledger, command, reply);
+		changed = apply_leader(ledger, command, reply);
 		break;
 	case COMMAND_ATTACH:
 	case COMMAND_ACQUIRE:
@@ -582,10 +579,10 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 		changed = apply_in_order(ledger, command, reply);
 		break;
 	case COMMAND_RANGE:
-		changed = ledger_grow_range(ledger, command, reply);
+		changed = apply_range(ledger, command, reply);
 		break;
 	case COMMAND_PREFIX:
-		changed = ledger_set_prefix6(ledger, command, reply);
+		changed = apply_prefix6(ledger, command, reply);
 		break;
 	case COMMAND_SET:
 		changed = apply_set(ledger, &command->set, reply);

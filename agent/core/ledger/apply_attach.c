@@ -11,7 +11,7 @@
 #include "base/text.h"
 #include "core/api/mutants.h"
 
-bool ledger_may_hold(const struct ledger *ledger, uint32_t block, const struct uid *uid)
+bool ledger_may_regain(const struct ledger *ledger, uint32_t block, const struct uid *uid)
 {
 	const struct block_row *row = block < ledger->n_blocks ? &ledger->blocks[block] : NULL;
 
@@ -20,7 +20,7 @@ bool ledger_may_hold(const struct ledger *ledger, uint32_t block, const struct u
 					     GUARD(hold_own, uid_eq(&row->owner, uid))));
 }
 
-uint32_t ledger_node_room(const struct ledger *ledger, const struct uid *uid)
+uint32_t ledger_node_block_limit(const struct ledger *ledger, const struct uid *uid)
 {
 	const char *ref = ledger_peer_by_uid(ledger, uid)->node_ref;
 	uint32_t room = NODE_BLOCKS_MAX;
@@ -36,15 +36,16 @@ uint32_t ledger_node_room(const struct ledger *ledger, const struct uid *uid)
 	return room < OWN_BLOCKS_MAX ? room : OWN_BLOCKS_MAX;
 }
 
-static void return_holds(struct ledger *ledger, const struct command *command)
+static void regain_held_blocks(struct ledger *ledger, const struct command *command)
 {
 	const struct attach *attach = &command->attach;
-	uint32_t n_own = 0, most = attach->n_holds ? ledger_node_room(ledger, &command->uid) : 0;
+	uint32_t n_own = 0,
+		 most = attach->n_holds ? ledger_node_block_limit(ledger, &command->uid) : 0;
 
 	for (uint32_t i = 0; attach->n_holds > 0 && i < ledger->n_blocks; i++)
 		n_own += ledger_block_is_of(&ledger->blocks[i], &command->uid);
 	for (size_t i = 0; i < attach->n_holds && GUARD(hold_room, n_own < most); i++) {
-		if (!ledger_may_hold(ledger, attach->holds[i], &command->uid) || MUTANT(no_holds))
+		if (!ledger_may_regain(ledger, attach->holds[i], &command->uid) || MUTANT(no_holds))
 			continue;
 		ledger_set_block(ledger, attach->holds[i], BLOCK_OWNED, &command->uid,
 				 EVIDENCE_HELD);
@@ -135,7 +136,7 @@ static bool may_attach(const struct ledger *ledger, const struct command *comman
 	return false;
 }
 
-bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply)
+bool apply_attach(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	const struct peer_row *own = ledger_peer_by_uid(ledger, &command->uid), *holder;
 	struct peer_row next = {
@@ -158,7 +159,7 @@ bool ledger_attach(struct ledger *ledger, const struct command *command, struct 
 	if (holder)
 		rename_holder(ledger, *holder);
 	ledger_put_peer(ledger, &next);
-	return_holds(ledger, command);
+	regain_held_blocks(ledger, command);
 	reply->outcome = OUTCOME_OK;
 	return true;
 }

@@ -10,9 +10,9 @@
  *   merkle.c    its hash tree and its signature
  *   apply.c   the law: what each command does
  *   apply_attach.c  ... and ATTACH
- *   allocate.c  which blocks an ACQUIRE gets
- *   delta_send.c    rows in order of change, out of one copy
- *   delta_receive.c  ... and into another
+ *   allocator.c  which blocks an ACQUIRE gets
+ *   feed.c    rows in order of change, out of one copy
+ *   receiver.c  ... and into another
  */
 #include "base/arena.h"
 #include "core/api/message.h"
@@ -47,7 +47,7 @@ struct ledger {
 	uint16_t *by_name, *by_uid; /* owned; n_peers positions in `peers` each */
 	size_t n_changes, cap_changes;
 	uint16_t *by_change; /* owned; blocks, and BLOCKS_MAX + positions, in order of `changed` */
-	struct ledger_tree *tree; /* owned; NULL until there is a config */
+	struct merkle *tree; /* owned; NULL until there is a config */
 	uint32_t n_blocks;
 	uint32_t n_taken;         /* of them are not FREE */
 	struct block_row *blocks; /* owned; n_blocks of them, dense; NULL until there is a config */
@@ -58,7 +58,7 @@ void ledger_done(struct ledger *ledger);
 /* `to` is initialised; its content is replaced. */
 void ledger_copy(struct ledger *to, const struct ledger *from);
 /* The same if `to` is empty or an earlier version of `from`, at the cost of the difference. */
-void ledger_catch_up(struct ledger *to, const struct ledger *from);
+void ledger_update_from(struct ledger *to, const struct ledger *from);
 const struct ledger_config *ledger_config_copy(const struct ledger_config *config,
 					       struct arena *arena);
 struct peer_row ledger_row_copy(const struct peer_row *row, struct arena *arena);
@@ -85,9 +85,9 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 void ledger_reply(struct reply *reply, enum outcome outcome, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 /* Whether an ATTACH of this node would get the block back for its running pods. */
-bool ledger_may_hold(const struct ledger *ledger, uint32_t block, const struct uid *uid);
+bool ledger_may_regain(const struct ledger *ledger, uint32_t block, const struct uid *uid);
 /* This version lacks the rows whose members left before the returned one (protocol.md 3.1). */
-uint64_t ledger_horizon(uint64_t version);
+uint64_t ledger_rows_kept_since(uint64_t version);
 /* How many rows may be reclaimed now because their Nodes are gone (protocol.md 3.5). */
 size_t ledger_reclaim_room(const struct ledger *ledger);
 
@@ -130,7 +130,7 @@ bool ledger_walk_next(const struct ledger *ledger, struct ledger_walk *walk); /*
 void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t cursor,
 		      size_t max_bytes, struct arena *arena, struct feed *ret);
 
-/* The whole value, for a store that is replaced whole; ledger_overlay() reads it back. */
+/* The whole value, for a store that is replaced whole; ledger_load_rows() reads it back. */
 void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct rows *ret);
 
 /* Rows arriving over one connection, held back until complete: a view never shows half a
@@ -144,14 +144,14 @@ struct ledger_receiver {
 };
 
 enum receiver_result {
-	RECEIVER_MORE,    /* kept; not complete yet */
-	RECEIVER_SHOWN,   /* the ledger is now at feed->up_to */
-	RECEIVER_OLD,     /* nothing newer than what we show */
-	RECEIVER_GAP,     /* does not continue what we have: ask again from receiver_wants() */
-	RECEIVER_FALSE,   /* the view and these rows do not give the root: ask for a full copy */
-	RECEIVER_BEHIND,  /* rows may have gone unseen: ask for a full copy, and blame nobody */
-	RECEIVER_REFUSED, /* breaks a rule (order, another cluster or range): blame the peer */
-	RECEIVER_FORGED,  /* a wrong signature, or a full copy that does not give its root */
+	RECEIVER_MORE,       /* kept; not complete yet */
+	RECEIVER_APPLIED,    /* the ledger is now at feed->up_to */
+	RECEIVER_OLD,        /* nothing newer than what we show */
+	RECEIVER_GAP,        /* does not continue what we have: ask again from receiver_wants() */
+	RECEIVER_WRONG_ROOT, /* the view and these rows do not give the root: ask for a full copy */
+	RECEIVER_BEHIND,     /* rows may have gone unseen: ask for a full copy, and blame nobody */
+	RECEIVER_REFUSED,    /* breaks a rule (order, another cluster or range): blame the peer */
+	RECEIVER_FORGED,     /* a wrong signature, or a full copy that does not give its root */
 };
 
 void receiver_done(struct ledger_receiver *receiver);
@@ -168,10 +168,10 @@ enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledg
 /* Rows of a trusted log (leader.log) with after < changed <= version, where everything up to
  * `after` is there already: the feed's law of order, no root; the ledger is then at `version`.
  * False: they break the law, and nothing was taken. */
-bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
-		    const struct rows *rows);
+bool ledger_load_rows(struct ledger *ledger, uint64_t after, uint64_t version,
+		      const struct rows *rows);
 
-/* ---- allocate.c */
+/* ---- allocator.c */
 
 /* One peer's part of the range, with room for the cluster to grow by half; at least 1. */
 uint32_t ledger_fair_share(const struct ledger *ledger, uint32_t members);
@@ -195,20 +195,20 @@ uint32_t ledger_setting(const struct ledger_config *config, enum setting_id id);
 /* ---- writer.c */
 
 enum {
-	LEADER_WAITING_MAX = 256,
-	LEADER_GATHER_MIN = 32,       /* with so many commands around one shared write ... */
-	LEADER_GATHER_MS = 200,       /* ... the next one waits so long for as many */
-	LEADER_COOL_MS = 30000,       /* a block, after RELEASE or LEAVE */
-	LEADER_COOL_WEAK_MS = 600000, /* ... without its owner's word */
-	LEADER_RETRY_MS = 5000,       /* after a disk that was full */
+	WRITER_WAITING_MAX = 256,
+	WRITER_GATHER_MIN = 32,       /* with so many commands around one shared write ... */
+	WRITER_GATHER_MS = 200,       /* ... the next one waits so long for as many */
+	LEDGER_COOL_MS = 30000,       /* a block, after RELEASE or LEAVE */
+	LEDGER_COOL_WEAK_MS = 600000, /* ... without its owner's word */
+	WRITER_RETRY_MS = 5000,       /* after a disk that was full */
 	LEADER_LOG_MIN = 64 << 10, /* bytes of changes below which leader.log is never rewritten */
 	LEADER_LOG_FACTOR = 4,     /* of the whole value: more changes than this, and it is */
 };
 
-struct leader_chosen { /* what finished: for core.c to carry out */
-	bool chosen;   /* leader_value() is newer than before */
+struct ledger_writer_result { /* what finished: for core.c to carry out */
+	bool chosen;          /* ledger_writer_value() is newer than before */
 	size_t n_replies;
-	struct leader_reply {
+	struct ledger_writer_reply {
 		uint32_t conn; /* 0: from this agent itself */
 		struct uid uid;
 		enum command_op op;
@@ -216,78 +216,86 @@ struct leader_chosen { /* what finished: for core.c to carry out */
 	} * replies; /* in the step's arena */
 };
 
-struct leader_term { /* all is borrowed */
+struct ledger_writer_term { /* all is borrowed */
 	const struct ledger *base;
 	uint64_t number;
 	uint8_t seed[32];
 	const struct uid *uid;
 };
 
-struct leader *leader_new(void);
-void leader_free(struct leader *leader);
+struct ledger_writer *ledger_writer_new(void);
+void ledger_writer_free(struct ledger_writer *writer);
 
-/* Records of leader.log, oldest first, before leader_start. Returns false if they contradict each
+/* Records of leader.log, oldest first, before ledger_writer_start. Returns false if they contradict each
  * other; then this log is not trusted any more, whatever follows. */
-bool leader_saved(struct leader *leader, const struct record_leader *record);
+bool ledger_writer_load(struct ledger_writer *writer, const struct record_leader *record);
 /* True if leader.log has a value to show: it names `uid` as leader, or it hands the ledger over.
  * log_lost: the file was there and could not be read. The trace says why not. */
-bool leader_start(struct leader *leader, const struct uid *uid, bool log_lost, struct out *out);
+bool ledger_writer_start(struct ledger_writer *writer, const struct uid *uid, bool log_lost,
+			 struct out *out);
 /* Create a cluster: version 1 with this leader, on its way to disk; chosen when stored. Tried
- * again by leader_expire if the disk is full. Nothing was saved before. */
-void leader_create(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
-		   const uint8_t term_seed[32], struct out *out);
+ * again by ledger_writer_run if the disk is full. Nothing was saved before. */
+void ledger_writer_create_cluster(struct ledger_writer *writer, const struct ledger_config *config,
+				  const struct uid *uid, const uint8_t term_seed[32],
+				  struct out *out);
 /* The same with a later term on any value. It ends a term that this agent has. */
-void leader_begin(struct leader *leader, const struct leader_term *term, struct out *out);
+void ledger_writer_begin_term(struct ledger_writer *writer, const struct ledger_writer_term *term,
+			      struct out *out);
 /* Submits the last command of this term (successor: this node, for a move into the shared store);
- * the leader stops once it is stored. As leader_submit(). */
-bool leader_hand_over(struct leader *leader, const struct peer_row *successor, struct out *out);
+ * the leader stops once it is stored. As ledger_writer_submit(). */
+bool ledger_writer_end_term(struct ledger_writer *writer, const struct peer_row *successor,
+			    struct out *out);
 /* The term is over here: commands that wait are refused, a store under way is never shown. */
-void leader_stop(struct leader *leader, struct out *out);
+void ledger_writer_stop(struct ledger_writer *writer, struct out *out);
 /* Empties a leader.log that has another key than this one. Call again: the disk may refuse. */
-void leader_erase(struct leader *leader, const struct sign_pk *current, struct out *out);
+void ledger_writer_erase_log(struct ledger_writer *writer, const struct sign_pk *current,
+			     struct out *out);
 /* While it is held, commands wait and nothing expires. */
-void leader_hold(struct leader *leader, bool held);
+void ledger_writer_hold(struct ledger_writer *writer, bool held);
 
-bool leader_is_active(const struct leader *leader);
-bool leader_is_silent(const struct leader *leader); /* neither active nor about to be */
+bool ledger_writer_is_active(const struct ledger_writer *writer);
+bool ledger_writer_is_stopped(
+	const struct ledger_writer *writer); /* neither active nor about to be */
 /* The disk has refused the last write. */
-bool leader_disk_is_full(const struct leader *leader);
+bool ledger_writer_disk_is_full(const struct ledger_writer *writer);
 /* The newest value that is chosen and durable here; version 0 before. */
-const struct ledger *leader_value(const struct leader *leader);
+const struct ledger *ledger_writer_value(const struct ledger_writer *writer);
 /* From now on that value lives in `view`, which stays the caller's. Only the leader may change it
- * while leader_is_active(). A round may move its rows: hold no pointer to one over a call here. */
-void leader_show(struct leader *leader, struct ledger *view);
+ * while ledger_writer_is_active(). A round may move its rows: hold no pointer to one over a call here. */
+void ledger_writer_use_view(struct ledger_writer *writer, struct ledger *view);
 
 /* A command, already stamped with what this leader observed (`cooled` is the leader's own to say).
- * False: the queue is full (answer BUSY). Starts a round if none runs. Call leader_answered()
+ * False: the queue is full (answer BUSY). Starts a round if none runs. Call ledger_writer_take_replies()
  * after: what changes nothing, a repeat or a refusal, is answered without a store. */
-bool leader_submit(struct leader *leader, uint32_t conn, const struct command *command,
-		   struct out *out);
+bool ledger_writer_submit(struct ledger_writer *writer, uint32_t conn,
+			  const struct command *command, struct out *out);
 /* Replies that wait for nobody's disk. */
-void leader_answered(struct leader *leader, struct out *out, struct leader_chosen *ret);
+void ledger_writer_take_replies(struct ledger_writer *writer, struct out *out,
+				struct ledger_writer_result *ret);
 /* EXPIRE what has cooled by this leader's own clock since it saw the change (after a restart: since
- * the start); call from time to time, at the latest at leader_deadline(). */
-void leader_expire(struct leader *leader, struct out *out);
+ * the start); call from time to time, at the latest at ledger_writer_deadline(). */
+void ledger_writer_run(struct ledger_writer *writer, struct out *out);
 /* A connection that had commands waiting is gone: their replies have nowhere to go (the commands
  * still act). */
-void leader_conn_closed(struct leader *leader, uint32_t conn);
+void ledger_writer_conn_closed(struct ledger_writer *writer, uint32_t conn);
 /* Finished store; tag as given in the action. True if the tag was the leader's. */
-bool leader_stored(struct leader *leader, uint64_t tag, int error, const char *text,
-		   struct out *out, struct leader_chosen *ret);
-struct instant leader_deadline(const struct leader *leader);
+bool ledger_writer_stored(struct ledger_writer *writer, uint64_t tag, int error, const char *text,
+			  struct out *out, struct ledger_writer_result *ret);
+struct instant ledger_writer_deadline(const struct ledger_writer *writer);
 
 /* ---- with a shared store */
 
-bool leader_is_writing(const struct leader *leader);
+bool ledger_writer_is_writing(const struct ledger_writer *writer);
 /* The config, version and root of the value that waits to be written there; or NULL. */
-const struct ledger *leader_unshared(const struct leader *leader);
-void leader_unshared_rows(struct leader *leader, struct arena *arena, struct rows *ret);
-/* The store has said "stored". leader_stored() follows as with a file. */
-void leader_shared(struct leader *leader, struct out *out);
+const struct ledger *ledger_writer_pending(const struct ledger_writer *writer);
+void ledger_writer_pending_rows(struct ledger_writer *writer, struct arena *arena,
+				struct rows *ret);
+/* The store has said "stored". ledger_writer_stored() follows as with a file. */
+void ledger_writer_pending_stored(struct ledger_writer *writer, struct out *out);
 /* It has said "changed", or nothing. That value is dropped, and all commands are BUSY until
- * leader_resume(): their senders repeat them, so each is stamped anew. */
-void leader_suspend(struct leader *leader, struct out *out);
-void leader_resume(struct leader *leader);
+ * ledger_writer_resume(): their senders repeat them, so each is stamped anew. */
+void ledger_writer_suspend(struct ledger_writer *writer, struct out *out);
+void ledger_writer_resume(struct ledger_writer *writer);
 
 /* Store tags: the top byte says whose; leader's are these. */
-#define LEADER_TAG (UINT64_C(1) << 56)
+#define WRITER_TAG (UINT64_C(1) << 56)

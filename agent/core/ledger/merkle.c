@@ -19,7 +19,7 @@ struct leaf_entry {
 	uint16_t leaf, position;
 };
 
-struct ledger_tree {
+struct merkle {
 	size_t n, cap;
 	struct leaf_entry *peers; /* owned; in order of leaf, then of name */
 	bool marked[INNER + LEAVES];
@@ -27,12 +27,12 @@ struct ledger_tree {
 	struct hash nodes[INNER + LEAVES];
 };
 
-struct ledger_tree *ledger_tree_new(void)
+struct merkle *merkle_new(void)
 {
-	return xcalloc(1, sizeof(struct ledger_tree));
+	return xcalloc(1, sizeof(struct merkle));
 }
 
-void ledger_tree_free(struct ledger_tree *tree)
+void merkle_free(struct merkle *tree)
 {
 	if (tree)
 		free(tree->peers);
@@ -49,14 +49,14 @@ static struct hash hash_of(const void *data, size_t len)
 
 /* ---- marks */
 
-static void mark_leaf(struct ledger_tree *tree, size_t leaf)
+static void mark_leaf(struct merkle *tree, size_t leaf)
 {
 	for (size_t node = INNER + leaf; node > 0; node = (node - 1) / FAN)
 		tree->marked[node] = true;
 	tree->marked[0] = true;
 }
 
-void ledger_tree_mark_block(struct ledger *ledger, uint32_t block)
+void merkle_mark_block(struct ledger *ledger, uint32_t block)
 {
 	mark_leaf(ledger->tree, block % LEAVES);
 }
@@ -78,9 +78,9 @@ static size_t find_entry(const struct ledger *ledger, uint32_t leaf, const char 
 				       : index[i].leaf < leaf);
 }
 
-void ledger_tree_mark_peer(struct ledger *ledger, uint16_t position)
+void merkle_mark_peer(struct ledger *ledger, uint16_t position)
 {
-	struct ledger_tree *tree = ledger->tree;
+	struct merkle *tree = ledger->tree;
 	const char *name = ledger->peers[position].name;
 	uint16_t leaf = leaf_of(name);
 
@@ -93,9 +93,9 @@ void ledger_tree_mark_peer(struct ledger *ledger, uint16_t position)
 	}
 }
 
-void ledger_tree_drop_peer(struct ledger *ledger, uint16_t position)
+void merkle_drop_peer(struct ledger *ledger, uint16_t position)
 {
-	struct ledger_tree *tree = ledger->tree;
+	struct merkle *tree = ledger->tree;
 	const char *name = ledger->peers[position].name;
 	size_t at = find_entry(ledger, leaf_of(name), name);
 
@@ -189,7 +189,7 @@ static void hash_block(struct hasher *hash, uint32_t block, const struct block_r
 
 static struct hash hash_leaf(const struct ledger *ledger, uint32_t leaf)
 {
-	const struct ledger_tree *tree = ledger->tree;
+	const struct merkle *tree = ledger->tree;
 	struct hasher hash = { .used = false };
 	struct hash result = { 0 };
 
@@ -210,7 +210,7 @@ static struct hash hash_leaf(const struct ledger *ledger, uint32_t leaf)
 static void rehash_node(struct ledger *ledger, uint32_t node)
 {
 	static const struct hash empty[FAN];
-	struct ledger_tree *tree = ledger->tree;
+	struct merkle *tree = ledger->tree;
 	uint32_t first = FAN * node + 1;
 
 	tree->marked[node] = false;

@@ -5,9 +5,9 @@
 
 struct block_row;
 
-/* ---- allocate.c */
+/* ---- allocator.c */
 
-struct ledger_chooser {
+struct allocator {
 	const struct ledger *ledger;
 	const struct uid *uid;
 	uint32_t members; /* as the leader counted them */
@@ -16,23 +16,23 @@ struct ledger_chooser {
 };
 
 /* Looks up what the peer owns; ledger and uid are borrowed. */
-void ledger_chooser_init(struct ledger_chooser *chooser, const struct ledger *ledger,
-			 const struct uid *uid, uint32_t members);
+void allocator_init(struct allocator *allocator, const struct ledger *ledger, const struct uid *uid,
+		    uint32_t members);
 /* The next block for somebody who still wants `wanted`. The caller must make it OWNED before it
  * asks again. False: none is FREE, or the peer has OWN_BLOCKS_MAX. */
-bool ledger_choose(struct ledger_chooser *chooser, size_t wanted, uint32_t *ret_block);
+bool allocator_next(struct allocator *allocator, size_t wanted, uint32_t *ret_block);
 
 enum { NAME_SHOWN = 64 };
 
 void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
 		      const struct uid *owner, enum evidence evidence);
 
-bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
+bool apply_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
 
 /* All keys of one Kubernetes Node share this limit, because a broken Node can make new keys. */
 enum { NODE_BLOCKS_MAX = OWN_BLOCKS_MAX + OWN_BLOCKS_USUAL };
 /* Returns how many blocks this member may own beside those of its Node's other keys. */
-uint32_t ledger_node_room(const struct ledger *ledger, const struct uid *uid);
+uint32_t ledger_node_block_limit(const struct ledger *ledger, const struct uid *uid);
 
 /*
  * How the ledger's own files put rows in: no law is asked here, but the indexes are kept.
@@ -46,12 +46,12 @@ void ledger_put_peer(struct ledger *ledger, const struct peer_row *row);
 /* Drops the rows that go between these versions. */
 void ledger_expire_rows(struct ledger *ledger, uint64_t from, uint64_t to);
 /* Another row has this row's uid. */
-bool ledger_has_twin(const struct ledger *ledger, const struct peer_row *row);
+bool ledger_has_duplicate_uid(const struct ledger *ledger, const struct peer_row *row);
 
 /* As ledger_copy(), but `from` is left empty. */
 void ledger_move(struct ledger *to, struct ledger *from);
 /* The config, version and root of `from`, with only the rows changed after a version within the
- * horizon. That is enough for ledger_catch_up() and ledger_rows_after() from that version. */
+ * horizon. That is enough for ledger_update_from() and ledger_rows_after() from that version. */
 void ledger_copy_changes(struct ledger *to, const struct ledger *from, uint64_t after);
 
 /* A transaction, at the cost of what it changes. After a rollback the texts of all rows are where
@@ -60,11 +60,11 @@ void ledger_begin(struct ledger *ledger);
 void ledger_commit(struct ledger *ledger);
 void ledger_roll_back(struct ledger *ledger);
 
-struct ledger_tree *ledger_tree_new(void);
-void ledger_tree_free(struct ledger_tree *tree);
-void ledger_tree_mark_block(struct ledger *ledger, uint32_t block);   /* block 0: the config too */
-void ledger_tree_mark_peer(struct ledger *ledger, uint16_t position); /* changed, or new */
-void ledger_tree_drop_peer(struct ledger *ledger, uint16_t position);
+struct merkle *merkle_new(void);
+void merkle_free(struct merkle *tree);
+void merkle_mark_block(struct ledger *ledger, uint32_t block);   /* block 0: the config too */
+void merkle_mark_peer(struct ledger *ledger, uint16_t position); /* changed, or new */
+void merkle_drop_peer(struct ledger *ledger, uint16_t position);
 void ledger_rehash(struct ledger *ledger);
 
 static inline bool ledger_block_is_of(const struct block_row *row, const struct uid *uid)
@@ -79,15 +79,15 @@ uint64_t ledger_rows_after(const struct ledger *ledger, uint64_t after, size_t m
 /* What they take on the wire or in a log, estimated from above. */
 size_t ledger_rows_bytes(const struct rows *rows);
 
-/* ---- writer_format.c */
+/* ---- describe.c */
 
 /* A command that took effect in this ledger, or an ATTACH that was denied: fact -> decision. */
-void leader_log_command(struct out *out, const struct ledger *ledger, const struct command *command,
-			const struct reply *reply);
+void describe_command(struct out *out, const struct ledger *ledger, const struct command *command,
+		      const struct reply *reply);
 /* n blocks, `first` among them, have become FREE. */
-void leader_log_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
+void describe_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
 
-/* ---- writer_log.c */
+/* ---- leader_log.c */
 
 struct leader_log {
 	uint8_t term_seed[32];
@@ -95,7 +95,7 @@ struct leader_log {
 	struct instant erase_at; /* not before; never: it is under way, or done */
 	uint64_t last_write;  /* complete or not: its number is never used again; 0: an empty log */
 	struct ledger *value; /* the newest durable one; version 0: none */
-	struct ledger own;    /* holds it until leader_show() */
+	struct ledger own;    /* holds it until ledger_writer_use_view() */
 	bool contradictory;   /* the log cannot be what this agent wrote */
 
 	struct leader_log_parts { /* of a value that spans records, until its last one */
@@ -147,13 +147,13 @@ void leader_log_erased(struct leader_log *log, int error, const char *text, stru
  */
 
 enum writer_state {
-	LEADER_SILENT,
-	LEADER_CREATING,
-	LEADER_CREATE_LATER,
-	LEADER_IDLE,
-	LEADER_STORING,
-	LEADER_DEAD,
-	LEADER_STATE_COUNT,
+	WRITER_STOPPED,
+	WRITER_BEGINNING,
+	WRITER_BEGIN_LATER,
+	WRITER_IDLE,
+	WRITER_STORING,
+	WRITER_DEAD,
+	WRITER_STATE_COUNT,
 };
 
 struct job { /* a command from submit to answer */
@@ -176,7 +176,7 @@ struct cooling { /* a block that cools, as this leader saw it begin */
 	struct instant until;
 };
 
-struct leader {
+struct ledger_writer {
 	enum writer_state state;
 	struct uid uid;
 	struct leader_log log;
@@ -196,7 +196,7 @@ struct leader {
 	uint32_t first_expired;
 
 	size_t n_answers, cap_answers;
-	struct leader_reply *answers; /* owned; since the core last took them */
+	struct ledger_writer_reply *answers; /* owned; since the core last took them */
 
 	size_t n_cooling, cap_cooling;
 	struct cooling *cooling;   /* owned; in order of `until`; the first is never outdated */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The one agent that writes the ledger: it applies commands and makes the result durable in its
- * store before it answers (protocol.md 3.2). writer_log.c is the store's half, leader.log.
+ * store before it answers (protocol.md 3.2). leader_log.c is the store's half, leader.log.
  *
  *   IDLE -commands wait-> STORING -durable-> (chosen) IDLE
  *                         STORING -ENOSPC...-> IDLE, commands answered BUSY with the reason
@@ -14,7 +14,7 @@
 /*
  * One round at a time: everything that waits is applied to the value, the changes are copied, and
  * the value is rolled back at once. Only durable changes are put in again, signed, shown and
- * answered. core.c submits commands and carries the answers; writer_log.c knows the log.
+ * answered. core.c submits commands and carries the answers; leader_log.c knows the log.
  */
 #include "core/ledger/private.h"
 
@@ -31,121 +31,124 @@
 
 enum { TAG_NUMBER_BITS = 56 };
 
-static const unsigned may_become[LEADER_STATE_COUNT] = {
-	[LEADER_SILENT] = MAY(LEADER_CREATING) | MAY(LEADER_IDLE),
-	[LEADER_CREATING] = MAY(LEADER_CREATE_LATER) | MAY(LEADER_IDLE) | MAY(LEADER_SILENT) |
-			    MAY(LEADER_DEAD),
-	[LEADER_CREATE_LATER] = MAY(LEADER_CREATING) | MAY(LEADER_SILENT),
-	[LEADER_IDLE] = MAY(LEADER_STORING) | MAY(LEADER_SILENT),
-	[LEADER_STORING] = MAY(LEADER_IDLE) | MAY(LEADER_SILENT) | MAY(LEADER_DEAD),
-	[LEADER_DEAD] = 0,
+static const unsigned may_become[WRITER_STATE_COUNT] = {
+	[WRITER_STOPPED] = MAY(WRITER_BEGINNING) | MAY(WRITER_IDLE),
+	[WRITER_BEGINNING] = MAY(WRITER_BEGIN_LATER) | MAY(WRITER_IDLE) | MAY(WRITER_STOPPED) |
+			     MAY(WRITER_DEAD),
+	[WRITER_BEGIN_LATER] = MAY(WRITER_BEGINNING) | MAY(WRITER_STOPPED),
+	[WRITER_IDLE] = MAY(WRITER_STORING) | MAY(WRITER_STOPPED),
+	[WRITER_STORING] = MAY(WRITER_IDLE) | MAY(WRITER_STOPPED) | MAY(WRITER_DEAD),
+	[WRITER_DEAD] = 0,
 };
 
-static void leader_become(struct leader *leader, enum writer_state next)
+static void move_writer(struct ledger_writer *writer, enum writer_state next)
 {
-	STATE_MOVE(may_become, leader->state, next);
+	STATE_MOVE(may_become, writer->state, next);
 }
 
-struct leader *leader_new(void)
+struct ledger_writer *ledger_writer_new(void)
 {
-	struct leader *leader = xcalloc(1, sizeof(*leader));
+	struct ledger_writer *writer = xcalloc(1, sizeof(*writer));
 
-	leader->state = LEADER_SILENT;
-	leader->not_before.ms = INT64_MIN;
-	leader_log_init(&leader->log);
-	return leader;
+	writer->state = WRITER_STOPPED;
+	writer->not_before.ms = INT64_MIN;
+	leader_log_init(&writer->log);
+	return writer;
 }
 
-void leader_free(struct leader *leader)
+void ledger_writer_free(struct ledger_writer *writer)
 {
-	if (!leader)
+	if (!writer)
 		return;
-	leader_log_done(&leader->log);
-	ledger_done(&leader->next);
-	free(leader->waiting.items);
-	free(leader->round.items);
-	free(leader->answers);
-	free(leader->policies);
-	free(leader->cooling);
-	free(leader);
+	leader_log_done(&writer->log);
+	ledger_done(&writer->next);
+	free(writer->waiting.items);
+	free(writer->round.items);
+	free(writer->answers);
+	free(writer->policies);
+	free(writer->cooling);
+	free(writer);
 }
 
-bool leader_is_active(const struct leader *leader)
+bool ledger_writer_is_active(const struct ledger_writer *writer)
 {
-	return leader->state == LEADER_IDLE || leader->state == LEADER_STORING;
+	return writer->state == WRITER_IDLE || writer->state == WRITER_STORING;
 }
 
-bool leader_is_silent(const struct leader *leader)
+bool ledger_writer_is_stopped(const struct ledger_writer *writer)
 {
-	return leader->state == LEADER_SILENT;
+	return writer->state == WRITER_STOPPED;
 }
 
-bool leader_disk_is_full(const struct leader *leader)
+bool ledger_writer_disk_is_full(const struct ledger_writer *writer)
 {
-	return !leader_is_silent(leader) && leader->log.rewrite;
+	return !ledger_writer_is_stopped(writer) && writer->log.rewrite;
 }
 
-void leader_hold(struct leader *leader, bool held)
+void ledger_writer_hold(struct ledger_writer *writer, bool held)
 {
-	leader->held = held;
+	writer->held = held;
 }
 
-const struct ledger *leader_value(const struct leader *leader)
+const struct ledger *ledger_writer_value(const struct ledger_writer *writer)
 {
-	return leader->log.value;
+	return writer->log.value;
 }
 
-void leader_show(struct leader *leader, struct ledger *view)
+void ledger_writer_use_view(struct ledger_writer *writer, struct ledger *view)
 {
-	if (leader->log.value != view)
-		ledger_move(view, leader->log.value);
-	leader->log.value = view;
+	if (writer->log.value != view)
+		ledger_move(view, writer->log.value);
+	writer->log.value = view;
 }
 
 /* ---- answers */
 
-static void add_answer(struct leader *leader, const struct job *job)
+static void add_answer(struct ledger_writer *writer, const struct job *job)
 {
 	if (job->gone)
 		return;
-	*VEC_PUSH(leader->answers, leader->n_answers, leader->cap_answers) = (struct leader_reply){
-		.conn = job->conn,
-		.uid = job->command.uid,
-		.op = job->command.op,
-		.reply = job->reply,
-	};
+	*VEC_PUSH(writer->answers, writer->n_answers, writer->cap_answers) =
+		(struct ledger_writer_reply){
+			.conn = job->conn,
+			.uid = job->command.uid,
+			.op = job->command.op,
+			.reply = job->reply,
+		};
 }
 
-void leader_answered(struct leader *leader, struct out *out, struct leader_chosen *ret)
+void ledger_writer_take_replies(struct ledger_writer *writer, struct out *out,
+				struct ledger_writer_result *ret)
 {
-	*ret = (struct leader_chosen){ .n_replies = leader->n_answers };
-	if (leader->n_answers == 0)
+	*ret = (struct ledger_writer_result){ .n_replies = writer->n_answers };
+	if (writer->n_answers == 0)
 		return;
-	ret->replies = out_alloc(out, leader->n_answers * sizeof(*ret->replies));
-	memcpy(ret->replies, leader->answers, leader->n_answers * sizeof(*ret->replies));
-	leader->n_answers = 0;
+	ret->replies = out_alloc(out, writer->n_answers * sizeof(*ret->replies));
+	memcpy(ret->replies, writer->answers, writer->n_answers * sizeof(*ret->replies));
+	writer->n_answers = 0;
 }
 
 /* Answer without having acted. */
-static void refuse(struct leader *leader, struct jobs *jobs, enum outcome outcome, const char *text)
+static void refuse(struct ledger_writer *writer, struct jobs *jobs, enum outcome outcome,
+		   const char *text)
 {
 	for (size_t i = 0; i < jobs->n; i++) {
 		struct job *job = &jobs->items[i];
 		const struct command *command = &job->command;
 		size_t len = strnlen(text, TEXT_LEN_MAX);
 
-		job->reply = (struct reply){ .outcome = outcome, .retry_ms = LEADER_RETRY_MS };
+		job->reply = (struct reply){ .outcome = outcome, .retry_ms = WRITER_RETRY_MS };
 		job->reply.seq = command->seq;
-		job->reply.ledger_version = leader_value(leader)->version;
+		job->reply.ledger_version = ledger_writer_value(writer)->version;
 		memcpy(job->reply.text, text, len);
-		add_answer(leader, job);
+		add_answer(writer, job);
 	}
 	jobs->n = 0;
 }
 
-static void leader_refuse_suspended(struct leader *leader, struct jobs *jobs)
+static void refuse_suspended(struct ledger_writer *writer, struct jobs *jobs)
 {
-	refuse(leader, jobs, OUTCOME_BUSY,
+	refuse(writer, jobs, OUTCOME_BUSY,
 	       "the leader has lost its store, or checks what it has -> new "
 	       "blocks must wait, owned blocks keep serving");
 }
@@ -163,30 +166,31 @@ static bool still_cools(const struct ledger *ledger, const struct cooling *cooli
 	       GUARD(timer_same_cooling, row->changed == cooling->changed);
 }
 
-static void forget_cooled(struct leader *leader)
+static void forget_cooled(struct ledger_writer *writer)
 {
 	size_t n = 0;
 
-	while (n < leader->n_cooling && !still_cools(leader_value(leader), &leader->cooling[n]))
+	while (n < writer->n_cooling &&
+	       !still_cools(ledger_writer_value(writer), &writer->cooling[n]))
 		n++;
-	leader->n_cooling -= n;
+	writer->n_cooling -= n;
 	if (n > 0)
-		memmove(leader->cooling, leader->cooling + n,
-			leader->n_cooling * sizeof(*leader->cooling));
+		memmove(writer->cooling, writer->cooling + n,
+			writer->n_cooling * sizeof(*writer->cooling));
 }
 
-static void add_cooling(struct leader *leader, struct cooling cooling)
+static void add_cooling(struct ledger_writer *writer, struct cooling cooling)
 {
-	size_t at = VEC_LOWER_BOUND(leader->n_cooling, i,
-				    !instant_after(leader->cooling[i].until, cooling.until));
+	size_t at = VEC_LOWER_BOUND(writer->n_cooling, i,
+				    !instant_after(writer->cooling[i].until, cooling.until));
 
-	*VEC_INSERT(leader->cooling, leader->n_cooling, leader->cap_cooling, at) = cooling;
+	*VEC_INSERT(writer->cooling, writer->n_cooling, writer->cap_cooling, at) = cooling;
 }
 
 /* Blocks that began to cool after this version cool from now on. */
-static void note_cooling(struct leader *leader, uint64_t after, struct instant now)
+static void note_cooling(struct ledger_writer *writer, uint64_t after, struct instant now)
 {
-	const struct ledger *value = leader_value(leader);
+	const struct ledger *value = ledger_writer_value(writer);
 	struct ledger_walk walk = ledger_walk_after(value, after);
 
 	while (ledger_walk_next(value, &walk)) {
@@ -195,73 +199,74 @@ static void note_cooling(struct leader *leader, uint64_t after, struct instant n
 		if (walk.peer || value->blocks[walk.block].state != BLOCK_COOLING)
 			continue;
 		cooling.until = instant_add_ms(
-			now, value->blocks[walk.block].weak ? LEADER_COOL_WEAK_MS : LEADER_COOL_MS);
+			now, value->blocks[walk.block].weak ? LEDGER_COOL_WEAK_MS : LEDGER_COOL_MS);
 		if (!MUTANT(no_expire))
-			add_cooling(leader, cooling);
+			add_cooling(writer, cooling);
 	}
 }
 
 /* The value has been replaced: a cooling that this leader has not seen before begins now. */
-static void leader_review_cooling(struct leader *leader, struct instant now)
+static void review_cooling(struct ledger_writer *writer, struct instant now)
 {
-	const struct ledger *value = leader_value(leader);
+	const struct ledger *value = ledger_writer_value(writer);
 	struct bitmap seen = { 0 };
 	size_t n = 0;
 
-	note_cooling(leader, 0, now);
-	for (size_t i = 0; i < leader->n_cooling; i++) {
-		struct cooling cooling = leader->cooling[i];
+	note_cooling(writer, 0, now);
+	for (size_t i = 0; i < writer->n_cooling; i++) {
+		struct cooling cooling = writer->cooling[i];
 
 		if (cooling.block >= value->n_blocks || !still_cools(value, &cooling) ||
 		    bitmap_test(&seen, cooling.block))
 			continue;
 		bitmap_set(&seen, cooling.block);
-		leader->cooling[n++] = cooling;
+		writer->cooling[n++] = cooling;
 	}
-	leader->n_cooling = n;
+	writer->n_cooling = n;
 	bitmap_done(&seen);
 }
 
-static bool has_cooled(const struct leader *leader, struct instant now)
+static bool has_cooled(const struct ledger_writer *writer, struct instant now)
 {
-	return leader->n_cooling > 0 && instant_reached(now, leader->cooling[0].until) &&
-	       instant_reached(now, leader->not_before);
+	return writer->n_cooling > 0 && instant_reached(now, writer->cooling[0].until) &&
+	       instant_reached(now, writer->not_before);
 }
 
-static void expire(struct leader *leader, const struct command *command)
+static void expire(struct ledger_writer *writer, const struct command *command)
 {
 	struct reply reply;
 
-	if (command->blocks.n == 0 || !ledger_apply(leader->log.value, command, &reply))
+	if (command->blocks.n == 0 || !ledger_apply(writer->log.value, command, &reply))
 		return;
-	if (leader->n_expired == 0)
-		leader->first_expired = command->blocks.block[0];
-	leader->n_expired += command->blocks.n;
+	if (writer->n_expired == 0)
+		writer->first_expired = command->blocks.block[0];
+	writer->n_expired += command->blocks.n;
 }
 
 /* Never queued: whether a block has cooled is true of now, and of this cooling alone. */
-static void expire_cooled(struct leader *leader, const struct out *out)
+static void expire_cooled(struct ledger_writer *writer, const struct out *out)
 {
 	struct command command = {
-		.uid = leader->uid,
+		.uid = writer->uid,
 		.op = COMMAND_EXPIRE,
-		.observed = { .cooled = leader_value(leader)->version, .minute = out->minute },
+		.observed = { .cooled = ledger_writer_value(writer)->version,
+			      .minute = out->minute },
 	};
 
-	for (size_t i = 0; i < leader->n_cooling; i++) {
-		const struct cooling *cooling = &leader->cooling[i];
+	for (size_t i = 0; i < writer->n_cooling; i++) {
+		const struct cooling *cooling = &writer->cooling[i];
 
 		if (!GUARD(expire_in_time, instant_reached(out->now, cooling->until)))
 			break;
-		if (!still_cools(leader_value(leader), cooling))
+		if (!still_cools(ledger_writer_value(writer), cooling))
 			continue;
 		command.blocks.block[command.blocks.n++] = cooling->block;
 		if (command.blocks.n < COMMAND_BLOCKS_MAX)
 			continue;
-		expire(leader, &command);
+		expire(writer, &command);
 		command.blocks.n = 0;
 	}
-	expire(leader, &command);
+	expire(writer, &command);
 }
 
 /* ---- rounds */
@@ -272,126 +277,127 @@ static bool goes_to_shared_store(const struct ledger *value)
 	return value->config.shared && !value->config.ended;
 }
 
-static void leader_store_next(struct leader *leader, enum writer_state state, struct out *out)
+static void store_next(struct ledger_writer *writer, enum writer_state state, struct out *out)
 {
-	leader_become(leader, state);
-	leader->n_stores++;
-	assert(leader->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);
-	leader->unshared = !GUARD(shared_before_shown, !goes_to_shared_store(&leader->next));
-	if (!leader->unshared)
-		leader_log_write(&leader->log, &leader->next, LEADER_TAG | leader->n_stores, out);
+	move_writer(writer, state);
+	writer->n_stores++;
+	assert(writer->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);
+	writer->unshared = !GUARD(shared_before_shown, !goes_to_shared_store(&writer->next));
+	if (!writer->unshared)
+		leader_log_write(&writer->log, &writer->next, WRITER_TAG | writer->n_stores, out);
 }
 
 static bool has_old_evidence(const struct job *job, struct instant now)
 {
 	return job->command.op == COMMAND_RECLAIM && job->command.reclaim.node_gone &&
-	       !GUARD(evidence_is_fresh, instant_diff_ms(now, job->since) <= LEADER_RETRY_MS);
+	       !GUARD(evidence_is_fresh, instant_diff_ms(now, job->since) <= WRITER_RETRY_MS);
 }
 
 /* False: the round changes nothing. */
-static bool prepare_next(struct leader *leader, const struct out *out)
+static bool prepare_next(struct ledger_writer *writer, const struct out *out)
 {
-	struct ledger *value = leader->log.value;
+	struct ledger *value = writer->log.value;
 	uint64_t before = value->version;
 	bool changed;
 
 	ledger_begin(value);
-	leader->n_expired = 0;
-	if (has_cooled(leader, out->now))
-		expire_cooled(leader, out);
-	for (size_t i = 0; i < leader->round.n; i++) {
-		struct job *job = &leader->round.items[i];
+	writer->n_expired = 0;
+	if (has_cooled(writer, out->now))
+		expire_cooled(writer, out);
+	for (size_t i = 0; i < writer->round.n; i++) {
+		struct job *job = &writer->round.items[i];
 
 		if (!has_old_evidence(job, out->now))
 			job->acted = ledger_apply(value, &job->command, &job->reply);
 	}
 	changed = value->version > before;
 	if (changed)
-		ledger_copy_changes(&leader->next, value, before);
+		ledger_copy_changes(&writer->next, value, before);
 	ledger_roll_back(value);
 	return changed;
 }
 
-static void answer_round(struct leader *leader, struct out *out)
+static void answer_round(struct ledger_writer *writer, struct out *out)
 {
-	for (size_t i = 0; i < leader->round.n; i++) {
-		const struct job *job = &leader->round.items[i];
+	for (size_t i = 0; i < writer->round.n; i++) {
+		const struct job *job = &writer->round.items[i];
 
 		if (job->acted ||
 		    (job->command.op == COMMAND_ATTACH && job->reply.outcome == OUTCOME_DENIED))
-			leader_log_command(out, leader_value(leader), &job->command, &job->reply);
-		add_answer(leader, job);
+			describe_command(out, ledger_writer_value(writer), &job->command,
+					 &job->reply);
+		add_answer(writer, job);
 	}
-	leader->round.n = 0;
+	writer->round.n = 0;
 }
 
 /* Everything that waits goes into one round; if it changes nothing, it needs no disk. */
-static void run(struct leader *leader, struct out *out)
+static void run(struct ledger_writer *writer, struct out *out)
 {
-	struct jobs swapped = leader->round;
+	struct jobs swapped = writer->round;
 
-	assert(leader->state == LEADER_IDLE && leader->round.n == 0);
-	if (!GUARD(held_leader_waits, !leader->held) || leader->suspended)
+	assert(writer->state == WRITER_IDLE && writer->round.n == 0);
+	if (!GUARD(held_leader_waits, !writer->held) || writer->suspended)
 		return;
-	if (!GUARD(crowd_is_gathered, leader->waiting.n >= leader->n_expected ||
-					      instant_reached(out->now, leader->gather_until)))
+	if (!GUARD(crowd_is_gathered, writer->waiting.n >= writer->n_expected ||
+					      instant_reached(out->now, writer->gather_until)))
 		return;
-	leader->n_expected = 0;
-	if (leader->waiting.n == 0 && !has_cooled(leader, out->now))
+	writer->n_expected = 0;
+	if (writer->waiting.n == 0 && !has_cooled(writer, out->now))
 		return;
-	leader->round = leader->waiting;
-	leader->waiting = swapped;
-	if (prepare_next(leader, out)) {
+	writer->round = writer->waiting;
+	writer->waiting = swapped;
+	if (prepare_next(writer, out)) {
 		if (MUTANT(answer_before_store))
-			answer_round(leader, out);
-		leader_store_next(leader, LEADER_STORING, out);
+			answer_round(writer, out);
+		store_next(writer, WRITER_STORING, out);
 	} else {
-		answer_round(leader, out);
+		answer_round(writer, out);
 	}
 }
 
 /* A round has copied its policies, so only those that wait need the buffer. */
-static bool keep_policies(struct leader *leader, struct bytes packed)
+static bool keep_policies(struct ledger_writer *writer, struct bytes packed)
 {
-	for (size_t i = 0; i < leader->waiting.n; i++)
-		if (leader->waiting.items[i].command.op == COMMAND_POLICIES)
+	for (size_t i = 0; i < writer->waiting.n; i++)
+		if (writer->waiting.items[i].command.op == COMMAND_POLICIES)
 			return false;
-	free(leader->policies);
-	leader->policies = packed.len ? xmemdup(packed.data, packed.len) : NULL;
+	free(writer->policies);
+	writer->policies = packed.len ? xmemdup(packed.data, packed.len) : NULL;
 	return true;
 }
 
-bool leader_submit(struct leader *leader, uint32_t conn, const struct command *command,
-		   struct out *out)
+bool ledger_writer_submit(struct ledger_writer *writer, uint32_t conn,
+			  const struct command *command, struct out *out)
 {
-	struct jobs *jobs = &leader->waiting;
+	struct jobs *jobs = &writer->waiting;
 	struct job *job;
 
-	if (jobs->n >= LEADER_WAITING_MAX ||
-	    (command->op == COMMAND_POLICIES && !keep_policies(leader, command->policies.packed)))
+	if (jobs->n >= WRITER_WAITING_MAX ||
+	    (command->op == COMMAND_POLICIES && !keep_policies(writer, command->policies.packed)))
 		return false;
 	job = VEC_PUSH(jobs->items, jobs->n, jobs->cap);
 	*job = (struct job){ .conn = conn, .since = out->now, .command = *command };
 	if (command->op == COMMAND_POLICIES)
-		job->command.policies.packed.data = leader->policies;
+		job->command.policies.packed.data = writer->policies;
 	job->command.observed.cooled = 0;
 	job->command.observed.minute = out->minute;
-	if (leader->suspended && leader_is_active(leader))
-		leader_refuse_suspended(leader, jobs);
-	else if (leader->state == LEADER_IDLE)
-		run(leader, out);
-	else if (!leader_is_active(leader))
-		refuse(leader, jobs, OUTCOME_NO_LEADER, not_the_leader);
+	if (writer->suspended && ledger_writer_is_active(writer))
+		refuse_suspended(writer, jobs);
+	else if (writer->state == WRITER_IDLE)
+		run(writer, out);
+	else if (!ledger_writer_is_active(writer))
+		refuse(writer, jobs, OUTCOME_NO_LEADER, not_the_leader);
 	return true;
 }
 
-void leader_expire(struct leader *leader, struct out *out)
+void ledger_writer_run(struct ledger_writer *writer, struct out *out)
 {
-	if (leader->state == LEADER_IDLE)
-		run(leader, out);
-	else if (leader->state == LEADER_CREATE_LATER &&
-		 instant_reached(out->now, leader->not_before))
-		leader_store_next(leader, LEADER_CREATING, out);
+	if (writer->state == WRITER_IDLE)
+		run(writer, out);
+	else if (writer->state == WRITER_BEGIN_LATER &&
+		 instant_reached(out->now, writer->not_before))
+		store_next(writer, WRITER_BEGINNING, out);
 }
 
 static void forget_conn(struct jobs *jobs, uint32_t conn)
@@ -401,310 +407,315 @@ static void forget_conn(struct jobs *jobs, uint32_t conn)
 			jobs->items[i].gone = true;
 }
 
-void leader_conn_closed(struct leader *leader, uint32_t conn)
+void ledger_writer_conn_closed(struct ledger_writer *writer, uint32_t conn)
 {
 	assert(conn != 0);
-	forget_conn(&leader->waiting, conn);
-	forget_conn(&leader->round, conn);
+	forget_conn(&writer->waiting, conn);
+	forget_conn(&writer->round, conn);
 }
 
-struct instant leader_deadline(const struct leader *leader)
+struct instant ledger_writer_deadline(const struct ledger_writer *writer)
 {
-	if (leader->state == LEADER_CREATE_LATER)
-		return leader->not_before;
-	if (leader->state != LEADER_IDLE || leader->held || leader->suspended)
+	if (writer->state == WRITER_BEGIN_LATER)
+		return writer->not_before;
+	if (writer->state != WRITER_IDLE || writer->held || writer->suspended)
 		return instant_never();
-	if (leader->n_expected > 0)
-		return leader->gather_until;
-	if (leader->n_cooling == 0)
+	if (writer->n_expected > 0)
+		return writer->gather_until;
+	if (writer->n_cooling == 0)
 		return instant_never();
-	return instant_max(leader->not_before, leader->cooling[0].until);
+	return instant_max(writer->not_before, writer->cooling[0].until);
 }
 
 /* ---- stores */
 
-static void disk_stored(struct leader *leader, struct out *out)
+static void disk_stored(struct ledger_writer *writer, struct out *out)
 {
-	uint64_t before = leader_value(leader)->version;
+	uint64_t before = ledger_writer_value(writer)->version;
 
-	leader_log_written(&leader->log, &leader->next);
-	ledger_sign(leader->log.value, &leader->term_key);
-	if (leader->state == LEADER_CREATING) {
-		leader_review_cooling(leader, out->now);
+	leader_log_written(&writer->log, &writer->next);
+	ledger_sign(writer->log.value, &writer->term_key);
+	if (writer->state == WRITER_BEGINNING) {
+		review_cooling(writer, out->now);
 	} else {
-		forget_cooled(leader);
-		note_cooling(leader, before, out->now);
+		forget_cooled(writer);
+		note_cooling(writer, before, out->now);
 	}
-	leader_become(leader, LEADER_IDLE);
-	if (leader->n_expired > 0)
-		leader_log_expired(out, leader_value(leader), leader->first_expired,
-				   leader->n_expired);
-	answer_round(leader, out);
-	if (leader_value(leader)->config.ended)
-		leader_stop(leader, out);
+	move_writer(writer, WRITER_IDLE);
+	if (writer->n_expired > 0)
+		describe_expired(out, ledger_writer_value(writer), writer->first_expired,
+				 writer->n_expired);
+	answer_round(writer, out);
+	if (ledger_writer_value(writer)->config.ended)
+		ledger_writer_stop(writer, out);
 }
 
-static void disk_refused(struct leader *leader, const char *text, struct out *out)
+static void disk_refused(struct ledger_writer *writer, const char *text, struct out *out)
 {
 	const char *busy;
 
-	if (goes_to_shared_store(&leader->next)) {
-		if (!leader->log.rewrite)
+	if (goes_to_shared_store(&writer->next)) {
+		if (!writer->log.rewrite)
 			out_log(out, TRACE_WARN, "%s -> this node has no backup of the ledger",
 				text);
-		disk_stored(leader, out);
-		leader_log_not_written(&leader->log);
+		disk_stored(writer, out);
+		leader_log_not_written(&writer->log);
 		return;
 	}
-	leader_log_not_written(&leader->log);
-	leader->not_before = instant_add_ms(out->now, LEADER_RETRY_MS);
-	if (leader->state == LEADER_CREATING) {
-		leader_become(leader, LEADER_CREATE_LATER);
+	leader_log_not_written(&writer->log);
+	writer->not_before = instant_add_ms(out->now, WRITER_RETRY_MS);
+	if (writer->state == WRITER_BEGINNING) {
+		move_writer(writer, WRITER_BEGIN_LATER);
 		out_log(out, TRACE_ERR, "%s: %s -> retrying",
-			leader->next.version == 1 ? "the cluster cannot be created"
+			writer->next.version == 1 ? "the cluster cannot be created"
 						  : "this node cannot become the leader",
 			text);
 		return;
 	}
-	leader_become(leader, LEADER_IDLE);
-	ledger_done(&leader->next);
+	move_writer(writer, WRITER_IDLE);
+	ledger_done(&writer->next);
 	out_log(out, TRACE_ERR,
 		"the ledger cannot be changed: %s -> %zu commands rejected; owned blocks keep "
 		"serving",
-		text, leader->round.n + leader->waiting.n);
+		text, writer->round.n + writer->waiting.n);
 	busy = out_text(out, "the leader's disk: %s -> try again later", text);
-	refuse(leader, &leader->round, OUTCOME_BUSY, busy);
-	refuse(leader, &leader->waiting, OUTCOME_BUSY, busy);
+	refuse(writer, &writer->round, OUTCOME_BUSY, busy);
+	refuse(writer, &writer->waiting, OUTCOME_BUSY, busy);
 }
 
 /* After a failed sync the kernel may have dropped what it could not write and call the next sync a
  * success (fsyncgate, 2018): what is on disk is unknown until it is read back by a new process. */
-static void disk_failed(struct leader *leader, const char *text, struct out *out)
+static void disk_failed(struct ledger_writer *writer, const char *text, struct out *out)
 {
-	leader_become(leader, LEADER_DEAD);
+	move_writer(writer, WRITER_DEAD);
 	out_add(out, ACTION_DIE)->die = out_text(
 		out,
 		"leader.log: %s -> stopping, so that the next start reads what is really on disk",
 		text);
 }
 
-bool leader_stored(struct leader *leader, uint64_t tag, int error, const char *text,
-		   struct out *out, struct leader_chosen *ret)
+bool ledger_writer_stored(struct ledger_writer *writer, uint64_t tag, int error, const char *text,
+			  struct out *out, struct ledger_writer_result *ret)
 {
-	uint64_t before = leader_value(leader)->version;
+	uint64_t before = ledger_writer_value(writer)->version;
 
-	*ret = (struct leader_chosen){ 0 };
-	if (tag >> TAG_NUMBER_BITS != LEADER_TAG >> TAG_NUMBER_BITS)
+	*ret = (struct ledger_writer_result){ 0 };
+	if (tag >> TAG_NUMBER_BITS != WRITER_TAG >> TAG_NUMBER_BITS)
 		return false;
-	if (tag == LEADER_TAG)
-		leader_log_erased(&leader->log, error, text, out);
-	if (!GUARD(stored_in_this_term, tag == (LEADER_TAG | leader->n_stores)) ||
-	    tag == LEADER_TAG || leader->state == LEADER_DEAD)
+	if (tag == WRITER_TAG)
+		leader_log_erased(&writer->log, error, text, out);
+	if (!GUARD(stored_in_this_term, tag == (WRITER_TAG | writer->n_stores)) ||
+	    tag == WRITER_TAG || writer->state == WRITER_DEAD)
 		return true;
-	assert(leader->state == LEADER_STORING || leader->state == LEADER_CREATING);
+	assert(writer->state == WRITER_STORING || writer->state == WRITER_BEGINNING);
 	if (error == ENOSPC || error == EDQUOT)
-		disk_refused(leader, text, out);
+		disk_refused(writer, text, out);
 	else if (error)
-		disk_failed(leader, text, out);
+		disk_failed(writer, text, out);
 	else
-		disk_stored(leader, out);
-	if (leader->state == LEADER_IDLE)
-		run(leader, out);
-	leader_answered(leader, out, ret);
-	ret->chosen = leader_value(leader)->version != before;
+		disk_stored(writer, out);
+	if (writer->state == WRITER_IDLE)
+		run(writer, out);
+	ledger_writer_take_replies(writer, out, ret);
+	ret->chosen = ledger_writer_value(writer)->version != before;
 	return true;
 }
 
-void leader_stop(struct leader *leader, struct out *out)
+void ledger_writer_stop(struct ledger_writer *writer, struct out *out)
 {
-	if (leader->state == LEADER_SILENT || leader->state == LEADER_DEAD)
+	if (writer->state == WRITER_STOPPED || writer->state == WRITER_DEAD)
 		return;
-	leader_become(leader, LEADER_SILENT);
-	leader->n_stores++; /* the answer to a store under way is ignored */
-	leader->n_expired = 0;
-	leader->term_key = (struct sign_key){ 0 };
-	memset(leader->log.term_seed, 0, sizeof(leader->log.term_seed));
-	ledger_done(&leader->next);
-	if (leader->round.n + leader->waiting.n > 0)
+	move_writer(writer, WRITER_STOPPED);
+	writer->n_stores++; /* the answer to a store under way is ignored */
+	writer->n_expired = 0;
+	writer->term_key = (struct sign_key){ 0 };
+	memset(writer->log.term_seed, 0, sizeof(writer->log.term_seed));
+	ledger_done(&writer->next);
+	if (writer->round.n + writer->waiting.n > 0)
 		out_log(out, TRACE_WARN,
 			"this node no longer keeps the ledger -> %zu commands rejected",
-			leader->round.n + leader->waiting.n);
-	refuse(leader, &leader->round, OUTCOME_NO_LEADER, not_the_leader);
-	refuse(leader, &leader->waiting, OUTCOME_NO_LEADER, not_the_leader);
+			writer->round.n + writer->waiting.n);
+	refuse(writer, &writer->round, OUTCOME_NO_LEADER, not_the_leader);
+	refuse(writer, &writer->waiting, OUTCOME_NO_LEADER, not_the_leader);
 }
 
 /* How this agent becomes the leader: by its log, by creating it, or with a new term. And how it
  * ends. */
 
-bool leader_saved(struct leader *leader, const struct record_leader *record)
+bool ledger_writer_load(struct ledger_writer *writer, const struct record_leader *record)
 {
-	assert(leader->state == LEADER_SILENT);
-	return leader_log_read(&leader->log, record);
+	assert(writer->state == WRITER_STOPPED);
+	return leader_log_read(&writer->log, record);
 }
 
-static bool distrust_log(struct leader *leader, struct out *out, const char *why)
+static bool distrust_log(struct ledger_writer *writer, struct out *out, const char *why)
 {
-	leader->log.contradictory = true;
+	writer->log.contradictory = true;
 	out_log(out, TRACE_ERR,
 		"%s -> not used; owned blocks keep serving, the ledger must come from another node",
 		why);
 	return false;
 }
 
-bool leader_start(struct leader *leader, const struct uid *uid, bool log_lost, struct out *out)
+bool ledger_writer_start(struct ledger_writer *writer, const struct uid *uid, bool log_lost,
+			 struct out *out)
 {
-	const struct ledger *value = leader_value(leader);
+	const struct ledger *value = ledger_writer_value(writer);
 
-	leader->uid = *uid;
+	writer->uid = *uid;
 	if (!GUARD(start_not_lost, !log_lost))
-		return distrust_log(leader, out, "leader.log is lost");
-	if (!GUARD(start_consistent, !leader->log.contradictory))
-		return distrust_log(leader, out, "leader.log contradicts itself");
-	if (leader->log.last_write == 0)
+		return distrust_log(writer, out, "leader.log is lost");
+	if (!GUARD(start_consistent, !writer->log.contradictory))
+		return distrust_log(writer, out, "leader.log contradicts itself");
+	if (writer->log.last_write == 0)
 		return false;
 	if (!GUARD(start_complete, value->version > 0))
-		return distrust_log(leader, out, "leader.log holds no complete ledger");
+		return distrust_log(writer, out, "leader.log holds no complete ledger");
 	if (!value->config.ended && !GUARD(start_own_log, ledger_is_leader(value, uid)))
-		return distrust_log(leader, out, "leader.log belongs to another node");
+		return distrust_log(writer, out, "leader.log belongs to another node");
 	if (!GUARD(start_block_len, value->config.block_len == BLOCK_LEN))
-		return distrust_log(leader, out, "leader.log has blocks of another size");
-	leader->term_key = sign_key_from_seed(leader->log.term_seed);
-	if (!GUARD(start_term_key, sign_pk_eq(&leader->term_key.pk, &value->config.term_pk)))
-		return distrust_log(leader, out, "leader.log lacks the key of its term");
-	ledger_sign(leader->log.value, &leader->term_key);
+		return distrust_log(writer, out, "leader.log has blocks of another size");
+	writer->term_key = sign_key_from_seed(writer->log.term_seed);
+	if (!GUARD(start_term_key, sign_pk_eq(&writer->term_key.pk, &value->config.term_pk)))
+		return distrust_log(writer, out, "leader.log lacks the key of its term");
+	ledger_sign(writer->log.value, &writer->term_key);
 	if (value->config.ended || value->config.shared)
 		return true;
-	leader_review_cooling(leader, out->now);
-	leader_become(leader, LEADER_IDLE);
+	review_cooling(writer, out->now);
+	move_writer(writer, WRITER_IDLE);
 	out_log(out, TRACE_INFO,
 		"leader.log ends at ledger version %llu -> this node is the leader",
 		(unsigned long long)value->version);
 	return true;
 }
 
-static void use_seed(struct leader *leader, const uint8_t term_seed[32])
+static void use_seed(struct ledger_writer *writer, const uint8_t term_seed[32])
 {
-	memcpy(leader->log.term_seed, term_seed, sizeof(leader->log.term_seed));
-	leader->term_key = sign_key_from_seed(term_seed);
+	memcpy(writer->log.term_seed, term_seed, sizeof(writer->log.term_seed));
+	writer->term_key = sign_key_from_seed(term_seed);
 }
 
-void leader_create(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
-		   const uint8_t term_seed[32], struct out *out)
+void ledger_writer_create_cluster(struct ledger_writer *writer, const struct ledger_config *config,
+				  const struct uid *uid, const uint8_t term_seed[32],
+				  struct out *out)
 {
 	struct ledger_config first = *config;
 
-	if (leader->log.contradictory) {
+	if (writer->log.contradictory) {
 		out_log(out, TRACE_ERR,
 			"leader.log exists, but cannot be trusted -> no cluster created; move "
 			"it away if its cluster is not needed");
 		return;
 	}
 	assert(uid_eq(&config->leader, uid));
-	assert(leader_value(leader)->version == 0);
-	leader->uid = *uid;
-	use_seed(leader, term_seed);
+	assert(ledger_writer_value(writer)->version == 0);
+	writer->uid = *uid;
+	use_seed(writer, term_seed);
 	first.term = 1;
-	first.term_pk = leader->term_key.pk;
-	ledger_create(&leader->next, &first);
-	leader_store_next(leader, LEADER_CREATING, out);
+	first.term_pk = writer->term_key.pk;
+	ledger_create(&writer->next, &first);
+	store_next(writer, WRITER_BEGINNING, out);
 }
 
-void leader_begin(struct leader *leader, const struct leader_term *term, struct out *out)
+void ledger_writer_begin_term(struct ledger_writer *writer, const struct ledger_writer_term *term,
+			      struct out *out)
 {
 	struct command command = { .uid = *term->uid, .op = COMMAND_LEADER };
 	struct reply reply;
 
-	leader_stop(leader, out);
-	if (leader->state == LEADER_DEAD)
+	ledger_writer_stop(writer, out);
+	if (writer->state == WRITER_DEAD)
 		return;
-	leader->uid = *term->uid;
-	use_seed(leader, term->seed);
+	writer->uid = *term->uid;
+	use_seed(writer, term->seed);
 	command.term = (struct term_change){
 		.term = term->number,
-		.term_pk = leader->term_key.pk,
+		.term_pk = writer->term_key.pk,
 	};
-	ledger_copy(&leader->next, term->base);
-	if (!ledger_apply(&leader->next, &command, &reply)) {
+	ledger_copy(&writer->next, term->base);
+	if (!ledger_apply(&writer->next, &command, &reply)) {
 		out_log(out, TRACE_ERR, "%s -> this node does not keep the ledger", reply.text);
 		return;
 	}
-	leader_store_next(leader, LEADER_CREATING, out);
+	store_next(writer, WRITER_BEGINNING, out);
 }
 
-bool leader_hand_over(struct leader *leader, const struct peer_row *successor, struct out *out)
+bool ledger_writer_end_term(struct ledger_writer *writer, const struct peer_row *successor,
+			    struct out *out)
 {
-	struct command command = { .uid = leader->uid,
+	struct command command = { .uid = writer->uid,
 				   .op = COMMAND_LEADER,
 				   .term.leader = successor->uid };
 
-	command.term.shared = uid_eq(&successor->uid, &leader->uid);
-	return leader_submit(leader, 0, &command, out);
+	command.term.shared = uid_eq(&successor->uid, &writer->uid);
+	return ledger_writer_submit(writer, 0, &command, out);
 }
 
-void leader_erase(struct leader *leader, const struct sign_pk *current, struct out *out)
+void ledger_writer_erase_log(struct ledger_writer *writer, const struct sign_pk *current,
+			     struct out *out)
 {
-	if (leader->state == LEADER_SILENT &&
-	    GUARD(erase_other_term, !sign_pk_eq(&leader->log.term_pk, current)))
-		leader_log_erase(&leader->log, LEADER_TAG, out);
+	if (writer->state == WRITER_STOPPED &&
+	    GUARD(erase_other_term, !sign_pk_eq(&writer->log.term_pk, current)))
+		leader_log_erase(&writer->log, WRITER_TAG, out);
 }
 
 /*
- * A round's way through the shared store, for core/leader/k8s_store.c. The value then goes into
+ * A round's way through the shared store, for core/leader/shared_store.c. The value then goes into
  * leader.log like any other. That copy decides nothing: it survives the loss of the object and of
  * all agents.
  */
 
-bool leader_is_writing(const struct leader *leader)
+bool ledger_writer_is_writing(const struct ledger_writer *writer)
 {
-	return leader->state == LEADER_CREATING || leader->state == LEADER_STORING;
+	return writer->state == WRITER_BEGINNING || writer->state == WRITER_STORING;
 }
 
-const struct ledger *leader_unshared(const struct leader *leader)
+const struct ledger *ledger_writer_pending(const struct ledger_writer *writer)
 {
-	return leader_is_writing(leader) && leader->unshared ? &leader->next : NULL;
+	return ledger_writer_is_writing(writer) && writer->unshared ? &writer->next : NULL;
 }
 
 /* A write costs the same for one command as for all. In a crowd each answer brings another
  * command, which would just miss a write that began at once. */
-static void expect_commands(struct leader *leader, struct instant now)
+static void expect_commands(struct ledger_writer *writer, struct instant now)
 {
-	size_t n = leader->round.n + leader->waiting.n;
+	size_t n = writer->round.n + writer->waiting.n;
 
-	if (n < LEADER_GATHER_MIN)
+	if (n < WRITER_GATHER_MIN)
 		return;
-	leader->n_expected = n < LEADER_WAITING_MAX ? n : LEADER_WAITING_MAX;
-	leader->gather_until = instant_add_ms(now, LEADER_GATHER_MS);
+	writer->n_expected = n < WRITER_WAITING_MAX ? n : WRITER_WAITING_MAX;
+	writer->gather_until = instant_add_ms(now, WRITER_GATHER_MS);
 }
 
-void leader_unshared_rows(struct leader *leader, struct arena *arena, struct rows *ret)
+void ledger_writer_pending_rows(struct ledger_writer *writer, struct arena *arena, struct rows *ret)
 {
-	ledger_all_rows(leader_log_preview(&leader->log, &leader->next), arena, ret);
-	leader_log_end_preview(&leader->log);
+	ledger_all_rows(leader_log_preview(&writer->log, &writer->next), arena, ret);
+	leader_log_end_preview(&writer->log);
 }
 
-void leader_shared(struct leader *leader, struct out *out)
+void ledger_writer_pending_stored(struct ledger_writer *writer, struct out *out)
 {
-	assert(leader_unshared(leader));
-	leader->unshared = false;
-	expect_commands(leader, out->now);
-	leader_log_write(&leader->log, &leader->next, LEADER_TAG | leader->n_stores, out);
+	assert(ledger_writer_pending(writer));
+	writer->unshared = false;
+	expect_commands(writer, out->now);
+	leader_log_write(&writer->log, &writer->next, WRITER_TAG | writer->n_stores, out);
 }
 
-void leader_suspend(struct leader *leader, struct out *out)
+void ledger_writer_suspend(struct ledger_writer *writer, struct out *out)
 {
-	leader->suspended = true;
-	leader_refuse_suspended(leader, &leader->waiting);
-	if (!leader_unshared(leader))
+	writer->suspended = true;
+	refuse_suspended(writer, &writer->waiting);
+	if (!ledger_writer_pending(writer))
 		return;
-	leader_refuse_suspended(leader, &leader->round);
-	ledger_done(&leader->next);
-	if (leader->state == LEADER_CREATING)
-		leader_stop(leader, out);
+	refuse_suspended(writer, &writer->round);
+	ledger_done(&writer->next);
+	if (writer->state == WRITER_BEGINNING)
+		ledger_writer_stop(writer, out);
 	else
-		leader_become(leader, LEADER_IDLE);
+		move_writer(writer, WRITER_IDLE);
 }
 
-void leader_resume(struct leader *leader)
+void ledger_writer_resume(struct ledger_writer *writer)
 {
-	leader->suspended = false;
+	writer->suspended = false;
 }

@@ -830,7 +830,7 @@ static void free_places(struct member_ctx *ctx)
 
 /* A connection that reaches far around the ring spreads news fastest. One to a --peer is closed
  * first, because new nodes need its places. So is one to our predecessor: its own dial shows that
- * others can reach us (leader/k8s_lease.c). */
+ * others can reach us (leader/lease.c). */
 static size_t conn_value(const struct member_ctx *ctx, const struct conn *conn)
 {
 	const struct dial_target *target = dial_find(&ctx->dial, &conn->remote);

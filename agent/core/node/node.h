@@ -127,7 +127,7 @@ struct node_ctx {
 	struct uuid cluster; /* from disk or the view; zero: none yet */
 	bool started_in_cluster, creating;
 	bool logs_lost; /* a log was unreadable, so this node must not bootstrap a cluster */
-	struct leader *leader;
+	struct ledger_writer *writer;
 	struct floor floor;
 
 	struct kernel_report kernel;

@@ -27,7 +27,7 @@ bool snapshot_read(struct replica_ctx *ctx, const struct feed *feed)
 		receiver_restart(&ctx->snapshot, 0);
 	if (result == RECEIVER_REFUSED || result == RECEIVER_FORGED)
 		out_log(ctx->out, TRACE_WARN, "the saved ledger is damaged -> ignored");
-	if (result == RECEIVER_SHOWN)
-		leader_stop(ctx->node->leader, ctx->out);
-	return result == RECEIVER_SHOWN;
+	if (result == RECEIVER_APPLIED)
+		ledger_writer_stop(ctx->node->writer, ctx->out);
+	return result == RECEIVER_APPLIED;
 }

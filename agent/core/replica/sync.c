@@ -228,9 +228,9 @@ static bool receive_feed(struct replica_ctx *ctx, struct conn *conn, const struc
 			give_turn(ctx, conn);
 		conn->feed.ask_at = instant_never();
 		break;
-	case RECEIVER_SHOWN:
+	case RECEIVER_APPLIED:
 		if (!MUTANT(leader_outlives_term))
-			leader_stop(ctx->node->leader, ctx->out);
+			ledger_writer_stop(ctx->node->writer, ctx->out);
 		return true;
 	case RECEIVER_OLD:
 		if (!feed->complete)
@@ -239,7 +239,7 @@ static bool receive_feed(struct replica_ctx *ctx, struct conn *conn, const struc
 	case RECEIVER_GAP:
 		need_rows(ctx, conn);
 		break;
-	case RECEIVER_FALSE:
+	case RECEIVER_WRONG_ROOT:
 		ctx->out->counters[METRIC_FALSE_LEDGER_COPIES]++;
 		out_log(ctx->out, TRACE_PEER,
 			"%s sent ledger rows that do not match their root -> full copy requested",
@@ -353,7 +353,7 @@ bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed 
 	if (feed->rows.config && !check_config(ctx, conn, feed->rows.config))
 		return false;
 	learn_version(ctx, conn, feed->up_to);
-	if (leader_is_active(ctx->node->leader) && !trust_differs(ctx, conn))
+	if (ledger_writer_is_active(ctx->node->writer) && !trust_differs(ctx, conn))
 		hold_against_own(ctx, conn, feed);
 	else if (is_before_restart(ctx, conn, feed->up_to))
 		end_turn(ctx, conn);

@@ -242,7 +242,7 @@ static void add_wrong_secret(struct status_ctx *ctx, struct status_report *repor
 
 void report_causes(struct status_ctx *ctx, struct status_report *report)
 {
-	const char *self = ctx->settings->name, *refusal = k8s_store_refusal(ctx->leader);
+	const char *self = ctx->settings->name, *refusal = shared_store_refusal(ctx->leader);
 	const char *copy = duplicate_id_warning(ctx->member);
 
 	if (copy)

@@ -62,8 +62,9 @@ const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code)
 						   : "stop weftd and run 'weftd --reset'");
 	if (ctx->node->trouble[0])
 		return ctx->node->trouble;
-	if (ctx->view->version == 0 && !ctx->node->k8s.trouble[0] && k8s_store_warning(ctx->leader))
-		return k8s_store_warning(ctx->leader);
+	if (ctx->view->version == 0 && !ctx->node->k8s.trouble[0] &&
+	    shared_store_warning(ctx->leader))
+		return shared_store_warning(ctx->leader);
 	if (!node_in_cluster(ctx->node)) {
 		bootstrap_waiting_for(ctx->leader, waiting);
 		return out_text(ctx->out, "%s", waiting);

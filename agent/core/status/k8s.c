@@ -80,17 +80,17 @@ static const char *warn_of_etcd(struct status_ctx *ctx)
 	if (k8s_silent_ms(ctx->node) >= K8S_SILENCE_MS)
 		return "weft-etcd is silent, so this node cannot reach etcd: run 'systemctl status "
 		       "weft-etcd'";
-	return k8s_store_warning(ctx->leader);
+	return shared_store_warning(ctx->leader);
 }
 
 void report_k8s(struct status_ctx *ctx, struct status_report *report)
 {
-	if (ctx->settings->etcd || k8s_store_is_etcd(ctx->leader))
+	if (ctx->settings->etcd || shared_store_is_etcd(ctx->leader))
 		report_warn(ctx, report, FAULT_K8S_STORE, warn_of_etcd(ctx));
 	if (!ctx->settings->k8s)
 		return;
 	report_warn(ctx, report, FAULT_K8S_API, warn_of_api(ctx));
-	report_warn(ctx, report, FAULT_K8S_STORE, k8s_store_warning(ctx->leader));
+	report_warn(ctx, report, FAULT_K8S_STORE, shared_store_warning(ctx->leader));
 	report_warn(ctx, report, FAULT_K8S_NO_AGENT, warn_of_nodes(ctx));
 	report_warn(ctx, report, FAULT_K8S_NODES, node_gc_warning(ctx->leader));
 	report_warn(ctx, report, FAULT_K8S_NODES, warn_of_length(ctx));

@@ -6,7 +6,7 @@ enum { MOVING_SHOWN_MS = 15000 };
 
 static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
 {
-	if (instant_diff_ms(ctx->out->now, ctx->terms->changed_at) >= MOVING_SHOWN_MS)
+	if (instant_diff_ms(ctx->out->now, ctx->election->changed_at) >= MOVING_SHOWN_MS)
 		ret->advice = out_text(
 			ctx->out,
 			"the new leader %.40s has not stored the ledger: no node gets a new block. "
@@ -27,13 +27,13 @@ static const char *warn_of_rival(struct status_ctx *ctx, const struct conn *riva
 
 static const struct ledger *newest_value(const struct status_ctx *ctx)
 {
-	return ctx->view->version ? ctx->view : leader_value(ctx->node->leader);
+	return ctx->view->version ? ctx->view : ledger_writer_value(ctx->node->writer);
 }
 
 enum leader_state report_leader_state(const struct status_ctx *ctx)
 {
-	if (leader_is_active(ctx->node->leader))
-		return catch_up_heard(ctx->leader) ? LEADER_IS_ALIVE : LEADER_IS_ASKING;
+	if (ledger_writer_is_active(ctx->node->writer))
+		return catch_up_is_done(ctx->leader) ? LEADER_IS_ALIVE : LEADER_IS_ASKING;
 	if (ledger_is_leader(newest_value(ctx), &ctx->settings->uid) &&
 	    ctx->node->id_state != ID_DUPLICATE)
 		return LEADER_IS_RESTORING;
@@ -63,11 +63,11 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	} else if (ret->state == LEADER_IS_MOVING) {
 		report_moving(ctx, ret);
 	}
-	if (leader_disk_is_full(ctx->node->leader))
+	if (ledger_writer_disk_is_full(ctx->node->writer))
 		ret->advice = "this node is the leader, and its disk is full: no node gets a new "
 			      "block. Make room for leader.log; this warning ends with the next "
 			      "change of the ledger";
-	if (k8s_store_is_etcd(ctx->leader))
+	if (shared_store_is_etcd(ctx->leader))
 		ret->store = LEDGER_IN_ETCD;
 	if (shared)
 		ret->advice = NULL; /* the Lease elects a new leader without the operator */

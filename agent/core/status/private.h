@@ -106,7 +106,7 @@ struct status_ctx {
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	const struct pods *pods;
-	const struct terms *terms;
+	const struct election *election;
 	const struct paths *paths;
 	const struct native_routing *native_routing;
 	const struct transports *transports;

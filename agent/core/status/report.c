@@ -156,7 +156,7 @@ static void fill_ledger(struct status_ctx *ctx, struct status_report *report)
 	report->cluster_name = ctx->settings->cluster_name;
 	report->ledger_version = view->version;
 	report->leader = view->version ? node_name_of(ctx->node, ledger_leader(view)) : NULL;
-	report->is_leader = leader_is_active(ctx->node->leader);
+	report->is_leader = ledger_writer_is_active(ctx->node->writer);
 	report->leader_path = report->is_leader    ? "this node"
 			      : view->version == 0 ? "not known yet"
 			      : conns_up_with(ctx->conns, ledger_leader(view))
@@ -252,7 +252,7 @@ static void fill_questions(struct status_ctx *ctx, struct k8s_answer *answer)
 	size_t n = node_gc_ask(ctx->leader, asked);
 
 	answer->n_questions =
-		n + token_review_ask(ctx->leader, QUESTIONS_MAX - RECLAIM_QUESTIONS, asked + n);
+		n + token_review_ask(ctx->leader, QUESTIONS_MAX - NODE_GC_QUESTIONS, asked + n);
 	answer->questions = asked;
 }
 

@@ -76,13 +76,13 @@ TEST(a_feed_carries_the_range_and_a_liar_changes_nothing)
 	ledger_copy(&before, &ledger);
 	must(&ledger, range_of(1, FIRST_IP, 18));
 	lie.changed = ledger.version;
-	CHECK_INT(transfer(&view, &ledger, 9999, &lie), RECEIVER_FALSE);
+	CHECK_INT(transfer(&view, &ledger, 9999, &lie), RECEIVER_WRONG_ROOT);
 	for (unsigned number = 3; number < 8; number++)
 		attach_holding(&ledger, number, 200 + number);
 	lie.range.len = 12;
-	CHECK_INT(transfer(&view, &ledger, 9999, &lie), RECEIVER_FALSE);
+	CHECK_INT(transfer(&view, &ledger, 9999, &lie), RECEIVER_WRONG_ROOT);
 	CHECK(same_ledger(&view, &before));
-	CHECK_INT(transfer(&view, &ledger, 1, NULL), RECEIVER_SHOWN);
+	CHECK_INT(transfer(&view, &ledger, 1, NULL), RECEIVER_APPLIED);
 	CHECK(same_ledger(&view, &ledger));
 	check_ledger(&view);
 	ledger_done(&before);

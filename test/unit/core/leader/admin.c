@@ -67,7 +67,7 @@ TEST(in_kubernetes_the_lease_decides)
 	snprintf(api.lease.holder, sizeof(api.lease.holder), "node-11");
 	api_touch(&api.lease);
 	door_wait(&door, 10000);
-	CHECK(!leader_is_active(door.core->node.leader));
+	CHECK(!ledger_writer_is_active(door.core->node.writer));
 	api.failing = 1 << CALL_WRITE_LEASE;
 	set_beside_a_holder(&door);
 	CHECK(door.answer.run_on && api.value.config.max_blocks == 0);
@@ -99,7 +99,7 @@ TEST(a_manifest_raises_nothing_while_a_node_lacks_it)
 	offer_store(&door);
 	for (int s = 0; s < 70; s++)
 		wait(&door, 1000);
-	CHECK(leader_is_active(door.core->node.leader));
+	CHECK(ledger_writer_is_active(door.core->node.writer));
 	CHECK_INT(api.value.config.encrypt, ENCRYPT_OFF);
 	door_done(&door);
 }

@@ -125,7 +125,7 @@ TEST(an_interrupted_command_is_dropped)
 		door_start(&door);
 		(void)door_join(&door, 2);
 		forget.epoch = ledger_peer(&door.core->node.view, "node-2")->epoch;
-		catch_up_ask(&door.core->leader); /* the leader waits for node-2 */
+		catch_up_begin(&door.core->leader); /* the leader waits for node-2 */
 		door_hear(&door, CONN_ACCEPTED_BIT | 1,
 			  &(struct message){ .type = MESSAGE_PING,
 					     .ping.ledger_version = door.core->node.view.version });

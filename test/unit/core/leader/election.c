@@ -195,7 +195,7 @@ TEST(a_leader_yields_to_a_higher_term)
 	part(3);
 	meet(2, &later);
 	CHECK_UINT(term_after(0), 2);
-	CHECK(!leader_is_active(door.core->node.leader));
+	CHECK(!ledger_writer_is_active(door.core->node.writer));
 	CHECK_UINT(door.n_records[STORE_LEADER], 0);
 	end();
 }
@@ -222,9 +222,9 @@ TEST(a_witness_of_another_value_is_waited_for)
 	part(2);
 	door.ledger.digest++;
 	meet(2, &door.ledger);
-	CHECK(!catch_up_heard(&door.core->leader));
+	CHECK(!catch_up_is_done(&door.core->leader));
 	meet(2, view());
-	CHECK(catch_up_heard(&door.core->leader));
+	CHECK(catch_up_is_done(&door.core->leader));
 	end();
 }
 
@@ -247,7 +247,7 @@ TEST(a_returning_leader_waits_among_rivals)
 	hello.ledger_version = later.version;
 	conns[2] = door_accept(&door, hello);
 	meet(2, &later);
-	CHECK(!catch_up_heard(&door.core->leader));
+	CHECK(!catch_up_is_done(&door.core->leader));
 	/* It ends the tie, but not again at once. */
 	for (int i = 0; i < 20 && term_after(2) == 2; i++)
 		continue;
@@ -315,7 +315,7 @@ TEST(only_the_node_that_was_asked_can_agree)
 	CHECK_UINT(term_after(26), 1);
 	CHECK_STR(door.answer.text, "the ledger has not moved: no answer from node-2");
 	door_hear(&door, conns[2], &yes);
-	CHECK(leader_is_active(door.core->node.leader));
+	CHECK(ledger_writer_is_active(door.core->node.writer));
 	end();
 }
 
@@ -335,7 +335,7 @@ TEST(a_leader_leaves_only_to_a_willing_successor)
 	CHECK_STR(door_sent(&door, conns[2], MESSAGE_REPLY)->message.reply.text,
 		  "it leaves the cluster");
 	CHECK_UINT(term_after(12), 1);
-	CHECK(leader_is_active(door.core->node.leader));
+	CHECK(ledger_writer_is_active(door.core->node.writer));
 	CHECK_STR(door.answer.text,
 		  "this node stays in the cluster: no other node has taken over the ledger yet");
 	end();
@@ -390,7 +390,7 @@ TEST(a_leader_waits_while_its_key_is_contested)
 	(void)door_join(&door, 7);
 	CHECK(!row_by_number(view(), 7));
 	door_tell(&door, conns[2], door_member_of(DOOR_SELF, 9, 2));
-	CHECK(!leader_is_active(door.core->node.leader));
+	CHECK(!ledger_writer_is_active(door.core->node.writer));
 	end();
 }
 
@@ -432,7 +432,7 @@ TEST(a_starting_leader_trusts_its_log_only_so_far)
 						  .confirmed_in = behind ? 99 : 1 };
 		door_step(&door, (struct event){ .type = EVENT_SAVED, .saved = &seen });
 		start_as_leader(&door, config_of(20), 7);
-		CHECK(leader_is_active(door.core->node.leader) == !behind);
+		CHECK(ledger_writer_is_active(door.core->node.writer) == !behind);
 		CHECK(behind || warns(&door, "hears no other member"));
 		end();
 	}

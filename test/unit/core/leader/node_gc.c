@@ -78,7 +78,7 @@ TEST(the_count_begins_anew)
 		delete_eleven(&door, false);
 		CHECK(!question_within(&door, 200, 0));
 		if (i == NOT_WATCHED)
-			door_wait(&door, RECLAIM_GAP_MS + 1);
+			door_wait(&door, NODE_GC_GAP_MS + 1);
 		conn = linked(&door, 12);
 		if (i == NEW_EPOCH)
 			attach_again(&door);

@@ -67,7 +67,7 @@ TEST(an_successor_writes_before_it_agrees)
 	CHECK(warns(&door, "its disk is full"));
 	door.refused_stores = 0;
 	pass_seconds(6);
-	CHECK(leader_is_active(door.core->node.leader) && !warns(&door, "its disk is full"));
+	CHECK(ledger_writer_is_active(door.core->node.writer) && !warns(&door, "its disk is full"));
 	door_done(&door);
 }
 
@@ -105,7 +105,7 @@ TEST(a_leader_says_how_far_the_move_is)
 	yes.reply.seq = door_sent(&door, other, MESSAGE_COMMAND)->message.command.seq;
 	door.refused_stores = 1u << STORE_LEADER;
 	door_hear(&door, other, &yes);
-	CHECK(leader_is_active(door.core->node.leader) && warns(&door, "its disk is full"));
+	CHECK(ledger_writer_is_active(door.core->node.writer) && warns(&door, "its disk is full"));
 	door.refused_stores = 0;
 	door_hear(&door, other, &yes);
 	pass_seconds(26);

@@ -24,7 +24,7 @@ TEST(a_cooling_block_is_not_held_or_expired_on_old_news)
 	uint32_t block = attach_b(&ledger);
 	struct command expire = expire_of(1, block);
 
-	CHECK(!ledger_may_hold(&ledger, block, &ledger.blocks[block].owner));
+	CHECK(!ledger_may_regain(&ledger, block, &ledger.blocks[block].owner));
 	forget_node(&ledger, 2);
 	must(&ledger, holding(attach_of(3, "node-c"), block));
 	expire.observed.cooled = 3;
@@ -89,8 +89,8 @@ TEST(a_late_answer_of_the_store_is_none)
 	struct leader_ctx leader = { .node = &node,
 				     .settings = &node.settings,
 				     .out = &(struct out){ .now.ms = 5000 } };
-	struct open_call open = { .id = 7, .until.ms = 5000 };
+	struct shared_call open = { .id = 7, .until.ms = 5000 };
 	struct call_answer answer = { .id = 7, .result = CALL_DONE };
 
-	CHECK_INT(k8s_call_close(&leader, &open, &answer)->result, CALL_FAILED);
+	CHECK_INT(shared_call_close(&leader, &open, &answer)->result, CALL_FAILED);
 }

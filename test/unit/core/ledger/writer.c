@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rounds, answers, expiring and refusals. Logs are in core/ledger/writer_log.c. */
+/* Rounds, answers, expiring and refusals. Logs are in core/ledger/leader_log.c. */
 #include "leaders.h"
 
 #include "base/array.h"
@@ -39,12 +39,12 @@ TEST(creating)
 	desk = desk_new(&disk);
 	desk_create(desk, 20);
 	CHECK(desk->storing && desk->replace);
-	CHECK(!leader_is_active(desk->leader));
-	CHECK_UINT(leader_value(desk->leader)->version, 0);
+	CHECK(!ledger_writer_is_active(desk->leader));
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 0);
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && leader_is_active(desk->leader));
-	CHECK_UINT(leader_value(desk->leader)->version, 1);
-	check_ledger(leader_value(desk->leader));
+	CHECK(desk->done.chosen && ledger_writer_is_active(desk->leader));
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 1);
+	check_ledger(ledger_writer_value(desk->leader));
 	end(desk);
 }
 
@@ -57,15 +57,15 @@ TEST(answers_wait_for_the_disk)
 	CHECK(desk_submit(desk, 7, numbered(attach_of(2, "node-b"), 21)));
 	CHECK(desk->storing && !desk->replace);
 	CHECK_UINT(desk->done.n_replies, 0);
-	CHECK_UINT(leader_value(desk->leader)->version, 1);
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 1);
 	desk_stored(desk, 0);
 	CHECK(desk->done.chosen);
 	REQUIRE(desk->done.n_replies == 1);
 	CHECK_UINT(desk->done.replies[0].conn, 7);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
 	CHECK_UINT(desk->done.replies[0].reply.seq, 21);
-	CHECK_UINT(leader_value(desk->leader)->version, 2);
-	CHECK(uid_eq(ledger_leader(leader_value(desk->leader)), &leader));
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 2);
+	CHECK(uid_eq(ledger_leader(ledger_writer_value(desk->leader)), &leader));
 	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached"));
 	end(desk);
 }
@@ -76,7 +76,7 @@ TEST(a_round_leaves_no_trace_until_it_is_stored)
 	static struct disk disk;
 	static struct history history;
 	struct desk *desk = created(&disk, 20);
-	const struct ledger *value = leader_value(desk->leader);
+	const struct ledger *value = ledger_writer_value(desk->leader);
 
 	history_init(&history, 1, 20);
 	for (int i = 0; i < 200; i++) {
@@ -122,8 +122,8 @@ TEST(what_waits_is_one_round)
 	}
 	CHECK(!desk->storing);
 	CHECK_UINT(desk->stores, 3);
-	CHECK_UINT(leader_value(desk->leader)->version, 21);
-	check_ledger(leader_value(desk->leader));
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 21);
+	check_ledger(ledger_writer_value(desk->leader));
 	end(desk);
 }
 
@@ -158,14 +158,14 @@ TEST(the_queue_is_bounded)
 	struct desk *desk = created(&disk, 20);
 
 	desk_submit(desk, 1, attach_of(1, "node-a"));
-	for (unsigned i = 0; i < LEADER_WAITING_MAX; i++)
+	for (unsigned i = 0; i < WRITER_WAITING_MAX; i++)
 		CHECK(desk_submit(desk, 2, acquire_of(1, i + 1, 1)));
 	CHECK(!desk_submit(desk, 2, acquire_of(1, 999, 1)));
 	desk_stored(desk, 0);
 	CHECK(desk_submit(desk, 2, acquire_of(1, 999, 1)));
 	desk_stored(desk, 0);
-	CHECK_UINT(desk->done.n_replies, LEADER_WAITING_MAX);
-	CHECK_UINT(leader_value(desk->leader)->version, 2 + LEADER_WAITING_MAX);
+	CHECK_UINT(desk->done.n_replies, WRITER_WAITING_MAX);
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 2 + WRITER_WAITING_MAX);
 	desk_stored(desk, 0);
 	end(desk);
 }
@@ -178,13 +178,13 @@ TEST(a_closed_link_gets_nothing_but_its_commands_act)
 	desk_submit(desk, 5, attach_of(1, "node-a"));
 	desk_submit(desk, 5, attach_of(2, "node-b"));
 	desk_submit(desk, 0, attach_of(3, "node-c")); /* our own */
-	leader_conn_closed(desk->leader, 5);
+	ledger_writer_conn_closed(desk->leader, 5);
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, 0);
 	desk_stored(desk, 0);
 	REQUIRE(desk->done.n_replies == 1);
 	CHECK_UINT(desk->done.replies[0].conn, 0);
-	CHECK_UINT(leader_value(desk->leader)->n_peers, 3);
+	CHECK_UINT(ledger_writer_value(desk->leader)->n_peers, 3);
 	end(desk);
 }
 
@@ -192,9 +192,10 @@ TEST(other_stores_are_not_ours)
 {
 	static struct disk disk;
 	struct desk *desk = created(&disk, 20);
-	struct leader_chosen chosen;
+	struct ledger_writer_result chosen;
 
-	CHECK(!leader_stored(desk->leader, (UINT64_C(2) << 56) | 1, 0, NULL, &desk->out, &chosen));
+	CHECK(!ledger_writer_stored(desk->leader, (UINT64_C(2) << 56) | 1, 0, NULL, &desk->out,
+				    &chosen));
 	CHECK(!chosen.chosen && chosen.n_replies == 0);
 	end(desk);
 }
@@ -220,9 +221,9 @@ static void a_full_disk_refuses(int error)
 		CHECK(desk->done.replies[i].reply.retry_ms > 0);
 	}
 	CHECK_UINT(desk->done.replies[1].reply.seq, 77);
-	CHECK_UINT(leader_value(desk->leader)->version, 2);
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 2);
 	CHECK(desk_said(desk, "the ledger cannot be changed: leader.log: something"));
-	CHECK(leader_is_active(desk->leader));
+	CHECK(ledger_writer_is_active(desk->leader));
 	/* The same command again: it has not acted. The whole file is written anew, as its end is
 	 * in doubt, under a number of its own. */
 	desk_submit(desk, 3, acquire_of(1, 1, 2));
@@ -230,7 +231,7 @@ static void a_full_disk_refuses(int error)
 	CHECK(desk->records[0].write > before);
 	desk_stored(desk, 0);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
-	CHECK_UINT(owned_by(leader_value(desk->leader), 1), 2);
+	CHECK_UINT(owned_by(ledger_writer_value(desk->leader), 1), 2);
 	desk_do(desk, acquire_of(1, 2, 1));
 	CHECK(!desk->replace);
 	end(desk);
@@ -252,9 +253,9 @@ TEST(any_other_failure_ends_the_process)
 
 		desk_submit(desk, 3, attach_of(1, "node-a"));
 		desk_stored(desk, errors[i]);
-		CHECK(desk->died && !leader_is_active(desk->leader));
+		CHECK(desk->died && !ledger_writer_is_active(desk->leader));
 		CHECK_UINT(desk->done.n_replies, 0);
-		CHECK_UINT(leader_value(desk->leader)->version, 1);
+		CHECK_UINT(ledger_writer_value(desk->leader)->version, 1);
 		desk_submit(desk, 3, attach_of(1, "node-a"));
 		CHECK(!desk->storing);
 		end(desk);
@@ -270,17 +271,17 @@ TEST(creating_on_a_full_disk_is_tried_again)
 	desk = desk_new(&disk);
 	desk_create(desk, 20);
 	desk_stored(desk, ENOSPC);
-	CHECK(!desk->done.chosen && !desk->died && !leader_is_active(desk->leader));
+	CHECK(!desk->done.chosen && !desk->died && !ledger_writer_is_active(desk->leader));
 	CHECK(desk_said(desk, "the cluster cannot be created"));
-	CHECK_INT(leader_deadline(desk->leader).ms, LEADER_RETRY_MS);
+	CHECK_INT(ledger_writer_deadline(desk->leader).ms, WRITER_RETRY_MS);
 	desk_expire(desk);
 	CHECK(!desk->storing);
-	desk->now.ms = LEADER_RETRY_MS;
+	desk->now.ms = WRITER_RETRY_MS;
 	desk_expire(desk);
 	CHECK(desk->storing && desk->replace);
-	CHECK(instant_is_never(leader_deadline(desk->leader)));
+	CHECK(instant_is_never(ledger_writer_deadline(desk->leader)));
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && leader_is_active(desk->leader));
+	CHECK(desk->done.chosen && ledger_writer_is_active(desk->leader));
 	end(desk);
 }
 
@@ -288,7 +289,7 @@ TEST(creating_on_a_full_disk_is_tried_again)
 
 static enum block_state state_of(const struct desk *desk, uint32_t block)
 {
-	return leader_value(desk->leader)->blocks[block].state;
+	return ledger_writer_value(desk->leader)->blocks[block].state;
 }
 
 TEST(blocks_cool_for_thirty_seconds)
@@ -300,20 +301,20 @@ TEST(blocks_cool_for_thirty_seconds)
 	desk->now.ms = 1000;
 	desk_do(desk, attach_of(1, "node-a"));
 	block = desk_do(desk, acquire_of(1, 1, 1)).blocks[0];
-	CHECK(instant_is_never(leader_deadline(desk->leader)));
+	CHECK(instant_is_never(ledger_writer_deadline(desk->leader)));
 	desk_do(desk, release_of(1, 2, block));
-	CHECK_INT(leader_deadline(desk->leader).ms, 31000);
+	CHECK_INT(ledger_writer_deadline(desk->leader).ms, 31000);
 	desk->now.ms = 30999;
 	desk_expire(desk);
 	CHECK(!desk->storing);
 	desk->now.ms = 31000;
 	desk_expire(desk);
 	CHECK(desk->storing);
-	CHECK(instant_is_never(leader_deadline(desk->leader)));
+	CHECK(instant_is_never(ledger_writer_deadline(desk->leader)));
 	desk_stored(desk, 0);
 	CHECK_INT(state_of(desk, block), BLOCK_FREE);
 	CHECK(desk_said(desk, "/26 has cooled -> free"));
-	CHECK(instant_is_never(leader_deadline(desk->leader)));
+	CHECK(instant_is_never(ledger_writer_deadline(desk->leader)));
 	desk_expire(desk);
 	CHECK(!desk->storing);
 	end(desk);
@@ -340,7 +341,7 @@ TEST(a_new_process_cools_anew)
 	next = desk_new(&disk);
 	next->now.ms = 29000;
 	CHECK(desk_start(next, 1));
-	CHECK_INT(leader_deadline(next->leader).ms, 59000);
+	CHECK_INT(ledger_writer_deadline(next->leader).ms, 59000);
 	desk_free(desk);
 	end(next);
 }
@@ -355,13 +356,13 @@ TEST(leaving_cools_all_and_expires_all)
 		desk_do(desk, acquire_of(number, 1, 16));
 		desk_do(desk, command_of(number, 2, COMMAND_LEAVE));
 	}
-	desk->now.ms = LEADER_COOL_MS;
+	desk->now.ms = LEDGER_COOL_MS;
 	desk_expire(desk);
 	desk_stored(desk, 0);
 	CHECK(desk_said(desk, "159 more have cooled -> free"));
 	for (uint32_t i = 0; i < 1024; i++)
 		CHECK_INT(state_of(desk, i), BLOCK_FREE);
-	CHECK(instant_is_never(leader_deadline(desk->leader)));
+	CHECK(instant_is_never(ledger_writer_deadline(desk->leader)));
 	end(desk);
 }
 
@@ -373,14 +374,14 @@ TEST(a_command_may_have_what_cooled_at_that_moment)
 	(void)cooling(desk);
 	desk_do(desk, attach_of(2, "node-b"));
 	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1)).outcome, OUTCOME_NO_SPACE);
-	desk->now.ms = LEADER_COOL_MS;
+	desk->now.ms = LEDGER_COOL_MS;
 	CHECK_INT(desk_do(desk, acquire_of(2, 2, 1)).outcome, OUTCOME_OK);
-	CHECK_UINT(owned_by(leader_value(desk->leader), 2), 1);
+	CHECK_UINT(owned_by(ledger_writer_value(desk->leader), 2), 1);
 	/* Released again: it cools again, in full. */
 	desk->now.ms += 10;
 	desk_do(desk, release_of(2, 3, 0));
-	CHECK_INT(leader_deadline(desk->leader).ms, 2 * LEADER_COOL_MS + 10);
-	desk->now.ms += LEADER_COOL_MS - 1;
+	CHECK_INT(ledger_writer_deadline(desk->leader).ms, 2 * LEDGER_COOL_MS + 10);
+	desk->now.ms += LEDGER_COOL_MS - 1;
 	desk_expire(desk);
 	CHECK(!desk->storing);
 	end(desk);
@@ -396,12 +397,12 @@ TEST(one_cooling_is_not_another)
 	desk_submit(desk, 3, attach_of(2, "node-b"));
 	desk_submit(desk, 3, acquire_of(1, 3, 1));
 	desk_submit(desk, 3, release_of(1, 4, 0));
-	desk->now.ms = LEADER_COOL_MS;
+	desk->now.ms = LEDGER_COOL_MS;
 	desk_stored(desk, 0);
 	desk_stored(desk, 0);
 	CHECK_INT(state_of(desk, 0), BLOCK_COOLING);
-	CHECK_UINT(leader_value(desk->leader)->version, 8);
-	CHECK_INT(leader_deadline(desk->leader).ms, 2 * LEADER_COOL_MS);
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 8);
+	CHECK_INT(ledger_writer_deadline(desk->leader).ms, 2 * LEDGER_COOL_MS);
 	desk_expire(desk);
 	CHECK(!desk->storing);
 	end(desk);
@@ -413,12 +414,12 @@ TEST(a_full_disk_delays_expiring)
 	struct desk *desk = created(&disk, 20);
 	uint32_t block = cooling(desk);
 
-	desk->now.ms = LEADER_COOL_MS;
+	desk->now.ms = LEDGER_COOL_MS;
 	desk_expire(desk);
 	desk_stored(desk, ENOSPC);
 	CHECK(!desk->storing); /* not again at once: that would spin */
-	CHECK_INT(leader_deadline(desk->leader).ms, LEADER_COOL_MS + LEADER_RETRY_MS);
-	desk->now.ms += LEADER_RETRY_MS;
+	CHECK_INT(ledger_writer_deadline(desk->leader).ms, LEDGER_COOL_MS + WRITER_RETRY_MS);
+	desk->now.ms += WRITER_RETRY_MS;
 	desk_expire(desk);
 	desk_stored(desk, 0);
 	CHECK_INT(state_of(desk, block), BLOCK_FREE);
@@ -449,7 +450,7 @@ TEST(a_node_that_is_no_leader_says_so)
 	CHECK(!desk_start(desk, 1));
 	CHECK_STR(desk->said, ""); /* most nodes are no leaders: nothing to say */
 	CHECK_INT(desk_do(desk, attach_of(1, "node-a")).outcome, OUTCOME_NO_LEADER);
-	CHECK(instant_is_never(leader_deadline(desk->leader)));
+	CHECK(instant_is_never(ledger_writer_deadline(desk->leader)));
 	end(desk);
 }
 
@@ -461,13 +462,13 @@ TEST(a_distrusted_leader_is_silent)
 	desk_submit(desk, 3, attach_of(1, "node-a"));
 	desk_submit(desk, 4, attach_of(2, "node-b"));
 	desk_step(desk);
-	leader_stop(desk->leader, &desk->out);
-	leader_answered(desk->leader, &desk->out, &desk->done);
+	ledger_writer_stop(desk->leader, &desk->out);
+	ledger_writer_take_replies(desk->leader, &desk->out, &desk->done);
 	CHECK_UINT(desk->done.n_replies, 2);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_LEADER);
 	desk_stored(desk, 0); /* too late: nobody shows it */
-	CHECK(!desk->done.chosen && !leader_is_active(desk->leader));
-	CHECK_UINT(leader_value(desk->leader)->version, 1);
+	CHECK(!desk->done.chosen && !ledger_writer_is_active(desk->leader));
+	CHECK_UINT(ledger_writer_value(desk->leader)->version, 1);
 	CHECK_INT(desk_do(desk, attach_of(3, "node-c")).outcome, OUTCOME_NO_LEADER);
 	end(desk);
 }

@@ -71,18 +71,18 @@ TEST(all_copies_drop_the_same_rows)
 
 	/* A false frame leaves the rows where they are. */
 	ledger.peers[ledger.n_peers - 1].last_seq++;
-	CHECK_INT(feed_all(&receiver, &copies[FED], &ledger, 99), RECEIVER_FALSE);
+	CHECK_INT(feed_all(&receiver, &copies[FED], &ledger, 99), RECEIVER_WRONG_ROOT);
 	ledger.peers[ledger.n_peers - 1].last_seq--;
 	CHECK(same_ledger(&copies[FED], &before));
 
 	receiver_restart(&receiver, before.version);
-	CHECK_INT(feed_all(&receiver, &copies[FED], &ledger, 99), RECEIVER_SHOWN);
-	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 99), RECEIVER_SHOWN);
-	ledger_catch_up(&copies[CAUGHT_UP], &ledger);
-	ledger_catch_up(&copies[FAR_BEHIND], &ledger);
+	CHECK_INT(feed_all(&receiver, &copies[FED], &ledger, 99), RECEIVER_APPLIED);
+	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 99), RECEIVER_APPLIED);
+	ledger_update_from(&copies[CAUGHT_UP], &ledger);
+	ledger_update_from(&copies[FAR_BEHIND], &ledger);
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_rows_after(&ledger, before.version, SIZE_MAX, &arena, &rows);
-	CHECK(ledger_overlay(&copies[LOGGED], before.version, ledger.version, &rows));
+	CHECK(ledger_load_rows(&copies[LOGGED], before.version, ledger.version, &rows));
 	for (size_t i = 0; i < COPIES; i++) {
 		CHECK(same_ledger(&copies[i], &ledger));
 		check_ledger(&copies[i]);
@@ -104,7 +104,7 @@ TEST(a_slow_copy_is_no_forgery)
 	leave(&ledger, 2);
 	age_to(&ledger, FIRST_GONE);
 	CHECK_INT(feed_all(&receiver, &copy, &ledger, 99), RECEIVER_BEHIND);
-	CHECK_INT(feed_all(&receiver, &copy, &ledger, 99), RECEIVER_SHOWN);
+	CHECK_INT(feed_all(&receiver, &copy, &ledger, 99), RECEIVER_APPLIED);
 	ledger_done(&copy);
 	ledger_done(&ledger);
 }

@@ -43,8 +43,8 @@ static void log_acquire(struct out *out, const struct ledger *ledger, const char
 			first, reply->n_blocks - 1);
 }
 
-void leader_log_command(struct out *out, const struct ledger *ledger, const struct command *command,
-			const struct reply *reply)
+void describe_command(struct out *out, const struct ledger *ledger, const struct command *command,
+		      const struct reply *reply)
 {
 	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
 	const char *name = row ? row->name : "a node unknown to the ledger";
@@ -98,7 +98,7 @@ void leader_log_command(struct out *out, const struct ledger *ledger, const stru
 	}
 }
 
-void leader_log_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n)
+void describe_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n)
 {
 	struct prefix prefix = ledger_block_prefix(ledger, first);
 	char text[TEXT_PREFIX_MAX];

@@ -16,7 +16,7 @@ struct chosen {
 
 static void note(struct chosen *chosen, const struct desk *desk, uint64_t write)
 {
-	const struct ledger *value = leader_value(desk->leader);
+	const struct ledger *value = ledger_writer_value(desk->leader);
 
 	REQUIRE(chosen->n < DISK_MAX);
 	CHECK(chosen->n == 0 || write > chosen->items[chosen->n - 1].write);
@@ -32,7 +32,7 @@ static void live(struct desk *desk, struct history *history, unsigned rounds, un
 	for (unsigned i = 0; i < rounds; i++) {
 		unsigned n = history_below(history, 4) == 0 ? burst : 1;
 
-		ledger_copy(&history->ledger, leader_value(desk->leader));
+		ledger_copy(&history->ledger, ledger_writer_value(desk->leader));
 		for (unsigned j = 0; j < n; j++)
 			(void)desk_submit(desk, 3, history_next(history));
 		while (desk->storing) {
@@ -100,8 +100,8 @@ static void every_prefix(struct disk *disk, const struct chosen *chosen)
 		struct desk *desk = desk_new(disk);
 
 		disk->n = n;
-		CHECK(desk_start(desk, 1) == (leader_value(desk->leader)->version > 0));
-		expect_prefix(disk, n, chosen, leader_value(desk->leader));
+		CHECK(desk_start(desk, 1) == (ledger_writer_value(desk->leader)->version > 0));
+		expect_prefix(disk, n, chosen, ledger_writer_value(desk->leader));
 		desk_free(desk);
 	}
 	disk->n = whole;
@@ -212,7 +212,7 @@ TEST(values_in_parts)
 		}
 	}
 	CHECK(parts >= 3);
-	CHECK_UINT(leader_value(desk->leader)->n_peers, 1000);
+	CHECK_UINT(ledger_writer_value(desk->leader)->n_peers, 1000);
 	every_prefix(&disk, &chosen);
 	desk_free(desk);
 	arena_done(&disk.arena);
@@ -238,17 +238,17 @@ TEST(life_after_a_partial_value)
 
 	desk = desk_new(&disk);
 	CHECK(desk_start(desk, 1));
-	CHECK_UINT(leader_value(desk->leader)->n_peers, 1);
+	CHECK_UINT(ledger_writer_value(desk->leader)->n_peers, 1);
 	attach_many(desk, 500, 1);
 	CHECK(!desk->replace && desk->records[0].write > partial);
 	desk_stored(desk, 0);
 	value = (struct ledger){ 0 };
-	ledger_copy(&value, leader_value(desk->leader));
+	ledger_copy(&value, ledger_writer_value(desk->leader));
 	desk_free(desk);
 
 	desk = desk_new(&disk);
 	CHECK(desk_start(desk, 1));
-	CHECK(same_ledger(leader_value(desk->leader), &value));
+	CHECK(same_ledger(ledger_writer_value(desk->leader), &value));
 	desk_free(desk);
 	ledger_done(&value);
 	arena_done(&disk.arena);
@@ -319,7 +319,7 @@ TEST(the_log_does_not_grow_for_ever)
 		desk_free(desk);
 		desk = desk_new(&disk);
 		CHECK(desk_start(desk, 1));
-		CHECK_UINT(leader_value(desk->leader)->version, 2 + seq);
+		CHECK_UINT(ledger_writer_value(desk->leader)->version, 2 + seq);
 	}
 	CHECK(replaces > 5);
 	desk_free(desk);
@@ -371,11 +371,12 @@ static void not_believed(const char *what)
 
 	if (desk_start(desk, 1))
 		printf("believed: %s\n", what);
-	CHECK(!leader_is_active(desk->leader));
+	CHECK(!ledger_writer_is_active(desk->leader));
 	CHECK(desk_said(desk, "-> not used"));
 	/* And no cluster is created over it. */
 	desk_step(desk);
-	leader_create(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
+	ledger_writer_create_cluster(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed,
+				     &desk->out);
 	desk_look(desk);
 	CHECK(!desk->storing);
 	CHECK(desk_said(desk, "no cluster created"));
@@ -442,10 +443,10 @@ TEST(a_lost_log_makes_no_leader)
 
 	disk_init(&disk);
 	desk = desk_new(&disk);
-	CHECK(!leader_start(desk->leader, &uid, true, &desk->out));
+	CHECK(!ledger_writer_start(desk->leader, &uid, true, &desk->out));
 	desk_look(desk);
 	CHECK(desk_said(desk, "leader.log is lost -> not used"));
-	CHECK(!leader_is_active(desk->leader));
+	CHECK(!ledger_writer_is_active(desk->leader));
 	desk_free(desk);
 	arena_done(&disk.arena);
 }

@@ -96,12 +96,12 @@ static bool numbers_are_valid(const struct feed *feed)
 	       (feed->complete || feed->cursor > feed->after);
 }
 
-static bool uids_come_once(const struct ledger *ledger, uint64_t after)
+static bool uids_are_unique(const struct ledger *ledger, uint64_t after)
 {
 	struct ledger_walk walk = ledger_walk_after(ledger, after);
 
 	while (ledger_walk_next(ledger, &walk))
-		if (walk.peer && ledger_has_twin(ledger, walk.peer))
+		if (walk.peer && ledger_has_duplicate_uid(ledger, walk.peer))
 			return false;
 	return true;
 }
@@ -208,12 +208,12 @@ static enum receiver_result seal_version(struct ledger *ledger, const struct fee
 {
 	ledger_rehash(ledger);
 	if (!hash_eq(&ledger->root, &feed->root))
-		return RECEIVER_FALSE;
-	if (ledger->n_peers > MEMBERS_MAX || !uids_come_once(ledger, ledger->version))
+		return RECEIVER_WRONG_ROOT;
+	if (ledger->n_peers > MEMBERS_MAX || !uids_are_unique(ledger, ledger->version))
 		return RECEIVER_REFUSED;
 	ledger->version = feed->up_to;
 	ledger->signature = feed->signature;
-	return RECEIVER_SHOWN;
+	return RECEIVER_APPLIED;
 }
 
 static enum receiver_result finish_changes(const struct ledger *held, struct ledger *ledger,
@@ -226,7 +226,7 @@ static enum receiver_result finish_changes(const struct ledger *held, struct led
 	merge_rows(ledger, &feed->rows);
 	ledger_expire_rows(ledger, ledger->version, feed->up_to);
 	result = seal_version(ledger, feed);
-	end_transaction(ledger, result == RECEIVER_SHOWN);
+	end_transaction(ledger, result == RECEIVER_APPLIED);
 	return result;
 }
 
@@ -237,10 +237,10 @@ static enum receiver_result finish_copy(struct ledger *held, struct ledger *ledg
 
 	ledger_expire_rows(held, 0, feed->up_to);
 	result = seal_version(held, feed);
-	if (result != RECEIVER_SHOWN)
-		return result == RECEIVER_FALSE ? RECEIVER_FORGED : result;
+	if (result != RECEIVER_APPLIED)
+		return result == RECEIVER_WRONG_ROOT ? RECEIVER_FORGED : result;
 	ledger_move(ledger, held);
-	return RECEIVER_SHOWN;
+	return RECEIVER_APPLIED;
 }
 
 /* A later term need not descend from the ledger, so it comes as a full copy only. */
@@ -255,12 +255,12 @@ static bool copies_later_term(const struct ledger_receiver *receiver, const stru
 
 /* True if we are too far behind for a list of changes. Old rows expire, and no frame reports
  * that. */
-static bool is_behind_horizon(const struct ledger_receiver *receiver, const struct ledger *ledger,
+static bool is_too_far_behind(const struct ledger_receiver *receiver, const struct ledger *ledger,
 			      const struct feed *feed)
 {
 	uint64_t oldest = receiver->full ? receiver->oldest : ledger->version;
 
-	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_horizon(feed->up_to));
+	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_rows_kept_since(feed->up_to));
 }
 
 static enum receiver_result receive_frame(struct ledger_receiver *receiver, struct ledger *ledger,
@@ -282,7 +282,7 @@ static enum receiver_result receive_frame(struct ledger_receiver *receiver, stru
 		return RECEIVER_FORGED;
 	if (!GUARD(version_of_term, ledger_term_of(feed->up_to) == signer->term))
 		return RECEIVER_REFUSED;
-	if (is_behind_horizon(receiver, ledger, feed))
+	if (is_too_far_behind(receiver, ledger, feed))
 		return RECEIVER_BEHIND;
 	if (feed->complete && feed->up_to < receiver->up_to)
 		return RECEIVER_GAP;
@@ -311,16 +311,17 @@ enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledg
 		result = receive_frame(receiver, ledger, feed);
 	}
 	if (result != RECEIVER_MORE)
-		receiver_restart(receiver, result == RECEIVER_FALSE || result == RECEIVER_BEHIND
-						   ? 0
-						   : ledger->version);
+		receiver_restart(receiver,
+				 result == RECEIVER_WRONG_ROOT || result == RECEIVER_BEHIND
+					 ? 0
+					 : ledger->version);
 	return result;
 }
 
 /* ---- from a log */
 
-bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
-		    const struct rows *rows)
+bool ledger_load_rows(struct ledger *ledger, uint64_t after, uint64_t version,
+		      const struct rows *rows)
 {
 	bool valid;
 
@@ -331,7 +332,7 @@ bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
 	ledger_begin(ledger);
 	valid = merge_rows(ledger, rows);
 	ledger_expire_rows(ledger, ledger->version, version);
-	valid = valid && ledger->n_peers <= MEMBERS_MAX && uids_come_once(ledger, after);
+	valid = valid && ledger->n_peers <= MEMBERS_MAX && uids_are_unique(ledger, after);
 	end_transaction(ledger, valid);
 	ledger_rehash(ledger);
 	if (valid)

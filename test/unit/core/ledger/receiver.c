@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a peer that lies, or is broken, cannot do to a view. Honest feeds are in
- * core/ledger/delta_send.c. */
+ * core/ledger/feed.c. */
 #include "core/ledger/private.h"
 #include "ledgers.h"
 
@@ -80,10 +80,10 @@ static void spoilt(struct scene *scene, enum receiver_result expected, const cha
 	CHECK(same_ledger(&scene->view, &scene->before));
 	CHECK_UINT(digest_from_scratch(&scene->view), scene->view.digest);
 	CHECK_UINT(receiver_wants(&scene->receiver, &scene->view),
-		   result == RECEIVER_FALSE ? 0 : scene->view.version);
+		   result == RECEIVER_WRONG_ROOT ? 0 : scene->view.version);
 	ledger_feed_next(&scene->history.ledger, receiver_wants(&scene->receiver, &scene->view), 0,
 			 1 << 20, &scene->arena, &honest);
-	CHECK_INT(receiver_feed(&scene->receiver, &scene->view, &honest), RECEIVER_SHOWN);
+	CHECK_INT(receiver_feed(&scene->receiver, &scene->view, &honest), RECEIVER_APPLIED);
 	CHECK(same_ledger(&scene->view, &scene->history.ledger));
 	scene_done(scene);
 }
@@ -99,7 +99,7 @@ static void spoilt(struct scene *scene, enum receiver_result expected, const cha
 TEST(rows_that_are_not_the_ledger)
 {
 	for (unsigned from = 0; from <= 40; from += 40) {
-		enum receiver_result lie = from ? RECEIVER_FALSE : RECEIVER_FORGED;
+		enum receiver_result lie = from ? RECEIVER_WRONG_ROOT : RECEIVER_FORGED;
 
 		SPOILT(from, RECEIVER_FORGED, s.feed.root.b[31]++);
 		SPOILT(from, RECEIVER_FORGED, s.feed.signature.b[0]++);
@@ -188,7 +188,7 @@ TEST(what_is_old_is_passed_over)
 	static struct scene scene;
 
 	scene_init(&scene, 40, 60);
-	CHECK_INT(give(&scene), RECEIVER_SHOWN);
+	CHECK_INT(give(&scene), RECEIVER_APPLIED);
 	CHECK_INT(give(&scene), RECEIVER_OLD);
 	scene.feed.root.b[0]++; /* it is not even looked at: nothing would be taken */
 	CHECK_INT(give(&scene), RECEIVER_OLD);
@@ -209,7 +209,7 @@ TEST(a_missing_frame_is_a_gap)
 	CHECK_UINT(receiver_wants(&scene.receiver, &scene.view), 41);
 	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &first), RECEIVER_MORE);
 	CHECK(same_ledger(&scene.view, &scene.before));
-	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &second), RECEIVER_SHOWN);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &second), RECEIVER_APPLIED);
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }
@@ -234,7 +234,7 @@ TEST(an_older_end_does_not_complete_newer_rows)
 	CHECK(same_ledger(&scene.view, &scene.before));
 	ledger_feed_next(&older, receiver_wants(&scene.receiver, &scene.view), 0, 1 << 20,
 			 &scene.arena, &feed);
-	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_SHOWN);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_APPLIED);
 	CHECK(same_ledger(&scene.view, &older));
 	ledger_done(&older);
 	scene_done(&scene);
@@ -249,7 +249,7 @@ TEST(a_full_copy_mends_a_view)
 	struct feed feed;
 
 	scene_init(&scene, 40, 60);
-	CHECK_INT(give(&scene), RECEIVER_SHOWN);
+	CHECK_INT(give(&scene), RECEIVER_APPLIED);
 	bogus.name = bogus.node_ref = "bogus";
 	bogus.changed = 5;
 	ledger_put_peer(&scene.view, &bogus);
@@ -260,7 +260,7 @@ TEST(a_full_copy_mends_a_view)
 	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_GAP);
 	CHECK_UINT(receiver_wants(&scene.receiver, &scene.view), 0);
 	ledger_feed_next(&scene.history.ledger, 0, 0, 1 << 20, &scene.arena, &feed);
-	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_SHOWN);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_APPLIED);
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	check_ledger(&scene.view);
 	/* An older copy does not bring it back. */
@@ -327,8 +327,8 @@ TEST(a_shown_uid_gets_no_second_name)
 	spoilt(&s, RECEIVER_REFUSED, "a second name");
 	scene_done(&s);
 	scene_init(&s, 40, 60);
-	CHECK(!ledger_overlay(&s.view, 40, s.feed.up_to,
-			      &(struct rows){ .n_peers = 1, .peers = &row }));
+	CHECK(!ledger_load_rows(&s.view, 40, s.feed.up_to,
+				&(struct rows){ .n_peers = 1, .peers = &row }));
 	CHECK(same_ledger(&s.view, &s.before));
 	scene_done(&s);
 }
@@ -340,19 +340,19 @@ TEST(overlay_takes_all_or_nothing)
 
 	scene_init(&scene, 40, 60);
 	scene.blocks[1].block = 64;
-	CHECK(!ledger_overlay(&scene.view, 41, scene.feed.up_to, &scene.feed.rows));
+	CHECK(!ledger_load_rows(&scene.view, 41, scene.feed.up_to, &scene.feed.rows));
 	CHECK(same_ledger(&scene.view, &scene.before));
 	scene_done(&scene);
 
 	scene_init(&scene, 40, 60);
-	CHECK(!ledger_overlay(&scene.view, 41, 40, &scene.feed.rows));
-	CHECK(!ledger_overlay(&scene.view, scene.peers[1].changed, scene.feed.up_to,
-			      &scene.feed.rows));
+	CHECK(!ledger_load_rows(&scene.view, 41, 40, &scene.feed.rows));
+	CHECK(!ledger_load_rows(&scene.view, scene.peers[1].changed, scene.feed.up_to,
+				&scene.feed.rows));
 	twice[0] = twice[1] = scene.peers[0];
-	CHECK(!ledger_overlay(&scene.view, 41, scene.feed.up_to,
-			      &(struct rows){ .n_peers = 2, .peers = twice }));
+	CHECK(!ledger_load_rows(&scene.view, 41, scene.feed.up_to,
+				&(struct rows){ .n_peers = 2, .peers = twice }));
 	CHECK(same_ledger(&scene.view, &scene.before));
-	CHECK(ledger_overlay(&scene.view, 41, scene.feed.up_to, &scene.feed.rows));
+	CHECK(ledger_load_rows(&scene.view, 41, scene.feed.up_to, &scene.feed.rows));
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }
@@ -363,10 +363,10 @@ TEST(overlay_needs_a_config)
 
 	scene_init(&scene, 0, 60);
 	scene.feed.rows.config = NULL;
-	CHECK(!ledger_overlay(&scene.view, 0, scene.feed.up_to, &scene.feed.rows));
+	CHECK(!ledger_load_rows(&scene.view, 0, scene.feed.up_to, &scene.feed.rows));
 	CHECK_UINT(scene.view.version, 0);
 	scene.feed.rows.config = &scene.config;
-	CHECK(ledger_overlay(&scene.view, 0, scene.feed.up_to, &scene.feed.rows));
+	CHECK(ledger_load_rows(&scene.view, 0, scene.feed.up_to, &scene.feed.rows));
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }

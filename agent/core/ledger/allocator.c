@@ -23,13 +23,13 @@ enum {
 
 static const uint8_t home_key[] = "weft home blocks";
 
-void ledger_chooser_init(struct ledger_chooser *chooser, const struct ledger *ledger,
-			 const struct uid *uid, uint32_t members)
+void allocator_init(struct allocator *allocator, const struct ledger *ledger, const struct uid *uid,
+		    uint32_t members)
 {
-	*chooser = (struct ledger_chooser){ .ledger = ledger, .uid = uid, .members = members };
-	for (uint32_t i = 0; i < ledger->n_blocks && chooser->n_own < OWN_BLOCKS_MAX; i++)
+	*allocator = (struct allocator){ .ledger = ledger, .uid = uid, .members = members };
+	for (uint32_t i = 0; i < ledger->n_blocks && allocator->n_own < OWN_BLOCKS_MAX; i++)
 		if (ledger_block_is_of(&ledger->blocks[i], uid))
-			chooser->own[chooser->n_own++] = i;
+			allocator->own[allocator->n_own++] = i;
 }
 
 uint32_t ledger_fair_share(const struct ledger *ledger, uint32_t members)
@@ -39,42 +39,42 @@ uint32_t ledger_fair_share(const struct ledger *ledger, uint32_t members)
 	return share ? (uint32_t)share : 1;
 }
 
-static bool is_free(const struct ledger_chooser *chooser, uint32_t block, bool weak)
+static bool is_free(const struct allocator *allocator, uint32_t block, bool weak)
 {
-	const struct block_row *row = &chooser->ledger->blocks[block];
+	const struct block_row *row = &allocator->ledger->blocks[block];
 
 	return row->state == BLOCK_FREE && (weak || !row->weak);
 }
 
 /* The first free block of a run that holds free and own blocks alone. */
-static bool first_beside_own(const struct ledger_chooser *chooser, uint32_t base, uint32_t len,
+static bool first_beside_own(const struct allocator *allocator, uint32_t base, uint32_t len,
 			     bool weak, uint32_t *ret)
 {
 	bool found = false;
 
 	for (uint32_t i = base; i < base + len; i++) {
-		if (is_free(chooser, i, weak)) {
+		if (is_free(allocator, i, weak)) {
 			if (!found)
 				*ret = i;
 			found = true;
-		} else if (!ledger_block_is_of(&chooser->ledger->blocks[i], chooser->uid)) {
+		} else if (!ledger_block_is_of(&allocator->ledger->blocks[i], allocator->uid)) {
 			return false;
 		}
 	}
 	return found;
 }
 
-static bool choose_near(const struct ledger_chooser *chooser, bool weak, uint32_t *ret)
+static bool choose_near(const struct allocator *allocator, bool weak, uint32_t *ret)
 {
 	for (uint32_t level = 1; level <= NEAR_LEVEL_MAX; level++) {
 		uint32_t len = UINT32_C(1) << level, before = UINT32_MAX;
 
-		if (len > chooser->ledger->n_blocks)
+		if (len > allocator->ledger->n_blocks)
 			return false;
-		for (size_t i = 0; i < chooser->n_own; i++) {
-			uint32_t base = chooser->own[i] & ~(len - 1);
+		for (size_t i = 0; i < allocator->n_own; i++) {
+			uint32_t base = allocator->own[i] & ~(len - 1);
 
-			if (base != before && first_beside_own(chooser, base, len, weak, ret))
+			if (base != before && first_beside_own(allocator, base, len, weak, ret))
 				return true;
 			before = base;
 		}
@@ -82,11 +82,10 @@ static bool choose_near(const struct ledger_chooser *chooser, bool weak, uint32_
 	return false;
 }
 
-static bool run_is_free(const struct ledger_chooser *chooser, uint32_t base, uint32_t len,
-			bool weak)
+static bool run_is_free(const struct allocator *allocator, uint32_t base, uint32_t len, bool weak)
 {
 	for (uint32_t i = base; i < base + len; i++)
-		if (!is_free(chooser, i, weak))
+		if (!is_free(allocator, i, weak))
 			return false;
 	return true;
 }
@@ -102,9 +101,9 @@ static uint32_t power_of_two_up(uint32_t n)
 
 /* As large as a fair share allows, so that every peer finds a super-block of its own, but never too
  * small for what is wanted now. */
-static uint32_t home_len(const struct ledger_chooser *chooser, uint32_t need)
+static uint32_t home_len(const struct allocator *allocator, uint32_t need)
 {
-	uint32_t share = ledger_fair_share(chooser->ledger, chooser->members);
+	uint32_t share = ledger_fair_share(allocator->ledger, allocator->members);
 	uint32_t len = need;
 
 	while (len * 2 <= share && len * 2 <= HOME_BLOCKS_MAX)
@@ -112,31 +111,31 @@ static uint32_t home_len(const struct ledger_chooser *chooser, uint32_t need)
 	return len;
 }
 
-static bool choose_home(const struct ledger_chooser *chooser, uint32_t need, bool weak,
-			uint32_t *ret)
+static bool choose_home(const struct allocator *allocator, uint32_t need, bool weak, uint32_t *ret)
 {
-	uint32_t len = home_len(chooser, need);
-	uint32_t slots = chooser->ledger->n_blocks / len;
+	uint32_t len = home_len(allocator, need);
+	uint32_t slots = allocator->ledger->n_blocks / len;
 	uint32_t first;
 
 	if (slots == 0)
 		return false;
-	first = (uint32_t)(siphash24(home_key, chooser->uid->b, sizeof(chooser->uid->b)) % slots);
+	first = (uint32_t)(siphash24(home_key, allocator->uid->b, sizeof(allocator->uid->b)) %
+			   slots);
 	for (uint32_t i = 0; i < slots; i++) {
 		*ret = (first + i) % slots * len;
-		if (run_is_free(chooser, *ret, len, weak))
+		if (run_is_free(allocator, *ret, len, weak))
 			return true;
 	}
 	return false;
 }
 
 /* The largest aligned free run that begins at this free block. */
-static uint32_t free_run_len(const struct ledger_chooser *chooser, uint32_t base, bool weak)
+static uint32_t free_run_len(const struct allocator *allocator, uint32_t base, bool weak)
 {
 	uint32_t len = 1;
 
-	while (base % (len * 2) == 0 && base + len * 2 <= chooser->ledger->n_blocks &&
-	       run_is_free(chooser, base + len, len, weak))
+	while (base % (len * 2) == 0 && base + len * 2 <= allocator->ledger->n_blocks &&
+	       run_is_free(allocator, base + len, len, weak))
 		len *= 2;
 	return len;
 }
@@ -148,16 +147,15 @@ static bool fits_better(uint32_t len, uint32_t best, uint32_t need)
 	return len >= need && len < best;
 }
 
-static bool choose_fit(const struct ledger_chooser *chooser, uint32_t need, bool weak,
-		       uint32_t *ret)
+static bool choose_fit(const struct allocator *allocator, uint32_t need, bool weak, uint32_t *ret)
 {
 	uint32_t best = 0, len;
 
-	for (uint32_t base = 0; base < chooser->ledger->n_blocks; base += len) {
+	for (uint32_t base = 0; base < allocator->ledger->n_blocks; base += len) {
 		len = 1;
-		if (!is_free(chooser, base, weak))
+		if (!is_free(allocator, base, weak))
 			continue;
-		len = free_run_len(chooser, base, weak);
+		len = free_run_len(allocator, base, weak);
 		if (fits_better(len, best, need)) {
 			best = len;
 			*ret = base;
@@ -166,35 +164,35 @@ static bool choose_fit(const struct ledger_chooser *chooser, uint32_t need, bool
 	return best > 0;
 }
 
-static bool choose(const struct ledger_chooser *chooser, uint32_t need, bool weak, uint32_t *ret)
+static bool choose(const struct allocator *allocator, uint32_t need, bool weak, uint32_t *ret)
 {
-	if (choose_near(chooser, weak, ret))
+	if (choose_near(allocator, weak, ret))
 		return true;
 	/* Among thousands of peers a home has two blocks. A peer that outgrows it may grow more. */
-	if (chooser->n_own == 2 && need < 4 && choose_home(chooser, 4, weak, ret))
+	if (allocator->n_own == 2 && need < 4 && choose_home(allocator, 4, weak, ret))
 		return true;
-	return choose_home(chooser, need, weak, ret) || choose_fit(chooser, need, weak, ret);
+	return choose_home(allocator, need, weak, ret) || choose_fit(allocator, need, weak, ret);
 }
 
-static void remember(struct ledger_chooser *chooser, uint32_t block)
+static void remember(struct allocator *allocator, uint32_t block)
 {
-	size_t at = chooser->n_own;
+	size_t at = allocator->n_own;
 
-	for (; at > 0 && chooser->own[at - 1] > block; at--)
-		chooser->own[at] = chooser->own[at - 1];
-	chooser->own[at] = block;
-	chooser->n_own++;
+	for (; at > 0 && allocator->own[at - 1] > block; at--)
+		allocator->own[at] = allocator->own[at - 1];
+	allocator->own[at] = block;
+	allocator->n_own++;
 }
 
-bool ledger_choose(struct ledger_chooser *chooser, size_t wanted, uint32_t *ret_block)
+bool allocator_next(struct allocator *allocator, size_t wanted, uint32_t *ret_block)
 {
 	uint32_t need = power_of_two_up((uint32_t)wanted);
 
 	assert(wanted > 0 && wanted <= GRANT_BLOCKS_MAX);
-	if (chooser->n_own == OWN_BLOCKS_MAX)
+	if (allocator->n_own == OWN_BLOCKS_MAX)
 		return false;
-	if (!choose(chooser, need, false, ret_block) && !choose(chooser, need, true, ret_block))
+	if (!choose(allocator, need, false, ret_block) && !choose(allocator, need, true, ret_block))
 		return false;
-	remember(chooser, *ret_block);
+	remember(allocator, *ret_block);
 	return true;
 }

@@ -22,23 +22,23 @@ static void weaken(struct ledger *ledger, uint32_t block)
 /* What `number` would get, without taking it; UINT32_MAX: nothing. */
 static uint32_t would_get(const struct ledger *ledger, unsigned number, size_t wanted)
 {
-	struct ledger_chooser chooser;
+	struct allocator chooser;
 	struct uid uid = uid_of(number);
 	uint32_t block;
 
-	ledger_chooser_init(&chooser, ledger, &uid, 3);
-	return ledger_choose(&chooser, wanted, &block) ? block : UINT32_MAX;
+	allocator_init(&chooser, ledger, &uid, 3);
+	return allocator_next(&chooser, wanted, &block) ? block : UINT32_MAX;
 }
 
 static size_t grant(struct ledger *ledger, unsigned number, uint32_t members, size_t count,
 		    uint32_t *blocks)
 {
-	struct ledger_chooser chooser;
+	struct allocator chooser;
 	struct uid uid = uid_of(number);
 	size_t n = 0;
 
-	ledger_chooser_init(&chooser, ledger, &uid, members);
-	while (n < count && ledger_choose(&chooser, count - n, &blocks[n]))
+	allocator_init(&chooser, ledger, &uid, members);
+	while (n < count && allocator_next(&chooser, count - n, &blocks[n]))
 		own(ledger, blocks[n++], number);
 	return n;
 }

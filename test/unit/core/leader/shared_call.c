@@ -8,7 +8,7 @@ static const struct call_answer refused = { .id = 1, .result = CALL_FAILED, .tex
 static const struct call_answer first = { .id = 1, .result = CALL_DONE, .revision = { "1" } };
 static const struct call_answer second = { .id = 1, .result = CALL_DONE, .revision = { "2" } };
 
-static const char *trouble_after(struct open_call *open, enum call_type type,
+static const char *trouble_after(struct shared_call *open, enum call_type type,
 				 const struct call_answer *answer)
 {
 	struct out out;
@@ -18,14 +18,14 @@ static const char *trouble_after(struct open_call *open, enum call_type type,
 	open->id = answer->id;
 	open->type = type;
 	open->until = instant_never();
-	CHECK(k8s_call_close(&ctx, open, answer) == answer);
+	CHECK(shared_call_close(&ctx, open, answer) == answer);
 	out_done(&out);
 	return open->trouble;
 }
 
 TEST(a_refusal_lasts_until_some_node_writes)
 {
-	struct open_call open = { 0 };
+	struct shared_call open = { 0 };
 
 	CHECK_STR(trouble_after(&open, CALL_READ_LEDGER, &first), "");
 	CHECK_STR(trouble_after(&open, CALL_WRITE_LEDGER, &refused), "a webhook");

@@ -3,7 +3,7 @@
  * Which node keeps a shared ledger (protocol.md 3.2). The Lease only avoids a contest: two holders
  * at once are safe, because each write of the ledger names what it replaces. No clock is compared
  * with another: a Lease has run out when this node has read one revision for long enough.
- * k8s_store.c runs this module, and acts on `held`.
+ * shared_store.c runs this module, and acts on `held`.
  */
 #include "core/leader/private.h"
 
@@ -14,7 +14,7 @@ static bool is_reachable(const struct leader_ctx *ctx)
 	size_t dialled = conns_count(ctx->conns, CONN_UP, true);
 
 	return conns_count(ctx->conns, CONN_UP, false) > 0 ||
-	       dialled >= k8s_store_other_nodes(ctx) ||
+	       dialled >= shared_store_other_nodes(ctx) ||
 	       (dialled > 0 && dialled < CONN_DIALLED_WANTED);
 }
 
@@ -24,7 +24,7 @@ static bool is_poor_leader(const struct leader_ctx *ctx)
 {
 	return !GUARD(lease_reachable,
 		      instant_diff_ms(ctx->out->now, ctx->lease.dialled_at) < LEASE_HIDDEN_MS) ||
-	       !GUARD(lease_writes_work, !k8s_store_is_failing(ctx));
+	       !GUARD(lease_writes_work, !shared_store_is_failing(ctx));
 }
 
 static bool names_us(const struct leader_ctx *ctx)
@@ -47,14 +47,14 @@ static int64_t patience_ms(const struct leader_ctx *ctx)
 {
 	if (names_us(ctx) || admin_wants_lease(ctx) ||
 	    !GUARD(lease_holder_gone, holder_exists(ctx)) ||
-	    !GUARD(lease_for_stranded, !k8s_store_is_stranded(ctx)))
+	    !GUARD(lease_for_stranded, !shared_store_is_stranded(ctx)))
 		return 0;
 	return is_poor_leader(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
 }
 
 static void write_lease(struct leader_ctx *ctx)
 {
-	k8s_call_open(ctx, &ctx->lease.call, CALL_WRITE_LEASE)->replaces = ctx->lease.revision;
+	shared_call_open(ctx, &ctx->lease.call, CALL_WRITE_LEASE)->replaces = ctx->lease.revision;
 }
 
 void lease_give_up(struct leader_ctx *ctx, int64_t ms)
@@ -68,7 +68,7 @@ void lease_give_up(struct leader_ctx *ctx, int64_t ms)
 static int64_t draw_pause_ms(struct leader_ctx *ctx)
 {
 	return LEASE_READ_MS +
-	       (int64_t)prng_below(&ctx->node->prng, 1 + (uint64_t)k8s_store_jitter_ms(ctx));
+	       (int64_t)prng_below(&ctx->node->prng, 1 + (uint64_t)shared_store_jitter_ms(ctx));
 }
 
 static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer, bool watched)
@@ -91,11 +91,11 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 			lease->holder);
 		lease_give_up(ctx, LEASE_DURATION_MS);
 		/* We will not retry a failed write, and the holder reports its own failures. */
-		ctx->shared.call.refusal[0] = '\0';
+		ctx->store.call.refusal[0] = '\0';
 	}
-	if (admin_wants_lease(ctx) && !ctx->shared.unfit[0])
+	if (admin_wants_lease(ctx) && !ctx->store.unfit[0])
 		lease->not_before = ctx->out->now;
-	if (k8s_store_may_lead(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
+	if (shared_store_may_lead(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
 	    GUARD(lease_ran_out, instant_diff_ms(ctx->out->now, lease->since) >= patience_ms(ctx)))
 		write_lease(ctx);
 }
@@ -108,11 +108,11 @@ static void lease_written(struct leader_ctx *ctx, const struct call_answer *answ
 	lease->quiet_since = lease->since;
 	if (lease->taken)
 		out_log(ctx->out, TRACE_INFO, "the leader %s %s -> Lease taken", lease->holder,
-			k8s_store_is_stranded(ctx) ? "lacks the term of this node"
-			: admin_wants_lease(ctx)   ? "must give way to an operator's command"
-			: holder_exists(ctx)       ? "does not renew its Lease"
-			: ctx->settings->etcd      ? "has left"
-						   : "has no Node any more");
+			shared_store_is_stranded(ctx) ? "lacks the term of this node"
+			: admin_wants_lease(ctx)      ? "must give way to an operator's command"
+			: holder_exists(ctx)          ? "does not renew its Lease"
+			: ctx->settings->etcd         ? "has left"
+						      : "has no Node any more");
 	lease->held = instant_reached(ctx->out->now, lease->not_before);
 	lease->revision = answer->revision;
 	lease->since = ctx->out->now;
@@ -148,7 +148,7 @@ static bool misses_leader(const struct leader_ctx *ctx)
 {
 	const struct member *leader = members_by_uid(ctx->members, ledger_leader(ctx->view));
 
-	return !leader || leader->suspicion || k8s_store_is_behind(ctx);
+	return !leader || leader->suspicion || shared_store_is_behind(ctx);
 }
 
 struct instant lease_deadline(const struct leader_ctx *ctx)
@@ -173,12 +173,12 @@ void lease_run(struct leader_ctx *ctx)
 
 	if (lease->rest_ms == 0 || is_reachable(ctx))
 		lease->dialled_at = ctx->out->now;
-	if (lease->held && !k8s_store_may_lead(ctx))
+	if (lease->held && !shared_store_may_lead(ctx))
 		lease_give_up(ctx, 0);
 	if (lease->call.id || !instant_reached(ctx->out->now, lease_deadline(ctx)))
 		return;
 	if (lease->held && lease->current)
 		write_lease(ctx);
 	else
-		(void)k8s_call_open(ctx, &lease->call, CALL_READ_LEASE);
+		(void)shared_call_open(ctx, &lease->call, CALL_READ_LEASE);
 }

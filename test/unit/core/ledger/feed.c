@@ -111,7 +111,7 @@ TEST(one_version_is_never_split)
 	CHECK(feed.complete);
 	CHECK_UINT(feed.rows.n_blocks, 16);
 	feed = next(&ledger, 0, 1 << 20, &arena);
-	CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_SHOWN);
+	CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_APPLIED);
 	CHECK(same_ledger(&view, &ledger));
 	receiver_done(&receiver);
 	ledger_done(&view);
@@ -152,7 +152,7 @@ static void receive(struct net *net, unsigned conn, const struct feed *feed,
 	enum receiver_result result = receiver_feed(&net->conns[conn], &net->view, feed);
 
 	switch (result) {
-	case RECEIVER_SHOWN:
+	case RECEIVER_APPLIED:
 		net->shown++;
 		CHECK(net->view.version > before);
 		CHECK_UINT(net->view.version, feed->up_to);
@@ -167,9 +167,9 @@ static void receive(struct net *net, unsigned conn, const struct feed *feed,
 		break;
 	case RECEIVER_FORGED:
 	case RECEIVER_BEHIND:
-	case RECEIVER_FALSE:
+	case RECEIVER_WRONG_ROOT:
 	case RECEIVER_REFUSED:
-		CHECK(result != RECEIVER_BEHIND && result != RECEIVER_FALSE &&
+		CHECK(result != RECEIVER_BEHIND && result != RECEIVER_WRONG_ROOT &&
 		      result != RECEIVER_FORGED);
 		CHECK(result != RECEIVER_REFUSED);
 		break;
@@ -305,7 +305,7 @@ TEST(a_broken_transfer_resumes)
 	CHECK_UINT(receiver_wants(&receiver, &view), feed.cursor);
 	history_run(&history, 1); /* meanwhile it moved on */
 	feed = next(&history.ledger, receiver_wants(&receiver, &view), 1 << 20, &arena);
-	CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_SHOWN);
+	CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_APPLIED);
 	CHECK(same_ledger(&view, &history.ledger));
 	receiver_done(&receiver);
 	ledger_done(&view);

@@ -23,7 +23,7 @@ static void submit_attach(struct door *door, unsigned number)
 {
 	struct command command = attach_command(door, number);
 
-	CHECK(leader_submit(door->core->node.leader, 99, &command, &door->core->node.out));
+	CHECK(ledger_writer_submit(door->core->node.writer, 99, &command, &door->core->node.out));
 	door_wait(door, 0);
 }
 
@@ -88,7 +88,7 @@ TEST(a_holder_that_cannot_write_lets_the_lease_run_out)
 	door_wait(&door, 2 * LEASE_POOR_RENEW_MS);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 2);
 	api.failing = 0;
-	door_wait(&door, K8S_STORE_RETRY_MAX_MS);
+	door_wait(&door, SHARED_STORE_RETRY_MAX_MS);
 	CHECK(created(&door));
 	door_done(&door);
 }
@@ -105,11 +105,11 @@ TEST(a_full_object_warns_and_takes_no_new_name)
 		api.ledger.bytes = SHARED_BYTES_MAX / 100 * percent;
 		submit_attach(&door, percent);
 		CHECK(status_warns(&door, "the ledger fills") == (percent >= 90));
-		CHECK(k8s_store_reserve_room(&door.core->leader, &fresh) == (percent < 95));
-		CHECK(k8s_store_reserve_room(&door.core->leader,
-					     &(struct command){ .op = COMMAND_ACQUIRE }) ==
+		CHECK(shared_store_reserve_room(&door.core->leader, &fresh) == (percent < 95));
+		CHECK(shared_store_reserve_room(&door.core->leader,
+						&(struct command){ .op = COMMAND_ACQUIRE }) ==
 		      (percent < 99));
-		CHECK(k8s_store_reserve_room(&door.core->leader, &known));
+		CHECK(shared_store_reserve_room(&door.core->leader, &known));
 	}
 	door_done(&door);
 }
@@ -120,12 +120,12 @@ TEST(commands_that_wait_share_one_write)
 
 	start_alone(&door);
 	api.silent = 1 << CALL_WRITE_LEDGER;
-	for (unsigned i = 0; i <= LEADER_WAITING_MAX; i++)
+	for (unsigned i = 0; i <= WRITER_WAITING_MAX; i++)
 		submit_attach(&door, 20 + i);
 	api.silent = api.n_calls[CALL_WRITE_LEDGER] = 0;
 	deliver(&door, api.answers[0]);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEDGER], 1);
-	CHECK_UINT(door.core->node.view.n_attached, LEADER_WAITING_MAX + 2);
+	CHECK_UINT(door.core->node.view.n_attached, WRITER_WAITING_MAX + 2);
 	/* more rows than a frame has */
 	CHECK(hash_eq(&api.value.root, &door.core->node.view.root));
 	door_done(&door);
@@ -137,7 +137,7 @@ TEST(a_crowd_is_gathered_for_a_moment)
 
 	start_alone(&door);
 	api.silent = 1 << CALL_WRITE_LEDGER;
-	for (unsigned i = 0; i < LEADER_GATHER_MIN; i++)
+	for (unsigned i = 0; i < WRITER_GATHER_MIN; i++)
 		submit_attach(&door, 20 + i);
 	api.silent = 0;
 	deliver(&door, api.answers[0]);
@@ -146,7 +146,7 @@ TEST(a_crowd_is_gathered_for_a_moment)
 	CHECK(shows_row(&door, 21) && shows_row(&door, 100));
 	submit_attach(&door, 101);
 	CHECK(!shows_row(&door, 101));
-	door_wait(&door, LEADER_GATHER_MS);
+	door_wait(&door, WRITER_GATHER_MS);
 	CHECK(shows_row(&door, 101));
 	door_done(&door);
 }
@@ -210,26 +210,26 @@ TEST(a_fork_shows_under_a_later_change_of_the_block)
 
 	start_alone(&door);
 	(void)door_accept(&door, door_hello_of(&door, 20));
-	stored = &door.core->leader.shared.value;
+	stored = &door.core->leader.store.value;
 	view = &door.core->node.view;
 	ledger_copy(stored, view);
 	stored->version = second + 9;
 	view->version = third + 9;
 	stored->blocks[0] = (struct block_row){ .owner = uid_of(DOOR_SELF), .changed = second + 2 };
 	view->blocks[0] = (struct block_row){ .changed = third + 2, .minute = 50 };
-	CHECK(!k8s_store_has_forked(&door.core->leader));
+	CHECK(!shared_store_has_forked(&door.core->leader));
 	stored->peers[0].changed = second + 2;
-	CHECK(k8s_store_has_forked(&door.core->leader));
+	CHECK(shared_store_has_forked(&door.core->leader));
 	must(stored, attach_of(20, "node-20"));
 	for (uint32_t i = 1; i < stored->n_blocks; i++)
 		stored->blocks[i] = view->blocks[i];
 	stored->blocks[0].owner = uid_of(20);
 	stored->blocks[0].minute = 50;
-	CHECK(!k8s_store_has_forked(&door.core->leader));
+	CHECK(!shared_store_has_forked(&door.core->leader));
 	stored->blocks[0].minute = 51;
-	CHECK(k8s_store_has_forked(&door.core->leader));
+	CHECK(shared_store_has_forked(&door.core->leader));
 	door.core->member.conns.items[0]->uid = uid_of(21);
-	CHECK(!k8s_store_has_forked(&door.core->leader));
+	CHECK(!shared_store_has_forked(&door.core->leader));
 	door_done(&door);
 }
 
@@ -251,7 +251,7 @@ TEST(a_rival_interrupts_no_write)
 	api.silent = 0;
 	deliver(&door, api.answers[0]);
 	door_wait(&door, 1000);
-	CHECK(door.core->leader.shared.state == K8S_STORE_LEADING);
+	CHECK(door.core->leader.store.state == SHARED_STORE_LEADING);
 	CHECK_UINT(api.value.config.term, 3);
 	door_done(&door);
 }

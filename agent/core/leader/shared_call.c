@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One call at a time to an object of the API server, for k8s_lease.c and k8s_store.c. Each call
+ * One call at a time to an object of the API server, for lease.c and shared_store.c. Each call
  * ends exactly once: with its first answer, or as FAILED when its time is over.
  */
 #include "core/leader/private.h"
 
-struct store_call *k8s_call_open(struct leader_ctx *ctx, struct open_call *open,
-				 enum call_type type)
+struct store_call *shared_call_open(struct leader_ctx *ctx, struct shared_call *open,
+				    enum call_type type)
 {
 	struct store_call *call = out_alloc(ctx->out, sizeof(*call));
 
@@ -18,7 +18,7 @@ struct store_call *k8s_call_open(struct leader_ctx *ctx, struct open_call *open,
 }
 
 /* Reads may work while all writes fail. Only a new revision shows that some node can write. */
-static void track_refusal(const struct leader_ctx *ctx, struct open_call *open,
+static void track_refusal(const struct leader_ctx *ctx, struct shared_call *open,
 			  const struct call_answer *answer)
 {
 	bool writes = open->type == CALL_WRITE_LEDGER || open->type == CALL_WRITE_LEASE;
@@ -34,8 +34,8 @@ static void track_refusal(const struct leader_ctx *ctx, struct open_call *open,
 	}
 }
 
-const struct call_answer *k8s_call_close(const struct leader_ctx *ctx, struct open_call *open,
-					 const struct call_answer *answer)
+const struct call_answer *shared_call_close(const struct leader_ctx *ctx, struct shared_call *open,
+					    const struct call_answer *answer)
 {
 	static const struct call_answer silence = { .text = "the API server does not answer" };
 	static const struct call_answer etcd_silence = { .text = "weft-etcd does not answer" };

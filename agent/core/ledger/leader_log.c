@@ -121,7 +121,7 @@ static bool read_record(struct leader_log *log, const struct record_leader *reco
 	/* The usual change is one record, and replaying thousands must not copy the whole. */
 	if (begins && record->last && !record->whole)
 		onto = log->value;
-	if (!ledger_overlay(onto, parts->after, record->version, &record->rows))
+	if (!ledger_load_rows(onto, parts->after, record->version, &record->rows))
 		return false;
 	parts->after = newest_change(&record->rows, parts->after);
 	parts->bytes += ledger_rows_bytes(&record->rows);
@@ -147,7 +147,7 @@ const struct ledger *leader_log_preview(struct leader_log *log, const struct led
 	if (begins_term(log, next))
 		return next;
 	ledger_begin(log->value);
-	ledger_catch_up(log->value, next);
+	ledger_update_from(log->value, next);
 	return log->value;
 }
 
@@ -201,7 +201,7 @@ void leader_log_written(struct leader_log *log, struct ledger *next)
 	if (begins_term(log, next))
 		ledger_move(log->value, next);
 	else
-		ledger_catch_up(log->value, next);
+		ledger_update_from(log->value, next);
 	ledger_done(next);
 	count_bytes(log, log->written_whole, log->written_bytes);
 	if (log->written_whole)

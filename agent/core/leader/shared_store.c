@@ -15,25 +15,25 @@
 
 enum { ROW_BYTES = 200 };
 
-static const unsigned may_become[K8S_STORE_STATE_COUNT] = {
-	[K8S_STORE_FOLLOWING] = MAY(K8S_STORE_READING),
-	[K8S_STORE_READING] = MAY(K8S_STORE_ASKING) | MAY(K8S_STORE_READING) |
-			      MAY(K8S_STORE_FOLLOWING),
-	[K8S_STORE_ASKING] = MAY(K8S_STORE_LEADING) | MAY(K8S_STORE_READING) |
-			     MAY(K8S_STORE_FOLLOWING),
-	[K8S_STORE_LEADING] = MAY(K8S_STORE_READING) | MAY(K8S_STORE_FOLLOWING),
+static const unsigned may_become[SHARED_STORE_STATE_COUNT] = {
+	[SHARED_STORE_FOLLOWING] = MAY(SHARED_STORE_READING),
+	[SHARED_STORE_READING] = MAY(SHARED_STORE_ASKING) | MAY(SHARED_STORE_READING) |
+				 MAY(SHARED_STORE_FOLLOWING),
+	[SHARED_STORE_ASKING] = MAY(SHARED_STORE_LEADING) | MAY(SHARED_STORE_READING) |
+				MAY(SHARED_STORE_FOLLOWING),
+	[SHARED_STORE_LEADING] = MAY(SHARED_STORE_READING) | MAY(SHARED_STORE_FOLLOWING),
 };
 
-static void move_shared(struct leader_ctx *ctx, enum k8s_store_state next)
+static void move_store(struct leader_ctx *ctx, enum shared_store_state next)
 {
-	struct shared *shared = &ctx->shared;
+	struct shared_store *store = &ctx->store;
 
-	STATE_MOVE(may_become, shared->state, next);
-	shared->since = ctx->out->now;
-	shared->call.id = 0;
-	if (next != K8S_STORE_ASKING)
-		ledger_done(&shared->value);
-	if (next != K8S_STORE_LEADING)
+	STATE_MOVE(may_become, store->state, next);
+	store->since = ctx->out->now;
+	store->call.id = 0;
+	if (next != SHARED_STORE_ASKING)
+		ledger_done(&store->value);
+	if (next != SHARED_STORE_LEADING)
 		ctx->node->creating = false;
 }
 
@@ -57,13 +57,13 @@ static bool uses_lease(const struct leader_ctx *ctx)
 
 /* ---- queries of other modules */
 
-size_t k8s_store_other_nodes(const struct leader_ctx *ctx)
+size_t shared_store_other_nodes(const struct leader_ctx *ctx)
 {
 	return ctx->settings->etcd && ctx->view->n_attached > 0 ? ctx->view->n_attached - 1
 								: k8s_nodes(ctx->node);
 }
 
-bool k8s_store_may_lead(const struct leader_ctx *ctx)
+bool shared_store_may_lead(const struct leader_ctx *ctx)
 {
 	return ctx->node->k8s.head_read && (ctx->node->k8s.whole.has_self || ctx->settings->etcd) &&
 	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
@@ -72,60 +72,60 @@ bool k8s_store_may_lead(const struct leader_ctx *ctx)
 	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
 }
 
-bool k8s_store_is_etcd(const struct leader_ctx *ctx)
+bool shared_store_is_etcd(const struct leader_ctx *ctx)
 {
 	if (ctx->settings->etcd)
 		return ctx->view->config.shared || trust_obeys_store(ctx->replica);
-	return ctx->view->config.shared && transfer_reads_etcd(ctx, ledger_leader(ctx->view));
+	return ctx->view->config.shared && transfer_can_use_etcd(ctx, ledger_leader(ctx->view));
 }
 
-bool k8s_store_is_failing(const struct leader_ctx *ctx)
+bool shared_store_is_failing(const struct leader_ctx *ctx)
 {
-	return ctx->shared.n_failures >= K8S_STORE_FAILURES_MAX ||
-	       (leader_is_writing(ctx->node->leader) &&
-		instant_diff_ms(ctx->out->now, ctx->shared.answered_at) > LEASE_DURATION_MS);
+	return ctx->store.n_failures >= SHARED_STORE_FAILURES_MAX ||
+	       (ledger_writer_is_writing(ctx->node->writer) &&
+		instant_diff_ms(ctx->out->now, ctx->store.answered_at) > LEASE_DURATION_MS);
 }
 
-bool k8s_store_searches(const struct leader_ctx *ctx)
+bool shared_store_searches(const struct leader_ctx *ctx)
 {
-	return ctx->shared.state == K8S_STORE_ASKING && ctx->view->version == 0;
+	return ctx->store.state == SHARED_STORE_ASKING && ctx->view->version == 0;
 }
 
 static bool head_has_stood(const struct leader_ctx *ctx, int64_t ms)
 {
 	return ctx->node->k8s.head.term > 0 &&
-	       instant_diff_ms(ctx->out->now, ctx->shared.head_since) >= ms;
+	       instant_diff_ms(ctx->out->now, ctx->store.head_since) >= ms;
 }
 
-bool k8s_store_is_behind(const struct leader_ctx *ctx)
+bool shared_store_is_behind(const struct leader_ctx *ctx)
 {
 	return ctx->node->k8s.head_read && ctx->node->k8s.head.term <= ctx->trust->term &&
 	       !sign_pk_eq(&ctx->node->k8s.head.term_pk, &ctx->trust->term_pk);
 }
 
 /* A node without a ledger can restore nothing. It only needs a later term than its own. */
-bool k8s_store_is_stranded(const struct leader_ctx *ctx)
+bool shared_store_is_stranded(const struct leader_ctx *ctx)
 {
-	struct instant since = instant_max(ctx->shared.behind_since, ctx->lease.holder_since);
+	struct instant since = instant_max(ctx->store.behind_since, ctx->lease.holder_since);
 
-	if (!k8s_store_is_behind(ctx))
+	if (!shared_store_is_behind(ctx))
 		return false;
 	if (ctx->view->version == 0)
 		return strcmp(ctx->node->k8s.head.node, ctx->lease.holder) == 0 &&
 		       head_has_stood(ctx, ELECTION_RIVAL_MS);
 	return conns_count_all(ctx->conns, CONN_UP) > 0 &&
 	       GUARD(stranded_waits,
-		     instant_diff_ms(ctx->out->now, since) >= K8S_STORE_STRANDED_MS);
+		     instant_diff_ms(ctx->out->now, since) >= SHARED_STORE_STRANDED_MS);
 }
 
 /* Of a node that misses the leader, between two reads of the Lease. */
 static int64_t longest_pause_ms(const struct leader_ctx *ctx)
 {
-	return k8s_store_jitter_ms(ctx) < LEASE_MISSED_MS ? k8s_store_jitter_ms(ctx)
-							  : LEASE_MISSED_MS;
+	return shared_store_jitter_ms(ctx) < LEASE_MISSED_MS ? shared_store_jitter_ms(ctx)
+							     : LEASE_MISSED_MS;
 }
 
-static bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
+static bool hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
 {
 	FOR_EACH_CONN (conn, ctx->conns)
 		if (ledger_term_of(conn->has_version) > term)
@@ -136,42 +136,42 @@ static bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t
 /* Stranded nodes take the Lease from each other, so their wait must not begin with it. */
 static int64_t waited_ms(const struct leader_ctx *ctx)
 {
-	const struct shared *shared = &ctx->shared;
-	struct instant since = k8s_store_is_behind(ctx) && !MUTANT(stranded_wait_anew)
-				       ? shared->behind_since
-				       : shared->since;
+	const struct shared_store *store = &ctx->store;
+	struct instant since = shared_store_is_behind(ctx) && !MUTANT(stranded_wait_anew)
+				       ? store->behind_since
+				       : store->since;
 
 	return instant_diff_ms(ctx->out->now, since);
 }
 
 /* A node without a ledger searches only while it holds the Lease. */
-static bool k8s_store_search_is_over(const struct leader_ctx *ctx)
+static bool search_is_over(const struct leader_ctx *ctx)
 {
-	return instant_diff_ms(ctx->out->now, ctx->shared.since) >= K8S_STORE_MISSING_MS ||
-	       (ctx->view->version > 0 && waited_ms(ctx) >= K8S_STORE_MISSING_MS);
+	return instant_diff_ms(ctx->out->now, ctx->store.since) >= SHARED_STORE_MISSING_MS ||
+	       (ctx->view->version > 0 && waited_ms(ctx) >= SHARED_STORE_MISSING_MS);
 }
 
 /* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
-static bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term)
+static bool awaits_stranded_node(const struct leader_ctx *ctx, uint64_t term)
 {
-	int64_t wait_ms = K8S_STORE_MISSING_MS + 2 * longest_pause_ms(ctx);
+	int64_t wait_ms = SHARED_STORE_MISSING_MS + 2 * longest_pause_ms(ctx);
 
-	return GUARD(claim_wait_ends, waited_ms(ctx) < wait_ms) &&
-	       k8s_store_hears_of_term_after(ctx, term);
+	return GUARD(claim_wait_ends, waited_ms(ctx) < wait_ms) && hears_of_term_after(ctx, term);
 }
 
-bool k8s_store_defers(const struct leader_ctx *ctx, const struct command *command)
+bool shared_store_defers(const struct leader_ctx *ctx, const struct command *command)
 {
 	return command->op == COMMAND_ACQUIRE &&
-	       !GUARD(holds_come_first, instant_reached(ctx->out->now, ctx->shared.grants_at));
+	       !GUARD(holds_come_first, instant_reached(ctx->out->now, ctx->store.grants_at));
 }
 
-const char *k8s_store_node_to_dial(const struct leader_ctx *ctx)
+const char *shared_store_node_to_dial(const struct leader_ctx *ctx)
 {
 	const struct ledger_head *head = &ctx->node->k8s.head;
 
 	if (head->version <= ctx->view->version || k8s_is_another(ctx->node) ||
-	    !head_has_stood(ctx, ctx->view->version ? K8S_STORE_GOSSIP_MS : K8S_STORE_RETRY_MS))
+	    !head_has_stood(ctx,
+			    ctx->view->version ? SHARED_STORE_GOSSIP_MS : SHARED_STORE_RETRY_MS))
 		return NULL;
 	return head->node;
 }
@@ -179,7 +179,7 @@ const char *k8s_store_node_to_dial(const struct leader_ctx *ctx)
 /* A descendant has each row as it is stored, or has changed it after the stored version. */
 static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
 {
-	const struct ledger *stored = &ctx->shared.value, *view = ctx->view;
+	const struct ledger *stored = &ctx->store.value, *view = ctx->view;
 	const struct block_row *theirs = &stored->blocks[at], *ours = &view->blocks[at];
 	const struct peer_row *owner, *known;
 
@@ -197,9 +197,9 @@ static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
 	       GUARD(fork_owner_lives, conns_up_with(ctx->conns, &owner->uid));
 }
 
-bool k8s_store_has_forked(const struct leader_ctx *ctx)
+bool shared_store_has_forked(const struct leader_ctx *ctx)
 {
-	const struct ledger *stored = &ctx->shared.value;
+	const struct ledger *stored = &ctx->store.value;
 
 	for (uint32_t i = 0; i < stored->n_blocks; i++)
 		if (i >= ctx->view->n_blocks || block_has_forked(ctx, i))
@@ -207,25 +207,25 @@ bool k8s_store_has_forked(const struct leader_ctx *ctx)
 	return false;
 }
 
-int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx)
+int64_t shared_store_jitter_ms(const struct leader_ctx *ctx)
 {
-	return (int64_t)(k8s_store_other_nodes(ctx) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
+	return (int64_t)(shared_store_other_nodes(ctx) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
 }
 
 /* ---- the head */
 
 static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 {
-	struct shared *shared = &ctx->shared;
+	struct shared_store *store = &ctx->store;
 	bool was_another = k8s_is_another(ctx->node);
 
 	if (!sign_pk_eq(&ctx->node->k8s.head.term_pk, &head->term_pk)) {
-		shared->head_since = ctx->out->now;
-		shared->unfit[0] = '\0';
+		store->head_since = ctx->out->now;
+		store->unfit[0] = '\0';
 		ctx->dial->changed = true;
 	}
-	if (!k8s_store_is_behind(ctx))
-		shared->behind_since = ctx->out->now;
+	if (!shared_store_is_behind(ctx))
+		store->behind_since = ctx->out->now;
 	if (ctx->settings->etcd && !ctx->node->k8s.head_read)
 		gossip_self_changed(ctx->member);
 	ctx->node->k8s.head = *head;
@@ -251,17 +251,18 @@ static uint64_t highest_claim(const struct leader_ctx *ctx)
 	return term;
 }
 
-static int64_t retry_ms(const struct shared *shared)
+static int64_t retry_ms(const struct shared_store *store)
 {
-	return shared->n_tries > 3 ? K8S_STORE_RETRY_MAX_MS
-				   : (K8S_STORE_RETRY_MS << shared->n_tries) - K8S_STORE_RETRY_MS;
+	return store->n_tries > 3
+		       ? SHARED_STORE_RETRY_MAX_MS
+		       : (SHARED_STORE_RETRY_MS << store->n_tries) - SHARED_STORE_RETRY_MS;
 }
 
 /* After a power cut only the store may have the last version, and no leader may be able to
  * write. */
 static bool must_read_own_blocks(const struct leader_ctx *ctx)
 {
-	return !ctx->session->store_read && head_has_stood(ctx, K8S_STORE_GOSSIP_MS);
+	return !ctx->session->store_read && head_has_stood(ctx, SHARED_STORE_GOSSIP_MS);
 }
 
 /* The leader has lost the term that it wrote. If the store has too, it waits for us to restore
@@ -272,7 +273,7 @@ static bool leader_lacks_its_term(const struct leader_ctx *ctx)
 
 	FOR_EACH_CONN (conn, ctx->conns)
 		if (conn->state == CONN_UP && !sign_pk_eq(&conn->feed.shows, &head->term_pk) &&
-		    instant_after(conn->since, ctx->shared.head_since) &&
+		    instant_after(conn->since, ctx->store.head_since) &&
 		    strcmp(conn->name, head->node) == 0)
 			return true;
 	return false;
@@ -281,41 +282,41 @@ static bool leader_lacks_its_term(const struct leader_ctx *ctx)
 /* Members poll the head. With a watch, each write would be sent to thousands of nodes. */
 static int64_t head_pause_ms(const struct leader_ctx *ctx)
 {
-	const struct shared *shared = &ctx->shared;
-	int64_t factor = 1 + (int64_t)k8s_store_other_nodes(ctx) / K8S_STORE_HEAD_NODES;
+	const struct shared_store *store = &ctx->store;
+	int64_t factor = 1 + (int64_t)shared_store_other_nodes(ctx) / SHARED_STORE_HEAD_NODES;
 	uint64_t claim = highest_claim(ctx);
 
-	if (ctx->settings->etcd && (shared->call.trouble[0] || !ctx->node->k8s.head_read))
-		return retry_ms(shared) * factor;
-	if (claim > ctx->node->k8s.head.term && claim != shared->claimed)
-		return K8S_STORE_RETRY_MS;
+	if (ctx->settings->etcd && (store->call.trouble[0] || !ctx->node->k8s.head_read))
+		return retry_ms(store) * factor;
+	if (claim > ctx->node->k8s.head.term && claim != store->claimed)
+		return SHARED_STORE_RETRY_MS;
 	if (claim > ctx->node->k8s.head.term || ctx->view->version == 0 ||
 	    k8s_is_another(ctx->node) || must_read_own_blocks(ctx) || leader_lacks_its_term(ctx) ||
 	    (strcmp(ctx->node->k8s.head.node, ctx->lease.holder) != 0 &&
-	     instant_after(ctx->lease.answered_at, shared->answered_at)))
-		return retry_ms(shared) * factor;
-	return K8S_STORE_HEAD_MS * factor;
+	     instant_after(ctx->lease.answered_at, store->answered_at)))
+		return retry_ms(store) * factor;
+	return SHARED_STORE_HEAD_MS * factor;
 }
 
 /* ---- reading, and what follows from it */
 
 static void doubt_store(struct leader_ctx *ctx, const char *why)
 {
-	if (ctx->shared.state == K8S_STORE_LEADING && leader_is_active(ctx->node->leader))
+	if (ctx->store.state == SHARED_STORE_LEADING && ledger_writer_is_active(ctx->node->writer))
 		out_log(ctx->out, TRACE_WARN,
 			"%s -> reading the ledger again; owned blocks keep serving", why);
 	ctx->lease.taken = false;
-	leader_suspend(ctx->node->leader, ctx->out);
-	move_shared(ctx, K8S_STORE_READING);
+	ledger_writer_suspend(ctx->node->writer, ctx->out);
+	move_store(ctx, SHARED_STORE_READING);
 }
 
 /* We never overwrite a value that we cannot use, because a newer agent may have written it. */
 static void refuse_value(struct leader_ctx *ctx, const char *why)
 {
-	text_line(ctx->shared.unfit, "%s", why);
+	text_line(ctx->store.unfit, "%s", why);
 	out_log(ctx->out, TRACE_ERR, "%s -> this node does not keep the ledger",
-		k8s_store_warning(ctx));
-	lease_give_up(ctx, K8S_STORE_UNFIT_MS);
+		shared_store_warning(ctx));
+	lease_give_up(ctx, SHARED_STORE_UNFIT_MS);
 }
 
 static bool head_describes(const struct ledger_head *head, const struct ledger *value)
@@ -326,13 +327,13 @@ static bool head_describes(const struct ledger_head *head, const struct ledger *
 /* NULL, or why this node cannot build on it. */
 static const char *load_value(struct leader_ctx *ctx, const struct call_answer *answer)
 {
-	struct ledger *value = &ctx->shared.value;
+	struct ledger *value = &ctx->store.value;
 
 	if (answer->result == CALL_UNREADABLE)
 		return answer->text;
 	if (!answer->revision.text[0])
 		return NULL;
-	if (!ledger_overlay(value, 0, answer->head.version, &answer->rows) ||
+	if (!ledger_load_rows(value, 0, answer->head.version, &answer->rows) ||
 	    !GUARD(stored_root, head_describes(&answer->head, value)) || !value->config.shared)
 		return "its rows are damaged";
 	if (!GUARD(leader_not_banned, !ledger_bans(value, &ctx->settings->uid)))
@@ -348,55 +349,56 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 		refuse_value(ctx, unfit);
 		return;
 	}
-	ctx->shared.unfit[0] = '\0';
-	ctx->shared.revision = answer->revision;
-	session_store_read(ctx->ipam, &ctx->shared.value);
-	move_shared(ctx, K8S_STORE_ASKING);
+	ctx->store.unfit[0] = '\0';
+	ctx->store.revision = answer->revision;
+	session_store_read(ctx->ipam, &ctx->store.value);
+	move_store(ctx, SHARED_STORE_ASKING);
 	ctx->dial->changed = true;
-	catch_up_ask(ctx);
+	catch_up_begin(ctx);
 	/* A restore would have changed the Lease, or failed a call. */
 	if (ctx->lease.taken && !MUTANT(taker_asks_late))
-		catch_up_backdate(ctx, ctx->lease.quiet_since, ctx->shared.value.version);
+		catch_up_backdate(ctx, ctx->lease.quiet_since, ctx->store.value.version);
 }
 
 /* catch_up.c needs a view, and no node has one after all were replaced or restarted. */
 static bool nobody_knows_more(const struct leader_ctx *ctx)
 {
-	const struct shared *shared = &ctx->shared;
+	const struct shared_store *store = &ctx->store;
 
 	FOR_EACH_CONN (conn, ctx->conns)
-		if (conn->has_version > shared->value.version)
+		if (conn->has_version > store->value.version)
 			return false;
 	return !member_is_offered_cluster(ctx->member) &&
 	       (dial_k8s_asked(ctx->member) ||
-		instant_diff_ms(ctx->out->now, shared->since) >= CATCH_UP_LINKED_MS);
+		instant_diff_ms(ctx->out->now, store->since) >= CATCH_UP_LINKED_MS);
 }
 
 static bool may_build_on(const struct leader_ctx *ctx, const struct ledger *base)
 {
-	return GUARD(shared_witnessed,
-		     catch_up_heard(ctx) || (k8s_store_searches(ctx) && nobody_knows_more(ctx))) &&
-	       GUARD(shared_awaits_claim, !k8s_store_awaits_stranded(ctx, base->config.term)) &&
-	       GUARD(shared_on_proven, base->version >= ctx->terms.proven ||
-					       ctx->view->version >= ctx->terms.proven ||
-					       k8s_store_search_is_over(ctx));
+	return GUARD(shared_caught_up, catch_up_is_done(ctx) || (shared_store_searches(ctx) &&
+								 nobody_knows_more(ctx))) &&
+	       GUARD(shared_awaits_claim, !awaits_stranded_node(ctx, base->config.term)) &&
+	       GUARD(shared_on_proven, base->version >= ctx->election.proven ||
+					       ctx->view->version >= ctx->election.proven ||
+					       search_is_over(ctx));
 }
 
 static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
 {
-	const struct ledger *stored = &ctx->shared.value;
+	const struct ledger *stored = &ctx->store.value;
 
 	if (base->version < ctx->view->version)
 		out_log(ctx->out, TRACE_ERR,
 			"the cluster has continued without this node's ledger version %llu -> "
 			"using %s",
 			(unsigned long long)ctx->view->version, k8s_ledger_name(ctx->node));
-	else if (base->version < ctx->terms.proven)
+	else if (base->version < ctx->election.proven)
 		out_log(ctx->out, TRACE_ERR,
 			"no node has ledger version %llu any more -> continuing from "
 			"version %llu; blocks granted since then return to the nodes that "
 			"have pods there",
-			(unsigned long long)ctx->terms.proven, (unsigned long long)base->version);
+			(unsigned long long)ctx->election.proven,
+			(unsigned long long)base->version);
 	else if (base != stored && !base->config.ended)
 		out_log(ctx->out, TRACE_ERR,
 			"%s was %s -> restoring version %llu, the "
@@ -409,11 +411,12 @@ static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
 /* After a restore the higher number may be that of a lost term. */
 static const struct ledger *choose_base(const struct leader_ctx *ctx)
 {
-	const struct shared *shared = &ctx->shared;
+	const struct shared_store *store = &ctx->store;
 
-	if (GUARD(shared_newest_base, shared->value.version >= ctx->view->version))
-		return &shared->value;
-	return GUARD(restore_a_descendant, !k8s_store_has_forked(ctx)) ? ctx->view : &shared->value;
+	if (GUARD(shared_newest_base, store->value.version >= ctx->view->version))
+		return &store->value;
+	return GUARD(restore_a_descendant, !shared_store_has_forked(ctx)) ? ctx->view
+									  : &store->value;
 }
 
 /* Returns false if this node must still wait. */
@@ -423,19 +426,19 @@ static bool start_leading(struct leader_ctx *ctx)
 
 	/* If there was an object, nodes may have joined since they said that they know none. */
 	if (base->version == 0)
-		return (ctx->shared.head_since.ms == 0 || catch_up_heard(ctx)) &&
+		return (ctx->store.head_since.ms == 0 || catch_up_is_done(ctx)) &&
 		       bootstrap_try_shared(ctx);
-	if (leader_is_writing(ctx->node->leader) || !may_build_on(ctx, base))
+	if (ledger_writer_is_writing(ctx->node->writer) || !may_build_on(ctx, base))
 		return false;
-	if (k8s_store_hears_of_term_after(ctx, base->config.term)) {
+	if (hears_of_term_after(ctx, base->config.term)) {
 		out_log(ctx->out, TRACE_ERR,
 			"a neighbour claims a term that %s lacks, and no "
 			"node has restored it -> continuing without it; new blocks in %d s",
-			k8s_ledger_name(ctx->node), K8S_STORE_HOLDS_MS / 1000);
-		ctx->shared.grants_at = instant_add_ms(ctx->out->now, K8S_STORE_HOLDS_MS);
+			k8s_ledger_name(ctx->node), SHARED_STORE_HOLDS_MS / 1000);
+		ctx->store.grants_at = instant_add_ms(ctx->out->now, SHARED_STORE_HOLDS_MS);
 	}
 	/* We stay in our term if we can, because a new one costs each node a full copy. */
-	if (leader_is_active(ctx->node->leader) &&
+	if (ledger_writer_is_active(ctx->node->writer) &&
 	    GUARD(resume_unchanged, head_describes(&ctx->node->k8s.head, ctx->view)))
 		out_event(ctx->out, TRACE_INFO,
 			  "%s has the newest ledger -> accepting commands again",
@@ -449,9 +452,9 @@ static bool start_leading(struct leader_ctx *ctx)
 
 static void write_value(struct leader_ctx *ctx, const struct ledger *value)
 {
-	struct store_call *call = k8s_call_open(ctx, &ctx->shared.call, CALL_WRITE_LEDGER);
+	struct store_call *call = shared_call_open(ctx, &ctx->store.call, CALL_WRITE_LEDGER);
 
-	call->replaces = ctx->shared.revision;
+	call->replaces = ctx->store.revision;
 	call->head = (struct ledger_head){ .cluster = value->config.cluster,
 					   .leader = value->config.leader,
 					   .term = value->config.term,
@@ -460,45 +463,45 @@ static void write_value(struct leader_ctx *ctx, const struct ledger *value)
 					   .root = value->root,
 					   .range = value->config.range };
 	memcpy(call->head.node, ctx->settings->name, sizeof(call->head.node));
-	leader_unshared_rows(ctx->node->leader, &ctx->out->arena, &call->rows);
-	ctx->shared.written = call->head;
+	ledger_writer_pending_rows(ctx->node->writer, &ctx->out->arena, &call->rows);
+	ctx->store.written = call->head;
 }
 
 static void value_written(struct leader_ctx *ctx, const struct call_answer *answer)
 {
-	const struct ledger *value = leader_unshared(ctx->node->leader);
-	struct shared *shared = &ctx->shared;
+	const struct ledger *value = ledger_writer_pending(ctx->node->writer);
+	struct shared_store *store = &ctx->store;
 
-	shared->revision = answer->revision;
-	shared->bytes = answer->bytes;
-	shared->n_failures = 0;
-	learn_head(ctx, &shared->written);
+	store->revision = answer->revision;
+	store->bytes = answer->bytes;
+	store->n_failures = 0;
+	learn_head(ctx, &store->written);
 	/* The leader may have stopped, or begun another term, since the call. */
-	if (value && head_describes(&shared->written, value))
-		leader_shared(ctx->node->leader, ctx->out);
+	if (value && head_describes(&store->written, value))
+		ledger_writer_pending_stored(ctx->node->writer, ctx->out);
 	else
 		doubt_store(ctx, "the term has ended");
 }
 
-static bool is_fuller_than(const struct shared *shared, uint32_t percent)
+static bool is_fuller_than(const struct shared_store *store, uint32_t percent)
 {
-	return shared->bytes >= SHARED_BYTES_MAX / 100 * percent;
+	return store->bytes >= SHARED_BYTES_MAX / 100 * percent;
 }
 
 /* A value that is too large would fail every write, also the one that frees a row. */
-bool k8s_store_reserve_room(struct leader_ctx *ctx, const struct command *command)
+bool shared_store_reserve_room(struct leader_ctx *ctx, const struct command *command)
 {
-	struct shared *shared = &ctx->shared;
+	struct shared_store *store = &ctx->store;
 
 	if (command->op == COMMAND_ACQUIRE)
-		return !is_fuller_than(shared, K8S_STORE_BLOCKS_PERCENT);
+		return !is_fuller_than(store, SHARED_STORE_BLOCKS_PERCENT);
 	if (!ctx->view->config.shared || command->op != COMMAND_ATTACH ||
 	    ledger_peer(ctx->view, command->attach.name))
 		return true;
-	if (!GUARD(room_for_name, !is_fuller_than(shared, K8S_STORE_NAMES_PERCENT)))
+	if (!GUARD(room_for_name, !is_fuller_than(store, SHARED_STORE_NAMES_PERCENT)))
 		return false;
-	if (leader_is_writing(ctx->node->leader))
-		shared->bytes += ROW_BYTES;
+	if (ledger_writer_is_writing(ctx->node->writer))
+		store->bytes += ROW_BYTES;
 	return true;
 }
 
@@ -506,143 +509,144 @@ bool k8s_store_reserve_room(struct leader_ctx *ctx, const struct command *comman
 
 static void ledger_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 {
-	struct shared *shared = &ctx->shared;
-	enum call_type type = shared->call.type;
+	struct shared_store *store = &ctx->store;
+	enum call_type type = store->call.type;
 	bool exists = answer->revision.text[0] != '\0';
 
-	shared->answered_at = ctx->out->now;
-	shared->n_tries++;
+	store->answered_at = ctx->out->now;
+	store->n_tries++;
 	if (type != CALL_WRITE_LEDGER && answer->result == CALL_DONE)
 		learn_head(ctx, exists ? &answer->head : &(struct ledger_head){ 0 });
-	if (shared->state == K8S_STORE_FOLLOWING) {
+	if (store->state == SHARED_STORE_FOLLOWING) {
 		if (answer->result == CALL_UNREADABLE)
-			text_line(shared->unfit, "%s", answer->text);
+			text_line(store->unfit, "%s", answer->text);
 		if (type == CALL_READ_LEDGER && answer->result == CALL_DONE &&
 		    !load_value(ctx, answer))
-			session_store_read(ctx->ipam, &shared->value);
-		ledger_done(&shared->value);
+			session_store_read(ctx->ipam, &store->value);
+		ledger_done(&store->value);
 	} else if (!GUARD(silence_is_not_stored, answer->result != CALL_FAILED)) {
-		shared->n_failures++;
+		store->n_failures++;
 		doubt_store(ctx, answer->text);
 	} else if (type == CALL_READ_LEDGER) {
 		value_read(ctx, answer);
 	} else if (!GUARD(changed_is_not_stored, answer->result != CALL_CHANGED) ||
 		   (type == CALL_READ_HEAD &&
-		    !GUARD(head_unchanged, revision_eq(&answer->revision, &shared->revision)))) {
+		    !GUARD(head_unchanged, revision_eq(&answer->revision, &store->revision)))) {
 		doubt_store(ctx, out_text(ctx->out, "%s has changed", k8s_ledger_name(ctx->node)));
 	} else {
-		shared->n_tries = 0;
+		store->n_tries = 0;
 		if (type == CALL_WRITE_LEDGER)
 			value_written(ctx, answer);
 	}
 }
 
-void k8s_store_answered(struct leader_ctx *ctx, const struct call_answer *answer)
+void shared_store_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 {
-	struct shared *shared = &ctx->shared;
+	struct shared_store *store = &ctx->store;
 	const struct call_answer *ended;
 
 	if (ctx->node->stopping || !is_in_use(ctx))
 		return;
-	if ((ended = k8s_call_close(ctx, &ctx->lease.call, answer))) {
+	if ((ended = shared_call_close(ctx, &ctx->lease.call, answer))) {
 		lease_answered(ctx, ended);
-		if (ended->result == CALL_FAILED && shared->state != K8S_STORE_FOLLOWING) {
-			shared->n_failures = 0;
+		if (ended->result == CALL_FAILED && store->state != SHARED_STORE_FOLLOWING) {
+			store->n_failures = 0;
 			doubt_store(ctx, ended->text);
 		}
 	}
-	if ((ended = k8s_call_close(ctx, &shared->check, answer)))
+	if ((ended = shared_call_close(ctx, &store->check, answer)))
 		transfer_etcd_answered(ctx, ended);
-	if ((ended = k8s_call_close(ctx, &shared->call, answer)))
+	if ((ended = shared_call_close(ctx, &store->call, answer)))
 		ledger_answered(ctx, ended);
 }
 
 static void follow_lease(struct leader_ctx *ctx)
 {
-	struct shared *shared = &ctx->shared;
+	struct shared_store *store = &ctx->store;
 
-	if (ctx->lease.held == (shared->state != K8S_STORE_FOLLOWING))
+	if (ctx->lease.held == (store->state != SHARED_STORE_FOLLOWING))
 		return;
-	shared->n_tries = shared->n_failures = shared->bytes = 0;
-	leader_stop(ctx->node->leader, ctx->out);
-	move_shared(ctx, ctx->lease.held ? K8S_STORE_READING : K8S_STORE_FOLLOWING);
+	store->n_tries = store->n_failures = store->bytes = 0;
+	ledger_writer_stop(ctx->node->writer, ctx->out);
+	move_store(ctx, ctx->lease.held ? SHARED_STORE_READING : SHARED_STORE_FOLLOWING);
 }
 
 /* A holder reads the head too: an idle one would not notice that the object is gone. */
 static struct instant next_read_at(const struct leader_ctx *ctx)
 {
-	const struct shared *shared = &ctx->shared;
+	const struct shared_store *store = &ctx->store;
 
-	if (shared->state == K8S_STORE_FOLLOWING)
-		return instant_add_ms(shared->answered_at, head_pause_ms(ctx));
-	if (leader_is_writing(ctx->node->leader))
+	if (store->state == SHARED_STORE_FOLLOWING)
+		return instant_add_ms(store->answered_at, head_pause_ms(ctx));
+	if (ledger_writer_is_writing(ctx->node->writer))
 		return instant_never();
-	return instant_add_ms(shared->answered_at, shared->state == K8S_STORE_READING
-							   ? retry_ms(shared)
-							   : LEASE_RENEW_MS);
+	return instant_add_ms(store->answered_at, store->state == SHARED_STORE_READING
+							  ? retry_ms(store)
+							  : LEASE_RENEW_MS);
 }
 
-void k8s_store_run(struct leader_ctx *ctx)
+void shared_store_run(struct leader_ctx *ctx)
 {
-	struct shared *shared = &ctx->shared;
+	struct shared_store *store = &ctx->store;
 
 	if (!is_in_use(ctx)) {
 		ctx->lease.held = false;
 		follow_lease(ctx);
 		return;
 	}
-	k8s_store_answered(ctx, NULL);
+	shared_store_answered(ctx, NULL);
 	if (uses_lease(ctx))
 		lease_run(ctx);
 	follow_lease(ctx);
-	if (shared->state == K8S_STORE_ASKING && start_leading(ctx)) {
+	if (store->state == SHARED_STORE_ASKING && start_leading(ctx)) {
 		catch_up_end(ctx);
-		leader_resume(ctx->node->leader);
-		move_shared(ctx, K8S_STORE_LEADING);
+		ledger_writer_resume(ctx->node->writer);
+		move_store(ctx, SHARED_STORE_LEADING);
 	}
-	if (shared->state == K8S_STORE_LEADING && leader_is_silent(ctx->node->leader))
-		move_shared(ctx, K8S_STORE_READING);
-	else if (shared->state != K8S_STORE_LEADING && leader_unshared(ctx->node->leader))
-		leader_suspend(ctx->node->leader, ctx->out);
-	if (shared->call.id || shared->check.id)
+	if (store->state == SHARED_STORE_LEADING && ledger_writer_is_stopped(ctx->node->writer))
+		move_store(ctx, SHARED_STORE_READING);
+	else if (store->state != SHARED_STORE_LEADING && ledger_writer_pending(ctx->node->writer))
+		ledger_writer_suspend(ctx->node->writer, ctx->out);
+	if (store->call.id || store->check.id)
 		return;
-	if (leader_unshared(ctx->node->leader)) {
-		write_value(ctx, leader_unshared(ctx->node->leader));
+	if (ledger_writer_pending(ctx->node->writer)) {
+		write_value(ctx, ledger_writer_pending(ctx->node->writer));
 	} else if (instant_reached(ctx->out->now, next_read_at(ctx))) {
-		shared->claimed = highest_claim(ctx);
-		(void)k8s_call_open(ctx, &shared->call,
-				    shared->state == K8S_STORE_READING || must_read_own_blocks(ctx)
-					    ? CALL_READ_LEDGER
-					    : CALL_READ_HEAD);
+		store->claimed = highest_claim(ctx);
+		(void)shared_call_open(ctx, &store->call,
+				       store->state == SHARED_STORE_READING ||
+						       must_read_own_blocks(ctx)
+					       ? CALL_READ_LEDGER
+					       : CALL_READ_HEAD);
 	}
 }
 
 /* The waits of ASKING need no deadline: weft-kube speaks once a second. */
-struct instant k8s_store_deadline(const struct leader_ctx *ctx)
+struct instant shared_store_deadline(const struct leader_ctx *ctx)
 {
-	const struct shared *shared = &ctx->shared;
+	const struct shared_store *store = &ctx->store;
 
 	if (!is_in_use(ctx))
 		return instant_never();
-	if (shared->check.id)
-		return shared->check.until;
-	return instant_min(shared->call.id ? shared->call.until : next_read_at(ctx),
+	if (store->check.id)
+		return store->check.until;
+	return instant_min(store->call.id ? store->call.until : next_read_at(ctx),
 			   uses_lease(ctx) ? lease_deadline(ctx) : instant_never());
 }
 
-const char *k8s_store_warning(struct leader_ctx *ctx)
+const char *shared_store_warning(struct leader_ctx *ctx)
 {
-	const struct shared *shared = &ctx->shared;
-	const char *trouble = shared->call.trouble[0] ? shared->call.trouble
-						      : ctx->lease.call.trouble;
+	const struct shared_store *store = &ctx->store;
+	const char *trouble = store->call.trouble[0] ? store->call.trouble
+						     : ctx->lease.call.trouble;
 
 	if (!is_in_use(ctx))
 		return NULL;
-	if (shared->unfit[0])
+	if (store->unfit[0])
 		return out_text(ctx->out,
 				"%s cannot be used here: %s (if it is "
 				"damaged, delete it: running nodes restore it)",
-				k8s_ledger_name(ctx->node), shared->unfit);
+				k8s_ledger_name(ctx->node), store->unfit);
 	if (trouble[0] && ctx->settings->etcd)
 		return trouble; /* it names etcd, and may need the whole line */
 	if (trouble[0])
@@ -659,22 +663,22 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 				ctx->settings->etcd
 					? "etcd"
 					: "the ConfigMap; else follow the steps in reset.yaml");
-	if (is_fuller_than(shared, K8S_STORE_WARN_PERCENT))
+	if (is_fuller_than(store, SHARED_STORE_WARN_PERCENT))
 		return out_text(ctx->out,
 				"the ledger fills %u %% of %s; from %d %% "
 				"on no new node can join: run 'weftctl forget NODE' for nodes "
 				"that are gone, then restart weftd here",
-				shared->bytes / (SHARED_BYTES_MAX / 100),
+				store->bytes / (SHARED_BYTES_MAX / 100),
 				ctx->settings->etcd ? "its key in etcd"
 						    : k8s_ledger_name(ctx->node),
-				K8S_STORE_NAMES_PERCENT);
+				SHARED_STORE_NAMES_PERCENT);
 	return NULL;
 }
 
-const char *k8s_store_refusal(const struct leader_ctx *ctx)
+const char *shared_store_refusal(const struct leader_ctx *ctx)
 {
-	const char *text = *ctx->shared.call.refusal ? ctx->shared.call.refusal
-						     : ctx->lease.call.refusal;
+	const char *text = *ctx->store.call.refusal ? ctx->store.call.refusal
+						    : ctx->lease.call.refusal;
 
 	return is_in_use(ctx) && *text ? text : NULL;
 }

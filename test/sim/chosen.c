@@ -47,7 +47,7 @@ void chosen_done(struct chosen *chosen)
 	free(chosen->cooling_since_ms);
 }
 
-/* ---- the fingerprint of a value: every field that its law speaks of, none of its memory */
+/* ---- the fingerprint of a value: every field that commands change, none of its memory */
 
 static void hash_text(struct siphash *hash, const char *text)
 {

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Carries an operator's command to the leader, one at a time (protocol.md 3.14). commands.c is the
+ * Carries an operator's command to the leader, one at a time (protocol.md 3.14); commands.c is the
  * leader's side. The command is repeated while the leader is busy, and has succeeded when this
- * node's ledger shows it.
+ * node's view has the change.
  *
- * In Kubernetes members are no administrators, and only the API server knows which nodes may lead.
- * So there this node takes the Lease, and then carries out the command itself.
+ * In Kubernetes, being a member does not make a node an administrator: only the API server knows
+ * which nodes may write the ledger. So there this node takes the lease, and then carries out the
+ * command itself.
  */
 #include "core/leader/private.h"
 
@@ -17,17 +18,21 @@ enum {
 	ADMIN_WAIT_MS = 28000, /* longer than a hand-over, and shorter than weftctl waits */
 };
 
+/* True if this node must become the leader, instead of sending the command to it. */
 static bool takes_lease(const struct leader_ctx *ctx)
 {
-	return trust_obeys_store(ctx->replica) &&
-	       (ctx->settings->k8s ||
-		(ctx->admin.command.op == COMMAND_MOVE &&
-		 strcmp(ctx->admin.command.move.name, ctx->settings->name) == 0));
+	const struct command *command = &ctx->admin.command;
+	bool moves_here = command->op == COMMAND_MOVE &&
+			  strcmp(command->move.name, ctx->settings->name) == 0;
+
+	return trust_obeys_store(ctx->replica) && (ctx->settings->k8s || moves_here);
 }
 
 bool admin_wants_lease(const struct leader_ctx *ctx)
 {
-	return !ctx->lease.held && ctx->admin.client && !ctx->admin.done_in && takes_lease(ctx);
+	bool operator_waits = ctx->admin.client && !ctx->admin.done_in;
+
+	return operator_waits && !ctx->lease.held && takes_lease(ctx);
 }
 
 const struct uid *admin_leader_to_reach(const struct leader_ctx *ctx)
@@ -82,7 +87,7 @@ static void begin_admin(struct leader_ctx *ctx, uint32_t client, const struct co
 			xmemdup(command->policies.packed.data, command->policies.packed.len);
 }
 
-/* We check first, so that a mistake takes no Lease and waits for no leader. */
+/* The command is checked here first, so that a mistake fails at once and takes no lease. */
 void admin_request(struct leader_ctx *ctx, uint32_t client, const struct command *command)
 {
 	const char *objection = commands_objection(ctx, command);
@@ -180,8 +185,8 @@ static void leader_is_gone(struct leader_ctx *ctx)
 			   : "if it is off for good, run 'weftctl leader move --force'");
 }
 
-/* A rollout stops at the first node that cannot encrypt. If that node raised the ledger's rule, it
- * would cut off all others, too. */
+/* True if every Node has our encryption rule. A rollout stops at the first node that cannot
+ * encrypt; if that node raised the rule in the ledger, it would cut off all the others too. */
 static bool is_rolled_out(const struct leader_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
@@ -200,17 +205,28 @@ static bool is_rolled_out(const struct leader_ctx *ctx)
 	return k8s_list_held(ctx->node);
 }
 
-/* A ledger that went back gets its rule again from the nodes that remember it. In Kubernetes the
- * manifest raises the rule, too, and only the leader may write. */
+static bool may_raise_encryption(const struct leader_ctx *ctx)
+{
+	return node_own_row(ctx->node) &&
+	       (!ctx->settings->k8s || ledger_writer_is_active(ctx->node->writer));
+}
+
+/* If a rollback has weakened the ledger's encryption rule, the nodes that remember the stricter one
+ * set it again. In Kubernetes the DaemonSet's setting also raises the rule, and only the leader
+ * does this. */
 static void raise_encryption(struct leader_ctx *ctx)
 {
 	const struct floor *floor = &ctx->node->floor;
-	struct set_setting raise = { SETTING_ENCRYPT, floor->encrypt, true, floor->encrypt_in };
+	struct set_setting raise = {
+		.setting = SETTING_ENCRYPT,
+		.value = floor->encrypt,
+		.raise = true,
+		.seen = floor->encrypt_in,
+	};
 
 	if (ctx->settings->k8s && ctx->settings->encrypt > raise.value)
 		raise.value = ctx->settings->encrypt;
-	if (raise.value <= ctx->view->config.encrypt || !node_own_row(ctx->node) ||
-	    (ctx->settings->k8s && !ledger_writer_is_active(ctx->node->writer)) ||
+	if (raise.value <= ctx->view->config.encrypt || !may_raise_encryption(ctx) ||
 	    !instant_reached(ctx->out->now, ctx->admin.raise_at))
 		return;
 	ctx->admin.raise_at = instant_add_ms(ctx->out->now, 2 * ADMIN_SILENCE_MS);
@@ -220,7 +236,7 @@ static void raise_encryption(struct leader_ctx *ctx)
 		begin_admin(ctx, 0, &(struct command){ .op = COMMAND_SET, .set = raise });
 }
 
-/* Our own disk may be slow, but we know that this node is not off. */
+/* Returns when the leader counts as off: never if it has answered, or if it is this node. */
 static struct instant silent_at(const struct leader_ctx *ctx)
 {
 	return ctx->admin.done_in || ledger_is_leader(ctx->view, &ctx->settings->uid)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Creating the cluster: on plain Linux at the first start after `weftctl init`; in Kubernetes on
- * the holder of the Lease, once the listed nodes say so. It is tried at the end of every step.
+ * Creates the cluster (protocol.md 3.7). On plain Linux that happens at the first start after
+ * `weftctl init`. In Kubernetes the holder of the lease does it, if neither the store nor any other
+ * Node has a ledger. Until this node is in a cluster, this file also explains what it waits for.
  */
 #include "core/leader/private.h"
 
-/* ---- as the platform says */
+/* ---- what this node waits for */
 
 static void k8s_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
@@ -39,8 +40,6 @@ static void k8s_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_
 		text_line(text,
 			  "waiting for a node that Kubernetes lists to take the Lease weft-leader");
 }
-
-/* ---- why not yet */
 
 void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
@@ -92,9 +91,13 @@ static void create_cluster(struct leader_ctx *ctx, const char *why)
 
 static bool may_create(const struct leader_ctx *ctx)
 {
-	return !node_in_cluster(ctx->node) && !ctx->node->creating && !ctx->node->stopping &&
-	       !ctx->settings->range_is_open && !ctx->node->logs_lost && ctx->keys->ids.n > 0 &&
-	       !member_is_offered_cluster(ctx->member);
+	bool cluster_exists = node_in_cluster(ctx->node) || ctx->node->logs_lost ||
+			      member_is_offered_cluster(ctx->member);
+	bool has_range_and_secret = !ctx->settings->range_is_open && ctx->keys->ids.n > 0;
+
+	if (ctx->node->creating || ctx->node->stopping)
+		return false;
+	return !cluster_exists && has_range_and_secret;
 }
 
 bool bootstrap_try_shared(struct leader_ctx *ctx)

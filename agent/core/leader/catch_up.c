@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A store can go back, and the leader cannot see that in the store (protocol.md 3.2). So it writes
- * only after the members have shown what they know. Any agent may ask, also before it is the
- * leader: gossip brings the newest version into its view meanwhile.
+ * Keeps a leader from writing until it has heard the members (protocol.md 3.2). Its store may have
+ * been restored from a backup, and it would then grant blocks that other nodes own already.
+ *
+ * No question is sent: each PING names its sender's version of the ledger, and gossip brings a
+ * newer version into our view. The wait ends when every member has shown that it knows no more than
+ * we do, or CATCH_UP_LINKED_MS after we heard the first. A node may catch up before it is the
+ * leader.
  */
 #include "core/leader/private.h"
 
@@ -29,7 +33,7 @@ void catch_up_begin(struct leader_ctx *ctx)
 
 void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored)
 {
-	ctx->catch_up.early = since;
+	ctx->catch_up.listening_since = since;
 	ctx->catch_up.stored = stored;
 }
 
@@ -40,11 +44,14 @@ bool catch_up_is_done(const struct leader_ctx *ctx)
 		     ctx->node->id_state == ID_OURS || !node_in_cluster(ctx->node));
 }
 
-/* Another node may have been made the leader of a file. Only a member can tell us that. */
+/* With a file, another node may have been forced to lead while we were away. Only a member can tell
+ * us that, so we wait for one without a time limit. */
 static bool must_hear_member(const struct leader_ctx *ctx)
 {
-	return ctx->catch_up.asking && ctx->store.state == SHARED_STORE_FOLLOWING &&
-	       !ctx->force.client && !GUARD(lone_leader_waits, ctx->catch_up.linked);
+	bool may_time_out = ctx->store.state != SHARED_STORE_FOLLOWING || ctx->force.client;
+
+	return ctx->catch_up.asking && !may_time_out &&
+	       !GUARD(lone_leader_waits, ctx->catch_up.linked);
 }
 
 const char *catch_up_obstacle(const struct leader_ctx *ctx)
@@ -57,9 +64,10 @@ const char *catch_up_obstacle(const struct leader_ctx *ctx)
 	return NULL;
 }
 
-/* A machine that was installed anew has a member's name and address, and knows nothing. The old
- * row's name may have got a suffix already. */
-static const struct peer_row *row_behind(const struct leader_ctx *ctx, const struct conn *conn)
+/* Returns the member that this connection speaks for, or NULL. A reinstalled machine has a new uid,
+ * but answers for the row with its name and address, whose copy of the ledger is gone. That row's
+ * name may have a suffix by now. */
+static const struct peer_row *member_behind(const struct leader_ctx *ctx, const struct conn *conn)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &conn->uid);
 
@@ -78,30 +86,43 @@ void catch_up_end(struct leader_ctx *ctx)
 	ctx->catch_up.until = ctx->out->now;
 }
 
+/* The follower of a second leader says nothing about our ledger, unless its term is older. */
+static bool follows_rival(const struct leader_ctx *ctx, const struct conn *conn,
+			  const struct ping *ping)
+{
+	return trust_differs(ctx->replica, conn) && ping->ledger_version > 0 &&
+	       ledger_term_of(ping->ledger_version) >= ctx->trust->term;
+}
+
+static bool knows_no_more(const struct ping *ping, const struct ledger *view)
+{
+	if (ping->ledger_version == view->version)
+		return ping->ledger_digest == view->digest;
+	return ping->ledger_version < view->version;
+}
+
 void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping)
 {
-	const struct peer_row *row = ctx->catch_up.asking ? row_behind(ctx, conn) : NULL;
-	const struct ledger *view = ctx->view;
+	const struct peer_row *row = ctx->catch_up.asking ? member_behind(ctx, conn) : NULL;
 
-	if (!GUARD(catch_up_ignores_rival,
-		   !trust_differs(ctx->replica, conn) || ping->ledger_version == 0 ||
-			   ledger_term_of(ping->ledger_version) < ctx->trust->term))
+	if (!GUARD(catch_up_ignores_rival, !follows_rival(ctx, conn, ping)))
 		return;
-	if (row && GUARD(catch_up_knows_no_more, ping->ledger_version < view->version ||
-							 (ping->ledger_version == view->version &&
-							  ping->ledger_digest == view->digest)))
-		bitmap_set(&ctx->catch_up.shown, (size_t)(row - view->peers));
+	if (row && GUARD(catch_up_knows_no_more, knows_no_more(ping, ctx->view)))
+		bitmap_set(&ctx->catch_up.shown, (size_t)(row - ctx->view->peers));
 }
 
 static bool is_awaited(const struct leader_ctx *ctx, size_t position)
 {
 	const struct peer_row *row = &ctx->view->peers[position];
+	bool replaces_leader = ctx->force.client && !ctx->force.restored;
 
-	return row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid) &&
-	       !bitmap_test(&ctx->catch_up.shown, position) &&
-	       !(ctx->force.client && !ctx->force.restored &&
-		 ledger_is_leader(ctx->view, &row->uid)) &&
-	       (!k8s_list_held(ctx->node) || k8s_lists(ctx->node, row->name));
+	if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid))
+		return false;
+	if (bitmap_test(&ctx->catch_up.shown, position))
+		return false;
+	if (replaces_leader && ledger_is_leader(ctx->view, &row->uid))
+		return false; /* the operator has said that it is off */
+	return !k8s_list_held(ctx->node) || k8s_lists(ctx->node, row->name);
 }
 
 static bool neighbour_is_ahead(const struct leader_ctx *ctx, uint64_t version)
@@ -112,7 +133,8 @@ static bool neighbour_is_ahead(const struct leader_ctx *ctx, uint64_t version)
 	return false;
 }
 
-/* An old value has no rows for the nodes that know most, so any neighbour may object. */
+/* An old ledger lacks the rows of nodes that joined later, and these know the most. So a neighbour
+ * with a newer version counts even if it has no row. */
 static bool all_have_shown(struct leader_ctx *ctx)
 {
 	struct catch_up *catch_up = &ctx->catch_up;
@@ -126,29 +148,44 @@ static bool all_have_shown(struct leader_ctx *ctx)
 	       GUARD(catch_up_without_row, !neighbour_is_ahead(ctx, ctx->view->version));
 }
 
+/* With a shared store we may have no ledger yet, so any agent that follows a leader will do. */
+static bool is_of_cluster(const struct leader_ctx *ctx, const struct conn *conn)
+{
+	return member_behind(ctx, conn) ||
+	       (ctx->store.state != SHARED_STORE_FOLLOWING && !sign_pk_is_zero(&conn->feed.shows));
+}
+
+/* True if another agent of the cluster has spoken since we began to catch up. */
 static bool is_linked(const struct leader_ctx *ctx)
 {
 	FOR_EACH_CONN (conn, ctx->conns) {
-		if (conn->state == CONN_UP && conn->placed &&
-		    !uid_eq(&conn->uid, &ctx->settings->uid) &&
-		    instant_reached(conn->heard, ctx->catch_up.since) &&
-		    (row_behind(ctx, conn) || (ctx->store.state != SHARED_STORE_FOLLOWING &&
-					       !sign_pk_is_zero(&conn->feed.shows))))
+		if (conn->state != CONN_UP || !conn->placed ||
+		    uid_eq(&conn->uid, &ctx->settings->uid))
+			continue;
+		if (instant_reached(conn->heard, ctx->catch_up.since) && is_of_cluster(ctx, conn))
 			return true;
 	}
 	return false;
 }
 
-/* This wait needs no deadline: weft-kube speaks once a second. */
-static bool has_heard_early(const struct leader_ctx *ctx)
+/* See catch_up_backdate(). This needs no timer, because weft-kube sends an update every second. */
+static bool has_listened_long_enough(const struct leader_ctx *ctx)
 {
 	const struct catch_up *catch_up = &ctx->catch_up;
 
 	return catch_up->stored > 0 &&
 	       GUARD(taker_has_listened,
-		     instant_diff_ms(ctx->out->now, catch_up->early) >= CATCH_UP_LINKED_MS) &&
+		     instant_diff_ms(ctx->out->now, catch_up->listening_since) >=
+			     CATCH_UP_LINKED_MS) &&
 	       GUARD(taker_knows_no_more, ctx->view->version <= catch_up->stored &&
 						  !neighbour_is_ahead(ctx, catch_up->stored));
+}
+
+static bool has_waited_enough(struct leader_ctx *ctx)
+{
+	if (instant_reached(ctx->out->now, ctx->catch_up.until) && !must_hear_member(ctx))
+		return true;
+	return all_have_shown(ctx) || has_listened_long_enough(ctx);
 }
 
 void catch_up_run(struct leader_ctx *ctx)
@@ -157,6 +194,8 @@ void catch_up_run(struct leader_ctx *ctx)
 	bool linked = (catch_up->asking || ledger_writer_is_active(ctx->node->writer)) &&
 		      is_linked(ctx);
 
+	/* A leader that loses its last connection may be replaced meanwhile, so it must catch up
+	 * again. */
 	if (!catch_up->asking && ledger_writer_is_active(ctx->node->writer) &&
 	    !GUARD(ask_after_last_link, linked || !catch_up->linked))
 		catch_up_begin(ctx);
@@ -164,9 +203,7 @@ void catch_up_run(struct leader_ctx *ctx)
 		catch_up->linked = true;
 		catch_up->until = instant_add_ms(ctx->out->now, CATCH_UP_LINKED_MS);
 	}
-	if (catch_up->asking &&
-	    (!instant_reached(ctx->out->now, catch_up->until) || must_hear_member(ctx)) &&
-	    !all_have_shown(ctx) && !has_heard_early(ctx))
+	if (catch_up->asking && !has_waited_enough(ctx))
 		return;
 	catch_up->asking = false;
 	catch_up->linked = linked;

@@ -1,7 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands that peers send to this agent: a leader stamps and submits them, any other agent
- * redirects them. */
+/*
+ * Receives the commands of other nodes. The leader checks each, stamps it with what it observes
+ * about the sender, and submits it to the writer. Any other agent redirects the sender to the
+ * leader. Every command gets exactly one reply.
+ */
 #include "core/leader/private.h"
+
+/* enum command_op lists these last. */
+static bool is_from_operator(enum command_op op)
+{
+	return op >= COMMAND_RANGE;
+}
 
 static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct reply *reply)
 {
@@ -10,7 +19,7 @@ static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct rep
 	message->reply = *reply;
 	conn->n_unanswered--;
 	conn->commanded_at = ctx->out->now;
-	conn->flush_at = ctx->out->now; /* only the ledger confirms a command */
+	conn->flush_at = ctx->out->now; /* the sender waits for the new version, too */
 }
 
 static void refuse_command(struct leader_ctx *ctx, struct conn *conn, const struct command *command,
@@ -28,7 +37,7 @@ static void refuse_command(struct leader_ctx *ctx, struct conn *conn, const stru
 	reply_to(ctx, conn, &reply);
 }
 
-/* Replace whatever the sender put there with what this leader observes. */
+/* Replaces any observations that the sender has supplied with our own. */
 static void stamp(struct leader_ctx *ctx, const struct conn *conn, struct command *command)
 {
 	command->observed =
@@ -48,7 +57,7 @@ static struct uid source_of(const struct leader_ctx *ctx, const struct conn *con
 	return source;
 }
 
-/* False: the command was refused. */
+/* Applies the rate limit. Returns false if it has refused the command. */
 static bool admit_command(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
 {
 	bool has_row = ledger_peer_by_uid(ctx->view, &conn->uid) != NULL;
@@ -62,8 +71,10 @@ static bool admit_command(struct leader_ctx *ctx, struct conn *conn, const struc
 	return true;
 }
 
-/* A node may take the name of one that is not heard (protocol.md 3.3). Returns false while we
- * wait to see whether the holder refutes our suspicion. Behind a proxy, its address is only a
+/* A joining node may take the name of a member that has fallen silent (protocol.md 3.3). If so,
+ * this records that member in command->observed.silent; otherwise the writer will refuse the name.
+ * Returns false while we wait for the member to refute our suspicion. There is no need to wait if
+ * the sender has that member's address, unless it came through a proxy, where the address is only a
  * claim. */
 static bool stamp_name(struct leader_ctx *ctx, struct command *command, bool proxied)
 {
@@ -71,14 +82,15 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command, bool pro
 	const struct member *member;
 	struct endpoint control;
 
-	if (!row || row->status != PEER_ATTACHED || uid_eq(&row->uid, &command->uid) ||
-	    uid_eq(&row->uid, &ctx->settings->uid))
+	if (!row || row->status != PEER_ATTACHED || uid_eq(&row->uid, &command->uid))
+		return true; /* no other member has the name */
+	if (uid_eq(&row->uid, &ctx->settings->uid))
 		return true;
 	member = members_by_uid(ctx->members, &row->uid);
 	control = member ? members_control(member) : row->endpoint;
 	if (proxied || !endpoint_eq(&control, &command->observed.endpoint)) {
-		/* A leader without a row cannot sign a suspicion, but has just asked all
-		 * members. */
+		/* A leader without a row cannot sign a suspicion. But it has just caught up, so it
+		 * goes by its connections. */
 		bool can_ask = member && node_own_row(ctx->node);
 		bool heard = can_ask ? !member->suspicion &&
 					       instant_diff_ms(ctx->out->now, member->since) <
@@ -107,7 +119,7 @@ bool commands_submit_own(struct leader_ctx *ctx, struct command *command)
 	       ledger_writer_submit(ctx->node->writer, 0, command, ctx->out);
 }
 
-/* Completes the stamp. False: the ATTACH was refused. */
+/* Checks the token and the name of an ATTACH. Returns false if it has refused the command. */
 static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct command *command)
 {
 	struct uid source = source_of(ctx, conn);
@@ -126,8 +138,8 @@ static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct comma
 	return true;
 }
 
-/* The leader cannot take its last entry back, so the successor writes a new file before it
- * agrees. */
+/* The leader asks whether this node will succeed it (transfer.c). It cannot take back the end of
+ * its term, so we test our disk before we agree. */
 static void answer_as_successor(struct leader_ctx *ctx, struct conn *conn,
 				const struct command *command)
 {
@@ -188,7 +200,8 @@ const char *commands_objection(struct leader_ctx *ctx, const struct command *com
 	return command->op == COMMAND_SET ? setting_objection(ctx, &command->set) : NULL;
 }
 
-/* A held leader queues nothing here, so a command does not act long after its operator gave up. */
+/* An operator's command is not queued while the writer is held, or it could take effect long after
+ * the operator has given up. */
 bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct command *command,
 			 struct reply *ret)
 {
@@ -258,7 +271,7 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 	}
 	if (!admit_command(ctx, conn, command))
 		return;
-	if (command->op >= COMMAND_RANGE) {
+	if (is_from_operator(command->op)) {
 		receive_from_operator(ctx, conn, command);
 		return;
 	}
@@ -281,24 +294,24 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 			       "the leader has too many commands waiting");
 }
 
-void commands_reply(struct leader_ctx *ctx, const struct ledger_writer_result *chosen)
+void commands_reply(struct leader_ctx *ctx, const struct ledger_writer_result *result)
 {
-	for (size_t i = 0; i < chosen->n_replies; i++) {
-		struct ledger_writer_reply *reply = &chosen->replies[i];
+	for (size_t i = 0; i < result->n_replies; i++) {
+		struct ledger_writer_reply *reply = &result->replies[i];
 		struct conn *conn = conns_find(ctx->conns, reply->conn);
 
-		/* An operator should hear of a full disk at once. */
-		if (reply->op >= COMMAND_RANGE && reply->reply.outcome == OUTCOME_BUSY &&
+		/* With a file, BUSY means a full disk. An operator should hear of that at once. */
+		if (is_from_operator(reply->op) && reply->reply.outcome == OUTCOME_BUSY &&
 		    !ctx->view->config.shared)
 			reply->reply.outcome = OUTCOME_DENIED;
 		if (reply->op == COMMAND_LEADER)
 			transfer_stored(ctx, &reply->reply);
-		else if (reply->conn == 0 && reply->op >= COMMAND_RANGE)
+		else if (reply->conn == 0 && is_from_operator(reply->op))
 			admin_reply(ctx, &ctx->settings->uid, &reply->reply);
 		else if (reply->conn == 0)
 			client_reply(ctx->ipam, &ctx->settings->uid, &reply->reply);
 		else if (conn && conn->state == CONN_UP &&
-			 (reply->op >= COMMAND_RANGE || uid_eq(&conn->uid, &reply->uid)))
+			 (is_from_operator(reply->op) || uid_eq(&conn->uid, &reply->uid)))
 			reply_to(ctx, conn, &reply->reply);
 	}
 }

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When this node begins a term (protocol.md 3.2). One rule serves a hand-over, a lost leader.log
- * and one that went back: a node that the view names as leader, and that is none, begins the next
- * term on that view. replica/trust.c is the members' side.
+ * Decides when this node begins a term (protocol.md 3.2). Despite the name there is no vote. With a
+ * file there is one rule: if the view names this node as leader while its writer is stopped, it
+ * catches up and begins the next term on that view. This covers a transfer from another node, a
+ * lost leader.log, and one that was restored from a backup.
+ *
+ * force.c and shared_store.c begin their terms here too. replica/trust.c decides whether the
+ * members follow a new term.
  */
 #include "core/leader/private.h"
 
@@ -54,7 +58,8 @@ void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t 
 				       ledger_writer_value(ctx->node->writer)->config.term));
 	term.number = max_u64(above, max_u64(ctx->trust->term, ctx->election.begun)) + 1;
 	ctx->election.begun = term.number;
-	/* Time and root tell two lives of one memory snapshot apart. */
+	/* A virtual machine that is resumed twice from one snapshot must not make the same key
+	 * twice, so the time and the root go into it. */
 	statement_begin(&input, "weft term key 1", &base->config.cluster);
 	statement_add_u64(&input, term.number);
 	statement_add_u64(&input, (uint64_t)ctx->out->now.ms);
@@ -92,8 +97,8 @@ static void resume_leading(struct leader_ctx *ctx)
 	struct election *election = &ctx->election;
 	bool successor = ctx->view->config.ended && election->begun <= ctx->view->config.term;
 
-	/* Nothing follows the last version of a term. But a late successor may have been
-	 * replaced. */
+	/* A successor need not catch up, since the version that names it is the last of its term.
+	 * But if it sees that version late, another node may have been forced to lead meanwhile. */
 	if (!election->named &&
 	    !(successor &&
 	      GUARD(successor_in_time, instant_after(election->successor_until, ctx->out->now))))
@@ -115,7 +120,7 @@ static void resume_leading(struct leader_ctx *ctx)
 	election_begin(ctx, ctx->view, 0);
 }
 
-/* Of two leaders of a file in one term, the one with the greater key goes first. */
+/* If two leaders of a file have the same term, the one with the greater key outbids first. */
 static int64_t outbid_wait_ms(const struct leader_ctx *ctx, const struct conn *rival)
 {
 	if (ctx->view->config.shared)
@@ -125,32 +130,42 @@ static int64_t outbid_wait_ms(const struct leader_ctx *ctx, const struct conn *r
 		       : ELECTION_TIE_MS;
 }
 
+static bool must_outbid(const struct leader_ctx *ctx, const struct conn *conn)
+{
+	if (!trust_is_rival(ctx->replica, conn) || trust_follows_term(ctx->replica, conn))
+		return false;
+	return instant_diff_ms(ctx->out->now, conn->term.since) >= outbid_wait_ms(ctx, conn) &&
+	       GUARD(outbid_bounded, conn->term.number - ctx->trust->term <= ELECTION_RIVAL_AHEAD);
+}
+
+/* Returns the neighbour with the highest term that we must outbid, or NULL. */
 static const struct conn *rival_to_outbid(const struct leader_ctx *ctx)
 {
 	const struct conn *rival = NULL;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
-		if (trust_is_rival(ctx->replica, conn) && !trust_follows_term(ctx->replica, conn) &&
-		    instant_diff_ms(ctx->out->now, conn->term.since) >= outbid_wait_ms(ctx, conn) &&
-		    GUARD(outbid_bounded,
-			  conn->term.number - ctx->trust->term <= ELECTION_RIVAL_AHEAD) &&
-		    (!rival || conn->term.number > rival->term.number))
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (must_outbid(ctx, conn) && (!rival || conn->term.number > rival->term.number))
 			rival = conn;
-	}
 	return rival;
 }
 
-/* An agent follows only a higher term. So we move ahead of a term that we do not follow: one with
- * our number, or one that the shared store has lost. */
+static bool may_write_now(const struct leader_ctx *ctx)
+{
+	if (ctx->view->config.shared && ctx->store.state != SHARED_STORE_LEADING)
+		return false;
+	return catch_up_is_done(ctx) &&
+	       GUARD(outbid_between_writes, !ledger_writer_pending(ctx->node->writer));
+}
+
+/* A neighbour follows a term that we reject: one with our own number, or one that the shared store
+ * has lost. It will switch only to a higher term, so we begin one. */
 static void outbid_rival(struct leader_ctx *ctx)
 {
 	const struct conn *rival = rival_to_outbid(ctx);
 
 	if (!rival ||
 	    !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->election.again_at)) ||
-	    !catch_up_is_done(ctx) ||
-	    !GUARD(outbid_between_writes, !ledger_writer_pending(ctx->node->writer)) ||
-	    (ctx->view->config.shared && ctx->store.state != SHARED_STORE_LEADING))
+	    !may_write_now(ctx))
 		return;
 	ctx->election.again_at = instant_add_ms(ctx->out->now, ctx->view->config.shared
 								       ? ELECTION_SHARED_AGAIN_MS

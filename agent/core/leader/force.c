@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `weftctl leader move --force` (protocol.md 3.8): this node begins a term without the old leader's
- * word. No count of nodes can tell a dead leader from one that is cut off, so the operator decides.
- * The node first asks the members for their newest ledger, as every new leader does.
+ * `weftctl leader move --force` (protocol.md 3.8): this node begins a term without the consent of
+ * the old leader. No count of nodes can tell a dead leader from one that is cut off, so the
+ * operator decides. The node first catches up, as every new leader does.
+ *
+ * `weftctl ledger restore` ends in the same way, after restore.c has put the saved ledger into the
+ * view.
  */
 #include "core/leader/private.h"
 
-/* A leader.log that went back is not shown, but may be all that is left. */
+#include <assert.h>
+
+/* A leader.log that was rolled back does not become the view, but it may be the only copy left. */
 const struct ledger *force_newest_value(const struct leader_ctx *ctx)
 {
 	const struct ledger *logged = ledger_writer_value(ctx->node->writer);
@@ -36,12 +41,14 @@ void force_requested(struct leader_ctx *ctx, uint32_t client, const char *succes
 
 static void fail_force(struct leader_ctx *ctx, const char *why, const char *advice)
 {
+	assert(ctx->force.client);
 	answer_refuse(ctx->node, ctx->force.client, ANSWER_FAILED, advice, "%s", why);
 	ctx->force.client = 0;
 }
 
 static void finish_force(struct leader_ctx *ctx)
 {
+	assert(ctx->force.client);
 	answer_done(ctx->node, ctx->force.client);
 	ctx->force.client = 0;
 }
@@ -59,12 +66,12 @@ static void begin_forced_term(struct leader_ctx *ctx)
 		"the operator makes this node the leader -> continuing from version %llu",
 		(unsigned long long)value->version);
 	election_begin(ctx, value, ledger_term_of(ctx->election.proven));
-	ctx->force.begun = true;
+	ctx->force.state = FORCE_STORING;
 }
 
 static void continue_restore(struct leader_ctx *ctx)
 {
-	size_t unheard = ctx->catch_up.n_done;
+	size_t unheard = ctx->catch_up.n_done; /* the first row that has not answered */
 
 	if (conns_up_with(ctx->conns, ledger_leader(ctx->view)))
 		finish_force(ctx); /* That leader has this version, or fetches it from us. */
@@ -77,7 +84,8 @@ static void continue_restore(struct leader_ctx *ctx)
 		begin_forced_term(ctx);
 }
 
-/* Once the store is read, a later term there is the restore itself. */
+/* shared_store.c writes the restored ledger back. Once we have read the store, a newer version
+ * there is the result of that, and must not cancel the restore. */
 static void await_shared_store(struct leader_ctx *ctx)
 {
 	if (ctx->node->k8s.head.version >= ctx->force.restored)
@@ -85,32 +93,58 @@ static void await_shared_store(struct leader_ctx *ctx)
 	else if (instant_reached(ctx->out->now, ctx->force.until))
 		fail_force(ctx, "no node has written the ledger to its store yet",
 			   "weftd keeps trying; run 'weftctl status'");
-	ctx->force.begun = ctx->node->k8s.head_read;
+	if (ctx->node->k8s.head_read)
+		ctx->force.state = FORCE_STORING;
 }
 
-void force_run(struct leader_ctx *ctx)
+static void await_own_disk(struct leader_ctx *ctx)
 {
 	struct ledger_writer *writer = ctx->node->writer;
-	const char *older = ctx->force.restored ? restore_why_older(ctx, ctx->force.restored)
-						: NULL;
 
-	if (!ctx->force.client)
-		return;
-	if (ctx->node->id_state == ID_DUPLICATE) {
-		fail_force(ctx, "another agent has this node's identity", "run 'weftctl status'");
-	} else if (older && !ctx->force.begun) {
-		fail_force(ctx, older, "nothing was restored");
-	} else if (ctx->force.restored && ctx->view->config.shared) {
-		await_shared_store(ctx);
-	} else if (!ctx->force.begun) {
-		if (GUARD(force_asks_first, catch_up_is_done(ctx)))
-			(ctx->force.restored ? continue_restore : begin_forced_term)(ctx);
-	} else if (ledger_writer_is_active(writer)) {
+	assert(ctx->force.state == FORCE_STORING);
+	if (ledger_writer_is_active(writer)) {
 		finish_force(ctx);
 	} else if (!ledger_writer_is_writing(writer)) {
-		/* A disk that has room again tomorrow must not begin a term by itself. */
+		/* Stop its retries, or the term could begin days after we reported failure. */
 		if (!MUTANT(take_waits_for_ever))
 			ledger_writer_stop(writer, ctx->out);
 		fail_force(ctx, "this node could not store the ledger", "weftd's log says why");
 	}
+}
+
+static void await_members(struct leader_ctx *ctx)
+{
+	if (!GUARD(force_asks_first, catch_up_is_done(ctx)))
+		return;
+	if (ctx->force.restored)
+		continue_restore(ctx);
+	else
+		begin_forced_term(ctx);
+}
+
+/* Returns why a restore must be cancelled, or NULL. */
+static const char *why_cancelled(struct leader_ctx *ctx)
+{
+	if (!ctx->force.restored || ctx->force.state != FORCE_CHECKING)
+		return NULL;
+	return restore_why_older(ctx, ctx->force.restored);
+}
+
+void force_run(struct leader_ctx *ctx)
+{
+	const char *cancelled;
+
+	if (!ctx->force.client)
+		return;
+	cancelled = why_cancelled(ctx);
+	if (ctx->node->id_state == ID_DUPLICATE)
+		fail_force(ctx, "another agent has this node's identity", "run 'weftctl status'");
+	else if (cancelled)
+		fail_force(ctx, cancelled, "nothing was restored");
+	else if (ctx->force.restored && ctx->view->config.shared)
+		await_shared_store(ctx);
+	else if (ctx->force.state == FORCE_CHECKING)
+		await_members(ctx);
+	else
+		await_own_disk(ctx);
 }

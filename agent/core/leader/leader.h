@@ -3,20 +3,31 @@
 /*
  * Everything that an agent does to become the leader, and while it is the leader (protocol.md 3.2).
  *
- * The leader is the one agent that writes the ledger. It receives the commands of other nodes
- * (commands.c), checks their sender (token_review.c), and passes them to the
- * writer in core/ledger. Running pods do not need the leader. admin.c brings it the commands of
- * operators from any node.
+ * The leader is the one agent that changes the ledger; core/ledger/ledger.h explains that, and the
+ * words "view" and "term". It is needed for a node to join or to get another block. Running pods do
+ * not need it. There is no voting: the store in which the ledger is kept decides who leads.
  *
- * On plain Linux the ledger is a file on the leader's disk. bootstrap.c creates it. transfer.c
- * hands the role to another node, force.c takes it from a dead one, and election.c begins the new
- * term.
+ * On plain Linux the store is a file on the leader's disk, and the role moves only when an operator
+ * says so or the leader leaves. In Kubernetes it is a ConfigMap, and elsewhere it may be etcd.
+ * These two are called shared stores, and the holder of a lease is the leader.
  *
- * In Kubernetes the ledger is a ConfigMap (shared_store.c), and the holder of a Lease is the leader
- * (lease.c). node_gc.c frees the blocks of deleted Nodes.
+ * Any store can be restored from an old backup, and a leader cannot tell that from the store. But
+ * every member has a signed copy of the ledger. So a leader first catches up: it hears which
+ * version the members have, and writes only when none has a newer one.
  *
- * Either store can be restored from an old backup. So a leader first asks the members for their
- * newest version (catch_up.c), and writes only after that.
+ *   commands.c      receives other nodes' commands, checks them, and passes them to the writer
+ *   token_review.c  in Kubernetes, checks that a joining agent runs on the Node that it names
+ *   node_gc.c       reclaims the blocks of nodes that are gone
+ *   admin.c         on any node: carries an operator's command to the leader
+ *   catch_up.c      holds the writer until the members have been heard
+ *   bootstrap.c     creates the cluster, and with it the first term
+ *   election.c      begins every later term
+ *   transfer.c      hands a file's ledger to another node, or moves it into a shared store
+ *   force.c         takes over from a leader that is off for good
+ *   restore.c       saves the ledger to a file, and restores it
+ *   shared_store.c  reads and writes the ledger in a shared store
+ *   lease.c         takes and renews that store's lease
+ *   shared_call.c   one call to that store, with its timeout
  */
 #include "base/bitmap.h"
 #include "core/api/event.h"
@@ -34,7 +45,8 @@ void admin_request(struct leader_ctx *ctx, uint32_t client, const struct command
 void admin_move(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request);
 void admin_reply(struct leader_ctx *ctx, const struct uid *from, const struct reply *reply);
 void admin_end(struct leader_ctx *ctx);
-/* Returns a client whose policies are in the view now, and which the caller answers; or 0. */
+/* Returns the client of a `weftctl policy load` whose policies have now reached the view, or 0. The
+ * caller answers that client. */
 uint32_t admin_run(struct leader_ctx *ctx);
 const struct uid *admin_leader_to_reach(const struct leader_ctx *ctx); /* or NULL */
 struct instant admin_deadline(const struct leader_ctx *ctx);
@@ -42,15 +54,16 @@ struct instant admin_deadline(const struct leader_ctx *ctx);
 /* ---- bootstrap.c */
 
 void bootstrap_try(struct leader_ctx *ctx);
-/* A sentence on why no cluster is created or joined yet; empty: it is. */
+/* Explains why this node has not created or joined a cluster yet. Empty once it has. */
 void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
 
 /* ---- catch_up.c */
 
-/* Earlier answers no longer count. An active leader is held until catch_up_is_done(). */
+/* Holds the writer until catch_up_is_done(). What members have reported earlier no longer
+ * counts. */
 void catch_up_begin(struct leader_ctx *ctx);
 bool catch_up_is_done(const struct leader_ctx *ctx);
-/* Returns why this node, which the ledger names as leader, accepts no command now; or NULL. */
+/* Returns why this node accepts no command now, although the ledger names it as leader; or NULL. */
 const char *catch_up_obstacle(const struct leader_ctx *ctx);
 void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping);
 struct instant catch_up_deadline(const struct leader_ctx *ctx);
@@ -58,10 +71,10 @@ struct instant catch_up_deadline(const struct leader_ctx *ctx);
 /* ---- commands.c */
 
 void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command);
-/* A command of this agent. False: the leader is busy. */
+/* Submits a command of this agent to its own writer. Returns false if it must be repeated later. */
 bool commands_submit_own(struct leader_ctx *ctx, struct command *command);
 void commands_reply(struct leader_ctx *ctx, const struct ledger_writer_result *chosen);
-/* The write by which a successor tests its disk has finished. */
+/* Before a node agrees to become the leader, it tests its disk. That write has finished. */
 void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text);
 
 #define SUCCESSOR_TAG (UINT64_C(4) << 56)
@@ -69,22 +82,22 @@ void commands_successor_stored(struct leader_ctx *ctx, int error, const char *te
 /* ---- election.c */
 
 struct election {
-	uint64_t begun;  /* the last term that this process tried */
-	uint64_t proven; /* this version was signed: no term begins by itself on less */
-	uint64_t shown;  /* the view's term */
-	bool named;      /* the view names this node, and the witnesses were asked */
-	struct instant again_at;
-	struct instant successor_until; /* this process has just agreed to a hand-over */
-	uint32_t asked_on;              /* the connection that waits for this consent; 0: none */
+	uint64_t begun;          /* the last term that this process has tried to begin */
+	uint64_t proven;         /* a version known to have existed; we wait for it */
+	uint64_t shown;          /* the view's term, as last logged */
+	bool named;              /* the view names us as leader, and we have begun to catch up */
+	struct instant again_at; /* we begin no other term by ourselves before then */
+	struct instant successor_until; /* until then, our consent to a transfer is fresh */
+	uint32_t asked_on;              /* the connection that waits for that consent, or 0 */
 	uint64_t asked_seq;
-	struct instant changed_at; /* the view */
+	struct instant changed_at; /* when the view last changed */
 };
 
-/* True: leader.log has a value to show. */
+/* Starts the writer from leader.log. Returns true if that file has a usable ledger. */
 bool election_start(struct leader_ctx *ctx, bool log_lost);
-/* `who` shows this leader's signature under a version that its store lacks. */
+/* `who` has a version that this leader has signed, but that its store no longer has. */
 void election_store_rolled_back(struct leader_ctx *ctx, const char *who, uint64_t version);
-bool election_view_changed(struct leader_ctx *ctx); /* true: to another term */
+bool election_view_changed(struct leader_ctx *ctx); /* true if a new term has begun */
 void election_run(struct leader_ctx *ctx);
 
 /* ---- force.c */
@@ -94,45 +107,46 @@ void force_run(struct leader_ctx *ctx);
 
 /* ---- shared_store.c */
 
-/* NULL: only time has passed. */
+/* Handles the answer to a call. With NULL it only checks for timeouts. */
 void shared_store_answered(struct leader_ctx *ctx, const struct call_answer *answer);
-/* After all that submits commands. */
+/* Call it after everything that may submit a command, since it writes the result. */
 void shared_store_run(struct leader_ctx *ctx);
 struct instant shared_store_deadline(const struct leader_ctx *ctx);
 
-/* Why no block can be granted, now or soon, in the step's arena; or NULL. */
+/* Returns why no block can be granted now or soon, in the step's arena; or NULL. */
 const char *shared_store_warning(struct leader_ctx *ctx);
-/* Why our last write has failed, until a write of any node succeeds; or NULL. */
+/* Returns why our last write has failed, or NULL once a write of any node has succeeded. */
 const char *shared_store_refusal(const struct leader_ctx *ctx);
-/* The ledger has moved to etcd, whether this node has the setting or not. */
+/* True if the ledger is in etcd, even if this node lacks the setting to reach it. */
 bool shared_store_is_etcd(const struct leader_ctx *ctx);
 
-/* This node holds the Lease, and asks the listed nodes whether they have a ledger. */
+/* True while this node holds the lease, has no ledger, and asks the other Nodes for one. */
 bool shared_store_searches(const struct leader_ctx *ctx);
-/* The leader's node, if gossip does not bring its term; or NULL. */
+/* Returns the leader's name if we must dial it because gossip has not brought its term; or NULL. */
 const char *shared_store_node_to_dial(const struct leader_ctx *ctx);
-/* This leader has gone on without such a term, so blocks that seem FREE may have pods. */
+/* True if this command must wait. After a term was lost, blocks that seem FREE may have pods, and
+ * their nodes get some time to regain them. */
 bool shared_store_defers(const struct leader_ctx *ctx, const struct command *command);
 
 /* ---- node_gc.c */
 
 enum {
 	NODE_GC_SCAN_MS = 15000,
-	NODE_GC_GAP_MS = 60000, /* between two looks: the count begins anew */
+	NODE_GC_GAP_MS = 60000, /* after a longer gap between scans, silence is timed anew */
 	NODE_GC_SILENCE_MS = 300000,
-	NODE_GC_QUESTIONS = 8, /* in one look */
+	NODE_GC_QUESTIONS = 8, /* to the API server, in one scan */
 };
 
 void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news);
-/* Returns how many questions there are. */
+/* Scans the members if that is due. Returns the number of questions for the API server. */
 size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_GC_QUESTIONS]);
-/* For the leader's status; or NULL. */
+/* Returns a warning for the leader's status, or NULL. */
 const char *node_gc_warning(struct leader_ctx *ctx);
 
 /* ---- restore.c */
 
 void restore_save(struct leader_ctx *ctx, uint32_t client);
-/* True: the view is a newer one now. */
+/* Returns true if it has replaced the view. */
 bool restore_requested(struct leader_ctx *ctx, const struct request *request);
 
 /* ---- token_review.c */
@@ -142,7 +156,8 @@ void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Returns how many new questions there are; at most `room` are open at once. */
 size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret);
 
-/* The token for our ATTACH, in the step's arena; empty if it needs none. False: we lack it. */
+/* Gets the token for our ATTACH, in the step's arena; it is empty if none is needed. Returns false
+ * if we need one and do not have it yet. */
 bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);
 /* The leader's own ATTACH needs no review: the store has let this node write. */
 void token_review_stamp_own(const struct leader_ctx *ctx, struct command *command);
@@ -153,15 +168,15 @@ enum transfer_state { TRANSFER_NONE, TRANSFER_ASKING, TRANSFER_ENDING, TRANSFER_
 
 struct transfer {
 	enum transfer_state state;
-	uint64_t request;  /* the seq of the MOVE that has begun it; 0: this node leaves */
-	uint64_t term;     /* that shall end */
-	struct uid wanted; /* zero: any member */
-	uint64_t seq;      /* of the question; random, so only those that were asked know it */
+	uint64_t request;  /* the seq of the operator's MOVE; 0 if this node is leaving */
+	uint64_t term;     /* the term that is to end */
+	struct uid wanted; /* the successor; zero if any member will do */
+	uint64_t seq;      /* of our question; random, so that others cannot answer it */
 	struct instant ask_at, until;
-	char why[TEXT_LEN_MAX + 1]; /* it has not happened yet */
+	char why[TEXT_LEN_MAX + 1]; /* why the transfer is not complete yet */
 };
 
-/* The successor's answer, or any other reply. */
+/* Handles the successor's answer, and ignores any other reply. */
 void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply);
 void transfer_run(struct leader_ctx *ctx);
 struct instant transfer_deadline(const struct transfer *transfer);

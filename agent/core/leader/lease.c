@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which node keeps a shared ledger (protocol.md 3.2). The Lease only avoids a contest: two holders
- * at once are safe, because each write of the ledger names what it replaces. No clock is compared
- * with another: a Lease has run out when this node has read one revision for long enough.
+ * Takes and renews the lease that chooses the leader of a shared store (protocol.md 3.2).
  * shared_store.c runs this module, and acts on `held`.
+ *
+ * The lease only prevents wasted writes. Two holders at once are safe, because each write of the
+ * ledger names the revision that it replaces. Clocks are never compared: the lease has expired when
+ * this node has read the same revision of it for long enough.
  */
 #include "core/leader/private.h"
 
-/* Every member is dialled by its predecessor, so a node that nobody dials is probably unreachable.
- * In a small cluster our own dials may have reached all nodes first. */
+/* Every member is dialled by its predecessor in the ring of uids, so a node that nobody dials is
+ * probably unreachable. In a small cluster, though, we may have dialled all the others first. */
 static bool is_reachable(const struct leader_ctx *ctx)
 {
 	size_t dialled = conns_count(ctx->conns, CONN_UP, true);
@@ -18,8 +20,8 @@ static bool is_reachable(const struct leader_ctx *ctx)
 	       (dialled > 0 && dialled < CONN_DIALLED_WANTED);
 }
 
-/* Such a node lets others take the Lease first. It is not excluded, because it may be the last
- * node. */
+/* A node that is unreachable or cannot write lets others take the lease first. It is not excluded,
+ * because it may be the only one left. */
 static bool is_poor_leader(const struct leader_ctx *ctx)
 {
 	return !GUARD(lease_reachable,
@@ -43,11 +45,18 @@ static bool holder_exists(const struct leader_ctx *ctx)
 	return ctx->lease.holder[0] && (!row || row->status != PEER_LEFT);
 }
 
+static bool may_take_at_once(const struct leader_ctx *ctx)
+{
+	if (names_us(ctx) || admin_wants_lease(ctx))
+		return true;
+	return !GUARD(lease_holder_gone, holder_exists(ctx)) ||
+	       !GUARD(lease_for_stranded, !shared_store_is_stranded(ctx));
+}
+
+/* Returns how long the lease must stay unchanged before we take it. */
 static int64_t patience_ms(const struct leader_ctx *ctx)
 {
-	if (names_us(ctx) || admin_wants_lease(ctx) ||
-	    !GUARD(lease_holder_gone, holder_exists(ctx)) ||
-	    !GUARD(lease_for_stranded, !shared_store_is_stranded(ctx)))
+	if (may_take_at_once(ctx))
 		return 0;
 	return is_poor_leader(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
 }
@@ -100,6 +109,17 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 		write_lease(ctx);
 }
 
+static const char *why_taken(const struct leader_ctx *ctx)
+{
+	if (shared_store_is_stranded(ctx))
+		return "lacks the term of this node";
+	if (admin_wants_lease(ctx))
+		return "must give way to an operator's command";
+	if (holder_exists(ctx))
+		return "does not renew its Lease";
+	return ctx->settings->etcd ? "has left" : "has no Node any more";
+}
+
 static void lease_written(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	struct lease *lease = &ctx->lease;
@@ -108,11 +128,7 @@ static void lease_written(struct leader_ctx *ctx, const struct call_answer *answ
 	lease->quiet_since = lease->since;
 	if (lease->taken)
 		out_log(ctx->out, TRACE_INFO, "the leader %s %s -> Lease taken", lease->holder,
-			shared_store_is_stranded(ctx) ? "lacks the term of this node"
-			: admin_wants_lease(ctx)      ? "must give way to an operator's command"
-			: holder_exists(ctx)          ? "does not renew its Lease"
-			: ctx->settings->etcd         ? "has left"
-						      : "has no Node any more");
+			why_taken(ctx));
 	lease->held = instant_reached(ctx->out->now, lease->not_before);
 	lease->revision = answer->revision;
 	lease->since = ctx->out->now;
@@ -123,11 +139,11 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	struct lease *lease = &ctx->lease;
 	bool watched = lease->rest_ms == LEASE_READ_MS;
+	int64_t gap_ms = instant_diff_ms(ctx->out->now, lease->answered_at);
 
-	/* Time in which this process was frozen does not count either. */
-	lease->current &= GUARD(lease_sleep_is_no_silence,
-				instant_diff_ms(ctx->out->now, lease->answered_at) <=
-					lease->rest_ms + CALL_TIMEOUT_MS);
+	/* Time in which this process was frozen does not count as the holder's silence. */
+	if (!GUARD(lease_sleep_is_no_silence, gap_ms <= lease->rest_ms + CALL_TIMEOUT_MS))
+		lease->current = false;
 	lease->answered_at = ctx->out->now;
 	lease->rest_ms = LEASE_READ_MS;
 	if (answer->result == CALL_DONE && lease->call.type == CALL_READ_LEASE)

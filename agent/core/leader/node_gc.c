@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader frees the blocks of Nodes that Kubernetes has deleted (protocol.md 3.5). The list of
- * nodes may be late, so it only names candidates; a consistent read decides. weft-kube's messages
- * drive this instead of a timer, and a leader that was frozen or replaced counts silence anew.
+ * On the leader: reclaims the blocks of Nodes that Kubernetes has deleted (protocol.md 3.5). Our
+ * list of Nodes may be out of date, so it only yields candidates. Once a candidate has been silent
+ * for five minutes, a consistent read from the API server decides. The updates from weft-kube drive
+ * the scans, and a leader that was frozen or is new times the silence anew.
  *
- * With etcd there is no list. If the ledger has an age, silence for so long decides alone.
+ * With etcd there is no such list. If the operator has set reclaim-after, silence for that long is
+ * enough.
  */
 #include "core/leader/private.h"
 
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-/* NULL: that member is gone. */
+/* Returns NULL if that member has left, or has joined again since. */
 static const struct peer_row *row_of(const struct leader_ctx *ctx, const struct unlisted *unlisted)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &unlisted->uid);
@@ -33,6 +35,8 @@ static bool is_candidate(const struct leader_ctx *ctx, const struct peer_row *ro
 {
 	const struct member *member = members_by_uid(ctx->members, &row->uid);
 
+	if (row->status != PEER_ATTACHED || strcmp(row->name, ctx->settings->name) == 0)
+		return false;
 	if (ctx->settings->etcd)
 		return !member || member->suspicion;
 	return GUARD(unlisted_was_node, row->node_ref[0]);
@@ -55,10 +59,8 @@ static void find_unlisted(struct leader_ctx *ctx)
 	for (size_t i = 0; i < view->n_peers; i++) {
 		const struct peer_row *row = &view->peers[view->by_uid[i]];
 
-		if (listed[view->by_uid[i]] || row->status != PEER_ATTACHED ||
-		    strcmp(row->name, ctx->settings->name) == 0 || !is_candidate(ctx, row))
-			continue;
-		*VEC_PUSH(found, n, cap) = continue_unlisted(ctx, row);
+		if (!listed[view->by_uid[i]] && is_candidate(ctx, row))
+			*VEC_PUSH(found, n, cap) = continue_unlisted(ctx, row);
 	}
 	free(ctx->node_gc.items);
 	ctx->node_gc.items = found;
@@ -73,7 +75,7 @@ static bool is_due(const struct leader_ctx *ctx, const struct unlisted *unlisted
 	return GUARD(silence_is_long, instant_diff_ms(ctx->out->now, unlisted->since) >= age_ms);
 }
 
-/* True: it is DOWN, was so 5 min ago, and has given no sign of life in between. */
+/* Returns true if the member has been DOWN for long enough, without a sign of life in between. */
 static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 {
 	uint32_t slot = members_find(ctx->members, &unlisted->uid);
@@ -97,13 +99,14 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 	}
 	if (!is_due(ctx, unlisted))
 		return false;
-	/* The detector of a large cluster's last node has no helper, and suspects nobody. */
+	/* The failure detector suspects nobody without a second node to confirm it. So the last
+	 * node of a cluster raises the suspicion here. */
 	if (member && !member->suspicion && suspicions_make(ctx->member, slot))
 		gossip_spread(ctx->member, slot, NULL);
 	return GUARD(silent_is_down, down);
 }
 
-static bool may_look(const struct leader_ctx *ctx)
+static bool may_scan(const struct leader_ctx *ctx)
 {
 	if (ctx->settings->etcd)
 		return ctx->store.state == SHARED_STORE_LEADING &&
@@ -112,7 +115,7 @@ static bool may_look(const struct leader_ctx *ctx)
 	       GUARD(reclaim_mode, !ctx->view->config.reclaim_manual);
 }
 
-/* A finding is about a name, which may have a new Node or a new member by now. */
+/* The answer is about a name, which may belong to a new Node or a new member by now. */
 static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 			  enum finding_result result)
 {
@@ -126,26 +129,28 @@ static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 	unlisted->question = 0;
 	if (result == FINDING_YES)
 		unlisted->since = ctx->out->now;
-	if (!row || !GUARD(node_is_gone, result == FINDING_NO) ||
-	    !GUARD(node_stays_unlisted, !k8s_lists(ctx->node, row->name)) ||
+	if (!row || !GUARD(node_is_gone, result == FINDING_NO))
+		return;
+	if (!GUARD(node_stays_unlisted, !k8s_lists(ctx->node, row->name)) ||
 	    !GUARD(node_stays_silent, watch_silence(ctx, unlisted)))
 		return;
 	memcpy(command.reclaim.name, row->name, strlen(row->name) + 1);
 	(void)ledger_writer_submit(ctx->node->writer, 0, &command,
-				   ctx->out); /* the next look retries */
+				   /* If the queue is full, the next scan tries again. */
+				   ctx->out);
 }
 
 size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_GC_QUESTIONS])
 {
 	struct node_gc *all = &ctx->node_gc;
-	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->looked_at);
+	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->scanned_at);
 	size_t n = 0, room;
 
 	if (!GUARD(silence_was_watched, passed_ms <= NODE_GC_GAP_MS))
 		all->n = 0;
-	if (passed_ms < NODE_GC_SCAN_MS || !may_look(ctx))
+	if (passed_ms < NODE_GC_SCAN_MS || !may_scan(ctx))
 		return 0;
-	all->looked_at = ctx->out->now;
+	all->scanned_at = ctx->out->now;
 	find_unlisted(ctx);
 	room = all->n ? ledger_reclaim_room(ctx->view) : 0;
 	for (size_t i = 0; i < all->n; i++) {
@@ -173,7 +178,7 @@ void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 	struct node_gc *all = &ctx->node_gc;
 
 	if (!GUARD(finding_is_fresh,
-		   instant_diff_ms(ctx->out->now, all->looked_at) <= K8S_QUESTION_MS))
+		   instant_diff_ms(ctx->out->now, all->scanned_at) <= K8S_QUESTION_MS))
 		return;
 	for (size_t f = 0; f < news->n_findings; f++)
 		for (size_t i = 0; i < all->n; i++)
@@ -191,8 +196,11 @@ const char *node_gc_warning(struct leader_ctx *ctx)
 	for (size_t i = 0; i < all->n; i++) {
 		const struct peer_row *row = row_of(ctx, &all->items[i]);
 
-		if (row && all->items[i].was_down && is_due(ctx, &all->items[i]) && n++ == 0)
+		if (!row || !all->items[i].was_down || !is_due(ctx, &all->items[i]))
+			continue;
+		if (!name)
 			name = row->name;
+		n++;
 	}
 	if (!name || ledger_reclaim_room(ctx->view) > 0)
 		return NULL;

@@ -10,13 +10,13 @@
 /* ---- admin.c */
 
 struct admin {
-	struct command command; /* op 0: none. Its policies are owned */
-	uint32_t client;        /* 0: this agent raises the ledger's encryption */
-	struct uid asked;       /* zero: the command has not left */
-	uint64_t done_in;       /* the version that the leader has named; or 0 */
+	struct command command; /* op is 0 if there is none; its policies are owned */
+	uint32_t client;        /* 0 if the agent itself issues the command */
+	struct uid asked;       /* the leader that we have sent it to, or zero */
+	uint64_t done_in;       /* the version that has the change, once we know it */
 	struct instant send_at, heard_at, until;
 	struct instant raise_at;
-	char why[TEXT_LEN_MAX + 1]; /* it is not done yet */
+	char why[TEXT_LEN_MAX + 1]; /* why the command is not complete yet */
 };
 
 bool admin_wants_lease(const struct leader_ctx *ctx);
@@ -24,7 +24,8 @@ void admin_not_allowed(struct leader_ctx *ctx, const char *why);
 
 /* ---- bootstrap.c */
 
-/* The ledger object does not exist. False: not yet, or never. */
+/* Creates the cluster, for a lease holder that has found the store empty. Returns false if it may
+ * not, or not yet. */
 bool bootstrap_try_shared(struct leader_ctx *ctx);
 
 /* ---- catch_up.c */
@@ -32,20 +33,22 @@ bool bootstrap_try_shared(struct leader_ctx *ctx);
 enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000 };
 
 struct catch_up {
-	bool asking;
-	bool linked; /* with an agent of the cluster: since the question, or else now */
+	bool asking; /* the writer is held */
+	/* We have a connection to a member. While we ask: we have had one since we began. */
+	bool linked;
 	struct instant since, until;
-	uint64_t generation;  /* of the view, whose positions of rows follow */
-	struct bitmap shown;  /* these know no more than we do */
-	size_t n_done;        /* no row before this is waited for */
-	struct instant early; /* see catch_up_backdate() */
-	uint64_t stored;      /* 0: not backdated */
+	uint64_t generation; /* of the view; the next two fields refer to positions of its rows */
+	struct bitmap shown; /* members that have shown that they know no more than we do */
+	size_t n_done;       /* the rows before this one are no longer waited for */
+	struct instant listening_since; /* see catch_up_backdate() */
+	uint64_t stored;                /* the same; 0 if it was not called */
 };
 
-/* After catch_up_begin(), for a node that takes another's Lease: the store has this version, and was
- * not restored since then. That time counts, too, unless this node or a neighbour knows more. */
+/* Shortens the wait of a node that has taken an expired lease. It has been listening to the members
+ * since `since`, and the store has had version `stored` all that time. That time counts, unless
+ * this node or a neighbour has a newer version. Call it after catch_up_begin(). */
 void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored);
-/* The asker knows by other means that no node has more. */
+/* Ends the wait, for a caller that knows by other means that no node has a newer version. */
 void catch_up_end(struct leader_ctx *ctx);
 void catch_up_run(struct leader_ctx *ctx);
 
@@ -55,7 +58,8 @@ enum { COMMANDS_INTERVAL_MS = 1000 };
 
 /* Returns what is wrong with an operator's command, as far as this node can tell; or NULL. */
 const char *commands_objection(struct leader_ctx *ctx, const struct command *command);
-/* True: the writer has the command, and will reply. Otherwise *ret is the reply. */
+/* Carries out an operator's command on the leader. Returns true if the writer has queued it and
+ * will reply; otherwise *ret is the reply. */
 bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct command *command,
 			 struct reply *ret);
 
@@ -63,24 +67,30 @@ bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct com
 
 enum {
 	ELECTION_AGAIN_MS = 10000,         /* between two terms that this node begins by itself */
-	ELECTION_SHARED_AGAIN_MS = 600000, /* the same where members are no administrators */
+	ELECTION_SHARED_AGAIN_MS = 600000, /* the same with a shared store */
 	ELECTION_TIE_MS = 5000,
 	ELECTION_SUCCESSOR_MS = 10000,
-	ELECTION_RIVAL_MS = 30000, /* a rival that is not ahead has given way by then */
-	ELECTION_RIVAL_AHEAD = 64, /* terms; a liar must not use up the numbers */
+	ELECTION_RIVAL_MS = 30000, /* by then a second leader has normally given way */
+	ELECTION_RIVAL_AHEAD = 64, /* terms; so that a liar cannot use up their numbers */
 };
 
-/* With a fresh key, above `above` and all terms that this node has had. */
+/* Begins a term on `base`, with a new key. Its number is higher than `above`, and than that of any
+ * term that this node has known. */
 void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above);
 
 /* ---- force.c */
 
+enum force_state {
+	FORCE_CHECKING, /* a newer ledger can still cancel a restore */
+	FORCE_STORING,  /* the new term is on its way to the store */
+};
+
 struct force {
-	uint32_t client;   /* 0: no operator waits */
-	bool begun;        /* the members were asked, and the new term is on its way to disk */
-	uint64_t restored; /* the version of a saved ledger; 0: this is no restore */
-	bool needs_all;    /* each member must answer */
-	struct instant until;
+	uint32_t client; /* the operator who waits; 0 if nothing is being forced */
+	enum force_state state;
+	uint64_t restored;    /* the version of the saved ledger; 0 if this is not a restore */
+	bool needs_all;       /* fail unless every member answers */
+	struct instant until; /* of a restore into a shared store */
 };
 
 const struct ledger *force_newest_value(const struct leader_ctx *ctx);
@@ -88,18 +98,20 @@ const struct ledger *force_newest_value(const struct leader_ctx *ctx);
 /* ---- shared_call.c */
 
 struct shared_call {
-	uint64_t id; /* 0: none is open */
+	uint64_t id; /* 0 if no call is open */
 	enum call_type type;
 	struct instant until;
 	char trouble[TEXT_LEN_MAX + 1]; /* why the last one failed; or empty */
-	struct revision seen;           /* by the last call that succeeded */
+	struct revision seen;           /* the revision that the last successful call saw */
 	char refusal[TEXT_LEN_MAX + 1]; /* why a write of that revision failed; or empty */
 };
 
-/* The caller completes the result, which lives in the step's arena. */
+/* Starts a call. The caller fills in the rest of the returned action, which is in the step's
+ * arena. */
 struct store_call *shared_call_open(struct leader_ctx *ctx, struct shared_call *open,
 				    enum call_type type);
-/* What ends the call now; or NULL. `answer` may be another call's, or NULL. */
+/* Ends the call if `answer` belongs to it or its time is over, and returns the result. Otherwise it
+ * returns NULL. `answer` may be NULL. */
 const struct call_answer *shared_call_close(const struct leader_ctx *ctx, struct shared_call *open,
 					    const struct call_answer *answer);
 
@@ -112,51 +124,54 @@ static inline bool revision_eq(const struct revision *a, const struct revision *
 
 enum {
 	LEASE_READ_MS = 2000,
-	LEASE_WATCHERS = 8,      /* about so many nodes read the Lease at a time */
-	LEASE_MISSED_MS = 60000, /* the longest rest of a node that misses the leader */
-	LEASE_HIDDEN_MS = 30000, /* no other node has dialled this one for so long */
-	LEASE_POOR_RENEW_MS = 2 * LEASE_DURATION_MS, /* a better node takes it meanwhile ... */
-	LEASE_POOR_TAKE_MS = 3 * LEASE_DURATION_MS,  /* ... and another poor one does not */
+	LEASE_WATCHERS = 8,      /* about this many nodes poll the lease at a time */
+	LEASE_MISSED_MS = 60000, /* the longest pause of a node that misses the leader */
+	LEASE_HIDDEN_MS = 30000, /* a node that nobody dials for this long is unreachable */
+	/* A node that would be a poor leader renews so late that a better one takes the lease, and
+	 * waits so long to take it that a better one is first. */
+	LEASE_POOR_RENEW_MS = 2 * LEASE_DURATION_MS,
+	LEASE_POOR_TAKE_MS = 3 * LEASE_DURATION_MS,
 };
 
 struct lease {
 	struct shared_call call;
-	bool held;    /* until another holder is read, however long the API server is away */
-	bool current; /* the last call gave `revision` and `holder` */
+	bool held;    /* until we read another holder, however long the store is away */
+	bool current; /* the last call has confirmed `revision` and `holder` */
 	struct revision revision;
 	char holder[NAME_LEN_MAX + 1];
-	struct instant since;       /* that revision was first seen */
-	bool taken;                 /* from another node, by the last write */
-	struct instant quiet_since; /* ... whose last revision was first seen then */
+	struct instant since;       /* when we first saw that revision */
+	bool taken;                 /* our last write took the lease from another node */
+	struct instant quiet_since; /* when we first saw that node's last renewal */
 	struct instant holder_since;
 	struct instant answered_at;
-	int64_t rest_ms;           /* from then until the next read */
-	struct instant not_before; /* no attempt to take it */
-	struct instant dialled_at; /* others could last reach this node */
+	int64_t rest_ms;           /* the pause between that answer and the next read */
+	struct instant not_before; /* we do not try to take the lease before then */
+	struct instant dialled_at; /* when others could last reach this node */
 };
 
 void lease_run(struct leader_ctx *ctx);
 void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer);
-/* Let it run out, and leave it to others for so long. */
+/* Stops renewing the lease, and leaves it to other nodes for this long. */
 void lease_give_up(struct leader_ctx *ctx, int64_t ms);
 struct instant lease_deadline(const struct leader_ctx *ctx);
 
 /* ---- shared_store.c */
 
 enum {
-	SHARED_STORE_RETRY_MS = 250, /* doubles with each call that leads nowhere, up to ... */
+	SHARED_STORE_RETRY_MS = 250, /* doubles with each call that makes no progress */
 	SHARED_STORE_RETRY_MAX_MS = 2000,
-	SHARED_STORE_HEAD_MS = 60000,  /* between two reads of a head that agrees with the view */
-	SHARED_STORE_HEAD_NODES = 100, /* each so many nodes add one such pause */
-	SHARED_STORE_GOSSIP_MS = 5000, /* a term has arrived by then, unless we are on an island */
-	SHARED_STORE_MISSING_MS =
-		60000, /* the search for a version that this node has once shown */
-	SHARED_STORE_STRANDED_MS = 20000, /* a holder that knows our term has restored it by then */
-	SHARED_STORE_HOLDS_MS = 30000, /* nodes with blocks of a lost term have attached by then */
+	SHARED_STORE_HEAD_MS = 60000,     /* between two reads of a head that matches our view */
+	SHARED_STORE_HEAD_NODES = 100,    /* that pause grows once for each this many nodes */
+	SHARED_STORE_GOSSIP_MS = 5000,    /* gossip brings a new term within this time */
+	SHARED_STORE_MISSING_MS = 60000,  /* how long we look for a version that once existed */
+	SHARED_STORE_STRANDED_MS = 20000, /* a holder that has our term restores it by then */
+	SHARED_STORE_HOLDS_MS = 30000,    /* for nodes to regain the blocks of a lost term */
 	SHARED_STORE_UNFIT_MS = 60000,
 	SHARED_STORE_FAILURES_MAX = 8,
 	SHARED_STORE_WARN_PERCENT = 90,
-	SHARED_STORE_NAMES_PERCENT = 95, /* the rest is for blocks, and for rows that end */
+	/* When the store is this full, no new node may join, and no block is granted. The rest is
+	 * room for the changes that free space. */
+	SHARED_STORE_NAMES_PERCENT = 95,
 	SHARED_STORE_BLOCKS_PERCENT = 99,
 };
 
@@ -170,60 +185,63 @@ enum shared_store_state {
 
 struct shared_store {
 	enum shared_store_state state;
-	struct instant since; /* of the state */
+	struct instant since; /* when that state began */
 	struct shared_call call;
-	struct shared_call check; /* of etcd, before transfer.c moves a file there */
+	struct shared_call check; /* transfer.c tests etcd with this before a move */
 	struct instant answered_at;
 	uint32_t n_tries;             /* calls since the last progress */
-	uint32_t n_failures;          /* of this holder, while its Lease works */
-	struct instant head_since;    /* the head has named its key; 0: there never was one */
-	struct instant behind_since;  /* shared_store_is_behind() */
-	struct instant grants_at;     /* no new block before */
+	uint32_t n_failures;          /* failed calls for the ledger, while the lease works */
+	struct instant head_since;    /* when the head got its key; 0 if there never was one */
+	struct instant behind_since;  /* see shared_store_is_behind() */
+	struct instant grants_at;     /* see shared_store_defers() */
 	uint64_t claimed;             /* the neighbours' highest term, at the last read */
-	struct revision revision;     /* that the next write replaces */
-	struct ledger value;          /* as read; only while ASKING */
-	struct ledger_head written;   /* by the open call */
-	uint32_t bytes;               /* of the value, with a guess for commands under way */
-	char unfit[TEXT_LEN_MAX + 1]; /* why this node cannot use the object; or empty */
+	struct revision revision;     /* the one that our next write replaces */
+	struct ledger value;          /* the stored ledger, only in state ASKING */
+	struct ledger_head written;   /* the head that the open call writes */
+	uint32_t bytes;               /* the stored size, plus a guess for queued commands */
+	char unfit[TEXT_LEN_MAX + 1]; /* why we cannot use the stored ledger, or empty */
 };
 
-/* False: the object is too full for this command. */
+/* Returns false if the store is too full for this command. */
 bool shared_store_reserve_room(struct leader_ctx *ctx, const struct command *command);
 
 bool shared_store_may_lead(const struct leader_ctx *ctx);
-/* This holder's reads, writes or disk fail, and another node's may work. */
+/* True if our reads, writes or disk keep failing, so that another node may be a better leader. */
 bool shared_store_is_failing(const struct leader_ctx *ctx);
-/* The store named this node's term once, and now names none that the node can follow. */
+/* True if the store has lost the term that this node follows, and names no later one. */
 bool shared_store_is_behind(const struct leader_ctx *ctx);
-/* ... and the holder of the Lease does not repair that, so this node must. */
+/* True if, in addition, the holder of the lease has not repaired that. This node must then take the
+ * lease itself, because it cannot follow the leader. */
 bool shared_store_is_stranded(const struct leader_ctx *ctx);
-/* The value that was read has a change which this node's later ledger cannot descend from. */
+/* True if the stored ledger has a change that our own, later version cannot contain: the cluster
+ * has gone on without our version. */
 bool shared_store_has_forked(const struct leader_ctx *ctx);
-/* A node rests up to so long between two watches of the Lease. */
+/* Returns the longest pause between two periods of polling the lease. */
 int64_t shared_store_jitter_ms(const struct leader_ctx *ctx);
 size_t shared_store_other_nodes(const struct leader_ctx *ctx);
 
 /* ---- node_gc.c */
 
-/* A member whose Node is not listed. */
+/* A member that may be gone, because Kubernetes does not list its Node. With etcd: because it is
+ * suspected. */
 struct unlisted {
 	struct uid uid;
 	uint64_t epoch;
-	uint64_t incarnation, version; /* of its record; 0: none */
-	bool was_down;                 /* with that record */
-	struct instant since;          /* these three are so */
-	uint64_t question;             /* of the last look; 0: none */
+	uint64_t incarnation, version; /* of its member record; 0 if it has none */
+	bool was_down;                 /* it has been DOWN with that record */
+	struct instant since;          /* when the three fields above last changed */
+	uint64_t question;             /* the id of our open question about it, or 0 */
 };
 
 struct node_gc {
 	size_t n;
 	struct unlisted *items; /* owned; in order of uid */
-	struct instant looked_at;
+	struct instant scanned_at;
 };
 
 /* ---- restore.c */
 
-enum { RESTORE_WAIT_MS = 120000 }; /* for a Lease to run out, and for the members */
+enum { RESTORE_WAIT_MS = 120000 }; /* for a lease to expire, and for the members */
 
 /* Returns a sentence if this node knows of a later version, and otherwise NULL. */
 const char *restore_why_older(struct leader_ctx *ctx, uint64_t version);
@@ -232,10 +250,10 @@ const char *restore_why_older(struct leader_ctx *ctx, uint64_t version);
 
 enum {
 	TOKEN_REVIEW_MAX = 1024,
-	TOKEN_REVIEW_OPEN_MAX = 256,     /* without a result */
-	TOKEN_REVIEW_IDENTITIES_MAX = 8, /* of one Node at a time */
+	TOKEN_REVIEW_OPEN_MAX = 256,     /* reviews that have no result yet */
+	TOKEN_REVIEW_IDENTITIES_MAX = 8, /* keys that one Node may have at a time */
 	REVIEW_INTERVAL_MS = 10000,      /* for each source address, after a burst */
-	REVIEW_VALID_MS = 30000,         /* a result */
+	REVIEW_VALID_MS = 30000,         /* how long a result is kept */
 	REVIEW_RETRY_MS = 2000,
 };
 
@@ -266,25 +284,26 @@ struct token_reviews {
 	size_t own_len;
 };
 
-/* Stamps an ATTACH from this source address, and removes its token. Unless OK, *ret_why is set. */
+/* Checks the token of an ATTACH, and replaces it with a reference to the sender's Node. `source` is
+ * for the rate limit. Unless the result is OK, *ret_why is set. */
 enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
 				struct command *command, const char **ret_why);
-/* False: this RELEASE or LEAVE must wait. */
+/* Returns false if this is a RELEASE or LEAVE that exceeds its rate limit. */
 bool token_review_admit_return(struct leader_ctx *ctx, const struct command *command);
 
 /* ---- transfer.c */
 
 enum { TRANSFER_ASK_MS = 500, TRANSFER_WAIT_MS = 25000 /* less than weftctl waits */ };
 
-/* The view shows that this node or store has the ledger. */
+/* True if the node or store of this name has the ledger now. */
 bool transfer_is_done(const struct leader_ctx *ctx, const char *name);
 /* Returns why the ledger cannot move there, or NULL. */
 const char *transfer_why_not(struct leader_ctx *ctx, const char *name);
-/* Begins the move when no other runs, or says how it stands when the MOVE is repeated. */
+/* Handles MOVE: starts the transfer unless one is running, and reports its progress in *ret. */
 void transfer_requested(struct leader_ctx *ctx, const struct command *command, struct reply *ret);
-/* NULL, or why this node will not be the successor. */
+/* Returns why this node refuses to become the leader, or NULL. */
 const char *transfer_objection(const struct leader_ctx *ctx);
-/* Our leader's answer to the last entry. */
+/* Handles our writer's reply to the command that ends the term. */
 void transfer_stored(struct leader_ctx *ctx, const struct reply *reply);
 void transfer_etcd_answered(struct leader_ctx *ctx, const struct call_answer *answer);
 bool transfer_can_use_etcd(const struct leader_ctx *ctx, const struct uid *uid);
@@ -312,7 +331,7 @@ struct leader_ctx {
 	struct transfer transfer;
 	struct force force;
 	struct catch_up catch_up;
-	struct quota command_quota; /* the leader's (leader/commands.c) */
+	struct quota command_quota; /* limits each sender's commands */
 	struct token_reviews reviews;
 	struct node_gc node_gc;
 	struct admin admin;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * `weftctl ledger save` and `restore` (protocol.md 3.8). A saved ledger is a signed version like
- * any other, so it only becomes this node's view, and every newer one replaces it. Then force.c
- * begins a term on it, or shared_store.c writes it back. Both ask the members first.
+ * any other. A restore only makes it this node's view, where any newer version replaces it. After
+ * the node has caught up, force.c begins a term on it, or shared_store.c writes it back.
  */
 #include "base/xalloc.h"
 #include "core/leader/private.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One call at a time to an object of the API server, for lease.c and shared_store.c. Each call
- * ends exactly once: with its first answer, or as FAILED when its time is over.
+ * One call to a shared store, for lease.c, shared_store.c and transfer.c. weft-kube or weft-etcd
+ * carries it out. Each call ends exactly once: with its first answer, or as FAILED when its time is
+ * over.
  */
 #include "core/leader/private.h"
 
@@ -42,7 +43,8 @@ const struct call_answer *shared_call_close(const struct leader_ctx *ctx, struct
 
 	if (!open->id)
 		return NULL;
-	/* A process that was frozen may get an answer from before the store went back. */
+	/* A late answer is ignored: if this process was frozen, the store may have been restored
+	 * since it answered. */
 	if (!GUARD(call_in_time, !instant_reached(ctx->out->now, open->until)))
 		answer = ctx->settings->etcd ? &etcd_silence : &silence;
 	else if (!answer || !GUARD(call_is_open, answer->id == open->id))

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger in the API server (protocol.md 3.2, 3.7). A member reads only its head, to learn whom
- * to follow. The holder of the Lease carries the leader's writes there. It has one way to recover,
- * whatever went wrong: read the value, hear the witnesses, and continue on the newer of the two.
- * etcd serves the same calls, but has no list of nodes: the ledger's members stand in for it.
+ * Keeps the ledger in a shared store: a ConfigMap in Kubernetes, or keys in etcd (protocol.md 3.2
+ * and 3.7). Both offer the same calls, and replace a value only if it is still the one that was
+ * read. etcd has no list of Nodes, so there the ledger's members stand in for that.
  *
- *   FOLLOWING --Lease--> READING --read--> ASKING --heard--> KEEPING
- *       ^                   ^                 |                 |
- *       Lease lost          +--- changed, or no answer ---------+
+ * A member reads only the head, a short summary that names the leader, its key and the version. It
+ * learns from that whom to follow, and gets the rows by gossip. The holder of the lease writes each
+ * version of its writer to the store. Whatever goes wrong, it recovers in one way: it reads the
+ * stored ledger, catches up with the members, and continues on the newer of the two.
+ *
+ *   FOLLOWING --lease taken--> READING --read--> ASKING --caught up--> LEADING
+ *       ^                         ^                 |                     |
+ *   lease lost, in any state      +------ a conflict, or no answer -------+
  */
 #include "core/leader/private.h"
 
@@ -40,19 +44,19 @@ static void move_store(struct leader_ctx *ctx, enum shared_store_state next)
 /* Kubernetes nodes may have joined a cluster whose ledger is a file. */
 static bool is_in_use(const struct leader_ctx *ctx)
 {
-	if (ctx->settings->etcd)
-		return ctx->node->k8s.has_store;
-	return ctx->node->k8s.has_store && ctx->node->k8s.whole.number &&
-	       (ctx->view->version == 0 || ctx->view->config.shared ||
-		trust_obeys_store(ctx->replica));
+	bool is_file = ctx->view->version > 0 && !ctx->view->config.shared &&
+		       !trust_obeys_store(ctx->replica);
+
+	if (!ctx->node->k8s.has_store)
+		return false;
+	return ctx->settings->etcd || (ctx->node->k8s.whole.number && !is_file);
 }
 
 /* Only a member of a cluster that has moved to etcd asks for its lease. So no node creates a
  * cluster there, and a node with a wrong secret cannot take the ledger. */
 static bool uses_lease(const struct leader_ctx *ctx)
 {
-	return ctx->node->k8s.head_read && (!ctx->settings->etcd || ctx->view->config.shared ||
-					    trust_obeys_store(ctx->replica));
+	return ctx->node->k8s.head_read && (!ctx->settings->etcd || shared_store_is_etcd(ctx));
 }
 
 /* ---- queries of other modules */
@@ -65,11 +69,13 @@ size_t shared_store_other_nodes(const struct leader_ctx *ctx)
 
 bool shared_store_may_lead(const struct leader_ctx *ctx)
 {
-	return ctx->node->k8s.head_read && (ctx->node->k8s.whole.has_self || ctx->settings->etcd) &&
-	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
-	       ctx->node->k8s.role != ROLE_WORKER && ctx->session->state != SESSION_LEFT &&
-	       ctx->node->id_state != ID_DUPLICATE &&
-	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
+	const struct k8s *k8s = &ctx->node->k8s;
+	bool is_eligible = (k8s->whole.has_self || ctx->settings->etcd) && k8s->role != ROLE_WORKER;
+	bool can_serve = k8s->head_read && ctx->node->underlay.have && ctx->keys->ids.n > 0;
+
+	if (ctx->session->state == SESSION_LEFT || ctx->node->id_state == ID_DUPLICATE)
+		return false;
+	return is_eligible && can_serve && GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
 }
 
 bool shared_store_is_etcd(const struct leader_ctx *ctx)
@@ -91,7 +97,7 @@ bool shared_store_searches(const struct leader_ctx *ctx)
 	return ctx->store.state == SHARED_STORE_ASKING && ctx->view->version == 0;
 }
 
-static bool head_has_stood(const struct leader_ctx *ctx, int64_t ms)
+static bool term_is_older_than(const struct leader_ctx *ctx, int64_t ms)
 {
 	return ctx->node->k8s.head.term > 0 &&
 	       instant_diff_ms(ctx->out->now, ctx->store.head_since) >= ms;
@@ -103,7 +109,8 @@ bool shared_store_is_behind(const struct leader_ctx *ctx)
 	       !sign_pk_eq(&ctx->node->k8s.head.term_pk, &ctx->trust->term_pk);
 }
 
-/* A node without a ledger can restore nothing. It only needs a later term than its own. */
+/* A node without a ledger has nothing to restore. It takes the lease only to begin a term that it
+ * can follow. */
 bool shared_store_is_stranded(const struct leader_ctx *ctx)
 {
 	struct instant since = instant_max(ctx->store.behind_since, ctx->lease.holder_since);
@@ -112,13 +119,13 @@ bool shared_store_is_stranded(const struct leader_ctx *ctx)
 		return false;
 	if (ctx->view->version == 0)
 		return strcmp(ctx->node->k8s.head.node, ctx->lease.holder) == 0 &&
-		       head_has_stood(ctx, ELECTION_RIVAL_MS);
+		       term_is_older_than(ctx, ELECTION_RIVAL_MS);
 	return conns_count_all(ctx->conns, CONN_UP) > 0 &&
 	       GUARD(stranded_waits,
 		     instant_diff_ms(ctx->out->now, since) >= SHARED_STORE_STRANDED_MS);
 }
 
-/* Of a node that misses the leader, between two reads of the Lease. */
+/* Returns the longest pause between two reads of the lease by a node that misses the leader. */
 static int64_t longest_pause_ms(const struct leader_ctx *ctx)
 {
 	return shared_store_jitter_ms(ctx) < LEASE_MISSED_MS ? shared_store_jitter_ms(ctx)
@@ -133,7 +140,8 @@ static bool hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
 	return false;
 }
 
-/* Stranded nodes take the Lease from each other, so their wait must not begin with it. */
+/* Stranded nodes take the lease from each other. If their wait began anew with each change of
+ * holder, it would never end. */
 static int64_t waited_ms(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
@@ -151,7 +159,8 @@ static bool search_is_over(const struct leader_ctx *ctx)
 	       (ctx->view->version > 0 && waited_ms(ctx) >= SHARED_STORE_MISSING_MS);
 }
 
-/* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
+/* A neighbour claims a term that the store lacks. We cannot verify that, but if it is true, that
+ * node soon takes the lease and restores its ledger. */
 static bool awaits_stranded_node(const struct leader_ctx *ctx, uint64_t term)
 {
 	int64_t wait_ms = SHARED_STORE_MISSING_MS + 2 * longest_pause_ms(ctx);
@@ -170,13 +179,14 @@ const char *shared_store_node_to_dial(const struct leader_ctx *ctx)
 	const struct ledger_head *head = &ctx->node->k8s.head;
 
 	if (head->version <= ctx->view->version || k8s_is_another(ctx->node) ||
-	    !head_has_stood(ctx,
-			    ctx->view->version ? SHARED_STORE_GOSSIP_MS : SHARED_STORE_RETRY_MS))
+	    !term_is_older_than(ctx, ctx->view->version ? SHARED_STORE_GOSSIP_MS
+							: SHARED_STORE_RETRY_MS))
 		return NULL;
 	return head->node;
 }
 
-/* A descendant has each row as it is stored, or has changed it after the stored version. */
+/* If our view descends from the stored ledger, each row is either the same in both, or has changed
+ * in our view after the stored version. */
 static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
 {
 	const struct ledger *stored = &ctx->store.value, *view = ctx->view;
@@ -192,7 +202,8 @@ static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
 	if (known)
 		return !MUTANT(fork_by_owner) && known->changed <= stored->version &&
 		       known->changed != owner->changed;
-	/* That owner has come since the restore, or had gone before it. Clocks can be wrong. */
+	/* We do not know that owner. It has either joined since the restore, or left long before
+	 * it. The times tell which, but clocks can be wrong, so it must also be connected. */
 	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
 	       GUARD(fork_owner_lives, conns_up_with(ctx->conns, &owner->uid));
 }
@@ -241,7 +252,7 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 			k8s_ledger_name(ctx->node), head->node, node_reset_name(ctx->node));
 }
 
-static uint64_t highest_claim(const struct leader_ctx *ctx)
+static uint64_t highest_term_heard(const struct leader_ctx *ctx)
 {
 	uint64_t term = ctx->trust->term;
 
@@ -262,21 +273,34 @@ static int64_t retry_ms(const struct shared_store *store)
  * write. */
 static bool must_read_own_blocks(const struct leader_ctx *ctx)
 {
-	return !ctx->session->store_read && head_has_stood(ctx, SHARED_STORE_GOSSIP_MS);
+	return !ctx->session->store_read && term_is_older_than(ctx, SHARED_STORE_GOSSIP_MS);
 }
 
-/* The leader has lost the term that it wrote. If the store has too, it waits for us to restore
- * it. */
+/* True if the leader no longer follows the term that it wrote. If the store has lost it too, the
+ * leader waits for us to restore it. */
 static bool leader_lacks_its_term(const struct leader_ctx *ctx)
 {
 	const struct ledger_head *head = &ctx->node->k8s.head;
 
-	FOR_EACH_CONN (conn, ctx->conns)
-		if (conn->state == CONN_UP && !sign_pk_eq(&conn->feed.shows, &head->term_pk) &&
-		    instant_after(conn->since, ctx->store.head_since) &&
-		    strcmp(conn->name, head->node) == 0)
+	FOR_EACH_CONN (conn, ctx->conns) {
+		if (conn->state != CONN_UP || strcmp(conn->name, head->node) != 0)
+			continue;
+		if (instant_after(conn->since, ctx->store.head_since) &&
+		    !sign_pk_eq(&conn->feed.shows, &head->term_pk))
 			return true;
+	}
 	return false;
+}
+
+/* True if the head will probably change soon, or if we wait for it to. */
+static bool head_is_unsettled(const struct leader_ctx *ctx)
+{
+	bool has_new_holder = strcmp(ctx->node->k8s.head.node, ctx->lease.holder) != 0 &&
+			      instant_after(ctx->lease.answered_at, ctx->store.answered_at);
+
+	if (ctx->view->version == 0 || k8s_is_another(ctx->node) || must_read_own_blocks(ctx))
+		return true;
+	return has_new_holder || leader_lacks_its_term(ctx);
 }
 
 /* Members poll the head. With a watch, each write would be sent to thousands of nodes. */
@@ -284,23 +308,20 @@ static int64_t head_pause_ms(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
 	int64_t factor = 1 + (int64_t)shared_store_other_nodes(ctx) / SHARED_STORE_HEAD_NODES;
-	uint64_t claim = highest_claim(ctx);
+	uint64_t claim = highest_term_heard(ctx);
 
 	if (ctx->settings->etcd && (store->call.trouble[0] || !ctx->node->k8s.head_read))
 		return retry_ms(store) * factor;
 	if (claim > ctx->node->k8s.head.term && claim != store->claimed)
 		return SHARED_STORE_RETRY_MS;
-	if (claim > ctx->node->k8s.head.term || ctx->view->version == 0 ||
-	    k8s_is_another(ctx->node) || must_read_own_blocks(ctx) || leader_lacks_its_term(ctx) ||
-	    (strcmp(ctx->node->k8s.head.node, ctx->lease.holder) != 0 &&
-	     instant_after(ctx->lease.answered_at, store->answered_at)))
+	if (claim > ctx->node->k8s.head.term || head_is_unsettled(ctx))
 		return retry_ms(store) * factor;
 	return SHARED_STORE_HEAD_MS * factor;
 }
 
 /* ---- reading, and what follows from it */
 
-static void doubt_store(struct leader_ctx *ctx, const char *why)
+static void read_store_again(struct leader_ctx *ctx, const char *why)
 {
 	if (ctx->store.state == SHARED_STORE_LEADING && ledger_writer_is_active(ctx->node->writer))
 		out_log(ctx->out, TRACE_WARN,
@@ -324,7 +345,7 @@ static bool head_describes(const struct ledger_head *head, const struct ledger *
 	return head->version == value->version && hash_eq(&head->root, &value->root);
 }
 
-/* NULL, or why this node cannot build on it. */
+/* Loads the answer into store.value. Returns why this node cannot use that ledger, or NULL. */
 static const char *load_value(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	struct ledger *value = &ctx->store.value;
@@ -355,12 +376,14 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 	move_store(ctx, SHARED_STORE_ASKING);
 	ctx->dial->changed = true;
 	catch_up_begin(ctx);
-	/* A restore would have changed the Lease, or failed a call. */
+	/* The store was not restored while we watched the lease expire: that would have changed the
+	 * lease, or failed a call. */
 	if (ctx->lease.taken && !MUTANT(taker_asks_late))
 		catch_up_backdate(ctx, ctx->lease.quiet_since, ctx->store.value.version);
 }
 
-/* catch_up.c needs a view, and no node has one after all were replaced or restarted. */
+/* Stands in for catch_up.c, which needs a view. After all nodes were replaced or restarted, none
+ * may have one. */
 static bool nobody_knows_more(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
@@ -375,12 +398,14 @@ static bool nobody_knows_more(const struct leader_ctx *ctx)
 
 static bool may_build_on(const struct leader_ctx *ctx, const struct ledger *base)
 {
-	return GUARD(shared_caught_up, catch_up_is_done(ctx) || (shared_store_searches(ctx) &&
-								 nobody_knows_more(ctx))) &&
+	uint64_t proven = ctx->election.proven;
+	bool caught_up = catch_up_is_done(ctx) ||
+			 (shared_store_searches(ctx) && nobody_knows_more(ctx));
+	bool has_proven = base->version >= proven || ctx->view->version >= proven;
+
+	return GUARD(shared_caught_up, caught_up) &&
 	       GUARD(shared_awaits_claim, !awaits_stranded_node(ctx, base->config.term)) &&
-	       GUARD(shared_on_proven, base->version >= ctx->election.proven ||
-					       ctx->view->version >= ctx->election.proven ||
-					       search_is_over(ctx));
+	       GUARD(shared_on_proven, has_proven || search_is_over(ctx));
 }
 
 static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
@@ -408,7 +433,8 @@ static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
 	election_begin(ctx, base, 0);
 }
 
-/* After a restore the higher number may be that of a lost term. */
+/* Chooses the newer of the stored ledger and our view. But after a restore of the store, our view
+ * may belong to a term that the cluster has abandoned. */
 static const struct ledger *choose_base(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
@@ -424,7 +450,8 @@ static bool start_leading(struct leader_ctx *ctx)
 {
 	const struct ledger *base = choose_base(ctx);
 
-	/* If there was an object, nodes may have joined since they said that they know none. */
+	/* If the store once had a ledger, nodes may have joined that cluster since they told us
+	 * that they knew none. */
 	if (base->version == 0)
 		return (ctx->store.head_since.ms == 0 || catch_up_is_done(ctx)) &&
 		       bootstrap_try_shared(ctx);
@@ -480,7 +507,7 @@ static void value_written(struct leader_ctx *ctx, const struct call_answer *answ
 	if (value && head_describes(&store->written, value))
 		ledger_writer_pending_stored(ctx->node->writer, ctx->out);
 	else
-		doubt_store(ctx, "the term has ended");
+		read_store_again(ctx, "the term has ended");
 }
 
 static bool is_fuller_than(const struct shared_store *store, uint32_t percent)
@@ -488,7 +515,7 @@ static bool is_fuller_than(const struct shared_store *store, uint32_t percent)
 	return store->bytes >= SHARED_BYTES_MAX / 100 * percent;
 }
 
-/* A value that is too large would fail every write, also the one that frees a row. */
+/* A ledger that is too large would fail every write, even the one that frees a row. */
 bool shared_store_reserve_room(struct leader_ctx *ctx, const struct command *command)
 {
 	struct shared_store *store = &ctx->store;
@@ -507,7 +534,15 @@ bool shared_store_reserve_room(struct leader_ctx *ctx, const struct command *com
 
 /* ---- answers and time */
 
-static void ledger_answered(struct leader_ctx *ctx, const struct call_answer *answer)
+static bool has_other_writer(const struct shared_store *store, const struct call_answer *answer)
+{
+	if (!GUARD(changed_is_not_stored, answer->result != CALL_CHANGED))
+		return true;
+	return store->call.type == CALL_READ_HEAD &&
+	       !GUARD(head_unchanged, revision_eq(&answer->revision, &store->revision));
+}
+
+static void handle_answer(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	struct shared_store *store = &ctx->store;
 	enum call_type type = store->call.type;
@@ -526,13 +561,12 @@ static void ledger_answered(struct leader_ctx *ctx, const struct call_answer *an
 		ledger_done(&store->value);
 	} else if (!GUARD(silence_is_not_stored, answer->result != CALL_FAILED)) {
 		store->n_failures++;
-		doubt_store(ctx, answer->text);
+		read_store_again(ctx, answer->text);
 	} else if (type == CALL_READ_LEDGER) {
 		value_read(ctx, answer);
-	} else if (!GUARD(changed_is_not_stored, answer->result != CALL_CHANGED) ||
-		   (type == CALL_READ_HEAD &&
-		    !GUARD(head_unchanged, revision_eq(&answer->revision, &store->revision)))) {
-		doubt_store(ctx, out_text(ctx->out, "%s has changed", k8s_ledger_name(ctx->node)));
+	} else if (has_other_writer(store, answer)) {
+		read_store_again(ctx,
+				 out_text(ctx->out, "%s has changed", k8s_ledger_name(ctx->node)));
 	} else {
 		store->n_tries = 0;
 		if (type == CALL_WRITE_LEDGER)
@@ -551,13 +585,13 @@ void shared_store_answered(struct leader_ctx *ctx, const struct call_answer *ans
 		lease_answered(ctx, ended);
 		if (ended->result == CALL_FAILED && store->state != SHARED_STORE_FOLLOWING) {
 			store->n_failures = 0;
-			doubt_store(ctx, ended->text);
+			read_store_again(ctx, ended->text);
 		}
 	}
 	if ((ended = shared_call_close(ctx, &store->check, answer)))
 		transfer_etcd_answered(ctx, ended);
 	if ((ended = shared_call_close(ctx, &store->call, answer)))
-		ledger_answered(ctx, ended);
+		handle_answer(ctx, ended);
 }
 
 static void follow_lease(struct leader_ctx *ctx)
@@ -571,7 +605,7 @@ static void follow_lease(struct leader_ctx *ctx)
 	move_store(ctx, ctx->lease.held ? SHARED_STORE_READING : SHARED_STORE_FOLLOWING);
 }
 
-/* A holder reads the head too: an idle one would not notice that the object is gone. */
+/* The leader polls the head too, or an idle one would not notice that the stored ledger is gone. */
 static struct instant next_read_at(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
@@ -612,7 +646,7 @@ void shared_store_run(struct leader_ctx *ctx)
 	if (ledger_writer_pending(ctx->node->writer)) {
 		write_value(ctx, ledger_writer_pending(ctx->node->writer));
 	} else if (instant_reached(ctx->out->now, next_read_at(ctx))) {
-		store->claimed = highest_claim(ctx);
+		store->claimed = highest_term_heard(ctx);
 		(void)shared_call_open(ctx, &store->call,
 				       store->state == SHARED_STORE_READING ||
 						       must_read_own_blocks(ctx)
@@ -621,7 +655,7 @@ void shared_store_run(struct leader_ctx *ctx)
 	}
 }
 
-/* The waits of ASKING need no deadline: weft-kube speaks once a second. */
+/* The waits in state ASKING need no timer, because weft-kube sends an update every second. */
 struct instant shared_store_deadline(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
@@ -632,6 +666,12 @@ struct instant shared_store_deadline(const struct leader_ctx *ctx)
 		return store->check.until;
 	return instant_min(store->call.id ? store->call.until : next_read_at(ctx),
 			   uses_lease(ctx) ? lease_deadline(ctx) : instant_never());
+}
+
+static bool ledger_is_lost(const struct leader_ctx *ctx)
+{
+	return node_in_cluster(ctx->node) && ctx->node->k8s.head.term == 0 &&
+	       ctx->view->version == 0;
 }
 
 const char *shared_store_warning(struct leader_ctx *ctx)
@@ -654,8 +694,7 @@ const char *shared_store_warning(struct leader_ctx *ctx)
 				"the ledger's store fails, so new blocks may wait; owned blocks "
 				"keep serving: %s",
 				trouble);
-	if (uses_lease(ctx) && ctx->node->k8s.head.term == 0 && ctx->view->version == 0 &&
-	    node_in_cluster(ctx->node))
+	if (uses_lease(ctx) && ledger_is_lost(ctx))
 		return out_text(ctx->out,
 				"%s is gone, and no connected node has the ledger: start the "
 				"node that kept it last, or restore %s",

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * In Kubernetes the token of an agent's pod proves its node's name (protocol.md 2.1). The leader's
- * weft-kube has the API server review it; commands.c answers BUSY meanwhile, and the next ATTACH
- * finds the result here. A token is kept only until weft-kube has it, and is never printed.
+ * In Kubernetes, a joining agent proves its Node's name with the service account token of its pod
+ * (protocol.md 2.1). The leader's weft-kube has the API server review that token. Meanwhile
+ * commands.c answers BUSY, and the repeated ATTACH finds the result here. A token is kept only
+ * until weft-kube has it, and is never printed.
  *
- *   WAITING --given to weft-kube--> ASKED --its finding--> PROVEN, REJECTED or FAILED
+ *   WAITING --given to weft-kube--> ASKED --its answer--> PROVEN, REJECTED or FAILED
  */
 #include "core/leader/private.h"
 
@@ -120,9 +121,11 @@ size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question
 		review->state = REVIEW_ASKED;
 		review->until = instant_add_ms(ctx->out->now, K8S_QUESTION_MS);
 		review->question = k8s_question_id(ctx->node);
-		ret[n++] = (struct k8s_question){ review->question,
-						  copy_token(ctx, review->token, review->token_len),
-						  "" };
+		ret[n++] = (struct k8s_question){
+			.id = review->question,
+			.token = copy_token(ctx, review->token, review->token_len),
+			.node = "",
+		};
 		free(review->token);
 		review->token = NULL;
 	}
@@ -194,7 +197,8 @@ static void stamp_ref(struct command *command, const char *ref)
 	memcpy(command->attach.node_ref, ref, strlen(ref) + 1);
 }
 
-/* Only a row with a reference is reclaimed when its Node is gone. */
+/* A row is reclaimed automatically only if it refers to a Node. "?" stands for a Node whose uid we
+ * do not know. */
 static void stamp_proven(struct command *command, const char *ref)
 {
 	stamp_ref(command, ref[0] ? ref : "?");
@@ -206,14 +210,15 @@ void token_review_stamp_own(const struct leader_ctx *ctx, struct command *comman
 		stamp_proven(command, k8s_node_ref(ctx->node));
 }
 
+/* True if a host that is no Node, and so has no token, may join under this name. */
 static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, name);
+	bool is_unlisted = ctx->node->k8s.whole.number && !k8s_lists(ctx->node, name);
+	bool was_node = row && row->status == PEER_ATTACHED && row->node_ref[0];
 
 	return GUARD(plain_nodes_allowed, ctx->settings->plain_nodes) &&
-	       GUARD(plain_is_unlisted,
-		     ctx->node->k8s.whole.number && !k8s_lists(ctx->node, name)) &&
-	       GUARD(plain_has_no_node, !row || row->status != PEER_ATTACHED || !row->node_ref[0]);
+	       GUARD(plain_is_unlisted, is_unlisted) && GUARD(plain_has_no_node, !was_node);
 }
 
 /* Each new key gets a row, so one broken Node could otherwise fill the ledger. */
@@ -240,7 +245,8 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	stamp_ref(command, own ? own->node_ref : "");
 	if (own && GUARD(row_proves_its_name, strcmp(own->name, command->attach.name) == 0))
 		return OUTCOME_OK;
-	/* Not DENIED: a fenced agent shows its token as soon as it has the ledger. */
+	/* Without a token the answer is BUSY and not DENIED: an agent whose row was reclaimed sends
+	 * its token as soon as it sees that in the ledger. */
 	*ret_why =
 		"in Kubernetes a node joins with the token of Weft's pod; a host that is no Node "
 		"needs a name of its own, and WEFT_PLAIN_NODES=on in Weft's DaemonSet";
@@ -269,17 +275,15 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 bool token_review_admit_return(struct leader_ctx *ctx, const struct command *command)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &command->uid);
+	const char *name = "";
 	struct uid node;
 
 	if ((command->op != COMMAND_RELEASE && command->op != COMMAND_LEAVE) || !ctx->settings->k8s)
 		return true;
-	memcpy(node.b,
-	       hash_name(!row               ? ""
-			 : row->node_ref[0] ? row->node_ref
-					    : row->name)
-		       .b,
-	       sizeof(node.b));
-	/* A command is repeated until it has changed the row, which may take long. */
+	if (row)
+		name = row->node_ref[0] ? row->node_ref : row->name;
+	memcpy(node.b, hash_name(name).b, sizeof(node.b));
+	/* The sender repeats its command until its row changes. Those repetitions are free. */
 	return quota_admit_once(&ctx->reviews.quota, &node, row ? row->changed : 0, LEDGER_COOL_MS,
 				ctx->out->now);
 }

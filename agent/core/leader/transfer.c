@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A leader with a file hands the ledger over, because it leaves or is told to (protocol.md 3.2).
+ * Hands a file's ledger to another node, or moves it into a shared store (protocol.md 3.8). An
+ * operator asks for that, or the leader leaves the cluster. The leader asks the successor for its
+ * consent, and then ends its term with a last version that names the successor.
  *
- *   NONE --move, leave--> ASKING --the successor agrees--> ENDING --a later term shows--> NONE
- *                         ASKING <--the last entry is refused-- ENDING      timed out: NONE
+ *   NONE --move, leave--> ASKING --the successor agrees--> ENDING --a later term arrives--> NONE
+ *                         ASKING <--the write is refused-- ENDING      after a timeout: NONE
  *
- * Nothing here is durable. Once the last entry is stored, gossip carries it, and the successor
- * begins its term when it sees the entry (election.c), whichever of the two is killed meanwhile.
+ * This state is not stored. Once the last version is on disk, gossip carries it, and the successor
+ * begins its term when it sees that version (election.c). Either node may be killed meanwhile.
  */
 #include "core/leader/private.h"
 
@@ -34,14 +36,21 @@ static void begin_transfer(struct leader_ctx *ctx, uint64_t request,
 	STATE_MOVE(may_become, ctx->transfer.state, TRANSFER_ASKING);
 }
 
-/* Whichever node gets the Lease finds no object, and begins its term on our last entry. */
+static bool can_write_configmap(const struct leader_ctx *ctx)
+{
+	const struct k8s *k8s = &ctx->node->k8s;
+
+	if (k8s->trouble[0] || k8s_is_another(ctx->node))
+		return false;
+	return GUARD(share_with_api, k8s->has_store && k8s->whole.has_self);
+}
+
+/* Whichever node gets the lease finds the store empty, and begins its term on our last version. */
 static void move_to_shared_store(struct leader_ctx *ctx)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
 
-	if (!ctx->settings->etcd &&
-	    (!GUARD(share_with_api, ctx->node->k8s.has_store && ctx->node->k8s.whole.has_self) ||
-	     ctx->node->k8s.trouble[0] || k8s_is_another(ctx->node))) {
+	if (!ctx->settings->etcd && !can_write_configmap(ctx)) {
 		text_line(ctx->transfer.why,
 			  "the leader cannot write the ConfigMap weft-ledger; move the ledger to a "
 			  "Kubernetes node without warnings first");
@@ -80,8 +89,11 @@ static void check_etcd(struct leader_ctx *ctx)
 				     ? ctx->settings->etcd && ctx->node->k8s.has_store
 				     : transfer_can_use_etcd(ctx, &row->uid);
 
-		if (row->status == PEER_ATTACHED && !ready && n++ == 0)
+		if (row->status != PEER_ATTACHED || ready)
+			continue;
+		if (!name)
 			name = row->name;
+		n++;
 	}
 	if (n > 0) {
 		text_line(ctx->transfer.why,
@@ -125,7 +137,8 @@ static bool names_store(const struct leader_ctx *ctx, const char *name)
 	       (!ctx->settings->etcd && strcmp(name, "store:kubernetes") == 0);
 }
 
-/* The view may name a node that is dead, so another leader must confirm a MOVE itself. */
+/* The view may name a leader that is dead. So a move to another node counts as done only when that
+ * node has confirmed it. */
 bool transfer_is_done(const struct leader_ctx *ctx, const char *name)
 {
 	if (names_store(ctx, name))
@@ -231,8 +244,9 @@ void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struc
 	struct transfer *transfer = &ctx->transfer;
 	const struct peer_row *successor = ledger_member(ctx->view, &conn->uid);
 
-	if (transfer->state != TRANSFER_ASKING || reply->seq != transfer->seq || !successor ||
-	    !GUARD(successor_was_asked, may_succeed(ctx, conn)))
+	if (transfer->state != TRANSFER_ASKING || reply->seq != transfer->seq)
+		return;
+	if (!successor || !GUARD(successor_was_asked, may_succeed(ctx, conn)))
 		return;
 	if (!GUARD(successor_agrees, reply->outcome == OUTCOME_OK)) {
 		text_line(transfer->why, "%s refuses: %s", successor->name, reply->text);
@@ -251,10 +265,15 @@ void transfer_stored(struct leader_ctx *ctx, const struct reply *reply)
 		return;
 	text_line(transfer->why, "%s", reply->text);
 	transfer->ask_at = instant_add_ms(ctx->out->now, WRITER_RETRY_MS);
+	/* A move into a shared store has no successor that we could ask again. */
 	if (uid_eq(&transfer->wanted, &ctx->settings->uid))
-		transfer->until =
-			ctx->out->now; /* the shared store: there is no successor to ask again */
+		transfer->until = ctx->out->now;
 	STATE_MOVE(may_become, transfer->state, TRANSFER_ASKING);
+}
+
+static bool leads_file(const struct leader_ctx *ctx)
+{
+	return ledger_writer_is_active(ctx->node->writer) && !ctx->view->config.shared;
 }
 
 void transfer_run(struct leader_ctx *ctx)
@@ -265,8 +284,7 @@ void transfer_run(struct leader_ctx *ctx)
 		(ctx->view->config.shared || !ledger_is_leader(ctx->view, &ctx->settings->uid));
 
 	if (transfer->state == TRANSFER_NONE) {
-		if (ctx->session->leave_wanted && ledger_writer_is_active(ctx->node->writer) &&
-		    !ctx->view->config.shared && !ctx->store.check.id)
+		if (ctx->session->leave_wanted && leads_file(ctx) && !is_moving(ctx))
 			begin_transfer(ctx, 0, NULL);
 	} else if (moved || instant_reached(ctx->out->now, transfer->until)) {
 		STATE_MOVE(may_become, transfer->state, TRANSFER_NONE);

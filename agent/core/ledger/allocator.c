@@ -1,14 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which FREE blocks a peer gets, from the ledger and one stamped number alone (protocol.md 3.4), so
- * that its blocks stay one or two runs, and a run is one kernel route on every other node.
+ * Chooses the FREE blocks that a node gets (protocol.md 3.4). Each aligned run of one node's blocks
+ * is a single route on all other nodes, so the aim is to keep its blocks in one or two runs. Three
+ * strategies are tried in turn:
  *
- * In this order, with blocks that were reclaimed on weak evidence only when no other is left:
- *   near   beside an own block: the smallest aligned run around it that holds nobody else's
- *   home   the first aligned super-block, from a slot given by the hash of the uid on, that nobody
- *          uses: there is room to grow, and two peers that join at once do not interleave
- *   fit    the smallest aligned free run that is large enough, else the largest
- * Every leader computes the same, so nothing here may depend on anything but the arguments.
+ *   near   a block beside the node's own, in the smallest aligned run that no other node uses
+ *   home   the start of an unused aligned run with room to grow. The search begins at a hash of
+ *          the uid, so that nodes which join together do not interleave
+ *   fit    the smallest aligned free run that is large enough, or else the largest
+ *
+ * A block is "weak" if it was reclaimed without its owner's consent, so that pods may still run in
+ * it. Weak blocks are granted only when no other is left.
+ *
+ * Every leader must choose alike, so nothing here may depend on anything but the arguments.
  */
 #include "core/ledger/private.h"
 
@@ -39,21 +43,22 @@ uint32_t ledger_fair_share(const struct ledger *ledger, uint32_t members)
 	return share ? (uint32_t)share : 1;
 }
 
-static bool is_free(const struct allocator *allocator, uint32_t block, bool weak)
+static bool is_free(const struct allocator *allocator, uint32_t block, bool allow_weak)
 {
 	const struct block_row *row = &allocator->ledger->blocks[block];
 
-	return row->state == BLOCK_FREE && (weak || !row->weak);
+	return row->state == BLOCK_FREE && (allow_weak || !row->weak);
 }
 
-/* The first free block of a run that holds free and own blocks alone. */
+/* Finds the first free block of a run. Fails if the run has a block that is neither free nor the
+ * node's own. */
 static bool first_beside_own(const struct allocator *allocator, uint32_t base, uint32_t len,
-			     bool weak, uint32_t *ret)
+			     bool allow_weak, uint32_t *ret)
 {
 	bool found = false;
 
 	for (uint32_t i = base; i < base + len; i++) {
-		if (is_free(allocator, i, weak)) {
+		if (is_free(allocator, i, allow_weak)) {
 			if (!found)
 				*ret = i;
 			found = true;
@@ -64,7 +69,7 @@ static bool first_beside_own(const struct allocator *allocator, uint32_t base, u
 	return found;
 }
 
-static bool choose_near(const struct allocator *allocator, bool weak, uint32_t *ret)
+static bool choose_near(const struct allocator *allocator, bool allow_weak, uint32_t *ret)
 {
 	for (uint32_t level = 1; level <= NEAR_LEVEL_MAX; level++) {
 		uint32_t len = UINT32_C(1) << level, before = UINT32_MAX;
@@ -74,7 +79,8 @@ static bool choose_near(const struct allocator *allocator, bool weak, uint32_t *
 		for (size_t i = 0; i < allocator->n_own; i++) {
 			uint32_t base = allocator->own[i] & ~(len - 1);
 
-			if (base != before && first_beside_own(allocator, base, len, weak, ret))
+			if (base != before &&
+			    first_beside_own(allocator, base, len, allow_weak, ret))
 				return true;
 			before = base;
 		}
@@ -82,10 +88,11 @@ static bool choose_near(const struct allocator *allocator, bool weak, uint32_t *
 	return false;
 }
 
-static bool run_is_free(const struct allocator *allocator, uint32_t base, uint32_t len, bool weak)
+static bool run_is_free(const struct allocator *allocator, uint32_t base, uint32_t len,
+			bool allow_weak)
 {
 	for (uint32_t i = base; i < base + len; i++)
-		if (!is_free(allocator, i, weak))
+		if (!is_free(allocator, i, allow_weak))
 			return false;
 	return true;
 }
@@ -99,8 +106,8 @@ static uint32_t power_of_two_up(uint32_t n)
 	return power;
 }
 
-/* As large as a fair share allows, so that every peer finds a super-block of its own, but never too
- * small for what is wanted now. */
+/* Returns the length of a home run. It is as large as the fair share allows, so that every node
+ * finds one, but never smaller than what is needed now. */
 static uint32_t home_len(const struct allocator *allocator, uint32_t need)
 {
 	uint32_t share = ledger_fair_share(allocator->ledger, allocator->members);
@@ -111,7 +118,8 @@ static uint32_t home_len(const struct allocator *allocator, uint32_t need)
 	return len;
 }
 
-static bool choose_home(const struct allocator *allocator, uint32_t need, bool weak, uint32_t *ret)
+static bool choose_home(const struct allocator *allocator, uint32_t need, bool allow_weak,
+			uint32_t *ret)
 {
 	uint32_t len = home_len(allocator, need);
 	uint32_t slots = allocator->ledger->n_blocks / len;
@@ -123,19 +131,19 @@ static bool choose_home(const struct allocator *allocator, uint32_t need, bool w
 			   slots);
 	for (uint32_t i = 0; i < slots; i++) {
 		*ret = (first + i) % slots * len;
-		if (run_is_free(allocator, *ret, len, weak))
+		if (run_is_free(allocator, *ret, len, allow_weak))
 			return true;
 	}
 	return false;
 }
 
 /* The largest aligned free run that begins at this free block. */
-static uint32_t free_run_len(const struct allocator *allocator, uint32_t base, bool weak)
+static uint32_t free_run_len(const struct allocator *allocator, uint32_t base, bool allow_weak)
 {
 	uint32_t len = 1;
 
 	while (base % (len * 2) == 0 && base + len * 2 <= allocator->ledger->n_blocks &&
-	       run_is_free(allocator, base + len, len, weak))
+	       run_is_free(allocator, base + len, len, allow_weak))
 		len *= 2;
 	return len;
 }
@@ -147,15 +155,16 @@ static bool fits_better(uint32_t len, uint32_t best, uint32_t need)
 	return len >= need && len < best;
 }
 
-static bool choose_fit(const struct allocator *allocator, uint32_t need, bool weak, uint32_t *ret)
+static bool choose_fit(const struct allocator *allocator, uint32_t need, bool allow_weak,
+		       uint32_t *ret)
 {
 	uint32_t best = 0, len;
 
 	for (uint32_t base = 0; base < allocator->ledger->n_blocks; base += len) {
 		len = 1;
-		if (!is_free(allocator, base, weak))
+		if (!is_free(allocator, base, allow_weak))
 			continue;
-		len = free_run_len(allocator, base, weak);
+		len = free_run_len(allocator, base, allow_weak);
 		if (fits_better(len, best, need)) {
 			best = len;
 			*ret = base;
@@ -164,14 +173,16 @@ static bool choose_fit(const struct allocator *allocator, uint32_t need, bool we
 	return best > 0;
 }
 
-static bool choose(const struct allocator *allocator, uint32_t need, bool weak, uint32_t *ret)
+static bool choose(const struct allocator *allocator, uint32_t need, bool allow_weak, uint32_t *ret)
 {
-	if (choose_near(allocator, weak, ret))
+	if (choose_near(allocator, allow_weak, ret))
 		return true;
-	/* Among thousands of peers a home has two blocks. A peer that outgrows it may grow more. */
-	if (allocator->n_own == 2 && need < 4 && choose_home(allocator, 4, weak, ret))
+	/* With thousands of nodes a home has only two blocks. A node that has outgrown it will
+	 * probably grow further, so it gets room for four. */
+	if (allocator->n_own == 2 && need < 4 && choose_home(allocator, 4, allow_weak, ret))
 		return true;
-	return choose_home(allocator, need, weak, ret) || choose_fit(allocator, need, weak, ret);
+	return choose_home(allocator, need, allow_weak, ret) ||
+	       choose_fit(allocator, need, allow_weak, ret);
 }
 
 static void remember(struct allocator *allocator, uint32_t block)

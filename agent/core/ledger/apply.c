@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rules by which commands change the ledger (protocol.md 3.3). ledger_apply() is the only
- * function that does so, and it reads nothing but the ledger and the command, to which the leader
- * has added what it observes. test/model/ledger.pml is the model of this file.
+ * What each command does to the ledger (protocol.md 3.3). ledger_apply() reads only the ledger and
+ * the command, to which the leader has added its observations. test/model/ledger.pml is a model of
+ * this file.
  *
- * A node's command takes effect at most once, and never after a later one: the sender's row keeps
- * the highest sequence number. The leader's own commands have guards of their own.
+ * A node numbers its commands, and its row keeps the highest number that was applied. So such a
+ * command takes effect at most once, and never after a later one. The leader's own commands have no
+ * such number; each is checked against the rows that it changes.
  */
 #include "core/ledger/private.h"
 
@@ -16,7 +17,7 @@
 #include "base/text.h"
 #include "core/api/mutants.h"
 
-/* ---- commands of a member: the ledger's version is raised, `row` is the sender's next row */
+/* ---- a member's commands. apply_in_order() has raised the version before it calls these. */
 
 static uint32_t count_blocks(const struct ledger *ledger, enum block_state state)
 {
@@ -27,7 +28,8 @@ static uint32_t count_blocks(const struct ledger *ledger, enum block_state state
 	return n;
 }
 
-/* How many blocks this ACQUIRE may give at most; the sentence says which bound it was. */
+/* Returns how many of the requested blocks may be granted. If these are fewer, the reply says
+ * why. */
 static size_t acquire_bound(const struct allocator *allocator, uint32_t count, uint32_t node_room,
 			    struct reply *reply)
 {
@@ -75,8 +77,8 @@ static void grant(struct ledger *ledger, const struct uid *uid, uint32_t block, 
 	reply->outcome = OUTCOME_OK;
 }
 
-/* A block that is taken is no error. The sender's ledger was old, and the new version shows it why
- * it got nothing. */
+/* Grants one specific block, for a pod with a fixed address. If it is taken, that is no error: the
+ * sender's ledger was old, and the new version shows it the owner. */
 static void acquire_exact(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	uint32_t block = command->acquire.block;
@@ -176,7 +178,7 @@ static bool apply_in_order(struct ledger *ledger, const struct command *command,
 	return true;
 }
 
-/* ---- EXPIRE and RECLAIM: a leader's own, without a sequence number */
+/* ---- EXPIRE and RECLAIM, which only the leader issues */
 
 static bool may_expire(const struct ledger *ledger, uint32_t block, uint64_t cooled)
 {
@@ -209,26 +211,34 @@ static bool apply_expire(struct ledger *ledger, const struct command *command, s
 	return true;
 }
 
-/* Returns how many more nodes may be reclaimed now. Blocks cool for 10 min, so the ledger itself
- * shows the recent ones, also to a new leader. */
+static bool cools_after_automatic_reclaim(const struct block_row *row)
+{
+	return row->state == BLOCK_COOLING &&
+	       (row->evidence == EVIDENCE_NODE_GONE || row->evidence == EVIDENCE_AGED);
+}
+
+/* At most a fifth of the nodes is reclaimed in 10 minutes. Reclaimed blocks cool for just that
+ * long, so even a new leader can count the recent reclaims in the ledger. The blocks of one reclaim
+ * share a version. */
 size_t ledger_reclaim_room(const struct ledger *ledger)
 {
 	struct ledger_walk walk = ledger_walk_after(ledger, 0);
-	size_t n_cooling = 0, most;
+	size_t n_recent = 0, most;
 	uint64_t last = 0;
 
 	while (ledger_walk_next(ledger, &walk)) {
-		const struct block_row *row = walk.peer ? NULL : &ledger->blocks[walk.block];
-
-		if (row && row->state == BLOCK_COOLING &&
-		    (row->evidence == EVIDENCE_NODE_GONE || row->evidence == EVIDENCE_AGED)) {
-			n_cooling += row->changed != last;
-			last = row->changed;
-		}
+		if (walk.peer || !cools_after_automatic_reclaim(&ledger->blocks[walk.block]))
+			continue;
+		if (walk.changed != last)
+			n_recent++;
+		last = walk.changed;
 	}
-	most = (ledger->n_attached + n_cooling) / 5;
-	most = most < 1 ? 1 : most > LEDGER_RECLAIMS_MAX ? LEDGER_RECLAIMS_MAX : most;
-	return most > n_cooling ? most - n_cooling : 0;
+	most = (ledger->n_attached + n_recent) / 5;
+	if (most < 1)
+		most = 1;
+	if (most > LEDGER_RECLAIMS_MAX)
+		most = LEDGER_RECLAIMS_MAX;
+	return most > n_recent ? most - n_recent : 0;
 }
 
 static bool is_new_ban(const struct ledger *ledger, const struct peer_row *row,
@@ -278,7 +288,8 @@ static void ban_uid(struct ledger *ledger, const struct uid *uid)
 	ledger_put_config(ledger, &config);
 }
 
-/* Pods may still run there, so the block cools long, and names its last owner. */
+/* Pods may still run in a reclaimed block. So it cools for longer, and its row keeps the last
+ * owner, which may ask for it back. */
 static void reclaim_block(struct ledger *ledger, uint32_t block, enum evidence evidence)
 {
 	struct block_row row = { .owner = ledger->blocks[block].owner,
@@ -290,12 +301,17 @@ static void reclaim_block(struct ledger *ledger, uint32_t block, enum evidence e
 	ledger_put_block(ledger, block, &row);
 }
 
+static enum evidence reclaim_evidence(const struct ledger *ledger, const struct command *command)
+{
+	if (!command->reclaim.node_gone)
+		return EVIDENCE_FORGOTTEN;
+	return ledger->config.reclaim_after_s ? EVIDENCE_AGED : EVIDENCE_NODE_GONE;
+}
+
 static bool apply_reclaim(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	const struct peer_row *row = ledger_peer(ledger, command->reclaim.name);
-	enum evidence evidence = !command->reclaim.node_gone      ? EVIDENCE_FORGOTTEN
-				 : ledger->config.reclaim_after_s ? EVIDENCE_AGED
-								  : EVIDENCE_NODE_GONE;
+	enum evidence evidence = reclaim_evidence(ledger, command);
 	struct peer_row next;
 
 	if (!may_reclaim(ledger, row, command, reply))
@@ -315,7 +331,8 @@ static bool apply_reclaim(struct ledger *ledger, const struct command *command, 
 	return true;
 }
 
-/* This must run before ledger_rehash(), while the leaves of these rows are still marked. */
+/* Records the time in the blocks that the last command has changed. This must run before
+ * ledger_rehash(), while their leaves are still marked. */
 static void date_blocks(struct ledger *ledger, uint32_t minute)
 {
 	struct ledger_walk walk = ledger_walk_after(ledger, ledger->version - 1);
@@ -347,7 +364,7 @@ void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state st
 	ledger_put_block(ledger, block, &row);
 }
 
-/* The leader's commands about the range, its limits and the IPv6 prefix (protocol.md 3.4, 3.9). */
+/* ---- commands that change the config (protocol.md 3.4, 3.9 and 3.14) */
 
 _Static_assert(1 << (BLOCK_LEN - RANGE_LEN_MIN) == BLOCKS_MAX, "the largest range");
 
@@ -387,27 +404,48 @@ static bool apply_range(struct ledger *ledger, const struct command *command, st
 		ledger_reply(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
 	else
 		reply->outcome = OUTCOME_OK;
+	if (reply->outcome != OUTCOME_OK || range.len == old.len)
+		return false;
 	config.range = range;
-	return reply->outcome == OUTCOME_OK && range.len != old.len &&
-	       change_config(ledger, &config);
+	return change_config(ledger, &config);
 }
 
 #define AT(field)        offsetof(struct ledger_config, field)
 #define WORD(code, name) name,
 
 const struct setting ledger_settings[SETTING_COUNT] = {
-	[SETTING_ENCRYPT] = { "encrypt", AT(encrypt), 0, ENCRYPT_ALL,
-			      "the weakest rule that any node has",
-			      .words = { ENCRYPT_RULE_LIST(WORD) } },
-	[SETTING_MAX_BLOCKS] = { "max-blocks", AT(max_blocks), 1, OWN_BLOCKS_MAX,
-				 "blocks of 64 addresses that one node may own",
-				 .unset = OWN_BLOCKS_USUAL },
-	[SETTING_RECLAIM] = { "reclaim", AT(reclaim_manual), 0, 1,
-			      "in Kubernetes: how a deleted Node's blocks are freed",
-			      .words = { "auto", "manual" } },
-	[SETTING_RECLAIM_AFTER] = { "reclaim-after", AT(reclaim_after_s), 0, UINT32_MAX,
-				    "with etcd: forget a node that is down for so long",
-				    .is_age = true },
+	[SETTING_ENCRYPT] = {
+		.name = "encrypt",
+		.offset = AT(encrypt),
+		.min = 0,
+		.max = ENCRYPT_ALL,
+		.help = "the weakest rule that any node has",
+		.words = { ENCRYPT_RULE_LIST(WORD) },
+	},
+	[SETTING_MAX_BLOCKS] = {
+		.name = "max-blocks",
+		.offset = AT(max_blocks),
+		.min = 1,
+		.max = OWN_BLOCKS_MAX,
+		.help = "blocks of 64 addresses that one node may own",
+		.unset = OWN_BLOCKS_USUAL,
+	},
+	[SETTING_RECLAIM] = {
+		.name = "reclaim",
+		.offset = AT(reclaim_manual),
+		.min = 0,
+		.max = 1,
+		.help = "in Kubernetes: how a deleted Node's blocks are freed",
+		.words = { "auto", "manual" },
+	},
+	[SETTING_RECLAIM_AFTER] = {
+		.name = "reclaim-after",
+		.offset = AT(reclaim_after_s),
+		.min = 0,
+		.max = UINT32_MAX,
+		.help = "with etcd: forget a node that is down for so long",
+		.is_age = true,
+	},
 };
 
 uint32_t ledger_setting(const struct ledger_config *config, enum setting_id id)
@@ -425,8 +463,17 @@ uint32_t ledger_max_blocks(const struct ledger *ledger)
 	return limit < OWN_BLOCKS_MAX ? limit : OWN_BLOCKS_MAX;
 }
 
-/* An operator's rule for encryption counts even if the ledger has it already: after a ledger went
- * back, nodes may remember a stricter one. */
+/* `seen` is the version of the operator's last SET that the sender knows. */
+static bool may_raise_encryption(const struct ledger *ledger, const struct set_setting *set)
+{
+	return GUARD(raise_is_stricter, set->value > ledger->config.encrypt) &&
+	       GUARD(raise_knows_verb, set->seen >= ledger->config.encrypt_in) &&
+	       set->seen <= ledger->version;
+}
+
+/* An operator's SET of the encryption rule always makes a new version, even if the value is the
+ * same: after a rollback of the ledger, nodes may remember a stricter rule, and only a newer SET
+ * lowers it. A SET with `raise` comes from such a node, and may only make the rule stricter. */
 static bool apply_set(struct ledger *ledger, const struct set_setting *set, struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
@@ -441,9 +488,7 @@ static bool apply_set(struct ledger *ledger, const struct set_setting *set, stru
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
-	if (set->raise && (!GUARD(raise_is_stricter, set->value > config.encrypt) ||
-			   !GUARD(raise_knows_verb, set->seen >= config.encrypt_in) ||
-			   set->seen > ledger->version))
+	if (set->raise && !may_raise_encryption(ledger, set))
 		return false;
 	if (set->setting == SETTING_ENCRYPT)
 		config.encrypt_in = set->raise ? set->seen : ledger->version + 1;
@@ -485,9 +530,10 @@ static bool apply_prefix6(struct ledger *ledger, const struct command *command, 
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
+	if (prefix48_eq(command->prefix6, ledger_prefix6(ledger)))
+		return false;
 	memcpy(config.ula48, command->prefix6.b, sizeof(config.ula48));
-	return !prefix48_eq(command->prefix6, ledger_prefix6(ledger)) &&
-	       change_config(ledger, &config);
+	return change_config(ledger, &config);
 }
 
 /*
@@ -495,7 +541,8 @@ static bool apply_prefix6(struct ledger *ledger, const struct command *command, 
  * own copy. replica/trust.c decides whether the members follow it.
  */
 
-/* False: the command must wait for the next leader. It has used no seq. */
+/* Once a term has ended, the only valid command is the one that begins the next. Any other is
+ * refused without using up its number, so it can be sent to the next leader. */
 static bool term_admits(const struct ledger *ledger, const struct command *command,
 			struct reply *reply)
 {
@@ -553,7 +600,9 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 static bool apply_leader(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	reply->outcome = OUTCOME_OK;
-	return (command->term.term ? begin_term : end_term)(ledger, command, reply);
+	if (command->term.term == 0)
+		return end_term(ledger, command, reply);
+	return begin_term(ledger, command, reply);
 }
 
 bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply)
@@ -601,6 +650,7 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 		ledger_reply(reply, OUTCOME_DENIED, "an unknown command -> rejected");
 		break;
 	}
+	assert(changed || ledger->version == before);
 	if (changed)
 		date_blocks(ledger, command->observed.minute);
 	ledger_expire_rows(ledger, before, ledger->version);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ATTACH, for ledger_apply() (protocol.md 3.3). A node sends it to join, to tell a new name or
- * address, and to get blocks back in which it has pods. Blocks belong to a key, not to a name, so
- * ATTACH never takes a block from anybody.
+ * The command ATTACH (protocol.md 3.3). A node sends it to join, to report a new name or address,
+ * and to regain blocks in which it still has pods. Blocks belong to a key and not to a name, so
+ * ATTACH may take a name from another node, but never a block.
  */
 #include "core/ledger/private.h"
 
@@ -13,37 +13,62 @@
 
 bool ledger_may_regain(const struct ledger *ledger, uint32_t block, const struct uid *uid)
 {
-	const struct block_row *row = block < ledger->n_blocks ? &ledger->blocks[block] : NULL;
+	const struct block_row *row;
 
-	return row &&
-	       (row->state == BLOCK_FREE || (GUARD(hold_cooling, row->state == BLOCK_COOLING) &&
-					     GUARD(hold_own, uid_eq(&row->owner, uid))));
+	if (block >= ledger->n_blocks)
+		return false;
+	row = &ledger->blocks[block];
+	if (row->state == BLOCK_FREE)
+		return true;
+	return GUARD(hold_cooling, row->state == BLOCK_COOLING) &&
+	       GUARD(hold_own, uid_eq(&row->owner, uid));
+}
+
+static uint32_t count_owned(const struct ledger *ledger, const struct uid *uid)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < ledger->n_blocks; i++)
+		if (ledger_block_is_of(&ledger->blocks[i], uid))
+			n++;
+	return n;
+}
+
+/* A host outside Kubernetes has no reference, and a Node of unknown uid has "?". */
+static bool names_one_node(const char *node_ref)
+{
+	return node_ref[0] != '\0' && node_ref[0] != '?';
 }
 
 uint32_t ledger_node_block_limit(const struct ledger *ledger, const struct uid *uid)
 {
 	const char *ref = ledger_peer_by_uid(ledger, uid)->node_ref;
-	uint32_t room = NODE_BLOCKS_MAX;
+	uint32_t n_others = 0, room;
 
-	for (size_t p = 0; *ref && *ref != '?' && p < ledger->n_peers; p++) {
-		const struct peer_row *row = &ledger->peers[p];
+	if (!names_one_node(ref))
+		return OWN_BLOCKS_MAX;
+	for (size_t i = 0; i < ledger->n_peers; i++) {
+		const struct peer_row *row = &ledger->peers[i];
+		bool same_node = row->status == PEER_ATTACHED && strcmp(row->node_ref, ref) == 0;
 
-		if (row->status == PEER_ATTACHED && strcmp(row->node_ref, ref) == 0 &&
-		    !uid_eq(&row->uid, uid))
-			for (uint32_t i = 0; room > 0 && i < ledger->n_blocks; i++)
-				room -= ledger_block_is_of(&ledger->blocks[i], &row->uid);
+		if (same_node && !uid_eq(&row->uid, uid))
+			n_others += count_owned(ledger, &row->uid);
 	}
+	room = n_others < NODE_BLOCKS_MAX ? NODE_BLOCKS_MAX - n_others : 0;
 	return room < OWN_BLOCKS_MAX ? room : OWN_BLOCKS_MAX;
 }
 
+/* `holds` lists blocks in which the sender has running pods, but which the ledger no longer gives
+ * it. It gets them back unless another node has them by now. */
 static void regain_held_blocks(struct ledger *ledger, const struct command *command)
 {
 	const struct attach *attach = &command->attach;
-	uint32_t n_own = 0,
-		 most = attach->n_holds ? ledger_node_block_limit(ledger, &command->uid) : 0;
+	uint32_t n_own, most;
 
-	for (uint32_t i = 0; attach->n_holds > 0 && i < ledger->n_blocks; i++)
-		n_own += ledger_block_is_of(&ledger->blocks[i], &command->uid);
+	if (attach->n_holds == 0)
+		return;
+	n_own = count_owned(ledger, &command->uid);
+	most = ledger_node_block_limit(ledger, &command->uid);
 	for (size_t i = 0; i < attach->n_holds && GUARD(hold_room, n_own < most); i++) {
 		if (!ledger_may_regain(ledger, attach->holds[i], &command->uid) || MUTANT(no_holds))
 			continue;
@@ -59,11 +84,13 @@ static const struct peer_row *name_holder(const struct ledger *ledger,
 {
 	const struct peer_row *row = ledger_peer(ledger, command->attach.name);
 
-	return row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, &command->uid) ? row
-											: NULL;
+	if (!row || row->status != PEER_ATTACHED || uid_eq(&row->uid, &command->uid))
+		return NULL;
+	return row;
 }
 
-/* A member that loses its name stays under one like n2.old-3fa1b2c4, because its pods may run. */
+/* A member that loses its name keeps its row and its blocks under a name like n2.old-3fa1b2c4,
+ * because its pods may still run. */
 static void rename_holder(struct ledger *ledger, struct peer_row row)
 {
 	char name[TEXT_LEN_MAX + 1];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a leader's decisions are called where people read them. Private to writer.c. */
+/* Writes the log lines for the commands that writer.c has applied. */
 #include "core/ledger/private.h"
 
 #include "base/text.h"
@@ -43,6 +43,15 @@ static void log_acquire(struct out *out, const struct ledger *ledger, const char
 			first, reply->n_blocks - 1);
 }
 
+static const char *reclaim_reason(const struct ledger *ledger, const struct command *command)
+{
+	if (!command->reclaim.node_gone)
+		return "is gone, says the operator";
+	if (ledger->config.reclaim_after_s)
+		return "has been down for too long";
+	return "has no Node in Kubernetes, and was silent for 5 min";
+}
+
 void describe_command(struct out *out, const struct ledger *ledger, const struct command *command,
 		      const struct reply *reply)
 {
@@ -81,12 +90,7 @@ void describe_command(struct out *out, const struct ledger *ledger, const struct
 		break;
 	case COMMAND_RECLAIM:
 		out_log(out, TRACE_WARN, "%s %s -> its name is free, its blocks cool for 10 min%s",
-			command->reclaim.name,
-			command->reclaim.node_gone && ledger->config.reclaim_after_s
-				? "has been down for too long"
-			: command->reclaim.node_gone
-				? "has no Node in Kubernetes, and was silent for 5 min"
-				: "is gone, says the operator",
+			command->reclaim.name, reclaim_reason(ledger, command),
 			command->reclaim.stolen ? ", its identity is banned" : "");
 		break;
 	case COMMAND_RANGE: /* each agent logs it */

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The change feed (protocol.md 2.5), sending side: the rows of one copy of the ledger in ascending
- * order of the version that last changed them. replica/sync.c sends them, writer.c writes them to
- * its log.
+ * Makes the frames of the change feed (protocol.md 2.5): the rows of a ledger, in the order of the
+ * version that last changed them. replica/sync.c sends them to neighbours, and leader_log.c writes
+ * them to disk.
  */
 #include "core/ledger/private.h"
 
 #include <assert.h>
 
-/* Upper bounds of peer.proto's encoding and the log's. */
+/* These sizes are upper bounds for the encodings in peer.proto and in leader.log. */
 static size_t peer_bytes(const struct peer_row *row)
 {
 	return 170 + strlen(row->name) + strlen(row->node_ref);
@@ -32,7 +32,8 @@ size_t ledger_rows_bytes(const struct rows *rows)
 	return bytes;
 }
 
-/* Counts the rows of one frame: whole versions, so that the returned cursor says what was sent. */
+/* Counts the rows that fit into one frame, and returns the last version among them. A version is
+ * never split, so this one number tells the receiver what it has. */
 static uint64_t count_rows(const struct ledger *ledger, uint64_t after, size_t max_bytes,
 			   struct rows *ret)
 {
@@ -52,7 +53,8 @@ static uint64_t count_rows(const struct ledger *ledger, uint64_t after, size_t m
 		bytes += walk.peer ? peer_bytes(walk.peer) : BLOCK_BYTES;
 		if (cursor > after && bytes > max_bytes)
 			return cursor;
-		/* Only a broken leader signs one version of that size. Its rows are left out. */
+		/* Only a faulty leader makes a single version of this size. Its rows are left
+		 * out. */
 		if (counted.n_peers > FEED_PEERS_MAX || counted.n_blocks > FEED_BLOCKS_MAX)
 			return cursor > after ? cursor : version;
 	}
@@ -74,7 +76,8 @@ static void copy_rows(const struct ledger *ledger, uint64_t after, struct arena 
 		if (walk.peer)
 			*peers++ = ledger_row_copy(walk.peer, arena);
 		else
-			*blocks++ = (struct block_change){ walk.block, ledger->blocks[walk.block] };
+			*blocks++ = (struct block_change){ .block = walk.block,
+							   .row = ledger->blocks[walk.block] };
 }
 
 uint64_t ledger_rows_after(const struct ledger *ledger, uint64_t after, size_t max_bytes,
@@ -83,7 +86,8 @@ uint64_t ledger_rows_after(const struct ledger *ledger, uint64_t after, size_t m
 	uint64_t cursor;
 
 	*ret = (struct rows){ 0 };
-	/* The config goes ahead of its turn: blocks and signature mean nothing without it. */
+	/* The config is sent first, out of order: blocks and the signature cannot be checked
+	 * without it. */
 	if (ledger->config.changed > after)
 		ret->config = ledger_config_copy(&ledger->config, arena);
 	cursor = count_rows(ledger, after, max_bytes, ret);
@@ -95,7 +99,7 @@ void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct ro
 {
 	struct ledger_walk walk = ledger_walk_after(ledger, 0);
 
-	/* One frame brings the config, but has limits that the whole value must not have. */
+	/* Take only the config from this call, because a frame is limited in size. */
 	(void)ledger_rows_after(ledger, 0, 0, arena, ret);
 	ret->n_peers = ret->n_blocks = 0;
 	while (ledger_walk_next(ledger, &walk)) {

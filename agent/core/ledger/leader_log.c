@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger in leader.log: values as changes to the one before, and now and then a whole one.
- * Private to writer.c.
- */
-/*
- * Reading is strict: this agent alone writes leader.log, so anything that it would not have written
- * means that somebody else did, or that the disk went back; then it must not write. What a crash
- * leaves is lawful: a value without its last record never counted, and the one after it builds on
- * the value before.
+ * Reads and writes leader.log, for writer.c. The file begins with a snapshot of the whole ledger
+ * and the term's key. Each later write appends the rows that have changed. When these have grown
+ * too large, or a new term begins, a new snapshot replaces the file.
+ *
+ * Reading is strict. Only this agent writes the file, so a sequence that it would not have written
+ * means that the file was edited or restored, and the agent must not lead from it. A crash is no
+ * such case: a version whose last record is missing was never announced, and is ignored.
  */
 #include "core/ledger/private.h"
 
@@ -41,7 +40,8 @@ static bool continues(const struct leader_log *log, const struct record_leader *
 	       record->version == parts->version && record->base_version == parts->base_version;
 }
 
-/* The first record of a value: a write of its own, on the value that this log holds. */
+/* Handles the first record of a write. It must have a new number, and follow from the version that
+ * we have read so far. */
 static bool begin_value(struct leader_log *log, const struct record_leader *record)
 {
 	const struct ledger *value = log->value;
@@ -94,7 +94,7 @@ static void count_bytes(struct leader_log *log, bool whole, size_t bytes)
 	}
 }
 
-/* The last record has come: the value counts. */
+/* Handles the last record of a write, which makes its version count. */
 static bool end_value(struct leader_log *log, const struct ledger *complete)
 {
 	struct leader_log_parts *parts = &log->parts;
@@ -118,7 +118,8 @@ static bool read_record(struct leader_log *log, const struct record_leader *reco
 
 	if (begins && !begin_value(log, record))
 		return false;
-	/* The usual change is one record, and replaying thousands must not copy the whole. */
+	/* Most changes are one record. Apply those in place, or replaying thousands of them would
+	 * copy the ledger each time. */
 	if (begins && record->last && !record->whole)
 		onto = log->value;
 	if (!ledger_load_rows(onto, parts->after, record->version, &record->rows))

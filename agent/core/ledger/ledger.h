@@ -1,24 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The ledger: one value that says who is in the cluster and who owns which block.
- * Pure value: every change is ledger_apply(), every copy is brought up to date by the change feed,
- * and both give the same rows and the same root on every agent. Who may change it is the leader's
- * business (writer.c); what we do about it is ipam/blocks.c's.
+ * The ledger says which nodes are in the cluster, and which node owns which block of addresses
+ * (protocol.md 3). It is a small replicated database with three kinds of rows: one config, one row
+ * for each node's name, and one for each block.
  *
- *   ledger.c         the value: rows and their indexes
- *   merkle.c    its hash tree and its signature
- *   apply.c   the law: what each command does
- *   apply_attach.c  ... and ATTACH
- *   allocator.c  which blocks an ACQUIRE gets
- *   feed.c    rows in order of change, out of one copy
- *   receiver.c  ... and into another
+ * Every agent has a complete copy, called its view. Only one agent, the leader, changes the ledger.
+ * It applies commands such as "give me a block", stores the result, and signs it. Each change makes
+ * a new version, and each row records the version that last changed it. So "all rows changed after
+ * version N" is enough to bring any copy up to date. That stream of rows is the change feed, and
+ * neighbours pass it on to each other. The signature covers a hash of all rows, so a copy can be
+ * verified whoever sent it.
+ *
+ * One leader's time in office is a term. Each term has its own signing key, and its versions are
+ * higher than those of all earlier terms.
+ *
+ * A block is FREE, OWNED or COOLING. A block that its owner has given up cools before it is free
+ * again, so that the old routes and connections are gone when another node gets it.
+ *
+ *   ledger.c        the rows in memory, their indexes, and transactions
+ *   merkle.c        the hash tree over the rows, and the signature of its root
+ *   apply.c         what each command does; ledger_apply() is the place to start reading
+ *   apply_attach.c  the command ATTACH, by which a node joins
+ *   allocator.c     which blocks the command ACQUIRE grants
+ *   feed.c          makes the frames of the change feed
+ *   receiver.c      verifies such frames, and applies them to a copy
+ *   writer.c        on the leader: queues commands, applies them, and stores the result
+ *   leader_log.c    the writer's file, leader.log
+ *   describe.c      the writer's log messages
+ *
+ * This folder knows nothing of connections. core/leader decides when this node runs the writer,
+ * core/replica carries the feed, and core/ipam follows what the ledger says about this node.
  */
 #include "base/arena.h"
 #include "core/api/message.h"
 #include "core/api/out.h"
 
-/* In the name of a member whose own name a new key has taken. */
+/* A member that has lost its name to a new key is renamed to NAME.old-SUFFIX. */
 #define LEDGER_REPLACED_MARK ".old-"
 
 /* ---- ledger.c */
@@ -26,49 +44,56 @@
 enum {
 	LEDGER_DENIED_RETRY_MS = 30000,
 	LEDGER_NO_SPACE_RETRY_MS = 5000,
-	LEDGER_ROW_AGE = 8192,     /* versions, for which a row outlives its member */
-	LEDGER_ROW_BATCH = 256,    /* ... and up to so many more: readers start anew when rows go */
-	LEDGER_RECLAIMS_MAX = 100, /* of deleted Nodes, in 10 min */
+	/* The row of a node that has left is kept for this many versions. */
+	LEDGER_ROW_AGE = 8192,
+	/* Old rows are dropped only once in this many versions, since readers must then rescan. */
+	LEDGER_ROW_BATCH = 256,
+	/* At most this many nodes are reclaimed automatically in 10 minutes. */
+	LEDGER_RECLAIMS_MAX = 100,
 };
 
 struct ledger {
-	uint64_t version; /* 0: nothing known, everything below is empty */
+	uint64_t version; /* 0: the ledger is empty */
 	struct hash root;
-	uint64_t digest;            /* the start of the root, for PINGs */
+	uint64_t digest;            /* the first bytes of the root, for PINGs */
 	struct signature signature; /* valid once the leader has stored this version */
-	/* Rises when a walk cannot tell what changed: the whole value was replaced, or a uid lost
-	 * its row. A reader then starts anew. Not part of the value. */
+	/* Rises when ledger_walk_after() cannot report what has changed, because the whole ledger
+	 * was replaced or a uid has lost its row. A reader must then read all rows again. This
+	 * number is local to one copy. */
 	uint64_t generation;
 	struct ledger_config config;
-	struct uid *banned; /* owned; BANNED_MAX from the first ban on, so it never moves */
-	uint8_t *policies;  /* the same with PACKED_POLICIES_MAX */
+	struct uid *banned; /* owned; NULL or BANNED_MAX long, so it never moves */
+	uint8_t *policies;  /* owned; NULL or PACKED_POLICIES_MAX long */
 	size_t n_peers, cap_peers, n_attached;
-	struct peer_row *peers;     /* owned, with their texts; in no order */
-	uint16_t *by_name, *by_uid; /* owned; n_peers positions in `peers` each */
+	struct peer_row *peers;     /* owned, with their strings; unsorted */
+	uint16_t *by_name, *by_uid; /* owned; positions in `peers`, sorted */
 	size_t n_changes, cap_changes;
-	uint16_t *by_change; /* owned; blocks, and BLOCKS_MAX + positions, in order of `changed` */
+	/* Owned. All rows, sorted by `changed`. An entry is the number of a block, or BLOCKS_MAX
+	 * plus a position in `peers`. */
+	uint16_t *by_change;
 	struct merkle *tree; /* owned; NULL until there is a config */
 	uint32_t n_blocks;
-	uint32_t n_taken;         /* of them are not FREE */
-	struct block_row *blocks; /* owned; n_blocks of them, dense; NULL until there is a config */
-	struct ledger_undo *undo; /* owned; NULL between the core's steps (private.h) */
+	uint32_t n_taken;         /* blocks that are not FREE */
+	struct block_row *blocks; /* owned; by block number; NULL until there is a config */
+	struct ledger_undo *undo; /* owned; NULL unless a transaction is open */
 };
 
 void ledger_done(struct ledger *ledger);
-/* `to` is initialised; its content is replaced. */
+/* Replaces the content of `to`, which must be initialised. */
 void ledger_copy(struct ledger *to, const struct ledger *from);
-/* The same if `to` is empty or an earlier version of `from`, at the cost of the difference. */
+/* Makes `to` equal to `from` by copying only the rows that have changed. `to` must be empty, or an
+ * earlier version of `from`. */
 void ledger_update_from(struct ledger *to, const struct ledger *from);
 const struct ledger_config *ledger_config_copy(const struct ledger_config *config,
 					       struct arena *arena);
 struct peer_row ledger_row_copy(const struct peer_row *row, struct arena *arena);
 
 void ledger_sign(struct ledger *ledger, const struct sign_key *term_key);
-/* The leader of this config has signed the version and root that the frame names. */
+/* True if the frame's version and root are signed with the term key in this config. */
 bool ledger_verify(const struct ledger_config *config, const struct feed *feed);
 
-/* The versions of term t begin at ((t - 1) << 32) + 1, above all that an earlier leader can
- * make. */
+/* The upper 32 bits of a version count the terms: term t begins at version ((t - 1) << 32) + 1. So
+ * a former leader can never make a version as high as those of its successor. */
 #define LEDGER_TERM_MAX (UINT64_C(1) << 24)
 
 static inline uint64_t ledger_term_of(uint64_t version)
@@ -76,42 +101,44 @@ static inline uint64_t ledger_term_of(uint64_t version)
 	return (version >> 32) + 1;
 }
 
-/* The first value: version 1, one leader, everything FREE. The ledger is empty before. */
+/* Turns an empty ledger into version 1 of a new cluster, in which all blocks are FREE. */
 void ledger_create(struct ledger *ledger, const struct ledger_config *config);
 
-/* The law. Reads the ledger and the command with its stamp, nothing else. True: a new version
- * exists. *reply is always filled; reply->text says in a sentence why not. */
+/* Applies one command, and returns true if that has made a new version. The result depends only on
+ * the ledger and the command: anything else that matters, such as the time, the leader has put into
+ * command->observed. *reply is always filled, and its text explains a refusal. */
 bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
 void ledger_reply(struct reply *reply, enum outcome outcome, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Whether an ATTACH of this node would get the block back for its running pods. */
+/* True if this node would get the block back by listing it in an ATTACH. */
 bool ledger_may_regain(const struct ledger *ledger, uint32_t block, const struct uid *uid);
-/* This version lacks the rows whose members left before the returned one (protocol.md 3.1). */
+/* In this version, the rows of nodes that left before the returned version have been dropped
+ * (protocol.md 3.1). A copy that is older than that needs a full transfer. */
 uint64_t ledger_rows_kept_since(uint64_t version);
-/* How many rows may be reclaimed now because their Nodes are gone (protocol.md 3.5). */
+/* Returns how many more nodes may be reclaimed without an operator now (protocol.md 3.5). */
 size_t ledger_reclaim_room(const struct ledger *ledger);
 
 bool ledger_owns(const struct ledger *ledger, const struct uid *uid, uint32_t block);
 bool ledger_bans(const struct ledger *ledger, const struct uid *uid);
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);
-/* The same if the row is ATTACHED; else NULL. */
+/* Returns the node's row if it is ATTACHED, and otherwise NULL. */
 const struct peer_row *ledger_member(const struct ledger *ledger, const struct uid *uid);
-/* The row of another uid with the same tunnel MAC; or NULL. */
+/* Returns the row of another node whose uid gives the same tunnel MAC, or NULL. */
 const struct peer_row *ledger_mac_rival(const struct ledger *ledger, const struct uid *uid);
 const struct uid *ledger_leader(const struct ledger *ledger); /* zero in an empty ledger */
 bool ledger_is_leader(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
-bool ledger_is_full(const struct ledger *ledger); /* no block is FREE: pressure */
-/* The most that ACQUIRE gives one name: the setting max-blocks, up to OWN_BLOCKS_MAX. */
+bool ledger_is_full(const struct ledger *ledger); /* no block is FREE */
+/* Returns how many blocks one node may own: the setting max-blocks, up to OWN_BLOCKS_MAX. */
 uint32_t ledger_max_blocks(const struct ledger *ledger);
 /* The IPv6 prefix of pods: the one that was set, else a ULA made of the cluster's uuid. */
 struct prefix48 ledger_prefix6(const struct ledger *ledger);
 uint32_t ledger_block_count(const struct ledger_config *config);
 
-/* The rows changed since a version, each once, in their newest form, oldest change first. */
+/* Iterates over the peer and block rows that have changed after a version, oldest change first. */
 struct ledger_walk {
-	const struct peer_row *peer; /* NULL: the row is a block's */
+	const struct peer_row *peer; /* NULL if the row is that of `block` */
 	uint32_t block;
 	uint64_t changed;
 	size_t next;
@@ -120,60 +147,63 @@ struct ledger_walk {
 struct ledger_walk ledger_walk_after(const struct ledger *ledger, uint64_t version);
 bool ledger_walk_next(const struct ledger *ledger, struct ledger_walk *walk); /* false: the end */
 
-/* ---- the change feed */
+/* ---- feed.c */
 
-/* The next frame for a neighbour that has every row with changed <= max(after, cursor): a frame
- * stands for itself and brings exactly the rows with ret->after < changed <= ret->cursor, as they
- * are in version ret->up_to. About max_bytes on the wire, but always the whole of one version's
- * changes. Complete when it reaches ledger->version; continue from ret->cursor otherwise. Rows
- * live in the arena. */
+/* Makes the next frame for a neighbour that is up to date as far as max(after, cursor). The frame
+ * has exactly the rows with ret->after < changed <= ret->cursor, as they are in version ret->up_to.
+ * It takes about max_bytes on the wire, but never splits the changes of one version. Unless it is
+ * complete, call again with ret->cursor. The rows live in the arena. */
 void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t cursor,
 		      size_t max_bytes, struct arena *arena, struct feed *ret);
 
-/* The whole value, for a store that is replaced whole; ledger_load_rows() reads it back. */
+/* Returns all rows, for a store that is always written whole. ledger_load_rows() reads them. */
 void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct rows *ret);
 
-/* Rows arriving over one connection, held back until complete: a view never shows half a
- * version. */
+/* ---- receiver.c */
+
+/* Receives the change feed from one connection. Rows are held back until a version is complete and
+ * verified, so a view never contains half a version. */
 struct ledger_receiver {
-	bool full;       /* a copy from 0: replaces the view instead of adding to it */
-	uint64_t cursor; /* every row with changed <= cursor is in the view or held here */
-	uint64_t up_to;  /* the newest version that rows held here come from */
-	uint64_t oldest; /* ... and the oldest; 0: none is held */
+	bool full;       /* a full copy, which will replace the view */
+	uint64_t cursor; /* each row with changed <= cursor is in the view or held */
+	uint64_t up_to;  /* the newest version from which we hold rows */
+	uint64_t oldest; /* the oldest such version; 0 if no row is held */
 	struct ledger held;
 };
 
 enum receiver_result {
-	RECEIVER_MORE,       /* kept; not complete yet */
+	RECEIVER_MORE,       /* the rows are held, and more must follow */
 	RECEIVER_APPLIED,    /* the ledger is now at feed->up_to */
-	RECEIVER_OLD,        /* nothing newer than what we show */
-	RECEIVER_GAP,        /* does not continue what we have: ask again from receiver_wants() */
-	RECEIVER_WRONG_ROOT, /* the view and these rows do not give the root: ask for a full copy */
-	RECEIVER_BEHIND,     /* rows may have gone unseen: ask for a full copy, and blame nobody */
-	RECEIVER_REFUSED,    /* breaks a rule (order, another cluster or range): blame the peer */
-	RECEIVER_FORGED,     /* a wrong signature, or a full copy that does not give its root */
+	RECEIVER_OLD,        /* the ledger has that version already */
+	RECEIVER_GAP,        /* rows are missing: ask again from receiver_wants() */
+	RECEIVER_WRONG_ROOT, /* our copy has diverged: ask for a full one */
+	RECEIVER_BEHIND,     /* our copy is too old for changes: ask for a full one */
+	RECEIVER_REFUSED,    /* the peer's fault: invalid rows, or another cluster */
+	RECEIVER_FORGED,     /* the peer's fault: a wrong signature or hash */
 };
 
 void receiver_done(struct ledger_receiver *receiver);
-/* Forget what is held. after: the version that the ledger shows, never receiver_wants(), which
- * counts what is forgotten here; or 0: a full copy is wanted, to replace what the ledger shows. */
+/* Drops the held rows. `after` is the version of the ledger, or 0 to expect a full copy. Do not
+ * pass receiver_wants(), which counts the rows that are dropped here. */
 void receiver_restart(struct ledger_receiver *receiver, uint64_t after);
-/* From where to ask for rows: what is held already need not come again. */
+/* Returns the version after which to ask for rows, so that held rows are not sent again. */
 uint64_t receiver_wants(const struct ledger_receiver *receiver, const struct ledger *ledger);
-/* Take a frame, in whatever order, however often, from whomever. The ledger never goes back.
- * A full copy into an empty ledger, or of a later term, may have any key: the caller checks it. */
+/* Processes a frame. Frames may come in any order, more than once and from any sender; the ledger
+ * never returns to an older version. A full copy that fills an empty ledger, or is of a later term,
+ * brings its own signing key. The caller must decide whether to trust that key. */
 enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledger *ledger,
 				   const struct feed *feed);
 
-/* Rows of a trusted log (leader.log) with after < changed <= version, where everything up to
- * `after` is there already: the feed's law of order, no root; the ledger is then at `version`.
- * False: they break the law, and nothing was taken. */
+/* Loads rows from a store that we trust, so no signature is checked. They must be the rows with
+ * after < changed <= version, and the ledger must have all earlier ones. Returns false, and changes
+ * nothing, if they are invalid or out of order. */
 bool ledger_load_rows(struct ledger *ledger, uint64_t after, uint64_t version,
 		      const struct rows *rows);
 
 /* ---- allocator.c */
 
-/* One peer's part of the range, with room for the cluster to grow by half; at least 1. */
+/* Returns one node's share of the blocks, at least 1. It leaves room for the cluster to grow by
+ * half. */
 uint32_t ledger_fair_share(const struct ledger *ledger, uint32_t members);
 
 /* ---- the cluster's settings (protocol.md 3.14), for apply.c and `weftctl set` */
@@ -184,8 +214,8 @@ struct setting {
 	uint32_t min, max;
 	const char *help;
 	uint32_t unset;       /* the value that 0 stands for */
-	const char *words[5]; /* the values' names, and NULL; none: it is a number */
-	bool is_age;          /* in seconds; 0: never */
+	const char *words[5]; /* the values' names, ending in NULL; empty for a number */
+	bool is_age;          /* a time in seconds, where 0 means never */
 };
 
 extern const struct setting ledger_settings[SETTING_COUNT];
@@ -196,27 +226,33 @@ uint32_t ledger_setting(const struct ledger_config *config, enum setting_id id);
 
 enum {
 	WRITER_WAITING_MAX = 256,
-	WRITER_GATHER_MIN = 32,       /* with so many commands around one shared write ... */
-	WRITER_GATHER_MS = 200,       /* ... the next one waits so long for as many */
-	LEDGER_COOL_MS = 30000,       /* a block, after RELEASE or LEAVE */
-	LEDGER_COOL_WEAK_MS = 600000, /* ... without its owner's word */
-	WRITER_RETRY_MS = 5000,       /* after a disk that was full */
-	LEADER_LOG_MIN = 64 << 10, /* bytes of changes below which leader.log is never rewritten */
-	LEADER_LOG_FACTOR = 4,     /* of the whole value: more changes than this, and it is */
+	/* When a write to a shared store has met WRITER_GATHER_MIN commands or more, the next write
+	 * waits up to WRITER_GATHER_MS for as many to arrive. */
+	WRITER_GATHER_MIN = 32,
+	WRITER_GATHER_MS = 200,
+	LEDGER_COOL_MS = 30000,       /* for a block that its owner has given up */
+	LEDGER_COOL_WEAK_MS = 600000, /* for a reclaimed one, where pods may still run */
+	WRITER_RETRY_MS = 5000,       /* after the disk was full */
+	/* leader.log is compacted when its changes take more than LEADER_LOG_MIN bytes, and also
+	 * more than LEADER_LOG_FACTOR times as much as the whole ledger. */
+	LEADER_LOG_MIN = 64 << 10,
+	LEADER_LOG_FACTOR = 4,
 };
 
-struct ledger_writer_result { /* what finished: for core.c to carry out */
-	bool chosen;          /* ledger_writer_value() is newer than before */
+/* What the writer has finished. The caller sends the replies. */
+struct ledger_writer_result {
+	bool changed; /* ledger_writer_value() has a new version */
 	size_t n_replies;
 	struct ledger_writer_reply {
-		uint32_t conn; /* 0: from this agent itself */
+		uint32_t conn; /* 0: the command came from this agent */
 		struct uid uid;
 		enum command_op op;
 		struct reply reply;
 	} * replies; /* in the step's arena */
 };
 
-struct ledger_writer_term { /* all is borrowed */
+/* A term to begin on the ledger `base`. The pointers are borrowed. */
+struct ledger_writer_term {
 	const struct ledger *base;
 	uint64_t number;
 	uint8_t seed[32];
@@ -226,76 +262,81 @@ struct ledger_writer_term { /* all is borrowed */
 struct ledger_writer *ledger_writer_new(void);
 void ledger_writer_free(struct ledger_writer *writer);
 
-/* Records of leader.log, oldest first, before ledger_writer_start. Returns false if they contradict each
- * other; then this log is not trusted any more, whatever follows. */
+/* Loads one record of leader.log. Call it for each, oldest first, before ledger_writer_start().
+ * Returns false if the records contradict each other; the whole file is then ignored. */
 bool ledger_writer_load(struct ledger_writer *writer, const struct record_leader *record);
-/* True if leader.log has a value to show: it names `uid` as leader, or it hands the ledger over.
- * log_lost: the file was there and could not be read. The trace says why not. */
+/* Resumes after a restart. Returns true if leader.log has a usable ledger, which either names `uid`
+ * as leader or ends a term. `log_lost` means that the file exists but cannot be read. */
 bool ledger_writer_start(struct ledger_writer *writer, const struct uid *uid, bool log_lost,
 			 struct out *out);
-/* Create a cluster: version 1 with this leader, on its way to disk; chosen when stored. Tried
- * again by ledger_writer_run if the disk is full. Nothing was saved before. */
+/* Creates a cluster with this node as its leader. Version 1 counts only once it is stored. If the
+ * disk is full, ledger_writer_run() tries again. */
 void ledger_writer_create_cluster(struct ledger_writer *writer, const struct ledger_config *config,
 				  const struct uid *uid, const uint8_t term_seed[32],
 				  struct out *out);
-/* The same with a later term on any value. It ends a term that this agent has. */
+/* Begins a new term with this node as the leader, in the same way. Any term that this node leads
+ * now ends. */
 void ledger_writer_begin_term(struct ledger_writer *writer, const struct ledger_writer_term *term,
 			      struct out *out);
-/* Submits the last command of this term (successor: this node, for a move into the shared store);
- * the leader stops once it is stored. As ledger_writer_submit(). */
+/* Submits the last command of this term, which names the next leader. For a move into a shared
+ * store, the successor is this node. The writer stops once the command is stored. Returns false if
+ * the queue is full. */
 bool ledger_writer_end_term(struct ledger_writer *writer, const struct peer_row *successor,
 			    struct out *out);
-/* The term is over here: commands that wait are refused, a store under way is never shown. */
+/* Stops leading. Queued commands are refused, and the result of a write in progress is ignored. */
 void ledger_writer_stop(struct ledger_writer *writer, struct out *out);
-/* Empties a leader.log that has another key than this one. Call again: the disk may refuse. */
+/* Empties leader.log if it holds the key of another term than `current`. Call it repeatedly,
+ * because the write may fail. */
 void ledger_writer_erase_log(struct ledger_writer *writer, const struct sign_pk *current,
 			     struct out *out);
-/* While it is held, commands wait and nothing expires. */
+/* While the writer is held, commands stay in its queue and no block expires. */
 void ledger_writer_hold(struct ledger_writer *writer, bool held);
 
 bool ledger_writer_is_active(const struct ledger_writer *writer);
-bool ledger_writer_is_stopped(
-	const struct ledger_writer *writer); /* neither active nor about to be */
+bool ledger_writer_is_stopped(const struct ledger_writer *writer); /* and not starting */
 /* The disk has refused the last write. */
 bool ledger_writer_disk_is_full(const struct ledger_writer *writer);
-/* The newest value that is chosen and durable here; version 0 before. */
+/* Returns the newest version that this writer has stored; version 0 if there is none. */
 const struct ledger *ledger_writer_value(const struct ledger_writer *writer);
-/* From now on that value lives in `view`, which stays the caller's. Only the leader may change it
- * while ledger_writer_is_active(). A round may move its rows: hold no pointer to one over a call here. */
+/* Moves that ledger into the caller's `view`, so that the leader needs no second copy. While the
+ * writer is active, nothing else may change the view. Any call to the writer may move rows, so do
+ * not keep a pointer to a row across one. */
 void ledger_writer_use_view(struct ledger_writer *writer, struct ledger *view);
 
-/* A command, already stamped with what this leader observed (`cooled` is the leader's own to say).
- * False: the queue is full (answer BUSY). Starts a round if none runs. Call ledger_writer_take_replies()
- * after: what changes nothing, a repeat or a refusal, is answered without a store. */
+/* Queues a command, and starts a round if none is running. The caller has filled in
+ * command->observed, except for `cooled` and `minute`. Returns false if the queue is full. Call
+ * ledger_writer_take_replies() afterwards: a command that changes nothing is answered at once. */
 bool ledger_writer_submit(struct ledger_writer *writer, uint32_t conn,
 			  const struct command *command, struct out *out);
-/* Replies that wait for nobody's disk. */
+/* Returns the replies that are ready to be sent, and forgets them. */
 void ledger_writer_take_replies(struct ledger_writer *writer, struct out *out,
 				struct ledger_writer_result *ret);
-/* EXPIRE what has cooled by this leader's own clock since it saw the change (after a restart: since
- * the start); call from time to time, at the latest at ledger_writer_deadline(). */
+/* Does the work that is due: frees blocks that have cooled, and starts a delayed round. Call it no
+ * later than ledger_writer_deadline(). */
 void ledger_writer_run(struct ledger_writer *writer, struct out *out);
-/* A connection that had commands waiting is gone: their replies have nowhere to go (the commands
- * still act). */
+/* Drops the replies for a connection that has closed. Its commands still take effect. */
 void ledger_writer_conn_closed(struct ledger_writer *writer, uint32_t conn);
-/* Finished store; tag as given in the action. True if the tag was the leader's. */
+/* Reports that a write to the disk has finished. Returns false if `tag` is not the writer's. */
 bool ledger_writer_stored(struct ledger_writer *writer, uint64_t tag, int error, const char *text,
 			  struct out *out, struct ledger_writer_result *ret);
 struct instant ledger_writer_deadline(const struct ledger_writer *writer);
 
-/* ---- with a shared store */
+/* ---- the writer's interface to a shared store (core/leader/shared_store.c) */
 
 bool ledger_writer_is_writing(const struct ledger_writer *writer);
-/* The config, version and root of the value that waits to be written there; or NULL. */
+/* Returns the version that waits to be written to the shared store, or NULL. Only its config,
+ * version and root may be read. */
 const struct ledger *ledger_writer_pending(const struct ledger_writer *writer);
 void ledger_writer_pending_rows(struct ledger_writer *writer, struct arena *arena,
 				struct rows *ret);
-/* The store has said "stored". ledger_writer_stored() follows as with a file. */
+/* The shared store has accepted that version. It now goes to leader.log too, and
+ * ledger_writer_stored() follows. */
 void ledger_writer_pending_stored(struct ledger_writer *writer, struct out *out);
-/* It has said "changed", or nothing. That value is dropped, and all commands are BUSY until
- * ledger_writer_resume(): their senders repeat them, so each is stamped anew. */
+/* The shared store has reported a conflict, or has not answered. The pending version is dropped,
+ * and all commands get BUSY until ledger_writer_resume(). Their senders repeat them, so none is
+ * applied with old observations. */
 void ledger_writer_suspend(struct ledger_writer *writer, struct out *out);
 void ledger_writer_resume(struct ledger_writer *writer);
 
-/* Store tags: the top byte says whose; leader's are these. */
+/* The top byte of a disk write's tag says which module has started it. */
 #define WRITER_TAG (UINT64_C(1) << 56)

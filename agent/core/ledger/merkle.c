@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger's root and its signature (protocol.md 2.11). ledger.c marks the leaf of each row that
- * it puts in; a rehash visits only the marked paths. The layout of the rows below is protocol.
+ * Computes the ledger's root hash, and signs it (protocol.md 2.11). The rows are spread over the
+ * 4,096 leaves of a Merkle tree with three levels of 16 children. ledger.c marks the leaf of each
+ * row that changes, and ledger_rehash() recomputes only the marked paths.
+ *
+ * All agents must compute the same root, so the order and encoding of the hashed fields are part of
+ * the protocol.
  */
 #include "core/ledger/private.h"
 
+#include <assert.h>
 #include <sodium/crypto_generichash.h>
 #include <stdlib.h>
 
@@ -61,6 +66,7 @@ void merkle_mark_block(struct ledger *ledger, uint32_t block)
 	mark_leaf(ledger->tree, block % LEAVES);
 }
 
+/* A peer's leaf is given by the first 12 bits of the hash of its name. */
 static uint16_t leaf_of(const char *name)
 {
 	struct hash hash = hash_of(name, strlen(name));
@@ -85,11 +91,12 @@ void merkle_mark_peer(struct ledger *ledger, uint16_t position)
 	uint16_t leaf = leaf_of(name);
 
 	mark_leaf(tree, leaf);
+	/* The row is new if the ledger has one more than we have. */
 	if (tree->n < ledger->n_peers) {
 		size_t at = find_entry(ledger, leaf, name);
 
 		*VEC_INSERT(tree->peers, tree->n, tree->cap, at) =
-			(struct leaf_entry){ leaf, position };
+			(struct leaf_entry){ .leaf = leaf, .position = position };
 	}
 }
 
@@ -99,6 +106,7 @@ void merkle_drop_peer(struct ledger *ledger, uint16_t position)
 	const char *name = ledger->peers[position].name;
 	size_t at = find_entry(ledger, leaf_of(name), name);
 
+	assert(at < tree->n && tree->peers[at].position == position);
 	mark_leaf(tree, tree->peers[at].leaf);
 	VEC_REMOVE(tree->peers, tree->n, at);
 }

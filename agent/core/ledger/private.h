@@ -10,19 +10,21 @@ struct block_row;
 struct allocator {
 	const struct ledger *ledger;
 	const struct uid *uid;
-	uint32_t members; /* as the leader counted them */
+	uint32_t members; /* the cluster's size, as the leader has observed it */
 	size_t n_own;
-	uint32_t own[OWN_BLOCKS_MAX]; /* ascending; grows with what was chosen */
+	uint32_t own[OWN_BLOCKS_MAX]; /* the node's blocks, ascending, with those just chosen */
 };
 
-/* Looks up what the peer owns; ledger and uid are borrowed. */
+/* Prepares to choose blocks for one node. `ledger` and `uid` are borrowed. */
 void allocator_init(struct allocator *allocator, const struct ledger *ledger, const struct uid *uid,
 		    uint32_t members);
-/* The next block for somebody who still wants `wanted`. The caller must make it OWNED before it
- * asks again. False: none is FREE, or the peer has OWN_BLOCKS_MAX. */
+/* Chooses the next of `wanted` blocks. The caller must make it OWNED before it calls again. Returns
+ * false if no block is FREE, or if the node has OWN_BLOCKS_MAX. */
 bool allocator_next(struct allocator *allocator, size_t wanted, uint32_t *ret_block);
 
-enum { NAME_SHOWN = 64 };
+/* ---- apply.c and apply_attach.c */
+
+enum { NAME_SHOWN = 64 }; /* a reply quotes at most this many characters of a name */
 
 void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
 		      const struct uid *owner, enum evidence evidence);
@@ -34,32 +36,35 @@ enum { NODE_BLOCKS_MAX = OWN_BLOCKS_MAX + OWN_BLOCKS_USUAL };
 /* Returns how many blocks this member may own beside those of its Node's other keys. */
 uint32_t ledger_node_block_limit(const struct ledger *ledger, const struct uid *uid);
 
-/*
- * How the ledger's own files put rows in: no law is asked here, but the indexes are kept.
- * The root is valid again after ledger_rehash(). For ledger*.c and writer.c alone.
- */
+/* ---- ledger.c */
 
-/* Block numbers stay. The range may shrink only by blocks that were never touched. */
+/* These three set a row and update the indexes. They check nothing, and the root is stale until
+ * ledger_rehash(). A new config keeps the block numbers, and may shrink the range only by blocks
+ * that were never used. */
 void ledger_put_config(struct ledger *ledger, const struct ledger_config *config);
 void ledger_put_block(struct ledger *ledger, uint32_t block, const struct block_row *row);
 void ledger_put_peer(struct ledger *ledger, const struct peer_row *row);
-/* Drops the rows that go between these versions. */
+/* Drops the rows of departed nodes that version `from` still has, and version `to` has not. */
 void ledger_expire_rows(struct ledger *ledger, uint64_t from, uint64_t to);
-/* Another row has this row's uid. */
+/* True if another row has the same uid. */
 bool ledger_has_duplicate_uid(const struct ledger *ledger, const struct peer_row *row);
 
 /* As ledger_copy(), but `from` is left empty. */
 void ledger_move(struct ledger *to, struct ledger *from);
-/* The config, version and root of `from`, with only the rows changed after a version within the
- * horizon. That is enough for ledger_update_from() and ledger_rows_after() from that version. */
+/* Copies the config, version and root, but only the rows that have changed after `after`, which
+ * must not be older than ledger_rows_kept_since(). Such a partial copy is enough for
+ * ledger_update_from() and ledger_rows_after() from that version on. */
 void ledger_copy_changes(struct ledger *to, const struct ledger *from, uint64_t after);
 
-/* A transaction, at the cost of what it changes. After a rollback the texts of all rows are where
- * they were, but the rows themselves may have moved. */
+/* Transactions, whose cost depends only on the rows that they change. After a rollback, pointers to
+ * the strings of a row are still valid, but the row itself may have moved. */
 void ledger_begin(struct ledger *ledger);
 void ledger_commit(struct ledger *ledger);
 void ledger_roll_back(struct ledger *ledger);
 
+/* ---- merkle.c */
+
+/* The mark functions tell the tree that a row has changed; ledger_rehash() updates the root. */
 struct merkle *merkle_new(void);
 void merkle_free(struct merkle *tree);
 void merkle_mark_block(struct ledger *ledger, uint32_t block);   /* block 0: the config too */
@@ -72,78 +77,88 @@ static inline bool ledger_block_is_of(const struct block_row *row, const struct 
 	return row->state == BLOCK_OWNED && uid_eq(&row->owner, uid);
 }
 
-/* Rows changed after `after`, whole versions only, about max_bytes of them but at least one
- * version's. Returns the version up to which nothing is missing. Rows live in the arena. */
+/* ---- feed.c */
+
+/* Collects the rows that have changed after `after`: about max_bytes of them, but only whole
+ * versions, and at least one. Returns the last version that is included. The rows live in the
+ * arena. */
 uint64_t ledger_rows_after(const struct ledger *ledger, uint64_t after, size_t max_bytes,
 			   struct arena *arena, struct rows *ret);
-/* What they take on the wire or in a log, estimated from above. */
+/* Returns an upper bound for their size on the wire or in a log. */
 size_t ledger_rows_bytes(const struct rows *rows);
 
 /* ---- describe.c */
 
-/* A command that took effect in this ledger, or an ATTACH that was denied: fact -> decision. */
+/* Logs a command that has taken effect in this ledger, or an ATTACH that was denied. */
 void describe_command(struct out *out, const struct ledger *ledger, const struct command *command,
 		      const struct reply *reply);
-/* n blocks, `first` among them, have become FREE. */
+/* Logs that n blocks, `first` among them, have become FREE. */
 void describe_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
 
 /* ---- leader_log.c */
 
 struct leader_log {
 	uint8_t term_seed[32];
-	struct sign_pk term_pk;  /* whose seed may be on the disk; zero: none */
-	struct instant erase_at; /* not before; never: it is under way, or done */
-	uint64_t last_write;  /* complete or not: its number is never used again; 0: an empty log */
-	struct ledger *value; /* the newest durable one; version 0: none */
-	struct ledger own;    /* holds it until ledger_writer_use_view() */
-	bool contradictory;   /* the log cannot be what this agent wrote */
+	struct sign_pk term_pk;  /* of the key that may be in the file; zero if none */
+	struct instant erase_at; /* the earliest time to erase it; never once begun */
+	/* The number of the last write, complete or not; 0 for an empty file. */
+	uint64_t last_write;
+	struct ledger *value; /* the newest stored version; points to `own` or to the view */
+	struct ledger own;    /* used until ledger_writer_use_view() */
+	bool contradictory;   /* this agent cannot have written such a file */
 
-	struct leader_log_parts { /* of a value that spans records, until its last one */
+	/* A large version spans several records. They are collected here until the last one. */
+	struct leader_log_parts {
 		bool open, whole;
 		uint64_t base_version, version;
-		uint64_t after; /* where the next part's rows begin */
+		uint64_t after; /* the next record has the rows changed after this */
 		size_t bytes;
 		struct ledger value;
 	} parts;
 
-	size_t whole_bytes, change_bytes; /* what the log holds, estimated */
-	size_t written_bytes;             /* by the store under way */
+	size_t whole_bytes, change_bytes; /* the file's snapshot and changes, estimated */
+	size_t written_bytes;             /* of the write in progress */
 	bool written_whole;
-	bool rewrite; /* a store failed half-way, perhaps: the next one replaces the file */
+	bool rewrite; /* the last write failed, so the next one replaces the file */
 };
 
 void leader_log_init(struct leader_log *log);
 void leader_log_done(struct leader_log *log);
 
-/* One record, oldest first. False: it contradicts what came before. */
+/* Reads one record. Returns false if it contradicts the earlier ones. */
 bool leader_log_read(struct leader_log *log, const struct record_leader *record);
 
-/* `next` is the first value of a term, or the changes to the log's value. A preview has all its
- * rows. It may use the log's value for that, so it must end before anything else reads that. */
+/* `next` is either the first version of a term, or a partial copy with the latest changes. This
+ * returns that version with all its rows. It may change log->value to do so, so end the preview
+ * before anything else reads that. */
 const struct ledger *leader_log_preview(struct leader_log *log, const struct ledger *next);
 void leader_log_end_preview(struct leader_log *log);
 
-/* Ask io/ to make `next` durable. */
+/* Asks io/ to write and sync `next`. */
 void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_t tag,
 		      struct out *out);
-/* It is durable: the value catches up with `next`, which is left empty. */
+/* The write has succeeded. log->value becomes `next`, which is left empty. */
 void leader_log_written(struct leader_log *log, struct ledger *next);
-/* It is not, and the file may have a partial tail. */
+/* The write has failed, and the file may end in a partial record. */
 void leader_log_not_written(struct leader_log *log);
-/* Ask io/ to empty the file, if it may hold a term key. */
+/* Asks io/ to empty the file, if it may hold a term key. */
 void leader_log_erase(struct leader_log *log, uint64_t tag, struct out *out);
 void leader_log_erased(struct leader_log *log, int error, const char *text, struct out *out);
 
+/* ---- writer.c */
+
 /*
- * Shared by writer.c (the rounds of a term) and writer.c (how a term begins and ends).
+ * The states of the writer. BEGINNING stores the first version of a term, and STORING any other.
  *
- *   SILENT --leader.log is good--> IDLE <--durable, or refused-- STORING
- *     |                              ^ |                            ^
- *     create, begin                  | +------commands wait---------+
- *     v                              |
- *   CREATING --durable---------------+      from everywhere: SILENT, when the term is over
- *     v ^                                   after a failed sync: DEAD, and the process ends
- *   CREATE_LATER: the disk was full
+ *      +------------- leader.log names this node -------------+
+ *      |                                                      v
+ *   STOPPED -- new cluster or term --> BEGINNING -- stored --> IDLE -- commands --> STORING
+ *                                        |   ^                  ^                      |
+ *                              disk full v   | 5 s later        +-- stored, or full ---+
+ *                                     BEGIN_LATER
+ *
+ * The end of a term leads from any state to STOPPED. Any other disk error leads to DEAD, and the
+ * process exits.
  */
 
 enum writer_state {
@@ -156,9 +171,10 @@ enum writer_state {
 	WRITER_STATE_COUNT,
 };
 
-struct job { /* a command from submit to answer */
+/* A command, from its arrival until its reply. */
+struct job {
 	uint32_t conn;
-	bool gone;  /* nobody waits for the answer */
+	bool gone;  /* its connection has closed */
 	bool acted; /* it made a new version */
 	struct instant since;
 	struct command command;
@@ -170,9 +186,10 @@ struct jobs {
 	struct job *items; /* owned */
 };
 
-struct cooling { /* a block that cools, as this leader saw it begin */
+/* The timer of a COOLING block. It starts when this leader first sees the block in that state. */
+struct cooling {
 	uint32_t block;
-	uint64_t changed; /* if the row has another, it is another cooling, or over */
+	uint64_t changed; /* the timer is void if the row has changed since */
 	struct instant until;
 };
 
@@ -183,22 +200,22 @@ struct ledger_writer {
 	struct sign_key term_key;
 	uint64_t n_stores;
 	bool held;
-	bool unshared;  /* the shared store must have `next` before leader.log */
-	bool suspended; /* that store is in doubt */
+	bool pending;   /* `next` waits for the shared store */
+	bool suspended; /* the content of the shared store is unknown */
 
-	uint8_t *policies; /* owned; of the one POLICIES among the jobs */
+	uint8_t *policies; /* owned; the payload of the one queued POLICIES command */
 	struct jobs waiting;
-	size_t n_expected; /* the next round waits for so many, until `gather_until` */
+	size_t n_expected; /* the next round waits for this many, until `gather_until` */
 	struct instant gather_until;
 	struct jobs round;
-	struct ledger next; /* STORING: only what the round changes; CREATING: the whole value */
+	struct ledger next; /* the version being stored; in STORING only its changes */
 	size_t n_expired;   /* blocks that this round makes FREE */
 	uint32_t first_expired;
 
 	size_t n_answers, cap_answers;
-	struct ledger_writer_reply *answers; /* owned; since the core last took them */
+	struct ledger_writer_reply *answers; /* owned; not yet taken by the caller */
 
 	size_t n_cooling, cap_cooling;
-	struct cooling *cooling;   /* owned; in order of `until`; the first is never outdated */
-	struct instant not_before; /* no store of our own accord before this: the disk was full */
+	struct cooling *cooling;   /* owned; sorted by `until`; the first is never void */
+	struct instant not_before; /* the disk was full: only commands cause a write earlier */
 };

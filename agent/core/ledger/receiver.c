@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts received rows into a copy of the ledger. They come from a neighbour (replica/sync.c) or from
- * the leader's log (writer.c). A peer may send anything, so each row is validated, and a version is
- * accepted only if its rows give the signed Merkle root.
+ * Applies received rows to a copy of the ledger. They come from a neighbour (replica/sync.c), from
+ * leader.log or from a shared store. A peer may send anything, so each row is validated, and its
+ * version is accepted only if the rows give the signed Merkle root.
  *
  * Frames may come in any order, from several senders, and repeatedly, because a row's `changed`
  * only rises. Once all frames up to `cursor` have come, we have the newest form of each row that
- * last changed at or below it. Rows that changed later come later in the order. Only the last frame
- * must be from the newest version involved: an older sender would leave out rows that had already
- * changed again when the earlier frames were sent.
+ * last changed at or below it. Only the last frame must be from the newest version involved: an
+ * older sender would leave out rows that had already changed again when the earlier frames were
+ * sent.
  */
 #include "core/ledger/private.h"
 
@@ -22,36 +22,44 @@ static bool range_is_valid(const struct ledger_config *config)
 {
 	int bits = config->block_len - config->range.len;
 
-	return bits >= 0 && config->block_len <= 30 && (UINT32_C(1) << bits) <= BLOCKS_MAX &&
-	       (config->range.ip & ~prefix_mask(config->range.len)) == 0;
+	if (bits < 0 || config->block_len > 30 || (UINT32_C(1) << bits) > BLOCKS_MAX)
+		return false;
+	return (config->range.ip & ~prefix_mask(config->range.len)) == 0;
+}
+
+/* These never change in the life of a cluster. */
+static bool is_same_cluster(const struct ledger_config *a, const struct ledger_config *b)
+{
+	return uuid_eq(&a->cluster, &b->cluster) && a->range.ip == b->range.ip &&
+	       a->block_len == b->block_len;
 }
 
 static bool config_is_valid(const struct ledger *ledger, const struct ledger_config *config)
 {
-	const struct ledger_config *ours = &ledger->config;
-
 	if (uid_is_zero(&config->leader) || uuid_is_zero(&config->cluster) ||
 	    !range_is_valid(config))
 		return false;
-	return !ledger->blocks ||
-	       (uuid_eq(&ours->cluster, &config->cluster) && ours->range.ip == config->range.ip &&
-		ours->block_len == config->block_len);
+	return !ledger->blocks || is_same_cluster(&ledger->config, config);
 }
 
 static bool peer_is_valid(const struct peer_row *row)
 {
-	return row->name[0] != '\0' && !uid_is_zero(&row->uid) && row->epoch > 0 &&
-	       row->status > PEER_STATUS_UNKNOWN && row->status <= PEER_FENCED &&
-	       row->endpoint.ip_len <= 16;
+	bool has_identity = row->name[0] != '\0' && !uid_is_zero(&row->uid) && row->epoch > 0;
+	bool has_status = row->status > PEER_STATUS_UNKNOWN && row->status <= PEER_FENCED;
+
+	return has_identity && has_status && row->endpoint.ip_len <= 16;
 }
 
 static bool block_is_valid(const struct block_change *change, uint32_t n_blocks)
 {
 	bool owned = change->row.state == BLOCK_OWNED || change->row.state == BLOCK_HELD;
 	bool reclaimed = change->row.state == BLOCK_COOLING && change->row.weak;
+	bool has_owner = !uid_is_zero(&change->row.owner);
 
-	return change->block < n_blocks && change->row.state <= BLOCK_HELD &&
-	       (reclaimed || owned != uid_is_zero(&change->row.owner));
+	if (change->block >= n_blocks || change->row.state > BLOCK_HELD)
+		return false;
+	/* Only a reclaimed block may name an owner that does not own it. */
+	return reclaimed || owned == has_owner;
 }
 
 static bool rises(uint64_t *last, uint64_t changed)
@@ -62,7 +70,7 @@ static bool rises(uint64_t *last, uint64_t changed)
 	return rising;
 }
 
-/* Each row by itself, and the order: after < changed <= up_to, ascending. */
+/* Checks each row, and that they are in ascending order with after < changed <= up_to. */
 static bool rows_are_valid(const struct ledger *ledger, const struct rows *rows, uint64_t after,
 			   uint64_t up_to)
 {
@@ -91,9 +99,11 @@ static bool rows_are_valid(const struct ledger *ledger, const struct rows *rows,
 
 static bool numbers_are_valid(const struct feed *feed)
 {
-	return feed->after <= feed->cursor && feed->cursor <= feed->up_to &&
-	       feed->complete == (feed->cursor == feed->up_to) &&
-	       (feed->complete || feed->cursor > feed->after);
+	if (feed->after > feed->cursor || feed->cursor > feed->up_to)
+		return false;
+	if (feed->complete)
+		return feed->cursor == feed->up_to;
+	return feed->after < feed->cursor && feed->cursor < feed->up_to;
 }
 
 static bool uids_are_unique(const struct ledger *ledger, uint64_t after)
@@ -142,9 +152,11 @@ static bool merge_rows(struct ledger *ledger, const struct rows *rows)
 	bool all_new = merge_config(ledger, rows->config);
 
 	for (size_t i = 0; i < rows->n_peers; i++)
-		all_new &= merge_peer(ledger, &rows->peers[i]);
+		if (!merge_peer(ledger, &rows->peers[i]))
+			all_new = false;
 	for (size_t i = 0; i < rows->n_blocks; i++)
-		all_new &= merge_block(ledger, rows->blocks[i].block, &rows->blocks[i].row);
+		if (!merge_block(ledger, rows->blocks[i].block, &rows->blocks[i].row))
+			all_new = false;
 	return all_new;
 }
 
@@ -162,7 +174,10 @@ static void merge_held(struct ledger *ledger, const struct ledger *held)
 
 static void end_transaction(struct ledger *ledger, bool keep)
 {
-	(keep ? ledger_commit : ledger_roll_back)(ledger);
+	if (keep)
+		ledger_commit(ledger);
+	else
+		ledger_roll_back(ledger);
 }
 
 /* ---- from a neighbour */
@@ -243,7 +258,8 @@ static enum receiver_result finish_copy(struct ledger *held, struct ledger *ledg
 	return RECEIVER_APPLIED;
 }
 
-/* A later term need not descend from the ledger, so it comes as a full copy only. */
+/* A later term may have begun on an older version than ours, so it is accepted only as a full
+ * copy. */
 static bool copies_later_term(const struct ledger_receiver *receiver, const struct ledger *ledger,
 			      const struct feed *feed)
 {
@@ -253,8 +269,8 @@ static bool copies_later_term(const struct ledger_receiver *receiver, const stru
 	return receiver->full && config && config->term > ledger->config.term;
 }
 
-/* True if we are too far behind for a list of changes. Old rows expire, and no frame reports
- * that. */
+/* True if our copy is too old to be updated by changes. The rows of departed nodes are dropped
+ * after a while, and we would never hear that those nodes have left. */
 static bool is_too_far_behind(const struct ledger_receiver *receiver, const struct ledger *ledger,
 			      const struct feed *feed)
 {
@@ -274,7 +290,7 @@ static enum receiver_result receive_frame(struct ledger_receiver *receiver, stru
 										: known;
 	const struct ledger_config *signer = known->blocks ? &known->config : feed->rows.config;
 
-	/* Another connection may have shown us a ledger since the held config came. */
+	/* Another connection may have filled the ledger since the held config came. */
 	if (!rows_are_valid(widest, &feed->rows, feed->after, feed->cursor) ||
 	    (receiver->held.blocks && !config_is_valid(known, &receiver->held.config)))
 		return RECEIVER_REFUSED;
@@ -293,32 +309,39 @@ static enum receiver_result receive_frame(struct ledger_receiver *receiver, stru
 	return feed->complete ? finish_copy(&receiver->held, ledger, feed) : RECEIVER_MORE;
 }
 
+/* A full copy of our own version is still news if its root differs: it repairs our copy. */
+static bool is_old(const struct ledger_receiver *receiver, const struct ledger *ledger,
+		   const struct feed *feed)
+{
+	if (feed->up_to != ledger->version)
+		return feed->up_to < ledger->version;
+	return !receiver->full || hash_eq(&feed->root, &ledger->root);
+}
+
 enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledger *ledger,
 				   const struct feed *feed)
 {
 	enum receiver_result result = RECEIVER_REFUSED;
 
 	assert(!feed->want);
-	receiver->full |= ledger->version == 0;
+	if (ledger->version == 0)
+		receiver->full = true;
 	if (numbers_are_valid(feed)) {
-		if (feed->up_to < ledger->version ||
-		    (feed->up_to == ledger->version &&
-		     (!receiver->full || hash_eq(&feed->root, &ledger->root))))
+		if (is_old(receiver, ledger, feed))
 			return RECEIVER_OLD;
 		receiver->cursor = receiver_wants(receiver, ledger);
 		if (feed->after > receiver->cursor)
 			return RECEIVER_GAP;
 		result = receive_frame(receiver, ledger, feed);
 	}
-	if (result != RECEIVER_MORE)
-		receiver_restart(receiver,
-				 result == RECEIVER_WRONG_ROOT || result == RECEIVER_BEHIND
-					 ? 0
-					 : ledger->version);
+	if (result == RECEIVER_WRONG_ROOT || result == RECEIVER_BEHIND)
+		receiver_restart(receiver, 0);
+	else if (result != RECEIVER_MORE)
+		receiver_restart(receiver, ledger->version);
 	return result;
 }
 
-/* ---- from a log */
+/* ---- from a store */
 
 bool ledger_load_rows(struct ledger *ledger, uint64_t after, uint64_t version,
 		      const struct rows *rows)
@@ -326,8 +349,9 @@ bool ledger_load_rows(struct ledger *ledger, uint64_t after, uint64_t version,
 	bool valid;
 
 	if (version < after || version < ledger->version ||
-	    !rows_are_valid(ledger, rows, after, version) ||
-	    (rows->config && rows->config->changed > version))
+	    !rows_are_valid(ledger, rows, after, version))
+		return false;
+	if (rows->config && rows->config->changed > version)
 		return false;
 	ledger_begin(ledger);
 	valid = merge_rows(ledger, rows);

@@ -1,20 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The one agent that writes the ledger: it applies commands and makes the result durable in its
- * store before it answers (protocol.md 3.2). leader_log.c is the store's half, leader.log.
+ * The writer changes the ledger on the leader (protocol.md 3.2). core/leader submits commands to
+ * it, and sends its replies. private.h has a picture of its states.
  *
- *   IDLE -commands wait-> STORING -durable-> (chosen) IDLE
- *                         STORING -ENOSPC...-> IDLE, commands answered BUSY with the reason
- *                         STORING -any other error-> DIE: what a failed sync left on disk is
- *                                                    unknown, and a leader may not guess
+ * It works in rounds, one at a time. A round applies all queued commands in a transaction, copies
+ * the changed rows, and rolls back. Only when those rows are stored are they applied for good,
+ * signed and answered. So no node ever sees a version that a crash could take back.
  *
- * A store that fails with ENOSPC or EDQUOT must leave the file readable; the leader writes the
- * whole file anew after one. `replace` stores are atomic.
- */
-/*
- * One round at a time: everything that waits is applied to the value, the changes are copied, and
- * the value is rolled back at once. Only durable changes are put in again, signed, shown and
- * answered. core.c submits commands and carries the answers; leader_log.c knows the log.
+ * If the disk is full, the round's commands are refused, and the next write replaces the whole
+ * file. After any other disk error the process exits, because the content of the file is unknown.
  */
 #include "core/ledger/private.h"
 
@@ -29,7 +23,9 @@
 #include "core/api/mutants.h"
 #include "core/api/sign.h"
 
+/* The lower bits of a tag number the writes, from 1 on. */
 enum { TAG_NUMBER_BITS = 56 };
+#define ERASE_TAG (WRITER_TAG | 0)
 
 static const unsigned may_become[WRITER_STATE_COUNT] = {
 	[WRITER_STOPPED] = MAY(WRITER_BEGINNING) | MAY(WRITER_IDLE),
@@ -128,7 +124,7 @@ void ledger_writer_take_replies(struct ledger_writer *writer, struct out *out,
 	writer->n_answers = 0;
 }
 
-/* Answer without having acted. */
+/* Answers all these commands without applying them. */
 static void refuse(struct ledger_writer *writer, struct jobs *jobs, enum outcome outcome,
 		   const char *text)
 {
@@ -156,7 +152,7 @@ static void refuse_suspended(struct ledger_writer *writer, struct jobs *jobs)
 static const char not_the_leader[] =
 	"this node does not keep the ledger -> try again later; owned blocks keep serving";
 
-/* ---- what cools */
+/* ---- the timers of cooling blocks */
 
 static bool still_cools(const struct ledger *ledger, const struct cooling *cooling)
 {
@@ -187,7 +183,7 @@ static void add_cooling(struct ledger_writer *writer, struct cooling cooling)
 	*VEC_INSERT(writer->cooling, writer->n_cooling, writer->cap_cooling, at) = cooling;
 }
 
-/* Blocks that began to cool after this version cool from now on. */
+/* Starts a timer for each block that has begun to cool after this version. */
 static void note_cooling(struct ledger_writer *writer, uint64_t after, struct instant now)
 {
 	const struct ledger *value = ledger_writer_value(writer);
@@ -205,7 +201,8 @@ static void note_cooling(struct ledger_writer *writer, uint64_t after, struct in
 	}
 }
 
-/* The value has been replaced: a cooling that this leader has not seen before begins now. */
+/* The whole ledger has been replaced. Timers that still apply keep running, and all other cooling
+ * blocks get a new one. We cannot use the former leader's times, since clocks may differ. */
 static void review_cooling(struct ledger_writer *writer, struct instant now)
 {
 	const struct ledger *value = ledger_writer_value(writer);
@@ -243,7 +240,8 @@ static void expire(struct ledger_writer *writer, const struct command *command)
 	writer->n_expired += command->blocks.n;
 }
 
-/* Never queued: whether a block has cooled is true of now, and of this cooling alone. */
+/* EXPIRE is applied at once instead of being queued. While it waited, a block could be granted and
+ * begin to cool a second time. */
 static void expire_cooled(struct ledger_writer *writer, const struct out *out)
 {
 	struct command command = {
@@ -271,7 +269,7 @@ static void expire_cooled(struct ledger_writer *writer, const struct out *out)
 
 /* ---- rounds */
 
-/* The last entry of a file stays in that file, also if it names the shared store. */
+/* The version that moves the ledger from a file to a shared store still goes into the file. */
 static bool goes_to_shared_store(const struct ledger *value)
 {
 	return value->config.shared && !value->config.ended;
@@ -282,18 +280,20 @@ static void store_next(struct ledger_writer *writer, enum writer_state state, st
 	move_writer(writer, state);
 	writer->n_stores++;
 	assert(writer->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);
-	writer->unshared = !GUARD(shared_before_shown, !goes_to_shared_store(&writer->next));
-	if (!writer->unshared)
+	writer->pending = !GUARD(shared_before_shown, !goes_to_shared_store(&writer->next));
+	if (!writer->pending)
 		leader_log_write(&writer->log, &writer->next, WRITER_TAG | writer->n_stores, out);
 }
 
+/* The Node may have come back while its RECLAIM was queued. node_gc.c will ask again. */
 static bool has_old_evidence(const struct job *job, struct instant now)
 {
 	return job->command.op == COMMAND_RECLAIM && job->command.reclaim.node_gone &&
 	       !GUARD(evidence_is_fresh, instant_diff_ms(now, job->since) <= WRITER_RETRY_MS);
 }
 
-/* False: the round changes nothing. */
+/* Computes the round's result in writer->next, and leaves the ledger as it was. Returns false if
+ * the round changes nothing. */
 static bool prepare_next(struct ledger_writer *writer, const struct out *out)
 {
 	struct ledger *value = writer->log.value;
@@ -314,6 +314,7 @@ static bool prepare_next(struct ledger_writer *writer, const struct out *out)
 	if (changed)
 		ledger_copy_changes(&writer->next, value, before);
 	ledger_roll_back(value);
+	assert(value->version == before);
 	return changed;
 }
 
@@ -331,16 +332,22 @@ static void answer_round(struct ledger_writer *writer, struct out *out)
 	writer->round.n = 0;
 }
 
-/* Everything that waits goes into one round; if it changes nothing, it needs no disk. */
-static void run(struct ledger_writer *writer, struct out *out)
+/* See expect_commands(). */
+static bool has_gathered(const struct ledger_writer *writer, struct instant now)
+{
+	return writer->waiting.n >= writer->n_expected ||
+	       instant_reached(now, writer->gather_until);
+}
+
+/* Starts a round with all queued commands. A round that changes nothing is answered at once. */
+static void start_round(struct ledger_writer *writer, struct out *out)
 {
 	struct jobs swapped = writer->round;
 
 	assert(writer->state == WRITER_IDLE && writer->round.n == 0);
 	if (!GUARD(held_leader_waits, !writer->held) || writer->suspended)
 		return;
-	if (!GUARD(crowd_is_gathered, writer->waiting.n >= writer->n_expected ||
-					      instant_reached(out->now, writer->gather_until)))
+	if (!GUARD(crowd_is_gathered, has_gathered(writer, out->now)))
 		return;
 	writer->n_expected = 0;
 	if (writer->waiting.n == 0 && !has_cooled(writer, out->now))
@@ -356,7 +363,8 @@ static void run(struct ledger_writer *writer, struct out *out)
 	}
 }
 
-/* A round has copied its policies, so only those that wait need the buffer. */
+/* Copies the payload of a POLICIES command. There is one buffer, so this fails if such a command is
+ * queued already. A running round has its own copy. */
 static bool keep_policies(struct ledger_writer *writer, struct bytes packed)
 {
 	for (size_t i = 0; i < writer->waiting.n; i++)
@@ -385,7 +393,7 @@ bool ledger_writer_submit(struct ledger_writer *writer, uint32_t conn,
 	if (writer->suspended && ledger_writer_is_active(writer))
 		refuse_suspended(writer, jobs);
 	else if (writer->state == WRITER_IDLE)
-		run(writer, out);
+		start_round(writer, out);
 	else if (!ledger_writer_is_active(writer))
 		refuse(writer, jobs, OUTCOME_NO_LEADER, not_the_leader);
 	return true;
@@ -394,7 +402,7 @@ bool ledger_writer_submit(struct ledger_writer *writer, uint32_t conn,
 void ledger_writer_run(struct ledger_writer *writer, struct out *out)
 {
 	if (writer->state == WRITER_IDLE)
-		run(writer, out);
+		start_round(writer, out);
 	else if (writer->state == WRITER_BEGIN_LATER &&
 		 instant_reached(out->now, writer->not_before))
 		store_next(writer, WRITER_BEGINNING, out);
@@ -427,7 +435,7 @@ struct instant ledger_writer_deadline(const struct ledger_writer *writer)
 	return instant_max(writer->not_before, writer->cooling[0].until);
 }
 
-/* ---- stores */
+/* ---- the results of writes */
 
 static void disk_stored(struct ledger_writer *writer, struct out *out)
 {
@@ -502,10 +510,12 @@ bool ledger_writer_stored(struct ledger_writer *writer, uint64_t tag, int error,
 	*ret = (struct ledger_writer_result){ 0 };
 	if (tag >> TAG_NUMBER_BITS != WRITER_TAG >> TAG_NUMBER_BITS)
 		return false;
-	if (tag == WRITER_TAG)
+	if (tag == ERASE_TAG) {
 		leader_log_erased(&writer->log, error, text, out);
+		return true;
+	}
 	if (!GUARD(stored_in_this_term, tag == (WRITER_TAG | writer->n_stores)) ||
-	    tag == WRITER_TAG || writer->state == WRITER_DEAD)
+	    writer->state == WRITER_DEAD)
 		return true;
 	assert(writer->state == WRITER_STORING || writer->state == WRITER_BEGINNING);
 	if (error == ENOSPC || error == EDQUOT)
@@ -515,9 +525,9 @@ bool ledger_writer_stored(struct ledger_writer *writer, uint64_t tag, int error,
 	else
 		disk_stored(writer, out);
 	if (writer->state == WRITER_IDLE)
-		run(writer, out);
+		start_round(writer, out);
 	ledger_writer_take_replies(writer, out, ret);
-	ret->chosen = ledger_writer_value(writer)->version != before;
+	ret->changed = ledger_writer_value(writer)->version != before;
 	return true;
 }
 
@@ -526,7 +536,7 @@ void ledger_writer_stop(struct ledger_writer *writer, struct out *out)
 	if (writer->state == WRITER_STOPPED || writer->state == WRITER_DEAD)
 		return;
 	move_writer(writer, WRITER_STOPPED);
-	writer->n_stores++; /* the answer to a store under way is ignored */
+	writer->n_stores++; /* so the result of a write in progress is ignored */
 	writer->n_expired = 0;
 	writer->term_key = (struct sign_key){ 0 };
 	memset(writer->log.term_seed, 0, sizeof(writer->log.term_seed));
@@ -539,8 +549,7 @@ void ledger_writer_stop(struct ledger_writer *writer, struct out *out)
 	refuse(writer, &writer->waiting, OUTCOME_NO_LEADER, not_the_leader);
 }
 
-/* How this agent becomes the leader: by its log, by creating it, or with a new term. And how it
- * ends. */
+/* ---- the beginning and the end of a term */
 
 bool ledger_writer_load(struct ledger_writer *writer, const struct record_leader *record)
 {
@@ -656,13 +665,13 @@ void ledger_writer_erase_log(struct ledger_writer *writer, const struct sign_pk 
 {
 	if (writer->state == WRITER_STOPPED &&
 	    GUARD(erase_other_term, !sign_pk_eq(&writer->log.term_pk, current)))
-		leader_log_erase(&writer->log, WRITER_TAG, out);
+		leader_log_erase(&writer->log, ERASE_TAG, out);
 }
 
 /*
- * A round's way through the shared store, for core/leader/shared_store.c. The value then goes into
- * leader.log like any other. That copy decides nothing: it survives the loss of the object and of
- * all agents.
+ * With a shared store, core/leader/shared_store.c writes each version there first. It then goes
+ * into leader.log as usual. That file is only a backup, for the case that the store and all other
+ * copies are lost.
  */
 
 bool ledger_writer_is_writing(const struct ledger_writer *writer)
@@ -672,11 +681,11 @@ bool ledger_writer_is_writing(const struct ledger_writer *writer)
 
 const struct ledger *ledger_writer_pending(const struct ledger_writer *writer)
 {
-	return ledger_writer_is_writing(writer) && writer->unshared ? &writer->next : NULL;
+	return ledger_writer_is_writing(writer) && writer->pending ? &writer->next : NULL;
 }
 
-/* A write costs the same for one command as for all. In a crowd each answer brings another
- * command, which would just miss a write that began at once. */
+/* A write costs the same for one command as for many. When many nodes start together, each reply
+ * causes another command. So we wait briefly for those, instead of writing at once. */
 static void expect_commands(struct ledger_writer *writer, struct instant now)
 {
 	size_t n = writer->round.n + writer->waiting.n;
@@ -696,7 +705,7 @@ void ledger_writer_pending_rows(struct ledger_writer *writer, struct arena *aren
 void ledger_writer_pending_stored(struct ledger_writer *writer, struct out *out)
 {
 	assert(ledger_writer_pending(writer));
-	writer->unshared = false;
+	writer->pending = false;
 	expect_commands(writer, out->now);
 	leader_log_write(&writer->log, &writer->next, WRITER_TAG | writer->n_stores, out);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* More than 16 blocks on a node (protocol.md 3.4): the law, and a node that uses them. */
+/* More than 16 blocks on a node (protocol.md 3.4): the commands, and a node that uses them. */
 
 #include "core/ledger/private.h"
 #include "neighbours.h"
 
 enum { RANGE_LEN = 19 };
 
-/* ---- the law */
+/* ---- the commands */
 
 static struct ledger ledger_with(uint32_t max_blocks)
 {

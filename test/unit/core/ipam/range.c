@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The range grows (protocol.md 3.4): the law, the feed, and agents that knew another length. */
+/* The range grows (protocol.md 3.4): the command, the feed, and agents that knew another length. */
 #include "base/array.h"
 #include "sessions.h"
 #include "weft/host_veth.h"

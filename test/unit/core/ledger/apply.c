@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The law, row by row. Random histories of it are in core/ledger/history.c. */
+/* ledger_apply(), command by command. Random histories are in core/ledger/history.c. */
 #include "core/ledger/private.h"
 #include "ledgers.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* LEADER in the law. */
+/* The command LEADER. */
 #include "ledgers.h"
 
 static struct command leader_command(unsigned sender, unsigned successor, uint64_t term)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Random histories of the law, in which every command may come again at any time: after
+/* Random histories of the ledger, in which every command may come again at any time: after
  * each of them epochs have risen and blocks belong to who is attached, and each acts at most once.
  */
 #include "ledgers.h"
@@ -39,8 +39,8 @@ static void check_sender(struct watch *watch, const struct ledger *before,
 }
 
 /* Only free blocks and the sender's own move, and they still name the sender. */
-static bool lawful_attach(const struct block_row *was, const struct block_row *now,
-			  const struct command *command)
+static bool is_legal_attach(const struct block_row *was, const struct block_row *now,
+			    const struct command *command)
 {
 	if (!uid_eq(&now->owner, &command->uid) ||
 	    (was->state != BLOCK_FREE && !uid_eq(&was->owner, &command->uid)))
@@ -49,11 +49,11 @@ static bool lawful_attach(const struct block_row *was, const struct block_row *n
 }
 
 /* FREE -> OWNED by the sender -> COOLING by its owner -> FREE by EXPIRE, and no other way. */
-static bool lawful_move(const struct block_row *was, const struct block_row *now,
-			const struct command *command)
+static bool is_legal_move(const struct block_row *was, const struct block_row *now,
+			  const struct command *command)
 {
 	if (command->op == COMMAND_ATTACH)
-		return lawful_attach(was, now, command);
+		return is_legal_attach(was, now, command);
 	switch (was->state) {
 	case BLOCK_FREE:
 		return now->state == BLOCK_OWNED && command->op == COMMAND_ACQUIRE &&
@@ -77,7 +77,7 @@ static void check_change(struct watch *watch, const struct ledger *before,
 	for (uint32_t i = 0; i < after->n_blocks; i++) {
 		if (same_block(&before->blocks[i], &after->blocks[i]))
 			continue;
-		CHECK(lawful_move(&before->blocks[i], &after->blocks[i], command));
+		CHECK(is_legal_move(&before->blocks[i], &after->blocks[i], command));
 		CHECK_UINT(after->blocks[i].changed, after->version);
 	}
 	for (size_t i = 0; i < after->n_peers; i++) {

@@ -40,7 +40,7 @@ static void live(struct desk *desk, struct history *history, unsigned rounds, un
 			bool full = history_below(history, 80) == 0;
 
 			desk_stored(desk, full ? ENOSPC : 0);
-			CHECK(desk->done.chosen == !full);
+			CHECK(desk->done.changed == !full);
 			if (!full)
 				note(chosen, desk, write);
 		}

@@ -12,7 +12,7 @@ static struct desk *created(struct disk *disk, uint8_t range_len)
 	desk = desk_new(disk);
 	desk_create(desk, range_len);
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen);
+	CHECK(desk->done.changed);
 	return desk;
 }
 
@@ -42,7 +42,7 @@ TEST(creating)
 	CHECK(!ledger_writer_is_active(desk->leader));
 	CHECK_UINT(ledger_writer_value(desk->leader)->version, 0);
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && ledger_writer_is_active(desk->leader));
+	CHECK(desk->done.changed && ledger_writer_is_active(desk->leader));
 	CHECK_UINT(ledger_writer_value(desk->leader)->version, 1);
 	check_ledger(ledger_writer_value(desk->leader));
 	end(desk);
@@ -59,7 +59,7 @@ TEST(answers_wait_for_the_disk)
 	CHECK_UINT(desk->done.n_replies, 0);
 	CHECK_UINT(ledger_writer_value(desk->leader)->version, 1);
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen);
+	CHECK(desk->done.changed);
 	REQUIRE(desk->done.n_replies == 1);
 	CHECK_UINT(desk->done.replies[0].conn, 7);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
@@ -196,7 +196,7 @@ TEST(other_stores_are_not_ours)
 
 	CHECK(!ledger_writer_stored(desk->leader, (UINT64_C(2) << 56) | 1, 0, NULL, &desk->out,
 				    &chosen));
-	CHECK(!chosen.chosen && chosen.n_replies == 0);
+	CHECK(!chosen.changed && chosen.n_replies == 0);
 	end(desk);
 }
 
@@ -213,7 +213,7 @@ static void a_full_disk_refuses(int error)
 	before = desk->records[0].write;
 	desk_submit(desk, 4, numbered(attach_of(2, "node-b"), 77));
 	desk_stored(desk, error);
-	CHECK(!desk->done.chosen && !desk->died && !desk->storing);
+	CHECK(!desk->done.changed && !desk->died && !desk->storing);
 	REQUIRE(desk->done.n_replies == 2);
 	for (int i = 0; i < 2; i++) {
 		CHECK_INT(desk->done.replies[i].reply.outcome, OUTCOME_BUSY);
@@ -271,7 +271,7 @@ TEST(creating_on_a_full_disk_is_tried_again)
 	desk = desk_new(&disk);
 	desk_create(desk, 20);
 	desk_stored(desk, ENOSPC);
-	CHECK(!desk->done.chosen && !desk->died && !ledger_writer_is_active(desk->leader));
+	CHECK(!desk->done.changed && !desk->died && !ledger_writer_is_active(desk->leader));
 	CHECK(desk_said(desk, "the cluster cannot be created"));
 	CHECK_INT(ledger_writer_deadline(desk->leader).ms, WRITER_RETRY_MS);
 	desk_expire(desk);
@@ -281,7 +281,7 @@ TEST(creating_on_a_full_disk_is_tried_again)
 	CHECK(desk->storing && desk->replace);
 	CHECK(instant_is_never(ledger_writer_deadline(desk->leader)));
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && ledger_writer_is_active(desk->leader));
+	CHECK(desk->done.changed && ledger_writer_is_active(desk->leader));
 	end(desk);
 }
 
@@ -467,7 +467,7 @@ TEST(a_distrusted_leader_is_silent)
 	CHECK_UINT(desk->done.n_replies, 2);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_LEADER);
 	desk_stored(desk, 0); /* too late: nobody shows it */
-	CHECK(!desk->done.chosen && !ledger_writer_is_active(desk->leader));
+	CHECK(!desk->done.changed && !ledger_writer_is_active(desk->leader));
 	CHECK_UINT(ledger_writer_value(desk->leader)->version, 1);
 	CHECK_INT(desk_do(desk, attach_of(3, "node-c")).outcome, OUTCOME_NO_LEADER);
 	end(desk);

@@ -50,18 +50,18 @@ bool env_check(const struct env *env, unsigned needs, struct problem *ret_proble
 	note_missing(missing, needs & ENV_NETNS, env->netns, "CNI_NETNS");
 	note_missing(missing, needs & ENV_IFNAME, env->ifname, "CNI_IFNAME");
 	if (*missing)
-		return problem_set(ret_problem, CNI_BAD_ENVIRONMENT,
-				   "required env variables [%s] missing", missing);
+		return reply_set_problem(ret_problem, CNI_BAD_ENVIRONMENT,
+					 "required env variables [%s] missing", missing);
 	/* The agent checks the length of the id. */
 	if ((needs & ENV_CONTAINER_ID) && !cni_is_name(env->container_id))
-		return problem_set(
+		return reply_set_problem(
 			ret_problem, CNI_BAD_ENVIRONMENT,
 			"CNI_CONTAINERID '%.200s' must begin with a letter or digit and go on with "
 			"letters, digits, '_', '.' or '-'",
 			env->container_id);
 	if ((needs & ENV_IFNAME) && cni_ifname_fault(env->ifname))
-		return problem_set(ret_problem, CNI_BAD_ENVIRONMENT,
-				   "CNI_IFNAME '%.200s' cannot be an interface's name: it %s",
-				   env->ifname, cni_ifname_fault(env->ifname));
+		return reply_set_problem(ret_problem, CNI_BAD_ENVIRONMENT,
+					 "CNI_IFNAME '%.200s' cannot be an interface's name: it %s",
+					 env->ifname, cni_ifname_fault(env->ifname));
 	return true;
 }

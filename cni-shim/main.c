@@ -80,11 +80,12 @@ static bool read_config(ProtobufCBinaryData *ret, struct problem *ret_problem)
 		return true;
 	}
 	if (ferror(stdin))
-		problem_set(ret_problem, CNI_IO, "cannot read the configuration on stdin: %s",
-			    strerror(errno));
+		reply_set_problem(ret_problem, CNI_IO, "cannot read the configuration on stdin: %s",
+				  strerror(errno));
 	else
-		problem_set(ret_problem, CNI_BAD_CONFIG,
-			    "the configuration on stdin is longer than %d bytes", WEFT_CONFIG_MAX);
+		reply_set_problem(ret_problem, CNI_BAD_CONFIG,
+				  "the configuration on stdin is longer than %d bytes",
+				  WEFT_CONFIG_MAX);
 	free(data);
 	return false;
 }
@@ -97,24 +98,24 @@ static void explain_failure(enum talk_end end, const struct talk *talk, int erro
 	case TALK_ANSWERED:
 		return;
 	case TALK_UNREACHABLE:
-		problem_set(ret, code, "the agent is not running on this node");
-		problem_advise(ret,
-			       "%.150s cannot be reached (%s): look at this node's weft pod, or at "
-			       "'systemctl status weftd'",
-			       talk->socket, talk_reason(error));
+		reply_set_problem(ret, code, "the agent is not running on this node");
+		reply_advise(ret,
+			     "%.150s cannot be reached (%s): look at this node's weft pod, or at "
+			     "'systemctl status weftd'",
+			     talk->socket, talk_reason(error));
 		return;
 	case TALK_HUNG_UP:
-		problem_set(ret, code, "the agent on this node hung up without an answer");
+		reply_set_problem(ret, code, "the agent on this node hung up without an answer");
 		break;
 	case TALK_SILENT:
-		problem_set(ret, code, "the agent on this node did not answer within %d ms",
-			    talk->total_ms);
+		reply_set_problem(ret, code, "the agent on this node did not answer within %d ms",
+				  talk->total_ms);
 		break;
 	case TALK_GARBLED:
-		problem_set(ret, CNI_FAILED, "the agent's answer cannot be read");
+		reply_set_problem(ret, CNI_FAILED, "the agent's answer cannot be read");
 		break;
 	}
-	problem_advise(ret, "look at the log of this node's weft pod, or at 'journalctl -u weftd'");
+	reply_advise(ret, "look at the log of this node's weft pod, or at 'journalctl -u weftd'");
 }
 
 /* Prints the agent's bytes and nothing else. For a failure without a text, or an ADD without a
@@ -125,10 +126,11 @@ static int print_answer(const Weft__Local__Answer *answer, const char *command,
 	bool needs_output = answer->exit_code != 0 || strcmp(command, "ADD") == 0;
 
 	if (needs_output && answer->output.len == 0) {
-		problem_set(problem, CNI_FAILED, "the agent on this node answered %s without %s",
-			    command, answer->exit_code ? "a reason" : "a result");
+		reply_set_problem(problem, CNI_FAILED,
+				  "the agent on this node answered %s without %s", command,
+				  answer->exit_code ? "a reason" : "a result");
 		if (answer->error)
-			problem_advise(problem, "%.300s", answer->error);
+			reply_advise(problem, "%.300s", answer->error);
 		return EXIT_FAILURE;
 	}
 	if (!reply_write(answer->output.data, answer->output.len))
@@ -182,10 +184,11 @@ static bool refuse_own_netns(const struct env *env, struct problem *ret_problem)
 {
 	if (!env->netns || env->netns_override || !netns_is_own(env->netns))
 		return false;
-	problem_set(ret_problem, CNI_BAD_NETNS,
-		    "plugin's netns and netns from CNI_NETNS should not be the same: '%.200s' is "
-		    "the node's own",
-		    env->netns);
+	reply_set_problem(
+		ret_problem, CNI_BAD_NETNS,
+		"plugin's netns and netns from CNI_NETNS should not be the same: '%.200s' is "
+		"the node's own",
+		env->netns);
 	return true;
 }
 
@@ -201,7 +204,7 @@ static bool enter_pod(const struct env *env, int ret_fds[static TALK_FDS_MAX],
 	if (netns_open(env->netns, &ret_fds[0], why) == 0 &&
 	    netns_route_socket(ret_fds[0], &ret_fds[1], why) == 0)
 		return true;
-	return problem_set(ret_problem, CNI_BAD_NETNS, "CNI_NETNS: %s", why);
+	return reply_set_problem(ret_problem, CNI_BAD_NETNS, "CNI_NETNS: %s", why);
 }
 
 static int run_add(const struct env *env, struct problem *problem)
@@ -254,10 +257,11 @@ static int run_del(const struct env *env, struct problem *problem)
 	if (is_away(&call)) {
 		error = -host_veth_remove(env->container_id, env->ifname);
 		if (error) {
-			problem_set(problem, CNI_TRY_LATER,
-				    "the agent is not running on this node, and without it %s "
-				    "cannot be removed: %s",
-				    env->ifname, strerror(error));
+			reply_set_problem(
+				problem, CNI_TRY_LATER,
+				"the agent is not running on this node, and without it %s "
+				"cannot be removed: %s",
+				env->ifname, strerror(error));
 			return EXIT_FAILURE;
 		}
 		ask_agent(&call, env, NULL, 0);
@@ -309,9 +313,9 @@ static int run_status(const struct env *env, struct problem *problem)
 		weft__local__answer__free_unpacked(answer, NULL);
 		return EXIT_SUCCESS;
 	}
-	problem_set(problem, CNI_NOT_READY, "the agent on this node is not ready%s%.50s",
-		    status ? ": " : "", status ? agent_state_name(status->state) : "");
-	problem_advise(problem, "%.300s", status ? status->detail : answer->error);
+	reply_set_problem(problem, CNI_NOT_READY, "the agent on this node is not ready%s%.50s",
+			  status ? ": " : "", status ? agent_state_name(status->state) : "");
+	reply_advise(problem, "%.300s", status ? status->detail : answer->error);
 	weft__local__answer__free_unpacked(answer, NULL);
 	return EXIT_FAILURE;
 }
@@ -333,9 +337,9 @@ static int run_check(const struct env *env, struct problem *problem)
 		return finish_call(&call, env, problem);
 	if (is_up)
 		return EXIT_SUCCESS;
-	problem_set(problem, CNI_FAILED, "%s of this pod is not attached, or its link is down",
-		    env->ifname);
-	problem_advise(problem, "recreate the pod; the agent on this node does not answer");
+	reply_set_problem(problem, CNI_FAILED,
+			  "%s of this pod is not attached, or its link is down", env->ifname);
+	reply_advise(problem, "recreate the pod; the agent on this node does not answer");
 	return EXIT_FAILURE;
 }
 
@@ -377,7 +381,8 @@ static int run_command(const struct env *env, struct problem *problem)
 			return env_check(env, commands[i].needs, problem)
 				       ? commands[i].run(env, problem)
 				       : EXIT_FAILURE;
-	problem_set(problem, CNI_BAD_ENVIRONMENT, "unknown CNI_COMMAND: %.100s", env->command);
+	reply_set_problem(problem, CNI_BAD_ENVIRONMENT, "unknown CNI_COMMAND: %.100s",
+			  env->command);
 	return EXIT_FAILURE;
 }
 

@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-bool problem_set(struct problem *ret, enum cni_code code, const char *format, ...)
+bool reply_set_problem(struct problem *ret, enum cni_code code, const char *format, ...)
 {
 	va_list args;
 
@@ -17,7 +17,7 @@ bool problem_set(struct problem *ret, enum cni_code code, const char *format, ..
 	return false;
 }
 
-void problem_advise(struct problem *problem, const char *format, ...)
+void reply_advise(struct problem *problem, const char *format, ...)
 {
 	va_list args;
 

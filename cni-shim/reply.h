@@ -16,9 +16,9 @@ struct problem {
 };
 
 /* Returns false, so that a failed check can return its result. */
-bool problem_set(struct problem *ret, enum cni_code code, const char *format, ...)
+bool reply_set_problem(struct problem *ret, enum cni_code code, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-void problem_advise(struct problem *problem, const char *format, ...)
+void reply_advise(struct problem *problem, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /* Writes everything to stdout. Returns false if the reader is gone. */

@@ -43,7 +43,7 @@ static size_t find_letter(const struct arguments_syntax *syntax, char letter)
 static int refuse_name(const struct arguments_syntax *syntax, const char *name, size_t len,
 		       struct err *err)
 {
-	size_t nearest = guess_name(name, len, syntax, syntax->n, option_name);
+	size_t nearest = text_guess_name(name, len, syntax, syntax->n, option_name);
 	int shown = (int)(len < SHOWN_MAX ? len : SHOWN_MAX);
 
 	if (nearest < syntax->n)

@@ -17,7 +17,7 @@ enum {
 struct command {
 	char *text;
 	size_t len; /* HINT_MAX or more if the command is too long */
-	const struct hint_chain *chain;
+	const struct firewall_hint_chain *chain;
 	const char *six; /* "6" or "", as in ip6tables */
 	char net[HINT_MAX];
 };
@@ -37,7 +37,8 @@ static bool is_of_iptables(const char *table, const char *name)
 						"POSTROUTING", NULL });
 }
 
-enum hint_tool hint_tool_of(const char *family, const char *table, const char *name, bool met_ufw)
+enum firewall_hint_tool firewall_hint_tool_of(const char *family, const char *table,
+					      const char *name, bool met_ufw)
 {
 	if (strcmp(table, "firewalld") == 0)
 		return HINT_FIREWALLD;
@@ -46,7 +47,7 @@ enum hint_tool hint_tool_of(const char *family, const char *table, const char *n
 	return met_ufw ? HINT_UFW : HINT_IPTABLES;
 }
 
-bool hint_is_plain(const char *name)
+bool firewall_hint_is_plain(const char *name)
 {
 	size_t len = strspn(name, TEXT_ALNUM "_-.");
 
@@ -60,13 +61,13 @@ static unsigned bit_at(const uint8_t *ip, unsigned bit)
 	return ((unsigned)ip[bit / 8] >> (7 - bit % 8)) & 1u;
 }
 
-bool hint_net_widen(struct hint_net *net, const uint8_t *ip, size_t ip_len)
+bool firewall_hint_net_widen(struct firewall_hint_net *net, const uint8_t *ip, size_t ip_len)
 {
 	uint8_t bits = 0;
 
 	if (net->ip_len == 0 && (ip_len == 4 || ip_len == 16)) {
-		*net = (struct hint_net){ .ip_len = (uint8_t)ip_len,
-					  .bits = (uint8_t)(ip_len * 8) };
+		*net = (struct firewall_hint_net){ .ip_len = (uint8_t)ip_len,
+						   .bits = (uint8_t)(ip_len * 8) };
 		memcpy(net->ip, ip, ip_len);
 	}
 	while (net->ip_len == ip_len && bits < net->bits &&
@@ -93,19 +94,20 @@ __attribute__((format(printf, 2, 3))) static void append_text(struct command *co
 	va_end(args);
 }
 
-static bool can_name_chain(const struct hint_chain *chain, bool six)
+static bool can_name_chain(const struct firewall_hint_chain *chain, bool six)
 {
 	if (chain->tool == HINT_IPTABLES || chain->tool == HINT_IPTABLES_LEGACY)
 		return is_of_iptables(chain->table, chain->name);
 	if (chain->tool == HINT_NFT)
 		return is_among(chain->family,
 				(const char *[]){ "inet", six ? "ip6" : "ip", NULL }) &&
-		       hint_is_plain(chain->table) && hint_is_plain(chain->name);
+		       firewall_hint_is_plain(chain->table) && firewall_hint_is_plain(chain->name);
 	return chain->tool == HINT_UFW || chain->tool == HINT_FIREWALLD;
 }
 
-static bool begin_command(struct command *command, char *text, const struct hint_chain *chain,
-			  const struct hint_net *net)
+static bool begin_command(struct command *command, char *text,
+			  const struct firewall_hint_chain *chain,
+			  const struct firewall_hint_net *net)
 {
 	struct command spelt = { .text = command->net };
 	uint8_t first[16] = { 0 };
@@ -126,7 +128,7 @@ static bool begin_command(struct command *command, char *text, const struct hint
 /* Writes the part of a rule that precedes its conditions. */
 static void begin_rule(struct command *command)
 {
-	const struct hint_chain *chain = command->chain;
+	const struct firewall_hint_chain *chain = command->chain;
 
 	append_text(command, "%s", command->len ? " && " : "");
 	if (chain->tool == HINT_UFW) {
@@ -154,10 +156,10 @@ static bool end_command(struct command *command)
 	return command->text[0] != '\0';
 }
 
-static void add_port_rule(struct command *command, const struct hint_port *port,
+static void add_port_rule(struct command *command, const struct firewall_hint_port *port,
 			  const char *protocol)
 {
-	enum hint_tool tool = command->chain->tool;
+	enum firewall_hint_tool tool = command->chain->tool;
 	const char *net = command->net;
 
 	begin_rule(command);
@@ -178,8 +180,8 @@ static void add_port_rule(struct command *command, const struct hint_port *port,
 			    port->outbound ? 'd' : 's', net, protocol, port->number);
 }
 
-bool hint_open_port(char ret[static HINT_MAX], const struct hint_chain *chain,
-		    const struct hint_port *port)
+bool firewall_hint_open_port(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
+			     const struct firewall_hint_port *port)
 {
 	struct command command;
 
@@ -195,8 +197,8 @@ bool hint_open_port(char ret[static HINT_MAX], const struct hint_chain *chain,
 }
 
 /* ufw and firewalld accept replies by default, so they need only one rule. */
-bool hint_open_range(char ret[static HINT_MAX], const struct hint_chain *chain,
-		     const struct hint_net *range)
+bool firewall_hint_open_range(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
+			      const struct firewall_hint_net *range)
 {
 	struct command command;
 
@@ -222,13 +224,14 @@ bool hint_open_range(char ret[static HINT_MAX], const struct hint_chain *chain,
 }
 
 /* ufw and firewalld have no command for a rule before routing. */
-bool hint_open_device(char ret[static HINT_MAX], const struct hint_chain *chain,
-		      const struct hint_net *range, const char *device)
+bool firewall_hint_open_device(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
+			       const struct firewall_hint_net *range, const char *device)
 {
 	struct command command;
 
-	if (!begin_command(&command, ret, chain, range) || (device && !hint_is_plain(device)) ||
-	    chain->tool == HINT_UFW || chain->tool == HINT_FIREWALLD)
+	if (!begin_command(&command, ret, chain, range) ||
+	    (device && !firewall_hint_is_plain(device)) || chain->tool == HINT_UFW ||
+	    chain->tool == HINT_FIREWALLD)
 		return false;
 	begin_rule(&command);
 	if (chain->tool == HINT_NFT)

@@ -518,8 +518,8 @@ static size_t guess_beginning(const char *typed, size_t len, const void *table, 
 	return found;
 }
 
-size_t guess_name(const char *typed, size_t len, const void *table, size_t n,
-		  const char *(*name)(const void *table, size_t i))
+size_t text_guess_name(const char *typed, size_t len, const void *table, size_t n,
+		       const char *(*name)(const void *table, size_t i))
 {
 	size_t found = guess_beginning(typed, len, table, n, name), fewest = WORD_MAX;
 

@@ -92,8 +92,8 @@ int text_parse_path(const char *text, char *ret, size_t max, struct err *err);
  * that begins with them, or one that differs in at most a third of the longer one's letters (added,
  * missing, replaced, or swapped with a neighbour). Returns n if there is none, because a distant
  * guess would mislead. */
-size_t guess_name(const char *typed, size_t len, const void *table, size_t n,
-		  const char *(*name)(const void *table, size_t i));
+size_t text_guess_name(const char *typed, size_t len, const void *table, size_t n,
+		       const char *(*name)(const void *table, size_t i));
 
 static inline bool begins_with(const char *text, const char *head)
 {

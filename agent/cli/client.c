@@ -101,8 +101,9 @@ static void advise_kubectl(const struct call *call, const char *node)
 	fprintf(stderr,
 		"  next: kubectl -n %s exec -i -c weftd $(kubectl -n %s get pod -o name "
 		"--field-selector spec.nodeName=%s) -- weftctl %s%s",
-		client_namespace(), client_namespace(), hint_is_plain(node) ? node : "LEADER",
-		call->verb->name, has_file ? " - <" : "");
+		client_namespace(), client_namespace(),
+		firewall_hint_is_plain(node) ? node : "LEADER", call->verb->name,
+		has_file ? " - <" : "");
 	for (char *const *word = call->args; *word; word++)
 		fprintf(stderr, " %s", *word);
 	fprintf(stderr, "%s%s\n", call->stolen ? " --stolen" : "",

@@ -214,10 +214,10 @@ static const char *fetch_offer(const struct enrolment *e, const struct peer_name
 			       struct join_offer *ret)
 {
 	struct timeval timeout = { .tv_sec = MEMBER_TIMEOUT_S };
-	struct dns_query dns = { .host = member->host };
+	struct resolver_query dns = { .host = member->host };
 	const char *why = "has no address: check the name";
 
-	dns_resolve(&dns);
+	resolver_lookup(&dns);
 	for (size_t i = 0; why && i < dns.n; i++) {
 		int fd = socket(dns.ip[i].len == 4 ? AF_INET : AF_INET6, SOCK_STREAM, 0);
 		struct sockaddr_storage to;

@@ -22,7 +22,7 @@ static struct feed decode_ledger(const struct call *call, struct bytes file, con
 {
 	struct feed whole;
 
-	if (!saved_ledger_decode(file, call->arena, &whole))
+	if (!packed_ledger_decode(file, call->arena, &whole))
 		die(call, EXIT_FAILED, "%s is damaged, or is not from 'weftctl ledger save'", name);
 	return whole;
 }

@@ -569,7 +569,7 @@ static const char *verb_name(const void *table, size_t i)
 
 static _Noreturn void refuse_verb(const struct call *call, const char *word)
 {
-	size_t nearest = guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
+	size_t nearest = text_guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
 
 	if (strcmp(word, "ledger") == 0)
 		die(call, EXIT_USAGE, "'ledger' needs 'save FILE' or 'restore FILE'");

@@ -204,7 +204,7 @@ static bool plan_repair(struct arena *arena, const struct migrate_facts *facts,
 static void plan_move(struct arena *arena, const struct migrate_facts *facts,
 		      const struct counts *counts, struct plan *plan)
 {
-	const char *name = hint_is_plain(counts->next->name) ? counts->next->name : "NODE";
+	const char *name = firewall_hint_is_plain(counts->next->name) ? counts->next->name : "NODE";
 	const char *verb = facts->accepted ? "weftctl migrate switch --yes"
 					   : "weftctl migrate switch";
 	bool switched = counts->next->weave_stage == MIGRATION_SWITCHED;

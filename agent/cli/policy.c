@@ -342,7 +342,7 @@ static void print_next(const Weft__Local__Explanation *all, const char *directio
 		show_wrapped("  next       ", "",
 			     "to allow it, add an %s rule to a policy that selects the pod: "
 			     "'kubectl -n %s edit networkpolicy'",
-			     direction, hint_is_plain(end->ns) ? end->ns : "NAMESPACE");
+			     direction, firewall_hint_is_plain(end->ns) ? end->ns : "NAMESPACE");
 	else
 		show_wrapped("  next       ", "",
 			     "to allow it, add an %s rule to your file of policies, and run "

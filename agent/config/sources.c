@@ -133,8 +133,9 @@ static void note_typing_errors(struct gathering *g, const struct names *known,
 		const char *name = begins_with(*environment, HEAD)
 					   ? unknown_name(known, *environment, g->arena)
 					   : NULL;
-		size_t near = name ? guess_name(name + strlen(HEAD), strlen(name) - strlen(HEAD),
-						known->all, known->n, name_after_head)
+		size_t near = name ? text_guess_name(name + strlen(HEAD),
+						     strlen(name) - strlen(HEAD), known->all,
+						     known->n, name_after_head)
 				   : known->n;
 
 		if (near == known->n)
@@ -155,7 +156,7 @@ static void warn_of_unknown(struct gathering *g, const struct names *known,
 
 		if (!name)
 			continue;
-		near = guess_name(name, strlen(name), known->all, known->n, name_in_list);
+		near = text_guess_name(name, strlen(name), known->all, known->n, name_in_list);
 		NOTE(g, "%s: %.60s is no setting of weftd -> ignored; %s", path, name,
 		     near < known->n ? arena_printf(g->arena, "did you mean %s?", known->all[near])
 				     : "weftd.conf(5) lists them");

@@ -2,7 +2,7 @@
 /* The ledger that this agent shows has changed: every module that follows it is told, in order. */
 #include "core/private.h"
 
-void view_changed(struct core *core)
+void dispatch_ledger_changed(struct core *core)
 {
 	if (!node_in_cluster(&core->node)) {
 		core->node.cluster = core->node.view.config.cluster;

@@ -34,7 +34,7 @@ static void dispatch_admin(struct core *core, const struct request *request)
 	admin_request(&core->leader, request->client, &command);
 }
 
-void requests_dispatch(struct core *core, const struct request *request)
+void dispatch_local_request(struct core *core, const struct request *request)
 {
 	switch (request->type) {
 	case REQUEST_ADD:
@@ -71,7 +71,7 @@ void requests_dispatch(struct core *core, const struct request *request)
 		break;
 	case REQUEST_RESTORE:
 		if (restore_requested(&core->leader, request))
-			view_changed(core);
+			dispatch_ledger_changed(core);
 		break;
 	case REQUEST_LEAVE:
 		session_leave(&core->ipam, request->client);
@@ -104,7 +104,7 @@ void requests_dispatch(struct core *core, const struct request *request)
 	}
 }
 
-void requests_client_gone(struct core *core, uint32_t client)
+void dispatch_local_client_gone(struct core *core, uint32_t client)
 {
 	if (core->leader.admin.client == client)
 		admin_end(&core->leader);

@@ -33,7 +33,7 @@ static void conn_closed(struct core *core, struct conn *conn, const char *reason
 		dial_back_end(&core->member, conn, false);
 	if (conn->dialled && !conn->proxied)
 		dial_ended(&core->member, conn, reason);
-	detector_conn_closed(&core->member, conn);
+	failure_detector_conn_closed(&core->member, conn);
 	ledger_writer_conn_closed(core->node.writer, conn->id);
 	count_flap(&core->member.conns.flaps, conn, core->node.out.now);
 	if (conn->was_up)
@@ -49,7 +49,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 	case MESSAGE_BYE:
 		break;
 	case MESSAGE_HELPER:
-		direction_test_helped(&core->route, conn, &message->helper);
+		direction_test_indirect_reply(&core->route, conn, &message->helper);
 		break;
 	case MESSAGE_STREAM:
 		proxy_pass(&core->member, conn, &message->stream);
@@ -66,8 +66,8 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 			gossip_delta(&core->member, conn, &message->delta);
 		records_sync_page(&core->member, conn, &message->delta);
 		break;
-	case MESSAGE_TRIAL:
-		direction_test_received(&core->route, conn, &message->trial);
+	case MESSAGE_DIRECTION_TEST:
+		direction_test_received(&core->route, conn, &message->direction_test);
 		break;
 	case MESSAGE_CAPTURE:
 		trace_message(&core->diag, conn, &message->capture);
@@ -93,7 +93,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		break;
 	case MESSAGE_FEED:
 		if (sync_receive(&core->replica, conn, &message->feed))
-			view_changed(core);
+			dispatch_ledger_changed(core);
 		break;
 	case MESSAGE_COMMAND:
 		commands_receive(&core->leader, conn, &message->command);
@@ -137,7 +137,7 @@ static void message_received(struct core *core, struct conn *conn, const struct 
 		dispatch_message(core, conn, message);
 }
 
-void conn_events_dispatch(struct core *core, const struct event *event)
+void dispatch_peer_event(struct core *core, const struct event *event)
 {
 	struct conn *conn = conns_find(&core->member.conns, event->conn.conn);
 
@@ -162,7 +162,7 @@ void conn_events_dispatch(struct core *core, const struct event *event)
 	} else if (event->type == EVENT_CONN_MESSAGE) {
 		message_received(core, conn, event->conn.message);
 		if (conn->greeted && !conn->is_copy)
-			detector_message(&core->member, conn, event->conn.message);
+			failure_detector_message(&core->member, conn, event->conn.message);
 	} else if (event->type == EVENT_CONN_CONNECTED && conn->state == CONN_CONNECT) {
 		conn_move(conn, CONN_HANDSHAKE, core->node.out.now);
 		if (conn->dialled_for)

@@ -30,14 +30,14 @@ void core_connect(struct core *core);
 
 /* ---- dispatch_ledger.c */
 
-void view_changed(struct core *core);
+void dispatch_ledger_changed(struct core *core);
 
 /* ---- dispatch_local.c */
 
-void requests_dispatch(struct core *core, const struct request *request);
+void dispatch_local_request(struct core *core, const struct request *request);
 /* Every module that may still owe this client an answer forgets it. */
-void requests_client_gone(struct core *core, uint32_t client);
+void dispatch_local_client_gone(struct core *core, uint32_t client);
 
 /* ---- dispatch_peer.c */
 
-void conn_events_dispatch(struct core *core, const struct event *event);
+void dispatch_peer_event(struct core *core, const struct event *event);

@@ -21,12 +21,12 @@ struct agent_capture {
 	struct want_capture want;
 	struct capture_message news; /* the results of the latest capture */
 	struct flow flow;            /* the flow of that capture */
-	struct nft_capture *kernel;  /* owned; NULL: no rules are in place */
+	struct nftrace *kernel;      /* owned; NULL: no rules are in place */
 	struct loop_timer timer;
 	unsigned ticks;
 };
 
-static struct packet_trace packet_trace_of(const struct nft_followed *followed)
+static struct packet_trace packet_trace_of(const struct nftrace_followed *followed)
 {
 	struct packet_trace seen = followed->packet_trace;
 
@@ -40,7 +40,7 @@ static struct packet_trace packet_trace_of(const struct nft_followed *followed)
 static void remove_capture(struct agent_capture *w)
 {
 	if (w->kernel)
-		nft_capture_close(w->kernel);
+		nftrace_close(w->kernel);
 	free(w->kernel);
 	w->kernel = NULL;
 }
@@ -48,14 +48,14 @@ static void remove_capture(struct agent_capture *w)
 static void begin_capture(struct agent *agent)
 {
 	struct agent_capture *w = agent->capture;
-	struct nft_capture kernel;
+	struct nftrace kernel;
 	struct err err = { 0 };
 
 	w->news = (struct capture_message){ w->want.number, CAPTURE_RUNS };
 	w->flow = w->want.flow;
 	if (agent->config.gossip_only)
 		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
-	else if (nft_capture_open(&kernel, &w->want, &err) == 0)
+	else if (nftrace_open(&kernel, &w->want, &err) == 0)
 		w->kernel = xmemdup(&kernel, sizeof(kernel));
 	if (!w->kernel) {
 		w->news.step = CAPTURE_REFUSED;
@@ -68,8 +68,8 @@ static void begin_capture(struct agent *agent)
 static void read_capture(struct agent *agent, bool ends)
 {
 	struct agent_capture *w = agent->capture;
-	struct nft_capture *kernel = w->kernel;
-	bool emptied = nft_capture_read(kernel);
+	struct nftrace *kernel = w->kernel;
+	bool emptied = nftrace_read(kernel);
 	struct event event = { .type = EVENT_CAPTURED,
 			       .captured = { &w->news, kernel->packet.direction,
 					     kernel->packet.chain } };
@@ -123,7 +123,7 @@ void agent_capture_open(struct agent *agent)
 	if (agent->config.gossip_only ||
 	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
 		return;
-	nft_capture_sweep(&nl);
+	nftrace_sweep(&nl);
 	netlink_close(&nl);
 }
 

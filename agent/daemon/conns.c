@@ -53,7 +53,7 @@ static struct agent_conn *add_conn(struct agent *agent, uint32_t id, const struc
 	conn->id = id;
 	conn->remote = *remote;
 	randombytes_buf(&settings.random, sizeof(settings.random));
-	wire_conn_init(&conn->wire, &settings);
+	framing_init(&conn->wire, &settings);
 	sodium_memzero(&settings, sizeof(settings));
 	*VEC_PUSH(agent->conns->items, agent->conns->n, agent->conns->cap) = conn;
 	return conn;
@@ -66,7 +66,7 @@ static void drop_conn(struct agent *agent, struct agent_conn *conn)
 	while (agent->conns->items[i] != conn)
 		i++;
 	VEC_REMOVE(agent->conns->items, agent->conns->n, i);
-	wire_conn_done(&conn->wire);
+	framing_done(&conn->wire);
 	free(conn->join.data);
 	free(conn);
 }
@@ -125,7 +125,7 @@ static void report_closed(struct agent *agent, struct agent_conn *conn, const ch
 	event.conn.reason = reason;
 	if (conn->tcp)
 		event.conn.fault = conn->displaced ? CONN_FAULT_DISPLACED
-						   : wire_conn_fault(&conn->wire);
+						   : framing_fault(&conn->wire);
 	event.conn.curve_operations = conn->wire.handshake.noise.curve_operations;
 	drop_conn(agent, conn);
 	for (size_t i = 0; i < agent->conns->n; i++)
@@ -199,7 +199,7 @@ static void on_accepted(void *arg, struct tcp_conn *tcp, const struct endpoint *
 	conn = add_conn(agent, unused_accepted_id(agent), from);
 	conn->tcp = tcp;
 	tcp_set_user(tcp, conn);
-	tcp_send(tcp, wire_conn_output(&conn->wire));
+	tcp_send(tcp, framing_output(&conn->wire));
 	conn_event(agent, conn, EVENT_CONN_ACCEPTED);
 }
 
@@ -208,7 +208,7 @@ static void on_connected(void *arg, struct tcp_conn *tcp)
 	struct agent *agent = arg;
 	struct agent_conn *conn = tcp_user(tcp);
 
-	tcp_send(tcp, wire_conn_output(&conn->wire));
+	tcp_send(tcp, framing_output(&conn->wire));
 	conn_event(agent, conn, EVENT_CONN_CONNECTED);
 }
 
@@ -237,7 +237,7 @@ static struct agent_conn *conn_of_stream(struct agent *agent, const struct agent
 	conn = add_conn(agent, unused_accepted_id(agent), &proxy->remote);
 	conn->through = proxy->id;
 	conn->stream = (struct stream){ stream->peer, stream->number, .answer = true };
-	send_bytes(agent, conn, wire_conn_output(&conn->wire));
+	send_bytes(agent, conn, framing_output(&conn->wire));
 	return conn;
 }
 
@@ -283,27 +283,27 @@ static void log_closing(struct agent *agent, const struct agent_conn *conn, cons
 }
 
 /* The loop continues even if a message has closed the connection, because only the next call of
- * wire_conn_next() frees that message. */
+ * framing_next() frees that message. */
 static void receive_messages(struct agent *agent, struct agent_conn *conn)
 {
 	struct message message;
 
 	for (;;) {
-		enum wire_conn_result result = wire_conn_next(&conn->wire, &message);
+		enum framing_result result = framing_next(&conn->wire, &message);
 
-		send_bytes(agent, conn, wire_conn_output(&conn->wire));
+		send_bytes(agent, conn, framing_output(&conn->wire));
 		if (conn->wire.handshake.trusted && conn->tcp)
 			tcp_trust(conn->tcp);
 		switch (result) {
-		case WIRE_CONN_MORE:
+		case FRAMING_MORE:
 			return;
-		case WIRE_CONN_SECURED:
+		case FRAMING_SECURED:
 			conn_event(agent, conn, EVENT_CONN_SECURED);
 			break;
-		case WIRE_CONN_MESSAGE:
+		case FRAMING_MESSAGE:
 			on_message(agent, conn, &message);
 			break;
-		case WIRE_CONN_BROKEN:
+		case FRAMING_BROKEN:
 			log_closing(agent, conn, conn->wire.err.text);
 			close_conn(agent, conn, 0, conn->wire.err.text);
 			return;
@@ -314,7 +314,7 @@ static void receive_messages(struct agent *agent, struct agent_conn *conn)
 static void receive_bytes(struct agent *agent, struct agent_conn *conn, struct bytes bytes)
 {
 	while (bytes.len > 0 && is_open(conn)) {
-		size_t taken = wire_conn_feed(&conn->wire, bytes);
+		size_t taken = framing_feed(&conn->wire, bytes);
 
 		bytes.data += taken;
 		bytes.len -= taken;
@@ -413,7 +413,7 @@ void agent_conns_dial_through(struct agent *agent, uint32_t id, uint32_t proxy,
 
 	conn->through = proxy;
 	conn->stream = (struct stream){ *to, id, .first = true };
-	send_bytes(agent, conn, wire_conn_output(&conn->wire));
+	send_bytes(agent, conn, framing_output(&conn->wire));
 }
 
 void agent_conns_send(struct agent *agent, uint32_t id, const struct message *message)
@@ -423,7 +423,7 @@ void agent_conns_send(struct agent *agent, uint32_t id, const struct message *me
 
 	if (!conn || !is_open(conn))
 		return; /* The core gets EVENT_CONN_CLOSED next. */
-	len = wire_conn_encode(&conn->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
+	len = framing_encode(&conn->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
 	send_bytes(agent, conn, (struct bytes){ .data = agent->conns->frame, .len = len });
 }
 
@@ -433,6 +433,6 @@ void agent_conns_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, con
 
 	if (!conn)
 		return;
-	wire_conn_drop_input(&conn->wire);
+	framing_drop_input(&conn->wire);
 	close_conn(agent, conn, drain_ms, reason);
 }

@@ -11,7 +11,7 @@ struct agent_conn {
 	uint32_t through;     /* the connection with that proxy */
 	struct stream stream; /* the header of our next message to it */
 	bool connected, closed, owes_writable; /* as io/os/tcp.c knows of the others */
-	struct wire_conn wire;
+	struct framing wire;
 	struct endpoint remote;
 	bool displaced;
 	struct writer join; /* the request of `weftctl join`, in an owned buffer; or zero */

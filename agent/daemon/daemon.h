@@ -42,7 +42,7 @@
 #include "io/os/files.h"
 #include "io/os/loop.h"
 #include "io/os/tcp.h"
-#include "io/os/unix_server.h"
+#include "io/os/local_server.h"
 #include "log/log.h"
 #include "wire/ctl/ctl.h"
 #include "wire/peer/peer.h"

@@ -15,7 +15,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "io/os/unix_server.h"
+#include "io/os/local_server.h"
 #include "weft/fds.h"
 #include "weft/paths.h"
 
@@ -237,7 +237,7 @@ int agent_ebpf_open(struct agent *agent, struct err *err)
 	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
 	    (int)sizeof(path))
 		return err_set(err, ENAMETOOLONG, "create a socket in '%s'", run->path);
-	ebpf->listener = local_socket_listen(&(struct local_address){ path }, err);
+	ebpf->listener = local_server_listen(&(struct local_address){ path }, err);
 	if (ebpf->listener < 0)
 		return ebpf->listener;
 	ebpf->connection = -1;

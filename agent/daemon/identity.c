@@ -93,7 +93,7 @@ static int drop_other_node(struct agent *agent, struct err *err)
 		 "%s comes from a Node of another name -> starting with a new key",
 		 agent->claim.state.path);
 	new_identity(agent);
-	return sweep_directory(&agent->claim.state, ARRAY_SIZE(names), names, &removed, err);
+	return directory_sweep(&agent->claim.state, ARRAY_SIZE(names), names, &removed, err);
 }
 
 /* Reads our identity and saves it with a higher start count, by which peers tell our restarts
@@ -158,7 +158,7 @@ static void fill_settings(struct agent *agent)
 	config->uid = identity_uid(agent->identity.public_key);
 	config->member_codec = &member_codec;
 	config->query_codec = &query_codec;
-	config->unpack_policies = policies_unpack;
+	config->unpack_policies = packed_policies_decode;
 	config->event_ring = agent->log->event_ring;
 	config->sign_key = identity_sign_key(&agent->identity);
 	config->incarnation = agent->identity.incarnation;

@@ -69,7 +69,7 @@ static void notify_ready(struct log *log)
 {
 	struct err err = { 0 };
 
-	if (notify_send(getenv("NOTIFY_SOCKET"), "READY=1", NULL, &err) < 0)
+	if (sd_notify_send(getenv("NOTIFY_SOCKET"), "READY=1", NULL, &err) < 0)
 		log_line(log, LOG_WARN, "%s -> the service manager may think that weftd hangs",
 			 ERR_TEXT(&err));
 }
@@ -77,7 +77,7 @@ static void notify_ready(struct log *log)
 /* `systemctl status` shows this text. */
 static void notify_failure(const char *words)
 {
-	(void)notify_send(getenv("NOTIFY_SOCKET"), "", words, NULL);
+	(void)sd_notify_send(getenv("NOTIFY_SOCKET"), "", words, NULL);
 }
 
 /* Reports "ready" before exiting, or systemd would count the unit and the whole boot as failed. */

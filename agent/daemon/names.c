@@ -103,6 +103,6 @@ void agent_names_remove(const struct directory *run)
 {
 	struct directory dir = { openat(run->fd, WEFT_NAMES_DIR, O_DIRECTORY | O_NOFOLLOW), -1 };
 
-	(void)sweep_directory(&dir, 1, (const char *[]){ WEFT_HOSTS_FILE }, &(uint32_t){ 0 }, NULL);
+	(void)directory_sweep(&dir, 1, (const char *[]){ WEFT_HOSTS_FILE }, &(uint32_t){ 0 }, NULL);
 	directory_close(&dir);
 }

@@ -63,7 +63,7 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 	struct datagram datagram;
 
 	if (agent->end != AGENT_RUNNING ||
-	    !datagram_decode(received->head, received->len, &datagram))
+	    !peer_datagram_decode(received->head, received->len, &datagram))
 		return;
 	datagram.from_ip = ip_to4(&from);
 	datagram.to_ip = ip_to4(&received->local);
@@ -160,8 +160,8 @@ static void send_on_underlay(struct agent *agent, const struct datagram *echo)
 	uint8_t room[DATAGRAM_WRAPPED_LEN];
 
 	sent.head = mac_is_zero(&echo->vxlan_to)
-			    ? (struct bytes){ room, datagram_encode(echo, room) }
-			    : datagram_wrap(echo, &agent->config, room);
+			    ? (struct bytes){ room, peer_datagram_encode(echo, room) }
+			    : peer_datagram_wrap(echo, &agent->config, room);
 	udp_send(udp, &sent);
 }
 
@@ -190,7 +190,7 @@ void agent_probes_send(struct agent *agent, const struct datagram *datagram)
 	if ((datagram->type == DATAGRAM_TCP_ASK || datagram->type == DATAGRAM_TCP_READY) &&
 	    !(agent->probes->has_tcp && connect_tcp(agent, &stamped)))
 		return;
-	sent.len = datagram_encode(&stamped, head);
+	sent.len = peer_datagram_encode(&stamped, head);
 	if (sent.len < sent.head.len)
 		sent.head.len = sent.len;
 	udp_change_flow(&agent->probes->udp);

@@ -178,7 +178,7 @@ static void sweep_files(struct reset *reset, const struct directory *dir, size_t
 {
 	struct err err = { 0 };
 	uint32_t removed = 0;
-	int result = sweep_directory(dir, n, names, &removed, &err);
+	int result = directory_sweep(dir, n, names, &removed, &err);
 
 	if (removed > 0 && n == 1)
 		log_line(reset->log, LOG_INFO, "%s/%s -> removed%s", dir->path, names[0], then);
@@ -220,7 +220,7 @@ static void remove_directory(struct directory *dir)
 {
 	uint32_t removed;
 
-	(void)sweep_directory(dir, 1, (const char *[]){ "lock" }, &removed, NULL);
+	(void)directory_sweep(dir, 1, (const char *[]){ "lock" }, &removed, NULL);
 	directory_close(dir);
 	(void)rmdir(dir->path);
 }

@@ -24,7 +24,7 @@ enum { AGENT_PEERS_MAX = 1024 };
 
 /* A --peer that is a name. */
 struct seed_name {
-	struct dns_query asked;
+	struct resolver_query asked;
 	struct peer_name given; /* a copy: a worker may outlive the settings */
 	bool missing;           /* the name does not resolve, which is logged only once */
 };
@@ -69,7 +69,7 @@ static bool add_address(struct agent *agent, const struct endpoint *peer)
 /* Logs each change: the name cannot be resolved, or it can. */
 static void log_name(struct agent *agent, struct seed_name *name, bool is_new)
 {
-	const struct dns_query *asked = &name->asked;
+	const struct resolver_query *asked = &name->asked;
 
 	if (asked->n == 0 && !name->missing)
 		log_line(agent->log, LOG_WARN,
@@ -155,7 +155,7 @@ static void resolve_on_worker(void *arg)
 	const struct agent_seeds *seeds = agent->seeds;
 
 	for (size_t i = 0; i < seeds->n_resolving; i++)
-		dns_resolve(&seeds->resolving[i].asked);
+		resolver_lookup(&seeds->resolving[i].asked);
 }
 
 static void resolve_names(void *arg)
@@ -241,7 +241,7 @@ static void save_cache(void *arg)
 	struct agent *agent = arg;
 	const struct peer_cache *cache = core_peer_cache(agent->core);
 	char text[CACHE_BYTES];
-	struct bytes content = endpoints_encode(cache->at, cache->n, text);
+	struct bytes content = peers_file_encode(cache->at, cache->n, text);
 	uint32_t sum = crc32c(0, content.data, content.len);
 	bool changed = sum != agent->seeds->cache_sum;
 	struct err err = { 0 };
@@ -259,7 +259,7 @@ void agent_seeds_read_cache(struct agent *agent, struct peer_cache *ret)
 	int n = file_read(&agent->claim.state, CACHE, CACHE_BYTES, &content, &err);
 
 	if (n == 0)
-		n = endpoints_decode(content, agent->config.port, ret->at, PEER_CACHE_MAX, &err);
+		n = peers_file_decode(content, agent->config.port, ret->at, PEER_CACHE_MAX, &err);
 	if (n < 0 && n != -ENOENT)
 		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored", ERR_TEXT(&err));
 	ret->n = n < 0 ? 0 : (size_t)n;

@@ -83,9 +83,9 @@ static int append_frame(int dir_fd, const struct agent_snapshot *snapshot)
 
 	if (fd < 0)
 		return -errno;
-	result = fd_write_all(fd, (struct bytes){ (const uint8_t *)&len, sizeof(len) });
+	result = file_write_all(fd, (struct bytes){ (const uint8_t *)&len, sizeof(len) });
 	if (result == 0)
-		result = fd_write_all(fd, snapshot->frame);
+		result = file_write_all(fd, snapshot->frame);
 	if (result == 0 && snapshot->last && fdatasync(fd) < 0)
 		result = -errno;
 	close(fd);

@@ -71,7 +71,8 @@ static void on_tick(void *arg)
 	request.brief = true;
 	if (instant_reached(loop_now(), systemd->verdict_at))
 		agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
-	notify_try_send(systemd->socket, systemd->watchdog_ms ? "WATCHDOG=1" : "", systemd->status);
+	sd_notify_try_send(systemd->socket, systemd->watchdog_ms ? "WATCHDOG=1" : "",
+			   systemd->status);
 	tick_ms = systemd->well || !systemd->socket ? TICK_WELL_MS : TICK_UNWELL_MS;
 	loop_timer_start(&systemd->timer, systemd->watchdog_ms && keepalive_ms < tick_ms
 						  ? keepalive_ms + 1
@@ -86,7 +87,7 @@ void agent_systemd_open(struct agent *agent)
 	loop_timer_init(&agent->loop, &systemd->timer, on_tick, agent);
 	systemd->socket = getenv("NOTIFY_SOCKET");
 	systemd->watchdog_ms =
-		notify_watchdog_ms(getenv("WATCHDOG_USEC"), getenv("WATCHDOG_PID"), getpid());
+		sd_notify_watchdog_ms(getenv("WATCHDOG_USEC"), getenv("WATCHDOG_PID"), getpid());
 	loop_timer_start(&systemd->timer, systemd->socket ? 0 : TICK_WELL_MS);
 }
 
@@ -97,12 +98,12 @@ void agent_systemd_reloading(struct agent *agent)
 
 	snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%llu",
 		 (unsigned long long)uv_hrtime() / 1000);
-	(void)notify_send(agent->systemd->socket, state, NULL, NULL);
+	(void)sd_notify_send(agent->systemd->socket, state, NULL, NULL);
 }
 
 void agent_systemd_reloaded(struct agent *agent)
 {
-	(void)notify_send(agent->systemd->socket, "READY=1", NULL, NULL);
+	(void)sd_notify_send(agent->systemd->socket, "READY=1", NULL, NULL);
 	agent->systemd->verdict_at = loop_now();
 	if (agent->systemd->socket)
 		loop_timer_start(&agent->systemd->timer, 0);
@@ -110,5 +111,5 @@ void agent_systemd_reloaded(struct agent *agent)
 
 void agent_systemd_stopping(struct agent *agent, const char *why)
 {
-	(void)notify_send(agent->systemd->socket, "STOPPING=1", why, NULL);
+	(void)sd_notify_send(agent->systemd->socket, "STOPPING=1", why, NULL);
 }

@@ -15,7 +15,7 @@
 #include "wire/disk/disk.h"
 
 struct agent_wal {
-	struct store store;
+	struct wal store;
 	uint8_t *record; /* owned; the buffer for encoding one record */
 };
 
@@ -33,7 +33,7 @@ static void on_stored(void *arg, uint64_t tag, int error, const char *text)
 
 static void open_store(struct agent *agent)
 {
-	struct store_settings settings = { .disk = &agent->claim.state, .run = &agent->claim.run };
+	struct wal_settings settings = { .disk = &agent->claim.state, .run = &agent->claim.run };
 	uint8_t headers[STORE_FILE_COUNT][STORE_HEADER_MAX];
 
 	agent->wal = arena_alloc(&agent->parts, sizeof(*agent->wal));
@@ -43,7 +43,7 @@ static void open_store(struct agent *agent)
 			wire_records_header((enum store_file)file, headers[file], STORE_HEADER_MAX);
 	}
 	agent->wal->record = xmalloc(WIRE_RECORD_MAX);
-	store_init(&agent->wal->store, &agent->loop, &settings, on_stored, agent);
+	wal_init(&agent->wal->store, &agent->loop, &settings, on_stored, agent);
 }
 
 /* ---- start */
@@ -76,7 +76,7 @@ static int lose_file(struct agent *agent, enum store_file file, const struct err
 
 	log_line(agent->log, LOG_ERR, "%s -> renamed to %s.lost-%llu, started without it",
 		 ERR_TEXT(why), store_name(file), (unsigned long long)number);
-	return store_lose(&agent->wal->store, file, number, err);
+	return wal_lose(&agent->wal->store, file, number, err);
 }
 
 static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost, struct err *err)
@@ -84,7 +84,7 @@ static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost
 	struct bytes content = { 0 };
 	struct err why = { 0 };
 	uint64_t good_len = 0;
-	int result = store_read(&agent->wal->store, file, &content, &why);
+	int result = wal_read(&agent->wal->store, file, &content, &why);
 
 	/* Read it twice: if the end is damaged, the core must not have seen the beginning. */
 	*ret_lost = result < 0 || !read_through(NULL, file, content, &good_len, &why);
@@ -104,9 +104,9 @@ static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost
 	/* A log that an earlier start has renamed still counts as lost. Without this, the node
 	 * would look new, and could bootstrap a second cluster. */
 	if (!store_is_in_run(file) && good_len <= WIRE_RECORDS_HEADER_LEN)
-		*ret_lost |= store_was_lost(&agent->wal->store, file);
+		*ret_lost |= wal_was_lost(&agent->wal->store, file);
 	return result < 0 ? result
-			  : store_begin(&agent->wal->store, file, *ret_lost ? 0 : good_len, err);
+			  : wal_begin(&agent->wal->store, file, *ret_lost ? 0 : good_len, err);
 }
 
 int agent_wal_replay(struct agent *agent, struct start *ret, struct err *err)
@@ -135,8 +135,8 @@ void agent_wal_store(struct agent *agent, const struct action *action)
 
 		records = vec_append(records, &len, &cap, wal->record, n);
 	}
-	store_write(&wal->store, action->store.file, action->store.tag, action->store.replace,
-		    (struct bytes){ records, len });
+	wal_write(&wal->store, action->store.file, action->store.tag, action->store.replace,
+		  (struct bytes){ records, len });
 	free(records);
 }
 
@@ -144,6 +144,6 @@ void agent_wal_close(struct agent *agent)
 {
 	if (!agent->wal)
 		return;
-	store_done(&agent->wal->store);
+	wal_done(&agent->wal->store);
 	free(agent->wal->record);
 }

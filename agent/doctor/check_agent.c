@@ -233,7 +233,8 @@ static void report_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault
 		finding->command = "systemctl stop weftd && weftd --reset=force";
 		finding->where = "the copy, not the original";
 	}
-	if (fault->kind == FAULT_NAME_IN_USE && status->uid.len >= 2 && hint_is_plain(status->name))
+	if (fault->kind == FAULT_NAME_IN_USE && status->uid.len >= 2 &&
+	    firewall_hint_is_plain(status->name))
 		finding->command =
 			doctor_set_command(ctx, "WEFT_NAME",
 					   FMT("%.50s-%02x%02x", status->name, status->uid.data[0],

@@ -166,7 +166,8 @@ void check_rp_filter(struct doctor_ctx *ctx)
 	long long all = host_read_number("/proc/sys/net/ipv4/conf/all/rp_filter", -1);
 	struct rtnl_route route;
 
-	if (!nic || (nic->flags & (IFF_LOOPBACK | IFF_NOARP)) || !hint_is_plain(nic->name) ||
+	if (!nic || (nic->flags & (IFF_LOOPBACK | IFF_NOARP)) ||
+	    !firewall_hint_is_plain(nic->name) ||
 	    (all > nic->inet[IPV4_DEVCONF_RP_FILTER] ? all : nic->inet[IPV4_DEVCONF_RP_FILTER]) !=
 		    1)
 		return;
@@ -222,7 +223,7 @@ static const char *install_modules_command(struct doctor_ctx *ctx)
 {
 	const char *system = doctor_read(ctx, "/etc/os-release");
 
-	if (!system || !hint_is_plain(ctx->host.release))
+	if (!system || !firewall_hint_is_plain(ctx->host.release))
 		return NULL;
 	if (strstr(system, "ubuntu"))
 		return FMT("apt-get install linux-modules-extra-%s", ctx->host.release);

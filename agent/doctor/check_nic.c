@@ -23,9 +23,10 @@ static bool ask_driver(const struct doctor_ctx *ctx, void *request)
 static void add_note(struct doctor_ctx *ctx, const char *fact, const char *effect,
 		     const char *command)
 {
-	*doctor_add(ctx) =
-		(struct finding){ FINDING_NOTE, .fact = fact, .effect = effect,
-				  .command = hint_is_plain(ctx->underlay.dev) ? command : NULL };
+	*doctor_add(ctx) = (struct finding){ FINDING_NOTE, .fact = fact, .effect = effect,
+					     .command = firewall_hint_is_plain(ctx->underlay.dev)
+								? command
+								: NULL };
 }
 
 static void check_offloads(struct doctor_ctx *ctx)

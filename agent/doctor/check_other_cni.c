@@ -14,7 +14,7 @@
 
 /* Reads kube-proxy's rules only once, because a table may have 100,000. If they cannot be read, it
  * reports the check as unseen and returns NULL. */
-static const struct proxy_rules *find_proxy_rules(struct doctor_ctx *ctx)
+static const struct kube_proxy_rules *find_proxy_rules(struct doctor_ctx *ctx)
 {
 	struct err err = { 0 };
 
@@ -22,7 +22,8 @@ static const struct proxy_rules *find_proxy_rules(struct doctor_ctx *ctx)
 		ctx->proxy = arena_alloc(ctx->report.arena, sizeof(*ctx->proxy));
 		ctx->proxy->range = ctx->range;
 		ctx->proxy->error = ctx->why_no_rules;
-		if (!ctx->why_no_rules && proxy_rules_read(&ctx->netfilter, ctx->proxy, &err) < 0)
+		if (!ctx->why_no_rules &&
+		    kube_proxy_read_rules(&ctx->netfilter, ctx->proxy, &err) < 0)
 			ctx->proxy->error = FMT_ERR(&err);
 	}
 	if (!ctx->proxy->error)
@@ -110,7 +111,7 @@ static void check_conflists(struct doctor_ctx *ctx)
 		return;
 	}
 	doctor_claim(ctx, FAULT_CNI_NOT_FIRST); /* the agent's warning may be stale */
-	if (!cni_host_is_shadowed(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
+	if (!cni_install_is_shadowed(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
 		return;
 	if (streq(other, MIGRATION_CONF_NAME) ||
 	    ((ctx->weave_runs || ctx->weave_range.len) && strstr(other, "weave")))
@@ -196,7 +197,7 @@ static void propose_range(struct doctor_ctx *ctx, const char *fact, const char *
 static uint32_t find_service_in_range(struct doctor_ctx *ctx)
 {
 	const char *variable = getenv("KUBERNETES_SERVICE_HOST");
-	const struct proxy_rules *proxy;
+	const struct kube_proxy_rules *proxy;
 	uint32_t ip;
 
 	if (variable && text_parse_ip4(variable, &ip, NULL) == 0 && prefix_has(ctx->range, ip))
@@ -260,7 +261,7 @@ static const char *wanted_cidr(struct doctor_ctx *ctx)
 
 const char *check_kube_proxy(struct doctor_ctx *ctx)
 {
-	const struct proxy_rules *proxy = find_proxy_rules(ctx);
+	const struct kube_proxy_rules *proxy = find_proxy_rules(ctx);
 	const char *theirs, *ours = doctor_prefix(ctx, ctx->range);
 	struct prefix cidr;
 
@@ -305,7 +306,7 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 	struct doctor_migration found = { .conf_dir = FMT("%s", dir),
 					  .kube = ctx->options.config.k8s };
 	char first[CNI_NAME_MAX + 1];
-	bool listed = cni_host_first(dir, first);
+	bool listed = cni_install_first(dir, first);
 	struct migration weave = { 0 };
 
 	if (!ctx->why_no_links)
@@ -315,7 +316,7 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 	found.weave_encrypts = found.weave_runs && weave_may_encrypt();
 	found.weave_peers = found.weave_runs ? weave_peers() : 0;
 	found.weave_has_address = weave.range.len > 0;
-	found.weave_has_conflist = cni_host_has_like(dir, "weave");
+	found.weave_has_conflist = cni_install_has_like(dir, "weave");
 	if (ctx->weave_runs || weave.pods)
 		ctx->weave_range = weave.range;
 	found.to_weft = listed && migration_is_wefts(first);

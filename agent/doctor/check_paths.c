@@ -122,12 +122,12 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 {
 	const struct firewall_packet first = *packets;
 	const char *firewall = name_firewall(ctx, &first);
-	struct hint_chain chain = { first.tool, firewall_chain_family(&first.chain),
-				    first.chain.table, first.chain.name };
-	struct hint_port port = { .outbound = first.outbound,
-				  .tcp = first.protocol == IPPROTO_TCP,
-				  .udp = first.protocol == IPPROTO_UDP,
-				  .number = first.port };
+	struct firewall_hint_chain chain = { first.tool, firewall_chain_family(&first.chain),
+					     first.chain.table, first.chain.name };
+	struct firewall_hint_port port = { .outbound = first.outbound,
+					   .tcp = first.protocol == IPPROTO_TCP,
+					   .udp = first.protocol == IPPROTO_UDP,
+					   .number = first.port };
 	bool inner = is_inner(&first); /* one rule serves the whole range */
 	char command[HINT_MAX];
 	size_t nodes = 0;
@@ -135,14 +135,15 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 	for (struct firewall_packet *packet = packets; packet < packets + n; packet++)
 		if (packet->tool == first.tool && packet->outbound == first.outbound &&
 		    streq(name_firewall(ctx, packet), firewall) &&
-		    (hint_net_widen(&port.peers, packet->there.b, packet->there.len) || inner)) {
+		    (firewall_hint_net_widen(&port.peers, packet->there.b, packet->there.len) ||
+		     inner)) {
 			packet->tool = HINT_UNKNOWN;
 			nodes++;
 		}
 	/* Allow the whole range, because a node's address in it can change. */
 	if (inner)
 		port.peers.bits = ctx->range.len;
-	hint_open_port(command, &chain, &port);
+	firewall_hint_open_port(command, &chain, &port);
 	*doctor_add(ctx) = (struct finding){
 		.fact = FMT("%s drops %s %u %s %s%s", firewall, port.tcp ? "TCP" : "UDP",
 			    port.number, port.outbound ? "to" : "from", FMT_IP(first.there),
@@ -269,8 +270,8 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 					  .here = ip_from4(last - 2),
 					  .there = ip_from4(last - 1),
 					  .ifindex = tunnel ? tunnel->ifindex : INT32_MAX };
-	struct hint_net range = { .ip_len = 4, .bits = ctx->range.len };
-	struct hint_chain chain;
+	struct firewall_hint_net range = { .ip_len = 4, .bits = ctx->range.len };
+	struct firewall_hint_chain chain;
 	char command[HINT_MAX];
 	struct err err = { 0 };
 
@@ -279,10 +280,10 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 	if (ctx->why_no_rules || firewall_ports_check(&ctx->netfilter, &packet, 1, &err) < 0 ||
 	    packet.tool == HINT_UNKNOWN)
 		return false;
-	chain = (struct hint_chain){ packet.tool, firewall_chain_family(&packet.chain),
-				     packet.chain.table, packet.chain.name };
+	chain = (struct firewall_hint_chain){ packet.tool, firewall_chain_family(&packet.chain),
+					      packet.chain.table, packet.chain.name };
 	memcpy(range.ip, packet.there.b, range.ip_len);
-	hint_open_device(command, &chain, &range, device);
+	firewall_hint_open_device(command, &chain, &range, device);
 	*doctor_add(ctx) = (struct finding){
 		.fact = FMT("%s drops packets from %s that enter by %s",
 			    name_firewall(ctx, &packet), doctor_prefix(ctx, ctx->range),
@@ -376,8 +377,8 @@ static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault 
 			ctx, "WEFT_VXLAN_PORT",
 			FMT("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
 		finding->where = "every node";
-	} else if ((ours || fault->kind == FAULT_UNREACHABLE) && hint_is_plain(fault->from) &&
-		   hint_is_plain(fault->to)) {
+	} else if ((ours || fault->kind == FAULT_UNREACHABLE) &&
+		   firewall_hint_is_plain(fault->from) && firewall_hint_is_plain(fault->to)) {
 		finding->command = FMT("weftctl trace %s %s", fault->from, fault->to);
 		finding->where = streq(fault->from, ctx->status->name) ? NULL : fault->from;
 	}
@@ -436,7 +437,7 @@ static void propose_mtu(struct doctor_ctx *ctx, const char *fact, const char *ef
 			FMT("sh -c 'ip link set $(ip route get %s | grep -o \"dev [^ ]*\") "
 			    "mtu %u'",
 			    FMT_IP(own), mtu);
-	else if (!far && hint_is_plain(dev))
+	else if (!far && firewall_hint_is_plain(dev))
 		finding.command = FMT("ip link set dev %s mtu %u", dev, mtu);
 	*doctor_add(ctx) = finding;
 }

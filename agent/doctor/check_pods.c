@@ -36,7 +36,7 @@ int doctor_find_netns(const char *path)
 	int end = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(homes); i++)
-		if (begins_with(path, homes[i]) && hint_is_plain(path + strlen(homes[i])))
+		if (begins_with(path, homes[i]) && firewall_hint_is_plain(path + strlen(homes[i])))
 			return open(path, O_PATH | O_CLOEXEC | O_NOFOLLOW);
 	if (sscanf(path, "/proc/%*[0-9]/ns/net%n", &end) == 0 && end > 0 && !path[end])
 		return open(path, O_PATH | O_CLOEXEC);
@@ -75,7 +75,7 @@ static bool is_simple(const struct doctor_ctx *ctx, struct visit *visit)
 	for (size_t i = 0; i < ctx->status->n_pods; i++)
 		if (ctx->status->pods[i] != pod && streq(ctx->status->pods[i]->netns, pod->netns))
 			return false;
-	return !pod->no_default_route && hint_is_plain(pod->ifname) &&
+	return !pod->no_default_route && firewall_hint_is_plain(pod->ifname) &&
 	       streq(pod->ifname, visit->view.link.name) &&
 	       pod_routes_read(&visit->view.inside, *pod->ip ? AF_INET : AF_INET6, &there,
 			       &(struct err){ 0 }) >= 0 &&

@@ -28,7 +28,7 @@ static bool is_of_services(const char *chain)
 
 /* Records one address match of a Service chain. A negated source is the clusterCIDR, and an exact
  * destination is a Service. */
-static void note_address(struct proxy_rules *proxy, bool source, bool inverted, uint32_t ip,
+static void note_address(struct kube_proxy_rules *proxy, bool source, bool inverted, uint32_t ip,
 			 uint32_t mask)
 {
 	if (source && inverted && ip >> 24 != IN_LOOPBACKNET)
@@ -56,7 +56,7 @@ static void parse_rule(void *arg, const struct nlmsghdr *message)
 	const struct nlattr *at[NFTA_RULE_EXPRESSIONS + 1];
 	struct firewall_expr expr = { 0 };
 	uint32_t offset = 0, mask = 0;
-	struct proxy_rules *proxy = arg;
+	struct kube_proxy_rules *proxy = arg;
 	char chain[32];
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_EXPRESSIONS + 1);
@@ -101,7 +101,7 @@ static void parse_addresses(void *arg, const struct nlmsghdr *message)
 	}
 }
 
-static int read_addresses(struct netlink *nl, struct proxy_rules *proxy, struct err *err)
+static int read_addresses(struct netlink *nl, struct kube_proxy_rules *proxy, struct err *err)
 {
 	char buffer[128];
 	struct nlmsghdr *request = nft_request_in(buffer, NFT_MSG_GETSETELEM, NFPROTO_IPV4,
@@ -110,7 +110,7 @@ static int read_addresses(struct netlink *nl, struct proxy_rules *proxy, struct 
 	return nft_dump(nl, request, parse_addresses, NULL, proxy, err);
 }
 
-static int read_nft(struct netlink *nl, struct proxy_rules *proxy, struct err *err)
+static int read_nft(struct netlink *nl, struct kube_proxy_rules *proxy, struct err *err)
 {
 	static const char *const tables[] = { "nat", "kube-proxy" };
 	char buffer[128];
@@ -128,7 +128,7 @@ static int read_nft(struct netlink *nl, struct proxy_rules *proxy, struct err *e
 /* ---- iptables-legacy */
 
 /* A chain begins with an entry whose target ERROR holds its name. */
-static void search_entries(const struct firewall_legacy *table, struct proxy_rules *proxy)
+static void search_entries(const struct firewall_legacy *table, struct kube_proxy_rules *proxy)
 {
 	struct xt_error_target head;
 	struct ipt_entry entry;
@@ -155,7 +155,7 @@ static void search_entries(const struct firewall_legacy *table, struct proxy_rul
 	}
 }
 
-int proxy_rules_read(struct netlink *nl, struct proxy_rules *proxy, struct err *err)
+int kube_proxy_read_rules(struct netlink *nl, struct kube_proxy_rules *proxy, struct err *err)
 {
 	int result = read_nft(nl, proxy, err);
 	struct firewall_legacy table;

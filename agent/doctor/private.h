@@ -62,9 +62,9 @@ struct doctor_ctx {
 	size_t n_nodes;
 	struct doctor_node nodes[DOCTOR_NODES_MAX]; /* unreachable ones first */
 
-	struct proxy_rules *proxy; /* NULL until a check has read them */
-	bool weave_runs;           /* known after the check `weave` */
-	struct prefix weave_range; /* also set there; length 0 if Weave is not in use */
+	struct kube_proxy_rules *proxy; /* NULL until a check has read them */
+	bool weave_runs;                /* known after the check `weave` */
+	struct prefix weave_range;      /* also set there; length 0 if Weave is not in use */
 };
 
 static inline bool streq(const char *text, const char *word)
@@ -116,7 +116,7 @@ void collect_describe(struct doctor_ctx *ctx, cJSON *lines);
 
 /* ---- kube_proxy.c */
 
-struct proxy_rules {
+struct kube_proxy_rules {
 	struct prefix range; /* the pods' range; set by the caller */
 	const char *error;   /* why reading failed; set by the caller */
 	bool has_services;
@@ -124,7 +124,7 @@ struct proxy_rules {
 	struct prefix cluster_cidr; /* kube-proxy masquerades all other clients; length 0: none */
 };
 
-int proxy_rules_read(struct netlink *nl, struct proxy_rules *proxy, struct err *err);
+int kube_proxy_read_rules(struct netlink *nl, struct kube_proxy_rules *proxy, struct err *err);
 
 /* ---- service.c */
 

@@ -90,19 +90,19 @@ static int open_known(struct server *helper, uint32_t sum)
 static int write_conflists(const struct options *o, bool portmap, struct helper_reply *reply)
 {
 	const char *lacking =
-		cni_host_lacking(o->cni_bin_dir, o->cni_bin_also, "portmap", o->config.k8s);
+		cni_install_lacking(o->cni_bin_dir, o->cni_bin_also, "portmap", o->config.k8s);
 	struct cni_conflist list = { MIGRATION_NETWORK, o->cni_status, portmap && !lacking,
 				     o->pod_annotations };
 	SCOPED_ARENA(arena);
 
 	strcpy(reply->name, portmap && lacking ? lacking : "");
 	if (file_exists(o->cni_conf_dir, MIGRATION_CONF_NAME) &&
-	    cni_host_configure(o->cni_conf_dir, MIGRATION_CONF_NAME,
-			       bytes_of(cni_conflist(&list, &arena)), &reply->err) < 0)
+	    cni_install_configure(o->cni_conf_dir, MIGRATION_CONF_NAME,
+				  bytes_of(cni_conflist(&list, &arena)), &reply->err) < 0)
 		return -reply->err.code;
 	list.network = "weft";
-	return cni_host_configure(o->cni_conf_dir, CNI_CONF_NAME,
-				  bytes_of(cni_conflist(&list, &arena)), &reply->err);
+	return cni_install_configure(o->cni_conf_dir, CNI_CONF_NAME,
+				     bytes_of(cni_conflist(&list, &arena)), &reply->err);
 }
 
 static int execute(struct server *helper, struct helper_request request, struct helper_reply *reply)
@@ -113,15 +113,15 @@ static int execute(struct server *helper, struct helper_request request, struct 
 	case HELPER_OPEN:
 		return open_known(helper, request.path_sum);
 	case HELPER_FIRST:
-		return cni_host_first(o->cni_conf_dir, reply->name) ? 0 : -EIO;
+		return cni_install_first(o->cni_conf_dir, reply->name) ? 0 : -EIO;
 	case HELPER_USES_PORTMAP:
-		return cni_host_mentions(o->cni_conf_dir, CNI_CONF_NAME, "\"portmap\"");
+		return cni_install_mentions(o->cni_conf_dir, CNI_CONF_NAME, "\"portmap\"");
 	case HELPER_PROGRAM:
-		return cni_host_install(o->cni_shim, o->cni_bin_dir, &reply->err);
+		return cni_install_program(o->cni_shim, o->cni_bin_dir, &reply->err);
 	case HELPER_PROGRAM_ALSO:
 		if (access(o->cni_bin_also, F_OK) < 0)
 			return 0;
-		return cni_host_install(o->cni_shim, o->cni_bin_also, &reply->err);
+		return cni_install_program(o->cni_shim, o->cni_bin_also, &reply->err);
 	case HELPER_CONFLIST:
 	case HELPER_CONFLIST_PORTMAP:
 		return write_conflists(o, request.verb == HELPER_CONFLIST_PORTMAP, reply);

@@ -9,43 +9,43 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-static void free_item(struct items *items, struct item *item)
+static void free_item(struct cache *items, struct cache_item *item)
 {
 	items->bytes -= item->json.len;
 	bytes_free(item->json);
 	free(item->name);
 }
 
-void items_done(struct items *items)
+void cache_done(struct cache *items)
 {
 	for (size_t i = 0; i < items->n; i++)
 		free_item(items, &items->all[i]);
 	free(items->all);
-	*items = (struct items){ 0 };
+	*items = (struct cache){ 0 };
 }
 
 /* Returns the index of this name, or the index at which to insert it. */
-static size_t index_of(const struct items *items, const char *name)
+static size_t index_of(const struct cache *items, const char *name)
 {
 	return VEC_LOWER_BOUND(items->n, i, strcmp(items->all[i].name, name) < 0);
 }
 
-static bool is_at(const struct items *items, size_t at, const char *name)
+static bool is_at(const struct cache *items, size_t at, const char *name)
 {
 	return at < items->n && strcmp(items->all[at].name, name) == 0;
 }
 
-static void mark_unsent(struct items *items, struct item *item)
+static void mark_unsent(struct cache *items, struct cache_item *item)
 {
 	items->n_unsent += !item->unsent;
 	item->unsent = true;
 }
 
 /* The item counts as deleted until it is filled. */
-static void insert_item(struct items *items, size_t at, const char *name)
+static void insert_item(struct cache *items, size_t at, const char *name)
 {
 	*VEC_INSERT(items->all, items->n, items->cap, at) =
-		(struct item){ .name = xstrdup(name), .gone = true };
+		(struct cache_item){ .name = xstrdup(name), .gone = true };
 	items->n_gone++;
 }
 
@@ -62,8 +62,8 @@ static size_t weight_of(struct bytes json)
 	return weight > ITEM_WEIGHT_MIN ? weight : ITEM_WEIGHT_MIN;
 }
 
-static enum items_change fill_item(struct items *items, struct item *item,
-				   const struct kube_item *from)
+static enum cache_change fill_item(struct cache *items, struct cache_item *item,
+				   const struct k8s_item *from)
 {
 	size_t others = items->bytes - item->json.len;
 	bool fits = strchr(item->name, '/') || others + from->json.len <= ITEMS_BYTES_MAX ||
@@ -94,22 +94,22 @@ static enum items_change fill_item(struct items *items, struct item *item,
 }
 
 /* Only our own closing policy has no uid. A tenant may use its name. */
-static bool is_dropped(const struct items *items, const char *name)
+static bool is_dropped(const struct cache *items, const char *name)
 {
 	char closing[KUBE_NAME_MAX + sizeof("/" KUBE_CLOSING)];
-	const struct item *item;
+	const struct cache_item *item;
 
 	snprintf(closing, sizeof(closing), "%.*s/" KUBE_CLOSING, (int)strcspn(name, "/"), name);
-	item = items_find(items, closing);
+	item = cache_find(items, closing);
 	return item && !*item->uid;
 }
 
-enum items_change items_put(struct items *items, const struct kube_item *from)
+enum cache_change cache_put(struct cache *items, const struct k8s_item *from)
 {
 	size_t at = index_of(items, from->name);
 
 	if (from->ignored || is_dropped(items, from->name)) {
-		items_remove(items, from->name, from->uid);
+		cache_remove(items, from->name, from->uid);
 		return ITEMS_SAME;
 	}
 	if (!is_at(items, at, from->name)) {
@@ -126,7 +126,7 @@ struct span {
 	size_t first, end, weight;
 };
 
-static struct span namespace_at(const struct items *items, size_t first)
+static struct span namespace_at(const struct cache *items, size_t first)
 {
 	const char *name = items->all[first].name;
 	size_t len = strcspn(name, "/") + 1;
@@ -138,11 +138,11 @@ static struct span namespace_at(const struct items *items, size_t first)
 	return span;
 }
 
-const char *items_drop_largest(struct items *items, enum kube_resource resource, bool partial,
+const char *cache_drop_largest(struct cache *items, enum k8s_resource resource, bool partial,
 			       struct arena *arena)
 {
 	struct span span = { 0 }, largest = { 0 };
-	struct kube_item closing;
+	struct k8s_item closing;
 	size_t total = 0;
 
 	while (resource >= KUBE_POLICIES && span.end < items->n) {
@@ -155,22 +155,22 @@ const char *items_drop_largest(struct items *items, enum kube_resource resource,
 	}
 	if (total <= ITEMS_WEIGHT_MAX && largest.weight <= ITEMS_NAMESPACE_WEIGHT_MAX)
 		return NULL;
-	kube_closing_policy(items->all[largest.first].name, arena, &closing);
+	k8s_closing_policy(items->all[largest.first].name, arena, &closing);
 	for (size_t i = largest.first; i < largest.end; i++)
-		items_remove(items, items->all[i].name, items->all[i].uid);
-	items_mark_sent(items, items->n);
+		cache_remove(items, items->all[i].name, items->all[i].uid);
+	cache_mark_sent(items, items->n);
 	items->overflowed = true;
 	if (resource == KUBE_POLICIES) {
 		insert_item(items, index_of(items, closing.name), closing.name);
-		items_put(items, &closing);
+		cache_put(items, &closing);
 	}
 	return arena_printf(arena, "%.*s", (int)strcspn(closing.name, "/"), closing.name);
 }
 
-bool items_remove(struct items *items, const char *name, const char *uid)
+bool cache_remove(struct cache *items, const char *name, const char *uid)
 {
 	size_t at = index_of(items, name);
-	struct item *item;
+	struct cache_item *item;
 
 	if (!is_at(items, at, name))
 		return false;
@@ -183,25 +183,25 @@ bool items_remove(struct items *items, const char *name, const char *uid)
 	return true;
 }
 
-const struct item *items_find(const struct items *items, const char *name)
+const struct cache_item *cache_find(const struct cache *items, const char *name)
 {
 	size_t at = index_of(items, name);
 
 	return is_at(items, at, name) && !items->all[at].gone ? &items->all[at] : NULL;
 }
 
-size_t items_count(const struct items *items)
+size_t cache_count(const struct cache *items)
 {
 	return items->n - items->n_gone;
 }
 
-size_t items_next(const struct items *items, bool unsent, size_t *at, const struct item **ret,
+size_t cache_next(const struct cache *items, bool unsent, size_t *at, const struct cache_item **ret,
 		  size_t max)
 {
 	size_t n = 0, bytes = 0;
 
 	for (; *at < items->n && n < max; ++*at) {
-		const struct item *item = &items->all[*at];
+		const struct cache_item *item = &items->all[*at];
 
 		if (unsent ? !item->unsent : item->gone)
 			continue;
@@ -213,12 +213,12 @@ size_t items_next(const struct items *items, bool unsent, size_t *at, const stru
 	return n;
 }
 
-void items_mark_sent(struct items *items, size_t at)
+void cache_mark_sent(struct cache *items, size_t at)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < items->n; i++) {
-		struct item *item = &items->all[i];
+		struct cache_item *item = &items->all[i];
 
 		if (i < at) {
 			items->n_unsent -= item->unsent;

@@ -15,7 +15,7 @@ enum {
 	ITEMS_BYTES_MAX = 16 << 20, /* of Namespaces' JSON; further ones are held in brief form */
 };
 
-struct item {
+struct cache_item {
 	char *name; /* owned */
 	char uid[KUBE_UID_MAX + 1];
 	bool gone;
@@ -31,38 +31,38 @@ struct item {
 	bool advertised;
 };
 
-struct items {
-	struct item *all; /* owned */
+struct cache {
+	struct cache_item *all; /* owned */
 	size_t n, cap;
 	size_t n_unsent, n_gone;
 	size_t bytes;    /* of all JSON */
 	bool overflowed; /* a namespace was dropped */
 };
 
-enum items_change { ITEMS_SAME, ITEMS_NEW, ITEMS_CHANGED, ITEMS_TOO_MANY };
+enum cache_change { ITEMS_SAME, ITEMS_NEW, ITEMS_CHANGED, ITEMS_TOO_MANY };
 
-void items_done(struct items *items);
+void cache_done(struct cache *items);
 
 /* SAME: nothing changed that matters to the agent. TOO_MANY: the item was not added. An ignored
  * item is treated as if it did not exist. */
-enum items_change items_put(struct items *items, const struct kube_item *from);
+enum cache_change cache_put(struct cache *items, const struct k8s_item *from);
 /* If a budget is exceeded, drops the items of the largest namespace, and returns its name in the
  * arena. Its policies become one that isolates it. Returns NULL if all fits. With `partial`, more
  * items of the last namespace may follow, so it does not count for the total yet. After a drop the
  * agent needs the whole list. */
-const char *items_drop_largest(struct items *items, enum kube_resource resource, bool partial,
+const char *cache_drop_largest(struct cache *items, enum k8s_resource resource, bool partial,
 			       struct arena *arena);
 /* Returns false if no item of this name and uid is known. */
-bool items_remove(struct items *items, const char *name, const char *uid);
+bool cache_remove(struct cache *items, const char *name, const char *uid);
 /* Returns NULL for an unknown or deleted item. The result is valid until the next change. */
-const struct item *items_find(const struct items *items, const char *name);
+const struct cache_item *cache_find(const struct cache *items, const char *name);
 /* Counts the items that are not deleted. */
-size_t items_count(const struct items *items);
+size_t cache_count(const struct cache *items);
 
 /* Returns at most `max` items from *at on, with at most WEFT_OBJECTS_BYTES_MAX of JSON, and moves
  * *at behind them. With `unsent` it selects the changed and deleted items, and otherwise all that
  * exist. They are valid until the next change. */
-size_t items_next(const struct items *items, bool unsent, size_t *at, const struct item **ret,
+size_t cache_next(const struct cache *items, bool unsent, size_t *at, const struct cache_item **ret,
 		  size_t max);
 /* Marks all items before `at` as sent, and removes the deleted ones among them. */
-void items_mark_sent(struct items *items, size_t at);
+void cache_mark_sent(struct cache *items, size_t at);

@@ -87,13 +87,13 @@ static const char *encode_object(struct kube_call *call, const Weft__Local__Call
 		struct bytes value = call_compress_value(from->value, arena);
 
 		call->stored_bytes = (uint32_t)value.len;
-		return kube_ledger_encode(context->namespace, from->replaces, from->head, value,
-					  arena);
+		return k8s_ledger_encode(context->namespace, from->replaces, from->head, value,
+					 arena);
 	}
 	strftime(second, sizeof(second), "%Y-%m-%dT%H:%M:%S", gmtime_r(&wall.tv_sec, &utc));
-	return kube_lease_encode(context->namespace, from->replaces, context->node,
-				 arena_printf(arena, "%s.%06ldZ", second, wall.tv_nsec / 1000),
-				 arena);
+	return k8s_lease_encode(context->namespace, from->replaces, context->node,
+				arena_printf(arena, "%s.%06ldZ", second, wall.tv_nsec / 1000),
+				arena);
 }
 
 bool call_request(struct kube_call *call, const Weft__Local__Call *from,
@@ -130,15 +130,15 @@ bool call_request(struct kube_call *call, const Weft__Local__Call *from,
 
 static bool has_changed(const struct kube_call *call, const struct reply *reply)
 {
-	return reply_refuses(reply, "Conflict", object_name(call)) ||
-	       reply_refuses(reply, "AlreadyExists", object_name(call)) ||
-	       reply_refuses(reply, "NotFound", object_name(call));
+	return request_was_refused(reply, "Conflict", object_name(call)) ||
+	       request_was_refused(reply, "AlreadyExists", object_name(call)) ||
+	       request_was_refused(reply, "NotFound", object_name(call));
 }
 
 Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply *reply,
 				const struct context *context, struct arena *arena)
 {
-	struct kube_stored *stored = arena_alloc(arena, sizeof(*stored));
+	struct k8s_stored *stored = arena_alloc(arena, sizeof(*stored));
 	struct failure *failure = arena_alloc(arena, sizeof(*failure));
 	Weft__Local__Called *to = arena_alloc(arena, sizeof(*to));
 	struct err err = { 0 };
@@ -150,12 +150,12 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 	to->text = failure->text;
 	if (call_writes(call) && has_changed(call, reply)) {
 		to->result = WEFT__LOCAL__CALLED__RESULT__CHANGED;
-	} else if (reply_refuses(reply, "NotFound", object_name(call))) {
+	} else if (request_was_refused(reply, "NotFound", object_name(call))) {
 		to->result = WEFT__LOCAL__CALLED__RESULT__DONE;
-	} else if (!reply_succeeded(reply)) {
-		reply_explain(reply, context, purposes[call->type], failure);
-	} else if (kube_stored_decode(reply->body, arena, stored, &err) < 0) {
-		reply_explain_content(&err, context, purposes[call->type], failure);
+	} else if (!request_succeeded(reply)) {
+		request_explain(reply, context, purposes[call->type], failure);
+	} else if (k8s_stored_decode(reply->body, arena, stored, &err) < 0) {
+		request_explain_content(&err, context, purposes[call->type], failure);
 	} else {
 		to->result = WEFT__LOCAL__CALLED__RESULT__DONE;
 		to->revision = stored->version;
@@ -188,7 +188,7 @@ static bool request_review(ProtobufCBinaryData token, struct arena *arena, struc
 	ret->method = "POST";
 	ret->path = "/apis/authentication.k8s.io/v1/tokenreviews";
 	ret->type = "application/json";
-	ret->body = kube_review_encode(text, arena);
+	ret->body = k8s_review_encode(text, arena);
 	return true;
 }
 
@@ -205,8 +205,8 @@ static bool request_node(struct question *question, const char *name, struct are
 	return true;
 }
 
-bool question_request(struct question *question, const Weft__Local__Question *from,
-		      struct arena *arena, struct request *ret)
+bool call_question_request(struct question *question, const Weft__Local__Question *from,
+			   struct arena *arena, struct request *ret)
 {
 	*question =
 		(struct question){ .state = QUESTION_OPEN, .finding = WEFT__LOCAL__FINDING__INIT };
@@ -222,7 +222,7 @@ bool question_request(struct question *question, const Weft__Local__Question *fr
 /* Any pod can get a token for our audience, so the account must be Weft's own. */
 static void check_review(struct question *question, const struct context *context)
 {
-	struct kube_review *review = &question->review;
+	struct k8s_review *review = &question->review;
 	char account[KUBE_TEXT_MAX + 1];
 	bool ours;
 
@@ -235,22 +235,23 @@ static void check_review(struct question *question, const struct context *contex
 	question->finding.node_uid = review->node_uid;
 }
 
-void question_ended(struct question *question, const struct reply *reply,
-		    const struct context *context, struct failure *ret_failure)
+void call_question_ended(struct question *question, const struct reply *reply,
+			 const struct context *context, struct failure *ret_failure)
 {
-	bool succeeded = reply_succeeded(reply);
+	bool succeeded = request_succeeded(reply);
 	struct err err = { 0 };
 
 	*ret_failure = (struct failure){ 0 };
 	question->state = QUESTION_ANSWERED;
-	if (*question->node && (succeeded || reply_refuses(reply, "NotFound", question->node)))
+	if (*question->node &&
+	    (succeeded || request_was_refused(reply, "NotFound", question->node)))
 		answer_question(question, succeeded);
 	else if (*question->node)
-		reply_explain(reply, context, "read a Node", ret_failure);
+		request_explain(reply, context, "read a Node", ret_failure);
 	else if (!succeeded)
-		reply_explain_unquoted(reply, context, "review a token", ret_failure);
-	else if (kube_review_decode(reply->body, &question->review, &err) < 0)
-		reply_explain_content(&err, context, "review a token", ret_failure);
+		request_explain_unquoted(reply, context, "review a token", ret_failure);
+	else if (k8s_review_decode(reply->body, &question->review, &err) < 0)
+		request_explain_content(&err, context, "review a token", ret_failure);
 	else
 		check_review(question, context);
 }

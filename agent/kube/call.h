@@ -42,13 +42,13 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 struct question {
 	enum { QUESTION_NONE, QUESTION_OPEN, QUESTION_ANSWERED } state;
 	char node[KUBE_NAME_MAX + 1]; /* the Node to read; empty for a TokenReview */
-	struct kube_review review;
+	struct k8s_review review;
 	Weft__Local__Finding finding; /* points into `review`, so the struct must not move */
 };
 
 /* Builds the request in the arena. Returns false if the question is answered without a request. */
-bool question_request(struct question *question, const Weft__Local__Question *from,
-		      struct arena *arena, struct request *ret);
+bool call_question_request(struct question *question, const Weft__Local__Question *from,
+			   struct arena *arena, struct request *ret);
 /* *ret_failure says why the finding is FAILED. */
-void question_ended(struct question *question, const struct reply *reply,
-		    const struct context *context, struct failure *ret_failure);
+void call_question_ended(struct question *question, const struct reply *reply,
+			 const struct context *context, struct failure *ret_failure);

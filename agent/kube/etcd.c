@@ -93,7 +93,7 @@ static void open_txn(void *arg, const Weft__Local__Call *call)
 }
 
 /* `stored` is NULL after a failure. */
-static void answer_agent(struct etcd *etcd, struct txn *txn, struct kube_stored *stored)
+static void answer_agent(struct etcd *etcd, struct txn *txn, struct k8s_stored *stored)
 {
 	Weft__Local__Called to = WEFT__LOCAL__CALLED__INIT;
 
@@ -147,13 +147,13 @@ static void on_reply(void *arg, size_t slot, const struct reply *reply)
 	size_t member = (txn->first_member + slot / TXN_COUNT) % etcd->members->n;
 	/* etcd's own words say most. The fixed order makes one trouble always read the same. */
 	size_t rank = member + (reply->end == REPLY_ANSWERED ? 0 : URL_LIST_MAX);
-	struct kube_stored stored;
+	struct k8s_stored stored;
 	struct err err = { 0 };
 
 	txn->n_running--;
 	if (!txn->open)
 		return;
-	if (reply_succeeded(reply) &&
+	if (request_succeeded(reply) &&
 	    etcd_stored_decode(reply->body, txn->n_keys, &txn->arena, &stored, &err) == 0) {
 		etcd->preferred = member;
 		answer_agent(etcd, txn, &stored);

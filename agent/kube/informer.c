@@ -24,20 +24,20 @@ enum {
 	ESCAPED = 3, /* bytes in a URL for one byte of a token */
 };
 
-void informer_init(struct informer *informer, enum kube_resource resource,
+void informer_init(struct informer *informer, enum k8s_resource resource,
 		   const struct context *context)
 {
 	*informer = (struct informer){ .resource = resource,
 				       .page = INFORMER_PAGE,
 				       .context = context };
-	lines_init(&informer->lines, KUBE_ANSWER_MAX);
+	informer_lines_init(&informer->lines, KUBE_ANSWER_MAX);
 }
 
 void informer_done(struct informer *informer)
 {
-	items_done(&informer->held);
-	items_done(&informer->arriving);
-	lines_done(&informer->lines);
+	cache_done(&informer->held);
+	cache_done(&informer->arriving);
+	informer_lines_done(&informer->lines);
 }
 
 static const char *plural_of(const struct informer *informer)
@@ -58,7 +58,7 @@ static void restart_list(struct informer *informer)
 {
 	informer->state = INFORMER_LISTING;
 	informer->next[0] = '\0';
-	items_done(&informer->arriving);
+	cache_done(&informer->arriving);
 }
 
 /* ---- requests */
@@ -146,7 +146,7 @@ bool informer_request(struct informer *informer, struct instant now, struct aren
 	informer->began_at = informer->heard_at = now;
 	informer->bookmarks = false;
 	informer->verdict = INFORMER_GOOD;
-	lines_done(&informer->lines);
+	informer_lines_done(&informer->lines);
 	if (informer->state == INFORMER_LISTING)
 		request_page(informer, arena, ret);
 	else
@@ -163,7 +163,7 @@ bool informer_is_silent(const struct informer *informer, struct instant now)
 /* The API server gave a proper answer. */
 static void informer_answered(struct informer *informer)
 {
-	backoff_reset(&informer->unavailable);
+	request_backoff_reset(&informer->unavailable);
 	if (!informer->failure_stays)
 		informer->failure = (struct failure){ 0 };
 }
@@ -171,26 +171,27 @@ static void informer_answered(struct informer *informer)
 static void informer_refused(struct informer *informer, struct instant now,
 			     const struct reply *reply)
 {
-	reply_explain(reply, informer->context, PURPOSE(informer), &informer->failure);
-	backoff_fail(&informer->unavailable, informer->context->prng, now, reply->retry_after_ms);
+	request_explain(reply, informer->context, PURPOSE(informer), &informer->failure);
+	request_backoff_fail(&informer->unavailable, informer->context->prng, now,
+			     reply->retry_after_ms);
 }
 
 /* Lists are expensive, so pause if the server sends invalid data or ends each watch at once. This
  * backoff is separate, because the other one is reset as soon as the server answers. */
 static void pause_before_next(struct informer *informer, struct instant now)
 {
-	backoff_fail(&informer->bad_data, informer->context->prng, now, 0);
+	request_backoff_fail(&informer->bad_data, informer->context->prng, now, 0);
 }
 
 /* ---- the list */
 
-static void finish_list(struct informer *informer, const struct kube_page *page)
+static void finish_list(struct informer *informer, const struct k8s_page *page)
 {
-	size_t n = items_count(&informer->arriving);
+	size_t n = cache_count(&informer->arriving);
 
-	items_done(&informer->held);
+	cache_done(&informer->held);
 	informer->held = informer->arriving;
-	informer->arriving = (struct items){ 0 };
+	informer->arriving = (struct cache){ 0 };
 	informer->list = 1 + prng_below(informer->context->prng, UINT64_MAX);
 	informer->may_fit = false;
 	strcpy(informer->version, page->version);
@@ -203,12 +204,12 @@ static void finish_list(struct informer *informer, const struct kube_page *page)
 }
 
 /* A new list number makes the agent replace all policies at once, so no pod is open in between. */
-static void keep_budget(struct informer *informer, struct items *items, bool partial)
+static void keep_budget(struct informer *informer, struct cache *items, bool partial)
 {
 	SCOPED_ARENA(arena);
 	const char *name;
 
-	while ((name = items_drop_largest(items, informer->resource, partial, &arena))) {
+	while ((name = cache_drop_largest(items, informer->resource, partial, &arena))) {
 		if (items == &informer->held)
 			informer->list = 1 + prng_below(informer->context->prng, UINT64_MAX);
 		log_limited(
@@ -220,29 +221,29 @@ static void keep_budget(struct informer *informer, struct items *items, bool par
 	}
 }
 
-static void mark_control_plane(const struct informer *informer, struct kube_item *item)
+static void mark_control_plane(const struct informer *informer, struct k8s_item *item)
 {
-	item->control_plane = kube_node_has_label(item, informer->context->leader_label);
+	item->control_plane = k8s_node_has_label(item, informer->context->leader_label);
 }
 
 /* Returns false if the page cannot be used. The list must then begin again. */
 static bool read_page(struct informer *informer, struct bytes body)
 {
-	struct kube_page page;
+	struct k8s_page page;
 	struct err err = { 0 };
 	SCOPED_ARENA(arena);
 
-	if (kube_page_decode(informer->resource, body, &arena, &page, &err) < 0) {
-		reply_explain_content(&err, informer->context, PURPOSE(informer),
-				      &informer->failure);
+	if (k8s_page_decode(informer->resource, body, &arena, &page, &err) < 0) {
+		request_explain_content(&err, informer->context, PURPOSE(informer),
+					&informer->failure);
 		return false;
 	}
 	for (size_t i = 0; i < page.n; i++)
 		mark_control_plane(informer, &page.items[i]);
 	for (size_t i = 0; i < page.n; i++)
-		if (items_put(&informer->arriving, &page.items[i]) == ITEMS_TOO_MANY) {
-			reply_explain_size(informer->context, plural_of(informer),
-					   &informer->failure);
+		if (cache_put(&informer->arriving, &page.items[i]) == ITEMS_TOO_MANY) {
+			request_explain_size(informer->context, plural_of(informer),
+					     &informer->failure);
 			return false;
 		}
 	keep_budget(informer, &informer->arriving, *page.next);
@@ -291,14 +292,14 @@ void informer_began(struct informer *informer, struct instant now)
 static void require_relist(struct informer *informer, const struct err *err)
 {
 	if (err)
-		reply_explain_content(err, informer->context, PURPOSE(informer),
-				      &informer->failure);
+		request_explain_content(err, informer->context, PURPOSE(informer),
+					&informer->failure);
 	informer->failure_stays = true;
 	informer->verdict = INFORMER_BAD_DATA;
 }
 
 /* The agent logs the other resources, because it can say what their changes mean. */
-static void log_change(struct informer *informer, const struct kube_item *item, const char *what)
+static void log_change(struct informer *informer, const struct k8s_item *item, const char *what)
 {
 	if (informer->resource == KUBE_NODES)
 		log_limited(informer->context->log, LOG_OUTSIDER, LOG_INFO,
@@ -308,13 +309,13 @@ static void log_change(struct informer *informer, const struct kube_item *item, 
 			 kube_names[informer->resource].one, item->name, what);
 }
 
-static void upsert_item(struct informer *informer, const struct kube_item *item)
+static void upsert_item(struct informer *informer, const struct k8s_item *item)
 {
-	enum items_change change = items_put(&informer->held, item);
+	enum cache_change change = cache_put(&informer->held, item);
 	char what[64];
 
 	if (change == ITEMS_TOO_MANY) {
-		reply_explain_size(informer->context, plural_of(informer), &informer->failure);
+		request_explain_size(informer->context, plural_of(informer), &informer->failure);
 		require_relist(informer, NULL);
 	} else if (change != ITEMS_SAME && informer->resource == KUBE_NODES) {
 		snprintf(what, sizeof(what), "%s (%s)",
@@ -326,17 +327,17 @@ static void upsert_item(struct informer *informer, const struct kube_item *item)
 	}
 }
 
-static void watch_refused(struct informer *informer, const struct kube_status *status)
+static void watch_refused(struct informer *informer, const struct k8s_status *status)
 {
 	if (status->code == 410) {
 		informer->verdict = INFORMER_EXPIRED;
 		return;
 	}
-	reply_explain_status(status, informer->context, PURPOSE(informer), &informer->failure);
+	request_explain_status(status, informer->context, PURPOSE(informer), &informer->failure);
 	require_relist(informer, NULL);
 }
 
-static void apply_event(struct informer *informer, const struct kube_event *event)
+static void apply_event(struct informer *informer, const struct k8s_event *event)
 {
 	switch (event->type) {
 	case KUBE_EVENT_ERROR:
@@ -347,7 +348,7 @@ static void apply_event(struct informer *informer, const struct kube_event *even
 		keep_budget(informer, &informer->held, false);
 		break;
 	case KUBE_EVENT_DELETED:
-		if (items_remove(&informer->held, event->item.name, event->item.uid))
+		if (cache_remove(&informer->held, event->item.name, event->item.uid))
 			log_change(informer, &event->item, "was deleted");
 		break;
 	case KUBE_EVENT_BOOKMARK:
@@ -360,11 +361,11 @@ static void apply_event(struct informer *informer, const struct kube_event *even
 
 static void handle_line(struct informer *informer, struct bytes line)
 {
-	struct kube_event event;
+	struct k8s_event event;
 	struct err err = { 0 };
 	SCOPED_ARENA(arena);
 
-	if (kube_event_decode(informer->resource, line, &arena, &event, &err) < 0) {
+	if (k8s_event_decode(informer->resource, line, &arena, &event, &err) < 0) {
 		require_relist(informer, &err);
 	} else {
 		if (event.type == KUBE_EVENT_THERE)
@@ -385,7 +386,7 @@ bool informer_piece(struct informer *informer, struct instant now, struct bytes 
 
 	informer->heard_at = now;
 	while (informer->verdict == INFORMER_GOOD && found == LINES_LINE) {
-		found = lines_next(&informer->lines, &piece, &line);
+		found = informer_lines_next(&informer->lines, &piece, &line);
 		if (found == LINES_LINE && line.len > 0)
 			handle_line(informer, line);
 	}
@@ -419,7 +420,7 @@ static void watch_ended(struct informer *informer, struct instant now, const str
 		informer_answered(informer);
 		/* Complete lines count even if the watch was cut off; half a line comes again. */
 		if (instant_diff_ms(now, informer->began_at) >= GOOD_WATCH_MS)
-			backoff_reset(&informer->bad_data);
+			request_backoff_reset(&informer->bad_data);
 		pause_before_next(informer, now);
 	}
 }
@@ -431,7 +432,7 @@ static void note_absence(struct informer *informer, struct instant now)
 
 	if (!informer->list || informer->held.n)
 		informer->list = prng_u64(prng) | 1;
-	items_done(&informer->held);
+	cache_done(&informer->held);
 	restart_list(informer);
 	informer->failure_stays = false;
 	informer_answered(informer);
@@ -454,27 +455,27 @@ void informer_ended(struct informer *informer, struct instant now, const struct 
 
 enum { KEPT_MAX = 64 << 10 }; /* a larger buffer is freed after its line */
 
-void lines_init(struct lines *lines, size_t max)
+void informer_lines_init(struct lines *lines, size_t max)
 {
 	*lines = (struct lines){ .max = max };
 }
 
-void lines_done(struct lines *lines)
+void informer_lines_done(struct lines *lines)
 {
 	free(lines->part);
-	lines_init(lines, lines->max);
+	informer_lines_init(lines, lines->max);
 }
 
 static void drop_given_out(struct lines *lines)
 {
 	if (lines->given_out && lines->cap > KEPT_MAX)
-		lines_done(lines);
+		informer_lines_done(lines);
 	else if (lines->given_out)
 		lines->len = 0;
 	lines->given_out = false;
 }
 
-enum lines_found lines_next(struct lines *lines, struct bytes *piece, struct bytes *ret)
+enum lines_found informer_lines_next(struct lines *lines, struct bytes *piece, struct bytes *ret)
 {
 	const uint8_t *end = piece->len > 0 ? memchr(piece->data, '\n', piece->len) : NULL;
 	struct bytes line = { piece->data, end ? (size_t)(end - piece->data) : piece->len };

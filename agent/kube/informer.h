@@ -28,18 +28,18 @@ struct lines {
 	uint8_t *part; /* owned: the beginning of a line */
 	size_t len, cap;
 	size_t max;     /* bytes of a line */
-	bool given_out; /* `part` is the line that lines_next returned last */
+	bool given_out; /* `part` is the line that informer_lines_next returned last */
 };
 
 enum lines_found { LINES_LINE, LINES_NO_MORE, LINES_TOO_LONG };
 
-void lines_init(struct lines *lines, size_t max);
+void informer_lines_init(struct lines *lines, size_t max);
 /* The struct can then be used for a new stream. */
-void lines_done(struct lines *lines);
+void informer_lines_done(struct lines *lines);
 
 /* Consumes the next line of *piece. The line has no newline, and is valid until the next call.
  * Returns LINES_NO_MORE when the piece is used up. */
-enum lines_found lines_next(struct lines *lines, struct bytes *piece, struct bytes *ret);
+enum lines_found informer_lines_next(struct lines *lines, struct bytes *piece, struct bytes *ret);
 
 enum {
 	/* 100 large Nodes take 5 MB. The size is halved if a page is too large. */
@@ -54,12 +54,12 @@ enum {
 enum informer_state { INFORMER_LISTING, INFORMER_WATCHING };
 
 struct informer {
-	enum kube_resource resource;
+	enum k8s_resource resource;
 	enum informer_state state;
-	struct items held;     /* the last complete list, with all later changes */
+	struct cache held;     /* the last complete list, with all later changes */
 	uint64_t list;         /* random number of the list in `held`; 0: there is none yet */
 	unsigned page;         /* items per request */
-	struct items arriving; /* pages so far */
+	struct cache arriving; /* pages so far */
 	char next[KUBE_NEXT_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1]; /* the watch continues from here */
 	struct lines lines;
@@ -77,7 +77,7 @@ struct informer {
 };
 
 /* The context must outlive the informer. */
-void informer_init(struct informer *informer, enum kube_resource resource,
+void informer_init(struct informer *informer, enum k8s_resource resource,
 		   const struct context *context);
 void informer_done(struct informer *informer);
 

@@ -74,7 +74,7 @@ static void ask_others_again(struct kube *kube)
 		struct task_state task_state = state_of_task(kube, task);
 
 		if (task_state.failure->kind != FAILURE_BUSY)
-			backoff_reset(task_state.backoff);
+			request_backoff_reset(task_state.backoff);
 	}
 }
 
@@ -91,7 +91,7 @@ static void log_failure(struct kube *kube, size_t task)
 	if (kind == FAILURE_NONE)
 		ask_others_again(kube);
 	if (new)
-		log_line(kube->log, failure_is_transient(kind) ? LOG_WARN : LOG_ERR, "%s",
+		log_line(kube->log, request_failure_is_transient(kind) ? LOG_WARN : LOG_ERR, "%s",
 			 failure->text);
 	if (kind == FAILURE_NONE && !is_shown(kube, before))
 		log_line(kube->log, LOG_INFO, "the API server at %s works again -> continuing",
@@ -133,7 +133,7 @@ static void start_question(void *arg, const Weft__Local__Question *question)
 	while (kube->questions[i].state != QUESTION_NONE)
 		if (++i == WEFT_QUESTIONS_MAX)
 			return;
-	if (question_request(&kube->questions[i], question, &arena, &request))
+	if (call_question_request(&kube->questions[i], question, &arena, &request))
 		api_start(&kube->api, SLOT_QUESTIONS + i, &request);
 }
 
@@ -143,7 +143,7 @@ static void finish_question(struct kube *kube, struct question *question, const 
 {
 	struct failure failure;
 
-	question_ended(question, reply, &kube->context, &failure);
+	call_question_ended(question, reply, &kube->context, &failure);
 	if (failure.kind == FAILURE_NONE)
 		kube->news = true;
 	else if (failure.kind != kube->question_failure)
@@ -180,11 +180,11 @@ static void on_reply(void *arg, size_t slot, const struct reply *reply)
 	else if (slot == SLOT_RANGES)
 		ranges_ended(&kube->ranges, now(), reply);
 	else if (slot == SLOT_CONDITION)
-		condition_ended(&kube->condition, now(), reply);
+		own_node_condition_ended(&kube->condition, now(), reply);
 	else if (slot == SLOT_RESET)
-		reset_ended(&kube->reset, now(), reply);
+		own_node_reset_ended(&kube->reset, now(), reply);
 	else if (slot == SLOT_NOTICE)
-		notice_ended(&kube->notice, reply);
+		own_node_notice_ended(&kube->notice, reply);
 	else if (slot == SLOT_LEDGER || slot == SLOT_LEASE)
 		finish_call(kube, &kube->calls[slot - SLOT_LEDGER], reply);
 	else
@@ -251,7 +251,7 @@ static uint64_t measure_stale_ms(struct kube *kube)
 static enum node_role role_of(const struct kube *kube)
 {
 	const struct informer *nodes = &kube->informers[KUBE_NODES];
-	const struct item *own = items_find(&nodes->held, kube->context.node);
+	const struct cache_item *own = cache_find(&nodes->held, kube->context.node);
 
 	for (size_t i = 0; i < nodes->held.n; i++)
 		if (nodes->held.all[i].control_plane && !nodes->held.all[i].gone)
@@ -293,7 +293,7 @@ static void update_agent(struct kube *kube)
 
 static void start_due(struct kube *kube, struct arena *arena)
 {
-	const struct items *nodes = &kube->informers[KUBE_NODES].held;
+	const struct cache *nodes = &kube->informers[KUBE_NODES].held;
 	struct request request;
 	uint8_t key[SECRET_RANDOM_BYTES];
 
@@ -312,12 +312,12 @@ static void start_due(struct kube *kube, struct arena *arena)
 	randomize(key, sizeof(key));
 	if (secret_request(&kube->secret, now(), key, arena, &request))
 		api_start(&kube->api, SLOT_SECRET, &request);
-	if (condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube), nodes,
-			      arena, &request))
+	if (own_node_condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube),
+				       nodes, arena, &request))
 		api_start(&kube->api, SLOT_CONDITION, &request);
 	if (!kube->api.calls[SLOT_NOTICE].running && kube->push.state == PUSH_ANSWERS &&
-	    notice_request(&kube->notice, now(), time(NULL), kube->push.agent.lost,
-			   items_find(nodes, kube->context.node), arena, &request))
+	    own_node_notice_request(&kube->notice, now(), time(NULL), kube->push.agent.lost,
+				    cache_find(nodes, kube->context.node), arena, &request))
 		api_start(&kube->api, SLOT_NOTICE, &request);
 }
 
@@ -343,7 +343,7 @@ static void run_due_tasks(struct kube *kube, struct arena *arena)
 	if (kube->options->reset) {
 		struct request request;
 
-		if (reset_request(&kube->reset, now(), arena, &request))
+		if (own_node_reset_request(&kube->reset, now(), arena, &request))
 			api_start(&kube->api, SLOT_RESET, &request);
 		kube->tick = instant_add_ms(now(), KUBE_TICK_SOON_MS);
 		return;
@@ -415,7 +415,7 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	randomize(&seed, sizeof(seed));
 	prng_seed(&kube->prng, seed);
 	api_init(&kube->api, &kube->context, SLOT_QUESTIONS + WEFT_QUESTIONS_MAX, &api_owner, kube);
-	for (enum kube_resource i = 0; i < KUBE_RESOURCES; i++)
+	for (enum k8s_resource i = 0; i < KUBE_RESOURCES; i++)
 		informer_init(&kube->informers[i], i, &kube->context);
 	return 0;
 }

@@ -9,23 +9,23 @@
 #include "weft/limits.h"
 
 /* Casts const away for a generated struct. This is safe, because packing only reads. */
-static char *pb_borrow_string(const char *text)
+static char *protobuf_borrow_string(const char *text)
 {
 	return (char *)(uintptr_t)text;
 }
 
-static ProtobufCBinaryData pb_borrow_bytes(const uint8_t *data, size_t len)
+static ProtobufCBinaryData protobuf_borrow_bytes(const uint8_t *data, size_t len)
 {
 	return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)data, .len = len };
 }
 
-static Weft__Local__KubeNode *encode_node(const struct item *node, struct arena *arena)
+static Weft__Local__KubeNode *encode_node(const struct cache_item *node, struct arena *arena)
 {
 	Weft__Local__KubeNode *to = arena_alloc(arena, sizeof(*to));
 
 	weft__local__kube_node__init(to);
 	to->name = node->name;
-	to->uid = pb_borrow_string(node->uid);
+	to->uid = protobuf_borrow_string(node->uid);
 	if (node->address)
 		to->address = arena_strdup(arena, text_ip4(TEXT_BUF(IP4), node->address));
 	if (node->address6[0] != 0)
@@ -46,12 +46,12 @@ static void encode_nodes(const struct message *message, struct arena *arena, Wef
 		to->nodes[i] = encode_node(message->items[i], arena);
 }
 
-static Weft__Local__Object *encode_object(const struct item *item, struct arena *arena)
+static Weft__Local__Object *encode_object(const struct cache_item *item, struct arena *arena)
 {
 	Weft__Local__Object *to = arena_alloc(arena, sizeof(*to));
 
 	weft__local__object__init(to);
-	to->json = pb_borrow_bytes(item->json.data, item->json.len);
+	to->json = protobuf_borrow_bytes(item->json.data, item->json.len);
 	to->gone = item->gone;
 	return to;
 }
@@ -101,11 +101,11 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	for (; message->ranges && kube->n_ranges < WEFT_RANGES; kube->n_ranges++)
 		kube->ranges[kube->n_ranges] = message->ranges[kube->n_ranges];
 	kube->stale_ms = message->stale_ms;
-	kube->token = pb_borrow_string(message->token);
+	kube->token = protobuf_borrow_string(message->token);
 	kube->n_findings = message->n_findings;
 	kube->findings = message->findings;
-	kube->secret = pb_borrow_bytes(message->secret.data, message->secret.len);
-	kube->trouble = pb_borrow_string(message->failure);
+	kube->secret = protobuf_borrow_bytes(message->secret.data, message->secret.len);
+	kube->trouble = protobuf_borrow_string(message->failure);
 	kube->role = message->role;
 	return request;
 }

@@ -11,11 +11,11 @@ enum { MESSAGE_ITEMS_MAX = 256 };
 
 /* One update for the agent. All is borrowed. */
 struct message {
-	enum kube_resource resource;
+	enum k8s_resource resource;
 	uint64_t list; /* the id of the list; 0: this update has no items */
 	bool first, last;
 	size_t n;
-	const struct item **items;
+	const struct cache_item **items;
 	struct bytes secret;             /* the key file; empty: not known */
 	char (*ranges)[KUBE_RANGE_SIZE]; /* WEFT_RANGES of them; or NULL */
 	const char *failure, *token;

@@ -11,28 +11,28 @@
 enum { REQUEST_MS = 15 * 1000, UNREADY_MS = 60 * 1000 };
 
 /* Does the API server's Node lack the condition? */
-static bool is_missing(struct condition *condition, const struct items *nodes, bool up)
+static bool is_missing(struct condition *condition, const struct cache *nodes, bool up)
 {
-	const struct item *node = items_find(nodes, condition->context->node);
+	const struct cache_item *node = cache_find(nodes, condition->context->node);
 	bool set = node && node->network_up == up && (up || node->network_ours);
 
 	if (!node)
 		return false;
 	if (strcmp(node->uid, condition->uid) != 0) {
 		strcpy(condition->uid, node->uid);
-		backoff_reset(&condition->backoff);
+		request_backoff_reset(&condition->backoff);
 		condition->set = false;
 	}
 	if (set && !condition->set)
-		backoff_reset(&condition->backoff);
+		request_backoff_reset(&condition->backoff);
 	condition->set = set;
 	return !set;
 }
 
 /* Returns the names of all control-plane Nodes, if this is one and its annotation differs. */
-static const char *missing_leaders(const struct items *nodes, const char *name, struct arena *arena)
+static const char *missing_leaders(const struct cache *nodes, const char *name, struct arena *arena)
 {
-	const struct item *own = items_find(nodes, name);
+	const struct cache_item *own = cache_find(nodes, name);
 	const char *names = "";
 
 	for (size_t i = 0; own && own->control_plane && i < nodes->n; i++)
@@ -42,9 +42,9 @@ static const char *missing_leaders(const struct items *nodes, const char *name, 
 	return *names && crc32c(0, names, strlen(names)) != own->leaders_crc ? names : NULL;
 }
 
-bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
-		       bool agent_ready, const struct items *nodes, struct arena *arena,
-		       struct request *ret)
+bool own_node_condition_request(struct condition *condition, struct instant now, int64_t wall_s,
+				bool agent_ready, const struct cache *nodes, struct arena *arena,
+				struct request *ret)
 {
 	const char *leaders = missing_leaders(nodes, condition->context->node, arena);
 	bool missing = is_missing(condition, nodes, agent_ready) || leaders;
@@ -53,11 +53,11 @@ bool condition_request(struct condition *condition, struct instant now, int64_t 
 	if (agent_ready || !condition->down_at.ms)
 		condition->down_at = instant_add_ms(now, UNREADY_MS);
 	if (condition->names_leaders && !leaders && !condition->in_flight)
-		backoff_reset(&condition->backoff);
+		request_backoff_reset(&condition->backoff);
 	if (!missing)
 		condition->failure = (struct failure){ 0 };
 	if (!missing || (!leaders && !agent_ready && !instant_reached(now, condition->down_at)) ||
-	    condition->in_flight || !backoff_over(&condition->backoff, now))
+	    condition->in_flight || !request_backoff_over(&condition->backoff, now))
 		return false;
 	condition->in_flight = true;
 	condition->up = agent_ready;
@@ -65,9 +65,9 @@ bool condition_request(struct condition *condition, struct instant now, int64_t 
 	*ret = (struct request){
 		.method = "PATCH",
 		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->context->node),
-		.body = leaders ? kube_leaders_encode(leaders, arena)
-				: kube_network_encode(agent_ready, kube_time_encode(wall_s, at),
-						      arena),
+		.body = leaders ? k8s_leaders_encode(leaders, arena)
+				: k8s_network_encode(agent_ready, k8s_time_encode(wall_s, at),
+						     arena),
 		.type = KUBE_PATCH_TYPE,
 		.answer_max = KUBE_ANSWER_MAX, /* the Node */
 		.limit_ms = REQUEST_MS,
@@ -75,16 +75,18 @@ bool condition_request(struct condition *condition, struct instant now, int64_t 
 	return true;
 }
 
-void condition_ended(struct condition *condition, struct instant now, const struct reply *reply)
+void own_node_condition_ended(struct condition *condition, struct instant now,
+			      const struct reply *reply)
 {
 	assert(condition->in_flight);
 	condition->in_flight = false;
 	/* Back off after a success too. The patch is repeated until the watch shows the
 	 * condition. */
-	backoff_fail(&condition->backoff, condition->context->prng, now, reply->retry_after_ms);
+	request_backoff_fail(&condition->backoff, condition->context->prng, now,
+			     reply->retry_after_ms);
 	if (reply->end != REPLY_ANSWERED || reply->code != 200) {
-		reply_explain(reply, condition->context, "set this node's condition",
-			      &condition->failure);
+		request_explain(reply, condition->context, "set this node's condition",
+				&condition->failure);
 		return;
 	}
 	condition->failure = (struct failure){ 0 };
@@ -98,8 +100,9 @@ void condition_ended(struct condition *condition, struct instant now, const stru
 
 /* ---- the Event about lost pods */
 
-bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, const char *text,
-		    const struct item *node, struct arena *arena, struct request *ret)
+bool own_node_notice_request(struct notice *notice, struct instant now, int64_t wall_s,
+			     const char *text, const struct cache_item *node, struct arena *arena,
+			     struct request *ret)
 {
 	bool shown = !notice->failed && strcmp(notice->text, text) == 0;
 	int64_t wait_ms = shown ? NOTICE_REFRESH_MS : NOTICE_PAUSE_MS;
@@ -116,8 +119,8 @@ bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, c
 	*ret = (struct request){
 		.method = "PUT",
 		.path = arena_printf(arena, "/api/v1/namespaces/default/events/%s", name),
-		.body = kube_notice_encode(name, node->name, node->uid, text,
-					   kube_time_encode(wall_s, at), arena),
+		.body = k8s_notice_encode(name, node->name, node->uid, text,
+					  k8s_time_encode(wall_s, at), arena),
 		.type = "application/json",
 		.answer_max = KUBE_ANSWER_MAX,
 		.limit_ms = REQUEST_MS,
@@ -125,26 +128,26 @@ bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, c
 	return true;
 }
 
-void notice_ended(struct notice *notice, const struct reply *reply)
+void own_node_notice_ended(struct notice *notice, const struct reply *reply)
 {
 	struct failure failure;
 
-	if (!reply_succeeded(reply) && !notice->failed) {
-		reply_explain(reply, notice->context, "write an Event", &failure);
+	if (!request_succeeded(reply) && !notice->failed) {
+		request_explain(reply, notice->context, "write an Event", &failure);
 		log_line(notice->context->log, LOG_WARN, "%s", failure.text);
 	}
-	notice->failed = !reply_succeeded(reply);
+	notice->failed = !request_succeeded(reply);
 }
 
 /* ---- removing the condition */
 
 enum { NOT_FOUND = 404, CONFLICT = 409 };
 
-bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
-		   struct request *ret)
+bool own_node_reset_request(struct reset *reset, struct instant now, struct arena *arena,
+			    struct request *ret)
 {
-	if (reset->state == RESET_OVER || reset->in_flight || !backoff_over(&reset->backoff, now) ||
-	    !instant_reached(now, reset->again))
+	if (reset->state == RESET_OVER || reset->in_flight ||
+	    !request_backoff_over(&reset->backoff, now) || !instant_reached(now, reset->again))
 		return false;
 	reset->in_flight = true;
 	*ret = (struct request){ .method = "GET",
@@ -157,7 +160,7 @@ bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 	} else {
 		ret->method = "PATCH";
 		ret->path = arena_printf(arena, "/api/v1/nodes/%s/status", reset->context->node);
-		ret->body = kube_network_gone_encode(&reset->node, arena);
+		ret->body = k8s_network_gone_encode(&reset->node, arena);
 		ret->type = KUBE_PATCH_TYPE;
 	}
 	return true;
@@ -180,8 +183,9 @@ static void check_node(struct reset *reset, struct bytes body)
 {
 	struct err err = { 0 };
 
-	if (kube_node_decode(body, &reset->node, &err) < 0) {
-		reply_explain_content(&err, reset->context, reset_purpose(reset), &reset->failure);
+	if (k8s_node_decode(body, &reset->node, &err) < 0) {
+		request_explain_content(&err, reset->context, reset_purpose(reset),
+					&reset->failure);
 		return;
 	}
 	if (reset->node.network_ours || reset->node.leaders_crc)
@@ -203,7 +207,7 @@ static void keep_waiting(struct reset *reset, struct instant now)
 static void reset_answered(struct reset *reset, struct instant now, unsigned code,
 			   struct bytes body)
 {
-	backoff_reset(&reset->backoff);
+	request_backoff_reset(&reset->backoff);
 	reset->failure = (struct failure){ 0 };
 	if (reset->state == RESET_WAITING && code == 200)
 		keep_waiting(reset, now);
@@ -224,7 +228,7 @@ static bool is_answer(const struct reset *reset, const struct reply *reply)
 		(reply->code == CONFLICT && reset->state == RESET_REMOVING));
 }
 
-void reset_ended(struct reset *reset, struct instant now, const struct reply *reply)
+void own_node_reset_ended(struct reset *reset, struct instant now, const struct reply *reply)
 {
 	enum reset_state before = reset->state;
 
@@ -233,7 +237,8 @@ void reset_ended(struct reset *reset, struct instant now, const struct reply *re
 	if (is_answer(reset, reply))
 		reset_answered(reset, now, reply->code, reply->body);
 	else
-		reply_explain(reply, reset->context, reset_purpose(reset), &reset->failure);
+		request_explain(reply, reset->context, reset_purpose(reset), &reset->failure);
 	if (reset->state < before || reset->failure.kind != FAILURE_NONE)
-		backoff_fail(&reset->backoff, reset->context->prng, now, reply->retry_after_ms);
+		request_backoff_fail(&reset->backoff, reset->context->prng, now,
+				     reply->retry_after_ms);
 }

@@ -25,10 +25,11 @@ struct condition {
 };
 
 /* `wall_s` is Unix time. Returns true if *ret, which is in the arena, must be sent now. */
-bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
-		       bool agent_ready, const struct items *nodes, struct arena *arena,
-		       struct request *ret);
-void condition_ended(struct condition *condition, struct instant now, const struct reply *reply);
+bool own_node_condition_request(struct condition *condition, struct instant now, int64_t wall_s,
+				bool agent_ready, const struct cache *nodes, struct arena *arena,
+				struct request *ret);
+void own_node_condition_ended(struct condition *condition, struct instant now,
+			      const struct reply *reply);
 
 /*
  * Shows the agent's pods in lost blocks (protocol.md 3.5) as an Event of this Node. Each node
@@ -49,10 +50,11 @@ struct notice {
 };
 
 /* `text` is empty if all is well; `node` is NULL if this one is not listed. The rest is as in
- * condition_request(). */
-bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, const char *text,
-		    const struct item *node, struct arena *arena, struct request *ret);
-void notice_ended(struct notice *notice, const struct reply *reply);
+ * own_node_condition_request(). */
+bool own_node_notice_request(struct notice *notice, struct instant now, int64_t wall_s,
+			     const char *text, const struct cache_item *node, struct arena *arena,
+			     struct request *ret);
+void own_node_notice_ended(struct notice *notice, const struct reply *reply);
 
 /*
  * Removes what Weft wrote to the API server about this node: the Node's condition
@@ -76,9 +78,9 @@ enum reset_state { RESET_WAITING, RESET_READING, RESET_REMOVING, RESET_OVER };
 
 struct reset {
 	enum reset_state state;
-	bool logged;           /* the wait has been logged */
-	struct instant again;  /* the next check of the binding */
-	struct kube_item node; /* as it was read */
+	bool logged;          /* the wait has been logged */
+	struct instant again; /* the next check of the binding */
+	struct k8s_item node; /* as it was read */
 	bool in_flight;
 	struct backoff backoff;
 	struct failure failure;
@@ -86,6 +88,6 @@ struct reset {
 };
 
 /* Returns true if *ret, which is in the arena, must be sent now. */
-bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
-		   struct request *ret);
-void reset_ended(struct reset *reset, struct instant now, const struct reply *reply);
+bool own_node_reset_request(struct reset *reset, struct instant now, struct arena *arena,
+			    struct request *ret);
+void own_node_reset_ended(struct reset *reset, struct instant now, const struct reply *reply);

@@ -139,22 +139,22 @@ static bool send_message(struct push *push, struct message *message)
 
 /* ---- lists and their changes */
 
-static bool any_left(const struct items *items, size_t at)
+static bool any_left(const struct cache *items, size_t at)
 {
-	const struct item *item;
+	const struct cache_item *item;
 
-	return items_next(items, false, &at, &item, 1) > 0;
+	return cache_next(items, false, &at, &item, 1) > 0;
 }
 
 /* For the agent, the two kinds of policies are two parts of one list. */
-static void push_list(struct push *push, struct items *items, struct message *message)
+static void push_list(struct push *push, struct cache *items, struct message *message)
 {
 	size_t at = 0;
 	bool more;
 
 	message->first = message->resource != KUBE_POLICIES;
 	do {
-		message->n = items_next(items, false, &at, message->items, MESSAGE_ITEMS_MAX);
+		message->n = cache_next(items, false, &at, message->items, MESSAGE_ITEMS_MAX);
 		more = any_left(items, at);
 		message->last = !more && message->resource != KUBE_CLUSTER_POLICIES;
 		if (!send_message(push, message))
@@ -162,26 +162,26 @@ static void push_list(struct push *push, struct items *items, struct message *me
 		message->first = false;
 	} while (more);
 	if (push->agent.lists[message->resource] == message->list)
-		items_mark_sent(items, items->n);
+		cache_mark_sent(items, items->n);
 }
 
-static void push_changes(struct push *push, struct items *items, struct message *message)
+static void push_changes(struct push *push, struct cache *items, struct message *message)
 {
 	message->first = message->last = false;
 	while (items->n_unsent > 0) {
 		size_t at = 0;
 
-		message->n = items_next(items, true, &at, message->items, MESSAGE_ITEMS_MAX);
+		message->n = cache_next(items, true, &at, message->items, MESSAGE_ITEMS_MAX);
 		/* The agent has just restarted: it gets the whole list with the next tick. */
 		if (!send_message(push, message) ||
 		    push->agent.lists[message->resource] != message->list)
 			return;
-		items_mark_sent(items, at);
+		cache_mark_sent(items, at);
 	}
 }
 
 static bool has_changes(const struct push *push, const struct push_input *news,
-			enum kube_resource resource)
+			enum k8s_resource resource)
 {
 	const struct push_list *list = &news->lists[resource];
 
@@ -193,16 +193,16 @@ static bool has_changes(const struct push *push, const struct push_input *news,
  * failure stops the round, so a pod never overtakes a policy that we heard of before. */
 void push_update(struct push *push, const struct push_input *news)
 {
-	const struct item *page[MESSAGE_ITEMS_MAX];
+	const struct cache_item *page[MESSAGE_ITEMS_MAX];
 	struct message message = news->common;
 	bool any = false;
 
-	for (enum kube_resource resource = 0; resource < KUBE_RESOURCES; resource++)
+	for (enum k8s_resource resource = 0; resource < KUBE_RESOURCES; resource++)
 		any = any || has_changes(push, news, resource);
 	if (!any || push->state != PUSH_ANSWERS)
 		send_message(push, &message);
 	message.items = page;
-	for (enum kube_resource resource = 0; resource < KUBE_RESOURCES; resource++) {
+	for (enum k8s_resource resource = 0; resource < KUBE_RESOURCES; resource++) {
 		if (push->state != PUSH_ANSWERS || !has_changes(push, news, resource))
 			continue;
 		message.resource = resource;

@@ -39,7 +39,7 @@ struct push {
 
 struct push_input {
 	struct push_list {
-		struct items *items; /* sent items are marked here */
+		struct cache *items; /* sent items are marked here */
 		uint64_t number;     /* 0: there is no list yet */
 	} lists[KUBE_RESOURCES];
 	struct message common; /* the common part of all updates; findings go only into the first */

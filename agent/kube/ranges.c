@@ -29,21 +29,23 @@ bool ranges_request(struct ranges *ranges, struct instant now, struct arena *are
 	else if (ranges->next == RANGE_OF_LEDGER)
 		ret->path = arena_printf(arena, "/api/v1/namespaces/%s/configmaps/weft-ledger",
 					 context->namespace);
-	return backoff_over(&ranges->backoff, now);
+	return request_backoff_over(&ranges->backoff, now);
 }
 
 void ranges_ended(struct ranges *ranges, struct instant now, const struct reply *reply)
 {
 	size_t i = ranges->next;
 
-	if (!reply_succeeded(reply) && reply->code != 404) {
-		reply_explain(reply, ranges->context, "look up the pods' range", &ranges->failure);
-		backoff_fail(&ranges->backoff, ranges->context->prng, now, reply->retry_after_ms);
+	if (!request_succeeded(reply) && reply->code != 404) {
+		request_explain(reply, ranges->context, "look up the pods' range",
+				&ranges->failure);
+		request_backoff_fail(&ranges->backoff, ranges->context->prng, now,
+				     reply->retry_after_ms);
 		return;
 	}
-	kube_range_decode(reply->body, lookups[i].part, lookups[i].key, ranges->found[i]);
+	k8s_range_decode(reply->body, lookups[i].part, lookups[i].key, ranges->found[i]);
 	ranges->failure = (struct failure){ 0 };
-	backoff_reset(&ranges->backoff);
+	request_backoff_reset(&ranges->backoff);
 	ranges->complete = i == RANGE_OF_LEDGER;
 	if (ranges->complete)
 		ranges->backoff.due = instant_add_ms(now, AGAIN_MS);

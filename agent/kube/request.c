@@ -23,16 +23,16 @@ __attribute__((format(printf, 4, 5))) static void set_failure(struct failure *re
 	snprintf(ret->text + ret->fact_len, sizeof(ret->text) - ret->fact_len, " -> %s", advice);
 }
 
-bool reply_refuses(const struct reply *reply, const char *reason, const char *name)
+bool request_was_refused(const struct reply *reply, const char *reason, const char *name)
 {
-	struct kube_status status;
+	struct k8s_status status;
 
 	return reply->end == REPLY_ANSWERED && reply->code >= 400 &&
-	       kube_status_decode(reply->body, &status, NULL) == 0 &&
+	       k8s_status_decode(reply->body, &status, NULL) == 0 &&
 	       strcmp(status.reason, reason) == 0 && strcmp(status.name, name) == 0;
 }
 
-bool reply_succeeded(const struct reply *reply)
+bool request_succeeded(const struct reply *reply)
 {
 	return reply->end == REPLY_ANSWERED && (reply->code == 200 || reply->code == 201);
 }
@@ -51,8 +51,8 @@ static void name_server(const struct context *context, char ret[static URL_MAX])
 	snprintf(ret, URL_MAX, "the API server at %.80s", context->url);
 }
 
-void reply_explain_status(const struct kube_status *status, const struct context *context,
-			  const char *what, struct failure *ret)
+void request_explain_status(const struct k8s_status *status, const struct context *context,
+			    const char *what, struct failure *ret)
 {
 	const char *gist = gist_of(status->message), *sep = *gist ? ": " : "";
 	char url[URL_MAX], detail[DETAIL_MAX];
@@ -83,20 +83,20 @@ void reply_explain_status(const struct kube_status *status, const struct context
 			    "%s does not %s (%s)", url, what, detail);
 }
 
-void reply_explain(const struct reply *reply, const struct context *context, const char *what,
-		   struct failure *ret)
+void request_explain(const struct reply *reply, const struct context *context, const char *what,
+		     struct failure *ret)
 {
-	struct kube_status status;
+	struct k8s_status status;
 	char url[URL_MAX];
 
 	name_server(context, url);
 	switch (reply->end) {
 	case REPLY_ANSWERED:
 		/* The body may be no Status, because a proxy or a web server has answered. */
-		if (kube_status_decode(reply->body, &status, NULL) < 0)
-			status = (struct kube_status){ 0 };
+		if (k8s_status_decode(reply->body, &status, NULL) < 0)
+			status = (struct k8s_status){ 0 };
 		status.code = reply->code;
-		reply_explain_status(&status, context, what, ret);
+		request_explain_status(&status, context, what, ret);
 		return;
 	case REPLY_UNREACHABLE:
 		set_failure(ret, FAILURE_UNAVAILABLE,
@@ -134,20 +134,20 @@ void reply_explain(const struct reply *reply, const struct context *context, con
 	}
 }
 
-void reply_explain_unquoted(const struct reply *reply, const struct context *context,
-			    const char *what, struct failure *ret)
+void request_explain_unquoted(const struct reply *reply, const struct context *context,
+			      const char *what, struct failure *ret)
 {
-	struct kube_status status = { .code = reply->code,
-				      .message = "text hidden, it may quote the secret" };
+	struct k8s_status status = { .code = reply->code,
+				     .message = "text hidden, it may quote the secret" };
 
 	if (reply->end == REPLY_ANSWERED)
-		reply_explain_status(&status, context, what, ret);
+		request_explain_status(&status, context, what, ret);
 	else
-		reply_explain(reply, context, what, ret);
+		request_explain(reply, context, what, ret);
 }
 
-void reply_explain_content(const struct err *err, const struct context *context, const char *what,
-			   struct failure *ret)
+void request_explain_content(const struct err *err, const struct context *context, const char *what,
+			     struct failure *ret)
 {
 	set_failure(
 		ret, FAILURE_UNEXPECTED, "is it an API server?",
@@ -155,7 +155,7 @@ void reply_explain_content(const struct err *err, const struct context *context,
 		context->url, what, err->text);
 }
 
-void reply_explain_size(const struct context *context, const char *plural, struct failure *ret)
+void request_explain_size(const struct context *context, const char *plural, struct failure *ret)
 {
 	set_failure(
 		ret, FAILURE_UNEXPECTED, "their updates are ignored",
@@ -163,7 +163,7 @@ void reply_explain_size(const struct context *context, const char *plural, struc
 		context->url, KUBE_LIST_MAX, plural);
 }
 
-bool failure_is_transient(enum failure_kind kind)
+bool request_failure_is_transient(enum failure_kind kind)
 {
 	return kind == FAILURE_NONE || kind == FAILURE_UNAVAILABLE || kind == FAILURE_BUSY;
 }
@@ -179,7 +179,8 @@ static int64_t base_ms(unsigned failures)
 	return ms < BACKOFF_MAX_MS ? ms : BACKOFF_MAX_MS;
 }
 
-void backoff_fail(struct backoff *backoff, struct prng *prng, struct instant now, int64_t asked_ms)
+void request_backoff_fail(struct backoff *backoff, struct prng *prng, struct instant now,
+			  int64_t asked_ms)
 {
 	int64_t ms = base_ms(backoff->failures);
 
@@ -191,12 +192,12 @@ void backoff_fail(struct backoff *backoff, struct prng *prng, struct instant now
 	backoff->due = instant_add_ms(now, ms);
 }
 
-void backoff_reset(struct backoff *backoff)
+void request_backoff_reset(struct backoff *backoff)
 {
 	*backoff = (struct backoff){ 0 };
 }
 
-bool backoff_over(const struct backoff *backoff, struct instant now)
+bool request_backoff_over(const struct backoff *backoff, struct instant now)
 {
 	return instant_reached(now, backoff->due);
 }

@@ -56,7 +56,7 @@ enum failure_kind {
 struct failure {
 	enum failure_kind kind;
 	char text[KUBE_TEXT_MAX + 1];
-	size_t fact_len; /* of `text` without its advice; the reply_explain functions set it */
+	size_t fact_len; /* of `text` without its advice; the request_explain functions set it */
 };
 
 /* All tasks borrow this: where the API server is, who we are, and the process's services. */
@@ -71,27 +71,27 @@ struct context {
 
 /* Returns true if the API server itself has refused, for this reason and about the object of this
  * name. A code alone proves nothing: a proxy answers 404, too, and a full quota is a 409. */
-bool reply_refuses(const struct reply *reply, const char *reason, const char *name);
+bool request_was_refused(const struct reply *reply, const char *reason, const char *name);
 /* 200 or 201. */
-bool reply_succeeded(const struct reply *reply);
+bool request_succeeded(const struct reply *reply);
 
 /* Explains a failed request. `what` is its purpose, such as "list nodes". */
-void reply_explain(const struct reply *reply, const struct context *context, const char *what,
-		   struct failure *ret);
-/* Like reply_explain(), but never quotes the body: a webhook's refusal may quote the secret that we
- * sent. */
-void reply_explain_unquoted(const struct reply *reply, const struct context *context,
-			    const char *what, struct failure *ret);
+void request_explain(const struct reply *reply, const struct context *context, const char *what,
+		     struct failure *ret);
+/* Like request_explain(), but never quotes the body: a webhook's refusal may quote the secret that
+ * we sent. */
+void request_explain_unquoted(const struct reply *reply, const struct context *context,
+			      const char *what, struct failure *ret);
 /* For a complete answer with 200 whose content is invalid. */
-void reply_explain_content(const struct err *err, const struct context *context, const char *what,
-			   struct failure *ret);
+void request_explain_content(const struct err *err, const struct context *context, const char *what,
+			     struct failure *ret);
 /* For an error that came in a watch. */
-void reply_explain_status(const struct kube_status *status, const struct context *context,
-			  const char *what, struct failure *ret);
+void request_explain_status(const struct k8s_status *status, const struct context *context,
+			    const char *what, struct failure *ret);
 /* For a resource with more than KUBE_LIST_MAX objects. */
-void reply_explain_size(const struct context *context, const char *plural, struct failure *ret);
+void request_explain_size(const struct context *context, const char *plural, struct failure *ret);
 /* Returns true if such an error usually ends by itself, and false if the operator must act. */
-bool failure_is_transient(enum failure_kind kind);
+bool request_failure_is_transient(enum failure_kind kind);
 
 /* Decides when to retry: after half a second, doubled at each failure, at most half a minute. A
  * random part is subtracted, because all nodes of a cluster fail together. */
@@ -109,7 +109,8 @@ struct backoff {
 
 /* asked_ms: the API server's Retry-After, or 0. We wait at least that long, at most a quarter
  * more. */
-void backoff_fail(struct backoff *backoff, struct prng *prng, struct instant now, int64_t asked_ms);
+void request_backoff_fail(struct backoff *backoff, struct prng *prng, struct instant now,
+			  int64_t asked_ms);
 /* The next try may come at once. */
-void backoff_reset(struct backoff *backoff);
-bool backoff_over(const struct backoff *backoff, struct instant now);
+void request_backoff_reset(struct backoff *backoff);
+bool request_backoff_over(const struct backoff *backoff, struct instant now);

@@ -32,11 +32,11 @@ static const char *secret_name(const struct secret *secret)
 static const char *encode_secret(const char *namespace,
 				 const uint8_t key[static SECRET_RANDOM_BYTES], struct arena *arena)
 {
-	struct kube_secret file = { 0 };
+	struct k8s_secret file = { 0 };
 
 	file.len = strlen(text_hex((char *)file.data, key, SECRET_RANDOM_BYTES));
 	file.data[file.len++] = '\n';
-	return kube_secret_encode(namespace, NAME, &file, arena);
+	return k8s_secret_encode(namespace, NAME, &file, arena);
 }
 
 bool secret_request(struct secret *secret, struct instant now,
@@ -46,7 +46,7 @@ bool secret_request(struct secret *secret, struct instant now,
 	bool reads = secret->state == SECRET_UNKNOWN || instant_reached(now, secret->again) ||
 		     (secret->state == SECRET_ABSENT && secret->only_reads);
 
-	if (secret->in_flight || !backoff_over(&secret->backoff, now) ||
+	if (secret->in_flight || !request_backoff_over(&secret->backoff, now) ||
 	    (!reads && secret->state != SECRET_ABSENT))
 		return false;
 	secret->in_flight = true;
@@ -69,7 +69,7 @@ static void secret_move(struct secret *secret, struct instant now, enum secret_s
 	STATE_MOVE(may_become, secret->state, state);
 	secret->failure = (struct failure){ 0 };
 	if (!secret->unconfirmed)
-		backoff_reset(&secret->backoff);
+		request_backoff_reset(&secret->backoff);
 	secret->again =
 		instant_add_ms(now, prng_jitter_ms(secret->context->prng, SECRET_AGAIN_MS, 10));
 }
@@ -77,12 +77,12 @@ static void secret_move(struct secret *secret, struct instant now, enum secret_s
 static void secret_read(struct secret *secret, struct instant now, struct bytes body)
 {
 	const struct context *context = secret->context;
-	struct kube_secret file;
+	struct k8s_secret file;
 	struct err err = { 0 };
 
 	secret->unconfirmed = false;
 	secret_move(secret, now, SECRET_KNOWN);
-	if (kube_secret_decode(body, &file, &err) < 0) {
+	if (k8s_secret_decode(body, &file, &err) < 0) {
 		secret->failure.kind = FAILURE_CONTENT;
 		snprintf(secret->failure.text, sizeof(secret->failure.text),
 			 "Secret %s/%s at %.60s: %.80s -> repair it with 'kubectl -n %s edit "
@@ -107,7 +107,7 @@ static void secret_missed(struct secret *secret, struct instant now)
 		snprintf(secret->failure.text, sizeof(secret->failure.text),
 			 "Secret %s/%s does not exist -> waiting for you to create it",
 			 secret->context->namespace, secret->existing);
-		backoff_fail(&secret->backoff, secret->context->prng, now, 0);
+		request_backoff_fail(&secret->backoff, secret->context->prng, now, 0);
 		return;
 	}
 	if (secret->state == SECRET_KNOWN)
@@ -119,7 +119,7 @@ static void secret_missed(struct secret *secret, struct instant now)
 	secret_move(secret, now, SECRET_ABSENT);
 	/* Pause if another node must create it, or if it was deleted right after its creation. */
 	if (secret->unconfirmed)
-		backoff_fail(&secret->backoff, secret->context->prng, now, 0);
+		request_backoff_fail(&secret->backoff, secret->context->prng, now, 0);
 }
 
 static void secret_created(struct secret *secret, struct instant now, bool by_us)
@@ -133,22 +133,23 @@ static void secret_created(struct secret *secret, struct instant now, bool by_us
 
 void secret_ended(struct secret *secret, struct instant now, const struct reply *reply)
 {
-	bool succeeded = reply_succeeded(reply);
+	bool succeeded = request_succeeded(reply);
 
 	assert(secret->in_flight);
 	secret->in_flight = false;
-	if (secret->creating && (succeeded || reply_refuses(reply, "AlreadyExists", NAME))) {
+	if (secret->creating && (succeeded || request_was_refused(reply, "AlreadyExists", NAME))) {
 		secret_created(secret, now, succeeded);
 	} else if (succeeded) {
 		secret_read(secret, now, reply->body);
 	} else if (!secret->creating && reply->end == REPLY_ANSWERED && reply->code == 404) {
 		secret_missed(secret, now);
 	} else {
-		reply_explain_unquoted(reply, secret->context,
-				       secret->creating   ? "create the Secret " NAME
-				       : secret->existing ? "read your Secret"
-							  : "read the Secret " NAME,
-				       &secret->failure);
-		backoff_fail(&secret->backoff, secret->context->prng, now, reply->retry_after_ms);
+		request_explain_unquoted(reply, secret->context,
+					 secret->creating   ? "create the Secret " NAME
+					 : secret->existing ? "read your Secret"
+							    : "read the Secret " NAME,
+					 &secret->failure);
+		request_backoff_fail(&secret->backoff, secret->context->prng, now,
+				     reply->retry_after_ms);
 	}
 }

@@ -19,11 +19,11 @@ struct secret {
 	enum secret_state { SECRET_UNKNOWN, SECRET_ABSENT, SECRET_KNOWN } state;
 	const char *existing; /* the user's own Secret, which no node creates; or NULL */
 	bool in_flight;
-	bool only_reads;         /* a worker waits for a control-plane node to create it */
-	bool unconfirmed;        /* the Secret should appear, but we have not read it yet */
-	struct instant again;    /* when to read it again */
-	bool creating;           /* the last request was a POST */
-	struct kube_secret file; /* empty: not read yet */
+	bool only_reads;        /* a worker waits for a control-plane node to create it */
+	bool unconfirmed;       /* the Secret should appear, but we have not read it yet */
+	struct instant again;   /* when to read it again */
+	bool creating;          /* the last request was a POST */
+	struct k8s_secret file; /* empty: not read yet */
 	struct backoff backoff;
 	struct failure failure;
 	const struct context *context;

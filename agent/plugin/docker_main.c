@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "io/os/files.h"
-#include "io/os/unix_server.h"
+#include "io/os/local_server.h"
 #include "plugin/docker.h"
 #include "weft/version.h"
 
@@ -66,7 +66,7 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGCHLD, SIG_IGN);
 	(void)directory_make(PLUGINS, 0700);
-	listener = getenv("LISTEN_FDS") ? SYSTEMD_FD : local_socket_listen(&place, &err);
+	listener = getenv("LISTEN_FDS") ? SYSTEMD_FD : local_server_listen(&place, &err);
 	if (listener < 0 ||
 	    (pipe2(calls, O_NONBLOCK) < 0 && err_set(&err, errno, "create a pipe"))) {
 		log_line(&log, LOG_ERR, "%s -> not started", ERR_TEXT(&err));

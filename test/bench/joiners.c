@@ -20,7 +20,7 @@ struct joiner {
 	uint32_t number; /* from 1; 0: the place is free */
 	int fd;
 	struct identity identity;
-	struct wire_conn wire;
+	struct framing wire;
 	struct message command;
 	struct instant again;
 };
@@ -46,7 +46,7 @@ static void send_bytes(const struct joiner *joiner, struct bytes bytes)
 static void send_message(struct joiner *joiner, const struct message *message)
 {
 	static uint8_t frame[WIRE_ENCODED_MAX];
-	size_t len = wire_conn_encode(&joiner->wire, message, frame, sizeof(frame));
+	size_t len = framing_encode(&joiner->wire, message, frame, sizeof(frame));
 
 	send_bytes(joiner, (struct bytes){ frame, len });
 }
@@ -75,8 +75,8 @@ static void dial_leader(struct joiner *joiner, uint32_t number)
 	randombytes_buf(seed, sizeof(seed));
 	randombytes_buf(&settings.random, sizeof(settings.random));
 	identity_make(&joiner->identity, seed);
-	wire_conn_init(&joiner->wire, &settings);
-	send_bytes(joiner, wire_conn_output(&joiner->wire));
+	framing_init(&joiner->wire, &settings);
+	send_bytes(joiner, framing_output(&joiner->wire));
 }
 
 /* The leader's HELLO has the cluster's settings. Names are as long as a cloud's. */
@@ -128,18 +128,18 @@ static void read_leader(struct joiner *joiner)
 {
 	static uint8_t buffer[1 << 16];
 	ssize_t len = read(joiner->fd, buffer, sizeof(buffer));
-	enum wire_conn_result result = WIRE_CONN_MORE;
+	enum framing_result result = FRAMING_MORE;
 	struct message message;
 
 	must(len > 0, "the leader hangs up");
-	for (size_t at = 0; joiner->number && (at < (size_t)len || result != WIRE_CONN_MORE);) {
-		if (result == WIRE_CONN_MORE)
-			at += wire_conn_feed(&joiner->wire,
-					     (struct bytes){ buffer + at, (size_t)len - at });
-		result = wire_conn_next(&joiner->wire, &message);
-		must(result != WIRE_CONN_BROKEN, joiner->wire.err.text);
-		send_bytes(joiner, wire_conn_output(&joiner->wire));
-		if (result != WIRE_CONN_MESSAGE)
+	for (size_t at = 0; joiner->number && (at < (size_t)len || result != FRAMING_MORE);) {
+		if (result == FRAMING_MORE)
+			at += framing_feed(&joiner->wire,
+					   (struct bytes){ buffer + at, (size_t)len - at });
+		result = framing_next(&joiner->wire, &message);
+		must(result != FRAMING_BROKEN, joiner->wire.err.text);
+		send_bytes(joiner, framing_output(&joiner->wire));
+		if (result != FRAMING_MESSAGE)
 			continue;
 		must(message.type != MESSAGE_BYE, message.bye.text);
 		if (message.type == MESSAGE_HELLO)
@@ -158,7 +158,7 @@ static bool serve_joiner(struct joiner *joiner, bool readable)
 		read_leader(joiner);
 	if (joiner->number)
 		return false;
-	wire_conn_done(&joiner->wire);
+	framing_done(&joiner->wire);
 	close(joiner->fd);
 	return true;
 }

@@ -89,26 +89,26 @@ struct guest {
 	int fd;
 	uint32_t link;
 	struct endpoint from;
-	struct wire_conn wire;
+	struct framing wire;
 	struct query_question question; /* its last flood */
 	struct instant asked_at;
 	uint32_t n_speakers, n_to_answer; /* of the played members */
 };
 
-static void open_wire(const struct stage *stage, struct wire_conn *wire, bool dialled)
+static void open_wire(const struct stage *stage, struct framing *wire, bool dialled)
 {
 	struct handshake_settings settings = { .dialled = dialled,
 					       .keyring = &stage->keyring,
 					       .identity = &stage->leader };
 
 	randombytes_buf(&settings.random, sizeof(settings.random));
-	wire_conn_init(wire, &settings);
+	framing_init(wire, &settings);
 }
 
 static void measure_handshake(const struct stage *stage)
 {
 	double began_ms = stage_cpu_ms();
-	struct wire_conn ends[2];
+	struct framing ends[2];
 	struct message message;
 
 	for (int i = 0; i < EVENTS; i++) {
@@ -117,17 +117,17 @@ static void measure_handshake(const struct stage *stage)
 
 		open_wire(stage, &ends[0], true);
 		open_wire(stage, &ends[1], false);
-		memcpy(preamble, wire_conn_output(&ends[1]).data, sizeof(preamble));
-		(void)wire_conn_feed(&ends[1], wire_conn_output(&ends[0]));
-		(void)wire_conn_next(&ends[1], &message);
+		memcpy(preamble, framing_output(&ends[1]).data, sizeof(preamble));
+		(void)framing_feed(&ends[1], framing_output(&ends[0]));
+		(void)framing_next(&ends[1], &message);
 		for (int side = 0; bytes.len > 0; side = !side) {
-			(void)wire_conn_feed(&ends[side], bytes);
-			(void)wire_conn_next(&ends[side], &message);
-			bytes = wire_conn_output(&ends[side]);
+			(void)framing_feed(&ends[side], bytes);
+			(void)framing_next(&ends[side], &message);
+			bytes = framing_output(&ends[side]);
 		}
 		assert(ends[0].state == WIRE_OPEN && ends[1].state == WIRE_OPEN);
-		wire_conn_done(&ends[0]);
-		wire_conn_done(&ends[1]);
+		framing_done(&ends[0]);
+		framing_done(&ends[1]);
 	}
 	print_figure("handshake", "cpu_ms", (stage_cpu_ms() - began_ms) / (double)EVENTS / 2);
 }
@@ -143,8 +143,8 @@ static void send_to_guest(void *arg, const struct message *message)
 	static uint8_t frame[WIRE_ENCODED_MAX];
 	struct guest *guest = arg;
 
-	send_bytes(guest, (struct bytes){ frame, wire_conn_encode(&guest->wire, message, frame,
-								  sizeof(frame)) });
+	send_bytes(guest, (struct bytes){ frame, framing_encode(&guest->wire, message, frame,
+								sizeof(frame)) });
 }
 
 /* Evenly over the spread, and all by way of the leader's link. */
@@ -184,19 +184,19 @@ static bool read_guest(struct stage *stage, struct guest *guest)
 {
 	uint8_t buffer[4096];
 	ssize_t len = read(guest->fd, buffer, sizeof(buffer));
-	enum wire_conn_result result = WIRE_CONN_MORE;
+	enum framing_result result = FRAMING_MORE;
 	struct message message;
 
-	for (size_t at = 0; (ssize_t)at < len || result != WIRE_CONN_MORE;) {
-		if (result == WIRE_CONN_MORE)
-			at += wire_conn_feed(&guest->wire,
-					     (struct bytes){ buffer + at, (size_t)len - at });
-		result = wire_conn_next(&guest->wire, &message);
-		send_bytes(guest, wire_conn_output(&guest->wire));
-		assert(result != WIRE_CONN_BROKEN);
-		if (result == WIRE_CONN_SECURED)
+	for (size_t at = 0; (ssize_t)at < len || result != FRAMING_MORE;) {
+		if (result == FRAMING_MORE)
+			at += framing_feed(&guest->wire,
+					   (struct bytes){ buffer + at, (size_t)len - at });
+		result = framing_next(&guest->wire, &message);
+		send_bytes(guest, framing_output(&guest->wire));
+		assert(result != FRAMING_BROKEN);
+		if (result == FRAMING_SECURED)
 			guest->link = stage_connect(stage, STAGE_OUTSIDE, guest->from);
-		if (result != WIRE_CONN_MESSAGE)
+		if (result != FRAMING_MESSAGE)
 			continue;
 		if (message.type == MESSAGE_QUERY && !message.query.direct) {
 			guest->question = message.query;
@@ -234,9 +234,9 @@ static void serve_guests(struct stage *stage, uint32_t n_speakers)
 	while ((guest.fd = accept(listener, (struct sockaddr *)&at, &len)) >= 0) {
 		int64_t ahead_ms = instant_diff_ms(stage->now, loop_now());
 
-		guest.from = endpoint_of_sockaddr((struct sockaddr *)&at);
+		guest.from = sockaddr_to_endpoint((struct sockaddr *)&at);
 		open_wire(stage, &guest.wire, false);
-		send_bytes(&guest, wire_conn_output(&guest.wire));
+		send_bytes(&guest, framing_output(&guest.wire));
 		while (poll(&(struct pollfd){ guest.fd, POLLIN }, 1, 20) <= 0 ||
 		       read_guest(stage, &guest)) {
 			if (move_asked) {
@@ -248,7 +248,7 @@ static void serve_guests(struct stage *stage, uint32_t n_speakers)
 			stage_pass(stage, instant_diff_ms(loop_now(), stage->now) + ahead_ms);
 		}
 		stage_close(stage, guest.link);
-		wire_conn_done(&guest.wire);
+		framing_done(&guest.wire);
 		close(guest.fd);
 	}
 }

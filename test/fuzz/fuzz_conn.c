@@ -22,28 +22,28 @@ static void must(bool held)
 		abort();
 }
 
-static void check_bounds(const struct wire_conn *conn)
+static void check_bounds(const struct framing *conn)
 {
 	must(conn->in_len <= WIRE_FRAME_MAX + 4);
 	must(conn->in_cap <= 2 * (WIRE_FRAME_MAX + 4));
 	must(conn->arena.used <= WIRE_FRAME_ARENA_MAX);
 }
 
-static void drain(struct wire_conn *conn, struct course *course)
+static void drain(struct framing *conn, struct course *course)
 {
 	struct message message;
-	enum wire_conn_result result;
+	enum framing_result result;
 
-	while ((result = wire_conn_next(conn, &message)) != WIRE_CONN_MORE) {
+	while ((result = framing_next(conn, &message)) != FRAMING_MORE) {
 		check_bounds(conn);
-		if (result == WIRE_CONN_BROKEN) {
+		if (result == FRAMING_BROKEN) {
 			must(conn->err.code > 0 && *conn->err.text);
-			must(wire_conn_next(conn, &message) == WIRE_CONN_BROKEN);
+			must(framing_next(conn, &message) == FRAMING_BROKEN);
 			course->broken = true;
 			return;
 		}
 		must(!course->broken);
-		if (result == WIRE_CONN_SECURED) {
+		if (result == FRAMING_SECURED) {
 			must(!course->secured && course->n_messages == 0);
 			course->secured = true;
 			continue;
@@ -54,14 +54,13 @@ static void drain(struct wire_conn *conn, struct course *course)
 	}
 }
 
-static void feed(struct wire_conn *conn, struct bytes stream, size_t piece_max,
-		 struct course *course)
+static void feed(struct framing *conn, struct bytes stream, size_t piece_max, struct course *course)
 {
 	size_t at = 0;
 
 	while (at < stream.len) {
 		size_t piece = stream.len - at < piece_max ? stream.len - at : piece_max;
-		size_t taken = wire_conn_feed(conn, (struct bytes){ stream.data + at, piece });
+		size_t taken = framing_feed(conn, (struct bytes){ stream.data + at, piece });
 
 		must(taken > 0 && taken <= piece);
 		at += taken;
@@ -72,14 +71,14 @@ static void feed(struct wire_conn *conn, struct bytes stream, size_t piece_max,
 
 static struct course run(struct bytes stream, bool open, size_t piece_max)
 {
-	struct wire_conn conn;
+	struct framing conn;
 	struct course course = { 0 };
 
 	conn_begin_clear(&conn, "weft");
 	if (open)
 		feed(&conn, conn_preamble(&conn), SIZE_MAX, &course);
 	feed(&conn, stream, piece_max, &course);
-	wire_conn_done(&conn);
+	framing_done(&conn);
 	return course;
 }
 

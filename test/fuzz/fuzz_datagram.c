@@ -13,16 +13,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct datagram datagram;
 	size_t len;
 
-	if (!datagram_decode((struct bytes){ data, size }, size, &datagram))
+	if (!peer_datagram_decode((struct bytes){ data, size }, size, &datagram))
 		return 0;
-	len = datagram_encode(&datagram, head);
-	if (len > size || !datagram_decode((struct bytes){ head, sizeof(head) }, len, &datagram) ||
-	    datagram_encode(&datagram, again) != len || memcmp(head, again, sizeof(head)) != 0)
+	len = peer_datagram_encode(&datagram, head);
+	if (len > size ||
+	    !peer_datagram_decode((struct bytes){ head, sizeof(head) }, len, &datagram) ||
+	    peer_datagram_encode(&datagram, again) != len || memcmp(head, again, sizeof(head)) != 0)
 		abort();
 	if (datagram.type == DATAGRAM_BEACON) /* only a whole train gets a report */
 		return 0;
 	datagram.type = DATAGRAM_ANSWER;
-	if (datagram_encode(&datagram, head) > size)
+	if (peer_datagram_encode(&datagram, head) > size)
 		abort();
 	return 0;
 }

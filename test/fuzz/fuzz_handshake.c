@@ -33,6 +33,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		abort();
 	if (side == 1 && n_true < FIRST_MESSAGE_END && victim.conn.handshake.noise.curve_operations)
 		abort();
-	wire_conn_done(&victim.conn);
+	framing_done(&victim.conn);
 	return 0;
 }

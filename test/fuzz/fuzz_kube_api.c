@@ -16,7 +16,7 @@ static void must(bool held)
 		abort();
 }
 
-static void check_item(enum kube_resource resource, const struct kube_item *item)
+static void check_item(enum k8s_resource resource, const struct k8s_item *item)
 {
 	must(text_is_name(item->name, resource == KUBE_NODES ? KUBE_NAME_MAX : sizeof(item->name)));
 	must(text_is_name(item->uid, KUBE_UID_MAX));
@@ -29,14 +29,14 @@ static void check_item(enum kube_resource resource, const struct kube_item *item
 	must(json_cut_field(item->brief, "metadata").len > 0);
 }
 
-static void try_page(enum kube_resource resource, struct bytes json)
+static void try_page(enum k8s_resource resource, struct bytes json)
 {
-	struct kube_page *page = malloc(sizeof(*page));
+	struct k8s_page *page = malloc(sizeof(*page));
 	struct err err = { 0 };
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	if (kube_page_decode(resource, json, &arena, page, &err) < 0) {
+	if (k8s_page_decode(resource, json, &arena, page, &err) < 0) {
 		must(*err.text);
 	} else {
 		must(text_is_name(page->version, KUBE_VERSION_MAX));
@@ -48,14 +48,14 @@ static void try_page(enum kube_resource resource, struct bytes json)
 	free(page);
 }
 
-static void try_event(enum kube_resource resource, struct bytes line)
+static void try_event(enum k8s_resource resource, struct bytes line)
 {
-	struct kube_event event;
+	struct k8s_event event;
 	struct err err = { 0 };
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	if (kube_event_decode(resource, line, &arena, &event, &err) < 0)
+	if (k8s_event_decode(resource, line, &arena, &event, &err) < 0)
 		must(*err.text);
 	else if (event.type == KUBE_EVENT_THERE || event.type == KUBE_EVENT_DELETED)
 		check_item(resource, &event.item);
@@ -67,17 +67,17 @@ static void try_event(enum kube_resource resource, struct bytes line)
 /* What was read can be written, and is then the same. */
 static void try_stored(struct bytes json)
 {
-	struct kube_stored stored, again;
+	struct k8s_stored stored, again;
 	struct err err = { 0 };
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	if (kube_stored_decode(json, &arena, &stored, &err) < 0) {
+	if (k8s_stored_decode(json, &arena, &stored, &err) < 0) {
 		must(*err.text);
 	} else {
-		json = bytes_of(kube_ledger_encode("weft", stored.version, stored.head,
-						   stored.value, &arena));
-		must(kube_stored_decode(json, &arena, &again, &err) == 0);
+		json = bytes_of(k8s_ledger_encode("weft", stored.version, stored.head, stored.value,
+						  &arena));
+		must(k8s_stored_decode(json, &arena, &again, &err) == 0);
 		must(strcmp(stored.version, again.version) == 0);
 		must(strcmp(stored.head, again.head) == 0 &&
 		     bytes_equal(stored.value, again.value));
@@ -87,10 +87,10 @@ static void try_stored(struct bytes json)
 
 static void try_review(struct bytes json)
 {
-	struct kube_review review;
+	struct k8s_review review;
 	struct err err = { 0 };
 
-	if (kube_review_decode(json, &review, &err) < 0)
+	if (k8s_review_decode(json, &review, &err) < 0)
 		must(*err.text);
 	else
 		must(!*review.node || text_is_name(review.node, KUBE_NAME_MAX));
@@ -98,30 +98,30 @@ static void try_review(struct bytes json)
 
 static void try_secret(struct bytes json)
 {
-	struct kube_secret secret, again;
+	struct k8s_secret secret, again;
 	struct err err = { 0 };
 	struct arena arena;
 	const char *text;
 
-	if (kube_secret_decode(json, &secret, &err) < 0) {
+	if (k8s_secret_decode(json, &secret, &err) < 0) {
 		must(*err.text);
 		return;
 	}
 	must(secret.len > 0 && secret.len <= WEFT_SECRET_FILE_MAX);
 	arena_init(&arena, ARENA_UNLIMITED);
-	text = kube_secret_encode("weft", "weft", &secret, &arena);
-	must(kube_secret_decode((struct bytes){ (const uint8_t *)text, strlen(text) }, &again,
-				&err) == 0);
+	text = k8s_secret_encode("weft", "weft", &secret, &arena);
+	must(k8s_secret_decode((struct bytes){ (const uint8_t *)text, strlen(text) }, &again,
+			       &err) == 0);
 	must(again.len == secret.len && memcmp(again.data, secret.data, secret.len) == 0);
 	arena_done(&arena);
 }
 
 static void try_status(struct bytes json)
 {
-	struct kube_status status;
+	struct k8s_status status;
 	struct err err = { 0 };
 
-	if (kube_status_decode(json, &status, &err) < 0)
+	if (k8s_status_decode(json, &status, &err) < 0)
 		must(*err.text);
 	else
 		must(strlen(status.message) <= KUBE_TEXT_MAX);
@@ -133,7 +133,7 @@ static void try_etcd(struct bytes json)
 	SCOPED_ARENA(arena);
 
 	for (size_t n = 1; n <= ETCD_KEY_COUNT; n++) {
-		struct kube_stored stored;
+		struct k8s_stored stored;
 		struct err err = { 0 };
 
 		if (etcd_stored_decode(json, n, &arena, &stored, &err) < 0)
@@ -165,11 +165,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct bytes text = { data, size };
 
-	for (enum kube_resource resource = 0; resource < KUBE_RESOURCES; resource++) {
+	for (enum k8s_resource resource = 0; resource < KUBE_RESOURCES; resource++) {
 		try_page(resource, text);
 		try_event(resource, text);
 	}
-	kube_range_decode(text, "data", "podSubnet:", (char[KUBE_RANGE_SIZE]){ 0 });
+	k8s_range_decode(text, "data", "podSubnet:", (char[KUBE_RANGE_SIZE]){ 0 });
 	try_stored(text);
 	try_review(text);
 	try_secret(text);

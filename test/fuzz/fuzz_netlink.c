@@ -127,9 +127,9 @@ static void check_refusal(void *arg, const struct nflog_refusal *refusal)
 /* A report is still in use while the rule that it names is asked for. */
 static void read_trace(const struct netlink *nl)
 {
-	struct nft_capture watch = { *nl, { .fd = MONITOR_FD, .buffer = xmalloc(BUFFER_SIZE) } };
+	struct nftrace watch = { *nl, { .fd = MONITOR_FD, .buffer = xmalloc(BUFFER_SIZE) } };
 
-	(void)nft_capture_read(&watch);
+	(void)nftrace_read(&watch);
 	ASAN_UNPOISON_MEMORY_REGION(watch.reports.buffer, BUFFER_SIZE);
 	free(watch.reports.buffer);
 }

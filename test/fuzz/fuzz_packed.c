@@ -18,10 +18,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (compress2(packed, &len, data, size, 0) != Z_OK)
 		abort();
-	if (policies_unpack((struct bytes){ packed, len }, &arena, &load) &&
-	    !policies_unpack(policies_pack(&load, &arena), &arena, &load))
+	if (packed_policies_decode((struct bytes){ packed, len }, &arena, &load) &&
+	    !packed_policies_decode(packed_policies_encode(&load, &arena), &arena, &load))
 		abort();
-	if (saved_ledger_decode((struct bytes){ packed, len }, &arena, &whole))
+	if (packed_ledger_decode((struct bytes){ packed, len }, &arena, &whole))
 		(void)receiver_feed(&receiver, &ledger, &whole);
 	receiver_done(&receiver);
 	ledger_done(&ledger);

@@ -45,8 +45,8 @@ static const char *type_name(enum message_type type)
 		return "helper";
 	case MESSAGE_STREAM:
 		return "stream";
-	case MESSAGE_TRIAL:
-		return "trial";
+	case MESSAGE_DIRECTION_TEST:
+		return "direction_test";
 	case MESSAGE_CAPTURE:
 		return "watch";
 	case MESSAGE_QUERY:
@@ -130,13 +130,13 @@ static void peers(struct prng *prng)
 {
 	uint8_t body[SEED_MAX], stream[SEED_MAX];
 	struct writer w = writer_to(stream, sizeof(stream));
-	struct wire_conn conn;
+	struct framing conn;
 	struct arena arena;
 
 	conn_begin_clear(&conn, "weft");
 	writer_be16(&w, 7); /* preamble and all, in pieces of eight */
 	writer_put(&w, conn_preamble(&conn).data, WIRE_PREAMBLE_LEN);
-	wire_conn_done(&conn);
+	framing_done(&conn);
 	arena_init(&arena, ARENA_UNLIMITED);
 	for (size_t i = 0; i < N_TYPES; i++) {
 		struct bytes packed = small_message(prng, &arena, all_types[i]);
@@ -371,7 +371,7 @@ static void datagrams(void)
 	struct datagram probe = { .type = DATAGRAM_PROBE, .key = 1, .size = DATAGRAM_SIZE_MIN };
 	uint8_t head[DATAGRAM_HEAD_LEN];
 
-	save("datagram", "probe.bin", head, datagram_encode(&probe, head));
+	save("datagram", "probe.bin", head, peer_datagram_encode(&probe, head));
 }
 
 static void lies(struct prng *prng)

@@ -458,10 +458,10 @@ static bool is_signed(const struct chosen_version *version, const struct ledger 
 {
 	struct statement statement;
 
-	statement_begin(&statement, "weft ledger 1", &view->config.cluster);
-	statement_add_u64(&statement, version->term);
-	statement_add_u64(&statement, view->version);
-	statement_add_bytes(&statement, view->root.b, sizeof(view->root.b));
+	sign_statement_begin(&statement, "weft ledger 1", &view->config.cluster);
+	sign_statement_add_u64(&statement, version->term);
+	sign_statement_add_u64(&statement, view->version);
+	sign_statement_add_bytes(&statement, view->root.b, sizeof(view->root.b));
 	return sign_verify(&version->term_pk, &statement, &view->signature);
 }
 

@@ -133,7 +133,7 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	struct datagrams *datagrams = world->datagrams;
 	const struct node *to = receiver_of(world, node, datagram), *hop;
 	uint8_t head[DATAGRAM_HEAD_LEN];
-	size_t len = datagram_encode(datagram, head);
+	size_t len = peer_datagram_encode(datagram, head);
 	int64_t delay_ms = datagrams->delay_ms;
 	size_t size = len + DATAGRAM_SIZE_MIN - DATAGRAM_HEAD_LEN;
 	struct datagram decoded, sent = *datagram;
@@ -143,10 +143,10 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	datagrams->n_bytes += n * (size + TUNNEL_HEADERS + ETHERNET_HEADER);
 	if (sent.type == DATAGRAM_TCP_ASK) {
 		sent.size = 40000; /* the daemon's port */
-		(void)datagram_encode(&sent, head);
+		(void)peer_datagram_encode(&sent, head);
 		datagrams->n_bytes += TCP_TEST_BYTES;
 	}
-	if (!datagram_decode((struct bytes){ head, sizeof(head) }, len, &decoded))
+	if (!peer_datagram_decode((struct bytes){ head, sizeof(head) }, len, &decoded))
 		world_violation(world, "wire", "n%u sends a bad datagram", node->index + 1);
 	if (world->failed || !to)
 		return;

@@ -114,7 +114,7 @@ static void flow_write(struct net_flow *flow, const uint8_t *bytes, size_t len)
 
 void flow_handshake(struct world *world, struct net_conn *conn, int side)
 {
-	struct bytes output = wire_conn_output(&conn->end[side].wire);
+	struct bytes output = framing_output(&conn->end[side].wire);
 
 	if (output.len == 0)
 		return;
@@ -129,7 +129,7 @@ void flow_send(struct world *world, struct net_conn *conn, int side, const struc
 
 	conn->end[side].greeted |= message->type == MESSAGE_HELLO;
 	world->scratch = vec_reserve(world->scratch, &world->scratch_cap, WIRE_ENCODED_MAX, 1);
-	len = wire_conn_encode(&conn->end[side].wire, message, world->scratch, world->scratch_cap);
+	len = framing_encode(&conn->end[side].wire, message, world->scratch, world->scratch_cap);
 	world->counters.bytes += len;
 	world_hash_bytes(world, world->scratch, len);
 	flow_write(&conn->end[side].out, world->scratch, len);
@@ -193,19 +193,19 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 	struct message message;
 
 	while (bytes.len > 0) {
-		enum wire_conn_result result;
-		size_t took = wire_conn_feed(&end->wire, bytes);
+		enum framing_result result;
+		size_t took = framing_feed(&end->wire, bytes);
 
 		bytes.data += took;
 		bytes.len -= took;
-		while ((result = wire_conn_next(&end->wire, &message)) != WIRE_CONN_MORE) {
-			if (result == WIRE_CONN_BROKEN && is_refusal_right(world, conn, side)) {
+		while ((result = framing_next(&end->wire, &message)) != FRAMING_MORE) {
+			if (result == FRAMING_BROKEN && is_refusal_right(world, conn, side)) {
 				world_say(world, node->index, "refuses a frame: %s",
 					  end->wire.err.text);
 				net_hangup(world, node, end->conn, 0, "a broken frame");
 				return;
 			}
-			if (result == WIRE_CONN_BROKEN) {
+			if (result == FRAMING_BROKEN) {
 				world_violation(world, "wire",
 						"n%u refuses what an honest peer said: %s",
 						node->index + 1, end->wire.err.text);
@@ -213,9 +213,9 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 			}
 			flow_handshake(world, conn, side);
 			feed_link(world, node,
-				  result == WIRE_CONN_SECURED ? EVENT_CONN_SECURED
-							      : EVENT_CONN_MESSAGE,
-				  end, result == WIRE_CONN_SECURED ? NULL : &message);
+				  result == FRAMING_SECURED ? EVENT_CONN_SECURED
+							    : EVENT_CONN_MESSAGE,
+				  end, result == FRAMING_SECURED ? NULL : &message);
 			if (world->failed || !still(world, slot, serial, side))
 				return;
 		}

@@ -30,7 +30,7 @@ struct net_end {
 	uint32_t node, life, conn;
 	uint32_t key_stage; /* of its node, when it wrote its preamble */
 	bool greeted;       /* it has sent HELLO */
-	struct wire_conn wire;
+	struct framing wire;
 	struct net_flow out;
 };
 

@@ -233,8 +233,9 @@ static void tell_dead_witness(struct world *world)
 	expect(world, state_of(world, 1, VICTIM) == PATH_SILENT, "a dead node's path is judged");
 	for (int i = 0; i < 70000 / POLL_MS; i++) {
 		pass(world, POLL_MS);
-		expect(world, path_of(world, 1, VICTIM)->trial.state == TRIAL_NONE,
-		       "a suspected node is dialled for a trial");
+		expect(world,
+		       path_of(world, 1, VICTIM)->direction_test.state == DIRECTION_TEST_NONE,
+		       "a suspected node is dialled for a direction test");
 	}
 }
 
@@ -513,13 +514,15 @@ static void tell_away(struct world *world)
 	expect(world, state_of(world, 1, OTHER) == PATH_REACHABLE, "the path is not whole");
 }
 
-/* n1 does not hear n2. Returns what n1's first trial makes of it. */
+/* n1 does not hear n2. Returns what n1's first direction test makes of it. */
 static uint8_t try_path(struct world *world, uint32_t stalled)
 {
 	uint8_t unreachable;
 
 	limit_pair(world, 2, 1, 0);
-	for (int ms = 0; ms < 20000 && path_of(world, 1, 2)->trial.state != TRIAL_ASKED; ms += 10)
+	for (int ms = 0;
+	     ms < 20000 && path_of(world, 1, 2)->direction_test.state != DIRECTION_TEST_ASKED;
+	     ms += 10)
 		pass(world, 10);
 	pass(world, 100);
 	if (stalled)
@@ -537,22 +540,22 @@ static bool falsify_question(struct world *world, struct node *liar, const struc
 	(void)world;
 	(void)liar;
 	(void)to;
-	if (message->type == MESSAGE_TRIAL)
-		++*(*(bool *)ends ? &message->trial.ends : &message->trial.token);
+	if (message->type == MESSAGE_DIRECTION_TEST)
+		++*(*(bool *)ends ? &message->direction_test.ends : &message->direction_test.token);
 	return true;
 }
 
-static void tell_void_trials(struct world *world)
+static void tell_void_direction_tests(struct world *world)
 {
 	static bool ends;
 
 	start_probing(world);
-	expect(world, try_path(world, 0) == UNREACHABLE_IN, "a trial finds nothing");
-	expect(world, !try_path(world, 1), "a trial counts although the asker stalled");
-	expect(world, !try_path(world, 2), "a trial counts although the peer stalled");
+	expect(world, try_path(world, 0) == UNREACHABLE_IN, "a direction test finds nothing");
+	expect(world, !try_path(world, 1), "a direction test counts although the asker stalled");
+	expect(world, !try_path(world, 2), "a direction test counts although the peer stalled");
 	liar_rewrite(nth(world, 1), falsify_question, &ends);
 	ends = true;
-	expect(world, !try_path(world, 0), "a trial counts although a record is old");
+	expect(world, !try_path(world, 0), "a direction test counts although a record is old");
 	ends = false;
 	expect(world, try_path(world, 0) & UNREACHABLE_OUT,
 	       "probes with another token count as heard");
@@ -734,7 +737,8 @@ const struct story path_stories[] = {
 	  tell_dead_witness },
 	{ "kernel-trouble", "a lasting trouble of one kernel is shown everywhere", 4, tell_kernel },
 	{ "silent-paths", "stopped, restarting and cut off agents tear no path", 4, tell_away },
-	{ "void-trials", "a stall or an old record makes a trial void", 2, tell_void_trials },
+	{ "void-direction-tests", "a stall or an old record makes a direction test void", 2,
+	  tell_void_direction_tests },
 	{ "lossy-paths", "slight loss, delay and short outages are no fault", 4, tell_lossy },
 	{ "unlike-peers", "a peer without probes, and one with a small MTU", 3, tell_unlike },
 	{ "forged-probes", "forged datagrams get no answer and hide no fault", 4, tell_forgeries },

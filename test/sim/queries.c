@@ -129,7 +129,7 @@ static void tell_ping(struct world *world)
 	       "not unreachable in");
 	datagrams_limit(world, 1, 2, 0);
 	expect(world, ping(world, 2, 3).first[0].state == QUERY_PATH_UNREACHABLE,
-	       "the trial is old");
+	       "the direction test is old");
 	datagrams_mend_all(world);
 	seen = ping(world, 2, 3);
 	expect(world, seen.first[0].size == FULL && seen.first[1].size == FULL,

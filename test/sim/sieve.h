@@ -5,7 +5,7 @@
  * It keeps the chains of held pods and the elements in unknown blocks, and survives the agent.
  */
 #include "base/arena.h"
-#include "core/api/ruleset.h"
+#include "core/api/filter.h"
 
 struct sieve {
 	struct arena arena; /* has all below */

@@ -10,7 +10,7 @@
 #define KEY_C          KEY_OF("cccccccccccccccc")
 
 struct end {
-	struct wire_conn conn;
+	struct framing conn;
 	struct uid uid;
 	uint8_t sent[2048];
 	size_t n_sent, n_carried;
@@ -22,7 +22,7 @@ struct end {
 
 static inline void end_keep_output(struct end *end)
 {
-	struct bytes output = wire_conn_output(&end->conn);
+	struct bytes output = framing_output(&end->conn);
 
 	memcpy(end->sent + end->n_sent, output.data, output.len);
 	end->n_sent += output.len;
@@ -41,29 +41,29 @@ static inline void end_begin(struct end *end, uint8_t number, const char *secret
 	identity_make(&identity, (uint8_t[32]){ 0, number });
 	memset(&settings.random, number, sizeof(settings.random));
 	*end = (struct end){ .uid = identity_uid(identity.public_key) };
-	wire_conn_init(&end->conn, &settings);
+	framing_init(&end->conn, &settings);
 	end_keep_output(end);
 }
 
 static inline void end_hear(struct end *end, const uint8_t *data, size_t len)
 {
 	for (size_t at = 0; at < len;) {
-		enum wire_conn_result result;
+		enum framing_result result;
 		struct message message;
 
-		at += wire_conn_feed(&end->conn, (struct bytes){ data + at, len - at });
-		result = wire_conn_next(&end->conn, &message);
+		at += framing_feed(&end->conn, (struct bytes){ data + at, len - at });
+		result = framing_next(&end->conn, &message);
 		end_keep_output(end);
-		end->secured |= result == WIRE_CONN_SECURED;
-		end->n_messages += result == WIRE_CONN_MESSAGE;
+		end->secured |= result == FRAMING_SECURED;
+		end->n_messages += result == FRAMING_MESSAGE;
 	}
 }
 
 static inline void end_say(struct end *end, const struct message *message)
 {
 	if (end->conn.state == WIRE_OPEN)
-		end->n_sent += wire_conn_encode(&end->conn, message, end->sent + end->n_sent,
-						sizeof(end->sent) - end->n_sent);
+		end->n_sent += framing_encode(&end->conn, message, end->sent + end->n_sent,
+					      sizeof(end->sent) - end->n_sent);
 }
 
 static inline void end_carry(struct end *from, struct end *to)
@@ -94,25 +94,25 @@ static inline void ends_talk(struct end ends[2])
 
 static inline void ends_done(struct end ends[2])
 {
-	wire_conn_done(&ends[0].conn);
-	wire_conn_done(&ends[1].conn);
+	framing_done(&ends[0].conn);
+	framing_done(&ends[1].conn);
 }
 
 /* With --secret-file=none. Its own preamble, which is sent already, serves as the other side's. */
-static inline void conn_begin_clear(struct wire_conn *conn, const char *cluster)
+static inline void conn_begin_clear(struct framing *conn, const char *cluster)
 {
 	static const struct identity nobody;
 	struct keyring keyring;
 
 	if (keyring_decode(bytes_of(KEYRING_NONE), cluster, &keyring, NULL) < 0)
 		abort();
-	wire_conn_init(conn, &(struct handshake_settings){ true, &keyring, &nobody,
-							   .random.preamble = { 1, 2, 3 } });
-	(void)wire_conn_output(conn);
+	framing_init(conn, &(struct handshake_settings){ true, &keyring, &nobody,
+							 .random.preamble = { 1, 2, 3 } });
+	(void)framing_output(conn);
 	conn->greeted = true; /* frames of any size may follow */
 }
 
-static inline struct bytes conn_preamble(const struct wire_conn *conn)
+static inline struct bytes conn_preamble(const struct framing *conn)
 {
 	return (struct bytes){ conn->out, WIRE_PREAMBLE_LEN };
 }

@@ -288,7 +288,7 @@ static inline void door_init(struct door *door)
 		.sign_key = sign_key_of(DOOR_SELF),
 		.member_codec = &member_codec,
 		.query_codec = &query_codec,
-		.unpack_policies = policies_unpack,
+		.unpack_policies = packed_policies_decode,
 		.incarnation = 3,
 		.nonce = 7,
 		.seed = 1,

@@ -56,7 +56,7 @@ static inline void begin_load(struct door *door, const char *const *texts)
 {
 	struct load_request objects = decode_all(door, texts);
 
-	objects.packed = policies_pack(&objects, &door->saved_arena);
+	objects.packed = packed_policies_encode(&objects, &door->saved_arena);
 	ask(door, (struct request){ REQUEST_LOAD, .load = &objects });
 }
 
@@ -66,7 +66,7 @@ static inline void show_policies(struct door *door, uint32_t conn, const char *c
 	struct load_request objects = decode_all(door, texts);
 	struct command command = command_of(1, 0, COMMAND_POLICIES);
 
-	command.policies.packed = policies_pack(&objects, &door->saved_arena);
+	command.policies.packed = packed_policies_encode(&objects, &door->saved_arena);
 	must(&door->ledger, command);
 	door_show(door, conn, 0);
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the tests of io/os/unix_server.h share: a server at a path of its own or over HTTP, and what
- * its owner was told. */
+/* What the tests of io/os/local_server.h share: a server at a path of its own or over HTTP, and
+ * what its owner was told. */
 #pragma once
 
 #include "base/xalloc.h"
-#include "io/os/unix_server.h"
+#include "io/os/local_server.h"
 #include "io_fixture.h"
 
 enum { QUESTION_MAX = 1 << 20 };

@@ -16,7 +16,7 @@ static inline struct record record_copy(struct arena *arena, struct record recor
 		record.pod.identity.data =
 			arena_memdup(arena, record.pod.identity.data, record.pod.identity.len);
 	if (record.type == RECORD_ALLOC)
-		record.pod.caps = caps_copy_into(arena, &record.pod.caps);
+		record.pod.caps = pod_caps_copy_into(arena, &record.pod.caps);
 	if (record.type != RECORD_OBJECT)
 		return record;
 	object = arena_memdup(arena, record.object, sizeof(*object));

@@ -286,10 +286,10 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 }
 
 static const enum message_type all_types[] = {
-	MESSAGE_HELLO,         MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
-	MESSAGE_WANT_MEMBERS,  MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
-	MESSAGE_DIGEST,        MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SLICES,
-	MESSAGE_SLICE_DIGEST,  MESSAGE_WANT_SLICES, MESSAGE_CAPTURE, MESSAGE_QUERY,
+	MESSAGE_HELLO,         MESSAGE_BYE,         MESSAGE_PING,           MESSAGE_DELTA,
+	MESSAGE_WANT_MEMBERS,  MESSAGE_FEED,        MESSAGE_COMMAND,        MESSAGE_REPLY,
+	MESSAGE_DIGEST,        MESSAGE_HELPER,      MESSAGE_DIRECTION_TEST, MESSAGE_SLICES,
+	MESSAGE_SLICE_DIGEST,  MESSAGE_WANT_SLICES, MESSAGE_CAPTURE,        MESSAGE_QUERY,
 	MESSAGE_QUERY_ANSWERS, MESSAGE_STREAM,
 };
 
@@ -315,11 +315,12 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		message->helper.answer = random_bool(prng);
 		message->helper.reachable = random_bool(prng);
 		break;
-	case MESSAGE_TRIAL:
-		message->trial = (struct trial_message){ (uint32_t)prng_u64(prng),
-							 random_bool(prng),
-							 (enum trial_result)prng_below(prng, 3),
-							 prng_u64(prng), prng_u64(prng) };
+	case MESSAGE_DIRECTION_TEST:
+		message->direction_test = (struct direction_test_message){
+			(uint32_t)prng_u64(prng), random_bool(prng),
+			(enum direction_test_result)prng_below(prng, 3), prng_u64(prng),
+			prng_u64(prng)
+		};
 		break;
 	case MESSAGE_CAPTURE:
 		random_watch(prng, &message->capture);
@@ -548,9 +549,10 @@ static inline bool same_message(const struct message *a, const struct message *b
 		       SAME(stream.first) && SAME(stream.passed) && SAME(stream.data.len);
 	case MESSAGE_HELPER:
 		return SAME_BYTES(helper);
-	case MESSAGE_TRIAL:
-		return SAME(trial.number) && SAME(trial.answer) && SAME(trial.result) &&
-		       SAME(trial.token) && SAME(trial.ends);
+	case MESSAGE_DIRECTION_TEST:
+		return SAME(direction_test.number) && SAME(direction_test.answer) &&
+		       SAME(direction_test.result) && SAME(direction_test.token) &&
+		       SAME(direction_test.ends);
 	case MESSAGE_CAPTURE:
 		return same_watch(&a->capture, &b->capture);
 	case MESSAGE_QUERY:

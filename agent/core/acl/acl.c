@@ -21,17 +21,17 @@ void acl_free(struct policies *policies)
 	if (!policies)
 		return;
 	for (size_t i = 0; i < policies->locals.n; i++)
-		local_drop_chains(policies, policies->locals.at[i]);
+		chains_drop(policies, policies->locals.at[i]);
 	free(policies->chains.at);
 	sets_remove_unused(policies); /* all of them, now that no chain is left */
 	free(policies->sets.at);
-	sorted_free(&policies->locals);
+	acl_sorted_free(&policies->locals);
 	free(policies->locals_by_ip.at);
-	sorted_free(&policies->remotes);
+	acl_sorted_free(&policies->remotes);
 	for (size_t table = 0; table < NODE_TABLES; table++)
 		free(policies->nodes[table].words);
 	for (size_t type = 0; type < OBJECT_TYPES; type++)
-		sorted_free(&policies->objects[type]);
+		acl_sorted_free(&policies->objects[type]);
 	identities_done(policies);
 	bitmap_done(&policies->known);
 	free(policies->changes);
@@ -54,7 +54,7 @@ static size_t ns_pod_index(const struct ns_state *space, const struct held_ident
 /* Call this after the owner of an address has changed, and before the old identity is released. */
 static void owner_changed(struct policies *policies, uint32_t ip, struct holder before)
 {
-	struct holder after = holder_at(policies, ip);
+	struct holder after = acl_holder_at(policies, ip);
 
 	if (before.identity == after.identity && ip_eq(&before.node, &after.node))
 		return;
@@ -89,9 +89,9 @@ bool acl_set_range(struct policies *policies, struct prefix range, struct prefix
 void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *identity)
 {
 	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
-	size_t i = remote_index(policies, base);
+	size_t i = acl_remote_index(policies, base);
 	struct remote_block *block = sorted_at(&policies->remotes, i);
-	struct holder before = holder_at(policies, ip);
+	struct holder before = acl_holder_at(policies, ip);
 	const struct held_identity *old;
 
 	if (!block || block->base != base) {
@@ -99,7 +99,7 @@ void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_id
 			return;
 		block = xcalloc(1, sizeof(*block));
 		block->base = base;
-		sorted_insert(&policies->remotes, i, block);
+		acl_sorted_insert(&policies->remotes, i, block);
 	}
 	old = block->identities[offset];
 	block->identities[offset] = identity_share(identity);
@@ -107,18 +107,18 @@ void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_id
 	owner_changed(policies, ip, before);
 	identity_release(policies, old);
 	if (block->n_pods == 0) {
-		sorted_remove(&policies->remotes, i);
+		acl_sorted_remove(&policies->remotes, i);
 		free(block);
 	}
 }
 
 void acl_set_node(struct policies *policies, uint32_t ip, struct ip outside)
 {
-	struct holder before = holder_at(policies, ip);
+	struct holder before = acl_holder_at(policies, ip);
 
 	if (outside.len > 0 && ip_eq(&before.node, &outside))
 		return;
-	node_put(policies, ip, outside);
+	node_table_put(policies, ip, outside);
 	owner_changed(policies, ip, before);
 }
 
@@ -132,8 +132,9 @@ static struct local *add_local(struct policies *policies, const char *host_if, u
 	local->outdated = true;
 	if (!policies->new_local)
 		policies->new_local = local;
-	sorted_insert(&policies->locals, local_index(policies, host_if), local);
-	sorted_insert(&policies->locals_by_ip, local_index_by_ip(policies, ip, host_if), local);
+	acl_sorted_insert(&policies->locals, acl_local_index(policies, host_if), local);
+	acl_sorted_insert(&policies->locals_by_ip, acl_local_index_by_ip(policies, ip, host_if),
+			  local);
 	return local;
 }
 
@@ -142,18 +143,18 @@ void acl_set_local(struct policies *policies, const struct local_pod *pod)
 	const struct held_identity *old,
 		*identity = pod->identity ? identity_share(pod->identity)
 					  : identity_hold_unlabelled(policies, pod->ns);
-	struct local *local = local_named(policies, pod->host_if);
+	struct local *local = acl_local_named(policies, pod->host_if);
 	struct holder before;
 
 	if (local && local->pod.ip != pod->ip) {
 		acl_remove_local(policies, pod->host_if);
 		local = NULL;
 	}
-	before = holder_at(policies, pod->ip);
+	before = acl_holder_at(policies, pod->ip);
 	if (!local)
 		local = add_local(policies, pod->host_if, pod->ip);
 	if (local->pod.held != pod->held)
-		filter_note_pod(policies, local);
+		acl_filter_note_pod(policies, local);
 	/* A pod must never begin with outdated chains, so it ends its namespace's pause. */
 	if (identity &&
 	    (!local->lent || local->pod.held != pod->held || local->open != pod->open)) {
@@ -172,17 +173,18 @@ void acl_set_local(struct policies *policies, const struct local_pod *pod)
 
 void acl_remove_local(struct policies *policies, const char *host_if)
 {
-	struct local *local = local_named(policies, host_if);
+	struct local *local = acl_local_named(policies, host_if);
 	struct holder before;
 
 	if (!local)
 		return;
-	before = holder_at(policies, local->pod.ip);
-	sorted_remove(&policies->locals, local_index(policies, host_if));
-	sorted_remove(&policies->locals_by_ip, local_index_by_ip(policies, local->pod.ip, host_if));
-	filter_note_pod(policies, local);
+	before = acl_holder_at(policies, local->pod.ip);
+	acl_sorted_remove(&policies->locals, acl_local_index(policies, host_if));
+	acl_sorted_remove(&policies->locals_by_ip,
+			  acl_local_index_by_ip(policies, local->pod.ip, host_if));
+	acl_filter_note_pod(policies, local);
 	policies->outdated |= local->chains[INGRESS] || local->chains[EGRESS]; /* frees budget */
-	local_drop_chains(policies, local);
+	chains_drop(policies, local);
 	owner_changed(policies, local->pod.ip, before);
 	identity_release(policies, local->identity);
 	if (policies->new_local == local)

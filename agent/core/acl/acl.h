@@ -7,8 +7,8 @@
  * an input came from, or whether more will follow.
  *
  * objects.c keeps the namespaces and policies. Pods with the same namespace, labels and named ports
- * share one identity, as in Cilium (identities.c), so a selector is matched once for all of them
- * (match.c). The peers of a rule become a set of addresses (ipsets.c). The rules that apply to a
+ * share one identity, as in Cilium (identity.c), so a selector is matched once for all of them
+ * (match.c). The peers of a rule become a set of addresses (sets.c). The rules that apply to a
  * local pod become its chains (chains.c). budget.c limits the size of each namespace's sets.
  *
  * acl_export() returns the chains and sets, and io/ruleset writes them to nftables.
@@ -20,7 +20,7 @@
 #include "base/vec.h"
 #include "core/api/k8s_objects.h"
 #include "core/api/out.h"
-#include "core/api/ruleset.h"
+#include "core/api/filter.h"
 
 /* ---- acl.c */
 
@@ -72,9 +72,9 @@ const struct object *acl_find(const struct policies *policies, enum object_type 
 const struct object *acl_at(const struct policies *policies, enum object_type type, size_t i);
 size_t acl_count(const struct policies *policies, enum object_type type);
 /* Returns false if this policy alone exceeds a limit of policy.md 2.1. */
-bool policy_can_fit(const struct object *policy);
+bool acl_policy_can_fit(const struct object *policy);
 /* The id by which struct filter_rule refers to this policy. */
-uint64_t policy_id(const struct object *policy);
+uint64_t acl_policy_id(const struct object *policy);
 
 /* If `expected`, every namespace will get an object. The labels of a namespace without an object
  * then count as unknown, not as empty. */

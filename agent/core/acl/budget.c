@@ -98,7 +98,7 @@ static void budget_namespace(const struct policies *policies, const struct local
 					(int64_t)spent.pause_us / 1000);
 }
 
-bool namespace_waits(struct policies *policies, const struct local *first)
+bool budget_defers_namespace(struct policies *policies, const struct local *first)
 {
 	const struct local *local = first;
 	struct instant due;
@@ -127,11 +127,11 @@ struct instant acl_deadline(const struct policies *policies)
 	return policies->resume_at;
 }
 
-void sets_settle(struct policies *policies)
+void budget_settle_sets(struct policies *policies)
 {
 	sets_remove_unused(policies);
 	if (policies->chains.n > 0) {
-		locals_group(policies);
+		acl_locals_group(policies);
 		for (size_t i = 0; i < policies->locals.n; i++) {
 			const struct local *local = policies->locals.at[i];
 

@@ -58,7 +58,7 @@ static size_t list_set_specs(const struct policy_rule *rule, enum direction dire
 			spec.peers = &all_pods;
 		}
 		for (size_t p = 0; !used && p < spec.n_peers; p++)
-			used = spec_includes(&spec, &spec.peers[p]);
+			used = set_spec_includes(&spec, &spec.peers[p]);
 		if (used)
 			ret[n++] = spec;
 	}
@@ -79,10 +79,10 @@ static size_t add_sets_cost(struct policy_cost *cost, const struct policy_rule *
 		for (size_t p = 0; p < specs[i].n_peers; p++) {
 			const struct policy_peer *peer = &specs[i].peers[p];
 
-			if (!spec_includes(&specs[i], peer))
+			if (!set_spec_includes(&specs[i], peer))
 				continue;
 			if (peer->type == PEER_PODS)
-				cost->terms += times * peer_terms(peer);
+				cost->terms += times * match_peer_terms(peer);
 			else if (specs[i].type != FILTER_ADDRESSES)
 				cost->networks += times * (1 + peer->n_except);
 		}
@@ -111,9 +111,9 @@ static void add_rule_cost(struct policy_cost *cost, const struct policy_rule *ru
 			(rule->n_peers ? add_sets_cost(cost, rule, direction, NULL, 1) : 1);
 }
 
-struct policy_cost policy_cost_of(const struct policy *policy)
+struct policy_cost chains_cost_of(const struct policy *policy)
 {
-	struct policy_cost cost = { .subject_terms = selector_terms(&policy->subject.pods) };
+	struct policy_cost cost = { .subject_terms = match_selector_terms(&policy->subject.pods) };
 
 	for (enum direction d = 0; d < DIRECTIONS; d++)
 		for (size_t i = 0; policy->sides[d].applies && i < policy->sides[d].n_rules; i++)
@@ -157,7 +157,7 @@ static const struct rule_sets *make_sets(struct draft *draft, const struct store
 		specs[i].home = stored->space;
 		sets->at[i] = set_make(draft->policies, &specs[i]);
 	}
-	sorted_insert(draft->known, place, sets);
+	acl_sorted_insert(draft->known, place, sets);
 	return sets;
 }
 
@@ -180,7 +180,7 @@ static void compile_rule(struct draft *draft, const struct stored_object *stored
 		if (port != &any && (port->protocol == 0 || made.first > made.last))
 			continue; /* it matches nothing, but the filter would read "any" */
 		if (port->name[0] && !by_peers) {
-			made.first = made.last = identity_port(draft->identity, port);
+			made.first = made.last = match_named_port(draft->identity, port);
 			if (made.first == 0)
 				continue;
 		}
@@ -205,7 +205,7 @@ static void compile_policy(struct draft *draft, const struct choice *choice)
 
 	draft->chain.excess |= choice->excess;
 	for (size_t i = 0; i < side->n_rules; i++) {
-		enum rule_effect effect = choice_effect(choice, &side->rules[i]);
+		enum rule_effect effect = acl_choice_effect(choice, &side->rules[i]);
 
 		if (effect == EFFECT_AS_WRITTEN)
 			compile_rule(draft, choice->stored, &side->rules[i]);
@@ -221,20 +221,20 @@ static uint64_t chain_id(const struct chain *chain, const struct choices *choice
 {
 	crypto_generichash_state state;
 
-	id_begin(&state);
-	id_add_number(&state, chain->n_rules << 1 | chain->excess);
+	acl_id_begin(&state);
+	acl_id_add_number(&state, chain->n_rules << 1 | chain->excess);
 	for (size_t i = 0; i < chain->n_rules; i++) {
 		const struct filter_rule *it = &chain->rules[i];
 
-		id_add_number(&state, it->set);
-		id_add_number(&state, it->policy);
-		id_add_number(&state, (uint64_t)it->action << 48 | (uint64_t)it->tier << 40 |
-					      (uint64_t)it->protocol << 32 |
-					      (uint64_t)it->first << 16 | it->last);
+		acl_id_add_number(&state, it->set);
+		acl_id_add_number(&state, it->policy);
+		acl_id_add_number(&state, (uint64_t)it->action << 48 | (uint64_t)it->tier << 40 |
+						  (uint64_t)it->protocol << 32 |
+						  (uint64_t)it->first << 16 | it->last);
 	}
 	for (size_t i = 0; i < choices->n && !MUTANT(policy_chain_without_names); i++)
-		id_add_number(&state, choices->items[i].stored->id);
-	return id_end(&state, 1 + chain->direction);
+		acl_id_add_number(&state, choices->items[i].stored->id);
+	return acl_id_end(&state, 1 + chain->direction);
 }
 
 /* ---- the table of chains */
@@ -264,13 +264,13 @@ static void release_chain(struct policies *policies, struct chain *chain)
 {
 	if (!chain || --chain->refs > 0)
 		return;
-	filter_note(policies, (struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
-	sorted_remove(&policies->chains, chain_index(policies, chain->id));
+	acl_filter_note(policies, (struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
+	acl_sorted_remove(&policies->chains, chain_index(policies, chain->id));
 	free_rules(chain);
 	free(chain);
 }
 
-void local_drop_chains(struct policies *policies, struct local *local)
+void chains_drop(struct policies *policies, struct local *local)
 {
 	for (size_t d = 0; d < DIRECTIONS; d++) {
 		release_chain(policies, local->chains[d]);
@@ -303,9 +303,9 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 		free_rules(&draft.chain);
 	} else {
 		chain = xmemdup(&draft.chain, sizeof(*chain));
-		sorted_insert(&policies->chains, chain_index(policies, chain->id), chain);
-		filter_note(policies,
-			    (struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
+		acl_sorted_insert(&policies->chains, chain_index(policies, chain->id), chain);
+		acl_filter_note(policies,
+				(struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
 	}
 	chain->refs++;
 	return chain;
@@ -342,7 +342,7 @@ static void make_chains(struct policies *policies, struct sorted *known, struct 
 			note_demand(&local->demands[d], chain);
 	}
 	if (changed)
-		filter_note_pod(policies, local);
+		acl_filter_note_pod(policies, local);
 	local->outdated = false;
 	local->lent = true;
 }
@@ -414,11 +414,11 @@ static void share_budget(struct local *first)
 static void settle_namespaces(struct policies *policies, struct sorted *known)
 {
 	policies->resume_at = instant_never();
-	locals_group(policies);
+	acl_locals_group(policies);
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *first = policies->locals.at[i];
 
-		if (!first->leads || namespace_waits(policies, first))
+		if (!first->leads || budget_defers_namespace(policies, first))
 			continue;
 		for (struct local *local = first; local; local = local->sibling)
 			if (local->outdated)
@@ -452,5 +452,5 @@ void chains_settle(struct policies *policies)
 	if (!settle_new_local(policies, &known))
 		settle_namespaces(policies, &known);
 	policies->new_local = NULL;
-	sorted_free(&known);
+	acl_sorted_free(&known);
 }

@@ -91,7 +91,7 @@ static void add_block(struct range_list *list, const struct policy_peer *peer)
 	free(holes.items);
 }
 
-struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size_t *ret_n)
+struct filter_range *cidr_make_ranges(const struct policy_peer *peers, size_t n, size_t *ret_n)
 {
 	struct range_list list = { 0 };
 
@@ -103,7 +103,7 @@ struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size
 	return list.n > 0 ? xrealloc(list.items, list.n, sizeof(*list.items)) : NULL;
 }
 
-bool ranges_have(const struct filter_range *ranges, size_t n, const struct ip *ip)
+bool cidr_ranges_have(const struct filter_range *ranges, size_t n, const struct ip *ip)
 {
 	size_t at = VEC_LOWER_BOUND(n, i, ip_cmp(&ranges[i].last, ip) < 0);
 

@@ -43,7 +43,7 @@ static bool selects_identity(const struct selector *selector, const struct held_
 	return true;
 }
 
-size_t selector_terms(const struct selector *selector)
+size_t match_selector_terms(const struct selector *selector)
 {
 	size_t terms = 0;
 
@@ -52,13 +52,13 @@ size_t selector_terms(const struct selector *selector)
 	return terms;
 }
 
-size_t peer_terms(const struct policy_peer *peer)
+size_t match_peer_terms(const struct policy_peer *peer)
 {
-	return 1 + selector_terms(&peer->namespaces) + selector_terms(&peer->pods);
+	return 1 + match_selector_terms(&peer->namespaces) + match_selector_terms(&peer->pods);
 }
 
-bool peer_has_ns(const struct policies *policies, const struct policy_peer *peer,
-		 const struct ns_state *home, const struct ns_state *space)
+bool match_peer_ns(const struct policies *policies, const struct policy_peer *peer,
+		   const struct ns_state *home, const struct ns_state *space)
 {
 	if (peer->type != PEER_PODS)
 		return false;
@@ -80,14 +80,14 @@ bool peer_has_ns(const struct policies *policies, const struct policy_peer *peer
 	return true;
 }
 
-bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
-		       const struct ns_state *home, const struct held_identity *identity)
+bool match_peer_identity(const struct policies *policies, const struct policy_peer *peer,
+			 const struct ns_state *home, const struct held_identity *identity)
 {
-	return peer_has_ns(policies, peer, home, identity->space) &&
+	return match_peer_ns(policies, peer, home, identity->space) &&
 	       selects_identity(&peer->pods, identity);
 }
 
-uint16_t identity_port(const struct held_identity *identity, const struct policy_port *port)
+uint16_t match_named_port(const struct held_identity *identity, const struct policy_port *port)
 {
 	for (size_t i = 0; identity && i < identity->n_ports; i++) {
 		struct named_port it = identity_port_at(identity, i);
@@ -111,7 +111,7 @@ static enum selected policy_selects(const struct policies *policies,
 	if (!identity)
 		return SELECTED_PERHAPS;
 	if (policy->tier != TIER_NAMESPACE &&
-	    !peer_has_ns(policies, &policy->subject, stored->space, identity->space))
+	    !match_peer_ns(policies, &policy->subject, stored->space, identity->space))
 		return !identity->space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
 										 : SELECTED_NOT;
 	if (selects_identity(&policy->subject.pods, identity))
@@ -189,7 +189,7 @@ struct choices acl_choose(const struct policies *policies, const struct held_ide
 	return choices;
 }
 
-enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule)
+enum rule_effect acl_choice_effect(const struct choice *choice, const struct policy_rule *rule)
 {
 	if (rule->action == RULE_ALLOW)
 		return choice->disabled ? EFFECT_NONE : EFFECT_AS_WRITTEN;
@@ -199,8 +199,8 @@ enum rule_effect choice_effect(const struct choice *choice, const struct policy_
 	return choice->disabled ? EFFECT_DENY_ALL : EFFECT_AS_WRITTEN;
 }
 
-size_t choices_isolating(const struct choices *choices, struct arena *arena,
-			 const struct object *const **ret)
+size_t acl_choices_isolating(const struct choices *choices, struct arena *arena,
+			     const struct object *const **ret)
 {
 	const struct object **isolating = arena_array(arena, choices->n, sizeof(void *));
 	size_t n = 0;
@@ -243,7 +243,7 @@ static bool peer_matches(const struct question *q, const struct policy_peer *pee
 
 	if (peer->type != PEER_BLOCK)
 		return other->holder.identity &&
-		       peer_has_identity(q->policies, peer, home, other->holder.identity);
+		       match_peer_identity(q->policies, peer, home, other->holder.identity);
 	if (direction == INGRESS && node->len > 0 && block_has(peer, node))
 		return true;
 	return block_has(peer, other->ip);
@@ -257,7 +257,7 @@ static bool port_matches(const struct question *q, const struct policy_port *por
 		return false;
 	if (port->name[0])
 		return number != 0 &&
-		       number == identity_port(q->ends[INGRESS].holder.identity, port);
+		       number == match_named_port(q->ends[INGRESS].holder.identity, port);
 	return port->first <= number && number <= port->last;
 }
 
@@ -281,7 +281,7 @@ static bool ask_policy(const struct question *q, const struct choice *choice,
 
 	for (size_t i = 0; i < side->n_rules; i++) {
 		const struct policy_rule *rule = &side->rules[i];
-		enum rule_effect effect = choice_effect(choice, rule);
+		enum rule_effect effect = acl_choice_effect(choice, rule);
 
 		if (effect == EFFECT_DENY_ALL ||
 		    (effect == EFFECT_AS_WRITTEN &&
@@ -307,7 +307,7 @@ static struct ruling evaluate_side(const struct question *q, enum direction dire
 	if (end->local && end->local->open)
 		return ruling;
 	choices = acl_choose(q->policies, end->holder.identity, direction);
-	ruling.n_isolating = choices_isolating(&choices, arena, &ruling.isolating);
+	ruling.n_isolating = acl_choices_isolating(&choices, arena, &ruling.isolating);
 	if (choices.isolated) {
 		ruling.allowed = false;
 		ruling.reason = RULING_ISOLATED;
@@ -338,7 +338,7 @@ static struct end end_at(const struct policies *policies, const struct ip *ip)
 {
 	uint32_t ip4 = acl_ip4(policies, ip);
 
-	return (struct end){ ip, ip4, holder_at(policies, ip4), local_at(policies, ip4) };
+	return (struct end){ ip, ip4, acl_holder_at(policies, ip4), acl_local_at(policies, ip4) };
 }
 
 void acl_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,

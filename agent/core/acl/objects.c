@@ -106,8 +106,8 @@ static struct object copy_object(struct copy_buffer *buffer, struct object it)
 	return it;
 }
 
-void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
-		 const struct policy_peer **ret)
+void *objects_copy_peers(const struct policy_peer *peers, size_t n, size_t head,
+			 const struct policy_peer **ret)
 {
 	struct policy_rule rule = { .n_peers = n, .peers = peers };
 	struct copy_buffer buffer = { .used = head };
@@ -158,14 +158,14 @@ size_t acl_count(const struct policies *policies, enum object_type type)
 	return policies->objects[type].n;
 }
 
-uint64_t policy_id(const struct object *policy)
+uint64_t acl_policy_id(const struct object *policy)
 {
 	crypto_generichash_state state;
 
-	id_begin(&state);
-	id_add_text(&state, policy->ns);
-	id_add_text(&state, policy->name);
-	return id_end(&state, 1);
+	acl_id_begin(&state);
+	acl_id_add_text(&state, policy->ns);
+	acl_id_add_text(&state, policy->name);
+	return acl_id_end(&state, 1);
 }
 
 static struct stored_object *make_stored(const struct object *object)
@@ -178,8 +178,8 @@ static struct stored_object *make_stored(const struct object *object)
 	buffer = (struct copy_buffer){ (uint8_t *)stored, sizeof(*stored) };
 	stored->object = copy_object(&buffer, *object);
 	if (object->type == OBJECT_POLICY) {
-		stored->id = policy_id(&stored->object);
-		stored->cost = policy_cost_of(&stored->object.policy);
+		stored->id = acl_policy_id(&stored->object);
+		stored->cost = chains_cost_of(&stored->object.policy);
 	}
 	return stored;
 }
@@ -191,9 +191,9 @@ static void remove_policy(struct policies *policies, const char *ns, const char 
 
 	if (!old)
 		return;
-	sorted_remove(objects, object_index(objects, ns, name));
+	acl_sorted_remove(objects, object_index(objects, ns, name));
 	old->space->n_policies--;
-	namespace_release(policies, old->space);
+	acl_namespace_release(policies, old->space);
 	free(old);
 }
 
@@ -203,8 +203,8 @@ static void add_policy(struct policies *policies, struct stored_object *stored)
 	const struct object *object = &stored->object;
 
 	remove_policy(policies, object->ns, object->name);
-	sorted_insert(objects, object_index(objects, object->ns, object->name), stored);
-	stored->space = namespace_hold(policies, object->ns);
+	acl_sorted_insert(objects, object_index(objects, object->ns, object->name), stored);
+	stored->space = acl_namespace_hold(policies, object->ns);
 	stored->space->n_policies++;
 }
 
@@ -218,18 +218,18 @@ static bool put_namespace(struct policies *policies, struct ns_state *space,
 	if (!old && !object->gone && objects->n >= NAMESPACES_MAX)
 		return false;
 	if (old)
-		sorted_remove(objects, i);
+		acl_sorted_remove(objects, i);
 	if (!object->gone) {
 		stored = make_stored(object);
-		stored->space = namespace_hold(policies, space->name);
-		sorted_insert(objects, i, stored);
+		stored->space = acl_namespace_hold(policies, space->name);
+		acl_sorted_insert(objects, i, stored);
 	}
 	/* Incomplete labels count as unknown, because they could match more selectors than they
 	 * should. */
 	sets_relabel(policies, space,
 		     stored && !object->trouble[0] ? &stored->object.labels : NULL);
 	if (old)
-		namespace_release(policies, space);
+		acl_namespace_release(policies, space);
 	free(old);
 	return true;
 }
@@ -237,7 +237,8 @@ static bool put_namespace(struct policies *policies, struct ns_state *space,
 bool acl_put(struct policies *policies, const struct object *object)
 {
 	bool is_policy = object->type == OBJECT_POLICY, done = true;
-	struct ns_state *space = namespace_hold(policies, is_policy ? object->ns : object->name);
+	struct ns_state *space =
+		acl_namespace_hold(policies, is_policy ? object->ns : object->name);
 
 	assert(object->type != OBJECT_POD);
 	if (!is_policy)
@@ -246,8 +247,8 @@ bool acl_put(struct policies *policies, const struct object *object)
 		remove_policy(policies, object->ns, object->name);
 	else
 		add_policy(policies, make_stored(object));
-	locals_outdate(policies, space->name[0] ? space : NULL);
-	namespace_release(policies, space);
+	acl_locals_outdate(policies, space->name[0] ? space : NULL);
+	acl_namespace_release(policies, space);
 	return done;
 }
 
@@ -256,13 +257,13 @@ void acl_expect_namespaces(struct policies *policies, bool expected)
 	if (policies->namespaces_expected == expected)
 		return;
 	policies->namespaces_expected = expected;
-	locals_outdate(policies, NULL);
+	acl_locals_outdate(policies, NULL);
 	sets_outdate(policies);
 }
 
-bool policy_can_fit(const struct object *policy)
+bool acl_policy_can_fit(const struct object *policy)
 {
-	struct policy_cost cost = policy_cost_of(&policy->policy);
+	struct policy_cost cost = chains_cost_of(&policy->policy);
 
 	return cost.subject_terms <= NS_SUBJECT_TERMS_MAX && cost.terms <= NS_TERMS_MAX &&
 	       cost.networks <= NS_NETWORKS_MAX && cost.rules[INGRESS] <= CHAIN_RULES_MAX &&

@@ -4,56 +4,56 @@
 
 enum { CHANGES_MAX = 4096 };
 
-size_t local_index(const struct policies *policies, const char *host_if)
+size_t acl_local_index(const struct policies *policies, const char *host_if)
 {
 	return SORTED_INDEX(&policies->locals, struct local, it,
 			    strcmp(it->pod.host_if, host_if) < 0);
 }
 
-size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if)
+size_t acl_local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if)
 {
 	return SORTED_INDEX(&policies->locals_by_ip, struct local, it,
 			    it->pod.ip != ip ? it->pod.ip < ip
 					     : strcmp(it->pod.host_if, host_if) < 0);
 }
 
-size_t remote_index(const struct policies *policies, uint32_t base)
+size_t acl_remote_index(const struct policies *policies, uint32_t base)
 {
 	return SORTED_INDEX(&policies->remotes, struct remote_block, it, it->base < base);
 }
 
-struct local *local_named(const struct policies *policies, const char *host_if)
+struct local *acl_local_named(const struct policies *policies, const char *host_if)
 {
-	struct local *local = sorted_at(&policies->locals, local_index(policies, host_if));
+	struct local *local = sorted_at(&policies->locals, acl_local_index(policies, host_if));
 
 	return local && strcmp(local->pod.host_if, host_if) == 0 ? local : NULL;
 }
 
-struct local *local_at(const struct policies *policies, uint32_t ip)
+struct local *acl_local_at(const struct policies *policies, uint32_t ip)
 {
 	struct local *local =
-		sorted_at(&policies->locals_by_ip, local_index_by_ip(policies, ip, ""));
+		sorted_at(&policies->locals_by_ip, acl_local_index_by_ip(policies, ip, ""));
 
 	return local && local->pod.ip == ip ? local : NULL;
 }
 
-struct holder holder_at(const struct policies *policies, uint32_t ip)
+struct holder acl_holder_at(const struct policies *policies, uint32_t ip)
 {
 	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
-	const struct local *local = local_at(policies, ip);
+	const struct local *local = acl_local_at(policies, ip);
 	const struct remote_block *block =
-		sorted_at(&policies->remotes, remote_index(policies, base));
+		sorted_at(&policies->remotes, acl_remote_index(policies, base));
 
 	if (local)
 		return (struct holder){ .identity = local->identity };
 	if (block && block->base == base && block->identities[offset])
 		return (struct holder){ .identity = block->identities[offset] };
-	return (struct holder){ .node = node_outside(policies, ip) };
+	return (struct holder){ .node = node_table_outside(policies, ip) };
 }
 
 const struct held_identity *acl_identity_at(const struct policies *policies, uint32_t ip)
 {
-	const struct held_identity *identity = holder_at(policies, ip).identity;
+	const struct held_identity *identity = acl_holder_at(policies, ip).identity;
 
 	return identity && !identity->unlabelled ? identity : NULL;
 }
@@ -86,7 +86,7 @@ bool acl_know(const struct policies *policies, uint32_t ip)
 	return !prefix_has(policies->range, ip) || bitmap_test(&policies->known, block_number(ip));
 }
 
-void locals_outdate(struct policies *policies, const struct ns_state *space)
+void acl_locals_outdate(struct policies *policies, const struct ns_state *space)
 {
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
@@ -96,7 +96,7 @@ void locals_outdate(struct policies *policies, const struct ns_state *space)
 	}
 }
 
-void locals_group(struct policies *policies)
+void acl_locals_group(struct policies *policies)
 {
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
@@ -117,7 +117,7 @@ void locals_group(struct policies *policies)
 	}
 }
 
-void filter_note(struct policies *policies, struct filter_change change)
+void acl_filter_note(struct policies *policies, struct filter_change change)
 {
 	policies->too_many |= policies->n_changes == CHANGES_MAX;
 	if (policies->too_many)
@@ -125,10 +125,10 @@ void filter_note(struct policies *policies, struct filter_change change)
 	*VEC_PUSH(policies->changes, policies->n_changes, policies->cap_changes) = change;
 }
 
-void filter_note_pod(struct policies *policies, const struct local *local)
+void acl_filter_note_pod(struct policies *policies, const struct local *local)
 {
 	struct filter_change change = { .what = FILTER_POD };
 
 	memcpy(change.host_if, local->pod.host_if, sizeof(change.host_if));
-	filter_note(policies, change);
+	acl_filter_note(policies, change);
 }

@@ -55,7 +55,7 @@ struct ns_state {
 	size_t n_policies;
 	struct instant paid_at;     /* its past changes are paid for then (budget.c) */
 	bool recompiled;            /* running pods have new chains, which are not charged yet */
-	struct local *last_grouped; /* scratch of locals_group() */
+	struct local *last_grouped; /* scratch of acl_locals_group() */
 	char name[];
 };
 
@@ -100,7 +100,7 @@ struct local {
 		size_t n_rules;
 		uint64_t *sets; /* of each rule, or 0; owned */
 	} demands[DIRECTIONS];  /* its chains if it is not muted */
-	bool leads;             /* locals_group(): it is the first pod of its namespace */
+	bool leads;             /* acl_locals_group(): it is the first pod of its namespace */
 	struct local *sibling;  /* the next one, or NULL */
 };
 
@@ -152,7 +152,7 @@ struct set {
 	uint64_t effort;         /* of finding its pods in the namespaces that it selects */
 	size_t size;             /* the elements that it should have */
 	bool emptied;            /* over the budget: it has no elements, whatever `size` is */
-	bool in_budget, counted; /* scratch of sets_settle(), like the next two */
+	bool in_budget, counted; /* scratch of budget_settle_sets(), like the next two */
 	bool has_fresh;
 	struct element_list fresh;
 	struct filter_element *elements; /* by address */
@@ -169,7 +169,7 @@ struct chain {
 	struct filter_rule *rules;
 	struct set **sets; /* of each rule, or NULL */
 	bool excess;       /* one of its policies is beyond the bounds */
-	bool counted;      /* scratch of sets_settle() */
+	bool counted;      /* scratch of budget_settle_sets() */
 };
 
 struct policies {
@@ -206,38 +206,38 @@ static inline void *sorted_at(const struct sorted *sorted, size_t i)
 }
 
 /* These three return the index at which the key is, or would be inserted. */
-size_t local_index(const struct policies *policies, const char *host_if);
-size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if);
-size_t remote_index(const struct policies *policies, uint32_t base);
-struct local *local_named(const struct policies *policies, const char *host_if);
-struct local *local_at(const struct policies *policies, uint32_t ip);
-struct holder holder_at(const struct policies *policies, uint32_t ip);
+size_t acl_local_index(const struct policies *policies, const char *host_if);
+size_t acl_local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if);
+size_t acl_remote_index(const struct policies *policies, uint32_t base);
+struct local *acl_local_named(const struct policies *policies, const char *host_if);
+struct local *acl_local_at(const struct policies *policies, uint32_t ip);
+struct holder acl_holder_at(const struct policies *policies, uint32_t ip);
 /* Returns the IPv4 address itself, or the one from which this IPv6 address is derived, or 0. */
 uint32_t acl_ip4(const struct policies *policies, const struct ip *ip);
 /* Marks as outdated the local pods of this namespace, and those whose namespace is unknown. NULL
  * marks all local pods. */
-void locals_outdate(struct policies *policies, const struct ns_state *space);
+void acl_locals_outdate(struct policies *policies, const struct ns_state *space);
 /* Sets `leads` and `sibling`. A pod without a namespace is a group of its own. */
-void locals_group(struct policies *policies);
-void filter_note(struct policies *policies, struct filter_change change);
-void filter_note_pod(struct policies *policies, const struct local *local);
+void acl_locals_group(struct policies *policies);
+void acl_filter_note(struct policies *policies, struct filter_change change);
+void acl_filter_note_pod(struct policies *policies, const struct local *local);
 
 /* Returns the underlay address for a node address, or an empty address. */
-struct ip node_outside(const struct policies *policies, uint32_t ip);
+struct ip node_table_outside(const struct policies *policies, uint32_t ip);
 /* Returns node address `i`, in no particular order, or 0 after the last one. */
-uint32_t node_at(const struct policies *policies, size_t i, struct ip *ret_outside);
+uint32_t node_table_at(const struct policies *policies, size_t i, struct ip *ret_outside);
 /* Adds or replaces the entry. An empty `outside` removes it. */
-void node_put(struct policies *policies, uint32_t ip, struct ip outside);
+void node_table_put(struct policies *policies, uint32_t ip, struct ip outside);
 
-void sorted_insert(struct sorted *sorted, size_t i, void *item);
-void sorted_remove(struct sorted *sorted, size_t i);
+void acl_sorted_insert(struct sorted *sorted, size_t i, void *item);
+void acl_sorted_remove(struct sorted *sorted, size_t i);
 /* Calls free() for each item. */
-void sorted_free(struct sorted *sorted);
-struct ns_state *namespace_hold(struct policies *policies, const char *name);
-void namespace_release(struct policies *policies, struct ns_state *space); /* or NULL */
+void acl_sorted_free(struct sorted *sorted);
+struct ns_state *acl_namespace_hold(struct policies *policies, const char *name);
+void acl_namespace_release(struct policies *policies, struct ns_state *space); /* or NULL */
 struct named_port identity_port_at(const struct held_identity *identity, size_t i);
 /* Returns the label's two bits in a 64-bit Bloom filter, which avoids most string comparisons. */
-uint64_t label_bloom(const char *key, const char *value);
+uint64_t identity_label_bloom(const char *key, const char *value);
 /* Takes another reference. NULL is allowed. */
 const struct held_identity *identity_share(const struct held_identity *identity);
 /* Frees all identities and namespaces, even those that still have references. */
@@ -245,8 +245,8 @@ void identities_done(struct policies *policies);
 
 /* Makes a deep copy in one allocation, which begins with `head` zeroed bytes for the caller. */
 
-void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
-		 const struct policy_peer **ret);
+void *objects_copy_peers(const struct policy_peer *peers, size_t n, size_t head,
+			 const struct policy_peer **ret);
 
 /* The policies that apply to one pod and direction, in the order of evaluation. */
 struct choices {
@@ -264,33 +264,33 @@ enum rule_effect { EFFECT_NONE, EFFECT_AS_WRITTEN, EFFECT_DENY_ALL };
 /* The caller frees `items`. */
 struct choices acl_choose(const struct policies *policies, const struct held_identity *identity,
 			  enum direction direction);
-enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule);
-size_t choices_isolating(const struct choices *choices, struct arena *arena,
-			 const struct object *const **ret);
-size_t selector_terms(const struct selector *selector);
+enum rule_effect acl_choice_effect(const struct choice *choice, const struct policy_rule *rule);
+size_t acl_choices_isolating(const struct choices *choices, struct arena *arena,
+			     const struct object *const **ret);
+size_t match_selector_terms(const struct selector *selector);
 /* Counts one term for the peer, and one for each value of its selectors. */
-size_t peer_terms(const struct policy_peer *peer);
-bool peer_has_ns(const struct policies *policies, const struct policy_peer *peer,
-		 const struct ns_state *home, const struct ns_state *space);
-bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
-		       const struct ns_state *home, const struct held_identity *identity);
+size_t match_peer_terms(const struct policy_peer *peer);
+bool match_peer_ns(const struct policies *policies, const struct policy_peer *peer,
+		   const struct ns_state *home, const struct ns_state *space);
+bool match_peer_identity(const struct policies *policies, const struct policy_peer *peer,
+			 const struct ns_state *home, const struct held_identity *identity);
 /* The number that this pod gives to the port's name; 0: none. */
-uint16_t identity_port(const struct held_identity *identity, const struct policy_port *port);
+uint16_t match_named_port(const struct held_identity *identity, const struct policy_port *port);
 
 /* Merges the peers' ipBlocks into sorted ranges. The caller frees the result. */
-struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size_t *ret_n);
-bool ranges_have(const struct filter_range *ranges, size_t n, const struct ip *ip);
+struct filter_range *cidr_make_ranges(const struct policy_peer *peers, size_t n, size_t *ret_n);
+bool cidr_ranges_have(const struct filter_range *ranges, size_t n, const struct ip *ip);
 
-void id_begin(crypto_generichash_state *state);
-void id_add_number(crypto_generichash_state *state, uint64_t number);
-void id_add_text(crypto_generichash_state *state, const char *text);
+void acl_id_begin(crypto_generichash_state *state);
+void acl_id_add_number(crypto_generichash_state *state, uint64_t number);
+void acl_id_add_text(crypto_generichash_state *state, const char *text);
 /* `sort` (1 to 15) becomes the low bits of the id. So objects of different types never share an id,
  * even if a tenant finds a hash collision. */
-uint64_t id_end(crypto_generichash_state *state, unsigned sort);
+uint64_t acl_id_end(crypto_generichash_state *state, unsigned sort);
 
-bool spec_includes(const struct set_spec *spec, const struct policy_peer *peer);
+bool set_spec_includes(const struct set_spec *spec, const struct policy_peer *peer);
 struct set *set_find(const struct policies *policies, uint64_t id);
-/* Finds or creates the set. sets_settle() frees it if no rule refers to it by then. */
+/* Finds or creates the set. budget_settle_sets() frees it if no rule refers to it by then. */
 struct set *set_make(struct policies *policies, const struct set_spec *spec);
 bool set_has(const struct set *set, struct filter_element element);
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after);
@@ -306,10 +306,10 @@ void set_commit(struct policies *policies, struct set *set, bool in_budget);
 void sets_remove_unused(struct policies *policies);
 
 /* True: the chains of this group of pods are outdated, and must stay so for now. */
-bool namespace_waits(struct policies *policies, const struct local *first);
-void sets_settle(struct policies *policies);
+bool budget_defers_namespace(struct policies *policies, const struct local *first);
+void budget_settle_sets(struct policies *policies);
 
-struct policy_cost policy_cost_of(const struct policy *policy);
+struct policy_cost chains_cost_of(const struct policy *policy);
 struct chain *chain_find(const struct policies *policies, uint64_t id);
-void local_drop_chains(struct policies *policies, struct local *local);
+void chains_drop(struct policies *policies, struct local *local);
 void chains_settle(struct policies *policies);

@@ -7,7 +7,7 @@
 #include "core/api/config.h"
 #include "core/api/message.h"
 #include "core/api/record.h"
-#include "core/api/ruleset.h"
+#include "core/api/filter.h"
 
 enum action_type {
 	ACTION_DIAL,

@@ -26,7 +26,7 @@ enum message_type {
 	MESSAGE_FEED = 9,
 	MESSAGE_COMMAND = 10,
 	MESSAGE_REPLY = 11,
-	MESSAGE_TRIAL = 12,
+	MESSAGE_DIRECTION_TEST = 12,
 	MESSAGE_SLICES = 13,
 	MESSAGE_SLICE_DIGEST = 14,
 	MESSAGE_WANT_SLICES = 15,
@@ -121,13 +121,17 @@ struct stream {
 
 enum { PATH_FAULTS_MAX = 16 }; /* in one record */
 
-enum trial_result { TRIAL_VOID, TRIAL_HEARD, TRIAL_NOT_HEARD }; /* the protocol's numbers */
+enum direction_test_result {
+	DIRECTION_TEST_NO_RESULT,
+	DIRECTION_TEST_HEARD,
+	DIRECTION_TEST_NOT_HEARD
+}; /* the protocol's numbers */
 
 /* "Do my probes reach you in the next seconds?", and its answer. */
-struct trial_message {
+struct direction_test_message {
 	uint32_t number;
 	bool answer;
-	enum trial_result result;
+	enum direction_test_result result;
 	uint64_t token; /* of the asker's probes */
 	uint64_t ends;  /* a hash of both processes and node addresses, as the asker knows them */
 };
@@ -558,7 +562,7 @@ struct message {
 		struct ping ping;
 		struct helper helper;
 		struct stream stream;
-		struct trial_message trial;
+		struct direction_test_message direction_test;
 		struct capture_message capture;
 		struct query_question query;
 		struct query_answers query_answers;

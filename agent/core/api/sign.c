@@ -7,7 +7,7 @@
 
 _Static_assert(sizeof(struct sign_key) == crypto_sign_SECRETKEYBYTES, "libsodium's layout");
 
-void statement_add_bytes(struct statement *statement, const void *data, size_t len)
+void sign_statement_add_bytes(struct statement *statement, const void *data, size_t len)
 {
 	assert(len <= STATEMENT_MAX - statement->len);
 	if (len > 0)
@@ -15,20 +15,20 @@ void statement_add_bytes(struct statement *statement, const void *data, size_t l
 	statement->len += len;
 }
 
-void statement_add_u64(struct statement *statement, uint64_t number)
+void sign_statement_add_u64(struct statement *statement, uint64_t number)
 {
 	uint8_t bytes[8];
 	struct writer writer = writer_to(bytes, sizeof(bytes));
 
 	writer_be64(&writer, number);
-	statement_add_bytes(statement, bytes, sizeof(bytes));
+	sign_statement_add_bytes(statement, bytes, sizeof(bytes));
 }
 
-void statement_begin(struct statement *statement, const char *kind, const struct uuid *cluster)
+void sign_statement_begin(struct statement *statement, const char *kind, const struct uuid *cluster)
 {
 	statement->len = 0;
-	statement_add_bytes(statement, kind, strlen(kind));
-	statement_add_bytes(statement, cluster->b, sizeof(cluster->b));
+	sign_statement_add_bytes(statement, kind, strlen(kind));
+	sign_statement_add_bytes(statement, cluster->b, sizeof(cluster->b));
 }
 
 struct sign_key sign_key_from_seed(const uint8_t seed[32])

@@ -14,9 +14,10 @@ struct statement {
 };
 
 /* kind: "weft member 1", "weft ledger 1" and so on. The fields follow in the protocol's order. */
-void statement_begin(struct statement *statement, const char *kind, const struct uuid *cluster);
-void statement_add_u64(struct statement *statement, uint64_t number);
-void statement_add_bytes(struct statement *statement, const void *data, size_t len);
+void sign_statement_begin(struct statement *statement, const char *kind,
+			  const struct uuid *cluster);
+void sign_statement_add_u64(struct statement *statement, uint64_t number);
+void sign_statement_add_bytes(struct statement *statement, const void *data, size_t len);
 
 struct sign_key sign_key_from_seed(const uint8_t seed[32]);
 struct signature sign_statement(const struct sign_key *key, const struct statement *statement);

@@ -235,7 +235,7 @@ void diag_dial(struct diag_ctx *ctx, const struct uid *uid);
 /* ---- trace_hint.c */
 
 struct trace_hint {
-	enum hint_tool tool;
+	enum firewall_hint_tool tool;
 	bool partial;     /* some nodes are outside the subnet of the rule */
 	bool opens_range; /* the rule accepts the whole range, not one port */
 	char command[HINT_MAX];

@@ -145,19 +145,19 @@ struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news)
 
 static void add_id(struct statement *statement, const struct query_id *id)
 {
-	statement_add_bytes(statement, id->asker.b, sizeof(id->asker.b));
-	statement_add_u64(statement, id->nonce);
-	statement_add_u64(statement, id->number);
+	sign_statement_add_bytes(statement, id->asker.b, sizeof(id->asker.b));
+	sign_statement_add_u64(statement, id->nonce);
+	sign_statement_add_u64(statement, id->number);
 }
 
 void query_question_statement(const struct query_question *question, const struct uuid *cluster,
 			      struct statement *ret)
 {
-	statement_begin(ret, "weft query 1", cluster);
+	sign_statement_begin(ret, "weft query 1", cluster);
 	add_id(ret, &question->id);
-	statement_add_u64(ret, question->epoch);
-	statement_add_u64(ret, question->topic);
-	statement_add_u64(ret, question->routine);
+	sign_statement_add_u64(ret, question->epoch);
+	sign_statement_add_u64(ret, question->topic);
+	sign_statement_add_u64(ret, question->routine);
 }
 
 void query_answer_statement(const struct query_id *id, const struct query_answer *answer,
@@ -167,11 +167,11 @@ void query_answer_statement(const struct query_id *id, const struct query_answer
 
 	(void)crypto_generichash(hash.b, sizeof(hash.b), answer->body.data, answer->body.len, NULL,
 				 0);
-	statement_begin(ret, "weft answer 1", cluster);
+	sign_statement_begin(ret, "weft answer 1", cluster);
 	add_id(ret, id);
-	statement_add_bytes(ret, answer->uid.b, sizeof(answer->uid.b));
-	statement_add_u64(ret, answer->epoch);
-	statement_add_bytes(ret, hash.b, sizeof(hash.b));
+	sign_statement_add_bytes(ret, answer->uid.b, sizeof(answer->uid.b));
+	sign_statement_add_u64(ret, answer->epoch);
+	sign_statement_add_bytes(ret, hash.b, sizeof(hash.b));
 }
 
 bool query_own_answer(struct diag_ctx *ctx, const struct query_question *question,

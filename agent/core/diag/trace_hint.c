@@ -11,15 +11,17 @@
 
 /* kube-proxy's chains get no hint. It drops on purpose, for example for a Service without pods, and
  * it would overwrite our change. */
-static struct hint_chain chain_of(const struct packet_trace *seen, struct trace_hint *hint)
+static struct firewall_hint_chain chain_of(const struct packet_trace *seen, struct trace_hint *hint)
 {
 	bool proxy = strncmp(seen->chain, "KUBE-", 5) == 0 ||
 		     strcmp(seen->table, "kube-proxy") == 0;
 
 	*hint = (struct trace_hint){ proxy ? HINT_UNKNOWN
-					   : hint_tool_of(seen->family, seen->table,
-							  seen->base_chain, seen->met_ufw) };
-	return (struct hint_chain){ hint->tool, seen->family, seen->table, seen->base_chain };
+					   : firewall_hint_tool_of(seen->family, seen->table,
+								   seen->base_chain,
+								   seen->met_ufw) };
+	return (struct firewall_hint_chain){ hint->tool, seen->family, seen->table,
+					     seen->base_chain };
 }
 
 uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct packet_trace *seen)
@@ -44,20 +46,21 @@ const char *trace_hint_device(const char *name)
 bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct packet_trace *seen,
 		       const struct uid *node, const struct uid *other, struct trace_hint *ret)
 {
-	struct hint_chain chain = chain_of(seen, ret);
-	struct hint_port port = { !*seen->in, .udp = true, .number = trace_hint_port(ctx, seen) };
+	struct firewall_hint_chain chain = chain_of(seen, ret);
+	struct firewall_hint_port port = { !*seen->in, .udp = true,
+					   .number = trace_hint_port(ctx, seen) };
 	struct ip first = members_underlay_ip(ctx->members, other);
 
-	(void)hint_net_widen(&port.peers, first.b, first.len);
+	(void)firewall_hint_net_widen(&port.peers, first.b, first.len);
 	for (size_t i = 0; i < ctx->members->n; i++) {
 		const struct member *member = ctx->members->slots[i];
 		struct ip ip = members_vtep(member);
 
 		if (ip.len > 0 && !uid_eq(&member->uid, node) &&
-		    !hint_net_widen(&port.peers, ip.b, ip.len))
+		    !firewall_hint_net_widen(&port.peers, ip.b, ip.len))
 			ret->partial = true;
 	}
-	return hint_open_port(ret->command, &chain, &port);
+	return firewall_hint_open_port(ret->command, &chain, &port);
 }
 
 /* The report does not name the netfilter hook, so we infer it. A packet for a pod passes no input
@@ -73,28 +76,30 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 {
 	const struct flow *flow = &seen->last;
 	struct ip_prefix range = ip_prefix_from4(ctx->settings->range);
-	struct hint_chain chain = chain_of(seen, ret);
-	struct hint_port port = { !*seen->in, .udp = true, .number = ctx->settings->probe_port };
+	struct firewall_hint_chain chain = chain_of(seen, ret);
+	struct firewall_hint_port port = { !*seen->in, .udp = true,
+					   .number = ctx->settings->probe_port };
 
 	if (flow->from.len == 16 && !prefix48_is_none(ctx->ipv6->prefix))
 		range = ip6_of_blocks(ctx->ipv6->prefix, ctx->settings->range,
 				      ctx->settings->range);
 	if (!ip_prefix_has(range, &flow->from))
 		return false;
-	port.peers = (struct hint_net){ .ip_len = range.ip.len, .bits = range.len };
+	port.peers = (struct firewall_hint_net){ .ip_len = range.ip.len, .bits = range.len };
 	memcpy(port.peers.ip, range.ip.b, sizeof(port.peers.ip));
 	/* A rule that blocks pods from an outside address is probably intended: give no hint. */
 	if (*seen->in && *seen->out) {
 		ret->opens_range = true;
 		return (seen->handle == 0 || ip_prefix_has(range, &flow->to)) &&
-		       hint_open_range(ret->command, &chain, &port.peers);
+		       firewall_hint_open_range(ret->command, &chain, &port.peers);
 	}
 	if (trace_hint_device(seen->in) && ip_prefix_has(range, &flow->to) &&
 	    is_dropped_before_routing(ctx, seen)) {
 		ret->opens_range = true;
-		return hint_open_device(ret->command, &chain, &port.peers,
-					trace_hint_device(seen->in));
+		return firewall_hint_open_device(ret->command, &chain, &port.peers,
+						 trace_hint_device(seen->in));
 	}
 	return flow->protocol == PROTOCOL_UDP && flow->port == port.number &&
-	       ip_prefix_has(range, &flow->to) && hint_open_port(ret->command, &chain, &port);
+	       ip_prefix_has(range, &flow->to) &&
+	       firewall_hint_open_port(ret->command, &chain, &port);
 }

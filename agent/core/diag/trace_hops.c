@@ -163,15 +163,16 @@ static bool may_be_deleted(const struct packet_trace *seen)
 {
 	return seen->handle && seen->tests_port && !seen->excludes_port && *seen->base_chain &&
 	       strcmp(seen->table, "kube-proxy") != 0 &&
-	       hint_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == HINT_NFT;
+	       firewall_hint_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) ==
+		       HINT_NFT;
 }
 
 static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
 	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
-	bool plain = hint_is_plain(seen->family) && hint_is_plain(seen->table) &&
-		     hint_is_plain(seen->chain);
+	bool plain = firewall_hint_is_plain(seen->family) && firewall_hint_is_plain(seen->table) &&
+		     firewall_hint_is_plain(seen->chain);
 	const char *list = plain ? out_text(t->out, "nft -a list chain %s", chain)
 				 : "nft -a list ruleset";
 	const char *rule = seen->handle ? out_text(t->out, "the rule with handle %llu in",
@@ -249,7 +250,7 @@ static const char *report_route_lookup(struct hop_builder *t, bool onward,
 	}
 	if (lookup->state == ROUTE_LOOKUP_NO_UNDERLAY && lookup->remote.len > 0)
 		return route_command(t, &lookup->remote);
-	if (lookup->state == ROUTE_LOOKUP_DOWN && hint_is_plain(lookup->device))
+	if (lookup->state == ROUTE_LOOKUP_DOWN && firewall_hint_is_plain(lookup->device))
 		return out_text(t->out, "ip link show dev %s", lookup->device);
 	return fault ? "weftctl doctor" : NULL;
 }
@@ -287,7 +288,8 @@ static void report_back(struct hop_builder *t)
 
 static void report_vanishing(struct hop_builder *t, const struct packet_trace *seen)
 {
-	bool legacy = t->facts->sides[t->which].news.legacy, plain = hint_is_plain(seen->in);
+	bool legacy = t->facts->sides[t->which].news.legacy,
+	     plain = firewall_hint_is_plain(seen->in);
 
 	add_hop(t, HOP_UNKNOWN, "no nftables rule drops it, and it does not go on",
 		out_text(t->out, "possible causes: %sits size, its TTL, rp_filter, IPVS, a queue",

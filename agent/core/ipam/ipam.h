@@ -128,7 +128,7 @@ struct prefix48 ipv6_for_new_pod(const struct ipam_ctx *ctx);
 /* The address that the pod was given, or none. */
 struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod);
 /* Its IPv4 address if it has one, else its IPv6 address. The text lives for this step. */
-const char *pod_address_text(struct ipam_ctx *ctx, const struct pod *pod);
+const char *ipv6_pod_address_text(struct ipam_ctx *ctx, const struct pod *pod);
 /* Returns why new pods get no IPv6 address despite --families, and what to do, or NULL. This text
  * and the warnings are valid until the next step. */
 const char *ipv6_trouble(struct ipam_ctx *ctx);
@@ -290,15 +290,16 @@ void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct 
 void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at);
 
 /* Replays one record of pods.log at the start. Records arrive oldest first. */
-void pods_saved(struct pods *pods, const struct record *record, struct instant now);
+void pods_load_record(struct pods *pods, const struct record *record, struct instant now);
 
 /* Begins the quarantine of a freed address, even if its block is not known to be ours. */
 void pods_quarantine(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at);
 
-/* A request borrows its capabilities, and a pod owns a copy on the heap. caps_free empties them. */
-struct pod_caps caps_copy(const struct pod_caps *caps);
-struct pod_caps caps_copy_into(struct arena *arena, const struct pod_caps *caps);
-void caps_free(struct pod_caps *caps);
+/* A request borrows its capabilities, and a pod owns a copy on the heap. pod_caps_free empties
+ * them. */
+struct pod_caps pod_caps_copy(const struct pod_caps *caps);
+struct pod_caps pod_caps_copy_into(struct arena *arena, const struct pod_caps *caps);
+void pod_caps_free(struct pod_caps *caps);
 
 /* Appends the pod's ALLOC or FREE to pods.log. Returns the tag that EVENT_STORED will carry. */
 uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod *pod);

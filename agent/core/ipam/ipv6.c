@@ -4,7 +4,7 @@
  * routes need no state of their own: io/ derives them from IPv4 and this prefix (api/types.h).
  *
  * Nothing here stops IPv4. While IPv6 cannot work, new pods get IPv4 alone, and status says why.
- * With --families v6 they are refused instead (pod/cni.c).
+ * With --families v6 they are refused instead (pod/requests.c).
  */
 #include "core/ipam/private.h"
 
@@ -163,7 +163,7 @@ struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod)
 	return ip6_of(pod->prefix6, ctx->settings->range, pod->ip);
 }
 
-const char *pod_address_text(struct ipam_ctx *ctx, const struct pod *pod)
+const char *ipv6_pod_address_text(struct ipam_ctx *ctx, const struct pod *pod)
 {
 	struct ip ip = pod->ipv6_only ? ipv6_of_pod(ctx, pod) : ip_from4(pod->ip);
 

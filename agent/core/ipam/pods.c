@@ -41,7 +41,7 @@ void pods_init(struct pods *pods)
 			       .no_veth_until = instant_never() };
 }
 
-struct pod_caps caps_copy(const struct pod_caps *caps)
+struct pod_caps pod_caps_copy(const struct pod_caps *caps)
 {
 	struct pod_caps copy = *caps;
 
@@ -51,7 +51,7 @@ struct pod_caps caps_copy(const struct pod_caps *caps)
 	return copy;
 }
 
-struct pod_caps caps_copy_into(struct arena *arena, const struct pod_caps *caps)
+struct pod_caps pod_caps_copy_into(struct arena *arena, const struct pod_caps *caps)
 {
 	struct pod_caps copy = *caps;
 
@@ -62,7 +62,7 @@ struct pod_caps caps_copy_into(struct arena *arena, const struct pod_caps *caps)
 	return copy;
 }
 
-void caps_free(struct pod_caps *caps)
+void pod_caps_free(struct pod_caps *caps)
 {
 	free((void *)(uintptr_t)caps->network);
 	free((void *)(uintptr_t)caps->ports);
@@ -72,7 +72,7 @@ void caps_free(struct pod_caps *caps)
 static void pod_free(struct pods *pods, struct pod *pod)
 {
 	identity_release(pods->policies, pod->identity);
-	caps_free(&pod->caps);
+	pod_caps_free(&pod->caps);
 	free(pod->renamed);
 	free(pod->failure);
 	free(pod);
@@ -261,7 +261,7 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 	pod->ifname = put_string(&at, record->ifname);
 	pod->name = put_string(&at, record->pod);
 	pod->netns = put_string(&at, record->netns);
-	pod->caps = caps_copy(&record->caps);
+	pod->caps = pod_caps_copy(&record->caps);
 	pod->number = record->number;
 	pod->made_at_s = record->made_at_s;
 	pod->ip = record->ip;
@@ -360,7 +360,7 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 		return;
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
 	if (pod->caps.network) /* An adopted pod has none: its ports are read from the kernel. */
-		ret->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
+		ret->caps = pod_caps_copy_into(&ctx->out->arena, &pod->caps);
 	if (pod->identity) /* copied, because this step may still replace the identity */
 		ret->identity = identity_bytes(pod->identity, &ctx->out->arena);
 }
@@ -456,7 +456,7 @@ void pods_run(struct ipam_ctx *ctx)
 
 /* ---- start */
 
-void pods_saved(struct pods *pods, const struct record *record, struct instant now)
+void pods_load_record(struct pods *pods, const struct record *record, struct instant now)
 {
 	struct pod *old = pods_find(pods, record->pod.container_id, record->pod.ifname);
 

@@ -101,7 +101,7 @@ static void log_isolated_pod(struct ipam_ctx *ctx)
 		out_log(ctx->out, TRACE_WARN,
 			"pod %s has %s, which is outside this node's blocks -> isolated; "
 			"recreate it ('weftctl pods' lists all such pods)",
-			pod->container_id, pod_address_text(ctx, pod));
+			pod->container_id, ipv6_pod_address_text(ctx, pod));
 		return;
 	}
 }

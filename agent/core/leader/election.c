@@ -60,10 +60,10 @@ void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t 
 	ctx->election.begun = term.number;
 	/* A virtual machine that is resumed twice from one snapshot must not make the same key
 	 * twice, so the time and the root go into it. */
-	statement_begin(&input, "weft term key 1", &base->config.cluster);
-	statement_add_u64(&input, term.number);
-	statement_add_u64(&input, (uint64_t)ctx->out->now.ms);
-	statement_add_bytes(&input, base->root.b, sizeof(base->root.b));
+	sign_statement_begin(&input, "weft term key 1", &base->config.cluster);
+	sign_statement_add_u64(&input, term.number);
+	sign_statement_add_u64(&input, (uint64_t)ctx->out->now.ms);
+	sign_statement_add_bytes(&input, base->root.b, sizeof(base->root.b));
 	(void)crypto_generichash(term.seed, sizeof(term.seed), input.b, input.len,
 				 ctx->settings->term_seed, sizeof(ctx->settings->term_seed));
 	ledger_writer_begin_term(ctx->node->writer, &term, ctx->out);

@@ -250,10 +250,10 @@ void ledger_rehash(struct ledger *ledger)
 static void state_version(const struct ledger_config *config, uint64_t version,
 			  const struct hash *root, struct statement *ret)
 {
-	statement_begin(ret, "weft ledger 1", &config->cluster);
-	statement_add_u64(ret, config->term);
-	statement_add_u64(ret, version);
-	statement_add_bytes(ret, root->b, sizeof(root->b));
+	sign_statement_begin(ret, "weft ledger 1", &config->cluster);
+	sign_statement_add_u64(ret, config->term);
+	sign_statement_add_u64(ret, version);
+	sign_statement_add_bytes(ret, root->b, sizeof(root->b));
 }
 
 void ledger_sign(struct ledger *ledger, const struct sign_key *term_key)

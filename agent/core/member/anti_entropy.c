@@ -10,7 +10,7 @@
  *            <--  one page of the entries that we lack
  *
  * This file decides when each message is sent, and to whom. records_sync.c fills the messages for
- * the member records, and policy/endpoints_sync.c for the endpoint slices.
+ * the member records, and policy/slices_sync.c for the endpoint slices.
  */
 #include "core/member/private.h"
 
@@ -26,7 +26,7 @@ static struct exchange *exchange_with(const struct anti_entropy *engine, struct 
 static bool is_idle(const struct member_ctx *ctx, const struct conn *conn)
 {
 	return conn->state == CONN_UP && instant_is_never(conn->blocked_since) &&
-	       !feeds_pending(ctx, conn) && !conn->feed.paused;
+	       !gossip_feeds_pending(ctx, conn) && !conn->feed.paused;
 }
 
 /* A new neighbour gets a digest at once. Later, a difference usually means that the flood is still

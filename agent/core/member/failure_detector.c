@@ -28,7 +28,7 @@ static void move_check(struct member_ctx *ctx, struct peer_check *check, enum ch
 
 /* ---- local health */
 
-void detector_start(struct member_ctx *ctx)
+void failure_detector_start(struct member_ctx *ctx)
 {
 	ctx->detector.mute_until = instant_add_ms(ctx->out->now, DETECTOR_MUTE_MS);
 }
@@ -46,7 +46,7 @@ static void worsen_health(struct member_ctx *ctx)
 
 static void review_health(struct member_ctx *ctx)
 {
-	struct detector *detector = &ctx->detector;
+	struct failure_detector *detector = &ctx->detector;
 	bool lags = false;
 
 	while (detector->health > 0 &&
@@ -96,7 +96,7 @@ static size_t count_neighbours(const struct member_ctx *ctx)
  * of a dead peer. */
 static void count_loss(struct member_ctx *ctx)
 {
-	struct detector *detector = &ctx->detector;
+	struct failure_detector *detector = &ctx->detector;
 	size_t left = count_neighbours(ctx);
 
 	if (instant_reached(ctx->out->now, detector->losses_until)) {
@@ -113,7 +113,7 @@ static void count_loss(struct member_ctx *ctx)
 /* ---- checks */
 
 /* Returns detector->n if there is none. */
-static size_t find_check(const struct detector *detector, const struct uid *uid)
+static size_t find_check(const struct failure_detector *detector, const struct uid *uid)
 {
 	size_t at = 0;
 
@@ -122,7 +122,7 @@ static size_t find_check(const struct detector *detector, const struct uid *uid)
 	return at;
 }
 
-static void end_check(struct detector *detector, size_t at)
+static void end_check(struct failure_detector *detector, size_t at)
 {
 	detector->checks[at] = detector->checks[--detector->n];
 }
@@ -137,7 +137,7 @@ static bool may_suspect(const struct member_ctx *ctx, const struct member *membe
 static void open_check(struct member_ctx *ctx, const struct uid *uid, int64_t wait_ms)
 {
 	const struct member *member = members_by_uid(&ctx->members, uid);
-	struct detector *detector = &ctx->detector;
+	struct failure_detector *detector = &ctx->detector;
 	size_t at = find_check(detector, uid);
 
 	if (!may_suspect(ctx, member))
@@ -199,7 +199,7 @@ static bool ask_helpers(struct member_ctx *ctx, struct peer_check *check)
 	return true;
 }
 
-bool detector_ask_about(struct member_ctx *ctx, const struct uid *uid)
+bool failure_detector_ask_about(struct member_ctx *ctx, const struct uid *uid)
 {
 	return ask_helpers(ctx, &(struct peer_check){ .uid = *uid });
 }
@@ -258,7 +258,8 @@ static bool advance_check(struct member_ctx *ctx, struct peer_check *check)
 	return false;
 }
 
-const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const struct uid *uid)
+const struct peer_row *failure_detector_path_fault(const struct member_ctx *ctx,
+						   const struct uid *uid)
 {
 	size_t at = find_check(&ctx->detector, uid);
 
@@ -268,7 +269,8 @@ const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const s
 
 /* ---- events */
 
-void detector_message(struct member_ctx *ctx, struct conn *conn, const struct message *message)
+void failure_detector_message(struct member_ctx *ctx, struct conn *conn,
+			      const struct message *message)
 {
 	size_t at = find_check(&ctx->detector, &conn->uid);
 
@@ -290,7 +292,7 @@ void detector_message(struct member_ctx *ctx, struct conn *conn, const struct me
 		indirect_ping_asked(ctx, conn, &message->helper.target);
 }
 
-void detector_conn_closed(struct member_ctx *ctx, struct conn *conn)
+void failure_detector_conn_closed(struct member_ctx *ctx, struct conn *conn)
 {
 	const struct uid *missed = dial_missed(ctx, conn);
 
@@ -307,9 +309,9 @@ static struct instant silent_at(const struct member_ctx *ctx, const struct conn 
 	return instant_add_ms(conn->heard, stretch_ms(ctx, DETECTOR_SILENT_MS));
 }
 
-void detector_run(struct member_ctx *ctx)
+void failure_detector_run(struct member_ctx *ctx)
 {
-	struct detector *detector = &ctx->detector;
+	struct failure_detector *detector = &ctx->detector;
 
 	review_health(ctx);
 	if (!uid_is_zero(&ctx->dial.supplanted))
@@ -326,7 +328,7 @@ void detector_run(struct member_ctx *ctx)
 	dial_back_run(ctx);
 }
 
-struct instant detector_deadline(const struct member_ctx *ctx)
+struct instant failure_detector_deadline(const struct member_ctx *ctx)
 {
 	struct instant at = indirect_ping_deadline(&ctx->probes);
 
@@ -339,7 +341,7 @@ struct instant detector_deadline(const struct member_ctx *ctx)
 
 /* ---- rows that end */
 
-void detector_note_leave(struct member_ctx *ctx)
+void failure_detector_note_leave(struct member_ctx *ctx)
 {
 	size_t at = ctx->detector.n_leaves++ % DETECTOR_LEAVES_MAX;
 
@@ -347,7 +349,7 @@ void detector_note_leave(struct member_ctx *ctx)
 	ctx->detector.leaves[at].at = ctx->out->now;
 }
 
-struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_row *row)
+struct instant failure_detector_left_at(const struct member_ctx *ctx, const struct peer_row *row)
 {
 	struct instant at = ctx->out->now;
 

@@ -305,7 +305,7 @@ void gossip_view_changed(struct member_ctx *ctx)
 			}
 	}
 	if (any_left)
-		detector_note_leave(ctx);
+		failure_detector_note_leave(ctx);
 	if (instant_diff_ms(ctx->out->now, ctx->node->started_at) < 60000)
 		ctx->suspicions.old_version = ctx->view->version;
 	gossip->view_version = ctx->view->version;
@@ -363,7 +363,7 @@ static void send_dirty(struct member_ctx *ctx, struct conn *conn)
 
 static bool has_more(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return feeds_pending(ctx, conn) ||
+	return gossip_feeds_pending(ctx, conn) ||
 	       (!conn->feed.paused &&
 		(bitmap_any(&conn->dirty) || bitmap_any(&conn->dirty_slices)));
 }
@@ -379,7 +379,7 @@ static void flush(struct member_ctx *ctx, struct conn *conn)
 	conn->next_tick = instant_add_ms(ctx->out->now, gossip_tick_ms(ctx));
 	ctx->hooks->send_ledger(ctx->top, conn);
 	/* The neighbour ignores a record or a slice whose row it lacks. */
-	if (!feeds_pending(ctx, conn) && !conn->feed.paused) {
+	if (!gossip_feeds_pending(ctx, conn) && !conn->feed.paused) {
 		send_dirty(ctx, conn);
 		ctx->hooks->send_endpoints(ctx->top, conn);
 	}
@@ -406,7 +406,7 @@ struct instant gossip_deadline(const struct member_ctx *ctx)
 	return instant_min(ctx->gossip.release_at, duplicate_id_deadline(ctx));
 }
 
-bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn)
+bool gossip_feeds_pending(const struct member_ctx *ctx, const struct conn *conn)
 {
 	if (conn->feed.offer)
 		return ctx->view->version > 0;

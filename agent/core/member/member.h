@@ -8,7 +8,7 @@
  * conn.c holds the state machine of a connection, and hello.c accepts or refuses the peer's first
  * message.
  *
- * Each agent signs one record about itself, with its addresses, MTU and keys. table.c stores the
+ * Each agent signs one record about itself, with its addresses, MTU and keys. members.c stores the
  * newest record of each member. gossip.c floods a new record over all connections, and
  * anti_entropy.c compares digests to fetch what the flood has missed. A record counts only while
  * the ledger lists its node.
@@ -150,12 +150,12 @@ struct conn_term {
 	struct instant since;
 };
 
-/* Our position in the fetch of a neighbour's endpoint slices (policy/endpoints_sync.c). */
+/* Our position in the fetch of a neighbour's endpoint slices (policy/slices_sync.c). */
 struct conn_slices {
 	struct bitmap wanted; /* the blocks that we still have to ask for */
 	size_t n_asked;
 	uint16_t asked[FRAME_SLICES_MAX]; /* the blocks of the unanswered request */
-	struct tree_place ours, theirs;   /* policy/endpoints_demand.c */
+	struct tree_place ours, theirs;   /* policy/slices_demand.c */
 };
 
 struct conn {
@@ -312,7 +312,7 @@ bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn
 /* Call this first in each step. */
 void backpressure_adapt_tick(struct member_ctx *ctx);
 
-/* ---- table.c */
+/* ---- members.c */
 
 enum { MEMBER_PATTERNS = 64 };
 
@@ -330,7 +330,7 @@ struct member {
 	uint16_t control_ip_len : 5, vtep_at : 5, vtep_len : 5;
 	bool ipv6 : 1, has_faults : 1, has_relays : 1;
 	bool uses_relays : 1, is_relay : 1, behind_nat : 1;
-	bool has_our_keys : 1;            /* keyring.c has found that; false: not known */
+	bool has_our_keys : 1;            /* keys.c has found that; false: not known */
 	uint8_t unreachable_from_all : 2; /* enum unreachable: the fault whose peer is zero */
 	/* The control address, and the tunnel's at `vtep_at`: 0 if they are the same. Then, for
 	 * each 8 bytes of the body, a mask and those that differ. */
@@ -484,20 +484,22 @@ enum {
 	DETECTOR_LEAVES_MAX = 64,
 };
 
-void detector_start(struct member_ctx *ctx);
+void failure_detector_start(struct member_ctx *ctx);
 /* Any message on a greeted connection, after its own handler. */
-void detector_message(struct member_ctx *ctx, struct conn *conn, const struct message *message);
-void detector_conn_closed(struct member_ctx *ctx, struct conn *conn);
+void failure_detector_message(struct member_ctx *ctx, struct conn *conn,
+			      const struct message *message);
+void failure_detector_conn_closed(struct member_ctx *ctx, struct conn *conn);
 /* Before connections expire and PINGs leave: an overdue PING shows that the loop lags. */
-void detector_run(struct member_ctx *ctx);
-struct instant detector_deadline(const struct member_ctx *ctx);
+void failure_detector_run(struct member_ctx *ctx);
+struct instant failure_detector_deadline(const struct member_ctx *ctx);
 
 /* We cannot reach this member, but the returned one can. NULL: no such fault is known. */
-const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const struct uid *uid);
+const struct peer_row *failure_detector_path_fault(const struct member_ctx *ctx,
+						   const struct uid *uid);
 /* Asks neighbours whether they reach this member, and suspects nobody. False: try again later. */
-bool detector_ask_about(struct member_ctx *ctx, const struct uid *uid);
+bool failure_detector_ask_about(struct member_ctx *ctx, const struct uid *uid);
 /* This row has not been ATTACHED since then, or longer. */
-struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_row *row);
+struct instant failure_detector_left_at(const struct member_ctx *ctx, const struct peer_row *row);
 
 /* ---- gossip.c */
 
@@ -552,7 +554,7 @@ void gossip_view_changed(struct member_ctx *ctx);     /* removes the records of 
 int64_t gossip_tick_ms(const struct member_ctx *ctx); /* between two frames that can wait */
 void gossip_flush(struct member_ctx *ctx);            /* what is due on writable connections */
 struct instant gossip_deadline(const struct member_ctx *ctx);
-bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn);
+bool gossip_feeds_pending(const struct member_ctx *ctx, const struct conn *conn);
 
 /* ---- hello.c */
 
@@ -565,7 +567,7 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 /* Brings a checked connection up, unless it is a duplicate or there is no place for it. */
 bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello *hello);
 
-/* ---- keyring.c */
+/* ---- keys.c */
 
 struct keys {
 	struct key_ids ids;             /* none: this node neither dials nor creates a cluster */

@@ -46,7 +46,7 @@ bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *ro
 /* `conn` (may be NULL) is our dial of the leader's address, and we have a command for it. */
 void backpressure_queue_at_leader(const struct member_ctx *ctx, struct conn *conn);
 
-/* ---- table.c */
+/* ---- members.c */
 
 /* Adds the record, or replaces the one of its uid. Returns the slot. */
 uint32_t members_put(struct members *members, const struct member_update *update,
@@ -122,7 +122,7 @@ struct peer_check {
 	struct uid reached_by; /* the helper that said yes last; zero: none did */
 };
 
-struct detector {
+struct failure_detector {
 	size_t n;
 	struct peer_check checks[DETECTOR_CHECKS_MAX];
 	struct ratelimit ratelimit;
@@ -138,8 +138,9 @@ struct detector {
 	} leaves[DETECTOR_LEAVES_MAX];
 };
 
-/* The current version of the ledger may have ended a row. detector_left_at() needs the time. */
-void detector_note_leave(struct member_ctx *ctx);
+/* The current version of the ledger may have ended a row. failure_detector_left_at() needs the
+ * time. */
+void failure_detector_note_leave(struct member_ctx *ctx);
 
 /* ---- gossip.c */
 
@@ -216,7 +217,7 @@ void dial_back_run(struct member_ctx *ctx);
 void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool reached);
 void dial_back_start(struct member_ctx *ctx, const struct conn *asker, const struct member *member);
 
-/* ---- keyring.c */
+/* ---- keys.c */
 
 /* Connections of a removed key end at random within this time, so that a node never loses all at
  * once. */
@@ -296,7 +297,7 @@ struct member_ctx {
 	struct keys keys;
 	struct dial dial;
 	struct proxy proxy;
-	struct detector detector;
+	struct failure_detector detector;
 	struct dial_back dial_back;
 	struct probes probes;
 	struct suspicions suspicions;

@@ -14,12 +14,12 @@
 void suspicions_statement(const struct member_update *suspected, const struct uuid *cluster,
 			  struct statement *ret)
 {
-	statement_begin(ret, "weft suspicion 1", cluster);
-	statement_add_bytes(ret, suspected->uid.b, sizeof(suspected->uid.b));
-	statement_add_u64(ret, suspected->incarnation);
-	statement_add_u64(ret, suspected->version);
-	statement_add_u64(ret, suspected->suspicion->minute);
-	statement_add_bytes(ret, suspected->suspicion->reporter.b, sizeof(suspected->uid.b));
+	sign_statement_begin(ret, "weft suspicion 1", cluster);
+	sign_statement_add_bytes(ret, suspected->uid.b, sizeof(suspected->uid.b));
+	sign_statement_add_u64(ret, suspected->incarnation);
+	sign_statement_add_u64(ret, suspected->version);
+	sign_statement_add_u64(ret, suspected->suspicion->minute);
+	sign_statement_add_bytes(ret, suspected->suspicion->reporter.b, sizeof(suspected->uid.b));
 }
 
 /* Returns NULL if our ledger does not have the reporter with this key. That is no forgery: an

@@ -5,8 +5,8 @@
  * the actions of the current step. Every other subsystem reads struct node_ctx, and this one calls
  * none of them.
  *
- * underlay.c follows the address and the MTU of the interface that carries the tunnel. k8s_nodes.c
- * keeps the list of Nodes that weft-kube reports. reply.c builds the answers to weftctl and to the
+ * underlay.c follows the address and the MTU of the interface that carries the tunnel. k8s.c
+ * keeps the list of Nodes that weft-kube reports. answer.c builds the answers to weftctl and to the
  * CNI program.
  */
 #include "base/prng.h"
@@ -21,7 +21,7 @@
 
 struct node_ctx;
 
-/* ---- k8s_nodes.c */
+/* ---- k8s.c */
 
 enum {
 	K8S_NODES_MAX = 16384,
@@ -167,7 +167,7 @@ const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid);
  * then (protocol.md 2.7). */
 bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
 
-/* ---- reply.c */
+/* ---- answer.c */
 
 /* Emits a successful answer, to which the caller adds the results. */
 struct answer *answer_new(struct node_ctx *ctx, uint32_t client);
@@ -181,7 +181,8 @@ void answer_set(struct answer *ret, enum answer_code code, const char *details, 
 		...) __attribute__((format(printf, 4, 5)));
 
 /* For a node that owns as many blocks as it may: the limit and its hint. Returns `text`. */
-const char *format_block_limit(const struct node_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
+const char *answer_format_block_limit(const struct node_ctx *ctx,
+				      char text[static TEXT_LEN_MAX + 1]);
 
 /* ---- underlay.c */
 

@@ -47,8 +47,8 @@ static void replace_ports(struct pod *pod, size_t n, const struct host_port *por
 
 /* ---- ADD */
 
-bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
-		       struct answer *ret_why)
+bool hostports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
+			   struct answer *ret_why)
 {
 	if (!ctx->settings->left_portmap || !asked->caps.network || asked->declares_ports ||
 	    instant_diff_ms(ctx->out->now, ctx->node->started_at) >= PORTS_SWITCH_MS)
@@ -58,7 +58,7 @@ bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *aske
 	return false;
 }
 
-const struct host_port *ports_find_family(const struct pod_caps *caps, uint8_t ip_len)
+const struct host_port *hostports_find_family(const struct pod_caps *caps, uint8_t ip_len)
 {
 	for (size_t i = 0; i < caps->n_ports; i++)
 		if (caps->ports[i].host_ip.len == ip_len)
@@ -69,7 +69,7 @@ const struct host_port *ports_find_family(const struct pod_caps *caps, uint8_t i
 static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct answer *ret_why)
 {
 	uint8_t lacking = ctx->settings->ipv6_only ? 4 : 16;
-	const struct host_port *port = ports_find_family(caps, lacking);
+	const struct host_port *port = hostports_find_family(caps, lacking);
 
 	for (size_t i = 0; i < caps->n_ports; i++) {
 		const char *flag = flag_of(ctx, &caps->ports[i]);
@@ -141,7 +141,7 @@ static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct ho
 	route_node_changed(ctx->route);
 }
 
-bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why)
+bool hostports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why)
 {
 	size_t n_ports = asked->caps.n_ports;
 	const struct host_port *port;
@@ -174,13 +174,13 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 
 /* ---- pods that exist */
 
-bool ports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
-		  struct answer *ret_why)
+bool hostports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
+		      struct answer *ret_why)
 {
 	size_t n_before = pod->caps.n_ports;
 
 	pod->caps.n_ports = 0; /* Its own ports are not in the way. */
-	if (!ports_claim(ctx, asked, ret_why)) {
+	if (!hostports_claim(ctx, asked, ret_why)) {
 		pod->caps.n_ports = n_before;
 		return false;
 	}
@@ -223,7 +223,7 @@ static void drop_own_ports(struct pod_ctx *ctx, struct pod *pod)
 	replace_ports(pod, n, kept);
 }
 
-void ports_review(struct pod_ctx *ctx, const struct host_veths *found)
+void hostports_review(struct pod_ctx *ctx, const struct host_veths *found)
 {
 	bool idle = false;
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Moves a pod through its states (ipam/pods.c has the picture): begins each step, and handles the
- * result from the store or the kernel. cni.c calls it for requests, core.c for results.
+ * result from the store or the kernel. requests.c calls it for requests, core.c for results.
  */
 #include "core/pod/private.h"
 
@@ -19,7 +19,7 @@ void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint
 	pod->client = client;
 	pod->tag = pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	if (MUTANT(answer_first))
-		answer_pod(ctx, pod, client);
+		lifecycle_answer(ctx, pod, client);
 }
 
 struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod)
@@ -39,7 +39,7 @@ struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod
 	attach->mtu = pod->mtu;
 	attach->host_mac = pod_host_mac();
 	attach->pod_mac = pod_mac(pod);
-	attach->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
+	attach->caps = pod_caps_copy_into(&ctx->out->arena, &pod->caps);
 	return attach;
 }
 
@@ -104,7 +104,7 @@ static void purge_quarantined(struct pod_ctx *ctx)
 
 static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const char *text)
 {
-	const char *ip = pod_address_text(ctx->ipam, pod);
+	const char *ip = ipv6_pod_address_text(ctx->ipam, pod);
 
 	/* Free the address even if the write failed. Its next ALLOC record implies the missing
 	 * FREE. */
@@ -189,7 +189,7 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 		attach_failed(ctx, pod, "pods get only IPv6, and the sysctl disable_ipv6 is set");
 		return;
 	}
-	if (ipv4_only && ports_find_family(&pod->caps, 16)) {
+	if (ipv4_only && hostports_find_family(&pod->caps, 16)) {
 		attach_failed(ctx, pod, "a hostIP is IPv6, and the sysctl disable_ipv6 is set");
 		return;
 	}
@@ -204,10 +204,10 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	pod->earlier = false;
 	ctx->out->counters[METRIC_PODS_ATTACHED]++;
 	out_log(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s",
-		pod_address_text(ctx->ipam, pod), pod->container_id, pod->name[0] ? " " : "",
+		ipv6_pod_address_text(ctx->ipam, pod), pod->container_id, pod->name[0] ? " " : "",
 		pod->name, pod->host_if);
 	if (!MUTANT(answer_first))
-		answer_pod(ctx, pod, pod->client);
+		lifecycle_answer(ctx, pod, pod->client);
 	pod->client = 0;
 	pod_requests_wake(ctx, pod, false);
 }
@@ -305,7 +305,7 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 	blocks_use(ctx->blocks, end->ip);
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	out_log(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
-		end->container_id, end->host_if, pod_address_text(ctx->ipam, pod));
+		end->container_id, end->host_if, ipv6_pod_address_text(ctx->ipam, pod));
 }
 
 void lifecycle_adopt_foreign(struct pod_ctx *ctx)
@@ -427,7 +427,7 @@ void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 		}
 	}
 	keep_foreign(ctx, left, n_left);
-	ports_review(ctx, found);
+	hostports_review(ctx, found);
 	check_lost_veths(ctx);
 }
 
@@ -467,7 +467,7 @@ void lifecycle_run(struct pod_ctx *ctx)
 	}
 }
 
-void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
+void lifecycle_answer(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
 	struct answer *ok = answer_new(ctx->node, client);
 	uint32_t node_ip = blocks_node_ip(ctx->blocks);

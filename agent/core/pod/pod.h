@@ -3,8 +3,8 @@
 /*
  * The life of a pod on this node, from CNI's ADD to its DEL.
  *
- * cni.c receives the request. For an ADD it takes an address from core/ipam, or lets the request
- * wait a few seconds for one. lifecycle.c then has the pod's record written to /run, asks
+ * requests.c receives the request. For an ADD it takes an address from core/ipam, or lets the
+ * request wait a few seconds for one. lifecycle.c then has the pod's record written to /run, asks
  * io/dataplane for the veth, and answers. The record comes first, so an agent that is killed in
  * between finds the address again, and does not give it to another pod. A DEL takes the same steps
  * backwards.
@@ -18,7 +18,7 @@
 
 struct pod_ctx;
 
-/* ---- cni.c */
+/* ---- requests.c */
 
 struct pod_requests {
 	size_t n_waiting, cap_waiting;

@@ -6,7 +6,7 @@
 #include "core/pod/pod.h"
 #include "core/route/route.h"
 
-/* ---- cni.c */
+/* ---- requests.c */
 
 enum {
 	POD_WAIT_MS = 5000,
@@ -36,19 +36,19 @@ enum { PORTS_MAX = 16384 }; /* of all pods here: each change sorts them all */
 
 /* Returns false if this ADD may still use the old configuration with portmap. Its DEL would use the
  * new one, and portmap's rules would stay behind. */
-bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
-		       struct answer *ret_why);
+bool hostports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
+			   struct answer *ret_why);
 /* Checks the requested hostPorts, and takes them away from pods that have ended. Call this directly
  * before the pod is recorded. */
-bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
+bool hostports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
 /* The same for an attached pod, whose ports it then replaces. */
-bool ports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
-		  struct answer *ret_why);
+bool hostports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
+		      struct answer *ret_why);
 /* The first port that names an address of this length; or NULL. */
-const struct host_port *ports_find_family(const struct pod_caps *caps, uint8_t ip_len);
+const struct host_port *hostports_find_family(const struct pod_caps *caps, uint8_t ip_len);
 /* Recovers unrecorded hostPorts from the kernel, and drops those that Weft now needs itself. Call
  * this after the pods were reconciled with these host veths. */
-void ports_review(struct pod_ctx *ctx, const struct host_veths *found);
+void hostports_review(struct pod_ctx *ctx, const struct host_veths *found);
 
 /* ---- lifecycle.c */
 
@@ -63,7 +63,7 @@ void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod);
 /* Handles a DEL for a foreign veth: removes it, then answers. Returns false if there is none. */
 bool lifecycle_remove_foreign(struct pod_ctx *ctx, const struct request *request);
 
-void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client);
+void lifecycle_answer(struct pod_ctx *ctx, const struct pod *pod, uint32_t client);
 
 /* ---- static_ip.c */
 

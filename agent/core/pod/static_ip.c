@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handles an ADD that requests a specific address (protocol.md 3.4). Routes lead to whole blocks,
- * so this node must own the address's block, or acquire it. cni.c asks here whether waiting can
- * help, and ipam/client.c asks which block to acquire.
+ * so this node must own the address's block, or acquire it. requests.c asks here whether waiting
+ * can help, and ipam/client.c asks which block to acquire.
  */
 #include "core/pod/private.h"
 
@@ -30,7 +30,7 @@ static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const c
 			   owner->name);
 	else if (!owner && ctx->blocks->n >= ledger_max_blocks(ctx->view))
 		answer_set(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
-			   format_block_limit(ctx->node, limit));
+			   answer_format_block_limit(ctx->node, limit));
 	else
 		return true;
 	return false;

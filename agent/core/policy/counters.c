@@ -67,7 +67,7 @@ static void add_refused(struct policy_ctx *ctx, uint64_t chain, uint64_t packets
 
 	n = acl_of_chain(ctx->policies, chain, &arena, &isolating);
 	for (size_t i = 0; i < n; i++)
-		find_counter(ctx->counters, policy_id(isolating[i]), true)->refused += packets;
+		find_counter(ctx->counters, acl_policy_id(isolating[i]), true)->refused += packets;
 	ctx->counters->refused += packets;
 }
 
@@ -116,7 +116,7 @@ void counters_requested(struct policy_ctx *ctx, const struct request *request)
 	*report = (struct policy_report){ n, 0, rows, ctx->counters->refused };
 	for (size_t i = 0; i < n; i++) {
 		const struct object *object = acl_at(ctx->policies, OBJECT_POLICY, i);
-		struct counter *counter = find_counter(ctx->counters, policy_id(object), false);
+		struct counter *counter = find_counter(ctx->counters, acl_policy_id(object), false);
 		struct policy_row row = { .object = object, .selects = "" };
 
 		if (counter) {

@@ -2,7 +2,7 @@
 /*
  * The identities of this node's pods (policy.md 4). In Kubernetes weft-kube announces each pod,
  * mostly before its ADD; elsewhere the ADD brings the labels. A pod keeps its identity until its
- * DEL, whatever the API server says of its end. pod/cni.c and core.c call this module.
+ * DEL, whatever the API server says of its end. pod/requests.c and core.c call this module.
  */
 #include "core/policy/private.h"
 

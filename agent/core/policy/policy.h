@@ -4,7 +4,7 @@
  * Network policy on this node: collects the facts, and decides when they take effect (policy.md).
  *
  * Three kinds of fact are needed. store.c keeps the namespaces and the NetworkPolicy objects.
- * labels.c keeps the labels of this node's pods. endpoints.c learns the addresses and labels of all
+ * labels.c keeps the labels of this node's pods. slices.c learns the addresses and labels of all
  * other pods by gossip: the owner of a block signs one endpoint slice for it. So no agent has to
  * watch all pods in the API server, and policy also works without Kubernetes.
  *
@@ -43,7 +43,7 @@ void deny_log_packet(struct policy_ctx *ctx, const struct event *event);
 const char *deny_log_cause(struct policy_ctx *ctx, const struct flow *flow,
 			   enum direction direction, uint64_t chain);
 
-/* ---- endpoint_slice.c */
+/* ---- slice.c */
 
 /* Bit i of a mask is address i of the block. */
 struct slice {
@@ -51,7 +51,7 @@ struct slice {
 	uint64_t lacking;     /* the signed identity is not here. Such a slice is not passed on */
 	struct instant since; /* it came */
 
-	/* How it is passed on (endpoints_send.c) */
+	/* How it is passed on (slices_send.c) */
 	uint64_t fresh; /* entries that neighbours may lack */
 	uint64_t novel; /* the same of their identities */
 	bool bulk;      /* one of many in a page: the other neighbours get a digest instead */
@@ -62,7 +62,7 @@ struct slice {
 	} pods[];                                     /* one for each bit of head.used */
 };
 
-/* ---- endpoints_demand.c */
+/* ---- slices_demand.c */
 
 /* Makes slices spread for a while. False: they are still arriving, and the client was told to ask
  * again. Client 0 does not wait. */
@@ -71,14 +71,14 @@ void slices_complete_ping(const struct policy_ctx *ctx, const struct conn *conn,
 void slices_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
 void slices_demand_run(struct policy_ctx *ctx); /* after new policies, and before new pods */
 
-/* ---- endpoints_sync.c */
+/* ---- slices_sync.c */
 
 void slices_init(struct policy_ctx *ctx);
 void slices_sync_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest);
 void slices_sync_request(struct conn *conn, const struct want_slices *request);
 void slices_sync_run(struct policy_ctx *ctx);
 
-/* ---- endpoints.c */
+/* ---- slices.c */
 
 void slices_free(struct policy_ctx *ctx); /* before core->policies */
 
@@ -128,7 +128,7 @@ void enforce_run(struct policy_ctx *ctx);
 void enforce_emit(struct policy_ctx *ctx); /* last in a step, before route_emit() */
 struct instant enforce_deadline(const struct policy_ctx *ctx);
 
-/* load.c: `weftctl policy load` */
+/* enforce_load.c: `weftctl policy load` */
 bool enforce_load_check(struct policy_ctx *ctx, const struct request *request); /* or refuses */
 void enforce_load_await(struct policy_ctx *ctx, uint32_t client);               /* 0: none */
 void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client);
@@ -241,7 +241,7 @@ const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *
 /* For so long no news can come from the API server; 0: they can. */
 int64_t policy_store_away_ms(const struct policy_ctx *ctx);
 
-void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record);
+void policy_store_log_load_record(struct policy_ctx *ctx, const struct record *record);
 void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces);
 void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text);
 void policy_store_log_run(struct policy_ctx *ctx);

@@ -17,7 +17,7 @@ enum {
 	DENY_LOG_BURST = 128,       /* of all senders; then one line a second */
 };
 
-/* ---- endpoint_slice.c */
+/* ---- slice.c */
 
 enum { SLICE_WEIGHT_MAX = 64 << 10 }; /* of the distinct identities of one slice */
 
@@ -59,7 +59,7 @@ struct slice_size {
 	const struct held_identity *identities[BLOCK_SIZE];
 };
 
-/* ---- endpoints_demand.c */
+/* ---- slices_demand.c */
 
 enum {
 	SLICES_LEASE_MS = 120000,
@@ -72,11 +72,11 @@ enum {
 bool slices_are_arriving(const struct policy_ctx *ctx);
 struct instant slices_demand_deadline(const struct policy_ctx *ctx);
 
-/* ---- endpoints_sync.c */
+/* ---- slices_sync.c */
 
 void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
 
-/* ---- endpoints.c */
+/* ---- slices.c */
 
 /* For core/policy/labels. `name` is "namespace/name", or a container's id; NULL: the address is
  * free. A new pod leaves at the end of the step. Pods from before the start must be set in its
@@ -122,13 +122,13 @@ struct slices {
 	struct instant stand_ins_end_at;
 	uint64_t n_local_changes; /* of own pods and of the range, which `digest` may not show */
 
-	/* endpoints_demand.c */
+	/* slices_demand.c */
 	bool spreading;
 	bool gathering; /* the first slices may still be on their way, and there is no tree yet */
 	struct instant lease_until, began_at;
 	struct instant gained_at; /* a missing block came */
 
-	/* endpoints_local.c */
+	/* slices_local.c */
 	bool no_pods_yet; /* our record says so, and we sign no slice */
 	size_t n_pods, cap_pods;
 	struct own_pod *pods; /* owned; in order of address */
@@ -142,12 +142,12 @@ struct slices {
 	struct bitmap too_heavy;   /* the log has said so */
 	struct instant announce_at, refute_at;
 
-	/* endpoints_send.c */
+	/* slices_send.c */
 	struct ratelimit *ratelimits; /* owned, or NULL; each owner's, at its first block */
 	struct bitmap held;           /* their origin speaks too often */
 	struct instant release_at;
 
-	/* endpoints_sync.c */
+	/* slices_sync.c */
 	bool got_bulk;
 	struct anti_entropy engine;
 };

@@ -64,7 +64,7 @@ const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *
 
 enum { APPENDED_MAX = 4 << 20, RECORD_BYTES = 512 /* at most, without its source */ };
 
-void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
+void policy_store_log_load_record(struct policy_ctx *ctx, const struct record *record)
 {
 	struct policy_store_log *log = &ctx->store.log;
 
@@ -318,7 +318,7 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 			return out_text(ctx->out, "%s is defined twice", name_of(ctx, object));
 		if (!acl_put(aside, object))
 			return "there are too many namespaces";
-		if (object->type == OBJECT_POLICY && !policy_can_fit(object))
+		if (object->type == OBJECT_POLICY && !acl_policy_can_fit(object))
 			return out_text(ctx->out, "%s has too many peers or ports",
 					name_of(ctx, object));
 	}

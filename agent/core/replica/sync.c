@@ -40,7 +40,7 @@ void sync_send(struct replica_ctx *ctx, struct conn *conn)
 	struct message *message;
 	bool offer = conn->feed.offer;
 
-	if (!feeds_pending(ctx->member, conn))
+	if (!gossip_feeds_pending(ctx->member, conn))
 		return;
 	message = conn_send_new(conn, MESSAGE_FEED, ctx->out);
 	ledger_feed_next(ctx->view, offer ? 0 : conn->feed.cursor, 0, FRAME_BYTES, &ctx->out->arena,
@@ -76,7 +76,7 @@ static void grant_request(struct replica_ctx *ctx, struct conn *conn, const stru
 	conn->has_version = feed->up_to;
 	conn->feed.cursor = feed->after;
 	conn->feed.paused = false;
-	conn->feed.asked = feeds_pending(ctx->member, conn);
+	conn->feed.asked = gossip_feeds_pending(ctx->member, conn);
 	conn->flush_at = ctx->out->now;
 }
 
@@ -371,7 +371,8 @@ void sync_view_changed(struct replica_ctx *ctx)
 			continue;
 		if (conn->feed.receiver.full || conn->feed.receiver.up_to <= ctx->view->version)
 			end_turn(ctx, conn);
-		if (feeds_pending(ctx->member, conn) && !backpressure_is_quiet(ctx->member, conn))
+		if (gossip_feeds_pending(ctx->member, conn) &&
+		    !backpressure_is_quiet(ctx->member, conn))
 			conn_touch(conn, ctx->out->now);
 	}
 }

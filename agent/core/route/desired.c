@@ -203,7 +203,7 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		want->egress = pod->caps.egress;
 		if (pod->caps.n_ports > 0 && !pod_lost_veth(pod)) {
 			want->n_ports = pod->caps.n_ports;
-			want->ports = caps_copy_into(&ctx->out->arena, &pod->caps).ports;
+			want->ports = pod_caps_copy_into(&ctx->out->arena, &pod->caps).ports;
 		}
 		forward->n_pods++;
 	}

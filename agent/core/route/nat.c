@@ -75,7 +75,7 @@ void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *en
 	gossip_body(ctx->member, ends->member, &body);
 	outer = endpoint_ip(&body.outer);
 	echo.underlay = endpoint_at(body.vtep_ip, body.wg.keys[0].port);
-	echo_send(ctx, ends, echo);
+	relay_echo_send(ctx, ends, echo);
 	if (!outer.len || !nat_separates(ctx, &ends->member->uid))
 		return;
 	echo.underlay = body.outer;
@@ -83,10 +83,10 @@ void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *en
 	 * evidence. */
 	if (conn && conn->translated)
 		echo.underlay = endpoint_at(endpoint_ip(&conn->remote), body.wg.keys[0].port);
-	echo_send(ctx, ends, echo);
+	relay_echo_send(ctx, ends, echo);
 	echo.underlay = seen_at;
 	if (ip_eq(&seen, &outer) && seen_at.port != body.outer.port)
-		echo_send(ctx, ends, echo);
+		relay_echo_send(ctx, ends, echo);
 }
 
 /* The first reply of a tick counts, which within one home comes from the private address. */
@@ -123,7 +123,7 @@ static void observe_self(struct route_ctx *ctx)
 		    !path_ends_find(ctx, &conn->uid, &ends))
 			continue;
 		echo.underlay = nat_endpoint_of(ctx, &conn->uid);
-		echo_send(ctx, &ends, echo);
+		relay_echo_send(ctx, &ends, echo);
 		ctx->relays.observe_at = instant_add_ms(ctx->out->now, OBSERVE_MS);
 		return;
 	}
@@ -144,7 +144,7 @@ static void observe_self_in_cloud(struct route_ctx *ctx)
 		gossip_body(ctx->member, ends.member, &body);
 		echo.underlay = body.outer;
 		if (body.outer.ip_len && !body.behind_nat)
-			echo_send(ctx, &ends, echo);
+			relay_echo_send(ctx, &ends, echo);
 	}
 }
 

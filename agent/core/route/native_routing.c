@@ -89,9 +89,9 @@ static void begin_round(struct route_ctx *ctx, struct native_routing_peer *peer)
 								 : period_ms(&ctx->native_routing));
 	if (!peer->in_round)
 		return;
-	path_send_probe(ctx, &ends, VIA_LINK, ends.full);
+	path_ends_send_probe(ctx, &ends, VIA_LINK, ends.full);
 	if (peer->on)
-		path_send_probe(ctx, &ends, VIA_TUNNEL, DATAGRAM_SIZE_MIN);
+		path_ends_send_probe(ctx, &ends, VIA_TUNNEL, DATAGRAM_SIZE_MIN);
 }
 
 static void move_peer(struct route_ctx *ctx, struct native_routing_peer *peer)

@@ -58,7 +58,7 @@ enum {
 /* The tunnel to this peer was broken, so one failed round is enough to end a native route. */
 void native_routing_doubt(struct route_ctx *ctx, const struct uid *uid);
 
-/* ---- probe.c */
+/* ---- path.c */
 
 /* Returns the measured path MTU, but at least PATH_MTU_MIN. Returns 0 if no limit was found. */
 uint16_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid);
@@ -67,13 +67,13 @@ void paths_beacon(struct route_ctx *ctx, const struct datagram *beacon);
 /* The packets take another path now, so what was measured is void. */
 void paths_rerouted(struct route_ctx *ctx, const struct uid *uid);
 
-/* ---- probe_packet.c */
+/* ---- path_ends.c */
 
 uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid);
 /* Sends the datagram after filling in its addresses, sender and key. */
 void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram datagram);
-void path_send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum datagram_via via,
-		     uint16_t size);
+void path_ends_send_probe(struct route_ctx *ctx, const struct path_ends *ends,
+			  enum datagram_via via, uint16_t size);
 
 /* The three receivers of route_datagram(). The first returns false to leave it to the others. */
 bool transports_datagram(struct route_ctx *ctx, const struct path_ends *ends,
@@ -83,15 +83,15 @@ void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 void native_routing_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 			     const struct datagram *datagram);
 
-/* ---- probe_direction.c */
+/* ---- direction_test.c */
 
 enum {
-	TRIAL_BEACONS = 3,
-	TRIAL_TIMEOUT_MS = 8000,  /* for the connection, and again for the answer */
-	TRIAL_BEACON_REPEATS = 9, /* heavy loss must not look like a cut */
-	TRIAL_DIALS_MAX = 4,
-	TRIAL_AGAIN_MS = 10000,         /* with a lasting connection, or after no result */
-	TRIAL_AGAIN_DIALLED_MS = 60000, /* if the next test must dial the peer */
+	DIRECTION_TEST_BEACONS = 3,
+	DIRECTION_TEST_TIMEOUT_MS = 8000,  /* for the connection, and again for the answer */
+	DIRECTION_TEST_BEACON_REPEATS = 9, /* heavy loss must not look like a cut */
+	DIRECTION_TEST_DIALS_MAX = 4,
+	DIRECTION_TEST_AGAIN_MS = 10000,         /* with a lasting connection, or after no result */
+	DIRECTION_TEST_AGAIN_DIALLED_MS = 60000, /* if the next test must dial the peer */
 };
 
 /* Call this after each lost round of a silent or unreachable path. Sets path->unreachable. */
@@ -101,7 +101,7 @@ void direction_test_abort(struct route_ctx *ctx, struct path *path);
 void direction_test_probed(struct route_ctx *ctx, const struct datagram *probe);
 void direction_test_respond(struct route_ctx *ctx);
 
-/* ---- probe_loss.c, probe_tcp.c. probe.c runs their timers while the path is not silent. */
+/* ---- path_loss.c, path_tcp.c. path.c runs their timers while the path is not silent. */
 
 /* Tests the verdict again, which takes two seconds on a healthy path. */
 void path_loss_doubt(struct route_ctx *ctx, struct path_loss *loss);
@@ -115,7 +115,7 @@ void path_loss_beacon(struct route_ctx *ctx, uint32_t block, const struct datagr
 void path_tcp_ask(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 void path_tcp_ready(struct route_ctx *ctx, struct path *path, const struct datagram *ready);
 
-/* ---- probe_faults.c */
+/* ---- path_faults.c */
 
 enum {
 	PATH_FAULTS_PAUSE_MS = 3000, /* between two records */
@@ -192,9 +192,9 @@ void relays_export(struct route_ctx *ctx, struct want_relays *ret);
 
 /* ---- relay_carry.c */
 
-void carried_follow_record(struct route_ctx *ctx, const struct uid *uid,
-			   const struct member_body *body);
-void carried_export(const struct route_ctx *ctx, struct want_relays *ret);
+void relay_carry_follow_record(struct route_ctx *ctx, const struct uid *uid,
+			       const struct member_body *body);
+void relay_carry_export(const struct route_ctx *ctx, struct want_relays *ret);
 
 /* ---- relay_echo.c */
 
@@ -202,16 +202,17 @@ uint16_t relay_block_of(const struct route_ctx *ctx, uint32_t node_ip);
 uint32_t relay_address_of(const struct route_ctx *ctx, uint16_t block);
 bool relay_is_own_block(const struct route_ctx *ctx, uint16_t block);
 
-void echo_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram echo);
-void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
-	       bool searches);
+void relay_echo_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram echo);
+void relay_echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
+		     bool searches);
 /* Whether this node sends heartbeats to the peer. */
-bool echo_watches(const struct route_ctx *ctx, const struct path *path, const struct member *peer);
-void echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
+bool relay_echo_watches(const struct route_ctx *ctx, const struct path *path,
+			const struct member *peer);
+void relay_echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 /* Any answer of the peer makes the next heartbeat needless. */
-void echo_path_works(struct route_ctx *ctx, struct path *path);
-void echo_datagram(struct route_ctx *ctx, const struct path_ends *from,
-		   const struct datagram *datagram);
+void relay_echo_path_works(struct route_ctx *ctx, struct path *path);
+void relay_echo_datagram(struct route_ctx *ctx, const struct path_ends *from,
+			 const struct datagram *datagram);
 
 /* ---- nat.c */
 

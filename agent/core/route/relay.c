@@ -24,7 +24,7 @@ enum {
 	SILENT_MS = SLOW_TICK_MS + TICK_MS,
 	HANDSHAKE_MS = 7000, /* WireGuard repeats a lost handshake after 5 s */
 	PROVE_MS = 2000,     /* for a new relay to deliver an echo; doubles with each that fails */
-	TRIAL_MS = 3 * TICK_MS,
+	DIRECTION_TEST_MS = 3 * TICK_MS,
 	RESTART_MS = 10000, /* a restarted agent has the records by then */
 
 	WINS_DEAD = 3,       /* in a row */
@@ -229,7 +229,7 @@ static void choose_direction(struct route_ctx *ctx, struct relay_pair *pair)
 	if (!pair->direct_is_good) {
 		if ((controls || !encrypted) && is_direct_up(pair, pair->hold))
 			set_direction(ctx, pair, true);
-	} else if (ms_since(ctx, pair->moved_at) > TRIAL_MS - TICK_MS / 2) {
+	} else if (ms_since(ctx, pair->moved_at) > DIRECTION_TEST_MS - TICK_MS / 2) {
 		if (fails)
 			set_direction(ctx, pair, false);
 		else if (controls && (encrypted || GUARD(relay_left_by_both, !pair->theirs.in_use)))
@@ -261,7 +261,7 @@ void relays_follow_record(struct route_ctx *ctx, const struct uid *uid,
 
 	if (uid_eq(uid, &ctx->settings->uid))
 		return;
-	carried_follow_record(ctx, uid, body);
+	relay_carry_follow_record(ctx, uid, body);
 	ctx->relays.changed |= ctx->relays.n > 0 || entry.relay != RELAY_NONE;
 	if (entry.relay != RELAY_NONE && ctx->settings->uses_relays)
 		pair = relay_doubt(ctx, uid);
@@ -400,7 +400,7 @@ void relays_export(struct route_ctx *ctx, struct want_relays *ret)
 		    is_encrypted(ctx, &pair->uid))
 			ignored[ret->n_ignored++] = old;
 	}
-	carried_export(ctx, ret);
+	relay_carry_export(ctx, ret);
 }
 
 /* ---- ticks */
@@ -448,8 +448,8 @@ static bool tick_pair(struct route_ctx *ctx, struct relay_pair *pair)
 		if (controls)
 			choose_relay(ctx, pair);
 		/* The other node's search tells the controlling one that the path is in doubt. */
-		echo_tick(ctx, pair, &ends,
-			  has_losses(ctx, pair) && (controls || pair->relay == RELAY_NONE));
+		relay_echo_tick(ctx, pair, &ends,
+				has_losses(ctx, pair) && (controls || pair->relay == RELAY_NONE));
 	}
 	pair->due = next_tick(ctx, pair);
 	return true;

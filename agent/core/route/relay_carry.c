@@ -9,8 +9,8 @@
 
 enum { CARRIED_MAX = 8192 };
 
-void carried_follow_record(struct route_ctx *ctx, const struct uid *uid,
-			   const struct member_body *body)
+void relay_carry_follow_record(struct route_ctx *ctx, const struct uid *uid,
+			       const struct member_body *body)
 {
 	struct relays *relays = &ctx->relays;
 	uint16_t origin = relay_block_of(ctx, body->node_ip);
@@ -50,7 +50,7 @@ static bool describe_direction(const struct route_ctx *ctx, uint16_t from, uint1
 	return true;
 }
 
-void carried_export(const struct route_ctx *ctx, struct want_relays *ret)
+void relay_carry_export(const struct route_ctx *ctx, struct want_relays *ret)
 {
 	size_t n = 2 * ctx->relays.n_carried;
 	struct want_carried *carried = out_alloc(ctx->out, (n + 1) * sizeof(*carried));

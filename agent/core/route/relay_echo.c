@@ -11,7 +11,7 @@
 #include "base/siphash.h"
 
 enum {
-	HEARTBEAT_MS = 2100, /* one fits between two reports of probe_loss.c */
+	HEARTBEAT_MS = 2100, /* one fits between two reports of path_loss.c */
 	REPLY_MS = 250,
 	BACKLOG_PAUSE_MS = 3000, /* the other nodes' queues must drain too */
 	CANDIDATES_PER_TICK = 4,
@@ -59,7 +59,7 @@ static uint64_t token_of(const struct route_ctx *ctx, const struct uid *peer,
 	return siphash24(ctx->settings->term_seed, input, sizeof(input));
 }
 
-void echo_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram echo)
+void relay_echo_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram echo)
 {
 	if (echo.type == DATAGRAM_ECHO)
 		echo.token = token_of(ctx, &ends->member->uid, &echo);
@@ -80,7 +80,7 @@ static void send_direct(struct route_ctx *ctx, const struct path_ends *ends,
 	}
 	echo.underlay = endpoint_at(members_vtep(ends->member), ctx->settings->vxlan_port);
 	echo.vxlan_to = uid_mac(&ends->member->uid);
-	echo_send(ctx, ends, echo);
+	relay_echo_send(ctx, ends, echo);
 }
 
 /* A home is a poor relay. A node behind NAT is one only if we could dial it from outside. */
@@ -120,8 +120,8 @@ static void search_relay(struct route_ctx *ctx, struct relay_pair *pair)
 		send_indirect(ctx, pair, &ctx->conns->items[pair->tick % ctx->conns->n]->uid);
 }
 
-void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
-	       bool searches)
+void relay_echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
+		     bool searches)
 {
 	/* A machine that is off must not cost all others a search for ever. */
 	enum { SUSPECT_TICKS = 8 };
@@ -137,7 +137,7 @@ void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path
 	if (ends->member->suspicion && relay_is_silent(ctx, pair) && !pair->indirect &&
 	    pair->tick % SUSPECT_TICKS)
 		return;
-	echo_send(ctx, ends, echo_of(ECHO_ROUTE, pair->tick));
+	relay_echo_send(ctx, ends, echo_of(ECHO_ROUTE, pair->tick));
 	if (!nat_pauses(ctx, pair, ends->member))
 		send_direct(ctx, ends, pair->seen_at, echo_of(ECHO_DIRECT, pair->tick));
 	if (searches)
@@ -146,7 +146,7 @@ void echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path
 
 /* ---- the heartbeat of a path that is not in doubt */
 
-void echo_path_works(struct route_ctx *ctx, struct path *path)
+void relay_echo_path_works(struct route_ctx *ctx, struct path *path)
 {
 	if (!instant_is_never(path->echo_at))
 		path->echo_at = instant_add_ms(ctx->out->now, HEARTBEAT_MS);
@@ -155,7 +155,8 @@ void echo_path_works(struct route_ctx *ctx, struct path *path)
 
 /* One node's echo tests both directions. In a large cluster only one of the two may know the path,
  * and an idle one is left to the ordinary probes until they are lost. */
-bool echo_watches(const struct route_ctx *ctx, const struct path *path, const struct member *peer)
+bool relay_echo_watches(const struct route_ctx *ctx, const struct path *path,
+			const struct member *peer)
 {
 	if (nat_separates(ctx, &peer->uid))
 		return true;
@@ -164,20 +165,20 @@ bool echo_watches(const struct route_ctx *ctx, const struct path *path, const st
 				       : relay_is_controlling(ctx, &peer->uid));
 }
 
-void echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
+void relay_echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	/* After our own stall the reply may still wait in the socket. */
 	bool was_sent = path->echo_sent && instant_diff_ms(ctx->out->now, path->echo_at) < REPLY_MS;
 	struct relay_pair *pair;
 
 	path->echo_at = ctx->out->now;
-	echo_path_works(ctx, path);
-	if (!echo_watches(ctx, path, ends->member)) {
+	relay_echo_path_works(ctx, path);
+	if (!relay_echo_watches(ctx, path, ends->member)) {
 		path->echo_at = instant_never();
 	} else if (relays_find(&ctx->relays, &path->uid)) {
 		return;
 	} else if (!was_sent && !nat_needs_relay(ctx, &path->uid)) {
-		echo_send(ctx, ends, echo_of(ECHO_ROUTE, 0));
+		relay_echo_send(ctx, ends, echo_of(ECHO_ROUTE, 0));
 		path->echo_sent = true;
 		path->echo_at = instant_add_ms(ctx->out->now, REPLY_MS + path->rtt_us / 1000);
 	} else if ((pair = relay_doubt(ctx, &path->uid))) {
@@ -238,7 +239,7 @@ static void receive_reply(struct route_ctx *ctx, const struct uid *peer,
 	if (reply->token != token_of(ctx, peer, reply))
 		return;
 	if (path && reply->echo == ECHO_ROUTE)
-		echo_path_works(ctx, path);
+		relay_echo_path_works(ctx, path);
 	if (reply->echo == ECHO_OBSERVE) {
 		nat_observed(ctx, endpoint_at(ip_from4(reply->stamp_us), reply->size));
 	} else if (age >= 32) {
@@ -300,8 +301,8 @@ static void pass_on(struct route_ctx *ctx, const struct uid *to, const struct pa
 		path_ends_send(ctx, &ends, echo);
 }
 
-void echo_datagram(struct route_ctx *ctx, const struct path_ends *from,
-		   const struct datagram *datagram)
+void relay_echo_datagram(struct route_ctx *ctx, const struct path_ends *from,
+			 const struct datagram *datagram)
 {
 	bool indirect = datagram->echo == ECHO_TO_RELAY || datagram->echo == ECHO_RELAYED;
 	const struct member *peer = indirect ? relay_member_of(ctx, datagram->size) : from->member;

@@ -12,9 +12,9 @@
  * on the same Ethernet, and wg.c moves a pair of nodes to WireGuard. Both probe the new path before
  * they use it.
  *
- * probe.c sends UDP probes along the routes that pods use. They give the round-trip time and the
- * MTU of a path. If they are lost, probe_direction.c finds out in which direction. probe_loss.c
- * measures the rate of loss, and probe_tcp.c tests TCP. probe_faults.c puts a fault into this
+ * path.c sends UDP probes along the routes that pods use. They give the round-trip time and the
+ * MTU of a path. If they are lost, direction_test.c finds out in which direction. path_loss.c
+ * measures the rate of loss, and path_tcp.c tests TCP. path_faults.c puts a fault into this
  * node's record, so that every node can show it.
  *
  * If a path fails while a third node reaches both ends, relay.c sends the packets through that
@@ -151,7 +151,7 @@ void native_routing_follow_record(struct route_ctx *ctx, const struct uid *uid,
 struct native_routing_peer *native_routing_find(const struct native_routing *native,
 						const struct uid *uid);
 
-/* ---- probe.c */
+/* ---- path.c */
 
 enum {
 	PATH_PERIOD_MS = 10000,
@@ -182,13 +182,18 @@ enum path_state {
 };
 
 struct direction_test {
-	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED, TRIAL_INDIRECT } state;
+	enum {
+		DIRECTION_TEST_NONE,
+		DIRECTION_TEST_DIALLING,
+		DIRECTION_TEST_ASKED,
+		DIRECTION_TEST_INDIRECT
+	} state;
 	uint32_t number;
-	enum trial_result result; /* VOID until the answer */
-	bool heard;               /* a beacon has arrived since our request */
-	bool vouched;             /* INDIRECT: a neighbour has reached the peer */
-	uint64_t ends;            /* the hash of the path's ends when the test began */
-	struct instant at;        /* NONE: the earliest start of a test; otherwise its timeout */
+	enum direction_test_result result; /* VOID until the answer */
+	bool heard;                        /* a beacon has arrived since our request */
+	bool vouched;                      /* INDIRECT: a neighbour has reached the peer */
+	uint64_t ends;                     /* the hash of the path's ends when the test began */
+	struct instant at; /* NONE: the earliest start of a test; otherwise its timeout */
 };
 
 struct loss_rate {
@@ -246,7 +251,7 @@ struct path {
 	uint8_t n_lost, n_odd;  /* rounds in a row; odd: `best` is not the known size */
 	uint32_t n_small;       /* answers to the smallest probes in the odd rounds */
 	uint16_t passes, fails; /* bounds of the MTU search; fails 0: no search runs */
-	struct direction_test trial;
+	struct direction_test direction_test;
 	struct path_loss loss;
 	struct path_tcp tcp;
 
@@ -276,7 +281,8 @@ static inline enum query_path_state path_code(const struct path *path)
  * round then begins at once. */
 static inline bool path_is_unsettled(const struct path *path)
 {
-	return path->n_odd || path->n_lost % PATH_ROUNDS || path->trial.state != TRIAL_NONE;
+	return path->n_odd || path->n_lost % PATH_ROUNDS ||
+	       path->direction_test.state != DIRECTION_TEST_NONE;
 }
 
 /* Our side of a direction test that a peer has requested. */
@@ -329,7 +335,7 @@ struct path *paths_find(const struct paths *paths, const struct uid *uid);
 void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);
 bool paths_are_sampled(const struct route_ctx *ctx);
 
-/* ---- probe_packet.c */
+/* ---- path_ends.c */
 
 struct path_ends {
 	const struct member *member; /* the peer */
@@ -344,22 +350,22 @@ struct path_ends {
  * no probes, or no transport connects them. */
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
 
-/* Authenticates a received datagram, and passes it to wg.c, probe.c or native_routing.c. */
+/* Authenticates a received datagram, and passes it to wg.c, path.c or native_routing.c. */
 void route_datagram(struct route_ctx *ctx, const struct datagram *datagram);
 
-/* ---- probe_direction.c */
+/* ---- direction_test.c */
 
 void direction_test_received(struct route_ctx *ctx, struct conn *conn,
-			     const struct trial_message *trial);
-void direction_test_helped(struct route_ctx *ctx, const struct conn *conn,
-			   const struct helper *answer);
+			     const struct direction_test_message *direction_test);
+void direction_test_indirect_reply(struct route_ctx *ctx, const struct conn *conn,
+				   const struct helper *answer);
 
-/* ---- probe_loss.c */
+/* ---- path_loss.c */
 
 /* The share of our recent packets that did not reach the peer. */
 uint8_t path_loss_percent(const struct path_loss *loss);
 
-/* ---- probe_faults.c */
+/* ---- path_faults.c */
 
 static inline bool path_is_faulty(const struct path *path)
 {

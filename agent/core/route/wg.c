@@ -219,7 +219,7 @@ static void probe_pair(struct route_ctx *ctx, struct pair *pair)
 	if (!path_ends_find(ctx, &pair->uid, &ends))
 		return;
 	ends.token = pair->token;
-	path_send_probe(ctx, &ends, via_of(pair->wanted), DATAGRAM_SIZE_MIN);
+	path_ends_send_probe(ctx, &ends, via_of(pair->wanted), DATAGRAM_SIZE_MIN);
 }
 
 static void answer_probe(struct route_ctx *ctx, struct pair *pair, const struct path_ends *ends,
@@ -411,8 +411,8 @@ struct member_wg transports_own_part(const struct transports *transports)
 /* The statement names no cluster, because a new node has its keys before it joins one. */
 void transports_key_statement(const struct uid *uid, struct statement *ret)
 {
-	statement_begin(ret, "weft wireguard 1", &(struct uuid){ 0 });
-	statement_add_bytes(ret, uid->b, sizeof(uid->b));
+	sign_statement_begin(ret, "weft wireguard 1", &(struct uuid){ 0 });
+	sign_statement_add_bytes(ret, uid->b, sizeof(uid->b));
 }
 
 bool transports_rotation_awaits(const struct transports *transports, const struct pair *pair)

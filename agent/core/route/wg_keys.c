@@ -50,9 +50,9 @@ static void draw_seed(struct route_ctx *ctx, uint8_t ret[static 32])
 {
 	struct statement input;
 
-	statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
-	statement_add_u64(&input, ++ctx->transports.n_seeds);
-	statement_add_bytes(&input, ctx->transports.entropy, sizeof(ctx->transports.entropy));
+	sign_statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
+	sign_statement_add_u64(&input, ++ctx->transports.n_seeds);
+	sign_statement_add_bytes(&input, ctx->transports.entropy, sizeof(ctx->transports.entropy));
 	(void)crypto_generichash(ret, 32, input.b, input.len, ctx->settings->wg_seed,
 				 sizeof(ctx->settings->wg_seed));
 }

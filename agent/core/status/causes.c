@@ -159,7 +159,7 @@ static const char *find_same_address(struct status_ctx *ctx)
 		    (conns_up_with(ctx->conns, &member->uid) ||
 		     (member->has_faults &&
 		      suspicions_presence(ctx->member, &member->uid) == LIVENESS_ALIVE) ||
-		     detector_path_fault(ctx->member, &member->uid)))
+		     failure_detector_path_fault(ctx->member, &member->uid)))
 			return out_text(ctx->out, "%s has this node's own address %s",
 					node_name_of(ctx->node, &member->uid), ip_text(ctx, own));
 	}

@@ -28,9 +28,10 @@ static void show_self(struct status_ctx *ctx, struct status_peer *peer)
 static void show_liveness(struct status_ctx *ctx, const struct member *member,
 			  struct status_peer *peer)
 {
-	const struct peer_row *helper = nat_separates(ctx->route, &member->uid)
-						? NULL
-						: detector_path_fault(ctx->member, &member->uid);
+	const struct peer_row *helper =
+		nat_separates(ctx->route, &member->uid)
+			? NULL
+			: failure_detector_path_fault(ctx->member, &member->uid);
 	bool other_family = ctx->node->underlay.have && member->vtep_len &&
 			    member->vtep_len != ctx->node->underlay_len;
 
@@ -130,7 +131,7 @@ static struct status_peer peer_of(struct status_ctx *ctx, const struct uid *uid,
 		peer.state = LIVENESS_LEFT;
 		peer.since_ms = (uint64_t)instant_diff_ms(
 			ctx->out->now,
-			detector_left_at(ctx->member, ledger_peer_by_uid(ctx->view, uid)));
+			failure_detector_left_at(ctx->member, ledger_peer_by_uid(ctx->view, uid)));
 	}
 	return peer;
 }

@@ -92,7 +92,7 @@ static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint
 			.ingress_bits_per_s = pod->caps.ingress.bits_per_s,
 			.egress_bits_per_s = pod->caps.egress.bits_per_s,
 			.n_ports = pod->caps.n_ports,
-			.ports = caps_copy_into(&ctx->out->arena, &pod->caps).ports,
+			.ports = pod_caps_copy_into(&ctx->out->arena, &pod->caps).ports,
 			.since_ms = pod_age_ms(ctx, pod, wall_s),
 		};
 		memcpy(ret->host_if, pod->host_if, sizeof(ret->host_if));

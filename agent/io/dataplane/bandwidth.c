@@ -137,7 +137,7 @@ static void put_tbf(struct netlink_batch *batch, uint32_t ifindex, struct bucket
 	};
 	struct nlattr *options;
 
-	tc_address(message, ifindex, TC_H_ROOT, TBF_HANDLE, 0);
+	rtnl_tc_address(message, ifindex, TC_H_ROOT, TBF_HANDLE, 0);
 	mnl_attr_put_strz(message, TCA_KIND, "tbf");
 	options = mnl_attr_nest_start(message, TCA_OPTIONS);
 	mnl_attr_put(message, TCA_TBF_PARMS, sizeof(parameters), &parameters);
@@ -158,9 +158,9 @@ struct filters {
 static void decode_filter(void *arg, const struct nlmsghdr *message)
 {
 	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
-	const struct nlattr *u32 = attr_find(message, sizeof(*header), TCA_OPTIONS);
-	const struct nlattr *action = attr_in(attr_in(u32, TCA_U32_ACT), 1);
-	const struct nlattr *options = attr_in(action, TCA_ACT_OPTIONS);
+	const struct nlattr *u32 = netlink_attr_find(message, sizeof(*header), TCA_OPTIONS);
+	const struct nlattr *action = netlink_attr_in(netlink_attr_in(u32, TCA_U32_ACT), 1);
+	const struct nlattr *options = netlink_attr_in(action, TCA_ACT_OPTIONS);
 	struct filters *filters = arg;
 	struct tc_mirred mirred;
 	struct tc_u32_sel all;
@@ -171,8 +171,8 @@ static void decode_filter(void *arg, const struct nlmsghdr *message)
 	filters->any = true;
 	filters->redirects |=
 		header->tcm_info == FILTER_INFO &&
-		attr_copy(attr_in(u32, TCA_U32_SEL), &all, sizeof(all)) &&
-		attr_copy(attr_in(options, TCA_MIRRED_PARMS), &mirred, sizeof(mirred)) &&
+		attr_copy(netlink_attr_in(u32, TCA_U32_SEL), &all, sizeof(all)) &&
+		attr_copy(netlink_attr_in(options, TCA_MIRRED_PARMS), &mirred, sizeof(mirred)) &&
 		mirred.eaction == TCA_EGRESS_REDIR && mirred.ifindex == filters->ifb;
 }
 
@@ -216,8 +216,8 @@ static int check_tbf(struct netlink *route, uint32_t ifindex, const char *name,
 	int result;
 
 	request->nlmsg_flags |= NLM_F_ECHO; /* without it, the answer is only multicast */
-	result = netlink_ask(route, tc_address(request, ifindex, TC_H_ROOT, 0, 0), compare_tbf, &c,
-			     NULL);
+	result = netlink_ask(route, rtnl_tc_address(request, ifindex, TC_H_ROOT, 0, 0), compare_tbf,
+			     &c, NULL);
 	if (result < 0 && result != -ENOENT && result != -EINVAL) /* both mean: no qdisc */
 		return err_set(err, -result, "read the qdisc of %s", name);
 	return c.same ? 0 : err_refuse(err, ESTALE, "qdisc tbf of %s is missing or changed", name);
@@ -268,7 +268,7 @@ static int limit_egress(struct netlink *route, const struct want_pod *pod, uint3
 	if (result < 0)
 		return result;
 	put_tbf(&batch, filters.ifb, bucket_of(&pod->egress, pod->mtu));
-	tc_put_clsact(&batch, host_ifindex);
+	rtnl_put_clsact(&batch, host_ifindex);
 	if (filters.any && !filters.redirects)
 		tc_put_removal(&batch, host_ifindex, FILTER_PRIORITY);
 	if (!filters.redirects)

@@ -36,10 +36,10 @@ static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *e
 	struct netlink_batch batch = { .nl = route };
 	struct nlmsghdr *change;
 
-	tc_put_clsact(&batch, ifindex);
+	rtnl_put_clsact(&batch, ifindex);
 	change = netlink_batch_add(&batch, RTM_NEWQDISC, 0, sizeof(struct tcmsg), netlink_name_text,
 				   "qdisc clsact");
-	tc_address(change, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
+	rtnl_tc_address(change, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
 	mnl_attr_put_strz(change, TCA_KIND, "clsact");
 	netlink_batch_explain(&batch, EINVAL, "the qdisc ingress is in its place: replace that");
 	return netlink_batch_finish(&batch, err);
@@ -58,8 +58,8 @@ static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd prog
 		return result;
 	message = netlink_batch_add(&batch, RTM_NEWTFILTER, NLM_F_CREATE | NLM_F_EXCL,
 				    sizeof(struct tcmsg), netlink_name_text, "filter bpf");
-	tc_address(message, ifindex, filter_parents[program == EBPF_FROM_KERNEL], FILTER_HANDLE,
-		   FILTER_INFO | htobe16(ETH_P_ALL));
+	rtnl_tc_address(message, ifindex, filter_parents[program == EBPF_FROM_KERNEL],
+			FILTER_HANDLE, FILTER_INFO | htobe16(ETH_P_ALL));
 	mnl_attr_put_strz(message, TCA_KIND, "bpf");
 	options = mnl_attr_nest_start(message, TCA_OPTIONS);
 	mnl_attr_put_u32(message, TCA_BPF_FD, (uint32_t)ebpf->fds[program]);
@@ -83,7 +83,7 @@ static int remove_filters(struct netlink *route, uint32_t ifindex, struct err *e
 			netlink_request(buffer, RTM_DELTFILTER, sizeof(struct tcmsg));
 		int result;
 
-		tc_address(request, ifindex, filter_parents[i], FILTER_HANDLE, FILTER_INFO);
+		rtnl_tc_address(request, ifindex, filter_parents[i], FILTER_HANDLE, FILTER_INFO);
 		mnl_attr_put_strz(request, TCA_KIND, "bpf");
 		result = netlink_ask(route, request, NULL, NULL, NULL);
 		/* All other errors mean that there is no such filter. */

@@ -50,7 +50,7 @@ static void prepare_tunnel(struct kernel *kernel)
 	struct netlink_batch batch = { .nl = &kernel->route };
 
 	kernel->prepared_tunnel = kernel->tunnel;
-	tc_put_clsact(&batch, kernel->tunnel);
+	rtnl_put_clsact(&batch, kernel->tunnel);
 	(void)netlink_batch_finish(&batch, &(struct err){ 0 });
 }
 
@@ -69,7 +69,7 @@ void kernel_repair_relay(struct kernel_pass *pass)
 		return;
 	(void)tc_read_filters(&kernel->route, kernel->tunnel, note_filter, found, NULL);
 	if (wanted && !found[0]) {
-		tc_put_clsact(&batch, kernel->tunnel);
+		rtnl_put_clsact(&batch, kernel->tunnel);
 		put_own_frames(&batch, kernel->tunnel, &kernel->want.tunnel.mac);
 	}
 	if (wanted && !found[1])

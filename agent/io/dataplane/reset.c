@@ -387,7 +387,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 		remove_links_and_routes(&reset, &removed);
 		log_foreign_links(&reset);
 		close_firewalls(&reset);
-		nft_capture_sweep(&reset.filter);
+		nftrace_sweep(&reset.filter);
 		remove_table(&reset, &removed);
 		remove_ebpf(&reset);
 	}

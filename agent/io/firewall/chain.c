@@ -21,7 +21,7 @@ bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook, struct 
 	char type[8];
 
 	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
-	if (attr_be32(attr_in(place, NFTA_HOOK_HOOKNUM), NF_INET_NUMHOOKS) != hook ||
+	if (attr_be32(netlink_attr_in(place, NFTA_HOOK_HOOKNUM), NF_INET_NUMHOOKS) != hook ||
 	    strcmp(type, "nat") == 0 ||
 	    (family != NFPROTO_IPV4 && family != NFPROTO_IPV6 && family != NFPROTO_INET) ||
 	    nft_is_ours(message))
@@ -93,8 +93,8 @@ const char *firewall_chain_family(const struct firewall_chain *chain)
 
 bool firewall_chain_is_iptables(const struct firewall_chain *chain)
 {
-	return hint_tool_of(firewall_chain_family(chain), chain->table, chain->name, false) ==
-	       HINT_IPTABLES;
+	return firewall_hint_tool_of(firewall_chain_family(chain), chain->table, chain->name,
+				     false) == HINT_IPTABLES;
 }
 
 const char *firewall_chain_title(char text[static FIREWALL_TITLE_MAX],
@@ -125,8 +125,8 @@ int firewall_rules_dump(struct netlink *nl, const struct firewall_chain *base, c
 bool firewall_expr_next(const struct nlattr *list, struct firewall_expr *expr)
 {
 	expr->item = list ? attr_next(list, expr->item) : NULL;
-	attr_text(attr_in(expr->item, NFTA_EXPR_NAME), expr->name, sizeof(expr->name));
-	attr_nested(attr_in(expr->item, NFTA_EXPR_DATA), expr->at, FIREWALL_EXPR_ATTRS);
+	attr_text(netlink_attr_in(expr->item, NFTA_EXPR_NAME), expr->name, sizeof(expr->name));
+	attr_nested(netlink_attr_in(expr->item, NFTA_EXPR_DATA), expr->at, FIREWALL_EXPR_ATTRS);
 	return expr->item != NULL;
 }
 
@@ -136,7 +136,7 @@ void firewall_rule_comment(const struct nlmsghdr *rule, char *text, size_t size)
 
 	nft_read_comment(nft_attr(rule, NFTA_RULE_USERDATA), text, size);
 	while (!text[0] && firewall_expr_next(nft_attr(rule, NFTA_RULE_EXPRESSIONS), &expr)) {
-		struct xt_extension match = xt_extension_of(expr.at);
+		struct xt_extension match = firewall_xt_extension_of(expr.at);
 
 		if (strcmp(expr.name, "match") == 0 && strcmp(match.name, "comment") == 0)
 			attr_text(expr.at[NFTA_MATCH_INFO], text, size);
@@ -144,7 +144,7 @@ void firewall_rule_comment(const struct nlmsghdr *rule, char *text, size_t size)
 }
 
 /* Matches and targets use the same attribute numbers. */
-struct xt_extension xt_extension_of(const struct nlattr *const *at)
+struct xt_extension firewall_xt_extension_of(const struct nlattr *const *at)
 {
 	struct xt_extension extension = { .revision = attr_be32(at[NFTA_MATCH_REV], 0),
 					  .info = attr_bytes(at[NFTA_MATCH_INFO]) };
@@ -153,7 +153,8 @@ struct xt_extension xt_extension_of(const struct nlattr *const *at)
 	return extension;
 }
 
-size_t xt_extension_at(const void *entries, size_t at, size_t end, struct xt_extension *ret)
+size_t firewall_xt_extension_at(const void *entries, size_t at, size_t end,
+				struct xt_extension *ret)
 {
 	const uint8_t *bytes = (const uint8_t *)entries + at;
 	struct xt_entry_match head;

@@ -36,8 +36,8 @@ bool firewall_legacy_has(size_t family, const char *prefix)
 }
 
 /* IPv4 and IPv6 use the same option numbers and header structs. */
-int xt_table_read(int fd, int level, const char *name, size_t max, struct ipt_getinfo *info,
-		  uint8_t **ret, struct err *err)
+int firewall_xt_table_read(int fd, int level, const char *name, size_t max,
+			   struct ipt_getinfo *info, uint8_t **ret, struct err *err)
 {
 	struct ipt_get_entries head = { 0 };
 	socklen_t len = sizeof(*info);
@@ -70,7 +70,7 @@ void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 	fd = socket(family == FIREWALL_V4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
-	if (xt_table_read(fd, level, name, TABLE_BYTES_MAX, &info, &entries, NULL) == 0)
+	if (firewall_xt_table_read(fd, level, name, TABLE_BYTES_MAX, &info, &entries, NULL) == 0)
 		*ret = (struct firewall_legacy){ info.size, entries, info.hook_entry[hook],
 						 info.underflow[hook] };
 	else
@@ -148,7 +148,7 @@ static enum firewall_match match_rule(const struct firewall_legacy *table,
 		struct xt_extension match;
 		enum firewall_match one;
 
-		at = xt_extension_at(table->entries, at, rule->target, &match);
+		at = firewall_xt_extension_at(table->entries, at, rule->target, &match);
 		if (at == 0)
 			return FIREWALL_MAYBE;
 		one = firewall_xt_match(walk, &match);
@@ -170,7 +170,7 @@ static enum firewall_verdict follow_target(const struct firewall_legacy *table,
 	enum firewall_verdict outcome;
 	int32_t verdict;
 
-	if (xt_extension_at(table->entries, rule->target, rule->next, &target) == 0)
+	if (firewall_xt_extension_at(table->entries, rule->target, rule->next, &target) == 0)
 		return FIREWALL_PASS;
 	if (target.name[0])
 		return firewall_xt_target(target.name);

@@ -83,12 +83,12 @@ static const uint8_t *fetch(const struct run *run, const struct nlattr *reg, siz
 
 static bool decode_verdict(struct run *run, const struct nlattr *nest)
 {
-	const struct nlattr *verdict = attr_in(nest, NFTA_DATA_VERDICT);
+	const struct nlattr *verdict = netlink_attr_in(nest, NFTA_DATA_VERDICT);
 
 	if (!verdict)
 		return false;
-	run->verdict = (int32_t)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT);
-	attr_text(attr_in(verdict, NFTA_VERDICT_CHAIN), run->target, sizeof(run->target));
+	run->verdict = (int32_t)attr_be32(netlink_attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT);
+	attr_text(netlink_attr_in(verdict, NFTA_VERDICT_CHAIN), run->target, sizeof(run->target));
 	return true;
 }
 
@@ -215,7 +215,8 @@ static void decode_element(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *list = nft_attr(message, NFTA_SET_ELEM_LIST_ELEMENTS);
 
-	decode_verdict(arg, attr_in(attr_in(list, NFTA_LIST_ELEM), NFTA_SET_ELEM_DATA));
+	decode_verdict(arg,
+		       netlink_attr_in(netlink_attr_in(list, NFTA_LIST_ELEM), NFTA_SET_ELEM_DATA));
 }
 
 /* Lets the kernel search the set, which also works for intervals. A NULL key asks for the catch-all
@@ -266,7 +267,7 @@ static void run_lookup(struct run *run, const struct nlattr *const *at)
 
 static void run_match(struct run *run, const struct nlattr *const *at)
 {
-	struct xt_extension match = xt_extension_of(at);
+	struct xt_extension match = firewall_xt_extension_of(at);
 
 	narrow(run, firewall_xt_match(run->walk, &match));
 }
@@ -275,7 +276,7 @@ static void run_match(struct run *run, const struct nlattr *const *at)
 
 static void run_target(struct run *run, const struct nlattr *const *at)
 {
-	struct xt_extension target = xt_extension_of(at);
+	struct xt_extension target = firewall_xt_extension_of(at);
 	enum firewall_verdict outcome = firewall_xt_target(target.name);
 
 	if (outcome != FIREWALL_NEXT)

@@ -139,10 +139,11 @@ struct xt_extension {
 };
 
 /* Decodes an expression "match" or "target" of iptables-nft. */
-struct xt_extension xt_extension_of(const struct nlattr *const *at);
+struct xt_extension firewall_xt_extension_of(const struct nlattr *const *at);
 /* Decodes the extension at an offset of iptables-legacy's `entries`, and returns the offset behind
  * it. Returns 0, and names the extension "?", if it does not fit before `end`. */
-size_t xt_extension_at(const void *entries, size_t at, size_t end, struct xt_extension *ret);
+size_t firewall_xt_extension_at(const void *entries, size_t at, size_t end,
+				struct xt_extension *ret);
 
 /* ---- allow.c */
 
@@ -238,8 +239,8 @@ void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 /* Reads a table of at most `max` bytes through an IP socket. The caller frees *ret, also after a
  * failure. -EAGAIN means that another program has replaced the table meanwhile. */
 struct ipt_getinfo;
-int xt_table_read(int fd, int level, const char *name, size_t max, struct ipt_getinfo *info,
-		  uint8_t **ret, struct err *err);
+int firewall_xt_table_read(int fd, int level, const char *name, size_t max,
+			   struct ipt_getinfo *info, uint8_t **ret, struct err *err);
 bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk);
 
 /* ---- packets between agents (ports.c) */
@@ -262,7 +263,7 @@ struct firewall_packet {
 	char dev[IFNAME_LEN_MAX + 1];
 
 	/* The result is a chain that is certain to drop the packet. */
-	enum hint_tool tool; /* HINT_UNKNOWN: there is none */
+	enum firewall_hint_tool tool; /* HINT_UNKNOWN: there is none */
 	struct firewall_chain chain;
 };
 

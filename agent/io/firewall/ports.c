@@ -59,8 +59,8 @@ static void evaluate_chain(struct netlink *nl, const struct firewall_chain *chai
 	if (!firewall_chain_sees(chain, family_of(packet)) || !firewall_nft_drops(nl, chain, &walk))
 		return;
 	packet->chain = *chain;
-	packet->tool =
-		hint_tool_of(firewall_chain_family(chain), chain->table, chain->name, walk.met_ufw);
+	packet->tool = firewall_hint_tool_of(firewall_chain_family(chain), chain->table,
+					     chain->name, walk.met_ufw);
 }
 
 static void evaluate_legacy(size_t family, uint32_t hook, struct firewall_packet *packets, size_t n)

@@ -317,7 +317,8 @@ void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 static void visit_answer(void *arg, const struct nlmsghdr *entry)
 {
 	const struct conntrack_visitor *visitor = arg;
-	struct tuple t = decode_tuple(attr_find(entry, sizeof(struct nfgenmsg), CTA_TUPLE_REPLY));
+	struct tuple t =
+		decode_tuple(netlink_attr_find(entry, sizeof(struct nfgenmsg), CTA_TUPLE_REPLY));
 	struct conntrack_entry answer = { { t.ip, t.to_ip }, { t.port, t.to_port }, t.protocol };
 
 	visitor->visit(visitor->arg, &answer);

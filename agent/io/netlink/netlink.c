@@ -226,7 +226,7 @@ static const char *added_text(const struct nlmsghdr *message)
 		return NULL;
 	if (!(message->nlmsg_flags & NLM_F_CAPPED))
 		skip += refusal->msg.nlmsg_len - sizeof(refusal->msg);
-	text = attr_find(message, skip, NLMSGERR_ATTR_MSG);
+	text = netlink_attr_find(message, skip, NLMSGERR_ATTR_MSG);
 	if (text && mnl_attr_validate(text, MNL_TYPE_NUL_STRING) >= 0)
 		return mnl_attr_get_str(text);
 	return NULL;
@@ -534,7 +534,7 @@ struct wanted_attr {
 static void copy_wanted_attr(void *arg, const struct nlmsghdr *message)
 {
 	const struct wanted_attr *want = arg;
-	struct bytes value = attr_bytes(attr_find(message, want->extra, want->type));
+	struct bytes value = attr_bytes(netlink_attr_find(message, want->extra, want->type));
 
 	if (value.len > 0)
 		memcpy(want->ret, value.data, value.len < want->size ? value.len : want->size);
@@ -564,7 +564,7 @@ int netlink_find_family(struct netlink *nl, const char *name, uint16_t *ret, str
 
 enum { ATTR_TYPES_MAX = 32 };
 
-const struct nlattr *attr_find(const struct nlmsghdr *message, size_t extra, uint16_t type)
+const struct nlattr *netlink_attr_find(const struct nlmsghdr *message, size_t extra, uint16_t type)
 {
 	const struct nlattr *table[ATTR_TYPES_MAX];
 
@@ -573,7 +573,7 @@ const struct nlattr *attr_find(const struct nlmsghdr *message, size_t extra, uin
 	return table[type];
 }
 
-const struct nlattr *attr_in(const struct nlattr *nest, uint16_t type)
+const struct nlattr *netlink_attr_in(const struct nlattr *nest, uint16_t type)
 {
 	const struct nlattr *table[ATTR_TYPES_MAX];
 

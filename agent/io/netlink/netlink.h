@@ -2,7 +2,7 @@
 #pragma once
 /*
  * This folder converts between netlink messages and plain structs: rtnl.c for links, addresses,
- * routes and neighbours, wireguard.c and conntrack.c for their families. host.c answers questions
+ * routes and neighbours, wg.c and conntrack.c for their families. host.c answers questions
  * about the machine. Which objects should exist is not known here, but in dataplane/.
  *
  * Netlink access to the kernel: one blocking socket, batches of requests, and dumps.
@@ -217,8 +217,8 @@ static inline void attr_nested(const struct nlattr *nest, const struct nlattr *t
 
 /* These two return one attribute, of a message or of a nest, or NULL. Code that needs many
  * attributes of many messages fills a table instead. */
-const struct nlattr *attr_find(const struct nlmsghdr *message, size_t extra, uint16_t type);
-const struct nlattr *attr_in(const struct nlattr *nest, uint16_t type);
+const struct nlattr *netlink_attr_find(const struct nlmsghdr *message, size_t extra, uint16_t type);
+const struct nlattr *netlink_attr_in(const struct nlattr *nest, uint16_t type);
 
 /* Walk a list: the first inside `nest` when `previous` is NULL, then each next; NULL at the end. */
 static inline const struct nlattr *attr_next(const struct nlattr *nest,
@@ -481,12 +481,12 @@ const struct rtnl_link *rtnl_link_named(const struct rtnl_links *list, const cha
 /* ---- traffic control */
 
 /* Fills the message's struct tcmsg, and returns the message. */
-struct nlmsghdr *tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
-			    uint32_t handle, uint32_t info);
+struct nlmsghdr *rtnl_tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
+				 uint32_t handle, uint32_t info);
 
 /* Adds the qdisc clsact, which unlike `ingress` can hold other programs' filters in both
  * directions. If the link has either qdisc already, that one stays. */
-void tc_put_clsact(struct netlink_batch *batch, uint32_t ifindex);
+void rtnl_put_clsact(struct netlink_batch *batch, uint32_t ifindex);
 
 /* These are about the filters at a link's ingress (tc.c). */
 
@@ -502,7 +502,7 @@ void tc_put_removal(struct netlink_batch *batch, uint32_t ifindex, uint16_t prio
 int tc_read_filters(struct netlink *route, uint32_t ifindex, netlink_visit visit, void *arg,
 		    struct err *err);
 
-/* ---- wireguard.c */
+/* ---- wg.c */
 
 /*
  * Reads and changes WireGuard devices by generic netlink (linux/wireguard.h), for dataplane/. The
@@ -555,7 +555,7 @@ int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err);
 int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
 		   size_t *ret_n, struct err *err);
 
-/* ---- hostport.c */
+/* ---- port_mapping.c */
 
 /* A hostPort at one address of the node: one element of a map in table inet weft. */
 

@@ -79,10 +79,11 @@ static void read_vxlan(const struct nlattr *data, struct rtnl_vxlan *ret)
 
 static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 {
-	const struct nlattr *inet6 = attr_in(spec, AF_INET6);
-	const struct nlattr *mode = attr_in(inet6, IFLA_INET6_ADDR_GEN_MODE);
-	struct bytes conf = attr_bytes(attr_in(attr_in(spec, AF_INET), IFLA_INET_CONF));
-	struct bytes conf6 = attr_bytes(attr_in(inet6, IFLA_INET6_CONF));
+	const struct nlattr *inet6 = netlink_attr_in(spec, AF_INET6);
+	const struct nlattr *mode = netlink_attr_in(inet6, IFLA_INET6_ADDR_GEN_MODE);
+	struct bytes conf =
+		attr_bytes(netlink_attr_in(netlink_attr_in(spec, AF_INET), IFLA_INET_CONF));
+	struct bytes conf6 = attr_bytes(netlink_attr_in(inet6, IFLA_INET6_CONF));
 	size_t len = sizeof(ret->inet) - sizeof(ret->inet[0]);
 	uint32_t values[DEVCONF_DISABLE_IPV6 + 1];
 
@@ -544,8 +545,8 @@ void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t 
 
 /* ---- traffic control */
 
-struct nlmsghdr *tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
-			    uint32_t handle, uint32_t info)
+struct nlmsghdr *rtnl_tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
+				 uint32_t handle, uint32_t info)
 {
 	*(struct tcmsg *)mnl_nlmsg_get_payload(message) = (struct tcmsg){
 		.tcm_ifindex = (int)ifindex,
@@ -556,13 +557,13 @@ struct nlmsghdr *tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t
 	return message;
 }
 
-void tc_put_clsact(struct netlink_batch *batch, uint32_t ifindex)
+void rtnl_put_clsact(struct netlink_batch *batch, uint32_t ifindex)
 {
 	struct nlmsghdr *message = netlink_batch_add(batch, RTM_NEWQDISC, NLM_F_CREATE | NLM_F_EXCL,
 						     sizeof(struct tcmsg), netlink_name_text,
 						     "qdisc clsact");
 
-	tc_address(message, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
+	rtnl_tc_address(message, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
 	mnl_attr_put_strz(message, TCA_KIND, "clsact");
 	netlink_batch_tolerate(batch, EEXIST);
 	netlink_batch_explain(batch, ENOENT,

@@ -22,8 +22,8 @@ struct nlmsghdr *tc_put_u32(struct netlink_batch *batch, uint32_t ifindex, uint1
 	memcpy(room, &selector, sizeof(selector));
 	if (key)
 		memcpy(room + sizeof(selector), key, sizeof(*key));
-	tc_address(message, ifindex, INGRESS_HOOK, 0,
-		   TC_H_MAKE((uint32_t)priority << 16, htobe16(ETH_P_ALL)));
+	rtnl_tc_address(message, ifindex, INGRESS_HOOK, 0,
+			TC_H_MAKE((uint32_t)priority << 16, htobe16(ETH_P_ALL)));
 	mnl_attr_put_strz(message, TCA_KIND, "u32");
 	*ret_options = mnl_attr_nest_start(message, TCA_OPTIONS);
 	mnl_attr_put(message, TCA_U32_SEL, key ? sizeof(room) : sizeof(selector), room);
@@ -52,9 +52,9 @@ void tc_put_redirect(struct netlink_batch *batch, uint32_t ifindex, uint16_t pri
 
 void tc_put_removal(struct netlink_batch *batch, uint32_t ifindex, uint16_t priority)
 {
-	tc_address(netlink_batch_add(batch, RTM_DELTFILTER, 0, sizeof(struct tcmsg),
-				     netlink_name_text, "the old filter"),
-		   ifindex, INGRESS_HOOK, 0, (uint32_t)priority << 16);
+	rtnl_tc_address(netlink_batch_add(batch, RTM_DELTFILTER, 0, sizeof(struct tcmsg),
+					  netlink_name_text, "the old filter"),
+			ifindex, INGRESS_HOOK, 0, (uint32_t)priority << 16);
 }
 
 int tc_read_filters(struct netlink *route, uint32_t ifindex, netlink_visit visit, void *arg,
@@ -63,6 +63,6 @@ int tc_read_filters(struct netlink *route, uint32_t ifindex, netlink_visit visit
 	char buffer[64];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETTFILTER, sizeof(struct tcmsg));
 
-	tc_address(request, ifindex, INGRESS_HOOK, 0, 0);
+	rtnl_tc_address(request, ifindex, INGRESS_HOOK, 0, 0);
 	return netlink_dump(route, request, visit, NULL, arg, err);
 }

@@ -74,7 +74,7 @@ static uint32_t hash_rule(struct nftnl_rule *rule)
 	struct bytes expressions;
 
 	nftnl_rule_nlmsg_build_payload(message, rule);
-	expressions = attr_bytes(attr_find(message, 0, NFTA_RULE_EXPRESSIONS));
+	expressions = attr_bytes(netlink_attr_find(message, 0, NFTA_RULE_EXPRESSIONS));
 	return (uint32_t)siphash24(key, expressions.data, expressions.len);
 }
 

@@ -181,7 +181,7 @@ void nft_read_comment(const struct nlattr *userdata, char *out, size_t size)
 
 const struct nlattr *nft_attr(const struct nlmsghdr *message, uint16_t type)
 {
-	return attr_find(message, sizeof(struct nfgenmsg), type);
+	return netlink_attr_find(message, sizeof(struct nfgenmsg), type);
 }
 
 void nft_read_name(const struct nlmsghdr *message, char *out, size_t size)
@@ -191,5 +191,5 @@ void nft_read_name(const struct nlmsghdr *message, char *out, size_t size)
 
 struct bytes nft_value(const struct nlattr *nest)
 {
-	return attr_bytes(attr_in(nest, NFTA_DATA_VALUE));
+	return attr_bytes(netlink_attr_in(nest, NFTA_DATA_VALUE));
 }

@@ -25,7 +25,7 @@ static int publish(const char *path, const char *name, struct bytes content, uns
 	return result;
 }
 
-int cni_host_install(const char *from, const char *bin_dir, struct err *err)
+int cni_install_program(const char *from, const char *bin_dir, struct err *err)
 {
 	struct bytes program;
 	int result = file_read_public(from, PROGRAM_MAX, &program, err);
@@ -37,12 +37,13 @@ int cni_host_install(const char *from, const char *bin_dir, struct err *err)
 	return result;
 }
 
-int cni_host_configure(const char *conf_dir, const char *name, struct bytes text, struct err *err)
+int cni_install_configure(const char *conf_dir, const char *name, struct bytes text,
+			  struct err *err)
 {
 	return publish(conf_dir, name, text, 0644, err);
 }
 
-bool cni_host_mentions(const char *conf_dir, const char *name, const char *word)
+bool cni_install_mentions(const char *conf_dir, const char *name, const char *word)
 {
 	char path[FILES_PATH_MAX + 1 + CNI_NAME_MAX];
 	struct bytes text;
@@ -56,7 +57,7 @@ bool cni_host_mentions(const char *conf_dir, const char *name, const char *word)
 	return found;
 }
 
-bool cni_host_has_plugin(const char *bin_dir, const char *name, bool in_container)
+bool cni_install_has_plugin(const char *bin_dir, const char *name, bool in_container)
 {
 	int fd = open(bin_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	bool has = fd >= 0 && faccessat(fd, name, X_OK, 0) == 0;
@@ -81,16 +82,16 @@ static bool may_have_others(const char *bin_dir, bool in_container)
 	while (!has && (entry = readdir(dir)))
 		has = entry->d_name[0] != '.' && strcmp(entry->d_name, "weft") != 0 &&
 		      strncmp(entry->d_name, "weft.", strlen("weft.")) != 0 &&
-		      cni_host_has_plugin(bin_dir, entry->d_name, in_container);
+		      cni_install_has_plugin(bin_dir, entry->d_name, in_container);
 	closedir(dir);
 	return has;
 }
 
-const char *cni_host_lacking(const char *bin_dir, const char *bin_also, const char *name,
-			     bool in_container)
+const char *cni_install_lacking(const char *bin_dir, const char *bin_also, const char *name,
+				bool in_container)
 {
-	bool first = cni_host_has_plugin(bin_dir, name, in_container);
-	bool second = cni_host_has_plugin(bin_also, name, in_container);
+	bool first = cni_install_has_plugin(bin_dir, name, in_container);
+	bool second = cni_install_has_plugin(bin_also, name, in_container);
 
 	if (!first && may_have_others(bin_dir, in_container))
 		return bin_dir;
@@ -107,7 +108,7 @@ static bool is_network(const char *name)
 		       strcmp(dot, ".json") == 0);
 }
 
-bool cni_host_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1])
+bool cni_install_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1])
 {
 	DIR *dir = opendir(conf_dir);
 	const struct dirent *entry;
@@ -124,12 +125,13 @@ bool cni_host_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1])
 	return whole;
 }
 
-bool cni_host_is_shadowed(const char *conf_dir, const char *name, char ret[static CNI_NAME_MAX + 1])
+bool cni_install_is_shadowed(const char *conf_dir, const char *name,
+			     char ret[static CNI_NAME_MAX + 1])
 {
-	return cni_host_first(conf_dir, ret) && ret[0] && strcmp(ret, name) < 0;
+	return cni_install_first(conf_dir, ret) && ret[0] && strcmp(ret, name) < 0;
 }
 
-bool cni_host_has_like(const char *conf_dir, const char *word)
+bool cni_install_has_like(const char *conf_dir, const char *word)
 {
 	DIR *dir = opendir(conf_dir);
 	const struct dirent *entry;

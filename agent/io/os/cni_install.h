@@ -16,25 +16,26 @@ enum { CNI_NAME_MAX = 255 };
 
 /* Copies the program at `from` to `bin_dir`/weft. Returns 1 if it was copied, 0 if it was the same
  * already. */
-int cni_host_install(const char *from, const char *bin_dir, struct err *err);
+int cni_install_program(const char *from, const char *bin_dir, struct err *err);
 /* Is that plugin in the runtime's directory? `in_container`: a symbolic link counts, because only
  * the host can follow it. The plugins of k3s and MicroK8s are such links. */
-bool cni_host_has_plugin(const char *bin_dir, const char *name, bool in_container);
+bool cni_install_has_plugin(const char *bin_dir, const char *name, bool in_container);
 /* The runtime searches one of the two directories, and we do not know which. Returns a directory
  * that lacks the plugin, or NULL. A directory with no plugin but ours does not count, because we
  * may have created it. */
-const char *cni_host_lacking(const char *bin_dir, const char *bin_also, const char *name,
-			     bool in_container);
+const char *cni_install_lacking(const char *bin_dir, const char *bin_also, const char *name,
+				bool in_container);
 /* Writes the configuration under that name. Returns 1 if it was written, 0 if it was the same
  * already. */
-int cni_host_configure(const char *conf_dir, const char *name, struct bytes text, struct err *err);
+int cni_install_configure(const char *conf_dir, const char *name, struct bytes text,
+			  struct err *err);
 /* Does the named configuration file contain this word? */
-bool cni_host_mentions(const char *conf_dir, const char *name, const char *word);
+bool cni_install_mentions(const char *conf_dir, const char *name, const char *word);
 /* Runtimes use the network whose file sorts first; "" if there is none, or no directory. Returns
  * false if the directory cannot be read. */
-bool cni_host_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1]);
+bool cni_install_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1]);
 /* Returns true if the first file sorts before `name`. */
-bool cni_host_is_shadowed(const char *conf_dir, const char *name,
-			  char ret[static CNI_NAME_MAX + 1]);
+bool cni_install_is_shadowed(const char *conf_dir, const char *name,
+			     char ret[static CNI_NAME_MAX + 1]);
 /* Is there a network whose file has this word in its name? */
-bool cni_host_has_like(const char *conf_dir, const char *word);
+bool cni_install_has_like(const char *conf_dir, const char *word);

@@ -73,7 +73,7 @@ int file_publish(const struct directory *dir, const char *name, struct bytes con
 		 struct err *err);
 int file_rename(const struct directory *dir, const char *from, const char *to, struct err *err);
 /* Writes all bytes. Returns 0 or -errno. */
-int fd_write_all(int fd, struct bytes bytes);
+int file_write_all(int fd, struct bytes bytes);
 
 /* ---- removing our files */
 
@@ -86,5 +86,5 @@ int fd_write_all(int fd, struct bytes bytes);
  * writer (NAME.new) and files that were set aside (NAME.lost-NUMBER). A symbolic link, directory or
  * device of such a name is not ours. Goes on after a failure. Returns 0 or the first failure;
  * *ret_n: the number of files removed. */
-int sweep_directory(const struct directory *dir, size_t n, const char *const names[],
+int directory_sweep(const struct directory *dir, size_t n, const char *const names[],
 		    uint32_t *ret_n, struct err *err);

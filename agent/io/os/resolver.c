@@ -7,17 +7,17 @@
 
 #include "io/os/sockaddr.h"
 
-static void copy_addresses(struct dns_query *query, const struct addrinfo *found, uint8_t len)
+static void copy_addresses(struct resolver_query *query, const struct addrinfo *found, uint8_t len)
 {
 	for (; found && query->n < NAMES_ADDRESSES_MAX; found = found->ai_next) {
-		struct endpoint at = endpoint_of_sockaddr(found->ai_addr);
+		struct endpoint at = sockaddr_to_endpoint(found->ai_addr);
 
 		if (at.ip_len == len)
 			query->ip[query->n++] = endpoint_ip(&at);
 	}
 }
 
-void dns_resolve(struct dns_query *query)
+void resolver_lookup(struct resolver_query *query)
 {
 	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
 	struct addrinfo *found = NULL;

@@ -5,7 +5,7 @@
 
 enum { NAMES_ADDRESSES_MAX = 16 }; /* further addresses of a name are ignored */
 
-struct dns_query {
+struct resolver_query {
 	const char *host; /* borrowed */
 	bool prefer_ipv6; /* if the name has addresses of both families */
 	size_t n;
@@ -14,4 +14,4 @@ struct dns_query {
 };
 
 /* Blocks, so call it on a worker: DNS may be slow, or missing while a machine boots. */
-void dns_resolve(struct dns_query *query);
+void resolver_lookup(struct resolver_query *query);

@@ -49,19 +49,19 @@ static int send_message(const char *socket_name, const char *state, const char *
 	return result;
 }
 
-int notify_send(const char *socket_name, const char *state, const char *status, struct err *err)
+int sd_notify_send(const char *socket_name, const char *state, const char *status, struct err *err)
 {
 	int result = send_message(socket_name, state, status, 0);
 
 	return result < 0 ? err_set(err, -result, "send %s to '%s'", state, socket_name) : 0;
 }
 
-void notify_try_send(const char *socket_name, const char *state, const char *status)
+void sd_notify_try_send(const char *socket_name, const char *state, const char *status)
 {
 	(void)send_message(socket_name, state, status, MSG_DONTWAIT);
 }
 
-uint64_t notify_watchdog_ms(const char *usec, const char *pid, int own_pid)
+uint64_t sd_notify_watchdog_ms(const char *usec, const char *pid, int own_pid)
 {
 	uint64_t period_us, meant;
 

@@ -12,9 +12,9 @@ enum { NOTIFY_STATUS_MAX = 400 }; /* the rest is cut */
 
 /* `socket` is the value of NOTIFY_SOCKET; with NULL nothing is sent. `state` is like "READY=1", or
  * empty. `status` is a sentence for `systemctl status`, or NULL; it may come from outside. */
-int notify_send(const char *socket, const char *state, const char *status, struct err *err);
+int sd_notify_send(const char *socket, const char *state, const char *status, struct err *err);
 /* Never blocks, and loses the message if the manager is busy. Use it for messages that repeat. */
-void notify_try_send(const char *socket, const char *state, const char *status);
+void sd_notify_try_send(const char *socket, const char *state, const char *status);
 
 /* Parses WATCHDOG_USEC and WATCHDOG_PID, which may be NULL. Returns 0 if we have no watchdog. */
-uint64_t notify_watchdog_ms(const char *usec, const char *pid, int own_pid);
+uint64_t sd_notify_watchdog_ms(const char *usec, const char *pid, int own_pid);

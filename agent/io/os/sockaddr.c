@@ -7,7 +7,7 @@
 
 static const uint8_t v4_mapped[12] = { [10] = 0xff, [11] = 0xff };
 
-struct endpoint endpoint_of_sockaddr(const struct sockaddr *address)
+struct endpoint sockaddr_to_endpoint(const struct sockaddr *address)
 {
 	struct endpoint endpoint = { 0 };
 

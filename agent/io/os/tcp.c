@@ -73,7 +73,7 @@ static int tcp_socket_listener(struct ip only_ip, uint16_t port)
 
 /* ---- connections that have not sent HELLO yet */
 
-static size_t position_of(const struct backlog *backlog, const struct tcp_conn *conn)
+static size_t position_of(const struct tcp_backlog *backlog, const struct tcp_conn *conn)
 {
 	size_t i = 0;
 
@@ -89,8 +89,8 @@ static bool goes_before(const struct backlog_entry *younger, const struct backlo
 	return older->trusted && !younger->trusted;
 }
 
-struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
-			       const struct endpoint *from)
+struct tcp_conn *tcp_backlog_enter(struct tcp_backlog *backlog, struct tcp_conn *conn,
+				   const struct endpoint *from)
 {
 	struct reader r = reader_of((struct bytes){ from->ip, from->ip_len });
 	struct backlog_entry entry = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
@@ -106,11 +106,11 @@ struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
 		if (goes_before(&backlog->entries[i], victim))
 			victim = &backlog->entries[i];
 	conn = victim->conn;
-	backlog_leave(backlog, conn);
+	tcp_backlog_leave(backlog, conn);
 	return conn;
 }
 
-void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn)
+void tcp_backlog_trust(struct tcp_backlog *backlog, const struct tcp_conn *conn)
 {
 	size_t at = position_of(backlog, conn);
 
@@ -118,7 +118,7 @@ void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn)
 		backlog->entries[at].trusted = true;
 }
 
-void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn)
+void tcp_backlog_leave(struct tcp_backlog *backlog, const struct tcp_conn *conn)
 {
 	size_t at = position_of(backlog, conn);
 	uint64_t source;
@@ -506,7 +506,7 @@ static void accept_conn(struct tcp *tcp, int fd)
 	tcp->n_accepted++;
 	if (uv_tcp_open(&conn->tcp_handle, fd) == 0 &&
 	    uv_tcp_getpeername(&conn->tcp_handle, (struct sockaddr *)&address, &len) == 0)
-		from = endpoint_of_sockaddr((struct sockaddr *)&address);
+		from = sockaddr_to_endpoint((struct sockaddr *)&address);
 	if (from.ip_len == 0) {
 		conn_close(conn, "");
 		return;
@@ -518,8 +518,9 @@ static void accept_conn(struct tcp *tcp, int fd)
 		return;
 	if (tcp->n_accepted > TCP_ACCEPTED_MAX)
 		close_oldest_draining(tcp);
-	displaced = tcp->n_accepted > TCP_ACCEPTED_MAX ? conn
-						       : backlog_enter(&tcp->backlog, conn, &from);
+	displaced = tcp->n_accepted > TCP_ACCEPTED_MAX
+			    ? conn
+			    : tcp_backlog_enter(&tcp->backlog, conn, &from);
 	if (displaced) {
 		tcp->owner->displaced(tcp->arg, displaced);
 		conn_close(displaced, "too many connections");
@@ -639,12 +640,12 @@ void *tcp_user(const struct tcp_conn *conn)
 
 void tcp_trust(struct tcp_conn *conn)
 {
-	backlog_trust(&conn->tcp->backlog, conn);
+	tcp_backlog_trust(&conn->tcp->backlog, conn);
 }
 
 void tcp_identified(struct tcp_conn *conn)
 {
-	backlog_leave(&conn->tcp->backlog, conn);
+	tcp_backlog_leave(&conn->tcp->backlog, conn);
 }
 
 bool tcp_is_open(const struct tcp_conn *conn)
@@ -659,6 +660,6 @@ struct ip tcp_local_ip(const struct tcp_conn *conn)
 
 	(void)uv_tcp_getsockname(&conn->tcp_handle, (struct sockaddr *)&address,
 				 &(int){ sizeof(address) });
-	local = endpoint_of_sockaddr((struct sockaddr *)&address);
+	local = sockaddr_to_endpoint((struct sockaddr *)&address);
 	return endpoint_ip(&local);
 }

@@ -31,7 +31,7 @@ enum { BACKLOG_MAX = 256 };
 
 struct tcp_conn;
 
-struct backlog {
+struct tcp_backlog {
 	size_t n;
 	struct backlog_entry {
 		struct tcp_conn *conn;
@@ -42,11 +42,11 @@ struct backlog {
 };
 
 /* Returns the conn that must be closed, which may be the new one, or NULL. */
-struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
-			       const struct endpoint *from);
+struct tcp_conn *tcp_backlog_enter(struct tcp_backlog *backlog, struct tcp_conn *conn,
+				   const struct endpoint *from);
 /* These two ignore a conn that is not in the backlog. */
-void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn);
-void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn);
+void tcp_backlog_trust(struct tcp_backlog *backlog, const struct tcp_conn *conn);
+void tcp_backlog_leave(struct tcp_backlog *backlog, const struct tcp_conn *conn);
 
 enum {
 	/* 448: the core's connections, and some that drain */
@@ -92,7 +92,7 @@ struct tcp {
 	uint32_t n_flagged;          /* conns for which tcp_turn() has something to do */
 	uint32_t n_accepted;
 	size_t queued; /* bytes, of all conns */
-	struct backlog backlog;
+	struct tcp_backlog backlog;
 	struct tcp_share accepting;
 	uint64_t resume_ms; /* when to accept again after EMFILE, by uv_now(); or 0 */
 	bool listening;     /* the listener's handle is not closed */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The sockets with which core/route/probe_tcp.c tests whether a path carries TCP. */
+/* The sockets with which core/route/path_tcp.c tests whether a path carries TCP. */
 #include "io/os/tcp_probe.h"
 
 #include <errno.h>

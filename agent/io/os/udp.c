@@ -45,7 +45,7 @@ static bool receive_datagram(struct udp *udp)
 	if (got < 0)
 		return false;
 	datagram = (struct udp_datagram){
-		.remote = endpoint_of_sockaddr((struct sockaddr *)&from),
+		.remote = sockaddr_to_endpoint((struct sockaddr *)&from),
 		.head = { head, got < UDP_HEAD_MAX ? (size_t)got : UDP_HEAD_MAX },
 		.len = (size_t)got,
 		.backlog = udp->backlog,

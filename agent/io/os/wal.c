@@ -24,17 +24,17 @@ struct store_job {
 
 /* The work of one worker run: consecutive appends, or one replacement. */
 struct batch {
-	struct store_log *log;
+	struct wal_file *log;
 	struct store_job *jobs; /* owned */
 	struct err err;         /* code 0: all went well */
 };
 
-void store_init(struct store *store, struct loop *loop, const struct store_settings *settings,
-		store_callback stored, void *arg)
+void wal_init(struct wal *store, struct loop *loop, const struct wal_settings *settings,
+	      store_callback stored, void *arg)
 {
-	*store = (struct store){ .loop = loop, .stored = stored, .arg = arg };
+	*store = (struct wal){ .loop = loop, .stored = stored, .arg = arg };
 	for (int i = 0; i < STORE_FILE_COUNT; i++) {
-		struct store_log *log = &store->logs[i];
+		struct wal_file *log = &store->logs[i];
 		struct bytes header = settings->headers[i];
 
 		assert(header.len <= sizeof(log->header));
@@ -50,10 +50,10 @@ void store_init(struct store *store, struct loop *loop, const struct store_setti
 	}
 }
 
-void store_done(struct store *store)
+void wal_done(struct wal *store)
 {
 	for (int i = 0; i < STORE_FILE_COUNT; i++) {
-		struct store_log *log = &store->logs[i];
+		struct wal_file *log = &store->logs[i];
 
 		assert(!log->busy && !log->first);
 		if (log->fd >= 0)
@@ -64,9 +64,9 @@ void store_done(struct store *store)
 
 /* ---- start */
 
-int store_read(struct store *store, enum store_file file, struct bytes *ret, struct err *err)
+int wal_read(struct wal *store, enum store_file file, struct bytes *ret, struct err *err)
 {
-	struct store_log *log = &store->logs[file];
+	struct wal_file *log = &store->logs[file];
 	struct err refused = { 0 };
 	int result = file_read(log->dir, log->name, STORE_FILE_BYTES_MAX, ret, &refused);
 
@@ -77,9 +77,9 @@ int store_read(struct store *store, enum store_file file, struct bytes *ret, str
 	return result < 0 ? err_set(err, refused.code, "%s", refused.text) : 0;
 }
 
-int store_begin(struct store *store, enum store_file file, uint64_t good_len, struct err *err)
+int wal_begin(struct wal *store, enum store_file file, uint64_t good_len, struct err *err)
 {
-	struct store_log *log = &store->logs[file];
+	struct wal_file *log = &store->logs[file];
 
 	assert(log->fd < 0);
 	log->fd =
@@ -99,18 +99,18 @@ int store_begin(struct store *store, enum store_file file, uint64_t good_len, st
 	return directory_sync(log->dir, err);
 }
 
-int store_lose(struct store *store, enum store_file file, uint64_t number, struct err *err)
+int wal_lose(struct wal *store, enum store_file file, uint64_t number, struct err *err)
 {
-	struct store_log *log = &store->logs[file];
+	struct wal_file *log = &store->logs[file];
 	char lost[FILES_NAME_MAX];
 
 	snprintf(lost, sizeof(lost), "%s.lost-%llu", log->name, (unsigned long long)number);
 	return file_rename(log->dir, log->name, lost, err);
 }
 
-bool store_was_lost(const struct store *store, enum store_file file)
+bool wal_was_lost(const struct wal *store, enum store_file file)
 {
-	const struct store_log *log = &store->logs[file];
+	const struct wal_file *log = &store->logs[file];
 	char pattern[FILES_PATH_MAX + FILES_NAME_MAX];
 	glob_t found = { 0 };
 	bool any;
@@ -124,7 +124,7 @@ bool store_was_lost(const struct store *store, enum store_file file)
 /* ---- writing; on a worker, or at once for the log in /run */
 
 /* Truncates the file to its valid part. */
-static void cut_file(struct store_log *log)
+static void cut_file(struct wal_file *log)
 {
 	log->unclean = ftruncate(log->fd, (off_t)log->size) < 0;
 }
@@ -145,7 +145,7 @@ static struct bytes join_jobs(const struct store_job *jobs, struct bytes front)
 
 static void append_jobs(struct batch *batch)
 {
-	struct store_log *log = batch->log;
+	struct wal_file *log = batch->log;
 	struct bytes front = { .data = log->header, .len = log->size == 0 ? log->header_len : 0 };
 	struct bytes all;
 	int result;
@@ -159,7 +159,7 @@ static void append_jobs(struct batch *batch)
 	}
 	all = join_jobs(batch->jobs, front);
 	result = lseek(log->fd, (off_t)log->size, SEEK_SET) < 0 ? -errno
-								: fd_write_all(log->fd, all);
+								: file_write_all(log->fd, all);
 	if (result == 0 && log->on_disk && fdatasync(log->fd) < 0)
 		result = -errno;
 	if (result < 0) {
@@ -173,7 +173,7 @@ static void append_jobs(struct batch *batch)
 
 static void replace_file(struct batch *batch)
 {
-	struct store_log *log = batch->log;
+	struct wal_file *log = batch->log;
 	struct bytes all = { .data = batch->jobs->data, .len = batch->jobs->len };
 	int fd = file_swap_open(log->dir, log->name, all, 0600, log->on_disk, &batch->err);
 
@@ -200,7 +200,7 @@ static void run_batch(void *arg)
 /* ---- the queue */
 
 /* Takes the jobs from the front of the queue that can share one run. */
-static struct store_job *dequeue_jobs(struct store_log *log)
+static struct store_job *dequeue_jobs(struct wal_file *log)
 {
 	struct store_job *jobs = log->first, *job = jobs;
 
@@ -215,7 +215,7 @@ static struct store_job *dequeue_jobs(struct store_log *log)
 
 static void report_batch(struct batch *batch)
 {
-	struct store *store = batch->log->store;
+	struct wal *store = batch->log->store;
 	char reason[LOG_ERROR_TEXT_MAX];
 	struct store_job *job;
 
@@ -228,12 +228,12 @@ static void report_batch(struct batch *batch)
 	free(batch);
 }
 
-static void next_batch(struct store_log *log);
+static void next_batch(struct wal_file *log);
 
 static void batch_done(void *arg)
 {
 	struct batch *batch = arg;
-	struct store_log *log = batch->log;
+	struct wal_file *log = batch->log;
 
 	/* Start the next batch first: the disk need not wait for the owner. */
 	log->busy = false;
@@ -241,7 +241,7 @@ static void batch_done(void *arg)
 	report_batch(batch);
 }
 
-static void next_batch(struct store_log *log)
+static void next_batch(struct wal_file *log)
 {
 	struct batch *batch;
 
@@ -259,16 +259,16 @@ static void next_batch(struct store_log *log)
 	}
 }
 
-void store_write(struct store *store, enum store_file file, uint64_t tag, bool replace,
-		 struct bytes records)
+void wal_write(struct wal *store, enum store_file file, uint64_t tag, bool replace,
+	       struct bytes records)
 {
-	struct store_log *log = &store->logs[file];
+	struct wal_file *log = &store->logs[file];
 	struct bytes header = { log->header, replace ? log->header_len : 0 };
 	size_t len = header.len + records.len;
 	struct store_job *job = xmalloc(sizeof(*job) + len);
 	struct writer data = writer_to(job->data, len);
 
-	assert(log->busy || log->fd >= 0); /* store_begin() was called */
+	assert(log->busy || log->fd >= 0); /* wal_begin() was called */
 	*job = (struct store_job){ .tag = tag, .replace = replace, .len = len };
 	writer_put(&data, header.data, header.len);
 	writer_put(&data, records.data, records.len);

@@ -28,8 +28,8 @@ enum {
 
 struct store_job;
 
-struct store_log {
-	struct store *store;
+struct wal_file {
+	struct wal *store;
 	const struct directory *dir;
 	const char *name;
 	bool on_disk;
@@ -42,38 +42,38 @@ struct store_log {
 	struct store_job *first, **last; /* owned; waiting, in order */
 };
 
-/* Reports the end of a write, possibly before store_write() returns. text: on error, one clause
+/* Reports the end of a write, possibly before wal_write() returns. text: on error, one clause
  * that names the file; valid during the call. */
 typedef void (*store_callback)(void *arg, uint64_t tag, int error, const char *text);
 
-struct store {
+struct wal {
 	struct loop *loop;
 	store_callback stored;
 	void *arg;
-	struct store_log logs[STORE_FILE_COUNT];
+	struct wal_file logs[STORE_FILE_COUNT];
 };
 
-/* The directories are the caller's, open and locked until store_done(); header: what an empty log
+/* The directories are the caller's, open and locked until wal_done(); header: what an empty log
  * begins with. */
-struct store_settings {
+struct wal_settings {
 	const struct directory *disk, *run;
 	struct bytes headers[STORE_FILE_COUNT];
 };
 
-void store_init(struct store *store, struct loop *loop, const struct store_settings *settings,
-		store_callback stored, void *arg);
-void store_done(struct store *store); /* no write may be pending */
+void wal_init(struct wal *store, struct loop *loop, const struct wal_settings *settings,
+	      store_callback stored, void *arg);
+void wal_done(struct wal *store); /* no write may be pending */
 
 /* Reads the whole file; the caller frees *ret. A missing file is an empty one. -EFBIG: more than
  * STORE_FILE_BYTES_MAX. */
-int store_read(struct store *store, enum store_file file, struct bytes *ret, struct err *err);
+int wal_read(struct wal *store, enum store_file file, struct bytes *ret, struct err *err);
 /* Prepares appending after the first good_len bytes and removes the rest; 0: starts a new file. */
-int store_begin(struct store *store, enum store_file file, uint64_t good_len, struct err *err);
-/* An earlier process called store_lose(), and that file is still there. */
-bool store_was_lost(const struct store *store, enum store_file file);
-/* Renames the file to NAME.lost-NUMBER; store_begin() creates a new one. */
-int store_lose(struct store *store, enum store_file file, uint64_t number, struct err *err);
+int wal_begin(struct wal *store, enum store_file file, uint64_t good_len, struct err *err);
+/* An earlier process called wal_lose(), and that file is still there. */
+bool wal_was_lost(const struct wal *store, enum store_file file);
+/* Renames the file to NAME.lost-NUMBER; wal_begin() creates a new one. */
+int wal_lose(struct wal *store, enum store_file file, uint64_t number, struct err *err);
 
 /* Appends complete records, or replaces all records of the file atomically. Copies the bytes. */
-void store_write(struct store *store, enum store_file file, uint64_t tag, bool replace,
-		 struct bytes records);
+void wal_write(struct wal *store, enum store_file file, uint64_t tag, bool replace,
+	       struct bytes records);

@@ -145,7 +145,7 @@ static void decode_set(struct nft_items *items, const char *name, const struct n
 	set.key_len = attr_be32(nft_attr(message, NFTA_SET_KEY_LEN), 0);
 	if (attr_be32(nft_attr(message, NFTA_SET_DATA_TYPE), 0) != NFT_DATA_VERDICT)
 		set.data_len = attr_be32(nft_attr(message, NFTA_SET_DATA_LEN), 0);
-	set.size = attr_be32(attr_in(limits, NFTA_SET_DESC_SIZE), 0);
+	set.size = attr_be32(netlink_attr_in(limits, NFTA_SET_DESC_SIZE), 0);
 	if (!(set.flags & NFT_SET_ANONYMOUS)) /* an anonymous set is part of its rule */
 		nft_items_add_set(items, &set);
 }
@@ -158,8 +158,8 @@ static void decode_chain(struct nft_items *items, const char *name, const struct
 
 	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
 	chain.type = hook ? type : NULL;
-	chain.hook = attr_be32(attr_in(hook, NFTA_HOOK_HOOKNUM), 0);
-	chain.priority = (int32_t)attr_be32(attr_in(hook, NFTA_HOOK_PRIORITY), 0);
+	chain.hook = attr_be32(netlink_attr_in(hook, NFTA_HOOK_HOOKNUM), 0);
+	chain.priority = (int32_t)attr_be32(netlink_attr_in(hook, NFTA_HOOK_PRIORITY), 0);
 	nft_items_add_chain(items, &chain, attr_be32(nft_attr(message, NFTA_CHAIN_POLICY), 0));
 }
 
@@ -191,9 +191,10 @@ static void visit_item(void *arg, const struct nlmsghdr *message)
 	} else if (what == NFT_MSG_NEWFLOWTABLE) {
 		const struct nlattr *hook = nft_attr(message, NFTA_FLOWTABLE_HOOK);
 
-		nft_items_add_flowtable(items, name,
-					attr_be32(attr_in(hook, NFTA_FLOWTABLE_HOOK_PRIORITY), 0),
-					attr_be32(nft_attr(message, NFTA_FLOWTABLE_FLAGS), 0));
+		nft_items_add_flowtable(
+			items, name,
+			attr_be32(netlink_attr_in(hook, NFTA_FLOWTABLE_HOOK_PRIORITY), 0),
+			attr_be32(nft_attr(message, NFTA_FLOWTABLE_FLAGS), 0));
 	}
 }
 
@@ -242,8 +243,9 @@ static void decode_counter(void *arg, const struct nlmsghdr *message)
 
 	for (size_t i = 0; data && i < NFT_COUNTERS; i++)
 		if (strcmp(nft_counters[i], name) == 0) {
-			counts->packets[i] = attr_be64(attr_in(data, NFTA_COUNTER_PACKETS), 0);
-			counts->bytes[i] = attr_be64(attr_in(data, NFTA_COUNTER_BYTES), 0);
+			counts->packets[i] =
+				attr_be64(netlink_attr_in(data, NFTA_COUNTER_PACKETS), 0);
+			counts->bytes[i] = attr_be64(netlink_attr_in(data, NFTA_COUNTER_BYTES), 0);
 		}
 }
 
@@ -283,10 +285,11 @@ static void add_policy_counter(void *arg, const struct nlmsghdr *message)
 
 	if (!data || !nft_name_parse(text, &name) || name.role < NFT_ROLE_ALLOWED)
 		return;
-	*VEC_PUSH(counters->items, counters->n, counters->cap) =
-		(struct nft_policy_counter){ name.role == NFT_ROLE_REFUSED, name.id,
-					     attr_be64(attr_in(data, NFTA_COUNTER_PACKETS), 0),
-					     attr_be64(attr_in(data, NFTA_COUNTER_BYTES), 0) };
+	*VEC_PUSH(counters->items, counters->n, counters->cap) = (struct nft_policy_counter){
+		name.role == NFT_ROLE_REFUSED, name.id,
+		attr_be64(netlink_attr_in(data, NFTA_COUNTER_PACKETS), 0),
+		attr_be64(netlink_attr_in(data, NFTA_COUNTER_BYTES), 0)
+	};
 }
 
 int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,

@@ -217,12 +217,12 @@ struct reading_set {
 
 static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nlattr *attr)
 {
-	const struct nlattr *verdict = attr_in(attr, NFTA_DATA_VERDICT);
+	const struct nlattr *verdict = netlink_attr_in(attr, NFTA_DATA_VERDICT);
 	struct nft_name name;
 	char text[64];
-	int32_t code = (int32_t)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), 0);
+	int32_t code = (int32_t)attr_be32(netlink_attr_in(verdict, NFTA_VERDICT_CODE), 0);
 
-	attr_text(attr_in(verdict, NFTA_VERDICT_CHAIN), text, sizeof(text));
+	attr_text(netlink_attr_in(verdict, NFTA_VERDICT_CHAIN), text, sizeof(text));
 	if (code == NFT_GOTO && nft_name_parse(text, &name) && name.role == nft_role_of_map(map))
 		return name.id;
 	return code == NFT_RETURN ? NFT_CHAIN_OPEN : NFT_CHAIN_NONE;
@@ -230,17 +230,18 @@ static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nl
 
 static void decode_element(const struct reading_set *reading, const struct nlattr *item)
 {
-	const struct nlattr *key = attr_in(attr_in(item, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE);
-	const struct nlattr *data = attr_in(item, NFTA_SET_ELEM_DATA);
+	const struct nlattr *key =
+		netlink_attr_in(netlink_attr_in(item, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE);
+	const struct nlattr *data = netlink_attr_in(item, NFTA_SET_ELEM_DATA);
 	const struct nft_set_kind *set = reading->set;
 	uint8_t value[NFT_KEY_MAX] = { 0 };
 	uint64_t chain;
 
 	if (set->flags & NFT_SET_INTERVAL)
-		value[set->key_len] = attr_be32(attr_in(item, NFTA_SET_ELEM_FLAGS), 0) &
+		value[set->key_len] = attr_be32(netlink_attr_in(item, NFTA_SET_ELEM_FLAGS), 0) &
 				      NFT_SET_ELEM_INTERVAL_END;
 	if (set->data_len > 0) {
-		(void)attr_copy(attr_in(data, NFTA_DATA_VALUE), value + set->key_len,
+		(void)attr_copy(netlink_attr_in(data, NFTA_DATA_VALUE), value + set->key_len,
 				set->data_len);
 	} else if (set->flags & NFT_SET_MAP) {
 		chain = chain_of_verdict(set, data);

@@ -31,7 +31,7 @@ void nft_devices_done(struct nft_devices *devices)
 static void decode_devices(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *hook = nft_attr(message, NFTA_FLOWTABLE_HOOK);
-	const struct nlattr *list = attr_in(hook, NFTA_FLOWTABLE_HOOK_DEVS), *device = NULL;
+	const struct nlattr *list = netlink_attr_in(hook, NFTA_FLOWTABLE_HOOK_DEVS), *device = NULL;
 	char name[IFNAME_LEN_MAX + 1];
 
 	nft_read_name(message, name, sizeof(name));

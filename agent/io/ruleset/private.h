@@ -9,7 +9,7 @@
  * the core sends a filter. After that, only pods that the filter marks as `held` keep them. In the
  * same way, a pod without chains stays open.
  */
-#include "core/api/ruleset.h"
+#include "core/api/filter.h"
 #include "io/ruleset/ruleset.h"
 
 /* ---- the rules of one chain (rules_policy.c) */

@@ -32,7 +32,7 @@
 #include "core/api/action.h"
 #include "core/api/event.h"
 #include "core/api/k8s_objects.h"
-#include "core/api/ruleset.h"
+#include "core/api/filter.h"
 #include "core/api/types.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"

@@ -214,7 +214,7 @@ static int write_table(struct netlink *nl, const struct want_capture *want, uint
 
 static int nft_capture_install(struct netlink *nl, const struct want_capture *want, struct err *err)
 {
-	nft_capture_sweep(nl);
+	nftrace_sweep(nl);
 	if (write_table(nl, want, TABLE_OWNED, &(struct err){ 0 }) == 0 ||
 	    write_table(nl, want, 0, err) == 0)
 		return 0;
@@ -222,7 +222,7 @@ static int nft_capture_install(struct netlink *nl, const struct want_capture *wa
 }
 
 /* Checks first that the table exists, because a rejected transaction costs an RCU grace period. */
-void nft_capture_sweep(struct netlink *nl)
+void nftrace_sweep(struct netlink *nl)
 {
 	uint32_t buffer[16] = { 0 };
 	struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETTABLE, NFPROTO_INET);
@@ -246,12 +246,12 @@ struct report {
 	char table[FIREWALL_NAME_MAX + 1], chain[FIREWALL_NAME_MAX + 1];
 };
 
-int nft_capture_open(struct nft_capture *capture, const struct want_capture *want, struct err *err)
+int nftrace_open(struct nftrace *capture, const struct want_capture *want, struct err *err)
 {
 	static const int group = NFNLGRP_NFTRACE;
 	int result;
 
-	*capture = (struct nft_capture){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
+	*capture = (struct nftrace){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
 	capture->legacy = firewall_legacy_has(FIREWALL_V4, "") ||
 			  firewall_legacy_has(FIREWALL_V6, "");
 	result = netlink_open(&capture->reports, NETLINK_NETFILTER, err);
@@ -268,9 +268,9 @@ int nft_capture_open(struct nft_capture *capture, const struct want_capture *wan
 	return result;
 }
 
-void nft_capture_close(struct nft_capture *capture)
+void nftrace_close(struct nftrace *capture)
 {
-	nft_capture_sweep(&capture->nl);
+	nftrace_sweep(&capture->nl);
 	netlink_close(&capture->nl);
 	netlink_close(&capture->reports);
 }
@@ -278,7 +278,7 @@ void nft_capture_close(struct nft_capture *capture)
 /* ---- parts of a report */
 
 /* Only the first report from each base chain has the headers. */
-static void read_header(const struct report *report, struct nft_capture_header *header)
+static void read_header(const struct report *report, struct nftrace_header *header)
 {
 	struct bytes network = attr_bytes(report->at[NFTA_TRACE_NETWORK_HEADER]);
 	struct bytes transport = attr_bytes(report->at[NFTA_TRACE_TRANSPORT_HEADER]);
@@ -310,23 +310,24 @@ static bool is_drop(const struct report *report)
 {
 	uint32_t code = attr_be32(
 		report->at[NFTA_TRACE_POLICY],
-		attr_be32(attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CODE), NF_ACCEPT));
+		attr_be32(netlink_attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CODE),
+			  NF_ACCEPT));
 
 	return (code & NF_VERDICT_MASK) == NF_DROP;
 }
 
 static void decode_rule(void *arg, const struct nlmsghdr *message)
 {
-	struct nft_followed *followed = arg;
+	struct nftrace_followed *followed = arg;
 	struct packet_trace *seen = &followed->packet_trace;
 
-	nft_format_rule(seen, nft_attr(message, NFTA_RULE_EXPRESSIONS),
-			followed->last.data[0] >> 4 == 6);
+	trace_print_rule(seen, nft_attr(message, NFTA_RULE_EXPRESSIONS),
+			 followed->last.data[0] >> 4 == 6);
 	firewall_rule_comment(message, seen->comment, sizeof(seen->comment));
 }
 
 static void ask_for_rule(struct netlink *nl, const struct report *report,
-			 struct nft_followed *followed)
+			 struct nftrace_followed *followed)
 {
 	uint32_t buffer[FIREWALL_NAME_MAX] = { 0 };
 	struct nlmsghdr *request = nft_request_in(
@@ -336,8 +337,8 @@ static void ask_for_rule(struct netlink *nl, const struct report *report,
 	(void)netlink_ask(nl, request, decode_rule, followed, &(struct err){ 0 });
 }
 
-static void note_drop(struct nft_capture *capture, const struct report *report,
-		      struct nft_followed *followed)
+static void note_drop(struct nftrace *capture, const struct report *report,
+		      struct nftrace_followed *followed)
 {
 	static const char *const families[] = {
 		[NFPROTO_INET] = "inet",     [NFPROTO_IPV4] = "ip",  [NFPROTO_NETDEV] = "netdev",
@@ -365,7 +366,7 @@ static void note_drop(struct nft_capture *capture, const struct report *report,
 }
 
 /* A disabled ufw leaves its chains behind, but no longer jumps to those of the user. */
-static void note_chain(const struct report *report, struct nft_followed *followed)
+static void note_chain(const struct report *report, struct nftrace_followed *followed)
 {
 	struct packet_trace *seen = &followed->packet_trace;
 	char target[sizeof("ufw6-user-")];
@@ -376,7 +377,7 @@ static void note_chain(const struct report *report, struct nft_followed *followe
 		followed->out[0] = '\0';
 		read_device(report->at[NFTA_TRACE_OIF], followed->out);
 	}
-	attr_text(attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CHAIN), target,
+	attr_text(netlink_attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CHAIN), target,
 		  sizeof(target));
 	seen->met_ufw |= strncmp(target, "ufw", 3) == 0 && strstr(target, "-user-");
 }
@@ -385,14 +386,14 @@ static void note_chain(const struct report *report, struct nft_followed *followe
 
 /* Starts to follow a marked packet, unless an earlier one has already reached a verdict. The kernel
  * may use the same trace id for a packet and for the tunnel packet that carries it. */
-static void note_mark(const struct report *report, uint32_t id, struct nft_followed *followed,
-		      struct nft_followed *other)
+static void note_mark(const struct report *report, uint32_t id, struct nftrace_followed *followed,
+		      struct nftrace_followed *other)
 {
 	if (other->id == id)
 		other->id = 0;
 	if (followed->packet_trace.verdict > PACKET_IS_SEEN || followed->id == id)
 		return;
-	*followed = (struct nft_followed){ .id = id, .packet_trace.verdict = PACKET_IS_SEEN };
+	*followed = (struct nftrace_followed){ .id = id, .packet_trace.verdict = PACKET_IS_SEEN };
 	read_device(report->at[NFTA_TRACE_IIF], followed->packet_trace.in);
 	read_header(report, &followed->first);
 	followed->last = followed->first;
@@ -402,13 +403,13 @@ static void note_mark(const struct report *report, uint32_t id, struct nft_follo
  * new connection. A packet that leaves by lo is not finished: it still passes prerouting and
  * input. */
 static void note_last_chain(const struct report *report, enum nft_capture_role role,
-			    struct nft_followed *followed)
+			    struct nftrace_followed *followed)
 {
 	char out[IF_NAMESIZE] = "";
 
 	read_device(report->at[NFTA_TRACE_OIF], out);
 	if (is_rule(report)) {
-		*followed = (struct nft_followed){ 0 };
+		*followed = (struct nftrace_followed){ 0 };
 	} else if (role == NFT_CAPTURE_INPUT || (*out && strcmp(out, "lo") != 0)) {
 		followed->packet_trace.verdict = role == NFT_CAPTURE_POSTROUTING ? PACKET_IS_LEFT
 										 : PACKET_IS_LOCAL;
@@ -416,11 +417,11 @@ static void note_last_chain(const struct report *report, enum nft_capture_role r
 	}
 }
 
-static void decode_report(struct nft_capture *capture, const struct nlmsghdr *message)
+static void decode_report(struct nftrace *capture, const struct nlmsghdr *message)
 {
 	struct report report = { message };
 	enum nft_capture_role role = NFT_CAPTURE_NONE;
-	struct nft_followed *followed;
+	struct nftrace_followed *followed;
 	uint32_t id;
 
 	attr_table(message, sizeof(struct nfgenmsg), report.at, NFTA_TRACE_POLICY + 1);
@@ -444,7 +445,7 @@ static void decode_report(struct nft_capture *capture, const struct nlmsghdr *me
 		note_last_chain(&report, role, followed);
 }
 
-bool nft_capture_read(struct nft_capture *capture)
+bool nftrace_read(struct nftrace *capture)
 {
 	struct netlink_cursor cursor = { &capture->reports, DATAGRAMS_MAX };
 

@@ -282,7 +282,7 @@ static void add_ports(struct printer *w, bool is_destination, const uint16_t por
 
 static void format_match(struct printer *w, const struct nlattr *const *at)
 {
-	struct xt_extension match = xt_extension_of(at);
+	struct xt_extension match = firewall_xt_extension_of(at);
 	struct xt_udp udp;
 
 	if (strcmp(match.name, "udp") == 0 && match.info.len >= sizeof(udp)) {
@@ -307,9 +307,9 @@ static void add_verdict(struct printer *w, const char *verdict)
 
 static bool is_drop(const struct nlattr *data)
 {
-	const struct nlattr *verdict = attr_in(data, NFTA_DATA_VERDICT);
+	const struct nlattr *verdict = netlink_attr_in(data, NFTA_DATA_VERDICT);
 
-	return attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT) == NF_DROP;
+	return attr_be32(netlink_attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT) == NF_DROP;
 }
 
 static void format_expression(struct printer *w, const char *name, const struct nlattr *const *at)
@@ -338,7 +338,7 @@ static void format_expression(struct printer *w, const char *name, const struct 
 	} else if (strcmp(name, "match") == 0) {
 		format_match(w, at);
 	} else if (strcmp(name, "target") == 0) {
-		struct xt_extension target = xt_extension_of(at);
+		struct xt_extension target = firewall_xt_extension_of(at);
 
 		add_verdict(w, target.name);
 	} else if (strcmp(name, "reject") == 0) {
@@ -350,7 +350,7 @@ static void format_expression(struct printer *w, const char *name, const struct 
 	}
 }
 
-void nft_format_rule(struct packet_trace *seen, const struct nlattr *expressions, bool six)
+void trace_print_rule(struct packet_trace *seen, const struct nlattr *expressions, bool six)
 {
 	struct printer printer = { .seen = seen, .six = six };
 	struct firewall_expr expr = { 0 };

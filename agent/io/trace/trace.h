@@ -21,34 +21,34 @@
  * packet matches. Packets that other programs have marked are ignored.
  */
 
-struct nft_capture_header {
+struct nftrace_header {
 	size_t len;
 	uint8_t data[64]; /* untrusted; from the IP header on */
 };
 
-struct nft_followed {
+struct nftrace_followed {
 	uint32_t id;                      /* the kernel's trace id; 0: none */
 	struct packet_trace packet_trace; /* the caller fills its flows from `first` and `last` */
-	struct nft_capture_header first, last;
+	struct nftrace_header first, last;
 	char out[IFNAME_LEN_MAX + 1]; /* the output device at the latest hook */
 	uint64_t chain;               /* the id of the policy chain that has dropped it, or 0 */
 	enum direction direction;
 };
 
-struct nft_capture {
+struct nftrace {
 	struct netlink nl, reports;
-	struct nft_followed packet, tunnel;
+	struct nftrace_followed packet, tunnel;
 	bool legacy, lossy; /* as in struct capture_message */
 };
 
 /* After a failure there is nothing to close. */
-int nft_capture_open(struct nft_capture *capture, const struct want_capture *want, struct err *err);
+int nftrace_open(struct nftrace *capture, const struct want_capture *want, struct err *err);
 /* Reads without waiting. Returns false if more reports are left. */
-bool nft_capture_read(struct nft_capture *capture);
-void nft_capture_close(struct nft_capture *capture);
+bool nftrace_read(struct nftrace *capture);
+void nftrace_close(struct nftrace *capture);
 
 /* Removes table inet weft_trace, if there is one that this socket may remove. */
-void nft_capture_sweep(struct netlink *nl);
+void nftrace_sweep(struct netlink *nl);
 
 /* ---- a rule as text (print.c) */
 
@@ -60,9 +60,9 @@ void nft_capture_sweep(struct netlink *nl);
 
 /* Sets seen->rule and the flags that describe it.
  * `expressions` is a rule's NFTA_RULE_EXPRESSIONS, or NULL. `six`: it has matched IPv6. */
-void nft_format_rule(struct packet_trace *seen, const struct nlattr *expressions, bool six);
+void trace_print_rule(struct packet_trace *seen, const struct nlattr *expressions, bool six);
 
-/* ---- the route of a flow (route_get.c) */
+/* ---- the route of a flow (route_lookup.c) */
 
 /*
  * Asks the kernel how it would pass a flow on, for daemon/capture.c: route, link, neighbour and, on

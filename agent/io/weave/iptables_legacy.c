@@ -147,8 +147,8 @@ static int read_table(struct table *table, const char *name, struct err *err)
 
 	for (int tries = 0; result == -EAGAIN && tries < WEAVE_TRIES; tries++) {
 		forget_table(table);
-		result = xt_table_read(table->fd, IPPROTO_IP, name, SIZE_MAX, &table->info,
-				       &table->blob, err);
+		result = firewall_xt_table_read(table->fd, IPPROTO_IP, name, SIZE_MAX, &table->info,
+						&table->blob, err);
 	}
 	if (result < 0)
 		return result;

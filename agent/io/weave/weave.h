@@ -84,7 +84,7 @@ struct migration {
 	struct prefix range; /* Weave's, by the bridge's address; length 0: it has none */
 };
 
-/* `first` comes from cni_host_first(). If it is NULL, the stage is unknown; that is no error. */
+/* `first` comes from cni_install_first(). If it is NULL, the stage is unknown; that is no error. */
 int migration_read(struct netlink *nl, const char *first, struct migration *ret, struct err *err);
 /* Is that the name of one of Weft's two CNI configurations? */
 bool migration_is_wefts(const char *file);

@@ -92,8 +92,8 @@ const char *xt_rule_text(char text[static XT_RULE_TEXT_MAX], const char *chain,
 
 /* ---- iptables' extensions */
 
-static bool unpack(const struct xt_extension *extension, const char *name, uint32_t revision,
-		   void *out, size_t size)
+static bool protobuf_unpack(const struct xt_extension *extension, const char *name,
+			    uint32_t revision, void *out, size_t size)
 {
 	if (!is_named(extension->name, name) || extension->revision != revision ||
 	    extension->info.len < size)
@@ -133,18 +133,18 @@ static void read_match(struct xt_rule *rule, const struct xt_extension *match)
 	struct xt_udp udp;
 	bool known = true;
 
-	if (unpack(match, "comment", 0, rule->comment, sizeof(rule->comment)))
+	if (protobuf_unpack(match, "comment", 0, rule->comment, sizeof(rule->comment)))
 		rule->comment[sizeof(rule->comment) - 1] = '\0';
-	else if (unpack(match, "conntrack", 3, &conntrack, sizeof(conntrack)))
+	else if (protobuf_unpack(match, "conntrack", 3, &conntrack, sizeof(conntrack)))
 		known = format_states(rule, &conntrack);
-	else if (unpack(match, "tcp", 0, &tcp, sizeof(tcp)))
+	else if (protobuf_unpack(match, "tcp", 0, &tcp, sizeof(tcp)))
 		known = !(tcp.option | tcp.flg_mask | tcp.invflags) &&
 			format_port(rule, tcp.spts, tcp.dpts);
-	else if (unpack(match, "udp", 0, &udp, sizeof(udp)))
+	else if (protobuf_unpack(match, "udp", 0, &udp, sizeof(udp)))
 		known = !udp.invflags && format_port(rule, udp.spts, udp.dpts);
-	else if (unpack(match, "mark", 1, &mark, sizeof(mark)))
+	else if (protobuf_unpack(match, "mark", 1, &mark, sizeof(mark)))
 		format_condition(rule, mark.invert, "--mark 0x%x/0x%x", mark.mark, mark.mask);
-	else if (unpack(match, "policy", 0, &policy, sizeof(policy)) &&
+	else if (protobuf_unpack(match, "policy", 0, &policy, sizeof(policy)) &&
 		 policy.flags == (XT_POLICY_MATCH_OUT | XT_POLICY_MATCH_NONE))
 		format_condition(rule, false, "--dir out --pol none");
 	else
@@ -165,7 +165,7 @@ static void read_target(struct xt_rule *rule, const struct xt_extension *target)
 {
 	struct xt_nflog_info log;
 
-	if (unpack(target, "NFLOG", 0, &log, sizeof(log)))
+	if (protobuf_unpack(target, "NFLOG", 0, &log, sizeof(log)))
 		format_log(rule, log.group, log.prefix[0] != '\0');
 	else
 		snprintf(rule->target, sizeof(rule->target), "%s", target->name);
@@ -202,11 +202,11 @@ void xt_rule_read_legacy(const struct ipt_entry *entry, struct xt_rule *ret)
 	*ret = (struct xt_rule){ 0 };
 	read_head(ret, &entry->ip);
 	for (size_t at = sizeof(*entry); at != 0 && at < entry->target_offset;) {
-		at = xt_extension_at(entry, at, entry->target_offset, &extension);
+		at = firewall_xt_extension_at(entry, at, entry->target_offset, &extension);
 		read_match(ret, &extension);
 	}
-	xt_extension_at(entry, entry->target_offset, entry->next_offset, &extension);
-	if (!unpack(&extension, XT_STANDARD_TARGET, 0, &verdict, sizeof(verdict)))
+	firewall_xt_extension_at(entry, entry->target_offset, entry->next_offset, &extension);
+	if (!protobuf_unpack(&extension, XT_STANDARD_TARGET, 0, &verdict, sizeof(verdict)))
 		read_target(ret, &extension);
 	else if (verdict < 0)
 		format_verdict(ret, -(verdict + 1));
@@ -219,7 +219,7 @@ static uint32_t read_word(const struct nlattr *nest)
 	char value[sizeof(uint32_t) + 1];
 	uint32_t word;
 
-	attr_text(attr_in(nest, NFTA_DATA_VALUE), value, sizeof(value));
+	attr_text(netlink_attr_in(nest, NFTA_DATA_VALUE), value, sizeof(value));
 	memcpy(&word, value, sizeof(word));
 	return word;
 }
@@ -245,7 +245,7 @@ static void read_comparison(struct xt_rule *rule, const struct firewall_expr *lo
 	bool inverted = attr_be32(cmp->at[NFTA_CMP_OP], 0) == NFT_CMP_NEQ;
 	char value[IFNAMSIZ + 1];
 
-	attr_text(attr_in(data, NFTA_DATA_VALUE), value, sizeof(value));
+	attr_text(netlink_attr_in(data, NFTA_DATA_VALUE), value, sizeof(value));
 	if (loads_meta(load, NFT_META_IIFNAME))
 		format_device(rule, inverted, 'i', value, strlen(value) < nft_value(data).len);
 	else if (loads_meta(load, NFT_META_OIFNAME))
@@ -266,12 +266,15 @@ static void read_comparison(struct xt_rule *rule, const struct firewall_expr *lo
 
 static void read_immediate(struct xt_rule *rule, const struct firewall_expr *expr)
 {
-	const struct nlattr *verdict = attr_in(expr->at[NFTA_IMMEDIATE_DATA], NFTA_DATA_VERDICT);
+	const struct nlattr *verdict =
+		netlink_attr_in(expr->at[NFTA_IMMEDIATE_DATA], NFTA_DATA_VERDICT);
 
-	if (attr_in(verdict, NFTA_VERDICT_CHAIN))
-		attr_text(attr_in(verdict, NFTA_VERDICT_CHAIN), rule->target, sizeof(rule->target));
-	else if (attr_in(verdict, NFTA_VERDICT_CODE))
-		format_verdict(rule, (int)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), 0));
+	if (netlink_attr_in(verdict, NFTA_VERDICT_CHAIN))
+		attr_text(netlink_attr_in(verdict, NFTA_VERDICT_CHAIN), rule->target,
+			  sizeof(rule->target));
+	else if (netlink_attr_in(verdict, NFTA_VERDICT_CODE))
+		format_verdict(rule,
+			       (int)attr_be32(netlink_attr_in(verdict, NFTA_VERDICT_CODE), 0));
 	else
 		format_unknown(rule);
 }
@@ -284,7 +287,7 @@ void xt_rule_read_nft(const struct nlmsghdr *message, struct xt_rule *ret)
 	*ret = (struct xt_rule){ 0 };
 	nft_read_comment(nft_attr(message, NFTA_RULE_USERDATA), ret->comment, sizeof(ret->comment));
 	while (firewall_expr_next(nft_attr(message, NFTA_RULE_EXPRESSIONS), &expr)) {
-		struct xt_extension extension = xt_extension_of(expr.at);
+		struct xt_extension extension = firewall_xt_extension_of(expr.at);
 
 		if ((is_named(expr.name, "meta") && expr.at[NFTA_META_DREG]) ||
 		    (is_named(expr.name, "payload") && expr.at[NFTA_PAYLOAD_DREG])) {

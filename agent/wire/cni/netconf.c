@@ -298,7 +298,7 @@ bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_caps 
 		return true;
 	if (!cJSON_IsArray(list))
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, ADVICE, "portMappings is not a list");
-	ports = encode_alloc(arena, (size_t)cJSON_GetArraySize(list) + 1, sizeof(*ports));
+	ports = protobuf_encode_alloc(arena, (size_t)cJSON_GetArraySize(list) + 1, sizeof(*ports));
 	for (const cJSON *mapping = list->child; mapping; mapping = mapping->next) {
 		if (!decode_mapping(mapping, &ports[n], ret_problem))
 			return false;
@@ -393,7 +393,8 @@ bool cni_attachments_decode(const cJSON *config, struct arena *arena, struct gc_
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, "nothing was removed",
 				"%s is not a list", key);
 	ret->has_list = list != NULL;
-	ret->valid = valid = encode_alloc(arena, (size_t)cJSON_GetArraySize(list), sizeof(*valid));
+	ret->valid = valid =
+		protobuf_encode_alloc(arena, (size_t)cJSON_GetArraySize(list), sizeof(*valid));
 	JSON_FOR_EACH (entry, list) {
 		const char *id = json_text_of(entry, "containerID");
 		const char *ifname = json_text_of(entry, "ifname");

@@ -19,7 +19,7 @@ enum {
 	KUBE_NODES_MAX = 256, /* in one message */
 };
 
-static const struct unpack_count counts[] = {
+static const struct protobuf_count counts[] = {
 	{ &weft__local__kube__descriptor, 4, KUBE_NODES_MAX },
 	{ &weft__local__kube__descriptor, 9, QUESTIONS_MAX },
 	{ &weft__local__kube__descriptor, 11, LOCAL_LISTS_MAX },
@@ -29,7 +29,7 @@ static const struct unpack_count counts[] = {
 };
 
 /* Only root's programs connect, but the shim passes on text that users of the runtime wrote. */
-static const struct unpack_limits limits = {
+static const struct protobuf_limits limits = {
 	.n_counts = ARRAY_SIZE(counts),
 	.counts = counts,
 	.nesting = 4,
@@ -48,7 +48,7 @@ static struct bytes frame_answer(Weft__Local__Answer *answer, struct arena *aren
 
 	answer->version = LOCAL_VERSION;
 	len = weft__local__answer__get_packed_size(answer);
-	framed = encode_alloc(arena, LENGTH_LEN + len, 1);
+	framed = protobuf_encode_alloc(arena, LENGTH_LEN + len, 1);
 	w = writer_to(framed, LENGTH_LEN);
 
 	assert(len <= WEFT_ANSWER_MAX);
@@ -64,7 +64,7 @@ static struct bytes answer_output(const char *json, int exit_code, struct arena 
 
 	assert(line);
 	to.exit_code = exit_code;
-	to.output = pb_borrow_bytes(line, strlen(line));
+	to.output = protobuf_borrow_bytes(line, strlen(line));
 	return frame_answer(&to, arena);
 }
 
@@ -118,8 +118,8 @@ static struct bytes answer_result(const struct local_request *request, const str
 	return answer_output(cni_result_encode(&result, arena), 0, arena);
 }
 
-static struct bytes answer_pod(const struct local_request *request, const struct answer *answer,
-			       struct arena *arena)
+static struct bytes lifecycle_answer(const struct local_request *request,
+				     const struct answer *answer, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 	Weft__Local__Pod pod = WEFT__LOCAL__POD__INIT;
@@ -127,15 +127,15 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	const struct pod_request *asked = &request->request.pod;
 
 	to.pod = &pod;
-	pod.container_id = pb_borrow_string(asked->container_id);
-	pod.ifname = pb_borrow_string(asked->ifname);
-	pod.netns = pb_borrow_string(asked->netns);
-	pod.pod = pb_borrow_string(asked->pod);
-	pod.ip = pb_borrow_string(answer->ip ? text_ip4(TEXT_BUF(IP4), answer->ip) : "");
+	pod.container_id = protobuf_borrow_string(asked->container_id);
+	pod.ifname = protobuf_borrow_string(asked->ifname);
+	pod.netns = protobuf_borrow_string(asked->netns);
+	pod.pod = protobuf_borrow_string(asked->pod);
+	pod.ip = protobuf_borrow_string(answer->ip ? text_ip4(TEXT_BUF(IP4), answer->ip) : "");
 	if (answer->ip6.len)
-		pod.ip6 = pb_borrow_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
-	pod.host_if = pb_borrow_string(answer->host_if);
-	pod.mac = pb_borrow_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
+		pod.ip6 = protobuf_borrow_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
+	pod.host_if = protobuf_borrow_string(answer->host_if);
+	pod.mac = protobuf_borrow_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
 	pod.ip6_routed = answer->ip6.len > 0;
 	pod.mtu = answer->mtu;
 	pod.state = POD_IS_UP;
@@ -167,7 +167,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	if (answer->code != ANSWER_OK && (request->plain || type > REQUEST_GC)) {
 		to.exit_code = 1;
 		to.error = arena_printf(arena, "%s%s%s", answer->text, *advice ? "; " : "", advice);
-		to.run_on = pb_borrow_string(answer->run_on ? answer->run_on : "");
+		to.run_on = protobuf_borrow_string(answer->run_on ? answer->run_on : "");
 		to.fault = answer->code == ANSWER_IO ? FAULT_DISK : answer->cause;
 		to.try_later = answer->code == ANSWER_TRY_LATER;
 		to.again = answer->code == ANSWER_AGAIN;
@@ -178,14 +178,14 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	if (request->reloads || type == REQUEST_ROTATE)
 		return answer_done(answer->text, arena);
 	if (type == REQUEST_ADD)
-		return request->plain ? answer_pod(request, answer, arena)
+		return request->plain ? lifecycle_answer(request, answer, arena)
 				      : answer_result(request, answer, arena);
 	if (type == REQUEST_STATUS)
 		to.status = status_encode(answer->status, &request->asked, arena);
 	if (answer->ledger) {
-		struct bytes file = saved_ledger_encode(answer->ledger, arena);
+		struct bytes file = packed_ledger_encode(answer->ledger, arena);
 
-		to.output = pb_borrow_bytes(file.data, file.len);
+		to.output = protobuf_borrow_bytes(file.data, file.len);
 	}
 	if (answer->k8s)
 		to.kube = local_kube_encode_answer(answer->k8s, arena);
@@ -286,22 +286,23 @@ static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from)
 	if (from->len > WEFT_SECRET_FILE_MAX)
 		return err_refuse(&d->why, EINVAL, "Kube.secret is too long"), false;
 	if (from->len > 0)
-		d->ret->secret = (struct bytes){ memcpy(encode_alloc(d->arena, from->len, 1),
-							from->data, from->len),
-						 from->len };
+		d->ret->secret =
+			(struct bytes){ memcpy(protobuf_encode_alloc(d->arena, from->len, 1),
+					       from->data, from->len),
+					from->len };
 	return true;
 }
 
 static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 {
-	struct k8s_news *news = encode_alloc(d->arena, 1, sizeof(*news));
+	struct k8s_news *news = protobuf_encode_alloc(d->arena, 1, sizeof(*news));
 	bool good = true;
 
 	if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_WAIT) {
 		d->ret->waits = true;
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
 		*d->ret_answer = answer_done("", d->arena);
-		d->ret->called = encode_alloc(d->arena, 1, sizeof(*d->ret->called));
+		d->ret->called = protobuf_encode_alloc(d->arena, 1, sizeof(*d->ret->called));
 		good = local_kube_decode_called(from->called, d->arena, d->ret->called, &d->why);
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
 		d->ret->request.type = REQUEST_K8S;
@@ -321,20 +322,20 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 
 static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 {
-	struct reclaim *reclaim = encode_alloc(d->arena, 1, sizeof(*reclaim));
+	struct reclaim *reclaim = protobuf_encode_alloc(d->arena, 1, sizeof(*reclaim));
 
 	d->ret->request.type = REQUEST_FORGET;
 	d->ret->request.forget = reclaim;
 	reclaim->epoch = from->epoch;
 	reclaim->stolen = from->stolen;
-	if (pb_decode_name(from->name, "Forget.name", reclaim->name, &d->why))
+	if (protobuf_decode_name(from->name, "Forget.name", reclaim->name, &d->why))
 		return 0;
 	return reject(d, "this is not the name of a node", d->why.text);
 }
 
 static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 {
-	struct load_request *load = encode_alloc(d->arena, 1, sizeof(*load));
+	struct load_request *load = protobuf_encode_alloc(d->arena, 1, sizeof(*load));
 
 	d->ret->request.type = REQUEST_LOAD;
 	d->ret->request.load = load;
@@ -345,13 +346,13 @@ static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 
 static int decode_restore(struct decoding *d, const Weft__Local__Restore *from)
 {
-	struct feed *saved = encode_alloc(d->arena, 1, sizeof(*saved));
+	struct feed *saved = protobuf_encode_alloc(d->arena, 1, sizeof(*saved));
 
 	d->arena->limit = ARENA_UNLIMITED;
 	d->ret->request.type = REQUEST_RESTORE;
 	d->ret->request.saved = saved;
 	d->ret->request.force = from->force;
-	if (saved_ledger_decode(pb_bytes_of(&from->file), d->arena, saved))
+	if (packed_ledger_decode(pb_bytes_of(&from->file), d->arena, saved))
 		return 0;
 	return reject(d, "the file is damaged", "nothing was changed");
 }
@@ -361,12 +362,12 @@ static const char *copy_name(const char *name, struct arena *arena)
 {
 	size_t len = strnlen(name, NAME_LEN_MAX + 1);
 
-	return memcpy(encode_alloc(arena, len + 1, 1), name, len);
+	return memcpy(protobuf_encode_alloc(arena, len + 1, 1), name, len);
 }
 
 static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *from)
 {
-	struct leader_request *request = encode_alloc(d->arena, 1, sizeof(*request));
+	struct leader_request *request = protobuf_encode_alloc(d->arena, 1, sizeof(*request));
 
 	*request = (struct leader_request){
 		.force = from->force,
@@ -380,7 +381,7 @@ static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *fr
 static int decode_explain(struct decoding *d, enum request_type type,
 			  const Weft__Local__Explain *from)
 {
-	struct explain_request *ret = encode_alloc(d->arena, 1, sizeof(*ret));
+	struct explain_request *ret = protobuf_encode_alloc(d->arena, 1, sizeof(*ret));
 	const char *help = type == REQUEST_TRACE ? "run 'weftctl help trace'"
 						 : "run 'weftctl help policy explain'";
 
@@ -412,8 +413,8 @@ SAME_NUMBER(QUERY_OF_PATH, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH);
 
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
-	struct query_request *query = encode_alloc(d->arena, 1, sizeof(*query));
-	char *node = encode_alloc(d->arena, NAME_LEN_MAX + 1, 1);
+	struct query_request *query = protobuf_encode_alloc(d->arena, 1, sizeof(*query));
+	char *node = protobuf_encode_alloc(d->arena, NAME_LEN_MAX + 1, 1);
 	unsigned topic = (unsigned)from->topic;
 
 	d->ret->request.type = REQUEST_QUERY;
@@ -421,7 +422,7 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
 	if (topic == QUERY_OF_PATH &&
-	    !pb_decode_text(from->node, "the name", node, NAME_LEN_MAX, &d->why))
+	    !protobuf_decode_text(from->node, "the name", node, NAME_LEN_MAX, &d->why))
 		return reject(d, d->why.text, "run 'weftctl help'");
 	*query = (struct query_request){ (enum query_topic)topic,
 					 from->here ? QUERY_HERE : QUERY_ALL, node };
@@ -503,7 +504,8 @@ int local_request_decode(enum local_socket listener, struct bytes frame, struct 
 		err_refuse(&d.why, EMSGSIZE, "it has %zu bytes, at most %d are allowed", frame.len,
 			   LOCAL_REQUEST_MAX);
 	else
-		from = unpack(&weft__local__request__descriptor, &limits, frame, &unpacked, &d.why);
+		from = protobuf_unpack(&weft__local__request__descriptor, &limits, frame, &unpacked,
+				       &d.why);
 	if (from)
 		result = decode_what(&d, from);
 	else

@@ -27,7 +27,7 @@ static bool decode_object(const Weft__Local__Object *from, bool strict, struct a
 
 static struct object_list decode_list(const Weft__Local__ObjectList *from, struct arena *arena)
 {
-	struct object *objects = encode_alloc(arena, from->n_objects, sizeof(*objects));
+	struct object *objects = protobuf_encode_alloc(arena, from->n_objects, sizeof(*objects));
 	struct object_list list = { .type = (enum object_type)(from->type - 1),
 				    .list = from->list,
 				    .first = from->first,
@@ -44,7 +44,7 @@ static struct object_list decode_list(const Weft__Local__ObjectList *from, struc
 /* Skips lists of an unknown type, and objects without a type or a name. */
 static void decode_lists(const Weft__Local__Kube *from, struct arena *arena, struct k8s_news *ret)
 {
-	struct object_list *lists = encode_alloc(arena, from->n_objects, sizeof(*lists));
+	struct object_list *lists = protobuf_encode_alloc(arena, from->n_objects, sizeof(*lists));
 
 	arena->limit = ARENA_UNLIMITED;
 	ret->lists = lists;
@@ -60,7 +60,7 @@ bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struc
 	struct object *objects;
 
 	arena->limit = ARENA_UNLIMITED;
-	objects = encode_alloc(arena, from->n_objects, sizeof(*objects));
+	objects = protobuf_encode_alloc(arena, from->n_objects, sizeof(*objects));
 	*ret = (struct load_request){ from->n_objects, objects };
 	for (size_t i = 0; i < from->n_objects; i++) {
 		struct err why = { 0 };
@@ -70,7 +70,7 @@ bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struc
 		err_refuse(err, EINVAL, "%.100s: %s", from->objects[i]->place, why.text);
 		return false;
 	}
-	ret->packed = policies_pack(ret, arena);
+	ret->packed = packed_policies_encode(ret, arena);
 	return true;
 }
 
@@ -104,7 +104,8 @@ static bool read_ports(const struct field *list, struct pod_identity *ret)
 
 	if (!field_is_list(list, &ret->n_ports))
 		return false;
-	ret->ports = port = encode_alloc(list->reading->arena, ret->n_ports, sizeof(*port));
+	ret->ports = port =
+		protobuf_encode_alloc(list->reading->arena, ret->n_ports, sizeof(*port));
 	for (struct field item = field_first(list); item.json; field_next(&item), port++) {
 		struct field name = field_member(&item, "name");
 		struct field protocol = field_member(&item, "protocol");
@@ -130,7 +131,7 @@ static bool read_identity(const struct field *root, const char *pod,
 
 	if (!ns.json && !labels.json && !ports.json)
 		return true;
-	*ret = kind = encode_alloc(arena, 1, sizeof(*kind));
+	*ret = kind = protobuf_encode_alloc(arena, 1, sizeof(*kind));
 	kind->ns = slash ? arena_printf(arena, "%.*s", (int)(slash - pod), pod) : "default";
 	return (!ns.json || field_text(&ns, SYNTAX_NAMESPACE, &kind->ns)) &&
 	       read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
@@ -167,7 +168,7 @@ SAME_NUMBER(CALL_CHANGED, WEFT__LOCAL__CALLED__RESULT__CHANGED);
 static bool decode_node(const Weft__Local__KubeNode *from, struct k8s_node *ret, struct err *err)
 {
 	*ret = (struct k8s_node){ .advertised = from->advertised, .gone = from->gone };
-	if (!pb_decode_name(from->name, "KubeNode.name", ret->name, err))
+	if (!protobuf_decode_name(from->name, "KubeNode.name", ret->name, err))
 		return false;
 	if (strlen(from->uid) > NODE_REF_MAX)
 		return err_refuse(err, EINVAL, "KubeNode.uid is too long"), false;
@@ -183,15 +184,17 @@ static bool decode_finding(const Weft__Local__Finding *from, struct k8s_result *
 	ret->id = from->id;
 	ret->result = (unsigned)from->result <= FINDING_NO ? (enum finding_result)from->result
 							   : FINDING_FAILED;
-	return (!*from->node || pb_decode_name(from->node, "Finding.node", ret->node, err)) &&
-	       pb_decode_text(from->node_uid, "Finding.node_uid", ret->ref, NODE_REF_MAX, err);
+	return (!*from->node || protobuf_decode_name(from->node, "Finding.node", ret->node, err)) &&
+	       protobuf_decode_text(from->node_uid, "Finding.node_uid", ret->ref, NODE_REF_MAX,
+				    err);
 }
 
 bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena,
 			      struct k8s_news *ret, struct err *err)
 {
-	struct k8s_node *nodes = encode_alloc(arena, from->n_nodes, sizeof(*nodes));
-	struct k8s_result *findings = encode_alloc(arena, from->n_findings, sizeof(*findings));
+	struct k8s_node *nodes = protobuf_encode_alloc(arena, from->n_nodes, sizeof(*nodes));
+	struct k8s_result *findings =
+		protobuf_encode_alloc(arena, from->n_findings, sizeof(*findings));
 
 	*ret = (struct k8s_news){ .takes_calls = true,
 				  .role = from->role < ROLE_WORKER ? from->role : ROLE_WORKER,
@@ -216,7 +219,7 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 		(void)text_parse_prefix(from->ranges[i], &ret->ranges[i].ip, &ret->ranges[i].len,
 					NULL);
 	decode_lists(from, arena, ret);
-	return pb_decode_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
+	return protobuf_decode_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }
 
 static Weft__Local__Question *encode_question(const struct k8s_question *from, struct arena *arena)
@@ -224,9 +227,9 @@ static Weft__Local__Question *encode_question(const struct k8s_question *from, s
 	Weft__Local__Question *to = NEW(question, arena);
 
 	to->id = from->id;
-	to->token = pb_borrow_bytes(from->token.data, from->token.len);
+	to->token = protobuf_borrow_bytes(from->token.data, from->token.len);
 	if (from->token.len == 0)
-		to->node = pb_borrow_string(from->node);
+		to->node = protobuf_borrow_string(from->node);
 	return to;
 }
 
@@ -235,16 +238,16 @@ Weft__Local__KubeAnswer *local_kube_encode_answer(const struct k8s_answer *from,
 {
 	Weft__Local__KubeAnswer *to = NEW(kube_answer, arena);
 
-	to->uid = pb_borrow_bytes(&from->uid, sizeof(from->uid));
-	to->name = pb_borrow_string(from->name);
-	to->cluster = encode_bytes_or_none(&from->cluster, sizeof(from->cluster));
+	to->uid = protobuf_borrow_bytes(&from->uid, sizeof(from->uid));
+	to->name = protobuf_borrow_string(from->name);
+	to->cluster = protobuf_encode_bytes_or_none(&from->cluster, sizeof(from->cluster));
 	to->list = from->list;
 	to->namespaces = from->object_lists[OBJECT_NAMESPACE];
 	to->policies = from->object_lists[OBJECT_POLICY];
 	to->pods = from->object_lists[OBJECT_POD];
 	to->ready = from->ready;
-	to->detail = encode_text(from->detail, arena);
-	to->lost = encode_text(from->lost, arena);
+	to->detail = protobuf_encode_text(from->detail, arena);
+	to->lost = protobuf_encode_text(from->lost, arena);
 	ENCODE_LIST(to, questions, from->questions, from->n_questions, encode_question, arena);
 	return to;
 }
@@ -264,12 +267,12 @@ Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct 
 
 	to->id = from->id;
 	to->type = types[from->type];
-	to->replaces = pb_borrow_string(from->replaces.text);
+	to->replaces = protobuf_borrow_string(from->replaces.text);
 	if (from->type == CALL_WRITE_LEDGER) {
 		struct bytes value = configmap_value_encode(&from->rows, arena);
 
 		to->head = configmap_head_encode(&from->head, arena);
-		to->value = pb_borrow_bytes(value.data, value.len);
+		to->value = protobuf_borrow_bytes(value.data, value.len);
 	}
 	return to;
 }
@@ -295,10 +298,10 @@ bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *are
 	*ret = (struct call_answer){ .id = from->id, .bytes = from->stored_bytes };
 	ret->result = (unsigned)from->result <= CALL_CHANGED ? (enum call_result)from->result
 							     : CALL_FAILED;
-	if (!pb_decode_text(from->revision, "Called.revision", ret->revision.text,
-			    sizeof(ret->revision.text) - 1, err) ||
-	    !pb_decode_text(from->holder, "Called.holder", ret->holder, NAME_LEN_MAX, err) ||
-	    !pb_decode_text(from->text, "Called.text", ret->text, TEXT_LEN_MAX, err))
+	if (!protobuf_decode_text(from->revision, "Called.revision", ret->revision.text,
+				  sizeof(ret->revision.text) - 1, err) ||
+	    !protobuf_decode_text(from->holder, "Called.holder", ret->holder, NAME_LEN_MAX, err) ||
+	    !protobuf_decode_text(from->text, "Called.text", ret->text, TEXT_LEN_MAX, err))
 		return false;
 	if (ret->result == CALL_DONE && *from->revision &&
 	    (from->type == WEFT__LOCAL__CALL__TYPE__READ_HEAD ||

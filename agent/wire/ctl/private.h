@@ -11,7 +11,7 @@
 
 static inline void *new_message(const ProtobufCMessageDescriptor *type, struct arena *arena)
 {
-	void *message = encode_alloc(arena, 1, type->sizeof_message);
+	void *message = protobuf_encode_alloc(arena, 1, type->sizeof_message);
 
 	protobuf_c_message_init(type, message);
 	return message;
@@ -21,12 +21,12 @@ static inline void *new_message(const ProtobufCMessageDescriptor *type, struct a
 #define NEW(type, arena) new_message(&weft__local__##type##__descriptor, arena)
 
 /* Fills a repeated field with the messages that `encode_item` makes of n items. */
-#define ENCODE_LIST(to, field, items, n, encode_item, arena)                \
-	do {                                                                \
-		(to)->n_##field = (n);                                      \
-		(to)->field = encode_alloc(arena, (n), sizeof(void *));     \
-		for (size_t i_ = 0; i_ < (n); i_++)                         \
-			(to)->field[i_] = encode_item(&(items)[i_], arena); \
+#define ENCODE_LIST(to, field, items, n, encode_item, arena)                     \
+	do {                                                                     \
+		(to)->n_##field = (n);                                           \
+		(to)->field = protobuf_encode_alloc(arena, (n), sizeof(void *)); \
+		for (size_t i_ = 0; i_ < (n); i_++)                              \
+			(to)->field[i_] = encode_item(&(items)[i_], arena);      \
 	} while (0)
 
 /* ---- status.c */

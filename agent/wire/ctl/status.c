@@ -13,40 +13,42 @@
 
 static char *encode_str(const char *text)
 {
-	return pb_borrow_string(text ? text : "");
+	return protobuf_borrow_string(text ? text : "");
 }
 
 static char *encode_ip(uint32_t ip, struct arena *arena)
 {
-	return ip ? encode_str(text_ip4(encode_alloc(arena, TEXT_IP4_MAX, 1), ip)) : encode_str("");
+	return ip ? encode_str(text_ip4(protobuf_encode_alloc(arena, TEXT_IP4_MAX, 1), ip))
+		  : encode_str("");
 }
 
 static char *encode_any_ip(struct ip ip, struct arena *arena)
 {
-	return ip.len ? encode_str(text_ip(encode_alloc(arena, TEXT_IP_MAX, 1), ip.b, ip.len))
+	return ip.len ? encode_str(
+				text_ip(protobuf_encode_alloc(arena, TEXT_IP_MAX, 1), ip.b, ip.len))
 		      : encode_str("");
 }
 
 static char *encode_prefix(struct prefix prefix, struct arena *arena)
 {
-	return encode_str(
-		text_prefix(encode_alloc(arena, TEXT_PREFIX_MAX, 1), prefix.ip, prefix.len));
+	return encode_str(text_prefix(protobuf_encode_alloc(arena, TEXT_PREFIX_MAX, 1), prefix.ip,
+				      prefix.len));
 }
 
 static char *encode_mac(const struct mac *mac, struct arena *arena)
 {
-	return encode_str(text_mac(encode_alloc(arena, TEXT_MAC_MAX, 1), mac->b));
+	return encode_str(text_mac(protobuf_encode_alloc(arena, TEXT_MAC_MAX, 1), mac->b));
 }
 
 static char *encode_endpoint_text(const struct endpoint *endpoint, struct arena *arena)
 {
 	if (endpoint->ip_len == 0)
 		return encode_str("");
-	return encode_str(text_endpoint(encode_alloc(arena, TEXT_ENDPOINT_MAX, 1), endpoint->ip,
-					endpoint->ip_len, endpoint->port));
+	return encode_str(text_endpoint(protobuf_encode_alloc(arena, TEXT_ENDPOINT_MAX, 1),
+					endpoint->ip, endpoint->ip_len, endpoint->port));
 }
 
-/* Casts const away, as pb_borrow_string() does. */
+/* Casts const away, as protobuf_borrow_string() does. */
 static char **borrow_strings(const char *const *texts)
 {
 	return (char **)(uintptr_t)texts;
@@ -58,14 +60,14 @@ static char *encode_wg_key(const struct wg_pk *pk, struct arena *arena)
 
 	if (sodium_is_zero(pk->b, sizeof(pk->b)))
 		return encode_str("");
-	return sodium_bin2base64(encode_alloc(arena, SIZE, 1), SIZE, pk->b, sizeof(pk->b),
+	return sodium_bin2base64(protobuf_encode_alloc(arena, SIZE, 1), SIZE, pk->b, sizeof(pk->b),
 				 sodium_base64_VARIANT_ORIGINAL);
 }
 
 static void encode_facts(const struct facts *facts, Weft__Local__Peer *to, struct arena *arena)
 {
 	to->n_facts = n_fact_fields;
-	to->facts = encode_alloc(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
+	to->facts = protobuf_encode_alloc(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
 	for (size_t i = 0; i < n_fact_fields; i++) {
 		to->facts[i] = NEW(fact, arena);
 		to->facts[i]->name = encode_str(fact_fields[i].name);
@@ -78,7 +80,7 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	Weft__Local__Peer *to = NEW(peer, arena);
 
 	to->name = encode_str(peer->name);
-	to->uid = pb_borrow_bytes(&peer->uid, sizeof(peer->uid));
+	to->uid = protobuf_borrow_bytes(&peer->uid, sizeof(peer->uid));
 	to->state = peer->state;
 	to->endpoint = encode_endpoint_text(&peer->endpoint, arena);
 	to->underlay = encode_any_ip(peer->vtep_ip, arena);
@@ -94,7 +96,7 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	to->ipv6 = peer->ipv6;
 	to->native = peer->native;
 	to->behind_nat = peer->behind_nat;
-	to->relay = encode_text(peer->relay ?: "", arena);
+	to->relay = protobuf_encode_text(peer->relay ?: "", arena);
 	to->tcp_blocked = peer->tcp_blocked;
 	to->why = encode_str(peer->why);
 	to->path = peer->path;
@@ -149,7 +151,7 @@ static Weft__Local__Pod *encode_pod(const struct status_pod *pod, struct arena *
 	to->ip6 = encode_any_ip(pod->ip6, arena);
 	to->ip6_routed = pod->ip6.len && !pod->ip6_dead;
 	to->no_default_route = pod->no_default_route;
-	to->host_if = pb_borrow_string(pod->host_if);
+	to->host_if = protobuf_borrow_string(pod->host_if);
 	to->pod = encode_str(pod->pod);
 	to->state = pod->state;
 	to->since_ms = pod->since_ms;
@@ -188,7 +190,8 @@ static Weft__Local__Key *encode_key(const struct status_key *from, struct arena 
 {
 	Weft__Local__Key *to = NEW(key, arena);
 
-	to->id = encode_str(text_key_id(encode_alloc(arena, TEXT_KEY_ID_MAX, 1), from->id));
+	to->id =
+		encode_str(text_key_id(protobuf_encode_alloc(arena, TEXT_KEY_ID_MAX, 1), from->id));
 	to->here = from->here;
 	to->nodes_with = from->nodes_with;
 	to->nodes_without = from->nodes_without;
@@ -240,7 +243,7 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 	Weft__Local__Kernel *to = NEW(kernel, arena);
 
 	to->passes = report->kernel_passes;
-	to->repairs = encode_alloc(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
+	to->repairs = protobuf_encode_alloc(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
 	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++) {
 		struct status_counter repairs = { drift_kind_name(i), report->kernel_repaired[i],
 						  i };
@@ -266,7 +269,7 @@ static void encode_node(const struct status_report *report, Weft__Local__Status 
 {
 	to->agent_version = encode_str(report->agent_version);
 	to->name = encode_str(report->name);
-	to->uid = pb_borrow_bytes(&report->uid, sizeof(report->uid));
+	to->uid = protobuf_borrow_bytes(&report->uid, sizeof(report->uid));
 	to->ipv6_only = report->ipv6_only;
 	to->names = report->names;
 	to->auth_none = report->auth_none;
@@ -327,12 +330,13 @@ static Weft__Local__Encryption *encode_encryption(const struct status_encryption
 	Weft__Local__Encryption *to = NEW(encryption, arena);
 
 	to->rule = from->rule;
-	to->pairs = encode_alloc(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
+	to->pairs = protobuf_encode_alloc(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)
 		to->pairs[to->n_pairs++] = encode_counter(
 			&(struct status_counter){ pair_state_name(i), from->pairs.in_state[i], i },
 			arena);
-	to->encrypted_by = encode_alloc(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
+	to->encrypted_by =
+		protobuf_encode_alloc(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
 	for (enum encrypt_rule i = ENCRYPT_ALL; i > ENCRYPT_OFF; i--)
 		to->encrypted_by[to->n_encrypted_by++] =
 			encode_counter(&(struct status_counter){ encrypt_rule_name(i),
@@ -352,7 +356,8 @@ static void encode_cluster(const struct status_report *report, Weft__Local__Stat
 			   struct arena *arena)
 {
 	to->cluster_name = encode_str(report->cluster_name);
-	to->cluster_uuid = encode_bytes_or_none(report->cluster.b, sizeof(report->cluster.b));
+	to->cluster_uuid =
+		protobuf_encode_bytes_or_none(report->cluster.b, sizeof(report->cluster.b));
 	to->range = encode_prefix(report->range, arena);
 	to->block_len = report->block_len;
 	to->epoch = report->epoch;
@@ -432,12 +437,12 @@ static void encode_paths(const struct query_facts *facts, Weft__Local__QueryNode
 	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = to->n_path_loss =
 		n;
 	to->n_path_unsettled = n;
-	to->path_peer = encode_alloc(arena, n, sizeof(*to->path_peer));
-	to->path_state = encode_alloc(arena, n, sizeof(*to->path_state));
-	to->path_size = encode_alloc(arena, n, sizeof(*to->path_size));
-	to->path_rtt_us = encode_alloc(arena, n, sizeof(*to->path_rtt_us));
-	to->path_loss = encode_alloc(arena, n, sizeof(*to->path_loss));
-	to->path_unsettled = encode_alloc(arena, n, sizeof(*to->path_unsettled));
+	to->path_peer = protobuf_encode_alloc(arena, n, sizeof(*to->path_peer));
+	to->path_state = protobuf_encode_alloc(arena, n, sizeof(*to->path_state));
+	to->path_size = protobuf_encode_alloc(arena, n, sizeof(*to->path_size));
+	to->path_rtt_us = protobuf_encode_alloc(arena, n, sizeof(*to->path_rtt_us));
+	to->path_loss = protobuf_encode_alloc(arena, n, sizeof(*to->path_loss));
+	to->path_unsettled = protobuf_encode_alloc(arena, n, sizeof(*to->path_unsettled));
 	for (size_t i = 0; i < n; i++) {
 		to->path_peer[i] = facts->paths[i].peer;
 		to->path_state[i] = facts->paths[i].state;
@@ -458,7 +463,7 @@ static void encode_events(const struct query_row *row, Weft__Local__QueryNode *t
 	if (facts->more_events_age_ms)
 		to->more_events_age_ms = facts->more_events_age_ms + row->age_ms;
 	to->n_events = facts->n_events;
-	to->events = encode_alloc(arena, facts->n_events, sizeof(Weft__Local__Event *));
+	to->events = protobuf_encode_alloc(arena, facts->n_events, sizeof(Weft__Local__Event *));
 	for (size_t i = 0; i < facts->n_events; i++) {
 		Weft__Local__Event *item = to->events[i] = NEW(event, arena);
 
@@ -466,7 +471,7 @@ static void encode_events(const struct query_row *row, Weft__Local__QueryNode *t
 		item->at_ms = (uint64_t)facts->events[i].at.ms;
 		item->count = facts->events[i].count;
 		item->level = levels[facts->events[i].level];
-		item->text = pb_borrow_string(facts->events[i].text);
+		item->text = protobuf_borrow_string(facts->events[i].text);
 	}
 }
 
@@ -475,18 +480,18 @@ static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, 
 	Weft__Local__QueryNode *to = NEW(query_node, arena);
 	const struct query_facts *facts = row->facts;
 
-	to->name = pb_borrow_string(row->name);
+	to->name = protobuf_borrow_string(row->name);
 	to->liveness = row->liveness;
 	to->liveness_ms = row->liveness_ms;
-	to->version = pb_borrow_string(row->version);
+	to->version = protobuf_borrow_string(row->version);
 	to->underlay = encode_any_ip(row->underlay, arena);
 	if (!facts)
 		return to;
 	to->answered = true;
 	to->state = facts->state;
-	to->fault = pb_borrow_string(facts->fault);
-	to->detail = pb_borrow_string(facts->detail);
-	to->warning = pb_borrow_string(facts->warning);
+	to->fault = protobuf_borrow_string(facts->fault);
+	to->detail = protobuf_borrow_string(facts->detail);
+	to->warning = protobuf_borrow_string(facts->warning);
 	to->warnings = facts->n_warnings;
 	to->pods = facts->pods;
 	to->blocks = facts->blocks;
@@ -505,12 +510,12 @@ static Weft__Local__FlowEnd *encode_end(const struct flow_end *from, struct aren
 	Weft__Local__FlowEnd *to = NEW(flow_end, arena);
 
 	to->type = from->type;
-	to->name = pb_borrow_string(from->name);
-	to->address = pb_borrow_string(
-		text_ip(encode_alloc(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
-	to->node = pb_borrow_string(from->node);
-	to->ns = pb_borrow_string(from->ns);
-	to->labels = pb_borrow_string(from->labels);
+	to->name = protobuf_borrow_string(from->name);
+	to->address = protobuf_borrow_string(
+		text_ip(protobuf_encode_alloc(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
+	to->node = protobuf_borrow_string(from->node);
+	to->ns = protobuf_borrow_string(from->ns);
+	to->labels = protobuf_borrow_string(from->labels);
 	to->labels_known = from->labels_known;
 	return to;
 }
@@ -521,7 +526,7 @@ static Weft__Local__Ruling *encode_side(const struct explained_side *from, struc
 
 	to->verdict = from->verdict;
 	to->reason = from->reason;
-	to->text = pb_borrow_string(from->text);
+	to->text = protobuf_borrow_string(from->text);
 	to->n_policies = from->n_policies;
 	to->policies = borrow_strings(from->policies);
 	to->n_details = from->n_details;
@@ -538,7 +543,7 @@ static Weft__Local__Explanation *encode_explanation(const struct explanation *fr
 	to->verdict = from->verdict;
 	to->from = encode_end(&from->from, arena);
 	to->to = encode_end(&from->to, arena);
-	to->port = pb_borrow_string(from->port);
+	to->port = protobuf_borrow_string(from->port);
 	to->egress = encode_side(&from->sides[EGRESS], arena);
 	to->ingress = encode_side(&from->sides[INGRESS], arena);
 	return to;
@@ -549,9 +554,9 @@ static Weft__Local__Hop *encode_hop(const struct hop *from, struct arena *arena)
 	Weft__Local__Hop *to = NEW(hop, arena);
 
 	to->result = from->result;
-	to->node = pb_borrow_string(from->node);
-	to->text = encode_text(from->text, arena);
-	to->detail = encode_text(from->detail, arena);
+	to->node = protobuf_borrow_string(from->node);
+	to->text = protobuf_encode_text(from->text, arena);
+	to->detail = protobuf_encode_text(from->detail, arena);
 	return to;
 }
 
@@ -560,34 +565,34 @@ static Weft__Local__Trace *encode_trace(const struct trace_report *from, struct 
 	Weft__Local__Trace *to = NEW(trace, arena);
 
 	to->verdict = from->verdict;
-	to->summary = pb_borrow_string(from->summary);
+	to->summary = protobuf_borrow_string(from->summary);
 	to->from = encode_end(&from->from, arena);
 	to->to = encode_end(&from->to, arena);
-	to->port = pb_borrow_string(from->port);
+	to->port = protobuf_borrow_string(from->port);
 	ENCODE_LIST(to, hops, from->hops, from->n_hops, encode_hop, arena);
 	to->n_notes = from->n_notes;
 	to->notes = borrow_strings(from->notes);
-	to->next = pb_borrow_string(from->next);
-	to->next_node = pb_borrow_string(from->next_node);
+	to->next = protobuf_borrow_string(from->next);
+	to->next_node = protobuf_borrow_string(from->next_node);
 	return to;
 }
 
-/* POLICIES_MAX of these must fit into one answer: encode_text() cuts the longest part. */
+/* POLICIES_MAX of these must fit into one answer: protobuf_encode_text() cuts the longest part. */
 static Weft__Local__Policy *encode_row(const struct policy_row *from, struct arena *arena)
 {
 	const struct policy_side *sides = from->object->policy.sides;
 	Weft__Local__Policy *to = NEW(policy, arena);
 
-	to->ns = pb_borrow_string(policy_scope(from->object));
-	to->name = pb_borrow_string(from->object->name);
-	to->selects = pb_borrow_string(from->selects);
+	to->ns = protobuf_borrow_string(policy_scope(from->object));
+	to->name = protobuf_borrow_string(from->object->name);
+	to->selects = protobuf_borrow_string(from->selects);
 	to->ingress = sides[INGRESS].applies;
 	to->egress = sides[EGRESS].applies;
 	to->ingress_rules = (uint32_t)sides[INGRESS].n_rules;
 	to->egress_rules = (uint32_t)sides[EGRESS].n_rules;
 	to->allowed_packets = from->allowed;
 	to->refused_packets = from->refused;
-	to->trouble = encode_text(from->object->trouble, arena);
+	to->trouble = protobuf_encode_text(from->object->trouble, arena);
 	return to;
 }
 

@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "wire/peer/fields.h"
+#include "wire/peer/pb.h"
 #include "wire/peer/peer.h"
 
 enum {

@@ -78,8 +78,8 @@ int configmap_value_decode(struct bytes value, struct arena *arena, struct rows 
  *   policies       u32 count | objects, each u32 length | JSON
  *   saved ledger   "weft ledger 1" 0 | u64 version | root | signature | the value as above
  */
-struct bytes policies_pack(const struct load_request *load, struct arena *arena);
-bool policies_unpack(struct bytes packed, struct arena *arena, struct load_request *ret);
-struct bytes saved_ledger_encode(const struct feed *whole, struct arena *arena);
+struct bytes packed_policies_encode(const struct load_request *load, struct arena *arena);
+bool packed_policies_decode(struct bytes packed, struct arena *arena, struct load_request *ret);
+struct bytes packed_ledger_encode(const struct feed *whole, struct arena *arena);
 /* The core checks root and signature. */
-bool saved_ledger_decode(struct bytes file, struct arena *arena, struct feed *ret);
+bool packed_ledger_decode(struct bytes file, struct arena *arena, struct feed *ret);

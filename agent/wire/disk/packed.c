@@ -15,7 +15,7 @@ static const char saved_magic[] = "weft ledger 1";
 static struct bytes deflate_bytes(struct bytes plain, struct arena *arena)
 {
 	uLongf len = compressBound(plain.len);
-	uint8_t *packed = encode_alloc(arena, len, 1);
+	uint8_t *packed = protobuf_encode_alloc(arena, len, 1);
 	int result = compress(packed, &len, plain.data, plain.len);
 
 	assert(result == Z_OK);
@@ -32,14 +32,14 @@ static struct reader inflate_bytes(struct bytes packed, uLongf max, struct arena
 	return reader_of((struct bytes){ arena_memdup(arena, plain, max), max });
 }
 
-struct bytes policies_pack(const struct load_request *load, struct arena *arena)
+struct bytes packed_policies_encode(const struct load_request *load, struct arena *arena)
 {
 	size_t len = 4;
 	struct writer w;
 
 	for (size_t i = 0; i < load->n; i++)
 		len += 4 + load->objects[i].source.len;
-	w = writer_to(encode_alloc(arena, len, 1), len);
+	w = writer_to(protobuf_encode_alloc(arena, len, 1), len);
 	writer_be32(&w, (uint32_t)load->n);
 	for (size_t i = 0; i < load->n; i++) {
 		writer_be32(&w, (uint32_t)load->objects[i].source.len);
@@ -48,7 +48,7 @@ struct bytes policies_pack(const struct load_request *load, struct arena *arena)
 	return deflate_bytes(writer_bytes(&w), arena);
 }
 
-bool policies_unpack(struct bytes packed, struct arena *arena, struct load_request *ret)
+bool packed_policies_decode(struct bytes packed, struct arena *arena, struct load_request *ret)
 {
 	struct reader r = inflate_bytes(packed, 2UL * WEFT_CONFIG_MAX, arena);
 	struct object *objects;
@@ -56,7 +56,7 @@ bool policies_unpack(struct bytes packed, struct arena *arena, struct load_reque
 	ret->n = reader_be32(&r);
 	if (ret->n > POLICIES_MAX)
 		return false;
-	ret->objects = objects = encode_alloc(arena, ret->n, sizeof(*objects));
+	ret->objects = objects = protobuf_encode_alloc(arena, ret->n, sizeof(*objects));
 	for (size_t i = 0; i < ret->n; i++) {
 		struct bytes json = reader_bytes(&r, reader_be32(&r));
 
@@ -67,11 +67,11 @@ bool policies_unpack(struct bytes packed, struct arena *arena, struct load_reque
 	return reader_done(&r);
 }
 
-struct bytes saved_ledger_encode(const struct feed *whole, struct arena *arena)
+struct bytes packed_ledger_encode(const struct feed *whole, struct arena *arena)
 {
 	struct bytes value = configmap_value_encode(&whole->rows, arena);
 	size_t room = sizeof(saved_magic) + sizeof(*whole) + value.len;
-	struct writer w = writer_to(encode_alloc(arena, room, 1), room);
+	struct writer w = writer_to(protobuf_encode_alloc(arena, room, 1), room);
 
 	writer_put(&w, saved_magic, sizeof(saved_magic));
 	writer_be64(&w, whole->up_to);
@@ -81,7 +81,7 @@ struct bytes saved_ledger_encode(const struct feed *whole, struct arena *arena)
 	return deflate_bytes(writer_bytes(&w), arena);
 }
 
-bool saved_ledger_decode(struct bytes file, struct arena *arena, struct feed *ret)
+bool packed_ledger_decode(struct bytes file, struct arena *arena, struct feed *ret)
 {
 	struct reader r = inflate_bytes(file, 2UL * WEFT_LEDGER_MAX, arena);
 	char magic[sizeof(saved_magic)];

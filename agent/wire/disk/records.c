@@ -8,7 +8,7 @@
 #include "base/array.h"
 #include "base/crc32c.h"
 #include "wire/k8s/objects.h"
-#include "wire/peer/fields.h"
+#include "wire/peer/pb.h"
 #include "wire/peer/peer.h"
 
 enum {
@@ -116,7 +116,8 @@ static void code_string(struct codec *c, char *buf, size_t size)
 /* Codes a string that the record only points to. A decoded one is in the arena. */
 static const char *code_name(struct codec *c, const char *name, size_t max)
 {
-	char *buf = c->r ? encode_alloc(c->arena, max + 1, 1) : pb_borrow_string(name ? name : "");
+	char *buf = c->r ? protobuf_encode_alloc(c->arena, max + 1, 1)
+			 : protobuf_borrow_string(name ? name : "");
 
 	code_string(c, buf, max + 1);
 	return buf;
@@ -196,7 +197,7 @@ static void code_caps(struct codec *c, struct record_pod *pod)
 	NUMBER(c, caps->n_ports, 2);
 	if (!require(c, caps->n_ports <= POD_PORTS_MAX))
 		return;
-	ports = encode_alloc(c->arena, caps->n_ports, sizeof(*ports));
+	ports = protobuf_encode_alloc(c->arena, caps->n_ports, sizeof(*ports));
 	for (size_t i = 0; i < caps->n_ports; i++)
 		ports[i] = code_port(c, c->r ? (struct host_port){ 0 } : caps->ports[i]);
 	caps->ports = ports;
@@ -243,7 +244,7 @@ _Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits int
 /* The JSON fills the rest of the record. A deleted object has none. */
 static void code_object(struct codec *c, const struct object **field)
 {
-	struct object *object = encode_alloc(c->arena, 1, sizeof(*object));
+	struct object *object = protobuf_encode_alloc(c->arena, 1, sizeof(*object));
 	enum object_type type;
 
 	*object = c->r ? (struct object){ .gone = true, .trouble = "" } : **field;

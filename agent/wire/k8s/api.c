@@ -86,7 +86,7 @@ static int cut_object(struct bytes json, const char *what, struct json_field *fi
 						: refuse_field(err, what, "a whole JSON object");
 }
 
-static int expect_kind(struct bytes value, const char *field, enum kube_resource resource,
+static int expect_kind(struct bytes value, const char *field, enum k8s_resource resource,
 		       const char *suffix, struct err *err)
 {
 	char kind[32];
@@ -110,7 +110,7 @@ static struct bytes first_of(struct bytes array)
 
 /* ---- an item */
 
-static void find_addresses(struct bytes addresses, const char *type, struct kube_item *ret)
+static void find_addresses(struct bytes addresses, const char *type, struct k8s_item *ret)
 {
 	struct bytes one;
 	struct json_cut cut;
@@ -131,7 +131,7 @@ static void find_addresses(struct bytes addresses, const char *type, struct kube
 	}
 }
 
-static void find_network(struct bytes conditions, struct kube_item *ret)
+static void find_network(struct bytes conditions, struct k8s_item *ret)
 {
 	struct bytes one;
 	struct json_cut cut;
@@ -148,7 +148,7 @@ static void find_network(struct bytes conditions, struct kube_item *ret)
 	}
 }
 
-static void decode_node(struct bytes metadata, struct bytes status, struct kube_item *ret)
+static void decode_node(struct bytes metadata, struct bytes status, struct k8s_item *ret)
 {
 	struct bytes labels = json_cut_field(metadata, "labels");
 	struct bytes os = json_cut_field(labels, "kubernetes.io/os");
@@ -171,8 +171,8 @@ static void decode_node(struct bytes metadata, struct bytes status, struct kube_
 	find_network(fields[1].value, ret);
 }
 
-static int decode_metadata(enum kube_resource resource, struct bytes metadata,
-			   struct kube_item *ret, struct err *err)
+static int decode_metadata(enum k8s_resource resource, struct bytes metadata, struct k8s_item *ret,
+			   struct err *err)
 {
 	struct json_field fields[] = { { .name = "namespace" },
 				       { .name = "name" },
@@ -198,31 +198,31 @@ static int decode_metadata(enum kube_resource resource, struct bytes metadata,
 	return result;
 }
 
-static int decode_item(enum kube_resource resource, struct bytes json, struct arena *arena,
-		       struct kube_item *ret, struct err *err)
+static int decode_item(enum k8s_resource resource, struct bytes json, struct arena *arena,
+		       struct k8s_item *ret, struct err *err)
 {
 	struct json_field fields[] = { { .name = "metadata" },
 				       { .name = "spec" },
 				       { .name = "status" } };
-	struct kube_parts parts;
+	struct k8s_parts parts;
 	char what[32];
 	int result;
 
 	snprintf(what, sizeof(what), "the %s", kube_names[resource].kind);
-	*ret = (struct kube_item){ 0 };
+	*ret = (struct k8s_item){ 0 };
 	result = cut_object(json, what, fields, 3, err);
-	parts = (struct kube_parts){ fields[0].value, fields[1].value, fields[2].value };
+	parts = (struct k8s_parts){ fields[0].value, fields[1].value, fields[2].value };
 	if (result == 0)
 		result = decode_metadata(resource, parts.metadata, ret, err);
 	if (result == 0 && resource == KUBE_NODES)
 		decode_node(parts.metadata, parts.status, ret);
 	else if (result == 0)
-		kube_cut(resource, &parts, arena, ret);
+		k8s_cut(resource, &parts, arena, ret);
 	return result;
 }
 
-void kube_range_decode(struct bytes json, const char *part, const char *key,
-		       char ret[static KUBE_RANGE_SIZE])
+void k8s_range_decode(struct bytes json, const char *part, const char *key,
+		      char ret[static KUBE_RANGE_SIZE])
 {
 	struct bytes text = json_cut_field(json, part);
 	SCOPED_ARENA(arena);
@@ -242,19 +242,19 @@ void kube_range_decode(struct bytes json, const char *part, const char *key,
 			text_prefix(ret, ip, len);
 }
 
-bool kube_node_has_label(const struct kube_item *node, const char *key)
+bool k8s_node_has_label(const struct k8s_item *node, const char *key)
 {
 	return node->labels.len > 0 && json_cut_field(node->labels, key).len > 0;
 }
 
-int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)
+int k8s_node_decode(struct bytes json, struct k8s_item *ret, struct err *err)
 {
 	return decode_item(KUBE_NODES, json, NULL, ret, err);
 }
 
 /* ---- a page of a list */
 
-static int decode_page_metadata(struct bytes json, struct kube_page *ret, struct err *err)
+static int decode_page_metadata(struct bytes json, struct k8s_page *ret, struct err *err)
 {
 	struct json_field next = { .name = "continue" };
 	int result = cut_object(json, "metadata", &next, 1, err);
@@ -267,8 +267,7 @@ static int decode_page_metadata(struct bytes json, struct kube_page *ret, struct
 	return result;
 }
 
-static int count_items(enum kube_resource resource, struct bytes items, size_t *ret,
-		       struct err *err)
+static int count_items(enum k8s_resource resource, struct bytes items, size_t *ret, struct err *err)
 {
 	struct bytes item;
 	struct json_cut cut;
@@ -284,8 +283,8 @@ static int count_items(enum kube_resource resource, struct bytes items, size_t *
 	return cut.whole ? 0 : refuse_field(err, "items", "a whole array");
 }
 
-static int decode_items(enum kube_resource resource, struct bytes items, struct arena *arena,
-			struct kube_page *ret, struct err *err)
+static int decode_items(enum k8s_resource resource, struct bytes items, struct arena *arena,
+			struct k8s_page *ret, struct err *err)
 {
 	struct json_cut cut;
 	struct bytes item;
@@ -304,15 +303,15 @@ static int decode_items(enum kube_resource resource, struct bytes items, struct 
 	return result;
 }
 
-int kube_page_decode(enum kube_resource resource, struct bytes json, struct arena *arena,
-		     struct kube_page *ret, struct err *err)
+int k8s_page_decode(enum k8s_resource resource, struct bytes json, struct arena *arena,
+		    struct k8s_page *ret, struct err *err)
 {
 	struct json_field page[] = { { .name = "kind" },
 				     { .name = "metadata" },
 				     { .name = "items" } };
 	int result = cut_object(json, "the list", page, 3, err);
 
-	*ret = (struct kube_page){ 0 };
+	*ret = (struct k8s_page){ 0 };
 	if (result == 0)
 		result = expect_kind(page[0].value, "kind", resource, "List", err);
 	if (result == 0)
@@ -325,7 +324,7 @@ int kube_page_decode(enum kube_resource resource, struct bytes json, struct aren
 
 /* ---- Status */
 
-int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err)
+int k8s_status_decode(struct bytes json, struct k8s_status *ret, struct err *err)
 {
 	struct json_field status[] = {
 		{ .name = "kind" }, { .name = "code" }, { .name = "reason" }, { .name = "message" }
@@ -333,7 +332,7 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 	int result = cut_object(json, "the answer", status, 4, err);
 	SCOPED_JSON(code, NULL);
 
-	*ret = (struct kube_status){ 0 };
+	*ret = (struct k8s_status){ 0 };
 	if (result < 0)
 		return result;
 	if (!bytes_are(status[0].value, "\"Status\""))
@@ -350,14 +349,14 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 
 /* ---- a watch */
 
-static int decode_event(enum kube_resource resource, struct bytes type, struct bytes json,
-			struct arena *arena, struct kube_event *ret, struct err *err)
+static int decode_event(enum k8s_resource resource, struct bytes type, struct bytes json,
+			struct arena *arena, struct k8s_event *ret, struct err *err)
 {
 	struct json_field object[] = { { .name = "kind" }, { .name = "metadata" } };
 
 	if (bytes_are(type, "\"ERROR\"")) {
 		ret->type = KUBE_EVENT_ERROR;
-		return kube_status_decode(json, &ret->status, err);
+		return k8s_status_decode(json, &ret->status, err);
 	}
 	(void)json_cut_fields(json, object, 2);
 	if (expect_kind(object[0].value, "object.kind", resource, "", err) < 0)
@@ -373,21 +372,21 @@ static int decode_event(enum kube_resource resource, struct bytes type, struct b
 	return decode_item(resource, json, arena, &ret->item, err);
 }
 
-int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
-		      struct kube_event *ret, struct err *err)
+int k8s_event_decode(enum k8s_resource resource, struct bytes line, struct arena *arena,
+		     struct k8s_event *ret, struct err *err)
 {
 	struct json_field event[] = { { .name = "type" }, { .name = "object" } };
 	int result = cut_object(line, "the event", event, 2, err);
 
-	*ret = (struct kube_event){ .type = KUBE_EVENT_THERE };
+	*ret = (struct k8s_event){ .type = KUBE_EVENT_THERE };
 	return result < 0 ? result
 			  : decode_event(resource, event[0].value, event[1].value, arena, ret, err);
 }
 
 /* ---- the ledger and its Lease */
 
-int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
-		       struct err *err)
+int k8s_stored_decode(struct bytes json, struct arena *arena, struct k8s_stored *ret,
+		      struct err *err)
 {
 	struct json_field object[] = { { .name = "metadata" },
 				       { .name = "binaryData" },
@@ -405,12 +404,12 @@ int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_store
 
 /* ---- a TokenReview */
 
-int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err)
+int k8s_review_decode(struct bytes json, struct k8s_review *ret, struct err *err)
 {
 	struct bytes status = json_cut_field(json, "status"), user = json_cut_field(status, "user");
 	struct bytes extra = json_cut_field(user, "extra");
 
-	*ret = (struct kube_review){ 0 };
+	*ret = (struct k8s_review){ 0 };
 	if (!bytes_are(json_cut_field(json, "kind"), "\"TokenReview\""))
 		return refuse_field(err, "kind", "TokenReview");
 	if (!bytes_are(json_cut_field(status, "authenticated"), "true") ||
@@ -428,7 +427,7 @@ int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *e
 
 enum { SECRET_BASE64_MAX = (WEFT_SECRET_FILE_MAX + 2) / 3 * 4 };
 
-static bool decode_key_file(struct bytes value, struct kube_secret *ret)
+static bool decode_key_file(struct bytes value, struct k8s_secret *ret)
 {
 	char text[SECRET_BASE64_MAX + 1];
 
@@ -437,7 +436,7 @@ static bool decode_key_file(struct bytes value, struct kube_secret *ret)
 				 NULL, BASE64) == 0;
 }
 
-int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err)
+int k8s_secret_decode(struct bytes json, struct k8s_secret *ret, struct err *err)
 {
 	struct json_field secret[] = { { .name = "kind" }, { .name = "data" } };
 	struct json_field file = { .name = "secret" };
@@ -479,8 +478,8 @@ static cJSON *add_metadata(cJSON *to, const char *namespace, const char *name, c
 	return metadata;
 }
 
-const char *kube_ledger_encode(const char *namespace, const char *replaces, const char *head,
-			       struct bytes value, struct arena *arena)
+const char *k8s_ledger_encode(const char *namespace, const char *replaces, const char *head,
+			      struct bytes value, struct arena *arena)
 {
 	cJSON *json = begin_object("v1", "ConfigMap");
 	cJSON *metadata = add_metadata(json, namespace, KUBE_LEDGER, replaces);
@@ -490,8 +489,8 @@ const char *kube_ledger_encode(const char *namespace, const char *replaces, cons
 	return json_print(json, arena);
 }
 
-const char *kube_lease_encode(const char *namespace, const char *replaces, const char *holder,
-			      const char *now, struct arena *arena)
+const char *k8s_lease_encode(const char *namespace, const char *replaces, const char *holder,
+			     const char *now, struct arena *arena)
 {
 	cJSON *json = begin_object("coordination.k8s.io/v1", "Lease");
 	cJSON *spec = json_add_object(json, "spec");
@@ -503,7 +502,7 @@ const char *kube_lease_encode(const char *namespace, const char *replaces, const
 	return json_print(json, arena);
 }
 
-const char *kube_review_encode(const char *token, struct arena *arena)
+const char *k8s_review_encode(const char *token, struct arena *arena)
 {
 	cJSON *json = begin_object("authentication.k8s.io/v1", "TokenReview");
 	cJSON *spec = json_add_object(json, "spec");
@@ -513,8 +512,8 @@ const char *kube_review_encode(const char *token, struct arena *arena)
 	return json_print(json, arena);
 }
 
-const char *kube_secret_encode(const char *namespace, const char *name,
-			       const struct kube_secret *secret, struct arena *arena)
+const char *k8s_secret_encode(const char *namespace, const char *name,
+			      const struct k8s_secret *secret, struct arena *arena)
 {
 	cJSON *json = begin_object("v1", "Secret");
 	char text[SECRET_BASE64_MAX + 1];
@@ -526,7 +525,7 @@ const char *kube_secret_encode(const char *namespace, const char *name,
 	return json_print(json, arena);
 }
 
-const char *kube_time_encode(int64_t wall_s, char buf[static 32])
+const char *k8s_time_encode(int64_t wall_s, char buf[static 32])
 {
 	time_t at = (time_t)wall_s;
 	struct tm utc;
@@ -536,8 +535,8 @@ const char *kube_time_encode(int64_t wall_s, char buf[static 32])
 	return buf;
 }
 
-const char *kube_notice_encode(const char *name, const char *node, const char *uid,
-			       const char *text, const char *now, struct arena *arena)
+const char *k8s_notice_encode(const char *name, const char *node, const char *uid, const char *text,
+			      const char *now, struct arena *arena)
 {
 	cJSON *json = begin_object("v1", "Event"), *about = json_add_object(json, "involvedObject");
 
@@ -564,7 +563,7 @@ static cJSON *add_condition(cJSON *patch)
 	return condition;
 }
 
-const char *kube_network_encode(bool up, const char *now, struct arena *arena)
+const char *k8s_network_encode(bool up, const char *now, struct arena *arena)
 {
 	cJSON *json = cJSON_CreateObject(), *condition = add_condition(json);
 
@@ -578,7 +577,7 @@ const char *kube_network_encode(bool up, const char *now, struct arena *arena)
 	return json_print(json, arena);
 }
 
-const char *kube_leaders_encode(const char *names, struct arena *arena)
+const char *k8s_leaders_encode(const char *names, struct arena *arena)
 {
 	cJSON *json = cJSON_CreateObject(), *metadata = json_add_object(json, "metadata");
 
@@ -586,7 +585,7 @@ const char *kube_leaders_encode(const char *names, struct arena *arena)
 	return json_print(json, arena);
 }
 
-const char *kube_network_gone_encode(const struct kube_item *node, struct arena *arena)
+const char *k8s_network_gone_encode(const struct k8s_item *node, struct arena *arena)
 {
 	cJSON *json = cJSON_CreateObject(), *metadata = json_add_object(json, "metadata");
 
@@ -693,7 +692,7 @@ static void put_containers(struct writer *w, struct bytes spec, const char *key)
 	put_text(w, "]");
 }
 
-static void put_metadata(struct writer *w, enum kube_resource resource, struct bytes metadata,
+static void put_metadata(struct writer *w, enum k8s_resource resource, struct bytes metadata,
 			 bool brief)
 {
 	struct bytes annotations = json_cut_field(metadata, "annotations");
@@ -712,7 +711,7 @@ static void put_metadata(struct writer *w, enum kube_resource resource, struct b
 	put_text(w, "}");
 }
 
-static void put_spec(struct writer *w, enum kube_resource resource, struct bytes spec, bool brief)
+static void put_spec(struct writer *w, enum k8s_resource resource, struct bytes spec, bool brief)
 {
 	bool is_policy = resource == KUBE_POLICIES || resource == KUBE_CLUSTER_POLICIES;
 
@@ -750,7 +749,7 @@ static void put_address(struct writer *w, struct bytes status)
 }
 
 /* Returns nothing if the object is too large. */
-static struct bytes write_object(enum kube_resource resource, const struct kube_parts *parts,
+static struct bytes write_object(enum k8s_resource resource, const struct k8s_parts *parts,
 				 bool brief, struct arena *arena)
 {
 	size_t enough = FRAME_BYTES + parts->metadata.len + parts->spec.len + parts->status.len;
@@ -777,8 +776,8 @@ static struct bytes write_object(enum kube_resource resource, const struct kube_
 	return (struct bytes){ arena_memdup(arena, buffer, w.len), w.len };
 }
 
-void kube_cut(enum kube_resource resource, const struct kube_parts *parts, struct arena *arena,
-	      struct kube_item *ret)
+void k8s_cut(enum k8s_resource resource, const struct k8s_parts *parts, struct arena *arena,
+	     struct k8s_item *ret)
 {
 	ret->ignored = resource == KUBE_PODS &&
 		       bytes_are(json_cut_field(parts->spec, "hostNetwork"), "true");
@@ -789,14 +788,14 @@ void kube_cut(enum kube_resource resource, const struct kube_parts *parts, struc
 		ret->json = ret->brief;
 }
 
-void kube_closing_policy(const char *name, struct arena *arena, struct kube_item *ret)
+void k8s_closing_policy(const char *name, struct arena *arena, struct k8s_item *ret)
 {
 	int len = (int)strcspn(name, "/");
-	struct kube_parts parts = { 0 };
+	struct k8s_parts parts = { 0 };
 
 	parts.metadata = bytes_of(arena_printf(
 		arena, "{\"name\":\"" KUBE_CLOSING "\",\"namespace\":\"%.*s\"}", len, name));
-	*ret = (struct kube_item){ 0 };
+	*ret = (struct k8s_item){ 0 };
 	snprintf(ret->name, sizeof(ret->name), "%.*s/" KUBE_CLOSING, len, name);
 	ret->brief = ret->json = write_object(KUBE_POLICIES, &parts, true, arena);
 }

@@ -38,7 +38,7 @@ enum {
 };
 
 /* The resources that weft-kube follows, in the order in which the agent gets their changes. */
-enum kube_resource {
+enum k8s_resource {
 	KUBE_NODES,
 	KUBE_NAMESPACES,
 	KUBE_CLUSTER_POLICIES,
@@ -52,7 +52,7 @@ extern const struct kube_names {
 	const char *one, *many; /* for people */
 } kube_names[KUBE_RESOURCES];
 
-struct kube_item {
+struct k8s_item {
 	char name[2 * KUBE_NAME_MAX + 2]; /* NAMESPACE/NAME for a policy and a pod */
 	char uid[KUBE_UID_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1];
@@ -72,31 +72,31 @@ struct kube_item {
 };
 
 /* One page of a list. */
-struct kube_page {
+struct k8s_page {
 	char version[KUBE_VERSION_MAX + 1]; /* of the whole list: a watch begins there */
 	char next[KUBE_NEXT_MAX + 1];       /* asks for the next page; empty: this was the last */
 	size_t n;
-	struct kube_item *items; /* in the arena */
+	struct k8s_item *items; /* in the arena */
 };
 
 /* An error of the API server. */
-struct kube_status {
+struct k8s_status {
 	unsigned code; /* the HTTP status; 0: none was given */
 	char reason[KUBE_TEXT_MAX + 1], message[KUBE_TEXT_MAX + 1]; /* printable */
 	char name[KUBE_TEXT_MAX + 1]; /* of the object that it is about; or empty */
 };
 
-enum kube_event_type {
+enum k8s_event_type {
 	KUBE_EVENT_THERE, /* added or changed */
 	KUBE_EVENT_DELETED,
 	KUBE_EVENT_BOOKMARK, /* only item.version is set: nothing else happened so far */
 	KUBE_EVENT_ERROR,    /* the watch ends, `status` says why */
 };
 
-struct kube_event {
-	enum kube_event_type type;
-	struct kube_item item;
-	struct kube_status status;
+struct k8s_event {
+	enum k8s_event_type type;
+	struct k8s_item item;
+	struct k8s_status status;
 };
 
 #define KUBE_LEDGER "weft-ledger" /* the ConfigMap */
@@ -104,7 +104,7 @@ struct kube_event {
 
 /* The ConfigMap or the Lease. A missing or damaged field other than `version` stays empty, because
  * the agent validates the content. */
-struct kube_stored {
+struct k8s_stored {
 	char version[KUBE_VERSION_MAX + 1];
 	char head[KUBE_HEAD_MAX + 1];
 	struct bytes value;
@@ -112,63 +112,63 @@ struct kube_stored {
 };
 
 /* The result of a TokenReview. All is empty unless the token is valid for the audience weft. */
-struct kube_review {
+struct k8s_review {
 	char user[KUBE_TEXT_MAX + 1];
 	char node[KUBE_NAME_MAX + 1], node_uid[KUBE_UID_MAX + 1];
 };
 
 /* The cluster's key file: the content of the Secret. */
-struct kube_secret {
+struct k8s_secret {
 	size_t len;
 	uint8_t data[WEFT_SECRET_FILE_MAX];
 };
 
-bool kube_node_has_label(const struct kube_item *node, const char *key);
+bool k8s_node_has_label(const struct k8s_item *node, const char *key);
 
 /* Each returns 0, or -EBADMSG with err saying what was expected where; then *ret is undefined.
  * The arenas have no limit. */
-int kube_page_decode(enum kube_resource resource, struct bytes json, struct arena *arena,
-		     struct kube_page *ret, struct err *err);
-int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err);
+int k8s_page_decode(enum k8s_resource resource, struct bytes json, struct arena *arena,
+		    struct k8s_page *ret, struct err *err);
+int k8s_node_decode(struct bytes json, struct k8s_item *ret, struct err *err);
 /* One line of a watch, with or without its newline. */
-int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
-		      struct kube_event *ret, struct err *err);
+int k8s_event_decode(enum k8s_resource resource, struct bytes line, struct arena *arena,
+		     struct k8s_event *ret, struct err *err);
 /* The value is in the arena. */
-int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
-		       struct err *err);
-int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err);
+int k8s_stored_decode(struct bytes json, struct arena *arena, struct k8s_stored *ret,
+		      struct err *err);
+int k8s_review_decode(struct bytes json, struct k8s_review *ret, struct err *err);
 /* An empty file is refused. err quotes nothing of the input. */
-int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err);
-int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err);
+int k8s_secret_decode(struct bytes json, struct k8s_secret *ret, struct err *err);
+int k8s_status_decode(struct bytes json, struct k8s_status *ret, struct err *err);
 
 /* Builds a policy that replaces those that did not fit into the cache, in the namespace of `name`,
  * which is NAMESPACE/NAME. It isolates all pods there, so nothing is more open than the real
  * policies would leave it. */
-void kube_closing_policy(const char *name, struct arena *arena, struct kube_item *ret);
+void k8s_closing_policy(const char *name, struct arena *arena, struct k8s_item *ret);
 
 /* `replaces` is a resourceVersion, or empty for a create. `now`: RFC 3339 with microseconds. */
-const char *kube_ledger_encode(const char *namespace, const char *replaces, const char *head,
-			       struct bytes value, struct arena *arena);
-const char *kube_lease_encode(const char *namespace, const char *replaces, const char *holder,
-			      const char *now, struct arena *arena);
-const char *kube_review_encode(const char *token, struct arena *arena);
+const char *k8s_ledger_encode(const char *namespace, const char *replaces, const char *head,
+			      struct bytes value, struct arena *arena);
+const char *k8s_lease_encode(const char *namespace, const char *replaces, const char *holder,
+			     const char *now, struct arena *arena);
+const char *k8s_review_encode(const char *token, struct arena *arena);
 /* The Secret. It is not immutable, because operators edit it to rotate keys. */
-const char *kube_secret_encode(const char *namespace, const char *name,
-			       const struct kube_secret *secret, struct arena *arena);
+const char *k8s_secret_encode(const char *namespace, const char *name,
+			      const struct k8s_secret *secret, struct arena *arena);
 
 /* Seconds since 1970 as RFC 3339. Returns buf. */
-const char *kube_time_encode(int64_t wall_s, char buf[static 32]);
+const char *k8s_time_encode(int64_t wall_s, char buf[static 32]);
 /* The Event `name` about the Node with this name and uid. */
-const char *kube_notice_encode(const char *name, const char *node, const char *uid,
-			       const char *text, const char *now, struct arena *arena);
+const char *k8s_notice_encode(const char *name, const char *node, const char *uid, const char *text,
+			      const char *now, struct arena *arena);
 
 /* Patches of a Node's status. The first sets NetworkUnavailable to False since `now` (RFC 3339).
  * The second removes Weft's condition and annotation, if the Node still has this version. */
 #define KUBE_PATCH_TYPE "application/strategic-merge-patch+json"
-const char *kube_network_encode(bool up, const char *now, struct arena *arena);
-const char *kube_network_gone_encode(const struct kube_item *node, struct arena *arena);
+const char *k8s_network_encode(bool up, const char *now, struct arena *arena);
+const char *k8s_network_gone_encode(const struct k8s_item *node, struct arena *arena);
 /* A patch that sets a Node's annotation weft/leaders. */
-const char *kube_leaders_encode(const char *names, struct arena *arena);
+const char *k8s_leaders_encode(const char *names, struct arena *arena);
 
 /*
  * Cuts a namespace, a policy or a pod down to what network policy needs (policy.md 4), for
@@ -177,15 +177,15 @@ const char *kube_leaders_encode(const char *names, struct arena *arena);
  */
 
 /* These fields of an object, each empty if it is missing. */
-struct kube_parts {
+struct k8s_parts {
 	struct bytes metadata, spec, status;
 };
 
 /* Sets `json`, `brief` and `ignored`. The texts are in the arena, which has no limit. */
-void kube_cut(enum kube_resource resource, const struct kube_parts *parts, struct arena *arena,
-	      struct kube_item *ret);
+void k8s_cut(enum k8s_resource resource, const struct k8s_parts *parts, struct arena *arena,
+	     struct k8s_item *ret);
 
 /* Finds the IPv4 prefix in the list that follows `key` in one part of an object, or gives "". The
  * key may stand in a text: kubeadm keeps YAML in its ConfigMaps. */
-void kube_range_decode(struct bytes json, const char *part, const char *key,
-		       char ret[static KUBE_RANGE_SIZE]);
+void k8s_range_decode(struct bytes json, const char *part, const char *key,
+		      char ret[static KUBE_RANGE_SIZE]);

@@ -88,7 +88,7 @@ static bool cut_pairs(struct bytes json, size_t n, struct bytes *ret)
 	return responses.whole && found == n;
 }
 
-int etcd_stored_decode(struct bytes json, size_t n, struct arena *arena, struct kube_stored *ret,
+int etcd_stored_decode(struct bytes json, size_t n, struct arena *arena, struct k8s_stored *ret,
 		       struct err *err)
 {
 	struct bytes pairs[ETCD_KEY_COUNT] = { 0 }, values[ETCD_KEY_COUNT];

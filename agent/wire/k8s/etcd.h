@@ -21,7 +21,7 @@ const char *etcd_write_encode(const char *prefix, const char *replaces, const st
 			      size_t n, struct arena *arena);
 
 /* Decodes an answer with n keys. The version is empty if the object does not exist. */
-int etcd_stored_decode(struct bytes json, size_t n, struct arena *arena, struct kube_stored *ret,
+int etcd_stored_decode(struct bytes json, size_t n, struct arena *arena, struct k8s_stored *ret,
 		       struct err *err);
 /* The printable words of an error, which may also be a proxy's plain text. */
 void etcd_error_decode(struct bytes body, char ret[static KUBE_TEXT_MAX + 1]);

@@ -102,7 +102,7 @@ static const char *word_at(const void *words, size_t i)
 
 static bool refuse_unknown(const struct field *member, const char *const *known, size_t n)
 {
-	size_t near = guess_name(member->name, strlen(member->name), known, n, word_at);
+	size_t near = text_guess_name(member->name, strlen(member->name), known, n, word_at);
 
 	if (near < n && member->reading->strict)
 		return field_refuse(member, "unknown field; did you mean '%s'?", known[near]);

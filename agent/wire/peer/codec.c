@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tables of all messages but the ledger's, which are in ledger.c. fields.h explains a row. */
+/* The tables of all messages but the ledger's, which are in ledger.c. pb.h explains a row. */
 #include "wire/peer/peer.h"
 
 #include <assert.h>
@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "base/text.h"
 #include "core/api/config.h"
-#include "wire/peer/fields.h"
+#include "wire/peer/pb.h"
 
 SAME_NUMBER(CONN_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
 SAME_NUMBER(CONN_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
@@ -101,15 +101,16 @@ static const struct pb_field stream_fields[] = {
 static const struct pb_table stream_table = { &weft__peer__stream__descriptor,
 					      FIELDS(stream_fields) };
 
-#define TRIAL Weft__Peer__Trial, struct trial_message
-static const struct pb_field trial_fields[] = {
-	{ FIELD(TRIAL, number, number), PB_NUMBER },
-	{ FIELD(TRIAL, answer, answer), PB_BOOL },
-	{ FIELD(TRIAL, result, result), PB_LENIENT, .max = TRIAL_NOT_HEARD },
-	{ FIELD(TRIAL, token, token), PB_NUMBER },
-	{ FIELD(TRIAL, ends, ends), PB_NUMBER },
+#define DIRECTION_TEST Weft__Peer__DirectionTest, struct direction_test_message
+static const struct pb_field direction_test_fields[] = {
+	{ FIELD(DIRECTION_TEST, number, number), PB_NUMBER },
+	{ FIELD(DIRECTION_TEST, answer, answer), PB_BOOL },
+	{ FIELD(DIRECTION_TEST, result, result), PB_LENIENT, .max = DIRECTION_TEST_NOT_HEARD },
+	{ FIELD(DIRECTION_TEST, token, token), PB_NUMBER },
+	{ FIELD(DIRECTION_TEST, ends, ends), PB_NUMBER },
 };
-static const struct pb_table trial_table = { &weft__peer__trial__descriptor, FIELDS(trial_fields) };
+static const struct pb_table direction_test_table = { &weft__peer__direction_test__descriptor,
+						      FIELDS(direction_test_fields) };
 
 /* ---- members */
 
@@ -131,15 +132,16 @@ static void decode_facts(const Weft__Peer__MemberBody *from, struct facts *ret)
 		const char *text;
 
 		memcpy(&text, (const char *)from + field->wire_offset, sizeof(text));
-		(void)pb_decode_text(text, field->name, (char *)ret + field->offset,
-				     field->size - 1, NULL);
+		(void)protobuf_decode_text(text, field->name, (char *)ret + field->offset,
+					   field->size - 1, NULL);
 	}
 }
 
 static void encode_facts(const struct facts *facts, Weft__Peer__MemberBody *to, struct arena *arena)
 {
 	for (size_t i = 0; i < n_fact_fields; i++) {
-		char *text = encode_text((const char *)facts + fact_fields[i].offset, arena);
+		char *text =
+			protobuf_encode_text((const char *)facts + fact_fields[i].offset, arena);
 
 		memcpy((char *)to + fact_fields[i].wire_offset, &text, sizeof(text));
 	}
@@ -161,7 +163,7 @@ static bool decode_host_ip(struct pb_decoder *d, const ProtobufCBinaryData *from
 
 enum { PART_DETOUR = 1 };
 
-size_t wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX])
+size_t peer_wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX])
 {
 	struct writer w = writer_to(ret, WG_PART_MAX);
 
@@ -180,7 +182,7 @@ size_t wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_M
 }
 
 /* An unknown encryption rule of a later version counts as the strictest. */
-struct member_wg wg_part_decode(struct bytes bytes)
+struct member_wg peer_wg_part_decode(struct bytes bytes)
 {
 	struct reader r = reader_of(bytes);
 	uint8_t rule = reader_u8(&r), trusted_len = reader_u8(&r), trouble = reader_u8(&r);
@@ -264,7 +266,7 @@ static bool decode_member_body(struct pb_decoder *d, const void *pb, void *ours)
 	/* A group address would make a switch flood the packets of the member's pods. */
 	if (ret->nic.b[0] & 1)
 		ret->nic = (struct mac){ 0 };
-	ret->wg = wg_part_decode(pb_bytes_of(&from->wg));
+	ret->wg = peer_wg_part_decode(pb_bytes_of(&from->wg));
 	decode_facts(from, &ret->facts);
 	drop_unknown_faults(from, ret);
 	return true;
@@ -275,14 +277,14 @@ static void encode_member_body(const void *ours, void *pb, struct arena *arena)
 	const struct member_body *from = ours;
 	Weft__Peer__MemberBody *to = pb;
 	struct ip node_ip = ip_from4(from->node_ip);
-	uint8_t *wg = encode_alloc(arena, WG_PART_MAX, 1);
+	uint8_t *wg = protobuf_encode_alloc(arena, WG_PART_MAX, 1);
 
 	if (from->vtep_ip.len == 16)
-		to->vtep_ip6 = pb_borrow_bytes(from->vtep_ip.b, 16);
+		to->vtep_ip6 = protobuf_borrow_bytes(from->vtep_ip.b, 16);
 	else
-		to->vtep_ip4 = encode_bytes_or_none(from->vtep_ip.b, 4);
-	to->node_ip4 = encode_bytes_or_none(arena_memdup(arena, node_ip.b, 4), 4);
-	to->wg = pb_borrow_bytes(wg, wg_part_encode(&from->wg, wg));
+		to->vtep_ip4 = protobuf_encode_bytes_or_none(from->vtep_ip.b, 4);
+	to->node_ip4 = protobuf_encode_bytes_or_none(arena_memdup(arena, node_ip.b, 4), 4);
+	to->wg = protobuf_borrow_bytes(wg, peer_wg_part_encode(&from->wg, wg));
 	encode_facts(&from->facts, to, arena);
 }
 
@@ -419,16 +421,16 @@ static void encode_slice(const void *ours, void *pb, struct arena *arena)
 	const struct slice_update *from = ours;
 	Weft__Peer__Slice *to = pb;
 	size_t n = (size_t)__builtin_popcountll(from->given);
-	struct identity_id *identities = encode_alloc(arena, n, sizeof(*identities));
+	struct identity_id *identities = protobuf_encode_alloc(arena, n, sizeof(*identities));
 
 	to->n_names = n;
-	to->names = encode_alloc(arena, n, sizeof(*to->names));
+	to->names = protobuf_encode_alloc(arena, n, sizeof(*to->names));
 	for (size_t i = 0; i < n; i++) {
 		to->names[i] =
-			pb_borrow_bytes(from->entries[i].name, strlen(from->entries[i].name));
+			protobuf_borrow_bytes(from->entries[i].name, strlen(from->entries[i].name));
 		identities[i] = from->entries[i].identity;
 	}
-	to->identities = pb_borrow_bytes(identities, n * sizeof(*identities));
+	to->identities = protobuf_borrow_bytes(identities, n * sizeof(*identities));
 }
 
 static const struct pb_table slice_table = { &weft__peer__slice__descriptor, FIELDS(slice_fields),
@@ -695,11 +697,11 @@ static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 
 	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = to->n_path_loss =
 		n;
-	to->path_peer = encode_alloc(arena, n, sizeof(uint32_t));
-	to->path_state = encode_alloc(arena, n, sizeof(uint32_t));
-	to->path_size = encode_alloc(arena, n, sizeof(uint32_t));
-	to->path_rtt_us = encode_alloc(arena, n, sizeof(uint32_t));
-	to->path_loss = encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_peer = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_state = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_size = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_rtt_us = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_loss = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
 	for (size_t i = 0; i < n; i++) {
 		const struct query_path *path = &from->paths[i];
 
@@ -745,7 +747,7 @@ static const struct {
 	[MESSAGE_FEED] = { &feed_table, .critical = true },
 	[MESSAGE_COMMAND] = { &command_table, .critical = true },
 	[MESSAGE_REPLY] = { &reply_table, .critical = true },
-	[MESSAGE_TRIAL] = { &trial_table },
+	[MESSAGE_DIRECTION_TEST] = { &direction_test_table },
 	[MESSAGE_SLICES] = { &slices_table },
 	[MESSAGE_SLICE_DIGEST] = { &digest_table },
 	[MESSAGE_WANT_SLICES] = { &want_slices_table },
@@ -788,7 +790,7 @@ struct bytes peer_encode(const struct message *message, struct arena *arena)
 
 enum { IP_AND_UDP = DATAGRAM_SIZE_MIN - DATAGRAM_HEAD_LEN };
 
-size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN])
+size_t peer_datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN])
 {
 	struct writer w = writer_to(ret, DATAGRAM_HEAD_LEN);
 
@@ -807,7 +809,7 @@ size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAG
 						: DATAGRAM_HEAD_LEN;
 }
 
-bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
+bool peer_datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 {
 	struct reader r = reader_of(head);
 	uint8_t type, via;
@@ -841,8 +843,8 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 	return via == VIA_ROUTE && ret->size > ret->lost;
 }
 
-struct bytes datagram_wrap(const struct datagram *datagram, const struct config *config,
-			   uint8_t ret[static DATAGRAM_WRAPPED_LEN])
+struct bytes peer_datagram_wrap(const struct datagram *datagram, const struct config *config,
+				uint8_t ret[static DATAGRAM_WRAPPED_LEN])
 {
 	enum { VXLAN_HAS_VNI = 0x08000000, IPV4 = 0x0800, IP_FIRST = 0x4500, TTL_UDP = 0x4011 };
 	struct writer w = writer_to(ret, DATAGRAM_WRAPPED_LEN);
@@ -867,5 +869,5 @@ struct bytes datagram_wrap(const struct datagram *datagram, const struct config 
 	writer_be16(&w, config->probe_port);
 	writer_be16(&w, DATAGRAM_UDP_LEN);
 	writer_be16(&w, 0);
-	return (struct bytes){ ret, w.len + datagram_encode(datagram, ret + w.len) };
+	return (struct bytes){ ret, w.len + peer_datagram_encode(datagram, ret + w.len) };
 }

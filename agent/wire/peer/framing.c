@@ -19,24 +19,24 @@ enum {
 
 static_assert((int)NOISE_OVERHEAD_MAX <= (int)WIRE_PREAMBLE_LEN, "`out` holds one step");
 
-void wire_conn_init(struct wire_conn *conn, const struct handshake_settings *settings)
+void framing_init(struct framing *conn, const struct handshake_settings *settings)
 {
 	struct writer w = writer_to(conn->out, sizeof(conn->out));
 
-	*conn = (struct wire_conn){ .state = WIRE_HANDSHAKE };
+	*conn = (struct framing){ .state = WIRE_HANDSHAKE };
 	arena_init(&conn->arena, WIRE_FRAME_ARENA_MAX);
 	handshake_begin(&conn->handshake, settings, &w);
 	conn->out_len = w.len;
 }
 
-void wire_conn_done(struct wire_conn *conn)
+void framing_done(struct framing *conn)
 {
 	free(conn->in);
 	arena_done(&conn->arena);
 	sodium_memzero(conn, sizeof(*conn));
 }
 
-struct bytes wire_conn_output(struct wire_conn *conn)
+struct bytes framing_output(struct framing *conn)
 {
 	struct bytes output = { conn->out, conn->out_len };
 
@@ -44,31 +44,31 @@ struct bytes wire_conn_output(struct wire_conn *conn)
 	return output;
 }
 
-enum conn_fault wire_conn_fault(const struct wire_conn *conn)
+enum conn_fault framing_fault(const struct framing *conn)
 {
 	return conn->in_len > 0 ? CONN_FAULT_TRUNCATED : conn->fault;
 }
 
-static size_t seal_len(const struct wire_conn *conn)
+static size_t seal_len(const struct framing *conn)
 {
 	return conn->key_id == KEY_ID_NONE ? 0 : WIRE_SEAL_LEN;
 }
 
 /* ---- bytes in */
 
-static size_t frame_len(const struct wire_conn *conn)
+static size_t frame_len(const struct framing *conn)
 {
 	struct reader r = reader_of((struct bytes){ conn->in, LENGTH_LEN });
 
 	return reader_be32(&r);
 }
 
-static size_t frame_len_max(const struct wire_conn *conn)
+static size_t frame_len_max(const struct framing *conn)
 {
 	return (size_t)(conn->greeted ? WIRE_FRAME_MAX : WIRE_GREETING_MAX) + seal_len(conn);
 }
 
-static bool frame_len_is_good(const struct wire_conn *conn)
+static bool frame_len_is_good(const struct framing *conn)
 {
 	return frame_len(conn) >= FRAME_HEAD_LEN + seal_len(conn) &&
 	       frame_len(conn) <= frame_len_max(conn);
@@ -76,7 +76,7 @@ static bool frame_len_is_good(const struct wire_conn *conn)
 
 /* Returns how many bytes `in` needs for the next step: a message of the handshake, the length of a
  * frame, or the whole frame. */
-static size_t in_wanted(const struct wire_conn *conn)
+static size_t in_wanted(const struct framing *conn)
 {
 	if (conn->state == WIRE_HANDSHAKE)
 		return handshake_wanted(&conn->handshake);
@@ -85,7 +85,7 @@ static size_t in_wanted(const struct wire_conn *conn)
 	return LENGTH_LEN + frame_len(conn);
 }
 
-size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes)
+size_t framing_feed(struct framing *conn, struct bytes bytes)
 {
 	size_t taken = 0;
 
@@ -105,7 +105,7 @@ size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes)
 	return taken;
 }
 
-void wire_conn_drop_input(struct wire_conn *conn)
+void framing_drop_input(struct framing *conn)
 {
 	conn->in_len = 0;
 	if (conn->in_cap <= IN_KEPT)
@@ -115,21 +115,21 @@ void wire_conn_drop_input(struct wire_conn *conn)
 	conn->in_cap = 0;
 }
 
-static enum wire_conn_result fail_conn(struct wire_conn *conn, enum conn_fault fault)
+static enum framing_result fail_conn(struct framing *conn, enum conn_fault fault)
 {
 	assert(conn->err.code);
 	conn->state = WIRE_FAILED;
 	conn->fault = fault;
-	wire_conn_drop_input(conn);
+	framing_drop_input(conn);
 	arena_reset(&conn->arena);
-	return WIRE_CONN_BROKEN;
+	return FRAMING_BROKEN;
 }
 
 /* ---- the handshake */
 
 /* Each key serves one stream, so its header need not be random or sent: the handshake's hash is the
  * header. libsodium has one state for both ends of a stream, and only `pull` accepts a header. */
-static void begin_streams(struct wire_conn *conn)
+static void begin_streams(struct framing *conn)
 {
 	const struct noise *noise = &conn->handshake.noise;
 	uint8_t keys[2][NOISE_KEY_LEN];
@@ -141,7 +141,7 @@ static void begin_streams(struct wire_conn *conn)
 	conn->proven = identity_uid(noise->their_static);
 }
 
-static enum wire_conn_result next_handshake(struct wire_conn *conn)
+static enum framing_result next_handshake(struct framing *conn)
 {
 	struct writer w = writer_to(conn->out, sizeof(conn->out));
 	bool whole = conn->in_len == in_wanted(conn);
@@ -154,32 +154,32 @@ static enum wire_conn_result next_handshake(struct wire_conn *conn)
 		return fail_conn(conn, fault);
 	conn->out_len = w.len;
 	if (whole)
-		wire_conn_drop_input(conn);
+		framing_drop_input(conn);
 	if (!conn->handshake.done)
-		return WIRE_CONN_MORE;
+		return FRAMING_MORE;
 	conn->key_id = conn->handshake.key_id;
 	if (seal_len(conn))
 		begin_streams(conn);
 	sodium_memzero(&conn->handshake, sizeof(conn->handshake));
 	conn->state = WIRE_OPEN;
-	return WIRE_CONN_SECURED;
+	return FRAMING_SECURED;
 }
 
 /* ---- frames */
 
 /* Ignore messages of unknown types, unless the sender marked them as critical. */
-static enum wire_conn_result skip_message(struct wire_conn *conn, uint8_t type, uint8_t flags)
+static enum framing_result skip_message(struct framing *conn, uint8_t type, uint8_t flags)
 {
 	if (flags & FLAG_CRITICAL) {
 		err_refuse(&conn->err, EPROTO,
 			   "a critical message of type %u, which this agent does not know", type);
 		return fail_conn(conn, CONN_FAULT_MALFORMED);
 	}
-	wire_conn_drop_input(conn);
-	return WIRE_CONN_MORE;
+	framing_drop_input(conn);
+	return FRAMING_MORE;
 }
 
-static bool open_frame(struct wire_conn *conn, struct bytes *frame)
+static bool open_frame(struct framing *conn, struct bytes *frame)
 {
 	struct bytes sealed = *frame;
 	uint8_t *plain = arena_alloc(&conn->arena, sealed.len - WIRE_SEAL_LEN);
@@ -191,8 +191,8 @@ static bool open_frame(struct wire_conn *conn, struct bytes *frame)
 							  LENGTH_LEN) == 0;
 }
 
-static enum wire_conn_result decode_frame(struct wire_conn *conn, struct bytes frame,
-					  struct message *ret)
+static enum framing_result decode_frame(struct framing *conn, struct bytes frame,
+					struct message *ret)
 {
 	struct reader r = reader_of(frame);
 	uint8_t type = reader_u8(&r), flags = reader_u8(&r);
@@ -208,23 +208,23 @@ static enum wire_conn_result decode_frame(struct wire_conn *conn, struct bytes f
 		return fail_conn(conn, CONN_FAULT_FORGED);
 	}
 	conn->greeted |= type == MESSAGE_HELLO;
-	wire_conn_drop_input(conn);
-	return WIRE_CONN_MESSAGE;
+	framing_drop_input(conn);
+	return FRAMING_MESSAGE;
 }
 
-static enum wire_conn_result next_frame(struct wire_conn *conn, struct message *ret)
+static enum framing_result next_frame(struct framing *conn, struct message *ret)
 {
 	struct bytes frame;
 
 	if (conn->in_len < LENGTH_LEN)
-		return WIRE_CONN_MORE;
+		return FRAMING_MORE;
 	if (!frame_len_is_good(conn)) {
 		err_refuse(&conn->err, EMSGSIZE, "a frame of %zu bytes, expected %zu to %zu",
 			   frame_len(conn), FRAME_HEAD_LEN + seal_len(conn), frame_len_max(conn));
 		return fail_conn(conn, CONN_FAULT_LENGTH);
 	}
 	if (conn->in_len < LENGTH_LEN + frame_len(conn))
-		return WIRE_CONN_MORE;
+		return FRAMING_MORE;
 	frame = (struct bytes){ conn->in + LENGTH_LEN, frame_len(conn) };
 	if (seal_len(conn) && !open_frame(conn, &frame)) {
 		err_refuse(&conn->err, EBADMSG,
@@ -234,7 +234,7 @@ static enum wire_conn_result next_frame(struct wire_conn *conn, struct message *
 	return decode_frame(conn, frame, ret);
 }
 
-enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret)
+enum framing_result framing_next(struct framing *conn, struct message *ret)
 {
 	arena_reset(&conn->arena);
 	switch (conn->state) {
@@ -245,13 +245,13 @@ enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret
 	case WIRE_FAILED:
 		break;
 	}
-	return WIRE_CONN_BROKEN;
+	return FRAMING_BROKEN;
 }
 
 /* ---- bytes out */
 
 /* `w` already holds the frame's length, which is authenticated as associated data. */
-static void seal_frame(struct wire_conn *conn, struct bytes frame, struct writer *w)
+static void seal_frame(struct framing *conn, struct bytes frame, struct writer *w)
 {
 	uint8_t *sealed = writer_reserve(w, frame.len + WIRE_SEAL_LEN);
 	uint8_t tag = ++conn->n_sent % WIRE_REKEY_FRAMES
@@ -263,8 +263,7 @@ static void seal_frame(struct wire_conn *conn, struct bytes frame, struct writer
 							 frame.len, w->data, LENGTH_LEN, tag);
 }
 
-size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, uint8_t *buf,
-			size_t cap)
+size_t framing_encode(struct framing *conn, const struct message *message, uint8_t *buf, size_t cap)
 {
 	struct writer w = writer_to(buf, cap), frame;
 	SCOPED_ARENA(arena);

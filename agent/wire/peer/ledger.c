@@ -7,7 +7,7 @@
 #include <assert.h>
 
 #include "base/array.h"
-#include "wire/peer/fields.h"
+#include "wire/peer/pb.h"
 #include "wire/peer/peer.h"
 
 SAME_NUMBER(PEER_ATTACHED, WEFT__PEER__PEER_STATUS__PS_ATTACHED);
@@ -253,7 +253,7 @@ static void encode_config(const void *ours, void *pb, struct arena *arena)
 	Weft__Peer__Config *to = pb;
 
 	(void)arena;
-	to->banned = pb_borrow_bytes(from->banned, from->n_banned * sizeof(struct uid));
+	to->banned = protobuf_borrow_bytes(from->banned, from->n_banned * sizeof(struct uid));
 }
 
 static const struct pb_table config_table = { &weft__peer__config__descriptor,
@@ -360,27 +360,27 @@ static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 	for (at = hash % n_slots; owners->slots[at]; at = (at + 1) % n_slots)
 		if (memcmp(owners->list[owners->slots[at] - 1].data, uid->b, sizeof(uid->b)) == 0)
 			return owners->slots[at];
-	owners->list[owners->n++] = pb_borrow_bytes(uid->b, sizeof(uid->b));
+	owners->list[owners->n++] = protobuf_borrow_bytes(uid->b, sizeof(uid->b));
 	return owners->slots[at] = (uint32_t)owners->n;
 }
 
 static Weft__Peer__BlockRows *encode_block_rows(const struct rows *rows, struct arena *arena)
 {
-	Weft__Peer__BlockRows *to = encode_alloc(arena, 1, sizeof(*to));
-	struct owners *owners = encode_alloc(arena, 1, sizeof(*owners));
+	Weft__Peer__BlockRows *to = protobuf_encode_alloc(arena, 1, sizeof(*to));
+	struct owners *owners = protobuf_encode_alloc(arena, 1, sizeof(*owners));
 	size_t n = rows->n_blocks;
 
 	weft__peer__block_rows__init(to);
-	owners->list = encode_alloc(arena, n, sizeof(*owners->list));
+	owners->list = protobuf_encode_alloc(arena, n, sizeof(*owners->list));
 	to->n_block = to->n_owner_ref = to->n_state = to->n_weak = to->n_changed = n;
 	to->n_evidence = to->n_minute = n;
-	to->block = encode_alloc(arena, n, sizeof(*to->block));
-	to->owner_ref = encode_alloc(arena, n, sizeof(*to->owner_ref));
-	to->state = encode_alloc(arena, n, sizeof(*to->state));
-	to->weak = encode_alloc(arena, n, sizeof(*to->weak));
-	to->evidence = encode_alloc(arena, n, sizeof(*to->evidence));
-	to->minute = encode_alloc(arena, n, sizeof(*to->minute));
-	to->changed = encode_alloc(arena, n, sizeof(*to->changed));
+	to->block = protobuf_encode_alloc(arena, n, sizeof(*to->block));
+	to->owner_ref = protobuf_encode_alloc(arena, n, sizeof(*to->owner_ref));
+	to->state = protobuf_encode_alloc(arena, n, sizeof(*to->state));
+	to->weak = protobuf_encode_alloc(arena, n, sizeof(*to->weak));
+	to->evidence = protobuf_encode_alloc(arena, n, sizeof(*to->evidence));
+	to->minute = protobuf_encode_alloc(arena, n, sizeof(*to->minute));
+	to->changed = protobuf_encode_alloc(arena, n, sizeof(*to->changed));
 	for (size_t i = 0; i < n; i++) {
 		const struct block_change *change = &rows->blocks[i];
 

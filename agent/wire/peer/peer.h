@@ -101,10 +101,10 @@ int keyring_decode(struct bytes file, const char *cluster_name, struct keyring *
 enum { ENDPOINTS_FILE_MAX = 1 << 20 };
 
 /* Checks all lines and stores the first `max` addresses. Returns their number, or -EINVAL. */
-int endpoints_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
-		     struct err *err);
+int peers_file_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
+		      struct err *err);
 /* `text` has room for n * TEXT_ENDPOINT_MAX bytes. */
-struct bytes endpoints_encode(const struct endpoint *endpoints, size_t n, char *text);
+struct bytes peers_file_encode(const struct endpoint *endpoints, size_t n, char *text);
 
 /* ---- noise.c */
 
@@ -201,7 +201,7 @@ enum conn_fault handshake_read(struct handshake *handshake, struct bytes arrived
  * come out. The agent feeds it from a socket, the simulator from its network, the fuzzers from
  * random data.
  *
- * Life: wire_conn_init -> (feed, next)* -> wire_conn_done. After an error every further next()
+ * Life: framing_init -> (feed, next)* -> framing_done. After an error every further next()
  * returns it again.
  */
 
@@ -216,14 +216,14 @@ enum {
 	WIRE_REKEY_FRAMES = 1024,
 };
 
-enum wire_conn_result {
-	WIRE_CONN_MORE,    /* more input is needed */
-	WIRE_CONN_SECURED, /* once: the handshake is done; messages may be sent */
-	WIRE_CONN_MESSAGE,
-	WIRE_CONN_BROKEN, /* a protocol error, described by `fault` and `err`; hang up */
+enum framing_result {
+	FRAMING_MORE,    /* more input is needed */
+	FRAMING_SECURED, /* once: the handshake is done; messages may be sent */
+	FRAMING_MESSAGE,
+	FRAMING_BROKEN, /* a protocol error, described by `fault` and `err`; hang up */
 };
 
-struct wire_conn {
+struct framing {
 	enum { WIRE_HANDSHAKE, WIRE_OPEN, WIRE_FAILED } state;
 	struct handshake handshake;     /* wiped when it is done */
 	uint8_t out[WIRE_PREAMBLE_LEN]; /* of the handshake, to be sent */
@@ -240,33 +240,33 @@ struct wire_conn {
 	struct err err;
 };
 
-void wire_conn_init(struct wire_conn *conn, const struct handshake_settings *settings);
-void wire_conn_done(struct wire_conn *conn);
+void framing_init(struct framing *conn, const struct handshake_settings *settings);
+void framing_done(struct framing *conn);
 
 /* Bytes of the handshake, often none. The caller must fetch and send them as soon as TCP is
  * connected, and after each next() before it acts on the result. Valid until the next call of
  * next(). */
-struct bytes wire_conn_output(struct wire_conn *conn);
+struct bytes framing_output(struct framing *conn);
 
 /* Returns the fault to report if the connection closes now. */
-enum conn_fault wire_conn_fault(const struct wire_conn *conn);
+enum conn_fault framing_fault(const struct framing *conn);
 
 /* Takes as many of these bytes as fit, at most one frame, and returns how many. Call next() until
  * MORE, then feed again. A broken connection discards all bytes. */
-size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes);
+size_t framing_feed(struct framing *conn, struct bytes bytes);
 
 /* Forgets an unfinished frame, for a caller that hangs up. The last message stays valid. */
-void wire_conn_drop_input(struct wire_conn *conn);
+void framing_drop_input(struct framing *conn);
 
 /* On MESSAGE *ret is valid until the next call of next(). On BROKEN conn->err says why, in one
  * clause for a log line. */
-enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret);
+enum framing_result framing_next(struct framing *conn, struct message *ret);
 
 /* Encode one message as one frame into buf (WIRE_ENCODED_MAX bytes are always enough). Returns its
  * length. The core keeps messages below the frame limit; a larger one is a bug, and fails an
  * assertion. */
-size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, uint8_t *buf,
-			size_t cap);
+size_t framing_encode(struct framing *conn, const struct message *message, uint8_t *buf,
+		      size_t cap);
 
 /* ---- codec.c */
 
@@ -305,8 +305,8 @@ enum { WG_PART_MAX = 4 + WG_DEVICES * (32 + 64 + 2) };
 
 /* The part of a member's record for encryption (protocol.md 3.13). Returns the length, which is 0
  * if all is zero. A part is never refused, because the member's rule would be lost with it. */
-size_t wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX]);
-struct member_wg wg_part_decode(struct bytes bytes);
+size_t peer_wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX]);
+struct member_wg peer_wg_part_decode(struct bytes bytes);
 
 /*
  * The datagrams that measure paths (protocol.md 2.13), big-endian:
@@ -321,14 +321,14 @@ struct member_wg wg_part_decode(struct bytes bytes);
 enum { DATAGRAM_HEAD_LEN = 44, DATAGRAM_BEACON_LEN = 24 };
 
 /* Returns the length of the whole UDP payload. */
-size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN]);
+size_t peer_datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN]);
 /* Encodes an echo as the payload of a VXLAN packet, so that it needs no entry in our FDB. */
 enum { DATAGRAM_WRAPPED_LEN = 8 + 14 + DATAGRAM_SIZE_MIN };
 struct config;
-struct bytes datagram_wrap(const struct datagram *datagram, const struct config *config,
-			   uint8_t ret[static DATAGRAM_WRAPPED_LEN]);
+struct bytes peer_datagram_wrap(const struct datagram *datagram, const struct config *config,
+				uint8_t ret[static DATAGRAM_WRAPPED_LEN]);
 /* `head` is the beginning of a payload of `len` bytes. Leaves the addresses and rtt_us at 0. */
-bool datagram_decode(struct bytes head, size_t len, struct datagram *ret);
+bool peer_datagram_decode(struct bytes head, size_t len, struct datagram *ret);
 
 /* ---- join.c */
 

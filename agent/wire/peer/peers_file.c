@@ -15,8 +15,8 @@ static bool parse_line(struct bytes line, uint16_t default_port, struct endpoint
 							       &ret->ip_len, &ret->port, NULL) == 0;
 }
 
-int endpoints_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
-		     struct err *err)
+int peers_file_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
+		      struct err *err)
 {
 	struct reader reader = reader_of(file);
 	size_t n = 0;
@@ -39,7 +39,7 @@ int endpoints_decode(struct bytes file, uint16_t default_port, struct endpoint *
 	return (int)n;
 }
 
-struct bytes endpoints_encode(const struct endpoint *endpoints, size_t n, char *text)
+struct bytes peers_file_encode(const struct endpoint *endpoints, size_t n, char *text)
 {
 	size_t len = 0;
 

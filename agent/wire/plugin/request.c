@@ -94,11 +94,11 @@ Weft__Local__Cni plugin_encode(const struct plugin_pod *pod, const char *command
 		cni.args = arena_printf(arena, "K8S_POD_NAMESPACE=%s;K8S_POD_NAME=%s",
 					pod->ns ? pod->ns : "", pod->name);
 	config = json_print(cJSON_Duplicate(pod->config, true), arena);
-	cni.config = pb_borrow_bytes(config, strlen(config));
-	cni.command = pb_borrow_string(command);
-	cni.container_id = pb_borrow_string(pod->id);
-	cni.ifname = pb_borrow_string(pod->ifname);
-	cni.netns = pb_borrow_string(pod->netns);
+	cni.config = protobuf_borrow_bytes(config, strlen(config));
+	cni.command = protobuf_borrow_string(command);
+	cni.container_id = protobuf_borrow_string(pod->id);
+	cni.ifname = protobuf_borrow_string(pod->ifname);
+	cni.netns = protobuf_borrow_string(pod->netns);
 	cni.plain = cni.plugin = true;
 	return cni;
 }

@@ -11,7 +11,7 @@ enum wire_type { VARINT = 0, FIXED64 = 1, DELIMITED = 2, FIXED32 = 5 };
 enum { VARINT_BYTES_MAX = 10 };
 
 struct scan {
-	const struct unpack_limits *limits;
+	const struct protobuf_limits *limits;
 	struct err *err;
 	const ProtobufCMessageDescriptor *message; /* the one being walked */
 	unsigned depth;
@@ -19,7 +19,7 @@ struct scan {
 	uint32_t counts[UNPACK_FIELDS_MAX]; /* by index of the field in the descriptor */
 };
 
-static bool scan_message(const struct unpack_limits *limits,
+static bool scan_message(const struct protobuf_limits *limits,
 			 const ProtobufCMessageDescriptor *message, struct bytes body,
 			 unsigned depth, struct err *err);
 
@@ -97,7 +97,7 @@ static bool scan_string(const struct scan *scan, const ProtobufCFieldDescriptor 
 
 static uint32_t count_max(const struct scan *scan, const ProtobufCFieldDescriptor *field)
 {
-	const struct unpack_limits *limits = scan->limits;
+	const struct protobuf_limits *limits = scan->limits;
 
 	if (field->label != PROTOBUF_C_LABEL_REPEATED)
 		return 1;
@@ -198,7 +198,7 @@ static bool scan_field(struct scan *scan, struct reader *r)
 	return field ? scan_known(scan, field, type, r) : scan_unknown(scan, type, r);
 }
 
-static bool scan_message(const struct unpack_limits *limits,
+static bool scan_message(const struct protobuf_limits *limits,
 			 const ProtobufCMessageDescriptor *message, struct bytes body,
 			 unsigned depth, struct err *err)
 {
@@ -225,8 +225,9 @@ static void free_nothing(void *arena, void *memory)
 	(void)memory;
 }
 
-void *unpack(const ProtobufCMessageDescriptor *message, const struct unpack_limits *limits,
-	     struct bytes body, struct arena *arena, struct err *err)
+void *protobuf_unpack(const ProtobufCMessageDescriptor *message,
+		      const struct protobuf_limits *limits, struct bytes body, struct arena *arena,
+		      struct err *err)
 {
 	ProtobufCAllocator allocator = {
 		.alloc = allocate,
@@ -256,8 +257,8 @@ static bool is_zero(const uint8_t *data, size_t len)
 
 /* ---- decoding */
 
-bool pb_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
-		    struct err *err)
+bool protobuf_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
+			  struct err *err)
 {
 	if (!text_is_node_name(from, NAME_LEN_MAX)) {
 		err_refuse(err, EBADMSG, "%s is not " TEXT_NODE_NAME, field);
@@ -267,7 +268,8 @@ bool pb_decode_name(const char *from, const char *field, char ret[static NAME_LE
 	return true;
 }
 
-bool pb_decode_text(const char *from, const char *field, char *ret, size_t max, struct err *err)
+bool protobuf_decode_text(const char *from, const char *field, char *ret, size_t max,
+			  struct err *err)
 {
 	size_t len = strlen(from);
 
@@ -282,31 +284,31 @@ bool pb_decode_text(const char *from, const char *field, char *ret, size_t max, 
 
 /* ---- encoding */
 
-ProtobufCBinaryData pb_borrow_bytes(const void *data, size_t len)
+ProtobufCBinaryData protobuf_borrow_bytes(const void *data, size_t len)
 {
 	return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)data, .len = len };
 }
 
-ProtobufCBinaryData encode_bytes_or_none(const void *data, size_t len)
+ProtobufCBinaryData protobuf_encode_bytes_or_none(const void *data, size_t len)
 {
-	return pb_borrow_bytes(data, is_zero(data, len) ? 0 : len);
+	return protobuf_borrow_bytes(data, is_zero(data, len) ? 0 : len);
 }
 
-char *pb_borrow_string(const char *text)
+char *protobuf_borrow_string(const char *text)
 {
 	return (char *)(uintptr_t)text;
 }
 
-char *encode_text(const char *text, struct arena *arena)
+char *protobuf_encode_text(const char *text, struct arena *arena)
 {
 	size_t len = strnlen(text, WIRE_STRING_MAX);
-	char *copy = encode_alloc(arena, len + 1, 1);
+	char *copy = protobuf_encode_alloc(arena, len + 1, 1);
 
 	text_copy_printable(copy, text, len);
 	return copy;
 }
 
-void *encode_alloc(struct arena *arena, size_t count, size_t size)
+void *protobuf_encode_alloc(struct arena *arena, size_t count, size_t size)
 {
 	void *room = arena_array(arena, count, size);
 

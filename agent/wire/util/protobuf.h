@@ -17,27 +17,28 @@
 #include "core/api/message.h"
 
 /* How often a repeated field may occur, packed or not. Fields without an entry may not occur. */
-struct unpack_count {
+struct protobuf_count {
 	const ProtobufCMessageDescriptor *message;
 	uint32_t field;
 	uint32_t max;
 };
 
-struct unpack_limits {
+struct protobuf_limits {
 	unsigned nesting; /* messages inside each other, the outermost counted */
 	size_t string_len;
 	bool controls;    /* control characters may stand in strings (never a 0) */
 	uint32_t unknown; /* fields that a newer sender may have added, per message */
 	size_t n_counts;
-	const struct unpack_count *counts;
+	const struct protobuf_count *counts;
 };
 
 enum { UNPACK_FIELDS_MAX = 32 }; /* fields of one message type */
 
 /* The message, completely in the arena, with copies of all strings. NULL: err names field and
  * limit. A field that is not `repeated` may occur once. */
-void *unpack(const ProtobufCMessageDescriptor *message, const struct unpack_limits *limits,
-	     struct bytes body, struct arena *arena, struct err *err);
+void *protobuf_unpack(const ProtobufCMessageDescriptor *message,
+		      const struct protobuf_limits *limits, struct bytes body, struct arena *arena,
+		      struct err *err);
 
 /*
  * The codecs share these functions for single fields. A decoder returns false if the field is out
@@ -55,19 +56,20 @@ static inline struct bytes pb_bytes_of(const ProtobufCBinaryData *from)
 }
 
 /* Accepts only a node's name. */
-bool pb_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
-		    struct err *err);
+bool protobuf_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
+			  struct err *err);
 /* At most max characters for people to read; what is not plain ASCII becomes '?'. */
-bool pb_decode_text(const char *from, const char *field, char *ret, size_t max, struct err *err);
+bool protobuf_decode_text(const char *from, const char *field, char *ret, size_t max,
+			  struct err *err);
 
-ProtobufCBinaryData pb_borrow_bytes(const void *data, size_t len);
+ProtobufCBinaryData protobuf_borrow_bytes(const void *data, size_t len);
 /* Returns an empty field if all bytes are zero. */
-ProtobufCBinaryData encode_bytes_or_none(const void *data, size_t len);
+ProtobufCBinaryData protobuf_encode_bytes_or_none(const void *data, size_t len);
 /* Casts const away for a generated struct. This is safe, because packing only reads. */
-char *pb_borrow_string(const char *text);
+char *protobuf_borrow_string(const char *text);
 /* A sentence, cut to the length that a frame may carry; '?' replaces all but plain ASCII. */
-char *encode_text(const char *text, struct arena *arena);
+char *protobuf_encode_text(const char *text, struct arena *arena);
 /* Allocates from the arena, and asserts success. The caller must have bounded the size. */
-void *encode_alloc(struct arena *arena, size_t count, size_t size);
+void *protobuf_encode_alloc(struct arena *arena, size_t count, size_t size);
 
 enum { WIRE_STRING_MAX = 253 };

@@ -22,7 +22,7 @@ static const char *name_at(const void *table, size_t i)
 
 static const char *guess(const char *typed)
 {
-	size_t i = guess_name(typed, strlen(typed), names, N_NAMES, name_at);
+	size_t i = text_guess_name(typed, strlen(typed), names, N_NAMES, name_at);
 
 	return i < N_NAMES ? names[i] : "nothing";
 }
@@ -54,5 +54,5 @@ TEST(far_ones)
 
 TEST(only_the_bytes_given)
 {
-	CHECK_UINT(guess_name("init=alone", 4, names, N_NAMES, name_at), 1);
+	CHECK_UINT(text_guess_name("init=alone", 4, names, N_NAMES, name_at), 1);
 }

@@ -124,9 +124,9 @@ TEST(a_link_that_we_close_holds_no_input)
 {
 	struct agent *agent = world_init();
 	struct agent_conn *conn = dial_self(agent, 1);
-	size_t len = wire_conn_encode(&agent->conns->items[0]->wire,
-				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
-				      sizeof(world.frame));
+	size_t len = framing_encode(&agent->conns->items[0]->wire,
+				    &(struct message){ .type = MESSAGE_BYE }, world.frame,
+				    sizeof(world.frame));
 
 	agent_conns_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len });
 	CHECK(!tcp_is_open(conn->tcp));
@@ -134,6 +134,6 @@ TEST(a_link_that_we_close_holds_no_input)
 	conn = dial_self(agent, 2);
 	agent_conns_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len - 1 });
 	agent_conns_hangup(agent, conn->id, PATIENCE_MS, "replaced");
-	CHECK_INT(wire_conn_fault(&conn->wire), CONN_FAULT_NONE);
+	CHECK_INT(framing_fault(&conn->wire), CONN_FAULT_NONE);
 	world_done();
 }

@@ -11,7 +11,7 @@ static int64_t wait_after(unsigned failures, struct prng *prng, int64_t asked_ms
 	struct instant now = { 1000000 };
 	struct backoff backoff = { .failures = failures };
 
-	backoff_fail(&backoff, prng, now, asked_ms);
+	request_backoff_fail(&backoff, prng, now, asked_ms);
 	CHECK_UINT(backoff.failures, failures + 1);
 	return instant_diff_ms(backoff.due, now);
 }
@@ -60,11 +60,11 @@ TEST(is_over_when_due)
 	struct prng prng;
 
 	prng_seed(&prng, 1);
-	CHECK(backoff_over(&backoff, now));
-	backoff_fail(&backoff, &prng, now, 0);
-	CHECK(!backoff_over(&backoff, now));
-	CHECK(!backoff_over(&backoff, instant_add_ms(backoff.due, -1)));
-	CHECK(backoff_over(&backoff, backoff.due));
-	backoff_reset(&backoff);
-	CHECK(backoff_over(&backoff, now));
+	CHECK(request_backoff_over(&backoff, now));
+	request_backoff_fail(&backoff, &prng, now, 0);
+	CHECK(!request_backoff_over(&backoff, now));
+	CHECK(!request_backoff_over(&backoff, instant_add_ms(backoff.due, -1)));
+	CHECK(request_backoff_over(&backoff, backoff.due));
+	request_backoff_reset(&backoff);
+	CHECK(request_backoff_over(&backoff, now));
 }

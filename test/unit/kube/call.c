@@ -115,7 +115,7 @@ static size_t length_read(uInt len, size_t cut)
 	deflateEnd(&z);
 	value.len = z.total_out - cut;
 	read = answer(TYPE(READ_LEDGER), 200,
-		      kube_ledger_encode("weft", "7", "", value, &world.arena));
+		      k8s_ledger_encode("weft", "7", "", value, &world.arena));
 	CHECK_STR(read->revision, "7");
 	return read->value.len;
 }

@@ -6,42 +6,42 @@
 
 static struct world world;
 static struct condition condition;
-static struct items nodes;
+static struct cache nodes;
 static bool ready;
 
 static void put(const char *uid, bool network_up)
 {
-	struct kube_item node = { .name = "n1", .network_up = network_up };
+	struct k8s_item node = { .name = "n1", .network_up = network_up };
 
 	strcpy(node.uid, uid);
-	items_put(&nodes, &node);
+	cache_put(&nodes, &node);
 }
 
 static void begin(void)
 {
 	world_init(&world, 3);
-	nodes = (struct items){ 0 };
+	nodes = (struct cache){ 0 };
 	condition = (struct condition){ .context = &world_context };
 	ready = true;
 }
 
 static void end(void)
 {
-	items_done(&nodes);
+	cache_done(&nodes);
 	world_done(&world);
 }
 
 static bool asks(void)
 {
-	return condition_request(&condition, world.now, 1767323045, ready, &nodes, &world.arena,
-				 &world.request);
+	return own_node_condition_request(&condition, world.now, 1767323045, ready, &nodes,
+					  &world.arena, &world.request);
 }
 
 static void answer(unsigned code)
 {
 	struct reply reply = world_answer(code, "{}");
 
-	condition_ended(&condition, world.now, &reply);
+	own_node_condition_ended(&condition, world.now, &reply);
 }
 
 static void sets_it(const char *uid, unsigned code)
@@ -84,7 +84,7 @@ TEST(a_minute_without_the_agent_makes_it_true)
 	REQUIRE(asks());
 	CHECK(strstr(world.request.body, "\"True\""));
 	answer(200);
-	items_put(&nodes, &(struct kube_item){ .name = "n1", .uid = "u", .network_ours = true });
+	cache_put(&nodes, &(struct k8s_item){ .name = "n1", .uid = "u", .network_ours = true });
 	world_wait(&world, 100000);
 	CHECK(!asks());
 	ready = true;
@@ -118,7 +118,7 @@ TEST(sets_it_for_another_node_of_the_name)
 	begin();
 	sets_it("u", 403);
 	CHECK(!asks());
-	items_remove(&nodes, "n1", "u");
+	cache_remove(&nodes, "n1", "u");
 	CHECK(!asks());
 	CHECK_INT(condition.failure.kind, FAILURE_NONE);
 	sets_it("u2", 200);

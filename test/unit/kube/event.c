@@ -9,20 +9,22 @@ static struct notice notice = { .context = &world_context };
 
 static bool writes_after(int64_t ms, const char *text, unsigned code)
 {
-	struct item node = { .name = (char *)"n1", .uid = "u1" };
+	struct cache_item node = { .name = (char *)"n1", .uid = "u1" };
 	struct reply reply = world_answer(code, "{}");
 
 	world_wait(&world, ms);
-	if (!notice_request(&notice, world.now, 0, text, &node, &world.arena, &world.request))
+	if (!own_node_notice_request(&notice, world.now, 0, text, &node, &world.arena,
+				     &world.request))
 		return false;
-	notice_ended(&notice, &reply);
+	own_node_notice_ended(&notice, &reply);
 	return true;
 }
 
 TEST(one_event_is_written_once_a_minute_at_most)
 {
 	world_init(&world, 1);
-	CHECK(!notice_request(&notice, world.now, 0, "a", NULL, &world.arena, &world.request));
+	CHECK(!own_node_notice_request(&notice, world.now, 0, "a", NULL, &world.arena,
+				       &world.request));
 	CHECK(!writes_after(0, "", 201));
 	REQUIRE(writes_after(0, "a", 201));
 	CHECK_STR(world.request.path, "/api/v1/namespaces/default/events/n1.weft");

@@ -111,8 +111,8 @@ TEST(lists_page_by_page)
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100&continue=a%2fb%3d%26c");
 	answer(200, PAGE("100", "", NODE("n2", "u2", "2", "10.0.0.2")));
 	CHECK(informer.list != 0);
-	CHECK_UINT(items_count(&informer.held), 2);
-	CHECK_UINT(items_find(&informer.held, "n2")->address, 0x0a000002);
+	CHECK_UINT(cache_count(&informer.held), 2);
+	CHECK_UINT(cache_find(&informer.held, "n2")->address, 0x0a000002);
 	end();
 }
 
@@ -136,14 +136,14 @@ TEST(watches_from_the_list_on)
 TEST(takes_what_changes)
 {
 	begin_watching();
-	items_mark_sent(&informer.held, informer.held.n);
+	cache_mark_sent(&informer.held, informer.held.n);
 	CHECK(piece(EVENT("ADDED", NODE("n3", "u3", "101", "10.0.0.3"))
 			    EVENT("MODIFIED", NODE("n1", "u1", "102", "10.0.0.11"))));
-	CHECK_UINT(items_count(&informer.held), 3);
-	CHECK_UINT(items_find(&informer.held, "n1")->address, 0x0a00000b);
+	CHECK_UINT(cache_count(&informer.held), 3);
+	CHECK_UINT(cache_find(&informer.held, "n1")->address, 0x0a00000b);
 	CHECK_STR(informer.version, "102");
 	CHECK(piece(EVENT("DELETED", NODE("n2", "u2", "103", ""))));
-	CHECK(!items_find(&informer.held, "n2"));
+	CHECK(!cache_find(&informer.held, "n2"));
 	CHECK_UINT(informer.held.n_unsent, 3);
 	CHECK(piece(BOOKMARK("150") "\n"));
 	CHECK_STR(informer.version, "150");
@@ -210,8 +210,8 @@ TEST(begins_anew_when_a_list_is_forgotten)
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	answer(200, PAGE("120", "", NODE("n2", "u2", "2", "")));
-	CHECK(!items_find(&informer.held, "n1"));
-	CHECK_UINT(items_count(&informer.held), 1);
+	CHECK(!cache_find(&informer.held, "n1"));
+	CHECK_UINT(cache_count(&informer.held), 1);
 	end();
 }
 
@@ -227,7 +227,7 @@ TEST(asks_for_the_same_page_again)
 	asks_for("continue=next");
 	answer(200, PAGE("100", "", ""));
 	CHECK_INT(informer.failure.kind, FAILURE_NONE);
-	CHECK_UINT(items_count(&informer.held), 1);
+	CHECK_UINT(cache_count(&informer.held), 1);
 	end();
 }
 
@@ -248,11 +248,11 @@ static void lists_anew_when_the_past_is_forgotten(bool as_event)
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	answer(200, PAGE("200", "next", NODE("n3", "u3", "3", "")));
 	CHECK_UINT(informer.list, before);
-	CHECK_UINT(items_count(&informer.held), 2);
+	CHECK_UINT(cache_count(&informer.held), 2);
 	wait_for_request();
 	answer(200, PAGE("200", "", ""));
 	CHECK(informer.list != before);
-	CHECK_UINT(items_count(&informer.held), 1);
+	CHECK_UINT(cache_count(&informer.held), 1);
 	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	wait_for_request();
 	asks_for("resourceVersion=200");
@@ -401,7 +401,7 @@ static void unavailable(enum reply_end how, enum failure_kind kind)
 	wait_for_request();
 	informer_began(&informer, world.now);
 	CHECK_INT(informer.failure.kind, FAILURE_NONE);
-	CHECK_UINT(items_count(&informer.held), 2);
+	CHECK_UINT(cache_count(&informer.held), 2);
 	end();
 }
 
@@ -486,7 +486,7 @@ TEST(asks_for_fewer_when_they_are_large)
 	CHECK_INT(informer.failure.kind, FAILURE_UNEXPECTED);
 	wait_for_request();
 	answer(200, PAGE("1", "", NODE("n2", "u2", "2", "")));
-	CHECK_UINT(items_count(&informer.held), 2);
+	CHECK_UINT(cache_count(&informer.held), 2);
 	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	end();
 }

@@ -9,7 +9,7 @@
 static enum lines_found next(struct lines *lines, struct bytes *piece, char *ret)
 {
 	struct bytes line = { 0 };
-	enum lines_found found = lines_next(lines, piece, &line);
+	enum lines_found found = informer_lines_next(lines, piece, &line);
 
 	if (found == LINES_LINE)
 		snprintf(ret, 64, "%.*s", (int)line.len, (const char *)line.data);
@@ -40,7 +40,7 @@ TEST(finds_lines_however_they_are_cut)
 		struct lines lines;
 		size_t at = 0;
 
-		lines_init(&lines, 40);
+		informer_lines_init(&lines, 40);
 		while (at < sizeof(text) - 1) {
 			size_t len = prng_below(&prng, 9);
 
@@ -49,7 +49,7 @@ TEST(finds_lines_however_they_are_cut)
 			at += len;
 		}
 		CHECK_STR(all, "one||two|longer than the others||");
-		lines_done(&lines);
+		informer_lines_done(&lines);
 	}
 }
 
@@ -59,18 +59,18 @@ TEST(bounds_a_line)
 	char all[200] = "", line[64];
 	struct bytes piece = { (const uint8_t *)"12345678\n", 9 };
 
-	lines_init(&lines, 8);
+	informer_lines_init(&lines, 8);
 	feed(&lines, "1234", 4, all);
 	feed(&lines, "5678\n", 5, all);
 	CHECK_STR(all, "12345678|");
 	CHECK_INT(next(&lines, &piece, line), LINES_LINE);
 	piece = (struct bytes){ (const uint8_t *)"123456789\n", 10 };
 	CHECK_INT(next(&lines, &piece, line), LINES_TOO_LONG);
-	lines_done(&lines);
+	informer_lines_done(&lines);
 	feed(&lines, "1234", 4, all);
 	piece = (struct bytes){ (const uint8_t *)"56789", 5 };
 	CHECK_INT(next(&lines, &piece, line), LINES_TOO_LONG);
-	lines_done(&lines);
+	informer_lines_done(&lines);
 }
 
 TEST(forgets_for_a_new_stream)
@@ -78,12 +78,12 @@ TEST(forgets_for_a_new_stream)
 	struct lines lines;
 	char all[200] = "";
 
-	lines_init(&lines, 100);
+	informer_lines_init(&lines, 100);
 	feed(&lines, "half a li", 9, all);
-	lines_done(&lines);
+	informer_lines_done(&lines);
 	feed(&lines, "whole\n", 6, all);
 	CHECK_STR(all, "whole|");
-	lines_done(&lines);
+	informer_lines_done(&lines);
 }
 
 TEST(gives_back_the_room_of_a_long_line)
@@ -94,14 +94,14 @@ TEST(gives_back_the_room_of_a_long_line)
 	struct lines lines;
 
 	memset(text, 'x', len);
-	lines_init(&lines, 2 * len);
-	CHECK_INT(lines_next(&lines, &piece, &line), LINES_NO_MORE);
+	informer_lines_init(&lines, 2 * len);
+	CHECK_INT(informer_lines_next(&lines, &piece, &line), LINES_NO_MORE);
 	piece = (struct bytes){ (const uint8_t *)"\n", 1 };
-	CHECK_INT(lines_next(&lines, &piece, &line), LINES_LINE);
+	CHECK_INT(informer_lines_next(&lines, &piece, &line), LINES_LINE);
 	CHECK_UINT(line.len, len);
 	CHECK_MEM(line.data, text, len);
-	CHECK_INT(lines_next(&lines, &piece, &line), LINES_NO_MORE);
+	CHECK_INT(informer_lines_next(&lines, &piece, &line), LINES_NO_MORE);
 	CHECK_UINT(lines.cap, 0);
-	lines_done(&lines);
+	informer_lines_done(&lines);
 	free(text);
 }

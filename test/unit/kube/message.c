@@ -27,14 +27,14 @@ static Weft__Local__Request *through_the_wire(const struct message *message)
 TEST(tells_nodes)
 {
 	char first[] = "n1", second[] = "n2";
-	struct item nodes[2] = {
+	struct cache_item nodes[2] = {
 		{ .name = first,
 		  .uid = "u1",
 		  .address = 0x0a630001,
 		  .address6 = { 0xfd, [15] = 1 } },
 		{ .name = second, .uid = "u2", .gone = true },
 	};
-	const struct item *page[2] = { &nodes[0], &nodes[1] };
+	const struct cache_item *page[2] = { &nodes[0], &nodes[1] };
 	struct message message = {
 		.list = 7, .first = true, .n = 2, .items = page, .failure = "a"
 	};
@@ -69,8 +69,8 @@ TEST(tells_nothing)
 TEST(the_largest_message)
 {
 	char name[KUBE_NAME_MAX + 1];
-	struct item node = { .name = name, .address = UINT32_MAX };
-	const struct item *page[MESSAGE_ITEMS_MAX];
+	struct cache_item node = { .name = name, .address = UINT32_MAX };
+	const struct cache_item *page[MESSAGE_ITEMS_MAX];
 	Weft__Local__Request *request;
 	size_t len;
 

@@ -15,7 +15,7 @@ static void sentence(const struct reply *reply, enum failure_kind kind, const ch
 {
 	struct failure failure = { 0 };
 
-	reply_explain(reply, &context, "list nodes", &failure);
+	request_explain(reply, &context, "list nodes", &failure);
 	CHECK_INT(failure.kind, kind);
 	CHECK_STR(failure.text, expected);
 }
@@ -105,21 +105,24 @@ TEST(content)
 	struct err err = { 0 };
 
 	err_set(&err, 74, "kind: expected NodeList");
-	reply_explain_content(&err, &context, "list nodes", &failure);
+	request_explain_content(&err, &context, "list nodes", &failure);
 	CHECK_INT(failure.kind, FAILURE_UNEXPECTED);
 	CHECK_STR(failure.text,
 		  SERVER ", asked to list nodes, gives an answer that cannot be read: kind: "
 			 "expected NodeList -> is it an API server?");
-	reply_explain_size(&context, "nodes", &failure);
+	request_explain_size(&context, "nodes", &failure);
 	CHECK_INT(failure.kind, FAILURE_UNEXPECTED);
 	CHECK(strstr(failure.text, "has more than 16384 nodes"));
 }
 
 TEST(who_must_act)
 {
-	CHECK(failure_is_transient(FAILURE_NONE) && failure_is_transient(FAILURE_UNAVAILABLE) &&
-	      failure_is_transient(FAILURE_BUSY));
-	CHECK(!failure_is_transient(FAILURE_IDENTITY) && !failure_is_transient(FAILURE_TOKEN) &&
-	      !failure_is_transient(FAILURE_FORBIDDEN) &&
-	      !failure_is_transient(FAILURE_UNEXPECTED) && !failure_is_transient(FAILURE_CONTENT));
+	CHECK(request_failure_is_transient(FAILURE_NONE) &&
+	      request_failure_is_transient(FAILURE_UNAVAILABLE) &&
+	      request_failure_is_transient(FAILURE_BUSY));
+	CHECK(!request_failure_is_transient(FAILURE_IDENTITY) &&
+	      !request_failure_is_transient(FAILURE_TOKEN) &&
+	      !request_failure_is_transient(FAILURE_FORBIDDEN) &&
+	      !request_failure_is_transient(FAILURE_UNEXPECTED) &&
+	      !request_failure_is_transient(FAILURE_CONTENT));
 }

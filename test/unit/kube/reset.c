@@ -23,7 +23,7 @@ static void begin(void)
 
 static bool asks(void)
 {
-	return reset_request(&reset, world.now, &world.arena, &world.request);
+	return own_node_reset_request(&reset, world.now, &world.arena, &world.request);
 }
 
 static void must_ask(const char *method)
@@ -40,7 +40,7 @@ static void answer(unsigned code, const char *body)
 {
 	struct reply reply = world_answer(code, body);
 
-	reset_ended(&reset, world.now, &reply);
+	own_node_reset_ended(&reset, world.now, &reply);
 }
 
 /* Weft is gone, and the Node is asked for. */

@@ -15,7 +15,7 @@ static bool asks(const char *token, const char *node)
 	Weft__Local__Question from = { .token = { strlen(token), (uint8_t *)token },
 				       .node = (char *)node };
 
-	return question_request(&question, &from, &world.arena, &world.request);
+	return call_question_request(&question, &from, &world.arena, &world.request);
 }
 
 static Weft__Local__Finding__Result finding(const char *token, unsigned code, const char *body)
@@ -23,7 +23,7 @@ static Weft__Local__Finding__Result finding(const char *token, unsigned code, co
 	struct reply reply = world_answer(code, body);
 
 	REQUIRE(asks(token, "n2"));
-	question_ended(&question, &reply, &world_context, &failure);
+	call_question_ended(&question, &reply, &world_context, &failure);
 	CHECK_INT(question.state, QUESTION_ANSWERED);
 	return question.finding.result;
 }

@@ -70,7 +70,7 @@ TEST(policies_add_up_and_both_ends_must_agree)
 	ruling = judge((struct flow){ pod4(WEB), pod4(DB), TCP, 2 }).sides[INGRESS];
 	REQUIRE(ruling.reason == RULING_RULE && ruling.rule == 1 && ruling.n_isolating == 2);
 	CHECK_STR(ruling.by->name, "q");
-	CHECK_UINT(chain_of(DB, INGRESS).rules[2].policy, policy_id(ruling.by));
+	CHECK_UINT(chain_of(DB, INGRESS).rules[2].policy, acl_policy_id(ruling.by));
 	put_policy("a", "r", OF_WEB "," ONLY_OUT ",'egress':[{'ports':[{'port':2},{'port':3}]}]");
 	CHECK(!reaches(WEB, DB, 1) && reaches(WEB, DB, 2) && !reaches(WEB, DB, 3));
 }

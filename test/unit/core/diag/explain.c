@@ -200,7 +200,7 @@ TEST(counters_never_fall)
 	start_plain(&door);
 	load(&door, OBJECTS(DENY_ALL, ALLOW_WEB));
 	kernel[0].id = filtered(&door, add(&door, "db", "", "db")).chains[INGRESS];
-	kernel[1].id = policy_id(count(&door, 0, NULL)->rows[1].object);
+	kernel[1].id = acl_policy_id(count(&door, 0, NULL)->rows[1].object);
 	count(&door, 2, kernel);
 	kernel[0].packets = 12;
 	count(&door, 2, kernel);

@@ -74,25 +74,25 @@ TEST(program_is_copied_once)
 	snprintf(bin, sizeof(bin), "%s/opt/cni/bin", dir);
 	snprintf(weft, sizeof(weft), "%s/weft", bin);
 	put(dir, "shim", "first");
-	CHECK_INT(cni_host_install(from, bin, &err), 1);
+	CHECK_INT(cni_install_program(from, bin, &err), 1);
 	holds(weft, "first", 0755);
-	CHECK_INT(cni_host_install(from, bin, &err), 0);
+	CHECK_INT(cni_install_program(from, bin, &err), 0);
 	put(dir, "shim", "other");
-	CHECK_INT(cni_host_install(from, bin, &err), 1);
+	CHECK_INT(cni_install_program(from, bin, &err), 1);
 	holds(weft, "other", 0755);
 	REQUIRE(chmod(weft, 0600) == 0);
-	CHECK_INT(cni_host_install(from, bin, &err), 1);
+	CHECK_INT(cni_install_program(from, bin, &err), 1);
 	holds(weft, "other", 0755);
 	CHECK_UINT(files_in(bin), 1);
 	everybody_may_pass(dir);
-	CHECK(cni_host_has_plugin(bin, "weft", false));
-	CHECK(!cni_host_has_plugin(bin, "portmap", true));
+	CHECK(cni_install_has_plugin(bin, "weft", false));
+	CHECK(!cni_install_has_plugin(bin, "portmap", true));
 	snprintf(from, sizeof(from), "%s/opt/cni/bin/portmap", dir);
 	REQUIRE(symlink("/only/the/host/has/this", from) == 0);
-	CHECK(cni_host_has_plugin(bin, "portmap", true));
-	CHECK(!cni_host_has_plugin(bin, "portmap", false));
+	CHECK(cni_install_has_plugin(bin, "portmap", true));
+	CHECK(!cni_install_has_plugin(bin, "portmap", false));
 	snprintf(from, sizeof(from), "%s/absent", dir);
-	CHECK_INT(cni_host_install(from, bin, &err), -ENOENT);
+	CHECK_INT(cni_install_program(from, bin, &err), -ENOENT);
 	CHECK(strstr(err.text, "absent") != NULL);
 	holds(weft, "other", 0755);
 	fixture_remove(dir);
@@ -112,17 +112,17 @@ TEST(each_runtime_needs_the_plugin)
 	char *bin = fixture_directory(), *also = fixture_directory();
 
 	put_plugin(bin, "weft");
-	CHECK(cni_host_lacking(bin, also, "portmap", false) == bin);
+	CHECK(cni_install_lacking(bin, also, "portmap", false) == bin);
 	put_plugin(also, "loopback");
-	CHECK(cni_host_lacking(bin, also, "portmap", false) == also);
+	CHECK(cni_install_lacking(bin, also, "portmap", false) == also);
 	put_plugin(also, "portmap");
-	CHECK(!cni_host_lacking(bin, also, "portmap", false));
-	CHECK(!cni_host_lacking(also, "/nonexistent", "portmap", false));
+	CHECK(!cni_install_lacking(bin, also, "portmap", false));
+	CHECK(!cni_install_lacking(also, "/nonexistent", "portmap", false));
 	put_plugin(bin, "loopback");
-	CHECK(cni_host_lacking(bin, also, "portmap", false) == bin);
-	CHECK(cni_host_lacking(also, bin, "portmap", false) == bin);
+	CHECK(cni_install_lacking(bin, also, "portmap", false) == bin);
+	CHECK(cni_install_lacking(also, bin, "portmap", false) == bin);
 	put_plugin(bin, "portmap");
-	CHECK(!cni_host_lacking(bin, also, "portmap", false));
+	CHECK(!cni_install_lacking(bin, also, "portmap", false));
 	fixture_remove(bin);
 	fixture_remove(also);
 }
@@ -134,20 +134,20 @@ TEST(configuration_is_put_there)
 	struct err err = { 0 };
 
 	snprintf(path, sizeof(path), "%s/10-weft.conflist", dir);
-	CHECK_INT(cni_host_configure(dir, "10-weft.conflist", text, &err), 1);
+	CHECK_INT(cni_install_configure(dir, "10-weft.conflist", text, &err), 1);
 	holds(path, "{}", 0644);
-	CHECK_INT(cni_host_configure(dir, "10-weft.conflist", text, &err), 0);
-	CHECK(!cni_host_is_shadowed(dir, "10-weft.conflist", other));
+	CHECK_INT(cni_install_configure(dir, "10-weft.conflist", text, &err), 0);
+	CHECK(!cni_install_is_shadowed(dir, "10-weft.conflist", other));
 	put(dir, "99-loopback.conf", "{}");
 	put(dir, "05-notes.txt", "hello");
-	CHECK(!cni_host_is_shadowed(dir, "10-weft.conflist", other));
+	CHECK(!cni_install_is_shadowed(dir, "10-weft.conflist", other));
 	put(dir, "10-flannel.conflist", "{}");
 	put(dir, "10-calico.conflist", "{}");
-	CHECK(cni_host_is_shadowed(dir, "10-weft.conflist", other));
+	CHECK(cni_install_is_shadowed(dir, "10-weft.conflist", other));
 	CHECK_STR(other, "10-calico.conflist");
-	CHECK(!cni_host_is_shadowed("/nonexistent", "10-weft.conflist", other));
-	CHECK(cni_host_first("/nonexistent", other) && !other[0]);
-	CHECK(!cni_host_first(path, other));
+	CHECK(!cni_install_is_shadowed("/nonexistent", "10-weft.conflist", other));
+	CHECK(cni_install_first("/nonexistent", other) && !other[0]);
+	CHECK(!cni_install_first(path, other));
 	fixture_remove(dir);
 }
 
@@ -183,9 +183,9 @@ TEST(files_come_by_rename)
 	put(dir, "shim", "new");
 	put(dir, "weft", "old");
 	REQUIRE(inotify_add_watch(watch, dir, IN_MOVE) >= 0);
-	CHECK_INT(cni_host_install(from, dir, &err), 1);
+	CHECK_INT(cni_install_program(from, dir, &err), 1);
 	check_renamed_to(watch, "weft");
-	CHECK_INT(cni_host_configure(dir, "10-weft.conflist", text, &err), 1);
+	CHECK_INT(cni_install_configure(dir, "10-weft.conflist", text, &err), 1);
 	check_renamed_to(watch, "10-weft.conflist");
 	close(watch);
 	fixture_remove(dir);
@@ -198,7 +198,7 @@ TEST(failing_leaves_the_old)
 
 	put(dir, "net", "a file where a directory is wanted");
 	snprintf(path, sizeof(path), "%s/net", dir);
-	CHECK(cni_host_configure(path, "10-weft.conflist", (struct bytes){ 0 }, &err) < 0);
+	CHECK(cni_install_configure(path, "10-weft.conflist", (struct bytes){ 0 }, &err) < 0);
 	CHECK(strstr(err.text, path) != NULL);
 	CHECK_UINT(files_in(dir), 1);
 	fixture_remove(dir);

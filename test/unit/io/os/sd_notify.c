@@ -29,7 +29,7 @@ static void hears(const char *name)
 	int fd = listen_at(name);
 	char got[20] = "";
 
-	CHECK_INT(notify_send(name, "READY=1", NULL, NULL), 0);
+	CHECK_INT(sd_notify_send(name, "READY=1", NULL, NULL), 0);
 	CHECK_INT(recv(fd, got, sizeof(got) - 1, 0), 7);
 	CHECK_STR(got, "READY=1");
 	close(fd);
@@ -51,11 +51,11 @@ TEST(nobody_may_be_there)
 	struct err err = { 0 };
 	char name[200];
 
-	CHECK_INT(notify_send(NULL, "READY=1", NULL, &err), 0);
-	CHECK_INT(notify_send("/nowhere/notify", "READY=1", NULL, &err), -ENOENT);
+	CHECK_INT(sd_notify_send(NULL, "READY=1", NULL, &err), 0);
+	CHECK_INT(sd_notify_send("/nowhere/notify", "READY=1", NULL, &err), -ENOENT);
 	memset(name, 'x', sizeof(name));
 	name[sizeof(name) - 1] = '\0';
-	CHECK_INT(notify_send(name, "READY=1", NULL, &err), -ENAMETOOLONG);
+	CHECK_INT(sd_notify_send(name, "READY=1", NULL, &err), -ENAMETOOLONG);
 }
 
 TEST(a_status_is_one_line_and_never_waits)
@@ -66,7 +66,7 @@ TEST(a_status_is_one_line_and_never_waits)
 	snprintf(path, sizeof(path), "%s/notify", dir);
 	fd = listen_at(path);
 	for (int i = 0; i < 2000; i++) /* more than the socket holds */
-		notify_try_send(path, "WATCHDOG=1", "n\xff\nMAINPID=1");
+		sd_notify_try_send(path, "WATCHDOG=1", "n\xff\nMAINPID=1");
 	CHECK(recv(fd, got, sizeof(got) - 1, 0) > 0);
 	CHECK_STR(got, "WATCHDOG=1\nSTATUS=n??MAINPID=1");
 	close(fd);
@@ -75,9 +75,9 @@ TEST(a_status_is_one_line_and_never_waits)
 
 TEST(the_watchdog_may_be_meant_for_another)
 {
-	CHECK_UINT(notify_watchdog_ms("60000000", "7", 7), 60000);
-	CHECK_UINT(notify_watchdog_ms("1", NULL, 7), 1);
-	CHECK_UINT(notify_watchdog_ms("60000000", "8", 7), 0);
-	CHECK_UINT(notify_watchdog_ms("soon", "7", 7), 0);
-	CHECK_UINT(notify_watchdog_ms(NULL, NULL, 7), 0);
+	CHECK_UINT(sd_notify_watchdog_ms("60000000", "7", 7), 60000);
+	CHECK_UINT(sd_notify_watchdog_ms("1", NULL, 7), 1);
+	CHECK_UINT(sd_notify_watchdog_ms("60000000", "8", 7), 0);
+	CHECK_UINT(sd_notify_watchdog_ms("soon", "7", 7), 0);
+	CHECK_UINT(sd_notify_watchdog_ms(NULL, NULL, 7), 0);
 }

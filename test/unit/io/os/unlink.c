@@ -64,12 +64,12 @@ TEST(ours_goes_with_what_became_of_it)
 	for (size_t i = 0; i < ARRAY_SIZE(ours); i++)
 		put(&dir, ours[i]);
 	put_socket(&dir, "weft.sock");
-	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), 0);
+	CHECK_INT(directory_sweep(&dir, N_NAMES, names, &n, &err), 0);
 	CHECK_UINT(n, ARRAY_SIZE(ours) + 1);
 	for (size_t i = 0; i < ARRAY_SIZE(ours); i++)
 		CHECK(!is_there(&dir, ours[i]));
 	CHECK(!is_there(&dir, "weft.sock"));
-	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), 0);
+	CHECK_INT(directory_sweep(&dir, N_NAMES, names, &n, &err), 0);
 	CHECK_UINT(n, 0);
 	directory_close(&dir);
 	fixture_remove(path);
@@ -91,7 +91,7 @@ TEST(what_is_not_ours_stays)
 		put(&dir, others[i]);
 	REQUIRE(mkdirat(dir.fd, "identity", 0700) == 0);
 	REQUIRE(symlinkat("identity2", dir.fd, "node.log") == 0);
-	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), 0);
+	CHECK_INT(directory_sweep(&dir, N_NAMES, names, &n, &err), 0);
 	CHECK_UINT(n, 0);
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 		CHECK(is_there(&dir, others[i]));
@@ -109,7 +109,7 @@ TEST(a_failure_names_the_file)
 	uint32_t n = 9;
 
 	strcpy(dir.path, "/nowhere");
-	CHECK_INT(sweep_directory(&dir, N_NAMES, names, &n, &err), -EBADF);
+	CHECK_INT(directory_sweep(&dir, N_NAMES, names, &n, &err), -EBADF);
 	CHECK_UINT(n, 0);
 	CHECK_STR(err.text, "check '/nowhere/identity'");
 }

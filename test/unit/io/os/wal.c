@@ -17,7 +17,7 @@ enum { MANY = 300 };
 
 struct world {
 	struct fixture fixture;
-	struct store store;
+	struct wal store;
 	struct directory disk, run;
 	char *disk_path, *run_path; /* owned */
 	size_t n;                   /* answers so far */
@@ -46,11 +46,11 @@ static void on_stored(void *arg, uint64_t tag, int error, const char *text)
 
 static void open_store(struct world *w)
 {
-	struct store_settings settings = { .disk = &w->disk, .run = &w->run };
+	struct wal_settings settings = { .disk = &w->disk, .run = &w->run };
 
 	for (int i = 0; i < STORE_FILE_COUNT; i++)
 		settings.headers[i] = bytes("HEAD");
-	store_init(&w->store, &w->fixture.loop, &settings, on_stored, w);
+	wal_init(&w->store, &w->fixture.loop, &settings, on_stored, w);
 }
 
 static void world_init(struct world *w)
@@ -69,7 +69,7 @@ static void world_init(struct world *w)
 
 static void world_done(struct world *w)
 {
-	store_done(&w->store);
+	wal_done(&w->store);
 	fixture_done(&w->fixture);
 	directory_close(&w->disk);
 	directory_close(&w->run);
@@ -81,7 +81,7 @@ static void begin(struct world *w, enum store_file file, uint64_t good_len)
 {
 	struct err err = { 0 };
 
-	REQUIRE(store_begin(&w->store, file, good_len, &err) == 0);
+	REQUIRE(wal_begin(&w->store, file, good_len, &err) == 0);
 }
 
 static void wait_for(struct world *w, size_t answers)
@@ -113,7 +113,7 @@ TEST(appends_keep_their_order)
 	begin(&w, STORE_NODE, 0);
 	for (uint64_t i = 0; i < MANY; i++) {
 		snprintf(one, sizeof(one), "%05u", (unsigned)i);
-		store_write(&w.store, STORE_NODE, i, false, bytes(one));
+		wal_write(&w.store, STORE_NODE, i, false, bytes(one));
 		strcat(expected, one);
 	}
 	wait_for(&w, MANY);
@@ -131,11 +131,11 @@ TEST(replacement_has_its_place)
 
 	world_init(&w);
 	begin(&w, STORE_LEADER, 0);
-	store_write(&w.store, STORE_LEADER, 1, false, bytes("old"));
-	store_write(&w.store, STORE_LEADER, 2, false, bytes("older"));
-	store_write(&w.store, STORE_LEADER, 3, true, bytes("whole"));
-	store_write(&w.store, STORE_LEADER, 4, false, bytes("+1"));
-	store_write(&w.store, STORE_LEADER, 5, false, bytes("+2"));
+	wal_write(&w.store, STORE_LEADER, 1, false, bytes("old"));
+	wal_write(&w.store, STORE_LEADER, 2, false, bytes("older"));
+	wal_write(&w.store, STORE_LEADER, 3, true, bytes("whole"));
+	wal_write(&w.store, STORE_LEADER, 4, false, bytes("+1"));
+	wal_write(&w.store, STORE_LEADER, 5, false, bytes("+2"));
 	wait_for(&w, 5);
 	for (size_t i = 0; i < 5; i++) {
 		CHECK_UINT(w.tags[i], i + 1);
@@ -152,10 +152,10 @@ TEST(memory_is_written_at_once)
 
 	world_init(&w);
 	begin(&w, STORE_PODS, 0);
-	store_write(&w.store, STORE_PODS, 7, false, bytes("pod"));
+	wal_write(&w.store, STORE_PODS, 7, false, bytes("pod"));
 	CHECK_UINT(w.n, 1);
-	store_write(&w.store, STORE_PODS, 8, true, bytes("all"));
-	store_write(&w.store, STORE_PODS, 9, false, bytes("more"));
+	wal_write(&w.store, STORE_PODS, 8, true, bytes("all"));
+	wal_write(&w.store, STORE_PODS, 9, false, bytes("more"));
 	CHECK_UINT(w.n, 3);
 	CHECK_UINT(w.tags[2], 9);
 	check_content(&w.run, "pods.log", "HEADallmore");
@@ -169,15 +169,15 @@ TEST(partial_end_is_cut)
 	struct world w;
 
 	world_init(&w);
-	CHECK(store_read(&w.store, STORE_NODE, &content, &err) == 0);
+	CHECK(wal_read(&w.store, STORE_NODE, &content, &err) == 0);
 	CHECK_UINT(content.len, 0);
 	bytes_free(content);
 	REQUIRE(file_replace(&w.disk, "node.log", bytes("HEADgoodto"), &err) == 0);
-	CHECK(store_read(&w.store, STORE_NODE, &content, &err) == 0);
+	CHECK(wal_read(&w.store, STORE_NODE, &content, &err) == 0);
 	CHECK_UINT(content.len, 10);
 	bytes_free(content);
 	begin(&w, STORE_NODE, 8);
-	store_write(&w.store, STORE_NODE, 1, false, bytes("next"));
+	wal_write(&w.store, STORE_NODE, 1, false, bytes("next"));
 	wait_for(&w, 1);
 	check_content(&w.disk, "node.log", "HEADgoodnext");
 	world_done(&w);
@@ -190,9 +190,9 @@ TEST(lost_is_kept_aside)
 
 	world_init(&w);
 	REQUIRE(file_replace(&w.disk, "leader.log", bytes("nonsense"), &err) == 0);
-	CHECK(store_lose(&w.store, STORE_LEADER, 41, &err) == 0);
+	CHECK(wal_lose(&w.store, STORE_LEADER, 41, &err) == 0);
 	begin(&w, STORE_LEADER, 0);
-	store_write(&w.store, STORE_LEADER, 1, false, bytes("new"));
+	wal_write(&w.store, STORE_LEADER, 1, false, bytes("new"));
 	wait_for(&w, 1);
 	check_content(&w.disk, "leader.log.lost-41", "nonsense");
 	check_content(&w.disk, "leader.log", "HEADnew");
@@ -210,7 +210,7 @@ TEST(too_large_is_not_read)
 	fd = openat(w.disk.fd, "node.log", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	REQUIRE(fd >= 0 && ftruncate(fd, (off_t)STORE_FILE_BYTES_MAX + 1) == 0);
 	close(fd);
-	CHECK_INT(store_read(&w.store, STORE_NODE, &content, &err), -EFBIG);
+	CHECK_INT(wal_read(&w.store, STORE_NODE, &content, &err), -EFBIG);
 	CHECK(strstr(err.text, "node.log") != NULL);
 	world_done(&w);
 }
@@ -232,20 +232,20 @@ static void failed_write_leaves_no_trace(enum store_file file, bool on_disk)
 
 	world_init(&w);
 	begin(&w, file, 0);
-	store_write(&w.store, file, 1, false, bytes("first"));
+	wal_write(&w.store, file, 1, false, bytes("first"));
 	wait_for(&w, 1);
 	allow_file_size(12);
-	store_write(&w.store, file, 2, false, bytes("too much of it"));
+	wal_write(&w.store, file, 2, false, bytes("too much of it"));
 	wait_for(&w, 2);
 	CHECK_INT(w.errors[1], EFBIG);
 	CHECK(strstr(w.text, name) != NULL);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirst");
-	store_write(&w.store, file, 3, true, bytes("too much of it again"));
+	wal_write(&w.store, file, 3, true, bytes("too much of it again"));
 	wait_for(&w, 3);
 	CHECK_INT(w.errors[2], EFBIG);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirst");
 	allow_file_size(RLIM_INFINITY);
-	store_write(&w.store, file, 4, false, bytes("second"));
+	wal_write(&w.store, file, 4, false, bytes("second"));
 	wait_for(&w, 4);
 	CHECK_INT(w.errors[3], 0);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirstsecond");
@@ -294,7 +294,7 @@ static int write_log(struct world *w, bool replace, const char *text)
 {
 	size_t n = w->n;
 
-	store_write(&w->store, STORE_LEADER, n, replace, bytes(text));
+	wal_write(&w->store, STORE_LEADER, n, replace, bytes(text));
 	wait_for(w, n + 1);
 	return w->errors[n];
 }
@@ -364,9 +364,9 @@ TEST(a_log_that_cannot_be_synced_does_not_begin)
 
 	world_init(&w);
 	sync_error = EIO;
-	CHECK_INT(store_begin(&w.store, STORE_LEADER, 0, NULL), -EIO);
+	CHECK_INT(wal_begin(&w.store, STORE_LEADER, 0, NULL), -EIO);
 	directory_error = EIO;
-	CHECK_INT(store_begin(&w.store, STORE_NODE, 0, NULL), -EIO);
+	CHECK_INT(wal_begin(&w.store, STORE_NODE, 0, NULL), -EIO);
 	world_done(&w);
 }
 
@@ -393,10 +393,10 @@ TEST(replacement_is_not_opened_again)
 	world_init(&w);
 	begin(&w, STORE_PODS, 0);
 	before = umask(0200);
-	store_write(&w.store, STORE_PODS, 1, true, bytes("all"));
+	wal_write(&w.store, STORE_PODS, 1, true, bytes("all"));
 	CHECK_INT(w.errors[0], 0);
 	CHECK(openat(w.run.fd, "pods.log", O_WRONLY | O_CLOEXEC) < 0);
-	store_write(&w.store, STORE_PODS, 2, false, bytes("more"));
+	wal_write(&w.store, STORE_PODS, 2, false, bytes("more"));
 	CHECK_INT(w.errors[1], 0);
 	umask(before);
 	check_content(&w.run, "pods.log", "HEADallmore");
@@ -411,7 +411,7 @@ TEST(files_are_private)
 
 	world_init(&w);
 	begin(&w, STORE_NODE, 0);
-	store_write(&w.store, STORE_NODE, 1, true, bytes("secret"));
+	wal_write(&w.store, STORE_NODE, 1, true, bytes("secret"));
 	wait_for(&w, 1);
 	REQUIRE(fstatat(w.disk.fd, "node.log", &stat, 0) == 0);
 	CHECK_UINT(stat.st_mode & 07777, 0600);

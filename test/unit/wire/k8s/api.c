@@ -57,15 +57,15 @@ static struct bytes text(const char *format, ...)
 
 /* ---- pages */
 
-static int page(struct bytes json, struct arena *arena, struct kube_page *ret, struct err *err)
+static int page(struct bytes json, struct arena *arena, struct k8s_page *ret, struct err *err)
 {
 	arena_init(arena, ARENA_UNLIMITED);
-	return kube_page_decode(KUBE_NODES, json, arena, ret, err);
+	return k8s_page_decode(KUBE_NODES, json, arena, ret, err);
 }
 
 TEST(reads_a_page)
 {
-	struct kube_page *ret = malloc(sizeof(*ret));
+	struct k8s_page *ret = malloc(sizeof(*ret));
 	struct err err = { 0 };
 	struct arena arena;
 
@@ -96,7 +96,7 @@ TEST(reads_an_empty_page)
 	static const char *const items[] = { "[]", "null", " [ ] " };
 
 	for (size_t i = 0; i < 3; i++) {
-		struct kube_page *ret = malloc(sizeof(*ret));
+		struct k8s_page *ret = malloc(sizeof(*ret));
 		struct err err = { 0 };
 		struct arena arena;
 
@@ -114,7 +114,7 @@ TEST(reads_an_empty_page)
 
 static void no_page(struct bytes json, const char *why)
 {
-	struct kube_page *ret = malloc(sizeof(*ret));
+	struct k8s_page *ret = malloc(sizeof(*ret));
 	struct err err = { 0 };
 	struct arena arena;
 
@@ -178,7 +178,7 @@ TEST(bounds_pages)
 /* A thousand nodes of 16 KB: 16 MB that never become one tree. */
 TEST(reads_a_large_page)
 {
-	struct kube_page *ret = malloc(sizeof(*ret));
+	struct k8s_page *ret = malloc(sizeof(*ret));
 	char *images = repeat("{\"names\":[\"registry.test/a@sha256:00\"],\"sizeBytes\":1},", 280);
 	struct err err = { 0 };
 	struct arena arena;
@@ -201,16 +201,16 @@ TEST(reads_a_large_page)
 
 /* ---- single fields of a Node */
 
-static int event(struct bytes line, struct kube_event *ret, struct err *err)
+static int event(struct bytes line, struct k8s_event *ret, struct err *err)
 {
 	memset(ret, 0xa5, sizeof(*ret));
 	*err = (struct err){ 0 };
-	return kube_event_decode(KUBE_NODES, line, NULL, ret, err);
+	return k8s_event_decode(KUBE_NODES, line, NULL, ret, err);
 }
 
 static void name_is(const char *name, bool good)
 {
-	struct kube_event ret;
+	struct k8s_event ret;
 	struct err err;
 	int result = event(text("{\"type\":\"ADDED\",\"object\":{\"kind\":\"Node\",\"metadata\":{"
 				"\"name\":\"%s\",\"uid\":\"u\",\"resourceVersion\":\"1\"}}}",
@@ -239,7 +239,7 @@ TEST(checks_names)
 
 static void address_is(const char *addresses, const char *expected)
 {
-	struct kube_event ret;
+	struct k8s_event ret;
 	struct err err;
 
 	CHECK_INT(event(text("{\"type\":\"MODIFIED\",\"object\":{\"kind\":\"Node\",\"metadata\":{"
@@ -273,13 +273,13 @@ TEST(reads_events)
 {
 	static const struct {
 		const char *type;
-		enum kube_event_type expected;
+		enum k8s_event_type expected;
 	} types[] = {
 		{ "ADDED", KUBE_EVENT_THERE },
 		{ "MODIFIED", KUBE_EVENT_THERE },
 		{ "DELETED", KUBE_EVENT_DELETED },
 	};
-	struct kube_event ret;
+	struct k8s_event ret;
 	struct err err;
 
 	for (size_t i = 0; i < 3; i++) {
@@ -294,7 +294,7 @@ TEST(reads_events)
 
 TEST(reads_bookmarks)
 {
-	struct kube_event ret;
+	struct k8s_event ret;
 	struct err err;
 
 	CHECK_INT(event(text("{\"type\":\"BOOKMARK\",\"object\":{\"kind\":\"Node\",\"apiVersion\":"
@@ -308,7 +308,7 @@ TEST(reads_bookmarks)
 
 TEST(reads_errors)
 {
-	struct kube_event ret;
+	struct k8s_event ret;
 	struct err err;
 
 	CHECK_INT(event(text("{\"type\":\"ERROR\",\"object\":{\"kind\":\"Status\",\"apiVersion\":"
@@ -324,7 +324,7 @@ TEST(reads_errors)
 
 static void no_event(struct bytes line, const char *why)
 {
-	struct kube_event ret;
+	struct k8s_event ret;
 	struct err err;
 
 	CHECK_INT(event(line, &ret, &err), -EBADMSG);
@@ -348,7 +348,7 @@ TEST(refuses_events)
 
 static void no_linux_is(const char *labels, bool expected)
 {
-	struct kube_event ret;
+	struct k8s_event ret;
 	struct err err;
 
 	CHECK_INT(event(text("{\"type\":\"ADDED\",\"object\":{\"kind\":\"Node\",\"metadata\":{"
@@ -387,7 +387,7 @@ TEST(passes_over_what_it_does_not_need)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		struct kube_event ret;
+		struct k8s_event ret;
 		struct err err;
 		char *odd;
 
@@ -418,25 +418,25 @@ TEST(passes_over_what_it_does_not_need)
 
 TEST(reads_a_status)
 {
-	struct kube_status ret;
+	struct k8s_status ret;
 	struct err err = { 0 };
 	char *longer = repeat("m", 300);
 
-	CHECK_INT(kube_status_decode(text("{\"kind\":\"Status\",\"code\":403,\"message\":"
-					  "\"a\\u001b[2J\\u00e9\"}"),
-				     &ret, &err),
+	CHECK_INT(k8s_status_decode(text("{\"kind\":\"Status\",\"code\":403,\"message\":"
+					 "\"a\\u001b[2J\\u00e9\"}"),
+				    &ret, &err),
 		  0);
 	CHECK_UINT(ret.code, 403);
 	CHECK_STR(ret.message, "a?[2J??");
 	CHECK_STR(ret.reason, "");
-	CHECK_INT(kube_status_decode(text("{\"kind\":\"Status\",\"code\":1e9,\"message\":\"%s\"}",
-					  longer),
-				     &ret, &err),
+	CHECK_INT(k8s_status_decode(text("{\"kind\":\"Status\",\"code\":1e9,\"message\":\"%s\"}",
+					 longer),
+				    &ret, &err),
 		  0);
 	CHECK_UINT(ret.code, 0);
 	CHECK_UINT(strlen(ret.message), KUBE_TEXT_MAX);
-	CHECK_INT(kube_status_decode(text("{\"kind\":\"Node\"}"), &ret, &err), -EBADMSG);
-	CHECK_INT(kube_status_decode(text("no"), &ret, &err), -EBADMSG);
+	CHECK_INT(k8s_status_decode(text("{\"kind\":\"Node\"}"), &ret, &err), -EBADMSG);
+	CHECK_INT(k8s_status_decode(text("no"), &ret, &err), -EBADMSG);
 	free(longer);
 }
 
@@ -445,7 +445,7 @@ TEST(writes_the_condition)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	CHECK_STR(kube_network_encode(true, "2026-01-02T03:04:05Z", &arena),
+	CHECK_STR(k8s_network_encode(true, "2026-01-02T03:04:05Z", &arena),
 		  "{\"status\":{\"conditions\":[{\"type\":\"NetworkUnavailable\",\"status\":"
 		  "\"False\",\"reason\":\"WeftIsUp\",\"message\":\"Weft gives pods of this node "
 		  "their addresses\",\"lastHeartbeatTime\":\"2026-01-02T03:04:05Z\","

@@ -8,14 +8,14 @@
 
 #define SECRET(value) "{\"kind\":\"Secret\",\"data\":{\"other\":\"!\",\"secret\":" value "}}"
 
-static struct kube_secret file;
+static struct k8s_secret file;
 static struct err err;
 
 static int decode(const char *json)
 {
 	err = (struct err){ 0 };
-	return kube_secret_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, &file,
-				  &err);
+	return k8s_secret_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, &file,
+				 &err);
 }
 
 static void refused(const char *json, const char *why)
@@ -31,7 +31,7 @@ TEST(reads_and_writes)
 	REQUIRE(decode(SECRET("\"Pz8\\/Cj4+Pgo=\"")) == 0);
 	CHECK(bytes_are((struct bytes){ file.data, file.len }, "???\n>>>\n"));
 	arena_init(&arena, ARENA_UNLIMITED);
-	CHECK_STR(kube_secret_encode("there", "weft", &file, &arena),
+	CHECK_STR(k8s_secret_encode("there", "weft", &file, &arena),
 		  "{\"apiVersion\":\"v1\",\"kind\":\"Secret\",\"metadata\":{\"name\":\"weft\","
 		  "\"namespace\":\"there\",\"labels\":{\"app.kubernetes.io/name\":\"weft\"}},"
 		  "\"type\":\"Opaque\",\"data\":{\"secret\":\"Pz8/Cj4+Pgo=\"}}");

@@ -20,24 +20,24 @@ static struct object decoded(struct bytes json)
 }
 
 /* With so many bytes that it has a brief form. */
-static struct kube_item cut(enum kube_resource resource, const char *before, const char *after)
+static struct k8s_item cut(enum k8s_resource resource, const char *before, const char *after)
 {
-	struct kube_parts parts = {
+	struct k8s_parts parts = {
 		.metadata = bytes_of(METADATA),
 		.spec = bytes_of(
 			arena_printf(&arena, "%s%*s%s", before, KUBE_BRIEF_MAX, "", after)),
 		.status = bytes_of("{\"phase\":\"Running\",\"podIP\":\"10.32.0.2\"}"),
 	};
-	struct kube_item item = { 0 };
+	struct k8s_item item = { 0 };
 
-	kube_cut(resource, &parts, &arena, &item);
+	k8s_cut(resource, &parts, &arena, &item);
 	return item;
 }
 
 TEST(a_pod)
 {
-	struct kube_item item = cut(KUBE_PODS, "{\"containers\":[{\"ports\":[{\"name\":\"http\",",
-				    "\"containerPort\":80},{\"containerPort\":81}]}]}");
+	struct k8s_item item = cut(KUBE_PODS, "{\"containers\":[{\"ports\":[{\"name\":\"http\",",
+				   "\"containerPort\":80},{\"containerPort\":81}]}]}");
 	struct object pod = decoded(item.json);
 
 	REQUIRE(pod.pod.identity && pod.pod.identity->n_ports == 1);
@@ -50,9 +50,9 @@ TEST(a_pod)
 
 TEST(a_policy)
 {
-	struct kube_item item = cut(KUBE_POLICIES,
-				    "{\"podSelector\":{\"matchLabels\":{\"a\":\"b\"}},",
-				    "\"policyTypes\":[\"Egress\"],\"egress\":[{}]}");
+	struct k8s_item item = cut(KUBE_POLICIES,
+				   "{\"podSelector\":{\"matchLabels\":{\"a\":\"b\"}},",
+				   "\"policyTypes\":[\"Egress\"],\"egress\":[{}]}");
 	struct object object = decoded(item.json);
 
 	CHECK_UINT(object.policy.sides[EGRESS].n_rules, 1);
@@ -65,10 +65,10 @@ TEST(a_policy)
 
 TEST(the_closing_policy)
 {
-	struct kube_item item;
+	struct k8s_item item;
 	struct object object;
 
-	kube_closing_policy("shop/one-more", &arena, &item);
+	k8s_closing_policy("shop/one-more", &arena, &item);
 	object = decoded(item.json);
 	CHECK_STR(object.ns, "shop");
 	CHECK_STR(object.name, KUBE_CLOSING);

@@ -8,47 +8,47 @@
 
 static const uint64_t seed = 424242;
 
-static void begin(struct wire_conn *conn)
+static void begin(struct framing *conn)
 {
 	conn_begin_clear(conn, "weft");
 }
 
-static enum wire_conn_result feed_all(struct wire_conn *conn, const void *data, size_t len)
+static enum framing_result feed_all(struct framing *conn, const void *data, size_t len)
 {
 	struct message message;
-	size_t taken = wire_conn_feed(conn, (struct bytes){ data, len });
+	size_t taken = framing_feed(conn, (struct bytes){ data, len });
 
 	CHECK(taken == len);
-	return wire_conn_next(conn, &message);
+	return framing_next(conn, &message);
 }
 
 /* Past the preambles. */
-static void begin_open(struct wire_conn *conn)
+static void begin_open(struct framing *conn)
 {
-	struct wire_conn other;
+	struct framing other;
 
 	begin(conn);
 	begin(&other);
-	CHECK_INT(feed_all(conn, conn_preamble(&other).data, WIRE_PREAMBLE_LEN), WIRE_CONN_SECURED);
-	wire_conn_done(&other);
+	CHECK_INT(feed_all(conn, conn_preamble(&other).data, WIRE_PREAMBLE_LEN), FRAMING_SECURED);
+	framing_done(&other);
 }
 
-static void broken(struct wire_conn *conn, const void *data, size_t len, const char *why)
+static void broken(struct framing *conn, const void *data, size_t len, const char *why)
 {
 	struct message message;
-	struct wire_conn good;
+	struct framing good;
 
-	CHECK_INT(feed_all(conn, data, len), WIRE_CONN_BROKEN);
+	CHECK_INT(feed_all(conn, data, len), FRAMING_BROKEN);
 	CHECK_STR(conn->err.text, why);
 	/* and it stays so, though all that comes is in order */
 	begin(&good);
-	CHECK_INT(feed_all(conn, conn_preamble(&good).data, WIRE_PREAMBLE_LEN), WIRE_CONN_BROKEN);
-	wire_conn_done(&good);
-	CHECK_INT(feed_all(conn, "\0\0\0\2\3\0", 6), WIRE_CONN_BROKEN);
-	CHECK_INT(wire_conn_next(conn, &message), WIRE_CONN_BROKEN);
+	CHECK_INT(feed_all(conn, conn_preamble(&good).data, WIRE_PREAMBLE_LEN), FRAMING_BROKEN);
+	framing_done(&good);
+	CHECK_INT(feed_all(conn, "\0\0\0\2\3\0", 6), FRAMING_BROKEN);
+	CHECK_INT(framing_next(conn, &message), FRAMING_BROKEN);
 	CHECK_STR(conn->err.text, why);
 	CHECK_UINT(conn->in_len, 0);
-	wire_conn_done(conn);
+	framing_done(conn);
 }
 
 TEST(preamble_is_the_protocol)
@@ -59,7 +59,7 @@ TEST(preamble_is_the_protocol)
 	/* id 0, and BLAKE2b-64 of "weft" under a key of zeroes, by Python's hashlib */
 	static const uint8_t key[16] = { [8] = 0x1a, 0x16, 0xf9, 0x33, 0xc8, 0xa3, 0x24, 0x6a };
 	static const uint8_t random[16] = { 1, 2, 3 };
-	struct wire_conn conn;
+	struct framing conn;
 	struct bytes preamble;
 
 	begin(&conn);
@@ -69,27 +69,27 @@ TEST(preamble_is_the_protocol)
 	for (size_t i = 1; i <= 4; i++)
 		CHECK_MEM(preamble.data + 16 * i, key, 16);
 	CHECK_MEM(preamble.data + 80, random, 16);
-	wire_conn_done(&conn);
+	framing_done(&conn);
 }
 
 TEST(preamble_byte_by_byte)
 {
-	struct wire_conn conn, other;
+	struct framing conn, other;
 	struct message message;
 
 	begin(&conn);
 	begin(&other);
 	for (size_t i = 0; i < WIRE_PREAMBLE_LEN; i++)
 		CHECK_INT(feed_all(&conn, conn_preamble(&other).data + i, 1),
-			  i < WIRE_PREAMBLE_LEN - 1 ? WIRE_CONN_MORE : WIRE_CONN_SECURED);
-	CHECK_INT(wire_conn_next(&conn, &message), WIRE_CONN_MORE);
-	wire_conn_done(&conn);
-	wire_conn_done(&other);
+			  i < WIRE_PREAMBLE_LEN - 1 ? FRAMING_MORE : FRAMING_SECURED);
+	CHECK_INT(framing_next(&conn, &message), FRAMING_MORE);
+	framing_done(&conn);
+	framing_done(&other);
 }
 
 TEST(strangers_are_turned_away)
 {
-	struct wire_conn conn;
+	struct framing conn;
 	uint8_t zero[64] = { 0 };
 
 	begin(&conn);
@@ -111,17 +111,17 @@ TEST(strangers_are_turned_away)
 
 static void good_preamble(uint8_t ret[static WIRE_PREAMBLE_LEN])
 {
-	struct wire_conn other;
+	struct framing other;
 
 	begin(&other);
 	memcpy(ret, conn_preamble(&other).data, WIRE_PREAMBLE_LEN);
-	wire_conn_done(&other);
+	framing_done(&other);
 }
 
 static void refuse_versions(uint8_t lowest, uint8_t highest)
 {
 	uint8_t preamble[WIRE_PREAMBLE_LEN];
-	struct wire_conn conn;
+	struct framing conn;
 	char why[128];
 
 	begin(&conn);
@@ -144,31 +144,31 @@ TEST(versions_must_meet)
 
 TEST(other_settings_are_told)
 {
-	struct wire_conn conn, other;
+	struct framing conn, other;
 
 	begin(&conn);
 	conn_begin_clear(&other, "other");
 	broken(&conn, conn_preamble(&other).data, WIRE_PREAMBLE_LEN,
 	       "its --cluster differs from this node's");
-	wire_conn_done(&other);
+	framing_done(&other);
 }
 
 /* A range of versions that meets ours. */
 TEST(newer_versions_may_reach_down)
 {
 	uint8_t preamble[WIRE_PREAMBLE_LEN];
-	struct wire_conn conn;
+	struct framing conn;
 
 	begin(&conn);
 	good_preamble(preamble);
 	preamble[15] = 9;
-	CHECK_INT(feed_all(&conn, preamble, sizeof(preamble)), WIRE_CONN_SECURED);
-	wire_conn_done(&conn);
+	CHECK_INT(feed_all(&conn, preamble, sizeof(preamble)), FRAMING_SECURED);
+	framing_done(&conn);
 }
 
 TEST(bad_lengths_break)
 {
-	struct wire_conn conn;
+	struct framing conn;
 
 	begin_open(&conn);
 	broken(&conn, "\0\0\0\1", 4, "a frame of 1 bytes, expected 2 to 65536");
@@ -181,14 +181,14 @@ TEST(bad_lengths_break)
 TEST(only_critical_strangers_break)
 {
 	static const uint8_t frames[] = { 0, 0, 0, 5, 200, 0, 1, 2, 3, 0, 0, 0, 2, 0, 0xfe };
-	struct wire_conn conn;
+	struct framing conn;
 	struct message message;
 	size_t at = 0;
 
 	begin_open(&conn);
 	while (at < sizeof(frames)) {
-		at += wire_conn_feed(&conn, (struct bytes){ frames + at, sizeof(frames) - at });
-		CHECK_INT(wire_conn_next(&conn, &message), WIRE_CONN_MORE);
+		at += framing_feed(&conn, (struct bytes){ frames + at, sizeof(frames) - at });
+		CHECK_INT(framing_next(&conn, &message), FRAMING_MORE);
 	}
 	CHECK_UINT(conn.in_len, 0);
 	broken(&conn, "\0\0\0\2\xc8\1", 6,
@@ -197,7 +197,7 @@ TEST(only_critical_strangers_break)
 
 TEST(bad_bodies_break)
 {
-	struct wire_conn conn;
+	struct framing conn;
 
 	begin_open(&conn);
 	broken(&conn, "\0\0\0\4\1\1\x1a\x05", 8, "Hello.name reaches beyond the end");
@@ -208,23 +208,23 @@ TEST(memory_follows_bytes)
 {
 	static const uint8_t head[] = { 0, 1, 0, 0, 200, 0 };
 	static const uint8_t kilobyte[1024];
-	struct wire_conn conn;
+	struct framing conn;
 	struct message message;
 	size_t left = 65536 - 2;
 
 	begin_open(&conn);
-	CHECK_INT(feed_all(&conn, head, sizeof(head)), WIRE_CONN_MORE);
+	CHECK_INT(feed_all(&conn, head, sizeof(head)), FRAMING_MORE);
 	CHECK(conn.in_cap < 128);
 	while (left > 0) {
 		size_t n = left < sizeof(kilobyte) ? left : sizeof(kilobyte);
 
-		CHECK_INT(feed_all(&conn, kilobyte, n), WIRE_CONN_MORE);
+		CHECK_INT(feed_all(&conn, kilobyte, n), FRAMING_MORE);
 		CHECK(conn.in_cap <= 2 * 65540);
 		left -= n;
 	}
-	CHECK_INT(wire_conn_next(&conn, &message), WIRE_CONN_MORE);
+	CHECK_INT(framing_next(&conn, &message), FRAMING_MORE);
 	CHECK_UINT(conn.in_cap, 0);
-	wire_conn_done(&conn);
+	framing_done(&conn);
 }
 
 /* Preamble and messages, all kinds, in pieces of any size. */
@@ -233,7 +233,7 @@ TEST(any_segmentation)
 	enum { N = 60, STREAM = 2 << 20 };
 	struct message *sent = calloc(N, sizeof(*sent)), message;
 	uint8_t *stream = malloc(STREAM);
-	struct wire_conn conn, other;
+	struct framing conn, other;
 	struct arena arena;
 	struct prng prng;
 	size_t len = WIRE_PREAMBLE_LEN;
@@ -245,9 +245,9 @@ TEST(any_segmentation)
 	for (size_t i = 0; i < N; i++) {
 		random_message(&prng, &arena, all_types[prng_below(&prng, N_TYPES)], &sent[i]);
 		REQUIRE(len + WIRE_FRAME_MAX + 4 < STREAM);
-		len += wire_conn_encode(&other, &sent[i], stream + len, WIRE_FRAME_MAX + 4);
+		len += framing_encode(&other, &sent[i], stream + len, WIRE_FRAME_MAX + 4);
 	}
-	wire_conn_done(&other);
+	framing_done(&other);
 	printf("seed %" PRIu64 ", %zu bytes\n", seed, len);
 	for (int run = 0; run < 40; run++) {
 		size_t at = 0, got = 0, piece_max = (size_t)1 << prng_below(&prng, 18);
@@ -256,14 +256,14 @@ TEST(any_segmentation)
 		begin(&conn);
 		while (at < len) {
 			size_t piece = run == 0 ? 1 : 1 + prng_below(&prng, piece_max);
-			enum wire_conn_result result;
+			enum framing_result result;
 
 			if (piece > len - at)
 				piece = len - at;
-			at += wire_conn_feed(&conn, (struct bytes){ stream + at, piece });
-			while ((result = wire_conn_next(&conn, &message)) != WIRE_CONN_MORE) {
-				REQUIRE(result != WIRE_CONN_BROKEN);
-				if (result == WIRE_CONN_SECURED) {
+			at += framing_feed(&conn, (struct bytes){ stream + at, piece });
+			while ((result = framing_next(&conn, &message)) != FRAMING_MORE) {
+				REQUIRE(result != FRAMING_BROKEN);
+				if (result == FRAMING_SECURED) {
 					CHECK(!secured && got == 0);
 					secured = true;
 					continue;
@@ -274,7 +274,7 @@ TEST(any_segmentation)
 		}
 		CHECK(secured);
 		CHECK_UINT(got, N);
-		wire_conn_done(&conn);
+		framing_done(&conn);
 	}
 	arena_done(&arena);
 	free(stream);
@@ -286,7 +286,7 @@ TEST(member_bodies_are_what_a_delta_carries)
 	struct message message = { .type = MESSAGE_DELTA }, back;
 	struct member_update update = { .uid.b = { 1 } };
 	uint8_t frame[WIRE_FRAME_MAX + 4];
-	struct wire_conn conn;
+	struct framing conn;
 	struct arena arena;
 	struct prng prng;
 	size_t len;
@@ -297,10 +297,10 @@ TEST(member_bodies_are_what_a_delta_carries)
 	update.raw = member_codec.encode(&update.body, &arena);
 	message.delta = (struct delta){ 1, &update };
 	begin_open(&conn);
-	len = wire_conn_encode(&conn, &message, frame, sizeof(frame));
-	CHECK_UINT(wire_conn_feed(&conn, (struct bytes){ frame, len }), len);
-	REQUIRE(wire_conn_next(&conn, &back) == WIRE_CONN_MESSAGE);
+	len = framing_encode(&conn, &message, frame, sizeof(frame));
+	CHECK_UINT(framing_feed(&conn, (struct bytes){ frame, len }), len);
+	REQUIRE(framing_next(&conn, &back) == FRAMING_MESSAGE);
 	CHECK(same_message(&message, &back));
-	wire_conn_done(&conn);
+	framing_done(&conn);
 	arena_done(&arena);
 }

@@ -55,7 +55,7 @@ TEST(another_key_gets_the_preamble_alone)
 		ends_begin(ends, pairs[p][0], pairs[p][1]);
 		ends_talk(ends);
 		for (int i = 0; i < 2; i++) {
-			CHECK_INT(wire_conn_fault(&ends[i].conn), CONN_FAULT_WRONG_KEY);
+			CHECK_INT(framing_fault(&ends[i].conn), CONN_FAULT_WRONG_KEY);
 			CHECK_UINT(ends[i].n_sent, WIRE_PREAMBLE_LEN);
 			CHECK_UINT(ends[i].conn.handshake.noise.curve_operations, 0);
 		}
@@ -65,7 +65,7 @@ TEST(another_key_gets_the_preamble_alone)
 
 static void check_refused_for_free(const struct end *listener)
 {
-	CHECK_INT(wire_conn_fault(&listener->conn), CONN_FAULT_HANDSHAKE);
+	CHECK_INT(framing_fault(&listener->conn), CONN_FAULT_HANDSHAKE);
 	CHECK_UINT(listener->conn.handshake.noise.curve_operations, 0);
 	CHECK_UINT(listener->n_sent, WIRE_PREAMBLE_LEN);
 	CHECK(!listener->conn.handshake.trusted);
@@ -90,7 +90,7 @@ TEST(a_recording_is_refused)
 	end_begin(&later, 4, KEY_A, "weft");
 	end_hear(&later, ends[0].sent, ends[0].n_sent);
 	check_refused_for_free(&later);
-	wire_conn_done(&later.conn);
+	framing_done(&later.conn);
 	ends_done(ends);
 }
 
@@ -123,7 +123,7 @@ static size_t check_flip(int side, size_t at, uint8_t flip)
 	end_say(&ends[side], &ping);
 	ends_talk(ends);
 	CHECK_UINT(ends[!side].n_messages, !flip);
-	CHECK((wire_conn_fault(&ends[0].conn) || wire_conn_fault(&ends[1].conn)) == (flip != 0));
+	CHECK((framing_fault(&ends[0].conn) || framing_fault(&ends[1].conn)) == (flip != 0));
 	ends_done(ends);
 	return ends[side].n_sent;
 }
@@ -151,12 +151,12 @@ TEST(frames_count_once_in_order_and_whole)
 		meet(ends);
 		if (way == SKIPPED)
 			end_say(&ends[0], &ping);
-		len = wire_conn_encode(&ends[0].conn, &ping, frame, sizeof(frame));
+		len = framing_encode(&ends[0].conn, &ping, frame, sizeof(frame));
 		frame[1] |= way == HUGE;
 		for (int i = 0; i <= (way == TWICE); i++)
 			end_hear(victim, frame, len - (way == CUT));
 		CHECK_UINT(victim->n_messages, way == TWICE);
-		CHECK_INT(wire_conn_fault(&victim->conn), faults[way]);
+		CHECK_INT(framing_fault(&victim->conn), faults[way]);
 		ends_done(ends);
 	}
 }
@@ -176,8 +176,7 @@ TEST(hello_names_the_proven_uid)
 		end_say(&ends[0], &hello);
 		ends_talk(ends);
 		CHECK_UINT(ends[1].n_messages, !lies);
-		CHECK_INT(wire_conn_fault(&ends[1].conn),
-			  lies ? CONN_FAULT_FORGED : CONN_FAULT_NONE);
+		CHECK_INT(framing_fault(&ends[1].conn), lies ? CONN_FAULT_FORGED : CONN_FAULT_NONE);
 		CHECK(!memmem(ends[0].sent, ends[0].n_sent, "planted", 7));
 		ends_done(ends);
 	}
@@ -193,7 +192,7 @@ TEST(old_keys_are_forgotten)
 	memcpy(key, ends[0].conn.send.k, sizeof(key));
 	for (int i = 0; i <= WIRE_REKEY_FRAMES; i++)
 		end_hear(&ends[1], frame,
-			 wire_conn_encode(&ends[0].conn, &ping, frame, sizeof(frame)));
+			 framing_encode(&ends[0].conn, &ping, frame, sizeof(frame)));
 	CHECK_UINT(ends[1].n_messages, WIRE_REKEY_FRAMES + 1);
 	CHECK(memcmp(key, ends[0].conn.send.k, sizeof(key)) != 0);
 	ends_done(ends);
@@ -280,8 +279,8 @@ TEST(frames_are_sealed_as_the_protocol_says)
 			   &(struct writer){ 0 }));
 	noise_split(&listener, keys[0], keys[1]);
 	(void)crypto_secretstream_xchacha20poly1305_init_pull(&stream, listener.hash, keys[1]);
-	len = wire_conn_encode(&ends[0].conn, &(struct message){ .type = MESSAGE_HELLO }, frame,
-			       sizeof(frame));
+	len = framing_encode(&ends[0].conn, &(struct message){ .type = MESSAGE_HELLO }, frame,
+			     sizeof(frame));
 	REQUIRE(crypto_secretstream_xchacha20poly1305_pull(&stream, plain, NULL, NULL, frame + 4,
 							   len - 4, frame, 4) == 0);
 	CHECK_UINT(plain[0], MESSAGE_HELLO);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The ledger's rows: columns agree, references stay inside, the future is refused. */
-#include "wire/peer/fields.h"
+#include "wire/peer/pb.h"
 #include "wire/peer/peer.h"
 
 #include "check.h"
@@ -49,8 +49,8 @@ static bool take(const struct columns *columns, struct rows *ret, struct arena *
 	put_column(&blocks, 7, columns->n_block, EVIDENCE_GRANTED);
 	put_column(&blocks, 8, columns->n_block, 9);
 	pb_message(&rows, 3, &blocks);
-	unpacked = unpack(&weft__peer__rows__descriptor, &peer_limits, writer_bytes(&rows), arena,
-			  err);
+	unpacked = protobuf_unpack(&weft__peer__rows__descriptor, &peer_limits, writer_bytes(&rows),
+				   arena, err);
 	return unpacked && read_rows(unpacked, arena, ret, err);
 }
 
@@ -150,7 +150,7 @@ TEST(peers_are_bounded)
 	CHECK(!read_rows(given, &arena, &back, &err));
 
 	given = pb_build(&rows_table, &rows, &arena);
-	given->peers[0]->node_ref = pb_borrow_bytes(room, 65);
+	given->peers[0]->node_ref = protobuf_borrow_bytes(room, 65);
 	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "PeerRow.node_ref has 65 bytes, at most 64 are allowed");
 	arena_done(&arena);

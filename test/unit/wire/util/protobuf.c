@@ -9,7 +9,7 @@
 
 #include "check.h"
 #include "protobuf.h"
-#include "wire/peer/fields.h"
+#include "wire/peer/pb.h"
 
 struct probe {
 	uint8_t room[70000];
@@ -29,7 +29,7 @@ static void probe_begin(struct probe *p)
 static const void *probe_unpack(struct probe *p, const ProtobufCMessageDescriptor *message)
 {
 	REQUIRE(!p->w.broken);
-	return unpack(message, &peer_limits, writer_bytes(&p->w), &p->arena, &p->err);
+	return protobuf_unpack(message, &peer_limits, writer_bytes(&p->w), &p->arena, &p->err);
 }
 
 static void refused(struct probe *p, const ProtobufCMessageDescriptor *message, const char *why)
@@ -162,7 +162,7 @@ TEST(bounds_strings)
 
 TEST(bounds_nesting)
 {
-	struct unpack_limits limits = peer_limits;
+	struct protobuf_limits limits = peer_limits;
 	uint8_t a[16], b[32], c[64];
 	struct writer endpoint = writer_to(a, sizeof(a)), row = writer_to(b, sizeof(b)),
 		      rows = writer_to(c, sizeof(c));
@@ -178,8 +178,8 @@ TEST(bounds_nesting)
 	limits.nesting = 3;
 	probe_begin(&p);
 	pb_message(&p.w, 3, &rows);
-	CHECK(!unpack(&weft__peer__feed__descriptor, &limits, writer_bytes(&p.w), &p.arena,
-		      &p.err));
+	CHECK(!protobuf_unpack(&weft__peer__feed__descriptor, &limits, writer_bytes(&p.w), &p.arena,
+			       &p.err));
 	CHECK_STR(p.err.text, "Endpoint is nested too deep");
 	arena_done(&p.arena);
 }
@@ -280,8 +280,8 @@ TEST(survives_every_cut)
 
 		memcpy(copy, p.room, len);
 		arena_init(&p.arena, 1 << 20);
-		n_refused += !unpack(&weft__peer__hello__descriptor, &peer_limits, cut, &p.arena,
-				     &p.err);
+		n_refused += !protobuf_unpack(&weft__peer__hello__descriptor, &peer_limits, cut,
+					      &p.arena, &p.err);
 		arena_done(&p.arena);
 		free(copy);
 	}
@@ -300,8 +300,8 @@ TEST(stays_within_memory)
 	arena_done(&p.arena);
 	pb_bytes(&p.w, 4, body, sizeof(body));
 	arena_init(&arena, 512);
-	CHECK(!unpack(&weft__peer__member__descriptor, &peer_limits, writer_bytes(&p.w), &arena,
-		      &err));
+	CHECK(!protobuf_unpack(&weft__peer__member__descriptor, &peer_limits, writer_bytes(&p.w),
+			       &arena, &err));
 	CHECK_STR(err.text, "Member does not fit into 512 bytes of memory");
 	CHECK(arena.used <= 512);
 	arena_done(&arena);

@@ -70,15 +70,15 @@ bool slice_draft_from(const struct slice_update *update, const struct slice *old
 void slice_statement(const struct slice_head *head, const struct uuid *cluster,
 		     struct statement *ret)
 {
-	statement_begin(ret, "weft slice 1", cluster);
-	statement_add_u64(ret, head->block);
-	statement_add_bytes(ret, head->owner.b, sizeof(head->owner.b));
-	statement_add_u64(ret, head->granted);
-	statement_add_u64(ret, head->incarnation);
-	statement_add_u64(ret, head->version);
-	statement_add_u64(ret, head->used);
-	statement_add_u64(ret, head->pending);
-	statement_add_bytes(ret, head->hash.b, sizeof(head->hash.b));
+	sign_statement_begin(ret, "weft slice 1", cluster);
+	sign_statement_add_u64(ret, head->block);
+	sign_statement_add_bytes(ret, head->owner.b, sizeof(head->owner.b));
+	sign_statement_add_u64(ret, head->granted);
+	sign_statement_add_u64(ret, head->incarnation);
+	sign_statement_add_u64(ret, head->version);
+	sign_statement_add_u64(ret, head->used);
+	sign_statement_add_u64(ret, head->pending);
+	sign_statement_add_bytes(ret, head->hash.b, sizeof(head->hash.b));
 }
 
 int slice_compare(const struct slice_head *a, const struct slice_head *b)

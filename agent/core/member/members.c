@@ -262,11 +262,11 @@ int members_compare(const struct members *members, const struct member_update *u
 void members_statement(const struct member_update *update, const struct uuid *cluster,
 		       struct statement *ret)
 {
-	statement_begin(ret, "weft member 1", cluster);
-	statement_add_bytes(ret, update->uid.b, sizeof(update->uid.b));
-	statement_add_u64(ret, update->incarnation);
-	statement_add_u64(ret, update->version);
-	statement_add_bytes(ret, update->raw.data, update->raw.len);
+	sign_statement_begin(ret, "weft member 1", cluster);
+	sign_statement_add_bytes(ret, update->uid.b, sizeof(update->uid.b));
+	sign_statement_add_u64(ret, update->incarnation);
+	sign_statement_add_u64(ret, update->version);
+	sign_statement_add_bytes(ret, update->raw.data, update->raw.len);
 }
 
 void members_update_of(const struct member *member, struct member_update *ret)

@@ -35,7 +35,7 @@ static bool find_entry(const struct policies *policies, size_t table, uint32_t i
 	return *ret < n && *entry_at(policies, table, *ret) == ip;
 }
 
-struct ip node_outside(const struct policies *policies, uint32_t ip)
+struct ip node_table_outside(const struct policies *policies, uint32_t ip)
 {
 	size_t at;
 
@@ -45,7 +45,7 @@ struct ip node_outside(const struct policies *policies, uint32_t ip)
 	return (struct ip){ 0 };
 }
 
-uint32_t node_at(const struct policies *policies, size_t i, struct ip *ret_outside)
+uint32_t node_table_at(const struct policies *policies, size_t i, struct ip *ret_outside)
 {
 	for (size_t table = 0; table < NODE_TABLES; i -= policies->nodes[table++].n)
 		if (i < policies->nodes[table].n) {
@@ -55,7 +55,7 @@ uint32_t node_at(const struct policies *policies, size_t i, struct ip *ret_outsi
 	return 0;
 }
 
-void node_put(struct policies *policies, uint32_t ip, struct ip outside)
+void node_table_put(struct policies *policies, uint32_t ip, struct ip outside)
 {
 	for (size_t table = 0; table < NODE_TABLES; table++) {
 		struct node_table *nodes = &policies->nodes[table];

@@ -12,12 +12,12 @@
 
 /* ---- ids */
 
-void id_begin(crypto_generichash_state *state)
+void acl_id_begin(crypto_generichash_state *state)
 {
 	(void)crypto_generichash_init(state, NULL, 0, crypto_generichash_BYTES_MIN);
 }
 
-void id_add_number(crypto_generichash_state *state, uint64_t number)
+void acl_id_add_number(crypto_generichash_state *state, uint64_t number)
 {
 	uint8_t bytes[8];
 	struct writer w = writer_to(bytes, sizeof(bytes));
@@ -26,12 +26,12 @@ void id_add_number(crypto_generichash_state *state, uint64_t number)
 	(void)crypto_generichash_update(state, bytes, sizeof(bytes));
 }
 
-void id_add_text(crypto_generichash_state *state, const char *text)
+void acl_id_add_text(crypto_generichash_state *state, const char *text)
 {
 	(void)crypto_generichash_update(state, (const uint8_t *)text, strlen(text) + 1);
 }
 
-uint64_t id_end(crypto_generichash_state *state, unsigned sort)
+uint64_t acl_id_end(crypto_generichash_state *state, unsigned sort)
 {
 	uint8_t hash[crypto_generichash_BYTES_MIN];
 	struct reader r = reader_of((struct bytes){ hash, sizeof(hash) });
@@ -42,24 +42,24 @@ uint64_t id_end(crypto_generichash_state *state, unsigned sort)
 
 static void id_add_selector(crypto_generichash_state *state, const struct selector *selector)
 {
-	id_add_number(state, selector->n);
+	acl_id_add_number(state, selector->n);
 	for (size_t i = 0; i < selector->n; i++) {
 		const struct requirement *it = &selector->items[i];
 
-		id_add_text(state, it->key);
-		id_add_number(state, it->n_values << 2 | it->op);
+		acl_id_add_text(state, it->key);
+		acl_id_add_number(state, it->n_values << 2 | it->op);
 		for (size_t v = 0; v < it->n_values; v++)
-			id_add_text(state, it->values[v]);
+			acl_id_add_text(state, it->values[v]);
 	}
 }
 
 static void id_add_network(crypto_generichash_state *state, const struct ip_prefix *prefix)
 {
-	id_add_number(state, (uint64_t)prefix->ip.len << 8 | prefix->len);
+	acl_id_add_number(state, (uint64_t)prefix->ip.len << 8 | prefix->len);
 	(void)crypto_generichash_update(state, prefix->ip.b, prefix->ip.len);
 }
 
-bool spec_includes(const struct set_spec *spec, const struct policy_peer *peer)
+bool set_spec_includes(const struct set_spec *spec, const struct policy_peer *peer)
 {
 	if (spec->family == 0)
 		return peer->type == PEER_PODS;
@@ -71,29 +71,29 @@ static uint64_t spec_id(const struct set_spec *spec)
 {
 	crypto_generichash_state state;
 
-	id_begin(&state);
-	id_add_number(&state, spec->port.protocol);
-	id_add_text(&state, spec->port.name);
+	acl_id_begin(&state);
+	acl_id_add_number(&state, spec->port.protocol);
+	acl_id_add_text(&state, spec->port.name);
 	for (size_t i = 0; i < spec->n_peers; i++) {
 		const struct policy_peer *peer = &spec->peers[i];
 
-		if (!spec_includes(spec, peer))
+		if (!set_spec_includes(spec, peer))
 			continue;
 		if (peer->type == PEER_BLOCK) {
 			id_add_network(&state, &peer->block);
-			id_add_number(&state, peer->n_except);
+			acl_id_add_number(&state, peer->n_except);
 			for (size_t e = 0; e < peer->n_except; e++)
 				id_add_network(&state, &peer->except[e]);
 			continue;
 		}
-		id_add_number(&state, peer->own_namespace);
+		acl_id_add_number(&state, peer->own_namespace);
 		if (!peer->own_namespace)
 			id_add_selector(&state, &peer->namespaces);
 		else if (!MUTANT(policy_set_without_home))
-			id_add_text(&state, spec->home->name);
+			acl_id_add_text(&state, spec->home->name);
 		id_add_selector(&state, &peer->pods);
 	}
-	return id_end(&state, 1 + spec->type * 3 + (spec->family + 4U) / 8);
+	return acl_id_end(&state, 1 + spec->type * 3 + (spec->family + 4U) / 8);
 }
 
 /* ---- the table of sets */
@@ -117,7 +117,8 @@ static uint64_t selector_bloom(const struct selector *selector)
 
 	for (size_t i = 0; i < selector->n; i++)
 		if (selector->items[i].op == SELECT_IN && selector->items[i].n_values == 1)
-			bloom |= label_bloom(selector->items[i].key, selector->items[i].values[0]);
+			bloom |= identity_label_bloom(selector->items[i].key,
+						      selector->items[i].values[0]);
 	return bloom;
 }
 
@@ -142,24 +143,24 @@ struct set *set_make(struct policies *policies, const struct set_spec *spec)
 		return set;
 	taken = xcalloc(spec->n_peers, sizeof(*taken));
 	for (size_t i = 0; i < spec->n_peers; i++)
-		if (spec_includes(spec, &spec->peers[i])) {
+		if (set_spec_includes(spec, &spec->peers[i])) {
 			taken[n++] = spec->peers[i];
 			n_home += spec->peers[i].type == PEER_PODS && spec->peers[i].own_namespace;
 		}
-	set = peers_copy(taken, spec->family ? 0 : n, sizeof(*set) + name_size, &peers);
+	set = objects_copy_peers(taken, spec->family ? 0 : n, sizeof(*set) + name_size, &peers);
 	*set = (struct set){ .id = id, .spec = *spec, .at_home = n_home == n };
 	set->spec.peers = peers;
 	set->spec.n_peers = spec->family ? 0 : n;
-	set->spec.home = n_home > 0 ? namespace_hold(policies, spec->home->name) : NULL;
+	set->spec.home = n_home > 0 ? acl_namespace_hold(policies, spec->home->name) : NULL;
 	set->spec.port.name = memcpy(set + 1, spec->port.name, name_size);
 	memset(set->needs, spec->family ? 0 : 0xff, sizeof(set->needs));
 	for (size_t i = 0; i < n; i++)
 		set->needs[i % NEEDS_MAX] &= selector_bloom(&taken[i].pods);
 	set->terms = spec->type == FILTER_NAMED_PORT;
 	for (size_t i = 0; i < set->spec.n_peers; i++)
-		set->terms += peer_terms(&peers[i]);
-	set->ranges = ranges_make(taken, n, &set->n_ranges);
-	sorted_insert(&policies->sets, set_index(policies, id), set);
+		set->terms += match_peer_terms(&peers[i]);
+	set->ranges = cidr_make_ranges(taken, n, &set->n_ranges);
+	acl_sorted_insert(&policies->sets, set_index(policies, id), set);
 	return set;
 }
 
@@ -175,8 +176,9 @@ void sets_remove_unused(struct policies *policies)
 			sets->at[n++] = set;
 			continue;
 		}
-		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
-		namespace_release(policies, set->spec.home);
+		acl_filter_note(policies,
+				(struct filter_change){ .what = FILTER_SET, .id = set->id });
+		acl_namespace_release(policies, set->spec.home);
 		free(set->elements);
 		free(set->ranges);
 		free(set);
@@ -196,8 +198,8 @@ static size_t terms_in(const struct policies *policies, const struct set *set,
 	if (set->at_home)
 		return space == spec->home ? set->terms : 0;
 	for (size_t i = 0; i < spec->n_peers; i++)
-		if (peer_has_ns(policies, &spec->peers[i], spec->home, space))
-			terms += peer_terms(&spec->peers[i]);
+		if (match_peer_ns(policies, &spec->peers[i], spec->home, space))
+			terms += match_peer_terms(&spec->peers[i]);
 	return terms > 0 || spec->family != 0 ? terms + named : 0;
 }
 
@@ -247,22 +249,22 @@ static struct filter_element wanted_element(const struct policies *policies, con
 {
 	const struct set_spec *spec = &set->spec;
 	bool named = spec->type == FILTER_NAMED_PORT, wanted = false;
-	uint16_t port = named ? identity_port(holder.identity, &spec->port) : 0;
+	uint16_t port = named ? match_named_port(holder.identity, &spec->port) : 0;
 
 	if (spec->type == FILTER_RANGES || (named && port == 0))
 		return (struct filter_element){ 0 };
 	if (spec->family == 0) {
 		for (size_t i = 0; holder.identity && !wanted && i < spec->n_peers; i++)
-			wanted = peer_has_identity(policies, &spec->peers[i], spec->home,
-						   holder.identity);
+			wanted = match_peer_identity(policies, &spec->peers[i], spec->home,
+						     holder.identity);
 	} else if (named) {
 		struct ip own = spec->family == 4 ? ip_from4(ip)
 						  : ip6_of(policies->prefix6, policies->range, ip);
 
-		wanted = ranges_have(set->ranges, set->n_ranges, &own);
+		wanted = cidr_ranges_have(set->ranges, set->n_ranges, &own);
 	} else {
 		wanted = holder.node.len > 0 &&
-			 ranges_have(set->ranges, set->n_ranges, &holder.node);
+			 cidr_ranges_have(set->ranges, set->n_ranges, &holder.node);
 	}
 	return wanted ? (struct filter_element){ ip, port } : (struct filter_element){ 0 };
 }
@@ -283,8 +285,9 @@ bool set_has(const struct set *set, struct filter_element element)
 static void note_element(struct policies *policies, const struct set *set,
 			 struct filter_element element)
 {
-	filter_note(policies, (struct filter_change){
-				      .what = FILTER_ELEMENT, .id = set->id, .element = element });
+	acl_filter_note(policies, (struct filter_change){ .what = FILTER_ELEMENT,
+							  .id = set->id,
+							  .element = element });
 }
 
 static void replace_element(struct policies *policies, struct set *set, struct filter_element old,
@@ -346,9 +349,9 @@ void sets_relabel(struct policies *policies, struct ns_state *space, const struc
 			bool had;
 
 			space->labels = old;
-			had = peer_has_ns(policies, peer, set->spec.home, space);
+			had = match_peer_ns(policies, peer, set->spec.home, space);
 			space->labels = labels;
-			if (had != peer_has_ns(policies, peer, set->spec.home, space) &&
+			if (had != match_peer_ns(policies, peer, set->spec.home, space) &&
 			    !MUTANT(policy_relabel_ignored)) {
 				set->knowledge = SET_OUTDATED;
 				policies->outdated = true;
@@ -389,7 +392,7 @@ static void collect_ns_pods(const struct policies *policies, const struct set *s
 	narrow.spec.peers = peers = xcalloc(spec->n_peers, sizeof(*peers));
 	narrow.spec.n_peers = 0;
 	for (size_t i = 0; i < spec->n_peers; i++)
-		if (peer_has_ns(policies, &spec->peers[i], spec->home, space))
+		if (match_peer_ns(policies, &spec->peers[i], spec->home, space))
 			peers[narrow.spec.n_peers++] = spec->peers[i];
 	for (size_t i = 0; i < space->n_ns_pods; i++) {
 		if (!set_may_have(set, at[i].bloom))
@@ -413,9 +416,9 @@ static struct element_list collect_elements(const struct policies *policies, con
 		struct ip outside;
 		uint32_t ip;
 
-		for (size_t i = 0; (ip = node_at(policies, i, &outside)) != 0; i++)
-			if (ranges_have(set->ranges, set->n_ranges, &outside) &&
-			    holder_at(policies, ip).node.len > 0)
+		for (size_t i = 0; (ip = node_table_at(policies, i, &outside)) != 0; i++)
+			if (cidr_ranges_have(set->ranges, set->n_ranges, &outside) &&
+			    acl_holder_at(policies, ip).node.len > 0)
 				add_element(&list, (struct filter_element){ .ip = ip });
 	} else if (set->spec.type != FILTER_RANGES) {
 		for (size_t i = 0; i < policies->spaces.n; i++)
@@ -452,7 +455,8 @@ static void store_elements(struct policies *policies, struct set *set, struct el
 		note_missing(policies, &old, set);
 		note_missing(policies, set, &old);
 	} else {
-		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
+		acl_filter_note(policies,
+				(struct filter_change){ .what = FILTER_SET, .id = set->id });
 	}
 	free(old.elements);
 	set->lent = true;

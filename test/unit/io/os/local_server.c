@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/os/unix_server.h"
+#include "io/os/local_server.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A direction test (the TRIAL message) distinguishes a broken path from a stopped agent, and finds
- * the direction in which packets are lost (protocol.md 2.13). The requester goes on probing. Its
- * peer sends beacons for three seconds, and then reports over TCP whether any probe arrived. A test
- * has no result if either process stalls, or lacks the other's newest record.
+ * A direction test (the DIRECTION_TEST message) distinguishes a broken path from a stopped agent,
+ * and finds the direction in which packets are lost (protocol.md 2.13). The requester goes on
+ * probing. Its peer sends beacons for three seconds, and then reports over TCP whether any probe
+ * arrived. A test has no result if either process stalls, or lacks the other's newest record.
  *
  * If TCP fails too, we ask neighbours. The pair is cut if one of them reaches the peer's agent
  * while we still cannot.
@@ -16,37 +16,41 @@
 
 #include "base/vec.h"
 
-static void send_test(struct route_ctx *ctx, struct conn *conn, struct trial_message trial)
+static void send_test(struct route_ctx *ctx, struct conn *conn,
+		      struct direction_test_message direction_test)
 {
-	struct message *message = conn_send_new(conn, MESSAGE_TRIAL, ctx->out);
+	struct message *message = conn_send_new(conn, MESSAGE_DIRECTION_TEST, ctx->out);
 
-	message->trial = trial;
+	message->direction_test = direction_test;
 }
 
 /* ---- the requester */
 
 static void end_test(struct route_ctx *ctx, struct path *path, int64_t pause_ms)
 {
-	path->trial = (struct direction_test){ .at = instant_add_ms(ctx->out->now, pause_ms) };
+	path->direction_test =
+		(struct direction_test){ .at = instant_add_ms(ctx->out->now, pause_ms) };
 }
 
 void direction_test_abort(struct route_ctx *ctx, struct path *path)
 {
-	if (path->trial.state != TRIAL_NONE)
-		end_test(ctx, path, TRIAL_AGAIN_MS);
+	if (path->direction_test.state != DIRECTION_TEST_NONE)
+		end_test(ctx, path, DIRECTION_TEST_AGAIN_MS);
 }
 
 static void ask_peer(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
 		     struct conn *conn)
 {
-	path->trial =
-		(struct direction_test){ .state = TRIAL_ASKED,
-					 .number = ++ctx->paths.n_tests,
-					 .ends = ends->hash,
-					 .at = instant_add_ms(ctx->out->now, TRIAL_TIMEOUT_MS) };
+	path->direction_test = (struct direction_test){
+		.state = DIRECTION_TEST_ASKED,
+		.number = ++ctx->paths.n_tests,
+		.ends = ends->hash,
+		.at = instant_add_ms(ctx->out->now, DIRECTION_TEST_TIMEOUT_MS)
+	};
 	send_test(ctx, conn,
-		  (struct trial_message){
-			  .number = path->trial.number, .token = ends->token, .ends = ends->hash });
+		  (struct direction_test_message){ .number = path->direction_test.number,
+						   .token = ends->token,
+						   .ends = ends->hash });
 }
 
 /* Dials are limited. In a large cluster, thousands of nodes would otherwise dial one node whose
@@ -57,47 +61,48 @@ static bool may_dial(const struct route_ctx *ctx, const struct member *member)
 	size_t n_dials = 0;
 
 	for (size_t i = 0; i < paths->n; i++)
-		n_dials += paths->items[i].trial.state == TRIAL_DIALLING;
+		n_dials += paths->items[i].direction_test.state == DIRECTION_TEST_DIALLING;
 	if (paths_are_sampled(ctx) && (member->unreachable_from_all || paths->unreachable_from_all))
 		return false;
-	return n_dials < TRIAL_DIALS_MAX && dial_is_candidate(ctx->member, member);
+	return n_dials < DIRECTION_TEST_DIALS_MAX && dial_is_candidate(ctx->member, member);
 }
 
 /* A neighbour may answer from a dial that is 10 s old. Our probes have been lost for longer, so the
  * peer's process ran and did not answer them. */
 static void ask_neighbours(struct route_ctx *ctx, struct path *path)
 {
-	if (!detector_ask_about(ctx->member, &path->uid))
+	if (!failure_detector_ask_about(ctx->member, &path->uid))
 		return;
-	path->trial.state = TRIAL_INDIRECT;
-	path->trial.at = instant_add_ms(ctx->out->now, DETECTOR_ASK_MS);
+	path->direction_test.state = DIRECTION_TEST_INDIRECT;
+	path->direction_test.at = instant_add_ms(ctx->out->now, DETECTOR_ASK_MS);
 }
 
 /* The peer may have come back just now, so it gets two more rounds to be heard. */
-void direction_test_helped(struct route_ctx *ctx, const struct conn *conn,
-			   const struct helper *answer)
+void direction_test_indirect_reply(struct route_ctx *ctx, const struct conn *conn,
+				   const struct helper *answer)
 {
 	struct path *path = paths_find(&ctx->paths, &answer->target);
 
-	if (!path || path->trial.state != TRIAL_INDIRECT || path->trial.vouched ||
-	    !answer->reachable || !ledger_member(ctx->view, &conn->uid))
+	if (!path || path->direction_test.state != DIRECTION_TEST_INDIRECT ||
+	    path->direction_test.vouched || !answer->reachable ||
+	    !ledger_member(ctx->view, &conn->uid))
 		return;
-	path->trial.vouched = true;
-	path->trial.at = instant_add_ms(ctx->out->now, 2 * PATH_ROUND_MS);
+	path->direction_test.vouched = true;
+	path->direction_test.at = instant_add_ms(ctx->out->now, 2 * PATH_ROUND_MS);
 }
 
 static void advance_indirect(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
 			     const struct conn *conn)
 {
-	if (conn && instant_diff_ms(ctx->out->now, conn->heard) < TRIAL_TIMEOUT_MS) {
+	if (conn && instant_diff_ms(ctx->out->now, conn->heard) < DIRECTION_TEST_TIMEOUT_MS) {
 		end_test(ctx, path, 0);
-	} else if (instant_reached(ctx->out->now, path->trial.at)) {
-		if (path->trial.vouched) {
+	} else if (instant_reached(ctx->out->now, path->direction_test.at)) {
+		if (path->direction_test.vouched) {
 			path->unreachable = UNREACHABLE_BOTH;
 			path->cut = true;
 		}
-		end_test(ctx, path, TRIAL_AGAIN_DIALLED_MS);
-	} else if (path->trial.vouched) {
+		end_test(ctx, path, DIRECTION_TEST_AGAIN_DIALLED_MS);
+	} else if (path->direction_test.vouched) {
 		(void)dial_probe(ctx->member, ends->member);
 	}
 }
@@ -105,32 +110,35 @@ static void advance_indirect(struct route_ctx *ctx, struct path *path, const str
 void direction_test_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	struct conn *conn = conns_up_with(ctx->conns, &path->uid);
-	struct direction_test *trial = &path->trial;
-	bool is_time = instant_reached(ctx->out->now, trial->at);
+	struct direction_test *direction_test = &path->direction_test;
+	bool is_time = instant_reached(ctx->out->now, direction_test->at);
 
-	if (trial->result != TRIAL_VOID) {
-		path->unreachable = (trial->heard ? 0 : UNREACHABLE_IN) |
-				    (trial->result == TRIAL_HEARD ? 0 : UNREACHABLE_OUT);
+	if (direction_test->result != DIRECTION_TEST_NO_RESULT) {
+		path->unreachable =
+			(direction_test->heard ? 0 : UNREACHABLE_IN) |
+			(direction_test->result == DIRECTION_TEST_HEARD ? 0 : UNREACHABLE_OUT);
 		path->cut = conn && conn->proxied;
 		end_test(ctx, path,
-			 conn && conn_is_lasting(conn) ? TRIAL_AGAIN_MS : TRIAL_AGAIN_DIALLED_MS);
-	} else if (ends->member->suspicion ||
-		   (trial->state != TRIAL_NONE && trial->ends != ends->hash)) {
+			 conn && conn_is_lasting(conn) ? DIRECTION_TEST_AGAIN_MS
+						       : DIRECTION_TEST_AGAIN_DIALLED_MS);
+	} else if (ends->member->suspicion || (direction_test->state != DIRECTION_TEST_NONE &&
+					       direction_test->ends != ends->hash)) {
 		direction_test_abort(ctx, path);
-	} else if (trial->state == TRIAL_INDIRECT) {
+	} else if (direction_test->state == DIRECTION_TEST_INDIRECT) {
 		advance_indirect(ctx, path, ends, conn);
-	} else if (trial->state == TRIAL_DIALLING && conn) {
+	} else if (direction_test->state == DIRECTION_TEST_DIALLING && conn) {
 		ask_peer(ctx, path, ends, conn);
-	} else if (is_time && trial->state != TRIAL_NONE) {
+	} else if (is_time && direction_test->state != DIRECTION_TEST_NONE) {
 		ask_neighbours(ctx, path);
 	} else if (is_time) {
 		if (conn) {
 			ask_peer(ctx, path, ends, conn);
 		} else if (may_dial(ctx, ends->member)) {
 			(void)dial_probe(ctx->member, ends->member);
-			trial->state = TRIAL_DIALLING;
-			trial->ends = ends->hash;
-			trial->at = instant_add_ms(ctx->out->now, TRIAL_TIMEOUT_MS);
+			direction_test->state = DIRECTION_TEST_DIALLING;
+			direction_test->ends = ends->hash;
+			direction_test->at =
+				instant_add_ms(ctx->out->now, DIRECTION_TEST_TIMEOUT_MS);
 		}
 	}
 }
@@ -146,7 +154,7 @@ static struct test_responder *find_responder(const struct paths *paths, const st
 }
 
 static void start_responder(struct route_ctx *ctx, struct conn *conn,
-			    const struct trial_message *question)
+			    const struct direction_test_message *question)
 {
 	struct paths *paths = &ctx->paths;
 	struct path_ends ends;
@@ -155,8 +163,8 @@ static void start_responder(struct route_ctx *ctx, struct conn *conn,
 	    !path_ends_find(ctx, &conn->uid, &ends) || ends.hash != question->ends) {
 		if (instant_is_never(conn->blocked_since))
 			send_test(ctx, conn,
-				  (struct trial_message){ .number = question->number,
-							  .answer = true });
+				  (struct direction_test_message){ .number = question->number,
+								   .answer = true });
 		return;
 	}
 	*VEC_PUSH(paths->responders, paths->n_responders, paths->cap_responders) =
@@ -180,7 +188,7 @@ void direction_test_probed(struct route_ctx *ctx, const struct datagram *probe)
  * a stateful firewall on this node for the peer's probes. */
 static bool advance_responder(struct route_ctx *ctx, struct test_responder *responder)
 {
-	struct trial_message answer = { .number = responder->number, .answer = true };
+	struct direction_test_message answer = { .number = responder->number, .answer = true };
 	struct conn *conn = conns_find(ctx->conns, responder->conn);
 	struct path_ends ends;
 
@@ -190,14 +198,14 @@ static bool advance_responder(struct route_ctx *ctx, struct test_responder *resp
 	    path_ends_find(ctx, &responder->uid, &ends)) {
 		struct datagram beacon = { .type = DATAGRAM_BEACON,
 					   .token = responder->token,
-					   .repeats = TRIAL_BEACON_REPEATS };
+					   .repeats = DIRECTION_TEST_BEACON_REPEATS };
 
-		if (responder->n_beacons++ < TRIAL_BEACONS) {
+		if (responder->n_beacons++ < DIRECTION_TEST_BEACONS) {
 			path_ends_send(ctx, &ends, beacon);
 			responder->due = instant_add_ms(ctx->out->now, PATH_ROUND_MS);
 			return true;
 		}
-		answer.result = responder->heard ? TRIAL_HEARD : TRIAL_NOT_HEARD;
+		answer.result = responder->heard ? DIRECTION_TEST_HEARD : DIRECTION_TEST_NOT_HEARD;
 	}
 	send_test(ctx, conn, answer);
 	return false;
@@ -214,21 +222,22 @@ void direction_test_respond(struct route_ctx *ctx)
 }
 
 void direction_test_received(struct route_ctx *ctx, struct conn *conn,
-			     const struct trial_message *trial)
+			     const struct direction_test_message *direction_test)
 {
 	struct path *path = paths_find(&ctx->paths, &conn->uid);
 
-	if (!trial->answer) {
-		start_responder(ctx, conn, trial);
+	if (!direction_test->answer) {
+		start_responder(ctx, conn, direction_test);
 		/* The request shows that the peer's agent runs, so our own test need not wait. */
-		if (path && path->state == PATH_SILENT && path->trial.state == TRIAL_NONE)
-			path->trial.at = ctx->out->now;
-	} else if (path && path->trial.state == TRIAL_ASKED &&
-		   trial->number == path->trial.number) {
+		if (path && path->state == PATH_SILENT &&
+		    path->direction_test.state == DIRECTION_TEST_NONE)
+			path->direction_test.at = ctx->out->now;
+	} else if (path && path->direction_test.state == DIRECTION_TEST_ASKED &&
+		   direction_test->number == path->direction_test.number) {
 		/* The result is used only when the round ends, because beacons may still wait in
 		 * the socket. */
-		path->trial.result = trial->result;
-		if (trial->result == TRIAL_VOID)
+		path->direction_test.result = direction_test->result;
+		if (direction_test->result == DIRECTION_TEST_NO_RESULT)
 			direction_test_abort(ctx, path);
 	}
 }

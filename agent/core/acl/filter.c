@@ -48,7 +48,7 @@ static bool get_chain(const void *state, uint64_t id, struct filter_chain *ret)
 
 static bool get_pod(const void *state, const char *host_if, struct filter_pod *ret)
 {
-	return show_pod(local_named(state, host_if), ret);
+	return show_pod(acl_local_named(state, host_if), ret);
 }
 
 static bool has_element(const void *state, uint64_t id, struct filter_element element)
@@ -104,7 +104,7 @@ static enum match match_set(const struct policies *policies, const struct set *s
 	if (set->spec.family != 0 && set->spec.family != ip->len)
 		return MATCH_NOT;
 	if (set->spec.type == FILTER_RANGES)
-		return ranges_have(set->ranges, set->n_ranges, ip) ? MATCH : MATCH_NOT;
+		return cidr_ranges_have(set->ranges, set->n_ranges, ip) ? MATCH : MATCH_NOT;
 	if (set_has(set, element))
 		return MATCH;
 	return element.ip == 0 || GUARD(policy_refuses_known, acl_know(policies, element.ip))
@@ -116,7 +116,7 @@ bool acl_refuse(const struct policies *policies, const struct flow *flow, enum d
 {
 	const struct ip *own = direction == INGRESS ? &flow->to : &flow->from;
 	const struct ip *other = direction == INGRESS ? &flow->from : &flow->to;
-	const struct local *local = local_at(policies, acl_ip4(policies, own));
+	const struct local *local = acl_local_at(policies, acl_ip4(policies, own));
 	const struct chain *chain = local && GUARD(policy_refuses_held, !local->pod.held)
 					    ? local->chains[direction]
 					    : NULL;
@@ -164,7 +164,7 @@ bool acl_isolates(const struct policies *policies)
 void acl_export(struct policies *policies, struct arena *arena, struct filter *ret)
 {
 	chains_settle(policies);
-	sets_settle(policies);
+	budget_settle_sets(policies);
 	*ret = (struct filter){
 		.state = policies,
 		.needed = acl_isolates(policies),
@@ -199,7 +199,7 @@ size_t acl_of_chain(const struct policies *policies, uint64_t chain, struct aren
 		if (local->chains[found->direction] == found) {
 			struct choices choices =
 				acl_choose(policies, local->identity, found->direction);
-			size_t n = choices_isolating(&choices, arena, ret);
+			size_t n = acl_choices_isolating(&choices, arena, ret);
 
 			free(choices.items);
 			return n;

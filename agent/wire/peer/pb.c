@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Interprets the tables of codec.c and ledger.c, in both directions (fields.h). */
-#include "wire/peer/fields.h"
+/* Interprets the tables of codec.c and ledger.c, in both directions (pb.h). */
+#include "wire/peer/pb.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -13,7 +13,7 @@
 #include "core/api/query_result.h"
 
 /* The maximum count of each repeated field, including fields that this agent does not use yet. */
-static const struct unpack_count counts[] = {
+static const struct protobuf_count counts[] = {
 	{ &weft__peer__member_body__descriptor, 20, KEY_IDS_MAX },
 	{ &weft__peer__member_body__descriptor, 31, PATH_FAULTS_MAX },
 	{ &weft__peer__bye__descriptor, 3, TRY_INSTEAD_MAX },
@@ -49,7 +49,7 @@ static const struct unpack_count counts[] = {
 	{ &weft__peer__reply__descriptor, 6, GRANT_BLOCKS_MAX },
 };
 
-const struct unpack_limits peer_limits = {
+const struct protobuf_limits peer_limits = {
 	.nesting = 4,
 	.string_len = WIRE_STRING_MAX,
 	.unknown = 64,
@@ -283,7 +283,7 @@ bool pb_read(struct pb_decoder *d, const struct pb_table *table, const void *pb,
 bool pb_decode(const struct pb_table *table, struct bytes packed, struct arena *arena, void *ret,
 	       struct err *err)
 {
-	const void *pb = unpack(table->descriptor, &peer_limits, packed, arena, err);
+	const void *pb = protobuf_unpack(table->descriptor, &peer_limits, packed, arena, err);
 
 	return pb && pb_read(&(struct pb_decoder){ arena, err }, table, pb, ret);
 }
@@ -294,7 +294,7 @@ static Weft__Peer__Endpoint *encode_endpoint(const struct endpoint *endpoint, st
 {
 	Weft__Peer__Endpoint to = WEFT__PEER__ENDPOINT__INIT;
 
-	to.ip = pb_borrow_bytes(endpoint->ip, endpoint->ip_len);
+	to.ip = protobuf_borrow_bytes(endpoint->ip, endpoint->ip_len);
 	to.port = endpoint->port;
 	return endpoint->ip_len ? arena_memdup(arena, &to, sizeof(to)) : NULL;
 }
@@ -311,26 +311,26 @@ static bool encode_value(const struct pb_field *field, const void *from, void *t
 		return true;
 	case PB_BYTES:
 	case PB_UID:
-		*(ProtobufCBinaryData *)to = pb_borrow_bytes(from, field->at.size);
+		*(ProtobufCBinaryData *)to = protobuf_borrow_bytes(from, field->at.size);
 		return true;
 	case PB_BYTES_OR_NONE:
-		*(ProtobufCBinaryData *)to = encode_bytes_or_none(from, field->at.size);
+		*(ProtobufCBinaryData *)to = protobuf_encode_bytes_or_none(from, field->at.size);
 		return true;
 	case PB_IP:
-		*(ProtobufCBinaryData *)to = pb_borrow_bytes(((const struct ip *)from)->b,
-							     ((const struct ip *)from)->len);
+		*(ProtobufCBinaryData *)to = protobuf_borrow_bytes(((const struct ip *)from)->b,
+								   ((const struct ip *)from)->len);
 		return true;
 	case PB_BLOB:
-		*(ProtobufCBinaryData *)to = pb_borrow_bytes(((const struct bytes *)from)->data,
-							     ((const struct bytes *)from)->len);
+		*(ProtobufCBinaryData *)to = protobuf_borrow_bytes(
+			((const struct bytes *)from)->data, ((const struct bytes *)from)->len);
 		return true;
 	case PB_TEXT_BYTES:
-		*(ProtobufCBinaryData *)to = pb_borrow_bytes(from, strlen(from));
+		*(ProtobufCBinaryData *)to = protobuf_borrow_bytes(from, strlen(from));
 		return true;
 	case PB_NAME:
-		return store_pointer(to, pb_borrow_string(from));
+		return store_pointer(to, protobuf_borrow_string(from));
 	case PB_TEXT:
-		return store_pointer(to, encode_text(from, arena));
+		return store_pointer(to, protobuf_encode_text(from, arena));
 	case PB_ENDPOINT:
 		return store_pointer(to, encode_endpoint(from, arena));
 	case PB_MESSAGE:
@@ -354,7 +354,7 @@ static void encode_field(const struct pb_field *field, const char *ours, char *p
 	if (at->repeated) {
 		n = load_number(ours + at->count_offset, sizeof(n));
 		assert(at->pointer || n * at->size <= at->array_size);
-		to = store_pointer(to, encode_alloc(arena, n, at->pb_size));
+		to = store_pointer(to, protobuf_encode_alloc(arena, n, at->pb_size));
 	}
 	for (size_t i = 0; i < n; i++)
 		n_sent +=
@@ -365,7 +365,7 @@ static void encode_field(const struct pb_field *field, const char *ours, char *p
 
 void *pb_build(const struct pb_table *table, const void *ours, struct arena *arena)
 {
-	void *pb = encode_alloc(arena, 1, table->descriptor->sizeof_message);
+	void *pb = protobuf_encode_alloc(arena, 1, table->descriptor->sizeof_message);
 
 	protobuf_c_message_init(table->descriptor, pb);
 	for (const struct pb_field *field = table->fields; field < table->fields + table->n_fields;
@@ -379,7 +379,7 @@ void *pb_build(const struct pb_table *table, const void *ours, struct arena *are
 struct bytes pb_encode(const struct pb_table *table, const void *ours, struct arena *arena)
 {
 	const ProtobufCMessage *pb = pb_build(table, ours, arena);
-	uint8_t *packed = encode_alloc(arena, protobuf_c_message_get_packed_size(pb), 1);
+	uint8_t *packed = protobuf_encode_alloc(arena, protobuf_c_message_get_packed_size(pb), 1);
 
 	return (struct bytes){ packed, protobuf_c_message_pack(pb, packed) };
 }

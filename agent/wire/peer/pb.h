@@ -5,8 +5,8 @@
  * a field on both sides, its type and its bound, and serves both directions. Untrusted bytes pass
  * three checks, in this order:
  *
- *   1. unpack() checks lengths, nesting and the number of items (peer_limits), before any memory
- *      is allocated;
+ *   1. protobuf_unpack() checks lengths, nesting and the number of items (peer_limits), before
+ *      any memory is allocated;
  *   2. each row checks its field and copies it;
  *   3. the table's own function checks the rules that concern several fields.
  */
@@ -95,7 +95,7 @@ struct pb_table {
 #define PB_CAPACITY(Pb, Ours, ours) .array_size = PB_SIZE(Ours, ours)
 /* clang-format on */
 
-extern const struct unpack_limits peer_limits;
+extern const struct protobuf_limits peer_limits;
 
 /* `ret` must be zeroed, and borrows from the arena. False: err names the field and its bound. */
 bool pb_decode(const struct pb_table *table, struct bytes packed, struct arena *arena, void *ret,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends and receives the UDP probes of probe.c, native_routing.c and wg.c. The addresses and keys
+/* Sends and receives the UDP probes of path.c, native_routing.c and wg.c. The addresses and keys
  * of a path's two ends come from the member records. */
 #include "core/route/private.h"
 
@@ -65,8 +65,8 @@ void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct 
 	out_add(ctx->out, ACTION_DATAGRAM)->datagram = sent;
 }
 
-void path_send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum datagram_via via,
-		     uint16_t size)
+void path_ends_send_probe(struct route_ctx *ctx, const struct path_ends *ends,
+			  enum datagram_via via, uint16_t size)
 {
 	struct datagram probe = { DATAGRAM_PROBE, via, .token = ends->token, .size = size };
 
@@ -92,7 +92,7 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 	     (datagram->from_ip != ends.peer_ip || datagram->to_ip != ends.own_ip)))
 		return;
 	if (is_echo)
-		echo_datagram(ctx, &ends, datagram);
+		relay_echo_datagram(ctx, &ends, datagram);
 	else if (datagram->via == VIA_ROUTE)
 		paths_datagram(ctx, &ends, datagram);
 	else if (datagram->via == VIA_LINK || !transports_datagram(ctx, &ends, datagram))

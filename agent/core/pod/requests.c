@@ -14,9 +14,9 @@
 void pod_requests_done(struct pod_requests *requests)
 {
 	for (size_t i = 0; i < requests->n_pending_adds; i++)
-		caps_free(&requests->pending_add[i].request.pod.caps);
+		pod_caps_free(&requests->pending_add[i].request.pod.caps);
 	for (size_t i = 0; i < requests->n_waiting; i++)
-		caps_free(&requests->waiting[i].pod.caps);
+		pod_caps_free(&requests->waiting[i].pod.caps);
 	free(requests->pending_add);
 	free(requests->waiting);
 	*requests = (struct pod_requests){ 0 };
@@ -27,7 +27,7 @@ static struct request hold_request(const struct request *request)
 {
 	struct request held = *request;
 
-	held.pod.caps = caps_copy(&request->pod.caps);
+	held.pod.caps = pod_caps_copy(&request->pod.caps);
 	return held;
 }
 
@@ -36,8 +36,8 @@ static struct request release_request(struct pod_ctx *ctx, struct request *held)
 {
 	struct request request = *held;
 
-	request.pod.caps = caps_copy_into(&ctx->out->arena, &held->pod.caps);
-	caps_free(&held->pod.caps);
+	request.pod.caps = pod_caps_copy_into(&ctx->out->arena, &held->pod.caps);
+	pod_caps_free(&held->pod.caps);
 	return request;
 }
 
@@ -120,7 +120,7 @@ void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone)
 static const char *no_further_block(const struct pod_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
 	if (ctx->blocks->n >= ledger_max_blocks(ctx->view))
-		return format_block_limit(ctx->node, text);
+		return answer_format_block_limit(ctx->node, text);
 	if (ledger_is_full(ctx->view) && ctx->session->state == SESSION_ATTACHED)
 		return "the range is full; unused blocks come back within 2 minutes, or see "
 		       "'weftctl range --help'";
@@ -349,9 +349,10 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 		answer_refuse(ctx->node, request->client, ANSWER_DUPLICATE,
 			      "the runtime must send DEL before it sends ADD again",
 			      "%s of this pod has an address already: %s on %s",
-			      request->pod.ifname, pod_address_text(ctx->ipam, pod), pod->host_if);
+			      request->pod.ifname, ipv6_pod_address_text(ctx->ipam, pod),
+			      pod->host_if);
 	} else if (!pod->earlier && pod->has_veth) {
-		answer_pod(ctx, pod, request->client);
+		lifecycle_answer(ctx, pod, request->client);
 	} else {
 		/* This ADD is a retry: the previous agent died before it answered. We do not know
 		 * how far that agent came, so attach the pod again. */
@@ -377,7 +378,7 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 	};
 	struct answer why;
 
-	if (!has_family(ctx, &why) || !ports_claim(ctx, asked, &why)) {
+	if (!has_family(ctx, &why) || !hostports_claim(ctx, asked, &why)) {
 		blocks_untake(ctx->blocks, ip);
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
@@ -399,7 +400,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 	if (pod && !ctx->node->stopping)
 		add_again(ctx, pod, request);
 	else if (!serves(ctx, &why) || !static_ip_ip6_fits(ctx, &request->pod, &why) ||
-		 !ports_are_settled(ctx, &request->pod, &why))
+		 !hostports_are_settled(ctx, &request->pod, &why))
 		answer_refuse_as(ctx->node, request->client, &why);
 	else if (ctx->session->leave_wanted || ctx->pod_requests.n_pending_adds ||
 		 lacks_policy_data(ctx, request, true) || !take_address(ctx, request, &ip))
@@ -430,7 +431,7 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 	else if (!ipam_may_own(ctx->ipam, pod->ip))
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
 			      "this node has lost the block of %s",
-			      pod_address_text(ctx->ipam, pod));
+			      ipv6_pod_address_text(ctx->ipam, pod));
 	else
 		answer_checked(ctx, pod, request->client);
 }
@@ -446,7 +447,7 @@ void pod_requests_update(struct pod_ctx *ctx, const struct request *request)
 
 	answer_set(&why, ANSWER_FAILED, "restart the container", "it is not attached");
 	if (!pod || pod->state != POD_UP ||
-	    (!asked->pod[0] && !ports_change(ctx, pod, asked, &why))) {
+	    (!asked->pod[0] && !hostports_change(ctx, pod, asked, &why))) {
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
 	}
@@ -504,7 +505,7 @@ void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client)
 		all->waiting[i].client = 0;
 		if (all->waiting[i].type == REQUEST_DEL)
 			continue;
-		caps_free(&all->waiting[i].pod.caps);
+		pod_caps_free(&all->waiting[i].pod.caps);
 		VEC_REMOVE(all->waiting, all->n_waiting, i--);
 	}
 	for (size_t i = 0; i < pods->n_left; i++)

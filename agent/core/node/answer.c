@@ -64,7 +64,8 @@ void answer_refuse(struct node_ctx *ctx, uint32_t client, enum answer_code code,
 	answer_refuse_as(ctx, client, &why);
 }
 
-const char *format_block_limit(const struct node_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
+const char *answer_format_block_limit(const struct node_ctx *ctx,
+				      char text[static TEXT_LEN_MAX + 1])
 {
 	uint32_t limit = ledger_max_blocks(&ctx->view);
 

@@ -4,13 +4,13 @@
  * slice for it: the name and the identity of each pod there. This module gives those of other nodes
  * to core/acl, and with them the range, the nodes' addresses, and which blocks are known.
  *
- *   endpoint_slice.c     one slice
- *   endpoints.c          stores the slices, and follows the ledger
- *   endpoints_demand.c   decides whether slices spread, and builds their tree
- *   endpoints_local.c    makes this node's slices
- *   endpoints_send.c     sends changes along the tree
- *   endpoints_receive.c  checks what neighbours send
- *   endpoints_sync.c     fetches what the tree has missed
+ *   slice.c     one slice
+ *   slices.c          stores the slices, and follows the ledger
+ *   slices_demand.c   decides whether slices spread, and builds their tree
+ *   slices_local.c    makes this node's slices
+ *   slices_send.c     sends changes along the tree
+ *   slices_receive.c  checks what neighbours send
+ *   slices_sync.c     fetches what the tree has missed
  */
 #include "core/policy/private.h"
 

@@ -99,4 +99,4 @@ void local_server_answer(struct local_server *server, uint32_t client, struct by
 /* ---- the listening socket alone, with the rights of its file */
 
 /* Returns a non-blocking descriptor. The place's path must fit a sockaddr_un. */
-int local_socket_listen(const struct local_address *place, struct err *err);
+int local_server_listen(const struct local_address *place, struct err *err);

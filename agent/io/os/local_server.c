@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves local clients on a unix socket or over HTTP. unix_server.h shows their states. */
-#include "io/os/unix_server.h"
+/* Serves local clients on a unix socket or over HTTP. local_server.h shows their states. */
+#include "io/os/local_server.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -74,7 +74,7 @@ static int bind_http(int fd, const struct endpoint *at, struct err *err)
 	return err_set(err, errno, "listen for HTTP at %s", text);
 }
 
-int local_socket_listen(const struct local_address *place, struct err *err)
+int local_server_listen(const struct local_address *place, struct err *err)
 {
 	int family = place->path ? AF_UNIX : place->http.ip_len == 16 ? AF_INET6 : AF_INET;
 	int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -254,7 +254,7 @@ bool local_server_is_loopback(const struct local_server *server, uint32_t id)
 
 	if (!client || getpeername(client->fd, (struct sockaddr *)&address, &len) < 0)
 		return false;
-	peer = endpoint_of_sockaddr((struct sockaddr *)&address);
+	peer = sockaddr_to_endpoint((struct sockaddr *)&address);
 	return peer.ip_len == 4 ? peer.ip[0] == IN_LOOPBACKNET
 				: memcmp(peer.ip, &in6addr_loopback, sizeof(peer.ip)) == 0;
 }
@@ -526,7 +526,7 @@ int local_server_open(struct local_server *server, struct loop *loop,
 		return err_set(err, ENAMETOOLONG, "create the socket '%s'", place->path);
 	if (place->path)
 		strcpy(server->path, place->path);
-	server->fd = local_socket_listen(place, err);
+	server->fd = local_server_listen(place, err);
 	if (server->fd < 0)
 		return server->fd;
 	if (uv_poll_init(&loop->uv, &server->listener, server->fd) < 0) {

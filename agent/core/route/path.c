@@ -3,7 +3,7 @@
  * Measures reachability, round-trip time and MTU of the paths to the peers (protocol.md 2.13). A
  * path is probed in rounds: we send datagrams of one or more sizes, and wait a second for the
  * answers. Missing answers prove no fault, because the peer's agent may be down while its kernel
- * forwards. Only a direction test (probe_direction.c) declares a path unreachable.
+ * forwards. Only a direction test (direction_test.c) declares a path unreachable.
  *
  * The state follows from the last rounds, so every move is legal:
  *
@@ -156,13 +156,13 @@ static uint16_t search_step(const struct path *path, unsigned part)
 static void send_large_probes(struct route_ctx *ctx, const struct path *path,
 			      const struct path_ends *ends, bool with_steps)
 {
-	path_send_probe(ctx, ends, VIA_ROUTE, path->full);
+	path_ends_send_probe(ctx, ends, VIA_ROUTE, path->full);
 	for (unsigned part = SEARCH_PARTS - 1; with_steps && path->fails && part > 0; part--)
 		if (search_step(path, part) > search_step(path, part - 1))
-			path_send_probe(ctx, ends, VIA_ROUTE, search_step(path, part));
+			path_ends_send_probe(ctx, ends, VIA_ROUTE, search_step(path, part));
 	if (!path->fails && path->mtu && path->mtu < path->full) {
-		path_send_probe(ctx, ends, VIA_ROUTE, path->mtu + 1);
-		path_send_probe(ctx, ends, VIA_ROUTE, path->mtu);
+		path_ends_send_probe(ctx, ends, VIA_ROUTE, path->mtu + 1);
+		path_ends_send_probe(ctx, ends, VIA_ROUTE, path->mtu);
 	}
 }
 
@@ -181,7 +181,7 @@ static void begin_round(struct route_ctx *ctx, struct path *path, const struct p
 		if (path->n_lost < PATH_ROUNDS)
 			send_large_probes(ctx, path, ends, copy < copies / 2);
 		if (path->n_lost || path->n_odd || path->mtu)
-			path_send_probe(ctx, ends, VIA_ROUTE, DATAGRAM_SIZE_MIN);
+			path_ends_send_probe(ctx, ends, VIA_ROUTE, DATAGRAM_SIZE_MIN);
 	}
 }
 
@@ -211,7 +211,7 @@ static uint8_t count_round(uint8_t n)
 static void count_answered(struct path *path)
 {
 	path->n_lost = 0;
-	path->trial = (struct direction_test){ 0 };
+	path->direction_test = (struct direction_test){ 0 };
 	path->rtt_us = path->best_rtt_us;
 	if (path->best >= path->full) {
 		path->mtu = path->fails = 0;
@@ -333,9 +333,9 @@ static bool advance_path(struct route_ctx *ctx, struct path *path)
 
 	if (!path_ends_find(ctx, &path->uid, &ends))
 		return false;
-	if (instant_is_never(path->echo_at) ? echo_watches(ctx, path, ends.member)
+	if (instant_is_never(path->echo_at) ? relay_echo_watches(ctx, path, ends.member)
 					    : instant_reached(ctx->out->now, path->echo_at))
-		echo_heartbeat(ctx, path, &ends);
+		relay_echo_heartbeat(ctx, path, &ends);
 	if (path_answers(path) && instant_reached(ctx->out->now, path->loss.due))
 		path_loss_send(ctx, path, &ends);
 	if (path_answers(path) && instant_reached(ctx->out->now, path->tcp.due))
@@ -432,8 +432,8 @@ bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 		path = paths_add(ctx, uid, 0);
 	else if (!path->in_round && path->state != PATH_UNKNOWN)
 		path->due = ctx->out->now;
-	if (path->trial.state == TRIAL_NONE)
-		path->trial.at = ctx->out->now;
+	if (path->direction_test.state == DIRECTION_TEST_NONE)
+		path->direction_test.at = ctx->out->now;
 	/* A round that is under way may have lost its probes before a repair. Requests that overlap
 	 * share one result, so that a stream of them cannot delay it for ever. */
 	path->round_is_old |= path->in_round && !path->wanted;
@@ -537,7 +537,7 @@ void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 	struct datagram answer = *datagram;
 
 	if (path && (datagram->type == DATAGRAM_ANSWER || datagram->type == DATAGRAM_REPORT))
-		echo_path_works(ctx, path);
+		relay_echo_path_works(ctx, path);
 	if (datagram->type == DATAGRAM_PROBE) {
 		answer.type = DATAGRAM_ANSWER;
 		path_ends_send(ctx, ends, answer);
@@ -570,7 +570,7 @@ void paths_beacon(struct route_ctx *ctx, const struct datagram *beacon)
 		return;
 	path = paths_find(&ctx->paths, &ctx->view->blocks[block].owner);
 	if (path && beacon->token == path_ends_token(ctx, &path->uid))
-		path->trial.heard = true;
+		path->direction_test.heard = true;
 	else
 		path_loss_beacon(ctx, block, beacon);
 }

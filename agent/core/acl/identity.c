@@ -29,17 +29,17 @@ struct stored_identity {
 	uint16_t pieces[]; /* offsets from this struct; with BORROWED, from the pattern */
 };
 
-void sorted_insert(struct sorted *sorted, size_t i, void *item)
+void acl_sorted_insert(struct sorted *sorted, size_t i, void *item)
 {
 	*VEC_INSERT(sorted->at, sorted->n, sorted->cap, i) = item;
 }
 
-void sorted_remove(struct sorted *sorted, size_t i)
+void acl_sorted_remove(struct sorted *sorted, size_t i)
 {
 	VEC_REMOVE(sorted->at, sorted->n, i);
 }
 
-void sorted_free(struct sorted *sorted)
+void acl_sorted_free(struct sorted *sorted)
 {
 	for (size_t i = 0; i < sorted->n; i++)
 		free(sorted->at[i]);
@@ -51,7 +51,7 @@ static size_t namespace_index(const struct policies *policies, const char *name)
 	return SORTED_INDEX(&policies->spaces, struct ns_state, it, strcmp(it->name, name) < 0);
 }
 
-struct ns_state *namespace_hold(struct policies *policies, const char *name)
+struct ns_state *acl_namespace_hold(struct policies *policies, const char *name)
 {
 	size_t i = namespace_index(policies, name), size = strlen(name) + 1;
 	struct ns_state *space = sorted_at(&policies->spaces, i);
@@ -59,7 +59,7 @@ struct ns_state *namespace_hold(struct policies *policies, const char *name)
 	if (!space || strcmp(space->name, name) != 0) {
 		space = xcalloc(1, sizeof(*space) + size);
 		memcpy(space->name, name, size);
-		sorted_insert(&policies->spaces, i, space);
+		acl_sorted_insert(&policies->spaces, i, space);
 	}
 	space->refs++;
 	return space;
@@ -71,11 +71,11 @@ static void namespace_free(struct ns_state *space)
 	free(space);
 }
 
-void namespace_release(struct policies *policies, struct ns_state *space)
+void acl_namespace_release(struct policies *policies, struct ns_state *space)
 {
 	if (!space || --space->refs > 0)
 		return;
-	sorted_remove(&policies->spaces, namespace_index(policies, space->name));
+	acl_sorted_remove(&policies->spaces, namespace_index(policies, space->name));
 	namespace_free(space);
 }
 
@@ -161,7 +161,7 @@ static bool read_identity(struct bytes bytes, struct label *labels, struct named
 	return reader_done(&r) && text_is_name(ret->ns, NAMESPACE_LEN_MAX);
 }
 
-uint64_t label_bloom(const char *key, const char *value)
+uint64_t identity_label_bloom(const char *key, const char *value)
 {
 	uint32_t sum = crc32c(crc32c(0, key, strlen(key) + 1), value, strlen(value));
 
@@ -322,8 +322,8 @@ static struct stored_identity *store_identity(struct held_identity held,
 	stored->held.space = space;
 	(void)lay_out_identity(identity, pattern, stored);
 	for (size_t i = 0; i < identity->labels.n; i++)
-		stored->held.bloom |=
-			label_bloom(identity->labels.items[i].key, identity->labels.items[i].value);
+		stored->held.bloom |= identity_label_bloom(identity->labels.items[i].key,
+							   identity->labels.items[i].value);
 	if (pattern)
 		pattern->users++;
 	else
@@ -385,8 +385,8 @@ const struct held_identity *identity_hold(struct policies *policies, struct byte
 	labels = xcalloc(identity.labels.n + 1, sizeof(*labels));
 	ports = xcalloc(identity.n_ports + 1, sizeof(*ports));
 	(void)read_identity(bytes, labels, ports, &identity, &held.unlabelled);
-	stored = store_identity(held, &identity, namespace_hold(policies, identity.ns));
-	sorted_insert(&policies->identities, identity_index(policies, &held.id), stored);
+	stored = store_identity(held, &identity, acl_namespace_hold(policies, identity.ns));
+	acl_sorted_insert(&policies->identities, identity_index(policies, &held.id), stored);
 	return &stored->held;
 }
 
@@ -406,10 +406,10 @@ void identity_release(struct policies *policies, const struct held_identity *ide
 
 	if (!stored || --stored->refs > 0)
 		return;
-	sorted_remove(&policies->identities, identity_index(policies, &identity->id));
+	acl_sorted_remove(&policies->identities, identity_index(policies, &identity->id));
 	if (identity->space->pattern == stored)
 		identity->space->pattern = NULL;
-	namespace_release(policies, identity->space);
+	acl_namespace_release(policies, identity->space);
 	free_identity(stored);
 }
 

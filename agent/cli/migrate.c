@@ -557,10 +557,11 @@ static enum exit_status run_clean(const struct call *call)
 const struct verb verb_migrate_clean = {
 	.name = "migrate clean",
 	.summary = "remove what Weave Net has left on this node",
-	.help = "Removes Weave's links, iptables rules, ipsets, IPsec policies, CNI files and\n"
-		"database, and names each on stderr. Objects of other programs stay. It needs\n"
-		"no agent, and may run again after an interruption. $WEFT_CNI_CONF_DIR and\n"
-		"$WEFT_CNI_BIN_DIR name further directories with CNI files.\n"
+	.help = "Removes Weave's links, CNI files and database, ends its masquerading, and\n"
+		"names each on stderr. Its other iptables rules are harmless, and go at the next\n"
+		"reboot. It needs no agent, and may run again after an interruption.\n"
+		"$WEFT_CNI_CONF_DIR and $WEFT_CNI_BIN_DIR name further directories with CNI\n"
+		"files.\n"
 		"\n"
 		"Run it when no node has a pod in Weave's network: this node reaches those\n"
 		"through Weave's bridge. It removes nothing while Weave runs here, or has a pod\n"

@@ -67,8 +67,6 @@ static void report_weave(struct doctor_ctx *ctx)
 	static const char *const parts[WEAVE_PARTS] = {
 		[WEAVE_CONF] = "its CNI configuration",
 		[WEAVE_LINKS] = "links",
-		[WEAVE_NFT] = "rules in iptables-nft",
-		[WEAVE_LEGACY] = "rules in iptables-legacy",
 		[WEAVE_FILES] = "files",
 	};
 	struct finding finding = { .effect = "they may take, drop or masquerade pods' packets" };
@@ -76,7 +74,7 @@ static void report_weave(struct doctor_ctx *ctx)
 
 	weave_count(&DOCTOR_WEAVE_PLACES, &census);
 	if (census.unseen.code != 0)
-		doctor_unseen(ctx, ctx->why_no_rules ? ctx->why_no_rules : FMT_ERR(&census.unseen));
+		doctor_unseen(ctx, FMT_ERR(&census.unseen));
 	for (size_t i = 0; i < WEAVE_PARTS; i++)
 		if (census.n[i] > 0)
 			finding.fact = finding.fact ? FMT("%s, %s", finding.fact, parts[i])
@@ -136,7 +134,7 @@ const char *check_networks(struct doctor_ctx *ctx)
 	}
 	if (!ctx->weave_runs)
 		report_weave(ctx);
-	return "no other pod network has left files, links or chains";
+	return "no other pod network has left files or links";
 }
 
 /* ---- ranges */

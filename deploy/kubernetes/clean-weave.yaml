@@ -1,6 +1,6 @@
-# Removes from every node what Weave Net left there when it was deleted: links, rules, ipsets, IPsec
-# policies, its CNI programs and configuration, and its database. See docs/migrate/weave.md.
-# Weft and its pods are not touched.
+# Removes from every node what Weave Net left there when it was deleted: its links, its
+# masquerading, its CNI programs and configuration, and its database.
+# See docs/migrate/weave.md. Weft and its pods are not touched.
 #
 #   kubectl -n kube-system delete ds weave-net
 #   kubectl apply -f clean-weave.yaml
@@ -68,7 +68,6 @@ spec:
         volumeMounts:
         # The parent is mounted, so that /var/lib/weave itself can be removed.
         - {name: lib, mountPath: /host/var/lib}
-        - {name: xtables-lock, mountPath: /host/run/xtables.lock, readOnly: true}
         - {name: cni-conf, mountPath: /host/etc/cni/net.d}
         - {name: cni-bin, mountPath: /host/opt/cni/bin}
       containers:
@@ -87,9 +86,6 @@ spec:
       volumes:
       - name: lib
         hostPath: {path: /var/lib, type: Directory}
-      # kube-proxy takes the same lock before it changes iptables-legacy.
-      - name: xtables-lock
-        hostPath: {path: /run/xtables.lock, type: FileOrCreate}
       - name: cni-conf
         hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}
       - name: cni-bin

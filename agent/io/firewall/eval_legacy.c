@@ -35,26 +35,25 @@ bool firewall_legacy_has(size_t family, const char *prefix)
 	return found;
 }
 
-/* IPv4 and IPv6 use the same option numbers and header structs. */
-int firewall_xt_table_read(int fd, int level, const char *name, size_t max,
-			   struct ipt_getinfo *info, uint8_t **ret, struct err *err)
+/* The caller frees *ret, also after a failure. IPv4 and IPv6 use the same option numbers and header
+ * structs. */
+static bool read_entries(int fd, int level, const char *name, struct ipt_getinfo *info,
+			 uint8_t **ret)
 {
 	struct ipt_get_entries head = { 0 };
 	socklen_t len = sizeof(*info);
 
 	snprintf(info->name, sizeof(info->name), "%s", name);
 	memcpy(head.name, info->name, sizeof(head.name));
-	if (getsockopt(fd, level, IPT_SO_GET_INFO, info, &len) < 0)
-		return err_set(err, errno, "read the table's size");
-	if (info->size > max)
-		return err_set(err, EFBIG, "read the table");
+	if (getsockopt(fd, level, IPT_SO_GET_INFO, info, &len) < 0 || info->size > TABLE_BYTES_MAX)
+		return false;
 	head.size = info->size;
 	len = (socklen_t)sizeof(head) + info->size;
 	*ret = memcpy(xcalloc(1, len), &head, sizeof(head));
 	if (getsockopt(fd, level, IPT_SO_GET_ENTRIES, *ret, &len) < 0)
-		return err_set(err, errno, "read the table");
+		return false;
 	memmove(*ret, *ret + sizeof(head), info->size);
-	return 0;
+	return true;
 }
 
 void firewall_legacy_read(size_t family, const char *name, unsigned hook,
@@ -70,7 +69,7 @@ void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 	fd = socket(family == FIREWALL_V4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
-	if (firewall_xt_table_read(fd, level, name, TABLE_BYTES_MAX, &info, &entries, NULL) == 0)
+	if (read_entries(fd, level, name, &info, &entries))
 		*ret = (struct firewall_legacy){ info.size, entries, info.hook_entry[hook],
 						 info.underflow[hook] };
 	else

@@ -11,7 +11,7 @@
  *   ports.c     does that for packets to Weft's own ports, for the doctor
  *   firewall.c  runs a pass, and describes a drop together with the command that ends it
  *
- * ruleset/ runs the passes. trace/ and weave/ use this folder to read rules.
+ * ruleset/ runs the passes. trace/ uses this folder to read rules.
  */
 #include <netinet/in.h>
 
@@ -236,11 +236,6 @@ bool firewall_legacy_has(size_t family, const char *prefix);
 /* Neither loads a module nor creates the table. */
 void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 			  struct firewall_legacy *ret);
-/* Reads a table of at most `max` bytes through an IP socket. The caller frees *ret, also after a
- * failure. -EAGAIN means that another program has replaced the table meanwhile. */
-struct ipt_getinfo;
-int firewall_xt_table_read(int fd, int level, const char *name, size_t max,
-			   struct ipt_getinfo *info, uint8_t **ret, struct err *err);
 bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk);
 
 /* ---- packets between agents (ports.c) */

@@ -232,10 +232,11 @@ static const char *added_text(const struct nlmsghdr *message)
 	return NULL;
 }
 
-/* The kernel gives 0 or a negative errno, which is at most 4095 (MAX_ERRNO). */
+/* The kernel gives 0 or a negative errno, which is at most 4095 (MAX_ERRNO). The codes of ipset
+ * follow those. */
 static int errno_of(int error)
 {
-	return error <= 0 && error >= -4095 ? -error : EBADMSG;
+	return error <= 0 && error >= -8191 ? -error : EBADMSG;
 }
 
 static int refusal_of(const struct nlmsghdr *message)

@@ -11,10 +11,24 @@
 #include <unistd.h>
 #include <limits.h>
 
+#include "io/nft/nft.h"
 #include "io/weave/weave.h"
 #include "log/log.h"
 
 enum { WATCH_S = 2 };
+
+/* The kernel answers questions about nftables only to a process that may change links too. */
+static bool lacks_net_admin(void)
+{
+	struct err err = { 0 };
+	struct netlink nl;
+	int result = netlink_open(&nl, NETLINK_NETFILTER, &err);
+
+	if (result == 0)
+		result = nft_read_generation(&nl, &(uint32_t){ 0 }, &err);
+	netlink_close(&nl);
+	return result == -EPERM;
+}
 
 static bool refuses(const struct weave_paths *places, bool force, struct log *log)
 {
@@ -29,7 +43,6 @@ static bool refuses(const struct weave_paths *places, bool force, struct log *lo
 			 path);
 		return true;
 	}
-	/* A running Weave Net would restore its rules within 10 s. */
 	if (weave_runs(places)) {
 		log_line(log, LOG_ERR,
 			 "Weave Net runs here -> nothing was removed; when 'weftctl migrate' shows "
@@ -38,11 +51,10 @@ static bool refuses(const struct weave_paths *places, bool force, struct log *lo
 		return true;
 	}
 	weave_count(places, &inventory);
-	if (inventory.unseen.code == EPERM) {
-		log_line(
-			log, LOG_ERR,
-			"only root may change links and rules -> nothing was removed; use sudo, or "
-			"give the container CAP_NET_ADMIN");
+	if (lacks_net_admin()) {
+		log_line(log, LOG_ERR,
+			 "only root may remove links -> nothing was removed; use sudo, or "
+			 "give the container CAP_NET_ADMIN");
 		return true;
 	}
 	if (inventory.pods_unknown) {

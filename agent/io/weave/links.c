@@ -99,7 +99,7 @@ void weave_sweep_links(struct weave_sweep *sweep)
 	if (sweep->removes && !sweep->force && sweep->inventory->pods) {
 		err_refuse(&err, EBUSY, "a pod has just entered Weave's network (link %s)",
 			   sweep->inventory->pod);
-		weave_sweep_fail(sweep, &err, "links and rules stay; recreate the pod in Weft");
+		weave_sweep_fail(sweep, &err, "the links stay; recreate the pod in Weft");
 		links.n = 0;
 	}
 	for (size_t turn = 0; turn < ARRAY_SIZE(order); turn++)

@@ -2,17 +2,15 @@
 /* Counts and logs the objects and failures of a sweep. */
 #include "io/weave/private.h"
 
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "log/log.h"
 
-enum { PAUSE_MS = 50 };
-
 void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 {
-	char text[XT_RULE_TEXT_MAX + 100];
+	char text[PATH_MAX];
 	va_list args;
 
 	sweep->inventory->n[sweep->part]++;
@@ -34,9 +32,4 @@ void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const ch
 	if (sweep->removes)
 		log_line(sweep->log, LOG_ERR, "%s -> %s, and clean again",
 			 log_error_text(reason, err), hint ? hint : "fix this");
-}
-
-void weave_sweep_pause(void)
-{
-	usleep(PAUSE_MS * 1000); /* weft-tidy: the kernel sends no event when a set is free */
 }

@@ -69,12 +69,11 @@ size_t weave_peers(void)
 /* ---- counting and removing */
 
 /* The order matters. The CNI configuration goes first, so that no new pod joins Weave. Links go
- * before rules, so that no pod runs without its policies. Rules go before the ipsets that they
- * use. */
+ * next, because Weave's pods need its masquerading. */
 static void (*const sweeps[WEAVE_PARTS])(struct weave_sweep *) = {
-	[WEAVE_CONF] = weave_sweep_conflists, [WEAVE_LINKS] = weave_sweep_links,
-	[WEAVE_XFRM] = weave_sweep_xfrm,      [WEAVE_NFT] = weave_sweep_nft,
-	[WEAVE_LEGACY] = weave_sweep_legacy,  [WEAVE_SETS] = weave_sweep_sets,
+	[WEAVE_CONF] = weave_sweep_conflists,
+	[WEAVE_LINKS] = weave_sweep_links,
+	[WEAVE_MASQUERADE] = weave_masquerade_sweep,
 	[WEAVE_FILES] = weave_sweep_files,
 };
 
@@ -84,8 +83,7 @@ void weave_count(const struct weave_paths *places, struct weave_inventory *ret)
 
 	*ret = (struct weave_inventory){ 0 };
 	for (; sweep.part < WEAVE_PARTS; sweep.part++)
-		if (sweep.part != WEAVE_XFRM && sweep.part != WEAVE_SETS)
-			sweeps[sweep.part](&sweep);
+		sweeps[sweep.part](&sweep);
 }
 
 void weave_remove(const struct weave_paths *places, bool force, struct log *log,
@@ -97,9 +95,8 @@ void weave_remove(const struct weave_paths *places, bool force, struct log *log,
 
 	*ret = (struct weave_inventory){ 0 };
 	for (; sweep.part < WEAVE_PARTS; sweep.part++) {
-		/* After a failure, rules may still use the sets. The files stay too, so that the
-		 * node does not look clean. */
-		if (sweep.part >= WEAVE_SETS && ret->unseen.code != 0)
+		/* After a failure the files stay, so that the node does not look clean. */
+		if (sweep.part == WEAVE_FILES && ret->unseen.code != 0)
 			return;
 		if (!force && (ret->pods || ret->pods_unknown))
 			return;

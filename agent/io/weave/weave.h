@@ -9,7 +9,10 @@
  * as done. So a cleaning may be killed and repeated, or run twice at once. Nothing here touches an
  * object of Weft's, and a running agent need not know of it.
  *
- * Works in the current network namespace. Rules can be read with CAP_NET_ADMIN only.
+ * Weave's iptables rules, ipsets and IPsec policies stay until the next reboot. They match only
+ * packets of Weave's bridge or ports, with one exception (masquerade.c).
+ *
+ * Works in the current network namespace. Removing needs CAP_NET_ADMIN; counting does not.
  */
 #include <stdbool.h>
 #include <stddef.h>
@@ -36,10 +39,7 @@ struct weave_paths {
 enum weave_part {
 	WEAVE_CONF,
 	WEAVE_LINKS,
-	WEAVE_XFRM,
-	WEAVE_NFT,
-	WEAVE_LEGACY,
-	WEAVE_SETS,
+	WEAVE_MASQUERADE,
 	WEAVE_FILES, /* CNI programs and database */
 	WEAVE_PARTS,
 };
@@ -59,8 +59,7 @@ bool weave_may_encrypt(void);
 /* Returns the number of hosts in Weave's network, or 0 if it is not known. Takes 2 s at most. */
 size_t weave_peers(void);
 
-/* Changes nothing. Leaves out WEAVE_XFRM and WEAVE_SETS: asking for them would load kernel modules,
- * and without Weave's rules they meet no packet. */
+/* Changes nothing, and leaves out WEAVE_MASQUERADE. */
 void weave_count(const struct weave_paths *places, struct weave_inventory *ret);
 
 /* Logs each object that it has removed, and each failure. Goes on after a failure, but then keeps

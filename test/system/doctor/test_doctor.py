@@ -57,7 +57,7 @@ def check_blind(node):
     user = Behind(node, "", *NOBODY)
     findings = examine(user, "-v")
     assert checks_at("fault", findings) == set(), "a user's faults"
-    for name in ("agent", "tcp", "tunnel", "forward", "kube-proxy", "networks", "ledger"):
+    for name in ("agent", "tcp", "tunnel", "forward", "kube-proxy", "ledger"):
         assert name in checks_at("unseen", findings) - checks_at("well", findings), (
             f"{name} is not unseen: {findings}")
     assert "unseen: " in user.run("weftctl", "doctor", check=False).stdout, "the text hides it"

@@ -211,10 +211,6 @@ def check_networks(rig, node):
     node.ip("link add weave type bridge\naddr add 10.40.0.0/12 dev weave\nlink set weave up")
     assert [f["check"] for f in troubles(node)] == ["networks"], "findings for Weave's bridge"
     follow_hint(node, "networks", "Weave Net has left links", "weave")
-    for how in ("iptables-nft", "iptables-legacy"):
-        load(node, how, "*nat\n:WEAVE -\n-A POSTROUTING -j WEAVE\n-A WEAVE -d 224.0.0.0/4 -j RETURN"
-             "\n-A POSTROUTING -s 172.17.0.0/16 -j MASQUERADE\nCOMMIT\n")
-        follow_hint(node, "networks", f"left rules in {how}", "WEAVE|224.0.0.0|^$")
     configure(rig, node, CNI_CONF_DIR="/tmp/cni/conf")
     write(node, "/tmp/cni/conf/05-cilium.conflist", "{}")
     doctors.restart(node)

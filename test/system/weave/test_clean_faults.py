@@ -1,65 +1,42 @@
 # SPDX-License-Identifier: Apache-2.0
 """weftctl migrate clean, against the stand-in for Weave, when things go wrong: it is killed, runs
-twice at once beside a busy firewall and a stream between Weft's pods, meets what others have tied
-to Weave's objects, and lacks rights or sight. Arguments name single cases."""
+three times at once beside a stream between Weft's pods, meets what others have tied to Weave's
+objects, and lacks rights or sight."""
 
 import fcntl
 import os
 import signal
 import subprocess
-import sys
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import Cluster, step, traffic, wait_until
 from wefttest.doctors import Behind
 from wefttest.weave import cleaning, weave_standin
-from wefttest.weave.cleaning import BACKENDS, COMMAND, clean, must_be, world
+from wefttest.weave.cleaning import COMMAND, clean, must_be, world
 from wefttest.weave.weave_standin import BIN_DIR, CONF_DIR, DATABASE, STATE_DIR
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
               pytest.mark.time_limit(900)]
 
-LOG_BYTES = (1, 60, 100, 150, 260, 1500, 2100, 2500, 2700)
-SERVICES = 4000
-# Adds numbered rules, as kube-proxy would, until it is told to end.
-BUSY = """i=0; until [ -e /tmp/end ]; do i=$((i + 1))
-$0 -w -I FORWARD -i busy$i -j ACCEPT; $0 -w -t nat -A OUTPUT -o busy$i; done; echo $i"""
-CONTAINER = "mount -t tmpfs run /run; mount -t tmpfs lib /var/lib; export KUBERNETES_SERVICE_HOST=k"
+LOG_BYTES = (1, 60, 100, 130, 170, 230, 290)
+CONTAINER = "mount -t tmpfs lib /var/lib; export KUBERNETES_SERVICE_HOST=k"
 
 
-def leave_weave(node, backend="iptables-nft"):
-    weave_standin.Weave([node], iptables=backend, encrypted=True).install().stop()
+def leave_weave(node):
+    weave_standin.Weave([node]).install().stop()
 
 
 def check_killed(node, before):
     """SIGXFSZ ends it as kill -9 would, at a chosen byte of its log."""
-    for i, size in enumerate(LOG_BYTES):
-        leave_weave(node, BACKENDS[i % 2])
+    for size in LOG_BYTES:
+        leave_weave(node)
         with open(node.root("/tmp/log"), "wb") as log:
             code = node.popen("prlimit", "--core=0", f"--fsize={size}", *COMMAND,
                               stderr=log).wait()
         assert code == -signal.SIGXFSZ, f"the end of a cleaning with a log of {size} bytes"
         clean(node, 0, "this node is clean")
         must_be(node, before, f"after a kill at byte {size}")
-
-
-def check_tied(node, before):
-    """Another's rule holds a chain or a set of Weave's: that is said, and nothing is forced."""
-    for backend in BACKENDS:
-        leave_weave(node, backend)
-        tie = ("ZONE", "-m", "set", "--match-set", weave_standin.ALL_PODS, "src")
-        node.run("ipset", "add", weave_standin.ALL_PODS, "10.32.0.9")
-        node.run(backend, "-A", *tie)
-        node.run(backend, "-A", "ZONE", "-j", "WEAVE-NPC")
-        clean(node, 1, "jumps to", "WEAVE-NPC", f"{backend}-save")
-        node.run(backend, "-D", "ZONE", "-j", "WEAVE-NPC")
-        clean(node, 1, f"ipset {weave_standin.ALL_PODS} is in use")
-        node.run("ipset", "test", weave_standin.ALL_PODS, "10.32.0.9")
-        node.run("test", "-e", DATABASE)
-        node.run(backend, "-D", *tie)
-        clean(node, 0)
-        must_be(node, before, f"after the ties in {backend}")
 
 
 def check_links(node, before):
@@ -103,7 +80,7 @@ def check_late_pod(node, _):
     said = process.communicate(timeout=60)[1]
     assert process.returncode == 1 and f"(link {end})" in said, f"with a late pod:\n{said}"
     node.ip(f"link show {end}")
-    assert "-j WEAVE-NPC" in node.run("iptables-nft-save"), "the pod has lost its policies"
+    assert "0.0.0.0/1" not in node.run("ipset", "save"), "the pod has lost its masquerading"
 
 
 def check_symlinks(node, _):
@@ -132,14 +109,12 @@ def check_hidden_weaver(node, _):
 
 
 def check_blind(node, before):
-    leave_weave(node, "iptables-legacy")
+    leave_weave(node)
     left = world(node)
     clean(Behind(node, "", "setpriv", "--inh-caps=-all", "--bounding-set=-net_admin"), 1,
           "only root")
     clean(node, 1, "/hots/var/lib does not exist", flags=["--host-root=/hots"])
     must_be(node, left, "after refusals")
-    clean(Behind(node, CONTAINER), 1, "/run/xtables.lock", "clean-weave.yaml")
-    assert "-j WEAVE" in node.run("iptables-legacy-save"), "rules were changed without the lock"
     clean(Behind(node, f"mount --bind -o ro {BIN_DIR} {BIN_DIR}"), 1, "Read-only file system")
     clean(node, 0)
     must_be(node, before, "after all")
@@ -148,72 +123,34 @@ def check_blind(node, before):
     assert "is clean" not in said, f"a container says:\n{said}"
 
 
-def check_lock(node, before):
-    """While it waits for the lock, kube-proxy adds a table of megabytes."""
-    leave_weave(node, "iptables-legacy")
-    with open(node.root("/run/xtables.lock"), "rb") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        process = node.popen(*COMMAND, stderr=subprocess.DEVNULL)
-
-        def waits():
-            with open(f"/proc/{process.pid}/wchan", encoding="ascii") as f:
-                return "nanosleep" in f.read() or NotYet("it does not sleep")
-        wait_until(waits, 30, "a cleaning to wait for the lock", [process])
-        assert "-j WEAVE\n" in node.run("iptables-legacy-save"), "rules changed under the lock"
-        node.run("iptables-legacy-restore", "--noflush", env={"XTABLES_LOCKFILE": "/tmp/lock"},
-                 stdin="*nat\n" + "".join(
-                     f":X{i} -\n-A X -j X{i}\n-A X{i} -m comment --comment {i} -m comment "
-                     "--comment more -j MASQUERADE\n" for i in range(SERVICES)) + "COMMIT\n")
-        theirs = [line for line in world(node) if " X" in line or ":X" in line]
-    assert process.wait() == 0, "the exit status after the lock was free"
-    now = world(node)
-    assert theirs == [line for line in now if " X" in line or ":X" in line], "Services have changed"
-    assert set(now) - set(theirs) == set(before) - set(theirs), "all else"
-
-
-def check_crowd(node, backend):
-    leave_weave(node, backend)
-    node.run("rm", "-f", "/tmp/end")
-    busy = node.popen("sh", "-ec", BUSY, backend, stdout=subprocess.PIPE)
-    wait_until(lambda: "busy" in node.run(f"{backend}-save"), 30, "a busy firewall", [busy])
+def check_crowd(node):
+    leave_weave(node)
     twins = [node.popen(*COMMAND, stderr=subprocess.PIPE, text=True)
              for _ in range(3)]
     said = "".join(twin.communicate()[1] for twin in twins)
-    node.run("touch", "/tmp/end")
-    added = int(busy.communicate()[0])
-    assert [twin.returncode for twin in twins] == [0] * 3, f"exit statuses after\n{said}"
+    assert [twin.returncode for twin in twins] == [0] * 3, said
     removed = [line for line in said.splitlines() if line.endswith("-> removed")
                and "veth pair" not in line]
-    assert len(set(removed)) == len(removed), f"different lines among\n{said}"
-    rules = node.run(f"{backend}-save")
-    assert rules.count(" busy") == 2 * added, "rules that were added meanwhile"
-    assert "weave" not in rules.lower(), f"left in {backend}:\n{rules}"
+    assert len(set(removed)) == len(removed), said
     clean(node, 0, "nothing of Weave Net")
 
 
-def check_beside_weft():
+def test_cleanings_beside_weft():
     with Cluster(2, flags=("--range", "10.48.0.0/12")) as cluster:
         cluster.wait_connected()
         node, pods = cluster.nodes[0], cluster.attach_pods(1)
-        node.run("touch", "/run/xtables.lock")
         with traffic.Stream(*pods) as stream:
-            for backend in BACKENDS:
-                check_crowd(node, backend)
-                stream.wait_more(200)
+            check_crowd(node)
+            stream.wait_more(200)
             result = stream.end()
-        step(f"three cleanings at once, beside a busy firewall: the stream has {result}")
+        step(f"three cleanings at once: the stream has {result}")
         assert result["lost"] == 0, "packets that Weft's pods lost"
         assert "another program" not in node.agent.log_text(), "the agent has repaired something"
 
 
-def test_clean_faults():
-    for case in (check_killed, check_tied, check_links, check_symlinks, check_hidden_weaver,
-                 check_blind, check_lock, check_uncounted, check_late_pod):
-        if [] and case.__name__ not in sys.argv:
-            continue
-        with Cluster(1, start=False) as rig:
-            cleaning.add_foreign(rig.nodes[0])
-            case(rig.nodes[0], world(rig.nodes[0]))
-            step(case.__name__)
-    if not [] or "check_beside_weft" in sys.argv:
-        check_beside_weft()
+@pytest.mark.parametrize("case", [check_killed, check_links, check_symlinks, check_hidden_weaver,
+                                  check_blind, check_uncounted, check_late_pod])
+def test_clean_faults(case):
+    with Cluster(1, start=False) as rig:
+        cleaning.add_foreign(rig.nodes[0])
+        case(rig.nodes[0], world(rig.nodes[0]))

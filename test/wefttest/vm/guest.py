@@ -47,8 +47,6 @@ PROBES = {
     "flowtable": "nft 'table inet t { flowtable f { hook ingress priority 0; }; "
                  "chain c { type filter hook forward priority 0; flow add @f; }; }'",
     "ebpf": "tc qdisc add dev lo clsact",
-    "esp": "ip xfrm state add src 192.0.2.1 dst 192.0.2.2 proto esp spi 256 "
-           f"aead 'rfc4106(gcm(aes))' 0x{'5a' * 20} 128",
     "openvswitch": "genl ctrl get name ovs_datapath",
 }
 OLDEST = (6, 1)  # no test has run on an older kernel

@@ -270,7 +270,6 @@ def remove_weave(shop):
     wait_step(shop.rig.nodes[0], "done")
     for node in shop.rig.nodes:
         assert troubles(node) == [], f"doctor on {node.name} at the end"
-        assert "WEAVE" not in node.run("iptables-save"), "Weave's rules are gone"
 
 
 def move_three_nodes(weave_class):

@@ -28,6 +28,7 @@ RANGE = "10.32.0.0/12"
 CONF_DIR, BIN_DIR, STATE_DIR = "/tmp/cni/conf", "/tmp/cni/bin", "/var/lib/weave"
 DATABASE = f"{STATE_DIR}/weave-netdata.db"
 PEERS_FILE = "/tmp/weave-peers"
+EXEMPT = "weaver-no-masq-local"
 MTU = 1376
 UNREACHED = ("203.0.113.1", "203.0.113.2")
 SYMBOLS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789(){}[]+=_$%^!*|/?.;:@#~"
@@ -213,14 +214,13 @@ class Weave:
         rules += IPSEC_FILTER * self.encrypted + "COMMIT\n"
         rules += "*nat\n:WEAVE -\n:WEAVE-CANARY -\n" + NAT.format(range=self.range) + "COMMIT\n"
         rules += "*mangle\n:WEAVE-CANARY -\n" + IPSEC_MANGLE * self.encrypted + "COMMIT\n"
-        node.run("ipset", "restore", stdin="create weaver-no-masq-local hash:net\n"
-                 f"add weaver-no-masq-local {self.share(node)}\n")
+        node.run("ipset", "create", EXEMPT, "hash:net")
         node.run(f"{self.iptables}-restore", "--noflush", stdin=rules)
 
-    def add_policies(self, node):
+    def add_policies(self, node, peers=UNREACHED):
         node.ip("\n".join(f"xfrm policy add src {node.address} dst {peer} proto udp dir out "
                           f"mark 0x20000 mask 0x20000 tmpl src {node.address} dst {peer} proto esp "
-                          f"spi {0x1000 + i} mode transport" for i, peer in enumerate(UNREACHED)))
+                          f"spi {0x1000 + i} mode transport" for i, peer in enumerate(peers)))
 
     def install(self):
         """As `kubectl apply`: afterwards it is alive on every node."""
@@ -228,13 +228,29 @@ class Weave:
             add_files(node, self.conf_dir, self.bin_dir)
             os.makedirs(node.root(STATE_DIR), exist_ok=True)
             self.add_links(node)
-            self.add_rules(node)
-            if self.npc:
-                add_npc(node, self.iptables)
-            if self.encrypted:
-                self.add_policies(node)
+            if EXEMPT not in node.run("ipset", "list", "-n"):  # else they are still there
+                self.add_rules(node)
+                if self.npc:
+                    add_npc(node, self.iptables)
+                if self.encrypted:
+                    self.add_policies(node)
+            node.run("ipset", "restore", stdin=f"flush {EXEMPT}\nadd {EXEMPT} {self.share(node)}\n")
             self.start(node)
         return self
+
+    def leave_strictest(self, node):
+        """After `stop`: the rules that could do most harm, and that would stop the stand-in's own
+        traffic. They are those of an egress policy, and those of IPsec with each real peer."""
+        node.run("ipset", "flush", EXEMPT)  # or Weft's block may be exempt by chance
+        rules = ["-A WEAVE-NPC-EGRESS -m mark ! --mark 0x40000/0x40000 -j DROP"]
+        for peer in (peer.address for peer in self.nodes if peer is not node):
+            rules += [f"-A WEAVE-IPSEC-IN -s {peer} -d {node.address} -p udp --dport 6784 "
+                      "-m mark ! --mark 0x20000/0x20000 -j DROP",
+                      f"-t mangle -A WEAVE-IPSEC-OUT -s {node.address} -d {peer} -p udp "
+                      "--dport 6784 -j WEAVE-IPSEC-OUT-MARK"]
+            self.add_policies(node, [peer])
+        for words in rules:
+            node.run(self.iptables, *words.split())
 
     # ---- the router
 

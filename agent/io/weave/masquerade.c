@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Switches off the one rule of Weave Net's that would do harm until the next reboot.
+ *
+ * Weave's nat chain masquerades connections that enter or leave its range, whichever link they
+ * use. If Weft takes that range over, pods see a node's address in place of an outside client's,
+ * and a policy that admits the node admits the client too.
+ *
+ * The chain's first rule exempts the destinations in an ipset (Weave Net 2.8.1, net/bridge.go). We
+ * put all addresses into that set, which works for both kinds of iptables and needs no lock. A
+ * Weave Net that runs without --no-masq-local has no such set, and never showed pods their clients.
+ */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/ipset/ip_set.h>
+#include <linux/netfilter/nfnetlink.h>
+
+#include "io/weave/private.h"
+
+#define EXEMPT_SET "weaver-no-masq-local"
+
+/* Adds the /1 that begins at `first`, because a set of networks cannot hold a /0. Returns 1 if the
+ * set has changed, and 0 if there is nothing to do. */
+static int exempt_half(struct netlink *nl, uint32_t first, struct err *err)
+{
+	struct netlink_batch batch = { .nl = nl };
+	struct nlmsghdr *request = netlink_batch_add(&batch, NFNL_SUBSYS_IPSET << 8 | IPSET_CMD_ADD,
+						     NLM_F_EXCL, sizeof(struct nfgenmsg),
+						     netlink_name_text, "ipset " EXEMPT_SET);
+	struct nlattr *data, *address;
+	int result;
+
+	((struct nfgenmsg *)mnl_nlmsg_get_payload(request))->nfgen_family = NFPROTO_IPV4;
+	mnl_attr_put_u8(request, IPSET_ATTR_PROTOCOL, IPSET_PROTOCOL_MIN);
+	mnl_attr_put_strz(request, IPSET_ATTR_SETNAME, EXEMPT_SET);
+	data = mnl_attr_nest_start(request, IPSET_ATTR_DATA);
+	address = mnl_attr_nest_start(request, IPSET_ATTR_IP);
+	attr_put_be32(request, IPSET_ATTR_IPADDR_IPV4 | NLA_F_NET_BYTEORDER, first);
+	mnl_attr_nest_end(request, address);
+	mnl_attr_put_u8(request, IPSET_ATTR_CIDR, 1);
+	mnl_attr_nest_end(request, data);
+	result = netlink_batch_finish(&batch, err);
+	switch (-result) {
+	case 0:
+		return 1;
+	case IPSET_ERR_EXIST: /* an earlier cleaning has added it */
+	case ENOENT:          /* there is no such set */
+	case EINVAL:          /* this kernel has no ipsets */
+		return 0;
+	default:
+		return result;
+	}
+}
+
+void weave_masquerade_sweep(struct weave_sweep *sweep)
+{
+	struct err err = { 0 };
+	struct netlink nl;
+	int result;
+
+	if (!sweep->removes) /* A question about ipsets would load their kernel module. */
+		return;
+	result = netlink_open(&nl, NETLINK_NETFILTER, &err);
+	if (result == 0)
+		result = exempt_half(&nl, 0, &err);
+	if (result >= 0)
+		result = exempt_half(&nl, UINT32_C(1) << 31, &err);
+	if (result < 0)
+		weave_sweep_fail(sweep, &err, NULL);
+	else if (result > 0)
+		weave_sweep_note(sweep, "masquerading by the iptables chain WEAVE");
+	netlink_close(&nl);
+}

@@ -550,8 +550,8 @@ static enum exit_status run_clean(const struct call *call)
 	if (call->host_root && text_parse_path(call->host_root, root, sizeof(root) - 1, &err) < 0)
 		die(call, EXIT_USAGE, "--host-root: %s", err.text);
 	if (call->watch)
-		return weave_stays_away() ? EXIT_OK : EXIT_FAILED;
-	return weave_clean(root, call->force) ? EXIT_OK : EXIT_FAILED;
+		return weave_clean_watch() ? EXIT_OK : EXIT_FAILED;
+	return weave_clean_run(root, call->force) ? EXIT_OK : EXIT_FAILED;
 }
 
 const struct verb verb_migrate_clean = {

@@ -72,7 +72,7 @@ static void report_weave(struct doctor_ctx *ctx)
 	struct finding finding = { .effect = "they may take, drop or masquerade pods' packets" };
 	struct weave_inventory census;
 
-	weave_count(&DOCTOR_WEAVE_PLACES, &census);
+	weave_sweep_count(&DOCTOR_WEAVE_PLACES, &census);
 	if (census.unseen.code != 0)
 		doctor_unseen(ctx, FMT_ERR(&census.unseen));
 	for (size_t i = 0; i < WEAVE_PARTS; i++)
@@ -310,9 +310,9 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 	if (!ctx->why_no_links)
 		(void)migration_read(&ctx->route, listed ? first : NULL, &weave,
 				     &(struct err){ 0 });
-	found.weave_runs = ctx->weave_runs = weave_runs(&DOCTOR_WEAVE_PLACES);
-	found.weave_encrypts = found.weave_runs && weave_may_encrypt();
-	found.weave_peers = found.weave_runs ? weave_peers() : 0;
+	found.weave_runs = ctx->weave_runs = weave_router_runs(&DOCTOR_WEAVE_PLACES);
+	found.weave_encrypts = found.weave_runs && weave_router_may_encrypt();
+	found.weave_peers = found.weave_runs ? weave_router_count_peers() : 0;
 	found.weave_has_address = weave.range.len > 0;
 	found.weave_has_conflist = cni_install_has_like(dir, "weave");
 	if (ctx->weave_runs || weave.pods)

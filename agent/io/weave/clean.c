@@ -43,14 +43,14 @@ static bool refuses(const struct weave_paths *places, bool force, struct log *lo
 			 path);
 		return true;
 	}
-	if (weave_runs(places)) {
+	if (weave_router_runs(places)) {
 		log_line(log, LOG_ERR,
 			 "Weave Net runs here -> nothing was removed; when 'weftctl migrate' shows "
 			 "no pod in it on any node, stop it: 'kubectl -n kube-system delete ds "
 			 "weave-net', or without Kubernetes 'weave stop'");
 		return true;
 	}
-	weave_count(places, &inventory);
+	weave_sweep_count(places, &inventory);
 	if (lacks_net_admin()) {
 		log_line(log, LOG_ERR,
 			 "only root may remove links -> nothing was removed; use sudo, or "
@@ -99,7 +99,7 @@ static void conclude(const char *host_root, const struct weave_inventory *invent
 			 inventory->total, inventory->total == 1 ? "" : "s");
 }
 
-bool weave_clean(const char *host_root, bool force)
+bool weave_clean_run(const char *host_root, bool force)
 {
 	const char *conf_dir = getenv("WEFT_CNI_CONF_DIR"), *bin_dir = getenv("WEFT_CNI_BIN_DIR");
 	struct weave_paths places = { .root = host_root,
@@ -111,13 +111,13 @@ bool weave_clean(const char *host_root, bool force)
 	log_init(&log, STDERR_FILENO, LOG_INFO, LOG_PLAIN);
 	if (refuses(&places, force, &log))
 		return false;
-	weave_remove(&places, force, &log, &inventory);
+	weave_sweep_remove(&places, force, &log, &inventory);
 	conclude(host_root, &inventory, &log);
 	return inventory.unseen.code == 0;
 }
 
 /* A DaemonSet's pod must not exit, so we wait here. While the pod is Ready, the node is clean. */
-bool weave_stays_away(void)
+bool weave_clean_watch(void)
 {
 	struct timespec pause = { .tv_sec = WATCH_S };
 	sigset_t ends;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * `weftctl migrate clean` removes what Weave Net has left on this node, by the list in list.c. It
- * needs neither Weft's state nor its lock, so it can run beside an agent. Both functions explain
- * themselves on stderr, and return true if the node is clean.
+ * `weftctl migrate clean` removes what Weave Net has left on this node. It needs neither Weft's
+ * state nor its lock, so it can run beside an agent. Both functions explain themselves on stderr,
+ * and return true if the node is clean.
  */
 #include <stdbool.h>
 
 /* `host_root` is the host's / as this process sees it; "" on the host itself. */
-bool weave_clean(const char *host_root, bool force);
+bool weave_clean_run(const char *host_root, bool force);
 /* Removes nothing. Waits for SIGTERM or SIGINT, or until Weave's bridge exists again. */
-bool weave_stays_away(void);
+bool weave_clean_watch(void);

@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
 #include <sys/file.h>
@@ -11,6 +12,37 @@
 
 #include "io/weave/private.h"
 #include "log/log.h"
+
+/* Each list ends with NULL. */
+struct weave_files {
+	const char *dirs[3], *names[6]; /* a name may be a pattern */
+	bool symlinks;                  /* Weave makes some of them as symbolic links */
+};
+
+/* From Weave Net 2.8.1: prog/weave-kube and the script `weave`. */
+static const struct weave_files conflists = {
+	.dirs = { "/etc/cni/net.d" },
+	.names = { "10-weave.conflist", "10-weave.conf" },
+};
+
+static const struct weave_files programs = {
+	.dirs = { "/opt/cni/bin", "/home/kubernetes/bin" },
+	.names = { "weave-net", "weave-ipam", "weave-net.tmp", "weave-ipam.tmp", "weave-plugin-*" },
+	.symlinks = true,
+};
+
+static const struct weave_files databases = {
+	.dirs = { WEAVE_STATE_DIR },
+	.names = { "weave-netdata.db", "weavedata.db" },
+};
+
+static bool has_name(const struct weave_files *files, const char *name)
+{
+	for (const char *const *pattern = files->names; *pattern; pattern++)
+		if (fnmatch(*pattern, name, 0) == 0)
+			return true;
+	return false;
+}
 
 static void report_failure(struct weave_sweep *sweep, const char *verb, const char *path,
 			   const char *name)
@@ -44,7 +76,7 @@ static void sweep_file(struct weave_sweep *sweep, const struct weave_files *file
 static void sweep_dir(struct weave_sweep *sweep, const struct weave_files *files, const char *path)
 {
 	/* The runtime's directories are often symbolic links. Weave's own never is. */
-	int nofollow = files == &weave_databases ? O_NOFOLLOW : 0;
+	int nofollow = files == &databases ? O_NOFOLLOW : 0;
 	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | nofollow);
 	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	const struct dirent *entry;
@@ -57,7 +89,7 @@ static void sweep_dir(struct weave_sweep *sweep, const struct weave_files *files
 		return;
 	}
 	while ((entry = readdir(dir)))
-		if (weave_list_has(files->names, entry->d_name))
+		if (has_name(files, entry->d_name))
 			sweep_file(sweep, files, fd, path, entry->d_name);
 	closedir(dir);
 }
@@ -83,9 +115,9 @@ static void sweep_dirs(struct weave_sweep *sweep, const struct weave_files *file
 		sweep_dir(sweep, files, also);
 }
 
-void weave_sweep_conflists(struct weave_sweep *sweep)
+void weave_files_sweep_conflists(struct weave_sweep *sweep)
 {
-	sweep_dirs(sweep, &weave_conflists, sweep->places->cni_conf_dir);
+	sweep_dirs(sweep, &conflists, sweep->places->cni_conf_dir);
 }
 
 static void remove_state_dir(struct weave_sweep *sweep)
@@ -106,22 +138,22 @@ static void remove_state_dir(struct weave_sweep *sweep)
 		report_failure(sweep, "remove", path, "");
 }
 
-void weave_sweep_files(struct weave_sweep *sweep)
+void weave_files_sweep_rest(struct weave_sweep *sweep)
 {
-	sweep_dirs(sweep, &weave_programs, sweep->places->cni_bin_dir);
-	sweep_dirs(sweep, &weave_databases, "");
+	sweep_dirs(sweep, &programs, sweep->places->cni_bin_dir);
+	sweep_dirs(sweep, &databases, "");
 	if (sweep->removes)
 		remove_state_dir(sweep);
 }
 
 /* BoltDB holds flock() on its file. This shows a weaver with another WEAVE_HTTP_ADDR, and one that
  * does not listen yet. */
-bool weave_database_is_locked(const struct weave_paths *places)
+bool weave_files_database_is_locked(const struct weave_paths *places)
 {
 	char path[PATH_MAX];
 	bool locked = false;
 
-	for (const char *const *name = weave_databases.names; *name && !locked; name++) {
+	for (const char *const *name = databases.names; *name && !locked; name++) {
 		int fd;
 
 		snprintf(path, sizeof(path), "%s" WEAVE_STATE_DIR "/%s", places->root, *name);

@@ -3,13 +3,46 @@
  * an Open vSwitch datapath refuses RTM_DELLINK: generic netlink removes the datapath, and its VXLAN
  * port too. */
 #include <errno.h>
+#include <fnmatch.h>
 #include <linux/genetlink.h>
 #include <linux/openvswitch.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "io/weave/private.h"
+
+/* ---- the names, from Weave Net 2.8.1: net/bridge.go and the script `weave` */
+
+#define HEX "[0-9a-f]"
+
+static const struct {
+	const char *name, *kind;
+	enum weave_link_role role;
+} known_links[] = {
+	{ WEAVE_BRIDGE, "bridge", WEAVE_LINK_OWN },
+	{ WEAVE_BRIDGE, "openvswitch", WEAVE_LINK_DATAPATH }, /* --no-bridged-fastdp */
+	{ "datapath", "openvswitch", WEAVE_LINK_DATAPATH },
+	{ "vxlan-6784", "vxlan", WEAVE_LINK_OWN },
+	{ "vethwe-bridge", "veth", WEAVE_LINK_OWN },
+	{ "vethwe-datapath", "veth", WEAVE_LINK_OWN },
+	{ "vethwe-pcap", "veth", WEAVE_LINK_OWN },
+	{ "vethwedu", "dummy", WEAVE_LINK_OWN },
+	{ "vethwe[pb][lg]?*", "veth", WEAVE_LINK_POD }, /* b: `weave attach-bridge` */
+	/* Its plugin for Docker adds nine digits of an endpoint's ID; older versions add five. */
+	{ "vethw[lg]" HEX HEX HEX HEX HEX HEX HEX HEX HEX, "veth", WEAVE_LINK_POD },
+	{ "vethw[lg]" HEX HEX HEX HEX HEX, "veth", WEAVE_LINK_POD },
+};
+
+enum weave_link_role weave_links_role(const struct rtnl_link *link)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(known_links); i++)
+		if (fnmatch(known_links[i].name, link->name, 0) == 0 &&
+		    strcmp(known_links[i].kind, link->kind) == 0)
+			return known_links[i].role;
+	return WEAVE_LINK_NOT;
+}
 
 /* ---- Open vSwitch */
 
@@ -40,7 +73,7 @@ static int ask_datapath(uint8_t command, const char *name, struct err *err)
 
 static void sweep_link(struct weave_sweep *sweep, struct netlink *nl, const struct rtnl_link *link)
 {
-	bool datapath = weave_list_link(link) == WEAVE_LINK_DATAPATH;
+	bool datapath = weave_links_role(link) == WEAVE_LINK_DATAPATH;
 	struct err err = { 0 };
 	int result = 0;
 
@@ -72,7 +105,7 @@ static void count_pods(const struct rtnl_links *links, struct weave_inventory *i
 
 	for (size_t i = 0; i < links->n; i++) {
 		const struct rtnl_link *link = &links->items[i];
-		enum weave_link role = weave_list_link(link);
+		enum weave_link_role role = weave_links_role(link);
 
 		if (role == WEAVE_LINK_POD ||
 		    (role == WEAVE_LINK_NOT && bridge != 0 && link->master == bridge)) {
@@ -82,10 +115,10 @@ static void count_pods(const struct rtnl_links *links, struct weave_inventory *i
 	}
 }
 
-void weave_sweep_links(struct weave_sweep *sweep)
+void weave_links_sweep(struct weave_sweep *sweep)
 {
-	static const enum weave_link order[] = { WEAVE_LINK_POD, WEAVE_LINK_OWN,
-						 WEAVE_LINK_DATAPATH };
+	static const enum weave_link_role order[] = { WEAVE_LINK_POD, WEAVE_LINK_OWN,
+						      WEAVE_LINK_DATAPATH };
 	struct rtnl_links links = { 0 };
 	struct err err = { 0 };
 	struct netlink nl;
@@ -104,7 +137,7 @@ void weave_sweep_links(struct weave_sweep *sweep)
 	}
 	for (size_t turn = 0; turn < ARRAY_SIZE(order); turn++)
 		for (size_t i = 0; i < links.n; i++)
-			if (weave_list_link(&links.items[i]) == order[turn])
+			if (weave_links_role(&links.items[i]) == order[turn])
 				sweep_link(sweep, &nl, &links.items[i]);
 	free(links.items);
 	netlink_close(&nl);

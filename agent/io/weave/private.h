@@ -6,26 +6,7 @@
 #include "io/netlink/netlink.h"
 #include "io/weave/weave.h"
 
-/* ---- the names and shapes of Weave Net's objects (list.c) */
-
-struct weave_files {
-	const char *dirs[3], *names[6]; /* a name may be a pattern */
-	bool symlinks;                  /* Weave makes some of them as symbolic links */
-};
-
-extern const struct weave_files weave_conflists, weave_programs, weave_databases;
-
-enum weave_link {
-	WEAVE_LINK_NOT,
-	WEAVE_LINK_OWN,
-	WEAVE_LINK_POD,
-	WEAVE_LINK_DATAPATH, /* if Open vSwitch knows it as a datapath, and not as a port */
-};
-
-enum weave_link weave_list_link(const struct rtnl_link *link);
-bool weave_list_has(const char *const patterns[], const char *name);
-
-/* ---- one pass over a node, which counts these objects or removes them (pass.c) */
+/* ---- sweep.c */
 
 struct weave_sweep {
 	const struct weave_paths *places;
@@ -42,9 +23,25 @@ void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 /* `hint` says what to do before the next run, and may be NULL. */
 void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *hint);
 
-void weave_sweep_conflists(struct weave_sweep *sweep);
-void weave_sweep_links(struct weave_sweep *sweep);
-void weave_masquerade_sweep(struct weave_sweep *sweep);
-void weave_sweep_files(struct weave_sweep *sweep);
+/* ---- links.c */
 
-bool weave_database_is_locked(const struct weave_paths *places);
+enum weave_link_role {
+	WEAVE_LINK_NOT,
+	WEAVE_LINK_OWN,
+	WEAVE_LINK_POD,
+	WEAVE_LINK_DATAPATH, /* if Open vSwitch knows it as a datapath, and not as a port */
+};
+
+enum weave_link_role weave_links_role(const struct rtnl_link *link);
+void weave_links_sweep(struct weave_sweep *sweep);
+
+/* ---- masquerade.c */
+
+void weave_masquerade_sweep(struct weave_sweep *sweep);
+
+/* ---- files.c */
+
+void weave_files_sweep_conflists(struct weave_sweep *sweep);
+/* The CNI programs and the database. */
+void weave_files_sweep_rest(struct weave_sweep *sweep);
+bool weave_files_database_is_locked(const struct weave_paths *places);

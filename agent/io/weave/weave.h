@@ -1,9 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * This folder finds and removes what Weave Net leaves on a node. list.c is the one list of it:
- * `weftctl doctor` and `weftctl migrate` count by that list, and `weftctl migrate clean` removes by
- * it.
+ * This folder finds and removes what Weave Net leaves on a node. `weftctl doctor` counts those
+ * objects with the same code that removes them for `weftctl migrate clean`.
+ *
+ *   links.c       the bridge, its ports and the Open vSwitch datapath
+ *   masquerade.c  the one iptables rule that must be switched off
+ *   files.c       the CNI configuration, the CNI programs and the database
+ *   sweep.c       runs those three in order, to count or to remove
+ *   clean.c       `weftctl migrate clean`: refuses while Weave is in use, or else runs a sweep
+ *   router.c      asks a running Weave for its status
+ *   migration.c   how far this node has moved to Weft
  *
  * Each step looks for what is left to do, and takes an object that another process has just removed
  * as done. So a cleaning may be killed and repeated, or run twice at once. Nothing here touches an
@@ -52,23 +59,27 @@ struct weave_inventory {
 	struct err unseen; /* the first failure; code 0: none */
 };
 
+/* ---- router.c */
+
 /* Does a weaver answer on 127.0.0.1:6784, hang there, or hold its database? Takes 2 s at most. */
-bool weave_runs(const struct weave_paths *places);
+bool weave_router_runs(const struct weave_paths *places);
 /* Returns true if Weave's router has a password, or does not answer within 2 s. */
-bool weave_may_encrypt(void);
+bool weave_router_may_encrypt(void);
 /* Returns the number of hosts in Weave's network, or 0 if it is not known. Takes 2 s at most. */
-size_t weave_peers(void);
+size_t weave_router_count_peers(void);
+
+/* ---- sweep.c */
 
 /* Changes nothing, and leaves out WEAVE_MASQUERADE. */
-void weave_count(const struct weave_paths *places, struct weave_inventory *ret);
+void weave_sweep_count(const struct weave_paths *places, struct weave_inventory *ret);
 
 /* Logs each object that it has removed, and each failure. Goes on after a failure, but then keeps
- * WEAVE_FILES, so that weave_count() does not take the node for clean. The caller has checked that
+ * WEAVE_FILES, so that weave_sweep_count() does not take the node for clean. The caller has checked that
  * Weave does not run. Without `force` it stops before the links if a pod may need them. */
-void weave_remove(const struct weave_paths *places, bool force, struct log *log,
-		  struct weave_inventory *ret);
+void weave_sweep_remove(const struct weave_paths *places, bool force, struct log *log,
+			struct weave_inventory *ret);
 
-/* ---- the stage of a migration (stage.c) */
+/* ---- migration.c */
 
 /*
  * Reads how far this node has moved from Weave Net, for the agent's queries and for doctor/.

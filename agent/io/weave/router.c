@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queries Weave Net's router, and runs the steps that count or remove its objects. */
+/* Asks Weave Net's router, the program weaver, for its status. */
 #include "io/weave/weave.h"
 
 #include <errno.h>
@@ -13,8 +13,6 @@
 #include "io/weave/private.h"
 
 enum { CONTROL_PORT = 6784, STATUS_SIZE = 1024 };
-
-/* ---- the router */
 
 /* Returns false for a weaver that is stopped or swapped out: it accepts the connection, and is
  * silent. Without a weaver the answer is empty. */
@@ -48,58 +46,20 @@ static bool status_may_contain(const char *words)
 	return !ask_weaver(answer) || strstr(answer, words) != NULL;
 }
 
-bool weave_runs(const struct weave_paths *places)
+bool weave_router_runs(const struct weave_paths *places)
 {
-	return weave_database_is_locked(places) || status_may_contain("Service: router");
+	return weave_files_database_is_locked(places) || status_may_contain("Service: router");
 }
 
-bool weave_may_encrypt(void)
+bool weave_router_may_encrypt(void)
 {
 	return status_may_contain("Encryption: enabled");
 }
 
-size_t weave_peers(void)
+size_t weave_router_count_peers(void)
 {
 	char answer[STATUS_SIZE];
 	const char *line = ask_weaver(answer) ? strstr(answer, " Peers: ") : NULL;
 
 	return line ? strtoul(line + strlen(" Peers: "), NULL, 10) : 0;
-}
-
-/* ---- counting and removing */
-
-/* The order matters. The CNI configuration goes first, so that no new pod joins Weave. Links go
- * next, because Weave's pods need its masquerading. */
-static void (*const sweeps[WEAVE_PARTS])(struct weave_sweep *) = {
-	[WEAVE_CONF] = weave_sweep_conflists,
-	[WEAVE_LINKS] = weave_sweep_links,
-	[WEAVE_MASQUERADE] = weave_masquerade_sweep,
-	[WEAVE_FILES] = weave_sweep_files,
-};
-
-void weave_count(const struct weave_paths *places, struct weave_inventory *ret)
-{
-	struct weave_sweep sweep = { .places = places, .inventory = ret };
-
-	*ret = (struct weave_inventory){ 0 };
-	for (; sweep.part < WEAVE_PARTS; sweep.part++)
-		sweeps[sweep.part](&sweep);
-}
-
-void weave_remove(const struct weave_paths *places, bool force, struct log *log,
-		  struct weave_inventory *ret)
-{
-	struct weave_sweep sweep = {
-		.places = places, .removes = true, .force = force, .log = log, .inventory = ret
-	};
-
-	*ret = (struct weave_inventory){ 0 };
-	for (; sweep.part < WEAVE_PARTS; sweep.part++) {
-		/* After a failure the files stay, so that the node does not look clean. */
-		if (sweep.part == WEAVE_FILES && ret->unseen.code != 0)
-			return;
-		if (!force && (ret->pods || ret->pods_unknown))
-			return;
-		sweeps[sweep.part](&sweep);
-	}
 }

@@ -43,7 +43,7 @@ int migration_read(struct netlink *nl, const char *first, struct migration *ret,
 	/* Weave's own ports lead to its router or to other nodes, not to pods. */
 	for (size_t i = 0; i < links.n; i++)
 		ret->pods += links.items[i].master == bridge &&
-			     weave_list_link(&links.items[i]) != WEAVE_LINK_OWN;
+			     weave_links_role(&links.items[i]) != WEAVE_LINK_OWN;
 	for (size_t i = 0; i < addresses.n && !ret->range.len; i++) {
 		const struct rtnl_address *a = &addresses.items[i];
 

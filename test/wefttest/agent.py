@@ -81,12 +81,20 @@ class Agent:
         if code:
             raise RigError(f"agent on {self.node.name}: SIGTERM ended it with {code}")
 
-    def restart(self, *options):
-        """Stops it if it runs, starts it as start() does, and waits until it is ready."""
-        if self.alive:
+    def restart(self, *options, kill=False, ready=True):
+        """Stops or kills it if it runs, and starts it as start() does. Returns its status when it
+        is ready, or with ready=False as soon as it answers."""
+        if self.alive and kill:
+            self.kill()
+        elif self.alive:
             self.stop()
         self.start(*options)
-        return self.wait_ready()
+        return self.wait_ready() if ready else self.wait_listening()
+
+    def options_with(self, *flags):
+        """The options of the last start, in which each --NAME=VALUE replaces an earlier one."""
+        names = tuple(flag.partition("=")[0] + "=" for flag in flags if "=" in flag)
+        return [*(word for word in self.options if not word.startswith(names)), *flags]
 
     def status(self, *sections):
         """`weftctl status -o json`, or NotYet with its sentence when nobody answers. That the agent
@@ -102,6 +110,29 @@ class Agent:
         for key in keys:
             value = value[key] if value else 0
         return value
+
+    def wait_status(self, predicate, what, *sections, seconds=60):
+        """Until predicate(self.status(*sections)) holds. Returns that status."""
+        def matching():
+            status = self.status(*sections)
+            return status if not status or predicate(status) else NotYet(json.dumps(status))
+        return wait_until(matching, seconds, f"{self.node.name}: {what}", [self.process])
+
+    def fault_codes(self):
+        """The names of include/weft/faults.h, the gravest first."""
+        return [fault["kind"] for fault in self.status()["faults"]]
+
+    def wait_fault(self, code, seconds=60):
+        """Until the status lists such a fault. Returns it."""
+        def find(status):
+            return next((fault for fault in status["faults"] if fault["kind"] == code), None)
+        return find(self.wait_status(find, f"the fault {code}", seconds=seconds))
+
+    def wait_code(self, code, seconds=60):
+        """Until the verdict has this code: that of the first fault, or else of the first warning,
+        or else "well". Returns the status."""
+        return self.wait_status(lambda status: status["code"] == code, f"the verdict {code}",
+                                seconds=seconds)
 
     def wait_ready(self, seconds=READY_S):
         def ready():

@@ -16,7 +16,7 @@ from wefttest.context import build_directory, has_coverage
 from wefttest.layout import CONF, OWN_SECRET, SECRET, TOOLS, UNDERLAY
 from wefttest.place import Space, kernel_state
 from wefttest.pod import Pod, cni_config
-from wefttest.wait import NotYet, wait_until
+from wefttest.wait import NotYet, RigError, wait_until
 
 # $0 tag, $1 name, $2 disk, $3 tools, $4 machine id, $5 a build that stays writable for its coverage
 # counters. A new network inherits the host's IPv4 settings, hence ip_forward=0 by hand: forwarding
@@ -98,8 +98,26 @@ class Host(Space):
         """For enrol(). The files are on the disk, because /etc is read-only."""
         self.run("tee", CONF, stdin="\n".join((f"WEFT_SECRET_FILE={OWN_SECRET}", *settings)))
 
-    def weftctl(self, *argv, **how):
-        return self.run("weftctl", *argv, env={"WEFT_CONF": CONF}, **how)
+    def weftctl(self, *argv, code=0, check=True, **how):
+        """Returns its output, if it exits with `code`; with check=False the CompletedProcess."""
+        done = self.run("weftctl", *argv, env={"WEFT_CONF": CONF}, check=False, **how)
+        if not check:
+            return done
+        if done.returncode != code:
+            raise RigError(f"{self.name}: 'weftctl {' '.join(map(str, argv))}' ended with "
+                           f"{done.returncode}, not {code}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def weftctl_json(self, *argv, **how):
+        """The result of `-o json`. That of a failure is {"code": ..., "error": ...}."""
+        return json.loads(self.weftctl(*argv, "-o", "json", **how))
+
+    def weftctl_refusal(self, *argv, code=1, **how):
+        """Asserts that weftctl fails with this exit code, and returns what it wrote to stderr."""
+        done = self.weftctl(*argv, check=False, **how)
+        if done.returncode != code or not done.stderr:
+            raise RigError(f"{self.name}: expected a refusal with exit code {code}: {done}")
+        return done.stderr
 
     def enrol(self, *argv):
         """`weftctl init` or `join`. The rig is the init system."""

@@ -8,7 +8,7 @@ def read_pod(pod):
     return [a["local"] for a in pod.link("eth0")["addr_info"] if a["family"] == "inet"]
 
 
-def must_be_unique(nodes):
+def assert_unique(nodes):
     """Of pods and nodes. Each pod must still have the address that its ADD was told."""
     holders = {}
     for node in nodes:
@@ -29,9 +29,14 @@ def reach(pod, other):
     wait_until(answered, 30, f"{pod.name} to reach {other.name}")
 
 
-def must_work(nodes):
+def assert_working(nodes):
     """No address exists twice, and the first pod reaches all others."""
-    must_be_unique(nodes)
+    assert_unique(nodes)
     first, *others = [pod for node in nodes for pod in node.pods.values() if pod.address]
     for pod in others:
         reach(first, pod)
+
+
+def all_answer(pods):
+    """Each pod answers a ping of each other pod."""
+    traffic.assert_all_answer([(a, b.address, b.name) for a in pods for b in pods if a is not b])

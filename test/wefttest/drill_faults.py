@@ -18,7 +18,6 @@ from wefttest.drill_lab import sockets_in
 from wefttest.layout import BEYOND, NAT_ADDRESS, NAT_ROUTER, OWN_SECRET, RANGE, SECRET, UNDERLAY
 from wefttest.place import Netns
 from wefttest.policies import policy, port, rule
-from wefttest.shared.leader_etcd_move import FULL, fill, make_room, wait_move
 from wefttest.verdicts import TUNNEL
 
 ROWS = {}
@@ -78,16 +77,16 @@ def move_to_etcd(lab):
     store = etcd.Etcd(lab)
     for node in lab.nodes:
         store.start_node(node)
-    wait_move(lab.n1, "store: etcd")
+    etcd.move_to_etcd(lab.n1)
     lab.wait_well()
     return store
 
 
-@fault("store-refuses", also="leader-missing|store|leader", culprit="", words=FULL)
+@fault("store-refuses", also="leader-missing|store|leader", culprit="", words=etcd.FULL)
 def etcd_quota(lab):
     store = move_to_etcd(lab)
-    fill(store)
-    return lambda: make_room(store)
+    store.fill()
+    return store.make_room
 
 
 @fault("store-refuses", also="leader-missing|store|leader", culprit="", words="etcd at")

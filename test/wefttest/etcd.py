@@ -13,6 +13,7 @@ CA, CERT, KEY = (f"{TOOLS}/{name}" for name in ("ca.crt", "client.crt", "client.
 MEMBERS = {f"e{i}": f"{UNDERLAY}.{200 + i}" for i in (1, 2, 3)}
 URLS = ",".join(f"https://{address}:2379" for address in MEMBERS.values())
 FLAGS = ("--store", URLS)
+FULL = "database space exceeded"  # etcd's own words
 
 
 def find_program(name):
@@ -27,6 +28,14 @@ def as_user(number):
 
 def peer_url(name):
     return f"http://{MEMBERS[name]}:2380"
+
+
+def move_to_etcd(leader):
+    """Retries, because the leader refuses until weft-etcd has reached the store."""
+    def attempt():
+        done = leader.weftctl("leader", "move", "store:etcd", check=False)
+        return done.returncode == 0 or NotYet(done.stderr)
+    wait_until(attempt, 60, "the ledger's move to etcd", poll_s=0.5)
 
 
 class Etcd:
@@ -78,6 +87,13 @@ class Etcd:
             self.kill(name)
             self.start(name, *flags)
         self.ctl("get", "anything")
+
+    def fill(self):
+        self.restart_all("--quota-backend-bytes", 1)
+
+    def make_room(self):
+        self.restart_all()
+        self.ctl("alarm", "disarm")
 
     def ctl(self, *argv, urls=URLS):
         """Retries, because etcd refuses much for some seconds after a change."""

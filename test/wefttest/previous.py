@@ -10,6 +10,8 @@ import tempfile
 
 from wefttest import SOURCE, Skip, step
 
+OLD = "weftd-previous"  # the name of its weftd on a host
+
 
 def git(*argv):
     done = subprocess.run(["git", "-C", SOURCE, *argv], capture_output=True)
@@ -29,3 +31,8 @@ def build(target):
         assert done.returncode == 0, f"{argv}: {done.stdout[-2000:]}{done.stderr}"
     step(f"built {target} of {commit}")
     return source
+
+
+def build_previous():
+    """Returns the path of its weftd."""
+    return os.path.join(build("agent/weftd"), "build/agent/weftd")

@@ -10,9 +10,9 @@ import time
 import pytest
 
 from wefttest import Cluster, step
+from wefttest.leader import wait_all
 from wefttest.policies import load_policies, policy
 from wefttest.shared.admin_admin import DB_ONLY, must_protect, must_refuse, wait_rule
-from wefttest.shared.leader_leader import wait_all
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 

@@ -6,10 +6,10 @@ import pytest
 
 from wefttest import Cluster, step
 from wefttest.etcd import Etcd
+from wefttest.leader import wait_all
 from wefttest.shared.admin_admin import must_refuse
 from wefttest.shared.admin_restore import RESTORE, give, save
 from wefttest.shared.leader_etcd_move import wait_move
-from wefttest.shared.leader_leader import wait_all
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
               pytest.mark.time_limit(400)]

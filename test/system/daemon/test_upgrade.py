@@ -9,7 +9,7 @@ import shutil
 import pytest
 
 from wefttest import Cluster, step
-from wefttest.shared.daemon_upgrade import Monitor
+from wefttest.monitor import Monitor
 from wefttest.traffic import Traffic, assert_all_answer, matrix
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]

@@ -5,7 +5,7 @@ address and name change, and another machine takes the name."""
 import pytest
 
 from wefttest import Cluster, NotYet, step, wait_until
-from wefttest.addresses import must_be_unique, reach
+from wefttest.addresses import assert_unique, reach
 from wefttest.layout import UNDERLAY
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
@@ -115,4 +115,4 @@ def test_lives():
         replace(rig, leader, node, witness)
         come_back(node)
         steal(leader, rig.nodes[-1])
-        must_be_unique(rig.nodes)
+        assert_unique(rig.nodes)

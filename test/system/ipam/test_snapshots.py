@@ -144,5 +144,5 @@ def test_snapshots():
                       all_are_power_cycled, disk_is_cloned, leader_is_cloned,
                       copy_starts_during_an_upgrade):
             event(cluster, cluster.nodes[2])
-            addresses.must_work(cluster.nodes)
+            addresses.assert_working(cluster.nodes)
             step(event.__name__.replace("_", " "))

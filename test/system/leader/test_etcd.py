@@ -8,8 +8,8 @@ import pytest
 
 from wefttest import Cluster, step, wait_until
 from wefttest.etcd import MEMBERS, Etcd
+from wefttest.leader import wait_all
 from wefttest.shared.leader_etcd_move import wait_move, wait_status
-from wefttest.shared.leader_leader import wait_all
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
               pytest.mark.time_limit(600)]

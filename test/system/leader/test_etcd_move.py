@@ -8,6 +8,7 @@ import pytest
 from wefttest import Cluster, step, wait_until
 from wefttest.etcd import GROUP, Etcd
 from wefttest.layout import TOOLS
+from wefttest.leader import must_refuse, wait_all
 from wefttest.shared.leader_etcd_move import (
     FULL,
     fill,
@@ -16,7 +17,6 @@ from wefttest.shared.leader_etcd_move import (
     wait_move,
     wait_status,
 )
-from wefttest.shared.leader_leader import must_refuse, wait_all
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
               pytest.mark.time_limit(600)]

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest.leader import must_refuse, wait_all
 from wefttest.pod import CONFIG
-from wefttest.shared.leader_leader import must_refuse, wait_all
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 

@@ -8,8 +8,8 @@ import pytest
 
 from wefttest import Cluster, NotYet, addresses, step, wait_until
 from wefttest.layout import UNDERLAY
+from wefttest.leader import wait_all
 from wefttest.pod import CONFIG
-from wefttest.shared.leader_leader import wait_all
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
@@ -31,7 +31,7 @@ def lose_leader(rig, leader, living):
     for node in living:
         node.agent.wait_ready(15)
         node.pod("first").attach()
-    addresses.must_work(living)
+    addresses.assert_working(living)
     assert [node.overlay_address() for node in living] == before, "node addresses"
     step(f"pods talk {time.monotonic() - began:.1f} s after the agents' start, without a leader")
 
@@ -46,7 +46,7 @@ def test_leader_lost():
     with Cluster(3) as rig:
         leader, *living = rig.nodes
         rig.attach_pods(1)
-        addresses.must_work(rig.nodes)
+        addresses.assert_working(rig.nodes)
         lose_leader(rig, leader, living)
         wait_until(lambda: advises_force(living[0]), 30, "status to name the leader")
         refusal = living[0].run("weftctl", "set", "max-blocks", "9", "-o", "json", check=False)
@@ -64,4 +64,4 @@ def test_leader_lost():
         step("cut off, the old leader serves from its blocks, and grants nothing")
         rig.heal()
         wait_all(rig.nodes, leader="n2", term=2)
-        addresses.must_work(rig.nodes)
+        addresses.assert_working(rig.nodes)

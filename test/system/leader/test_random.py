@@ -152,7 +152,7 @@ class World(Cluster):
         for one in self.nodes:
             one.agent.wait_ready()
             self.new_pod(one).attach()
-        addresses.must_be_unique(self.nodes)
+        addresses.assert_unique(self.nodes)
 
     def settle(self):
         self.leader()

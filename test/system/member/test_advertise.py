@@ -4,8 +4,9 @@
 import pytest
 
 from wefttest import NotYet, step, traffic, verdicts, wait_until
+from wefttest.addresses import all_answer
 from wefttest.layout import BEYOND, NAT_ADDRESS
-from wefttest.shared.member_advertise import Natted, all_answer
+from wefttest.natted import Natted
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 

@@ -14,7 +14,7 @@ from ipaddress import ip_interface
 import pytest
 
 from wefttest import NotYet, random_seed, step, traffic
-from wefttest.shared.member_many import Many
+from wefttest.many import Many
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25)]
 

@@ -10,7 +10,7 @@ import shutil
 import pytest
 
 from wefttest import Cluster, NotYet, addresses, dual, step, traffic, wait_until
-from wefttest.shared.member_previous import OLD, build_previous
+from wefttest.previous import OLD, build_previous
 from wefttest.verdicts import TUNNEL, firewall, path_of, wait_verdict
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
@@ -95,7 +95,7 @@ def test_previous():
         with Mixed(previous, programs) as cluster:
             creator, successor, _ = cluster.nodes
             pods = cluster.attach_pods(1)
-            addresses.must_work(cluster.nodes)
+            addresses.assert_working(cluster.nodes)
             with traffic.Stream(pods[0], pods[1]) as stream:
                 creator.run("weftctl", "leader", "move", successor.name)
                 successor.agent.wait_log("this node keeps the ledger")
@@ -104,7 +104,7 @@ def test_previous():
                     if node is cluster.nodes[-1]:
                         check_paths(cluster)
                 assert stream.end()["lost"] == 0, "lost packets"
-            addresses.must_work(cluster.nodes)
+            addresses.assert_working(cluster.nodes)
             assert programs[0] == OLD or has_prefix(creator), (
                 "the prefix did not outlive an old leader")
             step(f"{programs[0]} was the leader, then {programs[1]}; all are upgraded")

@@ -8,7 +8,7 @@ import pytest
 
 from wefttest import Cluster, NotYet, mtu, step, verdicts, wait_until
 from wefttest.layout import RANGE
-from wefttest.shared.daemon_upgrade import Monitor
+from wefttest.monitor import Monitor
 from wefttest.shared.route_native_routing import device, wait_device
 from wefttest.shared.ruleset_ports import add_engine
 from wefttest.shared.ruleset_service import Service, rules

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from wefttest.shared.member_many import Many
+from wefttest.many import Many
 from wefttest.verdicts import wait_verdict
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.exclusive,

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from wefttest import NotYet, random_seed, step, traffic, wait_until
-from wefttest.shared.member_many import Many
+from wefttest.many import Many
 from wefttest.verdicts import (
     NOTICED_S,
     POLL_S,

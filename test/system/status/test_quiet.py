@@ -13,7 +13,7 @@ import pytest
 
 from wefttest import NotYet, random_seed, step, wait_until
 from wefttest.drill_lab import PORT, downloads, sockets_in, start_server
-from wefttest.shared.member_many import Many
+from wefttest.many import Many
 
 pytestmark = [pytest.mark.root, pytest.mark.soak, pytest.mark.release, pytest.mark.cores(0.25),
               pytest.mark.time_limit(2400)]

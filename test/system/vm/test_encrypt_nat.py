@@ -4,7 +4,8 @@
 import pytest
 
 from wefttest import step, traffic
-from wefttest.shared.member_advertise import Natted, all_answer
+from wefttest.addresses import all_answer
+from wefttest.natted import Natted
 from wefttest.vm import encrypted
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800),

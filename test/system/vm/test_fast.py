@@ -11,7 +11,7 @@ import pytest
 
 from wefttest import Cluster, NotYet, Skip, step, wait_until
 from wefttest.agent import CONFINE
-from wefttest.shared.member_previous import OLD, build_previous
+from wefttest.previous import OLD, build_previous
 from wefttest.vm import fast
 from wefttest.vm.fast import SERVICE, Flows
 

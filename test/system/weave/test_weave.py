@@ -74,7 +74,7 @@ def name_390(cluster, node):
     """identity and tunnel MAC outlive a reboot"""
     def identity():
         node.pod("any").attach()
-        addresses.must_work(cluster.nodes)
+        addresses.assert_working(cluster.nodes)
         return node.agent.wait_ready()["uid"], node.state()["links"]["weft-vx"][1]
     before = identity()
     cluster.power_off(node)
@@ -107,7 +107,7 @@ def recover_870(cluster, address):
     successor = cluster.add_node(5)
     cluster.start_agents(FLAGS)
     successor.pod("successor").attach()
-    addresses.must_work(cluster.nodes)
+    addresses.assert_working(cluster.nodes)
     assert successor.overlay_address() == address, "the new node has not got the dead node's block"
     step("335, 870: after a relaunch of all agents a new node uses the dead node's addresses")
 
@@ -118,6 +118,6 @@ def test_weave():
         address = remove_335(cluster)
         for case in (reuse_300, restart_310, claim_320, persist_370, name_390):
             case(cluster, cluster.nodes[1])
-            addresses.must_work(cluster.nodes)
+            addresses.assert_working(cluster.nodes)
             step(f"{case.__name__[-3:]}: {case.__doc__}")
         recover_870(cluster, address)

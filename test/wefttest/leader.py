@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/leader/test_leader.py."""
+"""What `weftctl leader` shows."""
 
 from wefttest import NotYet, wait_until
 

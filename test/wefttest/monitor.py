@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/daemon/test_upgrade.py."""
+"""Records every change to a host's network, to show that there was none."""
 
 import os
 import subprocess

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/member/test_advertise.py."""
+"""A cluster whose nodes n1 and n2 are behind one-to-one NAT, as in a cloud."""
 
-from wefttest import Cluster, traffic
+from wefttest import Cluster
 from wefttest.layout import BEYOND, NAT_ADDRESS, SECRET, UNDERLAY
 from wefttest.place import Netns
 
@@ -35,7 +35,3 @@ class Natted(Cluster):
         node.agent.start("--name", node.name, "--secret-file", SECRET,
                          "--peer", ",".join(map(self.outer, self.nodes)),
                          *([] if node.name == "n3" else ["--advertise", self.outer(node)]))
-
-
-def all_answer(pods):
-    return traffic.assert_all_answer([(a, b.address, b.name) for a in pods for b in pods if a is not b])

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/member/test_many.py."""
-
+"""A cluster of dozens of nodes on one machine."""
 
 from wefttest import Cluster, wait_until
 

@@ -7,8 +7,8 @@
 
 #include <stdlib.h>
 
-#include "conns.h"
-#include "wire_messages.h"
+#include "lib/conn_pair.h"
+#include "lib/wire_messages.h"
 
 struct course { /* what the stream led to */
 	size_t n_messages;

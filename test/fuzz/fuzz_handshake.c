@@ -3,7 +3,7 @@
  * and a listener does no curve operation before the whole first message of Noise.
  *
  * Input: u8 bytes that are true | u8 which side | the rest of the stream. */
-#include "conns.h"
+#include "lib/conn_pair.h"
 
 enum { FIRST_MESSAGE_END = WIRE_PREAMBLE_LEN + 48 };
 
@@ -16,15 +16,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (!honest[0].secured) {
 		ends_begin(fresh, KEY_A KEY_B, KEY_B KEY_A);
 		memcpy(honest, fresh, sizeof(honest));
-		ends_talk(honest);
+		ends_exchange(honest);
 	}
 	if (size < 2)
 		return 0;
 	side = data[1] & 1;
 	victim = fresh[side];
 	n_true = data[0] < honest[!side].n_sent ? data[0] : honest[!side].n_sent;
-	end_hear(&victim, honest[!side].sent, n_true);
-	end_hear(&victim, data + 2, size - 2);
+	end_receive(&victim, honest[!side].sent, n_true);
+	end_receive(&victim, data + 2, size - 2);
 	for (size_t i = 2;
 	     i < size && n_true < honest[!side].n_sent && data[i] == honest[!side].sent[n_true];
 	     i++)

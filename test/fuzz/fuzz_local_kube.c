@@ -6,7 +6,7 @@
 #include "wire/ctl/ctl.h"
 #include "wire/disk/disk.h"
 
-#include "wire_messages.h"
+#include "lib/wire_messages.h"
 
 static void write_again(const struct call_answer *called, struct arena *arena)
 {

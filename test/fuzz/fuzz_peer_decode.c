@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "wire_messages.h"
+#include "lib/wire_messages.h"
 
 static void must(bool held)
 {

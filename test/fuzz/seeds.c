@@ -11,10 +11,10 @@
 #include "wire/disk/disk.h"
 #include "wire/peer/peer.h"
 
-#include "cni_configs.h"
-#include "conns.h"
-#include "packets.h"
-#include "wire_messages.h"
+#include "lib/cni_configs.h"
+#include "lib/conn_pair.h"
+#include "lib/packets.h"
+#include "lib/wire_messages.h"
 
 enum { SEED = 3, SEED_MAX = 1 << 16 };
 

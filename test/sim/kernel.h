@@ -7,7 +7,7 @@
 #include "core/api/action.h"
 #include "core/api/event.h"
 #include "sieve.h"
-#include "want_lists.h"
+#include "lib/want_lists.h"
 #include "world.h"
 
 struct kernel_end {

@@ -12,11 +12,12 @@ pytestmark = pytest.mark.ci
 def run_c_test(tmp_path_factory):
     top = tmp_path_factory.mktemp("checks")
     flags = ("-O2", "-DNDEBUG", "-D_GNU_SOURCE", "-w", "-Itest/unit", "-Itest/unit/lib", "-Iagent")
-    for name in ("check", "main"):
-        lint.run("gcc", *flags, "-c", f"test/unit/lib/{name}.c", "-o", top / f"{name}.o")
+    for name in ("lib/check", "main"):
+        lint.run("gcc", *flags, "-c", f"test/unit/{name}.c",
+                 "-o", top / f"{name.removeprefix('lib/')}.o")
 
     def run(body):
-        text = f'#include "check.h"\nTEST(one)\n{{\n{body}\n}}'
+        text = f'#include "lib/check.h"\nTEST(one)\n{{\n{body}\n}}'
         return lint.command(lint.compile_c(top / "a", text, *flags, *top.glob("*.o")))
     return run
 

@@ -3,7 +3,7 @@
 
 #include <stdalign.h>
 
-#include "check.h"
+#include "lib/check.h"
 
 static bool all_zero(const unsigned char *bytes, size_t len)
 {

@@ -2,7 +2,7 @@
 #include "base/bitmap.h"
 
 #include "base/prng.h"
-#include "check.h"
+#include "lib/check.h"
 
 #define BITS 1000
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/array.h"
 #include "base/bytes.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const uint8_t eight[8] = { 1, 2, 3, 4, 5, 6, 7, 8 };
 

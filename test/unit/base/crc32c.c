@@ -2,7 +2,7 @@
 /* The checksum against published values. */
 #include "base/crc32c.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 TEST(known_values)
 {

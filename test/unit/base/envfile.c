@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "check.h"
+#include "lib/check.h"
 
 /* `expected`: the variables with '|' after each, then the odd line's number; or the error. */
 static void reads_bytes(struct bytes file, const char *expected)

@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "check.h"
+#include "lib/check.h"
 
 TEST(sets_a_sentence)
 {
@@ -37,7 +37,7 @@ TEST(wraps_on_the_way_up)
 	CHECK_INT(err.code, EACCES);
 }
 
-TEST(nobody_need_listen)
+TEST(the_err_may_be_null)
 {
 	CHECK_INT(err_set(NULL, EIO, "read"), -EIO);
 	CHECK_INT(err_wrap(NULL, "load"), -EINVAL);

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "check.h"
+#include "lib/check.h"
 
 static struct event_ring event_ring;
 

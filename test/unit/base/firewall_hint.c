@@ -3,7 +3,7 @@
 #include "base/firewall_hint.h"
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const struct firewall_hint_net range = { { 10, 33, 1, 2 }, 4, 12 };
 static const struct firewall_hint_net range6 = { { 0xfd, 1, [15] = 9 }, 16, 64 };

@@ -5,7 +5,7 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "check.h"
+#include "lib/check.h"
 
 struct options {
 	char colour[20], node_ip[20], socket[20];
@@ -129,7 +129,7 @@ TEST(flags_win)
 	CHECK_STR(o.colour, "red");
 }
 
-TEST(help_ends_it)
+TEST(help_ends_parsing)
 {
 	struct given given = { { "--wait", "--help", "--bogus" }, { "WEFT_COLOUR=!" } };
 	struct options o;
@@ -140,7 +140,7 @@ TEST(help_ends_it)
 		"there is no --bogus; run 'painter --help' for a list");
 }
 
-TEST(culprits)
+TEST(errors_name_the_flag_or_variable)
 {
 	refused((struct given){ { "--colour=RED" } }, "--colour: expected a colour, got 'RED'");
 	refused((struct given){ { "--colour=" } }, "--colour: expected a colour, got ''");

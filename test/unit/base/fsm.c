@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/fsm.h"
 
-#include "aborts.h"
-#include "check.h"
+#include "lib/aborts.h"
+#include "lib/check.h"
 
 enum lamp { OFF, ON, BROKEN, LAMP_COUNT };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/instant.h"
-#include "check.h"
+#include "lib/check.h"
 
 static struct instant at(int64_t ms)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/array.h"
 #include "base/prng.h"
-#include "check.h"
+#include "lib/check.h"
 
 /* splitmix64 of seed 0 is published with the algorithm (prng.di.unimi.it/splitmix64.c); the
  * first words of its stream are our state. */

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/siphash.h"
-#include "check.h"
+#include "lib/check.h"
 
 #define VECTORS 17
 
 /* Of the reference implementation's vectors those for messages 00 01 .. of length 0 to 16 under the
- * key 00 01 .. 0f: each length of tail, twice. Length 15 is the example in the paper's appendix. */
+ * key 00 01 .. 0f: each length of tail, twice. Length 15 is the example in the slice's appendix. */
 static const uint64_t vectors[VECTORS] = {
 	UINT64_C(0x726fdb47dd0e0e31), UINT64_C(0x74f839c593dc67fd), UINT64_C(0x0d6c8009d9a94f5a),
 	UINT64_C(0x85676696d7fb7e2d), UINT64_C(0xcf2794e0277187b7), UINT64_C(0x18765564cd99a68d),

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const char *const names[] = {
 	"peer",       "init", "auth",    "blocks",   "port",

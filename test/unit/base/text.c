@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 TEST(formats_ip4)
 {
@@ -212,7 +212,7 @@ TEST(parses_numbers)
 	CHECK_UINT(value, 65535);
 }
 
-TEST(tells_names)
+TEST(checks_names)
 {
 	CHECK(text_is_name("a", 1));
 	CHECK(text_is_name("node-1.example.org~", 253));

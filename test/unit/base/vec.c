@@ -3,8 +3,8 @@
 
 #include "base/array.h"
 #include "base/xalloc.h"
-#include "aborts.h"
-#include "check.h"
+#include "lib/aborts.h"
+#include "lib/check.h"
 
 TEST(appends_keep_their_items)
 {

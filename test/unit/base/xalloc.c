@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/xalloc.h"
 
-#include "aborts.h"
-#include "check.h"
+#include "lib/aborts.h"
+#include "lib/check.h"
 
 TEST(empty_is_not_null)
 {

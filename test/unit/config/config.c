@@ -5,8 +5,8 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "check.h"
-#include "defaults.h"
+#include "lib/check.h"
+#include "lib/defaults.h"
 
 enum { ARGUMENTS_MAX = 20, HELP_COLUMN = 27 };
 

@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static struct arena arena = { .limit = ARENA_UNLIMITED };
 static struct err err;

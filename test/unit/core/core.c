@@ -1,117 +1,117 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One core that creates a cluster alone, through its door. Many cores, time, faults and the network
+ * One core that creates a cluster alone. Many cores, time, faults and the network
  * are the simulator's (test/sim).
  */
 #include "core/core.h"
 
 #include "core/api/status.h"
-#include "doors.h"
+#include "lib/harness.h"
 
-static void created(struct door *door)
+static void created(struct harness *h)
 {
-	door_init_alone(door);
-	door_start(door);
-	REQUIRE(core_inspect_epoch(door->core) == 2);
-	REQUIRE(core_inspect_view(door->core)->version > 0);
+	harness_init_alone(h);
+	harness_start(h);
+	REQUIRE(core_inspect_epoch(h->core) == 2);
+	REQUIRE(core_inspect_view(h->core)->version > 0);
 }
 
 /* Its next life is not told to create a cluster. */
-static void crash(struct door *door)
+static void crash(struct harness *h)
 {
-	door->settings.init = false;
-	door_again(door);
+	h->settings.init = false;
+	harness_restart(h);
 }
 
 TEST(creates_and_serves)
 {
-	struct door door;
+	struct harness h;
 	struct answer first, again, other;
 
-	created(&door);
-	first = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
-	CHECK_UINT(door.n_answers, 1);
+	created(&h);
+	first = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
+	CHECK_UINT(h.n_answers, 1);
 	CHECK_INT(first.code, ANSWER_OK);
-	CHECK(prefix_has(door.settings.range, first.ip));
-	CHECK_STR(door.wire.alias, "pod-a/eth0");
-	CHECK_UINT(door.wire.ip, first.ip);
-	CHECK_UINT(door.wire.mtu, 1450);
-	CHECK(door.wire.node_ip != 0 && door.wire.node_ip != first.ip);
-	again = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
+	CHECK(prefix_has(h.settings.range, first.ip));
+	CHECK_STR(h.wire.alias, "pod-a/eth0");
+	CHECK_UINT(h.wire.ip, first.ip);
+	CHECK_UINT(h.wire.mtu, 1450);
+	CHECK(h.wire.node_ip != 0 && h.wire.node_ip != first.ip);
+	again = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(again.code, ANSWER_OK);
 	CHECK_UINT(again.ip, first.ip);
-	CHECK_UINT(door.n_wires, 1);
-	other = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 2);
+	CHECK_UINT(h.n_wires, 1);
+	other = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 2);
 	CHECK_INT(other.code, ANSWER_DUPLICATE);
-	other = door_ask_numbered(&door, REQUEST_ADD, "pod-b", 3);
+	other = harness_request_numbered(&h, REQUEST_ADD, "pod-b", 3);
 	CHECK(other.code == ANSWER_OK && other.ip != first.ip);
-	door_done(&door);
+	harness_done(&h);
 }
 
 TEST(del_frees_and_repeats)
 {
-	struct door door;
+	struct harness h;
 	struct answer added, gone;
 
-	created(&door);
-	added = door_ask(&door, REQUEST_ADD, "pod-a");
+	created(&h);
+	added = harness_request(&h, REQUEST_ADD, "pod-a");
 	for (int i = 0; i < 3; i++) {
-		gone = door_ask(&door, REQUEST_DEL, "pod-a");
-		CHECK_UINT(door.n_answers, 1);
+		gone = harness_request(&h, REQUEST_DEL, "pod-a");
+		CHECK_UINT(h.n_answers, 1);
 		CHECK_INT(gone.code, ANSWER_OK);
 	}
-	CHECK_UINT(door.n_unwires, 1);
-	CHECK(door_ask(&door, REQUEST_ADD, "pod-a").ip != added.ip);
-	door_done(&door);
+	CHECK_UINT(h.n_unwires, 1);
+	CHECK(harness_request(&h, REQUEST_ADD, "pod-a").ip != added.ip);
+	harness_done(&h);
 }
 
 TEST(a_full_run_directory_refuses)
 {
-	struct door door;
+	struct harness h;
 	struct answer refused, added;
 
-	created(&door);
-	door.refused_stores = 1 << STORE_PODS;
-	refused = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
+	created(&h);
+	h.refused_stores = 1 << STORE_PODS;
+	refused = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(refused.code, ANSWER_IO);
 	CHECK(strstr(refused.text, "no space left") != NULL);
-	CHECK_UINT(door.n_wires, 0);
-	door.refused_stores = 0;
-	added = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
+	CHECK_UINT(h.n_wires, 0);
+	h.refused_stores = 0;
+	added = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(added.code, ANSWER_OK);
-	CHECK_INT(door_ask(&door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
-	door_done(&door);
+	CHECK_INT(harness_request(&h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
+	harness_done(&h);
 }
 
 TEST(what_the_kernel_refuses_is_undone)
 {
-	struct door door;
+	struct harness h;
 	struct answer refused;
 	struct inspect_pod pods[4];
 
-	created(&door);
-	door.refuse_wires = true;
-	refused = door_ask(&door, REQUEST_ADD, "pod-a");
+	created(&h);
+	h.refuse_wires = true;
+	refused = harness_request(&h, REQUEST_ADD, "pod-a");
 	CHECK_INT(refused.code, ANSWER_FAILED);
 	CHECK(strstr(refused.text, "eth0 exists") != NULL);
-	CHECK_UINT(core_inspect_pods(door.core, pods, 4), 0);
-	door_done(&door);
+	CHECK_UINT(core_inspect_pods(h.core, pods, 4), 0);
+	harness_done(&h);
 }
 
 /* Its disk knows the cluster with this range and these blocks. */
 static void dies_of(struct prefix range, uint8_t block_len, const char *why)
 {
-	struct door door;
+	struct harness h;
 	struct record record = {
 		.type = RECORD_NODE,
 		.node = { .cluster = { { 0xc1 } }, .range = range, .block_len = block_len }
 	};
 
-	door_init_alone(&door);
-	door_step(&door, (struct event){ .type = EVENT_SAVED, .saved = &record });
-	door_start(&door);
-	CHECK(door_said(&door, why));
-	door_done(&door);
+	harness_init_alone(&h);
+	harness_step(&h, (struct event){ .type = EVENT_SAVED, .saved = &record });
+	harness_start(&h);
+	CHECK(harness_logged(&h, why));
+	harness_done(&h);
 }
 
 TEST(what_the_disk_knows_wins)
@@ -127,129 +127,129 @@ TEST(what_the_disk_knows_wins)
 /* kill -9: the next life reads the same records, in the same boot, and needs nobody. */
 TEST(goes_on_after_a_crash)
 {
-	struct door door;
+	struct harness h;
 	struct answer added, again;
 
-	created(&door);
-	added = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
-	crash(&door);
-	again = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
+	created(&h);
+	added = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
+	crash(&h);
+	again = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(again.code, ANSWER_OK);
 	CHECK_UINT(again.ip, added.ip);
-	CHECK(door.wire.replace);
-	again = door_ask(&door, REQUEST_ADD, "pod-b");
+	CHECK(h.wire.replace);
+	again = harness_request(&h, REQUEST_ADD, "pod-b");
 	CHECK(again.code == ANSWER_OK && again.ip != added.ip);
-	door_done(&door);
+	harness_done(&h);
 }
 
 /* The request of the crashed life comes again and the kernel refuses: what that life had made must
  * go too. */
 TEST(a_failed_repeat_leaves_nothing)
 {
-	struct door door;
+	struct harness h;
 
-	created(&door);
-	(void)door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
-	crash(&door);
-	door.refuse_wires = true;
-	CHECK_INT(door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1).code, ANSWER_FAILED);
-	CHECK_UINT(door.n_unwires, 1);
-	door_done(&door);
+	created(&h);
+	(void)harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
+	crash(&h);
+	h.refuse_wires = true;
+	CHECK_INT(harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1).code, ANSWER_FAILED);
+	CHECK_UINT(h.n_unwires, 1);
+	harness_done(&h);
 }
 
 /* The same records in another boot: no address is given on the word of the disk. */
 TEST(a_reboot_asks_first)
 {
-	struct door door;
+	struct harness h;
 
-	created(&door);
-	door.settings.boot = boot_of(77);
-	crash(&door);
-	CHECK_UINT(core_inspect_epoch(door.core), 0);
-	door_ask(&door, REQUEST_ADD, "pod-b");
-	CHECK_UINT(door.n_answers, 0);
-	door_wait(&door, 5000);
-	CHECK_UINT(door.n_answers, 1);
-	CHECK_INT(door.answer.code, ANSWER_TRY_LATER);
-	door_done(&door);
+	created(&h);
+	h.settings.boot = boot_of(77);
+	crash(&h);
+	CHECK_UINT(core_inspect_epoch(h.core), 0);
+	harness_request(&h, REQUEST_ADD, "pod-b");
+	CHECK_UINT(h.n_answers, 0);
+	harness_wait(&h, 5000);
+	CHECK_UINT(h.n_answers, 1);
+	CHECK_INT(h.answer.code, ANSWER_TRY_LATER);
+	harness_done(&h);
 }
 
-static void underlay(struct door *door, bool have)
+static void underlay(struct harness *h, bool have)
 {
 	struct underlay underlay = { .have = have,
-				     .ip = ip_from4(0xc0000200 + DOOR_SELF),
+				     .ip = ip_from4(0xc0000200 + SELF),
 				     .ifindex = 2,
 				     .dev = "eth0",
 				     .mtu = 1500,
 				     .text = "eth0 has no address" };
 
-	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+	harness_step(h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }
 
 /* Its row says where it listens: with half an endpoint no other node could take the ledger. */
 TEST(a_creator_waits_for_an_address)
 {
-	struct door door;
+	struct harness h;
 
-	door_init_alone(&door);
-	door.no_address = true;
-	door_start(&door);
-	door_wait(&door, 5000);
-	CHECK_UINT(core_inspect_epoch(door.core), 0);
-	underlay(&door, true);
-	door_wait(&door, 1000);
-	CHECK_UINT(core_inspect_epoch(door.core), 2);
-	door_done(&door);
+	harness_init_alone(&h);
+	h.no_address = true;
+	harness_start(&h);
+	harness_wait(&h, 5000);
+	CHECK_UINT(core_inspect_epoch(h.core), 0);
+	underlay(&h, true);
+	harness_wait(&h, 1000);
+	CHECK_UINT(core_inspect_epoch(h.core), 2);
+	harness_done(&h);
 }
 
 /* Status and probes say what an ADD would meet. */
-static void ready_is_what_an_add_meets(struct door *door, bool ready, const char *why)
+static void ready_is_what_an_add_meets(struct harness *h, bool ready, const char *why)
 {
-	struct answer status = door_ask(door, REQUEST_STATUS, ""), add;
+	struct answer status = harness_request(h, REQUEST_STATUS, ""), add;
 	static uint64_t number = 1000;
 	char id[16];
 
-	CHECK_UINT(door->n_answers, 1);
+	CHECK_UINT(h->n_answers, 1);
 	CHECK((status.status->state == AGENT_IS_READY) == ready);
 	snprintf(id, sizeof(id), "pod-%u", (unsigned)++number);
-	add = door_ask_numbered(door, REQUEST_ADD, id, number);
-	CHECK_UINT(door->n_answers, 1);
+	add = harness_request_numbered(h, REQUEST_ADD, id, number);
+	CHECK_UINT(h->n_answers, 1);
 	CHECK_INT(add.code == ANSWER_OK, ready);
 	CHECK(strstr(add.text, why) != NULL);
 }
 
 TEST(no_pod_without_an_underlay)
 {
-	struct door door;
+	struct harness h;
 
-	created(&door);
-	ready_is_what_an_add_meets(&door, true, "");
-	underlay(&door, false);
-	ready_is_what_an_add_meets(&door, false, "eth0 has no address");
-	CHECK_INT(door_ask(&door, REQUEST_DEL, "pod-1001").code, ANSWER_OK);
-	underlay(&door, true);
-	ready_is_what_an_add_meets(&door, true, "");
-	door.refused_stores = 1 << STORE_PODS;
-	CHECK_INT(door_ask(&door, REQUEST_ADD, "pod-x").code, ANSWER_IO);
-	ready_is_what_an_add_meets(&door, false, "no space left");
-	door_done(&door);
+	created(&h);
+	ready_is_what_an_add_meets(&h, true, "");
+	underlay(&h, false);
+	ready_is_what_an_add_meets(&h, false, "eth0 has no address");
+	CHECK_INT(harness_request(&h, REQUEST_DEL, "pod-1001").code, ANSWER_OK);
+	underlay(&h, true);
+	ready_is_what_an_add_meets(&h, true, "");
+	h.refused_stores = 1 << STORE_PODS;
+	CHECK_INT(harness_request(&h, REQUEST_ADD, "pod-x").code, ANSWER_IO);
+	ready_is_what_an_add_meets(&h, false, "no space left");
+	harness_done(&h);
 }
 
 /* Asking again and again for what is not there would make a version of the ledger each time. */
 TEST(a_full_range_is_asked_once)
 {
-	struct door door;
+	struct harness h;
 	uint64_t version;
 
-	door_init_alone(&door);
-	door.settings.range.len = 24;
-	door.settings.first_blocks = 16;
-	door_start(&door);
-	door_wait(&door, 20000);
-	CHECK_UINT(core_inspect_view(door.core)->config.range.len, 24);
-	version = core_inspect_view(door.core)->version;
-	door_wait(&door, 60000);
-	CHECK_UINT(core_inspect_view(door.core)->version, version);
-	CHECK_INT(door_ask(&door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	door_done(&door);
+	harness_init_alone(&h);
+	h.settings.range.len = 24;
+	h.settings.first_blocks = 16;
+	harness_start(&h);
+	harness_wait(&h, 20000);
+	CHECK_UINT(core_inspect_view(h.core)->config.range.len, 24);
+	version = core_inspect_view(h.core)->version;
+	harness_wait(&h, 60000);
+	CHECK_UINT(core_inspect_view(h.core)->version, version);
+	CHECK_INT(harness_request(&h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	harness_done(&h);
 }

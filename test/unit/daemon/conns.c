@@ -2,8 +2,8 @@
 /* Sockets and handshake together: an agent without a core dials itself. */
 #include "daemon/conns.h"
 
-#include "conns.h"
-#include "io_fixture.h"
+#include "lib/conn_pair.h"
+#include "lib/io_fixture.h"
 
 static struct world {
 	struct agent agent;

@@ -2,7 +2,7 @@
 /* Waiting: longer each time, never all at the same moment, as long as one is asked to. */
 #include "kube/request.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 enum { TRIES = 200 };
 

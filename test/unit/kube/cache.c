@@ -5,7 +5,7 @@
 #include "base/array.h"
 #include "base/prng.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static struct k8s_item made(const char *name, const char *uid, uint32_t address)
 {
@@ -40,7 +40,7 @@ static const char *list(const struct cache *nodes, bool unsent)
 	return text;
 }
 
-TEST(tells_what_changes)
+TEST(sends_what_changes)
 {
 	struct cache nodes;
 
@@ -67,7 +67,7 @@ TEST(tells_what_changes)
 	cache_done(&nodes);
 }
 
-TEST(removes_only_whom_it_knows)
+TEST(removes_only_known_nodes)
 {
 	struct cache nodes;
 
@@ -103,7 +103,7 @@ TEST(another_machine_under_the_same_name)
 	cache_done(&nodes);
 }
 
-TEST(keeps_the_condition_to_itself)
+TEST(does_not_send_the_condition)
 {
 	struct k8s_item node = made("a", "ua", 1);
 	struct cache nodes;
@@ -117,7 +117,7 @@ TEST(keeps_the_condition_to_itself)
 	cache_done(&nodes);
 }
 
-TEST(tells_page_by_page)
+TEST(sends_page_by_page)
 {
 	const struct cache_item *page[3];
 	struct cache nodes;

@@ -6,7 +6,7 @@
 #include <zlib.h>
 
 #include "base/array.h"
-#include "kube_world.h"
+#include "lib/kube_world.h"
 
 #define TYPE(name)   WEFT__LOCAL__CALL__TYPE__##name
 #define RESULT(name) WEFT__LOCAL__CALLED__RESULT__##name
@@ -32,7 +32,7 @@ static const char *ask(Weft__Local__Call__Type type, const char *replaces)
 static const Weft__Local__Called *answer(Weft__Local__Call__Type type, unsigned code,
 					 const char *body)
 {
-	struct reply reply = world_answer(code, body);
+	struct reply reply = kube_world_answer(code, body);
 
 	ask(type, "7");
 	return call_ended(&call, &reply, &world_context, &world.arena);
@@ -40,19 +40,19 @@ static const Weft__Local__Called *answer(Weft__Local__Call__Type type, unsigned 
 
 TEST(only_the_head_may_come_from_a_cache)
 {
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	CHECK_STR(ask(TYPE(READ_HEAD), ""), "GET " MAPS "/weft-ledger?resourceVersion=0");
 	CHECK(world.request.metadata_only);
 	CHECK_STR(ask(TYPE(READ_LEDGER), ""), "GET " MAPS "/weft-ledger");
 	CHECK_STR(ask(TYPE(READ_LEASE), ""), "GET " LEASES "/weft-leader");
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(a_write_names_what_it_replaces)
 {
 	const Weft__Local__Called *read;
 
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	CHECK_STR(ask(TYPE(WRITE_LEDGER), ""), "POST " MAPS);
 	CHECK_STR(ask(TYPE(WRITE_LEDGER), "41"), "PUT " MAPS "/weft-ledger");
 	read = answer(TYPE(READ_LEDGER), 200, world.request.body);
@@ -66,7 +66,7 @@ TEST(a_write_names_what_it_replaces)
 	read = answer(TYPE(READ_LEASE), 200, world.request.body);
 	CHECK_STR(read->revision, "42");
 	CHECK_STR(read->holder, "n1");
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(only_the_api_server_says_absent_or_changed)
@@ -85,7 +85,7 @@ TEST(only_the_api_server_says_absent_or_changed)
 		{ 200, "{}", RESULT(FAILED), RESULT(FAILED) },
 	};
 
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		CHECK_INT(answer(TYPE(READ_LEDGER), rows[i].code, rows[i].body)->result,
 			  rows[i].of_read);
@@ -97,7 +97,7 @@ TEST(only_the_api_server_says_absent_or_changed)
 			  ->text,
 		  "the API server at https://10.96.0.1:443 forbids us to write the Lease "
 		  "weft-leader (403: no)");
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 /* Of so many zeroes, stored without the last `cut` bytes. */
@@ -120,11 +120,11 @@ static size_t length_read(uInt len, size_t cut)
 	return read->value.len;
 }
 
-TEST(a_bomb_or_a_unreachable_value_is_empty)
+TEST(an_oversized_or_damaged_value_is_empty)
 {
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	CHECK_UINT(length_read(WEFT_LEDGER_MAX, 0), WEFT_LEDGER_MAX);
 	CHECK_UINT(length_read(WEFT_LEDGER_MAX + 1, 0), 0);
 	CHECK_UINT(length_read(100, 1), 0);
-	world_done(&world);
+	kube_world_done(&world);
 }

@@ -2,7 +2,7 @@
 /* NetworkUnavailable=False: when it is set, and how often. */
 #include "kube/own_node.h"
 
-#include "kube_world.h"
+#include "lib/kube_world.h"
 
 static struct world world;
 static struct condition condition;
@@ -19,7 +19,7 @@ static void put(const char *uid, bool network_up)
 
 static void begin(void)
 {
-	world_init(&world, 3);
+	kube_world_init(&world, 3);
 	nodes = (struct cache){ 0 };
 	condition = (struct condition){ .context = &world_context };
 	ready = true;
@@ -28,7 +28,7 @@ static void begin(void)
 static void end(void)
 {
 	cache_done(&nodes);
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 static bool asks(void)
@@ -39,7 +39,7 @@ static bool asks(void)
 
 static void answer(unsigned code)
 {
-	struct reply reply = world_answer(code, "{}");
+	struct reply reply = kube_world_answer(code, "{}");
 
 	own_node_condition_ended(&condition, world.now, &reply);
 }
@@ -67,7 +67,7 @@ TEST(sets_it_when_the_agent_is_ready)
 	CHECK(!asks()); /* one at a time */
 	answer(200);
 	put("u", true);
-	world_wait(&world, 1000000);
+	kube_world_wait(&world, 1000000);
 	CHECK(!asks());
 	end();
 }
@@ -78,14 +78,14 @@ TEST(a_minute_without_the_agent_makes_it_true)
 	put("u", true);
 	CHECK(!asks());
 	ready = false;
-	world_wait(&world, 59000);
+	kube_world_wait(&world, 59000);
 	CHECK(!asks());
-	world_wait(&world, 1000);
+	kube_world_wait(&world, 1000);
 	REQUIRE(asks());
 	CHECK(strstr(world.request.body, "\"True\""));
 	answer(200);
 	cache_put(&nodes, &(struct k8s_item){ .name = "n1", .uid = "u", .network_ours = true });
-	world_wait(&world, 100000);
+	kube_world_wait(&world, 100000);
 	CHECK(!asks());
 	ready = true;
 	REQUIRE(asks());
@@ -135,7 +135,7 @@ static void waits_longer_each_time(unsigned code)
 	for (int i = 0; i < 12; i++) {
 		for (ms = 0; !asks(); ms += 50) {
 			REQUIRE(ms <= BACKOFF_MAX_MS);
-			world_wait(&world, 50);
+			kube_world_wait(&world, 50);
 		}
 		answer(code);
 		CHECK_INT(condition.failure.kind, code == 200 ? FAILURE_NONE : FAILURE_FORBIDDEN);

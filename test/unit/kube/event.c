@@ -2,7 +2,7 @@
 /* How often the Event about lost pods is written. test/kube/test_kube_store.py reads a real one. */
 #include "kube/own_node.h"
 
-#include "kube_world.h"
+#include "lib/kube_world.h"
 
 static struct world world;
 static struct notice notice = { .context = &world_context };
@@ -10,9 +10,9 @@ static struct notice notice = { .context = &world_context };
 static bool writes_after(int64_t ms, const char *text, unsigned code)
 {
 	struct cache_item node = { .name = (char *)"n1", .uid = "u1" };
-	struct reply reply = world_answer(code, "{}");
+	struct reply reply = kube_world_answer(code, "{}");
 
-	world_wait(&world, ms);
+	kube_world_wait(&world, ms);
 	if (!own_node_notice_request(&notice, world.now, 0, text, &node, &world.arena,
 				     &world.request))
 		return false;
@@ -22,7 +22,7 @@ static bool writes_after(int64_t ms, const char *text, unsigned code)
 
 TEST(one_event_is_written_once_a_minute_at_most)
 {
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	CHECK(!own_node_notice_request(&notice, world.now, 0, "a", NULL, &world.arena,
 				       &world.request));
 	CHECK(!writes_after(0, "", 201));
@@ -35,5 +35,5 @@ TEST(one_event_is_written_once_a_minute_at_most)
 	CHECK(!writes_after(NOTICE_REFRESH_MS - 1, "b", 200));
 	CHECK(writes_after(1, "b", 200));
 	CHECK(!writes_after(NOTICE_REFRESH_MS, "", 200));
-	world_done(&world);
+	kube_world_done(&world);
 }

@@ -5,21 +5,21 @@
 #include <stdarg.h>
 
 #include "base/array.h"
-#include "kube_world.h"
+#include "lib/kube_world.h"
 
 static struct world world;
 static struct informer informer;
 
 static void begin(void)
 {
-	world_init(&world, 5);
+	kube_world_init(&world, 5);
 	informer_init(&informer, KUBE_NODES, &world_context);
 }
 
 static void end(void)
 {
 	informer_done(&informer);
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 /* Something to ask now? */
@@ -55,7 +55,7 @@ static bool asks_for(const char *part)
 
 static void answer(unsigned code, const char *body)
 {
-	struct reply reply = world_answer(code, body);
+	struct reply reply = kube_world_answer(code, body);
 
 	informer_ended(&informer, world.now, &reply);
 }
@@ -168,7 +168,7 @@ TEST(goes_on_where_a_watch_ended)
 	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
 		CHECK(piece(i % 2 ? BOOKMARK("201") : BOOKMARK("200")));
 		CHECK(piece("half a li"));
-		world_wait(&world, ways[i].after_ms);
+		kube_world_wait(&world, ways[i].after_ms);
 		ends(ways[i].end, 200);
 		CHECK(wait_for_request() <= 500);
 		asks_for(i % 2 ? "resourceVersion=201" : "resourceVersion=200");
@@ -183,13 +183,13 @@ TEST(notices_silence)
 	begin_watching();
 	/* nothing has happened yet, so there is nothing to say */
 	CHECK(instant_is_never(informer_deadline(&informer)));
-	world_wait(&world, INFORMER_SILENCE_MS + 1);
+	kube_world_wait(&world, INFORMER_SILENCE_MS + 1);
 	CHECK(!informer_is_silent(&informer, world.now));
 	CHECK(piece(BOOKMARK("150")));
-	world_wait(&world, INFORMER_SILENCE_MS - 1);
+	kube_world_wait(&world, INFORMER_SILENCE_MS - 1);
 	CHECK(!informer_is_silent(&informer, world.now));
 	CHECK_INT(instant_diff_ms(informer_deadline(&informer), world.now), 1);
-	world_wait(&world, 1);
+	kube_world_wait(&world, 1);
 	CHECK(informer_is_silent(&informer, world.now));
 	ends(REPLY_STOPPED, 200);
 	/* of the next one nothing is known */
@@ -267,7 +267,7 @@ TEST(lists_anew_after_410)
 
 TEST(waits_as_asked)
 {
-	struct reply reply = world_answer(429, "{}");
+	struct reply reply = kube_world_answer(429, "{}");
 	int64_t ms;
 
 	begin();
@@ -325,7 +325,7 @@ TEST(does_not_watch_without_a_pause)
 	}
 	CHECK(ms >= BACKOFF_MAX_MS / 2);
 	/* one that lives makes up for it */
-	world_wait(&world, 10000);
+	kube_world_wait(&world, 10000);
 	ends(REPLY_CUT, 200);
 	CHECK(wait_for_request() <= 500);
 	end();
@@ -365,7 +365,7 @@ TEST(lists_anew_after_nonsense)
 TEST(a_watch_that_is_refused)
 {
 	begin_watching();
-	world_wait(&world, 300000);
+	kube_world_wait(&world, 300000);
 	ends(REPLY_ANSWERED, 200);
 	wait_for_request();
 	answer(403, "{\"kind\":\"Status\",\"message\":\"no watch\"}");
@@ -376,7 +376,7 @@ TEST(a_watch_that_is_refused)
 	informer_began(&informer, world.now);
 	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	/* what no API server says of a watch: begin with a list */
-	world_wait(&world, 300000);
+	kube_world_wait(&world, 300000);
 	ends(REPLY_ANSWERED, 200);
 	wait_for_request();
 	answer(400, "{}");
@@ -418,7 +418,7 @@ TEST(goes_on_when_the_api_server_was_away)
 TEST(lists_at_once_when_it_was_away_for_long)
 {
 	begin_watching();
-	world_wait(&world, 60000);
+	kube_world_wait(&world, 60000);
 	ends(REPLY_CUT, 200);
 	for (int i = 0; i < 12; i++) {
 		wait_for_request();
@@ -434,7 +434,7 @@ TEST(lists_at_once_when_it_was_away_for_long)
 
 static void list_fails(enum reply_end how, unsigned code, const char *body, enum failure_kind kind)
 {
-	struct reply reply = world_answer(code, body);
+	struct reply reply = kube_world_answer(code, body);
 
 	begin();
 	wait_for_request();

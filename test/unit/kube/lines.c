@@ -4,7 +4,7 @@
 
 #include "base/prng.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static enum lines_found next(struct lines *lines, struct bytes *piece, char *ret)
 {

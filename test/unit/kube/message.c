@@ -2,7 +2,7 @@
 /* weft-kube's questions and the agent's answers, through the wire. */
 #include "kube/message.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static Weft__Local__Request *through_the_wire(const struct message *message)
 {
@@ -24,7 +24,7 @@ static Weft__Local__Request *through_the_wire(const struct message *message)
 	return back;
 }
 
-TEST(tells_nodes)
+TEST(encodes_nodes)
 {
 	char first[] = "n1", second[] = "n2";
 	struct cache_item nodes[2] = {
@@ -56,7 +56,7 @@ TEST(tells_nodes)
 	weft__local__request__free_unpacked(request, NULL);
 }
 
-TEST(tells_nothing)
+TEST(encodes_an_empty_message)
 {
 	Weft__Local__Request *request = through_the_wire(&(struct message){ .failure = "" });
 

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "check.h"
+#include "lib/check.h"
 
 enum { ARGUMENTS_MAX = 12 };
 

@@ -2,7 +2,7 @@
 /* Each way to fail is a sentence: where, what happened, what to do. */
 #include "kube/request.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 #define URL        "https://10.96.0.1:443"
 #define SERVER     "the API server at " URL
@@ -115,7 +115,7 @@ TEST(content)
 	CHECK(strstr(failure.text, "has more than 16384 nodes"));
 }
 
-TEST(who_must_act)
+TEST(failures_that_need_an_operator)
 {
 	CHECK(request_failure_is_transient(FAILURE_NONE) &&
 	      request_failure_is_transient(FAILURE_UNAVAILABLE) &&

@@ -3,7 +3,7 @@
 #include "kube/own_node.h"
 
 #include "base/array.h"
-#include "kube_world.h"
+#include "lib/kube_world.h"
 
 #define NODE(conditions)                                                                          \
 	"{\"kind\":\"Node\",\"metadata\":{\"name\":\"n1\",\"uid\":\"u\",\"resourceVersion\":"     \
@@ -17,7 +17,7 @@ static struct reset reset;
 
 static void begin(void)
 {
-	world_init(&world, 7);
+	kube_world_init(&world, 7);
 	reset = (struct reset){ .context = &world_context };
 }
 
@@ -38,7 +38,7 @@ static void must_ask(const char *method)
 
 static void answer(unsigned code, const char *body)
 {
-	struct reply reply = world_answer(code, body);
+	struct reply reply = kube_world_answer(code, body);
 
 	own_node_reset_ended(&reset, world.now, &reply);
 }
@@ -58,9 +58,9 @@ static void begin_reading(void)
 static void must_be_over(void)
 {
 	CHECK_INT(reset.state, RESET_OVER);
-	world_wait(&world, 3600 * 1000);
+	kube_world_wait(&world, 3600 * 1000);
 	CHECK(!asks());
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(removes_ours)
@@ -135,7 +135,7 @@ TEST(waits_until_weft_is_gone)
 		answer(200, "{\"kind\":\"ClusterRoleBinding\"}");
 		CHECK_INT(reset.failure.kind, FAILURE_NONE);
 		CHECK(!asks());
-		world_wait(&world, RESET_POLL_MS);
+		kube_world_wait(&world, RESET_POLL_MS);
 	}
 	REQUIRE(asks());
 	answer(403, "{\"kind\":\"Status\",\"code\":403,\"message\":\"no\"}");
@@ -145,5 +145,5 @@ TEST(waits_until_weft_is_gone)
 	answer(404, "{}");
 	CHECK_INT(reset.failure.kind, FAILURE_NONE);
 	CHECK_INT(reset.state, RESET_READING);
-	world_done(&world);
+	kube_world_done(&world);
 }

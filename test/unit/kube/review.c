@@ -2,7 +2,7 @@
 /* Which answers of the API server prove a node, and which prove that a Node is gone. */
 #include "kube/call.h"
 
-#include "kube_world.h"
+#include "lib/kube_world.h"
 
 #define RESULT(name) WEFT__LOCAL__FINDING__RESULT__##name
 
@@ -20,7 +20,7 @@ static bool asks(const char *token, const char *node)
 
 static Weft__Local__Finding__Result finding(const char *token, unsigned code, const char *body)
 {
-	struct reply reply = world_answer(code, body);
+	struct reply reply = kube_world_answer(code, body);
 
 	REQUIRE(asks(token, "n2"));
 	call_question_ended(&question, &reply, &world_context, &failure);
@@ -43,7 +43,7 @@ static Weft__Local__Finding__Result review(const char *valid, const char *audien
 
 TEST(only_an_agents_pod_proves_its_node)
 {
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	CHECK_INT(review("true", "weft", "weft:weft", "n3"), RESULT(YES));
 	CHECK(strstr(world.request.body, "{\"audiences\":[\"weft\"],\"token\":\"a.b.c\"}"));
 	CHECK_STR(question.finding.node, "n3");
@@ -57,26 +57,26 @@ TEST(only_an_agents_pod_proves_its_node)
 	CHECK_INT(finding("a.b.c", 500, "{\"kind\":\"Status\",\"message\":\"a.b.c\"}"),
 		  RESULT(FAILED));
 	CHECK(*failure.text && !strstr(failure.text, "a.b.c"));
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(only_the_api_server_says_gone)
 {
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	CHECK_INT(finding("", 200, "{}"), RESULT(YES));
 	CHECK_STR(world.request.path, "/api/v1/nodes/n2");
 	CHECK_INT(finding("", 404, REFUSAL("NotFound", "n2")), RESULT(NO));
 	CHECK_INT(finding("", 404, REFUSAL("NotFound", "")), RESULT(FAILED));
 	CHECK_INT(finding("", 404, "<html>"), RESULT(FAILED));
 	CHECK_INT(finding("", 403, REFUSAL("Forbidden", "n2")), RESULT(FAILED));
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(a_liar_does_not_choose_the_request)
 {
-	world_init(&world, 1);
+	kube_world_init(&world, 1);
 	CHECK(!asks("", "n1/proxy") && !asks("", "..") && !asks("", "n?watch=1") && !asks("", ""));
 	CHECK(!asks("a\nb", ""));
 	CHECK_INT(question.state, QUESTION_ANSWERED);
-	world_done(&world);
+	kube_world_done(&world);
 }

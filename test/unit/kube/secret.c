@@ -2,7 +2,7 @@
 /* The cluster's Secret as the minutes pass: changed, deleted, damaged. */
 #include "kube/secret.h"
 
-#include "kube_world.h"
+#include "lib/kube_world.h"
 
 #define SECRET(base64) "{\"kind\":\"Secret\",\"data\":{\"secret\":\"" base64 "\"}}"
 #define ONE            SECRET("b25lCg==")
@@ -20,7 +20,7 @@ static bool asks(void)
 
 static void exchange(const char *method, unsigned code, const char *body)
 {
-	struct reply reply = world_answer(code, body);
+	struct reply reply = kube_world_answer(code, body);
 
 	REQUIRE(asks());
 	CHECK_STR(world.request.method, method);
@@ -34,7 +34,7 @@ static bool holds(const char *file)
 
 static void begin(void)
 {
-	world_init(&world, 3);
+	kube_world_init(&world, 3);
 	secret = (struct secret){ .context = &world_context };
 	CHECK(holds(""));
 	exchange("GET", 200, ONE);
@@ -44,7 +44,7 @@ static void begin(void)
 static void next_minute(unsigned code, const char *body)
 {
 	CHECK(!asks());
-	world_wait(&world, SECRET_AGAIN_MS * 11 / 10);
+	kube_world_wait(&world, SECRET_AGAIN_MS * 11 / 10);
 	exchange("GET", code, body);
 }
 
@@ -53,7 +53,7 @@ TEST(follows_a_change)
 	begin();
 	next_minute(200, TWO);
 	CHECK(holds("two\n"));
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(replaces_a_deleted_one)
@@ -64,7 +64,7 @@ TEST(replaces_a_deleted_one)
 	CHECK(holds("one\n"));
 	exchange("GET", 200, world.request.body);
 	CHECK(holds("ab000000000000000000000000000000000000000000000000000000000000cd\n"));
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(keeps_the_last_good_file)
@@ -81,7 +81,7 @@ TEST(keeps_the_last_good_file)
 	CHECK(holds("one\n"));
 	next_minute(200, ONE);
 	CHECK_INT(secret.failure.kind, FAILURE_NONE);
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 /* A quota; or somebody deletes it again and again. */
@@ -102,7 +102,7 @@ TEST(does_not_create_without_a_pause)
 		exchange("GET", 404, "{}");
 	}
 	CHECK(instant_diff_ms(world.now, began) > 15 * 10000);
-	world_done(&world);
+	kube_world_done(&world);
 }
 
 TEST(never_creates_an_own_one)
@@ -116,5 +116,5 @@ TEST(never_creates_an_own_one)
 	next_minute(200, TWO);
 	CHECK_INT(secret.failure.kind, FAILURE_NONE);
 	CHECK(holds("two\n"));
-	world_done(&world);
+	kube_world_done(&world);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The checks. Their counters belong to the process, because each test has a process of its own. */
-#include "check.h"
+#include "lib/check.h"
 
 static const char *test_name = "main";
 static unsigned long checks, failures;

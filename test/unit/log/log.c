@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "check.h"
+#include "lib/check.h"
 
 struct world {
 	struct log log;

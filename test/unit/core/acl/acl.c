@@ -5,7 +5,7 @@
  * WEFT_WORLDS sets the number of worlds.
  */
 #include "base/prng.h"
-#include "policy_world.h"
+#include "lib/acl_world.h"
 
 enum { PODS = 10, SPACES = 3, RULES = 5, ITEMS_MAX = 4096 };
 
@@ -165,15 +165,15 @@ static void change_fact(size_t slot, bool tiers)
 	fact->held = below(20) == 0;
 	fact->ip = POD(slot >= LOCAL && slot < NODE ? 1 + below(2 * PODS) : 1 + slot % PODS);
 	if (slot < NODE && below(8) > 0)
-		fact->kind = kind_of(fact->ns, labels,
-				     PICK("", "{'name':'a','containerPort':1}",
-					  "{'name':'a','containerPort':2},{'name':'a',"
-					  "'containerPort':3,'protocol':'UDP'}",
-					  "{'name':'b','containerPort':3}"));
+		fact->kind = packed_identity(fact->ns, labels,
+					     PICK("", "{'name':'a','containerPort':1}",
+						  "{'name':'a','containerPort':2},{'name':'a',"
+						  "'containerPort':3,'protocol':'UDP'}",
+						  "{'name':'b','containerPort':3}"));
 	else if (below(4) == 0)
 		fact->ns = "";
 	if (fact->there)
-		fact->outside = address(PICK("192.0.2.1", "192.0.2.2", "2001:db8::1"));
+		fact->outside = parse_address(PICK("192.0.2.1", "192.0.2.2", "2001:db8::1"));
 	if (slot >= SPACE && slot < POLICY)
 		fact->object = namespace_of(TEXT("n%zu", slot - SPACE), labels);
 	else if (slot >= POLICY && slot < SETTINGS)
@@ -328,7 +328,7 @@ static bool follows(const struct filter *other)
 static void check_listed_changes(void)
 {
 	if (acl_changed(policies)) {
-		lend();
+		export_filter();
 		if (filter.too_many)
 			copy_filter(&followed, &filter);
 		for (size_t i = 0; i < filter.n_changes; i++)
@@ -370,7 +370,7 @@ static void check_flow(size_t seen[static 2])
 		flow.from = ip6_of(prefix6_now(), RANGE, from);
 		flow.to = ip6_of(prefix6_now(), RANGE, to);
 	}
-	evaluation = judge(flow);
+	evaluation = evaluate_flow(flow);
 	refused = (is_enforced(from) && !evaluation.sides[EGRESS].allowed) ||
 		  (is_enforced(to) && !evaluation.sides[INGRESS].allowed);
 	CHECK(filter.refuses(filter.state, &flow) == refused);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the filter shares, lists and admits not to know. */
-#include "policy_world.h"
+#include "lib/acl_world.h"
 
 #define FROM_WEB \
 	"'podSelector':{},'ingress':[{'from':[{'podSelector':{'matchLabels':{'app':'web'}}}]}]"
@@ -10,7 +10,7 @@ TEST(a_change_lists_what_it_touches_and_no_more)
 	begin_world();
 	put_local(1, "a", "", "");
 	put_policy("a", "p", FROM_WEB);
-	lend();
+	export_filter();
 	CHECK(filter.too_many && !acl_changed(policies));
 	put_remotes(64, 1, "a", "'app':'db'");
 	put_policy("b", "p", FROM_WEB);
@@ -18,11 +18,11 @@ TEST(a_change_lists_what_it_touches_and_no_more)
 	CHECK(!acl_changed(policies));
 	put_policy("a", "p", FROM_WEB);
 	put_remotes(64, 1, "a", "'app':'web'");
-	lend();
+	export_filter();
 	REQUIRE(filter.n_changes == 1);
 	CHECK(filter.changes[0].what == FILTER_ELEMENT && filter.changes[0].element.ip == POD(64));
 	put_local(2, "a", "'app':'db'", "");
-	lend();
+	export_filter();
 	CHECK(filter.n_changes == 1 && filter.changes[0].what == FILTER_POD);
 	CHECK_UINT(chain_of(1, INGRESS).id, chain_of(2, INGRESS).id);
 }
@@ -33,7 +33,7 @@ TEST(a_new_pod_is_never_shown_without_its_chains)
 
 	begin_world();
 	put_policy("a", "p", FROM_WEB);
-	lend();
+	export_filter();
 	put_local(1, "a", "", "");
 	CHECK(!filter.pod(filter.state, "we1", &pod) &&
 	      !filter.next_pod(filter.state, &(size_t){ 0 }, &pod));
@@ -68,12 +68,12 @@ TEST(no_refusal_rests_on_what_is_not_known)
 	CHECK(!reaches(64, 1, 80));
 	acl_set_known(policies, POD(64), false);
 	CHECK(acl_changed(policies));
-	lend();
+	export_filter();
 	CHECK(!filter.knows(filter.state, POD(127)) && !filter.refuses(filter.state, &flow));
-	CHECK(!allows(address("10.48.0.64"), pod4(1), PROTOCOL_TCP, 80));
+	CHECK(!allows(parse_address("10.48.0.64"), pod4(1), PROTOCOL_TCP, 80));
 	acl_set_known(policies, POD(64), true);
 	acl_set_local(policies, &(struct local_pod){ "we1", POD(1), "a", .held = true });
-	lend();
+	export_filter();
 	CHECK(!filter.refuses(filter.state, &flow));
 	delete_policy("a", "p");
 	CHECK(chain_of(1, INGRESS).id == 0 && filter.needed);

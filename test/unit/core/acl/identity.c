@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "policy_world.h"
+#include "lib/acl_world.h"
 
 #include "base/array.h"
 
 #define BYTES(text) ((struct bytes){ (const uint8_t *)(text), sizeof(text) - 1 })
 
-TEST(a_kind_has_one_form_and_is_held_once)
+TEST(an_identity_has_one_form_and_is_held_once)
 {
 	struct label labels[] = { { "b", "" }, { "a", "1" } };
 	struct named_port port = { "p", PROTOCOL_TCP, 0x150 };
@@ -32,7 +32,7 @@ TEST(a_kind_has_one_form_and_is_held_once)
 }
 
 /* Each order of release: a pattern may go before its borrowers. */
-TEST(kinds_that_are_alike_share_their_texts)
+TEST(identities_that_are_alike_share_their_texts)
 {
 	enum { N = 3 };
 
@@ -64,18 +64,19 @@ TEST(kinds_that_are_alike_share_their_texts)
 	}
 }
 
-TEST(a_small_kind_keeps_no_large_one_in_memory)
+TEST(a_small_identity_keeps_no_large_one_in_memory)
 {
 	const struct held_identity *large, *small;
 
 	begin_world();
-	large = identity_hold(policies, kind_of("n", TEXT("'app':'%060d','b':'%060d'", 0, 0), ""));
-	small = identity_hold(policies, kind_of("n", TEXT("'app':'%060d'", 0), ""));
+	large = identity_hold(policies,
+			      packed_identity("n", TEXT("'app':'%060d','b':'%060d'", 0, 0), ""));
+	small = identity_hold(policies, packed_identity("n", TEXT("'app':'%060d'", 0), ""));
 	REQUIRE(large && small);
 	CHECK(identity_label(small, "app") != identity_label(large, "app"));
 }
 
-TEST(other_bytes_are_no_kind)
+TEST(other_bytes_are_not_an_identity)
 {
 	const struct bytes bad[] = {
 		{ 0 },
@@ -94,12 +95,12 @@ TEST(other_bytes_are_no_kind)
 	begin_world();
 	for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
 		CHECK(!identity_hold(policies, bad[i]));
-	good = kind_of("n", "'a':'b'", "{'name':'p','containerPort':1}");
+	good = packed_identity("n", "'a':'b'", "{'name':'p','containerPort':1}");
 	while (good.len-- > 0)
 		CHECK(!identity_hold(policies, good));
 }
 
-TEST(a_kind_that_is_too_large_is_not_packed)
+TEST(an_identity_that_is_too_large_is_not_packed)
 {
 	struct label label = { "k" };
 	struct pod_identity kind = { "n", { 1, &label } };
@@ -119,7 +120,7 @@ TEST(unknown_labels_are_not_no_labels)
 	kind = identity_hold_unlabelled(policies, "n");
 	REQUIRE(kind && kind->unlabelled);
 	CHECK(identity_hold(policies, identity_bytes(kind, &arena)) == kind);
-	CHECK(identity_hold(policies, kind_of("n", "", "")) != kind);
+	CHECK(identity_hold(policies, packed_identity("n", "", "")) != kind);
 	CHECK(!identity_hold_unlabelled(policies, "") &&
 	      !identity_hold_unlabelled(policies, TEXT("%064d", 0)));
 }

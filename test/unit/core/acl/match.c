@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Each rule of policy.md 2, asked of the judge and of the filter. */
-#include "policy_world.h"
+#include "lib/acl_world.h"
 
 #include "base/array.h"
 
@@ -10,15 +10,15 @@ enum { WEB = 1, DB, BARE, OTHER_WEB, OTHER_DB, NEW, NODE = 64 };
 #define OF_WEB   "'podSelector':{'matchLabels':{'app':'web'}}"
 #define TEAM_B   "'namespaceSelector':{'matchLabels':{'team':'b'}}"
 #define ONLY_OUT "'policyTypes':['Egress']"
-#define OUTSIDE  address("192.0.2.7")
+#define OUTSIDE  parse_address("192.0.2.7")
 #define TCP      PROTOCOL_TCP
 #define UDP      PROTOCOL_UDP
 
 static void begin(void)
 {
 	begin_world();
-	put(namespace_of("a", "'team':'a'"));
-	put(namespace_of("b", "'team':'b'"));
+	put_object(namespace_of("a", "'team':'a'"));
+	put_object(namespace_of("b", "'team':'b'"));
 	put_local(WEB, "a", "'app':'web','empty':''", "{'name':'main','containerPort':80}");
 	put_local(DB, "a", "'app':'db'",
 		  "{'name':'main','containerPort':5432},"
@@ -67,7 +67,7 @@ TEST(policies_add_up_and_both_ends_must_agree)
 	put_policy("a", "p", OF_DB ",'ingress':[{'ports':[{'port':1}]}]");
 	put_policy("a", "q", OF_DB ",'ingress':[{'ports':[{'port':9}]},{'ports':[{'port':2}]}]");
 	CHECK(reaches(WEB, DB, 1) && reaches(WEB, DB, 2) && !reaches(WEB, DB, 3));
-	ruling = judge((struct flow){ pod4(WEB), pod4(DB), TCP, 2 }).sides[INGRESS];
+	ruling = evaluate_flow((struct flow){ pod4(WEB), pod4(DB), TCP, 2 }).sides[INGRESS];
 	REQUIRE(ruling.reason == RULING_RULE && ruling.rule == 1 && ruling.n_isolating == 2);
 	CHECK_STR(ruling.by->name, "q");
 	CHECK_UINT(chain_of(DB, INGRESS).rules[2].policy, acl_policy_id(ruling.by));
@@ -131,9 +131,9 @@ TEST(a_namespace_that_was_not_heard_of_has_its_name_alone)
 	CHECK(reaches(NEW, DB, 80));
 	acl_expect_namespaces(policies, true);
 	CHECK(!reaches(NEW, DB, 80));
-	put(namespace_of("c", ""));
+	put_object(namespace_of("c", ""));
 	CHECK(reaches(NEW, DB, 80));
-	put(namespace_of("c", "'team':'c'"));
+	put_object(namespace_of("c", "'team':'c'"));
 	CHECK(!reaches(NEW, DB, 80));
 	put_local(NEW, "d", "", "");
 	admit("{'namespaceSelector':{'matchLabels':{'kubernetes.io/metadata.name':'d'}}}");
@@ -174,8 +174,8 @@ TEST(an_exception_holds_for_its_own_block_only)
 	admit("{'ipBlock':{'cidr':'0.0.0.0/0','except':['10.32.0.0/30',"
 	      "'10.32.0.4/32','255.0.0.0/8']}}");
 	CHECK_STR(clients(), "5");
-	CHECK(allows(address("254.255.255.255"), pod4(DB), TCP, 80));
-	CHECK(!allows(address("255.255.255.255"), pod4(DB), TCP, 80));
+	CHECK(allows(parse_address("254.255.255.255"), pod4(DB), TCP, 80));
+	CHECK(!allows(parse_address("255.255.255.255"), pod4(DB), TCP, 80));
 	admit("{'ipBlock':{'cidr':'10.32.0.0/24','except':['10.32.0.0/29']}},"
 	      "{'ipBlock':{'cidr':'10.32.0.3/32'}}");
 	CHECK_STR(clients(), "3");
@@ -203,14 +203,14 @@ TEST(a_block_that_names_a_node_admits_its_address_in_the_range)
 	CHECK(!reaches(NODE, DB, 80));
 	acl_set_node(policies, POD(NODE), OUTSIDE);
 	CHECK(reaches(NODE, DB, 80) && allows(pod6(NODE), pod6(DB), TCP, 80));
-	acl_set_node(policies, POD(NODE), address("2001:db8::7"));
+	acl_set_node(policies, POD(NODE), parse_address("2001:db8::7"));
 	CHECK(!reaches(NODE, DB, 80));
 	acl_set_node(policies, POD(NODE), OUTSIDE);
 	CHECK(reaches(NODE, DB, 80));
 	acl_set_node(policies, POD(NODE), (struct ip){ 0 });
 	CHECK(!reaches(NODE, DB, 80));
 	admit("{'ipBlock':{'cidr':'2001:db8::7/128'}}");
-	acl_set_node(policies, POD(NODE), address("2001:db8::7"));
+	acl_set_node(policies, POD(NODE), parse_address("2001:db8::7"));
 	CHECK(reaches(NODE, DB, 80) && allows(pod6(NODE), pod6(DB), TCP, 80));
 	put_remotes(NODE, 1, "b", "");
 	CHECK(!reaches(NODE, DB, 80));
@@ -261,7 +261,7 @@ static void put_outer(const char *name, enum tier tier, uint32_t priority, enum 
 	object.policy.priority = priority;
 	object.policy.subject.own_namespace = false;
 	object.policy.sides[INGRESS].rules = &rule;
-	put(object);
+	put_object(object);
 }
 
 TEST(tiers_are_asked_in_order)

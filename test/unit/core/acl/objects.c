@@ -2,7 +2,7 @@
 /* A tenant writes hostile policies (policy.md 2.1). They close its own pods, and nobody else's. */
 #include <time.h>
 
-#include "policy_world.h"
+#include "lib/acl_world.h"
 
 enum { TENANT = 1, CLIENT, VICTIM };
 
@@ -43,10 +43,11 @@ static void put_rules(const char *name, const char *rules)
 static void check_excess(const char *name)
 {
 	struct ruling ruling =
-		judge((struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 7 }).sides[INGRESS];
+		evaluate_flow((struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 7 })
+			.sides[INGRESS];
 	const char *text;
 
-	lend();
+	export_filter();
 	text = acl_excess(policies, &arena);
 	CHECK_STR(ruling.excess ? ruling.excess->name : NULL, name);
 	CHECK(name ? text && strstr(text, TEXT("policy tenant/%s has too many", name)) : !text);
@@ -110,7 +111,7 @@ TEST(the_networks_of_a_namespace_are_bounded_together)
 	for (unsigned port = 1; port <= 4; port++)
 		put_rules(TEXT("p%u", port), TEXT("%s'ports':[{'port':%u}]}", rule, port));
 	CHECK(allows(pod6(CLIENT), pod6(TENANT), PROTOCOL_TCP, 3));
-	CHECK(!allows(address("1:8999::1"), pod6(TENANT), PROTOCOL_TCP, 3));
+	CHECK(!allows(parse_address("1:8999::1"), pod6(TENANT), PROTOCOL_TCP, 3));
 	CHECK(!allows(pod6(CLIENT), pod6(TENANT), PROTOCOL_TCP, 4));
 	CHECK(filter.set(filter.state, chain_of(TENANT, INGRESS).rules[0].set, &set) &&
 	      set.n_ranges == 9001);
@@ -123,7 +124,7 @@ static size_t count_elements(void)
 	struct filter_set set;
 	size_t n = 0;
 
-	lend();
+	export_filter();
 	for (size_t sets = 0; filter.next_set(filter.state, &sets, &set);)
 		for (size_t at = 0; filter.next_element(filter.state, set.id, &at, &element);)
 			n++;
@@ -154,7 +155,7 @@ static void check_warning(const char *words)
 {
 	const char *text;
 
-	lend();
+	export_filter();
 	text = acl_excess(policies, &arena);
 	CHECK(text && strstr(text, "namespace tenant") && strstr(text, words));
 	check_victim();
@@ -163,7 +164,7 @@ static void check_warning(const char *words)
 /* The first pod's flow in the kernel; the judge does not know the budgets of a node. */
 static bool is_tenant_closed(void)
 {
-	lend();
+	export_filter();
 	return filter.refuses(filter.state,
 			      &(struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 1 });
 }
@@ -214,12 +215,12 @@ TEST(a_pod_that_comes_alone_meets_the_budget)
 			   TEXT("'podSelector':{'matchLabels':{'n':'%u'}}", i));
 	for (unsigned i = 0; i < 5; i++) {
 		put_local(i, "tenant", TEXT("'n':'%u'", i), "");
-		lend();
+		export_filter();
 	}
 	CHECK(rules_lent_for("we3") > 1 && rules_lent_for("we4") == 1);
 	acl_remove_local(policies, "we0");
 	put_local(9, "other", "", "");
-	lend();
+	export_filter();
 	CHECK(rules_lent_for("we4") > 1);
 }
 
@@ -301,11 +302,11 @@ TEST(no_set_is_filled_once_the_budget_is_spent)
 static void exhaust_credit(unsigned seconds)
 {
 	acl_set_time(policies, (struct instant){ 1000LL * seconds });
-	lend();
+	export_filter();
 	put_rules("p", TEXT("{'ports':[%s]}", many(1000, "{'port':", "}")));
-	lend();
+	export_filter();
 	put_rules("p", "{'ports':[{'port':1}]}");
-	lend();
+	export_filter();
 	CHECK_UINT(rules_lent_for("we1"), 1001);
 }
 
@@ -315,12 +316,12 @@ TEST(a_costly_change_delays_only_its_namespace)
 	exhaust_credit(1);
 	put_policy("victim", "p", "'podSelector':{}");
 	put_local(9, "victim", "", "");
-	lend();
+	export_filter();
 	CHECK(rules_lent_for("we3") == 1 && rules_lent_for("we1") == 1001);
 	REQUIRE(!acl_changed(policies) && acl_deadline(policies).ms < 3000);
 	acl_set_time(policies, acl_deadline(policies));
 	CHECK(acl_changed(policies));
-	lend();
+	export_filter();
 	CHECK(rules_lent_for("we1") == 2 && instant_is_never(acl_deadline(policies)));
 }
 
@@ -330,6 +331,6 @@ TEST(a_new_pod_gets_the_newest_policies)
 	exhaust_credit(1);
 	put_local(8, "other", "", "");
 	put_local(9, "tenant", "", "");
-	lend();
+	export_filter();
 	CHECK(rules_lent_for("we9") == 2 && rules_lent_for("we1") == 2);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/api/quota.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static bool spend(struct quota *quota, unsigned sender, int64_t now_ms)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Other nodes' queries, among members that repeat, forge and flood. */
-#include "queried.h"
+#include "lib/queries.h"
 
 static const uint8_t junk[QUERY_BODY_MAX] = { 0xff };
 
@@ -12,13 +12,14 @@ static struct query_answer junk_of(const struct query_id *id, unsigned origin, s
 TEST(a_question_is_passed_on_and_answered_once)
 {
 	begin_cluster();
-	CHECK(hear_question(link_a, question_of(7, 1, false)));
-	CHECK(door_sent(&door, link_b, MESSAGE_QUERY) && !door_sent(&door, link_a, MESSAGE_QUERY));
-	CHECK(!hear_question(link_b, question_of(7, 1, false)));
+	CHECK(receive_question(link_a, question_of(7, 1, false)));
+	CHECK(harness_last_sent(&harness, link_b, MESSAGE_QUERY) &&
+	      !harness_last_sent(&harness, link_a, MESSAGE_QUERY));
+	CHECK(!receive_question(link_b, question_of(7, 1, false)));
 	pass_ms(SPREAD_MS);
-	CHECK(door_sent(&door, link_a, MESSAGE_QUERY_ANSWERS));
+	CHECK(harness_last_sent(&harness, link_a, MESSAGE_QUERY_ANSWERS));
 	CHECK_UINT(n_relayed, 1);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_recorded_question_is_never_flooded_again)
@@ -26,33 +27,33 @@ TEST(a_recorded_question_is_never_flooded_again)
 	struct query_question other;
 
 	begin_cluster();
-	CHECK(hear_question(link_a, question_of(7, 5, false)));
+	CHECK(receive_question(link_a, question_of(7, 5, false)));
 	pass_ms(20000);
-	CHECK(instant_is_never(query_deadline(&door.core->diag)));
-	CHECK(!hear_question(link_a, question_of(7, 5, false)));
-	CHECK(!hear_question(link_a, question_of(7, 4, false)));
+	CHECK(instant_is_never(query_deadline(&harness.core->diag)));
+	CHECK(!receive_question(link_a, question_of(7, 5, false)));
+	CHECK(!receive_question(link_a, question_of(7, 4, false)));
 	other = question_of(7, 6, false);
 	other.id.nonce++;
-	CHECK(!hear_question(link_a, sign_question(other, 7)));
+	CHECK(!receive_question(link_a, sign_question(other, 7)));
 	other = question_of(7, 6, false);
 	other.epoch++;
-	CHECK(!hear_question(link_a, sign_question(other, 2)));
-	CHECK(is_up(link_a) && hear_question(link_a, question_of(7, 6, false)));
-	door_done(&door);
+	CHECK(!receive_question(link_a, sign_question(other, 2)));
+	CHECK(conn_is_up(link_a) && receive_question(link_a, question_of(7, 6, false)));
+	harness_done(&harness);
 }
 
 TEST(a_restarted_asker_counts_anew)
 {
-	struct member_update record = door_member_of(7, 2, 1);
+	struct member_update record = member_update_of(7, 2, 1);
 	struct query_question question;
 
 	begin_cluster();
-	CHECK(hear_question(link_a, question_of(7, 5, false)));
+	CHECK(receive_question(link_a, question_of(7, 5, false)));
 	question = question_of(7, 1, false);
 	question.id.nonce = ++record.body.nonce;
-	door_tell(&door, link_a, record);
-	CHECK(hear_question(link_a, sign_question(question, 7)));
-	door_done(&door);
+	harness_receive_member(&harness, link_a, record);
+	CHECK(receive_question(link_a, sign_question(question, 7)));
+	harness_done(&harness);
 }
 
 TEST(a_forged_question_costs_its_victim_nothing)
@@ -62,11 +63,11 @@ TEST(a_forged_question_costs_its_victim_nothing)
 	begin_cluster();
 	forged = question_of(7, 9, true);
 	forged.routine = false;
-	CHECK(!hear_question(link_b, forged) && !is_up(link_b));
-	(void)hear_question(link_a, question_of(7, 1, false));
+	CHECK(!receive_question(link_b, forged) && !conn_is_up(link_b));
+	(void)receive_question(link_a, question_of(7, 1, false));
 	pass_ms(SPREAD_MS);
 	CHECK_UINT(n_relayed, 1);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_guest_neither_asks_nor_hears)
@@ -75,13 +76,13 @@ TEST(a_guest_neither_asks_nor_hears)
 	uint32_t guest;
 
 	begin_cluster();
-	guest = linked(&door, 12);
-	hear_ping(guest);
-	CHECK(!hear_question(guest, direct) && n_relayed == 0);
-	CHECK(!hear_question(guest, question_of(7, 1, false)));
-	CHECK(hear_question(link_a, question_of(7, 1, false)));
-	CHECK(!door_sent(&door, guest, MESSAGE_QUERY));
-	door_done(&door);
+	guest = accept_peer(&harness, 12);
+	receive_ping(guest);
+	CHECK(!receive_question(guest, direct) && n_relayed == 0);
+	CHECK(!receive_question(guest, question_of(7, 1, false)));
+	CHECK(receive_question(link_a, question_of(7, 1, false)));
+	CHECK(!harness_last_sent(&harness, guest, MESSAGE_QUERY));
+	harness_done(&harness);
 }
 
 TEST(an_asker_gets_one_flood_in_a_spread)
@@ -89,28 +90,28 @@ TEST(an_asker_gets_one_flood_in_a_spread)
 	uint64_t number = 1;
 
 	begin_cluster();
-	while (number < 50 && hear_question(link_a, question_of(7, number, false)))
+	while (number < 50 && receive_question(link_a, question_of(7, number, false)))
 		number++;
 	CHECK_UINT(number, QUERY_ASKER_BURST + 1);
-	CHECK(hear_question(link_a, question_of(8, 1, false)));
+	CHECK(receive_question(link_a, question_of(8, 1, false)));
 	pass_ms(SPREAD_MS);
-	CHECK(hear_question(link_a, question_of(7, 50, false)));
-	CHECK(!hear_question(link_a, question_of(7, 51, false)));
-	door_done(&door);
+	CHECK(receive_question(link_a, question_of(7, 50, false)));
+	CHECK(!receive_question(link_a, question_of(7, 51, false)));
+	harness_done(&harness);
 }
 
 TEST(pages_leave_places_for_people)
 {
 	begin_cluster();
-	CHECK(hear_question(link_a, question_of(2, 1, true)));
-	CHECK(hear_question(link_a, question_of(4, 1, true)));
-	CHECK(!hear_question(link_a, question_of(6, 1, true)));
-	CHECK(hear_question(link_a, question_of(7, 1, false)));
-	CHECK(hear_question(link_a, question_of(8, 1, false)));
-	CHECK(!hear_question(link_a, question_of(9, 1, false)));
+	CHECK(receive_question(link_a, question_of(2, 1, true)));
+	CHECK(receive_question(link_a, question_of(4, 1, true)));
+	CHECK(!receive_question(link_a, question_of(6, 1, true)));
+	CHECK(receive_question(link_a, question_of(7, 1, false)));
+	CHECK(receive_question(link_a, question_of(8, 1, false)));
+	CHECK(!receive_question(link_a, question_of(9, 1, false)));
 	pass_ms(SPREAD_MS + QUERY_GRACE_MS);
-	CHECK(hear_question(link_a, question_of(9, 2, false)));
-	door_done(&door);
+	CHECK(receive_question(link_a, question_of(9, 2, false)));
+	harness_done(&harness);
 }
 
 TEST(a_topic_from_the_future_is_passed_on)
@@ -120,11 +121,11 @@ TEST(a_topic_from_the_future_is_passed_on)
 	begin_cluster();
 	question = question_of(7, 1, false);
 	question.topic = 99;
-	CHECK(hear_question(link_a, sign_question(question, 7)));
-	hear_answer(link_b, &question.id, junk_of(&question.id, 8, 10));
+	CHECK(receive_question(link_a, sign_question(question, 7)));
+	receive_answer(link_b, &question.id, junk_of(&question.id, 8, 10));
 	pass_ms(SPREAD_MS);
 	CHECK_UINT(n_relayed, 1);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(one_true_answer_of_each_origin_is_relayed)
@@ -135,21 +136,21 @@ TEST(one_true_answer_of_each_origin_is_relayed)
 	begin_cluster();
 	id = other = question_of(7, 1, false).id;
 	other.number++;
-	(void)hear_question(link_a, question_of(7, 1, false));
-	hear_answer(link_b, &id, junk_of(&id, 8, 10));
-	hear_answer(link_b, &id, junk_of(&id, 8, 11));
-	hear_answer(link_b, &other, junk_of(&other, 9, 10));
-	hear_answer(link_a, &id, junk_of(&id, 9, 10));
-	hear_answer(link_b, &id, junk_of(&id, 9, QUERY_BODY_MAX));
+	(void)receive_question(link_a, question_of(7, 1, false));
+	receive_answer(link_b, &id, junk_of(&id, 8, 10));
+	receive_answer(link_b, &id, junk_of(&id, 8, 11));
+	receive_answer(link_b, &other, junk_of(&other, 9, 10));
+	receive_answer(link_a, &id, junk_of(&id, 9, 10));
+	receive_answer(link_b, &id, junk_of(&id, 9, QUERY_BODY_MAX));
 	stale = junk_of(&id, 9, 10);
 	stale.epoch++;
-	hear_answer(link_b, &id, stale);
-	CHECK(is_up(link_b));
-	hear_answer(link_b, &id, junk_of(&other, 9, 10));
-	CHECK(!is_up(link_b));
+	receive_answer(link_b, &id, stale);
+	CHECK(conn_is_up(link_b));
+	receive_answer(link_b, &id, junk_of(&other, 9, 10));
+	CHECK(!conn_is_up(link_b));
 	pass_ms(SPREAD_MS + CONN_FLUSH_MS);
 	CHECK_UINT(n_relayed, 2);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_slow_link_gets_a_bounded_queue)
@@ -157,24 +158,24 @@ TEST(a_slow_link_gets_a_bounded_queue)
 	struct query_id id;
 
 	begin_cluster();
-	door_attach(&door, link_a, 10, 22);
+	harness_attach(&harness, link_a, 10, 22);
 	for (unsigned i = 10; i <= 22; i++)
-		door_tell(&door, link_a, door_member_of(i, 1, 1));
+		harness_receive_member(&harness, link_a, member_update_of(i, 1, 1));
 	pass_ms(100);
 	id = question_of(7, 1, false).id;
-	(void)hear_question(link_a, question_of(7, 1, false));
-	door.slow = link_a;
+	(void)receive_question(link_a, question_of(7, 1, false));
+	harness.slow = link_a;
 	for (unsigned i = 8; i <= 22; i++)
-		hear_answer(link_b, &id, junk_of(&id, i, 7000));
-	door_wait(&door, 1000); /* ends only if no deadline spins */
+		receive_answer(link_b, &id, junk_of(&id, i, 7000));
+	harness_wait(&harness, 1000); /* ends only if no deadline spins */
 	CHECK_UINT(n_relayed, 1);
-	door.slow = 0;
-	door_step(&door, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = link_a });
+	harness.slow = 0;
+	harness_step(&harness, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = link_a });
 	CHECK_UINT(n_relayed, 3);
-	door_wait(&door, 1000);
+	harness_wait(&harness, 1000);
 	CHECK_UINT(n_relayed, 1 + QUERY_QUEUE_BYTES / 7104 + 1);
 	CHECK(largest_batch < 2 * QUERY_BATCH_BYTES);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(direct_questions_have_a_budget_for_each_asker)
@@ -182,12 +183,12 @@ TEST(direct_questions_have_a_budget_for_each_asker)
 	struct query_question direct = { .id = { uid_of(2) }, .topic = 1, .direct = true };
 
 	begin_cluster();
-	CHECK(!hear_question(link_b, direct) && n_relayed == 0);
+	CHECK(!receive_question(link_b, direct) && n_relayed == 0);
 	for (int i = 0; i < 100; i++)
-		CHECK(!hear_question(link_a, direct));
+		CHECK(!receive_question(link_a, direct));
 	CHECK_UINT(n_relayed, QUERY_DIRECT_BURST);
 	direct.id.asker = uid_of(3);
-	(void)hear_question(link_b, direct);
+	(void)receive_question(link_b, direct);
 	CHECK_UINT(n_relayed, QUERY_DIRECT_BURST + 1);
-	door_done(&door);
+	harness_done(&harness);
 }

@@ -4,24 +4,24 @@
 #include "base/text.h"
 #include "core/api/explanation.h"
 #include "core/private.h"
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
 enum { CLIENT = 77 };
 
-static struct door door;
+static struct harness harness;
 static uint32_t link_a, link_b;
 
 static struct ip underlay_of(unsigned number)
 {
-	return door_member_of(number, 1, 1).body.vtep_ip;
+	return member_update_of(number, 1, 1).body.vtep_ip;
 }
 
 static void begin(void)
 {
-	between_two(&door, &link_a, &link_b);
+	start_between_two(&harness, &link_a, &link_b);
 	for (unsigned i = 2; i <= 4; i++)
-		door_tell(&door, link_a, door_member_of(i, 1, 1));
-	door_forget(&door);
+		harness_receive_member(&harness, link_a, member_update_of(i, 1, 1));
+	harness_clear(&harness);
 }
 
 static void request_trace(uint32_t client, struct ip from, struct ip to)
@@ -30,32 +30,33 @@ static void request_trace(uint32_t client, struct ip from, struct ip to)
 					 text_ip(TEXT_BUF(IP), to.b, to.len), 0, 0, "" };
 	struct request request = { REQUEST_TRACE, client, .explain = &asked };
 
-	door.n_answers = 0;
-	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	harness.n_answers = 0;
+	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
 /* The last one over this link. */
 static struct capture_message sent(uint32_t conn)
 {
-	const struct door_sent *last = door_sent(&door, conn, MESSAGE_CAPTURE);
+	const struct sent_message *last = harness_last_sent(&harness, conn, MESSAGE_CAPTURE);
 
 	return last ? last->message.capture : (struct capture_message){ 0 };
 }
 
 static void hear(uint32_t conn, struct capture_message watch)
 {
-	door_hear(&door, conn, &(struct message){ .type = MESSAGE_CAPTURE, .capture = watch });
+	harness_receive(&harness, conn,
+			&(struct message){ .type = MESSAGE_CAPTURE, .capture = watch });
 }
 
 /* The report lives until the next step. */
 static const struct trace_report *await_report(void)
 {
-	while (door.n_answers == 0) {
-		door.now = instant_add_ms(door.now, 100);
-		door_step(&door, (struct event){ .type = EVENT_TIME });
+	while (harness.n_answers == 0) {
+		harness.now = instant_add_ms(harness.now, 100);
+		harness_step(&harness, (struct event){ .type = EVENT_TIME });
 	}
-	REQUIRE(door.answer.trace);
-	return door.answer.trace;
+	REQUIRE(harness.answer.trace);
+	return harness.answer.trace;
 }
 
 static struct capture_message left_by_tunnel(uint32_t number, enum capture_step step)
@@ -74,15 +75,15 @@ TEST(a_silent_node_is_not_blamed)
 	request_trace(CLIENT, underlay_of(2), underlay_of(3));
 	number = sent(link_b).number;
 	CHECK(sent(link_b).step == CAPTURE_ASK && sent(link_a).step == CAPTURE_UNKNOWN);
-	door_wait(&door, TRACE_ASK_MS);
+	harness_wait(&harness, TRACE_ASK_MS);
 	hear(link_a, left_by_tunnel(number, CAPTURE_RUNS));
 	hear(link_a, left_by_tunnel(number, CAPTURE_ENDED));
 	report = await_report();
 	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->summary, "was not watched"));
 	CHECK(strstr(report->next, "weftctl trace"));
 	CHECK(strstr(report->hops[report->n_hops - 1].detail, "firewall. Run 'weftctl doctor'"));
-	CHECK_UINT(conns_find(&door.core->member.conns, link_b)->state, CONN_UP);
-	door_done(&door);
+	CHECK_UINT(conns_find(&harness.core->member.conns, link_b)->state, CONN_UP);
+	harness_done(&harness);
 }
 
 static enum hop_result verdict_of_no_arrival(int64_t late_ms, bool lossy)
@@ -93,15 +94,15 @@ static enum hop_result verdict_of_no_arrival(int64_t late_ms, bool lossy)
 	begin();
 	request_trace(CLIENT, underlay_of(2), underlay_of(3));
 	number = sent(link_b).number;
-	door_wait(&door, late_ms);
+	harness_wait(&harness, late_ms);
 	hear(link_b, (struct capture_message){ number, CAPTURE_RUNS });
 	hear(link_a, left_by_tunnel(number, CAPTURE_RUNS));
-	door_wait(&door, TRACE_FLIGHT_MS);
+	harness_wait(&harness, TRACE_FLIGHT_MS);
 	CHECK_UINT(sent(link_b).step, CAPTURE_STOP);
 	hear(link_a, left_by_tunnel(number, CAPTURE_ENDED));
 	hear(link_b, (struct capture_message){ number, CAPTURE_ENDED, .lossy = lossy });
 	verdict = await_report()->verdict;
-	door_done(&door);
+	harness_done(&harness);
 	return verdict;
 }
 
@@ -125,7 +126,7 @@ TEST(a_flow_on_the_fast_path_has_no_verdict)
 	hear(link_b, news);
 	report = await_report();
 	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->hops[2].detail, "fast path"));
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_liar_speaks_only_for_itself)
@@ -139,12 +140,12 @@ TEST(a_liar_speaks_only_for_itself)
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
 	lie.number = sent(link_b).number;
 	hear(link_a, lie);
-	CHECK_UINT(door.n_answers, 0);
+	CHECK_UINT(harness.n_answers, 0);
 	hear(link_b, lie);
 	report = await_report();
 	CHECK(strcmp(report->next, "nft -a list ruleset") == 0);
-	CHECK(strcmp(report->next_node, door_hello_of(&door, 3).name) == 0);
-	door_done(&door);
+	CHECK(strcmp(report->next_node, harness_hello(&harness, 3).name) == 0);
+	harness_done(&harness);
 }
 
 TEST(a_refusal_is_shown_with_its_reason)
@@ -156,13 +157,14 @@ TEST(a_refusal_is_shown_with_its_reason)
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
 	refusal.capture.number = sent(link_b).number;
-	/* door_step() would go on with further steps, which free the report. */
-	actions = core_step(door.core, &(struct event){ EVENT_CONN_MESSAGE, door.now,
-							.conn = { link_b, .message = &refusal } });
+	/* harness_step() would go on with further steps, which free the report. */
+	actions =
+		core_step(harness.core, &(struct event){ EVENT_CONN_MESSAGE, harness.now,
+							 .conn = { link_b, .message = &refusal } });
 	for (size_t i = 0; i < actions->n; i++)
-		door_keep(&door, &actions->items[i]);
+		record_action(&harness, &actions->items[i]);
 	CHECK(strcmp(await_report()->hops[0].detail, "it says: no") == 0);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_node_without_a_link_is_dialled)
@@ -171,11 +173,11 @@ TEST(a_node_without_a_link_is_dialled)
 
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(9));
-	CHECK_UINT(door.answer.code, ANSWER_FAILED);
+	CHECK_UINT(harness.answer.code, ANSWER_FAILED);
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(4));
-	CHECK(conns_to(&door.core->member.conns, &control));
+	CHECK(conns_to(&harness.core->member.conns, &control));
 	CHECK(strstr(await_report()->hops[0].detail, "cannot be reached"));
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(one_trace_runs_until_its_client_leaves)
@@ -183,10 +185,10 @@ TEST(one_trace_runs_until_its_client_leaves)
 	begin();
 	request_trace(CLIENT, underlay_of(2), underlay_of(3));
 	request_trace(CLIENT + 1, underlay_of(2), underlay_of(3));
-	CHECK_UINT(door.answer.code, ANSWER_TRY_LATER);
-	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = CLIENT });
-	CHECK(sent(link_b).step == CAPTURE_STOP && !door.core->diag.trace);
-	door_done(&door);
+	CHECK_UINT(harness.answer.code, ANSWER_TRY_LATER);
+	harness_step(&harness, (struct event){ .type = EVENT_REQUEST_GONE, .client = CLIENT });
+	CHECK(sent(link_b).step == CAPTURE_STOP && !harness.core->diag.trace);
+	harness_done(&harness);
 }
 
 TEST(members_get_few_watches)
@@ -197,18 +199,18 @@ TEST(members_get_few_watches)
 	ask.flow = (struct flow){ underlay_of(2), underlay_of(3) };
 	hear(link_a, ask);
 	CHECK(strstr(sent(link_a).text, "neither"));
-	ask.flow.to = node_underlay_ip(&door.core->node);
+	ask.flow.to = node_underlay_ip(&harness.core->node);
 	for (int i = 0; i < 2 * CAPTURE_BURST; i++)
 		hear(link_a, ask);
-	CHECK_UINT(door.core->diag.capture->serial, CAPTURE_BURST - 1);
+	CHECK_UINT(harness.core->diag.capture->serial, CAPTURE_BURST - 1);
 	hear(link_b, ask);
 	CHECK(strstr(sent(link_b).text, "another trace"));
 	hear(link_b, (struct capture_message){ 1, CAPTURE_STOP });
-	CHECK(door.core->diag.capture->wanted);
+	CHECK(harness.core->diag.capture->wanted);
 	request_trace(CLIENT, ask.flow.from, ask.flow.to);
 	CHECK(strstr(sent(link_a).text, "of its own"));
-	CHECK_UINT(door.core->diag.capture->serial, CAPTURE_BURST);
-	door_done(&door);
+	CHECK_UINT(harness.core->diag.capture->serial, CAPTURE_BURST);
+	harness_done(&harness);
 }
 
 TEST(a_member_has_us_send_only_within_the_cluster)
@@ -219,16 +221,16 @@ TEST(a_member_has_us_send_only_within_the_cluster)
 		struct flow flow = { .to = ip_from4(0xcb007109) };
 
 		begin();
-		flow.from = node_underlay_ip(&door.core->node);
+		flow.from = node_underlay_ip(&harness.core->node);
 		ask.answer = answer;
 		ask.flow = flow_turned_if(answer, flow);
 		hear(link_a, ask);
-		CHECK(!door.core->diag.capture->wanted);
+		CHECK(!harness.core->diag.capture->wanted);
 		flow.to = underlay_of(3);
 		ask.flow = flow_turned_if(answer, flow);
 		hear(link_a, ask);
-		CHECK(door.core->diag.capture->wanted);
-		door_done(&door);
+		CHECK(harness.core->diag.capture->wanted);
+		harness_done(&harness);
 	}
 }
 
@@ -237,14 +239,14 @@ TEST(a_watch_ends_with_its_link)
 	begin();
 	hear(link_a,
 	     (struct capture_message){
-		     1, CAPTURE_ASK, { underlay_of(2), node_underlay_ip(&door.core->node) } });
-	CHECK(door.core->diag.capture->wanted);
-	door_close(&door, link_a);
-	CHECK(!door.core->diag.capture->wanted);
-	door_done(&door);
+		     1, CAPTURE_ASK, { underlay_of(2), node_underlay_ip(&harness.core->node) } });
+	CHECK(harness.core->diag.capture->wanted);
+	harness_close(&harness, link_a);
+	CHECK(!harness.core->diag.capture->wanted);
+	harness_done(&harness);
 }
 
-/* door_step() would follow with further steps, and they end the report's life. */
+/* harness_step() would follow with further steps, and they end the report's life. */
 static const struct trace_report *report_of(struct capture_message news)
 {
 	struct message message = { .type = MESSAGE_CAPTURE, .capture = news };
@@ -255,12 +257,12 @@ static const struct trace_report *report_of(struct capture_message news)
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
 	message.capture.number = sent(link_b).number;
 	message.capture.step = CAPTURE_ENDED;
-	event.now = door.now;
+	event.now = harness.now;
 	event.conn.conn = link_b;
 	event.conn.message = &message;
-	actions = core_step(door.core, &event);
+	actions = core_step(harness.core, &event);
 	for (size_t i = 0; i < actions->n; i++)
-		door_keep(&door, &actions->items[i]);
+		record_action(&harness, &actions->items[i]);
 	return await_report();
 }
 
@@ -279,7 +281,7 @@ static bool next_names_device(const char *device, enum route_lookup_state onward
 	strcpy(news.packet.in, device);
 	strcpy(news.onward.device, device);
 	named = strstr(report_of(news)->next, device) != NULL;
-	door_done(&door);
+	harness_done(&harness);
 	return named;
 }
 
@@ -297,7 +299,7 @@ static const char *next_after(struct packet_trace packet, struct packet_trace tu
 	static char next[HINT_MAX];
 
 	strcpy(next, report_after(packet, tunnel)->next);
-	door_done(&door);
+	harness_done(&harness);
 	return next;
 }
 
@@ -309,8 +311,8 @@ TEST(only_what_weft_needs_has_a_hint)
 	struct ip pod, outside = ip_from4(0xcb007109);
 
 	begin();
-	pod = ip_from4(door.core->node.settings.range.ip + 2);
-	door_done(&door);
+	pod = ip_from4(harness.core->node.settings.range.ip + 2);
+	harness_done(&harness);
 	drop.last = (struct flow){ outside, outside, PROTOCOL_UDP, 22 };
 	CHECK(strstr(next_after(none, drop), "insert") && !strstr(next_after(none, drop), "203.") &&
 	      !strstr(next_after(none, drop), "dport 22"));
@@ -349,7 +351,7 @@ static bool advises_deletion(const char *table, const char *base_chain, enum por
 	report = report_after(drop, (struct packet_trace){ 0 });
 	for (size_t i = 0; i < report->n_notes; i++)
 		advised |= strstr(report->notes[i], "nft delete rule") != NULL;
-	door_done(&door);
+	harness_done(&harness);
 	return advised;
 }
 
@@ -372,8 +374,8 @@ static struct packet_trace drop_in(const char *table, const char *chain, const c
 	struct ip pod;
 
 	begin();
-	pod = ip_from4(door.core->node.settings.range.ip + 2);
-	door_done(&door);
+	pod = ip_from4(harness.core->node.settings.range.ip + 2);
+	harness_done(&harness);
 	drop.last = (struct flow){ pod, pod, PROTOCOL_TCP, 5432 };
 	strcpy(drop.table, table);
 	strcpy(drop.chain, chain);
@@ -402,7 +404,7 @@ static bool has_note(const struct trace_report *report, const char *words)
 
 	for (size_t i = 0; i < report->n_notes; i++)
 		found |= strstr(report->notes[i], words) != NULL;
-	door_done(&door);
+	harness_done(&harness);
 	return found;
 }
 
@@ -422,7 +424,7 @@ static const struct trace_report *report_between(struct ip from, struct capture_
 			   { uid_of(3), "node-3", true, { .step = CAPTURE_ENDED } } }
 	};
 
-	return trace_hops_report(&door.core->diag, &facts);
+	return trace_hops_report(&harness.core->diag, &facts);
 }
 
 TEST(the_size_is_called_untested)
@@ -449,21 +451,21 @@ TEST(a_hint_for_the_whole_range_says_so)
 
 static uint32_t join_with_probes(unsigned number)
 {
-	struct member_update update = door_member_of(number, 1, 1);
-	const struct ledger *view = &door.core->node.view;
-	uint32_t conn = door_join(&door, number), block = 0;
+	struct member_update update = member_update_of(number, 1, 1);
+	const struct ledger *view = &harness.core->node.view;
+	uint32_t conn = harness_join(&harness, number), block = 0;
 	struct arena arena;
 
-	door_hear(&door, conn,
-		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(number, 1, 1) });
+	harness_receive(&harness, conn,
+			&(struct message){ .type = MESSAGE_COMMAND,
+					   .command = acquire_of(number, 1, 1) });
 	while (!uid_eq(&view->blocks[block].owner, &update.uid))
 		block++;
 	update.body.node_ip = view->config.range.ip + block * BLOCK_SIZE + 1;
 	update.body.answers_probes = true;
 	arena_init(&arena, ARENA_UNLIMITED);
-	door_sign(&door, &update, &arena);
-	door_tell(&door, conn, door_decoded(update));
+	harness_sign(&harness, &update, &arena);
+	harness_receive_member(&harness, conn, decode_member(update));
 	arena_done(&arena);
 	return conn;
 }
@@ -472,22 +474,22 @@ static uint32_t join_with_probes(unsigned number)
 static void set_path(unsigned number, uint8_t unreachable)
 {
 	struct uid uid = uid_of(number);
-	struct path *path = paths_find(&door.core->route.paths, &uid);
+	struct path *path = paths_find(&harness.core->route.paths, &uid);
 
 	REQUIRE(path);
-	*path = (struct path){ uid, unreachable ? PATH_UNREACHABLE : PATH_REACHABLE, door.now,
+	*path = (struct path){ uid, unreachable ? PATH_UNREACHABLE : PATH_REACHABLE, harness.now,
 			       .unreachable = unreachable, .due = instant_never() };
 }
 
 static void begin_unreachable(void)
 {
-	door_init_alone(&door);
-	door.settings.probe_port = 6787;
-	door_start(&door);
-	door_wait(&door, 100);
+	harness_init_alone(&harness);
+	harness.settings.probe_port = 6787;
+	harness_start(&harness);
+	harness_wait(&harness, 100);
 	link_a = join_with_probes(2);
 	link_b = join_with_probes(3);
-	door_wait(&door, PATH_ROUND_MS);
+	harness_wait(&harness, PATH_ROUND_MS);
 	set_path(2, UNREACHABLE_IN);
 	set_path(3, UNREACHABLE_BOTH);
 }
@@ -495,17 +497,17 @@ static void begin_unreachable(void)
 /* True: a trace runs after somebody has looked. */
 static bool look(void)
 {
-	door_forget(&door);
-	(void)trace_kept(&door.core->diag, &(int64_t){ 0 });
-	door_step(&door, (struct event){ .type = EVENT_TIME });
-	return door.core->diag.trace;
+	harness_clear(&harness);
+	(void)trace_kept(&harness.core->diag, &(int64_t){ 0 });
+	harness_step(&harness, (struct event){ .type = EVENT_TIME });
+	return harness.core->diag.trace;
 }
 
 /* Without the links' timers. */
 static void pass_pause(void)
 {
-	door.core->node.out.now = instant_add_ms(door.now, TRACE_PAUSE_MS);
-	(void)trace_kept(&door.core->diag, &(int64_t){ 0 });
+	harness.core->node.out.now = instant_add_ms(harness.now, TRACE_PAUSE_MS);
+	(void)trace_kept(&harness.core->diag, &(int64_t){ 0 });
 }
 
 static const struct trace_report *kept_after(enum capture_step step)
@@ -514,8 +516,8 @@ static const struct trace_report *kept_after(enum capture_step step)
 	     (struct capture_message){ sent(link_b).number, step,
 				       .tunnel = { PACKET_IS_DROPPED, .handle = 1,
 						   .rule = "private", .comment = "private" } });
-	door_wait(&door, TRACE_ASK_MS + TRACE_PROBE_WAIT_MS);
-	return trace_kept(&door.core->diag, &(int64_t){ 0 });
+	harness_wait(&harness, TRACE_ASK_MS + TRACE_PROBE_WAIT_MS);
+	return trace_kept(&harness.core->diag, &(int64_t){ 0 });
 }
 
 TEST(the_page_traces_the_worst_path_after_each_pause)
@@ -523,15 +525,15 @@ TEST(the_page_traces_the_worst_path_after_each_pause)
 	const struct trace_report *report;
 
 	begin_unreachable();
-	CHECK(!door.core->diag.trace && look());
+	CHECK(!harness.core->diag.trace && look());
 	CHECK(sent(link_b).yields && sent(link_b).flow.port == 6787);
 	report = kept_after(CAPTURE_ENDED);
 	REQUIRE(report && report->verdict == HOP_DROPPED);
 	CHECK_STR(report->hops[report->n_hops - 1].detail, "");
-	CHECK(!look() && trace_kept(&door.core->diag, &(int64_t){ 0 }));
+	CHECK(!look() && trace_kept(&harness.core->diag, &(int64_t){ 0 }));
 	pass_pause();
-	CHECK(door.core->diag.trace);
-	door_done(&door);
+	CHECK(harness.core->diag.trace);
+	harness_done(&harness);
 }
 
 TEST(a_hint_is_not_shown_after_it_has_worked)
@@ -540,9 +542,9 @@ TEST(a_hint_is_not_shown_after_it_has_worked)
 
 	begin_unreachable();
 	CHECK(look() && kept_after(CAPTURE_ENDED));
-	paths_find(&door.core->route.paths, &uid)->unreachable = UNREACHABLE_IN;
-	CHECK(!trace_kept(&door.core->diag, &(int64_t){ 0 }));
-	door_done(&door);
+	paths_find(&harness.core->route.paths, &uid)->unreachable = UNREACHABLE_IN;
+	CHECK(!trace_kept(&harness.core->diag, &(int64_t){ 0 }));
+	harness_done(&harness);
 }
 
 TEST(another_fault_waits_for_the_pause)
@@ -550,10 +552,10 @@ TEST(another_fault_waits_for_the_pause)
 	begin_unreachable();
 	CHECK(look() && kept_after(CAPTURE_ENDED));
 	set_path(3, UNREACHABLE_OUT);
-	CHECK(!look() && !trace_kept(&door.core->diag, &(int64_t){ 0 }));
+	CHECK(!look() && !trace_kept(&harness.core->diag, &(int64_t){ 0 }));
 	pass_pause();
-	CHECK(door.core->diag.trace);
-	door_done(&door);
+	CHECK(harness.core->diag.trace);
+	harness_done(&harness);
 }
 
 TEST(a_refused_attempt_is_repeated_after_the_pause)
@@ -562,8 +564,8 @@ TEST(a_refused_attempt_is_repeated_after_the_pause)
 	CHECK(look() && kept_after(CAPTURE_REFUSED));
 	CHECK(!look());
 	pass_pause();
-	CHECK(door.core->diag.trace);
-	door_done(&door);
+	CHECK(harness.core->diag.trace);
+	harness_done(&harness);
 }
 
 TEST(the_page_yields_to_operators)
@@ -571,28 +573,28 @@ TEST(the_page_yields_to_operators)
 	struct capture_message ask = { 1, CAPTURE_ASK };
 
 	begin_unreachable();
-	ask.flow = (struct flow){ underlay_of(2), node_underlay_ip(&door.core->node) };
+	ask.flow = (struct flow){ underlay_of(2), node_underlay_ip(&harness.core->node) };
 	hear(link_a, ask);
 	CHECK(!look());
 	hear(link_a, (struct capture_message){ 1, CAPTURE_STOP });
 	CHECK(look());
 	hear(link_a, ask);
-	CHECK(!door.core->diag.trace && sent(link_b).step == CAPTURE_STOP &&
-	      capture_is_for_peer(&door.core->diag));
+	CHECK(!harness.core->diag.trace && sent(link_b).step == CAPTURE_STOP &&
+	      capture_is_for_peer(&harness.core->diag));
 	hear(link_a, (struct capture_message){ 1, CAPTURE_STOP });
 	CHECK(!look());
-	door_done(&door);
+	harness_done(&harness);
 
 	begin_unreachable();
 	/* The first request is put off, because the other nodes' pods may still come. */
 	request_trace(CLIENT, underlay_of(3), underlay_of(2));
-	CHECK(!door.core->diag.trace && door.n_answers == 1);
-	door_wait(&door, SLICES_GATHER_MS);
+	CHECK(!harness.core->diag.trace && harness.n_answers == 1);
+	harness_wait(&harness, SLICES_GATHER_MS);
 	CHECK(look());
 	request_trace(CLIENT, underlay_of(3), underlay_of(2));
 	CHECK(sent(link_b).step == CAPTURE_STOP && sent(link_a).step == CAPTURE_ASK);
-	CHECK(!sent(link_a).yields && door.n_answers == 0);
-	door_done(&door);
+	CHECK(!sent(link_a).yields && harness.n_answers == 0);
+	harness_done(&harness);
 }
 
 TEST(the_pages_of_members_yield_too)
@@ -600,14 +602,14 @@ TEST(the_pages_of_members_yield_too)
 	struct capture_message page = { 1, CAPTURE_ASK, .yields = true }, ask;
 
 	begin();
-	page.flow = (struct flow){ underlay_of(2), node_underlay_ip(&door.core->node) };
+	page.flow = (struct flow){ underlay_of(2), node_underlay_ip(&harness.core->node) };
 	ask = (struct capture_message){ 2, CAPTURE_ASK, page.flow };
 	for (int i = 0; i < CAPTURE_BURST; i++)
 		hear(link_a, page);
-	CHECK_UINT(door.core->diag.capture->serial, CAPTURE_BURST / 2);
+	CHECK_UINT(harness.core->diag.capture->serial, CAPTURE_BURST / 2);
 	hear(link_b, ask);
-	CHECK(strstr(sent(link_a).text, "an operator") && door.core->diag.capture->number == 2);
+	CHECK(strstr(sent(link_a).text, "an operator") && harness.core->diag.capture->number == 2);
 	hear(link_a, page);
 	CHECK(strstr(sent(link_a).text, "another trace"));
-	door_done(&door);
+	harness_done(&harness);
 }

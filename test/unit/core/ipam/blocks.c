@@ -2,7 +2,7 @@
 #include "core/ipam/private.h"
 
 #include "base/prng.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const struct prefix range = { .ip = 0x0a200000, .len = 12 };
 static const struct instant start = { .ms = 1000 };
@@ -46,7 +46,7 @@ TEST(reserved_are_never_given)
 	blocks_done(&last);
 }
 
-TEST(freed_rests)
+TEST(a_freed_address_is_quarantined)
 {
 	struct blocks blocks;
 	struct instant later = instant_add_ms(start, QUARANTINE_MS);
@@ -71,7 +71,7 @@ TEST(freed_rests)
 }
 
 /* Next-fit: an address comes back only after all the others were tried. */
-TEST(comes_back_late)
+TEST(a_freed_address_is_reused_last)
 {
 	struct blocks blocks;
 	struct instant now = start;

@@ -2,63 +2,63 @@
 /* When an agent stops trusting its blocks, and what becomes of their pods (protocol.md 3.5). */
 #include "core/ipam/private.h"
 #include "core/ledger/private.h"
-#include "sessions.h"
+#include "lib/cluster.h"
 
 static uint32_t ready_with_pod(struct cluster *cluster)
 {
-	uint32_t block = ready(cluster);
+	uint32_t block = cluster_init_ready(cluster);
 
-	CHECK_INT(door_ask(&cluster->door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	CHECK_INT(harness_request(&cluster->harness, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	return block;
 }
 
 /* Network policy then forgets the pod: the next owner of its address must not get its rights. */
-static bool is_isolated(const struct door *door)
+static bool is_isolated(const struct harness *h)
 {
 	struct filter_pod pod;
 
-	REQUIRE(door->pods.n_pods == 1);
-	CHECK(!door->pods.pods[0].isolated ||
-	      !door->filter.pod(door->filter.state, door->pods.pods[0].host_if, &pod));
-	return door->pods.pods[0].isolated;
+	REQUIRE(h->pods.n_pods == 1);
+	CHECK(!h->pods.pods[0].isolated ||
+	      !h->filter.pod(h->filter.state, h->pods.pods[0].host_if, &pod));
+	return h->pods.pods[0].isolated;
 }
 
-static void restart_after(struct door *door, int64_t ms)
+static void restart_after(struct harness *h, int64_t ms)
 {
-	door->now = instant_add_ms(door->now, ms);
-	door_again(door);
+	h->now = instant_add_ms(h->now, ms);
+	harness_restart(h);
 }
 
 TEST(continuity_needs_a_mark_younger_than_eight_minutes)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t block = ready(&cluster);
+	struct harness *h = &cluster.harness;
+	uint32_t block = cluster_init_ready(&cluster);
 
-	door_wait(door, 600000);
-	restart_after(door, 479000);
-	CHECK_UINT(own_block(door), block);
+	harness_wait(h, 600000);
+	restart_after(h, 479000);
+	CHECK_UINT(own_block(h), block);
 	for (int life = 0; life < 2; life++) {
-		restart_after(door, life ? 0 : 480000);
-		CHECK_UINT(own_block(door), UINT32_MAX);
+		restart_after(h, life ? 0 : 480000);
+		CHECK_UINT(own_block(h), UINT32_MAX);
 	}
-	door_done(door);
+	harness_done(h);
 }
 
 TEST(a_restart_does_not_lift_the_isolation)
 {
 	for (int stopped = 0; stopped < 2; stopped++) {
 		struct cluster cluster;
-		struct door *door = &cluster.door;
+		struct harness *h = &cluster.harness;
 
 		ready_with_pod(&cluster);
-		forget_node(&door->ledger, DOOR_SELF);
-		restart_after(door, stopped ? 480000 : 0);
-		meet_leader(&cluster);
-		CHECK(is_isolated(door));
-		door_again(door);
-		CHECK(is_isolated(door));
-		door_done(door);
+		forget_node(&h->ledger, SELF);
+		restart_after(h, stopped ? 480000 : 0);
+		cluster_connect_leader(&cluster);
+		CHECK(is_isolated(h));
+		harness_restart(h);
+		CHECK(is_isolated(h));
+		harness_done(h);
 	}
 }
 
@@ -66,87 +66,87 @@ TEST(the_node_address_goes_with_its_block)
 {
 	for (int stopped = 0; stopped < 2; stopped++) {
 		struct cluster cluster;
-		struct door *door = &cluster.door;
+		struct harness *h = &cluster.harness;
 
-		ready(&cluster);
-		forget_node(&door->ledger, DOOR_SELF);
-		restart_after(door, stopped ? 480000 : 0);
-		CHECK(!door->forward.node_ip_lost);
-		meet_leader(&cluster);
-		CHECK(door->forward.node_ip_lost);
-		carry_out(&cluster);
-		CHECK(door->forward.node_ip_lost);
-		carry_out(&cluster);
-		CHECK(door->forward.node_ip && !door->forward.node_ip_lost);
-		door_done(door);
+		cluster_init_ready(&cluster);
+		forget_node(&h->ledger, SELF);
+		restart_after(h, stopped ? 480000 : 0);
+		CHECK(!h->forward.node_ip_lost);
+		cluster_connect_leader(&cluster);
+		CHECK(h->forward.node_ip_lost);
+		cluster_apply_command(&cluster);
+		CHECK(h->forward.node_ip_lost);
+		cluster_apply_command(&cluster);
+		CHECK(h->forward.node_ip && !h->forward.node_ip_lost);
+		harness_done(h);
 	}
 }
 
 TEST(a_view_from_before_the_grant_isolates_nothing)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	struct ledger before;
 
 	cluster_init(&cluster);
-	carry_out(&cluster);
+	cluster_apply_command(&cluster);
 	before = (struct ledger){ 0 };
-	ledger_copy(&before, &door->ledger);
-	carry_out(&cluster);
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	for (size_t i = 0; i < door->n_saved; i++) /* as if /run were lost */
-		if (door->saved[i].type == RECORD_VIEW)
-			door->saved[i].view_version = 0;
-	door->settings.boot = boot_of(77);
-	door_again(door);
-	ledger_done(&door->ledger);
-	door->ledger = before;
-	meet_leader(&cluster);
-	REQUIRE(core_inspect_view(door->core)->version == before.version);
-	CHECK(!is_isolated(door));
-	CHECK_INT(commanded(&cluster).op, COMMAND_UNKNOWN);
-	door_done(door);
+	ledger_copy(&before, &h->ledger);
+	cluster_apply_command(&cluster);
+	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	for (size_t i = 0; i < h->n_saved; i++) /* as if /run were lost */
+		if (h->saved[i].type == RECORD_VIEW)
+			h->saved[i].view_version = 0;
+	h->settings.boot = boot_of(77);
+	harness_restart(h);
+	ledger_done(&h->ledger);
+	h->ledger = before;
+	cluster_connect_leader(&cluster);
+	REQUIRE(core_inspect_view(h->core)->version == before.version);
+	CHECK(!is_isolated(h));
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_UNKNOWN);
+	harness_done(h);
 }
 
 TEST(an_interface_that_was_left_alone_is_isolated_and_held)
 {
 	struct host_veth end = { .host_if = "other", .container_id = "old", .ifname = "eth0" };
 	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t block = ready(&cluster);
+	struct harness *h = &cluster.harness;
+	uint32_t block = cluster_init_ready(&cluster);
 
-	end.ip = door->settings.range.ip + block * BLOCK_SIZE + 9;
-	door_step(door, (struct event){ .type = EVENT_HOST_VETHS,
+	end.ip = h->settings.range.ip + block * BLOCK_SIZE + 9;
+	harness_step(h, (struct event){ .type = EVENT_HOST_VETHS,
 					.host_veths = { .n = 1, .ends = &end } });
-	CHECK(!is_isolated(door));
-	forget_node(&door->ledger, DOOR_SELF);
-	show(&cluster);
-	CHECK(is_isolated(door));
-	carry_out(&cluster);
-	CHECK(!is_isolated(door));
-	door_done(door);
+	CHECK(!is_isolated(h));
+	forget_node(&h->ledger, SELF);
+	cluster_send_ledger(&cluster);
+	CHECK(is_isolated(h));
+	cluster_apply_command(&cluster);
+	CHECK(!is_isolated(h));
+	harness_done(h);
 }
 
 TEST(a_waiting_leave_does_not_wake_a_stopping_agent)
 {
 	struct request request = { .type = REQUEST_LEAVE, .client = 1 };
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
-	ready(&cluster);
-	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	REQUIRE(commanded(&cluster).op == COMMAND_LEAVE);
-	door->now = instant_add_ms(door->now, SESSION_LEAVE_WAIT_MS);
-	door_step(door, (struct event){ .type = EVENT_STOP });
-	CHECK(instant_after(core_deadline(door->core), door->now));
-	door_done(door);
+	cluster_init_ready(&cluster);
+	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	REQUIRE(cluster_last_command(&cluster).op == COMMAND_LEAVE);
+	h->now = instant_add_ms(h->now, SESSION_LEAVE_WAIT_MS);
+	harness_step(h, (struct event){ .type = EVENT_STOP });
+	CHECK(instant_after(core_deadline(h->core), h->now));
+	harness_done(h);
 }
 
 /* The store has lost our last `n_lost` commands, and has gone on. */
 static void lose_commands(size_t n_lost)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	struct ledger before;
 	uint32_t block;
 
@@ -154,23 +154,23 @@ static void lose_commands(size_t n_lost)
 	before = (struct ledger){ 0 };
 	for (size_t left = 2; left > 0; left--) {
 		if (left == n_lost)
-			ledger_copy(&before, &door->ledger);
-		carry_out(&cluster);
+			ledger_copy(&before, &h->ledger);
+		cluster_apply_command(&cluster);
 	}
-	block = own_block(door);
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	ledger_done(&door->ledger);
-	door->ledger = before;
+	block = own_block(h);
+	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	ledger_done(&h->ledger);
+	h->ledger = before;
 	for (unsigned number = 6; number <= 8; number++)
-		must(&door->ledger, attach_of(number, door_hello_of(door, number).name));
-	door_again(door);
-	meet_leader(&cluster);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	REQUIRE(commanded(&cluster).op == COMMAND_ATTACH);
-	carry_out(&cluster);
-	CHECK_UINT(own_block(door), block);
-	CHECK(!is_isolated(door));
-	door_done(door);
+		must_apply(&h->ledger, attach_of(number, harness_hello(h, number).name));
+	harness_restart(h);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	REQUIRE(cluster_last_command(&cluster).op == COMMAND_ATTACH);
+	cluster_apply_command(&cluster);
+	CHECK_UINT(own_block(h), block);
+	CHECK(!is_isolated(h));
+	harness_done(h);
 }
 
 TEST(a_lost_grant_or_row_comes_back_with_holds)
@@ -185,67 +185,67 @@ TEST(a_command_that_we_never_sent_raises_our_number)
 	struct command command;
 
 	cluster_init(&cluster);
-	carry_out(&cluster);
-	command = commanded(&cluster);
-	carry_out(&cluster);
+	cluster_apply_command(&cluster);
+	command = cluster_last_command(&cluster);
+	cluster_apply_command(&cluster);
 	command.seq++;
-	must(&cluster.door.ledger, command);
-	show(&cluster);
-	(void)door_ask(&cluster.door, REQUEST_LEAVE, "");
-	CHECK_UINT(commanded(&cluster).seq, command.seq + 1);
-	door_done(&cluster.door);
+	must_apply(&cluster.harness.ledger, command);
+	cluster_send_ledger(&cluster);
+	(void)harness_request(&cluster.harness, REQUEST_LEAVE, "");
+	CHECK_UINT(cluster_last_command(&cluster).seq, command.seq + 1);
+	harness_done(&cluster.harness);
 }
 
 TEST(a_full_disk_does_not_keep_a_lost_block_serving)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t block = ready(&cluster);
+	struct harness *h = &cluster.harness;
+	uint32_t block = cluster_init_ready(&cluster);
 
-	door->refused_stores = 1 << STORE_NODE;
-	door->settings.first_blocks = 2;
-	door_again(door);
-	meet_leader(&cluster);
-	REQUIRE(door_said(door, "no space left") && own_block(door) == block);
-	forget_node(&door->ledger, DOOR_SELF);
-	show(&cluster);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	door_done(door);
+	h->refused_stores = 1 << STORE_NODE;
+	h->settings.first_blocks = 2;
+	harness_restart(h);
+	cluster_connect_leader(&cluster);
+	REQUIRE(harness_logged(h, "no space left") && own_block(h) == block);
+	forget_node(&h->ledger, SELF);
+	cluster_send_ledger(&cluster);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	harness_done(h);
 }
 
-static struct record_node *last_node_record(struct door *door)
+static struct record_node *last_node_record(struct harness *h)
 {
-	size_t at = door->n_saved;
+	size_t at = h->n_saved;
 
-	while (door->saved[--at].type != RECORD_NODE)
+	while (h->saved[--at].type != RECORD_NODE)
 		REQUIRE(at > 0);
-	return &door->saved[at].node;
+	return &h->saved[at].node;
 }
 
 TEST(an_older_node_log_isolates_no_pod_of_ours)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	uint32_t block = ready_with_pod(&cluster);
 
-	last_node_record(door)->confirmed_in--;
-	last_node_record(door)->blocks[0] ^= 1;
-	door_again(door);
-	CHECK(!is_isolated(door));
-	CHECK_UINT(own_block(door), block);
-	door_done(door);
+	last_node_record(h)->confirmed_in--;
+	last_node_record(h)->blocks[0] ^= 1;
+	harness_restart(h);
+	CHECK(!is_isolated(h));
+	CHECK_UINT(own_block(h), block);
+	harness_done(h);
 }
 
 TEST(a_pod_in_a_lost_block_fails_check)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	ready_with_pod(&cluster);
-	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-a").code, ANSWER_OK);
-	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-b").code, ANSWER_FAILED);
-	forget_node(&door->ledger, DOOR_SELF);
-	show(&cluster);
-	CHECK(strstr(door_ask(door, REQUEST_CHECK, "pod-a").text, "lost the block") != NULL);
-	door_done(door);
+	CHECK_INT(harness_request(h, REQUEST_CHECK, "pod-a").code, ANSWER_OK);
+	CHECK_INT(harness_request(h, REQUEST_CHECK, "pod-b").code, ANSWER_FAILED);
+	forget_node(&h->ledger, SELF);
+	cluster_send_ledger(&cluster);
+	CHECK(strstr(harness_request(h, REQUEST_CHECK, "pod-a").text, "lost the block") != NULL);
+	harness_done(h);
 }

@@ -2,7 +2,7 @@
 /* More than 16 blocks on a node (protocol.md 3.4): the commands, and a node that uses them. */
 
 #include "core/ledger/private.h"
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
 enum { RANGE_LEN = 19 };
 
@@ -26,7 +26,7 @@ static void attach_holding(struct ledger *ledger, uint32_t first, size_t n_holds
 	command.seq = first;
 	while (command.attach.n_holds < n_holds)
 		command.attach.holds[command.attach.n_holds++] = first++;
-	must(ledger, command);
+	must_apply(ledger, command);
 }
 
 static uint32_t acquire_all(uint32_t max_blocks)
@@ -36,7 +36,7 @@ static uint32_t acquire_all(uint32_t max_blocks)
 
 	attach_holding(&ledger, 0, 0);
 	for (uint64_t seq = 1; seq < 8; seq++)
-		CHECK(must(&ledger, acquire_of(2, seq, UINT32_MAX)).n_blocks <= 16);
+		CHECK(must_apply(&ledger, acquire_of(2, seq, UINT32_MAX)).n_blocks <= 16);
 	check_ledger(&ledger);
 	n = owned_by(&ledger, 2);
 	ledger_done(&ledger);
@@ -64,67 +64,67 @@ TEST(holds_pass_the_setting_but_not_the_ceiling)
 
 /* ---- a node */
 
-static void create_alone(struct door *door, uint32_t max_blocks)
+static void create_alone(struct harness *h, uint32_t max_blocks)
 {
-	door_init_alone(door);
-	door->settings.range.len = RANGE_LEN;
-	door->settings.policy_off = true;
-	door_start(door);
-	door_set(door, SETTING_MAX_BLOCKS, max_blocks);
-	door_wait(door, 60000);
+	harness_init_alone(h);
+	h->settings.range.len = RANGE_LEN;
+	h->settings.policy_off = true;
+	harness_start(h);
+	harness_set(h, SETTING_MAX_BLOCKS, max_blocks);
+	harness_wait(h, 60000);
 }
 
-static uint32_t n_blocks(const struct door *door)
+static uint32_t n_blocks(const struct harness *h)
 {
 	uint32_t own[OWN_BLOCKS_MAX];
 
-	return (uint32_t)core_inspect_blocks(door->core, own);
+	return (uint32_t)core_inspect_blocks(h->core, own);
 }
 
 /* A pod that names its address takes a whole block, so no test here needs thousands. */
-static struct answer add_in(struct door *door, uint32_t block)
+static struct answer add_in(struct harness *h, uint32_t block)
 {
 	struct request request = { .type = REQUEST_ADD, .client = 1, .pod.ifname = "eth0" };
 
 	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "pod-%u", block);
-	request.pod.ip = door->settings.range.ip + block * BLOCK_SIZE + 9;
-	door_forget(door);
-	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	for (int i = 0; i < 100 && door->n_answers == 0; i++)
-		door_wait(door, 20);
-	CHECK_UINT(door->n_answers, 1);
-	return door->answer;
+	request.pod.ip = h->settings.range.ip + block * BLOCK_SIZE + 9;
+	harness_clear(h);
+	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	for (int i = 0; i < 100 && h->n_answers == 0; i++)
+		harness_wait(h, 20);
+	CHECK_UINT(h->n_answers, 1);
+	return h->answer;
 }
 
-static void expect_limit(struct door *door, uint32_t limit, const char *words)
+static void expect_limit(struct harness *h, uint32_t limit, const char *words)
 {
 	uint32_t block = 0;
 
-	while (add_in(door, block).code == ANSWER_OK)
+	while (add_in(h, block).code == ANSWER_OK)
 		block++;
-	CHECK_UINT(n_blocks(door), limit);
-	if (!CHECK(strstr(door->answer.text, words)))
-		CHECK_STR(door->answer.text, words);
+	CHECK_UINT(n_blocks(h), limit);
+	if (!CHECK(strstr(h->answer.text, words)))
+		CHECK_STR(h->answer.text, words);
 }
 
 TEST(a_creator_gets_16_blocks)
 {
-	struct door door;
+	struct harness h;
 
-	create_alone(&door, 16);
-	expect_limit(&door, 16, "may own 16; run 'weftctl set max-blocks");
-	CHECK(door.n_records[STORE_NODE] > 1);
-	door_done(&door);
+	create_alone(&h, 16);
+	expect_limit(&h, 16, "may own 16; run 'weftctl set max-blocks");
+	CHECK(h.n_records[STORE_NODE] > 1);
+	harness_done(&h);
 }
 
 TEST(a_creator_with_the_setting_gets_64)
 {
-	struct door door;
+	struct harness h;
 
-	create_alone(&door, 64);
-	expect_limit(&door, 64, "may own 64, the highest max-blocks");
-	CHECK_UINT(door.forward.n_unreachable, 64 + 1);
-	door_done(&door);
+	create_alone(&h, 64);
+	expect_limit(&h, 64, "may own 64, the highest max-blocks");
+	CHECK_UINT(h.forward.n_unreachable, 64 + 1);
+	harness_done(&h);
 }
 
 /* ---- ATTACH */
@@ -132,26 +132,26 @@ TEST(a_creator_with_the_setting_gets_64)
 /* The node has pods in 20 blocks, and no row. */
 TEST(an_attach_holds_all_blocks)
 {
-	const struct door_sent *sent;
-	struct door door;
+	const struct sent_message *sent;
+	struct harness h;
 	uint32_t conn;
 
-	door_init(&door);
-	door.settings.policy_off = true;
-	door_was_member(&door);
+	harness_init(&h);
+	h.settings.policy_off = true;
+	harness_was_member(&h);
 	for (uint32_t block = 0; block < 20; block++) {
 		struct record record = { .type = RECORD_ALLOC, .pod.ifname = "eth0" };
 
 		snprintf(record.pod.container_id, sizeof(record.pod.container_id), "p%u", block);
-		record.pod.ip = door.settings.range.ip + block * BLOCK_SIZE + 9;
-		door_step(&door, (struct event){ .type = EVENT_SAVED, .saved = &record });
+		record.pod.ip = h.settings.range.ip + block * BLOCK_SIZE + 9;
+		harness_step(&h, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	}
-	door_start(&door);
-	conn = door_accept(&door, door_hello_of(&door, 1));
-	door_show(&door, conn, 0);
-	door_wait(&door, 100);
-	sent = door_sent(&door, conn, MESSAGE_COMMAND);
+	harness_start(&h);
+	conn = harness_accept(&h, harness_hello(&h, 1));
+	harness_receive_ledger(&h, conn, 0);
+	harness_wait(&h, 100);
+	sent = harness_last_sent(&h, conn, MESSAGE_COMMAND);
 	REQUIRE(sent && sent->message.command.op == COMMAND_ATTACH);
 	CHECK_UINT(sent->message.command.attach.n_holds, 20);
-	door_done(&door);
+	harness_done(&h);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The range grows (protocol.md 3.4): the command, the feed, and agents that knew another length. */
 #include "base/array.h"
-#include "sessions.h"
+#include "lib/cluster.h"
 #include "weft/host_veth.h"
 
 enum { FIRST_IP = 0x0a200000 };
@@ -20,7 +20,7 @@ static void attach_holding(struct ledger *ledger, unsigned number, uint32_t bloc
 
 	snprintf(command.attach.name, sizeof(command.attach.name), "node-%u", number);
 	command.attach.holds[command.attach.n_holds++] = block;
-	must(ledger, command);
+	must_apply(ledger, command);
 }
 
 TEST(only_the_leader_and_only_larger)
@@ -31,16 +31,16 @@ TEST(only_the_leader_and_only_larger)
 	struct reply reply;
 
 	for (size_t i = 0; i < ARRAY_SIZE(denied); i++)
-		CHECK_INT(apply(&ledger, denied[i], false).outcome, OUTCOME_DENIED);
-	must(&ledger, range_of(1, FIRST_IP, 16));
-	CHECK_INT(apply(&ledger, range_of(1, FIRST_IP, 16), false).outcome, OUTCOME_OK);
+		CHECK_INT(apply_command(&ledger, denied[i], false).outcome, OUTCOME_DENIED);
+	must_apply(&ledger, range_of(1, FIRST_IP, 16));
+	CHECK_INT(apply_command(&ledger, range_of(1, FIRST_IP, 16), false).outcome, OUTCOME_OK);
 	check_ledger(&ledger);
-	reply = apply(&ledger, range_of(1, FIRST_IP, 17), false);
+	reply = apply_command(&ledger, range_of(1, FIRST_IP, 17), false);
 	CHECK(strstr(reply.text, "the largest possible is 10.32.0.0/12"));
 	ledger.config.range.ip += 65536;
-	reply = apply(&ledger, range_of(1, FIRST_IP, 15), false);
+	reply = apply_command(&ledger, range_of(1, FIRST_IP, 15), false);
 	CHECK(strstr(reply.text, "this range cannot grow"));
-	apply(&ledger, range_of(1, FIRST_IP + 65536, 15), false);
+	apply_command(&ledger, range_of(1, FIRST_IP + 65536, 15), false);
 	ledger_done(&ledger);
 }
 
@@ -74,7 +74,7 @@ TEST(a_feed_carries_the_range_and_a_liar_changes_nothing)
 	attach_holding(&ledger, 2, 63);
 	ledger_copy(&view, &ledger);
 	ledger_copy(&before, &ledger);
-	must(&ledger, range_of(1, FIRST_IP, 18));
+	must_apply(&ledger, range_of(1, FIRST_IP, 18));
 	lie.changed = ledger.version;
 	CHECK_INT(transfer(&view, &ledger, 9999, &lie), RECEIVER_WRONG_ROOT);
 	for (unsigned number = 3; number < 8; number++)
@@ -93,21 +93,21 @@ TEST(a_feed_carries_the_range_and_a_liar_changes_nothing)
 TEST(the_ledger_and_then_the_disk_beat_the_flag)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	cluster_create(&cluster);
-	door->settings.range.len = 12;
-	door_start(door);
-	meet_leader(&cluster);
-	CHECK_UINT(door->forward.range.len, 20);
-	carry_out(&cluster);
-	carry_out(&cluster);
-	must(&door->ledger, range_of(1, FIRST_IP, 18));
-	show(&cluster);
-	CHECK_UINT(door->forward.range.len, 18);
-	door_again(door);
-	CHECK_UINT(door->forward.range.len, 18);
-	door_done(door);
+	h->settings.range.len = 12;
+	harness_start(h);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(h->forward.range.len, 20);
+	cluster_apply_command(&cluster);
+	cluster_apply_command(&cluster);
+	must_apply(&h->ledger, range_of(1, FIRST_IP, 18));
+	cluster_send_ledger(&cluster);
+	CHECK_UINT(h->forward.range.len, 18);
+	harness_restart(h);
+	CHECK_UINT(h->forward.range.len, 18);
+	harness_done(h);
 }
 
 /* The agent has the old --range and no files, and a pod lives in the new part. */
@@ -116,15 +116,15 @@ static uint32_t start_under_a_far_pod(struct cluster *cluster)
 	struct host_veth end = { .container_id = "old",
 				 .ifname = "eth0",
 				 .ip = FIRST_IP + 200 * BLOCK_SIZE + 2 };
-	struct door *door = &cluster->door;
+	struct harness *h = &cluster->harness;
 
 	cluster_create(cluster);
-	must(&door->ledger, range_of(1, FIRST_IP, 18));
-	door_start(door);
+	must_apply(&h->ledger, range_of(1, FIRST_IP, 18));
+	harness_start(h);
 	host_veth_name(end.container_id, end.ifname, end.host_if);
-	door_step(door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
-	meet_leader(cluster);
-	carry_out(cluster);
+	harness_step(h, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
+	cluster_connect_leader(cluster);
+	cluster_apply_command(cluster);
 	return end.ip;
 }
 
@@ -133,48 +133,48 @@ TEST(a_pod_beyond_the_flag_keeps_its_address)
 	struct cluster cluster;
 	uint32_t ip = start_under_a_far_pod(&cluster);
 
-	CHECK_UINT(door_ask(&cluster.door, REQUEST_ADD, "new").ip, ip + 1);
-	door_done(&cluster.door);
+	CHECK_UINT(harness_request(&cluster.harness, REQUEST_ADD, "new").ip, ip + 1);
+	harness_done(&cluster.harness);
 }
 
 TEST(a_pod_beyond_a_range_that_went_back_is_isolated)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	start_under_a_far_pod(&cluster);
-	ledger_done(&door->ledger);
-	door->ledger = ledger_of(20);
-	door->ledger.version = 100;
-	attach_holding(&door->ledger, 1, 0);
-	attach_holding(&door->ledger, DOOR_SELF, 1);
-	door_again(door);
-	meet_leader(&cluster);
-	carry_out(&cluster);
-	REQUIRE(door->pods.n_pods == 1);
-	CHECK(door->pods.pods[0].isolated);
-	CHECK_INT(door_ask(door, REQUEST_STATUS, "").code, ANSWER_OK);
-	door_done(door);
+	ledger_done(&h->ledger);
+	h->ledger = ledger_of(20);
+	h->ledger.version = 100;
+	attach_holding(&h->ledger, 1, 0);
+	attach_holding(&h->ledger, SELF, 1);
+	harness_restart(h);
+	cluster_connect_leader(&cluster);
+	cluster_apply_command(&cluster);
+	REQUIRE(h->pods.n_pods == 1);
+	CHECK(h->pods.pods[0].isolated);
+	CHECK_INT(harness_request(h, REQUEST_STATUS, "").code, ANSWER_OK);
+	harness_done(h);
 }
 
 TEST(a_range_must_not_cover_a_node)
 {
 	struct request request = { .type = REQUEST_RANGE, .client = 1, .range = { FIRST_IP, 16 } };
 	struct underlay underlay = { .have = true, .ip = ip_from4(FIRST_IP + 40000), .mtu = 1500 };
-	struct door door;
+	struct harness h;
 
-	door_init_alone(&door);
-	door_start(&door);
-	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
-	door_wait(&door, 2000);
-	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	CHECK_STR(door.answer.text,
+	harness_init_alone(&h);
+	harness_start(&h);
+	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+	harness_wait(&h, 2000);
+	harness_step(&h, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	CHECK_STR(h.answer.text,
 		  "10.32.0.0/16 contains the underlay address of node-5; choose a smaller range");
 	request.range.len = 17;
-	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	CHECK_INT(door.answer.code, ANSWER_OK);
-	CHECK_UINT(door.forward.range.len, 17);
-	door_done(&door);
+	harness_step(&h, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	CHECK_INT(h.answer.code, ANSWER_OK);
+	CHECK_UINT(h.forward.range.len, 17);
+	harness_done(&h);
 }
 
 TEST(the_limit_binds_a_liar_and_takes_no_block)
@@ -185,9 +185,9 @@ TEST(the_limit_binds_a_liar_and_takes_no_block)
 	attach_holding(&ledger, 2, 0);
 	limit.set = (struct set_setting){ SETTING_MAX_BLOCKS, 3 };
 	for (uint64_t seq = 1; seq <= 2; seq++, limit.set.value--) {
-		must(&ledger, limit);
-		apply(&ledger, limit, false);
-		must(&ledger, acquire_of(2, seq, 9));
+		must_apply(&ledger, limit);
+		apply_command(&ledger, limit, false);
+		must_apply(&ledger, acquire_of(2, seq, 9));
 		CHECK_UINT(owned_by(&ledger, 2), 3);
 	}
 	ledger_done(&ledger);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Our right to command, from ATTACH to LEAVE, seen through the door of a core that is number 5. The
+/* Our right to command, from ATTACH to LEAVE in a core that is number 5. The
  * leader is number 1, played here: it applies what it is sent and shows the ledger. */
 #include "core/ipam/ipam.h"
 
 #include "core/api/status.h"
-#include "sessions.h"
+#include "lib/cluster.h"
 #include "weft/host_veth.h"
 
 enum {
@@ -25,219 +25,219 @@ static void reply(struct cluster *cluster, struct command command, enum outcome 
 		message.reply.has_redirect = true;
 		message.reply.redirect = uid_of(3);
 	}
-	door_hear(&cluster->door, cluster->leader, &message);
+	harness_receive(&cluster->harness, cluster->leader, &message);
 }
 
 TEST(blocks_come_by_what_the_view_shows)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	struct command command;
 
 	cluster_init(&cluster);
-	command = commanded(&cluster);
+	command = cluster_last_command(&cluster);
 	CHECK_INT(command.op, COMMAND_ATTACH);
 	CHECK_STR(command.attach.name, "node-5");
-	CHECK_UINT(core_inspect_epoch(door->core), 0);
-	carry_out(&cluster);
-	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
-	command = commanded(&cluster);
+	CHECK_UINT(core_inspect_epoch(h->core), 0);
+	cluster_apply_command(&cluster);
+	CHECK_UINT(core_inspect_epoch(h->core), FIRST_EPOCH);
+	command = cluster_last_command(&cluster);
 	CHECK_INT(command.op, COMMAND_ACQUIRE);
 	CHECK_UINT(command.seq, 2);
 	/* A reply confirms nothing: an ADD still waits. */
 	reply(&cluster, command, OUTCOME_OK, "");
-	(void)door_ask(door, REQUEST_ADD, "pod-a");
-	CHECK_UINT(door->n_answers, 0);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	carry_out(&cluster);
-	CHECK(own_block(door) != UINT32_MAX);
-	CHECK_UINT(door->n_answers, 1);
-	CHECK_INT(door->answer.code, ANSWER_OK);
-	door_done(door);
+	(void)harness_request(h, REQUEST_ADD, "pod-a");
+	CHECK_UINT(h->n_answers, 0);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	cluster_apply_command(&cluster);
+	CHECK(own_block(h) != UINT32_MAX);
+	CHECK_UINT(h->n_answers, 1);
+	CHECK_INT(h->answer.code, ANSWER_OK);
+	harness_done(h);
 }
 
-TEST(a_command_is_said_again_until_it_shows)
+TEST(a_command_is_repeated_until_the_ledger_shows_it)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	cluster_init(&cluster);
-	carry_out(&cluster);
-	door_wait(door, 2500);
+	cluster_apply_command(&cluster);
+	harness_wait(h, 2500);
 	/* A version in which somebody else did something does not show it. */
-	must(&door->ledger, attach_of(9, "node-9"));
-	show(&cluster);
-	door_wait(door, 1500);
-	CHECK(door_count_sent(door, MESSAGE_COMMAND) >= 3);
-	for (size_t i = 0; i < door->n_sent; i++)
-		if (door->sent[i].message.type == MESSAGE_COMMAND) {
-			CHECK_INT(door->sent[i].message.command.op, COMMAND_ACQUIRE);
-			CHECK_UINT(door->sent[i].message.command.seq, 2);
+	must_apply(&h->ledger, attach_of(9, "node-9"));
+	cluster_send_ledger(&cluster);
+	harness_wait(h, 1500);
+	CHECK(harness_count_sent(h, MESSAGE_COMMAND) >= 3);
+	for (size_t i = 0; i < h->n_sent; i++)
+		if (h->sent[i].message.type == MESSAGE_COMMAND) {
+			CHECK_INT(h->sent[i].message.command.op, COMMAND_ACQUIRE);
+			CHECK_UINT(h->sent[i].message.command.seq, 2);
 		}
-	carry_out(&cluster);
-	door_wait(door, 8000);
-	show(&cluster);
-	door_wait(door, 3000);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	CHECK_UINT(owned_by(&door->ledger, DOOR_SELF), 1);
-	door_done(door);
+	cluster_apply_command(&cluster);
+	harness_wait(h, 8000);
+	cluster_send_ledger(&cluster);
+	harness_wait(h, 3000);
+	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
+	CHECK_UINT(owned_by(&h->ledger, SELF), 1);
+	harness_done(h);
 }
 
 TEST(nothing_leaves_before_it_is_durable)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	cluster_create(&cluster);
-	door->refused_stores = DOOR_ALL_STORES;
-	door_start(door);
-	meet_leader(&cluster);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	CHECK(door_said(door, "no space left -> no new blocks until it can be written"));
-	door->refused_stores = 0;
-	door_wait(door, 6000);
-	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
-	door->refused_stores = DOOR_ALL_STORES;
-	carry_out(&cluster);
-	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	door->refused_stores = 0;
-	door_wait(door, 6000);
-	CHECK_INT(commanded(&cluster).op, COMMAND_ACQUIRE);
+	h->refused_stores = ALL_STORES;
+	harness_start(h);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
+	CHECK(harness_logged(h, "no space left -> no new blocks until it can be written"));
+	h->refused_stores = 0;
+	harness_wait(h, 6000);
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_ATTACH);
+	h->refused_stores = ALL_STORES;
+	cluster_apply_command(&cluster);
+	CHECK_UINT(core_inspect_epoch(h->core), FIRST_EPOCH);
+	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
+	h->refused_stores = 0;
+	harness_wait(h, 6000);
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_ACQUIRE);
 	/* A grant serves at once: to forget it is safe. */
-	door->refused_stores = DOOR_ALL_STORES;
-	carry_out(&cluster);
-	CHECK(own_block(door) != UINT32_MAX);
-	door_done(door);
+	h->refused_stores = ALL_STORES;
+	cluster_apply_command(&cluster);
+	CHECK(own_block(h) != UINT32_MAX);
+	harness_done(h);
 }
 
-static void ask_for_many(struct door *door, enum request_type type)
+static void ask_for_many(struct harness *h, enum request_type type)
 {
 	char id[20];
 
 	for (unsigned i = 0; i < HUNGRY_PODS; i++) {
 		snprintf(id, sizeof(id), "pod-%u", i);
-		CHECK_INT(door_ask(door, type, id).code, ANSWER_OK);
+		CHECK_INT(harness_request(h, type, id).code, ANSWER_OK);
 	}
 }
 
 TEST(a_refusal_is_for_the_pod_that_waits)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	struct answer answer;
 
 	cluster_init(&cluster);
-	reply(&cluster, commanded(&cluster), OUTCOME_DENIED,
+	reply(&cluster, cluster_last_command(&cluster), OUTCOME_DENIED,
 	      "the name node-5 is in use by the node at 192.0.2.77");
-	answer = door_ask(door, REQUEST_ADD, "pod-a");
-	CHECK_UINT(door->n_answers, 1);
+	answer = harness_request(h, REQUEST_ADD, "pod-a");
+	CHECK_UINT(h->n_answers, 1);
 	CHECK_INT(answer.code, ANSWER_TRY_LATER);
 	CHECK(strstr(answer.text, "the name node-5 is in use by the node at 192.0.2.77") != NULL);
-	door_forget(door);
-	door_wait(door, RETRY_MS - 100);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	door_wait(door, 200);
-	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
-	door_done(door);
+	harness_clear(h);
+	harness_wait(h, RETRY_MS - 100);
+	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
+	harness_wait(h, 200);
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_ATTACH);
+	harness_done(h);
 }
 
-TEST(a_command_goes_where_it_is_sent_on)
+TEST(a_command_follows_a_redirect)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	struct command command;
 	uint32_t other;
 
 	cluster_init(&cluster);
-	command = commanded(&cluster);
-	other = door_accept(door, door_hello_of(door, 3));
+	command = cluster_last_command(&cluster);
+	other = harness_accept(h, harness_hello(h, 3));
 	reply(&cluster, command, OUTCOME_REDIRECT, "another node is the leader");
-	CHECK(door_sent(door, other, MESSAGE_COMMAND) == NULL);
-	door_wait(door, 500);
-	REQUIRE(door_sent(door, other, MESSAGE_COMMAND) != NULL);
-	CHECK_INT(door_sent(door, other, MESSAGE_COMMAND)->message.command.op, COMMAND_ATTACH);
+	CHECK(harness_last_sent(h, other, MESSAGE_COMMAND) == NULL);
+	harness_wait(h, 500);
+	REQUIRE(harness_last_sent(h, other, MESSAGE_COMMAND) != NULL);
+	CHECK_INT(harness_last_sent(h, other, MESSAGE_COMMAND)->message.command.op, COMMAND_ATTACH);
 	/* Replies of anybody who was not asked are nobody's business. */
-	door_forget(door);
+	harness_clear(h);
 	reply(&cluster, command, OUTCOME_DENIED, "says an old leader");
-	CHECK(!door_said(door, "says an old leader"));
-	door_done(door);
+	CHECK(!harness_logged(h, "says an old leader"));
+	harness_done(h);
 }
 
-TEST(the_same_boot_goes_on_and_asks_nobody)
+TEST(a_restart_without_a_reboot_needs_no_leader)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	uint32_t block;
 
-	block = ready(&cluster);
-	door_again(door);
-	CHECK_UINT(own_block(door), block);
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	meet_leader(&cluster);
-	door_wait(door, 3000);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	door_done(door);
+	block = cluster_init_ready(&cluster);
+	harness_restart(h);
+	CHECK_UINT(own_block(h), block);
+	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	cluster_connect_leader(&cluster);
+	harness_wait(h, 3000);
+	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
+	harness_done(h);
 }
 
 /* Killed with a command under way: the next life does not know whether it acted, and never uses its
  * number again. */
-TEST(a_command_of_the_last_life_is_not_said_again)
+TEST(a_command_from_before_a_restart_is_not_repeated)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	cluster_init(&cluster);
-	carry_out(&cluster);
-	CHECK_UINT(commanded(&cluster).seq, 2);
-	door_again(door);
-	meet_leader(&cluster);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	CHECK_INT(commanded(&cluster).op, COMMAND_ACQUIRE);
-	CHECK_UINT(commanded(&cluster).seq, 3);
-	carry_out(&cluster);
-	CHECK(own_block(door) != UINT32_MAX);
-	door_done(door);
+	cluster_apply_command(&cluster);
+	CHECK_UINT(cluster_last_command(&cluster).seq, 2);
+	harness_restart(h);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_ACQUIRE);
+	CHECK_UINT(cluster_last_command(&cluster).seq, 3);
+	cluster_apply_command(&cluster);
+	CHECK(own_block(h) != UINT32_MAX);
+	harness_done(h);
 }
 
 /* Killed a moment earlier, when node.log had the number and the token had not. */
 TEST(a_token_behind_the_disk_is_ignored)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	cluster_init(&cluster);
-	carry_out(&cluster);
-	for (size_t i = 0; i < door->n_saved; i++)
-		if (door->saved[i].type == RECORD_TOKEN)
-			door->saved[i].token.node.seq = 1;
-	door_again(door);
-	meet_leader(&cluster);
-	CHECK_UINT(commanded(&cluster).seq, 3);
-	door_done(door);
+	cluster_apply_command(&cluster);
+	for (size_t i = 0; i < h->n_saved; i++)
+		if (h->saved[i].type == RECORD_TOKEN)
+			h->saved[i].token.node.seq = 1;
+	harness_restart(h);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(cluster_last_command(&cluster).seq, 3);
+	harness_done(h);
 }
 
-static uint32_t addresses_quarantined(struct door *door)
+static uint32_t addresses_quarantined(struct harness *h)
 {
-	return door_ask(door, REQUEST_STATUS, "").status->addresses_quarantined;
+	return harness_request(h, REQUEST_STATUS, "").status->addresses_quarantined;
 }
 
 TEST(an_address_rests_once_however_often_the_agent_starts)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
-	ready(&cluster);
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
-	door_wait(door, QUARANTINE_MS / 2);
-	door_again(door);
-	CHECK_UINT(addresses_quarantined(door), 1);
-	door_wait(door, QUARANTINE_MS / 2);
-	CHECK_UINT(addresses_quarantined(door), 0);
-	door_again(door);
-	CHECK_UINT(addresses_quarantined(door), 0);
-	door_done(door);
+	cluster_init_ready(&cluster);
+	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
+	harness_wait(h, QUARANTINE_MS / 2);
+	harness_restart(h);
+	CHECK_UINT(addresses_quarantined(h), 1);
+	harness_wait(h, QUARANTINE_MS / 2);
+	CHECK_UINT(addresses_quarantined(h), 0);
+	harness_restart(h);
+	CHECK_UINT(addresses_quarantined(h), 0);
+	harness_done(h);
 }
 
 /* A quarantined address is remembered until the ledger says again who owns its block. One pod is
@@ -245,74 +245,75 @@ TEST(an_address_rests_once_however_often_the_agent_starts)
 TEST(an_address_rests_while_the_agent_asks)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	uint32_t a, b, next;
 
-	ready(&cluster);
-	a = door_ask(door, REQUEST_ADD, "pod-a").ip;
-	b = door_ask(door, REQUEST_ADD, "pod-b").ip;
-	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
-	for (size_t i = 0; i < door->n_saved; i++)
-		if (door->saved[i].type == RECORD_TOKEN)
-			door->saved[i].token.valid_until = door->now;
-	door_again(door);
-	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-b").code, ANSWER_OK);
-	meet_leader(&cluster);
-	CHECK_UINT(addresses_quarantined(door), 2);
-	next = door_ask(door, REQUEST_ADD, "pod-c").ip;
+	cluster_init_ready(&cluster);
+	a = harness_request(h, REQUEST_ADD, "pod-a").ip;
+	b = harness_request(h, REQUEST_ADD, "pod-b").ip;
+	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
+	for (size_t i = 0; i < h->n_saved; i++)
+		if (h->saved[i].type == RECORD_TOKEN)
+			h->saved[i].token.valid_until = h->now;
+	harness_restart(h);
+	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-b").code, ANSWER_OK);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(addresses_quarantined(h), 2);
+	next = harness_request(h, REQUEST_ADD, "pod-c").ip;
 	CHECK(next != 0 && next != a && next != b);
-	door_done(door);
+	harness_done(h);
 }
 
 TEST(a_refused_acquire_delays_no_attach)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	cluster_init(&cluster);
-	carry_out(&cluster);
-	reply(&cluster, commanded(&cluster), OUTCOME_DENIED, "the ledger does not know this node");
-	door_forget(door);
-	forget_node(&door->ledger, DOOR_SELF);
-	show(&cluster);
-	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
-	door_done(door);
+	cluster_apply_command(&cluster);
+	reply(&cluster, cluster_last_command(&cluster), OUTCOME_DENIED,
+	      "the ledger does not know this node");
+	harness_clear(h);
+	forget_node(&h->ledger, SELF);
+	cluster_send_ledger(&cluster);
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_ATTACH);
+	harness_done(h);
 }
 
-TEST(who_leaves_has_no_pods_and_no_blocks)
+TEST(a_node_leaves_without_pods_and_blocks)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	struct answer answer;
 
-	ready(&cluster);
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	answer = door_ask(door, REQUEST_LEAVE, "");
+	cluster_init_ready(&cluster);
+	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	answer = harness_request(h, REQUEST_LEAVE, "");
 	CHECK_INT(answer.code, ANSWER_FAILED);
 	CHECK(strstr(answer.text, "1 pod is still attached here") != NULL);
-	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
-	(void)door_ask(door, REQUEST_LEAVE, "");
-	CHECK_UINT(door->n_answers, 0);
-	CHECK_INT(commanded(&cluster).op, COMMAND_LEAVE);
+	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
+	(void)harness_request(h, REQUEST_LEAVE, "");
+	CHECK_UINT(h->n_answers, 0);
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_LEAVE);
 	/* On its way out already. */
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	door_wait(door, 10000);
-	CHECK(door->n_answers == 1 && strstr(door->answer.text, "has not left yet"));
-	(void)door_ask(door, REQUEST_LEAVE, "");
-	carry_out(&cluster);
-	CHECK(door->n_answers == 1 && door->answer.code == ANSWER_OK);
-	CHECK_INT(door_ask(door, REQUEST_LEAVE, "").code, ANSWER_OK);
-	CHECK(door_said(door, "left the cluster -> its blocks cool and become free"));
-	CHECK_UINT(core_inspect_epoch(door->core), 0);
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-b").code, ANSWER_TRY_LATER);
-	door_wait(door, 5000);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	door_done(door);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	harness_wait(h, 10000);
+	CHECK(h->n_answers == 1 && strstr(h->answer.text, "has not left yet"));
+	(void)harness_request(h, REQUEST_LEAVE, "");
+	cluster_apply_command(&cluster);
+	CHECK(h->n_answers == 1 && h->answer.code == ANSWER_OK);
+	CHECK_INT(harness_request(h, REQUEST_LEAVE, "").code, ANSWER_OK);
+	CHECK(harness_logged(h, "left the cluster -> its blocks cool and become free"));
+	CHECK_UINT(core_inspect_epoch(h->core), 0);
+	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-b").code, ANSWER_TRY_LATER);
+	harness_wait(h, 5000);
+	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
+	harness_done(h);
 }
 
-static const struct status_peer *peer_named(struct door *door, const char *name)
+static const struct status_peer *peer_named(struct harness *h, const char *name)
 {
-	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
+	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (strcmp(status->peers[i].name, name) == 0)
@@ -321,33 +322,33 @@ static const struct status_peer *peer_named(struct door *door, const char *name)
 }
 
 /* It is down since before this agent started: the ledger alone tells of it. */
-TEST(who_is_down_is_listed)
+TEST(a_node_that_is_down_is_listed)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	const struct status_peer *peer;
 
-	door_init(door);
-	CHECK_UINT(door_ask(door, REQUEST_STATUS, "").status->blocks_total, 0);
-	door_done(door);
+	harness_init(h);
+	CHECK_UINT(harness_request(h, REQUEST_STATUS, "").status->blocks_total, 0);
+	harness_done(h);
 	cluster_init(&cluster);
-	must(&door->ledger, attach_of(9, "node-9"));
-	must(&door->ledger, acquire_of(9, 1, 1));
-	show(&cluster);
-	peer = peer_named(door, "node-9");
+	must_apply(&h->ledger, attach_of(9, "node-9"));
+	must_apply(&h->ledger, acquire_of(9, 1, 1));
+	cluster_send_ledger(&cluster);
+	peer = peer_named(h, "node-9");
 	REQUIRE(peer != NULL);
 	CHECK_STR(liveness_name(peer->state), "not heard of");
 	CHECK_UINT(peer->n_blocks, 1);
-	door_tell(door, cluster.leader, door_member_of(9, 1, 1));
-	peer = peer_named(door, "node-9");
+	harness_receive_member(h, cluster.leader, member_update_of(9, 1, 1));
+	peer = peer_named(h, "node-9");
 	REQUIRE(peer != NULL);
 	CHECK_STR(liveness_name(peer->state), "alive");
 	CHECK_UINT(peer->n_blocks, 1);
-	door_done(door);
+	harness_done(h);
 }
 
 /* The records outlived the identity: whoever is node 5 now has another block. */
-TEST(pods_in_foreign_blocks_are_told_of)
+TEST(pods_in_foreign_blocks_are_reported)
 {
 	struct record record = {
 		.type = RECORD_ALLOC,
@@ -355,9 +356,9 @@ TEST(pods_in_foreign_blocks_are_told_of)
 	};
 	struct host_veth end = { .container_id = "old", .ifname = "eth0", .ip = 0x0a200342 };
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 	struct start start = {
-		.settings = &door->settings,
+		.settings = &h->settings,
 		.underlay = { .have = true,
 			      .ip = ip_from4(0xc0000205),
 			      .dev = "eth0",
@@ -371,139 +372,140 @@ TEST(pods_in_foreign_blocks_are_told_of)
 	host_veth_name("old", "eth0", end.host_if);
 	cluster_create(&cluster);
 	rival.attach.holds[rival.attach.n_holds++] = 0x342 / BLOCK_SIZE;
-	must(&door->ledger, rival);
-	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
-	door_step(door, (struct event){ .type = EVENT_START, .start = &start });
-	status = door_ask(door, REQUEST_STATUS, "").status;
+	must_apply(&h->ledger, rival);
+	harness_step(h, (struct event){ .type = EVENT_SAVED, .saved = &record });
+	harness_step(h, (struct event){ .type = EVENT_START, .start = &start });
+	status = harness_request(h, REQUEST_STATUS, "").status;
 	/* it may be ours: the view will show */
 	CHECK_STR(pod_status_name(status->pods[0].state), "up");
 	CHECK_UINT(status->n_faults, 0);
-	meet_leader(&cluster);
-	CHECK(door_said(door, "pod old has 10.32.3.66, which is outside this node's blocks"));
-	carry_out(&cluster);
-	carry_out(&cluster);
-	CHECK_INT(door_ask(door, REQUEST_ADD, "new").code, ANSWER_OK);
-	status = door_ask(door, REQUEST_STATUS, "").status;
+	cluster_connect_leader(&cluster);
+	CHECK(harness_logged(h, "pod old has 10.32.3.66, which is outside this node's blocks"));
+	cluster_apply_command(&cluster);
+	cluster_apply_command(&cluster);
+	CHECK_INT(harness_request(h, REQUEST_ADD, "new").code, ANSWER_OK);
+	status = harness_request(h, REQUEST_STATUS, "").status;
 	REQUIRE(status->n_pods == 2);
 	CHECK_STR(pod_status_name(status->pods[0].state), "up");
 	CHECK_STR(pod_status_name(status->pods[1].state), "foreign block");
 	REQUIRE(status->verdict.kind == FAULT_FOREIGN_PODS);
 	CHECK(strstr(status->verdict.why,
 		     "1 pod here with an address outside this node's blocks") != NULL);
-	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &news });
-	CHECK(strstr(door->k8s.lost, "recreate 1 pod ") && strstr(door->k8s.lost, ": old"));
-	door_done(door);
+	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &news });
+	CHECK(strstr(h->k8s.lost, "recreate 1 pod ") && strstr(h->k8s.lost, ": old"));
+	harness_done(h);
 }
 
 TEST(the_token_of_another_uid_continues_nothing)
 {
 	struct cluster cluster;
 
-	ready(&cluster);
-	cluster.door.settings.uid = uid_of(6);
-	door_again(&cluster.door);
-	CHECK_UINT(own_block(&cluster.door), UINT32_MAX);
-	door_done(&cluster.door);
+	cluster_init_ready(&cluster);
+	cluster.harness.settings.uid = uid_of(6);
+	harness_restart(&cluster.harness);
+	CHECK_UINT(own_block(&cluster.harness), UINT32_MAX);
+	harness_done(&cluster.harness);
 }
 
 TEST(without_the_leader_a_node_stays)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
-	ready(&cluster);
-	door_close(door, cluster.leader);
-	(void)door_ask(door, REQUEST_LEAVE, "");
-	CHECK_STR(door_ask(door, REQUEST_ADD, "pod-a").text,
+	cluster_init_ready(&cluster);
+	harness_close(h, cluster.leader);
+	(void)harness_request(h, REQUEST_LEAVE, "");
+	CHECK_STR(harness_request(h, REQUEST_ADD, "pod-a").text,
 		  "this node is leaving the cluster, and accepts no new pods");
-	door_wait(door, 11000);
-	CHECK(strstr(door->answer.text, "stays in the cluster: no connection to the leader"));
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	door_again(door);
-	CHECK(own_block(door) != UINT32_MAX);
-	door_done(door);
+	harness_wait(h, 11000);
+	CHECK(strstr(h->answer.text, "stays in the cluster: no connection to the leader"));
+	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	harness_restart(h);
+	CHECK(own_block(h) != UINT32_MAX);
+	harness_done(h);
 }
 
 TEST(a_rebooted_node_asks_for_ten_seconds_and_then_serves)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t block = ready(&cluster);
+	struct harness *h = &cluster.harness;
+	uint32_t block = cluster_init_ready(&cluster);
 
-	door->settings.boot = boot_of(77);
-	door_again(door);
-	door_wait(door, 9999);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	door_wait(door, 1);
-	CHECK_UINT(own_block(door), block);
-	reboot(door);
-	meet_leader(&cluster);
-	CHECK_UINT(own_block(door), block);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	door_done(door);
+	h->settings.boot = boot_of(77);
+	harness_restart(h);
+	harness_wait(h, 9999);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	harness_wait(h, 1);
+	CHECK_UINT(own_block(h), block);
+	harness_reboot(h);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(own_block(h), block);
+	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
+	harness_done(h);
 }
 
 TEST(a_released_block_returns_only_after_a_later_command)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
-	ready(&cluster);
-	(void)door_ask(door, REQUEST_LEAVE, "");
-	reboot(door);
-	meet_leader(&cluster);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	CHECK(commanded(&cluster).op == COMMAND_RELEASE && commanded(&cluster).blocks.n == 0);
-	carry_out(&cluster);
-	CHECK(own_block(door) != UINT32_MAX);
-	door_done(door);
+	cluster_init_ready(&cluster);
+	(void)harness_request(h, REQUEST_LEAVE, "");
+	harness_reboot(h);
+	cluster_connect_leader(&cluster);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	CHECK(cluster_last_command(&cluster).op == COMMAND_RELEASE &&
+	      cluster_last_command(&cluster).blocks.n == 0);
+	cluster_apply_command(&cluster);
+	CHECK(own_block(h) != UINT32_MAX);
+	harness_done(h);
 }
 
 TEST(a_member_whose_new_name_is_refused_still_gets_blocks)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
-	ready(&cluster);
-	door->settings.name[0] = 'm';
-	door_again(door);
-	meet_leader(&cluster);
-	CHECK_STR(commanded(&cluster).attach.name, "mode-5");
-	reply(&cluster, commanded(&cluster), OUTCOME_DENIED, "in use");
-	ask_for_many(door, REQUEST_ADD);
-	carry_out(&cluster);
-	CHECK_UINT(owned_by(&door->ledger, DOOR_SELF), 2);
-	door_done(door);
+	cluster_init_ready(&cluster);
+	h->settings.name[0] = 'm';
+	harness_restart(h);
+	cluster_connect_leader(&cluster);
+	CHECK_STR(cluster_last_command(&cluster).attach.name, "mode-5");
+	reply(&cluster, cluster_last_command(&cluster), OUTCOME_DENIED, "in use");
+	ask_for_many(h, REQUEST_ADD);
+	cluster_apply_command(&cluster);
+	CHECK_UINT(owned_by(&h->ledger, SELF), 2);
+	harness_done(h);
 }
 
 TEST(a_node_asks_for_no_more_than_its_share)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
 	cluster_create(&cluster);
-	door->settings.first_blocks = 16;
-	door_start(door);
-	meet_leader(&cluster);
-	door_attach(door, cluster.leader, 11, 18);
-	carry_out(&cluster);
-	CHECK_UINT(commanded(&cluster).acquire.count, 4);
-	door_done(door);
+	h->settings.first_blocks = 16;
+	harness_start(h);
+	cluster_connect_leader(&cluster);
+	harness_attach(h, cluster.leader, 11, 18);
+	cluster_apply_command(&cluster);
+	CHECK_UINT(cluster_last_command(&cluster).acquire.count, 4);
+	harness_done(h);
 }
 
 TEST(a_rebooted_node_waits_for_a_shared_store)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
+	struct harness *h = &cluster.harness;
 
-	ready(&cluster);
-	for (size_t i = 0; i < door->n_saved; i++)
-		if (door->saved[i].type == RECORD_NODE)
-			door->saved[i].node.obeys_store = true;
-	door->settings.k8s = true;
-	reboot(door);
-	meet_leader(&cluster);
-	door_wait(door, 20000);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	door_done(door);
+	cluster_init_ready(&cluster);
+	for (size_t i = 0; i < h->n_saved; i++)
+		if (h->saved[i].type == RECORD_NODE)
+			h->saved[i].node.obeys_store = true;
+	h->settings.k8s = true;
+	harness_reboot(h);
+	cluster_connect_leader(&cluster);
+	harness_wait(h, 20000);
+	CHECK_UINT(own_block(h), UINT32_MAX);
+	harness_done(h);
 }

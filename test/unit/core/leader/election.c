@@ -3,18 +3,18 @@
  * clusters. */
 #include "core/ledger/private.h"
 #include "core/private.h"
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
 enum { LAST = 9, NEW_KEY = 77 };
 
-static struct door door;
+static struct harness harness;
 static struct ledger later;
 static uint32_t conns[32]; /* by number; 0: none */
 static const struct ledger *shows[32];
 
 static const struct ledger *view(void)
 {
-	return core_inspect_view(door.core);
+	return core_inspect_view(harness.core);
 }
 
 static void ping(unsigned number)
@@ -23,7 +23,7 @@ static void ping(unsigned number)
 				   .ping = { .ledger_version = shows[number]->version,
 					     .ledger_digest = shows[number]->digest } };
 
-	door_hear(&door, conns[number], &message);
+	harness_receive(&harness, conns[number], &message);
 }
 
 static void send_rows(unsigned number, uint64_t after, size_t bytes)
@@ -33,24 +33,24 @@ static void send_rows(unsigned number, uint64_t after, size_t bytes)
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(shows[number], after, 0, bytes, &arena, &message.feed);
-	door_hear(&door, conns[number], &message);
+	harness_receive(&harness, conns[number], &message);
 	arena_done(&arena);
 }
 
 static void meet(unsigned number, const struct ledger *ledger)
 {
-	struct hello hello = door_hello_of(&door, number);
+	struct hello hello = harness_hello(&harness, number);
 
 	hello.ledger_version = ledger->version;
 	if (!conns[number])
-		conns[number] = door_accept(&door, hello);
+		conns[number] = harness_accept(&harness, hello);
 	shows[number] = ledger;
 	ping(number);
 }
 
 static void part(unsigned number)
 {
-	door_close(&door, conns[number]);
+	harness_close(&harness, conns[number]);
 	conns[number] = 0;
 }
 
@@ -67,8 +67,8 @@ static uint64_t term_after(int seconds)
 		}
 		if (seconds <= 0)
 			return view()->config.term;
-		door_forget(&door);
-		door_wait(&door, 2000);
+		harness_clear(&harness);
+		harness_wait(&harness, 2000);
 	}
 }
 
@@ -78,7 +78,7 @@ static void make_term(unsigned leader, uint64_t term)
 	struct command command = { .uid = uid_of(leader), .op = COMMAND_LEADER };
 	struct reply reply;
 
-	ledger_copy(&later, &door.ledger);
+	ledger_copy(&later, &harness.ledger);
 	command.term = (struct term_change){ .term = term, .term_pk = key.pk };
 	CHECK(ledger_apply(&later, &command, &reply));
 	ledger_sign(&later, &key);
@@ -86,11 +86,11 @@ static void make_term(unsigned leader, uint64_t term)
 
 static void start_member(unsigned last)
 {
-	door_init(&door);
-	door_was_member(&door);
-	door_start(&door);
+	harness_init(&harness);
+	harness_was_member(&harness);
+	harness_start(&harness);
 	meet(1, view());
-	door_attach(&door, conns[1], 1, last);
+	harness_attach(&harness, conns[1], 1, last);
 	ping(1);
 	make_term(2, 2);
 }
@@ -98,13 +98,13 @@ static void start_member(unsigned last)
 /* With rows for 2 up to `last`, all linked. */
 static void start_leader(unsigned last)
 {
-	door_init_alone(&door);
-	door_start(&door);
+	harness_init_alone(&harness);
+	harness_start(&harness);
 	for (unsigned number = 2; number <= last; number++) {
-		conns[number] = door_join(&door, number);
+		conns[number] = harness_join(&harness, number);
 		meet(number, view());
 	}
-	ledger_copy(&door.ledger, view());
+	ledger_copy(&harness.ledger, view());
 	make_term(2, 2);
 }
 
@@ -112,7 +112,7 @@ static void end(void)
 {
 	memset(conns, 0, sizeof(conns));
 	ledger_done(&later);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 /* ---- following */
@@ -135,13 +135,13 @@ TEST(no_restart_leads_back_or_sideways)
 	meet(1, &later);
 	CHECK_UINT(term_after(0), 2);
 	part(1);
-	door.saved[door.n_saved++] = (struct record){ .type = RECORD_VIEW }; /* a reboot */
+	harness.saved[harness.n_saved++] = (struct record){ .type = RECORD_VIEW }; /* a reboot */
 	memset(conns, 0, sizeof(conns));
-	door_again(&door);
-	meet(2, &door.ledger);
-	meet(3, &door.ledger);
+	harness_restart(&harness);
+	meet(2, &harness.ledger);
+	meet(3, &harness.ledger);
 	CHECK_UINT(term_after(10), 0);
-	CHECK_UINT(door.core->member.conns.n_bans, 0);
+	CHECK_UINT(harness.core->member.conns.n_bans, 0);
 	end();
 }
 
@@ -156,10 +156,10 @@ TEST(a_term_key_signs_no_other_term)
 	ledger_rehash(&later);
 	sign_as_leader(&later);
 	part(1);
-	door_again(&door); /* so that it accepts a full copy */
+	harness_restart(&harness); /* so that it accepts a full copy */
 	meet(2, &later);
 	CHECK(term_after(0) < 2);
-	CHECK(door_said(&door, "node-2 sent a forged ledger"));
+	CHECK(harness_logged(&harness, "node-2 sent a forged ledger"));
 	end();
 }
 
@@ -175,14 +175,14 @@ TEST(a_relay_may_change_its_term_in_a_transfer)
 
 TEST(the_leader_gives_way_at_a_fork)
 {
-	const struct door_sent *sent;
+	const struct sent_message *sent;
 
 	start_member(LAST);
-	door_wait(&door, 100);
-	door_forget(&door);
-	door.ledger.digest++;
-	meet(1, &door.ledger);
-	sent = door_sent(&door, conns[1], MESSAGE_FEED);
+	harness_wait(&harness, 100);
+	harness_clear(&harness);
+	harness.ledger.digest++;
+	meet(1, &harness.ledger);
+	sent = harness_last_sent(&harness, conns[1], MESSAGE_FEED);
 	CHECK(!sent || !sent->message.feed.want);
 	end();
 }
@@ -195,8 +195,8 @@ TEST(a_leader_yields_to_a_higher_term)
 	part(3);
 	meet(2, &later);
 	CHECK_UINT(term_after(0), 2);
-	CHECK(!ledger_writer_is_active(door.core->node.writer));
-	CHECK_UINT(door.n_records[STORE_LEADER], 0);
+	CHECK(!ledger_writer_is_active(harness.core->node.writer));
+	CHECK_UINT(harness.n_records[STORE_LEADER], 0);
 	end();
 }
 
@@ -204,14 +204,14 @@ TEST(without_its_last_link_the_leader_asks_again)
 {
 	start_leader(2);
 	part(2);
-	door_wait(&door, 60000);
-	CHECK(warns(&door, "hears no other member"));
+	harness_wait(&harness, 60000);
+	CHECK(warns(&harness, "hears no other member"));
 	meet(20, &later);
 	meet(2, view());
-	(void)door_join(&door, 7);
-	door_wait(&door, CATCH_UP_LINKED_MS - 1);
+	(void)harness_join(&harness, 7);
+	harness_wait(&harness, CATCH_UP_LINKED_MS - 1);
 	CHECK(!row_by_number(view(), 7));
-	door_wait(&door, 1);
+	harness_wait(&harness, 1);
 	CHECK(row_by_number(view(), 7));
 	end();
 }
@@ -220,11 +220,11 @@ TEST(a_witness_of_another_value_is_waited_for)
 {
 	start_leader(2);
 	part(2);
-	door.ledger.digest++;
-	meet(2, &door.ledger);
-	CHECK(!catch_up_is_done(&door.core->leader));
+	harness.ledger.digest++;
+	meet(2, &harness.ledger);
+	CHECK(!catch_up_is_done(&harness.core->leader));
 	meet(2, view());
-	CHECK(catch_up_is_done(&door.core->leader));
+	CHECK(catch_up_is_done(&harness.core->leader));
 	end();
 }
 
@@ -233,21 +233,20 @@ TEST(a_returning_leader_waits_among_rivals)
 	struct hello hello;
 
 	start_leader(2);
-	election_begin(&door.core->leader, view(), 0);
-	door_step(
-		&door,
-		door_answer(&door,
-			    &door.core->node.out.actions.items[door.core->node.out.actions.n - 1]));
-	door_close(&door, door_join(&door, 7));
+	election_begin(&harness.core->leader, view(), 0);
+	harness_step(&harness,
+		     answer_to(&harness, &harness.core->node.out.actions
+						  .items[harness.core->node.out.actions.n - 1]));
+	harness_close(&harness, harness_join(&harness, 7));
 	CHECK(view()->version > later.version);
 	part(2);
 	meet(7, view());
-	hello = door_hello_of(&door, 2);
+	hello = harness_hello(&harness, 2);
 	hello.term_pk = later.config.term_pk;
 	hello.ledger_version = later.version;
-	conns[2] = door_accept(&door, hello);
+	conns[2] = harness_accept(&harness, hello);
 	meet(2, &later);
-	CHECK(!catch_up_is_done(&door.core->leader));
+	CHECK(!catch_up_is_done(&harness.core->leader));
 	/* It ends the tie, but not again at once. */
 	for (int i = 0; i < 20 && term_after(2) == 2; i++)
 		continue;
@@ -260,10 +259,10 @@ TEST(a_returning_leader_waits_among_rivals)
 TEST(a_late_successor_asks_first)
 {
 	start_member(LAST);
-	must(&door.ledger, (struct command){ .uid = uid_of(1),
-					     .op = COMMAND_LEADER,
-					     .term.leader = uid_of(DOOR_SELF) });
-	door_show(&door, conns[1], 0);
+	must_apply(&harness.ledger, (struct command){ .uid = uid_of(1),
+						      .op = COMMAND_LEADER,
+						      .term.leader = uid_of(SELF) });
+	harness_receive_ledger(&harness, conns[1], 0);
 	CHECK_UINT(term_after(8), 1);
 	CHECK_UINT(term_after(4), 2);
 	end();
@@ -271,23 +270,23 @@ TEST(a_late_successor_asks_first)
 
 static void write_elsewhere(unsigned number)
 {
-	must(&door.ledger, attach_of(number, door_hello_of(&door, number).name));
-	sign_as_leader(&door.ledger);
+	must_apply(&harness.ledger, attach_of(number, harness_hello(&harness, number).name));
+	sign_as_leader(&harness.ledger);
 }
 
 TEST(a_leader_that_went_back_begins_on_the_newest)
 {
 	start_leader(3);
 	write_elsewhere(7);
-	meet(2, &door.ledger);
+	meet(2, &harness.ledger);
 	send_rows(2, 0, 1);
 	part(2);
-	meet(2, &door.ledger);
+	meet(2, &harness.ledger);
 	CHECK_UINT(term_after(4), 1);
 	write_elsewhere(8);
 	CHECK_UINT(term_after(10), 2);
 	CHECK(row_by_number(view(), 8));
-	make_term(DOOR_SELF, 3); /* a clone answers in kind */
+	make_term(SELF, 3); /* a clone answers in kind */
 	meet(2, &later);
 	meet(3, &later);
 	meet(7, &later);
@@ -300,7 +299,7 @@ static void type(struct leader_request typed)
 {
 	struct request request = { .type = REQUEST_LEADER, .client = 9, .leader = &typed };
 
-	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
 TEST(only_the_node_that_was_asked_can_agree)
@@ -309,13 +308,13 @@ TEST(only_the_node_that_was_asked_can_agree)
 
 	start_leader(3);
 	type((struct leader_request){ .successor = "node-2" });
-	REQUIRE(door_sent(&door, conns[2], MESSAGE_COMMAND));
-	yes.reply.seq = door_sent(&door, conns[2], MESSAGE_COMMAND)->message.command.seq;
-	door_hear(&door, conns[3], &yes);
+	REQUIRE(harness_last_sent(&harness, conns[2], MESSAGE_COMMAND));
+	yes.reply.seq = harness_last_sent(&harness, conns[2], MESSAGE_COMMAND)->message.command.seq;
+	harness_receive(&harness, conns[3], &yes);
 	CHECK_UINT(term_after(26), 1);
-	CHECK_STR(door.answer.text, "the ledger has not moved: no answer from node-2");
-	door_hear(&door, conns[2], &yes);
-	CHECK(ledger_writer_is_active(door.core->node.writer));
+	CHECK_STR(harness.answer.text, "the ledger has not moved: no answer from node-2");
+	harness_receive(&harness, conns[2], &yes);
+	CHECK(ledger_writer_is_active(harness.core->node.writer));
 	end();
 }
 
@@ -326,17 +325,17 @@ TEST(a_leader_leaves_only_to_a_willing_successor)
 				    .command = { .uid = uid_of(2), .op = COMMAND_LEADER } };
 
 	start_leader(2);
-	(void)door_ask(&door, REQUEST_LEAVE, "");
-	door_wait(&door, 1);
-	REQUIRE(door_sent(&door, conns[2], MESSAGE_COMMAND));
-	no.reply.seq = door_sent(&door, conns[2], MESSAGE_COMMAND)->message.command.seq;
-	door_hear(&door, conns[2], &no);
-	door_hear(&door, conns[2], &question);
-	CHECK_STR(door_sent(&door, conns[2], MESSAGE_REPLY)->message.reply.text,
+	(void)harness_request(&harness, REQUEST_LEAVE, "");
+	harness_wait(&harness, 1);
+	REQUIRE(harness_last_sent(&harness, conns[2], MESSAGE_COMMAND));
+	no.reply.seq = harness_last_sent(&harness, conns[2], MESSAGE_COMMAND)->message.command.seq;
+	harness_receive(&harness, conns[2], &no);
+	harness_receive(&harness, conns[2], &question);
+	CHECK_STR(harness_last_sent(&harness, conns[2], MESSAGE_REPLY)->message.reply.text,
 		  "it leaves the cluster");
 	CHECK_UINT(term_after(12), 1);
-	CHECK(ledger_writer_is_active(door.core->node.writer));
-	CHECK_STR(door.answer.text,
+	CHECK(ledger_writer_is_active(harness.core->node.writer));
+	CHECK_STR(harness.answer.text,
 		  "this node stays in the cluster: no other node has taken over the ledger yet");
 	end();
 }
@@ -347,7 +346,7 @@ TEST(an_interrupted_force_is_cancelled)
 	part(1);
 	type((struct leader_request){ .successor = "", .force = true });
 	CHECK_UINT(term_after(7), 1);
-	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = 9 });
+	harness_step(&harness, (struct event){ .type = EVENT_REQUEST_GONE, .client = 9 });
 	CHECK_UINT(term_after(20), 1);
 	end();
 }
@@ -358,13 +357,13 @@ TEST(a_forced_leader_begins_on_the_newest_version)
 	part(1);
 	type((struct leader_request){ .successor = "node-2", .force = true });
 	CHECK_UINT(term_after(6), 1);
-	CHECK_INT(door.answer.code, ANSWER_FAILED);
+	CHECK_INT(harness.answer.code, ANSWER_FAILED);
 	type((struct leader_request){ .successor = "", .force = true });
 	CHECK_UINT(term_after(8), 1);
 	write_elsewhere(20);
-	meet(2, &door.ledger);
+	meet(2, &harness.ledger);
 	CHECK_UINT(term_after(12), 2);
-	CHECK(door.answer.code == ANSWER_OK && row_by_number(view(), 20));
+	CHECK(harness.answer.code == ANSWER_OK && row_by_number(view(), 20));
 	end();
 }
 
@@ -372,11 +371,11 @@ TEST(a_force_that_failed_begins_no_term_later)
 {
 	start_member(LAST);
 	part(1);
-	door.refused_stores = 1u << STORE_LEADER;
+	harness.refused_stores = 1u << STORE_LEADER;
 	type((struct leader_request){ .successor = "", .force = true });
 	CHECK_UINT(term_after(17), 1);
-	CHECK_STR(door.answer.text, "this node could not store the ledger");
-	door.refused_stores = 0;
+	CHECK_STR(harness.answer.text, "this node could not store the ledger");
+	harness.refused_stores = 0;
 	CHECK_UINT(term_after(30), 1);
 	end();
 }
@@ -384,32 +383,32 @@ TEST(a_force_that_failed_begins_no_term_later)
 TEST(a_leader_waits_while_its_key_is_contested)
 {
 	start_leader(2);
-	door_tell(&door, conns[2], door_member_of(2, 1, 1));
+	harness_receive_member(&harness, conns[2], member_update_of(2, 1, 1));
 	CHECK_UINT(term_after(12), 1);
-	door_tell(&door, conns[2], door_member_of(DOOR_SELF, 9, 1));
-	(void)door_join(&door, 7);
+	harness_receive_member(&harness, conns[2], member_update_of(SELF, 9, 1));
+	(void)harness_join(&harness, 7);
 	CHECK(!row_by_number(view(), 7));
-	door_tell(&door, conns[2], door_member_of(DOOR_SELF, 9, 2));
-	CHECK(!ledger_writer_is_active(door.core->node.writer));
+	harness_receive_member(&harness, conns[2], member_update_of(SELF, 9, 2));
+	CHECK(!ledger_writer_is_active(harness.core->node.writer));
 	end();
 }
 
 TEST(a_node_without_connections_misses_its_leader)
 {
 	start_member(LAST);
-	door_tell(&door, conns[1], door_member_of(1, 1, 1));
+	harness_receive_member(&harness, conns[1], member_update_of(1, 1, 1));
 	part(1);
-	door_wait(&door, 6000);
-	CHECK(warns(&door, "the leader node-1 is missing"));
+	harness_wait(&harness, 6000);
+	CHECK(warns(&harness, "the leader node-1 is missing"));
 	end();
 }
 
 TEST(a_liar_cannot_use_up_the_terms_of_a_shared_store)
 {
 	start_leader(3);
-	door.core->node.settings.k8s = door.core->replica.trust.obeys_store = true;
+	harness.core->node.settings.k8s = harness.core->replica.trust.obeys_store = true;
 	type((struct leader_request){ .successor = "", .force = true });
-	CHECK_STR(door.answer.text, "the ledger is in a shared store");
+	CHECK_STR(harness.answer.text, "the ledger is in a shared store");
 	make_term(2, 1000);
 	meet(2, &later);
 	CHECK_UINT(term_after(40), 1);
@@ -423,17 +422,17 @@ TEST(a_starting_leader_trusts_its_log_only_so_far)
 	struct record seen = { .type = RECORD_NODE };
 
 	for (int behind = 0; behind < 2; behind++) {
-		door_init(&door);
-		seen.node = (struct record_node){ .cluster = door.ledger.config.cluster,
-						  .term_pk = door.ledger.config.term_pk,
+		harness_init(&harness);
+		seen.node = (struct record_node){ .cluster = harness.ledger.config.cluster,
+						  .term_pk = harness.ledger.config.term_pk,
 						  .term = 1,
-						  .range = door.settings.range,
+						  .range = harness.settings.range,
 						  .block_len = BLOCK_LEN,
 						  .confirmed_in = behind ? 99 : 1 };
-		door_step(&door, (struct event){ .type = EVENT_SAVED, .saved = &seen });
-		start_as_leader(&door, config_of(20), 7);
-		CHECK(ledger_writer_is_active(door.core->node.writer) == !behind);
-		CHECK(behind || warns(&door, "hears no other member"));
+		harness_step(&harness, (struct event){ .type = EVENT_SAVED, .saved = &seen });
+		start_as_leader(&harness, config_of(20), 7);
+		CHECK(ledger_writer_is_active(harness.core->node.writer) == !behind);
+		CHECK(behind || warns(&harness, "hears no other member"));
 		end();
 	}
 }

@@ -2,34 +2,33 @@
 /* When the leader frees the blocks of a deleted Node, and when it must not (protocol.md 3.5). */
 #include "core/private.h"
 
-#include "tokens.h"
+#include "lib/tokens.h"
 
 /* Waits for a question, at most so many seconds. The peer behind `link` stays alive. */
-static uint64_t question_within(struct door *door, int seconds, uint32_t conn)
+static uint64_t question_within(struct harness *h, int seconds, uint32_t conn)
 {
 	uint64_t id = 0;
 
 	for (int s = 0; s < seconds && !id; s++) {
-		door_hear(door, conn, &(struct message){ .type = MESSAGE_PING });
-		door_wait(door, 1000);
-		id = next_question(door);
+		harness_receive(h, conn, &(struct message){ .type = MESSAGE_PING });
+		harness_wait(h, 1000);
+		id = next_question(h);
 	}
 	return id;
 }
 
-static void delete_eleven(struct door *door, bool manual)
+static void delete_eleven(struct harness *h, bool manual)
 {
-	start_leader(door, false, manual);
-	join_proven(door, 11);
-	join_proven(door, 12);
-	tell_gone(door, 6, "node-11");
+	start_leader(h, false, manual);
+	join_proven(h, 11);
+	join_proven(h, 12);
+	fake_kube_delete_node(h, 6, "node-11");
 }
 
-static void attach_again(struct door *door)
+static void attach_again(struct harness *h)
 {
-	CHECK_INT(command_from(door, 11, command_of(11, 2, COMMAND_LEAVE)), OUTCOME_OK);
-	CHECK_INT(attach_proven(door, 11, attach_with(door, 11, "node-11", "eyJ"), "first"),
-		  OUTCOME_OK);
+	CHECK_INT(command_from(h, 11, command_of(11, 2, COMMAND_LEAVE)), OUTCOME_OK);
+	CHECK_INT(attach_proven(h, 11, attach_with(h, 11, "node-11", "eyJ"), "first"), OUTCOME_OK);
 }
 
 TEST(only_a_fresh_no_frees_blocks)
@@ -40,30 +39,29 @@ TEST(only_a_fresh_no_frees_blocks)
 		struct k8s_result finding = { .result = i == EXISTS   ? FINDING_YES
 							: i == FAILED ? FINDING_FAILED
 								      : FINDING_NO };
-		struct door door;
+		struct harness h;
 		uint32_t conn;
 
-		delete_eleven(&door, false);
-		conn = linked(&door, 12);
-		CHECK(!question_within(&door, 299, conn));
-		CHECK(!warns(&door, "node-11"));
-		CHECK_INT(suspicions_presence(&door.core->member, &row_at(&door, "node-11")->uid),
+		delete_eleven(&h, false);
+		conn = accept_peer(&h, 12);
+		CHECK(!question_within(&h, 299, conn));
+		CHECK(!warns(&h, "node-11"));
+		CHECK_INT(suspicions_presence(&h.core->member, &row_at(&h, "node-11")->uid),
 			  LIVENESS_REMOVED);
-		finding.id = question_within(&door, 31, conn);
+		finding.id = question_within(&h, 31, conn);
 		REQUIRE(finding.id);
 		if (i == LATE)
-			door_wait(&door, K8S_QUESTION_MS + 1);
+			harness_wait(&h, K8S_QUESTION_MS + 1);
 		else if (i == LISTED_AGAIN)
-			tell_nodes(&door, 7, 11, 2);
+			fake_kube_send_nodes(&h, 7, 11, 2);
 		else if (i == LINKED)
-			linked(&door, 11);
+			accept_peer(&h, 11);
 		else if (i == HELD) /* the leader loses its last link, and waits for witnesses */
-			door_close(&door, conn);
-		tell_finding(&door, finding);
-		door_wait(&door, 40000);
-		CHECK_INT(row_at(&door, "node-11")->status,
-			  i == GONE ? PEER_FENCED : PEER_ATTACHED);
-		door_done(&door);
+			harness_close(&h, conn);
+		fake_kube_send_finding(&h, finding);
+		harness_wait(&h, 40000);
+		CHECK_INT(row_at(&h, "node-11")->status, i == GONE ? PEER_FENCED : PEER_ATTACHED);
+		harness_done(&h);
 	}
 }
 
@@ -72,64 +70,64 @@ TEST(the_count_begins_anew)
 	enum { NEW_EPOCH, NEW_RECORD, NOT_WATCHED, CASES };
 
 	for (int i = 0; i < CASES; i++) {
-		struct door door;
+		struct harness h;
 		uint32_t conn;
 
-		delete_eleven(&door, false);
-		CHECK(!question_within(&door, 200, 0));
+		delete_eleven(&h, false);
+		CHECK(!question_within(&h, 200, 0));
 		if (i == NOT_WATCHED)
-			door_wait(&door, NODE_GC_GAP_MS + 1);
-		conn = linked(&door, 12);
+			harness_wait(&h, NODE_GC_GAP_MS + 1);
+		conn = accept_peer(&h, 12);
 		if (i == NEW_EPOCH)
-			attach_again(&door);
+			attach_again(&h);
 		else if (i == NEW_RECORD)
-			door_tell(&door, conn, door_member_of(11, 1, 1));
-		CHECK(!question_within(&door, 299, conn));
-		CHECK(question_within(&door, 400, conn));
-		door_done(&door);
+			harness_receive_member(&h, conn, member_update_of(11, 1, 1));
+		CHECK(!question_within(&h, 299, conn));
+		CHECK(question_within(&h, 400, conn));
+		harness_done(&h);
 	}
 }
 
 TEST(a_node_with_a_record_must_be_down)
 {
 	struct uid uid = uid_of(11);
-	struct door door;
+	struct harness h;
 	uint32_t conn;
 
-	delete_eleven(&door, false);
-	conn = linked(&door, 12);
-	door_tell(&door, conn, door_member_of(11, 1, 1));
-	CHECK(question_within(&door, 700, conn));
-	CHECK_INT(core_inspect_liveness(door.core, &uid, door.core->node.out.now), LIVENESS_DOWN);
-	door_done(&door);
+	delete_eleven(&h, false);
+	conn = accept_peer(&h, 12);
+	harness_receive_member(&h, conn, member_update_of(11, 1, 1));
+	CHECK(question_within(&h, 700, conn));
+	CHECK_INT(core_inspect_liveness(h.core, &uid, h.core->node.out.now), LIVENESS_DOWN);
+	harness_done(&h);
 }
 
 TEST(never_in_manual_mode_and_never_a_plain_host)
 {
 	struct command command;
-	struct door door;
+	struct harness h;
 
-	delete_eleven(&door, true);
-	CHECK(!question_within(&door, 400, 0));
-	door_done(&door);
+	delete_eleven(&h, true);
+	CHECK(!question_within(&h, 400, 0));
+	harness_done(&h);
 
-	start_leader(&door, true, false);
-	command = attach_with(&door, 2, "host", "");
+	start_leader(&h, true, false);
+	command = attach_with(&h, 2, "host", "");
 	memcpy(command.attach.node_ref, "its own", 8);
-	CHECK_INT(command_from(&door, 2, command), OUTCOME_OK);
-	CHECK(!question_within(&door, 400, 0));
-	door_done(&door);
+	CHECK_INT(command_from(&h, 2, command), OUTCOME_OK);
+	CHECK(!question_within(&h, 400, 0));
+	harness_done(&h);
 }
 
 TEST(status_names_a_node_that_waits)
 {
-	struct door door;
+	struct harness h;
 
-	delete_eleven(&door, false);
-	tell_gone(&door, 6, "node-12");
-	tell_finding(&door, (struct k8s_result){ question_within(&door, 330, 0), FINDING_NO });
-	CHECK(warns(&door, "1 deleted Node wait"));
-	CHECK(!question_within(&door, 599, 0));
-	CHECK(question_within(&door, 20, 0));
-	door_done(&door);
+	delete_eleven(&h, false);
+	fake_kube_delete_node(&h, 6, "node-12");
+	fake_kube_send_finding(&h, (struct k8s_result){ question_within(&h, 330, 0), FINDING_NO });
+	CHECK(warns(&h, "1 deleted Node wait"));
+	CHECK(!question_within(&h, 599, 0));
+	CHECK(question_within(&h, 20, 0));
+	harness_done(&h);
 }

@@ -2,7 +2,7 @@
 /* The words of a refused write outlast reads that succeed. */
 #include "core/leader/private.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static const struct call_answer refused = { .id = 1, .result = CALL_FAILED, .text = "a webhook" };
 static const struct call_answer first = { .id = 1, .result = CALL_DONE, .revision = { "1" } };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/ledger/private.h"
 
-#include "ledgers.h"
+#include "lib/ledgers.h"
 
 static void own(struct ledger *ledger, uint32_t block, unsigned number)
 {

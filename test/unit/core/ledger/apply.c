@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* ledger_apply(), command by command. Random histories are in core/ledger/history.c. */
 #include "core/ledger/private.h"
-#include "ledgers.h"
+#include "lib/ledgers.h"
 
 static bool says(const struct reply *reply, const char *words)
 {
@@ -16,8 +16,8 @@ static struct ledger with_a(void)
 {
 	struct ledger ledger = ledger_of(20);
 
-	must(&ledger, attach_of(1, "node-a"));
-	must(&ledger, acquire_of(1, 1, 2));
+	must_apply(&ledger, attach_of(1, "node-a"));
+	must_apply(&ledger, acquire_of(1, 1, 2));
 	return ledger;
 }
 
@@ -33,7 +33,7 @@ static void set_status(struct ledger *ledger, const char *name, enum peer_status
 
 static struct reply refused(struct ledger *ledger, struct command command, enum outcome outcome)
 {
-	struct reply reply = apply(ledger, command, false);
+	struct reply reply = apply_command(ledger, command, false);
 
 	CHECK_INT(reply.outcome, outcome);
 	return reply;
@@ -49,7 +49,7 @@ TEST(attach_none)
 	struct reply reply;
 
 	memcpy(command.attach.node_ref, "ref", 4);
-	reply = must(&ledger, command);
+	reply = must_apply(&ledger, command);
 	CHECK_UINT(epoch_of(&ledger, 1), 2);
 	CHECK_UINT(reply.n_blocks, 0);
 	row = ledger_peer(&ledger, "node-a");
@@ -66,13 +66,13 @@ TEST(attach_holds_up_to_the_limit)
 	struct ledger ledger = ledger_of(19);
 	struct command command = attach_of(1, "node-a");
 
-	must(&ledger, attach_of(1, "node-a"));
-	must(&ledger, acquire_of(1, 1, 2));
+	must_apply(&ledger, attach_of(1, "node-a"));
+	must_apply(&ledger, acquire_of(1, 1, 2));
 	for (uint32_t block = 0; command.attach.n_holds < OWN_BLOCKS_MAX; block++)
 		if (ledger.blocks[block].state == BLOCK_FREE)
 			command.attach.holds[command.attach.n_holds++] = block;
 	command.seq = 2;
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_MAX);
 	ledger_done(&ledger);
 }
@@ -82,9 +82,9 @@ TEST(attach_after_leaving)
 	struct ledger ledger = with_a();
 	struct command command = attach_of(1, "node-a");
 
-	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	must_apply(&ledger, command_of(1, 2, COMMAND_LEAVE));
 	command.seq = 3;
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK_UINT(epoch_of(&ledger, 1), 5);
 	CHECK_UINT(owned_by(&ledger, 1), 0);
 	ledger_done(&ledger);
@@ -97,7 +97,7 @@ TEST(attach_fenced_same_uid)
 
 	set_status(&ledger, "node-a", PEER_FENCED);
 	command.seq = 3;
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK_UINT(epoch_of(&ledger, 1), 5);
 	CHECK_INT(ledger_peer(&ledger, "node-a")->status, PEER_ATTACHED);
 	ledger_done(&ledger);
@@ -108,8 +108,8 @@ TEST(attach_other_uid_left)
 	struct ledger ledger = with_a();
 	struct reply reply;
 
-	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
-	reply = must(&ledger, attach_of(2, "node-a"));
+	must_apply(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	reply = must_apply(&ledger, attach_of(2, "node-a"));
 	CHECK_UINT(epoch_of(&ledger, 2), ledger.version);
 	CHECK_UINT(reply.n_blocks, 0);
 	CHECK(!row_by_number(&ledger, 1));
@@ -149,19 +149,19 @@ TEST(the_cluster_is_bounded)
 	ledger_rehash(&ledger);
 	reply = refused(&ledger, attach_of(20000, "one-more"), OUTCOME_DENIED);
 	CHECK(says(&reply, "10240"));
-	must(&ledger, reattach_of(&ledger, 7, "node-00007"));
+	must_apply(&ledger, reattach_of(&ledger, 7, "node-00007"));
 	CHECK_UINT(ledger.n_peers, MEMBERS_MAX);
 	ledger_done(&ledger);
 }
 
 /* ---- membership */
 
-TEST(who_left_or_was_fenced_commands_no_more)
+TEST(a_node_that_left_or_was_fenced_is_denied)
 {
 	struct ledger ledger = with_a();
 	struct reply reply;
 
-	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	must_apply(&ledger, command_of(1, 2, COMMAND_LEAVE));
 	reply = refused(&ledger, command_of(1, 2, COMMAND_LEAVE), OUTCOME_OLD);
 	reply = refused(&ledger, acquire_of(1, 3, 1), OUTCOME_FENCED);
 	set_status(&ledger, "node-a", PEER_FENCED);
@@ -185,20 +185,20 @@ TEST(acquire_when_nothing_is_left)
 	struct ledger ledger = ledger_of(24);
 	struct reply reply;
 
-	must(&ledger, attach_of(1, "node-a"));
-	must(&ledger, attach_of(2, "node-b"));
-	must(&ledger, acquire_of(1, 1, 1));
-	reply = must(&ledger, acquire_of(1, 2, 8));
+	must_apply(&ledger, attach_of(1, "node-a"));
+	must_apply(&ledger, attach_of(2, "node-b"));
+	must_apply(&ledger, acquire_of(1, 1, 1));
+	reply = must_apply(&ledger, acquire_of(1, 2, 8));
 	CHECK_UINT(reply.n_blocks, 3);
 	CHECK(says(&reply, "no more are free"));
-	reply = apply(&ledger, acquire_of(2, 1, 1), true); /* it acts: the seq is spent */
+	reply = apply_command(&ledger, acquire_of(2, 1, 1), true); /* it acts: the seq is spent */
 	CHECK_INT(reply.outcome, OUTCOME_NO_SPACE);
 	CHECK_UINT(reply.retry_ms, 5000);
 	CHECK(says(&reply, "4 of 4 are owned"));
-	must(&ledger, release_of(1, 3, 0));
-	must(&ledger, expire_of(1, 0));
+	must_apply(&ledger, release_of(1, 3, 0));
+	must_apply(&ledger, expire_of(1, 0));
 	refused(&ledger, acquire_of(2, 1, 1), OUTCOME_OLD);
-	must(&ledger, acquire_of(2, 2, 1));
+	must_apply(&ledger, acquire_of(2, 2, 1));
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
@@ -209,14 +209,14 @@ TEST(acquire_is_bounded)
 	uint64_t seq = 0;
 	struct reply reply;
 
-	must(&ledger, attach_of(1, "node-a"));
-	reply = apply(&ledger, acquire_of(1, ++seq, 0), true);
+	must_apply(&ledger, attach_of(1, "node-a"));
+	reply = apply_command(&ledger, acquire_of(1, ++seq, 0), true);
 	CHECK_INT(reply.outcome, OUTCOME_DENIED);
-	CHECK_UINT(must(&ledger, acquire_of(1, ++seq, 15)).n_blocks, 15);
-	reply = must(&ledger, acquire_of(1, ++seq, 16));
+	CHECK_UINT(must_apply(&ledger, acquire_of(1, ++seq, 15)).n_blocks, 15);
+	reply = must_apply(&ledger, acquire_of(1, ++seq, 16));
 	CHECK_UINT(reply.n_blocks, 1);
 	CHECK(says(&reply, "one node may own 16"));
-	CHECK_UINT(must(&ledger, acquire_of(1, ++seq, UINT32_MAX)).n_blocks, 0);
+	CHECK_UINT(must_apply(&ledger, acquire_of(1, ++seq, UINT32_MAX)).n_blocks, 0);
 	CHECK_UINT(owned_by(&ledger, 1), 16);
 	ledger_done(&ledger);
 }
@@ -227,18 +227,18 @@ TEST(the_first_grant_is_a_fair_share)
 	struct command command = acquire_of(1, 1, 16);
 	struct reply reply;
 
-	must(&ledger, attach_of(1, "node-a"));
+	must_apply(&ledger, attach_of(1, "node-a"));
 	command.observed.members = 10; /* 64 / 15 */
-	reply = must(&ledger, command);
+	reply = must_apply(&ledger, command);
 	CHECK_UINT(reply.n_blocks, 4);
 	CHECK(says(&reply, "fair share of 10 nodes"));
 	command = acquire_of(1, 2, 12); /* who has proven to need it is not held to it */
 	command.observed.members = 10;
-	CHECK_UINT(must(&ledger, command).n_blocks, 12);
-	must(&ledger, attach_of(2, "node-b"));
+	CHECK_UINT(must_apply(&ledger, command).n_blocks, 12);
+	must_apply(&ledger, attach_of(2, "node-b"));
 	command = acquire_of(2, 1, 16);
 	command.observed.members = 100000; /* never less than one */
-	CHECK_UINT(must(&ledger, command).n_blocks, 1);
+	CHECK_UINT(must_apply(&ledger, command).n_blocks, 1);
 	ledger_done(&ledger);
 }
 
@@ -248,14 +248,14 @@ TEST(release_frees_own_blocks_alone)
 	struct command command;
 	uint32_t mine, other;
 
-	must(&ledger, attach_of(2, "node-b"));
-	other = must(&ledger, acquire_of(2, 1, 1)).blocks[0];
-	mine = must(&ledger, acquire_of(1, 2, 1)).blocks[0];
+	must_apply(&ledger, attach_of(2, "node-b"));
+	other = must_apply(&ledger, acquire_of(2, 1, 1)).blocks[0];
+	mine = must_apply(&ledger, acquire_of(1, 2, 1)).blocks[0];
 	command = release_of(1, 3, mine);
 	command.blocks.block[command.blocks.n++] = mine;
 	command.blocks.block[command.blocks.n++] = other;
 	command.blocks.block[command.blocks.n++] = 9999;
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK_INT(ledger.blocks[mine].state, BLOCK_COOLING);
 	CHECK(uid_is_zero(&ledger.blocks[mine].owner));
 	CHECK_INT(ledger.blocks[other].state, BLOCK_OWNED);
@@ -269,7 +269,7 @@ TEST(leave_cools_everything)
 	struct ledger ledger = with_a();
 	uint32_t cooling = 0;
 
-	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	must_apply(&ledger, command_of(1, 2, COMMAND_LEAVE));
 	for (uint32_t i = 0; i < ledger.n_blocks; i++)
 		cooling += ledger.blocks[i].state == BLOCK_COOLING;
 	CHECK_UINT(cooling, 2);
@@ -282,10 +282,10 @@ TEST(expire_is_for_leaders_that_saw_it_cool)
 {
 	struct ledger ledger = with_a();
 	struct command command;
-	uint32_t block = must(&ledger, acquire_of(1, 2, 1)).blocks[0];
+	uint32_t block = must_apply(&ledger, acquire_of(1, 2, 1)).blocks[0];
 
 	refused(&ledger, expire_of(1, block), OUTCOME_OK); /* owned: nothing to expire */
-	must(&ledger, release_of(1, 3, block));
+	must_apply(&ledger, release_of(1, 3, block));
 	refused(&ledger, expire_of(2, block), OUTCOME_DENIED);
 	command = expire_of(1, block);
 	command.observed.cooled = 0;
@@ -294,7 +294,7 @@ TEST(expire_is_for_leaders_that_saw_it_cool)
 	command = expire_of(1, 9999);
 	command.blocks.block[command.blocks.n++] = block;
 	command.blocks.block[command.blocks.n++] = block;
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK_INT(ledger.blocks[block].state, BLOCK_FREE);
 	refused(&ledger, expire_of(1, block), OUTCOME_OK);
 	check_ledger(&ledger);
@@ -308,12 +308,12 @@ TEST(weak_until_somebody_owned_it)
 
 	row.changed = ++ledger.version;
 	ledger_put_block(&ledger, 40, &row);
-	must(&ledger, expire_of(1, 40));
+	must_apply(&ledger, expire_of(1, 40));
 	CHECK(ledger.blocks[40].state == BLOCK_FREE && ledger.blocks[40].weak);
 	row = (struct block_row){ .state = BLOCK_OWNED, .owner = uid_of(1) };
 	row.changed = ++ledger.version;
 	ledger_put_block(&ledger, 40, &row);
-	must(&ledger, release_of(1, 3, 40));
+	must_apply(&ledger, release_of(1, 3, 40));
 	CHECK(ledger.blocks[40].state == BLOCK_COOLING && !ledger.blocks[40].weak);
 	ledger_done(&ledger);
 }
@@ -327,8 +327,8 @@ TEST(reclaim_ends_only_the_session_that_it_names)
 	refused(&ledger, command, OUTCOME_DENIED); /* the leader */
 	command.reclaim = (struct reclaim){ "node-b", 3 };
 	refused(&ledger, command, OUTCOME_DENIED);
-	must(&ledger, attach_of(2, "node-b"));
-	must(&ledger, acquire_of(2, 1, 2));
+	must_apply(&ledger, attach_of(2, "node-b"));
+	must_apply(&ledger, acquire_of(2, 1, 2));
 	refused(&ledger, command, OUTCOME_OLD);
 	command.reclaim.epoch = 5; /* An older member has taken the name. */
 	refused(&ledger, command, OUTCOME_OLD);
@@ -336,7 +336,7 @@ TEST(reclaim_ends_only_the_session_that_it_names)
 	command.uid = uid_of(3);
 	refused(&ledger, command, OUTCOME_DENIED);
 	command.uid = uid_of(1);
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	refused(&ledger, command, OUTCOME_OK);
 	refused(&ledger, acquire_of(2, 2, 1), OUTCOME_FENCED);
 	CHECK(owned_by(&ledger, 2) == 0 && owned_by(&ledger, 1) == 2);
@@ -349,10 +349,10 @@ TEST(no_command_acts_twice_or_after_a_later_one)
 	struct ledger ledger = with_a();
 
 	refused(&ledger, acquire_of(2, 1, 1), OUTCOME_FENCED);
-	must(&ledger, acquire_of(1, 5, 1));
+	must_apply(&ledger, acquire_of(1, 5, 1));
 	refused(&ledger, acquire_of(1, 5, 1), OUTCOME_OLD);
 	refused(&ledger, attach_of(1, "node-b"), OUTCOME_OLD);
-	must(&ledger, reattach_of(&ledger, 1, "node-a"));
+	must_apply(&ledger, reattach_of(&ledger, 1, "node-a"));
 	refused(&ledger, command_of(1, 6, COMMAND_LEAVE), OUTCOME_OLD);
 	ledger_done(&ledger);
 }
@@ -363,7 +363,7 @@ TEST(a_new_name_and_address_keep_blocks_and_epoch)
 	struct command command = reattach_of(&ledger, 1, "node-b");
 
 	command.observed.endpoint = endpoint_of(77);
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK(owned_by(&ledger, 1) == 2 && epoch_of(&ledger, 1) == 2);
 	CHECK(endpoint_eq(&ledger_peer(&ledger, "node-b")->endpoint, &command.observed.endpoint));
 	CHECK_INT(ledger_peer(&ledger, "node-a")->status, PEER_LEFT);
@@ -377,12 +377,12 @@ TEST(a_silent_node_loses_its_name_and_keeps_its_blocks)
 	struct command command = attach_of(2, "node-a");
 	struct reply reply;
 
-	must(&ledger, attach_of(3, "node-a.old-ee970001"));
+	must_apply(&ledger, attach_of(3, "node-a.old-ee970001"));
 	command.observed.silent = uid_of(3);
 	reply = refused(&ledger, command, OUTCOME_DENIED);
 	CHECK(reply.name_in_use && says(&reply, "running node at 192.0.2.1:6785"));
 	command.observed.silent = uid_of(1);
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK_STR(row_by_number(&ledger, 1)->name, "node-a.old-ee970002");
 	CHECK(owned_by(&ledger, 1) == 2 && owned_by(&ledger, 2) == 0);
 	check_ledger(&ledger);

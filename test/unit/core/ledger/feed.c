@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Any split, repetition or resumption of the change feed, interleaved with
  * new versions in any way, gives the same ledger. */
-#include "ledgers.h"
+#include "lib/ledgers.h"
 
 static struct feed next(const struct ledger *ledger, uint64_t after, size_t max_bytes,
 			struct arena *arena)
@@ -104,9 +104,9 @@ TEST(one_version_is_never_split)
 	arena_init(&arena, ARENA_UNLIMITED);
 	view = (struct ledger){ 0 };
 	receiver = (struct ledger_receiver){ 0 };
-	must(&ledger, attach_of(1, "node-a"));
-	must(&ledger, acquire_of(1, 1, 16));
-	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	must_apply(&ledger, attach_of(1, "node-a"));
+	must_apply(&ledger, acquire_of(1, 1, 16));
+	must_apply(&ledger, command_of(1, 2, COMMAND_LEAVE));
 	feed = next(&ledger, 1, 1, &arena);
 	CHECK(feed.complete);
 	CHECK_UINT(feed.rows.n_blocks, 16);

@@ -3,13 +3,13 @@
 #include "base/array.h"
 #include "core/ledger/private.h"
 #include "core/private.h"
-#include "leaders.h"
+#include "lib/leader_host.h"
 
 /* Number 2 is node-b. Returns its block; the version is 3. */
 static uint32_t attach_b(struct ledger *ledger)
 {
-	must(ledger, attach_of(2, "node-b"));
-	return must(ledger, acquire_of(2, 1, 1)).blocks[0];
+	must_apply(ledger, attach_of(2, "node-b"));
+	return must_apply(ledger, acquire_of(2, 1, 1)).blocks[0];
 }
 
 static struct command holding(struct command attach, uint32_t block)
@@ -26,11 +26,11 @@ TEST(a_cooling_block_is_not_held_or_expired_on_old_news)
 
 	CHECK(!ledger_may_regain(&ledger, block, &ledger.blocks[block].owner));
 	forget_node(&ledger, 2);
-	must(&ledger, holding(attach_of(3, "node-c"), block));
+	must_apply(&ledger, holding(attach_of(3, "node-c"), block));
 	expire.observed.cooled = 3;
-	apply(&ledger, expire, false);
+	apply_command(&ledger, expire, false);
 	CHECK_INT(ledger.blocks[block].state, BLOCK_COOLING);
-	must(&ledger, holding(reattach_of(&ledger, 2, "node-b"), block));
+	must_apply(&ledger, holding(reattach_of(&ledger, 2, "node-b"), block));
 	CHECK_UINT(owned_by(&ledger, 2), 1);
 	ledger_done(&ledger);
 }
@@ -67,7 +67,7 @@ TEST(an_unfit_log_is_named)
 
 	for (size_t i = 0; i < 3; i++) {
 		struct ledger_config config = config_of(20);
-		struct desk *desk = desk_new(&disk);
+		struct leader_host *host = host_new(&disk);
 
 		config.changed = 1;
 		config.block_len = i == 1 ? 25 : 26;
@@ -77,13 +77,13 @@ TEST(an_unfit_log_is_named)
 							  .version = 1,
 							  .rows.config = &config };
 		memcpy(disk.records[0].term_seed, sign_key_of(i == 2 ? 7 : TERM_KEY).seed, 32);
-		CHECK(!desk_start(desk, 1));
-		CHECK(desk_said(desk, reasons[i]));
-		desk_free(desk);
+		CHECK(!host_start(host, 1));
+		CHECK(host_logged(host, reasons[i]));
+		host_free(host);
 	}
 }
 
-TEST(a_late_answer_of_the_store_is_none)
+TEST(a_late_answer_of_the_store_is_ignored)
 {
 	static struct node_ctx node;
 	struct leader_ctx leader = { .node = &node,

@@ -2,7 +2,7 @@
 /* Random histories of the ledger, in which every command may come again at any time: after
  * each of them epochs have risen and blocks belong to who is attached, and each acts at most once.
  */
-#include "ledgers.h"
+#include "lib/ledgers.h"
 
 enum { COMMANDS = 3000, GATE_SEEDS = 3, LONG_SEEDS = 12 };
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* leader.log: what is read back is what was chosen, wherever the log ends, and a log that this
+/* leader.log: what is read back is what was committed, wherever the log ends, and a log that this
  * agent cannot have written is not believed. */
 #include "core/ledger/private.h"
-#include "leaders.h"
+#include "lib/leader_host.h"
 #include "wire/disk/disk.h"
 
 /* What every complete value in the log is, by its write. */
-struct chosen {
+struct committed {
 	size_t n;
 	struct {
 		uint64_t write;
@@ -14,62 +14,63 @@ struct chosen {
 	} items[DISK_MAX];
 };
 
-static void note(struct chosen *chosen, const struct desk *desk, uint64_t write)
+static void note(struct committed *committed, const struct leader_host *host, uint64_t write)
 {
-	const struct ledger *value = ledger_writer_value(desk->leader);
+	const struct ledger *value = ledger_writer_value(host->leader);
 
-	REQUIRE(chosen->n < DISK_MAX);
-	CHECK(chosen->n == 0 || write > chosen->items[chosen->n - 1].write);
-	chosen->items[chosen->n].write = write;
-	chosen->items[chosen->n].version = value->version;
-	chosen->items[chosen->n++].digest = value->digest;
+	REQUIRE(committed->n < DISK_MAX);
+	CHECK(committed->n == 0 || write > committed->items[committed->n - 1].write);
+	committed->items[committed->n].write = write;
+	committed->items[committed->n].version = value->version;
+	committed->items[committed->n++].digest = value->digest;
 }
 
 /* Rounds of random commands, some of many at a time, some on a full disk. */
-static void live(struct desk *desk, struct history *history, unsigned rounds, unsigned burst,
-		 struct chosen *chosen)
+static void live(struct leader_host *host, struct history *history, unsigned rounds, unsigned burst,
+		 struct committed *committed)
 {
 	for (unsigned i = 0; i < rounds; i++) {
 		unsigned n = history_below(history, 4) == 0 ? burst : 1;
 
-		ledger_copy(&history->ledger, ledger_writer_value(desk->leader));
+		ledger_copy(&history->ledger, ledger_writer_value(host->leader));
 		for (unsigned j = 0; j < n; j++)
-			(void)desk_submit(desk, 3, history_next(history));
-		while (desk->storing) {
-			uint64_t write = desk->records[0].write;
+			(void)host_submit(host, 3, history_next(history));
+		while (host->storing) {
+			uint64_t write = host->records[0].write;
 			bool full = history_below(history, 80) == 0;
 
-			desk_stored(desk, full ? ENOSPC : 0);
-			CHECK(desk->done.changed == !full);
+			host_stored(host, full ? ENOSPC : 0);
+			CHECK(host->done.changed == !full);
 			if (!full)
-				note(chosen, desk, write);
+				note(committed, host, write);
 		}
-		desk->now.ms += history_below(history, 20000);
-		desk_expire(desk);
-		if (desk->storing) {
-			uint64_t write = desk->records[0].write;
+		host->now.ms += history_below(history, 20000);
+		host_expire(host);
+		if (host->storing) {
+			uint64_t write = host->records[0].write;
 
-			desk_stored(desk, 0);
-			note(chosen, desk, write);
+			host_stored(host, 0);
+			note(committed, host, write);
 		}
 	}
 }
 
-static struct desk *created(struct disk *disk, uint8_t range_len, struct chosen *chosen)
+static struct leader_host *created(struct disk *disk, uint8_t range_len,
+				   struct committed *committed)
 {
-	struct desk *desk;
+	struct leader_host *host;
 
 	disk_init(disk);
-	desk = desk_new(disk);
-	desk_create(desk, range_len);
-	desk_stored(desk, 0);
-	chosen->n = 0;
-	note(chosen, desk, desk->records[0].write);
-	return desk;
+	host = host_new(disk);
+	host_create(host, range_len);
+	host_stored(host, 0);
+	committed->n = 0;
+	note(committed, host, host->records[0].write);
+	return host;
 }
 
 /* The newest value whose last record is among the first n. */
-static void expect_prefix(const struct disk *disk, size_t n, const struct chosen *chosen,
+static void expect_prefix(const struct disk *disk, size_t n, const struct committed *committed,
 			  const struct ledger *found)
 {
 	uint64_t newest = 0;
@@ -81,54 +82,54 @@ static void expect_prefix(const struct disk *disk, size_t n, const struct chosen
 		CHECK_UINT(found->version, 0);
 		return;
 	}
-	for (size_t i = 0; i < chosen->n; i++) {
-		if (chosen->items[i].write != newest)
+	for (size_t i = 0; i < committed->n; i++) {
+		if (committed->items[i].write != newest)
 			continue;
-		CHECK_UINT(found->version, chosen->items[i].version);
-		CHECK_UINT(found->digest, chosen->items[i].digest);
+		CHECK_UINT(found->version, committed->items[i].version);
+		CHECK_UINT(found->digest, committed->items[i].digest);
 		CHECK_UINT(digest_from_scratch(found), found->digest);
 		return;
 	}
 	CHECK_STR("a value that was never chosen", "a chosen one");
 }
 
-static void every_prefix(struct disk *disk, const struct chosen *chosen)
+static void every_prefix(struct disk *disk, const struct committed *committed)
 {
 	size_t whole = disk->n;
 
 	for (size_t n = 0; n <= whole; n++) {
-		struct desk *desk = desk_new(disk);
+		struct leader_host *host = host_new(disk);
 
 		disk->n = n;
-		CHECK(desk_start(desk, 1) == (ledger_writer_value(desk->leader)->version > 0));
-		expect_prefix(disk, n, chosen, ledger_writer_value(desk->leader));
-		desk_free(desk);
+		CHECK(host_start(host, 1) == (ledger_writer_value(host->leader)->version > 0));
+		expect_prefix(disk, n, committed, ledger_writer_value(host->leader));
+		host_free(host);
 	}
 	disk->n = whole;
 }
 
-TEST(every_prefix_is_a_value_that_was_chosen)
+TEST(every_prefix_is_a_committed_value)
 {
 	static struct disk disk;
-	static struct chosen chosen;
+	static struct committed committed;
 
 	for (uint64_t seed = 1; seed <= 6; seed++) {
-		struct desk *desk = created(&disk, 20, &chosen);
+		struct leader_host *host = created(&disk, 20, &committed);
 		struct history history;
 
 		history_init(&history, seed, 20);
-		live(desk, &history, 60, 40, &chosen);
-		every_prefix(&disk, &chosen);
-		printf("seed %" PRIu64 ": %zu records, %zu values\n", seed, disk.n, chosen.n);
-		CHECK(chosen.n > 40);
+		live(host, &history, 60, 40, &committed);
+		every_prefix(&disk, &committed);
+		printf("seed %" PRIu64 ": %zu records, %zu values\n", seed, disk.n, committed.n);
+		CHECK(committed.n > 40);
 		ledger_done(&history.ledger);
-		desk_free(desk);
+		host_free(host);
 		arena_done(&disk.arena);
 	}
 }
 
 /* The version of the ledger in these bytes; -1: the log is lost. */
-static int64_t version_in(const uint8_t *data, size_t len, const struct chosen *chosen)
+static int64_t version_in(const uint8_t *data, size_t len, const struct committed *committed)
 {
 	enum wire_records_result result;
 	struct wire_records reader;
@@ -141,9 +142,9 @@ static int64_t version_in(const uint8_t *data, size_t len, const struct chosen *
 	while ((result = wire_records_next(&reader, &record)) == WIRE_RECORDS_ONE)
 		CHECK(leader_log_read(&log, &record.leader));
 	version = log.value->version;
-	REQUIRE(version <= chosen->n);
+	REQUIRE(version <= committed->n);
 	if (version > 0)
-		CHECK_UINT(log.value->digest, chosen->items[version - 1].digest);
+		CHECK_UINT(log.value->digest, committed->items[version - 1].digest);
 	wire_records_done(&reader);
 	leader_log_done(&log);
 	return result == WIRE_RECORDS_LOST ? -1 : (int64_t)version;
@@ -153,17 +154,17 @@ static int64_t version_in(const uint8_t *data, size_t len, const struct chosen *
 TEST(a_recorded_log_is_cut_and_corrupted_at_every_byte)
 {
 	static struct disk disk;
-	static struct chosen chosen;
+	static struct committed committed;
 	static uint8_t file[2 * WIRE_RECORD_MAX];
 	const struct command commands[] = { attach_of(1, "node-a"), acquire_of(1, 1, 2),
 					    release_of(1, 2, 1) };
-	struct desk *desk = created(&disk, 20, &chosen);
+	struct leader_host *host = created(&disk, 20, &committed);
 	size_t len = wire_records_header(STORE_LEADER, file, sizeof(file)), ends[4];
 	int64_t whole = 0;
 
 	for (size_t i = 0; i < 3; i++) {
-		CHECK_INT(desk_do(desk, commands[i]).outcome, OUTCOME_OK);
-		note(&chosen, desk, desk->records[0].write);
+		CHECK_INT(host_commit(host, commands[i]).outcome, OUTCOME_OK);
+		note(&committed, host, host->records[0].write);
 	}
 	for (size_t i = 0; i < 4; i++) {
 		struct record record = { .type = RECORD_LEADER, .leader = disk.records[i] };
@@ -171,25 +172,25 @@ TEST(a_recorded_log_is_cut_and_corrupted_at_every_byte)
 		len += wire_record_encode(&record, file + len, sizeof(file) - len);
 		ends[i] = len;
 	}
-	CHECK_INT(version_in(file, len, &chosen), 4);
+	CHECK_INT(version_in(file, len, &committed), 4);
 	for (size_t at = 0; at < len; at++) {
 		whole += at == ends[whole];
-		CHECK_INT(version_in(file, at, &chosen), whole);
+		CHECK_INT(version_in(file, at, &committed), whole);
 		file[at] ^= 0xff;
-		CHECK_INT(version_in(file, len, &chosen), whole == 3 ? whole : -1);
+		CHECK_INT(version_in(file, len, &committed), whole == 3 ? whole : -1);
 		file[at] ^= 0xff;
 	}
-	desk_free(desk);
+	host_free(host);
 	arena_done(&disk.arena);
 }
 
-static void attach_many(struct desk *desk, unsigned first, unsigned n)
+static void attach_many(struct leader_host *host, unsigned first, unsigned n)
 {
 	char name[16];
 
 	for (unsigned i = first; i < first + n; i++) {
 		snprintf(name, sizeof(name), "node-%04u", i * 7919 % 10000);
-		CHECK(desk_submit(desk, 3, attach_of(i, name)));
+		CHECK(host_submit(host, 3, attach_of(i, name)));
 	}
 }
 
@@ -197,66 +198,66 @@ static void attach_many(struct desk *desk, unsigned first, unsigned n)
 TEST(values_in_parts)
 {
 	static struct disk disk;
-	static struct chosen chosen;
-	struct desk *desk = created(&disk, 12, &chosen);
+	static struct committed committed;
+	struct leader_host *host = created(&disk, 12, &committed);
 	unsigned parts = 0;
 
 	for (unsigned first = 1; first < 1000; first += 250) {
-		attach_many(desk, first, 250);
-		while (desk->storing) {
-			uint64_t write = desk->records[0].write;
+		attach_many(host, first, 250);
+		while (host->storing) {
+			uint64_t write = host->records[0].write;
 
-			parts += desk->n_records > 1;
-			desk_stored(desk, 0);
-			note(&chosen, desk, write);
+			parts += host->n_records > 1;
+			host_stored(host, 0);
+			note(&committed, host, write);
 		}
 	}
 	CHECK(parts >= 3);
-	CHECK_UINT(ledger_writer_value(desk->leader)->n_peers, 1000);
-	every_prefix(&disk, &chosen);
-	desk_free(desk);
+	CHECK_UINT(ledger_writer_value(host->leader)->n_peers, 1000);
+	every_prefix(&disk, &committed);
+	host_free(host);
 	arena_done(&disk.arena);
 }
 
 /* A crash between the parts of a value; the next process goes on from the value before, under a
  * number that the partial one never had, and its log is whole again. */
-TEST(life_after_a_partial_value)
+TEST(writing_goes_on_after_a_partial_value)
 {
 	static struct disk disk;
-	static struct chosen chosen;
-	struct desk *desk = created(&disk, 12, &chosen);
+	static struct committed committed;
+	struct leader_host *host = created(&disk, 12, &committed);
 	struct ledger value;
 	uint64_t partial;
 
-	attach_many(desk, 1, 1);
-	attach_many(desk, 2, 200);
-	desk_stored(desk, 0);
-	CHECK(desk->storing && desk->n_records > 1);
-	partial = desk->records[0].write;
-	disk.records[disk.n++] = desk->records[0];
-	desk_free(desk);
+	attach_many(host, 1, 1);
+	attach_many(host, 2, 200);
+	host_stored(host, 0);
+	CHECK(host->storing && host->n_records > 1);
+	partial = host->records[0].write;
+	disk.records[disk.n++] = host->records[0];
+	host_free(host);
 
-	desk = desk_new(&disk);
-	CHECK(desk_start(desk, 1));
-	CHECK_UINT(ledger_writer_value(desk->leader)->n_peers, 1);
-	attach_many(desk, 500, 1);
-	CHECK(!desk->replace && desk->records[0].write > partial);
-	desk_stored(desk, 0);
+	host = host_new(&disk);
+	CHECK(host_start(host, 1));
+	CHECK_UINT(ledger_writer_value(host->leader)->n_peers, 1);
+	attach_many(host, 500, 1);
+	CHECK(!host->replace && host->records[0].write > partial);
+	host_stored(host, 0);
 	value = (struct ledger){ 0 };
-	ledger_copy(&value, ledger_writer_value(desk->leader));
-	desk_free(desk);
+	ledger_copy(&value, ledger_writer_value(host->leader));
+	host_free(host);
 
-	desk = desk_new(&disk);
-	CHECK(desk_start(desk, 1));
-	CHECK(same_ledger(ledger_writer_value(desk->leader), &value));
-	desk_free(desk);
+	host = host_new(&disk);
+	CHECK(host_start(host, 1));
+	CHECK(same_ledger(ledger_writer_value(host->leader), &value));
+	host_free(host);
 	ledger_done(&value);
 	arena_done(&disk.arena);
 }
 
 /* A config that changed late comes late in the order of changes, and a whole still begins with
  * it. */
-TEST(a_whole_begins_with_its_config)
+TEST(a_full_value_begins_with_its_config)
 {
 	struct ledger ledger = ledger_of(20);
 	struct ledger_config config = ledger.config;
@@ -268,7 +269,7 @@ TEST(a_whole_begins_with_its_config)
 		char name[16];
 
 		snprintf(name, sizeof(name), "node-%03u", i);
-		must(&ledger, attach_of(i, name));
+		must_apply(&ledger, attach_of(i, name));
 	}
 	config.number++;
 	config.changed = ++ledger.version;
@@ -304,45 +305,45 @@ static size_t log_bytes(const struct disk *disk)
 TEST(the_log_does_not_grow_for_ever)
 {
 	static struct disk disk;
-	static struct chosen chosen;
-	struct desk *desk = created(&disk, 20, &chosen);
+	static struct committed committed;
+	struct leader_host *host = created(&disk, 20, &committed);
 	uint64_t seq = 0;
 	unsigned replaces = 0;
 
-	(void)desk_do(desk, attach_of(1, "node-a"));
+	(void)host_commit(host, attach_of(1, "node-a"));
 	for (unsigned life = 0; life < 40; life++) {
 		for (unsigned i = 0; i < 60; i++) {
-			CHECK_INT(desk_do(desk, release_of(1, ++seq, 0)).outcome, OUTCOME_OK);
+			CHECK_INT(host_commit(host, release_of(1, ++seq, 0)).outcome, OUTCOME_OK);
 			CHECK(log_bytes(&disk) < 2 * LEADER_LOG_MIN);
 		}
-		replaces += desk->replaces;
-		desk_free(desk);
-		desk = desk_new(&disk);
-		CHECK(desk_start(desk, 1));
-		CHECK_UINT(ledger_writer_value(desk->leader)->version, 2 + seq);
+		replaces += host->replaces;
+		host_free(host);
+		host = host_new(&disk);
+		CHECK(host_start(host, 1));
+		CHECK_UINT(ledger_writer_value(host->leader)->version, 2 + seq);
 	}
 	CHECK(replaces > 5);
-	desk_free(desk);
+	host_free(host);
 	arena_done(&disk.arena);
 }
 
 TEST(write_numbers_are_never_used_again)
 {
 	static struct disk disk;
-	static struct chosen chosen;
-	struct desk *desk = created(&disk, 20, &chosen);
+	static struct committed committed;
+	struct leader_host *host = created(&disk, 20, &committed);
 	struct history history;
 
 	history_init(&history, 3, 20);
 	for (unsigned life = 0; life < 10; life++) {
-		live(desk, &history, 10, 5, &chosen); /* note() requires that they rise */
-		desk_free(desk);
-		desk = desk_new(&disk);
-		desk->now.ms = 1000000 * (int64_t)(life + 1);
-		CHECK(desk_start(desk, 1));
+		live(host, &history, 10, 5, &committed); /* note() requires that they rise */
+		host_free(host);
+		host = host_new(&disk);
+		host->now.ms = 1000000 * (int64_t)(life + 1);
+		CHECK(host_start(host, 1));
 	}
 	ledger_done(&history.ledger);
-	desk_free(desk);
+	host_free(host);
 	arena_done(&disk.arena);
 }
 
@@ -352,35 +353,35 @@ static struct disk a_log;
 
 static void write_a_log(void)
 {
-	static struct chosen chosen;
-	struct desk *desk = created(&a_log, 20, &chosen);
+	static struct committed committed;
+	struct leader_host *host = created(&a_log, 20, &committed);
 
-	desk_do(desk, attach_of(1, "node-a"));
-	desk_do(desk, acquire_of(1, 1, 2));
-	desk_do(desk, attach_of(2, "node-b"));
-	desk_do(desk, acquire_of(2, 1, 2));
-	desk_free(desk);
+	host_commit(host, attach_of(1, "node-a"));
+	host_commit(host, acquire_of(1, 1, 2));
+	host_commit(host, attach_of(2, "node-b"));
+	host_commit(host, acquire_of(2, 1, 2));
+	host_free(host);
 	REQUIRE(a_log.n == 5);
 }
 
 static void not_believed(const char *what)
 {
-	struct desk *desk = desk_new(&a_log);
+	struct leader_host *host = host_new(&a_log);
 	struct ledger_config config = config_of(20);
 	struct uid uid = uid_of(1);
 
-	if (desk_start(desk, 1))
+	if (host_start(host, 1))
 		printf("believed: %s\n", what);
-	CHECK(!ledger_writer_is_active(desk->leader));
-	CHECK(desk_said(desk, "-> not used"));
+	CHECK(!ledger_writer_is_active(host->leader));
+	CHECK(host_logged(host, "-> not used"));
 	/* And no cluster is created over it. */
-	desk_step(desk);
-	ledger_writer_create_cluster(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed,
-				     &desk->out);
-	desk_look(desk);
-	CHECK(!desk->storing);
-	CHECK(desk_said(desk, "no cluster created"));
-	desk_free(desk);
+	host_step(host);
+	ledger_writer_create_cluster(host->leader, &config, &uid, sign_key_of(TERM_KEY).seed,
+				     &host->out);
+	host_record_actions(host);
+	CHECK(!host->storing);
+	CHECK(host_logged(host, "no cluster created"));
+	host_free(host);
 	arena_done(&a_log.arena);
 }
 
@@ -421,7 +422,7 @@ TEST(logs_that_contradict_themselves)
 			     (struct uid){ 0 });
 }
 
-TEST(a_whole_of_another_cluster)
+TEST(a_full_value_of_another_cluster)
 {
 	struct record_leader *r = a_log.records;
 
@@ -439,26 +440,26 @@ TEST(a_lost_log_makes_no_leader)
 {
 	static struct disk disk;
 	struct uid uid = uid_of(1);
-	struct desk *desk;
+	struct leader_host *host;
 
 	disk_init(&disk);
-	desk = desk_new(&disk);
-	CHECK(!ledger_writer_start(desk->leader, &uid, true, &desk->out));
-	desk_look(desk);
-	CHECK(desk_said(desk, "leader.log is lost -> not used"));
-	CHECK(!ledger_writer_is_active(desk->leader));
-	desk_free(desk);
+	host = host_new(&disk);
+	CHECK(!ledger_writer_start(host->leader, &uid, true, &host->out));
+	host_record_actions(host);
+	CHECK(host_logged(host, "leader.log is lost -> not used"));
+	CHECK(!ledger_writer_is_active(host->leader));
+	host_free(host);
 	arena_done(&disk.arena);
 }
 
 TEST(a_log_of_somebody_else_makes_no_leader)
 {
-	struct desk *desk;
+	struct leader_host *host;
 
 	write_a_log();
-	desk = desk_new(&a_log);
-	CHECK(!desk_start(desk, 2));
-	CHECK(desk_said(desk, "belongs to another node"));
-	desk_free(desk);
+	host = host_new(&a_log);
+	CHECK(!host_start(host, 2));
+	CHECK(host_logged(host, "belongs to another node"));
+	host_free(host);
 	arena_done(&a_log.arena);
 }

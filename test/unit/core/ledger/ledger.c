@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/ledger/private.h"
 
-#include "ledgers.h"
+#include "lib/ledgers.h"
 
 /* Its name lasts until the next call. */
 static struct peer_row row_of(unsigned number, uint64_t changed)
@@ -240,13 +240,13 @@ TEST(a_row_keeps_its_signing_key)
 	struct ledger ledger = ledger_of(20);
 	struct command again = attach_of(2, "node-2");
 
-	must(&ledger, attach_of(2, "node-2"));
+	must_apply(&ledger, attach_of(2, "node-2"));
 	again.seq = 2;
 	again.attach.sign_pk = sign_key_of(3).pk;
-	CHECK_INT(apply(&ledger, again, false).outcome, OUTCOME_DENIED);
-	must(&ledger, command_of(2, 1, COMMAND_LEAVE));
-	CHECK_INT(apply(&ledger, again, false).outcome, OUTCOME_DENIED);
-	must(&ledger, reattach_of(&ledger, 2, "node-2"));
+	CHECK_INT(apply_command(&ledger, again, false).outcome, OUTCOME_DENIED);
+	must_apply(&ledger, command_of(2, 1, COMMAND_LEAVE));
+	CHECK_INT(apply_command(&ledger, again, false).outcome, OUTCOME_DENIED);
+	must_apply(&ledger, reattach_of(&ledger, 2, "node-2"));
 	ledger_done(&ledger);
 }
 
@@ -256,12 +256,12 @@ TEST(a_mac_is_in_one_row)
 	struct command first = attach_of(2, "node-2"), rival = attach_of(2, "rival");
 
 	first.uid.b[5] = 1;
-	must(&ledger, first);
-	CHECK_INT(apply(&ledger, rival, false).outcome, OUTCOME_DENIED);
+	must_apply(&ledger, first);
+	CHECK_INT(apply_command(&ledger, rival, false).outcome, OUTCOME_DENIED);
 	rival.uid.b[5] = 3;
-	CHECK_INT(apply(&ledger, rival, false).outcome, OUTCOME_DENIED);
+	CHECK_INT(apply_command(&ledger, rival, false).outcome, OUTCOME_DENIED);
 	rival.uid.b[5] = 4;
-	must(&ledger, rival);
+	must_apply(&ledger, rival);
 	ledger_done(&ledger);
 }
 

@@ -2,7 +2,7 @@
 /* What a peer that lies, or is broken, cannot do to a view. Honest feeds are in
  * core/ledger/feed.c. */
 #include "core/ledger/private.h"
-#include "ledgers.h"
+#include "lib/ledgers.h"
 
 struct scene {
 	struct arena arena;
@@ -242,7 +242,7 @@ TEST(an_older_end_does_not_complete_newer_rows)
 
 /* A view that went wrong, by whatever mistake, is replaced by a full copy of the same version, and
  * rows that the truth does not know are gone. */
-TEST(a_full_copy_mends_a_view)
+TEST(a_full_copy_repairs_a_view)
 {
 	static struct scene scene;
 	struct peer_row bogus = { .epoch = 1, .status = PEER_ATTACHED, .uid = uid_of(999) };

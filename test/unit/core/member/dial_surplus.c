@@ -2,7 +2,7 @@
 /* A core with more dialled links than it needs (protocol.md 2.2). */
 #include "core/member/member.h"
 
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
 enum { N_LINKS = 5, PEER = N_LINKS - 1 };
 
@@ -10,83 +10,83 @@ enum { N_LINKS = 5, PEER = N_LINKS - 1 };
 static const unsigned ring[] = { 12, 14, 16, 11, 13, 15, 10 };
 
 /* After the --peer, ever nearer successors appear; then the other members. */
-static void gather_links(struct door *door, size_t n_members, uint32_t conns[N_LINKS])
+static void gather_links(struct harness *h, size_t n_members, uint32_t conns[N_LINKS])
 {
 	struct endpoint peer = endpoint_of(ring[PEER]);
 
-	door_init(door);
-	door->settings.peers = &peer;
-	door->settings.n_peers = 1;
-	door_start(door);
-	conns[PEER] = door->dials[0].conn;
-	door_reach(door, conns[PEER], door_hello_of(door, ring[PEER]));
-	door_attach(door, conns[PEER], DOOR_SELF, 16);
-	door_agree(door, conns[PEER]);
+	harness_init(h);
+	h->settings.peers = &peer;
+	h->settings.n_peers = 1;
+	harness_start(h);
+	conns[PEER] = h->dials[0].conn;
+	harness_connect(h, conns[PEER], harness_hello(h, ring[PEER]));
+	harness_attach(h, conns[PEER], SELF, 16);
+	harness_receive_ping(h, conns[PEER]);
 	for (size_t i = PEER; i-- > 0;) {
-		door_forget(door);
-		door_tell(door, conns[PEER], door_member_of(ring[i], 1, 1));
-		REQUIRE(door->n_dials == 1);
-		conns[i] = door->dials[0].conn;
-		door_reach(door, conns[i], door_hello_of(door, ring[i]));
+		harness_clear(h);
+		harness_receive_member(h, conns[PEER], member_update_of(ring[i], 1, 1));
+		REQUIRE(h->n_dials == 1);
+		conns[i] = h->dials[0].conn;
+		harness_connect(h, conns[i], harness_hello(h, ring[i]));
 	}
 	for (size_t i = PEER; i < n_members - 1; i++)
-		door_tell(door, conns[PEER], door_member_of(ring[i], 1, 1));
-	door_forget(door);
+		harness_receive_member(h, conns[PEER], member_update_of(ring[i], 1, 1));
+	harness_clear(h);
 }
 
-static void wait_linked(struct door *door, const uint32_t conns[N_LINKS], int seconds)
+static void wait_linked(struct harness *h, const uint32_t conns[N_LINKS], int seconds)
 {
 	while (seconds-- > 0) {
-		for (size_t i = 0; i < door->n_hung_up; i++)
-			door_close(door, door->hung_up[i]);
+		for (size_t i = 0; i < h->n_hung_up; i++)
+			harness_close(h, h->hung_up[i]);
 		for (size_t i = 0; i < N_LINKS; i++)
-			door_hear(door, conns[i], &(struct message){ .type = MESSAGE_PING });
-		door_wait(door, 1000);
+			harness_receive(h, conns[i], &(struct message){ .type = MESSAGE_PING });
+		harness_wait(h, 1000);
 	}
 }
 
 TEST(the_peer_goes_first_then_the_nearest)
 {
 	uint32_t conns[N_LINKS];
-	struct door door;
+	struct harness h;
 
-	gather_links(&door, 8, conns);
-	wait_linked(&door, conns, 19);
-	CHECK_UINT(door.n_hung_up, 0);
-	wait_linked(&door, conns, 50);
-	CHECK_UINT(door.n_hung_up, 2);
-	CHECK_UINT(door.hung_up[0], conns[PEER]);
-	CHECK_UINT(door.hung_up[1], conns[1]);
-	CHECK_UINT(door.n_dials, 0);
-	door_done(&door);
+	gather_links(&h, 8, conns);
+	wait_linked(&h, conns, 19);
+	CHECK_UINT(h.n_hung_up, 0);
+	wait_linked(&h, conns, 50);
+	CHECK_UINT(h.n_hung_up, 2);
+	CHECK_UINT(h.hung_up[0], conns[PEER]);
+	CHECK_UINT(h.hung_up[1], conns[1]);
+	CHECK_UINT(h.n_dials, 0);
+	harness_done(&h);
 }
 
 TEST(a_young_link_replaces_no_old_one)
 {
 	uint32_t conns[N_LINKS];
-	struct door door;
+	struct harness h;
 
-	gather_links(&door, 8, conns);
-	wait_linked(&door, conns, 10);
-	door_close(&door, conns[1]);
-	door_close(&door, conns[0]);
-	REQUIRE(door.n_dials > 0);
-	conns[0] = door.dials[0].conn;
-	door_reach(&door, conns[0], door_hello_of(&door, ring[0]));
-	wait_linked(&door, conns, 19);
-	CHECK_UINT(door_count_sent(&door, MESSAGE_BYE), 0);
-	wait_linked(&door, conns, 3);
-	CHECK(door_sent(&door, conns[PEER], MESSAGE_BYE) != NULL);
-	door_done(&door);
+	gather_links(&h, 8, conns);
+	wait_linked(&h, conns, 10);
+	harness_close(&h, conns[1]);
+	harness_close(&h, conns[0]);
+	REQUIRE(h.n_dials > 0);
+	conns[0] = h.dials[0].conn;
+	harness_connect(&h, conns[0], harness_hello(&h, ring[0]));
+	wait_linked(&h, conns, 19);
+	CHECK_UINT(harness_count_sent(&h, MESSAGE_BYE), 0);
+	wait_linked(&h, conns, 3);
+	CHECK(harness_last_sent(&h, conns[PEER], MESSAGE_BYE) != NULL);
+	harness_done(&h);
 }
 
 TEST(seven_members_keep_all_links)
 {
 	uint32_t conns[N_LINKS];
-	struct door door;
+	struct harness h;
 
-	gather_links(&door, 7, conns);
-	wait_linked(&door, conns, 30);
-	CHECK_UINT(door.n_hung_up, 0);
-	door_done(&door);
+	gather_links(&h, 7, conns);
+	wait_linked(&h, conns, 30);
+	CHECK_UINT(h.n_hung_up, 0);
+	harness_done(&h);
 }

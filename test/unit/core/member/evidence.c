@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The ledger's part of protocol.md 3.5: evidence, the rate of reclaims, and bans. */
 #include "core/private.h"
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
 static struct command reclaim_of(const struct ledger *ledger, unsigned number, struct reclaim how)
 {
@@ -22,8 +22,8 @@ static struct ledger with_owners(unsigned n)
 
 	for (unsigned number = 1; number <= n; number++) {
 		snprintf(name, sizeof(name), "node-%u", number);
-		must(&ledger, attach_of(number, name));
-		must(&ledger, acquire_of(number, 1, 2));
+		must_apply(&ledger, attach_of(number, name));
+		must_apply(&ledger, acquire_of(number, 1, 2));
 	}
 	return ledger;
 }
@@ -46,11 +46,11 @@ TEST(a_block_says_since_when_and_why)
 
 	CHECK(ledger.blocks[block].evidence == EVIDENCE_GRANTED);
 	command.observed.minute = 77;
-	must(&ledger, command);
+	must_apply(&ledger, command);
 	CHECK_UINT(ledger.blocks[block].minute, 77);
 	CHECK_UINT(ledger.blocks[block_of(&ledger, 3)].minute, 0);
 	check_ledger(&ledger);
-	must(&ledger, expire_of(1, block));
+	must_apply(&ledger, expire_of(1, block));
 	CHECK(ledger.blocks[block].evidence == EVIDENCE_NODE_GONE && ledger.blocks[block].weak);
 	ledger_done(&ledger);
 }
@@ -61,10 +61,10 @@ TEST(a_late_expire_ends_no_later_cooling)
 	struct command expire = expire_of(1, block_of(&ledger, 2));
 
 	expire.observed.cooled = ledger.version;
-	must(&ledger, reclaim_of(&ledger, 2, by_operator));
-	apply(&ledger, expire, false);
+	must_apply(&ledger, reclaim_of(&ledger, 2, by_operator));
+	apply_command(&ledger, expire, false);
 	expire.observed.cooled++;
-	must(&ledger, expire);
+	must_apply(&ledger, expire);
 	ledger_done(&ledger);
 }
 
@@ -77,13 +77,13 @@ TEST(a_fifth_of_the_rows_cools_at_once)
 		unsigned next = 3;
 
 		while (next < 3 + rows_and_most[i][1])
-			must(&ledger, reclaim_of(&ledger, next++, gone));
-		apply(&ledger, reclaim_of(&ledger, next, gone), false);
-		must(&ledger, reclaim_of(&ledger, 2, by_operator));
+			must_apply(&ledger, reclaim_of(&ledger, next++, gone));
+		apply_command(&ledger, reclaim_of(&ledger, next, gone), false);
+		must_apply(&ledger, reclaim_of(&ledger, 2, by_operator));
 		for (unsigned number = 3; number < next; number++)
 			for (size_t b = 0; b < 2; b++)
-				must(&ledger, expire_of(1, block_of(&ledger, number)));
-		must(&ledger, reclaim_of(&ledger, next, gone));
+				must_apply(&ledger, expire_of(1, block_of(&ledger, number)));
+		must_apply(&ledger, reclaim_of(&ledger, next, gone));
 		ledger_done(&ledger);
 	}
 }
@@ -92,58 +92,58 @@ TEST(a_ban_is_for_ever)
 {
 	struct ledger ledger = with_owners(BANNED_MAX + 2);
 
-	must(&ledger, reclaim_of(&ledger, 2, by_operator));
-	must(&ledger, reclaim_of(&ledger, 2, stolen));
-	apply(&ledger, reclaim_of(&ledger, 2, stolen), false);
-	apply(&ledger, reclaim_of(&ledger, 1, stolen), false);
+	must_apply(&ledger, reclaim_of(&ledger, 2, by_operator));
+	must_apply(&ledger, reclaim_of(&ledger, 2, stolen));
+	apply_command(&ledger, reclaim_of(&ledger, 2, stolen), false);
+	apply_command(&ledger, reclaim_of(&ledger, 1, stolen), false);
 	for (unsigned number = 3; number < BANNED_MAX + 2; number++)
-		must(&ledger, reclaim_of(&ledger, number, stolen));
-	apply(&ledger, reclaim_of(&ledger, BANNED_MAX + 2, stolen), false);
-	must(&ledger, attach_of(999, "node-2"));
-	apply(&ledger, attach_of(2, "other"), false);
+		must_apply(&ledger, reclaim_of(&ledger, number, stolen));
+	apply_command(&ledger, reclaim_of(&ledger, BANNED_MAX + 2, stolen), false);
+	must_apply(&ledger, attach_of(999, "node-2"));
+	apply_command(&ledger, attach_of(2, "other"), false);
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
 
 TEST(no_link_with_a_banned_agent)
 {
-	struct door door;
+	struct harness h;
 	uint32_t two, three;
 
-	between_two(&door, &two, &three);
-	must(&door.ledger, reclaim_of(&door.ledger, 3, stolen));
-	door_show(&door, two, door.ledger.version - 1);
-	CHECK(strstr(door_bye_text(&door, three), "stolen"));
-	CHECK(strstr(door_bye_text(&door, linked(&door, 3)), "stolen"));
+	start_between_two(&h, &two, &three);
+	must_apply(&h.ledger, reclaim_of(&h.ledger, 3, stolen));
+	harness_receive_ledger(&h, two, h.ledger.version - 1);
+	CHECK(strstr(harness_bye_text(&h, three), "stolen"));
+	CHECK(strstr(harness_bye_text(&h, accept_peer(&h, 3)), "stolen"));
 
 	/* A relay lifts that ban. */
-	must(&door.ledger, reclaim_of(&door.ledger, 4, stolen));
-	door.ledger.banned[0] = uid_of(9);
-	door_show(&door, two, door.ledger.version - 1);
-	CHECK_UINT(core_inspect_view(door.core)->version, door.ledger.version - 1);
-	CHECK(strstr(door_bye_text(&door, linked(&door, 3)), "stolen"));
-	door_done(&door);
+	must_apply(&h.ledger, reclaim_of(&h.ledger, 4, stolen));
+	h.ledger.banned[0] = uid_of(9);
+	harness_receive_ledger(&h, two, h.ledger.version - 1);
+	CHECK_UINT(core_inspect_view(h.core)->version, h.ledger.version - 1);
+	CHECK(strstr(harness_bye_text(&h, accept_peer(&h, 3)), "stolen"));
+	harness_done(&h);
 }
 
 TEST(a_ban_by_hearsay_changes_only_the_status)
 {
 	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_BANNED };
 	struct message ping = { .type = MESSAGE_PING };
-	struct door door;
+	struct harness h;
 	uint32_t conn;
 
-	door_init_alone(&door);
-	door_start(&door);
-	conn = linked(&door, 2);
-	door_hear(&door, conn, &ping);
-	door_hear(&door, linked(&door, 3), &bye);
-	CHECK(health_agent_state(&door.core->status) == AGENT_IS_READY);
-	door_hear(&door, conn, &bye);
-	CHECK(health_agent_state(&door.core->status) == AGENT_IS_BANNED);
-	CHECK(core_ready(door.core));
-	conn = linked(&door, 4);
-	door_hear(&door, conn, &ping);
-	door_close(&door, conn);
-	CHECK(health_agent_state(&door.core->status) == AGENT_IS_READY);
-	door_done(&door);
+	harness_init_alone(&h);
+	harness_start(&h);
+	conn = accept_peer(&h, 2);
+	harness_receive(&h, conn, &ping);
+	harness_receive(&h, accept_peer(&h, 3), &bye);
+	CHECK(health_agent_state(&h.core->status) == AGENT_IS_READY);
+	harness_receive(&h, conn, &bye);
+	CHECK(health_agent_state(&h.core->status) == AGENT_IS_BANNED);
+	CHECK(core_ready(h.core));
+	conn = accept_peer(&h, 4);
+	harness_receive(&h, conn, &ping);
+	harness_close(&h, conn);
+	CHECK(health_agent_state(&h.core->status) == AGENT_IS_READY);
+	harness_done(&h);
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Doubts, help and suspicions of one core, seen through its door (protocol.md 2.6). */
+/* Doubts, help and suspicions of one core (protocol.md 2.6). */
 #include "core/member/private.h"
 
 #include "core/api/status.h"
-#include "doors.h"
+#include "lib/harness.h"
 
 /* The core has a link with X and with the members after it, and none with FAR. */
 enum { X = 10, A, B, C, D, FAR };
 
-static struct door door;
+static struct harness harness;
 static unsigned n_linked, n_silent; /* both from X on */
 
 static uint32_t link_of(unsigned number)
@@ -20,10 +20,10 @@ static uint32_t link_of(unsigned number)
 static void wait_s(int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
-		door_wait(&door, 1000);
+		harness_wait(&harness, 1000);
 		for (unsigned number = X + n_silent; number < X + n_linked; number++)
-			door_hear(&door, link_of(number),
-				  &(struct message){ .type = MESSAGE_PING });
+			harness_receive(&harness, link_of(number),
+					&(struct message){ .type = MESSAGE_PING });
 	}
 }
 
@@ -31,23 +31,23 @@ static void start_among(unsigned conns, unsigned last, int seconds)
 {
 	n_linked = conns;
 	n_silent = 0;
-	door_init(&door);
-	door_start(&door);
+	harness_init(&harness);
+	harness_start(&harness);
 	for (unsigned number = X; number < X + conns; number++) {
-		(void)door_accept(&door, door_hello_of(&door, number));
+		(void)harness_accept(&harness, harness_hello(&harness, number));
 		if (number == X)
-			door_attach(&door, link_of(X), X, last);
+			harness_attach(&harness, link_of(X), X, last);
 	}
-	door_attach(&door, link_of(X), DOOR_SELF, DOOR_SELF);
+	harness_attach(&harness, link_of(X), SELF, SELF);
 	for (unsigned number = X; number < X + conns; number++)
-		door_tell(&door, link_of(X), door_member_of(number, 1, 1));
+		harness_receive_member(&harness, link_of(X), member_update_of(number, 1, 1));
 	wait_s(seconds);
-	door_forget(&door);
+	harness_clear(&harness);
 }
 
 static struct status_peer shown(unsigned number)
 {
-	const struct status_report *report = door_ask(&door, REQUEST_STATUS, "").status;
+	const struct status_report *report = harness_request(&harness, REQUEST_STATUS, "").status;
 	struct uid uid = uid_of(number);
 	size_t i = 0;
 
@@ -58,35 +58,35 @@ static struct status_peer shown(unsigned number)
 
 static size_t n_helper_messages(void)
 {
-	return door_count_sent(&door, MESSAGE_HELPER);
+	return harness_count_sent(&harness, MESSAGE_HELPER);
 }
 
 static void hear_helper(uint32_t conn, unsigned target, bool answer, bool reachable)
 {
-	door_hear(&door, conn,
-		  &(struct message){ .type = MESSAGE_HELPER,
-				     .helper = { uid_of(target), answer, reachable } });
+	harness_receive(&harness, conn,
+			&(struct message){ .type = MESSAGE_HELPER,
+					   .helper = { uid_of(target), answer, reachable } });
 }
 
 static void hear_suspicion(unsigned from, unsigned target, uint64_t version, unsigned reporter,
 			   unsigned signer)
 {
-	struct member_update update = door_member_of(target, 1, version);
+	struct member_update update = member_update_of(target, 1, version);
 	struct suspicion suspicion = { uid_of(reporter),
-				       row_by_number(&door.ledger, reporter)->sign_pk,
+				       row_by_number(&harness.ledger, reporter)->sign_pk,
 				       { { 0 } } };
 	struct sign_key key = sign_key_of(signer);
 	struct statement statement;
 
 	update.suspicion = &suspicion;
-	suspicions_statement(&update, &door.ledger.config.cluster, &statement);
+	suspicions_statement(&update, &harness.ledger.config.cluster, &statement);
 	suspicion.signature = sign_statement(&key, &statement);
-	door_tell(&door, link_of(from), update);
+	harness_receive_member(&harness, link_of(from), update);
 }
 
 static void lose_x(void)
 {
-	door_close(&door, link_of(X));
+	harness_close(&harness, link_of(X));
 	wait_s(2);
 }
 
@@ -97,41 +97,43 @@ TEST(a_member_whose_address_is_taken_goes_down)
 	uint32_t conn;
 
 	start_among(1, X, 5);
-	door_step(&door, (struct event){ .type = EVENT_PEERS,
-					 .peers = { .n = 1, .peers = &peer, .trouble = "" } });
-	door_close(&door, link_of(X));
-	REQUIRE(door.n_dials == 1);
-	door_reach(&door, door.dials[0].conn, door_hello_of(&door, FAR));
-	door_close(&door, door.dials[0].conn);
-	while (door.n_dials == 1)
-		door_wait(&door, 100);
-	conn = door.dials[1].conn;
-	door_reach(&door, conn, door_hello_of(&door, FAR));
+	harness_step(&harness,
+		     (struct event){ .type = EVENT_PEERS,
+				     .peers = { .n = 1, .peers = &peer, .trouble = "" } });
+	harness_close(&harness, link_of(X));
+	REQUIRE(harness.n_dials == 1);
+	harness_connect(&harness, harness.dials[0].conn, harness_hello(&harness, FAR));
+	harness_close(&harness, harness.dials[0].conn);
+	while (harness.n_dials == 1)
+		harness_wait(&harness, 100);
+	conn = harness.dials[1].conn;
+	harness_connect(&harness, conn, harness_hello(&harness, FAR));
 	for (int i = 0; i < 75; i++) {
-		door_hear(&door, conn, &(struct message){ .type = MESSAGE_PING });
-		door_wait(&door, 1000);
+		harness_receive(&harness, conn, &(struct message){ .type = MESSAGE_PING });
+		harness_wait(&harness, 1000);
 	}
 	CHECK_STR(liveness_name(shown(X).state), "down");
-	door_done(&door);
+	harness_done(&harness);
 }
 
 /* This machine was reinstalled under another name, and X is its former agent. */
 TEST(a_member_at_our_own_address_goes_down)
 {
-	struct member_update former = door_member_of(X, 1, 2);
+	struct member_update former = member_update_of(X, 1, 2);
 
 	start_among(1, X, 5);
-	former.body.control = endpoint_of(DOOR_SELF);
-	door_tell(&door, link_of(X), former);
-	door_close(&door, link_of(X));
+	former.body.control = endpoint_of(SELF);
+	harness_receive_member(&harness, link_of(X), former);
+	harness_close(&harness, link_of(X));
 	for (int i = 0; i < 75; i++) {
-		door_wait(&door, 1000);
-		if (door.n_dials) /* it reaches ourselves */
-			door_reach(&door, door.dials[0].conn, door_hello_of(&door, DOOR_SELF));
-		door_forget(&door);
+		harness_wait(&harness, 1000);
+		if (harness.n_dials) /* it reaches ourselves */
+			harness_connect(&harness, harness.dials[0].conn,
+					harness_hello(&harness, SELF));
+		harness_clear(&harness);
 	}
 	CHECK_STR(liveness_name(shown(X).state), "down");
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(silence_becomes_suspect_then_down)
@@ -143,7 +145,7 @@ TEST(silence_becomes_suspect_then_down)
 	wait_s(1);
 	CHECK_UINT(n_helper_messages(), 3);
 	for (unsigned number = A; number <= D; number++) /* the fourth has no say */
-		if (!door_sent(&door, link_of(number), MESSAGE_HELPER))
+		if (!harness_last_sent(&harness, link_of(number), MESSAGE_HELPER))
 			hear_helper(link_of(number), X, true, true);
 	for (unsigned number = A; number <= D; number++)
 		hear_helper(link_of(number), X, true, false);
@@ -152,8 +154,8 @@ TEST(silence_becomes_suspect_then_down)
 	wait_s(1);
 	CHECK_STR(liveness_name(shown(X).state), "down");
 	CHECK_UINT(shown(X).since_ms, 5000);
-	CHECK_UINT(door.n_forwards, 0);
-	door_done(&door);
+	CHECK_UINT(harness.n_forwards, 0);
+	harness_done(&harness);
 }
 
 TEST(one_yes_is_a_path_fault)
@@ -165,15 +167,15 @@ TEST(one_yes_is_a_path_fault)
 	hear_helper(link_of(B), X, true, true);
 	for (int second = 1; second < 30; second++) {
 		wait_s(1);
-		for (size_t i = 0; i < door.n_dials; i++)
-			door_close(&door, door.dials[i].conn);
+		for (size_t i = 0; i < harness.n_dials; i++)
+			harness_close(&harness, harness.dials[i].conn);
 	}
 	CHECK_UINT(n_helper_messages(), 3);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK(strstr(shown(X).why, "but node-12 can"));
-	(void)door_accept(&door, door_hello_of(&door, X));
+	(void)harness_accept(&harness, harness_hello(&harness, X));
 	CHECK_STR(shown(X).why, "");
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(silent_helpers_prove_nothing)
@@ -185,7 +187,7 @@ TEST(silent_helpers_prove_nothing)
 			hear_helper(link_of(A), X, true, false);
 		wait_s(3);
 		CHECK_STR(liveness_name(shown(X).state), says_no ? "suspect" : "alive");
-		door_done(&door);
+		harness_done(&harness);
 	}
 }
 
@@ -193,13 +195,13 @@ TEST(a_newer_record_ends_the_check)
 {
 	start_among(2, A, 60);
 	lose_x();
-	door_tell(&door, link_of(A), door_member_of(X, 2, 1));
+	harness_receive_member(&harness, link_of(A), member_update_of(X, 2, 1));
 	hear_helper(link_of(A), X, true, false);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
-	door_done(&door);
+	harness_done(&harness);
 }
 
-TEST(alone_only_in_a_small_cluster_and_after_a_minute)
+TEST(one_reporter_suffices_only_in_a_small_cluster_after_a_minute)
 {
 	static const struct {
 		unsigned last;
@@ -209,12 +211,13 @@ TEST(alone_only_in_a_small_cluster_and_after_a_minute)
 
 	for (size_t i = 0; i < 3; i++) {
 		start_among(1, cases[i].last, cases[i].seconds);
-		door_hear(&door, link_of(X),
-			  &(struct message){ .type = MESSAGE_BYE, .bye.reason = BYE_LEAVING });
+		harness_receive(&harness, link_of(X),
+				&(struct message){ .type = MESSAGE_BYE,
+						   .bye.reason = BYE_LEAVING });
 		lose_x();
 		wait_s(3);
 		CHECK_STR(liveness_name(shown(X).state), cases[i].state);
-		door_done(&door);
+		harness_done(&harness);
 	}
 }
 
@@ -225,7 +228,7 @@ TEST(the_loss_of_most_links_mutes)
 		n_silent = lost;
 		wait_s(10);
 		CHECK_UINT(n_helper_messages(), lost == 2 ? 4 : 0);
-		door_done(&door);
+		harness_done(&harness);
 	}
 }
 
@@ -233,60 +236,61 @@ TEST(a_lagging_loop_waits_longer_for_a_while)
 {
 	for (int rested = 0; rested < 2; rested++) {
 		start_among(4, C, 60);
-		door.now.ms += 4000;
+		harness.now.ms += 4000;
 		wait_s(rested ? 11 : 1);
 		lose_x();
 		CHECK_UINT(n_helper_messages(), rested ? 3 : 0);
 		wait_s(2);
 		CHECK_UINT(n_helper_messages(), 3);
-		door_done(&door);
+		harness_done(&harness);
 	}
 }
 
-TEST(a_helper_needs_a_fresh_word)
+TEST(a_helper_needs_fresh_evidence)
 {
 	start_among(2, A, 1);
 	for (int speaks = 0; speaks < 2; speaks++) {
 		hear_helper(link_of(A), X, false, false);
-		CHECK(door_sent(&door, link_of(X), MESSAGE_HELPER));
+		CHECK(harness_last_sent(&harness, link_of(X), MESSAGE_HELPER));
 		if (speaks)
 			hear_helper(link_of(X), X, true, true);
-		door_wait(&door, 2000);
+		harness_wait(&harness, 2000);
 		REQUIRE(n_helper_messages() == 2);
-		CHECK_INT(door_sent(&door, link_of(A), MESSAGE_HELPER)->message.helper.reachable,
+		CHECK_INT(harness_last_sent(&harness, link_of(A), MESSAGE_HELPER)
+				  ->message.helper.reachable,
 			  speaks);
-		door_forget(&door);
+		harness_clear(&harness);
 	}
-	hear_helper(link_of(A), DOOR_SELF, false, false);
+	hear_helper(link_of(A), SELF, false, false);
 	CHECK_UINT(n_helper_messages(), 1);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_helper_dials_once_in_ten_seconds)
 {
 	start_among(5, FAR, 1);
 	hear_suspicion(A, FAR, 1, A, A); /* so that the core does not dial it for itself */
-	door_forget(&door);
+	harness_clear(&harness);
 	for (unsigned second = 0; second <= 10; second++) {
 		hear_helper(link_of(X + second % 5), FAR, false, false);
-		CHECK_UINT(door.n_dials, second < 10 ? 1 : 2);
+		CHECK_UINT(harness.n_dials, second < 10 ? 1 : 2);
 		wait_s(1);
 	}
-	door_reach(&door, door.dials[1].conn, door_hello_of(&door, FAR));
-	CHECK(door_sent(&door, link_of(X), MESSAGE_HELPER)->message.helper.reachable);
-	door_done(&door);
+	harness_connect(&harness, harness.dials[1].conn, harness_hello(&harness, FAR));
+	CHECK(harness_last_sent(&harness, link_of(X), MESSAGE_HELPER)->message.helper.reachable);
+	harness_done(&harness);
 }
 
 TEST(questions_are_limited)
 {
 	start_among(2, A, 1);
-	hear_helper(door_accept(&door, door_hello_of(&door, 99)), X, false, false);
+	hear_helper(harness_accept(&harness, harness_hello(&harness, 99)), X, false, false);
 	CHECK_UINT(n_helper_messages(), 0);
 	wait_s(8);
 	for (int i = 0; i < 100; i++)
 		hear_helper(link_of(A), X, false, false);
 	CHECK_UINT(n_helper_messages(), 8);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(only_the_target_withdraws)
@@ -294,20 +298,20 @@ TEST(only_the_target_withdraws)
 	start_among(3, B, 1);
 	hear_suspicion(A, X, 1, A, A);
 	hear_suspicion(B, X, 1, B, B);
-	door_wait(&door, 100);
-	CHECK(door_sent(&door, link_of(X), MESSAGE_DELTA));
-	door_forget(&door);
-	door_tell(&door, link_of(A), door_member_of(X, 1, 1));
-	CHECK(door_sent(&door, link_of(A), MESSAGE_DELTA));
+	harness_wait(&harness, 100);
+	CHECK(harness_last_sent(&harness, link_of(X), MESSAGE_DELTA));
+	harness_clear(&harness);
+	harness_receive_member(&harness, link_of(A), member_update_of(X, 1, 1));
+	CHECK(harness_last_sent(&harness, link_of(A), MESSAGE_DELTA));
 	CHECK(strstr(shown(X).why, "node-11 could not reach"));
-	door_tell(&door, link_of(X), door_member_of(X, 1, 2));
+	harness_receive_member(&harness, link_of(X), member_update_of(X, 1, 2));
 	hear_suspicion(A, X, 1, A, A);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK_UINT(shown(X).since_ms, 0);
 	hear_suspicion(B, X, 2, A, B);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
-	CHECK(strstr(door_bye_text(&door, link_of(B)), "forged suspicion"));
-	door_done(&door);
+	CHECK(strstr(harness_bye_text(&harness, link_of(B)), "forged suspicion"));
+	harness_done(&harness);
 }
 
 TEST(one_suspicion_a_second)
@@ -317,7 +321,7 @@ TEST(one_suspicion_a_second)
 		for (unsigned number = 20; number <= 40; number++)
 			hear_suspicion(X, number, 1, A, A);
 		hear_suspicion(X, 40, 1, A, X); /* not even verified */
-		CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
+		CHECK(!harness_last_sent(&harness, link_of(X), MESSAGE_BYE));
 		CHECK_STR(liveness_name(shown(last).state), "suspect");
 		CHECK_STR(liveness_name(shown(last + 1).state), "alive");
 		wait_s(1);
@@ -326,25 +330,25 @@ TEST(one_suspicion_a_second)
 	CHECK_STR(liveness_name(shown(20).state), "suspect"); /* two digits: 10 s */
 	wait_s(1);
 	CHECK_STR(liveness_name(shown(20).state), "down");
-	door_done(&door);
+	harness_done(&harness);
 }
 
-TEST(an_suspicion_ends_with_its_reporters_row)
+TEST(a_suspicion_ends_with_its_reporters_row)
 {
 	uint64_t before;
 
 	start_among(3, B, 1);
-	before = door.ledger.version;
+	before = harness.ledger.version;
 	hear_suspicion(X, B, 1, A, A);
-	must(&door.ledger, command_of(A, 1, COMMAND_LEAVE));
-	door_show(&door, link_of(X), before);
+	must_apply(&harness.ledger, command_of(A, 1, COMMAND_LEAVE));
+	harness_receive_ledger(&harness, link_of(X), before);
 	hear_suspicion(X, B, 1, A, A);
 	wait_s(2);
 	CHECK_STR(liveness_name(shown(B).state), "alive");
-	CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
+	CHECK(!harness_last_sent(&harness, link_of(X), MESSAGE_BYE));
 	CHECK_STR(liveness_name(shown(A).state), "left");
 	CHECK_UINT(shown(A).since_ms, 2000);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(checks_are_paced)
@@ -355,20 +359,20 @@ TEST(checks_are_paced)
 	CHECK_UINT(n_helper_messages(), 4 * 3);
 	wait_s(1);
 	CHECK_UINT(n_helper_messages(), 5 * 3);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_relay_that_knows_another_key_is_no_forger)
 {
 	struct suspicion suspicion = { .reporter = uid_of(A) };
-	struct member_update update = door_member_of(X, 1, 1);
+	struct member_update update = member_update_of(X, 1, 1);
 
 	start_among(3, B, 1);
 	update.suspicion = &suspicion;
-	door_tell(&door, link_of(B), update);
+	harness_receive_member(&harness, link_of(B), update);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
-	CHECK(!door_sent(&door, link_of(B), MESSAGE_BYE));
-	door_done(&door);
+	CHECK(!harness_last_sent(&harness, link_of(B), MESSAGE_BYE));
+	harness_done(&harness);
 }
 
 TEST(the_digest_covers_suspicions)
@@ -377,11 +381,12 @@ TEST(the_digest_covers_suspicions)
 
 	start_among(2, A, 1);
 	wait_s(4);
-	before = door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest;
+	before = harness_last_sent(&harness, link_of(A), MESSAGE_PING)->message.ping.members_digest;
 	hear_suspicion(A, X, 1, A, A);
 	wait_s(4);
-	CHECK(door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest != before);
-	door_done(&door);
+	CHECK(harness_last_sent(&harness, link_of(A), MESSAGE_PING)->message.ping.members_digest !=
+	      before);
+	harness_done(&harness);
 }
 
 /* The liar repeats the numbers and the signature of our record, with another nonce in the body. */
@@ -391,31 +396,31 @@ TEST(a_false_body_does_not_make_us_keep_our_own_suspicion)
 	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &own } };
 	struct sign_key key = sign_key_of(A);
 	struct suspicion suspicion = { .reporter = uid_of(A), .key = key.pk };
-	const struct door_sent *answer;
+	const struct sent_message *answer;
 	struct statement statement;
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	start_among(3, B, 1);
-	door_tell(&door, link_of(A), door_member_of(DOOR_SELF, 1, 1));
-	own = door_sent(&door, link_of(A), MESSAGE_DELTA)->members[0];
+	harness_receive_member(&harness, link_of(A), member_update_of(SELF, 1, 1));
+	own = harness_last_sent(&harness, link_of(A), MESSAGE_DELTA)->members[0];
 	own.suspicion = &suspicion;
-	suspicions_statement(&own, &door.ledger.config.cluster, &statement);
+	suspicions_statement(&own, &harness.ledger.config.cluster, &statement);
 	suspicion.signature = sign_statement(&key, &statement);
 	own.body.nonce++;
 	own.raw = member_codec.encode(&own.body, &arena);
-	door_hear(&door, link_of(A), &message);
-	CHECK(door_said(&door, "node-11 sent a forged record"));
+	harness_receive(&harness, link_of(A), &message);
+	CHECK(harness_logged(&harness, "node-11 sent a forged record"));
 	own.body.nonce--; /* as an honest relay brings it */
 	own.raw = member_codec.encode(&own.body, &arena);
-	door_hear(&door, link_of(B), &message);
+	harness_receive(&harness, link_of(B), &message);
 	wait_s(30);
-	answer = door_sent(&door, link_of(X), MESSAGE_DELTA);
+	answer = harness_last_sent(&harness, link_of(X), MESSAGE_DELTA);
 	REQUIRE(answer != NULL);
 	CHECK_UINT(answer->members[0].version, own.version + 1);
 	CHECK(answer->members[0].suspicion == NULL);
 	arena_done(&arena);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(dials_for_others_leave_us_our_own)
@@ -425,22 +430,23 @@ TEST(dials_for_others_leave_us_our_own)
 		hear_suspicion(A, number, 1, A, A);
 		hear_helper(link_of(A), number, false, false);
 	}
-	CHECK_UINT(door.n_dials, 4);
-	door_forget(&door);
-	door_attach(&door, link_of(A), 1, 1); /* the leader, for which a command waits */
-	CHECK(door.n_dials == 1 && door.dials[0].to.ip[3] == 1);
-	door_done(&door);
+	CHECK_UINT(harness.n_dials, 4);
+	harness_clear(&harness);
+	harness_attach(&harness, link_of(A), 1, 1); /* the leader, for which a command waits */
+	CHECK(harness.n_dials == 1 && harness.dials[0].to.ip[3] == 1);
+	harness_done(&harness);
 }
 
 TEST(a_beaten_record_does_not_return)
 {
 	start_among(2, A, 1);
 	for (uint64_t i = 1; i <= 3; i++) {
-		door_tell(&door, link_of(X), door_member_of(X, 1, 1 + i % 3 * (UINT64_MAX / 3)));
+		harness_receive_member(&harness, link_of(X),
+				       member_update_of(X, 1, 1 + i % 3 * (UINT64_MAX / 3)));
 		wait_s(1);
 	}
-	CHECK(door_sent(&door, link_of(A), MESSAGE_DELTA)->members[0].version != 1);
-	door_done(&door);
+	CHECK(harness_last_sent(&harness, link_of(A), MESSAGE_DELTA)->members[0].version != 1);
+	harness_done(&harness);
 }
 
 TEST(links_of_one_address_do_not_mute_us)
@@ -449,16 +455,16 @@ TEST(links_of_one_address_do_not_mute_us)
 
 	start_among(4, 30, 60);
 	for (unsigned i = 0; i < 5; i++) {
-		struct hello hello = door_hello_of(&door, 20 + i);
+		struct hello hello = harness_hello(&harness, 20 + i);
 
 		hello.listen = endpoint_of(20);
-		conns[i] = door_accept(&door, hello);
+		conns[i] = harness_accept(&harness, hello);
 	}
 	for (unsigned i = 0; i < 5; i++)
-		door_close(&door, conns[i]);
+		harness_close(&harness, conns[i]);
 	wait_s(20);
 	lose_x();
 	wait_s(20);
 	CHECK(n_helper_messages() > 0);
-	door_done(&door);
+	harness_done(&harness);
 }

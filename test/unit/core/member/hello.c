@@ -1,147 +1,147 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a greeting is worth, seen through the door of a core that is number 5. */
+/* What a greeting is worth in a core that is number 5. */
 #include "core/member/private.h"
 
-#include "doors.h"
+#include "lib/harness.h"
 
-static void start(struct door *door)
+static void start(struct harness *h)
 {
-	door_init(door);
-	door_start(door);
+	harness_init(h);
+	harness_start(h);
 }
 
-static bool is_up(const struct door *door, uint32_t conn)
+static bool is_up(const struct harness *h, uint32_t conn)
 {
-	return door_sent(door, conn, MESSAGE_PING) != NULL;
+	return harness_last_sent(h, conn, MESSAGE_PING) != NULL;
 }
 
-static enum bye_reason bye_on(const struct door *door, uint32_t conn)
+static enum bye_reason bye_on(const struct harness *h, uint32_t conn)
 {
-	const struct door_sent *bye = door_sent(door, conn, MESSAGE_BYE);
+	const struct sent_message *bye = harness_last_sent(h, conn, MESSAGE_BYE);
 
 	return bye ? bye->message.bye.reason : BYE_UNKNOWN;
 }
 
 TEST(a_peer_is_welcome)
 {
-	const struct door_sent *hello;
-	struct door door;
+	const struct sent_message *hello;
+	struct harness h;
 	uint32_t conn;
 
-	start(&door);
-	conn = door_accept(&door, door_hello_of(&door, 2));
-	hello = door_sent(&door, conn, MESSAGE_HELLO);
+	start(&h);
+	conn = harness_accept(&h, harness_hello(&h, 2));
+	hello = harness_last_sent(&h, conn, MESSAGE_HELLO);
 	REQUIRE(hello != NULL);
-	CHECK(uid_eq(&hello->message.hello.uid, &door.settings.uid));
+	CHECK(uid_eq(&hello->message.hello.uid, &h.settings.uid));
 	CHECK_UINT(hello->message.hello.incarnation, 3);
-	CHECK_UINT(hello->message.hello.listen.ip[3], DOOR_SELF);
-	CHECK(is_up(&door, conn));
-	CHECK(door_said(&door, "connection to node-2 up (it dialled)"));
-	CHECK_INT(bye_on(&door, conn), BYE_UNKNOWN);
-	door_done(&door);
+	CHECK_UINT(hello->message.hello.listen.ip[3], SELF);
+	CHECK(is_up(&h, conn));
+	CHECK(harness_logged(&h, "connection to node-2 up (it dialled)"));
+	CHECK_INT(bye_on(&h, conn), BYE_UNKNOWN);
+	harness_done(&h);
 }
 
-TEST(who_cannot_be_one_of_us_is_told_why)
+TEST(an_unfit_peer_is_told_why)
 {
-	struct door door;
+	struct harness h;
 	struct hello other;
 	uint32_t conn;
 
-	start(&door);
-	other = door_hello_of(&door, 2);
+	start(&h);
+	other = harness_hello(&h, 2);
 	other.range = (struct prefix){ 0x0a400000, 12 };
-	conn = door_accept(&door, other);
-	CHECK_INT(bye_on(&door, conn), BYE_CLUSTER_MISMATCH);
-	CHECK_STR(door_bye_text(&door, conn),
+	conn = harness_accept(&h, other);
+	CHECK_INT(bye_on(&h, conn), BYE_CLUSTER_MISMATCH);
+	CHECK_STR(harness_bye_text(&h, conn),
 		  "its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in /26: start "
 		  "both with the same --range");
-	CHECK(!is_up(&door, conn));
-	other = door_hello_of(&door, 3);
+	CHECK(!is_up(&h, conn));
+	other = harness_hello(&h, 3);
 	other.block_len = 25;
-	CHECK_INT(bye_on(&door, door_accept(&door, other)), BYE_CLUSTER_MISMATCH);
-	other = door_hello_of(&door, 7);
+	CHECK_INT(bye_on(&h, harness_accept(&h, other)), BYE_CLUSTER_MISMATCH);
+	other = harness_hello(&h, 7);
 	other.listen.port = 7785;
-	conn = door_accept(&door, other);
-	CHECK_STR(door_bye_text(&door, conn),
+	conn = harness_accept(&h, other);
+	CHECK_STR(harness_bye_text(&h, conn),
 		  "its --port is 7785, ours 6785: start both with the same");
-	CHECK(!is_up(&door, conn));
-	other = door_hello_of(&door, 8);
+	CHECK(!is_up(&h, conn));
+	other = harness_hello(&h, 8);
 	other.tunnel_port = 7786;
-	conn = door_accept(&door, other);
-	CHECK_STR(door_bye_text(&door, conn),
+	conn = harness_accept(&h, other);
+	CHECK_STR(harness_bye_text(&h, conn),
 		  "its --vxlan-port is 7786, ours 6785: start both with the same");
-	CHECK(!is_up(&door, conn));
+	CHECK(!is_up(&h, conn));
 	/* Of a cluster, while we are of none: we join it. */
-	other = door_hello_of(&door, 4);
+	other = harness_hello(&h, 4);
 	other.cluster.b[0] = 0xc1;
-	conn = door_accept(&door, other);
-	CHECK(is_up(&door, conn));
-	must(&door.ledger, attach_of(4, "node-4"));
-	door_show(&door, conn, 0);
+	conn = harness_accept(&h, other);
+	CHECK(is_up(&h, conn));
+	must_apply(&h.ledger, attach_of(4, "node-4"));
+	harness_receive_ledger(&h, conn, 0);
 	/* Of another than ours now. */
-	other = door_hello_of(&door, 6);
+	other = harness_hello(&h, 6);
 	other.cluster.b[0] = 0xc2;
-	conn = door_accept(&door, other);
-	CHECK_INT(bye_on(&door, conn), BYE_CLUSTER_MISMATCH);
-	CHECK(!is_up(&door, conn));
+	conn = harness_accept(&h, other);
+	CHECK_INT(bye_on(&h, conn), BYE_CLUSTER_MISMATCH);
+	CHECK(!is_up(&h, conn));
 	/* Each is an error in our log: the first one may have been anybody's. */
-	CHECK_UINT(door.n_errors, 5);
-	door_done(&door);
+	CHECK_UINT(h.n_errors, 5);
+	harness_done(&h);
 }
 
 TEST(a_dial_that_meets_itself_rests)
 {
-	struct endpoint own = endpoint_of(DOOR_SELF);
-	struct door door;
+	struct endpoint own = endpoint_of(SELF);
+	struct harness h;
 	struct hello self;
 
-	door_init(&door);
-	door.settings.peers = &own; /* a list made for all nodes names every one */
-	door.settings.n_peers = 1;
-	door_start(&door);
-	REQUIRE(door.n_dials == 1);
-	self = door_hello_of(&door, DOOR_SELF);
-	self.nonce = door.settings.nonce;
-	door_reach(&door, door.dials[0].conn, self);
-	CHECK_INT(bye_on(&door, door.dials[0].conn), BYE_SELF);
-	door_close(&door, door.dials[0].conn);
-	door_forget(&door);
-	door_wait(&door, 299000);
-	CHECK_UINT(door.n_dials, 0);
-	door_done(&door);
+	harness_init(&h);
+	h.settings.peers = &own; /* a list made for all nodes names every one */
+	h.settings.n_peers = 1;
+	harness_start(&h);
+	REQUIRE(h.n_dials == 1);
+	self = harness_hello(&h, SELF);
+	self.nonce = h.settings.nonce;
+	harness_connect(&h, h.dials[0].conn, self);
+	CHECK_INT(bye_on(&h, h.dials[0].conn), BYE_SELF);
+	harness_close(&h, h.dials[0].conn);
+	harness_clear(&h);
+	harness_wait(&h, 299000);
+	CHECK_UINT(h.n_dials, 0);
+	harness_done(&h);
 }
 
 /* Both dialled each other. The link that the smaller uid dialled stays, whoever greets last. */
 static void of_two_links_the_smaller_dialled_stays(unsigned number, bool dial_first)
 {
-	struct uid self = uid_of(DOOR_SELF), other = uid_of(number);
+	struct uid self = uid_of(SELF), other = uid_of(number);
 	bool ours_stays = uid_cmp(&self, &other) < 0;
 	struct endpoint peer = endpoint_of(number);
 	uint32_t dialled, accepted, stays, goes;
-	struct door door;
+	struct harness h;
 
-	door_init(&door);
-	door.settings.peers = &peer;
-	door.settings.n_peers = 1;
-	door_start(&door);
-	dialled = door.dials[0].conn;
+	harness_init(&h);
+	h.settings.peers = &peer;
+	h.settings.n_peers = 1;
+	harness_start(&h);
+	dialled = h.dials[0].conn;
 	if (dial_first)
-		door_reach(&door, dialled, door_hello_of(&door, number));
-	accepted = door_accept(&door, door_hello_of(&door, number));
+		harness_connect(&h, dialled, harness_hello(&h, number));
+	accepted = harness_accept(&h, harness_hello(&h, number));
 	if (!dial_first)
-		door_reach(&door, dialled, door_hello_of(&door, number));
+		harness_connect(&h, dialled, harness_hello(&h, number));
 	stays = ours_stays ? dialled : accepted;
 	goes = ours_stays ? accepted : dialled;
-	CHECK_INT(bye_on(&door, goes), BYE_DUPLICATE);
-	CHECK_INT(bye_on(&door, stays), BYE_UNKNOWN);
-	CHECK(is_up(&door, stays));
-	door_done(&door);
+	CHECK_INT(bye_on(&h, goes), BYE_DUPLICATE);
+	CHECK_INT(bye_on(&h, stays), BYE_UNKNOWN);
+	CHECK(is_up(&h, stays));
+	harness_done(&h);
 }
 
 TEST(two_links_with_one_peer)
 {
 	unsigned larger = 0, smaller = 0;
-	struct uid self = uid_of(DOOR_SELF);
+	struct uid self = uid_of(SELF);
 
 	for (unsigned number = 10; number < 30; number++) {
 		struct uid uid = uid_of(number);
@@ -161,26 +161,26 @@ TEST(two_links_with_one_peer)
 /* A peer that was killed dials again before its old connection is noticed dead. */
 static void takes_the_place(uint64_t earlier, uint64_t later)
 {
-	struct door door;
+	struct harness h;
 	struct hello hello;
 	uint32_t old, again, late;
 
-	start(&door);
-	hello = door_hello_of(&door, 2);
+	start(&h);
+	hello = harness_hello(&h, 2);
 	hello.incarnation = earlier;
-	old = door_accept(&door, hello);
+	old = harness_accept(&h, hello);
 	hello.incarnation = later;
-	again = door_accept(&door, hello);
-	CHECK_INT(bye_on(&door, old), BYE_SUPERSEDED);
-	CHECK(is_up(&door, again));
+	again = harness_accept(&h, hello);
+	CHECK_INT(bye_on(&h, old), BYE_SUPERSEDED);
+	CHECK(is_up(&h, again));
 	hello.incarnation = earlier;
-	late = door_accept(&door, hello);
-	CHECK_INT(bye_on(&door, late), BYE_SUPERSEDED);
-	CHECK_INT(bye_on(&door, again), BYE_UNKNOWN);
-	door_done(&door);
+	late = harness_accept(&h, hello);
+	CHECK_INT(bye_on(&h, late), BYE_SUPERSEDED);
+	CHECK_INT(bye_on(&h, again), BYE_UNKNOWN);
+	harness_done(&h);
 }
 
-TEST(a_later_life_takes_the_place)
+TEST(a_restarted_peer_replaces_its_connection)
 {
 	takes_the_place(1, 2);
 }
@@ -189,196 +189,196 @@ TEST(nothing_is_said_before_the_greeting)
 {
 	struct message ping = { .type = MESSAGE_PING };
 	struct message hello = { .type = MESSAGE_HELLO };
-	struct door door;
+	struct harness h;
 	uint32_t conn = CONN_ACCEPTED_BIT | 99;
 
-	start(&door);
-	door_step(&door, (struct event){ .type = EVENT_CONN_ACCEPTED,
+	start(&h);
+	harness_step(&h, (struct event){ .type = EVENT_CONN_ACCEPTED,
 					 .conn = { .conn = conn, .from = endpoint_of(2) } });
-	door_step(&door, (struct event){ .type = EVENT_CONN_SECURED, .conn.conn = conn });
-	door_hear(&door, conn, &ping);
-	CHECK_INT(bye_on(&door, conn), BYE_PROTOCOL);
-	door_close(&door, conn);
+	harness_step(&h, (struct event){ .type = EVENT_CONN_SECURED, .conn.conn = conn });
+	harness_receive(&h, conn, &ping);
+	CHECK_INT(bye_on(&h, conn), BYE_PROTOCOL);
+	harness_close(&h, conn);
 	/* Nor a greeting twice. */
-	conn = door_accept(&door, door_hello_of(&door, 3));
-	hello.hello = door_hello_of(&door, 3);
-	CHECK(is_up(&door, conn));
-	door_hear(&door, conn, &hello);
-	CHECK_INT(bye_on(&door, conn), BYE_PROTOCOL);
-	door_close(&door, conn);
+	conn = harness_accept(&h, harness_hello(&h, 3));
+	hello.hello = harness_hello(&h, 3);
+	CHECK(is_up(&h, conn));
+	harness_receive(&h, conn, &hello);
+	CHECK_INT(bye_on(&h, conn), BYE_PROTOCOL);
+	harness_close(&h, conn);
 	/* Nor nothing at all, for long. */
 	conn = CONN_ACCEPTED_BIT | 100;
-	door_step(&door, (struct event){ .type = EVENT_CONN_ACCEPTED,
+	harness_step(&h, (struct event){ .type = EVENT_CONN_ACCEPTED,
 					 .conn = { .conn = conn, .from = endpoint_of(4) } });
-	door_forget(&door);
-	door_wait(&door, CONN_GREET_MS);
-	REQUIRE(door.n_hung_up > 0);
-	CHECK_UINT(door.hung_up[0], conn);
-	door_done(&door);
+	harness_clear(&h);
+	harness_wait(&h, CONN_GREET_MS);
+	REQUIRE(h.n_hung_up > 0);
+	CHECK_UINT(h.hung_up[0], conn);
+	harness_done(&h);
 }
 
 TEST(the_table_is_full_for_some_before_others)
 {
-	const struct door_sent *bye;
-	struct door door;
+	const struct sent_message *bye;
+	struct harness h;
 	struct hello hello;
 	uint32_t conn;
 	unsigned number = 10;
 
-	start(&door);
+	start(&h);
 	for (; number < 10 + CONN_ACCEPTED_SOFT; number++)
-		CHECK(is_up(&door, door_accept(&door, door_hello_of(&door, number))));
-	door_attach(&door, CONN_ACCEPTED_BIT | 1, 10, 40);
-	door_tell(&door, CONN_ACCEPTED_BIT | 1, door_member_of(10, 1, 1));
-	conn = door_accept(&door, door_hello_of(&door, number++));
-	bye = door_sent(&door, conn, MESSAGE_BYE);
+		CHECK(is_up(&h, harness_accept(&h, harness_hello(&h, number))));
+	harness_attach(&h, CONN_ACCEPTED_BIT | 1, 10, 40);
+	harness_receive_member(&h, CONN_ACCEPTED_BIT | 1, member_update_of(10, 1, 1));
+	conn = harness_accept(&h, harness_hello(&h, number++));
+	bye = harness_last_sent(&h, conn, MESSAGE_BYE);
 	REQUIRE(bye != NULL);
 	CHECK_INT(bye->message.bye.reason, BYE_FULL);
 	/* Whom it may ask instead: other members whose address is known, here number 10. */
 	CHECK_UINT(bye->message.bye.n_try_instead, 1);
 	/* Who has nowhere else to go is taken in, and beyond that in the place of another. */
-	door_forget(&door);
+	harness_clear(&h);
 	for (; number < 11 + CONN_ACCEPTED_HARD; number++) {
-		hello = door_hello_of(&door, number);
+		hello = harness_hello(&h, number);
 		hello.want = CONN_WANT_HIGH;
-		CHECK(is_up(&door, door_accept(&door, hello)));
-		CHECK_UINT(door.n_hung_up, 0);
+		CHECK(is_up(&h, harness_accept(&h, hello)));
+		CHECK_UINT(h.n_hung_up, 0);
 	}
-	hello = door_hello_of(&door, number);
+	hello = harness_hello(&h, number);
 	hello.want = CONN_WANT_HIGH;
-	CHECK(is_up(&door, door_accept(&door, hello)));
-	REQUIRE(door.n_hung_up == 1);
-	CHECK_INT(bye_on(&door, door.hung_up[0]), BYE_REBALANCE);
-	door_done(&door);
+	CHECK(is_up(&h, harness_accept(&h, hello)));
+	REQUIRE(h.n_hung_up == 1);
+	CHECK_INT(bye_on(&h, h.hung_up[0]), BYE_REBALANCE);
+	harness_done(&h);
 }
 
 /* A full table, and a second link with a peer that has one. */
 TEST(a_link_goes_when_the_next_has_its_place)
 {
-	struct uid self = uid_of(DOOR_SELF), other;
+	struct uid self = uid_of(SELF), other;
 	unsigned number = 40;
 	struct endpoint peer;
 	uint32_t dialled, again, first;
-	struct door door;
+	struct harness h;
 
 	/* If both dialled, the other's link is the one that stays. */
 	do
 		other = uid_of(++number);
 	while (uid_cmp(&other, &self) > 0);
 	peer = endpoint_of(number);
-	door_init(&door);
-	door.settings.peers = &peer;
-	door.settings.n_peers = 1;
-	door_start(&door);
-	dialled = door.dials[0].conn;
-	door_reach(&door, dialled, door_hello_of(&door, number));
-	REQUIRE(is_up(&door, dialled));
-	first = door_accept(&door, door_hello_of(&door, 100));
+	harness_init(&h);
+	h.settings.peers = &peer;
+	h.settings.n_peers = 1;
+	harness_start(&h);
+	dialled = h.dials[0].conn;
+	harness_connect(&h, dialled, harness_hello(&h, number));
+	REQUIRE(is_up(&h, dialled));
+	first = harness_accept(&h, harness_hello(&h, 100));
 	for (unsigned i = 1; i < CONN_ACCEPTED_SOFT; i++)
-		CHECK(is_up(&door, door_accept(&door, door_hello_of(&door, 100 + i))));
-	again = door_accept(&door, door_hello_of(&door, number));
-	CHECK_INT(bye_on(&door, again), BYE_FULL);
-	CHECK_INT(bye_on(&door, dialled), BYE_UNKNOWN);
+		CHECK(is_up(&h, harness_accept(&h, harness_hello(&h, 100 + i))));
+	again = harness_accept(&h, harness_hello(&h, number));
+	CHECK_INT(bye_on(&h, again), BYE_FULL);
+	CHECK_INT(bye_on(&h, dialled), BYE_UNKNOWN);
 	/* The old one's own place is enough. */
-	again = door_accept(&door, door_hello_of(&door, 100));
-	CHECK(is_up(&door, again));
-	CHECK_INT(bye_on(&door, again), BYE_UNKNOWN);
-	CHECK_INT(bye_on(&door, first), BYE_SUPERSEDED);
-	door_done(&door);
+	again = harness_accept(&h, harness_hello(&h, 100));
+	CHECK(is_up(&h, again));
+	CHECK_INT(bye_on(&h, again), BYE_UNKNOWN);
+	CHECK_INT(bye_on(&h, first), BYE_SUPERSEDED);
+	harness_done(&h);
 }
 
-/* Afterwards the door remembers only the answers to this peer. */
-static uint32_t accept_wanting(struct door *door, unsigned number, enum conn_want want)
+/* Afterwards the harness remembers only the answers to this peer. */
+static uint32_t accept_wanting(struct harness *h, unsigned number, enum conn_want want)
 {
-	struct hello hello = door_hello_of(door, number);
+	struct hello hello = harness_hello(h, number);
 
 	hello.listen.ip[1] = (uint8_t)(number >> 8);
 	hello.want = want;
-	door_forget(door);
-	return door_accept(door, hello);
+	harness_clear(h);
+	return harness_accept(h, hello);
 }
 
 /* Peers from number 1000 on. Returns the first link; the others follow it. */
-static uint32_t fill_places(struct door *door, unsigned n, enum conn_want want)
+static uint32_t fill_places(struct harness *h, unsigned n, enum conn_want want)
 {
-	uint32_t first = CONN_ACCEPTED_BIT | (door->accepted + 1);
+	uint32_t first = CONN_ACCEPTED_BIT | (h->accepted + 1);
 
 	for (unsigned i = 0; i < n; i++)
-		CHECK(is_up(door, accept_wanting(door, 1000 + i, want)));
+		CHECK(is_up(h, accept_wanting(h, 1000 + i, want)));
 	return first;
 }
 
 TEST(every_member_is_an_alternative_some_time)
 {
 	bool named[256] = { false };
-	struct door door;
+	struct harness h;
 	uint32_t first;
 
-	start(&door);
-	first = fill_places(&door, CONN_ACCEPTED_SOFT, CONN_WANT_LOW);
-	door_attach(&door, first, 10, 30);
-	door_attach(&door, first, 1000, 1000 + CONN_ACCEPTED_SOFT);
+	start(&h);
+	first = fill_places(&h, CONN_ACCEPTED_SOFT, CONN_WANT_LOW);
+	harness_attach(&h, first, 10, 30);
+	harness_attach(&h, first, 1000, 1000 + CONN_ACCEPTED_SOFT);
 	for (unsigned number = 10; number <= 30; number++)
-		door_tell(&door, first, door_member_of(number, 1, 1));
+		harness_receive_member(&h, first, member_update_of(number, 1, 1));
 	for (int i = 0; i < 50; i++) {
-		uint32_t conn = accept_wanting(&door, 30, CONN_WANT_LOW);
-		const struct door_sent *bye = door_sent(&door, conn, MESSAGE_BYE);
+		uint32_t conn = accept_wanting(&h, 30, CONN_WANT_LOW);
+		const struct sent_message *bye = harness_last_sent(&h, conn, MESSAGE_BYE);
 
 		REQUIRE(bye && bye->message.bye.n_try_instead == TRY_INSTEAD_MAX);
 		for (size_t k = 0; k < TRY_INSTEAD_MAX; k++)
 			named[bye->message.bye.try_instead[k].ip[3]] = true;
-		door_close(&door, conn);
+		harness_close(&h, conn);
 	}
 	for (unsigned number = 0; number < 256; number++)
 		CHECK(named[number] == (number >= 10 && number < 30));
-	door_done(&door);
+	harness_done(&h);
 }
 
 TEST(the_command_place_idle_longest_is_reclaimed)
 {
 	struct message command = { .type = MESSAGE_COMMAND };
 	struct event event = { .type = EVENT_CONN_MESSAGE, .conn.message = &command };
-	struct door door;
+	struct harness h;
 	uint32_t first;
 
-	door_init_alone(&door);
-	door_start(&door);
-	first = fill_places(&door, 256, CONN_WANT_COMMAND);
-	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, CONN_WANT_COMMAND)), BYE_FULL);
-	door_wait(&door, 1);
+	harness_init_alone(&h);
+	harness_start(&h);
+	first = fill_places(&h, 256, CONN_WANT_COMMAND);
+	CHECK_INT(bye_on(&h, accept_wanting(&h, 10, CONN_WANT_COMMAND)), BYE_FULL);
+	harness_wait(&h, 1);
 	command.command = attach_of(1000, "answered");
-	door_hear(&door, first, &command);
-	/* Past the door, so that the leader's disk never finishes. */
+	harness_receive(&h, first, &command);
+	/* Past the harness, so that the leader's disk never finishes. */
 	command.command = attach_of(1001, "unanswered");
-	event.now = door.now;
+	event.now = h.now;
 	event.conn.conn = first + 1;
-	(void)core_step(door.core, &event);
-	door_wait(&door, CONN_COMMAND_GRACE_MS);
+	(void)core_step(h.core, &event);
+	harness_wait(&h, CONN_COMMAND_GRACE_MS);
 	for (unsigned i = 2; i <= 256; i++) {
-		CHECK(is_up(&door, accept_wanting(&door, 2000 + i, CONN_WANT_COMMAND)));
-		REQUIRE(bye_on(&door, first + i % 256) == BYE_REBALANCE);
-		door_close(&door, first + i % 256);
+		CHECK(is_up(&h, accept_wanting(&h, 2000 + i, CONN_WANT_COMMAND)));
+		REQUIRE(bye_on(&h, first + i % 256) == BYE_REBALANCE);
+		harness_close(&h, first + i % 256);
 	}
-	CHECK_INT(bye_on(&door, accept_wanting(&door, 11, CONN_WANT_COMMAND)), BYE_FULL);
-	door_done(&door);
+	CHECK_INT(bye_on(&h, accept_wanting(&h, 11, CONN_WANT_COMMAND)), BYE_FULL);
+	harness_done(&h);
 }
 
 TEST(a_peer_displaces_one_link_only)
 {
-	struct door door;
+	struct harness h;
 	uint32_t conn = 0;
 
-	start(&door);
-	(void)fill_places(&door, CONN_ACCEPTED_SOFT, CONN_WANT_LOW);
+	start(&h);
+	(void)fill_places(&h, CONN_ACCEPTED_SOFT, CONN_WANT_LOW);
 	for (unsigned number = CONN_ACCEPTED_SOFT; number <= CONN_ACCEPTED_HARD; number++)
-		conn = accept_wanting(&door, number, CONN_WANT_HIGH);
-	CHECK(is_up(&door, conn) && door.n_hung_up == 1);
-	door_close(&door, conn);
-	CHECK(is_up(&door, accept_wanting(&door, 30, CONN_WANT_HIGH)));
-	conn = accept_wanting(&door, CONN_ACCEPTED_HARD, CONN_WANT_HIGH);
-	CHECK_INT(bye_on(&door, conn), BYE_FULL);
-	CHECK(is_up(&door, accept_wanting(&door, 31, CONN_WANT_HIGH)));
-	door_done(&door);
+		conn = accept_wanting(&h, number, CONN_WANT_HIGH);
+	CHECK(is_up(&h, conn) && h.n_hung_up == 1);
+	harness_close(&h, conn);
+	CHECK(is_up(&h, accept_wanting(&h, 30, CONN_WANT_HIGH)));
+	conn = accept_wanting(&h, CONN_ACCEPTED_HARD, CONN_WANT_HIGH);
+	CHECK_INT(bye_on(&h, conn), BYE_FULL);
+	CHECK(is_up(&h, accept_wanting(&h, 31, CONN_WANT_HIGH)));
+	harness_done(&h);
 }
 
 TEST(displacers_are_bounded_and_kept_ten_minutes)
@@ -401,16 +401,16 @@ TEST(displacers_are_bounded_and_kept_ten_minutes)
 TEST(a_link_that_says_low_may_be_displaced)
 {
 	struct message ping = { .type = MESSAGE_PING, .ping.want_low = true };
-	struct door door;
+	struct harness h;
 	uint32_t first;
 
-	start(&door);
-	first = fill_places(&door, CONN_ACCEPTED_HARD, CONN_WANT_HIGH);
+	start(&h);
+	first = fill_places(&h, CONN_ACCEPTED_HARD, CONN_WANT_HIGH);
 	/* A command link gets no lasting place in this way. */
-	door_hear(&door, accept_wanting(&door, 11, CONN_WANT_COMMAND), &ping);
-	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, CONN_WANT_HIGH)), BYE_FULL);
-	door_hear(&door, first + 3, &ping);
-	CHECK(is_up(&door, accept_wanting(&door, 10, CONN_WANT_HIGH)));
-	CHECK_INT(bye_on(&door, first + 3), BYE_REBALANCE);
-	door_done(&door);
+	harness_receive(&h, accept_wanting(&h, 11, CONN_WANT_COMMAND), &ping);
+	CHECK_INT(bye_on(&h, accept_wanting(&h, 10, CONN_WANT_HIGH)), BYE_FULL);
+	harness_receive(&h, first + 3, &ping);
+	CHECK(is_up(&h, accept_wanting(&h, 10, CONN_WANT_HIGH)));
+	CHECK_INT(bye_on(&h, first + 3), BYE_REBALANCE);
+	harness_done(&h);
 }

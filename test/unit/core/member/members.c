@@ -2,7 +2,7 @@
 #include "core/member/private.h"
 
 #include "base/prng.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const struct instant now = { .ms = 1 };
 static uint8_t room[MEMBER_BODY_MAX];

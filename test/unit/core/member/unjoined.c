@@ -1,36 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Agents without a row, seen through the door of a core that is number 5. */
+/* Agents without a row in a core that is number 5. */
 #include "core/member/private.h"
 
 #include <malloc.h>
 
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
-static bool gets_in(struct door *door, unsigned number, unsigned address, enum conn_want want)
+static bool gets_in(struct harness *h, unsigned number, unsigned address, enum conn_want want)
 {
-	struct hello hello = door_hello_of(door, number);
+	struct hello hello = harness_hello(h, number);
 
 	hello.listen = endpoint_of(address);
 	hello.listen.ip[2] += (uint8_t)(address >> 8);
 	hello.want = want;
-	door_forget(door);
-	return door_sent(door, door_accept(door, hello), MESSAGE_BYE) == NULL;
+	harness_clear(h);
+	return harness_last_sent(h, harness_accept(h, hello), MESSAGE_BYE) == NULL;
 }
 
 TEST(an_address_has_one_guest)
 {
-	struct door door;
+	struct harness h;
 	uint32_t a, b;
 
-	between_two(&door, &a, &b);
-	CHECK(gets_in(&door, 100, 2, CONN_WANT_HIGH));
-	CHECK(!gets_in(&door, 101, 2, CONN_WANT_HIGH));
-	CHECK(!gets_in(&door, 102, 2, CONN_WANT_COMMAND));
-	CHECK(gets_in(&door, 9, 2, CONN_WANT_LOW));
-	door_wait(&door, UNJOINED_STAY_MS);
-	CHECK(gets_in(&door, 103, 2, CONN_WANT_HIGH));
-	CHECK(door.n_hung_up == 1 && door.hung_up[0] == b + 1);
-	door_done(&door);
+	start_between_two(&h, &a, &b);
+	CHECK(gets_in(&h, 100, 2, CONN_WANT_HIGH));
+	CHECK(!gets_in(&h, 101, 2, CONN_WANT_HIGH));
+	CHECK(!gets_in(&h, 102, 2, CONN_WANT_COMMAND));
+	CHECK(gets_in(&h, 9, 2, CONN_WANT_LOW));
+	harness_wait(&h, UNJOINED_STAY_MS);
+	CHECK(gets_in(&h, 103, 2, CONN_WANT_HIGH));
+	CHECK(h.n_hung_up == 1 && h.hung_up[0] == b + 1);
+	harness_done(&h);
 }
 
 TEST(guests_displace_nobody_and_go_first)
@@ -39,121 +39,121 @@ TEST(guests_displace_nobody_and_go_first)
 		unsigned places = want == CONN_WANT_COMMAND ? 256
 				  : want == CONN_WANT_HIGH  ? 14
 							    : 10;
-		struct door door;
+		struct harness h;
 		uint32_t a, b;
 
-		between_two(&door, &a, &b);
+		start_between_two(&h, &a, &b);
 		for (unsigned number = 100; number < 100 + places; number++)
-			CHECK(gets_in(&door, number, number, want));
-		CHECK(!gets_in(&door, 99, 99, want));
-		CHECK_UINT(door.n_hung_up, 1);
-		CHECK(gets_in(&door, 9, 9, want));
-		CHECK(door.n_hung_up == 1 && door.hung_up[0] == b + 1);
-		door_done(&door);
+			CHECK(gets_in(&h, number, number, want));
+		CHECK(!gets_in(&h, 99, 99, want));
+		CHECK_UINT(h.n_hung_up, 1);
+		CHECK(gets_in(&h, 9, 9, want));
+		CHECK(h.n_hung_up == 1 && h.hung_up[0] == b + 1);
+		harness_done(&h);
 	}
 }
 
 TEST(a_guest_listens_until_it_has_a_row)
 {
 	struct message digest = { .type = MESSAGE_DIGEST, .digest = { 1, (uint64_t[]){ 1 } } };
-	struct door door;
+	struct harness h;
 	uint32_t a, b, guest;
 
-	between_two(&door, &a, &b);
-	guest = linked(&door, 100);
-	door_hear(&door, guest, &digest);
-	door_tell(&door, guest, door_member_of(9, 1, 1));
-	door_tell(&door, a, door_member_of(8, 1, 1));
-	door_wait(&door, 100);
-	CHECK(said_of(&door, guest, 8) != NULL);
-	CHECK(said_of(&door, a, 9) == NULL);
-	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 0);
-	door_attach(&door, a, 100, 100);
-	door_wait(&door, 100);
-	CHECK(door_sent(&door, guest, MESSAGE_WANT_MEMBERS) != NULL);
-	door_done(&door);
+	start_between_two(&h, &a, &b);
+	guest = accept_peer(&h, 100);
+	harness_receive(&h, guest, &digest);
+	harness_receive_member(&h, guest, member_update_of(9, 1, 1));
+	harness_receive_member(&h, a, member_update_of(8, 1, 1));
+	harness_wait(&h, 100);
+	CHECK(sent_member(&h, guest, 8) != NULL);
+	CHECK(sent_member(&h, a, 9) == NULL);
+	CHECK_UINT(harness_count_sent(&h, MESSAGE_WANT_MEMBERS), 0);
+	harness_attach(&h, a, 100, 100);
+	harness_wait(&h, 100);
+	CHECK(harness_last_sent(&h, guest, MESSAGE_WANT_MEMBERS) != NULL);
+	harness_done(&h);
 }
 
 TEST(a_million_invented_identities_leave_nothing)
 {
 	static struct member_update updates[250];
 	struct message message = { .type = MESSAGE_DELTA, .delta = { 250, updates } };
-	struct door door;
+	struct harness h;
 	uint32_t a, b;
 
-	between_two(&door, &a, &b);
+	start_between_two(&h, &a, &b);
 	for (uint32_t i = 0; i < 1000000; i++) {
 		memcpy(updates[i % 250].uid.b + 8, &i, sizeof(i));
 		if (i % 250 == 249)
-			door_hear(&door, a, &message);
+			harness_receive(&h, a, &message);
 	}
-	door_wait(&door, 100);
-	CHECK_UINT(door.n_sent, 0);
-	CHECK_UINT(counter(&door, "records_verified"), 0);
-	CHECK_UINT(door_ask(&door, REQUEST_STATUS, "").status->members, 1);
-	door_done(&door);
+	harness_wait(&h, 100);
+	CHECK_UINT(h.n_sent, 0);
+	CHECK_UINT(counter_value(&h, "records_verified"), 0);
+	CHECK_UINT(harness_request(&h, REQUEST_STATUS, "").status->members, 1);
+	harness_done(&h);
 }
 
 TEST(a_newcomer_finds_the_leader_by_its_row)
 {
-	struct door door;
+	struct harness h;
 
-	door_init(&door);
-	door_start(&door);
-	door_attach(&door, linked(&door, 2), 1, 2);
-	REQUIRE(door.n_dials == 1);
-	CHECK_UINT(door.dials[0].to.ip[3], 1);
-	door_done(&door);
+	harness_init(&h);
+	harness_start(&h);
+	harness_attach(&h, accept_peer(&h, 2), 1, 2);
+	REQUIRE(h.n_dials == 1);
+	CHECK_UINT(h.dials[0].to.ip[3], 1);
+	harness_done(&h);
 }
 
-static void claim_address(struct door *door, unsigned liar, unsigned address)
+static void claim_address(struct harness *h, unsigned liar, unsigned address)
 {
-	struct hello hello = door_hello_of(door, liar);
-	uint32_t conn = CONN_ACCEPTED_BIT | ++door->accepted;
+	struct hello hello = harness_hello(h, liar);
+	uint32_t conn = CONN_ACCEPTED_BIT | ++h->accepted;
 
-	door_step(door, (struct event){ .type = EVENT_CONN_ACCEPTED,
+	harness_step(h, (struct event){ .type = EVENT_CONN_ACCEPTED,
 					.conn = { .conn = conn, .from = hello.listen } });
 	hello.listen = endpoint_of(address);
-	door_greet(door, conn, hello);
+	harness_handshake(h, conn, hello);
 }
 
 TEST(a_claimed_address_does_not_hide_a_peer)
 {
 	struct endpoint peer = endpoint_of(1);
-	struct door door;
+	struct harness h;
 
-	door_init(&door);
-	door.settings.peers = &peer;
-	door.settings.n_peers = 1;
-	door_was_member(&door);
-	door_start(&door);
-	door_close(&door, door.dials[0].conn);
-	claim_address(&door, 100, 1);
-	door_forget(&door);
-	door_wait(&door, 10000);
-	CHECK(door.n_dials > 0 && endpoint_eq(&door.dials[0].to, &peer));
-	door_done(&door);
+	harness_init(&h);
+	h.settings.peers = &peer;
+	h.settings.n_peers = 1;
+	harness_was_member(&h);
+	harness_start(&h);
+	harness_close(&h, h.dials[0].conn);
+	claim_address(&h, 100, 1);
+	harness_clear(&h);
+	harness_wait(&h, 10000);
+	CHECK(h.n_dials > 0 && endpoint_eq(&h.dials[0].to, &peer));
+	harness_done(&h);
 }
 
 /* The liar's record leads our dial to the leader, so that the address counts as taken over. */
 TEST(a_claimed_address_does_not_hide_the_leader)
 {
-	struct member_update lie = door_member_of(9, 1, 1);
-	struct door door;
+	struct member_update lie = member_update_of(9, 1, 1);
+	struct harness h;
 	uint32_t a, b;
 
-	between_two(&door, &a, &b);
+	start_between_two(&h, &a, &b);
 	lie.body.control = endpoint_of(1);
-	door_tell(&door, a, lie);
-	REQUIRE(door.n_dials == 1);
-	door_reach(&door, door.dials[0].conn, door_hello_of(&door, 1));
-	door_close(&door, door.dials[0].conn);
-	claim_address(&door, 9, 1);
-	door_forget(&door);
-	door_attach(&door, a, 1, 1);
-	door_wait(&door, 10000);
-	CHECK(door.n_dials > 0 && endpoint_eq(&door.dials[0].to, &lie.body.control));
-	door_done(&door);
+	harness_receive_member(&h, a, lie);
+	REQUIRE(h.n_dials == 1);
+	harness_connect(&h, h.dials[0].conn, harness_hello(&h, 1));
+	harness_close(&h, h.dials[0].conn);
+	claim_address(&h, 9, 1);
+	harness_clear(&h);
+	harness_attach(&h, a, 1, 1);
+	harness_wait(&h, 10000);
+	CHECK(h.n_dials > 0 && endpoint_eq(&h.dials[0].to, &lie.body.control));
+	harness_done(&h);
 }
 
 /* Linked in the sanitized build, whose heap glibc does not see. */
@@ -173,33 +173,33 @@ struct cost {
 enum { ROUND_GUESTS = 5000, GUEST_ADDRESSES = 4 };
 
 /* Each has a new uid and name; it links, greets, sends a command and hangs up. 1,000 a second. */
-static struct cost receive_guests(struct door *door, uint32_t member)
+static struct cost receive_guests(struct harness *h, uint32_t member)
 {
 	struct message message = { .type = MESSAGE_COMMAND, .command = acquire_of(100, 1, 1) };
 	struct cost cost = { 0 };
 
-	door_hear(door, member, &(struct message){ .type = MESSAGE_PING });
+	harness_receive(h, member, &(struct message){ .type = MESSAGE_PING });
 	for (unsigned i = 0; i < ROUND_GUESTS; i++) {
-		struct hello hello = door_hello_of(door, 100 + i % GUEST_ADDRESSES);
+		struct hello hello = harness_hello(h, 100 + i % GUEST_ADDRESSES);
 		uint32_t conn;
 
-		memcpy(hello.uid.b + 1, &door->accepted, sizeof(door->accepted));
+		memcpy(hello.uid.b + 1, &h->accepted, sizeof(h->accepted));
 		hello.uid.b[0] = 1;
-		snprintf(hello.name, sizeof(hello.name), "guest-%u", door->accepted);
+		snprintf(hello.name, sizeof(hello.name), "guest-%u", h->accepted);
 		message.command.uid = hello.uid;
-		message.command.seq = door->accepted;
-		door_forget(door);
-		door->now = instant_add_ms(door->now, 1);
-		conn = door_accept(door, hello);
-		door_hear(door, conn, &message);
-		REQUIRE(door_sent(door, conn, MESSAGE_REPLY) != NULL);
-		door_close(door, conn);
-		for (size_t d = 0; d < door->n_dials; d++)
-			door_close(door, door->dials[d].conn);
-		for (size_t m = 0; m < door->n_sent; m++)
-			++*(door->sent[m].conn == member ? &cost.to_member : &cost.to_guests);
-		for (size_t s = 0; s < door->n_stores; s++)
-			++*(door->stores[s] == STORE_PODS ? &cost.marks : &cost.syncs);
+		message.command.seq = h->accepted;
+		harness_clear(h);
+		h->now = instant_add_ms(h->now, 1);
+		conn = harness_accept(h, hello);
+		harness_receive(h, conn, &message);
+		REQUIRE(harness_last_sent(h, conn, MESSAGE_REPLY) != NULL);
+		harness_close(h, conn);
+		for (size_t d = 0; d < h->n_dials; d++)
+			harness_close(h, h->dials[d].conn);
+		for (size_t m = 0; m < h->n_sent; m++)
+			++*(h->sent[m].conn == member ? &cost.to_member : &cost.to_guests);
+		for (size_t s = 0; s < h->n_stores; s++)
+			++*(h->stores[s] == STORE_PODS ? &cost.marks : &cost.syncs);
 	}
 	cost.heap = heap_bytes();
 	return cost;
@@ -211,16 +211,16 @@ TEST(a_million_guests_leave_nothing)
 	unsigned n = getenv("WEFT_MILLION") ? 1000000 : 3 * ROUND_GUESTS;
 	struct cost first, later = { 0 };
 	size_t marks = 0;
-	struct door door;
+	struct harness h;
 	uint32_t member;
 
-	door_init_alone(&door);
-	door_start(&door);
-	door_wait(&door, 100);
-	member = door_join(&door, 2);
-	first = receive_guests(&door, member);
+	harness_init_alone(&h);
+	harness_start(&h);
+	harness_wait(&h, 100);
+	member = harness_join(&h, 2);
+	first = receive_guests(&h, member);
 	for (unsigned i = ROUND_GUESTS; i < n; i += ROUND_GUESTS) {
-		later = receive_guests(&door, member);
+		later = receive_guests(&h, member);
 		CHECK(later.heap <= first.heap + 4096);
 		CHECK(later.to_member >= 1 && later.to_member <= 4); /* PINGs and digests */
 		CHECK(later.to_guests <= 4 * ROUND_GUESTS + 1);      /* HELLO, PING, FEED, REPLY */
@@ -230,6 +230,6 @@ TEST(a_million_guests_leave_nothing)
 	CHECK(marks <= n / 60000); /* the token in /run, once a minute (protocol.md 3.6) */
 	printf("%u guests: the heap has %zu bytes after the first round, %zu after the last\n", n,
 	       first.heap, later.heap);
-	CHECK_UINT(core_inspect_view(door.core)->n_peers, 2);
-	door_done(&door);
+	CHECK_UINT(core_inspect_view(h.core)->n_peers, 2);
+	harness_done(&h);
 }

@@ -2,258 +2,258 @@
 /* GC, orphans, and the capabilities that both depend on. test/system/pod/test_verbs.py has the real
  * kernel. */
 #include "core/private.h"
-#include "enforcers.h"
+#include "lib/enforcing.h"
 
 /* `id` begins with the pod's name, and is also its uid. */
-static struct attach_pod add_to(struct door *door, const char *network, const char *id)
+static struct attach_pod add_to(struct harness *h, const char *network, const char *id)
 {
 	struct request request = { REQUEST_ADD, .pod = { .ifname = "eth0" } };
 
 	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s", id);
 	snprintf(request.pod.pod, sizeof(request.pod.pod), "default/%.1s", id);
 	snprintf(request.pod.uid, sizeof(request.pod.uid), "%s", id);
-	request.pod.wall_s = (uint64_t)door->now.ms / 1000;
+	request.pod.wall_s = (uint64_t)h->now.ms / 1000;
 	request.pod.caps = (struct pod_caps){ network, .mac = { { network ? 2 : 0 } } };
-	ask(door, request);
-	return door->wire;
+	send_request(h, request);
+	return h->wire;
 }
 
-static const struct pod *pod_of(const struct door *door, const char *id)
+static const struct pod *pod_of(const struct harness *h, const char *id)
 {
-	return pods_find(&door->core->ipam.pods, id, "eth0");
+	return pods_find(&h->core->ipam.pods, id, "eth0");
 }
 
-static enum answer_code collect(struct door *door, struct gc_request gc)
+static enum answer_code collect(struct harness *h, struct gc_request gc)
 {
 	gc.network = "weft";
 	if (gc.began.ms == 0)
-		gc.began = door->now;
-	ask(door, (struct request){ REQUEST_GC, .gc = &gc });
-	CHECK_UINT(door->n_answers, 1);
-	return door->answer.code;
+		gc.began = h->now;
+	send_request(h, (struct request){ REQUEST_GC, .gc = &gc });
+	CHECK_UINT(h->n_answers, 1);
+	return h->answer.code;
 }
 
 TEST(gc_removes_only_what_its_list_can_know)
 {
 	struct attachment valid[] = { { "listed", "eth0" }, { "stale", "net1" } };
 	struct instant began;
-	struct door door;
+	struct harness h;
 
-	start_plain(&door);
-	add_to(&door, "weft", "listed");
-	add_to(&door, "weft", "stale");
-	add_to(&door, "other", "foreign");
-	add_to(&door, NULL, "plain");
-	began = door.now;
-	door_wait(&door, 1);
-	add_to(&door, "weft", "young");
-	CHECK_INT(collect(&door, (struct gc_request){ NULL, began, true, 2, valid }), ANSWER_OK);
-	CHECK(!pod_of(&door, "stale"));
-	CHECK_UINT(door.core->ipam.pods.n, 4);
-	door_done(&door);
+	start_plain(&h);
+	add_to(&h, "weft", "listed");
+	add_to(&h, "weft", "stale");
+	add_to(&h, "other", "foreign");
+	add_to(&h, NULL, "plain");
+	began = h.now;
+	harness_wait(&h, 1);
+	add_to(&h, "weft", "young");
+	CHECK_INT(collect(&h, (struct gc_request){ NULL, began, true, 2, valid }), ANSWER_OK);
+	CHECK(!pod_of(&h, "stale"));
+	CHECK_UINT(h.core->ipam.pods.n, 4);
+	harness_done(&h);
 }
 
 TEST(null_frees_only_records_without_a_host_end)
 {
 	struct attach_pod a, b;
-	struct door door;
+	struct harness h;
 
-	start_plain(&door);
-	a = add_to(&door, "weft", "a");
-	b = add_to(&door, "weft", "b");
-	add_to(&door, "weft", "c");
-	find_ends(&door, a, b);
-	CHECK_INT(collect(&door, (struct gc_request){ .has_list = false }), ANSWER_OK);
-	CHECK(pod_of(&door, "a") && pod_of(&door, "b") && !pod_of(&door, "c"));
-	door.refuse_unwires = true;
-	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_FAILED);
-	CHECK(strstr(door.answer.text, "2 stale pods could not be removed"));
-	door.refuse_unwires = false;
-	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_OK);
-	CHECK_UINT(door.core->ipam.pods.n, 0);
-	door_done(&door);
+	start_plain(&h);
+	a = add_to(&h, "weft", "a");
+	b = add_to(&h, "weft", "b");
+	add_to(&h, "weft", "c");
+	find_host_veths(&h, a, b);
+	CHECK_INT(collect(&h, (struct gc_request){ .has_list = false }), ANSWER_OK);
+	CHECK(pod_of(&h, "a") && pod_of(&h, "b") && !pod_of(&h, "c"));
+	h.refuse_unwires = true;
+	CHECK_INT(collect(&h, (struct gc_request){ .has_list = true }), ANSWER_FAILED);
+	CHECK(strstr(h.answer.text, "2 stale pods could not be removed"));
+	h.refuse_unwires = false;
+	CHECK_INT(collect(&h, (struct gc_request){ .has_list = true }), ANSWER_OK);
+	CHECK_UINT(h.core->ipam.pods.n, 0);
+	harness_done(&h);
 }
 
 /* Such a record begins at the agent's start, which may be after the CNI program's. */
 TEST(gc_removes_a_pod_of_an_earlier_agent)
 {
 	struct instant began;
-	struct door door;
+	struct harness h;
 
-	start_plain(&door);
-	add_to(&door, "weft", "a");
-	began = door.now;
-	door_wait(&door, 1);
-	door_again(&door);
-	REQUIRE(pod_of(&door, "a"));
-	CHECK_INT(collect(&door, (struct gc_request){ NULL, began, true }), ANSWER_OK);
-	CHECK(!pod_of(&door, "a"));
-	door_done(&door);
+	start_plain(&h);
+	add_to(&h, "weft", "a");
+	began = h.now;
+	harness_wait(&h, 1);
+	harness_restart(&h);
+	REQUIRE(pod_of(&h, "a"));
+	CHECK_INT(collect(&h, (struct gc_request){ NULL, began, true }), ANSWER_OK);
+	CHECK(!pod_of(&h, "a"));
+	harness_done(&h);
 }
 
-static void finish(struct door *door, enum event_type type, const char *id)
+static void finish(struct harness *h, enum event_type type, const char *id)
 {
-	door->n_answers = 0;
-	door_step(door, (struct event){ .type = type, .pod.job = pod_of(door, id)->job });
+	h->n_answers = 0;
+	harness_step(h, (struct event){ .type = type, .pod.job = pod_of(h, id)->job });
 }
 
 /* Returns its client. The kernel has not yet removed the pod `stale`. */
-static uint32_t begin_slow_gc(struct door *door)
+static uint32_t begin_slow_gc(struct harness *h)
 {
 	struct gc_request gc;
 
-	start_plain(door);
-	add_to(door, "weft", "stale");
-	door->slow_kernel = true;
-	add_to(door, "weft", "coming");
-	gc = (struct gc_request){ "weft", door->now, true };
-	ask(door, (struct request){ REQUEST_GC, .gc = &gc });
-	CHECK_UINT(door->n_answers, 0);
-	return door->core->pod.pod_gc.client;
+	start_plain(h);
+	add_to(h, "weft", "stale");
+	h->slow_kernel = true;
+	add_to(h, "weft", "coming");
+	gc = (struct gc_request){ "weft", h->now, true };
+	send_request(h, (struct request){ REQUEST_GC, .gc = &gc });
+	CHECK_UINT(h->n_answers, 0);
+	return h->core->pod.pod_gc.client;
 }
 
 TEST(gc_waits_for_its_own_pods_and_runs_alone)
 {
-	struct door door;
-	uint32_t client = begin_slow_gc(&door);
+	struct harness h;
+	uint32_t client = begin_slow_gc(&h);
 
-	CHECK_INT(pod_of(&door, "coming")->state, POD_ATTACHING);
-	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_TRY_LATER);
-	finish(&door, EVENT_POD_DETACHED, "stale");
-	CHECK(door.n_answers == 1 && door.answer.client == client && door.answer.code == ANSWER_OK);
-	finish(&door, EVENT_POD_ATTACHED, "coming");
-	door_step(&door, (struct event){ .type = EVENT_STOP });
-	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_TRY_LATER);
-	CHECK_INT(pod_of(&door, "coming")->state, POD_UP);
-	door_done(&door);
+	CHECK_INT(pod_of(&h, "coming")->state, POD_ATTACHING);
+	CHECK_INT(collect(&h, (struct gc_request){ .has_list = true }), ANSWER_TRY_LATER);
+	finish(&h, EVENT_POD_DETACHED, "stale");
+	CHECK(h.n_answers == 1 && h.answer.client == client && h.answer.code == ANSWER_OK);
+	finish(&h, EVENT_POD_ATTACHED, "coming");
+	harness_step(&h, (struct event){ .type = EVENT_STOP });
+	CHECK_INT(collect(&h, (struct gc_request){ .has_list = true }), ANSWER_TRY_LATER);
+	CHECK_INT(pod_of(&h, "coming")->state, POD_UP);
+	harness_done(&h);
 }
 
 TEST(only_the_end_of_its_own_caller_leaves_gc_unanswered)
 {
 	for (uint32_t other = 0; other < 2; other++) {
-		struct door door;
-		uint32_t gone = begin_slow_gc(&door) + other * 1000;
+		struct harness h;
+		uint32_t gone = begin_slow_gc(&h) + other * 1000;
 
-		door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = gone });
-		finish(&door, EVENT_POD_DETACHED, "stale");
-		CHECK(!pod_of(&door, "stale"));
-		CHECK_UINT(door.n_answers, other);
-		door_done(&door);
+		harness_step(&h, (struct event){ .type = EVENT_REQUEST_GONE, .client = gone });
+		finish(&h, EVENT_POD_DETACHED, "stale");
+		CHECK(!pod_of(&h, "stale"));
+		CHECK_UINT(h.n_answers, other);
+		harness_done(&h);
 	}
 }
 
 TEST(caps_are_stored_first_and_outlive_the_agent)
 {
-	struct door door;
+	struct harness h;
 
-	start_plain(&door);
-	door.refused_stores = 1u << STORE_PODS;
-	door.n_wires = 0;
-	add_to(&door, "weft", "a");
-	CHECK(door.answer.code == ANSWER_IO && door.n_wires == 0);
-	door_wait(&door, POD_REWRITE_MS);
-	CHECK_INT(door_ask(&door, REQUEST_READY, "").code, ANSWER_IO);
-	door.refused_stores = 0;
-	CHECK_UINT(add_to(&door, "weft", "b").pod_mac.b[0], 2);
-	add_to(&door, "weft", "c");
-	door_ask(&door, REQUEST_DEL, "c");
-	add_to(&door, NULL, "c"); /* as `weftctl attach` would */
-	door_again(&door);
-	REQUIRE(!pod_of(&door, "a") && pod_of(&door, "b") && pod_of(&door, "c"));
-	CHECK_UINT(pod_mac(pod_of(&door, "b")).b[0], 2);
-	CHECK(!pod_of(&door, "c")->caps.network);
-	door_done(&door);
+	start_plain(&h);
+	h.refused_stores = 1u << STORE_PODS;
+	h.n_wires = 0;
+	add_to(&h, "weft", "a");
+	CHECK(h.answer.code == ANSWER_IO && h.n_wires == 0);
+	harness_wait(&h, POD_REWRITE_MS);
+	CHECK_INT(harness_request(&h, REQUEST_READY, "").code, ANSWER_IO);
+	h.refused_stores = 0;
+	CHECK_UINT(add_to(&h, "weft", "b").pod_mac.b[0], 2);
+	add_to(&h, "weft", "c");
+	harness_request(&h, REQUEST_DEL, "c");
+	add_to(&h, NULL, "c"); /* as `weftctl attach` would */
+	harness_restart(&h);
+	REQUIRE(!pod_of(&h, "a") && pod_of(&h, "b") && pod_of(&h, "c"));
+	CHECK_UINT(pod_mac(pod_of(&h, "b")).b[0], 2);
+	CHECK(!pod_of(&h, "c")->caps.network);
+	harness_done(&h);
 }
 
 TEST(the_log_does_not_grow)
 {
-	struct door door;
+	struct harness h;
 
-	start_plain(&door);
+	start_plain(&h);
 	for (int i = 0; i < 1100; i++) {
-		add_to(&door, "weft", "a");
-		door_ask(&door, REQUEST_DEL, "a");
-		door_wait(&door, 5000);
+		add_to(&h, "weft", "a");
+		harness_request(&h, REQUEST_DEL, "a");
+		harness_wait(&h, 5000);
 	}
-	CHECK(door.core->node.out.counters[METRIC_PODS_ATTACHED] == 1100 &&
-	      door.n_records[STORE_PODS] < 1100);
-	door_done(&door);
+	CHECK(h.core->node.out.counters[METRIC_PODS_ATTACHED] == 1100 &&
+	      h.n_records[STORE_PODS] < 1100);
+	harness_done(&h);
 }
 
 /* Two audits pass, while weft-kube keeps reporting. */
-static void audit_twice(struct door *door, struct attach_pod a, struct attach_pod b)
+static void audit_twice(struct harness *h, struct attach_pod a, struct attach_pod b)
 {
-	find_ends(door, a, b);
-	CHECK(!warns(door, "orphan"));
-	door_wait(door, ORPHAN_AFTER_MS);
-	tell(door, &(struct k8s_news){ 0 });
-	door_forget(door);
-	find_ends(door, a, b);
+	find_host_veths(h, a, b);
+	CHECK(!status_warns(h, "orphan"));
+	harness_wait(h, ORPHAN_AFTER_MS);
+	fake_kube_send(h, &(struct k8s_news){ 0 });
+	harness_clear(h);
+	find_host_veths(h, a, b);
 }
 
 TEST(a_pod_that_kubernetes_does_not_list_is_an_orphan)
 {
 	struct attach_pod a, b;
-	struct door door;
+	struct harness h;
 
-	start_kube_with(&door, NO_OBJECTS);
-	export_pod(&door, POD("a", "mirror", "x")); /* a static pod has another uid there */
-	a = add_to(&door, "weft", "a1");
-	b = add_to(&door, "weft", "b1");
-	audit_twice(&door, a, b);
-	CHECK(door_said(&door, "default/b is still attached, but Kubernetes does not list it"));
-	CHECK(warns(&door, "1 orphan: "));
-	CHECK_STR(pod_status_name(pod_status_of(pod_of(&door, "b1"))), "orphan");
-	tell_away(&door);
-	find_ends(&door, a, b);
-	CHECK(!warns(&door, "orphan") && door.core->ipam.pods.n == 2);
-	door_done(&door);
+	start_kube_with(&h, NO_OBJECTS);
+	export_pod(&h, POD("a", "mirror", "x")); /* a static pod has another uid there */
+	a = add_to(&h, "weft", "a1");
+	b = add_to(&h, "weft", "b1");
+	audit_twice(&h, a, b);
+	CHECK(harness_logged(&h, "default/b is still attached, but Kubernetes does not list it"));
+	CHECK(status_warns(&h, "1 orphan: "));
+	CHECK_STR(pod_status_name(pod_status_of(pod_of(&h, "b1"))), "orphan");
+	fake_kube_send_stale(&h);
+	find_host_veths(&h, a, b);
+	CHECK(!status_warns(&h, "orphan") && h.core->ipam.pods.n == 2);
+	harness_done(&h);
 }
 
-TEST(so_is_the_older_sandbox_of_a_pod)
+TEST(the_older_sandbox_of_a_pod_is_an_orphan)
 {
 	struct attach_pod old, young;
-	struct door door;
+	struct harness h;
 
-	start_kube_with(&door, NO_OBJECTS);
-	export_pod(&door, POD("a", "a2", "x"));
-	old = add_to(&door, "weft", "a1");
-	door_wait(&door, 2000);
-	young = add_to(&door, "weft", "a2");
-	audit_twice(&door, old, young);
-	CHECK(door_said(&door, "younger sandbox -> kept") && door_said(&door, "detach a1 "));
-	CHECK_UINT(orphans_count(&door.core->policy), 1);
-	door_done(&door);
+	start_kube_with(&h, NO_OBJECTS);
+	export_pod(&h, POD("a", "a2", "x"));
+	old = add_to(&h, "weft", "a1");
+	harness_wait(&h, 2000);
+	young = add_to(&h, "weft", "a2");
+	audit_twice(&h, old, young);
+	CHECK(harness_logged(&h, "younger sandbox -> kept") && harness_logged(&h, "detach a1 "));
+	CHECK_UINT(orphans_count(&h.core->policy), 1);
+	harness_done(&h);
 }
 
 TEST(suspicion_must_last_and_is_logged_once)
 {
 	struct attach_pod a, b;
-	struct door door;
+	struct harness h;
 
-	start_kube_with(&door, NO_OBJECTS);
-	a = add_to(&door, "weft", "a1");
-	b = add_to(&door, "weft", "b1");
-	find_ends(&door, a, b);
-	tell_away(&door);
-	find_ends(&door, a, b);
-	wait(&door, 1000);
-	find_ends(&door, a, b);
-	wait(&door, ORPHAN_AFTER_MS - 1);
-	find_ends(&door, a, b);
-	CHECK_UINT(orphans_count(&door.core->policy), 0);
-	wait(&door, 1);
-	find_ends(&door, a, b);
-	CHECK(warns(&door, "2 orphans: "));
-	door_forget(&door);
-	find_ends(&door, a, b);
-	CHECK(!door_said(&door, "still attached"));
+	start_kube_with(&h, NO_OBJECTS);
+	a = add_to(&h, "weft", "a1");
+	b = add_to(&h, "weft", "b1");
+	find_host_veths(&h, a, b);
+	fake_kube_send_stale(&h);
+	find_host_veths(&h, a, b);
+	fake_kube_wait(&h, 1000);
+	find_host_veths(&h, a, b);
+	fake_kube_wait(&h, ORPHAN_AFTER_MS - 1);
+	find_host_veths(&h, a, b);
+	CHECK_UINT(orphans_count(&h.core->policy), 0);
+	fake_kube_wait(&h, 1);
+	find_host_veths(&h, a, b);
+	CHECK(status_warns(&h, "2 orphans: "));
+	harness_clear(&h);
+	find_host_veths(&h, a, b);
+	CHECK(!harness_logged(&h, "still attached"));
 
-	door.slow_kernel = true;
-	door_ask(&door, REQUEST_DEL, "a1");
-	find_ends(&door, a, a); /* a is leaving, and b has lost its link */
-	CHECK_UINT(orphans_count(&door.core->policy), 0);
-	door_done(&door);
+	h.slow_kernel = true;
+	harness_request(&h, REQUEST_DEL, "a1");
+	find_host_veths(&h, a, a); /* a is leaving, and b has lost its link */
+	CHECK_UINT(orphans_count(&h.core->policy), 0);
+	harness_done(&h);
 }
 
 /* Adds an interface `seconds` after that of the listed pod default/a. */
@@ -261,26 +261,26 @@ static void must_be_no_orphans(const char *ifname, const char *name, const char 
 {
 	struct request request = { REQUEST_ADD, .pod = { .container_id = "other" } };
 	struct attach_pod a;
-	struct door door;
+	struct harness h;
 
-	start_kube_with(&door, NO_OBJECTS);
-	export_pod(&door, POD("a", "a1", "x"));
-	export_pod(&door, POD("b", "b1", "x"));
-	a = add_to(&door, "weft", "a1");
+	start_kube_with(&h, NO_OBJECTS);
+	export_pod(&h, POD("a", "a1", "x"));
+	export_pod(&h, POD("b", "b1", "x"));
+	a = add_to(&h, "weft", "a1");
 	snprintf(request.pod.ifname, sizeof(request.pod.ifname), "%s", ifname);
 	snprintf(request.pod.pod, sizeof(request.pod.pod), "%s", name);
 	snprintf(request.pod.uid, sizeof(request.pod.uid), "%s", uid);
-	request.pod.wall_s = (uint64_t)(door.now.ms / 1000 + seconds);
-	ask(&door, request);
-	wait(&door, 5000);
-	audit_twice(&door, a, door.wire);
-	REQUIRE(pods_find(&door.core->ipam.pods, "other", ifname));
-	CHECK_INT(pods_find(&door.core->ipam.pods, "other", ifname)->state, POD_UP);
-	CHECK_UINT(orphans_count(&door.core->policy), 0);
-	door_done(&door);
+	request.pod.wall_s = (uint64_t)(h.now.ms / 1000 + seconds);
+	send_request(&h, request);
+	fake_kube_wait(&h, 5000);
+	audit_twice(&h, a, h.wire);
+	REQUIRE(pods_find(&h.core->ipam.pods, "other", ifname));
+	CHECK_INT(pods_find(&h.core->ipam.pods, "other", ifname)->state, POD_UP);
+	CHECK_UINT(orphans_count(&h.core->policy), 0);
+	harness_done(&h);
 }
 
-TEST(these_are_no_orphans)
+TEST(pods_that_are_not_orphans)
 {
 	must_be_no_orphans("net1", "default/a", "a1", 1); /* a second network */
 	must_be_no_orphans("eth0", "default/b", "b1", 1); /* a younger pod */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An ADD that names its address (protocol.md 3.4). */
 #include "core/ipam/private.h"
-#include "sessions.h"
+#include "lib/cluster.h"
 
-static void ask_for(struct door *door, uint32_t ip)
+static void ask_for(struct harness *h, uint32_t ip)
 {
 	static uint32_t client = 500;
 	struct request request = { .type = REQUEST_ADD,
@@ -11,14 +11,14 @@ static void ask_for(struct door *door, uint32_t ip)
 				   .pod = { .ifname = "eth0", .ip = ip } };
 
 	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "pod-%u", client);
-	door_forget(door);
-	door->answer = (struct answer){ 0 };
-	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	harness_clear(h);
+	h->answer = (struct answer){ 0 };
+	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
-static bool is_refused(const struct door *door, enum answer_code code, const char *words)
+static bool is_refused(const struct harness *h, enum answer_code code, const char *words)
 {
-	return door->answer.code == code && strstr(door->answer.text, words);
+	return h->answer.code == code && strstr(h->answer.text, words);
 }
 
 static struct command exact_of(uint64_t seq, uint32_t block)
@@ -33,40 +33,41 @@ static struct command exact_of(uint64_t seq, uint32_t block)
 TEST(a_hopeless_request_is_refused_at_once_and_takes_no_block)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t other = ready(&cluster) ^ 1, base = door->settings.range.ip + other * BLOCK_SIZE;
+	struct harness *h = &cluster.harness;
+	uint32_t other = cluster_init_ready(&cluster) ^ 1,
+		 base = h->settings.range.ip + other * BLOCK_SIZE;
 
-	ask_for(door, base + 1);
-	CHECK(is_refused(door, ANSWER_BAD_CONFIG, "reserved"));
-	CHECK_INT(commanded(&cluster).op, COMMAND_UNKNOWN);
-	ask_for(door, prefix_last(door->settings.range) + 9);
-	CHECK(is_refused(door, ANSWER_BAD_CONFIG, "outside the range"));
-	ask_for(door, door_ask(door, REQUEST_ADD, "first").ip);
-	CHECK(is_refused(door, ANSWER_TRY_LATER, "in use by first"));
-	ask_for(door, base + 9);
-	must(&door->ledger, exact_of(1, other)); /* the leader was faster */
-	carry_out(&cluster);
-	CHECK(is_refused(door, ANSWER_TRY_LATER, "of the node node-1"));
-	CHECK_UINT(owned_by(&door->ledger, DOOR_SELF), 1);
-	must(&door->ledger, release_of(1, 2, other));
-	CHECK_UINT(must(&door->ledger, exact_of(3, other)).n_blocks, 0);
-	show(&cluster);
-	ask_for(door, base + 9);
-	CHECK(is_refused(door, ANSWER_TRY_LATER, "cools"));
-	door_done(door);
+	ask_for(h, base + 1);
+	CHECK(is_refused(h, ANSWER_BAD_CONFIG, "reserved"));
+	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_UNKNOWN);
+	ask_for(h, prefix_last(h->settings.range) + 9);
+	CHECK(is_refused(h, ANSWER_BAD_CONFIG, "outside the range"));
+	ask_for(h, harness_request(h, REQUEST_ADD, "first").ip);
+	CHECK(is_refused(h, ANSWER_TRY_LATER, "in use by first"));
+	ask_for(h, base + 9);
+	must_apply(&h->ledger, exact_of(1, other)); /* the leader was faster */
+	cluster_apply_command(&cluster);
+	CHECK(is_refused(h, ANSWER_TRY_LATER, "of the node node-1"));
+	CHECK_UINT(owned_by(&h->ledger, SELF), 1);
+	must_apply(&h->ledger, release_of(1, 2, other));
+	CHECK_UINT(must_apply(&h->ledger, exact_of(3, other)).n_blocks, 0);
+	cluster_send_ledger(&cluster);
+	ask_for(h, base + 9);
+	CHECK(is_refused(h, ANSWER_TRY_LATER, "cools"));
+	harness_done(h);
 }
 
 TEST(a_waiting_request_holds_up_no_other_and_ends)
 {
 	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t other = ready(&cluster) ^ 1;
+	struct harness *h = &cluster.harness;
+	uint32_t other = cluster_init_ready(&cluster) ^ 1;
 
-	ask_for(door, door->settings.range.ip + other * BLOCK_SIZE + 9);
-	CHECK(door_ask(door, REQUEST_ADD, "any").ip != 0);
-	door_wait(door, 5000);
-	CHECK(is_refused(door, ANSWER_TRY_LATER, "the leader has not granted"));
-	door_done(door);
+	ask_for(h, h->settings.range.ip + other * BLOCK_SIZE + 9);
+	CHECK(harness_request(h, REQUEST_ADD, "any").ip != 0);
+	harness_wait(h, 5000);
+	CHECK(is_refused(h, ANSWER_TRY_LATER, "the leader has not granted"));
+	harness_done(h);
 }
 
 TEST(the_block_must_serve_and_the_address_must_rest)
@@ -90,10 +91,10 @@ TEST(a_liar_stays_in_the_range_and_below_the_limit)
 {
 	struct ledger ledger = ledger_of(20);
 
-	must(&ledger, attach_of(1, "node-1"));
-	CHECK_UINT(must(&ledger, exact_of(1, UINT32_MAX)).n_blocks, 0);
+	must_apply(&ledger, attach_of(1, "node-1"));
+	CHECK_UINT(must_apply(&ledger, exact_of(1, UINT32_MAX)).n_blocks, 0);
 	for (uint32_t block = 2; block < 30; block++)
-		must(&ledger, exact_of(block, block));
+		must_apply(&ledger, exact_of(block, block));
 	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_USUAL);
 	ledger_done(&ledger);
 }

@@ -4,93 +4,93 @@
 
 #include "base/text.h"
 #include "core/pod/private.h"
-#include "enforcers.h"
+#include "lib/enforcing.h"
 #include "weft/host_veth.h"
 
-static struct attach_pod start_with_db(struct door *door)
+static struct attach_pod start_with_db(struct harness *h)
 {
-	start_kube_with(door, OBJECTS(ALLOW_WEB));
-	export_pod(door, POD("db", "0", "db"));
-	return add(door, "db", "0", NULL);
+	start_kube_with(h, OBJECTS(ALLOW_WEB));
+	export_pod(h, POD("db", "0", "db"));
+	return add_pod(h, "db", "0", NULL);
 }
 
 TEST(an_add_waits_for_its_labels)
 {
-	struct door door;
-	struct attach_pod db = start_with_db(&door);
+	struct harness h;
+	struct attach_pod db = start_with_db(&h);
 
-	CHECK_UINT(door.n_wires, 1);
-	add(&door, "a", "1", NULL);
-	door_wait(&door, LABELS_WAIT_MS - 1);
-	CHECK_UINT(door.n_wires, 0);
-	export_pod(&door, POD("a", "1", "web"));
-	CHECK(door.n_wires == 1 && !refuses(&door, door.wire, db) && !door.wired_unfiltered);
-	door_done(&door);
+	CHECK_UINT(h.n_wires, 1);
+	add_pod(&h, "a", "1", NULL);
+	harness_wait(&h, LABELS_WAIT_MS - 1);
+	CHECK_UINT(h.n_wires, 0);
+	export_pod(&h, POD("a", "1", "web"));
+	CHECK(h.n_wires == 1 && !filter_refuses(&h, h.wire, db) && !h.wired_unfiltered);
+	harness_done(&h);
 }
 
 TEST(without_labels_it_starts_closed)
 {
-	struct door door;
-	struct attach_pod db = start_with_db(&door);
+	struct harness h;
+	struct attach_pod db = start_with_db(&h);
 
-	door_wait(&door, 10);
-	add(&door, "a", "1", "web"); /* which Kubernetes does not confirm */
-	door_wait(&door, LABELS_WAIT_MS);
-	CHECK(door.n_wires == 1 && refuses(&door, door.wire, db) && !is_open(&door, door.wire));
-	CHECK_UINT(status_of(&door)->enforcing.unknown_pods, 1);
-	CHECK(warns(&door, "the labels of default/a are not known"));
-	export_pod(&door, POD("a", "1", "web"));
-	CHECK(!refuses(&door, door.wire, db));
-	tell_away(&door);
-	add(&door, "b", "2", NULL);
-	CHECK_UINT(door.n_wires, 1);
-	door_done(&door);
+	harness_wait(&h, 10);
+	add_pod(&h, "a", "1", "web"); /* which Kubernetes does not confirm */
+	harness_wait(&h, LABELS_WAIT_MS);
+	CHECK(h.n_wires == 1 && filter_refuses(&h, h.wire, db) && !pod_is_open(&h, h.wire));
+	CHECK_UINT(status_of(&h)->enforcing.unknown_pods, 1);
+	CHECK(status_warns(&h, "the labels of default/a are not known"));
+	export_pod(&h, POD("a", "1", "web"));
+	CHECK(!filter_refuses(&h, h.wire, db));
+	fake_kube_send_stale(&h);
+	add_pod(&h, "b", "2", NULL);
+	CHECK_UINT(h.n_wires, 1);
+	harness_done(&h);
 }
 
 TEST(a_del_ends_the_wait)
 {
-	struct door door;
+	struct harness h;
 
-	start_with_db(&door);
-	add(&door, "a", "1", NULL);
-	door_ask(&door, REQUEST_DEL, "a1");
-	export_pod(&door, POD("a", "1", "web"));
-	CHECK_UINT(door.n_wires, 0);
-	door_done(&door);
+	start_with_db(&h);
+	add_pod(&h, "a", "1", NULL);
+	harness_request(&h, REQUEST_DEL, "a1");
+	export_pod(&h, POD("a", "1", "web"));
+	CHECK_UINT(h.n_wires, 0);
+	harness_done(&h);
 }
 
 TEST(labels_last_from_add_to_del)
 {
-	struct door door;
-	struct attach_pod db = start_with_db(&door), a;
+	struct harness h;
+	struct attach_pod db = start_with_db(&h), a;
 
-	export_pod(&door, POD("a", "1", "job"));
-	a = add(&door, "a", "", NULL); /* this runtime names no uid */
-	CHECK(refuses(&door, a, db));
-	export_pod(&door, POD("a", "1", "web"));
-	export_pod(&door, "-" POD("a", "1", "web"));
-	export_pod(&door, POD("a", "2", "other"));
-	CHECK(!refuses(&door, a, db));
-	restart_kube(&door);
-	tell_policies(&door, OBJECTS(ALLOW_WEB));
-	tell_list(&door, OBJECT_POD, 1, WHOLE, OBJECTS(POD("a", "2", "other")));
-	CHECK(!filtered(&door, db).held && !refuses(&door, a, db));
-	door_ask(&door, REQUEST_DEL, "a");
-	CHECK(refuses(&door, a, db));
-	door_done(&door);
+	export_pod(&h, POD("a", "1", "job"));
+	a = add_pod(&h, "a", "", NULL); /* this runtime names no uid */
+	CHECK(filter_refuses(&h, a, db));
+	export_pod(&h, POD("a", "1", "web"));
+	export_pod(&h, "-" POD("a", "1", "web"));
+	export_pod(&h, POD("a", "2", "other"));
+	CHECK(!filter_refuses(&h, a, db));
+	restart_kube(&h);
+	fake_kube_send_policies(&h, OBJECTS(ALLOW_WEB));
+	fake_kube_send_list(&h, OBJECT_POD, 1, WHOLE, OBJECTS(POD("a", "2", "other")));
+	CHECK(!filter_of_pod(&h, db).held && !filter_refuses(&h, a, db));
+	harness_request(&h, REQUEST_DEL, "a");
+	CHECK(filter_refuses(&h, a, db));
+	harness_done(&h);
 }
 
 TEST(a_new_list_ends_old_announcements)
 {
-	struct door door;
+	struct harness h;
 
-	start_with_db(&door);
-	export_pod(&door, POD("a", "1", "web"));
-	tell_list(&door, OBJECT_POD, 2, WHOLE, NO_OBJECTS);
-	CHECK_UINT(door.k8s.object_lists[OBJECT_POD], 2);
-	add(&door, "a", "", NULL);
-	CHECK_UINT(door.n_wires, 0);
-	door_done(&door);
+	start_with_db(&h);
+	export_pod(&h, POD("a", "1", "web"));
+	fake_kube_send_list(&h, OBJECT_POD, 2, WHOLE, NO_OBJECTS);
+	CHECK_UINT(h.k8s.object_lists[OBJECT_POD], 2);
+	add_pod(&h, "a", "", NULL);
+	CHECK_UINT(h.n_wires, 0);
+	harness_done(&h);
 }
 
 #define POD_AT                                                                    \
@@ -99,60 +99,61 @@ TEST(a_new_list_ends_old_announcements)
 
 TEST(an_adopted_pod_is_found_by_its_address)
 {
-	struct door door;
-	struct attach_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
+	struct harness h;
+	struct attach_pod db = start_with_db(&h), a = { .ip = db.ip + 1 };
 	struct host_veth end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
 	char json[256];
 
 	host_veth_name("a", "eth0", end.host_if);
 	memcpy(a.host_if, end.host_if, sizeof(a.host_if));
-	door_step(&door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
-	CHECK(refuses(&door, a, db) && !is_open(&door, a));
+	harness_step(&h, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
+	CHECK(filter_refuses(&h, a, db) && !pod_is_open(&h, a));
 	snprintf(json, sizeof(json), POD_AT, "Succeeded", text_ip4(TEXT_BUF(IP4), a.ip));
-	export_pod(&door, json);
-	CHECK(refuses(&door, a, db));
+	export_pod(&h, json);
+	CHECK(filter_refuses(&h, a, db));
 	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
-	export_pod(&door, json);
-	CHECK(!refuses(&door, a, db));
-	door_done(&door);
+	export_pod(&h, json);
+	CHECK(!filter_refuses(&h, a, db));
+	harness_done(&h);
 }
 
-TEST(also_if_its_announcement_came_first)
+TEST(an_adopted_pod_is_found_if_its_announcement_came_first)
 {
-	struct door door;
-	struct attach_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
+	struct harness h;
+	struct attach_pod db = start_with_db(&h), a = { .ip = db.ip + 1 };
 	struct host_veth end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
 	char json[256];
 
 	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
-	export_pod(&door, json);
+	export_pod(&h, json);
 	host_veth_name("a", "eth0", end.host_if);
-	door_step(&door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
-	CHECK(!refuses(&door, a, db));
-	door_done(&door);
+	harness_step(&h, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
+	CHECK(!filter_refuses(&h, a, db));
+	harness_done(&h);
 }
 
-TEST(without_kubernetes_the_add_has_them)
+TEST(without_kubernetes_the_add_brings_the_labels)
 {
 	static char long_value[IDENTITY_BYTES_MAX + 1];
 	struct attach_pod db, web;
-	struct door door;
+	struct harness h;
 
-	start_plain(&door);
-	load(&door, OBJECTS(ALLOW_WEB));
-	db = add(&door, "db", "", NULL);
-	web = add(&door, "web", "", "web");
-	CHECK(!refuses(&door, web, db) && refuses(&door, db, web));
+	start_plain(&h);
+	load_objects(&h, OBJECTS(ALLOW_WEB));
+	db = add_pod(&h, "db", "", NULL);
+	web = add_pod(&h, "web", "", "web");
+	CHECK(!filter_refuses(&h, web, db) && filter_refuses(&h, db, web));
 	memset(long_value, 'x', IDENTITY_BYTES_MAX);
-	add(&door, "big", "", long_value);
-	CHECK_INT(door.answer.code, ANSWER_BAD_CONFIG);
+	add_pod(&h, "big", "", long_value);
+	CHECK_INT(h.answer.code, ANSWER_BAD_CONFIG);
 
 	/* Its host veth is gone, so the same name waits until the old pod is removed. */
-	door_again(&door);
-	web = add(&door, "web", "", "web");
-	find_ends(&door, db, web);
-	door_wait(&door, ENFORCE_SLICES_MS);
-	CHECK(!filtered(&door, db).held && !refuses(&door, web, db) && refuses(&door, db, web));
-	CHECK_UINT(status_of(&door)->enforcing.unknown_pods, 0);
-	door_done(&door);
+	harness_restart(&h);
+	web = add_pod(&h, "web", "", "web");
+	find_host_veths(&h, db, web);
+	harness_wait(&h, ENFORCE_SLICES_MS);
+	CHECK(!filter_of_pod(&h, db).held && !filter_refuses(&h, web, db) &&
+	      filter_refuses(&h, db, web));
+	CHECK_UINT(status_of(&h)->enforcing.unknown_pods, 0);
+	harness_done(&h);
 }

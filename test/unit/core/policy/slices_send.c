@@ -1,73 +1,74 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a core says of its own pods, and how slices travel (protocol.md 2.14). */
-#include "slices.h"
+#include "lib/slices.h"
 
 /* ---- own slices */
 
 TEST(a_pod_leaves_in_its_step)
 {
-	begin();
-	set_own(2, "shop/web-1", kind_of("web"));
-	step();
-	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_identities, 1);
-	set_own(3, "shop/web\n2", kind_of("web"));
-	step();
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
-	CHECK_UINT(last_heard(link_b, MESSAGE_SLICES)->slices.n_identities, 0);
+	begin_slices();
+	set_own_pod(2, "shop/web-1", identity_of("web"));
+	run_timers();
+	CHECK_UINT(last_sent(link_a, MESSAGE_SLICES)->slices.n_identities, 1);
+	set_own_pod(3, "shop/web\n2", identity_of("web"));
+	run_timers();
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICES), 2);
+	CHECK_UINT(last_sent(link_b, MESSAGE_SLICES)->slices.n_identities, 0);
 	CHECK_UINT(last_slice(link_b)->given, offset_bit(3));
 	CHECK_STR(last_slice(link_b)->entries[0].name, "shop/web?2");
-	CHECK_UINT(slices_find(&door.core->policy, "shop/web-1", 0),
-		   ip_in(block_of(DOOR_SELF, 0), 2));
-	set_own(2, "shop/web-1", kind_of("web"));
-	step();
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
-	end();
+	CHECK_UINT(slices_find(&harness.core->policy, "shop/web-1", 0),
+		   ip_in(block_of(SELF, 0), 2));
+	set_own_pod(2, "shop/web-1", identity_of("web"));
+	run_timers();
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICES), 2);
+	end_slices();
 }
 
 /* Also after a burst that has used up this node's rate. */
 TEST(ends_leave_together_within_a_second)
 {
-	begin();
+	begin_slices();
 	for (uint32_t i = 0; i < 2 * SLICES_BURST; i++) {
-		set_own(2 + i % 3, "shop/job", kind_sized(arena_printf(&scratch, "a%u", i), 3900));
-		step();
+		set_own_pod(2 + i % 3, "shop/job",
+			    identity_sized(arena_printf(&scratch, "a%u", i), 3900));
+		run_timers();
 	}
-	heard.n = 0;
+	wire_log.n = 0;
 	for (uint32_t offset = 2; offset <= 3; offset++) {
-		set_own(offset, NULL, NO_KIND);
-		step();
+		set_own_pod(offset, NULL, NO_IDENTITY);
+		run_timers();
 	}
-	CHECK_UINT(heard.n, 0);
-	door_wait(&door, SLICES_END_MS);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 1);
+	CHECK_UINT(wire_log.n, 0);
+	harness_wait(&harness, SLICES_END_MS);
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICES), 1);
 	CHECK_UINT(last_slice(link_a)->head.used, offset_bit(4));
-	end();
+	end_slices();
 }
 
 TEST(an_empty_block_has_a_slice)
 {
-	begin_alone();
+	begin_slices_alone();
 	meet_neighbours(0);
-	CHECK_UINT(last_slice(link_b)->head.block, block_of(DOOR_SELF, 0));
+	CHECK_UINT(last_slice(link_b)->head.block, block_of(SELF, 0));
 	CHECK_UINT(last_slice(link_b)->head.used, 0);
-	end();
+	end_slices();
 }
 
 TEST(only_pods_from_before_are_pending)
 {
-	begin();
-	door.core->policy.slices->begun = door.core->policy.slices->complete = false;
-	set_own(2, "0123abcd", NO_KIND);
-	set_own(3, "shop/web", kind_of("web"));
-	step();
-	set_own(4, "shop/late", NO_KIND);
-	step();
+	begin_slices();
+	harness.core->policy.slices->begun = harness.core->policy.slices->complete = false;
+	set_own_pod(2, "0123abcd", NO_IDENTITY);
+	set_own_pod(3, "shop/web", identity_of("web"));
+	run_timers();
+	set_own_pod(4, "shop/late", NO_IDENTITY);
+	run_timers();
 	CHECK_UINT(last_slice(link_a)->head.pending, offset_bit(2));
-	door.core->policy.slices->complete = true;
-	set_own(2, "0123abcd", NO_KIND);
-	door_wait(&door, CONN_FLUSH_MS);
+	harness.core->policy.slices->complete = true;
+	set_own_pod(2, "0123abcd", NO_IDENTITY);
+	harness_wait(&harness, CONN_FLUSH_MS);
 	CHECK_UINT(last_slice(link_a)->head.pending, 0);
-	end();
+	end_slices();
 }
 
 static bool is_told(const struct slice_entry *entry, struct bytes kind)
@@ -75,22 +76,22 @@ static bool is_told(const struct slice_entry *entry, struct bytes kind)
 	return memcmp(entry->identity.b, id_of(kind).b, sizeof(entry->identity.b)) == 0;
 }
 
-TEST(the_heaviest_kinds_are_left_out)
+TEST(the_heaviest_identities_are_left_out)
 {
 	const struct bytes unlabelled = { (const uint8_t *)"shop\0\xff\xff", 7 };
 	const struct slice_update *slice;
 
-	begin();
+	begin_slices();
 	for (uint32_t i = 2; i < 40; i++)
-		set_own(i, "shop/fat", kind_sized(arena_printf(&scratch, "a%u", i), 3900));
-	set_own(40, "shop/web", kind_sized("web", 800));
-	step();
+		set_own_pod(i, "shop/fat", identity_sized(arena_printf(&scratch, "a%u", i), 3900));
+	set_own_pod(40, "shop/web", identity_sized("web", 800));
+	run_timers();
 	slice = last_slice(link_a);
 	REQUIRE(__builtin_popcountll(slice->given) == 39);
 	CHECK(is_told(&slice->entries[8], unlabelled));
-	CHECK(is_told(&slice->entries[38], kind_sized("web", 800)));
-	CHECK(door_said(&door, "in shop; give these pods fewer labels"));
-	end();
+	CHECK(is_told(&slice->entries[38], identity_sized("web", 800)));
+	CHECK(harness_logged(&harness, "in shop; give these pods fewer labels"));
+	end_slices();
 }
 
 /* The tenant's kinds are smaller than its neighbour's, and at first ordinary. */
@@ -99,60 +100,62 @@ TEST(a_heavy_namespace_hurts_only_itself)
 	for (size_t size = 900; size < 3000; size += 1000) {
 		const struct slice_update *slice;
 
-		begin();
+		begin_slices();
 		for (uint32_t i = 2; i < BLOCK_SIZE; i++)
-			set_own(i, "pod",
-				kind_in(i < 10 ? "shop" : "tenant",
-					arena_printf(&scratch, "a%u", i), i < 10 ? 3900 : size));
-		step();
+			set_own_pod(i, "pod",
+				    identity_in(i < 10 ? "shop" : "tenant",
+						arena_printf(&scratch, "a%u", i),
+						i < 10 ? 3900 : size));
+		run_timers();
 		slice = last_slice(link_a);
 		for (uint32_t i = 2; i < 10; i++)
 			CHECK(is_told(&slice->entries[i - 2],
-				      kind_sized(arena_printf(&scratch, "a%u", i), 3900)));
-		CHECK(door_said(&door, "pods in tenant;"));
-		end();
+				      identity_sized(arena_printf(&scratch, "a%u", i), 3900)));
+		CHECK(harness_logged(&harness, "pods in tenant;"));
+		end_slices();
 	}
 }
 
-TEST(many_namespaces_displace_no_ordinary_kind)
+TEST(many_namespaces_displace_no_ordinary_identity)
 {
 	const struct slice_update *slice;
 
-	begin();
+	begin_slices();
 	for (uint32_t i = 2; i < BLOCK_SIZE; i++) {
 		const char *name = arena_printf(&scratch, "a%u", i);
 
-		set_own(i, "pod", i < 32 ? kind_sized(name, 900) : kind_in(name, name, 3000));
+		set_own_pod(i, "pod",
+			    i < 32 ? identity_sized(name, 900) : identity_in(name, name, 3000));
 	}
-	step();
+	run_timers();
 	slice = last_slice(link_a);
 	for (uint32_t i = 2; i < 32; i++)
 		CHECK(is_told(&slice->entries[i - 2],
-			      kind_sized(arena_printf(&scratch, "a%u", i), 900)));
-	end();
+			      identity_sized(arena_printf(&scratch, "a%u", i), 900)));
+	end_slices();
 }
 
 TEST(a_slice_from_a_later_disk_is_outbid)
 {
-	struct paper paper;
+	struct peer_slice peer;
 
-	begin();
-	paper = paper_of(DOOR_SELF, block_of(DOOR_SELF, 0));
-	paper.head.incarnation = 9;
-	write_pod(&paper, 2, "shop/admin", kind_of("admin"));
-	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), kind_of("admin"));
-	door_wait(&door, CONN_FLUSH_MS);
-	CHECK(slice_compare(&last_slice(link_a)->head, &paper.head) > 0);
+	begin_slices();
+	peer = peer_slice_of(SELF, block_of(SELF, 0));
+	peer.head.incarnation = 9;
+	write_pod(&peer, 2, "shop/admin", identity_of("admin"));
+	receive_slice(link_a, signed_by(SELF, &peer, WHOLE), identity_of("admin"));
+	harness_wait(&harness, CONN_FLUSH_MS);
+	CHECK(slice_compare(&last_slice(link_a)->head, &peer.head) > 0);
 	CHECK_UINT(last_slice(link_a)->head.used, 0);
 
 	/* A living clone gets an answer in 5 s. */
-	paper.head.version = 100;
-	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), NO_KIND);
-	door_wait(&door, GOSSIP_REFUTE_MS - 100);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 1);
-	door_wait(&door, 200);
-	CHECK(slice_compare(&last_slice(link_a)->head, &paper.head) > 0);
-	end();
+	peer.head.version = 100;
+	receive_slice(link_a, signed_by(SELF, &peer, WHOLE), NO_IDENTITY);
+	harness_wait(&harness, GOSSIP_REFUTE_MS - 100);
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICES), 1);
+	harness_wait(&harness, 200);
+	CHECK(slice_compare(&last_slice(link_a)->head, &peer.head) > 0);
+	end_slices();
 }
 
 /* ---- the flood */
@@ -160,62 +163,62 @@ TEST(a_slice_from_a_later_disk_is_outbid)
 TEST(only_the_news_is_passed_on)
 {
 	struct slice_update update;
-	struct paper paper;
+	struct peer_slice peer;
 
-	begin();
-	paper = with_web();
-	write_pod(&paper, 3, "shop/web-2", kind_of("web"));
-	update = signed_by(4, &paper, WHOLE);
-	tell(link_a, update, kind_of("web"));
-	tell(link_b, update, kind_of("web"));
-	door_wait(&door, 100);
-	CHECK_UINT(heard.n, 1);
+	begin_slices();
+	peer = with_web();
+	write_pod(&peer, 3, "shop/web-2", identity_of("web"));
+	update = signed_by(4, &peer, WHOLE);
+	receive_slice(link_a, update, identity_of("web"));
+	receive_slice(link_b, update, identity_of("web"));
+	harness_wait(&harness, 100);
+	CHECK_UINT(wire_log.n, 1);
 	CHECK_UINT(last_slice(link_b)->given, offset_bit(3));
-	CHECK(heard.items[0].bytes < 200);
-	end();
+	CHECK(wire_log.items[0].bytes < 200);
+	end_slices();
 }
 
 TEST(a_slow_link_gets_all_news_in_one)
 {
-	struct paper paper;
+	struct peer_slice peer;
 
-	begin();
-	paper = with_web();
-	door.slow = link_b;
+	begin_slices();
+	peer = with_web();
+	harness.slow = link_b;
 	for (uint32_t i = 3; i <= 5; i++) {
-		write_pod(&paper, i, "shop/more", kind_of("web"));
-		tell(link_a, signed_by(4, &paper, offset_bit(i)), NO_KIND);
+		write_pod(&peer, i, "shop/more", identity_of("web"));
+		receive_slice(link_a, signed_by(4, &peer, offset_bit(i)), NO_IDENTITY);
 	}
-	door_step(&door, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = link_b });
-	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 2);
+	harness_step(&harness, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = link_b });
+	CHECK_UINT(count_sent(link_b, MESSAGE_SLICES), 2);
 	CHECK_UINT(last_slice(link_b)->given, offset_bit(4) | offset_bit(5));
-	end();
+	end_slices();
 }
 
 /* With all its blocks together. */
 TEST(an_origin_is_paced)
 {
-	struct paper papers[2];
+	struct peer_slice theirs[2];
 	size_t n;
 
-	begin();
+	begin_slices();
 	for (uint32_t i = 0; i < 200; i++) {
-		struct paper *paper = &papers[i % 2];
+		struct peer_slice *peer = &theirs[i % 2];
 
 		if (i < 2)
-			*paper = paper_of(2, block_of(2, i));
-		write_pod(paper, 2, arena_printf(&scratch, "shop/job-%u", i), NO_KIND);
-		tell(link_a, signed_by(2, paper, WHOLE), NO_KIND);
+			*peer = peer_slice_of(2, block_of(2, i));
+		write_pod(peer, 2, arena_printf(&scratch, "shop/job-%u", i), NO_IDENTITY);
+		receive_slice(link_a, signed_by(2, peer, WHOLE), NO_IDENTITY);
 	}
-	n = count_heard(link_b, MESSAGE_SLICES);
+	n = count_sent(link_b, MESSAGE_SLICES);
 	CHECK_UINT(n, SLICES_BURST);
 	(void)with_web();
-	door_wait(&door, SLICES_PACE_MS);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 1);
-	door_wait(&door, SLICES_PACE_MS);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 2);
+	harness_wait(&harness, SLICES_PACE_MS);
+	CHECK_UINT(count_sent(link_b, MESSAGE_SLICES), 1);
+	harness_wait(&harness, SLICES_PACE_MS);
+	CHECK_UINT(count_sent(link_b, MESSAGE_SLICES), 2);
 	CHECK_UINT(last_slice(link_b)->head.version, 100);
-	end();
+	end_slices();
 }
 
 /* The core is a root here, and so is its neighbour. */
@@ -223,36 +226,36 @@ TEST(a_connection_to_another_tree_is_not_lazy)
 {
 	struct message ping = { .type = MESSAGE_PING };
 
-	begin();
-	door_wait(&door, SLICES_GATHER_MS);
-	ping.ping.tree = (struct tree_place){ door.settings.nonce, 1, true };
-	door_hear(&door, link_a, &ping);
+	begin_slices();
+	harness_wait(&harness, SLICES_GATHER_MS);
+	ping.ping.tree = (struct tree_place){ harness.settings.nonce, 1, true };
+	harness_receive(&harness, link_a, &ping);
 	ping.ping.tree.root++;
-	door_hear(&door, link_b, &ping);
-	set_own(2, "shop/web", kind_of("web"));
-	step();
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 0);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 1);
-	end();
+	harness_receive(&harness, link_b, &ping);
+	set_own_pod(2, "shop/web", identity_of("web"));
+	run_timers();
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICES), 0);
+	CHECK_UINT(count_sent(link_b, MESSAGE_SLICES), 1);
+	end_slices();
 }
 
 TEST(the_last_part_of_a_lease_starts_nothing)
 {
 	struct message ping = { .type = MESSAGE_PING };
 
-	begin();
-	door.core->node.settings.names = false;
-	door.core->policy.slices->lease_until.ms = 0;
-	step();
+	begin_slices();
+	harness.core->node.settings.names = false;
+	harness.core->policy.slices->lease_until.ms = 0;
+	run_timers();
 	ping.ping.slices_lease_ms = SLICES_LEASE_STEP_MS;
-	door_hear(&door, link_a, &ping);
-	CHECK(!door.core->policy.slices->spreading);
+	harness_receive(&harness, link_a, &ping);
+	CHECK(!harness.core->policy.slices->spreading);
 	ping.ping.slices_lease_ms = UINT32_MAX;
-	door_hear(&door, link_a, &ping);
-	CHECK(door.core->policy.slices->spreading);
-	door_wait(&door, SLICES_LEASE_MS);
-	CHECK(!door.core->policy.slices->spreading);
-	end();
+	harness_receive(&harness, link_a, &ping);
+	CHECK(harness.core->policy.slices->spreading);
+	harness_wait(&harness, SLICES_LEASE_MS);
+	CHECK(!harness.core->policy.slices->spreading);
+	end_slices();
 }
 
 /* ---- repair */
@@ -260,44 +263,43 @@ TEST(the_last_part_of_a_lease_starts_nothing)
 TEST(a_change_that_does_not_fit_is_fetched_whole)
 {
 	struct slice_update update;
-	struct paper paper;
+	struct peer_slice peer;
 
-	begin();
-	paper = with_web();
-	write_pod(&paper, 2, "shop/other", kind_of("web"));
-	write_pod(&paper, 3, "shop/web-2", kind_of("web"));
-	tell(link_a, signed_by(4, &paper, offset_bit(3)), NO_KIND);
+	begin_slices();
+	peer = with_web();
+	write_pod(&peer, 2, "shop/other", identity_of("web"));
+	write_pod(&peer, 3, "shop/web-2", identity_of("web"));
+	receive_slice(link_a, signed_by(4, &peer, offset_bit(3)), NO_IDENTITY);
 	CHECK(!is_shunned(link_a));
-	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SLICES)->want_slices.blocks[0],
-		   paper.head.block);
-	update = signed_by(4, &paper, WHOLE);
-	tell_batch(link_a, (struct slice_batch){ 1, 0, &update, NULL, true, 1 });
-	CHECK_STR(app_at(paper.head.block, 3), "web");
+	CHECK_UINT(last_sent(link_a, MESSAGE_WANT_SLICES)->want_slices.blocks[0], peer.head.block);
+	update = signed_by(4, &peer, WHOLE);
+	receive_batch(link_a, (struct slice_batch){ 1, 0, &update, NULL, true, 1 });
+	CHECK_STR(app_at(peer.head.block, 3), "web");
 	CHECK_UINT(last_slice(link_b)->given, offset_bit(2) | offset_bit(3));
-	end();
+	end_slices();
 }
 
-TEST(a_withheld_kind_comes_from_another_neighbour)
+TEST(a_withheld_identity_comes_from_another_neighbour)
 {
 	struct slice_update update;
-	struct paper paper;
+	struct peer_slice peer;
 
-	begin();
-	paper = with_web();
-	write_pod(&paper, 3, "shop/db", kind_of("db"));
-	update = signed_by(4, &paper, offset_bit(3));
-	tell(link_a, update, NO_KIND);
-	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SLICES)->want_slices.n_identities, 1);
-	tell(link_b, update, NO_KIND);
-	door_wait(&door, ANTI_ENTROPY_PATIENCE_MS);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 0);
-	CHECK_UINT(last_heard(link_b, MESSAGE_WANT_SLICES)->want_slices.n_identities, 1);
-	tell_page_of_kind(link_b, kind_of("db"));
-	CHECK_STR(app_at(paper.head.block, 3), "db");
-	tell_page_of_kind(link_a, NO_KIND);
-	door_wait(&door, 1000);
-	CHECK_UINT(count_heard(link_a, MESSAGE_WANT_SLICES), 1);
-	end();
+	begin_slices();
+	peer = with_web();
+	write_pod(&peer, 3, "shop/db", identity_of("db"));
+	update = signed_by(4, &peer, offset_bit(3));
+	receive_slice(link_a, update, NO_IDENTITY);
+	CHECK_UINT(last_sent(link_a, MESSAGE_WANT_SLICES)->want_slices.n_identities, 1);
+	receive_slice(link_b, update, NO_IDENTITY);
+	harness_wait(&harness, ANTI_ENTROPY_PATIENCE_MS);
+	CHECK_UINT(count_sent(link_b, MESSAGE_SLICES), 0);
+	CHECK_UINT(last_sent(link_b, MESSAGE_WANT_SLICES)->want_slices.n_identities, 1);
+	receive_identity_page(link_b, identity_of("db"));
+	CHECK_STR(app_at(peer.head.block, 3), "db");
+	receive_identity_page(link_a, NO_IDENTITY);
+	harness_wait(&harness, 1000);
+	CHECK_UINT(count_sent(link_a, MESSAGE_WANT_SLICES), 1);
+	end_slices();
 }
 
 static void tell_digest(uint32_t conn)
@@ -305,9 +307,9 @@ static void tell_digest(uint32_t conn)
 	uint64_t sums[MEMBER_BUCKETS];
 
 	memset(sums, 1, sizeof(sums));
-	door_hear(&door, conn,
-		  &(struct message){ .type = MESSAGE_SLICE_DIGEST,
-				     .digest = { MEMBER_BUCKETS, sums } });
+	harness_receive(&harness, conn,
+			&(struct message){ .type = MESSAGE_SLICE_DIGEST,
+					   .digest = { MEMBER_BUCKETS, sums } });
 }
 
 TEST(a_joiner_asks_one_neighbour_at_a_time)
@@ -317,27 +319,27 @@ TEST(a_joiner_asks_one_neighbour_at_a_time)
 	struct message ping = { .type = MESSAGE_PING };
 	size_t n_listed = 0;
 
-	begin();
-	ping.ping.slices_digest = door.core->policy.slices->digest;
-	door_hear(&door, link_b, &ping);
+	begin_slices();
+	ping.ping.slices_digest = harness.core->policy.slices->digest;
+	harness_receive(&harness, link_b, &ping);
 	tell_digest(link_a);
 	tell_digest(link_b);
-	CHECK_UINT(heard.n, 1);
+	CHECK_UINT(wire_log.n, 1);
 	for (unsigned i = 0; i < OWN_BLOCKS_USUAL; i++) {
-		struct paper paper = paper_of(2, block_of(2, i));
+		struct peer_slice peer = peer_slice_of(2, block_of(2, i));
 
-		updates[i] = signed_by(2, &paper, WHOLE);
+		updates[i] = signed_by(2, &peer, WHOLE);
 	}
-	tell_batch(link_a, (struct slice_batch){ OWN_BLOCKS_USUAL, 0, updates, NULL, true, 64 });
-	want = &last_heard(link_b, MESSAGE_WANT_SLICES)->want_slices;
+	receive_batch(link_a, (struct slice_batch){ OWN_BLOCKS_USUAL, 0, updates, NULL, true, 64 });
+	want = &last_sent(link_b, MESSAGE_WANT_SLICES)->want_slices;
 	for (size_t i = 0; i < want->n_blocks; i++)
 		n_listed += want->leaves[i] != 0;
 	CHECK_UINT(n_listed, OWN_BLOCKS_USUAL + 1);
-	tell_batch(link_b, (struct slice_batch){ .page = true, .n_done = 64 });
-	door_wait(&door, 100);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 0);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SLICE_DIGEST), 1);
-	end();
+	receive_batch(link_b, (struct slice_batch){ .page = true, .n_done = 64 });
+	harness_wait(&harness, 100);
+	CHECK_UINT(count_sent(link_b, MESSAGE_SLICES), 0);
+	CHECK_UINT(count_sent(link_b, MESSAGE_SLICE_DIGEST), 1);
+	end_slices();
 }
 
 TEST(pages_fit_a_frame_and_are_paced)
@@ -348,58 +350,58 @@ TEST(pages_fit_a_frame_and_are_paced)
 	uint32_t *blocks = request.want_slices.blocks;
 	uint64_t *leaves = request.want_slices.leaves;
 
-	begin();
+	begin_slices();
 	for (unsigned i = 0; i < OWN_BLOCKS_USUAL; i++) {
-		struct paper paper = paper_of(2, blocks[i] = block_of(2, i));
+		struct peer_slice peer = peer_slice_of(2, blocks[i] = block_of(2, i));
 
 		for (uint32_t offset = 0; offset < BLOCK_SIZE; offset++)
-			write_pod(&paper, offset, name, NO_KIND);
-		tell(link_a, signed_by(2, &paper, WHOLE), NO_KIND);
-		leaves[i] = i == 0 ? slice_leaf(&paper.head) : 0;
+			write_pod(&peer, offset, name, NO_IDENTITY);
+		receive_slice(link_a, signed_by(2, &peer, WHOLE), NO_IDENTITY);
+		leaves[i] = i == 0 ? slice_leaf(&peer.head) : 0;
 	}
-	heard.n = 0;
+	wire_log.n = 0;
 	for (int i = 0; i < 10; i++)
-		door_hear(&door, link_a, &request);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 1);
-	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_slices, 2);
-	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_done, 3);
-	door_wait(&door, 100);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
+		harness_receive(&harness, link_a, &request);
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICES), 1);
+	CHECK_UINT(last_sent(link_a, MESSAGE_SLICES)->slices.n_slices, 2);
+	CHECK_UINT(last_sent(link_a, MESSAGE_SLICES)->slices.n_done, 3);
+	harness_wait(&harness, 100);
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICES), 2);
 	free(name);
-	end();
+	end_slices();
 }
 
 TEST(digests_that_stay_apart_are_compared)
 {
 	struct message ping = { .type = MESSAGE_PING };
 
-	begin();
-	ping.ping.ledger_version = door.ledger.version;
-	ping.ping.ledger_digest = door.ledger.digest;
-	ping.ping.slices_digest = door.core->policy.slices->digest;
-	door_hear(&door, link_a, &ping);
+	begin_slices();
+	ping.ping.ledger_version = harness.ledger.version;
+	ping.ping.ledger_digest = harness.ledger.digest;
+	ping.ping.slices_digest = harness.core->policy.slices->digest;
+	harness_receive(&harness, link_a, &ping);
 	(void)with_web();
-	door_hear(&door, link_a, &ping);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICE_DIGEST), 0);
-	door_wait(&door, CONN_PING_MS);
-	door_hear(&door, link_a, &ping);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SLICE_DIGEST), 1);
-	end();
+	harness_receive(&harness, link_a, &ping);
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICE_DIGEST), 0);
+	harness_wait(&harness, CONN_PING_MS);
+	harness_receive(&harness, link_a, &ping);
+	CHECK_UINT(count_sent(link_a, MESSAGE_SLICE_DIGEST), 1);
+	end_slices();
 }
 
 TEST(the_slice_of_a_silent_rival_is_replaced)
 {
-	struct member_update rival = door_member_of(DOOR_SELF, 9, 1);
-	struct paper paper;
+	struct member_update rival = member_update_of(SELF, 9, 1);
+	struct peer_slice peer;
 
-	begin();
+	begin_slices();
 	rival.body.control = endpoint_of(77);
-	door_tell(&door, link_a, rival);
-	paper = paper_of(DOOR_SELF, block_of(DOOR_SELF, 0));
-	paper.head.incarnation = 9;
-	write_pod(&paper, 2, "shop/admin", kind_of("admin"));
-	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), kind_of("admin"));
-	door_wait(&door, SUSPICIONS_REFUTE_MS + CONN_FLUSH_MS);
+	harness_receive_member(&harness, link_a, rival);
+	peer = peer_slice_of(SELF, block_of(SELF, 0));
+	peer.head.incarnation = 9;
+	write_pod(&peer, 2, "shop/admin", identity_of("admin"));
+	receive_slice(link_a, signed_by(SELF, &peer, WHOLE), identity_of("admin"));
+	harness_wait(&harness, SUSPICIONS_REFUTE_MS + CONN_FLUSH_MS);
 	CHECK_UINT(last_slice(link_b)->head.used, 0);
-	end();
+	end_slices();
 }

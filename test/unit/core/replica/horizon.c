@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rows that go by themselves (protocol.md 3.1), in each way in which a ledger is copied. */
 #include "core/ledger/private.h"
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
 enum { FIRST_GONE = LEDGER_ROW_AGE + LEDGER_ROW_BATCH };
 
@@ -10,13 +10,13 @@ static void join(struct ledger *ledger, unsigned number)
 	char name[16];
 
 	snprintf(name, sizeof(name), "node-%u", number);
-	must(ledger, row_by_number(ledger, number) ? reattach_of(ledger, number, name)
-						   : attach_of(number, name));
+	must_apply(ledger, row_by_number(ledger, number) ? reattach_of(ledger, number, name)
+							 : attach_of(number, name));
 }
 
 static void leave(struct ledger *ledger, unsigned number)
 {
-	must(ledger, command_of(number, 1, COMMAND_LEAVE));
+	must_apply(ledger, command_of(number, 1, COMMAND_LEAVE));
 }
 
 /* As if number 1 had attached again and again. No row may go before that version. */
@@ -66,7 +66,7 @@ TEST(all_copies_drop_the_same_rows)
 	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 30), RECEIVER_MORE);
 	join(&ledger, 41);
 	CHECK(ledger.n_peers == 21 && row_by_number(&ledger, 3));
-	must(&ledger, attach_of(2, "renamed"));
+	must_apply(&ledger, attach_of(2, "renamed"));
 	join(&ledger, 4);
 
 	/* A false frame leaves the rows where they are. */
@@ -111,21 +111,21 @@ TEST(a_slow_copy_is_no_forgery)
 
 TEST(an_agent_far_behind_gets_a_full_copy)
 {
-	const struct door_sent *sent;
-	struct door door;
+	const struct sent_message *sent;
+	struct harness h;
 	uint32_t two, three;
 	uint64_t shown_version;
 
-	between_two(&door, &two, &three);
-	door_tell(&door, two, door_member_of(9, 1, 1));
-	shown_version = door.ledger.version;
-	leave(&door.ledger, 9);
-	age_to(&door.ledger, FIRST_GONE);
-	door_show(&door, two, shown_version);
-	sent = door_sent(&door, two, MESSAGE_FEED);
+	start_between_two(&h, &two, &three);
+	harness_receive_member(&h, two, member_update_of(9, 1, 1));
+	shown_version = h.ledger.version;
+	leave(&h.ledger, 9);
+	age_to(&h.ledger, FIRST_GONE);
+	harness_receive_ledger(&h, two, shown_version);
+	sent = harness_last_sent(&h, two, MESSAGE_FEED);
 	CHECK(sent && sent->message.feed.want && sent->message.feed.after == 0);
-	CHECK(!door_said(&door, "root"));
-	door_show(&door, two, 0);
-	CHECK(same_ledger(core_inspect_view(door.core), &door.ledger));
-	door_done(&door);
+	CHECK(!harness_logged(&h, "root"));
+	harness_receive_ledger(&h, two, 0);
+	CHECK(same_ledger(core_inspect_view(h.core), &h.ledger));
+	harness_done(&h);
 }

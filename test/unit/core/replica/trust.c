@@ -2,55 +2,55 @@
 /* A newcomer's first ledger. */
 #include "core/replica/replica.h"
 
-#include "platforms.h"
+#include "lib/fake_kube.h"
 
 enum { OTHER_KEY = 66 };
 
 /* This number dials, and shows the ledger. */
-static bool accepts_from(struct door *door, unsigned number)
+static bool accepts_from(struct harness *h, unsigned number)
 {
-	door_show(door, door_accept(door, door_hello_of(door, number)), 0);
-	return core_inspect_view(door->core)->version > 0;
+	harness_receive_ledger(h, harness_accept(h, harness_hello(h, number)), 0);
+	return core_inspect_view(h->core)->version > 0;
 }
 
 TEST(a_newcomer_waits_for_weft_kube)
 {
 	for (int by_store = 0; by_store < 2; by_store++) {
-		struct door door;
+		struct harness h;
 
-		start(&door, 0);
-		CHECK(!accepts_from(&door, 20));
-		tell_nodes(&door, 5, 11, 3);
+		fake_kube_start(&h, 0);
+		CHECK(!accepts_from(&h, 20));
+		fake_kube_send_nodes(&h, 5, 11, 3);
 		if (by_store)
-			offer_kept_store(&door, door.ledger.config.cluster);
-		CHECK(accepts_from(&door, 22));
-		door_done(&door);
+			fake_kube_offer_used_store(&h, h.ledger.config.cluster);
+		CHECK(accepts_from(&h, 22));
+		harness_done(&h);
 	}
 }
 
 TEST(no_neighbour_overrules_the_store)
 {
 	for (int away = 0; away < 2; away++) {
-		struct door door;
+		struct harness h;
 
-		start_among(&door, 3);
+		fake_kube_start_among(&h, 3);
 		api.failing = away ? ~0u : 0;
-		door.ledger.config.term_pk = sign_key_of(OTHER_KEY).pk;
-		offer_kept_store(&door, door.ledger.config.cluster);
-		door.ledger.config.term_pk = sign_key_of(TERM_KEY).pk;
-		CHECK(!accepts_from(&door, 20));
-		door_done(&door);
+		h.ledger.config.term_pk = sign_key_of(OTHER_KEY).pk;
+		fake_kube_offer_used_store(&h, h.ledger.config.cluster);
+		h.ledger.config.term_pk = sign_key_of(TERM_KEY).pk;
+		CHECK(!accepts_from(&h, 20));
+		harness_done(&h);
 	}
 }
 
 TEST(no_cluster_is_created_beside_an_unconfirmed_one)
 {
-	struct door door;
+	struct harness h;
 
-	start(&door, 0);
-	CHECK(!accepts_from(&door, 20));
-	tell_nodes(&door, 5, 11, 0);
-	offer_store(&door);
-	CHECK(!created(&door));
-	door_done(&door);
+	fake_kube_start(&h, 0);
+	CHECK(!accepts_from(&h, 20));
+	fake_kube_send_nodes(&h, 5, 11, 0);
+	fake_kube_offer_store(&h);
+	CHECK(!is_leader(&h));
+	harness_done(&h);
 }

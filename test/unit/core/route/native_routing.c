@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When a route becomes native, and when it goes back to the tunnel (protocol.md 3.12). */
 #include "core/private.h"
-#include "doors.h"
+#include "lib/harness.h"
 
 enum { PEER = 2, OTHER = 3, ROUND = NATIVE_ROUND_MS };
 
 struct scene {
-	struct door door;
+	struct harness harness;
 	uint32_t conn;
 	uint64_t version;
 };
@@ -18,7 +18,7 @@ static struct mac card_of(unsigned number)
 
 static struct want_nexthop way_of(const struct scene *scene, unsigned number)
 {
-	const struct want_nexthops *nexthops = &scene->door.forward.nexthops;
+	const struct want_nexthops *nexthops = &scene->harness.forward.nexthops;
 	struct uid uid = uid_of(number);
 	struct mac mac = uid_mac(&uid);
 	struct want_nexthop nexthop;
@@ -36,7 +36,7 @@ static bool is_accepted(const struct scene *scene, unsigned number)
 
 static uint32_t node_ip_of(const struct scene *scene, unsigned number)
 {
-	const struct ledger *view = core_inspect_view(scene->door.core);
+	const struct ledger *view = core_inspect_view(scene->harness.core);
 	struct uid uid = uid_of(number);
 	uint32_t block = 0;
 
@@ -47,7 +47,7 @@ static uint32_t node_ip_of(const struct scene *scene, unsigned number)
 
 static void tell_card(struct scene *scene, unsigned number, struct mac nic, uint32_t ip)
 {
-	struct member_update update = door_member_of(number, 1, ++scene->version);
+	struct member_update update = member_update_of(number, 1, ++scene->version);
 	struct arena arena;
 
 	update.body.nic = nic;
@@ -55,41 +55,42 @@ static void tell_card(struct scene *scene, unsigned number, struct mac nic, uint
 	update.body.node_ip = node_ip_of(scene, number);
 	update.body.answers_probes = true;
 	arena_init(&arena, ARENA_UNLIMITED);
-	door_sign(&scene->door, &update, &arena);
-	door_tell(&scene->door, scene->conn, door_decoded(update));
+	harness_sign(&scene->harness, &update, &arena);
+	harness_receive_member(&scene->harness, scene->conn, decode_member(update));
 	arena_done(&arena);
 }
 
 static void set_link(struct scene *scene, uint8_t len)
 {
-	struct underlay underlay = scene->door.core->node.underlay;
+	struct underlay underlay = scene->harness.core->node.underlay;
 
-	underlay.nic = card_of(DOOR_SELF);
+	underlay.nic = card_of(SELF);
 	underlay.link_len = len;
-	door_step(&scene->door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+	harness_step(&scene->harness,
+		     (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }
 
-static uint32_t join(struct door *door, unsigned number)
+static uint32_t join(struct harness *h, unsigned number)
 {
-	uint32_t conn = door_join(door, number);
+	uint32_t conn = harness_join(h, number);
 
-	door_hear(door, conn,
-		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(number, 1, 1) });
+	harness_receive(h, conn,
+			&(struct message){ .type = MESSAGE_COMMAND,
+					   .command = acquire_of(number, 1, 1) });
 	return conn;
 }
 
 static void begin_scene(struct scene *scene, bool native)
 {
 	*scene = (struct scene){ 0 };
-	door_init_alone(&scene->door);
-	scene->door.settings.native_routing = native;
-	scene->door.settings.probe_port = 6787;
-	door_start(&scene->door);
-	door_wait(&scene->door, 100);
+	harness_init_alone(&scene->harness);
+	scene->harness.settings.native_routing = native;
+	scene->harness.settings.probe_port = 6787;
+	harness_start(&scene->harness);
+	harness_wait(&scene->harness, 100);
 	set_link(scene, 25);
-	join(&scene->door, OTHER);
-	scene->conn = join(&scene->door, PEER);
+	join(&scene->harness, OTHER);
+	scene->conn = join(&scene->harness, PEER);
 	tell_card(scene, PEER, card_of(PEER), 0xc0000202);
 }
 
@@ -98,12 +99,13 @@ static void answer_with(struct scene *scene, enum datagram_via via, uint64_t tok
 	struct datagram answer = { .type = DATAGRAM_ANSWER,
 				   .via = via,
 				   .from_ip = node_ip_of(scene, PEER),
-				   .to_ip = node_ip_of(scene, DOOR_SELF),
+				   .to_ip = node_ip_of(scene, SELF),
 				   .sender = uid_of(PEER),
-				   .key = scene->door.settings.nonce,
+				   .key = scene->harness.settings.nonce,
 				   .token = token };
 
-	door_step(&scene->door, (struct event){ .type = EVENT_DATAGRAM, .datagram = &answer });
+	harness_step(&scene->harness,
+		     (struct event){ .type = EVENT_DATAGRAM, .datagram = &answer });
 }
 
 /* A letter for each round: the link answers, the tunnel alone, nothing, or a forger. Returns the
@@ -111,23 +113,24 @@ static void answer_with(struct scene *scene, enum datagram_via via, uint64_t tok
 static int64_t play(struct scene *scene, const char *rounds)
 {
 	struct uid uid = uid_of(PEER);
-	struct instant begun = scene->door.now;
-	uint64_t token = path_ends_token(&scene->door.core->route, &uid);
+	struct instant begun = scene->harness.now;
+	uint64_t token = path_ends_token(&scene->harness.core->route, &uid);
 
 	for (; *rounds; rounds++) {
 		const struct native_routing_peer *peer =
-			native_routing_find(&scene->door.core->route.native_routing, &uid);
+			native_routing_find(&scene->harness.core->route.native_routing, &uid);
 
 		if (!peer->in_round)
-			door_wait(&scene->door, instant_diff_ms(peer->due, scene->door.now));
+			harness_wait(&scene->harness,
+				     instant_diff_ms(peer->due, scene->harness.now));
 		CHECK(peer->in_round);
 		if (*rounds == 'L' || *rounds == 'F')
 			answer_with(scene, VIA_LINK, token + (*rounds == 'F'));
 		if (*rounds == 'L' || *rounds == 'T')
 			answer_with(scene, VIA_TUNNEL, token);
-		door_wait(&scene->door, ROUND);
+		harness_wait(&scene->harness, ROUND);
 	}
-	return instant_diff_ms(scene->door.now, begun);
+	return instant_diff_ms(scene->harness.now, begun);
 }
 
 TEST(three_answers_in_a_row_make_it_native)
@@ -140,7 +143,7 @@ TEST(three_answers_in_a_row_make_it_native)
 	CHECK(!way_of(&scene, PEER).native);
 	play(&scene, "L");
 	CHECK(way_of(&scene, PEER).native);
-	door_done(&scene.door);
+	harness_done(&scene.harness);
 }
 
 TEST(silence_moves_nothing_and_each_fall_waits_longer)
@@ -156,7 +159,7 @@ TEST(silence_moves_nothing_and_each_fall_waits_longer)
 	CHECK_INT(play(&scene, "LLL"), 20000 + 3 * ROUND);
 	play(&scene, "TTT");
 	CHECK_INT(play(&scene, "LLL"), 40000 + 3 * ROUND);
-	door_done(&scene.door);
+	harness_done(&scene.harness);
 }
 
 TEST(only_a_peer_on_the_link_is_accepted)
@@ -170,10 +173,10 @@ TEST(only_a_peer_on_the_link_is_accepted)
 	CHECK(is_accepted(&scene, PEER));
 	tell_card(&scene, PEER, (struct mac){ { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff } }, 0xc0000202);
 	CHECK(!is_accepted(&scene, PEER));
-	door_done(&scene.door);
+	harness_done(&scene.harness);
 	begin_scene(&scene, false);
 	CHECK(!is_accepted(&scene, PEER));
-	door_done(&scene.door);
+	harness_done(&scene.harness);
 }
 
 TEST(a_liar_gets_no_other_peers_mac)
@@ -186,5 +189,5 @@ TEST(a_liar_gets_no_other_peers_mac)
 	tell_card(&scene, OTHER, card_of(PEER), 0xc0000203);
 	CHECK(!is_accepted(&scene, OTHER));
 	CHECK(is_accepted(&scene, PEER));
-	door_done(&scene.door);
+	harness_done(&scene.harness);
 }

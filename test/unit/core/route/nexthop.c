@@ -3,8 +3,8 @@
 #include "core/route/private.h"
 
 #include "base/vec.h"
-#include "ledgers.h"
-#include "want_lists.h"
+#include "lib/ledgers.h"
+#include "lib/want_lists.h"
 
 /* So many peers that dozens of next hops collide. Number 0 is none, number 1 this node. */
 enum { PEERS = 3000, BLOCKS = 1024, RANGE = 0x0a200000 };
@@ -192,7 +192,7 @@ TEST(only_a_new_list_counts_as_a_change)
 }
 
 /* An address of the other family, or in the range. Unlike an unheard peer, it keeps nothing. */
-TEST(a_peer_that_the_tunnel_cannot_reach_has_no_way)
+TEST(a_peer_that_the_tunnel_cannot_reach_has_no_route)
 {
 	const struct ip useless[] = { { { 0xfd, [15] = 9 }, 16 }, ip_from4(RANGE + 70) };
 	struct uid self = uid_of(1), peer = uid_of(2);

@@ -2,11 +2,11 @@
 /* Each step of a move between transports (protocol.md 3.13). The test plays the peers and the
  * kernel. */
 #include "core/private.h"
-#include "doors.h"
+#include "lib/harness.h"
 
 enum { PEER = 2, OTHER = 3, FIRST_PROBE = 2000, PATIENCE = 31000 };
 
-static struct door door;
+static struct harness harness;
 static uint32_t last_link;
 static uint64_t version;
 static bool peers_are_deaf;
@@ -14,7 +14,7 @@ static bool peers_are_deaf;
 static struct pair *pair_of(unsigned number)
 {
 	struct uid uid = uid_of(number);
-	struct pair *pair = transports_find(&door.core->route.transports, &uid);
+	struct pair *pair = transports_find(&harness.core->route.transports, &uid);
 
 	REQUIRE(pair);
 	return pair;
@@ -26,7 +26,7 @@ static struct want_nexthop way_of(unsigned number)
 	struct mac mac = uid_mac(&uid);
 	struct want_nexthop nexthop;
 
-	CHECK(door.forward.nexthops.by_mac(door.forward.nexthops.nexthops, &mac, &nexthop));
+	CHECK(harness.forward.nexthops.by_mac(harness.forward.nexthops.nexthops, &mac, &nexthop));
 	return nexthop;
 }
 
@@ -34,24 +34,24 @@ static uint32_t node_ip_of(unsigned number)
 {
 	struct uid uid = uid_of(number);
 
-	return door.settings.range.ip + 1 +
-	       nexthops_first_of(&door.core->route.forwarding.nexthops, &uid) * BLOCK_SIZE;
+	return harness.settings.range.ip + 1 +
+	       nexthops_first_of(&harness.core->route.forwarding.nexthops, &uid) * BLOCK_SIZE;
 }
 
 static void report(enum wg_trouble trouble)
 {
-	struct kernel_report kernel = { .serial = door.forward.serial, .wg_trouble = trouble };
+	struct kernel_report kernel = { .serial = harness.forward.serial, .wg_trouble = trouble };
 
 	for (size_t i = 0; i < WG_DEVICES; i++)
-		kernel.wg_up[i] = door.forward.wg[i].wanted && !trouble;
-	door_step(&door, (struct event){ .type = EVENT_KERNEL, .kernel = &kernel });
+		kernel.wg_up[i] = harness.forward.wg[i].wanted && !trouble;
+	harness_step(&harness, (struct event){ .type = EVENT_KERNEL, .kernel = &kernel });
 }
 
 static void pass_with_kernel(int64_t ms)
 {
 	for (; ms > 0; ms -= 100) {
 		report(WG_NO_TROUBLE);
-		door_wait(&door, 100);
+		harness_wait(&harness, 100);
 	}
 	report(WG_NO_TROUBLE);
 }
@@ -75,7 +75,7 @@ static struct member_wg part_of(unsigned number, enum encrypt_rule rule, unsigne
 
 static void tell(unsigned number, struct member_wg part)
 {
-	struct member_update update = door_member_of(number, 1, ++version);
+	struct member_update update = member_update_of(number, 1, ++version);
 	struct arena arena;
 
 	update.body.node_ip = node_ip_of(number);
@@ -83,29 +83,29 @@ static void tell(unsigned number, struct member_wg part)
 	update.body.nic = (struct mac){ { 2, 0, 0, 0, 1, (uint8_t)number } };
 	update.body.wg = part;
 	arena_init(&arena, ARENA_UNLIMITED);
-	door_sign(&door, &update, &arena);
-	door_tell(&door, last_link, door_decoded(update));
+	harness_sign(&harness, &update, &arena);
+	harness_receive_member(&harness, last_link, decode_member(update));
 	arena_done(&arena);
 }
 
 static void join(unsigned number)
 {
-	last_link = door_join(&door, number);
-	door_hear(&door, last_link,
-		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(number, 1, 1) });
+	last_link = harness_join(&harness, number);
+	harness_receive(&harness, last_link,
+			&(struct message){ .type = MESSAGE_COMMAND,
+					   .command = acquire_of(number, 1, 1) });
 }
 
 static void begin(enum encrypt_rule rule, uint64_t key_id)
 {
-	door_init_alone(&door);
-	door.settings.encrypt = rule;
-	door.settings.native_routing = true;
-	door.settings.probe_port = 6787;
-	door.settings.wg_ports[0] = 6786;
-	door.settings.wg_ports[1] = 6788;
-	door.settings.keys.id[0] = door.key_id = key_id;
-	door_start(&door);
+	harness_init_alone(&harness);
+	harness.settings.encrypt = rule;
+	harness.settings.native_routing = true;
+	harness.settings.probe_port = 6787;
+	harness.settings.wg_ports[0] = 6786;
+	harness.settings.wg_ports[1] = 6788;
+	harness.settings.keys.id[0] = harness.key_id = key_id;
+	harness_start(&harness);
 	pass_with_kernel(100);
 	join(OTHER);
 	join(PEER);
@@ -115,17 +115,17 @@ static void begin(enum encrypt_rule rule, uint64_t key_id)
 /* Returns the datagram that the core sends back; type 0: none. */
 static struct datagram receive(struct datagram datagram)
 {
-	struct event event = { EVENT_DATAGRAM, door.now, .datagram = &datagram };
+	struct event event = { EVENT_DATAGRAM, harness.now, .datagram = &datagram };
 	const struct actions *actions;
 	struct datagram sent = { 0 };
 
 	datagram.from_ip = node_ip_of(PEER);
-	datagram.to_ip = node_ip_of(DOOR_SELF);
+	datagram.to_ip = node_ip_of(SELF);
 	datagram.sender = uid_of(PEER);
-	datagram.key = door.settings.nonce;
-	actions = core_step(door.core, &event);
+	datagram.key = harness.settings.nonce;
+	actions = core_step(harness.core, &event);
 	for (size_t i = 0; i < actions->n; i++) {
-		door_keep(&door, &actions->items[i]);
+		record_action(&harness, &actions->items[i]);
 		if (actions->items[i].type == ACTION_DATAGRAM &&
 		    actions->items[i].datagram->type == DATAGRAM_ANSWER)
 			sent = *actions->items[i].datagram;
@@ -163,8 +163,8 @@ static struct status_encryption status(void)
 {
 	struct status_encryption encryption;
 
-	encryption =
-		report_gather(&door.core->status, &(struct request){ .brief = true })->encryption;
+	encryption = report_gather(&harness.core->status, &(struct request){ .brief = true })
+			     ->encryption;
 	return encryption;
 }
 
@@ -200,16 +200,16 @@ TEST(without_a_rule_nothing_is_made)
 {
 	begin(ENCRYPT_OFF, 1);
 	pass_with_kernel(1000);
-	CHECK(!door.core->route.transports.pairs &&
-	      !door.core->route.forwarding.nexthops.transports);
-	CHECK(!door.forward.wg[0].wanted && !door.n_records[STORE_WG]);
-	CHECK(instant_is_never(transports_deadline(&door.core->route.transports)));
-	door_done(&door);
+	CHECK(!harness.core->route.transports.pairs &&
+	      !harness.core->route.forwarding.nexthops.transports);
+	CHECK(!harness.forward.wg[0].wanted && !harness.n_records[STORE_WG]);
+	CHECK(instant_is_never(transports_deadline(&harness.core->route.transports)));
+	harness_done(&harness);
 	begin(ENCRYPT_OFF, KEY_ID_NONE);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(1000);
-	CHECK(!door.forward.wg[0].wanted && !way_of(PEER).sealed);
-	door_done(&door);
+	CHECK(!harness.forward.wg[0].wanted && !way_of(PEER).sealed);
+	harness_done(&harness);
 }
 
 TEST(a_transport_closes_when_both_kernels_have_left)
@@ -230,9 +230,9 @@ TEST(a_transport_closes_when_both_kernels_have_left)
 	CHECK(!way_of(PEER).sealed);
 	pass_with_kernel(300);
 	CHECK(way_of(PEER).sealed);
-	CHECK(instant_is_never(transports_deadline(&door.core->route.transports)));
-	CHECK_UINT(door_ask(&door, REQUEST_ADD, "pod").mtu, 1440);
-	door_done(&door);
+	CHECK(instant_is_never(transports_deadline(&harness.core->route.transports)));
+	CHECK_UINT(harness_request(&harness, REQUEST_ADD, "pod").mtu, 1440);
+	harness_done(&harness);
 }
 
 TEST(only_a_fresh_answer_on_the_transport_counts)
@@ -249,7 +249,7 @@ TEST(only_a_fresh_answer_on_the_transport_counts)
 	old.came_by = TRANSPORT_WG;
 	receive(old);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(an_answer_keeps_its_transport_open)
@@ -260,11 +260,11 @@ TEST(an_answer_keeps_its_transport_open)
 	CHECK_INT(probe(TRANSPORT_WG).leaves_by, VIA_WG);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
 	pass_with_kernel(5000);
-	CHECK(way_of(PEER).wg[0].port && door.forward.wg[0].wanted);
+	CHECK(way_of(PEER).wg[0].port && harness.forward.wg[0].wanted);
 	move_to(TRANSPORT_TUNNEL);
 	pass_with_kernel(2500);
-	CHECK(!door.forward.wg[0].wanted && !door.core->route.transports.n);
-	door_done(&door);
+	CHECK(!harness.forward.wg[0].wanted && !harness.core->route.transports.n);
+	harness_done(&harness);
 }
 
 /* Such a record may be an old one that a liar has kept. */
@@ -278,7 +278,7 @@ TEST(a_record_alone_makes_no_route_readable)
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).standby);
 	answer(TRANSPORT_TUNNEL, TRANSPORT_TUNNEL);
 	CHECK(way_of(PEER).transport == TRANSPORT_TUNNEL && !way_of(PEER).standby);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_native_route_ends_but_its_mac_is_accepted_until_sealed)
@@ -287,21 +287,21 @@ TEST(a_native_route_ends_but_its_mac_is_accepted_until_sealed)
 	struct uid uid = uid_of(PEER);
 
 	begin_move();
-	underlay = door.core->node.underlay;
+	underlay = harness.core->node.underlay;
 	underlay.nic = (struct mac){ { 2 } };
 	underlay.link_len = 24;
-	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+	harness_step(&harness, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 	for (int i = 0; i <= NATIVE_ROUNDS; i++) {
 		pass_with_kernel(NATIVE_ROUND_MS);
 		receive((struct datagram){ DATAGRAM_ANSWER, VIA_LINK,
-					   .token = path_ends_token(&door.core->route, &uid) });
+					   .token = path_ends_token(&harness.core->route, &uid) });
 	}
 	CHECK(way_of(PEER).native);
 	answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
 	CHECK(!way_of(PEER).native && way_of(PEER).nic.b[0]);
 	move_to(TRANSPORT_WG);
 	CHECK(way_of(PEER).sealed && !way_of(PEER).nic.b[0]);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_key_counts_for_one_member)
@@ -311,26 +311,26 @@ TEST(a_key_counts_for_one_member)
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && !way_of(OTHER).wg[0].port);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).wg[0].port);
-	CHECK(door_said(&door, "node-3 publishes a WireGuard key that is not its own"));
-	door_forget(&door);
+	CHECK(harness_logged(&harness, "node-3 publishes a WireGuard key that is not its own"));
+	harness_clear(&harness);
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && way_of(PEER).wg[0].port);
-	CHECK(!door_said(&door, "not its own"));
+	CHECK(!harness_logged(&harness, "not its own"));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 200));
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 0));
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	CHECK_INT(way_of(OTHER).transport, TRANSPORT_WG);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_silent_pair_is_sealed_at_its_deadline)
 {
 	begin_move();
-	door_wait(&door, PATIENCE - 2 * FIRST_PROBE);
+	harness_wait(&harness, PATIENCE - 2 * FIRST_PROBE);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
-	door_wait(&door, FIRST_PROBE);
+	harness_wait(&harness, FIRST_PROBE);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_lost_device_gets_time_to_return)
@@ -339,13 +339,13 @@ TEST(a_lost_device_gets_time_to_return)
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
 	move_to(TRANSPORT_WG);
 	report(WG_PORT_TAKEN);
-	door_wait(&door, 29000);
+	harness_wait(&harness, 29000);
 	CHECK(way_of(PEER).sealed &&
-	      transports_own_part(&door.core->route.transports).keys[0].port);
-	door_wait(&door, 2000);
-	CHECK(way_of(PEER).standby && door.forward.wg[0].wanted);
-	CHECK_INT(transports_own_part(&door.core->route.transports).trouble, WG_PORT_TAKEN);
-	door_done(&door);
+	      transports_own_part(&harness.core->route.transports).keys[0].port);
+	harness_wait(&harness, 2000);
+	CHECK(way_of(PEER).standby && harness.forward.wg[0].wanted);
+	CHECK_INT(transports_own_part(&harness.core->route.transports).trouble, WG_PORT_TAKEN);
+	harness_done(&harness);
 }
 
 TEST(a_flapping_rule_costs_few_records)
@@ -353,13 +353,13 @@ TEST(a_flapping_rule_costs_few_records)
 	uint64_t before;
 
 	begin(ENCRYPT_OFF, 1);
-	before = door.core->member.gossip.version;
+	before = harness.core->member.gossip.version;
 	for (int i = 0; i < 20; i++) {
 		tell(PEER, part_of(PEER, i % 2 ? ENCRYPT_OFF : ENCRYPT_PREFER, 0));
 		pass_with_kernel(3000);
 	}
-	CHECK_UINT(door.core->member.gossip.version - before, 5);
-	door_done(&door);
+	CHECK_UINT(harness.core->member.gossip.version - before, 5);
+	harness_done(&harness);
 }
 
 TEST(a_key_is_stored_before_it_is_used)
@@ -367,25 +367,26 @@ TEST(a_key_is_stored_before_it_is_used)
 	struct want_wg_device before;
 
 	begin(ENCRYPT_OFF, 1);
-	CHECK_INT(door_ask(&door, REQUEST_ROTATE, "").code, ANSWER_FAILED);
-	door.refused_stores = 1u << STORE_WG;
+	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_FAILED);
+	harness.refused_stores = 1u << STORE_WG;
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	pass_with_kernel(6000);
-	CHECK(!door.forward.wg[0].wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
-	      door.n_errors == 1);
-	CHECK(hint_has(door_ask(&door, REQUEST_STATUS, "").status->faults[0], "make room in /run"));
-	CHECK_INT(transports_own_part(&door.core->route.transports).trouble, WG_REFUSED);
-	door.refused_stores = 0;
+	CHECK(!harness.forward.wg[0].wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
+	      harness.n_errors == 1);
+	CHECK(hint_has(harness_request(&harness, REQUEST_STATUS, "").status->faults[0],
+		       "make room in /run"));
+	CHECK_INT(transports_own_part(&harness.core->route.transports).trouble, WG_REFUSED);
+	harness.refused_stores = 0;
 	pass_with_kernel(5000);
 	CHECK(!status().trouble && !status().no_wg[0]);
 	CHECK_INT(way_of(OTHER).transport, TRANSPORT_WG);
-	before = door.forward.wg[0];
-	door.refused_stores = 1u << STORE_WG;
-	CHECK_INT(door_ask(&door, REQUEST_ROTATE, "").code, ANSWER_IO);
+	before = harness.forward.wg[0];
+	harness.refused_stores = 1u << STORE_WG;
+	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_IO);
 	pass_with_kernel(6000);
-	CHECK(!door.forward.wg[1].wanted);
-	CHECK(memcmp(before.secret_key, door.forward.wg[0].secret_key, 32) == 0);
-	door_done(&door);
+	CHECK(!harness.forward.wg[1].wanted);
+	CHECK(memcmp(before.secret_key, harness.forward.wg[0].secret_key, 32) == 0);
+	harness_done(&harness);
 }
 
 /* The route leads to PEER's block, and was made for this member. */
@@ -394,17 +395,17 @@ static void restart_with_route(struct found_route *route, unsigned number)
 	struct uid uid = uid_of(number);
 	struct ledger view;
 
-	route->hop = nexthops_hop_of(&door.core->route.forwarding.nexthops, &uid);
+	route->hop = nexthops_hop_of(&harness.core->route.forwarding.nexthops, &uid);
 	route->dst = (struct prefix){ node_ip_of(PEER) - 1, BLOCK_LEN };
 	view = (struct ledger){ 0 };
-	ledger_copy(&view, &door.core->node.view);
-	ledger_done(&door.ledger);
-	door.ledger = view;
-	door.routes = route;
-	door.n_routes = 1;
-	door.settings.init = false;
-	door.settings.wg_seed[0]++;
-	door_again(&door);
+	ledger_copy(&view, &harness.core->node.view);
+	ledger_done(&harness.ledger);
+	harness.ledger = view;
+	harness.routes = route;
+	harness.n_routes = 1;
+	harness.settings.init = false;
+	harness.settings.wg_seed[0]++;
+	harness_restart(&harness);
 }
 
 TEST(a_restart_wants_what_the_kernel_has)
@@ -417,18 +418,19 @@ TEST(a_restart_wants_what_the_kernel_has)
 
 	begin_move();
 	move_to(TRANSPORT_WG);
-	before = door.forward.wg[0];
+	before = harness.forward.wg[0];
 	restart_with_route(&route, PEER);
-	part = transports_own_part(&door.core->route.transports);
-	CHECK(part.keys[0].port && door.forward.wg[0].wanted);
-	CHECK(memcmp(before.secret_key, door.forward.wg[0].secret_key, 32) == 0);
-	door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
-	door_wait(&door, 2 * PATIENCE);
-	CHECK(way_of(PEER).sealed && !way_of(PEER).dst.len && door.forward.wg[1].wanted);
-	door.settings.boot.b[0]++;
-	door_again(&door);
-	CHECK(!transports_own_part(&door.core->route.transports).keys[0].port);
-	door_done(&door);
+	part = transports_own_part(&harness.core->route.transports);
+	CHECK(part.keys[0].port && harness.forward.wg[0].wanted);
+	CHECK(memcmp(before.secret_key, harness.forward.wg[0].secret_key, 32) == 0);
+	harness_receive_ledger(&harness, harness_accept(&harness, harness_hello(&harness, OTHER)),
+			       0);
+	harness_wait(&harness, 2 * PATIENCE);
+	CHECK(way_of(PEER).sealed && !way_of(PEER).dst.len && harness.forward.wg[1].wanted);
+	harness.settings.boot.b[0]++;
+	harness_restart(&harness);
+	CHECK(!transports_own_part(&harness.core->route.transports).keys[0].port);
+	harness_done(&harness);
 }
 
 /* Of a node alone. With `random`, after a rotation. */
@@ -437,17 +439,18 @@ static struct wg_pk key_from(uint8_t term_seed, uint8_t wg_seed, uint8_t random)
 	struct request request = { .type = REQUEST_ROTATE, .client = 1, .random = { random } };
 	struct wg_pk pk;
 
-	door_init_alone(&door);
-	door.settings.encrypt = ENCRYPT_ALL;
-	door.settings.term_seed[0] ^= term_seed;
-	door.settings.wg_seed[0] = wg_seed;
-	door_start(&door);
+	harness_init_alone(&harness);
+	harness.settings.encrypt = ENCRYPT_ALL;
+	harness.settings.term_seed[0] ^= term_seed;
+	harness.settings.wg_seed[0] = wg_seed;
+	harness_start(&harness);
 	pass_with_kernel(100);
 	if (random)
-		door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+		harness_step(&harness,
+			     (struct event){ .type = EVENT_REQUEST, .request = &request });
 	pass_with_kernel(500);
-	pk = door.core->route.transports.devices[0].pk;
-	door_done(&door);
+	pk = harness.core->route.transports.devices[0].pk;
+	harness_done(&harness);
 	return pk;
 }
 
@@ -465,14 +468,15 @@ TEST(a_route_of_the_last_owner_counts_for_nothing)
 
 		begin(ENCRYPT_ALL, 1);
 		restart_with_route(&route, owner);
-		door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
+		harness_receive_ledger(&harness,
+				       harness_accept(&harness, harness_hello(&harness, OTHER)), 0);
 		CHECK_INT(pair_of(PEER)->transport,
 			  owner == PEER ? TRANSPORT_TUNNEL : TRANSPORT_NONE);
-		door_done(&door);
+		harness_done(&harness);
 	}
 }
 
-TEST(a_may_pair_begins_anew_when_the_peer_has_rebooted)
+TEST(a_pair_that_prefers_encryption_restarts_with_its_peer)
 {
 	for (enum encrypt_rule rule = ENCRYPT_PREFER; rule <= ENCRYPT_ALL; rule += 2) {
 		begin(ENCRYPT_OFF, 1);
@@ -493,7 +497,7 @@ TEST(a_may_pair_begins_anew_when_the_peer_has_rebooted)
 		CHECK_INT(way_of(PEER).sealed, rule == ENCRYPT_ALL);
 		move_to(TRANSPORT_WG);
 		CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
-		door_done(&door);
+		harness_done(&harness);
 	}
 }
 
@@ -505,19 +509,19 @@ TEST(what_the_kernel_refused_is_not_claimed)
 	struct transport_facts facts;
 
 	begin_move();
-	kernel.serial = door.forward.serial;
-	kernel.refused_hops[0] = nexthops_hop_of(&door.core->route.forwarding.nexthops, &other);
-	door_step(&door, event);
+	kernel.serial = harness.forward.serial;
+	kernel.refused_hops[0] = nexthops_hop_of(&harness.core->route.forwarding.nexthops, &other);
+	harness_step(&harness, event);
 	CHECK_INT(probe(TRANSPORT_WG).type, DATAGRAM_ANSWER);
 	kernel.refused_hops[1] = way_of(PEER).hop;
-	door_step(&door, event);
+	harness_step(&harness, event);
 	CHECK_INT(probe(TRANSPORT_WG).type, 0);
-	door_wait(&door, PATIENCE);
+	harness_wait(&harness, PATIENCE);
 	strcpy(kernel.no_table, "refused");
-	door_step(&door, event);
-	transports_facts(&door.core->route, &peer, &facts);
+	harness_step(&harness, event);
+	transports_facts(&harness.core->route, &peer, &facts);
 	CHECK(way_of(PEER).sealed && !facts.sealed && facts.blocker == BLOCKER_OWN_KERNEL);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_cut_pair_returns_only_after_an_answer)
@@ -529,10 +533,10 @@ TEST(a_cut_pair_returns_only_after_an_answer)
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
 	pass_with_kernel(2 * PATIENCE);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).standby &&
-	      door.forward.wg[0].wanted);
+	      harness.forward.wg[0].wanted);
 	answer(TRANSPORT_TUNNEL, TRANSPORT_TUNNEL);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_record_without_probes_must_last)
@@ -546,7 +550,7 @@ TEST(a_record_without_probes_must_last)
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_WG);
 	pass_with_kernel(10000);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_refused_table_blames_no_peer_and_breaks_no_seal)
@@ -556,15 +560,18 @@ TEST(a_refused_table_blames_no_peer_and_breaks_no_seal)
 	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
 
 	begin_move();
-	door_step(&door, event);
-	door_wait(&door, 20000);
+	harness_step(&harness, event);
+	harness_wait(&harness, 20000);
 	CHECK(pair_of(PEER)->n_probes <= 3);
-	CHECK(hint_has(door_ask(&door, REQUEST_STATUS, "").status->faults[0], door.settings.name));
-	CHECK(hint_has(door_ask(&door, REQUEST_STATUS, "").status->faults[0], "weftctl doctor"));
+	CHECK(hint_has(harness_request(&harness, REQUEST_STATUS, "").status->faults[0],
+		       harness.settings.name));
+	CHECK(hint_has(harness_request(&harness, REQUEST_STATUS, "").status->faults[0],
+		       "weftctl doctor"));
 	move_to(TRANSPORT_WG);
 	restart_with_route(&route, PEER);
-	door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
-	door_step(&door, event);
+	harness_receive_ledger(&harness, harness_accept(&harness, harness_hello(&harness, OTHER)),
+			       0);
+	harness_step(&harness, event);
 	CHECK_UINT(status().pairs.in_state[PAIR_IS_ENCRYPTED], 1);
-	door_done(&door);
+	harness_done(&harness);
 }

@@ -3,39 +3,39 @@
 #include "core/private.h"
 
 #include "base/array.h"
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
-static struct door door;
+static struct harness harness;
 static uint32_t conns[2];
 
 static void wait_s(int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
-		door_wait(&door, 1000);
-		door_hear(&door, conns[0], &(struct message){ .type = MESSAGE_PING });
-		door_hear(&door, conns[1], &(struct message){ .type = MESSAGE_PING });
+		harness_wait(&harness, 1000);
+		harness_receive(&harness, conns[0], &(struct message){ .type = MESSAGE_PING });
+		harness_receive(&harness, conns[1], &(struct message){ .type = MESSAGE_PING });
 	}
 }
 
 static void start_alone(void)
 {
-	door_init_alone(&door);
-	door_start(&door);
-	door_wait(&door, 10000);
+	harness_init_alone(&harness);
+	harness_start(&harness);
+	harness_wait(&harness, 10000);
 }
 
 static void start_three(void)
 {
 	start_alone();
 	for (unsigned i = 0; i < 2; i++) {
-		conns[i] = door_join(&door, 6 + i);
-		door_tell(&door, conns[i], door_member_of(6 + i, 1, 1));
+		conns[i] = harness_join(&harness, 6 + i);
+		harness_receive_member(&harness, conns[i], member_update_of(6 + i, 1, 1));
 	}
 }
 
 static const struct status_report *status(void)
 {
-	return door_ask(&door, REQUEST_STATUS, "").status;
+	return harness_request(&harness, REQUEST_STATUS, "").status;
 }
 
 static void check_verdict(const char *health, const char *sentence)
@@ -48,31 +48,31 @@ static void suspect(unsigned number)
 {
 	struct uid uid = uid_of(number);
 
-	REQUIRE(suspicions_make(&door.core->member,
-				members_find(&door.core->member.members, &uid)));
+	REQUIRE(suspicions_make(&harness.core->member,
+				members_find(&harness.core->member.members, &uid)));
 }
 
 /* As if probes had found this. */
 static struct path *set_path(unsigned number, enum path_state state, int64_t age_ms)
 {
 	struct uid uid = uid_of(number);
-	struct path *path = paths_find(&door.core->route.paths, &uid);
+	struct path *path = paths_find(&harness.core->route.paths, &uid);
 
-	path = path ? path : paths_add(&door.core->route, &uid, 0);
+	path = path ? path : paths_add(&harness.core->route, &uid, 0);
 	path->state = state;
-	path->since = (struct instant){ door.now.ms - age_ms };
+	path->since = (struct instant){ harness.now.ms - age_ms };
 	path->due = instant_never();
 	return path;
 }
 
 TEST(a_node_without_a_cluster_says_so_first)
 {
-	door_init(&door);
-	door_start(&door);
+	harness_init(&harness);
+	harness_start(&harness);
 	check_verdict("broken", "node-5 cannot serve new pods");
-	CHECK(door.answer.status->detail[0]);
-	CHECK_STR(door.answer.status->verdict.why, door.answer.status->detail);
-	door_done(&door);
+	CHECK(harness.answer.status->detail[0]);
+	CHECK_STR(harness.answer.status->verdict.why, harness.answer.status->detail);
+	harness_done(&harness);
 }
 
 TEST(all_is_well_only_after_the_paths_are_measured)
@@ -84,9 +84,9 @@ TEST(all_is_well_only_after_the_paths_are_measured)
 	check_verdict("unsure", "node-5 is ready, and still measures 1 path");
 	wait_s(30);
 	check_verdict("well", "nothing is broken on 3 nodes, but any host can join (auth=NONE)");
-	(void)door_join(&door, 8);
+	(void)harness_join(&harness, 8);
 	check_verdict("unsure", "node-8 has not been heard of");
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_node_that_is_down_is_named_with_its_time)
@@ -95,7 +95,7 @@ TEST(a_node_that_is_down_is_named_with_its_time)
 
 	start_three();
 	wait_s(120);
-	since_s = (uint64_t)door.core->node.out.minute * 60;
+	since_s = (uint64_t)harness.core->node.out.minute * 60;
 	suspect(7);
 	check_verdict("unsure", "node-7 does not answer");
 	CHECK(strstr(status()->verdict.next, "firewall"));
@@ -109,10 +109,10 @@ TEST(a_node_that_is_down_is_named_with_its_time)
 	suspect(6);
 	wait_s(5);
 	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
-	door_tell(&door, conns[0], door_member_of(6, 1, 2));
-	door_tell(&door, conns[1], door_member_of(7, 1, 2));
+	harness_receive_member(&harness, conns[0], member_update_of(6, 1, 2));
+	harness_receive_member(&harness, conns[1], member_update_of(7, 1, 2));
 	CHECK_UINT(status()->n_faults, 0);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(silence_that_lasts_is_a_fault)
@@ -123,24 +123,24 @@ TEST(silence_that_lasts_is_a_fault)
 	check_verdict("unsure", "node-6 does not answer");
 	(void)set_path(6, PATH_SILENT, 30000);
 	check_verdict("broken", "node-6 does not answer");
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_node_without_links_is_not_well_though_its_probes_pass)
 {
 	start_three();
 	wait_s(60);
-	door_close(&door, conns[0]);
-	door_close(&door, conns[1]);
+	harness_close(&harness, conns[0]);
+	harness_close(&harness, conns[1]);
 	check_verdict("unsure", "node-5 has no connection to another node");
-	door_wait(&door, 9000);
+	harness_wait(&harness, 9000);
 	CHECK_STR(health_state_name(status()->health), "unsure");
-	door_wait(&door, 1000);
+	harness_wait(&harness, 1000);
 	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
-	door_done(&door);
+	harness_done(&harness);
 }
 
-TEST(a_unreachable_path_comes_before_a_node_that_is_down)
+TEST(an_unreachable_path_comes_before_a_node_that_is_down)
 {
 	start_three();
 	suspect(7);
@@ -151,7 +151,7 @@ TEST(a_unreachable_path_comes_before_a_node_that_is_down)
 					   "'weftctl trace node-6 node-5' on node-6");
 	REQUIRE(status()->n_faults == 2);
 	CHECK_STR(fault_code_name(status()->faults[1].kind), "down");
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_wrong_secret_has_its_own_code)
@@ -159,17 +159,18 @@ TEST(a_wrong_secret_has_its_own_code)
 	struct endpoint peer = endpoint_of(6);
 
 	start_alone();
-	dial_configured(&door.core->member.dial, 1, &peer);
-	door_wait(&door, 1000);
-	REQUIRE(door.n_dials > 0);
-	door_step(&door, (struct event){ .type = EVENT_CONN_CLOSED,
-					 .conn = { .conn = door.dials[door.n_dials - 1].conn,
-						   .reason = "any words",
-						   .fault = CONN_FAULT_WRONG_KEY } });
+	dial_configured(&harness.core->member.dial, 1, &peer);
+	harness_wait(&harness, 1000);
+	REQUIRE(harness.n_dials > 0);
+	harness_step(&harness,
+		     (struct event){ .type = EVENT_CONN_CLOSED,
+				     .conn = { .conn = harness.dials[harness.n_dials - 1].conn,
+					       .reason = "any words",
+					       .fault = CONN_FAULT_WRONG_KEY } });
 	REQUIRE(status()->n_targets == 1);
 	CHECK_INT(status()->targets[0].state, TARGET_WRONG_SECRET);
 	CHECK_INT(status()->verdict.kind, FAULT_WRONG_SECRET);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_node_that_its_peers_refuse_is_not_well)
@@ -177,18 +178,18 @@ TEST(a_node_that_its_peers_refuse_is_not_well)
 	struct endpoint peers[] = { endpoint_of(6), endpoint_of(7) }, stranger = endpoint_of(8);
 
 	start_alone();
-	dial_configured(&door.core->member.dial, 2, peers);
-	dial_mismatched(&door.core->member, &stranger, "its --range differs");
+	dial_configured(&harness.core->member.dial, 2, peers);
+	dial_mismatched(&harness.core->member, &stranger, "its --range differs");
 	CHECK_STR(health_state_name(status()->health), "well");
-	dial_mismatched(&door.core->member, &peers[0], "its secret differs");
+	dial_mismatched(&harness.core->member, &peers[0], "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6");
 	CHECK_STR(status()->verdict.why, "192.0.2.6 refuses: its secret differs");
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'");
-	dial_mismatched(&door.core->member, &peers[1], "its secret differs");
+	dial_mismatched(&harness.core->member, &peers[1], "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6 and 1 more");
-	(void)door_join(&door, 9);
+	(void)harness_join(&harness, 9);
 	CHECK_UINT(status()->n_faults, 0);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_node_that_is_off_for_long_is_a_warning)
@@ -201,7 +202,7 @@ TEST(a_node_that_is_off_for_long_is_a_warning)
 	wait_s(1);
 	CHECK_INT(status()->health, HEALTH_WELL);
 	CHECK_INT(status()->verdict.kind, FAULT_OFF);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(a_cause_comes_before_its_symptom_and_is_announced)
@@ -213,14 +214,14 @@ TEST(a_cause_comes_before_its_symptom_and_is_announced)
 	wait_s(60);
 	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
 	CHECK(strstr(status()->verdict.next, "cause unknown"));
-	door_step(&door, (struct event){ .type = EVENT_HOST, .host = { 1, &rule } });
+	harness_step(&harness, (struct event){ .type = EVENT_HOST, .host = { 1, &rule } });
 	CHECK_STR(status()->verdict.next, "run 'ip rule del pref 5'");
 	wait_s(5);
-	CHECK_UINT(door.core->route.paths.announced[0].cause, FAULT_IP_RULE);
-	door_step(&door, (struct event){ .type = EVENT_HOST });
+	CHECK_UINT(harness.core->route.paths.announced[0].cause, FAULT_IP_RULE);
+	harness_step(&harness, (struct event){ .type = EVENT_HOST });
 	wait_s(3);
-	CHECK_UINT(door.core->route.paths.cause.cause, FAULT_NONE);
-	door_done(&door);
+	CHECK_UINT(harness.core->route.paths.cause.cause, FAULT_NONE);
+	harness_done(&harness);
 }
 
 TEST(a_stranger_with_another_secret_breaks_nothing)
@@ -230,15 +231,15 @@ TEST(a_stranger_with_another_secret_breaks_nothing)
 
 	start_three();
 	wait_s(60);
-	door_step(&door, event);
+	harness_step(&harness, event);
 	event.type = EVENT_CONN_CLOSED;
 	event.conn.fault = CONN_FAULT_WRONG_KEY;
-	door_step(&door, event);
+	harness_step(&harness, event);
 	CHECK_INT(status()->verdict.kind, FAULT_WRONG_SECRET);
 	CHECK_INT(status()->health, HEALTH_WELL);
 	wait_s(30);
 	CHECK_INT(status()->verdict.kind, FAULT_NONE);
-	door_done(&door);
+	harness_done(&harness);
 }
 
 TEST(each_hint_fits_the_place_where_it_is_read)
@@ -262,14 +263,14 @@ TEST(the_old_key_of_a_reinstalled_machine_is_no_fault)
 	struct hello hello;
 
 	start_three();
-	door_close(&door, conns[1]);
+	harness_close(&harness, conns[1]);
 	suspect(7);
 	wait_s(20);
 	check_verdict("broken", "node-7 is down");
-	hello = door_hello_of(&door, 8);
+	hello = harness_hello(&harness, 8);
 	strcpy(hello.name, "node-7");
-	door_hear(&door, door_accept(&door, hello), &message);
+	harness_receive(&harness, harness_accept(&harness, hello), &message);
 	CHECK_UINT(status()->n_faults, 0);
-	CHECK(warns(&door, "was replaced"));
-	door_done(&door);
+	CHECK(warns(&harness, "was replaced"));
+	harness_done(&harness);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What status says of each state of a pair. The pair is planted, and the core takes no step. */
 #include "core/private.h"
-#include "neighbours.h"
+#include "lib/neighbours.h"
 
 enum { LONG_UNANSWERED = 100 };
 
-static struct door door;
+static struct harness harness;
 
 static void check_pair(struct pair pair, enum pair_state state, const char *health,
 		       const char *words)
@@ -13,26 +13,27 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 	const struct status_report *report;
 	struct transports before;
 
-	door_init_alone(&door);
-	door_start(&door);
-	door_wait(&door, 10000);
-	door_tell(&door, door_join(&door, 6), door_member_of(6, 1, 1));
-	before = door.core->route.transports;
+	harness_init_alone(&harness);
+	harness_start(&harness);
+	harness_wait(&harness, 10000);
+	harness_receive_member(&harness, harness_join(&harness, 6), member_update_of(6, 1, 1));
+	before = harness.core->route.transports;
 	pair.uid = uid_of(6);
 	pair.heard = true;
-	paths_add(&door.core->route, &pair.uid, 0)->state = PATH_REACHABLE;
-	door.core->node.settings.wg_ports[0] = 6786;
-	door.core->node.settings.wg_ports[1] = 6788;
-	door.core->route.transports = (struct transports){ .n = 1, .pairs = &pair, .shown = true };
-	report = report_gather(&door.core->status, &(struct request){ .type = REQUEST_STATUS });
+	paths_add(&harness.core->route, &pair.uid, 0)->state = PATH_REACHABLE;
+	harness.core->node.settings.wg_ports[0] = 6786;
+	harness.core->node.settings.wg_ports[1] = 6788;
+	harness.core->route.transports =
+		(struct transports){ .n = 1, .pairs = &pair, .shown = true };
+	report = report_gather(&harness.core->status, &(struct request){ .type = REQUEST_STATUS });
 	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
 	CHECK_STR(health_state_name(report->health), health);
 	if (!CHECK(strstr(report->verdict.what, words) ||
 		   (report->n_warnings &&
 		    strstr(report->warnings[report->n_warnings - 1].text, words))))
 		printf("  '%s' is not in: %s\n", words, report->verdict.what);
-	door.core->route.transports = before;
-	door_done(&door);
+	harness.core->route.transports = before;
+	harness_done(&harness);
 }
 
 TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)

@@ -5,7 +5,7 @@
 #include <linux/rtnetlink.h>
 #include <sys/socket.h>
 
-#include "check.h"
+#include "lib/check.h"
 
 struct links_request {
 	struct nlmsghdr header;

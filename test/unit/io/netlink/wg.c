@@ -2,7 +2,7 @@
 /* The size of a message. The kernel refuses each, because it names no family; test/vm has more. */
 #include "io/netlink/netlink.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 enum { ENTRIES = 2000, LONE_PREFIX6_BYTES = 84 };
 

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "io_fixture.h"
+#include "lib/io_fixture.h"
 
 static void put(const char *dir, const char *name, const char *text)
 {

@@ -8,13 +8,13 @@
 #include <sys/un.h>
 
 #include "base/array.h"
-#include "local_world.h"
+#include "lib/unix_world.h"
 
 enum { CROWD = LOCAL_CLIENTS_MAX + 5 };
 
 static void world_init(struct world *w)
 {
-	world_open(w, (struct local_address){ 0 });
+	unix_world_open(w, (struct local_address){ 0 });
 }
 
 static bool one_gone(const struct world *w)
@@ -109,7 +109,7 @@ TEST(question_and_answer)
 	CHECK_MEM(answer, "nobody", 6);
 	CHECK_UINT(w.gone, 0);
 	close(fd);
-	world_done(&w);
+	unix_world_done(&w);
 	CHECK(access(w.path, F_OK) < 0);
 }
 
@@ -132,7 +132,7 @@ TEST(question_in_pieces)
 	CHECK_UINT(hear(&w, fd, answer, sizeof(answer)), 5);
 	CHECK_MEM(answer, "hello", 5);
 	close(fd);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 struct speech {
@@ -197,7 +197,7 @@ TEST(large_ones)
 		uv_run(&w.fixture.loop.uv, UV_RUN_ONCE);
 	CHECK_UINT(listening.len, QUESTION_MAX);
 	close(speech.fd);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 TEST(descriptors_come_along)
@@ -227,7 +227,7 @@ TEST(descriptors_come_along)
 	close(sent[0]);
 	close(sent[1]);
 	close(fd);
-	world_done(&w);
+	unix_world_done(&w);
 	CHECK_UINT(fixture_open_fds(), before);
 }
 
@@ -258,7 +258,7 @@ TEST(surplus_descriptors_are_closed)
 		CHECK_STR(w.why, "more than two file descriptors");
 		CHECK_UINT(w.asked, 0);
 		close(fd);
-		world_done(&w);
+		unix_world_done(&w);
 		CHECK_UINT(fixture_open_fds(), before);
 	}
 }
@@ -278,11 +278,11 @@ TEST(leaving_is_noticed)
 	CHECK_UINT(w.left, w.client);
 	local_server_answer(&w.server, w.client, (struct bytes){ 0 });
 	CHECK_UINT(w.refused, 0);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 /* The server was stopped or busy meanwhile: the owner decides about complete requests. */
-TEST(who_left_before_is_heard)
+TEST(a_client_that_left_early_is_still_read)
 {
 	struct world w;
 	int fds[LOCAL_FDS_MAX], fd;
@@ -298,11 +298,11 @@ TEST(who_left_before_is_heard)
 	wait_until(&w, one_gone);
 	CHECK_UINT(w.left, w.client);
 	CHECK_UINT(w.refused, 0);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 /* At once, before the loop has heard of it. */
-TEST(descriptors_of_who_left_are_of_no_use)
+TEST(descriptors_of_a_client_that_left_are_unusable)
 {
 	int fds[LOCAL_FDS_MAX], fd;
 	struct world w;
@@ -316,7 +316,7 @@ TEST(descriptors_of_who_left_are_of_no_use)
 	close(fd);
 	CHECK(!local_server_fds(&w.server, w.client, fds, &n));
 	wait_until(&w, one_gone);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 TEST(broken_questions_are_refused)
@@ -343,7 +343,7 @@ TEST(broken_questions_are_refused)
 		close(fd);
 	}
 	CHECK_UINT(w.asked, 0);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 TEST(silent_ones_are_closed)
@@ -360,7 +360,7 @@ TEST(silent_ones_are_closed)
 	CHECK_STR(w.why, "no complete request in time");
 	CHECK_INT(recv(fd, buf, sizeof(buf), 0), 0);
 	close(fd);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 /* A client that never reads its answer. */
@@ -381,7 +381,7 @@ TEST(answers_are_not_kept_for_ever)
 	CHECK_STR(w.why, "it did not read the answer in time");
 	CHECK_UINT(w.gone, 0);
 	close(fd);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 static bool all_places_taken(const struct world *w)
@@ -415,7 +415,7 @@ TEST(crowd_waits)
 	CHECK_UINT(w.gone, CROWD - LOCAL_CLIENTS_MAX);
 	for (int i = CROWD - LOCAL_CLIENTS_MAX; i < CROWD; i++)
 		close(fds[i]);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 /* Any process on the host may open connections over HTTP, and a probe must still get its answer. */
@@ -441,7 +441,7 @@ TEST(silence_keeps_no_place)
 	for (int i = 0; i < CROWD; i++)
 		close(fds[i]);
 	close(fd);
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 /* A name that an agent left when it was killed is taken over; anything else stays. */
@@ -474,5 +474,5 @@ TEST(stale_socket_is_replaced)
 		  -EEXIST);
 	CHECK(strstr(err.text, "another file is there") != NULL);
 	CHECK(access(address.sun_path, F_OK) == 0);
-	world_done(&w);
+	unix_world_done(&w);
 }

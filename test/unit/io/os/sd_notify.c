@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "io_fixture.h"
+#include "lib/io_fixture.h"
 
 /* Listens as a service manager does; '@' stands for the abstract namespace. */
 static int listen_at(const char *name)
@@ -35,7 +35,7 @@ static void hears(const char *name)
 	close(fd);
 }
 
-TEST(manager_is_told)
+TEST(the_manager_is_notified)
 {
 	char *dir = fixture_directory(), path[90], abstract[100];
 
@@ -46,7 +46,7 @@ TEST(manager_is_told)
 	fixture_remove(dir);
 }
 
-TEST(nobody_may_be_there)
+TEST(the_manager_may_be_absent)
 {
 	struct err err = { 0 };
 	char name[200];

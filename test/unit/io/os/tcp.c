@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 
 #include "base/xalloc.h"
-#include "io_fixture.h"
+#include "lib/io_fixture.h"
 
 /* One agent that listens and the sockets or conns of others, all in one loop. */
 struct world {
@@ -210,7 +210,7 @@ TEST(bytes_arrive)
 }
 
 /* The last message arrives although its sender hangs up at once and has not read its own input. */
-TEST(last_words_arrive)
+TEST(bytes_sent_before_a_hangup_arrive)
 {
 	struct world w;
 

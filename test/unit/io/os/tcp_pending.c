@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "io/os/tcp.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 /* The backlog only compares these. */
 static struct tcp_conn {

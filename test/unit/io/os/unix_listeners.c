@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 
-#include "local_world.h"
+#include "lib/unix_world.h"
 
 enum { GROUP = 6786, STRANGER = 65534 };
 
@@ -76,7 +76,7 @@ TEST(group_may_ask)
 	struct stat stat;
 	struct world w;
 
-	world_open(&w, (struct local_address){ .group = group });
+	unix_world_open(&w, (struct local_address){ .group = group });
 	w.answer_at_once = true;
 	REQUIRE(lstat(w.path, &stat) == 0);
 	CHECK_UINT(stat.st_mode & 0777, 0660);
@@ -89,7 +89,7 @@ TEST(group_may_ask)
 		REQUIRE(chmod(w.path, 0666) == 0);
 		CHECK_INT(may(&w, STRANGER), 'n');
 	}
-	world_done(&w);
+	unix_world_done(&w);
 }
 
 TEST(http_request_and_answer)
@@ -102,7 +102,7 @@ TEST(http_request_and_answer)
 	struct world w;
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	world_open(&w, place);
+	unix_world_open(&w, place);
 	REQUIRE(getsockname(w.server.fd, (struct sockaddr *)&at, &len) == 0);
 	REQUIRE(connect(fd, (struct sockaddr *)&at, sizeof(at)) == 0);
 	REQUIRE(send(fd, head, 10, 0) == 10);
@@ -116,5 +116,5 @@ TEST(http_request_and_answer)
 			    (struct bytes){ .data = (const uint8_t *)"HTTP", .len = 4 });
 	CHECK_INT(recv(fd, answer, sizeof(answer), MSG_WAITALL), 4);
 	close(fd);
-	world_done(&w);
+	unix_world_done(&w);
 }

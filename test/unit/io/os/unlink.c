@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "io_fixture.h"
+#include "lib/io_fixture.h"
 
 static const char *const names[] = { "identity", "node.log", "weft.sock" };
 
@@ -51,7 +51,7 @@ static void opened(struct directory *dir, char *path)
 	REQUIRE(directory_open(dir, path, &err) == 0);
 }
 
-TEST(ours_goes_with_what_became_of_it)
+TEST(our_file_goes_with_its_derived_files)
 {
 	static const char *const ours[] = { "identity", "identity.new", "node.log",
 					    "node.log.lost-1", "node.log.lost-4294967296" };

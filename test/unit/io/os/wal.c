@@ -11,7 +11,7 @@
 #include <sys/syscall.h>
 
 #include "base/array.h"
-#include "io_fixture.h"
+#include "lib/io_fixture.h"
 
 enum { MANY = 300 };
 

@@ -4,8 +4,8 @@
 #include "base/array.h"
 #include "base/xalloc.h"
 
-#include "check.h"
-#include "cni_configs.h"
+#include "lib/check.h"
+#include "lib/cni_configs.h"
 
 static struct pod_caps caps;
 static struct cni_problem problem;

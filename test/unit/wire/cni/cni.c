@@ -6,8 +6,8 @@
 #include "weft/limits.h"
 #include "wire/util/json.h"
 
-#include "check.h"
-#include "cni_configs.h"
+#include "lib/check.h"
+#include "lib/cni_configs.h"
 
 /* ---- environment */
 

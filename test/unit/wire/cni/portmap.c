@@ -6,8 +6,8 @@
 #include "base/text.h"
 #include "core/api/k8s_objects.h"
 
-#include "check.h"
-#include "cni_configs.h"
+#include "lib/check.h"
+#include "lib/cni_configs.h"
 
 static struct arena arena = { .limit = ARENA_UNLIMITED };
 

@@ -4,11 +4,11 @@
 
 #include "proto/local.pb-c.h"
 
-#include "check.h"
-#include "cni_configs.h"
-#include "protobuf.h"
+#include "lib/check.h"
+#include "lib/cni_configs.h"
+#include "lib/protobuf.h"
 
-struct talk {
+struct exchange {
 	uint8_t *room;
 	size_t room_len;
 	struct writer w;
@@ -19,45 +19,47 @@ struct talk {
 	Weft__Local__Answer *answer;
 };
 
-static void talk_begin(struct talk *talk)
+static void exchange_begin(struct exchange *exchange)
 {
-	*talk = (struct talk){ .room_len = LOCAL_REQUEST_MAX + 1000 };
-	talk->room = malloc(talk->room_len);
-	talk->w = writer_to(talk->room, talk->room_len);
-	arena_init(&talk->arena, ARENA_UNLIMITED);
+	*exchange = (struct exchange){ .room_len = LOCAL_REQUEST_MAX + 1000 };
+	exchange->room = malloc(exchange->room_len);
+	exchange->w = writer_to(exchange->room, exchange->room_len);
+	arena_init(&exchange->arena, ARENA_UNLIMITED);
 }
 
-static void talk_end(struct talk *talk)
+static void exchange_end(struct exchange *exchange)
 {
-	if (talk->answer)
-		weft__local__answer__free_unpacked(talk->answer, NULL);
-	arena_done(&talk->arena);
-	free(talk->room);
+	if (exchange->answer)
+		weft__local__answer__free_unpacked(exchange->answer, NULL);
+	arena_done(&exchange->arena);
+	free(exchange->room);
 }
 
-static int talk_decode(struct talk *talk)
+static int exchange_decode(struct exchange *exchange)
 {
-	REQUIRE(!talk->w.broken);
-	return local_request_decode(LOCAL_SOCKET_ROOT, writer_bytes(&talk->w), &talk->arena,
-				    &talk->request, &talk->answer_bytes, &talk->err);
+	REQUIRE(!exchange->w.broken);
+	return local_request_decode(LOCAL_SOCKET_ROOT, writer_bytes(&exchange->w), &exchange->arena,
+				    &exchange->request, &exchange->answer_bytes, &exchange->err);
 }
 
 /* The client's view of an answer. */
-static const Weft__Local__Answer *talk_read(struct talk *talk, struct bytes answer)
+static const Weft__Local__Answer *exchange_read(struct exchange *exchange, struct bytes answer)
 {
 	struct reader r = reader_of(answer);
 
 	REQUIRE(reader_be32(&r) == r.left);
-	if (talk->answer)
-		weft__local__answer__free_unpacked(talk->answer, NULL);
-	talk->answer = weft__local__answer__unpack(NULL, r.left, r.at);
-	REQUIRE(talk->answer);
-	return talk->answer;
+	if (exchange->answer)
+		weft__local__answer__free_unpacked(exchange->answer, NULL);
+	exchange->answer = weft__local__answer__unpack(NULL, r.left, r.at);
+	REQUIRE(exchange->answer);
+	return exchange->answer;
 }
 
-static const Weft__Local__Answer *talk_reply(struct talk *talk, const struct answer *answer)
+static const Weft__Local__Answer *exchange_reply(struct exchange *exchange,
+						 const struct answer *answer)
 {
-	return talk_read(talk, local_answer_encode(&talk->request, answer, &talk->arena));
+	return exchange_read(exchange,
+			     local_answer_encode(&exchange->request, answer, &exchange->arena));
 }
 
 struct call {
@@ -66,7 +68,7 @@ struct call {
 };
 
 /* Begins with this call. */
-static int talk_call(struct talk *talk, const struct call *call)
+static int exchange_call(struct exchange *exchange, const struct call *call)
 {
 	uint8_t room[4096];
 	struct writer cni = writer_to(room, sizeof(room));
@@ -79,10 +81,10 @@ static int talk_call(struct talk *talk, const struct call *call)
 	pb_string(&cni, 6, call->config);
 	pb_fixed64(&cni, 7, 0x1122334455667788);
 	pb_number(&cni, 8, call->plain);
-	talk_begin(talk);
-	pb_number(&talk->w, 1, 1);
-	pb_message(&talk->w, 10, &cni);
-	return talk_decode(talk);
+	exchange_begin(exchange);
+	pb_number(&exchange->w, 1, 1);
+	pb_message(&exchange->w, 10, &cni);
+	return exchange_decode(exchange);
 }
 
 static const struct call add_call = { "ADD",
@@ -95,18 +97,18 @@ static const struct call add_call = { "ADD",
 
 TEST(add_is_decoded)
 {
-	struct talk talk;
+	struct exchange exchange;
 
-	CHECK_INT(talk_call(&talk, &add_call), 0);
-	CHECK_INT(talk.request.request.type, REQUEST_ADD);
-	CHECK_STR(talk.request.request.pod.container_id, "abc123");
-	CHECK_STR(talk.request.request.pod.netns, "/var/run/netns/cni-1");
-	CHECK_STR(talk.request.request.pod.ifname, "eth0");
-	CHECK_STR(talk.request.request.pod.pod, "default/web");
-	CHECK_UINT(talk.request.request.pod.number, 0x1122334455667788);
-	CHECK_STR(talk.request.cni_version, "1.0.0");
-	CHECK(talk.request.wants_fds && !talk.request.plain);
-	talk_end(&talk);
+	CHECK_INT(exchange_call(&exchange, &add_call), 0);
+	CHECK_INT(exchange.request.request.type, REQUEST_ADD);
+	CHECK_STR(exchange.request.request.pod.container_id, "abc123");
+	CHECK_STR(exchange.request.request.pod.netns, "/var/run/netns/cni-1");
+	CHECK_STR(exchange.request.request.pod.ifname, "eth0");
+	CHECK_STR(exchange.request.request.pod.pod, "default/web");
+	CHECK_UINT(exchange.request.request.pod.number, 0x1122334455667788);
+	CHECK_STR(exchange.request.cni_version, "1.0.0");
+	CHECK(exchange.request.wants_fds && !exchange.request.plain);
+	exchange_end(&exchange);
 }
 
 static struct answer good_answer(void)
@@ -122,10 +124,10 @@ TEST(add_is_answered)
 {
 	struct answer answer = good_answer();
 	const Weft__Local__Answer *read;
-	struct talk talk;
+	struct exchange exchange;
 
-	REQUIRE(talk_call(&talk, &add_call) == 0);
-	read = talk_reply(&talk, &answer);
+	REQUIRE(exchange_call(&exchange, &add_call) == 0);
+	read = exchange_reply(&exchange, &answer);
 	CHECK_UINT(read->version, 1);
 	CHECK_INT(read->exit_code, 0);
 	CHECK(read->output.len > 2 && read->output.data[read->output.len - 1] == '\n');
@@ -133,7 +135,7 @@ TEST(add_is_answered)
 	CHECK(memmem(read->output.data, read->output.len, "\"sandbox\":\"/var/run/netns/cni-1\"",
 		     32));
 	CHECK(!read->pod && !read->status);
-	talk_end(&talk);
+	exchange_end(&exchange);
 }
 
 TEST(plain_add_is_answered_with_a_pod)
@@ -141,13 +143,13 @@ TEST(plain_add_is_answered_with_a_pod)
 	struct call call = add_call;
 	struct answer answer = good_answer();
 	const Weft__Local__Answer *read;
-	struct talk talk;
+	struct exchange exchange;
 
 	call.plain = true;
 	call.config = "";
-	REQUIRE(talk_call(&talk, &call) == 0);
-	CHECK(talk.request.plain && talk.request.wants_fds);
-	read = talk_reply(&talk, &answer);
+	REQUIRE(exchange_call(&exchange, &call) == 0);
+	CHECK(exchange.request.plain && exchange.request.wants_fds);
+	read = exchange_reply(&exchange, &answer);
 	CHECK_INT(read->exit_code, 0);
 	REQUIRE(read->pod);
 	CHECK_STR(read->pod->ip, "10.32.0.2");
@@ -158,7 +160,7 @@ TEST(plain_add_is_answered_with_a_pod)
 	CHECK_STR(read->pod->netns, "/var/run/netns/cni-1");
 	CHECK_UINT(read->pod->mtu, 1450);
 	CHECK_UINT(read->output.len, 0);
-	talk_end(&talk);
+	exchange_end(&exchange);
 }
 
 static void expect_output(const Weft__Local__Answer *read, const char *output)
@@ -175,18 +177,18 @@ static void expect_output(const Weft__Local__Answer *read, const char *output)
 static void add_is_refused(const struct answer *answer, const char *output, const char *error)
 {
 	const Weft__Local__Answer *read;
-	struct talk talk;
+	struct exchange exchange;
 
-	REQUIRE(talk_call(&talk, &add_call) == 0);
-	read = talk_reply(&talk, answer);
+	REQUIRE(exchange_call(&exchange, &add_call) == 0);
+	read = exchange_reply(&exchange, answer);
 	CHECK_INT(read->exit_code, 1);
 	expect_output(read, output);
-	talk.request.plain = true;
-	read = talk_reply(&talk, answer);
+	exchange.request.plain = true;
+	read = exchange_reply(&exchange, answer);
 	CHECK_INT(read->exit_code, 1);
 	CHECK_STR(read->error, error);
 	CHECK_UINT(read->output.len, 0);
-	talk_end(&talk);
+	exchange_end(&exchange);
 }
 
 TEST(refusals_take_the_clients_form)
@@ -213,22 +215,22 @@ TEST(del_is_careful_with_words)
 				 .text = "link: not found",
 				 .details = "No such file or directory" };
 	const Weft__Local__Answer *read;
-	struct talk talk;
+	struct exchange exchange;
 
 	call.command = "DEL";
 	call.netns = "";
 	call.config = containerd_del;
-	CHECK_INT(talk_call(&talk, &call), 0);
-	CHECK_INT(talk.request.request.type, REQUEST_DEL);
-	CHECK(!talk.request.wants_fds);
-	read = talk_reply(&talk, &answer);
+	CHECK_INT(exchange_call(&exchange, &call), 0);
+	CHECK_INT(exchange.request.request.type, REQUEST_DEL);
+	CHECK(!exchange.request.wants_fds);
+	read = exchange_reply(&exchange, &answer);
 	expect_output(read, "{\"cniVersion\":\"0.4.0\",\"code\":100,\"msg\":\"link: missing\","
 			    "\"details\":\"the path is missing\"}\n");
 	answer = (struct answer){ 0 };
-	read = talk_reply(&talk, &answer);
+	read = exchange_reply(&exchange, &answer);
 	CHECK_INT(read->exit_code, 0);
 	CHECK_UINT(read->output.len, 0);
-	talk_end(&talk);
+	exchange_end(&exchange);
 }
 
 /* DEL of what ADD refuses is done already: an error would keep the pod for ever. */
@@ -236,7 +238,7 @@ TEST(del_of_the_impossible_succeeds)
 {
 	struct call call = add_call;
 	char id[CONTAINER_ID_MAX + 10], path[NETNS_PATH_MAX + 10];
-	struct talk talk;
+	struct exchange exchange;
 
 	memset(id, 'a', sizeof(id) - 1);
 	id[sizeof(id) - 1] = '\0';
@@ -245,31 +247,31 @@ TEST(del_of_the_impossible_succeeds)
 	call.command = "DEL";
 	call.container_id = id;
 	call.netns = path;
-	CHECK(talk_call(&talk, &call) != 0);
-	CHECK_INT(talk.err.code, 0);
-	CHECK_INT(talk_read(&talk, talk.answer_bytes)->exit_code, 0);
-	talk_end(&talk);
+	CHECK(exchange_call(&exchange, &call) != 0);
+	CHECK_INT(exchange.err.code, 0);
+	CHECK_INT(exchange_read(&exchange, exchange.answer_bytes)->exit_code, 0);
+	exchange_end(&exchange);
 
 	call.container_id = "a";
-	CHECK_INT(talk_call(&talk, &call), 0);
-	CHECK_STR(talk.request.request.pod.netns, "");
-	talk_end(&talk);
+	CHECK_INT(exchange_call(&exchange, &call), 0);
+	CHECK_STR(exchange.request.request.pod.netns, "");
+	exchange_end(&exchange);
 }
 
 static void refused(const struct call *call, const char *output, const char *why)
 {
 	const Weft__Local__Answer *read;
-	struct talk talk;
+	struct exchange exchange;
 
-	CHECK(talk_call(&talk, call) < 0);
-	CHECK_STR(talk.err.text, why);
-	read = talk_read(&talk, talk.answer_bytes);
+	CHECK(exchange_call(&exchange, call) < 0);
+	CHECK_STR(exchange.err.text, why);
+	read = exchange_read(&exchange, exchange.answer_bytes);
 	CHECK_INT(read->exit_code, 1);
 	if (call->plain)
 		CHECK_STR(read->error, output);
 	else
 		expect_output(read, output);
-	talk_end(&talk);
+	exchange_end(&exchange);
 }
 
 TEST(bad_calls_are_refused)
@@ -309,24 +311,24 @@ TEST(bad_calls_are_refused)
 TEST(del_may_name_an_address)
 {
 	struct call call = add_call;
-	struct talk talk;
+	struct exchange exchange;
 
 	call.command = "DEL";
 	call.args = "IP=fd00::9";
-	CHECK_INT(talk_call(&talk, &call), 0);
-	talk_end(&talk);
+	CHECK_INT(exchange_call(&exchange, &call), 0);
+	exchange_end(&exchange);
 }
 
-static void strangers_are_refused(struct talk *talk, const char *error)
+static void strangers_are_refused(struct exchange *exchange, const char *error)
 {
 	const Weft__Local__Answer *read;
 
-	CHECK(talk_decode(talk) < 0);
-	CHECK_STR(talk->err.text, error);
-	read = talk_read(talk, talk->answer_bytes);
+	CHECK(exchange_decode(exchange) < 0);
+	CHECK_STR(exchange->err.text, error);
+	read = exchange_read(exchange, exchange->answer_bytes);
 	CHECK_INT(read->exit_code, 1);
 	CHECK_STR(read->error, error);
-	talk_end(talk);
+	exchange_end(exchange);
 }
 
 TEST(unreadable_questions)
@@ -334,37 +336,38 @@ TEST(unreadable_questions)
 	char text[LOCAL_STRING_MAX + 1];
 	uint8_t room[LOCAL_STRING_MAX + 100];
 	struct writer inner = writer_to(room, sizeof(room));
-	struct talk talk;
+	struct exchange exchange;
 
-	talk_begin(&talk);
+	exchange_begin(&exchange);
 	strangers_are_refused(
-		&talk, "this agent does not know the request; agent and client should have the "
-		       "same version");
-	talk_begin(&talk);
-	pb_number(&talk.w, 1, 2);
-	pb_bytes(&talk.w, 77, NULL, 0); /* from the future */
+		&exchange, "this agent does not know the request; agent and client should have the "
+			   "same version");
+	exchange_begin(&exchange);
+	pb_number(&exchange.w, 1, 2);
+	pb_bytes(&exchange.w, 77, NULL, 0); /* from the future */
 	strangers_are_refused(
-		&talk, "this agent does not know the request; agent and client should have the "
-		       "same version");
-	talk_begin(&talk);
-	pb_tag(&talk.w, 10, 2);
-	strangers_are_refused(&talk,
+		&exchange, "this agent does not know the request; agent and client should have the "
+			   "same version");
+	exchange_begin(&exchange);
+	pb_tag(&exchange.w, 10, 2);
+	strangers_are_refused(&exchange,
 			      "the request cannot be read; Request.cni reaches beyond the end");
-	talk_begin(&talk);
+	exchange_begin(&exchange);
 	pb_bytes(&inner, 2, "a\0b", 3);
-	pb_message(&talk.w, 10, &inner);
+	pb_message(&exchange.w, 10, &inner);
 	strangers_are_refused(
-		&talk, "the request cannot be read; Cni.container_id has a control character");
-	talk_begin(&talk);
+		&exchange, "the request cannot be read; Cni.container_id has a control character");
+	exchange_begin(&exchange);
 	memset(text, 'a', sizeof(text));
 	inner = writer_to(room, sizeof(room));
 	pb_bytes(&inner, 5, text, sizeof(text));
-	pb_message(&talk.w, 10, &inner);
-	strangers_are_refused(&talk, "the request cannot be read; Cni.args is longer than 16384");
-	talk_begin(&talk);
-	talk.w.len = LOCAL_REQUEST_MAX + 1;
+	pb_message(&exchange.w, 10, &inner);
+	strangers_are_refused(&exchange,
+			      "the request cannot be read; Cni.args is longer than 16384");
+	exchange_begin(&exchange);
+	exchange.w.len = LOCAL_REQUEST_MAX + 1;
 	strangers_are_refused(
-		&talk,
+		&exchange,
 		"the request cannot be read; it has 4259841 bytes, at most 4259840 are allowed");
 }
 
@@ -372,7 +375,7 @@ TEST(unreadable_questions)
 TEST(odd_characters_are_not_unreadable)
 {
 	struct call call = add_call;
-	struct talk talk;
+	struct exchange exchange;
 
 	call.ifname = "eth\t0";
 	refused(&call,
@@ -383,9 +386,9 @@ TEST(odd_characters_are_not_unreadable)
 		"name for the interface");
 	call = add_call;
 	call.netns = "/run/netns/a\nb";
-	CHECK_INT(talk_call(&talk, &call), 0);
-	CHECK_STR(talk.request.request.pod.netns, "/run/netns/a\nb");
-	talk_end(&talk);
+	CHECK_INT(exchange_call(&exchange, &call), 0);
+	CHECK_STR(exchange.request.request.pod.netns, "/run/netns/a\nb");
+	exchange_end(&exchange);
 }
 
 /* One version apart during an upgrade: unknown fields are no reason to refuse. */
@@ -393,60 +396,62 @@ TEST(newer_clients_are_understood)
 {
 	uint8_t room[64];
 	struct writer ask = writer_to(room, sizeof(room));
-	struct talk talk;
+	struct exchange exchange;
 
 	pb_number(&ask, 1, 1);
 	pb_number(&ask, 3, 1);
 	pb_string(&ask, 50, "news");
-	talk_begin(&talk);
-	pb_number(&talk.w, 1, 9);
-	pb_message(&talk.w, 11, &ask);
-	pb_string(&talk.w, 60, "more news");
-	CHECK_INT(talk_decode(&talk), 0);
-	CHECK_INT(talk.request.request.type, REQUEST_STATUS);
-	CHECK(talk.request.asked.peers && !talk.request.asked.blocks && talk.request.asked.pods);
-	talk_end(&talk);
+	exchange_begin(&exchange);
+	pb_number(&exchange.w, 1, 9);
+	pb_message(&exchange.w, 11, &ask);
+	pb_string(&exchange.w, 60, "more news");
+	CHECK_INT(exchange_decode(&exchange), 0);
+	CHECK_INT(exchange.request.request.type, REQUEST_STATUS);
+	CHECK(exchange.request.asked.peers && !exchange.request.asked.blocks &&
+	      exchange.request.asked.pods);
+	exchange_end(&exchange);
 }
 
-TEST(leaving_needs_a_word)
+TEST(leave_needs_a_confirmation)
 {
 	uint8_t room[8];
 	struct writer leave = writer_to(room, sizeof(room));
-	struct talk talk;
+	struct exchange exchange;
 
-	talk_begin(&talk);
-	pb_message(&talk.w, 12, &leave);
-	strangers_are_refused(&talk, "leaving was not confirmed; it gives up this node's addresses "
-				     "for good");
+	exchange_begin(&exchange);
+	pb_message(&exchange.w, 12, &leave);
+	strangers_are_refused(&exchange,
+			      "leaving was not confirmed; it gives up this node's addresses "
+			      "for good");
 	pb_number(&leave, 1, 1);
-	talk_begin(&talk);
-	pb_message(&talk.w, 12, &leave);
-	CHECK_INT(talk_decode(&talk), 0);
-	CHECK_INT(talk.request.request.type, REQUEST_LEAVE);
-	talk_end(&talk);
+	exchange_begin(&exchange);
+	pb_message(&exchange.w, 12, &leave);
+	CHECK_INT(exchange_decode(&exchange), 0);
+	CHECK_INT(exchange.request.request.type, REQUEST_LEAVE);
+	exchange_end(&exchange);
 }
 
 /* CFG7; `config` NULL: weftctl asks. */
 static void ask_status(const char *config, const char *refusal)
 {
 	const Weft__Local__Answer *read;
-	struct talk talk;
+	struct exchange exchange;
 	uint8_t room[200];
 	struct writer ask = writer_to(room, sizeof(room));
 
 	if (config)
 		pb_string(&ask, 4, config);
-	talk_begin(&talk);
-	pb_number(&talk.w, 1, 1);
-	pb_message(&talk.w, 11, &ask);
-	CHECK((talk_decode(&talk) == 0) == !refusal);
-	CHECK_INT(talk.request.request.type, REQUEST_STATUS);
+	exchange_begin(&exchange);
+	pb_number(&exchange.w, 1, 1);
+	pb_message(&exchange.w, 11, &ask);
+	CHECK((exchange_decode(&exchange) == 0) == !refusal);
+	CHECK_INT(exchange.request.request.type, REQUEST_STATUS);
 	if (refusal) {
-		read = talk_read(&talk, talk.answer_bytes);
+		read = exchange_read(&exchange, exchange.answer_bytes);
 		CHECK_INT(read->exit_code, 1);
 		expect_output(read, refusal);
 	}
-	talk_end(&talk);
+	exchange_end(&exchange);
 }
 
 TEST(status_is_of_newer_configurations)
@@ -463,18 +468,18 @@ TEST(status_is_answered)
 	struct status_report report = { .name = "node-1", .state = AGENT_IS_READY };
 	struct answer answer = { .status = &report };
 	const Weft__Local__Answer *read;
-	struct talk talk;
+	struct exchange exchange;
 
-	talk_begin(&talk);
-	talk.request.request.type = REQUEST_STATUS;
-	read = talk_reply(&talk, &answer);
+	exchange_begin(&exchange);
+	exchange.request.request.type = REQUEST_STATUS;
+	read = exchange_reply(&exchange, &answer);
 	REQUIRE(read->status);
 	CHECK_STR(read->status->name, "node-1");
 	CHECK_STR(agent_state_name(read->status->state), "ready");
 	answer.code = ANSWER_NOT_READY;
 	strcpy(answer.text, "not yet");
-	read = talk_reply(&talk, &answer);
+	read = exchange_reply(&exchange, &answer);
 	CHECK_STR(read->error, "not yet");
 	CHECK(!read->status);
-	talk_end(&talk);
+	exchange_end(&exchange);
 }

@@ -6,9 +6,9 @@
 #include "proto/local.pb-c.h"
 #include "wire/ctl/ctl.h"
 
-#include "check.h"
+#include "lib/check.h"
 
-struct talk {
+struct exchange {
 	struct arena arena;
 	struct local_request request;
 	struct bytes answer;
@@ -16,26 +16,26 @@ struct talk {
 	uint8_t room[1 << 17];
 };
 
-static int tell(struct talk *talk, enum local_socket door, Weft__Local__Request *from)
+static int tell(struct exchange *exchange, enum local_socket door, Weft__Local__Request *from)
 {
 	size_t len = weft__local__request__get_packed_size(from);
 
-	REQUIRE(len <= sizeof(talk->room));
-	weft__local__request__pack(from, talk->room);
-	arena_init(&talk->arena, ARENA_UNLIMITED);
-	talk->answer = (struct bytes){ 0 };
-	return local_request_decode(door, (struct bytes){ talk->room, len }, &talk->arena,
-				    &talk->request, &talk->answer, &talk->err);
+	REQUIRE(len <= sizeof(exchange->room));
+	weft__local__request__pack(from, exchange->room);
+	arena_init(&exchange->arena, ARENA_UNLIMITED);
+	exchange->answer = (struct bytes){ 0 };
+	return local_request_decode(door, (struct bytes){ exchange->room, len }, &exchange->arena,
+				    &exchange->request, &exchange->answer, &exchange->err);
 }
 
-static int tell_kube(struct talk *talk, Weft__Local__Kube *kube)
+static int tell_kube(struct exchange *exchange, Weft__Local__Kube *kube)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 
 	request.version = 1;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = kube;
-	return tell(talk, LOCAL_SOCKET_KUBE, &request);
+	return tell(exchange, LOCAL_SOCKET_KUBE, &request);
 }
 
 TEST(news_are_decoded)
@@ -44,7 +44,7 @@ TEST(news_are_decoded)
 	Weft__Local__KubeNode one = WEFT__LOCAL__KUBE_NODE__INIT,
 			      two = WEFT__LOCAL__KUBE_NODE__INIT, *nodes[] = { &one, &two };
 	const struct k8s_news *news;
-	struct talk talk;
+	struct exchange exchange;
 
 	one.name = (char *)"n1";
 	one.uid = (char *)"b9d5c1e2-0000-4000-8000-000000000001";
@@ -57,9 +57,9 @@ TEST(news_are_decoded)
 	kube.n_nodes = 2;
 	kube.nodes = nodes;
 	kube.trouble = (char *)"the API server is away";
-	REQUIRE(tell_kube(&talk, &kube) == 0);
-	CHECK_INT(talk.request.request.type, REQUEST_K8S);
-	news = talk.request.request.k8s;
+	REQUIRE(tell_kube(&exchange, &kube) == 0);
+	CHECK_INT(exchange.request.request.type, REQUEST_K8S);
+	news = exchange.request.request.k8s;
 	CHECK_UINT(news->nodes[0].ip6[0], 0xfd);
 	CHECK(news->list == 5 && news->first && news->last);
 	REQUIRE(news->n == 2);
@@ -68,15 +68,15 @@ TEST(news_are_decoded)
 	CHECK_UINT(news->nodes[0].ip, 0xc0000201);
 	CHECK(!news->nodes[0].gone && news->nodes[1].gone && news->nodes[1].ip == 0);
 	CHECK_STR(news->trouble, "the API server is away");
-	arena_done(&talk.arena);
+	arena_done(&exchange.arena);
 }
 
-static void refused(struct talk *talk, int result, const char *why)
+static void refused(struct exchange *exchange, int result, const char *why)
 {
 	CHECK_INT(result, -EINVAL);
-	CHECK(talk->answer.len > 0);
-	CHECK(strstr(talk->err.text, why) != NULL);
-	arena_done(&talk->arena);
+	CHECK(exchange->answer.len > 0);
+	CHECK(strstr(exchange->err.text, why) != NULL);
+	arena_done(&exchange->arena);
 }
 
 TEST(what_is_wrong_is_named)
@@ -85,87 +85,88 @@ TEST(what_is_wrong_is_named)
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
 	Weft__Local__KubeNode node = WEFT__LOCAL__KUBE_NODE__INIT, *nodes[] = { &node };
 	char uid[100];
-	struct talk talk;
+	struct exchange exchange;
 
 	kube.n_nodes = 1;
 	kube.nodes = nodes;
-	refused(&talk, tell_kube(&talk, &kube), "KubeNode.name");
+	refused(&exchange, tell_kube(&exchange, &kube), "KubeNode.name");
 	node.name = (char *)"n1";
 	node.address = (char *)"2001:db8::1";
-	refused(&talk, tell_kube(&talk, &kube), "2001:db8::1");
+	refused(&exchange, tell_kube(&exchange, &kube), "2001:db8::1");
 	node.address = (char *)"";
 	node.address6 = (char *)"192.0.2.1";
-	refused(&talk, tell_kube(&talk, &kube), "192.0.2.1");
+	refused(&exchange, tell_kube(&exchange, &kube), "192.0.2.1");
 	node.address6 = (char *)"";
 	memset(uid, 'x', sizeof(uid));
 	uid[99] = '\0';
 	node.uid = uid;
-	refused(&talk, tell_kube(&talk, &kube), "KubeNode.uid");
+	refused(&exchange, tell_kube(&exchange, &kube), "KubeNode.uid");
 	node.uid = (char *)"";
 	for (size_t i = 0; i < 300; i++)
 		many[i] = &node;
 	kube.n_nodes = 300;
 	kube.nodes = many;
-	refused(&talk, tell_kube(&talk, &kube), "nodes");
+	refused(&exchange, tell_kube(&exchange, &kube), "nodes");
 }
 
 TEST(the_secret_is_copied_and_bounded)
 {
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
 	uint8_t file[WEFT_SECRET_FILE_MAX + 1];
-	struct talk talk;
+	struct exchange exchange;
 
-	REQUIRE(tell_kube(&talk, &kube) == 0);
-	CHECK_UINT(talk.request.secret.len, 0);
-	arena_done(&talk.arena);
+	REQUIRE(tell_kube(&exchange, &kube) == 0);
+	CHECK_UINT(exchange.request.secret.len, 0);
+	arena_done(&exchange.arena);
 	memset(file, 'k', sizeof(file));
 	kube.secret = (ProtobufCBinaryData){ WEFT_SECRET_FILE_MAX, file };
-	REQUIRE(tell_kube(&talk, &kube) == 0);
-	memset(talk.room, 0, sizeof(talk.room));
-	CHECK(bytes_equal(talk.request.secret, (struct bytes){ file, WEFT_SECRET_FILE_MAX }));
-	arena_done(&talk.arena);
+	REQUIRE(tell_kube(&exchange, &kube) == 0);
+	memset(exchange.room, 0, sizeof(exchange.room));
+	CHECK(bytes_equal(exchange.request.secret, (struct bytes){ file, WEFT_SECRET_FILE_MAX }));
+	arena_done(&exchange.arena);
 	kube.secret.len++;
-	refused(&talk, tell_kube(&talk, &kube), "Kube.secret is too long");
-	CHECK_UINT(talk.request.secret.len, 0);
+	refused(&exchange, tell_kube(&exchange, &kube), "Kube.secret is too long");
+	CHECK_UINT(exchange.request.secret.len, 0);
 }
 
 /* Updates from weft-kube are accepted only on its own socket, which accepts nothing else. */
-TEST(doors_are_kept_apart)
+TEST(each_socket_takes_only_its_own_requests)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
-	struct talk talk;
+	struct exchange exchange;
 
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = &kube;
-	refused(&talk, tell(&talk, LOCAL_SOCKET_ROOT, &request), "does not know the request");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ROOT, &request),
+		"does not know the request");
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
-	refused(&talk, tell(&talk, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
 	leave.confirmed = true;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
-	refused(&talk, tell(&talk, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
 }
 
 TEST(etcd_brings_no_secret_and_no_nodes)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
-	struct talk talk;
+	struct exchange exchange;
 
 	kube.list = 5;
 	kube.secret = (ProtobufCBinaryData){ 4, (uint8_t *)"none" };
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = &kube;
-	REQUIRE(tell(&talk, LOCAL_SOCKET_ETCD, &request) == 0);
-	CHECK(talk.request.secret.len == 0 && talk.request.request.k8s->list == 0);
-	arena_done(&talk.arena);
+	REQUIRE(tell(&exchange, LOCAL_SOCKET_ETCD, &request) == 0);
+	CHECK(exchange.request.secret.len == 0 && exchange.request.request.k8s->list == 0);
+	arena_done(&exchange.arena);
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_RELOAD;
 	request.reload = true;
-	refused(&talk, tell(&talk, LOCAL_SOCKET_ETCD, &request), "this socket serves");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ETCD, &request), "this socket serves");
 }
 
 TEST(state_is_answered)
@@ -176,12 +177,12 @@ TEST(state_is_answered)
 	struct answer answer = { .k8s = &k8s };
 	Weft__Local__Answer *read;
 	struct bytes bytes;
-	struct talk talk;
+	struct exchange exchange;
 
-	arena_init(&talk.arena, ARENA_UNLIMITED);
-	memset(&talk.request, 0, sizeof(talk.request));
-	talk.request.request.type = REQUEST_K8S;
-	bytes = local_answer_encode(&talk.request, &answer, &talk.arena);
+	arena_init(&exchange.arena, ARENA_UNLIMITED);
+	memset(&exchange.request, 0, sizeof(exchange.request));
+	exchange.request.request.type = REQUEST_K8S;
+	bytes = local_answer_encode(&exchange.request, &answer, &exchange.arena);
 	read = weft__local__answer__unpack(NULL, bytes.len - 4, bytes.data + 4);
 	REQUIRE(read && read->kube);
 	CHECK_MEM(read->kube->uid.data, &k8s.uid, 16);
@@ -189,7 +190,7 @@ TEST(state_is_answered)
 	CHECK(read->kube->list == 5 && !read->kube->ready);
 	CHECK_STR(read->kube->detail, "no block yet");
 	weft__local__answer__free_unpacked(read, NULL);
-	arena_done(&talk.arena);
+	arena_done(&exchange.arena);
 }
 
 TEST(a_bad_value_is_never_absent)
@@ -205,7 +206,7 @@ TEST(a_bad_value_is_never_absent)
 	};
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Called called = WEFT__LOCAL__CALLED__INIT;
-	struct talk talk;
+	struct exchange exchange;
 
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CALLED;
 	request.called = &called;
@@ -214,10 +215,11 @@ TEST(a_bad_value_is_never_absent)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		called.revision = (char *)rows[i].revision;
 		called.head = (char *)rows[i].head;
-		REQUIRE(tell(&talk, LOCAL_SOCKET_KUBE, &request) == 0);
-		CHECK_INT(talk.request.called->result, rows[i].result);
-		CHECK_STR(talk.request.called->revision.text, rows[i].revision);
-		arena_done(&talk.arena);
+		REQUIRE(tell(&exchange, LOCAL_SOCKET_KUBE, &request) == 0);
+		CHECK_INT(exchange.request.called->result, rows[i].result);
+		CHECK_STR(exchange.request.called->revision.text, rows[i].revision);
+		arena_done(&exchange.arena);
 	}
-	refused(&talk, tell(&talk, LOCAL_SOCKET_ROOT, &request), "does not know the request");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ROOT, &request),
+		"does not know the request");
 }

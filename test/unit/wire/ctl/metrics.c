@@ -3,7 +3,7 @@
 #include "wire/ctl/ctl.h"
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static struct arena arena = { .limit = ARENA_UNLIMITED };
 static struct metrics metrics;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/ctl/ctl.h"
 
-#include "check.h"
-#include "packets.h"
+#include "lib/check.h"
+#include "lib/packets.h"
 
 TEST(ports_lie_behind_options)
 {

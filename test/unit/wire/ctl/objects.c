@@ -3,7 +3,7 @@
 #include "proto/local.pb-c.h"
 #include "wire/ctl/ctl.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 #define NAMESPACE "{\"apiVersion\":\"v1\",\"kind\":\"Namespace\",\"metadata\":{\"name\":\"a\"}}"
 #define POD       "{\"kind\":\"Pod\",\"metadata\":{\"name\":\"p\",\"uid\":\"1\"}}"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const struct page_file files[] = {
 	{ "/", "text/html", { (const uint8_t *)"packed", 6 }, 0xabc },

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "check.h"
+#include "lib/check.h"
 #include "core/api/explanation.h"
 #include "core/api/page.h"
 #include "core/api/query_result.h"

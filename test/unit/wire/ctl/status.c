@@ -3,7 +3,7 @@
  * */
 #include "wire/ctl/private.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static struct status_warning warnings[] = { { FAULT_DISK, "a warning" } };
 static const struct status_counter counters[] = { { "frames", 7 } };
@@ -122,7 +122,7 @@ static Weft__Local__Status *over_the_wire(const struct status_report *report,
 	return read;
 }
 
-TEST(the_node_is_told)
+TEST(the_node_is_encoded)
 {
 	struct status_report report = full_report();
 	Weft__Local__Status *status = over_the_wire(&report, (struct status_asked){ 0 });
@@ -160,7 +160,7 @@ TEST(the_node_is_told)
 	weft__local__status__free_unpacked(status, NULL);
 }
 
-TEST(the_sums_are_told)
+TEST(the_sums_are_encoded)
 {
 	struct status_report report = full_report();
 	Weft__Local__Status *status = over_the_wire(&report, (struct status_asked){ 0 });
@@ -190,7 +190,7 @@ TEST(the_sums_are_told)
 	weft__local__status__free_unpacked(status, NULL);
 }
 
-TEST(lists_are_told_when_asked)
+TEST(lists_are_encoded_on_request)
 {
 	struct status_report report = full_report();
 	Weft__Local__Status *status =

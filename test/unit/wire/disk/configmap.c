@@ -6,8 +6,8 @@
 
 #include "wire/ctl/ctl.h"
 
-#include "check.h"
-#include "wire_messages.h"
+#include "lib/check.h"
+#include "lib/wire_messages.h"
 
 static struct prng prng;
 static struct arena arena = { .limit = ARENA_UNLIMITED };

@@ -6,8 +6,8 @@
 
 #include "base/crc32c.h"
 
-#include "check.h"
-#include "wire_messages.h"
+#include "lib/check.h"
+#include "lib/wire_messages.h"
 
 static const uint64_t seed = 7172;
 

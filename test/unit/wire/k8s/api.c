@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "base/xalloc.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 /* A Node with all that a kubelet puts into one, much of it left out in the middle. */
 static const char node_n1[] =

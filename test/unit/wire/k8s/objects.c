@@ -4,7 +4,7 @@
 #include "wire/k8s/objects.h"
 
 #include "base/text.h"
-#include "check.h"
+#include "lib/check.h"
 
 #define POLICY "'apiVersion':'networking.k8s.io/v1','kind':'NetworkPolicy','metadata':{'name':'p'}"
 

@@ -4,7 +4,7 @@
 
 #include "wire/k8s/api.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 #define SECRET(value) "{\"kind\":\"Secret\",\"data\":{\"other\":\"!\",\"secret\":" value "}}"
 

@@ -4,7 +4,7 @@
 
 #include "wire/k8s/objects.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 #define METADATA "{\"name\":\"a\",\"namespace\":\"shop\",\"uid\":\"u\",\"labels\":{\"k\":\"v\"}}"
 

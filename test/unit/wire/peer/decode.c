@@ -5,8 +5,8 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "check.h"
-#include "protobuf.h"
+#include "lib/check.h"
+#include "lib/protobuf.h"
 
 static const uint8_t some_uid[16] = { 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16 };
 

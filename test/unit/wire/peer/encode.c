@@ -2,8 +2,8 @@
 /* Messages survive the way there and back, and the bytes are what peer.proto says. */
 #include "wire/peer/peer.h"
 
-#include "check.h"
-#include "wire_messages.h"
+#include "lib/check.h"
+#include "lib/wire_messages.h"
 
 static const uint64_t seed = 20240611;
 

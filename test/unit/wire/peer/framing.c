@@ -2,9 +2,9 @@
 /* One connection as bytes: preambles, frames in any pieces, and every way to be turned away. */
 #include "wire/peer/peer.h"
 
-#include "check.h"
-#include "conns.h"
-#include "wire_messages.h"
+#include "lib/check.h"
+#include "lib/conn_pair.h"
+#include "lib/wire_messages.h"
 
 static const uint64_t seed = 424242;
 
@@ -142,7 +142,7 @@ TEST(versions_must_meet)
 	refuse_versions(3, 2);
 }
 
-TEST(other_settings_are_told)
+TEST(other_settings_are_reported)
 {
 	struct framing conn, other;
 
@@ -178,7 +178,7 @@ TEST(bad_lengths_break)
 	broken(&conn, "\xff\xff\xff\xff", 4, "a frame of 4294967295 bytes, expected 2 to 65536");
 }
 
-TEST(only_critical_strangers_break)
+TEST(only_critical_unknown_frames_end_the_connection)
 {
 	static const uint8_t frames[] = { 0, 0, 0, 5, 200, 0, 1, 2, 3, 0, 0, 0, 2, 0, 0xfe };
 	struct framing conn;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Connections with a secret, and what a host between two agents can do to them. */
 #include "base/array.h"
-#include "check.h"
-#include "conns.h"
+#include "lib/check.h"
+#include "lib/conn_pair.h"
 
 enum { KEYS_AT = 16, KEY_LEN = 16 }; /* in the preamble */
 
@@ -11,7 +11,7 @@ static const struct message ping = { .type = MESSAGE_PING, .ping.seq = 7 };
 static void meet(struct end ends[2])
 {
 	ends_begin(ends, KEY_A, KEY_A);
-	ends_talk(ends);
+	ends_exchange(ends);
 	REQUIRE(ends[0].secured && ends[1].secured);
 }
 
@@ -23,10 +23,10 @@ static void check_choice(const char *diallers, const char *listeners, const char
 	REQUIRE(keyring_decode(bytes_of(chosen), "weft", &ring, NULL) == 0);
 	ends_begin(ends, diallers, listeners);
 	for (int i = 0; i < 2; i++) {
-		ends_talk(ends);
+		ends_exchange(ends);
 		CHECK_UINT(ends[i].conn.key_id, ring.ids.id[0]);
-		end_say(&ends[i], &ping);
-		ends_talk(ends);
+		end_send(&ends[i], &ping);
+		ends_exchange(ends);
 		CHECK_UINT(ends[!i].n_messages, 1);
 	}
 	ends_done(ends);
@@ -53,7 +53,7 @@ TEST(another_key_gets_the_preamble_alone)
 		struct end ends[2];
 
 		ends_begin(ends, pairs[p][0], pairs[p][1]);
-		ends_talk(ends);
+		ends_exchange(ends);
 		for (int i = 0; i < 2; i++) {
 			CHECK_INT(framing_fault(&ends[i].conn), CONN_FAULT_WRONG_KEY);
 			CHECK_UINT(ends[i].n_sent, WIRE_PREAMBLE_LEN);
@@ -77,7 +77,7 @@ TEST(a_copied_key_id_is_not_the_key)
 
 	ends_begin(ends, KEY_A, KEY_A);
 	ends[0].conn.handshake.keyring.keys[0].psk[0] ^= 1;
-	ends_talk(ends);
+	ends_exchange(ends);
 	check_refused_for_free(&ends[1]);
 	ends_done(ends);
 }
@@ -88,7 +88,7 @@ TEST(a_recording_is_refused)
 
 	meet(ends);
 	end_begin(&later, 4, KEY_A, "weft");
-	end_hear(&later, ends[0].sent, ends[0].n_sent);
+	end_receive(&later, ends[0].sent, ends[0].n_sent);
 	check_refused_for_free(&later);
 	framing_done(&later.conn);
 	ends_done(ends);
@@ -106,7 +106,7 @@ TEST(a_downgrade_is_refused)
 		memcpy(keys, keys + KEY_LEN, KEY_LEN);
 		memcpy(keys + 2 * KEY_LEN, keys + KEY_LEN, KEY_LEN);
 	}
-	ends_talk(ends);
+	ends_exchange(ends);
 	check_refused_for_free(&ends[1]);
 	ends_done(ends);
 }
@@ -119,9 +119,9 @@ static size_t check_flip(int side, size_t at, uint8_t flip)
 	ends_begin(ends, KEY_A, KEY_A);
 	ends[side].flip_at = at;
 	ends[side].flip = flip;
-	ends_talk(ends);
-	end_say(&ends[side], &ping);
-	ends_talk(ends);
+	ends_exchange(ends);
+	end_send(&ends[side], &ping);
+	ends_exchange(ends);
 	CHECK_UINT(ends[!side].n_messages, !flip);
 	CHECK((framing_fault(&ends[0].conn) || framing_fault(&ends[1].conn)) == (flip != 0));
 	ends_done(ends);
@@ -150,11 +150,11 @@ TEST(frames_count_once_in_order_and_whole)
 
 		meet(ends);
 		if (way == SKIPPED)
-			end_say(&ends[0], &ping);
+			end_send(&ends[0], &ping);
 		len = framing_encode(&ends[0].conn, &ping, frame, sizeof(frame));
 		frame[1] |= way == HUGE;
 		for (int i = 0; i <= (way == TWICE); i++)
-			end_hear(victim, frame, len - (way == CUT));
+			end_receive(victim, frame, len - (way == CUT));
 		CHECK_UINT(victim->n_messages, way == TWICE);
 		CHECK_INT(framing_fault(&victim->conn), faults[way]);
 		ends_done(ends);
@@ -173,8 +173,8 @@ TEST(hello_names_the_proven_uid)
 
 		meet(ends);
 		hello.hello.uid = ends[lies].uid;
-		end_say(&ends[0], &hello);
-		ends_talk(ends);
+		end_send(&ends[0], &hello);
+		ends_exchange(ends);
 		CHECK_UINT(ends[1].n_messages, !lies);
 		CHECK_INT(framing_fault(&ends[1].conn), lies ? CONN_FAULT_FORGED : CONN_FAULT_NONE);
 		CHECK(!memmem(ends[0].sent, ends[0].n_sent, "planted", 7));
@@ -191,8 +191,8 @@ TEST(old_keys_are_forgotten)
 	CHECK(sodium_is_zero((const uint8_t *)&ends[0].conn.handshake, sizeof(struct handshake)));
 	memcpy(key, ends[0].conn.send.k, sizeof(key));
 	for (int i = 0; i <= WIRE_REKEY_FRAMES; i++)
-		end_hear(&ends[1], frame,
-			 framing_encode(&ends[0].conn, &ping, frame, sizeof(frame)));
+		end_receive(&ends[1], frame,
+			    framing_encode(&ends[0].conn, &ping, frame, sizeof(frame)));
 	CHECK_UINT(ends[1].n_messages, WIRE_REKEY_FRAMES + 1);
 	CHECK(memcmp(key, ends[0].conn.send.k, sizeof(key)) != 0);
 	ends_done(ends);
@@ -210,9 +210,9 @@ TEST(frames_are_small_until_hello)
 
 		meet(ends);
 		hello.hello.uid = ends[0].uid;
-		end_say(&ends[0], greets ? &hello : &ping);
-		ends_talk(ends);
-		end_hear(&ends[1], (uint8_t[]){ 0, 0, 4096 >> 8, WIRE_SEAL_LEN + 1 }, 4);
+		end_send(&ends[0], greets ? &hello : &ping);
+		ends_exchange(ends);
+		end_receive(&ends[1], (uint8_t[]){ 0, 0, 4096 >> 8, WIRE_SEAL_LEN + 1 }, 4);
 		CHECK_INT(ends[1].conn.fault, greets ? CONN_FAULT_NONE : CONN_FAULT_LENGTH);
 		ends_done(ends);
 	}
@@ -255,7 +255,7 @@ TEST(a_point_of_low_order_gets_no_answer)
 	(void)crypto_aead_chacha20poly1305_ietf_encrypt(message + NOISE_KEY_LEN, NULL, nonce, 0,
 							copy.hash, NOISE_HASH_LEN, NULL, nonce,
 							copy.key);
-	end_hear(&ends[1], message, sizeof(message));
+	end_receive(&ends[1], message, sizeof(message));
 	CHECK(ends[1].conn.handshake.trusted);
 	CHECK_INT(ends[1].conn.fault, CONN_FAULT_HANDSHAKE);
 	CHECK_UINT(ends[1].n_sent, WIRE_PREAMBLE_LEN);
@@ -299,7 +299,7 @@ TEST(sealed_frames_are_bounded)
 		meet(ends);
 		ends[1].conn.greeted = true;
 		writer_be32(&w, lengths[i]);
-		end_hear(&ends[1], w.data, w.len);
+		end_receive(&ends[1], w.data, w.len);
 		CHECK_INT(ends[1].conn.fault,
 			  i == 1 || i == 2 ? CONN_FAULT_NONE : CONN_FAULT_LENGTH);
 		CHECK(!arena_alloc(&ends[1].conn.arena, (1 << 20) + 1));

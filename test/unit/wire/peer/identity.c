@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 /* RFC 7748, 6.1: Alice's keys. */
 static const char alice_secret[] =

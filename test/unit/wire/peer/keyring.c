@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/peer/peer.h"
 
-#include "check.h"
-#include "conns.h"
+#include "lib/check.h"
+#include "lib/conn_pair.h"
 
 #define EXPECTED "expected 64 hex digits from 'weftctl secret', password:TEXT or none"
 

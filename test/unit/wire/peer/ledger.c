@@ -3,9 +3,9 @@
 #include "wire/peer/pb.h"
 #include "wire/peer/peer.h"
 
-#include "check.h"
-#include "protobuf.h"
-#include "wire_messages.h"
+#include "lib/check.h"
+#include "lib/protobuf.h"
+#include "lib/wire_messages.h"
 
 static bool read_rows(const Weft__Peer__Rows *from, struct arena *arena, struct rows *ret,
 		      struct err *err)

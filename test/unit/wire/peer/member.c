@@ -2,9 +2,9 @@
 /* These tests fail when peer.proto or struct facts has a field that the codec lacks. */
 #include "wire/peer/peer.h"
 
-#include "check.h"
+#include "lib/check.h"
 #include "proto/peer.pb-c.h"
-#include "protobuf.h"
+#include "lib/protobuf.h"
 
 TEST(the_table_covers_struct_facts)
 {

@@ -7,7 +7,7 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const char psk[] = "!verysecretverysecretverysecret!";
 static const char *const statics[] = {

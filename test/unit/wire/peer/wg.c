@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/peer/peer.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static const struct member_wg whole = {
 	.rule = ENCRYPT_UNTRUSTED,

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static enum http_asked asked(const char *head, bool *body)
 {

@@ -3,7 +3,7 @@
 #include "wire/util/json.h"
 
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static cJSON *parse(const char *text, size_t len, struct err *err)
 {

@@ -2,7 +2,7 @@
 /* A list is cut where a parser would see its parts, and nowhere when it is none. */
 #include "wire/util/json.h"
 
-#include "check.h"
+#include "lib/check.h"
 
 static struct bytes text_of(const char *text)
 {

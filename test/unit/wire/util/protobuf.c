@@ -7,8 +7,8 @@
 #include "proto/peer.pb-c.h"
 #include "wire/peer/peer.h"
 
-#include "check.h"
-#include "protobuf.h"
+#include "lib/check.h"
+#include "lib/protobuf.h"
 #include "wire/peer/pb.h"
 
 struct probe {

@@ -24,6 +24,7 @@ enum { EXIT_USAGE = 2, EXIT_SKIPPED = 77 };
 
 static struct entry {
 	struct test test;
+	char file[TEST_NAME_MAX]; /* like core/ledger/apply */
 	char name[TEST_NAME_MAX]; /* FILE/TEST */
 	bool chosen;
 } entries[TESTS_MAX];
@@ -42,6 +43,7 @@ void test_register(struct test test)
 		fprintf(stderr, "%s: too many tests, or too long a name\n", test.name);
 		exit(EXIT_USAGE);
 	}
+	snprintf(entry->file, TEST_NAME_MAX, "%.*s", stem, file);
 	entry->test = test;
 	n_entries++;
 }
@@ -80,11 +82,23 @@ static bool choose(const char *prefix)
 	return found;
 }
 
+static void check_screen(const struct entry *entry)
+{
+	static const char *tests_of_file[TESTS_MAX + 1];
+	size_t n = 0;
+
+	for (size_t i = 0; i < n_entries; i++)
+		if (strcmp(entries[i].file, entry->file) == 0)
+			tests_of_file[n++] = entries[i].test.name;
+	screen_finish(entry->file, entry->test.name, tests_of_file);
+}
+
 /* It ends with exit(), which looks for leaks and writes the coverage. */
 static _Noreturn void run_here(const struct entry *entry)
 {
 	check_begin(entry->test.name);
 	entry->test.run();
+	check_screen(entry);
 	exit(check_passed() ? EXIT_SUCCESS : EXIT_FAILURE);
 }
 

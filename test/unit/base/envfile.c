@@ -15,9 +15,7 @@ static void reads_bytes(struct bytes file, const char *expected)
 	const char *all = "";
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	if (envfile_decode(file, &arena, &found, &err) < 0) {
-		CHECK_STR(err.text, expected);
-	} else {
+	if (CHECK_INT(envfile_decode(file, &arena, &found, &err), 0)) {
 		for (size_t i = 0; i < found.n; i++)
 			all = arena_printf(&arena, "%s%s|", all, found.variables[i]);
 		CHECK(!found.variables[found.n]);
@@ -53,11 +51,22 @@ TEST(odd_lines_are_counted)
 	reads("export C=1\n", "1");
 }
 
+static void refused(struct bytes file)
+{
+	struct arena arena = { .limit = ARENA_UNLIMITED };
+	struct err err = { 0 };
+	struct envfile found;
+
+	CHECK(envfile_decode(file, &arena, &found, &err) < 0);
+	CHECK(!strstr(err.text, "secret"));
+	CHECK_SCREEN(err.text);
+	arena_done(&arena);
+}
+
 TEST(damage_is_refused_and_never_quoted)
 {
-	reads("A=1\nB=\"secret\n", "line 2 has a quote that is not closed");
-	reads("A='x\nB=secret\n# the node's\n", "line 1 has a quote that is not closed");
-	reads("A=\"x\\", "line 1 has a quote that is not closed");
-	reads_bytes((struct bytes){ (const uint8_t *)"A=1\n\0\0", 6 },
-		    "it is no text: it has a byte 0");
+	refused(bytes_of("A=1\nB=\"secret\n"));
+	refused(bytes_of("A='x\nB=secret\n# the node's\n"));
+	refused(bytes_of("A=\"x\\"));
+	refused((struct bytes){ (const uint8_t *)"A=1\n\0\0", 6 });
 }

@@ -75,13 +75,13 @@ static struct options taken(struct given given)
 	return o;
 }
 
-static void refused(struct given given, const char *why)
+static void refused(struct given given)
 {
 	struct err err = { 0 };
 	struct options o;
 
 	CHECK_INT(parse(given, &o, &err), -EINVAL);
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN(err.text);
 }
 
 TEST(values)
@@ -136,26 +136,22 @@ TEST(help_ends_parsing)
 
 	CHECK_INT(parse(given, &o, NULL), 1);
 	CHECK(o.wait && o.help);
-	refused((struct given){ { "--bogus", "--help" } },
-		"there is no --bogus; run 'painter --help' for a list");
+	refused((struct given){ { "--bogus", "--help" } });
 }
 
 TEST(errors_name_the_flag_or_variable)
 {
-	refused((struct given){ { "--colour=RED" } }, "--colour: expected a colour, got 'RED'");
-	refused((struct given){ { "--colour=" } }, "--colour: expected a colour, got ''");
-	refused((struct given){ { "--colour" } }, "--colour: expected WORD after it");
-	refused((struct given){ .environment = { "WEFT_NODE_IP=A" } },
-		"WEFT_NODE_IP: expected an address, got 'A'");
-	refused((struct given){ .environment = { "WEFT_OTHER_SOCKET=s" } },
-		"WEFT_OTHER_SOCKET: expected an absolute path of at most 19 bytes, got 's'");
-	refused((struct given){ { "--color=red" } }, "there is no --color; did you mean --colour?");
-	refused((struct given){ { "--node-ips" } },
-		"there is no --node-ips; did you mean --node-ip?");
-	refused((struct given){ { "--=red" } }, "there is no --; run 'painter --help' for a list");
-	refused((struct given){ { "red" } }, "expected flags that begin with --, got 'red'");
-	refused((struct given){ { "" } }, "expected flags that begin with --, got ''");
-	refused((struct given){ { "--" } }, "expected flags that begin with --, got '--'");
+	refused((struct given){ { "--colour=RED" } });
+	refused((struct given){ { "--colour=" } });
+	refused((struct given){ { "--colour" } });
+	refused((struct given){ .environment = { "WEFT_NODE_IP=A" } });
+	refused((struct given){ .environment = { "WEFT_OTHER_SOCKET=s" } });
+	refused((struct given){ { "--color=red" } });
+	refused((struct given){ { "--node-ips" } });
+	refused((struct given){ { "--=red" } });
+	refused((struct given){ { "red" } });
+	refused((struct given){ { "" } });
+	refused((struct given){ { "--" } });
 }
 
 TEST(looks_up)

@@ -81,7 +81,7 @@ TEST(parses_ip4)
 		struct err err = { 0 };
 
 		CHECK(text_parse_ip4(wrong[i], &ip, &err) < 0);
-		CHECK(strstr(err.text, "expected an IPv4 address like") == err.text);
+		CHECK_SCREEN(err.text);
 		CHECK_UINT(ip, UINT32_MAX);
 	}
 }
@@ -104,11 +104,10 @@ TEST(parses_prefixes)
 	CHECK_UINT(len, 32);
 	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		CHECK(text_parse_prefix(wrong[i], &ip, &len, &err) < 0);
-		CHECK(strstr(err.text, "expected a range like 10.32.0.0/12, got '") == err.text);
+		CHECK_SCREEN(err.text);
 	}
 	CHECK(text_parse_prefix("10.32.0.1/12", &ip, &len, &err) < 0);
-	CHECK_STR(err.text,
-		  "expected the first address of the range, 10.32.0.0/12, got '10.32.0.1/12'");
+	CHECK_SCREEN(err.text);
 	CHECK(text_parse_prefix("0.0.0.1/0", &ip, &len, &err) < 0);
 	CHECK_UINT(len, 32);
 }
@@ -171,7 +170,7 @@ TEST(parses_endpoints)
 
 		if (!CHECK(text_parse_endpoint(wrong[i], 6785, ip, &ip_len, &port, &err) < 0))
 			printf("  accepted '%s'\n", wrong[i]);
-		CHECK(strstr(err.text, "expected an address with or without a port") == err.text);
+		CHECK_SCREEN(err.text);
 	}
 }
 
@@ -202,7 +201,7 @@ TEST(parses_numbers)
 	CHECK(text_parse_number("99999999999999999999", 0, UINT64_MAX, &value, NULL) < 0);
 	CHECK_INT(text_parse_number("65535", 1, 65535, &value, NULL), 0);
 	CHECK(text_parse_number("65536", 1, 65535, &value, &err) < 0);
-	CHECK_STR(err.text, "expected a number from 1 to 65535, got '65536'");
+	CHECK_SCREEN(err.text);
 	CHECK(text_parse_number("0", 1, 65535, &value, NULL) < 0);
 	CHECK(text_parse_number("", 0, 9, &value, NULL) < 0);
 	CHECK(text_parse_number("9", 0, 5, &value, NULL) < 0);
@@ -237,7 +236,7 @@ TEST(parses_switches)
 	CHECK_INT(text_parse_switch("on", &on, NULL), 0);
 	CHECK(text_parse_switch("no", &on, NULL) < 0);
 	CHECK_INT(text_parse_switch("ON", &on, &err), -EINVAL);
-	CHECK_STR(err.text, "expected on or off, got 'ON'");
+	CHECK_SCREEN(err.text);
 	CHECK(text_parse_switch("", &on, NULL) < 0);
 	CHECK(on);
 }
@@ -250,7 +249,7 @@ TEST(parses_words)
 	CHECK_INT(text_parse_word("a-9z", word, 4, TEXT_SMALL "-", "", NULL), 0);
 	CHECK_STR(word, "a-9z");
 	CHECK_INT(text_parse_word("A", word, 4, TEXT_SMALL, "a small one", &err), -EINVAL);
-	CHECK_STR(err.text, "expected a small one, got 'A'");
+	CHECK_SCREEN(err.text);
 	CHECK(text_parse_word("", word, 4, TEXT_SMALL, "", NULL) < 0);
 	CHECK(text_parse_word("abcde", word, 4, TEXT_SMALL, "", NULL) < 0);
 	CHECK(text_parse_word("a b", word, 4, TEXT_ALNUM, "", NULL) < 0);
@@ -268,7 +267,7 @@ TEST(parses_paths)
 	CHECK_INT(text_parse_path("//", path, 5, NULL), 0);
 	CHECK_STR(path, "/");
 	CHECK_INT(text_parse_path("/abcde", path, 5, &err), -EINVAL);
-	CHECK_STR(err.text, "expected an absolute path of at most 5 bytes, got '/abcde'");
+	CHECK_SCREEN(err.text);
 	CHECK(text_parse_path("a/b", path, 5, NULL) < 0);
 	CHECK(text_parse_path("", path, 5, NULL) < 0);
 }

@@ -33,13 +33,13 @@ static int parse(const char *arguments, const char *environment, struct options 
 }
 
 /* The sentence that refuses it. */
-static void refused(const char *arguments, const char *environment, const char *expected)
+static void refused(const char *arguments, const char *environment)
 {
 	struct options options;
 	struct err err = { 0 };
 
 	if (CHECK_INT(parse(arguments, environment, &options, &err), -EINVAL))
-		CHECK_STR(err.text, expected);
+		CHECK_SCREEN_FOR(*arguments ? arguments : environment, err.text);
 }
 
 static struct options accepted(const char *arguments, const char *environment)
@@ -130,25 +130,14 @@ TEST(encryption)
 	      o.config.wg_ports[1] == 51822);
 	CHECK(o.config.trusted[1].ip.len == 16 && o.config.trusted[1].len == 9 &&
 	      o.config.trusted[2].len == 32);
-	refused("--encrypt=on", "",
-		"--encrypt: expected 'off', 'prefer', 'untrusted' or 'all', got 'on'");
-	refused("--encrypt=prefer --secret-file=none", "",
-		"--encrypt and --secret-file=none: any host could join and bring its own key; give "
-		"the cluster a secret, see 'weftctl help secret'");
-	refused("--encrypt=untrusted", "",
-		"--encrypt=untrusted without a trusted network: add --trusted-network PREFIX, or "
-		"use --encrypt=all");
+	refused("--encrypt=on", "");
+	refused("--encrypt=prefer --secret-file=none", "");
+	refused("--encrypt=untrusted", "");
 	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=off").config.encrypt ==
 	      ENCRYPT_OFF);
-	refused("--trusted-network=10.128.0.0/8", "",
-		"--trusted-network: expected a network with no bits set behind its length, got "
-		"'10.128.0.0/8'");
-	refused("--trusted-network=10.0.0.0/33", "",
-		"--trusted-network: expected a network like 192.0.2.0/24 or 2001:db8::/64, got "
-		"'10.0.0.0/33'");
-	refused("--wireguard-port=6783", "",
-		"--wireguard-port needs UDP 6783 and 6785, but the tunnel and its probes have 6785 "
-		"and 6787: choose another");
+	refused("--trusted-network=10.128.0.0/8", "");
+	refused("--trusted-network=10.0.0.0/33", "");
+	refused("--wireguard-port=6783", "");
 }
 
 TEST(in_a_platform)
@@ -174,8 +163,7 @@ TEST(in_a_platform)
 	o = accepted("--cni-bin-dir=/a/,/b", "");
 	CHECK_STR(o.cni_bin_dir, "/a");
 	CHECK_STR(o.cni_bin_also, "/b");
-	refused("--cni-bin-dir=/a,/b,/c", "",
-		"--cni-bin-dir: expected one directory or two, got '/a,/b,/c'");
+	refused("--cni-bin-dir=/a,/b,/c", "");
 	CHECK_INT(accepted("--reset", "").reset, RESET_ALL);
 	CHECK_INT(accepted("--reset=watch", "").reset, RESET_WATCH);
 	CHECK_INT(accepted("", "WEFT_RESET=force").reset, RESET_FORCE);
@@ -216,65 +204,42 @@ TEST(peers)
 
 TEST(wrong_values)
 {
-	refused("--port 0", "", "--port: expected a number from 1 to 65535, got '0'");
-	refused("", "WEFT_PORT=tcp://10.0.0.1:80",
-		"WEFT_PORT: expected a number from 1 to 65535, got 'tcp://10.0.0.1:80'");
-	refused("--blocks=17", "", "--blocks: expected a number from 1 to 16, got '17'");
-	refused("--range 10.33.0.0/12", "",
-		"--range: expected the first address of the range, 10.32.0.0/12, got "
-		"'10.33.0.0/12'");
-	refused("--range 10.0.0.0/8", "",
-		"--range: expected a range between a /12 and a /24, got '10.0.0.0/8'");
-	refused("--range 127.16.0.0/16", "",
-		"--range: expected addresses that pods can have, got '127.16.0.0/16'");
-	refused("", "WEFT_KUBE=yes", "WEFT_KUBE: expected on or off, got 'yes'");
-	refused("--relay=never", "", "--relay: expected 'off' or 'auto', got 'never'");
-	refused("--be-relay maybe", "", "--be-relay: expected on or off, got 'maybe'");
-	refused("--families v6,v6", "",
-		"--families: expected 'v4', 'v6', 'v4,v6' or 'v6,v4', got 'v6,v6'");
-	refused("--v6-prefix fd12::/64", "",
-		"--v6-prefix: expected an IPv6 /48 like fd12:3456:789a::/48, got 'fd12::/64'");
-	refused("--v6-prefix fd12::1/48", "",
-		"--v6-prefix: expected a prefix with no bits set behind the first 48, got "
-		"'fd12::1/48'");
-	refused("--v6-prefix fe80::/48", "",
-		"--v6-prefix: expected addresses that pods can have: 2000::/3 or fc00::/7, got "
-		"'fe80::/48'");
-	refused("--v6-prefix fd12::/48", "",
-		"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
-	refused("--state var", "",
-		"--state: expected an absolute path of at most 200 bytes, got 'var'");
-	refused("--metrics-address x", "",
-		"--metrics-address: expected off, or an address with or without a port, like "
-		"127.0.0.1:6786, got 'x'");
-	refused("--kube-group none", "",
-		"--kube-group: expected a number from 0 to 2147483647, got 'none'");
-	refused("--reset=now", "", "--reset: expected nothing, 'force' or 'watch', got 'now'");
-	refused("--name a/b", "",
-		"--name: expected a node name of letters, digits, '-', '_' and '.', got 'a/b'");
-	refused("--iface a/b", "", "--iface: expected a network interface like eth0, got 'a/b'");
-	refused("--peer 192.0.2.1:99999", "",
-		"--peer: expected an address or a name, with or without a port, like 192.0.2.7 or "
-		"node1:6785, got '192.0.2.1:99999'");
-	refused("", "WEFT_PEER=n1,n2:x",
-		"WEFT_PEER: expected an address or a name, with or without a port, like 192.0.2.7 "
-		"or node1:6785, got 'n2:x'");
-	refused("--log-level=loud", "",
-		"--log-level: expected err, warn, info or debug, got 'loud'");
+	refused("--port 0", "");
+	refused("", "WEFT_PORT=tcp://10.0.0.1:80");
+	refused("--blocks=17", "");
+	refused("--range 10.33.0.0/12", "");
+	refused("--range 10.0.0.0/8", "");
+	refused("--range 127.16.0.0/16", "");
+	refused("", "WEFT_KUBE=yes");
+	refused("--relay=never", "");
+	refused("--be-relay maybe", "");
+	refused("--families v6,v6", "");
+	refused("--v6-prefix fd12::/64", "");
+	refused("--v6-prefix fd12::1/48", "");
+	refused("--v6-prefix fe80::/48", "");
+	refused("--v6-prefix fd12::/48", "");
+	refused("--state var", "");
+	refused("--metrics-address x", "");
+	refused("--kube-group none", "");
+	refused("--reset=now", "");
+	refused("--name a/b", "");
+	refused("--iface a/b", "");
+	refused("--peer 192.0.2.1:99999", "");
+	refused("", "WEFT_PEER=n1,n2:x");
+	refused("--log-level=loud", "");
 }
 
 TEST(wrong_flags)
 {
-	refused("--pear 192.0.2.1", "", "there is no --pear; did you mean --peer?");
-	refused("--nodeip=192.0.2.1", "", "there is no --nodeip; did you mean --node-ip?");
-	refused("--no-masquarade-to", "",
-		"there is no --no-masquarade-to; did you mean --no-masquerade-to?");
-	refused("--frobnicate", "", "there is no --frobnicate; run 'weftd --help' for a list");
-	refused("--bogus=1", "", "there is no --bogus; run 'weftd --help' for a list");
-	refused("--port", "", "--port: expected PORT after it");
-	refused("n1", "", "expected flags that begin with --, got 'n1'");
-	refused("-p", "", "expected flags that begin with --, got '-p'");
-	refused("--", "", "expected flags that begin with --, got '--'");
+	refused("--pear 192.0.2.1", "");
+	refused("--nodeip=192.0.2.1", "");
+	refused("--no-masquarade-to", "");
+	refused("--frobnicate", "");
+	refused("--bogus=1", "");
+	refused("--port", "");
+	refused("n1", "");
+	refused("-p", "");
+	refused("--", "");
 }
 
 TEST(no_authentication_must_be_asked_for)
@@ -285,8 +250,7 @@ TEST(no_authentication_must_be_asked_for)
 	CHECK_STR(o.secret_file, "/etc/weft/secret");
 	o = accepted("--kube=on", "");
 	CHECK(!o.auth_none && !o.secret_file[0]);
-	refused("--secret-file=hunter2", "",
-		"--secret-file: expected an absolute path, like /etc/weft/secret, or 'none'");
+	refused("--secret-file=hunter2", "");
 	o = accepted("--secret-file=/s", "WEFT_SECRET_FILE=none");
 	CHECK(!o.auth_none);
 	CHECK_STR(o.secret_file, "/s");
@@ -305,7 +269,7 @@ TEST(too_many_peers)
 	argv[2] = list;
 	argv[3] = NULL;
 	CHECK_INT(options_parse(&options, argv, NULL, "h", &err), -EINVAL);
-	CHECK(strstr(err.text, "at most 256 peers") != NULL);
+	CHECK_SCREEN(err.text);
 }
 
 TEST(host_name_may_not_do)
@@ -315,7 +279,7 @@ TEST(host_name_may_not_do)
 	struct err err = { 0 };
 
 	CHECK_INT(options_parse(&options, argv, NULL, "(none)", &err), -EINVAL);
-	CHECK_STR(err.text, "--name: the host name '(none)' is not a valid node name: choose one");
+	CHECK_SCREEN(err.text);
 }
 
 static void fits_a_terminal(const char *text)
@@ -354,29 +318,19 @@ TEST(addresses_of_both_families)
 	struct options o = accepted("--secret-file=none --node-ip fd00::7 --advertise 2001:db8::7 "
 				    "--peer [2001:DB8::1]:8,2001:db8::2",
 				    "");
-	char flag[64], words[128];
+	char flag[64];
 
 	CHECK(o.node_ip.len == 16 && o.node_ip.b[0] == 0xfd && o.advertise.b[0] == 0x20);
 	CHECK_STR(o.peers[0].host, "2001:db8::1");
 	CHECK(o.peers[0].port == 8 && o.peers[1].port == 0);
 	options_done(&o);
-	refused("--peer fe80::1", "",
-		"--peer: expected an IPv6 address that is global or unique local, got 'fe80::1'");
-	refused("--node-ip n1", "",
-		"--node-ip: expected an address like 192.0.2.7 or 2001:db8::7, got 'n1'");
-	refused("--advertise 192.0.2.7:80", "",
-		"--advertise: expected an address like 192.0.2.7 or 2001:db8::7, "
-		"got '192.0.2.7:80'");
+	refused("--peer fe80::1", "");
+	refused("--node-ip n1", "");
+	refused("--advertise 192.0.2.7:80", "");
 	for (size_t i = 0; i < ARRAY_SIZE(no_hosts); i++) {
 		snprintf(flag, sizeof(flag), "--advertise %s", no_hosts[i]);
-		snprintf(words, sizeof(words),
-			 "--advertise: expected an address that other hosts can send to, got '%s'",
-			 no_hosts[i]);
-		refused(flag, "", words);
+		refused(flag, "");
 	}
-	refused("--advertise 192.0.2.7 --node-ip fd00::7", "",
-		"--advertise is an IPv4 address and --node-ip is IPv6: give both of one family");
-	refused("--advertise 10.40.0.1", "",
-		"--advertise is inside the pods' range 10.32.0.0/12: give the NAT's outer "
-		"address, or choose another --range");
+	refused("--advertise 192.0.2.7 --node-ip fd00::7", "");
+	refused("--advertise 10.40.0.1", "");
 }

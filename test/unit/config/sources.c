@@ -49,12 +49,11 @@ static const char *variables_of(struct options o)
 	return all;
 }
 
-static void has_one_note(struct options o, const char *words)
+static void has_one_note(struct options o)
 {
 	REQUIRE(o.notes);
 	CHECK(!o.notes->next);
-	if (!CHECK(strstr(o.notes->text, words)))
-		printf("  the note: %s\n", o.notes->text);
+	CHECK_SCREEN(o.notes->text);
 }
 
 TEST(flag_then_file_then_environment)
@@ -72,7 +71,7 @@ TEST(no_file_orders_a_reset)
 	struct options o = good("", "", "WEFT_RESET=force");
 
 	CHECK_INT(o.reset, RESET_NO);
-	has_one_note(o, "/c: WEFT_RESET is a command");
+	has_one_note(o);
 }
 
 TEST(a_reset_takes_only_directories_from_the_file)
@@ -105,9 +104,8 @@ TEST(a_bare_reset_reads_the_file_of_the_service)
 
 TEST(lines_that_set_nothing_are_named)
 {
-	has_one_note(good("", "OTHER=1", "WEFT_RANG=10.0.0.0/16"),
-		     "/c: WEFT_RANG is no setting of weftd -> ignored; did you mean WEFT_RANGE?");
-	has_one_note(good("", "", "\nexport WEFT_PORT=1"), "/c: line 2 is not NAME=value");
+	has_one_note(good("", "OTHER=1", "WEFT_RANG=10.0.0.0/16"));
+	has_one_note(good("", "", "\nexport WEFT_PORT=1"));
 }
 
 TEST(a_typing_error_in_the_environment_is_named)
@@ -117,7 +115,7 @@ TEST(a_typing_error_in_the_environment_is_named)
 					      "WEFT_SERVICE_HOST=10.96.0.9", "ENCRYPT=all" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(typed); i++)
-		has_one_note(good("", typed[i], ""), "did you mean WEFT_ENCRYPT?");
+		has_one_note(good("", typed[i], ""));
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 		CHECK(!good("", others[i], "").notes);
 }

@@ -99,7 +99,7 @@ TEST(what_the_kernel_refuses_is_undone)
 }
 
 /* Its disk knows the cluster with this range and these blocks. */
-static void dies_of(struct prefix range, uint8_t block_len, const char *why)
+static void dies_of(struct prefix range, uint8_t block_len)
 {
 	struct harness h;
 	struct record record = {
@@ -110,18 +110,15 @@ static void dies_of(struct prefix range, uint8_t block_len, const char *why)
 	harness_init_alone(&h);
 	harness_step(&h, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	harness_start(&h);
-	CHECK(harness_logged(&h, why));
+	CHECK(h.died);
+	CHECK_SCREEN(harness_log_about(&h, "dies: "));
 	harness_done(&h);
 }
 
 TEST(what_the_disk_knows_wins)
 {
-	dies_of((struct prefix){ 0x0a280000, 13 }, 26,
-		"dies: this node's disk belongs to a cluster with --range 10.40.0.0/13, but "
-		"weftd was started with 10.32.0.0/20");
-	dies_of((struct prefix){ 0x0a200000, 20 }, 25,
-		"dies: this node's disk belongs to a cluster with /25 blocks, this agent "
-		"supports only /26");
+	dies_of((struct prefix){ 0x0a280000, 13 }, 26);
+	dies_of((struct prefix){ 0x0a200000, 20 }, 25);
 }
 
 /* kill -9: the next life reads the same records, in the same boot, and needs nobody. */

@@ -92,11 +92,9 @@ TEST(only_the_api_server_says_absent_or_changed)
 		CHECK_INT(answer(TYPE(WRITE_LEDGER), rows[i].code, rows[i].body)->result,
 			  rows[i].of_write);
 	}
-	CHECK_STR(answer(TYPE(WRITE_LEASE), 403,
-			 "{\"kind\":\"Status\",\"message\":\"policy denied request: no\"}")
-			  ->text,
-		  "the API server at https://10.96.0.1:443 forbids us to write the Lease "
-		  "weft-leader (403: no)");
+	CHECK_SCREEN(answer(TYPE(WRITE_LEASE), 403,
+			    "{\"kind\":\"Status\",\"message\":\"policy denied request: no\"}")
+			     ->text);
 	kube_world_done(&world);
 }
 

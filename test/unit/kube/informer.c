@@ -331,20 +331,20 @@ TEST(does_not_watch_without_a_pause)
 	end();
 }
 
-static void nonsense(const char *text, const char *detail)
+static void nonsense(const char *text)
 {
 	begin_watching();
 	CHECK(!piece(text));
 	ends(REPLY_STOPPED, 200);
-	CHECK(strstr(informer.failure.text, detail));
+	CHECK_SCREEN(informer.failure.text);
 	wait_for_request();
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	answer(200, PAGE("200", "", NODE("n1", "u1", "1", "")));
 	/* a list is no proof that watches work */
-	CHECK(strstr(informer.failure.text, detail));
+	CHECK_SCREEN(informer.failure.text);
 	wait_for_request();
 	informer_began(&informer, world.now);
-	CHECK(strstr(informer.failure.text, detail));
+	CHECK_SCREEN(informer.failure.text);
 	CHECK(piece(BOOKMARK("201")));
 	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	end();
@@ -354,12 +354,11 @@ TEST(lists_anew_after_nonsense)
 {
 	static char line[KUBE_ANSWER_MAX + 2];
 
-	nonsense("nonsense\n", "cannot be read");
-	nonsense(EVENT("ADDED", "{}"), "object.kind: expected Node");
-	nonsense(EVENT("ERROR", "{\"kind\":\"Status\",\"code\":403,\"message\":\"no more\"}"),
-		 "(403: no more)");
+	nonsense("nonsense\n");
+	nonsense(EVENT("ADDED", "{}"));
+	nonsense(EVENT("ERROR", "{\"kind\":\"Status\",\"code\":403,\"message\":\"no more\"}"));
 	memset(line, 'x', sizeof(line) - 1);
-	nonsense(line, "a line of more than 16777216 bytes");
+	nonsense(line);
 }
 
 TEST(a_watch_that_is_refused)
@@ -370,7 +369,7 @@ TEST(a_watch_that_is_refused)
 	wait_for_request();
 	answer(403, "{\"kind\":\"Status\",\"message\":\"no watch\"}");
 	CHECK_INT(informer.failure.kind, FAILURE_FORBIDDEN);
-	CHECK(strstr(informer.failure.text, "forbids us to watch nodes (403: no watch)"));
+	CHECK_SCREEN(informer.failure.text);
 	wait_for_request();
 	asks_for("resourceVersion=100");
 	informer_began(&informer, world.now);
@@ -513,7 +512,7 @@ TEST(takes_no_more_nodes_than_it_may)
 	wait_for_request();
 	answer(200, PAGE("1", "", NODE("more", "u", "1", "")));
 	CHECK_INT(informer.failure.kind, FAILURE_UNEXPECTED);
-	CHECK(strstr(informer.failure.text, "has more than 16384 nodes"));
+	CHECK_SCREEN(informer.failure.text);
 	CHECK_UINT(informer.list, 0);
 	end();
 	free(body);

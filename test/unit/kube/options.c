@@ -33,14 +33,14 @@ static void good(const char *arguments, const char *environment, struct options 
 		printf("  %s %s: %s\n", arguments, environment, err.text);
 }
 
-static void bad(const char *arguments, const char *environment, const char *why)
+static void bad(const char *arguments, const char *environment)
 {
 	struct options options;
 	struct err err = { 0 };
 
 	if (!CHECK_INT(parse(arguments, environment, &options, &err), -EINVAL))
 		printf("  accepted: %s %s\n", arguments, environment);
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN_FOR(arguments, err.text);
 }
 
 #define SERVICE "KUBERNETES_SERVICE_HOST=10.96.0.1 KUBERNETES_SERVICE_PORT=443"
@@ -70,21 +70,13 @@ TEST(the_api_server)
 	CHECK_STR(o.url, "https://api.test:1");
 	good("--node n --api-server https://A.test/", SERVICE, &o);
 	CHECK_STR(o.url, "https://A.test");
-	bad("--node n", "",
-	    "--api-server: expected https://HOST:PORT, or KUBERNETES_SERVICE_HOST and "
-	    "KUBERNETES_SERVICE_PORT as Kubernetes sets them in each pod");
-	bad("--node n", "KUBERNETES_SERVICE_HOST=a KUBERNETES_SERVICE_PORT=0",
-	    "KUBERNETES_SERVICE_PORT: expected a number from 1 to 65535, got '0'");
-	bad("--node n", "KUBERNETES_SERVICE_HOST=a/b KUBERNETES_SERVICE_PORT=1",
-	    "KUBERNETES_SERVICE_HOST: expected https://HOST:PORT, got 'https://a/b:1'");
-	bad("--node n --api-server http://a", "",
-	    "--api-server: expected https://HOST:PORT, got 'http://a'");
-	bad("--node n --api-server https://", "",
-	    "--api-server: expected https://HOST:PORT, got 'https://'");
-	bad("--node n --api-server https://a/b", "",
-	    "--api-server: expected https://HOST:PORT, got 'https://a/b'");
-	bad("--node n --api-server https://u@a", "",
-	    "--api-server: expected https://HOST:PORT, got 'https://u@a'");
+	bad("--node n", "");
+	bad("--node n", "KUBERNETES_SERVICE_HOST=a KUBERNETES_SERVICE_PORT=0");
+	bad("--node n", "KUBERNETES_SERVICE_HOST=a/b KUBERNETES_SERVICE_PORT=1");
+	bad("--node n --api-server http://a", "");
+	bad("--node n --api-server https://", "");
+	bad("--node n --api-server https://a/b", "");
+	bad("--node n --api-server https://u@a", "");
 }
 
 TEST(flags_win)
@@ -120,28 +112,18 @@ TEST(resets)
 
 TEST(refuses)
 {
-	bad("", SERVICE,
-	    "--node: expected the node's name as kubectl get nodes shows it, here or in WEFT_NAME");
-	bad("--node A", SERVICE,
-	    "--node: expected the node's name as kubectl get nodes shows it, got 'A'");
-	bad("--node ../x", SERVICE,
-	    "--node: expected the node's name as kubectl get nodes shows it, got '../x'");
-	bad("--node n --namespace a.b", SERVICE,
-	    "--namespace: expected a namespace of at most 63 small letters, digits and '-', got "
-	    "'a.b'");
-	bad("--node n", SERVICE " WEFT_NAMESPACE=a/b",
-	    "WEFT_NAMESPACE: expected a namespace of at most 63 small letters, digits and '-', got "
-	    "'a/b'");
-	bad("--node n --token-file t", SERVICE,
-	    "--token-file: expected an absolute path of at most 200 bytes, got 't'");
-	bad("--node n --socket s", SERVICE,
-	    "--socket: expected an absolute path of at most 107 bytes, got 's'");
-	bad("--node n --log-level loud", SERVICE,
-	    "--log-level: expected err, warn, info or debug, got 'loud'");
-	bad("--nodes n", SERVICE, "there is no --nodes; did you mean --node?");
-	bad("n", SERVICE, "expected flags that begin with --, got 'n'");
-	bad("--node n --reset=go", SERVICE, "--reset: expected on or off, got 'go'");
-	bad("--node", SERVICE, "--node: expected NAME after it");
+	bad("", SERVICE);
+	bad("--node A", SERVICE);
+	bad("--node ../x", SERVICE);
+	bad("--node n --namespace a.b", SERVICE);
+	bad("--node n", SERVICE " WEFT_NAMESPACE=a/b");
+	bad("--node n --token-file t", SERVICE);
+	bad("--node n --socket s", SERVICE);
+	bad("--node n --log-level loud", SERVICE);
+	bad("--nodes n", SERVICE);
+	bad("n", SERVICE);
+	bad("--node n --reset=go", SERVICE);
+	bad("--node", SERVICE);
 }
 
 TEST(help_needs_nothing_else)

@@ -110,7 +110,7 @@ TEST(tries_until_it_may)
 	begin_reading();
 	answer(403, "{\"kind\":\"Status\",\"code\":403,\"message\":\"nodes n1 is forbidden\"}");
 	CHECK_INT(reset.failure.kind, FAILURE_FORBIDDEN);
-	CHECK(strstr(reset.failure.text, "forbids us to read this node (403: nodes n1 is"));
+	CHECK_SCREEN(reset.failure.text);
 	must_ask("GET");
 	answer(200, "no Node");
 	CHECK_INT(reset.failure.kind, FAILURE_UNEXPECTED);

@@ -71,10 +71,7 @@ TEST(keeps_the_last_good_file)
 {
 	begin();
 	next_minute(200, SECRET("dHdv!"));
-	CHECK_STR(secret.failure.text,
-		  "Secret weft/weft at https://10.96.0.1:443: data.secret: expected base64 of at "
-		  "most 4096 bytes -> repair it with 'kubectl -n weft edit secret weft', or "
-		  "delete it to get a new key");
+	CHECK_SCREEN(secret.failure.text);
 	CHECK(holds("one\n"));
 	next_minute(403, "{}");
 	CHECK_INT(secret.failure.kind, FAILURE_FORBIDDEN);

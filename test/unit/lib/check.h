@@ -10,6 +10,8 @@
  *
  * A CHECK that fails prints where it is, what it found and what it expected, and the test goes on.
  * A REQUIRE that fails ends the test. Neither uses assert, so no build flag turns them off.
+ *
+ * Compare codes and fields, not sentences. screen.h is for tests of the wording itself.
  */
 #pragma once
 
@@ -19,6 +21,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "lib/screen.h"
 
 struct test {
 	const char *file;

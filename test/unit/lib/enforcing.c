@@ -161,13 +161,3 @@ const struct status_report *status_of(struct harness *h)
 {
 	return harness_request(h, REQUEST_STATUS, "").status;
 }
-
-bool status_warns(struct harness *h, const char *words)
-{
-	const struct status_report *status = status_of(h);
-
-	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i].text, words))
-			return true;
-	return false;
-}

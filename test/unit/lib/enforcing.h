@@ -48,4 +48,3 @@ struct filter_pod filter_of_pod(const struct harness *h, struct attach_pod pod);
 bool pod_is_open(const struct harness *h, struct attach_pod pod);
 bool filter_refuses(const struct harness *h, struct attach_pod from, struct attach_pod to);
 const struct status_report *status_of(struct harness *h);
-bool status_warns(struct harness *h, const char *words);

@@ -136,6 +136,7 @@ void record_action(struct harness *h, const struct action *action)
 		record_pod(h, action->wire->host_if, action->wire);
 	if (action->type == ACTION_DETACH)
 		record_pod(h, action->detach.host_if, NULL);
+	h->died |= action->type == ACTION_DIE;
 	h->n_new_identities += action->type == ACTION_NEW_IDENTITY;
 	h->n_wires += action->type == ACTION_ATTACH;
 	h->n_unwires += action->type == ACTION_DETACH;
@@ -475,17 +476,64 @@ size_t harness_count_sent(const struct harness *h, enum message_type type)
 	return n;
 }
 
-const char *harness_bye_text(const struct harness *h, uint32_t conn)
+const struct bye *harness_bye(const struct harness *h, uint32_t conn)
 {
 	const struct sent_message *bye = harness_last_sent(h, conn, MESSAGE_BYE);
 
 	REQUIRE(bye != NULL);
-	return bye->message.bye.text;
+	return &bye->message.bye;
 }
 
-bool harness_logged(const struct harness *h, const char *words)
+bool harness_bans(const struct harness *h, unsigned number)
 {
-	return strstr(h->log, words) != NULL;
+	struct uid uid = uid_of(number);
+
+	return conns_bans(&h->core->member.conns, &uid, h->now);
+}
+
+bool harness_logged(const struct harness *h, const char *value)
+{
+	return strstr(h->log, value) != NULL;
+}
+
+const char *harness_log_about(const struct harness *h, const char *value)
+{
+	static char lines[sizeof(h->log)];
+
+	lines[0] = '\0';
+	for (const char *line = h->log, *end; (end = strchr(line, '\n')); line = end + 1)
+		if (memmem(line, (size_t)(end - line), value, strlen(value)))
+			strncat(lines, line, (size_t)(end - line) + 1);
+	return lines;
+}
+
+bool harness_has_fault(struct harness *h, enum fault_code code)
+{
+	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+
+	for (size_t i = 0; i < status->n_warnings; i++)
+		if (status->warnings[i].code == code)
+			return true;
+	for (size_t i = 0; i < status->n_faults; i++)
+		if (status->faults[i].kind == code)
+			return true;
+	return false;
+}
+
+const char *harness_warnings(struct harness *h, enum fault_code code)
+{
+	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+	static char texts[4096];
+
+	texts[0] = '\0';
+	for (size_t i = 0; i < status->n_warnings; i++) {
+		size_t len = strlen(texts);
+
+		if (status->warnings[i].code == code)
+			snprintf(texts + len, sizeof(texts) - len, "%s\n",
+				 status->warnings[i].text);
+	}
+	return texts;
 }
 
 struct answer harness_request_numbered(struct harness *h, enum request_type type, const char *id,

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "base/xalloc.h"
+#include "core/api/status.h"
 #include "core/core.h"
 #include "core/member/private.h"
 #include "core/private.h"
@@ -72,7 +73,8 @@ struct harness {
 	struct arena saved_arena; /* what they point to */
 	struct filter filter;     /* the last one */
 	bool wired_unfiltered;    /* a WIRE came before the FILTER of its step */
-	char log[8192];           /* decisions, each with a newline */
+	bool died;                /* the core has asked its process to exit */
+	char log[8192];           /* its log lines, each with a newline */
 	unsigned n_errors;        /* of them, since the beginning */
 };
 
@@ -143,8 +145,31 @@ const struct sent_message *harness_last_sent(const struct harness *h, uint32_t c
 
 /* How many of this type, over whichever link. */
 size_t harness_count_sent(const struct harness *h, enum message_type type);
-const char *harness_bye_text(const struct harness *h, uint32_t conn);
-bool harness_logged(const struct harness *h, const char *words);
+
+/* The BYE that the core must have sent over this link. */
+const struct bye *harness_bye(const struct harness *h, uint32_t conn);
+
+/* The core has caught this node at a forgery, and refuses its connections. */
+bool harness_bans(const struct harness *h, unsigned number);
+
+/* ---- the log and the status. A `value` is a name, an address or a number, never a phrase. */
+
+bool harness_logged(const struct harness *h, const char *value);
+
+/* The lines that contain the value, for a screen. Valid until the next call. */
+const char *harness_log_about(const struct harness *h, const char *value);
+
+/* The status has a fault or a warning with this code. */
+bool harness_has_fault(struct harness *h, enum fault_code code);
+
+/* The texts of the warnings with this code, one on each line. Valid until the next call. */
+const char *harness_warnings(struct harness *h, enum fault_code code);
+
+/* For a code that several warnings share: the screen shows which of them it is. */
+#define CHECK_WARNING(h, code) \
+	(CHECK(harness_has_fault(h, code)), CHECK_SCREEN(harness_warnings(h, code)))
+
+/* ---- requests */
 
 /* A runtime that asks once more does so with the same number. */
 struct answer harness_request_numbered(struct harness *h, enum request_type type, const char *id,

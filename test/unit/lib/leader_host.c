@@ -150,11 +150,3 @@ void host_expire(struct leader_host *host)
 	ledger_writer_run(host->leader, &host->out);
 	host_record_actions(host);
 }
-
-bool host_logged(const struct leader_host *host, const char *words)
-{
-	if (strstr(host->log, words))
-		return true;
-	printf("\"%s\" was not said, but:\n%s", words, host->log);
-	return false;
-}

@@ -51,4 +51,3 @@ bool host_submit(struct leader_host *host, uint32_t conn, struct command command
 /* Submit, store, and give the only reply. */
 struct reply host_commit(struct leader_host *host, struct command command);
 void host_expire(struct leader_host *host);
-bool host_logged(const struct leader_host *host, const char *words);

@@ -62,19 +62,6 @@ uint64_t counter_value(struct harness *h, const char *name)
 	abort();
 }
 
-bool warns(struct harness *h, const char *words)
-{
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
-
-	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i].text, words))
-			return true;
-	for (size_t i = 0; i < status->n_faults; i++)
-		if (strstr(status->faults[i].what, words))
-			return true;
-	return false;
-}
-
 const struct status_peer *peer_status(struct harness *h, unsigned number)
 {
 	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;

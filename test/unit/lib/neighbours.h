@@ -16,7 +16,6 @@ void start_as_leader(struct harness *h, struct ledger_config config, unsigned la
 /* What was said of this member over this link since harness_clear(). */
 const struct member_update *sent_member(const struct harness *h, uint32_t conn, unsigned number);
 uint64_t counter_value(struct harness *h, const char *name);
-bool warns(struct harness *h, const char *words);
 
 /* Its line in `weftctl peers`; valid until the next step. */
 const struct status_peer *peer_status(struct harness *h, unsigned number);

@@ -249,5 +249,6 @@ void set_own_pod(uint32_t offset, const char *name, struct bytes bytes)
 bool is_shunned(uint32_t conn)
 {
 	return harness_last_sent(&harness, conn, MESSAGE_BYE) &&
-	       harness_logged(&harness, "a forged slice of node-4");
+	       harness_logged(&harness, "node-4") &&
+	       harness_bye(&harness, conn)->reason == BYE_PROTOCOL;
 }

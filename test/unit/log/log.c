@@ -142,7 +142,7 @@ TEST(outsiders_are_limited)
 	printed(&w);
 	CHECK_UINT(lines(w.text), 1);
 	CHECK_UINT(strtoul(w.text + strlen("peer "), NULL, 10), 1000 - first);
-	CHECK(strstr(w.text, " more lines like the last ones -> left out\n") != NULL);
+	CHECK_SCREEN(w.text);
 	log_flush(&w.log);
 	CHECK_STR(printed(&w), "");
 	/* A minute of it. */
@@ -208,5 +208,5 @@ TEST(words_of_errors)
 	CHECK_INT(log_parse_level("debug", &level, &err), 0);
 	CHECK_INT(level, LOG_DEBUG);
 	CHECK_INT(log_parse_level("peer", &level, &err), -EINVAL);
-	CHECK_STR(err.text, "expected err, warn, info or debug, got 'peer'");
+	CHECK_SCREEN(err.text);
 }

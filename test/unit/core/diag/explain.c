@@ -37,10 +37,10 @@ TEST(finds_the_ends)
 	CHECK_STR(reason(&h, "db", "db"), "itself");
 	CHECK_STR(reason(&h, "node-5", "db"), "own node");
 	CHECK_STR(reason(&h, "db", "203.0.113.9"), "no pod");
-	CHECK_STR(reason(&h, "db", "2001:db8::1"), "only one of the ends has an IPv6 address");
-	CHECK_STR(reason(&h, "db", "cache"), "no pod or node is called 'cache'");
+	CHECK_SCREEN(reason(&h, "db", "2001:db8::1"));
+	CHECK_SCREEN(reason(&h, "db", "cache"));
 	add_pod(&h, "web", "-2", "evil");
-	CHECK(strstr(reason(&h, "web", "db"), "several addresses have the name default/web"));
+	CHECK_SCREEN(reason(&h, "web", "db"));
 	CHECK_STR(reason(&h, "web-1", "db"), "rule");
 	CHECK_STR(reason(&h, "web-2", "db"), "isolated");
 	harness_done(&h);
@@ -63,10 +63,9 @@ TEST(finds_a_bare_name_in_any_namespace)
 	add_named(&h, "c1", "shop/db");
 	REQUIRE(explain(&h, "db", "db"));
 	CHECK_STR(h.answer.explanation->from.name, "shop/db");
-	CHECK_STR(reason(&h, "b", "db"), "no pod or node is called 'b'");
+	CHECK_SCREEN(reason(&h, "b", "db"));
 	add_named(&h, "c2", "test/db");
-	CHECK_STR(reason(&h, "db", "db"),
-		  "several addresses have the name db: shop/db on node-5, test/db on node-5");
+	CHECK_SCREEN(reason(&h, "db", "db"));
 	add_named(&h, "c3", "default/db");
 	REQUIRE(explain(&h, "db", "db"));
 	CHECK_STR(h.answer.explanation->from.name, "default/db");
@@ -149,7 +148,7 @@ static bool refuse(struct harness *h, uint32_t from, struct attach_pod to, uint1
 	harness_clear(h);
 	harness_step(h,
 		     (struct event){ .type = EVENT_REFUSED, .refused = { flow, INGRESS, chain } });
-	return strstr(h->log, "-> refused");
+	return h->log[0] != '\0';
 }
 
 TEST(a_flood_hides_no_other_pod)
@@ -169,12 +168,14 @@ TEST(a_flood_hides_no_other_pod)
 		lines += refuse(&h, scanner.ip, db, port, chain);
 	CHECK_UINT(lines, DENY_LOG_SENDER_BURST);
 	CHECK(refuse(&h, job.ip, db, 80, chain));
-	CHECK(strstr(h.log, "default/job (") && strstr(h.log, " to default/db ("));
-	CHECK(strstr(h.log, "tcp/80: ingress isolated by default/web, which allows app=web"));
+
+	CHECK_SCREEN(h.log);
 	CHECK(!refuse(&h, job.ip, db, 80, chain));
-	CHECK(refuse(&h, job.ip, db, 80, chain + 1) && strstr(h.log, "earlier policies"));
+	CHECK(refuse(&h, job.ip, db, 80, chain + 1));
+	CHECK_SCREEN(h.log);
 	harness_wait(&h, DENY_LOG_SENDER_MS);
-	CHECK(refuse(&h, scanner.ip, db, 1, chain) && strstr(h.log, "not logged"));
+	CHECK(refuse(&h, scanner.ip, db, 1, chain));
+	CHECK_SCREEN(h.log);
 	CHECK(!refuse(&h, scanner.ip, db, 2, chain));
 	lines = 0;
 	for (uint32_t host = 1; host < 1000; host++)

@@ -144,7 +144,7 @@ TEST(a_silent_node_is_asked_directly_and_not_blamed)
 	hear_members(&id, 2, 2);
 	await_report();
 	CHECK(row_of(2)->facts && !row_of(3)->facts);
-	CHECK_STR(liveness_name(row_of(3)->liveness), "alive");
+	CHECK_INT(row_of(3)->liveness, LIVENESS_ALIVE);
 	harness_done(&harness);
 }
 

@@ -79,9 +79,10 @@ TEST(a_silent_node_is_not_blamed)
 	hear(link_a, left_by_tunnel(number, CAPTURE_RUNS));
 	hear(link_a, left_by_tunnel(number, CAPTURE_ENDED));
 	report = await_report();
-	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->summary, "was not watched"));
+	CHECK(report->verdict == HOP_UNKNOWN);
+	CHECK_SCREEN(report->summary);
 	CHECK(strstr(report->next, "weftctl trace"));
-	CHECK(strstr(report->hops[report->n_hops - 1].detail, "firewall. Run 'weftctl doctor'"));
+	CHECK_SCREEN(report->hops[report->n_hops - 1].detail);
 	CHECK_UINT(conns_find(&harness.core->member.conns, link_b)->state, CONN_UP);
 	harness_done(&harness);
 }
@@ -125,7 +126,8 @@ TEST(a_flow_on_the_fast_path_has_no_verdict)
 	news.number = sent(link_b).number;
 	hear(link_b, news);
 	report = await_report();
-	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->hops[2].detail, "fast path"));
+	CHECK(report->verdict == HOP_UNKNOWN);
+	CHECK_SCREEN(report->hops[2].detail);
 	harness_done(&harness);
 }
 
@@ -163,7 +165,7 @@ TEST(a_refusal_is_shown_with_its_reason)
 							 .conn = { link_b, .message = &refusal } });
 	for (size_t i = 0; i < actions->n; i++)
 		record_action(&harness, &actions->items[i]);
-	CHECK(strcmp(await_report()->hops[0].detail, "it says: no") == 0);
+	CHECK_SCREEN(await_report()->hops[0].detail);
 	harness_done(&harness);
 }
 
@@ -176,7 +178,7 @@ TEST(a_node_without_a_link_is_dialled)
 	CHECK_UINT(harness.answer.code, ANSWER_FAILED);
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(4));
 	CHECK(conns_to(&harness.core->member.conns, &control));
-	CHECK(strstr(await_report()->hops[0].detail, "cannot be reached"));
+	CHECK_SCREEN(await_report()->hops[0].detail);
 	harness_done(&harness);
 }
 
@@ -198,17 +200,17 @@ TEST(members_get_few_watches)
 	begin();
 	ask.flow = (struct flow){ underlay_of(2), underlay_of(3) };
 	hear(link_a, ask);
-	CHECK(strstr(sent(link_a).text, "neither"));
+	CHECK_SCREEN(sent(link_a).text);
 	ask.flow.to = node_underlay_ip(&harness.core->node);
 	for (int i = 0; i < 2 * CAPTURE_BURST; i++)
 		hear(link_a, ask);
 	CHECK_UINT(harness.core->diag.capture->serial, CAPTURE_BURST - 1);
 	hear(link_b, ask);
-	CHECK(strstr(sent(link_b).text, "another trace"));
+	CHECK_SCREEN(sent(link_b).text);
 	hear(link_b, (struct capture_message){ 1, CAPTURE_STOP });
 	CHECK(harness.core->diag.capture->wanted);
 	request_trace(CLIENT, ask.flow.from, ask.flow.to);
-	CHECK(strstr(sent(link_a).text, "of its own"));
+	CHECK_SCREEN(sent(link_a).text);
 	CHECK_UINT(harness.core->diag.capture->serial, CAPTURE_BURST);
 	harness_done(&harness);
 }
@@ -398,21 +400,19 @@ TEST(a_drop_before_routing_has_a_hint)
 }
 
 /* It ends the report's life. */
-static bool has_note(const struct trace_report *report, const char *words)
+static void check_notes(const char *situation, const struct trace_report *report)
 {
-	bool found = false;
-
-	for (size_t i = 0; i < report->n_notes; i++)
-		found |= strstr(report->notes[i], words) != NULL;
+	CHECK_SCREEN_FOR(situation, report->n_notes ? report->notes[0] : NULL);
+	for (size_t i = 1; i < report->n_notes; i++)
+		CHECK_SCREEN(report->notes[i]);
 	harness_done(&harness);
-	return found;
 }
 
 TEST(the_tunnels_hint_leads_to_doctor)
 {
 	struct packet_trace none = { 0 }, drop = drop_in("filter", "INPUT", "eth0", "");
 
-	CHECK(has_note(report_after(none, drop), "'weftctl doctor' on node-3"));
+	check_notes("dropped at the peer", report_after(none, drop));
 }
 
 /* Without the core's part of a trace: node-2 and node-3 have watched. */
@@ -433,18 +433,17 @@ TEST(the_size_is_called_untested)
 					.onward = { ROUTE_LOOKUP_REACHABLE, .mtu = 1450 } };
 
 	begin();
-	CHECK(has_note(report_between(underlay_of(2), news),
-		       "not tested. 'weftctl ping node-3' on node-2"));
+	check_notes("between two nodes", report_between(underlay_of(2), news));
 }
 
 TEST(a_hint_for_the_whole_range_says_so)
 {
 	struct packet_trace none = { 0 }, drop = drop_in("filter", "FORWARD", "weft-vx", "wf1");
 
-	CHECK(has_note(report_after(drop, none), "whole range"));
-	CHECK(has_note(report_after(drop_in("raw", "PREROUTING", "weft-vx", ""), none),
-		       "whole range"));
-	CHECK(!has_note(report_after(none, drop), "whole range"));
+	check_notes("dropped here", report_after(drop, none));
+	check_notes("dropped before routing",
+		    report_after(drop_in("raw", "PREROUTING", "weft-vx", ""), none));
+	check_notes("dropped at the peer", report_after(none, drop));
 }
 
 /* ---- for the page */
@@ -608,8 +607,9 @@ TEST(the_pages_of_members_yield_too)
 		hear(link_a, page);
 	CHECK_UINT(harness.core->diag.capture->serial, CAPTURE_BURST / 2);
 	hear(link_b, ask);
-	CHECK(strstr(sent(link_a).text, "an operator") && harness.core->diag.capture->number == 2);
+	CHECK_SCREEN(sent(link_a).text);
+	CHECK(harness.core->diag.capture->number == 2);
 	hear(link_a, page);
-	CHECK(strstr(sent(link_a).text, "another trace"));
+	CHECK_SCREEN(sent(link_a).text);
 	harness_done(&harness);
 }

@@ -44,14 +44,15 @@ static void restart(struct harness *h, bool ipv6, struct prefix48 flag)
 	harness_restart(h);
 }
 
-static bool blames(struct harness *h, const char *words)
+/* The hint of the fault that says why new pods get no IPv6 address. */
+static const char *no_ipv6_hint(struct harness *h)
 {
 	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_faults; i++)
-		if (strstr(status->faults[i].next, words))
-			return true;
-	return false;
+		if (status->faults[i].kind == FAULT_NO_IPV6)
+			return status->faults[i].next;
+	REQUIRE(!"the status has FAULT_NO_IPV6");
 }
 
 static bool gets_ipv6(struct harness *h, const char *id)
@@ -70,7 +71,7 @@ TEST(the_prefix_is_the_creators_flag_or_made_of_the_uuid)
 	start_alone(&h, true, none);
 	CHECK(gets_ipv6(&h, "a"));
 	CHECK_IP(h.wire.range6.ip, "fdc1::");
-	CHECK(!warns(&h, "IPv6"));
+	CHECK(!harness_has_fault(&h, FAULT_IPV6) && !harness_has_fault(&h, FAULT_NO_IPV6));
 	harness_done(&h);
 	start_alone(&h, true, first);
 	CHECK(prefix48_eq(h.forward.prefix6, first));
@@ -78,7 +79,7 @@ TEST(the_prefix_is_the_creators_flag_or_made_of_the_uuid)
 	start_alone(&h, false, none);
 	CHECK(!gets_ipv6(&h, "a"));
 	CHECK(prefix48_is_none(h.forward.prefix6));
-	CHECK(!warns(&h, "IPv6"));
+	CHECK(!harness_has_fault(&h, FAULT_IPV6) && !harness_has_fault(&h, FAULT_NO_IPV6));
 	harness_done(&h);
 }
 
@@ -103,12 +104,12 @@ TEST(old_pods_keep_what_they_have)
 	CHECK(gets_ipv6(&h, "a"));
 	restart(&h, false, none);
 	CHECK(!h.pods.pods[0].ipv6);
-	CHECK(warns(&h, "1 pod here with an IPv6 address that is no longer routed"));
+	CHECK_WARNING(&h, FAULT_IPV6);
 	CHECK(!gets_ipv6(&h, "b"));
 	restart(&h, true, none);
 	CHECK_UINT(h.pods.pods[0].ipv6 + h.pods.pods[1].ipv6, 1);
-	CHECK(!warns(&h, "no longer routed"));
-	CHECK(warns(&h, "1 pod here with no IPv6 address"));
+
+	CHECK_WARNING(&h, FAULT_IPV6);
 	harness_done(&h);
 }
 
@@ -121,14 +122,13 @@ TEST(trouble_leaves_ipv4)
 	start_alone(&h, true, none);
 	harness_step(&h, (struct event){ .type = EVENT_KERNEL, .kernel = &report });
 	CHECK(!gets_ipv6(&h, "a"));
-	CHECK(blames(&h, "forwarding is off"));
+	CHECK(strstr(no_ipv6_hint(&h), report.no_ipv6.text));
 	report.no_ipv6.text[0] = '\0';
 	harness_step(&h, (struct event){ .type = EVENT_KERNEL, .kernel = &report });
 	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(!gets_ipv6(&h, "b"));
-	CHECK(blames(&h, "raise the MTU of eth0 by 1"));
-	CHECK(strstr(harness_request(&h, REQUEST_STATUS, "").status->faults[0].what,
-		     "running pods"));
+	CHECK_SCREEN(no_ipv6_hint(&h));
+	CHECK_SCREEN(harness_request(&h, REQUEST_STATUS, "").status->faults[0].what);
 	small.mtu++;
 	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(gets_ipv6(&h, "c"));
@@ -181,9 +181,9 @@ TEST(nodes_that_differ_are_named)
 		start_alone(&h, here, none);
 		conn = harness_join(&h, 6);
 		hear_of(&h, conn, 6, !here);
-		CHECK(warns(&h, here ? "node-6 has no IPv6, unlike" : "node-6 has IPv6, unlike"));
+		CHECK_WARNING(&h, FAULT_IPV6);
 		hear_of(&h, conn, 6, here);
-		CHECK(!warns(&h, "unlike"));
+		CHECK(!harness_has_fault(&h, FAULT_IPV6));
 		harness_done(&h);
 	}
 }
@@ -234,10 +234,10 @@ TEST(the_leader_changes_only_a_prefix_that_no_node_uses)
 
 	start_leader(&h, second);
 	harness_wait(&h, 60000);
-	CHECK(blames(&h, "node-6 may still use the old one"));
+	CHECK_SCREEN(no_ipv6_hint(&h));
 	conn = harness_accept(&h, harness_hello(&h, 6));
 	hear_of(&h, conn, 6, true);
-	CHECK(blames(&h, "is 2001:db8:7::/48, but the cluster has fd12:34:56::/48"));
+	CHECK_SCREEN(no_ipv6_hint(&h));
 	CHECK(prefix48_is_none(h.forward.prefix6));
 	hear_of(&h, conn, 6, false);
 	CHECK(prefix48_eq(ledger_prefix6(core_inspect_view(h.core)), second));

@@ -246,6 +246,6 @@ TEST(a_pod_in_a_lost_block_fails_check)
 	CHECK_INT(harness_request(h, REQUEST_CHECK, "pod-b").code, ANSWER_FAILED);
 	forget_node(&h->ledger, SELF);
 	cluster_send_ledger(&cluster);
-	CHECK(strstr(harness_request(h, REQUEST_CHECK, "pod-a").text, "lost the block") != NULL);
+	CHECK_SCREEN(harness_request(h, REQUEST_CHECK, "pod-a").text);
 	harness_done(h);
 }

@@ -96,15 +96,14 @@ static struct answer add_in(struct harness *h, uint32_t block)
 	return h->answer;
 }
 
-static void expect_limit(struct harness *h, uint32_t limit, const char *words)
+static void expect_limit(struct harness *h, uint32_t limit)
 {
 	uint32_t block = 0;
 
 	while (add_in(h, block).code == ANSWER_OK)
 		block++;
 	CHECK_UINT(n_blocks(h), limit);
-	if (!CHECK(strstr(h->answer.text, words)))
-		CHECK_STR(h->answer.text, words);
+	CHECK_SCREEN(h->answer.text);
 }
 
 TEST(a_creator_gets_16_blocks)
@@ -112,7 +111,7 @@ TEST(a_creator_gets_16_blocks)
 	struct harness h;
 
 	create_alone(&h, 16);
-	expect_limit(&h, 16, "may own 16; run 'weftctl set max-blocks");
+	expect_limit(&h, 16);
 	CHECK(h.n_records[STORE_NODE] > 1);
 	harness_done(&h);
 }
@@ -122,7 +121,7 @@ TEST(a_creator_with_the_setting_gets_64)
 	struct harness h;
 
 	create_alone(&h, 64);
-	expect_limit(&h, 64, "may own 64, the highest max-blocks");
+	expect_limit(&h, 64);
 	CHECK_UINT(h.forward.n_unreachable, 64 + 1);
 	harness_done(&h);
 }

@@ -36,10 +36,10 @@ TEST(only_the_leader_and_only_larger)
 	CHECK_INT(apply_command(&ledger, range_of(1, FIRST_IP, 16), false).outcome, OUTCOME_OK);
 	check_ledger(&ledger);
 	reply = apply_command(&ledger, range_of(1, FIRST_IP, 17), false);
-	CHECK(strstr(reply.text, "the largest possible is 10.32.0.0/12"));
+	CHECK_SCREEN(reply.text);
 	ledger.config.range.ip += 65536;
 	reply = apply_command(&ledger, range_of(1, FIRST_IP, 15), false);
-	CHECK(strstr(reply.text, "this range cannot grow"));
+	CHECK_SCREEN(reply.text);
 	apply_command(&ledger, range_of(1, FIRST_IP + 65536, 15), false);
 	ledger_done(&ledger);
 }
@@ -168,8 +168,7 @@ TEST(a_range_must_not_cover_a_node)
 	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 	harness_wait(&h, 2000);
 	harness_step(&h, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	CHECK_STR(h.answer.text,
-		  "10.32.0.0/16 contains the underlay address of node-5; choose a smaller range");
+	CHECK_SCREEN(h.answer.text);
 	request.range.len = 17;
 	harness_step(&h, (struct event){ .type = EVENT_REQUEST, .request = &request });
 	CHECK_INT(h.answer.code, ANSWER_OK);

@@ -93,7 +93,7 @@ TEST(nothing_leaves_before_it_is_durable)
 	harness_start(h);
 	cluster_connect_leader(&cluster);
 	CHECK_UINT(harness_count_sent(h, MESSAGE_COMMAND), 0);
-	CHECK(harness_logged(h, "no space left -> no new blocks until it can be written"));
+	CHECK_SCREEN(harness_log_about(h, "no space left"));
 	h->refused_stores = 0;
 	harness_wait(h, 6000);
 	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_ATTACH);
@@ -290,7 +290,7 @@ TEST(a_node_leaves_without_pods_and_blocks)
 	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	answer = harness_request(h, REQUEST_LEAVE, "");
 	CHECK_INT(answer.code, ANSWER_FAILED);
-	CHECK(strstr(answer.text, "1 pod is still attached here") != NULL);
+	CHECK_SCREEN(answer.text);
 	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
 	(void)harness_request(h, REQUEST_LEAVE, "");
 	CHECK_UINT(h->n_answers, 0);
@@ -298,12 +298,13 @@ TEST(a_node_leaves_without_pods_and_blocks)
 	/* On its way out already. */
 	CHECK_UINT(own_block(h), UINT32_MAX);
 	harness_wait(h, 10000);
-	CHECK(h->n_answers == 1 && strstr(h->answer.text, "has not left yet"));
+	CHECK(h->n_answers == 1 && h->answer.code != ANSWER_OK);
+	CHECK_SCREEN(h->answer.text);
 	(void)harness_request(h, REQUEST_LEAVE, "");
 	cluster_apply_command(&cluster);
 	CHECK(h->n_answers == 1 && h->answer.code == ANSWER_OK);
 	CHECK_INT(harness_request(h, REQUEST_LEAVE, "").code, ANSWER_OK);
-	CHECK(harness_logged(h, "left the cluster -> its blocks cool and become free"));
+	CHECK_INT(harness_request(h, REQUEST_STATUS, "").status->state, AGENT_IS_LEFT);
 	CHECK_UINT(core_inspect_epoch(h->core), 0);
 	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-b").code, ANSWER_TRY_LATER);
 	harness_wait(h, 5000);
@@ -337,12 +338,12 @@ TEST(a_node_that_is_down_is_listed)
 	cluster_send_ledger(&cluster);
 	peer = peer_named(h, "node-9");
 	REQUIRE(peer != NULL);
-	CHECK_STR(liveness_name(peer->state), "not heard of");
+	CHECK_INT(peer->state, LIVENESS_UNHEARD);
 	CHECK_UINT(peer->n_blocks, 1);
 	harness_receive_member(h, cluster.leader, member_update_of(9, 1, 1));
 	peer = peer_named(h, "node-9");
 	REQUIRE(peer != NULL);
-	CHECK_STR(liveness_name(peer->state), "alive");
+	CHECK_INT(peer->state, LIVENESS_ALIVE);
 	CHECK_UINT(peer->n_blocks, 1);
 	harness_done(h);
 }
@@ -377,22 +378,21 @@ TEST(pods_in_foreign_blocks_are_reported)
 	harness_step(h, (struct event){ .type = EVENT_START, .start = &start });
 	status = harness_request(h, REQUEST_STATUS, "").status;
 	/* it may be ours: the view will show */
-	CHECK_STR(pod_status_name(status->pods[0].state), "up");
+	CHECK_INT(status->pods[0].state, POD_IS_UP);
 	CHECK_UINT(status->n_faults, 0);
 	cluster_connect_leader(&cluster);
-	CHECK(harness_logged(h, "pod old has 10.32.3.66, which is outside this node's blocks"));
+	CHECK_SCREEN(harness_log_about(h, "10.32.3.66"));
 	cluster_apply_command(&cluster);
 	cluster_apply_command(&cluster);
 	CHECK_INT(harness_request(h, REQUEST_ADD, "new").code, ANSWER_OK);
 	status = harness_request(h, REQUEST_STATUS, "").status;
 	REQUIRE(status->n_pods == 2);
-	CHECK_STR(pod_status_name(status->pods[0].state), "up");
-	CHECK_STR(pod_status_name(status->pods[1].state), "foreign block");
+	CHECK_INT(status->pods[0].state, POD_IS_UP);
+	CHECK_INT(status->pods[1].state, POD_IS_FOREIGN);
 	REQUIRE(status->verdict.kind == FAULT_FOREIGN_PODS);
-	CHECK(strstr(status->verdict.why,
-		     "1 pod here with an address outside this node's blocks") != NULL);
+	CHECK_SCREEN(status->verdict.why);
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &news });
-	CHECK(strstr(h->k8s.lost, "recreate 1 pod ") && strstr(h->k8s.lost, ": old"));
+	CHECK_SCREEN(h->k8s.lost);
 	harness_done(h);
 }
 
@@ -415,10 +415,9 @@ TEST(without_the_leader_a_node_stays)
 	cluster_init_ready(&cluster);
 	harness_close(h, cluster.leader);
 	(void)harness_request(h, REQUEST_LEAVE, "");
-	CHECK_STR(harness_request(h, REQUEST_ADD, "pod-a").text,
-		  "this node is leaving the cluster, and accepts no new pods");
+	CHECK_SCREEN(harness_request(h, REQUEST_ADD, "pod-a").text);
 	harness_wait(h, 11000);
-	CHECK(strstr(h->answer.text, "stays in the cluster: no connection to the leader"));
+	CHECK_SCREEN(h->answer.text);
 	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	harness_restart(h);
 	CHECK(own_block(h) != UINT32_MAX);

@@ -121,7 +121,7 @@ TEST(a_manifest_raises_the_rule_and_only_the_verb_lowers_it)
 	backup.replaces = api.ledger.revision;
 	CHECK_INT(api_write(&api.ledger, &backup), CALL_DONE);
 	restart_with(&h, ENCRYPT_OFF);
-	CHECK(!harness_logged(&h, "rule is 'off'"));
+	CHECK(!harness_logged(&h, "'off'"));
 	CHECK_INT(api.value.config.encrypt, ENCRYPT_ALL);
 	CHECK_INT(harness_set(&h, SETTING_ENCRYPT, ENCRYPT_OFF), ANSWER_OK);
 	restart_with(&h, ENCRYPT_OFF);

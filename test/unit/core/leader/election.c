@@ -159,7 +159,7 @@ TEST(a_term_key_signs_no_other_term)
 	harness_restart(&harness); /* so that it accepts a full copy */
 	meet(2, &later);
 	CHECK(term_after(0) < 2);
-	CHECK(harness_logged(&harness, "node-2 sent a forged ledger"));
+	CHECK(harness_bans(&harness, 2));
 	end();
 }
 
@@ -205,7 +205,7 @@ TEST(without_its_last_link_the_leader_asks_again)
 	start_leader(2);
 	part(2);
 	harness_wait(&harness, 60000);
-	CHECK(warns(&harness, "hears no other member"));
+	CHECK_WARNING(&harness, FAULT_LEADER);
 	meet(20, &later);
 	meet(2, view());
 	(void)harness_join(&harness, 7);
@@ -312,7 +312,7 @@ TEST(only_the_node_that_was_asked_can_agree)
 	yes.reply.seq = harness_last_sent(&harness, conns[2], MESSAGE_COMMAND)->message.command.seq;
 	harness_receive(&harness, conns[3], &yes);
 	CHECK_UINT(term_after(26), 1);
-	CHECK_STR(harness.answer.text, "the ledger has not moved: no answer from node-2");
+	CHECK_SCREEN(harness.answer.text);
 	harness_receive(&harness, conns[2], &yes);
 	CHECK(ledger_writer_is_active(harness.core->node.writer));
 	end();
@@ -331,12 +331,10 @@ TEST(a_leader_leaves_only_to_a_willing_successor)
 	no.reply.seq = harness_last_sent(&harness, conns[2], MESSAGE_COMMAND)->message.command.seq;
 	harness_receive(&harness, conns[2], &no);
 	harness_receive(&harness, conns[2], &question);
-	CHECK_STR(harness_last_sent(&harness, conns[2], MESSAGE_REPLY)->message.reply.text,
-		  "it leaves the cluster");
+	CHECK_SCREEN(harness_last_sent(&harness, conns[2], MESSAGE_REPLY)->message.reply.text);
 	CHECK_UINT(term_after(12), 1);
 	CHECK(ledger_writer_is_active(harness.core->node.writer));
-	CHECK_STR(harness.answer.text,
-		  "this node stays in the cluster: no other node has taken over the ledger yet");
+	CHECK_SCREEN(harness.answer.text);
 	end();
 }
 
@@ -374,7 +372,7 @@ TEST(a_force_that_failed_begins_no_term_later)
 	harness.refused_stores = 1u << STORE_LEADER;
 	type((struct leader_request){ .successor = "", .force = true });
 	CHECK_UINT(term_after(17), 1);
-	CHECK_STR(harness.answer.text, "this node could not store the ledger");
+	CHECK_SCREEN(harness.answer.text);
 	harness.refused_stores = 0;
 	CHECK_UINT(term_after(30), 1);
 	end();
@@ -399,7 +397,7 @@ TEST(a_node_without_connections_misses_its_leader)
 	harness_receive_member(&harness, conns[1], member_update_of(1, 1, 1));
 	part(1);
 	harness_wait(&harness, 6000);
-	CHECK(warns(&harness, "the leader node-1 is missing"));
+	CHECK(harness_has_fault(&harness, FAULT_LEADER_MISSING));
 	end();
 }
 
@@ -408,7 +406,7 @@ TEST(a_liar_cannot_use_up_the_terms_of_a_shared_store)
 	start_leader(3);
 	harness.core->node.settings.k8s = harness.core->replica.trust.obeys_store = true;
 	type((struct leader_request){ .successor = "", .force = true });
-	CHECK_STR(harness.answer.text, "the ledger is in a shared store");
+	CHECK_SCREEN(harness.answer.text);
 	make_term(2, 1000);
 	meet(2, &later);
 	CHECK_UINT(term_after(40), 1);
@@ -432,7 +430,8 @@ TEST(a_starting_leader_trusts_its_log_only_so_far)
 		harness_step(&harness, (struct event){ .type = EVENT_SAVED, .saved = &seen });
 		start_as_leader(&harness, config_of(20), 7);
 		CHECK(ledger_writer_is_active(harness.core->node.writer) == !behind);
-		CHECK(behind || warns(&harness, "hears no other member"));
+		if (!behind)
+			CHECK_WARNING(&harness, FAULT_LEADER);
 		end();
 	}
 }

@@ -45,7 +45,7 @@ TEST(only_a_fresh_no_frees_blocks)
 		delete_eleven(&h, false);
 		conn = accept_peer(&h, 12);
 		CHECK(!question_within(&h, 299, conn));
-		CHECK(!warns(&h, "node-11"));
+		CHECK(!strstr(harness_warnings(&h, FAULT_K8S_NO_AGENT), "node-11"));
 		CHECK_INT(suspicions_presence(&h.core->member, &row_at(&h, "node-11")->uid),
 			  LIVENESS_REMOVED);
 		finding.id = question_within(&h, 31, conn);
@@ -126,7 +126,7 @@ TEST(status_names_a_node_that_waits)
 	delete_eleven(&h, false);
 	fake_kube_delete_node(&h, 6, "node-12");
 	fake_kube_send_finding(&h, (struct k8s_result){ question_within(&h, 330, 0), FINDING_NO });
-	CHECK(warns(&h, "1 deleted Node wait"));
+	CHECK_WARNING(&h, FAULT_K8S_NODES);
 	CHECK(!question_within(&h, 599, 0));
 	CHECK(question_within(&h, 20, 0));
 	harness_done(&h);

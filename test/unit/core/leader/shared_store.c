@@ -4,16 +4,6 @@
 
 #include "lib/fake_kube.h"
 
-static bool status_warns(struct harness *h, const char *words)
-{
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
-
-	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i].text, words))
-			return true;
-	return false;
-}
-
 static struct command attach_command(const struct harness *h, unsigned number)
 {
 	return attach_of(number, harness_hello(h, number).name);
@@ -46,13 +36,13 @@ TEST(a_failed_write_shows_nothing_and_keeps_the_term)
 	submit_attach(&h, 20);
 	harness_wait(&h, 60000);
 	CHECK(!shows_row(&h, 20) && core_ready(h.core));
-	CHECK(status_warns(&h, "owned blocks keep serving: connection refused"));
+	CHECK_WARNING(&h, FAULT_K8S_STORE);
 	api.failing = 0;
 	harness_wait(&h, 10000);
 	submit_attach(&h, 21);
 	CHECK(!shows_row(&h, 20) && shows_row(&h, 21));
 	CHECK_UINT(api.value.config.term, 1);
-	CHECK(!status_warns(&h, "connection refused"));
+	CHECK(!harness_has_fault(&h, FAULT_K8S_STORE));
 	harness_done(&h);
 }
 
@@ -104,7 +94,7 @@ TEST(a_full_object_warns_and_takes_no_new_name)
 	for (unsigned percent = 89; percent < 100; percent++) {
 		api.ledger.bytes = SHARED_BYTES_MAX / 100 * percent;
 		submit_attach(&h, percent);
-		CHECK(status_warns(&h, "the ledger fills") == (percent >= 90));
+		CHECK(harness_has_fault(&h, FAULT_K8S_STORE) == (percent >= 90));
 		CHECK(shared_store_reserve_room(&h.core->leader, &fresh) == (percent < 95));
 		CHECK(shared_store_reserve_room(&h.core->leader,
 						&(struct command){ .op = COMMAND_ACQUIRE }) ==
@@ -169,7 +159,7 @@ TEST(a_banned_node_begins_no_term)
 	api_touch(&api.ledger);
 	harness_wait(&h, 50000);
 	CHECK_UINT(api.value.config.term, 2);
-	CHECK(status_warns(&h, "reported stolen"));
+	CHECK_WARNING(&h, FAULT_K8S_STORE);
 	harness_done(&h);
 }
 

@@ -67,11 +67,11 @@ TEST(a_successor_writes_before_it_agrees)
 	CHECK_INT(ask_as(1, other).outcome, OUTCOME_OK);
 	harness.refused_stores = 1u << STORE_LEADER;
 	end_term(SELF);
-	CHECK(warns(&harness, "its disk is full"));
+	CHECK_WARNING(&harness, FAULT_LEADER);
 	harness.refused_stores = 0;
 	pass_seconds(6);
 	CHECK(ledger_writer_is_active(harness.core->node.writer) &&
-	      !warns(&harness, "its disk is full"));
+	      !harness_has_fault(&harness, FAULT_LEADER));
 	harness_done(&harness);
 }
 
@@ -82,9 +82,9 @@ TEST(members_warn_of_a_move_that_lasts)
 	end_term(2);
 	other = harness_accept(&harness, harness_hello(&harness, 2));
 	pass_seconds(12);
-	CHECK(!warns(&harness, "has not stored the ledger"));
+	CHECK(!harness_has_fault(&harness, FAULT_LEADER));
 	pass_seconds(4);
-	CHECK(warns(&harness, "the new leader node-2 has not stored the ledger"));
+	CHECK_WARNING(&harness, FAULT_LEADER);
 	harness_done(&harness);
 }
 
@@ -109,12 +109,11 @@ TEST(a_leader_says_how_far_the_move_is)
 	yes.reply.seq = harness_last_sent(&harness, other, MESSAGE_COMMAND)->message.command.seq;
 	harness.refused_stores = 1u << STORE_LEADER;
 	harness_receive(&harness, other, &yes);
-	CHECK(ledger_writer_is_active(harness.core->node.writer) &&
-	      warns(&harness, "its disk is full"));
+	CHECK(ledger_writer_is_active(harness.core->node.writer));
+	CHECK_WARNING(&harness, FAULT_LEADER);
 	harness.refused_stores = 0;
 	harness_receive(&harness, other, &yes);
 	pass_seconds(26);
-	CHECK_STR(harness.answer.text,
-		  "the leader node-2 does not answer, so the change is not confirmed");
+	CHECK_SCREEN(harness.answer.text);
 	harness_done(&harness);
 }

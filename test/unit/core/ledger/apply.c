@@ -3,14 +3,6 @@
 #include "core/ledger/private.h"
 #include "lib/ledgers.h"
 
-static bool says(const struct reply *reply, const char *words)
-{
-	if (strstr(reply->text, words))
-		return true;
-	printf("\"%s\" does not say \"%s\"\n", reply->text, words);
-	return false;
-}
-
 /* node-a is number 1, epoch 2, and owns blocks. The version is 3. */
 static struct ledger with_a(void)
 {
@@ -148,7 +140,7 @@ TEST(the_cluster_is_bounded)
 	}
 	ledger_rehash(&ledger);
 	reply = refused(&ledger, attach_of(20000, "one-more"), OUTCOME_DENIED);
-	CHECK(says(&reply, "10240"));
+	CHECK_SCREEN(reply.text);
 	must_apply(&ledger, reattach_of(&ledger, 7, "node-00007"));
 	CHECK_UINT(ledger.n_peers, MEMBERS_MAX);
 	ledger_done(&ledger);
@@ -166,7 +158,7 @@ TEST(a_node_that_left_or_was_fenced_is_denied)
 	reply = refused(&ledger, acquire_of(1, 3, 1), OUTCOME_FENCED);
 	set_status(&ledger, "node-a", PEER_FENCED);
 	reply = refused(&ledger, acquire_of(1, 3, 1), OUTCOME_FENCED);
-	CHECK(says(&reply, "attach first"));
+	CHECK_SCREEN(reply.text);
 	ledger_done(&ledger);
 }
 
@@ -190,11 +182,11 @@ TEST(acquire_when_nothing_is_left)
 	must_apply(&ledger, acquire_of(1, 1, 1));
 	reply = must_apply(&ledger, acquire_of(1, 2, 8));
 	CHECK_UINT(reply.n_blocks, 3);
-	CHECK(says(&reply, "no more are free"));
+	CHECK_SCREEN(reply.text);
 	reply = apply_command(&ledger, acquire_of(2, 1, 1), true); /* it acts: the seq is spent */
 	CHECK_INT(reply.outcome, OUTCOME_NO_SPACE);
 	CHECK_UINT(reply.retry_ms, 5000);
-	CHECK(says(&reply, "4 of 4 are owned"));
+	CHECK_SCREEN(reply.text);
 	must_apply(&ledger, release_of(1, 3, 0));
 	must_apply(&ledger, expire_of(1, 0));
 	refused(&ledger, acquire_of(2, 1, 1), OUTCOME_OLD);
@@ -215,7 +207,7 @@ TEST(acquire_is_bounded)
 	CHECK_UINT(must_apply(&ledger, acquire_of(1, ++seq, 15)).n_blocks, 15);
 	reply = must_apply(&ledger, acquire_of(1, ++seq, 16));
 	CHECK_UINT(reply.n_blocks, 1);
-	CHECK(says(&reply, "one node may own 16"));
+	CHECK_SCREEN(reply.text);
 	CHECK_UINT(must_apply(&ledger, acquire_of(1, ++seq, UINT32_MAX)).n_blocks, 0);
 	CHECK_UINT(owned_by(&ledger, 1), 16);
 	ledger_done(&ledger);
@@ -231,7 +223,7 @@ TEST(the_first_grant_is_a_fair_share)
 	command.observed.members = 10; /* 64 / 15 */
 	reply = must_apply(&ledger, command);
 	CHECK_UINT(reply.n_blocks, 4);
-	CHECK(says(&reply, "fair share of 10 nodes"));
+	CHECK_SCREEN(reply.text);
 	command = acquire_of(1, 2, 12); /* who has proven to need it is not held to it */
 	command.observed.members = 10;
 	CHECK_UINT(must_apply(&ledger, command).n_blocks, 12);
@@ -380,7 +372,8 @@ TEST(a_silent_node_loses_its_name_and_keeps_its_blocks)
 	must_apply(&ledger, attach_of(3, "node-a.old-ee970001"));
 	command.observed.silent = uid_of(3);
 	reply = refused(&ledger, command, OUTCOME_DENIED);
-	CHECK(reply.name_in_use && says(&reply, "running node at 192.0.2.1:6785"));
+	CHECK(reply.name_in_use);
+	CHECK_SCREEN(reply.text);
 	command.observed.silent = uid_of(1);
 	must_apply(&ledger, command);
 	CHECK_STR(row_by_number(&ledger, 1)->name, "node-a.old-ee970002");

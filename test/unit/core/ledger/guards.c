@@ -61,8 +61,6 @@ TEST(a_log_only_goes_forward)
 
 TEST(an_unfit_log_is_named)
 {
-	static const char *const reasons[] = { "no complete ledger", "blocks of another size",
-					       "lacks the key" };
 	static struct disk disk = { .n = 1 };
 
 	for (size_t i = 0; i < 3; i++) {
@@ -78,7 +76,7 @@ TEST(an_unfit_log_is_named)
 							  .rows.config = &config };
 		memcpy(disk.records[0].term_seed, sign_key_of(i == 2 ? 7 : TERM_KEY).seed, 32);
 		CHECK(!host_start(host, 1));
-		CHECK(host_logged(host, reasons[i]));
+		CHECK_SCREEN(host->log);
 		host_free(host);
 	}
 }

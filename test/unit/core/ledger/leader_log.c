@@ -373,14 +373,14 @@ static void not_believed(const char *what)
 	if (host_start(host, 1))
 		printf("believed: %s\n", what);
 	CHECK(!ledger_writer_is_active(host->leader));
-	CHECK(host_logged(host, "-> not used"));
+	CHECK_SCREEN(host->log);
 	/* And no cluster is created over it. */
 	host_step(host);
 	ledger_writer_create_cluster(host->leader, &config, &uid, sign_key_of(TERM_KEY).seed,
 				     &host->out);
 	host_record_actions(host);
 	CHECK(!host->storing);
-	CHECK(host_logged(host, "no cluster created"));
+	CHECK_SCREEN(host->log);
 	host_free(host);
 	arena_done(&a_log.arena);
 }
@@ -446,7 +446,7 @@ TEST(a_lost_log_makes_no_leader)
 	host = host_new(&disk);
 	CHECK(!ledger_writer_start(host->leader, &uid, true, &host->out));
 	host_record_actions(host);
-	CHECK(host_logged(host, "leader.log is lost -> not used"));
+	CHECK_SCREEN(host->log);
 	CHECK(!ledger_writer_is_active(host->leader));
 	host_free(host);
 	arena_done(&disk.arena);
@@ -459,7 +459,7 @@ TEST(a_log_of_somebody_else_makes_no_leader)
 	write_a_log();
 	host = host_new(&a_log);
 	CHECK(!host_start(host, 2));
-	CHECK(host_logged(host, "belongs to another node"));
+	CHECK_SCREEN(host->log);
 	host_free(host);
 	arena_done(&a_log.arena);
 }

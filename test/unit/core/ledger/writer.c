@@ -66,7 +66,7 @@ TEST(answers_wait_for_the_disk)
 	CHECK_UINT(host->done.replies[0].reply.seq, 21);
 	CHECK_UINT(ledger_writer_value(host->leader)->version, 2);
 	CHECK(uid_eq(ledger_leader(ledger_writer_value(host->leader)), &leader));
-	CHECK(host_logged(host, "node-b at 192.0.2.2:6785 wants to join -> attached"));
+	CHECK_SCREEN(host->log);
 	end(host);
 }
 
@@ -139,7 +139,7 @@ TEST(what_changes_nothing_needs_no_disk)
 	stores = host->stores;
 	CHECK_INT(host_commit(host, acquire).outcome, OUTCOME_OLD);
 	CHECK_INT(host_commit(host, attach_of(2, "node-a")).outcome, OUTCOME_DENIED);
-	CHECK(host_logged(host, "node-a at 192.0.2.2:6785 wants to join -> denied: the name"));
+	CHECK_SCREEN(host->log);
 	CHECK_INT(host_commit(host, acquire_of(2, 1, 1)).outcome, OUTCOME_FENCED);
 	CHECK_UINT(host->stores, stores);
 	/* Behind a store under way it waits for its turn, not for another store. */
@@ -222,7 +222,7 @@ static void a_full_disk_refuses(int error)
 	}
 	CHECK_UINT(host->done.replies[1].reply.seq, 77);
 	CHECK_UINT(ledger_writer_value(host->leader)->version, 2);
-	CHECK(host_logged(host, "the ledger cannot be changed: leader.log: something"));
+	CHECK_SCREEN(host->log);
 	CHECK(ledger_writer_is_active(host->leader));
 	/* The same command again: it has not acted. The whole file is written anew, as its end is
 	 * in doubt, under a number of its own. */
@@ -272,7 +272,7 @@ TEST(creating_on_a_full_disk_is_tried_again)
 	host_create(host, 20);
 	host_stored(host, ENOSPC);
 	CHECK(!host->done.changed && !host->died && !ledger_writer_is_active(host->leader));
-	CHECK(host_logged(host, "the cluster cannot be created"));
+	CHECK_SCREEN(host->log);
 	CHECK_INT(ledger_writer_deadline(host->leader).ms, WRITER_RETRY_MS);
 	host_expire(host);
 	CHECK(!host->storing);
@@ -313,7 +313,7 @@ TEST(blocks_cool_for_thirty_seconds)
 	CHECK(instant_is_never(ledger_writer_deadline(host->leader)));
 	host_stored(host, 0);
 	CHECK_INT(state_of(host, block), BLOCK_FREE);
-	CHECK(host_logged(host, "/26 has cooled -> free"));
+	CHECK_SCREEN(host->log);
 	CHECK(instant_is_never(ledger_writer_deadline(host->leader)));
 	host_expire(host);
 	CHECK(!host->storing);
@@ -359,7 +359,7 @@ TEST(leaving_cools_all_and_expires_all)
 	host->now.ms = LEDGER_COOL_MS;
 	host_expire(host);
 	host_stored(host, 0);
-	CHECK(host_logged(host, "159 more have cooled -> free"));
+	CHECK_SCREEN(host->log);
 	for (uint32_t i = 0; i < 1024; i++)
 		CHECK_INT(state_of(host, i), BLOCK_FREE);
 	CHECK(instant_is_never(ledger_writer_deadline(host->leader)));

@@ -460,7 +460,7 @@ static struct hello meet_reinstalled(struct harness *h)
 	may_dial_all(h);
 	conn = last_dial_to(h, 10);
 	harness_connect(h, conn, hello);
-	CHECK_STR(harness_bye_text(h, conn), "the dial was meant for another agent");
+	CHECK_SCREEN(harness_bye(h, conn)->text);
 	CHECK(harness_last_sent(h, conn, MESSAGE_PING) == NULL);
 	harness_close(h, conn);
 	harness_clear(h);
@@ -496,7 +496,7 @@ TEST(a_reinstalled_peer_is_linked)
 	hello = meet_reinstalled(&h);
 	harness_wait(&h, 2000);
 	harness_connect(&h, last_dial_to(&h, 10), hello);
-	CHECK(harness_logged(&h, "connection to node-77 up"));
+	CHECK_SCREEN(harness_log_about(&h, "node-77"));
 	harness_done(&h);
 }
 

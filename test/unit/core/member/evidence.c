@@ -113,15 +113,15 @@ TEST(no_link_with_a_banned_agent)
 	start_between_two(&h, &two, &three);
 	must_apply(&h.ledger, reclaim_of(&h.ledger, 3, stolen));
 	harness_receive_ledger(&h, two, h.ledger.version - 1);
-	CHECK(strstr(harness_bye_text(&h, three), "stolen"));
-	CHECK(strstr(harness_bye_text(&h, accept_peer(&h, 3)), "stolen"));
+	CHECK_INT(harness_bye(&h, three)->reason, BYE_BANNED);
+	CHECK_INT(harness_bye(&h, accept_peer(&h, 3))->reason, BYE_BANNED);
 
 	/* A relay lifts that ban. */
 	must_apply(&h.ledger, reclaim_of(&h.ledger, 4, stolen));
 	h.ledger.banned[0] = uid_of(9);
 	harness_receive_ledger(&h, two, h.ledger.version - 1);
 	CHECK_UINT(core_inspect_view(h.core)->version, h.ledger.version - 1);
-	CHECK(strstr(harness_bye_text(&h, accept_peer(&h, 3)), "stolen"));
+	CHECK_INT(harness_bye(&h, accept_peer(&h, 3))->reason, BYE_BANNED);
 	harness_done(&h);
 }
 

@@ -112,7 +112,7 @@ TEST(a_member_whose_address_is_taken_goes_down)
 		harness_receive(&harness, conn, &(struct message){ .type = MESSAGE_PING });
 		harness_wait(&harness, 1000);
 	}
-	CHECK_STR(liveness_name(shown(X).state), "down");
+	CHECK_INT(shown(X).state, LIVENESS_DOWN);
 	harness_done(&harness);
 }
 
@@ -132,7 +132,7 @@ TEST(a_member_at_our_own_address_goes_down)
 					harness_hello(&harness, SELF));
 		harness_clear(&harness);
 	}
-	CHECK_STR(liveness_name(shown(X).state), "down");
+	CHECK_INT(shown(X).state, LIVENESS_DOWN);
 	harness_done(&harness);
 }
 
@@ -150,9 +150,9 @@ TEST(silence_becomes_suspect_then_down)
 	for (unsigned number = A; number <= D; number++)
 		hear_helper(link_of(number), X, true, false);
 	wait_s(4);
-	CHECK_STR(liveness_name(shown(X).state), "suspect");
+	CHECK_INT(shown(X).state, LIVENESS_SUSPECT);
 	wait_s(1);
-	CHECK_STR(liveness_name(shown(X).state), "down");
+	CHECK_INT(shown(X).state, LIVENESS_DOWN);
 	CHECK_UINT(shown(X).since_ms, 5000);
 	CHECK_UINT(harness.n_forwards, 0);
 	harness_done(&harness);
@@ -171,8 +171,8 @@ TEST(one_yes_is_a_path_fault)
 			harness_close(&harness, harness.dials[i].conn);
 	}
 	CHECK_UINT(n_helper_messages(), 3);
-	CHECK_STR(liveness_name(shown(X).state), "alive");
-	CHECK(strstr(shown(X).why, "but node-12 can"));
+	CHECK_INT(shown(X).state, LIVENESS_ALIVE);
+	CHECK_SCREEN(shown(X).why);
 	(void)harness_accept(&harness, harness_hello(&harness, X));
 	CHECK_STR(shown(X).why, "");
 	harness_done(&harness);
@@ -197,7 +197,7 @@ TEST(a_newer_record_ends_the_check)
 	lose_x();
 	harness_receive_member(&harness, link_of(A), member_update_of(X, 2, 1));
 	hear_helper(link_of(A), X, true, false);
-	CHECK_STR(liveness_name(shown(X).state), "alive");
+	CHECK_INT(shown(X).state, LIVENESS_ALIVE);
 	harness_done(&harness);
 }
 
@@ -303,14 +303,14 @@ TEST(only_the_target_withdraws)
 	harness_clear(&harness);
 	harness_receive_member(&harness, link_of(A), member_update_of(X, 1, 1));
 	CHECK(harness_last_sent(&harness, link_of(A), MESSAGE_DELTA));
-	CHECK(strstr(shown(X).why, "node-11 could not reach"));
+	CHECK_SCREEN(shown(X).why);
 	harness_receive_member(&harness, link_of(X), member_update_of(X, 1, 2));
 	hear_suspicion(A, X, 1, A, A);
-	CHECK_STR(liveness_name(shown(X).state), "alive");
+	CHECK_INT(shown(X).state, LIVENESS_ALIVE);
 	CHECK_UINT(shown(X).since_ms, 0);
 	hear_suspicion(B, X, 2, A, B);
-	CHECK_STR(liveness_name(shown(X).state), "alive");
-	CHECK(strstr(harness_bye_text(&harness, link_of(B)), "forged suspicion"));
+	CHECK_INT(shown(X).state, LIVENESS_ALIVE);
+	CHECK_SCREEN(harness_bye(&harness, link_of(B))->text);
 	harness_done(&harness);
 }
 
@@ -322,14 +322,14 @@ TEST(one_suspicion_a_second)
 			hear_suspicion(X, number, 1, A, A);
 		hear_suspicion(X, 40, 1, A, X); /* not even verified */
 		CHECK(!harness_last_sent(&harness, link_of(X), MESSAGE_BYE));
-		CHECK_STR(liveness_name(shown(last).state), "suspect");
-		CHECK_STR(liveness_name(shown(last + 1).state), "alive");
+		CHECK_INT(shown(last).state, LIVENESS_SUSPECT);
+		CHECK_INT(shown(last + 1).state, LIVENESS_ALIVE);
 		wait_s(1);
 	}
 	wait_s(6);
-	CHECK_STR(liveness_name(shown(20).state), "suspect"); /* two digits: 10 s */
+	CHECK_INT(shown(20).state, LIVENESS_SUSPECT); /* two digits: 10 s */
 	wait_s(1);
-	CHECK_STR(liveness_name(shown(20).state), "down");
+	CHECK_INT(shown(20).state, LIVENESS_DOWN);
 	harness_done(&harness);
 }
 
@@ -344,9 +344,9 @@ TEST(a_suspicion_ends_with_its_reporters_row)
 	harness_receive_ledger(&harness, link_of(X), before);
 	hear_suspicion(X, B, 1, A, A);
 	wait_s(2);
-	CHECK_STR(liveness_name(shown(B).state), "alive");
+	CHECK_INT(shown(B).state, LIVENESS_ALIVE);
 	CHECK(!harness_last_sent(&harness, link_of(X), MESSAGE_BYE));
-	CHECK_STR(liveness_name(shown(A).state), "left");
+	CHECK_INT(shown(A).state, LIVENESS_LEFT);
 	CHECK_UINT(shown(A).since_ms, 2000);
 	harness_done(&harness);
 }
@@ -370,7 +370,7 @@ TEST(a_relay_that_knows_another_key_is_no_forger)
 	start_among(3, B, 1);
 	update.suspicion = &suspicion;
 	harness_receive_member(&harness, link_of(B), update);
-	CHECK_STR(liveness_name(shown(X).state), "alive");
+	CHECK_INT(shown(X).state, LIVENESS_ALIVE);
 	CHECK(!harness_last_sent(&harness, link_of(B), MESSAGE_BYE));
 	harness_done(&harness);
 }
@@ -410,7 +410,7 @@ TEST(a_false_body_does_not_make_us_keep_our_own_suspicion)
 	own.body.nonce++;
 	own.raw = member_codec.encode(&own.body, &arena);
 	harness_receive(&harness, link_of(A), &message);
-	CHECK(harness_logged(&harness, "node-11 sent a forged record"));
+	CHECK(harness_bans(&harness, A));
 	own.body.nonce--; /* as an honest relay brings it */
 	own.raw = member_codec.encode(&own.body, &arena);
 	harness_receive(&harness, link_of(B), &message);

@@ -60,8 +60,7 @@ TEST(a_ledger_that_cannot_be_ours_ends_the_link)
 	feed.feed =
 		(struct feed){ .up_to = 1, .cursor = 1, .complete = true, .rows.config = &config };
 	harness_receive(&h, a, &feed);
-	CHECK_STR(harness_bye_text(&h, a), "its ledger has /25 blocks, this agent supports only "
-					   "/26");
+	CHECK_SCREEN(harness_bye(&h, a)->text);
 	CHECK_UINT(core_inspect_view(h.core)->version, 0);
 	harness_receive_ledger(&h, b, 0);
 	CHECK_UINT(core_inspect_view(h.core)->version, 1);
@@ -74,7 +73,7 @@ TEST(a_ledger_that_cannot_be_ours_ends_the_link)
 		.after = 1, .up_to = 2, .cursor = 2, .complete = true, .rows.config = &config
 	};
 	harness_receive(&h, b, &feed);
-	CHECK_STR(harness_bye_text(&h, b), "its ledger belongs to another cluster");
+	CHECK_SCREEN(harness_bye(&h, b)->text);
 	harness_done(&h);
 }
 
@@ -91,9 +90,7 @@ TEST(a_ledger_of_another_range_leads_nowhere)
 	must_apply(&h.ledger, attach_of(2, "node-2"));
 	harness_receive_member(&h, a, member_update_of(2, 1, 1));
 	harness_receive_ledger(&h, a, 0);
-	CHECK_STR(harness_bye_text(&h, a),
-		  "its ledger has --range 10.64.0.0/12, ours has 10.32.0.0/20: start both with "
-		  "the same --range");
+	CHECK_SCREEN(harness_bye(&h, a)->text);
 	CHECK_UINT(core_inspect_view(h.core)->version, 0);
 	CHECK_UINT(h.listed.n_routes, 1); /* our own range */
 	harness_done(&h);
@@ -131,7 +128,7 @@ TEST(a_transfer_under_way_does_not_change_the_cluster)
 	frame_of(&h, &other, 1, a);
 	CHECK_UINT(core_inspect_view(h.core)->version, 1);
 	CHECK_UINT(core_inspect_view(h.core)->config.cluster.b[0], 0xc1);
-	CHECK_STR(harness_bye_text(&h, a), "a forged ledger");
+	CHECK_SCREEN(harness_bye(&h, a)->text);
 	ledger_done(&other);
 	harness_done(&h);
 }
@@ -147,6 +144,6 @@ TEST(a_node_whose_mac_is_taken_gets_a_new_identity)
 	must_apply(&h.ledger, rival);
 	harness_receive_ledger(&h, a, 0);
 	CHECK_UINT(h.n_new_identities, 1);
-	CHECK(harness_logged(&h, "dies: rival has the same tunnel MAC"));
+	CHECK(h.died && harness_logged(&h, "rival"));
 	harness_done(&h);
 }

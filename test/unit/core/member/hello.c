@@ -36,7 +36,7 @@ TEST(a_peer_is_welcome)
 	CHECK_UINT(hello->message.hello.incarnation, 3);
 	CHECK_UINT(hello->message.hello.listen.ip[3], SELF);
 	CHECK(is_up(&h, conn));
-	CHECK(harness_logged(&h, "connection to node-2 up (it dialled)"));
+	CHECK_SCREEN(harness_log_about(&h, "node-2"));
 	CHECK_INT(bye_on(&h, conn), BYE_UNKNOWN);
 	harness_done(&h);
 }
@@ -52,9 +52,7 @@ TEST(an_unfit_peer_is_told_why)
 	other.range = (struct prefix){ 0x0a400000, 12 };
 	conn = harness_accept(&h, other);
 	CHECK_INT(bye_on(&h, conn), BYE_CLUSTER_MISMATCH);
-	CHECK_STR(harness_bye_text(&h, conn),
-		  "its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in /26: start "
-		  "both with the same --range");
+	CHECK_SCREEN(harness_bye(&h, conn)->text);
 	CHECK(!is_up(&h, conn));
 	other = harness_hello(&h, 3);
 	other.block_len = 25;
@@ -62,14 +60,12 @@ TEST(an_unfit_peer_is_told_why)
 	other = harness_hello(&h, 7);
 	other.listen.port = 7785;
 	conn = harness_accept(&h, other);
-	CHECK_STR(harness_bye_text(&h, conn),
-		  "its --port is 7785, ours 6785: start both with the same");
+	CHECK_SCREEN(harness_bye(&h, conn)->text);
 	CHECK(!is_up(&h, conn));
 	other = harness_hello(&h, 8);
 	other.tunnel_port = 7786;
 	conn = harness_accept(&h, other);
-	CHECK_STR(harness_bye_text(&h, conn),
-		  "its --vxlan-port is 7786, ours 6785: start both with the same");
+	CHECK_SCREEN(harness_bye(&h, conn)->text);
 	CHECK(!is_up(&h, conn));
 	/* Of a cluster, while we are of none: we join it. */
 	other = harness_hello(&h, 4);

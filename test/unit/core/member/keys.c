@@ -54,9 +54,9 @@ TEST(without_a_key_nothing_is_dialled_or_created)
 	h.settings.peers = &peer;
 	harness_start(&h);
 	harness_wait(&h, 60000);
-	CHECK(h.n_dials == 0 && !harness_logged(&h, "creating"));
+	CHECK(h.n_dials == 0 && h.n_records[STORE_LEADER] == 0);
 	set_keys(&h, &new_alone);
-	CHECK(h.n_dials == 1 && harness_logged(&h, "creating"));
+	CHECK(h.n_dials == 1 && h.n_records[STORE_LEADER] > 0);
 	harness_done(&h);
 }
 

@@ -167,7 +167,7 @@ TEST(a_record_goes_with_its_row)
 	harness_wait(&h, 100);
 	CHECK(sent_member(&h, b, 8) == NULL);
 	CHECK(sent_member(&h, b, 9) != NULL);
-	CHECK_STR(liveness_name(peer_status(&h, 8)->state), "left");
+	CHECK_INT(peer_status(&h, 8)->state, LIVENESS_LEFT);
 	harness_done(&h);
 }
 
@@ -210,7 +210,7 @@ TEST(each_signed_part_is_checked)
 		update.raw = member_codec.encode(&update.body, &arena);
 		harness_receive(&h, a, &message);
 		harness_wait(&h, 100);
-		CHECK(harness_logged(&h, "node-2 sent a forged record of node-9"));
+		CHECK(harness_bans(&h, 2) && harness_logged(&h, "node-9"));
 		CHECK(harness_last_sent(&h, a, MESSAGE_BYE) != NULL);
 		CHECK(sent_member(&h, b, 9) == NULL);
 		CHECK_UINT(counter_value(&h, "false_records"), 1);

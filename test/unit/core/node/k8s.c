@@ -87,10 +87,10 @@ TEST(another_cluster_stops_new_pods)
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 0);
 	fake_kube_wait(&h, 0);
 	CHECK(!h.k8s.ready);
-	CHECK(strstr(h.k8s.detail, "another cluster") != NULL);
+	CHECK_SCREEN(h.k8s.detail);
 	refused = harness_request(&h, REQUEST_ADD, "a");
 	CHECK_INT(refused.code, ANSWER_TRY_LATER);
-	CHECK(strstr(refused.text, "another cluster") != NULL);
+	CHECK_SCREEN(refused.text);
 	api.ledger.head.cluster = kube_cluster;
 	harness_wait(&h, LEASE_RENEW_MS);
 	fake_kube_wait(&h, 0);
@@ -110,8 +110,7 @@ TEST(joins_the_cluster_that_is_named)
 	old = harness_hello(&h, 11);
 	old.cluster = (struct uuid){ { 0x77 } };
 	conn = harness_accept(&h, old);
-	CHECK_STR(harness_bye_text(&h, conn), "it belongs to another cluster than the ConfigMap "
-					      "names");
+	CHECK_SCREEN(harness_bye(&h, conn)->text);
 	right = harness_hello(&h, 12);
 	right.cluster = kube_cluster;
 	conn = harness_accept(&h, right);
@@ -147,7 +146,7 @@ TEST(without_the_lease_it_waits)
 	api_touch(&api.lease);
 	fake_kube_offer_store(&h);
 	harness_wait(&h, LEASE_DURATION_MS - 1);
-	CHECK(strstr(detail(&h), "node-11 creates the cluster") != NULL);
+	CHECK_SCREEN(detail(&h));
 	harness_wait(&h, 2000);
 	CHECK(is_leader(&h));
 	harness_done(&h);
@@ -162,7 +161,8 @@ TEST(lost_logs_create_nothing)
 		fake_kube_start(&h, 1u << logs[i]);
 		fake_kube_send_nodes(&h, 5, 11, 0);
 		fake_kube_offer_store(&h);
-		CHECK(!is_leader(&h) && strstr(detail(&h), "cannot be read"));
+		CHECK(!is_leader(&h));
+		CHECK_SCREEN(detail(&h));
 		harness_done(&h);
 	}
 }

@@ -72,11 +72,11 @@ TEST(a_peer_of_the_other_family_is_named)
 	begin_scene(&scene);
 	scene.peer.body.vtep_ip = six;
 	mtu_after_record(&scene, 1500);
-	CHECK(warns(&scene.harness, "has an IPv6 underlay and this node has IPv4"));
-	CHECK(strstr(peer_status(&scene.harness, 9)->why, "other family"));
+	CHECK_WARNING(&scene.harness, FAULT_UNDERLAY);
+	CHECK_SCREEN(peer_status(&scene.harness, 9)->why);
 	CHECK(ip_eq(&peer_status(&scene.harness, 9)->vtep_ip, &six));
 	set_underlay(&scene.harness, (struct ip){ { 0xfd, [15] = 5 }, 16 }, 1500);
-	CHECK(!warns(&scene.harness, "underlay"));
+	CHECK(!harness_has_fault(&scene.harness, FAULT_UNDERLAY));
 	CHECK_UINT(harness_request(&scene.harness, REQUEST_STATUS, "").status->mtu, 1430);
 	harness_done(&scene.harness);
 }
@@ -89,12 +89,12 @@ TEST(an_underlay_that_comes_back_changes_no_mtu)
 	begin_scene(&scene);
 	harness_request(&scene.harness, REQUEST_ADD, "pod");
 	set_underlay(&scene.harness, (struct ip){ 0 }, 0);
-	CHECK(!warns(&scene.harness, "MTU"));
+	CHECK(!harness_has_fault(&scene.harness, FAULT_UNDERLAY));
 	set_underlay(&scene.harness, own, 1500);
 	CHECK_UINT(counter_value(&scene.harness, "mtu_changes"), 0);
 	set_underlay(&scene.harness, own, 1400);
 	CHECK_UINT(counter_value(&scene.harness, "mtu_changes"), 1);
-	CHECK(warns(&scene.harness, "1 pod here with an MTU above the tunnel's 1350"));
+	CHECK_WARNING(&scene.harness, FAULT_UNDERLAY);
 	harness_done(&scene.harness);
 }
 

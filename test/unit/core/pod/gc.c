@@ -67,7 +67,7 @@ TEST(null_frees_only_records_without_a_host_end)
 	CHECK(pod_of(&h, "a") && pod_of(&h, "b") && !pod_of(&h, "c"));
 	h.refuse_unwires = true;
 	CHECK_INT(collect(&h, (struct gc_request){ .has_list = true }), ANSWER_FAILED);
-	CHECK(strstr(h.answer.text, "2 stale pods could not be removed"));
+	CHECK_SCREEN(h.answer.text);
 	h.refuse_unwires = false;
 	CHECK_INT(collect(&h, (struct gc_request){ .has_list = true }), ANSWER_OK);
 	CHECK_UINT(h.core->ipam.pods.n, 0);
@@ -184,7 +184,7 @@ TEST(the_log_does_not_grow)
 static void audit_twice(struct harness *h, struct attach_pod a, struct attach_pod b)
 {
 	find_host_veths(h, a, b);
-	CHECK(!status_warns(h, "orphan"));
+	CHECK(!harness_has_fault(h, FAULT_ORPHANS));
 	harness_wait(h, ORPHAN_AFTER_MS);
 	fake_kube_send(h, &(struct k8s_news){ 0 });
 	harness_clear(h);
@@ -201,12 +201,12 @@ TEST(a_pod_that_kubernetes_does_not_list_is_an_orphan)
 	a = add_to(&h, "weft", "a1");
 	b = add_to(&h, "weft", "b1");
 	audit_twice(&h, a, b);
-	CHECK(harness_logged(&h, "default/b is still attached, but Kubernetes does not list it"));
-	CHECK(status_warns(&h, "1 orphan: "));
-	CHECK_STR(pod_status_name(pod_status_of(pod_of(&h, "b1"))), "orphan");
+	CHECK_SCREEN(harness_log_about(&h, "default/b"));
+	CHECK_WARNING(&h, FAULT_ORPHANS);
+	CHECK_INT(pod_status_of(pod_of(&h, "b1")), POD_IS_ORPHAN);
 	fake_kube_send_stale(&h);
 	find_host_veths(&h, a, b);
-	CHECK(!status_warns(&h, "orphan") && h.core->ipam.pods.n == 2);
+	CHECK(!harness_has_fault(&h, FAULT_ORPHANS) && h.core->ipam.pods.n == 2);
 	harness_done(&h);
 }
 
@@ -221,7 +221,7 @@ TEST(the_older_sandbox_of_a_pod_is_an_orphan)
 	harness_wait(&h, 2000);
 	young = add_to(&h, "weft", "a2");
 	audit_twice(&h, old, young);
-	CHECK(harness_logged(&h, "younger sandbox -> kept") && harness_logged(&h, "detach a1 "));
+	CHECK_SCREEN(harness_log_about(&h, "default/a"));
 	CHECK_UINT(orphans_count(&h.core->policy), 1);
 	harness_done(&h);
 }
@@ -244,10 +244,10 @@ TEST(suspicion_must_last_and_is_logged_once)
 	CHECK_UINT(orphans_count(&h.core->policy), 0);
 	fake_kube_wait(&h, 1);
 	find_host_veths(&h, a, b);
-	CHECK(status_warns(&h, "2 orphans: "));
+	CHECK_WARNING(&h, FAULT_ORPHANS);
 	harness_clear(&h);
 	find_host_veths(&h, a, b);
-	CHECK(!harness_logged(&h, "still attached"));
+	CHECK(!harness_logged(&h, "default/"));
 
 	h.slow_kernel = true;
 	harness_request(&h, REQUEST_DEL, "a1");

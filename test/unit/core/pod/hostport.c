@@ -36,9 +36,10 @@ static struct answer add(struct harness *h, const char *id, struct host_port por
 	return add_with(h, id, (struct pod_caps){ .n_ports = 1, .ports = &port });
 }
 
-static bool is_refused(struct answer answer, enum answer_code code, const char *words)
+static bool is_refused(struct answer answer, enum answer_code code)
 {
-	return answer.code == code && strstr(answer.text, words);
+	CHECK_SCREEN(answer.text);
+	return answer.code == code;
 }
 
 static struct host_port web_at(uint32_t ip)
@@ -78,12 +79,12 @@ TEST(ports_that_overlap_are_refused)
 	CHECK_INT(add(&h, "a", web_at(0xc0000201)).code, ANSWER_OK);
 	CHECK_INT(add(&h, "b", web_at(0xc0000202)).code, ANSWER_OK);
 	for (int i = 0; i < 2000; i++) /* a refusal costs no address */
-		REQUIRE(is_refused(add(&h, "c", web), ANSWER_TRY_LATER, "80/tcp is in use by a"));
-	CHECK(is_refused(add(&h, "c", web_at(0)), ANSWER_TRY_LATER, "in use by a"));
-	CHECK(is_refused(add(&h, "c", web_at(0xc0000202)), ANSWER_TRY_LATER, "in use by b"));
+		REQUIRE(is_refused(add(&h, "c", web), ANSWER_TRY_LATER));
+	CHECK(is_refused(add(&h, "c", web_at(0)), ANSWER_TRY_LATER));
+	CHECK(is_refused(add(&h, "c", web_at(0xc0000202)), ANSWER_TRY_LATER));
 	CHECK_INT(add_with(&h, "c", (struct pod_caps){ .n_ports = 2, .ports = both }).code,
 		  ANSWER_OK);
-	CHECK(is_refused(add(&h, "d", both[1]), ANSWER_TRY_LATER, "81/tcp is in use by c"));
+	CHECK(is_refused(add(&h, "d", both[1]), ANSWER_TRY_LATER));
 	harness_request(&h, REQUEST_DEL, "c");
 	CHECK_INT(add(&h, "d", both[1]).code, ANSWER_OK);
 	harness_done(&h);
@@ -96,17 +97,17 @@ TEST(what_cannot_work_is_refused)
 
 	start_alone(&h);
 	port.port = h.settings.port;
-	CHECK(is_refused(add(&h, "a", port), ANSWER_BAD_CONFIG, "Weft's own (weftd --port)"));
+	CHECK(is_refused(add(&h, "a", port), ANSWER_BAD_CONFIG));
 	port.protocol = PROTOCOL_UDP;
 	port.port = h.settings.vxlan_port;
-	CHECK(is_refused(add(&h, "a", port), ANSWER_BAD_CONFIG, "--vxlan-port"));
+	CHECK(is_refused(add(&h, "a", port), ANSWER_BAD_CONFIG));
 	port = web;
 	port.host_ip.len = 16;
-	CHECK(is_refused(add(&h, "a", port), ANSWER_BAD_CONFIG, "get no IPv6"));
+	CHECK(is_refused(add(&h, "a", port), ANSWER_BAD_CONFIG));
 	CHECK(is_refused(add_with(&h, "a",
 				  (struct pod_caps){
 					  .no_default_route = true, .n_ports = 1, .ports = &web }),
-			 ANSWER_BAD_CONFIG, "defaultRoute"));
+			 ANSWER_BAD_CONFIG));
 	harness_done(&h);
 }
 
@@ -137,7 +138,7 @@ TEST(a_repeated_add_does_not_succeed_without_its_ports)
 	add(&h, "a", web);
 	find_ends(&h, (const char *[]){ NULL });
 	add(&h, "b", web);
-	CHECK(is_refused(add(&h, "a", web), ANSWER_TRY_LATER, "in use by b"));
+	CHECK(is_refused(add(&h, "a", web), ANSWER_TRY_LATER));
 	harness_done(&h);
 }
 
@@ -154,7 +155,7 @@ TEST(a_sandbox_yields_to_the_next_of_its_pod)
 	harness_restart(&h);
 	find_ends(&h, (const char *[]){ "a", NULL });
 	harness_wait(&h, 60000);
-	CHECK(is_refused(add(&h, "b", web), ANSWER_TRY_LATER, "in use by a"));
+	CHECK(is_refused(add(&h, "b", web), ANSWER_TRY_LATER));
 	CHECK_INT(add(&h, "a-2", web).code, ANSWER_OK);
 	CHECK_UINT(wanted_ports(&h, "a"), 0);
 	CHECK_UINT(wanted_ports(&h, "a-2"), 1);
@@ -170,7 +171,7 @@ TEST(a_port_that_has_become_wefts_own_is_dropped)
 	h.settings.metrics_port = web.port;
 	harness_restart(&h);
 	find_ends(&h, (const char *[]){ "a", NULL });
-	CHECK(harness_logged(&h, "hostPort 80/tcp of a is now Weft's own (--metrics-address)"));
+	CHECK_SCREEN(harness_log_about(&h, "80/tcp"));
 	CHECK_UINT(wanted_ports(&h, "a"), 0);
 	harness_done(&h);
 }

@@ -83,7 +83,7 @@ TEST(what_went_before_the_start_is_freed_soon)
 	harness_wait(&h, POD_NO_VETH_EARLIER_MS);
 	CHECK_UINT(h.n_unwires, 10);
 	CHECK_UINT(core_inspect_pods(h.core, left, MANY), MANY - 10);
-	CHECK(harness_logged(&h, "ipalloc: 10.32.4.77 of pod-1099 freed"));
+	CHECK_SCREEN(harness_log_about(&h, "pod-1099"));
 	harness_done(&h);
 }
 
@@ -117,9 +117,8 @@ TEST(host_ends_are_held_against_records)
 	seen[3] = end_of(5001, 0x0a200801);
 	seen[3].container_id[0] = '\0'; /* no record, and it does not */
 	found(&h, 4, seen);
-	CHECK(harness_logged(&h, "pod pod-5000 on"));
-	CHECK(harness_logged(&h, "has 10.32.8.0 but no record -> adopted"));
-	CHECK(harness_logged(&h, "has no record and no alias that names its pod -> removed"));
+	CHECK_SCREEN(harness_log_about(&h, seen[2].host_if));
+	CHECK_SCREEN(harness_log_about(&h, seen[3].host_if));
 	CHECK_UINT(h.n_unwires, 1);
 	CHECK_UINT(h.pods.n_pods, MANY + 1);
 	harness_done(&h);
@@ -135,8 +134,7 @@ TEST(another_agents_pod_is_left_alone)
 
 	start_with_many(&h, ends);
 	found(&h, 2, seen);
-	CHECK(harness_logged(&h, "of container pod-5000 (10.99.0.2) belongs to another range"));
-	CHECK(harness_logged(&h, "of container pod-5001 (no address) belongs to another range"));
+	CHECK_SCREEN(harness_log_about(&h, "pod-500"));
 	CHECK_UINT(h.pods.n_pods, MANY + 1);
 	harness_clear(&h);
 	found(&h, 2, seen);

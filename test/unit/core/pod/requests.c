@@ -50,7 +50,7 @@ TEST(an_add_waits_for_a_quarantined_address)
 	harness_wait(&h, 60000);
 	all = fill(&h);
 	ask_in_vain(&h, "early");
-	CHECK(strstr(h.answer.text, " in use and 0 quarantined of "));
+	CHECK_SCREEN(h.answer.text);
 	(void)harness_request(&h, REQUEST_DEL, "pod-0");
 	(void)harness_request(&h, REQUEST_DEL, "pod-1");
 	ask_and_wait(&h, "first");
@@ -126,7 +126,7 @@ TEST(without_rules_or_tunnel_no_node_is_ready)
 	CHECK(strstr(h.answer.text, "table inet weft: Operation not supported"));
 	report(&h, "weft-vx: Unknown device type", "", true);
 	CHECK(!is_ready(&h));
-	CHECK(strstr(h.answer.text, "no tunnel to other nodes: weft-vx: Unknown device type"));
+	CHECK_SCREEN(h.answer.text);
 	report(&h, "the first failure", "", false);
 	CHECK(is_ready(&h));
 	harness_done(&h);
@@ -167,6 +167,6 @@ TEST(a_node_is_ready_while_a_block_may_come_in_time)
 	CHECK(is_ready(&h));
 	harness_wait(&h, 1);
 	CHECK(!is_ready(&h));
-	CHECK(strstr(h.answer.text, "no free address"));
+	CHECK_SCREEN(h.answer.text);
 	harness_done(&h);
 }

@@ -16,9 +16,10 @@ static void ask_for(struct harness *h, uint32_t ip)
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
-static bool is_refused(const struct harness *h, enum answer_code code, const char *words)
+static bool is_refused(const struct harness *h, enum answer_code code)
 {
-	return h->answer.code == code && strstr(h->answer.text, words);
+	CHECK_SCREEN(h->answer.text);
+	return h->answer.code == code;
 }
 
 static struct command exact_of(uint64_t seq, uint32_t block)
@@ -38,22 +39,22 @@ TEST(a_hopeless_request_is_refused_at_once_and_takes_no_block)
 		 base = h->settings.range.ip + other * BLOCK_SIZE;
 
 	ask_for(h, base + 1);
-	CHECK(is_refused(h, ANSWER_BAD_CONFIG, "reserved"));
+	CHECK(is_refused(h, ANSWER_BAD_CONFIG));
 	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_UNKNOWN);
 	ask_for(h, prefix_last(h->settings.range) + 9);
-	CHECK(is_refused(h, ANSWER_BAD_CONFIG, "outside the range"));
+	CHECK(is_refused(h, ANSWER_BAD_CONFIG));
 	ask_for(h, harness_request(h, REQUEST_ADD, "first").ip);
-	CHECK(is_refused(h, ANSWER_TRY_LATER, "in use by first"));
+	CHECK(is_refused(h, ANSWER_TRY_LATER));
 	ask_for(h, base + 9);
 	must_apply(&h->ledger, exact_of(1, other)); /* the leader was faster */
 	cluster_apply_command(&cluster);
-	CHECK(is_refused(h, ANSWER_TRY_LATER, "of the node node-1"));
+	CHECK(is_refused(h, ANSWER_TRY_LATER));
 	CHECK_UINT(owned_by(&h->ledger, SELF), 1);
 	must_apply(&h->ledger, release_of(1, 2, other));
 	CHECK_UINT(must_apply(&h->ledger, exact_of(3, other)).n_blocks, 0);
 	cluster_send_ledger(&cluster);
 	ask_for(h, base + 9);
-	CHECK(is_refused(h, ANSWER_TRY_LATER, "cools"));
+	CHECK(is_refused(h, ANSWER_TRY_LATER));
 	harness_done(h);
 }
 
@@ -66,7 +67,7 @@ TEST(a_waiting_request_holds_up_no_other_and_ends)
 	ask_for(h, h->settings.range.ip + other * BLOCK_SIZE + 9);
 	CHECK(harness_request(h, REQUEST_ADD, "any").ip != 0);
 	harness_wait(h, 5000);
-	CHECK(is_refused(h, ANSWER_TRY_LATER, "the leader has not granted"));
+	CHECK(is_refused(h, ANSWER_TRY_LATER));
 	harness_done(h);
 }
 

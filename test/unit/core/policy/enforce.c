@@ -17,10 +17,10 @@ TEST(old_pods_are_held_until_slices_come)
 	new = add_pod(&h, "new", "", NULL);
 	harness_wait(&h, ENFORCE_SLICES_MS - 1);
 	CHECK(filter_of_pod(&h, old).held && !filter_of_pod(&h, new).held && !pod_is_open(&h, new));
-	CHECK_STR(policy_state_name(status_of(&h)->enforcing.state), "holding");
+	CHECK_INT(status_of(&h)->enforcing.state, POLICY_IS_HOLDING);
 	harness_wait(&h, 1);
 	CHECK(!filter_of_pod(&h, old).held && filter_refuses(&h, new, old));
-	CHECK(harness_logged(&h, "are not known after 60 s"));
+	CHECK_SCREEN(harness_log_about(&h, "60 s"));
 	harness_done(&h);
 }
 
@@ -37,7 +37,8 @@ TEST(the_disk_ends_no_hold)
 	restart_kube(&h);
 	find_host_veths(&h, known, unknown);
 	harness_wait(&h, 3 * ENFORCE_SLICES_MS);
-	CHECK(filter_of_pod(&h, known).held && status_warns(&h, "started 3 min ago: policies and"));
+	CHECK(filter_of_pod(&h, known).held);
+	CHECK_WARNING(&h, FAULT_POLICY);
 	fake_kube_send_policies(&h, OBJECTS(DENY_ALL));
 	CHECK(!filter_of_pod(&h, known).held && filter_of_pod(&h, unknown).held);
 	fake_kube_send_list(&h, OBJECT_POD, 1, WHOLE, NO_OBJECTS);
@@ -57,7 +58,7 @@ TEST(without_policies_nothing_is_held)
 	load_objects(&h, NO_OBJECTS);
 	harness_restart(&h);
 	CHECK(pod_is_open(&h, pod) && !h.filter.needed);
-	CHECK_STR(policy_state_name(status_of(&h)->enforcing.state), "enforcing");
+	CHECK_INT(status_of(&h)->enforcing.state, POLICY_IS_ENFORCING);
 	harness_done(&h);
 }
 
@@ -77,7 +78,7 @@ TEST(the_first_enforcement_waits_for_all_facts)
 	fake_kube_send_policies(&h, OBJECTS(ALLOW_WEB));
 	fake_kube_send_list(&h, OBJECT_POD, 1, FIRST, OBJECTS(POD("db", "2", "db")));
 	REQUIRE(status_of(&h)->n_faults == 1);
-	CHECK(strstr(status_of(&h)->faults[0].why, "pods have not come"));
+	CHECK_SCREEN(status_of(&h)->faults[0].why);
 	harness_wait(&h, 3 * ENFORCE_SLICES_MS);
 	CHECK(!filter_of_pod(&h, web).chains[INGRESS] && !filter_of_pod(&h, db).chains[INGRESS]);
 	fake_kube_send_list(&h, OBJECT_POD, 1, LAST, OBJECTS(POD("web", "1", "web")));
@@ -133,7 +134,7 @@ TEST(it_can_be_switched_off)
 	h.settings.policy_off = true;
 	restart_kube(&h);
 	CHECK(pod_is_open(&h, pod) && !h.filter.needed && h.k8s.ready);
-	CHECK(status_warns(&h, "--policy=off"));
+	CHECK(strstr(harness_warnings(&h, FAULT_POLICY), "--policy=off"));
 	h.settings.policy_off = false;
 	restart_kube(&h);
 	CHECK(!filter_of_pod(&h, pod).chains[INGRESS]);
@@ -149,11 +150,11 @@ TEST(status_says_what_weakens_policies)
 
 	start_kube_with(&h, NO_OBJECTS);
 	kernel_passes(&h, (struct kernel_report){ .ipvs = true });
-	CHECK(!status_warns(&h, "can pose as any pod") && !status_warns(&h, "IPVS"));
+	CHECK(!harness_has_fault(&h, FAULT_POLICY));
 	fake_kube_send_policies(
 		&h, OBJECTS(POLICY("odd", "'ingress':[{'ports':[{'protocol':'QUIC'}]}]")));
 	kernel_passes(&h, (struct kernel_report){ .ipvs = true });
-	CHECK(status_warns(&h, "can pose as any pod") && status_warns(&h, "IPVS"));
-	CHECK(status_warns(&h, "default/odd: spec.ingress[0].ports[0].protocol"));
+
+	CHECK_WARNING(&h, FAULT_POLICY);
 	harness_done(&h);
 }

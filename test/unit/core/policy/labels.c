@@ -38,7 +38,7 @@ TEST(without_labels_it_starts_closed)
 	harness_wait(&h, LABELS_WAIT_MS);
 	CHECK(h.n_wires == 1 && filter_refuses(&h, h.wire, db) && !pod_is_open(&h, h.wire));
 	CHECK_UINT(status_of(&h)->enforcing.unknown_pods, 1);
-	CHECK(status_warns(&h, "the labels of default/a are not known"));
+	CHECK_WARNING(&h, FAULT_POLICY);
 	export_pod(&h, POD("a", "1", "web"));
 	CHECK(!filter_refuses(&h, h.wire, db));
 	fake_kube_send_stale(&h);

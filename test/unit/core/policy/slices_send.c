@@ -90,7 +90,7 @@ TEST(the_heaviest_identities_are_left_out)
 	REQUIRE(__builtin_popcountll(slice->given) == 39);
 	CHECK(is_told(&slice->entries[8], unlabelled));
 	CHECK(is_told(&slice->entries[38], identity_sized("web", 800)));
-	CHECK(harness_logged(&harness, "in shop; give these pods fewer labels"));
+	CHECK_SCREEN(harness_log_about(&harness, " shop"));
 	end_slices();
 }
 
@@ -111,7 +111,7 @@ TEST(a_heavy_namespace_hurts_only_itself)
 		for (uint32_t i = 2; i < 10; i++)
 			CHECK(is_told(&slice->entries[i - 2],
 				      identity_sized(arena_printf(&scratch, "a%u", i), 3900)));
-		CHECK(harness_logged(&harness, "pods in tenant;"));
+		CHECK_SCREEN(harness_log_about(&harness, " tenant"));
 		end_slices();
 	}
 }

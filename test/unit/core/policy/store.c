@@ -47,10 +47,12 @@ TEST(no_pod_starts_before_the_policies)
 
 	start_kube(&h);
 	fake_kube_send_stale(&h);
-	CHECK(!h.k8s.ready && strstr(h.k8s.detail, "policies have not come"));
+	CHECK(!h.k8s.ready);
+	CHECK_SCREEN(h.k8s.detail);
 	add_pod(&h, "a", "1", NULL);
 	harness_wait(&h, 5000);
-	CHECK(h.n_wires == 0 && strstr(h.answer.text, "policies have not come"));
+	CHECK(h.n_wires == 0);
+	CHECK_SCREEN(h.answer.text);
 	add_pod(&h, "a", "1", NULL);
 	fake_kube_send_list(&h, OBJECT_POD, 1, WHOLE, OBJECTS(POD("a", "1", "db")));
 	fake_kube_send_policies(&h, OBJECTS(DENY_ALL));
@@ -85,7 +87,8 @@ TEST(a_full_disk_delays_nothing_and_is_not_believed)
 	pod = add_pod(&h, "a", "1", NULL);
 	h.refused_stores = 1 << STORE_POLICY;
 	fake_kube_send_list(&h, OBJECT_POLICY, 1, 0, OBJECTS(DENY_ALL));
-	CHECK(!pod_is_open(&h, pod) && status_warns(&h, "a restart would lose"));
+	CHECK(!pod_is_open(&h, pod));
+	CHECK_WARNING(&h, FAULT_POLICY);
 	restart_kube(&h);
 	fake_kube_send_stale(&h);
 	CHECK(!h.k8s.ready && filter_of_pod(&h, pod).held);
@@ -93,7 +96,7 @@ TEST(a_full_disk_delays_nothing_and_is_not_believed)
 	CHECK(h.k8s.ready);
 	h.refused_stores = 0;
 	harness_wait(&h, POLICY_STORE_RETRY_MS);
-	CHECK(!status_warns(&h, "a restart would lose"));
+	CHECK(!strstr(harness_warnings(&h, FAULT_POLICY), "no space left"));
 	restart_kube(&h);
 	fake_kube_send_stale(&h);
 	CHECK(h.k8s.ready && n_policies(&h) == 1);
@@ -111,7 +114,7 @@ TEST(a_load_is_all_or_nothing)
 	kernel_passes(&h, (struct kernel_report){ 0 });
 	CHECK(h.n_answers == 1 && h.answer.code == ANSWER_OK);
 	CHECK_INT(load_objects(&h, OBJECTS(POLICY("x", ""), POLICY("x", ""))), ANSWER_BAD_CONFIG);
-	CHECK_STR(h.answer.text, "default/x is defined twice");
+	CHECK_SCREEN(h.answer.text);
 	CHECK_UINT(n_policies(&h), 2);
 	CHECK_INT(load_objects(&h, OBJECTS(ALLOW_WEB)), ANSWER_OK);
 	harness_restart(&h);
@@ -126,7 +129,7 @@ TEST(a_load_says_what_it_could_not_do)
 	start_plain(&h);
 	begin_load(&h, OBJECTS(DENY_ALL));
 	kernel_passes(&h, (struct kernel_report){ .no_table = "no memory" });
-	CHECK_STR(h.answer.text, "the policies are stored, but not enforced: no memory");
+	CHECK_SCREEN(h.answer.text);
 	h.refused_stores = 1 << STORE_POLICY;
 	CHECK_INT(load_objects(&h, OBJECTS(ALLOW_WEB)), ANSWER_IO);
 	harness_done(&h);
@@ -151,7 +154,7 @@ TEST(a_lost_log_is_not_an_empty_one)
 	find_host_veths(&h, pod, pod);
 	harness_wait(&h, 2 * ENFORCE_SLICES_MS);
 	CHECK(filter_of_pod(&h, pod).held && !core_ready(h.core));
-	CHECK(status_warns(&h, "has lost its policies"));
+	CHECK_WARNING(&h, FAULT_POLICY);
 	receive_policies(&h, harness_accept(&h, harness_hello(&h, 2)), NO_OBJECTS);
 	CHECK(pod_is_open(&h, pod) && core_ready(h.core));
 	harness_done(&h);

@@ -121,10 +121,11 @@ TEST(an_agent_far_behind_gets_a_full_copy)
 	shown_version = h.ledger.version;
 	leave(&h.ledger, 9);
 	age_to(&h.ledger, FIRST_GONE);
+	harness_clear(&h);
 	harness_receive_ledger(&h, two, shown_version);
 	sent = harness_last_sent(&h, two, MESSAGE_FEED);
 	CHECK(sent && sent->message.feed.want && sent->message.feed.after == 0);
-	CHECK(!harness_logged(&h, "root"));
+	CHECK_SCREEN(h.log);
 	harness_receive_ledger(&h, two, 0);
 	CHECK(same_ledger(core_inspect_view(h.core), &h.ledger));
 	harness_done(&h);

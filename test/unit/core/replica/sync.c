@@ -68,7 +68,7 @@ TEST(a_forger_is_shunned_for_ten_minutes)
 	feed.signature.b[0]++;
 	hear(conn, feed);
 	CHECK_UINT(version_shown(), 0);
-	CHECK_STR(harness_bye_text(&harness, conn), "a forged ledger");
+	CHECK_SCREEN(harness_bye(&harness, conn)->text);
 	harness_close(&harness, conn);
 	harness_wait(&harness, CONN_BAN_MS - 1);
 	CHECK(harness_last_sent(&harness, linked(2), MESSAGE_BYE));
@@ -95,7 +95,7 @@ TEST(false_rows_cost_their_sender_a_full_copy)
 	feed = frame_after(0);
 	feed.rows.n_peers--;
 	hear(liar, feed);
-	CHECK_STR(harness_bye_text(&harness, liar), "a forged ledger");
+	CHECK_SCREEN(harness_bye(&harness, liar)->text);
 	CHECK_UINT(version_shown(), 1);
 	end();
 }
@@ -196,11 +196,11 @@ TEST(only_its_own_signature_stops_the_leader)
 		harness.ledger.root.b[0]++;
 		ledger_sign(&harness.ledger, &key);
 		hear(linked(3), frame_after(1));
-		CHECK(harness_logged(&harness, "node-3 sent a forged ledger"));
-		CHECK(!harness_logged(&harness, "it was rolled back"));
+		CHECK(harness_bans(&harness, 3));
+		CHECK(harness.n_errors == 0 && ledger_writer_is_active(harness.core->node.writer));
 		sign_as_leader(&harness.ledger);
 		hear(linked(4), frame_after(1));
-		CHECK(harness_logged(&harness, "it was rolled back"));
+		CHECK(harness.n_errors > 0);
 		end();
 	}
 }
@@ -222,9 +222,10 @@ TEST(an_old_version_does_not_end_a_continued_session)
 	}
 	harness_restart(&harness);
 	CHECK(core_ready(harness.core));
+	harness_clear(&harness);
 	hear(linked(100), old);
 	hear(linked(2), frame_after(0));
-	CHECK(!harness_logged(&harness, "attaching again"));
+	CHECK_SCREEN(harness.log);
 	CHECK(core_ready(harness.core));
 	end();
 }

@@ -307,15 +307,16 @@ TEST(a_native_route_ends_but_its_mac_is_accepted_until_sealed)
 TEST(a_key_counts_for_one_member)
 {
 	begin(ENCRYPT_ALL, 1);
+	harness_clear(&harness);
 	tell(OTHER, part_of(PEER, ENCRYPT_ALL, 100));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && !way_of(OTHER).wg[0].port);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).wg[0].port);
-	CHECK(harness_logged(&harness, "node-3 publishes a WireGuard key that is not its own"));
+	CHECK_SCREEN(harness_log_about(&harness, "node-3"));
 	harness_clear(&harness);
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && way_of(PEER).wg[0].port);
-	CHECK(!harness_logged(&harness, "not its own"));
+	CHECK_SCREEN(harness_log_about(&harness, "node-3"));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 200));
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 0));
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
@@ -373,8 +374,7 @@ TEST(a_key_is_stored_before_it_is_used)
 	pass_with_kernel(6000);
 	CHECK(!harness.forward.wg[0].wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
 	      harness.n_errors == 1);
-	CHECK(hint_has(harness_request(&harness, REQUEST_STATUS, "").status->faults[0],
-		       "make room in /run"));
+	CHECK_SCREEN(harness_request(&harness, REQUEST_STATUS, "").status->faults[0].next);
 	CHECK_INT(transports_own_part(&harness.core->route.transports).trouble, WG_REFUSED);
 	harness.refused_stores = 0;
 	pass_with_kernel(5000);

@@ -24,17 +24,17 @@ TEST(an_address_of_this_node)
 	harness_wait(&h, 10000);
 	harness_request(&h, REQUEST_ADD, "pod");
 	ip = h.wire.ip;
-	CHECK_STR(address_state_name(who(&h, ip).state), "used");
+	CHECK_INT(who(&h, ip).state, ADDRESS_IS_USED);
 	CHECK_STR(who(&h, ip).owner, "node-5");
-	CHECK_STR(address_state_name(who(&h, ip - ip % 64 + 1).state), "node");
-	CHECK_STR(address_state_name(who(&h, (ip - ip % 64 + 1) ^ 64).state), "reserved");
+	CHECK_INT(who(&h, ip - ip % 64 + 1).state, ADDRESS_IS_NODE);
+	CHECK_INT(who(&h, (ip - ip % 64 + 1) ^ 64).state, ADDRESS_IS_RESERVED);
 	harness_request(&h, REQUEST_DEL, "pod");
-	CHECK_STR(address_state_name(who(&h, ip).state), "quarantined");
+	CHECK_INT(who(&h, ip).state, ADDRESS_IS_QUARANTINED);
 	harness_wait(&h, 120000);
-	CHECK_STR(address_state_name(who(&h, ip).state), "unused");
-	CHECK_STR(address_state_name(who(&h, RANGE - 1).state), "outside");
-	CHECK_STR(address_state_name(who(&h, ip ^ RANGE_SIZE / 2).state), "free");
-	CHECK_STR(address_state_name(who(&h, RANGE + RANGE_SIZE).state), "outside");
+	CHECK_INT(who(&h, ip).state, ADDRESS_IS_UNUSED);
+	CHECK_INT(who(&h, RANGE - 1).state, ADDRESS_IS_OUTSIDE);
+	CHECK_INT(who(&h, ip ^ RANGE_SIZE / 2).state, ADDRESS_IS_FREE);
+	CHECK_INT(who(&h, RANGE + RANGE_SIZE).state, ADDRESS_IS_OUTSIDE);
 	harness_done(&h);
 }
 
@@ -56,18 +56,18 @@ TEST(each_block_of_another_node_has_its_own_version)
 	first = acquire_block(&h, 1, 1);
 	second = acquire_block(&h, 1, 2);
 	harness_start(&h);
-	CHECK_STR(address_state_name(who(&h, second + 6).state), "unknown");
+	CHECK_INT(who(&h, second + 6).state, ADDRESS_IS_UNKNOWN);
 	conn = harness_accept(&h, harness_hello(&h, 1));
 	harness_receive_ledger(&h, conn, 0);
-	CHECK_STR(address_state_name(who(&h, second + 6).state), "elsewhere");
-	CHECK_STR(address_state_name(who(&h, second + 1).state), "reserved");
+	CHECK_INT(who(&h, second + 6).state, ADDRESS_IS_ELSEWHERE);
+	CHECK_INT(who(&h, second + 1).state, ADDRESS_IS_RESERVED);
 	CHECK_STR(who(&h, second + 6).owner, "node-1");
 	CHECK_UINT(who(&h, second + 6).block.ip, second);
 	CHECK_UINT(who(&h, first + 63).since_version, 3);
 	CHECK_UINT(who(&h, second).since_version, 4);
 	must_apply(&h.ledger, release_of(1, 3, (second - RANGE) / BLOCK_SIZE));
 	harness_receive_ledger(&h, conn, 4);
-	CHECK_STR(address_state_name(who(&h, second + 6).state), "cooling");
+	CHECK_INT(who(&h, second + 6).state, ADDRESS_IS_COOLING);
 	CHECK_STR(who(&h, second + 6).owner, "");
 	harness_done(&h);
 }
@@ -83,7 +83,7 @@ TEST(a_block_of_a_booting_node_is_not_elsewhere)
 	ip = acquire_block(&h, SELF, 1);
 	harness_start(&h);
 	harness_receive_ledger(&h, harness_accept(&h, harness_hello(&h, 1)), 0);
-	CHECK_STR(address_state_name(who(&h, ip + 9).state), "unconfirmed");
+	CHECK_INT(who(&h, ip + 9).state, ADDRESS_IS_UNCONFIRMED);
 	harness_done(&h);
 }
 
@@ -125,12 +125,12 @@ TEST(status_warns_at_80_percent)
 	for (unsigned n = 0; core_inspect_view(h.core)->n_taken < 13 && n < 1000; n++) {
 		char name[16];
 
-		CHECK(!warns(&h, "80% of the range"));
+		CHECK(!harness_has_fault(&h, FAULT_RANGE_LOW));
 		snprintf(name, sizeof(name), "pod-%u", n);
 		harness_request(&h, REQUEST_ADD, name);
 		harness_wait(&h, 100);
 	}
 	CHECK_UINT(core_inspect_view(h.core)->n_taken, 13);
-	CHECK(warns(&h, "80% of the range"));
+	CHECK(harness_has_fault(&h, FAULT_RANGE_LOW));
 	harness_done(&h);
 }

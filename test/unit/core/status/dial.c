@@ -65,34 +65,29 @@ TEST(each_is_listed_with_its_reason)
 	stay_silent(&h);
 	harness_wait(&h, 12);
 	report = ask(&h);
-	CHECK_STR(agent_state_name(report->state), "searching");
-	CHECK_STR(report->detail, "no cluster found yet: WEFT_PEER must name one of its nodes; if "
-				  "none is left, run 'weftd --reset'");
-	CHECK_STR(harness_request(&h, REQUEST_READY, "").text,
-		  "this node has no block of addresses yet: no cluster found yet");
+	CHECK_INT(report->state, AGENT_IS_SEARCHING);
+	CHECK_SCREEN(report->detail);
+	CHECK_SCREEN(harness_request(&h, REQUEST_READY, "").text);
 	report = ask(&h);
 	REQUIRE(report->n_targets == 4);
 	CHECK_STR(report->targets[0].target, "192.0.2.9");
-	CHECK_STR(target_state_name(report->targets[0].state), "refuses");
-	CHECK_STR(report->targets[0].why,
-		  "refuses: its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in "
-		  "/26: start both with the same --range");
+	CHECK_INT(report->targets[0].state, TARGET_REFUSES);
+	CHECK_SCREEN(report->targets[0].why);
 	CHECK_UINT(report->targets[0].since_ms, CONN_CONNECT_MS + 12);
 	CHECK_STR(report->targets[1].target, "n3.example");
-	CHECK_STR(target_state_name(report->targets[1].state), "no address");
+	CHECK_INT(report->targets[1].state, TARGET_NO_ADDRESS);
 	CHECK_STR(report->targets[2].target, "192.0.2.7");
-	CHECK_STR(report->targets[2].why,
-		  "reset on TCP 6785: does weftd run there, and is the port open?");
+	CHECK_SCREEN(report->targets[2].why);
 	CHECK_STR(report->targets[3].target, "192.0.2.8:7000");
-	CHECK_STR(target_state_name(report->targets[3].state), "no answer");
+	CHECK_INT(report->targets[3].state, TARGET_NO_ANSWER);
 	harness_done(&h);
 }
 
-static unsigned times_said(const struct harness *h, const char *words)
+static unsigned times_logged(const struct harness *h, const char *value)
 {
 	unsigned n = 0;
 
-	for (const char *at = h->log; (at = strstr(at, words)); at++)
+	for (const char *at = h->log; (at = strstr(at, value)); at++)
 		n++;
 	return n;
 }
@@ -106,18 +101,18 @@ static void refuse_all(struct harness *h)
 
 TEST(a_lasting_failure_is_logged_once)
 {
-	static const char words[] = "no connection to 192.0.2.7: no answer on TCP 6785";
 	struct endpoint peer = endpoint_of(7);
 	struct harness h;
 
 	start(&h, 1, &peer);
 	harness_wait(&h, HEALTH_LASTS_MS - 1);
-	CHECK_UINT(times_said(&h, words), 0);
+	CHECK_UINT(times_logged(&h, "192.0.2.7"), 0);
 	for (int i = 0; i < 600; i++) {
 		harness_wait(&h, 1000);
 		stay_silent(&h);
 	}
-	CHECK_UINT(times_said(&h, words), 1);
+	CHECK_UINT(times_logged(&h, "192.0.2.7"), 1);
+	CHECK_SCREEN(harness_log_about(&h, "192.0.2.7"));
 	/* It comes and goes. */
 	for (int i = 0; i < 600; i++) {
 		harness_wait(&h, 1000);
@@ -126,8 +121,8 @@ TEST(a_lasting_failure_is_logged_once)
 		else
 			refuse_all(&h);
 	}
-	CHECK(times_said(&h, "no connection to 192.0.2.7") > 3);
-	CHECK(times_said(&h, "no connection to 192.0.2.7") <= 1 + 20); /* in ten minutes */
+	CHECK(times_logged(&h, "WEFT_PEER") > 3);
+	CHECK(times_logged(&h, "WEFT_PEER") <= 1 + 20); /* in ten minutes */
 	harness_done(&h);
 }
 
@@ -147,7 +142,7 @@ TEST(a_peer_with_our_own_address_is_named)
 	peer.body.vtep_ip = ip_from4(0xc0000200 + SELF);
 	harness_receive_member(&h, conn, peer);
 	REQUIRE(ask(&h)->n_faults == 1);
-	CHECK(strstr(ask(&h)->verdict.why, "has this node's own address 192.0.2.5"));
+	CHECK_SCREEN(ask(&h)->verdict.why);
 	harness_close(&h, conn);
 	CHECK_UINT(ask(&h)->n_faults, 0);
 	harness_done(&h);

@@ -22,7 +22,7 @@ static void start_ready(struct harness *h)
 {
 	fake_kube_start_alone(h);
 	CHECK_UINT(status(h)->n_warnings, 0);
-	CHECK_STR(agent_state_name(status(h)->state), "ready");
+	CHECK_INT(status(h)->state, AGENT_IS_READY);
 }
 
 TEST(trouble_is_shown_until_it_is_over)
@@ -34,15 +34,14 @@ TEST(trouble_is_shown_until_it_is_over)
 	h.log[0] = '\0';
 	fake_kube_send(&h, &news);
 	fake_kube_send(&h, &news);
-	CHECK_STR(h.log, "weft-kube: the API server is away -> does it run?\n");
-	CHECK_STR(warning(&h), "weft-kube: the API server is away -> does it run? (traffic "
-			       "continues; new nodes may not be noticed)");
-	CHECK_STR(agent_state_name(status(&h)->state), "ready");
+	CHECK_SCREEN(h.log);
+	CHECK_SCREEN(warning(&h));
+	CHECK_INT(status(&h)->state, AGENT_IS_READY);
 	CHECK(h.k8s.ready);
 	h.log[0] = '\0';
 	fake_kube_wait(&h, 0);
 	CHECK_UINT(status(&h)->n_warnings, 0);
-	CHECK_STR(h.log, "weft-kube: the problem is over -> node updates continue\n");
+	CHECK_SCREEN(h.log);
 	harness_done(&h);
 }
 
@@ -56,12 +55,10 @@ TEST(silence_is_shown_until_it_is_over)
 	harness_wait(&h, K8S_SILENCE_MS - 1);
 	CHECK(strstr(warning(&h), "away") != NULL);
 	harness_wait(&h, 1);
-	CHECK_STR(warning(&h),
-		  "weft-kube, which runs beside this agent, has been silent for 15 s: traffic "
-		  "continues, new nodes are not noticed; check that it runs, and read its log");
-	CHECK_STR(agent_state_name(status(&h)->state), "ready");
+	CHECK_SCREEN(warning(&h));
+	CHECK_INT(status(&h)->state, AGENT_IS_READY);
 	harness_wait(&h, 105 * 1000);
-	CHECK(strstr(warning(&h), "silent for 2 min:") != NULL);
+	CHECK_SCREEN(warning(&h));
 	fake_kube_wait(&h, 0);
 	CHECK_UINT(status(&h)->n_warnings, 0);
 	harness_done(&h);
@@ -69,7 +66,7 @@ TEST(silence_is_shown_until_it_is_over)
 	fake_kube_start(&h, 0);
 	CHECK_UINT(status(&h)->n_warnings, 0);
 	harness_wait(&h, K8S_SILENCE_MS);
-	CHECK(strstr(warning(&h), "has been silent for 15 s") != NULL);
+	CHECK_SCREEN(warning(&h));
 	harness_done(&h);
 }
 
@@ -83,15 +80,12 @@ TEST(nodes_without_agent_are_shown)
 	CHECK_UINT(status(&h)->n_warnings, 0);
 	fake_kube_send_nodes(&h, 7, 11, 2); /* makes no node new */
 	fake_kube_wait(&h, 1);
-	CHECK_STR(warning(&h),
-		  "Kubernetes lists 3 nodes; no agent is known on: node-11, node-12; pods there "
-		  "get no address: check that Weft's own pod runs there, and that its TCP port "
-		  "6785 can be reached");
-	CHECK_STR(agent_state_name(status(&h)->state), "ready");
+	CHECK_SCREEN(warning(&h));
+	CHECK_INT(status(&h)->state, AGENT_IS_READY);
 	/* The agent of number 11 comes and tells of itself. */
 	join_proven(&h, 11);
 	harness_receive_member(&h, accept_peer(&h, 11), member_update_of(11, 1, 1));
-	CHECK(strstr(warning(&h), "lists 3 nodes; no agent is known on: node-12;") != NULL);
+	CHECK_SCREEN(warning(&h));
 	fake_kube_delete_node(&h, 7, "node-12");
 	CHECK_UINT(status(&h)->n_warnings, 0);
 	/* Registered again it has as long as any other. */
@@ -108,9 +102,7 @@ TEST(few_of_many_nodes_are_named)
 	start_ready(&h);
 	fake_kube_send_nodes(&h, 6, 11, 39);
 	fake_kube_wait(&h, K8S_NEW_MS);
-	CHECK(strstr(warning(&h),
-		     "lists 40 nodes; no agent is known on: node-11, node-12, node-13, node-14, "
-		     "node-15 and 34 more; pods") != NULL);
+	CHECK_SCREEN(warning(&h));
 	harness_done(&h);
 }
 
@@ -130,17 +122,6 @@ static void tell_many(struct harness *h, uint64_t list, size_t n)
 	}
 }
 
-static size_t times(const char *text, const char *part)
-{
-	size_t n = 0;
-
-	while ((text = strstr(text, part)) != NULL) {
-		text += strlen(part);
-		n++;
-	}
-	return n;
-}
-
 TEST(a_list_that_is_too_long_is_reported)
 {
 	struct harness h;
@@ -153,12 +134,8 @@ TEST(a_list_that_is_too_long_is_reported)
 	tell_many(&h, 7, K8S_NODES_MAX + 3);
 	tell_many(&h, 8, K8S_NODES_MAX + 3);
 	CHECK_UINT(h.k8s.list, 8);
-	CHECK_UINT(times(h.log, "the API server lists more than 16384 other nodes -> the "
-				"rest is ignored\n"),
-		   1);
-	CHECK_STR(warning(&h),
-		  "Kubernetes lists more than 16384 other nodes, which is more than Weft can "
-		  "serve: the rest is ignored; delete Nodes that no longer exist");
+	CHECK_SCREEN(h.log);
+	CHECK_SCREEN(warning(&h));
 	/* There is room now: the list is asked for again. */
 	fake_kube_delete_node(&h, 8, "m0");
 	CHECK_UINT(h.k8s.list, 0);

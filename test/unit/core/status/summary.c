@@ -38,10 +38,13 @@ static const struct status_report *status(void)
 	return harness_request(&harness, REQUEST_STATUS, "").status;
 }
 
-static void check_verdict(const char *health, const char *sentence)
+static void check_verdict(enum health_state health, enum fault_code code, const char *node)
 {
-	CHECK_STR(health_state_name(status()->health), health);
-	CHECK_STR(status()->verdict.what, sentence);
+	CHECK_INT(status()->health, health);
+	CHECK_STR(fault_code_name(status()->verdict.kind), fault_code_name(code));
+	if (node)
+		CHECK_STR(status()->verdict.node, node);
+	CHECK_SCREEN(status()->verdict.what);
 }
 
 static void suspect(unsigned number)
@@ -69,7 +72,7 @@ TEST(a_node_without_a_cluster_says_so_first)
 {
 	harness_init(&harness);
 	harness_start(&harness);
-	check_verdict("broken", "node-5 cannot serve new pods");
+	check_verdict(HEALTH_BROKEN, FAULT_NOT_READY, "node-5");
 	CHECK(harness.answer.status->detail[0]);
 	CHECK_STR(harness.answer.status->verdict.why, harness.answer.status->detail);
 	harness_done(&harness);
@@ -78,14 +81,14 @@ TEST(a_node_without_a_cluster_says_so_first)
 TEST(all_is_well_only_after_the_paths_are_measured)
 {
 	start_three();
-	check_verdict("unsure", "node-5 is ready, and still measures 2 paths");
+	check_verdict(HEALTH_UNSURE, FAULT_MEASURING, NULL);
 	(void)set_path(6, PATH_REACHABLE, 0);
 	(void)set_path(7, PATH_UNKNOWN, 0);
-	check_verdict("unsure", "node-5 is ready, and still measures 1 path");
+	check_verdict(HEALTH_UNSURE, FAULT_MEASURING, NULL);
 	wait_s(30);
-	check_verdict("well", "nothing is broken on 3 nodes, but any host can join (auth=NONE)");
+	check_verdict(HEALTH_WELL, FAULT_NONE, NULL);
 	(void)harness_join(&harness, 8);
-	check_verdict("unsure", "node-8 has not been heard of");
+	check_verdict(HEALTH_UNSURE, FAULT_UNHEARD, "node-8");
 	harness_done(&harness);
 }
 
@@ -97,18 +100,18 @@ TEST(a_node_that_is_down_is_named_with_its_time)
 	wait_s(120);
 	since_s = (uint64_t)harness.core->node.out.minute * 60;
 	suspect(7);
-	check_verdict("unsure", "node-7 does not answer");
-	CHECK(strstr(status()->verdict.next, "firewall"));
-	CHECK_STR(status()->verdict.check, "run 'weftctl doctor' here and on node-7");
+	check_verdict(HEALTH_UNSURE, FAULT_LATE, "node-7");
+	CHECK_SCREEN(status()->verdict.next);
+	CHECK_SCREEN(status()->verdict.check);
 	wait_s(120);
-	check_verdict("broken", "node-7 is down");
+	check_verdict(HEALTH_BROKEN, FAULT_DOWN, "node-7");
 	CHECK(since_s > 0);
 	CHECK_UINT(status()->verdict.since_s, since_s);
 	CHECK(strstr(status()->verdict.next, "'weftctl forget node-7'"));
-	CHECK_STR(status()->verdict.check, "run 'weftctl doctor' on node-7");
+	CHECK_SCREEN(status()->verdict.check);
 	suspect(6);
 	wait_s(5);
-	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
+	check_verdict(HEALTH_BROKEN, FAULT_ALONE, "node-5");
 	harness_receive_member(&harness, conns[0], member_update_of(6, 1, 2));
 	harness_receive_member(&harness, conns[1], member_update_of(7, 1, 2));
 	CHECK_UINT(status()->n_faults, 0);
@@ -120,9 +123,9 @@ TEST(silence_that_lasts_is_a_fault)
 	start_three();
 	wait_s(60);
 	(void)set_path(6, PATH_SILENT, 29000);
-	check_verdict("unsure", "node-6 does not answer");
+	check_verdict(HEALTH_UNSURE, FAULT_LATE, "node-6");
 	(void)set_path(6, PATH_SILENT, 30000);
-	check_verdict("broken", "node-6 does not answer");
+	check_verdict(HEALTH_BROKEN, FAULT_SILENT, "node-6");
 	harness_done(&harness);
 }
 
@@ -132,11 +135,11 @@ TEST(a_node_without_links_is_not_well_though_its_probes_pass)
 	wait_s(60);
 	harness_close(&harness, conns[0]);
 	harness_close(&harness, conns[1]);
-	check_verdict("unsure", "node-5 has no connection to another node");
+	check_verdict(HEALTH_UNSURE, FAULT_LATE, NULL);
 	harness_wait(&harness, 9000);
-	CHECK_STR(health_state_name(status()->health), "unsure");
+	CHECK_INT(status()->health, HEALTH_UNSURE);
 	harness_wait(&harness, 1000);
-	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
+	check_verdict(HEALTH_BROKEN, FAULT_ALONE, "node-5");
 	harness_done(&harness);
 }
 
@@ -146,11 +149,38 @@ TEST(an_unreachable_path_comes_before_a_node_that_is_down)
 	suspect(7);
 	wait_s(60);
 	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
-	check_verdict("broken", "node-5 does not hear node-6");
-	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'. To see where a packet stops, run "
-					   "'weftctl trace node-6 node-5' on node-6");
+	check_verdict(HEALTH_BROKEN, FAULT_UNREACHABLE, "node-5");
+	CHECK_SCREEN(status()->verdict.check);
 	REQUIRE(status()->n_faults == 2);
 	CHECK_STR(fault_code_name(status()->faults[1].kind), "down");
+	harness_done(&harness);
+}
+
+static void report_path(unsigned from, unsigned to, struct path_fault fault)
+{
+	static uint64_t version = 1;
+	struct member_update record = member_update_of(from, 1, ++version);
+
+	fault.peer = uid_of(to);
+	record.body.n_faults = 1;
+	record.body.faults = &fault;
+	harness_receive_member(&harness, conns[from - 6], record);
+}
+
+TEST(a_faulty_path_is_named_with_its_direction)
+{
+	start_three();
+	wait_s(60);
+	report_path(6, 7, (struct path_fault){ .unreachable = UNREACHABLE_OUT });
+	check_verdict(HEALTH_BROKEN, FAULT_UNREACHABLE, NULL);
+	report_path(6, 7, (struct path_fault){ .unreachable = UNREACHABLE_BOTH });
+	check_verdict(HEALTH_BROKEN, FAULT_UNREACHABLE, NULL);
+	report_path(6, 7, (struct path_fault){ .mtu = 1300 });
+	check_verdict(HEALTH_BROKEN, FAULT_SMALL_PACKETS, NULL);
+	report_path(6, 7, (struct path_fault){ .loss_percent = 30 });
+	check_verdict(HEALTH_BROKEN, FAULT_PACKET_LOSS, NULL);
+	report_path(7, 6, (struct path_fault){ .loss_percent = 30 });
+	check_verdict(HEALTH_BROKEN, FAULT_PACKET_LOSS, NULL);
 	harness_done(&harness);
 }
 
@@ -180,13 +210,13 @@ TEST(a_node_that_its_peers_refuse_is_not_well)
 	start_alone();
 	dial_configured(&harness.core->member.dial, 2, peers);
 	dial_mismatched(&harness.core->member, &stranger, "its --range differs");
-	CHECK_STR(health_state_name(status()->health), "well");
+	CHECK_INT(status()->health, HEALTH_WELL);
 	dial_mismatched(&harness.core->member, &peers[0], "its secret differs");
-	check_verdict("broken", "node-5 is refused by 192.0.2.6");
-	CHECK_STR(status()->verdict.why, "192.0.2.6 refuses: its secret differs");
-	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'");
+	check_verdict(HEALTH_BROKEN, FAULT_REFUSED, "node-5");
+	CHECK_SCREEN(status()->verdict.why);
+	CHECK_SCREEN(status()->verdict.check);
 	dial_mismatched(&harness.core->member, &peers[1], "its secret differs");
-	check_verdict("broken", "node-5 is refused by 192.0.2.6 and 1 more");
+	check_verdict(HEALTH_BROKEN, FAULT_REFUSED, "node-5");
 	(void)harness_join(&harness, 9);
 	CHECK_UINT(status()->n_faults, 0);
 	harness_done(&harness);
@@ -198,7 +228,7 @@ TEST(a_node_that_is_off_for_long_is_a_warning)
 	wait_s(60);
 	suspect(7);
 	wait_s(899);
-	check_verdict("broken", "node-7 is down");
+	check_verdict(HEALTH_BROKEN, FAULT_DOWN, "node-7");
 	wait_s(1);
 	CHECK_INT(status()->health, HEALTH_WELL);
 	CHECK_INT(status()->verdict.kind, FAULT_OFF);
@@ -213,7 +243,7 @@ TEST(a_cause_comes_before_its_symptom_and_is_announced)
 	start_three();
 	wait_s(60);
 	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
-	CHECK(strstr(status()->verdict.next, "cause unknown"));
+	CHECK_SCREEN(status()->verdict.next);
 	harness_step(&harness, (struct event){ .type = EVENT_HOST, .host = { 1, &rule } });
 	CHECK_STR(status()->verdict.next, "run 'ip rule del pref 5'");
 	wait_s(5);
@@ -266,11 +296,11 @@ TEST(the_old_key_of_a_reinstalled_machine_is_no_fault)
 	harness_close(&harness, conns[1]);
 	suspect(7);
 	wait_s(20);
-	check_verdict("broken", "node-7 is down");
+	check_verdict(HEALTH_BROKEN, FAULT_DOWN, "node-7");
 	hello = harness_hello(&harness, 8);
 	strcpy(hello.name, "node-7");
 	harness_receive(&harness, harness_accept(&harness, hello), &message);
 	CHECK_UINT(status()->n_faults, 0);
-	CHECK(warns(&harness, "was replaced"));
+	CHECK(harness_has_fault(&harness, FAULT_OFF));
 	harness_done(&harness);
 }

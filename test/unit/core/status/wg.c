@@ -7,8 +7,7 @@ enum { LONG_UNANSWERED = 100 };
 
 static struct harness harness;
 
-static void check_pair(struct pair pair, enum pair_state state, const char *health,
-		       const char *words)
+static void check_pair(struct pair pair, enum pair_state state, enum health_state health)
 {
 	const struct status_report *report;
 	struct transports before;
@@ -27,11 +26,11 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 		(struct transports){ .n = 1, .pairs = &pair, .shown = true };
 	report = report_gather(&harness.core->status, &(struct request){ .type = REQUEST_STATUS });
 	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
-	CHECK_STR(health_state_name(report->health), health);
-	if (!CHECK(strstr(report->verdict.what, words) ||
-		   (report->n_warnings &&
-		    strstr(report->warnings[report->n_warnings - 1].text, words))))
-		printf("  '%s' is not in: %s\n", words, report->verdict.what);
+	CHECK_INT(report->health, health);
+	CHECK_SCREEN(report->verdict.what);
+	for (size_t i = 0; i < report->n_warnings; i++)
+		if (report->warnings[i].code != FAULT_NO_AUTH)
+			CHECK_SCREEN(report->warnings[i].text);
 	harness.core->route.transports = before;
 	harness_done(&harness);
 }
@@ -40,13 +39,13 @@ TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 {
 	struct pair pair = { .rule = PAIR_MUST, .transport = TRANSPORT_WG, .wanted = TRANSPORT_WG };
 
-	check_pair(pair, PAIR_IS_ENCRYPTED, "well", "on 2 nodes");
+	check_pair(pair, PAIR_IS_ENCRYPTED, HEALTH_WELL);
 	pair.used = (uint8_t)transport_bit(TRANSPORT_TUNNEL);
-	check_pair(pair, PAIR_IS_CHANGING, "unsure", "still changes the encryption of 1 pair");
+	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 	pair.n_probes = LONG_UNANSWERED;
-	check_pair(pair, PAIR_IS_EXPOSED, "broken", "still talk in clear");
+	check_pair(pair, PAIR_IS_EXPOSED, HEALTH_BROKEN);
 	pair.rule = PAIR_MAY;
-	check_pair(pair, PAIR_IS_FALLBACK, "well", "does not answer on UDP 6786");
+	check_pair(pair, PAIR_IS_FALLBACK, HEALTH_WELL);
 }
 
 TEST(a_cut_pair_is_a_fault_with_its_reason)
@@ -55,11 +54,11 @@ TEST(a_cut_pair_is_a_fault_with_its_reason)
 			     .transport = TRANSPORT_NONE,
 			     .wanted = TRANSPORT_NONE };
 
-	check_pair(pair, PAIR_IS_CUT, "broken", "shows no key, and still sends in clear");
+	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
 	pair.false_key = true;
-	check_pair(pair, PAIR_IS_CUT, "broken", "a key that is not its own");
+	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
 	pair.trouble = WG_PORT_TAKEN;
-	check_pair(pair, PAIR_IS_CUT, "broken", "cannot open WireGuard's port");
+	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
 }
 
 TEST(a_change_that_hangs_names_its_port)
@@ -69,8 +68,8 @@ TEST(a_change_that_hangs_names_its_port)
 			     .wanted = TRANSPORT_DETOUR,
 			     .n_probes = LONG_UNANSWERED };
 
-	check_pair(pair, PAIR_IS_ENCRYPTED, "well", "does not answer on UDP 6788");
+	check_pair(pair, PAIR_IS_ENCRYPTED, HEALTH_WELL);
 	pair.rule = PAIR_PLAIN;
 	pair.wanted = TRANSPORT_TUNNEL;
-	check_pair(pair, PAIR_IS_CHANGING, "unsure", "cannot finish a change");
+	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 }

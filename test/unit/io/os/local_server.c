@@ -255,7 +255,7 @@ TEST(surplus_descriptors_are_closed)
 		fd = dial(&w);
 		send_surplus(fd, at_once);
 		wait_until(&w, one_refused);
-		CHECK_STR(w.why, "more than two file descriptors");
+		CHECK_SCREEN(w.why);
 		CHECK_UINT(w.asked, 0);
 		close(fd);
 		unix_world_done(&w);
@@ -324,11 +324,10 @@ TEST(broken_questions_are_refused)
 	static const struct {
 		const char *bytes;
 		size_t len;
-		const char *why;
 	} rows[] = {
-		{ "\xff\xff\xff\xff", 4, "a request of invalid length" },
-		{ "\0\0\0\0", 4, "a request of invalid length" },
-		{ "\0\0\0\1ab", 6, "more than one request" },
+		{ "\xff\xff\xff\xff", 4 },
+		{ "\0\0\0\0", 4 },
+		{ "\0\0\0\1ab", 6 },
 	};
 	struct world w;
 
@@ -339,7 +338,7 @@ TEST(broken_questions_are_refused)
 		w.refused = 0;
 		send_with_fds(fd, rows[i].bytes, rows[i].len, NULL, 0);
 		wait_until(&w, one_refused);
-		CHECK_STR(w.why, rows[i].why);
+		CHECK_SCREEN(w.why);
 		close(fd);
 	}
 	CHECK_UINT(w.asked, 0);
@@ -357,7 +356,7 @@ TEST(silent_ones_are_closed)
 	fd = dial(&w);
 	REQUIRE(send(fd, "\0\0", 2, 0) == 2);
 	wait_until(&w, one_refused);
-	CHECK_STR(w.why, "no complete request in time");
+	CHECK_SCREEN(w.why);
 	CHECK_INT(recv(fd, buf, sizeof(buf), 0), 0);
 	close(fd);
 	unix_world_done(&w);
@@ -378,7 +377,7 @@ TEST(answers_are_not_kept_for_ever)
 	local_server_answer(&w.server, w.client,
 			    (struct bytes){ .data = answer, .len = sizeof(answer) });
 	wait_until(&w, one_refused);
-	CHECK_STR(w.why, "it did not read the answer in time");
+	CHECK_SCREEN(w.why);
 	CHECK_UINT(w.gone, 0);
 	close(fd);
 	unix_world_done(&w);
@@ -435,7 +434,7 @@ TEST(silence_keeps_no_place)
 	REQUIRE(send(fd, head, strlen(head), 0) == (ssize_t)strlen(head));
 	wait_until(&w, one_asked);
 	CHECK_UINT(w.refused, CROWD + 1 - LOCAL_CLIENTS_MAX);
-	CHECK_STR(w.why, "no request yet, and others wait for its place");
+	CHECK_SCREEN(w.why);
 	CHECK_INT(recv(fds[0], &byte, 1, MSG_DONTWAIT), 0); /* first come, first gone */
 	CHECK_INT(recv(fds[CROWD - 1], &byte, 1, MSG_DONTWAIT), -1);
 	for (int i = 0; i < CROWD; i++)
@@ -472,7 +471,7 @@ TEST(stale_socket_is_replaced)
 	CHECK_INT(local_server_open(&third, &w.fixture.loop, &place, QUESTION_MAX, &owner, &w,
 				    &err),
 		  -EEXIST);
-	CHECK(strstr(err.text, "another file is there") != NULL);
+	CHECK(strstr(err.text, address.sun_path) != NULL);
 	CHECK(access(address.sun_path, F_OK) == 0);
 	unix_world_done(&w);
 }

@@ -224,7 +224,7 @@ TEST(bytes_sent_before_a_hangup_arrive)
 	say(w.client, "too late to be said");
 	wait_until(&w, one_closed);
 	CHECK_UINT(w.received, 3);
-	CHECK_STR(w.reason, "closed by the other side");
+	CHECK_SCREEN(w.reason);
 	wait_until(&w, both_closed);
 	CHECK_STR(w.reason, "we said goodbye");
 	world_done(&w);
@@ -293,7 +293,7 @@ TEST(nobody_there)
 	world_done(&other);
 	tcp_dial(&w.tcp, &to, &w);
 	wait_until(&w, one_closed);
-	CHECK_STR(w.reason, "connection refused");
+	CHECK_SCREEN(w.reason);
 	CHECK_UINT(w.connected, 0);
 	world_done(&w);
 }
@@ -458,7 +458,7 @@ TEST(port_is_taken)
 	tcp_init(&second, &w.fixture.loop, (struct ip){ 0 }, &nobody, NULL);
 	CHECK_INT(tcp_listen(&second, port_of(w.tcp.fd), &err), -EADDRINUSE);
 	tcp_free(&second);
-	CHECK(strstr(err.text, "TCP port") != NULL);
+	CHECK(strstr(err.text, "TCP") != NULL);
 	world_done(&w);
 }
 

@@ -111,5 +111,5 @@ TEST(a_failure_names_the_file)
 	strcpy(dir.path, "/nowhere");
 	CHECK_INT(directory_sweep(&dir, N_NAMES, names, &n, &err), -EBADF);
 	CHECK_UINT(n, 0);
-	CHECK_STR(err.text, "check '/nowhere/identity'");
+	CHECK_SCREEN(err.text);
 }

@@ -432,8 +432,8 @@ TEST(one_owner_per_directory)
 	CHECK_INT(directory_lock(&first, &err), 0);
 	REQUIRE(directory_open(&second, deep, &err) == 0);
 	CHECK_INT(directory_lock(&second, &err), -EWOULDBLOCK);
-	snprintf(expected, sizeof(expected), "another weftd (pid %d) uses %s", (int)getpid(), deep);
-	CHECK_STR(err.text, expected);
+	snprintf(expected, sizeof(expected), " %d", (int)getpid());
+	CHECK(strstr(err.text, expected) && strstr(err.text, deep));
 	directory_close(&first);
 	CHECK_INT(directory_lock(&second, &err), 0);
 	directory_close(&second);
@@ -449,7 +449,7 @@ TEST(others_are_kept_out)
 
 	REQUIRE(chmod(path, 01777) == 0);
 	CHECK_INT(directory_open(&dir, path, &err), -EINVAL);
-	CHECK(strstr(err.text, "shared directory") != NULL);
+	CHECK(strstr(err.text, path) != NULL);
 	REQUIRE(fstat(dir.fd, &stat) == 0);
 	CHECK_UINT(stat.st_mode & 07777, 01777);
 	directory_close(&dir);

@@ -24,13 +24,13 @@ static void env_good(const struct cni_env *env)
 		printf("  %s; %s\n", problem.text, problem.details);
 }
 
-static void env_bad(const struct cni_env *env, const char *text)
+static void env_bad(const struct cni_env *env)
 {
 	struct cni_problem problem = { 0 };
 
 	CHECK(!cni_check_env(env, &problem));
 	CHECK_INT(problem.code, 4);
-	CHECK_STR(problem.text, text);
+	CHECK_SCREEN(problem.text);
 }
 
 TEST(commands)
@@ -41,9 +41,9 @@ TEST(commands)
 	env = env_of("DEL");
 	env_good(&env);
 	env = env_of("add");
-	env_bad(&env, "unknown CNI_COMMAND: add");
+	env_bad(&env);
 	env = env_of("");
-	env_bad(&env, "unknown CNI_COMMAND: ");
+	env_bad(&env);
 }
 
 /* ENV3: all that are missing, in one message */
@@ -51,18 +51,18 @@ TEST(missing_variables)
 {
 	struct cni_env env = { "ADD", "", "", "", false };
 
-	env_bad(&env, "required env variables [CNI_CONTAINERID,CNI_NETNS,CNI_IFNAME] missing");
+	env_bad(&env);
 	env.command = "DEL";
-	env_bad(&env, "required env variables [CNI_CONTAINERID,CNI_IFNAME] missing");
+	env_bad(&env);
 	env.ifname = "eth0";
-	env_bad(&env, "required env variables [CNI_CONTAINERID] missing");
+	env_bad(&env);
 	env.container_id = "a";
 	env_good(&env); /* DEL needs no namespace */
 	env.command = "ADD";
-	env_bad(&env, "required env variables [CNI_NETNS] missing");
+	env_bad(&env);
 	env.plain = true;
 	env.ifname = "";
-	env_bad(&env, "required options [NETNS,--ifname] missing");
+	env_bad(&env);
 }
 
 /* ENV5 */
@@ -83,16 +83,12 @@ TEST(container_ids)
 	env_good(&env);
 	longest[CONTAINER_ID_MAX] = 'f';
 	longest[CONTAINER_ID_MAX + 1] = '\0';
-	env_bad(&env, "CNI_CONTAINERID has 201 characters, at most 200 are allowed");
+	env_bad(&env);
 	env.command = "DEL";
 	env_good(&env); /* there is nothing to undo; wire/ctl/ctl.c answers */
 	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
-		char text[64];
-
-		snprintf(text, sizeof(text), "CNI_CONTAINERID '%s' is not a container id",
-			 wrong[i]);
 		env.container_id = wrong[i];
-		env_bad(&env, text);
+		env_bad(&env);
 	}
 }
 
@@ -101,23 +97,21 @@ TEST(interface_names)
 {
 	static const char *const right[] = { "e",   "eth0",        "0123456789abcde", "a.b",
 					     "...", "\xc3\xa9th0", "\xe2\x82\xac" };
-	static const struct {
-		const char *name, *fault;
-	} wrong[] = {
-		{ "0123456789abcdef", "is longer than 15 bytes" },
-		{ ".", "is a directory's name" },
-		{ "..", "is a directory's name" },
-		{ "a/b", "has '/' or ':' in it" },
-		{ "a:b", "has '/' or ':' in it" },
-		{ "eth%d", "has '%' in it" },
-		{ "eth 0", "has white space or a control character in it" },
-		{ "eth\t", "has white space or a control character in it" },
-		{ "\x7f", "has white space or a control character in it" },
-		{ "a\xc2\xa0", "has white space in it" },
-		{ "a\xc2\x85", "has white space in it" },
-		{ "a\xe2\x80\x89", "has white space in it" },
-		{ "a\xe3\x80\x80", "has white space in it" },
-		{ "\xc3\xa0", "has white space in it" }, /* the kernel's isspace(0xa0) */
+	static const char *const wrong[] = {
+		"0123456789abcdef",
+		".",
+		"..",
+		"a/b",
+		"a:b",
+		"eth%d",
+		"eth 0",
+		"eth\t",
+		"\x7f",
+		"a\xc2\xa0",
+		"a\xc2\x85",
+		"a\xe2\x80\x89",
+		"a\xe3\x80\x80",
+		"\xc3\xa0", /* the kernel's isspace(0xa0) */
 	};
 	struct cni_env env = env_of("ADD");
 
@@ -126,11 +120,8 @@ TEST(interface_names)
 		env_good(&env);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
-		char text[128];
-
-		snprintf(text, sizeof(text), "CNI_IFNAME '%s' %s", wrong[i].name, wrong[i].fault);
-		env.ifname = wrong[i].name;
-		env_bad(&env, text);
+		env.ifname = wrong[i];
+		env_bad(&env);
 	}
 }
 
@@ -145,7 +136,7 @@ TEST(paths)
 	env_good(&env);
 	path[NETNS_PATH_MAX] = 'x';
 	path[NETNS_PATH_MAX + 1] = '\0';
-	env_bad(&env, "CNI_NETNS is a path of 256 characters, at most 255 are allowed");
+	env_bad(&env);
 	env.command = "DEL";
 	env_good(&env);
 }
@@ -173,7 +164,7 @@ static void config_good(const char *json, bool add, const char *version, const c
 	CHECK_STR(config.name, name);
 }
 
-static void config_bad(const char *json, int code, const char *text, const char *details)
+static void config_bad(const char *json, int code)
 {
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
@@ -181,9 +172,9 @@ static void config_bad(const char *json, int code, const char *text, const char 
 	if (!CHECK(!decode(json, CNI_ADD, &config, &problem)))
 		printf("  accepted %s\n", json);
 	CHECK_INT(problem.code, code);
-	CHECK_STR(problem.text, text);
-	if (details)
-		CHECK_STR(problem.details, details);
+	CHECK_SCREEN_FOR(json, problem.text);
+	if (*problem.details)
+		CHECK_SCREEN(problem.details);
 }
 
 TEST(real_configs)
@@ -192,7 +183,7 @@ TEST(real_configs)
 	config_good(containerd_del, false, "0.4.0", "weft");
 	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"lab\","
 		   "\"runtimeConfig\":{\"aliases\":{\"lab\":[\"pod\"]}}}",
-		   2, "runtimeConfig.aliases cannot be honoured", NULL);
+		   2);
 	config_good(podman_add, true, "1.1.0", "lab.net_1-x");
 	config_good("{\"cniVersion\":\"0.3.0\",\"name\":\"a\"}", true, "0.3.0", "a");
 	config_good("{\"cniVersion\":\"0.3.1\",\"name\":\"a\"}", false, "0.3.1", "a");
@@ -209,25 +200,23 @@ TEST(malformed)
 
 		CHECK(!decode(wrong[i], CNI_ADD, &config, &problem));
 		CHECK_INT(problem.code, 6);
-		CHECK(strstr(problem.text, "error parsing the configuration on stdin: "));
+		CHECK_SCREEN(problem.text);
 		CHECK_STR(config.version, "1.1.0");
 	}
-	config_bad("[]", 6, "the configuration on stdin is not a JSON object", "");
-	config_bad("null", 6, "the configuration on stdin is not a JSON object", "");
-	config_bad("{\"cniVersion\":1,\"name\":\"a\"}", 6, "cniVersion is not a string", "");
-	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":{}}", 6, "name is not a string", "");
+	config_bad("[]", 6);
+	config_bad("null", 6);
+	config_bad("{\"cniVersion\":1,\"name\":\"a\"}", 6);
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":{}}", 6);
 }
 
 /* CFG3 */
 TEST(names)
 {
-	config_bad("{\"cniVersion\":\"1.0.0\"}", 7, "missing network name", NULL);
-	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"\"}", 7, "missing network name", NULL);
-	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":null}", 7, "missing network name", NULL);
-	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a b\"}", 7, "invalid network name 'a b'",
-		   NULL);
-	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"-a\"}", 7, "invalid network name '-a'",
-		   NULL);
+	config_bad("{\"cniVersion\":\"1.0.0\"}", 7);
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"\"}", 7);
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":null}", 7);
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a b\"}", 7);
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"-a\"}", 7);
 	config_good("{\"cniVersion\":\"1.0.0\",\"name\":\"\\u0061\"}", true, "1.0.0", "a");
 }
 
@@ -236,23 +225,15 @@ TEST(configured_versions)
 {
 	static const char *const wrong[] = { "0.1.0",  "0.2.0", "1.0",   "1.1", "1.0.0 ",
 					     "v1.0.0", "2.0.0", "1.1.1", "x.y" };
-	char json[128], details[128];
+	char json[128];
 
 	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		snprintf(json, sizeof(json), "{\"cniVersion\":\"%s\",\"name\":\"a\"}", wrong[i]);
-		snprintf(details, sizeof(details),
-			 "config is \"%s\", plugin supports "
-			 "[\"0.3.0\" \"0.3.1\" \"0.4.0\" \"1.0.0\" \"1.1.0\"]",
-			 wrong[i]);
-		config_bad(json, 1, "incompatible CNI versions", details);
+		config_bad(json, 1);
 	}
-	config_bad("{\"name\":\"a\"}", 1, "incompatible CNI versions",
-		   "config is \"0.1.0\", plugin supports "
-		   "[\"0.3.0\" \"0.3.1\" \"0.4.0\" \"1.0.0\" \"1.1.0\"]");
-	config_bad("{\"cniVersion\":\"\",\"name\":\"a\"}", 1, "incompatible CNI versions",
-		   "config is \"0.1.0\", plugin supports "
-		   "[\"0.3.0\" \"0.3.1\" \"0.4.0\" \"1.0.0\" \"1.1.0\"]");
-	config_bad("{\"cniVersion\":null,\"name\":\"a\"}", 1, "incompatible CNI versions", NULL);
+	config_bad("{\"name\":\"a\"}", 1);
+	config_bad("{\"cniVersion\":\"\",\"name\":\"a\"}", 1);
+	config_bad("{\"cniVersion\":null,\"name\":\"a\"}", 1);
 	/* CFG14: the last one counts */
 	config_good("{\"cniVersion\":\"9\",\"name\":\"a\",\"name\":\"b\",\"cniVersion\":\"0.4.0\"}",
 		    true, "0.4.0", "b");
@@ -261,14 +242,10 @@ TEST(configured_versions)
 /* PREV1, CFG12 */
 TEST(nothing_is_dropped_in_silence)
 {
-	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"prevResult\":{}}", 7,
-		   "another plugin has already made an interface (prevResult)",
-		   "make weft the first plugin of the network's list");
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"prevResult\":{}}", 7);
 	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"ipam\":{\"type\":\"host-local\"}}",
-		   7, "weft assigns addresses itself and does not use 'host-local'",
-		   "remove ipam from the network's configuration");
-	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"ipam\":{\"type\":7}}", 7,
-		   "weft assigns addresses itself and does not use 'ipam.type'", NULL);
+		   7);
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"ipam\":{\"type\":7}}", 7);
 	config_good("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"prevResult\":null}", true, "1.0.0",
 		    "a");
 	config_good("{\"cniVersion\":\"1.0.0\",\"name\":\"a\",\"ipam\":{\"type\":\"weft\"}}", true,
@@ -291,7 +268,7 @@ TEST(sizes)
 	memcpy(json + WEFT_CONFIG_MAX - 2, "\"}", 3);
 	config_good(json, true, "1.0.0", "a");
 	memcpy(json + WEFT_CONFIG_MAX - 2, "y\"}", 4);
-	config_bad(json, 7, "the configuration has 1048577 bytes, at most 1048576 are allowed", "");
+	config_bad(json, 7);
 	free(json);
 }
 
@@ -329,7 +306,7 @@ TEST(pods_from_args)
 static struct pod_request wished;
 
 /* ENV11, ENV13, CFG9: `more` is within the configuration. */
-static uint32_t wish(const char *more, const char *given, const char *refusal)
+static uint32_t wish(const char *more, const char *given, bool served)
 {
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
@@ -338,10 +315,11 @@ static uint32_t wish(const char *more, const char *given, const char *refusal)
 	wished = (struct pod_request){ 0 };
 	snprintf(json, sizeof(json), "{\"cniVersion\":\"0.3.1\",\"name\":\"a\",%s}", more);
 	REQUIRE(decode(json, CNI_ADD, &config, &problem));
-	CHECK(cni_read_requested(&config, given, &wished, &problem) == !*refusal);
-	CHECK_INT(problem.code, *refusal ? 2 : 0);
-	CHECK_STR(problem.text, refusal);
-	CHECK(!*refusal || strstr(problem.details, "request"));
+	CHECK(cni_read_requested(&config, given, &wished, &problem) == served);
+	CHECK_INT(problem.code, served ? 0 : 2);
+	CHECK(served == !*problem.text && served == !*problem.details);
+	if (!served)
+		CHECK_SCREEN(problem.text);
 	return wished.ip;
 }
 
@@ -353,47 +331,44 @@ TEST(addresses_of_the_callers_choice)
 	static const char none[] = "\"type\":\"weft\"";
 	static const char reloaded[] = "\"runtimeConfig\":{\"ips\":[\"10.32.0.2\",\"10.32.0.2\"]}";
 
-	CHECK_UINT(wish(none, "IP=10.32.0.9/12", ""), 0x0a200009);
-	wish(none, "IP=10.32.0.9/33", "the address 10.32.0.9/33 cannot be served");
-	CHECK_UINT(wish("\"args\":{\"cni\":{\"ips\":[\"10.32.0.3\"]}}", "IP=10.32.0.9", ""),
+	CHECK_UINT(wish(none, "IP=10.32.0.9/12", true), 0x0a200009);
+	wish(none, "IP=10.32.0.9/33", false);
+	CHECK_UINT(wish("\"args\":{\"cni\":{\"ips\":[\"10.32.0.3\"]}}", "IP=10.32.0.9", true),
 		   0x0a200003);
 	CHECK_UINT(wish("\"runtimeConfig\":{\"ips\":[\"10.32.0.4\"]},"
 			"\"args\":{\"cni\":{\"ips\":[\"10.32.0.3\"]}}",
-			"", ""),
+			"", true),
 		   0x0a200004);
-	CHECK_UINT(wish(none, "IP=fd12::a20:9/128", ""), 0x0a200009);
+	CHECK_UINT(wish(none, "IP=fd12::a20:9/128", true), 0x0a200009);
 	CHECK_UINT(wish("\"runtimeConfig\":{\"ips\":[\"10.32.0.2\",\"fd12::a20:2\",\"10.32.0.2\"]}",
-			"", ""),
+			"", true),
 		   0x0a200002);
-	wish(none, "IP=10.32.0.2,fd12::a20:3",
-	     "the address 10.32.0.2,fd12::a20:3 cannot be served");
-	wish(none, "IP=fd12::a20:3,fd13::a20:3",
-	     "the address fd12::a20:3,fd13::a20:3 cannot be served");
-	wish(none, "IP=0.0.0.0", "the address 0.0.0.0 cannot be served");
-	wish("\"runtimeConfig\":{\"ips\":[\"10.1.2.3/24\",\"fd00::1\"]}", "",
-	     "the address 10.1.2.3/24,fd00::1 cannot be served");
-	wish("\"runtimeConfig\":{\"IPs\":[7]}", "", "the address (not a string) cannot be served");
-	wish("\"runtimeConfig\":{\"Mac\":\"02:11:22:33:44:55\"}", "MAC=02:00:00:00:00:01", "");
+	wish(none, "IP=10.32.0.2,fd12::a20:3", false);
+	wish(none, "IP=fd12::a20:3,fd13::a20:3", false);
+	wish(none, "IP=0.0.0.0", false);
+	wish("\"runtimeConfig\":{\"ips\":[\"10.1.2.3/24\",\"fd00::1\"]}", "", false);
+	wish("\"runtimeConfig\":{\"IPs\":[7]}", "", false);
+	wish("\"runtimeConfig\":{\"Mac\":\"02:11:22:33:44:55\"}", "MAC=02:00:00:00:00:01", true);
 	CHECK(mac_eq(&wished.caps.mac, &(struct mac){ { 2, 0x11, 0x22, 0x33, 0x44, 0x55 } }));
-	wish(none, "MAC=03:00:00:00:00:01", "the MAC 03:00:00:00:00:01 cannot be served");
-	wish(none, "MAC=00:00:00:00:00:00", "the MAC 00:00:00:00:00:00 cannot be served");
-	wish(none, "MAC=02:00:00:00:00-01", "the MAC 02:00:00:00:00-01 cannot be served");
-	wish(none, "MAC=02:00:00:00:01", "the MAC 02:00:00:00:01 cannot be served");
+	wish(none, "MAC=03:00:00:00:00:01", false);
+	wish(none, "MAC=00:00:00:00:00:00", false);
+	wish(none, "MAC=02:00:00:00:00-01", false);
+	wish(none, "MAC=02:00:00:00:01", false);
 	/* a tenant's annotation has the lowest rank, and only its exact key counts */
-	CHECK_UINT(wish(ANNOTATED("weft/ip", "10.32.0.7"), "", ""), 0x0a200007);
-	CHECK_UINT(wish(ANNOTATED("weft/ip", "10.32.0.7"), "IP=10.32.0.9", ""), 0x0a200009);
-	CHECK_UINT(wish(ANNOTATED("Weft/IP", "10.32.0.7"), "", ""), 0);
-	wish(ANNOTATED("weft/mac", "02-00-00-00-00-09"), "", "");
+	CHECK_UINT(wish(ANNOTATED("weft/ip", "10.32.0.7"), "", true), 0x0a200007);
+	CHECK_UINT(wish(ANNOTATED("weft/ip", "10.32.0.7"), "IP=10.32.0.9", true), 0x0a200009);
+	CHECK_UINT(wish(ANNOTATED("Weft/IP", "10.32.0.7"), "", true), 0);
+	wish(ANNOTATED("weft/mac", "02-00-00-00-00-09"), "", true);
 	CHECK_UINT(wished.caps.mac.b[5], 9);
 	/* nothing is asked for */
 	wish("\"runtimeConfig\":{\"ips\":[],\"mac\":\"\"},\"args\":{\"cni\":{\"ips\":null}}",
-	     "IP=;MAC=", "");
-	wish(none, "IgnoreUnknown=0;FOO=bar;IPX=1;ip=10.1.2.3;K8S_POD_IP=10.1.2.3", "");
-	wish(none, "FOO=bar", "");
+	     "IP=;MAC=", true);
+	wish(none, "IgnoreUnknown=0;FOO=bar;IPX=1;ip=10.1.2.3;K8S_POD_IP=10.1.2.3", true);
+	wish(none, "FOO=bar", true);
 	/* as 'podman network reload' says what it was told itself, once and again */
-	wish(none, "IP=10.32.0.2;MAC=0e:77:0a:20:00:02", "");
-	wish(reloaded, "MAC=0E:77:0a:20:00:02", "");
-	CHECK_UINT(wish(reloaded, "", ""), 0x0a200002);
+	wish(none, "IP=10.32.0.2;MAC=0e:77:0a:20:00:02", true);
+	wish(reloaded, "MAC=0E:77:0a:20:00:02", true);
+	CHECK_UINT(wish(reloaded, "", true), 0x0a200002);
 }
 
 /* ---- results and errors */
@@ -501,7 +476,8 @@ TEST(swallowed_words)
 	char text[] = "link not found: No such file or directory, Not Found";
 
 	cni_reword_not_found(text);
-	CHECK_STR(text, "link missing: the path is missing, missing");
+	CHECK(!strcasestr(text, "not found") && !strcasestr(text, "no such file"));
+	CHECK_SCREEN(text);
 	strcpy(text, "nothing to see");
 	cni_reword_not_found(text);
 	CHECK_STR(text, "nothing to see");

@@ -82,27 +82,25 @@ TEST(only_runtime_config_of_an_add_counts)
 
 TEST(faults_are_named)
 {
-	static const char *const rows[][2] = {
-		{ "{}", "is not a list" },
-		{ "[80]", "is not an object" },
-		{ "[{'hostPort':65536,'containerPort':1}]", "hostPort is not a number" },
-		{ "[{'hostPort':-1,'containerPort':1}]", "hostPort is not a number" },
-		{ "[{'hostPort':1e99,'containerPort':1}]", "hostPort is not a number" },
-		{ "[{'hostPort':0.5,'containerPort':1}]", "hostPort is not a number" },
-		{ "[{'hostPort':'80','containerPort':1}]", "hostPort is not a number" },
-		{ "[{'hostPort':1}]", "containerPort is not a number" },
-		{ "[{'hostPort':1,'containerPort':1,'protocol':'icmp'}]", "'icmp' is not tcp" },
-		{ "[{'hostPort':1,'containerPort':1,'hostIP':'node'}]", "'node' is not an" },
-		{ "[{'hostPort':1,'containerPort':1,'hostIP':7}]", "is not an address" },
-		{ "[{'hostPort':1,'containerPort':1,'hostIP':'::1'}]", "::1 cannot lead" },
-		{ "[{'hostPort':1,'containerPort':1,'hostIP':'fe80::1'}]", "cannot lead" },
-		{ "[{'hostPort':1,'containerPort':1},{'hostPort':1,'containerPort':2}]",
-		  "1/tcp leads to two ports" },
+	static const char *const rows[] = {
+		"{}",
+		"[80]",
+		"[{'hostPort':65536,'containerPort':1}]",
+		"[{'hostPort':-1,'containerPort':1}]",
+		"[{'hostPort':1e99,'containerPort':1}]",
+		"[{'hostPort':0.5,'containerPort':1}]",
+		"[{'hostPort':'80','containerPort':1}]",
+		"[{'hostPort':1}]",
+		"[{'hostPort':1,'containerPort':1,'protocol':'icmp'}]",
+		"[{'hostPort':1,'containerPort':1,'hostIP':'node'}]",
+		"[{'hostPort':1,'containerPort':1,'hostIP':7}]",
+		"[{'hostPort':1,'containerPort':1,'hostIP':'::1'}]",
+		"[{'hostPort':1,'containerPort':1,'hostIP':'fe80::1'}]",
+		"[{'hostPort':1,'containerPort':1},{'hostPort':1,'containerPort':2}]",
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		if (!CHECK(strstr(ports_of(rows[i][0]), rows[i][1])))
-			printf("  %s: %s\n", rows[i][0], ports_of(rows[i][0]));
+		CHECK_SCREEN_FOR(rows[i], ports_of(rows[i]));
 }
 
 static const char *many_ports(unsigned n)
@@ -120,6 +118,5 @@ static const char *many_ports(unsigned n)
 TEST(the_limit_is_named)
 {
 	CHECK(strstr(many_ports(POD_PORTS_MAX), "- 1024/tcp 1;"));
-	CHECK_STR(many_ports(POD_PORTS_MAX + 1),
-		  "portMappings has 1025 ports, at most 1024 are allowed");
+	CHECK_SCREEN(many_ports(POD_PORTS_MAX + 1));
 }

@@ -163,18 +163,19 @@ TEST(plain_add_is_answered_with_a_pod)
 	exchange_end(&exchange);
 }
 
-static void expect_output(const Weft__Local__Answer *read, const char *output)
+/* Valid until the next call. */
+static const char *output_of(const Weft__Local__Answer *read)
 {
-	char text[2048];
+	static char text[2048];
 
 	REQUIRE(read->output.len < sizeof(text));
 	memcpy(text, read->output.data, read->output.len);
 	text[read->output.len] = '\0';
-	CHECK_STR(text, output);
+	return text;
 }
 
 /* To a runtime, which reads CNI's form, and to a person. */
-static void add_is_refused(const struct answer *answer, const char *output, const char *error)
+static void add_is_refused(const struct answer *answer, const char *output)
 {
 	const Weft__Local__Answer *read;
 	struct exchange exchange;
@@ -182,11 +183,11 @@ static void add_is_refused(const struct answer *answer, const char *output, cons
 	REQUIRE(exchange_call(&exchange, &add_call) == 0);
 	read = exchange_reply(&exchange, answer);
 	CHECK_INT(read->exit_code, 1);
-	expect_output(read, output);
+	CHECK_STR(output_of(read), output);
 	exchange.request.plain = true;
 	read = exchange_reply(&exchange, answer);
 	CHECK_INT(read->exit_code, 1);
-	CHECK_STR(read->error, error);
+	CHECK_SCREEN(read->error);
 	CHECK_UINT(read->output.len, 0);
 	exchange_end(&exchange);
 }
@@ -196,16 +197,11 @@ TEST(refusals_take_the_clients_form)
 	struct answer busy = { .code = ANSWER_TRY_LATER, .text = "no block", .details = "wait" };
 	struct answer there = { .code = ANSWER_DUPLICATE, .text = "there", .details = "send DEL" };
 
-	add_is_refused(&busy,
-		       "{\"cniVersion\":\"1.0.0\",\"code\":11,\"msg\":\"no block\","
-		       "\"details\":\"wait\"}\n",
-		       "no block; wait");
+	add_is_refused(&busy, "{\"cniVersion\":\"1.0.0\",\"code\":11,\"msg\":\"no block\","
+			      "\"details\":\"wait\"}\n");
 	/* A runtime sends DEL, a person types it. */
-	add_is_refused(
-		&there,
-		"{\"cniVersion\":\"1.0.0\",\"code\":101,\"msg\":\"there\","
-		"\"details\":\"send DEL\"}\n",
-		"there; 'weftctl detach abc123 --ifname eth0' removes it, --ifname adds another");
+	add_is_refused(&there, "{\"cniVersion\":\"1.0.0\",\"code\":101,\"msg\":\"there\","
+			       "\"details\":\"send DEL\"}\n");
 }
 
 TEST(del_is_careful_with_words)
@@ -224,8 +220,7 @@ TEST(del_is_careful_with_words)
 	CHECK_INT(exchange.request.request.type, REQUEST_DEL);
 	CHECK(!exchange.request.wants_fds);
 	read = exchange_reply(&exchange, &answer);
-	expect_output(read, "{\"cniVersion\":\"0.4.0\",\"code\":100,\"msg\":\"link: missing\","
-			    "\"details\":\"the path is missing\"}\n");
+	CHECK_SCREEN(output_of(read));
 	answer = (struct answer){ 0 };
 	read = exchange_reply(&exchange, &answer);
 	CHECK_INT(read->exit_code, 0);
@@ -258,19 +253,16 @@ TEST(del_of_the_impossible_succeeds)
 	exchange_end(&exchange);
 }
 
-static void refused(const struct call *call, const char *output, const char *why)
+static void refused(const struct call *call)
 {
 	const Weft__Local__Answer *read;
 	struct exchange exchange;
 
 	CHECK(exchange_call(&exchange, call) < 0);
-	CHECK_STR(exchange.err.text, why);
+	CHECK_SCREEN(exchange.err.text);
 	read = exchange_read(&exchange, exchange.answer_bytes);
 	CHECK_INT(read->exit_code, 1);
-	if (call->plain)
-		CHECK_STR(read->error, output);
-	else
-		expect_output(read, output);
+	CHECK_SCREEN(call->plain ? read->error : output_of(read));
 	exchange_end(&exchange);
 }
 
@@ -279,32 +271,17 @@ TEST(bad_calls_are_refused)
 	struct call call = add_call;
 
 	call.ifname = "a/b";
-	refused(&call,
-		"{\"cniVersion\":\"1.1.0\",\"code\":4,\"msg\":\"CNI_IFNAME 'a/b' has '/' or ':' in "
-		"it\",\"details\":\"choose another name for the interface\"}\n",
-		"CNI_IFNAME 'a/b' has '/' or ':' in it; choose another name for the interface");
+	refused(&call);
 	call.plain = true;
-	refused(&call, "--ifname 'a/b' has '/' or ':' in it; choose another name for the interface",
-		"--ifname 'a/b' has '/' or ':' in it; choose another name for the interface");
+	refused(&call);
 	call = add_call;
 	call.config = "{\"cniVersion\":\"0.4.0\",\"name\":\"a\",\"prevResult\":{}}";
-	refused(&call,
-		"{\"cniVersion\":\"0.4.0\",\"code\":7,\"msg\":\"another plugin has already made an "
-		"interface (prevResult)\",\"details\":\"make weft the first plugin of the "
-		"network's list\"}\n",
-		"another plugin has already made an interface (prevResult); make weft the first "
-		"plugin of the network's list");
+	refused(&call);
 	call.config = "{";
-	refused(&call,
-		"{\"cniVersion\":\"1.1.0\",\"code\":6,\"msg\":\"error parsing the configuration on "
-		"stdin: expected a string at byte 1\"}\n",
-		"error parsing the configuration on stdin: expected a string at byte 1");
+	refused(&call);
 	call = add_call;
 	call.args = "IP=fd00::9";
-	refused(&call,
-		"{\"cniVersion\":\"1.0.0\",\"code\":2,\"msg\":\"the address fd00::9 cannot be "
-		"served\",\"details\":\"request one IPv4 address, or none\"}\n",
-		"the address fd00::9 cannot be served; request one IPv4 address, or none");
+	refused(&call);
 }
 
 /* It is told the same as at its ADD, and must be carried out. */
@@ -319,15 +296,15 @@ TEST(del_may_name_an_address)
 	exchange_end(&exchange);
 }
 
-static void strangers_are_refused(struct exchange *exchange, const char *error)
+static void strangers_are_refused(struct exchange *exchange)
 {
 	const Weft__Local__Answer *read;
 
 	CHECK(exchange_decode(exchange) < 0);
-	CHECK_STR(exchange->err.text, error);
+	CHECK_SCREEN(exchange->err.text);
 	read = exchange_read(exchange, exchange->answer_bytes);
 	CHECK_INT(read->exit_code, 1);
-	CHECK_STR(read->error, error);
+	CHECK_STR(read->error, exchange->err.text);
 	exchange_end(exchange);
 }
 
@@ -339,36 +316,27 @@ TEST(unreadable_questions)
 	struct exchange exchange;
 
 	exchange_begin(&exchange);
-	strangers_are_refused(
-		&exchange, "this agent does not know the request; agent and client should have the "
-			   "same version");
+	strangers_are_refused(&exchange);
 	exchange_begin(&exchange);
 	pb_number(&exchange.w, 1, 2);
 	pb_bytes(&exchange.w, 77, NULL, 0); /* from the future */
-	strangers_are_refused(
-		&exchange, "this agent does not know the request; agent and client should have the "
-			   "same version");
+	strangers_are_refused(&exchange);
 	exchange_begin(&exchange);
 	pb_tag(&exchange.w, 10, 2);
-	strangers_are_refused(&exchange,
-			      "the request cannot be read; Request.cni reaches beyond the end");
+	strangers_are_refused(&exchange);
 	exchange_begin(&exchange);
 	pb_bytes(&inner, 2, "a\0b", 3);
 	pb_message(&exchange.w, 10, &inner);
-	strangers_are_refused(
-		&exchange, "the request cannot be read; Cni.container_id has a control character");
+	strangers_are_refused(&exchange);
 	exchange_begin(&exchange);
 	memset(text, 'a', sizeof(text));
 	inner = writer_to(room, sizeof(room));
 	pb_bytes(&inner, 5, text, sizeof(text));
 	pb_message(&exchange.w, 10, &inner);
-	strangers_are_refused(&exchange,
-			      "the request cannot be read; Cni.args is longer than 16384");
+	strangers_are_refused(&exchange);
 	exchange_begin(&exchange);
 	exchange.w.len = LOCAL_REQUEST_MAX + 1;
-	strangers_are_refused(
-		&exchange,
-		"the request cannot be read; it has 4259841 bytes, at most 4259840 are allowed");
+	strangers_are_refused(&exchange);
 }
 
 /* Wrong input from a runtime's user gets an error in CNI's form. */
@@ -378,12 +346,7 @@ TEST(odd_characters_are_not_unreadable)
 	struct exchange exchange;
 
 	call.ifname = "eth\t0";
-	refused(&call,
-		"{\"cniVersion\":\"1.1.0\",\"code\":4,\"msg\":\"CNI_IFNAME 'eth\\t0' has white "
-		"space or a control character in it\",\"details\":\"choose another name for the "
-		"interface\"}\n",
-		"CNI_IFNAME 'eth\t0' has white space or a control character in it; choose another "
-		"name for the interface");
+	refused(&call);
 	call = add_call;
 	call.netns = "/run/netns/a\nb";
 	CHECK_INT(exchange_call(&exchange, &call), 0);
@@ -420,9 +383,7 @@ TEST(leave_needs_a_confirmation)
 
 	exchange_begin(&exchange);
 	pb_message(&exchange.w, 12, &leave);
-	strangers_are_refused(&exchange,
-			      "leaving was not confirmed; it gives up this node's addresses "
-			      "for good");
+	strangers_are_refused(&exchange);
 	pb_number(&leave, 1, 1);
 	exchange_begin(&exchange);
 	pb_message(&exchange.w, 12, &leave);
@@ -432,7 +393,7 @@ TEST(leave_needs_a_confirmation)
 }
 
 /* CFG7; `config` NULL: weftctl asks. */
-static void ask_status(const char *config, const char *refusal)
+static void ask_status(const char *config, bool accepted)
 {
 	const Weft__Local__Answer *read;
 	struct exchange exchange;
@@ -444,23 +405,21 @@ static void ask_status(const char *config, const char *refusal)
 	exchange_begin(&exchange);
 	pb_number(&exchange.w, 1, 1);
 	pb_message(&exchange.w, 11, &ask);
-	CHECK((exchange_decode(&exchange) == 0) == !refusal);
+	CHECK((exchange_decode(&exchange) == 0) == accepted);
 	CHECK_INT(exchange.request.request.type, REQUEST_STATUS);
-	if (refusal) {
+	if (!accepted) {
 		read = exchange_read(&exchange, exchange.answer_bytes);
 		CHECK_INT(read->exit_code, 1);
-		expect_output(read, refusal);
+		CHECK_SCREEN(output_of(read));
 	}
 	exchange_end(&exchange);
 }
 
 TEST(status_is_of_newer_configurations)
 {
-	ask_status(NULL, NULL);
-	ask_status("{\"cniVersion\":\"1.1.0\",\"name\":\"a\"}", NULL);
-	ask_status("{\"cniVersion\":\"1.0.0\",\"name\":\"a\"}",
-		   "{\"cniVersion\":\"1.0.0\",\"code\":1,\"msg\":\"config version 1.0.0 does not "
-		   "allow STATUS\"}\n");
+	ask_status(NULL, true);
+	ask_status("{\"cniVersion\":\"1.1.0\",\"name\":\"a\"}", true);
+	ask_status("{\"cniVersion\":\"1.0.0\",\"name\":\"a\"}", false);
 }
 
 TEST(status_is_answered)
@@ -475,7 +434,7 @@ TEST(status_is_answered)
 	read = exchange_reply(&exchange, &answer);
 	REQUIRE(read->status);
 	CHECK_STR(read->status->name, "node-1");
-	CHECK_STR(agent_state_name(read->status->state), "ready");
+	CHECK_INT(read->status->state, AGENT_IS_READY);
 	answer.code = ANSWER_NOT_READY;
 	strcpy(answer.text, "not yet");
 	read = exchange_reply(&exchange, &answer);

@@ -71,11 +71,11 @@ TEST(news_are_decoded)
 	arena_done(&exchange.arena);
 }
 
-static void refused(struct exchange *exchange, int result, const char *why)
+static void refused(struct exchange *exchange, int result)
 {
 	CHECK_INT(result, -EINVAL);
 	CHECK(exchange->answer.len > 0);
-	CHECK(strstr(exchange->err.text, why) != NULL);
+	CHECK_SCREEN(exchange->err.text);
 	arena_done(&exchange->arena);
 }
 
@@ -89,24 +89,24 @@ TEST(what_is_wrong_is_named)
 
 	kube.n_nodes = 1;
 	kube.nodes = nodes;
-	refused(&exchange, tell_kube(&exchange, &kube), "KubeNode.name");
+	refused(&exchange, tell_kube(&exchange, &kube));
 	node.name = (char *)"n1";
 	node.address = (char *)"2001:db8::1";
-	refused(&exchange, tell_kube(&exchange, &kube), "2001:db8::1");
+	refused(&exchange, tell_kube(&exchange, &kube));
 	node.address = (char *)"";
 	node.address6 = (char *)"192.0.2.1";
-	refused(&exchange, tell_kube(&exchange, &kube), "192.0.2.1");
+	refused(&exchange, tell_kube(&exchange, &kube));
 	node.address6 = (char *)"";
 	memset(uid, 'x', sizeof(uid));
 	uid[99] = '\0';
 	node.uid = uid;
-	refused(&exchange, tell_kube(&exchange, &kube), "KubeNode.uid");
+	refused(&exchange, tell_kube(&exchange, &kube));
 	node.uid = (char *)"";
 	for (size_t i = 0; i < 300; i++)
 		many[i] = &node;
 	kube.n_nodes = 300;
 	kube.nodes = many;
-	refused(&exchange, tell_kube(&exchange, &kube), "nodes");
+	refused(&exchange, tell_kube(&exchange, &kube));
 }
 
 TEST(the_secret_is_copied_and_bounded)
@@ -125,7 +125,7 @@ TEST(the_secret_is_copied_and_bounded)
 	CHECK(bytes_equal(exchange.request.secret, (struct bytes){ file, WEFT_SECRET_FILE_MAX }));
 	arena_done(&exchange.arena);
 	kube.secret.len++;
-	refused(&exchange, tell_kube(&exchange, &kube), "Kube.secret is too long");
+	refused(&exchange, tell_kube(&exchange, &kube));
 	CHECK_UINT(exchange.request.secret.len, 0);
 }
 
@@ -140,15 +140,14 @@ TEST(each_socket_takes_only_its_own_requests)
 
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = &kube;
-	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ROOT, &request),
-		"does not know the request");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ROOT, &request));
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
-	refused(&exchange, tell(&exchange, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_KUBE, &request));
 	leave.confirmed = true;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
-	refused(&exchange, tell(&exchange, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_KUBE, &request));
 }
 
 TEST(etcd_brings_no_secret_and_no_nodes)
@@ -166,7 +165,7 @@ TEST(etcd_brings_no_secret_and_no_nodes)
 	arena_done(&exchange.arena);
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_RELOAD;
 	request.reload = true;
-	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ETCD, &request), "this socket serves");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ETCD, &request));
 }
 
 TEST(state_is_answered)
@@ -220,6 +219,5 @@ TEST(a_bad_value_is_never_absent)
 		CHECK_STR(exchange.request.called->revision.text, rows[i].revision);
 		arena_done(&exchange.arena);
 	}
-	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ROOT, &request),
-		"does not know the request");
+	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ROOT, &request));
 }

@@ -380,14 +380,14 @@ TEST(garbage_at_the_end_is_cut)
 	log_done(&log);
 }
 
-static void expect_lost(enum store_file file, const void *data, size_t len, const char *why)
+static void expect_lost(enum store_file file, const void *data, size_t len)
 {
 	struct wire_records reader;
 	struct record record;
 
 	wire_records_init(&reader, file, (struct bytes){ data, len });
 	CHECK_INT(wire_records_next(&reader, &record), WIRE_RECORDS_LOST);
-	CHECK_STR(reader.err.text, why);
+	CHECK_SCREEN(reader.err.text);
 	wire_records_done(&reader);
 }
 
@@ -397,16 +397,16 @@ TEST(other_files_are_lost)
 	struct record record = { .type = RECORD_TOKEN };
 	size_t len = wire_records_header(STORE_PODS, buf, sizeof(buf));
 
-	expect_lost(STORE_NODE, buf, len, "node.log does not begin with its header");
-	expect_lost(STORE_NODE, "#!/bin/sh\n", 10, "node.log does not begin with its header");
-	expect_lost(STORE_NODE, "x", 1, "node.log does not begin with its header");
+	expect_lost(STORE_NODE, buf, len);
+	expect_lost(STORE_NODE, "#!/bin/sh\n", 10);
+	expect_lost(STORE_NODE, "x", 1);
 	buf[7] = 5;
-	expect_lost(STORE_PODS, buf, len, "pods.log has format 5, this agent reads 1");
+	expect_lost(STORE_PODS, buf, len);
 
 	/* a good record of another file, alone: too odd to be cut off */
 	len = wire_records_header(STORE_NODE, buf, sizeof(buf));
 	len += wire_record_encode(&record, buf + len, sizeof(buf) - len);
-	expect_lost(STORE_NODE, buf, len, "node.log has a record of type 5 at byte 8");
+	expect_lost(STORE_NODE, buf, len);
 }
 
 /* A body that this agent does not write, under a good CRC, alone in its file. */
@@ -424,43 +424,37 @@ static size_t log_of_body(enum store_file file, uint8_t type, const void *body, 
 	return w.len;
 }
 
-static void refuse_body(enum store_file file, uint8_t type, const void *body, size_t body_len,
-			const char *why)
+static void refuse_body(enum store_file file, uint8_t type, const void *body, size_t body_len)
 {
 	uint8_t buf[1024];
 
-	expect_lost(file, buf, log_of_body(file, type, body, body_len, buf), why);
+	expect_lost(file, buf, log_of_body(file, type, body, body_len, buf));
 }
 
 TEST(nonsense_is_lost)
 {
-	static const char node[] = "node.log has an invalid record at byte 8";
-	static const char pods[] = "pods.log has an invalid record at byte 8";
 	uint8_t zeroes[600] = { 0 };
 
 	/* a string with a 0 in it, one that is too long, one beyond the end */
-	refuse_body(STORE_PODS, RECORD_FREE, "\0\2a\0\0\1e\1\2\3\4\0\0\0\0\0\0\0\0", 19, pods);
+	refuse_body(STORE_PODS, RECORD_FREE, "\0\2a\0\0\1e\1\2\3\4\0\0\0\0\0\0\0\0", 19);
 	zeroes[1] = CONTAINER_ID_MAX + 1;
 	memset(zeroes + 2, 'a', CONTAINER_ID_MAX + 1);
-	refuse_body(STORE_PODS, RECORD_FREE, zeroes, CONTAINER_ID_MAX + 17, pods);
+	refuse_body(STORE_PODS, RECORD_FREE, zeroes, CONTAINER_ID_MAX + 17);
 	refuse_body(STORE_PODS, RECORD_FREE,
 		    "\xff\xff"
 		    "a",
-		    3, pods);
+		    3);
 	memset(zeroes, 0, sizeof(zeroes));
 	zeroes[79] = 1; /* one block promised, none there */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 80, node);
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 80);
 	zeroes[79] = 0;
 	zeroes[52] = 33; /* length of the range */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 80, node);
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 80);
 	zeroes[52] = 0;
 	zeroes[8] = 4; /* unknown flag */
-	refuse_body(STORE_LEADER, RECORD_LEADER, zeroes, 57,
-		    "leader.log has an invalid record at byte 8");
+	refuse_body(STORE_LEADER, RECORD_LEADER, zeroes, 57);
 	zeroes[8] = 0;
 	zeroes[57] = 0x0a; /* rows: a config that reaches beyond the end */
 	zeroes[58] = 1;
-	refuse_body(
-		STORE_LEADER, RECORD_LEADER, zeroes, 59,
-		"leader.log has an invalid record at byte 8: Rows.config reaches beyond the end");
+	refuse_body(STORE_LEADER, RECORD_LEADER, zeroes, 59);
 }

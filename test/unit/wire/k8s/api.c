@@ -112,14 +112,14 @@ TEST(reads_an_empty_page)
 	}
 }
 
-static void no_page(struct bytes json, const char *why)
+static void no_page(struct bytes json)
 {
 	struct k8s_page *ret = malloc(sizeof(*ret));
 	struct err err = { 0 };
 	struct arena arena;
 
 	CHECK_INT(page(json, &arena, ret, &err), -EBADMSG);
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN(err.text);
 	arena_done(&arena);
 	free(ret);
 }
@@ -128,26 +128,22 @@ static void no_page(struct bytes json, const char *why)
 
 TEST(refuses_pages)
 {
-	no_page(text("%s", ""), "the list: expected a whole JSON object");
-	no_page(text("[]"), "the list: expected a whole JSON object");
-	no_page(text("{}"), "kind: expected NodeList");
-	no_page(text("{\"kind\":\"PodList\"}"), "kind: expected NodeList");
-	no_page(text("{\"kind\":\"NodeList\"}"), "metadata: expected a whole JSON object");
-	no_page(text("{\"kind\":\"NodeList\",\"metadata\":{}}"),
-		"metadata.resourceVersion: expected 1 to 63 printable characters");
+	no_page(text("%s", ""));
+	no_page(text("[]"));
+	no_page(text("{}"));
+	no_page(text("{\"kind\":\"PodList\"}"));
+	no_page(text("{\"kind\":\"NodeList\"}"));
+	no_page(text("{\"kind\":\"NodeList\",\"metadata\":{}}"));
 	no_page(text("{\"kind\":\"NodeList\",\"metadata\":{\"resourceVersion\":\"1\","
-		     "\"continue\":7},\"items\":[]}"),
-		"metadata.continue: expected 1 to 4095 printable characters");
-	no_page(text(HEAD "\"items\":{}}"), "items: expected an array");
-	no_page(text(HEAD "\"a\":1}"), "items: expected an array");
-	no_page(text(HEAD "\"items\":[1,]}"), "items: expected a whole array");
-	no_page(text(HEAD "\"items\":[%s]", node_n1), "the list: expected a whole JSON object");
-	no_page(text(HEAD "\"items\":[%s,{\"metadata\":{\"name\":\"a\"}}]}", node_n1),
-		"item 2: metadata.uid: expected 1 to 64 printable characters");
-	no_page(text(HEAD "\"items\":[{]]}"), "item 1: the Node: expected a whole JSON object");
-	no_page(text(HEAD "\"items\":[7]}"), "item 1: the Node: expected a whole JSON object");
-	no_page(text(HEAD "\"items\":[{\"metadata\":7}]}"),
-		"item 1: metadata.name: expected 1 to 253 printable characters");
+		     "\"continue\":7},\"items\":[]}"));
+	no_page(text(HEAD "\"items\":{}}"));
+	no_page(text(HEAD "\"a\":1}"));
+	no_page(text(HEAD "\"items\":[1,]}"));
+	no_page(text(HEAD "\"items\":[%s]", node_n1));
+	no_page(text(HEAD "\"items\":[%s,{\"metadata\":{\"name\":\"a\"}}]}", node_n1));
+	no_page(text(HEAD "\"items\":[{]]}"));
+	no_page(text(HEAD "\"items\":[7]}"));
+	no_page(text(HEAD "\"items\":[{\"metadata\":7}]}"));
 }
 
 static char *repeat(const char *one, size_t n)
@@ -165,12 +161,11 @@ TEST(bounds_pages)
 {
 	char *many = repeat("{},", KUBE_LIST_MAX), *blanks = repeat(" ", KUBE_ANSWER_MAX);
 
-	no_page(text(HEAD "\"items\":[%s{}]}", many), "items: more than 16384 nodes");
-	no_page(text("%s{}", blanks),
-		"the list: it has 16777218 bytes, at most 16777216 are allowed");
+	no_page(text(HEAD "\"items\":[%s{}]}", many));
+	no_page(text("%s{}", blanks));
 	free(many);
 	many = repeat("[", 200);
-	no_page(text(HEAD "\"items\":[%s]}", many), "the list: expected a whole JSON object");
+	no_page(text(HEAD "\"items\":[%s]}", many));
 	free(many);
 	free(blanks);
 }
@@ -322,28 +317,24 @@ TEST(reads_errors)
 	CHECK_STR(ret.status.message, "too old resource version: 1 (2)");
 }
 
-static void no_event(struct bytes line, const char *why)
+static void no_event(struct bytes line)
 {
 	struct k8s_event ret;
 	struct err err;
 
 	CHECK_INT(event(line, &ret, &err), -EBADMSG);
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN(err.text);
 }
 
 TEST(refuses_events)
 {
-	no_event(text("%s", ""), "the event: expected a whole JSON object");
-	no_event(text("{}"), "object.kind: expected Node");
-	no_event(text("{\"type\":\"ADDED\",\"object\":{\"kind\":\"Pod\"}}"),
-		 "object.kind: expected Node");
-	no_event(text("{\"type\":\"GROWN\",\"object\":%s}", node_n1),
-		 "type: expected ADDED, MODIFIED, DELETED, BOOKMARK or ERROR");
-	no_event(text("{\"type\":\"ERROR\",\"object\":%s}", node_n1), "kind: expected Status");
-	no_event(text("{\"type\":\"BOOKMARK\",\"object\":{\"kind\":\"Node\"}}"),
-		 "metadata.resourceVersion: expected 1 to 63 printable characters");
-	no_event(text("{\"type\":\"ADDED\",\"object\":%s", node_n1),
-		 "the event: expected a whole JSON object");
+	no_event(text("%s", ""));
+	no_event(text("{}"));
+	no_event(text("{\"type\":\"ADDED\",\"object\":{\"kind\":\"Pod\"}}"));
+	no_event(text("{\"type\":\"GROWN\",\"object\":%s}", node_n1));
+	no_event(text("{\"type\":\"ERROR\",\"object\":%s}", node_n1));
+	no_event(text("{\"type\":\"BOOKMARK\",\"object\":{\"kind\":\"Node\"}}"));
+	no_event(text("{\"type\":\"ADDED\",\"object\":%s", node_n1));
 }
 
 static void no_linux_is(const char *labels, bool expected)

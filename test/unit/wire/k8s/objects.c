@@ -80,10 +80,10 @@ static void good(const char *spec, const char *meaning)
 	}
 }
 
-static void bad(const char *spec, const char *complaint, const char *meaning)
+static void bad(const char *spec, const char *meaning)
 {
 	CHECK(!decode(with_spec(spec), true));
-	CHECK_STR(err.text, complaint);
+	CHECK_SCREEN_FOR(spec, err.text);
 	REQUIRE(decode(with_spec(spec), false));
 	CHECK(*object.trouble);
 	CHECK_STR(show_policy(), meaning);
@@ -109,45 +109,26 @@ TEST(fills_in_defaults)
 TEST(closes_a_bad_peer_or_port)
 {
 	bad("'ingress':[{'from':[{'podselector':{}},{'podSelector':{}}]}]",
-	    "spec.ingress[0].from[0].podselector: unknown field; did you mean 'podSelector'?",
 	    "own/0 in[nobody;own/0;]");
-	bad("'ingress':[{'from':[{'podSelector':null}]}]",
-	    "spec.ingress[0].from[0]: names no peer; for all pods of the namespace write "
-	    "'podSelector: {}'",
-	    "own/0 in[nobody;]");
+	bad("'ingress':[{'from':[{'podSelector':null}]}]", "own/0 in[nobody;]");
 	bad("'ingress':[{'from':[{'ipBlock':{'cidr':'10.0.0.0/8','except':['11.0.0.0/9']}}]}]",
-	    "spec.ingress[0].from[0].ipBlock.except[0]: expected a smaller network inside cidr, "
-	    "got '11.0.0.0/9'",
 	    "own/0 in[nobody;]");
-	bad("'ingress':[{'ports':[{'port':1},{'port':'80'}]}]",
-	    "spec.ingress[0].ports[1].port: expected a port's name like http, or a number without "
-	    "quotes, got '80'",
-	    "own/0 in[6:1-1;]");
-	bad("'ingress':[{'ports':[{'port':65536}]},{}]",
-	    "spec.ingress[0].ports[0].port: expected a port from 1 to 65535, got the number 65536",
-	    "own/0 in[nobody;][]");
-	bad("'ingress':[{'ports':[{'endPort':9}]}]",
-	    "spec.ingress[0].ports[0].endPort: needs a number in 'port'", "own/0 in[nobody;]");
-	bad("'ingress':[{'ports':[{'port':9,'endPort':8}]}]",
-	    "spec.ingress[0].ports[0].endPort: is lower than 'port'", "own/0 in[nobody;]");
+	bad("'ingress':[{'ports':[{'port':1},{'port':'80'}]}]", "own/0 in[6:1-1;]");
+	bad("'ingress':[{'ports':[{'port':65536}]},{}]", "own/0 in[nobody;][]");
+	bad("'ingress':[{'ports':[{'endPort':9}]}]", "own/0 in[nobody;]");
+	bad("'ingress':[{'ports':[{'port':9,'endPort':8}]}]", "own/0 in[nobody;]");
 }
 
 TEST(closes_a_bad_rule_or_spec)
 {
-	bad("'ingress':[{'to':[]}]", "spec.ingress[0].to: unknown field", "own/0 in[nobody;]");
-	bad("'ingress':[null]", "spec.ingress[0]: expected an object, got nothing",
-	    "own/0 in[nobody;]");
-	bad("'ingress':[{'from':[{'podSelector':{}}],'from':[]}]",
-	    "spec.ingress[0].from: given twice", "own/0 in[nobody;]");
-	bad("'podSelector':{'matchLabels':{'v':1}},'ingress':[{}]",
-	    "spec.podSelector.matchLabels.v: expected a text in quotes, got the number 1",
-	    "own/0 in");
+	bad("'ingress':[{'to':[]}]", "own/0 in[nobody;]");
+	bad("'ingress':[null]", "own/0 in[nobody;]");
+	bad("'ingress':[{'from':[{'podSelector':{}}],'from':[]}]", "own/0 in[nobody;]");
+	bad("'podSelector':{'matchLabels':{'v':1}},'ingress':[{}]", "own/0 in");
 	bad("'podSelector':{'matchExpressions':[{'key':'a','operator':'In'}]},'ingress':[{}]",
-	    "spec.podSelector.matchExpressions[0].values: In takes at least one value", "own/0 in");
-	bad("'podSelector':{'matchLabels':{'a':'b'}},'x\\n':1,'ingress':[{}]",
-	    "spec.x?: unknown field", "own/1 in");
-	bad("'policyTypes':['ingress'],'ingress':[{}]",
-	    "spec.policyTypes[0]: expected Ingress or Egress, got 'ingress'", "own/0 in out");
+	    "own/0 in");
+	bad("'podSelector':{'matchLabels':{'a':'b'}},'x\\n':1,'ingress':[{}]", "own/1 in");
+	bad("'policyTypes':['ingress'],'ingress':[{}]", "own/0 in out");
 }
 
 TEST(reads_old_networks)
@@ -159,7 +140,7 @@ TEST(reads_old_networks)
 	CHECK_STR(object.trouble, "");
 	CHECK_STR(show_policy(), "own/0 in[10.0.0.0/8-0;]");
 	CHECK(!decode(with_spec("'ingress':[{'from':[{'ipBlock':{'cidr':'10.0.0.7/8'}}]}]"), true));
-	CHECK(strstr(err.text, "has host bits; write 10.0.0.0/8 or 10.0.0.7/32"));
+	CHECK_SCREEN(err.text);
 }
 
 TEST(a_huge_policy_still_isolates)
@@ -171,11 +152,12 @@ TEST(a_huge_policy_still_isolates)
 			     OBJECT_BYTES_MAX, ""));
 
 	CHECK(!decode(json, true));
-	CHECK(strstr(err.text, "split it"));
+	CHECK_SCREEN(err.text);
 	REQUIRE(decode(json, false));
 	for (int round = 0; round < 2; round++) {
 		CHECK_STR(show_policy(), "own/1 out");
-		CHECK(strstr(object.trouble, "too large") && object.source.len < 1000);
+		CHECK_SCREEN(object.trouble);
+		CHECK(object.source.len < 1000);
 		REQUIRE(objects_decode(object.source, false, &arena, &object, &err));
 	}
 	REQUIRE(decode("{" POLICY ",'weftShortened':true}", false));
@@ -221,6 +203,5 @@ TEST(refuses_what_has_no_name)
 	CHECK(!decode("{'kind':'NetworkPolicy'", false));
 	CHECK(!decode("{'kind':'NetworkPolicy','metadata':{}}", false));
 	CHECK(!decode("{'kind':'NetworkPolicy','apiVersion':'projectcalico.org/v3'}", true));
-	CHECK_STR(err.text,
-		  "apiVersion: expected networking.k8s.io/v1, got 'projectcalico.org/v3'");
+	CHECK_SCREEN(err.text);
 }

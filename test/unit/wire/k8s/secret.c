@@ -18,10 +18,10 @@ static int decode(const char *json)
 				 &err);
 }
 
-static void refused(const char *json, const char *why)
+static void refused(const char *json)
 {
 	CHECK_INT(decode(json), -EBADMSG);
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN_FOR(json, err.text);
 }
 
 TEST(reads_and_writes)
@@ -40,21 +40,18 @@ TEST(reads_and_writes)
 
 TEST(refuses_without_quoting)
 {
-	static const char none[] = "data.secret is missing or empty";
-	static const char bad[] = "data.secret: expected base64 of at most 4096 bytes";
-
-	refused("{\"kind\":\"Secret\"", "the Secret: expected a whole JSON object");
-	refused("{\"kind\":\"ConfigMap\"}", "kind: expected Secret");
-	refused("{\"kind\":\"Secret\"}", none);
-	refused(SECRET("\"\""), none);
-	refused(SECRET("null"), none);
-	refused(SECRET("1234"), bad);
-	refused(SECRET("\"====\""), bad);
-	refused(SECRET("\"YQ\""), bad);
-	refused(SECRET("\"YWJj!\""), bad);
-	refused(SECRET("\"YQ==YQ==\""), bad);
-	refused(SECRET("\"YWJj\\u0000\""), bad);
-	refused(SECRET("\"YW\xc3\xa9\""), bad);
+	refused("{\"kind\":\"Secret\"");
+	refused("{\"kind\":\"ConfigMap\"}");
+	refused("{\"kind\":\"Secret\"}");
+	refused(SECRET("\"\""));
+	refused(SECRET("null"));
+	refused(SECRET("1234"));
+	refused(SECRET("\"====\""));
+	refused(SECRET("\"YQ\""));
+	refused(SECRET("\"YWJj!\""));
+	refused(SECRET("\"YQ==YQ==\""));
+	refused(SECRET("\"YWJj\\u0000\""));
+	refused(SECRET("\"YW\xc3\xa9\""));
 }
 
 /* 4096 and 4097 bytes have the same length in base64. */

@@ -31,10 +31,10 @@ static bool probe_decode(struct probe *p, enum message_type type)
 	return peer_decode(type, writer_bytes(&p->w), &p->arena, &p->message, &p->err);
 }
 
-static void refused(struct probe *p, enum message_type type, const char *why)
+static void refused(struct probe *p, enum message_type type)
 {
 	CHECK(!probe_decode(p, type));
-	CHECK_STR(p->err.text, why);
+	CHECK_SCREEN(p->err.text);
 	arena_done(&p->arena);
 }
 
@@ -75,22 +75,22 @@ TEST(hello_needs_uid_and_name)
 	arena_done(&p.arena);
 
 	probe_begin(&p);
-	refused(&p, MESSAGE_HELLO, "Hello.uid has 0 bytes, expected 16");
+	refused(&p, MESSAGE_HELLO);
 	probe_begin(&p);
 	pb_bytes(&p.w, 2, some_uid, 15);
-	refused(&p, MESSAGE_HELLO, "Hello.uid has 15 bytes, expected 16");
+	refused(&p, MESSAGE_HELLO);
 	probe_begin(&p);
 	pb_bytes(&p.w, 2, zero, 16);
-	refused(&p, MESSAGE_HELLO, "Hello.uid is all zeroes");
+	refused(&p, MESSAGE_HELLO);
 	probe_begin(&p);
 	pb_bytes(&p.w, 2, some_uid, 16);
-	refused(&p, MESSAGE_HELLO, "Hello.name is not " TEXT_NODE_NAME);
+	refused(&p, MESSAGE_HELLO);
 	for (const char *const *name = (const char *[]){ "node 1", "n4;$(id)", "--force", NULL };
 	     *name; name++) {
 		probe_begin(&p);
 		pb_bytes(&p.w, 2, some_uid, 16);
 		pb_string(&p.w, 3, *name);
-		refused(&p, MESSAGE_HELLO, "Hello.name is not " TEXT_NODE_NAME);
+		refused(&p, MESSAGE_HELLO);
 	}
 }
 
@@ -100,34 +100,32 @@ TEST(hello_is_bounded)
 
 	hello_begin(&p);
 	pb_bytes(&p.w, 1, some_uid, 8);
-	refused(&p, MESSAGE_HELLO, "Hello.cluster_uuid has 8 bytes, expected 16");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	put_endpoint(&p.w, 8, 5, 1);
-	refused(&p, MESSAGE_HELLO, "Hello.listen.ip has 5 bytes, expected 4 or 16");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	put_endpoint(&p.w, 8, 4, 0);
-	refused(&p, MESSAGE_HELLO, "Hello.listen.port is 0, expected 1 to 65535");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	put_endpoint(&p.w, 8, 16, 65536);
-	refused(&p, MESSAGE_HELLO, "Hello.listen.port is 65536, expected 1 to 65535");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	pb_number(&p.w, 10, 33);
-	refused(&p, MESSAGE_HELLO,
-		"Hello.range is not a range: its length is 33, its last bits are 0x0");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	pb_number(&p.w, 9, 0x0a200001);
 	pb_number(&p.w, 10, 12);
-	refused(&p, MESSAGE_HELLO,
-		"Hello.range is not a range: its length is 12, its last bits are 0xa200001");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	pb_number(&p.w, 11, 33);
-	refused(&p, MESSAGE_HELLO, "Hello.block_len is 33, at most 32 is allowed");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	pb_number(&p.w, 16, 65536);
-	refused(&p, MESSAGE_HELLO, "Hello.tunnel_port is 65536, at most 65535 is allowed");
+	refused(&p, MESSAGE_HELLO);
 	hello_begin(&p);
 	pb_string(&p.w, 13, "12345678901234567890123456789012");
-	refused(&p, MESSAGE_HELLO, "Hello.agent_version has 32 bytes, at most 31 are allowed");
+	refused(&p, MESSAGE_HELLO);
 }
 
 /* Wants and reasons from the future are unknown ones, not errors. */
@@ -224,7 +222,7 @@ TEST(unknown_fields_survive_a_relay)
 }
 
 /* Its relay may be honest and of another version, so the frame is accepted. */
-static void body_is_unread(const struct writer *body, const char *why)
+static void body_is_unread(const struct writer *body)
 {
 	struct member_body decoded;
 	struct err err = { 0 };
@@ -235,18 +233,18 @@ static void body_is_unread(const struct writer *body, const char *why)
 	REQUIRE(p.message.delta.n_members == 1);
 	CHECK_UINT(p.message.delta.members[0].body.epoch, 0);
 	CHECK(!member_codec.decode(p.message.delta.members[0].raw, &p.arena, &decoded, &err));
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN(err.text);
 	arena_done(&p.arena);
 }
 
-static void refuse_body(uint32_t field, const void *data, size_t len, const char *why)
+static void refuse_body(uint32_t field, const void *data, size_t len)
 {
 	uint8_t room[4096];
 	struct writer body = writer_to(room, sizeof(room));
 
 	pb_number(&body, 3, 1);
 	pb_bytes(&body, field, data, len);
-	body_is_unread(&body, why);
+	body_is_unread(&body);
 }
 
 /* Version 0.2 accepts 64 fields that it does not know, and closes the link above that. */
@@ -258,7 +256,7 @@ TEST(a_body_has_at_most_64_unknown_fields)
 	pb_number(&body, 3, 1);
 	for (int i = 0; i < 65; i++)
 		pb_string(&body, 200, "");
-	body_is_unread(&body, "MemberBody has too many unknown fields");
+	body_is_unread(&body);
 }
 
 TEST(member_bodies_are_bounded)
@@ -267,22 +265,21 @@ TEST(member_bodies_are_bounded)
 	struct writer body = writer_to(room, sizeof(room));
 	struct probe p;
 
-	refuse_body(6, "\xe0\x00\x00\x01", 4, "MemberBody.vtep_ip4 is not a host's address");
-	refuse_body(6, "\x7f\x00\x00\x01", 4, "MemberBody.vtep_ip4 is not a host's address");
-	refuse_body(6, "\x00\x00\x00\x00", 4, "MemberBody.vtep_ip4 is not a host's address");
-	refuse_body(6, "\xff\xff\xff\xff", 4, "MemberBody.vtep_ip4 is not a host's address");
-	refuse_body(7, "\xff\x02zzzzzzzzzzzzzz", 16, "MemberBody.vtep_ip6 is not a host's address");
-	refuse_body(7, "\xfe\x80zzzzzzzzzzzzzz", 16, "MemberBody.vtep_ip6 is not a host's address");
-	refuse_body(7, "\0\0\0\0\0\0\0\0\0\0\xff\xffzzzz", 16,
-		    "MemberBody.vtep_ip6 is not a host's address");
-	refuse_body(7, "zzzz", 4, "MemberBody.vtep_ip6 has 4 bytes, expected 16");
-	refuse_body(19, "\xe0\x00\x00\x01", 4, "MemberBody.node_ip4 is not a host's address");
-	refuse_body(6, "\x0a\x00\x00", 3, "MemberBody.vtep_ip4 has 3 bytes, expected 4");
-	refuse_body(50, "zzzzz", 5, "MemberBody.nic has 5 bytes, expected 6");
+	refuse_body(6, "\xe0\x00\x00\x01", 4);
+	refuse_body(6, "\x7f\x00\x00\x01", 4);
+	refuse_body(6, "\x00\x00\x00\x00", 4);
+	refuse_body(6, "\xff\xff\xff\xff", 4);
+	refuse_body(7, "\xff\x02zzzzzzzzzzzzzz", 16);
+	refuse_body(7, "\xfe\x80zzzzzzzzzzzzzz", 16);
+	refuse_body(7, "\0\0\0\0\0\0\0\0\0\0\xff\xffzzzz", 16);
+	refuse_body(7, "zzzz", 4);
+	refuse_body(19, "\xe0\x00\x00\x01", 4);
+	refuse_body(6, "\x0a\x00\x00", 3);
+	refuse_body(50, "zzzzz", 5);
 
 	pb_bytes(&body, 1000, filler, 1700);
 	delta_of(&p, &body);
-	refused(&p, MESSAGE_DELTA, "Member.body has 1704 bytes, at most 1600 are allowed");
+	refused(&p, MESSAGE_DELTA);
 
 	body = writer_to(room, sizeof(room));
 	put_body(&body);
@@ -295,7 +292,7 @@ TEST(member_bodies_are_bounded)
 	body = writer_to(room, sizeof(room));
 	pb_string(&body, 1, "node-2");
 	pb_number(&body, 9, 65536);
-	body_is_unread(&body, "MemberBody.mtu is 65536, at most 65535 is allowed");
+	body_is_unread(&body);
 }
 
 TEST(delta_counts_are_bounded)
@@ -317,7 +314,7 @@ TEST(delta_counts_are_bounded)
 	probe_begin(&p);
 	for (int i = 0; i <= DELTA_MEMBERS_MAX; i++)
 		pb_message(&p.w, 1, &member);
-	refused(&p, MESSAGE_DELTA, "Delta.members occurs more often than 256");
+	refused(&p, MESSAGE_DELTA);
 }
 
 TEST(blocks_are_bounded)
@@ -328,25 +325,25 @@ TEST(blocks_are_bounded)
 
 	probe_begin(&p);
 	pb_number(&p.w, 5, BLOCKS_MAX);
-	refused(&p, MESSAGE_REPLY, "Reply.block is 16384, at most 16383 is allowed");
+	refused(&p, MESSAGE_REPLY);
 	probe_begin(&p);
 	for (int i = 0; i <= GRANT_BLOCKS_MAX; i++)
 		pb_number(&p.w, 5, 1);
-	refused(&p, MESSAGE_REPLY, "Reply.block occurs more often than 16");
+	refused(&p, MESSAGE_REPLY);
 
 	for (int i = 0; i <= COMMAND_BLOCKS_MAX; i++)
 		pb_number(&list, 1, 1);
 	probe_begin(&p);
 	pb_bytes(&p.w, 1, some_uid, 16);
 	pb_message(&p.w, 12, &list);
-	refused(&p, MESSAGE_COMMAND, "Blocks.block occurs more often than 64");
+	refused(&p, MESSAGE_COMMAND);
 
 	list.len = 0;
 	for (int i = 0; i <= OWN_BLOCKS_MAX; i++)
 		pb_number(&list, 10, 1);
 	probe_begin(&p);
 	pb_message(&p.w, 10, &list);
-	refused(&p, MESSAGE_COMMAND, "Attach.holds occurs more often than 64");
+	refused(&p, MESSAGE_COMMAND);
 }
 
 TEST(knows_its_types)
@@ -385,8 +382,6 @@ static void put_slice(struct probe *p, uint32_t block, uint64_t used, const char
 
 TEST(slices_are_bounded)
 {
-	static const char *const bad =
-		"Slice.names has one that is empty, too long or not printable";
 	static const uint8_t ids[16 * (FRAME_IDENTITIES_MAX + 1)];
 	static struct probe p;
 	char name[POD_NAME_MAX + 1];
@@ -396,25 +391,25 @@ TEST(slices_are_bounded)
 	accepted(&p, MESSAGE_SLICES);
 	arena_done(&p.arena);
 	put_slice(&p, 0, 4, name, POD_NAME_MAX + 1);
-	refused(&p, MESSAGE_SLICES, bad);
+	refused(&p, MESSAGE_SLICES);
 	put_slice(&p, 0, 4, "a\nb", 3);
-	refused(&p, MESSAGE_SLICES, bad);
+	refused(&p, MESSAGE_SLICES);
 	put_slice(&p, 0, 4, "a\0b", 3);
-	refused(&p, MESSAGE_SLICES, bad);
+	refused(&p, MESSAGE_SLICES);
 	put_slice(&p, 0, 4, NULL, 0);
-	refused(&p, MESSAGE_SLICES, "Slice has columns of different lengths");
+	refused(&p, MESSAGE_SLICES);
 	put_slice(&p, 0, 8, "a", 1);
-	refused(&p, MESSAGE_SLICES, "Slice.used lacks an address of pending or given");
+	refused(&p, MESSAGE_SLICES);
 	put_slice(&p, BLOCKS_MAX, 4, "a", 1);
-	refused(&p, MESSAGE_SLICES, "Slice.block is 16384, at most 16383 is allowed");
+	refused(&p, MESSAGE_SLICES);
 	probe_begin(&p);
 	pb_number(&p.w, 1, 7);
-	refused(&p, MESSAGE_WANT_SLICES, "WantSlices has columns of different lengths");
+	refused(&p, MESSAGE_WANT_SLICES);
 	probe_begin(&p);
 	pb_bytes(&p.w, 4, ids, 15);
-	refused(&p, MESSAGE_WANT_SLICES, "WantSlices.identities has 15 bytes, expected 16");
+	refused(&p, MESSAGE_WANT_SLICES);
 	probe_begin(&p);
 	for (int i = 0; i <= FRAME_IDENTITIES_MAX; i++)
 		pb_bytes(&p.w, 4, ids, sizeof(struct identity_id));
-	refused(&p, MESSAGE_WANT_SLICES, "WantSlices.identities occurs more often than 128");
+	refused(&p, MESSAGE_WANT_SLICES);
 }

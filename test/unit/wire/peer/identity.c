@@ -94,15 +94,14 @@ TEST(the_file_comes_back)
 	CHECK_MEM(&back, &identity, offsetof(struct identity, creates) + 1);
 }
 
-static void refused(const uint8_t *file, size_t len, const char *why)
+static struct err refused(const uint8_t *file, size_t len)
 {
 	struct identity back;
 	struct err err = { 0 };
 
 	CHECK(identity_decode((struct bytes){ file, len }, &back, &err) < 0);
-	if (why)
-		CHECK_STR(err.text, why);
 	CHECK(*err.text);
+	return err;
 }
 
 TEST(damage_is_seen)
@@ -112,16 +111,16 @@ TEST(damage_is_seen)
 	size_t len = identity_encode(&identity, file);
 
 	for (size_t cut = 0; cut < len; cut++)
-		refused(file, cut, NULL);
-	refused(file, len + 1, "it has 78 bytes, expected 77");
+		refused(file, cut);
+	CHECK_SCREEN(refused(file, len + 1).text);
 	for (size_t bit = 0; bit < 8 * len; bit++) {
 		file[bit / 8] ^= (uint8_t)(1 << bit % 8);
-		refused(file, len, NULL);
+		refused(file, len);
 		file[bit / 8] ^= (uint8_t)(1 << bit % 8);
 	}
 	file[7] = 2;
-	refused(file, len, "its format is 2, this agent reads 1");
+	CHECK_SCREEN(refused(file, len).text);
 	file[7] = 1;
 	file[3]++;
-	refused(file, len, "this is not an identity file");
+	CHECK_SCREEN(refused(file, len).text);
 }

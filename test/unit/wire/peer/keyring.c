@@ -4,8 +4,6 @@
 #include "lib/check.h"
 #include "lib/conn_pair.h"
 
-#define EXPECTED "expected 64 hex digits from 'weftctl secret', password:TEXT or none"
-
 /* The numbers come from Python's hashlib and Argon2's reference implementation. */
 TEST(keys_are_derived_as_the_protocol_says)
 {
@@ -21,24 +19,24 @@ TEST(keys_are_derived_as_the_protocol_says)
 	CHECK_UINT(ring.ids.id[2], KEY_ID_NONE);
 }
 
-static void refused(const char *file, const char *why)
+static void refused(const char *file)
 {
 	struct keyring ring = { .ids = { 1, { 7 } } };
 	struct err err = { 0 };
 
 	CHECK(keyring_decode(bytes_of(file), "weft", &ring, &err) < 0);
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN(err.text);
 	CHECK(ring.ids.n == 1 && ring.ids.id[0] == 7);
 }
 
 TEST(errors_name_the_line_and_quote_nothing)
 {
-	refused("", "it has no key: 'weftctl secret' prints one");
-	refused("#" KEY_A, "it has no key: 'weftctl secret' prints one");
-	refused(&KEY_A[2], "line 1: " EXPECTED);
-	refused(KEY_A "\na" KEY_B, "line 3: " EXPECTED);
-	refused(KEY_OF("aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb"), "line 1: " EXPECTED);
-	refused("a long and very secret sentence", "line 1: " EXPECTED);
-	refused("password:elev\xc3\xa9n char", "line 1: a password needs 12 characters or more");
-	refused(KEY_A KEY_B KEY_C "none\n" KEY_A, "it has more than 4 keys: remove old ones");
+	refused("");
+	refused("#" KEY_A);
+	refused(&KEY_A[2]);
+	refused(KEY_A "\na" KEY_B);
+	refused(KEY_OF("aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb"));
+	refused("a long and very secret sentence");
+	refused("password:elev\xc3\xa9n char");
+	refused(KEY_A KEY_B KEY_C "none\n" KEY_A);
 }

@@ -54,7 +54,7 @@ static bool take(const struct columns *columns, struct rows *ret, struct arena *
 	return unpacked && read_rows(unpacked, arena, ret, err);
 }
 
-static void refused(const struct columns *columns, const char *why)
+static void refused(const struct columns *columns)
 {
 	struct arena arena;
 	struct rows rows;
@@ -62,31 +62,25 @@ static void refused(const struct columns *columns, const char *why)
 
 	arena_init(&arena, 1 << 20);
 	CHECK(!take(columns, &rows, &arena, &err));
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN(err.text);
 	arena_done(&arena);
 }
 
 TEST(columns_must_agree)
 {
-	static const char why[] = "BlockRows has columns of different length";
-
-	refused(&(struct columns){ 1, 2, 1, 2, 2, 2, 0, 0, 0 }, why);
-	refused(&(struct columns){ 1, 2, 2, 1, 2, 2, 0, 0, 0 }, why);
-	refused(&(struct columns){ 1, 2, 2, 2, 1, 2, 0, 0, 0 }, why);
-	refused(&(struct columns){ 1, 2, 2, 2, 2, 3, 0, 0, 0 }, why);
-	refused(&(struct columns){ 1, 0, 2, 2, 2, 2, 0, 0, 0 }, why);
+	refused(&(struct columns){ 1, 2, 1, 2, 2, 2, 0, 0, 0 });
+	refused(&(struct columns){ 1, 2, 2, 1, 2, 2, 0, 0, 0 });
+	refused(&(struct columns){ 1, 2, 2, 2, 1, 2, 0, 0, 0 });
+	refused(&(struct columns){ 1, 2, 2, 2, 2, 3, 0, 0, 0 });
+	refused(&(struct columns){ 1, 0, 2, 2, 2, 2, 0, 0, 0 });
 }
 
 TEST(values_are_bounded)
 {
-	refused(&(struct columns){ 1, 2, 2, 2, 2, 2, BLOCKS_MAX, 0, 0 },
-		"BlockRows.block is 16384, expected below 16384");
-	refused(&(struct columns){ 1, 2, 2, 2, 2, 2, 0, 2, 0 },
-		"BlockRows.owner_ref leads beyond the owners");
-	refused(&(struct columns){ 0, 2, 2, 2, 2, 2, 0, 1, 0 },
-		"BlockRows.owner_ref leads beyond the owners");
-	refused(&(struct columns){ 1, 2, 2, 2, 2, 2, 0, 0, 4 },
-		"BlockRows.state is one that this agent does not know");
+	refused(&(struct columns){ 1, 2, 2, 2, 2, 2, BLOCKS_MAX, 0, 0 });
+	refused(&(struct columns){ 1, 2, 2, 2, 2, 2, 0, 2, 0 });
+	refused(&(struct columns){ 0, 2, 2, 2, 2, 2, 0, 1, 0 });
+	refused(&(struct columns){ 1, 2, 2, 2, 2, 2, 0, 0, 4 });
 }
 
 TEST(good_columns_are_taken)
@@ -145,14 +139,14 @@ TEST(peers_are_bounded)
 	CHECK(read_rows(given, &arena, &back, &err));
 	given->peers[0]->status = (Weft__Peer__PeerStatus)4;
 	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_STR(err.text, "PeerRow.status is one that this agent does not know");
+	CHECK_SCREEN(err.text);
 	given->peers[0]->status = WEFT__PEER__PEER_STATUS__PS_UNKNOWN;
 	CHECK(!read_rows(given, &arena, &back, &err));
 
 	given = pb_build(&rows_table, &rows, &arena);
 	given->peers[0]->node_ref = protobuf_borrow_bytes(room, 65);
 	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_STR(err.text, "PeerRow.node_ref has 65 bytes, at most 64 are allowed");
+	CHECK_SCREEN(err.text);
 	arena_done(&arena);
 }
 
@@ -169,15 +163,15 @@ TEST(config_is_bounded)
 	CHECK(read_rows(given, &arena, &back, &err));
 	given->config->leader.len = 0;
 	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_STR(err.text, "Config.leader has 0 bytes, expected 16");
+	CHECK_SCREEN(err.text);
 	given = pb_build(&rows_table, &rows, &arena);
 	given->config->cluster_uuid.len = 0;
 	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_STR(err.text, "Config.cluster_uuid has 0 bytes, expected 16");
+	CHECK_SCREEN(err.text);
 	given->config->cluster_uuid.len = sizeof(struct uuid);
 	given->config->banned.len = (BANNED_MAX + 1) * sizeof(struct uid);
 	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_STR(err.text, "Config.banned is too long, or no list of uids");
+	CHECK_SCREEN(err.text);
 	CHECK(read_rows(&(Weft__Peer__Rows)WEFT__PEER__ROWS__INIT, &arena, &back, &err));
 	CHECK(!back.config && back.n_peers == 0 && back.n_blocks == 0);
 	arena_done(&arena);

@@ -44,7 +44,7 @@ TEST(requests)
 	CHECK(body);
 }
 
-static void says(enum http_asked asked, bool good, bool body, const char *status, const char *end)
+static void says(enum http_asked asked, bool good, bool body, const char *status)
 {
 	struct arena arena;
 	struct bytes answer;
@@ -56,16 +56,16 @@ static void says(enum http_asked asked, bool good, bool body, const char *status
 	memcpy(text, answer.data, answer.len);
 	text[answer.len] = '\0';
 	CHECK(strncmp(text, status, strlen(status)) == 0);
-	CHECK_STR(strstr(text, "\r\n\r\n") + 4, end);
+	CHECK_SCREEN_FOR(status, strstr(text, "\r\n\r\n") + 4);
 	arena_done(&arena);
 }
 
 TEST(answers)
 {
-	says(HTTP_READYZ, true, true, "HTTP/1.1 200 OK\r\n", "no block yet\n");
-	says(HTTP_READYZ, false, true, "HTTP/1.1 503 ", "no block yet\n");
-	says(HTTP_READYZ, false, false, "HTTP/1.1 503 ", "");
-	says(HTTP_UNKNOWN, true, true, "HTTP/1.1 404 ", "try /, /healthz, /readyz or /metrics\n");
-	says(HTTP_NOT_GET, true, true, "HTTP/1.1 405 ", "use GET\n");
-	says(HTTP_GARBAGE, true, true, "HTTP/1.1 400 ", "this is not an HTTP request\n");
+	says(HTTP_READYZ, true, true, "HTTP/1.1 200 OK\r\n");
+	says(HTTP_READYZ, false, true, "HTTP/1.1 503 ");
+	says(HTTP_READYZ, false, false, "HTTP/1.1 503 ");
+	says(HTTP_UNKNOWN, true, true, "HTTP/1.1 404 ");
+	says(HTTP_NOT_GET, true, true, "HTTP/1.1 405 ");
+	says(HTTP_GARBAGE, true, true, "HTTP/1.1 400 ");
 }

@@ -26,14 +26,14 @@ static void good(const char *text)
 	cJSON_Delete(tree);
 }
 
-static void bad(const char *text, const char *why)
+static void bad(const char *text)
 {
 	struct err err = { 0 };
 	cJSON *tree = parse(text, strlen(text), &err);
 
 	if (!CHECK(!tree))
 		printf("  accepted: %s\n", text);
-	CHECK_STR(err.text, why);
+	CHECK_SCREEN_FOR(text, err.text);
 	cJSON_Delete(tree);
 }
 
@@ -57,38 +57,38 @@ TEST(takes_json)
 
 TEST(refuses_what_is_nearly_json)
 {
-	bad("", "it is empty");
-	bad(" ", "expected a value at byte 1");
-	bad("{", "expected a string at byte 1");
-	bad("{}x", "text after the end at byte 2");
-	bad("{} {}", "text after the end at byte 3");
-	bad("{\"a\"}", "expected ':' at byte 4");
-	bad("{\"a\":}", "expected a value at byte 5");
-	bad("{\"a\":1,}", "expected a string at byte 7");
-	bad("{\"a\":1 \"b\":2}", "expected ',' or '}' at byte 7");
-	bad("{a:1}", "expected a string at byte 1");
-	bad("[1,]", "expected a value at byte 3");
-	bad("[1 2]", "expected ',' or ']' at byte 3");
-	bad("[", "expected a value at byte 1");
-	bad("01", "text after the end at byte 1");
-	bad("+1", "expected a value at byte 0");
-	bad(".5", "expected a value at byte 0");
-	bad("1.", "a number without digits at byte 2");
-	bad("1e", "a number without digits at byte 2");
-	bad("1e+-1", "a number without digits at byte 3");
-	bad("-", "expected a value at byte 1");
-	bad("nul", "expected a value at byte 3");
-	bad("True", "expected a value at byte 0");
-	bad("nan", "expected a value at byte 1");
-	bad("'a'", "expected a value at byte 0");
-	bad("\"a", "a string without an end at byte 2");
-	bad("\"a\nb\"", "a control character in a string at byte 2");
-	bad("\"\\x\"", "an invalid escape at byte 2");
-	bad("\"\\u12g4\"", "an invalid escape at byte 5");
-	bad("\"\\u0000\"", "a \\u0000 at byte 7");
-	bad("\"\\ud800\"", "an escape that is not a character");
-	bad("\xef\xbb\xbf{}", "expected a value at byte 0");
-	bad("/* */{}", "expected a value at byte 0");
+	bad("");
+	bad(" ");
+	bad("{");
+	bad("{}x");
+	bad("{} {}");
+	bad("{\"a\"}");
+	bad("{\"a\":}");
+	bad("{\"a\":1,}");
+	bad("{\"a\":1 \"b\":2}");
+	bad("{a:1}");
+	bad("[1,]");
+	bad("[1 2]");
+	bad("[");
+	bad("01");
+	bad("+1");
+	bad(".5");
+	bad("1.");
+	bad("1e");
+	bad("1e+-1");
+	bad("-");
+	bad("nul");
+	bad("True");
+	bad("nan");
+	bad("'a'");
+	bad("\"a");
+	bad("\"a\nb\"");
+	bad("\"\\x\"");
+	bad("\"\\u12g4\"");
+	bad("\"\\u0000\"");
+	bad("\"\\ud800\"");
+	bad("\xef\xbb\xbf{}");
+	bad("/* */{}");
 }
 
 TEST(refuses_a_zero)
@@ -134,7 +134,7 @@ TEST(bounds_depth)
 	free(text);
 	text = brackets(JSON_DEPTH_MAX + 2);
 	CHECK(!parse(text, strlen(text), &err));
-	CHECK_STR(err.text, "too many levels at byte 65");
+	CHECK_SCREEN(err.text);
 	free(text);
 	/* a million open ones: no deep recursion on the way to "no" */
 	text = malloc(1 << 20);
@@ -156,7 +156,7 @@ TEST(bounds_values)
 	text[0] = '[';
 	text[len - 1] = ']';
 	CHECK(!parse(text, len, &err));
-	CHECK(strstr(err.text, "too many values") == err.text);
+	CHECK_SCREEN(err.text);
 	text[len - 3] = ']';
 	tree = parse(text, len - 2, &err);
 	CHECK(tree);

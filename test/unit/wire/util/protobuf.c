@@ -32,10 +32,10 @@ static const void *probe_unpack(struct probe *p, const ProtobufCMessageDescripto
 	return protobuf_unpack(message, &peer_limits, writer_bytes(&p->w), &p->arena, &p->err);
 }
 
-static void refused(struct probe *p, const ProtobufCMessageDescriptor *message, const char *why)
+static void refused(struct probe *p, const ProtobufCMessageDescriptor *message)
 {
 	CHECK(!probe_unpack(p, message));
-	CHECK_STR(p->err.text, why);
+	CHECK_SCREEN(p->err.text);
 	CHECK_UINT(p->arena.used, 0); /* nothing was allocated for it */
 	arena_done(&p->arena);
 }
@@ -99,8 +99,7 @@ TEST(bounds_counts)
 	probe_begin(&p);
 	for (int i = 0; i <= KEY_IDS_MAX; i++)
 		pb_fixed64(&p.w, 20, 7);
-	refused(&p, &weft__peer__member_body__descriptor,
-		"MemberBody.key_ids occurs more often than 4");
+	refused(&p, &weft__peer__member_body__descriptor);
 }
 
 TEST(bounds_packed_counts)
@@ -114,15 +113,13 @@ TEST(bounds_packed_counts)
 
 	probe_begin(&p);
 	pb_bytes(&p.w, 2, many, FEED_BLOCKS_MAX + 1);
-	refused(&p, &weft__peer__block_rows__descriptor,
-		"BlockRows.block occurs more often than 1024");
+	refused(&p, &weft__peer__block_rows__descriptor);
 
 	/* packed and unpacked, added up */
 	probe_begin(&p);
 	pb_bytes(&p.w, 2, many, FEED_BLOCKS_MAX);
 	pb_number(&p.w, 2, 1);
-	refused(&p, &weft__peer__block_rows__descriptor,
-		"BlockRows.block occurs more often than 1024");
+	refused(&p, &weft__peer__block_rows__descriptor);
 }
 
 TEST(refuses_twice)
@@ -132,7 +129,7 @@ TEST(refuses_twice)
 	probe_begin(&p);
 	pb_number(&p.w, 4, 1);
 	pb_number(&p.w, 4, 2);
-	refused(&p, &weft__peer__hello__descriptor, "Hello.incarnation occurs more often than 1");
+	refused(&p, &weft__peer__hello__descriptor);
 }
 
 TEST(bounds_strings)
@@ -146,7 +143,7 @@ TEST(bounds_strings)
 	accepted(&p, &weft__peer__hello__descriptor);
 	probe_begin(&p);
 	pb_bytes(&p.w, 3, text, 254);
-	refused(&p, &weft__peer__hello__descriptor, "Hello.name is longer than 253");
+	refused(&p, &weft__peer__hello__descriptor);
 
 	for (int c = 0; c < 256; c++) {
 		text[10] = (char)c;
@@ -155,8 +152,7 @@ TEST(bounds_strings)
 		if (c >= 0x20 && c != 0x7f)
 			accepted(&p, &weft__peer__hello__descriptor);
 		else
-			refused(&p, &weft__peer__hello__descriptor,
-				"Hello.name has a control character");
+			refused(&p, &weft__peer__hello__descriptor);
 	}
 }
 
@@ -180,7 +176,7 @@ TEST(bounds_nesting)
 	pb_message(&p.w, 3, &rows);
 	CHECK(!protobuf_unpack(&weft__peer__feed__descriptor, &limits, writer_bytes(&p.w), &p.arena,
 			       &p.err));
-	CHECK_STR(p.err.text, "Endpoint is nested too deep");
+	CHECK_SCREEN(p.err.text);
 	arena_done(&p.arena);
 }
 
@@ -196,7 +192,7 @@ TEST(bounds_unknown_fields)
 	probe_begin(&p);
 	for (uint32_t i = 0; i < 65; i++)
 		pb_number(&p.w, 1000 + i, 1);
-	refused(&p, &weft__peer__ping__descriptor, "Ping has too many unknown fields");
+	refused(&p, &weft__peer__ping__descriptor);
 
 	probe_begin(&p);
 	pb_number(&p.w, 1000, 1);
@@ -213,24 +209,24 @@ TEST(refuses_wrong_types)
 
 	probe_begin(&p);
 	pb_string(&p.w, 1, "seq is a number");
-	refused(&p, &weft__peer__ping__descriptor, "Ping.seq has the wrong type");
+	refused(&p, &weft__peer__ping__descriptor);
 	probe_begin(&p);
 	pb_number(&p.w, 3, 1);
-	refused(&p, &weft__peer__hello__descriptor, "Hello.name has the wrong type");
+	refused(&p, &weft__peer__hello__descriptor);
 	probe_begin(&p);
 	pb_number(&p.w, 2, 1);
-	refused(&p, &weft__peer__ping__descriptor, "Ping.members has the wrong type");
+	refused(&p, &weft__peer__ping__descriptor);
 	for (unsigned type = 3; type < 8; type += type == 4 ? 2 : 1) {
 		probe_begin(&p);
 		pb_tag(&p.w, 1, type);
-		refused(&p, &weft__peer__ping__descriptor, "Ping has a field of an unknown type");
+		refused(&p, &weft__peer__ping__descriptor);
 	}
 	probe_begin(&p);
 	pb_tag(&p.w, 0, 0);
-	refused(&p, &weft__peer__ping__descriptor, "Ping has a broken field number");
+	refused(&p, &weft__peer__ping__descriptor);
 	probe_begin(&p);
 	pb_varint(&p.w, UINT64_C(1) << 32 | 1 << 3);
-	refused(&p, &weft__peer__ping__descriptor, "Ping has a broken field number");
+	refused(&p, &weft__peer__ping__descriptor);
 }
 
 TEST(refuses_wide_numbers)
@@ -243,16 +239,16 @@ TEST(refuses_wide_numbers)
 
 	probe_begin(&p);
 	pb_number(&p.w, 1, UINT64_C(1) << 32);
-	refused(&p, &weft__peer__ping__descriptor, "Ping.seq is above 4294967295");
+	refused(&p, &weft__peer__ping__descriptor);
 	probe_begin(&p);
 	pb_number(&p.w, 3, UINT64_MAX);
 	accepted(&p, &weft__peer__ping__descriptor);
 	probe_begin(&p);
 	writer_put(&p.w, eleven, sizeof(eleven));
-	refused(&p, &weft__peer__ping__descriptor, "Ping.ledger_version ends inside a number");
+	refused(&p, &weft__peer__ping__descriptor);
 	probe_begin(&p);
 	writer_put(&p.w, too_big, sizeof(too_big));
-	refused(&p, &weft__peer__ping__descriptor, "Ping.ledger_version ends inside a number");
+	refused(&p, &weft__peer__ping__descriptor);
 }
 
 /* Every cut of a good message is good or refused, and read without a byte beyond it (the sanitizer
@@ -302,7 +298,7 @@ TEST(stays_within_memory)
 	arena_init(&arena, 512);
 	CHECK(!protobuf_unpack(&weft__peer__member__descriptor, &peer_limits, writer_bytes(&p.w),
 			       &arena, &err));
-	CHECK_STR(err.text, "Member does not fit into 512 bytes of memory");
+	CHECK_SCREEN(err.text);
 	CHECK(arena.used <= 512);
 	arena_done(&arena);
 }

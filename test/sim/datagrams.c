@@ -207,11 +207,21 @@ static struct status_report faults_of(struct node *node)
 	return report;
 }
 
-const char *datagrams_verdict(struct node *node)
+struct status_fault datagrams_verdict(struct node *node)
 {
 	struct status_report report = faults_of(node);
 
-	return report.n_faults ? report.faults[0].what : "";
+	return report.n_faults ? report.faults[0] : (struct status_fault){ FAULT_NONE, .what = "" };
+}
+
+bool datagrams_has_fault(struct node *node, enum fault_code code)
+{
+	struct status_report report = faults_of(node);
+
+	for (size_t i = 0; i < report.n_faults; i++)
+		if (report.faults[i].kind == code)
+			return true;
+	return false;
 }
 
 /* A full range and isolated pods outlast the faults of a world. Other rules judge them. */

@@ -5,6 +5,7 @@
  * cuts of TCP and have faults of their own. A stopped agent finds them in its socket.
  */
 #include "core/api/message.h"
+#include "core/api/status.h"
 #include "world.h"
 
 enum {
@@ -45,7 +46,8 @@ void datagrams_mend_all(struct world *world);
 void datagrams_lose(struct world *world, struct node *node, const struct step *step);
 void datagrams_heal(struct world *world, struct node *node);
 
-/* The first sentence of this node's `weftctl status`, or "". It lasts until its next step. */
-const char *datagrams_verdict(struct node *node);
+/* The first fault in this node's `weftctl status`, or FAULT_NONE. It lasts until its next step. */
+struct status_fault datagrams_verdict(struct node *node);
+bool datagrams_has_fault(struct node *node, enum fault_code code);
 /* L5: no running agent names a fault, after this time at the latest. */
 void datagrams_expect_no_fault(struct world *world, int64_t within_ms);

@@ -170,7 +170,7 @@ static void tell_old_backups(struct world *world)
 	}
 	pass(world, 2 * MINUTE_MS);
 	expect_joined(world, 2);
-	expect(world, strstr(world->story, "no node has ledger version"), "no version was lost");
+	expect_errors(world); /* one says that a version is lost */
 }
 
 const struct story deletions[] = {

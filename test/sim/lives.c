@@ -166,7 +166,7 @@ static void tell_name_in_use(struct world *world)
 	start(world, SPARE);
 	pass(world, 90000);
 	expect(world, !chosen_member(stored(world), &nth(world, SPARE)->uid), "n4 has the name");
-	expect(world, strstr(world->story, "the name n3 is in use"), "n4 is not told why");
+	expect_fault(world, SPARE, FAULT_NAME_IN_USE);
 }
 
 /* ---- copies */
@@ -299,7 +299,7 @@ static void tell_block_given_away(struct world *world)
 	net_mend_all(world);
 	pass(world, SERVES_MS);
 	price_end(world);
-	expect(world, strstr(world->story, "n3 > pod old has"), "the isolated pod is not named");
+	expect_fault(world, 3, FAULT_FOREIGN_PODS);
 	node_lose_run(world, nth(world, 3));
 	start(world, 3);
 	expect_serves(world, 3, SERVES_MS);

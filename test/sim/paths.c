@@ -52,34 +52,59 @@ static void limit_node(struct world *world, uint32_t n, enum unreachable directi
 	}
 }
 
-static bool says(struct node *node, const char *pattern)
+/* What the first fault in a node's status must be. A member that is NULL matches anything. */
+struct expected_fault {
+	enum fault_code kind;
+	const char *node, *from, *to;
+	const char
+		*values; /* for fnmatch(): the names and numbers in its text, without the words */
+};
+
+#define NO_FAULT   ((struct expected_fault){ FAULT_NONE })
+#define FAULT(...) ((struct expected_fault){ __VA_ARGS__ })
+
+static bool fits(const char *pattern, const char *text)
 {
-	return fnmatch(pattern, datagrams_verdict(node), 0) == 0;
+	return !pattern || (text && fnmatch(pattern, text, 0) == 0);
+}
+
+static bool is_expected(struct status_fault fault, struct expected_fault expected)
+{
+	return fault.kind == expected.kind && fits(expected.node, fault.node) &&
+	       fits(expected.from, fault.from) && fits(expected.to, fault.to) &&
+	       fits(expected.values, fault.what);
+}
+
+static bool says(struct node *node, struct expected_fault expected)
+{
+	return is_expected(datagrams_verdict(node), expected);
 }
 
 /* Returns how long it took until all nodes said so. */
-static int64_t await_verdict(struct world *world, const char *sentence, int64_t within_ms)
+static int64_t await_verdict(struct world *world, struct expected_fault expected, int64_t within_ms)
 {
 	int64_t from_ms = world->now_ms;
 
 	for (uint32_t n = 1; n <= world->n_nodes && !world->failed;) {
-		if (!nth(world, n)->core || says(nth(world, n), sentence)) {
+		if (!nth(world, n)->core || says(nth(world, n), expected)) {
 			n++;
 			continue;
 		}
 		if (world->now_ms - from_ms >= within_ms)
 			world_violation(world, "story", "n%u says '%s', not '%s'", n,
-					datagrams_verdict(nth(world, n)), sentence);
+					datagrams_verdict(nth(world, n)).what,
+					fault_code_name(expected.kind));
 		pass(world, POLL_MS);
 		n = 1;
 	}
-	world_say(world, 0, "after %" PRId64 " ms all say: %s", world->now_ms - from_ms, sentence);
+	world_say(world, 0, "after %" PRId64 " ms all say: %s", world->now_ms - from_ms,
+		  fault_code_name(expected.kind));
 	return world->now_ms - from_ms;
 }
 
-static void expect_verdict(struct world *world, const char *sentence)
+static void expect_verdict(struct world *world, struct expected_fault expected)
 {
-	(void)await_verdict(world, sentence, DATAGRAMS_NOTICED_MS);
+	(void)await_verdict(world, expected, DATAGRAMS_NOTICED_MS);
 }
 
 static void pass_faultless(struct world *world, int64_t ms)
@@ -93,7 +118,7 @@ static void pass_faultless(struct world *world, int64_t ms)
 static void expect_hint(struct world *world)
 {
 	datagrams_mend_all(world);
-	expect_verdict(world, "");
+	expect_verdict(world, NO_FAULT);
 	pass_faultless(world, 12000);
 }
 
@@ -110,10 +135,10 @@ static uint64_t count_records(struct world *world)
 
 static void tell_unreachable_node(struct world *world)
 {
-	static const char *const sentences[] = {
-		[UNREACHABLE_IN] = "n3 does not hear the others",
-		[UNREACHABLE_OUT] = "n3 is not heard by the others",
-		[UNREACHABLE_BOTH] = "n3 and the others do not hear each other",
+	static const struct expected_fault faults[] = {
+		[UNREACHABLE_IN] = { FAULT_DEAF, "n3" },
+		[UNREACHABLE_OUT] = { FAULT_MUTE, "n3" },
+		[UNREACHABLE_BOTH] = { FAULT_CUT_OFF, "n3" },
 	};
 
 	start_probing(world);
@@ -122,12 +147,11 @@ static void tell_unreachable_node(struct world *world)
 		uint64_t records;
 
 		limit_node(world, VICTIM, unreachable, 0);
-		expect_verdict(world, sentences[unreachable]);
+		expect_verdict(world, faults[unreachable]);
 		pass(world, 20000);
 		records = count_records(world);
 		pass(world, 70000);
-		expect(world, says(nth(world, 1), sentences[unreachable]),
-		       "the fault is forgotten");
+		expect(world, says(nth(world, 1), faults[unreachable]), "the fault is forgotten");
 		expect(world, count_records(world) == records, "a lasting fault makes new records");
 		expect_hint(world);
 	}
@@ -138,13 +162,13 @@ static void tell_unreachable_ends(struct world *world)
 	start_probing(world);
 	limit_node(world, 1, UNREACHABLE_OUT, 0);
 	limit_node(world, 2, UNREACHABLE_OUT, 0);
-	expect_verdict(world, "n* is not heard by the others");
+	expect_verdict(world, FAULT(FAULT_MUTE));
 	expect_hint(world);
 	limit_node(world, 1, UNREACHABLE_IN, 0);
 	limit_node(world, 2, UNREACHABLE_IN, 0);
-	expect_verdict(world, "n* does not hear the others");
+	expect_verdict(world, FAULT(FAULT_DEAF));
 	limit_node(world, 3, UNREACHABLE_IN, 0);
-	expect_verdict(world, "no node hears another");
+	expect_verdict(world, FAULT(FAULT_ALL_UNREACHABLE));
 	expect_hint(world);
 }
 
@@ -160,13 +184,14 @@ static uint32_t unlinked_peer(struct world *world, uint32_t n)
 static void tell_unreachable_pair(struct world *world)
 {
 	uint32_t last = world->n_nodes, peer;
-	char sentence[64];
+	char from[16], to[16];
 
 	start_probing(world);
 	peer = unlinked_peer(world, last);
 	limit_pair(world, last, peer, 0);
-	snprintf(sentence, sizeof(sentence), "n%u does not hear n%u", peer, last);
-	expect_verdict(world, sentence);
+	snprintf(from, sizeof(from), "n%u", last);
+	snprintf(to, sizeof(to), "n%u", peer);
+	expect_verdict(world, FAULT(FAULT_UNREACHABLE, .from = from, .to = to));
 	pass(world, 15000);
 	expect(world,
 	       path_of(world, last, peer)->unreachable == UNREACHABLE_OUT &&
@@ -175,7 +200,12 @@ static void tell_unreachable_pair(struct world *world)
 	expect_hint(world);
 	limit_pair(world, last, peer, 0);
 	limit_pair(world, peer, last, 0);
-	expect_verdict(world, "n* neither hears nor is heard by n*");
+	expect_verdict(world, FAULT(FAULT_UNREACHABLE));
+	pass(world, 15000);
+	expect(world,
+	       path_of(world, last, peer)->unreachable == UNREACHABLE_BOTH &&
+		       path_of(world, peer, last)->unreachable == UNREACHABLE_BOTH,
+	       "the two ends do not know that both directions fail");
 	expect_hint(world);
 }
 
@@ -189,14 +219,13 @@ static void expect_mtu(struct world *world, uint32_t from, uint32_t to, uint16_t
 static void tell_small(struct world *world)
 {
 	static const uint16_t sizes[] = { 1350, FULL - 1, 1000, 100 };
-	char sentence[64];
+	char values[64];
 
 	start_probing(world);
 	for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
 		limit_node(world, VICTIM, UNREACHABLE_IN, sizes[i]);
-		snprintf(sentence, sizeof(sentence),
-			 "packets above %u bytes from * do not reach n3", sizes[i]);
-		expect_verdict(world, sentence);
+		snprintf(values, sizeof(values), "* %u *n?*n3*", sizes[i]);
+		expect_verdict(world, FAULT(FAULT_SMALL_PACKETS, .values = values));
 		pass(world, 12000);
 		expect_mtu(world, 1, VICTIM, sizes[i] > PATH_MTU_MIN ? sizes[i] : PATH_MTU_MIN);
 		expect_mtu(world, VICTIM, 1, 0);
@@ -204,7 +233,8 @@ static void tell_small(struct world *world)
 	expect_hint(world);
 	expect_mtu(world, 1, VICTIM, 0);
 	limit_node(world, VICTIM, UNREACHABLE_OUT, 1300);
-	expect_verdict(world, "packets above 1300 bytes from n3 do not reach n?, n? and n?");
+	expect_verdict(world, FAULT(FAULT_SMALL_PACKETS, "n3",
+				    .values = "* 1300 *n3*n[0-9]*n[0-9]*n[0-9]*"));
 	node_kill(world, nth(world, 1), "killed");
 	pass(world, 30000);
 	expect_mtu(world, VICTIM, 1, 1300);
@@ -215,7 +245,8 @@ static void tell_small_to_many(struct world *world)
 {
 	start_probing(world);
 	limit_node(world, VICTIM, UNREACHABLE_OUT, 1300);
-	expect_verdict(world, "packets above 1300 bytes from n3 do not reach n?, n? and 2 others");
+	expect_verdict(world,
+		       FAULT(FAULT_SMALL_PACKETS, "n3", .values = "* 1300 *n3*n[0-9]*n[0-9]* 2 *"));
 	expect_hint(world);
 }
 
@@ -225,10 +256,10 @@ static void tell_dead_witness(struct world *world)
 	start_probing(world);
 	pass(world, DETECTOR_MUTE_MS);
 	limit_node(world, VICTIM, UNREACHABLE_IN, 0);
-	expect_verdict(world, "n3 does not hear the others");
+	expect_verdict(world, FAULT(FAULT_DEAF, "n3"));
 	pass(world, 15000);
 	node_crash(world, nth(world, VICTIM), false);
-	expect_verdict(world, "");
+	expect_verdict(world, NO_FAULT);
 	pass(world, 10000);
 	expect(world, state_of(world, 1, VICTIM) == PATH_SILENT, "a dead node's path is judged");
 	for (int i = 0; i < 70000 / POLL_MS; i++) {
@@ -247,7 +278,7 @@ static void tell_sample(struct world *world)
 	pass(world, 10000);
 	records = count_records(world);
 	limit_node(world, VICTIM, UNREACHABLE_IN, 0);
-	expect_verdict(world, "n3 does not hear the others");
+	expect_verdict(world, FAULT(FAULT_DEAF, "n3"));
 	pass(world, 10000);
 	dials = world->counters.dials;
 	pass(world, 20000);
@@ -255,7 +286,7 @@ static void tell_sample(struct world *world)
 	expect(world, count_records(world) - records < world->n_nodes / 2,
 	       "most nodes repeat a known fault");
 	datagrams_mend_all(world);
-	expect_verdict(world, "");
+	expect_verdict(world, NO_FAULT);
 	/* Between two samples, these two are all the paths that the node has measured. */
 	limit_pair(world, 1, VICTIM, 0);
 	limit_pair(world, OTHER, VICTIM, 0);
@@ -293,13 +324,13 @@ static void time_loss(struct world *world, struct loss loss, int64_t within_ms, 
 		int64_t ms;
 
 		world->datagrams->loss = loss;
-		ms = await_verdict(world, "*% of the packets * are lost", 3 * within_ms);
+		ms = await_verdict(world, FAULT(FAULT_PACKET_LOSS), 3 * within_ms);
 		sum_ms += ms;
 		worst_ms = ms > worst_ms ? ms : worst_ms;
 		n_late += ms > within_ms;
 		pass(world, 5000);
 		datagrams_mend_all(world);
-		expect_verdict(world, "");
+		expect_verdict(world, NO_FAULT);
 		pass(world, 10000 + run * 130 % 4000);
 	}
 	printf("%u%% loss is named in %" PRId64 " ms, at worst %" PRId64 "; %d of %d are late\n",
@@ -379,23 +410,23 @@ static void tell_lossy_node(struct world *world)
 {
 	static const struct {
 		struct loss loss;
-		const char *sentence;
+		struct expected_fault expected;
 	} cases[] = {
-		{ { VICTIM, 0, 50 }, "*% of the packets from n3 to * are lost" },
-		{ { 0, VICTIM, 50 }, "*% of the packets from * to n3 are lost" },
-		{ { VICTIM, 0, 300, true }, "*% of the packets between n3 and * are lost" },
+		{ { VICTIM, 0, 50 }, { FAULT_PACKET_LOSS, "n3", .values = "*n3*n[0-9]*" } },
+		{ { 0, VICTIM, 50 }, { FAULT_PACKET_LOSS, "n3", .values = "*n[0-9]*n3*" } },
+		{ { VICTIM, 0, 300, true }, { FAULT_PACKET_LOSS, "n3" } },
 	};
 
 	start_probing(world);
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		world->datagrams->loss = cases[i].loss;
-		(void)await_verdict(world, cases[i].sentence, i < 2 ? 60000 : 20000);
+		(void)await_verdict(world, cases[i].expected, i < 2 ? 60000 : 20000);
 		pass(world, 30000);
 		expect_one_fault(world);
 		expect_hint(world);
 	}
 	world->datagrams->no_tcp = VICTIM;
-	(void)await_verdict(world, "TCP between n3 and * is lost*", 60000);
+	(void)await_verdict(world, FAULT(FAULT_TCP_LOST, "n3"), 60000);
 	pass(world, 40000);
 	expect_one_fault(world);
 	expect_hint(world);
@@ -404,7 +435,7 @@ static void tell_lossy_node(struct world *world)
 static void cut_and_mend(struct world *world, uint32_t a, uint32_t b)
 {
 	cut_pair(world, a, b);
-	expect_verdict(world, "n* neither hears nor is heard by n*");
+	expect_verdict(world, FAULT(FAULT_UNREACHABLE));
 	pass(world, 100000);
 	expect_one_fault(world);
 	net_mend_all(world);
@@ -471,21 +502,21 @@ static void report_kernel(struct world *world, uint32_t n, const char *firewall)
 
 static void tell_kernel(struct world *world)
 {
-	static const char sentence[] = "n3 drops pods' packets in its firewall";
+	static const struct expected_fault firewall = { FAULT_FIREWALL, "n3" };
 	uint64_t records;
 
 	start_probing(world);
 	records = count_records(world);
 	report_kernel(world, VICTIM, "open it");
-	expect(world, says(nth(world, VICTIM), sentence), "a node hides its own trouble");
+	expect(world, says(nth(world, VICTIM), firewall), "a node hides its own trouble");
 	pass(world, HEALTH_ANNOUNCE_MS - 1);
 	report_kernel(world, VICTIM, "");
 	pass_faultless(world, 5000);
 	expect(world, count_records(world) == records, "a short trouble is flooded");
 	report_kernel(world, VICTIM, "open it");
-	expect_verdict(world, sentence);
+	expect_verdict(world, firewall);
 	report_kernel(world, VICTIM, "");
-	expect_verdict(world, "");
+	expect_verdict(world, NO_FAULT);
 }
 
 /* ---- no faults */
@@ -662,13 +693,15 @@ static void tell_lying_record(struct world *world)
 	(void)liar_send_record(world, liar, NULL, update);
 	liar_rewrite(liar, liar_withhold_records, NULL);
 	pass(world, 20);
-	expect(world, says(nth(world, 1), "packets above 100 bytes from n4 do not reach *"),
+	expect(world,
+	       says(nth(world, 1), FAULT(FAULT_SMALL_PACKETS, .values = "* 100 *n4*n[0-9]*")),
 	       "a lie blames paths that are not the liar's");
 	expect_mtu(world, 1, LIAR, 0);
 	expect(world, state_of(world, 1, LIAR) == PATH_REACHABLE, "hearsay changes a path");
 	limit_pair(world, 1, OTHER, 0);
 	pass(world, DATAGRAMS_NOTICED_MS);
-	expect(world, says(nth(world, 1), "n2 does not hear n1"), "a lie hides our own fault");
+	expect(world, says(nth(world, 1), FAULT(FAULT_UNREACHABLE, .from = "n1", .to = "n2")),
+	       "a lie hides our own fault");
 	update.version += 1000;
 	update.body.node_ip = nth(world, VICTIM)->kernel.node_ip + 1;
 	liar_rewrite(liar, NULL, NULL);
@@ -678,14 +711,14 @@ static void tell_lying_record(struct world *world)
 	expect(world, !path_of(world, 1, LIAR), "a liar has another node's pod probed");
 }
 
-static bool lists(struct node *node, const char *sentence)
+static bool lists(struct node *node, struct expected_fault expected)
 {
 	struct status_report report = { 0 };
 	bool found = false;
 
 	report_faults(&node->core->status, &report);
 	for (size_t i = 0; i < report.n_faults; i++)
-		found |= strcmp(report.faults[i].what, sentence) == 0;
+		found |= is_expected(report.faults[i], expected);
 	return found;
 }
 
@@ -697,12 +730,12 @@ static void tell_lying_crowd(struct world *world)
 		report_kernel(world, n, "a lie");
 	limit_pair(world, 1, OTHER, 0);
 	pass(world, DATAGRAMS_NOTICED_MS);
-	expect(world, lists(nth(world, 1), "n2 does not hear n1"),
+	expect(world, lists(nth(world, 1), FAULT(FAULT_UNREACHABLE, .from = "n1", .to = "n2")),
 	       "liars hide our unreachable path");
 	limit_node(world, VICTIM, UNREACHABLE_IN, 0);
 	pass(world, DATAGRAMS_NOTICED_MS);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		expect(world, lists(nth(world, n), "n3 does not hear the others"),
+		expect(world, lists(nth(world, n), FAULT(FAULT_DEAF, "n3")),
 		       "liars hide the cause of our unreachable path");
 }
 

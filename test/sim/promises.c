@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "checker.h"
+#include "core/private.h"
 #include "inspect.h"
 #include "random.h"
 #include "script.h"
@@ -65,7 +66,7 @@ static void tell_silence(struct world *world)
 	start_all(world);
 	nth(world, 2)->frozen_until_ms = world->now_ms + 60000;
 	pass(world, 12500);
-	if (!strstr(world->story, "n1 > connection to n2: 12 s of silence"))
+	if (conns_with(&nth(world, 1)->core->member.conns, &nth(world, 2)->uid))
 		world_violation(world, "story", "n1 keeps its connection with the silent n2");
 }
 

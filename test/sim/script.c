@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "datagrams.h"
 #include "checker.h"
 #include "inspect.h"
 #include "leader_faults.h"
@@ -105,6 +106,17 @@ void expect(struct world *world, bool holds, const char *otherwise)
 {
 	if (!holds)
 		world_violation(world, "story", "%s", otherwise);
+}
+
+void expect_errors(struct world *world)
+{
+	world->errors_are_pinned = true;
+}
+
+void expect_fault(struct world *world, uint32_t n, enum fault_code code)
+{
+	if (!datagrams_has_fault(nth(world, n), code))
+		world_violation(world, "story", "n%u does not report %s", n, fault_code_name(code));
 }
 
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up)

@@ -55,6 +55,10 @@ void set_for_all(struct world *world, enum setting_id id, uint32_t value); /* `w
 uint32_t claim_block(struct world *world, uint32_t to, uint32_t owner);
 
 void expect(struct world *world, bool holds, const char *otherwise);
+/* At the end of the story, the errors that its agents have logged are those of NAME.trace. */
+void expect_errors(struct world *world);
+/* The status of the node has a fault with this code. */
+void expect_fault(struct world *world, uint32_t n, enum fault_code code);
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up);
 /* It has a session within a minute, and a pod that it is given now gets an address. */
 void expect_joined(struct world *world, uint32_t n);

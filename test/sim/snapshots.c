@@ -115,6 +115,16 @@ static void tell_disk_restored(struct world *world)
 	expect_attached_without_block(world);
 }
 
+static bool has_released_block(struct world *world, uint32_t n)
+{
+	const struct ledger *view = &nth(world, n)->core->node.view;
+
+	for (uint32_t i = 0; i < view->n_blocks; i++)
+		if (view->blocks[i].evidence == EVIDENCE_RELEASED)
+			return true;
+	return false;
+}
+
 static void tell_clock_not_set(struct world *world)
 {
 	start_three(world);
@@ -123,8 +133,7 @@ static void tell_clock_not_set(struct world *world)
 	restore_snapshot(world, 3, false);
 	net_mend_all(world);
 	pass(world, 25000);
-	expect(world, strstr(world->story, "n3 releases 1 block"),
-	       "n3 does not return its later block");
+	expect(world, has_released_block(world, 1), "n3 does not return its later block");
 	expect_joined(world, 3);
 }
 

@@ -19,12 +19,6 @@ static void expect_that(struct world *world, bool holds, const char *otherwise)
 		world_violation(world, "story", "%s", otherwise);
 }
 
-static void expect_line(struct world *world, const char *words)
-{
-	if (!strstr(world->story, words))
-		world_violation(world, "story", "no node has said '%s'", words);
-}
-
 static const struct ledger *stored(const struct world *world)
 {
 	return &world->api->ledger.value;
@@ -329,7 +323,7 @@ static void tell_restored(struct world *world)
 	join_node(world, 3, 3000);
 	api_restore(world);
 	join_node(world, 4, 15000);
-	expect_line(world, "weft-ledger was rolled back");
+	expect_errors(world);
 }
 
 /* The next leader knows no more than the backup. */
@@ -356,7 +350,7 @@ static void tell_deleted(struct world *world)
 	api_delete_ledger(world);
 	pass(world, 10000);
 	expect_that(world, stored(world)->n_attached == 3, "the object is not back");
-	expect_line(world, "weft-ledger was deleted");
+	expect_errors(world);
 	join_node(world, 4, 3000);
 }
 
@@ -422,7 +416,7 @@ static void expect_store_prevails(struct world *world)
 {
 	start(world, 1);
 	pass(world, NEXT_LEADER_MS + SHARED_STORE_MISSING_MS + 10000);
-	expect_that(world, !strstr(world->story, "restoring version"), "the lost ledger is back");
+	expect_errors(world); /* none says that the lost ledger is restored */
 	expect_that(world, stored(world)->config.term == 4, "n1 has no term to follow");
 	expect_joined(world, 1);
 }
@@ -464,7 +458,7 @@ static void sleep_in_pairs(struct world *world, bool barred)
 	cut_off(world, 3, !barred);
 	pass(world, 120000);
 	cut_off(world, 3, false);
-	expect_that(world, !strstr(world->story, "restoring version"), "the lost ledger is back");
+	expect_errors(world); /* none says that the lost ledger is restored */
 	expect_that(world, stored(world)->config.term > 3, "the sleepers have no term to follow");
 	pass(world, NEXT_LEADER_MS);
 	expect_agreement(world);
@@ -501,7 +495,7 @@ static void tell_stranger_waits(struct world *world)
 	world->api->nodes[1].barred = false;
 	await_ready(world, 4, 4, NEXT_LEADER_MS);
 	expect_joined(world, 4);
-	expect_line(world, "weft-ledger was rolled back");
+	expect_errors(world);
 }
 
 static void tell_only_strangers(struct world *world)
@@ -516,7 +510,7 @@ static void tell_only_strangers(struct world *world)
 	await_ready(world, 2, 4, SHARED_STORE_HOLDS_MS);
 	expect_up(world, 3, "old", true);
 	expect_joined(world, 4);
-	expect_line(world, "continuing without it");
+	expect_errors(world);
 }
 
 /* ---- liars; the checker objects to any view of an invented term */
@@ -570,7 +564,7 @@ static void tell_damaged(struct world *world)
 	world->api->ledger.head.root.b[0]++;
 	world->api->ledger.revision = ++world->api->revision;
 	pass(world, 60000);
-	expect_line(world, "its rows are damaged");
+	expect_errors(world);
 	expect_that(world, stored(world)->config.term == 1, "the object was overwritten");
 	api_delete_ledger(world);
 	join_node(world, 3, SHARED_STORE_UNFIT_MS);

@@ -170,16 +170,16 @@ static bool same_trace(const char *name, const char *expected, const char *found
 	return true;
 }
 
-static bool judge_trace(const struct story *story, const char *directory, bool bless,
-			const char *trace)
+static bool judge_trace(const struct story *story, const char *directory, const char *trace)
 {
+	const char *bless = getenv("WEFT_BLESS");
 	char path[4096];
 	bool good;
 	char *expected;
 	FILE *file;
 
 	snprintf(path, sizeof(path), "%s/%s.trace", directory, story->name);
-	if (bless) {
+	if (bless && strcmp(bless, "1") == 0) {
 		file = fopen(path, "we");
 		good = file && fputs(trace, file) >= 0 && fclose(file) == 0;
 		printf("%s %s\n", path, good ? "written" : "cannot be written");
@@ -189,15 +189,15 @@ static bool judge_trace(const struct story *story, const char *directory, bool b
 	good = same_trace(story->name, expected, trace);
 	free(expected);
 	if (!good)
-		printf("if the new trace is right: sim --story %s --bless\n", story->name);
+		printf("if the new trace is right: WEFT_BLESS=1 sim --story %s\n", story->name);
 	return good;
 }
 
-/* directory NULL: there is no trace to compare. */
-static bool run_story(const struct story *story, const char *directory, bool bless,
+/* `traced`: the whole trace is pinned, and so is the seed. */
+static bool run_story(const struct story *story, const char *directory, bool traced,
 		      const struct world_options *given)
 {
-	struct world_options options = { .seed = directory ? 1 : given->seed,
+	struct world_options options = { .seed = traced ? 1 : given->seed,
 					 .nodes = story->nodes,
 					 .story = true,
 					 .log_choices = given->log_choices,
@@ -206,7 +206,11 @@ static bool run_story(const struct story *story, const char *directory, bool ble
 	bool good;
 
 	story->tell(world);
-	good = !world->failed && (!directory || judge_trace(story, directory, bless, world->story));
+	/* Another seed may log other errors. */
+	if (world->errors_are_pinned && options.seed == 1 && !world->failed &&
+	    !judge_trace(story, directory, world->errors))
+		world_violation(world, "story", "the nodes have logged other errors");
+	good = !world->failed && (!traced || judge_trace(story, directory, world->story));
 	if (world->failed) {
 		world_print_ring(world);
 		fprintf(stderr, "%s\n", world->violation);
@@ -223,8 +227,7 @@ static bool is_meant(const struct story *story, const char *name)
 	       (strcmp(name, "small") == 0 && story->nodes <= SMALL);
 }
 
-bool stories_run(const char *name, const char *directory, bool bless,
-		 const struct world_options *given)
+bool stories_run(const char *name, const char *directory, const struct world_options *given)
 {
 	bool found = false, good = true;
 
@@ -233,9 +236,7 @@ bool stories_run(const char *name, const char *directory, bool bless,
 			if (!is_meant(story, name))
 				continue;
 			found = true;
-			good = run_story(story, tables[i] == stories ? directory : NULL, bless,
-					 given) &&
-			       good;
+			good = run_story(story, directory, tables[i] == stories, given) && good;
 		}
 	if (!found)
 		printf("no story is called '%s' (see --list-stories)\n", name);

@@ -8,8 +8,7 @@
 
 void stories_list(void);
 /* Tell one story, the small ones, the large ones, or all but the large. True if each went as it
- * should: its trace is that of stories/NAME.trace (or was written there: bless).
+ * should: its trace is that of directory/NAME.trace, which WEFT_BLESS=1 rewrites.
  * Prints any difference. Of `given` only the logging counts, and the
  * seed for stories without a trace. */
-bool stories_run(const char *name, const char *directory, bool bless,
-		 const struct world_options *given);
+bool stories_run(const char *name, const char *directory, const struct world_options *given);

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Each scripted world must take the decisions that stories/NAME.trace lists, or find what it
-expects. `sim --list-stories` names them."""
+"""Each scripted world must take the decisions that screens/sim/NAME.trace lists, or find what
+it expects. `sim --list-stories` names them."""
 
 import subprocess
 
 import pytest
 
 from wefttest import build_directory
-from wefttest.screens import is_blessing
 
 THOUSAND_NODES = """\
 nodes 1000
@@ -35,7 +34,7 @@ def test_the_invariants_can_fail(sim):
     pytest.param("large", marks=pytest.mark.slow),
 ])
 def test_stories(sim, size):
-    sim("--story", size, *["--bless"] * is_blessing())
+    sim("--story", size)
 
 
 @pytest.mark.slow

@@ -18,7 +18,7 @@
 #define NAME_LETTERS TEXT_ALNUM "-_."
 
 /* Continues a help text in the second column of --help. */
-#define NEXT_LINE    "\n                           "
+#define NEXT_LINE    "\n                            "
 
 #define METRICS_PORT "6786"
 #define AUTO_RANGE   "10.32.0.0/12"
@@ -471,7 +471,7 @@ const struct flags options_flags = {
 	.help_command = "weftd --help",
 	.all = all_flags,
 	.n = ARRAY_SIZE(all_flags),
-	.usage_width = 24,
+	.usage_width = 25,
 };
 
 /* ---- the checks of several flags together */

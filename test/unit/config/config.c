@@ -8,7 +8,7 @@
 #include "lib/check.h"
 #include "lib/defaults.h"
 
-enum { ARGUMENTS_MAX = 20, HELP_COLUMN = 27 };
+enum { ARGUMENTS_MAX = 20, HELP_COLUMN = 28 };
 
 /* Split at blanks; "" is nothing. The arrays point into `room`. */
 static void split(const char *text, char *room, char **ret)

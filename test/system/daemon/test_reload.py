@@ -23,7 +23,7 @@ REFUSED = (  # more lines, and words of the refusal
     ("WEFT_PEER=a b", "WEFT_PEER: expected an address"),
     ("WEFT_PEER='a", f"{CONF}: line 5 has a quote that is not closed"),
     ("WEFT_SECRET_FILE=/etc/weft/none", "/etc/weft/none"),
-    ("WEFT_SECRET_FILE=/etc/weft/other\nWEFT_PORT=5", "only a restart changes WEFT_PORT"),
+    ("WEFT_SECRET_FILE=/etc/weft/other\nWEFT_BLOCKS=5", "only a restart changes WEFT_BLOCKS"),
 )
 
 

@@ -195,7 +195,8 @@ def check_reset(nodes, pods):
 
 def test_encrypt():
     encrypted.must_have_wg()
-    with DualCluster(2, (*FLAGS, "--native-routing=auto", "--no-masquerade-to=::/0,0.0.0.0/0")) as cluster:
+    flags = (*FLAGS, "--native-routing=auto", "--no-masquerade-to=0.0.0.0/0,::/0")
+    with DualCluster(2, flags) as cluster:
         nodes = cluster.nodes
         pods = cluster.attach_pods(1)
         wait_device(*pods, "eth0", WAIT_S)

@@ -1,24 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Our judge (judge.c) and the engine of kube-network-policies agree about every flow of 500 random
-worlds. The argument is the first world's seed."""
+worlds."""
 
 import json
 import os
 import random
 import subprocess
-import sys
 
 import pytest
 
-from wefttest import SOURCE
+from wefttest import build_directory, random_seed
 from wefttest.kube import cache
 
 pytestmark = pytest.mark.slow
 
-
-JUDGE = os.path.join(os.environ.get("WEFT_BUILD", os.path.join(SOURCE, "build")),
-                     "test", "judge", "judge")
-WORLDS, FLOWS, SKIP = 500, 100, 77
+WORLDS, FLOWS = 500, 100
 NAME = "kubernetes.io/metadata.name"
 SPACES, KEYS, VALUES = ("a", "b", "c"), ("app", "tier"), ("x", "y", "")
 PROTOCOLS, PORTS, PORT_NAMES = ("TCP", "TCP", "UDP", "SCTP"), (80, 81, 82, 443), ("web", "dns")
@@ -109,24 +105,15 @@ def verdicts(program, text):
                           check=True).stdout.split()
 
 
-def main():
-    if not os.path.isdir(cache.judge()):
-        print(f"the engine of kube-network-policies is not built: run {cache.COMMAND} --suites")
-        return SKIP
-    first = int(sys.argv[1]) if len(sys.argv) > 1 else 1
-    worlds = [json.dumps(Dice(seed).world()) for seed in range(first, first + WORLDS)]
-    theirs = verdicts(os.path.join(cache.judge(), "judge"), "\n".join(worlds))
-    ours = [verdict for world in worlds for verdict in verdicts(JUDGE, world)]
-    for i, (our, their) in enumerate(zip(ours, theirs, strict=True)):
-        if our != their:
-            world = worlds[i // FLOWS]
-            print(f"{world}\nseed {first + i // FLOWS}, {json.loads(world)['flows'][i % FLOWS]}: "
-                  f"we say {our}, kube-network-policies says {their}")
-            return 1
-    denied = ours.count("deny")
-    print(f"seeds {first} to {first + WORLDS - 1}: both deny {denied} of {len(ours)} flows")
-    return 0 if len(ours) == WORLDS * FLOWS and 0.2 < denied / len(ours) < 0.8 else 1
-
-
-def test_judge():
-    assert not main()
+def test_both_engines_agree():
+    foreign = cache.suite(cache.judge(), "judge")
+    judge = os.path.join(build_directory(), "test", "judge", "judge")
+    first = random_seed()
+    worlds = [Dice(seed).world() for seed in range(first, first + WORLDS)]
+    theirs = verdicts(foreign, "\n".join(map(json.dumps, worlds)))
+    ours = [verdict for world in worlds for verdict in verdicts(judge, json.dumps(world))]
+    assert len(ours) == len(theirs) == WORLDS * FLOWS
+    for i, (our, their) in enumerate(zip(ours, theirs)):
+        world = worlds[i // FLOWS]
+        assert our == their, f"{world['flows'][i % FLOWS]} in {json.dumps(world)}"
+    assert 0.2 < ours.count("deny") / len(ours) < 0.8, "the worlds are too one-sided"

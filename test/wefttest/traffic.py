@@ -150,11 +150,36 @@ class Stream:
         self.result = json.loads(line)
         return self.result
 
+    def assert_no_loss(self):
+        """Ends the stream."""
+        result = self.end()
+        assert result["lost"] == 0, f"{self.name}: {result}"
+
     def close(self):
         for process in (self.sender, self.server):
             stop(process)
         if not self.sender.stdin.closed:
             self.sender.stdin.close()
+
+
+class Beats(contextlib.AbstractContextManager):
+    """One end of a connection that sends at its own pace, or not at all, so that each direction can
+    be judged alone. The arguments are those of programs/beats.py."""
+
+    def __init__(self, place, *arguments):
+        self.name = f"{place.name} ({' '.join(map(str, arguments))})"
+        self.process = place.popen(*python("beats"), *arguments, stdin=subprocess.PIPE,
+                                   stdout=subprocess.PIPE)
+        wait_line(self.process, 30, self.name)
+
+    def __exit__(self, *_):
+        stop(self.process)
+        self.process.stdin.close()
+
+    def state(self):
+        self.process.stdin.write(b"\n")
+        self.process.stdin.flush()
+        return json.loads(wait_line(self.process, 30, self.name))
 
 
 def ask(place, address, port, length=0, *source):

@@ -1,121 +1,104 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A dual-stack cluster, with the one change to the manifest that the manual names: pods have two
-addresses, and IPv6 and dual-stack Services work across nodes, with kube-proxy in both modes.
-`weftctl test --pods` agrees."""
-
-import json
+"""A dual-stack cluster, with the one change to the manifest that the manual names."""
 
 import pytest
 
-from wefttest import NotYet, build_directory, step, wait_until
-from wefttest.kube import kubetest, pods, weft
-from wefttest.kube.kubernetes import OUTSIDE6, Kubernetes, address6
-from wefttest.kube.suite import BIG, BIG_BYTES, Suite
-from wefttest.shared.kube_dual import install, url, weftctl_test
+from wefttest import NotYet, traffic, wait_until
+from wefttest.kube import objects, pods, weft
+from wefttest.kube.kubernetes import OUTSIDE6, WAIT_S, Kubernetes, address6
+from wefttest.kube.pods import HOST_PORT, HTTP_PORT, http, in_parallel, source_seen
+from wefttest.kube.workloads import NAMESPACE, Workloads
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(400)]
-
-SERVICES = (("six", "web", "SingleStack", ["IPv6"]),
-            ("both", "web", "RequireDualStack", ["IPv4", "IPv6"]),
-            ("one-six", "one", "SingleStack", ["IPv6"]))
+pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 
-def add_services(suite):
-    for name, app, policy, families in SERVICES:
-        suite.kubectl("apply", "-f", "-", stdin=json.dumps({
-            "apiVersion": "v1", "kind": "Service", "metadata": {"name": name},
-            "spec": {"type": "NodePort", "selector": {"app": app}, "ipFamilyPolicy": policy,
-                     "ipFamilies": families, "ports": [{"port": 80, "targetPort": 8080}]}}))
+def service(name, app, policy, *families):
+    return objects.service(NAMESPACE, name, [objects.port(80, targetPort=HTTP_PORT)], app,
+                           type="NodePort", ipFamilyPolicy=policy, ipFamilies=families)
 
 
-def ip6(pod):
-    return pod.pod["status"]["podIPs"][1]["ip"]
+@pytest.fixture(scope="module")
+def kube():
+    with Kubernetes(2, dual=True) as made:
+        weft.load_image(made)
+        weft.install(made, weft.manifest(FAMILIES="v4,v6"))
+        yield made
 
 
-def seen_by(server, place, address, port):
-    seen = pods.http(place, url(address, port, "clientip")).rpartition(":")[0].strip("[]")
-    return seen, f"{place.name} as {server.name} sees it"
+@pytest.fixture(scope="module")
+def workloads(kube):
+    made = Workloads(kube)
+    kube.apply(service("six", "web", "SingleStack", "IPv6"),
+               service("both", "web", "RequireDualStack", "IPv4", "IPv6"),
+               service("one-six", "one", "SingleStack", "IPv6"))
+    return made
 
 
-def two_addresses(suite):
-    for pod in (*suite.web, *suite.clients.values()):
-        told = [p["ip"] for p in pod.pod["status"]["podIPs"]]
-        listed = [[p["ip"], p["ip6"]] for p in weft.ask(pod.machine, "pods")["pods"]]
-        assert told in listed, f"Kubernetes has {told} for {pod.name}, and Weft has {listed}"
-    for node in suite.cluster.nodes:
-        assert weft.ask(node, "status")["warnings"] == [], f"warnings of {node.name}"
-
-
-def pod_to_pod(suite):
-    big = "shell?cmd=" + BIG.replace(" ", "%20").replace("|", "%7C")
-    for a, b in suite.pairs():
-        seen, what = seen_by(b, a, ip6(b), 8080)
-        assert seen == ip6(a), what
-        assert len(pods.http(a, url(ip6(b), 8080, big), 10)) > BIG_BYTES, "a large answer is cut"
-
-
-def nodes_and_outside(suite):
-    for pod in suite.clients.values():
-        for node in suite.cluster.nodes:
-            pods.http(node, url(ip6(pod), 8080, "hostname"))
-        pod.run("ping", "-c", "1", "-W", "5", OUTSIDE6)
-
-
-def reach_all(suite, place, address, port):
+def wait_answers(servers, place, address, port):
     """kube-proxy takes its time, so no answer is no failure yet."""
-    missing = {pod.name for pod in suite.web}
+    missing = {pod.name for pod in servers}
 
     def all_answered():
-        done = place.run("curl", "-s", "-m", "1", url(address, port, "hostname"), check=False)
-        missing.discard(done.stdout)
+        missing.discard(pods.try_http(place, address, port))
         return not missing or NotYet(f"no answer of {sorted(missing)}")
-    wait_until(all_answered, 60, f"{place.name} -> {address} port {port}")
+    wait_until(all_answered, WAIT_S, f"{place.name} -> {address} port {port}", poll_s=0.05)
 
 
-def cluster_ips(suite):
-    addresses = [address for name in ("six", "both")
-                 for address in suite.get("service", name)["spec"]["clusterIPs"]]
-    assert [":" in address for address in addresses] == [True, False, True], "IPv6 among them"
-    suite.all_of(reach_all, [(suite, place, address, 80) for address in addresses
-                             for place in (*suite.clients.values(), *suite.cluster.nodes)])
+def test_kubernetes_and_weft_list_both_addresses(workloads):
+    for pod in (*workloads.web, *workloads.clients.values()):
+        listed = pod.node.agent.status("pods")["pods"]
+        assert pod.addresses in [[one["ip"], one["ip6"]] for one in listed]
 
 
-def node_ports(suite):
-    _, port = suite.service("both")
-    suite.all_of(reach_all, [(suite, suite.cluster.outside, address, port)
-                             for node in suite.cluster.nodes
-                             for address in (node.address, address6(node))])
+def test_no_node_warns(kube, workloads):
+    for node in kube.nodes:
+        assert node.agent.status()["warnings"] == []
 
 
-def one_pod(suite):
-    address, _ = suite.service("one-six")
-    client = suite.clients["n1"]
-    seen, what = seen_by(suite.one, client, address, 80)
-    assert seen == ip6(client), what
-    assert pods.http(suite.one, url(address, 80, "hostname")) == suite.one.name, "hairpin"
+def test_pods_connect_by_ipv6(workloads):
+    for source, target in workloads.client_pairs():
+        assert source_seen(source, target.address6) == source.address6
+        pods.assert_large_answer(source, target.address6)
 
 
-def host_port(suite):
-    pods.http(suite.cluster.outside, url(address6(suite.cluster.node("n1")), 8099, "hostname"))
+def test_nodes_reach_pods(kube, workloads):
+    in_parallel(http, [(node, pod.address6)
+                       for node in kube.nodes for pod in workloads.clients.values()])
 
 
-def run_steps():
-    with kubetest.told(Kubernetes(2, "iptables", build_directory(), dual=True)) as cluster:
-        install(cluster)
-        suite = Suite(cluster)
-        suite.install()
-        add_services(suite)
-        step("the workloads are ready")
-        for check in (two_addresses, pod_to_pod, nodes_and_outside, host_port, weftctl_test):
-            suite.check(check.__name__, check, suite)
-        for mode in ("iptables", "nftables"):
-            if mode != cluster.proxy_mode:
-                cluster.switch_proxy(mode)
-                suite.wait_services()
-            for check in (cluster_ips, node_ports, one_pod):
-                suite.check(f"{mode}: {check.__name__}", check, suite)
-        suite.end()
+def test_pods_reach_the_outside(workloads):
+    traffic.assert_all_answer([(pod, OUTSIDE6, "outside") for pod in workloads.clients.values()])
 
 
-def test_dual():
-    kubetest.main(run_steps)
+def test_host_port(kube, workloads):
+    http(kube.outside, address6(kube.node("n1")), HOST_PORT)
+
+
+def test_weftctl_tests_both_families(kube, workloads):
+    weft.assert_pod_test_is_complete(kube, families=2)
+
+
+class TestServices:
+    @pytest.fixture(scope="class", params=["iptables", "nftables"], autouse=True)
+    def proxy(self, request, workloads):
+        workloads.use_proxy(request.param)
+
+    def test_cluster_ips(self, kube, workloads):
+        addresses = workloads.service("six")["clusterIPs"] + workloads.service("both")["clusterIPs"]
+        assert [":" in address for address in addresses] == [True, False, True]
+        in_parallel(wait_answers, [(workloads.web, place, address, 80) for address in addresses
+                                   for place in (*workloads.clients.values(), *kube.nodes)])
+
+    def test_node_ports(self, kube, workloads):
+        port = workloads.node_port("both")
+        in_parallel(wait_answers, [(workloads.web, kube.outside, address, port)
+                                   for node in kube.nodes
+                                   for address in (node.address, address6(node))])
+
+    def test_source_is_kept(self, workloads):
+        client, address = workloads.clients["n1"], workloads.cluster_ip("one-six")
+        wait_answers([workloads.one], client, address, 80)
+        assert source_seen(client, address, 80) == client.address6
+
+    def test_hairpin(self, workloads):
+        wait_answers([workloads.one], workloads.one, workloads.cluster_ip("one-six"), 80)

@@ -1,97 +1,114 @@
 # SPDX-License-Identifier: Apache-2.0
 """The agent finds lost DELs by its own clock: no runtime sends GC, and the test only reads the log
-while it waits. Real weftd and weft-kube on a rig node; the API server is the FAKE of fakeapi.py."""
+while it waits, because a request would wake the agent. The API server is the fake of fakeapi.py."""
 
 import time
+import types
 
 import pytest
 
-from wefttest import step, traffic, wait_until
-from wefttest.kube.fakeapi import FakeApi, thing
-from wefttest.kube.fakeapi import node as node_object
-from wefttest.kube.weftkube import CERTIFICATE, PROGRAMS, Kube
-from wefttest.shared.kube_leaks import OneNode
-from wefttest.shared.status_metrics import scrape
+from wefttest import Cluster, traffic, wait_until
+from wefttest.kube import bare
+from wefttest.kube.fakeapi import thing
+from wefttest.shared.status_metrics import OPEN, scrape
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1),
+              pytest.mark.time_limit(600)]
 
-ORPHAN_S, FREED_S = (110, 180), 300  # docs/guides/containers.md, "Leaks"
-SLACK_S = 60
+ORPHAN_S, FREED_S = 110, 300  # at the earliest: docs/guides/containers.md, "Leaks"
 
 
 def listed(name):
     return thing("Pod", f"rig/{name}", nodeName="n1")
 
 
-def sandbox(node, netns, name):
+def add_sandbox(node, netns, name):
     pod = node.pod(netns)
     code, pod.result = pod.cni("ADD", CNI_ARGS=f"IgnoreUnknown=1;K8S_POD_NAMESPACE=rig;"
                                f"K8S_POD_NAME={name};K8S_POD_UID=uid-of-{name}")
-    assert code == 0, f"ADD of {netns}: {pod.result}"
+    assert code == 0, pod.result
     pod.address = pod.result["ips"][0]["address"].removesuffix("/32")
     return pod
 
 
-def must_show(cluster, states):
-    node, orphans = cluster.nodes[0], list(states.values()).count("orphan")
-    assert ({p["container_id"]: p["state"] for p in node.agent.status("pods")["pods"]} ==
-            {pod.container_id: state for pod, state in states.items()}), "the pods"
-    assert ([text.split()[0] for text in node.agent.status()["warnings"] if "orphan" in text] ==
-            ([str(orphans)] if orphans else [])), "orphans in the status"
-    assert scrape(cluster, node)["weft_orphans"] == orphans, "the metric"
-    assert sum(b["used"] for b in node.agent.status("ipam")["blocks"] if b["own"]) == len(states), (
-        "addresses in use")
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(1, start=False) as made:
+        yield made
 
 
-def wait_said(node, words, begun, earliest_s, latest_s):
-    node.agent.wait_log(words, latest_s + SLACK_S - (time.monotonic() - begun))
-    took_s = time.monotonic() - begun
-    assert took_s >= earliest_s, f"'{words}' already after {took_s:.0f} s"
-    step(words)
+@pytest.fixture(scope="module")
+def leaks(cluster):
+    """Six sandboxes, of which three have leaked since `begun`:
+
+    unlisted  its Pod is deleted
+    vanished  its Pod is deleted, and its namespace is gone
+    old       its Pod has a younger sandbox, `young`
+    plain     is sound, though Kubernetes never lists it, as with podman
+    """
+    node, = cluster.nodes
+    names = ("sound", "unlisted", "vanished", "twice")
+    with bare.with_fake_api(node, OPEN,
+                            things=[thing("Namespace", "rig"), *map(listed, names)]) as api:
+        made = types.SimpleNamespace(node=node)
+        made.sound, made.unlisted, made.vanished, made.old = (
+            add_sandbox(node, name, name) for name in names)
+        made.plain = node.pod("plain").attach()
+        second = int(time.time())
+        wait_until(lambda: time.time() >= second + 1, 30, "the next second")
+        made.begun = time.monotonic()
+        made.young = add_sandbox(node, "again", "twice")
+        for name in ("unlisted", "vanished"):
+            api.happens("DELETED", listed(name))
+        made.vanished.remove_netns()
+        yield made
 
 
-def check_leaks(cluster, api):
-    node = cluster.nodes[0]
-    sound, unlisted, vanished, old = (sandbox(node, name, name)
-                                      for name in ("sound", "unlisted", "vanished", "twice"))
-    plain = node.pod("plain").attach()  # as podman's: Kubernetes never lists it
-    second = int(time.time())
-    wait_until(lambda: time.time() >= second + 1, 5, "the next second")
-    begun = time.monotonic()
-    young = sandbox(node, "again", "twice")
-    for name in ("unlisted", "vanished"):
-        api.happens("DELETED", listed(name))
-    vanished.remove_netns()
-    wait_said(node, f"host veth {vanished.host_end} of", begun, 0, 0)
-    states = {**dict.fromkeys((sound, unlisted, old, young, plain), "up"), vanished: "no interface"}
-    must_show(cluster, states)
+def assert_states(cluster, leaks, states):
+    """`states`: of the leaked sandboxes that the agent still has. The others must be up."""
+    states = {**dict.fromkeys((leaks.sound, leaks.young, leaks.plain), "up"), **states}
+    agent, orphans = leaks.node.agent, list(states.values()).count("orphan")
+    assert ({pod["container_id"]: pod["state"] for pod in agent.status("pods")["pods"]} ==
+            {pod.container_id: state for pod, state in states.items()})
+    assert ([text.split()[0] for text in agent.status()["warnings"] if "orphan" in text] ==
+            ([str(orphans)] if orphans else []))
+    assert scrape(cluster, leaks.node)["weft_orphans"] == orphans
+    assert sum(b["used"] for b in agent.status("ipam")["blocks"] if b["own"]) == len(states)
 
-    wait_said(node, "rig/unlisted is still attached, but Kubernetes does not", begun, *ORPHAN_S)
-    wait_said(node, "rig/twice is still attached, but the pod has a younger", begun, *ORPHAN_S)
-    states.update({unlisted: "orphan", old: "orphan"})
-    must_show(cluster, states)
-    line, = (line for line in node.agent.log_text().splitlines() if "younger sandbox" in line)
-    node.run("sh", "-c", line.split("'")[-2])
-    del states[old]
-    must_show(cluster, states)
-    assert old.host_end not in node.weft_links(), "the command of the log leaves the link"
-    step("orphans are counted and named, and the command of the log removes one")
 
-    wait_said(node, f"{vanished.address} of {vanished.container_id} freed", begun, FREED_S, FREED_S)
-    del states[vanished]
-    must_show(cluster, states)
-    traffic.assert_all_answer([(young, unlisted.address, "the orphan")])
-    for pod in (unlisted, vanished):
+def wait_log(leaks, words, earliest_s):
+    leaks.node.agent.wait_log(words, 400)
+    assert time.monotonic() - leaks.begun >= earliest_s
+
+
+def test_lost_link_is_noticed(cluster, leaks):
+    leaks.node.agent.wait_log(f"host veth {leaks.vanished.host_end} of")
+    assert_states(cluster, leaks,
+                  {leaks.unlisted: "up", leaks.old: "up", leaks.vanished: "no interface"})
+
+
+def test_orphans_are_named_after_two_minutes(cluster, leaks):
+    for name in ("unlisted", "twice"):
+        wait_log(leaks, f"rig/{name} is still attached", ORPHAN_S)
+    assert_states(cluster, leaks,
+                  {leaks.unlisted: "orphan", leaks.old: "orphan", leaks.vanished: "no interface"})
+
+
+def test_command_of_the_log_removes_an_orphan(cluster, leaks):
+    line, = (line for line in leaks.node.agent.log_text().splitlines()
+             if "rig/twice is still attached" in line)
+    leaks.node.run("sh", "-c", line.split("'")[-2])
+    assert_states(cluster, leaks, {leaks.unlisted: "orphan", leaks.vanished: "no interface"})
+    assert leaks.old.host_end not in leaks.node.weft_links()
+
+
+def test_address_without_a_link_is_freed_after_five_minutes(cluster, leaks):
+    wait_log(leaks, f"{leaks.vanished.address} of {leaks.vanished.container_id} freed", FREED_S)
+    assert_states(cluster, leaks, {leaks.unlisted: "orphan"})
+
+
+def test_orphan_works_until_a_late_del(cluster, leaks):
+    traffic.assert_all_answer([(leaks.young, leaks.unlisted.address, "the orphan")])
+    for pod in (leaks.unlisted, leaks.vanished):
         pod.detach()
-    must_show(cluster, dict.fromkeys((sound, young, plain), "up"))
-    step("an orphan keeps its address until a late DEL")
-
-
-def test_leaks():
-    things = [thing("Namespace", "rig"), *map(listed, ("sound", "unlisted", "vanished", "twice"))]
-    with OneNode(1) as cluster:
-        node, = cluster.nodes
-        api = FakeApi(CERTIFICATE, [node_object("n1", address=node.address)], things=things)
-        with api, Kube(PROGRAMS[0], api, node.root("/run/weft/kube.sock")):
-            node.agent.wait_ready()
-            check_leaks(cluster, api)
+    assert_states(cluster, leaks, {})

@@ -1,38 +1,196 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Checks all that Kubernetes wants of a network with Weft on a real cluster, kube-proxy in both of
-its modes. In the second it is also told of a pod range that is not Weft's, as on a cluster that
-was made for another network."""
+"""All that Kubernetes wants of a network. The variant `static` has no agent: a test that fails
+there too shows a fault of the cluster, and not of Weft."""
+
+import itertools
+import time
 
 import pytest
 
-from wefttest import step
-from wefttest.kube import components, kubetest
-from wefttest.kube.suite import CHECKS, Suite
+from wefttest import traffic, wait_until
+from wefttest.kube import admission, components, kubectl, networks, pods, weft
+from wefttest.kube.kubernetes import OUTSIDE, Kubernetes
+from wefttest.kube.pods import HOST_PORT, http, in_parallel, source_seen, try_http
+from wefttest.kube.workloads import NAMESPACE, Workloads
 
-pytestmark = [pytest.mark.root, pytest.mark.slow]
-
-
-def run_steps(with_ebpf=False):
-    with kubetest.weft_cluster(with_ebpf=with_ebpf) as cluster:
-        suite = Suite(cluster)
-        suite.install()
-        step("CoreDNS and the workloads are ready")
-        for what, check, _ in CHECKS:
-            suite.check(what, check, suite)
-        cluster.switch_proxy("nftables", components.POD_RANGE)
-        suite.wait_services()
-        step("kube-proxy in nftables mode")
-        for what, check, proxied in CHECKS:
-            if proxied:
-                suite.check(f"nftables: {what}", check, suite)
-        suite.end()
+pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 
-def test_network():
-    kubetest.main(run_steps)
+@pytest.fixture(scope="module", params=["weft", "ebpf", "static"])
+def network(request):
+    return request.param
 
 
-@pytest.mark.slow
-@pytest.mark.time_limit(400)
-def test_network_ebpf():
-    kubetest.main(lambda: run_steps(with_ebpf=True))
+@pytest.fixture(scope="module")
+def kube(network):
+    if network == "static":
+        with Kubernetes(3) as made:
+            networks.install_static(made)
+            yield made
+    else:
+        with weft.installed(3, fast_path="ebpf" if network == "ebpf" else None,
+                            control_plane_joins=True) as made:
+            yield made
+
+
+@pytest.fixture(scope="module")
+def workloads(kube):
+    return Workloads(kube)
+
+
+@pytest.fixture
+def clients(workloads):
+    return list(workloads.clients.values())
+
+
+def ask_api_server(kube, workloads, path):
+    """From a pod's network, by the API server's Service, with the pod's own token."""
+    token = workloads.exec(workloads.one, "cat", admission.TOKEN)
+    return workloads.one.json("curl", "-sS", "-m", "30", "--cacert", "/mnt/pki/ca.crt", "-H",
+                              f"Authorization: Bearer {token}",
+                              f"https://{kube.api_service}/{path}")
+
+
+def test_all_nodes_are_ready_and_have_pods(kube, workloads):
+    assert {kube.conditions(node)["Ready"]["status"] for node in kube.nodes} == {"True"}
+    assert {pod.node for pod in workloads.web} == set(kube.nodes)
+
+
+def test_pods_connect_and_keep_their_addresses(workloads):
+    workloads.assert_clients_connect()
+
+
+def test_pods_ping_each_other(workloads):
+    traffic.assert_all_answer([(a, b.address, b.name) for a, b in workloads.client_pairs()])
+
+
+def test_large_answers_arrive(workloads):
+    in_parallel(pods.assert_large_answer, [(a, b.address) for a, b in workloads.client_pairs()])
+
+
+def test_nodes_reach_pods(kube, clients):
+    in_parallel(http, [(node, pod.address) for node in kube.nodes for pod in clients])
+
+
+def test_pods_reach_nodes(kube, clients):
+    traffic.assert_all_answer([(pod, node.address, node.name)
+                               for pod in clients for node in kube.nodes])
+
+
+def test_rbac_refuses_a_pod(kube, workloads):
+    assert ask_api_server(kube, workloads, "api/v1/nodes")["code"] == 403
+
+
+def test_node_authorizer_refuses_a_kubelet(kube):
+    assert "Forbidden" in kube.kubectl("get", "secrets", "-A", check=False, user="n1").stderr
+
+
+def test_api_server_dials_pods(kube, clients):
+    """As it does for webhooks. Its host is no Node."""
+    for pod in clients:
+        assert pods.client_of(kube.kubectl(
+            "get", "--raw", f"/api/v1/namespaces/{NAMESPACE}/pods/{pod.name}:8080/proxy/clientip"))
+
+
+def test_kubectl_logs(workloads, clients):
+    for pod in clients:
+        assert workloads.kubectl("logs", pod.name, "--tail=1").strip()
+
+
+def test_kubectl_exec(workloads, clients):
+    for pod in clients:
+        assert workloads.exec(pod, "sh", "-c", "echo $((6*7))").strip() == "42"
+
+
+def test_kubectl_port_forward(kube, workloads):
+    forward = kubectl.popen(kube, "-n", NAMESPACE, "port-forward", workloads.one.name, "18080:8080")
+    try:
+        traffic.wait_line(forward, 60, "kubectl port-forward")
+        assert http(kube.control, "127.0.0.1", 18080) == workloads.one.name
+    finally:
+        traffic.stop(forward)
+
+
+def test_rolling_update(kube, workloads):
+    workloads.kubectl("set", "env", "ds/client", f"ROLLED={time.monotonic()}")
+    kube.wait_rolled_out(NAMESPACE, "ds/client")
+    workloads.find_pods()
+    workloads.assert_clients_connect()
+
+
+class TestServices:
+    @pytest.fixture(scope="class", params=["iptables", "nftables"], autouse=True)
+    def proxy(self, request, workloads):
+        """In nftables mode, kube-proxy also has a pod range that is not Weft's, as on a cluster
+        that was made for another network."""
+        workloads.use_proxy(request.param,
+                            components.POD_RANGE if request.param == "nftables" else "")
+
+    def test_cluster_ip_leads_to_every_pod(self, workloads, clients):
+        def reach_all(client):
+            missing = {pod.name for pod in workloads.web}
+
+            def none_is_missing():
+                missing.discard(http(client, address, 80))
+                return not missing
+            wait_until(none_is_missing, 120, f"{client.name} reaches all of web", poll_s=0.01)
+        address = workloads.cluster_ip("web")
+        in_parallel(reach_all, zip(clients))
+
+    def test_cluster_ip_from_nodes(self, kube, workloads):
+        address = workloads.cluster_ip("web")
+        in_parallel(http, [(node, address, 80) for node in kube.nodes] * 5)
+
+    def test_node_port_from_outside(self, kube, workloads):
+        port = workloads.node_port("web")
+        in_parallel(http, [(kube.outside, node.address, port) for node in kube.nodes] * 4)
+
+    def test_local_node_port_from_outside(self, kube, workloads):
+        """With externalTrafficPolicy Local only the pod's node answers, and the source is kept."""
+        port, home = workloads.node_port("one"), workloads.one.node
+        assert source_seen(kube.outside, home.address, port) == OUTSIDE
+        others = [(kube.outside, node.address, port) for node in kube.nodes if node is not home]
+        assert not any(in_parallel(try_http, others))
+
+    def test_local_node_port_from_nodes(self, kube, workloads):
+        port, home = workloads.node_port("one"), workloads.one.node
+        for node in set(kube.nodes) - {home}:
+            assert source_seen(node, home.address, port) == node.address
+
+    def test_hairpin(self, workloads):
+        request = (workloads.one, workloads.cluster_ip("one"), 80)
+        assert set(itertools.starmap(http, [request] * 5)) == {workloads.one.name}
+
+    def test_session_affinity(self, workloads):
+        request = (workloads.clients["n1"], workloads.cluster_ip("sticky"), 80)
+        assert len(set(itertools.starmap(http, [request] * 10))) == 1
+
+    def test_udp(self, workloads, clients):
+        dial = f"dial?request=hostname&protocol=udp&host={workloads.cluster_ip('web')}&port=90"
+        for client in clients:
+            assert '"web-' in http(client, "127.0.0.1", path=f"{dial}&tries=1")
+
+    def test_host_port(self, kube, workloads):
+        pod, = workloads.pods_of("hostport")
+        assert http(kube.outside, pod.node.address, HOST_PORT) == pod.name
+
+    def test_dns(self, kube, workloads, clients):
+        for client in clients:
+            assert kube.api_service in workloads.exec(
+                client, "nslookup", f"kubernetes.default.svc.{components.DOMAIN}")
+
+    def test_dns_search_list(self, workloads, clients):
+        for client in clients:
+            assert workloads.exec(client, "wget", "-qO-", "http://web/hostname").startswith("web-")
+
+    def test_ingress(self, kube, workloads):
+        """From outside to a NodePort, whose pod asks a Service by name for the answer."""
+        assert '"web-' in http(kube.outside, workloads.one.node.address, workloads.node_port("one"),
+                               "dial?request=hostname&protocol=http&host=web&port=80&tries=1")
+
+    def test_pod_reaches_the_api_server(self, kube, workloads):
+        assert "gitVersion" in ask_api_server(kube, workloads, "version")
+
+
+def test_ebpf_runs_only_if_chosen(kube, workloads, network):
+    weft.wait_ebpf(kube, network == "ebpf")

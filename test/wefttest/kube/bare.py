@@ -1,50 +1,83 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A real control plane with Weft's manifest and no kubelet. Nodes and pods are only objects, which
-is enough for real tokens, and so for a real weft-kube."""
+"""The real weft-kube without a kubelet: against a real control plane with Weft's manifest, or
+against the fake API server. Nodes and pods are only objects, which is enough for real tokens."""
 
 import contextlib
 import json
 
-from wefttest import build_directory
-from wefttest.kube import kubetest, weft, weftkube
+from wefttest.kube import fakeapi, weft, weftkube
 from wefttest.kube.kubernetes import Kubernetes
 
+SOCKET = "/run/weft/kube.sock"
 
-def create(cluster, kind, name, namespace=weft.NAMESPACE, **more):
-    cluster.kubectl("-n", namespace, "create", "-f", "-", stdin=json.dumps(
+
+def create(kube, kind, name, namespace="weft", **more):
+    kube.kubectl("-n", namespace, "create", "-f", "-", stdin=json.dumps(
         {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **more}))
 
 
-def create_pod(cluster, node, namespace=weft.NAMESPACE):
-    create(cluster, "Pod", node, namespace, spec={
+def create_pod(kube, node, namespace="weft"):
+    """Weft's pod on that Node, with the Node's name."""
+    create(kube, "Pod", node, namespace, spec={
         "nodeName": node, "serviceAccountName": "weft", "tolerations": [{"operator": "Exists"}],
         "containers": [{"name": "it", "image": "none"}]})
 
 
-def token(cluster, node, *more, namespace=weft.NAMESPACE):
-    return cluster.kubectl("-n", namespace, "create", "token", "weft", "--bound-object-kind=Pod",
-                           f"--bound-object-name={node}", *more).strip()
+def token(kube, node, *more, namespace="weft"):
+    return kube.kubectl("-n", namespace, "create", "token", "weft", "--bound-object-kind=Pod",
+                        f"--bound-object-name={node}", *more).strip()
 
 
 @contextlib.contextmanager
-def control_plane(*nodes):
-    with kubetest.told(Kubernetes(0, build=build_directory())) as cluster:
-        cluster.kubectl("apply", "-f", weft.MANIFEST)
-        for node in nodes:
-            create(cluster, "Node", node)
-            create_pod(cluster, node)
-        yield cluster
+def control_plane(*nodes, with_hosts=False):
+    """A Kubernetes with these Nodes. `with_hosts`: each also has a KubeHost, where nothing runs."""
+    with Kubernetes(0) as kube:
+        kube.kubectl("apply", "-f", weft.MANIFEST)
+        for name in nodes:
+            create(kube, "Node", name)
+            create_pod(kube, name)
+            if with_hosts:
+                kube.make_node(name, int(name[1:]))
+        yield kube
 
 
-def weft_kube(cluster, node, socket):
-    return weftkube.Kube(weftkube.PROGRAMS[0], cluster.url, socket, name=node,
-                         enter=("/usr/bin/nsenter", "-t", str(cluster.control.init), "-n"),
-                         token=weftkube.write(weftkube.new_path("token"), token(cluster, node)),
-                         ca=cluster.pki.path("ca.crt"))
+def weft_kube(kube, node, socket):
+    """The program of the Node with this name, which talks to the agent at `socket`."""
+    return weftkube.Kube(weftkube.PROGRAMS[0], kube.url, socket, name=node,
+                         enter=("/usr/bin/nsenter", "-t", str(kube.control.init), "-n"),
+                         token=weftkube.write(weftkube.new_path("token"), token(kube, node)),
+                         ca=kube.pki.path("ca.crt"))
 
 
 @contextlib.contextmanager
-def agent(cluster, node):
-    """A FAKE agent, which calls and asks through a real weft-kube."""
-    with weftkube.Agent(weftkube.new_path("kube")) as fake, weft_kube(cluster, node, fake.path):
+def weft_kube_on(kube, node, **addresses):
+    """For the agent of a KubeHost. Does the kubelet's part too: the Node gets its InternalIP and
+    these other addresses, and the agent a token with which it proves its Node."""
+    listed = [{"type": kind, "address": address}
+              for kind, address in {"InternalIP": node.address, **addresses}.items()]
+    kube.kubectl("patch", "node", node.name, "--subresource=status", "-p",
+                 json.dumps({"status": {"addresses": listed}}))
+    with weft_kube(kube, node.name, node.root(SOCKET)) as program:
+        weftkube.write(program.proof, token(kube, node.name, "--audience=weft"))
+        yield
+
+
+@contextlib.contextmanager
+def agent(kube, node):
+    """A fake agent, which calls and asks through a real weft-kube."""
+    with weftkube.Agent(weftkube.new_path("kube")) as fake, weft_kube(kube, node, fake.path):
         yield fake
+
+
+@contextlib.contextmanager
+def with_fake_api(node, *flags, things=(), config_maps=None):
+    """Makes n1 of a Cluster the only Node of a fake API server, and starts its agent. Yields the
+    server once the agent is ready."""
+    node.agent.start("--kube=on", "--name", node.name, "--node-ip", node.address, *flags)
+    node.agent.wait_listening()
+    api = fakeapi.FakeApi(weftkube.CERTIFICATE, [fakeapi.node(node.name, address=node.address)],
+                          things=things)
+    api.stored.update(config_maps or {})
+    with api, weftkube.Kube(weftkube.PROGRAMS[0], api, node.root(SOCKET)):
+        node.agent.wait_ready()
+        yield api

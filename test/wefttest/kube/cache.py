@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The cache of Kubernetes' programs and images, which Debian does not have. test/tools/build-kube fills
-it once, outside the checkout; this module says where it is, and whether it is complete.
+"""The cache of Kubernetes' programs and images, which Debian does not have. test/tools/build-kube
+fills it once, outside the checkout. This module says where it is, and whether it is complete.
 
   $WEFT_KUBE_CACHE, else $XDG_CACHE_HOME/weft-kube, else ~/.cache/weft-kube
     programs-VERSION-KEY   Kubernetes as one binary and its names, CoreDNS, test servers
@@ -26,6 +26,7 @@ import subprocess
 import sys
 
 from weftbuild import caches
+from wefttest import Skip
 
 
 def version():
@@ -54,7 +55,7 @@ PROGRAM_SOURCES = ("programs.py", "src/*")
 IMAGE_SOURCES = (*PROGRAM_SOURCES, "images.py", "containerd.py")
 PEER_SOURCES = ("peers.py",)
 SUITE_SOURCES = ("programs.py", "judges.py", "src/*/*")
-JUDGE_SOURCES = ("programs.py", "foreign.py", "../policy/foreign/*")
+JUDGE_SOURCES = ("programs.py", "foreign.py", "../../judge/foreign/*")
 # Programs that a cluster needs and a minimal Debian has not; deploy/packages, group kube.
 NEEDED = ("etcd", "containerd", "ctr", "runc", "iptables", "nft", "conntrack", "curl", "openssl")
 
@@ -66,8 +67,9 @@ def root():
 @functools.cache
 def key(patterns):
     """Of the files as they were when it was first asked for."""
-    found = [path for pattern in patterns for path in glob.glob(os.path.join(HERE, pattern))]
-    return caches.key(COREDNS, filter(os.path.isfile, found))
+    found = [glob.glob(os.path.join(HERE, pattern)) for pattern in patterns]
+    assert all(found), f"one of {patterns} has moved"
+    return caches.key(COREDNS, filter(os.path.isfile, sum(found, [])))
 
 
 def programs():
@@ -117,8 +119,9 @@ def missing_peers():
     return ""
 
 
-def missing_suites():
-    if not os.path.isdir(suites()):
-        return (f"the suites for network policy are not built ({suites()} is not there): run "
-                f"{COMMAND} --suites once, it takes 5 minutes")
-    return ""
+def suite(directory, name):
+    """A file in one of the directories that --suites makes. Skips the test if it is not there."""
+    if not os.path.isdir(directory):
+        raise Skip(f"{name} is not built ({directory} is not there): run {COMMAND} --suites once, "
+                   "it takes 5 minutes")
+    return os.path.join(directory, name)

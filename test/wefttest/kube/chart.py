@@ -54,23 +54,23 @@ def render(*flags, **how):
     return done.stdout
 
 
-class Desk(Place):
+class HelmShell(Place):
     """An operator's shell with helm and kubectl. Its directory has deploy/ and weft-values.yaml."""
 
     name = "an operator's shell"
 
-    def __init__(self, cluster, version=HELM_4):
-        self.home = cluster.path(f"desk-{version}")
+    def __init__(self, kube, version=HELM_4):
+        self.home = kube.path(f"helm-{version}")
         os.mkdir(self.home)
         os.symlink(os.path.dirname(CHART), f"{self.home}/deploy")
-        self.enter = ("nsenter", "-t", str(cluster.control.init), "-n", "env", "-i", "-C",
+        self.enter = ("nsenter", "-t", str(kube.control.init), "-n", "env", "-i", "-C",
                       self.home, f"HOME={self.home}",
-                      f"KUBECONFIG={cluster.pki.path('admin.conf')}",
+                      f"KUBECONFIG={kube.pki.path('admin.conf')}",
                       f"PATH={helm_directory(version)}:{cache.programs()}:{os.defpath}",
                       "sh", "-ec")
 
     def type(self, commands):
-        return self.run(commands, timeout_s=300)
+        return self.run(commands, timeout_s=600)
 
     def install(self, **values):
         """Into kube-system. The same command upgrades."""

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster whose nodes run on Debian's kernel. Emulation is slow, so the control plane and the
-test stay on this machine, and one guest of test/vm holds all nodes. Each node has a card of its
+test stay on this machine, and one guest kernel holds all nodes. Each node has a card of its
 own, whose tap device on the underlay's bridge has the node's name. A test reaches the nodes through
 kubectl alone. The guest runs this file as a program."""
 
@@ -13,34 +13,35 @@ import subprocess
 import sys
 import tempfile
 
-from wefttest import SOURCE, Skip, build_directory, step, traffic
+from wefttest import SOURCE, Skip, image, step, traffic
 from wefttest.context import SKIP
-from wefttest.kube import networks, weft
+from wefttest.kube import networks
 from wefttest.kube.kubernetes import Kubernetes
 from wefttest.kube.pki import Pki
 from wefttest.place import Place
 
 NAMES = ("n1", "n2")
+WAIT_S = 600  # for anything that the guest does
 STARTED = "the nodes have Weft's image"
 
 
 @contextlib.contextmanager
-def nodes(cluster, bridge_of=lambda name: "lan"):
+def nodes(kube, bridge_of=lambda name: "lan"):
     """Adds the nodes to a cluster that has none."""
     with tempfile.TemporaryDirectory() as shared:
         for number, name in enumerate(NAMES, 1):
-            cluster.certify_node(name, number)
-            cluster.underlay.ip(f"tuntap add {name} mode tap\n"
+            kube.certify_node(name, number)
+            kube.underlay.ip(f"tuntap add {name} mode tap\n"
                                 f"link set {name} master {bridge_of(name)} up")
-        shutil.copytree(cluster.pki.directory, f"{shared}/pki")
-        weft.build_image(f"{shared}/weft.tar", build_directory())
+        shutil.copytree(kube.pki.directory, f"{shared}/pki")
+        image.build(f"{shared}/weft.tar")
         # The guest's timers run in real time. With half a CPU it starts no pod before they expire,
         # so it needs the cluster's share.
-        guest = cluster.underlay.network_only().popen(
-            *cluster.groups.boot("guest"),
-            "setpriv", "--pdeathsig", "KILL", os.path.join(SOURCE, "test", "vm", "run"),
-            *(f"--tap={name}" for name in NAMES), "python3", "-B",
-            os.path.abspath(__file__), shared, json.dumps(cluster.elsewhere),
+        guest = kube.underlay.network_only().popen(
+            *kube.groups.boot("guest"),
+            "setpriv", "--pdeathsig", "KILL", os.path.join(SOURCE, "test", "tools", "guest"),
+            *(f"--tap={name}" for name in NAMES), "python3", "-B", "-m", __name__,
+            shared, json.dumps(kube.elsewhere),
             env=os.environ, stdout=subprocess.PIPE, text=True)
         try:
             for line in guest.stdout:
@@ -51,7 +52,7 @@ def nodes(cluster, bridge_of=lambda name: "lan"):
                 assert guest.wait() == SKIP, "the guest has ended"
                 raise Skip(line.strip())
             for name in NAMES:
-                cluster.kubectl("wait", "--for=create", "--timeout=600s", f"node/{name}")
+                kube.wait("create", f"node/{name}", seconds=WAIT_S)
             yield
         finally:
             guest.send_signal(signal.SIGINT)  # It then ends QEMU and waits for it.
@@ -70,16 +71,16 @@ class Nodes(Kubernetes):
         self.pki = Pki(self.path("pki"))
         shutil.copytree(f"{self.shared}/pki", self.pki.directory, dirs_exist_ok=True)
 
-    def make_machines(self):
-        self.nodes = [self.make_machine(name, number) for number, name in enumerate(NAMES, 1)]
+    def make_hosts(self):
+        self.nodes = [self.make_host(name, number) for number, name in enumerate(NAMES, 1)]
 
-    def plug(self, machine):
-        Place().ip(f"link set eth{NAMES.index(machine.name)} netns {machine.holder.pid} name eth0")
-        self.give_addresses(machine)
+    def plug(self, host):
+        Place().ip(f"link set eth{NAMES.index(host.name)} netns {host.holder.pid} name eth0")
+        self.give_addresses(host)
 
     def start_runtimes(self, nodes):
         super().start_runtimes(nodes)
-        networks.load(self, f"{self.shared}/weft.tar")
+        networks.load_image(self, f"{self.shared}/weft.tar")
 
     def start_control_plane(self):
         """It runs outside."""
@@ -90,12 +91,12 @@ class Nodes(Kubernetes):
 
 def run_nodes(shared, elsewhere):
     Place().run("modprobe", "virtio_net")
-    with Nodes(shared, elsewhere) as cluster:
+    with Nodes(shared, elsewhere) as kube:
         print(f"Linux {os.uname().release}: {STARTED}", flush=True)
         sys.stdout = sys.stderr  # The test reads no further, and the logs must be seen.
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
-        for node in cluster.nodes:
-            node.must_run()
+        for node in kube.nodes:
+            node.assert_daemons_run()
 
 
 if __name__ == "__main__":

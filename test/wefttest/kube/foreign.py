@@ -18,8 +18,7 @@ def build(out, work, say):
     module = os.path.join(work, "k8s")
     say(f"the engine of kube-network-policies {cache.ENGINE}")
     programs.kubernetes_module(module)
-    shutil.copytree(os.path.join(SOURCE, "test", "policy", "foreign"),
-                    os.path.join(module, "judge"))
+    shutil.copytree(os.path.join(SOURCE, "test", "judge", "foreign"), os.path.join(module, "judge"))
     said = programs.run("go", "mod", "download", "-json", f"{MODULE}@{cache.ENGINE}", cwd=work)
     with open(os.path.join(json.loads(said)["Dir"], "pkg", "networkpolicy", "networkpolicy.go"),
               encoding="utf-8") as f:

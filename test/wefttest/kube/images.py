@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Makes the images of the cache, and a containerd's directory that has them imported, which every
-node gets a copy of: importing would take a node 5 seconds. Called by test/tools/build-kube alone."""
+"""Makes the images of the cache, and a containerd's directory that has them imported. Every node
+gets a copy of that, because importing would take it 5 seconds. Only test/tools/build-kube calls
+this."""
 
 import os
 import shutil

@@ -12,9 +12,9 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from weftbuild import archive
-from wefttest import build_directory, step, wait_until
+from wefttest import step, wait_until
 from wefttest.kube import components, conda, containerd, networks, peers
-from wefttest.kube.kubernetes import API_ADDRESS, UP_S, Kubernetes
+from wefttest.kube.kubernetes import API_ADDRESS, WAIT_S, Kubernetes
 from wefttest.kube.pki import Pki
 
 CONFIG = "/mnt/kubeadm.yaml"
@@ -40,21 +40,21 @@ class Kubeadm(Kubernetes):
     def __init__(self, version, pod_range):
         """`pod_range` is what --pod-network-cidr sets, or "". kubeadm refuses that flag beside
         --config."""
-        super().__init__(2, build=build_directory())
+        super().__init__(2)
         self.version, self.pod_range = version, pod_range
         self.programs = conda.programs("kubernetes-server", version)
 
     @property
-    def machines(self):
+    def hosts(self):
         return self.nodes
 
     def make_certificates(self):
         self.pki = Pki(self.path("pki"))
 
-    def make_machines(self):
+    def make_hosts(self):
         self.make_underlay()
         for name, number in (("n1", API_ADDRESS.rpartition(".")[2]), ("n2", 2)):
-            self.nodes.append(self.make_machine(name, number))
+            self.nodes.append(self.make_host(name, number))
         self.control = self.nodes[0]
 
     def config(self):
@@ -80,11 +80,11 @@ class Kubeadm(Kubernetes):
         links = {f"/usr/sbin/{link}": os.path.realpath(shutil.which("iptables"))
                  for link in peers.IPTABLES}
         archive.write_image(self.path("image.tar"), reference, files, links)
-        networks.load(self, self.path("image.tar"),
-                      self.nodes if name == "kube-proxy" else [self.control])
+        networks.load_image(self, self.path("image.tar"),
+                            self.nodes if name == "kube-proxy" else [self.control])
 
     def kubeadm(self, node, *argv):
-        return node.run(f"{self.programs}/kubeadm", *argv, timeout_s=3 * UP_S)
+        return node.run(f"{self.programs}/kubeadm", *argv, timeout_s=2 * WAIT_S)
 
     def enrol(self, node, *argv):
         """The preflight checks ask for systemd, crictl and the kernel's configuration."""
@@ -92,8 +92,8 @@ class Kubeadm(Kubernetes):
             ended = pool.submit(self.kubeadm, node, *argv, "--skip-phases=preflight")
             wait_until(lambda: ended.done() or all(
                 node.run("test", "-s", path, check=False).returncode == 0
-                for path in KUBELET_FILES), UP_S, "kubeadm configures the kubelet", poll_s=0.5)
-            node.start("kubelet", "sh", "-c", KUBELET, f"{self.programs}/kubelet")
+                for path in KUBELET_FILES), WAIT_S, "kubeadm configures the kubelet", poll_s=0.5)
+            node.start_daemon("kubelet", "sh", "-c", KUBELET, f"{self.programs}/kubelet")
             ended.result()
         step(f"kubeadm {self.version}: {argv[0]} on {node.name}")
 
@@ -101,7 +101,7 @@ class Kubeadm(Kubernetes):
         for node in self.nodes:
             node.run("sh", "-ec", PREPARE)
         self.start_runtimes(self.nodes)
-        self.control.start("etcd", *components.etcd())
+        self.control.start_daemon("etcd", *components.etcd())
         self.control.write(CONFIG, self.config())
         for reference in self.kubeadm(self.control, "config", "images", "list", "--config",
                                       CONFIG).split():
@@ -130,6 +130,6 @@ class Kubeadm(Kubernetes):
         node.run("sh", "-ec", PREPARE)
         for daemon in node.daemons.values():
             daemon.start()
-            wait_until(lambda: os.path.exists(node.root(containerd.SOCKET)), 30, "containerd")
-        wait_until(lambda: self.kubectl("get", "nodes", check=False).returncode == 0, UP_S,
+            self.wait_containerd(node)
+        wait_until(lambda: self.kubectl("get", "nodes", check=False).returncode == 0, WAIT_S,
                    "the API server answers", poll_s=1)

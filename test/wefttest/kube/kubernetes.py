@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A Kubernetes of its own: a control plane and nodes, each a Machine, on one bridge.
+"""A Kubernetes cluster: a control plane and nodes, each a KubeHost, on one bridge.
 
-    host        nothing but control groups, a record and files, all named by the run (runs.py)
-    underlay    a Space with a bridge: 10.99.0.254, default route of all, and a host outside
-    cp          10.99.0.100: etcd, API server, controller-manager, scheduler; no kubelet
-    n1, n2 ...  10.99.0.1 ...: containerd, kubelet, kube-proxy
+    this machine  nothing but control groups, a record and files, all named by the run (runs.py)
+    underlay      a Space with a bridge: 10.99.0.254, default route of all, and a host outside
+    cp            10.99.0.100: etcd, API server, controller-manager, scheduler; no kubelet
+    n1, n2 ...    10.99.0.1 ...: containerd, kubelet, kube-proxy
 
-`with Cluster() as cluster:` has the nodes registered and no network: they are not Ready before
+`with Kubernetes() as kube:` has the nodes registered and no network: they are not Ready before
 somebody installs one. Everything is removed on every way out; kill -9 of the owner ends all
 processes, and the next cluster removes the files.
 """
@@ -14,15 +14,19 @@ processes, and the next cluster removes the files.
 import json
 import os
 import secrets
+import shlex
 import shutil
+import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from wefttest import NotYet, cluster, owned, step, wait_until
+from wefttest import SOURCE, NotYet, Skip, build_directory, cluster, owned, step, wait_until
 from wefttest.cluster import TAIL_LINES
 from wefttest.kube import cache, components, containerd, groups, kubectl, runs
-from wefttest.kube.machine import Machine
+from wefttest.kube.host import KubeHost
 from wefttest.kube.pki import Pki
+from wefttest.place import Place, why_no_namespaces
 
 UNDERLAY = "10.99.0"
 API_ADDRESS = f"{UNDERLAY}.100"
@@ -32,70 +36,76 @@ OUTSIDE6 = f"{UNDERLAY6}:254"
 PLUGINS = "/usr/lib/cni"  # of Debian's containernetworking-plugins
 # Every node of kubeadm has these: containerd makes no sandbox without the first.
 STANDARD_PLUGINS = ("loopback", "portmap")
-UP_S = 120                # with ten others at work; 10 s on a machine of its own
+WAIT_S = 240  # for anything that Kubernetes does by itself
 
 
 def gateway(address):
     return f"{address.rpartition('.')[0]}.254"
 
 
-def address6(machine):
-    return f"{UNDERLAY6}:{machine.address.rpartition('.')[2]}"
+def address6(host):
+    return f"{UNDERLAY6}:{host.address.rpartition('.')[2]}"
+
+
+def why_no_cluster():
+    """Returns "" if a cluster can start here."""
+    return why_no_namespaces() or cache.missing() or groups.unsupported()
 
 
 class Kubernetes(owned.Owned):
     url = f"https://{API_ADDRESS}:{components.API_PORT}"
-    lan = f"{UNDERLAY}."  # A machine's number completes its address.
-    elsewhere = {}        # The addresses of machines behind routers, by name.
+    lan = f"{UNDERLAY}."  # A host's number completes its address.
+    elsewhere = {}        # The addresses of hosts behind routers, by name.
 
-    def __init__(self, nodes=3, proxy="iptables", build=None, dual=False,
-                 services=components.SERVICE_RANGE):
-        """`build`: directory of Weft's programs for the machines' PATH. `dual`: machines and
-        Services have IPv6 too. `services`: their first range."""
-        self.size, self.proxy_mode, self.build, self.dual = nodes, proxy, build, dual
-        self.services = services
+    def __init__(self, nodes=3, proxy="iptables", dual=False, services=components.SERVICE_RANGE,
+                 weft_namespace="weft"):
+        """`proxy`: kube-proxy's mode. `dual`: hosts and Services have IPv6 too. `services`: their
+        first range. `weft_namespace`: where the test will install Weft."""
+        if reason := why_no_cluster():
+            raise Skip(reason)
+        self.size, self.proxy_mode, self.dual = nodes, proxy, dual
+        self.services, self.weft_namespace = services, weft_namespace
+        self.build = build_directory()
         self.api_service = components.service_address(services, components.API_HOST)
         self.id = secrets.token_hex(4)
         self.tag = runs.tag(self.id)
         self.groups = groups.Groups(self.tag)
-        self.nodes, self.underlay, self.control = [], None, None
-        self.outside = None
-        self.begun = time.monotonic()
+        self.nodes = []
+        self.underlay = self.outside = self.control = None
 
     def __enter__(self):
+        begun = time.monotonic()
         self.own()
         runs.remove_dead()
         try:
             runs.make(self.id, self.groups.tops.values())
             self.groups.make()
             self.make_files()
-            self.make_machines()
+            self.make_hosts()
             self.start_control_plane()
             self.start_nodes(self.nodes)
         except BaseException:
-            self.show_logs()
-            self.close()
+            self.__exit__(*sys.exc_info())
             raise
-        step(f"{self.size} nodes made in {time.monotonic() - self.begun:.1f} s, run "
-             f"{self.id}, kube-proxy {self.proxy_mode}")
+        step(f"{self.size} nodes made in {time.monotonic() - begun:.1f} s, run {self.id}")
         return self
 
     def __exit__(self, kind, *_):
-        if kind not in (None, SystemExit, KeyboardInterrupt):
-            self.show_logs()
-        begun = time.monotonic()
-        self.close()
-        step(f"removed in {time.monotonic() - begun:.1f} s")
+        try:
+            if kind not in (None, Skip, SystemExit, KeyboardInterrupt):
+                print(self.describe(), flush=True)
+        finally:
+            self.close()
 
     def remove(self):
         self.save_logs()
-        places = [p for p in (*self.machines, self.underlay) if p]
+        places = [p for p in (*self.hosts, self.underlay) if p]
         with ThreadPoolExecutor(len(places) or 1) as pool:
             list(pool.map(lambda place: place.destroy(), places))
         runs.remove(self.id)
 
     @property
-    def machines(self):
+    def hosts(self):
         return [m for m in (self.control, *self.nodes) if m]
 
     def leftovers(self):
@@ -141,9 +151,9 @@ class Kubernetes(owned.Owned):
         if self.dual:
             self.underlay.ip(f"addr add {OUTSIDE6}/64 dev lan nodad")
 
-    def make_machines(self):
+    def make_hosts(self):
         self.make_underlay()
-        self.control = self.make_machine("cp", 100)
+        self.control = self.make_host("cp", 100)
         for number in range(1, self.size + 1):
             self.make_node(f"n{number}", number)
 
@@ -160,37 +170,37 @@ class Kubernetes(owned.Owned):
         """A machine with a new disk; `number` ends its address."""
         self.certify_node(name, number)
         shutil.rmtree(self.path(name), ignore_errors=True)
-        self.nodes.append(self.make_machine(name, number))
+        self.nodes.append(self.make_host(name, number))
         return self.nodes[-1]
 
-    def make_machine(self, name, number):
+    def make_host(self, name, number):
         disk = self.path(name)
         shutil.copytree(self.pki.directory, os.path.join(disk, "pki"))
         template = "" if name == "cp" else os.path.join(cache.images(), "containerd")
-        machine = Machine(name, self.tag, self.address_of(name, number), disk, self.tools,
+        host = KubeHost(name, self.tag, self.address_of(name, number), disk, self.tools,
                           self.groups, template)
-        self.plug(machine)
-        return machine
+        self.plug(host)
+        return host
 
-    def plug(self, machine):
-        self.underlay.ip(f"""link add {machine.name} master lan type veth peer name eth0 netns \
-                             {machine.holder.pid}
-                             link set {machine.name} up""")
-        self.give_addresses(machine)
+    def plug(self, host):
+        self.underlay.ip(f"""link add {host.name} master lan type veth peer name eth0 netns \
+                             {host.holder.pid}
+                             link set {host.name} up""")
+        self.give_addresses(host)
 
-    def give_addresses(self, machine):
-        machine.ip(f"""addr add {machine.address}/24 dev eth0
-                       link set eth0 up
-                       route add default via {gateway(machine.address)}""")
+    def give_addresses(self, host):
+        host.ip(f"""addr add {host.address}/24 dev eth0
+                    link set eth0 up
+                    route add default via {gateway(host.address)}""")
         if self.dual:
-            machine.sysctl("net/ipv6/conf/all/forwarding", 1)
-            machine.ip(f"""addr add {address6(machine)}/64 dev eth0 nodad
-                           route add default via {OUTSIDE6}""")
+            host.sysctl("net/ipv6/conf/all/forwarding", 1)
+            host.ip(f"""addr add {address6(host)}/64 dev eth0 nodad
+                        route add default via {OUTSIDE6}""")
 
     # ---- starting
 
     def start_control_plane(self):
-        self.control.start("etcd", *components.etcd())
+        self.control.start_daemon("etcd", *components.etcd())
         self.start_component("kube-apiserver", components.apiserver, self.control.address,
                              self.services, self.dual)
         # Before that its rules for the other components are not there, and they exit.
@@ -201,27 +211,29 @@ class Kubernetes(owned.Owned):
         self.start_component("kube-scheduler", components.scheduler)
 
     def start_component(self, name, arguments, *more):
-        return self.control.start(name, *arguments(cache.program(name), *more))
+        return self.control.start_daemon(name, *arguments(cache.program(name), *more))
 
-    def wait_api(self, seconds=UP_S):
+    def wait_api(self):
         def ready():
-            self.control.must_run()
+            self.control.assert_daemons_run()
             said = self.control.run(
                 "curl", "-s", "-m", "5", "--cacert", "/mnt/pki/ca.crt", "--cert",
                 "/mnt/pki/admin.crt", "--key", "/mnt/pki/admin.key",
                 f"{self.url}/readyz", check=False).stdout
             return said == "ok" or NotYet(said[-200:] or "no answer")
-        wait_until(ready, seconds, "API server ready")
+        wait_until(ready, WAIT_S, "API server ready")
 
     def start_runtimes(self, nodes):
         for node in nodes:
             node.write(containerd.CONFIG, containerd.config())
             node.run("cp", *(f"{PLUGINS}/{name}" for name in STANDARD_PLUGINS), "/opt/cni/bin")
-            node.start("containerd", "containerd", "-c", containerd.CONFIG)
+            node.start_daemon("containerd", "containerd", "-c", containerd.CONFIG)
         for node in nodes:
-            wait_until(lambda: node.run("test", "-S", containerd.SOCKET,
-                                        check=False).returncode == 0,
-                       30, f"containerd on {node.name}", [node.daemons["containerd"].process])
+            self.wait_containerd(node)
+
+    def wait_containerd(self, node):
+        wait_until(lambda: os.path.exists(node.root(containerd.SOCKET)), WAIT_S,
+                   f"containerd on {node.name}", [node.daemons["containerd"].process])
 
     def start_nodes(self, nodes, before_kubelet=lambda: None):
         self.start_runtimes(nodes)
@@ -229,15 +241,15 @@ class Kubernetes(owned.Owned):
             node.write("/etc/kubelet.json", components.kubelet_config(node.name, self.services))
             before_kubelet()
             node_ip = f"{node.address},{address6(node)}" if self.dual else node.address
-            node.start("kubelet", cache.program("kubelet"), "--config=/etc/kubelet.json",
-                       f"--kubeconfig={components.PKI}/{node.name}.conf",
-                       f"--hostname-override={node.name}", f"--node-ip={node_ip}")
+            node.start_daemon("kubelet", cache.program("kubelet"), "--config=/etc/kubelet.json",
+                              f"--kubeconfig={components.PKI}/{node.name}.conf",
+                              f"--hostname-override={node.name}", f"--node-ip={node_ip}")
             self.start_proxy(node, self.proxy_mode)
         self.wait_registered(nodes)
 
     def wait_registered(self, nodes):
         for node in nodes:  # of several, kubectl waits for the first alone
-            self.kubectl("wait", "--for=create", f"--timeout={UP_S}s", f"node/{node.name}")
+            self.wait("create", f"node/{node.name}")
 
     def power_off(self, node):
         """Without a word to anybody. Its disk and its Node stay."""
@@ -253,7 +265,8 @@ class Kubernetes(owned.Owned):
 
     def start_proxy(self, node, mode, pod_range=""):
         node.write("/etc/kube-proxy.json", components.proxy_config(node.name, mode, pod_range))
-        node.start("kube-proxy", cache.program("kube-proxy"), "--config=/etc/kube-proxy.json")
+        node.start_daemon("kube-proxy", cache.program("kube-proxy"),
+                          "--config=/etc/kube-proxy.json")
 
     def switch_proxy(self, mode, pod_range=""):
         """kube-proxy removes its rules of the other mode when it starts."""
@@ -262,8 +275,8 @@ class Kubernetes(owned.Owned):
             self.start_proxy(node, mode, pod_range)
         self.proxy_mode = mode
 
-    def proxy_rules(self, node):
-        """The kube-proxy mode that made the rules in the kernel."""
+    def proxy_modes(self, node):
+        """The modes of kube-proxy that have rules in the node's kernel."""
         found = []
         if "table ip kube-proxy" in node.run("nft", "list", "tables"):
             found.append("nftables")
@@ -274,35 +287,70 @@ class Kubernetes(owned.Owned):
     def node(self, name):
         return next(node for node in self.nodes if node.name == name)
 
-    # ---- asking
+    # ---- kubectl
 
-    def kubectl(self, *argv, check=True, stdin=None, seconds=UP_S):
-        return kubectl.run(self, argv, check, stdin, seconds)
+    def kubectl(self, *argv, seconds=WAIT_S, user="admin", **how):
+        """As Place.run(). The extra time lets kubectl report its own --timeout."""
+        return kubectl.place(self, user).run(*argv, timeout_s=seconds + 10, **how)
 
     def get(self, *argv):
         return json.loads(self.kubectl("get", *argv, "-o", "json"))
+
+    def apply(self, *objects):
+        """Server-side, because Kubernetes may make a namespace's account at the same moment."""
+        self.kubectl("apply", "--server-side", "--force-conflicts", "-f", "-", stdin=json.dumps(
+            {"apiVersion": "v1", "kind": "List", "items": objects}))
+
+    def wait(self, condition, *what, seconds=WAIT_S):
+        self.kubectl("wait", f"--for={condition}", *what, f"--timeout={seconds}s", seconds=seconds)
+
+    def wait_nodes_ready(self, seconds=WAIT_S):
+        self.wait("condition=Ready", "node", "--all", seconds=seconds)
+
+    def wait_rolled_out(self, namespace, name, seconds=WAIT_S):
+        self.kubectl("-n", namespace, "rollout", "status", name, f"--timeout={seconds}s",
+                     seconds=seconds)
+
+    def conditions(self, node):
+        """Those of its Node, by type."""
+        return {one["type"]: one for one in self.get("node", node.name)["status"]["conditions"]}
+
+    def shell(self, script, directory=SOURCE):
+        """Runs what an operator would type, with kubectl as a command."""
+        step(script.strip())
+        function = f'kubectl() {{ {shlex.join(kubectl.command(self))} "$@"; }}'
+        return Place().run("sh", "-ec", f"{function}\ncd {shlex.quote(directory)}\n{script}",
+                           timeout_s=2 * WAIT_S)
 
     # ---- logs
 
     def save_logs(self):
         """For a person who debugs: WEFT_RIG_LOGS=DIR keeps the logs."""
         keep = os.environ.get("WEFT_RIG_LOGS")
-        for machine in self.machines if keep else ():
-            shutil.copytree(os.path.join(machine.disk, "log"),
-                            os.path.join(keep, self.id, machine.name), dirs_exist_ok=True)
+        for host in self.hosts if keep else ():
+            shutil.copytree(os.path.join(host.disk, "log"),
+                            os.path.join(keep, self.id, host.name), dirs_exist_ok=True)
 
-    def show_trouble(self):
-        """The pods that do not run, with the API server's reasons."""
-        for what in (("get", "pods", "-A", "-o", "wide"),
-                     ("get", "events", "-A", "--field-selector=type!=Normal")):
-            done = self.kubectl(*what, check=False)
-            print("\n".join((done.stdout + done.stderr).splitlines()[-TAIL_LINES:]), flush=True)
+    def describe(self):
+        lines = []
+        for host in self.hosts:
+            for daemon in host.daemons.values():
+                state = "running" if daemon.alive else "not running"
+                lines += [f"--- {daemon.name} of {host.name} ({state})",
+                          *daemon.log_text().splitlines()[-TAIL_LINES // 4:]]
+        if self.control:
+            lines += self.describe_pods()
+        return "\n".join(line[:400] for line in lines)
 
-    def show_logs(self):
-        for machine in self.machines:
-            for daemon in machine.daemons.values():
-                lines = daemon.log_text().splitlines()
-                state = "runs" if daemon.alive else "does not run"
-                print(f"--- {daemon.name} of {machine.name} ({state}), the last of {len(lines)} "
-                      "lines")
-                print("\n".join(line[:400] for line in lines[-TAIL_LINES // 4:]), flush=True)
+    def describe_pods(self):
+        """The pods, the API server's reasons for those that do not run, and Weft's logs."""
+        logs = f"-n {self.weft_namespace} logs ds/weft --all-pods --prefix --tail={TAIL_LINES} -c"
+        for command in ("get pods -A -o wide", "get events -A --field-selector=type!=Normal",
+                        f"{logs} weftd", f"{logs} weft-kube"):
+            yield f"--- kubectl {command}"
+            try:
+                done = self.kubectl(*command.split(), check=False, seconds=10)
+            except subprocess.TimeoutExpired:
+                yield "no answer"
+                return
+            yield from (done.stdout + done.stderr).splitlines()[-3 * TAIL_LINES:]

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Other pod networks, built as test/tools/build-kube builds the rest, for test/bench/kube alone: no test
-needs them. Each is an image archive; its manifest is in manifests/.
+"""Builds flannel, for test/bench/kube and for the test that migrates from it. The result is an
+image archive; its manifest is in manifests/.
 
 flannel's plugin is the last that its authors' CNI plugins still had: the later ones are not in
 Go's module proxy. flanneld is without its backend for one provider's cloud, whose library is not

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The records of clusters, so that what a killed run left is removed by the next.
 
-/run/weft-kube/ID (test/wefttest/records.py) also tells the control groups that were made;
+/run/weft-kube/ID (records.py) also tells the control groups that were made;
 /dev/shm/weft-kube-ID the files: memory, because removing them from a disk can take longer than
 all the rest. The record goes last: an interrupted removal can be taken up again.
 """

@@ -1,24 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs another test in a guest that has control groups of version 2 alone."""
+"""For the variant of a test that runs in a guest with control groups of version 2 alone. Give that
+variant the mark guest(boot=cgroup2.BOOT), and make its cluster inside `with cgroup2.machine():`."""
 
+import contextlib
 import glob
-import os
 import pathlib
 import subprocess
 
-from wefttest import SOURCE, cluster, step
-from wefttest.vm import guest
+from wefttest import cluster
 
-ROOT = "/sys/fs/cgroup"
+BOOT = "cgroup_no_v1=all,named"
 
 
-def run(script):
-    """A skip of `script` is a failure, so the caller first checks that its programs are there."""
-    guest.enter(boot="cgroup_no_v1=all,named")
-    assert pathlib.Path("/proc/self/cgroup").read_text() == "0::/job\n", "our control groups"
-    step(f"Linux {os.uname().release} has version 2 alone, and our own group holds processes")
+@contextlib.contextmanager
+def machine():
+    """Checks that this is such a guest, and in the end that no group is left."""
+    # As under systemd, our own group holds processes, and so cannot pass controllers on.
+    assert pathlib.Path("/proc/self/cgroup").read_text() == "0::/job\n"
     # The guest's root is an overlay, which cannot hold the upper layers of containers.
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", cluster.FILES], check=True)
-    assert subprocess.call(["python3", "-B", os.path.join(SOURCE, script)]) == 0, (
-        f"exit code of {script}")
-    assert glob.glob("**/", root_dir=ROOT, recursive=True) == ["job/"], "the groups left"
+    yield
+    assert glob.glob("**/", root_dir="/sys/fs/cgroup", recursive=True) == ["job/"]

@@ -6,7 +6,7 @@ metadata:
   namespace: {{ toYaml .Release.Namespace }}
 automountServiceAccountToken: false
 ---
-# Everything that weft-kube may do; the agent may do nothing. test/kube checks these rights.
+# Everything that weft-kube may do; the agent may do nothing. A test checks these rights.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -149,7 +149,8 @@ class TestReset:
 
     def test_waits_while_weft_is_installed(self, kube):
         kube.kubectl("apply", "-f", weft.RESET)
-        weft.wait_logs(kube, "weft-reset", "ds/weft-reset", "condition", "Binding weft still exists")
+        weft.wait_logs(kube, "weft-reset", "ds/weft-reset", "condition",
+                       "Binding weft still exists")
         assert [files_on(node) for node in kube.nodes] == [FILES, FILES]
 
     def test_cleans_once_weft_is_deleted(self, kube):

@@ -56,8 +56,8 @@ class TestFakeAgents:
         with bare.agent(kube, "n2") as agent:
             yield agent
 
-    @pytest.mark.parametrize("read, write", [(READ_LEASE, WRITE_LEASE), (READ_LEDGER, WRITE_LEDGER)],
-                             ids=["lease", "ledger"])
+    @pytest.mark.parametrize("read, write", [(READ_LEASE, WRITE_LEASE),
+                                             (READ_LEDGER, WRITE_LEDGER)], ids=["lease", "ledger"])
     def test_write_replaces_only_what_was_read(self, n1, n2, read, write):
         def put(**fields):
             value = {"value": os.urandom(9)} if write == WRITE_LEDGER else {}
@@ -113,7 +113,8 @@ class TestFakeAgents:
 
     def test_deleted_node_is_reported(self, kube, n1):
         kube.kubectl("delete", "node", "n2")
-        assert [finding["result"] for finding in n1.ask({"node": "n1"}, {"node": "n2"})] == [YES, NO]
+        findings = n1.ask({"node": "n1"}, {"node": "n2"})
+        assert [finding["result"] for finding in findings] == [YES, NO]
 
     def test_event_is_written_also_after_a_restart(self, kube, n1):
         def wait_shown(text):

@@ -48,10 +48,12 @@ def test_refuses_while_weave_runs(kube, weave):
 def test_cleans_once_weave_has_stopped(kube, weave):
     weave.stop()
     kube.wait_rolled_out(NAMESPACE, CLEANER)
-    assert kube.nodes[0].run("sh", "-c", LEFT) == ""
-    kube.nodes[0].run("ipset", "test", weave_standin.EXEMPT, "10.47.0.1")  # It masquerades nothing.
+    node, = kube.nodes
+    assert node.run("sh", "-c", LEFT) == ""
+    node.run("ipset", "test", weave_standin.EXEMPT, "10.47.0.1")  # Weave masquerades nothing now.
 
 
 def test_says_that_weave_is_back(kube, weave):
     weave.install()
-    weft.wait_logs(kube, NAMESPACE, CLEANER, "done", "Weave Net was started here after the cleaning")
+    weft.wait_logs(kube, NAMESPACE, CLEANER, "done",
+                   "Weave Net was started here after the cleaning")

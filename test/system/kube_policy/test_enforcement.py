@@ -141,7 +141,8 @@ def test_refusal_is_logged_explained_and_counted(kube, app, service):
         assert reason["policies"] == [f"{NAMESPACE}/{name}" for name in isolating]
     send(stranger, 19)
     send(app["steady"], 7)
-    want = {"all": 20, ("db-allowed", "allowed"): 7, **{(name, "refused"): 20 for name in isolating}}
+    want = {"all": 20, ("db-allowed", "allowed"): 7,
+            **{(name, "refused"): 20 for name in isolating}}
     wait_until(lambda: (gain := counters(db.node) - before) == want or NotYet(f"{gain}"), 60,
                f"the counters gain {want}")
 

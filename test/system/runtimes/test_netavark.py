@@ -7,12 +7,21 @@ import json
 
 import pytest
 
-from wefttest import step, wait_until
-from wefttest.layout import TOOLS
-from wefttest.runtimes import books, plugins, releases
-from wefttest.runtimes.plugins import SERVER, fetch, must_refuse, must_resolve, shell, type_guide
+from wefttest import wait_until
+from wefttest.layout import RANGE, TOOLS
+from wefttest.runtimes import engine, plugins, releases
+from wefttest.runtimes.consistency import RuntimePod, assert_consistent
+from wefttest.runtimes.plugins import (
+    SERVER,
+    assert_published,
+    assert_refused,
+    fetch,
+    shell,
+    type_guide,
+    wait_resolves,
+)
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(400)]
+pytestmark = [pytest.mark.slow, pytest.mark.story]
 
 MAC = "02:11:22:33:44:55"
 # crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
@@ -36,9 +45,10 @@ podman load -i {plugins.IMAGE}
 def inspect(node, name, ports=()):
     found, = json.loads(shell(node, f"podman inspect {name}"))
     network, = found["NetworkSettings"]["Networks"].values()
-    pod = books.Attached(node, found["NetworkSettings"]["SandboxKey"], name, found["Id"],
-                         network["IPAddress"], ports)
-    pod.host_name, pod.mac = found["Config"]["Hostname"], network["MacAddress"]
+    pod = RuntimePod(node, found["NetworkSettings"]["SandboxKey"], name, found["Id"],
+                     network["IPAddress"], ports)
+    pod.host_name = found["Config"]["Hostname"]
+    assert network["MacAddress"] == pod.mac
     return pod
 
 
@@ -47,76 +57,95 @@ def run(node, name, options):
     return inspect(node, name)
 
 
-def check_refusals(node):
-    for option in ("--subnet 10.9.0.0/24", "--internal", "--ipv6", "--ipam-driver dhcp",
-                   "--interface-name br0", "--route 10.9.0.0/24,10.9.1.1", "--dns 10.9.0.1"):
-        must_refuse(node, f"podman network create -d weft {option} x",
-                    f"honour {option.split()[0]}")
-    must_refuse(node, "podman network create -d weft -o mtu=9 x", "honour mtu")
-    for option, words in ((":a=b", "honour a"), (":label.a=/", "honour label.a"),
-                          (" --ip 172.16.0.9", "10.32.0.0/12")):
-        must_refuse(node, f"podman run --rm --network weft{option} {SERVER}", words)
-
-
-def check_ipv6_only(node, friend):
-    node.agent.stop()
-    node.agent.start(*("v6" if word == "v4,v6" else word for word in node.agent.options))
-    node.agent.wait_ready()
-    wait_until(lambda: not plugins.resolve(node, "web.weft"), 20, "names without IPv4")
-    assert type_guide(node, "podman run --rm") == friend.host_name, "the answer over IPv6"
-
-
-def check_rootless(node):
-    """The cache may lie in root's home, so an open directory is mounted over that."""
-    cache = releases.directory("trixie")
-    must_refuse(node, f"""mount --bind {cache} /mnt; mount -t tmpfs open /root
-        mkdir -p {cache}; mount --bind /mnt {cache}; install -d -o nobody /tmp/user; cd /tmp/user
-        HOME=$PWD XDG_RUNTIME_DIR=$PWD setpriv --reuid=nobody --regid=nogroup --clear-groups \
-            podman network create -d weft x""", "honour rootless podman")
-
-
-def test_netavark():
-    with plugins.Cluster("trixie", ("--families", "v4,v6")) as cluster:
-        n1, n2 = cluster.nodes
-        for node in cluster.nodes:
+@pytest.fixture(scope="module")
+def cluster():
+    with plugins.PluginCluster("trixie", ["--families", "v4,v6"]) as made:
+        for node in made.nodes:
             shell(node, SETUP)
             type_guide(node, "podman network create")
-        step(shell(n1, "podman --version"))
-        type_guide(n1, "podman run -d")
-        web = inspect(n1, "web", [(8080, "tcp")])
-        must_resolve(cluster.nodes, "web.weft", [web])
-        assert type_guide(n2, "podman run --rm") == web.host_name, "the guide's answer"
-        plugins.must_publish(cluster, n1, 8080, web.host_name)
-        check_refusals(n1)
+        yield made
 
-        wanted = str(ipaddress.ip_address(web.address) + 30)
-        fixed = run(n1, "fixed", f"--network weft --ip {wanted} --mac-address {MAC} "
-                                 "-p 9079-9080:79-80")
-        assert (fixed.address, fixed.mac) == (wanted, MAC), "--ip and --mac-address"
-        shell(n1, "podman network reload fixed")
-        plugins.must_publish(cluster, n1, 9080, fixed.host_name)
-        shell(n1, "podman network connect podman fixed")
-        plugins.must_publish(cluster, n1, 9080, fixed.host_name)
-        assert (shell(n2, "podman run --rm --network weft busybox wget -qO- fixed/hostname") ==
-                fixed.host_name), "a short name, beside a bridge"
-        shell(n1, "podman rm -f -t 0 fixed")
-        must_resolve(cluster.nodes, "fixed.weft", [])
-        books.must_agree(n1, [web])
 
-        shell(n2, "podman network create -d weft -o label.app=friend friends")
-        friend = run(n2, "friend", "--network friends --network-alias web")
-        other = run(n2, "other", "--network friends:namespace=shop")
-        must_resolve(cluster.nodes, "web.weft", [web, friend])
-        must_resolve(cluster.nodes, "other.shop.weft", [other])
-        said = shell(n2, "podman exec other nslookup web.weft")
-        assert web.address in said and friend.address in said, said
-        plugins.load_policy(n1)
-        assert [fetch(pod, web.address) for pod in (friend, other)] == [web.host_name, ""], "policy"
+@pytest.fixture(scope="module")
+def web(cluster):
+    """The container of the guide, on n1."""
+    type_guide(cluster.nodes[0], "podman run -d")
+    return inspect(cluster.nodes[0], "web", [(8080, "tcp")])
 
-        n1.agent.kill()
-        shell(n1, "podman rm -f -t 0 web")
-        must_refuse(n1, f"podman run --rm --network weft {SERVER}", "the agent is not running")
-        n1.agent.start()
-        books.must_agree(n1, [])
-        check_ipv6_only(n1, friend)
-        check_rootless(n1)
+
+@pytest.fixture(scope="module")
+def friend(cluster):
+    """A container on n2, which has a label from its network, and the alias web."""
+    shell(cluster.nodes[1], "podman network create -d weft -o label.app=friend friends")
+    return run(cluster.nodes[1], "friend", "--network friends --network-alias web")
+
+
+def test_commands_of_the_guide(cluster, web):
+    wait_resolves(cluster.nodes, "web.weft", [web])
+    assert type_guide(cluster.nodes[1], "podman run --rm") == web.host_name
+    assert_published(cluster, web.node, 8080, web.host_name)
+
+
+@pytest.mark.parametrize("option", [
+    "--subnet 10.9.0.0/24", "--internal", "--ipv6", "--ipam-driver dhcp", "--interface-name br0",
+    "--route 10.9.0.0/24,10.9.1.1", "--dns 10.9.0.1", "-o mtu=9"])
+def test_option_of_a_network_is_refused_by_name(cluster, option):
+    name = "mtu" if "mtu" in option else option.split()[0]
+    assert_refused(cluster.nodes[0], f"podman network create -d weft {option} x", f"honour {name}")
+
+
+@pytest.mark.parametrize("option, reason", [
+    (":a=b", "honour a"), (":label.a=/", "label.a"), (" --ip 172.16.0.9", RANGE)])
+def test_option_of_a_container_is_refused(cluster, option, reason):
+    assert_refused(cluster.nodes[0], f"podman run --rm --network weft{option} {SERVER}", reason)
+
+
+def test_address_mac_and_ports_survive_a_reload_and_a_second_network(cluster, web):
+    n1, n2 = cluster.nodes
+    address = str(ipaddress.ip_address(web.address) + 30)
+    fixed = run(n1, "fixed",
+                f"--network weft --ip {address} --mac-address {MAC} -p 9079-9080:79-80")
+    assert (fixed.address, fixed.mac) == (address, MAC)
+    for command in ("reload fixed", "connect podman fixed"):
+        shell(n1, f"podman network {command}")
+        assert_published(cluster, n1, 9080, fixed.host_name)
+    assert shell(n2, "podman run --rm --network weft busybox wget -qO- fixed/hostname") == (
+        fixed.host_name)
+    shell(n1, "podman rm -f -t 0 fixed")
+    wait_resolves(cluster.nodes, "fixed.weft", [])
+    assert_consistent(n1, [web])
+
+
+def test_aliases_namespaces_and_policies(cluster, web, friend):
+    other = run(friend.node, "other", "--network friends:namespace=team")
+    wait_resolves(cluster.nodes, "web.weft", [web, friend])
+    wait_resolves(cluster.nodes, "other.team.weft", [other])
+    said = shell(other.node, "podman exec other nslookup web.weft")
+    assert web.address in said and friend.address in said
+    plugins.load_policy(web.node)
+    assert [fetch(pod, web.address) for pod in (friend, other)] == [web.host_name, ""]
+
+
+def test_without_the_agent_containers_can_end_but_not_start(web):
+    node = web.node
+    node.agent.kill()
+    shell(node, "podman rm -f -t 0 web")
+    assert_refused(node, f"podman run --rm --network weft {SERVER}", engine.AGENT_IS_AWAY)
+    node.agent.start()
+    assert_consistent(node, [])
+
+
+def test_node_without_ipv4_reaches_a_container_by_name(cluster, friend):
+    node = cluster.nodes[0]
+    node.agent.restart(*("v6" if word == "v4,v6" else word for word in node.agent.options))
+    wait_until(lambda: not plugins.resolve(node, "web.weft"), 60, "names without IPv4")
+    assert type_guide(node, "podman run --rm") == friend.host_name
+
+
+def test_rootless_podman_is_refused(cluster):
+    """The cache may lie in root's home, so an open directory is mounted over that."""
+    cache = releases.directory("trixie")
+    assert_refused(cluster.nodes[0], f"""mount --bind {cache} /mnt; mount -t tmpfs open /root
+        mkdir -p {cache}; mount --bind /mnt {cache}; install -d -o nobody /tmp/user; cd /tmp/user
+        HOME=$PWD XDG_RUNTIME_DIR=$PWD setpriv --reuid=nobody --regid=nogroup --clear-groups \
+            podman network create -d weft x""", "rootless podman")

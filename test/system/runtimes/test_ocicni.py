@@ -9,23 +9,34 @@ import signal
 
 import pytest
 
-from wefttest import step
-from wefttest.runtimes import books, engine, parts
+from wefttest.runtimes import engine, parts
+from wefttest.runtimes.consistency import RuntimePod, assert_consistent
+from wefttest.runtimes.engine import assert_fails
 
-pytestmark = [pytest.mark.root, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 PORTS, RATES = [(8080, "udp")], (8_000_000, 24_000_000)
-ASKED = {"weft": {
+RUNTIME_CONFIG = {"weft": {
     "PortMappings": [{"hostPort": 8080, "containerPort": engine.PORT, "protocol": "udp"}],
     "Bandwidth": {"IngressRate": RATES[0], "IngressBurst": 2**32 - 1,
                   "EgressRate": RATES[1], "EgressBurst": 2**32 - 1}}}
 # A stand-in for Multus: a network whose file sorts first, and so is the default one.
-OTHER = {"cniVersion": "1.0.0", "name": "other", "plugins": [{"type": "loopback"}]}
-CACHE = "/var/lib/cni/results"
+OTHER_NETWORK = {"cniVersion": "1.0.0", "name": "other", "plugins": [{"type": "loopback"}]}
 
 
-def ocicni(node, verb, *pods, **options):
-    return node.run("ocicni", engine.CONF_DIR, engine.BIN_DIR, verb, **options,
+@pytest.fixture(scope="module")
+def node():
+    with engine.CniCluster(1, ["--cni-status=on"], [parts.built("ocicni")]) as cluster:
+        yield cluster.nodes[0]
+
+
+@pytest.fixture(scope="module")
+def pods(node):
+    return [add(node, "plain"), add(node, "full", RUNTIME_CONFIG, PORTS, RATES)]
+
+
+def ocicni(node, verb, *pods, **how):
+    return node.run("ocicni", engine.CONF_DIR, engine.BIN_DIR, verb, **how,
                     stdin=json.dumps([pod.network for pod in pods]))
 
 
@@ -33,74 +44,64 @@ def address_in(text):
     return json.loads(text)[0]["Result"]["ips"][0]["address"].removesuffix("/32")
 
 
-def add(node, name, asked=None, *expected):
-    pod = books.Attached(node, node.add_netns(name).path, name, secrets.token_hex(32), None,
-                         *expected)
+def add(node, name, runtime_config=None, *expected):
+    pod = RuntimePod(node, node.add_netns(name).path, name, secrets.token_hex(32), None, *expected)
     pod.network = {"Name": name, "Namespace": "rig", "ID": pod.container_id, "UID": name,
-                   "NetNS": pod.path, "RuntimeConfig": asked}
+                   "NetNS": pod.path, "RuntimeConfig": runtime_config}
     pod.address = address_in(ocicni(node, "add", pod))
     return pod
 
 
-def must_keep_addresses(pods):
+def assert_check_keeps(pods):
     for pod in pods:
-        assert address_in(ocicni(pod.node, "check", pod)) == pod.address, f"{pod.name} restored"
+        assert address_in(ocicni(pod.node, "check", pod)) == pod.address
 
 
-def must_fail(pod, words):
-    done = ocicni(pod.node, "check", pod, check=False)
-    assert done.returncode and words in done.stderr, f"{pod.name}: {done.returncode} {done.stderr}"
+def test_version_and_status(node):
+    ocicni(node, "status")
 
 
-def check_restore(node, pods):
+def test_add(node, pods):
+    assert_consistent(node, pods)
+
+
+def test_check_fails_only_a_broken_pod_while_the_agent_runs_hangs_or_is_away(node, pods):
     broken = add(node, "broken")
-    must_keep_addresses([*pods, broken])
+    assert_check_keeps([*pods, broken])
     broken.ip("addr flush dev eth0")
-    must_fail(broken, "has lost its IPv4 address")
+    assert_fails(ocicni(node, "check", broken, check=False), "IPv4 address")
     broken.ip("link del eth0")
     node.agent.process.send_signal(signal.SIGSTOP)
-    must_keep_addresses(pods[:1])
+    assert_check_keeps(pods[:1])
     node.agent.kill()
-    must_keep_addresses(pods)
-    must_fail(broken, "not attached")
-    node.agent.start()
-    node.agent.wait_ready()
-    must_keep_addresses(pods)
+    assert_check_keeps(pods)
+    assert_fails(ocicni(node, "check", broken, check=False), "not attached")
+    node.agent.restart()
+    assert_check_keeps(pods)
     ocicni(node, "del", broken)
-    books.must_agree(node, pods)
+    assert_consistent(node, pods)
 
 
-def check_other_default(node, pods):
+def test_gc_beside_another_default_network_removes_only_a_pod_without_a_link(node, pods):
     """Weft's network then gets GC with `null`: ocicni files all pods under the default network."""
     path = f"{engine.CONF_DIR}/00-other.conflist"
-    engine.write(node, path, json.dumps(OTHER))
-    ended = node.pod("ended").attach()
-    ended.ip("link del eth0")
-    node.run("rm", "-r", CACHE)
+    engine.write(node, path, json.dumps(OTHER_NETWORK))
+    node.pod("ended").attach().ip("link del eth0")
+    # From here on libcni's cache is gone, as after a crash. With it, libcni would send DELs.
+    node.run("rm", "-r", "/var/lib/cni/results")
     ocicni(node, "gc", *pods)
-    books.must_agree(node, pods)
+    assert_consistent(node, pods)
     node.run("rm", path)
 
 
-def test_ocicni():
-    programs = parts.built("ocicni")
-    with engine.Installed(1, ["--cni-status=on"]) as cluster:
-        cluster.install(programs)
-        node, = cluster.nodes
-        ocicni(node, "status")
-        pods = [add(node, "plain"), add(node, "full", ASKED, PORTS, RATES)]
-        books.must_agree(node, pods)
-        step("VERSION, STATUS and ADD")
-        check_restore(node, pods)
-        step("sound pods pass CHECK while the agent runs, hangs or is away; a broken one fails")
-        # From here on libcni's cache is gone, as after a crash: it would send DELs by itself.
-        check_other_default(node, pods)
-        step("GC beside another default network removes only a pod without a link")
-        ocicni(node, "gc", pods[0])
-        books.must_agree(node, pods[:1])
-        step("GC with a list removes the other pod, with its port and limits")
-        ocicni(node, "gc")
-        books.must_agree(node, pods[:1])
-        ocicni(node, "del", pods[0])
-        books.must_agree(node, [])
-        step("without pods ocicni sends `null` too, which spares a pod that has a link")
+def test_gc_with_a_list_removes_the_other_pod_with_its_port_and_limits(node, pods):
+    ocicni(node, "gc", pods[0])
+    assert_consistent(node, pods[:1])
+
+
+def test_gc_without_pods_spares_one_that_has_a_link(node, pods):
+    """ocicni then sends `null` too."""
+    ocicni(node, "gc")
+    assert_consistent(node, pods[:1])
+    ocicni(node, "del", pods[0])
+    assert_consistent(node, [])

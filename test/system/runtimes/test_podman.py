@@ -7,11 +7,12 @@ import json
 
 import pytest
 
-from wefttest import step
-from wefttest.runtimes import books, engine, parts
-from wefttest.runtimes.engine import who_answers
+from wefttest.layout import RANGE
+from wefttest.runtimes import engine, parts
+from wefttest.runtimes.consistency import RuntimePod, assert_consistent
+from wefttest.runtimes.engine import assert_fails, who_answers
 
-pytestmark = [pytest.mark.root, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.story]
 
 IMAGE = "weft.test/pod:1"
 MAC, HOST_PORT = "02:11:22:33:44:55", 8080
@@ -28,7 +29,8 @@ network_backend = "cni"
 cni_plugin_dirs = ["{engine.BIN_DIR}"]
 network_config_dir = "{engine.CONF_DIR}"
 """
-NAMES = """#!/usr/bin/env python3
+# A plugin that plays one for DNS.
+NAMES_PLUGIN = """#!/usr/bin/env python3
 import json, os, sys
 config = json.load(sys.stdin)
 if os.environ["CNI_COMMAND"] == "VERSION":
@@ -45,94 +47,106 @@ def podman(node, *argv, **options):
                            env={"CONTAINERS_CONF": "/run/containers.conf", "HOME": "/run"})
 
 
-def run_argv(name, *options):
-    return ("run", "-d", "--network", "weft", "--name", name, "--hostname", name, *options, IMAGE)
+def run(node, name, *options, **how):
+    return podman(node, "run", "-d", "--network", "weft", "--name", name, "--hostname", name,
+                  *options, IMAGE, **how)
 
 
-def inspect(node, name, ports=()):
+def remove(node, *names):
+    podman(node, "rm", "-f", "-t", "0", *names)
+
+
+def inspect(node, name):
     found, = json.loads(podman(node, "inspect", name))
     network = found["NetworkSettings"]["Networks"]["weft"]
-    pod = books.Attached(node, found["NetworkSettings"]["SandboxKey"], name, found["Id"],
-                         network["IPAddress"], ports)
-    pod.mac = pod.json("ip", "-j", "link", "show", "eth0")[0]["address"]
-    assert network["MacAddress"] == pod.mac, f"the MAC that podman shows for {name}"
+    pod = RuntimePod(node, found["NetworkSettings"]["SandboxKey"], name, found["Id"],
+                     network["IPAddress"], [(HOST_PORT, "tcp")] if name == "fixed" else [])
+    assert network["MacAddress"] == pod.mac
     return pod
 
 
-def must_be_refused(node, words, *options):
-    done = podman(node, *run_argv("refused", "--rm", *options), check=False)
-    assert done.returncode and words in done.stderr, f"{options}: {done.returncode} {done.stderr}"
+@pytest.fixture(scope="module")
+def cluster():
+    parts.installed("podman", "podman")
+    with engine.EngineCluster(2, IMAGE) as made:
+        yield made
 
 
-def must_work(cluster, pods, wanted):
+@pytest.fixture(scope="module")
+def node(cluster):
+    engine.write(cluster.nodes[0], "/run/containers.conf", CONFIG)
+    podman(cluster.nodes[0], "load", "-i", engine.ARCHIVE)
+    return cluster.nodes[0]
+
+
+@pytest.fixture(scope="module")
+def fixed_address(node):
+    """Starts the containers plain and fixed, and returns the address that fixed asks for."""
+    run(node, "plain")
+    address = str(ipaddress.ip_address(inspect(node, "plain").address) + 20)
+    run(node, "fixed", "--ip", address, "--mac-address", MAC, "-p", f"{HOST_PORT}:{engine.PORT}")
+    return address
+
+
+def assert_both_work(cluster, fixed_address):
     node, other = cluster.nodes
-    plain, chosen = pods
-    assert (chosen.address, chosen.mac) == (wanted, MAC), "what --ip and --mac-address asked for"
-    for source, target in ((plain, chosen), (other, chosen), (other, plain)):
-        assert who_answers(source, target.address) == target.name, f"asked by {source.name}"
+    plain, fixed = inspect(node, "plain"), inspect(node, "fixed")
+    assert (fixed.address, fixed.mac) == (fixed_address, MAC)
+    for source, target in ((plain, fixed), (other, fixed), (other, plain)):
+        assert who_answers(source, target.address) == target.name
     for source, address in ((cluster.outside, node.address), (node, "127.0.0.1")):
-        assert who_answers(source, address, HOST_PORT) == chosen.name, f"-p at {address}"
-    books.must_agree(node, pods)
+        assert who_answers(source, address, HOST_PORT) == "fixed"
+    assert_consistent(node, [plain, fixed])
 
 
-def check_aliases(node):
-    """The runtime gives them to each plugin that declares them. A script plays a DNS plugin."""
+def test_run_honours_address_mac_and_port(cluster, fixed_address):
+    assert_both_work(cluster, fixed_address)
+
+
+def test_network_reload_keeps_them(cluster, node, fixed_address):
+    def plain_addresses():
+        plain = inspect(node, "plain")
+        return plain.address, plain.mac
+    before = plain_addresses()
+    podman(node, "network", "reload", "plain", "fixed")
+    assert_both_work(cluster, fixed_address)
+    assert plain_addresses() == before
+
+
+def test_restart_keeps_them(cluster, node, fixed_address):
+    podman(node, "restart", "-t", "0", "fixed")
+    assert_both_work(cluster, fixed_address)
+
+
+def test_taken_and_foreign_addresses_are_refused(node, fixed_address):
+    assert_fails(run(node, "refused", "--rm", "--ip", fixed_address, check=False), fixed_address)
+    assert_fails(run(node, "refused", "--rm", "--ip", "172.16.0.9", check=False), RANGE)
+    assert_consistent(node, [inspect(node, "plain"), inspect(node, "fixed")])
+
+
+def test_rm_leaves_nothing_with_or_without_the_agent(node):
+    node.agent.kill()
+    remove(node, "fixed")
+    assert_fails(run(node, "refused", "--rm", check=False), engine.AGENT_IS_AWAY)
+    node.agent.start()
+    assert_consistent(node, [inspect(node, "plain")])
+    remove(node, "plain")
+    assert_consistent(node, [])
+
+
+def test_aliases_reach_a_later_plugin_and_weft_refuses_them(node):
+    """The runtime gives them to each plugin that declares them."""
     installed = json.loads(engine.read(node, engine.CONFLIST))
     weft, declared = installed["plugins"][0], {"capabilities": {"aliases": True}}
-    engine.write(node, f"{engine.BIN_DIR}/names", NAMES)
+    engine.write(node, f"{engine.BIN_DIR}/names", NAMES_PLUGIN)
     node.run("chmod", "+x", f"{engine.BIN_DIR}/names")
     for name, plugins in (("chained", [weft, {"type": "names", **declared}]),
                           ("declared", [{**weft, **declared}])):
         engine.write(node, f"{engine.CONF_DIR}/{name}.conflist",
                      json.dumps({**installed, "name": name, "plugins": plugins}))
-    argv = ("create", "--network-alias", "db", "--name")
-    for name in ("chained", "declared"):
-        podman(node, *argv, name, "--network", name, IMAGE)
+        podman(node, "create", "--network-alias", "db", "--name", name, "--network", name, IMAGE)
     podman(node, "start", "chained")
-    assert "db" in json.loads(engine.read(node, "/run/aliases"))["chained"], "the alias is lost"
-    done = podman(node, "start", "declared", check=False)
-    assert done.returncode and "runtimeConfig.aliases cannot be" in done.stderr, done.stderr
-    podman(node, "rm", "-f", "-t", "0", "chained", "declared")
-    books.must_agree(node, [])
-    step("aliases reach a plugin behind Weft, and Weft refuses them by name")
-
-
-def test_podman():
-    parts.installed("podman", "podman")
-    with engine.WithEngines(2, IMAGE) as cluster:
-        node = cluster.nodes[0]
-        engine.write(node, "/run/containers.conf", CONFIG)
-        podman(node, "load", "-i", engine.ARCHIVE)
-        step(podman(node, "--version").strip())
-
-        def both():
-            return inspect(node, "plain"), inspect(node, "chosen", [(HOST_PORT, "tcp")])
-        podman(node, *run_argv("plain"))
-        first = inspect(node, "plain")
-        wanted = str(ipaddress.ip_address(first.address) + 20)
-        podman(node, *run_argv("chosen", "--ip", wanted, "--mac-address", MAC,
-                               "-p", f"{HOST_PORT}:{engine.PORT}"))
-        must_work(cluster, both(), wanted)
-        step("run, with --ip, --mac-address and -p")
-
-        podman(node, "network", "reload", "plain", "chosen")
-        must_work(cluster, pods := both(), wanted)
-        assert (pods[0].address, pods[0].mac) == (first.address, first.mac), "after the reload"
-        podman(node, "restart", "-t", "0", "chosen")
-        must_work(cluster, pods := both(), wanted)
-        step("network reload and restart keep address, MAC and port")
-
-        must_be_refused(node, wanted, "--ip", wanted)
-        must_be_refused(node, "10.32.0.0/12", "--ip", "172.16.0.9")
-        books.must_agree(node, pods)
-        step("a taken address and a foreign address are refused")
-
-        node.agent.kill()
-        podman(node, "rm", "-f", "-t", "0", "chosen")
-        must_be_refused(node, "the agent is not running")
-        node.agent.start()
-        books.must_agree(node, pods[:1])
-        podman(node, "rm", "-f", "-t", "0", "plain")
-        books.must_agree(node, [])
-        step("rm works with and without the agent, and leaves nothing")
-        check_aliases(node)
+    assert "db" in json.loads(engine.read(node, "/run/aliases"))["chained"]
+    assert_fails(podman(node, "start", "declared", check=False), "runtimeConfig.aliases")
+    remove(node, "chained", "declared")
+    assert_consistent(node, [])

@@ -26,7 +26,9 @@ def refusing_policy(answer):
     that fails to evaluate also denies, but that does not count."""
     found = re.search(r"ValidatingAdmissionPolicy '(\S+)' with binding '\S+' denied request: (.*)",
                       answer.get("message", ""), re.S)
-    return found[1] if found and not re.search("resulted in error|compilation", found[2]) else answer
+    if not found or re.search("resulted in error|compilation", found[2]):
+        return answer
+    return found[1]
 
 
 def wait_refused(policy, *request):

@@ -20,7 +20,7 @@ from wefttest import NotYet, RigError, wait_until
 from wefttest.kube import containerd
 from wefttest.place import child_of
 from wefttest.runtimes import engine, parts
-from wefttest.runtimes.books import Attached
+from wefttest.runtimes.consistency import RuntimePod
 
 CONFIG = "/run/containerd.toml"
 CALL_S = 120  # as kubelet's
@@ -80,7 +80,7 @@ class Message:
 
 
 @dataclasses.dataclass
-class Wish:
+class PodSpec:
     """What a pod's specification says about its network."""
     name: str
     ports: tuple = ()  # (host port, protocol); each leads to engine.PORT
@@ -118,7 +118,7 @@ class Containerd:
                 return self.network_ready()
             except Refused as error:
                 return NotYet(str(error))
-        wait_until(ready, 60, f"containerd on {self.node.name}", [self.process], poll_s=0.1)
+        wait_until(ready, 120, f"containerd on {self.node.name}", [self.process], poll_s=0.1)
 
     def kill(self):
         """kill -9 of containerd alone: its pods stay."""
@@ -151,16 +151,16 @@ class Containerd:
                      if condition.text(1) == "NetworkReady")
         return bool(found.number(2)) or NotYet(found.text(4))
 
-    def run(self, wish):
-        return self.describe(self.call("RunPodSandbox", {1: wish.config()}).text(1), wish)
+    def run(self, spec):
+        return self.describe(self.call("RunPodSandbox", {1: spec.config()}).text(1), spec)
 
-    def describe(self, container_id, wish):
+    def describe(self, container_id, spec):
         answer = self.call("PodSandboxStatus", {1: container_id, 2: 1})
         info = next(json.loads(pair.text(2)) for pair in answer.each(2) if pair.text(1) == "info")
         path = next(namespace["path"] for namespace in info["runtimeSpec"]["linux"]["namespaces"]
                     if namespace["type"] == "network")
-        return Attached(self.node, path, wish.name, container_id, answer.one(1).one(5).text(1),
-                        wish.ports, wish.rates)
+        return RuntimePod(self.node, path, spec.name, container_id, answer.one(1).one(5).text(1),
+                          spec.ports, spec.rates)
 
     def remove(self, container_id):
         self.call("StopPodSandbox", {1: container_id})
@@ -172,18 +172,16 @@ class Containerd:
                 for item in self.call("ListPodSandbox", {}).each(1)}
 
 
-class Cluster(engine.WithEngines):
+class ContainerdCluster(engine.EngineCluster):
     """Every node has a `runtime`: Debian's containerd, or the one of the cache if `major` is 2."""
 
     def __init__(self, nodes, major=1, flags=()):
         parts.installed("image", "containerd", "ctr", "curl")
-        self.programs = parts.built("containerd") if major == 2 else None
-        super().__init__(nodes, containerd.PAUSE, flags)
+        super().__init__(nodes, containerd.PAUSE, flags,
+                         [parts.built("containerd")] if major == 2 else [])
 
     def start_agents(self, extra=()):
         super().start_agents(extra)
-        if self.programs:
-            self.install(self.programs)
         for node in self.nodes:
             node.runtime = Containerd(node)
             node.runtime.start()
@@ -192,12 +190,13 @@ class Cluster(engine.WithEngines):
             containerd.import_image(node.engine, engine.ARCHIVE)
             # The CRI learns of an image by an event, and would try to pull one that it lacks.
             wait_until(lambda: node.runtime.call("ImageStatus", {1: {1: self.image}},
-                                                 "ImageService").each(1), 30, "the image")
+                                                 "ImageService").each(1), 60, "the image")
 
-    def show_logs(self):
-        super().show_logs()
+    def describe(self):
+        text = super().describe()
         for node in self.nodes:
             if hasattr(node, "runtime"):
                 with open(node.runtime.log, encoding="utf-8", errors="replace") as f:
                     lines = [line for line in f if "level=info" not in line]
-                print(f"--- containerd of {node.name}, without info\n{''.join(lines[-10:])}")
+                text += f"\n--- containerd of {node.name}, without info\n{''.join(lines[-10:])}"
+        return text

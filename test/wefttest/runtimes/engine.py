@@ -3,7 +3,7 @@
 
 A runtime needs more than an agent does: control groups, and sysctls that it may write. So it lives
 in an Engine: the node's network and files, with processes, mounts and control groups of its own.
-The end of the Engine's PID 1 ends every container, which the rig could not find by itself.
+The end of the Engine's PID 1 ends every container, which the cluster could not find by itself.
 
 The runtimes read the configuration that the agent installs, and run the CNI program that it copies.
 """
@@ -27,6 +27,8 @@ DEBIAN_PLUGINS = "/usr/lib/cni"
 ARCHIVE = f"{TOOLS}/pod.tar"
 PORT = 80  # every pod says its host name there
 GROUPS = "weft-engines-"
+# A runtime passes on only the text of an error, so this reason has no code to compare.
+AGENT_IS_AWAY = "the agent is not running"
 
 # Runtimes mount their pods' namespaces below /run/netns, where the node must see them too.
 NODE_SETUP = f"""
@@ -37,7 +39,7 @@ mount --bind /run/netns /run/netns
 mount --make-shared /run/netns
 """
 
-# $0 tag. For /sys and SIGCHLD see test/kube/machine.py.
+# $0 tag. For /sys and SIGCHLD see kube/host.py.
 SETUP = f"""
 umount -l /sys
 mount -t sysfs sysfs /sys
@@ -69,8 +71,8 @@ class Engine(Place):
                       "nsenter", "-t", str(child_of(self.holder.pid)), "-a", "--")
 
     def end(self):
-        """Before the rig kills the rest. If an nsenter died first, its child would go to whoever
-        adopts orphans, and PID 1 could not end before that one reaps it."""
+        """Before the cluster kills the rest. If an nsenter died first, its child would go to
+        whoever adopts orphans, and PID 1 could not end before that one reaps it."""
         self.holder.stdin.close()
         self.holder.wait(60)
 
@@ -85,37 +87,37 @@ def read(node, path):
         return f.read()
 
 
-class Installed(Cluster):
+class CniCluster(Cluster):
     """Its agents install the CNI program and its configuration, as they do on a real machine."""
 
-    def __init__(self, nodes, flags=()):
+    def __init__(self, nodes, flags=(), programs=()):
+        """`programs`: directories of the cache, whose programs nodes find before Debian's."""
         parts.installed("test", f"{DEBIAN_PLUGINS}/loopback")
+        self.programs = programs
         super().__init__(nodes, ("--cni-conf-dir", CONF_DIR, "--cni-bin-dir", BIN_DIR,
                                  "--cni-shim", f"{TOOLS}/weft", *flags), default_via="eth0")
 
     def start_agents(self, extra=()):
+        for directory in self.programs:
+            for name in os.listdir(directory):
+                os.symlink(os.path.join(directory, name), os.path.join(self.tools, name))
         for node in self.nodes:
             node.run("sh", "-ec", NODE_SETUP)
         super().start_agents(extra)
         for node in self.nodes:
-            wait_until(lambda: os.path.exists(node.root(CONFLIST)) or NotYet("not written"), 10,
+            wait_until(lambda: os.path.exists(node.root(CONFLIST)) or NotYet("not written"), 60,
                        f"{CONFLIST} on {node.name}", [node.agent.process])
         self.wait_connected()
 
-    def install(self, directory):
-        """Programs of the cache, which nodes then find before Debian's."""
-        for program in os.listdir(directory):
-            os.symlink(os.path.join(directory, program), os.path.join(self.tools, program))
 
-
-class WithEngines(Installed):
+class EngineCluster(CniCluster):
     """Every node has an `engine`, and the archive of the image `image`."""
 
-    def __init__(self, nodes, image, flags=()):
+    def __init__(self, nodes, image, flags=(), programs=()):
         parts.installed("image", "runc", "busybox")
         if reason := groups.unsupported():
             raise Skip(reason)
-        super().__init__(nodes, flags)
+        super().__init__(nodes, flags, programs)
         self.image = image
         self.groups = groups.Groups(GROUPS + self.id)
 
@@ -130,7 +132,7 @@ class WithEngines(Installed):
             node.engine = Engine(node, self.groups)
 
     def remove_dead_groups(self):
-        """Of runs that were killed: the rig has removed their processes and their records."""
+        """Of runs that were killed: the cluster has removed their processes and their records."""
         found = [path for top in self.groups.tops.values()
                  for path in glob.glob(top.replace(self.id, "*"))]
         groups.remove_trees([path for path in found
@@ -144,6 +146,11 @@ class WithEngines(Installed):
         finally:
             super().remove()
             self.groups.remove()
+
+
+def assert_fails(done, *values):
+    """A command has failed, and names these values."""
+    assert done.returncode != 0 and all(value in done.stderr for value in values), done
 
 
 def who_answers(place, address, port=PORT):

@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The programs that these tests run, and where they are. Debian has containerd 1.6 and podman.
-test/tools/build-runtimes makes the others through Go's module proxy, below test/kube's cache, whose
-modules and objects it shares. No test builds anything: it is skipped, and names the part.
-
-Imported first: the tests also use test/rig, test/kube and deploy/image.
-"""
+"""The programs that the tests of container runtimes run, and where they are. Debian has containerd
+1.6 and podman. test/tools/build-runtimes makes the others through Go's module proxy, below the
+cache of Kubernetes, whose modules and objects it shares. No test builds anything: it is skipped,
+and names the part."""
 
 import glob
 import os

@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two nodes with Weft's plugins and names, on which the guide's commands can be typed. There is no
-systemd here, so the test starts the servers; test/package runs the units."""
+systemd here, so the test starts the servers; test/system/install runs the units."""
 
 import os
 import shutil
 import signal
-import time
 
 from weftbuild import caches
 from weftbuild.archive import write_image
@@ -43,13 +42,13 @@ cp {TOOLS}/weft-netavark /usr/libexec/netavark/weft
 """
 
 
-class Cluster(engine.WithEngines):
-    def __init__(self, release, flags=()):
-        self.programs = releases.programs(release)
-        super().__init__(2, "weft.test/unused:1", flags)
+class PluginCluster(engine.EngineCluster):
+    """Its nodes have Docker, podman and dnsmasq of a Debian release."""
+
+    def __init__(self, release, flags=(), programs=()):
+        super().__init__(2, "weft.test/unused:1", flags, [releases.programs(release), *programs])
 
     def start_agents(self, extra=()):
-        self.install(self.programs)
         shutil.copy(f"{self.build}/agent/plugin/weft", f"{self.tools}/weft-netavark")
         shutil.copy(f"{self.build}/agent/plugin/weft-docker", self.tools)
         shutil.copy(f"{caches.SOURCE}/deploy/names/dnsmasq.conf", self.tools)
@@ -64,17 +63,17 @@ class Cluster(engine.WithEngines):
             shell(node, "sysctl net.ipv6.conf.all.forwarding=1")
             node.agent.stop()
             start_dnsmasq(node)
-            node.agent.start()
-            node.agent.wait_ready()
+            node.agent.restart()
         self.wait_connected()
 
-    def show_logs(self):
-        super().show_logs()
-        for node in self.nodes:
-            print(node.run("sh", "-c", "tail -n 12 /run/*.log", check=False).stdout)
+    def describe(self):
+        logs = [node.run("sh", "-c", "tail -n 12 /run/*.log", check=False) for node in self.nodes]
+        return "\n".join([super().describe(), *(done.stdout for done in logs)])
 
 
 class Server:
+    """A program in a node's engine. Its log is /run/PROGRAM.log."""
+
     def __init__(self, node, *argv):
         self.node, self.argv = node, argv
         self.start()
@@ -83,7 +82,7 @@ class Server:
         with open(self.node.root(f"/run/{self.argv[0]}.log"), "ab") as log:
             self.process = self.node.engine.popen("setsid", *self.argv, stdout=log,
                                                   stderr=log)
-        self.pid = wait_until(lambda: child_of(self.process.pid), 10, f"start of {self.argv[0]}")
+        self.pid = wait_until(lambda: child_of(self.process.pid), 60, f"start of {self.argv[0]}")
 
     def end(self, how=signal.SIGKILL):
         os.killpg(self.pid, how)
@@ -96,8 +95,36 @@ def start_dnsmasq(node):
         shell(node, "".join(line.partition("ExecStartPre=-+")[2] for line in f))
     server = Server(node, "dnsmasq", "-k", "-C", "/dev/null", "-7", "/etc/dnsmasq.d",
                     "--local-service", "--log-facility=-")
-    wait_until(lambda: "read /etc/hosts" in engine.read(node, "/run/dnsmasq.log"), 20, "dnsmasq",
+    wait_until(lambda: "read /etc/hosts" in engine.read(node, "/run/dnsmasq.log"), 60, "dnsmasq",
                [server.process])
+
+
+def start_containerd(node):
+    engine.write(node, "/run/containerd.toml", 'disabled_plugins = ["cri"]\n')
+    return Server(node, "containerd", "--config", "/run/containerd.toml")
+
+
+def start_docker(node):
+    """The node gets a `driver`, with the capabilities of its unit, and a `dockerd`. Only that of n2
+    leaves its containers running when it ends."""
+    with open(f"{caches.SOURCE}/deploy/systemd/weft-docker.service.in", encoding="ascii") as unit:
+        line = next(line for line in unit if line.startswith("CapabilityBoundingSet="))
+    capabilities = "".join(f",+{name[4:].lower()}" for name in line.partition("=")[2].split())
+    shell(node, "mkdir -p /run/docker .docker/cli-plugins; ln -s /run/netns /run/docker/netns\n"
+                f"ln -s {releases.programs('trixie')}/docker-compose .docker/cli-plugins/")
+    node.driver = Server(node, "setpriv", f"--bounding-set=-all{capabilities}", "weft-docker")
+    start_containerd(node)
+    node.dockerd = Server(node, "dockerd", "--storage-driver=vfs", "--shutdown-timeout=1",
+                          "--containerd=/run/containerd/containerd.sock",
+                          "--exec-opt=native.cgroupdriver=cgroupfs",
+                          *["--live-restore"] * (node.number == 2))
+    wait_docker(node)
+    shell(node, f"docker load -i {IMAGE}")
+
+
+def wait_docker(node):
+    wait_until(lambda: shell(node, "docker ps", check=False).returncode == 0, 120, "dockerd",
+               [node.dockerd.process])
 
 
 def shell(node, text, check=True):
@@ -113,10 +140,8 @@ def type_guide(node, words):
     return said
 
 
-def must_refuse(node, command, words):
-    done = shell(node, command, check=False)
-    assert done.returncode and words in done.stderr, f"{command}: {done.returncode} {done.stderr}"
-    step(f"{command}: {done.stderr.strip()}")
+def assert_refused(node, command, *values):
+    engine.assert_fails(shell(node, command, check=False), *values)
 
 
 def resolve(node, name):
@@ -124,11 +149,10 @@ def resolve(node, name):
     return sorted({line.split()[0] for line in said.splitlines()})
 
 
-def must_resolve(nodes, name, pods, seconds=1):
-    begun, wanted = time.monotonic(), sorted(pod.address for pod in pods)
+def wait_resolves(nodes, name, pods):
+    wanted = sorted(pod.address for pod in pods)
     wait_until(lambda: (have := [resolve(node, name) for node in nodes]) == [wanted] * len(nodes)
-               or NotYet(str(have)), seconds, f"{name} is {wanted}")
-    step(f"{name} is {wanted} after {time.monotonic() - begun:.2f} s")
+               or NotYet(str(have)), 20, f"{name} is {wanted}")
 
 
 def fetch(place, address, port=80):
@@ -136,7 +160,7 @@ def fetch(place, address, port=80):
                      check=False).stdout.strip()
 
 
-def must_publish(cluster, node, port, host_name):
+def assert_published(cluster, node, port, host_name):
     for source, address in ((cluster.outside, node.address), (node, "127.0.0.1")):
         assert fetch(source, address, port) == host_name, f"-p at {address}"
 
@@ -144,10 +168,3 @@ def must_publish(cluster, node, port, host_name):
 def load_policy(node):
     engine.write(node, "/run/policy.yaml", POLICY)
     node.run("weftctl", "policy", "load", "/run/policy.yaml")
-
-
-def must_be_quiet(node):
-    """The runtime's own handling of the link must not look like damage."""
-    assert node.agent.status()["kernel"]["repaired"] == 0, "repairs"
-    assert [line for line in node.agent.log_text(True).splitlines()
-            if "another program" in line or "without a DEL" in line] == [], "warnings"

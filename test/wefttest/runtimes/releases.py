@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Docker, podman and dnsmasq of two Debian releases. test/tools/build-runtimes unpacks them with their
-libraries into the cache, so both releases run on any machine."""
+"""Docker, podman and dnsmasq of two Debian releases. test/tools/build-runtimes unpacks them with
+their libraries into the cache, so both releases run on any machine."""
 
 import glob
 import os

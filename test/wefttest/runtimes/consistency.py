@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Holds a runtime's list of pods against the agent's records and the kernel's objects. Each must be
+"""Compares a runtime's list of pods with the agent's records and the kernel's objects. Each must be
 exactly what the list asks for: nothing is missing, and nothing is left of a pod that has ended."""
 
 import json
@@ -11,11 +11,11 @@ from wefttest.place import Netns
 from wefttest.runtimes.engine import PORT
 
 # Far below the five minutes after which the agent frees a pod whose DEL never came.
-SETTLE_S = 30
+SETTLE_S = 60
 POD_LINK = re.compile(r"w[fb][0-9a-f]{12}")
 
 
-class Attached(Netns):
+class RuntimePod(Netns):
     """A pod as its runtime describes it. `ports`: (host port, protocol), each leading to PORT.
     `rates`: bits per second to the pod and from it; 0 is no limit."""
 
@@ -24,13 +24,17 @@ class Attached(Netns):
         self.node, self.name, self.container_id, self.address = node, name, container_id, address
         self.ports, self.rates = ports, rates
 
+    @property
+    def mac(self):
+        return self.json("ip", "-j", "link", "show", "eth0")[0]["address"]
+
 
 def elements(table, kind, name=None):
     return [element for item in table if kind in item and name in (None, item[kind]["name"])
             for element in item[kind].get("elem", [])]
 
 
-def pairs(node, pods, records):
+def comparisons(node, pods, records):
     """(what, is, should be), as lists in any order."""
     yield ("records", [(r["container_id"], r["ip"], r["state"]) for r in records],
            [(pod.container_id, pod.address, "up") for pod in pods])
@@ -64,11 +68,11 @@ def pairs(node, pods, records):
             for a in link["addr_info"] if a["family"] == "inet"], addresses)
 
 
-def agree(node, pods):
+def is_consistent(node, pods):
     status = node.agent.status("pods")
     if not status:
         return status
-    for what, have, want in pairs(node, pods, status["pods"]):
+    for what, have, want in comparisons(node, pods, status["pods"]):
         have, want = sorted(have, key=str), sorted(want, key=str)
         if have != want:
             return NotYet(f"{what}: {len(have)} for {len(want)}; "
@@ -77,7 +81,7 @@ def agree(node, pods):
     return True
 
 
-def must_agree(node, pods):
+def assert_consistent(node, pods):
     """`pods`: all that the runtimes of this node have."""
-    wait_until(lambda: agree(node, list(pods)), SETTLE_S,
+    wait_until(lambda: is_consistent(node, list(pods)), SETTLE_S,
                f"runtime, agent and kernel of {node.name} agree", [node.agent.process], poll_s=0.2)

@@ -1,0 +1,235 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Docker of Debian 12, and that of Debian 13 with IPv6, on two nodes: the guide, refusals,
+policies, and each program restarted or killed."""
+
+import ipaddress
+import json
+import signal
+import subprocess
+
+import pytest
+
+from wefttest import traffic, wait_until
+from wefttest.runtimes import plugins, releases
+from wefttest.runtimes.consistency import RuntimePod, assert_consistent
+from wefttest.runtimes.engine import AGENT_IS_AWAY
+from wefttest.runtimes.plugins import (
+    SERVER,
+    assert_published,
+    assert_refused,
+    fetch,
+    shell,
+    type_guide,
+    wait_resolves,
+)
+
+pytestmark = [pytest.mark.slow, pytest.mark.story]
+
+MAC = "02:11:22:33:44:55"
+FLAGS = {"bookworm": [], "trixie": ["--families=v4,v6"]}
+CREATE, RUN = "docker network create x -d weft", "docker run --rm --network"
+
+
+@pytest.fixture(scope="module", params=FLAGS)
+def cluster(request):
+    releases.programs("trixie")  # Both use its Compose.
+    with plugins.PluginCluster(request.param, FLAGS[request.param]) as made:
+        for node in made.nodes:
+            plugins.start_docker(node)
+            type_guide(node, "docker network create")
+        type_guide(made.nodes[0], "docker run -d")
+        yield made
+
+
+@pytest.fixture
+def web(cluster):
+    """The container of the guide, on n1, with the address that it has now."""
+    return inspect(cluster.nodes[0], "web", [(8080, "tcp")])
+
+
+@pytest.fixture(scope="module")
+def friend(cluster):
+    """On n2. The policy admits it to web."""
+    return run(cluster.nodes[1], "friend", "--network weft -l app=friend")
+
+
+@pytest.fixture(scope="module")
+def twin(cluster):
+    """On n2, and also named web. The policy refuses it."""
+    return run(cluster.nodes[1], "web", "--network weft")
+
+
+def inspect(node, name, ports=()):
+    found, = json.loads(shell(node, f"docker inspect {name}"))
+    network = found["NetworkSettings"]["Networks"]["weft"]
+    pod = RuntimePod(node, found["NetworkSettings"]["SandboxKey"], name,
+                     f"docker-{network['NetworkID'][:12]}-{network['EndpointID'][:12]}",
+                     network["IPAddress"], ports)
+    pod.host_name, pod.address6 = found["Config"]["Hostname"], network["GlobalIPv6Address"]
+    return pod
+
+
+def run(node, name, options):
+    shell(node, f"docker run -d --stop-timeout 0 --name {name} {options} {SERVER}")
+    return inspect(node, name)
+
+
+def restart_driver_and_agent(node):
+    node.driver.end()
+    node.agent.kill()
+    node.agent.start()
+    node.driver.start()
+
+
+def restart_dockerd(node, how=signal.SIGKILL):
+    node.dockerd.end(how)
+    node.dockerd.start()
+    plugins.wait_docker(node)
+
+
+def test_container_of_the_guide_has_its_name_and_port(cluster, web):
+    wait_resolves(cluster.nodes, "web.weft", [web])
+    assert type_guide(cluster.nodes[1], "docker run --rm") == web.host_name
+    assert_published(cluster, web.node, 8080, web.host_name)
+
+
+def test_compose_files_of_the_guide(cluster, web):
+    n1, n2 = cluster.nodes
+    type_guide(n1, "cat >compose.yaml <<END\nservices:\n  shop")
+    wait_resolves(cluster.nodes, "shop.weft", [inspect(n1, "home-shop-1")])
+    assert type_guide(n2, "cat >compose.yaml <<END\nservices:\n  client") == "shop"
+    shell(n1, "docker compose down -t 0")
+    wait_resolves(cluster.nodes, "shop.weft", [])
+    assert_consistent(n1, [web])
+
+
+def test_dockers_handling_of_links_does_not_look_like_damage(cluster):
+    agent = cluster.nodes[0].agent
+    assert agent.status()["kernel"]["repaired"] == 0
+    assert [line for line in agent.log_text(True).splitlines()
+            if "another program" in line or "without a DEL" in line] == []
+
+
+@pytest.mark.parametrize("command, reason", [
+    pytest.param(CREATE, "--ipam-driver null", id="ipam"),
+    pytest.param(f"{CREATE} --ipam-driver null --internal", "--internal", id="internal"),
+    pytest.param(f"{CREATE} --ipam-driver null -o mtu=9", "honour mtu", id="mtu"),
+    pytest.param(f"{RUN} name=weft,driver-opt=a=b {SERVER}", "honour a", id="driver-opt"),
+    pytest.param(f"{RUN} weft -l weft.namespace=A {SERVER}", "namespace", id="namespace"),
+    pytest.param(f"{RUN} weft -p 80 {SERVER}", "-p 8080:80", id="random_port"),
+    pytest.param(f"{RUN} weft -p 53:80 {SERVER}", "53/tcp", id="port_of_the_host"),
+    pytest.param(f"{RUN} weft -p 8080:80 {SERVER}", "by web", id="port_of_a_container")])
+def test_refusal_names_the_reason(cluster, command, reason):
+    assert_refused(cluster.nodes[0], command, reason)
+
+
+def test_options_choose_address_mac_and_namespace(cluster, web):
+    n1, n2 = cluster.nodes
+    address = str(ipaddress.ip_address(web.address) + 30)
+    fixed = run(n1, "fixed", f"--network name=weft,driver-opt=ip={address} --mac-address {MAC} "
+                             "-l weft.namespace=team")
+    wait_resolves(cluster.nodes, "fixed.team.weft", [fixed])
+    assert fetch(n2, address) == fixed.host_name
+    assert MAC in fixed.run("ip", "link")
+    shell(n1, "docker rm -f fixed")
+
+
+def test_ports_follow_the_default_route_between_two_networks(cluster, web):
+    n1, n2 = cluster.nodes
+    shell(n1, f"docker run -d --name two -p 8081:80 {SERVER}; docker network connect weft two")
+    two = inspect(n1, "two")
+    assert fetch(n2, two.address) == two.host_name
+    assert_published(cluster, n1, 8081, two.host_name)
+    for verb in ("disconnect", "connect"):
+        shell(n1, f"docker network {verb} bridge two")
+        assert_published(cluster, n1, 8081, two.host_name)
+    shell(n1, "docker network disconnect weft two")
+    assert_consistent(n1, [web])
+    shell(n1, "docker rm -f two")
+
+
+def test_name_has_the_addresses_of_all_its_containers(cluster, web, twin):
+    wait_resolves(cluster.nodes, "web.weft", [web, twin])
+    if cluster.flags[-1] == "--families=v4,v6":
+        assert fetch(twin, f"[{web.address6}]") == web.host_name
+        assert web.address6 in shell(twin.node, "getent hosts web.weft")
+
+
+def test_policy_holds_from_the_first_packet(web, friend, twin):
+    plugins.load_policy(web.node)
+    assert [fetch(pod, web.address) for pod in (friend, twin)] == [web.host_name, ""]
+    shell(web.node, f"{RUN} weft -l app=friend busybox busybox nc -w 1 {web.address} 80 "
+                    "-e busybox true")
+
+
+def test_restarts_of_agent_driver_and_dockerd_lose_no_packet(cluster, web, friend, twin):
+    with traffic.Stream(friend, web) as stream:
+        for node in cluster.nodes:
+            restart_driver_and_agent(node)
+            node.agent.wait_ready()
+        for how in (signal.SIGTERM, signal.SIGKILL):
+            restart_dockerd(friend.node, how)
+        stream.wait_more(100)
+        stream.assert_no_loss()
+    assert_consistent(web.node, [web])
+    assert fetch(twin, web.address) == ""
+
+
+def test_container_that_starts_before_dockers_api_gets_its_labels(cluster, friend, twin):
+    node = cluster.nodes[0]
+    shell(node, "docker update --restart always web")
+    restart_dockerd(node)
+    web = inspect(node, "web", [(8080, "tcp")])
+    assert fetch(twin, web.address) == ""
+    wait_resolves(cluster.nodes, "web.weft", [web, twin])
+    assert fetch(friend, web.address) == web.host_name
+    assert_consistent(node, [web])
+
+
+def test_each_start_works_or_fails_whole_if_driver_and_agent_are_killed(web):
+    node = web.node
+    starts = [node.engine.popen(*f"docker run -d --rm -l burst --network weft {SERVER}".split(),
+                                stdout=subprocess.DEVNULL) for _ in range(8)]
+    wait_until(lambda: len(node.agent.status("pods")["pods"]) > 1, 60, "a first address")
+    restart_driver_and_agent(node)
+    codes = [process.wait(120) for process in starts]
+    names = shell(node, "docker ps -f label=burst --format {{.Names}}").split()
+    assert len(names) == codes.count(0)
+    pods = [inspect(node, name) for name in names]
+    assert_consistent(node, [web, *pods])
+    for pod in pods:
+        wait_resolves([node], f"{pod.name}.weft", [pod])
+        shell(node, f"docker kill {pod.name}")
+
+
+def test_endpoint_that_docker_forgot_is_closed_and_then_removed(web):
+    """The call stands for a dockerd that is killed before it has stored the answer."""
+    node = web.node
+    call = json.dumps({"NetworkID": web.container_id.split("-")[1], "EndpointID": "a" * 64})
+    answer = node.json("curl", "-s", "--unix-socket", "/run/docker/plugins/weft.sock", "-d", call,
+                       "http://x/NetworkDriver.CreateEndpoint")
+    node.driver.end()
+    address = answer["Interface"]["Address"].removesuffix("/32")
+    done = node.weftctl("policy", "explain", web.address, address, 80, "-o", "json", check=False)
+    assert done.returncode != 0 and json.loads(done.stdout)["to"]["labels_known"] is False
+    node.driver.start()
+    assert_consistent(node, [web])
+
+
+def test_without_the_agent_containers_can_end_but_not_start(cluster):
+    node = cluster.nodes[0]
+    node.agent.kill()
+    shell(node, "docker rm -f web")
+    assert_refused(node, f"{RUN} weft {SERVER}", AGENT_IS_AWAY)
+    assert ": wd" not in node.run("ip", "link")
+    node.agent.start()
+    assert_consistent(node, [])
+    shell(node, "docker network rm weft")
+
+
+def test_node_without_ipv4_refuses_containers(cluster):
+    node = cluster.nodes[0]
+    node.agent.restart(*node.agent.options_with("--families=v6"))
+    type_guide(node, "docker network create")
+    assert_refused(node, f"{RUN} weft {SERVER}", "needs IPv4")
+    assert_consistent(node, [])

@@ -6,7 +6,7 @@ The archive is an OCI image layout and holds the older manifest.json beside it, 
 a compressor's output changes with its version, and what is loaded from a local file gains
 nothing. Same files, same bytes: names are sorted, owners 0, times 0, modes 0755 or 0644.
 
-deploy/image/build makes Weft's image with it, test/kube the images of its tests.
+deploy/image/build makes Weft's image with it, and the tests of Kubernetes make theirs.
 
     write_image("test.tar", "weft-test:1", {"/bin/busybox": "/usr/bin/busybox"},
                 links={"/bin/sh": "busybox"}, entrypoint=["/bin/sh"])

@@ -130,6 +130,13 @@ class Host(Space):
         self.pods[name] = Pod(self, name).make()
         return self.pods[name]
 
+    def many_pods(self, stem, count):
+        """Like pod(), for many at the cost of one. Their loopback stays down."""
+        names = [f"{stem}-{number}" for number in range(count)]
+        self.ip("\n".join(f"netns add {name}" for name in names))
+        self.pods.update((name, Pod(self, name)) for name in names)
+        return [self.pods[name] for name in names]
+
     def add_pod(self, name, **labels):
         """An attached pod. The arguments are those of cni_config()."""
         return self.pod(name).attach(cni_config(**labels))

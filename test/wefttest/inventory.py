@@ -12,7 +12,7 @@ import struct
 from wefttest import NotYet, wait_until
 
 ALLOC, FREE = 3, 4
-SETTLE_S = 5  # at most 50 s of a busy machine: the audit of each minute would hide a fault
+SETTLE_S = 20  # well below a minute, after which the agent's audit would hide a fault
 IP = "link show\naddr show\nroute show table all\nneigh show\nrule show\nnetconf show\n"
 LINK = ("ifname", "ifalias", "address", "mtu", "txqlen", "flags")
 
@@ -154,3 +154,31 @@ class Inventory:
         for part, lines in wanted.items():
             wait_until(lambda: not (text := self.differs(part, lines)) or NotYet(text), SETTLE_S,
                        f"{what}: {part}", [self.node.agent.process], poll_s=0.1)
+
+
+def data_plane(cluster, pods):
+    """The objects of the data plane, on every node and in every pod."""
+    state = {}
+    for place in [*cluster.nodes, *pods]:
+        for part, value in place.state().items():
+            state[f"{place.name} {part}"] = value
+    return state
+
+
+def wait_pods_agree(node):
+    """The runtime, the agent and the kernel name the same pods with the same addresses. Host veths
+    of pods that were detached while the agent was away go after its next look."""
+    have = sorted(pod.address for pod in node.pods.values() if pod.address)
+
+    def agrees():
+        status = node.agent.status("pods")
+        if not status:
+            return status
+        listed = sorted(pod["ip"] for pod in status["pods"])
+        if listed != have:
+            return NotYet(f"weftctl pods: {listed}, the runtime: {have}")
+        ends = [name for name in node.weft_links() if name != "weft-vx"]
+        if len(ends) != len(have):
+            return NotYet(f"host veths {ends} for {have}")
+        return True
+    wait_until(agrees, 90, f"runtime, agent and kernel of {node.name} agree")

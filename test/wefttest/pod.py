@@ -3,12 +3,14 @@
 
 import json
 import secrets
+import subprocess
 
 from wefttest.layout import TOOLS
-from wefttest.place import Netns, kernel_state
-from wefttest.wait import RigError
+from wefttest.place import Netns, kernel_state, waits_in_poll
+from wefttest.wait import RigError, wait_until
 
 CONFIG = {"cniVersion": "1.0.0", "name": "weft", "type": "weft"}
+NEWEST = {**CONFIG, "cniVersion": "1.1.0"}  # which has STATUS and GC
 
 
 class CniRefused(RigError):
@@ -47,6 +49,13 @@ class Pod(Netns):
             raise RigError(f"{self.name}: CNI {command} printed no JSON: {text[:200]!r} "
                            f"{done.stderr[:200]!r}") from None
 
+    def cni_refusal(self, command, code, config=None, **changed):
+        """Asserts that the command fails with this CNI error code, and returns the message."""
+        status, error = self.cni(command, config, **changed)
+        if not status or error["code"] != code:
+            raise RigError(f"{self.name}: CNI {command} should fail with {code}: {error}")
+        return error["msg"]
+
     def attach(self, config=None):
         code, result = self.cni("ADD", config)
         if code:
@@ -60,29 +69,29 @@ class Pod(Netns):
 
     def check_result(self, result, config):
         """Checks that a runtime can use the result, and that the pod matches it."""
-        def must(condition, what):
+        def require(condition, what):
             if not condition:
                 raise RigError(f"{self.name}: CNI result: {what}: {json.dumps(result)}")
-        must(result.get("cniVersion") == config["cniVersion"], "cniVersion is another")
+        require(result.get("cniVersion") == config["cniVersion"], "cniVersion is another")
         families = next((word for word in self.node.agent.options
                          if word in ("v6", "v4,v6", "v6,v4")), "v4")
         told = [ip["address"] for ip in result.get("ips", [])]
-        must(",".join("v6" if ":" in address else "v4" for address in told)
-             in (families, "v6" if families == "v6" else "v4"), f"not the families {families}")
+        require(",".join("v6" if ":" in address else "v4" for address in told)
+                in (families, "v6" if families == "v6" else "v4"), f"not the families {families}")
         ip, interfaces = result["ips"][0], result.get("interfaces", [])
-        must(isinstance(ip.get("interface"), int) and ip["interface"] < len(interfaces),
-             "the address names no interface")
+        require(isinstance(ip.get("interface"), int) and ip["interface"] < len(interfaces),
+                "the address names no interface")
         inside = interfaces[ip["interface"]]
-        must(inside.get("name") == "eth0" and inside.get("sandbox") == self.path,
-             "the address is not on the pod's eth0")
-        must(all(a.endswith("/128" if ":" in a else "/32") for a in told), "not single addresses")
+        require(inside.get("name") == "eth0" and inside.get("sandbox") == self.path,
+                "the address is not on the pod's eth0")
+        require(all(a.endswith("/128" if ":" in a else "/32") for a in told), "not single addresses")
         link = self.link("eth0")
         have = [f"{a['local']}/{a['prefixlen']}" for a in link["addr_info"]
                 if a["family"] == "inet" or a["scope"] == "global"]
-        must(sorted(have) == sorted(told), f"the pod has {have}")
+        require(sorted(have) == sorted(told), f"the pod has {have}")
         self.address6 = next((a.removesuffix("/128") for a in have if ":" in a), None)
-        must(inside.get("mac") == link["address"], "another MAC than the pod's")
-        must([i for i in interfaces if not i.get("sandbox")], "no host veth among the interfaces")
+        require(inside.get("mac") == link["address"], "another MAC than the pod's")
+        require([i for i in interfaces if not i.get("sandbox")], "no host veth is listed")
         return told[0].partition("/")[0]
 
     @property
@@ -92,6 +101,18 @@ class Pod(Netns):
     def link(self, name):
         found = [l for l in self.json("ip", "-j", "addr", "show", "dev", name) if l]
         return found[0] if found else None
+
+    def address_of(self, interface):
+        return next(a["local"] for a in self.link(interface)["addr_info"] if a["family"] == "inet")
+
+    def interface_to(self, address):
+        return self.json("ip", "-j", "route", "get", address)[0]["dev"]
+
+    def use_strict_rp_filter(self):
+        """New namespaces inherit this on some hosts. The pod then drops a packet if the answer
+        would leave by another interface."""
+        for key in ("all", "default"):
+            self.sysctl(f"net/ipv4/conf/{key}/rp_filter", 1)
 
     def detach(self):
         code, result = self.cni("DEL")
@@ -113,6 +134,43 @@ class Pod(Netns):
         """The state that must not change without a request: links, addresses, routes,
         neighbours."""
         return kernel_state(self)
+
+
+class CniCall:
+    """A CNI program that runs in the background. It does nothing until send()."""
+
+    def __init__(self, pod, command, prefix=()):
+        self.pod, self.command = pod, command
+        self.process = pod.node.popen(*prefix, f"{TOOLS}/weft", env=pod.cni_env(command),
+                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def send(self, config=NEWEST):
+        with self.process.stdin as stdin:
+            stdin.write(json.dumps(config).encode())
+        self.process.stdin = None
+        return self
+
+    def wait_sent(self):
+        """Until the program waits for the agent's answer."""
+        wait_until(lambda: waits_in_poll(self.process), 30, f"{self.command} is sent",
+                   [self.process])
+        return self
+
+    def kill(self):
+        self.process.kill()
+        self.process.communicate()
+
+    def end(self, code=0, seconds=60):
+        """Asserts success, or this CNI error code, and returns the message. The pod's address
+        follows what the runtime would believe."""
+        answer = json.loads(self.process.communicate(timeout=seconds)[0] or "{}")
+        if (self.process.returncode != 0, answer.get("code", 0)) != (code != 0, code):
+            raise RigError(f"{self.pod.name}: CNI {self.command} should end with {code}: {answer}")
+        if code == 0 and self.command == "ADD":
+            self.pod.result, self.pod.address = answer, answer["ips"][0]["address"].split("/")[0]
+        if code == 0 and self.command == "DEL":
+            self.pod.address = None
+        return answer.get("msg")
 
 
 def cni_config(ns="rig", http=80, **labels):

@@ -53,7 +53,7 @@ def load_policies(nodes, objects):
         node.run("weftctl", "policy", "load", "--yes", "/tmp/policies.json")
 
 
-def must_parse_ruleset(node):
+def assert_ruleset_parses(node):
     """nft can read what it lists. The copy needs another name, because the table may be locked."""
     node.run("nft", "-c", "-f", "-", stdin=node.run("nft", "list", "ruleset").replace(
         "table inet weft ", "table inet copy "))

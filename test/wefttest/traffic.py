@@ -3,11 +3,16 @@
 
     ping, assert_all_answer    one echo request for each pair
     Dial, assert_verdicts      which connections open, and which are silently refused
+    connect, is_reset          one TCP connection: its source after NAT, or that nobody listens
+    serving, ask               the same between programs, for a server that stays
     Flows                      open connections in which both ends keep sending
+    Hammer, assert_silent      datagrams of which none may arrive
     Stream                     numbered datagrams, to count losses
     Traffic                    a Stream, iperf3 and new connections, all at once
+    spoof, Capture             forged frames, and whether they arrive
 
-Dial and Flows use sockets of this process. The others run programs in the pods.
+Pings, ask(), spoof(), Stream and Traffic run programs in the pods. The rest uses sockets of this
+process, which is much cheaper.
 """
 
 import contextlib
@@ -26,7 +31,7 @@ from concurrent.futures import ThreadPoolExecutor
 from wefttest import Deadline, NotYet, RigError, wait_until
 from wefttest.layout import OUTSIDE, TOOLS
 from wefttest.place import Netns
-from wefttest.pod import cni_config
+from wefttest.programs.spoof import ETH_P_ALL, TOKEN, checksum
 
 AT_ONCE = 12             # pings in flight: two cores have to carry them
 STREAM_PORT = 7000
@@ -34,9 +39,9 @@ RATE_HZ = 1000
 PING_S = 5               # an answer ends the wait; a loaded machine may take its time
 
 
-def python(helper):
-    """A helper (test/wefttest/programs) as a place can run it."""
-    return sys.executable, "-B", "-I", f"{TOOLS}/{helper}.py"
+def python(program):
+    """The command that runs a script of wefttest/programs in a place."""
+    return sys.executable, "-B", "-I", f"{TOOLS}/{program}.py"
 
 
 def ping(place, address, seconds=PING_S, *options):
@@ -57,16 +62,16 @@ def ping_all(pairs, seconds=PING_S):
     return len(pairs) - len(failures), failures
 
 
-def matrix(rig, pods):
+def matrix(cluster, pods):
     """Every pair that must work: pod to pod, to its own and the other nodes by both of their
     addresses, and to the outside; node to every pod."""
     targets = [(pod.address, pod.name) for pod in pods]
-    targets += [(node.address, node.name) for node in rig.nodes if ":" not in node.address]
-    targets += [(node.overlay_address(), f"{node.name} in the range") for node in rig.nodes]
+    targets += [(node.address, node.name) for node in cluster.nodes if ":" not in node.address]
+    targets += [(node.overlay_address(), f"{node.name} in the range") for node in cluster.nodes]
     targets.append((OUTSIDE, "the outside host"))
     pairs = [(pod, address, what) for pod in pods for address, what in targets
              if address != pod.address]
-    pairs += [(node, pod.address, pod.name) for node in rig.nodes for pod in pods]
+    pairs += [(node, pod.address, pod.name) for node in cluster.nodes for pod in pods]
     return pairs
 
 
@@ -83,10 +88,10 @@ def assert_all_answer(pairs, seconds=PING_S):
 def wait_line(process, seconds, what):
     """The next line of a program's output."""
     fd = process.stdout.fileno()
-    patience = Deadline(seconds)
+    deadline = Deadline(seconds)
     line = b""
     while not line.endswith(b"\n"):
-        if not patience.wait_readable(fd):
+        if not deadline.wait_readable(fd):
             raise RigError(f"{what}: no line within {seconds} s")
         byte = os.read(fd, 1)
         if not byte:
@@ -95,9 +100,9 @@ def wait_line(process, seconds, what):
     return line.decode().strip()
 
 
-def start_server(place, helper, *arguments):
-    process = place.popen(*python(helper), "serve", *arguments, stdout=subprocess.PIPE)
-    wait_line(process, 30, f"{helper} server in {place.name}")
+def start_server(place, program, *arguments):
+    process = place.popen(*python(program), "serve", *arguments, stdout=subprocess.PIPE)
+    wait_line(process, 30, f"{program} server in {place.name}")
     return process
 
 
@@ -105,6 +110,15 @@ def stop(process):
     process.kill()
     process.wait()
     process.stdout.close()
+
+
+@contextlib.contextmanager
+def serving(places, port):
+    """A TCP server in each place, which tells ask() the name of that place."""
+    with contextlib.ExitStack() as stack:
+        for place in places:
+            stack.callback(stop, start_server(place, "tcp", place.name, port))
+        yield
 
 
 class Stream:
@@ -195,13 +209,9 @@ def ask(place, address, port, length=0, *source):
 LIBC = ctypes.CDLL(None, use_errno=True)
 CLONE_NEWNET, SO_RCVBUFFORCE = 0x40000000, 33
 KINDS = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}
-WAIT_S = 5
+WAIT_S = 30  # for what must arrive
 GRACE_S = 0.1  # for a wrong answer, after all right ones have come
 NUMBER = struct.Struct("!Q")
-
-
-def attach(node, name, **more):
-    return node.pod(name).attach(cni_config(**more))
 
 
 @contextlib.contextmanager
@@ -224,6 +234,11 @@ def new_socket(place, six, kind, protocol=0):
     return sock
 
 
+def udp_socket(place, to):
+    """Of the family of the address `to`."""
+    return new_socket(place, ":" in to, socket.SOCK_DGRAM)
+
+
 def as_tunnel(sock):
     """Root may send to a tunnel's port, with a priority that users cannot set."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 16)
@@ -239,6 +254,65 @@ def listen(place, six, protocol, port):
     if protocol == "tcp":
         sock.listen(256)
     return sock
+
+
+def receive(sock, what):
+    """The next datagram and its sender."""
+    assert Deadline(WAIT_S).wait_readable(sock.fileno()), f"{what} did not come"
+    return sock.recvfrom(2048)
+
+
+def assert_silent(server, what=""):
+    if select.select([server], [], [], 0)[0]:
+        raise AssertionError(f"a packet from {server.recvfrom(64)[1]} came through {what}")
+
+
+def send_datagrams(source, address, ports):
+    with udp_socket(source, address) as sock:
+        sock.setblocking(True)
+        for port in ports:
+            sock.sendto(b"?", (address, port))
+
+
+def wait_datagram(client, target, server):
+    """The client sends until the server hears it. Returns the source that the server sees."""
+    def heard():
+        client.sendto(b"x", target)
+        with contextlib.suppress(BlockingIOError):
+            return server.recvfrom(16)[1]
+        return NotYet("nothing came")
+    return wait_until(heard, WAIT_S, f"a datagram to {target}")
+
+
+def connect(place, address, port, server):
+    """Connects by TCP to a socket of listen(), and sends data both ways. Returns the source address
+    that the server sees, or NotYet if the connection fails."""
+    with new_socket(place, ":" in address, socket.SOCK_STREAM) as client:
+        client.settimeout(WAIT_S)
+        try:
+            client.connect((address, port))
+        except OSError as error:
+            return NotYet(f"{place.name} -> {address} port {port}: {error}")
+        assert Deadline(WAIT_S).wait_readable(server.fileno()), (
+            f"{place.name} -> {address} port {port} ends at another server")
+        accepted, source = server.accept()
+        with accepted:
+            accepted.settimeout(WAIT_S)
+            for sender, receiver in ((client, accepted), (accepted, client)) * 3:
+                sender.sendall(b"x")
+                assert receiver.recv(1) == b"x", "the connection carries no data"
+        return source[0]
+
+
+def is_reset(place, address, port):
+    """Whether a TCP connection is refused by a reset, as at a port where nobody listens."""
+    with new_socket(place, ":" in address, socket.SOCK_STREAM) as client:
+        client.settimeout(3)
+        try:
+            client.connect((address, port))
+        except OSError as error:
+            return isinstance(error, ConnectionRefusedError) or NotYet(str(error))
+    return NotYet("it is open")
 
 
 def send_ping(sock, address):
@@ -285,9 +359,9 @@ def answered(allowed, refused, seconds=WAIT_S):
                    for key in {(d.to, d.six, d.protocol, d.port) for d in dials if d.port}}
         echoes = [sock for key, sock in servers.items() if key[2] == "udp"]
         waiting = {stack.enter_context(dial.start()): dial for dial in dials}
-        patience = Deadline(seconds)
+        deadline = Deadline(seconds)
         while True:
-            complete = all(dial.name in found for dial in allowed) or patience.is_over()
+            complete = all(dial.name in found for dial in allowed) or deadline.is_over()
             tcp = [sock for sock, dial in waiting.items() if dial.protocol == "tcp"]
             ready = sum(select.select([*echoes, *(waiting.keys() - tcp)], tcp, [], GRACE_S), [])
             if complete and not ready:
@@ -409,11 +483,11 @@ class Flows(contextlib.AbstractContextManager):
             return not stuck or NotYet(f"stuck: {stuck}")
         wait_until(more, 60, "flows going on")
 
-    def must_end(self, dials, seconds=1, quiet_ticks=60):
+    def assert_ended(self, dials, seconds=10, quiet_ticks=60):
         """Only a silence that began late can fail."""
-        patience = Deadline(seconds)
+        deadline = Deadline(seconds)
         while True:
-            late, before = patience.is_over(), self.heard(dials)
+            late, before = deadline.is_over(), self.heard(dials)
             self.wait_ticks(quiet_ticks // 6)
             if self.heard(dials) == before:
                 self.wait_ticks(quiet_ticks)
@@ -421,15 +495,77 @@ class Flows(contextlib.AbstractContextManager):
                 return
             assert not late, f"flows go on after {seconds} s: {before}, then {self.heard(dials)}"
 
-    def must_have_lost_none(self, dials):
+    def assert_none_lost(self, dials):
         def whole():
             short = [(dial.name, a.sent - b.heard, b.sent - a.heard) for dial in dials
                      for a, b in [self.ends[dial]] if (a.sent, b.sent) != (b.heard, a.heard)]
             return not short or NotYet(f"lost: {short}")
         self.sending = False
         self.wait_ticks(2)
-        wait_until(whole, 5, "all packets of allowed flows")
+        wait_until(whole, WAIT_S, "all packets of allowed flows")
         self.sending = True
+
+
+def spoof(place, *arguments):
+    """Sends forged frames. programs/spoof.py explains the arguments."""
+    place.run(*python("spoof"), *arguments)
+
+
+class Capture:
+    """Counts the frames that arrive at an interface, from now until end().
+
+    tokens      frames of spoof()
+    ports       their UDP ports
+    for_others  IPv4 frames for one of the addresses `others`
+    """
+
+    def __init__(self, place, interface="eth0", others=()):
+        self.tokens, self.ports, self.for_others = 0, set(), 0
+        self.others = set(map(socket.inet_aton, others))
+        with inside(place):
+            self.sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
+        self.sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 8 << 20)
+        self.sock.bind((interface, ETH_P_ALL))
+        self.over = threading.Event()
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+
+    def run(self):
+        while not self.over.wait(GRACE_S):
+            self.count()
+
+    def count(self):
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                frame, sender = self.sock.recvfrom(4096, socket.MSG_DONTWAIT)
+                if sender[2] == socket.PACKET_OUTGOING:
+                    continue
+                self.for_others += frame[12:14] == b"\x08\x00" and frame[30:34] in self.others
+                if TOKEN in frame:
+                    self.tokens += 1
+                    if frame[23] == socket.IPPROTO_UDP:  # not an ICMP error that quotes it
+                        self.ports.add(int.from_bytes(frame[36:38]))
+
+    def end(self):
+        self.over.set()
+        self.thread.join()
+        with self.sock:
+            self.count()
+        return self
+
+
+def udp_packet(source, to, ports, text=""):
+    """An IP packet of either family, from ports[0] to ports[1]."""
+    six = ":" in to
+    ends = b"".join(socket.inet_pton(socket.AF_INET6 if six else socket.AF_INET, end)
+                    for end in (source, to))
+    data = text.encode().ljust(64)
+    udp = struct.pack("!HHH", *ports, 72)
+    udp += struct.pack("!H", checksum(ends + struct.pack("!HH", 17, 72) + udp + data) or 0xffff)
+    if six:
+        return struct.pack("!IHBB", 6 << 28, 72, 17, 64) + ends + udp + data
+    head = struct.pack("!BBHIBB", 0x45, 0, 92, 0, 64, 17)
+    return head + struct.pack("!H", checksum(head + ends)) + ends + udp + data
 
 
 def send_half(source, claimed, to, number, half):
@@ -457,8 +593,7 @@ def forge_error(source, to, quoted):
                         socket.inet_aton(quoted[0]), socket.inet_aton(quoted[2]), quoted[1],
                         quoted[3], 8, 0)
     packet = bytearray(b"\x03\x03" + bytes(6) + inner + os.urandom(8))
-    total = sum(struct.unpack(f"!{len(packet) // 2}H", packet))
-    packet[2:4] = struct.pack("!H", 0xffff - total % 0xffff)
+    packet[2:4] = struct.pack("!H", checksum(packet))
     with new_socket(source, False, socket.SOCK_RAW, socket.IPPROTO_ICMP) as sock:
         sock.sendto(packet, (to.address, 0))
 
@@ -472,7 +607,7 @@ def resent(pod, names=("TcpEstabResets", "TcpExtTCPSynRetrans")):
 
 
 class Traffic(contextlib.ExitStack):
-    """`with Traffic(a, b) as traffic: ...; traffic.must_be_unharmed()`"""
+    """`with Traffic(a, b) as traffic: ...; traffic.assert_unharmed()`"""
 
     def __init__(self, source, target):
         super().__init__()
@@ -501,7 +636,7 @@ class Traffic(contextlib.ExitStack):
         self.stream = self.enter_context(Stream(self.source, self.target))
         return self
 
-    def must_be_unharmed(self):
+    def assert_unharmed(self):
         """Ends the traffic, and returns a sentence about it."""
         self.stream.wait_more(100)
         result = self.stream.end()

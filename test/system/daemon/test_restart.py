@@ -7,8 +7,8 @@ import ipaddress
 import pytest
 
 from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest.inventory import data_plane, wait_pods_agree
 from wefttest.place import fail_on_difference
-from wefttest.shared.pod_kill import check_books, everything
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
@@ -20,7 +20,7 @@ def own_blocks(node):
 def check_continuity(cluster, pods):
     """Cut off from everybody, the agent serves on from its own blocks after a restart."""
     node = cluster.nodes[2]
-    before, blocks = everything(cluster, pods), own_blocks(node)
+    before, blocks = data_plane(cluster, pods), own_blocks(node)
     cluster.cut([node])
     node.agent.stop()
     cluster.start_agent(node)
@@ -31,7 +31,7 @@ def check_continuity(cluster, pods):
     pod.remove()
     cluster.heal()
     node.agent.wait_ready()
-    fail_on_difference(before, everything(cluster, pods), "after a restart in a partition")
+    fail_on_difference(before, data_plane(cluster, pods), "after a restart in a partition")
 
 
 def check_del_while_away(cluster):
@@ -48,7 +48,7 @@ def check_del_while_away(cluster):
     for what in ("tried again", "of a pod that is unknown"):
         code, answer = pod.cni("DEL")
         assert code == 0, f"DEL {what} ended with {code}: {answer}"
-    check_books(node)
+    wait_pods_agree(node)
     other = node.pod("successor").attach()
     assert other.address != pod.address, "an address was given again without a rest"
     other.remove()
@@ -70,7 +70,7 @@ def check_reboot(cluster, pods):
         assert stream.end()["lost"] == 0, "lost between other nodes during a reboot"
     assert own_blocks(node) == blocks, "blocks after a reboot"
     traffic.assert_all_answer(traffic.matrix(cluster, others + new))
-    check_books(node)
+    wait_pods_agree(node)
     step(f"pods had {old}, now {[pod.address for pod in new]}")
     return others + new
 
@@ -98,18 +98,18 @@ def check_lost_disk(cluster, pods):
     taken = set(own_blocks(node)) & set(blocks)
     assert not taken, f"{taken} of the lost identity was given to another one"
     traffic.assert_all_answer(traffic.matrix(cluster, others + new))
-    check_books(node)
+    wait_pods_agree(node)
 
 
 def check_repair(cluster, pods):
     """Another program deletes objects of ours: they are restored, and this is logged."""
     node = cluster.nodes[0]
-    before = everything(cluster, pods)
+    before = data_plane(cluster, pods)
     remote = next(pod for pod in pods if pod.node is not node)
     near = next(iter(node.pods.values()))
 
     def put_back():
-        state = everything(cluster, pods)
+        state = data_plane(cluster, pods)
         changed = [part for part in before if state[part] != before[part]]
         return NotYet(f"not as before: {changed}") if changed else True
     for damage in (f"route del {near.address}", f"neigh flush dev {near.host_end} nud permanent",

@@ -56,6 +56,6 @@ def test_upgrade():
         monitors = [Monitor(node) for node in cluster.nodes]
         with Traffic(pods[0], pods[1]) as traffic:
             come_and_go(cluster, traffic)
-            step(traffic.must_be_unharmed())
+            step(traffic.assert_unharmed())
         for monitor in monitors:
             assert monitor.end() == [], f"changes on {monitor.node.name}"

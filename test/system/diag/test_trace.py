@@ -22,7 +22,7 @@ from wefttest.shared.diag_trace import (
     run_once,
     trace,
 )
-from wefttest.traffic import Dial, Flows, attach, new_socket, wait_open
+from wefttest.traffic import Dial, Flows, new_socket, wait_open
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
@@ -230,8 +230,8 @@ def check_kill(nodes, web, db, before):
 def test_trace():
     with Cluster(3, flags=["--open-forward=off"]) as cluster:
         nodes = n1, n2, _ = cluster.nodes
-        web, job = attach(n1, "web", app="web"), attach(n1, "job", app="job")
-        db = attach(n2, "db", app="db")
+        web, job = n1.add_pod("web", app="web"), n1.add_pod("job", app="job")
+        db = n2.add_pod("db", app="db")
         wait_open(Dial(web, db))
         before = tables(n1)
         check_sending(nodes, web, db, job)

@@ -10,7 +10,7 @@ from wefttest import Cluster, Skip, step
 from wefttest.firewalls import DOCKER, load
 from wefttest.shared.diag_trace import firewall, follow_hint, must_end, trace
 from wefttest.shared.diag_trace_hints import OWN_UFW
-from wefttest.traffic import Dial, attach, wait_open
+from wefttest.traffic import Dial, wait_open
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
               pytest.mark.time_limit(400)]
@@ -71,7 +71,7 @@ def check_tables(nodes, web, db):
     notes = trace(n1, words, "arrives", traffic)["notes"]
     assert any("1300 bytes" in note and "weft-vx on n1" in note for note in notes), f"{notes}"
     n1.ip(f"route del {db.address}")
-    dark = attach(n2, "dark")
+    dark = n2.add_pod("dark")
     dark.ip("link set eth0 down")
     said = trace(n1, [web.address, dark.address], "n2 cannot pass it on", (web, dark.address))
     must_end(said, n2, dark.host_end, "the link is down")
@@ -120,7 +120,7 @@ def test_trace_hints():
         raise Skip("ufw is missing: deploy/install-packages ufw")
     with Cluster(3, flags=["--open-forward=off", "--relay=off"]) as cluster:
         n1, n2, _ = cluster.nodes
-        web, db = attach(n1, "web"), attach(n2, "db")
+        web, db = n1.add_pod("web"), n2.add_pod("db")
         wait_open(Dial(web, db))
         words, traffic = [web.address, db.address], (web, db.address)
         check_words(n1, words, traffic)

@@ -10,9 +10,9 @@ from wefttest import Deadline, NotYet, dual, step, traffic, wait_until
 from wefttest.layout import OUTSIDE
 from wefttest.pod import cni_config
 from wefttest.policies import (
+    assert_ruleset_parses,
     block,
     load_policies,
-    must_parse_ruleset,
     namespace,
     pods,
     policy,
@@ -96,7 +96,7 @@ def check_services(cluster, db, web):
                 for address in (SERVICE, SERVICE6)]
     assert_verdicts([*through(db, "tcp/81", "udp/81"), *through(web, "tcp/80"), *at_node(web, "udp/54")],
                [*through(web, "tcp/81"), *at_node(web, "udp/55")], "through a Service")
-    must_parse_ruleset(db.node)
+    assert_ruleset_parses(db.node)
     step("a Service is judged by its pod, a pod reaches itself, untracked packets are judged")
 
 
@@ -150,8 +150,8 @@ def check_running(cluster, db, web, far, guest):
                                                         "egress": []})):
             flows.wait_more(dials)
             load_policies(cluster.nodes, world(**change))
-            flows.must_end(dials)
-        flows.must_have_lost_none(staying)
+            flows.assert_ended(dials)
+        flows.assert_none_lost(staying)
     step("a deleted policy, a relabelled namespace and a closed egress end running flows")
 
 

@@ -40,7 +40,7 @@ def check_lowered_and_raised(cluster, pods):
             mtu.wait_route(node, b, None)
         mtu.must_carry(a, b, 1450)
         mtu.must_carry(a, small, 1250)
-        step(f"raised; {there.must_be_unharmed()}")
+        step(f"raised; {there.assert_unharmed()}")
     assert [changes(n1), changes(n2), warns_of_pods(n2)] == [0, 2, False], "status"
     assert "addrgenmode eui64" not in n2.run("ip", "-d", "link", "show", "weft-vx"), (
         "the tunnel has the host's IPv6 setting since it passed 1280")

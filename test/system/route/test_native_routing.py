@@ -9,11 +9,10 @@ import pytest
 from wefttest import Cluster, NotYet, mtu, step, verdicts, wait_until
 from wefttest.layout import RANGE
 from wefttest.monitor import Monitor
+from wefttest.services import Service, add_engine, service_rules
 from wefttest.shared.route_native_routing import device, wait_device
-from wefttest.shared.ruleset_ports import add_engine
-from wefttest.shared.ruleset_service import Service, rules
-from wefttest.shared.ruleset_spoof import COUNT, PORT, Listener, spoof
 from wefttest.traffic import (
+    Capture,
     Stream,
     Traffic,
     ask,
@@ -21,12 +20,15 @@ from wefttest.traffic import (
     matrix,
     ping,
     python,
+    spoof,
     start_server,
     stop,
 )
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
               pytest.mark.time_limit(400)]
+
+COUNT, PORT = 500, 7100  # of forged frames
 
 GUARD = "only members use native routes"
 
@@ -53,7 +55,7 @@ def switch_on(cluster, pods):
             restart(pod.node, "auto")
         wait_device(a, b, "eth0")
         tried.wait_more(1000)
-        step("switched on: " + traffic.must_be_unharmed())
+        step("switched on: " + traffic.assert_unharmed())
         assert tried.end()["lost"] == 0, "lost towards a node that drops native packets"
     for pod, why in ((plain, "--native-routing=off"), (strict, "rp_filter=1")):
         row = verdicts.path_of(a.node, pod.node)
@@ -73,7 +75,7 @@ def carry(cluster, a, b):
     server = start_server(b, "tcp", b.name, 8080)
     assert ask(a, b.address, 8080, 1 << 20)["client"] == a.address, "the source"
     service = Service(0, b)
-    a.node.nft(rules([service]))
+    a.node.nft(service_rules([service]))
     for client in (cluster.router, a):
         assert (ask(client, a.node.address, service.node_port)["client"] ==
                 a.node.overlay_address()), f"the source of {client.name} through a NodePort"
@@ -93,10 +95,10 @@ def carry(cluster, a, b):
 
 def forged(place, card, gateway_mac, mac, source, target):
     """How many of the forged packets reach the target."""
-    listener = Listener(target, "eth0")
+    capture = Capture(target)
     spoof(place, "udp", card, gateway_mac, mac, source.address, target.address, PORT, COUNT)
     assert ping(source, target.address) is None, "a ping behind them"
-    return listener.end()["tokens"]
+    return capture.end().tokens
 
 
 def attack(cluster, a, b, plain):
@@ -117,11 +119,11 @@ def attack(cluster, a, b, plain):
         "they were not counted")
     assert [forged(b.node, "eth0", node.macs[0], b.node.macs[0], source, a)
             for source in (b, plain)] == [COUNT, 0], "from a member, as its own pod and another"
-    listener = Listener(a, "eth0")
+    capture = Capture(a)
     tunnel = node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
     spoof(b, "vxlan", node.overlay_address(), 6785, 6785, tunnel, plain.address, a.address, PORT,
           COUNT)
-    assert listener.end()["tokens"] == 0, "VXLAN from a pod, over the native route"
+    assert capture.end().tokens == 0, "VXLAN from a pod, over the native route"
     server = start_server(node, "tcp", "open", 7787)
     assert b.json(*python("tcp"), "knock", f"{node.overlay_address()},6785,7787") == [], (
         "agents that a pod reaches over the native route")
@@ -145,7 +147,7 @@ def outlive(a, b):
         verdicts.wait_path(a.node, b.node, "silent")
         b.node.agent.start()
         verdicts.wait_path(b.node, a.node, "reachable")
-        step("restarts: " + traffic.must_be_unharmed())
+        step("restarts: " + traffic.assert_unharmed())
     assert [monitor.end() for monitor in monitors] == [[], []], "changes in the kernels"
 
 
@@ -202,7 +204,7 @@ def switch_off(a, b):
     with Traffic(a, b) as traffic:
         restart(a.node, "off")
         wait_device(a, b, "weft-vx")
-        step("switched off: " + traffic.must_be_unharmed())
+        step("switched off: " + traffic.assert_unharmed())
     assert a.node.macs[0] not in str(on_card(b.node)), "n2 still accepts n1's MAC"
     wait_until(lambda: on_card(a.node) == ("", [], []) or NotYet(str(on_card(a.node))), 60,
                "nothing left on the card", poll_s=1)

@@ -8,14 +8,15 @@ import struct
 import pytest
 
 from wefttest import Deadline, NotYet, dual, step, traffic, wait_until
-from wefttest.policies import load_policies, must_parse_ruleset
+from wefttest.policies import assert_ruleset_parses, load_policies
 from wefttest.programs.spoof import frame
 from wefttest.relays import both, carried_bytes, cut, restart, under_stream, wait_relays
-from wefttest.shared.ruleset_sources import PORT, TUNNEL, packet, udp_socket
+from wefttest.traffic import udp_packet, udp_socket
 from wefttest.verdicts import wait_whole
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
+TUNNEL, PORT = 6785, 7100
 SERVICE = "10.96.0.5"
 POLICY = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
           "metadata": {"name": "db", "namespace": "rig"},
@@ -30,7 +31,8 @@ def mac_of(node):
 def is_believed(forger, to, web, db):
     """Root of `forger` sends web's packet for db to the tunnel of node `to`."""
     forged = struct.pack("!II", 8 << 24, TUNNEL << 8) + frame(
-        mac_of(db.node), mac_of(web.node), 0x0800, packet(web.address, db.address, (PORT, PORT)))
+        mac_of(db.node), mac_of(web.node), 0x0800,
+        udp_packet(web.address, db.address, (PORT, PORT)))
     with (traffic.listen(db, False, "udp", PORT) as server, udp_socket(forger, to.address) as outer,
           udp_socket(web, db.address) as honest):
         traffic.as_tunnel(outer).sendto(forged, (to.address, TUNNEL))
@@ -99,7 +101,7 @@ def run(cluster):
     wait_warning(nodes, f"n1 reaches n2 through {name}")
     check_traffic(web, job, db)
     assert carried_bytes(relay) > 2 << 20, "the relay has not counted its bytes"
-    must_parse_ruleset(relay)
+    assert_ruleset_parses(relay)
     assert [is_believed(relay, n2, web, db), is_believed(spare, n2, web, db),
             is_believed(spare, relay, web, db)] == [True, False, False], "believed senders"
     step("policies, Services, full packets and the source check hold")

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from wefttest import Cluster, dual, ebpf, step, traffic, wait_until
-from wefttest.policies import must_parse_ruleset
+from wefttest.policies import assert_ruleset_parses
 from wefttest.relays import both, cut, under_stream, wait_relays
 from wefttest.verdicts import path_of, wait_whole
 
@@ -20,7 +20,7 @@ def cut_and_repair(cluster, what):
     wait_whole(cluster.nodes)
     under_stream(a, b, f"{what}: a cut", lambda: cut(cluster, *both(n1, n2)))
     traffic.wait_open(traffic.Dial(a, b), traffic.Dial(b, a))
-    must_parse_ruleset(n3)
+    assert_ruleset_parses(n3)
     under_stream(a, b, f"{what}: the return",
                  lambda: (cut(cluster), wait_relays(n1, n2, False, False)), lossless=True)
 
@@ -57,7 +57,7 @@ def first_packet(cluster, six):
     step(f"an idle pair is relayed {time.monotonic() - begun:.1f} s after its first packet")
     assert "elements" in a.run("nft", "list", "set", "inet", "weft", "new_flows" + "6" * six), (
         "the new flow was not noted")
-    must_parse_ruleset(a)
+    assert_ruleset_parses(a)
 
 
 def test_relay_long():

@@ -9,7 +9,7 @@ import pytest
 
 from wefttest import Cluster, NotYet, Skip, mtu, step, traffic, wait_until
 from wefttest.layout import NAT_ADDRESS, OUTSIDE, SECRET, UNDERLAY, UNDERLAY6
-from wefttest.shared.ruleset_spoof import Listener
+from wefttest.traffic import Capture
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
@@ -90,11 +90,11 @@ def check_stranger(cluster, pods):
     # A peer's probes are counted too, if they arrive before this node has heard of that peer.
     before = node.drop_counters()["drop_vxlan_from_stranger"]
     for sender, arrive in ((cluster.router, 0), (cluster.nodes[0], 20)):
-        listener = Listener(pods[2], "eth0")
+        capture = Capture(pods[2])
         sender.run(*traffic.python("spoof"), "vxlan", node.address, PORT, PORT, mac,
                    pods[0].address, pods[2].address, 7100, 20)
         traffic.assert_all_answer([(sender, node.address, node.name)])
-        assert listener.end()["tokens"] == arrive, f"VXLAN from {sender.name}"
+        assert capture.end().tokens == arrive, f"VXLAN from {sender.name}"
     assert node.drop_counters()["drop_vxlan_from_stranger"] - before == 20, "counted"
 
 

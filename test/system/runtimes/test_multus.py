@@ -9,7 +9,6 @@ import pytest
 from wefttest import layout, traffic
 from wefttest.runtimes import engine, parts
 from wefttest.runtimes.consistency import assert_consistent
-from wefttest.shared.pod_second import address_of, be_strict, way_to
 
 pytestmark = [pytest.mark.slow, pytest.mark.cores(0.5)]
 
@@ -35,7 +34,7 @@ def far(cluster):
 def pod(cluster):
     """A namespace on n1. In the end DEL must remove all its interfaces, and can be repeated."""
     made = cluster.nodes[0].pod("multus")
-    be_strict(made)
+    made.use_strict_rp_filter()
     yield made
     for _ in range(2):
         cnitool("del", made)
@@ -65,10 +64,10 @@ def records(node):
 def assert_works(pod, far, interfaces):
     """`interfaces`: those of Weft. The first has the route to the range."""
     addresses = {name: record["ip"] for name, record in records(pod.node).items()}
-    assert addresses == {name: address_of(pod, name) for name in interfaces}
+    assert addresses == {name: pod.address_of(name) for name in interfaces}
     traffic.assert_all_answer([(pod, far.address, far.name),
                                *((far, address, name) for name, address in addresses.items())])
-    assert (way_to(pod, ELSEWHERE), way_to(pod, far.address)) == ("eth0", interfaces[0])
+    assert (pod.interface_to(ELSEWHERE), pod.interface_to(far.address)) == ("eth0", interfaces[0])
     cnitool("check", pod)
 
 

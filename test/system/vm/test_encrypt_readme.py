@@ -8,7 +8,7 @@ from wefttest import Cluster, NotYet, doctors, step, wait_until
 from wefttest.install.blocks import ENCRYPTION, Manual
 from wefttest.pod import cni_config
 from wefttest.policies import load_policies, policy
-from wefttest.shared.diag_trace import firewall, must_end, trace
+from wefttest.shared.diag_trace import assert_ended, firewall, trace
 from wefttest.shared.status_metrics import scrape
 from wefttest.traffic import ask, start_server, stop
 from wefttest.vm import encrypted
@@ -84,7 +84,7 @@ def check_trace(rig, web, db):
         assert words in hops, f"'{words}' is not in: {hops}"
     rig.underlay.nft("table bridge cloud { chain acl { type filter hook forward priority 0; "
                      "udp dport 6786 drop; }; }")
-    must_end(trace(n3, flow, "lost between n1 and n2", traffic), n2, "allow UDP 6786")
+    assert_ended(trace(n3, flow, "lost between n1 and n2", traffic), n2, "allow UDP 6786")
     rig.underlay.nft("delete table bridge cloud")
     with firewall(n2, "input", "udp dport { 6785, 6786, 6788 } drop"):
         found = trace(n1, flow, "dropped on n2", traffic)

@@ -52,7 +52,7 @@ def check_changes(cluster, client):
 
     def goes_on(what):
         client.wait_fast(nodes, what)
-        client.must_have_lost_none(nodes, what)
+        client.assert_none_lost(nodes, what)
         step(f"fast and unharmed {what}")
     n1.nft("flush chain inet weft forward\ndelete flowtable inet weft fastpath")
     n1.agent.wait_log("flowtable fastpath deleted by another program")
@@ -83,7 +83,7 @@ def check_silence(nodes, client):
                or NotYet("still offloaded"), 3 * SILENT_S, "silent flows leaving", poll_s=1)
     client.order("resume")
     client.wait_fast(nodes, "after silence")
-    client.must_have_lost_none(nodes, "after silence")
+    client.assert_none_lost(nodes, "after silence")
     step(f"fast and unharmed after {SILENT_S} s of silence")
 
 

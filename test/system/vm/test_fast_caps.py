@@ -13,10 +13,11 @@ import time
 import pytest
 
 from wefttest import NotYet, dual, step, traffic, wait_until
-from wefttest.host_ports import WAIT_S, config, port, wait_datagram
+from wefttest.capabilities import host_port, with_ports
 from wefttest.layout import UNDERLAY
 from wefttest.pod import CONFIG
 from wefttest.shared.vm_modules import withhold
+from wefttest.traffic import WAIT_S, wait_datagram
 from wefttest.vm import fast
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500)]
@@ -37,7 +38,7 @@ def check_missing_modules(node):
 
     def next_command():
         """The agent notices a new module of nftables within 10 s."""
-        code, answer = pod.cni("ADD", asking(BOTH, port(8080)))
+        code, answer = pod.cni("ADD", asking(BOTH, host_port(8080)))
         if not code:
             assert not missing, f"ADD succeeds without {missing}"
             return "none"
@@ -62,7 +63,7 @@ def check_no_modprobe(node):
     with open("/proc/sys/kernel/modprobe", "w", encoding="utf-8") as f:
         f.write(SPY)
     node.ip(f"addr add {UNDERLAY}.99/32 dev eth0")  # the next hostPort reads the addresses anew
-    for name, asked in (("plain", CONFIG), ("full", asking(BOTH, port(8080)))):
+    for name, asked in (("plain", CONFIG), ("full", asking(BOTH, host_port(8080)))):
         pod = node.pod(name).attach(asked)
         assert pod.cni("CHECK", {**asked, "prevResult": pod.result}) == (0, None), "CHECK"
         pod.detach()
@@ -173,7 +174,8 @@ def check_port_moves(node, source, address):
         client.connect((address, 5353))
         old = None
         for name in ("deleted", "vanished", "last"):
-            pod = node.pod(name).attach(config(port(5353, fast.PORT, "udp"), port(8080, fast.PORT)))
+            pod = node.pod(name).attach(with_ports(host_port(5353, fast.PORT, "udp"),
+                                                   host_port(8080, fast.PORT)))
             fast.wait_listed(node, "with the new pod")
             with traffic.listen(pod, ":" in address, "udp", fast.PORT) as server:
                 server.connect(wait_datagram(client, (address, 5353), server))
@@ -201,7 +203,7 @@ def check_port_moves(node, source, address):
 
 
 def check_sctp(node, sources):
-    pod = node.pod("sctp").attach(config(port(3868, fast.PORT, "sctp")))
+    pod = node.pod("sctp").attach(with_ports(host_port(3868, fast.PORT, "sctp")))
     for source in sources:
         for address in (node.address, dual.card_of(node)):
             client, server = connect(source, pod, address, 3868, socket.IPPROTO_SCTP)

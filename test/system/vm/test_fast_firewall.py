@@ -37,6 +37,6 @@ def test_fast_firewall():
             heard = [server for _, server in flows.heard(dials).values()]
             flows.wait_ticks(60)
             assert [server for _, server in flows.heard(dials).values()] == heard, "packets"
-            flows.must_have_lost_none(staying)
+            flows.assert_none_lost(staying)
             step(f"a rule of {tool} stops its flows, and no other")
         n1.run("sh", "-c", "nft list ruleset | nft -c -f -")

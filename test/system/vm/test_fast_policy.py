@@ -7,7 +7,7 @@ import os
 import pytest
 
 from wefttest import Cluster, step, traffic
-from wefttest.policies import load_policies, must_parse_ruleset, pods, policy, port, rule
+from wefttest.policies import assert_ruleset_parses, load_policies, pods, policy, port, rule
 from wefttest.shared.vm_fast_policy import start, wait_offloaded
 from wefttest.shared.vm_modules import wait_lacks
 from wefttest.vm import fast, guest
@@ -18,8 +18,8 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500),
 STAYING = rule([], [port(70), port(70, "UDP"), port(71), port(71, "UDP")])
 
 
-def must_end(flows, node, dials, staying, what):
-    flows.must_end(dials, 2, 30)
+def assert_ended(flows, node, dials, staying, what):
+    flows.assert_ended(dials, 2, 30)
     heard = flows.heard(dials)
     wait_offloaded(node, len(staying))
     passes = node.agent.status()["kernel"]["passes"]
@@ -27,7 +27,7 @@ def must_end(flows, node, dials, staying, what):
     passes = node.agent.status()["kernel"]["passes"] - passes
     assert passes < 10, f"{passes} passes after {what}, though nothing has changed"
     assert flows.heard(dials) == heard, f"flows have begun again after {what}"
-    flows.must_have_lost_none(staying)
+    flows.assert_none_lost(staying)
     step(f"{what} ends flows in the flowtable; the others return to it, and lose nothing")
 
 
@@ -41,7 +41,7 @@ def test_fast_policy():
         staying, dials = start(flows, db, clients, 70), start(flows, db, clients, 80)
         wait_offloaded(n1, 8)
         load_policies([n1], [policy("db", {"app": "db"}, [STAYING])])
-        must_end(flows, n1, dials, staying, "the first policy")
+        assert_ended(flows, n1, dials, staying, "the first policy")
         command = wait_lacks(n1, "nft_log")
         step("status names the missing module")
         os.remove(guest.WITHHELD)
@@ -59,5 +59,5 @@ def test_fast_policy():
         n1.agent.start()
         n1.agent.wait_ready()
         wait_offloaded(n1, len(staying))
-        must_end(flows, n1, dials, staying, "a change just before kill -9")
-        must_parse_ruleset(n1)
+        assert_ended(flows, n1, dials, staying, "a change just before kill -9")
+        assert_ruleset_parses(n1)

@@ -40,7 +40,7 @@ def check_native(nodes, client, far):
             fast.restart(node, f"--native-routing={mode}")
         wait_device(client.pod, far.pod, device, 60)
         client.wait_more(25)
-        client.must_have_lost_none(nodes, f"with --native-routing={mode}")
+        client.assert_none_lost(nodes, f"with --native-routing={mode}")
     client.wait_fast(nodes, "after native routes")
     step("no packet is lost when native routes come and go")
 
@@ -77,7 +77,7 @@ def check_device(nodes, client, far, routes):
             route.replace(getattr(route, way))
             client.wait_more(50)
     client.wait_fast(nodes, "in the tunnel again")
-    client.must_have_lost_none(nodes, "while routes changed their device")
+    client.assert_none_lost(nodes, "while routes changed their device")
     step("no packet is lost while the two directions take different devices")
     nodes[0].nft(FROM_TUNNEL)
     routes[0].replace(routes[0].native)

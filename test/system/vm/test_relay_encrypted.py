@@ -5,7 +5,7 @@ nor forge its packets, and nothing goes in clear."""
 import pytest
 
 from wefttest import Cluster, step, traffic, wait_until
-from wefttest.policies import must_parse_ruleset
+from wefttest.policies import assert_ruleset_parses
 from wefttest.relays import both, carried_bytes, cut, restart, under_stream, wait_relays
 from wefttest.verdicts import wait_whole
 from wefttest.vm import encrypted
@@ -40,7 +40,7 @@ def check_relay(relay, a, b):
     relay.ip(f"addr del {a.address}/32 dev lo")
     assert traffic.ping(relay, b.address) is None, "the relay's honest ping"
     assert counter_of(b, "IcmpInEchos") - before == 1, "echoes that arrived"
-    must_parse_ruleset(relay)
+    assert_ruleset_parses(relay)
     step("the relay neither reads nor forges")
 
 

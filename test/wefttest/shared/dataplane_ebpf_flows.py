@@ -229,7 +229,7 @@ def check_handovers(nodes, loaders, client, near, far):
             wait_open(client, near, far)
             echo(*translated)
             close(*idle, *translated)
-            flows.must_have_lost_none(busy)
+            flows.assert_none_lost(busy)
         step(f"no flow notices {change.__name__}")
 
 

@@ -102,7 +102,7 @@ class Flows:
             return not any(slow) or NotYet(f"packets on the slow path: {slow}")
         wait_until(bypassing, WAIT_S, f"the fast path {what}")
 
-    def must_have_lost_none(self, nodes, what):
+    def assert_none_lost(self, nodes, what):
         self.order("pause")
         wait_until(lambda: all(sent == echoed for sent, echoed in self.counts().values())
                    or NotYet(f"sent and echoed: {self.counts()}"), 10, f"all echoes {what}")

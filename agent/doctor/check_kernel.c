@@ -175,12 +175,13 @@ void check_rp_filter(struct doctor_ctx *ctx)
 	     node++) {
 		const char *keys[] = { "net.ipv4.conf.all.rp_filter",
 				       FMT("net.ipv4.conf.%s.rp_filter", nic->name), NULL };
+		bool path_works = node->peer && node->peer->path_mtu > 0 && !*node->peer->relay;
 		struct sysctl_line line;
 
 		/* Skip a working path: it must use a source rule that our lookup ignores. */
-		if (node->ip.len != 4 ||
-		    (node->peer && node->peer->path_mtu > 0 && !*node->peer->relay) ||
-		    rtnl_find_route(&ctx->route, node->ip, &route, NULL) < 0 ||
+		if (node->ip.len != 4 || path_works)
+			continue;
+		if (rtnl_find_route(&ctx->route, node->ip, &route, NULL) < 0 ||
 		    route.oif == nic->ifindex)
 			continue;
 		line = sysctls_find(ctx, keys);

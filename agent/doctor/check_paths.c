@@ -24,15 +24,20 @@ static bool is_unreachable(const Weft__Local__Fault *fault)
 
 /* ---- the underlay */
 
+static bool is_working_nic(const struct rtnl_link *link)
+{
+	if (doctor_link_is_ours(link) || streq(link->kind, "bridge") || streq(link->kind, "vxlan"))
+		return false;
+	return (link->flags & IFF_UP) && !(link->flags & (IFF_LOOPBACK | IFF_NOARP));
+}
+
 /* Returns an IPv4 address on another NIC than the underlay's, or an empty address. */
 static struct ip find_other_address(const struct doctor_ctx *ctx)
 {
 	for (size_t l = 0; l < ctx->links.n; l++) {
 		const struct rtnl_link *link = &ctx->links.items[l];
 
-		if (link->ifindex == ctx->underlay.ifindex || doctor_link_is_ours(link) ||
-		    (link->flags & (IFF_UP | IFF_LOOPBACK | IFF_NOARP)) != IFF_UP ||
-		    streq(link->kind, "bridge") || streq(link->kind, "vxlan"))
+		if (link->ifindex == ctx->underlay.ifindex || !is_working_nic(link))
 			continue;
 		for (size_t i = 0; i < ctx->addresses.n; i++) {
 			const struct rtnl_address *address = &ctx->addresses.items[i];

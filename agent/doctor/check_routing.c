@@ -63,8 +63,9 @@ static bool has_condition(const struct fib_rule_hdr *header, const struct nlattr
 		if (at[i] && i != FRA_DST && i != FRA_SRC && i != FRA_PRIORITY && i != FRA_TABLE &&
 		    i != FRA_PROTOCOL && i != FRA_GOTO && i != FRA_SUPPRESS_PREFIXLEN)
 			return true;
-	return header->tos || header->flags ||
-	       (suppressed != UINT32_MAX && (suppressed != 0 || header->table != RT_TABLE_MAIN));
+	if (header->tos || header->flags)
+		return true;
+	return suppressed != UINT32_MAX && (suppressed != 0 || header->table != RT_TABLE_MAIN);
 }
 
 static void parse_rule(void *arg, const struct nlmsghdr *message)

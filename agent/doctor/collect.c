@@ -43,9 +43,11 @@ static bool parse_options(struct doctor_ctx *ctx, char *const *arguments, char *
  * then have been started with flags. */
 static bool had_flags(const struct doctor_ctx *ctx)
 {
-	return doctor_access_denied(ctx->agent) ||
-	       (!ctx->in_container &&
-		(ctx->status || access("/var/lib/weft/node.log", F_OK) == 0 || errno == EACCES));
+	if (doctor_access_denied(ctx->agent))
+		return true;
+	if (ctx->in_container)
+		return false;
+	return ctx->status || access("/var/lib/weft/node.log", F_OK) == 0 || errno == EACCES;
 }
 
 /* Prefers the settings of the running agent, then the configuration file. Without either it uses

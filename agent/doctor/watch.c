@@ -2,11 +2,13 @@
 /* Runs the cheap checks for weftd (watch.h), and has those that only weftd needs. */
 #include "doctor/watch.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <linux/neighbour.h>
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/array.h"
 #include "base/vec.h"
 #include "doctor/private.h"
 #include "weft/net.h"
@@ -45,12 +47,14 @@ static void note_neighbour(void *arg, const struct nlmsghdr *message)
 	    !(now.state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
 		return;
 	known = find_neighbour(watch, now.ip);
-	if (known && !mac_eq(&known->mac, &now.mac))
-		*known = (struct watched_neighbour){ now.ip, now.mac, known->mac,
-						     instant_add_ms(watch->now, MAC_CHANGE_MS) };
-	else if (!known && watch->n_neighbours < NEIGHBOURS_MAX)
+	if (known && !mac_eq(&known->mac, &now.mac)) {
+		known->old_mac = known->mac;
+		known->mac = now.mac;
+		known->suspect_until = instant_add_ms(watch->now, MAC_CHANGE_MS);
+	} else if (!known && watch->n_neighbours < NEIGHBOURS_MAX) {
 		*VEC_PUSH(watch->neighbours, watch->n_neighbours, watch->cap_neighbours) =
-			(struct watched_neighbour){ now.ip, now.mac };
+			(struct watched_neighbour){ .ip = now.ip, .mac = now.mac };
+	}
 }
 
 /* weftd may not send ARP. A new MAC alone may be a failover, so the path must fail as well. */
@@ -102,7 +106,7 @@ static const char *check_qdisc(struct doctor_ctx *ctx)
 /* ---- running the checks */
 
 /* Some checks could be wrong on a host that works, so they only explain a measured failure. */
-enum condition { ALWAYS, IN_KUBERNETES, PATH_FAILS, TCP_FAILS, CONDITIONS };
+enum condition { ALWAYS, IN_KUBERNETES, PATH_FAILS, TCP_FAILS };
 
 static const char *check_tables(struct doctor_ctx *ctx)
 {
@@ -113,7 +117,7 @@ static const char *check_tables(struct doctor_ctx *ctx)
 static const struct {
 	const char *(*run)(struct doctor_ctx *ctx);
 	enum condition when;
-} checks[WATCH_CHECKS] = {
+} checks[] = {
 	{ check_routing, ALWAYS },    { check_conntrack, ALWAYS },
 	{ check_disk, ALWAYS },       { check_macs, ALWAYS },
 	{ check_veths, ALWAYS },      { check_kube_proxy, IN_KUBERNETES },
@@ -121,6 +125,31 @@ static const struct {
 	{ check_tcp, TCP_FAILS },     { check_banned_pods, ALWAYS },
 	{ check_qdisc, ALWAYS },
 };
+
+_Static_assert(ARRAY_SIZE(checks) == WATCH_CHECKS, "watch.h has room for each check's result");
+
+static bool any_path_fails(const struct watch *watch)
+{
+	for (size_t i = 0; i < watch->view.n_peers; i++)
+		if (watch->view.peers[i].path_fails)
+			return true;
+	return false;
+}
+
+static bool condition_holds(const struct watch *watch, enum condition condition)
+{
+	switch (condition) {
+	case IN_KUBERNETES:
+		return watch->config.k8s;
+	case PATH_FAILS:
+		return any_path_fails(watch);
+	case TCP_FAILS:
+		return watch->view.tcp_fails;
+	case ALWAYS:
+		break;
+	}
+	return true;
+}
 
 static int64_t cpu_us(void)
 {
@@ -153,6 +182,24 @@ static void run_check(struct doctor_ctx *ctx, size_t i)
 		(cpu_us() - began_us) * (result->code ? PAUSE_FAILED : PAUSE_PASSED) / 1000);
 }
 
+static void list_peers(struct doctor_ctx *ctx)
+{
+	const struct host_view *view = &ctx->watch->view;
+
+	assert(view->n_peers <= ARRAY_SIZE(ctx->nodes));
+	for (size_t i = 0; i < view->n_peers; i++)
+		ctx->nodes[i] = (struct doctor_node){
+			.ip = view->peers[i].ip,
+			.pair = view->peers[i].encrypted ? PAIR_IS_ENCRYPTED : PAIR_IS_PLAIN,
+		};
+	ctx->n_nodes = view->n_peers;
+}
+
+static bool open_netfilter_once(struct doctor_ctx *ctx, struct err *err)
+{
+	return ctx->netfilter.fd >= 0 || netlink_open(&ctx->netfilter, NETLINK_NETFILTER, err) == 0;
+}
+
 void watch_run(struct watch *watch, struct instant now)
 {
 	SCOPED_ARENA(arena);
@@ -166,28 +213,19 @@ void watch_run(struct watch *watch, struct instant now)
 		.route = NETLINK_CLOSED,
 		.netfilter = NETLINK_CLOSED,
 	};
-	bool holds[CONDITIONS] = { true, watch->config.k8s, false, watch->view.tcp_fails };
 	struct err err = { 0 };
 
 	watch->now = now;
 	snprintf(ctx.options.state, sizeof(ctx.options.state), "%s", watch->state_dir);
 	ctx.options.config.v6_prefix = watch->view.prefix6;
 	ctx.options.config.encrypt = ENCRYPT_PREFER; /* each peer says which ports it needs */
-	for (const struct host_peer *peer = watch->view.peers; ctx.n_nodes < watch->view.n_peers;
-	     peer++) {
-		ctx.nodes[ctx.n_nodes++] =
-			(struct doctor_node){ peer->ip, .pair = peer->encrypted ? PAIR_IS_ENCRYPTED
-										: PAIR_IS_PLAIN };
-		holds[PATH_FAILS] |= peer->path_fails;
-	}
-	if (netlink_open(&ctx.route, NETLINK_ROUTE, &err) == 0 && holds[PATH_FAILS])
+	list_peers(&ctx);
+	if (netlink_open(&ctx.route, NETLINK_ROUTE, &err) == 0 && any_path_fails(watch))
 		rtnl_list_links(&ctx.route, &ctx.links, &err);
 	for (size_t i = 0; i < WATCH_CHECKS && !err.code; i++) {
-		if (!holds[checks[i].when])
+		if (!condition_holds(watch, checks[i].when))
 			watch->found[i].code = FAULT_NONE;
-		else if (instant_reached(now, watch->due[i]) &&
-			 (ctx.netfilter.fd >= 0 ||
-			  netlink_open(&ctx.netfilter, NETLINK_NETFILTER, &err) == 0))
+		else if (instant_reached(now, watch->due[i]) && open_netfilter_once(&ctx, &err))
 			run_check(&ctx, i);
 	}
 	/* Only the other nodes can show this, because weftctl cannot connect either. */

@@ -56,8 +56,9 @@ bool own_node_condition_request(struct condition *condition, struct instant now,
 		request_backoff_reset(&condition->backoff);
 	if (!missing)
 		condition->failure = (struct failure){ 0 };
-	if (!missing || (!leaders && !agent_ready && !instant_reached(now, condition->down_at)) ||
-	    condition->in_flight || !request_backoff_over(&condition->backoff, now))
+	if (!leaders && !agent_ready && !instant_reached(now, condition->down_at))
+		return false; /* the agent may only be restarting */
+	if (!missing || condition->in_flight || !request_backoff_over(&condition->backoff, now))
 		return false;
 	condition->in_flight = true;
 	condition->up = agent_ready;
@@ -223,9 +224,11 @@ static void reset_answered(struct reset *reset, struct instant now, unsigned cod
 
 static bool is_answer(const struct reset *reset, const struct reply *reply)
 {
-	return reply->end == REPLY_ANSWERED &&
-	       (reply->code == 200 || reply->code == NOT_FOUND ||
-		(reply->code == CONFLICT && reset->state == RESET_REMOVING));
+	if (reply->end != REPLY_ANSWERED)
+		return false;
+	if (reply->code == CONFLICT)
+		return reset->state == RESET_REMOVING;
+	return reply->code == 200 || reply->code == NOT_FOUND;
 }
 
 void own_node_reset_ended(struct reset *reset, struct instant now, const struct reply *reply)

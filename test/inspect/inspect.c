@@ -93,7 +93,7 @@ static bool slices_are_sound(const struct policy_ctx *ctx)
 		const struct slice *slice = ctx->slices->items[i];
 		uint64_t leaf = slice->lacking ? 0 : slice_leaf(&slice->head);
 
-		if (!ctx->slices->spreading || !slices_signer(ctx, &slice->head))
+		if (ctx->slices->state == SLICES_IDLE || !slices_signer(ctx, &slice->head))
 			return false;
 		sums[slices_bucket(slice->head.block)] += leaf;
 		digest += leaf;

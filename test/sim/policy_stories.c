@@ -21,7 +21,7 @@ static const char *unrest(const struct world *world)
 		if (world->tenants->nodes[node->index].n_changes != world->tenants->n_changes ||
 		    world->tenants->nodes[node->index].half)
 			return "weft-kube has not told all changes";
-		if (node->core->policy.slices->spreading &&
+		if (node->core->policy.slices->state != SLICES_IDLE &&
 		    (slices_missing(&node->core->policy) ||
 		     node->core->policy.slices->digest !=
 			     world->nodes[0].core->policy.slices->digest))

@@ -112,6 +112,13 @@ static enum match match_set(const struct policies *policies, const struct set *s
 		       : MATCH_UNKNOWN;
 }
 
+static bool covers_port(const struct filter_rule *rule, const struct flow *flow)
+{
+	if (rule->protocol != 0 && rule->protocol != flow->protocol)
+		return false;
+	return flow->port >= rule->first && flow->port <= rule->last;
+}
+
 bool acl_refuse(const struct policies *policies, const struct flow *flow, enum direction direction)
 {
 	const struct ip *own = direction == INGRESS ? &flow->to : &flow->from;
@@ -126,9 +133,7 @@ bool acl_refuse(const struct policies *policies, const struct flow *flow, enum d
 		const struct filter_rule *rule = &chain->rules[i];
 		enum match match;
 
-		if (rule->tier < from ||
-		    (rule->protocol != 0 && rule->protocol != flow->protocol) ||
-		    flow->port < rule->first || flow->port > rule->last)
+		if (rule->tier < from || !covers_port(rule, flow))
 			continue;
 		match = chain->sets[i] ? match_set(policies, chain->sets[i], other, flow->port)
 				       : MATCH;

@@ -270,8 +270,9 @@ void client_leader_changed(struct ipam_ctx *ctx)
 
 static bool may_begin(const struct ipam_ctx *ctx)
 {
-	return !ctx->commands.pending && !ctx->blocks.paused && session_has_ledger(ctx) &&
-	       ctx->session.state != SESSION_LEFT && !ctx->node->stopping;
+	if (ctx->session.state == SESSION_LEFT || ctx->node->stopping)
+		return false;
+	return !ctx->commands.pending && !ctx->blocks.paused && session_has_ledger(ctx);
 }
 
 static bool may_send(const struct ipam_ctx *ctx)
@@ -280,12 +281,17 @@ static bool may_send(const struct ipam_ctx *ctx)
 	       GUARD(saved_before_sent, ctx->persist.saved_seq >= ctx->commands.command.seq);
 }
 
-void client_run(struct ipam_ctx *ctx)
+static bool is_attach_due(struct ipam_ctx *ctx)
 {
 	/* Our row must say where we listen, and a machine that boots may not know that yet. */
-	if (may_begin(ctx) && ctx->node->underlay.have &&
-	    instant_reached(ctx->out->now, ctx->commands.attach_at) &&
-	    (ctx->commands.check_holds || is_row_outdated(ctx)))
+	if (!ctx->node->underlay.have || !instant_reached(ctx->out->now, ctx->commands.attach_at))
+		return false;
+	return ctx->commands.check_holds || is_row_outdated(ctx);
+}
+
+void client_run(struct ipam_ctx *ctx)
+{
+	if (may_begin(ctx) && is_attach_due(ctx))
 		attach_if_needed(ctx);
 	if (may_begin(ctx) && ctx->session.state == SESSION_ATTACHED)
 		begin_due(ctx);

@@ -50,8 +50,10 @@ const char *range_start(struct ipam_ctx *ctx)
 
 bool range_chosen(struct ipam_ctx *ctx, struct prefix range)
 {
-	if (!range.len || node_in_cluster(ctx->node) || ctx->node->creating ||
-	    (!ctx->settings->range_is_open && range.ip == ctx->settings->range.ip))
+	bool has_cluster = node_in_cluster(ctx->node) || ctx->node->creating;
+	bool is_in_use = !ctx->settings->range_is_open && range.ip == ctx->settings->range.ip;
+
+	if (!range.len || has_cluster || is_in_use)
 		return false;
 	ctx->settings->range_is_open = false;
 	ctx->settings->range = range;

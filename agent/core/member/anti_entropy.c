@@ -56,6 +56,13 @@ void anti_entropy_compare(struct exchange *exchange, const struct digest *theirs
 			bucket_set_add(&exchange->differ, i);
 }
 
+static bool may_ask(const struct member_ctx *ctx, const struct conn *conn)
+{
+	if (ctx->view->version == 0 || !is_idle(ctx, conn))
+		return false;
+	return !unjoined_include(ctx, conn) && !backpressure_is_quiet(ctx, conn);
+}
+
 /* We ask one neighbour at a time, so that no entry comes twice. A neighbour that does not answer
  * delays the others only for ANTI_ENTROPY_PATIENCE_MS. Returns NULL if nobody is to be asked. */
 static struct conn *next_to_ask(const struct anti_entropy *engine, struct instant *ret_at)
@@ -72,8 +79,7 @@ static struct conn *next_to_ask(const struct anti_entropy *engine, struct instan
 				patience = instant_max(patience,
 						       instant_add_ms(exchange->asked_at,
 								      ANTI_ENTROPY_PATIENCE_MS));
-		} else if (exchange->wants_page && ctx->view->version > 0 && is_idle(ctx, conn) &&
-			   !unjoined_include(ctx, conn) && !backpressure_is_quiet(ctx, conn) &&
+		} else if (exchange->wants_page && may_ask(ctx, conn) &&
 			   instant_after(at, exchange->ask_at)) {
 			next = conn;
 			at = exchange->ask_at;

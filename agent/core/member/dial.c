@@ -280,9 +280,11 @@ void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint)
 
 static bool is_forgotten(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	return !target->configured && !conns_to(&ctx->conns, &target->endpoint) &&
-	       !(target->known && conns_with(&ctx->conns, &target->uid)) &&
-	       instant_reached(ctx->out->now, instant_add_ms(target->next_at, DIAL_FORGET_MS));
+	if (target->configured || conns_to(&ctx->conns, &target->endpoint))
+		return false;
+	if (target->known && conns_with(&ctx->conns, &target->uid))
+		return false; /* we reach that agent at another address */
+	return instant_reached(ctx->out->now, instant_add_ms(target->next_at, DIAL_FORGET_MS));
 }
 
 /* Removes learnt addresses that were not used for DIAL_FORGET_MS. */
@@ -452,9 +454,10 @@ static bool has_lost_address(const struct member_ctx *ctx, const struct member *
 {
 	const struct dial_target *target = dial_find(&ctx->dial, control);
 
-	return target && target->taken_over && !uid_eq(&target->uid, &member->uid) &&
-	       (instant_after(target->taken_over_until, ctx->out->now) ||
-		is_connected_at(ctx, &target->uid, control));
+	if (!target || !target->taken_over || uid_eq(&target->uid, &member->uid))
+		return false;
+	return instant_after(target->taken_over_until, ctx->out->now) ||
+	       is_connected_at(ctx, &target->uid, control);
 }
 
 static bool worth_dialling(const struct member_ctx *ctx, const struct member *member,
@@ -649,8 +652,9 @@ static void dial_unheard_row(struct member_ctx *ctx)
 	for (size_t i = 0; i < DRAWS && i < n; i++) {
 		const struct peer_row *row = &ctx->view->peers[(start + i) % n];
 
-		if (row->status == PEER_ATTACHED && !members_by_uid(&ctx->members, &row->uid) &&
-		    row->endpoint.ip_len == ctx->node->underlay_len && due(ctx, &row->endpoint) &&
+		if (row->status != PEER_ATTACHED || members_by_uid(&ctx->members, &row->uid))
+			continue;
+		if (row->endpoint.ip_len == ctx->node->underlay_len && due(ctx, &row->endpoint) &&
 		    worth_dialling(ctx, &(struct member){ .uid = row->uid }, &row->endpoint)) {
 			dial(ctx, &row->endpoint, CONN_WANT_HIGH)->meant = row->uid;
 			return;
@@ -723,6 +727,15 @@ static bool stored_term_is_shown(const struct member_ctx *ctx)
 	return false;
 }
 
+static bool needs_k8s_nodes(struct member_ctx *ctx)
+{
+	size_t up = conns_count_all(&ctx->conns, CONN_UP);
+
+	if (up < 2 || (ctx->dial.needs.searches && up < K8S_ASK))
+		return true;
+	return member_is_offered_cluster(ctx) && !stored_term_is_shown(ctx);
+}
+
 /* Dials a few random nodes of Kubernetes. This stops once we have connections, because gossip knows
  * the members better. */
 static void dial_k8s_nodes(struct member_ctx *ctx)
@@ -730,14 +743,11 @@ static void dial_k8s_nodes(struct member_ctx *ctx)
 	size_t nodes = k8s_nodes(ctx->node);
 
 	for (int i = 0; nodes && i < K8S_DRAWS; i++) {
-		size_t up = conns_count_all(&ctx->conns, CONN_UP);
 		struct ip ip = k8s_node_ip(ctx->node, (size_t)prng_below(&ctx->node->prng, nodes));
 		struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 		const struct dial_target *target;
 
-		if (!may_dial(ctx) ||
-		    (up >= 2 && (!member_is_offered_cluster(ctx) || stored_term_is_shown(ctx)) &&
-		     (!ctx->dial.needs.searches || up >= K8S_ASK)))
+		if (!may_dial(ctx) || !needs_k8s_nodes(ctx))
 			return;
 		target = dial_find(&ctx->dial, &endpoint);
 		if (ip.len && !(target && dial_is_reached(ctx, target)) && due(ctx, &endpoint))
@@ -842,6 +852,15 @@ static size_t conn_value(const struct member_ctx *ctx, const struct conn *conn)
 	return (target && target->configured) || ahead == members->n - 1 ? 0 : ahead;
 }
 
+/* True for a connection that we have dialled for gossip, and that has worked for a while. */
+static bool is_settled_dial(const struct member_ctx *ctx, const struct conn *conn)
+{
+	if (!conn->dialled || conn->state != CONN_UP || conn->want == CONN_WANT_COMMAND)
+		return false;
+	return instant_diff_ms(ctx->out->now, conn->since) >= DIAL_SETTLED_MS &&
+	       members_by_uid(&ctx->members, &conn->uid);
+}
+
 /* Connections to --peer addresses and to former successors accumulate, so we close the least useful
  * one (protocol.md 2.2). */
 static void close_surplus_conn(struct member_ctx *ctx)
@@ -854,9 +873,7 @@ static void close_surplus_conn(struct member_ctx *ctx)
 		return;
 	successor = successor_conn(ctx);
 	FOR_EACH_CONN (conn, &ctx->conns) {
-		if (!conn->dialled || conn->state != CONN_UP || conn->want == CONN_WANT_COMMAND ||
-		    instant_diff_ms(ctx->out->now, conn->since) < DIAL_SETTLED_MS ||
-		    !members_by_uid(&ctx->members, &conn->uid))
+		if (!is_settled_dial(ctx, conn))
 			continue;
 		n++;
 		if (conn != successor && (!least || conn_value(ctx, conn) < conn_value(ctx, least)))

@@ -49,8 +49,9 @@ void duplicate_id_start(struct member_ctx *ctx, bool continues)
 
 static bool has_shown_all(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return conn->state == CONN_UP && conn->placed && ledger_member(ctx->view, &conn->uid) &&
-	       GUARD(boot_awaits_record,
+	if (conn->state != CONN_UP || !conn->placed || !ledger_member(ctx->view, &conn->uid))
+		return false;
+	return GUARD(boot_awaits_record,
 		     conn->members_digest == ctx->members.digest ||
 			     members_by_uid(&ctx->members, &ctx->settings->uid));
 }

@@ -129,8 +129,9 @@ static void end_check(struct failure_detector *detector, size_t at)
 
 static bool may_suspect(const struct member_ctx *ctx, const struct member *member)
 {
-	return member && !member->suspicion && dial_is_candidate(ctx, member) &&
-	       ledger_member(ctx->view, &ctx->settings->uid) &&
+	if (!member || member->suspicion || !dial_is_candidate(ctx, member))
+		return false;
+	return ledger_member(ctx->view, &ctx->settings->uid) &&
 	       instant_reached(ctx->out->now, ctx->detector.mute_until);
 }
 

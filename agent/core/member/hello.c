@@ -130,8 +130,9 @@ static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
 static struct conn *twin_of(const struct member_ctx *ctx, const struct conn *conn)
 {
 	FOR_EACH_CONN (old, &ctx->conns) {
-		if (old != conn && old->greeted && old->state != CONN_DRAIN &&
-		    uid_eq(&old->uid, &conn->uid) && !conn_is_elsewhere(old, &conn->declares))
+		if (old == conn || !old->greeted || old->state == CONN_DRAIN)
+			continue;
+		if (uid_eq(&old->uid, &conn->uid) && !conn_is_elsewhere(old, &conn->declares))
 			return old;
 	}
 	return NULL;
@@ -203,8 +204,9 @@ static bool displace_conn(struct member_ctx *ctx, const struct uid *newcomer,
  * command has come. */
 static bool is_idle_command_conn(const struct conn *conn, struct instant now)
 {
-	return !conn->dialled && conn->state == CONN_UP && conn->want == CONN_WANT_COMMAND &&
-	       conn->n_unanswered == 0 &&
+	if (conn->dialled || conn->state != CONN_UP || conn->want != CONN_WANT_COMMAND)
+		return false;
+	return conn->n_unanswered == 0 &&
 	       instant_reached(now, instant_add_ms(conn->commanded_at, CONN_COMMAND_GRACE_MS));
 }
 
@@ -352,6 +354,19 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 	return true;
 }
 
+static bool shows_new_outer_address(const struct member_ctx *ctx, const struct conn *conn)
+{
+	const struct node_ctx *node = ctx->node;
+	struct ip outer = endpoint_ip(&node->outer);
+
+	if (node->underlay.advertised.len || ip_eq(&conn->seen, &outer))
+		return false;
+	if (!ip_eq(&conn->seen, &conn->local))
+		return true;
+	/* A peer outside our network sees our own address, so the outer one is no longer valid. */
+	return outer.len && !node_is_behind_nat(node) && conn_is_elsewhere(conn, &conn->listens);
+}
+
 /* A node behind NAT demands encryption of all its pairs, so it believes only the leader and its
  * --peer. Of those, one in the same home cannot show that the NAT is gone.
  *
@@ -360,7 +375,7 @@ static void notice_nat(struct member_ctx *ctx, struct conn *conn, const struct h
 {
 	struct node_ctx *node = ctx->node;
 	struct ip seen = hello->seen, outer = endpoint_ip(&node->outer);
-	bool differs = !ip_eq(&seen, &conn->local), was = node_is_behind_nat(node);
+	bool differs = !ip_eq(&seen, &conn->local), may_correct;
 	bool trusted =
 		conn->dialled &&
 		GUARD(nat_from_trusted, ledger_is_leader(ctx->view, &conn->uid) ||
@@ -371,9 +386,8 @@ static void notice_nat(struct member_ctx *ctx, struct conn *conn, const struct h
 		return;
 	conn->translated = differs && conn->dialled;
 	conn->seen = seen;
-	if ((differs || (outer.len && !was && conn_is_elsewhere(conn, &conn->listens))) &&
-	    !ip_eq(&seen, &outer) && !node->underlay.advertised.len &&
-	    (trusted || !outer.len || ledger_member(ctx->view, &conn->uid))) {
+	may_correct = trusted || !outer.len || ledger_member(ctx->view, &conn->uid);
+	if (may_correct && shows_new_outer_address(ctx, conn)) {
 		node->outer = endpoint_at(seen, ctx->settings->wg_ports[0]);
 		gossip_self_changed(ctx);
 	}

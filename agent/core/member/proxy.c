@@ -48,6 +48,14 @@ static const struct conn *next_neighbour(struct member_ctx *ctx, uint32_t n_trie
 	return NULL;
 }
 
+/* The member seems to be alive, but does not answer our dials. */
+static bool needs_proxy(struct member_ctx *ctx, const struct member *member)
+{
+	if (!member || member->suspicion)
+		return false;
+	return dial_is_candidate(ctx, member) && dial_gets_no_answer(ctx, member);
+}
+
 static void try_target(struct member_ctx *ctx, struct proxy_target *target)
 {
 	const struct member *member = members_by_uid(&ctx->members, &target->uid);
@@ -56,9 +64,10 @@ static void try_target(struct member_ctx *ctx, struct proxy_target *target)
 	struct action *action;
 	struct conn *conn;
 
-	if (!member || member->suspicion || !dial_is_candidate(ctx, member) ||
-	    !dial_gets_no_answer(ctx, member) || conns_find(&ctx->conns, target->conn) ||
-	    !(neighbour = next_neighbour(ctx, target->n_tries++)))
+	if (!needs_proxy(ctx, member) || conns_find(&ctx->conns, target->conn))
+		return;
+	neighbour = next_neighbour(ctx, target->n_tries++);
+	if (!neighbour)
 		return;
 	/* Without a port, this never counts as a dial of the member's address. */
 	label = endpoint_at(members_vtep(member), 0);

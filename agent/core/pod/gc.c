@@ -9,9 +9,12 @@
 /* The runtime cannot have listed a pod that came after it had started the CNI program. */
 static bool is_candidate(const struct pod *pod, const struct gc_request *gc)
 {
-	return pod->state == POD_UP && pod->caps.network &&
-	       strcmp(pod->caps.network, gc->network) == 0 && (gc->has_list || !pod->has_veth) &&
-	       (pod->earlier || !instant_after(pod->since, gc->began));
+	bool is_of_network = pod->caps.network && strcmp(pod->caps.network, gc->network) == 0;
+	bool came_before = pod->earlier || !instant_after(pod->since, gc->began);
+
+	if (pod->state != POD_UP || !is_of_network || !came_before)
+		return false;
+	return gc->has_list || !pod->has_veth;
 }
 
 void pod_gc_requested(struct pod_ctx *ctx, const struct request *request)

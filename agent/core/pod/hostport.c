@@ -97,8 +97,11 @@ static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct a
 
 static bool addresses_overlap(const struct ip *a, const struct ip *b)
 {
-	return a->len == 0 || b->len == 0 ||
-	       (a->len == b->len && (ip_is_any(a) || ip_is_any(b) || ip_eq(a, b)));
+	if (a->len == 0 || b->len == 0)
+		return true; /* all addresses of both families */
+	if (a->len != b->len)
+		return false;
+	return ip_is_any(a) || ip_is_any(b) || ip_eq(a, b);
 }
 
 /* The first of the held ports that is also asked for; or NULL. */
@@ -121,10 +124,11 @@ static const struct host_port *find_overlap(const struct pod_caps *held,
  * kubelet creates a new sandbox only after it has abandoned the old one. */
 static bool must_yield(const struct pod *holder, const struct pod_request *asked)
 {
-	return pod_lost_veth(holder) || holder->state == POD_DETACHING ||
-	       holder->state == POD_FREEING ||
-	       (holder->uid[0] && strcmp(holder->uid, asked->uid) == 0 &&
-		strcmp(holder->container_id, asked->container_id) != 0);
+	bool has_ended = pod_lost_veth(holder) || holder->state == POD_DETACHING ||
+			 holder->state == POD_FREEING;
+	bool is_same_pod = holder->uid[0] && strcmp(holder->uid, asked->uid) == 0;
+
+	return has_ended || (is_same_pod && strcmp(holder->container_id, asked->container_id) != 0);
 }
 
 static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct host_port *port)

@@ -212,19 +212,27 @@ _Static_assert((int)QUARANTINE_MIN_MS <= (int)POD_WAIT_MS, "what rests can be wa
 /* Is a block likely to come within the wait? */
 static bool block_may_come(const struct pod_ctx *ctx)
 {
-	return !ctx->node->stopping && ctx->session->state != SESSION_DENIED &&
-	       ctx->session->state != SESSION_LEFT && !ctx->session->leave_wanted &&
-	       (ctx->blocks->n < ledger_max_blocks(ctx->view) ||
-		blocks_count(ctx->blocks).confirmed < ctx->blocks->n);
+	const struct session *session = ctx->session;
+
+	if (ctx->node->stopping || session->leave_wanted)
+		return false;
+	if (session->state == SESSION_DENIED || session->state == SESSION_LEFT)
+		return false;
+	return ctx->blocks->n < ledger_max_blocks(ctx->view) ||
+	       blocks_count(ctx->blocks).confirmed < ctx->blocks->n;
 }
 
 /* In a burst the addresses run out for a moment, and ADDs wait for the next block. A runtime that
  * heard "not ready" then would report the whole node as NotReady. */
 static bool awaits_block(const struct pod_ctx *ctx)
 {
-	return ctx->session->state == SESSION_ATTACHED && ctx->pod_requests.short_with > 0 &&
-	       block_may_come(ctx) && !ledger_is_full(ctx->view) &&
-	       instant_diff_ms(ctx->out->now, ctx->pod_requests.short_since) < POD_WAIT_MS;
+	const struct pod_requests *requests = &ctx->pod_requests;
+	bool ran_short_lately = requests->short_with > 0 &&
+				instant_diff_ms(ctx->out->now, requests->short_since) < POD_WAIT_MS;
+
+	if (ctx->session->state != SESSION_ATTACHED || !ran_short_lately)
+		return false;
+	return block_may_come(ctx) && !ledger_is_full(ctx->view);
 }
 
 bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
@@ -530,9 +538,9 @@ static void retry_pending_adds(struct pod_ctx *ctx)
 			pods_find(ctx->pods, request.pod.container_id, request.pod.ifname);
 		bool patient =
 			!instant_reached(ctx->out->now, labels_deadline(&all->pending_add[i]));
+		bool may_add = !known && !ctx->session->leave_wanted && ctx->node->underlay.have;
 		uint32_t ip;
-		bool has = !known && !ctx->session->leave_wanted && ctx->node->underlay.have &&
-			   !lacks_policy_data(ctx, &request, patient) &&
+		bool has = may_add && !lacks_policy_data(ctx, &request, patient) &&
 			   take_address(ctx, &request, &ip);
 
 		if (!known && !has && !late && !is_hopeless(ctx, &request))

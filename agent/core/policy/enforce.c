@@ -207,6 +207,13 @@ static void look_at_kept(struct policy_ctx *ctx)
 
 /* ---- each step */
 
+static bool knows_all_facts(struct policy_ctx *ctx)
+{
+	if (!has_begun(ctx) && ctx->view->version == 0)
+		return false;
+	return !awaits_first_slices(ctx) && policy_store_is_usable(ctx);
+}
+
 /* Records whether the next process must keep the rules of the pods that it finds. */
 static void note_begun(struct policy_ctx *ctx)
 {
@@ -214,8 +221,7 @@ static void note_begun(struct policy_ctx *ctx)
 
 	if (ctx->settings->policy_off)
 		policy_store_log_enforces(ctx, false);
-	else if ((has_begun(ctx) || ctx->view->version > 0) && !enforcing->keeps &&
-		 !awaits_first_slices(ctx) && policy_store_is_usable(ctx))
+	else if (knows_all_facts(ctx) && !enforcing->keeps)
 		policy_store_log_enforces(ctx, has_policies(ctx));
 }
 

@@ -71,10 +71,12 @@ static void answer_load(struct policy_ctx *ctx, uint32_t client)
 static bool waits_for_kept_pods(const struct policy_ctx *ctx)
 {
 	const struct enforcing *enforcing = &ctx->enforcing;
+	bool has_policies = !ctx->settings->policy_off &&
+			    acl_count(ctx->policies, OBJECT_POLICY) > 0;
 
-	return enforcing->load.pass == 0 && !ctx->settings->policy_off && enforcing->keeps &&
-	       acl_count(ctx->policies, OBJECT_POLICY) > 0 &&
-	       !instant_reached(ctx->out->now, enforcing->load.until);
+	if (enforcing->load.pass != 0 || !enforcing->keeps)
+		return false;
+	return has_policies && !instant_reached(ctx->out->now, enforcing->load.until);
 }
 
 void enforce_load_run(struct policy_ctx *ctx)

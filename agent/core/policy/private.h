@@ -112,6 +112,13 @@ struct own_pod {
 	const struct held_identity *identity; /* a reference; or NULL */
 };
 
+/* IDLE --a lease--> GATHERING --no more slices come--> SPREADING --the lease ends--> IDLE */
+enum slices_state {
+	SLICES_IDLE,      /* no node needs slices, so none is signed or kept */
+	SLICES_GATHERING, /* the first slices may still be on their way, and there is no tree yet */
+	SLICES_SPREADING,
+};
+
 struct slices {
 	size_t n, cap;
 	struct slice **items;          /* owned, like each; in order of block */
@@ -123,8 +130,7 @@ struct slices {
 	uint64_t n_local_changes; /* of own pods and of the range, which `digest` may not show */
 
 	/* slices_demand.c */
-	bool spreading;
-	bool gathering; /* the first slices may still be on their way, and there is no tree yet */
+	enum slices_state state;
 	struct instant lease_until, began_at;
 	struct instant gained_at; /* a missing block came */
 

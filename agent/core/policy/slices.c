@@ -86,7 +86,7 @@ bool slices_speaks_for(const struct policy_ctx *ctx, const struct peer_row *owne
 
 void slices_own_changed(struct policy_ctx *ctx, size_t block, struct instant at)
 {
-	if (block >= BLOCKS_MAX || !ctx->slices->spreading || ctx->slices->no_pods_yet)
+	if (block >= BLOCKS_MAX || ctx->slices->state == SLICES_IDLE || ctx->slices->no_pods_yet)
 		return;
 	bitmap_set(&ctx->slices->unannounced, block);
 	ctx->slices->announce_at = instant_min(ctx->slices->announce_at, at);
@@ -142,13 +142,13 @@ static bool is_whole(const struct policy_ctx *ctx, const struct peer_row *owner,
 static void update_known(struct policy_ctx *ctx, size_t block)
 {
 	const struct peer_row *owner = slices_owner(ctx, block);
-	bool whole = !owner || (ctx->slices->spreading && is_whole(ctx, owner, block));
+	bool whole = !owner || (ctx->slices->state != SLICES_IDLE && is_whole(ctx, owner, block));
 	bool missing = !whole && !uid_eq(&owner->uid, &ctx->settings->uid);
 
 	if (whole && slices_lack(ctx, block))
 		ctx->slices->gained_at = ctx->out->now;
 	bitmap_assign(&ctx->slices->missing, block, missing);
-	if (whole || (missing && !ctx->slices->spreading))
+	if (whole || (missing && ctx->slices->state == SLICES_IDLE))
 		acl_set_known(ctx->policies, slices_base(ctx, block), whole);
 }
 
@@ -253,9 +253,9 @@ static void follow_block(struct policy_ctx *ctx, uint32_t block)
 	const struct peer_row *owner = slices_owner(ctx, block);
 	const struct slice *slice = slices_at(ctx, block);
 
-	if (slice && (!ctx->slices->spreading || !slices_signer(ctx, &slice->head)))
+	if (slice && (ctx->slices->state == SLICES_IDLE || !slices_signer(ctx, &slice->head)))
 		slices_put(ctx, block, NULL);
-	export_node(ctx, block, ctx->slices->spreading ? owner : NULL);
+	export_node(ctx, block, ctx->slices->state != SLICES_IDLE ? owner : NULL);
 	update_known(ctx, block);
 	if (slices_speaks_for(ctx, owner))
 		slices_own_changed(ctx, block, ctx->out->now);

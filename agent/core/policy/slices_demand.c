@@ -9,6 +9,7 @@
  */
 #include "core/policy/private.h"
 
+#include <assert.h>
 #include <sys/param.h>
 
 /* ---- the lease */
@@ -16,6 +17,28 @@
 static int64_t lease_left_ms(const struct policy_ctx *ctx)
 {
 	return MAX(instant_diff_ms(ctx->slices->lease_until, ctx->out->now), 0);
+}
+
+static void ping_neighbours_now(struct policy_ctx *ctx)
+{
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->state == CONN_UP)
+			conn->ping_at = ctx->out->now;
+}
+
+static void begin_gathering(struct policy_ctx *ctx)
+{
+	struct slices *slices = ctx->slices;
+	bool is_new_node = !ctx->node->started_in_cluster &&
+			   !members_by_uid(ctx->members, &ctx->settings->uid);
+
+	assert(slices->state == SLICES_IDLE && lease_left_ms(ctx) > 0);
+	slices->state = SLICES_GATHERING;
+	slices->began_at = ctx->out->now;
+	slices->gained_at = ctx->out->now;
+	if (is_new_node && slices->n_pods == 0)
+		slices->no_pods_yet = true;
+	slices_follow_all(ctx);
 }
 
 /* Each PING's time on the wire makes a lease longer. So its last part is not accepted, and only a
@@ -29,20 +52,15 @@ static void extend_lease(struct policy_ctx *ctx, int64_t ms)
 		return;
 	slices->lease_until = instant_add_ms(ctx->out->now, ms);
 	if (gain_ms > SLICES_LEASE_STEP_MS)
-		FOR_EACH_CONN (conn, ctx->conns)
-			conn->ping_at = conn->state == CONN_UP ? ctx->out->now : conn->ping_at;
-	if (slices->spreading)
-		return;
-	slices->spreading = slices->gathering = true;
-	slices->began_at = slices->gained_at = ctx->out->now;
-	slices->no_pods_yet |= !ctx->node->started_in_cluster && slices->n_pods == 0 &&
-			       !members_by_uid(ctx->members, &ctx->settings->uid);
-	slices_follow_all(ctx);
+		ping_neighbours_now(ctx);
+	if (slices->state == SLICES_IDLE)
+		begin_gathering(ctx);
 }
 
 bool slices_are_arriving(const struct policy_ctx *ctx)
 {
-	return ctx->slices->gathering && ctx->view->version > 0 && slices_missing(ctx);
+	return ctx->slices->state == SLICES_GATHERING && ctx->view->version > 0 &&
+	       slices_missing(ctx);
 }
 
 bool slices_demand(struct policy_ctx *ctx, uint32_t client)
@@ -56,10 +74,10 @@ bool slices_demand(struct policy_ctx *ctx, uint32_t client)
 
 struct instant slices_demand_deadline(const struct policy_ctx *ctx)
 {
-	if (ctx->slices->gathering)
+	if (ctx->slices->state == SLICES_GATHERING)
 		return instant_min(instant_add_ms(ctx->slices->gained_at, SLICES_GATHER_MS),
 				   instant_add_ms(ctx->slices->began_at, SLICES_GATHER_MAX_MS));
-	return ctx->slices->spreading ? ctx->slices->lease_until : instant_never();
+	return ctx->slices->state != SLICES_IDLE ? ctx->slices->lease_until : instant_never();
 }
 
 /* ---- the tree */
@@ -69,6 +87,7 @@ struct instant slices_demand_deadline(const struct policy_ctx *ctx)
 static const struct conn *find_parent(const struct policy_ctx *ctx, struct tree_place *ret)
 {
 	const struct conn *parent = NULL;
+	uint8_t best_rank = UINT8_MAX;
 	bool is_root = true;
 
 	FOR_EACH_CONN (conn, ctx->conns) {
@@ -76,22 +95,34 @@ static const struct conn *find_parent(const struct policy_ctx *ctx, struct tree_
 
 		if (!conn_is_lasting(conn) || conn->checked || unjoined_include(ctx->member, conn))
 			continue;
-		is_root &= uid_cmp(&conn->uid, &ctx->settings->uid) < 0;
-		if (rank == 0 || rank >= (parent ? ret->rank - 1 : UINT8_MAX))
-			continue;
-		parent = conn;
-		*ret = (struct tree_place){ conn->slices.theirs.root, rank + 1 };
+		if (uid_cmp(&conn->uid, &ctx->settings->uid) >= 0)
+			is_root = false;
+		if (rank > 0 && rank < best_rank) {
+			parent = conn;
+			best_rank = rank;
+		}
 	}
-	if (is_root)
-		*ret = (struct tree_place){ ctx->settings->nonce, 1 };
-	return is_root ? NULL : parent;
+	if (is_root) {
+		*ret = (struct tree_place){ .root = ctx->settings->nonce, .rank = 1 };
+		return NULL;
+	}
+	if (parent)
+		*ret = (struct tree_place){ .root = parent->slices.theirs.root,
+					    .rank = (uint8_t)(best_rank + 1) };
+	return parent;
+}
+
+static bool is_same_place(const struct tree_place *a, const struct tree_place *b)
+{
+	return a->root == b->root && a->rank == b->rank && a->lazy == b->lazy;
 }
 
 /* A connection between the trees of two roots is not lazy, so that it joins them. */
 static void follow_tree(struct policy_ctx *ctx)
 {
 	struct tree_place place = { 0 };
-	const struct conn *parent = ctx->slices->gathering ? NULL : find_parent(ctx, &place);
+	const struct conn *parent =
+		ctx->slices->state == SLICES_GATHERING ? NULL : find_parent(ctx, &place);
 	struct instant soon = instant_add_ms(ctx->out->now, gossip_tick_ms(ctx->member));
 
 	FOR_EACH_CONN (conn, ctx->conns) {
@@ -99,8 +130,7 @@ static void follow_tree(struct policy_ctx *ctx)
 
 		place.lazy = place.rank > 0 && conn != parent &&
 			     GUARD(trees_are_joined, conn->slices.theirs.root == place.root);
-		if (conn_is_lasting(conn) && (ours->root != place.root ||
-					      ours->rank != place.rank || ours->lazy != place.lazy))
+		if (conn_is_lasting(conn) && !is_same_place(ours, &place))
 			conn->ping_at = instant_min(conn->ping_at, soon);
 		*ours = place;
 	}
@@ -112,7 +142,7 @@ void slices_complete_ping(const struct policy_ctx *ctx, const struct conn *conn,
 {
 	ping->slices_digest = ctx->slices->digest;
 	ping->slices_lease_ms = (uint32_t)lease_left_ms(ctx);
-	if (ctx->slices->spreading)
+	if (ctx->slices->state != SLICES_IDLE)
 		ping->tree = conn->slices.ours;
 }
 
@@ -129,12 +159,15 @@ void slices_demand_run(struct policy_ctx *ctx)
 
 	if (ctx->settings->names || enforce_has_work(ctx) || ctx->store.log.enforces)
 		extend_lease(ctx, SLICES_LEASE_MS);
-	if (!slices->spreading)
+	if (slices->state == SLICES_IDLE)
 		return;
-	slices->gathering &= !instant_reached(ctx->out->now, slices_demand_deadline(ctx));
-	slices->spreading = lease_left_ms(ctx) > 0;
-	if (slices->spreading)
-		follow_tree(ctx);
-	else
+	if (lease_left_ms(ctx) == 0) {
+		slices->state = SLICES_IDLE;
 		slices_follow_all(ctx);
+		return;
+	}
+	if (slices->state == SLICES_GATHERING &&
+	    instant_reached(ctx->out->now, slices_demand_deadline(ctx)))
+		slices->state = SLICES_SPREADING;
+	follow_tree(ctx);
 }

@@ -228,6 +228,11 @@ static void sign_head(struct policy_ctx *ctx, uint32_t block, struct slice_head 
 	head->signature = sign_statement(&ctx->settings->sign_key, &statement);
 }
 
+static bool has_same_pods(const struct slice_head *a, const struct slice_head *b)
+{
+	return a->used == b->used && a->pending == b->pending && hash_eq(&a->hash, &b->hash);
+}
+
 static void announce_slice(struct policy_ctx *ctx, uint32_t block, const struct own_span *span,
 			   const struct slice_identities *told)
 {
@@ -248,8 +253,7 @@ static void announce_slice(struct policy_ctx *ctx, uint32_t block, const struct 
 			novel |= offset_bit(offset);
 	}
 	head.hash = slice_hash(head.used, &draft);
-	if (old && old->head.used == head.used && old->head.pending == head.pending &&
-	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&ctx->slices->to_refute, block))
+	if (old && has_same_pods(&old->head, &head) && !bitmap_test(&ctx->slices->to_refute, block))
 		return;
 	bitmap_clear(&ctx->slices->to_refute, block);
 	if (old)
@@ -316,7 +320,8 @@ void slices_announce(struct policy_ctx *ctx)
 	     block++) {
 		if (bitmap_test(&slices->to_refute, block))
 			slices->refute_at = instant_add_ms(ctx->out->now, GOSSIP_REFUTE_MS);
-		if (slices->spreading && slices_speaks_for(ctx, slices_owner(ctx, block)))
+		if (slices->state != SLICES_IDLE &&
+		    slices_speaks_for(ctx, slices_owner(ctx, block)))
 			announce_block(ctx, (uint32_t)block);
 		bitmap_clear(&slices->unannounced, block);
 	}

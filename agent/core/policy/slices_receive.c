@@ -136,7 +136,7 @@ void slices_receive(struct policy_ctx *ctx, struct conn *conn, const struct slic
 {
 	bool gained = false;
 
-	if (ctx->slices->spreading &&
+	if (ctx->slices->state != SLICES_IDLE &&
 	    GUARD(slices_no_guest, !unjoined_include(ctx->member, conn))) {
 		for (size_t i = 0; i < batch->n_slices && conn->state == CONN_UP; i++)
 			gained |= receive_slice(ctx, conn, batch, &batch->slices[i]);

@@ -81,6 +81,12 @@ static size_t news_bytes(const struct slice *slice)
 	return bytes;
 }
 
+/* A connection is outside the tree only if neither side needs it. */
+static bool is_lazy(const struct conn *conn)
+{
+	return conn->slices.ours.lazy && conn->slices.theirs.lazy;
+}
+
 /* If the owner is over its rate, the block is held back, and its newest slice is sent later.
  * Our own never wait, because the address of a pod that has ended may soon be given again. */
 void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *except)
@@ -88,7 +94,7 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 	struct slices *slices = ctx->slices;
 	const struct slice *slice = slices_at(ctx, block);
 	/* If the tree has lost the slice, our lazy neighbours may lack it too. */
-	bool lost = except && except->slices.ours.lazy && except->slices.theirs.lazy;
+	bool lost = except && is_lazy(except);
 	struct ratelimit *ratelimit;
 	struct instant due;
 	size_t first;
@@ -115,9 +121,9 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 			 SLICES_PACE_MS + (int64_t)news_bytes(slice) / SLICES_PACE_BYTES_PER_MS,
 			 ctx->out->now);
 	FOR_EACH_CONN (conn, ctx->conns) {
-		if (conn->state == CONN_UP && conn != except &&
-		    GUARD(slices_by_tree,
-			  lost || !conn->slices.ours.lazy || !conn->slices.theirs.lazy) &&
+		if (conn->state != CONN_UP || conn == except)
+			continue;
+		if (GUARD(slices_by_tree, lost || !is_lazy(conn)) &&
 		    !backpressure_is_quiet(ctx->member, conn))
 			slices_mark(ctx, conn, slice);
 	}

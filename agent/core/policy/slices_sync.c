@@ -56,10 +56,12 @@ void slices_want(struct conn *conn, size_t block)
 static void want_differing(struct policy_ctx *ctx, struct conn *conn)
 {
 	struct exchange *exchange = &conn->exchanges[TABLE_SLICES];
+	bool is_fetching = exchange->wants_page || exchange->awaits_page;
+	bool knows_its_blocks = ctx->view->version > 0 && ctx->view->version >= conn->has_version;
 
-	if (!ctx->slices->spreading || !bucket_set_any(&exchange->differ) || exchange->wants_page ||
-	    exchange->awaits_page || ctx->view->version == 0 ||
-	    ctx->view->version < conn->has_version)
+	if (ctx->slices->state == SLICES_IDLE || !bucket_set_any(&exchange->differ))
+		return;
+	if (is_fetching || !knows_its_blocks)
 		return;
 	for (uint32_t block = 0; block < ctx->view->n_blocks; block++)
 		if (ctx->view->blocks[block].state == BLOCK_OWNED &&

@@ -189,11 +189,19 @@ struct instant sync_deadline(const struct replica_ctx *ctx)
 	return at;
 }
 
+/* The neighbour follows our leader, and has other rows under the same version. */
+static bool has_forked(const struct replica_ctx *ctx, const struct conn *conn,
+		       const struct ping *ping)
+{
+	if (ctx->view->version == 0 || ping->ledger_version != ctx->view->version)
+		return false;
+	return ping->ledger_digest != ctx->view->digest && !trust_differs(ctx, conn);
+}
+
 void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
 	learn_version(ctx, conn, ping->ledger_version);
-	if (ctx->view->version > 0 && ping->ledger_version == ctx->view->version &&
-	    ping->ledger_digest != ctx->view->digest && !trust_differs(ctx, conn) &&
+	if (has_forked(ctx, conn, ping) &&
 	    GUARD(leader_yields_at_fork, !ledger_is_leader(ctx->view, &conn->uid)) &&
 	    need_copy(ctx, conn))
 		out_log(ctx->out, TRACE_PEER,

@@ -136,8 +136,9 @@ bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
 
-	return (member && !member->suspicion && GUARD(alive_by_hearsay, !is_isolated(ctx))) ||
-	       uid_eq(uid, &ctx->settings->uid) || conns_up_with(ctx->conns, uid);
+	if (uid_eq(uid, &ctx->settings->uid) || conns_up_with(ctx->conns, uid))
+		return true;
+	return member && !member->suspicion && GUARD(alive_by_hearsay, !is_isolated(ctx));
 }
 
 static void dial_leader_of(struct replica_ctx *ctx, const struct conn *rival)

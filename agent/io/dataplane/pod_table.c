@@ -160,10 +160,11 @@ void kernel_pods_replace(struct kernel_pods *pods, size_t n, const struct want_p
 struct kernel_pod *kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
 {
 	struct kernel_pod *pod = kernel_pod_on(pods, neigh->ifindex);
+	bool is_resolved = neigh->state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE);
 
-	if (!pod || neigh->ip.len != (pod->want.ipv6_only ? 16 : 4) ||
-	    ip_last4(&neigh->ip) != pod->want.ip || mac_eq(&pod->mac, &neigh->mac) ||
-	    !(neigh->state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
+	if (!pod || !is_resolved || mac_eq(&pod->mac, &neigh->mac))
+		return NULL;
+	if (neigh->ip.len != (pod->want.ipv6_only ? 16 : 4) || ip_last4(&neigh->ip) != pod->want.ip)
 		return NULL;
 	pod->mac = neigh->mac;
 	return pod;

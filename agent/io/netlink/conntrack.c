@@ -42,8 +42,9 @@ static bool is_freed(const struct purge *purge, struct ip address, bool answers)
 	uint32_t ip = ip4_of(address, purge->prefix6);
 	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
 
-	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused &&
-	       (answers || !purge->addresses[at].remote);
+	if (at == purge->n || purge->addresses[at].ip != ip)
+		return false;
+	return !purge->addresses[at].reused && (answers || !purge->addresses[at].remote);
 }
 
 struct tuple {

@@ -104,9 +104,10 @@ static const struct rtnl_address *first_usable(const struct choice *choice, uint
 	for (size_t i = 0; i < choice->addresses.n; i++) {
 		const struct rtnl_address *address = &choice->addresses.items[i];
 
-		if ((ifindex == 0 || address->ifindex == ifindex) && is_usable(choice, address) &&
-		    (!first ||
-		     (address->ip.len == 16 && ip_eq(&address->ip, &choice->config->present))))
+		if ((ifindex != 0 && address->ifindex != ifindex) || !is_usable(choice, address))
+			continue;
+		if (!first ||
+		    (address->ip.len == 16 && ip_eq(&address->ip, &choice->config->present)))
 			first = address;
 	}
 	return first;
@@ -289,15 +290,26 @@ struct overlap {
 	struct rtnl_route route;
 };
 
+static bool may_conflict(const struct rtnl_route *route)
+{
+	switch (route->type) {
+	case RTN_BROADCAST:
+	case RTN_MULTICAST:
+	case RTN_ANYCAST:
+	case RTN_THROW:
+		return false;
+	default:
+		return route->dst.len > 0 && route->protocol != RTNL_PROTOCOL_WEFT;
+	}
+}
+
 static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 {
 	struct overlap *overlap = arg;
 	const struct rtnl_link *link;
 	struct rtnl_route route;
 
-	if (overlap->found || !rtnl_read_route(message, &route) || route.dst.len == 0 ||
-	    route.protocol == RTNL_PROTOCOL_WEFT || route.type == RTN_BROADCAST ||
-	    route.type == RTN_MULTICAST || route.type == RTN_ANYCAST || route.type == RTN_THROW)
+	if (overlap->found || !rtnl_read_route(message, &route) || !may_conflict(&route))
 		return;
 	/* A wider IPv6 route is no conflict. Hosts often have one for fc00::/7, or for a delegated
 	 * prefix. */

@@ -139,6 +139,18 @@ int directory_lock(struct directory *dir, struct err *err)
 	return 0;
 }
 
+static bool may_give(const struct directory *dir, const char *name)
+{
+	struct stat stat;
+
+	if (fstatat(dir->fd, name, &stat, AT_SYMLINK_NOFOLLOW) < 0)
+		return false;
+	if (S_ISDIR(stat.st_mode))
+		return strcmp(name, ".") == 0 || strcmp(name, WEFT_NAMES_DIR) == 0;
+	/* A file with a second name may be anybody's. */
+	return S_ISREG(stat.st_mode) && stat.st_nlink == 1;
+}
+
 int directory_give(const struct directory *dir, bool (*is_ours)(const char *name), struct err *err)
 {
 	_cleanup_(freep) struct dirent **entries = NULL;
@@ -153,11 +165,7 @@ int directory_give(const struct directory *dir, bool (*is_ours)(const char *name
 	for (int i = 0; i < n; i++) {
 		const char *name = entries[i]->d_name;
 
-		/* A file with a second name may be anybody's. */
-		if (result == 0 && fstatat(dir->fd, name, &stat, AT_SYMLINK_NOFOLLOW) == 0 &&
-		    (S_ISDIR(stat.st_mode)
-			     ? strcmp(name, ".") == 0 || strcmp(name, WEFT_NAMES_DIR) == 0
-			     : S_ISREG(stat.st_mode) && stat.st_nlink == 1) &&
+		if (result == 0 && may_give(dir, name) &&
 		    fchownat(dir->fd, name, USER_WEFTD, USER_WEFTD, AT_SYMLINK_NOFOLLOW) < 0)
 			result = err_set(err, errno, "give '%s/%s' to weftd", dir->path, name);
 		free(entries[i]);

@@ -200,6 +200,12 @@ bool cni_rates_decode(const cJSON *config, struct pod_caps *ret, struct cni_prob
 
 #define ADVICE "correct the pod's ports (podman: --publish)"
 
+static bool is_integer(const cJSON *json)
+{
+	return cJSON_IsNumber(json) && json->valuedouble >= json->valueint &&
+	       json->valuedouble <= json->valueint;
+}
+
 /* An absent number is 0, as in Go. */
 static bool decode_number(const cJSON *mapping, const char *key, uint16_t least, uint16_t *ret,
 			  struct cni_problem *problem)
@@ -207,9 +213,7 @@ static bool decode_number(const cJSON *mapping, const char *key, uint16_t least,
 	const cJSON *member = json_member_in_any_case(mapping, key);
 	int value = member ? member->valueint : 0;
 
-	if ((member && (!cJSON_IsNumber(member) || member->valuedouble < value ||
-			member->valuedouble > value)) ||
-	    value < least || value > UINT16_MAX)
+	if ((member && !is_integer(member)) || value < least || value > UINT16_MAX)
 		return cni_fail(problem, CNI_BAD_CONFIG, ADVICE,
 				"portMappings: %s is not a number from 1 to 65535", key);
 	*ret = (uint16_t)value;

@@ -249,12 +249,12 @@ TEST(the_last_part_of_a_lease_starts_nothing)
 	run_timers();
 	ping.ping.slices_lease_ms = SLICES_LEASE_STEP_MS;
 	harness_receive(&harness, link_a, &ping);
-	CHECK(!harness.core->policy.slices->spreading);
+	CHECK(harness.core->policy.slices->state == SLICES_IDLE);
 	ping.ping.slices_lease_ms = UINT32_MAX;
 	harness_receive(&harness, link_a, &ping);
-	CHECK(harness.core->policy.slices->spreading);
+	CHECK(harness.core->policy.slices->state != SLICES_IDLE);
 	harness_wait(&harness, SLICES_LEASE_MS);
-	CHECK(!harness.core->policy.slices->spreading);
+	CHECK(harness.core->policy.slices->state == SLICES_IDLE);
 	end_slices();
 }
 

@@ -43,7 +43,7 @@ struct nexthop_transport {
 struct nexthop {
 	struct uid uid;
 	struct ip dst;   /* its underlay address; none: not known, the kernel may know more */
-	bool native : 1; /* as in struct want_nexthop, like `card` */
+	bool native : 1; /* as in struct want_nexthop */
 	bool has_transport : 1; /* in nexthops.transports */
 	bool routed : 1;        /* the kernel has, or had, routes to it */
 	struct mac nic;

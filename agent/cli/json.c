@@ -109,7 +109,6 @@ static const struct field_rule {
 	{ FIELD(Block, state), .code_name = block_state_name },
 	{ FIELD(Encryption, rule), .code_name = encrypt_rule_name },
 	{ FIELD(Encryption, trouble), .code_name = wg_trouble_name },
-	{ FIELD(Encryption, awaited), .omitted = true },
 	{ FIELD(Encryption, trouble_text), .omitted = true },
 	{ FIELD(Enforcing, state), .code_name = policy_state_name },
 	{ FIELD(Event, level), .code_name = event_level_name },

@@ -192,10 +192,9 @@ const struct verb verb_secret = {
 static enum exit_status run_rotate_key(const struct call *call)
 {
 	Weft__Local__RotateKey rotate = WEFT__LOCAL__ROTATE_KEY__INIT;
-	Weft__Local__Answer *answer;
+	Weft__Local__Answer *answer =
+		client_ask(call, REQUEST(ROTATE_KEY, .rotate_key = &rotate), CLIENT_ROTATE_MS);
 
-	rotate.force = call->force;
-	answer = client_ask(call, REQUEST(ROTATE_KEY, .rotate_key = &rotate), CLIENT_ROTATE_MS);
 	if (call->json) {
 		cJSON *object = json_with("text", answer->error);
 
@@ -209,15 +208,14 @@ static enum exit_status run_rotate_key(const struct call *call)
 
 const struct verb verb_rotate_key = {
 	.name = "rotate-key",
-	.options = { "force" },
 	.summary = "replace this node's WireGuard key",
-	.help = "Gives this node a new key for pods' encrypted traffic. No packet is\n"
-		"lost or sent in clear: the pairs use a second device on UDP 6788 meanwhile.\n"
-		"This is not the cluster's secret: for that, see 'weftctl help secret'. Each\n"
-		"boot makes a new key, too.\n\n"
-		"The agents of all encrypted peers must follow. If one does not within half a\n"
-		"minute (longer in a large cluster), the command names it, and the key stays.\n\n"
-		"  --force  replace the key even then. Such a peer loses its traffic with this\n"
-		"           node, and accepts the old key, until its agent is back\n",
+	.help = "Gives this node a new key for pods' encrypted traffic. Its traffic with each\n"
+		"peer pauses until that peer has learnt the key, usually for a second or two.\n"
+		"Nothing is sent in clear. This is not the cluster's secret: for that, see\n"
+		"'weftctl help secret'. Each boot makes a new key, too.\n"
+		"\n"
+		"The command waits half a minute for the peers (longer in a large cluster),\n"
+		"and names those that have not followed. Such a peer is cut off from this\n"
+		"node, and still accepts the old key, until its agent is back.\n",
 	.run = run_rotate_key,
 };

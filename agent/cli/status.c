@@ -365,9 +365,6 @@ static void encryption_print(struct arena *arena, const Weft__Local__Encryption 
 		       encrypt_rule_name(encryption->rule));
 	if (*encryption->key)
 		show_paragraph("WireGuard", "UDP %u, key %s", encryption->port, encryption->key);
-	if (encryption->rotates)
-		show_paragraph("", "the key is being replaced; %u of the peers must still follow",
-			       encryption->awaited);
 }
 
 enum { UUID_LEN = 16, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };

@@ -325,17 +325,13 @@ static int check_ports(struct options *o, struct err *err)
 {
 	uint16_t tunnel = o->config.vxlan_port, probes = probe_port_beside(tunnel);
 
-	if (!o->config.wg_ports[0])
-		o->config.wg_ports[0] =
-			(uint16_t)(tunnel <= UINT16_MAX - 3 ? tunnel + 1 : tunnel - 3);
-	o->config.wg_ports[1] = (uint16_t)(o->config.wg_ports[0] + 2);
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		if (o->config.wg_ports[i] == tunnel || o->config.wg_ports[i] == probes)
-			return err_refuse(
-				err, EINVAL,
-				"--wireguard-port needs UDP %u and %u, but the tunnel and "
-				"its probes have %u and %u: choose another",
-				o->config.wg_ports[0], o->config.wg_ports[1], tunnel, probes);
+	if (!o->config.wg_port)
+		o->config.wg_port = (uint16_t)(tunnel < UINT16_MAX ? tunnel + 1 : tunnel - 1);
+	if (o->config.wg_port == tunnel || o->config.wg_port == probes)
+		return err_refuse(err, EINVAL,
+				  "--wireguard-port: the tunnel and its probes use UDP %u and %u; "
+				  "choose another port",
+				  tunnel, probes);
 	return 0;
 }
 
@@ -397,9 +393,8 @@ static const struct flag all_flags[] = {
 	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers", .by_default = "6785" },
 	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port), "UDP port of the tunnel; probes: + 2",
 	  .by_default = "6785" },
-	{ "wireguard-port", "PORT",
-	  FLAG_FIELD(FIELD_PORT, uint16_t, config.wg_ports[0], 1, UINT16_MAX - 2),
-	  "UDP port of WireGuard; while keys change: + 2" NEXT_LINE "(the tunnel's + 1)" },
+	{ "wireguard-port", "PORT", FLAG_PORT(config.wg_port),
+	  "UDP port of WireGuard (the tunnel's + 1)" },
 	{ "node-ip", "ADDR", set_node_ip, "this node's address, as other nodes reach it" },
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },
 	{ "advertise", "ADDR", set_advertise, "behind one-to-one NAT: this node's outer address" },

@@ -136,9 +136,8 @@ static uint32_t find_device(const struct agent *agent, enum datagram_via via)
 {
 	if (via == VIA_LINK)
 		return agent->underlay.ifindex;
-	return kernel_transport_index(agent->kernel, via == VIA_WG       ? TRANSPORT_WG
-						     : via == VIA_DETOUR ? TRANSPORT_DETOUR
-									 : TRANSPORT_TUNNEL);
+	return kernel_transport_index(agent->kernel,
+				      via == VIA_WG ? TRANSPORT_WG : TRANSPORT_TUNNEL);
 }
 
 static void open_udp6(struct agent *agent)

@@ -104,8 +104,7 @@ static bool is_needed(const struct doctor_ctx *ctx, const struct firewall_packet
 {
 	if (packet->protocol != IPPROTO_UDP)
 		return true;
-	if (streq(packet->dev, WEFT_WG_NAME) || packet->port == ctx->options.config.wg_ports[0] ||
-	    packet->port == ctx->options.config.wg_ports[1])
+	if (streq(packet->dev, WEFT_WG_NAME) || packet->port == ctx->options.config.wg_port)
 		return node->pair != PAIR_IS_PLAIN;
 	return node->pair != PAIR_IS_ENCRYPTED && ctx->options.config.encrypt != ENCRYPT_ALL;
 }
@@ -154,9 +153,8 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 			    port.number, port.outbound ? "to" : "from", FMT_IP(first.there),
 			    nodes > 1 ? " and other nodes" : ""),
 		.code = port.tcp ? FAULT_PORT_CLOSED
-			: inner || port.number == ctx->options.config.wg_ports[1]
-				? FAULT_NONE
-				: FAULT_UDP_BLOCKED,
+			: inner  ? FAULT_NONE
+				 : FAULT_UDP_BLOCKED,
 		.effect = effect,
 		.advice = *command ? NULL : "allow this port there for all nodes",
 		.command = *command ? FMT("%s", command) : NULL,
@@ -358,12 +356,9 @@ static bool check_probes(struct doctor_ctx *ctx, const char *device)
 
 static bool check_wireguard(struct doctor_ctx *ctx)
 {
-	const uint16_t *ports = ctx->options.config.wg_ports;
-	bool dropped = check_port(ctx, packet_to(ctx, IPPROTO_UDP, ports[0]),
+	bool dropped = check_port(ctx, packet_to(ctx, IPPROTO_UDP, ctx->options.config.wg_port),
 				  "WireGuard cannot carry pods' packets between these nodes");
 
-	check_port(ctx, packet_to(ctx, IPPROTO_UDP, ports[1]),
-		   "'weftctl rotate-key' cannot replace the key of any of these nodes");
 	return check_arrivals(ctx, WEFT_WG_NAME) || dropped;
 }
 

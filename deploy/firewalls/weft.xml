@@ -4,5 +4,4 @@
   <description>Agents, VXLAN and WireGuard. Allow it from the other nodes only.</description>
   <port protocol="tcp" port="6785"/>
   <port protocol="udp" port="6785-6786"/>
-  <port protocol="udp" port="6788"/>
 </service>

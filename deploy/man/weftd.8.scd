@@ -21,7 +21,7 @@ traffic while the agent is stopped, killed or replaced.
 
 Outside Kubernetes it needs the key that *weftctl init* or *weftctl join* makes.
 All nodes must reach
-each other on TCP and UDP 6785, and with *--encrypt* on UDP 6786 and 6788.
+each other on TCP and UDP 6785, and with *--encrypt* on UDP 6786.
 weftd stays in the foreground and logs to
 standard error.
 

@@ -20,6 +20,5 @@
 #define WEFT_TUNNEL_OVERHEAD 50
 
 #define WEFT_WG_NAME         "weft-wg"
-#define WEFT_DETOUR_NAME     "weft-wg1"
 /* IPv4 20, UDP 8, WireGuard 32. */
 #define WEFT_WG_OVERHEAD 60

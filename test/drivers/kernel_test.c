@@ -210,34 +210,31 @@ static void run_free(struct test *test, struct order *order)
 }
 
 /* Number 0 is none. */
-static struct want_wg_peer wg_peer(uint32_t key, uint16_t port)
+static struct want_wg_peer wg_peer(uint32_t key)
 {
-	struct want_wg_peer peer = { .port = key ? port : 0 };
+	struct want_wg_peer peer = { .port = key ? 6786 : 0 };
 
 	for (size_t i = 0; key && i < sizeof(peer.pk.b); i++)
 		peer.pk.b[i] = (uint8_t)(i < 4 ? key >> 8 * i : 1);
 	return peer;
 }
 
-/* wg DEVICE PORT MTU KEY */
+/* wg PORT MTU KEY */
 static void run_wg(struct test *test, struct order *order)
 {
-	struct want_wg_device *device = &test->want.forward.wg[number(order, 1)];
+	struct want_wg_device *device = &test->want.forward.wg;
 
-	*device = (struct want_wg_device){ true, .port = (uint16_t)number(order, 2),
-					   .mtu = number(order, 3) };
-	memset(device->secret_key, (int)number(order, 4), sizeof(device->secret_key));
+	*device = (struct want_wg_device){ true, .port = (uint16_t)number(order, 1),
+					   .mtu = number(order, 2) };
+	memset(device->secret_key, (int)number(order, 3), sizeof(device->secret_key));
 }
 
-/* transport UID TRANSPORT SEALED STANDBY KEY KEY */
+/* transport UID TRANSPORT SEALED STANDBY KEY */
 static void run_transport(struct test *test, struct order *order)
 {
 	struct uid peer = uid(order, 1);
-	struct nexthop_transport transport = { (enum transport)number(order, 2),
-					       number(order, 3),
-					       number(order, 4),
-					       { wg_peer(number(order, 5), 6786),
-						 wg_peer(number(order, 6), 6788) } };
+	struct nexthop_transport transport = { (enum transport)number(order, 2), number(order, 3),
+					       number(order, 4), wg_peer(number(order, 5)) };
 
 	nexthops_set_transport(&test->want.nexthops, &peer, &transport);
 }
@@ -251,10 +248,9 @@ static void run_peers(struct test *test, struct order *order)
 		nexthops_set_peer(&test->want.nexthops, &peer, ip_from4(UINT32_C(0xac100000) + i));
 		nexthops_set_block(&test->want.nexthops, i, &peer);
 		if (order->n > 2)
-			nexthops_set_transport(
-				&test->want.nexthops, &peer,
-				&(struct nexthop_transport){ TRANSPORT_WG, true,
-							     .wg[0] = wg_peer(i, 6786) });
+			nexthops_set_transport(&test->want.nexthops, &peer,
+					       &(struct nexthop_transport){ TRANSPORT_WG, true,
+									    .wg = wg_peer(i) });
 	}
 }
 
@@ -443,8 +439,8 @@ static void run_found(struct test *test, struct order *order)
 	if (kernel_found_routes(test->kernel, &routes, &n, &(struct err){ 0 }) < 0)
 		abort();
 	for (const struct found_route *r = routes; n-- > 0; r++)
-		answer(order, "%s/%u %d %d %d %d;", text_ip4(TEXT_BUF(IP4), r->dst.ip), r->dst.len,
-		       (int)r->transport, r->sealed, r->wg[0], r->wg[1]);
+		answer(order, "%s/%u %d %d %d;", text_ip4(TEXT_BUF(IP4), r->dst.ip), r->dst.len,
+		       (int)r->transport, r->sealed, r->wg);
 	free(routes);
 }
 

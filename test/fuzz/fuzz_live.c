@@ -138,12 +138,10 @@ static void sign_record(struct stage *stage, const struct core *liar, const stru
 	update->version += lie->number;
 	update->body.epoch = node_own_row(&liar->node)->epoch;
 	transports_key_statement(&self->uid, &statement);
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		if (lie->which >> (4 + i) & 1)
-			update->body.wg.keys[i] =
-				(struct wg_claim){ self->sign_key.pk,
-						   sign_statement(&self->sign_key, &statement),
-						   lie->number };
+	if (lie->which >> 4 & 1)
+		update->body.wg.key = (struct wg_claim){
+			self->sign_key.pk, sign_statement(&self->sign_key, &statement), lie->number
+		};
 	update->raw = member_codec.encode(&update->body, &stage->arena);
 	members_statement(update, &liar->node.cluster, &statement);
 	update->signature = sign_statement(&self->sign_key, &statement);

@@ -116,8 +116,7 @@ static void member_with_keys(struct arena *arena)
 	uint8_t body[SEED_MAX] = { 0 };
 	struct bytes packed;
 
-	update.body.wg = (struct member_wg){ ENCRYPT_UNTRUSTED, 24,
-					     .keys = { { .port = 6786 }, { .port = 6788 } } };
+	update.body.wg = (struct member_wg){ ENCRYPT_UNTRUSTED, 24, .key.port = 6786 };
 	update.raw = member_codec.encode(&update.body, arena);
 	packed = peer_encode(&message, arena);
 	while (all_types[body[0]] != MESSAGE_DELTA)
@@ -287,7 +286,6 @@ static void questions(void)
 	ask("leader", &request);
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_ROTATE_KEY;
 	request.rotate_key = &(Weft__Local__RotateKey)WEFT__LOCAL__ROTATE_KEY__INIT;
-	request.rotate_key->force = true;
 	ask("rotate", &request);
 }
 

@@ -93,7 +93,7 @@ const struct node *relays_first_hop(struct world *world, const struct node *from
 		return to;
 	there = relays_state(world, from->index, to->index);
 	back = relays_state(world, to->index, from->index);
-	encrypted = transport_is_wg(wireguard_carries(world, from, to, VIA_ROUTE));
+	encrypted = wireguard_carries(world, from, to, VIA_ROUTE) == TRANSPORT_WG;
 	relay = encrypted && uid_cmp(&to->uid, &from->uid) < 0 ? back->through : there->through;
 	if (!relay)
 		return to;

@@ -7,7 +7,7 @@
 #include "script.h"
 #include "wireguard.h"
 
-enum { POLL_MS = 250, MOVE_MS = 10000, PATIENCE_MS = 32000 };
+enum { POLL_MS = 250, GAP_MS = 2000, MOVE_MS = 10000, PATIENCE_MS = 32000 };
 
 static struct wg_host *host_of(struct world *world, uint32_t n)
 {
@@ -44,7 +44,7 @@ static bool has_only(struct world *world, uint32_t from, uint32_t to, enum trans
 	return wireguard_carries(world, nth(world, from), nth(world, to), VIA_ROUTE) == transport &&
 	       way->routed == (transport != TRANSPORT_NONE) &&
 	       way->sealed == (transport != TRANSPORT_TUNNEL) && !way->standby &&
-	       !way->wg[0].port == (transport != TRANSPORT_WG) && !way->wg[1].port;
+	       !way->wg.port == (transport != TRANSPORT_WG);
 }
 
 static void expect_pair(struct world *world, uint32_t a, uint32_t b, enum transport transport,
@@ -103,8 +103,8 @@ static void expect_no_trace(struct world *world, uint32_t n)
 
 	gossip_body(&core->member, members_by_uid(&core->member.members, &core->node.settings.uid),
 		    &body);
-	expect(world, !host_of(world, n)->up[0] && !host_of(world, n)->up[1], "a device stays");
-	expect(world, !body.wg.rule && !body.wg.keys[0].port, "keys stay in the record");
+	expect(world, !host_of(world, n)->up, "a device stays");
+	expect(world, !body.wg.rule && !body.wg.key.port, "keys stay in the record");
 	expect(world,
 	       !core->route.transports.pairs && !core->route.forwarding.nexthops.n_transports,
 	       "pairs stay in memory");
@@ -158,7 +158,7 @@ static void tell_untrusted(struct world *world)
 	restart_with(world, 1, ENCRYPT_UNTRUSTED);
 	expect_pair(world, 1, 3, TRANSPORT_WG, MOVE_MS);
 	expect_pair(world, 1, 2, TRANSPORT_TUNNEL, 0);
-	expect(world, !host_of(world, 2)->up[0], "a trusted peer makes a device");
+	expect(world, !host_of(world, 2)->up, "a trusted peer makes a device");
 	world->wireguard->lossless = false;
 	node_move(world, nth(world, 2), 0xc6336402);
 	expect_pair(world, 1, 2, TRANSPORT_WG, 2 * MOVE_MS);
@@ -206,7 +206,7 @@ static void tell_lost_device(struct world *world)
 static void tell_blocked(struct world *world)
 {
 	start_lossless(world, ENCRYPT_OFF);
-	host_of(world, 2)->blocked[0] = true;
+	host_of(world, 2)->blocked = true;
 	restart_with(world, 1, ENCRYPT_PREFER);
 	pass(world, PATIENCE_MS + MOVE_MS);
 	expect(world, facts_of(world, 1, 2).blocker == BLOCKER_NO_ANSWER,
@@ -217,7 +217,7 @@ static void tell_blocked(struct world *world)
 	pass(world, 4000);
 	expect(world, way_of(world, 1, 2)->sealed && way_of(world, 2, 1)->sealed,
 	       "a blocked port keeps the pair readable");
-	host_of(world, 2)->blocked[0] = false;
+	host_of(world, 2)->blocked = false;
 	expect_all(world, TRANSPORT_WG, 0);
 }
 
@@ -226,7 +226,7 @@ static void tell_prefer_reboot(struct world *world)
 	start_with(world, ENCRYPT_PREFER);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	node_crash(world, nth(world, 2), false);
-	host_of(world, 2)->blocked[0] = true;
+	host_of(world, 2)->blocked = true;
 	node_boot(world, nth(world, 2));
 	start(world, 2);
 	pass(world, MOVE_MS);
@@ -237,7 +237,7 @@ static void tell_prefer_reboot(struct world *world)
 	       wireguard_carries(world, nth(world, 1), nth(world, 2), VIA_ROUTE) ==
 		       TRANSPORT_TUNNEL,
 	       "a firewall cuts a pair that need not be encrypted");
-	host_of(world, 2)->blocked[0] = false;
+	host_of(world, 2)->blocked = false;
 	expect_all(world, TRANSPORT_WG, PATIENCE_MS + MOVE_MS);
 }
 
@@ -272,15 +272,16 @@ static void tell_restarts(struct world *world)
 	start(world, 2);
 	start(world, 3);
 	pass(world, MOVE_MS);
-	expect(world, memcmp(before.wg, way_of(world, 1, 2)->wg, sizeof(before.wg)) == 0,
+	expect(world, memcmp(&before.wg, &way_of(world, 1, 2)->wg, sizeof(before.wg)) == 0,
 	       "a restart changes the key");
 	world->wireguard->lossless = false;
-	pk = host_of(world, 2)->pk[0];
+	pk = host_of(world, 2)->pk;
 	node_crash(world, nth(world, 2), false);
 	node_boot(world, nth(world, 2));
 	start(world, 2);
 	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
-	expect(world, memcmp(&pk, host_of(world, 2)->pk, sizeof(pk)) != 0, "a key outlives a boot");
+	expect(world, memcmp(&pk, &host_of(world, 2)->pk, sizeof(pk)) != 0,
+	       "a key outlives a boot");
 	node_kill(world, nth(world, 1), "killed with -9");
 	disk_run_lost(nth(world, 1));
 	start(world, 1);
@@ -299,7 +300,7 @@ static void tell_replaced(struct world *world)
 	forget(world, 3);
 	pass(world, MOVE_MS);
 	expect(world,
-	       !way_of(world, 2, 3)->wg[0].port &&
+	       !way_of(world, 2, 3)->wg.port &&
 		       !transports_find(&nth(world, 2)->core->route.transports, &old),
 	       "a forgotten node keeps its session");
 	node_install_anew(world, nth(world, 3));
@@ -324,10 +325,10 @@ static void keep_answer(const struct answer *answer, void *context)
 	*(struct answer *)context = *answer;
 }
 
-static void rotate(struct world *world, uint32_t n, bool force)
+static void rotate(struct world *world, uint32_t n)
 {
 	static struct answer answer;
-	struct request request = { .type = REQUEST_ROTATE, .client = STORY_CLIENT, .force = force };
+	struct request request = { .type = REQUEST_ROTATE, .client = STORY_CLIENT };
 
 	answer = (struct answer){ 0 };
 	memcpy(request.random, &world->now_ms, sizeof(world->now_ms));
@@ -350,62 +351,75 @@ static void expect_answer(struct world *world, enum answer_code code, const char
 				answer->text, named);
 }
 
-static bool has_key(struct world *world, uint32_t n, const struct wg_host *old, size_t device)
+static bool has_key(struct world *world, uint32_t n, const struct wg_pk *pk)
 {
-	return memcmp(&nth(world, n)->core->route.transports.devices[device].pk, &old->pk[device],
-		      sizeof(struct wg_pk)) == 0;
+	return memcmp(&host_of(world, n)->pk, pk, sizeof(*pk)) == 0;
+}
+
+/* With `prefer`, which would allow a pair to fall back to the tunnel. */
+static void start_sealed(struct world *world)
+{
+	start_with(world, ENCRYPT_PREFER);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
+	world->wireguard->all_sealed = true;
 }
 
 static void tell_rotation(struct world *world)
 {
-	struct wg_host old;
+	struct wg_pk old;
 
-	start_lossless(world, ENCRYPT_ALL);
-	old = *host_of(world, 1);
-	old.pk[1] = nth(world, 1)->core->route.transports.devices[1].pk;
-	rotate(world, 1, false);
+	start_sealed(world);
+	old = host_of(world, 1)->pk;
+	rotate(world, 1);
+	pass_faultless(world, GAP_MS);
+	expect(world, !has_key(world, 1, &old), "the old key stays");
+	expect_all(world, TRANSPORT_WG, 0);
 	expect_answer(world, ANSWER_OK, "", MOVE_MS);
-	expect(world, !has_key(world, 1, &old, 0) && !has_key(world, 1, &old, 1),
-	       "an old key stays");
-	expect_all(world, TRANSPORT_WG, 2000);
-	for (uint32_t n = 1; n <= world->n_nodes; n++) {
-		rotate(world, n, false);
-		pass(world, 1200);
-	}
-	pass_faultless(world, 3 * MOVE_MS);
-	expect_all(world, TRANSPORT_WG, 0);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		expect(world, !host_of(world, n)->up[1], "the second device stays");
-	old = *host_of(world, 2);
-	rotate(world, 2, false);
-	pass(world, 200);
-	restart_with(world, 2, ENCRYPT_ALL);
-	pass(world, 2 * MOVE_MS);
-	expect(world, !has_key(world, 2, &old, 0), "a restart ends the rotation");
+		rotate(world, n);
+	pass_faultless(world, GAP_MS);
 	expect_all(world, TRANSPORT_WG, 0);
+	pass_faultless(world, MOVE_MS);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		expect(world, !nth(world, n)->core->route.transports.n_unacked,
+		       "a peer still counts as cut off");
 }
 
-static void tell_forced(struct world *world)
+static void tell_rotation_away(struct world *world)
 {
-	struct wg_host old;
-
-	start_lossless(world, ENCRYPT_ALL);
-	old = *host_of(world, 1);
+	start_sealed(world);
 	node_kill(world, nth(world, 3), "killed with -9");
-	rotate(world, 1, false);
-	expect_answer(world, ANSWER_FAILED, "n3", PATIENCE_MS);
-	expect_all(world, TRANSPORT_WG, MOVE_MS);
-	expect(world, has_key(world, 1, &old, 0), "a refused rotation changes the key");
-	world->wireguard->lossless = false;
-	rotate(world, 1, true);
-	expect_answer(world, ANSWER_OK, "n3", PATIENCE_MS + MOVE_MS);
-	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
+	rotate(world, 1);
+	expect_answer(world, ANSWER_OK, "n3", PATIENCE_MS);
+	expect_pair(world, 1, 2, TRANSPORT_WG, 0);
 	expect(world, facts_of(world, 1, 3).key_unacked && !facts_of(world, 1, 2).key_unacked,
 	       "n1 does not know who lacks its key");
+	pass(world, MOVE_MS);
 	start(world, 3);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	pass(world, MOVE_MS);
 	expect(world, facts_of(world, 1, 3).blocker == BLOCKER_NONE, "n3 still counts as cut off");
+}
+
+/* The agent dies at each step of a rotation, and stays away until its peer has given up. */
+static void tell_rotation_killed(struct world *world)
+{
+	start_sealed(world);
+	for (uint32_t steps = 1; steps <= 12 && !world->failed; steps++) {
+		struct wg_pk old = host_of(world, 1)->pk;
+		bool was_replaced;
+
+		nth(world, 1)->kill_after = steps;
+		rotate(world, 1);
+		pass(world, PATIENCE_MS + MOVE_MS);
+		expect(world, !nth(world, 1)->core, "the agent was not killed");
+		was_replaced = !has_key(world, 1, &old) ||
+			       memcmp(&way_of(world, 2, 1)->wg.pk, &old, sizeof(old)) != 0;
+		start(world, 1);
+		pass(world, MOVE_MS);
+		expect_all(world, TRANSPORT_WG, 0);
+		expect(world, !was_replaced || !has_key(world, 1, &old), "the old key is back");
+	}
 }
 
 /* ---- a liar */
@@ -444,8 +458,8 @@ static void strike(struct world *world)
 
 	if (what == 0)
 		restart_with(world, n, rules[world_choose(world, RNG_HOST, 5)]);
-	else if (what == 1)
-		rotate(world, n, false);
+	else if (what == 1 && !world->wireguard->lossless)
+		rotate(world, n);
 	else
 		nth(world, n)->kill_after = 1 + (uint32_t)world_choose(world, RNG_HOST, 30);
 }
@@ -460,11 +474,13 @@ static void pass_supervised(struct world *world, int64_t ms)
 	}
 }
 
-/* The storms are short: a pair that must be encrypted is cut if it cannot move for 30 s. */
+/* The storms are short: a pair that must be encrypted is cut if it cannot move for 30 s. Only
+ * each third one has rotations, and may lose packets. */
 static void tell_storms(struct world *world)
 {
 	start_lossless(world, ENCRYPT_OFF);
-	for (int round = 0; round < 8 && !world->failed; round++) {
+	for (int round = 0; round < 12 && !world->failed; round++) {
+		world->wireguard->lossless = round % 3 != 2;
 		world->wireguard->pass_ms = (uint32_t)world_choose(world, RNG_KERNEL, 1500);
 		world->datagrams->delay_ms = (uint32_t)world_choose(world, RNG_NET, 700);
 		world->datagrams->loss_percent = 10;
@@ -498,9 +514,11 @@ const struct story transport_stories[] = {
 	{ "encrypt-restarts", "keys outlive a process, but no boot", 3, tell_restarts },
 	{ "encrypt-replaced", "a node is forgotten, and one is installed anew", 3, tell_replaced },
 	{ "encrypt-rotation", "new keys, on one node and on all at once", 3, tell_rotation },
-	{ "encrypt-forced", "a peer cannot follow a new key", 3, tell_forced },
+	{ "encrypt-rotation-away", "a peer cannot follow a new key", 3, tell_rotation_away },
+	{ "encrypt-rotation-killed", "an agent dies while it replaces its key", 2,
+	  tell_rotation_killed },
 	{ "encrypt-stolen-key", "a liar publishes another node's key", 3, tell_stolen_key },
 	{ "encrypt-set", "the cluster's rule comes and goes without loss", 3, tell_set },
-	{ "encrypt-storms", "rules, rotations and kills at random lose no packet", 3, tell_storms },
+	{ "encrypt-storms", "rules, kills and rotations at random", 3, tell_storms },
 	{ 0 },
 };

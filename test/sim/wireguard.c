@@ -60,13 +60,12 @@ void wireguard_agent_starts(struct world *world, const struct node *node, struct
 		const struct wg_way *nexthop = wireguard_way(world, node, &world->nodes[i]);
 
 		if (nexthop->routed)
-			routes[start->n_routes++] = (struct found_route){
-				.dst = nexthop->run,
-				.hop = nexthop->hop,
-				.transport = nexthop->transport,
-				.sealed = nexthop->sealed,
-				.wg = { nexthop->wg[0].port, nexthop->wg[1].port }
-			};
+			routes[start->n_routes++] =
+				(struct found_route){ .dst = nexthop->run,
+						      .hop = nexthop->hop,
+						      .transport = nexthop->transport,
+						      .sealed = nexthop->sealed,
+						      .wg = nexthop->wg.port != 0 };
 	}
 }
 
@@ -74,7 +73,7 @@ void wireguard_host_died(struct world *world, const struct node *node)
 {
 	if (!world->wireguard)
 		return;
-	memset(wireguard_host(world, node)->up, 0, sizeof(bool[WG_DEVICES]));
+	wireguard_host(world, node)->up = false;
 	memset(wireguard_way(world, node, world->nodes), 0, world->n_nodes * sizeof(struct wg_way));
 }
 
@@ -85,14 +84,13 @@ static bool is_readable(const struct wg_way *nexthop)
 	return nexthop->standby || (nexthop->routed && nexthop->transport == TRANSPORT_TUNNEL);
 }
 
-static bool knows_key(const struct world *world, const struct node *node, const struct node *of,
-		      size_t device)
+static bool knows_key(const struct world *world, const struct node *node, const struct node *of)
 {
-	const struct want_wg_peer *peer = &wireguard_way(world, node, of)->wg[device];
+	const struct want_wg_peer *peer = &wireguard_way(world, node, of)->wg;
 	const struct wg_host *host = wireguard_host(world, of);
 
-	return host->up[device] && !host->blocked[device] && peer->port &&
-	       memcmp(&peer->pk, &host->pk[device], sizeof(peer->pk)) == 0;
+	return host->up && !host->blocked && peer->port &&
+	       memcmp(&peer->pk, &host->pk, sizeof(peer->pk)) == 0;
 }
 
 enum transport wireguard_carries(const struct world *world, const struct node *from,
@@ -109,34 +107,29 @@ enum transport wireguard_carries(const struct world *world, const struct node *f
 			    : nexthop->standby ? TRANSPORT_TUNNEL
 					       : TRANSPORT_NONE;
 	else
-		transport = leaves_by == VIA_WG       ? TRANSPORT_WG
-			    : leaves_by == VIA_DETOUR ? TRANSPORT_DETOUR
-						      : TRANSPORT_TUNNEL;
+		transport = leaves_by == VIA_WG ? TRANSPORT_WG : TRANSPORT_TUNNEL;
 	if (transport == TRANSPORT_TUNNEL)
 		return is_readable(nexthop) && !nexthop->sealed &&
 				       !wireguard_way(world, to, from)->sealed
 			       ? transport
 			       : TRANSPORT_NONE;
-	return transport != TRANSPORT_NONE &&
-			       knows_key(world, from, to, transport - TRANSPORT_WG) &&
-			       knows_key(world, to, from, transport - TRANSPORT_WG)
+	return transport != TRANSPORT_NONE && knows_key(world, from, to) &&
+			       knows_key(world, to, from)
 		       ? transport
 		       : TRANSPORT_NONE;
 }
 
 /* ---- a pass */
 
-static void install_devices(struct wg_host *host, const struct forward *want)
+static void install_device(struct wg_host *host, const struct forward *want)
 {
-	for (size_t i = 0; i < WG_DEVICES; i++) {
-		if (!want->wg[i].wanted) {
-			host->up[i] &= !want->peers_known;
-		} else {
-			host->up[i] = !host->no_module;
-			if (crypto_scalarmult_base(host->pk[i].b, want->wg[i].secret_key) != 0)
-				abort();
-		}
+	if (!want->wg.wanted) {
+		host->up &= !want->peers_known;
+		return;
 	}
+	host->up = !host->no_module;
+	if (crypto_scalarmult_base(host->pk.b, want->wg.secret_key) != 0)
+		abort();
 }
 
 static bool find_run(const struct forward *want, const struct node *peer, struct want_nexthop *ret)
@@ -163,19 +156,18 @@ static void install_way(struct wg_way *nexthop, const struct wg_host *host,
 					    run.standby,
 					    run.transport,
 					    run.run,
-					    { run.wg[0], run.wg[1] },
+					    run.wg,
 					    run.hop };
 	} else {
 		nexthop->sealed = run.sealed;
 		nexthop->standby &= !run.sealed;
 		nexthop->routed &= !run.sealed || nexthop->transport != TRANSPORT_TUNNEL;
 	}
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		if (!host->up[i]) {
-			nexthop->wg[i] = (struct want_wg_peer){ 0 };
-			nexthop->routed &= nexthop->transport != TRANSPORT_WG + i;
-			nexthop->standby &= nexthop->transport != TRANSPORT_WG + i;
-		}
+	if (!host->up) {
+		nexthop->wg = (struct want_wg_peer){ 0 };
+		nexthop->routed &= nexthop->transport != TRANSPORT_WG;
+		nexthop->standby &= nexthop->transport != TRANSPORT_WG;
+	}
 }
 
 static void check_sealing(struct world *world, const struct node *node, const struct node *peer,
@@ -187,6 +179,9 @@ static void check_sealing(struct world *world, const struct node *node, const st
 		    (theirs->running == ENCRYPT_ALL &&
 		     world->now_ms - theirs->running_since_ms > HEARD_MS);
 
+	if (world->wireguard->all_sealed && (is_readable(nexthop) || !nexthop->sealed))
+		world_violation(world, "E3", "n%u talks to n%u in clear", node->index + 1,
+				peer->index + 1);
 	if (must && is_readable(nexthop) && !is_readable(was))
 		world_violation(world, "E1", "n%u gets a readable route to n%u", node->index + 1,
 				peer->index + 1);
@@ -212,7 +207,7 @@ void wireguard_pass(struct world *world, const struct node *node, struct kernel_
 	if (!world->wireguard || !node->kernel.has_want)
 		return;
 	host = wireguard_host(world, node);
-	install_devices(host, want);
+	install_device(host, want);
 	for (const struct node *peer = world->nodes; peer < world->nodes + world->n_nodes; peer++) {
 		struct wg_way *nexthop = wireguard_way(world, node, peer), was = *nexthop;
 
@@ -224,9 +219,8 @@ void wireguard_pass(struct world *world, const struct node *node, struct kernel_
 		check_route_lookup(world, peer, node);
 	}
 	report->serial = want->serial;
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		report->wg_up[i] = host->up[i] && want->wg[i].wanted;
-	if (want->wg[0].wanted && host->no_module) {
+	report->wg_up = host->up && want->wg.wanted;
+	if (want->wg.wanted && host->no_module) {
 		report->wg_trouble = WG_NO_MODULE;
 		snprintf(report->no_wg.text, sizeof(report->no_wg.text),
 			 "the kernel has no WireGuard");

@@ -6,9 +6,10 @@
  * has the other's present key. Handshakes, nftables and half a pass are not modelled: test/vm has
  * them.
  *
- * Two rules are checked after each pass:
+ * Three rules are checked after each pass:
  *   E1  a pair that must be encrypted gets no new readable route, and is not unsealed
  *   E2  while `lossless` is set, pods' packets pass between all nodes
+ *   E3  while `all_sealed` is set, no node sends or accepts readable packets
  */
 #include "core/api/action.h"
 #include "core/api/event.h"
@@ -19,7 +20,7 @@ struct wg_way {
 	bool routed, sealed, standby;
 	enum transport transport;
 	struct prefix run;
-	struct want_wg_peer wg[WG_DEVICES];
+	struct want_wg_peer wg;
 	uint32_t hop;
 };
 
@@ -28,13 +29,13 @@ struct wg_host {
 	enum encrypt_rule running;
 	int64_t running_since_ms; /* with this rule */
 	struct ip_prefix trusted;
-	bool no_module, blocked[WG_DEVICES]; /* by its firewall */
-	bool up[WG_DEVICES];
-	struct wg_pk pk[WG_DEVICES];
+	bool no_module, blocked; /* by its firewall */
+	bool up;
+	struct wg_pk pk;
 };
 
 struct wireguard {
-	bool lossless;
+	bool lossless, all_sealed;
 	uint32_t pass_ms;        /* at most, from a want to its pass */
 	struct wg_host *hosts;   /* owned */
 	struct wg_way *nexthops; /* owned; n_nodes squared, from * n + to */

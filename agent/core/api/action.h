@@ -186,7 +186,7 @@ struct want_nexthop {
 	bool keepalive;           /* one of the two is behind NAT */
 	struct want_via via;
 	/* A nexthop without `dst` keeps the entries that the kernel has for its runs. */
-	struct want_wg_peer wg[WG_DEVICES];
+	struct want_wg_peer wg;
 };
 
 /* The address to which the tunnel sends this peer's packets. */
@@ -274,7 +274,7 @@ struct forward {
 	/* Increases with each ACTION_FORWARD. The kernel_report repeats it. */
 	uint64_t serial;
 	/* Before `peers_known`, a device that is not wanted stays. */
-	struct want_wg_device wg[WG_DEVICES];
+	struct want_wg_device wg;
 	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
 	bool node_ip_lost; /* there is none: remove what is there */
 	struct prefix range;

@@ -40,7 +40,7 @@ struct config {
 	bool fast_path;
 	bool uses_relays, is_relay;
 	enum encrypt_rule encrypt;
-	uint16_t wg_ports[WG_DEVICES]; /* UDP */
+	uint16_t wg_port; /* UDP */
 	size_t n_trusted;
 	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
 	bool names;      /* --names=on: the hosts file needs the endpoint slices of all nodes */

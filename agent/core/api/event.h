@@ -84,8 +84,8 @@ struct found_route {
 	uint16_t mtu; /* or 0 */
 	bool native;
 	enum transport transport;
-	bool sealed;         /* our table drops unencrypted packets from `dst` */
-	bool wg[WG_DEVICES]; /* a peer of this device may send from `dst` */
+	bool sealed; /* our table drops unencrypted packets from `dst` */
+	bool wg;     /* a WireGuard peer may send from `dst` */
 };
 
 struct start {
@@ -119,7 +119,7 @@ enum request_type {
 	REQUEST_EXPLAIN,
 	REQUEST_TRACE,
 	REQUEST_QUERY,
-	REQUEST_ROTATE, /* new WireGuard keys; answered when they are in use, with a sentence */
+	REQUEST_ROTATE, /* a new WireGuard key; answered when the peers have it, with a sentence */
 };
 
 struct pod_request {
@@ -258,7 +258,7 @@ struct request {
 	uint32_t first_block;   /* STATUS: where the list of all_pods begins */
 	bool all_pods;
 	bool brief;         /* STATUS: without the lists of peers and blocks */
-	bool force;         /* ROTATE, RESTORE: also if some peers do not answer */
+	bool force;         /* RESTORE: also if some peers do not answer */
 	uint8_t random[32]; /* ROTATE: secret, and drawn for this request */
 	struct prefix range;
 	struct set_setting set;
@@ -302,7 +302,7 @@ struct kernel_report {
 	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
 	uint64_t serial;                 /* of the last `struct forward` that the kernel has, */
 	uint32_t refused_hops[REFUSED_HOPS_MAX]; /* except for these peers; padded with 0 */
-	bool wg_up[WG_DEVICES];                  /* as wanted, with its key */
+	bool wg_up;                              /* as wanted, with its key */
 	enum wg_trouble wg_trouble;
 	struct hint no_wg; /* the same as a message, with a hint */
 };

@@ -153,7 +153,7 @@ enum datagram_type {
 
 /* VIA_ROUTE follows the routes of pod traffic. The other values choose a device. The numbers are
  * part of the protocol. */
-enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, VIA_DETOUR, DATAGRAM_VIAS };
+enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, DATAGRAM_VIAS };
 
 /* A datagram travels by UDP between node addresses. */
 struct datagram {

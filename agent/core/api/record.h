@@ -113,9 +113,8 @@ struct record_policy {
 struct record_wg {
 	struct boot_id boot;
 	struct uid uid;
-	uint8_t seeds[WG_DEVICES][32]; /* secret */
-	bool leaving, force;           /* a rotation waits until no pair uses the first key */
-	bool returning;                /* ... and then the second */
+	uint64_t series;  /* as in struct member_wg */
+	uint8_t seed[32]; /* secret */
 };
 
 struct record {

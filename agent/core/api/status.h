@@ -133,8 +133,6 @@ struct status_encryption {
 	struct status_pairs pairs;
 	uint16_t port;
 	struct wg_pk pk; /* zero: none */
-	bool rotates;
-	uint32_t n_awaited;
 	enum wg_trouble trouble;
 	const char *no_wg;
 	const char *no_wg_command;

@@ -10,13 +10,9 @@
 enum transport {
 	TRANSPORT_TUNNEL, /* or a native route; unencrypted */
 	TRANSPORT_WG,
-	/* a second WireGuard device, while one of the two nodes changes its key */
-	TRANSPORT_DETOUR,
 	TRANSPORT_NONE, /* no route */
 };
 
-/* Arrays of this length have TRANSPORT_WG, then TRANSPORT_DETOUR. */
-enum { WG_DEVICES = 2 };
 enum { REFUSED_HOPS_MAX = 16 }; /* in a kernel_report */
 enum { TRUSTED_NETWORKS_MAX = 16 };
 
@@ -37,8 +33,9 @@ struct member_wg {
 	enum encrypt_rule rule;
 	uint8_t trusted_len; /* UNTRUSTED: of the widest trusted network around its address */
 	enum wg_trouble trouble;
-	bool detour; /* it is changing its key */
-	struct wg_claim keys[WG_DEVICES];
+	struct wg_claim key;
+	/* A rotation keeps this number. It changes with a node's first key after a boot. */
+	uint64_t key_series;
 };
 
 struct want_wg_device {
@@ -50,11 +47,6 @@ struct want_wg_device {
 
 /* A WireGuard peer. Its allowed IPs are the blocks of its nexthop, in IPv4 and IPv6. */
 struct want_wg_peer {
-	uint16_t port; /* at the nexthop's underlay address; 0: no peer of this device */
+	uint16_t port; /* at the nexthop's underlay address; 0: no peer */
 	struct wg_pk pk;
 };
-
-static inline bool transport_is_wg(enum transport transport)
-{
-	return transport == TRANSPORT_WG || transport == TRANSPORT_DETOUR;
-}

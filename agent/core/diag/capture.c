@@ -46,13 +46,12 @@ static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 					       : TRANSPORT_TUNNEL;
 		struct endpoint via;
 
-		if (!transport_is_wg(transport))
+		if (transport != TRANSPORT_WG)
 			continue;
 		via = relay_via(ctx->route, &row->uid).wg;
 		want->wg_peer = via.ip_len ? endpoint_ip(&via)
 					   : members_underlay_ip(ctx->members, &row->uid);
-		want->wg_port =
-			want->wg_peer.len ? ctx->settings->wg_ports[transport - TRANSPORT_WG] : 0;
+		want->wg_port = want->wg_peer.len ? ctx->settings->wg_port : 0;
 		want->wg_sends = sends;
 	}
 }

@@ -30,12 +30,12 @@ uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct packet_trace *
 
 	if (!seen->first.port || seen->first.port == settings->vxlan_port)
 		return settings->vxlan_port;
-	return settings->wg_ports[seen->first.port == settings->wg_ports[1]];
+	return settings->wg_port;
 }
 
 const char *trace_hint_device(const char *name)
 {
-	static const char *const devices[] = { WEFT_TUNNEL_NAME, WEFT_WG_NAME, WEFT_DETOUR_NAME };
+	static const char *const devices[] = { WEFT_TUNNEL_NAME, WEFT_WG_NAME };
 
 	for (size_t i = 0; i < ARRAY_SIZE(devices); i++)
 		if (strcmp(name, devices[i]) == 0)

@@ -388,7 +388,7 @@ static void notice_nat(struct member_ctx *ctx, struct conn *conn, const struct h
 	conn->seen = seen;
 	may_correct = trusted || !outer.len || ledger_member(ctx->view, &conn->uid);
 	if (may_correct && shows_new_outer_address(ctx, conn)) {
-		node->outer = endpoint_at(seen, ctx->settings->wg_ports[0]);
+		node->outer = endpoint_at(seen, ctx->settings->wg_port);
 		gossip_self_changed(ctx);
 	}
 	if (trusted && (differs || !hello->behind_nat))

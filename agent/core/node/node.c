@@ -38,7 +38,7 @@ struct endpoint node_listen(const struct node_ctx *ctx)
 
 uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport)
 {
-	uint32_t headers = transport_is_wg(transport) ? WEFT_WG_OVERHEAD : WEFT_TUNNEL_OVERHEAD;
+	uint32_t headers = transport == TRANSPORT_WG ? WEFT_WG_OVERHEAD : WEFT_TUNNEL_OVERHEAD;
 
 	if (ip_len == 16)
 		headers += 20; /* the outer header of IPv6 is longer than that of IPv4 */

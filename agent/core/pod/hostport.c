@@ -30,8 +30,8 @@ static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *po
 	if ((port->protocol == PROTOCOL_UDP && port->port == settings->vxlan_port) ||
 	    port->port == settings->probe_port)
 		return "--vxlan-port";
-	if (port->protocol == PROTOCOL_UDP && ctx->transports->devices[0].wanted &&
-	    (port->port == settings->wg_ports[0] || port->port == settings->wg_ports[1]))
+	if (port->protocol == PROTOCOL_UDP && ctx->transports->device.wanted &&
+	    port->port == settings->wg_port)
 		return "--wireguard-port";
 	return NULL;
 }

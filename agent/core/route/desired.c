@@ -242,21 +242,17 @@ static void want_tunnel(const struct route_ctx *ctx, struct forward *forward)
 static void want_wireguard(struct route_ctx *ctx, struct forward *forward)
 {
 	const struct underlay *underlay = &ctx->node->underlay;
+	const struct transport_device *device = &ctx->transports.device;
 
 	/* The side behind NAT keeps its mapping alive. */
 	ctx->forwarding.nexthops.keepalive =
 		ctx->relays.behind_nat ||
 		(underlay->advertised.len > 0 && !ip_eq(&underlay->advertised, &underlay->ip));
-	for (size_t i = 0; i < WG_DEVICES; i++) {
-		const struct transport_device *device = &ctx->transports.devices[i];
-		struct want_wg_device *want = &forward->wg[i];
-
-		want->wanted = device->wanted;
-		want->port = ctx->settings->wg_ports[i];
-		want->mtu = transports_device_mtu(ctx);
-		if (device->wanted)
-			memcpy(want->secret_key, device->secret_key, sizeof(want->secret_key));
-	}
+	forward->wg.wanted = device->wanted;
+	forward->wg.port = ctx->settings->wg_port;
+	forward->wg.mtu = transports_device_mtu(ctx);
+	if (device->wanted)
+		memcpy(forward->wg.secret_key, device->secret_key, sizeof(device->secret_key));
 }
 
 static void want_unreachable(const struct route_ctx *ctx, struct forward *forward)

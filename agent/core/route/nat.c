@@ -22,21 +22,6 @@ bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 	return member && (member->behind_nat || ctx->relays.behind_nat);
 }
 
-/* During a key rotation the pair uses the second device, for whose port no router is open. */
-bool nat_needs_relay(const struct route_ctx *ctx, const struct uid *peer)
-{
-	const struct pair *pair = transports_find(&ctx->transports, peer);
-	const struct member *member = members_by_uid(ctx->members, peer);
-	struct member_body body;
-
-	if (!pair || !member || !member->behind_nat || !ctx->relays.behind_nat ||
-	    !(pair_open_transports(pair) & transport_bit(TRANSPORT_DETOUR)))
-		return false;
-	gossip_body(ctx->member, member, &body);
-	body.outer.port = ctx->node->outer.port;
-	return !endpoint_eq(&body.outer, &ctx->node->outer);
-}
-
 struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *peer)
 {
 	const struct member *member = members_by_uid(ctx->members, peer);
@@ -50,8 +35,7 @@ struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *p
 		return pair->endpoint;
 	gossip_body(ctx->member, member, &body);
 	is_outside = ctx->relays.behind_nat && !body.behind_nat && body.outer.ip_len;
-	return endpoint_at(is_outside ? endpoint_ip(&body.outer) : body.vtep_ip,
-			   body.wg.keys[0].port);
+	return endpoint_at(is_outside ? endpoint_ip(&body.outer) : body.vtep_ip, body.wg.key.port);
 }
 
 /* When two nodes of one home race for a port, the router may give us another one towards the peer
@@ -74,7 +58,7 @@ void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *en
 
 	gossip_body(ctx->member, ends->member, &body);
 	outer = endpoint_ip(&body.outer);
-	echo.underlay = endpoint_at(body.vtep_ip, body.wg.keys[0].port);
+	echo.underlay = endpoint_at(body.vtep_ip, body.wg.key.port);
 	relay_echo_send(ctx, ends, echo);
 	if (!outer.len || !nat_separates(ctx, &ends->member->uid))
 		return;
@@ -82,7 +66,7 @@ void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *en
 	/* A member may have told the peer a false outer address. Our own dial is better
 	 * evidence. */
 	if (conn && conn->translated)
-		echo.underlay = endpoint_at(endpoint_ip(&conn->remote), body.wg.keys[0].port);
+		echo.underlay = endpoint_at(endpoint_ip(&conn->remote), body.wg.key.port);
 	relay_echo_send(ctx, ends, echo);
 	echo.underlay = seen_at;
 	if (ip_eq(&seen, &outer) && seen_at.port != body.outer.port)

@@ -115,7 +115,7 @@ static bool describe_nexthop(const struct nexthops *nexthops, const struct nexth
 	ret->standby = transport->standby;
 	ret->via = transport->via;
 	ret->keepalive = nexthops->keepalive;
-	memcpy(ret->wg, transport->wg, sizeof(ret->wg));
+	ret->wg = transport->wg;
 	return true;
 }
 
@@ -397,7 +397,7 @@ bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nextho
 	return a->transport == b->transport && a->sealed == b->sealed && a->standby == b->standby &&
 	       a->via.relayed == b->via.relayed && a->via.roams == b->via.roams &&
 	       ip_eq(&a->via.relay, &b->via.relay) && endpoint_eq(&a->via.wg, &b->via.wg) &&
-	       memcmp(a->wg, b->wg, sizeof(a->wg)) == 0;
+	       memcmp(&a->wg, &b->wg, sizeof(a->wg)) == 0;
 }
 
 void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,

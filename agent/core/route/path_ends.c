@@ -12,7 +12,7 @@ static uint16_t full_size(const struct route_ctx *ctx, const struct member *peer
 	uint32_t size = node_transport_mtu(mtu, peer->vtep_len, transport);
 
 	/* WireGuard pads to a multiple of 16, up to the MTU of the sender's device. */
-	if (transport_is_wg(transport) && peer->mtu != ctx->node->underlay.mtu)
+	if (transport == TRANSPORT_WG && peer->mtu != ctx->node->underlay.mtu)
 		size -= size % 16;
 	size = relay_mtu(ctx, &peer->uid, size);
 	return size > DATAGRAM_SIZE_MIN ? (uint16_t)size : DATAGRAM_SIZE_MIN;

@@ -218,7 +218,6 @@ void relay_echo_datagram(struct route_ctx *ctx, const struct path_ends *from,
 
 /* Returns where the peer's WireGuard is reached without a relay, as far as we know. */
 struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *peer);
-bool nat_needs_relay(const struct route_ctx *ctx, const struct uid *peer);
 void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *ends,
 			       struct endpoint seen_at, struct datagram echo);
 void nat_endpoint_answered(struct route_ctx *ctx, const struct uid *peer, struct endpoint at);
@@ -243,17 +242,10 @@ struct instant pair_deadline(const struct pair *pair);
 bool pair_is_installed(const struct route_ctx *ctx, const struct pair *pair);
 /* A bit for each transport that accepts the peer's packets. */
 unsigned pair_open_transports(const struct pair *pair);
-/* The rotation cannot take its next step because of this pair. */
-bool transports_rotation_awaits(const struct transports *transports, const struct pair *pair);
 
 static inline unsigned transport_bit(enum transport transport)
 {
 	return transport == TRANSPORT_NONE ? 0 : 1U << transport;
-}
-
-static inline enum transport transport_of_device(size_t index)
-{
-	return index == 0 ? TRANSPORT_WG : TRANSPORT_DETOUR;
 }
 
 /* ---- wg_keys.c */
@@ -261,8 +253,8 @@ static inline enum transport transport_of_device(size_t index)
 /* `in_use`: the kernel has WireGuard routes or peers of the last process. */
 void transport_keys_start(struct route_ctx *ctx, bool in_use);
 void transport_keys_run(struct route_ctx *ctx);
-/* The key of this transport is about to change, or the kernel does not have it yet. */
-bool transport_keys_unsettled(const struct route_ctx *ctx, enum transport transport);
+/* The kernel has the device as we want it, with our newest key. */
+bool transport_keys_installed(const struct route_ctx *ctx);
 
 /* ---- wg_peer.c */
 
@@ -280,9 +272,9 @@ void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport thei
 bool pair_needs_answer(const struct pair *pair);
 /* Marks all pairs as stale after a change of this node. The next ticks evaluate them again. */
 void pairs_review(struct route_ctx *ctx);
-/* Call this when weft-wg gets a new key. A pair that still uses that device counts as cut off until
- * the peer answers a probe. */
-void pairs_key_replaced(struct transports *transports);
+/* Call this when our key was replaced. Each pair on WireGuard then needs an answer, which shows
+ * that the peer has learnt the key. */
+void pairs_key_replaced(struct route_ctx *ctx);
 
 struct route_ctx {
 	/* These belong to the folders below. core_connect() sets them. */

@@ -177,7 +177,7 @@ void relay_echo_heartbeat(struct route_ctx *ctx, struct path *path, const struct
 		path->echo_at = instant_never();
 	} else if (relays_find(&ctx->relays, &path->uid)) {
 		return;
-	} else if (!was_sent && !nat_needs_relay(ctx, &path->uid)) {
+	} else if (!was_sent) {
 		relay_echo_send(ctx, ends, echo_of(ECHO_ROUTE, 0));
 		path->echo_sent = true;
 		path->echo_at = instant_add_ms(ctx->out->now, REPLY_MS + path->rtt_us / 1000);
@@ -253,8 +253,6 @@ static void receive_reply(struct route_ctx *ctx, const struct uid *peer,
 	} else if (!(pair->direct >> age & 1)) {
 		ctx->relays.changed |= !endpoint_eq(&pair->answered_at, &reply->underlay);
 		pair->answered_at = reply->underlay;
-		if (nat_needs_relay(ctx, peer))
-			return;
 		if (pair->via.relayed || relay_is_silent(ctx, pair))
 			nat_endpoint_answered(ctx, peer, reply->underlay);
 		count_direct(ctx, pair, age);

@@ -36,7 +36,7 @@ enum { NEXTHOPS_NO_BLOCK = UINT16_MAX, NEXTHOPS_CHANGES_MAX = 2048 };
 struct nexthop_transport {
 	enum transport transport;
 	bool sealed, standby;
-	struct want_wg_peer wg[WG_DEVICES];
+	struct want_wg_peer wg;
 	struct want_via via;
 };
 
@@ -432,7 +432,7 @@ struct transport_facts {
 	bool key_unacked;     /* the peer has not shown that it knows our new key */
 	enum transport_blocker blocker;
 	enum wg_trouble trouble; /* the peer's */
-	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
+	struct wg_pk pk;         /* the peer's; zero: none */
 };
 
 /* A node's encryption settings, from which the rule of each of its pairs follows. */
@@ -456,22 +456,22 @@ struct pair {
 	unsigned used; /* a bit for each transport on which the peer may send */
 	bool by_peer, heard, false_key, warned;
 	bool was_on_wg;   /* since its routes last used the tunnel */
-	bool rekeyed;     /* a MAY pair: the key of its transport is new, and has not answered */
-	bool key_unacked; /* our key was replaced by force, and it has not answered since */
+	bool rebooted;    /* a MAY pair: the peer has a new series of keys, and has not answered */
+	bool key_unacked; /* our key was replaced, and it has not answered since */
 	bool has_rule;    /* the peer's --encrypt is not off */
 	bool stale;       /* this node has changed since the pair was last followed */
 	bool is_new;      /* only within one call */
 	uint8_t n_probes; /* since the last progress */
-	struct pair_key keys[WG_DEVICES];
-	struct endpoint endpoint;       /* where its WireGuard has answered across a NAT; or none */
-	uint64_t last_keys[WG_DEVICES]; /* a hash of its last valid key there; 0: none yet */
-	uint64_t nonce;                 /* of the peer's process */
-	uint64_t token;        /* of our probes; a new one with each wanted transport and key */
-	uint64_t serial;       /* of the `struct forward` with its last change */
-	uint64_t seal_serial;  /* of the one that sealed it; 0: sealed before our start */
-	struct instant due;    /* of the next probe */
-	struct instant closes; /* the peer has left the other transports: they close then */
-	struct instant seals;  /* a MUST pair stops using the tunnel then at the latest */
+	struct pair_key key;
+	struct endpoint endpoint; /* where its WireGuard has answered across a NAT; or none */
+	uint64_t key_series;      /* of its last valid key; 0: none yet */
+	uint64_t nonce;           /* of the peer's process */
+	uint64_t token;           /* of our probes; a new one with each wanted transport and key */
+	uint64_t serial;          /* of the `struct forward` with its last change */
+	uint64_t seal_serial;     /* of the one that sealed it; 0: sealed before our start */
+	struct instant due;       /* of the next probe */
+	struct instant closes;    /* the peer has left the other transports: they close then */
+	struct instant seals;     /* a MUST pair stops using the tunnel then at the latest */
 };
 
 struct transport_device {
@@ -491,7 +491,8 @@ struct transports {
 	size_t cursor;      /* the next tick begins here */
 	struct instant due; /* the earliest of all pairs */
 	struct instant next_tick;
-	uint32_t n_asking; /* pairs that are not PLAIN */
+	uint32_t n_asking;  /* pairs that are not PLAIN */
+	uint32_t n_unacked; /* pairs with key_unacked */
 	size_t n_keys, cap_keys;
 	uint64_t *key_sums; /* owned; ascending: a secret hash of each valid key of a peer */
 	uint64_t n_tokens;
@@ -501,20 +502,16 @@ struct transports {
 	struct wg_policy wg_policy; /* ours; its address stays while there is no underlay */
 	bool ignores_rules;         /* the peers' --encrypt settings have no effect here */
 
-	struct record_wg keys;    /* as in wg.log; uid zero: none yet */
+	struct record_wg key;     /* as in wg.log; uid zero: none yet */
 	struct record_wg storing; /* uid zero: no write is under way */
 	bool store_failed;
-	uint64_t n_seeds;
-	uint8_t entropy[32]; /* the randomness of the last request for a rotation */
-	struct transport_device devices[WG_DEVICES];
-	bool shown;              /* our record has the keys */
+	struct transport_device device;
+	bool shown;              /* our record has the key */
 	enum wg_trouble trouble; /* in our record */
 	struct instant grace_until, store_at, keys_due;
 
-	uint32_t client; /* waits for the rotation; 0: none */
-	bool asked, force, has_timeout;
-	struct instant timeout_at;
-	char left_behind[TEXT_LEN_MAX + 1]; /* the peers that did not follow the rotation */
+	uint32_t client;          /* waits until the peers have our new key; 0: none */
+	struct instant answer_at; /* it is answered then at the latest */
 };
 
 void transports_done(struct transports *transports);
@@ -524,10 +521,9 @@ void transports_view_changed(struct route_ctx *ctx);
 void transports_run(struct route_ctx *ctx);
 struct instant transports_deadline(const struct transports *transports);
 
-/* These functions change nothing and decode no record. Only the count scans all pairs. */
+/* These functions change nothing and decode no record. */
 void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 		      struct transport_facts *ret);
-uint32_t transports_count_awaited(const struct transports *transports); /* by a key rotation */
 enum transport transports_transport_to(const struct route_ctx *ctx, const struct uid *uid);
 /* The MTU for a new pod. It allows for WireGuard's headers while this node wants that device. */
 uint32_t transports_pod_mtu(const struct route_ctx *ctx);

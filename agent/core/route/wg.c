@@ -8,7 +8,7 @@
  *   on M --wants L--> opens L --an answer--> routes by L --an answer that names L--> closes M
  *
  * This file follows the ledger, and sends and answers the probes. wg_peer.c has the state machine
- * of one pair, and wg_keys.c has this node's keys and devices.
+ * of one pair, and wg_keys.c has this node's key and device.
  *
  * A pair in which neither node has a rule, and which uses only the tunnel, has no entry.
  */
@@ -91,8 +91,7 @@ void transports_start(struct route_ctx *ctx, const struct start *start)
 		transports->found =
 			xmemdup(start->routes, start->n_routes * sizeof(*start->routes));
 	for (size_t i = 0; i < start->n_routes; i++)
-		in_use |= transport_is_wg(start->routes[i].transport) || start->routes[i].wg[0] ||
-			  start->routes[i].wg[1];
+		in_use |= start->routes[i].transport == TRANSPORT_WG || start->routes[i].wg;
 	transport_keys_start(ctx, in_use);
 }
 
@@ -193,16 +192,14 @@ void transports_view_changed(struct route_ctx *ctx)
 
 static enum datagram_via via_of(enum transport transport)
 {
-	return transport == TRANSPORT_WG       ? VIA_WG
-	       : transport == TRANSPORT_DETOUR ? VIA_DETOUR
-					       : VIA_TUNNEL;
+	return transport == TRANSPORT_WG ? VIA_WG : VIA_TUNNEL;
 }
 
 /* Probes and answers are meaningful only after the kernel has the pair's current configuration. */
 static bool is_in_kernel(const struct route_ctx *ctx, const struct pair *pair)
 {
 	return GUARD(wg_kernel_first, pair_is_installed(ctx, pair)) &&
-	       !transport_keys_unsettled(ctx, pair->wanted);
+	       (pair->wanted != TRANSPORT_WG || transport_keys_installed(ctx));
 }
 
 static void probe_pair(struct route_ctx *ctx, struct pair *pair)
@@ -350,9 +347,8 @@ struct nexthop_transport pair_nexthop(const struct pair *pair)
 	nexthop.transport = pair->transport;
 	nexthop.sealed = !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL));
 	nexthop.standby = pair->wanted == TRANSPORT_TUNNEL && pair->transport != TRANSPORT_TUNNEL;
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		if (pair_open_transports(pair) & transport_bit(transport_of_device(i)))
-			nexthop.wg[i] = pair->keys[i].peer;
+	if (pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
+		nexthop.wg = pair->key.peer;
 	return nexthop;
 }
 
@@ -379,14 +375,14 @@ uint32_t transports_device_mtu(const struct route_ctx *ctx)
 
 uint32_t transports_pod_mtu(const struct route_ctx *ctx)
 {
-	return ctx->transports.devices[0].wanted ? transports_device_mtu(ctx)
-						 : node_pod_mtu(&ctx->node->underlay);
+	return ctx->transports.device.wanted ? transports_device_mtu(ctx)
+					     : node_pod_mtu(&ctx->node->underlay);
 }
 
 const char *transports_no_wg(const struct route_ctx *ctx)
 {
-	return ctx->transports.trouble && uid_is_zero(&ctx->transports.keys.uid)
-		       ? "WireGuard's keys cannot be stored in /run/weft: make room in /run"
+	return ctx->transports.trouble && uid_is_zero(&ctx->transports.key.uid)
+		       ? "WireGuard's key cannot be stored in /run/weft: make room in /run"
 		       : ctx->node->kernel.no_wg.text;
 }
 
@@ -398,29 +394,22 @@ bool transports_cut_off(const struct transports *transports)
 struct member_wg transports_own_part(const struct transports *transports)
 {
 	struct member_wg part = { .rule = transports->wg_policy.rule,
-				  .trouble = transports->trouble,
-				  .detour = transports->shown && transports->keys.leaving };
+				  .trouble = transports->trouble };
 
 	if (part.rule == ENCRYPT_UNTRUSTED)
 		part.trusted_len = transports->wg_policy.trusted.len;
-	for (size_t i = 0; transports->shown && i < WG_DEVICES; i++)
-		part.keys[i] = transports->devices[i].claim;
+	if (transports->shown) {
+		part.key = transports->device.claim;
+		part.key_series = transports->key.series;
+	}
 	return part;
 }
 
-/* The statement names no cluster, because a new node has its keys before it joins one. */
+/* The statement names no cluster, because a new node has its key before it joins one. */
 void transports_key_statement(const struct uid *uid, struct statement *ret)
 {
 	sign_statement_begin(ret, "weft wireguard 1", &(struct uuid){ 0 });
 	sign_statement_add_bytes(ret, uid->b, sizeof(uid->b));
-}
-
-bool transports_rotation_awaits(const struct transports *transports, const struct pair *pair)
-{
-	if (transports->keys.leaving)
-		return pair_open_transports(pair) & transport_bit(TRANSPORT_WG);
-	return transports->keys.returning &&
-	       pair_open_transports(pair) & transport_bit(TRANSPORT_DETOUR);
 }
 
 /* ---- status */
@@ -430,7 +419,7 @@ static enum transport_blocker blocker_of(const struct transports *transports,
 {
 	if (!pair->heard)
 		return BLOCKER_UNHEARD;
-	if (pair->rule != PAIR_PLAIN && !transport_is_wg(pair->wanted)) {
+	if (pair->rule != PAIR_PLAIN && pair->wanted != TRANSPORT_WG) {
 		if (transports->trouble)
 			return BLOCKER_OWN_ERROR;
 		if (pair->trouble)
@@ -439,9 +428,8 @@ static enum transport_blocker blocker_of(const struct transports *transports,
 			return BLOCKER_FALSE_KEY;
 		return transports->shown ? BLOCKER_NO_KEY : BLOCKER_MOVING;
 	}
-	if (pair->key_unacked)
-		return BLOCKER_NO_ANSWER;
-	if (pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->rekeyed)
+	if (pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->rebooted &&
+	    !pair->key_unacked)
 		return BLOCKER_NONE;
 	return pair->n_probes > PROBES_UNANSWERED ? BLOCKER_NO_ANSWER : BLOCKER_MOVING;
 }
@@ -458,7 +446,7 @@ static struct transport_facts facts_of(const struct transports *transports, cons
 		.key_unacked = pair->key_unacked,
 		.blocker = blocker_of(transports, pair),
 		.trouble = pair->trouble,
-		.pk = pair->keys[0].peer.pk,
+		.pk = pair->key.peer.pk,
 	};
 }
 
@@ -477,13 +465,4 @@ void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 	    (ret->blocker == BLOCKER_MOVING || ret->blocker == BLOCKER_NO_ANSWER ||
 	     (ret->blocker == BLOCKER_NONE && ret->sealed != pair_nexthop(pair).sealed)))
 		ret->blocker = BLOCKER_OWN_KERNEL;
-}
-
-uint32_t transports_count_awaited(const struct transports *transports)
-{
-	uint32_t n = 0;
-
-	for (size_t i = 0; i < transports->n; i++)
-		n += transports_rotation_awaits(transports, &transports->pairs[i]);
-	return n;
 }

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * This node's two WireGuard keys and devices (wg.c). A key is in wg.log before it is used, so a
- * restart finds the keys that the kernel has. The log is in /run: a key lasts one boot at most.
- * `weftctl rotate-key` replaces each key while no pair uses it:
+ * This node's WireGuard key and device (wg.c). A key is in wg.log before the kernel or a peer sees
+ * it, so a restarted agent continues with the newest one. The log is in /run: a key lasts one boot
+ * at most.
  *
- *   NONE --asked--> LEAVING --no pair on weft-wg, or --force: new first key--> RETURNING
- *     ^-------timeout--------+                                                     |
- *     ^-----------------------------------no pair on the detour: new second key----+
+ * `weftctl rotate-key` replaces the key in place. Routes and nftables rules stay as they are, so
+ * until a peer has learnt the new key, packets are lost, but none travels in clear.
  */
 #include "core/route/private.h"
 
+#include <assert.h>
 #include <sodium/crypto_generichash.h>
 #include <sodium/crypto_sign_ed25519.h>
 #include <stdlib.h>
 
-#include "weft/net.h"
+#include "base/siphash.h"
 
 enum {
 	STORE_AGAIN_MS = 5000,
@@ -24,12 +24,12 @@ enum {
 	NAMES_MAX = 3,
 };
 
-static bool has_keys(const struct record_wg *record)
+static bool has_key(const struct record_wg *record)
 {
 	return !uid_is_zero(&record->uid);
 }
 
-/* Call this when our keys or devices change: our record and all pairs depend on them. */
+/* Call this when our key or device changes: our record and all pairs depend on them. */
 static void self_changed(struct route_ctx *ctx)
 {
 	gossip_self_changed(ctx->member);
@@ -42,30 +42,29 @@ static void device_changed(struct route_ctx *ctx, struct transport_device *devic
 	route_node_changed(ctx);
 }
 
-/* ---- keys */
+/* ---- the key */
 
 /* Each rotation mixes in new randomness, so an attacker who has once read our memory cannot predict
  * later keys. */
-static void draw_seed(struct route_ctx *ctx, uint8_t ret[static 32])
+static void draw_seed(const struct route_ctx *ctx, struct bytes random, uint8_t ret[static 32])
 {
 	struct statement input;
 
 	sign_statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
-	sign_statement_add_u64(&input, ++ctx->transports.n_seeds);
-	sign_statement_add_bytes(&input, ctx->transports.entropy, sizeof(ctx->transports.entropy));
+	sign_statement_add_bytes(&input, random.data, random.len);
 	(void)crypto_generichash(ret, 32, input.b, input.len, ctx->settings->wg_seed,
 				 sizeof(ctx->settings->wg_seed));
 }
 
-static void use_key(struct route_ctx *ctx, size_t index)
+static void use_key(struct route_ctx *ctx)
 {
-	struct sign_key key = sign_key_from_seed(ctx->transports.keys.seeds[index]);
-	struct transport_device *device = &ctx->transports.devices[index];
+	struct sign_key key = sign_key_from_seed(ctx->transports.key.seed);
+	struct transport_device *device = &ctx->transports.device;
 	struct statement statement;
 
 	transports_key_statement(&ctx->settings->uid, &statement);
 	device->claim = (struct wg_claim){ key.pk, sign_statement(&key, &statement),
-					   ctx->settings->wg_ports[index] };
+					   ctx->settings->wg_port };
 	/* These conversions cannot fail for a key that was made from a seed. */
 	if (crypto_sign_ed25519_sk_to_curve25519(device->secret_key, (const uint8_t *)&key) != 0 ||
 	    crypto_sign_ed25519_pk_to_curve25519(device->pk.b, key.pk.b) != 0)
@@ -74,27 +73,26 @@ static void use_key(struct route_ctx *ctx, size_t index)
 		device_changed(ctx, device);
 }
 
-static void store_keys(struct route_ctx *ctx, const struct record_wg *keys)
+static void store_key(struct route_ctx *ctx, const struct record_wg *key)
 {
-	ctx->transports.storing = *keys;
+	assert(!has_key(&ctx->transports.storing));
+	ctx->transports.storing = *key;
 	*out_store(ctx->out, STORE_WG, TRANSPORT_KEYS_TAG, true, 1) =
-		(struct record){ .type = RECORD_WG, .wg = *keys };
+		(struct record){ .type = RECORD_WG, .wg = *key };
 }
 
-static bool seeds_differ(const struct record_wg *a, const struct record_wg *b, size_t index)
+static void store_first_key(struct route_ctx *ctx)
 {
-	return memcmp(a->seeds[index], b->seeds[index], sizeof(a->seeds[index])) != 0;
+	struct record_wg first = { .boot = ctx->settings->boot, .uid = ctx->settings->uid };
+
+	draw_seed(ctx, bytes_of("first"), first.seed);
+	first.series = siphash24(first.seed, &first.uid, sizeof(first.uid));
+	store_key(ctx, &first);
 }
 
-bool transport_keys_unsettled(const struct route_ctx *ctx, enum transport transport)
+bool transport_keys_installed(const struct route_ctx *ctx)
 {
-	const struct transports *transports = &ctx->transports;
-	size_t index = transport - TRANSPORT_WG;
-
-	return transport_is_wg(transport) &&
-	       (ctx->node->kernel.serial < transports->devices[index].serial ||
-		(has_keys(&transports->storing) &&
-		 seeds_differ(&transports->storing, &transports->keys, index)));
+	return ctx->node->kernel.serial >= ctx->transports.device.serial;
 }
 
 void transport_keys_start(struct route_ctx *ctx, bool in_use)
@@ -103,36 +101,49 @@ void transport_keys_start(struct route_ctx *ctx, bool in_use)
 
 	transports->grace_until = transports->keys_due = instant_never();
 	transports->store_at = ctx->out->now;
-	if (!uid_eq(&transports->keys.uid, &ctx->settings->uid) ||
-	    !boot_eq(&transports->keys.boot, &ctx->settings->boot)) {
-		transports->keys = (struct record_wg){ 0 };
+	if (!uid_eq(&transports->key.uid, &ctx->settings->uid) ||
+	    !boot_eq(&transports->key.boot, &ctx->settings->boot)) {
+		transports->key = (struct record_wg){ 0 };
 		return;
 	}
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		use_key(ctx, i);
+	use_key(ctx);
 	if (!in_use)
 		return;
-	/* A first record without the keys would make the peers remove us. */
+	/* A first record without the key would make the peers remove us. */
 	transports->shown = !MUTANT(wg_restart_hides_keys);
-	transports->devices[0].wanted = true;
-	transports->devices[0].until = instant_never();
-	transports->devices[0].linger_ms = LINGER_MIN_MS;
+	transports->device.wanted = true;
+	transports->device.until = instant_never();
+	transports->device.linger_ms = LINGER_MIN_MS;
 }
 
 /* ---- rotation */
 
-static const char *name_awaited(struct route_ctx *ctx)
+/* Until the ledger has arrived, we do not know which pairs use WireGuard. */
+static bool knows_pairs(const struct transports *transports)
+{
+	return transports->view_version > 0;
+}
+
+static const char *name_unacked(struct route_ctx *ctx)
 {
 	const struct transports *transports = &ctx->transports;
 	const char *names = "";
 	unsigned n = 0;
 
 	for (size_t i = 0; i < transports->n; i++)
-		if (transports_rotation_awaits(transports, &transports->pairs[i]) &&
-		    ++n <= NAMES_MAX)
+		if (transports->pairs[i].key_unacked && ++n <= NAMES_MAX)
 			names = out_text(ctx->out, "%s%s%.40s", names, n > 1 ? ", " : "",
 					 node_name_of(ctx->node, &transports->pairs[i].uid));
 	return n > NAMES_MAX ? out_text(ctx->out, "%s and %u more", names, n - NAMES_MAX) : names;
+}
+
+static void begin_rotation(struct route_ctx *ctx, const struct request *request)
+{
+	struct record_wg next = ctx->transports.key;
+
+	ctx->transports.client = request->client;
+	draw_seed(ctx, (struct bytes){ request->random, sizeof(request->random) }, next.seed);
+	store_key(ctx, &next);
 }
 
 void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
@@ -146,17 +157,16 @@ void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED,
 			      "run 'weftctl set encrypt all' to encrypt",
 			      "this node encrypts nothing, so it has no key to replace");
-	else if (transports->client || transports->asked || transports->keys.leaving ||
-		 has_keys(&transports->storing))
+	else if (!knows_pairs(transports))
 		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
-			      "run 'weftctl status' to see how far it is",
+			      "run 'weftctl status' to see why",
+			      "this node has no ledger yet, so no peer would learn a new key");
+	else if (transports->client || has_key(&transports->storing))
+		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
+			      "run 'weftctl peers' to see how far it is",
 			      "the key is being replaced already");
-	else {
-		transports->client = request->client;
-		transports->asked = true;
-		transports->force = request->force;
-		memcpy(transports->entropy, request->random, sizeof(transports->entropy));
-	}
+	else
+		begin_rotation(ctx, request);
 }
 
 void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client)
@@ -165,88 +175,25 @@ void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client)
 		ctx->transports.client = 0;
 }
 
-static void answer_rotated(struct route_ctx *ctx)
+/* Answers the client once all peers have the new key, or have had enough time. */
+static void follow_rotation(struct route_ctx *ctx)
 {
 	struct transports *transports = &ctx->transports;
-	const char *names;
 	struct answer *answer;
 
-	if (!transports->client)
+	if (transports->n_unacked > 0 && !instant_reached(ctx->out->now, transports->answer_at)) {
+		transports->keys_due = instant_min(transports->keys_due, transports->answer_at);
 		return;
-	names = name_awaited(ctx);
+	}
 	answer = answer_new(ctx->node, transports->client);
-	if (transports->left_behind[0])
+	if (transports->n_unacked > 0)
 		text_line(answer->text,
-			  "the key is replaced, but these nodes still accept the old key, and are "
-			  "cut off from this node until they learn the new one: %s",
-			  transports->left_behind);
-	else if (names[0])
-		text_line(answer->text,
-			  "the key is replaced; the key of " WEFT_DETOUR_NAME
-			  " follows when these nodes no longer use it: %s",
-			  names);
+			  "the key is replaced, but these nodes may still accept the old key, and "
+			  "are cut off from this node until they learn the new one: %s",
+			  name_unacked(ctx));
 	else
 		text_line(answer->text, "the key is replaced, and no pair uses the old one");
 	transports->client = 0;
-}
-
-static void refuse_rotation(struct route_ctx *ctx)
-{
-	struct transports *transports = &ctx->transports;
-
-	if (ctx->node->kernel.wg_trouble && !ctx->node->kernel.wg_up[1]) {
-		out_event(ctx->out, TRACE_WARN, "%s -> the old key stays", transports_no_wg(ctx));
-		answer_refuse(ctx->node, transports->client, ANSWER_FAILED, transports_no_wg(ctx),
-			      "the key stays, because this node cannot make " WEFT_DETOUR_NAME);
-	} else {
-		out_event(ctx->out, TRACE_WARN,
-			  "%s did not follow the change of key -> the old key stays",
-			  transports->left_behind);
-		answer_refuse(
-			ctx->node, transports->client, ANSWER_FAILED,
-			out_text(ctx->out,
-				 "check that their agents run and that UDP %u may pass, or cut "
-				 "them off until then with 'weftctl rotate-key --force'",
-				 ctx->settings->wg_ports[1]),
-			"the key stays, because these nodes did not follow: %s",
-			transports->left_behind);
-	}
-	transports->client = 0;
-	transports->left_behind[0] = '\0';
-}
-
-static void advance_rotation(struct route_ctx *ctx)
-{
-	struct transports *transports = &ctx->transports;
-	struct record_wg next = transports->keys;
-	bool is_over, all_left = GUARD(wg_all_have_left, transports->devices[0].n_open == 0);
-
-	if (!transports->has_timeout)
-		transports->timeout_at = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
-	transports->has_timeout = true;
-	is_over = instant_reached(ctx->out->now, transports->timeout_at);
-	if (transports->asked) {
-		next.leaving = true;
-		next.force = transports->force;
-	} else if (next.leaving && (all_left || is_over)) {
-		text_line(transports->left_behind, "%s", name_awaited(ctx));
-		if (all_left || next.force) {
-			draw_seed(ctx, next.seeds[0]);
-			next.returning = true;
-		}
-		next.leaving = next.force = false;
-	} else if (!next.leaving && transports->devices[1].n_open == 0) {
-		draw_seed(ctx, next.seeds[1]);
-		next.returning = false;
-	} else {
-		if (is_over)
-			answer_rotated(ctx);
-		else
-			transports->keys_due =
-				instant_min(transports->keys_due, transports->timeout_at);
-		return;
-	}
-	store_keys(ctx, &next);
 }
 
 static void store_failed(struct route_ctx *ctx, const char *text)
@@ -265,46 +212,29 @@ static void store_failed(struct route_ctx *ctx, const char *text)
 void transport_keys_stored(struct route_ctx *ctx, int error, const char *text)
 {
 	struct transports *transports = &ctx->transports;
-	struct record_wg was = transports->keys, is = transports->storing;
+	struct record_wg stored = transports->storing;
+	bool is_rotation = has_key(&transports->key);
 
 	transports->storing = (struct record_wg){ 0 };
-	transports->asked = false;
 	if (error)
 		store_failed(ctx, text);
 	transports->store_failed = error != 0;
 	if (error)
 		return;
-	transports->keys = is;
-	transports->has_timeout = false;
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		if (seeds_differ(&was, &is, i))
-			use_key(ctx, i);
-	if (!has_keys(&was))
+	transports->key = stored;
+	use_key(ctx);
+	if (!is_rotation)
 		return;
-	if (seeds_differ(&was, &is, 0))
-		pairs_key_replaced(transports);
+	transports->answer_at = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
+	pairs_key_replaced(ctx);
 	self_changed(ctx);
-	if (is.leaving)
-		out_event(
-			ctx->out, TRACE_INFO,
-			"a new WireGuard key was asked for -> all pairs move to " WEFT_DETOUR_NAME);
-	else if (!was.leaving)
-		answer_rotated(ctx);
-	else if (!seeds_differ(&was, &is, 0))
-		refuse_rotation(ctx);
-	else if (transports->left_behind[0])
-		out_event(ctx->out, TRACE_WARN,
-			  "%s did not follow the change of key -> replaced by force",
-			  transports->left_behind);
-	else
-		out_event(ctx->out, TRACE_INFO,
-			  "no pair uses the old WireGuard key -> replaced; all pairs move back");
+	out_event(ctx->out, TRACE_INFO, "a new WireGuard key was asked for -> key replaced");
 }
 
-/* ---- devices */
+/* ---- the device */
 
 /* Damps flapping: a member can change its rule every second. If a device is needed again soon after
- * its removal, it lingers twice as long the next time, and so do the keys in our record. */
+ * its removal, it lingers twice as long the next time, and so does the key in our record. */
 static void keep_device(struct route_ctx *ctx, struct transport_device *device, bool needed)
 {
 	struct instant now = ctx->out->now;
@@ -333,7 +263,7 @@ static void keep_device(struct route_ctx *ctx, struct transport_device *device, 
 	}
 }
 
-static void show_keys(struct route_ctx *ctx, bool shown, enum wg_trouble trouble)
+static void show_key(struct route_ctx *ctx, bool shown, enum wg_trouble trouble)
 {
 	struct transports *transports = &ctx->transports;
 
@@ -353,15 +283,15 @@ static void follow_kernel(struct route_ctx *ctx)
 	const struct kernel_report *kernel = &ctx->node->kernel;
 	struct transports *transports = &ctx->transports;
 
-	if (!transports->devices[0].wanted) {
-		show_keys(ctx, false, WG_NO_TROUBLE);
-	} else if (kernel->wg_up[0]) {
-		show_keys(ctx, true, WG_NO_TROUBLE);
+	if (!transports->device.wanted) {
+		show_key(ctx, false, WG_NO_TROUBLE);
+	} else if (kernel->wg_up) {
+		show_key(ctx, true, WG_NO_TROUBLE);
 	} else if (kernel->wg_trouble) {
 		if (instant_is_never(transports->grace_until))
 			transports->grace_until = instant_add_ms(ctx->out->now, DEVICE_GRACE_MS);
 		if (!transports->shown || instant_reached(ctx->out->now, transports->grace_until))
-			show_keys(ctx, false, kernel->wg_trouble);
+			show_key(ctx, false, kernel->wg_trouble);
 		transports->keys_due = instant_min(transports->keys_due, transports->grace_until);
 	}
 }
@@ -369,36 +299,25 @@ static void follow_kernel(struct route_ctx *ctx)
 void transport_keys_run(struct route_ctx *ctx)
 {
 	struct transports *transports = &ctx->transports;
-	struct transport_device *devices = transports->devices;
-	/* Until the ledger has arrived, we do not know which pairs use which key. */
-	bool knows_pairs = transports->view_version > 0;
-	bool rotates =
-		(transports->asked || transports->keys.leaving || transports->keys.returning) &&
-		GUARD(wg_knows_pairs, knows_pairs);
-	bool needed = transports->wg_policy.rule != ENCRYPT_OFF || transports->n_asking > 0 ||
-		      devices[0].n_open > 0 || devices[1].n_open > 0 ||
-		      (!knows_pairs && devices[0].wanted);
+	struct transport_device *device = &transports->device;
+	bool is_asked_for = transports->wg_policy.rule != ENCRYPT_OFF || transports->n_asking > 0;
+	bool may_be_in_use = device->n_open > 0 || (device->wanted && !knows_pairs(transports));
+	bool needed = is_asked_for || may_be_in_use;
+	bool is_storing = has_key(&transports->storing);
 
 	transports->keys_due = instant_never();
-	if (has_keys(&transports->keys)) {
-		keep_device(ctx, &devices[0], needed);
-		keep_device(ctx, &devices[1], devices[1].n_open > 0);
+	if (has_key(&transports->key)) {
+		keep_device(ctx, device, needed);
 		follow_kernel(ctx);
-	} else {
-		show_keys(ctx, false,
-			  needed && transports->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
-	}
-	if (has_keys(&transports->storing) || !(has_keys(&transports->keys) ? rotates : needed))
+		if (transports->client && !is_storing)
+			follow_rotation(ctx);
 		return;
-	if (!instant_reached(ctx->out->now, transports->store_at)) {
-		transports->keys_due = instant_min(transports->keys_due, transports->store_at);
-	} else if (has_keys(&transports->keys)) {
-		advance_rotation(ctx);
-	} else {
-		struct record_wg first = { .boot = ctx->settings->boot, .uid = ctx->settings->uid };
-
-		for (size_t i = 0; i < WG_DEVICES; i++)
-			draw_seed(ctx, first.seeds[i]);
-		store_keys(ctx, &first);
 	}
+	show_key(ctx, false, needed && transports->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
+	if (!needed || is_storing)
+		return;
+	if (instant_reached(ctx->out->now, transports->store_at))
+		store_first_key(ctx);
+	else
+		transports->keys_due = transports->store_at;
 }

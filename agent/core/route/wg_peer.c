@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state machine of one pair, which is this node and one peer (see wg.c). It derives the pair's
- * encryption rule, verifies the peer's keys, and changes the transport. Each change reaches the
+ * encryption rule, verifies the peer's key, and changes the transport. Each change reaches the
  * nexthops at once. core/hooks.c calls it for each member record, and wg.c for timers and probes.
  */
 #include "core/route/private.h"
@@ -68,11 +68,11 @@ static void evaluate_without_record(const struct route_ctx *ctx, struct pair *pa
 	pair->by_peer = false;
 }
 
-/* ---- the peer's keys */
+/* ---- the peer's key */
 
-static uint64_t sum_of_key(const struct route_ctx *ctx, size_t device, const struct wg_pk *pk)
+static uint64_t sum_of_key(const struct route_ctx *ctx, const struct wg_pk *pk)
 {
-	return siphash24(ctx->settings->term_seed, pk, sizeof(*pk)) + device;
+	return siphash24(ctx->settings->term_seed, pk, sizeof(*pk));
 }
 
 static size_t index_of_key(const struct transports *transports, uint64_t sum)
@@ -82,10 +82,10 @@ static size_t index_of_key(const struct transports *transports, uint64_t sum)
 
 /* The kernel knows a peer by its key. Two members that share a secret key would displace each
  * other without end, so the first one keeps it. */
-static bool reserve_key(struct route_ctx *ctx, size_t device, const struct wg_pk *pk)
+static bool reserve_key(struct route_ctx *ctx, const struct wg_pk *pk)
 {
 	struct transports *transports = &ctx->transports;
-	uint64_t sum = sum_of_key(ctx, device, pk);
+	uint64_t sum = sum_of_key(ctx, pk);
 	size_t at = index_of_key(transports, sum);
 
 	if (!GUARD(wg_key_unique, at == transports->n_keys || transports->key_sums[at] != sum))
@@ -94,13 +94,13 @@ static bool reserve_key(struct route_ctx *ctx, size_t device, const struct wg_pk
 	return true;
 }
 
-static void forget_key(struct route_ctx *ctx, struct pair *pair, size_t device)
+static void forget_key(struct route_ctx *ctx, struct pair *pair)
 {
-	struct pair_key *key = &pair->keys[device];
+	struct pair_key *key = &pair->key;
 	struct transports *transports = &ctx->transports;
 
 	if (key->peer.port) {
-		size_t at = index_of_key(transports, sum_of_key(ctx, device, &key->peer.pk));
+		size_t at = index_of_key(transports, sum_of_key(ctx, &key->peer.pk));
 
 		VEC_REMOVE(transports->key_sums, transports->n_keys, at);
 	}
@@ -116,10 +116,9 @@ static bool is_key_proven(const struct uid *uid, const struct wg_claim *claim)
 }
 
 /* Returns whether the peer's key is valid. The result is cached, so each key is verified once. */
-static bool check_key(struct route_ctx *ctx, struct pair *pair, size_t device,
-		      const struct wg_claim *claim)
+static bool check_key(struct route_ctx *ctx, struct pair *pair, const struct wg_claim *claim)
 {
-	struct pair_key *key = &pair->keys[device];
+	struct pair_key *key = &pair->key;
 	struct siphash hash;
 	struct wg_pk pk;
 	uint64_t sum;
@@ -131,53 +130,43 @@ static bool check_key(struct route_ctx *ctx, struct pair *pair, size_t device,
 	sum = siphash_final(&hash);
 	if (key->claim == sum)
 		return key->peer.port != 0;
-	forget_key(ctx, pair, device);
+	forget_key(ctx, pair);
 	key->claim = sum;
 	if (claim->port && GUARD(wg_key_proven, is_key_proven(&pair->uid, claim)) &&
-	    crypto_sign_ed25519_pk_to_curve25519(pk.b, claim->pk.b) == 0 &&
-	    reserve_key(ctx, device, &pk))
+	    crypto_sign_ed25519_pk_to_curve25519(pk.b, claim->pk.b) == 0 && reserve_key(ctx, &pk))
 		key->peer = (struct want_wg_peer){ claim->port, pk };
 	return key->peer.port != 0;
 }
 
-/* Returns those transports among `asked` for which both nodes have a valid key. */
-static unsigned check_keys(struct route_ctx *ctx, struct pair *pair, const struct member_body *body,
-			   unsigned asked)
+/* Returns whether both nodes have a valid key. A plain pair needs none once it has left
+ * WireGuard. */
+static bool follow_key(struct route_ctx *ctx, struct pair *pair, const struct member_body *body)
 {
-	unsigned keyed = 0;
-	bool false_key = false;
+	bool is_needed = pair->rule != PAIR_PLAIN || (pair->used & transport_bit(TRANSPORT_WG));
+	bool is_valid = is_needed && check_key(ctx, pair, &body->wg.key);
 
-	for (size_t i = 0; i < WG_DEVICES; i++) {
-		if (!(asked & transport_bit(transport_of_device(i))))
-			forget_key(ctx, pair, i);
-		else if (check_key(ctx, pair, i, &body->wg.keys[i]))
-			keyed |= transport_bit(transport_of_device(i));
-		else
-			false_key |= body->wg.keys[i].port != 0;
-	}
-	if (false_key && !pair->warned)
+	if (!is_needed)
+		forget_key(ctx, pair);
+	pair->false_key = is_needed && !is_valid && body->wg.key.port != 0;
+	if (pair->false_key && !pair->warned) {
+		pair->warned = true;
 		out_event(ctx->out, TRACE_WARN,
 			  "%s publishes a WireGuard key that is not its own -> key ignored; if you "
 			  "do not trust that node, run 'weftctl forget'",
 			  node_name_of(ctx->node, &pair->uid));
-	pair->warned |= false_key;
-	pair->false_key = false_key;
-	return ctx->transports.shown ? keyed : 0;
+	}
+	return is_valid && ctx->transports.shown;
 }
 
 static void choose_transport(struct route_ctx *ctx, struct pair *pair,
 			     const struct member_body *body)
 {
-	enum transport transport =
-		ctx->transports.keys.leaving || body->wg.detour ? TRANSPORT_DETOUR : TRANSPORT_WG;
-	unsigned asked = pair->rule == PAIR_PLAIN
-				 ? 0
-				 : transport_bit(TRANSPORT_WG) | transport_bit(transport);
-	unsigned keyed = check_keys(ctx, pair, body, asked | pair->used);
+	bool has_keys = follow_key(ctx, pair, body);
 
-	pair->used &= keyed | transport_bit(TRANSPORT_TUNNEL);
-	if (asked & keyed & transport_bit(transport))
-		pair->wanted = transport;
+	if (!has_keys)
+		pair->used &= ~transport_bit(TRANSPORT_WG);
+	if (has_keys && pair->rule != PAIR_PLAIN)
+		pair->wanted = TRANSPORT_WG;
 	else
 		pair->wanted = pair->rule == PAIR_MUST ? TRANSPORT_NONE : TRANSPORT_TUNNEL;
 }
@@ -192,8 +181,7 @@ static bool cannot_probe(const struct route_ctx *ctx, const struct pair *pair,
 {
 	const struct nexthops *nexthops = &ctx->forwarding.nexthops;
 	bool returns = pair->was_on_wg && pair->wanted == TRANSPORT_TUNNEL;
-	bool is_down = transport_is_wg(pair->transport) &&
-		       !ctx->node->kernel.wg_up[pair->transport - TRANSPORT_WG];
+	bool is_down = pair->transport == TRANSPORT_WG && !ctx->node->kernel.wg_up;
 
 	return !ctx->settings->probe_port ||
 	       (returns && is_down && pair->n_probes >= PROBES_GIVE_UP) ||
@@ -228,27 +216,24 @@ static void move_without_answer(const struct route_ctx *ctx, struct pair *pair,
 	}
 }
 
-/* A key that is in use changes only if the peer has lost it, or has forced a rotation. A rebooted
- * peer begins in the tunnel, and stays there if a firewall blocks WireGuard. So a MAY pair falls
- * back to the tunnel if probes with the new key get no answer. */
-static void follow_new_keys(const struct route_ctx *ctx, struct pair *pair)
+/* A rebooted peer begins in the tunnel, and stays there if a firewall blocks WireGuard. So a MAY
+ * pair falls back to the tunnel if probes with its new key get no answer. A rotation must not have
+ * that effect, even if the peer's agent dies in the middle of it: it keeps the series. */
+static void follow_reboot(struct pair *pair, const struct member_body *body)
 {
-	for (size_t i = 0; i < WG_DEVICES; i++) {
-		uint64_t sum;
+	if (pair->key.peer.port) {
+		bool is_new_series = pair->key_series && pair->key_series != body->wg.key_series;
 
-		if (!pair->keys[i].peer.port)
-			continue;
-		sum = sum_of_key(ctx, i, &pair->keys[i].peer.pk);
-		if (pair->rule == PAIR_MAY && pair->transport == transport_of_device(i) &&
-		    pair->last_keys[i] && pair->last_keys[i] != sum) {
-			pair->rekeyed = true;
+		if (is_new_series && pair->transport == TRANSPORT_WG) {
+			pair->rebooted = true;
 			pair->n_probes = 0;
 		}
-		pair->last_keys[i] = sum;
+		pair->key_series = body->wg.key_series;
 	}
-	pair->rekeyed &= pair->rule == PAIR_MAY && transport_is_wg(pair->wanted);
-	if (pair->rekeyed && pair->n_probes >= PROBES_GIVE_UP) {
-		pair->rekeyed = false;
+	if (pair->rule != PAIR_MAY || pair->wanted != TRANSPORT_WG)
+		pair->rebooted = false;
+	if (pair->rebooted && pair->n_probes >= PROBES_GIVE_UP) {
+		pair->rebooted = false;
 		pair->transport = TRANSPORT_TUNNEL;
 	}
 }
@@ -278,33 +263,33 @@ static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 bool pair_needs_answer(const struct pair *pair)
 {
 	return pair->heard && pair->wanted != TRANSPORT_NONE && instant_is_never(pair->closes) &&
-	       (pair->rekeyed || pair->key_unacked || pair->transport != pair->wanted ||
+	       (pair->rebooted || pair->key_unacked || pair->transport != pair->wanted ||
 		pair_open_transports(pair) != transport_bit(pair->wanted));
 }
 
 static void count_pair(struct transports *transports, const struct pair *pair, uint32_t step)
 {
 	transports->n_asking += pair->rule != PAIR_PLAIN ? step : 0;
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		if (pair_open_transports(pair) & transport_bit(transport_of_device(i)))
-			transports->devices[i].n_open += step;
+	transports->n_unacked += pair->key_unacked ? step : 0;
+	if (pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
+		transports->device.n_open += step;
 }
 
 static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struct pair *was)
 {
 	enum trace_level level = ctx->view->n_peers > PATHS_MAX ? TRACE_DEBUG : TRACE_INFO;
 	const char *name = node_name_of(ctx->node, &pair->uid);
-	bool is_encrypted = transport_is_wg(pair->transport) && pair_nexthop(pair).sealed;
-	bool was_encrypted = transport_is_wg(was->transport) && pair_nexthop(was).sealed;
+	bool is_encrypted = pair->transport == TRANSPORT_WG && pair_nexthop(pair).sealed;
+	bool was_encrypted = was->transport == TRANSPORT_WG && pair_nexthop(was).sealed;
 
 	if (is_encrypted && !was_encrypted && pair->heard)
 		out_log(ctx->out, level, "%s is reached by WireGuard -> readable packets refused",
 			name);
-	else if (pair->transport == TRANSPORT_TUNNEL && transport_is_wg(was->transport) &&
-		 transport_is_wg(pair->wanted))
+	else if (pair->transport == TRANSPORT_TUNNEL && was->transport == TRANSPORT_WG &&
+		 pair->wanted == TRANSPORT_WG)
 		out_log(ctx->out, level,
-			"%s does not answer with its new keys -> unencrypted until it does", name);
-	else if (pair->transport == TRANSPORT_TUNNEL && transport_is_wg(was->transport))
+			"%s does not answer with its new key -> unencrypted until it does", name);
+	else if (pair->transport == TRANSPORT_TUNNEL && was->transport == TRANSPORT_WG)
 		out_log(ctx->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
 			"%s %s -> back to the tunnel, unencrypted", name,
 			pair->rule == PAIR_PLAIN ? "needs no encryption any more"
@@ -326,7 +311,7 @@ static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	pair->used |= transport_bit(pair->transport);
 	pair->key_unacked &= pair->transport == TRANSPORT_WG;
 	if (pair->transport != TRANSPORT_NONE)
-		pair->was_on_wg = transport_is_wg(pair->transport);
+		pair->was_on_wg = pair->transport == TRANSPORT_WG;
 	pair->is_new = false;
 	count_pair(transports, was, (uint32_t)-1);
 	count_pair(transports, pair, 1);
@@ -362,7 +347,7 @@ static void begin_attempt(struct route_ctx *ctx, struct pair *pair)
 				sizeof(transports->n_tokens));
 	pair->n_probes = 0;
 	pair->closes = instant_never();
-	if (transport_is_wg(pair->wanted) && uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
+	if (pair->wanted == TRANSPORT_WG && uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
 		wait_ms += SECOND_PROBER_MS;
 	pair->due = instant_add_ms(ctx->out->now, wait_ms);
 }
@@ -405,8 +390,7 @@ static void remove_pair(struct route_ctx *ctx, struct pair *pair)
 	struct uid uid = pair->uid;
 
 	count_pair(transports, pair, (uint32_t)-1);
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		forget_key(ctx, pair, i);
+	forget_key(ctx, pair);
 	VEC_REMOVE(transports->pairs, transports->n, (size_t)(pair - transports->pairs));
 	if (transports->n == 0) {
 		free(transports->pairs);
@@ -439,14 +423,13 @@ static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	if (pair->heard) {
 		evaluate_rule(ctx, pair, body);
 		choose_transport(ctx, pair, body);
-		follow_new_keys(ctx, pair);
+		follow_reboot(pair, body);
 	} else {
 		evaluate_without_record(ctx, pair, row);
 		pair->wanted = pair->transport;
 	}
 	if (pair->wanted != was->wanted || pair->heard != was->heard ||
-	    (transport_is_wg(pair->wanted) && pair->keys[pair->wanted - TRANSPORT_WG].claim !=
-						      was->keys[pair->wanted - TRANSPORT_WG].claim))
+	    (pair->wanted == TRANSPORT_WG && pair->key.claim != was->key.claim))
 		begin_attempt(ctx, pair);
 	if (instant_reached(ctx->out->now, pair->closes)) {
 		pair->closes = instant_never();
@@ -499,8 +482,8 @@ void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 	unsigned open = route->sealed ? 0 : transport_bit(TRANSPORT_TUNNEL);
 	struct pair *pair, was;
 
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		open |= route->wg[i] ? transport_bit(transport_of_device(i)) : 0;
+	if (route->wg)
+		open |= transport_bit(TRANSPORT_WG);
 	if (route->transport == TRANSPORT_TUNNEL && open == transport_bit(TRANSPORT_TUNNEL)) {
 		nexthops_note_routed(&ctx->forwarding.nexthops, uid, true);
 		return;
@@ -508,7 +491,7 @@ void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 	pair = find_or_add_pair(ctx, uid, &was);
 	if (was.is_new)
 		pair->used = 0;
-	if (was.is_new || transport_is_wg(route->transport))
+	if (was.is_new || route->transport == TRANSPORT_WG)
 		pair->transport = route->sealed && route->transport == TRANSPORT_TUNNEL
 					  ? TRANSPORT_NONE
 					  : route->transport;
@@ -526,10 +509,17 @@ void pairs_review(struct route_ctx *ctx)
 		ctx->transports.due = ctx->out->now;
 }
 
-void pairs_key_replaced(struct transports *transports)
+void pairs_key_replaced(struct route_ctx *ctx)
 {
-	for (size_t i = 0; i < transports->n; i++)
-		transports->pairs[i].key_unacked = transports->pairs[i].transport == TRANSPORT_WG;
+	for (size_t i = 0; i < ctx->transports.n; i++) {
+		struct pair *pair = &ctx->transports.pairs[i], was = *pair;
+
+		if (!(pair_open_transports(pair) & transport_bit(TRANSPORT_WG)))
+			continue;
+		pair->key_unacked = pair->transport == TRANSPORT_WG;
+		begin_attempt(ctx, pair);
+		commit_pair(ctx, pair, &was);
+	}
 }
 
 /* ---- probes */
@@ -551,7 +541,7 @@ void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport thei
 
 	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != TRANSPORT_NONE))
 		return;
-	pair->rekeyed = pair->key_unacked = false;
+	pair->rebooted = pair->key_unacked = false;
 	if (pair->transport != pair->wanted) {
 		pair->transport = pair->wanted;
 		pair->n_probes = 0;

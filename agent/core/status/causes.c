@@ -84,11 +84,11 @@ void report_host_view(const struct status_ctx *ctx, struct host_view *ret)
 		const struct uid *uid = &ctx->paths->items[i].uid;
 
 		if (ret->tcp_fails || is_failing(ctx, uid))
-			ret->peers[ret->n_peers++] = (struct host_peer){
-				*uid, members_underlay_ip(ctx->members, uid),
-				transport_is_wg(transports_transport_to(ctx->route, uid)),
-				is_failing(ctx, uid)
-			};
+			ret->peers[ret->n_peers++] =
+				(struct host_peer){ *uid, members_underlay_ip(ctx->members, uid),
+						    transports_transport_to(ctx->route, uid) ==
+							    TRANSPORT_WG,
+						    is_failing(ctx, uid) };
 	}
 }
 

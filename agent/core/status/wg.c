@@ -15,8 +15,8 @@ struct group {
 static enum pair_state state_of(const struct transport_facts *facts)
 {
 	if (facts->key_unacked)
-		return PAIR_IS_CUT;
-	if (facts->sealed && transport_is_wg(facts->transport))
+		return facts->blocker == BLOCKER_MOVING ? PAIR_IS_CHANGING : PAIR_IS_CUT;
+	if (facts->sealed && facts->transport == TRANSPORT_WG)
 		return facts->wanted == TRANSPORT_TUNNEL ? PAIR_IS_CHANGING : PAIR_IS_ENCRYPTED;
 	if (facts->blocker == BLOCKER_MOVING)
 		return PAIR_IS_CHANGING;
@@ -57,8 +57,7 @@ bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret)
 
 static unsigned port_of(const struct status_ctx *ctx, enum transport transport)
 {
-	return transport_is_wg(transport) ? ctx->settings->wg_ports[transport - TRANSPORT_WG]
-					  : ctx->settings->vxlan_port;
+	return transport == TRANSPORT_WG ? ctx->settings->wg_port : ctx->settings->vxlan_port;
 }
 
 /* Returns why the pair has not reached its wanted state, or NULL. */
@@ -166,11 +165,8 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 
 	*ret = (struct status_encryption){
 		.rule = ctx->transports->wg_policy.rule,
-		.port = ctx->settings->wg_ports[0],
-		.pk = ctx->transports->shown ? ctx->transports->devices[0].pk
-					     : (struct wg_pk){ { 0 } },
-		.rotates = ctx->transports->keys.leaving || ctx->transports->keys.returning,
-		.n_awaited = transports_count_awaited(ctx->transports),
+		.port = ctx->settings->wg_port,
+		.pk = ctx->transports->shown ? ctx->transports->device.pk : (struct wg_pk){ { 0 } },
 		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble
 							: ctx->transports->trouble,
 		.no_wg = transports_no_wg(ctx->route),
@@ -210,8 +206,6 @@ const char *report_pairs_ports(struct status_ctx *ctx)
 	if (!report_pairs_count(ctx, &pairs) || !in_state[PAIR_IS_ENCRYPTED])
 		return out_text(ctx->out, "%u", settings->vxlan_port);
 	if (in_state[PAIR_IS_PLAIN] + in_state[PAIR_IS_FALLBACK] + in_state[PAIR_IS_CHANGING] == 0)
-		return out_text(ctx->out, "%u and %u", settings->wg_ports[0],
-				settings->wg_ports[1]);
-	return out_text(ctx->out, "%u, %u and %u", settings->vxlan_port, settings->wg_ports[0],
-			settings->wg_ports[1]);
+		return out_text(ctx->out, "%u", settings->wg_port);
+	return out_text(ctx->out, "%u and %u", settings->vxlan_port, settings->wg_port);
 }

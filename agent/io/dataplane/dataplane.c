@@ -86,8 +86,7 @@ void kernel_free(struct kernel *kernel)
 	netlink_close(&kernel->route_monitor);
 	netlink_close(&kernel->filter_monitor);
 	netlink_close(&kernel->wg.socket.nl);
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		kernel_wg_forget_peers(&kernel->wg.devices[which]);
+	kernel_wg_forget_peers(&kernel->wg.device);
 	free(kernel->wg.moves.runs);
 	nft_free(kernel->nft);
 	nft_devices_done(&kernel->fast.new_veths);
@@ -321,8 +320,7 @@ static void run_audit(struct kernel_pass *pass)
 		result = read_kernel(pass, false, &err);
 	if (result < 0) {
 		kernel_fail(pass, &err);
-		for (size_t which = 0; which < WG_DEVICES; which++)
-			kernel_wg_forget_peers(&kernel->wg.devices[which]);
+		kernel_wg_forget_peers(&kernel->wg.device);
 	} else {
 		if (pass->have.shadowing.code)
 			kernel_fail(pass, &pass->have.shadowing);

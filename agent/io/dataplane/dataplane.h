@@ -9,8 +9,8 @@
  * peers have changed, it assumes that the kernel has the previous desired state, and reads nothing.
  * An audit is a pass that reads everything: start, repair, restart and upgrade all use it. A pass
  * adds and replaces before it removes, and never deletes an object to add it again. It touches only
- * Weft's objects: routes of protocol 87, everything on weft-vx, weft-wg and weft-wg1 and on wf* and
- * wb* links, and table inet weft. A pass without differences sends nothing.
+ * Weft's objects: routes of protocol 87, everything on weft-vx and weft-wg and on wf* and wb*
+ * links, and table inet weft. A pass without differences sends nothing.
  *
  *   desired.c    says which routes, neighbours and addresses the node, a peer and a pod need
  *   items.c      reads, compares and writes each kind of these objects
@@ -126,7 +126,7 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 bool kernel_found_filter(struct kernel *kernel);
 /* Returns the index of the transport's device as of the last audit, or 0. */
 uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport);
-/* TRANSPORT_TUNNEL for any link but the WireGuard devices. */
+/* TRANSPORT_TUNNEL for any link but the WireGuard device. */
 enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex);
 
 /* The socket for requests by netlink/netlink.h and veth.c on the loop's thread. */

@@ -134,7 +134,6 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 	emit_address(&to, kernel->tunnel, source_of(kernel));
 	/* A device without an address has a strict source check, whatever its rp_filter says. */
 	emit_address(&to, kernel_transport_index(kernel, TRANSPORT_WG), source_of(kernel));
-	emit_address(&to, kernel_transport_index(kernel, TRANSPORT_DETOUR), source_of(kernel));
 	emit_address(&to, kernel->tunnel, source6_of(kernel));
 	/* A host veth answers ARP only for addresses whose route leads elsewhere. The pods' gateway
 	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
@@ -191,7 +190,7 @@ static void emit_run(struct emitter *to, const struct kernel *kernel,
 		return;
 	route.mtu = route_mtu(kernel, nexthop);
 	if (wg) /* WireGuard pads packets, but never beyond its device's MTU */
-		route.mtu = nexthop->mtu < kernel->want.wg[nexthop->transport - TRANSPORT_WG].mtu
+		route.mtu = nexthop->mtu < kernel->want.wg.mtu
 				    ? nexthop->mtu / WG_PADDING * WG_PADDING
 				    : 0;
 	emit_route(to, route);
@@ -212,8 +211,7 @@ static void emit_run(struct emitter *to, const struct kernel *kernel,
 static void emit_standby(struct emitter *to, const struct kernel *kernel,
 			 const struct want_nexthop *nexthop)
 {
-	if (nexthop->standby && !nexthop->sealed &&
-	    kernel_wg_of_transport(kernel, nexthop->transport) &&
+	if (nexthop->standby && !nexthop->sealed && nexthop->transport == TRANSPORT_WG &&
 	    kernel_transport_index(kernel, nexthop->transport) != 0)
 		emit_route(to, route_via(kernel, nexthop, kernel->tunnel, nexthop->metric + 1));
 }

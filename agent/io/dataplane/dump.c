@@ -154,8 +154,8 @@ static bool retain_item(struct kernel_have *have, const struct kernel_item *item
 
 		if (nexthop.sealed && transport == TRANSPORT_TUNNEL)
 			return false;
-		if (transport != TRANSPORT_TUNNEL)
-			have->retains_wg[transport - TRANSPORT_WG] = true;
+		if (transport == TRANSPORT_WG)
+			have->retains_wg = true;
 		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
@@ -306,7 +306,7 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 		have->reading = KERNEL_ROUTES;
 		have->state.n = have->n_retained = 0;
 		have->shadowing.code = 0;
-		memset(have->retains_wg, 0, sizeof(have->retains_wg));
+		have->retains_wg = false;
 		if (have->expected)
 			bitmap_done(&have->expected->retained);
 	}

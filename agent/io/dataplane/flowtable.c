@@ -13,6 +13,7 @@
 
 #include "base/vec.h"
 #include "io/ruleset/ruleset.h"
+#include "weft/net.h"
 
 struct list_change {
 	struct nft_devices added, removed;
@@ -108,9 +109,7 @@ static void compare_list(struct comparison *c)
 
 	kernel->fast.n_listed = 0;
 	want_device(c, tunnel, kernel->tunnel, &kernel->fast.tunnel);
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		want_device(c, kernel_wg_name(which), kernel->wg.devices[which].ifindex,
-			    &kernel->fast.wg[which]);
+	want_device(c, WEFT_WG_NAME, kernel->wg.device.ifindex, &kernel->fast.wg);
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
 
@@ -124,7 +123,7 @@ static void compare_list(struct comparison *c)
 			continue;
 		nft_devices_add(&c->change.removed, name);
 		if (strncmp(name, "wf", 2) != 0 && strcmp(name, tunnel) != 0 &&
-		    strcmp(name, kernel_wg_name(0)) != 0 && strcmp(name, kernel_wg_name(1)) != 0)
+		    strcmp(name, WEFT_WG_NAME) != 0)
 			report_device(c, name, true);
 	}
 }

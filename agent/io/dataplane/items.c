@@ -244,25 +244,16 @@ void kernel_state_done(struct kernel_state *state)
 
 /* ---- transports */
 
-const char *kernel_wg_name(size_t which)
-{
-	return which == 0 ? WEFT_WG_NAME : WEFT_DETOUR_NAME;
-}
-
 const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kernel,
 						      enum transport transport)
 {
-	return transport == TRANSPORT_WG || transport == TRANSPORT_DETOUR
-		       ? &kernel->wg.devices[transport - TRANSPORT_WG]
-		       : NULL;
+	return transport == TRANSPORT_WG ? &kernel->wg.device : NULL;
 }
 
 enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex)
 {
-	for (size_t which = 0; ifindex != 0 && which < WG_DEVICES; which++)
-		if (kernel->wg.devices[which].ifindex == ifindex)
-			return (enum transport)(TRANSPORT_WG + which);
-	return TRANSPORT_TUNNEL;
+	return ifindex != 0 && ifindex == kernel->wg.device.ifindex ? TRANSPORT_WG
+								    : TRANSPORT_TUNNEL;
 }
 
 uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport)

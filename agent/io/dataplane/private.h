@@ -174,9 +174,9 @@ struct kernel_have {
 		uint32_t hop;
 		struct ip dst;  /* from its FDB entry; or none */
 		struct mac nic; /* from the neighbour of its native routes; or zero */
-	} * retained; /* peers without a record yet, whose entries stay; in order of hop */
-	bool retains_wg[WG_DEVICES]; /* such a peer has routes into this device */
-	struct err shadowing;        /* names a foreign route that wins against ours; or code 0 */
+	} * retained;         /* peers without a record yet, whose entries stay; in order of hop */
+	bool retains_wg;      /* such a peer has routes into weft-wg */
+	struct err shadowing; /* names a foreign route that wins against ours; or code 0 */
 };
 
 int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
@@ -206,7 +206,7 @@ struct kernel_fast {
 	struct nft_devices new_veths; /* newly attached host veths that wait to be added */
 	size_t n_listed;              /* an upper bound for the devices in the flowtable */
 	uint32_t tunnel;              /* these two work like kernel_pod.listed */
-	uint32_t wg[WG_DEVICES];
+	uint32_t wg;
 	bool refused; /* the kernel has rejected a change since the last comparison */
 };
 
@@ -237,8 +237,8 @@ struct kernel_wg_device {
 
 struct kernel_wg {
 	struct wg socket;
-	struct kernel_wg_device devices[WG_DEVICES];
-	bool in_use;     /* a device is wanted or exists, or a peer requires encryption */
+	struct kernel_wg_device device;
+	bool in_use;     /* the device is wanted or exists, or a peer requires encryption */
 	uint64_t serial; /* these four fields are copied into kernel_report */
 	uint32_t refused_hops[REFUSED_HOPS_MAX];
 	enum wg_trouble error;
@@ -305,8 +305,6 @@ struct kernel {
 	size_t n_gone, cap_gone;
 };
 
-/* In this folder, `which` is an index into arrays of WG_DEVICES. */
-const char *kernel_wg_name(size_t which);
 /* NULL for the other transports. */
 const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kernel,
 						      enum transport transport);
@@ -381,7 +379,7 @@ void kernel_repair_veths(struct kernel_pass *pass);
 void kernel_repair_devices(struct kernel_pass *pass);
 /* Call it after the tunnel's batch was sent. It names any other user of the tunnel's port. */
 void kernel_check_port(struct kernel_pass *pass);
-/* The WireGuard devices have the tunnel's settings. */
+/* The WireGuard device has the tunnel's settings. */
 bool kernel_tunnel_settings_differ(const struct rtnl_link *link);
 void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu);
 /* Checks one setting (IPV4_DEVCONF_...) of a transport's device or of a host veth. */

@@ -21,7 +21,7 @@
 #include "weft/net.h"
 
 /* No agent creates weft-vx6 yet, but a later version may have run on this node. */
-static const char *const tunnels[] = { "weft-vx", "weft-vx6", WEFT_WG_NAME, WEFT_DETOUR_NAME };
+static const char *const tunnels[] = { "weft-vx", "weft-vx6", WEFT_WG_NAME };
 
 enum { TUNNELS = ARRAY_SIZE(tunnels), PARTS_MAX = 600 };
 

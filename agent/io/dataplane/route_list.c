@@ -8,15 +8,18 @@
 
 #include "base/vec.h"
 #include "io/ruleset/ruleset.h"
+#include "weft/net.h"
 
-/* each lower bit means: an allowed IP of that WireGuard device */
-enum { MARK_ENCRYPTED = 1 << WG_DEVICES };
+enum {
+	MARK_ALLOWED = 1, /* an allowed IP of a WireGuard peer */
+	MARK_ENCRYPTED = 2,
+};
 
 struct listing {
 	size_t n, cap;
 	struct found_route *routes;
-	uint32_t wg[WG_DEVICES]; /* the ifindex of each device */
-	struct nft_keys marks;   /* by the first address of a block */
+	uint32_t wg;           /* the WireGuard device's ifindex, or 0 */
+	struct nft_keys marks; /* by the first address of a block */
 	uint8_t marking;
 };
 
@@ -35,12 +38,11 @@ static void mark_allowed(void *arg, const struct wg_entry *entry)
 		mark_block(arg, entry->allowed.ip.b);
 }
 
-static int read_device(struct kernel *kernel, struct listing *listing, size_t which,
-		       struct err *err)
+static int read_device(struct kernel *kernel, struct listing *listing, struct err *err)
 {
 	struct err refused = { 0 };
 	struct rtnl_link link;
-	int result = rtnl_get_link(&kernel->route, kernel_wg_name(which), &link, &refused);
+	int result = rtnl_get_link(&kernel->route, WEFT_WG_NAME, &link, &refused);
 
 	if (result < 0 && result != -ENODEV) {
 		*err = refused;
@@ -49,12 +51,12 @@ static int read_device(struct kernel *kernel, struct listing *listing, size_t wh
 	/* A link of another kind may have the name. The first pass reports that. */
 	if (rtnl_transport_of(&link) == TRANSPORT_TUNNEL)
 		return 0;
-	listing->wg[which] = link.ifindex;
-	listing->marking = (uint8_t)(1 << which);
+	listing->wg = link.ifindex;
+	listing->marking = MARK_ALLOWED;
 	result = wg_connect(&kernel->wg.socket, err);
 	return result < 0 ? result
-			  : wg_read(&kernel->wg.socket, listing->wg[which],
-				    &(struct wg_device){ 0 }, mark_allowed, NULL, listing, err);
+			  : wg_read(&kernel->wg.socket, listing->wg, &(struct wg_device){ 0 },
+				    mark_allowed, NULL, listing, err);
 }
 
 /* A guess could turn encryption off between two nodes, so a failure stops the agent's start.
@@ -62,18 +64,14 @@ static int read_device(struct kernel *kernel, struct listing *listing, size_t wh
  * must run to report that. */
 static int read_marks(struct kernel *kernel, struct listing *listing, struct err *err)
 {
-	bool has_device = false;
 	int result;
 
-	for (size_t which = 0; which < WG_DEVICES; which++) {
-		if (read_device(kernel, listing, which, err) < 0)
-			return err_wrap(err, "find what %s carries", kernel_wg_name(which));
-		has_device |= listing->wg[which] != 0;
-	}
+	if (read_device(kernel, listing, err) < 0)
+		return err_wrap(err, "find what " WEFT_WG_NAME " carries");
 	listing->marking = MARK_ENCRYPTED;
 	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_ENCRYPTED_BLOCKS], mark_block,
-				   listing, has_device ? err : &(struct err){ 0 });
-	return has_device ? result : 0;
+				   listing, listing->wg ? err : &(struct err){ 0 });
+	return listing->wg ? result : 0;
 }
 
 /* The kernel lists the routes of one prefix together, the winner first. */
@@ -83,10 +81,7 @@ static enum transport find_transport(const struct listing *listing, const struct
 
 	if (before && before->dst.ip == ip_to4(&route->dst.ip) && before->dst.len == route->dst.len)
 		return before->transport;
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		if (route->oif == listing->wg[which])
-			return (enum transport)(TRANSPORT_WG + which);
-	return TRANSPORT_TUNNEL;
+	return route->oif == listing->wg ? TRANSPORT_WG : TRANSPORT_TUNNEL;
 }
 
 static bool is_standby(const struct rtnl_route *route)
@@ -110,9 +105,8 @@ static void decode_route(void *arg, const struct nlmsghdr *message)
 				      .mtu = (uint16_t)route.mtu,
 				      .native = kernel_native_is_in_use(&route),
 				      .transport = find_transport(listing, &route),
-				      .sealed = marks & MARK_ENCRYPTED };
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		found.wg[which] = marks >> which & 1;
+				      .sealed = marks & MARK_ENCRYPTED,
+				      .wg = marks & MARK_ALLOWED };
 	*VEC_PUSH(listing->routes, listing->n, listing->cap) = found;
 }
 

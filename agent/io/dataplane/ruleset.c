@@ -41,20 +41,18 @@ void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
 	}
 }
 
-/* The table guards a WireGuard device for as long as it exists. */
+/* The table guards the WireGuard device for as long as it exists. */
 static void want_settings(struct kernel *kernel)
 {
 	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 	struct forward want = kernel->want;
 	struct want_nexthop nexthop;
-	bool in_use = false;
+	bool in_use = want.wg.wanted || kernel->wg.device.ifindex != 0;
 
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		in_use |= want.wg[which].wanted || kernel->wg.devices[which].ifindex != 0;
 	for (size_t cursor = 0;
 	     !in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
 		in_use = nexthop.sealed;
-	kernel->wg.in_use = want.wg[0].wanted = in_use;
+	kernel->wg.in_use = want.wg.wanted = in_use;
 	nft_want(kernel->nft, &want);
 }
 

@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Keeps the two WireGuard devices and their peers as the core wants them.
- */
+/* Keeps the WireGuard device and its peers as the core wants them. */
 #include "io/dataplane/private.h"
 
 #include <errno.h>
 #include <linux/if.h>
 #include <linux/if_link.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/vec.h"
+#include "weft/net.h"
 
 /* ---- peers */
 
 /*
- * Keeps the peers of the WireGuard devices, and their allowed prefixes, as the nexthops want them.
+ * Keeps the peers of the WireGuard device, and their allowed prefixes, as the nexthops want them.
  *
  * A candidate is a peer or a prefix that may differ. Candidates come from changed nexthops, and in
  * an audit from the dump and from every nexthop. The first candidate for an entry says what the
@@ -26,7 +24,7 @@
 
 enum { KEEPALIVE_S = 25 }; /* shorter than the UDP timeout of common NATs */
 
-/* Before Linux 6.16, a prefix can only be removed together with all others of its peer, which loses
+/* Before Linux 6.16, a prefix can only be removed together with all others of its peer loses
  * packets. So we move the prefix to this dummy peer, and remove that peer. */
 static const struct wg_pk dummy_peer = { "weft: prefixes on their way out" };
 
@@ -68,19 +66,18 @@ void kernel_wg_forget_peers(struct kernel_wg_device *device)
 
 /* ---- what a nexthop wants */
 
-static bool is_peer(const struct want_nexthop *nexthop, size_t which)
+static bool is_peer(const struct want_nexthop *nexthop)
 {
-	return nexthop->dst.len && nexthop->wg[which].port;
+	return nexthop->dst.len && nexthop->wg.port;
 }
 
-static struct wg_entry peer_of(const struct want_nexthop *nexthop, size_t which)
+static struct wg_entry peer_of(const struct want_nexthop *nexthop)
 {
 	const struct endpoint *at = &nexthop->via.wg;
-	bool has_port = at->ip_len && (which == 0 || nexthop->via.relayed);
 
-	return (struct wg_entry){ .pk = nexthop->wg[which].pk,
+	return (struct wg_entry){ .pk = nexthop->wg.pk,
 				  .dst = at->ip_len ? endpoint_ip(at) : nexthop->dst,
-				  .port = has_port ? at->port : nexthop->wg[which].port,
+				  .port = at->ip_len ? at->port : nexthop->wg.port,
 				  .keepalive_s = nexthop->keepalive ? KEEPALIVE_S : 0 };
 }
 
@@ -90,14 +87,12 @@ static struct ip_prefix prefix_of(const struct kernel *kernel, struct prefix run
 		   : ip_prefix_from4(run);
 }
 
-static void add_candidates_of(struct kernel *kernel, size_t which,
-			      const struct want_nexthop *nexthop, bool had)
+static void add_candidates_of(struct kernel *kernel, const struct want_nexthop *nexthop, bool had)
 {
-	struct kernel_wg_device *device = &kernel->wg.devices[which];
-	struct kernel_wg_candidate candidate = { peer_of(nexthop, which), nexthop->hop,
-						 .had = had };
+	struct kernel_wg_device *device = &kernel->wg.device;
+	struct kernel_wg_candidate candidate = { peer_of(nexthop), nexthop->hop, .had = had };
 
-	if (!is_peer(nexthop, which))
+	if (!is_peer(nexthop))
 		return;
 	if (nexthop->run.len)
 		candidate.entry.allowed = prefix_of(kernel, nexthop->run, false);
@@ -110,16 +105,14 @@ static void add_candidates_of(struct kernel *kernel, size_t which,
 
 void kernel_wg_note_nexthops(struct kernel *kernel, size_t n, const struct nexthop_change *changes)
 {
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		for (size_t i = 0; i < n && kernel->wg.devices[which].up; i++)
-			add_candidates_of(kernel, which, &changes[i].nexthop, changes[i].before);
+	for (size_t i = 0; i < n && kernel->wg.device.up; i++)
+		add_candidates_of(kernel, &changes[i].nexthop, changes[i].before);
 }
 
 /* ---- the difference */
 
 struct comparison {
 	struct kernel_pass *pass;
-	size_t which;
 	bool reports_drift; /* a difference is the work of another program */
 	bool handshakes;    /* peers may hold sessions that this device has lost */
 	uint32_t drifted;
@@ -153,7 +146,7 @@ static int compare_candidates(const void *a, const void *b)
 
 static void queue_entry(struct comparison *c, struct wg_entry entry)
 {
-	struct kernel_wg_device *device = &c->pass->kernel->wg.devices[c->which];
+	struct kernel_wg_device *device = &c->pass->kernel->wg.device;
 
 	*VEC_PUSH(device->queue, device->n_queued, device->cap_queued) = entry;
 }
@@ -183,9 +176,9 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 			       ? RETAINED
 			       : UNCLAIMED;
 	wanted = prefix_of(kernel, nexthop.run, entry->allowed.ip.len == 16);
-	if (!is_peer(&nexthop, c->which) || compare_prefixes(&wanted, &entry->allowed) != 0)
+	if (!is_peer(&nexthop) || compare_prefixes(&wanted, &entry->allowed) != 0)
 		return UNCLAIMED;
-	return has_key(entry, &nexthop.wg[c->which].pk) ? CLAIMED : CLAIMED_BY_OTHER;
+	return has_key(entry, &nexthop.wg.pk) ? CLAIMED : CLAIMED_BY_OTHER;
 }
 
 /* The nexthop that wants this key. */
@@ -195,8 +188,8 @@ static bool find_owner(const struct comparison *c, size_t n,
 	const struct want_nexthops *nexthops = &c->pass->kernel->want.nexthops;
 
 	for (size_t i = 0; i < n; i++)
-		if (nexthops->by_hop(nexthops->nexthops, of_key[i].hop, ret) &&
-		    is_peer(ret, c->which) && has_key(&of_key->entry, &ret->wg[c->which].pk))
+		if (nexthops->by_hop(nexthops->nexthops, of_key[i].hop, ret) && is_peer(ret) &&
+		    has_key(&of_key->entry, &ret->wg.pk))
 			return true;
 	return false;
 }
@@ -207,7 +200,7 @@ static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate 
 			 const struct want_nexthop *nexthop)
 {
 	const struct wg_entry *have = &first->entry;
-	struct wg_entry want = peer_of(nexthop, c->which);
+	struct wg_entry want = peer_of(nexthop);
 	bool differs = !first->had || have->preshared || have->keepalive_s != want.keepalive_s;
 	bool moved = !ip_eq(&have->dst, &want.dst) || have->port != want.port;
 	bool has_relay = nexthop->via.relayed ||
@@ -215,8 +208,7 @@ static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate 
 	bool roams = (first->hop == 0 && nexthop->via.roams) ||
 		     (c->reports_drift && nexthop->keepalive);
 
-	want.handshake = !first->had && c->handshakes &&
-			 nexthop->transport == TRANSPORT_WG + c->which;
+	want.handshake = !first->had && c->handshakes && nexthop->transport == TRANSPORT_WG;
 	if (differs || (moved && (has_relay || !roams)))
 		queue_entry(c, want);
 	return differs;
@@ -260,7 +252,7 @@ static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_c
 /* Removals come last: a new owner takes its prefixes over before the old one goes. */
 static void diff_candidates(struct comparison *c)
 {
-	struct kernel_wg_device *device = &c->pass->kernel->wg.devices[c->which];
+	struct kernel_wg_device *device = &c->pass->kernel->wg.device;
 	const struct kernel_wg_candidate *all = device->candidates;
 
 	if (device->n_candidates == 0)
@@ -286,10 +278,9 @@ static void add_dumped_entry(void *device, const struct wg_entry *entry)
 	add_candidate(device, (struct kernel_wg_candidate){ *entry, .had = true });
 }
 
-static int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret,
-			  struct err *err)
+static int kernel_wg_read(struct kernel *kernel, struct wg_device *ret, struct err *err)
 {
-	struct kernel_wg_device *device = &kernel->wg.devices[which];
+	struct kernel_wg_device *device = &kernel->wg.device;
 
 	device->was_settled = device->up && kernel->is_known && kernel->failed == 0 &&
 			      !kernel->retained_changed && device->n_candidates == 0 &&
@@ -303,42 +294,40 @@ void kernel_wg_audit_peers(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
 	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	const struct kernel_wg_device *device = &kernel->wg.device;
+	struct comparison c = { .pass = pass,
+				.reports_drift = device->was_settled && !device->is_new,
+				.handshakes = device->was_settled || device->is_new };
 	struct want_nexthop nexthop;
 
-	for (size_t which = 0; which < WG_DEVICES; which++) {
-		struct kernel_wg_device *device = &kernel->wg.devices[which];
-		struct comparison c = { pass, which, device->was_settled && !device->is_new,
-					device->was_settled || device->is_new };
-
-		if (!device->up)
-			continue;
-		for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
-			add_candidates_of(kernel, which, &nexthop, false);
-		diff_candidates(&c);
-		if (!c.reports_drift || c.drifted == 0)
-			continue;
-		pass->repaired[DRIFT_TUNNEL] += c.drifted;
-		log_line(kernel->log, LOG_WARN,
-			 "%u peer%s of %s changed by another program -> restored", c.drifted,
-			 c.drifted == 1 ? "" : "s", kernel_wg_name(which));
-	}
+	if (!device->up)
+		return;
+	for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
+		add_candidates_of(kernel, &nexthop, false);
+	diff_candidates(&c);
+	if (!c.reports_drift || c.drifted == 0)
+		return;
+	pass->repaired[DRIFT_TUNNEL] += c.drifted;
+	log_line(kernel->log, LOG_WARN,
+		 "%u peer%s of " WEFT_WG_NAME " changed by another program -> restored", c.drifted,
+		 c.drifted == 1 ? "" : "s");
 }
 
 /* Queues the removal of all peers of an unwanted device; wg_remove_peers() explains why. Returns
  * false if the device has no peers. After the last one, an audit deletes the device. */
-static bool kernel_wg_drain(struct kernel_pass *pass, size_t which)
+static bool kernel_wg_drain(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
-	struct kernel_wg_device *device = &kernel->wg.devices[which];
+	struct kernel_wg_device *device = &kernel->wg.device;
 	struct err err = { 0 };
 
 	if (wg_connect(&kernel->wg.socket, &err) == 0)
-		(void)kernel_wg_read(kernel, which, &(struct wg_device){ 0 }, &err);
+		(void)kernel_wg_read(kernel, &(struct wg_device){ 0 }, &err);
 	for (size_t i = 0; i < device->n_candidates; i++) {
 		const struct wg_entry *entry = &device->candidates[i].entry;
 
 		if (!entry->allowed.ip.len)
-			queue_entry(&(struct comparison){ pass, which },
+			queue_entry(&(struct comparison){ pass },
 				    (struct wg_entry){ entry->pk, .remove = true });
 	}
 	forget_candidates(device);
@@ -348,81 +337,74 @@ static bool kernel_wg_drain(struct kernel_pass *pass, size_t which)
 void kernel_wg_send_peers(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
+	struct kernel_wg_device *device = &kernel->wg.device;
+	struct err err = { 0 };
+	size_t n;
 
-	for (size_t which = 0; which < WG_DEVICES; which++) {
-		struct kernel_wg_device *device = &kernel->wg.devices[which];
-		struct err err = { 0 };
-		size_t n;
-
-		diff_candidates(&(struct comparison){ pass, which });
-		if (device->n_queued == 0)
-			continue;
-		kernel->sent++;
-		if (wg_write_peers(&kernel->wg.socket, device->ifindex,
-				   device->n_queued - device->n_sent,
-				   device->queue + device->n_sent, &n, &err) < 0) {
-			device->refused_peers = true;
-			err_wrap(&err, "%s", kernel_wg_name(which));
-			kernel_fail(pass, &err);
-		}
-		device->n_sent += n;
-		if (device->n_sent < device->n_queued && err.code == 0)
-			continue;
-		forget_queue(device);
-		pass->again |= !device->up; /* an unwanted device is now empty, and can go */
+	diff_candidates(&(struct comparison){ pass });
+	if (device->n_queued == 0)
+		return;
+	kernel->sent++;
+	if (wg_write_peers(&kernel->wg.socket, device->ifindex, device->n_queued - device->n_sent,
+			   device->queue + device->n_sent, &n, &err) < 0) {
+		device->refused_peers = true;
+		err_wrap(&err, "%s", WEFT_WG_NAME);
+		kernel_fail(pass, &err);
 	}
+	device->n_sent += n;
+	if (device->n_sent < device->n_queued && err.code == 0)
+		return;
+	forget_queue(device);
+	pass->again |= !device->up; /* an unwanted device is now empty, and can go */
 }
 
 bool kernel_wg_is_behind(const struct kernel *kernel)
 {
-	return kernel->wg.devices[0].n_queued > 0 || kernel->wg.devices[1].n_queued > 0;
+	return kernel->wg.device.n_queued > 0;
 }
 
-/* ---- devices */
+/* ---- the device */
 
 /*
- * Makes, repairs and removes the two WireGuard devices, in audits. A device that cannot be made is
+ * Makes, repairs and removes the WireGuard device, in audits. A device that cannot be made is
  * a state with a name and a hint, not a failure of the pass: the core decides what that means for
  * each peer. A node without encryption opens no socket here, and never asks for the module.
  */
 
-static const struct rtnl_link *find_device(const struct kernel_have *have, size_t which)
+static const struct rtnl_link *find_device(const struct kernel_have *have)
 {
-	const struct rtnl_link *link = kernel_link_named(have, kernel_wg_name(which));
+	const struct rtnl_link *link = kernel_link_named(have, WEFT_WG_NAME);
 
 	return link && rtnl_transport_of(link) != TRANSPORT_TUNNEL ? link : NULL;
 }
 
 void kernel_wg_find(struct kernel_pass *pass)
 {
-	for (size_t which = 0; which < WG_DEVICES; which++) {
-		struct kernel_wg_device *device = &pass->kernel->wg.devices[which];
-		const struct rtnl_link *link = find_device(&pass->have, which);
-		bool has_ipv6 = link && link->ipv6_is_on;
+	struct kernel_wg_device *device = &pass->kernel->wg.device;
+	const struct rtnl_link *link = find_device(&pass->have);
+	bool has_ipv6 = link && link->ipv6_is_on;
 
-		/* The kernel has removed the device's routes, which is no further drift. */
-		if (device->up &&
-		    (!link || !(link->flags & IFF_UP) || has_ipv6 != device->has_ipv6))
-			pass->reports_drift = false;
-		if (device->ifindex != 0 && !link)
-			device->lost = device->ifindex;
-		device->ifindex = link ? link->ifindex : 0;
-		device->has_ipv6 = has_ipv6;
-	}
+	/* The kernel has removed the device's routes is no further drift. */
+	if (device->up && (!link || !(link->flags & IFF_UP) || has_ipv6 != device->has_ipv6))
+		pass->reports_drift = false;
+	if (device->ifindex != 0 && !link)
+		device->lost = device->ifindex;
+	device->ifindex = link ? link->ifindex : 0;
+	device->has_ipv6 = has_ipv6;
+}
+
+static bool is_same_want(const struct want_wg_device *a, const struct want_wg_device *b)
+{
+	if (!a->wanted || !b->wanted)
+		return a->wanted == b->wanted;
+	return a->port == b->port && a->mtu == b->mtu &&
+	       memcmp(a->secret_key, b->secret_key, sizeof(a->secret_key)) == 0;
 }
 
 void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward)
 {
-	for (size_t which = 0; which < WG_DEVICES; which++) {
-		const struct want_wg_device *was = &kernel->want.wg[which],
-					    *is = &forward->wg[which];
-
-		if (was->wanted == is->wanted &&
-		    (!is->wanted ||
-		     (was->port == is->port && was->mtu == is->mtu &&
-		      memcmp(was->secret_key, is->secret_key, sizeof(is->secret_key)) == 0)))
-			continue;
-		kernel->wg.devices[which].want_changed = true;
+	if (!is_same_want(&kernel->want.wg, &forward->wg)) {
+		kernel->wg.device.want_changed = true;
 		kernel->is_known = false;
 		kernel_schedule(kernel, KERNEL_DUE_NODE);
 	}
@@ -440,8 +422,7 @@ void kernel_wg_note_move(struct kernel *kernel, struct prefix run)
 void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route)
 {
 	if (route->oif != 0 && route->dst.ip.len == 4 &&
-	    (route->oif == kernel_transport_index(kernel, TRANSPORT_WG) ||
-	     route->oif == kernel_transport_index(kernel, TRANSPORT_DETOUR)))
+	    route->oif == kernel_transport_index(kernel, TRANSPORT_WG))
 		kernel_wg_note_move(kernel,
 				    (struct prefix){ ip_to4(&route->dst.ip), route->dst.len });
 }
@@ -477,33 +458,29 @@ void kernel_pop_moves(struct kernel *kernel, struct conntrack_moves *ret)
 }
 
 /* Without an underlay a device stays as it is, like the tunnel. */
-static uint32_t wanted_mtu(const struct kernel *kernel, size_t which, const struct rtnl_link *link)
+static uint32_t wanted_mtu(const struct kernel *kernel, const struct rtnl_link *link)
 {
-	return kernel->want.have_tunnel ? kernel->want.wg[which].mtu : link->mtu;
+	return kernel->want.have_tunnel ? kernel->want.wg.mtu : link->mtu;
 }
 
 bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
-	for (size_t which = 0; which < WG_DEVICES; which++) {
-		const struct kernel_wg_device *device = &kernel->wg.devices[which];
-		const struct want_wg_device *want = &kernel->want.wg[which];
-		bool named = strcmp(link->name, kernel_wg_name(which)) == 0;
+	const struct kernel_wg_device *device = &kernel->wg.device;
+	bool has_name = strcmp(link->name, WEFT_WG_NAME) == 0;
+	bool has_index = link->ifindex == device->ifindex;
+	bool is_up = link->flags & IFF_UP;
 
-		if (want->wanted && (named || link->ifindex == device->ifindex) &&
-		    (gone || !named || link->ifindex != device->ifindex || link->master != 0 ||
-		     link->mtu != wanted_mtu(kernel, which, link) ||
-		     !(link->flags & IFF_UP) == device->up))
-			return true;
-	}
-	return false;
+	if (!kernel->want.wg.wanted || (!has_name && !has_index))
+		return false;
+	if (gone || !has_name || !has_index)
+		return true;
+	return link->master != 0 || link->mtu != wanted_mtu(kernel, link) || is_up != device->up;
 }
 
-/* ---- one device. Each step needs the one before it, so each is sent alone. */
+/* ---- repair. Each step needs the one before it, so each is sent alone. */
 
 struct repair {
 	struct kernel_pass *pass;
-	size_t which;
-	const char *name;
 	const struct want_wg_device *want;
 	struct kernel_wg_device *device;
 	struct netlink_batch batch;
@@ -513,7 +490,7 @@ struct repair {
 
 static struct nlmsghdr *put_link(struct repair *r, uint16_t type, uint32_t ifindex, uint32_t up)
 {
-	return rtnl_put_link(&r->batch, type, ifindex, r->name, up, up, r->name);
+	return rtnl_put_link(&r->batch, type, ifindex, WEFT_WG_NAME, up, up, WEFT_WG_NAME);
 }
 
 static int send_change(struct repair *r, const char *what)
@@ -541,12 +518,12 @@ static int create_link(struct repair *r, struct rtnl_link *ret)
 	if (send_change(r, "link") < 0)
 		return -r->err.code;
 	r->device->is_new = true;
-	return rtnl_get_link(r->batch.nl, r->name, ret, &r->err);
+	return rtnl_get_link(r->batch.nl, WEFT_WG_NAME, ret, &r->err);
 }
 
 static int repair_link(struct repair *r, const struct rtnl_link *link)
 {
-	uint32_t mtu = wanted_mtu(r->pass->kernel, r->which, link);
+	uint32_t mtu = wanted_mtu(r->pass->kernel, link);
 
 	if (link->mtu != mtu || link->master != 0) {
 		struct nlmsghdr *message = put_link(r, RTM_SETLINK, link->ifindex, 0);
@@ -566,7 +543,7 @@ static int repair_link(struct repair *r, const struct rtnl_link *link)
 static int repair_device(struct repair *r)
 {
 	struct kernel *kernel = r->pass->kernel;
-	const struct rtnl_link *found = find_device(&r->pass->have, r->which);
+	const struct rtnl_link *found = find_device(&r->pass->have);
 	struct rtnl_link link = found ? *found : (struct rtnl_link){ 0 };
 	struct wg_device have;
 
@@ -574,7 +551,7 @@ static int repair_device(struct repair *r)
 		return -r->err.code;
 	r->device->ifindex = link.ifindex;
 	if (repair_link(r, &link) < 0 || wg_connect(&kernel->wg.socket, &r->err) < 0 ||
-	    kernel_wg_read(kernel, r->which, &have, &r->err) < 0)
+	    kernel_wg_read(kernel, &have, &r->err) < 0)
 		return -r->err.code;
 	if (!wg_device_is(&have, r->want)) {
 		(void)send_change(r, "key or port");
@@ -590,7 +567,7 @@ static int repair_device(struct repair *r)
 static void describe_error(const struct repair *r)
 {
 	struct kernel_wg *wg = &r->pass->kernel->wg;
-	char reason[LOG_ERROR_TEXT_MAX], command[HINT_TEXT_SIZE];
+	char reason[LOG_ERROR_TEXT_MAX];
 
 	if (r->err.code == EOPNOTSUPP && r->device->ifindex == 0) {
 		wg->error = WG_NO_MODULE;
@@ -603,8 +580,8 @@ static void describe_error(const struct repair *r)
 		hint_set(&wg->no_wg, "", "%.150s", taken.text);
 	} else {
 		wg->error = WG_REFUSED;
-		snprintf(command, sizeof(command), "ip link del %s", r->name);
-		hint_set(&wg->no_wg, command, "%.150s", log_error_text(reason, &r->err));
+		hint_set(&wg->no_wg, "ip link del " WEFT_WG_NAME, "%.150s",
+			 log_error_text(reason, &r->err));
 	}
 }
 
@@ -617,77 +594,64 @@ static void report_change(const struct repair *r)
 	if (!r->device->up || r->device->want_changed) {
 		if (!r->device->up)
 			log_line(log, LOG_INFO,
-				 "WireGuard device %s is needed -> up at UDP port %u", r->name,
+				 "WireGuard device %s is needed -> up at UDP port %u", WEFT_WG_NAME,
 				 r->want->port);
 		*(r->device->is_new ? &pass->added : &pass->changed) += 1;
 		return;
 	}
 	pass->repaired[DRIFT_TUNNEL]++;
 	if (r->device->is_new)
-		log_line(log, LOG_WARN, "%s deleted by another program -> recreated", r->name);
+		log_line(log, LOG_WARN, "%s deleted by another program -> recreated", WEFT_WG_NAME);
 	else
 		log_line(log, LOG_WARN, "%s of %s changed by another program -> restored",
-			 r->changed, r->name);
+			 r->changed, WEFT_WG_NAME);
 }
 
 bool kernel_wg_repair(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
+	struct kernel_wg_device *device = &kernel->wg.device;
+	struct repair r = { pass, &kernel->want.wg, device, .batch.nl = &kernel->route };
+	bool wanted = r.want->wanted && (kernel->want.have_tunnel || device->ifindex != 0);
+	bool was_up = device->up;
 	char was[sizeof(kernel->wg.no_wg.text)];
-	bool changed = false;
 
 	memcpy(was, kernel->wg.no_wg.text, sizeof(was));
 	kernel->wg.error = WG_NO_TROUBLE;
 	kernel->wg.no_wg = (struct hint){ 0 };
-	/* backwards, so that the error of device 0 wins */
-	for (size_t which = WG_DEVICES; which-- > 0;) {
-		struct repair r = { pass, which, kernel_wg_name(which), &kernel->want.wg[which],
-				    &kernel->wg.devices[which] };
-		bool wanted = r.want->wanted &&
-			      (kernel->want.have_tunnel || r.device->ifindex != 0);
-
-		r.device->is_new = false;
-		r.batch.nl = &kernel->route;
-		if (wanted && repair_device(&r) < 0)
-			describe_error(&r);
-		else if (r.changed)
-			report_change(&r);
-		netlink_batch_done(&r.batch);
-		pass->wanted += wanted;
-		changed |= r.device->up != (wanted && r.err.code == 0);
-		r.device->up = wanted && r.err.code == 0;
-		r.device->want_changed = false;
-		if (!r.device->up)
-			kernel_wg_forget_peers(r.device);
-		changed |= r.changed && r.device->ifindex != 0;
-	}
+	device->is_new = false;
+	if (wanted && repair_device(&r) < 0)
+		describe_error(&r);
+	else if (r.changed)
+		report_change(&r);
+	netlink_batch_done(&r.batch);
+	pass->wanted += wanted;
+	device->up = wanted && r.err.code == 0;
+	device->want_changed = false;
+	if (!device->up)
+		kernel_wg_forget_peers(device);
 	if (kernel->wg.error && strcmp(was, kernel->wg.no_wg.text) != 0)
 		log_line(kernel->log, LOG_WARN, "%s -> retrying at each check",
 			 kernel->wg.no_wg.text);
-	return changed;
+	return device->up != was_up || (r.changed && device->ifindex != 0);
 }
 
 void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
+	struct kernel_wg_device *device = &kernel->wg.device;
 
-	for (size_t which = 0; which < WG_DEVICES; which++) {
-		struct kernel_wg_device *device = &kernel->wg.devices[which];
-		const char *name = kernel_wg_name(which);
-
-		if (kernel->want.wg[which].wanted || device->ifindex == 0 ||
-		    !kernel->want.peers_known || pass->have.retains_wg[which] ||
-		    kernel_wg_drain(pass, which))
-			continue;
-		log_line(kernel->log, LOG_INFO, "WireGuard device %s is not needed -> removed",
-			 name);
-		kernel_send_if_full(pass);
-		rtnl_put_link(&pass->batch, RTM_DELLINK, device->ifindex, NULL, 0, 0, name);
-		netlink_batch_tolerate(&pass->batch, ENODEV);
-		device->ifindex = 0;
-		pass->removed++;
-		pass->again = true; /* the nftables rules for the device must go too */
-	}
+	if (kernel->want.wg.wanted || device->ifindex == 0 || !kernel->want.peers_known ||
+	    pass->have.retains_wg || kernel_wg_drain(pass))
+		return;
+	log_line(kernel->log, LOG_INFO,
+		 "WireGuard device " WEFT_WG_NAME " is not needed -> removed");
+	kernel_send_if_full(pass);
+	rtnl_put_link(&pass->batch, RTM_DELLINK, device->ifindex, NULL, 0, 0, WEFT_WG_NAME);
+	netlink_batch_tolerate(&pass->batch, ENODEV);
+	device->ifindex = 0;
+	pass->removed++;
+	pass->again = true; /* the nftables rules for the device must go too */
 }
 
 /* Lists the peers for which the kernel has rejected an item. Returns false if there are too
@@ -719,8 +683,7 @@ void kernel_wg_confirm(const struct kernel_pass *pass)
 	uint32_t hops[REFUSED_HOPS_MAX] = { 0 };
 
 	if (!kernel->is_known || kernel_wg_is_behind(kernel) || pass->table.code != 0 ||
-	    wg->devices[0].refused_peers || wg->devices[1].refused_peers ||
-	    !list_refused(kernel, hops))
+	    wg->device.refused_peers || !list_refused(kernel, hops))
 		return;
 	wg->serial = kernel->want.serial;
 	memcpy(wg->refused_hops, hops, sizeof(hops));
@@ -728,8 +691,7 @@ void kernel_wg_confirm(const struct kernel_pass *pass)
 
 void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret)
 {
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		ret->wg_up[which] = kernel->wg.devices[which].up;
+	ret->wg_up = kernel->wg.device.up;
 	ret->serial = kernel->wg.serial;
 	memcpy(ret->refused_hops, kernel->wg.refused_hops, sizeof(ret->refused_hops));
 	ret->wg_trouble = kernel->wg.error;

@@ -401,7 +401,7 @@ bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret);
 
 /* Is it the name of a host veth: "wf" and 12 hex digits? */
 bool rtnl_is_host_veth(const char *name);
-/* TRANSPORT_TUNNEL for any link but Weft's two WireGuard devices. */
+/* TRANSPORT_TUNNEL for any link but Weft's WireGuard device. */
 enum transport rtnl_transport_of(const struct rtnl_link *link);
 
 /* Each appends one message. type: RTM_NEW... or RTM_DEL... */

@@ -58,9 +58,7 @@ enum transport rtnl_transport_of(const struct rtnl_link *link)
 {
 	if (strcmp(link->kind, "wireguard") != 0)
 		return TRANSPORT_TUNNEL;
-	return strcmp(link->name, WEFT_WG_NAME) == 0       ? TRANSPORT_WG
-	       : strcmp(link->name, WEFT_DETOUR_NAME) == 0 ? TRANSPORT_DETOUR
-							   : TRANSPORT_TUNNEL;
+	return strcmp(link->name, WEFT_WG_NAME) == 0 ? TRANSPORT_WG : TRANSPORT_TUNNEL;
 }
 
 static void read_vxlan(const struct nlattr *data, struct rtnl_vxlan *ret)

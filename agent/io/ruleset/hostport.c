@@ -50,9 +50,8 @@ void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *set
 	nft_elements_want_none(set);
 	want_own(set, IPPROTO_TCP, settings->peer_port);
 	want_own(set, IPPROTO_UDP, settings->port);
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		if (settings->wg_ports[which] != 0)
-			want_own(set, IPPROTO_UDP, settings->wg_ports[which]);
+	if (settings->wg_port != 0)
+		want_own(set, IPPROTO_UDP, settings->wg_port);
 }
 
 struct reading {

@@ -223,9 +223,9 @@ enum network {
 	MULTICAST,
 	EACH_UNMASQUERADED /* as a first step, it repeats its row for each such network */,
 };
-/* OVERLAY is the tunnel or a WireGuard device. The node's own packets come from NO_DEVICE. */
+/* OVERLAY is the tunnel or the WireGuard device. The node's own packets come from NO_DEVICE. */
 enum device { VETH, OVERLAY, WIREGUARD, UNDERLAY, NO_DEVICE, LO, BRIDGE };
-enum port { WG0, WG1, VXLAN, PROBES };
+enum port { WG, VXLAN, PROBES };
 
 enum keyword {
 	END,
@@ -343,10 +343,7 @@ static const struct row {
 	/* WireGuard knows its peers by their keys, and chooses its source address by the route, so
 	 * no rule asks who sends. */
 	{ "prerouting", "WireGuard's packets need no conntrack", ALWAYS,
-	  { { UDP_DPORT, WG0 }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED }, { NOTRACK },
-	    { ACCEPT } } },
-	{ "prerouting", "WireGuard's packets need no conntrack", ALWAYS,
-	  { { UDP_DPORT, WG1 }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED }, { NOTRACK },
+	  { { UDP_DPORT, WG }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED }, { NOTRACK },
 	    { ACCEPT } } },
 	/* We test the inner source, because anybody can forge a member's outer source, and a member
 	 * can forge any inner one. */
@@ -360,11 +357,8 @@ static const struct row {
 	 * refuses our own source address, so chain `postrouting_filter` sets that. This chain
 	 * follows reassembly. */
 	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
-	  { { UDP_SPORT, WG0 }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
-	    { SET_DPORT, WG0 }, { NOTRACK }, { COUNT_RELAYED } } },
-	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
-	  { { UDP_SPORT, WG1 }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
-	    { SET_DPORT, WG1 }, { NOTRACK }, { COUNT_RELAYED } } },
+	  { { UDP_SPORT, WG }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
+	    { SET_DPORT, WG }, { NOTRACK }, { COUNT_RELAYED } } },
 
 	{ "antispoof", "a pod lowers a path MTU", DUAL,
 	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "check_pod_icmp" } } },
@@ -397,11 +391,9 @@ static const struct row {
 	{ "output", "tunnel packets need no conntrack", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { SADDR, UNDERLAY_IP }, { NOTRACK }, { ACCEPT } } },
 	{ "output", "direct echoes share WireGuard's port", ENCRYPTION,
-	  { { UDP_SPORT, PROBES }, { SADDR, UNDERLAY_IP }, { SET_SPORT, WG0 } } },
+	  { { UDP_SPORT, PROBES }, { SADDR, UNDERLAY_IP }, { SET_SPORT, WG } } },
 	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
-	  { { UDP_SPORT, WG0 }, { NOTRACK }, { ACCEPT } } },
-	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
-	  { { UDP_SPORT, WG1 }, { NOTRACK }, { ACCEPT } } },
+	  { { UDP_SPORT, WG }, { NOTRACK }, { ACCEPT } } },
 
 	/* A NodePort, for example, could redirect a packet to these ports. Its sender may be a pod
 	 * that another node masquerades. */
@@ -423,10 +415,7 @@ static const struct row {
 	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_VXLAN_SOURCES6 },
 	    { ACCEPT } } },
 	{ "input", "WireGuard's packets from a relay", ENCRYPTION,
-	  { { DADDR, NODE_IP }, { UDP_DPORT, WG0 }, { IIF, OVERLAY }, { FROM_NODE_IP },
-	    { ACCEPT } } },
-	{ "input", "WireGuard's packets from a relay", ENCRYPTION,
-	  { { DADDR, NODE_IP }, { UDP_DPORT, WG1 }, { IIF, OVERLAY }, { FROM_NODE_IP },
+	  { { DADDR, NODE_IP }, { UDP_DPORT, WG }, { IIF, OVERLAY }, { FROM_NODE_IP },
 	    { ACCEPT } } },
 	/* Agents and tunnels use underlay addresses only. A packet from the range, or from the
 	 * tunnel, is not from an agent. */
@@ -452,11 +441,11 @@ static const struct row {
 
 	/* This chain follows the host's firewall, which thus needs no further open port. */
 	{ "wg_input", "direct echoes share WireGuard's port", ALWAYS,
-	  { { UDP_DPORT, WG0 }, { ECHO_LENGTH }, { SET_DPORT, PROBES } } },
+	  { { UDP_DPORT, WG }, { ECHO_LENGTH }, { SET_DPORT, PROBES } } },
 	{ "wg_input", "the peer has moved away from this path", RELAYING,
-	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS }, { DROP } } },
+	  { { UDP_DPORT, WG }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS }, { DROP } } },
 	{ "wg_input", "the peer has moved away from this path", RELAYING | IPV6_UNDERLAY,
-	  { { UDP_DPORT, WG0 }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS6 }, { DROP } } },
+	  { { UDP_DPORT, WG }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS6 }, { DROP } } },
 
 	/* We look into the packet before the tunnel unwraps it. Afterwards its sender is forgotten,
 	 * and the flowtable takes it past all chains. */
@@ -565,10 +554,7 @@ static const struct row {
 	{ "postrouting_filter", "this destination must go encrypted", ENCRYPTION | DUAL,
 	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_ENCRYPTED_BLOCKS }, { DROP } } },
 	{ "postrouting_filter", "relayed packets come from the relay", RELAYING,
-	  { { UDP_DPORT, WG0 }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
-	    { SET_SADDR_TO_NODE } } },
-	{ "postrouting_filter", "relayed packets come from the relay", RELAYING,
-	  { { UDP_DPORT, WG1 }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
+	  { { UDP_DPORT, WG }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
 	    { SET_SADDR_TO_NODE } } },
 	/* We clamp only towards a peer. The peer clamps the packets that it sends to us. */
 	{ "postrouting_filter", "TCP segments fit the tunnel", ALWAYS,
@@ -772,7 +758,7 @@ static void match_device(struct builder *b, bool in, enum device device, uint32_
 	else if (device == VETH)
 		nft_match_links(b->rule, name, op, "wf");
 	else if (device == WIREGUARD)
-		nft_match_links(b->rule, name, op, WEFT_WG_NAME);
+		nft_match_link(b->rule, name, op, WEFT_WG_NAME);
 	else if (b->settings->transports)
 		nft_match_links(b->rule, name, op, "weft-");
 	else
@@ -879,12 +865,12 @@ static void load_ports(struct nftnl_rule *rule, uint32_t first, uint32_t second)
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, second, 2, NFT_REG32_01);
 }
 
-/* A relay without encryption carries WireGuard's packets too, so it must know their ports. */
+/* A relay without encryption carries WireGuard's packets too, so it must know their port. */
 static uint16_t port_of(struct builder *b, enum port which)
 {
 	const struct nft_settings *settings = b->settings;
-	const uint16_t *wg = settings->relaying ? settings->config->wg_ports : settings->wg_ports;
-	uint16_t port = which < VXLAN ? wg[which] : settings->port;
+	uint16_t wg = settings->relaying ? settings->config->wg_port : settings->wg_port;
+	uint16_t port = which == WG ? wg : settings->port;
 
 	b->incomplete |= port == 0;
 	return which == PROBES ? probe_port_beside(port) : port;

@@ -119,14 +119,14 @@ struct nft_settings {
 	const struct config *config;
 	bool peers_known;
 	bool relays_known, relaying, notes_flows; /* nft_want_relays() sets these */
-	uint32_t nic;    /* index of the device with native routes; 0: none */
-	bool transports; /* there are WireGuard devices beside the tunnel, or should be */
-	uint16_t wg_ports[WG_DEVICES]; /* 0 without WireGuard */
-	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
-	bool filtering;                /* some pod has a chain; ruleset.c finds this out */
-	bool host_ports;               /* some pod has a hostPort; ruleset.c sets this */
-	uint32_t table_flags;          /* 0 or TABLE_LOCKED; ruleset.c sets this */
-	bool lacks[NFT_PARTS];         /* features.c sets this */
+	uint32_t nic;          /* index of the device with native routes; 0: none */
+	bool transports;       /* there is a WireGuard device beside the tunnel, or should be */
+	uint16_t wg_port;      /* 0 without WireGuard */
+	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
+	bool filtering;        /* some pod has a chain; ruleset.c finds this out */
+	bool host_ports;       /* some pod has a hostPort; ruleset.c sets this */
+	uint32_t table_flags;  /* 0 or TABLE_LOCKED; ruleset.c sets this */
+	bool lacks[NFT_PARTS]; /* features.c sets this */
 };
 
 /* What happens to an element that the kernel has and nobody wants. */

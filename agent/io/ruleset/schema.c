@@ -34,9 +34,8 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->peers_known = forward->peers_known;
 	settings->flowtable = forward->config->fast_path && nft_offload_is_safe();
 	settings->nic = forward->accepts_native ? forward->tunnel.dev_ifindex : 0;
-	settings->transports = forward->wg[0].wanted;
-	for (size_t which = 0; which < WG_DEVICES; which++)
-		settings->wg_ports[which] = settings->transports ? forward->wg[which].port : 0;
+	settings->transports = forward->wg.wanted;
+	settings->wg_port = forward->wg.wanted ? forward->wg.port : 0;
 }
 
 struct ip nft_ip6_of(const struct nft_settings *settings, uint32_t ip)

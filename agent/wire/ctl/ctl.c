@@ -459,7 +459,6 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return 0;
 	case WEFT__LOCAL__REQUEST__WHAT_ROTATE_KEY:
 		d->ret->request.type = REQUEST_ROTATE;
-		d->ret->request.force = from->rotate_key->force;
 		return 0;
 	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:
 		return decode_explain(d, REQUEST_EXPLAIN, from->explain);

@@ -344,8 +344,6 @@ static Weft__Local__Encryption *encode_encryption(const struct status_encryption
 				       arena);
 	to->port = from->port;
 	to->key = encode_wg_key(&from->pk, arena);
-	to->rotates = from->rotates;
-	to->awaited = from->n_awaited;
 	to->trouble = from->trouble;
 	to->trouble_text = encode_str(from->no_wg);
 	to->trouble_command = encode_str(from->no_wg_command);

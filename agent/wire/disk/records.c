@@ -235,8 +235,8 @@ static void code_wg(struct codec *c, struct record_wg *wg)
 {
 	BYTES(c, wg->boot.b);
 	BYTES(c, wg->uid.b);
-	BYTES(c, wg->seeds);
-	code_flags(c, 3, (bool *[]){ &wg->leaving, &wg->force, &wg->returning });
+	NUMBER(c, wg->series, 8);
+	BYTES(c, wg->seed);
 }
 
 _Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits into a record");

@@ -161,22 +161,20 @@ static bool decode_host_ip(struct pb_decoder *d, const ProtobufCBinaryData *from
 	return ip_is_host(ret) || pb_refuse(d, "%s is not a host's address", field);
 }
 
-enum { PART_DETOUR = 1 };
-
 size_t peer_wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX])
 {
 	struct writer w = writer_to(ret, WG_PART_MAX);
 
-	if (!part->rule && !part->trouble && !part->keys[0].port)
+	if (!part->rule && !part->trouble && !part->key.port)
 		return 0;
 	writer_u8(&w, (uint8_t)part->rule);
 	writer_u8(&w, part->trusted_len);
 	writer_u8(&w, (uint8_t)part->trouble);
-	writer_u8(&w, part->detour ? PART_DETOUR : 0);
-	for (size_t i = 0; part->keys[0].port && i < WG_DEVICES; i++) {
-		writer_put(&w, part->keys[i].pk.b, sizeof(part->keys[i].pk.b));
-		writer_put(&w, part->keys[i].proof.b, sizeof(part->keys[i].proof.b));
-		writer_be16(&w, part->keys[i].port);
+	if (part->key.port) {
+		writer_put(&w, part->key.pk.b, sizeof(part->key.pk.b));
+		writer_put(&w, part->key.proof.b, sizeof(part->key.proof.b));
+		writer_be16(&w, part->key.port);
+		writer_be64(&w, part->key_series);
 	}
 	return w.len;
 }
@@ -190,17 +188,17 @@ struct member_wg peer_wg_part_decode(struct bytes bytes)
 		.rule = rule < ENCRYPT_ALL ? (enum encrypt_rule)rule : ENCRYPT_ALL,
 		.trusted_len = trusted_len < 128 ? trusted_len : 128,
 		.trouble = trouble < WG_REFUSED ? (enum wg_trouble)trouble : WG_REFUSED,
-		.detour = reader_u8(&r) & PART_DETOUR,
 	};
 
-	for (size_t i = 0; i < WG_DEVICES; i++) {
-		reader_copy(&r, part.keys[i].pk.b, sizeof(part.keys[i].pk.b));
-		reader_copy(&r, part.keys[i].proof.b, sizeof(part.keys[i].proof.b));
-		part.keys[i].port = reader_be16(&r);
+	reader_copy(&r, part.key.pk.b, sizeof(part.key.pk.b));
+	reader_copy(&r, part.key.proof.b, sizeof(part.key.proof.b));
+	part.key.port = reader_be16(&r);
+	part.key_series = reader_be64(&r);
+	if (r.broken || !part.key.port) {
+		part.key = (struct wg_claim){ 0 };
+		part.key_series = 0;
 	}
-	if (r.broken || !part.keys[0].port || !part.keys[1].port)
-		memset(part.keys, 0, sizeof(part.keys));
-	return part.rule || part.trouble || part.keys[0].port ? part : (struct member_wg){ 0 };
+	return part.rule || part.trouble || part.key.port ? part : (struct member_wg){ 0 };
 }
 
 #define PATH_FAULT Weft__Peer__PathFault, struct path_fault

@@ -301,7 +301,7 @@ struct fact_field {
 extern const struct fact_field fact_fields[];
 extern const size_t n_fact_fields;
 
-enum { WG_PART_MAX = 4 + WG_DEVICES * (32 + 64 + 2) };
+enum { WG_PART_MAX = 3 + 32 + 64 + 2 + 8 };
 
 /* The part of a member's record for encryption (protocol.md 3.13). Returns the length, which is 0
  * if all is zero. A part is never refused, because the member's rule would be lost with it. */

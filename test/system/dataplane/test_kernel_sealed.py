@@ -11,12 +11,12 @@ from wefttest.kernel_node import KernelNode, Peer
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
-TUNNEL, WG, DETOUR, NONE = range(4)
+TUNNEL, WG, NONE = range(3)
 TWIN = "98:00:00:00:0a:00"
 
 
 def transport(uid, which, sealed):
-    return f"transport {uid} {which} {sealed} 0 0 0"
+    return f"transport {uid} {which} {sealed} 0 0"
 
 
 def check_no_vxlan(kernel, peer):
@@ -50,13 +50,13 @@ def check_found(kernel, peer):
     kernel.want(transport(peer.uid, NONE, 1))
     kernel.good_pass()
     kernel.node.ip("route add 10.32.0.64/26 via 169.254.1.1 dev weft-vx onlink proto 87")
-    assert kernel.driver.call("found") == f"10.32.0.64/26 {TUNNEL} 1 0 0;", "the route found"
+    assert kernel.driver.call("found") == f"10.32.0.64/26 {TUNNEL} 1 0;", "the route found"
     kernel.good_pass()
     step("a seal is found without a device")
 
 
 def check_standby(kernel, peer):
-    kernel.want(f"transport {peer.uid} {WG} 0 1 0 0")
+    kernel.want(f"transport {peer.uid} {WG} 0 1 0")
     kernel.good_pass()
     assert kernel.node.json("ip", "-j", "route", "show", "10.32.0.64/26") == [], "the routes"
     step("a transport without its device has no standby route")

@@ -17,7 +17,7 @@ from wefttest.shared.diag_trace_hints import OWN_UFW
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25)]
 
 FIREWALLD = shutil.which("firewalld", path=PATH)
-PORTS = {("tcp", 6785), ("udp", 6785), ("udp", 6786), ("udp", 6788)}
+PORTS = {("tcp", 6785), ("udp", 6785), ("udp", 6786)}
 # It notes what has passed the firewall.
 WITNESS = """table ip witness {
     set seen { type inet_proto . inet_service; flags dynamic; }

@@ -72,7 +72,7 @@ def check_cut(cluster, node, pods):
     assert finding["check"] == "encryption" and (finding["command"] or finding["advice"]), (
         f"doctor: {finding}")
     said(node, "rotate-key", 1)
-    ports = {"portMappings": [{"hostPort": 6788, "containerPort": 53, "protocol": "udp"}]}
+    ports = {"portMappings": [{"hostPort": 6786, "containerPort": 53, "protocol": "udp"}]}
     refusal = node.pod("port").cni("ADD", {**pod.CONFIG, "runtimeConfig": ports})
     assert "--wireguard-port" in str(refusal), f"a hostPort at WireGuard's: {refusal}"
     step("all: the pair is cut off, and every tool says why")

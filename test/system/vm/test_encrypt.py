@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Encryption goes on, gets new keys and goes off without a lost packet, and while it is on no
-packet is readable, whatever happens to device or agents. On Debian's kernel, with both families,
+"""Encryption goes on and off without a lost packet, and while it is on no packet is readable,
+whatever happens to device, key or agents. On Debian's kernel, with both families,
 from and to native routes. The agents have CAP_NET_ADMIN alone, as in every test."""
 
 import base64
@@ -78,10 +78,10 @@ def check_ways(cluster, pods):
     assert (traffic.ask(cluster.router, n1.address, NODE_PORT, 20000)["client"] ==
             n1.overlay_address()), "the source of a NodePort's connection"
     before = n1.drop_counters()["drop_weft_port_not_node"]
-    pods[0].run("bash", "-c", f"echo >/dev/udp/{n2.address}/6786; echo >/dev/udp/{n1.address}/6788")
-    assert n1.drop_counters()["drop_weft_port_not_node"] - before == 2, "drops at WireGuard's ports"
+    pods[0].run("bash", "-c", f"echo >/dev/udp/{n2.address}/6786; echo >/dev/udp/{n1.address}/6786")
+    assert n1.drop_counters()["drop_weft_port_not_node"] - before == 2, "drops at WireGuard's port"
     assert n1.run("conntrack", "-L", "-p", "udp", "--dport", 6786) == "", "tracked WireGuard"
-    step("pods, nodes and a NodePort answer; WireGuard's ports are closed to pods")
+    step("pods, nodes and a NodePort answer; WireGuard's port is closed to pods")
 
 
 def check_gateway(cluster, far):
@@ -145,21 +145,10 @@ def check_kill(nodes, pods):
 
 def check_rotation(nodes, pods):
     old = nodes[0].run("wg", "show", "weft-wg", "public-key").strip()
-    with lossless(*pods, "when the key changed"):
-        nodes[0].run("weftctl", "rotate-key", timeout_s=2 * WAIT_S)
-        wait_sealed(nodes, pods)
+    gap_ms = encrypted.rotate_key(*pods)
     for node in nodes:
         assert old not in node.run("wg", "show", "all", "dump"), f"{node.name} has the old key"
-    step("rotate-key loses no packet, and the old key is gone")
-
-
-def check_taken_detour(node):
-    holder = encrypted.hold_port(node, 6788)
-    done = node.run("weftctl", "rotate-key", check=False, timeout_s=2 * WAIT_S)
-    traffic.stop(holder)
-    assert done.returncode == 1 and "this node cannot" in done.stderr and "6788" in done.stderr, (
-        f"rotate-key: {done}")
-    step("rotate-key names a port that is taken on its own node")
+    step(f"rotate-key pauses traffic for {gap_ms:.0f} ms, and the old key is gone")
 
 
 def check_secrecy(node):
@@ -224,7 +213,6 @@ def test_encrypt():
             check_rotation(nodes, pods)
             capture.must_be_empty("while encryption was on")
         check_secrecy(nodes[0])
-        check_taken_detour(nodes[0])
         check_off(nodes, pods, tables)
         client.order("resume")
         client.wait_more()

@@ -16,8 +16,8 @@ from wefttest.vm import encrypted
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800),
               pytest.mark.guest(counting=True)]
 
-TUNNEL, WG, DETOUR, NONE = range(4)
-DEVICES = ("wg 0 6786 1440 1", "wg 1 6788 1440 2")
+TUNNEL, WG, NONE = range(3)
+DEVICE = "wg 6786 1440 1"
 # A core of 3 GHz does at least 6 of these in a nanosecond: X25519 is nearly all of them.
 INSTRUCTIONS_PER_US = 6000
 A, B = "98:00:00:00:0a:00", "98:00:00:00:0b:00"
@@ -27,8 +27,8 @@ def key(number):
     return base64.b64encode(number.to_bytes(4, "little").ljust(32, b"\x01")).decode()
 
 
-def transport(uid, which=WG, sealed=1, standby=0, keys=(7, 0)):
-    return f"transport {uid} {which} {sealed} {standby} {keys[0]} {keys[1]}"
+def transport(uid, which=WG, sealed=1, standby=0, peer_key=7):
+    return f"transport {uid} {which} {sealed} {standby} {peer_key}"
 
 
 def settle(kernel):
@@ -45,13 +45,13 @@ def routes(node, block):
 
 def check_drift(kernel):
     node = kernel.node
-    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", transport(A))
+    kernel.want(DEVICE, f"peer {A} 192.168.56.100 4 5", transport(A))
     kernel.good_pass()
     kernel.quiet_pass("with a peer")
     assert encrypted.allowed(node) == {key(7): ["10.32.1.0/25", "fd00:0:0:4::/63"]}, "the peers"
     before = encrypted.settings(node)
     for change in ("link del weft-wg", "link set weft-wg down", "link set weft-wg mtu 1200",
-                   "link set weft-wg down\nlink set weft-wg name mine", "link del weft-wg1",
+                   "link set weft-wg down\nlink set weft-wg name mine",
                    "addr flush dev weft-wg", "route flush dev weft-wg"):
         kernel.must_mend(change, lambda c=change: node.ip(c), "by another program -> ")
         assert (encrypted.settings(node), routes(node, 4)) == (before, ["weft-wg"]), change
@@ -83,23 +83,23 @@ def check_sealed(kernel):
 
 def check_unheard(kernel):
     node = kernel.node
-    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", transport(A),
+    kernel.want(DEVICE, f"peer {A} 192.168.56.100 4 5", transport(A),
                 f"peer {B} 192.168.56.101 8",
-                transport(B, TUNNEL, 0, keys=(8, 0)))
+                transport(B, TUNNEL, 0, peer_key=8))
     kernel.good_pass()
     before = encrypted.settings(node), node.state()
     kernel.restart()
-    assert kernel.driver.call("found") == "10.32.1.0/25 1 1 1 0;10.32.2.0/26 0 0 1 0;", (
-        "the routes found, with transport, seal and devices")
-    for known, lines in ((0, ()), (1, (*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8"))):
+    assert kernel.driver.call("found") == "10.32.1.0/25 1 1 1;10.32.2.0/26 0 0 1;", (
+        "the routes found, with transport, seal and WireGuard peer")
+    for known, lines in ((0, ()), (1, (DEVICE, f"peer {A} - 4 5", f"peer {B} - 8"))):
         kernel.settings["peers_known"] = known
         kernel.want(*lines)
         kernel.good_pass()
         assert (encrypted.settings(node), node.state()) == before, f"with {lines}"
-    kernel.want(*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8", transport(B, TUNNEL))
+    kernel.want(DEVICE, f"peer {A} - 4 5", f"peer {B} - 8", transport(B, TUNNEL))
     kernel.good_pass()
     assert (routes(node, 4), routes(node, 8)) == (["weft-wg"], []), "routes when B is sealed"
-    kernel.want(*DEVICES)
+    kernel.want(DEVICE)
     kernel.good_pass()
     assert encrypted.allowed(node) == {}, "peers without a row"
     step("unheard peers keep their entries, but no readable route once they are sealed")
@@ -114,13 +114,12 @@ def check_random_changes(kernel):
     def some_change():
         n = dice.randrange(len(uids))
         peer = f"peer {uids[n]} 192.168.{dice.choice((56, 57))}.{100 + n}"
-        keys = [dice.choice((0, 10 * n + 10, 10 * n + 11)) for _ in range(2)]
+        peer_key = dice.choice((0, 10 * n + 10, 10 * n + 11))
         return dice.choice((
             f"{peer} {dice.randrange(4, 12)}", f"{peer} {dice.randrange(4, 12)}",
             f"free {dice.randrange(4, 12)}", f"{peer}\nleave {uids[n]}",
-            f"{peer}\n" + transport(uids[n], dice.randrange(4), dice.randrange(2),
-                                    dice.randrange(2),
-                               keys)))
+            f"{peer}\n" + transport(uids[n], dice.randrange(3), dice.randrange(2),
+                                    dice.randrange(2), peer_key)))
     for _ in range(100):
         lines = [some_change() for _ in range(dice.randint(1, 4))]
         report = kernel.change(*lines)
@@ -131,8 +130,8 @@ def check_random_changes(kernel):
 
 def check_many(kernel):
     kernel.settings["ipv6"] = 0
-    kernel.want("peers 10000", DEVICES[0])
-    settle(kernel)  # weft-wg1 goes, with audits
+    kernel.want("peers 10000", DEVICE)
+    settle(kernel)
     kernel.driver.call("peers 10000 encrypted\nchange")
     reports = [kernel.driver.ask("due")]
     pod = kernel.add_pod("a")

@@ -28,16 +28,16 @@ def wait_pair(node, state):
                WAIT_S, f"{node.name} to call its pair {state}", poll_s=1)
 
 
-def check_force(near, far):
+def check_rotation_without_peer(near, far):
     far.node.agent.stop()
-    said = near.node.run("weftctl", "rotate-key", "--force", timeout_s=2 * WAIT_S)
+    said = near.node.run("weftctl", "rotate-key", timeout_s=2 * WAIT_S)
     assert said.split()[-1] == far.node.name, f"rotate-key does not name the peer: {said}"
     assert encrypted.pairs(near.node) == {"cut": 1}, "the pairs"
     assert traffic.ping(near, far.address, 1), "the old key still works"
     far.node.agent.start()
     wait_reached(far, near.address)
     wait_pair(near.node, "encrypted")
-    step("--force cuts a stopped agent's pair until that agent is back")
+    step("rotate-key cuts a stopped agent's pair until that agent is back")
 
 
 def check_tight_mtu(near, far):
@@ -85,7 +85,7 @@ def test_encrypt_meets():
         near, far = cluster.attach_pods(1)
         for address in (far.address, far.address6):
             wait_reached(near, address)
-        check_force(near, far)
+        check_rotation_without_peer(near, far)
         check_tight_mtu(near, far)
         check_new_address(near, far)
         check_reinstall(cluster, near, far.node)

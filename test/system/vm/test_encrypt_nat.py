@@ -43,9 +43,7 @@ def test_encrypt_nat():
                                    for pod in pods if pod.node is not node])
             step("pods and nodes reach all pods")
             old = inside.run("wg", "show", "weft-wg", "public-key").strip()
-            with encrypted.lossless(pods[0], pods[1], "while a key changed"):
-                inside.run("weftctl", "rotate-key", timeout_s=2 * encrypted.WAIT_S)
-                encrypted.wait_sealed(cluster.nodes, pods)
+            encrypted.rotate_key(pods[0], pods[1])
             capture.must_be_empty("on the node outside")
         for node in cluster.nodes:
             assert old not in node.run("wg", "show", "all", "dump"), f"{node.name} has the old key"

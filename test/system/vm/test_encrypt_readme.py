@@ -86,19 +86,19 @@ def check_trace(rig, web, db):
                      "udp dport 6786 drop; }; }")
     assert_ended(trace(n3, flow, "lost between n1 and n2", traffic), n2, "allow UDP 6786")
     rig.underlay.nft("delete table bridge cloud")
-    with firewall(n2, "input", "udp dport { 6785, 6786, 6788 } drop"):
+    with firewall(n2, "input", "udp dport { 6785, 6786 } drop"):
         found = trace(n1, flow, "dropped on n2", traffic)
         assert "dport 6786 accept" in found["next"], f"the hint: {found['next']}"
-        wait_until(lambda: "UDP 6786 and 6788" in str(n2.agent.status()["faults"]), WAIT_S,
-                   "a fault that names WireGuard's ports", poll_s=1)
+        wait_until(lambda: "UDP 6786" in str(n2.agent.status()["faults"]), WAIT_S,
+                   "a fault that names WireGuard's port", poll_s=1)
         hints = [f for f in doctors.troubles(n2) if " drops UDP " in f["fact"]]
-        assert [f["fact"].split(" drops UDP ")[1][:4] for f in hints] == ["6786", "6788"], (
+        assert [f["fact"].split(" drops UDP ")[1][:4] for f in hints] == ["6786"], (
             "the ports that doctor names")
         for hint in hints:
             doctors.run_command(n2, hint["command"])
         trace(n1, flow, "arrives", traffic)
         doctors.wait_healthy(n2, seconds=2 * WAIT_S)
-    step("trace, status and doctor name WireGuard's ports, and doctor's hints work")
+    step("trace, status and doctor name WireGuard's port, and doctor's hints work")
 
 
 def check_untrusted(rig):

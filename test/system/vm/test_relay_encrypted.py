@@ -72,8 +72,7 @@ def test_relay_encrypted():
             assert 0 < result["lost"] <= RATE_HZ, "a failed trial costs more than a second"
             stream("restarts", lambda: [(restart(node), wait_relays(n2, n3, True, True))
                                         for node in nodes], lossless=True)
-            stream("a new key", lambda: n2.run("weftctl", "rotate-key", timeout_s=120),
-                   lossless=True)
+            stream("a new key", lambda: n2.run("weftctl", "rotate-key", timeout_s=120))
             result = stream("the return",
                             lambda: (cut(cluster), wait_relays(n2, n3, False, False)))
             assert result["lost"] <= RATE_HZ / 4, "the return loses more than was under way"

@@ -115,19 +115,18 @@ TEST(encryption)
 {
 	struct options o = accepted("", "");
 
-	CHECK(o.config.encrypt == ENCRYPT_OFF && o.config.wg_ports[0] == 6786 &&
-	      o.config.wg_ports[1] == 6788);
-	CHECK_UINT(accepted("--vxlan-port=6786", "").config.wg_ports[0], 6787);
+	CHECK(o.config.encrypt == ENCRYPT_OFF && o.config.wg_port == 6786);
+	CHECK_UINT(accepted("--vxlan-port=6786", "").config.wg_port, 6787);
 	for (int port = 65532; port <= 65535; port++) {
 		char flag[32];
 
 		snprintf(flag, sizeof(flag), "--vxlan-port=%d", port);
-		CHECK(accepted(flag, "").config.wg_ports[1] > 65000);
+		CHECK(accepted(flag, "").config.wg_port > 65000);
 	}
 	o = accepted("--trusted-network 10.0.0.0/8,fd00::/9 --trusted-network 192.0.2.7/32",
 		     "WEFT_ENCRYPT=untrusted WEFT_WIREGUARD_PORT=51820");
 	CHECK(o.config.encrypt == ENCRYPT_UNTRUSTED && o.config.n_trusted == 3 &&
-	      o.config.wg_ports[1] == 51822);
+	      o.config.wg_port == 51820);
 	CHECK(o.config.trusted[1].ip.len == 16 && o.config.trusted[1].len == 9 &&
 	      o.config.trusted[2].len == 32);
 	refused("--encrypt=on", "");
@@ -137,7 +136,7 @@ TEST(encryption)
 	      ENCRYPT_OFF);
 	refused("--trusted-network=10.128.0.0/8", "");
 	refused("--trusted-network=10.0.0.0/33", "");
-	refused("--wireguard-port=6783", "");
+	refused("--wireguard-port=6787", "");
 }
 
 TEST(in_a_platform)

@@ -139,7 +139,7 @@ STATUS_JSON = {
     "range6": "", "node_ip6": "",
     "policy": {"state": "off", "policies": 0, "unknown_pods": 0, "stale_ms": 0},
     "encryption": {"rule": "off", "pairs": {}, "encrypted_by": {}, "port": 0, "key": "",
-                   "rotates": False, "trouble": ""},
+                   "trouble": ""},
     "counters": {"pods_attached": 3, "pods_detached": 0, "connections_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
                "repairs": {"route": 1}, "fast_path": "no_flowtable",

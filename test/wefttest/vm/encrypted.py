@@ -33,9 +33,9 @@ def settings(node):
                   for line in lines)
 
 
-def allowed(node, device="weft-wg"):
+def allowed(node):
     """key -> its prefixes"""
-    lines = map(str.split, node.run("wg", "show", device, "allowed-ips").splitlines())
+    lines = map(str.split, node.run("wg", "show", "weft-wg", "allowed-ips").splitlines())
     return {key: sorted(set(prefixes) - {"(none)"}) for key, *prefixes in lines}
 
 
@@ -114,6 +114,18 @@ def lossless(source, target, what):
         streams[0].wait_more(100)
         for result in [stream.end() for stream in streams]:
             assert result["sent"] > 0 == result["lost"], f"packets lost {what}: {result}"
+
+
+def rotate_key(source, target):
+    """Replaces the key of the source's node under a stream. A lost handshake costs 5 s."""
+    with traffic.Stream(source, target, rate=RATE_HZ) as stream:
+        stream.wait_more(100)
+        said = source.node.run("weftctl", "rotate-key", timeout_s=2 * WAIT_S)
+        stream.wait_more(100)
+        result = stream.end()
+    assert "no pair uses the old one" in said, f"rotate-key: {said}"
+    assert result["longest_gap_ms"] < 7000, f"the stream stood still: {result}"
+    return result["longest_gap_ms"]
 
 
 def pairs(node):

@@ -64,7 +64,7 @@ TEST(only_the_leader_puts_a_node_behind_nat_and_it_stays_there)
 
 	cluster_init_ready(&cluster);
 	harness_attach(h, cluster.leader, 2, 2);
-	h->core->node.settings.wg_ports[0] = 6786;
+	h->core->node.settings.wg_port = 6786;
 	CHECK(!believes_in_nat(h, 2, outer, false));
 	CHECK(believes_in_nat(h, 1, outer, false));
 	CHECK(believes_in_nat(h, 1, h->core->node.underlay.ip, true));
@@ -82,7 +82,7 @@ TEST(a_new_node_believes_the_leader_once_the_ledger_names_it)
 		uint32_t conn;
 
 		harness_init(&h);
-		h.settings.wg_ports[0] = 6786;
+		h.settings.wg_port = 6786;
 		harness_start(&h);
 		conn = dial(&h, number, ip_from4(0xcb007105), false);
 		CHECK(!node_is_behind_nat(&h.core->node));

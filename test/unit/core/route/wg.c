@@ -42,8 +42,7 @@ static void report(enum wg_trouble trouble)
 {
 	struct kernel_report kernel = { .serial = harness.forward.serial, .wg_trouble = trouble };
 
-	for (size_t i = 0; i < WG_DEVICES; i++)
-		kernel.wg_up[i] = harness.forward.wg[i].wanted && !trouble;
+	kernel.wg_up = harness.forward.wg.wanted && !trouble;
 	harness_step(&harness, (struct event){ .type = EVENT_KERNEL, .kernel = &kernel });
 }
 
@@ -56,20 +55,17 @@ static void pass_with_kernel(int64_t ms)
 	report(WG_NO_TROUBLE);
 }
 
-/* The keys number `key` and the next one, proven for this member. */
+/* With the key of this number, proven for this member, as the first one of a boot. 0: no key. */
 static struct member_wg part_of(unsigned number, enum encrypt_rule rule, unsigned key)
 {
-	struct member_wg part = { .rule = rule };
+	struct member_wg part = { .rule = rule, .key_series = key };
+	struct sign_key pair = sign_key_of(key);
 	struct uid uid = uid_of(number);
 	struct statement statement;
 
 	transports_key_statement(&uid, &statement);
-	for (unsigned i = 0; key && i < WG_DEVICES; i++) {
-		struct sign_key pair = sign_key_of(key + i);
-
-		part.keys[i] =
-			(struct wg_claim){ pair.pk, sign_statement(&pair, &statement), 6786 };
-	}
+	if (key)
+		part.key = (struct wg_claim){ pair.pk, sign_statement(&pair, &statement), 6786 };
 	return part;
 }
 
@@ -102,8 +98,7 @@ static void begin(enum encrypt_rule rule, uint64_t key_id)
 	harness.settings.encrypt = rule;
 	harness.settings.native_routing = true;
 	harness.settings.probe_port = 6787;
-	harness.settings.wg_ports[0] = 6786;
-	harness.settings.wg_ports[1] = 6788;
+	harness.settings.wg_port = 6786;
 	harness.settings.keys.id[0] = harness.key_id = key_id;
 	harness_start(&harness);
 	pass_with_kernel(100);
@@ -135,7 +130,7 @@ static struct datagram receive(struct datagram datagram)
 
 static enum datagram_via via_of(enum transport transport)
 {
-	return transport == TRANSPORT_TUNNEL ? VIA_TUNNEL : VIA_WG + (transport - TRANSPORT_WG);
+	return transport == TRANSPORT_TUNNEL ? VIA_TUNNEL : VIA_WG;
 }
 
 static struct datagram probe(enum transport transport)
@@ -202,20 +197,20 @@ TEST(without_a_rule_nothing_is_made)
 	pass_with_kernel(1000);
 	CHECK(!harness.core->route.transports.pairs &&
 	      !harness.core->route.forwarding.nexthops.transports);
-	CHECK(!harness.forward.wg[0].wanted && !harness.n_records[STORE_WG]);
+	CHECK(!harness.forward.wg.wanted && !harness.n_records[STORE_WG]);
 	CHECK(instant_is_never(transports_deadline(&harness.core->route.transports)));
 	harness_done(&harness);
 	begin(ENCRYPT_OFF, KEY_ID_NONE);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(1000);
-	CHECK(!harness.forward.wg[0].wanted && !way_of(PEER).sealed);
+	CHECK(!harness.forward.wg.wanted && !way_of(PEER).sealed);
 	harness_done(&harness);
 }
 
 TEST(a_transport_closes_when_both_kernels_have_left)
 {
 	begin_move();
-	CHECK(way_of(PEER).transport == TRANSPORT_TUNNEL && way_of(PEER).wg[0].port == 6786);
+	CHECK(way_of(PEER).transport == TRANSPORT_TUNNEL && way_of(PEER).wg.port == 6786);
 	answer(TRANSPORT_WG, TRANSPORT_WG);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).mtu == 1440);
 	CHECK_INT(probe(TRANSPORT_WG).type, 0);
@@ -255,15 +250,14 @@ TEST(only_a_fresh_answer_on_the_transport_counts)
 TEST(an_answer_keeps_its_transport_open)
 {
 	begin_move();
-	CHECK_INT(probe(TRANSPORT_DETOUR).type, 0);
 	CHECK_INT(probe(TRANSPORT_TUNNEL).transport, TRANSPORT_NONE);
 	CHECK_INT(probe(TRANSPORT_WG).leaves_by, VIA_WG);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
 	pass_with_kernel(5000);
-	CHECK(way_of(PEER).wg[0].port && harness.forward.wg[0].wanted);
+	CHECK(way_of(PEER).wg.port && harness.forward.wg.wanted);
 	move_to(TRANSPORT_TUNNEL);
 	pass_with_kernel(2500);
-	CHECK(!harness.forward.wg[0].wanted && !harness.core->route.transports.n);
+	CHECK(!harness.forward.wg.wanted && !harness.core->route.transports.n);
 	harness_done(&harness);
 }
 
@@ -310,12 +304,12 @@ TEST(a_key_counts_for_one_member)
 	harness_clear(&harness);
 	tell(OTHER, part_of(PEER, ENCRYPT_ALL, 100));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
-	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && !way_of(OTHER).wg[0].port);
-	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).wg[0].port);
+	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && !way_of(OTHER).wg.port);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).wg.port);
 	CHECK_SCREEN(harness_log_about(&harness, "node-3"));
 	harness_clear(&harness);
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
-	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && way_of(PEER).wg[0].port);
+	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && way_of(PEER).wg.port);
 	CHECK_SCREEN(harness_log_about(&harness, "node-3"));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 200));
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 0));
@@ -341,10 +335,9 @@ TEST(a_lost_device_gets_time_to_return)
 	move_to(TRANSPORT_WG);
 	report(WG_PORT_TAKEN);
 	harness_wait(&harness, 29000);
-	CHECK(way_of(PEER).sealed &&
-	      transports_own_part(&harness.core->route.transports).keys[0].port);
+	CHECK(way_of(PEER).sealed && transports_own_part(&harness.core->route.transports).key.port);
 	harness_wait(&harness, 2000);
-	CHECK(way_of(PEER).standby && harness.forward.wg[0].wanted);
+	CHECK(way_of(PEER).standby && harness.forward.wg.wanted);
 	CHECK_INT(transports_own_part(&harness.core->route.transports).trouble, WG_PORT_TAKEN);
 	harness_done(&harness);
 }
@@ -372,7 +365,7 @@ TEST(a_key_is_stored_before_it_is_used)
 	harness.refused_stores = 1u << STORE_WG;
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	pass_with_kernel(6000);
-	CHECK(!harness.forward.wg[0].wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
+	CHECK(!harness.forward.wg.wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
 	      harness.n_errors == 1);
 	CHECK_SCREEN(harness_request(&harness, REQUEST_STATUS, "").status->faults[0].next);
 	CHECK_INT(transports_own_part(&harness.core->route.transports).trouble, WG_REFUSED);
@@ -380,12 +373,11 @@ TEST(a_key_is_stored_before_it_is_used)
 	pass_with_kernel(5000);
 	CHECK(!status().trouble && !status().no_wg[0]);
 	CHECK_INT(way_of(OTHER).transport, TRANSPORT_WG);
-	before = harness.forward.wg[0];
+	before = harness.forward.wg;
 	harness.refused_stores = 1u << STORE_WG;
 	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_IO);
 	pass_with_kernel(6000);
-	CHECK(!harness.forward.wg[1].wanted);
-	CHECK(memcmp(before.secret_key, harness.forward.wg[0].secret_key, 32) == 0);
+	CHECK(memcmp(before.secret_key, harness.forward.wg.secret_key, 32) == 0);
 	harness_done(&harness);
 }
 
@@ -410,26 +402,24 @@ static void restart_with_route(struct found_route *route, unsigned number)
 
 TEST(a_restart_wants_what_the_kernel_has)
 {
-	struct found_route route = { .transport = TRANSPORT_WG,
-				     .sealed = true,
-				     .wg = { true, true } };
+	struct found_route route = { .transport = TRANSPORT_WG, .sealed = true, .wg = true };
 	struct want_wg_device before;
 	struct member_wg part;
 
 	begin_move();
 	move_to(TRANSPORT_WG);
-	before = harness.forward.wg[0];
+	before = harness.forward.wg;
 	restart_with_route(&route, PEER);
 	part = transports_own_part(&harness.core->route.transports);
-	CHECK(part.keys[0].port && harness.forward.wg[0].wanted);
-	CHECK(memcmp(before.secret_key, harness.forward.wg[0].secret_key, 32) == 0);
+	CHECK(part.key.port && harness.forward.wg.wanted);
+	CHECK(memcmp(before.secret_key, harness.forward.wg.secret_key, 32) == 0);
 	harness_receive_ledger(&harness, harness_accept(&harness, harness_hello(&harness, OTHER)),
 			       0);
 	harness_wait(&harness, 2 * PATIENCE);
-	CHECK(way_of(PEER).sealed && !way_of(PEER).dst.len && harness.forward.wg[1].wanted);
+	CHECK(way_of(PEER).sealed && !way_of(PEER).dst.len && harness.forward.wg.wanted);
 	harness.settings.boot.b[0]++;
 	harness_restart(&harness);
-	CHECK(!transports_own_part(&harness.core->route.transports).keys[0].port);
+	CHECK(!transports_own_part(&harness.core->route.transports).key.port);
 	harness_done(&harness);
 }
 
@@ -449,7 +439,7 @@ static struct wg_pk key_from(uint8_t term_seed, uint8_t wg_seed, uint8_t random)
 		harness_step(&harness,
 			     (struct event){ .type = EVENT_REQUEST, .request = &request });
 	pass_with_kernel(500);
-	pk = harness.core->route.transports.devices[0].pk;
+	pk = harness.core->route.transports.device.pk;
 	harness_done(&harness);
 	return pk;
 }
@@ -459,6 +449,49 @@ TEST(no_stored_or_earlier_secret_gives_a_key)
 	CHECK(memcmp(key_from(0, 1, 0).b, key_from(1, 1, 0).b, 32) == 0);
 	CHECK(memcmp(key_from(0, 1, 0).b, key_from(0, 2, 0).b, 32) != 0);
 	CHECK(memcmp(key_from(0, 1, 1).b, key_from(0, 1, 2).b, 32) != 0);
+}
+
+static void rotate(void)
+{
+	struct request request = { .type = REQUEST_ROTATE, .client = 1, .random = { 1 } };
+
+	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+TEST(only_an_answer_to_the_new_key_ends_a_rotation)
+{
+	struct datagram old = { DATAGRAM_ANSWER, VIA_WG, .came_by = TRANSPORT_WG,
+				.transport = TRANSPORT_WG };
+	uint64_t series;
+
+	begin_move();
+	move_to(TRANSPORT_WG);
+	old.token = pair_of(PEER)->token;
+	series = transports_own_part(&harness.core->route.transports).key_series;
+	rotate();
+	CHECK_UINT(transports_own_part(&harness.core->route.transports).key_series, series);
+	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_TRY_LATER);
+	harness_wait(&harness, FIRST_PROBE);
+	CHECK_UINT(pair_of(PEER)->n_probes, 0); /* the kernel still has the old key */
+	pass_with_kernel(FIRST_PROBE);
+	receive(old);
+	CHECK_UINT(status().pairs.in_state[PAIR_IS_CHANGING], 1);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
+	answer(TRANSPORT_WG, TRANSPORT_WG);
+	CHECK_UINT(status().pairs.in_state[PAIR_IS_ENCRYPTED], 1);
+	CHECK_UINT(harness.core->route.transports.client, 0);
+	harness_done(&harness);
+}
+
+TEST(a_rotation_waits_for_the_ledger)
+{
+	struct found_route route = { .transport = TRANSPORT_WG, .sealed = true, .wg = true };
+
+	begin_move();
+	move_to(TRANSPORT_WG);
+	restart_with_route(&route, PEER);
+	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_TRY_LATER);
+	harness_done(&harness);
 }
 
 TEST(a_route_of_the_last_owner_counts_for_nothing)
@@ -503,7 +536,7 @@ TEST(a_pair_that_prefers_encryption_restarts_with_its_peer)
 
 TEST(what_the_kernel_refused_is_not_claimed)
 {
-	struct kernel_report kernel = { .wg_up = { true } };
+	struct kernel_report kernel = { .wg_up = true };
 	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
 	struct uid peer = uid_of(PEER), other = uid_of(OTHER);
 	struct transport_facts facts;
@@ -533,7 +566,7 @@ TEST(a_cut_pair_returns_only_after_an_answer)
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
 	pass_with_kernel(2 * PATIENCE);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).standby &&
-	      harness.forward.wg[0].wanted);
+	      harness.forward.wg.wanted);
 	answer(TRANSPORT_TUNNEL, TRANSPORT_TUNNEL);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
 	harness_done(&harness);
@@ -555,8 +588,8 @@ TEST(a_record_without_probes_must_last)
 
 TEST(a_refused_table_blames_no_peer_and_breaks_no_seal)
 {
-	struct found_route route = { .transport = TRANSPORT_WG, .sealed = true, .wg = { true } };
-	struct kernel_report kernel = { .wg_up = { true }, .no_table = "refused" };
+	struct found_route route = { .transport = TRANSPORT_WG, .sealed = true, .wg = true };
+	struct kernel_report kernel = { .wg_up = true, .no_table = "refused" };
 	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
 
 	begin_move();

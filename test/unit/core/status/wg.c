@@ -20,8 +20,7 @@ static void check_pair(struct pair pair, enum pair_state state, enum health_stat
 	pair.uid = uid_of(6);
 	pair.heard = true;
 	paths_add(&harness.core->route, &pair.uid, 0)->state = PATH_REACHABLE;
-	harness.core->node.settings.wg_ports[0] = 6786;
-	harness.core->node.settings.wg_ports[1] = 6788;
+	harness.core->node.settings.wg_port = 6786;
 	harness.core->route.transports =
 		(struct transports){ .n = 1, .pairs = &pair, .shown = true };
 	report = report_gather(&harness.core->status, &(struct request){ .type = REQUEST_STATUS });
@@ -63,13 +62,22 @@ TEST(a_cut_pair_is_a_fault_with_its_reason)
 
 TEST(a_change_that_hangs_names_its_port)
 {
-	struct pair pair = { .rule = PAIR_MUST,
+	struct pair pair = { .rule = PAIR_PLAIN,
 			     .transport = TRANSPORT_WG,
-			     .wanted = TRANSPORT_DETOUR,
+			     .wanted = TRANSPORT_TUNNEL,
 			     .n_probes = LONG_UNANSWERED };
 
-	check_pair(pair, PAIR_IS_ENCRYPTED, HEALTH_WELL);
-	pair.rule = PAIR_PLAIN;
-	pair.wanted = TRANSPORT_TUNNEL;
 	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
+}
+
+TEST(a_peer_that_does_not_learn_our_key_is_cut_off)
+{
+	struct pair pair = { .rule = PAIR_MUST,
+			     .transport = TRANSPORT_WG,
+			     .wanted = TRANSPORT_WG,
+			     .key_unacked = true };
+
+	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
+	pair.n_probes = LONG_UNANSWERED;
+	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
 }

@@ -133,10 +133,7 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 			random_caps(prng, arena, &record->pod);
 		break;
 	case RECORD_WG:
-		random_bytes(prng, &record->wg, offsetof(struct record_wg, leaving));
-		record->wg.leaving = random_bool(prng);
-		record->wg.force = random_bool(prng);
-		record->wg.returning = random_bool(prng);
+		random_bytes(prng, &record->wg, sizeof(record->wg));
 		break;
 	case RECORD_VIEW:
 		record->view_version = random_u64(prng);

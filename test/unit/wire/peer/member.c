@@ -29,7 +29,7 @@ static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor
 	else if (strcmp(field->name, "nic") == 0)
 		pb_string(writer, field->id, "tuvwxy");
 	else if (strcmp(field->name, "wg") == 0)
-		pb_string(writer, field->id, "\x02\x18\x01\x01");
+		pb_string(writer, field->id, "\x02\x18\x01");
 	else if (strcmp(field->name, "vtep_ip6") == 0)
 		pb_string(writer, field->id, "klmnopqrstuvwxyz");
 	else if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES)
@@ -94,7 +94,7 @@ TEST(the_largest_body_fits)
 	struct arena arena;
 
 	memset(&body, 0x7e, sizeof(body));
-	body.ipv6 = body.answers_probes = body.wg.detour = true;
+	body.ipv6 = body.answers_probes = true;
 	body.control.ip_len = body.vtep_ip.len = 16;
 	body.keys.n = KEY_IDS_MAX;
 	body.wg.rule = ENCRYPT_ALL;

@@ -6,8 +6,8 @@
 static const struct member_wg whole = {
 	.rule = ENCRYPT_UNTRUSTED,
 	.trusted_len = 24,
-	.detour = true,
-	.keys = { { { { 1 } }, { { 2 } }, 6786 }, { { { 3 } }, { { 4 } }, 6788 } },
+	.key = { { { 1 } }, { { 2 } }, 6786 },
+	.key_series = 3,
 };
 
 TEST(a_node_that_takes_no_part_says_nothing)
@@ -15,22 +15,22 @@ TEST(a_node_that_takes_no_part_says_nothing)
 	struct member_wg part = peer_wg_part_decode((struct bytes){ 0 });
 	uint8_t room[WG_PART_MAX];
 
-	CHECK(part.rule == ENCRYPT_OFF && !part.trouble && !part.keys[0].port);
+	CHECK(part.rule == ENCRYPT_OFF && !part.trouble && !part.key.port);
 	CHECK_UINT(peer_wg_part_encode(&part, room), 0);
 }
 
-TEST(keys_come_back_whole_or_not_at_all)
+TEST(a_key_comes_back_whole_or_not_at_all)
 {
 	uint8_t room[WG_PART_MAX + 1] = { 0 };
 	struct member_wg back;
 
 	CHECK_UINT(peer_wg_part_encode(&whole, room), WG_PART_MAX);
 	back = peer_wg_part_decode((struct bytes){ room, sizeof(room) });
-	CHECK(back.rule == whole.rule && back.trusted_len == 24 && back.detour);
-	CHECK(memcmp(back.keys, whole.keys, sizeof(back.keys)) == 0);
+	CHECK(back.rule == whole.rule && back.trusted_len == 24 && back.key_series == 3);
+	CHECK(memcmp(&back.key, &whole.key, sizeof(back.key)) == 0);
 	for (size_t len = 1; len < WG_PART_MAX; len++) {
 		back = peer_wg_part_decode((struct bytes){ room, len });
-		CHECK(back.rule == whole.rule && !back.keys[0].port && !back.keys[1].port);
+		CHECK(back.rule == whole.rule && !back.key.port && !back.key_series);
 	}
 }
 
@@ -38,6 +38,6 @@ TEST(an_unknown_rule_is_the_strictest)
 {
 	struct member_wg part = peer_wg_part_decode(bytes_of("\x09\xff\x09\xfe"));
 
-	CHECK(part.rule == ENCRYPT_ALL && part.trouble == WG_REFUSED && !part.detour);
+	CHECK(part.rule == ENCRYPT_ALL && part.trouble == WG_REFUSED && !part.key.port);
 	CHECK_UINT(part.trusted_len, 128);
 }

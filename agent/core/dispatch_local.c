@@ -99,7 +99,7 @@ void dispatch_local_request(struct core *core, const struct request *request)
 		trace_requested(&core->diag, request);
 		break;
 	case REQUEST_ROTATE:
-		transport_keys_rotate(&core->route, request);
+		wg_key_rotate(&core->route, request);
 		break;
 	}
 }
@@ -116,6 +116,6 @@ void dispatch_local_client_gone(struct core *core, uint32_t client)
 	explain_client_gone(&core->diag, client);
 	trace_client_gone(&core->diag, client);
 	query_client_gone(&core->diag, client);
-	transport_keys_client_gone(&core->route, client);
+	wg_key_client_gone(&core->route, client);
 	session_client_gone(&core->ipam.session, client);
 }

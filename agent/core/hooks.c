@@ -11,7 +11,7 @@ static void on_record_changed(struct core *core, const struct uid *uid,
 			      const struct member_body *body)
 {
 	native_routing_follow_record(&core->route, uid, body);
-	pairs_follow(&core->route, uid, body);
+	wg_pairs_follow(&core->route, uid, body);
 	paths_resume(&core->route, uid, body);
 	relays_follow_record(&core->route, uid, body);
 	route_member_changed(&core->route, uid);
@@ -31,7 +31,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->oldest_pod_s = pods_oldest_s(&core->ipam.pods);
 	body->no_pods_yet = core->policy.slices->no_pods_yet;
 	body->nic = native_routing_own_nic(&core->route);
-	body->wg = transports_own_part(&core->route.transports);
+	body->wg = wg_own_part(&core->route.wg);
 	body->n_faults = core->route.paths.n_announced;
 	body->faults = core->route.paths.announced;
 	body->relays = relays_own_entries(&core->route);
@@ -259,7 +259,7 @@ static void connect_pod(struct core *core, struct pod_ctx *ctx)
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
-	ctx->transports = &core->route.transports;
+	ctx->wg = &core->route.wg;
 	ctx->hooks = &pod_hooks;
 	ctx->top = core;
 }
@@ -308,7 +308,7 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->election = &core->leader.election;
 	ctx->paths = &core->route.paths;
 	ctx->native_routing = &core->route.native_routing;
-	ctx->transports = &core->route.transports;
+	ctx->wg = &core->route.wg;
 	ctx->pod_requests = &core->pod.pod_requests;
 	ctx->policies = core->policy.policies;
 	ctx->store = &core->policy.store;
@@ -332,7 +332,7 @@ static void connect_diag(struct core *core, struct diag_ctx *ctx)
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
 	ctx->paths = &core->route.paths;
-	ctx->transports = &core->route.transports;
+	ctx->wg = &core->route.wg;
 	ctx->policies = core->policy.policies;
 }
 

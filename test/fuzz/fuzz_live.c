@@ -137,7 +137,7 @@ static void sign_record(struct stage *stage, const struct core *liar, const stru
 	update->incarnation = own ? own->incarnation : 0;
 	update->version += lie->number;
 	update->body.epoch = node_own_row(&liar->node)->epoch;
-	transports_key_statement(&self->uid, &statement);
+	wg_key_statement(&self->uid, &statement);
 	if (lie->which >> 4 & 1)
 		update->body.wg.key = (struct wg_claim){
 			self->sign_key.pk, sign_statement(&self->sign_key, &statement), lie->number

@@ -191,7 +191,7 @@ static void keep_entries(void *arg)
 /* Messages of type 100 answer. */
 static void read_wireguard(const struct netlink *nl)
 {
-	(void)wg_read(&(struct wg){ *nl, 102 }, 1, &(struct wg_device){ 0 }, check_entry,
+	(void)wg_read(&(struct wg_socket){ *nl, 102 }, 1, &(struct wg_device){ 0 }, check_entry,
 		      keep_entries, NULL, &(struct err){ 0 });
 }
 

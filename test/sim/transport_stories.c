@@ -19,12 +19,12 @@ static struct wg_way *way_of(struct world *world, uint32_t from, uint32_t to)
 	return wireguard_way(world, nth(world, from), nth(world, to));
 }
 
-static struct transport_facts facts_of(struct world *world, uint32_t from, uint32_t to)
+static struct wg_facts facts_of(struct world *world, uint32_t from, uint32_t to)
 {
-	struct transport_facts facts = { 0 };
+	struct wg_facts facts = { 0 };
 
 	if (nth(world, from)->core)
-		transports_facts(&nth(world, from)->core->route, &nth(world, to)->uid, &facts);
+		wg_facts(&nth(world, from)->core->route, &nth(world, to)->uid, &facts);
 	return facts;
 }
 
@@ -105,8 +105,7 @@ static void expect_no_trace(struct world *world, uint32_t n)
 		    &body);
 	expect(world, !host_of(world, n)->up, "a device stays");
 	expect(world, !body.wg.rule && !body.wg.key.port, "keys stay in the record");
-	expect(world,
-	       !core->route.transports.pairs && !core->route.forwarding.nexthops.n_transports,
+	expect(world, !core->route.wg.pairs && !core->route.forwarding.nexthops.n_transports,
 	       "pairs stay in memory");
 }
 
@@ -300,8 +299,7 @@ static void tell_replaced(struct world *world)
 	forget(world, 3);
 	pass(world, MOVE_MS);
 	expect(world,
-	       !way_of(world, 2, 3)->wg.port &&
-		       !transports_find(&nth(world, 2)->core->route.transports, &old),
+	       !way_of(world, 2, 3)->wg.port && !wg_find_pair(&nth(world, 2)->core->route.wg, &old),
 	       "a forgotten node keeps its session");
 	node_install_anew(world, nth(world, 3));
 	node_boot(world, nth(world, 3));
@@ -314,7 +312,7 @@ static void tell_replaced(struct world *world)
 	start(world, 3);
 	expect_joined(world, 3);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
-	expect(world, nth(world, 2)->core->route.transports.n == 3,
+	expect(world, nth(world, 2)->core->route.wg.n == 3,
 	       "the old key is a member still, and has no entry");
 }
 
@@ -381,7 +379,7 @@ static void tell_rotation(struct world *world)
 	expect_all(world, TRANSPORT_WG, 0);
 	pass_faultless(world, MOVE_MS);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		expect(world, !nth(world, n)->core->route.transports.n_unacked,
+		expect(world, !nth(world, n)->core->route.wg.n_unacked,
 		       "a peer still counts as cut off");
 }
 
@@ -434,7 +432,7 @@ static void tell_stolen_key(struct world *world)
 	update.uid = liar->uid;
 	update.incarnation = liar->incarnation;
 	gossip_own_body(&liar->core->member, &update.body);
-	update.body.wg = transports_own_part(&nth(world, 2)->core->route.transports);
+	update.body.wg = wg_own_part(&nth(world, 2)->core->route.wg);
 	(void)liar_send_record(world, liar, NULL, update);
 	liar_rewrite(liar, liar_withhold_records, NULL);
 	for (int i = 0; i < 2 && !world->failed; i++) {

@@ -38,11 +38,11 @@ bool capture_is_for_peer(const struct diag_ctx *ctx)
 
 static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 {
-	for (int sends = 0; sends < 2 && ctx->transports->n > 0; sends++) {
+	for (int sends = 0; sends < 2 && ctx->wg->n > 0; sends++) {
 		const char *name =
 			flow_end_at(ctx->policy, sends ? &want->flow.to : &want->flow.from).node;
 		const struct peer_row *row = ledger_peer(ctx->view, name);
-		enum transport transport = row ? transports_transport_to(ctx->route, &row->uid)
+		enum transport transport = row ? wg_transport_to(ctx->route, &row->uid)
 					       : TRANSPORT_TUNNEL;
 		struct endpoint via;
 

@@ -295,7 +295,7 @@ struct diag_ctx {
 	const struct ipv6 *ipv6;
 	const struct pods *pods;
 	const struct paths *paths;
-	const struct transports *transports;
+	const struct wg *wg;
 	struct policies *policies;
 
 	struct member_events member_events;

@@ -30,7 +30,7 @@ static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *po
 	if ((port->protocol == PROTOCOL_UDP && port->port == settings->vxlan_port) ||
 	    port->port == settings->probe_port)
 		return "--vxlan-port";
-	if (port->protocol == PROTOCOL_UDP && ctx->transports->device.wanted &&
+	if (port->protocol == PROTOCOL_UDP && ctx->wg->device.wanted &&
 	    port->port == settings->wg_port)
 		return "--wireguard-port";
 	return NULL;

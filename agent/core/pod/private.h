@@ -85,7 +85,7 @@ struct pod_ctx {
 	struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	struct pods *pods;
-	const struct transports *transports;
+	const struct wg *wg;
 
 	const struct pod_hooks *hooks;
 	struct core *top; /* the first argument of each hook */

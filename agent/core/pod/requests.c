@@ -253,13 +253,13 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		answer_set(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "there is no tunnel to other nodes: %s", ctx->node->kernel.text);
 		ret_why->cause = ctx->node->kernel.cause;
-	} else if (transports_cut_off(ctx->transports)) {
+	} else if (wg_cut_off(ctx->wg)) {
 		/* Reporting "not ready" stops a rollout of --encrypt=all at the first nodes that it
 		 * cuts off. */
 		answer_set(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "this node must encrypt, and cannot: %s",
-			   ctx->transports->trouble ? transports_no_wg(ctx->route)
-						    : "its device is not up yet");
+			   ctx->wg->trouble ? wg_trouble_text(ctx->route)
+					    : "its device is not up yet");
 		ret_why->cause = FAULT_NO_WIREGUARD;
 	} else if (ctx->node->trouble[0] && ctx->node->failed_store == STORE_PODS) {
 		/* ADDs are still attempted, and the first successful write clears this error. */
@@ -380,7 +380,7 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 		.prefix6 = ipv6_for_new_pod(ctx->ipam),
 		.ipv6_only = ctx->settings->ipv6_only,
 		.number = asked->number,
-		.mtu = transports_pod_mtu(ctx->route),
+		.mtu = wg_pod_mtu(ctx->route),
 		.made_at_s = asked->wall_s,
 		.caps = asked->caps,
 	};

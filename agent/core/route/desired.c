@@ -24,7 +24,7 @@ uint16_t route_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 		return learnt;
 	announced = (uint16_t)relay_mtu(ctx, uid,
 					node_transport_mtu(member->mtu, member->vtep_len,
-							   transports_transport_to(ctx, uid)));
+							   wg_transport_to(ctx, uid)));
 	if (announced < PATH_MTU_MIN)
 		announced = PATH_MTU_MIN;
 	return learnt != 0 && learnt < announced ? learnt : announced;
@@ -38,8 +38,7 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 	struct ip dst = members_underlay_ip(ctx->members, &row->uid);
 	const struct native_routing_peer *native =
 		native_routing_find(&ctx->native_routing, &row->uid);
-	struct nexthop_transport transport =
-		pair_nexthop(transports_find(&ctx->transports, &row->uid));
+	struct nexthop_transport transport = wg_pair_nexthop(wg_find_pair(&ctx->wg, &row->uid));
 
 	/* An FDB entry with our own address would be a forwarding loop. Two homes may have the same
 	 * private address, but their pair uses no FDB. */
@@ -242,7 +241,7 @@ static void want_tunnel(const struct route_ctx *ctx, struct forward *forward)
 static void want_wireguard(struct route_ctx *ctx, struct forward *forward)
 {
 	const struct underlay *underlay = &ctx->node->underlay;
-	const struct transport_device *device = &ctx->transports.device;
+	const struct wg_own_device *device = &ctx->wg.device;
 
 	/* The side behind NAT keeps its mapping alive. */
 	ctx->forwarding.nexthops.keepalive =
@@ -250,7 +249,7 @@ static void want_wireguard(struct route_ctx *ctx, struct forward *forward)
 		(underlay->advertised.len > 0 && !ip_eq(&underlay->advertised, &underlay->ip));
 	forward->wg.wanted = device->wanted;
 	forward->wg.port = ctx->settings->wg_port;
-	forward->wg.mtu = transports_device_mtu(ctx);
+	forward->wg.mtu = wg_device_mtu(ctx);
 	if (device->wanted)
 		memcpy(forward->wg.secret_key, device->secret_key, sizeof(device->secret_key));
 }

@@ -25,7 +25,7 @@ bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *peer)
 {
 	const struct member *member = members_by_uid(ctx->members, peer);
-	const struct pair *pair = transports_find(&ctx->transports, peer);
+	const struct wg_pair *pair = wg_find_pair(&ctx->wg, peer);
 	struct member_body body;
 	bool is_outside;
 
@@ -76,7 +76,7 @@ void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *en
 /* The first reply of a tick counts, which within one home comes from the private address. */
 void nat_endpoint_answered(struct route_ctx *ctx, const struct uid *peer, struct endpoint at)
 {
-	struct pair *pair = transports_find(&ctx->transports, peer);
+	struct wg_pair *pair = wg_find_pair(&ctx->wg, peer);
 
 	if (!pair || !at.ip_len || !nat_separates(ctx, peer) || endpoint_eq(&pair->endpoint, &at))
 		return;
@@ -139,7 +139,7 @@ void nat_run(struct route_ctx *ctx)
 		ctx->relays.behind_nat = !ctx->relays.behind_nat;
 		ctx->relays.observe_at = ctx->out->now;
 		if (ctx->view->version > 0)
-			transports_view_changed(ctx);
+			wg_view_changed(ctx);
 		route_underlay_changed(ctx);
 		route_node_changed(ctx);
 	}

@@ -83,7 +83,7 @@ static void begin_round(struct route_ctx *ctx, struct native_routing_peer *peer)
 
 	peer->answered[VIA_LINK] = peer->answered[VIA_TUNNEL] = false;
 	peer->in_round = ctx->settings->native_routing &&
-			 transports_transport_to(ctx, &peer->uid) == TRANSPORT_TUNNEL &&
+			 wg_transport_to(ctx, &peer->uid) == TRANSPORT_TUNNEL &&
 			 path_ends_find(ctx, &peer->uid, &ends);
 	peer->due = instant_add_ms(ctx->out->now, peer->in_round ? NATIVE_ROUND_MS
 								 : period_ms(&ctx->native_routing));

@@ -617,8 +617,7 @@ void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	mtu = paths->found[block];
 	paths->found[block] = 0;
 	if (mtu == 0 ||
-	    mtu >= node_transport_mtu(body->mtu, body->vtep_ip.len,
-				      transports_transport_to(ctx, uid)) ||
+	    mtu >= node_transport_mtu(body->mtu, body->vtep_ip.len, wg_transport_to(ctx, uid)) ||
 	    paths->n == PATHS_MAX || paths_find(paths, uid))
 		return;
 	paths_add(ctx, uid, PATH_FIRST_MS)->mtu = mtu;

@@ -8,7 +8,7 @@
 static uint16_t full_size(const struct route_ctx *ctx, const struct member *peer)
 {
 	uint32_t mtu = peer->mtu < ctx->node->underlay.mtu ? peer->mtu : ctx->node->underlay.mtu;
-	enum transport transport = transports_transport_to(ctx, &peer->uid);
+	enum transport transport = wg_transport_to(ctx, &peer->uid);
 	uint32_t size = node_transport_mtu(mtu, peer->vtep_len, transport);
 
 	/* WireGuard pads to a multiple of 16, up to the MTU of the sender's device. */
@@ -31,7 +31,7 @@ bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct p
 
 	if (!ctx->settings->probe_port || !member || uid_eq(uid, &ctx->settings->uid) ||
 	    !ctx->node->underlay.have || member->vtep_len != ctx->node->underlay.ip.len ||
-	    transports_transport_to(ctx, uid) == TRANSPORT_NONE || !node_own_row(ctx->node) ||
+	    wg_transport_to(ctx, uid) == TRANSPORT_NONE || !node_own_row(ctx->node) ||
 	    !node_owns_address(ctx->node, &ctx->settings->uid, own_ip))
 		return false;
 	gossip_body(ctx->member, member, &body);
@@ -59,7 +59,7 @@ void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct 
 	sent->leaves_by =
 		datagram.via == VIA_ROUTE &&
 				native_routing_find(&ctx->native_routing, &ends->member->uid) &&
-				transports_transport_to(ctx, &ends->member->uid) == TRANSPORT_TUNNEL
+				wg_transport_to(ctx, &ends->member->uid) == TRANSPORT_TUNNEL
 			? VIA_TUNNEL
 			: datagram.via;
 	out_add(ctx->out, ACTION_DATAGRAM)->datagram = sent;
@@ -95,6 +95,6 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 		relay_echo_datagram(ctx, &ends, datagram);
 	else if (datagram->via == VIA_ROUTE)
 		paths_datagram(ctx, &ends, datagram);
-	else if (datagram->via == VIA_LINK || !transports_datagram(ctx, &ends, datagram))
+	else if (datagram->via == VIA_LINK || !wg_datagram(ctx, &ends, datagram))
 		native_routing_datagram(ctx, &ends, datagram);
 }

@@ -19,7 +19,7 @@ void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 			    const struct nexthop_transport *transport);
 bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nexthop_transport *b);
 /* Records that the kernel has had routes to this peer, as setting an address does too. Only such a
- * peer may go on without encryption while it moves to WireGuard (wg_peer.c). */
+ * peer may go on without encryption while it moves to WireGuard (wg_pair.c). */
 void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid, bool routed);
 bool nexthops_was_routed(const struct nexthops *nexthops, const struct uid *uid);
 /* This scans all peers, because the freed nexthop address may be the first choice of another. */
@@ -76,8 +76,8 @@ void path_ends_send_probe(struct route_ctx *ctx, const struct path_ends *ends,
 			  enum datagram_via via, uint16_t size);
 
 /* The three receivers of route_datagram(). The first returns false to leave it to the others. */
-bool transports_datagram(struct route_ctx *ctx, const struct path_ends *ends,
-			 const struct datagram *datagram);
+bool wg_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+		 const struct datagram *datagram);
 void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 		    const struct datagram *datagram);
 void native_routing_datagram(struct route_ctx *ctx, const struct path_ends *ends,
@@ -229,52 +229,53 @@ void nat_run(struct route_ctx *ctx);
 /* ---- wg.c */
 
 /* Returns NULL if the peer has no entry. The pointer is valid until the table changes. */
-struct pair *transports_find(const struct transports *transports, const struct uid *uid);
+struct wg_pair *wg_find_pair(const struct wg *wg, const struct uid *uid);
 /* The time that all pairs get to change their transport: 30 s, and more in a large cluster. */
-int64_t transports_timeout_ms(const struct route_ctx *ctx);
-uint32_t transports_device_mtu(const struct route_ctx *ctx);
-/* The string that a key signs (protocol.md 3.13). */
-void transports_key_statement(const struct uid *uid, struct statement *ret);
-/* Returns what the kernel needs for this pair. NULL stands for a peer in the tunnel. */
-struct nexthop_transport pair_nexthop(const struct pair *pair);
-struct instant pair_deadline(const struct pair *pair);
-/* The kernel has all that was decided for it. */
-bool pair_is_installed(const struct route_ctx *ctx, const struct pair *pair);
-/* A bit for each transport that accepts the peer's packets. */
-unsigned pair_open_transports(const struct pair *pair);
+int64_t wg_timeout_ms(const struct route_ctx *ctx);
+uint32_t wg_device_mtu(const struct route_ctx *ctx);
 
 static inline unsigned transport_bit(enum transport transport)
 {
 	return transport == TRANSPORT_NONE ? 0 : 1U << transport;
 }
 
-/* ---- wg_keys.c */
+/* ---- wg_key.c */
 
+/* The string that a key signs (protocol.md 3.13). */
+void wg_key_statement(const struct uid *uid, struct statement *ret);
 /* `in_use`: the kernel has WireGuard routes or peers of the last process. */
-void transport_keys_start(struct route_ctx *ctx, bool in_use);
-void transport_keys_run(struct route_ctx *ctx);
+void wg_key_start(struct route_ctx *ctx, bool in_use);
+void wg_key_run(struct route_ctx *ctx);
 /* The kernel has the device as we want it, with our newest key. */
-bool transport_keys_installed(const struct route_ctx *ctx);
+bool wg_key_installed(const struct route_ctx *ctx);
 
-/* ---- wg_peer.c */
+/* ---- wg_pair.c */
+
+/* Returns what the kernel needs for this pair. NULL stands for a peer in the tunnel. */
+struct nexthop_transport wg_pair_nexthop(const struct wg_pair *pair);
+struct instant wg_pair_deadline(const struct wg_pair *pair);
+/* The kernel has all that was decided for it. */
+bool wg_pair_is_installed(const struct route_ctx *ctx, const struct wg_pair *pair);
+/* A bit for each transport that accepts the peer's packets. */
+unsigned wg_pair_open_transports(const struct wg_pair *pair);
 
 /* Returns the stricter of the two nodes' demands, so both nodes compute the same rule. */
-enum pair_rule pair_rule_of(const struct wg_policy *a, const struct wg_policy *b);
+enum pair_rule wg_pair_rule_of(const struct wg_policy *a, const struct wg_policy *b);
 
 /* Restores the pair's state from a route that the previous process left in the kernel. */
-void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);
+void wg_pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);
 /* Call this after answering a probe that arrived on the wanted transport. */
-void pair_probed(struct route_ctx *ctx, struct pair *pair);
+void wg_pair_probed(struct route_ctx *ctx, struct wg_pair *pair);
 /* Handles the answer to our probe. `theirs` is the transport of the peer's routes to us, or
  * TRANSPORT_NONE if the peer does not want the transport that we probed. */
-void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport theirs);
+void wg_pair_answered(struct route_ctx *ctx, struct wg_pair *pair, enum transport theirs);
 /* Whether the pair needs an answer to a probe before it can make progress. */
-bool pair_needs_answer(const struct pair *pair);
+bool wg_pair_needs_answer(const struct wg_pair *pair);
 /* Marks all pairs as stale after a change of this node. The next ticks evaluate them again. */
-void pairs_review(struct route_ctx *ctx);
+void wg_pairs_review(struct route_ctx *ctx);
 /* Call this when our key was replaced. Each pair on WireGuard then needs an answer, which shows
  * that the peer has learnt the key. */
-void pairs_key_replaced(struct route_ctx *ctx);
+void wg_pairs_key_replaced(struct route_ctx *ctx);
 
 struct route_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -295,6 +296,6 @@ struct route_ctx {
 	struct paths paths;
 	struct native_routing native_routing;
 	struct relays relays;
-	struct transports transports;
+	struct wg wg;
 	struct forwarding forwarding;
 };

@@ -56,7 +56,7 @@ bool relay_is_controlling(const struct route_ctx *ctx, const struct uid *peer)
 
 static bool is_encrypted(const struct route_ctx *ctx, const struct uid *peer)
 {
-	return transports_transport_to(ctx, peer) != TRANSPORT_TUNNEL;
+	return wg_transport_to(ctx, peer) != TRANSPORT_TUNNEL;
 }
 
 static int64_t ms_since(const struct route_ctx *ctx, struct instant at)
@@ -369,8 +369,8 @@ uint32_t relay_mtu(const struct route_ctx *ctx, const struct uid *uid, uint32_t 
 
 	if (!pair || !pair->via.wg.ip_len || !is_encrypted(ctx, uid))
 		return mtu;
-	if (mtu > transports_device_mtu(ctx))
-		mtu = transports_device_mtu(ctx);
+	if (mtu > wg_device_mtu(ctx))
+		mtu = wg_device_mtu(ctx);
 	return node_transport_mtu(mtu, 4, TRANSPORT_WG) / 16 * 16;
 }
 

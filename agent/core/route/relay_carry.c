@@ -44,8 +44,8 @@ static bool describe_direction(const struct route_ctx *ctx, uint16_t from, uint1
 				      .from_port = relay_port_of(from),
 				      .to_port = relay_port_of(to),
 				      .to_mac = uid_mac(&target->uid) };
-	if (transports_transport_to(ctx, &sender->uid) == TRANSPORT_TUNNEL &&
-	    transports_transport_to(ctx, &target->uid) == TRANSPORT_TUNNEL)
+	if (wg_transport_to(ctx, &sender->uid) == TRANSPORT_TUNNEL &&
+	    wg_transport_to(ctx, &target->uid) == TRANSPORT_TUNNEL)
 		ret->from_underlay = members_vtep(sender);
 	return true;
 }

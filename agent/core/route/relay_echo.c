@@ -74,7 +74,7 @@ static struct datagram echo_of(enum echo_path path, uint32_t tick)
 static void send_direct(struct route_ctx *ctx, const struct path_ends *ends,
 			struct endpoint seen_at, struct datagram echo)
 {
-	if (transports_transport_to(ctx, &ends->member->uid) != TRANSPORT_TUNNEL) {
+	if (wg_transport_to(ctx, &ends->member->uid) != TRANSPORT_TUNNEL) {
 		nat_send_to_each_endpoint(ctx, ends, seen_at, echo);
 		return;
 	}

@@ -410,12 +410,12 @@ enum pair_rule {
 };
 
 /* Why a pair does not use the transport that its rule demands. */
-enum transport_blocker {
+enum wg_blocker {
 	BLOCKER_NONE,
 	BLOCKER_MOVING,     /* for a few seconds */
 	BLOCKER_NO_ANSWER,  /* on `wanted`: its agent is away, or that UDP port is blocked */
 	BLOCKER_UNHEARD,    /* no record of the peer; its routes stay as they are */
-	BLOCKER_OWN_ERROR,  /* transports_no_wg() has the message */
+	BLOCKER_OWN_ERROR,  /* wg_trouble_text() has the message */
 	BLOCKER_OWN_KERNEL, /* our kernel rejects the pair's configuration */
 	BLOCKER_PEER_ERROR, /* see `trouble` */
 	BLOCKER_NO_KEY,     /* its agent is away, or too old for encryption */
@@ -423,14 +423,14 @@ enum transport_blocker {
 };
 
 /* The state of one pair, as the status shows it. */
-struct transport_facts {
+struct wg_facts {
 	enum transport transport, wanted;
 	bool sealed; /* unencrypted packets are neither sent nor accepted */
 	enum pair_rule rule;
 	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
 	bool by_peer;         /* `by` is the peer's setting, and ours demands less */
 	bool key_unacked;     /* the peer has not shown that it knows our new key */
-	enum transport_blocker blocker;
+	enum wg_blocker blocker;
 	enum wg_trouble trouble; /* the peer's */
 	struct wg_pk pk;         /* the peer's; zero: none */
 };
@@ -442,12 +442,12 @@ struct wg_policy {
 	struct ip_prefix trusted;
 };
 
-struct pair_key {
+struct wg_pair_key {
 	uint64_t claim;           /* a hash of the key and proof that were checked last; 0: none */
 	struct want_wg_peer peer; /* port 0: no valid key */
 };
 
-struct pair {
+struct wg_pair {
 	struct uid uid;
 	enum pair_rule rule;
 	enum encrypt_rule by;
@@ -462,7 +462,7 @@ struct pair {
 	bool stale;       /* this node has changed since the pair was last followed */
 	bool is_new;      /* only within one call */
 	uint8_t n_probes; /* since the last progress */
-	struct pair_key key;
+	struct wg_pair_key key;
 	struct endpoint endpoint; /* where its WireGuard has answered across a NAT; or none */
 	uint64_t key_series;      /* of its last valid key; 0: none yet */
 	uint64_t nonce;           /* of the peer's process */
@@ -474,7 +474,7 @@ struct pair {
 	struct instant seals;     /* a MUST pair stops using the tunnel then at the latest */
 };
 
-struct transport_device {
+struct wg_own_device {
 	bool wanted;
 	uint32_t n_open;      /* pairs */
 	struct instant until; /* when an unneeded device is, or was, removed */
@@ -485,11 +485,11 @@ struct transport_device {
 	struct wg_claim claim;
 };
 
-struct transports {
+struct wg {
 	size_t n, cap;
-	struct pair *pairs; /* owned; in order of uid */
-	size_t cursor;      /* the next tick begins here */
-	struct instant due; /* the earliest of all pairs */
+	struct wg_pair *pairs; /* owned; in order of uid */
+	size_t cursor;         /* the next tick begins here */
+	struct instant due;    /* the earliest of all pairs */
 	struct instant next_tick;
 	uint32_t n_asking;  /* pairs that are not PLAIN */
 	uint32_t n_unacked; /* pairs with key_unacked */
@@ -498,52 +498,51 @@ struct transports {
 	uint64_t n_tokens;
 	uint64_t view_version, view_generation, n_rowless;
 	size_t n_found;
-	struct found_route *found;  /* owned; until the first view */
-	struct wg_policy wg_policy; /* ours; its address stays while there is no underlay */
-	bool ignores_rules;         /* the peers' --encrypt settings have no effect here */
+	struct found_route *found; /* owned; until the first view */
+	struct wg_policy policy;   /* ours; its address stays while there is no underlay */
+	bool ignores_rules;        /* the peers' --encrypt settings have no effect here */
 
 	struct record_wg key;     /* as in wg.log; uid zero: none yet */
 	struct record_wg storing; /* uid zero: no write is under way */
 	bool store_failed;
-	struct transport_device device;
+	struct wg_own_device device;
 	bool shown;              /* our record has the key */
 	enum wg_trouble trouble; /* in our record */
-	struct instant grace_until, store_at, keys_due;
+	struct instant grace_until, store_at, key_due;
 
 	uint32_t client;          /* waits until the peers have our new key; 0: none */
 	struct instant answer_at; /* it is answered then at the latest */
 };
 
-void transports_done(struct transports *transports);
-void transports_start(struct route_ctx *ctx, const struct start *start);
+void wg_done(struct wg *wg);
+void wg_start(struct route_ctx *ctx, const struct start *start);
 /* Call this after route_view_changed(), because it reads the nexthops. */
-void transports_view_changed(struct route_ctx *ctx);
-void transports_run(struct route_ctx *ctx);
-struct instant transports_deadline(const struct transports *transports);
+void wg_view_changed(struct route_ctx *ctx);
+void wg_run(struct route_ctx *ctx);
+struct instant wg_deadline(const struct wg *wg);
 
 /* These functions change nothing and decode no record. */
-void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
-		      struct transport_facts *ret);
-enum transport transports_transport_to(const struct route_ctx *ctx, const struct uid *uid);
+void wg_facts(const struct route_ctx *ctx, const struct uid *uid, struct wg_facts *ret);
+enum transport wg_transport_to(const struct route_ctx *ctx, const struct uid *uid);
 /* The MTU for a new pod. It allows for WireGuard's headers while this node wants that device. */
-uint32_t transports_pod_mtu(const struct route_ctx *ctx);
+uint32_t wg_pod_mtu(const struct route_ctx *ctx);
 /* Returns why this node has no WireGuard device, and how to fix that, or an empty string. */
-const char *transports_no_wg(const struct route_ctx *ctx);
+const char *wg_trouble_text(const struct route_ctx *ctx);
 /* This node must encrypt with every peer, and has no device, or none yet. */
-bool transports_cut_off(const struct transports *transports);
+bool wg_cut_off(const struct wg *wg);
 /* Returns the WireGuard part of our member record. */
-struct member_wg transports_own_part(const struct transports *transports);
+struct member_wg wg_own_part(const struct wg *wg);
 
-/* ---- wg_keys.c */
+/* ---- wg_key.c */
 
-#define TRANSPORT_KEYS_TAG (UINT64_C(6) << 56)
+#define WG_KEY_TAG (UINT64_C(6) << 56)
 
-void transport_keys_stored(struct route_ctx *ctx, int error, const char *text);
-void transport_keys_rotate(struct route_ctx *ctx, const struct request *request);
-void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client);
+void wg_key_stored(struct route_ctx *ctx, int error, const char *text);
+void wg_key_rotate(struct route_ctx *ctx, const struct request *request);
+void wg_key_client_gone(struct route_ctx *ctx, uint32_t client);
 
-/* ---- wg_peer.c */
+/* ---- wg_pair.c */
 
 /* Evaluates the pair again, and adds or removes its entry as needed. `body` is NULL if the peer has
  * no record. Call this before route_member_changed(). */
-void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);
+void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);

@@ -7,8 +7,8 @@
  *
  *   on M --wants L--> opens L --an answer--> routes by L --an answer that names L--> closes M
  *
- * This file follows the ledger, and sends and answers the probes. wg_peer.c has the state machine
- * of one pair, and wg_keys.c has this node's key and device.
+ * This file follows the ledger, and sends and answers the probes. wg_pair.c has the state machine
+ * of one pair, and wg_key.c has this node's key and device.
  *
  * A pair in which neither node has a rule, and which uses only the tunnel, has no entry.
  */
@@ -26,11 +26,11 @@ enum {
 	PROBES_EAGER = 20, /* 55 s */
 };
 
-void transports_done(struct transports *transports)
+void wg_done(struct wg *wg)
 {
-	free(transports->pairs);
-	free(transports->key_sums);
-	free(transports->found);
+	free(wg->pairs);
+	free(wg->key_sums);
+	free(wg->found);
 }
 
 /* ---- this node */
@@ -53,16 +53,16 @@ static void follow_self(struct route_ctx *ctx)
 {
 	bool ignores_rules = ctx->settings->gossip_only ||
 			     key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 	struct ip address = node_underlay_ip(ctx->node);
 
-	if (address.len > 0 && !ip_eq(&address, &transports->wg_policy.trusted.ip)) {
-		transports->wg_policy.trusted = trusted_around(ctx->settings, address);
-		pairs_review(ctx);
+	if (address.len > 0 && !ip_eq(&address, &wg->policy.trusted.ip)) {
+		wg->policy.trusted = trusted_around(ctx->settings, address);
+		wg_pairs_review(ctx);
 	}
-	if (ignores_rules != transports->ignores_rules)
-		pairs_review(ctx);
-	transports->ignores_rules = ignores_rules;
+	if (ignores_rules != wg->ignores_rules)
+		wg_pairs_review(ctx);
+	wg->ignores_rules = ignores_rules;
 }
 
 static enum encrypt_rule strictest_rule(const struct route_ctx *ctx)
@@ -78,21 +78,20 @@ static enum encrypt_rule strictest_rule(const struct route_ctx *ctx)
 	return ctx->settings->gossip_only ? ENCRYPT_OFF : rule;
 }
 
-void transports_start(struct route_ctx *ctx, const struct start *start)
+void wg_start(struct route_ctx *ctx, const struct start *start)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 	bool in_use = false;
 
-	transports->due = instant_never();
-	transports->wg_policy.rule = strictest_rule(ctx);
+	wg->due = instant_never();
+	wg->policy.rule = strictest_rule(ctx);
 	follow_self(ctx);
-	transports->n_found = start->n_routes;
+	wg->n_found = start->n_routes;
 	if (start->n_routes > 0)
-		transports->found =
-			xmemdup(start->routes, start->n_routes * sizeof(*start->routes));
+		wg->found = xmemdup(start->routes, start->n_routes * sizeof(*start->routes));
 	for (size_t i = 0; i < start->n_routes; i++)
 		in_use |= start->routes[i].transport == TRANSPORT_WG || start->routes[i].wg;
-	transport_keys_start(ctx, in_use);
+	wg_key_start(ctx, in_use);
 }
 
 /* ---- the ledger's rows */
@@ -102,13 +101,12 @@ static void follow_peer(struct route_ctx *ctx, struct uid uid)
 	const struct member *member;
 	struct member_body body;
 
-	if (ctx->transports.wg_policy.rule == ENCRYPT_OFF &&
-	    !transports_find(&ctx->transports, &uid))
+	if (ctx->wg.policy.rule == ENCRYPT_OFF && !wg_find_pair(&ctx->wg, &uid))
 		return;
 	member = members_by_uid(ctx->members, &uid);
 	if (member)
 		gossip_body(ctx->member, member, &body);
-	pairs_follow(ctx, &uid, member ? &body : NULL);
+	wg_pairs_follow(ctx, &uid, member ? &body : NULL);
 }
 
 struct owned_route {
@@ -129,63 +127,63 @@ static int owned_route_cmp(const void *a, const void *b)
 static void resume_routes(struct route_ctx *ctx)
 {
 	const struct ledger *view = ctx->view;
-	struct transports *transports = &ctx->transports;
-	struct owned_route *routes = xcalloc(transports->n_found, sizeof(*routes));
+	struct wg *wg = &ctx->wg;
+	struct owned_route *routes = xcalloc(wg->n_found, sizeof(*routes));
 	size_t n = 0;
 
-	for (size_t i = 0; i < transports->n_found; i++) {
-		uint32_t block = (transports->found[i].dst.ip - view->config.range.ip) / BLOCK_SIZE;
+	for (size_t i = 0; i < wg->n_found; i++) {
+		uint32_t block = (wg->found[i].dst.ip - view->config.range.ip) / BLOCK_SIZE;
 
 		if (block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&
 		    !uid_eq(&view->blocks[block].owner, &ctx->settings->uid) &&
-		    transports->found[i].hop ==
+		    wg->found[i].hop ==
 			    nexthops_hop_of(&ctx->forwarding.nexthops, &view->blocks[block].owner))
-			routes[n++] = (struct owned_route){ view->blocks[block].owner,
-							    &transports->found[i] };
+			routes[n++] =
+				(struct owned_route){ view->blocks[block].owner, &wg->found[i] };
 	}
 	qsort(routes, n, sizeof(*routes), owned_route_cmp);
 	for (size_t i = 0; i < n; i++)
-		pairs_resume(ctx, &routes[i].owner, routes[i].route);
+		wg_pairs_resume(ctx, &routes[i].owner, routes[i].route);
 	free(routes);
-	free(transports->found);
-	transports->found = NULL;
-	transports->n_found = 0;
+	free(wg->found);
+	wg->found = NULL;
+	wg->n_found = 0;
 }
 
 /* A new ledger is read in order of uid, so that each insert appends to the sorted tables. */
-void transports_view_changed(struct route_ctx *ctx)
+void wg_view_changed(struct route_ctx *ctx)
 {
 	const struct ledger *view = ctx->view;
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
-	if (transports->wg_policy.rule != strictest_rule(ctx)) {
-		transports->wg_policy.rule = strictest_rule(ctx);
-		transports->view_version = 0;
+	if (wg->policy.rule != strictest_rule(ctx)) {
+		wg->policy.rule = strictest_rule(ctx);
+		wg->view_version = 0;
 		gossip_self_changed(ctx->member);
 		out_log(ctx->out, TRACE_INFO, "%s sets encryption -> this node's rule is '%s'",
 			node_is_behind_nat(ctx->node) ? "NAT" : "the ledger",
-			encrypt_rule_name(transports->wg_policy.rule));
+			encrypt_rule_name(wg->policy.rule));
 	}
-	if (transports->n_found > 0)
+	if (wg->n_found > 0)
 		resume_routes(ctx);
-	if (transports->view_version == 0 || transports->view_generation != view->generation) {
+	if (wg->view_version == 0 || wg->view_generation != view->generation) {
 		for (size_t i = 0; i < view->n_peers; i++)
 			follow_peer(ctx, view->peers[view->by_uid[i]].uid);
 	} else {
-		for (struct ledger_walk walk = ledger_walk_after(view, transports->view_version);
+		for (struct ledger_walk walk = ledger_walk_after(view, wg->view_version);
 		     ledger_walk_next(view, &walk);)
 			if (walk.peer)
 				follow_peer(ctx, walk.peer->uid);
 	}
 	/* desired.c has removed peers whose node name went to another uid. Remove their pairs
 	 * too. */
-	if (transports->n_rowless != ctx->forwarding.n_rowless)
-		for (size_t i = transports->n; i-- > 0;)
-			if (!ledger_peer_by_uid(ctx->view, &transports->pairs[i].uid))
-				follow_peer(ctx, transports->pairs[i].uid);
-	transports->n_rowless = ctx->forwarding.n_rowless;
-	transports->view_version = ctx->view->version;
-	transports->view_generation = ctx->view->generation;
+	if (wg->n_rowless != ctx->forwarding.n_rowless)
+		for (size_t i = wg->n; i-- > 0;)
+			if (!ledger_peer_by_uid(ctx->view, &wg->pairs[i].uid))
+				follow_peer(ctx, wg->pairs[i].uid);
+	wg->n_rowless = ctx->forwarding.n_rowless;
+	wg->view_version = ctx->view->version;
+	wg->view_generation = ctx->view->generation;
 }
 
 /* ---- probes */
@@ -196,16 +194,16 @@ static enum datagram_via via_of(enum transport transport)
 }
 
 /* Probes and answers are meaningful only after the kernel has the pair's current configuration. */
-static bool is_in_kernel(const struct route_ctx *ctx, const struct pair *pair)
+static bool is_in_kernel(const struct route_ctx *ctx, const struct wg_pair *pair)
 {
-	return GUARD(wg_kernel_first, pair_is_installed(ctx, pair)) &&
-	       (pair->wanted != TRANSPORT_WG || transport_keys_installed(ctx));
+	return GUARD(wg_kernel_first, wg_pair_is_installed(ctx, pair)) &&
+	       (pair->wanted != TRANSPORT_WG || wg_key_installed(ctx));
 }
 
-static void probe_pair(struct route_ctx *ctx, struct pair *pair)
+static void probe_pair(struct route_ctx *ctx, struct wg_pair *pair)
 {
 	int64_t wait_ms = pair->n_probes < PROBES_EAGER ? PROBE_AGAIN_MS * (1 + pair->n_probes / 2)
-							: transports_timeout_ms(ctx);
+							: wg_timeout_ms(ctx);
 	struct path_ends ends;
 
 	pair->due = instant_add_ms(ctx->out->now, wait_ms);
@@ -219,7 +217,7 @@ static void probe_pair(struct route_ctx *ctx, struct pair *pair)
 	path_ends_send_probe(ctx, &ends, via_of(pair->wanted), DATAGRAM_SIZE_MIN);
 }
 
-static void answer_probe(struct route_ctx *ctx, struct pair *pair, const struct path_ends *ends,
+static void answer_probe(struct route_ctx *ctx, struct wg_pair *pair, const struct path_ends *ends,
 			 const struct datagram *probe)
 {
 	bool agrees = pair->heard && !pair->stale && pair->wanted != TRANSPORT_NONE &&
@@ -234,13 +232,13 @@ static void answer_probe(struct route_ctx *ctx, struct pair *pair, const struct 
 	answer.transport = agrees ? pair->transport : TRANSPORT_NONE;
 	path_ends_send(ctx, ends, answer);
 	if (agrees)
-		pair_probed(ctx, pair);
+		wg_pair_probed(ctx, pair);
 }
 
-bool transports_datagram(struct route_ctx *ctx, const struct path_ends *ends,
-			 const struct datagram *datagram)
+bool wg_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+		 const struct datagram *datagram)
 {
-	struct pair *pair = transports_find(&ctx->transports, &datagram->sender);
+	struct wg_pair *pair = wg_find_pair(&ctx->wg, &datagram->sender);
 
 	if (!pair || (datagram->type == DATAGRAM_ANSWER && datagram->token != pair->token))
 		return datagram->via != VIA_TUNNEL;
@@ -250,17 +248,17 @@ bool transports_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 		answer_probe(ctx, pair, ends, datagram);
 	else if (datagram->type == DATAGRAM_ANSWER && !pair->stale &&
 		 datagram->via == via_of(pair->wanted))
-		pair_answered(ctx, pair, datagram->transport);
+		wg_pair_answered(ctx, pair, datagram->transport);
 	return true;
 }
 
 static void visit_pair(struct route_ctx *ctx, struct uid uid)
 {
-	struct pair *pair;
+	struct wg_pair *pair;
 
 	follow_peer(ctx, uid);
-	pair = transports_find(&ctx->transports, &uid);
-	if (pair && pair_needs_answer(pair) && instant_reached(ctx->out->now, pair->due))
+	pair = wg_find_pair(&ctx->wg, &uid);
+	if (pair && wg_pair_needs_answer(pair) && instant_reached(ctx->out->now, pair->due))
 		probe_pair(ctx, pair);
 }
 
@@ -268,101 +266,65 @@ static void visit_pair(struct route_ctx *ctx, struct uid uid)
  * scheduled while all pairs are stable. */
 static void run_tick(struct route_ctx *ctx)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 	struct uid due[PAIRS_PER_TICK];
-	size_t n_due = 0, first = transports->cursor;
+	size_t n_due = 0, first = wg->cursor;
 
-	transports->due = instant_never();
-	transports->next_tick = instant_add_ms(ctx->out->now, TICK_MS);
-	for (size_t i = 0; i < transports->n && n_due < PAIRS_PER_TICK; i++) {
-		size_t at = (first + i) % transports->n;
-		const struct pair *pair = &transports->pairs[at];
+	wg->due = instant_never();
+	wg->next_tick = instant_add_ms(ctx->out->now, TICK_MS);
+	for (size_t i = 0; i < wg->n && n_due < PAIRS_PER_TICK; i++) {
+		size_t at = (first + i) % wg->n;
+		const struct wg_pair *pair = &wg->pairs[at];
 
-		transports->cursor = at + 1;
-		if (pair->stale || instant_reached(ctx->out->now, pair_deadline(pair)))
+		wg->cursor = at + 1;
+		if (pair->stale || instant_reached(ctx->out->now, wg_pair_deadline(pair)))
 			due[n_due++] = pair->uid;
 		else
-			transports->due = instant_min(transports->due, pair_deadline(pair));
+			wg->due = instant_min(wg->due, wg_pair_deadline(pair));
 	}
 	for (size_t i = 0; i < n_due; i++)
 		visit_pair(ctx, due[i]);
 	if (n_due > 0)
-		transports->due = ctx->out->now;
+		wg->due = ctx->out->now;
 }
 
-void transports_run(struct route_ctx *ctx)
+void wg_run(struct route_ctx *ctx)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
 	follow_self(ctx);
-	if (instant_reached(ctx->out->now, instant_max(transports->due, transports->next_tick)))
+	if (instant_reached(ctx->out->now, instant_max(wg->due, wg->next_tick)))
 		run_tick(ctx);
-	transport_keys_run(ctx);
+	wg_key_run(ctx);
 }
 
-struct instant transports_deadline(const struct transports *transports)
+struct instant wg_deadline(const struct wg *wg)
 {
-	return instant_min(transports->keys_due,
-			   instant_max(transports->due, transports->next_tick));
+	return instant_min(wg->key_due, instant_max(wg->due, wg->next_tick));
 }
 
 /* ---- lookups, which change nothing */
 
 enum { PROBES_UNANSWERED = 6 }; /* take longer than a lost handshake, which costs 5 s */
 
-struct pair *transports_find(const struct transports *transports, const struct uid *uid)
+struct wg_pair *wg_find_pair(const struct wg *wg, const struct uid *uid)
 {
-	return VEC_FIND(transports->pairs, transports->n, i,
-			uid_cmp(&transports->pairs[i].uid, uid));
+	return VEC_FIND(wg->pairs, wg->n, i, uid_cmp(&wg->pairs[i].uid, uid));
 }
 
-enum transport transports_transport_to(const struct route_ctx *ctx, const struct uid *uid)
+enum transport wg_transport_to(const struct route_ctx *ctx, const struct uid *uid)
 {
-	const struct pair *pair = transports_find(&ctx->transports, uid);
+	const struct wg_pair *pair = wg_find_pair(&ctx->wg, uid);
 
 	return pair ? pair->transport : TRANSPORT_TUNNEL;
 }
 
-unsigned pair_open_transports(const struct pair *pair)
-{
-	return pair->used | transport_bit(pair->transport) | transport_bit(pair->wanted);
-}
-
-bool pair_is_installed(const struct route_ctx *ctx, const struct pair *pair)
-{
-	const uint32_t *refused = ctx->node->kernel.refused_hops;
-
-	for (size_t i = 0; i < REFUSED_HOPS_MAX && refused[i]; i++)
-		if (refused[i] == nexthops_hop_of(&ctx->forwarding.nexthops, &pair->uid))
-			return false;
-	return ctx->node->kernel.serial >= pair->serial;
-}
-
-struct nexthop_transport pair_nexthop(const struct pair *pair)
-{
-	struct nexthop_transport nexthop = { 0 };
-
-	if (!pair)
-		return nexthop;
-	nexthop.transport = pair->transport;
-	nexthop.sealed = !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL));
-	nexthop.standby = pair->wanted == TRANSPORT_TUNNEL && pair->transport != TRANSPORT_TUNNEL;
-	if (pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
-		nexthop.wg = pair->key.peer;
-	return nexthop;
-}
-
-struct instant pair_deadline(const struct pair *pair)
-{
-	return instant_min(pair->due, instant_min(pair->closes, pair->seals));
-}
-
-int64_t transports_timeout_ms(const struct route_ctx *ctx)
+int64_t wg_timeout_ms(const struct route_ctx *ctx)
 {
 	return 30000 + 10 * (int64_t)ctx->view->n_peers;
 }
 
-uint32_t transports_device_mtu(const struct route_ctx *ctx)
+uint32_t wg_device_mtu(const struct route_ctx *ctx)
 {
 	const struct underlay *underlay = &ctx->node->underlay;
 	uint32_t mtu = node_transport_mtu(underlay->mtu, underlay->ip.len, TRANSPORT_WG);
@@ -373,96 +335,85 @@ uint32_t transports_device_mtu(const struct route_ctx *ctx)
 	return has_ipv6 && mtu < IP6_MTU_MIN ? IP6_MTU_MIN : mtu;
 }
 
-uint32_t transports_pod_mtu(const struct route_ctx *ctx)
+uint32_t wg_pod_mtu(const struct route_ctx *ctx)
 {
-	return ctx->transports.device.wanted ? transports_device_mtu(ctx)
-					     : node_pod_mtu(&ctx->node->underlay);
+	return ctx->wg.device.wanted ? wg_device_mtu(ctx) : node_pod_mtu(&ctx->node->underlay);
 }
 
-const char *transports_no_wg(const struct route_ctx *ctx)
+const char *wg_trouble_text(const struct route_ctx *ctx)
 {
-	return ctx->transports.trouble && uid_is_zero(&ctx->transports.key.uid)
+	return ctx->wg.trouble && uid_is_zero(&ctx->wg.key.uid)
 		       ? "WireGuard's key cannot be stored in /run/weft: make room in /run"
 		       : ctx->node->kernel.no_wg.text;
 }
 
-bool transports_cut_off(const struct transports *transports)
+bool wg_cut_off(const struct wg *wg)
 {
-	return !transports->shown && transports->wg_policy.rule == ENCRYPT_ALL;
+	return !wg->shown && wg->policy.rule == ENCRYPT_ALL;
 }
 
-struct member_wg transports_own_part(const struct transports *transports)
+struct member_wg wg_own_part(const struct wg *wg)
 {
-	struct member_wg part = { .rule = transports->wg_policy.rule,
-				  .trouble = transports->trouble };
+	struct member_wg part = { .rule = wg->policy.rule, .trouble = wg->trouble };
 
 	if (part.rule == ENCRYPT_UNTRUSTED)
-		part.trusted_len = transports->wg_policy.trusted.len;
-	if (transports->shown) {
-		part.key = transports->device.claim;
-		part.key_series = transports->key.series;
+		part.trusted_len = wg->policy.trusted.len;
+	if (wg->shown) {
+		part.key = wg->device.claim;
+		part.key_series = wg->key.series;
 	}
 	return part;
 }
 
-/* The statement names no cluster, because a new node has its key before it joins one. */
-void transports_key_statement(const struct uid *uid, struct statement *ret)
-{
-	sign_statement_begin(ret, "weft wireguard 1", &(struct uuid){ 0 });
-	sign_statement_add_bytes(ret, uid->b, sizeof(uid->b));
-}
-
 /* ---- status */
 
-static enum transport_blocker blocker_of(const struct transports *transports,
-					 const struct pair *pair)
+static enum wg_blocker blocker_of(const struct wg *wg, const struct wg_pair *pair)
 {
 	if (!pair->heard)
 		return BLOCKER_UNHEARD;
 	if (pair->rule != PAIR_PLAIN && pair->wanted != TRANSPORT_WG) {
-		if (transports->trouble)
+		if (wg->trouble)
 			return BLOCKER_OWN_ERROR;
 		if (pair->trouble)
 			return BLOCKER_PEER_ERROR;
 		if (pair->false_key)
 			return BLOCKER_FALSE_KEY;
-		return transports->shown ? BLOCKER_NO_KEY : BLOCKER_MOVING;
+		return wg->shown ? BLOCKER_NO_KEY : BLOCKER_MOVING;
 	}
-	if (pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->rebooted &&
+	if (wg_pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->rebooted &&
 	    !pair->key_unacked)
 		return BLOCKER_NONE;
 	return pair->n_probes > PROBES_UNANSWERED ? BLOCKER_NO_ANSWER : BLOCKER_MOVING;
 }
 
-static struct transport_facts facts_of(const struct transports *transports, const struct pair *pair)
+static struct wg_facts facts_of(const struct wg *wg, const struct wg_pair *pair)
 {
-	return (struct transport_facts){
+	return (struct wg_facts){
 		.transport = pair->transport,
 		.wanted = pair->wanted,
-		.sealed = !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL)),
+		.sealed = !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL)),
 		.rule = pair->rule,
 		.by = pair->by,
 		.by_peer = pair->by_peer,
 		.key_unacked = pair->key_unacked,
-		.blocker = blocker_of(transports, pair),
+		.blocker = blocker_of(wg, pair),
 		.trouble = pair->trouble,
 		.pk = pair->key.peer.pk,
 	};
 }
 
-void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
-		      struct transport_facts *ret)
+void wg_facts(const struct route_ctx *ctx, const struct uid *uid, struct wg_facts *ret)
 {
-	const struct pair *pair = transports_find(&ctx->transports, uid);
+	const struct wg_pair *pair = wg_find_pair(&ctx->wg, uid);
 
-	*ret = pair ? facts_of(&ctx->transports, pair) : (struct transport_facts){ 0 };
-	if (!pair || pair_is_installed(ctx, pair))
+	*ret = pair ? facts_of(&ctx->wg, pair) : (struct wg_facts){ 0 };
+	if (!pair || wg_pair_is_installed(ctx, pair))
 		return;
 	/* Our nftables table is what drops unencrypted packets, and its update has failed. */
 	if (ctx->node->kernel.no_table[0] && ctx->node->kernel.serial < pair->seal_serial)
 		ret->sealed = false;
 	if ((ctx->node->kernel.no_table[0] || ctx->node->kernel.failed) &&
 	    (ret->blocker == BLOCKER_MOVING || ret->blocker == BLOCKER_NO_ANSWER ||
-	     (ret->blocker == BLOCKER_NONE && ret->sealed != pair_nexthop(pair).sealed)))
+	     (ret->blocker == BLOCKER_NONE && ret->sealed != wg_pair_nexthop(pair).sealed)))
 		ret->blocker = BLOCKER_OWN_KERNEL;
 }

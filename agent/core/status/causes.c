@@ -86,7 +86,7 @@ void report_host_view(const struct status_ctx *ctx, struct host_view *ret)
 		if (ret->tcp_fails || is_failing(ctx, uid))
 			ret->peers[ret->n_peers++] =
 				(struct host_peer){ *uid, members_underlay_ip(ctx->members, uid),
-						    transports_transport_to(ctx->route, uid) ==
+						    wg_transport_to(ctx->route, uid) ==
 							    TRANSPORT_WG,
 						    is_failing(ctx, uid) };
 	}
@@ -257,9 +257,9 @@ void report_causes(struct status_ctx *ctx, struct status_report *report)
 	for (size_t i = 0; i < ctx->n_host_faults; i++)
 		add_host(ctx, report, &ctx->host_faults[i]);
 	add_own(ctx, report, FAULT_SAME_ADDRESS, find_same_address(ctx), NULL);
-	if (node_is_behind_nat(ctx->node) && ctx->transports->trouble)
+	if (node_is_behind_nat(ctx->node) && ctx->wg->trouble)
 		add_own(ctx, report, FAULT_BEHIND_NAT, "it must therefore encrypt, and cannot",
-			ctx->transports->trouble == WG_NO_MODULE ? "modprobe wireguard" : NULL);
+			ctx->wg->trouble == WG_NO_MODULE ? "modprobe wireguard" : NULL);
 	add_wrong_secret(ctx, report);
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state != CONN_UP || conn->is_copy)

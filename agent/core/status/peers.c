@@ -76,7 +76,7 @@ static void show_native(struct status_ctx *ctx, const struct member_body *body,
 
 	peer->native = native && native->on;
 	if (!ctx->settings->native_routing || peer->native || *peer->why ||
-	    transports_transport_to(ctx->route, &peer->uid) != TRANSPORT_TUNNEL)
+	    wg_transport_to(ctx->route, &peer->uid) != TRANSPORT_TUNNEL)
 		return;
 	if (native)
 		peer->why = "no native route yet: it needs answers without the tunnel; rp_filter=1 "

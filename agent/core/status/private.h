@@ -109,7 +109,7 @@ struct status_ctx {
 	const struct election *election;
 	const struct paths *paths;
 	const struct native_routing *native_routing;
-	const struct transports *transports;
+	const struct wg *wg;
 	const struct pod_requests *pod_requests;
 	struct policies *policies;
 	const struct policy_store *store;

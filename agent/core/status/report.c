@@ -202,7 +202,7 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->underlay_dev = ctx->node->underlay.dev;
 	report->underlay_reason = ctx->node->underlay.text;
 	report->underlay_ip = node_underlay_ip(ctx->node);
-	report->mtu = transports_pod_mtu(ctx->route);
+	report->mtu = wg_pod_mtu(ctx->route);
 	report->members =
 		(uint32_t)ctx->members->n + !members_by_uid(ctx->members, &ctx->settings->uid);
 	report->connections_up = (uint32_t)conns_count_all(ctx->conns, CONN_UP);

@@ -315,7 +315,7 @@ static bool explains_unready(const struct status_ctx *ctx, const struct status_r
 			     const struct status_fault *fault)
 {
 	if (fault->kind == FAULT_NO_ENCRYPTION)
-		return transports_cut_off(ctx->transports);
+		return wg_cut_off(ctx->wg);
 	if (fault->kind == FAULT_LEADER_MISSING || fault->kind == FAULT_STORE_REFUSES)
 		return report->detail_code == FAULT_NONE || report->detail_code == FAULT_NO_ADDRESS;
 	return (fault_row(fault->kind)->level == IS_CAUSE || fault->kind == FAULT_DISK) &&

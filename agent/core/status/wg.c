@@ -12,7 +12,7 @@ struct group {
 	const struct uid *first;
 };
 
-static enum pair_state state_of(const struct transport_facts *facts)
+static enum pair_state state_of(const struct wg_facts *facts)
 {
 	if (facts->key_unacked)
 		return facts->blocker == BLOCKER_MOVING ? PAIR_IS_CHANGING : PAIR_IS_CUT;
@@ -34,22 +34,22 @@ static uint32_t count_others(const struct status_ctx *ctx)
 
 bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret)
 {
-	const struct transports *transports = ctx->transports;
+	const struct wg *wg = ctx->wg;
 	uint32_t others;
 
 	*ret = (struct status_pairs){ 0 };
-	if (transports->n == 0 && ctx->transports->wg_policy.rule == ENCRYPT_OFF)
+	if (wg->n == 0 && ctx->wg->policy.rule == ENCRYPT_OFF)
 		return false;
-	for (size_t i = 0; i < transports->n; i++) {
-		struct transport_facts facts;
+	for (size_t i = 0; i < wg->n; i++) {
+		struct wg_facts facts;
 
-		transports_facts(ctx->route, &transports->pairs[i].uid, &facts);
+		wg_facts(ctx->route, &wg->pairs[i].uid, &facts);
 		ret->in_state[state_of(&facts)]++;
 		ret->encrypted_by[facts.by] += state_of(&facts) == PAIR_IS_ENCRYPTED;
 	}
 	others = count_others(ctx);
-	if (others > transports->n)
-		ret->in_state[PAIR_IS_PLAIN] += others - (uint32_t)transports->n;
+	if (others > wg->n)
+		ret->in_state[PAIR_IS_PLAIN] += others - (uint32_t)wg->n;
 	return true;
 }
 
@@ -61,8 +61,7 @@ static unsigned port_of(const struct status_ctx *ctx, enum transport transport)
 }
 
 /* Returns why the pair has not reached its wanted state, or NULL. */
-static const char *reason_of(struct status_ctx *ctx, const struct transport_facts *facts,
-			     const char *name)
+static const char *reason_of(struct status_ctx *ctx, const struct wg_facts *facts, const char *name)
 {
 	static const char *const errors[] = {
 		[WG_NO_TROUBLE] = "cannot set up WireGuard",
@@ -82,8 +81,7 @@ static const char *reason_of(struct status_ctx *ctx, const struct transport_fact
 	case BLOCKER_UNHEARD:
 		return out_text(out, "%s has not been heard of", name);
 	case BLOCKER_OWN_ERROR:
-		return out_text(out, "%s %s", ctx->settings->name,
-				errors[ctx->transports->trouble]);
+		return out_text(out, "%s %s", ctx->settings->name, errors[ctx->wg->trouble]);
 	case BLOCKER_OWN_KERNEL:
 		return out_text(out, "the kernel of %s refuses the change", ctx->settings->name);
 	case BLOCKER_PEER_ERROR:
@@ -97,13 +95,12 @@ static const char *reason_of(struct status_ctx *ctx, const struct transport_fact
 }
 
 /* Returns NULL if only `weftctl doctor` can say more. */
-static const char *hint_of(struct status_ctx *ctx, const struct transport_facts *facts,
-			   const char *name)
+static const char *hint_of(struct status_ctx *ctx, const struct wg_facts *facts, const char *name)
 {
 	struct out *out = ctx->out;
 
-	if (facts->blocker == BLOCKER_OWN_ERROR && transports_no_wg(ctx->route)[0])
-		return out_text(out, "%s", transports_no_wg(ctx->route));
+	if (facts->blocker == BLOCKER_OWN_ERROR && wg_trouble_text(ctx->route)[0])
+		return out_text(out, "%s", wg_trouble_text(ctx->route));
 	if (facts->blocker == BLOCKER_NO_KEY)
 		return out_text(out, "start the agent on %s", name);
 	if (facts->blocker == BLOCKER_FALSE_KEY)
@@ -121,15 +118,15 @@ static void add_group(struct status_ctx *ctx, struct status_report *report, stru
 {
 	const char *self = ctx->settings->name, *name, *more;
 	struct status_fault fault = { kind };
-	struct transport_facts facts;
+	struct wg_facts facts;
 
 	if (group.n == 0)
 		return;
-	transports_facts(ctx->route, group.first, &facts);
+	wg_facts(ctx->route, group.first, &facts);
 	fault.node = name = node_name_of(ctx->node, group.first);
 	if (facts.blocker == BLOCKER_OWN_ERROR || facts.blocker == BLOCKER_OWN_KERNEL)
 		fault.node = self;
-	if (kind == FAULT_ENCRYPTION && fault.node == self && *transports_no_wg(ctx->route))
+	if (kind == FAULT_ENCRYPTION && fault.node == self && *wg_trouble_text(ctx->route))
 		fault.kind = FAULT_NO_WIREGUARD;
 	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
 	fault.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
@@ -142,12 +139,12 @@ static void add_group(struct status_ctx *ctx, struct status_report *report, stru
 static void group_stalled_pairs(const struct status_ctx *ctx,
 				struct group groups[static PAIR_STATES])
 {
-	for (size_t i = 0; i < ctx->transports->n; i++) {
-		const struct uid *uid = &ctx->transports->pairs[i].uid;
-		struct transport_facts facts;
+	for (size_t i = 0; i < ctx->wg->n; i++) {
+		const struct uid *uid = &ctx->wg->pairs[i].uid;
+		struct wg_facts facts;
 		struct group *group;
 
-		transports_facts(ctx->route, uid, &facts);
+		wg_facts(ctx->route, uid, &facts);
 		if (facts.blocker == BLOCKER_NONE || facts.blocker == BLOCKER_MOVING ||
 		    facts.blocker == BLOCKER_UNHEARD)
 			continue;
@@ -164,12 +161,12 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 	struct group groups[PAIR_STATES] = { 0 };
 
 	*ret = (struct status_encryption){
-		.rule = ctx->transports->wg_policy.rule,
+		.rule = ctx->wg->policy.rule,
 		.port = ctx->settings->wg_port,
-		.pk = ctx->transports->shown ? ctx->transports->device.pk : (struct wg_pk){ { 0 } },
+		.pk = ctx->wg->shown ? ctx->wg->device.pk : (struct wg_pk){ { 0 } },
 		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble
-							: ctx->transports->trouble,
-		.no_wg = transports_no_wg(ctx->route),
+							: ctx->wg->trouble,
+		.no_wg = wg_trouble_text(ctx->route),
 		.no_wg_command = ctx->node->kernel.no_wg.command,
 	};
 	if (!report_pairs_count(ctx, &ret->pairs))
@@ -183,15 +180,15 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 	add_group(ctx, report, groups[PAIR_IS_CHANGING], FAULT_ENCRYPTION,
 		  "cannot finish a change");
 	/* If peers are affected, the messages above already contain this error. */
-	if (!(ctx->transports->trouble && ctx->transports->n_asking))
+	if (!(ctx->wg->trouble && ctx->wg->n_asking))
 		report_warn(ctx, report, FAULT_NO_WIREGUARD, ret->no_wg);
 }
 
 void report_pair(struct status_ctx *ctx, struct status_peer *peer)
 {
-	struct transport_facts facts;
+	struct wg_facts facts;
 
-	transports_facts(ctx->route, &peer->uid, &facts);
+	wg_facts(ctx->route, &peer->uid, &facts);
 	peer->pair = state_of(&facts);
 	peer->wg_pk = facts.pk;
 	peer->pair_why = reason_of(ctx, &facts, peer->name);

@@ -236,7 +236,7 @@ struct kernel_wg_device {
 };
 
 struct kernel_wg {
-	struct wg socket;
+	struct wg_socket socket;
 	struct kernel_wg_device device;
 	bool in_use;     /* the device is wanted or exists, or a peer requires encryption */
 	uint64_t serial; /* these four fields are copied into kernel_report */

@@ -172,7 +172,7 @@ static int read_kernel(struct reset *reset, struct err *err)
  * not matter. */
 static void empty_wireguard(const struct kernel_have *have)
 {
-	struct wg wg = { NETLINK_CLOSED };
+	struct wg_socket wg = { NETLINK_CLOSED };
 
 	for (size_t i = 0; i < have->links.n; i++)
 		if (rtnl_transport_of(&have->links.items[i]) != TRANSPORT_TUNNEL &&

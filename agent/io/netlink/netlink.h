@@ -509,7 +509,7 @@ int tc_read_filters(struct netlink *route, uint32_t ifindex, netlink_visit visit
  * links themselves are created through rtnl.c. No error text contains a key.
  */
 
-struct wg {
+struct wg_socket {
 	struct netlink nl;
 	uint16_t family;
 };
@@ -533,26 +533,26 @@ struct wg_device {
 
 /* Opens the socket if it is closed, and asks for the family's number. That exists while the module
  * is loaded, and changes when it is loaded again. */
-int wg_connect(struct wg *wg, struct err *err);
+int wg_connect(struct wg_socket *wg, struct err *err);
 
 typedef void (*wg_visit)(void *arg, const struct wg_entry *entry);
 
 /* `restart` as in netlink_dump(). */
-int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
+int wg_read(struct wg_socket *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
 	    void (*restart)(void *), void *arg, struct err *err);
 bool wg_device_is(const struct wg_device *have, const struct want_wg_device *want);
 /* The kernel keeps its sessions if the key does not change. */
-int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
+int wg_write_device(struct wg_socket *wg, uint32_t ifindex, const struct want_wg_device *want,
 		    struct err *err);
 
 /* Call this before deleting a device. The deletion waits for one RCU grace period for each peer,
  * which takes minutes for 10,000. Removing peers holds the RTNL lock, under which these waits are
  * short. */
-int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err);
+int wg_remove_peers(struct wg_socket *wg, uint32_t ifindex, struct err *err);
 
 /* Sends as many entries as fit into one message, and sets *ret_n to their number, also after a
  * failure. If another peer has one of the prefixes, the kernel moves it. */
-int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
+int wg_write_peers(struct wg_socket *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
 		   size_t *ret_n, struct err *err);
 
 /* ---- port_mapping.c */

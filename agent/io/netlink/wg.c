@@ -40,7 +40,7 @@ static void put_command(struct nlmsghdr *message, uint8_t command)
 		(struct genlmsghdr){ .cmd = command, .version = WG_GENL_VERSION };
 }
 
-int wg_connect(struct wg *wg, struct err *err)
+int wg_connect(struct wg_socket *wg, struct err *err)
 {
 	int result = wg->nl.fd < 0 ? netlink_open(&wg->nl, NETLINK_GENERIC, err) : 0;
 
@@ -119,7 +119,7 @@ static void restart_reading(void *arg)
 	reading->restart(reading->arg);
 }
 
-int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
+int wg_read(struct wg_socket *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
 	    void (*restart)(void *), void *arg, struct err *err)
 {
 	uint32_t buffer[16] = { 0 };
@@ -152,8 +152,8 @@ bool wg_device_is(const struct wg_device *have, const struct want_wg_device *wan
 	return have->port == want->port && memcmp(have->secret_key, key, sizeof(key)) == 0;
 }
 
-static struct nlmsghdr *begin_change(struct wg *wg, struct netlink_batch *batch, uint32_t ifindex,
-				     const char *what)
+static struct nlmsghdr *begin_change(struct wg_socket *wg, struct netlink_batch *batch,
+				     uint32_t ifindex, const char *what)
 {
 	struct nlmsghdr *message;
 
@@ -165,7 +165,7 @@ static struct nlmsghdr *begin_change(struct wg *wg, struct netlink_batch *batch,
 	return message;
 }
 
-int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
+int wg_write_device(struct wg_socket *wg, uint32_t ifindex, const struct want_wg_device *want,
 		    struct err *err)
 {
 	struct netlink_batch batch;
@@ -180,7 +180,7 @@ int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device
 
 /* ---- peers */
 
-int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err)
+int wg_remove_peers(struct wg_socket *wg, uint32_t ifindex, struct err *err)
 {
 	struct netlink_batch batch;
 
@@ -239,7 +239,7 @@ static size_t put_prefixes(struct nlmsghdr *message, size_t n, const struct wg_e
 	return i;
 }
 
-int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
+int wg_write_peers(struct wg_socket *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
 		   size_t *ret_n, struct err *err)
 {
 	struct netlink_batch batch;

@@ -125,7 +125,7 @@ TEST(a_manifest_raises_the_rule_and_only_the_verb_lowers_it)
 	CHECK_INT(api.value.config.encrypt, ENCRYPT_ALL);
 	CHECK_INT(harness_set(&h, SETTING_ENCRYPT, ENCRYPT_OFF), ANSWER_OK);
 	restart_with(&h, ENCRYPT_OFF);
-	CHECK_INT(h.core->route.transports.wg_policy.rule, ENCRYPT_OFF);
+	CHECK_INT(h.core->route.wg.policy.rule, ENCRYPT_OFF);
 	harness_done(&h);
 }
 

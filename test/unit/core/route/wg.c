@@ -11,10 +11,10 @@ static uint32_t last_link;
 static uint64_t version;
 static bool peers_are_deaf;
 
-static struct pair *pair_of(unsigned number)
+static struct wg_pair *pair_of(unsigned number)
 {
 	struct uid uid = uid_of(number);
-	struct pair *pair = transports_find(&harness.core->route.transports, &uid);
+	struct wg_pair *pair = wg_find_pair(&harness.core->route.wg, &uid);
 
 	REQUIRE(pair);
 	return pair;
@@ -63,7 +63,7 @@ static struct member_wg part_of(unsigned number, enum encrypt_rule rule, unsigne
 	struct uid uid = uid_of(number);
 	struct statement statement;
 
-	transports_key_statement(&uid, &statement);
+	wg_key_statement(&uid, &statement);
 	if (key)
 		part.key = (struct wg_claim){ pair.pk, sign_statement(&pair, &statement), 6786 };
 	return part;
@@ -182,23 +182,22 @@ TEST(the_stricter_rule_wins)
 	struct wg_policy wide = { ENCRYPT_UNTRUSTED, { far, 16 } };
 	struct wg_policy narrow = { ENCRYPT_UNTRUSTED, { near, 24 } };
 
-	CHECK_INT(pair_rule_of(&off, &off), PAIR_PLAIN);
-	CHECK_INT(pair_rule_of(&off, &prefer), PAIR_MAY);
-	CHECK_INT(pair_rule_of(&wide, &off), PAIR_PLAIN);
-	CHECK_INT(pair_rule_of(&wide, &prefer), PAIR_MAY);
-	CHECK_INT(pair_rule_of(&wide, &narrow), PAIR_MUST);
-	CHECK_INT(pair_rule_of(&narrow, &wide), PAIR_MUST);
-	CHECK_INT(pair_rule_of(&prefer, &(struct wg_policy){ ENCRYPT_ALL }), PAIR_MUST);
+	CHECK_INT(wg_pair_rule_of(&off, &off), PAIR_PLAIN);
+	CHECK_INT(wg_pair_rule_of(&off, &prefer), PAIR_MAY);
+	CHECK_INT(wg_pair_rule_of(&wide, &off), PAIR_PLAIN);
+	CHECK_INT(wg_pair_rule_of(&wide, &prefer), PAIR_MAY);
+	CHECK_INT(wg_pair_rule_of(&wide, &narrow), PAIR_MUST);
+	CHECK_INT(wg_pair_rule_of(&narrow, &wide), PAIR_MUST);
+	CHECK_INT(wg_pair_rule_of(&prefer, &(struct wg_policy){ ENCRYPT_ALL }), PAIR_MUST);
 }
 
 TEST(without_a_rule_nothing_is_made)
 {
 	begin(ENCRYPT_OFF, 1);
 	pass_with_kernel(1000);
-	CHECK(!harness.core->route.transports.pairs &&
-	      !harness.core->route.forwarding.nexthops.transports);
+	CHECK(!harness.core->route.wg.pairs && !harness.core->route.forwarding.nexthops.transports);
 	CHECK(!harness.forward.wg.wanted && !harness.n_records[STORE_WG]);
-	CHECK(instant_is_never(transports_deadline(&harness.core->route.transports)));
+	CHECK(instant_is_never(wg_deadline(&harness.core->route.wg)));
 	harness_done(&harness);
 	begin(ENCRYPT_OFF, KEY_ID_NONE);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
@@ -225,7 +224,7 @@ TEST(a_transport_closes_when_both_kernels_have_left)
 	CHECK(!way_of(PEER).sealed);
 	pass_with_kernel(300);
 	CHECK(way_of(PEER).sealed);
-	CHECK(instant_is_never(transports_deadline(&harness.core->route.transports)));
+	CHECK(instant_is_never(wg_deadline(&harness.core->route.wg)));
 	CHECK_UINT(harness_request(&harness, REQUEST_ADD, "pod").mtu, 1440);
 	harness_done(&harness);
 }
@@ -257,7 +256,7 @@ TEST(an_answer_keeps_its_transport_open)
 	CHECK(way_of(PEER).wg.port && harness.forward.wg.wanted);
 	move_to(TRANSPORT_TUNNEL);
 	pass_with_kernel(2500);
-	CHECK(!harness.forward.wg.wanted && !harness.core->route.transports.n);
+	CHECK(!harness.forward.wg.wanted && !harness.core->route.wg.n);
 	harness_done(&harness);
 }
 
@@ -335,10 +334,10 @@ TEST(a_lost_device_gets_time_to_return)
 	move_to(TRANSPORT_WG);
 	report(WG_PORT_TAKEN);
 	harness_wait(&harness, 29000);
-	CHECK(way_of(PEER).sealed && transports_own_part(&harness.core->route.transports).key.port);
+	CHECK(way_of(PEER).sealed && wg_own_part(&harness.core->route.wg).key.port);
 	harness_wait(&harness, 2000);
 	CHECK(way_of(PEER).standby && harness.forward.wg.wanted);
-	CHECK_INT(transports_own_part(&harness.core->route.transports).trouble, WG_PORT_TAKEN);
+	CHECK_INT(wg_own_part(&harness.core->route.wg).trouble, WG_PORT_TAKEN);
 	harness_done(&harness);
 }
 
@@ -368,7 +367,7 @@ TEST(a_key_is_stored_before_it_is_used)
 	CHECK(!harness.forward.wg.wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
 	      harness.n_errors == 1);
 	CHECK_SCREEN(harness_request(&harness, REQUEST_STATUS, "").status->faults[0].next);
-	CHECK_INT(transports_own_part(&harness.core->route.transports).trouble, WG_REFUSED);
+	CHECK_INT(wg_own_part(&harness.core->route.wg).trouble, WG_REFUSED);
 	harness.refused_stores = 0;
 	pass_with_kernel(5000);
 	CHECK(!status().trouble && !status().no_wg[0]);
@@ -410,7 +409,7 @@ TEST(a_restart_wants_what_the_kernel_has)
 	move_to(TRANSPORT_WG);
 	before = harness.forward.wg;
 	restart_with_route(&route, PEER);
-	part = transports_own_part(&harness.core->route.transports);
+	part = wg_own_part(&harness.core->route.wg);
 	CHECK(part.key.port && harness.forward.wg.wanted);
 	CHECK(memcmp(before.secret_key, harness.forward.wg.secret_key, 32) == 0);
 	harness_receive_ledger(&harness, harness_accept(&harness, harness_hello(&harness, OTHER)),
@@ -419,7 +418,7 @@ TEST(a_restart_wants_what_the_kernel_has)
 	CHECK(way_of(PEER).sealed && !way_of(PEER).dst.len && harness.forward.wg.wanted);
 	harness.settings.boot.b[0]++;
 	harness_restart(&harness);
-	CHECK(!transports_own_part(&harness.core->route.transports).key.port);
+	CHECK(!wg_own_part(&harness.core->route.wg).key.port);
 	harness_done(&harness);
 }
 
@@ -439,7 +438,7 @@ static struct wg_pk key_from(uint8_t term_seed, uint8_t wg_seed, uint8_t random)
 		harness_step(&harness,
 			     (struct event){ .type = EVENT_REQUEST, .request = &request });
 	pass_with_kernel(500);
-	pk = harness.core->route.transports.device.pk;
+	pk = harness.core->route.wg.device.pk;
 	harness_done(&harness);
 	return pk;
 }
@@ -467,9 +466,9 @@ TEST(only_an_answer_to_the_new_key_ends_a_rotation)
 	begin_move();
 	move_to(TRANSPORT_WG);
 	old.token = pair_of(PEER)->token;
-	series = transports_own_part(&harness.core->route.transports).key_series;
+	series = wg_own_part(&harness.core->route.wg).key_series;
 	rotate();
-	CHECK_UINT(transports_own_part(&harness.core->route.transports).key_series, series);
+	CHECK_UINT(wg_own_part(&harness.core->route.wg).key_series, series);
 	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_TRY_LATER);
 	harness_wait(&harness, FIRST_PROBE);
 	CHECK_UINT(pair_of(PEER)->n_probes, 0); /* the kernel still has the old key */
@@ -479,7 +478,7 @@ TEST(only_an_answer_to_the_new_key_ends_a_rotation)
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
 	answer(TRANSPORT_WG, TRANSPORT_WG);
 	CHECK_UINT(status().pairs.in_state[PAIR_IS_ENCRYPTED], 1);
-	CHECK_UINT(harness.core->route.transports.client, 0);
+	CHECK_UINT(harness.core->route.wg.client, 0);
 	harness_done(&harness);
 }
 
@@ -520,7 +519,7 @@ TEST(a_pair_that_prefers_encryption_restarts_with_its_peer)
 		tell(PEER, part_of(PEER, rule, 200));
 		pass_with_kernel(FIRST_PROBE);
 		answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
-		CHECK(way_of(PEER).sealed && !pair_needs_answer(pair_of(PEER)));
+		CHECK(way_of(PEER).sealed && !wg_pair_needs_answer(pair_of(PEER)));
 		tell(PEER, part_of(PEER, rule, 300));
 		pass_with_kernel(25000);
 		CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
@@ -539,7 +538,7 @@ TEST(what_the_kernel_refused_is_not_claimed)
 	struct kernel_report kernel = { .wg_up = true };
 	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
 	struct uid peer = uid_of(PEER), other = uid_of(OTHER);
-	struct transport_facts facts;
+	struct wg_facts facts;
 
 	begin_move();
 	kernel.serial = harness.forward.serial;
@@ -552,7 +551,7 @@ TEST(what_the_kernel_refused_is_not_claimed)
 	harness_wait(&harness, PATIENCE);
 	strcpy(kernel.no_table, "refused");
 	harness_step(&harness, event);
-	transports_facts(&harness.core->route, &peer, &facts);
+	wg_facts(&harness.core->route, &peer, &facts);
 	CHECK(way_of(PEER).sealed && !facts.sealed && facts.blocker == BLOCKER_OWN_KERNEL);
 	harness_done(&harness);
 }

@@ -7,22 +7,21 @@ enum { LONG_UNANSWERED = 100 };
 
 static struct harness harness;
 
-static void check_pair(struct pair pair, enum pair_state state, enum health_state health)
+static void check_pair(struct wg_pair pair, enum pair_state state, enum health_state health)
 {
 	const struct status_report *report;
-	struct transports before;
+	struct wg before;
 
 	harness_init_alone(&harness);
 	harness_start(&harness);
 	harness_wait(&harness, 10000);
 	harness_receive_member(&harness, harness_join(&harness, 6), member_update_of(6, 1, 1));
-	before = harness.core->route.transports;
+	before = harness.core->route.wg;
 	pair.uid = uid_of(6);
 	pair.heard = true;
 	paths_add(&harness.core->route, &pair.uid, 0)->state = PATH_REACHABLE;
 	harness.core->node.settings.wg_port = 6786;
-	harness.core->route.transports =
-		(struct transports){ .n = 1, .pairs = &pair, .shown = true };
+	harness.core->route.wg = (struct wg){ .n = 1, .pairs = &pair, .shown = true };
 	report = report_gather(&harness.core->status, &(struct request){ .type = REQUEST_STATUS });
 	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
 	CHECK_INT(report->health, health);
@@ -30,13 +29,15 @@ static void check_pair(struct pair pair, enum pair_state state, enum health_stat
 	for (size_t i = 0; i < report->n_warnings; i++)
 		if (report->warnings[i].code != FAULT_NO_AUTH)
 			CHECK_SCREEN(report->warnings[i].text);
-	harness.core->route.transports = before;
+	harness.core->route.wg = before;
 	harness_done(&harness);
 }
 
 TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 {
-	struct pair pair = { .rule = PAIR_MUST, .transport = TRANSPORT_WG, .wanted = TRANSPORT_WG };
+	struct wg_pair pair = { .rule = PAIR_MUST,
+				.transport = TRANSPORT_WG,
+				.wanted = TRANSPORT_WG };
 
 	check_pair(pair, PAIR_IS_ENCRYPTED, HEALTH_WELL);
 	pair.used = (uint8_t)transport_bit(TRANSPORT_TUNNEL);
@@ -49,9 +50,9 @@ TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 
 TEST(a_cut_pair_is_a_fault_with_its_reason)
 {
-	struct pair pair = { .rule = PAIR_MUST,
-			     .transport = TRANSPORT_NONE,
-			     .wanted = TRANSPORT_NONE };
+	struct wg_pair pair = { .rule = PAIR_MUST,
+				.transport = TRANSPORT_NONE,
+				.wanted = TRANSPORT_NONE };
 
 	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
 	pair.false_key = true;
@@ -62,20 +63,20 @@ TEST(a_cut_pair_is_a_fault_with_its_reason)
 
 TEST(a_change_that_hangs_names_its_port)
 {
-	struct pair pair = { .rule = PAIR_PLAIN,
-			     .transport = TRANSPORT_WG,
-			     .wanted = TRANSPORT_TUNNEL,
-			     .n_probes = LONG_UNANSWERED };
+	struct wg_pair pair = { .rule = PAIR_PLAIN,
+				.transport = TRANSPORT_WG,
+				.wanted = TRANSPORT_TUNNEL,
+				.n_probes = LONG_UNANSWERED };
 
 	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 }
 
 TEST(a_peer_that_does_not_learn_our_key_is_cut_off)
 {
-	struct pair pair = { .rule = PAIR_MUST,
-			     .transport = TRANSPORT_WG,
-			     .wanted = TRANSPORT_WG,
-			     .key_unacked = true };
+	struct wg_pair pair = { .rule = PAIR_MUST,
+				.transport = TRANSPORT_WG,
+				.wanted = TRANSPORT_WG,
+				.key_unacked = true };
 
 	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 	pair.n_probes = LONG_UNANSWERED;

@@ -10,7 +10,7 @@ enum { ENTRIES = 2000, LONE_PREFIX6_BYTES = 84 };
 TEST(prefixes_of_many_peers_fit_the_buffer)
 {
 	static struct wg_entry entries[ENTRIES];
-	struct wg wg = { NETLINK_CLOSED, UINT16_MAX };
+	struct wg_socket wg = { NETLINK_CLOSED, UINT16_MAX };
 	struct err err = { 0 };
 	size_t n;
 

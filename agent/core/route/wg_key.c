@@ -33,10 +33,10 @@ static bool has_key(const struct record_wg *record)
 static void self_changed(struct route_ctx *ctx)
 {
 	gossip_self_changed(ctx->member);
-	pairs_review(ctx);
+	wg_pairs_review(ctx);
 }
 
-static void device_changed(struct route_ctx *ctx, struct transport_device *device)
+static void device_changed(struct route_ctx *ctx, struct wg_own_device *device)
 {
 	device->serial = route_next_serial(ctx);
 	route_node_changed(ctx);
@@ -56,13 +56,20 @@ static void draw_seed(const struct route_ctx *ctx, struct bytes random, uint8_t 
 				 sizeof(ctx->settings->wg_seed));
 }
 
+/* The statement names no cluster, because a new node has its key before it joins one. */
+void wg_key_statement(const struct uid *uid, struct statement *ret)
+{
+	sign_statement_begin(ret, "weft wireguard 1", &(struct uuid){ 0 });
+	sign_statement_add_bytes(ret, uid->b, sizeof(uid->b));
+}
+
 static void use_key(struct route_ctx *ctx)
 {
-	struct sign_key key = sign_key_from_seed(ctx->transports.key.seed);
-	struct transport_device *device = &ctx->transports.device;
+	struct sign_key key = sign_key_from_seed(ctx->wg.key.seed);
+	struct wg_own_device *device = &ctx->wg.device;
 	struct statement statement;
 
-	transports_key_statement(&ctx->settings->uid, &statement);
+	wg_key_statement(&ctx->settings->uid, &statement);
 	device->claim = (struct wg_claim){ key.pk, sign_statement(&key, &statement),
 					   ctx->settings->wg_port };
 	/* These conversions cannot fail for a key that was made from a seed. */
@@ -75,9 +82,9 @@ static void use_key(struct route_ctx *ctx)
 
 static void store_key(struct route_ctx *ctx, const struct record_wg *key)
 {
-	assert(!has_key(&ctx->transports.storing));
-	ctx->transports.storing = *key;
-	*out_store(ctx->out, STORE_WG, TRANSPORT_KEYS_TAG, true, 1) =
+	assert(!has_key(&ctx->wg.storing));
+	ctx->wg.storing = *key;
+	*out_store(ctx->out, STORE_WG, WG_KEY_TAG, true, 1) =
 		(struct record){ .type = RECORD_WG, .wg = *key };
 }
 
@@ -90,78 +97,78 @@ static void store_first_key(struct route_ctx *ctx)
 	store_key(ctx, &first);
 }
 
-bool transport_keys_installed(const struct route_ctx *ctx)
+bool wg_key_installed(const struct route_ctx *ctx)
 {
-	return ctx->node->kernel.serial >= ctx->transports.device.serial;
+	return ctx->node->kernel.serial >= ctx->wg.device.serial;
 }
 
-void transport_keys_start(struct route_ctx *ctx, bool in_use)
+void wg_key_start(struct route_ctx *ctx, bool in_use)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
-	transports->grace_until = transports->keys_due = instant_never();
-	transports->store_at = ctx->out->now;
-	if (!uid_eq(&transports->key.uid, &ctx->settings->uid) ||
-	    !boot_eq(&transports->key.boot, &ctx->settings->boot)) {
-		transports->key = (struct record_wg){ 0 };
+	wg->grace_until = wg->key_due = instant_never();
+	wg->store_at = ctx->out->now;
+	if (!uid_eq(&wg->key.uid, &ctx->settings->uid) ||
+	    !boot_eq(&wg->key.boot, &ctx->settings->boot)) {
+		wg->key = (struct record_wg){ 0 };
 		return;
 	}
 	use_key(ctx);
 	if (!in_use)
 		return;
 	/* A first record without the key would make the peers remove us. */
-	transports->shown = !MUTANT(wg_restart_hides_keys);
-	transports->device.wanted = true;
-	transports->device.until = instant_never();
-	transports->device.linger_ms = LINGER_MIN_MS;
+	wg->shown = !MUTANT(wg_restart_hides_keys);
+	wg->device.wanted = true;
+	wg->device.until = instant_never();
+	wg->device.linger_ms = LINGER_MIN_MS;
 }
 
 /* ---- rotation */
 
 /* Until the ledger has arrived, we do not know which pairs use WireGuard. */
-static bool knows_pairs(const struct transports *transports)
+static bool knows_pairs(const struct wg *wg)
 {
-	return transports->view_version > 0;
+	return wg->view_version > 0;
 }
 
 static const char *name_unacked(struct route_ctx *ctx)
 {
-	const struct transports *transports = &ctx->transports;
+	const struct wg *wg = &ctx->wg;
 	const char *names = "";
 	unsigned n = 0;
 
-	for (size_t i = 0; i < transports->n; i++)
-		if (transports->pairs[i].key_unacked && ++n <= NAMES_MAX)
+	for (size_t i = 0; i < wg->n; i++)
+		if (wg->pairs[i].key_unacked && ++n <= NAMES_MAX)
 			names = out_text(ctx->out, "%s%s%.40s", names, n > 1 ? ", " : "",
-					 node_name_of(ctx->node, &transports->pairs[i].uid));
+					 node_name_of(ctx->node, &wg->pairs[i].uid));
 	return n > NAMES_MAX ? out_text(ctx->out, "%s and %u more", names, n - NAMES_MAX) : names;
 }
 
 static void begin_rotation(struct route_ctx *ctx, const struct request *request)
 {
-	struct record_wg next = ctx->transports.key;
+	struct record_wg next = ctx->wg.key;
 
-	ctx->transports.client = request->client;
+	ctx->wg.client = request->client;
 	draw_seed(ctx, (struct bytes){ request->random, sizeof(request->random) }, next.seed);
 	store_key(ctx, &next);
 }
 
-void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
+void wg_key_rotate(struct route_ctx *ctx, const struct request *request)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
-	if (transports->trouble)
-		answer_refuse(ctx->node, request->client, ANSWER_FAILED, transports_no_wg(ctx),
+	if (wg->trouble)
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, wg_trouble_text(ctx),
 			      "this node has no WireGuard device, so it has no key to replace");
-	else if (!transports->shown)
+	else if (!wg->shown)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED,
 			      "run 'weftctl set encrypt all' to encrypt",
 			      "this node encrypts nothing, so it has no key to replace");
-	else if (!knows_pairs(transports))
+	else if (!knows_pairs(wg))
 		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
 			      "run 'weftctl status' to see why",
 			      "this node has no ledger yet, so no peer would learn a new key");
-	else if (transports->client || has_key(&transports->storing))
+	else if (wg->client || has_key(&wg->storing))
 		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
 			      "run 'weftctl peers' to see how far it is",
 			      "the key is being replaced already");
@@ -169,64 +176,64 @@ void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
 		begin_rotation(ctx, request);
 }
 
-void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client)
+void wg_key_client_gone(struct route_ctx *ctx, uint32_t client)
 {
-	if (ctx->transports.client == client)
-		ctx->transports.client = 0;
+	if (ctx->wg.client == client)
+		ctx->wg.client = 0;
 }
 
 /* Answers the client once all peers have the new key, or have had enough time. */
 static void follow_rotation(struct route_ctx *ctx)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 	struct answer *answer;
 
-	if (transports->n_unacked > 0 && !instant_reached(ctx->out->now, transports->answer_at)) {
-		transports->keys_due = instant_min(transports->keys_due, transports->answer_at);
+	if (wg->n_unacked > 0 && !instant_reached(ctx->out->now, wg->answer_at)) {
+		wg->key_due = instant_min(wg->key_due, wg->answer_at);
 		return;
 	}
-	answer = answer_new(ctx->node, transports->client);
-	if (transports->n_unacked > 0)
+	answer = answer_new(ctx->node, wg->client);
+	if (wg->n_unacked > 0)
 		text_line(answer->text,
 			  "the key is replaced, but these nodes may still accept the old key, and "
 			  "are cut off from this node until they learn the new one: %s",
 			  name_unacked(ctx));
 	else
 		text_line(answer->text, "the key is replaced, and no pair uses the old one");
-	transports->client = 0;
+	wg->client = 0;
 }
 
 static void store_failed(struct route_ctx *ctx, const char *text)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
-	if (!transports->store_failed)
+	if (!wg->store_failed)
 		out_log(ctx->out, TRACE_ERR, "%s -> no new WireGuard key is used; retrying", text);
-	answer_refuse(ctx->node, transports->client, ANSWER_IO,
+	answer_refuse(ctx->node, wg->client, ANSWER_IO,
 		      "make room in /run, and run the command again", "cannot store the key: %s",
 		      text);
-	transports->client = 0;
-	transports->store_at = instant_add_ms(ctx->out->now, STORE_AGAIN_MS);
+	wg->client = 0;
+	wg->store_at = instant_add_ms(ctx->out->now, STORE_AGAIN_MS);
 }
 
-void transport_keys_stored(struct route_ctx *ctx, int error, const char *text)
+void wg_key_stored(struct route_ctx *ctx, int error, const char *text)
 {
-	struct transports *transports = &ctx->transports;
-	struct record_wg stored = transports->storing;
-	bool is_rotation = has_key(&transports->key);
+	struct wg *wg = &ctx->wg;
+	struct record_wg stored = wg->storing;
+	bool is_rotation = has_key(&wg->key);
 
-	transports->storing = (struct record_wg){ 0 };
+	wg->storing = (struct record_wg){ 0 };
 	if (error)
 		store_failed(ctx, text);
-	transports->store_failed = error != 0;
+	wg->store_failed = error != 0;
 	if (error)
 		return;
-	transports->key = stored;
+	wg->key = stored;
 	use_key(ctx);
 	if (!is_rotation)
 		return;
-	transports->answer_at = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
-	pairs_key_replaced(ctx);
+	wg->answer_at = instant_add_ms(ctx->out->now, wg_timeout_ms(ctx));
+	wg_pairs_key_replaced(ctx);
 	self_changed(ctx);
 	out_event(ctx->out, TRACE_INFO, "a new WireGuard key was asked for -> key replaced");
 }
@@ -235,7 +242,7 @@ void transport_keys_stored(struct route_ctx *ctx, int error, const char *text)
 
 /* Damps flapping: a member can change its rule every second. If a device is needed again soon after
  * its removal, it lingers twice as long the next time, and so does the key in our record. */
-static void keep_device(struct route_ctx *ctx, struct transport_device *device, bool needed)
+static void keep_device(struct route_ctx *ctx, struct wg_own_device *device, bool needed)
 {
 	struct instant now = ctx->out->now;
 
@@ -259,65 +266,65 @@ static void keep_device(struct route_ctx *ctx, struct transport_device *device, 
 		device->wanted = false;
 		device_changed(ctx, device);
 	} else {
-		ctx->transports.keys_due = instant_min(ctx->transports.keys_due, device->until);
+		ctx->wg.key_due = instant_min(ctx->wg.key_due, device->until);
 	}
 }
 
 static void show_key(struct route_ctx *ctx, bool shown, enum wg_trouble trouble)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
-	transports->grace_until = instant_never();
-	if (shown == transports->shown && trouble == transports->trouble)
+	wg->grace_until = instant_never();
+	if (shown == wg->shown && trouble == wg->trouble)
 		return;
-	transports->shown = shown;
-	transports->trouble = trouble;
+	wg->shown = shown;
+	wg->trouble = trouble;
 	if (trouble)
 		out_event(ctx->out, TRACE_WARN, "%s -> this node cannot encrypt",
-			  transports_no_wg(ctx));
+			  wg_trouble_text(ctx));
 	self_changed(ctx);
 }
 
 static void follow_kernel(struct route_ctx *ctx)
 {
 	const struct kernel_report *kernel = &ctx->node->kernel;
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
-	if (!transports->device.wanted) {
+	if (!wg->device.wanted) {
 		show_key(ctx, false, WG_NO_TROUBLE);
 	} else if (kernel->wg_up) {
 		show_key(ctx, true, WG_NO_TROUBLE);
 	} else if (kernel->wg_trouble) {
-		if (instant_is_never(transports->grace_until))
-			transports->grace_until = instant_add_ms(ctx->out->now, DEVICE_GRACE_MS);
-		if (!transports->shown || instant_reached(ctx->out->now, transports->grace_until))
+		if (instant_is_never(wg->grace_until))
+			wg->grace_until = instant_add_ms(ctx->out->now, DEVICE_GRACE_MS);
+		if (!wg->shown || instant_reached(ctx->out->now, wg->grace_until))
 			show_key(ctx, false, kernel->wg_trouble);
-		transports->keys_due = instant_min(transports->keys_due, transports->grace_until);
+		wg->key_due = instant_min(wg->key_due, wg->grace_until);
 	}
 }
 
-void transport_keys_run(struct route_ctx *ctx)
+void wg_key_run(struct route_ctx *ctx)
 {
-	struct transports *transports = &ctx->transports;
-	struct transport_device *device = &transports->device;
-	bool is_asked_for = transports->wg_policy.rule != ENCRYPT_OFF || transports->n_asking > 0;
-	bool may_be_in_use = device->n_open > 0 || (device->wanted && !knows_pairs(transports));
+	struct wg *wg = &ctx->wg;
+	struct wg_own_device *device = &wg->device;
+	bool is_asked_for = wg->policy.rule != ENCRYPT_OFF || wg->n_asking > 0;
+	bool may_be_in_use = device->n_open > 0 || (device->wanted && !knows_pairs(wg));
 	bool needed = is_asked_for || may_be_in_use;
-	bool is_storing = has_key(&transports->storing);
+	bool is_storing = has_key(&wg->storing);
 
-	transports->keys_due = instant_never();
-	if (has_key(&transports->key)) {
+	wg->key_due = instant_never();
+	if (has_key(&wg->key)) {
 		keep_device(ctx, device, needed);
 		follow_kernel(ctx);
-		if (transports->client && !is_storing)
+		if (wg->client && !is_storing)
 			follow_rotation(ctx);
 		return;
 	}
-	show_key(ctx, false, needed && transports->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
+	show_key(ctx, false, needed && wg->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
 	if (!needed || is_storing)
 		return;
-	if (instant_reached(ctx->out->now, transports->store_at))
+	if (instant_reached(ctx->out->now, wg->store_at))
 		store_first_key(ctx);
 	else
-		transports->keys_due = transports->store_at;
+		wg->key_due = wg->store_at;
 }

@@ -22,6 +22,42 @@ enum {
 	PROBES_GIVE_UP = 15, /* 30 s */
 };
 
+/* ---- lookups, which change nothing */
+
+unsigned wg_pair_open_transports(const struct wg_pair *pair)
+{
+	return pair->used | transport_bit(pair->transport) | transport_bit(pair->wanted);
+}
+
+bool wg_pair_is_installed(const struct route_ctx *ctx, const struct wg_pair *pair)
+{
+	const uint32_t *refused = ctx->node->kernel.refused_hops;
+
+	for (size_t i = 0; i < REFUSED_HOPS_MAX && refused[i]; i++)
+		if (refused[i] == nexthops_hop_of(&ctx->forwarding.nexthops, &pair->uid))
+			return false;
+	return ctx->node->kernel.serial >= pair->serial;
+}
+
+struct nexthop_transport wg_pair_nexthop(const struct wg_pair *pair)
+{
+	struct nexthop_transport nexthop = { 0 };
+
+	if (!pair)
+		return nexthop;
+	nexthop.transport = pair->transport;
+	nexthop.sealed = !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL));
+	nexthop.standby = pair->wanted == TRANSPORT_TUNNEL && pair->transport != TRANSPORT_TUNNEL;
+	if (wg_pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
+		nexthop.wg = pair->key.peer;
+	return nexthop;
+}
+
+struct instant wg_pair_deadline(const struct wg_pair *pair)
+{
+	return instant_min(pair->due, instant_min(pair->closes, pair->seals));
+}
+
 /* ---- the rule */
 
 static enum pair_rule rule_asked(const struct wg_policy *by, const struct wg_policy *of)
@@ -32,21 +68,21 @@ static enum pair_rule rule_asked(const struct wg_policy *by, const struct wg_pol
 	return by->rule == ENCRYPT_PREFER ? PAIR_MAY : PAIR_PLAIN;
 }
 
-enum pair_rule pair_rule_of(const struct wg_policy *a, const struct wg_policy *b)
+enum pair_rule wg_pair_rule_of(const struct wg_policy *a, const struct wg_policy *b)
 {
 	enum pair_rule by_a = rule_asked(a, b), by_b = rule_asked(b, a);
 
 	return by_a > by_b ? by_a : by_b;
 }
 
-static void evaluate_rule(const struct route_ctx *ctx, struct pair *pair,
+static void evaluate_rule(const struct route_ctx *ctx, struct wg_pair *pair,
 			  const struct member_body *body)
 {
-	const struct wg_policy *own = &ctx->transports.wg_policy;
-	struct wg_policy peer = { ctx->transports.ignores_rules ? ENCRYPT_OFF : body->wg.rule,
+	const struct wg_policy *own = &ctx->wg.policy;
+	struct wg_policy peer = { ctx->wg.ignores_rules ? ENCRYPT_OFF : body->wg.rule,
 				  { body->vtep_ip, body->wg.trusted_len } };
 
-	pair->rule = pair_rule_of(own, &peer);
+	pair->rule = wg_pair_rule_of(own, &peer);
 	pair->by_peer = rule_asked(own, &peer) != pair->rule;
 	pair->by = pair->rule == PAIR_PLAIN ? ENCRYPT_OFF : pair->by_peer ? peer.rule : own->rule;
 	pair->has_rule = body->wg.rule != ENCRYPT_OFF;
@@ -55,10 +91,10 @@ static void evaluate_rule(const struct route_ctx *ctx, struct pair *pair,
 
 /* While the peer has no member record, the rule may only become stricter. The peer's address then
  * comes from its ledger row. */
-static void evaluate_without_record(const struct route_ctx *ctx, struct pair *pair,
+static void evaluate_without_record(const struct route_ctx *ctx, struct wg_pair *pair,
 				    const struct peer_row *row)
 {
-	const struct wg_policy *own = &ctx->transports.wg_policy;
+	const struct wg_policy *own = &ctx->wg.policy;
 	struct wg_policy peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
 
 	if (rule_asked(own, &peer) <= pair->rule)
@@ -75,50 +111,50 @@ static uint64_t sum_of_key(const struct route_ctx *ctx, const struct wg_pk *pk)
 	return siphash24(ctx->settings->term_seed, pk, sizeof(*pk));
 }
 
-static size_t index_of_key(const struct transports *transports, uint64_t sum)
+static size_t index_of_key(const struct wg *wg, uint64_t sum)
 {
-	return VEC_LOWER_BOUND(transports->n_keys, i, transports->key_sums[i] < sum);
+	return VEC_LOWER_BOUND(wg->n_keys, i, wg->key_sums[i] < sum);
 }
 
 /* The kernel knows a peer by its key. Two members that share a secret key would displace each
  * other without end, so the first one keeps it. */
 static bool reserve_key(struct route_ctx *ctx, const struct wg_pk *pk)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 	uint64_t sum = sum_of_key(ctx, pk);
-	size_t at = index_of_key(transports, sum);
+	size_t at = index_of_key(wg, sum);
 
-	if (!GUARD(wg_key_unique, at == transports->n_keys || transports->key_sums[at] != sum))
+	if (!GUARD(wg_key_unique, at == wg->n_keys || wg->key_sums[at] != sum))
 		return false;
-	*VEC_INSERT(transports->key_sums, transports->n_keys, transports->cap_keys, at) = sum;
+	*VEC_INSERT(wg->key_sums, wg->n_keys, wg->cap_keys, at) = sum;
 	return true;
 }
 
-static void forget_key(struct route_ctx *ctx, struct pair *pair)
+static void forget_key(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	struct pair_key *key = &pair->key;
-	struct transports *transports = &ctx->transports;
+	struct wg_pair_key *key = &pair->key;
+	struct wg *wg = &ctx->wg;
 
 	if (key->peer.port) {
-		size_t at = index_of_key(transports, sum_of_key(ctx, &key->peer.pk));
+		size_t at = index_of_key(wg, sum_of_key(ctx, &key->peer.pk));
 
-		VEC_REMOVE(transports->key_sums, transports->n_keys, at);
+		VEC_REMOVE(wg->key_sums, wg->n_keys, at);
 	}
-	*key = (struct pair_key){ 0 };
+	*key = (struct wg_pair_key){ 0 };
 }
 
 static bool is_key_proven(const struct uid *uid, const struct wg_claim *claim)
 {
 	struct statement statement;
 
-	transports_key_statement(uid, &statement);
+	wg_key_statement(uid, &statement);
 	return sign_verify(&claim->pk, &statement, &claim->proof);
 }
 
 /* Returns whether the peer's key is valid. The result is cached, so each key is verified once. */
-static bool check_key(struct route_ctx *ctx, struct pair *pair, const struct wg_claim *claim)
+static bool check_key(struct route_ctx *ctx, struct wg_pair *pair, const struct wg_claim *claim)
 {
-	struct pair_key *key = &pair->key;
+	struct wg_pair_key *key = &pair->key;
 	struct siphash hash;
 	struct wg_pk pk;
 	uint64_t sum;
@@ -140,7 +176,7 @@ static bool check_key(struct route_ctx *ctx, struct pair *pair, const struct wg_
 
 /* Returns whether both nodes have a valid key. A plain pair needs none once it has left
  * WireGuard. */
-static bool follow_key(struct route_ctx *ctx, struct pair *pair, const struct member_body *body)
+static bool follow_key(struct route_ctx *ctx, struct wg_pair *pair, const struct member_body *body)
 {
 	bool is_needed = pair->rule != PAIR_PLAIN || (pair->used & transport_bit(TRANSPORT_WG));
 	bool is_valid = is_needed && check_key(ctx, pair, &body->wg.key);
@@ -155,10 +191,10 @@ static bool follow_key(struct route_ctx *ctx, struct pair *pair, const struct me
 			  "do not trust that node, run 'weftctl forget'",
 			  node_name_of(ctx->node, &pair->uid));
 	}
-	return is_valid && ctx->transports.shown;
+	return is_valid && ctx->wg.shown;
 }
 
-static void choose_transport(struct route_ctx *ctx, struct pair *pair,
+static void choose_transport(struct route_ctx *ctx, struct wg_pair *pair,
 			     const struct member_body *body)
 {
 	bool has_keys = follow_key(ctx, pair, body);
@@ -176,7 +212,7 @@ static void choose_transport(struct route_ctx *ctx, struct pair *pair,
 /* Whether the pair must move without an answer, because no probe can pass between the nodes. A
  * record that says so may be an old one, so a return to the unencrypted tunnel is first probed for
  * 30 s. The same holds if our WireGuard device is down, because there is then no standby route. */
-static bool cannot_probe(const struct route_ctx *ctx, const struct pair *pair,
+static bool cannot_probe(const struct route_ctx *ctx, const struct wg_pair *pair,
 			 const struct member_body *body)
 {
 	const struct nexthops *nexthops = &ctx->forwarding.nexthops;
@@ -193,7 +229,7 @@ static bool cannot_probe(const struct route_ctx *ctx, const struct pair *pair,
 /* A MAY pair leaves the tunnel only after an answer, because a firewall may block WireGuard. A
  * return to the tunnel also needs an answer, because a malicious member could replay an old record
  * from before encryption was enabled. */
-static void move_without_answer(const struct route_ctx *ctx, struct pair *pair,
+static void move_without_answer(const struct route_ctx *ctx, struct wg_pair *pair,
 				const struct member_body *body)
 {
 	bool readable = pair->transport == TRANSPORT_TUNNEL;
@@ -219,7 +255,7 @@ static void move_without_answer(const struct route_ctx *ctx, struct pair *pair,
 /* A rebooted peer begins in the tunnel, and stays there if a firewall blocks WireGuard. So a MAY
  * pair falls back to the tunnel if probes with its new key get no answer. A rotation must not have
  * that effect, even if the peer's agent dies in the middle of it: it keeps the series. */
-static void follow_reboot(struct pair *pair, const struct member_body *body)
+static void follow_reboot(struct wg_pair *pair, const struct member_body *body)
 {
 	if (pair->key.peer.port) {
 		bool is_new_series = pair->key_series && pair->key_series != body->wg.key_series;
@@ -238,17 +274,17 @@ static void follow_reboot(struct pair *pair, const struct member_body *body)
 	}
 }
 
-static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
+static void seal_when_due(struct route_ctx *ctx, struct wg_pair *pair)
 {
 	if (pair->rule != PAIR_MUST ||
-	    !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL))) {
+	    !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL))) {
 		pair->seals = instant_never();
 		return;
 	}
 	if (instant_is_never(pair->seals))
-		pair->seals = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
-	if (MUTANT(wg_no_deadline) || (!instant_reached(ctx->out->now, pair->seals) &&
-				       !pair->trouble && !ctx->transports.trouble))
+		pair->seals = instant_add_ms(ctx->out->now, wg_timeout_ms(ctx));
+	if (MUTANT(wg_no_deadline) ||
+	    (!instant_reached(ctx->out->now, pair->seals) && !pair->trouble && !ctx->wg.trouble))
 		return;
 	if (pair->wanted == TRANSPORT_TUNNEL)
 		pair->wanted = TRANSPORT_NONE;
@@ -260,27 +296,27 @@ static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 
 /* ---- applying a change */
 
-bool pair_needs_answer(const struct pair *pair)
+bool wg_pair_needs_answer(const struct wg_pair *pair)
 {
 	return pair->heard && pair->wanted != TRANSPORT_NONE && instant_is_never(pair->closes) &&
 	       (pair->rebooted || pair->key_unacked || pair->transport != pair->wanted ||
-		pair_open_transports(pair) != transport_bit(pair->wanted));
+		wg_pair_open_transports(pair) != transport_bit(pair->wanted));
 }
 
-static void count_pair(struct transports *transports, const struct pair *pair, uint32_t step)
+static void count_pair(struct wg *wg, const struct wg_pair *pair, uint32_t step)
 {
-	transports->n_asking += pair->rule != PAIR_PLAIN ? step : 0;
-	transports->n_unacked += pair->key_unacked ? step : 0;
-	if (pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
-		transports->device.n_open += step;
+	wg->n_asking += pair->rule != PAIR_PLAIN ? step : 0;
+	wg->n_unacked += pair->key_unacked ? step : 0;
+	if (wg_pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
+		wg->device.n_open += step;
 }
 
-static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struct pair *was)
+static void log_pair(struct route_ctx *ctx, const struct wg_pair *pair, const struct wg_pair *was)
 {
 	enum trace_level level = ctx->view->n_peers > PATHS_MAX ? TRACE_DEBUG : TRACE_INFO;
 	const char *name = node_name_of(ctx->node, &pair->uid);
-	bool is_encrypted = pair->transport == TRANSPORT_WG && pair_nexthop(pair).sealed;
-	bool was_encrypted = was->transport == TRANSPORT_WG && pair_nexthop(was).sealed;
+	bool is_encrypted = pair->transport == TRANSPORT_WG && wg_pair_nexthop(pair).sealed;
+	bool was_encrypted = was->transport == TRANSPORT_WG && wg_pair_nexthop(was).sealed;
 
 	if (is_encrypted && !was_encrypted && pair->heard)
 		out_log(ctx->out, level, "%s is reached by WireGuard -> readable packets refused",
@@ -302,21 +338,21 @@ static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struc
 			  name);
 }
 
-static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was)
+static void commit_pair(struct route_ctx *ctx, struct wg_pair *pair, const struct wg_pair *was)
 {
-	struct nexthop_transport before = pair_nexthop(was), after;
+	struct nexthop_transport before = wg_pair_nexthop(was), after;
 	struct native_routing_peer *native = native_routing_find(&ctx->native_routing, &pair->uid);
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 
 	pair->used |= transport_bit(pair->transport);
 	pair->key_unacked &= pair->transport == TRANSPORT_WG;
 	if (pair->transport != TRANSPORT_NONE)
 		pair->was_on_wg = pair->transport == TRANSPORT_WG;
 	pair->is_new = false;
-	count_pair(transports, was, (uint32_t)-1);
-	count_pair(transports, pair, 1);
-	transports->due = instant_min(transports->due, pair_deadline(pair));
-	after = pair_nexthop(pair);
+	count_pair(wg, was, (uint32_t)-1);
+	count_pair(wg, pair, 1);
+	wg->due = instant_min(wg->due, wg_pair_deadline(pair));
+	after = wg_pair_nexthop(pair);
 	if (nexthop_transport_eq(&before, &after))
 		return;
 	if (native && pair->transport != TRANSPORT_TUNNEL)
@@ -329,22 +365,21 @@ static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	route_member_changed(ctx, &pair->uid);
 }
 
-static void probe_within(const struct route_ctx *ctx, struct pair *pair, int64_t wait_ms)
+static void probe_within(const struct route_ctx *ctx, struct wg_pair *pair, int64_t wait_ms)
 {
-	if (pair_needs_answer(pair))
+	if (wg_pair_needs_answer(pair))
 		pair->due = instant_min(pair->due, instant_add_ms(ctx->out->now, wait_ms));
 }
 
 /* A new token invalidates the answers to earlier probes. The delay is random, because one record
  * can make all nodes probe its sender. */
-static void begin_attempt(struct route_ctx *ctx, struct pair *pair)
+static void begin_attempt(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	struct transports *transports = &ctx->transports;
-	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&ctx->node->prng, 2 * transports->n);
+	struct wg *wg = &ctx->wg;
+	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&ctx->node->prng, 2 * wg->n);
 
-	transports->n_tokens += !MUTANT(wg_same_token);
-	pair->token = siphash24(ctx->settings->term_seed, &transports->n_tokens,
-				sizeof(transports->n_tokens));
+	wg->n_tokens += !MUTANT(wg_same_token);
+	pair->token = siphash24(ctx->settings->term_seed, &wg->n_tokens, sizeof(wg->n_tokens));
 	pair->n_probes = 0;
 	pair->closes = instant_never();
 	if (pair->wanted == TRANSPORT_WG && uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
@@ -354,28 +389,28 @@ static void begin_attempt(struct route_ctx *ctx, struct pair *pair)
 
 /* ---- the table */
 
-static struct pair plain_pair(const struct uid *uid)
+static struct wg_pair plain_pair(const struct uid *uid)
 {
-	return (struct pair){ .uid = *uid,
-			      .used = transport_bit(TRANSPORT_TUNNEL),
-			      .due = instant_never(),
-			      .closes = instant_never(),
-			      .seals = instant_never() };
+	return (struct wg_pair){ .uid = *uid,
+				 .used = transport_bit(TRANSPORT_TUNNEL),
+				 .due = instant_never(),
+				 .closes = instant_never(),
+				 .seals = instant_never() };
 }
 
 /* *ret_was receives the previous state of the pair, which the nexthops still have. */
-static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *uid,
-				     struct pair *ret_was)
+static struct wg_pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *uid,
+					struct wg_pair *ret_was)
 {
-	struct transports *transports = &ctx->transports;
-	struct pair *pair = transports_find(transports, uid);
-	size_t at = VEC_LOWER_BOUND(transports->n, i, uid_cmp(&transports->pairs[i].uid, uid) < 0);
+	struct wg *wg = &ctx->wg;
+	struct wg_pair *pair = wg_find_pair(wg, uid);
+	size_t at = VEC_LOWER_BOUND(wg->n, i, uid_cmp(&wg->pairs[i].uid, uid) < 0);
 
 	*ret_was = pair ? *pair : plain_pair(uid);
 	if (pair)
 		return pair;
 	ret_was->is_new = true;
-	pair = VEC_INSERT(transports->pairs, transports->n, transports->cap, at);
+	pair = VEC_INSERT(wg->pairs, wg->n, wg->cap, at);
 	*pair = *ret_was;
 	if (!nexthops_was_routed(&ctx->forwarding.nexthops, uid)) {
 		pair->transport = pair->wanted = TRANSPORT_NONE;
@@ -384,38 +419,38 @@ static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *ui
 	return pair;
 }
 
-static void remove_pair(struct route_ctx *ctx, struct pair *pair)
+static void remove_pair(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	struct transports *transports = &ctx->transports;
+	struct wg *wg = &ctx->wg;
 	struct uid uid = pair->uid;
 
-	count_pair(transports, pair, (uint32_t)-1);
+	count_pair(wg, pair, (uint32_t)-1);
 	forget_key(ctx, pair);
-	VEC_REMOVE(transports->pairs, transports->n, (size_t)(pair - transports->pairs));
-	if (transports->n == 0) {
-		free(transports->pairs);
-		transports->pairs = NULL;
-		transports->cap = 0;
+	VEC_REMOVE(wg->pairs, wg->n, (size_t)(pair - wg->pairs));
+	if (wg->n == 0) {
+		free(wg->pairs);
+		wg->pairs = NULL;
+		wg->cap = 0;
 	}
 	route_member_changed(ctx, &uid);
 }
 
 /* Once the entry is gone, native_routing.c answers the peer's probes, and states that our routes
  * use the tunnel. So the entry stays until that is true in the kernel. */
-static void remove_if_plain(struct route_ctx *ctx, struct pair *pair)
+static void remove_if_plain(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	if (ctx->transports.wg_policy.rule != ENCRYPT_OFF || pair->has_rule ||
-	    pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
+	if (ctx->wg.policy.rule != ENCRYPT_OFF || pair->has_rule ||
+	    wg_pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
 		return;
-	if (pair_is_installed(ctx, pair)) {
+	if (wg_pair_is_installed(ctx, pair)) {
 		remove_pair(ctx, pair);
 		return;
 	}
 	pair->due = instant_add_ms(ctx->out->now, CLOSE_MS);
-	ctx->transports.due = instant_min(ctx->transports.due, pair->due);
+	ctx->wg.due = instant_min(ctx->wg.due, pair->due);
 }
 
-static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was,
+static void follow_pair(struct route_ctx *ctx, struct wg_pair *pair, const struct wg_pair *was,
 			const struct peer_row *row, const struct member_body *body)
 {
 	pair->stale = false;
@@ -438,21 +473,21 @@ static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	if (pair->heard)
 		move_without_answer(ctx, pair, body);
 	seal_when_due(ctx, pair);
-	if (!pair_needs_answer(pair))
+	if (!wg_pair_needs_answer(pair))
 		pair->due = instant_never();
-	probe_within(ctx, pair, transports_timeout_ms(ctx));
+	probe_within(ctx, pair, wg_timeout_ms(ctx));
 	/* Poll a node that has left, because its row does not change when its last block is
 	 * freed. */
 	if (row->status != PEER_ATTACHED)
-		pair->due = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
+		pair->due = instant_add_ms(ctx->out->now, wg_timeout_ms(ctx));
 }
 
-void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
+void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
-	struct pair *pair = transports_find(&ctx->transports, uid), was;
+	struct wg_pair *pair = wg_find_pair(&ctx->wg, uid), was;
 	const struct peer_row *row;
 
-	if ((!pair && ctx->transports.wg_policy.rule == ENCRYPT_OFF &&
+	if ((!pair && ctx->wg.policy.rule == ENCRYPT_OFF &&
 	     (!body || body->wg.rule == ENCRYPT_OFF)) ||
 	    uid_eq(uid, &ctx->settings->uid))
 		return;
@@ -468,8 +503,7 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	/* The peer's agent has restarted. Probe soon, because the backoff may have grown long. */
 	if (pair->heard && pair->nonce != body->nonce) {
 		pair->nonce = body->nonce;
-		probe_within(ctx, pair,
-			     FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)ctx->transports.n);
+		probe_within(ctx, pair, FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)ctx->wg.n);
 	}
 	commit_pair(ctx, pair, &was);
 	remove_if_plain(ctx, pair);
@@ -477,10 +511,10 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 
 /* An agent that was killed during an update can leave routes on two transports. Both are open then,
  * so we continue with the encrypted one. */
-void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route)
+void wg_pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route)
 {
 	unsigned open = route->sealed ? 0 : transport_bit(TRANSPORT_TUNNEL);
-	struct pair *pair, was;
+	struct wg_pair *pair, was;
 
 	if (route->wg)
 		open |= transport_bit(TRANSPORT_WG);
@@ -501,20 +535,20 @@ void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 	pair->seal_serial = 0;
 }
 
-void pairs_review(struct route_ctx *ctx)
+void wg_pairs_review(struct route_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->transports.n; i++)
-		ctx->transports.pairs[i].stale = true;
-	if (ctx->transports.n > 0)
-		ctx->transports.due = ctx->out->now;
+	for (size_t i = 0; i < ctx->wg.n; i++)
+		ctx->wg.pairs[i].stale = true;
+	if (ctx->wg.n > 0)
+		ctx->wg.due = ctx->out->now;
 }
 
-void pairs_key_replaced(struct route_ctx *ctx)
+void wg_pairs_key_replaced(struct route_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->transports.n; i++) {
-		struct pair *pair = &ctx->transports.pairs[i], was = *pair;
+	for (size_t i = 0; i < ctx->wg.n; i++) {
+		struct wg_pair *pair = &ctx->wg.pairs[i], was = *pair;
 
-		if (!(pair_open_transports(pair) & transport_bit(TRANSPORT_WG)))
+		if (!(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_WG)))
 			continue;
 		pair->key_unacked = pair->transport == TRANSPORT_WG;
 		begin_attempt(ctx, pair);
@@ -524,9 +558,9 @@ void pairs_key_replaced(struct route_ctx *ctx)
 
 /* ---- probes */
 
-void pair_probed(struct route_ctx *ctx, struct pair *pair)
+void wg_pair_probed(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	struct pair was = *pair;
+	struct wg_pair was = *pair;
 
 	if (!MUTANT(wg_answer_binds_not))
 		pair->used |= transport_bit(pair->wanted);
@@ -535,11 +569,11 @@ void pair_probed(struct route_ctx *ctx, struct pair *pair)
 }
 
 /* The other transports close only when both kernels have left them. */
-void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport theirs)
+void wg_pair_answered(struct route_ctx *ctx, struct wg_pair *pair, enum transport theirs)
 {
-	struct pair was = *pair;
+	struct wg_pair was = *pair;
 
-	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != TRANSPORT_NONE))
+	if (!wg_pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != TRANSPORT_NONE))
 		return;
 	pair->rebooted = pair->key_unacked = false;
 	if (pair->transport != pair->wanted) {
@@ -547,7 +581,7 @@ void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport thei
 		pair->n_probes = 0;
 		probe_within(ctx, pair, NEXT_STEP_MS);
 	} else if (GUARD(wg_peer_has_left, theirs == pair->wanted) &&
-		   GUARD(wg_we_have_left, pair_is_installed(ctx, pair))) {
+		   GUARD(wg_we_have_left, wg_pair_is_installed(ctx, pair))) {
 		pair->closes = instant_add_ms(ctx->out->now, CLOSE_MS);
 		pair->due = instant_never();
 		pair->n_probes = 0;

@@ -10,6 +10,7 @@
 #include <linux/filter.h>
 #include <linux/netlink.h>
 #include <linux/seccomp.h>
+#include <pthread.h>
 #include <sched.h>
 #include <signal.h>
 #include <stddef.h>
@@ -38,14 +39,45 @@ static long try_fork(void)
 	return child;
 }
 
+/*
+ * The next three functions watch weftd. They learn its socket to weft-helper, and hold a lock from
+ * each of its requests until the reply, so that the intruder gets the replies to its own requests.
+ */
+static int helper_socket = -1;
+static pthread_mutex_t helper_lock = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
+
+int socketpair(int domain, int type, int protocol, int ends[2])
+{
+	int result = (int)syscall(SYS_socketpair, domain, type, protocol, ends);
+
+	if (result == 0 && (type & ~SOCK_CLOEXEC) == SOCK_SEQPACKET)
+		helper_socket = ends[0];
+	return result;
+}
+
+ssize_t send(int fd, const void *data, size_t len, int flags)
+{
+	if (fd == helper_socket)
+		pthread_mutex_lock(&helper_lock);
+	return sendto(fd, data, len, flags, NULL, 0);
+}
+
+ssize_t recvmsg(int fd, struct msghdr *message, int flags)
+{
+	ssize_t len = syscall(SYS_recvmsg, fd, message, flags);
+
+	if (fd == helper_socket && (len >= 0 || errno != EINTR))
+		pthread_mutex_unlock(&helper_lock);
+	return len;
+}
+
 static int ask_helper(uint32_t verb, uint32_t sum)
 {
 	int result = -EPIPE;
 
-	flockfile(stdin);
-	send(0, (uint32_t[]){ verb, sum }, 8, MSG_NOSIGNAL);
-	recv(0, &result, sizeof(result), 0);
-	funlockfile(stdin);
+	send(helper_socket, (uint32_t[]){ verb, sum }, 8, MSG_NOSIGNAL);
+	recv(helper_socket, &result, sizeof(result), 0);
+	pthread_mutex_unlock(&helper_lock);
 	errno = -result;
 	return result;
 }

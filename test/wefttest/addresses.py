@@ -1,7 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Checks of a rig's addresses that ask the kernel in each namespace, and no agent."""
+"""Checks of a cluster's addresses that ask the kernel in each namespace, and no agent."""
 
 from wefttest import NotYet, traffic, wait_until
+from wefttest.pod import CONFIG
+
+
+def asking_for(address):
+    """The CNI configuration of a pod that wants this address."""
+    return {**CONFIG, "runtimeConfig": {"ips": [address]}}
 
 
 def read_pod(pod):

@@ -4,6 +4,7 @@
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 
@@ -22,6 +23,12 @@ WEFTD_UID = 60785
 
 def ask_weftctl(place, *argv, program="weftctl"):
     return place.run(program, *argv, "-o", "json", check=False)
+
+
+def log_messages(text, *levels):
+    """A reset's lines have no time."""
+    lines = re.findall(r"^(?:\S+Z )?(bug|err|warn|peer|info|debug) (.*)", text, re.M)
+    return [message for level, message in lines if level in levels or not levels]
 
 
 class Agent:
@@ -154,6 +161,10 @@ class Agent:
                 return f.read()
         except OSError:
             return ""
+
+    def messages(self, *levels):
+        """The log since the last start, without times and levels; or only that of these levels."""
+        return log_messages(self.log_text(last_start_only=True), *levels)
 
     def wait_log(self, words, seconds=60):
         wait_until(lambda: words in self.log_text(True) or NotYet("not logged"), seconds,

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Three real members of etcd on a rig's LAN, which demand client certificates, and weft-etcd."""
+"""Three real members of etcd on a cluster's LAN, with client certificates, and weft-etcd."""
 
 import os
 import shutil
@@ -30,6 +30,11 @@ def peer_url(name):
     return f"http://{MEMBERS[name]}:2380"
 
 
+def names_etcd(status):
+    """Whether an agent's status reports trouble with a member of etcd."""
+    return any(url in str(status) for url in URLS.split(","))
+
+
 def move_to_etcd(leader):
     """Retries, because the leader refuses until weft-etcd has reached the store."""
     def attempt():
@@ -39,11 +44,11 @@ def move_to_etcd(leader):
 
 
 class Etcd:
-    def __init__(self, rig):
-        self.rig, self.places, self.processes, self.helpers = rig, {}, {}, {}
+    def __init__(self, cluster):
+        self.cluster, self.places, self.processes, self.helpers = cluster, {}, {}, {}
         self.server, self.client = find_program("etcd"), find_program("etcdctl")
-        shutil.copy(f"{rig.build}/agent/kube/weft-etcd", rig.tools)
-        rig.underlay.run("sh", "-c", "mkdir /run/etcd && mount -t tmpfs etcd /run/etcd")
+        shutil.copy(f"{cluster.build}/agent/kube/weft-etcd", cluster.tools)
+        cluster.underlay.run("sh", "-c", "mkdir /run/etcd && mount -t tmpfs etcd /run/etcd")
         signed = ("-CA", "ca.crt", "-CAkey", "ca.key")
         names = ",".join(f"IP:{address}" for address in MEMBERS.values())
         self.make_certificate("ca")
@@ -51,8 +56,8 @@ class Etcd:
         self.make_certificate("client", *signed)
         self.make_certificate("server", *signed, "-addext", f"subjectAltName={names}")
         for name, address in MEMBERS.items():
-            self.places[name] = rig.underlay.add_netns(name)
-            rig.plug(self.places[name], "lan", name, "eth0", f"{address}/24")
+            self.places[name] = cluster.underlay.add_netns(name)
+            cluster.plug(self.places[name], "lan", name, "eth0", f"{address}/24")
             self.start(name)
         self.ctl("endpoint", "health")
 
@@ -60,9 +65,9 @@ class Etcd:
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
                         "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}", "-keyout",
                         f"{name}.key", "-out", f"{name}.crt", *flags],
-                       cwd=self.rig.tools, check=True, capture_output=True)
-        os.chown(f"{self.rig.tools}/{name}.key", 0, GROUP)
-        os.chmod(f"{self.rig.tools}/{name}.key", 0o640)
+                       cwd=self.cluster.tools, check=True, capture_output=True)
+        os.chown(f"{self.cluster.tools}/{name}.key", 0, GROUP)
+        os.chmod(f"{self.cluster.tools}/{name}.key", 0o640)
 
     def identity(self, name):
         return ("--name", name, "--data-dir", f"/run/etcd/{name}", "--initial-advertise-peer-urls",
@@ -71,7 +76,7 @@ class Etcd:
 
     def start(self, name, *flags):
         url = f"https://{MEMBERS[name]}:2379"
-        with open(f"{self.rig.logs}/{name}.log", "ab") as log:
+        with open(f"{self.cluster.logs}/{name}.log", "ab") as log:
             self.processes[name] = self.places[name].popen(
                 self.server, *self.identity(name), "--listen-peer-urls", peer_url(name),
                 "--listen-client-urls", url, "--advertise-client-urls", url, "--client-cert-auth",
@@ -98,8 +103,8 @@ class Etcd:
     def ctl(self, *argv, urls=URLS):
         """Retries, because etcd refuses much for some seconds after a change."""
         def attempt():
-            done = self.rig.router.run(self.client, "--endpoints", urls, "--cacert", CA, "--cert",
-                                       CERT, "--key", KEY, *argv, check=False)
+            done = self.cluster.router.run(self.client, "--endpoints", urls, "--cacert", CA,
+                                           "--cert", CERT, "--key", KEY, *argv, check=False)
             return NotYet(done.stderr) if done.returncode else done
         return wait_until(attempt, 60, f"etcdctl {argv}", poll_s=0.5).stdout
 
@@ -107,7 +112,7 @@ class Etcd:
         rows = (line.split(", ") for line in self.ctl("member", "list").splitlines())
         self.ctl("member", "remove", next(row[0] for row in rows if row[2] == name))
         self.ctl("member", "add", name, "--peer-urls", peer_url(name))
-        self.rig.underlay.run("rm", "-r", f"/run/etcd/{name}")
+        self.cluster.underlay.run("rm", "-r", f"/run/etcd/{name}")
         self.start(name, "--initial-cluster-state", "existing")
         self.ctl("endpoint", "health")
 
@@ -117,7 +122,7 @@ class Etcd:
     def restore(self):
         """All members must be down."""
         for name in MEMBERS:
-            self.rig.underlay.run("rm", "-r", f"/run/etcd/{name}")
+            self.cluster.underlay.run("rm", "-r", f"/run/etcd/{name}")
             self.ctl("snapshot", "restore", "/run/etcd/snapshot", *self.identity(name))
         self.restart_all()
 
@@ -125,14 +130,15 @@ class Etcd:
         if old := self.helpers.get(node.name):
             old.kill()
             old.wait()
-        with open(f"{self.rig.logs}/{node.name}-etcd.log", "ab") as log:
+        with open(f"{self.cluster.logs}/{node.name}-etcd.log", "ab") as log:
             self.helpers[node.name] = node.popen(*as_user(user), "weft-etcd", *FLAGS,
                                                  "--tls-dir", TOOLS, *flags, stdout=log, stderr=log)
 
     def start_node(self, node):
+        """Restarts its agent with etcd's URLs, and starts weft-etcd beside it."""
         if node.agent.alive:
             node.agent.stop()
-        node.start_agent([other for other in self.rig.nodes if other is not node],
+        node.start_agent([other for other in self.cluster.nodes if other is not node],
                          extra=(*FLAGS, "--kube-group", GROUP))
         node.agent.wait_listening()
         self.start_helper(node)

@@ -8,6 +8,7 @@ read-only /proc/sys. eth1 has the same address on every node, as Vagrant's NAT c
 
 import json
 import os
+import pathlib
 import secrets
 
 from wefttest import place as space
@@ -76,11 +77,15 @@ class Host(Space):
                          [self.name, os.path.join(self.directory, "var-lib"), self.tools,
                           self.machine_id, build_directory() if has_coverage() else ""])
 
+    @property
+    def state_directory(self):
+        """Its /var/lib/weft as a test can reach it, also while the node is down."""
+        return pathlib.Path(self.directory, "var-lib", "weft")
+
     def forget_disk(self):
         """Replaces the disk by a new one; only while the node is down."""
-        path = os.path.join(self.directory, "var-lib", "weft")
-        for entry in os.listdir(path) if os.path.isdir(path) else []:
-            os.unlink(os.path.join(path, entry))
+        for path in self.state_directory.glob("*"):
+            path.unlink()
 
     def change_machine_id(self):
         """As new hardware or a new installation does."""
@@ -93,6 +98,11 @@ class Host(Space):
         options += [word for peer in peers for word in ("--peer", peer.address)]
         self.agent.creates, self.agent.peers = init, peers
         self.agent.start(*options, *extra)
+
+    def start_agent_as(self, other, *extra):
+        """With the other host's name and options, but with its own address."""
+        self.agent.start(*(self.address if word == other.address else word
+                           for word in other.agent.options), *extra)
 
     def install(self, *settings):
         """For enrol(). The files are on the disk, because /etc is read-only."""

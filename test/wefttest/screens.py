@@ -16,6 +16,13 @@ TESTS = pathlib.Path(SOURCE, "test")
 TITLE = re.compile(r"^=== (.*)\n", re.M)
 
 
+def masked(text):
+    """Hides what differs from run to run: ids, processes, ledger versions and durations."""
+    text = re.sub(r"\b(?=[a-f]*\d)[0-9a-f]{8}[0-9a-f-]*\b", "ID", text)
+    text = re.sub(r"\b(pid|version)(\s+)\d+", r"\1\2N", text)
+    return re.sub(r"\b\d+ ?(ms|s)\b", "N s", text)
+
+
 def is_blessing():
     return os.environ.get("WEFT_BLESS") == "1"
 

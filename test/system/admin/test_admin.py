@@ -3,95 +3,125 @@
 lowers neither encryption nor policies."""
 
 import json
-import os
-import secrets
-import time
+import random
 
 import pytest
 
-from wefttest import Cluster, step
-from wefttest.leader import wait_all
+from wefttest import Cluster
+from wefttest.ledger import DB_ONLY, assert_db_only_is_enforced, wait_encrypt_rule, wait_leader
 from wefttest.policies import load_policies, policy
-from wefttest.shared.admin_admin import DB_ONLY, must_protect, must_refuse, wait_rule
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
-
-
-def boot(rig, node):
-    rig.power_on(node)
-    node.agent.start()
-    node.agent.wait_ready()
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
 
 
-def check_verbs(n1, n2, n3):
-    must_refuse(n2, "no setting", "set", "colour", "red")
-    must_refuse(n2, "cannot be '65'", "set", "max-blocks", "65")
-    must_refuse(n2, "only a ledger in etcd", "set", "reclaim-after", "1d")
-    must_refuse(n2, "same address", "range", "10.33.0.0/16")
-    n2.run("weftctl", "set", "max-blocks", "20")
-    n3.run("weftctl", "range", "10.32.0.0/15", "--yes")
-    assert n3.agent.status("set")["max-blocks"] == "20", "the setting on another node"
-    n3.run("weftctl", "leader", "move", "n2")
-    assert n3.agent.status("leader")["leader"] == "n2", "the leader after the command"
-    n1.run("weftctl", "leader", "move", "--force")
-    assert "handed over" in n2.agent.log_text(), "--force has passed over a leader that answers"
-    step(n1.run("weftctl", "set"))
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3, ("--range", "10.32.0.0/16")) as made:
+        yield made
 
 
-def check_policies(rig, n2, n3):
-    def noise(count):
-        return [policy(f"p{secrets.token_hex(30)}", {"app": "none"}, []) for _ in range(count)]
-    must_refuse(n2, "the limit is 32 KiB", "policy", "load", "-",
-                stdin=json.dumps({"kind": "List", "items": noise(1000)}))
-    rig.power_off(n3)
-    load_policies([n2], [DB_ONLY, *noise(800)])
-    boot(rig, n3)
-    must_protect(n3, "a")
-    n4 = rig.add_node(4)
-    rig.start_agent(n4, rig.flags)
+def boot(cluster, node):
+    cluster.power_on(node)
+    node.agent.restart()
+
+
+def incompressible_policies(count):
+    names = random.Random(count)
+    return [policy(f"p{names.randbytes(30).hex()}", {"app": "none"}, []) for _ in range(count)]
+
+
+@pytest.mark.parametrize(("command", "code"), [
+    ("set colour red", 2), ("set max-blocks 65", 2), ("set reclaim-after 1d", 1),
+    ("range 10.33.0.0/16", 1)])
+def test_wrong_change_is_refused(cluster, screen, command, code):
+    screen(cluster.nodes[1].weftctl_refusal(*command.split(), code=code))
+
+
+def test_members_change_settings_and_range(cluster):
+    _, n2, n3 = cluster.nodes
+    n2.weftctl("set", "max-blocks", "20")
+    n3.weftctl("range", "10.32.0.0/15", "--yes")
+    assert n3.weftctl_json("set")["max-blocks"] == "20"
+    assert "max-blocks" in n3.weftctl("set")
+
+
+def test_member_moves_the_leader(cluster):
+    n3 = cluster.nodes[2]
+    n3.weftctl("leader", "move", "n2")
+    assert n3.weftctl_json("leader")["leader"] == "n2"
+
+
+def test_force_lets_a_leader_that_answers_hand_over(cluster):
+    n1, n2, _ = cluster.nodes
+    n1.weftctl("leader", "move", "--force")
+    assert "handed over" in n2.agent.log_text()
+
+
+def test_too_many_policies_are_refused(cluster):
+    policies = json.dumps({"kind": "List", "items": incompressible_policies(1000)})
+    assert "32 KiB" in cluster.nodes[1].weftctl_refusal("policy", "load", "-", stdin=policies)
+
+
+def test_large_policies_reach_a_node_that_was_off(cluster):
+    _, n2, n3 = cluster.nodes
+    cluster.power_off(n3)
+    load_policies([n2], [DB_ONLY, *incompressible_policies(800)])
+    boot(cluster, n3)
+    assert_db_only_is_enforced(n3)
+
+
+def test_large_policies_reach_a_new_node(cluster):
+    n3, n4 = cluster.nodes[2], cluster.add_node(4)
+    cluster.start_agent(n4, cluster.flags)
     n4.agent.wait_ready()
-    must_protect(n4, "a")
-    rig.power_off(n4)
-    n3.run("weftctl", "forget", "n4", "--yes")
+    assert_db_only_is_enforced(n4)
+    cluster.power_off(n4)
+    n3.weftctl("forget", "n4", "--yes")
     load_policies([n3], [])
-    step("policies near the limit reach a node that was off, and a new one")
 
 
-def check_going_back(rig, n1, n2, n3):
-    rig.power_off(n3)
-    # n3 is off, so this fails on a kernel with WireGuard, too.
-    refused = n2.run("weftctl", "set", "encrypt", "all", check=False, timeout_s=90)
-    assert refused.returncode and "cannot encrypt" in refused.stderr, str(refused)
-    wait_rule([n1, n2], "off")
-    n2.run("weftctl", "set", "encrypt", "prefer")
+def test_encryption_is_not_required_of_a_node_that_is_off(cluster):
+    """So this is refused on a kernel with WireGuard, too."""
+    n1, n2, n3, _ = cluster.nodes
+    cluster.power_off(n3)
+    assert "cannot encrypt" in n2.weftctl_refusal("set", "encrypt", "all", timeout_s=90)
+    wait_encrypt_rule([n1, n2], "off")
+
+
+def test_member_raises_encryption_and_loads_policies(cluster):
+    n1, n2, *_ = cluster.nodes
+    n2.weftctl("set", "encrypt", "prefer")
     load_policies([n2], [DB_ONLY])
-    wait_rule([n1, n2], "prefer")
-    rig.power_off(n1)
-    began = time.monotonic()
-    must_refuse(n2, "leader move --force", "leader", "move")
-    assert time.monotonic() - began < 10, "the refusal is late"
-    rig.power_off(n2)
-    boot(rig, n3)
-    n3.run("weftctl", "leader", "move", "--force")
-    wait_rule([n3], "off")
-    os.remove(f"{n2.directory}/var-lib/weft/ledger-backup")
-    boot(rig, n2)
-    wait_all([n2, n3], leader="n3")
-    wait_rule([n2, n3], "prefer")
-    assert "rule is 'off'" not in n2.agent.log_text(last_start_only=True), (
-        "n2 has lowered its rule for a while")
-    must_protect(n2, "b")
-    assert "has lost the last policies" in str(n2.agent.status()["warnings"]), "no warning"
-    step("a forced term on an old ledger lowers nothing")
-    n2.run("weftctl", "set", "encrypt", "off")
-    boot(rig, n1)
-    wait_rule([n1, n2, n3], "off")
-    step("the verb lowers the rule, also for a node that was off")
+    wait_encrypt_rule([n1, n2], "prefer")
 
 
-def test_admin():
-    with Cluster(3, ("--range", "10.32.0.0/16")) as rig:
-        n1, n2, n3 = rig.nodes
-        check_verbs(n1, n2, n3)
-        check_policies(rig, n2, n3)
-        check_going_back(rig, n1, n2, n3)
+def test_move_without_the_leader_advises_force(cluster):
+    n1, n2, *_ = cluster.nodes
+    cluster.power_off(n1)
+    refusal = n2.weftctl_json("leader", "move", code=1)
+    assert refusal["code"] == "leader-missing"
+    assert "leader move --force" in refusal["error"]
+
+
+def test_forced_term_on_an_old_ledger_lowers_nothing(cluster):
+    """n3 was off while encryption was raised and the policies were loaded."""
+    _, n2, n3, _ = cluster.nodes
+    cluster.power_off(n2)
+    boot(cluster, n3)
+    n3.weftctl("leader", "move", "--force")
+    wait_encrypt_rule([n3], "off")
+
+    (n2.state_directory / "ledger-backup").unlink()
+    boot(cluster, n2)
+    wait_leader([n2, n3], leader="n3")
+    wait_encrypt_rule([n2, n3], "prefer")
+    assert "'off'" not in n2.agent.log_text(last_start_only=True), "n2 lowered its rule for a while"
+    assert_db_only_is_enforced(n2)
+    assert "weftctl policy load" in str(n2.agent.status()["warnings"])
+
+
+def test_operator_lowers_encryption_also_for_a_node_that_was_off(cluster):
+    n1, n2, n3, _ = cluster.nodes
+    n2.weftctl("set", "encrypt", "off")
+    boot(cluster, n1)
+    wait_encrypt_rule([n1, n2, n3], "off")

@@ -6,64 +6,83 @@ import shutil
 
 import pytest
 
-from wefttest import Cluster, NotYet, build_directory, step, traffic, wait_until
+from wefttest import Cluster, traffic, wait_until
+from wefttest.addresses import asking_for, reach
 from wefttest.layout import OUTSIDE
-from wefttest.pod import CONFIG
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 LARGER = "10.32.0.0/20"
 SERVICE = "172.30.0.1"
-SEND = """import socket, sys
-for port in range(7000, 7100):
-    socket.socket(type=socket.SOCK_DGRAM).sendto(b"x", (sys.argv[1], port))"""
+FLOWS = 100
 
 
-def wait_for(node, what, condition):
-    wait_until(lambda: condition() or NotYet("not yet"), 30, what, [node.agent.process])
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2, ("--range", "10.32.0.0/24")) as made:
+        made.wait_connected()
+        made.nodes[0].sysctl("net/netfilter/nf_conntrack_udp_timeout", 3600)
+        yield made
 
 
-def count_connections(node, address):
+@pytest.fixture(scope="module")
+def witness(cluster):
+    return cluster.nodes[0].add_pod("witness")
+
+
+def open_flows(pod, address):
+    traffic.send_datagrams(pod, address, range(7000, 7000 + FLOWS))
+
+
+def count_flows(node, address):
     lines = node.run("cat", "/proc/net/nf_conntrack").splitlines()
     return sum(f"={address} " in line and " udp " in line for line in lines)
 
 
-def purge_connections(node, witness):
-    node.sysctl("net/netfilter/nf_conntrack_udp_timeout", 3600)
-    witness.run("python3", "-c", SEND, OUTSIDE)
-    for killed in (False, True):
-        pod = node.pod("short").attach()
-        address = pod.address
-        node.nft(f"""table ip service {{ chain pre {{
-            type nat hook prerouting priority -100; ip daddr {SERVICE} dnat to {address}; }}; }}""")
-        pod.run("python3", "-c", SEND, OUTSIDE)
-        witness.run("python3", "-c", SEND, SERVICE)
-        node.nft("delete table ip service")
-        assert count_connections(node, address) == 200, "connections of the living pod"
-        pod.remove()
-        if killed:
-            node.agent.kill()
-            node.agent.start()
-        wait_for(node, "the connections to go", lambda: count_connections(node, address) == 0)
-        assert count_connections(node, witness.address) == 100, "connections of another pod"
-    step("conntrack forgets a freed address, behind a Service too, and after kill -9")
+@pytest.mark.parametrize("is_killed", [False, True], ids=["running", "killed"])
+def test_conntrack_forgets_a_freed_address(cluster, witness, is_killed):
+    """That includes the flows that reached it through a Service."""
+    n1 = cluster.nodes[0]
+    open_flows(witness, OUTSIDE)
+    others = count_flows(n1, witness.address)
+    assert others >= FLOWS
+    pod = n1.add_pod("short")
+    address = pod.address
+    n1.nft(f"""table ip service {{ chain pre {{
+        type nat hook prerouting priority -100; ip daddr {SERVICE} dnat to {address}; }}; }}""")
+    open_flows(pod, OUTSIDE)
+    open_flows(witness, SERVICE)
+    n1.nft("delete table ip service")
+    assert count_flows(n1, address) == 2 * FLOWS
+    pod.remove()
+    if is_killed:
+        n1.agent.restart(kill=True)
+    wait_until(lambda: count_flows(n1, address) == 0, 30, "the flows to go", [n1.agent.process])
+    assert count_flows(n1, witness.address) == others
 
 
-def cancel_purges(node):
-    pods = [node.pod(name).attach() for name in ("early", "late", "again")]
+def test_purge_spares_an_address_that_a_new_pod_has_got(cluster):
+    n1 = cluster.nodes[0]
+    pods = [n1.add_pod(name) for name in ("early", "late", "again")]
     for pod in pods:
-        pod.run("python3", "-c", SEND, OUTSIDE)
-    shutil.copy(f"{build_directory()}/test/drivers/purge_test", node.tools)
-    node.run("purge_test", *(pod.address for pod in pods))
-    assert [count_connections(node, pod.address) for pod in pods] == [100, 100, 0], "connections"
+        open_flows(pod, OUTSIDE)
+    shutil.copy(f"{cluster.build}/test/drivers/purge_test", cluster.tools)
+    n1.run("purge_test", *(pod.address for pod in pods))
+    assert [count_flows(n1, pod.address) for pod in pods] == [FLOWS, FLOWS, 0]
     for pod in pods:
         pod.remove()
-    step("a purge spares an address that a new pod has got")
 
 
-def must_refuse(node, words, *argv):
-    done = node.run("weftctl", *argv, check=False)
-    assert done.returncode == 1 and words in done.stderr, f"{argv}: {done.stderr}"
+@pytest.mark.parametrize("arguments", [
+    pytest.param(LARGER, id="unconfirmed"),
+    pytest.param("10.32.0.0/16 --yes", id="overlaps a route"),
+    pytest.param("10.33.0.0/20", id="moved"),
+    pytest.param("10.32.0.0/25", id="smaller"),
+    pytest.param("10.32.0.0/40", id="no range")])
+def test_wrong_range_is_refused(cluster, screen, arguments):
+    n1 = cluster.nodes[0]
+    n1.ip("route replace 10.32.64.0/24 dev eth1")
+    screen(n1.weftctl_refusal("range", *arguments.split()))
 
 
 def has_range(node, prefix):
@@ -71,63 +90,54 @@ def has_range(node, prefix):
             and prefix in node.run("nft", "list", "table", "inet", "weft"))
 
 
-def grow_range(leader, node, witness):
-    leader.ip("route add 10.32.64.0/24 dev eth1")
-    node.ip("route add 10.32.15.0/24 dev eth1")
-    must_refuse(leader, "--yes", "range", LARGER)
-    must_refuse(leader, "overlaps the route 10.32.64.0/24", "range", "10.32.0.0/16", "--yes")
-    must_refuse(leader, "same address", "range", "10.33.0.0/20")
-    must_refuse(leader, "must be larger", "range", "10.32.0.0/25")
-    must_refuse(leader, "not a range", "range", "10.32.0.0/40")
-    old = node.pod("old").attach()
-    with traffic.Stream(witness, old) as stream:
-        leader.run("weftctl", "range", LARGER, "--yes")
-        wait_for(node, "the new range", lambda: all(has_range(n, LARGER) for n in (leader, node)))
-        for restarted in (leader, node):
-            restarted.agent.stop()
-            restarted.agent.start()
-            assert restarted.agent.wait_ready(90)["range"] == LARGER, "the range"
-        stream.wait_more(100)
-        assert stream.end()["lost"] == 0, "lost packets"
-    assert "overlaps the route 10.32.15.0/24" in node.agent.log_text(), "n2 hides its overlap"
-    old.remove()
-    step("the range grows under a stream, and stays after restarts with the old --range")
-
-
-def request_addresses(leader, node, witness):
-    owned = {int(ipaddress.ip_network(run["prefix"])[0]) + 64 * i
-             for run in leader.agent.status("ipam")["blocks"] if run["owner"]
+def free_networks(node):
+    """The /24s of the larger range, as "10.32.7", whose first block nobody owns."""
+    owned = {ipaddress.ip_network(run["prefix"])[0] + 64 * i
+             for run in node.weftctl_json("ipam")["blocks"] if run["owner"]
              for i in range(run["count"])}
-    net, other, *_ = (f"10.32.{i}" for i in range(1, 15)
-                      if int(ipaddress.ip_address(f"10.32.{i}.0")) not in owned)
-    wish = f"{other}.8"
-    far = node.pod("far").attach({**CONFIG, "runtimeConfig": {"ips": [f"{net}.9/20"]}})
-    assert far.address == f"{net}.9", "the requested address"
-    for source, address in ((witness, far.address), (far, witness.address), (far, OUTSIDE)):
-        wait_for(node, f"an answer of {address}", lambda: not traffic.ping(source, address))
-    code, result = leader.pod("rival").cni("ADD", CNI_ARGS=f"IP={net}.10")
-    assert code and result["code"] == 11 and "of the node n2" in result["msg"], str(result)
-    assert wish in leader.run("weftctl", "attach", "rival", "--ip", wish), "--ip"
-    far.remove()
-    step("a pod gets the address that it requests, in the new part; an old pod reaches it")
+    return [f"10.32.{i}" for i in range(1, 15) if ipaddress.ip_address(f"10.32.{i}.0") not in owned]
 
 
-def leave(node, witness):
-    node.run("weftctl", "leave", "--yes")
-    wait_for(node, "the node address to go", lambda: node.overlay_address() is None)
-    wait_for(node, "its routes", lambda: node.route_to(witness.address))
-    assert "another program" not in node.agent.log_text(), "the agent blames another program"
-    step("a node without a block has no node address")
+@pytest.mark.story
+class TestLargerRange:
+    def test_range_grows_under_a_stream_and_outlives_the_old_flag(self, cluster, witness):
+        n1, n2 = cluster.nodes
+        n2.ip("route add 10.32.15.0/24 dev eth1")
+        old = n2.add_pod("old")
+        with traffic.Stream(witness, old) as stream:
+            n1.weftctl("range", LARGER, "--yes")
+            wait_until(lambda: has_range(n1, LARGER) and has_range(n2, LARGER), 30, "the new range")
+            assert n2.agent.count("kernel", "repaired") == 0, "it blames another program"
+            for node in cluster.nodes:
+                assert node.agent.restart()["range"] == LARGER
+            stream.wait_more(100)
+            stream.assert_no_loss()
+        assert "10.32.15.0/24" in n2.agent.log_text(), "n2 hides its overlap"
+        old.remove()
 
+    def test_pod_gets_the_address_that_it_asks_for(self, cluster, witness):
+        n2 = cluster.nodes[1]
+        address = f"{free_networks(cluster.nodes[0])[0]}.9"
+        far = n2.pod("far").attach(asking_for(f"{address}/20"))
+        assert far.address == address
+        reach(witness, far)
+        reach(far, witness)
+        assert traffic.ping(far, OUTSIDE) is None
 
-def test_blocks():
-    with Cluster(2, start=False) as rig:
-        leader, node = rig.nodes
-        rig.start_agents(("--range", "10.32.0.0/24"))
-        rig.wait_connected()
-        witness = leader.pod("witness").attach()
-        purge_connections(leader, witness)
-        cancel_purges(leader)
-        grow_range(leader, node, witness)
-        request_addresses(leader, node, witness)
-        leave(node, witness)
+    def test_address_in_the_block_of_another_node_is_refused(self, cluster):
+        n1, n2 = cluster.nodes
+        neighbour = ipaddress.ip_address(n2.pods["far"].address) + 1
+        assert "n2" in n1.pod("rival").cni_refusal("ADD", 11, CNI_ARGS=f"IP={neighbour}")
+
+    def test_weftctl_attach_asks_for_an_address(self, cluster):
+        n1 = cluster.nodes[0]
+        address = f"{free_networks(n1)[0]}.8"
+        assert address in n1.weftctl("attach", "rival", "--ip", address)
+
+    def test_node_without_a_block_has_no_node_address(self, cluster, witness):
+        n2 = cluster.nodes[1]
+        n2.pods["far"].remove()
+        n2.weftctl("leave", "--yes")
+        wait_until(lambda: n2.overlay_address() is None, 30, "the node address to go")
+        wait_until(lambda: n2.route_to(witness.address), 30, "its routes")
+        assert n2.agent.status()["kernel"]["repaired"] == 0, "it blames another program"

@@ -7,15 +7,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, wait_until
+from wefttest import Cluster
 from wefttest.addresses import reach
 from wefttest.layout import TOOLS
 from wefttest.pod import CONFIG
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1),
               pytest.mark.time_limit(900)]
 
-NODE_LOG = "/var/lib/weft/node.log"
+PODS = 1100
+# One shell adds them all: a Pod would start five programs for each.
 ADD_ALL = f"""
 for i in $(seq $1 $2); do
 	[ -e /run/netns/p$i ] || ip netns add p$i
@@ -26,55 +27,57 @@ done
 """
 
 
-def add_pods(node, addresses, total):
-    """Appends their addresses. Returns the first refusal, or None."""
-    said = node.run("sh", "-c", ADD_ALL, "sh", len(addresses), total - 1, json.dumps(CONFIG),
-                    timeout_s=800)
-    for result in map(json.loads, filter(None, said.splitlines())):
-        if "code" in result:
-            return result
-        addresses.append(result["ips"][0]["address"].removesuffix("/32"))
-    return None
+class Crowd:
+    """The pods of one node."""
+
+    def __init__(self, node, witness):
+        self.node, self.witness, self.addresses = node, witness, []
+
+    def grow_to(self, total):
+        """Returns the first refusal, or None."""
+        output = self.node.run("sh", "-c", ADD_ALL, "sh", len(self.addresses), total - 1,
+                               json.dumps(CONFIG), timeout_s=800)
+        for result in map(json.loads, filter(None, output.splitlines())):
+            if "code" in result:
+                return result
+            self.addresses.append(result["ips"][0]["address"].removesuffix("/32"))
+        return None
+
+    def assert_working(self):
+        assert len(set(self.addresses)) == len(self.addresses)
+        states = [pod["state"] for pod in self.node.weftctl_json("pods")["pods"]]
+        assert states == ["up"] * len(self.addresses)
+        for address in (self.addresses[0], *self.addresses[-3:]):
+            reach(self.witness, SimpleNamespace(address=address, name=address))
 
 
-def own_blocks(node):
-    return [block for block in node.agent.status("ipam")["blocks"] if block["owner"] == node.name]
-
-
-def check_pods(node, addresses, witness):
-    assert len(set(addresses)) == len(addresses), "different addresses"
-    assert len(node.agent.status("pods")["pods"]) == len(addresses), "pods listed"
-    for address in (addresses[0], *addresses[-3:]):
-        reach(witness, SimpleNamespace(address=address, name=address))
-
-
-def run_steps(total=1100):
+@pytest.fixture(scope="module")
+def crowd():
     with Cluster(2) as cluster:
-        leader, node = cluster.nodes
-        witness, addresses = leader.pod("witness").attach(), []
-        refusal = add_pods(node, addresses, total)
-        assert refusal and refusal["code"] == 11 and "weftctl set max-blocks" in refusal["msg"], (
-            f"after {len(addresses)} pods: {refusal}")
-        step(f"pod {len(addresses) + 1} is refused: {refusal['msg']}")
-
-        node.run("weftctl", "set", "max-blocks", "64")
-        wait_until(lambda: len(own_blocks(node)) > 16 or NotYet("it has 16"), 60, "a 17th block")
-        assert add_pods(node, addresses, total) is None, "a refusal"
-        check_pods(node, addresses, witness)
-        step(f"{total} pods in {len(own_blocks(node))} blocks; {node.agent.rss_kib()} KiB")
-
-        for lose_log in (False, True):
-            node.agent.kill()
-            if lose_log:
-                node.run("rm", NODE_LOG)
-            node.agent.start()
-            node.agent.wait_log("-> continuing")
-            node.agent.wait_ready()
-            assert add_pods(node, addresses, len(addresses) + 1) is None, "a refusal"
-            check_pods(node, addresses, witness)
-            assert "isolated" not in node.agent.log_text(), "the agent has isolated a pod"
-            step(f"all pods outlive kill -9{' and the loss of node.log' * lose_log}")
+        n1, n2 = cluster.nodes
+        yield Crowd(n2, n1.add_pod("witness"))
 
 
-def test_crowded():
-    run_steps()
+def test_full_node_names_the_setting(crowd):
+    refusal = crowd.grow_to(PODS)
+    assert refusal and refusal["code"] == 11
+    assert "weftctl set max-blocks" in refusal["msg"]
+
+
+def test_higher_limit_makes_room(crowd):
+    crowd.node.weftctl("set", "max-blocks", "64")
+    crowd.node.agent.wait_status(lambda status: status["blocks_own"] > 16, "a 17th block")
+    assert crowd.grow_to(PODS) is None
+    crowd.assert_working()
+
+
+@pytest.mark.parametrize("loses_log", [False, True], ids=["with node.log", "without node.log"])
+def test_pods_outlive_a_killed_agent(crowd, loses_log):
+    agent = crowd.node.agent
+    agent.kill()
+    if loses_log:
+        (crowd.node.state_directory / "node.log").unlink()
+    agent.restart()
+    agent.wait_log("-> continuing")
+    assert crowd.grow_to(len(crowd.addresses) + 1) is None
+    crowd.assert_working()

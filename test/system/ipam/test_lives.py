@@ -2,71 +2,32 @@
 """One name through the lives of its machine (protocol.md 3.3, 3.5): the disk is lost under a pod,
 address and name change, and another machine takes the name."""
 
+import re
+
 import pytest
 
-from wefttest import Cluster, NotYet, step, wait_until
+from wefttest import Cluster, wait_until
 from wefttest.addresses import assert_unique, reach
 from wefttest.layout import UNDERLAY
+from wefttest.screens import masked
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(400)]
-
-
-def lose_disk(node, witness):
-    pod, before = node.pod("old").attach(), node.overlay_address()
-    node.agent.kill()
-    node.forget_disk()
-    node.agent.start()
-    node.agent.wait_ready(90)
-    assert node.overlay_address() == before, "the node address"
-    assert node.pod("new").attach().address != pod.address, "an address was given twice"
-    reach(witness, pod)
-    assert pod.check() == (0, None), "CHECK"
-    step("a node whose state directory is deleted keeps block and pod")
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1)]
 
 
-def reboot_elsewhere(rig, node, witness):
-    before = node.overlay_address()
-    rig.power_off(node)
-    node.address = f"{UNDERLAY}.99"
-    rig.power_on(node)
-    rig.start_agent(node)
-    node.agent.wait_ready(90)
-    reach(witness, node.pod("moved").attach())
-    assert node.overlay_address() == before, "the node address"
-    step("after a reboot with another address the node serves from its blocks")
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2) as made:
+        made.wait_connected()
+        yield made
 
 
-def names_of(node):
-    return {peer["name"]: peer["uid"] for peer in node.agent.status("peers")["peers"]}
+@pytest.fixture(scope="module")
+def witness(cluster):
+    return cluster.nodes[0].add_pod("witness")
 
 
-def rename(node, other):
-    uid = node.agent.status()["uid"]
-    for name in ("renamed", node.name):
-        node.agent.stop()
-        node.agent.start(*node.agent.options, "--name", name)
-        node.agent.wait_ready()
-        wait_until(lambda name=name: names_of(other).get(name) == uid, 30, "the new name")
-    step(f"{node.name} has changed its name, and changed it back")
-
-
-def replace(rig, leader, node, witness):
-    old_name = f"n2.old-{node.agent.status()['uid'][:8]}"
-    successor = rig.add_node(3)
-    successor.agent.start(*[successor.address if word == node.address else word
-                       for word in node.agent.options])
-    successor.agent.wait_log("in use by the running node")
-    node.agent.kill()
-    wait_until(lambda: "hears no other member" in str(leader.agent.status()), 30, "the warning")
-    leader.run("weftctl", "leader", "move", "--force")
-    successor.agent.wait_ready(90)
-    reach(witness, successor.pod("successor").attach())
-    reach(witness, node.pods["moved"])
-    done = leader.run("weftctl", "forget", old_name, stdin="y\n", check=False)
-    assert done.returncode == 1 and "owns 4 blocks" in done.stderr, done.stderr
-    said = leader.run("weftctl", "forget", old_name, "--yes")
-    step(f"another machine has the name:\n{done.stderr}{said}")
+def uids_by_name(peers):
+    return {peer["name"]: peer["uid"] for peer in peers["peers"]}
 
 
 def echoes_received(node):
@@ -75,44 +36,85 @@ def echoes_received(node):
     return values[names.index("InEchos")]
 
 
-def come_back(node):
-    pod = node.pods["moved"]
-    reach(pod, node)
-    node.agent.start()
-    node.agent.wait_log("isolated")
-    wait_until(lambda: not node.run("ip", "route", "show", pod.address).strip()
-               or NotYet("it is there"), 30, "the pod's route to go", [node.agent.process])
-    before = echoes_received(node)
-    pod.run("ping", "-c", "1", "-w", "1", node.address, check=False)
-    assert echoes_received(node) == before, "packets from the isolated pod"
-    code, result = pod.check()
-    assert code and "has lost the block" in result["msg"], f"CHECK answers {result}"
+def test_deleted_state_directory_costs_no_block_and_no_pod(cluster, witness):
+    n2 = cluster.nodes[1]
+    old, before = n2.add_pod("old"), n2.overlay_address()
+    n2.agent.kill()
+    n2.forget_disk()
+    n2.agent.restart()
+    assert n2.overlay_address() == before
+    assert n2.add_pod("new").address != old.address
+    reach(witness, old)
+    assert old.check() == (0, None)
+
+
+def test_reboot_with_another_address_keeps_blocks(cluster, witness):
+    n2 = cluster.nodes[1]
+    before = n2.overlay_address()
+    cluster.power_off(n2)
+    n2.address = f"{UNDERLAY}.99"
+    cluster.power_on(n2)
+    cluster.start_agent(n2)
+    n2.agent.wait_ready()
+    reach(witness, n2.add_pod("moved"))
+    assert n2.overlay_address() == before
+
+
+@pytest.mark.parametrize("index", [0, 1], ids=["leader", "member"])
+def test_node_changes_its_name_and_back(cluster, index):
+    node, other = cluster.nodes[index], cluster.nodes[1 - index]
+    uid = node.agent.status()["uid"]
+    for name in ("renamed", node.name):
+        node.agent.restart(*node.agent.options, "--name", name)
+        other.agent.wait_status(lambda peers: uids_by_name(peers).get(name) == uid, name, "peers")
+
+
+def test_another_machine_gets_the_name_only_after_the_first_has_stopped(cluster, witness):
+    n1, n2 = cluster.nodes
+    successor = cluster.add_node(3)
+    successor.start_agent_as(n2)
+    successor.agent.wait_fault("duplicate-name")
+    n2.agent.kill()
+    n1.agent.wait_status(lambda leader: "--force" in leader["advice"], "the advice", "leader")
+    n1.weftctl("leader", "move", "--force")
+    successor.agent.wait_ready()
+    reach(witness, successor.add_pod("successor"))
+    reach(witness, n2.pods["moved"])
+
+
+def test_forget_needs_a_terminal_or_yes(cluster, screen):
+    n1 = cluster.nodes[0]
+    old, = (name for name in uids_by_name(n1.weftctl_json("peers")) if name.startswith("n2.old-"))
+    refusal = n1.weftctl_refusal("forget", old, stdin="y\n")
+    screen(re.sub(r"\(\w+\)", "(STATE)", masked(refusal.replace(old, "n2.old-ID")), count=1))
+    n1.weftctl("forget", old, "--yes")
+
+
+def test_forgotten_machine_returns_and_isolates_its_pod(cluster, screen):
+    n2 = cluster.nodes[1]
+    pod = n2.pods["moved"]
+    reach(pod, n2)
+    n2.agent.start()
+    n2.agent.wait_status(lambda listed: [one["state"] for one in listed["pods"]] ==
+                         ["foreign block"], "an isolated pod", "pods")
+    wait_until(lambda: not n2.run("ip", "route", "show", pod.address), 30, "its route to go")
+    before = echoes_received(n2)
+    pod.run("ping", "-c", "1", "-w", "1", n2.address, check=False)
+    assert echoes_received(n2) == before
+    code, error = pod.check()
+    assert code
+    screen(error["msg"].replace(pod.address, "ADDRESS"))
     pod.remove()
     assert pod.check()[0], "CHECK finds a deleted pod"
-    step("the forgotten machine returns and isolates its pod")
 
 
-def steal(leader, node):
-    address = node.overlay_address()
-    leader.run("weftctl", "forget", "n2", "--stolen", "--yes")
-    node.agent.wait_log("reported stolen")
-    wait_until(lambda: node.agent.count("state") == "banned", 60, "status to say so")
-    said = leader.run("weftctl", "who", address)
-    assert "UTC" in said and "weftctl forget" in said, said
-    step(f"a stolen machine loses its links:\n{said}")
-
-
-def test_lives():
-    with Cluster(2, start=False) as rig:
-        leader, node = rig.nodes
-        rig.start_agents()
-        rig.wait_connected()
-        witness = leader.pod("witness").attach()
-        lose_disk(node, witness)
-        reboot_elsewhere(rig, node, witness)
-        rename(leader, node)
-        rename(node, leader)
-        replace(rig, leader, node, witness)
-        come_back(node)
-        steal(leader, rig.nodes[-1])
-        assert_unique(rig.nodes)
+def test_stolen_machine_is_banned(cluster):
+    n1, _, stolen = cluster.nodes
+    address = stolen.overlay_address()
+    n1.weftctl("forget", "n2", "--stolen", "--yes")
+    status = stolen.agent.wait_status(lambda status: status["state"] == "banned", "the ban")
+    assert "weftd --reset" in status["detail"]
+    stolen.agent.wait_log("weftd --reset")
+    history = n1.weftctl("who", address)
+    assert "UTC" in history and "weftctl forget" in history
+    assert_unique(cluster.nodes)

@@ -2,92 +2,106 @@
 """Machines that go back in time or exist twice (protocol.md 3.6, 3.11). After each event no
 address exists twice in any namespace, and all pods are reached."""
 
-import pathlib
-import subprocess
+from pathlib import Path
 
 import pytest
 
-from wefttest import Cluster, addresses, step, wait_until
-from wefttest.cluster import PROGRAM_SOURCES
-from wefttest.layout import TOOLS
+from wefttest import Cluster, addresses
+from wefttest.ledger import wait_leader
+from wefttest.preload import preload
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(500)]
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(0.15)]
 
 DISK = ("/var/lib/weft/identity", "/var/lib/weft/node.log")
-LOGS = ("/var/lib/weft/node.log", "/var/lib/weft/leader.log", "/run/weft/pods.log")
+LEADER_LOG, PODS_LOG = "/var/lib/weft/leader.log", "/run/weft/pods.log"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3) as made:
+        made.attach_pods(1)
+        yield made
 
 
 def save(node, *paths):
-    return {path: pathlib.Path(node.root(path)).read_bytes() for path in paths}
+    return {path: Path(node.root(path)).read_bytes() for path in paths}
 
 
 def restore(node, files):
     for path, content in files.items():
-        pathlib.Path(node.root(path)).write_bytes(content)
+        Path(node.root(path)).write_bytes(content)
 
 
-def serve(node, pod):
-    node.agent.wait_ready(90)
-    node.pod(pod).attach()
+def clone(cluster, files):
+    copy = cluster.add_node(len(cluster.nodes) + 1)
+    copy.run("mkdir", "-m", "700", "/var/lib/weft")
+    restore(copy, files)
+    return copy
 
 
-def must_refuse(node, words):
-    pod = node.pod("refused")
-    code, result = pod.cni("ADD")
-    assert code and result["code"] == 11 and words in result["msg"], f"ADD answers {result}"
-    pod.remove()
-
-
-def clock_jumps(cluster, node):
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{cluster.tools}/wall_clock.so",
-                    f"{PROGRAM_SOURCES}/wall_clock.c"], check=True)
-    node.agent.stop()
-    node.agent.prefix = ("env", f"LD_PRELOAD={TOOLS}/wall_clock.so")
-    node.agent.start()
+def assert_serves(cluster, node, pod_name):
     node.agent.wait_ready()
-    cluster.cut([node])
-    node.run("truncate", "-s", 3600, "/tmp/ahead")
-    node.pod("after-jump").attach()
+    node.add_pod(pod_name)
+    addresses.assert_working(cluster.nodes)
+
+
+def wait_fifth_block(node):
+    node.agent.wait_status(lambda status: status["blocks_own"] == 5, "the fifth block")
+
+
+def test_clock_jumps_during_a_cut(cluster):
+    n3 = cluster.nodes[2]
+    preload(n3, "wall_clock")
+    n3.agent.restart()
+    cluster.cut([n3])
+    n3.run("truncate", "-s", 3600, "/tmp/ahead")
+    n3.add_pod("after-jump")
     cluster.heal()
+    addresses.assert_working(cluster.nodes)
 
 
-def disk_and_run_go_back(cluster, node):
-    files = save(node, *DISK, "/run/weft/pods.log")
-    node.agent.kill()
-    node.agent.start(*node.agent.options, "--blocks", 5)
-    node.agent.wait_log("is ours in ledger version")
-    serve(node, "after-snapshot")
-    node.agent.kill()
-    restore(node, files)
-    cluster.start_agent(node)
-    node.agent.wait_log("is ours in ledger version")
-    serve(node, "restored")
+def test_disk_and_run_go_back(cluster):
+    n3 = cluster.nodes[2]
+    files = save(n3, *DISK, PODS_LOG)
+    n3.agent.restart(*n3.agent.options, "--blocks", 5, kill=True)
+    wait_fifth_block(n3)
+    n3.add_pod("after-snapshot")
+    n3.agent.kill()
+    restore(n3, files)
+    cluster.start_agent(n3)
+    wait_fifth_block(n3)
+    assert_serves(cluster, n3, "restored")
 
 
-def disk_goes_back(cluster, node):
-    files, before = save(node, *DISK), node.overlay_address()
-    cluster.power_off(node)
-    cluster.nodes[0].run("weftctl", "forget", node.name, "--yes")
-    cluster.power_on(node)
-    restore(node, files)
-    node.agent.start()
-    serve(node, "old-disk")
-    assert node.overlay_address() != before, "the old disk's block serves"
+def test_disk_of_a_forgotten_node_comes_back(cluster):
+    n1, _, n3 = cluster.nodes
+    files, before = save(n3, *DISK), n3.overlay_address()
+    cluster.power_off(n3)
+    n1.weftctl("forget", "n3", "--yes")
+    cluster.power_on(n3)
+    restore(n3, files)
+    n3.agent.start()
+    assert_serves(cluster, n3, "old-disk")
+    assert n3.overlay_address() != before
 
 
-def last_records_are_damaged(cluster, _):
-    leader = cluster.nodes[0]
-    for number, path in enumerate(LOGS):
-        leader.agent.kill()
-        content = save(leader, path)[path]
-        restore(leader, {path: content[:-1] + bytes([content[-1] ^ 1])})
-        leader.agent.start()
-        leader.agent.wait_log("restored from their copy" if "leader" in path else "incomplete")
-        serve(leader, f"damaged-{number}")
+@pytest.mark.parametrize("log", [Path(DISK[1]), Path(LEADER_LOG), Path(PODS_LOG)],
+                         ids=lambda log: log.name)
+def test_last_record_is_damaged(cluster, log):
+    n1 = cluster.nodes[0]
+    version = n1.agent.status()["ledger_version"]
+    n1.agent.kill()
+    path = Path(n1.root(str(log)))
+    content = path.read_bytes()
+    path.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
+    n1.agent.start()
+    wait_leader([n1], state="alive", is_leader=True)
+    assert n1.agent.status()["ledger_version"] >= version
+    assert log.name in str(n1.agent.messages("warn", "err"))
+    assert_serves(cluster, n1, f"damaged-{log.stem}")
 
 
-def all_are_power_cycled(cluster, _):
+def test_all_are_power_cycled(cluster):
     before = [node.overlay_address() for node in cluster.nodes]
     for node in cluster.nodes:
         cluster.power_off(node)
@@ -95,54 +109,37 @@ def all_are_power_cycled(cluster, _):
         cluster.power_on(node)
         node.start_agent([])  # no --peer: the caches must do
     for node in cluster.nodes:
-        serve(node, "after-power-cut")
-    assert [node.overlay_address() for node in cluster.nodes] == before, "node addresses"
+        node.agent.wait_ready()
+        node.add_pod("after-power-cut")
+    assert [node.overlay_address() for node in cluster.nodes] == before
+    addresses.assert_working(cluster.nodes)
 
 
-def disk_is_cloned(cluster, node):
-    copy = cluster.add_node(4)
-    copy.run("mkdir", "-m", "700", "/var/lib/weft")
-    restore(copy, save(node, *DISK))
-    copy.agent.start(*[copy.address if word == node.address else word
-                       for word in node.agent.options], "--peer", cluster.nodes[0].address)
-    copy.agent.wait_log("has this node's identity")
-    must_refuse(copy, "another agent")
-    serve(node, "original")
+@pytest.mark.parametrize("is_leader", [False, True], ids=["member", "leader"])
+def test_clone_of_a_running_node_serves_no_pod(cluster, screen, is_leader):
+    n1, _, n3, *_ = cluster.nodes
+    original = n1 if is_leader else n3
+    copy = clone(cluster, save(n1, *DISK, LEADER_LOG) if is_leader else save(n3, *DISK))
+    copy.start_agent_as(original, *([] if is_leader else ["--peer", n1.address]))
+    copy.agent.wait_fault("duplicate-identity")
+    pod = copy.pod("refused")
+    screen(pod.cni_refusal("ADD", 11))
+    pod.remove()
+    assert_serves(cluster, original, "original")
 
 
-def leader_is_cloned(cluster, _):
-    leader, copy = cluster.nodes[0], cluster.add_node(5)
-    copy.run("mkdir", "-m", "700", "/var/lib/weft")
-    restore(copy, save(leader, *DISK, "/var/lib/weft/leader.log"))
-    copy.agent.start(*[copy.address if word == leader.address else word
-                       for word in leader.agent.options])
-    copy.agent.wait_log("has this node's identity")
-    must_refuse(copy, "another agent")
-    serve(leader, "original")
-
-
-def copy_starts_during_an_upgrade(cluster, _):
-    node, copy = cluster.nodes[1], cluster.add_node(6)
-    copy.run("mkdir", "-m", "700", "/var/lib/weft")
-    restore(copy, save(node, *DISK))
-    node.agent.stop()
-    copy.agent.start(*[copy.address if word == node.address else word
-                       for word in node.agent.options], "--peer", cluster.nodes[0].address)
-    serve(copy, "younger")
-    node.agent.start()
-    copy.agent.wait_log("has this node's identity")
-    assert copy.pods["younger"].check()[0], "the copy's pod is not isolated"
-    copy.pods["younger"].remove()
-    wait_until(lambda: "is a copy of" in str(cluster.nodes[0].agent.status()), 60, "a warning")
-    serve(node, "original")
-
-
-def test_snapshots():
-    with Cluster(3) as cluster:
-        cluster.attach_pods(1)
-        for event in (clock_jumps, disk_and_run_go_back, disk_goes_back, last_records_are_damaged,
-                      all_are_power_cycled, disk_is_cloned, leader_is_cloned,
-                      copy_starts_during_an_upgrade):
-            event(cluster, cluster.nodes[2])
-            addresses.assert_working(cluster.nodes)
-            step(event.__name__.replace("_", " "))
+def test_clone_that_starts_during_an_upgrade_gives_way(cluster):
+    n1, n2, *_ = cluster.nodes
+    copy = clone(cluster, save(n2, *DISK))
+    n2.agent.stop()
+    copy.start_agent_as(n2, "--peer", n1.address)
+    copy.agent.wait_ready()
+    pod = copy.add_pod("younger")
+    n2.agent.start()
+    copy.agent.wait_fault("duplicate-identity")
+    assert pod.check()[0], "the copy's pod is not isolated"
+    pod.remove()
+    copies = [node.address for node in cluster.nodes[3:]]
+    n1.agent.wait_status(lambda status: any(one in str(status["warnings"]) for one in copies),
+                         "a warning that names a copy")
+    assert_serves(cluster, n2, "original")

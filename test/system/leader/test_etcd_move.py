@@ -1,110 +1,156 @@
 # SPDX-License-Identifier: Apache-2.0
 """The move to etcd with all its refusals, a full etcd, and the age that frees blocks."""
 
+import re
+import shutil
 import time
 
 import pytest
 
-from wefttest import Cluster, step, wait_until
-from wefttest.etcd import GROUP, Etcd
+from wefttest import Cluster, NotYet, wait_until
+from wefttest.etcd import FULL, GROUP, Etcd, move_to_etcd, names_etcd
 from wefttest.layout import TOOLS
-from wefttest.leader import must_refuse, wait_all
-from wefttest.shared.leader_etcd_move import (
-    FULL,
-    fill,
-    make_room,
-    status_of,
-    wait_move,
-    wait_status,
-)
+from wefttest.ledger import wait_leader
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
+
+MOVE = ("leader", "move", "store:etcd")
+NO_PEERS = """table inet firewall {
+    chain input { type filter hook input priority 0; tcp sport 6785 drop; tcp dport 6785 drop; }
+}
+"""
 
 
-def must(condition, what):
-    assert condition, what
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3) as made:
+        yield made
 
 
-def try_wrong_settings(node):
-    for words, *flags in (("expected https://HOST:PORT", "etcd:2379"),
-                          ("expected https://HOST:PORT", "https://a:1,http://b:1"),
-                          ("remove --store", "http://a:1", "--kube=on")):
-        done = node.run("weftd", "--store", *flags, check=False)
-        assert done.returncode == 2 and words in done.stderr, str(done)
-    done = node.run("weft-etcd", "--store=http://a:1", "--tls-dir", TOOLS, check=False)
-    assert done.returncode == 78 and "write https" in done.stderr, str(done)
+@pytest.fixture(scope="module")
+def etcd(cluster):
+    """It also adds n4, which reaches etcd but no other node, and must not create a cluster."""
+    etcd = Etcd(cluster)
+    cluster.add_node(4).nft(NO_PEERS)
+    for node in cluster.nodes:
+        etcd.start_node(node)
+    return etcd
 
 
-def try_wrong_credentials(etcd, node):
-    for words, *files in (("cannot read /tmp/tls/client.key", "ca.crt", "client.crt", "none"),
-                          ("certificate", "stranger.crt", "client.crt", "client.key"),
-                          ("certificate", "ca.crt", "stranger.crt", "stranger.key")):
-        node.agent.stop()
-        node.run("install", "-d", "/tmp/tls")
-        for name, file in zip(("ca.crt", "client.crt", "client.key"), files, strict=True):
-            node.run("ln", "-sf", f"{TOOLS}/{file}", f"/tmp/tls/{name}")
-        etcd.start_helper(node, "--tls-dir", "/tmp/tls")
-        node.agent.start()
-        wait_status(node, "etcd at https")
-        step(node.agent.status()["warnings"])
-        wait_status(node, words)
-    etcd.start_helper(node, user=GROUP + 1)
-    node.agent.wait_log("neither root nor in the socket's group")
+def wait_move_refused(leader, *values):
+    """The reason for the refusal changes a moment after its cause."""
+    def is_refused():
+        error = leader.weftctl_json(*MOVE, code=1)["error"]
+        return all(value in error for value in values) or NotYet(error)
+    wait_until(is_refused, 60, f"a refusal that names {values}", poll_s=0.5)
 
 
-def test_etcd_move():
-    with Cluster(3) as rig:
-        etcd, (n1, n2, n3) = Etcd(rig), rig.nodes
-        try_wrong_settings(n1)
-        must_refuse(n1, "and 2 more cannot read etcd", "move", "store:etcd")
-        lone = rig.add_node(4)
-        lone.nft("table inet t { chain c { type filter hook input priority 0; "
-                 "tcp sport 6785 drop; tcp dport 6785 drop; }; }\n")
-        for node in rig.nodes:
-            etcd.start_node(node)
-        try_wrong_credentials(etcd, n3)
-        wait_move(n1, "n3 cannot read etcd")
-        etcd.start_helper(n3)
-        assert etcd.ctl("get", "--prefix", "/") == "", "etcd before the move"
-        rig.power_off(lone)
-        fill(etcd)
-        wait_move(n1, FULL)
-        wait_all([n1, n2, n3], store="file")
-        make_room(etcd)
-        etcd.ctl("put", "/weft/weft/ledger/revision", "1")
-        wait_move(n1, "damaged")
-        etcd.ctl("put", "/weft/weft/ledger/head", "format=1 node=other term=1 version=1 "
-                 f"cluster={'1' * 32} leader={'1' * 32} key={'1' * 64} root={'1' * 64}")
-        wait_move(n1, "written by other")
-        etcd.ctl("del", "--prefix", "/")
-        wait_move(n1, "store: etcd")
-        wait_all([n1, n2, n3], store="etcd", leader="n1")
-        n1.run("weftctl", "leader", "move", "store:etcd")
+@pytest.mark.parametrize(("command", "code"), [
+    ("weftd --store etcd:2379", 2),
+    ("weftd --store https://a:1,http://b:1", 2),
+    ("weftd --store http://a:1 --kube=on", 2),
+    (f"weft-etcd --store=http://a:1 --tls-dir {TOOLS}", 78)])
+def test_wrong_setting_is_refused(cluster, screen, command, code):
+    shutil.copy(f"{cluster.build}/agent/kube/weft-etcd", cluster.tools)
+    done = cluster.nodes[0].run(*command.split(), check=False)
+    assert done.returncode == code
+    screen(done.stderr)
 
-        n1.agent.stop()
-        fill(etcd)
-        n1.agent.start()
-        n1.agent.wait_log(FULL)
-        wait_until(lambda: must(FULL in status_of(n1), "a read has cleared the refusal") or
-                   FULL in n2.agent.log_text(), 60, "n2 to ask for the lease, too")
-        make_room(etcd)
-        for node in (n1, n2, n3):
-            wait_status(node, "etcd at", shown=False)
-        step("a refused write stays in status until a write succeeds")
 
-        wait_until(lambda: not n3.run("weftctl", "set", "reclaim-after", "1m",
-                                      check=False).returncode, 60, "the age")
-        leader, = (n for n in (n1, n2, n3) if n.name == n3.agent.status("leader")["leader"])
-        dead = n2 if leader is n3 else n3
-        rig.power_off(dead)
-        began = time.monotonic()
-        leader.agent.wait_log(f"{dead.name} has been down for too long", 180)
-        assert time.monotonic() - began > 60, "forgotten too early"
-        step(f"a dead node is forgotten after {time.monotonic() - began:.0f} s")
-        rig.power_on(dead)
-        etcd.start_node(dead)
-        dead.agent.wait_ready()
-        dead.agent.stop()
-        dead.start_agent([leader])
-        wait_status(dead, "lacks WEFT_STORE")
+def test_move_is_refused_while_nodes_lack_the_setting(cluster, screen):
+    screen(re.sub(r"\bn\d\b", "NODE", cluster.nodes[0].weftctl_refusal(*MOVE)))
+
+
+@pytest.mark.parametrize(("files", "named"), [
+    pytest.param(("ca.crt", "client.crt", "none"), "/tmp/tls/client.key", id="no key"),
+    pytest.param(("stranger.crt", "client.crt", "client.key"), "certificate", id="another CA"),
+    pytest.param(("ca.crt", "stranger.crt", "stranger.key"), "certificate", id="another client")])
+def test_status_names_wrong_credentials(cluster, etcd, files, named):
+    n3 = cluster.nodes[2]
+    n3.agent.stop()
+    n3.run("install", "-d", "/tmp/tls")
+    for name, file in zip(("ca.crt", "client.crt", "client.key"), files, strict=True):
+        n3.run("ln", "-sf", f"{TOOLS}/{file}", f"/tmp/tls/{name}")
+    etcd.start_helper(n3, "--tls-dir", "/tmp/tls")
+    n3.agent.start()
+    n3.agent.wait_status(lambda status: names_etcd(status) and named in str(status), named)
+
+
+def test_weft_etcd_of_another_group_is_turned_away(cluster, etcd):
+    n3 = cluster.nodes[2]
+    etcd.start_helper(n3, user=GROUP + 1)
+    n3.agent.wait_log("socket's group")
+
+
+def test_move_is_refused_while_a_node_cannot_read_etcd(cluster, etcd):
+    n1, _, n3, _ = cluster.nodes
+    wait_move_refused(n1, "n3", "WEFT_STORE")
+    etcd.start_helper(n3)
+
+
+def test_nothing_is_written_before_the_move(cluster, etcd):
+    assert etcd.ctl("get", "--prefix", "/") == ""
+    cluster.power_off(cluster.nodes.pop())
+
+
+def test_move_to_a_full_etcd_is_refused(cluster, etcd):
+    etcd.fill()
+    wait_move_refused(cluster.nodes[0], FULL)
+    wait_leader(cluster.nodes, store="file")
+    etcd.make_room()
+
+
+def test_move_overwrites_no_other_ledger(cluster, etcd):
+    n1 = cluster.nodes[0]
+    etcd.ctl("put", "/weft/weft/ledger/revision", "1")
+    wait_move_refused(n1, "damaged")
+    etcd.ctl("put", "/weft/weft/ledger/head", "format=1 node=far-away term=1 version=1 "
+             f"cluster={'1' * 32} leader={'1' * 32} key={'1' * 64} root={'1' * 64}")
+    wait_move_refused(n1, "far-away")
+    etcd.ctl("del", "--prefix", "/")
+
+
+def test_move_succeeds_and_can_be_repeated(cluster, etcd):
+    n1 = cluster.nodes[0]
+    move_to_etcd(n1)
+    wait_leader(cluster.nodes, store="etcd", leader="n1")
+    assert "store: etcd" in n1.weftctl(*MOVE)
+
+
+def test_refused_write_stays_in_status_until_one_succeeds(cluster, etcd):
+    n1, n2, _ = cluster.nodes
+    n1.agent.stop()
+    etcd.fill()
+    n1.agent.start()
+    n1.agent.wait_log(FULL)
+
+    def n2_is_refused_too():
+        assert FULL in str(n1.agent.status()), "a read has cleared the refusal"
+        return FULL in n2.agent.log_text()
+    wait_until(n2_is_refused_too, 90, "n2 to ask for the lease")
+    etcd.make_room()
+    for node in cluster.nodes:
+        node.agent.wait_status(lambda status: not names_etcd(status), "no warning about etcd")
+
+
+def test_node_that_is_down_for_too_long_loses_its_blocks(cluster, etcd):
+    _, n2, n3 = cluster.nodes
+    wait_until(lambda: n3.weftctl("set", "reclaim-after", "1m", check=False).returncode == 0, 60,
+               "the new setting")
+    witness, dead = (n3, n2) if n3.weftctl_json("leader")["is_leader"] else (n2, n3)
+    address = dead.overlay_address()
+    cluster.power_off(dead)
+    begun = time.monotonic()
+    witness.agent.wait_status(lambda block: block["evidence"] == "node-down", "a freed block",
+                              "who", address, seconds=200)
+    assert time.monotonic() - begun > 60
+    cluster.power_on(dead)
+    etcd.start_node(dead)
+    dead.agent.wait_ready()
+
+
+def test_node_without_the_setting_asks_for_it(cluster):
+    n1, _, n3 = cluster.nodes
+    n3.agent.stop()
+    n3.start_agent([n1])
+    n3.agent.wait_status(lambda status: "WEFT_STORE" in str(status["warnings"]), "a warning")

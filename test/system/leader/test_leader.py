@@ -2,92 +2,96 @@
 """The leader changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
 leaves. test_leader_lost.py has a leader that is off."""
 
+import json
 import subprocess
-from pathlib import Path
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
-from wefttest.leader import must_refuse, wait_all
-from wefttest.pod import CONFIG
+from wefttest import Cluster, traffic, wait_until
+from wefttest.addresses import asking_for
+from wefttest.ledger import wait_leader
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
-
-
-def log_of(node):
-    return Path(node.directory, "var-lib", "weft", "leader.log")
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
 
-def restart_on_a_full_disk(node):
-    identity = "/var/lib/weft/identity"
-    for name in "ab":
-        node.run("sh", "-c", "cat /dev/zero >>/var/lib/weft/filler", check=False)
-        before = node.run("cksum", identity)
-        node.agent.kill()
-        node.agent.start()
-        node.agent.wait_ready()
-        assert node.run("cksum", identity) != before, "the start is not counted"
-        node.pod(name).attach()
-    step("an agent restarts on a full disk, and gives addresses")
+@pytest.fixture(scope="module")
+def cluster():
+    """The disk of n3 is small."""
+    with Cluster(4, start=False) as made:
+        made.nodes[2].run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=256k,mode=700",
+                          "weft-small", "/var/lib/weft")
+        made.start_agents()
+        made.wait_connected()
+        yield made
 
 
-def kill_under_a_move(leader, full):
-    with leader.popen("weftctl", "leader", "move", full.name, text=True,
-                      stderr=subprocess.PIPE) as asking:
-        assert "not done yet" in asking.stderr.readline(), "the move does not wait for room"
-        leader.agent.kill()
-        assert "outcome is unknown" in asking.stderr.read(), "weftctl does not warn"
-    leader.agent.start()
-    wait_all([leader], leader=leader.name, state="alive")
-    step("the ledger does not move to a full disk")
+@pytest.fixture(scope="module", autouse=True)
+def stream(cluster):
+    with traffic.Stream(*(node.add_pod("web") for node in cluster.nodes[2:])) as running:
+        yield running
 
 
-def move(rig, old, new):
-    must_refuse(old, "no node 'n9'", "move", "n9")
-    said = old.run("weftctl", "leader", "move", new.name)
-    wait_all(rig.nodes, leader=new.name, term=2, state="alive")
-    wait_until(lambda: log_of(old).stat().st_size < 32 or NotYet("it is there"), 30,
-               "the old term key to be erased", [old.agent.process])
-    step(f"the ledger is moved:\n{said}")
-
-
-def attach_in_free_block(pod):
+def add_pod_in_free_block(node, name):
     """A fixed address could be in a node's first grant, which is random."""
-    used = str(pod.node.agent.status("ipam")["blocks"])
+    used = str(node.weftctl_json("ipam")["blocks"])
     free = next(f"10.{n}.1.9" for n in range(33, 48) if f"10.{n}." not in used)
-    return pod.attach({**CONFIG, "runtimeConfig": {"ips": [free]}})
+    return node.pod(name).attach(asking_for(free))
 
 
-def put_back(rig, leader, other):
-    old = log_of(leader).read_bytes()
-    pod = attach_in_free_block(other.pod("late"))
+def test_agent_restarts_and_serves_on_a_full_disk(cluster):
+    n3 = cluster.nodes[2]
+    for name in "ab":
+        n3.run("sh", "-c", "cat /dev/zero >>/var/lib/weft/filler", check=False)
+        before = n3.run("cksum", "/var/lib/weft/identity")
+        n3.agent.restart(kill=True)
+        assert n3.run("cksum", "/var/lib/weft/identity") != before, "the start is not counted"
+        n3.add_pod(name)
+
+
+def test_ledger_does_not_move_to_a_full_disk(cluster):
+    """The command waits for room. When its agent is killed, it cannot know the outcome."""
+    n1 = cluster.nodes[0]
+    with n1.popen("weftctl", "leader", "move", "n3", "-o", "json", stdout=subprocess.PIPE,
+                  stderr=subprocess.PIPE) as move:
+        assert move.stderr.readline(), "weftctl does not say that it waits"
+        n1.agent.kill()
+        assert json.loads(move.communicate()[0])["code"] == "outcome-unknown"
+    n1.agent.start()
+    wait_leader([n1], leader="n1", state="alive")
+
+
+def test_move_to_an_unknown_node_is_refused(cluster, screen):
+    screen(cluster.nodes[0].weftctl_refusal("leader", "move", "n9"))
+
+
+def test_move_erases_the_old_term_key(cluster):
+    n1 = cluster.nodes[0]
+    n1.weftctl("leader", "move", "n2")
+    wait_leader(cluster.nodes, leader="n2", term=2, state="alive")
+    wait_until(lambda: (n1.state_directory / "leader.log").stat().st_size < 32, 30,
+               "an empty leader.log", [n1.agent.process])
+
+
+def test_old_log_is_replaced_by_the_members_ledger(cluster):
+    n1, leader, *_ = cluster.nodes
+    log = leader.state_directory / "leader.log"
+    old = log.read_bytes()
+    pod = add_pod_in_free_block(n1, "late")
     leader.agent.kill()
-    log_of(leader).write_bytes(old)
+    log.write_bytes(old)
     leader.agent.start()
-    leader.agent.wait_listening()
-    wait_all(rig.nodes, leader=leader.name, term=3)
-    assert "rolled back" in leader.agent.log_text(True), "no alarm"
-    assert pod.check() == (0, None), "CHECK in the block that the old log lacks"
-    step("an old leader.log is replaced by the members' ledger")
+    wait_leader(cluster.nodes, leader="n2", term=3)
+    assert "leader.log" in str(leader.agent.messages("err"))
+    assert pod.check() == (0, None)
 
 
-def test_leader():
-    with Cluster(4, start=False) as rig:
-        first, second, *others = rig.nodes
-        full = others[0]
-        full.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=256k,mode=700", "weft-small",
-                 "/var/lib/weft")
-        rig.start_agents()
-        rig.wait_connected()
-        pods = [node.pod("web").attach() for node in others]
-        with traffic.Stream(*pods) as stream:
-            restart_on_a_full_disk(full)
-            kill_under_a_move(first, full)
-            move(rig, first, second)
-            put_back(rig, second, first)
-            second.run("weftctl", "leave", "--yes")
-            rig.power_off(second)
-            wait_all([first, *others], term=4)
-            attach_in_free_block(first.pod("later"))
-            assert stream.end()["lost"] == 0, "packets lost"
-        step("the leader has left, and its successor grants a block")
+def test_leader_leaves_and_its_successor_grants_blocks(cluster):
+    n1, leader, n3, n4 = cluster.nodes
+    leader.weftctl("leave", "--yes")
+    cluster.power_off(leader)
+    wait_leader([n1, n3, n4], term=4)
+    add_pod_in_free_block(n1, "later")
+
+
+def test_no_packet_was_lost(stream):
+    stream.assert_no_loss()

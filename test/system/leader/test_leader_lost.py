@@ -1,67 +1,78 @@
 # SPDX-License-Identifier: Apache-2.0
 """A power cut from which the leader does not return, --force, and its return (protocol.md 3.8)."""
 
-import time
-from pathlib import Path
-
 import pytest
 
-from wefttest import Cluster, NotYet, addresses, step, wait_until
+from wefttest import Cluster, NotYet, addresses, wait_until
 from wefttest.layout import UNDERLAY
-from wefttest.leader import wait_all
-from wefttest.pod import CONFIG
+from wefttest.ledger import wait_leader
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
 
-CONTESTED = {**CONFIG, "runtimeConfig": {"ips": ["10.40.0.9"]}}
+CONTESTED = addresses.asking_for("10.40.0.9")
 
 
-def lose_leader(rig, leader, living):
-    before = [node.overlay_address() for node in living]
-    for node in rig.nodes:
-        rig.power_off(node)
-    saved = Path(living[0].directory, "var-lib", "weft", "ledger-backup")
-    saved.write_bytes(saved.read_bytes()[:100])
-    living[1].address = f"{UNDERLAY}.99"
-    for node in living:
-        rig.power_on(node)
-    began = time.monotonic()
-    for node in living:
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3) as made:
+        made.attach_pods(1)
+        addresses.assert_working(made.nodes)
+        yield made
+
+
+def test_members_serve_after_a_power_cut_without_the_leader(cluster):
+    """The backup of the ledger is damaged on n2, and n3 has a new address."""
+    leader, n2, n3 = cluster.nodes
+    before = n2.overlay_address(), n3.overlay_address()
+    for node in cluster.nodes:
+        cluster.power_off(node)
+    backup = n2.state_directory / "ledger-backup"
+    backup.write_bytes(backup.read_bytes()[:100])
+    n3.address = f"{UNDERLAY}.99"
+    for node in (n2, n3):
+        cluster.power_on(node)
+    for node in (n2, n3):
         node.start_agent([leader])  # as `weftctl join` leaves it
-    for node in living:
-        node.agent.wait_ready(15)
-        node.pod("first").attach()
-    addresses.assert_working(living)
-    assert [node.overlay_address() for node in living] == before, "node addresses"
-    step(f"pods talk {time.monotonic() - began:.1f} s after the agents' start, without a leader")
+    for node in (n2, n3):
+        node.agent.wait_ready()
+        node.add_pod("first")
+    addresses.assert_working([n2, n3])
+    assert (n2.overlay_address(), n3.overlay_address()) == before
 
 
-def advises_force(node):
-    said = " ".join(node.run("weftctl", "status", check=False).stdout.split())
-    assert "weftctl forget" not in said, f"advice that cannot work:\n{said}"
-    return "leader n1 is missing" in said and "leader move --force" in said or NotYet(said)
+def test_status_advises_force_and_never_forget(cluster):
+    n2 = cluster.nodes[1]
+
+    def advises_force():
+        text = " ".join(n2.weftctl("status", check=False).stdout.split())
+        assert "weftctl forget" not in text, "advice that cannot work"
+        return "leader move --force" in text or NotYet(text)
+    wait_until(advises_force, 60, "the advice")
+    assert "n1" in n2.agent.wait_fault("leader-missing")["what"]
 
 
-def test_leader_lost():
-    with Cluster(3) as rig:
-        leader, *living = rig.nodes
-        rig.attach_pods(1)
-        addresses.assert_working(rig.nodes)
-        lose_leader(rig, leader, living)
-        wait_until(lambda: advises_force(living[0]), 30, "status to name the leader")
-        refusal = living[0].run("weftctl", "set", "max-blocks", "9", "-o", "json", check=False)
-        assert '"code":"leader-missing"' in refusal.stdout, f"the refusal is {refusal.stdout}"
-        step(living[0].run("weftctl", "leader", "move", "--force"))
-        wait_all(living, leader="n2", term=2)
-        living[1].pod("contested").attach(CONTESTED)
-        rig.power_on(leader)
-        rig.cut([leader])
-        leader.agent.start()
-        leader.agent.wait_ready(15)
-        leader.pod("own").attach()
-        code, result = leader.pod("contested").cni("ADD", CONTESTED)
-        assert code and "hears no other member" in result["msg"], f"ADD answers {result}"
-        step("cut off, the old leader serves from its blocks, and grants nothing")
-        rig.heal()
-        wait_all(rig.nodes, leader="n2", term=2)
-        addresses.assert_working(rig.nodes)
+def test_change_is_refused_without_the_leader(cluster):
+    refusal = cluster.nodes[1].weftctl_json("set", "max-blocks", "9", code=1)
+    assert refusal["code"] == "leader-missing"
+
+
+def test_forced_leader_grants_blocks(cluster):
+    _, n2, n3 = cluster.nodes
+    n2.weftctl("leader", "move", "--force")
+    wait_leader([n2, n3], leader="n2", term=2)
+    n3.pod("contested").attach(CONTESTED)
+
+
+def test_old_leader_that_is_cut_off_serves_but_grants_nothing(cluster, screen):
+    n1 = cluster.nodes[0]
+    cluster.power_on(n1)
+    cluster.cut([n1])
+    n1.agent.restart()
+    n1.add_pod("own")
+    screen(n1.pod("contested").cni_refusal("ADD", 11, CONTESTED))
+
+
+def test_old_leader_follows_the_new_term(cluster):
+    cluster.heal()
+    wait_leader(cluster.nodes, leader="n2", term=2)
+    addresses.assert_working(cluster.nodes)

@@ -5,73 +5,65 @@ A member that loses everybody says so in its log, too."""
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, wait_until
+from wefttest import Cluster, wait_until
+from wefttest.layout import UNDERLAY
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.1)
 
-WAIT_S = 30
-FILTER = """table inet fw {{
-    chain input {{
-        type filter hook input priority filter
-        tcp dport 6785 {verdict}
-    }}
-}}
-"""
+N1 = f"{UNDERLAY}.11"
 
 
-def must_say(node, target, state, reason):
-    """Of this target, in the status for programs and in the one for people."""
-    def said():
-        status = node.agent.status() or {"targets": []}
-        return next((t for t in status["targets"] if t["state"] == state), NotYet(str(status)))
-    found = wait_until(said, WAIT_S, f"{node.name} to say '{state}'", [node.agent.process])
-    assert found["target"] == target, "the target"
-    assert reason in found["why"], f"'{reason}' is not why: {found}"
-    done = node.run("weftctl", "status", check=False)
-    assert done.returncode == 3, "exit code of weftctl status"
-    assert any(target in line and reason in line for line in done.stdout.splitlines()), (
-        f"'{target}' and '{reason}' are not in one line:\n{done.stdout}")
-    assert "weftctl init" not in done.stdout, f"this leads into a second cluster:\n{done.stdout}"
-    assert node.agent.status()["cluster_uuid"] == "", "a cluster beside the first"
+@pytest.fixture(scope="module")
+def cluster():
+    """Only n1 runs."""
+    with Cluster(2, start=False) as made:
+        made.nodes[0].start_agent([], init=True)
+        made.nodes[0].agent.wait_ready()
+        yield made
 
 
-def check_newcomer(creator, node, state, reason, *extra, target=None, verdict=None):
-    if verdict:
-        creator.nft(FILTER.format(verdict=verdict))
-    node.start_agent([] if target else [creator], extra=extra)
-    must_say(node, target or creator.address, state, reason)
-    node.agent.kill()
-    if verdict:
-        creator.nft("delete table inet fw")
-    step(f"{verdict or ' '.join(extra)}: {reason}")
+def close_port(node, verdict):
+    node.nft("table inet firewall { chain input { type filter hook input priority filter; "
+             f"tcp dport 6785 {verdict}; }}; }}")
 
 
-def check_member(creator, node):
-    """It goes on; a person who reads the log or the status is told."""
-    node.start_agent([creator])
-    node.agent.wait_ready()
-    assert node.agent.status()["targets"] == [], "whom a connected node misses"
-    creator.agent.kill()
-    words = f"no other node can be reached: pods here and their routes keep working; " \
-            f"no connection to {creator.address}: connection refused on TCP 6785"
-    wait_until(lambda: words in node.agent.log_text() or NotYet(node.agent.log_text()[-400:]),
-               WAIT_S, f"{node.name} to log that it is alone", [node.agent.process])
-    text = node.run("weftctl", "status", check=False).stdout  # the creator may be down by now
-    assert f"dialling   {creator.address}  connection refused" in text, f"status:\n{text}"
+def is_in_one_line(text, *values):
+    return any(all(value in line for value in values) for line in text.splitlines())
 
 
-def test_alone():
-    with Cluster(2, start=False) as rig:
-        creator, node = rig.nodes
-        creator.start_agent([], init=True)
-        creator.agent.wait_ready()
-        check_newcomer(creator, node, "no answer", "no answer on TCP 6785", verdict="drop")
-        check_newcomer(creator, node, "no answer", "connection refused on TCP 6785",
-                       verdict="reject")
-        check_newcomer(creator, node, "refuses", "its --range is 10.32.0.0/12",
-                       "--range", "10.64.0.0/12")
-        check_newcomer(creator, node, "refuses", "its --cluster differs", "--cluster", "other")
-        check_newcomer(creator, node, "no address", "has no address now",
-                       "--peer", "n3.example", target="n3.example")
-        check_member(creator, node)
-        step("a member that is alone says so")
+@pytest.mark.parametrize(("peer", "verdict", "options", "state"), [
+    pytest.param(N1, "drop", [], "no answer", id="dropped"),
+    pytest.param(N1, "reject", [], "no answer", id="rejected"),
+    pytest.param(N1, "accept", ["--range", "10.64.0.0/12"], "refuses", id="another range"),
+    pytest.param(N1, "accept", ["--cluster", "other"], "refuses", id="another cluster"),
+    pytest.param("n3.example", "accept", [], "no address", id="unknown name")])
+def test_newcomer_says_why_it_misses_its_peer(cluster, screen, peer, verdict, options, state):
+    n1, n2 = cluster.nodes
+    close_port(n1, verdict)
+    n2.start_agent([], extra=["--peer", peer, *options])
+    try:
+        status = n2.agent.wait_status(
+            lambda status: [target["state"] for target in status["targets"]] == [state], state)
+        text = n2.weftctl("status", code=3)
+        assert n2.agent.status()["cluster_uuid"] == ""
+    finally:
+        n2.agent.kill()
+        n1.nft("delete table inet firewall")
+    target, = status["targets"]
+    assert target["target"] == peer
+    screen(target["why"])
+    assert is_in_one_line(text, peer, target["why"][:30]), text
+    assert "weftctl init" not in text
+
+
+def test_member_that_loses_everybody_says_so(cluster, screen):
+    n1, n2 = cluster.nodes
+    n2.start_agent([n1])
+    n2.agent.wait_ready()
+    assert n2.agent.status()["targets"] == []
+    n1.agent.kill()
+    status = n2.agent.wait_status(lambda status: "6785" in str(status["targets"]), "a closed port")
+    why = status["targets"][0]["why"]
+    screen(wait_until(lambda: [line for line in n2.agent.messages() if N1 in line and why in line
+                               and n2.agent.status()["detail"] in line], 30, "a line of log")[0])
+    assert is_in_one_line(n2.weftctl("status", check=False).stdout, N1, why[:30])

@@ -2,24 +2,24 @@
 """Many agents start one after another with the same three --peer, as README shows. In each round
 some are cut off, some stopped and some killed, while others replace their pods. Afterwards all are
 ready and agree, no address is given twice, and no agent has grown or leaked a descriptor.
-WEFT_SEED=N chooses other victims. Ten minutes of this are test_many_long.py."""
+WEFT_SEED=N chooses other victims."""
 
 import contextlib
+import itertools
 import os
 import random
 import signal
-import time
 from ipaddress import ip_interface
 
 import pytest
 
-from wefttest import NotYet, random_seed, step, traffic
+from wefttest import Deadline, NotYet, random_seed, step, traffic
 from wefttest.many import Many
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.5)]
 
-VICTIMS = 4         # of each fault in each round
-ROUNDS = 3          # at least
+VICTIMS = 4  # of each fault in each round
+ROUNDS = 3   # at least
 GROWTH_KIB = 1024
 MEMBER_KEYS = ("name", "uid", "endpoint", "node_ip", "epoch", "incarnation", "blocks")
 
@@ -52,31 +52,30 @@ def wait_agreed(cluster):
                 return views[node] and NotYet(f"n1 and {node.name} differ: {first ^ views[node]}")
         return True
     cluster.wait_for(agreed, "all agents agree")
-    assert cluster.nodes[0].agent.count("members") == len(cluster.nodes), "members"
+    assert cluster.nodes[0].agent.count("members") == len(cluster.nodes)
 
 
 def wait_links_lost(cluster, cut, stopped):
     """Until the time-outs have closed the links across the cut and to the stopped agents."""
-    def lost(node):
-        answer = node.agent.status("peers")
-        if not answer:
-            return answer
-        gone = {n.name for n in cluster.nodes if n in stopped or (n in cut) != (node in cut)}
-        left = [p["name"] for p in answer["peers"]
-                if p["name"] in gone and p["connection"] != "none"]
-        return not left or NotYet(f"still connected to {left}")
     for node in cluster.nodes:
         if node.agent.alive and node not in stopped:
-            cluster.wait_for(lambda node=node: lost(node), f"{node.name} closes dead connections")
+            gone = {n.name for n in cluster.nodes if n in stopped or (n in cut) != (node in cut)}
+            node.agent.wait_status(
+                lambda status: all(peer["connection"] == "none" for peer in status["peers"]
+                                   if peer["name"] in gone), f"no link to {gone}", "peers",
+                seconds=90)
+
+
+def pods_of(cluster):
+    return [pod for node in cluster.nodes for pod in node.pods.values()]
 
 
 def replace_pod(node):
-    for pod in list(node.pods.values()):
-        pod.remove()
-    node.pod(f"{node.name}-a").attach()
+    node.pods[f"{node.name}-a"].remove()
+    node.add_pod(f"{node.name}-a")
 
 
-def run_round(cluster, chance, killed, until_noticed):
+def play_round(cluster, chance, killed, until_noticed):
     others = chance.sample([node for node in cluster.nodes if node not in killed], 2 * VICTIMS)
     cut, stopped = others[:VICTIMS], others[VICTIMS:]
     step("; ".join(f"{what} {' '.join(node.name for node in nodes)}" for what, nodes in
@@ -98,8 +97,8 @@ def run_round(cluster, chance, killed, until_noticed):
     wait_agreed(cluster)
     for node in killed:
         replace_pod(node)
-    addresses = [pod.address for node in cluster.nodes for pod in node.pods.values()]
-    assert sorted(addresses) == sorted(set(addresses)), "the pods' addresses"
+    addresses = [pod.address for pod in pods_of(cluster)]
+    assert sorted(addresses) == sorted(set(addresses))
 
 
 def descriptors_of(agent):
@@ -110,53 +109,43 @@ def descriptors_of(agent):
     return found
 
 
-def other_descriptors(agent, among=None):
+def count_other_descriptors(agent, among=None):
     """Descriptors that are no link. A dial or a request under way adds one for a moment."""
     before, found = agent.count("connections_up"), descriptors_of(agent)
     return len(found & (among or found)) - min(before, agent.count("connections_up"))
 
 
-def check_descriptors(cluster, usual):
+def wait_usual_descriptors(cluster, usual):
     """Some TCP probe is nearly always open, so only descriptors that stay are counted."""
     first = {node: descriptors_of(node.agent) for node in cluster.nodes}
-
-    def as_before(node):
-        now = other_descriptors(node.agent, first[node])
-        return now <= usual[node] or NotYet(f"{now} beside its connections, {usual[node]} at first")
     for node in cluster.nodes:
-        cluster.wait_for(lambda node=node: as_before(node), f"descriptors of {node.name}")
+        cluster.wait_for(lambda: count_other_descriptors(node.agent, first[node]) <= usual[node],
+                         f"only {usual[node]} descriptors beside the links of {node.name}")
 
 
-def run_steps(nodes=50, seconds=0):
-    seed = random_seed()
-    chance = random.Random(seed)
+@pytest.mark.parametrize(("nodes", "seconds"), [
+    pytest.param(50, 0, id="three rounds"),
+    pytest.param(60, 600, id="ten minutes",
+                 marks=[pytest.mark.soak, pytest.mark.time_limit(1200)])])
+def test_agents_agree_after_faults_and_leak_nothing(nodes, seconds):
+    chance = random.Random(random_seed())
     with Many(nodes) as cluster:
         cluster.attach_pods(1)
         wait_agreed(cluster)
-        descriptors = {node: other_descriptors(node.agent) for node in cluster.nodes}
-        until = time.monotonic() + seconds
+        descriptors = {node: count_other_descriptors(node.agent) for node in cluster.nodes}
+        end = Deadline(seconds)
+        play_round(cluster, chance, cluster.nodes[:VICTIMS], until_noticed=False)
+
         # Growth shows only in a process that lives on: half of them, after the first round.
         lasting, mortal = cluster.nodes[::2], cluster.nodes[1::2]
-        run_round(cluster, chance, cluster.nodes[:VICTIMS], until_noticed=False)
         rss_kib = {node: node.agent.rss_kib() for node in lasting}
         rounds = 1
-        while rounds < ROUNDS or time.monotonic() < until:
-            run_round(cluster, chance, chance.sample(mortal, VICTIMS), rounds % 2 == 1)
+        while rounds < ROUNDS or not end.is_over():
+            play_round(cluster, chance, chance.sample(mortal, VICTIMS), rounds % 2 == 1)
             rounds += 1
-        pods = [pod for node in cluster.nodes for pod in node.pods.values()]
-        traffic.assert_all_answer([(a, b.address, b.name) for a, b in zip(pods, pods[1:])])
-        check_descriptors(cluster, descriptors)
-        grown, name = max((node.agent.rss_kib() - rss_kib[node], node.name) for node in lasting)
-        step(f"{rounds} rounds; {name} has grown most, by {grown} KiB")
-        assert grown <= GROWTH_KIB, f"{name} has grown by more than {GROWTH_KIB} KiB"
 
-
-def test_many():
-    run_steps()
-
-
-@pytest.mark.soak
-@pytest.mark.release
-@pytest.mark.time_limit(1200)
-def test_many_long():
-    run_steps(nodes=60, seconds=600)
+        traffic.assert_all_answer([(one, other.address, other.name)
+                                   for one, other in itertools.pairwise(pods_of(cluster))])
+        wait_usual_descriptors(cluster, descriptors)
+        for node in lasting:
+            assert node.agent.rss_kib() - rss_kib[node] <= GROWTH_KIB, node.name

@@ -2,109 +2,120 @@
 """Versions N and N-1 work together (protocol.md 2.9). Each keeps a ledger that the other follows,
 and hands it over. Then the old agents are upgraded under a stream, and read their files."""
 
-import json
-import os
-import re
 import shutil
 
 import pytest
 
-from wefttest import Cluster, NotYet, addresses, dual, step, traffic, wait_until
+from wefttest import Cluster, addresses, dual, traffic
+from wefttest.ledger import wait_leader
 from wefttest.previous import OLD, build_previous
-from wefttest.verdicts import TUNNEL, firewall, path_of, wait_verdict
+from wefttest.verdicts import TUNNEL, firewall, path_of
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1),
               pytest.mark.time_limit(900)]
 
 IPV6 = ("--families", "v4,v6", "--v6-prefix", "fd12:3456:789a::/48")
 
 
-class Mixed(Cluster):
-    def __init__(self, previous, programs):
-        super().__init__(len(programs))
-        self.previous, self.programs = previous, programs
-
-    def start_agents(self, extra=()):
-        shutil.copy(self.previous, os.path.join(self.tools, OLD))
-        for node, program in zip(self.nodes, (OLD, *self.programs[1:])):
-            node.agent.program = program
-        super().start_agents(extra)
-        if self.programs[0] != OLD:
-            renew_leader(self.nodes[0])
+@pytest.fixture(scope="module")
+def old_weftd():
+    return build_previous()
 
 
-def renew_leader(node):
-    """It gives the ledger an IPv6 prefix, which old agents must pass on."""
-    node.sysctl(dual.FORWARDING, 1)
-    node.agent.stop()
-    node.agent.program = "weftd"
-    node.agent.start(*node.agent.options, *IPV6)
-    node.agent.wait_ready()
-    wait_until(lambda: has_prefix(node) or NotYet("it has none"), 60, "the leader's IPv6 prefix")
+@pytest.fixture(scope="module", params=[True, False], ids=["old to new", "new to old"])
+def first_leader_is_old(request):
+    return request.param
 
 
-def has_prefix(node):
-    return node.agent.status().get("range6", "").startswith("fd12:3456:")
+@pytest.fixture(scope="module")
+def cluster(old_weftd, first_leader_is_old):
+    """The old version creates the cluster. n3 is old, and so is one of n1 and n2."""
+    with Cluster(3, start=False) as made:
+        n1, n2, n3 = made.nodes
+        shutil.copy(old_weftd, f"{made.tools}/{OLD}")
+        for node in (n1, n3) if first_leader_is_old else made.nodes:
+            node.agent.program = OLD
+        made.start_agents()
+        if not first_leader_is_old:  # It gives the ledger a prefix, which old agents must pass on.
+            n1.sysctl(dual.FORWARDING, 1)
+            n1.agent.program = "weftd"
+            n1.agent.restart(*n1.agent.options, *IPV6)
+            n1.agent.wait_status(has_prefix, "the IPv6 prefix")
+        made.attach_pods(1)
+        addresses.assert_working(made.nodes)
+        yield made
+
+
+@pytest.fixture(scope="module", autouse=True)
+def stream(cluster):
+    n1, n2, _ = cluster.nodes
+    with traffic.Stream(n1.pods["n1-a"], n2.pods["n2-a"]) as running:
+        yield running
+
+
+def has_prefix(status):
+    return status.get("range6", "").startswith("fd12:3456:")
 
 
 def upgrade(node):
-    node.agent.stop()
+    term = node.weftctl_json("leader")["term"]
     node.agent.program = "weftd"
-    node.agent.start(*node.agent.options, "--blocks", 5)
-    node.agent.wait_log("is ours in ledger version")
-    log = node.agent.log_text(True)
-    assert "-> continuing" in log, "the session does not continue"
-    for words in ("cannot be read", "adopted", "rolled back"):
-        assert words not in log, f"the upgraded agent says '{words}'"
-    node.pod("upgraded").attach()
+    node.agent.restart(*node.agent.options, "--blocks", 5)
+    node.agent.wait_status(lambda status: status["blocks_own"] == 5, "the fifth block")
+    node.agent.wait_log("-> continuing")
+    troubles = str(node.agent.messages("warn", "err"))
+    for lost in (".log", "backup", "policies", node.pods[f"{node.name}-a"].address):
+        assert lost not in troubles
+    assert node.weftctl_json("leader")["term"] == term, "the ledger was rolled back"
+    node.add_pod("upgraded")
 
 
-def check_queries(cluster, new):
-    logged = [len(node.agent.log_text()) for node in cluster.nodes]
-    said = new.agent.status("status", "--all")
-    assert {row["name"]: (row["answered"], row["liveness"] in ("alive", "this node"))
-            for row in said["nodes"]} == {node.name: (True, True) for node in cluster.nodes}, "rows"
-    assert new.agent.status("events", "--all")["no_answer"] == [], "nodes without events"
-    done = new.run("weftctl", "test", "-o", "json", check=False, timeout_s=120)
-    said = json.loads(done.stdout)
-    assert (done.returncode, said["failed"], said["nodes_not_tested"]) == (0, 0, 0), (
-        f"the result of {done.stdout}")
-    for node, begin in zip(cluster.nodes, logged):
-        assert re.findall(r"connection to .*(?:lost|closed).*",
-                          node.agent.log_text()[begin:]) == [], (
-            f"connections that {node.name} has lost")
-    step("the old agent answers queries, and keeps its connections")
+def old_and_new(cluster):
+    """After the upgrade of n3: the old node, and the two new ones."""
+    return sorted(cluster.nodes, key=lambda node: node.agent.program != OLD)
 
 
-def check_paths(cluster):
-    """Between the two new agents. The old one accepts their records, and is never blamed."""
-    old, = (node for node in cluster.nodes if node.agent.program == OLD)
-    a, b = (node for node in cluster.nodes if node is not old)
-    firewall(b, inbound=f"ip saddr {a.address} {TUNNEL} drop")
-    wait_verdict([a, b], f"the firewall of {b.name} drops .*", "an unreachable path")
-    assert path_of(a, old)["path"] in ("not measured", "reachable"), "the old agent is judged"
-    firewall(b)
-    wait_verdict([a, b], "", "fixed")
-    check_queries(cluster, a)
-    assert old.agent.count("counters", "malformed_frames") == 0, "frames that it refused"
+def test_ledger_moves_to_the_other_version(cluster):
+    n1, n2, _ = cluster.nodes
+    n1.weftctl("leader", "move", "n2")
+    wait_leader([n2], is_leader=True)
 
 
-def test_previous():
-    previous = build_previous()
-    for programs in ((OLD, "weftd", OLD), ("weftd", OLD, OLD)):
-        with Mixed(previous, programs) as cluster:
-            creator, successor, _ = cluster.nodes
-            pods = cluster.attach_pods(1)
-            addresses.assert_working(cluster.nodes)
-            with traffic.Stream(pods[0], pods[1]) as stream:
-                creator.run("weftctl", "leader", "move", successor.name)
-                successor.agent.wait_log("this node keeps the ledger")
-                for node in reversed(cluster.nodes):
-                    upgrade(node)
-                    if node is cluster.nodes[-1]:
-                        check_paths(cluster)
-                assert stream.end()["lost"] == 0, "lost packets"
-            addresses.assert_working(cluster.nodes)
-            assert programs[0] == OLD or has_prefix(creator), (
-                "the prefix did not outlive an old leader")
-            step(f"{programs[0]} was the leader, then {programs[1]}; all are upgraded")
+def test_upgraded_member_reads_its_files(cluster):
+    upgrade(cluster.nodes[2])
+
+
+def test_old_agent_is_not_blamed_for_a_path_between_new_ones(cluster):
+    old, one, other = old_and_new(cluster)
+    firewall(other, inbound=f"ip saddr {one.address} {TUNNEL} drop")
+    for node in (one, other):
+        assert node.agent.wait_code("udp-blocked")["faults"][0]["node"] == other.name
+    assert path_of(one, old)["path"] in ("not measured", "reachable")
+    firewall(other)
+    for node in (one, other):
+        node.agent.wait_status(lambda status: not status["faults"], "no fault")
+
+
+def test_old_agent_answers_queries_and_keeps_its_connections(cluster):
+    old, new, _ = old_and_new(cluster)
+
+    def closed():
+        return [node.agent.status()["counters"]["connections_closed"] for node in cluster.nodes]
+    before = closed()
+    rows = new.agent.status("status", "--all")["nodes"]
+    assert sorted(row["name"] for row in rows if row["answered"]) == ["n1", "n2", "n3"]
+    assert {row["liveness"] for row in rows} == {"alive", "this node"}
+    assert new.agent.status("events", "--all")["no_answer"] == []
+    result = new.weftctl_json("test", timeout_s=120)
+    assert (result["failed"], result["nodes_not_tested"]) == (0, 0)
+    assert closed() == before
+    assert old.agent.status()["counters"]["malformed_frames"] == 0
+
+
+def test_the_others_are_upgraded_and_no_packet_was_lost(cluster, stream, first_leader_is_old):
+    n1, n2, _ = cluster.nodes
+    upgrade(n2)
+    upgrade(n1)
+    stream.assert_no_loss()
+    addresses.assert_working(cluster.nodes)
+    assert first_leader_is_old or has_prefix(n1.agent.status()), "an old leader lost the prefix"

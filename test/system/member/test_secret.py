@@ -3,193 +3,219 @@
 its attacks is refused and counted. A node joins during its flood. Then an operator replaces the
 key, makes mistakes on the way, and shuts one node out."""
 
+import contextlib
 import json
+import re
 import socket
 import subprocess
-import time
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
-from wefttest.layout import SECRET, UNDERLAY
+from wefttest import Cluster, step, traffic
+from wefttest.agent import log_messages
+from wefttest.layout import UNDERLAY
+from wefttest.screens import masked
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
-WAIT_S = 40
 PREAMBLE = 96
 FIRST_FRAME = PREAMBLE + 48 + 64  # of the dialler
 FILE = "/var/lib/secret"
 CLUSTER = "planted-cluster"
+KEY = "5e" + "c2e7" * 15 + "00"
+WRONG_PASSWORD = "not the right one"
 
 
 def write_secret(node, *lines):
-    node.run("sh", "-c", f"umask 077; cat >{FILE}", stdin="\n".join(lines))
+    node.run("sh", "-c", f"umask 077; cat >{FILE}.new; mv {FILE}.new {FILE}",
+             stdin="\n".join(lines))
 
 
-class Keyed(Cluster):
-    """Each node has its own copy of the secret; the last one is not started."""
+def start(cluster, node, key, *options, peer=f"{UNDERLAY}.11"):
+    write_secret(node, key)
+    node.start_agent([], node is cluster.nodes[0],
+                     ["--secret-file", FILE, "--name", f"planted-{node.name}", "--cluster", CLUSTER,
+                      *(["--peer", peer] if peer != node.address else []), *options])
 
-    def start_agents(self, extra=()):
-        self.key = self.nodes[0].run("cat", SECRET).strip()
-        for node in self.nodes[:-1]:
-            self.start(node, self.key, peers=[] if node is self.nodes[0] else None)
+
+@pytest.fixture(scope="module")
+def cluster():
+    """Each node has its own copy of the secret. The last one is not started."""
+    with Cluster(6, start=False) as made:
+        for node in made.nodes[:-1]:
+            start(made, node, KEY)
             node.agent.wait_ready()
-
-    def start(self, node, *lines, peers=None, extra=()):
-        write_secret(node, *lines)
-        node.start_agent(self.nodes[:1] if peers is None else peers, node is self.nodes[0],
-                         ["--secret-file", FILE, "--name", f"planted-{node.name}",
-                          "--cluster", CLUSTER, *extra])
+        yield made
 
 
-def wait_status(node, words):
-    def shown():
-        text = " ".join(node.run("weftctl", "status", "-v", check=False).stdout.split())
-        return words in text or NotYet(text)
-    wait_until(shown, WAIT_S, f"'{words}' in the status of {node.name}", [node.agent.process])
+def run_program(place, name, *arguments):
+    return place.popen(*traffic.python(name), *arguments, stdin=subprocess.PIPE,
+                       stdout=subprocess.PIPE)
 
 
-def must_count(node, counter, attack):
-    before = node.agent.count("counters", counter)
-    result = attack()
-    wait_until(lambda: node.agent.count("counters", counter) > before, WAIT_S, f"more {counter}")
+def result_of(process):
+    process.stdin.close()
+    result = json.loads(traffic.wait_line(process, 60, "a program's result"))
+    traffic.stop(process)
     return result
 
 
-def helper(place, name, *words):
-    return place.popen(*traffic.python(name), *words, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+@contextlib.contextmanager
+def counted(node, counter):
+    before = node.agent.count("counters", counter)
+    yield
+    node.agent.wait_status(lambda status: status["counters"][counter] > before, f"more {counter}")
 
 
-def last_words(process):
-    process.stdin.close()
-    said = json.loads(traffic.wait_line(process, WAIT_S, "a helper's result"))
-    traffic.stop(process)
-    return said
-
-
-def record(cluster, node, *keys):
+def record_n2(cluster, key):
     """The streams of a node that starts again, and hears all members and the ledger."""
-    node.agent.stop()
-    node.run("rm", "-f", "/var/lib/weft/ledger-backup")
-    capture = helper(cluster.underlay, "frames", "capture", node.name, 6785)
-    traffic.wait_line(capture, WAIT_S, "capture")
-    cluster.start(node, *keys, extra=["--log-level=debug"])
-    wait_until(lambda: node.agent.count("members") == len(cluster.nodes) - 1 and
-               node.agent.count("ledger_version"), WAIT_S, "members and ledger")
-    return [bytes.fromhex(stream["hex"]) for stream in last_words(capture)]
+    n2 = cluster.nodes[1]
+    n2.agent.stop()
+    (n2.state_directory / "ledger-backup").unlink(missing_ok=True)
+    capture = run_program(cluster.underlay, "frames", "capture", n2.name, 6785)
+    traffic.wait_line(capture, 60, "the capture")
+    start(cluster, n2, key, "--log-level=debug")
+    n2.agent.wait_status(lambda status: status["members"] == 5 and status["ledger_version"],
+                         "members and ledger")
+    return [bytes.fromhex(stream["hex"]) for stream in result_of(capture)]
 
 
-def check_listening(cluster):
-    """The same recording without a key shows that the search can find. Returns one stream."""
-    creator, node = cluster.nodes[:2]
-    planted = [fact for status in (n.agent.status() for n in cluster.nodes[:-1]) for fact in (
+@pytest.fixture(scope="module")
+def facts(cluster):
+    """Names, uids and addresses of the running nodes, as they would be on the cable."""
+    return [fact for status in (node.agent.status() for node in cluster.nodes[:-1]) for fact in (
         status["name"].encode(), bytes.fromhex(status["uid"]),
         socket.inet_aton(status["underlay"]), socket.inet_aton(status["node_ip"]))]
-    write_secret(creator, cluster.key, "none")
-    wait_status(creator, "auth=NONE")
-    wait_status(node, "planted-n1 accepts connections without authentication")
-    clear = b"".join(record(cluster, node, "none"))
-    assert [fact for fact in planted if fact not in clear] == [], "not found without a key"
-    write_secret(creator, cluster.key)
-    wait_status(creator, "auth=secret")
-    streams = record(cluster, node, cluster.key)
-    assert [fact for fact in (*planted, CLUSTER.encode()) if fact in b"".join(streams)] == [], (
-        "readable on the cable")
-    assert max(map(len, streams)) > 1000, f"recorded only {streams}"
-    step(f"none of {len(planted)} names, uids and addresses is readable")
-    return max(streams, key=len)
 
 
-def check_strangers(cluster, recorded):
-    node = cluster.nodes[0]
-    wasted = node.agent.count("counters", "curve_operations_wasted")
-    for counter, data, *more in (("foreign_connections", b"GET / HTTP/1.1\r\n\r\n"),
-                                 ("wrong_secrets", recorded[:16] + bytes(80)),  # offers `none`
-                                 ("false_handshakes", recorded),
-                                 ("truncated_connections", recorded[:PREAMBLE + 9]),
-                                 ("slow_greetings", recorded[:9], "open")):
-        heard = must_count(node, counter, lambda: cluster.router.run(
-            *traffic.python("stranger"), "say", node.address, data.hex(), *more))
-        assert len(bytes.fromhex(heard)) == PREAMBLE, f"{counter}: bytes for a stranger"
-    assert node.agent.count("counters", "curve_operations_wasted") == wasted, "curve operations"
-    step("strangers get the preamble, and cost no curve operation")
+@pytest.fixture(scope="module")
+def streams(cluster):
+    """What a listener hears when n2 starts with the secret."""
+    return record_n2(cluster, KEY)
 
 
-def check_between(cluster):
-    creator, node = cluster.nodes[0], cluster.nodes[-1]
-    for counter, at in (("false_handshakes", 14),  # the highest version
-                        ("curve_operations_wasted", FIRST_FRAME - 1),
-                        ("wrong_frame_lengths", FIRST_FRAME), ("false_frames", FIRST_FRAME + 9)):
-        relay = helper(cluster.router, "stranger", "flip", creator.address, at)
-        traffic.wait_line(relay, WAIT_S, "relay")
-        must_count(creator, counter, lambda: cluster.start(
-            node, cluster.key, peers=[], extra=["--peer", f"{UNDERLAY}.1"]))
-        node.agent.kill()
-        traffic.stop(relay)
-    step("a host between two agents changes no bit unnoticed")
+def wait_spread(node, *wanted):
+    """Until each key is on so many nodes. Returns what `status -v` says about the keys."""
+    keys = node.agent.wait_status(
+        lambda status: tuple(key["nodes_with"] for key in status["keys"]) == wanted,
+        f"keys on {wanted} nodes")["keys"]
+    output = node.weftctl("status", "-v", check=False).stdout
+    paragraphs = re.split(r"\n(?! {4})|\n +(?=key )", output)
+    return masked("\n".join(" ".join(text.replace(key["id"], "ID").split())
+                            for key in keys for text in paragraphs if key["id"] in text))
 
 
-def check_newcomer(cluster):
-    creator, node = cluster.nodes[0], cluster.nodes[-1]
-    cluster.start(node, "password:not the right one")
-    wait_status(node, "its secret differs")
-    wait_status(node, "is on this node; others are not known")
-    status = node.agent.status()
-    assert (status["cluster_uuid"], status["members"]) == ("", 1), "with another key"
-    node.agent.kill()
+def warnings_about_the_file(status):
+    return [text for text in status["warnings"] if FILE in text]
+
+
+def test_without_a_key_everything_is_readable(cluster, facts):
+    """This shows that the next test could find what it looks for."""
+    n1, n2, *_ = cluster.nodes
+    write_secret(n1, KEY, "none")
+    n1.agent.wait_status(lambda status: status["auth"] == "none", "no authentication")
+    assert "auth=NONE" in n1.weftctl("status", "-v", check=False).stdout
+    assert "planted-n1" in str(n2.agent.wait_code("no-auth")["warnings"])
+    heard = b"".join(record_n2(cluster, "none"))
+    assert [fact for fact in facts if fact not in heard] == []
+    write_secret(n1, KEY)
+    n1.agent.wait_status(lambda status: status["auth"] == "secret", "authentication")
+
+
+def test_with_a_key_nothing_is_readable(facts, streams):
+    assert [fact for fact in (*facts, CLUSTER.encode()) if fact in b"".join(streams)] == []
+    assert max(map(len, streams)) > 1000
+
+
+@pytest.mark.parametrize(("counter", "make", "then"), [
+    pytest.param("foreign_connections", lambda _: b"GET / HTTP/1.1\r\n\r\n", [], id="HTTP"),
+    pytest.param("wrong_secrets", lambda heard: heard[:16] + bytes(80), [], id="offers none"),
+    pytest.param("false_handshakes", lambda heard: heard, [], id="replay"),
+    pytest.param("truncated_connections", lambda heard: heard[:PREAMBLE + 9], [], id="truncated"),
+    pytest.param("slow_greetings", lambda heard: heard[:9], ["open"], id="slow")])
+def test_stranger_gets_the_preamble_and_costs_no_curve(cluster, streams, counter, make, then):
+    n1 = cluster.nodes[0]
+    wasted = n1.agent.count("counters", "curve_operations_wasted")
+    with counted(n1, counter):
+        answer = cluster.router.run(*traffic.python("stranger"), "say", n1.address,
+                                    make(max(streams, key=len)).hex(), *then)
+    assert len(bytes.fromhex(answer)) == PREAMBLE
+    assert n1.agent.count("counters", "curve_operations_wasted") == wasted
+
+
+@pytest.mark.parametrize(("counter", "offset"), [
+    ("false_handshakes", 14),  # the highest version
+    ("curve_operations_wasted", FIRST_FRAME - 1),
+    ("wrong_frame_lengths", FIRST_FRAME),
+    ("false_frames", FIRST_FRAME + 9)])
+def test_host_between_two_agents_flips_no_bit_unnoticed(cluster, counter, offset):
+    n1, *_, n6 = cluster.nodes
+    relay = run_program(cluster.router, "stranger", "flip", n1.address, offset)
+    traffic.wait_line(relay, 60, "the relay")
+    with counted(n1, counter):
+        start(cluster, n6, KEY, peer=f"{UNDERLAY}.1")
+    n6.agent.kill()
+    traffic.stop(relay)
+
+
+def test_newcomer_with_another_key_learns_nothing(cluster, screen):
+    n6 = cluster.nodes[-1]
+    start(cluster, n6, f"password:{WRONG_PASSWORD}")
+    status = n6.agent.wait_code("wrong-secret")
+    assert (status["cluster_uuid"], status["members"]) == ("", 1)
+    screen(wait_spread(n6, 1))
+    n6.agent.kill()
+
+
+def test_newcomer_joins_during_a_flood(cluster):
+    n1, *_, n6 = cluster.nodes
     sources = [f"{UNDERLAY}.{number}" for number in range(201, 205)]
     cluster.router.ip("\n".join(f"addr add {source}/24 dev eth0" for source in sources))
-    flood = must_count(creator, "displaced_connections", lambda: helper(
-        cluster.router, "stranger", "flood", creator.address, *sources))
-    begun = time.monotonic()
-    cluster.start(node, cluster.key)
-    node.agent.wait_ready()
-    step(f"in after {time.monotonic() - begun:.2f} s, beside {last_words(flood)} silent "
-         "connections a second")
+    with counted(n1, "displaced_connections"):
+        flood = run_program(cluster.router, "stranger", "flood", n1.address, *sources)
+    start(cluster, n6, KEY)
+    n6.agent.wait_ready()
+    step(f"{result_of(flood)} silent connections a second")
 
 
-def check_mistakes(cluster):
-    node = cluster.nodes[1]
-    for command, words in ((f"chmod 660 {FILE}", f"run 'chmod 600 {FILE}'"),
-                           (f"chmod 600 {FILE}; chown 9 {FILE}", "run 'chown root"),
-                           (f"chown 0 {FILE}; chmod 604 {FILE}", "is open to other users"),
-                           (f"chmod 600 {FILE}; echo x >>{FILE}", "line 1: expected 64 hex"),
-                           (f"rm {FILE}", "No such file")):
-        node.run("sh", "-c", command)
-        wait_status(node, words)
-        wait_status(node, "is on all nodes")
-    done = node.run("weftd", "--secret-file", FILE, check=False)
-    assert done.returncode and "copy it from another node" in done.stderr, f"no secret: {done}"
+@pytest.fixture(scope="module")
+def stream(cluster):
+    pods = [node.add_pod("web") for node in cluster.nodes[:2]]
+    cluster.wait_connected()
+    with traffic.Stream(*pods) as running:
+        yield running
 
 
-def check_rotation(cluster):
+@pytest.mark.parametrize("mistake", ["chmod 660", "chmod 604", "chown 9", "echo x >>", "rm"])
+def test_mistake_with_the_file_is_named_and_the_key_stays(cluster, stream, screen, mistake):
+    n2 = cluster.nodes[1]
+    n2.run("sh", "-c", f"{mistake} {FILE}")
+    status = n2.agent.wait_status(warnings_about_the_file, "a warning")
+    screen("\n".join([*warnings_about_the_file(status), wait_spread(n2, 6)]))
+    write_secret(n2, KEY)
+    n2.agent.wait_status(lambda status: not warnings_about_the_file(status), "no warning")
+
+
+def test_weftd_does_not_start_without_the_file(cluster, screen):
+    done = cluster.nodes[1].run("weftd", "--secret-file", "/var/lib/none", check=False)
+    assert done.returncode != 0
+    screen("\n".join(log_messages(done.stderr, "err")))
+
+
+def test_new_key_shuts_out_the_node_that_lacks_it(cluster, stream, screen):
     *staying, stolen = cluster.nodes
-    new = stolen.run("weftctl", "secret").strip()
+    new = stolen.weftctl("secret").strip()
     for node in staying:
-        write_secret(node, cluster.key, new)
-    wait_status(staying[0], f"is on 5 of 6 nodes: not seen on planted-{stolen.name}")
+        write_secret(node, KEY, new)
+    screen(wait_spread(staying[0], 6, 5), "both keys")
     for node in staying:
         write_secret(node, new)
-    wait_status(staying[0], f"is on 1 of 6 nodes: not here, but on planted-{stolen.name}")
-    wait_status(stolen, "connected to 0 of them")
+    screen(wait_spread(staying[0], 5, 1), "the new key")
+    stolen.agent.wait_status(lambda status: status["connections_up"] == 0, "no link")
     for node in staying:
-        wait_until(lambda: node.agent.count("connections_up") >= 2, WAIT_S, f"peers of {node.name}")
-        assert not any(FILE in text for text in node.agent.status()["warnings"]), "an old warning"
+        status = node.agent.wait_status(lambda status: status["connections_up"] >= 2, "two links")
+        assert warnings_about_the_file(status) == []
+    stream.assert_no_loss()
     for node in cluster.nodes:
-        said = node.agent.log_text() + json.dumps(node.agent.status())
-        assert not any(key[:12] in said for key in (cluster.key, new, "not the right one")), (
-            f"{node.name} shows a key")
-    step("the key is replaced, and the node without the new one is out")
-
-
-def test_secret():
-    with Keyed(6) as cluster:
-        check_strangers(cluster, check_listening(cluster))
-        check_between(cluster)
-        check_newcomer(cluster)
-        pods = [node.pod("pod").attach() for node in cluster.nodes[:2]]
-        cluster.wait_connected()
-        with traffic.Stream(*pods) as stream:
-            check_mistakes(cluster)
-            check_rotation(cluster)
-            assert stream.end()["lost"] == 0, "packets lost meanwhile"
+        shown = node.agent.log_text() + json.dumps(node.agent.status())
+        assert [key for key in (KEY, new, WRONG_PASSWORD) if key[:12] in shown] == []

@@ -7,140 +7,155 @@ import ctypes
 import os
 import re
 import signal
-import subprocess
 from pathlib import Path
 
 import pytest
 
-from wefttest import SOURCE, Cluster, NotYet, is_sanitized, step, wait_until
-from wefttest.agent import CONFINE, NET_ADMIN, WEFTD_UID
+from wefttest import Cluster, is_sanitized, wait_until
+from wefttest.agent import CONFINE, NET_ADMIN, WEFTD_UID, log_messages
 from wefttest.keys import crc32c
 from wefttest.layout import CONF, OWN_SECRET, TOOLS
+from wefttest.preload import preload
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
 LIBC = ctypes.CDLL(None)
-HAS_LANDLOCK = LIBC.syscall(444, 0, 0, 1) > 0
-DIR = "/var/lib/cni"
-BY_USER = {**dict.fromkeys(("write-program", "write-conflist", "write-settings", "write-secret",
-                            "read-shadow"), "EACCES"),
-           "chmod-settings": "EPERM", "raw-socket": "EPERM", "helper-shadow": "ESRCH",
-           "helper-secret": "done", "write-own": "done"}
-BY_LANDLOCK = dict.fromkeys(("write-public", "read-public", "write-program") * HAS_LANDLOCK,
-                            "EACCES")
-BY_SECCOMP = dict.fromkeys(("execve", "execveat", "setuid", "unshare", "kill", "io_uring", "bpf",
-                            "terminal", "uevent", "symlink", "link", "fifo",
-                            *(() if is_sanitized() else ("fork", "dumpable"))), "ENOSYS")
+LANDLOCK_CREATE_RULESET = 444
+CAP_DAC_OVERRIDE, CAP_NET_ADMIN = 1 << 1, 1 << 12
+CNI_DIR = "/var/lib/cni"
 
 
-class BrokenInto(Cluster):
-    def start_agents(self, extra=()):
-        node, = self.nodes
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{self.tools}/intruder.so",
-                        f"{SOURCE}/test/wefttest/programs/intruder.c"], check=True)
+@pytest.fixture(scope="module")
+def node():
+    with Cluster(1, start=False) as cluster:
+        node, = cluster.nodes
         node.run("install", "-m", "666", "/dev/null", "/tmp/public")
-        node.run("mkdir", "-m", "700", DIR)
-        node.install(f"WEFT_CNI_BIN_DIR={DIR}", f"WEFT_CNI_CONF_DIR={DIR}",
+        node.run("mkdir", "-m", "700", CNI_DIR)
+        node.install(f"WEFT_CNI_BIN_DIR={CNI_DIR}", f"WEFT_CNI_CONF_DIR={CNI_DIR}",
                      f"WEFT_CNI_SHIM={TOOLS}/weft")
+        preload(node, "intruder")
+        node.agent.prefix += (f"SHADOW_SUM={crc32c(b'/etc/shadow')}",
+                              f"SECRET_SUM={crc32c(OWN_SECRET.encode())}")
         node.agent.rights = ()
-        node.agent.prefix = (
-            "env", f"LD_PRELOAD={TOOLS}/intruder.so", f"SHADOW_SUM={crc32c(b'/etc/shadow')}",
-            f"SECRET_SUM={crc32c(OWN_SECRET.encode())}",
-            f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0")
         node.enrol("init", node.address)
+        yield node
+
+
+# ---- what the intruder gets when it tries these things
+
+def by_user():
+    return {**dict.fromkeys(("write-program", "write-conflist", "write-settings", "write-secret",
+                             "read-shadow"), "EACCES"),
+            "chmod-settings": "EPERM", "raw-socket": "EPERM", "helper-shadow": "ESRCH",
+            "helper-secret": "done", "write-own": "done"}
+
+
+def by_landlock():
+    if LIBC.syscall(LANDLOCK_CREATE_RULESET, 0, 0, 1) <= 0:
+        return {}
+    return dict.fromkeys(("write-public", "read-public", "write-program"), "EACCES")
+
+
+def by_seccomp():
+    return dict.fromkeys(("execve", "execveat", "setuid", "unshare", "kill", "io_uring", "bpf",
+                          "terminal", "uevent", "symlink", "link", "fifo",
+                          *(() if is_sanitized() else ("fork", "dumpable"))), "ENOSYS")
 
 
 def attack(agent, expected, thread=None, number=signal.SIGUSR1):
     since = len(agent.log_text())
     LIBC.tgkill(agent.pid, thread or agent.pid, number)
-    wait_until(lambda: "intruder: end" in agent.log_text()[since:] or NotYet("not logged"), 30,
-               "the intruder's report", [agent.process])
+    wait_until(lambda: "intruder: end" in agent.log_text()[since:], 30, "the intruder's report",
+               [agent.process])
     results = dict(re.findall(r"intruder: (\S+) (\S+)", agent.log_text()[since:]))
-    assert {name: results[name] for name in expected} == expected, "the intruder's results"
+    assert {name: results[name] for name in expected} == expected
 
 
-def status_of(pid):
-    return dict(re.findall(r"(\w+):\t(.*)", Path(f"/proc/{pid}/status").read_text()))
+def threads_of(agent):
+    return sorted(map(int, os.listdir(f"/proc/{agent.pid}/task")))
 
 
 def helper_of(agent):
     return int(Path(f"/proc/{agent.pid}/task/{agent.pid}/children").read_text().split()[0])
 
 
-def check_walls(agent):
-    threads = sorted(map(int, os.listdir(f"/proc/{agent.pid}/task")))
-    for thread in (agent.pid, max(set(threads) - {agent.pid})):
-        attack(agent, BY_USER | BY_LANDLOCK | BY_SECCOMP, thread)
-    for held in map(status_of, threads):
-        assert ({*held["Uid"].split(), *held["Gid"].split(), *held["Groups"].split()} ==
-                {str(WEFTD_UID)}), "users and groups"
-        assert ([int(held[name], 16) for name in ("CapPrm", "CapBnd", "Seccomp")] ==
-                [1 << 12, 1 << 12, 2]), "capabilities and seccomp"
-    assert is_sanitized() or agent.rss_kib("VmLck") > 0, "no memory is locked"
-    assert int(status_of(helper_of(agent))["CapPrm"], 16) == 2, "the helper's capabilities"
-    assert agent.status()["warnings"] == [], "warnings"
+def proc_status(pid):
+    return dict(re.findall(r"(\w+):\t(.*)", Path(f"/proc/{pid}/status").read_text()))
 
 
-def check_helper(node):
-    agent, files = node.agent, ("sh", "-c", f"sha256sum {DIR}/*")
-    before = node.run(*files)
-    attack(agent, {}, number=signal.SIGUSR2)
-    assert node.run(*files) == before, "the runtime's files after random requests"
-    os.kill(helper_of(agent), signal.SIGKILL)
-    assert agent.process.wait(20) == 1, "the exit status without a helper"
-    assert "weft-helper has ended" in agent.log_text(), "the agent does not say why it stops"
-
-
-def check_traps(node):
-    node.run("sh", "-ec", "cd /var/lib; touch soft hard; ln -s ../soft weft/; ln hard weft/; "
-             "mkdir shared; touch shared/backup.sh")
-    for flag, words in (("--secret-file=/var/lib/weft/key", "move /var/lib/weft/key out"),
-                        ("--state=/var/lib/shared", "is a shared directory")):
-        said = node.run("weftd", "--conf", CONF, flag, check=False).stderr
-        assert words in said, f"{flag}: {said}"
-    node.agent.start()
-    node.agent.wait_ready()
-    for name in ("soft", "hard", "shared"):
-        assert os.stat(node.root(f"/var/lib/{name}")).st_uid == 0, f"the owner of {name}"
-    node.run("rm", "/var/lib/weft/soft", "/var/lib/weft/hard", "/var/lib/weft/own")
-
-
-def restart_with_warning(node, rights, words):
+def restart_with(node, *rights):
+    """Returns its warnings, after it has served a pod."""
     node.agent.stop()
     node.run("chown", "-hR", "0:0", "/var/lib/weft", "/run/weft")
     node.agent.rights = rights
-    node.agent.start()
-    warnings = node.agent.wait_ready()["warnings"]
-    assert words in str(warnings), f"no warning '{words}': {warnings}"
-    node.pod("pod").attach().remove()
+    node.agent.restart()
+    warnings = node.agent.wait_code("unconfined")["warnings"]
+    node.add_pod("pod").remove()
+    return "\n".join(warnings)
 
 
-def check_no_core(agent):
+@pytest.mark.parametrize("is_worker", [False, True], ids=["loop", "worker"])
+def test_each_wall_holds(node, is_worker):
+    agent = node.agent
+    thread = max(set(threads_of(agent)) - {agent.pid}) if is_worker else agent.pid
+    attack(agent, by_user() | by_landlock() | by_seccomp(), thread)
+
+
+def test_every_thread_has_only_its_user_and_net_admin(node):
+    agent = node.agent
+    for held in map(proc_status, threads_of(agent)):
+        assert {*held["Uid"].split(), *held["Gid"].split(),
+                *held["Groups"].split()} == {str(WEFTD_UID)}
+        assert int(held["CapPrm"], 16) == int(held["CapBnd"], 16) == CAP_NET_ADMIN
+        assert held["Seccomp"] == "2"
+    assert is_sanitized() or agent.rss_kib("VmLck") > 0
+    assert int(proc_status(helper_of(agent))["CapPrm"], 16) == CAP_DAC_OVERRIDE
+    assert agent.status()["warnings"] == []
+
+
+def test_random_requests_to_weft_helper_change_no_file(node):
+    checksums = ("sh", "-c", f"sha256sum {CNI_DIR}/*")
+    before = node.run(*checksums)
+    attack(node.agent, {}, number=signal.SIGUSR2)
+    assert node.run(*checksums) == before
+
+
+def test_agent_stops_without_weft_helper(node):
+    os.kill(helper_of(node.agent), signal.SIGKILL)
+    assert node.agent.process.wait(30) == 1
+    assert "weft-helper" in node.agent.messages("err")[-1]
+
+
+@pytest.mark.parametrize("flag", ["--secret-file=/var/lib/weft/key", "--state=/var/lib/shared"])
+def test_start_gives_no_foreign_file_to_weftds_user(node, screen, flag):
+    node.run("install", "-D", "/dev/null", "/var/lib/shared/backup.sh")
+    stderr = node.run("weftd", "--conf", CONF, flag, check=False).stderr
+    screen("\n".join(log_messages(stderr, "err")) or stderr)
+    assert os.stat(node.root("/var/lib/shared")).st_uid == 0
+
+
+def test_start_follows_no_link(node):
+    node.run("sh", "-ec", "cd /var/lib; touch soft hard; ln -s ../soft weft/; ln hard weft/")
+    node.agent.restart()
+    assert [os.stat(node.root(f"/var/lib/{name}")).st_uid for name in ("soft", "hard")] == [0, 0]
+    node.run("rm", "/var/lib/weft/soft", "/var/lib/weft/hard", "/var/lib/weft/own")
+
+
+def test_old_kernel_leaves_the_user_as_a_wall(node, screen):
+    screen(restart_with(node, *CONFINE, "env", "OLD_KERNEL=1"))
+    node.agent.wait_log("Landlock")
+    attack(node.agent, by_user() | {"setuid": "EPERM"})
+
+
+def test_agent_that_stays_root_has_the_other_walls_and_dumps_no_core(node, screen):
+    agent = node.agent
+    screen(restart_with(node, *NET_ADMIN, "prlimit", "--core=unlimited", "env", "-C", "/run/weft"))
+    attack(agent, by_landlock() | by_seccomp())
     agent.process.send_signal(signal.SIGABRT)
-    end = os.waitid(os.P_PID, agent.pid, os.WEXITED | os.WNOWAIT)
-    assert end.si_code == os.CLD_KILLED, "the way in which the agent ends"
+    assert os.waitid(os.P_PID, agent.pid, os.WEXITED | os.WNOWAIT).si_code == os.CLD_KILLED
     agent.process.wait()
 
 
-def test_confined():
-    with BrokenInto(1) as cluster:
-        node, = cluster.nodes
-        check_walls(node.agent)
-        step("each wall holds")
-        check_helper(node)
-        step("weft-helper writes only what root has set")
-        check_traps(node)
-        step("the start gives nothing else to weftd's user")
-        restart_with_warning(node, (*CONFINE, "env", "OLD_KERNEL=1"), "seccomp")
-        node.agent.wait_log("no Landlock here")
-        attack(node.agent, BY_USER | {"setuid": "EPERM"})
-        step("an old kernel")
-        restart_with_warning(node, (*NET_ADMIN, "prlimit", "--core=unlimited", "env", "-C",
-                                    "/run/weft"), "runs as root")
-        attack(node.agent, BY_LANDLOCK | BY_SECCOMP)
-        check_no_core(node.agent)
-        step("a start that cannot change its user; no core dump")
-        node.agent.rights = ("unshare", "--map-root-user", "--net")
-        node.agent.start("--secret-file", OWN_SECRET)
-        assert "runs as root" in str(node.agent.wait_listening()), "no warning with one uid"
-        step("a user namespace with one uid")
+def test_user_namespace_with_one_uid_gets_a_warning(node, screen):
+    node.agent.rights = ("unshare", "--map-root-user", "--net")
+    screen(node.agent.restart("--secret-file", OWN_SECRET, ready=False)["warnings"][0])

@@ -6,11 +6,13 @@ import subprocess
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import Cluster, traffic
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.15)]
 
+USER = "65534"
 PORTS = ("6785/tcp", "6786/tcp", "6787/udp")
+PROBE_PORT = "6787/tcp"
 HOLD = """
 import socket, sys
 held = []
@@ -25,39 +27,56 @@ sys.stdin.read()
 """
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2) as made:
+        made.wait_connected()
+        yield made
+
+
 def hold(node, *ports):
-    holder = node.popen("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "python3",
-                        "-c", HOLD, *ports, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    holder = node.popen("setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups",
+                        "python3", "-c", HOLD, *ports, stdin=subprocess.PIPE,
+                        stdout=subprocess.PIPE)
     traffic.wait_line(holder, 30, "the ports are taken")
     return holder
 
 
-def wait_status(node, code, *ports):
-    def says():
-        status = node.agent.status()
-        named = all(f"user 65534 holds port {port}" in str(status) for port in ports)
-        return status and (status["code"] == code and named or NotYet(str(status)))
-    wait_until(says, 60, f"{node.name} says {code}", [node.agent.process])
+@pytest.fixture(scope="module")
+def holders(cluster):
+    """The programs that have taken PORTS and PROBE_PORT. Each ends when its input is closed."""
+    n2 = cluster.nodes[1]
+    n2.agent.kill()
+    with hold(n2, *PORTS) as first, hold(n2, PROBE_PORT) as second:
+        n2.agent.restart()
+        yield first, second
 
 
-def test_ports_taken():
-    with Cluster(2) as cluster:
-        n1, n2 = cluster.nodes
-        old, new = n1.pod("old"), n2.pod("new")
-        old.attach()
-        cluster.wait_connected()
-        n2.agent.kill()
-        with hold(n2, "6787/tcp"):
-            with hold(n2, *PORTS):
-                n2.agent.start()
-                n2.agent.wait_ready()
-                new.attach()
-                traffic.assert_all_answer([(old, new.address, new.name)])
-                wait_status(n2, "port-taken", *PORTS)
-                wait_status(n1, "port-taken")
-                step("without its ports, n2 serves a pod and names the user")
-            wait_status(n2, "probe-port", "6787/tcp")
-        for node in cluster.nodes:
-            wait_status(node, "well")
-        n1.run("weftctl", "ping", "n2")
-        assert n2.run("ss", "-Hltnp").count("weftd") == 3, "a port is not taken back"
+def wait_named(node, code, *ports):
+    def is_named(status):
+        texts = [*map(str, status["faults"]), *status["warnings"]]
+        return status["code"] == code and all(
+            any(port in text and USER in text for text in texts) for port in ports)
+    node.agent.wait_status(is_named, f"{code} with the user and {ports}")
+
+
+def test_agent_without_its_ports_serves_pods(cluster, holders):
+    old, new = (node.add_pod("web") for node in cluster.nodes)
+    traffic.assert_all_answer([(old, new.address, new.name)])
+
+
+def test_status_names_the_user_and_the_ports(cluster, holders):
+    n1, n2 = cluster.nodes
+    wait_named(n2, "port-taken", *PORTS)
+    n1.agent.wait_code("port-taken")
+
+
+def test_agent_takes_each_port_back(cluster, holders):
+    n1, n2 = cluster.nodes
+    holders[0].stdin.close()
+    wait_named(n2, "probe-port", PROBE_PORT)
+    holders[1].stdin.close()
+    for node in cluster.nodes:
+        node.agent.wait_code("well")
+    n1.weftctl("ping", "n2")
+    assert n2.run("ss", "-Hltnp").count("weftd") == 3

@@ -1,183 +1,181 @@
 # SPDX-License-Identifier: Apache-2.0
 """weftd.conf while the agent runs: `weftctl reload` and SIGHUP apply all changes or none.
-test/readme/test_systemd.py has the real systemd."""
+install/test_systemd.py has the real systemd."""
 
 import os
-import secrets
 import signal
 
 import pytest
 
-from wefttest import Cluster, NotYet, doctors, step, wait_until
+from wefttest import Cluster, doctors, wait_until
 from wefttest.doctors import CONF, write
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1)]
 
-SECRET = "/etc/weft/secret"
-APPLIED = "was read again -> applied "
-REFUSED = (  # more lines, and words of the refusal
-    ("WEFT_PORT=5", "only a restart changes WEFT_PORT: run 'systemctl restart weftd'"),
-    ("WEFT_RANGE=10.64.0.0/12", "WEFT_RANGE cannot move in a cluster: restore it"),
-    ("WEFT_RANGE=10.2.0.0/15", "only a restart changes WEFT_RANGE:"),
-    ("WEFT_CNI_STATUS=on\nWEFT_PEER=", "only a restart changes WEFT_CNI_STATUS:"),
-    ("WEFT_PEER=a b", "WEFT_PEER: expected an address"),
-    ("WEFT_PEER='a", f"{CONF}: line 5 has a quote that is not closed"),
-    ("WEFT_SECRET_FILE=/etc/weft/none", "/etc/weft/none"),
-    ("WEFT_SECRET_FILE=/etc/weft/other\nWEFT_BLOCKS=5", "only a restart changes WEFT_BLOCKS"),
-)
+SECRET, OTHER_SECRET = "/etc/weft/secret", "/etc/weft/other"
+KEY, OTHER_KEY = "1a" * 32, "2b" * 32
+RANGE = "10.2.0.0/16"
+PEER = "WEFT_PEER=first"
 
 
-def configure(node, text):
-    write(node, CONF, f"WEFT_NODE_IP={node.address}\n{text}\n", 0o600)
+def configure(node, *lines):
+    text = "\n".join((f"WEFT_NODE_IP={node.address}", f"WEFT_RANGE={RANGE}", *lines, ""))
+    write(node, CONF, text, 0o600)
 
 
-def reload(node, text):
-    configure(node, text)
-    node.run("weftctl", "reload")
+def reload(node, *lines):
+    configure(node, *lines)
+    return node.weftctl("reload")
 
 
-def must_not_start(node, text, words):
-    configure(node, text)
-    node.agent.start()
-    assert node.agent.process.wait(30) == 1, "the exit status"
-    assert words in node.agent.log_text(True), f"'{words}' is not logged"
+def write_secret(node):
+    write(node, SECRET, f"{KEY}\n", 0o600)
 
 
-def start_pair(n1, n2, base, key):
-    for node, peer in ((n1, ""), (n2, n1.address)):
-        configure(node, f"{base}\nWEFT_PEER={peer}")
-        write(node, SECRET, f"{key}\n", 0o600)
-        node.agent.start()
-    assert n2.agent.wait_ready()["range"] == "10.2.0.0/16", "the range"
-    n1.run("weftctl", "doctor", "--bundle", "/tmp/bundle", check=False)
-    assert base in doctors.read(n1, "/tmp/bundle"), "doctor does not know the range"
-    step("the file alone makes a cluster")
+def wait_keys(node, *nodes_with):
+    node.agent.wait_status(lambda status: tuple(key["nodes_with"] for key in status["keys"]) ==
+                           nodes_with, f"keys on {nodes_with} nodes")
 
 
-def check_missing_secret(node, key):
-    os.unlink(node.root(SECRET))
-    node.agent.wait_log("the old keys stay in use")
-    assert node.run("weftctl", "reload", check=False).returncode == 1, "without the file"
-    wait_keys(node, [2])
-    write(node, SECRET, f"{key}\n", 0o600)
-    step("the keys stay in use while the secret's file is missing")
+@pytest.fixture(scope="module")
+def cluster():
+    """The agents have no flags, and are not started."""
+    with Cluster(3, start=False) as made:
+        for node in made.nodes:
+            node.run("sh", "-ec", doctors.OWN_ETC)
+            node.agent.env = {"WEFT_CONF": CONF}
+            configure(node)
+            write_secret(node)
+            write(node, OTHER_SECRET, f"{KEY}\n{OTHER_KEY}\n", 0o600)
+        made.nodes[0].agent.creates = True
+        yield made
 
 
-def wait_keys(node, nodes_with):
-    def have():
-        keys = node.agent.status()["keys"]
-        return [key["nodes_with"] for key in keys] == nodes_with or NotYet(str(keys))
-    wait_until(have, 60, f"keys on {nodes_with} nodes")
+def test_file_alone_makes_a_cluster(cluster):
+    n1, n2, _ = cluster.nodes
+    configure(n1, "WEFT_PEER=")
+    n1.agent.start()
+    configure(n2, f"WEFT_PEER={n1.address}")
+    assert n2.agent.restart()["range"] == RANGE
+    n1.weftctl("doctor", "--bundle", "/tmp/bundle", check=False)
+    assert f"WEFT_RANGE={RANGE}" in doctors.read(n1, "/tmp/bundle")
 
 
-def start_under_signals(node):
+def test_keys_stay_in_use_while_their_file_is_missing(cluster):
+    n1 = cluster.nodes[0]
+    os.unlink(n1.root(SECRET))
+    wait_until(lambda: SECRET in str(n1.agent.messages("warn", "err")), 60, "a line in the log")
+    assert SECRET in n1.weftctl_refusal("reload")
+    wait_keys(n1, 2)
+    write_secret(n1)
+
+
+def test_sighup_during_the_start_is_harmless(cluster, screen):
     """From the moment when the program has blocked it, long before its loop runs."""
-    def holds():
-        with open(f"/proc/{node.agent.pid}/status", encoding="ascii") as f:
+    n1, _, n3 = cluster.nodes
+    agent = n3.agent
+    os.unlink(n3.root("/etc/resolv.conf"))  # for the next test
+    write(n3, "/etc/resolv.conf", f"nameserver {n1.address}\noptions timeout:3 attempts:1\n")
+    write(n3, "/etc/hosts", f"{n1.address} first\n")
+
+    def blocks_sighup():
+        with open(f"/proc/{agent.pid}/status", encoding="ascii") as f:
             fields = dict(line.split(":\t", 1) for line in f if ":\t" in line)
         return fields["Name"] == "weftd\n" and int(fields["SigBlk"], 16) & 1
 
-    def answers():
-        node.agent.process.send_signal(signal.SIGHUP)
-        return node.agent.status()
-    node.agent.start()
-    wait_until(holds, 30, "weftd to block SIGHUP", [node.agent.process], poll_s=0.001)
-    wait_until(answers, 60, "an answer", [node.agent.process])
-    node.agent.wait_log("was read again -> no setting has changed")
+    def answers_after_sighup():
+        agent.process.send_signal(signal.SIGHUP)
+        return agent.status()
+    agent.start()
+    wait_until(blocks_sighup, 30, "weftd to block SIGHUP", [agent.process], poll_s=0.001)
+    wait_until(answers_after_sighup, 60, "an answer", [agent.process])
+    screen(wait_until(lambda: [line for line in agent.messages() if line.startswith(CONF)], 30,
+                      "a reload")[-1])
 
 
-def check_peers(node, first, base):
-    """The resolver waits for a silent server, with the names of an earlier file."""
-    os.unlink(node.root("/etc/resolv.conf"))
-    write(node, "/etc/resolv.conf", f"nameserver {first.address}\noptions timeout:3 attempts:1\n")
-    write(node, "/etc/hosts", f"{first.address} first\n")
-    first.nft("table ip dns { chain c { type filter hook input priority 0; udp dport 53 drop; }; }")
-    start_under_signals(node)
-    for peer in ("slow.example", "slower.example,192.0.2.1", "first"):
-        reload(node, f"{base}\nWEFT_PEER={peer}")
-    node.agent.wait_ready()
-    assert "slow" not in node.agent.log_text().rpartition(APPLIED)[2], "a removed name is in use"
-
-    def targets():
-        return str(node.agent.status()["targets"])
-    reload(node, f"{base}\nWEFT_PEER=first,192.168.56.99")
-    wait_until(lambda: "56.99" in targets(), 60, "the new peer to be dialled")
-    reload(node, f"{base}\nWEFT_PEER=first")
-    assert "56.99" not in targets(), "the removed peer is still wanted"
-    step("a node without peers joins by a reload; another peer comes and goes")
+def test_node_without_peers_joins_by_a_reload(cluster):
+    """Meanwhile the resolver waits for a silent server, with the names of an earlier file."""
+    n1, _, n3 = cluster.nodes
+    n1.nft("table ip dns { chain c { type filter hook input priority 0; udp dport 53 drop; }; }")
+    for peers in ("slow.example", "slower.example,192.0.2.1", "first"):
+        reload(n3, f"WEFT_PEER={peers}")
+    n3.agent.wait_ready()
+    assert ".example" not in n3.agent.log_text().rpartition(CONF)[2], "a removed name is in use"
 
 
-def check_refusals(node, base, key):
-    write(node, "/etc/weft/other", f"{key}\n{secrets.token_hex(32)}\n", 0o600)
-    for lines, words in REFUSED:
-        configure(node, f"{base}\nWEFT_LOG_LEVEL=debug\n{lines}")
-        done = node.run("weftctl", "reload", check=False)
-        assert done.returncode == 1 and words in done.stderr, f"{lines}: {done}"
-        assert "traffic" not in done.stderr, f"a promise that depends on the setting: {done.stderr}"
-        status = node.agent.status()
-        assert any(words in text for text in status["warnings"]), f"{lines}: {status['warnings']}"
-        assert (status["state"], len(status["keys"])) == ("ready", 1), "state and keys"
-        assert node.agent.log_text().count(words) == 1, f"lines with '{words}'"
-    assert any("reload was refused" in f["fact"] for f in doctors.troubles(node)), (
-        "doctor is silent")
-    assert " debug " not in node.agent.log_text(), "a refused file was applied in part"
-    step(f"{len(REFUSED)} files are refused whole, and log, status and doctor say why")
+def test_peer_comes_and_goes(cluster):
+    n3, absent = cluster.nodes[2], "192.168.56.99"
+    reload(n3, f"{PEER},{absent}")
+    n3.agent.wait_status(lambda status: absent in str(status["targets"]), "the new peer")
+    reload(n3, PEER)
+    assert absent not in str(n3.agent.status()["targets"])
 
 
-def check_ignored(node, base):
-    for line, words in (("WEFT_POLCY=off", "did you mean WEFT_POLICY?"),
-                        ("WEFT_RESET=on", "WEFT_RESET is a command")):
-        configure(node, f"{base}\n{line}")
-        said = " ".join(node.run("weftctl", "reload").split())
-        assert words in said, f"{line}: {said}"
-    step("a reload names a line that has no effect")
+@pytest.mark.parametrize("lines", [
+    pytest.param(["WEFT_PORT=5"], id="needs a restart"),
+    pytest.param(["WEFT_RANGE=10.64.0.0/12"], id="moved range"),
+    pytest.param(["WEFT_RANGE=10.2.0.0/15"], id="larger range"),
+    pytest.param(["WEFT_CNI_STATUS=on", "WEFT_PEER="], id="beside a new peer"),
+    pytest.param([f"WEFT_SECRET_FILE={OTHER_SECRET}", "WEFT_PORT=5"], id="beside a new key"),
+    pytest.param(["WEFT_PEER=a b"], id="wrong value"),
+    pytest.param(["WEFT_PEER='a"], id="open quote"),
+    pytest.param(["WEFT_SECRET_FILE=/etc/weft/none"], id="missing secret")])
+def test_wrong_file_is_refused_whole(cluster, screen, lines):
+    n3 = cluster.nodes[2]
+    errors = len(n3.agent.messages("err"))
+    configure(n3, PEER, "WEFT_LOG_LEVEL=debug", *lines)
+    refusal = n3.weftctl_refusal("reload")
+    status = n3.agent.status()
+    logged, = n3.agent.messages("err")[errors:]
+    screen(f"{refusal}status: {status['warnings'][0]}\nlog: {logged}")
+    assert (status["state"], len(status["keys"])) == ("ready", 1)
+    assert n3.agent.messages("debug") == []
 
 
-def check_reset(node):
-    write(node, "/tmp/cni/10-weft.conflist", "{}")
-    configure(node, "WEFT_CNI_CONF_DIR=/tmp/cni\nWEFT_LOG_LEVEL=loud")
-    node.run("weftd", "--reset")
-    assert os.listdir(node.root("/tmp/cni")) == [], "what a bare reset leaves"
-    step("a bare reset finds the directories in the file, beside a wrong setting")
+def test_doctor_repeats_the_refusal(cluster):
+    assert any("reload" in finding["fact"] for finding in doctors.troubles(cluster.nodes[2]))
 
 
-def check_signal(node, base):
+@pytest.mark.parametrize("line", ["WEFT_POLCY=off", "WEFT_RESET=on"])
+def test_reload_names_a_line_without_effect(cluster, screen, line):
+    screen(reload(cluster.nodes[2], PEER, line))
+
+
+def test_sighup_applies_peers_keys_and_log_level(cluster, screen):
     """Nothing listens on port 9: each retry there is a line of the level debug."""
-    configure(node, f"{base},first:9\nWEFT_LOG_LEVEL=debug\nWEFT_SECRET_FILE=/etc/weft/other")
-    node.agent.process.send_signal(signal.SIGHUP)
-    node.agent.wait_log(f"{APPLIED}WEFT_PEER, WEFT_SECRET_FILE, WEFT_LOG_LEVEL")
-    wait_keys(node, [3, 1])
-    assert "reload" not in str(node.agent.status()["warnings"]), "the refusal is still shown"
-    node.agent.wait_log(" debug ")
-    step("SIGHUP applies the log level and another secret file")
+    n3 = cluster.nodes[2]
+    configure(n3, f"{PEER},first:9", "WEFT_LOG_LEVEL=debug", f"WEFT_SECRET_FILE={OTHER_SECRET}")
+    n3.agent.process.send_signal(signal.SIGHUP)
+    wait_keys(n3, 3, 1)
+    screen("\n".join(line for line in n3.agent.messages() if "WEFT_LOG_LEVEL" in line))
+    assert "reload" not in str(n3.agent.status()["warnings"])
+    wait_until(lambda: n3.agent.messages("debug"), 60, "a line of the level debug")
 
 
-def test_reload():
-    with Cluster(3, start=False) as rig:
-        n1, n2, n3 = rig.nodes
-        for node in rig.nodes:
-            node.run("sh", "-ec", doctors.OWN_ETC)
-            node.agent.env = {"WEFT_CONF": CONF}
-        n1.agent.creates = True
-        base, key = "WEFT_RANGE=10.2.0.0/16", secrets.token_hex(32)
-        start_pair(n1, n2, base, key)
-        check_missing_secret(n1, key)
-        configure(n3, base)
-        write(n3, SECRET, f"{key}\n", 0o600)
-        check_peers(n3, n1, base)
-        check_refusals(n3, f"{base}\nWEFT_PEER=first", key)
-        check_ignored(n3, f"{base}\nWEFT_PEER=first")
-        check_signal(n3, f"{base}\nWEFT_PEER=first")
-        n3.agent.stop()
-        os.unlink(n3.root(SECRET))  # a member needs no peer, and systemd must retry
-        must_not_start(n3, base, f"{SECRET} does not exist: copy it")
-        write(n3, SECRET, f"{key}\n", 0o600)
+def test_member_without_its_secret_fails_so_that_systemd_retries(cluster):
+    n3 = cluster.nodes[2]
+    n3.agent.stop()
+    os.unlink(n3.root(SECRET))
+    configure(n3)
+    n3.agent.start()
+    assert n3.agent.process.wait(30) == 1
+    assert SECRET in n3.agent.messages("err")[-1]
+    write_secret(n3)
 
-        n3.agent.env = {}
-        n3.agent.start("--node-ip", n3.address, "--range", "10.2.0.0/16")
-        n3.agent.wait_listening()
-        n3.agent.process.send_signal(signal.SIGHUP)
-        n3.agent.wait_log("started without --conf")
-        assert n3.run("weftctl", "reload", check=False).returncode == 1, "without a file"
-        n3.agent.stop()
-        check_reset(n3)
+
+def test_agent_without_a_file_refuses_to_reload(cluster):
+    n3 = cluster.nodes[2]
+    n3.agent.env = {}
+    n3.agent.restart("--node-ip", n3.address, "--range", RANGE, ready=False)
+    n3.agent.process.send_signal(signal.SIGHUP)
+    n3.agent.wait_log("--conf")
+    assert "--conf" in n3.weftctl_refusal("reload")
+    n3.agent.stop()
+
+
+def test_bare_reset_reads_the_file_in_spite_of_a_wrong_setting(cluster):
+    n3 = cluster.nodes[2]
+    write(n3, "/tmp/cni/10-weft.conflist", "{}")
+    write(n3, CONF, "WEFT_CNI_CONF_DIR=/tmp/cni\nWEFT_LOG_LEVEL=loud\n", 0o600)
+    n3.run("weftd", "--reset")
+    assert os.listdir(n3.root("/tmp/cni")) == []

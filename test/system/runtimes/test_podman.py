@@ -12,7 +12,7 @@ from wefttest.runtimes import engine, parts
 from wefttest.runtimes.consistency import RuntimePod, assert_consistent
 from wefttest.runtimes.engine import assert_fails, who_answers
 
-pytestmark = [pytest.mark.slow, pytest.mark.story]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.5)]
 
 IMAGE = "weft.test/pod:1"
 MAC, HOST_PORT = "02:11:22:33:44:55", 8080

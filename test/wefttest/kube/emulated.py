@@ -32,7 +32,7 @@ def nodes(kube, bridge_of=lambda name: "lan"):
         for number, name in enumerate(NAMES, 1):
             kube.certify_node(name, number)
             kube.underlay.ip(f"tuntap add {name} mode tap\n"
-                                f"link set {name} master {bridge_of(name)} up")
+                             f"link set {name} master {bridge_of(name)} up")
         shutil.copytree(kube.pki.directory, f"{shared}/pki")
         image.build(f"{shared}/weft.tar")
         # The guest's timers run in real time. With half a CPU it starts no pod before they expire,

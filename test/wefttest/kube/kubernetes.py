@@ -178,7 +178,7 @@ class Kubernetes(owned.Owned):
         shutil.copytree(self.pki.directory, os.path.join(disk, "pki"))
         template = "" if name == "cp" else os.path.join(cache.images(), "containerd")
         host = KubeHost(name, self.tag, self.address_of(name, number), disk, self.tools,
-                          self.groups, template)
+                        self.groups, template)
         self.plug(host)
         return host
 

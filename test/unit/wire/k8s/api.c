@@ -436,10 +436,6 @@ TEST(writes_the_condition)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	CHECK_STR(k8s_network_encode(true, "2026-01-02T03:04:05Z", &arena),
-		  "{\"status\":{\"conditions\":[{\"type\":\"NetworkUnavailable\",\"status\":"
-		  "\"False\",\"reason\":\"WeftIsUp\",\"message\":\"Weft gives pods of this node "
-		  "their addresses\",\"lastHeartbeatTime\":\"2026-01-02T03:04:05Z\","
-		  "\"lastTransitionTime\":\"2026-01-02T03:04:05Z\"}]}}");
+	CHECK_SCREEN(k8s_network_encode(true, "2026-01-02T03:04:05Z", &arena));
 	arena_done(&arena);
 }

@@ -4,7 +4,6 @@
 #pragma once
 
 #include "core/api/status.h"
-#include "core/private.h"
 #include "lib/harness.h"
 
 static const struct uuid kube_cluster = { { 7 } };

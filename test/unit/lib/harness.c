@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lib/harness.h"
 
+#include "core/private.h"
+
 void harness_clear(struct harness *h)
 {
 	h->n_sent = h->n_dials = h->n_stores = h->n_forwards = 0;

@@ -12,8 +12,6 @@
 #include "base/xalloc.h"
 #include "core/api/status.h"
 #include "core/core.h"
-#include "core/member/private.h"
-#include "core/private.h"
 #include "inspect.h"
 #include "lib/ledgers.h"
 #include "lib/record_copy.h"

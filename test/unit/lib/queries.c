@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lib/queries.h"
 
+#include "core/private.h"
+
 size_t n_relayed;
 size_t largest_batch;
 

@@ -2,7 +2,6 @@
 /* A core between two neighbours, in a cluster whose members 2 to 9 ask and answer queries. */
 #pragma once
 
-#include "core/private.h"
 #include "lib/one_core.h"
 
 enum { SPREAD_MS = 224 }; /* of eight rows */

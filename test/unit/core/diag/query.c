@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The asker of a query, among members that are silent or lie. test/sim has whole clusters. */
+#include "core/private.h"
 #include "lib/queries.h"
 
 enum { CLIENT = 70 };

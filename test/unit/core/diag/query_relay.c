@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Other nodes' queries, among members that repeat, forge and flood. */
+#include "core/private.h"
 #include "lib/queries.h"
 
 static const uint8_t junk[QUERY_BODY_MAX] = { 0xff };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Digests, lists and pages: first with played neighbours, then between two real cores. */
-#include "core/member/private.h"
 
+#include "core/private.h"
 #include "lib/neighbours.h"
 #include "wire/peer/peer.h"
 

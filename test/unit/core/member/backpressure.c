@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a core does differently among many (protocol.md 2.12). */
-#include "core/member/private.h"
 
+#include "core/private.h"
 #include "lib/neighbours.h"
 
 enum { LEADER = 1, FIRST = 10, LAST = 49 };

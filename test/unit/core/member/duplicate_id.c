@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whether an agent may act under its key (protocol.md 2.7). */
+#include "core/private.h"
 #include "lib/cluster.h"
 
 static struct cluster cluster;

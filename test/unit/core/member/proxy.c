@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What an agent passes on as a proxy, and whom it believes about NAT (protocol.md 2.2, 3.16). */
+#include "core/private.h"
 #include "lib/cluster.h"
 
 static bool passes(struct harness *h, uint32_t from, unsigned to, size_t len)

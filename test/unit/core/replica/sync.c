@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Neighbours that forge, spoil or delay the ledger. */
-#include "core/replica/private.h"
 
+#include "core/private.h"
 #include "lib/harness.h"
 
 static struct harness harness;

@@ -92,7 +92,7 @@ struct verb {
 
 extern const struct verb verb_init, verb_join, verb_token;
 extern const struct verb verb_status;
-extern const struct verb verb_events, verb_ping, verb_test;
+extern const struct verb verb_events, verb_test;
 extern const struct verb verb_peers, verb_config, verb_version;
 extern const struct verb verb_ipam;
 extern const struct verb verb_range, verb_set, verb_ledger_save, verb_ledger_restore, verb_reload;
@@ -175,7 +175,7 @@ bool client_agrees(const struct call *call, const char *question);
 /* Returns a shell's word for `kubectl -n`. Only Weft's own pods know the namespace itself. */
 const char *client_namespace(void);
 
-/* The rest serves the verbs that query other nodes: status --all, events, ping and test. */
+/* The rest serves the verbs that query other nodes: status --all, events and test. */
 
 enum { TEXT_NAMES_MAX = 1024, TEXT_RTT_MAX = 24 }; /* for TEXT_BUF() */
 
@@ -186,12 +186,13 @@ struct query_names {
 };
 
 /* Runs a query, or exits as client_ask() does. This node is the first in the result. With `here`,
- * no other node is asked. `node` is the peer for the topic PATH, and otherwise NULL. */
+ * no other node is asked. The agent probes its path to the node `measure` anew, unless that
+ * is NULL. */
 Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *node);
+			      bool here, const char *measure);
 /* The same, but it returns NULL after a failure. */
 Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *node);
+			      bool here, const char *measure);
 
 bool query_is_down(const Weft__Local__QueryNode *node);
 /* True if the node has answered, but is not ready or reports a fault of its own. */

@@ -343,27 +343,27 @@ void client_confirm(const struct call *call, const char *question)
 /* ---- asking all nodes */
 
 Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *node)
+			      bool here, const char *measure)
 {
 	Weft__Local__QueryAsk ask = WEFT__LOCAL__QUERY_ASK__INIT;
 	Weft__Local__Answer *answer;
 
 	ask.topic = topic;
 	ask.here = here;
-	if (node)
-		ask.node = (char *)(uintptr_t)node;
+	if (measure)
+		ask.measure = (char *)(uintptr_t)measure;
 	answer = client_try(call, REQUEST(QUERY, .query = &ask), CLIENT_QUERY_MS);
 	return answer ? answer->query : NULL;
 }
 
 Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *node)
+			      bool here, const char *measure)
 {
 	Weft__Local__Query *query;
 
 	/* A query has a long timeout. Ask for the status first, to notice a hung agent quickly. */
 	client_ask_status(call, 0);
-	query = query_try(call, topic, here, node);
+	query = query_try(call, topic, here, measure);
 	if (!query)
 		cli_exit(call, EXIT_FAILED);
 	return query;

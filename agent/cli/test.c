@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `weftctl test` checks all nodes and paths, and with --pods also sends from a pod. */
+/* `weftctl test` checks all nodes and paths, or those between this node and one other. With --pods
+ * it also sends from a pod. */
 #include <arpa/inet.h>
 #include <cJSON.h>
 #include <errno.h>
@@ -113,8 +114,55 @@ static bool is_in_doubt(const Weft__Local__QueryNode *node, size_t i)
 	       (node->path_state[i] == QUERY_PATH_SILENT || node->path_unsettled[i]);
 }
 
+static size_t find_node(const struct call *call, const Weft__Local__Query *query)
+{
+	size_t at = 0;
+
+	while (at < query->n_nodes && strcmp(query->nodes[at]->name, call->arg) != 0)
+		at++;
+	if (at == 0)
+		die(call, EXIT_FAILED, "%s is this node\n  next: name another node, or none",
+		    call->arg);
+	if (at == query->n_nodes)
+		die(call, EXIT_FAILED,
+		    "no node is called '%s'\n  next: 'weftctl peers' lists the nodes", call->arg);
+	return at;
+}
+
+/* Forgets all paths of the node but that to the row `peer`, which becomes the row `new_peer`. */
+static void keep_path(Weft__Local__QueryNode *node, size_t peer, uint32_t new_peer)
+{
+	for (size_t i = 0; i < node->n_path_peer; i++) {
+		if (node->path_peer[i] != peer)
+			node->path_state[i] = QUERY_PATH_UNKNOWN;
+		node->path_peer[i] = new_peer;
+	}
+}
+
+/* Asks all nodes. With an argument, the result holds only this node and the named one. */
+static const Weft__Local__Query *ask_nodes(const struct call *call, const char *measure)
+{
+	Weft__Local__Query *all =
+		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, measure);
+	Weft__Local__Query *pair;
+	size_t peer;
+
+	if (!call->arg)
+		return all;
+	peer = find_node(call, all);
+	pair = arena_alloc(call->arena, sizeof(*pair));
+	*pair = *all;
+	pair->n_nodes = 2;
+	pair->nodes = arena_array(call->arena, 2, sizeof(Weft__Local__QueryNode *));
+	pair->nodes[0] = all->nodes[0];
+	pair->nodes[1] = all->nodes[peer];
+	keep_path(pair->nodes[0], peer, 1);
+	keep_path(pair->nodes[1], 0, 0);
+	return pair;
+}
+
 /* Returns false if a later query may give other results. */
-static bool is_settled(const Weft__Local__Query *query)
+static bool is_settled(const struct call *call, const Weft__Local__Query *query)
 {
 	size_t n_answered = 0, n_measured = 0, n_final = 0;
 
@@ -130,7 +178,10 @@ static bool is_settled(const Weft__Local__Query *query)
 				n_final += !is_in_doubt(node, i);
 			}
 	}
-	return n_final == n_answered * (n_answered - 1) || (query->sampled && n_measured);
+	if (n_final == n_answered * (n_answered - 1))
+		return true;
+	/* The samples of a large cluster always hold some path in doubt. Only a named one counts. */
+	return query->sampled && n_measured && (!call->arg || n_final == n_measured);
 }
 
 static void judge_node(const Weft__Local__QueryNode *node, struct test_score *score)
@@ -186,7 +237,8 @@ static size_t judge_paths(const Weft__Local__Query *query, const Weft__Local__Qu
 	return n;
 }
 
-static void show_gaps(const Weft__Local__Query *query, size_t measured, struct test_score *score)
+static void show_gaps(const struct call *call, const Weft__Local__Query *query, size_t measured,
+		      struct test_score *score)
 {
 	size_t all = query->n_nodes * (query->n_nodes - 1), gaps = all - measured;
 	struct query_names silent = { 0 };
@@ -200,7 +252,11 @@ static void show_gaps(const Weft__Local__Query *query, size_t measured, struct t
 		test_skip(score, silent.n, "%s did not answer",
 			  query_names_text(TEXT_BUF(NAMES), &silent));
 	if (query->sampled)
-		why = "with so many nodes, each probes a sample; 'weftctl ping' measures any path";
+		why = "with so many nodes, each probes a sample; 'weftctl test NODE' measures the "
+		      "path from the node where it runs";
+	/* A test that has measured nothing of the named node must not look like a success. */
+	if (call->arg && !measured && !silent.n && !score->failed)
+		score->silent_nodes = 1;
 	if (gaps)
 		test_skip(score, gaps * SIZES, "%zu of %zu paths: %s", gaps, all, why);
 	if (query->n_nodes == 1)
@@ -209,13 +265,12 @@ static void show_gaps(const Weft__Local__Query *query, size_t measured, struct t
 
 static void test_paths(const struct call *call, struct test_score *score)
 {
-	const Weft__Local__QueryAsk__Topic topic = WEFT__LOCAL__QUERY_ASK__TOPIC__STATE;
 	const Weft__Local__Query *query;
 	size_t measured = 0;
 	int64_t until_ms;
 
 	/* After this wait, each path has a fresh result or is marked as unsettled. */
-	if (query_ask(call, topic, false, NULL)->n_nodes > 1) {
+	if (ask_nodes(call, call->arg)->n_nodes > 1) {
 		test_note(score, arena_printf(call->arena,
 					      "waiting %d s, until each path has been probed anew",
 					      FRESH_S));
@@ -224,8 +279,8 @@ static void test_paths(const struct call *call, struct test_score *score)
 	client_free_answers(call);
 	until_ms = talk_now_ms() + SETTLE_S * 1000;
 	for (unsigned round = 0;; round++) {
-		query = query_ask(call, topic, false, NULL);
-		if (is_settled(query) || talk_now_ms() >= until_ms)
+		query = ask_nodes(call, NULL);
+		if (is_settled(call, query) || talk_now_ms() >= until_ms)
 			break;
 		client_free_answers(call);
 		if (round == 1 && isatty(STDERR_FILENO))
@@ -242,7 +297,7 @@ static void test_paths(const struct call *call, struct test_score *score)
 	if (score->unnamed)
 		test_fail(score, score->unnamed, query->nodes[0]->name, "weftctl status --all",
 			  "%zu more checks, on other nodes", score->unnamed);
-	show_gaps(query, measured, score);
+	show_gaps(call, query, measured, score);
 }
 
 /* ---- a temporary pod */
@@ -430,6 +485,8 @@ static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 
 	if (peer->connection == PEER_CONN_SELF || peer->state == LIVENESS_LEFT)
 		return true;
+	if (plan->call->arg && strcmp(peer->name, plan->call->arg) != 0)
+		return true;
 	if (!*peer->node_ip) {
 		plan->n_unknown++;
 		return true;
@@ -452,8 +509,10 @@ static bool has_vanished(const struct plan *plan, const struct target *target)
 
 /* The temporary pod is gone when the user runs this command, so the node sends instead. A trace has
  * only small packets, so ping sends the large ones. */
-static const char *trace_command(const struct plan *plan, const struct echo *echo, const char *to)
+static const char *trace_command(const struct plan *plan, const struct echo *echo,
+				 const struct target *target)
 {
+	const char *to = target->address;
 	const char *from = echo->to.len == 16 ? plan->status->node_ip6 : plan->status->node_ip;
 
 	if (!echo->pings)
@@ -462,7 +521,7 @@ static const char *trace_command(const struct plan *plan, const struct echo *ech
 			"ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp --watch",
 			echo->len, from, to, from, to);
 	if (echo->segments > SEGMENTS_REJECTED_MAX)
-		return arena_printf(plan->call->arena, "weftctl ping %s", to);
+		return arena_printf(plan->call->arena, "weftctl test %s", target->peer->name);
 	return arena_printf(plan->call->arena, "weftctl trace %s %s", from, to);
 }
 
@@ -472,8 +531,7 @@ static void evaluate_target(struct plan *plan, size_t index, bool all_silent)
 	const struct target *target = &plan->targets[index];
 	const struct echo *echo = &plan->echoes[index];
 	const char *what = target->is_pod ? "a pod on " : "", *node = plan->status->name;
-	const char *next = all_silent ? "weftctl doctor"
-				      : trace_command(plan, echo, target->address);
+	const char *next = all_silent ? "weftctl doctor" : trace_command(plan, echo, target);
 	unsigned lost = ECHO_SEGMENTS - echo->segments;
 
 	if (echo->pings && lost <= SEGMENTS_LOST_MAX) {
@@ -711,13 +769,16 @@ static enum exit_status run_test(const struct call *call)
 
 const struct verb verb_test = {
 	.name = "test",
-	.summary = "check all nodes and paths with small and large packets",
+	.arg = "[NODE]",
+	.summary = "check all nodes and paths, or the path to one node",
 	.help = "Asks every node whether it is well, and what its probes find on the path to each\n"
 		"other node. A node is one check, and a path from it two: small packets, and the\n"
 		"full size. The test waits 12 s, in which each path is probed anew, and up to\n"
 		"20 s more for nodes that are not ready and for paths that are in doubt.\n\n"
 		"Lines that begin with \"not tested\" say what is left out: nodes that do not\n"
 		"answer, and above 30 nodes the paths outside each node's sample.\n\n"
+		"  NODE    check only this node, NODE, and the paths between the two. The path\n"
+		"          to NODE is probed at once, even if it is outside the sample.\n"
 		"  --pods  also send full pings and 50 TCP segments with data from a temporary\n"
 		"          pod to each other node, and to a pod on each (port 9). At most two\n"
 		"          may be lost. In Kubernetes it also tries a Service and DNS. The\n"

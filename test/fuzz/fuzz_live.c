@@ -267,7 +267,7 @@ static void keep_questions(struct world *world, struct stage *stage)
 	struct flow flow = { node_underlay_ip(&nth(world, 1)->core->node),
 			     node_underlay_ip(&nth(world, 2)->core->node) };
 
-	for (uint32_t topic = QUERY_OF_STATE; topic <= QUERY_OF_PATH; topic++)
+	for (uint32_t topic = QUERY_OF_STATE; topic <= QUERY_OF_EVENTS; topic++)
 		keep_message(stage, &(struct message){ .type = MESSAGE_QUERY,
 						       .query = { { liar->node.settings.uid },
 								  .topic = topic,

@@ -9,13 +9,14 @@
 #include "script.h"
 
 enum { FULL = 1450, PATIENCE_MS = 60000, POLL_MS = 10 };
-enum { GOOD_PING_MS = 2500 }; /* the beacons that rule out loss take 2 s */
+enum { GOOD_PATH_MS = 3500 }; /* the beacons that rule out loss take 2 s */
 
 /* What is left of a report after its step. */
 struct seen {
 	bool done;
 	size_t n_rows, n_answered, n_down, n_whole;
-	struct query_path first[2]; /* of the first two rows */
+	const char *peer;       /* a name, or NULL */
+	struct query_path path; /* from the asker to that peer */
 	int64_t took_ms;
 	uint64_t bytes, dials;
 };
@@ -34,18 +35,23 @@ static void note_report(const struct answer *answer, void *context)
 		if (!facts)
 			continue;
 		seen->n_answered++;
-		for (size_t p = 0; p < facts->n_paths; p++)
-			seen->n_whole += facts->paths[p].state == QUERY_PATH_REACHABLE;
-		if (i < 2 && facts->n_paths)
-			seen->first[i] = facts->paths[0];
+		for (size_t p = 0; p < facts->n_paths; p++) {
+			const struct query_path *path = &facts->paths[p];
+
+			seen->n_whole += path->state == QUERY_PATH_REACHABLE;
+			if (i == 0 && seen->peer &&
+			    !strcmp(report->rows[path->peer].name, seen->peer))
+				seen->path = *path;
+		}
 	}
 }
 
-static struct seen ask(struct world *world, uint32_t n, struct query_request asked)
+static struct seen ask(struct world *world, uint32_t n, struct query_request asked,
+		       const char *peer)
 {
 	struct request request = { REQUEST_QUERY, STORY_CLIENT, .brief = true, .query = &asked };
 	struct counters before = world->counters;
-	struct seen seen = { 0 };
+	struct seen seen = { .peer = peer };
 
 	world->story_answered = note_report;
 	world->story_context = &seen;
@@ -64,14 +70,25 @@ static struct seen ask(struct world *world, uint32_t n, struct query_request ask
 
 static struct seen ask_all(struct world *world, uint32_t n)
 {
-	return ask(world, n, (struct query_request){ .topic = QUERY_OF_STATE });
+	return ask(world, n, (struct query_request){ .topic = QUERY_OF_STATE }, NULL);
 }
 
-static struct seen ping(struct world *world, uint32_t from, uint32_t to)
+/* Has one path probed anew, as `weftctl test NODE` does, and asks until the result is final. */
+static struct seen measure(struct world *world, uint32_t from, uint32_t to)
 {
-	return ask(world, from,
-		   (struct query_request){ .topic = QUERY_OF_PATH,
-					   .node = nth(world, to)->core->node.settings.name });
+	const char *peer = nth(world, to)->core->node.settings.name;
+	struct query_request asked = { .topic = QUERY_OF_STATE, .measure = peer };
+	int64_t took_ms = 0;
+	struct seen seen;
+
+	do {
+		seen = ask(world, from, asked, peer);
+		asked.measure = NULL;
+		took_ms += seen.took_ms;
+		expect(world, took_ms < PATIENCE_MS, "a path does not settle");
+	} while (seen.path.unsettled && !world->failed);
+	seen.took_ms = took_ms;
+	return seen;
 }
 
 static void start_probing(struct world *world, int64_t ms)
@@ -109,41 +126,39 @@ static void tell_query(struct world *world)
 	expect(world, seen.dials > 0, "no answer has passed a liar, so this story shows nothing");
 }
 
-static void tell_ping(struct world *world)
+static void tell_measure(struct world *world)
 {
 	const struct path *path;
 	struct seen seen;
 
 	start_probing(world, 15000);
-	seen = ping(world, 2, 3);
-	expect(world,
-	       seen.first[0].size == FULL && seen.first[1].size == FULL &&
-		       seen.took_ms < GOOD_PING_MS,
+	seen = measure(world, 2, 3);
+	expect(world, seen.path.size == FULL && seen.took_ms < GOOD_PATH_MS,
 	       "a whole path is not measured at once");
 	datagrams_limit(world, 2, 1, 1300);
-	seen = ping(world, 2, 3);
-	expect(world, seen.first[0].size == FULL && seen.first[1].size == 1300,
-	       "the size of the way back is not measured anew");
+	expect(world, measure(world, 3, 2).path.size == 1300, "the size is not measured anew");
+	expect(world, measure(world, 2, 3).path.size == FULL, "the other direction is blamed");
 	datagrams_limit(world, 2, 1, 0);
-	expect(world, ping(world, 2, 3).first[0].state == QUERY_PATH_UNREACHABLE_IN,
+	expect(world, measure(world, 2, 3).path.state == QUERY_PATH_UNREACHABLE_IN,
 	       "not unreachable in");
 	datagrams_limit(world, 1, 2, 0);
-	expect(world, ping(world, 2, 3).first[0].state == QUERY_PATH_UNREACHABLE,
+	expect(world, measure(world, 2, 3).path.state == QUERY_PATH_UNREACHABLE,
 	       "the direction test is old");
 	datagrams_mend_all(world);
-	seen = ping(world, 2, 3);
-	expect(world, seen.first[0].size == FULL && seen.first[1].size == FULL,
+	expect(world,
+	       measure(world, 2, 3).path.size == FULL && measure(world, 3, 2).path.size == FULL,
 	       "the repair is not seen");
 
 	/* The repair comes during a round, whose large probe is lost already. */
 	datagrams_limit(world, 2, 1, 1300);
-	(void)ping(world, 2, 3);
+	(void)measure(world, 3, 2);
 	while ((path = paths_find(&nth(world, 3)->core->route.paths, &nth(world, 2)->uid)) &&
 	       !path->in_round && !world->failed)
 		pass(world, 100);
 	pass(world, 100);
 	datagrams_mend_all(world);
-	expect(world, ping(world, 2, 3).first[1].size == FULL, "the result is older than the ping");
+	expect(world, measure(world, 3, 2).path.size == FULL,
+	       "the result is older than the request");
 }
 
 /* Prints the cost, with what the cluster sends anyway. */
@@ -166,15 +181,14 @@ static void tell_crowd(struct world *world)
 	while (paths_find(&nth(world, asker)->core->route.paths, &nth(world, peer)->uid) ||
 	       paths_find(&nth(world, peer)->core->route.paths, &nth(world, asker)->uid))
 		peer++;
-	datagrams_limit(world, peer - 1, asker - 1, 1300);
-	seen = ping(world, asker, peer);
-	expect(world, seen.first[0].size == FULL && seen.first[1].size == 1300,
+	datagrams_limit(world, asker - 1, peer - 1, 1300);
+	expect(world, measure(world, asker, peer).path.size == 1300,
 	       "a path outside both samples is not measured");
 }
 
 const struct story query_stories[] = {
 	{ "query", "all nodes answer, also behind relays that swallow answers", 16, tell_query },
-	{ "ping", "each ping measures both directions anew", 3, tell_ping },
-	{ "query-sample", "a query and a ping among more peers than are probed", 110, tell_crowd },
+	{ "measure", "a query has one path probed anew", 3, tell_measure },
+	{ "query-sample", "queries among more peers than are probed", 110, tell_crowd },
 	{ 0 },
 };

@@ -5,8 +5,8 @@
 
 enum { QUERY_BODY_MAX = 8192, QUERY_ANSWERS_MAX = 64 /* in one frame */ };
 
-/* The protocol's numbers. PATH: the one between the asker and the node that it asks directly. */
-enum query_topic { QUERY_OF_STATE = 1, QUERY_OF_EVENTS = 2, QUERY_OF_PATH = 3 };
+/* The protocol's numbers. */
+enum query_topic { QUERY_OF_STATE = 1, QUERY_OF_EVENTS = 2 };
 
 struct query_id {
 	struct uid asker;
@@ -20,7 +20,6 @@ struct query_question {
 	uint32_t topic; /* enum query_topic; an unknown topic is relayed too */
 	bool routine;   /* no person waits for it */
 	bool direct;    /* for the receiver alone */
-	bool begin;     /* PATH: measure it anew */
 	struct signature signature;
 };
 

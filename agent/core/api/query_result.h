@@ -72,7 +72,7 @@ enum query_scope {
 struct query_request {
 	enum query_topic topic;
 	enum query_scope scope;
-	const char *node; /* PATH: its other end */
+	const char *measure; /* a node whose path is probed now, even outside the sample; or NULL */
 	/* CACHED: rows outside this window have only a name. With n_rows 0, all rows are
 	 * complete. */
 	size_t first_row, n_rows;
@@ -91,7 +91,7 @@ struct query_row {
 
 /* In the step's arena. */
 struct query_report {
-	size_t n_rows; /* each ATTACHED row of the ledger and this node; for PATH the two ends */
+	size_t n_rows; /* each ATTACHED row of the ledger and this node */
 	struct query_row *rows;
 	size_t self;    /* 0: this node's row is the first, and always has current facts */
 	bool sampled;   /* each node measures only some of its paths (2.13) */

@@ -88,8 +88,6 @@ enum {
 	QUERY_PAGE_PAUSE_MS = 10000,
 	QUERY_PAGE_KEEP_MS = 60000,
 	QUERY_PAGE_ROWS_MAX = 1024,
-	QUERY_PINGS_MAX = 8,
-	QUERY_PING_MS = 18000, /* an MTU search takes 8 s, a direction or TCP test 15 s */
 };
 
 const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_request *asked,
@@ -133,16 +131,6 @@ struct query_waiter {
 	enum query_topic topic;
 };
 
-struct path_ping {
-	uint32_t client;
-	struct uid peer;
-	uint64_t number;
-	struct instant until, ask_at, heard_at; /* heard_at starts as the start time */
-	int64_t pause_ms;
-	bool heard, near_done, far_done;
-	struct query_path near, far; /* as this node measures it, and as the peer does */
-};
-
 enum query_phase { QUERY_IDLE, QUERY_FLOOD, QUERY_DIRECT, QUERY_PHASES };
 
 struct queries {
@@ -165,9 +153,6 @@ struct queries {
 	size_t n_askers, cap_askers;
 	struct query_asker *askers; /* owned; in order of uid */
 	struct query_route routes[QUERY_ROUTES];
-
-	size_t n_pings, cap_pings;
-	struct path_ping *pings; /* owned; at most QUERY_PINGS_MAX */
 };
 
 /* These return the size limit of one answer, and the time over which nodes spread their answers.
@@ -176,7 +161,6 @@ size_t query_budget(const struct diag_ctx *ctx);
 int64_t query_spread_ms(const struct diag_ctx *ctx);
 /* Leaves out the paths and events that exceed the budget. */
 void query_trim(struct query_facts *facts, size_t budget);
-struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *peer);
 /* These return this node's facts, not yet trimmed, in the step's arena. */
 struct query_facts query_own_state(struct diag_ctx *ctx, const struct status_report *status);
 struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news);
@@ -188,7 +172,6 @@ void query_question_statement(const struct query_question *question, const struc
 			      struct statement *ret);
 void query_answer_statement(const struct query_id *id, const struct query_answer *answer,
 			    const struct uuid *cluster, struct statement *ret);
-struct query_id query_own_id(const struct diag_ctx *ctx, uint64_t number);
 bool query_id_eq(const struct query_id *a, const struct query_id *b);
 void query_send_question(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question);
@@ -208,15 +191,6 @@ void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
 void query_relay_run(struct diag_ctx *ctx);
 struct instant query_relay_deadline(const struct diag_ctx *ctx);
 void query_relay_done(struct queries *queries);
-
-void ping_requested(struct diag_ctx *ctx, uint32_t client, const char *name);
-void ping_client_gone(struct queries *queries, uint32_t client);
-void ping_answers(struct diag_ctx *ctx, struct conn *conn, const struct query_answers *answers);
-void ping_run(struct diag_ctx *ctx);
-struct instant ping_deadline(const struct queries *queries);
-
-/* Returns what gossip knows about a node. The row has no facts yet. */
-struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid);
 
 /* ---- trace.c */
 

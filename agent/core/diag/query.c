@@ -52,7 +52,8 @@ static void query_store_done(struct query_store *store)
 
 /* ---- the report */
 
-struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
+/* Returns what gossip knows about a node. The row has no facts yet. */
+static struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
 	struct query_row row = {
@@ -234,7 +235,6 @@ void queries_free(struct queries *queries)
 	query_store_done(&queries->states);
 	query_store_done(&queries->events);
 	free(queries->waiters);
-	free(queries->pings);
 	free(queries);
 }
 
@@ -304,10 +304,12 @@ void query_requested(struct diag_ctx *ctx, const struct request *request)
 {
 	const struct query_request *asked = request->query;
 	struct queries *queries = ctx->queries;
+	const struct peer_row *peer = asked->measure ? ledger_peer(ctx->view, asked->measure)
+						     : NULL;
 
-	if (asked->topic == QUERY_OF_PATH) {
-		ping_requested(ctx, request->client, asked->node);
-	} else if (asked->scope == QUERY_CACHED) {
+	if (peer)
+		paths_measure(ctx->route, &peer->uid);
+	if (asked->scope == QUERY_CACHED) {
 		serve_page(ctx, request);
 	} else if (asked->scope == QUERY_HERE) {
 		(void)answer_client(ctx, request, NULL, 0, ctx->out->now);
@@ -321,7 +323,6 @@ void query_client_gone(struct diag_ctx *ctx, uint32_t client)
 {
 	struct queries *queries = ctx->queries;
 
-	ping_client_gone(queries, client);
 	for (size_t i = queries->n_waiters; i-- > 0;)
 		if (queries->waiters[i].client == client)
 			VEC_REMOVE(queries->waiters, queries->n_waiters, i);
@@ -366,7 +367,7 @@ static void begin_flood(struct diag_ctx *ctx)
 	size_t n_conns;
 
 	*question = (struct query_question){
-		.id = query_own_id(ctx, ++queries->n_asked),
+		.id = { ctx->settings->uid, ctx->settings->nonce, ++queries->n_asked },
 		.epoch = row ? row->epoch : 0,
 		.topic = queries->n_waiters ? queries->waiters[0].topic : QUERY_OF_STATE,
 		.routine = queries->n_waiters == 0,
@@ -492,8 +493,6 @@ void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message
 		query_relay_answers(ctx, conn, answers);
 	else if (queries->phase != QUERY_IDLE && query_id_eq(&answers->id, &queries->question.id))
 		keep_answers(ctx, conn, answers);
-	else
-		ping_answers(ctx, conn, answers);
 }
 
 static void advance_query(struct diag_ctx *ctx)
@@ -522,7 +521,6 @@ void query_run(struct diag_ctx *ctx)
 	struct queries *queries = ctx->queries;
 
 	query_relay_run(ctx);
-	ping_run(ctx);
 	if (queries->phase == QUERY_IDLE && is_wanted(queries) &&
 	    instant_reached(ctx->out->now, queries->flood_at))
 		begin_flood(ctx);
@@ -539,9 +537,8 @@ void query_run(struct diag_ctx *ctx)
 struct instant query_deadline(const struct diag_ctx *ctx)
 {
 	const struct queries *queries = ctx->queries;
-	struct instant at = instant_min(query_relay_deadline(ctx), ping_deadline(queries));
+	struct instant at = instant_min(query_relay_deadline(ctx), queries->page_until);
 
-	at = instant_min(at, queries->page_until);
 	if (queries->phase != QUERY_IDLE)
 		return instant_min(at, queries->until);
 	return is_wanted(queries) ? instant_min(at, queries->flood_at) : at;

@@ -50,7 +50,7 @@ void query_trim(struct query_facts *facts, size_t budget)
 
 /* ---- facts */
 
-struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *peer)
+static struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *peer)
 {
 	const struct path *path = paths_find(ctx->paths, peer);
 	struct query_path ret = { 0 };
@@ -180,7 +180,6 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
 	struct query_facts facts = query_no_facts();
 	struct statement statement;
-	struct query_path path;
 
 	if (!row || !node_own_row(ctx->node))
 		return false;
@@ -189,10 +188,6 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 							   &(struct request){ .brief = true }));
 	} else if (question->topic == QUERY_OF_EVENTS) {
 		facts = query_own_events(ctx, false);
-	} else if (question->topic == QUERY_OF_PATH) {
-		path = query_path_to(ctx, &question->id.asker);
-		facts.paths = &path;
-		facts.n_paths = path.peer != 0;
 	} else {
 		return false;
 	}
@@ -226,11 +221,6 @@ bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct q
 }
 
 /* ---- questions */
-
-struct query_id query_own_id(const struct diag_ctx *ctx, uint64_t number)
-{
-	return (struct query_id){ ctx->settings->uid, ctx->settings->nonce, number };
-}
 
 bool query_id_eq(const struct query_id *a, const struct query_id *b)
 {

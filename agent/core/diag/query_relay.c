@@ -58,9 +58,6 @@ static void answer_directly(struct diag_ctx *ctx, struct conn *conn,
 	if (!uid_eq(&question->id.asker, &conn->uid) ||
 	    !ratelimit_admit(&keep_asker(ctx, &conn->uid)->directs_limit, rate, ctx->out->now))
 		return;
-	if (question->topic == QUERY_OF_PATH &&
-	    (question->begin || !paths_find(ctx->paths, &conn->uid)))
-		(void)paths_measure(ctx->route, &conn->uid);
 	answer = out_alloc(ctx->out, sizeof(*answer));
 	if (query_own_answer(ctx, question, answer))
 		send_answers(ctx, conn, &question->id, answer, 1);

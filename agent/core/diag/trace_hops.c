@@ -567,7 +567,7 @@ static void report_size(struct hop_builder *t)
 	const char *test = "";
 
 	if (!uid_is_zero(&from->uid) && !uid_is_zero(&to->uid))
-		test = out_text(t->out, ". 'weftctl ping %s' on %s tests the path", to->name,
+		test = out_text(t->out, ". 'weftctl test %s' on %s tests the path", to->name,
 				from->name);
 	add_note(t, out_text(t->out,
 			     "the routes allow packets of up to %u bytes (%s sets the limit), "

@@ -420,14 +420,14 @@ void paths_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks)
 }
 
 /* A new path keeps its initial delay, because the peer's kernel may not have a route to us yet. */
-bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
+void paths_measure(struct route_ctx *ctx, const struct uid *uid)
 {
 	struct paths *paths = &ctx->paths;
 	struct path *path = paths_find(paths, uid);
 	struct path_ends ends;
 
 	if (!path_ends_find(ctx, uid, &ends) || (!path && paths->n == PATHS_MAX))
-		return false;
+		return;
 	if (!path)
 		path = paths_add(ctx, uid, 0);
 	else if (!path->in_round && path->state != PATH_UNKNOWN)
@@ -438,11 +438,11 @@ bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 	 * share one result, so that a stream of them cannot delay it for ever. */
 	path->round_is_old |= path->in_round && !path->wanted;
 	path->wanted = true;
+	path->sampled_until = instant_add_ms(ctx->out->now, PATH_SAMPLED_MS);
 	path_loss_doubt(ctx, &path->loss);
 	if (path->tcp.asked || !path->tcp.n_in_vain)
 		path->tcp.due = ctx->out->now;
 	paths->due = instant_min(paths->due, path_deadline(path));
-	return true;
 }
 
 void paths_rerouted(struct route_ctx *ctx, const struct uid *uid)

@@ -321,9 +321,9 @@ struct paths {
 void paths_init(struct paths *paths);
 void paths_done(struct paths *paths);
 void paths_start(struct route_ctx *ctx, const struct start *start);
-/* Probes this peer at once, even if it is outside the sample. The result clears path->wanted.
- * Returns false if the peer cannot be probed, or if the table is full. */
-bool paths_measure(struct route_ctx *ctx, const struct uid *uid);
+/* Probes this peer at once, and keeps it in the sample for a while. The result clears
+ * path->wanted. It does nothing if the peer cannot be probed. */
+void paths_measure(struct route_ctx *ctx, const struct uid *uid);
 /* Adds the owners of these blocks to the sample. */
 void paths_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks);
 void paths_run(struct route_ctx *ctx);

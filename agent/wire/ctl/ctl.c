@@ -409,7 +409,6 @@ static int decode_explain(struct decoding *d, enum request_type type,
 
 SAME_NUMBER(QUERY_OF_STATE, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE);
 SAME_NUMBER(QUERY_OF_EVENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS);
-SAME_NUMBER(QUERY_OF_PATH, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH);
 
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
@@ -419,13 +418,13 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 
 	d->ret->request.type = REQUEST_QUERY;
 	d->ret->request.brief = true;
-	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH)
+	if (topic < QUERY_OF_STATE || topic > QUERY_OF_EVENTS)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
-	if (topic == QUERY_OF_PATH &&
-	    !protobuf_decode_text(from->node, "the name", node, NAME_LEN_MAX, &d->why))
+	if (*from->measure &&
+	    !protobuf_decode_text(from->measure, "the name", node, NAME_LEN_MAX, &d->why))
 		return reject(d, d->why.text, "run 'weftctl help'");
 	*query = (struct query_request){ (enum query_topic)topic,
-					 from->here ? QUERY_HERE : QUERY_ALL, node };
+					 from->here ? QUERY_HERE : QUERY_ALL, *node ? node : NULL };
 	d->ret->request.query = query;
 	return 0;
 }

@@ -78,5 +78,5 @@ def test_agent_takes_each_port_back(cluster, holders):
     holders[1].stdin.close()
     for node in cluster.nodes:
         node.agent.wait_code("well")
-    n1.weftctl("ping", "n2")
+    n1.weftctl("test", "n2")
     assert n2.run("ss", "-Hltnp").count("weftd") == 3

@@ -16,18 +16,14 @@ def all_is_well(n1, n2, n3):
     said = weftctl(n1, "test")
     assert said.endswith("15 passed, 0 failed\n"), "3 nodes, and 6 paths in 2 sizes"
     assert "waiting 12 s" in said and "weftctl test --pods" in said, "the notes"
-    pod = n3.pod("n3-a").attach()
+    n3.pod("n3-a").attach()
     weftctl(n2, "status", "--all")
     rows = weftctl(n2, "status", "--all", "-o", "json")["nodes"]
     assert ([(row["name"], row["state"], row["pods"], len(row["paths"])) for row in rows] ==
             [("n1", "ready", 0, 2), ("n2", "ready", 0, 2), ("n3", "ready", 1, 2)]), "rows"
-    assert weftctl(n1, "ping", "n3").count("the full size, 1450 bytes") == 2, "directions"
-    name = weftctl(n3, "policy", "explain", pod.address, "n1", "9", "-o", "json")["from"]["name"]
-    for word in name, pod.address, n3.address, n3.overlay_address():
-        assert weftctl(n1, "ping", word, "-o", "json")["peer"] == "n3", f"the node of {word}"
-    assert "not in this cluster" in weftctl(n1, "ping", "203.0.113.9", code=1), "a stranger"
-    assert "is called 'n9'" in weftctl(n1, "ping", "n9", code=1), "an unknown node"
-    assert "is this node" in weftctl(n1, "ping", "n1", code=1), "the node itself"
+    assert weftctl(n1, "test", "n3", "-o", "json")["passed"] == 6, "2 nodes, and 2 paths in 2 sizes"
+    assert "is called 'n9'" in weftctl(n1, "test", "n9", code=1), "an unknown node"
+    assert "is this node" in weftctl(n1, "test", "n1", code=1), "the node itself"
     assert ("n1", "n3 has joined or rebooted -> a member") in texts(n1), "the join is no event"
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node is deaf, loses large packets, goes down and comes back, as status --all, events, ping and
+"""A node is deaf, loses large packets, goes down and comes back, as status --all, events and
 test show it. Agents suspect nobody in their first minute, so this takes two."""
 
 import re
@@ -32,10 +32,9 @@ def results_are_new(n1, n3):
 def one_is_deaf(n1, n2, n3):
     begun = time.strftime("%Y-%m-%dT%H:%M:%S+01:00", time.gmtime(time.time() + 3600))
     firewall(n3, inbound=f"{TUNNEL} drop")
-    until(n1, ("ping", "n3"), "^n3 does not hear n1\n")
-    until(n3, ("ping", "n2"), "^n3 does not hear n2\n")
-    said = weftctl(n1, "ping", "n3", "-o", "json", code=3)
-    assert (said["out"]["state"], said["in"]["state"]) == ("unreachable", "passes"), "directions"
+    until(n1, ("test", "n3"), "n3 does not hear n1\n")
+    until(n3, ("test", "n2"), "n3 does not hear n2\n")
+    assert weftctl(n1, "test", "n2", "-o", "json")["passed"] == 6, "a pair without n3"
     until(n1, ("status", "--all"),
           r"^the firewall of n3 drops.*ADDRESS\nn3 +broken +2 unreachable")
     weftctl(n1, "status", "--all", code=3)
@@ -49,10 +48,10 @@ def one_is_deaf(n1, n2, n3):
 
 def large_packets_are_lost(n1, n3):
     firewall(n3, inbound=f"{TUNNEL} meta length > 1400 drop")
-    until(n3, ("ping", "n1"), r"n1 +n3 +\d+% +only packets of up to 1350 bytes")
-    weftctl(n3, "ping", "n1", code=3)
+    until(n1, ("test", "n3"), "n1 loses its large packets to n3|n3 says: .*1350")
+    weftctl(n3, "test", "n1", code=3)
     firewall(n3)
-    weftctl(n3, "ping", "n1")
+    weftctl(n1, "test", "n3")
     of_path = [text for _, text in texts(n1) if text.startswith("path to n3")]
     assert re.search("unreachable.*1350 bytes.*works again[^\n]*$", "\n".join(of_path), re.S), (
         of_path)
@@ -64,7 +63,7 @@ def one_is_down(cluster, n1, n2):
     assert re.search(r"\nn2 +down ", weftctl(n1, "status", "--all", code=3)), "the row of n2"
     assert "n2 did not answer" in weftctl(n1, "events", "--all", "--since", "0"), "no note"
     assert "n2 has been down for" in weftctl(n1, "test", code=3), "test"
-    assert "it has been down" in weftctl(n1, "ping", "n2", code=3), "ping"
+    assert "n2 has been down" in weftctl(n1, "test", "n2", code=3), "test n2"
     cluster.start_agent(n2)
     until(n1, ("events",), "n2 is back")
     assert weftctl(n1, "test").endswith("15 passed, 0 failed\n"), "after the restart"

@@ -20,7 +20,7 @@ NAMES = ("ip-10-0-143-201.eu-central-1.compute.internal",
          "gke-production-europe-default-pool-5f2b8c1d-9qzw")
 POD = "kube-prometheus-stack-kube-state-metrics-7d9c6b5f48-"
 SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "pods --all",
-           "events", "events --all", "doctor -v", f"ping {NAMES[1]}", f"trace {POD}1 {POD}2",
+           "events", "events --all", "doctor -v", f"test {NAMES[1]}", f"trace {POD}1 {POD}2",
            "test", f"who {POD}2", "policy", "policy list", f"policy explain {POD}1 {POD}2 80",
            "config", "set", "reload", "secret", "ipam", "leader", "migrate", "version",
            "help", "forget nobody-" + NAMES[1] * 2)

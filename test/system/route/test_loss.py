@@ -27,8 +27,9 @@ def isolate(cluster, how):
         cluster.underlay.ip(f"link set {name} type bridge_slave isolated {how}")
 
 
-def ping(node, peer):
-    return json.loads(node.run("weftctl", "ping", peer.name, "-o", "json", check=False).stdout)
+def measure(node, peer):
+    node.run("weftctl", "test", peer.name, check=False, timeout_s=120)
+    return path_of(node, peer)["path"]
 
 
 def only_fault(node, kind):
@@ -41,20 +42,18 @@ def test_loss():
     with Walled(3, ["--relay=off"]) as cluster:
         n1, n2, n3 = nodes = cluster.nodes
         wait_whole(nodes)
-        assert ping(n1, n3)["verdict"] == "reachable", "a path between two firewalls"
+        assert measure(n1, n3) == "reachable", "a path between two firewalls"
         must_have_blamed_nobody(nodes)
 
         damage(n3, f"{TUNNEL} numgen random mod 100 < 30 drop")
         wait_verdict(nodes, r"\d+% of the packets from .* to n3 are lost.*", "30 % loss", 20)
         only_fault(n2, "packet-loss")
-        said = ping(n1, n3)
-        assert said["verdict"] == "lossy" and said["in"]["loss_percent"] == 0, f"ping: {said}"
+        assert (measure(n1, n3), path_of(n3, n1)["loss_percent"]) == ("lossy", 0)
         assert 15 <= path_of(n1, n3)["loss_percent"] <= 45, f"peers: {path_of(n1, n3)}"
 
         damage(n3, "iifname weft-vx meta l4proto tcp meta length >= 1450 drop")
-        with ThreadPoolExecutor() as pool:  # a ping does not wait for the next periodic test
-            assert ([said["verdict"] for said in pool.map(ping, (n1, n2), (n3, n3))] ==
-                    ["no tcp"] * 2), "pings"
+        with ThreadPoolExecutor() as pool:  # this does not wait for the periodic test of TCP
+            assert list(pool.map(measure, (n1, n2), (n3, n3))) == ["no tcp"] * 2
         wait_verdict(nodes, "TCP between n3 and n. and n. is lost.*", "no full segment")
         assert "ethtool -K weft-vx" in only_fault(n2, "tcp-lost"), "the hint has no command"
         damage(n3)

@@ -15,7 +15,6 @@ void random_query(struct prng *prng, struct query_question *question)
 	question->topic = random_u32(prng);
 	question->routine = random_bool(prng);
 	question->direct = random_bool(prng);
-	question->begin = random_bool(prng);
 	random_bytes(prng, question->signature.b, sizeof(question->signature.b));
 }
 
@@ -42,7 +41,7 @@ bool same_query(const struct query_question *a, const struct query_question *b)
 {
 	return memcmp(&a->id, &b->id, sizeof(a->id)) == 0 && a->epoch == b->epoch &&
 	       a->topic == b->topic && a->routine == b->routine && a->direct == b->direct &&
-	       a->begin == b->begin && memcmp(&a->signature, &b->signature, 64) == 0;
+	       memcmp(&a->signature, &b->signature, 64) == 0;
 }
 
 bool same_query_answers(const struct query_answers *a, const struct query_answers *b)

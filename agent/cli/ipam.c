@@ -335,7 +335,7 @@ static bool looks_like_address(const char *word)
 
 /* Resolves a pod, node or address. The agent does this for both ends of a flow, so we ask it to
  * explain a flow from `name` to itself. */
-static Weft__Local__Explanation *resolve(const struct call *call, char *name, bool ask_nodes)
+static Weft__Local__Explanation *resolve(const struct call *call, const char *name, bool ask_nodes)
 {
 	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
 
@@ -347,10 +347,10 @@ static Weft__Local__Explanation *resolve(const struct call *call, char *name, bo
 
 /* Returns false if the owner is silent. The names are swapped, because each answer frees its
  * own. */
-static bool ask_owner(const struct call *call, char *ip, Weft__Local__Address *address)
+static bool ask_owner(const struct call *call, const char *ip, Weft__Local__Address *address)
 {
 	Weft__Local__Explanation *told = resolve(call, ip, true);
-	char *empty = address->pod;
+	const char *empty = address->pod;
 
 	address->pod = told->to->name;
 	told->to->name = empty;
@@ -361,7 +361,7 @@ static enum exit_status run_who(const struct call *call)
 {
 	Weft__Local__Answer *answer;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	char *ip = looks_like_address(call->arg)
+	const char *ip = looks_like_address(call->arg)
 			   ? call->args[0]
 			   : resolve(call, call->args[0], false)->from->address;
 	bool silent = false;

@@ -14,6 +14,7 @@
 
 #include "base/arena.h"
 #include "base/text.h"
+#include "wire/ctl/json.h"
 
 struct call;
 
@@ -87,24 +88,6 @@ void table_end(struct table *table);
 
 /* ---- json.c */
 
-/* Output for programs (-o json): keys are stable, in snake_case, and never missing. */
-
-/* Keeps all 64 bits. cJSON's own numbers are doubles, which would round. */
-void json_u64(cJSON *object, const char *key, uint64_t value);
-
-/* Strings that are NULL become "". */
-void json_text(cJSON *object, const char *key, const char *text);
-void json_texts(cJSON *object, const char *key, char *const *texts, size_t n);
-
-/* A new object with this one member. */
-cJSON *json_with(const char *key, const char *text);
-
-/* A message of local.proto as an object. The table in json.c omits or renames some fields. */
-cJSON *json_of(const ProtobufCMessage *message);
-cJSON *json_of_all_fields(const ProtobufCMessage *message);
-/* Adds one field and returns `json`. `member` points to the field inside the message. */
-cJSON *json_field(cJSON *json, const ProtobufCMessage *message, const void *member);
-
-/* Prints the object and frees it. */
+/* Prints and frees the object, as the output for programs (-o json). */
 void json_write(const struct call *call, cJSON *json, bool one_line);
 #define json_end(call, json) json_write(call, json, false)

@@ -177,19 +177,18 @@ static struct page_request agent_page_admit(struct agent_listener *listener, uin
 static struct bytes agent_page_answer(struct agent *agent, const struct agent_client *client,
 				      const struct answer *what, struct arena *arena)
 {
-	_cleanup_(freep) void *room = xmalloc(PAGE_JSON_MAX);
-	struct writer json = writer_to(room, PAGE_JSON_MAX);
 	struct page_request request = client->page;
+	const char *json = "";
 
 	if (what->code != ANSWER_OK)
 		request.asked = PAGE_BUSY;
 	else if (request.asked == PAGE_STATUS)
-		page_json_status(&json, what);
+		json = page_json_status(what, arena);
 	else if (request.asked == PAGE_NODES)
-		page_json_nodes(&json, what, request.outline);
+		json = page_json_nodes(what, request.outline, arena);
 	else if (request.asked == PAGE_EVENTS)
-		page_json_events(&json, agent->log->event_ring, loop_wall_offset_ms());
-	return page_http_encode(&request, writer_bytes(&json), client->http_body, arena);
+		json = page_json_events(agent->log->event_ring, loop_wall_offset_ms(), arena);
+	return page_http_encode(&request, bytes_of(json), client->http_body, arena);
 }
 
 /* ---- requests */
@@ -358,10 +357,10 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 	} else {
 		const struct options *o = agent->options;
 
-		if (client->request.asked.peers)
-			client->request.asked.start =
-				(struct status_start){ o->n_arguments, o->n_variables, o->arguments,
-						       o->variables, o->origins };
+		if (client->request.request.with_peers)
+			client->request.start = (struct status_start){ o->n_arguments,
+								       o->n_variables, o->arguments,
+								       o->variables, o->origins };
 		if (!agent->awaits_range)
 			agent_secret_received(agent, client->request.secret);
 		ask_core(agent, client);

@@ -207,7 +207,7 @@ void agent_reload(struct agent *agent, struct answer *ret);
 
 /* systemd.c */
 void agent_systemd_open(struct agent *agent);
-void agent_systemd_verdict(struct agent *agent, const struct status_report *report);
+void agent_systemd_verdict(struct agent *agent, const struct Weft__Local__Status *report);
 void agent_systemd_reloading(struct agent *agent);
 void agent_systemd_reloaded(struct agent *agent);
 void agent_systemd_stopping(struct agent *agent, const char *why);

@@ -34,9 +34,9 @@ struct agent_systemd {
 };
 
 /* The sentence may hold a number that keeps changing, so only its code and its node count. */
-static void note_verdict(struct agent *agent, const struct status_fault *verdict)
+static void note_verdict(struct agent *agent, const Weft__Local__Fault *verdict)
 {
-	const char *node = verdict->node ? verdict->node : "";
+	const char *node = verdict->node;
 	uint32_t sum = agent->systemd->well ? 0 : crc32c(verdict->kind, node, strlen(node) + 1);
 
 	if (sum == agent->systemd->noted || verdict->kind == FAULT_MEASURING)
@@ -45,10 +45,10 @@ static void note_verdict(struct agent *agent, const struct status_fault *verdict
 	log_of_nodes(agent->log, LOG_OUTSIDER, LOG_DEBUG, verdict->what);
 }
 
-void agent_systemd_verdict(struct agent *agent, const struct status_report *report)
+void agent_systemd_verdict(struct agent *agent, const Weft__Local__Status *report)
 {
-	const struct status_fault *verdict = &report->verdict;
-	bool explained = verdict->why && *verdict->why;
+	const Weft__Local__Fault *verdict = report->verdict;
+	bool explained = *verdict->why;
 
 	agent->systemd->well = report->health == HEALTH_WELL;
 	agent->systemd->verdict_at =
@@ -68,7 +68,6 @@ static void on_tick(void *arg)
 
 	if (agent->end != AGENT_RUNNING)
 		return;
-	request.brief = true;
 	if (instant_reached(loop_now(), systemd->verdict_at))
 		agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	sd_notify_try_send(systemd->socket, systemd->watchdog_ms ? "WATCHDOG=1" : "",

@@ -102,7 +102,7 @@ function drawNumber(pen, palette, { cell, tiled }, row, column, { state, us, los
 
 function drawNode(pen, palette, cell, place, node) {
   const middle = (place + 0.5) * cell, size = Math.max(10, Math.min(13, cell / 9));
-  const lines = [node.address, node.away ? node.state : count(node.pods, "pod")];
+  const lines = [node.underlay, node.away ? node.liveness : count(node.pods, "pod")];
   pen.textAlign = "center";
   pen.fillStyle = node.blamed ? palette.bad : palette.ink;
   pen.font = `600 ${size * 1.45}px ${palette.sans}`;

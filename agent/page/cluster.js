@@ -20,18 +20,18 @@ function unabridged(json) {
   if (!Array.isArray(json))
     return json;
   const [name, pods, paths, left_out] = json;
-  return { name, pods, left_out, paths: paths ?? [], answered: Boolean(paths), state: "alive",
-           blocks: [], abridged: true };
+  return { name, pods, left_out, paths: paths ?? [], answered: Boolean(paths),
+           liveness: "alive", blocks: [], abridged: true };
 }
 
 function readNode(json, blamed, asked) {
   const blocks = json.blocks.map(([prefix, used, quarantined]) =>
     ({ prefix, used: used === null ? null : bitsOf(used),
        quarantined: bitsOf(quarantined ?? "0") }));
-  const away = !["alive", "this node"].includes(json.state);
+  const away = !["alive", "this node"].includes(json.liveness);
   const reachableWeight =
     1 + (json.left_out ?? 0) / json.paths.filter(([, , word]) => !word).length;
-  const missed = away && !["off", "removed"].includes(json.state);
+  const missed = away && !["off", "removed"].includes(json.liveness);
   return { ...json, blocks, reachableWeight, away, blamed: missed || blamed.has(json.name),
            silent: asked && !json.answered, paths: new Map() };
 }
@@ -77,7 +77,7 @@ export function readCluster(json, status) {
   const nodes = [...rows].sort((a, b) => byName(a.name, b.name));
   nodes.forEach((node, index) => node.index = index);
   const paths = nodes.flatMap(node => [...node.paths.values()]);
-  const self = nodes.find(node => node.name === status.node);
+  const self = nodes.find(node => node.name === status.name);
   return { ...json, nodes, paths, worst: worstOf(paths, self),
            times: paths.map(path => path.us).filter(Boolean).sort(d3.ascending) };
 }

@@ -2,16 +2,16 @@
 // The cluster's events: verdicts, nodes that come and go, leaders, and this node's paths.
 import { clock, setText, setParts } from "./format.js";
 
-function fillRow({ at_s, times, warning, text }) {
+function fillRow({ at_s, count, warning, text }) {
   const [fact, ...decision] = text.split(" -> ");
   setParts(this, [["td", clock(at_s), "soft"], ["td", ""]]);
   setParts(this.lastChild, [["span", fact, warning ? "warn" : null],
                             ...decision.map(part => ["span", ` → ${part}`, "soft"]),
-                            ["span", times > 1 ? ` (${times} times)` : "", "soft"]]);
+                            ["span", count > 1 ? ` (${count} times)` : "", "soft"]]);
 }
 
 export function showEvents(events, status) {
   setText("#events-of",
-          events.length ? `as ${status.node} saw it, newest first` : "nothing so far");
+          events.length ? `as ${status.name} saw it, newest first` : "nothing so far");
   d3.select("#events").selectAll("tr").data(events).join("tr").each(fillRow);
 }

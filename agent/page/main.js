@@ -77,7 +77,8 @@ async function refresh() {
     showTrace(status, last.cluster);
   }
   Object.assign(last, { status: text, answeredAt: Date.now() / 1000 });
-  setText("#where", `${status.cluster} · seen from ${status.node} at ${clock(last.answeredAt)}`);
+  setText("#where",
+          `${status.cluster_name} · seen from ${status.name} at ${clock(last.answeredAt)}`);
 }
 
 function showLoss(error) {

@@ -7,19 +7,19 @@ const ROWS_MAX = 200;
 const lossOf = node => d3.max(node.paths.values(), path => path.loss);
 
 function cellsOf(node, status) {
-  const state = node.away ? node.state
+  const state = node.away ? node.liveness
     : node.blamed ? "has a fault" : node.silent ? "no answer"
     : node.relay ? `relayed by ${shorten(node.relay, 26)}` : "alive";
-  const loss = lossOf(node);
+  const loss = lossOf(node), version = node.agent_version;
   return [
     [shorten(node.name, 26) + (node.name === status.leader ? " (leader)" : "")],
     [state, node.blamed ? "bad" : node.silent ? "warn" : null],
-    [node.address],
+    [node.underlay],
     [String(node.pods)],
     [loss ? `up to ${loss}%` : loss === 0 && "0%", loss ? "warn" : null],
     // Without a version, the agent has no record of that node.
-    [node.name === status.node ? status.encrypt : node.version && node.encrypt],
-    [node.version, node.version && node.version !== status.version ? "warn" : null],
+    [node.name === status.name ? status.encryption.rule : version && node.encrypt],
+    [version, version && version !== status.agent_version ? "warn" : null],
   ].map(([text, tone]) => ["td", text || "–", tone]);
 }
 

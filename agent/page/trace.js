@@ -25,7 +25,7 @@ function hopOf(from, to) {
     silent: "unknown", unknown: "unknown",
   };
   return { node: from.name, result: result[path.state] ?? "ok",
-           text: `to ${to.name}${to.address ? ` at ${to.address}` : ""}: ${describePath(path)}` };
+           text: `to ${to.name}${to.underlay ? ` at ${to.underlay}` : ""}: ${describePath(path)}` };
 }
 
 // An outline may have left out the way back, although it was measured.

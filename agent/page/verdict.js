@@ -64,7 +64,7 @@ function faultParts({ what, effect, next, check, since_s, witness }, tone) {
 }
 
 // The texts of warnings may name pods, so only weftctl shows them.
-function showFaults({ node, health, verdict, faults, more_faults, warnings }) {
+function showFaults({ name, health, verdict, faults, more_faults, n_warnings }) {
   const others = faults.filter(fault => fault.what !== verdict.what);
   const tone = health === "broken" ? "bad" : "warn";
   const rows = [
@@ -73,8 +73,8 @@ function showFaults({ node, health, verdict, faults, more_faults, warnings }) {
     ...others.map(fault => fault.symptom && fault !== faults[0]
       ? [["strong", fault.what, "bad"]] : faultParts(fault, "bad")),
     ...more_faults ? [[["span", "There are more faults: run weftctl status --all", "soft"]]] : [],
-    ...warnings ? [[["strong", count(warnings, "warning"), "warn"],
-                    ["span", `: run weftctl status on ${node}`]]] : [],
+    ...n_warnings ? [[["strong", count(n_warnings, "warning"), "warn"],
+                      ["span", `: run weftctl status on ${name}`]]] : [],
   ];
   d3.select("#advice").property("hidden", rows.length === 0);
   d3.select("#faults").selectAll("li").data(rows).join("li").each(function (parts) {
@@ -86,7 +86,7 @@ export function showVerdict(status, cluster) {
   document.title = `${status.health === "broken" ? "⚠ " : ""}${status.verdict.what} · Weft`;
   setParts("#verdict", headline(status, cluster));
   setText("#lead", cluster.nodes.length ? lead(status, cluster) : "");
-  setText("#version", `weftd ${status.version} · read-only, and served to this host only`);
+  setText("#version", `weftd ${status.agent_version} · read-only, and served to this host only`);
   showFacts(status, cluster);
   showFaults(status);
 }

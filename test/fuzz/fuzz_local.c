@@ -43,7 +43,7 @@ static void check_answer(struct bytes framed)
 
 static void answer_it(const struct local_request *request, struct arena *arena)
 {
-	struct status_report report = { .name = "node" };
+	Weft__Local__Status report = WEFT__LOCAL__STATUS__INIT;
 	struct answer yes = { .host_if = "wf0", .ip = 1, .mtu = 1450, .status = &report };
 	struct answer no = { .code = ANSWER_FAILED, .text = "x not found", .details = "\"\n\x7f" };
 

@@ -5,6 +5,7 @@ of their own, and with integer registers only: floating point does not compile."
 
 import os
 import platform
+import re
 
 import pytest
 
@@ -21,7 +22,10 @@ ALLOWED = set("""
     crypto_sign_seed_keypair crypto_sign_detached crypto_sign_verify_detached
     crypto_sign_ed25519_pk_to_curve25519 crypto_sign_ed25519_sk_to_curve25519
     crypto_generichash crypto_generichash_init crypto_generichash_update crypto_generichash_final
+    sodium_bin2base64 sodium_is_zero protobuf_c_message_init
 """.split())
+# The core fills the status as a message of local.proto. A descriptor is a constant table.
+DESCRIPTOR = re.compile(r"weft__local__\w+__descriptor")
 
 FLAGS = ["-std=gnu11", "-O0", "-D_GNU_SOURCE", "-U_FORTIFY_SOURCE", "-fno-stack-protector",
          "-fno-pic", "-w"]
@@ -47,6 +51,10 @@ def compile_room(directory, room, names):
                     "core": ["agent/base", "agent/core", "include/weft"]}[room]:
         os.symlink(os.path.join(SOURCE, visible),
                    os.path.join(view, os.path.basename(visible)))
+    if room == "core":
+        os.mkdir(os.path.join(view, "proto"))
+        with open(os.path.join(view, "proto", "local.pb-c.h"), "w", encoding="utf-8") as header:
+            header.write(lint.run("proto/generate", "protoc-c", "proto/local.proto", "h"))
     return compile_files(directory, room, names, ["-I", view])
 
 
@@ -74,6 +82,8 @@ def complaints_about(directory, objects):
     lint.run("ld", "-r", "-o", joined, *objects)
     complaints = []
     for name in sorted(names_in(joined) - ALLOWED):
+        if DESCRIPTOR.fullmatch(name):
+            continue
         users = [os.path.basename(path)[:-2] for path in objects if name in names_in(path)]
         complaints.append(f"{', '.join(users)}: uses {name}")
     return complaints

@@ -196,9 +196,9 @@ void datagrams_task(struct world *world, const struct task *task)
 			  &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
 }
 
-static struct status_report faults_of(struct node *node)
+static Weft__Local__Status faults_of(struct node *node)
 {
-	struct status_report report = { 0 };
+	Weft__Local__Status report = WEFT__LOCAL__STATUS__INIT;
 
 	if (node->core) {
 		report_causes(&node->core->status, &report);
@@ -207,27 +207,27 @@ static struct status_report faults_of(struct node *node)
 	return report;
 }
 
-struct status_fault datagrams_verdict(struct node *node)
+Weft__Local__Fault datagrams_verdict(struct node *node)
 {
-	struct status_report report = faults_of(node);
+	Weft__Local__Status report = faults_of(node);
 
-	return report.n_faults ? report.faults[0] : (struct status_fault){ FAULT_NONE, .what = "" };
+	return report.n_faults ? *report.faults[0] : (Weft__Local__Fault)WEFT__LOCAL__FAULT__INIT;
 }
 
 bool datagrams_has_fault(struct node *node, enum fault_code code)
 {
-	struct status_report report = faults_of(node);
+	Weft__Local__Status report = faults_of(node);
 
 	for (size_t i = 0; i < report.n_faults; i++)
-		if (report.faults[i].kind == code)
+		if (report.faults[i]->kind == code)
 			return true;
 	return false;
 }
 
 /* A full range and isolated pods outlast the faults of a world. Other rules judge them. */
-static bool is_true(const struct world *world, const struct status_fault *fault)
+static bool is_true(const struct world *world, const Weft__Local__Fault *fault)
 {
-	for (uint32_t i = 0; fault->node && i < world->n_nodes; i++) {
+	for (uint32_t i = 0; *fault->node && i < world->n_nodes; i++) {
 		struct core *core = world->nodes[i].core;
 
 		if (!core || strcmp(core->node.settings.name, fault->node) != 0)
@@ -241,11 +241,11 @@ static bool is_true(const struct world *world, const struct status_fault *fault)
 
 static const char *false_fault(const struct world *world, struct node *node)
 {
-	struct status_report report = faults_of(node);
+	Weft__Local__Status report = faults_of(node);
 
 	for (size_t i = 0; i < report.n_faults; i++)
-		if (!is_true(world, &report.faults[i]))
-			return report.faults[i].what;
+		if (!is_true(world, report.faults[i]))
+			return report.faults[i]->what;
 	return "";
 }
 

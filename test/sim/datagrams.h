@@ -47,7 +47,7 @@ void datagrams_lose(struct world *world, struct node *node, const struct step *s
 void datagrams_heal(struct world *world, struct node *node);
 
 /* The first fault in this node's `weftctl status`, or FAULT_NONE. It lasts until its next step. */
-struct status_fault datagrams_verdict(struct node *node);
+Weft__Local__Fault datagrams_verdict(struct node *node);
 bool datagrams_has_fault(struct node *node, enum fault_code code);
 /* L5: no running agent names a fault, after this time at the latest. */
 void datagrams_expect_no_fault(struct world *world, int64_t within_ms);

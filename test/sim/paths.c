@@ -68,7 +68,7 @@ static bool fits(const char *pattern, const char *text)
 	return !pattern || (text && fnmatch(pattern, text, 0) == 0);
 }
 
-static bool is_expected(struct status_fault fault, struct expected_fault expected)
+static bool is_expected(Weft__Local__Fault fault, struct expected_fault expected)
 {
 	return fault.kind == expected.kind && fits(expected.node, fault.node) &&
 	       fits(expected.from, fault.from) && fits(expected.to, fault.to) &&
@@ -307,7 +307,7 @@ static void tell_sample(struct world *world)
 static void expect_one_fault(struct world *world)
 {
 	for (uint32_t n = 1; n <= world->n_nodes; n++) {
-		struct status_report report = { 0 };
+		Weft__Local__Status report = WEFT__LOCAL__STATUS__INIT;
 
 		report_faults(&nth(world, n)->core->status, &report);
 		expect(world, report.n_faults == 1, "one cause is not one fault");
@@ -713,12 +713,12 @@ static void tell_lying_record(struct world *world)
 
 static bool lists(struct node *node, struct expected_fault expected)
 {
-	struct status_report report = { 0 };
+	Weft__Local__Status report = WEFT__LOCAL__STATUS__INIT;
 	bool found = false;
 
 	report_faults(&node->core->status, &report);
 	for (size_t i = 0; i < report.n_faults; i++)
-		found |= is_expected(report.faults[i], expected);
+		found |= is_expected(*report.faults[i], expected);
 	return found;
 }
 

@@ -49,7 +49,7 @@ static void note_report(const struct answer *answer, void *context)
 static struct seen ask(struct world *world, uint32_t n, struct query_request asked,
 		       const char *peer)
 {
-	struct request request = { REQUEST_QUERY, STORY_CLIENT, .brief = true, .query = &asked };
+	struct request request = { REQUEST_QUERY, STORY_CLIENT, .query = &asked };
 	struct counters before = world->counters;
 	struct seen seen = { .peer = peer };
 

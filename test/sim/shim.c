@@ -97,6 +97,7 @@ static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 
 	shim->client = ++node->runtime.next_client;
 	request.client = shim->client;
+	request.with_peers = request.with_blocks = request.with_pods = true;
 	if (shim->container_id[0]) {
 		snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s",
 			 shim->container_id);

@@ -94,7 +94,7 @@ struct attach_pod {
 
 /* ---- answers to local clients */
 
-struct status_report; /* status.h */
+struct Weft__Local__Status; /* status.h */
 struct policy_report;
 struct explanation;
 struct trace_report;
@@ -154,13 +154,13 @@ struct answer {
 	struct ip_prefix range, range6;
 	/* CHECK: the record is good, and the kernel must have this */
 	const struct attach_pod *check;
-	const struct status_report *status;    /* STATUS */
-	const struct feed *ledger;             /* SAVE */
-	const struct k8s_answer *k8s;          /* PLATFORM */
-	const struct policy_report *policies;  /* POLICIES */
-	const struct explanation *explanation; /* EXPLAIN */
-	const struct trace_report *trace;      /* TRACE */
-	const struct query_report *query;      /* QUERY; for the page with `status` */
+	const struct Weft__Local__Status *status; /* STATUS */
+	const struct feed *ledger;                /* SAVE */
+	const struct k8s_answer *k8s;             /* PLATFORM */
+	const struct policy_report *policies;     /* POLICIES */
+	const struct explanation *explanation;    /* EXPLAIN */
+	const struct trace_report *trace;         /* TRACE */
+	const struct query_report *query;         /* QUERY; for the page with `status` */
 };
 
 /* ---- the kernel state we want */

@@ -257,9 +257,10 @@ struct request {
 	struct ip address6;     /* STATUS: the same, if it was given as IPv6 */
 	uint32_t first_block;   /* STATUS: where the list of all_pods begins */
 	bool all_pods;
-	bool brief;         /* STATUS: without the lists of peers and blocks */
-	bool force;         /* RESTORE: also if some peers do not answer */
-	uint8_t random[32]; /* ROTATE: secret, and drawn for this request */
+	bool with_peers, with_blocks, with_pods; /* STATUS: the long lists */
+	bool brief;                              /* POLICIES: only those that have a counter */
+	bool force;                              /* RESTORE: also if some peers do not answer */
+	uint8_t random[32];                      /* ROTATE: secret, and drawn for this request */
 	struct prefix range;
 	struct set_setting set;
 	const struct feed *saved;              /* RESTORE: a whole ledger, borrowed for the step */

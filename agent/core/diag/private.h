@@ -162,7 +162,7 @@ int64_t query_spread_ms(const struct diag_ctx *ctx);
 /* Leaves out the paths and events that exceed the budget. */
 void query_trim(struct query_facts *facts, size_t budget);
 /* These return this node's facts, not yet trimmed, in the step's arena. */
-struct query_facts query_own_state(struct diag_ctx *ctx, const struct status_report *status);
+struct query_facts query_own_state(struct diag_ctx *ctx, const Weft__Local__Status *status);
 struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news);
 /* Builds our signed answer in the step's arena. Returns false if this node is not a member, or does
  * not know the topic. */

@@ -339,9 +339,7 @@ static void answer_waiters(struct diag_ctx *ctx)
 
 	for (size_t i = 0; i < queries->n_waiters; i++) {
 		struct query_waiter waiter = queries->waiters[i];
-		struct request request = { .client = waiter.client,
-					   .brief = true,
-					   .query = &asked };
+		struct request request = { .client = waiter.client, .query = &asked };
 
 		if (waiter.topic != asked.topic || queries->question.routine) {
 			queries->waiters[n++] = waiter;

@@ -93,7 +93,7 @@ static const char *cut_text(struct diag_ctx *ctx, const char *text)
 	return out_text(ctx->out, "%.*s..", QUERY_TEXT_MAX - 2, text);
 }
 
-struct query_facts query_own_state(struct diag_ctx *ctx, const struct status_report *status)
+struct query_facts query_own_state(struct diag_ctx *ctx, const Weft__Local__Status *status)
 {
 	struct query_facts facts = query_no_facts();
 
@@ -106,11 +106,11 @@ struct query_facts query_own_state(struct diag_ctx *ctx, const struct status_rep
 	facts.weave_stage = ctx->node->weave_stage;
 	facts.weave_pods = ctx->node->weave_pods;
 	if (status->n_warnings)
-		facts.warning = cut_text(ctx, status->warnings[0].text);
+		facts.warning = cut_text(ctx, status->warnings[0]->text);
 	for (size_t i = status->n_faults; i-- > 0;) {
-		const struct status_fault *fault = &status->faults[i];
+		const Weft__Local__Fault *fault = status->faults[i];
 
-		if (fault->node && !fault->witness && strcmp(fault->node, status->name) == 0)
+		if (!*fault->witness && strcmp(fault->node, status->name) == 0)
 			facts.fault = cut_text(ctx, fault->what);
 	}
 	add_paths(ctx, &facts);
@@ -184,8 +184,7 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 	if (!row || !node_own_row(ctx->node))
 		return false;
 	if (question->topic == QUERY_OF_STATE) {
-		facts = query_own_state(ctx, report_gather(ctx->status,
-							   &(struct request){ .brief = true }));
+		facts = query_own_state(ctx, report_gather(ctx->status, &(struct request){ 0 }));
 	} else if (question->topic == QUERY_OF_EVENTS) {
 		facts = query_own_events(ctx, false);
 	} else {

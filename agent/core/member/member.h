@@ -25,7 +25,7 @@
 #include "core/api/message.h"
 #include "core/api/out.h"
 #include "core/api/sign.h"
-#include "core/api/status.h"
+#include "core/api/event.h"
 #include "core/ledger/ledger.h"
 
 struct core;
@@ -577,6 +577,14 @@ struct keys {
 void keys_changed(struct member_ctx *ctx, const struct key_ids *ids, const char *trouble);
 /* A handshake is done. False: its key was removed meanwhile, and the connection is closed. */
 bool keys_admit(struct member_ctx *ctx, struct conn *conn, uint64_t key_id);
+/* How far a key of the secret has spread. */
+struct status_key {
+	uint64_t id;
+	bool here;
+	uint32_t nodes_with, nodes_without;
+	const char *differs_on; /* one node where it is not as here; NULL: there is none */
+};
+
 /* This node's keys, then some that only others have; in the step's arena. */
 size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
 

@@ -15,16 +15,16 @@ enum {
 	WRONG_KEY_SHOWN_MS = 25000, /* longer than the other side's pause between two dials */
 };
 
-static void add_own(struct status_ctx *ctx, struct status_report *report, enum fault_code code,
+static void add_own(struct status_ctx *ctx, Weft__Local__Status *report, enum fault_code code,
 		    const char *why, const char *command)
 {
 	if (why && *why)
 		report_add(ctx, report,
-			   (struct status_fault){ code, ctx->settings->name, .why = why,
-						  .command = command });
+			   (struct fault_draft){ code, ctx->settings->name, .why = why,
+						 .command = command });
 }
 
-static void add_kernel(struct status_ctx *ctx, struct status_report *report)
+static void add_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct kernel_report *kernel = &ctx->node->kernel;
 	const char *no_ipv6 = ipv6_trouble(ctx->ipam), *self = ctx->settings->name;
@@ -43,7 +43,7 @@ static void add_kernel(struct status_ctx *ctx, struct status_report *report)
 	else
 		report_add(
 			ctx, report,
-			(struct status_fault){
+			(struct fault_draft){
 				FAULT_NO_IPV6, self, .next = no_ipv6,
 				.what = !ipv6_exceeds_mtu(ctx->ipam)
 						? NULL
@@ -117,10 +117,10 @@ static bool is_harmless(const struct status_ctx *ctx, const struct host_fault *f
 	return true;
 }
 
-static void add_host(struct status_ctx *ctx, struct status_report *report,
+static void add_host(struct status_ctx *ctx, Weft__Local__Status *report,
 		     const struct host_fault *found)
 {
-	struct status_fault fault = {
+	struct fault_draft fault = {
 		.kind = found->code,
 		.node = uid_is_zero(&found->peer) ? ctx->settings->name
 						  : node_name_of(ctx->node, &found->peer),
@@ -139,11 +139,6 @@ static void add_host(struct status_ctx *ctx, struct status_report *report,
 
 /* ---- other machines */
 
-static const char *ip_text(struct status_ctx *ctx, struct ip ip)
-{
-	return out_text(ctx->out, "%s", text_ip(TEXT_BUF(IP), ip.b, ip.len));
-}
-
 /* Two machines behind separate NATs can have the same private address. A dead machine, whose
  * address we have got by DHCP, neither is reached nor complains. */
 static const char *find_same_address(struct status_ctx *ctx)
@@ -161,14 +156,15 @@ static const char *find_same_address(struct status_ctx *ctx)
 		      suspicions_presence(ctx->member, &member->uid) == LIVENESS_ALIVE) ||
 		     failure_detector_path_fault(ctx->member, &member->uid)))
 			return out_text(ctx->out, "%s has this node's own address %s",
-					node_name_of(ctx->node, &member->uid), ip_text(ctx, own));
+					node_name_of(ctx->node, &member->uid),
+					report_text_ip(ctx, own));
 	}
 	return NULL;
 }
 
 /* A machine with two addresses may dial from either, so NAT is blamed only if no probe has passed
  * since it connected. */
-static void add_nat(struct status_ctx *ctx, struct status_report *report, const struct conn *conn)
+static void add_nat(struct status_ctx *ctx, Weft__Local__Status *report, const struct conn *conn)
 {
 	struct ip seen = endpoint_ip(&conn->remote),
 		  named = members_underlay_ip(ctx->members, &conn->uid);
@@ -178,15 +174,17 @@ static void add_nat(struct status_ctx *ctx, struct status_report *report, const 
 	    !nat_separates(ctx->route, &conn->uid) && path->unreachable == UNREACHABLE_BOTH &&
 	    instant_diff_ms(path->since, conn->since) < PATH_JUDGED_MS)
 		report_add(ctx, report,
-			   (struct status_fault){
-				   FAULT_BEHIND_NAT, conn->name, .detail = ip_text(ctx, seen),
+			   (struct fault_draft){
+				   FAULT_BEHIND_NAT, conn->name,
+				   .detail = report_text_ip(ctx, seen),
 				   .why = out_text(
 					   ctx->out,
 					   "%s names the address %s, but this node sees it at %s",
-					   conn->name, ip_text(ctx, named), ip_text(ctx, seen)) });
+					   conn->name, report_text_ip(ctx, named),
+					   report_text_ip(ctx, seen)) });
 }
 
-static void add_same_name(struct status_ctx *ctx, struct status_report *report,
+static void add_same_name(struct status_ctx *ctx, Weft__Local__Status *report,
 			  const struct conn *conn)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, conn->name);
@@ -194,38 +192,39 @@ static void add_same_name(struct status_ctx *ctx, struct status_report *report,
 	if (row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, &conn->uid) &&
 	    trust_is_alive(ctx->replica, &row->uid) &&
 	    instant_diff_ms(ctx->out->now, conn->since) >= REPLACED_MS)
-		report_add(ctx, report,
-			   (struct status_fault){
-				   FAULT_NAME_IN_USE, conn->name,
-				   .why = out_text(ctx->out, "the second is at %s",
-						   ip_text(ctx, endpoint_ip(&conn->remote))) });
+		report_add(
+			ctx, report,
+			(struct fault_draft){
+				FAULT_NAME_IN_USE, conn->name,
+				.why = out_text(ctx->out, "the second is at %s",
+						report_text_ip(ctx, endpoint_ip(&conn->remote))) });
 }
 
 /* Any host can dial us with a wrong secret. That is a fault only if it costs us a member, or all
  * our connections. */
-static void add_wrong_secret(struct status_ctx *ctx, struct status_report *report)
+static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct wrong_key *last = &ctx->conns->wrong_key;
-	struct status_fault fault = { FAULT_WRONG_SECRET, ctx->settings->name, .harmless = true };
-	struct status_target first;
+	struct fault_draft fault = { FAULT_WRONG_SECRET, ctx->settings->name, .harmless = true };
+	const Weft__Local__Target *first;
 	size_t n = targets_refusing(ctx, &first);
 
 	if (n) {
 		report_add(ctx, report,
-			   (struct status_fault){
-				   first.state == TARGET_WRONG_SECRET ? FAULT_WRONG_SECRET
-								      : FAULT_REFUSED,
+			   (struct fault_draft){
+				   first->state == TARGET_WRONG_SECRET ? FAULT_WRONG_SECRET
+								       : FAULT_REFUSED,
 				   fault.node,
-				   .peer = n > 1 && first.state != TARGET_WRONG_SECRET
+				   .peer = n > 1 && first->state != TARGET_WRONG_SECRET
 						   ? out_text(ctx->out, "%s and %zu more",
-							      first.target, n - 1)
-						   : first.target,
-				   .why = out_text(ctx->out, "%s %s", first.target, first.why) });
+							      first->target, n - 1)
+						   : first->target,
+				   .why = out_text(ctx->out, "%s %s", first->target, first->why) });
 		return;
 	}
 	if (!last->ip.len || instant_diff_ms(ctx->out->now, last->at) > WRONG_KEY_SHOWN_MS)
 		return;
-	fault.peer = ip_text(ctx, last->ip);
+	fault.peer = report_text_ip(ctx, last->ip);
 	fault.next = "it is no member: if it is yours, let it join again; else block it";
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
@@ -234,22 +233,21 @@ static void add_wrong_secret(struct status_ctx *ctx, struct status_report *repor
 		if (row->status == PEER_ATTACHED && ip_eq(&ip, &last->ip) &&
 		    (!trust_is_alive(ctx->replica, &row->uid) ||
 		     (is_failing(ctx, &row->uid) && !conns_up_with(ctx->conns, &row->uid))))
-			fault = (struct status_fault){ FAULT_WRONG_SECRET, row->name,
-						       .peer = ctx->settings->name };
+			fault = (struct fault_draft){ FAULT_WRONG_SECRET, row->name,
+						      .peer = ctx->settings->name };
 	}
 	report_add(ctx, report, fault);
 }
 
-void report_causes(struct status_ctx *ctx, struct status_report *report)
+void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const char *self = ctx->settings->name, *refusal = shared_store_refusal(ctx->leader);
 	const char *copy = duplicate_id_warning(ctx->member);
 
 	if (copy)
 		report_add(ctx, report,
-			   (struct status_fault){ FAULT_DUPLICATE_IDENTITY, self, .why = copy,
-						  .harmless = ctx->node->id_state !=
-							      ID_DUPLICATE });
+			   (struct fault_draft){ FAULT_DUPLICATE_IDENTITY, self, .why = copy,
+						 .harmless = ctx->node->id_state != ID_DUPLICATE });
 	if (ctx->session->name_in_use && ctx->session->state != SESSION_NONE)
 		add_own(ctx, report, FAULT_NAME_IN_USE, ctx->session->why, NULL);
 	add_kernel(ctx, report);
@@ -269,15 +267,15 @@ void report_causes(struct status_ctx *ctx, struct status_report *report)
 	}
 	if (refusal)
 		report_add(ctx, report,
-			   (struct status_fault){ FAULT_STORE_REFUSES, self, .detail = refusal });
+			   (struct fault_draft){ FAULT_STORE_REFUSES, self, .detail = refusal });
 	if (ctx->conns->flaps.n >= 3 &&
 	    instant_diff_ms(ctx->out->now, ctx->conns->flaps.at) < CONN_FLAP_MS)
 		report_add(ctx, report,
-			   (struct status_fault){
+			   (struct fault_draft){
 				   FAULT_FLAPPING, self,
 				   .peer = node_name_of(ctx->node, &ctx->conns->flaps.peer) });
 	if (dial_back_fails(ctx->member))
-		report_add(ctx, report, (struct status_fault){ FAULT_PORT_CLOSED, self });
+		report_add(ctx, report, (struct fault_draft){ FAULT_PORT_CLOSED, self });
 	add_own(ctx, report, FAULT_POLICY_BUDGET, acl_excess(ctx->policies, &ctx->out->arena),
 		NULL);
 	add_own(ctx, report, FAULT_FOREIGN_PODS, report_foreign_pods(ctx), NULL);

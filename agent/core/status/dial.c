@@ -48,23 +48,24 @@ bool targets_all_missed(const struct status_ctx *ctx)
 	return is_alone(ctx) && targets_count_missed(ctx) > 0;
 }
 
-static struct status_target describe_target(struct status_ctx *ctx,
+static Weft__Local__Target *describe_target(struct status_ctx *ctx,
 					    const struct dial_target *target)
 {
-	return (struct status_target){
-		.target = target_name(ctx, &target->endpoint),
-		.state = target->state,
-		.why = refuses(target)
-			       ? out_text(ctx->out, "refuses: %s", target->why)
-			       : out_text(ctx->out,
-					  "%s on TCP %u: does weftd run there, and is the port "
-					  "open?",
-					  target->why, target->endpoint.port),
-		.since_ms = (uint64_t)instant_diff_ms(ctx->out->now, target->since),
-	};
+	Weft__Local__Target *ret = REPORT_NEW(ctx, target);
+
+	ret->target = target_name(ctx, &target->endpoint);
+	ret->state = target->state;
+	ret->since_ms = (uint64_t)instant_diff_ms(ctx->out->now, target->since);
+	if (refuses(target))
+		ret->why = out_text(ctx->out, "refuses: %s", target->why);
+	else
+		ret->why = out_text(ctx->out,
+				    "%s on TCP %u: does weftd run there, and is the port open?",
+				    target->why, target->endpoint.port);
+	return ret;
 }
 
-static size_t add_targets(struct status_ctx *ctx, struct status_target *all, size_t n, bool refused)
+static size_t add_targets(struct status_ctx *ctx, Weft__Local__Target **all, size_t n, bool refused)
 {
 	for (size_t i = 0; i < ctx->dial->n; i++) {
 		const struct dial_target *target = &ctx->dial->targets[i];
@@ -75,24 +76,24 @@ static size_t add_targets(struct status_ctx *ctx, struct status_target *all, siz
 	return n;
 }
 
-size_t targets_missed(struct status_ctx *ctx, const struct status_target **ret)
+size_t targets_missed(struct status_ctx *ctx, Weft__Local__Target ***ret)
 {
 	const struct dial *dial = ctx->dial;
-	struct status_target *all =
-		out_alloc(ctx->out, (dial->n + dial->n_missing + 1) * sizeof(*all));
+	Weft__Local__Target **all = report_new_list(ctx, dial->n + dial->n_missing);
 	size_t n = add_targets(ctx, all, 0, true);
 
-	for (size_t i = 0; i < dial->n_missing; i++)
-		all[n++] = (struct status_target){
-			.target = out_text(ctx->out, "%s", dial->missing[i]),
-			.state = TARGET_NO_ADDRESS,
-			.why = "has no address now; looked up again every few seconds",
-		};
+	for (size_t i = 0; i < dial->n_missing; i++) {
+		Weft__Local__Target *name = all[n++] = REPORT_NEW(ctx, target);
+
+		name->target = out_text(ctx->out, "%s", dial->missing[i]);
+		name->state = TARGET_NO_ADDRESS;
+		name->why = "has no address now; looked up again every few seconds";
+	}
 	*ret = all;
 	return add_targets(ctx, all, n, false);
 }
 
-size_t targets_refusing(struct status_ctx *ctx, struct status_target *ret_first)
+size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_first)
 {
 	size_t n = 0;
 

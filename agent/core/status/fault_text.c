@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gives a fault the sentences of its row in weft/faults.h, and its place in the report. */
+/* Gives a fault the sentences of its row in weft/faults.h. */
 #include "core/status/private.h"
 
 #include "base/text.h"
 
-static const char *value_of(struct status_ctx *ctx, const struct status_fault *fault,
+static const char *value_of(struct status_ctx *ctx, const struct fault_draft *fault,
 			    const char *word)
 {
 	const char *node = fault->node ?: ctx->settings->name;
@@ -25,8 +25,7 @@ static const char *value_of(struct status_ctx *ctx, const struct status_fault *f
 			     : "";
 }
 
-static const char *expand(struct status_ctx *ctx, const struct status_fault *fault,
-			  const char *rest)
+static const char *expand(struct status_ctx *ctx, const struct fault_draft *fault, const char *rest)
 {
 	const char *done = "";
 
@@ -36,9 +35,10 @@ static const char *expand(struct status_ctx *ctx, const struct status_fault *fau
 	return out_text(ctx->out, "%s%s", done, rest);
 }
 
-struct status_fault fault_complete(struct status_ctx *ctx, struct status_fault fault)
+Weft__Local__Fault *fault_draft_complete(struct status_ctx *ctx, struct fault_draft fault)
 {
 	const struct fault_row *row = fault_row(fault.kind);
+	Weft__Local__Fault *ret = REPORT_NEW(ctx, fault);
 	bool k8s = ctx->settings->k8s;
 
 	if (!fault.what)
@@ -51,54 +51,18 @@ struct status_fault fault_complete(struct status_ctx *ctx, struct status_fault f
 					      : "");
 	if (!fault.next)
 		fault.next = expand(ctx, &fault, k8s && row->k8s_hint ? row->k8s_hint : row->hint);
-	return fault;
-}
-
-static void add_warning(struct status_ctx *ctx, struct status_report *report,
-			const struct status_fault *fault, const char *text)
-{
-	if (!report->warnings)
-		report->warnings = out_alloc(ctx->out, REPORT_MAX * sizeof(*report->warnings));
-	if (report->n_warnings < REPORT_MAX)
-		report->warnings[report->n_warnings++] =
-			(struct status_warning){ fault->kind, text, fault->what };
-}
-
-void report_warn(struct status_ctx *ctx, struct status_report *report, enum fault_code code,
-		 const char *text)
-{
-	struct status_fault fault = { .kind = code };
-
-	if (!text || !*text)
-		return;
-	fault = fault_complete(ctx, fault);
-	add_warning(ctx, report, &fault, text);
-}
-
-void report_add(struct status_ctx *ctx, struct status_report *report, struct status_fault fault)
-{
-	const struct fault_row *row = fault_row(fault.kind);
-	size_t at = report->n_faults;
-
-	fault = fault_complete(ctx, fault);
-	if (!fault.since_s && fault.kind == ctx->paths->cause.cause)
-		fault.since_s = (uint64_t)ctx->paths->cause.minute * 60;
-	if (fault.harmless || row->level >= IS_WARNING) {
-		add_warning(ctx, report, &fault,
-			    out_text(ctx->out, "%s: %s; %s", fault.why ?: fault.what, row->effect,
-				     fault.next));
-		return;
-	}
-	if (!report->faults)
-		report->faults = out_alloc(ctx->out, REPORT_MAX * sizeof(*report->faults));
-	for (size_t i = 0; i < at && row->level != IS_PATH; i++)
-		if (report->faults[i].kind == fault.kind &&
-		    strcmp(report->faults[i].node, fault.node) == 0)
-			return;
-	if (at == REPORT_MAX)
-		return;
-	for (; at > 0 && fault_row(report->faults[at - 1].kind)->level > row->level; at--)
-		report->faults[at] = report->faults[at - 1];
-	report->faults[at] = fault;
-	report->n_faults++;
+	ret->kind = fault.kind;
+	ret->what = fault.what;
+	ret->effect = row->effect ?: "";
+	ret->next = fault.next;
+	ret->since_s = fault.since_s;
+	ret->node = fault.node ?: "";
+	ret->detail = fault.detail ?: "";
+	ret->why = fault.why ?: "";
+	ret->command = fault.command ?: "";
+	ret->check = fault.check ?: "";
+	ret->from = fault.from ?: "";
+	ret->to = fault.to ?: "";
+	ret->witness = fault.witness ?: "";
+	return ret;
 }

@@ -20,8 +20,8 @@ struct edge {
 
 struct fault_list {
 	struct status_ctx *ctx;
-	struct status_report *report;
-	struct status_fault *faults;
+	Weft__Local__Status *report;
+	struct fault_draft *faults;
 	size_t n, n_edges;
 	struct edge *edges;
 	size_t n_deaf, n_mute;
@@ -32,7 +32,7 @@ struct fault_list {
 
 /* When the list is full, our own measurements replace unconfirmed reports. So lying peers cannot
  * hide a real fault. */
-static void add_fault(struct fault_list *found, struct status_fault fault)
+static void add_fault(struct fault_list *found, struct fault_draft fault)
 {
 	uint64_t now_s = (uint64_t)found->ctx->out->minute * 60;
 	size_t at = found->n;
@@ -59,7 +59,7 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 {
 	struct status_ctx *ctx = found->ctx;
 	bool of_peer = !uid_is_zero(&cause->peer);
-	struct status_fault fault = {
+	struct fault_draft fault = {
 		.kind = cause->cause,
 		.node = of_peer ? node_name_of(ctx->node, &cause->peer) : finder,
 		.witness = of_peer ? finder : NULL,
@@ -86,7 +86,7 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 			   uint32_t minute)
 {
 	struct status_ctx *ctx = found->ctx;
-	struct status_fault fault = { .node = name, .since_s = (uint64_t)minute * 60 };
+	struct fault_draft fault = { .node = name, .since_s = (uint64_t)minute * 60 };
 	size_t n = ctx->members->n;
 
 	/* If all other nodes fail to receive, the one healthy node seems unable to send, and the
@@ -269,11 +269,11 @@ static void add_group(struct fault_list *found, struct group group)
 	const char *others = group.inward ? sum.from : sum.to;
 	const char *where = sum.both_ways ? out_text(out, "between %s and %s", node, others)
 					  : out_text(out, "from %s to %s", sum.from, sum.to);
-	struct status_fault fault = { .kind = sum.kind,
-				      .peer = others,
-				      .node = node,
-				      .witness = sum.witness,
-				      .since_s = (uint64_t)sum.minute * 60 };
+	struct fault_draft fault = { .kind = sum.kind,
+				     .peer = others,
+				     .node = node,
+				     .witness = sum.witness,
+				     .since_s = (uint64_t)sum.minute * 60 };
 	uint32_t carried = sum.mtu + ctx->node->underlay.mtu - node_pod_mtu(&ctx->node->underlay);
 
 	found->unconfirmed = !sum.ours;
@@ -352,13 +352,13 @@ static void add_record(struct fault_list *found, const struct member *member)
 	add_node_fault(found, name, member->unreachable_from_all, minute);
 }
 
-void report_faults(struct status_ctx *ctx, struct status_report *report)
+void report_faults(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct members *members = ctx->members;
 	struct fault_list found = {
 		.ctx = ctx,
 		.report = report,
-		.faults = out_alloc(ctx->out, FAULTS_SHOWN * sizeof(struct status_fault)),
+		.faults = out_alloc(ctx->out, FAULTS_SHOWN * sizeof(struct fault_draft)),
 		.edges = out_alloc(ctx->out, EDGES_MAX * sizeof(struct edge)),
 	};
 

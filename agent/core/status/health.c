@@ -87,13 +87,13 @@ const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code)
 static const char *line_of(struct status_ctx *ctx)
 {
 	const char *detail = health_detail(ctx, &(enum fault_code){ 0 });
-	const struct status_target *targets;
+	Weft__Local__Target **targets;
 	size_t n = targets_missed(ctx, &targets);
 
 	if (n == 0 || (node_in_cluster(ctx->node) && !targets_all_missed(ctx)))
 		return detail;
-	detail = out_text(ctx->out, "%s; no connection to %s: %s", detail, targets->target,
-			  targets->why);
+	detail = out_text(ctx->out, "%s; no connection to %s: %s", detail, targets[0]->target,
+			  targets[0]->why);
 	return n == 1 ? detail
 		      : out_text(ctx->out, "%s; weftctl status lists %zu more", detail, n - 1);
 }
@@ -141,18 +141,18 @@ void health_announce(struct status_ctx *ctx)
 {
 	struct path_fault cause = { .minute = ctx->out->minute };
 	struct health *health = &ctx->health;
-	struct status_report *report;
+	Weft__Local__Status *report;
 
 	if (!instant_reached(ctx->out->now, health->announce_at))
 		return;
 	health->announce_at =
 		instant_add_ms(ctx->out->now, HEALTH_ANNOUNCE_MS + (int64_t)ctx->members->n);
-	report = out_alloc(ctx->out, sizeof(*report));
+	report = REPORT_NEW(ctx, status);
 	report_causes(ctx, report);
 	if (report->n_faults) {
-		const struct peer_row *row = ledger_peer(ctx->view, report->faults->node);
+		const struct peer_row *row = ledger_peer(ctx->view, report->faults[0]->node);
 
-		cause.cause = (uint8_t)report->faults->kind;
+		cause.cause = (uint8_t)report->faults[0]->kind;
 		if (row && !uid_eq(&row->uid, &ctx->settings->uid))
 			cause.peer = row->uid;
 	} else if (!ctx->settings->gossip_only && health_agent_state(ctx) != AGENT_IS_READY &&

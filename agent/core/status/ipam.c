@@ -10,7 +10,7 @@ static bool same_run(const struct status_ctx *ctx, uint32_t a, uint32_t b)
 }
 
 static void fill_own(const struct status_ctx *ctx, const struct own_block *own,
-		     struct status_block *ret)
+		     Weft__Local__Block *ret)
 {
 	ret->own = true;
 	ret->confirmed = !ctx->blocks->paused;
@@ -19,24 +19,40 @@ static void fill_own(const struct status_ctx *ctx, const struct own_block *own,
 	ret->free = (uint32_t)__builtin_popcountll(~(own->used | own->quarantined | own->reserved));
 }
 
-static void add_block(struct status_ctx *ctx, struct status_report *report,
-		      struct status_block *blocks, uint32_t block, uint32_t piece)
+static const char *owner_of(const struct status_ctx *ctx, const struct block_row *row)
+{
+	bool has_owner = row->state == BLOCK_OWNED || row->state == BLOCK_HELD;
+
+	return has_owner ? node_name_of(ctx->node, &row->owner) : "";
+}
+
+static Weft__Local__Block *describe_piece(struct status_ctx *ctx, uint32_t block, uint32_t piece)
 {
 	const struct block_row *row = &ctx->view->blocks[block];
 	const struct own_block *own = blocks_find(ctx->blocks, block);
-	struct status_block *ret = &blocks[report->n_blocks++];
+	struct prefix prefix = { .ip = ctx->view->config.range.ip + block * BLOCK_SIZE,
+				 .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) };
+	Weft__Local__Block *ret = REPORT_NEW(ctx, block);
 
-	*ret = (struct status_block){
-		.prefix = { .ip = ctx->view->config.range.ip + block * BLOCK_SIZE,
-			    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) },
-		.state = row->state,
-		.owner = row->state == BLOCK_OWNED || row->state == BLOCK_HELD
-				 ? node_name_of(ctx->node, &row->owner)
-				 : "",
-		.count = piece,
-	};
+	ret->prefix = report_text_prefix(ctx, prefix);
+	ret->state = row->state;
+	ret->owner = owner_of(ctx, row);
+	ret->count = piece;
 	if (own)
 		fill_own(ctx, own, ret);
+	return ret;
+}
+
+static Weft__Local__Block *describe_own(struct status_ctx *ctx, const struct own_block *own)
+{
+	Weft__Local__Block *ret = REPORT_NEW(ctx, block);
+
+	ret->prefix = report_text_prefix(ctx, (struct prefix){ own->base, BLOCK_LEN });
+	ret->state = BLOCK_OWNED;
+	ret->owner = ctx->settings->name;
+	ret->count = 1;
+	fill_own(ctx, own, ret);
+	return ret;
 }
 
 /* Returns how many blocks form the row that starts here. Each of our own blocks has its own row.
@@ -54,31 +70,16 @@ static uint32_t piece_at(const struct status_ctx *ctx, uint32_t block)
 	return piece;
 }
 
-void report_blocks(struct status_ctx *ctx, struct status_report *report)
+void report_blocks(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	struct status_block *blocks;
-	size_t n = ctx->blocks->n;
-
-	for (uint32_t block = 0; block < ctx->view->n_blocks; block += piece_at(ctx, block))
-		n++;
-	blocks = out_alloc(ctx->out, n * sizeof(*blocks));
-	for (uint32_t block = 0; block < ctx->view->n_blocks;) {
-		uint32_t piece = piece_at(ctx, block);
-
-		add_block(ctx, report, blocks, block, piece);
-		block += piece;
+	report->blocks = report_new_list(ctx, ctx->view->n_blocks + ctx->blocks->n);
+	for (uint32_t block = 0, piece; block < ctx->view->n_blocks; block += piece) {
+		piece = piece_at(ctx, block);
+		report->blocks[report->n_blocks++] = describe_piece(ctx, block, piece);
 	}
-	for (size_t i = 0; ctx->view->n_blocks == 0 && i < ctx->blocks->n;
-	     i++) { /* after a restart, we know our blocks before the ledger arrives */
-		struct status_block *ret = &blocks[report->n_blocks++];
-
-		*ret = (struct status_block){ .prefix = { ctx->blocks->own[i]->base, BLOCK_LEN },
-					      .state = BLOCK_OWNED,
-					      .owner = ctx->settings->name,
-					      .count = 1 };
-		fill_own(ctx, ctx->blocks->own[i], ret);
-	}
-	report->blocks = blocks;
+	/* After a restart, we know our blocks before the ledger arrives. */
+	for (size_t i = 0; ctx->view->n_blocks == 0 && i < ctx->blocks->n; i++)
+		report->blocks[report->n_blocks++] = describe_own(ctx, ctx->blocks->own[i]);
 }
 
 /* For `weftctl who`, the ledger gives the block's owner, and the endpoint slice gives the pod. */
@@ -99,20 +100,18 @@ static enum address_state state_in_own_block(const struct status_ctx *ctx,
 	return own->reserved & bit ? ADDRESS_IS_RESERVED : ADDRESS_IS_UNUSED;
 }
 
-static enum address_state state_elsewhere(const struct status_report *report, uint32_t ip)
+static enum address_state state_elsewhere(struct status_ctx *ctx, const struct uid *owner,
+					  uint32_t ip)
 {
-	for (size_t i = 0; i < report->n_peers; i++)
-		if (report->peers[i].node_ip == ip)
-			return ADDRESS_IS_NODE;
-	return blocks_is_reserved(report->range, ip) ? ADDRESS_IS_RESERVED : ADDRESS_IS_ELSEWHERE;
-}
+	const struct member *member = members_by_uid(ctx->members, owner);
+	struct member_body body = { 0 };
 
-static const struct status_block *piece_with(const struct status_report *report, uint32_t ip)
-{
-	for (size_t i = 0; i < report->n_blocks; i++)
-		if (prefix_has(report->blocks[i].prefix, ip))
-			return &report->blocks[i];
-	return NULL;
+	if (member)
+		gossip_body(ctx->member, member, &body);
+	if (body.node_ip == ip && node_owns_address(ctx->node, owner, ip))
+		return ADDRESS_IS_NODE;
+	return blocks_is_reserved(report_range(ctx), ip) ? ADDRESS_IS_RESERVED
+							 : ADDRESS_IS_ELSEWHERE;
 }
 
 /* Returns the IPv4 address that `weftctl who` means, or 0 for an IPv6 address outside the range. */
@@ -126,66 +125,84 @@ static uint32_t address_asked(const struct status_ctx *ctx, const struct request
 		       : 0;
 }
 
-struct status_address report_address(struct status_ctx *ctx, const struct status_report *report,
-				     const struct request *request)
+Weft__Local__Address *report_address(struct status_ctx *ctx, const struct request *request)
 {
-	uint32_t ip = address_asked(ctx, request);
-	const struct status_block *piece = piece_with(report, ip);
-	uint32_t block = (ip - report->range.ip) / BLOCK_SIZE;
-	const struct own_block *own = blocks_find(ctx->blocks, block);
-	struct status_address address = { .owner = "" };
+	Weft__Local__Address *address = REPORT_NEW(ctx, address);
+	struct prefix range = report_range(ctx);
+	uint32_t ip = address_asked(ctx, request), block = (ip - range.ip) / BLOCK_SIZE;
+	const struct block_row *row;
+	const struct own_block *own;
 
-	if (!piece) {
-		address.state = prefix_has(report->range, ip) ? ADDRESS_IS_UNKNOWN
-							      : ADDRESS_IS_OUTSIDE;
+	address->state = ADDRESS_IS_OUTSIDE;
+	if (!prefix_has(range, ip))
 		return address;
-	}
-	address.block = (struct prefix){ ip & prefix_mask(BLOCK_LEN), BLOCK_LEN };
-	address.owner = piece->owner;
-	address.pod = slices_name_of(ctx->policy, ip);
-	if (block < ctx->view->n_blocks) {
-		address.since_version = ctx->view->blocks[block].changed;
-		address.since_s = UINT64_C(60) * ctx->view->blocks[block].minute;
-		address.evidence = ctx->view->blocks[block].evidence;
+	row = block < ctx->view->n_blocks ? &ctx->view->blocks[block] : NULL;
+	own = blocks_find(ctx->blocks, block);
+	address->state = ADDRESS_IS_UNKNOWN;
+	if (!row && !own)
+		return address;
+	address->block =
+		report_text_prefix(ctx, (struct prefix){ ip & prefix_mask(BLOCK_LEN), BLOCK_LEN });
+	address->owner = row ? owner_of(ctx, row) : ctx->settings->name;
+	address->pod = slices_name_of(ctx->policy, ip) ?: "";
+	if (row) {
+		address->since_version = row->changed;
+		address->since_s = UINT64_C(60) * row->minute;
+		address->evidence = row->evidence;
 	}
 	if (own)
-		address.state = state_in_own_block(ctx, own, ip);
-	else if (strcmp(piece->owner, report->name) == 0)
-		address.state = ADDRESS_IS_UNCONFIRMED;
-	else if (piece->owner[0])
-		address.state = state_elsewhere(report, ip);
+		address->state = state_in_own_block(ctx, own, ip);
+	else if (strcmp(address->owner, ctx->settings->name) == 0)
+		address->state = ADDRESS_IS_UNCONFIRMED;
+	else if (*address->owner)
+		address->state = state_elsewhere(ctx, &row->owner, ip);
 	else
-		address.state = piece->state == BLOCK_FREE ? ADDRESS_IS_FREE : ADDRESS_IS_COOLING;
+		address->state = row->state == BLOCK_FREE ? ADDRESS_IS_FREE : ADDRESS_IS_COOLING;
 	return address;
 }
 
+static Weft__Local__ClusterPod *add_cluster_pod(struct status_ctx *ctx, Weft__Local__Status *report,
+						uint32_t block)
+{
+	Weft__Local__ClusterPod *pod = REPORT_NEW(ctx, cluster_pod);
+
+	pod->node = node_name_of(ctx->node, &ctx->view->blocks[block].owner);
+	report->all_pods[report->n_all_pods++] = pod;
+	return pod;
+}
+
+static void add_pods_of_block(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block)
+{
+	uint32_t base = ctx->view->config.range.ip + block * BLOCK_SIZE;
+
+	/* A row without an address says that the pods of this block are not known. */
+	if (!slices_at(ctx->policy, block) && slices_lack(ctx->policy, block)) {
+		(void)add_cluster_pod(ctx, report, block);
+		return;
+	}
+	for (uint32_t ip = base; ip < base + BLOCK_SIZE; ip++) {
+		const char *name = slices_name_of(ctx->policy, ip);
+		struct ip ip6 = ip6_of(ledger_prefix6(ctx->view), ctx->settings->range, ip);
+		Weft__Local__ClusterPod *pod;
+
+		if (!name)
+			continue;
+		pod = add_cluster_pod(ctx, report, block);
+		pod->pod = name;
+		pod->ip = report_text_ip(ctx, ctx->settings->ipv6_first ? ip6 : ip_from4(ip));
+	}
+}
+
 /* Lists the cluster's pods by the endpoint slices, in pages, so that no answer grows with it. */
-void report_all_pods(struct status_ctx *ctx, struct status_report *report, uint32_t block)
+void report_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block)
 {
 	enum { PAGE_BLOCKS = 32 };
-	struct status_cluster_pod *pods =
-		out_alloc(ctx->out, sizeof(*pods) * PAGE_BLOCKS * BLOCK_SIZE);
 
-	for (size_t n = 0; block < ctx->view->n_blocks && n < PAGE_BLOCKS; block++) {
-		uint32_t base = ctx->view->config.range.ip + block * BLOCK_SIZE;
-		struct status_cluster_pod pod = { 0 };
-
-		if (ctx->view->blocks[block].state != BLOCK_OWNED)
-			continue;
-		n++;
-		pod.node = node_name_of(ctx->node, &ctx->view->blocks[block].owner);
-		if (!slices_at(ctx->policy, block) && slices_lack(ctx->policy, block)) {
-			pods[report->n_all_pods++] = pod;
-			continue;
+	report->all_pods = report_new_list(ctx, (size_t)PAGE_BLOCKS * BLOCK_SIZE);
+	for (size_t n = 0; block < ctx->view->n_blocks && n < PAGE_BLOCKS; block++)
+		if (ctx->view->blocks[block].state == BLOCK_OWNED) {
+			add_pods_of_block(ctx, report, block);
+			n++;
 		}
-		for (uint32_t ip = base; ip < base + BLOCK_SIZE; ip++) {
-			pod.ip = ctx->settings->ipv6_first ? ip6_of(ledger_prefix6(ctx->view),
-								    ctx->settings->range, ip)
-							   : ip_from4(ip);
-			if ((pod.pod = slices_name_of(ctx->policy, ip)))
-				pods[report->n_all_pods++] = pod;
-		}
-	}
-	report->all_pods = pods;
 	report->next_block = block < ctx->view->n_blocks ? block : 0;
 }

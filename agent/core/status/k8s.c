@@ -83,7 +83,7 @@ static const char *warn_of_etcd(struct status_ctx *ctx)
 	return shared_store_warning(ctx->leader);
 }
 
-void report_k8s(struct status_ctx *ctx, struct status_report *report)
+void report_k8s(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	if (ctx->settings->etcd || shared_store_is_etcd(ctx->leader))
 		report_warn(ctx, report, FAULT_K8S_STORE, warn_of_etcd(ctx));

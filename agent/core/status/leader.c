@@ -4,7 +4,7 @@
 
 enum { MOVING_SHOWN_MS = 15000 };
 
-static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
+static void report_moving(struct status_ctx *ctx, Weft__Local__Election *ret)
 {
 	if (instant_diff_ms(ctx->out->now, ctx->election->changed_at) >= MOVING_SHOWN_MS)
 		ret->advice = out_text(
@@ -44,19 +44,19 @@ enum leader_state report_leader_state(const struct status_ctx *ctx)
 	return ctx->view->config.ended ? LEADER_IS_MOVING : LEADER_IS_ALIVE;
 }
 
-void report_leader(struct status_ctx *ctx, struct status_report *report)
+void report_leader(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	struct status_leader *ret = &report->election;
+	Weft__Local__Election *ret = report->election = REPORT_NEW(ctx, election);
 	const struct ledger *value = newest_value(ctx);
 	const struct conn *rival = trust_rival(ctx->replica);
 	bool shared = value->version ? value->config.shared : ctx->settings->k8s;
 
-	*ret = (struct status_leader){ .state = report_leader_state(ctx),
-				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,
-				       .any_may_lead = ctx->node->k8s.role == ROLE_ANY,
-				       .term = ctx->trust->term };
+	ret->state = report_leader_state(ctx);
+	ret->store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE;
+	ret->any_may_lead = ctx->node->k8s.role == ROLE_ANY;
+	ret->term = ctx->trust->term;
 	if (ret->state == LEADER_IS_ASKING || ret->state == LEADER_IS_RESTORING) {
-		ret->advice = catch_up_obstacle(ctx->leader);
+		ret->advice = catch_up_obstacle(ctx->leader) ?: "";
 	} else if (ret->state == LEADER_IS_MISSING) {
 		ret->missing_ms =
 			(uint64_t)instant_diff_ms(ctx->out->now, ctx->trust->missing_since);
@@ -70,7 +70,7 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	if (shared_store_is_etcd(ctx->leader))
 		ret->store = LEDGER_IN_ETCD;
 	if (shared)
-		ret->advice = NULL; /* the Lease elects a new leader without the operator */
+		ret->advice = ""; /* the Lease elects a new leader without the operator */
 	if (rival && !trust_follows_term(ctx->replica, rival))
 		ret->advice = warn_of_rival(ctx, rival);
 	report_warn(ctx, report, FAULT_LEADER, ret->advice);

@@ -53,22 +53,25 @@ static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 /* Several faults of paths may have one code and node, but a series must be unique. */
 static void add_faults(struct status_ctx *ctx, struct scrape *scrape)
 {
-	const struct status_report *report = report_gather(ctx, &(struct request){ .brief = true });
+	const Weft__Local__Status *report = report_gather(ctx, &(struct request){ 0 });
 
 	for (size_t i = 0; i < report->n_faults; i++) {
-		const struct status_fault *fault = &report->faults[i], *first = report->faults;
+		const Weft__Local__Fault *fault = report->faults[i];
 		const struct fault_row *row = fault_row(fault->kind);
+		size_t first = 0;
 
-		while (first->kind != fault->kind || first->node != fault->node)
+		while (report->faults[first]->kind != fault->kind ||
+		       strcmp(report->faults[first]->node, fault->node) != 0)
 			first++;
-		if (first == fault)
+		if (first == i)
 			metrics_add_sample(scrape,
 					   (struct metric_sample){
 						   METRIC_FAULT,
-						   { row->name, fault->node ?: "all", row->effect },
+						   { row->name, *fault->node ? fault->node : "all",
+						     row->effect },
 						   i + 1 });
 	}
-	metrics_add(scrape, METRIC_VERDICT, fault_code_name(report->verdict.kind), report->health);
+	metrics_add(scrape, METRIC_VERDICT, fault_code_name(report->verdict->kind), report->health);
 }
 
 static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
@@ -178,7 +181,7 @@ static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape)
 
 void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
 {
-	struct status_pairs pairs;
+	struct pair_counts pairs;
 
 	metrics_add(scrape, METRIC_BUILD_INFO, ctx->settings->facts.agent_version, 1);
 	metrics_add(scrape, METRIC_READY, NULL,

@@ -2,31 +2,52 @@
 /* The rows of `weftctl peers`. */
 #include "core/status/private.h"
 
-static void show_body(const struct member_body *body, struct status_peer *peer)
+static void add_fact(struct status_ctx *ctx, Weft__Local__Peer *peer, const char *name,
+		     const char *value)
 {
-	peer->endpoint = body->control;
-	peer->vtep_ip = body->vtep_ip;
-	peer->node_ip = body->node_ip;
-	peer->vtep_mac = uid_mac(&peer->uid);
+	Weft__Local__Fact *fact = peer->facts[peer->n_facts++] = REPORT_NEW(ctx, fact);
+
+	fact->name = name;
+	fact->value = out_text(ctx->out, "%s", value);
+}
+
+/* A node without a record has the same facts, all empty. */
+static void show_facts(struct status_ctx *ctx, const struct facts *facts, Weft__Local__Peer *peer)
+{
+	enum { FACTS = 2 };
+
+	peer->facts = report_new_list(ctx, FACTS);
+	add_fact(ctx, peer, "agent_version", facts->agent_version);
+	add_fact(ctx, peer, "kernel_version", facts->kernel_version);
+	assert(peer->n_facts == FACTS);
+}
+
+static void show_body(struct status_ctx *ctx, const struct uid *uid, const struct member_body *body,
+		      Weft__Local__Peer *peer)
+{
+	peer->endpoint = report_text_endpoint(ctx, &body->control);
+	peer->underlay = report_text_ip(ctx, body->vtep_ip);
+	peer->node_ip = report_text_ip4(ctx, body->node_ip);
+	peer->vtep_mac = report_text_mac(ctx, uid_mac(uid));
 	peer->mtu = body->mtu;
 	peer->ipv6 = body->ipv6;
 	peer->behind_nat = body->behind_nat;
-	peer->facts = body->facts;
+	show_facts(ctx, &body->facts, peer);
 }
 
-static void show_self(struct status_ctx *ctx, struct status_peer *peer)
+static void show_self(struct status_ctx *ctx, Weft__Local__Peer *peer)
 {
 	struct member_body body;
 
 	gossip_own_body(ctx->member, &body);
-	show_body(&body, peer);
+	show_body(ctx, &ctx->settings->uid, &body, peer);
 	peer->incarnation = ctx->gossip->incarnation;
 	peer->state = ctx->session->state == SESSION_LEFT ? LIVENESS_LEFT : LIVENESS_SELF;
-	peer->conn = PEER_CONN_SELF;
+	peer->connection = PEER_CONN_SELF;
 }
 
 static void show_liveness(struct status_ctx *ctx, const struct member *member,
-			  struct status_peer *peer)
+			  Weft__Local__Peer *peer)
 {
 	const struct peer_row *helper =
 		nat_separates(ctx->route, &member->uid)
@@ -55,7 +76,7 @@ static void show_liveness(struct status_ctx *ctx, const struct member *member,
 }
 
 static void show_path(const struct status_ctx *ctx, const struct path *path,
-		      struct status_peer *peer)
+		      Weft__Local__Peer *peer)
 {
 	if (!path || path->state == PATH_UNKNOWN)
 		return;
@@ -68,15 +89,14 @@ static void show_path(const struct status_ctx *ctx, const struct path *path,
 	peer->path_mtu = path->mtu ? path->mtu : path->full;
 }
 
-static void show_native(struct status_ctx *ctx, const struct member_body *body,
-			struct status_peer *peer)
+static void show_native(struct status_ctx *ctx, const struct uid *uid,
+			const struct member_body *body, Weft__Local__Peer *peer)
 {
-	const struct native_routing_peer *native =
-		native_routing_find(ctx->native_routing, &peer->uid);
+	const struct native_routing_peer *native = native_routing_find(ctx->native_routing, uid);
 
 	peer->native = native && native->on;
 	if (!ctx->settings->native_routing || peer->native || *peer->why ||
-	    wg_transport_to(ctx->route, &peer->uid) != TRANSPORT_TUNNEL)
+	    wg_transport_to(ctx->route, uid) != TRANSPORT_TUNNEL)
 		return;
 	if (native)
 		peer->why = "no native route yet: it needs answers without the tunnel; rp_filter=1 "
@@ -86,7 +106,7 @@ static void show_native(struct status_ctx *ctx, const struct member_body *body,
 }
 
 static void show_member(struct status_ctx *ctx, const struct member *member,
-			struct status_peer *peer)
+			Weft__Local__Peer *peer)
 {
 	const struct conn *up = conns_up_with(ctx->conns, &member->uid);
 	struct member_body body;
@@ -94,44 +114,48 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 	gossip_body(ctx->member, member, &body);
 	if (!node_owns_address(ctx->node, &member->uid, body.node_ip))
 		body.node_ip = 0;
-	show_body(&body, peer);
+	show_body(ctx, &member->uid, &body, peer);
 	peer->incarnation = member->incarnation;
-	peer->conn = !up ? PEER_CONN_NONE : up->dialled ? PEER_CONN_DIALLED : PEER_CONN_ACCEPTED;
+	peer->connection = !up           ? PEER_CONN_NONE
+			   : up->dialled ? PEER_CONN_DIALLED
+					 : PEER_CONN_ACCEPTED;
 	if (!up && !nat_separates(ctx->route, &member->uid) &&
 	    conns_count(ctx->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
 		peer->why = "no connection: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;
 	show_liveness(ctx, member, peer);
-	show_native(ctx, &body, peer);
-	peer->relay = relay_name_to(ctx->route, &member->uid);
+	show_native(ctx, &member->uid, &body, peer);
+	peer->relay = relay_name_to(ctx->route, &member->uid) ?: "";
 	show_path(ctx, paths_find(ctx->paths, &member->uid), peer);
 }
 
-static struct status_peer peer_of(struct status_ctx *ctx, const struct uid *uid, const char *name)
+static Weft__Local__Peer *peer_of(struct status_ctx *ctx, const struct uid *uid, const char *name)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
-	struct status_peer peer = {
-		.uid = *uid,
-		.name = name,
-		.why = "",
-		.since_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at),
-	};
+	Weft__Local__Peer *peer = REPORT_NEW(ctx, peer);
 
+	peer->name = name;
+	peer->uid = report_new_bytes(ctx, uid, sizeof(*uid));
+	peer->since_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at);
 	if (uid_eq(uid, &ctx->settings->uid)) {
-		show_self(ctx, &peer);
+		show_self(ctx, peer);
 	} else if (member) {
-		show_member(ctx, member, &peer);
-		report_pair(ctx, &peer);
+		show_member(ctx, member, peer);
+		report_pair(ctx, uid, peer);
 	} else if (ledger_member(ctx->view, uid)) {
-		peer.state = LIVENESS_UNHEARD;
-		peer.why = "in the ledger, but no peer has mentioned it since this agent started";
-		report_pair(ctx, &peer);
+		peer->state = LIVENESS_UNHEARD;
+		peer->why = "in the ledger, but no peer has mentioned it since this agent started";
+		report_pair(ctx, uid, peer);
 	} else {
-		peer.state = LIVENESS_LEFT;
-		peer.since_ms = (uint64_t)instant_diff_ms(
+		peer->state = LIVENESS_LEFT;
+		peer->since_ms = (uint64_t)instant_diff_ms(
 			ctx->out->now,
 			failure_detector_left_at(ctx->member, ledger_peer_by_uid(ctx->view, uid)));
+	}
+	if (!peer->facts) {
+		peer->vtep_mac = report_text_mac(ctx, (struct mac){ 0 });
+		show_facts(ctx, &(struct facts){ 0 }, peer);
 	}
 	return peer;
 }
@@ -156,16 +180,16 @@ static uint32_t *count_blocks_of_rows(struct status_ctx *ctx)
 	return counts;
 }
 
-void report_peers(struct status_ctx *ctx, struct status_report *report)
+void report_peers(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct ledger *view = ctx->view;
-	struct status_peer *peers = out_alloc(ctx->out, (view->n_peers + 1) * sizeof(*peers));
+	Weft__Local__Peer **peers = report_new_list(ctx, view->n_peers + 1);
 	const uint32_t *counts = count_blocks_of_rows(ctx);
 
 	for (size_t i = 0; i < view->n_peers; i++) {
 		peers[i] = peer_of(ctx, &view->peers[i].uid, view->peers[i].name);
-		peers[i].epoch = view->peers[i].epoch;
-		peers[i].n_blocks = counts[i];
+		peers[i]->epoch = view->peers[i].epoch;
+		peers[i]->blocks = counts[i];
 	}
 	report->n_peers = view->n_peers;
 	if (!ledger_peer_by_uid(view, &ctx->settings->uid))

@@ -2,7 +2,7 @@
 /* What `weftctl status` says of network policy. A cluster without policies gets no warning. */
 #include "core/status/private.h"
 
-static const char *warn_of_unknown(struct status_ctx *ctx, struct status_enforcing *ret)
+static const char *warn_of_unknown(struct status_ctx *ctx, Weft__Local__Enforcing *ret)
 {
 	const struct pod *first = NULL;
 
@@ -24,7 +24,7 @@ static const char *warn_of_unknown(struct status_ctx *ctx, struct status_enforci
 			ctx->settings->k8s ? "read the log of weft-kube" : "attach it again");
 }
 
-static const char *warn_of_state(struct status_ctx *ctx, struct status_enforcing *ret)
+static const char *warn_of_state(struct status_ctx *ctx, Weft__Local__Enforcing *ret)
 {
 	const struct enforcing *enforcing = ctx->enforcing;
 	long long up_s = instant_diff_ms(ctx->out->now, ctx->node->started_at) / 1000;
@@ -49,9 +49,9 @@ static const char *warn_of_state(struct status_ctx *ctx, struct status_enforcing
 	return NULL;
 }
 
-void report_enforce(struct status_ctx *ctx, struct status_report *report)
+void report_enforce(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	struct status_enforcing *ret = &report->enforcing;
+	Weft__Local__Enforcing *ret = report->enforcing = REPORT_NEW(ctx, enforcing);
 	const char *invalid = policy_store_trouble(ctx->policy, ctx->policies);
 
 	ret->policies = (uint32_t)acl_count(ctx->policies, OBJECT_POLICY);
@@ -68,8 +68,8 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report)
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
 	if (ret->state == POLICY_IS_WAITING && enforce_obstacle(ctx->policy))
 		report_add(ctx, report,
-			   (struct status_fault){ FAULT_NO_POLICY, report->name,
-						  .why = enforce_obstacle(ctx->policy) });
+			   (struct fault_draft){ FAULT_NO_POLICY, report->name,
+						 .why = enforce_obstacle(ctx->policy) });
 	if (*ctx->store->log.trouble)
 		report_warn(
 			ctx, report, FAULT_POLICY,

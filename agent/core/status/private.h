@@ -33,53 +33,96 @@ const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code);
 
 /* ---- fault_text.c */
 
-enum { REPORT_MAX = 48 };
+/* A fault or warning as it is found, before it is worded. Each text may be NULL. */
+struct fault_draft {
+	enum fault_code kind;
+	const char *node, *peer, *detail;
+	const char *what, *next; /* they replace the sentences of weft/faults.h */
+	const char *why;         /* the evidence; it may name pods */
+	const char *command;     /* for root on this node; it replaces the table's hint */
+	bool harmless;           /* in this case it is only a warning */
+	const char *check;       /* the commands that show more */
+	const char *from, *to;   /* packets between them are lost; one NULL: any other node */
+	const char *witness;     /* the one other node that says so */
+	uint64_t since_s;        /* Unix time, to the minute; 0: not known */
+};
 
-struct status_fault fault_complete(struct status_ctx *ctx, struct status_fault fault);
-/* Adds a fault or a warning, as its level says. All texts must live until the next step. */
-void report_add(struct status_ctx *ctx, struct status_report *report, struct status_fault fault);
-/* Adds a warning whose text is more exact than its row, unless that text is NULL or empty. */
-void report_warn(struct status_ctx *ctx, struct status_report *report, enum fault_code code,
-		 const char *text);
+/* Takes the missing sentences from weft/faults.h. No text of the result is NULL. */
+Weft__Local__Fault *fault_draft_complete(struct status_ctx *ctx, struct fault_draft fault);
+
+/* ---- report_text.c */
+
+/* These format a field in the step's arena. An unknown value becomes "". */
+const char *report_text_ip4(struct status_ctx *ctx, uint32_t ip);
+const char *report_text_ip(struct status_ctx *ctx, struct ip ip);
+const char *report_text_prefix(struct status_ctx *ctx, struct prefix prefix);
+const char *report_text_endpoint(struct status_ctx *ctx, const struct endpoint *endpoint);
+const char *report_text_mac(struct status_ctx *ctx, struct mac mac);
+const char *report_text_wg_key(struct status_ctx *ctx, const struct wg_pk *pk);
 
 /* ---- report.c */
 
-void report_causes(struct status_ctx *ctx, struct status_report *report);
+enum { REPORT_MAX = 48 }; /* faults, and as many warnings */
+
+/* An empty message of local.proto in the step's arena: REPORT_NEW(ctx, peer). */
+#define REPORT_NEW(ctx, type) report_new_message(ctx, &weft__local__##type##__descriptor)
+void *report_new_message(struct status_ctx *ctx, const ProtobufCMessageDescriptor *type);
+/* Room for a repeated field of n messages. */
+void *report_new_list(struct status_ctx *ctx, size_t n);
+Weft__Local__Counter *report_new_counter(struct status_ctx *ctx, const char *name, uint32_t code,
+					 uint64_t value);
+ProtobufCBinaryData report_new_bytes(struct status_ctx *ctx, const void *data, size_t len);
+
+/* The ledger's range, or the configured one until the ledger is here. */
+struct prefix report_range(const struct status_ctx *ctx);
+
+/* Adds a fault or a warning, as its level says. All texts must live until the next step. */
+void report_add(struct status_ctx *ctx, Weft__Local__Status *report, struct fault_draft draft);
+/* Adds a warning whose text is more exact than its row, unless that text is NULL or empty. */
+void report_warn(struct status_ctx *ctx, Weft__Local__Status *report, enum fault_code code,
+		 const char *text);
+
+/* ---- the parts of the report */
+
+void report_causes(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Says how many pods have an address that this node has lost; or NULL. */
 const char *report_foreign_pods(struct status_ctx *ctx);
-/* Call this only after report_peers() and report_blocks(). */
-struct status_address report_address(struct status_ctx *ctx, const struct status_report *report,
-				     const struct request *request);
-void report_leader(struct status_ctx *ctx, struct status_report *report);
+Weft__Local__Address *report_address(struct status_ctx *ctx, const struct request *request);
+void report_leader(struct status_ctx *ctx, Weft__Local__Status *report);
 enum leader_state report_leader_state(const struct status_ctx *ctx);
-void report_enforce(struct status_ctx *ctx, struct status_report *report);
-void report_k8s(struct status_ctx *ctx, struct status_report *report);
-void report_peers(struct status_ctx *ctx, struct status_report *report);
-void report_blocks(struct status_ctx *ctx, struct status_report *report);
-void report_all_pods(struct status_ctx *ctx, struct status_report *report, uint32_t block);
+void report_enforce(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_k8s(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_peers(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_blocks(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block);
 /* Call this after the node's facts and warnings are filled in. */
-void report_faults(struct status_ctx *ctx, struct status_report *report);
-void report_relays(struct status_ctx *ctx, struct status_report *report);
+void report_faults(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_relays(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Call this after report_faults(). */
-void report_verdict(struct status_ctx *ctx, struct status_report *report);
+void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report);
 
 /* ---- dial.c */
 
 /* Lists the failed dial targets: first peers that refuse, then names that do not resolve, then
  * peers that do not answer. The array and its texts live until the next step. */
-size_t targets_missed(struct status_ctx *ctx, const struct status_target **ret);
+size_t targets_missed(struct status_ctx *ctx, Weft__Local__Target ***ret);
 size_t targets_count_missed(const struct status_ctx *ctx);
 /* Counts the --peer addresses that refuse this node. Returns 0 while any peer is connected. */
-size_t targets_refusing(struct status_ctx *ctx, struct status_target *ret_first);
+size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_first);
 /* True if some dial has failed and no peer is connected. */
 bool targets_all_missed(const struct status_ctx *ctx);
 
 /* ---- wg.c */
 
+struct pair_counts {
+	uint32_t in_state[PAIR_STATES];
+	uint32_t encrypted_by[ENCRYPT_ALL + 1];
+};
+
 /* Counts the pairs by state. Returns false, with all counts 0, if no pair asks for encryption. */
-bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret);
-void report_pairs(struct status_ctx *ctx, struct status_report *report);
-void report_pair(struct status_ctx *ctx, struct status_peer *peer);
+bool report_pairs_count(const struct status_ctx *ctx, struct pair_counts *ret);
+void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_pair(struct status_ctx *ctx, const struct uid *uid, Weft__Local__Peer *peer);
 /* Formats the UDP ports that carry pods' packets to and from this node, for use in a hint. */
 const char *report_pairs_ports(struct status_ctx *ctx);
 

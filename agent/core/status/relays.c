@@ -10,12 +10,12 @@ static const char *name_of(const struct status_ctx *ctx, const struct member *me
 }
 
 /* A pair that relays both directions is shown once. */
-static bool add_entry(struct status_ctx *ctx, struct status_report *report,
+static bool add_entry(struct status_ctx *ctx, Weft__Local__Status *report,
 		      const struct member *member, struct relay_entry entry)
 {
 	const struct member *peer = relay_member_of(ctx->route, entry.peer);
 	const struct member *relay = relay_member_of(ctx->route, entry.relay);
-	struct status_fault fault = { FAULT_RELAYED, name_of(ctx, member) };
+	struct fault_draft fault = { FAULT_RELAYED, name_of(ctx, member) };
 	struct relay_entry back;
 
 	if (!entry.in_use || !peer || !relay || peer->behind_nat || peer->suspicion ||
@@ -36,7 +36,7 @@ static bool add_entry(struct status_ctx *ctx, struct status_report *report,
 	return true;
 }
 
-void report_relays(struct status_ctx *ctx, struct status_report *report)
+void report_relays(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	size_t n = 0;
 

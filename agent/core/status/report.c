@@ -4,6 +4,101 @@
 
 #include "base/text.h"
 
+void *report_new_message(struct status_ctx *ctx, const ProtobufCMessageDescriptor *type)
+{
+	void *message = out_alloc(ctx->out, type->sizeof_message);
+
+	protobuf_c_message_init(type, message);
+	return message;
+}
+
+void *report_new_list(struct status_ctx *ctx, size_t n)
+{
+	return out_alloc(ctx->out, n * sizeof(ProtobufCMessage *));
+}
+
+Weft__Local__Counter *report_new_counter(struct status_ctx *ctx, const char *name, uint32_t code,
+					 uint64_t value)
+{
+	Weft__Local__Counter *counter = REPORT_NEW(ctx, counter);
+
+	counter->name = name;
+	counter->code = code;
+	counter->value = value;
+	return counter;
+}
+
+ProtobufCBinaryData report_new_bytes(struct status_ctx *ctx, const void *data, size_t len)
+{
+	return (ProtobufCBinaryData){ len, memcpy(out_alloc(ctx->out, len), data, len) };
+}
+
+struct prefix report_range(const struct status_ctx *ctx)
+{
+	return ctx->view->version ? ctx->view->config.range : ctx->settings->range;
+}
+
+/* ---- faults and warnings */
+
+static void add_warning(struct status_ctx *ctx, Weft__Local__Status *report,
+			const Weft__Local__Fault *fault, const char *text)
+{
+	Weft__Local__Warning *warning;
+
+	if (report->n_warnings == REPORT_MAX)
+		return;
+	if (!report->warnings)
+		report->warnings = report_new_list(ctx, REPORT_MAX);
+	warning = report->warnings[report->n_warnings++] = REPORT_NEW(ctx, warning);
+	warning->code = fault->kind;
+	warning->text = text;
+	warning->what = fault->what;
+}
+
+void report_warn(struct status_ctx *ctx, Weft__Local__Status *report, enum fault_code code,
+		 const char *text)
+{
+	if (text && *text)
+		add_warning(ctx, report, fault_draft_complete(ctx, (struct fault_draft){ code }),
+			    text);
+}
+
+static bool has_fault(const Weft__Local__Status *report, const Weft__Local__Fault *fault)
+{
+	for (size_t i = 0; i < report->n_faults; i++)
+		if (report->faults[i]->kind == fault->kind &&
+		    strcmp(report->faults[i]->node, fault->node) == 0)
+			return true;
+	return false;
+}
+
+/* The faults are kept in the order of their levels, so that a cause stands before its symptoms. */
+void report_add(struct status_ctx *ctx, Weft__Local__Status *report, struct fault_draft draft)
+{
+	const struct fault_row *row = fault_row(draft.kind);
+	Weft__Local__Fault *fault = fault_draft_complete(ctx, draft);
+	size_t at = report->n_faults;
+
+	if (!fault->since_s && draft.kind == ctx->paths->cause.cause)
+		fault->since_s = (uint64_t)ctx->paths->cause.minute * 60;
+	if (draft.harmless || row->level >= IS_WARNING) {
+		add_warning(ctx, report, fault,
+			    out_text(ctx->out, "%s: %s; %s", draft.why ?: fault->what, row->effect,
+				     fault->next));
+		return;
+	}
+	if (at == REPORT_MAX || (row->level != IS_PATH && has_fault(report, fault)))
+		return;
+	if (!report->faults)
+		report->faults = report_new_list(ctx, REPORT_MAX);
+	for (; at > 0 && fault_row(report->faults[at - 1]->kind)->level > row->level; at--)
+		report->faults[at] = report->faults[at - 1];
+	report->faults[at] = fault;
+	report->n_faults++;
+}
+
+/* ---- the parts that have no file of their own */
+
 static const char *underlay_warn_of_pods(struct status_ctx *ctx)
 {
 	unsigned n = 0;
@@ -68,55 +163,83 @@ const char *report_foreign_pods(struct status_ctx *ctx)
 			plural(n));
 }
 
-static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint64_t wall_s)
+static void fill_host_ports(struct status_ctx *ctx, const struct pod *pod, Weft__Local__Pod *ret)
 {
-	struct status_pod *pods = out_alloc(ctx->out, (ctx->pods->n + 1) * sizeof(*pods));
+	ret->n_ports = pod->caps.n_ports;
+	ret->ports = report_new_list(ctx, ret->n_ports);
+	for (size_t i = 0; i < ret->n_ports; i++) {
+		const struct host_port *port = &pod->caps.ports[i];
+		Weft__Local__HostPort *shown = ret->ports[i] = REPORT_NEW(ctx, host_port);
 
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		const struct pod *pod = ctx->pods->items[i];
-		struct status_pod *ret = &pods[report->n_pods++];
-
-		*ret = (struct status_pod){
-			.container_id = pod->container_id,
-			.ifname = pod->ifname,
-			.pod = pod->name,
-			.netns = pod->netns,
-			.state = is_foreign(ctx, pod) ? POD_IS_FOREIGN : pod_status_of(pod),
-			.ip = pod->ipv6_only ? 0 : pod->ip,
-			.ip6 = ipv6_of_pod(ctx->ipam, pod),
-			.no_default_route = pod->caps.no_default_route,
-			.ip6_dead = !prefix48_is_none(pod->prefix6) &&
-				    !pod_is_under(pod, ctx->ipv6->prefix),
-			.mtu = pod->mtu,
-			.mac = pod_mac(pod),
-			.ingress_bits_per_s = pod->caps.ingress.bits_per_s,
-			.egress_bits_per_s = pod->caps.egress.bits_per_s,
-			.n_ports = pod->caps.n_ports,
-			.ports = pod_caps_copy_into(&ctx->out->arena, &pod->caps).ports,
-			.since_ms = pod_age_ms(ctx, pod, wall_s),
-		};
-		memcpy(ret->host_if, pod->host_if, sizeof(ret->host_if));
-		report->pods_up += pod->state == POD_UP && pod->has_veth;
+		shown->host_ip = report_text_ip(ctx, port->host_ip);
+		shown->protocol = protocol_name(port->protocol) ?: "";
+		shown->port = port->port;
+		shown->pod_port = port->pod_port;
 	}
-	report->pods = pods;
 }
 
-static void warn_of_keys(struct status_ctx *ctx, struct status_report *report)
+static Weft__Local__Pod *describe_pod(struct status_ctx *ctx, const struct pod *pod,
+				      uint64_t wall_s)
 {
+	Weft__Local__Pod *ret = REPORT_NEW(ctx, pod);
+	bool has_old_prefix = !prefix48_is_none(pod->prefix6) &&
+			      !pod_is_under(pod, ctx->ipv6->prefix);
+
+	ret->container_id = pod->container_id;
+	ret->ifname = pod->ifname;
+	ret->host_if = out_text(ctx->out, "%s", pod->host_if);
+	ret->pod = pod->name;
+	ret->netns = pod->netns;
+	ret->state = is_foreign(ctx, pod) ? POD_IS_FOREIGN : pod_status_of(pod);
+	ret->since_ms = pod_age_ms(ctx, pod, wall_s);
+	ret->ip = report_text_ip4(ctx, pod->ipv6_only ? 0 : pod->ip);
+	ret->ip6 = report_text_ip(ctx, ipv6_of_pod(ctx->ipam, pod));
+	ret->ip6_routed = *ret->ip6 && !has_old_prefix;
+	ret->no_default_route = pod->caps.no_default_route;
+	ret->mtu = pod->mtu;
+	ret->mac = report_text_mac(ctx, pod_mac(pod));
+	ret->ingress_bits_per_s = pod->caps.ingress.bits_per_s;
+	ret->egress_bits_per_s = pod->caps.egress.bits_per_s;
+	fill_host_ports(ctx, pod, ret);
+	return ret;
+}
+
+static void fill_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint64_t wall_s)
+{
+	report->n_pods = ctx->pods->n;
+	report->pods = report_new_list(ctx, report->n_pods);
+	for (size_t i = 0; i < report->n_pods; i++)
+		report->pods[i] = describe_pod(ctx, ctx->pods->items[i], wall_s);
+}
+
+/* Lists the keys of the secret, and warns of them. */
+static void fill_keys(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct status_key *keys;
+
 	if (ctx->keys->trouble[0])
 		report_warn(ctx, report, FAULT_SECRET, ctx->keys->trouble);
 	else if (ctx->keys->ids.n == 0)
 		report_warn(ctx, report, FAULT_SECRET,
 			    "weft-kube has not read the Secret weft yet: this node connects with "
 			    "no other");
-	for (size_t i = 0; i < report->n_keys; i++)
-		if (report->keys[i].id == KEY_ID_NONE && !report->keys[i].here)
+	report->n_keys = keys_report(ctx->member, &keys);
+	report->keys = report_new_list(ctx, report->n_keys);
+	for (size_t i = 0; i < report->n_keys; i++) {
+		Weft__Local__Key *key = report->keys[i] = REPORT_NEW(ctx, key);
+
+		key->id = text_key_id(out_alloc(ctx->out, TEXT_KEY_ID_MAX), keys[i].id);
+		key->here = keys[i].here;
+		key->nodes_with = keys[i].nodes_with;
+		key->nodes_without = keys[i].nodes_without;
+		key->differs_on = keys[i].differs_on ?: "";
+		if (keys[i].id == KEY_ID_NONE && !keys[i].here)
 			report_add(ctx, report,
-				   (struct status_fault){ FAULT_NO_AUTH,
-							  report->keys[i].differs_on });
+				   (struct fault_draft){ FAULT_NO_AUTH, keys[i].differs_on });
+	}
 }
 
-static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
+static void fill_warnings(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const char *ipv6[IPV6_WARNINGS_MAX];
 
@@ -130,7 +253,7 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 				     "%s names another cluster than this node's: no new pods here "
 				     "until one of the two is removed",
 				     ctx->settings->etcd ? "etcd" : "the ConfigMap"));
-	warn_of_keys(ctx, report);
+	fill_keys(ctx, report);
 	report_pairs(ctx, report);
 	report_k8s(ctx, report);
 	report_leader(ctx, report);
@@ -141,21 +264,23 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_family(ctx));
 	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_pods(ctx));
 	if (ctx->view->n_taken && 5 * ctx->view->n_taken >= 4 * ctx->view->n_blocks)
-		report_add(ctx, report, (struct status_fault){ FAULT_RANGE_LOW });
+		report_add(ctx, report, (struct fault_draft){ FAULT_RANGE_LOW });
 	if (ctx->out->counters[METRIC_FALSE_LEDGER_COPIES])
-		report_add(ctx, report, (struct status_fault){ FAULT_FALSE_LEDGER });
+		report_add(ctx, report, (struct fault_draft){ FAULT_FALSE_LEDGER });
 	if (ctx->node->kernel.dropped[DROP_SPOOFED])
-		report_add(ctx, report, (struct status_fault){ FAULT_SPOOFING });
+		report_add(ctx, report, (struct fault_draft){ FAULT_SPOOFING });
 }
 
-static void fill_ledger(struct status_ctx *ctx, struct status_report *report)
+static void fill_ledger(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct ledger *view = ctx->view;
 
-	report->cluster = ctx->node->cluster;
+	if (!uuid_is_zero(&ctx->node->cluster))
+		report->cluster_uuid =
+			report_new_bytes(ctx, &ctx->node->cluster, sizeof(struct uuid));
 	report->cluster_name = ctx->settings->cluster_name;
 	report->ledger_version = view->version;
-	report->leader = view->version ? node_name_of(ctx->node, ledger_leader(view)) : NULL;
+	report->leader = view->version ? node_name_of(ctx->node, ledger_leader(view)) : "";
 	report->is_leader = ledger_writer_is_active(ctx->node->writer);
 	report->leader_path = report->is_leader    ? "this node"
 			      : view->version == 0 ? "not known yet"
@@ -166,60 +291,97 @@ static void fill_ledger(struct status_ctx *ctx, struct status_report *report)
 	report->blocks_free = view->n_blocks - view->n_taken;
 }
 
-static void fill_counters(struct status_ctx *ctx, struct status_report *report)
+static void fill_counters(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	struct status_counter *counters = out_alloc(ctx->out, METRIC_COUNT * sizeof(*counters));
-
+	report->counters = report_new_list(ctx, METRIC_COUNT);
 	for (enum metric_id id = 0; id < METRIC_COUNT; id++)
 		if (metric_table[id].key)
-			counters[report->n_counters++] =
-				(struct status_counter){ metric_table[id].key,
-							 ctx->out->counters[id] };
-	report->counters = counters;
+			report->counters[report->n_counters++] = report_new_counter(
+				ctx, metric_table[id].key, 0, ctx->out->counters[id]);
 }
 
-static void fill_node(struct status_ctx *ctx, struct status_report *report)
+static void fill_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct kernel_report *last_pass = &ctx->node->kernel;
+	Weft__Local__Kernel *kernel = report->kernel = REPORT_NEW(ctx, kernel);
+
+	kernel->passes = ctx->node->kernel_passes;
+	kernel->repairs = report_new_list(ctx, DRIFT_KINDS);
+	for (enum drift_kind kind = 0; kind < DRIFT_KINDS; kind++) {
+		uint64_t n = ctx->node->kernel_repaired[kind];
+
+		kernel->repairs[kernel->n_repairs++] =
+			report_new_counter(ctx, drift_kind_name(kind), kind, n);
+		kernel->repaired += n;
+	}
+	kernel->wanted = last_pass->wanted;
+	kernel->failed = last_pass->failed;
+	kernel->last_error = last_pass->text;
+	kernel->fast_path = last_pass->fast_path;
+	kernel->spoofed_packets = last_pass->dropped[DROP_SPOOFED];
+	kernel->forged_packets = last_pass->dropped[DROP_FORGED];
+	kernel->not_node_packets = last_pass->dropped[DROP_NOT_NODE];
+	kernel->stranger_packets = last_pass->dropped[DROP_STRANGER];
+	kernel->loopback_packets = last_pass->dropped[DROP_LOOPBACK];
+	kernel->not_owner_packets = last_pass->dropped[DROP_NOT_OWNER];
+}
+
+static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	struct blocks_counts counts = blocks_count(ctx->blocks);
+	struct prefix range = report_range(ctx);
+	struct prefix48 prefix6 = ctx->ipv6->prefix;
+	struct ip_prefix range6 = ip6_of_blocks(prefix6, range, range);
+	uint32_t node_ip = blocks_node_ip(ctx->blocks);
+
+	report->range = report_text_prefix(ctx, range);
+	if (!prefix48_is_none(prefix6))
+		report->range6 =
+			out_text(ctx->out, "%s/%u", report_text_ip(ctx, range6.ip), range6.len);
+	report->node_ip = report_text_ip4(ctx, node_ip);
+	report->node_ip6 = report_text_ip(ctx, ip6_of(prefix6, range, node_ip));
+	report->block_len = ctx->settings->block_len;
+	report->blocks_own = (uint32_t)ctx->blocks->n;
+	report->addresses_free = counts.free;
+	report->addresses_quarantined = counts.quarantined;
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		report->pods_up += ctx->pods->items[i]->state == POD_UP &&
+				   ctx->pods->items[i]->has_veth;
+}
+
+static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	enum fault_code detail_code;
 
 	report->agent_version = ctx->settings->facts.agent_version;
 	report->name = ctx->settings->name;
-	report->uid = ctx->settings->uid;
+	report->uid = report_new_bytes(ctx, &ctx->settings->uid, sizeof(struct uid));
 	report->ipv6_only = ctx->settings->ipv6_only;
 	report->names = ctx->settings->names;
 	report->auth_none = key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
-	report->n_keys = keys_report(ctx->member, &report->keys);
 	report->port = ctx->settings->port;
 	report->pid = ctx->settings->pid;
 	report->state = health_agent_state(ctx);
-	report->detail = health_detail(ctx, &report->detail_code);
+	report->detail = health_detail(ctx, &detail_code);
+	report->detail_code = detail_code;
 	report->uptime_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at);
-	report->range = ctx->view->version ? ctx->view->config.range : ctx->settings->range;
-	report->block_len = ctx->settings->block_len;
-	report->prefix6 = ctx->ipv6->prefix;
 	report->epoch = node_own_row(ctx->node) ? node_own_row(ctx->node)->epoch : 0;
-	report->node_ip = blocks_node_ip(ctx->blocks);
 	report->underlay_dev = ctx->node->underlay.dev;
 	report->underlay_reason = ctx->node->underlay.text;
-	report->underlay_ip = node_underlay_ip(ctx->node);
+	report->underlay = report_text_ip(ctx, node_underlay_ip(ctx->node));
 	report->mtu = wg_pod_mtu(ctx->route);
 	report->members =
 		(uint32_t)ctx->members->n + !members_by_uid(ctx->members, &ctx->settings->uid);
 	report->connections_up = (uint32_t)conns_count_all(ctx->conns, CONN_UP);
-	report->blocks_own = (uint32_t)ctx->blocks->n;
-	report->addresses_free = counts.free;
-	report->addresses_quarantined = counts.quarantined;
-	report->kernel_passes = ctx->node->kernel_passes;
-	memcpy(report->kernel_repaired, ctx->node->kernel_repaired,
-	       sizeof(report->kernel_repaired));
-	report->kernel = ctx->node->kernel;
 }
 
-const struct status_report *report_gather(struct status_ctx *ctx, const struct request *request)
+const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct request *request)
 {
-	struct status_report *report = out_alloc(ctx->out, sizeof(*report));
+	Weft__Local__Status *report = REPORT_NEW(ctx, status);
 
 	fill_node(ctx, report);
+	fill_addresses(ctx, report);
+	fill_kernel(ctx, report);
 	fill_ledger(ctx, report);
 	report_causes(ctx, report);
 	fill_warnings(ctx, report);
@@ -228,20 +390,21 @@ const struct status_report *report_gather(struct status_ctx *ctx, const struct r
 	report_verdict(ctx, report);
 	fill_counters(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);
-	if (!request->brief) {
+	if (request->with_peers)
 		report_peers(ctx, report);
+	if (request->with_blocks)
 		report_blocks(ctx, report);
-	}
+	if (request->with_pods)
+		fill_pods(ctx, report, request->pod.wall_s);
 	if (request->all_pods)
 		report_all_pods(ctx, report, request->first_block);
-	report->address = report_address(ctx, report, request);
-	fill_pods(ctx, report, request->pod.wall_s);
+	report->address = report_address(ctx, request);
 	return report;
 }
 
 void report_status(struct status_ctx *ctx, const struct request *request)
 {
-	const struct status_report *report = report_gather(ctx, request);
+	const Weft__Local__Status *report = report_gather(ctx, request);
 
 	answer_new(ctx->node, request->client)->status = report;
 }

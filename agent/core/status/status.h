@@ -5,7 +5,7 @@
  *
  * This folder reads the state of all other folders, and decides nothing for them. Each report is
  * worked out when a client asks, so a fault or warning ends together with its cause. The report
- * (api/status.h) lives in the step's arena. weftctl, the page, systemd and other nodes' queries all
+ * is the message Status of local.proto, and lives in the step's arena. weftctl, the page, systemd and other nodes' queries all
  * get their facts from it.
  *
  * report.c fills the report in this order: the node's state (health.c), known causes (causes.c),
@@ -35,7 +35,7 @@ struct instant health_deadline(const struct status_ctx *ctx);
 /* ---- report.c */
 
 /* The report is allocated in the step's arena. */
-const struct status_report *report_gather(struct status_ctx *ctx, const struct request *request);
+const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct request *request);
 void report_status(struct status_ctx *ctx, const struct request *request);
 /* Answers with success, or with the error that an ADD would get now. */
 void report_ready(struct status_ctx *ctx, uint32_t client);

@@ -92,14 +92,14 @@ static size_t group_nodes(const struct status_ctx *ctx, struct group groups[stat
 }
 
 /* "n3 is down", "n3, n4 and 7 more are down" */
-static struct status_fault fault_of_group(struct status_ctx *ctx, const struct group *group,
-					  enum fault_code kind, const char *many)
+static struct fault_draft fault_of_group(struct status_ctx *ctx, const struct group *group,
+					 enum fault_code kind, const char *many)
 {
 	const char *const *names = group->names;
-	struct status_fault fault = { .kind = kind,
-				      .node = names[0],
-				      .peer = ctx->settings->name,
-				      .since_s = wall_s_of(ctx, group->since) };
+	struct fault_draft fault = { .kind = kind,
+				     .node = names[0],
+				     .peer = ctx->settings->name,
+				     .since_s = wall_s_of(ctx, group->since) };
 
 	/* Only a leader can forget a node. */
 	if (kind != FAULT_LATE && report_leader_state(ctx) == LEADER_IS_MISSING)
@@ -136,14 +136,14 @@ static bool is_alone(const struct status_ctx *ctx, const struct group *groups, s
 
 /* Several nodes rarely fail at once. So a node that reaches none of them reports itself as
  * faulty. */
-static struct status_fault fault_of_alone(struct status_ctx *ctx, const struct group *groups,
-					  size_t n_others)
+static struct fault_draft fault_of_alone(struct status_ctx *ctx, const struct group *groups,
+					 size_t n_others)
 {
 	struct instant since =
 		instant_min(groups[DOWN].n ? groups[DOWN].since : disconnected_since(ctx),
 			    groups[SILENT].n ? groups[SILENT].since : disconnected_since(ctx));
 
-	return (struct status_fault){
+	return (struct fault_draft){
 		.kind = FAULT_ALONE,
 		.node = ctx->settings->name,
 		.detail = out_text(ctx->out, "%zu", n_others),
@@ -153,26 +153,25 @@ static struct status_fault fault_of_alone(struct status_ctx *ctx, const struct g
 
 static const char *command_on(struct status_ctx *ctx, const char *node, const char *command)
 {
-	if (!node || strcmp(node, ctx->settings->name) == 0)
+	if (!*node || strcmp(node, ctx->settings->name) == 0)
 		return out_text(ctx->out, "'%s'", command);
 	return out_text(ctx->out, "'%s' on %s", command, node);
 }
 
 /* Returns the commands that show more. A fault between one node and all others has only one end.
  * The other end for the trace is filled in here, and is this node if possible. */
-static const char *check_of(struct status_ctx *ctx, struct status_fault *fault,
+static const char *check_of(struct status_ctx *ctx, Weft__Local__Fault *fault,
 			    const struct group *present)
 {
 	const char *self = ctx->settings->name, *from = fault->from, *to = fault->to;
 	const char *doctor = command_on(ctx, fault->node, "weftctl doctor");
-	const char *other = fault->node && strcmp(fault->node, self) == 0 ? present->names[0]
-									  : self;
+	const char *other = strcmp(fault->node, self) == 0 ? present->names[0] : self;
 
-	if (!from != !to) {
-		fault->from = from = from ? from : other;
-		fault->to = to = to ? to : other;
+	if (other && !*from != !*to) {
+		fault->from = from = *from ? from : other;
+		fault->to = to = *to ? to : other;
 	}
-	if (!from || !to)
+	if (!*from || !*to)
 		return out_text(ctx->out, "run %s", doctor);
 	return out_text(ctx->out, "run %s. To see where a packet stops, run %s", doctor,
 			command_on(ctx, from, out_text(ctx->out, "weftctl trace %s %s", from, to)));
@@ -194,9 +193,9 @@ static bool has_just_reconnected(const struct status_ctx *ctx)
 
 /* Returns true if the leader is reported as missing. A long silence counts too, because the failure
  * detector pauses for a minute after a start, or after the loss of most connections. */
-static bool add_missing_leader(struct status_ctx *ctx, struct status_report *report)
+static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	const struct status_leader *leader = &report->election;
+	const Weft__Local__Election *leader = report->election;
 	const struct uid *uid = ledger_leader(ctx->view);
 	const struct path *path = paths_find(ctx->paths, uid);
 	struct instant since = ctx->trust->missing_since;
@@ -209,7 +208,7 @@ static bool add_missing_leader(struct status_ctx *ctx, struct status_report *rep
 			 (leader->store == LEDGER_IN_FILE ? LEADER_LASTS_MS : LEASE_LASTS_MS))
 		return false;
 	report_add(ctx, report,
-		   (struct status_fault){
+		   (struct fault_draft){
 			   FAULT_LEADER_MISSING, report->leader, .since_s = wall_s_of(ctx, since),
 			   .next = leader->store == LEDGER_IN_ETCD
 					   ? "another node takes over when it can write to etcd"
@@ -217,14 +216,14 @@ static bool add_missing_leader(struct status_ctx *ctx, struct status_report *rep
 	return true;
 }
 
-static void add_group(struct status_ctx *ctx, struct status_report *report,
+static void add_group(struct status_ctx *ctx, Weft__Local__Status *report,
 		      const struct group *group, enum fault_code kind, const char *many)
 {
 	if (group->n)
 		report_add(ctx, report, fault_of_group(ctx, group, kind, many));
 }
 
-static void add_absences(struct status_ctx *ctx, struct status_report *report,
+static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
 			 const struct group *groups, size_t n_others)
 {
 	/* A node that is alone cannot know whether the leader runs, so that is not its first
@@ -241,13 +240,13 @@ static void add_absences(struct status_ctx *ctx, struct status_report *report,
 		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down");
 	add_group(ctx, report, &groups[OFF], FAULT_OFF, "were replaced, or are off for long");
 	for (size_t i = 0; i < report->n_faults; i++)
-		report->faults[i].check = check_of(ctx, &report->faults[i], &groups[PRESENT]);
+		report->faults[i]->check = check_of(ctx, report->faults[i], &groups[PRESENT]);
 }
 
-static struct status_fault verdict_of_unready(struct status_ctx *ctx,
-					      const struct status_report *report)
+static struct fault_draft verdict_of_unready(struct status_ctx *ctx,
+					     const Weft__Local__Status *report)
 {
-	return (struct status_fault){
+	return (struct fault_draft){
 		.kind = report->detail_code == FAULT_NO_ADDRESS ? FAULT_NO_ADDRESS
 								: FAULT_NOT_READY,
 		.node = report->name,
@@ -258,11 +257,14 @@ static struct status_fault verdict_of_unready(struct status_ctx *ctx,
 }
 
 /* Returns why it is too early to say that all is well. The code is FAULT_NONE if it is not. */
-static struct status_fault verdict_of_unsure(struct status_ctx *ctx, const struct group *groups,
-					     size_t n_others, uint32_t n_changing)
+static struct fault_draft verdict_of_unsure(struct status_ctx *ctx, const struct group *groups,
+					    size_t n_others)
 {
-	struct status_fault verdict = { 0 };
+	struct fault_draft verdict = { 0 };
 	size_t n = groups[UNMEASURED].n;
+	struct pair_counts pairs;
+	uint32_t n_changing = report_pairs_count(ctx, &pairs) ? pairs.in_state[PAIR_IS_CHANGING]
+							      : 0;
 
 	if (groups[LATE].n) {
 		verdict = fault_of_group(ctx, &groups[LATE], FAULT_LATE, "do not answer");
@@ -286,12 +288,12 @@ static struct status_fault verdict_of_unsure(struct status_ctx *ctx, const struc
 	return verdict;
 }
 
-static struct status_fault verdict_of_well(struct status_ctx *ctx,
-					   const struct status_report *report, size_t n_others)
+static struct fault_draft verdict_of_well(struct status_ctx *ctx, const Weft__Local__Status *report,
+					  size_t n_others)
 {
 	const char *nodes = n_others ? out_text(ctx->out, "%zu nodes", n_others + 1)
 				     : out_text(ctx->out, "%s, the only node", report->name);
-	struct status_fault well = { .kind = FAULT_NONE, .next = "" };
+	struct fault_draft well = { .kind = FAULT_NONE, .next = "" };
 
 	if (report->auth_none)
 		well.what = out_text(ctx->out,
@@ -303,16 +305,16 @@ static struct status_fault verdict_of_well(struct status_ctx *ctx,
 				 paths_are_sampled(ctx->route) ? " (idle paths are sampled)" : "");
 	else
 		well.what = out_text(ctx->out, "nothing is broken on %s, but %s", nodes,
-				     report->warnings[0].what);
+				     report->warnings[0]->what);
 	if (report->n_warnings)
-		well.kind = report->warnings[0].code;
+		well.kind = report->warnings[0]->code;
 	return well;
 }
 
 /* True if this fault is the likely reason why the node is not ready, and so is the better
  * verdict. */
-static bool explains_unready(const struct status_ctx *ctx, const struct status_report *report,
-			     const struct status_fault *fault)
+static bool explains_unready(const struct status_ctx *ctx, const Weft__Local__Status *report,
+			     const Weft__Local__Fault *fault)
 {
 	if (fault->kind == FAULT_NO_ENCRYPTION)
 		return wg_cut_off(ctx->wg);
@@ -322,24 +324,26 @@ static bool explains_unready(const struct status_ctx *ctx, const struct status_r
 	       strcmp(fault->node, report->name) == 0;
 }
 
-void report_verdict(struct status_ctx *ctx, struct status_report *report)
+void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	struct group groups[ABSENCES] = { 0 };
 	size_t n_others = group_nodes(ctx, groups);
+	struct fault_draft verdict;
 
 	add_absences(ctx, report, groups, n_others);
 	report->health = HEALTH_BROKEN;
-	if (report->state != AGENT_IS_READY &&
-	    !(report->n_faults && explains_unready(ctx, report, report->faults))) {
-		report->verdict = verdict_of_unready(ctx, report);
-	} else if (report->n_faults) {
+	if (report->n_faults &&
+	    (report->state == AGENT_IS_READY || explains_unready(ctx, report, report->faults[0]))) {
 		report->verdict = report->faults[0];
-	} else {
-		report->verdict = verdict_of_unsure(
-			ctx, groups, n_others, report->encryption.pairs.in_state[PAIR_IS_CHANGING]);
-		report->health = report->verdict.kind ? HEALTH_UNSURE : HEALTH_WELL;
-		if (!report->verdict.kind)
-			report->verdict = verdict_of_well(ctx, report, n_others - groups[OFF].n);
+		return;
 	}
-	report->verdict = fault_complete(ctx, report->verdict);
+	if (report->state != AGENT_IS_READY) {
+		verdict = verdict_of_unready(ctx, report);
+	} else {
+		verdict = verdict_of_unsure(ctx, groups, n_others);
+		report->health = verdict.kind ? HEALTH_UNSURE : HEALTH_WELL;
+		if (!verdict.kind)
+			verdict = verdict_of_well(ctx, report, n_others - groups[OFF].n);
+	}
+	report->verdict = fault_draft_complete(ctx, verdict);
 }

@@ -32,12 +32,12 @@ static uint32_t count_others(const struct status_ctx *ctx)
 	return (uint32_t)ctx->view->n_attached - !!ledger_member(ctx->view, &ctx->settings->uid);
 }
 
-bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret)
+bool report_pairs_count(const struct status_ctx *ctx, struct pair_counts *ret)
 {
 	const struct wg *wg = ctx->wg;
 	uint32_t others;
 
-	*ret = (struct status_pairs){ 0 };
+	*ret = (struct pair_counts){ 0 };
 	if (wg->n == 0 && ctx->wg->policy.rule == ENCRYPT_OFF)
 		return false;
 	for (size_t i = 0; i < wg->n; i++) {
@@ -113,11 +113,11 @@ static const char *hint_of(struct status_ctx *ctx, const struct wg_facts *facts,
 }
 
 /* Reports the group, with the reason of its first pair. */
-static void add_group(struct status_ctx *ctx, struct status_report *report, struct group group,
+static void add_group(struct status_ctx *ctx, Weft__Local__Status *report, struct group group,
 		      enum fault_code kind, const char *effect)
 {
 	const char *self = ctx->settings->name, *name, *more;
-	struct status_fault fault = { kind };
+	struct fault_draft fault = { kind };
 	struct wg_facts facts;
 
 	if (group.n == 0)
@@ -155,22 +155,35 @@ static void group_stalled_pairs(const struct status_ctx *ctx,
 	}
 }
 
-void report_pairs(struct status_ctx *ctx, struct status_report *report)
+static void fill_counts(struct status_ctx *ctx, Weft__Local__Encryption *ret)
 {
-	struct status_encryption *ret = &report->encryption;
+	struct pair_counts counts;
+
+	if (!report_pairs_count(ctx, &counts))
+		counts.in_state[PAIR_IS_PLAIN] = count_others(ctx);
+	ret->pairs = report_new_list(ctx, PAIR_STATES);
+	for (enum pair_state state = PAIR_IS_PLAIN; state < PAIR_STATES; state++)
+		ret->pairs[ret->n_pairs++] = report_new_counter(ctx, pair_state_name(state), state,
+								counts.in_state[state]);
+	ret->encrypted_by = report_new_list(ctx, ENCRYPT_ALL);
+	for (enum encrypt_rule rule = ENCRYPT_ALL; rule > ENCRYPT_OFF; rule--)
+		ret->encrypted_by[ret->n_encrypted_by++] = report_new_counter(
+			ctx, encrypt_rule_name(rule), rule, counts.encrypted_by[rule]);
+}
+
+void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	Weft__Local__Encryption *ret = report->encryption = REPORT_NEW(ctx, encryption);
 	struct group groups[PAIR_STATES] = { 0 };
 
-	*ret = (struct status_encryption){
-		.rule = ctx->wg->policy.rule,
-		.port = ctx->settings->wg_port,
-		.pk = ctx->wg->shown ? ctx->wg->device.pk : (struct wg_pk){ { 0 } },
-		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble
-							: ctx->wg->trouble,
-		.no_wg = wg_trouble_text(ctx->route),
-		.no_wg_command = ctx->node->kernel.no_wg.command,
-	};
-	if (!report_pairs_count(ctx, &ret->pairs))
-		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(ctx);
+	ret->rule = ctx->wg->policy.rule;
+	ret->port = ctx->settings->wg_port;
+	if (ctx->wg->shown)
+		ret->key = report_text_wg_key(ctx, &ctx->wg->device.pk);
+	ret->trouble = ctx->node->kernel.wg_trouble ?: ctx->wg->trouble;
+	ret->trouble_text = wg_trouble_text(ctx->route);
+	ret->trouble_command = ctx->node->kernel.no_wg.command;
+	fill_counts(ctx, ret);
 	group_stalled_pairs(ctx, groups);
 	add_group(ctx, report, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
 		  "must encrypt, but still talk in clear");
@@ -181,23 +194,23 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 		  "cannot finish a change");
 	/* If peers are affected, the messages above already contain this error. */
 	if (!(ctx->wg->trouble && ctx->wg->n_asking))
-		report_warn(ctx, report, FAULT_NO_WIREGUARD, ret->no_wg);
+		report_warn(ctx, report, FAULT_NO_WIREGUARD, ret->trouble_text);
 }
 
-void report_pair(struct status_ctx *ctx, struct status_peer *peer)
+void report_pair(struct status_ctx *ctx, const struct uid *uid, Weft__Local__Peer *peer)
 {
 	struct wg_facts facts;
 
-	wg_facts(ctx->route, &peer->uid, &facts);
-	peer->pair = state_of(&facts);
-	peer->wg_pk = facts.pk;
-	peer->pair_why = reason_of(ctx, &facts, peer->name);
+	wg_facts(ctx->route, uid, &facts);
+	peer->encryption = state_of(&facts);
+	peer->wireguard_key = report_text_wg_key(ctx, &facts.pk);
+	peer->encryption_why = reason_of(ctx, &facts, peer->name) ?: "";
 }
 
 const char *report_pairs_ports(struct status_ctx *ctx)
 {
 	const struct config *settings = ctx->settings;
-	struct status_pairs pairs;
+	struct pair_counts pairs;
 	uint32_t *in_state = pairs.in_state;
 
 	if (!report_pairs_count(ctx, &pairs) || !in_state[PAIR_IS_ENCRYPTED])

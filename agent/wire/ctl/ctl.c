@@ -118,6 +118,21 @@ static struct bytes answer_result(const struct local_request *request, const str
 	return answer_output(cni_result_encode(&result, arena), 0, arena);
 }
 
+/* Only the daemon knows how it was started. */
+static Weft__Local__Status *status_with_start(const Weft__Local__Status *of_core,
+					      const struct status_start *start, struct arena *arena)
+{
+	Weft__Local__Status *status = protobuf_encode_alloc(arena, 1, sizeof(*status));
+
+	*status = *of_core;
+	status->n_arguments = start->n_arguments;
+	status->arguments = pb_borrow_strings(start->arguments);
+	status->n_origins = status->n_variables = start->n_variables;
+	status->variables = pb_borrow_strings(start->variables);
+	status->origins = pb_borrow_strings(start->origins);
+	return status;
+}
+
 static struct bytes lifecycle_answer(const struct local_request *request,
 				     const struct answer *answer, struct arena *arena)
 {
@@ -181,7 +196,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return request->plain ? lifecycle_answer(request, answer, arena)
 				      : answer_result(request, answer, arena);
 	if (type == REQUEST_STATUS)
-		to.status = status_encode(answer->status, &request->asked, arena);
+		to.status = status_with_start(answer->status, &request->start, arena);
 	if (answer->ledger) {
 		struct bytes file = packed_ledger_encode(answer->ledger, arena);
 
@@ -189,7 +204,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	}
 	if (answer->k8s)
 		to.kube = local_kube_encode_answer(answer->k8s, arena);
-	encode_diagnosis(answer, &to, arena);
+	diagnosis_encode(answer, &to, arena);
 	return frame_answer(&to, arena);
 }
 
@@ -262,8 +277,9 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 	}
 	d->ret->request.all_pods = from->all_pods;
 	d->ret->request.first_block = from->first_block;
-	d->ret->request.brief = !from->peers && !from->blocks && !from->address;
-	d->ret->asked = (struct status_asked){ from->peers, from->blocks, from->pods };
+	d->ret->request.with_peers = from->peers;
+	d->ret->request.with_blocks = from->blocks;
+	d->ret->request.with_pods = from->pods;
 	if (json.len == 0 || cni_config_decode(json, CNI_STATUS, "", d->arena, &config, &problem))
 		return 0;
 	strcpy(d->ret->cni_version, config.version);
@@ -417,7 +433,6 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	unsigned topic = (unsigned)from->topic;
 
 	d->ret->request.type = REQUEST_QUERY;
-	d->ret->request.brief = true;
 	if (topic < QUERY_OF_STATE || topic > QUERY_OF_EVENTS)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
 	if (*from->measure &&

@@ -8,8 +8,8 @@
  * This folder has the codecs for all clients on the agent's own machine. None of them does I/O.
  *
  *   ctl.c      decodes each request, and frames its answer; cni.c decodes a CNI call for it
- *   status.c   encodes the core's reports. The core may not use protobuf, so this is the one copy
- *              between its structs and the output of weftctl
+ *   diagnosis.c  encodes queries, traces and explanations. The core fills the status itself
+ *   json.c     turns messages into JSON, for weftctl and for the page
  *   k8s.c      the messages of weft-kube, and the Kubernetes objects in any request
  *   metrics.c  the text of /metrics
  *   page_*.c   the HTTP requests and the JSON documents of the status page
@@ -42,20 +42,15 @@ struct status_start {
 	const char *const *arguments, *const *variables, *const *origins;
 };
 
-struct status_asked {
-	bool peers, blocks, pods; /* long lists, encoded only on request */
-	struct status_start start;
-};
-
 /* A client's request. The agent keeps it until it is answered, because the form of the answer
  * depends on it. */
 struct local_request {
-	struct request request; /* for the core; the daemon sets client and wall_s */
-	bool plain;             /* weftctl attach/detach rather than CNI */
-	bool wants_fds;         /* ADD: a netns and a route socket must have come along */
-	bool reloads;           /* a reload, which the daemon handles itself */
-	uint32_t token_ttl_s;   /* not 0: the daemon makes a join token */
-	struct status_asked asked;
+	struct request request;    /* for the core; the daemon sets client and wall_s */
+	bool plain;                /* weftctl attach/detach rather than CNI */
+	bool wants_fds;            /* ADD: a netns and a route socket must have come along */
+	bool reloads;              /* a reload, which the daemon handles itself */
+	uint32_t token_ttl_s;      /* not 0: the daemon makes a join token */
+	struct status_start start; /* STATUS with peers: the daemon sets it */
 	char cni_version[CNI_VERSION_MAX + 1]; /* echoed in the result */
 	char dns[CNI_DNS_MAX];                 /* ADD: echoed in the result */
 	struct cni_previous previous;          /* CHECK */
@@ -177,18 +172,19 @@ struct bytes page_http_encode(const struct page_request *request, struct bytes j
  * ask for them, so they name no pod. They hold no age and no counter: a document stays the same
  * while the cluster does, and the browser need not load it again.
  *
- * Each is written into a buffer of PAGE_JSON_MAX. Lists end with the last item that fits.
+ * Each is returned as text in the arena, which has no limit. A long list is cut short.
  */
 
-enum { PAGE_JSON_MAX = 64 << 10, PAGE_EVENTS_MAX = 40 };
+enum { PAGE_EVENTS_MAX = 40 };
 
 /* `answer` must be the answer to a QUERY_CACHED request. */
-void page_json_status(struct writer *json, const struct answer *answer);
+const char *page_json_status(const struct answer *answer, struct arena *arena);
 /* Above OVERVIEW_ROWS nodes, `outline` selects a short form for the page's top level: all faults, a
  * sample of the reachable paths, and the blocks of the fullest nodes. */
-void page_json_nodes(struct writer *json, const struct answer *answer, bool outline);
+const char *page_json_nodes(const struct answer *answer, bool outline, struct arena *arena);
 /* `event_ring` may be NULL. `offset_ms` turns its instants into Unix time. */
-void page_json_events(struct writer *json, const struct event_ring *event_ring, int64_t offset_ms);
+const char *page_json_events(const struct event_ring *event_ring, int64_t offset_ms,
+			     struct arena *arena);
 
 /* ---- nflog.c */
 

@@ -1,142 +1,153 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes the web page's JSON documents directly into a buffer of fixed size. */
-#include "wire/ctl/ctl.h"
+/*
+ * Chooses what the web page may read. Every local user can ask for it, so each field is added by
+ * name: a field that is new in local.proto does not reach the page by itself.
+ */
+#include "wire/ctl/private.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/crc32c.h"
 #include "base/text.h"
+#include "base/xalloc.h"
 #include "core/api/explanation.h"
 #include "core/api/page.h"
 #include "core/api/query_result.h"
-#include "core/api/status.h"
+#include "wire/ctl/json.h"
 
-/* These limits are far above the size of any real item. */
-enum { PIECE_MAX = 128, STRING_MAX = 600, ITEM_MAX = 12 << 10 };
 enum { OUTLINE_PATHS = 4096 }; /* reachable paths: 4 per cell of a 32 by 32 matrix */
+enum { LIST_MAX = 48 << 10 };  /* bytes in the long list of a document */
 
-__attribute__((format(printf, 2, 3))) static void add_raw(struct writer *json, const char *format,
-							  ...)
+/* Frees the tree, and returns its text in the arena. */
+static const char *print_tree(cJSON *json, struct arena *arena)
 {
-	char piece[PIECE_MAX];
-	va_list args;
+	_cleanup_(freep) char *text = cJSON_PrintUnformatted(json);
 
-	va_start(args, format);
-	vsnprintf(piece, sizeof(piece), format, args);
-	va_end(args);
-	writer_put(json, piece, strlen(piece));
+	if (!text)
+		abort();
+	cJSON_Delete(json);
+	return arena_strdup(arena, text);
 }
 
-/* Appends the raw JSON `before`, and then `text` as a string. NULL becomes "". */
-static void add_string(struct writer *json, const char *before, const char *text)
+/* Items are kept as text, which takes a tenth of the memory of their trees. */
+struct list {
+	cJSON *array;
+	size_t bytes;
+};
+
+static bool has_room(const struct list *list)
 {
-	add_raw(json, "%s\"", before);
-	for (size_t i = 0; text && text[i] && i < STRING_MAX; i++) {
-		if (text[i] == '"' || text[i] == '\\')
-			writer_u8(json, '\\');
-		writer_u8(json, text[i] >= ' ' && text[i] <= '~' ? (uint8_t)text[i] : '?');
-	}
-	writer_u8(json, '"');
+	return list->bytes < LIST_MAX;
 }
 
-static const char *comma(size_t n_before)
+static void add_item(struct list *list, cJSON *item)
 {
-	return n_before ? "," : "";
+	SCOPED_ARENA(arena);
+	const char *text = print_tree(item, &arena);
+
+	list->bytes += strlen(text);
+	cJSON_AddItemToArray(list->array, cJSON_CreateRaw(text));
 }
 
-static const char *json_bool(bool value)
+static void push_number(cJSON *array, uint32_t number)
 {
-	return value ? "true" : "false";
+	cJSON_AddItemToArray(array, cJSON_CreateNumber(number));
 }
 
-static bool item_fits(const struct writer *json)
+static void push_text(cJSON *array, const char *text)
 {
-	return json->room - json->len >= ITEM_MAX;
+	cJSON_AddItemToArray(array, cJSON_CreateString(text));
 }
 
 /* ---- the status */
 
-static void add_fault(struct writer *json, const struct status_fault *fault)
+/* `why` and `detail` are left out, because they may name pods. */
+static cJSON *fault_of(const Weft__Local__Fault *fault)
 {
-	add_string(json, "{\"what\":", fault->what);
-	add_string(json, ",\"node\":", fault->node);
-	add_raw(json, ",\"symptom\":%s", json_bool(fault_row(fault->kind)->level == IS_PATH));
-	add_string(json, ",\"effect\":", fault_row(fault->kind)->effect);
-	add_string(json, ",\"next\":", fault->next);
-	add_string(json, ",\"check\":", fault->check);
-	add_string(json, ",\"witness\":", fault->witness);
-	add_raw(json, ",\"since_s\":%" PRIu64 "}", fault->since_s);
+	cJSON *json = cJSON_CreateObject();
+
+	JSON_FIELD(json, fault, node);
+	JSON_FIELD(json, fault, what);
+	JSON_FIELD(json, fault, effect);
+	JSON_FIELD(json, fault, next);
+	JSON_FIELD(json, fault, check);
+	JSON_FIELD(json, fault, witness);
+	JSON_FIELD(json, fault, since_s);
+	cJSON_AddBoolToObject(json, "symptom", fault_row(fault->kind)->level == IS_PATH);
+	return json;
 }
 
-static void add_trace(struct writer *json, const struct overview *overview)
+static cJSON *trace_of(const struct overview *overview, struct arena *arena)
 {
-	const struct trace_report *trace = overview->trace;
+	const Weft__Local__Trace *trace = diagnosis_encode_trace(overview->trace, arena);
+	cJSON *json = json_with("from", trace->from->node);
 
-	add_string(json, ",\"trace\":{\"from\":", trace->from.node);
-	add_string(json, ",\"to\":", trace->to.node);
-	add_string(json, ",\"next\":", trace->next);
-	add_string(json, ",\"next_node\":", trace->next_node);
-	add_raw(json, ",\"at_s\":%" PRId64 ",\"hops\":[", overview->traced_s);
-	for (size_t i = 0; i < trace->n_hops && item_fits(json); i++) {
-		add_raw(json, "%s{\"result\":\"%s\"", comma(i),
-			hop_result_name(trace->hops[i].result));
-		add_string(json, ",\"node\":", trace->hops[i].node);
-		add_string(json, ",\"text\":", trace->hops[i].text);
-		add_string(json, ",\"detail\":", trace->hops[i].detail);
-		add_raw(json, "}");
-	}
-	add_raw(json, "]}");
+	json_text(json, "to", trace->to->node);
+	json_u64(json, "at_s", (uint64_t)overview->traced_s);
+	JSON_FIELD(json, trace, hops);
+	JSON_FIELD(json, trace, next);
+	JSON_FIELD(json, trace, next_node);
+	return json;
 }
 
-void page_json_status(struct writer *json, const struct answer *answer)
+static const char *progress_of(const struct query_report *query)
 {
-	const struct status_report *status = answer->status;
-	const struct query_report *query = answer->query;
+	if (query->too_large)
+		return "too large";
+	if (query->isolated)
+		return "isolated";
+	return query->pending ? "pending" : "done";
+}
 
-	add_string(json, "{\"node\":", status->name);
-	add_string(json, ",\"cluster\":", status->cluster_name);
-	add_string(json, ",\"version\":", status->agent_version);
-	add_string(json, ",\"leader\":", status->leader);
-	add_string(json, ",\"encrypt\":", encrypt_rule_name(status->encryption.rule));
-	add_string(json, ",\"health\":", health_state_name(status->health));
-	add_string(json, ",\"query\":",
-		   query->too_large  ? "too large"
-		   : query->isolated ? "isolated"
-		   : query->pending  ? "pending"
-				     : "done");
-	add_raw(json, ",\"warnings\":%zu,\"more_faults\":%s,\"verdict\":", status->n_warnings,
-		json_bool(status->more_faults));
-	add_fault(json, &status->verdict);
-	if (query->overview->trace)
-		add_trace(json, query->overview);
-	add_raw(json, ",\"faults\":[");
-	for (size_t i = 0; i < status->n_faults && item_fits(json); i++) {
-		add_raw(json, "%s", comma(i));
-		add_fault(json, &status->faults[i]);
-	}
-	add_raw(json, "]}\n");
+const char *page_json_status(const struct answer *answer, struct arena *arena)
+{
+	const Weft__Local__Status *status = answer->status;
+	const struct overview *overview = answer->query->overview;
+	cJSON *json = cJSON_CreateObject();
+	struct list faults = { cJSON_AddArrayToObject(json, "faults") };
+
+	JSON_FIELD(json, status, name);
+	JSON_FIELD(json, status, cluster_name);
+	JSON_FIELD(json, status, agent_version);
+	JSON_FIELD(json, status, leader);
+	JSON_FIELD(json, status, health);
+	JSON_FIELD(json, status, more_faults);
+	JSON_FIELD(cJSON_AddObjectToObject(json, "encryption"), status->encryption, rule);
+	json_u64(json, "n_warnings", status->n_warnings); /* their texts may name pods */
+	json_text(json, "query", progress_of(answer->query));
+	cJSON_AddItemToObject(json, "verdict", fault_of(status->verdict));
+	if (overview->trace)
+		cJSON_AddItemToObject(json, "trace", trace_of(overview, arena));
+	for (size_t i = 0; i < status->n_faults && has_room(&faults); i++)
+		add_item(&faults, fault_of(status->faults[i]));
+	return print_tree(json, arena);
 }
 
 /* ---- the nodes */
 
-/* [prefix, used, quarantined]: masks in hex, or null if the block's pods are not known. */
-static void add_blocks(struct writer *json, const struct overview_node *node)
+static void push_mask(cJSON *array, uint64_t mask)
 {
-	add_raw(json, ",\"pods\":%u,\"n_blocks\":%u,\"blocks\":[", node->pods, node->n_blocks);
-	for (size_t i = 0; i < node->n_blocks && i < OVERVIEW_BLOCKS; i++) {
-		const struct overview_block *block = &node->blocks[i];
+	char hex[17];
 
-		add_raw(json, "%s[\"%s\",", comma(i),
-			text_prefix(TEXT_BUF(PREFIX), block->ip, BLOCK_LEN));
-		if (block->known)
-			add_raw(json, "\"%" PRIx64 "\",\"%" PRIx64 "\"]", block->used,
-				block->quarantined);
-		else
-			add_raw(json, "null]");
+	snprintf(hex, sizeof(hex), "%" PRIx64, mask);
+	push_text(array, hex);
+}
+
+/* [prefix, used, quarantined]: masks in hex, or null if the block's pods are not known. */
+static cJSON *block_of(const struct overview_block *block)
+{
+	cJSON *json = cJSON_CreateArray();
+
+	push_text(json, text_prefix(TEXT_BUF(PREFIX), block->ip, BLOCK_LEN));
+	if (block->known) {
+		push_mask(json, block->used);
+		push_mask(json, block->quarantined);
+	} else {
+		cJSON_AddItemToArray(json, cJSON_CreateNull());
 	}
-	add_raw(json, "]");
+	return json;
 }
 
 struct outline {
@@ -159,64 +170,88 @@ static struct outline plan_outline(const struct query_report *query)
 	return outline;
 }
 
-/* Writes each path as [peer's row, microseconds], with its state, size and loss added unless it is
- * simply reachable. Returns how many reachable paths an outline omits. All nodes list their peers
- * in the same order, so the sample is shifted by `row` to cover all columns. */
-static size_t add_paths(struct writer *json, const struct query_facts *facts, size_t row,
-			const struct outline *outline)
+/* [peer's row, microseconds], with the state, size and loss added unless it is simply reachable.
+ * The objects of `weftctl status --all` would make a large cluster's page ten times as heavy. */
+static cJSON *path_of(const struct query_path *path)
 {
-	size_t n_reachable = 0, n_added = 0, n_left_out = 0;
+	cJSON *json = cJSON_CreateArray();
+
+	push_number(json, path->peer);
+	push_number(json, path->rtt_us);
+	if (path->state != QUERY_PATH_REACHABLE || path->loss_percent) {
+		push_text(json, query_path_state_name(path->state));
+		push_number(json, path->size);
+		push_number(json, path->loss_percent);
+	}
+	return json;
+}
+
+/* Returns how many reachable paths an outline omits. All nodes list their peers in the same order,
+ * so the sample is shifted by `row` to cover all columns. */
+static uint32_t add_paths(cJSON *array, const struct query_facts *facts, size_t row,
+			  const struct outline *outline)
+{
+	uint32_t n_reachable = 0, n_left_out = 0;
 
 	for (size_t i = 0; facts && i < facts->n_paths; i++)
 		n_reachable += facts->paths[i].state == QUERY_PATH_REACHABLE;
-	add_raw(json, "[");
 	for (size_t i = 0; facts && i < facts->n_paths && i < QUERY_PATHS_MAX; i++) {
 		const struct query_path *path = &facts->paths[i];
-		bool reachable = path->state == QUERY_PATH_REACHABLE;
+		bool is_optional = outline && path->state == QUERY_PATH_REACHABLE &&
+				   path != outline->slowest;
 
 		if (outline && path->state == QUERY_PATH_UNKNOWN)
 			continue;
-		if (outline && reachable && path != outline->slowest &&
-		    (row + i) * outline->reachable_max % n_reachable >= outline->reachable_max) {
+		if (is_optional &&
+		    (row + i) * outline->reachable_max % n_reachable >= outline->reachable_max)
 			n_left_out++;
-			continue;
-		}
-		add_raw(json, "%s[%u,%u", comma(n_added++), path->peer, path->rtt_us);
-		if (!reachable || path->loss_percent)
-			add_raw(json, ",\"%s\",%u,%u", query_path_state_name(path->state),
-				path->size, (unsigned)path->loss_percent);
-		add_raw(json, "]");
+		else
+			cJSON_AddItemToArray(array, path_of(path));
 	}
-	add_raw(json, "]");
 	return n_left_out;
 }
 
 /* In an outline most nodes are [name, pods], and with an answer [name, pods, paths, left out]. */
-static void add_node(struct writer *json, const struct query_report *query, size_t at,
-		     const struct outline *outline)
+static cJSON *abridged_node_of(const struct query_row *row, const struct overview_node *node,
+			       size_t at, const struct outline *outline)
+{
+	cJSON *json = cJSON_CreateArray(), *paths;
+
+	push_text(json, row->name);
+	push_number(json, node->pods);
+	if (!row->facts)
+		return json;
+	paths = cJSON_CreateArray();
+	cJSON_AddItemToArray(json, paths);
+	push_number(json, add_paths(paths, row->facts, at, outline));
+	return json;
+}
+
+static cJSON *node_of(const struct query_report *query, size_t at, const struct outline *outline)
 {
 	const struct overview_node *node = &query->overview->nodes[at - query->overview->first_row];
 	const struct query_row *row = &query->rows[at];
 	const struct ip *ip = &row->underlay;
+	bool is_notable = node->among_fullest || node->relay || row->liveness != LIVENESS_ALIVE;
+	cJSON *json, *blocks;
 
-	if (outline && !node->among_fullest && !node->relay && row->liveness == LIVENESS_ALIVE) {
-		add_string(json, "[", row->name);
-		add_raw(json, ",%u%s", node->pods, row->facts ? "," : "");
-		if (row->facts)
-			add_raw(json, ",%zu", add_paths(json, row->facts, at, outline));
-		add_raw(json, "]");
-		return;
-	}
-	add_string(json, "{\"name\":", row->name);
-	add_string(json, ",\"state\":", liveness_name(row->liveness));
-	add_string(json, ",\"address\":", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
-	add_string(json, ",\"version\":", row->version);
-	add_string(json, ",\"encrypt\":", encrypt_rule_name(row->encrypt));
-	if (node->relay)
-		add_string(json, ",\"relay\":", node->relay);
-	add_blocks(json, node);
-	add_raw(json, ",\"answered\":%s,\"paths\":", json_bool(row->facts));
-	add_raw(json, ",\"left_out\":%zu}", add_paths(json, row->facts, at, outline));
+	if (outline && !is_notable)
+		return abridged_node_of(row, node, at, outline);
+	json = json_with("name", row->name);
+	json_text(json, "liveness", liveness_name(row->liveness));
+	json_text(json, "underlay", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
+	json_text(json, "agent_version", row->version);
+	json_text(json, "encrypt", encrypt_rule_name(row->encrypt));
+	json_text(json, "relay", node->relay);
+	cJSON_AddBoolToObject(json, "answered", row->facts != NULL);
+	json_u64(json, "left_out",
+		 add_paths(cJSON_AddArrayToObject(json, "paths"), row->facts, at, outline));
+	json_u64(json, "pods", node->pods);
+	json_u64(json, "n_blocks", node->n_blocks);
+	blocks = cJSON_AddArrayToObject(json, "blocks");
+	for (size_t i = 0; i < node->n_blocks && i < OVERVIEW_BLOCKS; i++)
+		cJSON_AddItemToArray(blocks, block_of(&node->blocks[i]));
+	return json;
 }
 
 /* The page loads the nodes in parts. This checksum tells it whether the rows changed in between. */
@@ -229,42 +264,49 @@ static uint32_t sum_of_rows(const struct query_report *query)
 	return sum;
 }
 
-void page_json_nodes(struct writer *json, const struct answer *answer, bool outline)
+const char *page_json_nodes(const struct answer *answer, bool outline, struct arena *arena)
 {
-	const struct status_report *status = answer->status;
-	const struct overview *overview = answer->query->overview;
-	struct outline plan = plan_outline(answer->query);
+	const struct query_report *query = answer->query;
+	struct outline plan = plan_outline(query);
+	cJSON *json = cJSON_CreateObject();
+	struct list nodes = { cJSON_AddArrayToObject(json, "nodes") };
 
-	outline &= answer->query->n_rows > OVERVIEW_ROWS;
-	add_raw(json, "{\"count\":%zu,\"rows\":%u,\"range\":\"%s\"", answer->query->n_rows,
-		sum_of_rows(answer->query),
-		text_prefix(TEXT_BUF(PREFIX), status->range.ip, status->range.len));
-	add_raw(json, ",\"blocks_total\":%u,\"blocks_free\":%u,\"outline\":%s,\"nodes\":[",
-		status->blocks_total, status->blocks_free, json_bool(outline));
-	for (size_t i = 0; i < overview->n_rows && item_fits(json); i++) {
-		add_raw(json, "%s", comma(i));
-		add_node(json, answer->query, overview->first_row + i, outline ? &plan : NULL);
-	}
-	add_raw(json, "]}\n");
+	if (query->n_rows <= OVERVIEW_ROWS)
+		outline = false;
+	cJSON_AddBoolToObject(json, "outline", outline);
+	json_u64(json, "count", query->n_rows);
+	json_u64(json, "rows", sum_of_rows(query));
+	JSON_FIELD(json, answer->status, range);
+	JSON_FIELD(json, answer->status, blocks_total);
+	JSON_FIELD(json, answer->status, blocks_free);
+	for (size_t i = 0; i < query->overview->n_rows && has_room(&nodes); i++)
+		add_item(&nodes,
+			 node_of(query, query->overview->first_row + i, outline ? &plan : NULL));
+	return print_tree(json, arena);
 }
 
 /* ---- the events */
 
-void page_json_events(struct writer *json, const struct event_ring *event_ring, int64_t offset_ms)
+const char *page_json_events(const struct event_ring *event_ring, int64_t offset_ms,
+			     struct arena *arena)
 {
+	cJSON *json = cJSON_CreateObject(), *events = cJSON_AddArrayToObject(json, "events");
 	size_t n = 0;
 
-	add_raw(json, "{\"events\":[");
 	for (size_t i = event_ring ? event_ring->n : 0; i-- > 0 && n < PAGE_EVENTS_MAX;) {
 		const struct event_ring_line *line = event_ring->lines[i];
+		cJSON *event;
 
 		if (!line->of_nodes)
 			continue;
-		add_raw(json, "%s{\"at_s\":%" PRId64 ",\"times\":%u,\"warning\":%s", comma(n++),
-			(line->at.ms + offset_ms) / 1000, line->count,
-			json_bool(line->level == EVENT_RING_WARN || line->level == EVENT_RING_ERR));
-		add_string(json, ",\"text\":", line->text);
-		add_raw(json, "}");
+		event = json_with("text", line->text);
+		json_u64(event, "at_s", (uint64_t)(line->at.ms + offset_ms) / 1000);
+		json_u64(event, "count", line->count);
+		cJSON_AddBoolToObject(event, "warning",
+				      line->level == EVENT_RING_WARN ||
+					      line->level == EVENT_RING_ERR);
+		cJSON_AddItemToArray(events, event);
+		n++;
 	}
-	add_raw(json, "]}\n");
+	return print_tree(json, arena);
 }

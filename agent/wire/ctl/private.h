@@ -29,14 +29,17 @@ static inline void *new_message(const ProtobufCMessageDescriptor *type, struct a
 			(to)->field[i_] = encode_item(&(items)[i_], arena);      \
 	} while (0)
 
-/* ---- status.c */
+/* Casts const away for a repeated field. This is safe, because packing only reads. */
+static inline char **protobuf_borrow_strings(const char *const *texts)
+{
+	return (char **)(uintptr_t)texts;
+}
 
-/* Borrows from the report and the arena. */
-Weft__Local__Status *status_encode(const struct status_report *report,
-				   const struct status_asked *asked, struct arena *arena);
+/* ---- diagnosis.c */
 
 /* Adds the policies, explanation, trace or query of an answer. The result borrows from `from`. */
-void encode_diagnosis(const struct answer *from, Weft__Local__Answer *to, struct arena *arena);
+void diagnosis_encode(const struct answer *from, Weft__Local__Answer *to, struct arena *arena);
+Weft__Local__Trace *diagnosis_encode_trace(const struct trace_report *from, struct arena *arena);
 
 /* ---- k8s.c */
 

@@ -292,7 +292,7 @@ extern const struct query_codec query_codec;
  * peers and FEED_BLOCKS_MAX blocks. */
 extern const struct pb_table rows_table, feed_table, command_table, reply_table;
 
-/* One field of struct facts. It has the same name in MemberBody and in weftctl's JSON. */
+/* One field of struct facts. It has the same name in MemberBody. */
 struct fact_field {
 	const char *name;
 	size_t offset, size, wire_offset;

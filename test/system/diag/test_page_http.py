@@ -73,7 +73,7 @@ def check_documents(rig):
 
     def true():
         nodes = (document(n1, "nodes") or {"nodes": []})["nodes"]
-        have = {node["name"]: (node["address"], addresses_in(node), sorted(
+        have = {node["name"]: (node["underlay"], addresses_in(node), sorted(
             nodes[path[0]]["name"] for path in node["paths"] if path[1] > 0)) for node in nodes}
         return have == want or NotYet(f"{have}, not {want}")
     wait_until(true, 90, "the nodes with their pods and paths", poll_s=0.5)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""status --all, events, ping and test right after an install, and with an agent that hangs."""
+"""status --all, events and test right after an install, and with an agent that hangs."""
 
 import signal
 import time

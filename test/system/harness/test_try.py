@@ -51,7 +51,7 @@ def test_it_stays_until_ctrl_c():
     url = read_until(process, r"^  (http://\S+)", lines)[1]
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with direct.open(f"{url}status.json", timeout=20) as answer:
-        assert json.load(answer)["node"] == "n1", f"the node behind {url}"
+        assert json.load(answer)["name"] == "n1", f"the node behind {url}"
     read_until(process, "Ctrl-C", lines)
     assert process.poll() is None, "it did not stay"
     for command in commands:

@@ -157,7 +157,7 @@ bool filter_refuses(const struct harness *h, struct attach_pod from, struct atta
 	return h->filter.refuses(h->filter.state, &flow);
 }
 
-const struct status_report *status_of(struct harness *h)
+const Weft__Local__Status *status_of(struct harness *h)
 {
 	return harness_request(h, REQUEST_STATUS, "").status;
 }

@@ -47,4 +47,4 @@ void find_host_veths(struct harness *h, struct attach_pod a, struct attach_pod b
 struct filter_pod filter_of_pod(const struct harness *h, struct attach_pod pod);
 bool pod_is_open(const struct harness *h, struct attach_pod pod);
 bool filter_refuses(const struct harness *h, struct attach_pod from, struct attach_pod to);
-const struct status_report *status_of(struct harness *h);
+const Weft__Local__Status *status_of(struct harness *h);

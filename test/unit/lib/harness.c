@@ -511,29 +511,29 @@ const char *harness_log_about(const struct harness *h, const char *value)
 
 bool harness_has_fault(struct harness *h, enum fault_code code)
 {
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (status->warnings[i].code == code)
+		if (status->warnings[i]->code == code)
 			return true;
 	for (size_t i = 0; i < status->n_faults; i++)
-		if (status->faults[i].kind == code)
+		if (status->faults[i]->kind == code)
 			return true;
 	return false;
 }
 
 const char *harness_warnings(struct harness *h, enum fault_code code)
 {
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
 	static char texts[4096];
 
 	texts[0] = '\0';
 	for (size_t i = 0; i < status->n_warnings; i++) {
 		size_t len = strlen(texts);
 
-		if (status->warnings[i].code == code)
+		if (status->warnings[i]->code == code)
 			snprintf(texts + len, sizeof(texts) - len, "%s\n",
-				 status->warnings[i].text);
+				 status->warnings[i]->text);
 	}
 	return texts;
 }
@@ -544,6 +544,7 @@ struct answer harness_request_numbered(struct harness *h, enum request_type type
 	static uint32_t client;
 	struct request request = { .type = type, .client = ++client, .pod.number = number };
 
+	request.with_peers = request.with_blocks = request.with_pods = true;
 	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s", id);
 	snprintf(request.pod.ifname, sizeof(request.pod.ifname), "eth0");
 	h->n_answers = 0;

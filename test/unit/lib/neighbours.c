@@ -54,21 +54,21 @@ const struct member_update *sent_member(const struct harness *h, uint32_t conn, 
 
 uint64_t counter_value(struct harness *h, const char *name)
 {
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_counters; i++)
-		if (strcmp(status->counters[i].name, name) == 0)
-			return status->counters[i].value;
+		if (strcmp(status->counters[i]->name, name) == 0)
+			return status->counters[i]->value;
 	abort();
 }
 
-const struct status_peer *peer_status(struct harness *h, unsigned number)
+const Weft__Local__Peer *peer_status(struct harness *h, unsigned number)
 {
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
 	struct uid uid = uid_of(number);
 
 	for (size_t i = 0; i < status->n_peers; i++)
-		if (uid_eq(&status->peers[i].uid, &uid))
-			return &status->peers[i];
+		if (uid_eq((const void *)status->peers[i]->uid.data, &uid))
+			return status->peers[i];
 	abort();
 }

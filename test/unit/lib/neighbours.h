@@ -2,6 +2,7 @@
 /* A core between two neighbours, in a cluster where the numbers 2 to 9 have rows. */
 #pragma once
 
+#include "base/text.h"
 #include "core/api/status.h"
 #include "lib/harness.h"
 
@@ -18,4 +19,4 @@ const struct member_update *sent_member(const struct harness *h, uint32_t conn, 
 uint64_t counter_value(struct harness *h, const char *name);
 
 /* Its line in `weftctl peers`; valid until the next step. */
-const struct status_peer *peer_status(struct harness *h, unsigned number);
+const Weft__Local__Peer *peer_status(struct harness *h, unsigned number);

@@ -39,23 +39,24 @@ def cluster(size, mark=""):
     names = [f"n{row + 1}{mark}" for row in range(size)]
     fault = {"node": names[deaf], "what": f"{names[deaf]} does not hear the others",
              "next": f"allow UDP 6785 into {names[deaf]}", "since_s": now - 120, "witness": mark}
-    nodes = [{"name": name, "address": f"10.20.{row // 200}.{row % 200 + 1}",
-              "state": "alive" if row else "this node", "answered": True,
-              "pods": 30 + row % 7, "n_blocks": 2, "version": f"0{mark}", "encrypt": "all",
+    nodes = [{"name": name, "underlay": f"10.20.{row // 200}.{row % 200 + 1}",
+              "liveness": "alive" if row else "this node", "answered": True,
+              "pods": 30 + row % 7, "n_blocks": 2, "agent_version": f"0{mark}", "encrypt": "all",
               "blocks": [[f"10.{32 + row // 256}.{row % 256}.{64 * k}/26",
                           f"{dice.getrandbits(dice.randrange(8, 64)):x}"] for k in range(2)],
               "paths": list(paths_of(row, size, deaf, dice))} for row, name in enumerate(names)]
     hops = [{"node": names[0], "text": f"leaves by eth0{mark}", "result": "ok"},
             {"node": names[deaf], "text": "dropped by a rule", "detail": mark, "result": "dropped"}]
     return {
-        "status": {"node": names[0], "cluster": f"made-up{mark}", "version": f"0{mark}",
+        "status": {"name": names[0], "cluster_name": f"made-up{mark}", "agent_version": f"0{mark}",
                    "health": "broken", "verdict": fault, "faults": [fault], "more_faults": False,
-                   "warnings": 1, "query": "done", "leader": names[0], "encrypt": "all",
+                   "n_warnings": 1, "query": "done", "leader": names[0],
+                   "encryption": {"rule": "all"},
                    "trace": mark and {"from": names[0], "to": names[deaf], "at_s": now,
                                       "hops": hops}},
         "nodes": {"count": size, "rows": 1, "range": "10.32.0.0/12", "blocks_total": 16384,
                   "blocks_free": 16384 - 2 * size, "nodes": nodes},
-        "events": {"events": [{"at_s": now - 130 * k, "times": 1, "warning": k == 0,
+        "events": {"events": [{"at_s": now - 130 * k, "count": 1, "warning": k == 0,
                                "text": f"{names[deaf]} is back -> alive{mark}"}
                               for k in range(20)]},
     }

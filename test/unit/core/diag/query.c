@@ -8,7 +8,7 @@ enum { CLIENT = 70 };
 static void request_query(uint32_t client, enum query_topic topic, enum query_scope scope)
 {
 	struct query_request asked = { .topic = topic, .scope = scope };
-	struct request request = { REQUEST_QUERY, client, .brief = true, .query = &asked };
+	struct request request = { REQUEST_QUERY, client, .query = &asked };
 
 	harness_clear(&harness);
 	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
@@ -104,7 +104,7 @@ TEST(a_member_whose_slot_moves_is_still_awaited)
 TEST(the_page_decodes_no_record_outside_its_part)
 {
 	struct query_request asked = { QUERY_OF_STATE, QUERY_CACHED, .first_row = 2, .n_rows = 1 };
-	struct request request = { REQUEST_QUERY, CLIENT, .brief = true, .query = &asked };
+	struct request request = { REQUEST_QUERY, CLIENT, .query = &asked };
 
 	begin_cluster();
 	request_query(CLIENT, QUERY_OF_STATE, QUERY_CACHED); /* its flood takes further steps */

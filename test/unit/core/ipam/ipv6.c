@@ -47,11 +47,11 @@ static void restart(struct harness *h, bool ipv6, struct prefix48 flag)
 /* The hint of the fault that says why new pods get no IPv6 address. */
 static const char *no_ipv6_hint(struct harness *h)
 {
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_faults; i++)
-		if (status->faults[i].kind == FAULT_NO_IPV6)
-			return status->faults[i].next;
+		if (status->faults[i]->kind == FAULT_NO_IPV6)
+			return status->faults[i]->next;
 	REQUIRE(!"the status has FAULT_NO_IPV6");
 }
 
@@ -128,7 +128,7 @@ TEST(trouble_leaves_ipv4)
 	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(!gets_ipv6(&h, "b"));
 	CHECK_SCREEN(no_ipv6_hint(&h));
-	CHECK_SCREEN(harness_request(&h, REQUEST_STATUS, "").status->faults[0].what);
+	CHECK_SCREEN(harness_request(&h, REQUEST_STATUS, "").status->faults[0]->what);
 	small.mtu++;
 	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(gets_ipv6(&h, "c"));

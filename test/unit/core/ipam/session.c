@@ -312,13 +312,13 @@ TEST(a_node_leaves_without_pods_and_blocks)
 	harness_done(h);
 }
 
-static const struct status_peer *peer_named(struct harness *h, const char *name)
+static const Weft__Local__Peer *peer_named(struct harness *h, const char *name)
 {
-	const struct status_report *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_peers; i++)
-		if (strcmp(status->peers[i].name, name) == 0)
-			return &status->peers[i];
+		if (strcmp(status->peers[i]->name, name) == 0)
+			return status->peers[i];
 	return NULL;
 }
 
@@ -327,7 +327,7 @@ TEST(a_node_that_is_down_is_listed)
 {
 	struct cluster cluster;
 	struct harness *h = &cluster.harness;
-	const struct status_peer *peer;
+	const Weft__Local__Peer *peer;
 
 	harness_init(h);
 	CHECK_UINT(harness_request(h, REQUEST_STATUS, "").status->blocks_total, 0);
@@ -339,12 +339,12 @@ TEST(a_node_that_is_down_is_listed)
 	peer = peer_named(h, "node-9");
 	REQUIRE(peer != NULL);
 	CHECK_INT(peer->state, LIVENESS_UNHEARD);
-	CHECK_UINT(peer->n_blocks, 1);
+	CHECK_UINT(peer->blocks, 1);
 	harness_receive_member(h, cluster.leader, member_update_of(9, 1, 1));
 	peer = peer_named(h, "node-9");
 	REQUIRE(peer != NULL);
 	CHECK_INT(peer->state, LIVENESS_ALIVE);
-	CHECK_UINT(peer->n_blocks, 1);
+	CHECK_UINT(peer->blocks, 1);
 	harness_done(h);
 }
 
@@ -366,7 +366,7 @@ TEST(pods_in_foreign_blocks_are_reported)
 			      .mtu = 1500 },
 		.host_veths = { .n = 1, .ends = &end },
 	};
-	const struct status_report *status;
+	const Weft__Local__Status *status;
 	struct command rival = attach_of(8, "node-8");
 	struct request news = { .type = REQUEST_K8S, .client = 99, .k8s = &(struct k8s_news){ 0 } };
 
@@ -378,7 +378,7 @@ TEST(pods_in_foreign_blocks_are_reported)
 	harness_step(h, (struct event){ .type = EVENT_START, .start = &start });
 	status = harness_request(h, REQUEST_STATUS, "").status;
 	/* it may be ours: the view will show */
-	CHECK_INT(status->pods[0].state, POD_IS_UP);
+	CHECK_INT(status->pods[0]->state, POD_IS_UP);
 	CHECK_UINT(status->n_faults, 0);
 	cluster_connect_leader(&cluster);
 	CHECK_SCREEN(harness_log_about(h, "10.32.3.66"));
@@ -387,10 +387,10 @@ TEST(pods_in_foreign_blocks_are_reported)
 	CHECK_INT(harness_request(h, REQUEST_ADD, "new").code, ANSWER_OK);
 	status = harness_request(h, REQUEST_STATUS, "").status;
 	REQUIRE(status->n_pods == 2);
-	CHECK_INT(status->pods[0].state, POD_IS_UP);
-	CHECK_INT(status->pods[1].state, POD_IS_FOREIGN);
-	REQUIRE(status->verdict.kind == FAULT_FOREIGN_PODS);
-	CHECK_SCREEN(status->verdict.why);
+	CHECK_INT(status->pods[0]->state, POD_IS_UP);
+	CHECK_INT(status->pods[1]->state, POD_IS_FOREIGN);
+	REQUIRE(status->verdict->kind == FAULT_FOREIGN_PODS);
+	CHECK_SCREEN(status->verdict->why);
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &news });
 	CHECK_SCREEN(h->k8s.lost);
 	harness_done(h);

@@ -262,11 +262,11 @@ TEST(alternatives_are_bounded)
 
 static uint64_t count(struct harness *h, const char *name)
 {
-	const struct status_report *report = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *report = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < report->n_counters; i++)
-		if (strcmp(report->counters[i].name, name) == 0)
-			return report->counters[i].value;
+		if (strcmp(report->counters[i]->name, name) == 0)
+			return report->counters[i]->value;
 	REQUIRE(false);
 	return 0;
 }

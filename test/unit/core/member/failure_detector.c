@@ -45,15 +45,15 @@ static void start_among(unsigned conns, unsigned last, int seconds)
 	harness_clear(&harness);
 }
 
-static struct status_peer shown(unsigned number)
+static Weft__Local__Peer shown(unsigned number)
 {
-	const struct status_report *report = harness_request(&harness, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *report = harness_request(&harness, REQUEST_STATUS, "").status;
 	struct uid uid = uid_of(number);
 	size_t i = 0;
 
-	while (!uid_eq(&report->peers[i].uid, &uid))
+	while (!uid_eq((const void *)report->peers[i]->uid.data, &uid))
 		REQUIRE(++i < report->n_peers);
-	return report->peers[i];
+	return *report->peers[i];
 }
 
 static size_t n_helper_messages(void)

@@ -62,7 +62,7 @@ TEST(without_a_key_nothing_is_dialled_or_created)
 
 TEST(a_node_that_is_not_heard_of_has_no_key)
 {
-	const struct status_report *status;
+	const Weft__Local__Status *status;
 	struct harness h;
 
 	harness_init(&h);
@@ -70,7 +70,7 @@ TEST(a_node_that_is_not_heard_of_has_no_key)
 	harness_attach(&h, harness_accept(&h, harness_hello(&h, 1)), 1, 1);
 	status = harness_request(&h, REQUEST_STATUS, "").status;
 	REQUIRE(status && status->n_keys == 1);
-	CHECK_UINT(status->keys[0].nodes_without, 1);
-	CHECK_STR(status->keys[0].differs_on, "node-1");
+	CHECK_UINT(status->keys[0]->nodes_without, 1);
+	CHECK_STR(status->keys[0]->differs_on, "node-1");
 	harness_done(&h);
 }

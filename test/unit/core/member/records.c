@@ -270,8 +270,8 @@ TEST(a_node_address_counts_in_an_own_block)
 	owner.body.node_ip = liar.body.node_ip = 0x0a200001 + grant.blocks[0] * BLOCK_SIZE;
 	harness_receive_member(&h, a, owner);
 	harness_receive_member(&h, a, liar);
-	CHECK_UINT(peer_status(&h, 8)->node_ip, owner.body.node_ip);
-	CHECK_UINT(peer_status(&h, 9)->node_ip, 0);
+	CHECK_STR(peer_status(&h, 8)->node_ip, text_ip4(TEXT_BUF(IP4), owner.body.node_ip));
+	CHECK_STR(peer_status(&h, 9)->node_ip, "");
 	harness_done(&h);
 }
 

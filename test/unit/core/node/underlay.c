@@ -74,7 +74,7 @@ TEST(a_peer_of_the_other_family_is_named)
 	mtu_after_record(&scene, 1500);
 	CHECK_WARNING(&scene.harness, FAULT_UNDERLAY);
 	CHECK_SCREEN(peer_status(&scene.harness, 9)->why);
-	CHECK(ip_eq(&peer_status(&scene.harness, 9)->vtep_ip, &six));
+	CHECK_STR(peer_status(&scene.harness, 9)->underlay, text_ip(TEXT_BUF(IP), six.b, six.len));
 	set_underlay(&scene.harness, (struct ip){ { 0xfd, [15] = 5 }, 16 }, 1500);
 	CHECK(!harness_has_fault(&scene.harness, FAULT_UNDERLAY));
 	CHECK_UINT(harness_request(&scene.harness, REQUEST_STATUS, "").status->mtu, 1430);

@@ -17,7 +17,7 @@ TEST(old_pods_are_held_until_slices_come)
 	new = add_pod(&h, "new", "", NULL);
 	harness_wait(&h, ENFORCE_SLICES_MS - 1);
 	CHECK(filter_of_pod(&h, old).held && !filter_of_pod(&h, new).held && !pod_is_open(&h, new));
-	CHECK_INT(status_of(&h)->enforcing.state, POLICY_IS_HOLDING);
+	CHECK_INT(status_of(&h)->enforcing->state, POLICY_IS_HOLDING);
 	harness_wait(&h, 1);
 	CHECK(!filter_of_pod(&h, old).held && filter_refuses(&h, new, old));
 	CHECK_SCREEN(harness_log_about(&h, "60 s"));
@@ -58,7 +58,7 @@ TEST(without_policies_nothing_is_held)
 	load_objects(&h, NO_OBJECTS);
 	harness_restart(&h);
 	CHECK(pod_is_open(&h, pod) && !h.filter.needed);
-	CHECK_INT(status_of(&h)->enforcing.state, POLICY_IS_ENFORCING);
+	CHECK_INT(status_of(&h)->enforcing->state, POLICY_IS_ENFORCING);
 	harness_done(&h);
 }
 
@@ -78,13 +78,13 @@ TEST(the_first_enforcement_waits_for_all_facts)
 	fake_kube_send_policies(&h, OBJECTS(ALLOW_WEB));
 	fake_kube_send_list(&h, OBJECT_POD, 1, FIRST, OBJECTS(POD("db", "2", "db")));
 	REQUIRE(status_of(&h)->n_faults == 1);
-	CHECK_SCREEN(status_of(&h)->faults[0].why);
+	CHECK_SCREEN(status_of(&h)->faults[0]->why);
 	harness_wait(&h, 3 * ENFORCE_SLICES_MS);
 	CHECK(!filter_of_pod(&h, web).chains[INGRESS] && !filter_of_pod(&h, db).chains[INGRESS]);
 	fake_kube_send_list(&h, OBJECT_POD, 1, LAST, OBJECTS(POD("web", "1", "web")));
 	CHECK(!filter_refuses(&h, web, db) && filter_refuses(&h, db, web));
 	restart_kube(&h);
-	CHECK(filter_of_pod(&h, db).held && status_of(&h)->enforcing.unknown_pods == 0);
+	CHECK(filter_of_pod(&h, db).held && status_of(&h)->enforcing->unknown_pods == 0);
 	harness_done(&h);
 }
 

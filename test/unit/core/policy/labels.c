@@ -37,7 +37,7 @@ TEST(without_labels_it_starts_closed)
 	add_pod(&h, "a", "1", "web"); /* which Kubernetes does not confirm */
 	harness_wait(&h, LABELS_WAIT_MS);
 	CHECK(h.n_wires == 1 && filter_refuses(&h, h.wire, db) && !pod_is_open(&h, h.wire));
-	CHECK_UINT(status_of(&h)->enforcing.unknown_pods, 1);
+	CHECK_UINT(status_of(&h)->enforcing->unknown_pods, 1);
 	CHECK_WARNING(&h, FAULT_POLICY);
 	export_pod(&h, POD("a", "1", "web"));
 	CHECK(!filter_refuses(&h, h.wire, db));
@@ -154,6 +154,6 @@ TEST(without_kubernetes_the_add_brings_the_labels)
 	harness_wait(&h, ENFORCE_SLICES_MS);
 	CHECK(!filter_of_pod(&h, db).held && !filter_refuses(&h, web, db) &&
 	      filter_refuses(&h, db, web));
-	CHECK_UINT(status_of(&h)->enforcing.unknown_pods, 0);
+	CHECK_UINT(status_of(&h)->enforcing->unknown_pods, 0);
 	harness_done(&h);
 }

@@ -6,7 +6,7 @@
 
 static uint32_t n_policies(struct harness *h)
 {
-	return status_of(h)->enforcing.policies;
+	return status_of(h)->enforcing->policies;
 }
 
 TEST(a_list_acts_when_it_is_whole)
@@ -71,7 +71,7 @@ TEST(the_disk_counts_only_while_the_api_server_is_away)
 	CHECK_UINT(h.n_wires, 0);
 	fake_kube_send_stale(&h);
 	CHECK(h.n_wires == 1 && !pod_is_open(&h, h.wire));
-	CHECK_UINT(status_of(&h)->enforcing.stale_ms, 5000);
+	CHECK_UINT(status_of(&h)->enforcing->stale_ms, 5000);
 	harness_restart(&h);
 	harness_wait(&h, K8S_SILENCE_MS); /* weft-kube is dead */
 	CHECK(core_ready(h.core));

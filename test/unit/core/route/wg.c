@@ -154,18 +154,14 @@ static void move_to(enum transport transport)
 	pass_with_kernel(1200);
 }
 
-static struct status_encryption status(void)
+static Weft__Local__Encryption status(void)
 {
-	struct status_encryption encryption;
-
-	encryption = report_gather(&harness.core->status, &(struct request){ .brief = true })
-			     ->encryption;
-	return encryption;
+	return *report_gather(&harness.core->status, &(struct request){ 0 })->encryption;
 }
 
-static bool hint_has(struct status_fault fault, const char *words)
+static bool hint_has(const Weft__Local__Fault *fault, const char *words)
 {
-	return fault.what && strstr(fault.next, words);
+	return *fault->what && strstr(fault->next, words);
 }
 
 static void begin_move(void)
@@ -366,11 +362,11 @@ TEST(a_key_is_stored_before_it_is_used)
 	pass_with_kernel(6000);
 	CHECK(!harness.forward.wg.wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
 	      harness.n_errors == 1);
-	CHECK_SCREEN(harness_request(&harness, REQUEST_STATUS, "").status->faults[0].next);
+	CHECK_SCREEN(harness_request(&harness, REQUEST_STATUS, "").status->faults[0]->next);
 	CHECK_INT(wg_own_part(&harness.core->route.wg).trouble, WG_REFUSED);
 	harness.refused_stores = 0;
 	pass_with_kernel(5000);
-	CHECK(!status().trouble && !status().no_wg[0]);
+	CHECK(!status().trouble && !status().trouble_text[0]);
 	CHECK_INT(way_of(OTHER).transport, TRANSPORT_WG);
 	before = harness.forward.wg;
 	harness.refused_stores = 1u << STORE_WG;
@@ -474,10 +470,10 @@ TEST(only_an_answer_to_the_new_key_ends_a_rotation)
 	CHECK_UINT(pair_of(PEER)->n_probes, 0); /* the kernel still has the old key */
 	pass_with_kernel(FIRST_PROBE);
 	receive(old);
-	CHECK_UINT(status().pairs.in_state[PAIR_IS_CHANGING], 1);
+	CHECK_UINT(status().pairs[PAIR_IS_CHANGING - PAIR_IS_PLAIN]->value, 1);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
 	answer(TRANSPORT_WG, TRANSPORT_WG);
-	CHECK_UINT(status().pairs.in_state[PAIR_IS_ENCRYPTED], 1);
+	CHECK_UINT(status().pairs[PAIR_IS_ENCRYPTED - PAIR_IS_PLAIN]->value, 1);
 	CHECK_UINT(harness.core->route.wg.client, 0);
 	harness_done(&harness);
 }
@@ -604,6 +600,6 @@ TEST(a_refused_table_blames_no_peer_and_breaks_no_seal)
 	harness_receive_ledger(&harness, harness_accept(&harness, harness_hello(&harness, OTHER)),
 			       0);
 	harness_step(&harness, event);
-	CHECK_UINT(status().pairs.in_state[PAIR_IS_ENCRYPTED], 1);
+	CHECK_UINT(status().pairs[PAIR_IS_ENCRYPTED - PAIR_IS_PLAIN]->value, 1);
 	harness_done(&harness);
 }

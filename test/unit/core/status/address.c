@@ -5,12 +5,12 @@
 
 enum { RANGE = 0x0a200000, RANGE_SIZE = 4096 };
 
-static struct status_address who(struct harness *h, uint32_t ip)
+static Weft__Local__Address who(struct harness *h, uint32_t ip)
 {
 	struct request request = { .type = REQUEST_STATUS, .client = 1, .address = ip };
 
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	return h->answer.status->address;
+	return *h->answer.status->address;
 }
 
 TEST(an_address_of_this_node)
@@ -62,7 +62,7 @@ TEST(each_block_of_another_node_has_its_own_version)
 	CHECK_INT(who(&h, second + 6).state, ADDRESS_IS_ELSEWHERE);
 	CHECK_INT(who(&h, second + 1).state, ADDRESS_IS_RESERVED);
 	CHECK_STR(who(&h, second + 6).owner, "node-1");
-	CHECK_UINT(who(&h, second + 6).block.ip, second);
+	CHECK_STR(who(&h, second + 6).block, text_prefix(TEXT_BUF(PREFIX), second, BLOCK_LEN));
 	CHECK_UINT(who(&h, first + 63).since_version, 3);
 	CHECK_UINT(who(&h, second).since_version, 4);
 	must_apply(&h.ledger, release_of(1, 3, (second - RANGE) / BLOCK_SIZE));

@@ -4,7 +4,7 @@
 #include "core/status/private.h"
 #include "lib/harness.h"
 
-static const struct status_report *ask(struct harness *h)
+static const Weft__Local__Status *ask(struct harness *h)
 {
 	return harness_request(h, REQUEST_STATUS, "").status;
 }
@@ -44,7 +44,7 @@ TEST(each_is_listed_with_its_reason)
 {
 	struct endpoint peers[] = { endpoint_of(7), endpoint_of(8), endpoint_of(9) };
 	const char *missing[] = { "n3.example" };
-	const struct status_report *report;
+	const Weft__Local__Status *report;
 	struct harness h;
 	struct hello hello;
 
@@ -70,16 +70,16 @@ TEST(each_is_listed_with_its_reason)
 	CHECK_SCREEN(harness_request(&h, REQUEST_READY, "").text);
 	report = ask(&h);
 	REQUIRE(report->n_targets == 4);
-	CHECK_STR(report->targets[0].target, "192.0.2.9");
-	CHECK_INT(report->targets[0].state, TARGET_REFUSES);
-	CHECK_SCREEN(report->targets[0].why);
-	CHECK_UINT(report->targets[0].since_ms, CONN_CONNECT_MS + 12);
-	CHECK_STR(report->targets[1].target, "n3.example");
-	CHECK_INT(report->targets[1].state, TARGET_NO_ADDRESS);
-	CHECK_STR(report->targets[2].target, "192.0.2.7");
-	CHECK_SCREEN(report->targets[2].why);
-	CHECK_STR(report->targets[3].target, "192.0.2.8:7000");
-	CHECK_INT(report->targets[3].state, TARGET_NO_ANSWER);
+	CHECK_STR(report->targets[0]->target, "192.0.2.9");
+	CHECK_INT(report->targets[0]->state, TARGET_REFUSES);
+	CHECK_SCREEN(report->targets[0]->why);
+	CHECK_UINT(report->targets[0]->since_ms, CONN_CONNECT_MS + 12);
+	CHECK_STR(report->targets[1]->target, "n3.example");
+	CHECK_INT(report->targets[1]->state, TARGET_NO_ADDRESS);
+	CHECK_STR(report->targets[2]->target, "192.0.2.7");
+	CHECK_SCREEN(report->targets[2]->why);
+	CHECK_STR(report->targets[3]->target, "192.0.2.8:7000");
+	CHECK_INT(report->targets[3]->state, TARGET_NO_ANSWER);
 	harness_done(&h);
 }
 
@@ -142,7 +142,7 @@ TEST(a_peer_with_our_own_address_is_named)
 	peer.body.vtep_ip = ip_from4(0xc0000200 + SELF);
 	harness_receive_member(&h, conn, peer);
 	REQUIRE(ask(&h)->n_faults == 1);
-	CHECK_SCREEN(ask(&h)->verdict.why);
+	CHECK_SCREEN(ask(&h)->verdict->why);
 	harness_close(&h, conn);
 	CHECK_UINT(ask(&h)->n_faults, 0);
 	harness_done(&h);

@@ -5,17 +5,17 @@
 #include "lib/tokens.h"
 
 /* Until the next step. */
-static const struct status_report *status(struct harness *h)
+static const Weft__Local__Status *status(struct harness *h)
 {
 	return harness_request(h, REQUEST_STATUS, "").status;
 }
 
 static const char *warning(struct harness *h)
 {
-	const struct status_report *report = status(h);
+	const Weft__Local__Status *report = status(h);
 
 	REQUIRE(report->n_warnings == 1);
-	return report->warnings[0].text;
+	return report->warnings[0]->text;
 }
 
 static void start_ready(struct harness *h)

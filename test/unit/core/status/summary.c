@@ -33,7 +33,7 @@ static void start_three(void)
 	}
 }
 
-static const struct status_report *status(void)
+static const Weft__Local__Status *status(void)
 {
 	return harness_request(&harness, REQUEST_STATUS, "").status;
 }
@@ -41,10 +41,10 @@ static const struct status_report *status(void)
 static void check_verdict(enum health_state health, enum fault_code code, const char *node)
 {
 	CHECK_INT(status()->health, health);
-	CHECK_STR(fault_code_name(status()->verdict.kind), fault_code_name(code));
+	CHECK_STR(fault_code_name(status()->verdict->kind), fault_code_name(code));
 	if (node)
-		CHECK_STR(status()->verdict.node, node);
-	CHECK_SCREEN(status()->verdict.what);
+		CHECK_STR(status()->verdict->node, node);
+	CHECK_SCREEN(status()->verdict->what);
 }
 
 static void suspect(unsigned number)
@@ -74,7 +74,7 @@ TEST(a_node_without_a_cluster_says_so_first)
 	harness_start(&harness);
 	check_verdict(HEALTH_BROKEN, FAULT_NOT_READY, "node-5");
 	CHECK(harness.answer.status->detail[0]);
-	CHECK_STR(harness.answer.status->verdict.why, harness.answer.status->detail);
+	CHECK_STR(harness.answer.status->verdict->why, harness.answer.status->detail);
 	harness_done(&harness);
 }
 
@@ -101,14 +101,14 @@ TEST(a_node_that_is_down_is_named_with_its_time)
 	since_s = (uint64_t)harness.core->node.out.minute * 60;
 	suspect(7);
 	check_verdict(HEALTH_UNSURE, FAULT_LATE, "node-7");
-	CHECK_SCREEN(status()->verdict.next);
-	CHECK_SCREEN(status()->verdict.check);
+	CHECK_SCREEN(status()->verdict->next);
+	CHECK_SCREEN(status()->verdict->check);
 	wait_s(120);
 	check_verdict(HEALTH_BROKEN, FAULT_DOWN, "node-7");
 	CHECK(since_s > 0);
-	CHECK_UINT(status()->verdict.since_s, since_s);
-	CHECK(strstr(status()->verdict.next, "'weftctl forget node-7'"));
-	CHECK_SCREEN(status()->verdict.check);
+	CHECK_UINT(status()->verdict->since_s, since_s);
+	CHECK(strstr(status()->verdict->next, "'weftctl forget node-7'"));
+	CHECK_SCREEN(status()->verdict->check);
 	suspect(6);
 	wait_s(5);
 	check_verdict(HEALTH_BROKEN, FAULT_ALONE, "node-5");
@@ -150,9 +150,9 @@ TEST(an_unreachable_path_comes_before_a_node_that_is_down)
 	wait_s(60);
 	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
 	check_verdict(HEALTH_BROKEN, FAULT_UNREACHABLE, "node-5");
-	CHECK_SCREEN(status()->verdict.check);
+	CHECK_SCREEN(status()->verdict->check);
 	REQUIRE(status()->n_faults == 2);
-	CHECK_STR(fault_code_name(status()->faults[1].kind), "down");
+	CHECK_STR(fault_code_name(status()->faults[1]->kind), "down");
 	harness_done(&harness);
 }
 
@@ -198,8 +198,8 @@ TEST(a_wrong_secret_has_its_own_code)
 					       .reason = "any words",
 					       .fault = CONN_FAULT_WRONG_KEY } });
 	REQUIRE(status()->n_targets == 1);
-	CHECK_INT(status()->targets[0].state, TARGET_WRONG_SECRET);
-	CHECK_INT(status()->verdict.kind, FAULT_WRONG_SECRET);
+	CHECK_INT(status()->targets[0]->state, TARGET_WRONG_SECRET);
+	CHECK_INT(status()->verdict->kind, FAULT_WRONG_SECRET);
 	harness_done(&harness);
 }
 
@@ -213,8 +213,8 @@ TEST(a_node_that_its_peers_refuse_is_not_well)
 	CHECK_INT(status()->health, HEALTH_WELL);
 	dial_mismatched(&harness.core->member, &peers[0], "its secret differs");
 	check_verdict(HEALTH_BROKEN, FAULT_REFUSED, "node-5");
-	CHECK_SCREEN(status()->verdict.why);
-	CHECK_SCREEN(status()->verdict.check);
+	CHECK_SCREEN(status()->verdict->why);
+	CHECK_SCREEN(status()->verdict->check);
 	dial_mismatched(&harness.core->member, &peers[1], "its secret differs");
 	check_verdict(HEALTH_BROKEN, FAULT_REFUSED, "node-5");
 	(void)harness_join(&harness, 9);
@@ -231,7 +231,7 @@ TEST(a_node_that_is_off_for_long_is_a_warning)
 	check_verdict(HEALTH_BROKEN, FAULT_DOWN, "node-7");
 	wait_s(1);
 	CHECK_INT(status()->health, HEALTH_WELL);
-	CHECK_INT(status()->verdict.kind, FAULT_OFF);
+	CHECK_INT(status()->verdict->kind, FAULT_OFF);
 	harness_done(&harness);
 }
 
@@ -243,9 +243,9 @@ TEST(a_cause_comes_before_its_symptom_and_is_announced)
 	start_three();
 	wait_s(60);
 	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
-	CHECK_SCREEN(status()->verdict.next);
+	CHECK_SCREEN(status()->verdict->next);
 	harness_step(&harness, (struct event){ .type = EVENT_HOST, .host = { 1, &rule } });
-	CHECK_STR(status()->verdict.next, "run 'ip rule del pref 5'");
+	CHECK_STR(status()->verdict->next, "run 'ip rule del pref 5'");
 	wait_s(5);
 	CHECK_UINT(harness.core->route.paths.announced[0].cause, FAULT_IP_RULE);
 	harness_step(&harness, (struct event){ .type = EVENT_HOST });
@@ -265,10 +265,10 @@ TEST(a_stranger_with_another_secret_breaks_nothing)
 	event.type = EVENT_CONN_CLOSED;
 	event.conn.fault = CONN_FAULT_WRONG_KEY;
 	harness_step(&harness, event);
-	CHECK_INT(status()->verdict.kind, FAULT_WRONG_SECRET);
+	CHECK_INT(status()->verdict->kind, FAULT_WRONG_SECRET);
 	CHECK_INT(status()->health, HEALTH_WELL);
 	wait_s(30);
-	CHECK_INT(status()->verdict.kind, FAULT_NONE);
+	CHECK_INT(status()->verdict->kind, FAULT_NONE);
 	harness_done(&harness);
 }
 

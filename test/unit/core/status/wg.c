@@ -9,7 +9,7 @@ static struct harness harness;
 
 static void check_pair(struct wg_pair pair, enum pair_state state, enum health_state health)
 {
-	const struct status_report *report;
+	const Weft__Local__Status *report;
 	struct wg before;
 
 	harness_init_alone(&harness);
@@ -23,12 +23,12 @@ static void check_pair(struct wg_pair pair, enum pair_state state, enum health_s
 	harness.core->node.settings.wg_port = 6786;
 	harness.core->route.wg = (struct wg){ .n = 1, .pairs = &pair, .shown = true };
 	report = report_gather(&harness.core->status, &(struct request){ .type = REQUEST_STATUS });
-	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
+	CHECK_UINT(report->encryption->pairs[state - PAIR_IS_PLAIN]->value, 1);
 	CHECK_INT(report->health, health);
-	CHECK_SCREEN(report->verdict.what);
+	CHECK_SCREEN(report->verdict->what);
 	for (size_t i = 0; i < report->n_warnings; i++)
-		if (report->warnings[i].code != FAULT_NO_AUTH)
-			CHECK_SCREEN(report->warnings[i].text);
+		if (report->warnings[i]->code != FAULT_NO_AUTH)
+			CHECK_SCREEN(report->warnings[i]->text);
 	harness.core->route.wg = before;
 	harness_done(&harness);
 }

@@ -370,8 +370,8 @@ TEST(newer_clients_are_understood)
 	pb_string(&exchange.w, 60, "more news");
 	CHECK_INT(exchange_decode(&exchange), 0);
 	CHECK_INT(exchange.request.request.type, REQUEST_STATUS);
-	CHECK(exchange.request.asked.peers && !exchange.request.asked.blocks &&
-	      exchange.request.asked.pods);
+	CHECK(exchange.request.request.with_peers && !exchange.request.request.with_blocks &&
+	      exchange.request.request.with_pods);
 	exchange_end(&exchange);
 }
 
@@ -424,12 +424,14 @@ TEST(status_is_of_newer_configurations)
 
 TEST(status_is_answered)
 {
-	struct status_report report = { .name = "node-1", .state = AGENT_IS_READY };
+	Weft__Local__Status report = WEFT__LOCAL__STATUS__INIT;
 	struct answer answer = { .status = &report };
 	const Weft__Local__Answer *read;
 	struct exchange exchange;
 
 	exchange_begin(&exchange);
+	report.name = "node-1";
+	report.state = AGENT_IS_READY;
 	exchange.request.request.type = REQUEST_STATUS;
 	read = exchange_reply(&exchange, &answer);
 	REQUIRE(read->status);

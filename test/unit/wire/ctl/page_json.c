@@ -11,22 +11,21 @@
 #include "core/api/status.h"
 #include "wire/util/json.h"
 
-enum { ROWS = 1000, FAULTS = 10 };
+enum { ROWS = 1000, FAULTS = 48, DOCUMENT_MAX = 128 << 10 };
 
 /* The most that lying peers can make of each document. */
 struct worst {
-	char text[2000];
+	char text[512]; /* as long as out_text() allows */
 	struct query_path paths[QUERY_PATHS_MAX];
 	struct query_facts facts;
 	struct query_row rows[ROWS];
 	struct query_report query;
-	struct status_fault faults[FAULTS];
-	struct status_report status;
+	Weft__Local__Fault fault, *faults[FAULTS];
+	Weft__Local__Encryption encryption;
+	Weft__Local__Status status;
 	struct trace_report trace;
 	struct overview overview;
 	struct answer answer;
-	uint8_t room[PAGE_JSON_MAX];
-	struct writer json;
 };
 
 static struct worst *worst_new(void)
@@ -42,51 +41,56 @@ static struct worst *worst_new(void)
 		w->rows[i] = (struct query_row){ .name = t,
 						 .liveness = LIVENESS_UNHEARD,
 						 .facts = &w->facts };
+	weft__local__fault__init(&w->fault);
+	w->fault.node = w->fault.what = w->fault.next = w->fault.check = w->fault.witness = t;
+	w->fault.why = w->fault.detail = "pod shop/db";
 	for (size_t i = 0; i < FAULTS; i++)
-		w->faults[i] = (struct status_fault){
-			.node = t, .what = t, .next = t, .check = t, .witness = t
-		};
+		w->faults[i] = &w->fault;
 	for (size_t i = 0; i < TRACE_HOPS_MAX; i++)
 		w->trace.hops[w->trace.n_hops++] = (struct hop){ HOP_DROPPED, t, t, t };
 	w->query =
 		(struct query_report){ .n_rows = ROWS, .rows = w->rows, .overview = &w->overview };
-	w->status = (struct status_report){ .name = "a\\\"\n\xff",
-					    .verdict = w->faults[0],
-					    .n_faults = FAULTS,
-					    .faults = w->faults };
+	weft__local__encryption__init(&w->encryption);
+	weft__local__status__init(&w->status);
+	w->status.name = "a\\\"\n";
+	w->status.detail = "pod shop/db";
+	w->status.encryption = &w->encryption;
+	w->status.verdict = &w->fault;
+	w->status.n_faults = FAULTS;
+	w->status.faults = w->faults;
 	w->overview = (struct overview){ .trace = &w->trace, .n_rows = OVERVIEW_ROWS };
 	w->answer = (struct answer){ .status = &w->status, .query = &w->query };
-	w->json = writer_to(w->room, sizeof(w->room));
 	return w;
 }
 
-static cJSON *parse_written(const struct writer *json)
+static cJSON *parse_written(const char *json)
 {
-	cJSON *tree = json_parse(writer_bytes(json), NULL);
+	cJSON *tree = json_parse(bytes_of(json), NULL);
 
-	REQUIRE(tree && !json->broken);
+	REQUIRE(tree && strlen(json) < DOCUMENT_MAX);
+	CHECK(!strstr(json, "shop/db"));
 	return tree;
 }
 
-TEST(the_status_stays_json)
+TEST(the_status_is_bounded_and_names_no_pod)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
+	SCOPED_ARENA(arena);
 	cJSON *tree;
 
-	page_json_status(&w->json, &w->answer);
-	tree = parse_written(&w->json);
-	CHECK_STR(cJSON_GetStringValue(json_member(tree, "node")), "a\\\"??");
+	tree = parse_written(page_json_status(&w->answer, &arena));
+	CHECK_STR(cJSON_GetStringValue(json_member(tree, "name")), w->status.name);
 	cJSON_Delete(tree);
 }
 
 TEST(a_part_ends_with_a_whole_node)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
+	SCOPED_ARENA(arena);
 	cJSON *tree;
 	int n;
 
-	page_json_nodes(&w->json, &w->answer, false);
-	tree = parse_written(&w->json);
+	tree = parse_written(page_json_nodes(&w->answer, false, &arena));
 	n = cJSON_GetArraySize(json_member(tree, "nodes"));
 	CHECK(n > 0 && n < OVERVIEW_ROWS);
 	cJSON_Delete(tree);
@@ -95,6 +99,7 @@ TEST(a_part_ends_with_a_whole_node)
 TEST(an_outline_keeps_faults_and_the_slowest_path)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
+	SCOPED_ARENA(arena);
 	const cJSON *nodes, *node, *path;
 	uint64_t peers = 0;
 	cJSON *tree;
@@ -107,8 +112,7 @@ TEST(an_outline_keeps_faults_and_the_slowest_path)
 		w->rows[i] = (struct query_row){ "n", i ? LIVENESS_ALIVE : LIVENESS_DOWN,
 						 .facts = &w->facts };
 	w->overview.nodes[1].among_fullest = true;
-	page_json_nodes(&w->json, &w->answer, true);
-	tree = parse_written(&w->json);
+	tree = parse_written(page_json_nodes(&w->answer, true, &arena));
 	nodes = json_member(tree, "nodes");
 	REQUIRE(cJSON_GetArraySize(nodes) == OVERVIEW_ROWS);
 	CHECK(cJSON_IsObject(nodes->child) && cJSON_IsObject(nodes->child->next));
@@ -128,7 +132,7 @@ TEST(an_outline_keeps_faults_and_the_slowest_path)
 
 TEST(events_name_no_pod)
 {
-	_cleanup_(freep) struct worst *w = worst_new();
+	SCOPED_ARENA(arena);
 	struct event_ring event_ring = { 0 };
 	const cJSON *events;
 	cJSON *tree;
@@ -137,8 +141,7 @@ TEST(events_name_no_pod)
 	event_ring_add(&event_ring, (struct instant){ 2000 }, EVENT_RING_WARN, true, "n3 is down");
 	event_ring_add(&event_ring, (struct instant){ 3000 }, EVENT_RING_WARN, false,
 		       "pod shop/db is gone");
-	page_json_events(&w->json, &event_ring, 40000);
-	tree = parse_written(&w->json);
+	tree = parse_written(page_json_events(&event_ring, 40000, &arena));
 	events = json_member(tree, "events");
 	CHECK_INT(cJSON_GetArraySize(events), 2);
 	CHECK_STR(cJSON_GetStringValue(json_member(events->child, "text")), "n3 is down");

@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Messages of local.proto are converted through their descriptors, so a new field appears without
+ * any code here. */
+#include "wire/ctl/json.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "proto/local.pb-c.h"
+#include "weft/codes.h"
+
+void json_u64(cJSON *object, const char *key, uint64_t value)
+{
+	char digits[24];
+
+	snprintf(digits, sizeof(digits), "%" PRIu64, value);
+	cJSON_AddRawToObject(object, key, digits);
+}
+
+void json_text(cJSON *object, const char *key, const char *text)
+{
+	cJSON_AddStringToObject(object, key, text ? text : "");
+}
+
+cJSON *json_with(const char *key, const char *text)
+{
+	cJSON *object = cJSON_CreateObject();
+
+	json_text(object, key, text);
+	return object;
+}
+
+void json_texts(cJSON *object, const char *key, char *const *texts, size_t n)
+{
+	cJSON *array = cJSON_AddArrayToObject(object, key);
+
+	for (size_t i = 0; i < n; i++)
+		cJSON_AddItemToArray(array, cJSON_CreateString(texts[i]));
+}
+
+static void json_hex(cJSON *object, const char *key, const uint8_t *data, size_t len)
+{
+	_cleanup_(freep) char *digits = xcalloc(len + 1, 2);
+
+	json_text(object, key, text_hex(digits, data, len));
+}
+
+/* ---- the agent's messages */
+
+static const char *trace_verdict_name(uint32_t code)
+{
+	return code == HOP_OK ? "arrives" : hop_result_name(code);
+}
+
+#define FIELD(message, field) #message, offsetof(Weft__Local__##message, field)
+
+/* A field without a row here is printed as it is, under its name in local.proto. */
+static const struct field_rule {
+	const char *message;
+	size_t offset;
+	const char *(*code_name)(uint32_t code);
+	const char *key;
+	bool omitted; /* json_of() skips it; json_field() can still add it */
+} rules[] = {
+	{ FIELD(Address, state), .code_name = address_state_name },
+	{ FIELD(Address, evidence), .code_name = evidence_name },
+	{ FIELD(Address, pod), .key = "pod_name" },
+	{ FIELD(Block, state), .code_name = block_state_name },
+	{ FIELD(Encryption, rule), .code_name = encrypt_rule_name },
+	{ FIELD(Encryption, trouble), .code_name = wg_trouble_name },
+	{ FIELD(Encryption, trouble_text), .omitted = true },
+	{ FIELD(Enforcing, state), .code_name = policy_state_name },
+	{ FIELD(Event, level), .code_name = event_level_name },
+	{ FIELD(Event, at_ms), .omitted = true },
+	{ FIELD(Event, age_ms), .omitted = true },
+	{ FIELD(Explanation, verdict), .code_name = verdict_name },
+	{ FIELD(Explanation, kubernetes), .omitted = true },
+	{ FIELD(Encryption, trouble_command), .omitted = true },
+	{ FIELD(Fault, kind), .code_name = fault_code_name },
+	{ FIELD(Fault, detail), .omitted = true },
+	{ FIELD(Fault, from), .omitted = true },
+	{ FIELD(Fault, to), .omitted = true },
+	{ FIELD(FlowEnd, type), .code_name = end_type_name },
+	{ FIELD(FlowEnd, ns), .key = "namespace" },
+	{ FIELD(Hop, result), .code_name = hop_result_name },
+	{ FIELD(Election, state), .code_name = leader_state_name },
+	{ FIELD(Election, store), .code_name = ledger_store_name },
+	{ FIELD(Kernel, fast_path), .code_name = fast_path_name },
+	{ FIELD(Peer, state), .code_name = liveness_name },
+	{ FIELD(Peer, connection), .code_name = peer_conn_name },
+	{ FIELD(Peer, path), .code_name = query_path_state_name },
+	{ FIELD(Peer, encryption), .code_name = pair_state_name },
+	{ FIELD(Peer, tcp_blocked), .omitted = true },
+	{ FIELD(Peer, clock_known), .omitted = true },
+	{ FIELD(Peer, clock_ahead_s), .omitted = true },
+	{ FIELD(Pod, state), .code_name = pod_status_name },
+	{ FIELD(Pod, ports), .key = "host_ports" },
+	{ FIELD(Pod, no_default_route), .omitted = true },
+	{ FIELD(Policy, ns), .key = "namespace" },
+	{ FIELD(Ruling, verdict), .code_name = verdict_name },
+	{ FIELD(Ruling, reason), .code_name = ruling_reason_name },
+	{ FIELD(Status, state), .code_name = agent_state_name },
+	{ FIELD(Status, health), .code_name = health_state_name, .omitted = true },
+	{ FIELD(Status, enforcing), .key = "policy" },
+	{ FIELD(Status, ipv6_only), .omitted = true },
+	{ FIELD(Status, names), .omitted = true },
+	{ FIELD(Status, auth_none), .omitted = true },
+	{ FIELD(Status, cluster_uuid), .omitted = true },
+	{ FIELD(Status, election), .omitted = true },
+	{ FIELD(Status, detail_code), .omitted = true },
+	{ FIELD(Status, peers), .omitted = true },
+	{ FIELD(Status, blocks), .omitted = true },
+	{ FIELD(Status, pods), .omitted = true },
+	{ FIELD(Status, all_pods), .omitted = true },
+	{ FIELD(Status, next_block), .omitted = true },
+	{ FIELD(Status, address), .omitted = true },
+	{ FIELD(Status, faults), .omitted = true },
+	{ FIELD(Status, more_faults), .omitted = true },
+	{ FIELD(Status, verdict), .omitted = true },
+	{ FIELD(Status, arguments), .omitted = true },
+	{ FIELD(Status, origins), .omitted = true },
+	{ FIELD(Status, variables), .omitted = true },
+	{ FIELD(QueryNode, liveness), .code_name = liveness_name },
+	{ FIELD(QueryNode, state), .code_name = agent_state_name },
+	{ FIELD(QueryNode, version), .key = "agent_version" },
+	{ FIELD(QueryNode, path_peer), .omitted = true },
+	{ FIELD(QueryNode, path_state), .omitted = true },
+	{ FIELD(QueryNode, path_size), .omitted = true },
+	{ FIELD(QueryNode, path_rtt_us), .omitted = true },
+	{ FIELD(QueryNode, path_loss), .omitted = true },
+	{ FIELD(QueryNode, path_unsettled), .omitted = true },
+	{ FIELD(QueryNode, events), .omitted = true },
+	{ FIELD(QueryNode, more_events_age_ms), .omitted = true },
+	{ FIELD(QueryNode, weave_stage), .omitted = true },
+	{ FIELD(QueryNode, weave_pods), .omitted = true },
+	{ FIELD(Target, state), .code_name = target_state_name },
+	{ FIELD(Trace, verdict), .code_name = trace_verdict_name },
+};
+
+static struct field_rule find_rule(const ProtobufCMessage *message, size_t offset)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(rules); i++)
+		if (rules[i].offset == offset &&
+		    strcmp(rules[i].message, message->descriptor->short_name) == 0)
+			return rules[i];
+	return (struct field_rule){ 0 };
+}
+
+static cJSON *add_fields(cJSON *json, const ProtobufCMessage *message, bool all);
+
+static void add_message(cJSON *json, const char *key, const ProtobufCMessageDescriptor *type,
+			const void *message, bool all)
+{
+	_cleanup_(freep) void *empty = NULL;
+	const Weft__Local__Counter *counter = message;
+	const Weft__Local__Warning *warning = message;
+	const Weft__Local__Fact *fact = message;
+
+	if (!message) {
+		/* Scripts rely on the keys, so an absent message is printed with its defaults. */
+		empty = xmalloc(type->sizeof_message);
+		protobuf_c_message_init(type, empty);
+		add_message(json, key, type, empty, all);
+	} else if (type == &weft__local__counter__descriptor) {
+		json_u64(json, counter->name, counter->value);
+	} else if (type == &weft__local__fact__descriptor) {
+		json_text(json, fact->name, fact->value);
+	} else if (type == &weft__local__warning__descriptor) {
+		json_text(json, key, warning->text);
+	} else {
+		add_fields(cJSON_AddObjectToObject(json, key), message, all);
+	}
+}
+
+/* Adds values[i]. */
+static void add_value(cJSON *json, const ProtobufCFieldDescriptor *field, struct field_rule rule,
+		      const void *values, size_t i, bool all)
+{
+	const ProtobufCBinaryData *bytes = values;
+	const uint32_t *numbers = values;
+
+	if (rule.code_name)
+		json_text(json, rule.key, rule.code_name(numbers[i]));
+	else if (field->type == PROTOBUF_C_TYPE_STRING)
+		json_text(json, rule.key, ((char *const *)values)[i]);
+	else if (field->type == PROTOBUF_C_TYPE_BYTES)
+		json_hex(json, rule.key, bytes[i].data, bytes[i].len);
+	else if (field->type == PROTOBUF_C_TYPE_MESSAGE)
+		add_message(json, rule.key, field->descriptor, ((void *const *)values)[i], all);
+	else if (field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64)
+		json_u64(json, rule.key, ((const uint64_t *)values)[i]);
+	else if (field->type == PROTOBUF_C_TYPE_BOOL)
+		cJSON_AddBoolToObject(json, rule.key, numbers[i] != 0);
+	else if (field->type == PROTOBUF_C_TYPE_UINT32)
+		json_u64(json, rule.key, numbers[i]);
+	else
+		cJSON_AddNumberToObject(json, rule.key, (int32_t)numbers[i]);
+}
+
+/* A list of counters becomes an object, and a peer's facts become keys of the peer itself. */
+static void add_field(cJSON *json, const ProtobufCMessage *message,
+		      const ProtobufCFieldDescriptor *field, bool all)
+{
+	struct field_rule rule = find_rule(message, field->offset);
+	const char *base = (const char *)message, *values = base + field->offset;
+	size_t n = 1;
+
+	rule.key = rule.key ? rule.key : field->name;
+	if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+		memcpy(&n, base + field->quantifier_offset, sizeof(n));
+		memcpy(&values, base + field->offset, sizeof(values));
+		if (field->descriptor == &weft__local__counter__descriptor)
+			json = cJSON_AddObjectToObject(json, rule.key);
+		else if (field->descriptor != &weft__local__fact__descriptor)
+			json = cJSON_AddArrayToObject(json, rule.key);
+	}
+	for (size_t i = 0; i < n; i++)
+		add_value(json, field, rule, values, i, all);
+}
+
+static cJSON *add_fields(cJSON *json, const ProtobufCMessage *message, bool all)
+{
+	for (unsigned i = 0; i < message->descriptor->n_fields; i++)
+		if (all || !find_rule(message, message->descriptor->fields[i].offset).omitted)
+			add_field(json, message, &message->descriptor->fields[i], all);
+	return json;
+}
+
+cJSON *json_of(const ProtobufCMessage *message)
+{
+	return add_fields(cJSON_CreateObject(), message, false);
+}
+
+cJSON *json_of_all_fields(const ProtobufCMessage *message)
+{
+	return add_fields(cJSON_CreateObject(), message, true);
+}
+
+cJSON *json_field(cJSON *json, const ProtobufCMessage *message, const void *member)
+{
+	for (unsigned i = 0; i < message->descriptor->n_fields; i++)
+		if ((const char *)message + message->descriptor->fields[i].offset == member)
+			add_field(json, message, &message->descriptor->fields[i], false);
+	return json;
+}

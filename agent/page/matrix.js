@@ -111,7 +111,8 @@ function press(event) {
   const action = move ? () => moveTo(place ? [place[0] + move[0], place[1] + move[1]] : [0, 0])
     : { Enter: openGroup, " ": openGroup, Escape: closeGroup, n: moveToNextFault,
         N: moveToNextFault }[event.key];
-  if (!view || !action || event.ctrlKey || event.altKey || event.metaKey)
+  const isShortcut = event.ctrlKey || event.altKey || event.metaKey;
+  if (!view || !action || isShortcut)
     return;
   event.preventDefault();
   action();

@@ -99,11 +99,12 @@ static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn
 	struct flow flow = flow_turned_if(ask->answer, ask->flow);
 	struct rate rate =
 		rate_every_ms(CAPTURE_INTERVAL_MS, ask->yields ? CAPTURE_BURST / 2 : CAPTURE_BURST);
+	bool serves_another = ctx->capture->wanted && !uid_eq(&ctx->capture->asker, &conn->uid);
+	bool has_priority = ctx->capture->yields && !ask->yields;
 
 	if (!ledger_member(ctx->view, &conn->uid))
 		return "it does not know the asking node as a member";
-	if (ctx->capture->wanted && !uid_eq(&ctx->capture->asker, &conn->uid) &&
-	    (ask->yields || !ctx->capture->yields))
+	if (serves_another && !has_priority)
 		return "another trace runs there";
 	if (!ratelimit_admit(&ctx->capture->ratelimit, rate, ctx->out->now))
 		return "other nodes have asked it for too many traces";
@@ -170,9 +171,12 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 void capture_run(struct diag_ctx *ctx)
 {
 	struct capture *capture = ctx->capture;
+	bool asker_is_gone;
 
-	if (capture->wanted && (instant_reached(ctx->out->now, capture->until) ||
-				(!is_for_us(ctx) && !conns_up_with(ctx->conns, &capture->asker)))) {
+	if (!capture->wanted)
+		return;
+	asker_is_gone = !is_for_us(ctx) && !conns_up_with(ctx->conns, &capture->asker);
+	if (asker_is_gone || instant_reached(ctx->out->now, capture->until)) {
 		capture->wanted = false;
 		remove_rules(ctx);
 	}

@@ -134,10 +134,10 @@ static bool find_port(const struct pod_identity *kind, const char *name, struct 
 static bool prefers_ipv6(const struct diag_ctx *ctx, const struct explain_request *asked)
 {
 	uint32_t ip;
+	bool names_ipv4 = text_parse_ip4(asked->from, &ip, NULL) == 0 ||
+			  text_parse_ip4(asked->to, &ip, NULL) == 0;
 
-	return ctx->settings->ipv6_first && !prefix48_is_none(ctx->ipv6->prefix) &&
-	       text_parse_ip4(asked->from, &ip, NULL) < 0 &&
-	       text_parse_ip4(asked->to, &ip, NULL) < 0;
+	return ctx->settings->ipv6_first && !prefix48_is_none(ctx->ipv6->prefix) && !names_ipv4;
 }
 
 /* A name gets the family of the other end. Two names get the first of --families. */
@@ -169,9 +169,9 @@ static bool find_addresses(struct diag_ctx *ctx, const struct request *request, 
 bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret)
 {
 	const struct explain_request *asked = request->explain;
-	bool needs_pods = request->type == REQUEST_TRACE || asked->any_pod || *asked->port_name ||
-			  flow_end_is_pod_name(ctx->policy, asked->from) ||
-			  flow_end_is_pod_name(ctx->policy, asked->to);
+	bool names_pod = asked->any_pod || flow_end_is_pod_name(ctx->policy, asked->from) ||
+			 flow_end_is_pod_name(ctx->policy, asked->to);
+	bool needs_pods = request->type == REQUEST_TRACE || names_pod || *asked->port_name;
 	struct flow_end to;
 
 	*ret = (struct flow){ .protocol = asked->protocol, .port = asked->port };

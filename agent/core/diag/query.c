@@ -497,10 +497,10 @@ static void advance_query(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
 	bool is_time = instant_reached(ctx->out->now, queries->until);
+	bool may_ask_directly = queries->phase == QUERY_FLOOD && !queries->question.routine &&
+				ledger_member(ctx->view, &ctx->settings->uid);
 
-	if (awaits_nobody(ctx) ||
-	    (is_time && (queries->phase == QUERY_DIRECT || queries->question.routine ||
-			 !ledger_member(ctx->view, &ctx->settings->uid)))) {
+	if (awaits_nobody(ctx) || (is_time && !may_ask_directly)) {
 		end_query(ctx);
 		return;
 	}

@@ -207,10 +207,11 @@ bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct q
 			 const struct query_answer *answer)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &answer->uid);
+	bool is_of_member = row && row->epoch == answer->epoch;
+	bool is_too_long = answer->body.len > query_budget(ctx) / 8 * 9;
 	struct statement statement;
 
-	if (conn->state != CONN_UP || !row || row->epoch != answer->epoch ||
-	    answer->body.len > query_budget(ctx) / 8 * 9)
+	if (conn->state != CONN_UP || !is_of_member || is_too_long)
 		return false;
 	query_answer_statement(id, answer, &ctx->node->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
@@ -241,9 +242,10 @@ size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
 	size_t n = 0;
 
 	FOR_EACH_CONN (conn, ctx->conns) {
-		if (conn == except || !conn_is_lasting(conn) ||
-		    !ledger_member(ctx->view, &conn->uid) ||
-		    uid_eq(&conn->uid, &question->id.asker))
+		bool has_it_already = conn == except || uid_eq(&conn->uid, &question->id.asker);
+
+		if (has_it_already || !conn_is_lasting(conn) ||
+		    !ledger_member(ctx->view, &conn->uid))
 			continue;
 		query_send_question(ctx, conn, question);
 		n++;

@@ -111,11 +111,11 @@ static bool verify_flood(struct diag_ctx *ctx, struct conn *conn,
 	const struct query_id *id = &question->id;
 	const struct member *member = members_by_uid(ctx->members, &id->asker);
 	const struct query_asker *asker = find_asker(ctx->queries, &id->asker);
+	bool is_replay = asker && asker->nonce == id->nonce && asker->number >= id->number;
 	struct statement statement;
 	struct member_body body;
 
-	if (!member || uid_eq(&id->asker, &ctx->settings->uid) ||
-	    (asker && asker->nonce == id->nonce && asker->number >= id->number))
+	if (!member || uid_eq(&id->asker, &ctx->settings->uid) || is_replay)
 		return false;
 	gossip_body(ctx->member, member, &body);
 	if (body.nonce != id->nonce || body.epoch != question->epoch)
@@ -187,9 +187,9 @@ void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
 	for (size_t i = 0; route && route->conn != conn->id && i < answers->n; i++) {
 		const struct query_answer *answer = &answers->items[i];
 		uint32_t slot = members_find(ctx->members, &answer->uid);
+		bool is_awaited = slot != MEMBER_NONE && !bitmap_test(&route->answered, slot);
 
-		if (slot == MEMBER_NONE || bitmap_test(&route->answered, slot) ||
-		    !fits_queue(route, answer) ||
+		if (!is_awaited || !fits_queue(route, answer) ||
 		    !query_verify_answer(ctx, conn, &answers->id, answer))
 			continue;
 		bitmap_set(&route->answered, slot);

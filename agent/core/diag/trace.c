@@ -238,18 +238,23 @@ static bool is_still_unreachable(const struct diag_ctx *ctx, const struct trace_
 }
 
 /* Prefers a path that fails in both directions, and among equals the oldest failure. */
+static bool is_worse(const struct path *path, const struct path *other)
+{
+	bool both_ways = path->unreachable == UNREACHABLE_BOTH;
+
+	if (both_ways != (other->unreachable == UNREACHABLE_BOTH))
+		return both_ways;
+	return instant_after(other->since, path->since);
+}
+
 static const struct path *worst_path(const struct paths *paths)
 {
 	const struct path *worst = NULL;
 
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
-		int lead = worst ? (path->unreachable == UNREACHABLE_BOTH) -
-					   (worst->unreachable == UNREACHABLE_BOTH)
-				 : 1;
 
-		if (path->state == PATH_UNREACHABLE &&
-		    (lead > 0 || (lead == 0 && instant_after(worst->since, path->since))))
+		if (path->state == PATH_UNREACHABLE && (!worst || is_worse(path, worst)))
 			worst = path;
 	}
 	return worst;
@@ -313,10 +318,11 @@ static void drop_stale_trace(struct diag_ctx *ctx)
 
 const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 {
+	bool is_idle = !ctx->trace && !ctx->capture->wanted;
+
 	drop_stale_trace(ctx);
 	/* Repeat after a pause: the last trace may have seen nothing, or the rules have changed. */
-	if (!ctx->trace && !ctx->capture->wanted &&
-	    (!ctx->trace_kept || has_paused(ctx, ctx->trace_kept)))
+	if (is_idle && (!ctx->trace_kept || has_paused(ctx, ctx->trace_kept)))
 		trace_worst_path(ctx);
 	if (!ctx->trace_kept || !ctx->trace_kept->has_facts)
 		return NULL;
@@ -342,6 +348,8 @@ static bool has_seen_enough(struct diag_ctx *ctx)
 	struct trace *trace = ctx->trace;
 	const struct capture_message *sender = &trace->facts.sides[SENDER].news;
 	const struct capture_message *receiver = &trace->facts.sides[RECEIVER].news;
+	bool sender_dropped_it = sender->packet.verdict == PACKET_IS_DROPPED ||
+				 sender->tunnel.verdict == PACKET_IS_DROPPED;
 
 	if (sender->step == CAPTURE_RUNS && !trace_hops_are_complete(sender))
 		return false;
@@ -350,8 +358,12 @@ static bool has_seen_enough(struct diag_ctx *ctx)
 		trace->until = instant_add_ms(ctx->out->now, TRACE_FLIGHT_MS);
 	}
 	return receiver->step != CAPTURE_RUNS || trace_hops_are_complete(receiver) ||
-	       sender->packet.verdict == PACKET_IS_DROPPED ||
-	       sender->tunnel.verdict == PACKET_IS_DROPPED;
+	       sender_dropped_it;
+}
+
+static bool is_capturing(const struct trace_side sides[static TRACE_SIDES])
+{
+	return sides[SENDER].news.step == CAPTURE_RUNS || sides[RECEIVER].news.step == CAPTURE_RUNS;
 }
 
 void trace_run(struct diag_ctx *ctx)
@@ -382,9 +394,8 @@ void trace_run(struct diag_ctx *ctx)
 		stop_sides(ctx);
 		move_trace(ctx, PHASE_CLOSING, TRACE_ASK_MS);
 	}
-	if (trace->phase != PHASE_CLOSING || ((sides[SENDER].news.step == CAPTURE_RUNS ||
-					       sides[RECEIVER].news.step == CAPTURE_RUNS) &&
-					      !instant_reached(now, trace->until)))
+	if (trace->phase != PHASE_CLOSING ||
+	    (is_capturing(sides) && !instant_reached(now, trace->until)))
 		return;
 	if (trace->for_page)
 		keep_facts(ctx->trace_kept, &trace->facts);

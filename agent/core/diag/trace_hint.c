@@ -99,7 +99,8 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 		return firewall_hint_open_device(ret->command, &chain, &port.peers,
 						 trace_hint_device(seen->in));
 	}
-	return flow->protocol == PROTOCOL_UDP && flow->port == port.number &&
-	       ip_prefix_has(range, &flow->to) &&
+	if (flow->protocol != PROTOCOL_UDP || flow->port != port.number)
+		return false;
+	return ip_prefix_has(range, &flow->to) &&
 	       firewall_hint_open_port(ret->command, &chain, &port);
 }

@@ -39,9 +39,10 @@ static bool is_delivered(const struct packet_trace *seen)
 
 static bool is_translated(const struct packet_trace *seen)
 {
-	return is_final(seen) && seen->last.to.len > 0 &&
-	       (!ip_eq(&seen->first.from, &seen->last.from) ||
-		!ip_eq(&seen->first.to, &seen->last.to));
+	bool is_same = ip_eq(&seen->first.from, &seen->last.from) &&
+		       ip_eq(&seen->first.to, &seen->last.to);
+
+	return is_final(seen) && seen->last.to.len > 0 && !is_same;
 }
 
 /* The capture matches a tunnel packet by the original inner addresses, so it misses one after
@@ -161,8 +162,11 @@ static const char *find_hint(struct hop_builder *t, const struct packet_trace *s
  * machine's only protection, and other tools manage their own rules. */
 static bool may_be_deleted(const struct packet_trace *seen)
 {
-	return seen->handle && seen->tests_port && !seen->excludes_port && *seen->base_chain &&
-	       strcmp(seen->table, "kube-proxy") != 0 &&
+	bool is_for_one_port = seen->handle && seen->tests_port && !seen->excludes_port;
+
+	if (!is_for_one_port || !*seen->base_chain)
+		return false;
+	return strcmp(seen->table, "kube-proxy") != 0 &&
 	       firewall_hint_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) ==
 		       HINT_NFT;
 }
@@ -179,6 +183,8 @@ static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 						   (unsigned long long)seen->handle)
 					: "the policy of";
 	const char *hint = ours ? NULL : find_hint(t, seen);
+	bool is_rule_cut = seen->handle && (!*seen->rule || seen->rule_is_partial);
+	bool has_no_advice = !hint && !ours;
 
 	add_hop(t, HOP_DROPPED,
 		out_text(t->out, "by %s chain %s (%s)", rule, chain,
@@ -186,9 +192,9 @@ static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 		*seen->comment ? out_text(t->out, "%s%scomment \"%.120s\"", seen->rule,
 					  *seen->rule ? " " : "", seen->comment)
 			       : out_text(t->out, "%s", seen->rule));
-	if (hint && seen->handle && (!*seen->rule || seen->rule_is_partial))
+	if (hint && is_rule_cut)
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
-	if (!hint && !ours && plain && may_be_deleted(seen))
+	if (has_no_advice && plain && may_be_deleted(seen))
 		add_note(t,
 			 out_text(t->out,
 				  "if nobody meant this rule, 'nft delete rule %s handle %llu' on "
@@ -237,6 +243,7 @@ static const char *report_route_lookup(struct hop_builder *t, bool onward,
 	const struct route_lookup *lookup = onward ? &news->onward : &news->back;
 	const struct ip *to = onward ? &t->facts->flow.to : &t->facts->flow.from;
 	const char *fault = faults[lookup->state];
+	bool limits_size = !fault && (onward || t->which == SENDER);
 
 	if (lookup->state == ROUTE_LOOKUP_NONE)
 		return NULL;
@@ -244,7 +251,7 @@ static const char *report_route_lookup(struct hop_builder *t, bool onward,
 		out_text(t->out, "route %sto %s", onward ? "" : "back ",
 			 route_lookup_text(t, lookup, to)),
 		fault ? fault : "");
-	if (!fault && (onward || t->which == SENDER) && (!t->mtu || lookup->mtu < t->mtu)) {
+	if (limits_size && (!t->mtu || lookup->mtu < t->mtu)) {
 		t->mtu = lookup->mtu;
 		t->narrowest = out_text(t->out, "%s on %s", lookup->device, t->node);
 	}
@@ -262,12 +269,14 @@ static bool report_onward(struct hop_builder *t, const struct capture_message *n
 	const struct packet_trace *seen = &news->packet;
 	bool diverted = seen->last.to.len > 0 && !ip_eq(&seen->last.to, &t->facts->flow.to);
 	bool went_on = t->which == SENDER && news->tunnel.verdict != PACKET_IS_UNSEEN;
+	bool passed_broken_route = went_on && news->onward.state != ROUTE_LOOKUP_REACHABLE;
+	bool left_elsewhere = seen->verdict == PACKET_IS_LEFT &&
+			      strcmp(seen->out, news->onward.device) != 0;
+	bool tables_disagree = passed_broken_route || left_elsewhere;
 	enum hop_result result = seen->verdict == PACKET_IS_UNSEEN ? HOP_UNKNOWN : HOP_DROPPED;
 	const char *next;
 
-	if (diverted || seen->verdict == PACKET_IS_LOCAL ||
-	    (went_on && news->onward.state != ROUTE_LOOKUP_REACHABLE) ||
-	    (seen->verdict == PACKET_IS_LEFT && strcmp(seen->out, news->onward.device) != 0))
+	if (diverted || seen->verdict == PACKET_IS_LOCAL || tables_disagree)
 		return true;
 	next = report_route_lookup(t, true, result);
 	if (next)
@@ -337,14 +346,17 @@ static bool report_packet(struct hop_builder *t, const struct packet_trace *seen
 
 /* ---- one node */
 
+static bool saw_packet(const struct capture_message *news)
+{
+	return news->packet.verdict != PACKET_IS_UNSEEN || news->tunnel.verdict != PACKET_IS_UNSEEN;
+}
+
 /* An empty report proves that no packet came only if the capture ended properly. */
 static bool has_captured(const struct trace_side *side)
 {
 	const struct capture_message *news = &side->news;
 
-	return news->step == CAPTURE_ENDED ||
-	       (news->step == CAPTURE_RUNS && (news->packet.verdict != PACKET_IS_UNSEEN ||
-					       news->tunnel.verdict != PACKET_IS_UNSEEN));
+	return news->step == CAPTURE_ENDED || (news->step == CAPTURE_RUNS && saw_packet(news));
 }
 
 static void report_absence(struct hop_builder *t, const struct trace_side *side)
@@ -366,10 +378,10 @@ static void report_absence(struct hop_builder *t, const struct trace_side *side)
 static bool is_lost_between(const struct trace_facts *facts)
 {
 	const struct capture_message *receiver = &facts->sides[RECEIVER].news;
+	bool missed_nothing = facts->had_time && receiver->step == CAPTURE_ENDED &&
+			      !receiver->lossy;
 
-	return facts->had_time && receiver->step == CAPTURE_ENDED && !receiver->lossy &&
-	       receiver->tunnel.verdict == PACKET_IS_UNSEEN &&
-	       receiver->packet.verdict == PACKET_IS_UNSEEN;
+	return missed_nothing && !saw_packet(receiver);
 }
 
 static void report_loss(struct hop_builder *t)
@@ -533,11 +545,13 @@ static void report_stray(struct hop_builder *t)
 	const struct trace_side *from = &t->facts->sides[SENDER];
 	const struct packet_trace *seen = &from->news.packet;
 	const struct ip *to = &t->facts->flow.to;
-	bool due = !t->ctx->settings->native_routing &&
-		   (t->report->to.type == END_POD ||
-		    (to->len == 4 && prefix_has(t->ctx->settings->range, ip_last4(to))));
+	bool is_in_range = to->len == 4 && prefix_has(t->ctx->settings->range, ip_last4(to));
+	bool needs_tunnel = !t->ctx->settings->native_routing &&
+			    (t->report->to.type == END_POD || is_in_range);
+	bool bypassed_tunnel = seen->verdict == PACKET_IS_LEFT && !enters_tunnel(seen) &&
+			       !is_delivered(seen);
 
-	if (!due || seen->verdict != PACKET_IS_LEFT || enters_tunnel(seen) || is_delivered(seen))
+	if (!needs_tunnel || !bypassed_tunnel)
 		return;
 	t->node = out_text(t->out, "%s", from->name);
 	conclude(t, HOP_UNKNOWN,

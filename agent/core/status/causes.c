@@ -66,8 +66,9 @@ static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 
 	if (relayed && !nat_separates(ctx->route, uid))
 		return true;
-	return path && path_code(path) != QUERY_PATH_UNKNOWN &&
-	       path_code(path) < QUERY_PATH_REACHABLE &&
+	if (!path || path_code(path) == QUERY_PATH_UNKNOWN)
+		return false;
+	return path_code(path) < QUERY_PATH_REACHABLE &&
 	       suspicions_presence(ctx->member, uid) < LIVENESS_OFF;
 }
 
@@ -139,8 +140,17 @@ static void add_host(struct status_ctx *ctx, Weft__Local__Status *report,
 
 /* ---- other machines */
 
-/* Two machines behind separate NATs can have the same private address. A dead machine, whose
- * address we have got by DHCP, neither is reached nor complains. */
+/* A dead machine, whose address we have got by DHCP, neither is reached nor complains. */
+static bool shows_life(struct status_ctx *ctx, const struct member *member)
+{
+	bool complains = member->has_faults &&
+			 suspicions_presence(ctx->member, &member->uid) == LIVENESS_ALIVE;
+
+	return complains || conns_up_with(ctx->conns, &member->uid) ||
+	       failure_detector_path_fault(ctx->member, &member->uid);
+}
+
+/* Two machines behind separate NATs can have the same private address. */
 static const char *find_same_address(struct status_ctx *ctx)
 {
 	struct ip own = node_underlay_ip(ctx->node);
@@ -148,13 +158,11 @@ static const char *find_same_address(struct status_ctx *ctx)
 	for (size_t i = 0; own.len && i < ctx->members->n; i++) {
 		const struct member *member = ctx->members->slots[i];
 		struct ip theirs = members_vtep(member);
+		bool has_our_address = ip_eq(&theirs, &own) &&
+				       !uid_eq(&member->uid, &ctx->settings->uid);
 
-		if (ip_eq(&theirs, &own) && !uid_eq(&member->uid, &ctx->settings->uid) &&
-		    !nat_separates(ctx->route, &member->uid) &&
-		    (conns_up_with(ctx->conns, &member->uid) ||
-		     (member->has_faults &&
-		      suspicions_presence(ctx->member, &member->uid) == LIVENESS_ALIVE) ||
-		     failure_detector_path_fault(ctx->member, &member->uid)))
+		if (has_our_address && !nat_separates(ctx->route, &member->uid) &&
+		    shows_life(ctx, member))
 			return out_text(ctx->out, "%s has this node's own address %s",
 					node_name_of(ctx->node, &member->uid),
 					report_text_ip(ctx, own));
@@ -169,10 +177,11 @@ static void add_nat(struct status_ctx *ctx, Weft__Local__Status *report, const s
 	struct ip seen = endpoint_ip(&conn->remote),
 		  named = members_underlay_ip(ctx->members, &conn->uid);
 	const struct path *path = paths_find(ctx->paths, &conn->uid);
+	bool is_translated = named.len == seen.len && !ip_eq(&named, &seen);
+	bool never_worked = path && path->unreachable == UNREACHABLE_BOTH &&
+			    instant_diff_ms(path->since, conn->since) < PATH_JUDGED_MS;
 
-	if (named.len == seen.len && !ip_eq(&named, &seen) && path &&
-	    !nat_separates(ctx->route, &conn->uid) && path->unreachable == UNREACHABLE_BOTH &&
-	    instant_diff_ms(path->since, conn->since) < PATH_JUDGED_MS)
+	if (is_translated && never_worked && !nat_separates(ctx->route, &conn->uid))
 		report_add(ctx, report,
 			   (struct fault_draft){
 				   FAULT_BEHIND_NAT, conn->name,
@@ -188,9 +197,9 @@ static void add_same_name(struct status_ctx *ctx, Weft__Local__Status *report,
 			  const struct conn *conn)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, conn->name);
+	bool is_name_taken = row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, &conn->uid);
 
-	if (row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, &conn->uid) &&
-	    trust_is_alive(ctx->replica, &row->uid) &&
+	if (is_name_taken && trust_is_alive(ctx->replica, &row->uid) &&
 	    instant_diff_ms(ctx->out->now, conn->since) >= REPLACED_MS)
 		report_add(
 			ctx, report,
@@ -198,6 +207,12 @@ static void add_same_name(struct status_ctx *ctx, Weft__Local__Status *report,
 				FAULT_NAME_IN_USE, conn->name,
 				.why = out_text(ctx->out, "the second is at %s",
 						report_text_ip(ctx, endpoint_ip(&conn->remote))) });
+}
+
+static bool is_lost(struct status_ctx *ctx, const struct uid *uid)
+{
+	return !trust_is_alive(ctx->replica, uid) ||
+	       (is_failing(ctx, uid) && !conns_up_with(ctx->conns, uid));
 }
 
 /* Any host can dial us with a wrong secret. That is a fault only if it costs us a member, or all
@@ -231,8 +246,7 @@ static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report
 		struct ip ip = endpoint_ip(&row->endpoint);
 
 		if (row->status == PEER_ATTACHED && ip_eq(&ip, &last->ip) &&
-		    (!trust_is_alive(ctx->replica, &row->uid) ||
-		     (is_failing(ctx, &row->uid) && !conns_up_with(ctx->conns, &row->uid))))
+		    is_lost(ctx, &row->uid))
 			fault = (struct fault_draft){ FAULT_WRONG_SECRET, row->name,
 						      .peer = ctx->settings->name };
 	}

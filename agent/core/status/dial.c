@@ -102,7 +102,9 @@ size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_
 	for (size_t i = 0; i < ctx->dial->n; i++) {
 		const struct dial_target *target = &ctx->dial->targets[i];
 
-		if (target->configured && refuses(target) && is_missed(ctx, target) && n++ == 0)
+		if (!target->configured || !refuses(target) || !is_missed(ctx, target))
+			continue;
+		if (n++ == 0)
 			*ret_first = describe_target(ctx, target);
 	}
 	return n;

@@ -88,11 +88,12 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 	struct status_ctx *ctx = found->ctx;
 	struct fault_draft fault = { .node = name, .since_s = (uint64_t)minute * 60 };
 	size_t n = ctx->members->n;
-
 	/* If all other nodes fail to receive, the one healthy node seems unable to send, and the
 	 * reverse. Do not blame that node. */
-	if (!unreachable || (unreachable == UNREACHABLE_IN && found->n_mute == n - 1) ||
-	    (unreachable == UNREACHABLE_OUT && found->n_deaf == n - 1))
+	bool only_seems_deaf = unreachable == UNREACHABLE_IN && found->n_mute == n - 1;
+	bool only_seems_mute = unreachable == UNREACHABLE_OUT && found->n_deaf == n - 1;
+
+	if (!unreachable || only_seems_deaf || only_seems_mute)
 		return;
 	if (found->n_deaf == n) {
 		if (found->added_all_unreachable)
@@ -121,8 +122,9 @@ static void add_edge(struct fault_list *found, struct edge edge)
 		struct edge *known = &found->edges[i];
 		bool same = known->from == edge.from && known->to == edge.to;
 		bool reverse = known->from == edge.to && known->to == edge.from;
+		bool same_pair = same || reverse;
 
-		if (known->kind != edge.kind || edge.mtu || !(same || reverse))
+		if (!same_pair || known->kind != edge.kind || edge.mtu)
 			continue;
 		known->witness = known->witness == edge.witness ? edge.witness : NULL;
 		known->both_ways |= reverse;

@@ -95,8 +95,9 @@ static void show_native(struct status_ctx *ctx, const struct uid *uid,
 	const struct native_routing_peer *native = native_routing_find(ctx->native_routing, uid);
 
 	peer->native = native && native->on;
-	if (!ctx->settings->native_routing || peer->native || *peer->why ||
-	    wg_transport_to(ctx->route, uid) != TRANSPORT_TUNNEL)
+	if (!ctx->settings->native_routing || peer->native)
+		return;
+	if (*peer->why || wg_transport_to(ctx->route, uid) != TRANSPORT_TUNNEL)
 		return;
 	if (native)
 		peer->why = "no native route yet: it needs answers without the tunnel; rp_filter=1 "

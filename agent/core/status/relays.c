@@ -17,11 +17,17 @@ static bool add_entry(struct status_ctx *ctx, Weft__Local__Status *report,
 	const struct member *relay = relay_member_of(ctx->route, entry.relay);
 	struct fault_draft fault = { FAULT_RELAYED, name_of(ctx, member) };
 	struct relay_entry back;
+	bool peer_agrees, is_shown_for_peer;
 
-	if (!entry.in_use || !peer || !relay || peer->behind_nat || peer->suspicion ||
-	    !relay_find_entry(ctx->route, &peer->uid, &member->uid, &back) ||
-	    back.relay != entry.relay ||
-	    (back.in_use && strcmp(fault.node, name_of(ctx, peer)) > 0))
+	if (!entry.in_use || !peer || !relay)
+		return false;
+	if (peer->behind_nat || peer->suspicion)
+		return false;
+	peer_agrees = relay_find_entry(ctx->route, &peer->uid, &member->uid, &back) &&
+		      back.relay == entry.relay;
+	is_shown_for_peer = peer_agrees && back.in_use &&
+			    strcmp(fault.node, name_of(ctx, peer)) > 0;
+	if (!peer_agrees || is_shown_for_peer)
 		return false;
 	fault.peer = name_of(ctx, peer);
 	fault.detail = out_text(ctx->out, back.in_use ? "between %s and %s" : "from %s to %s",

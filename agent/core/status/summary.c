@@ -128,10 +128,11 @@ static struct instant disconnected_since(const struct status_ctx *ctx)
 static bool is_alone(const struct status_ctx *ctx, const struct group *groups, size_t n_others)
 {
 	struct instant since = disconnected_since(ctx);
+	bool all_are_away = groups[DOWN].n + groups[SILENT].n == n_others;
+	bool is_long_disconnected = !instant_is_never(since) &&
+				    instant_diff_ms(ctx->out->now, since) >= ALONE_LASTS_MS;
 
-	return n_others > 1 && (groups[DOWN].n + groups[SILENT].n == n_others ||
-				(!instant_is_never(since) &&
-				 instant_diff_ms(ctx->out->now, since) >= ALONE_LASTS_MS));
+	return n_others > 1 && (all_are_away || is_long_disconnected);
 }
 
 /* Several nodes rarely fail at once. So a node that reaches none of them reports itself as

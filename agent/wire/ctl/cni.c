@@ -40,12 +40,14 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 	enum cni_verb verb = verb_of(cni->command);
 	struct cni_config config = { 0 };
 	struct err why = { 0 };
+	bool has_no_config = cni->plain && !cni->plugin;
+	bool may_skip_config = has_no_config || (verb == CNI_DEL && cni->config_too_long);
 	bool good;
 
 	ret->plain = cni->plain;
 	ret->request.type = (enum request_type)verb;
 	good = cni_check_env(&env, ret_problem) &&
-	       ((cni->plain && !cni->plugin) || (verb == CNI_DEL && cni->config_too_long) ||
+	       (may_skip_config ||
 		cni_config_decode(json, verb, cni->ifname, arena, &config, ret_problem));
 	strcpy(ret->cni_version, config.version);
 	if (!good)
@@ -64,8 +66,10 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 	pod->update = cni->update;
 	pod->labels_follow = cni->plugin && !pod->pod[0];
 	strcpy(ret->dns, config.dns);
-	return cni_read_requested(&config, cni->args, pod, ret_problem) &&
-	       (!labels || local_decode_identity(json, pod->pod, arena, &pod->identity, &why) ||
-		cni_fail(ret_problem, CNI_BAD_CONFIG, "correct the pod's labels or ports", "%s",
-			 why.text));
+	if (!cni_read_requested(&config, cni->args, pod, ret_problem))
+		return false;
+	if (labels && !local_decode_identity(json, pod->pod, arena, &pod->identity, &why))
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, "correct the pod's labels or ports",
+				"%s", why.text);
+	return true;
 }

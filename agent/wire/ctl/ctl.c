@@ -400,12 +400,12 @@ static int decode_explain(struct decoding *d, enum request_type type,
 	struct explain_request *ret = protobuf_encode_alloc(d->arena, 1, sizeof(*ret));
 	const char *help = type == REQUEST_TRACE ? "run 'weftctl help trace'"
 						 : "run 'weftctl help policy explain'";
+	bool has_bad_port_name = *from->port_name && !text_is_name(from->port_name, PORT_NAME_MAX);
 
 	d->ret->request.type = type;
 	if (!text_is_name(from->from, POD_NAME_MAX) || !text_is_name(from->to, POD_NAME_MAX))
 		return reject(d, "each end must be one word: a pod, a node or an address", help);
-	if (from->protocol > UINT8_MAX || from->port > UINT16_MAX ||
-	    (*from->port_name && !text_is_name(from->port_name, PORT_NAME_MAX)))
+	if (from->protocol > UINT8_MAX || from->port > UINT16_MAX || has_bad_port_name)
 		return reject(d, "the port is not valid", help);
 	*ret = (struct explain_request){
 		.from = arena_strdup(d->arena, from->from),

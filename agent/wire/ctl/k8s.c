@@ -133,8 +133,9 @@ static bool read_identity(const struct field *root, const char *pod,
 		return true;
 	*ret = kind = protobuf_encode_alloc(arena, 1, sizeof(*kind));
 	kind->ns = slash ? arena_printf(arena, "%.*s", (int)(slash - pod), pod) : "default";
-	return (!ns.json || field_text(&ns, SYNTAX_NAMESPACE, &kind->ns)) &&
-	       read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
+	if (ns.json && !field_text(&ns, SYNTAX_NAMESPACE, &kind->ns))
+		return false;
+	return read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
 }
 
 bool local_decode_identity(struct bytes config, const char *pod, struct arena *arena,
@@ -295,6 +296,9 @@ static void decode_ledger(const Weft__Local__Called *from, struct arena *arena,
 bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *arena,
 			      struct call_answer *ret, struct err *err)
 {
+	bool is_ledger_read = from->type == WEFT__LOCAL__CALL__TYPE__READ_HEAD ||
+			      from->type == WEFT__LOCAL__CALL__TYPE__READ_LEDGER;
+
 	*ret = (struct call_answer){ .id = from->id, .bytes = from->stored_bytes };
 	ret->result = (unsigned)from->result <= CALL_CHANGED ? (enum call_result)from->result
 							     : CALL_FAILED;
@@ -303,9 +307,7 @@ bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *are
 	    !protobuf_decode_text(from->holder, "Called.holder", ret->holder, NAME_LEN_MAX, err) ||
 	    !protobuf_decode_text(from->text, "Called.text", ret->text, TEXT_LEN_MAX, err))
 		return false;
-	if (ret->result == CALL_DONE && *from->revision &&
-	    (from->type == WEFT__LOCAL__CALL__TYPE__READ_HEAD ||
-	     from->type == WEFT__LOCAL__CALL__TYPE__READ_LEDGER))
+	if (ret->result == CALL_DONE && *from->revision && is_ledger_read)
 		decode_ledger(from, arena, ret);
 	return true;
 }

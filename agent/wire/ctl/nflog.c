@@ -28,6 +28,12 @@ static bool read_ipv4(struct reader *r, struct flow *flow)
 	return true;
 }
 
+static bool is_extension_header(uint8_t protocol)
+{
+	return protocol == HOP_BY_HOP || protocol == ROUTING || protocol == FRAGMENT ||
+	       protocol == OPTIONS;
+}
+
 static bool read_ipv6(struct reader *r, struct flow *flow)
 {
 	(void)reader_bytes(r, 6);
@@ -35,8 +41,7 @@ static bool read_ipv6(struct reader *r, struct flow *flow)
 	read_addresses(r, 16, flow);
 	if (r->broken)
 		return false;
-	while (r->left >= 8 && (flow->protocol == HOP_BY_HOP || flow->protocol == ROUTING ||
-				flow->protocol == FRAGMENT || flow->protocol == OPTIONS)) {
+	while (r->left >= 8 && is_extension_header(flow->protocol)) {
 		bool fragment = flow->protocol == FRAGMENT;
 		size_t len;
 
@@ -55,9 +60,11 @@ bool packet_flow(struct bytes packet, bool answer, struct flow *ret)
 	struct reader r = reader_of(packet);
 	int version = packet.len > 0 ? packet.data[0] >> 4 : 0;
 	struct flow flow = { 0 };
+	bool has_header = version == 4 ? read_ipv4(&r, &flow)
+				       : version == 6 && read_ipv6(&r, &flow);
 	uint16_t source, destination;
 
-	if (!(version == 4 && read_ipv4(&r, &flow)) && !(version == 6 && read_ipv6(&r, &flow)))
+	if (!has_header)
 		return false;
 	source = reader_be16(&r);
 	destination = reader_be16(&r);

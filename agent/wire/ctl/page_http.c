@@ -37,8 +37,9 @@ static bool names_loopback(struct bytes header)
 
 	if (colon && colon[1 + strspn(colon + 1, "0123456789")] == '\0')
 		*colon = '\0';
-	return strcasecmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
-	       (text_parse_ip4(host, &ip, NULL) == 0 && ip >> 24 == 127);
+	if (text_parse_ip4(host, &ip, NULL) == 0)
+		return ip >> 24 == 127;
+	return strcasecmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0;
 }
 
 /* curl sends no such header, and "none" is an address that the user typed. */
@@ -84,6 +85,8 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 	struct bytes path = reader_until(&target, '?'), host = http_header(head, "Host");
 	struct page_request request = { .file = files,
 					.outline = bytes_are(path, "/outline.json") };
+	bool is_local = loopback && names_loopback(host);
+	bool is_rebound = loopback && host.len && !is_local; /* a website's name for 127.0.0.1 */
 
 	while (request.file->path && !bytes_are(path, request.file->path))
 		request.file++;
@@ -95,13 +98,12 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 							  : PAGE_NOTHING;
 	/* Another host reaches /metrics only if the operator has opened it, and may use any
 	 * name. */
-	if (bytes_are(path, "/metrics") && loopback && host.len && !names_loopback(host))
+	if (bytes_are(path, "/metrics") && is_rebound)
 		return (struct page_request){ .asked = PAGE_FOREIGN };
 	if (request.asked == PAGE_NOTHING)
 		return request;
 	/* Another site may link to the page, but may not fetch the JSON documents. */
-	if (!loopback || !names_loopback(host) ||
-	    (request.asked != PAGE_FILE && is_from_other_site(head)))
+	if (!is_local || (request.asked != PAGE_FILE && is_from_other_site(head)))
 		request.asked = PAGE_FOREIGN;
 	else if (request.asked == PAGE_NODES &&
 		 !read_first_row(reader_bytes(&target, target.left), &request.first_row))

@@ -362,8 +362,8 @@ static enum exit_status run_who(const struct call *call)
 	Weft__Local__Answer *answer;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	const char *ip = looks_like_address(call->arg)
-			   ? call->args[0]
-			   : resolve(call, call->args[0], false)->from->address;
+				 ? call->args[0]
+				 : resolve(call, call->args[0], false)->from->address;
 	bool silent = false;
 	struct err err = { 0 };
 	uint8_t ip6[16] = { 0 };

@@ -17,7 +17,7 @@ static void dispatch_update(struct core *core, const struct request *request)
 	token_review_update(&core->leader, request->k8s);
 	node_gc_update(&core->leader, request->k8s);
 	core->member.dial.changed = true;
-	report_k8s_answer(&core->status, request->client);
+	report_to_kube(&core->status, request->client);
 }
 
 static void dispatch_admin(struct core *core, const struct request *request)

@@ -19,7 +19,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/explanation.h"
-#include "core/api/page.h"
+#include "core/api/overview.h"
 #include "core/api/query_result.h"
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"

@@ -6,7 +6,7 @@
  *
  *   code, name, level, the fact, its effect on pods, the hint[, another hint for Kubernetes]
  *
- * core/status/fault_text.c fills in the words in braces.
+ * core/status/fault_draft.c fills in the words in braces.
  * The codes travel in members' records, so add a new row at the end.
  */
 #include <stdint.h>

@@ -6,8 +6,9 @@
  *
  * - A row with a `key` counts events. The code increments `out.counters[ID]` where the event
  *   happens, and the status shows the sum. If the row has a name, /metrics shows it too.
- * - Any other row is measured for each scrape, by a call of metrics_add() in status/metrics.c or
- *   daemon/metrics.c. Add no sample for an unknown number: a 0 would look like a counter's reset.
+ * - Any other row is measured for each scrape, by a call of metrics_add() in
+ *   status/report_metrics.c or daemon/metrics.c. Add no sample for an unknown number: a 0 would
+ *   look like a counter's reset.
  *
  * The names with "weave_" serve the dashboards of Weave Net's users, and mean the same as there.
  */

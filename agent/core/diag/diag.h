@@ -4,7 +4,7 @@
  * Diagnosis on request, often with the help of other nodes (protocol.md 2.15 and 2.16).
  *
  * query.c asks all members one question, as Serf does. Neighbours relay it (query_relay.c), and
- * each node signs its answer (query_local.c). `weftctl status --all`, `events` and the web page use
+ * each node signs its answer (query_own.c). `weftctl status --all`, `events` and the web page use
  * this.
  *
  * trace.c follows a real packet. It has the kernels at both ends report on one flow (capture.c),

@@ -4,21 +4,154 @@
  * the page. A missing answer proves nothing about a node: a relay may be busy, or may lie.
  *
  * This file is the asker. It floods a signed query, stores the answers, asks the silent members
- * directly, and builds the report. query_relay.c is the other nodes' side.
+ * directly, and builds the report. query_relay.c is the other nodes' side. It uses the limits and
+ * signatures with which this file begins.
  *
  *   IDLE --> FLOOD --some are silent--> DIRECT --> IDLE
  *              +--all have answered, or only the page asks--^
  */
 #include "core/diag/private.h"
 
+#include <sodium/crypto_generichash.h>
 #include <stdlib.h>
 
 #include "base/fsm.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/api/page.h"
+#include "core/api/overview.h"
 
 enum { PAGE_SPREADS = 4 }; /* pause between the page's floods, in units of the spread time */
+
+/* ---- limits, which each node computes from the size of the cluster */
+
+enum {
+	ALL_BYTES = 192 << 10, /* for all answers together, but each gets BUDGET_MIN */
+	BUDGET_MIN = 1024,
+	BUDGET_MAX = QUERY_BODY_MAX / 8 * 7, /* relays allow an eighth more */
+	BYTES_PER_MS = 256,
+	SPREAD_MIN_MS = 200,
+	/* Upper bounds of the encoded sizes, without the texts. */
+	FACTS_BYTES = 93,
+	PATH_BYTES = 13,
+	EVENT_BYTES = 24,
+};
+
+size_t query_budget(const struct diag_ctx *ctx)
+{
+	size_t share = ALL_BYTES / (ctx->view->n_attached + 1);
+
+	return share < BUDGET_MIN ? BUDGET_MIN : share > BUDGET_MAX ? BUDGET_MAX : share;
+}
+
+int64_t query_spread_ms(const struct diag_ctx *ctx)
+{
+	int64_t ms = (int64_t)(ctx->view->n_attached * query_budget(ctx) / BYTES_PER_MS);
+
+	return ms > SPREAD_MIN_MS ? ms : SPREAD_MIN_MS;
+}
+
+void query_trim(struct query_facts *facts, size_t budget)
+{
+	size_t used =
+		FACTS_BYTES + strlen(facts->fault) + strlen(facts->detail) + strlen(facts->warning);
+	size_t max_paths = (budget - used) / PATH_BYTES;
+
+	if (facts->n_paths > max_paths)
+		facts->n_paths = max_paths;
+	used += facts->n_paths * PATH_BYTES;
+	for (size_t i = 0; i < facts->n_events; i++) {
+		used += EVENT_BYTES + strlen(facts->events[i].text);
+		if (used > budget) {
+			facts->more_events_age_ms = facts->events[i].age_ms + 1;
+			facts->n_events = i;
+		}
+	}
+}
+
+/* ---- signed strings */
+
+static void add_id(struct statement *statement, const struct query_id *id)
+{
+	sign_statement_add_bytes(statement, id->asker.b, sizeof(id->asker.b));
+	sign_statement_add_u64(statement, id->nonce);
+	sign_statement_add_u64(statement, id->number);
+}
+
+void query_question_statement(const struct query_question *question, const struct uuid *cluster,
+			      struct statement *ret)
+{
+	sign_statement_begin(ret, "weft query 1", cluster);
+	add_id(ret, &question->id);
+	sign_statement_add_u64(ret, question->epoch);
+	sign_statement_add_u64(ret, question->topic);
+	sign_statement_add_u64(ret, question->routine);
+}
+
+void query_answer_statement(const struct query_id *id, const struct query_answer *answer,
+			    const struct uuid *cluster, struct statement *ret)
+{
+	struct hash hash;
+
+	(void)crypto_generichash(hash.b, sizeof(hash.b), answer->body.data, answer->body.len, NULL,
+				 0);
+	sign_statement_begin(ret, "weft answer 1", cluster);
+	add_id(ret, id);
+	sign_statement_add_bytes(ret, answer->uid.b, sizeof(answer->uid.b));
+	sign_statement_add_u64(ret, answer->epoch);
+	sign_statement_add_bytes(ret, hash.b, sizeof(hash.b));
+}
+
+/* A mismatch of epoch or size is not punished: a relay with another ledger version may know another
+ * epoch of the node, or compute a slightly larger budget. */
+bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
+			 const struct query_answer *answer)
+{
+	const struct peer_row *row = ledger_member(ctx->view, &answer->uid);
+	bool is_of_member = row && row->epoch == answer->epoch;
+	bool is_too_long = answer->body.len > query_budget(ctx) / 8 * 9;
+	struct statement statement;
+
+	if (conn->state != CONN_UP || !is_of_member || is_too_long)
+		return false;
+	query_answer_statement(id, answer, &ctx->node->cluster, &statement);
+	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
+		return true;
+	conn_ban(ctx->conns, conn, "a forged answer to a query", ctx->out);
+	return false;
+}
+
+/* ---- questions */
+
+bool query_id_eq(const struct query_id *a, const struct query_id *b)
+{
+	return uid_eq(&a->asker, &b->asker) && a->nonce == b->nonce && a->number == b->number;
+}
+
+void query_send_question(struct diag_ctx *ctx, struct conn *conn,
+			 const struct query_question *question)
+{
+	if (question->direct)
+		/* Keep open a connection that was dialled only for this query. */
+		conn->commanded_at = ctx->out->now;
+	conn_send_new(conn, MESSAGE_QUERY, ctx->out)->query = *question;
+}
+
+size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
+		   const struct conn *except)
+{
+	size_t n = 0;
+
+	FOR_EACH_CONN (conn, ctx->conns) {
+		bool has_it_already = conn == except || uid_eq(&conn->uid, &question->id.asker);
+
+		if (has_it_already || !conn_is_lasting(conn) ||
+		    !ledger_member(ctx->view, &conn->uid))
+			continue;
+		query_send_question(ctx, conn, question);
+		n++;
+	}
+	return n;
+}
 
 /* ---- stored answers */
 

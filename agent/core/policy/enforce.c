@@ -9,7 +9,8 @@
  *        v
  *      kept: held if this node has enforced, else open --all facts are known--> judged
  *
- * core.c, pod/lifecycle.c and labels.c call this module; status/policy.c says what it waits for.
+ * core.c, pod/lifecycle.c and labels.c call this module; status/report_policy.c says what it waits
+ * for.
  */
 #include "core/policy/private.h"
 

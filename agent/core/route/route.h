@@ -312,7 +312,7 @@ struct paths {
 
 	uint8_t unreachable_from_all; /* enum unreachable: this node blames itself */
 	uint32_t unreachable_minute;
-	struct path_fault cause; /* from status/causes.c */
+	struct path_fault cause; /* from status/report_causes.c */
 	size_t n_announced;
 	struct path_fault announced[PATH_FAULTS_MAX]; /* in our record */
 	struct instant announce_at, announced_at;

@@ -31,7 +31,7 @@ enum agent_state health_agent_state(const struct status_ctx *ctx);
 /* Returns why the node is not ready, another remark, or "". The text lives until the next step. */
 const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code);
 
-/* ---- fault_text.c */
+/* ---- fault_draft.c */
 
 /* A fault or warning as it is found, before it is worded. Each text may be NULL. */
 struct fault_draft {
@@ -87,21 +87,21 @@ void report_warn(struct status_ctx *ctx, Weft__Local__Status *report, enum fault
 void report_causes(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Says how many pods have an address that this node has lost; or NULL. */
 const char *report_foreign_pods(struct status_ctx *ctx);
-Weft__Local__Address *report_address(struct status_ctx *ctx, const struct request *request);
+Weft__Local__Address *report_ipam_address(struct status_ctx *ctx, const struct request *request);
 void report_leader(struct status_ctx *ctx, Weft__Local__Status *report);
 enum leader_state report_leader_state(const struct status_ctx *ctx);
-void report_enforce(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_policy(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_k8s(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_peers(struct status_ctx *ctx, Weft__Local__Status *report);
-void report_blocks(struct status_ctx *ctx, Weft__Local__Status *report);
-void report_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block);
+void report_ipam_blocks(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_ipam_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block);
 /* Call this after the node's facts and warnings are filled in. */
 void report_faults(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_relays(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Call this after report_faults(). */
 void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report);
 
-/* ---- dial.c */
+/* ---- targets.c */
 
 /* Lists the failed dial targets: first peers that refuse, then names that do not resolve, then
  * peers that do not answer. The array and its texts live until the next step. */
@@ -112,7 +112,7 @@ size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_
 /* True if some dial has failed and no peer is connected. */
 bool targets_all_missed(const struct status_ctx *ctx);
 
-/* ---- wg.c */
+/* ---- report_pairs.c */
 
 struct pair_counts {
 	uint32_t in_state[PAIR_STATES];
@@ -122,7 +122,7 @@ struct pair_counts {
 /* Counts the pairs by state. Returns false, with all counts 0, if no pair asks for encryption. */
 bool report_pairs_count(const struct status_ctx *ctx, struct pair_counts *ret);
 void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report);
-void report_pair(struct status_ctx *ctx, const struct uid *uid, Weft__Local__Peer *peer);
+void report_pairs_of_peer(struct status_ctx *ctx, const struct uid *uid, Weft__Local__Peer *peer);
 /* Formats the UDP ports that carry pods' packets to and from this node, for use in a hint. */
 const char *report_pairs_ports(struct status_ctx *ctx);
 

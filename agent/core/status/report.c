@@ -257,7 +257,7 @@ static void fill_warnings(struct status_ctx *ctx, Weft__Local__Status *report)
 	report_pairs(ctx, report);
 	report_k8s(ctx, report);
 	report_leader(ctx, report);
-	report_enforce(ctx, report);
+	report_policy(ctx, report);
 	report_warn(ctx, report, FAULT_ORPHANS, orphans_warning(ctx->policy));
 	for (size_t i = 0, n = ipv6_warnings(ctx->ipam, ipv6); i < n; i++)
 		report_warn(ctx, report, FAULT_IPV6, ipv6[i]);
@@ -393,12 +393,12 @@ const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct re
 	if (request->with_peers)
 		report_peers(ctx, report);
 	if (request->with_blocks)
-		report_blocks(ctx, report);
+		report_ipam_blocks(ctx, report);
 	if (request->with_pods)
 		fill_pods(ctx, report, request->pod.wall_s);
 	if (request->all_pods)
-		report_all_pods(ctx, report, request->first_block);
-	report->address = report_address(ctx, request);
+		report_ipam_all_pods(ctx, report, request->first_block);
+	report->address = report_ipam_address(ctx, request);
 	return report;
 }
 
@@ -438,7 +438,7 @@ static void fill_lost(struct status_ctx *ctx, struct k8s_answer *answer)
 			  n, plural(n), names);
 }
 
-void report_k8s_answer(struct status_ctx *ctx, uint32_t client)
+void report_to_kube(struct status_ctx *ctx, uint32_t client)
 {
 	struct k8s_answer *k8s = out_alloc(ctx->out, sizeof(*k8s));
 	struct answer why;

@@ -4,14 +4,15 @@
  * The status: what this node knows about itself and the cluster, for people and for monitoring.
  *
  * This folder reads the state of all other folders, and decides nothing for them. Each report is
- * worked out when a client asks, so a fault or warning ends together with its cause. The report
- * is the message Status of local.proto, and lives in the step's arena. weftctl, the page, systemd and other nodes' queries all
- * get their facts from it.
+ * worked out when a client asks, so a fault or warning ends together with its cause. The report is
+ * the message Status of local.proto, and lives in the step's arena. weftctl, the page, systemd and
+ * other nodes' queries all get their facts from it.
  *
- * report.c fills the report in this order: the node's state (health.c), known causes (causes.c),
- * warnings, faults of paths and other nodes (faults.c), and the one sentence that matters most
- * (summary.c). A fault means that pods lose packets or protection. A warning needs attention, but
- * may do no harm yet. Each has a row in weft/faults.h. The other files report on one subject each.
+ * report.c fills the report in this order: the node's state (health.c), known causes
+ * (report_causes.c), warnings, faults of paths and other nodes (report_faults.c), and the one
+ * sentence that matters most (report_verdict.c). A fault means that pods lose packets or
+ * protection. A warning needs attention, but may do no harm yet. Each has a row in weft/faults.h.
+ * The other files report on one subject each.
  */
 #include <assert.h>
 #include <stdint.h>
@@ -42,5 +43,5 @@ void report_ready(struct status_ctx *ctx, uint32_t client);
 /* Adds the core's samples. It changes nothing, so the daemon calls it between two steps. */
 void report_metrics(struct status_ctx *ctx, struct scrape *scrape);
 /* The answer to weft-kube. */
-void report_k8s_answer(struct status_ctx *ctx, uint32_t client);
-void report_host_view(const struct status_ctx *ctx, struct host_view *ret);
+void report_to_kube(struct status_ctx *ctx, uint32_t client);
+void report_causes_host_view(const struct status_ctx *ctx, struct host_view *ret);

@@ -2,7 +2,8 @@
 #pragma once
 /*
  * wire/cni translates the texts of the CNI specification. The CNI program passes on its environment
- * and its configuration unread, ctl/ctl.c hands them to this folder, and the core never sees JSON.
+ * and its configuration unread, ctl/local.c hands them to this folder, and the core never sees
+ * JSON.
  *
  * cni.c reads the request, and writes the result or the error in the version that the configuration
  * names. netconf.c reads the larger parts of a configuration: routes, DNS, capabilities, and the

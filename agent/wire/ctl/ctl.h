@@ -7,13 +7,14 @@
  *
  * This folder has the codecs for all clients on the agent's own machine. None of them does I/O.
  *
- *   ctl.c      decodes each request, and frames its answer; cni.c decodes a CNI call for it
- *   diagnosis.c  encodes queries, traces and explanations. The core fills the status itself
- *   json.c     turns messages into JSON, for weftctl and for the page
- *   k8s.c      the messages of weft-kube, and the Kubernetes objects in any request
- *   metrics.c  the text of /metrics
- *   page_*.c   the HTTP requests and the JSON documents of the status page
- *   nflog.c    the kernel's reports of packets that a policy has refused
+ *   local.c       decodes each request, and frames its answer. The core fills the status itself
+ *   local_cni.c   decodes a CNI call
+ *   local_kube.c  the messages of weft-kube, and the Kubernetes objects in any request
+ *   diagnosis.c   encodes the results of queries, traces and policy questions
+ *   json.c        turns messages into JSON, for weftctl and for the page
+ *   metrics.c     the text of /metrics
+ *   page_*.c      the HTTP requests and the JSON documents of the status page
+ *   packet.c      the kernel's reports of packets that a policy has refused
  */
 #include "base/arena.h"
 #include "base/bytes.h"
@@ -27,7 +28,7 @@
 #include "weft/limits.h"
 #include "wire/cni/cni.h"
 
-/* ---- ctl.c */
+/* ---- local.c */
 
 enum {
 	LOCAL_REQUEST_MAX = WEFT_LEDGER_MAX + 65536, /* a ledger and the rest */
@@ -186,7 +187,7 @@ const char *page_json_nodes(const struct answer *answer, bool outline, struct ar
 const char *page_json_events(const struct event_ring *event_ring, int64_t offset_ms,
 			     struct arena *arena);
 
-/* ---- nflog.c */
+/* ---- packet.c */
 
 /*
  * Reads the flow from the first bytes of a refused packet, for the log. Any pod or host may have

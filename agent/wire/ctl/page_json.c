@@ -13,7 +13,7 @@
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "core/api/explanation.h"
-#include "core/api/page.h"
+#include "core/api/overview.h"
 #include "core/api/query_result.h"
 #include "wire/ctl/json.h"
 

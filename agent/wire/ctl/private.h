@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* What ctl.c needs from the other files of this folder. */
+/* What local.c needs from the other files of this folder. */
 #include "base/arena.h"
 #include "base/err.h"
 #include "core/api/event.h"
@@ -41,7 +41,7 @@ static inline char **protobuf_borrow_strings(const char *const *texts)
 void diagnosis_encode(const struct answer *from, Weft__Local__Answer *to, struct arena *arena);
 Weft__Local__Trace *diagnosis_encode_trace(const struct trace_report *from, struct arena *arena);
 
-/* ---- k8s.c */
+/* ---- local_kube.c */
 
 /* These translate between weft-kube's messages and the core's structs. Results are in the arena. An
  * encoder also borrows from its argument. A decoder does not, and returns false for bad input. */
@@ -60,14 +60,14 @@ Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct 
 
 enum { LOCAL_LISTS_MAX = 6, LOCAL_LIST_OBJECTS_MAX = 256 };
 
-bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struct load_request *ret,
-		       struct err *err);
+bool local_kube_decode_load(const Weft__Local__Load *from, struct arena *arena,
+			    struct load_request *ret, struct err *err);
 /* Decodes `args.cni` of a CNI configuration. The default namespace comes from `pod` if that is
  * "namespace/name". *ret is NULL if no namespace, labels or ports are given. */
-bool local_decode_identity(struct bytes config, const char *pod, struct arena *arena,
-			   const struct pod_identity **ret, struct err *err);
+bool local_kube_decode_identity(struct bytes config, const char *pod, struct arena *arena,
+				const struct pod_identity **ret, struct err *err);
 
-/* ---- cni.c */
+/* ---- local_cni.c */
 
 /* With `labels`, the labels of an ADD are decoded too. The request borrows from the arena. The
  * container id of a DEL stays empty if no pod can have it. After a failure, *ret still has what is

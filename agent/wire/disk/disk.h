@@ -51,7 +51,7 @@ enum wire_records_result wire_records_next(struct wire_records *reader, struct r
 /* ---- configmap.c */
 
 /*
- * The ledger as a ConfigMap of Kubernetes holds it (protocol.md 3.2). wire/ctl/ctl calls this.
+ * The ledger as a ConfigMap of Kubernetes holds it (protocol.md 3.2). wire/ctl/local calls this.
  *
  *   head    one line of NAME=VALUE words. A later version may append words, or raise `format`.
  *   value   u32 peers | u32 blocks | pieces, each u32 length | Rows of peer.proto

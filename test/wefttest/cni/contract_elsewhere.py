@@ -24,7 +24,7 @@ ELSEWHERE = [
     note("RES14", "An IPAM plugin's result has no interfaces. The table is for interface plugins."),
     note("ERR6", "containerd treats a DEL as done if its error says 'not found' or 'no such file "
          "or directory'. No DEL fails in that way on a healthy node.",
-         "cni/test_shim.py no_agent_DEL", "unit/wire/ctl/ctl.c del_is_careful_with_words"),
+         "cni/test_shim.py no_agent_DEL", "unit/wire/ctl/local.c del_is_careful_with_words"),
     note("DEL9", "A DEL while the daemon is away succeeds and is made up for, or gets code 11.",
          "rig/pod/test_away.py check_away", "rig/pod/test_kill.py check_pods_end_without_agent"),
     note("DEL11 DEL12 GC9", "Some DELs never come: libcni's cache is damaged, or containerd died "
@@ -74,7 +74,7 @@ ELSEWHERE = [
          "removes the host veth, and the agent notices that.",
          "rig/pod/test_kill.py check_pods_end_without_agent"),
     note("SA9", "Program and daemon work together if one is a version ahead.",
-         "cni/test_shim.py odd_answer", "unit/wire/ctl/ctl.c newer_clients_are_understood"),
+         "cni/test_shim.py odd_answer", "unit/wire/ctl/local.c newer_clients_are_understood"),
     note("SA10", "The program outlives the daemon, and is removed only with the configuration.",
          "rig/pod/test_away.py check_away", "rig/daemon/test_reset.py check_reset"),
 ]

@@ -85,7 +85,7 @@ TEST(container_ids)
 	longest[CONTAINER_ID_MAX + 1] = '\0';
 	env_bad(&env);
 	env.command = "DEL";
-	env_good(&env); /* there is nothing to undo; wire/ctl/ctl.c answers */
+	env_good(&env); /* there is nothing to undo; wire/ctl/local.c answers */
 	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
 		env.container_id = wrong[i];
 		env_bad(&env);

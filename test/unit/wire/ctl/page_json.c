@@ -6,7 +6,7 @@
 #include "base/xalloc.h"
 #include "lib/check.h"
 #include "core/api/explanation.h"
-#include "core/api/page.h"
+#include "core/api/overview.h"
 #include "core/api/query_result.h"
 #include "core/api/status.h"
 #include "wire/util/json.h"

@@ -72,7 +72,7 @@ static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 	       suspicions_presence(ctx->member, uid) < LIVENESS_OFF;
 }
 
-void report_host_view(const struct status_ctx *ctx, struct host_view *ret)
+void report_causes_host_view(const struct status_ctx *ctx, struct host_view *ret)
 {
 	*ret = (struct host_view){
 		.range = ctx->settings->range,

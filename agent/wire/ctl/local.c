@@ -126,10 +126,10 @@ static Weft__Local__Status *status_with_start(const Weft__Local__Status *of_core
 
 	*status = *of_core;
 	status->n_arguments = start->n_arguments;
-	status->arguments = pb_borrow_strings(start->arguments);
+	status->arguments = protobuf_borrow_strings(start->arguments);
 	status->n_origins = status->n_variables = start->n_variables;
-	status->variables = pb_borrow_strings(start->variables);
-	status->origins = pb_borrow_strings(start->origins);
+	status->variables = protobuf_borrow_strings(start->variables);
+	status->origins = protobuf_borrow_strings(start->origins);
 	return status;
 }
 
@@ -355,7 +355,7 @@ static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 
 	d->ret->request.type = REQUEST_LOAD;
 	d->ret->request.load = load;
-	if (local_decode_load(from, d->arena, load, &d->why))
+	if (local_kube_decode_load(from, d->arena, load, &d->why))
 		return 0;
 	return reject(d, d->why.text, "nothing was changed");
 }

@@ -70,7 +70,7 @@ static uint32_t piece_at(const struct status_ctx *ctx, uint32_t block)
 	return piece;
 }
 
-void report_blocks(struct status_ctx *ctx, Weft__Local__Status *report)
+void report_ipam_blocks(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	report->blocks = report_new_list(ctx, ctx->view->n_blocks + ctx->blocks->n);
 	for (uint32_t block = 0, piece; block < ctx->view->n_blocks; block += piece) {
@@ -125,7 +125,7 @@ static uint32_t address_asked(const struct status_ctx *ctx, const struct request
 		       : 0;
 }
 
-Weft__Local__Address *report_address(struct status_ctx *ctx, const struct request *request)
+Weft__Local__Address *report_ipam_address(struct status_ctx *ctx, const struct request *request)
 {
 	Weft__Local__Address *address = REPORT_NEW(ctx, address);
 	struct prefix range = report_range(ctx);
@@ -194,7 +194,7 @@ static void add_pods_of_block(struct status_ctx *ctx, Weft__Local__Status *repor
 }
 
 /* Lists the cluster's pods by the endpoint slices, in pages, so that no answer grows with it. */
-void report_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block)
+void report_ipam_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block)
 {
 	enum { PAGE_BLOCKS = 32 };
 

@@ -49,7 +49,7 @@ static const char *warn_of_state(struct status_ctx *ctx, Weft__Local__Enforcing 
 	return NULL;
 }
 
-void report_enforce(struct status_ctx *ctx, Weft__Local__Status *report)
+void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	Weft__Local__Enforcing *ret = report->enforcing = REPORT_NEW(ctx, enforcing);
 	const char *invalid = policy_store_trouble(ctx->policy, ctx->policies);

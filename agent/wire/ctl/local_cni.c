@@ -68,7 +68,7 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 	strcpy(ret->dns, config.dns);
 	if (!cni_read_requested(&config, cni->args, pod, ret_problem))
 		return false;
-	if (labels && !local_decode_identity(json, pod->pod, arena, &pod->identity, &why))
+	if (labels && !local_kube_decode_identity(json, pod->pod, arena, &pod->identity, &why))
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, "correct the pod's labels or ports",
 				"%s", why.text);
 	return true;

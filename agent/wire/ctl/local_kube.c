@@ -54,8 +54,8 @@ static void decode_lists(const Weft__Local__Kube *from, struct arena *arena, str
 			lists[ret->n_lists++] = decode_list(from->objects[i], arena);
 }
 
-bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struct load_request *ret,
-		       struct err *err)
+bool local_kube_decode_load(const Weft__Local__Load *from, struct arena *arena,
+			    struct load_request *ret, struct err *err)
 {
 	struct object *objects;
 
@@ -138,8 +138,8 @@ static bool read_identity(const struct field *root, const char *pod,
 	return read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
 }
 
-bool local_decode_identity(struct bytes config, const char *pod, struct arena *arena,
-			   const struct pod_identity **ret, struct err *err)
+bool local_kube_decode_identity(struct bytes config, const char *pod, struct arena *arena,
+				const struct pod_identity **ret, struct err *err)
 {
 	struct reading reading = { .arena = arena, .strict = true };
 	SCOPED_JSON(tree, NULL);

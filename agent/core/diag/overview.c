@@ -4,7 +4,7 @@
  */
 #include "core/diag/private.h"
 
-#include "core/api/page.h"
+#include "core/api/overview.h"
 
 #include <assert.h>
 

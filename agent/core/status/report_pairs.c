@@ -135,7 +135,7 @@ static void add_group(struct status_ctx *ctx, Weft__Local__Status *report, struc
 	report_add(ctx, report, fault);
 }
 
-/* Peers that were never heard of are skipped, because summary.c reports them. */
+/* Peers that were never heard of are skipped, because report_verdict.c reports them. */
 static void group_stalled_pairs(const struct status_ctx *ctx,
 				struct group groups[static PAIR_STATES])
 {
@@ -197,7 +197,7 @@ void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
 		report_warn(ctx, report, FAULT_NO_WIREGUARD, ret->trouble_text);
 }
 
-void report_pair(struct status_ctx *ctx, const struct uid *uid, Weft__Local__Peer *peer)
+void report_pairs_of_peer(struct status_ctx *ctx, const struct uid *uid, Weft__Local__Peer *peer)
 {
 	struct wg_facts facts;
 

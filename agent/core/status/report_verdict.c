@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The one sentence with which `weftctl status` and the page begin. faults.c has found what
+ * The one sentence with which `weftctl status` and the page begin. report_faults.c has found what
  * loses packets. This file adds the nodes that are away, names the commands that show more, and
  * picks the sentence. "All is well" is said only after the paths were measured.
  */

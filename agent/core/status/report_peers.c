@@ -143,11 +143,11 @@ static Weft__Local__Peer *peer_of(struct status_ctx *ctx, const struct uid *uid,
 		show_self(ctx, peer);
 	} else if (member) {
 		show_member(ctx, member, peer);
-		report_pair(ctx, uid, peer);
+		report_pairs_of_peer(ctx, uid, peer);
 	} else if (ledger_member(ctx->view, uid)) {
 		peer->state = LIVENESS_UNHEARD;
 		peer->why = "in the ledger, but no peer has mentioned it since this agent started";
-		report_pair(ctx, uid, peer);
+		report_pairs_of_peer(ctx, uid, peer);
 	} else {
 		peer->state = LIVENESS_LEFT;
 		peer->since_ms = (uint64_t)instant_diff_ms(

@@ -154,6 +154,10 @@ class Agent:
         return wait_until(lambda: self.status() or NotYet("no answer on the local socket"),
                           seconds, f"agent on {self.node.name} answers", [self.process])
 
+    def wait_first_pass(self):
+        """Until this process has compared the kernel with what it wants."""
+        self.wait_status(lambda status: status["kernel"]["passes"], "a pass over the kernel")
+
     def log_text(self, last_start_only=False):
         try:
             with open(self.log, encoding="utf-8", errors="replace") as f:

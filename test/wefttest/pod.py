@@ -56,8 +56,8 @@ class Pod(Netns):
             raise RigError(f"{self.name}: CNI {command} should fail with {code}: {error}")
         return error["msg"]
 
-    def attach(self, config=None):
-        code, result = self.cni("ADD", config)
+    def attach(self, config=None, **changed):
+        code, result = self.cni("ADD", config, **changed)
         if code:
             raise CniRefused(f"{self.name}: CNI ADD ended with {code}: {json.dumps(result)}")
         self.result = result
@@ -84,7 +84,7 @@ class Pod(Netns):
         inside = interfaces[ip["interface"]]
         require(inside.get("name") == "eth0" and inside.get("sandbox") == self.path,
                 "the address is not on the pod's eth0")
-        require(all(a.endswith("/128" if ":" in a else "/32") for a in told), "not single addresses")
+        require(all(a.endswith("/128" if ":" in a else "/32") for a in told), "not /32 or /128")
         link = self.link("eth0")
         have = [f"{a['local']}/{a['prefixlen']}" for a in link["addr_info"]
                 if a["family"] == "inet" or a["scope"] == "global"]

@@ -53,6 +53,10 @@ def load_policies(nodes, objects):
         node.run("weftctl", "policy", "load", "--yes", "/tmp/policies.json")
 
 
+def wait_enforcement(node, state="enforcing"):
+    node.agent.wait_status(lambda status: status["policy"]["state"] == state, f"policy is {state}")
+
+
 def assert_ruleset_parses(node):
     """nft can read what it lists. The copy needs another name, because the table may be locked."""
     node.run("nft", "-c", "-f", "-", stdin=node.run("nft", "list", "ruleset").replace(

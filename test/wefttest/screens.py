@@ -23,6 +23,15 @@ def masked(text):
     return re.sub(r"\b\d+ ?(ms|s)\b", "N s", text)
 
 
+def masked_pods(text):
+    """Hides the addresses, MACs and host veths of pods, which also differ from run to run."""
+    for pattern, word in ((r"\b10\.(3[2-9]|4[0-7])\.\d+\.\d+\b(?!/12)", "ADDRESS"),
+                          (r"\b0e:77(:[0-9a-f]{2}){4}\b", "MAC"),
+                          (r"\bwf[0-9a-f]{12}\b", "VETH")):
+        text = re.sub(pattern, word, text)
+    return text
+
+
 def is_blessing():
     return os.environ.get("WEFT_BLESS") == "1"
 

@@ -284,9 +284,9 @@ def wait_datagram(client, target, server):
     return wait_until(heard, WAIT_S, f"a datagram to {target}")
 
 
-def connect(place, address, port, server):
-    """Connects by TCP to a socket of listen(), and sends data both ways. Returns the source address
-    that the server sees, or NotYet if the connection fails."""
+def connect(place, address, port, server, size=1):
+    """Connects by TCP to a socket of listen(), and sends `size` bytes both ways. Returns the source
+    address that the server sees, or NotYet if the connection fails."""
     with new_socket(place, ":" in address, socket.SOCK_STREAM) as client:
         client.settimeout(WAIT_S)
         try:
@@ -299,8 +299,9 @@ def connect(place, address, port, server):
         with accepted:
             accepted.settimeout(WAIT_S)
             for sender, receiver in ((client, accepted), (accepted, client)) * 3:
-                sender.sendall(b"x")
-                assert receiver.recv(1) == b"x", "the connection carries no data"
+                sender.sendall(bytes(size))
+                with receiver.makefile("rb") as data:
+                    assert data.read(size) == bytes(size), "the connection has lost data"
         return source[0]
 
 

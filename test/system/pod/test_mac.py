@@ -1,34 +1,51 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A pod may change its MAC, whoever does it and whether an agent runs or not: both ways go on at
-once. So it is for pods that an earlier version made, on a host without a default route, and for
-each interface of a pod; a pod that answers no ARP is reached at the MAC that it was made with."""
+"""A pod may change its MAC, whoever does it and whether an agent runs or not. Traffic goes on at
+once in both directions."""
 
 import json
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import NotYet, traffic, wait_until
+from wefttest.layout import NAT_ROUTER
 from wefttest.pod import CONFIG
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
-TUNING = "/usr/lib/cni/tuning"  # of Debian's package containernetworking-plugins
+PLUGINS = "/usr/lib/cni"  # of Debian's package containernetworking-plugins
+MAC = "02:11:22:33:44:55"
 REPAIR_S = 90
 
 
-def new_mac(number):
-    return f"02:11:22:33:44:{number:02x}"
+@pytest.fixture
+def pod(pod, far):
+    """An attached pod whose first MAC the node has used."""
+    assert_reachable(pod.attach(), far)
+    return pod
 
 
-def must_reach(pod, far, *interface_address):
-    """The pod says nothing by itself: whoever asks it first must find it."""
-    address = interface_address[0] if interface_address else pod.address
+@pytest.fixture
+def no_default_route(node):
+    """The kernel answers ARP by proxy only for addresses to which it has a route."""
+    node.ip("route del default")
+    yield
+    node.ip(f"route add default via {NAT_ROUTER}")
+
+
+def assert_reachable(pod, far, interface="eth0"):
+    """The pod says nothing by itself, so whoever asks it first must find it."""
+    address = pod.address_of(interface)
     for place in (pod.node, far):
-        answer = traffic.ping(place, address, 1)
-        assert answer is None, f"{place.name} -> {pod.name} ({address}): {answer}"
+        assert traffic.ping(place, address) is None, f"from {place.name}"
     for target in (pod.node.address, far.address):
-        answer = traffic.ping(pod, target, 1, "-I", address)
-        assert answer is None, f"{pod.name} ({address}) -> {target}: {answer}"
+        assert traffic.ping(pod, target, traffic.PING_S, "-I", address) is None
+
+
+def assert_no_repairs(node, but=None):
+    """The agent takes a new MAC for no damage, and nothing fails."""
+    kernel = node.agent.status()["kernel"]
+    assert [kind for kind, count in kernel["repairs"].items() if count and kind != but] == []
+    assert kernel["failed"] == 0
 
 
 def neighbour(pod):
@@ -37,92 +54,67 @@ def neighbour(pod):
     return found[0] if found else {}
 
 
-def change(pod, number, interface="eth0"):
-    pod.ip(f"link set {interface} address {new_mac(number)}")
+def test_pod_changes_its_mac(node, pod, far):
+    pod.ip(f"link set eth0 address {MAC}")
+    assert_reachable(pod, far)
+    assert neighbour(pod)["lladdr"] == MAC
+    assert_no_repairs(node)
 
 
-def check_change(pod, far):
-    change(pod, 1)
-    must_reach(pod, far)
-    assert neighbour(pod)["lladdr"] == new_mac(1), "the node's neighbour"
+def test_chained_plugin_changes_the_mac(node, pod, far):
+    """So podman and Multus give a pod the MAC of one's choice."""
+    config = {**CONFIG, "type": "tuning", "mac": MAC, "dataDir": "/run/tuning",
+              "prevResult": pod.result}
+    node.run(f"{PLUGINS}/tuning", stdin=json.dumps(config),
+             env=pod.cni_env("ADD", CNI_PATH=PLUGINS))
+    assert pod.link("eth0")["address"] == MAC
+    assert_reachable(pod, far)
+    assert_no_repairs(node)
 
 
-def check_tuning(pod, far):
-    """Chained behind Weft, as podman and multus do for a MAC of one's choice."""
-    config = {"cniVersion": "1.0.0", "name": "weft", "type": "tuning", "mac": new_mac(2),
-              "dataDir": "/run/tuning", "prevResult": pod.result}
-    env = {"CNI_COMMAND": "ADD", "CNI_CONTAINERID": pod.container_id, "CNI_NETNS": pod.path,
-           "CNI_IFNAME": "eth0", "CNI_PATH": "/usr/lib/cni"}
-    pod.node.run(TUNING, stdin=json.dumps({**CONFIG, **config}), env=env)
-    assert pod.link("eth0")["address"] == new_mac(2), "the MAC that was asked for"
-    must_reach(pod, far)
+def test_change_without_an_agent(node, pod, far):
+    node.agent.kill()
+    pod.ip(f"link set eth0 address {MAC}")
+    assert_reachable(pod, far)
+    node.agent.restart()
+    node.agent.wait_first_pass()
+    assert neighbour(pod)["lladdr"] == MAC
+    assert_reachable(pod, far)
+    assert_no_repairs(node)
 
 
-def check_without_agent(pod, far):
-    """Nobody is there when it changes, and who comes then leaves it as it is."""
-    agent = pod.node.agent
-    agent.kill()
-    change(pod, 3)
-    must_reach(pod, far)
-    agent.start()
-    agent.wait_ready()
-    assert neighbour(pod)["lladdr"] == new_mac(3), "the node's neighbour after a start"
-    must_reach(pod, far)
+def test_change_without_a_default_route(node, pod, far, no_default_route):
+    pod.ip(f"link set eth0 address {MAC}")
+    assert_reachable(pod, far)
+    assert_no_repairs(node)
 
 
-def check_without_default_route(pod, far):
-    pod.node.ip("route del default")
-    change(pod, 4)
-    must_reach(pod, far)
+def test_change_of_a_second_interface(node, pod, far, no_default_route):
+    node.weftctl("attach", pod.path, "--ifname", "net1")
+    pod.ip(f"link set net1 address {MAC}")
+    assert_reachable(pod, far, "net1")
+    assert_reachable(pod, far)
+    assert_no_repairs(node)
+    node.weftctl("detach", pod.path, "--ifname", "net1")
 
 
-def check_earlier_version(pod, far):
-    """It made neighbours permanent, so that ARP could not correct them, and answered no ARP."""
-    node, first = pod.node, pod.link("eth0")["address"]
+def test_pod_of_an_earlier_version(node, pod, far, no_default_route):
+    """That version made neighbours permanent, so ARP could not correct them, and had no proxy."""
+    first = pod.link("eth0")["address"]
     node.agent.kill()
     node.ip(f"neigh replace {pod.address} lladdr {first} dev {pod.host_end} nud permanent")
     node.sysctl(f"net/ipv4/conf/{pod.host_end}/proxy_arp", 0)
-    node.agent.start()
-    node.agent.wait_ready()
+    node.agent.restart()
     wait_until(lambda: "PERMANENT" not in neighbour(pod)["state"] or NotYet(neighbour(pod)),
                REPAIR_S, "a neighbour that ARP may correct")
-    assert "by another program" not in node.agent.log_text(True), (
-        "the version before was a stranger")
-    change(pod, 5)
-    must_reach(pod, far)
+    pod.ip(f"link set eth0 address {MAC}")
+    assert_reachable(pod, far)
+    assert_no_repairs(node)
 
 
-def check_unanswered(pod, far):
-    """ARP is the first to be asked, and not the last."""
+def test_pod_that_answers_no_arp_is_reached_at_its_first_mac(node, pod, far, no_default_route):
     pod.sysctl("net/ipv4/conf/eth0/arp_ignore", 8)
-    pod.node.run("ip", "neigh", "flush", "dev", pod.host_end)
-    wait_until(lambda: traffic.ping(pod.node, pod.address, 1) is None, REPAIR_S,
-               f"{pod.name}, which answers no ARP, is reached")
-    must_reach(pod, far)
-
-
-def check_second_interface(pod, far):
-    pod.node.run("weftctl", "attach", pod.path, "--ifname", "net1")
-    address = next(a["local"] for a in pod.link("net1")["addr_info"] if a["family"] == "inet")
-    change(pod, 6, "net1")
-    must_reach(pod, far, address)
-    must_reach(pod, far)
-
-
-def test_mac():
-    with Cluster(2) as cluster:
-        node, other = cluster.nodes
-        far = other.pod("far").attach()
-        pods = {name: node.pod(name).attach() for name in ("changed", "old", "mute")}
-        cluster.wait_connected()
-        for check_one, name in ((check_change, "changed"), (check_tuning, "changed"),
-                                (check_without_agent, "changed"),
-                                (check_without_default_route, "changed"),
-                                (check_earlier_version, "old"), (check_unanswered, "mute"),
-                                (check_second_interface, "changed")):
-            check_one(pods[name], far)
-            step(check_one.__name__)
-        for line in node.agent.log_text().splitlines():
-            flushed = f"neighbour {pods['mute'].address} at" in line
-            assert flushed or ("another program" not in line and "objects failed" not in line), (
-                f"in the log: {line}")
+    node.run("ip", "neigh", "flush", "dev", pod.host_end)
+    wait_until(lambda: traffic.ping(node, pod.address, 1) is None, REPAIR_S, "an answer")
+    assert_reachable(pod, far)
+    assert_no_repairs(node, but="neighbour")

@@ -1,18 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the start or end of a pod costs the other seven nodes: nothing without policies, and at most
-1 KB on the wire with them. The first policy loses no allowed packet."""
+1 KB on the wire with them."""
 
 import statistics
 import time
 
 import pytest
 
-from wefttest import Cluster, step, traffic, wait_until
+from wefttest import Cluster, step, traffic
 from wefttest.pod import cni_config
-from wefttest.policies import load_policies, pods, policy, rule
+from wefttest.policies import load_policies, pods, policy, rule, wait_enforcement
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(400)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 ROUNDS, PODS, EVENT_S, ETHERNET = 6, 20, 0.15, 14
 COUNT = """table ip count { counter gossip {}
@@ -21,6 +20,18 @@ COUNT = """table ip count { counter gossip {}
     chain out { type filter hook output priority -500;
         ip saddr != 10.32.0.0/12 meta l4proto tcp counter name gossip; }
 }"""
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """The pods come and go on the last node."""
+    with Cluster(8) as made:
+        made.nodes[0].add_pod("db", app="db")
+        made.nodes[-1].add_pod("web", app="web")
+        made.wait_connected()
+        for node in made.nodes[:-1]:
+            node.nft(COUNT)
+        yield made
 
 
 def spent(node):
@@ -41,14 +52,14 @@ def cost_of(nodes, event):
             for k in (0, 1)]
 
 
-def measure(owner, others, what):
+def measure(cluster, stem):
     """Returns the bytes beyond those of an idle node, and the messages other than PINGs and
     digests. New connections and the digests of each minute disturb some rounds."""
-    jobs = [owner.pod(f"{what}-{i}") for i in range(PODS)]
+    *others, owner = cluster.nodes
+    jobs = owner.many_pods(stem, PODS)
 
     def event(i):
-        assert jobs[i % PODS].cni("ADD" if i < PODS else "DEL", cni_config(app="job"))[0] == 0, (
-            "the plugin's status")
+        assert jobs[i % PODS].cni("ADD" if i < PODS else "DEL", cni_config(app="job"))[0] == 0
 
     def news():
         return sum(node.agent.count("counters", "news_sent") for node in others)
@@ -57,30 +68,38 @@ def measure(owner, others, what):
         idle, before = cost_of(others, lambda i: None), news()
         rounds.append((idle, cost_of(others, event), news() - before))
     idle, busy, _ = map(statistics.median_low, zip(*rounds))
-    step(f"{what} policies: {busy[0] - idle[0]:.0f} bytes and {busy[1] - idle[1]:.2f} ms an event, "
+    step(f"{busy[0] - idle[0]:.0f} bytes and {busy[1] - idle[1]:.2f} ms an event, "
          f"beside {idle[0]:.0f} idle bytes")
     return busy[0] - idle[0], min(sent for *_, sent in rounds)
 
 
-def test_bystander():
-    with Cluster(8) as cluster:
-        *others, owner = cluster.nodes
-        db, web = others[0].add_pod("db", app="db"), owner.add_pod("web", app="web")
-        cluster.wait_connected()
-        for node in others:
-            node.nft(COUNT)
-        assert "web" in others[1].agent.status("who", web.address)["pod_name"], "who has no name"
-        assert not measure(owner, others, "without")[1], "bystanders pass on news of a pod"
-        owner.agent.kill()
-        assert "the owner does not answer" in others[1].run("weftctl", "who", web.address), (
-            "who hides that the owner is silent")
-        with traffic.Stream(web, db) as stream:
-            load_policies(others[1:2], [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
-            wait_until(lambda: f"the pods of {owner.name}" in str(db.node.agent.status()), 10,
-                       "the status to name the node that is waited for")
-            stream.wait_more(200)
-            owner.agent.start()
-            db.node.agent.wait_log("enforced for running pods")
-            stream.wait_more(200)
-            assert stream.end()["lost"] == 0, "packets lost at the first policy"
-        assert measure(owner, others, "with")[0] <= 1000, "a pod costs more than 1 KB"
+def test_without_policies_nobody_passes_on_news_of_a_pod(cluster):
+    _, messages = measure(cluster, "without")
+    assert messages == 0
+
+
+def test_who_asks_the_owner(cluster, screen):
+    asker, owner = cluster.nodes[1], cluster.nodes[-1]
+    address = owner.pods["web"].address
+    assert asker.weftctl_json("who", address)["pod_name"] == "rig/web"
+    owner.agent.kill()
+    screen(asker.weftctl("who", address).splitlines()[-1])
+
+
+def test_first_policy_waits_for_a_silent_node(cluster):
+    """That node has the allowed client, which must lose nothing."""
+    node, owner = cluster.nodes[0], cluster.nodes[-1]
+    with traffic.Stream(owner.pods["web"], node.pods["db"]) as stream:
+        load_policies([cluster.nodes[1]], [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
+        node.agent.wait_status(lambda status: f"pods of {owner.name}" in str(status),
+                               "it names the node that it waits for")
+        stream.wait_more(200)
+        owner.agent.start()
+        wait_enforcement(node)
+        stream.wait_more(200)
+        assert stream.end()["lost"] == 0
+
+
+def test_with_policies_a_pod_costs_at_most_a_kilobyte(cluster):
+    size, _ = measure(cluster, "with")
+    assert size <= 1000

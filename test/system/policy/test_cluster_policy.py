@@ -4,14 +4,14 @@
 import pytest
 
 from wefttest import Cluster, traffic
-from wefttest.shared.policy_policy_explain import attach, send, weftctl
+from wefttest.policies import wait_enforcement
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 POLICIES = """
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {name: open, namespace: shop}
+metadata: {name: open, namespace: rig}
 spec: {podSelector: {}, ingress: [{}]}
 ---
 apiVersion: policy.networking.k8s.io/v1beta1
@@ -31,36 +31,51 @@ spec:
   egress:
   - {action: Deny, to: [{networks: [192.0.2.0/24, 169.254.169.254/32]}]}
 """
-MISTAKES = [("Pass", "Allow", "spec.ingress[0].action: expected Accept, Deny or Pass"),
-            ("networks", "domainNames", "use 'networks'"),
-            ("end: 60", "end: 6", "is lower than 'start'"),
-            ("subject: {namespaces: {}}", "subject: {}", "needs exactly one field"),
-            ("priority: 10", "priority: first", "a number from 0 to 1000")]
 
 
-def must_say(node, code, words, *argv):
-    said = " ".join(weftctl(node, "policy", *argv, code=code).split())
-    assert words in said, f"{argv}: {said}"
-
-
-def test_cluster_policy():
+@pytest.fixture(scope="module")
+def node():
+    """Its agent has read the policies from the disk."""
     with Cluster(1) as cluster:
-        node, = cluster.nodes
-        for right, wrong, words in MISTAKES:
-            said = weftctl(node, "policy", "load", "-", stdin=POLICIES.replace(right, wrong),
-                           code=1)
-            assert words in said, f"{wrong} gets: {said}"
-        weftctl(node, "policy", "load", "-", stdin=POLICIES)
-        web, db = attach(node, "web"), attach(node, "db")
-        node.agent.kill()
-        node.agent.start()
-        node.agent.wait_ready()
-        traffic.assert_all_answer([(web, db.address, "db")])
-        must_say(node, 0, "by shop/open", "explain", "web", "db", "udp/55")
-        must_say(node, 3, "by Admin/guard, spec.ingress[1] which denies", "explain", "web", "db",
-                 "udp/56")
-        must_say(node, 3, "spec.egress[0]", "explain", "web", "169.254.169.254", "80")
-        must_say(node, 0, "Admin/guard", "list")
-        send(web, db, [55, 56])
-        node.agent.wait_log("udp/56: denied by Admin/guard, spec.ingress[1] -> refused")
-        assert "udp/55" not in node.agent.log_text(), "the Pass does not act"
+        made, = cluster.nodes
+        made.weftctl("policy", "load", "-", stdin=POLICIES)
+        for app in ("web", "db"):
+            made.add_pod(app, app=app)
+        made.agent.restart(kill=True)
+        wait_enforcement(made)
+        yield made
+
+
+@pytest.mark.parametrize("right, wrong", [
+    pytest.param("Pass", "Allow", id="action"),
+    pytest.param("networks", "domainNames", id="domain-names"),
+    pytest.param("end: 60", "end: 6", id="range"),
+    pytest.param("subject: {namespaces: {}}", "subject: {}", id="subject"),
+    pytest.param("priority: 10", "priority: first", id="priority")])
+def test_mistake_is_refused(node, screen, right, wrong):
+    screen(node.weftctl_refusal("policy", "load", "-", stdin=POLICIES.replace(right, wrong)))
+
+
+@pytest.mark.parametrize("to, port, code, direction, name, rule", [
+    ("db", "udp/55", 0, "ingress", "rig/open", "spec.ingress[0]"),
+    ("db", "udp/56", 3, "ingress", "Admin/guard", "spec.ingress[1]"),
+    ("169.254.169.254", "80", 3, "egress", "Admin/guard", "spec.egress[0]")])
+def test_explain_names_the_rule(node, to, port, code, direction, name, rule):
+    text = node.weftctl("policy", "explain", "web", to, port, code=code)
+    assert max(map(len, text.splitlines())) <= 80
+    ruling = node.weftctl_json("policy", "explain", "web", to, port, code=code)[direction]
+    assert name in ruling["text"] and rule in ruling["text"]
+
+
+def test_list_has_both_kinds(node, screen):
+    screen(node.weftctl("policy", "list"))
+
+
+def test_deny_is_logged_and_pass_is_not(node, screen):
+    web, db = node.pods["web"], node.pods["db"]
+    assert traffic.ping(web, db.address) is None
+    traffic.send_datagrams(web, db.address, [55, 56])
+    node.agent.wait_log("udp/56")
+    log = node.agent.log_text()
+    screen(log[log.index("udp/56"):].splitlines()[0])
+    assert "udp/55" not in log

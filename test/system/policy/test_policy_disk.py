@@ -1,20 +1,37 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Policies and labels outlive kill -9. A full disk or a damaged policy.log opens no pod.
---policy=off opens all, and a reset leaves no file."""
+"""Policies and labels outlive kill -9. A full disk or a damaged policy.log opens no pod."""
 
 import secrets
 
 import pytest
 
-from wefttest import Cluster, step, traffic, wait_until
+from wefttest import Cluster, RigError
 from wefttest.agent import stopped
-from wefttest.policies import load_policies, pods, policy, rule
-from wefttest.traffic import Dial
+from wefttest.policies import load_policies, pods, policy, rule, wait_enforcement
+from wefttest.traffic import Dial, assert_verdicts, wait_open
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 STATE = "/var/lib/small"
-LOG = f"{STATE}/policy.log"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2, start=False) as made:
+        for node in made.nodes:
+            node.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m,mode=700", "weft-d", STATE)
+        made.start_agents(("--state", STATE))
+        yield made
+
+
+@pytest.fixture(scope="module")
+def node(cluster):
+    """It is not the leader. Its pod `db` admits `web`, and not `job`."""
+    node = cluster.nodes[1]
+    load_policies([node], admit("web"))
+    for app in ("db", "web", "job"):
+        node.add_pod(app, app=app)
+    return node
 
 
 def admit(app):
@@ -23,83 +40,73 @@ def admit(app):
             *(policy(f"idle-{secrets.token_hex(60)}", {"app": "none"}, []) for _ in range(100))]
 
 
-def restart(node, *flags):
-    node.agent.kill()
-    node.agent.start(*(word for word in node.agent.options if "--policy" not in word), *flags)
-    node.agent.wait_listening()
+def assert_admits(node, app):
+    dials = {name: Dial(node.pods[name], node.pods["db"]) for name in ("web", "job")}
+    assert_verdicts(allowed=[dials.pop(app)], refused=list(dials.values()))
 
 
-def wait_state(node, state):
-    wait_until(lambda: node.agent.status()["policy"]["state"] == state, 30, f"the state {state}")
+def fill_disk(node):
+    node.run("cp", "/dev/zero", f"{STATE}/filler", check=False)
 
 
-def must_not_load(node, words):
-    try:
-        load_policies([node], admit("job"))
-        raise AssertionError("a load succeeds on a full disk")
-    except AssertionError as error:
-        assert words in str(error), str(error)
+def load_error(node, objects):
+    with pytest.raises(RigError) as error:
+        load_policies([node], objects)
+    return str(error.value).partition("weftctl: ")[2]
 
 
-def check_full_disk(leader, node, web, job):
-    leader.run("sh", "-c", f"cp /dev/zero {STATE}/filler || true")
-    must_not_load(node, "the leader's disk")
-    traffic.assert_verdicts([web], [job], "after a refused load")
+def test_policies_outlive_a_kill(node):
+    node.agent.restart(kill=True, ready=False)
+    wait_enforcement(node)
+    assert_admits(node, "web")
+    assert node.agent.status()["policy"]["policies"] == 101
+    assert "101, enforcing" in node.weftctl("status")
+
+
+def test_full_disk_of_the_leader_refuses_a_load(cluster, node, screen):
+    leader = cluster.nodes[0]
+    fill_disk(leader)
+    screen(load_error(node, admit("job")))
+    assert_admits(node, "web")
     leader.run("rm", f"{STATE}/filler")
-    node.run("sh", "-c", f"cp /dev/zero {STATE}/filler || true")
-    must_not_load(node, "this node cannot store them")
-    traffic.assert_verdicts([job], [web], "on a full disk")
-    with stopped(leader.agent):
-        restart(node)
-        wait_state(node, "holding")
-        wait_until(lambda: "has lost its network policies" in node.agent.status()["detail"], 30,
-                   "a node that is not ready")
-        traffic.assert_verdicts([job], [web], "with an old policy.log")
-    wait_state(node, "enforcing")
+
+
+def test_full_disk_of_a_member_delays_no_policy(cluster, node, screen):
+    """After a restart, the old policy.log must not come back into force."""
+    fill_disk(node)
+    screen(load_error(node, admit("job")))
+    assert_admits(node, "job")
+    with stopped(cluster.nodes[0].agent):
+        node.agent.restart(kill=True, ready=False)
+        wait_enforcement(node, "holding")
+        node.agent.wait_status(lambda s: s["state"] != "ready" and "policies" in s["detail"],
+                               "not ready for want of policies")
+        assert_admits(node, "job")
+    wait_enforcement(node)
     node.run("rm", f"{STATE}/filler")
     load_policies([node], admit("web"))
-    traffic.assert_verdicts([web], [job], "with room again")
-    step("a member's full disk delays no policy, and the old file does not come back")
+    assert_admits(node, "web")
 
 
-def check_damage(node, web, job):
-    with open(node.root(LOG), "r+b") as log:
+def test_damaged_log_is_rebuilt_from_the_ledger(node):
+    with open(node.root(f"{STATE}/policy.log"), "r+b") as log:
         log.seek(100)
         log.write(b"damage")
-    restart(node)
-    traffic.assert_verdicts([web], [job], "with a damaged policy.log")
+    node.agent.restart(kill=True, ready=False)
+    assert_admits(node, "web")
     node.agent.wait_ready()
-    step("a damaged policy.log is rebuilt from the ledger")
 
 
-def check_off(node, web, job):
-    restart(node, "--policy=off")
-    traffic.wait_open(web, job)
-    restart(node)
-    wait_state(node, "enforcing")
-    traffic.assert_verdicts([web], [job], "without --policy=off")
-    step("--policy=off opens the pods, and the next start closes them")
+def test_policy_off_opens_the_pods_until_the_next_start(node):
+    options = node.agent.options
+    node.agent.restart(*options, "--policy=off", kill=True, ready=False)
+    wait_open(*(Dial(node.pods[name], node.pods["db"]) for name in ("web", "job")))
+    node.agent.restart(*options, kill=True, ready=False)
+    wait_enforcement(node)
+    assert_admits(node, "web")
 
 
-class OnSmallDisk(Cluster):
-    def start_agent(self, node, extra=()):
-        node.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m,mode=700", "weft-d", STATE)
-        super().start_agent(node, ("--state", STATE))
-
-
-def test_policy_disk():
-    with OnSmallDisk(2) as cluster:
-        leader, node = cluster.nodes
-        load_policies([node], admit("web"))
-        db, web, job = (node.add_pod(app, app=app) for app in ("db", "web", "job"))
-        web, job = Dial(web, db), Dial(job, db)
-        restart(node)
-        wait_state(node, "enforcing")
-        traffic.assert_verdicts([web], [job], "after kill -9")
-        assert "101, enforcing" in node.run("weftctl", "status"), "status has no policies"
-        check_full_disk(leader, node, web, job)
-        check_damage(node, web, job)
-        check_off(node, web, job)
-        node.agent.kill()
-        node.run("weftd", "--reset=force", "--state", STATE)
-        assert node.run("ls", STATE) == "", "files after a reset"
+def test_reset_leaves_no_file(node):
+    node.agent.kill()
+    node.run("weftd", "--reset=force", "--state", STATE)
+    assert node.run("ls", STATE) == ""

@@ -2,20 +2,21 @@
 """A person without Kubernetes loads policies, labels namespaces, and learns why a connection is
 refused: from the log, from `weftctl policy explain` and from the counters (policy.md 6)."""
 
-import json
 import re
 import shutil
 import subprocess
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import Cluster, NotYet, wait_until
 from wefttest.agent import stopped
-from wefttest.shared.policy_policy_explain import attach, send, weftctl
-from wefttest.traffic import Dial
+from wefttest.policies import wait_enforcement
+from wefttest.screens import masked_pods
+from wefttest.traffic import Dial, assert_verdicts, send_datagrams, wait_open
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
+ALLOWED, FAILED, USAGE, REFUSED = 0, 1, 2, 3  # exit codes
 POLICIES = """---
 apiVersion: v1
 kind: Namespace
@@ -44,91 +45,95 @@ items:
       matchExpressions: [{key: app, operator: In, values: [db, cache]}]
     policyTypes: [Ingress, Egress]
 """
-MISTAKES = [
-    ("port: sql", 'port: "80"', "stdin:6: spec.ingress[0].ports[0].port: expected a port's name"),
-    ("port: 53", "port: 053", "stdin:17: '053' is an unusual number"),
-    ('tier: "1"', "tier: 1", "metadata.labels.tier: expected a text in quotes, got the number 1"),
-    ('"on"', "on", "audited: expected a text in quotes, got the boolean true"),
-    ("  ingress:", "  ingres:", "spec.ingres: unknown field; did you mean 'ingress'?"),
-    ("---\napiVersion: net", "apiVersion: net", "stdin:5: 'apiVersion' is given twice"),
-    ("{a: b}", "{a: &x [b, b], c: [*x, *x]}", "'x' is used as an alias"),
-    ("{a: b}", "[" * 100000, "too many levels"),
-    ("{a: b}", "{a: b", "stdin:24: did not find expected"),
-    ("Ingress, Egress", "Ingress, Out", "stdin:21: spec.policyTypes[1]: expected Ingress or"),
-    ("    - port: sql\n", "    - port: 1\n" * 1100, "shop/db-only has too many peers or ports"),
-    (POLICIES, "# the generator failed\n", "would remove all policies"),
-]
+MISTAKES = {
+    "port-in-quotes": ("port: sql", 'port: "80"'),
+    "octal": ("port: 53", "port: 053"),
+    "number-as-label": ('tier: "1"', "tier: 1"),
+    "boolean-as-label": ('"on"', "on"),
+    "misspelt": ("  ingress:", "  ingres:"),
+    "no-separator": ("---\napiVersion: net", "apiVersion: net"),
+    "alias": ("{a: b}", "{a: &x [b, b], c: [*x, *x]}"),
+    "too-deep": ("{a: b}", "[" * 100000),
+    "unclosed": ("{a: b}", "{a: b"),
+    "policy-type": ("Ingress, Egress", "Ingress, Out"),
+    "too-many-ports": ("    - port: sql\n", "    - port: 1\n" * 1100),
+    "empty": (POLICIES, "# the generator failed\n"),
+}
 NETLINK_NETFILTER = 12
 METRICS = """import urllib.request
 print(urllib.request.urlopen("http://127.0.0.1:6786/metrics").read().decode())"""
 
 
-def explain(node, code, *words):
-    return json.loads(weftctl(node, "policy", "explain", *words, "-o", "json", code=code))
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2) as made:
+        for node in made.nodes:
+            weftctl(node, "policy", "load", "-", stdin=POLICIES)
+        yield made
+
+
+@pytest.fixture(scope="module")
+def db(cluster):
+    return attach(cluster.nodes[0], "db", "--port", "sql=5432/tcp")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def job(cluster):
+    return attach(cluster.nodes[1], "job")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def web(cluster, db, job):
+    pod = attach(cluster.nodes[1], "web")
+    wait_open(Dial(pod, db, "tcp/5432"))
+    wait_explained(pod.node, "web", "db", "sql")
+    return pod
+
+
+def weftctl(node, *words, code=0, stdin=None):
+    """What a person reads, which must fit a terminal."""
+    done = node.weftctl(*words, check=False, stdin=stdin)
+    assert done.returncode == code, done
+    assert [line for line in done.stdout.splitlines() if len(line) > 80] == []
+    return done.stdout + done.stderr
+
+
+def attach(node, name, *options):
+    pod = node.pod(name)
+    pod.address = node.weftctl_json("attach", name, "--namespace", "shop", "--label", f"app={name}",
+                                    *options)["ip"]
+    return pod
+
+
+def explain(node, *words, code):
+    return node.weftctl_json("policy", "explain", *words, code=code)
+
+
+def wait_explained(node, *words):
+    wait_until(lambda: node.weftctl("policy", "explain", *words, check=False).returncode != FAILED,
+               60, f"{node.name} explains {words}")
 
 
 def counters(node):
-    listed = json.loads(weftctl(node, "policy", "list", "-o", "json"))
+    listed = node.weftctl_json("policy", "list")
     return {"all": listed["refused_packets"],
             **{p["name"]: (p["allowed_packets"], p["refused_packets"]) for p in listed["policies"]}}
 
 
-def refusals(node):
-    return [line for line in node.agent.log_text().splitlines() if "-> refused" in line]
+def metrics(node):
+    return node.run("python3", "-c", METRICS)
 
 
-def check_mistakes(node):
-    for right, wrong, words in MISTAKES:
-        said = weftctl(node, "policy", "load", "-", stdin=POLICIES.replace(right, wrong), code=1)
-        assert words in said, f"{wrong[:40]!r} gets: {said}"
-    assert list(counters(node)) == ["all", "closed", "db-only"], "policies after mistakes"
-    weftctl(node, "attach", "web", "--label", "app", code=2)
-    weftctl(node, "attach", "web", "--port", "sql=tcp", code=2)
-    weftctl(node, "policy", "explain", "web", "db", "tcp/0", code=2)
-    weftctl(node, "policy", "explain", "web", "db", code=2)
-    step("a file with a mistake is refused with its place, and changes nothing")
+def log_lines(node, *values):
+    return [line for line in node.agent.log_text().splitlines() if all(v in line for v in values)]
 
 
-def check_counters(db, web, job):
-    node, before = db.node, counters(db.node)
-    send(web, db, [53] * 7)
-    send(job, db, [53] * 20)
-    send(db, web, [53] * 3)
-    want = {"all": before["all"] + 23, "closed": (0, before["closed"][1] + 23),
-            "db-only": (before["db-only"][0] + 7, before["db-only"][1] + 20)}
-    wait_until(lambda: counters(node) == want or NotYet(f"{counters(node)}"), 20, f"{want}")
-    text = node.run("python3", "-c", METRICS)
-    samples = dict(line.split() for line in text.splitlines()
-                   if line.startswith("weft_polic") or 'reason="policy"' in line)
-    assert samples == {
-        "weft_policies": "2", 'weft_dropped_packets_total{reason="policy"}': str(want["all"]),
-        **{f'weft_policy_packets_total{{namespace="shop",policy="{name}",verdict="{verdict}"}}':
-         str(want[name][i]) for name in ("closed", "db-only")
-         for i, verdict in enumerate(("allowed", "refused"))}}, "/metrics"
-    print(weftctl(node, "policy"))
-    step("the counters add up, and /metrics has the same")
-    if shutil.which("promtool"):
-        done = subprocess.run(["promtool", "check", "metrics"], input=text, text=True,
-                              capture_output=True, check=False)
-        assert done.returncode == 0, f"exit status of promtool: {done.stdout}{done.stderr}"
-        step("promtool accepts /metrics")
-    else:
-        step("skipped: promtool check metrics (Debian's package prometheus has the program)")
-
-
-def check_log(db, job):
-    traffic.assert_verdicts([], [Dial(job, db, "tcp/5432")], "from job")
-    db.node.agent.wait_log(f"plain-job ({job.address}) to plain-db ({db.address}), tcp/5432: "
-                           "ingress isolated by shop/closed and shop/db-only -> refused", 5)
-    assert re.search(r"plain-db .* to plain-web .*udp/53: egress isolated by shop/closed, which "
-                     r"allows nothing -> refused", "\n".join(refusals(db.node))), (
-        "no line of egress")
-    before = len(refusals(db.node))
-    for _ in range(8):
-        send(job, db, range(1000, 2000))
-        counters(db.node)
-    assert len(refusals(db.node)) - before <= 5, f"a scan floods the log: {refusals(db.node)}"
-    step("a refusal is logged with both pods and the policies; a scan gets a few lines")
+def wait_logged(node, source, to, port):
+    """Sends until the node logs the refusal. Returns that line without its time."""
+    def logged():
+        send_datagrams(source, to.address, [port])
+        return log_lines(node, source.address, to.address, f"udp/{port}")
+    return wait_until(logged, 60, "a refusal in the log")[0].split(" ", 1)[1]
 
 
 def netfilter_drops(node):
@@ -137,94 +142,119 @@ def netfilter_drops(node):
     return sum(int(row[8]) for row in rows if int(row[1]) == NETLINK_NETFILTER)
 
 
-def check_overflow(db, web):
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_file_with_a_mistake_changes_nothing(db, screen, mistake):
+    text = POLICIES.replace(*MISTAKES[mistake])
+    screen(weftctl(db.node, "policy", "load", "-", stdin=text, code=FAILED))
+    assert list(counters(db.node)) == ["all", "closed", "db-only"]
+
+
+@pytest.mark.parametrize("line", ["attach web --label app", "attach web --port sql=tcp",
+                                  "policy explain web db tcp/0", "policy explain web db"])
+def test_bad_command_line_is_refused(db, line):
+    weftctl(db.node, *line.split(), code=USAGE)
+
+
+def test_counters_add_up_and_match_the_metrics(db, web, job):
+    node, before = db.node, counters(db.node)
+    send_datagrams(web, db.address, [53] * 7)
+    send_datagrams(job, db.address, [53] * 20)
+    send_datagrams(db, web.address, [53] * 3)
+    want = {"all": before["all"] + 23, "closed": (0, before["closed"][1] + 23),
+            "db-only": (before["db-only"][0] + 7, before["db-only"][1] + 20)}
+    wait_until(lambda: counters(node) == want or NotYet(counters(node)), 30, f"{want}")
+    samples = dict(line.split() for line in metrics(node).splitlines()
+                   if line.startswith("weft_polic") or 'reason="policy"' in line)
+    assert samples == {
+        "weft_policies": "2", 'weft_dropped_packets_total{reason="policy"}': str(want["all"]),
+        **{f'weft_policy_packets_total{{namespace="shop",policy="{name}",verdict="{verdict}"}}':
+           str(want[name][i]) for name in ("closed", "db-only")
+           for i, verdict in enumerate(("allowed", "refused"))}}
+    assert "db-only" in weftctl(node, "policy")
+    if shutil.which("promtool"):  # of Debian's package prometheus
+        subprocess.run(["promtool", "check", "metrics"], input=metrics(node), text=True, check=True)
+
+
+def test_refusal_is_logged_with_pods_and_policies(db, web, job, screen):
+    assert_verdicts([], [Dial(job, db, "tcp/5432")])
+    screen(masked_pods(wait_logged(db.node, job, db, 53)), "ingress")
+    screen(masked_pods(wait_logged(db.node, db, web, 53)), "egress")
+
+
+def test_scan_does_not_flood_the_log(db, job):
+    before = len(log_lines(db.node, job.address))
+    for _ in range(8):
+        send_datagrams(job, db.address, range(1000, 2000))
+        counters(db.node)  # the agent has had its turn
+    assert len(log_lines(db.node, job.address)) - before <= 5
+
+
+@pytest.mark.parametrize("number", [0, 1], ids=["n1", "n2"])
+def test_every_node_explains_alike(cluster, db, web, number):
+    node = cluster.nodes[number]
+    said = explain(node, "job", "db", "5432", code=REFUSED)
+    assert said["ingress"]["policies"] == ["shop/closed", "shop/db-only"]
+    assert (said["egress"]["reason"], said["to"]["node"]) == ("not isolated", "n1")
+    said = explain(node, web.address, "plain-db", "sql", code=ALLOWED)
+    assert (said["port"], said["ingress"]["policies"]) == ("tcp/5432", ["shop/db-only"])
+    assert "spec.ingress[0]" in said["ingress"]["text"]
+    assert explain(node, "db", "203.0.113.9", "443", code=REFUSED)["to"]["type"] == "outside"
+    for line, code in (("shop/web shop/db udp/53", ALLOWED), ("shoe/web db 53", FAILED),
+                       ("web db 53", REFUSED), ("web db icmp", REFUSED), ("n1 db 22", ALLOWED),
+                       (f"{db.node.address} db 22", ALLOWED), ("n2 db 22", REFUSED)):
+        explain(node, *line.split(), code=code)
+
+
+@pytest.mark.parametrize("line, code", [
+    ("web db sql", ALLOWED), ("job db sql", REFUSED), ("db web sql", FAILED)])
+def test_explanation_for_a_person(db, screen, line, code):
+    text = weftctl(db.node, "policy", "explain", *line.split(), code=code)
+    screen(re.sub(r"ADDRESS +", "ADDRESS ", masked_pods(text)))
+
+
+def test_log_goes_on_after_an_overflow(db, web):
     """A rule without a limit stands for the refusals of many chains."""
     node, before = db.node, netfilter_drops(db.node)
     node.nft("""table ip flood { chain early { type filter hook prerouting priority 0;
                                  udp dport 55 log group 6785 queue-threshold 1 drop; }; }""")
 
     def overflows():
-        send(web, db, [55] * 20000)  # the socket holds about twice as many
+        send_datagrams(web, db.address, [55] * 20000)  # the socket holds about twice as many
         return netfilter_drops(node) > before
-
-    def logs_again():
-        send(web, db, [54])
-        return any("plain-web" in line and "udp/54" in line for line in refusals(node))
     with stopped(node.agent):
-        wait_until(overflows, 10, "the socket of nflog overflows")
-    wait_until(logs_again, 20, "a refusal is logged after the overflow")
-    step("the log goes on after the socket of nflog has overflowed")
+        wait_until(overflows, 30, "the socket of nflog overflows")
+    assert "plain-web" in wait_logged(node, web, db, 54)
+    node.nft("delete table ip flood")
 
 
-def check_explain(nodes, db, web):
-    wait_until(lambda: web.node.run("weftctl", "policy", "explain", "web", "db", "sql",
-                                    check=False).returncode == 0, 30, "n2 to hear of db")
-    for node in nodes:
-        said = explain(node, 3, "job", "db", "5432")
-        assert ((said["ingress"]["policies"], said["egress"]["reason"], said["to"]["node"]) ==
-                (["shop/closed", "shop/db-only"], "not isolated", "n1")), f"{node.name}'s reason"
-        said = explain(node, 0, web.address, "plain-db", "sql")
-        assert ((said["port"], said["ingress"]["text"]) ==
-                ("tcp/5432", "by shop/db-only, spec.ingress[0]")), f"{node.name}'s rule"
-        explain(node, 0, "shop/web", "shop/db", "udp/53")
-        weftctl(node, "policy", "explain", "shoe/web", "db", "53", code=1)
-        explain(node, 3, "web", "db", "53")
-        explain(node, 3, "web", "db", "icmp")
-        explain(node, 0, "n1", "db", "22")
-        explain(node, 0, db.node.address, "db", "22")
-        explain(node, 3, "n2", "db", "22")
-        assert explain(node, 3, "db", "203.0.113.9", "443")["to"]["type"] == "outside", "type"
-    assert "has no port called" in weftctl(db.node, "policy", "explain", "db", "web", "sql", code=1), "a port that the receiver lacks"
-    text = weftctl(db.node, "policy", "explain", "job", "db", "sql", code=3)
-    print(text)
-    assert "'weftctl policy load FILE'" in " ".join(text.split()), "no next step"
-    print(weftctl(web.node, "policy", "explain", "web", "db", "sql"))
-    step("explain gives the same reason on both nodes")
+def test_second_interface_has_the_labels_of_the_first(db, job):
+    address = db.node.weftctl_json("attach", "db", "--ifname", "eth1")["ip"]
+    said = explain(db.node, "job", address, "5432", code=REFUSED)
+    assert said["ingress"]["policies"] == ["shop/closed", "shop/db-only"]
+    assert_verdicts([], [Dial(job, db, "tcp/5432", address)])
 
 
-def check_second_interface(db, job):
-    address = json.loads(weftctl(db.node, "attach", "db", "--ifname", "eth1", "-o", "json"))["ip"]
-    assert (explain(db.node, 3, "job", address, "5432")["ingress"]["policies"] ==
-            ["shop/closed", "shop/db-only"]), "the policies of a second interface"
-    traffic.assert_verdicts([], [Dial(job, db, "tcp/5432", address)], "at a second interface")
-    step("a second interface has the labels of the first")
+def test_empty_file_removes_the_policies(db, job, screen):
+    weftctl(db.node, "policy", "load", "/dev/null", "--yes")
+    screen(weftctl(db.node, "policy"))
+    assert_verdicts([Dial(job, db)], [])
+    weftctl(db.node, "policy", "load", "-", stdin=POLICIES)
+    wait_until(lambda: "closed" in counters(job.node), 30, "n2 to have the policies")
+    wait_enforcement(db.node)
 
 
-def check_asking(db, job):
-    n1, n2 = db.node, job.node
+def test_silence_of_the_enforcing_node_is_no_verdict(db, job, screen):
+    with stopped(db.node.agent):
+        text = weftctl(job.node, "policy", "explain", job.address, db.address, "5432", code=FAILED)
+    screen("\n".join(line for line in text.splitlines() if "n1" in line and db.address not in line))
+
+
+def test_node_without_enforcement_says_so(db, job):
     words = job.address, db.address, "5432"
-    with stopped(n1.agent):
-        text = weftctl(n2, "policy", "explain", *words, code=1)
-    print(text)
-    assert "n1 decides, and its agent does not answer" in text, "a silent node"
-    n1.agent.stop()
-    n1.agent.start(*n1.agent.options, "--policy=off")
-    traffic.wait_open(Dial(job, db, "tcp/5432"))
-    wait_until(lambda: n2.run("weftctl", "policy", "explain", *words, check=False).returncode != 1,
-               60, "n1 to answer")
-    assert explain(n2, 0, *words)["ingress"]["reason"] == "not enforced", "n1's ingress"
-    assert explain(n2, 0, db.address, "n2", "80")["egress"]["reason"] == "not enforced", "egress"
-    print(weftctl(n2, "policy", "explain", *words))
-    step("the node that enforces a direction is asked, and its silence is no verdict")
-
-
-def test_policy_explain():
-    with Cluster(2) as cluster:
-        n1, n2 = cluster.nodes
-        for node in cluster.nodes:
-            print(weftctl(node, "policy", "load", "-", stdin=POLICIES), end="")
-        db = attach(n1, "db", "--port", "sql=5432/tcp")
-        job, web = attach(n2, "job"), attach(n2, "web")
-        traffic.wait_open(Dial(web, db, "tcp/5432"))
-        check_mistakes(n1)
-        check_counters(db, web, job)
-        check_log(db, job)
-        check_explain(cluster.nodes, db, web)
-        check_overflow(db, web)
-        check_second_interface(db, job)
-        weftctl(n1, "policy", "load", "/dev/null", "--yes")
-        assert "no policies" in weftctl(n1, "policy"), "policies after an empty file"
-        traffic.assert_verdicts([Dial(job, db)], [], "without policies")
-        weftctl(n1, "policy", "load", "-", stdin=POLICIES)
-        wait_until(lambda: "closed" in counters(n2), 30, "n2 to have the policies")
-        check_asking(db, job)
+    db.node.agent.restart(*db.node.agent.options_with("--policy=off"))
+    wait_open(Dial(job, db, "tcp/5432"))
+    wait_explained(job.node, *words)
+    assert explain(job.node, *words, code=ALLOWED)["ingress"]["reason"] == "not enforced"
+    said = explain(job.node, db.address, "n2", "80", code=ALLOWED)
+    assert said["egress"]["reason"] == "not enforced"
+    weftctl(job.node, "policy", "explain", *words)

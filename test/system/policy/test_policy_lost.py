@@ -3,56 +3,50 @@
 
 import pytest
 
-from wefttest import Cluster, step, traffic, wait_until
+from wefttest import Cluster
 from wefttest.agent import stopped
-from wefttest.policies import load_policies, pods, policy, rule
-from wefttest.traffic import Dial
+from wefttest.policies import load_policies, pods, policy, rule, wait_enforcement
+from wefttest.traffic import Dial, assert_verdicts
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 LOSSES = {
-    "without the state directory": "rm -r /var/lib/weft",
+    "state": "rm -r /var/lib/weft",
     # The saved ledger has the policies too. In Kubernetes it has none.
-    "with a damaged policy.log": "cd /var/lib/weft; rm -f ledger-backup; "
-                                 "echo damage | dd of=policy.log bs=1 seek=30 conv=notrunc",
-    "without the state directory and pods.log": "rm -r /var/lib/weft /run/weft/pods.log",
+    "policy-log": "cd /var/lib/weft; rm -f ledger-backup; "
+                  "echo damage | dd of=policy.log bs=1 seek=30 conv=notrunc",
+    "state-and-pods-log": "rm -r /var/lib/weft /run/weft/pods.log",
 }
 
 
-def policy_state(node):
-    return node.agent.status()["policy"]["state"]
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2) as made:
+        load_policies([made.nodes[1]], [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
+        yield made
 
 
-def reboot(cluster, node):
-    """Afterwards only the disk says that this node has enforced policies."""
+@pytest.fixture
+def node(cluster):
+    """It has just booted, so only its disk says that it has enforced policies."""
+    node = cluster.nodes[1]
     node.agent.stop()
     cluster.power_off(node)
     cluster.power_on(node)
-    node.agent.start()
-    node.agent.wait_ready()
+    node.agent.restart()
+    return node
 
 
-def check_loss(leader, node, what, command):
+@pytest.mark.parametrize("loss", LOSSES)
+def test_pods_keep_their_rules(cluster, node, loss):
     db, web, job = (node.add_pod(app, app=app) for app in ("db", "web", "job"))
-    allowed, refused = [Dial(web, db)], [Dial(job, db)]
-    with stopped(leader.agent):
+    with stopped(cluster.nodes[0].agent):
         node.agent.kill()
-        node.run("sh", "-ec", command)
+        node.run("sh", "-ec", LOSSES[loss])
         node.agent.start()
-        node.agent.wait_listening()
-        wait_until(lambda: node.agent.count("kernel", "passes"), 30, "a pass over the kernel")
-        traffic.assert_verdicts(allowed, refused, what)
-        assert policy_state(node) == "holding", f"the state {what}"
+        node.agent.wait_first_pass()
+        assert_verdicts(allowed=[Dial(web, db)], refused=[Dial(job, db)])
+        assert node.agent.status()["policy"]["state"] == "holding"
     node.agent.wait_ready()
-    wait_until(lambda: policy_state(node) == "enforcing", 30, "the end of the hold")
-    traffic.assert_verdicts([Dial(node, db)], refused, "after the hold")
-    step(f"pods keep their rules {what}")
-
-
-def test_policy_lost():
-    with Cluster(2) as cluster:
-        leader, node = cluster.nodes
-        load_policies([node], [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
-        for what, command in LOSSES.items():
-            reboot(cluster, node)
-            check_loss(leader, node, what, command)
+    wait_enforcement(node)
+    assert_verdicts(allowed=[Dial(node, db)], refused=[Dial(job, db)])

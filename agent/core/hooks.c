@@ -57,7 +57,7 @@ static void on_id_state_changed(struct core *core)
 	route_node_changed(&core->route);
 }
 
-static const struct member_hooks member_hooks = {
+const struct member_hooks core_member_hooks = {
 	.record_changed = on_record_changed,
 	.record_removed = on_record_removed,
 	.complete_record = on_complete_record,
@@ -74,7 +74,7 @@ static void on_store_went_back(struct core *core, const char *peer, uint64_t ver
 	election_store_rolled_back(&core->leader, peer, version);
 }
 
-static const struct replica_hooks replica_hooks = {
+const struct replica_hooks core_replica_hooks = {
 	.store_went_back = on_store_went_back,
 };
 
@@ -124,7 +124,7 @@ static bool on_own_token(struct core *core, const struct uid *to, struct bytes *
 	return token_review_own_token(&core->leader, to, ret);
 }
 
-static const struct ipam_hooks ipam_hooks = {
+const struct ipam_hooks core_ipam_hooks = {
 	.blocks_changed = on_blocks_changed,
 	.next_own_block = on_next_own_block,
 	.waiting_adds = on_waiting_adds,
@@ -163,188 +163,10 @@ static void on_removed(struct core *core, struct pod *pod)
 	enforce_pod_gone(&core->policy, pod);
 }
 
-static const struct pod_hooks pod_hooks = {
+const struct pod_hooks core_pod_hooks = {
 	.admits = on_admits,
 	.labels_may_come = on_labels_may_come,
 	.add_labels = on_add_labels,
 	.added = on_added,
 	.removed = on_removed,
 };
-
-/* ---- what each subsystem sees of those below it */
-
-static void connect_member(struct core *core, struct member_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->hooks = &member_hooks;
-	ctx->top = core;
-}
-
-static void connect_replica(struct core *core, struct replica_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->member = &core->member;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->members = &core->member.members;
-	ctx->backpressure = &core->member.backpressure;
-	ctx->conns = &core->member.conns;
-	ctx->dial = &core->member.dial;
-	ctx->hooks = &replica_hooks;
-	ctx->top = core;
-}
-
-static void connect_ipam(struct core *core, struct ipam_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->member = &core->member;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->members = &core->member.members;
-	ctx->conns = &core->member.conns;
-	ctx->trust = &core->replica.trust;
-	ctx->hooks = &ipam_hooks;
-	ctx->top = core;
-}
-
-static void connect_leader(struct core *core, struct leader_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->member = &core->member;
-	ctx->replica = &core->replica;
-	ctx->ipam = &core->ipam;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->members = &core->member.members;
-	ctx->conns = &core->member.conns;
-	ctx->keys = &core->member.keys;
-	ctx->dial = &core->member.dial;
-	ctx->trust = &core->replica.trust;
-	ctx->session = &core->ipam.session;
-	ctx->persist = &core->ipam.persist;
-}
-
-static void connect_route(struct core *core, struct route_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->member = &core->member;
-	ctx->ipam = &core->ipam;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->members = &core->member.members;
-	ctx->conns = &core->member.conns;
-	ctx->keys = &core->member.keys;
-	ctx->session = &core->ipam.session;
-	ctx->blocks = &core->ipam.blocks;
-	ctx->ipv6 = &core->ipam.ipv6;
-	ctx->pods = &core->ipam.pods;
-}
-
-static void connect_pod(struct core *core, struct pod_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->ipam = &core->ipam;
-	ctx->route = &core->route;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->session = &core->ipam.session;
-	ctx->blocks = &core->ipam.blocks;
-	ctx->ipv6 = &core->ipam.ipv6;
-	ctx->pods = &core->ipam.pods;
-	ctx->wg = &core->route.wg;
-	ctx->hooks = &pod_hooks;
-	ctx->top = core;
-}
-
-static void connect_policy(struct core *core, struct policy_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->member = &core->member;
-	ctx->ipam = &core->ipam;
-	ctx->route = &core->route;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->members = &core->member.members;
-	ctx->conns = &core->member.conns;
-	ctx->blocks = &core->ipam.blocks;
-	ctx->ipv6 = &core->ipam.ipv6;
-	ctx->pods = &core->ipam.pods;
-	ctx->forwarding = &core->route.forwarding;
-	ctx->pod_requests = &core->pod.pod_requests;
-}
-
-static void connect_status(struct core *core, struct status_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->member = &core->member;
-	ctx->replica = &core->replica;
-	ctx->ipam = &core->ipam;
-	ctx->leader = &core->leader;
-	ctx->route = &core->route;
-	ctx->pod = &core->pod;
-	ctx->policy = &core->policy;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->members = &core->member.members;
-	ctx->gossip = &core->member.gossip;
-	ctx->conns = &core->member.conns;
-	ctx->keys = &core->member.keys;
-	ctx->dial = &core->member.dial;
-	ctx->trust = &core->replica.trust;
-	ctx->session = &core->ipam.session;
-	ctx->blocks = &core->ipam.blocks;
-	ctx->ipv6 = &core->ipam.ipv6;
-	ctx->pods = &core->ipam.pods;
-	ctx->election = &core->leader.election;
-	ctx->paths = &core->route.paths;
-	ctx->native_routing = &core->route.native_routing;
-	ctx->wg = &core->route.wg;
-	ctx->pod_requests = &core->pod.pod_requests;
-	ctx->policies = core->policy.policies;
-	ctx->store = &core->policy.store;
-	ctx->labelling = &core->policy.labelling;
-	ctx->enforcing = &core->policy.enforcing;
-}
-
-static void connect_diag(struct core *core, struct diag_ctx *ctx)
-{
-	ctx->node = &core->node;
-	ctx->member = &core->member;
-	ctx->route = &core->route;
-	ctx->policy = &core->policy;
-	ctx->status = &core->status;
-	ctx->out = &core->node.out;
-	ctx->settings = &core->node.settings;
-	ctx->view = &core->node.view;
-	ctx->members = &core->member.members;
-	ctx->conns = &core->member.conns;
-	ctx->blocks = &core->ipam.blocks;
-	ctx->ipv6 = &core->ipam.ipv6;
-	ctx->pods = &core->ipam.pods;
-	ctx->paths = &core->route.paths;
-	ctx->wg = &core->route.wg;
-	ctx->policies = core->policy.policies;
-}
-
-void core_connect(struct core *core)
-{
-	connect_member(core, &core->member);
-	connect_replica(core, &core->replica);
-	connect_ipam(core, &core->ipam);
-	connect_leader(core, &core->leader);
-	connect_route(core, &core->route);
-	connect_pod(core, &core->pod);
-	connect_policy(core, &core->policy);
-	connect_status(core, &core->status);
-	connect_diag(core, &core->diag);
-}

@@ -13,6 +13,7 @@
 #include "core/status/private.h"
 
 struct core {
+	struct policies *acl; /* owned; ipam/ and policy/ both hold references into it */
 	struct node_ctx node;
 	struct member_ctx member;
 	struct replica_ctx replica;
@@ -25,8 +26,12 @@ struct core {
 	struct diag_ctx diag;
 };
 
-/* Gives each subsystem its hooks, and its pointers to those below it (hooks.c). */
-void core_connect(struct core *core);
+/* ---- hooks.c */
+
+extern const struct member_hooks core_member_hooks;
+extern const struct replica_hooks core_replica_hooks;
+extern const struct ipam_hooks core_ipam_hooks;
+extern const struct pod_hooks core_pod_hooks;
 
 /* ---- dispatch_ledger.c */
 

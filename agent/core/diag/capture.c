@@ -38,7 +38,7 @@ bool capture_is_for_peer(const struct diag_ctx *ctx)
 
 static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 {
-	for (int sends = 0; sends < 2 && ctx->wg->n > 0; sends++) {
+	for (int sends = 0; sends < 2 && ctx->route->wg.n > 0; sends++) {
 		const char *name =
 			flow_end_at(ctx->policy, sends ? &want->flow.to : &want->flow.from).node;
 		const struct peer_row *row = ledger_peer(ctx->view, name);
@@ -50,7 +50,7 @@ static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 			continue;
 		via = relay_via(ctx->route, &row->uid).wg;
 		want->wg_peer = via.ip_len ? endpoint_ip(&via)
-					   : members_underlay_ip(ctx->members, &row->uid);
+					   : members_underlay_ip(&ctx->member->members, &row->uid);
 		want->wg_port = want->wg_peer.len ? ctx->settings->wg_port : 0;
 		want->wg_sends = sends;
 	}
@@ -67,7 +67,8 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 	struct want_capture want;
 
 	if (capture_is_for_peer(ctx) && !uid_eq(&capture->asker, asker))
-		send_refusal(ctx, conns_up_with(ctx->conns, &capture->asker), capture->number,
+		send_refusal(ctx, conns_up_with(&ctx->member->conns, &capture->asker),
+			     capture->number,
 			     uid_eq(asker, &ctx->settings->uid)
 				     ? "it has begun a trace of its own"
 				     : "an operator has begun a trace there");
@@ -162,7 +163,7 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 	}
 	if (is_for_us(ctx))
 		return news;
-	conn = conns_up_with(ctx->conns, &capture->asker);
+	conn = conns_up_with(&ctx->member->conns, &capture->asker);
 	if (conn)
 		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = *news;
 	return NULL;
@@ -175,7 +176,7 @@ void capture_run(struct diag_ctx *ctx)
 
 	if (!capture->wanted)
 		return;
-	asker_is_gone = !is_for_us(ctx) && !conns_up_with(ctx->conns, &capture->asker);
+	asker_is_gone = !is_for_us(ctx) && !conns_up_with(&ctx->member->conns, &capture->asker);
 	if (asker_is_gone || instant_reached(ctx->out->now, capture->until)) {
 		capture->wanted = false;
 		remove_rules(ctx);

@@ -18,8 +18,12 @@
 #include "core/api/message.h"
 #include "core/api/query_result.h"
 #include "core/api/types.h"
+#include "core/ipam/ipam.h"
 #include "core/member/member.h"
 #include "core/node/node.h"
+#include "core/policy/policy.h"
+#include "core/route/route.h"
+#include "core/status/status.h"
 
 struct diag_ctx;
 
@@ -66,3 +70,10 @@ const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 
 void trace_run(struct diag_ctx *ctx);
 struct instant trace_deadline(const struct diag_ctx *ctx);
+
+/* ---- diag.c */
+
+void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+	       struct ipam_ctx *ipam, struct route_ctx *route, struct policy_ctx *policy,
+	       struct status_ctx *status);
+void diag_done(struct diag_ctx *ctx);

@@ -78,10 +78,10 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 			 enum direction direction, const struct flow_end *end,
 			 struct explained_side *side)
 {
-	const struct pod *own = end->type == END_POD ? pods_by_ip(ctx->pods, ip_last4(&end->ip))
-						     : NULL;
+	const struct pod *own =
+		end->type == END_POD ? pods_by_ip(&ctx->ipam->pods, ip_last4(&end->ip)) : NULL;
 	bool remote = (end->type == END_POD && !own) || end->type == END_UNKNOWN;
-	bool has_policies = acl_count(ctx->policies, OBJECT_POLICY) > 0;
+	bool has_policies = acl_count(ctx->policy->policies, OBJECT_POLICY) > 0;
 
 	side->policies = out_alloc(ctx->out, POLICIES_SHOWN * sizeof(*side->policies));
 	side->details = out_alloc(ctx->out, DETAILS_MAX * sizeof(*side->details));
@@ -137,7 +137,8 @@ static bool prefers_ipv6(const struct diag_ctx *ctx, const struct explain_reques
 	bool names_ipv4 = text_parse_ip4(asked->from, &ip, NULL) == 0 ||
 			  text_parse_ip4(asked->to, &ip, NULL) == 0;
 
-	return ctx->settings->ipv6_first && !prefix48_is_none(ctx->ipv6->prefix) && !names_ipv4;
+	return ctx->settings->ipv6_first && !prefix48_is_none(ctx->ipam->ipv6.prefix) &&
+	       !names_ipv4;
 }
 
 /* A name gets the family of the other end. Two names get the first of --families. */
@@ -196,14 +197,14 @@ struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
 	ret->from = flow_end_at(ctx->policy, &flow->from);
 	ret->to = flow_end_at(ctx->policy, &flow->to);
 	ret->port = acl_format_port(ctx->out, flow);
-	acl_evaluate(ctx->policies, flow,
+	acl_evaluate(ctx->policy->policies, flow,
 		     ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
 		     &ctx->out->arena, &evaluation);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
 		explain_side(ctx, &evaluation.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
 			     &ret->sides[d]);
 		if (evaluation.sides[d].allowed && evaluation.sides[d].reason == RULING_RULE &&
-		    acl_refuse(ctx->policies, flow, d))
+		    acl_refuse(ctx->policy->policies, flow, d))
 			format_over_budget(ctx, &ret->sides[d]);
 		if (ret->sides[d].verdict > ret->verdict)
 			ret->verdict = ret->sides[d].verdict;
@@ -338,7 +339,7 @@ static bool advance_waiter(struct diag_ctx *ctx, struct explain_waiter *waiter)
 	struct explanation *all;
 
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
-		struct conn *conn = conns_up_with(ctx->conns, &judges[d].uid);
+		struct conn *conn = conns_up_with(&ctx->member->conns, &judges[d].uid);
 
 		if (!conn || judges[d].asked)
 			continue;

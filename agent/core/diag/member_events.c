@@ -40,7 +40,8 @@ static void note_returns(struct diag_ctx *ctx)
 	size_t n = 0;
 
 	for (size_t i = 0; i < member_events->n_down; i++) {
-		const struct member *member = members_by_uid(ctx->members, &member_events->down[i]);
+		const struct member *member =
+			members_by_uid(&ctx->member->members, &member_events->down[i]);
 
 		if (member && member->suspicion)
 			member_events->down[n++] = member_events->down[i];
@@ -69,7 +70,7 @@ static void note_down(struct diag_ctx *ctx, const struct member *member)
 
 void member_events_run(struct diag_ctx *ctx)
 {
-	const struct bitmap *suspected = &ctx->members->suspected;
+	const struct bitmap *suspected = &ctx->member->members.suspected;
 
 	if (ctx->member_events.version != ctx->view->version)
 		note_rows(ctx);
@@ -78,5 +79,5 @@ void member_events_run(struct diag_ctx *ctx)
 	ctx->member_events.check_at = instant_add_ms(ctx->out->now, CHECK_MS);
 	note_returns(ctx);
 	for (size_t slot = 0; (slot = bitmap_next(suspected, slot)) != BITMAP_NONE; slot++)
-		note_down(ctx, ctx->members->slots[slot]);
+		note_down(ctx, ctx->member->members.slots[slot]);
 }

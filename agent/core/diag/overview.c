@@ -10,7 +10,7 @@
 
 static struct overview_block read_block(const struct diag_ctx *ctx, uint32_t index)
 {
-	const struct own_block *own = blocks_find(ctx->blocks, index);
+	const struct own_block *own = blocks_find(&ctx->ipam->blocks, index);
 	const struct slice *slice = slices_at(ctx->policy, index);
 
 	return (struct overview_block){

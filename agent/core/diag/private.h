@@ -2,11 +2,6 @@
 #pragma once
 /* The state of diag/, and what its files share. No other subsystem includes this. */
 #include "core/diag/diag.h"
-#include "core/ipam/ipam.h"
-#include "core/member/member.h"
-#include "core/node/node.h"
-#include "core/policy/policy.h"
-#include "core/route/route.h"
 #include "base/ratelimit.h"
 #include "core/status/status.h"
 
@@ -254,23 +249,16 @@ bool trace_hops_are_complete(const struct capture_message *news);
 const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts);
 
 struct diag_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
 	struct node_ctx *node;
 	struct member_ctx *member;
+	struct ipam_ctx *ipam;
 	struct route_ctx *route;
 	struct policy_ctx *policy;
 	struct status_ctx *status;
+	/* Short for these members of `node`. */
 	struct out *out;
 	const struct config *settings;
 	const struct ledger *view;
-	const struct members *members;
-	struct conns *conns;
-	const struct blocks *blocks;
-	const struct ipv6 *ipv6;
-	const struct pods *pods;
-	const struct paths *paths;
-	const struct wg *wg;
-	struct policies *policies;
 
 	struct member_events member_events;
 	struct queries *queries;

@@ -116,7 +116,7 @@ bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct q
 	query_answer_statement(id, answer, &ctx->node->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
 		return true;
-	conn_ban(ctx->conns, conn, "a forged answer to a query", ctx->out);
+	conn_ban(&ctx->member->conns, conn, "a forged answer to a query", ctx->out);
 	return false;
 }
 
@@ -141,7 +141,7 @@ size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
 {
 	size_t n = 0;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		bool has_it_already = conn == except || uid_eq(&conn->uid, &question->id.asker);
 
 		if (has_it_already || !conn_is_lasting(conn) ||
@@ -188,7 +188,7 @@ static void query_store_done(struct query_store *store)
 /* Returns what gossip knows about a node. The row has no facts yet. */
 static struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 	struct query_row row = {
 		.name = ctx->settings->name,
 		.liveness = LIVENESS_SELF,
@@ -288,7 +288,7 @@ static bool is_isolated(const struct diag_ctx *ctx)
 {
 	if (!ledger_member(ctx->view, &ctx->settings->uid))
 		return true;
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (conn->state == CONN_UP && ledger_member(ctx->view, &conn->uid))
 			return false;
 	return ctx->view->n_attached > 1;
@@ -303,7 +303,7 @@ static bool is_asked_for(const struct query_request *asked, size_t row)
 static bool is_shown(const struct diag_ctx *ctx, const struct query_kept *kept, uint64_t number,
 		     struct instant since)
 {
-	const struct member *member = members_by_uid(ctx->members, &kept->uid);
+	const struct member *member = members_by_uid(&ctx->member->members, &kept->uid);
 
 	if (number)
 		return kept->number == number;
@@ -532,7 +532,7 @@ static bool is_awaited(struct diag_ctx *ctx, const struct member *member)
 
 static size_t find_awaited(struct diag_ctx *ctx, size_t slot)
 {
-	while (slot < ctx->members->n && !is_awaited(ctx, ctx->members->slots[slot]))
+	while (slot < ctx->member->members.n && !is_awaited(ctx, ctx->member->members.slots[slot]))
 		slot++;
 	return slot;
 }
@@ -544,9 +544,9 @@ static bool awaits_nobody(struct diag_ctx *ctx)
 	size_t *n = &ctx->queries->n_settled;
 
 	*n = find_awaited(ctx, *n);
-	if (*n >= ctx->members->n)
+	if (*n >= ctx->member->members.n)
 		*n = find_awaited(ctx, 0);
-	return *n >= ctx->members->n;
+	return *n >= ctx->member->members.n;
 }
 
 /* Asks the silent members directly. A second flood would pass the same relay that lost their
@@ -554,17 +554,19 @@ static bool awaits_nobody(struct diag_ctx *ctx)
 static void dial_silent(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
-	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->members->n);
+	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->member->members.n);
 
 	move_query(ctx, QUERY_DIRECT, QUERY_DIRECT_MS);
 	queries->question.direct = true;
-	for (size_t i = 0; i < ctx->members->n && queries->n_silent < QUERY_DIRECT_MAX; i++) {
-		const struct member *member = ctx->members->slots[(start + i) % ctx->members->n];
+	for (size_t i = 0; i < ctx->member->members.n && queries->n_silent < QUERY_DIRECT_MAX;
+	     i++) {
+		const struct member *member =
+			ctx->member->members.slots[(start + i) % ctx->member->members.n];
 
 		if (!is_awaited(ctx, member) || !dial_is_candidate(ctx->member, member))
 			continue;
 		queries->silent[queries->n_silent++] = member->uid;
-		if (!conns_with(ctx->conns, &member->uid))
+		if (!conns_with(&ctx->member->conns, &member->uid))
 			dial_somehow(ctx->member, member);
 	}
 }
@@ -574,7 +576,7 @@ static void ask_silent(struct diag_ctx *ctx)
 	struct queries *queries = ctx->queries;
 
 	for (size_t i = queries->n_silent; i-- > 0;) {
-		struct conn *conn = conns_up_with(ctx->conns, &queries->silent[i]);
+		struct conn *conn = conns_up_with(&ctx->member->conns, &queries->silent[i]);
 
 		if (!conn)
 			continue;

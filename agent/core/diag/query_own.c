@@ -4,7 +4,7 @@
 
 static struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *peer)
 {
-	const struct path *path = paths_find(ctx->paths, peer);
+	const struct path *path = paths_find(&ctx->route->paths, peer);
 	struct query_path ret = { 0 };
 	struct path_ends ends;
 
@@ -26,12 +26,12 @@ static struct query_path query_path_to(const struct diag_ctx *ctx, const struct 
 static void add_paths(struct diag_ctx *ctx, struct query_facts *facts)
 {
 	struct query_path all[PATHS_MAX];
-	size_t n = ctx->paths->n;
+	size_t n = ctx->route->paths.n;
 
 	_Static_assert((int)PATHS_MAX == (int)QUERY_PATHS_MAX, "the decoder's bound");
 	facts->paths = out_alloc(ctx->out, n * sizeof(*facts->paths));
 	for (size_t i = 0; i < n; i++)
-		all[i] = query_path_to(ctx, &ctx->paths->items[i].uid);
+		all[i] = query_path_to(ctx, &ctx->route->paths.items[i].uid);
 	for (unsigned state = 1; state <= QUERY_PATH_STATES; state++)
 		for (size_t i = 0; i < n; i++)
 			if (all[i].peer && all[i].state == state % QUERY_PATH_STATES)

@@ -109,7 +109,7 @@ static bool verify_flood(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question)
 {
 	const struct query_id *id = &question->id;
-	const struct member *member = members_by_uid(ctx->members, &id->asker);
+	const struct member *member = members_by_uid(&ctx->member->members, &id->asker);
 	const struct query_asker *asker = find_asker(ctx->queries, &id->asker);
 	bool is_replay = asker && asker->nonce == id->nonce && asker->number >= id->number;
 	struct statement statement;
@@ -124,7 +124,7 @@ static bool verify_flood(struct diag_ctx *ctx, struct conn *conn,
 	if (sign_verify(&ledger_member(ctx->view, &id->asker)->sign_pk, &statement,
 			&question->signature))
 		return true;
-	conn_ban(ctx->conns, conn, "a forged query", ctx->out);
+	conn_ban(&ctx->member->conns, conn, "a forged query", ctx->out);
 	return false;
 }
 
@@ -186,7 +186,7 @@ void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
 			route = &ctx->queries->routes[i];
 	for (size_t i = 0; route && route->conn != conn->id && i < answers->n; i++) {
 		const struct query_answer *answer = &answers->items[i];
-		uint32_t slot = members_find(ctx->members, &answer->uid);
+		uint32_t slot = members_find(&ctx->member->members, &answer->uid);
 		bool is_awaited = slot != MEMBER_NONE && !bitmap_test(&route->answered, slot);
 
 		if (!is_awaited || !fits_queue(route, answer) ||
@@ -223,7 +223,8 @@ void query_relay_run(struct diag_ctx *ctx)
 {
 	for (size_t i = 0; i < QUERY_ROUTES; i++) {
 		struct query_route *route = &ctx->queries->routes[i];
-		struct conn *conn = route->live ? conns_find(ctx->conns, route->conn) : NULL;
+		struct conn *conn = route->live ? conns_find(&ctx->member->conns, route->conn)
+						: NULL;
 		struct query_answer own;
 
 		if (!route->live)
@@ -250,7 +251,8 @@ struct instant query_relay_deadline(const struct diag_ctx *ctx)
 
 	for (size_t i = 0; i < QUERY_ROUTES; i++) {
 		const struct query_route *route = &ctx->queries->routes[i];
-		const struct conn *conn = route->live ? conns_find(ctx->conns, route->conn) : NULL;
+		const struct conn *conn = route->live ? conns_find(&ctx->member->conns, route->conn)
+						      : NULL;
 
 		if (route->live)
 			at = instant_min(at, instant_min(route->until, route->answer_at));

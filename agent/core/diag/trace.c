@@ -58,7 +58,7 @@ static void move_trace(struct diag_ctx *ctx, enum phase next, int64_t ms)
 static void notify_side(struct diag_ctx *ctx, struct trace_side *side, enum capture_step step)
 {
 	const struct trace *trace = ctx->trace;
-	struct conn *conn = conns_up_with(ctx->conns, &side->uid);
+	struct conn *conn = conns_up_with(&ctx->member->conns, &side->uid);
 	struct capture_message message = { trace->number,
 					   step,
 					   trace->facts.flow,
@@ -176,9 +176,10 @@ static void replace_sender(struct diag_ctx *ctx, struct trace_facts *facts)
 
 void diag_dial(struct diag_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 
-	if (member && dial_is_candidate(ctx->member, member) && !conns_with(ctx->conns, uid))
+	if (member && dial_is_candidate(ctx->member, member) &&
+	    !conns_with(&ctx->member->conns, uid))
 		dial_somehow(ctx->member, member);
 }
 
@@ -231,7 +232,7 @@ void trace_requested(struct diag_ctx *ctx, const struct request *request)
 
 static bool is_still_unreachable(const struct diag_ctx *ctx, const struct trace_kept *kept)
 {
-	const struct path *path = paths_find(ctx->paths, &kept->peer);
+	const struct path *path = paths_find(&ctx->route->paths, &kept->peer);
 
 	return path && path->unreachable == kept->unreachable &&
 	       path->since.ms == kept->unreachable_since.ms;
@@ -262,7 +263,7 @@ static const struct path *worst_path(const struct paths *paths)
 
 static void trace_worst_path(struct diag_ctx *ctx)
 {
-	const struct path *path = worst_path(ctx->paths);
+	const struct path *path = worst_path(&ctx->route->paths);
 	struct trace trace = { .for_page = true };
 	struct path_ends ends;
 	bool out;

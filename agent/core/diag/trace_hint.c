@@ -49,11 +49,11 @@ bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct packet_trace *se
 	struct firewall_hint_chain chain = chain_of(seen, ret);
 	struct firewall_hint_port port = { !*seen->in, .udp = true,
 					   .number = trace_hint_port(ctx, seen) };
-	struct ip first = members_underlay_ip(ctx->members, other);
+	struct ip first = members_underlay_ip(&ctx->member->members, other);
 
 	(void)firewall_hint_net_widen(&port.peers, first.b, first.len);
-	for (size_t i = 0; i < ctx->members->n; i++) {
-		const struct member *member = ctx->members->slots[i];
+	for (size_t i = 0; i < ctx->member->members.n; i++) {
+		const struct member *member = ctx->member->members.slots[i];
 		struct ip ip = members_vtep(member);
 
 		if (ip.len > 0 && !uid_eq(&member->uid, node) &&
@@ -80,8 +80,8 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 	struct firewall_hint_port port = { !*seen->in, .udp = true,
 					   .number = ctx->settings->probe_port };
 
-	if (flow->from.len == 16 && !prefix48_is_none(ctx->ipv6->prefix))
-		range = ip6_of_blocks(ctx->ipv6->prefix, ctx->settings->range,
+	if (flow->from.len == 16 && !prefix48_is_none(ctx->ipam->ipv6.prefix))
+		range = ip6_of_blocks(ctx->ipam->ipv6.prefix, ctx->settings->range,
 				      ctx->settings->range);
 	if (!ip_prefix_has(range, &flow->from))
 		return false;

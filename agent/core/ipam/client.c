@@ -33,7 +33,7 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 		return "no other node has taken over the ledger yet";
 	if (uid_eq(leader, &ctx->settings->uid))
 		return ctx->hooks->leader_obstacle(ctx->top);
-	*ret_conn = conns_up_with(ctx->conns, leader);
+	*ret_conn = conns_up_with(&ctx->member->conns, leader);
 	if (*ret_conn)
 		return NULL;
 	if (row && !ctx->view->config.shared && strcmp(row->name, ctx->settings->name) == 0)
@@ -239,7 +239,7 @@ static void send_command(struct ipam_ctx *ctx)
 		struct command command = commands->command;
 
 		command.observed = (struct observed){ .endpoint = node_listen(ctx->node),
-						      .members = (uint32_t)ctx->members->n };
+						      .members = (uint32_t)ctx->member->members.n };
 		if (!ctx->hooks->submit(ctx->top, &command))
 			text_line(ctx->session.why, "%s", "the leader on this node is busy");
 		return;

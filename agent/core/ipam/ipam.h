@@ -25,9 +25,10 @@
 #include "core/api/types.h"
 #include "core/ledger/ledger.h"
 #include "core/member/member.h"
+#include "core/node/node.h"
+#include "core/replica/replica.h"
 
 struct ipam_ctx;
-struct ledger_client;
 struct pod;
 
 /* ---- blocks.c */
@@ -93,6 +94,18 @@ uint32_t blocks_node_ip(const struct blocks *blocks);
 struct instant blocks_quarantine_deadline(const struct blocks *blocks);
 
 /* ---- client.c */
+
+struct ledger_client {
+	bool pending;
+	struct command command;
+	struct instant send_at;   /* when to send it again */
+	struct instant attach_at; /* after a refusal, no ATTACH begins before this */
+	struct endpoint told;     /* our address at the last ATTACH of this process */
+	bool check_holds;         /* a block with pods may have become free */
+	struct uid asked;         /* the leader that the command went to last */
+	struct uid redirect;      /* the leader that a REDIRECT reply has named */
+	bool has_redirect;
+};
 
 void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply);
 /* Sends the command at once if the connection was dialled for it, because the leader closes idle
@@ -376,3 +389,30 @@ struct instant session_deadline(const struct ipam_ctx *ctx);
 
 /* False: the block of this address is lost, and a pod there is isolated (protocol.md 3.5). */
 bool ipam_may_own(const struct ipam_ctx *ctx, uint32_t ip);
+
+/* ---- ipam.c */
+
+struct ipam_ctx {
+	struct node_ctx *node;
+	struct member_ctx *member;
+	struct replica_ctx *replica;
+	/* Short for these members of `node`. */
+	struct out *out;
+	struct config *settings;
+	const struct ledger *view;
+
+	const struct ipam_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
+
+	struct session session;
+	struct ledger_client commands;
+	struct persist persist;
+	struct blocks blocks;
+	struct ipv6 ipv6;
+	struct pods pods;
+};
+
+void ipam_init(struct ipam_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+	       struct replica_ctx *replica, struct policies *policies,
+	       const struct ipam_hooks *hooks, struct core *top);
+void ipam_done(struct ipam_ctx *ctx);

@@ -87,7 +87,7 @@ static struct others find_others(const struct ipam_ctx *ctx, enum ipv6_use wante
 
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
-		const struct member *member = members_by_uid(ctx->members, &row->uid);
+		const struct member *member = members_by_uid(&ctx->member->members, &row->uid);
 		enum ipv6_use use = !member ? IPV6_UNKNOWN : member->ipv6 ? IPV6_USED : IPV6_UNUSED;
 
 		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid))

@@ -41,8 +41,8 @@ static bool is_outdated(const struct ipam_ctx *ctx)
 {
 	const struct record_node *node = &ctx->persist.node;
 
-	return ctx->persist.changed || node->term != ctx->trust->term ||
-	       node->obeys_store != ctx->trust->obeys_store ||
+	return ctx->persist.changed || node->term != ctx->replica->trust.term ||
+	       node->obeys_store != ctx->replica->trust.obeys_store ||
 	       node->nat_seen != ctx->node->nat_seen || node->range.len != ctx->settings->range.len;
 }
 
@@ -50,9 +50,9 @@ static void update_record(struct ipam_ctx *ctx)
 {
 	ctx->persist.node = (struct record_node){
 		.cluster = ctx->node->cluster,
-		.term_pk = ctx->trust->term_pk,
-		.term = ctx->trust->term,
-		.obeys_store = ctx->trust->obeys_store,
+		.term_pk = ctx->replica->trust.term_pk,
+		.term = ctx->replica->trust.term,
+		.obeys_store = ctx->replica->trust.obeys_store,
 		.nat_seen = ctx->node->nat_seen,
 		.floor = ctx->node->floor,
 		.range = ctx->settings->range,

@@ -377,7 +377,7 @@ void pods_log_view(struct ipam_ctx *ctx)
 {
 	struct record *record = pods_log_append(ctx, RECORD_VIEW, 0);
 
-	record->view_version = ctx->trust->least_version;
+	record->view_version = ctx->replica->trust.least_version;
 	record->view_prefix6 = ctx->ipv6.prefix;
 }
 
@@ -428,7 +428,7 @@ static void rewrite_log(struct ipam_ctx *ctx)
 	records[n++].token = ctx->persist.token;
 	records[n].type = RECORD_VIEW;
 	records[n].view_prefix6 = ctx->ipv6.prefix;
-	records[n++].view_version = ctx->trust->least_version;
+	records[n++].view_version = ctx->replica->trust.least_version;
 	if (n_marks > 0)
 		records[n++] = mark;
 	n += rewrite_quarantined(ctx, records + n);

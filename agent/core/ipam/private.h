@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* The state of ipam/, and what its files share. No other subsystem includes this. */
+/* What the files of ipam/ share. No other subsystem includes this. */
 #include "core/ipam/ipam.h"
-#include "core/member/member.h"
-#include "core/node/node.h"
-#include "core/replica/replica.h"
 
 /* ---- blocks.c */
 
@@ -25,18 +22,6 @@ struct surplus {
 struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant, bool pressed);
 
 /* ---- client.c */
-
-struct ledger_client {
-	bool pending;
-	struct command command;
-	struct instant send_at;   /* when to send it again */
-	struct instant attach_at; /* after a refusal, no ATTACH begins before this */
-	struct endpoint told;     /* our address at the last ATTACH of this process */
-	bool check_holds;         /* a block with pods may have become free */
-	struct uid asked;         /* the leader that the command went to last */
-	struct uid redirect;      /* the leader that a REDIRECT reply has named */
-	bool has_redirect;
-};
 
 /* Begins a new command if one is due, or sends the pending command again. */
 void client_run(struct ipam_ctx *ctx);
@@ -59,25 +44,3 @@ void session_stay(struct ipam_ctx *ctx, const char *why); /* gives up leaving */
 void session_drop_block(struct ipam_ctx *ctx, uint32_t index);
 /* Whether our copy of the ledger is recent enough to say which blocks are ours. */
 bool session_has_ledger(const struct ipam_ctx *ctx);
-
-struct ipam_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
-	struct node_ctx *node;
-	struct member_ctx *member;
-	struct out *out;
-	struct config *settings;
-	const struct ledger *view;
-	const struct members *members;
-	struct conns *conns;
-	const struct trust *trust;
-
-	const struct ipam_hooks *hooks;
-	struct core *top; /* the first argument of each hook */
-
-	struct session session;
-	struct ledger_client commands;
-	struct persist persist;
-	struct blocks blocks;
-	struct ipv6 ipv6;
-	struct pods pods;
-};

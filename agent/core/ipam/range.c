@@ -87,7 +87,7 @@ const char *range_objection(struct ipam_ctx *ctx, struct prefix range)
 {
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
-		struct ip ip = members_underlay_ip(ctx->members, &row->uid);
+		struct ip ip = members_underlay_ip(&ctx->member->members, &row->uid);
 
 		if (ip.len == 0)
 			ip = endpoint_ip(&row->endpoint);

@@ -110,7 +110,7 @@ void admin_move(struct leader_ctx *ctx, uint32_t client, const struct leader_req
 		!(ledger_is_leader(ctx->view, &ctx->settings->uid) && catch_up_obstacle(ctx));
 
 	memcpy(command.move.name, name, strnlen(name, NAME_LEN_MAX));
-	if (request->force && (!has_leader || ctx->trust->obeys_store))
+	if (request->force && (!has_leader || ctx->replica->trust.obeys_store))
 		force_requested(ctx, client, name);
 	else
 		admin_request(ctx, client, &command);
@@ -141,7 +141,7 @@ static void send_admin(struct leader_ctx *ctx)
 	struct admin *admin = &ctx->admin;
 	const struct uid *leader = takes_lease(ctx) ? &ctx->settings->uid
 						    : ledger_leader(ctx->view);
-	struct conn *conn = conns_up_with(ctx->conns, leader);
+	struct conn *conn = conns_up_with(&ctx->member->conns, leader);
 	bool is_own = uid_eq(leader, &ctx->settings->uid);
 	struct command command = admin->command;
 	struct reply reply;
@@ -191,7 +191,7 @@ static bool is_rolled_out(const struct leader_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
-		const struct member *member = members_by_uid(ctx->members, &row->uid);
+		const struct member *member = members_by_uid(&ctx->member->members, &row->uid);
 		struct member_body body = { 0 };
 
 		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid) ||

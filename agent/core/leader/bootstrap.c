@@ -19,10 +19,11 @@ static void k8s_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_
 				"the cluster's nodes");
 	else if (k8s->role == ROLE_WORKER && !k8s->head.term)
 		text_line(text, "waiting for Weft's pods on the control-plane nodes");
-	else if (ctx->keys->ids.n == 0)
+	else if (ctx->member->keys.ids.n == 0)
 		text_line(text, "%s",
-			  ctx->keys->trouble[0] ? ctx->keys->trouble
-						: "waiting for weft-kube to read the Secret weft");
+			  ctx->member->keys.trouble[0]
+				  ? ctx->member->keys.trouble
+				  : "waiting for weft-kube to read the Secret weft");
 	else if (!k8s->whole.number)
 		text_line(text, "waiting for the API server's list of nodes");
 	else if (ctx->node->k8s.head.term)
@@ -93,7 +94,7 @@ static bool may_create(const struct leader_ctx *ctx)
 {
 	bool cluster_exists = node_in_cluster(ctx->node) || ctx->node->logs_lost ||
 			      member_is_offered_cluster(ctx->member);
-	bool has_range_and_secret = !ctx->settings->range_is_open && ctx->keys->ids.n > 0;
+	bool has_range_and_secret = !ctx->settings->range_is_open && ctx->member->keys.ids.n > 0;
 
 	if (ctx->node->creating || ctx->node->stopping)
 		return false;

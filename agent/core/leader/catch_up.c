@@ -91,7 +91,7 @@ static bool follows_rival(const struct leader_ctx *ctx, const struct conn *conn,
 			  const struct ping *ping)
 {
 	return trust_differs(ctx->replica, conn) && ping->ledger_version > 0 &&
-	       ledger_term_of(ping->ledger_version) >= ctx->trust->term;
+	       ledger_term_of(ping->ledger_version) >= ctx->replica->trust.term;
 }
 
 static bool knows_no_more(const struct ping *ping, const struct ledger *view)
@@ -127,7 +127,7 @@ static bool is_awaited(const struct leader_ctx *ctx, size_t position)
 
 static bool neighbour_is_ahead(const struct leader_ctx *ctx, uint64_t version)
 {
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (conn->state == CONN_UP && conn->has_version > version)
 			return true;
 	return false;
@@ -158,7 +158,7 @@ static bool is_of_cluster(const struct leader_ctx *ctx, const struct conn *conn)
 /* True if another agent of the cluster has spoken since we began to catch up. */
 static bool is_linked(const struct leader_ctx *ctx)
 {
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || !conn->placed ||
 		    uid_eq(&conn->uid, &ctx->settings->uid))
 			continue;

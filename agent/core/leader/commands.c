@@ -42,7 +42,7 @@ static void stamp(struct leader_ctx *ctx, const struct conn *conn, struct comman
 {
 	command->observed =
 		(struct observed){ .endpoint = conn->proxied ? conn->declares : conn->listens,
-				   .members = (uint32_t)ctx->members->n };
+				   .members = (uint32_t)ctx->member->members.n };
 }
 
 /* Rate limits go by address, because an insider can invent uids. It can also invent addresses
@@ -86,7 +86,7 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command, bool pro
 		return true; /* no other member has the name */
 	if (uid_eq(&row->uid, &ctx->settings->uid))
 		return true;
-	member = members_by_uid(ctx->members, &row->uid);
+	member = members_by_uid(&ctx->member->members, &row->uid);
 	control = member ? members_control(member) : row->endpoint;
 	if (proxied || !endpoint_eq(&control, &command->observed.endpoint)) {
 		/* A leader without a row cannot sign a suspicion. But it has just caught up, so it
@@ -95,7 +95,7 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command, bool pro
 		bool heard = can_ask ? !member->suspicion &&
 					       instant_diff_ms(ctx->out->now, member->since) <
 						       SUSPICIONS_REFUTE_MS
-				     : conns_up_with(ctx->conns, &row->uid) != NULL;
+				     : conns_up_with(&ctx->member->conns, &row->uid) != NULL;
 
 		if (!GUARD(name_holder_unheard, !heard))
 			return true;
@@ -159,7 +159,7 @@ static void answer_as_successor(struct leader_ctx *ctx, struct conn *conn,
 
 void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text)
 {
-	struct conn *conn = conns_find(ctx->conns, ctx->election.asked_on);
+	struct conn *conn = conns_find(&ctx->member->conns, ctx->election.asked_on);
 	struct command question = { .op = COMMAND_LEADER, .seq = ctx->election.asked_seq };
 	const char *objection = GUARD(successor_can_write, !error) ? transfer_objection(ctx) : text;
 
@@ -182,7 +182,7 @@ static const char *setting_objection(struct leader_ctx *ctx, const struct set_se
 		return "only a ledger in etcd frees blocks by age; run 'weftctl forget NODE'";
 	if (set->setting != SETTING_ENCRYPT || set->raise)
 		return NULL;
-	if (set->value && key_ids_have(&ctx->keys->ids, KEY_ID_NONE))
+	if (set->value && key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE))
 		return "encryption needs a secret without 'none'; see 'weftctl help secret'";
 	if (ctx->settings->k8s && set->value < ctx->settings->encrypt)
 		return "the DaemonSet would raise the rule again; remove its WEFT_ENCRYPT first";
@@ -298,7 +298,7 @@ void commands_reply(struct leader_ctx *ctx, const struct ledger_writer_result *r
 {
 	for (size_t i = 0; i < result->n_replies; i++) {
 		struct ledger_writer_reply *reply = &result->replies[i];
-		struct conn *conn = conns_find(ctx->conns, reply->conn);
+		struct conn *conn = conns_find(&ctx->member->conns, reply->conn);
 
 		/* With a file, BUSY means a full disk. An operator should hear of that at once. */
 		if (is_from_operator(reply->op) && reply->reply.outcome == OUTCOME_BUSY &&

@@ -31,13 +31,14 @@ void election_store_rolled_back(struct leader_ctx *ctx, const char *who, uint64_
 bool election_start(struct leader_ctx *ctx, bool log_lost)
 {
 	const struct ledger *logged = ledger_writer_value(ctx->node->writer);
-	uint64_t seen = max_u64(ctx->trust->least_version, ctx->persist->node.confirmed_in);
+	uint64_t seen =
+		max_u64(ctx->replica->trust.least_version, ctx->ipam->persist.node.confirmed_in);
 
 	ctx->election.proven = seen;
-	ctx->election.shown = ctx->trust->term;
+	ctx->election.shown = ctx->replica->trust.term;
 	if (logged->version > 0 && node_in_cluster(ctx->node) &&
 	    !GUARD(log_not_behind, logged->version >= seen)) {
-		if (logged->config.term >= ctx->trust->term && !logged->config.ended &&
+		if (logged->config.term >= ctx->replica->trust.term && !logged->config.ended &&
 		    !logged->config.shared)
 			election_store_rolled_back(ctx, "this node", seen);
 		return false;
@@ -56,7 +57,7 @@ void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t 
 
 	above = max_u64(above, max_u64(base->config.term,
 				       ledger_writer_value(ctx->node->writer)->config.term));
-	term.number = max_u64(above, max_u64(ctx->trust->term, ctx->election.begun)) + 1;
+	term.number = max_u64(above, max_u64(ctx->replica->trust.term, ctx->election.begun)) + 1;
 	ctx->election.begun = term.number;
 	/* A virtual machine that is resumed twice from one snapshot must not make the same key
 	 * twice, so the time and the root go into it. */
@@ -125,7 +126,7 @@ static int64_t outbid_wait_ms(const struct leader_ctx *ctx, const struct conn *r
 {
 	if (ctx->view->config.shared)
 		return ELECTION_RIVAL_MS;
-	return memcmp(&ctx->trust->term_pk, &rival->feed.shows, sizeof(struct sign_pk)) > 0
+	return memcmp(&ctx->replica->trust.term_pk, &rival->feed.shows, sizeof(struct sign_pk)) > 0
 		       ? 0
 		       : ELECTION_TIE_MS;
 }
@@ -135,7 +136,8 @@ static bool must_outbid(const struct leader_ctx *ctx, const struct conn *conn)
 	if (!trust_is_rival(ctx->replica, conn) || trust_follows_term(ctx->replica, conn))
 		return false;
 	return instant_diff_ms(ctx->out->now, conn->term.since) >= outbid_wait_ms(ctx, conn) &&
-	       GUARD(outbid_bounded, conn->term.number - ctx->trust->term <= ELECTION_RIVAL_AHEAD);
+	       GUARD(outbid_bounded,
+		     conn->term.number - ctx->replica->trust.term <= ELECTION_RIVAL_AHEAD);
 }
 
 /* Returns the neighbour with the highest term that we must outbid, or NULL. */
@@ -143,7 +145,7 @@ static const struct conn *rival_to_outbid(const struct leader_ctx *ctx)
 {
 	const struct conn *rival = NULL;
 
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (must_outbid(ctx, conn) && (!rival || conn->term.number > rival->term.number))
 			rival = conn;
 	return rival;
@@ -195,5 +197,10 @@ void election_run(struct leader_ctx *ctx)
 	if (ledger_writer_is_active(ctx->node->writer))
 		outbid_rival(ctx);
 	else if (!named && ctx->view->version > 0)
-		ledger_writer_erase_log(ctx->node->writer, &ctx->trust->term_pk, ctx->out);
+		ledger_writer_erase_log(ctx->node->writer, &ctx->replica->trust.term_pk, ctx->out);
+}
+
+struct instant election_changed_at(const struct leader_ctx *ctx)
+{
+	return ctx->election.changed_at;
 }

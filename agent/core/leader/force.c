@@ -21,13 +21,13 @@ const struct ledger *force_newest_value(const struct leader_ctx *ctx)
 
 void force_requested(struct leader_ctx *ctx, uint32_t client, const char *successor)
 {
-	if (!GUARD(take_a_file, !ctx->trust->obeys_store)) {
+	if (!GUARD(take_a_file, !ctx->replica->trust.obeys_store)) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "that needs no --force",
 			      "the ledger is in a shared store");
 	} else if (successor[0] && strcmp(successor, ctx->settings->name) != 0) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "run it there",
 			      "only %s can make itself the leader by force", successor);
-	} else if (!node_in_cluster(ctx->node) || ctx->session->leave_wanted) {
+	} else if (!node_in_cluster(ctx->node) || ctx->ipam->session.leave_wanted) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "run it on a member",
 			      "this node is in no cluster");
 	} else if (ctx->force.client) {
@@ -73,7 +73,7 @@ static void continue_restore(struct leader_ctx *ctx)
 {
 	size_t unheard = ctx->catch_up.n_done; /* the first row that has not answered */
 
-	if (conns_up_with(ctx->conns, ledger_leader(ctx->view)))
+	if (conns_up_with(&ctx->member->conns, ledger_leader(ctx->view)))
 		finish_force(ctx); /* That leader has this version, or fetches it from us. */
 	else if (ctx->force.needs_all && !GUARD(restore_hears_all, unheard >= ctx->view->n_peers))
 		fail_force(ctx,

@@ -33,8 +33,11 @@
 #include "core/api/event.h"
 #include "core/api/quota.h"
 #include "core/api/types.h"
+#include "core/ipam/ipam.h"
 #include "core/ledger/ledger.h"
 #include "core/member/member.h"
+#include "core/node/node.h"
+#include "core/replica/replica.h"
 
 struct leader_ctx;
 struct token_reviews;
@@ -98,6 +101,8 @@ bool election_start(struct leader_ctx *ctx, bool log_lost);
 /* `who` has a version that this leader has signed, but that its store no longer has. */
 void election_store_rolled_back(struct leader_ctx *ctx, const char *who, uint64_t version);
 bool election_view_changed(struct leader_ctx *ctx); /* true if a new term has begun */
+/* When the view last moved to another term. */
+struct instant election_changed_at(const struct leader_ctx *ctx);
 void election_run(struct leader_ctx *ctx);
 
 /* ---- force.c */
@@ -180,3 +185,9 @@ struct transfer {
 void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply);
 void transfer_run(struct leader_ctx *ctx);
 struct instant transfer_deadline(const struct transfer *transfer);
+
+/* ---- leader.c */
+
+void leader_init(struct leader_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		 struct replica_ctx *replica, struct ipam_ctx *ipam);
+void leader_done(struct leader_ctx *ctx);

@@ -13,9 +13,9 @@
  * probably unreachable. In a small cluster, though, we may have dialled all the others first. */
 static bool is_reachable(const struct leader_ctx *ctx)
 {
-	size_t dialled = conns_count(ctx->conns, CONN_UP, true);
+	size_t dialled = conns_count(&ctx->member->conns, CONN_UP, true);
 
-	return conns_count(ctx->conns, CONN_UP, false) > 0 ||
+	return conns_count(&ctx->member->conns, CONN_UP, false) > 0 ||
 	       dialled >= shared_store_other_nodes(ctx) ||
 	       (dialled > 0 && dialled < CONN_DIALLED_WANTED);
 }
@@ -162,7 +162,8 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
  * or not allowed to lead. */
 static bool misses_leader(const struct leader_ctx *ctx)
 {
-	const struct member *leader = members_by_uid(ctx->members, ledger_leader(ctx->view));
+	const struct member *leader =
+		members_by_uid(&ctx->member->members, ledger_leader(ctx->view));
 
 	return !leader || leader->suspicion || shared_store_is_behind(ctx);
 }

@@ -33,7 +33,7 @@ static struct unlisted continue_unlisted(const struct leader_ctx *ctx, const str
 
 static bool is_candidate(const struct leader_ctx *ctx, const struct peer_row *row)
 {
-	const struct member *member = members_by_uid(ctx->members, &row->uid);
+	const struct member *member = members_by_uid(&ctx->member->members, &row->uid);
 
 	if (row->status != PEER_ATTACHED || strcmp(row->name, ctx->settings->name) == 0)
 		return false;
@@ -78,14 +78,14 @@ static bool is_due(const struct leader_ctx *ctx, const struct unlisted *unlisted
 /* Returns true if the member has been DOWN for long enough, without a sign of life in between. */
 static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 {
-	uint32_t slot = members_find(ctx->members, &unlisted->uid);
-	const struct member *member = slot == MEMBER_NONE ? NULL : ctx->members->slots[slot];
+	uint32_t slot = members_find(&ctx->member->members, &unlisted->uid);
+	const struct member *member = slot == MEMBER_NONE ? NULL : ctx->member->members.slots[slot];
 	bool down = !member ||
 		    suspicions_liveness(ctx->member, member, ctx->out->now) == LIVENESS_DOWN;
 	uint64_t incarnation = member ? member->incarnation : 0;
 	uint64_t version = member ? member->version : 0;
 
-	if (!GUARD(silent_has_no_link, !conns_up_with(ctx->conns, &unlisted->uid)) ||
+	if (!GUARD(silent_has_no_link, !conns_up_with(&ctx->member->conns, &unlisted->uid)) ||
 	    !GUARD(silent_has_no_news,
 		   incarnation == unlisted->incarnation && version == unlisted->version)) {
 		unlisted->incarnation = incarnation;

@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /* The state of leader/, and what its files share. No other subsystem includes this. */
-#include "core/ipam/ipam.h"
 #include "core/leader/leader.h"
-#include "core/member/member.h"
-#include "core/node/node.h"
-#include "core/replica/replica.h"
 
 /* ---- admin.c */
 
@@ -309,21 +305,14 @@ void transfer_etcd_answered(struct leader_ctx *ctx, const struct call_answer *an
 bool transfer_can_use_etcd(const struct leader_ctx *ctx, const struct uid *uid);
 
 struct leader_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
 	struct node_ctx *node;
 	struct member_ctx *member;
 	struct replica_ctx *replica;
 	struct ipam_ctx *ipam;
+	/* Short for these members of `node`. */
 	struct out *out;
 	const struct config *settings;
 	struct ledger *view;
-	const struct members *members;
-	struct conns *conns;
-	const struct keys *keys;
-	struct dial *dial;
-	struct trust *trust;
-	const struct session *session;
-	const struct persist *persist;
 
 	struct lease lease;
 	struct shared_store store;

@@ -41,12 +41,12 @@ static const char *why_not_restored(struct leader_ctx *ctx, const struct ledger 
 		return older;
 	if (ctx->force.client || ctx->admin.client || ledger_writer_is_writing(ctx->node->writer))
 		return "another command is changing the ledger; try again";
-	if (!saved->config.shared && ctx->trust->obeys_store)
+	if (!saved->config.shared && ctx->replica->trust.obeys_store)
 		return "the file is from before the ledger moved to a shared store";
 	if (saved->config.shared && !ctx->settings->k8s && !ctx->settings->etcd)
 		return "the file is from a shared store; set WEFT_STORE first";
-	if (!force &&
-	    (saved->version < ctx->election.proven || saved->config.term < ctx->trust->term))
+	if (!force && (saved->version < ctx->election.proven ||
+		       saved->config.term < ctx->replica->trust.term))
 		return "this node has seen a newer ledger; if all copies are lost, add --force";
 	if (!force && saved->config.shared && saved->version > ctx->view->version)
 		return "a node that is off may have a newer ledger; if none has, add --force";
@@ -73,8 +73,8 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request)
 	if (saved.version == ctx->view->version)
 		return false;
 	/* The next term must still be above the one that this node has followed. */
-	if (ctx->election.begun < ctx->trust->term)
-		ctx->election.begun = ctx->trust->term;
+	if (ctx->election.begun < ctx->replica->trust.term)
+		ctx->election.begun = ctx->replica->trust.term;
 	ledger_writer_stop(ctx->node->writer, ctx->out);
 	ledger_copy(ctx->view, &saved);
 	/* A new machine must now dial the ledger's members, as a node does after a boot. */

@@ -71,9 +71,9 @@ bool shared_store_may_lead(const struct leader_ctx *ctx)
 {
 	const struct k8s *k8s = &ctx->node->k8s;
 	bool is_eligible = (k8s->whole.has_self || ctx->settings->etcd) && k8s->role != ROLE_WORKER;
-	bool can_serve = k8s->head_read && ctx->node->underlay.have && ctx->keys->ids.n > 0;
+	bool can_serve = k8s->head_read && ctx->node->underlay.have && ctx->member->keys.ids.n > 0;
 
-	if (ctx->session->state == SESSION_LEFT || ctx->node->id_state == ID_DUPLICATE)
+	if (ctx->ipam->session.state == SESSION_LEFT || ctx->node->id_state == ID_DUPLICATE)
 		return false;
 	return is_eligible && can_serve && GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
 }
@@ -105,8 +105,8 @@ static bool term_is_older_than(const struct leader_ctx *ctx, int64_t ms)
 
 bool shared_store_is_behind(const struct leader_ctx *ctx)
 {
-	return ctx->node->k8s.head_read && ctx->node->k8s.head.term <= ctx->trust->term &&
-	       !sign_pk_eq(&ctx->node->k8s.head.term_pk, &ctx->trust->term_pk);
+	return ctx->node->k8s.head_read && ctx->node->k8s.head.term <= ctx->replica->trust.term &&
+	       !sign_pk_eq(&ctx->node->k8s.head.term_pk, &ctx->replica->trust.term_pk);
 }
 
 /* A node without a ledger has nothing to restore. It takes the lease only to begin a term that it
@@ -120,7 +120,7 @@ bool shared_store_is_stranded(const struct leader_ctx *ctx)
 	if (ctx->view->version == 0)
 		return strcmp(ctx->node->k8s.head.node, ctx->lease.holder) == 0 &&
 		       term_is_older_than(ctx, ELECTION_RIVAL_MS);
-	return conns_count_all(ctx->conns, CONN_UP) > 0 &&
+	return conns_count_all(&ctx->member->conns, CONN_UP) > 0 &&
 	       GUARD(stranded_waits,
 		     instant_diff_ms(ctx->out->now, since) >= SHARED_STORE_STRANDED_MS);
 }
@@ -134,7 +134,7 @@ static int64_t longest_pause_ms(const struct leader_ctx *ctx)
 
 static bool hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
 {
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (ledger_term_of(conn->has_version) > term)
 			return true;
 	return false;
@@ -205,7 +205,7 @@ static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
 	/* We do not know that owner. It has either joined since the restore, or left long before
 	 * it. The times tell which, but clocks can be wrong, so it must also be connected. */
 	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
-	       GUARD(fork_owner_lives, conns_up_with(ctx->conns, &owner->uid));
+	       GUARD(fork_owner_lives, conns_up_with(&ctx->member->conns, &owner->uid));
 }
 
 bool shared_store_has_forked(const struct leader_ctx *ctx)
@@ -233,7 +233,7 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 	if (!sign_pk_eq(&ctx->node->k8s.head.term_pk, &head->term_pk)) {
 		store->head_since = ctx->out->now;
 		store->unfit[0] = '\0';
-		ctx->dial->changed = true;
+		ctx->member->dial.changed = true;
 	}
 	if (!shared_store_is_behind(ctx))
 		store->behind_since = ctx->out->now;
@@ -242,7 +242,7 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 	ctx->node->k8s.head = *head;
 	ctx->node->k8s.head_read = true;
 	if (!MUTANT(store_names_nobody))
-		ctx->trust->store_pk = head->term_pk;
+		ctx->replica->trust.store_pk = head->term_pk;
 	if (k8s_is_another(ctx->node) && !was_another)
 		out_log(ctx->out, TRACE_ERR,
 			"%s belongs to another cluster, kept by "
@@ -254,9 +254,9 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 
 static uint64_t highest_term_heard(const struct leader_ctx *ctx)
 {
-	uint64_t term = ctx->trust->term;
+	uint64_t term = ctx->replica->trust.term;
 
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (conn->term.number > term)
 			term = conn->term.number;
 	return term;
@@ -273,7 +273,7 @@ static int64_t retry_ms(const struct shared_store *store)
  * write. */
 static bool must_read_own_blocks(const struct leader_ctx *ctx)
 {
-	return !ctx->session->store_read && term_is_older_than(ctx, SHARED_STORE_GOSSIP_MS);
+	return !ctx->ipam->session.store_read && term_is_older_than(ctx, SHARED_STORE_GOSSIP_MS);
 }
 
 /* True if the leader no longer follows the term that it wrote. If the store has lost it too, the
@@ -282,7 +282,7 @@ static bool leader_lacks_its_term(const struct leader_ctx *ctx)
 {
 	const struct ledger_head *head = &ctx->node->k8s.head;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || strcmp(conn->name, head->node) != 0)
 			continue;
 		if (instant_after(conn->since, ctx->store.head_since) &&
@@ -374,7 +374,7 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 	ctx->store.revision = answer->revision;
 	session_store_read(ctx->ipam, &ctx->store.value);
 	move_store(ctx, SHARED_STORE_ASKING);
-	ctx->dial->changed = true;
+	ctx->member->dial.changed = true;
 	catch_up_begin(ctx);
 	/* The store was not restored while we watched the lease expire: that would have changed the
 	 * lease, or failed a call. */
@@ -388,7 +388,7 @@ static bool nobody_knows_more(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
 
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (conn->has_version > store->value.version)
 			return false;
 	return !member_is_offered_cluster(ctx->member) &&

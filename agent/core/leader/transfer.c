@@ -69,7 +69,7 @@ static void move_to_shared_store(struct leader_ctx *ctx)
 
 bool transfer_can_use_etcd(const struct leader_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 	struct member_body body;
 
 	if (!member)
@@ -191,9 +191,9 @@ void transfer_requested(struct leader_ctx *ctx, const struct command *command, s
 
 const char *transfer_objection(const struct leader_ctx *ctx)
 {
-	if (!GUARD(successor_stays, !ctx->session->leave_wanted))
+	if (!GUARD(successor_stays, !ctx->ipam->session.leave_wanted))
 		return "it leaves the cluster";
-	if (ctx->session->state != SESSION_ATTACHED || ctx->node->id_state != ID_OURS ||
+	if (ctx->ipam->session.state != SESSION_ATTACHED || ctx->node->id_state != ID_OURS ||
 	    ctx->node->trouble[0])
 		return "it is not ready; run 'weftctl status' there";
 	return NULL;
@@ -210,16 +210,16 @@ static bool may_succeed(const struct leader_ctx *ctx, const struct conn *conn)
 static struct conn *conn_to_successor(struct leader_ctx *ctx)
 {
 	const struct uid *wanted = &ctx->transfer.wanted;
-	const struct member *member = members_by_uid(ctx->members, wanted);
-	size_t n = ctx->conns->n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
+	const struct member *member = members_by_uid(&ctx->member->members, wanted);
+	size_t n = ctx->member->conns.n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 
 	for (size_t i = 0; i < n; i++) {
-		struct conn *conn = ctx->conns->items[(start + i) % n];
+		struct conn *conn = ctx->member->conns.items[(start + i) % n];
 
 		if (conn->state == CONN_UP && may_succeed(ctx, conn))
 			return conn;
 	}
-	if (member && !conns_with(ctx->conns, wanted))
+	if (member && !conns_with(&ctx->member->conns, wanted))
 		dial_somehow(ctx->member, member);
 	return NULL;
 }
@@ -284,7 +284,7 @@ void transfer_run(struct leader_ctx *ctx)
 		(ctx->view->config.shared || !ledger_is_leader(ctx->view, &ctx->settings->uid));
 
 	if (transfer->state == TRANSFER_NONE) {
-		if (ctx->session->leave_wanted && leads_file(ctx) && !is_moving(ctx))
+		if (ctx->ipam->session.leave_wanted && leads_file(ctx) && !is_moving(ctx))
 			begin_transfer(ctx, 0, NULL);
 	} else if (moved || instant_reached(ctx->out->now, transfer->until)) {
 		STATE_MOVE(may_become, transfer->state, TRANSFER_NONE);

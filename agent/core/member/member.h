@@ -18,15 +18,16 @@
  * which the peer can refute with a newer record. A suspicion changes no route: the peer's kernel
  * may still forward packets while its agent restarts.
  */
-#include "base/ratelimit.h"
 #include "base/bitmap.h"
 #include "base/instant.h"
+#include "base/ratelimit.h"
+#include "core/api/event.h"
 #include "core/api/event.h"
 #include "core/api/message.h"
 #include "core/api/out.h"
 #include "core/api/sign.h"
-#include "core/api/event.h"
 #include "core/ledger/ledger.h"
+#include "core/node/node.h"
 
 struct core;
 struct conn;
@@ -84,6 +85,12 @@ void anti_entropy_run(struct anti_entropy *engine);
 struct instant anti_entropy_deadline(const struct anti_entropy *engine);
 
 /* ---- records_sync.c */
+
+struct records_sync {
+	struct anti_entropy engine;
+	struct instant forced_at, tick_at;
+	uint32_t n_pages; /* sent since tick_at */
+};
 
 /* Our position in the fetch of a neighbour's member records. */
 struct conn_records {
@@ -453,12 +460,27 @@ bool member_is_offered_cluster(const struct member_ctx *ctx);
 
 /* ---- dial_back.c */
 
+struct dial_back {
+	struct instant due;
+	uint32_t asked; /* the connection whose answer is awaited; or 0 */
+	uint32_t turn, failures;
+};
+
 /* True if the neighbours have tried to dial this node, and failed. */
 bool dial_back_fails(const struct member_ctx *ctx);
 /* Call this when a connection with `dialled_for` opens or fails. */
 void dial_back_end(struct member_ctx *ctx, struct conn *conn, bool reached);
 
 /* ---- duplicate_id.c */
+
+struct duplicate_id {
+	bool asking, can_ask;
+	struct instant asking_since;
+	enum id_state contest; /* ID_OURS: no other agent's record stands in our way */
+	struct endpoint rival;
+	struct instant challenge_at; /* of our next suspicion, or of the one that stands */
+	struct instant warn_until;
+};
 
 /* `continues`: an agent has served on this kernel a moment ago, so there is nothing to ask. */
 void duplicate_id_start(struct member_ctx *ctx, bool continues);
@@ -482,6 +504,34 @@ enum {
 	DETECTOR_ALONE_MAX = 8, /* rows, up to which an agent suspects without a helper */
 	DETECTOR_CHECKS_MAX = 32,
 	DETECTOR_LEAVES_MAX = 64,
+};
+
+enum check_state { CHECK_WAITING, CHECK_ASKING, CHECK_PATH_FAULT, CHECK_STATE_COUNT };
+
+struct peer_check {
+	struct uid uid;
+	uint64_t incarnation, version; /* of its record when the check began */
+	enum check_state state;
+	struct instant until;
+	uint32_t helpers[DETECTOR_HELPERS]; /* connections that owe an answer; else 0 */
+	uint32_t n_asked, n_no;
+	struct uid reached_by; /* the helper that said yes last; zero: none did */
+};
+
+struct failure_detector {
+	size_t n;
+	struct peer_check checks[DETECTOR_CHECKS_MAX];
+	struct ratelimit ratelimit;
+	struct instant mute_until;
+	int64_t health; /* 0 is best */
+	struct instant health_at;
+	size_t conns_before; /* how many we had before the recent losses */
+	struct instant losses_until;
+	size_t n_leaves; /* since the start; `leaves` is a ring */
+	struct {         /* the last versions that ended a row, and when we showed them */
+		uint64_t version;
+		struct instant at;
+	} leaves[DETECTOR_LEAVES_MAX];
 };
 
 void failure_detector_start(struct member_ctx *ctx);
@@ -590,9 +640,32 @@ size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
 
 /* ---- proxy.c */
 
+enum { PROXY_TARGETS_MAX = 4 };
+
+struct proxy {
+	size_t turn; /* the position of the neighbour that was tried last */
+	struct proxy_target {
+		struct uid uid; /* zero: a free slot */
+		struct instant try_at, until;
+		uint32_t n_tries, conn;
+	} targets[PROXY_TARGETS_MAX];
+};
+
 void proxy_pass(struct member_ctx *ctx, struct conn *from, const struct stream *stream);
 
 /* ---- suspicion.c */
+
+struct reporter {
+	struct uid uid;
+	uint64_t epoch; /* of its row, when its suspicions were last checked */
+	struct ratelimit ratelimit;
+};
+
+struct suspicions {
+	uint64_t old_version; /* of the ledger, a minute after our start */
+	size_t n, cap;
+	struct reporter *reporters; /* owned; in order of uid; each has a row */
+};
 
 enum { SUSPICIONS_REFUTE_MS = 4000 }; /* a running agent has refuted a suspicion by then */
 
@@ -613,3 +686,51 @@ struct instant suspicions_since(const struct member_ctx *ctx, const struct membe
 /* True if the peer has dialled us and is not in the ledger. Without a ledger we cannot tell, and
  * the result is false. */
 bool unjoined_include(const struct member_ctx *ctx, const struct conn *conn);
+
+/* ---- indirect_ping.c */
+
+enum { INDIRECT_PING_MAX = 64 };
+
+struct probe {
+	struct uid target;
+	uint32_t asker; /* its connection; 0: answered */
+	struct instant asked_at;
+	bool dialled; /* then it stays for PROBE_REDIAL_MS */
+	bool reached;
+};
+
+struct probes {
+	size_t n;
+	struct probe items[INDIRECT_PING_MAX];
+};
+
+/* ---- member.c */
+
+struct member_ctx {
+	struct node_ctx *node;
+	/* Short for these members of `node`. */
+	struct out *out;
+	const struct config *settings;
+	const struct ledger *view;
+
+	const struct member_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
+
+	struct members members;
+	struct backpressure backpressure;
+	struct gossip gossip;
+	struct duplicate_id duplicate_id;
+	struct records_sync sync;
+	struct conns conns;
+	struct keys keys;
+	struct dial dial;
+	struct proxy proxy;
+	struct failure_detector detector;
+	struct dial_back dial_back;
+	struct probes probes;
+	struct suspicions suspicions;
+};
+
+void member_init(struct member_ctx *ctx, struct node_ctx *node, const struct member_hooks *hooks,
+		 struct core *top);
+void member_done(struct member_ctx *ctx);

@@ -1,16 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* The state of member/, and what its files share. No other subsystem includes this. */
+/* What the files of member/ share. No other subsystem includes this. */
 #include "core/member/member.h"
-#include "core/node/node.h"
-
-/* ---- records_sync.c */
-
-struct records_sync {
-	struct anti_entropy engine;
-	struct instant forced_at, tick_at;
-	uint32_t n_pages; /* sent since tick_at */
-};
 
 /* ---- conn.c */
 
@@ -110,34 +101,6 @@ void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint);
 
 /* ---- failure_detector.c */
 
-enum check_state { CHECK_WAITING, CHECK_ASKING, CHECK_PATH_FAULT, CHECK_STATE_COUNT };
-
-struct peer_check {
-	struct uid uid;
-	uint64_t incarnation, version; /* of its record when the check began */
-	enum check_state state;
-	struct instant until;
-	uint32_t helpers[DETECTOR_HELPERS]; /* connections that owe an answer; else 0 */
-	uint32_t n_asked, n_no;
-	struct uid reached_by; /* the helper that said yes last; zero: none did */
-};
-
-struct failure_detector {
-	size_t n;
-	struct peer_check checks[DETECTOR_CHECKS_MAX];
-	struct ratelimit ratelimit;
-	struct instant mute_until;
-	int64_t health; /* 0 is best */
-	struct instant health_at;
-	size_t conns_before; /* how many we had before the recent losses */
-	struct instant losses_until;
-	size_t n_leaves; /* since the start; `leaves` is a ring */
-	struct {         /* the last versions that ended a row, and when we showed them */
-		uint64_t version;
-		struct instant at;
-	} leaves[DETECTOR_LEAVES_MAX];
-};
-
 /* The current version of the ledger may have ended a row. failure_detector_left_at() needs the
  * time. */
 void failure_detector_note_leave(struct member_ctx *ctx);
@@ -161,15 +124,6 @@ uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)
 
 /* ---- duplicate_id.c */
 
-struct duplicate_id {
-	bool asking, can_ask;
-	struct instant asking_since;
-	enum id_state contest; /* ID_OURS: no other agent's record stands in our way */
-	struct endpoint rival;
-	struct instant challenge_at; /* of our next suspicion, or of the one that stands */
-	struct instant warn_until;
-};
-
 /* Another process has signed the newest record of this node. False: we must replace it. */
 bool duplicate_id_yields_to(struct member_ctx *ctx, const struct member_body *theirs);
 /* Another agent with our key has suspected us. */
@@ -183,20 +137,6 @@ enum {
 	PROBE_ANSWER_MS = 2000,
 	PROBE_REDIAL_MS = 10000,
 	PROBE_BURST = 8, /* questions of one connection */
-	INDIRECT_PING_MAX = 64,
-};
-
-struct probe {
-	struct uid target;
-	uint32_t asker; /* its connection; 0: answered */
-	struct instant asked_at;
-	bool dialled; /* then it stays for PROBE_REDIAL_MS */
-	bool reached;
-};
-
-struct probes {
-	size_t n;
-	struct probe items[INDIRECT_PING_MAX];
 };
 
 void indirect_ping_send(struct member_ctx *ctx, struct conn *conn, struct helper helper);
@@ -206,12 +146,6 @@ void indirect_ping_run(struct member_ctx *ctx);
 struct instant indirect_ping_deadline(const struct probes *probes);
 
 /* ---- dial_back.c */
-
-struct dial_back {
-	struct instant due;
-	uint32_t asked; /* the connection whose answer is awaited; or 0 */
-	uint32_t turn, failures;
-};
 
 void dial_back_run(struct member_ctx *ctx);
 void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool reached);
@@ -228,18 +162,6 @@ enum { KEYS_RETIRE_MS = 10000 };
 enum { SUSPICIONS_BURST = 8, SUSPICIONS_DIGIT_MS = 5000 };
 
 enum suspicion_result { SUSPICION_IGNORED, SUSPICION_KEPT, SUSPICION_OF_US };
-
-struct reporter {
-	struct uid uid;
-	uint64_t epoch; /* of its row, when its suspicions were last checked */
-	struct ratelimit ratelimit;
-};
-
-struct suspicions {
-	uint64_t old_version; /* of the ledger, a minute after our start */
-	size_t n, cap;
-	struct reporter *reporters; /* owned; in order of uid; each has a row */
-};
 
 /* `suspected` names the target's record and has the suspicion, which need not be signed yet. */
 void suspicions_statement(const struct member_update *suspected, const struct uuid *cluster,
@@ -262,43 +184,7 @@ bool unjoined_make_room(struct member_ctx *ctx, const struct conn *conn, size_t 
 
 /* ---- proxy.c */
 
-enum { PROXY_TARGETS_MAX = 4 };
-
-struct proxy {
-	size_t turn; /* the position of the neighbour that was tried last */
-	struct proxy_target {
-		struct uid uid; /* zero: a free slot */
-		struct instant try_at, until;
-		uint32_t n_tries, conn;
-	} targets[PROXY_TARGETS_MAX];
-};
-
 /* Tries for some seconds to reach this member through a neighbour, unless a dial succeeds. */
 void proxy_want(struct member_ctx *ctx, const struct uid *uid);
 void proxy_run(struct member_ctx *ctx);
 struct instant proxy_deadline(const struct proxy *proxy);
-
-struct member_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
-	struct node_ctx *node;
-	struct out *out;
-	const struct config *settings;
-	const struct ledger *view;
-
-	const struct member_hooks *hooks;
-	struct core *top; /* the first argument of each hook */
-
-	struct members members;
-	struct backpressure backpressure;
-	struct gossip gossip;
-	struct duplicate_id duplicate_id;
-	struct records_sync sync;
-	struct conns conns;
-	struct keys keys;
-	struct dial dial;
-	struct proxy proxy;
-	struct failure_detector detector;
-	struct dial_back dial_back;
-	struct probes probes;
-	struct suspicions suspicions;
-};

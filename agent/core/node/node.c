@@ -4,6 +4,20 @@
 
 #include "weft/net.h"
 
+void node_init(struct node_ctx *ctx)
+{
+	out_init(&ctx->out);
+	ctx->writer = ledger_writer_new();
+}
+
+void node_done(struct node_ctx *ctx)
+{
+	ledger_writer_free(ctx->writer);
+	ledger_done(&ctx->view);
+	k8s_done(&ctx->k8s);
+	out_done(&ctx->out);
+}
+
 bool node_in_cluster(const struct node_ctx *ctx)
 {
 	return !uuid_is_zero(&ctx->cluster);

@@ -142,6 +142,9 @@ struct node_ctx {
 	uint32_t weave_stage, weave_pods; /* for queries */
 };
 
+void node_init(struct node_ctx *ctx);
+void node_done(struct node_ctx *ctx);
+
 /* Clears the error of this log after a successful write. */
 void node_clear_store_error(struct node_ctx *ctx, enum store_file file);
 /* Follows the view. Returns true if the floor has changed. */

@@ -20,7 +20,7 @@ static bool is_candidate(const struct pod *pod, const struct gc_request *gc)
 void pod_gc_requested(struct pod_ctx *ctx, const struct request *request)
 {
 	const struct gc_request *gc = request->gc;
-	struct pods *pods = ctx->pods;
+	struct pods *pods = &ctx->ipam->pods;
 
 	if (ctx->pod_gc.runs || ctx->node->stopping) {
 		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER, "retry later", "%s",
@@ -62,12 +62,12 @@ void pod_gc_run(struct pod_ctx *ctx)
 
 	if (!ctx->pod_gc.runs)
 		return;
-	for (const struct pod *pod = ctx->pods->busy; pod; pod = pod->next_busy)
+	for (const struct pod *pod = ctx->ipam->pods.busy; pod; pod = pod->next_busy)
 		if (pod->collected)
 			return;
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		if (ctx->pods->items[i]->collected && n_failed++ == 0)
-			failed = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		if (ctx->ipam->pods.items[i]->collected && n_failed++ == 0)
+			failed = ctx->ipam->pods.items[i];
 	if (failed)
 		answer_refuse(ctx->node, ctx->pod_gc.client, ANSWER_FAILED,
 			      "the agent's log has the reasons",

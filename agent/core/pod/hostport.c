@@ -30,7 +30,7 @@ static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *po
 	if ((port->protocol == PROTOCOL_UDP && port->port == settings->vxlan_port) ||
 	    port->port == settings->probe_port)
 		return "--vxlan-port";
-	if (port->protocol == PROTOCOL_UDP && ctx->wg->device.wanted &&
+	if (port->protocol == PROTOCOL_UDP && ctx->route->wg.device.wanted &&
 	    port->port == settings->wg_port)
 		return "--wireguard-port";
 	return NULL;
@@ -154,8 +154,8 @@ bool hostports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struc
 		return true;
 	if (!can_serve(ctx, &asked->caps, ret_why))
 		return false;
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		const struct pod *holder = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		const struct pod *holder = ctx->ipam->pods.items[i];
 
 		n_ports += holder->caps.n_ports;
 		port = find_overlap(&holder->caps, &asked->caps);
@@ -170,9 +170,9 @@ bool hostports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struc
 			   "this node would have more than %d hostPorts", PORTS_MAX);
 		return false;
 	}
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		if ((port = find_overlap(&ctx->pods->items[i]->caps, &asked->caps)))
-			yield_ports(ctx, ctx->pods->items[i], port);
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		if ((port = find_overlap(&ctx->ipam->pods.items[i]->caps, &asked->caps)))
+			yield_ports(ctx, ctx->ipam->pods.items[i], port);
 	return true;
 }
 
@@ -197,7 +197,7 @@ bool hostports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_req
  * a record of them needs the network's name, which is unknown. */
 static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)
 {
-	struct pod *pod = pods_by_host_if(ctx->pods, end->host_if);
+	struct pod *pod = pods_by_host_if(&ctx->ipam->pods, end->host_if);
 
 	if (!pod || pod->caps.network)
 		return;
@@ -234,15 +234,15 @@ void hostports_review(struct pod_ctx *ctx, const struct host_veths *found)
 	for (size_t i = 0; i < found->n; i++)
 		if (found->ends[i].n_ports > 0)
 			recover_ports(ctx, &found->ends[i]);
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (pod->caps.n_ports == 0)
 			continue;
 		drop_own_ports(ctx, pod);
 		idle |= pod_lost_veth(pod);
 	}
-	if (idle || ctx->pods->has_idle_ports)
+	if (idle || ctx->ipam->pods.has_idle_ports)
 		route_node_changed(ctx->route);
-	ctx->pods->has_idle_ports = idle;
+	ctx->ipam->pods.has_idle_ports = idle;
 }

@@ -14,7 +14,7 @@
 
 void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client)
 {
-	struct pod *pod = pods_insert(ctx->pods, record, POD_RECORDING, ctx->out->now);
+	struct pod *pod = pods_insert(&ctx->ipam->pods, record, POD_RECORDING, ctx->out->now);
 
 	pod->client = client;
 	pod->tag = pods_log(ctx->ipam, RECORD_ALLOC, pod);
@@ -31,7 +31,7 @@ struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod
 	memcpy(attach->pod_if, pod->ifname, strlen(pod->ifname)); /* the rest is zero */
 	pod_alias(pod, attach->alias);
 	attach->ip = pod->ip;
-	attach->node_ip = blocks_node_ip(ctx->blocks);
+	attach->node_ip = blocks_node_ip(&ctx->ipam->blocks);
 	attach->ip6 = ipv6_of_pod(ctx->ipam, pod);
 	attach->node_ip6 = ip6_of(pod->prefix6, range, attach->node_ip);
 	attach->range6 = ip6_of_blocks(pod->prefix6, range, range);
@@ -47,8 +47,8 @@ void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod)
 {
 	struct attach_pod *attach = lifecycle_describe(ctx, pod);
 
-	pod_become(ctx->pods, pod, POD_ATTACHING, ctx->out->now);
-	pod->job = attach->job = ctx->pods->next_job++;
+	pod_become(&ctx->ipam->pods, pod, POD_ATTACHING, ctx->out->now);
+	pod->job = attach->job = ctx->ipam->pods.next_job++;
 	attach->client = pod->client;
 	attach->replace = pod->earlier;
 	ctx->hooks->added(ctx->top, pod);
@@ -61,14 +61,14 @@ static uint32_t detach_host_veth(struct pod_ctx *ctx, const char *host_if)
 {
 	struct action *action = out_add(ctx->out, ACTION_DETACH);
 
-	action->detach.job = ctx->pods->next_job++;
+	action->detach.job = ctx->ipam->pods.next_job++;
 	memcpy(action->detach.host_if, host_if, sizeof(action->detach.host_if));
 	return action->detach.job;
 }
 
 void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod)
 {
-	pod_become(ctx->pods, pod, POD_DETACHING, ctx->out->now);
+	pod_become(&ctx->ipam->pods, pod, POD_DETACHING, ctx->out->now);
 	pod->job = detach_host_veth(ctx, pod->host_if);
 }
 
@@ -80,7 +80,7 @@ static void quarantine_address(struct pod_ctx *ctx, uint32_t ip)
 		from = instant_add_ms(from, -QUARANTINE_MS);
 	if (MUTANT(rest_pressed))
 		from = instant_add_ms(from, -QUARANTINE_MIN_MS);
-	pods_quarantine(ctx->pods, ctx->blocks, ip, from);
+	pods_quarantine(&ctx->ipam->pods, &ctx->ipam->blocks, ip, from);
 }
 
 /* In a lost block the address may be another node's by now, and so may its connections. */
@@ -94,8 +94,8 @@ static void purge_connections(struct pod_ctx *ctx, uint32_t ip)
  * addresses. */
 static void purge_quarantined(struct pod_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->blocks->n; i++) {
-		const struct own_block *block = ctx->blocks->own[i];
+	for (size_t i = 0; i < ctx->ipam->blocks.n; i++) {
+		const struct own_block *block = ctx->ipam->blocks.own[i];
 
 		for (uint64_t map = block->quarantined; map; map &= map - 1)
 			purge_connections(ctx, block->base + (uint32_t)__builtin_ctzll(map));
@@ -126,7 +126,7 @@ static void unrecorded(struct pod_ctx *ctx, struct pod *pod, const char *text)
 {
 	ctx->node->failed_store = STORE_PODS;
 	text_line(ctx->node->trouble, "%s", text);
-	blocks_untake(ctx->blocks, pod->ip);
+	blocks_untake(&ctx->ipam->blocks, pod->ip);
 	answer_refuse(ctx->node, pod->client, ANSWER_IO,
 		      "free some space on the file system that holds the agent's --run directory",
 		      "the pod's address cannot be recorded: %s", text);
@@ -137,10 +137,10 @@ void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *
 {
 	/* After any failed write, pods.log no longer matches the table, and must be rewritten. */
 	if (error)
-		ctx->pods->rewrite_at = instant_add_ms(ctx->out->now, POD_REWRITE_MS);
+		ctx->ipam->pods.rewrite_at = instant_add_ms(ctx->out->now, POD_REWRITE_MS);
 	else
 		node_clear_store_error(ctx->node, STORE_PODS);
-	for (struct pod *pod = ctx->pods->busy; pod; pod = pod->next_busy) {
+	for (struct pod *pod = ctx->ipam->pods.busy; pod; pod = pod->next_busy) {
 		if (pod->tag != tag)
 			continue;
 		pod->tag = 0;
@@ -175,7 +175,7 @@ static void give_up_ipv6(struct pod_ctx *ctx, struct pod *pod)
 void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char *text,
 			bool ipv4_only)
 {
-	struct pod *pod = pods_by_job(ctx->pods, job);
+	struct pod *pod = pods_by_job(&ctx->ipam->pods, job);
 
 	if (!pod || pod->state != POD_ATTACHING)
 		return;
@@ -200,7 +200,7 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	if (ipv4_only)
 		give_up_ipv6(ctx, pod);
 	pod->has_veth = true;
-	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
+	pod_become(&ctx->ipam->pods, pod, POD_UP, ctx->out->now);
 	pod->earlier = false;
 	ctx->out->counters[METRIC_PODS_ATTACHED]++;
 	out_log(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s",
@@ -214,7 +214,7 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 
 static void foreign_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
 {
-	struct pods *pods = ctx->pods;
+	struct pods *pods = &ctx->ipam->pods;
 
 	for (size_t i = 0; i < pods->n_left; i++) {
 		struct foreign_veth left = pods->left[i];
@@ -237,7 +237,7 @@ static void foreign_detached(struct pod_ctx *ctx, uint32_t job, int error, const
 
 void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
 {
-	struct pod *pod = pods_by_job(ctx->pods, job);
+	struct pod *pod = pods_by_job(&ctx->ipam->pods, job);
 	const char *why;
 
 	if (!pod)
@@ -245,7 +245,7 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	if (!pod || pod->state != POD_DETACHING)
 		return;
 	if (!error) {
-		pod_become(ctx->pods, pod, POD_FREEING, ctx->out->now);
+		pod_become(&ctx->ipam->pods, pod, POD_FREEING, ctx->out->now);
 		ctx->hooks->removed(ctx->top, pod);
 		pod->tag = pods_log(ctx->ipam, RECORD_FREE, pod);
 		return;
@@ -258,15 +258,15 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	free(pod->failure);
 	pod->failure = NULL;
 	route_node_changed(ctx->route);
-	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
+	pod_become(&ctx->ipam->pods, pod, POD_UP, ctx->out->now);
 	/* Fail the waiting requests. A waiting ADD would otherwise retry this removal for ever. */
 	pod_requests_refuse_waiting(ctx, pod, why);
 }
 
 static void check_lost_veths(struct pod_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (!pod_lost_veth(pod)) {
 			pod->no_veth_until = instant_never();
@@ -275,7 +275,7 @@ static void check_lost_veths(struct pod_ctx *ctx)
 				"host veth %s of %s is gone without a DEL -> if the pod still "
 				"runs, recreate it",
 				pod->host_if, pod_title(pod));
-			pod_give_up_at(ctx->pods, pod,
+			pod_give_up_at(&ctx->ipam->pods, pod,
 				       instant_add_ms(ctx->out->now, POD_NO_VETH_MS));
 		}
 	}
@@ -288,7 +288,7 @@ static bool adoptable(const struct pod_ctx *ctx, const struct host_veth *end)
 	if (!end->container_id[0] || !end->ip || !prefix_has(ctx->settings->range, end->ip))
 		return false;
 	host_veth_name(end->container_id, end->ifname, expected);
-	return strcmp(expected, end->host_if) == 0 && !pods_by_ip(ctx->pods, end->ip);
+	return strcmp(expected, end->host_if) == 0 && !pods_by_ip(&ctx->ipam->pods, end->ip);
 }
 
 static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
@@ -299,10 +299,10 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 	memcpy(record.container_id, end->container_id, sizeof(record.container_id));
 	memcpy(record.ifname, end->ifname, sizeof(record.ifname));
 	record.ipv6_only = end->ipv6_only;
-	pod = pods_insert(ctx->pods, &record, POD_UP, ctx->out->now);
+	pod = pods_insert(&ctx->ipam->pods, &record, POD_UP, ctx->out->now);
 	pod->earlier = pod->has_veth = true;
 	route_node_changed(ctx->route);
-	blocks_use(ctx->blocks, end->ip);
+	blocks_use(&ctx->ipam->blocks, end->ip);
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	out_log(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
 		end->container_id, end->host_if, ipv6_pod_address_text(ctx->ipam, pod));
@@ -310,7 +310,7 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 
 void lifecycle_adopt_foreign(struct pod_ctx *ctx)
 {
-	struct pods *pods = ctx->pods;
+	struct pods *pods = &ctx->ipam->pods;
 
 	for (size_t i = pods->n_left; i-- > 0;) {
 		if (pods->left[i].job || !adoptable(ctx, &pods->left[i].end))
@@ -334,7 +334,7 @@ static void log_foreign_veth(struct pod_ctx *ctx, const struct host_veth *end)
  * spare space for the old entries. A new veth is logged, and a known one keeps its last address. */
 static void keep_foreign(struct pod_ctx *ctx, struct foreign_veth *found, size_t n)
 {
-	struct pods *pods = ctx->pods;
+	struct pods *pods = &ctx->ipam->pods;
 	size_t n_found = n;
 	bool same = true;
 
@@ -374,7 +374,7 @@ bool lifecycle_remove_foreign(struct pod_ctx *ctx, const struct request *request
 	struct foreign_veth *left;
 
 	host_veth_name(request->pod.container_id, request->pod.ifname, host_if);
-	left = pods_find_foreign(ctx->pods, host_if);
+	left = pods_find_foreign(&ctx->ipam->pods, host_if);
 	if (!left)
 		return false;
 	if (left->job) {
@@ -402,15 +402,15 @@ static struct pod *pod_of_veth(const struct pods *pods, const struct host_veth *
  * as a foreign veth if the alias names another pod, and is removed if it has no alias. */
 void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 {
-	struct foreign_veth *left = xcalloc(found->n + ctx->pods->n_left + 1, sizeof(*left));
+	struct foreign_veth *left = xcalloc(found->n + ctx->ipam->pods.n_left + 1, sizeof(*left));
 	size_t n_left = 0;
 
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		if (ctx->pods->items[i]->state == POD_UP)
-			ctx->pods->items[i]->has_veth = false;
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		if (ctx->ipam->pods.items[i]->state == POD_UP)
+			ctx->ipam->pods.items[i]->has_veth = false;
 	for (size_t i = 0; i < found->n; i++) {
 		const struct host_veth *end = &found->ends[i];
-		struct pod *pod = pod_of_veth(ctx->pods, end);
+		struct pod *pod = pod_of_veth(&ctx->ipam->pods, end);
 
 		if (pod) {
 			if (pod->state == POD_UP)
@@ -436,28 +436,28 @@ void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 	lifecycle_host_veths(ctx, found);
 	ipv6_start(ctx->ipam);
 	purge_quarantined(ctx);
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		if (!ctx->pods->items[i]->has_veth)
-			pod_give_up_at(ctx->pods, ctx->pods->items[i],
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		if (!ctx->ipam->pods.items[i]->has_veth)
+			pod_give_up_at(&ctx->ipam->pods, ctx->ipam->pods.items[i],
 				       instant_add_ms(ctx->out->now, POD_NO_VETH_EARLIER_MS));
-	if (ctx->pods->n || ctx->pods->log_records)
+	if (ctx->ipam->pods.n || ctx->ipam->pods.log_records)
 		out_log(ctx->out, TRACE_INFO,
-			"%zu pod%s recorded before this agent started -> kept", ctx->pods->n,
-			plural(ctx->pods->n));
+			"%zu pod%s recorded before this agent started -> kept", ctx->ipam->pods.n,
+			plural(ctx->ipam->pods.n));
 }
 
 /* ---- timers */
 
 void lifecycle_run(struct pod_ctx *ctx)
 {
-	if (!instant_reached(ctx->out->now, ctx->pods->no_veth_until))
+	if (!instant_reached(ctx->out->now, ctx->ipam->pods.no_veth_until))
 		return;
-	ctx->pods->no_veth_until = instant_never();
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		struct pod *pod = ctx->pods->items[i];
+	ctx->ipam->pods.no_veth_until = instant_never();
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (!instant_reached(ctx->out->now, pod->no_veth_until)) {
-			pod_give_up_at(ctx->pods, pod, pod->no_veth_until);
+			pod_give_up_at(&ctx->ipam->pods, pod, pod->no_veth_until);
 			continue;
 		}
 		out_log(ctx->out, TRACE_INFO,
@@ -470,7 +470,7 @@ void lifecycle_run(struct pod_ctx *ctx)
 void lifecycle_answer(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
 	struct answer *ok = answer_new(ctx->node, client);
-	uint32_t node_ip = blocks_node_ip(ctx->blocks);
+	uint32_t node_ip = blocks_node_ip(&ctx->ipam->blocks);
 
 	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
 	ok->ip = pod->ipv6_only ? 0 : pod->ip;

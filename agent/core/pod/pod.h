@@ -15,6 +15,8 @@
 #include "core/api/action.h"
 #include "core/api/event.h"
 #include "core/ipam/ipam.h"
+#include "core/node/node.h"
+#include "core/route/route.h"
 
 struct pod_ctx;
 
@@ -59,6 +61,11 @@ struct instant pod_requests_deadline(const struct pod_ctx *ctx);
 
 /* ---- gc.c */
 
+struct pod_gc {
+	bool runs;
+	uint32_t client; /* 0: the client has disconnected */
+};
+
 void pod_gc_requested(struct pod_ctx *ctx, const struct request *request);
 void pod_gc_client_gone(struct pod_ctx *ctx, uint32_t client);
 void pod_gc_run(struct pod_ctx *ctx);
@@ -84,3 +91,25 @@ void lifecycle_run(struct pod_ctx *ctx); /* frees pods whose DEL never came */
 
 /* Finds a free block that contains the address that a waiting ADD has requested. */
 bool static_ip_wanted_block(const struct pod_ctx *ctx, uint32_t *ret);
+
+/* ---- pod.c */
+
+struct pod_ctx {
+	struct node_ctx *node;
+	struct ipam_ctx *ipam;
+	struct route_ctx *route;
+	/* Short for these members of `node`. */
+	struct out *out;
+	const struct config *settings;
+	const struct ledger *view;
+
+	const struct pod_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
+
+	struct pod_requests pod_requests;
+	struct pod_gc pod_gc;
+};
+
+void pod_init(struct pod_ctx *ctx, struct node_ctx *node, struct ipam_ctx *ipam,
+	      struct route_ctx *route, const struct pod_hooks *hooks, struct core *top);
+void pod_done(struct pod_ctx *ctx);

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* The state of pod/, and what its files share. No other subsystem includes this. */
-#include "core/ipam/ipam.h"
-#include "core/node/node.h"
+/* What the files of pod/ share. No other subsystem includes this. */
 #include "core/pod/pod.h"
-#include "core/route/route.h"
 
 /* ---- requests.c */
 
@@ -20,13 +17,6 @@ void pod_requests_refuse_waiting(struct pod_ctx *ctx, const struct pod *pod, con
 /* Call this when the pod's current operation has ended. Removes the pod from the table if `gone`,
  * and then handles the requests that waited for it. */
 void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone);
-
-/* ---- gc.c */
-
-struct pod_gc {
-	bool runs;
-	uint32_t client; /* 0: the client has disconnected */
-};
 
 /* ---- hostport.c */
 
@@ -72,24 +62,3 @@ bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *r
 /* False: the ADD names an IPv6 address that does not follow from its IPv4 address. */
 bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
 			struct answer *ret_why);
-
-struct pod_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
-	struct node_ctx *node;
-	struct ipam_ctx *ipam;
-	struct route_ctx *route;
-	struct out *out;
-	const struct config *settings;
-	const struct ledger *view;
-	const struct session *session;
-	struct blocks *blocks;
-	const struct ipv6 *ipv6;
-	struct pods *pods;
-	const struct wg *wg;
-
-	const struct pod_hooks *hooks;
-	struct core *top; /* the first argument of each hook */
-
-	struct pod_requests pod_requests;
-	struct pod_gc pod_gc;
-};

@@ -106,7 +106,7 @@ void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone)
 	size_t n = take_waiting(ctx, pod, awake);
 
 	if (gone)
-		pods_remove(ctx->pods, pod);
+		pods_remove(&ctx->ipam->pods, pod);
 	for (size_t i = 0; i < n; i++) {
 		if (awake[i].type == REQUEST_ADD)
 			pod_requests_add(ctx, &awake[i]);
@@ -119,30 +119,31 @@ void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone)
 
 static const char *no_further_block(const struct pod_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
-	if (ctx->blocks->n >= ledger_max_blocks(ctx->view))
+	if (ctx->ipam->blocks.n >= ledger_max_blocks(ctx->view))
 		return answer_format_block_limit(ctx->node, text);
-	if (ledger_is_full(ctx->view) && ctx->session->state == SESSION_ATTACHED)
+	if (ledger_is_full(ctx->view) && ctx->ipam->session.state == SESSION_ATTACHED)
 		return "the range is full; unused blocks come back within 2 minutes, or see "
 		       "'weftctl range --help'";
 	if (!node_in_cluster(ctx->node))
 		return "no cluster found yet";
-	if (ctx->view->version == 0 && !ctx->session->why[0])
+	if (ctx->view->version == 0 && !ctx->ipam->session.why[0])
 		return "no connected peer has the ledger";
-	return ctx->session->why[0] ? ctx->session->why : "the leader has not granted one yet";
+	return ctx->ipam->session.why[0] ? ctx->ipam->session.why
+					 : "the leader has not granted one yet";
 }
 
 static void explain_no_address(const struct pod_ctx *ctx, struct answer *ret)
 {
-	struct blocks_counts counts = blocks_count(ctx->blocks);
+	struct blocks_counts counts = blocks_count(&ctx->ipam->blocks);
 	char text[TEXT_LEN_MAX + 1];
 	const char *why = no_further_block(ctx, text);
 
 	if (session_obstacle(ctx->ipam))
 		answer_set(ret, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
 			   "this node gives no new addresses: %s", session_obstacle(ctx->ipam));
-	else if (ctx->session->state == SESSION_LEFT)
+	else if (ctx->ipam->session.state == SESSION_LEFT)
 		answer_set(ret, ANSWER_TRY_LATER, "run 'weftctl status' on this node", "%s", why);
-	else if (ctx->session->leave_wanted)
+	else if (ctx->ipam->session.leave_wanted)
 		answer_set(ret, ANSWER_TRY_LATER, "'weftctl leave' shows what it waits for",
 			   "this node is leaving the cluster, and accepts no new pods");
 	else if (counts.confirmed == 0)
@@ -179,7 +180,7 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 			   ctx->settings->etcd ? "etcd" : "the ConfigMap");
 	else if (ctx->node->id_state == ID_DUPLICATE)
 		explain_no_address(ctx, ret_why);
-	else if (ctx->pods->n >= PODS_MAX)
+	else if (ctx->ipam->pods.n >= PODS_MAX)
 		answer_set(ret_why, ANSWER_TRY_LATER, "delete some of them",
 			   "%d pods are attached here, which is the limit", PODS_MAX);
 	else
@@ -201,9 +202,9 @@ static bool has_family(const struct pod_ctx *ctx, struct answer *ret_why)
  * their quarantine is shortened when no other address is free. */
 static bool has_address(const struct pod_ctx *ctx)
 {
-	struct blocks_counts counts = blocks_count(ctx->blocks);
+	struct blocks_counts counts = blocks_count(&ctx->ipam->blocks);
 
-	return !ctx->session->leave_wanted &&
+	return !ctx->ipam->session.leave_wanted &&
 	       counts.free + counts.quarantined > ctx->pod_requests.n_pending_adds;
 }
 
@@ -212,14 +213,14 @@ _Static_assert((int)QUARANTINE_MIN_MS <= (int)POD_WAIT_MS, "what rests can be wa
 /* Is a block likely to come within the wait? */
 static bool block_may_come(const struct pod_ctx *ctx)
 {
-	const struct session *session = ctx->session;
+	const struct session *session = &ctx->ipam->session;
 
 	if (ctx->node->stopping || session->leave_wanted)
 		return false;
 	if (session->state == SESSION_DENIED || session->state == SESSION_LEFT)
 		return false;
-	return ctx->blocks->n < ledger_max_blocks(ctx->view) ||
-	       blocks_count(ctx->blocks).confirmed < ctx->blocks->n;
+	return ctx->ipam->blocks.n < ledger_max_blocks(ctx->view) ||
+	       blocks_count(&ctx->ipam->blocks).confirmed < ctx->ipam->blocks.n;
 }
 
 /* In a burst the addresses run out for a moment, and ADDs wait for the next block. A runtime that
@@ -230,7 +231,7 @@ static bool awaits_block(const struct pod_ctx *ctx)
 	bool ran_short_lately = requests->short_with > 0 &&
 				instant_diff_ms(ctx->out->now, requests->short_since) < POD_WAIT_MS;
 
-	if (ctx->session->state != SESSION_ATTACHED || !ran_short_lately)
+	if (ctx->ipam->session.state != SESSION_ATTACHED || !ran_short_lately)
 		return false;
 	return block_may_come(ctx) && !ledger_is_full(ctx->view);
 }
@@ -253,24 +254,24 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		answer_set(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "there is no tunnel to other nodes: %s", ctx->node->kernel.text);
 		ret_why->cause = ctx->node->kernel.cause;
-	} else if (wg_cut_off(ctx->wg)) {
+	} else if (wg_cut_off(&ctx->route->wg)) {
 		/* Reporting "not ready" stops a rollout of --encrypt=all at the first nodes that it
 		 * cuts off. */
 		answer_set(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "this node must encrypt, and cannot: %s",
-			   ctx->wg->trouble ? wg_trouble_text(ctx->route)
-					    : "its device is not up yet");
+			   ctx->route->wg.trouble ? wg_trouble_text(ctx->route)
+						  : "its device is not up yet");
 		ret_why->cause = FAULT_NO_WIREGUARD;
 	} else if (ctx->node->trouble[0] && ctx->node->failed_store == STORE_PODS) {
 		/* ADDs are still attempted, and the first successful write clears this error. */
 		answer_set(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
-	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->blocks->paused) {
+	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->ipam->blocks.paused) {
 		return has_family(ctx, ret_why) && ctx->hooks->admits(ctx->top, false, ret_why);
 	} else {
 		explain_no_address(ctx, ret_why);
-		ret_why->cause = blocks_count(ctx->blocks).confirmed ? FAULT_NO_ADDRESS
-								     : FAULT_NONE;
+		ret_why->cause = blocks_count(&ctx->ipam->blocks).confirmed ? FAULT_NO_ADDRESS
+									    : FAULT_NONE;
 	}
 	return false;
 }
@@ -292,13 +293,13 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
 	}
-	if (!ip || ctx->blocks->paused)
+	if (!ip || ctx->ipam->blocks.paused)
 		explain_no_address(ctx, &why);
 	else if (serves(ctx, &why) && static_ip_may_come(ctx, ip, &why))
 		answer_set(&why, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
 			   "this node cannot give %s yet: %s", text_ip4(TEXT_BUF(IP4), ip),
-			   blocks_of_ip(ctx->blocks, ip) ? "its block does not serve"
-							 : no_further_block(ctx, text));
+			   blocks_of_ip(&ctx->ipam->blocks, ip) ? "its block does not serve"
+								: no_further_block(ctx, text));
 	answer_refuse_as(ctx->node, request->client, &why);
 }
 
@@ -322,8 +323,8 @@ static struct instant labels_deadline(const struct pending_add *pending_add)
 static bool take_address(struct pod_ctx *ctx, const struct request *request, uint32_t *ret_ip)
 {
 	*ret_ip = request->pod.ip;
-	return *ret_ip ? blocks_alloc_exact(ctx->blocks, ctx->out->now, *ret_ip)
-		       : blocks_alloc(ctx->blocks, ctx->out->now, ret_ip);
+	return *ret_ip ? blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, *ret_ip)
+		       : blocks_alloc(&ctx->ipam->blocks, ctx->out->now, ret_ip);
 }
 
 static void wait_for_address(struct pod_ctx *ctx, const struct request *request)
@@ -387,7 +388,7 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 	struct answer why;
 
 	if (!has_family(ctx, &why) || !hostports_claim(ctx, asked, &why)) {
-		blocks_untake(ctx->blocks, ip);
+		blocks_untake(&ctx->ipam->blocks, ip);
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
 	}
@@ -401,7 +402,8 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 
 void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 {
-	struct pod *pod = pods_find(ctx->pods, request->pod.container_id, request->pod.ifname);
+	struct pod *pod =
+		pods_find(&ctx->ipam->pods, request->pod.container_id, request->pod.ifname);
 	struct answer why;
 	uint32_t ip;
 
@@ -410,7 +412,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 	else if (!serves(ctx, &why) || !static_ip_ip6_fits(ctx, &request->pod, &why) ||
 		 !hostports_are_settled(ctx, &request->pod, &why))
 		answer_refuse_as(ctx->node, request->client, &why);
-	else if (ctx->session->leave_wanted || ctx->pod_requests.n_pending_adds ||
+	else if (ctx->ipam->session.leave_wanted || ctx->pod_requests.n_pending_adds ||
 		 lacks_policy_data(ctx, request, true) || !take_address(ctx, request, &ip))
 		wait_for_address(ctx, request);
 	else
@@ -423,7 +425,7 @@ static void answer_checked(struct pod_ctx *ctx, const struct pod *pod, uint32_t 
 {
 	struct attach_pod *attach = lifecycle_describe(ctx, pod);
 
-	if (!pod->ipv6_only && !pod_is_under(pod, ctx->ipv6->prefix))
+	if (!pod->ipv6_only && !pod_is_under(pod, ctx->ipam->ipv6.prefix))
 		attach->ip6 = (struct ip){ 0 }; /* the node no longer serves it */
 	answer_new(ctx->node, client)->check = attach;
 }
@@ -431,7 +433,7 @@ static void answer_checked(struct pod_ctx *ctx, const struct pod *pod, uint32_t 
 void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 {
 	const struct pod *pod =
-		pods_find(ctx->pods, request->pod.container_id, request->pod.ifname);
+		pods_find(&ctx->ipam->pods, request->pod.container_id, request->pod.ifname);
 
 	if (!pod || pod->state != POD_UP || !pod->has_veth)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
@@ -449,7 +451,7 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 void pod_requests_update(struct pod_ctx *ctx, const struct request *request)
 {
 	const struct pod_request *asked = &request->pod;
-	struct pod *pod = pods_find(ctx->pods, asked->container_id, asked->ifname);
+	struct pod *pod = pods_find(&ctx->ipam->pods, asked->container_id, asked->ifname);
 	struct record_pod labelled = { 0 };
 	struct answer why;
 
@@ -461,7 +463,7 @@ void pod_requests_update(struct pod_ctx *ctx, const struct request *request)
 	}
 	if (asked->pod[0]) {
 		ctx->hooks->add_labels(ctx->top, request, &labelled);
-		pods_rename(ctx->pods, pod, asked->pod, asked->netns, labelled.identity);
+		pods_rename(&ctx->ipam->pods, pod, asked->pod, asked->netns, labelled.identity);
 		ctx->hooks->added(ctx->top, pod);
 	}
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
@@ -473,7 +475,8 @@ void pod_requests_update(struct pod_ctx *ctx, const struct request *request)
 void pod_requests_del(struct pod_ctx *ctx, const struct request *request)
 {
 	struct pod_requests *all = &ctx->pod_requests;
-	struct pod *pod = pods_find(ctx->pods, request->pod.container_id, request->pod.ifname);
+	struct pod *pod =
+		pods_find(&ctx->ipam->pods, request->pod.container_id, request->pod.ifname);
 
 	/* A DEL cancels a waiting ADD, which would otherwise attach the pod afterwards. */
 	for (size_t i = 0; i < all->n_pending_adds; i++) {
@@ -501,7 +504,7 @@ void pod_requests_del(struct pod_ctx *ctx, const struct request *request)
 void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client)
 {
 	struct pod_requests *all = &ctx->pod_requests;
-	struct pods *pods = ctx->pods;
+	struct pods *pods = &ctx->ipam->pods;
 
 	for (struct pod *pod = pods->busy; pod; pod = pod->next_busy)
 		if (pod->client == client)
@@ -532,13 +535,14 @@ static void retry_pending_adds(struct pod_ctx *ctx)
 
 	for (size_t i = 0; i < all->n_pending_adds; i++) {
 		struct request request = all->pending_add[i].request;
-		bool late = ctx->session->leave_wanted ||
+		bool late = ctx->ipam->session.leave_wanted ||
 			    instant_reached(ctx->out->now, all->pending_add[i].until);
 		struct pod *known =
-			pods_find(ctx->pods, request.pod.container_id, request.pod.ifname);
+			pods_find(&ctx->ipam->pods, request.pod.container_id, request.pod.ifname);
 		bool patient =
 			!instant_reached(ctx->out->now, labels_deadline(&all->pending_add[i]));
-		bool may_add = !known && !ctx->session->leave_wanted && ctx->node->underlay.have;
+		bool may_add = !known && !ctx->ipam->session.leave_wanted &&
+			       ctx->node->underlay.have;
 		uint32_t ip;
 		bool has = may_add && !lacks_policy_data(ctx, &request, patient) &&
 			   take_address(ctx, &request, &ip);
@@ -560,9 +564,9 @@ void pod_requests_run(struct pod_ctx *ctx)
 	struct pod_requests *all = &ctx->pod_requests;
 	uint32_t short_with;
 
-	blocks_end_quarantine(ctx->blocks, ctx->out->now);
+	blocks_end_quarantine(&ctx->ipam->blocks, ctx->out->now);
 	retry_pending_adds(ctx);
-	short_with = has_address(ctx) ? 0 : blocks_count(ctx->blocks).confirmed;
+	short_with = has_address(ctx) ? 0 : blocks_count(&ctx->ipam->blocks).confirmed;
 	if (short_with != all->short_with)
 		all->short_since = ctx->out->now;
 	all->short_with = short_with;
@@ -571,7 +575,7 @@ void pod_requests_run(struct pod_ctx *ctx)
 struct instant pod_requests_deadline(const struct pod_ctx *ctx)
 {
 	const struct pod_requests *requests = &ctx->pod_requests;
-	struct instant at = blocks_quarantine_deadline(ctx->blocks);
+	struct instant at = blocks_quarantine_deadline(&ctx->ipam->blocks);
 
 	for (size_t i = 0; i < requests->n_pending_adds; i++) {
 		const struct pending_add *pending_add = &requests->pending_add[i];

@@ -28,7 +28,7 @@ static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const c
 	else if (owner && strcmp(owner->name, ctx->settings->name) != 0)
 		answer_set(ret_why, ANSWER_TRY_LATER, advice, "%s is in a block of the node %s", ip,
 			   owner->name);
-	else if (!owner && ctx->blocks->n >= ledger_max_blocks(ctx->view))
+	else if (!owner && ctx->ipam->blocks.n >= ledger_max_blocks(ctx->view))
 		answer_set(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
 			   answer_format_block_limit(ctx->node, limit));
 	else
@@ -38,7 +38,7 @@ static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const c
 
 bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why)
 {
-	const struct pod *pod = pods_by_ip(ctx->pods, ip);
+	const struct pod *pod = pods_by_ip(&ctx->ipam->pods, ip);
 	struct prefix range = ctx->view->config.range;
 	char text[TEXT_IP4_MAX];
 

@@ -118,15 +118,15 @@ void enforce_pod_gone(struct policy_ctx *ctx, const struct pod *pod)
 
 void enforce_all_pods(struct policy_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		enforce_pod(ctx, ctx->pods->items[i]);
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		enforce_pod(ctx, ctx->ipam->pods.items[i]);
 }
 
 void enforce_start(struct policy_ctx *ctx)
 {
 	ctx->enforcing.slices_until = instant_never();
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		ctx->pods->items[i]->kept = !ctx->settings->policy_off && !MUTANT(no_hold);
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		ctx->ipam->pods.items[i]->kept = !ctx->settings->policy_off && !MUTANT(no_hold);
 }
 
 /* ---- kept pods */
@@ -166,8 +166,8 @@ static void release_pods(struct policy_ctx *ctx)
 	bool all = labels_are_known(ctx) || !has_policies(ctx);
 
 	ctx->enforcing.keeps = false;
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (pod->kept && (all || pod->identity)) {
 			pod->kept = false;
@@ -236,8 +236,8 @@ static void follow_first_policy(struct policy_ctx *ctx)
 	    !MUTANT(first_policy_at_once)) {
 		enforcing->slices_until = instant_never();
 		enforcing->slices_over = false;
-		for (size_t i = 0; i < ctx->pods->n; i++)
-			ctx->pods->items[i]->kept |= ctx->pods->items[i]->state == POD_UP;
+		for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+			ctx->ipam->pods.items[i]->kept |= ctx->ipam->pods.items[i]->state == POD_UP;
 	}
 	enforce_all_pods(ctx);
 }
@@ -248,7 +248,7 @@ void enforce_run(struct policy_ctx *ctx)
 
 	if (enforcing->had_work != enforce_has_work(ctx))
 		follow_first_policy(ctx);
-	if (ctx->forwarding->node_changed || ctx->forwarding->blocks_changed)
+	if (ctx->route->forwarding.node_changed || ctx->route->forwarding.blocks_changed)
 		enforce_all_pods(ctx); /* one may have been adopted, or have lost its block */
 	if (!ctx->settings->policy_off && instant_is_never(enforcing->slices_until) &&
 	    !missing_fact(ctx))

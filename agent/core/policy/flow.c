@@ -9,7 +9,7 @@ enum { NAMESAKES_SHOWN = 3 };
 
 static struct ip ip6_in_range(const struct policy_ctx *ctx, uint32_t ip)
 {
-	return ip6_of(ctx->ipv6->prefix, ctx->settings->range, ip);
+	return ip6_of(ctx->ipam->ipv6.prefix, ctx->settings->range, ip);
 }
 
 /* The IPv4 address of the range that this one is, or is the twin of; or 0. */
@@ -34,11 +34,11 @@ struct ip flow_end_twin(const struct policy_ctx *ctx, const struct ip *ip, uint8
 /* 0: it has none yet. */
 static uint32_t node_address(struct policy_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 	struct member_body body;
 
 	if (uid_eq(uid, &ctx->settings->uid))
-		return blocks_node_ip(ctx->blocks);
+		return blocks_node_ip(&ctx->ipam->blocks);
 	if (!member)
 		return 0;
 	gossip_body(ctx->member, member, &body);
@@ -49,7 +49,7 @@ static const struct uid *owner_of(const struct policy_ctx *ctx, uint32_t ip)
 {
 	uint32_t block = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 
-	if (blocks_of_ip(ctx->blocks, ip))
+	if (blocks_of_ip(&ctx->ipam->blocks, ip))
 		return &ctx->settings->uid;
 	if (block < ctx->view->n_blocks && ctx->view->blocks[block].state == BLOCK_OWNED)
 		return &ctx->view->blocks[block].owner;
@@ -62,11 +62,11 @@ static const struct uid *node_at_underlay(const struct policy_ctx *ctx, const st
 
 	if (ip_eq(ip, &own))
 		return &ctx->settings->uid;
-	for (size_t i = 0; i < ctx->members->n; i++) {
-		struct ip vtep = members_vtep(ctx->members->slots[i]);
+	for (size_t i = 0; i < ctx->member->members.n; i++) {
+		struct ip vtep = members_vtep(ctx->member->members.slots[i]);
 
 		if (ip_eq(ip, &vtep))
-			return &ctx->members->slots[i]->uid;
+			return &ctx->member->members.slots[i]->uid;
 	}
 	return NULL;
 }
@@ -152,8 +152,8 @@ static const char *find_pod(struct policy_ctx *ctx, const char *word, uint32_t *
 	 * of any namespace. */
 	static const char *const prefixes[] = { "", "default/", "plain-", "/" };
 
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		const struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		const struct pod *pod = ctx->ipam->pods.items[i];
 
 		*ret = pod->ip;
 		if (pod->name[0] && strcmp(pod->container_id, word) == 0)

@@ -105,12 +105,12 @@ void labels_run(struct policy_ctx *ctx)
 {
 	struct labelling *all = &ctx->labelling;
 
-	for (size_t i = 0; ctx->forwarding->node_changed && i < all->n_announced; i++)
+	for (size_t i = 0; ctx->route->forwarding.node_changed && i < all->n_announced; i++)
 		relabel_pods(ctx, &all->announced[i]); /* a pod may have been adopted */
-	if (all->n_adds <= ctx->pod_requests->n_waiting + ctx->pod_requests->n_pending_adds)
+	if (all->n_adds <= ctx->pod->pod_requests.n_waiting + ctx->pod->pod_requests.n_pending_adds)
 		return;
 	for (size_t i = all->n_adds; i-- > 0;)
-		if (!is_waiting(ctx->pod_requests, all->adds[i].client))
+		if (!is_waiting(&ctx->pod->pod_requests, all->adds[i].client))
 			remove_add(all, ctx->policies, i);
 }
 
@@ -147,8 +147,8 @@ static bool describes(const struct announced_pod *announced, const struct pod *p
 
 static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *announced)
 {
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (pod->state == POD_FREEING || !describes(announced, pod) ||
 		    (pod->identity == announced->identity && strcmp(pod->uid, announced->uid) == 0))
@@ -234,8 +234,8 @@ void labels_start(struct policy_ctx *ctx)
 {
 	bool all_known = true;
 
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
 
 		all_known &= pod->identity != NULL;
 		enforce_pod(ctx, pod);
@@ -247,8 +247,9 @@ void labels_start(struct policy_ctx *ctx)
  * isolation. */
 static struct bytes default_identity(struct policy_ctx *ctx, const struct pod_request *asked)
 {
-	for (size_t i = pods_first_of(ctx->pods, asked->container_id); i < ctx->pods->n; i++) {
-		const struct pod *pod = ctx->pods->items[i];
+	for (size_t i = pods_first_of(&ctx->ipam->pods, asked->container_id); i < ctx->ipam->pods.n;
+	     i++) {
+		const struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (strcmp(pod->container_id, asked->container_id) != 0)
 			break;

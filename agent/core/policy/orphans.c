@@ -45,13 +45,13 @@ static void check_pod(struct policy_ctx *ctx, struct pod *pod, const char *suspi
 
 void orphans_look(struct policy_ctx *ctx)
 {
-	struct pod **pods = out_alloc(ctx->out, (ctx->pods->n + 1) * sizeof(struct pod *));
+	struct pod **pods = out_alloc(ctx->out, (ctx->ipam->pods.n + 1) * sizeof(struct pod *));
 	const struct pod *youngest = NULL;
 	size_t n = 0;
 
 	/* Only a runtime of Kubernetes names a uid. */
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (pod->state == POD_UP && pod->has_veth && pod->uid[0] && pod->name[0])
 			pods[n++] = pod;
@@ -75,8 +75,8 @@ uint32_t orphans_count(const struct policy_ctx *ctx)
 {
 	uint32_t n = 0;
 
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		n += ctx->pods->items[i]->orphan;
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		n += ctx->ipam->pods.items[i]->orphan;
 	return n;
 }
 

@@ -22,7 +22,11 @@
 #include "core/api/explanation.h"
 #include "core/api/message.h"
 #include "core/api/sign.h"
+#include "core/ipam/ipam.h"
+#include "core/member/member.h"
 #include "core/node/node.h"
+#include "core/pod/pod.h"
+#include "core/route/route.h"
 
 struct conn;
 struct pod;
@@ -80,7 +84,7 @@ void slices_sync_run(struct policy_ctx *ctx);
 
 /* ---- slices.c */
 
-void slices_free(struct policy_ctx *ctx); /* before core->policies */
+void slices_free(struct policy_ctx *ctx);
 
 /* Of the pod at this address, on any node; in the step's arena, or NULL. */
 const char *slices_name_of(struct policy_ctx *ctx, uint32_t ip);
@@ -248,3 +252,30 @@ void policy_store_log_run(struct policy_ctx *ctx);
 struct instant policy_store_log_deadline(const struct policy_ctx *ctx);
 
 #define POLICY_STORE_TAG (UINT64_C(5) << 56)
+
+/* ---- policy.c */
+
+struct policy_ctx {
+	struct node_ctx *node;
+	struct member_ctx *member;
+	struct ipam_ctx *ipam;
+	struct route_ctx *route;
+	struct pod_ctx *pod;
+	/* Short for these members of `node`. */
+	struct out *out;
+	const struct config *settings;
+	const struct ledger *view;
+
+	struct slices *slices;
+	struct policies *policies;
+	struct policy_store store;
+	struct labelling labelling;
+	struct enforcing enforcing;
+	struct refusals *refusals; /* NULL before the first */
+	struct counters *counters; /* the same */
+};
+
+void policy_init(struct policy_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		 struct ipam_ctx *ipam, struct route_ctx *route, struct pod_ctx *pod,
+		 struct policies *policies);
+void policy_done(struct policy_ctx *ctx);

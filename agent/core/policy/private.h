@@ -1,10 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* The state of policy/, and what its files share. No other subsystem includes this. */
-#include "core/ipam/ipam.h"
-#include "core/member/member.h"
-#include "core/node/node.h"
-#include "core/pod/pod.h"
+/* What the files of policy/ share. No other subsystem includes this. */
 #include "core/policy/policy.h"
 #include "base/ratelimit.h"
 #include "core/route/route.h"
@@ -243,29 +239,3 @@ const char *policy_store_check(struct policy_ctx *ctx, const struct load_request
 bool policy_store_is_fresh(const struct policy_ctx *ctx);
 /* New pods may be judged by it: it is fresh, or the last that there is. */
 bool policy_store_is_usable(const struct policy_ctx *ctx);
-
-struct policy_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
-	struct node_ctx *node;
-	struct member_ctx *member;
-	struct ipam_ctx *ipam;
-	struct route_ctx *route;
-	struct out *out;
-	const struct config *settings;
-	const struct ledger *view;
-	const struct members *members;
-	struct conns *conns;
-	const struct blocks *blocks;
-	const struct ipv6 *ipv6;
-	struct pods *pods;
-	const struct forwarding *forwarding;
-	const struct pod_requests *pod_requests;
-
-	struct slices *slices;
-	struct policies *policies;
-	struct policy_store store;
-	struct labelling labelling;
-	struct enforcing enforcing;
-	struct refusals *refusals; /* NULL before the first */
-	struct counters *counters; /* the same */
-};

@@ -124,7 +124,7 @@ static void export_pod(struct policy_ctx *ctx, size_t block, uint64_t offset)
 /* The owner's record is needed for its node address. It may also stand for an empty slice. */
 static bool is_whole(const struct policy_ctx *ctx, const struct peer_row *owner, size_t block)
 {
-	const struct member *member = members_by_uid(ctx->members, &owner->uid);
+	const struct member *member = members_by_uid(&ctx->member->members, &owner->uid);
 	const struct slice *slice = slices_at(ctx, block);
 	struct member_body body;
 
@@ -156,7 +156,8 @@ static void update_known(struct policy_ctx *ctx, size_t block)
  * long as the slice, even if the owner's record ends earlier. */
 static void export_node(struct policy_ctx *ctx, size_t block, const struct peer_row *owner)
 {
-	struct ip ip = owner ? members_underlay_ip(ctx->members, &owner->uid) : (struct ip){ 0 };
+	struct ip ip = owner ? members_underlay_ip(&ctx->member->members, &owner->uid)
+			     : (struct ip){ 0 };
 
 	if (ip.len > 0 || !slices_at(ctx, block))
 		acl_set_node(ctx->policies, slices_base(ctx, block) + 1, ip);
@@ -263,7 +264,7 @@ static void follow_block(struct policy_ctx *ctx, uint32_t block)
 
 void slices_member_changed(struct policy_ctx *ctx, const struct uid *uid)
 {
-	const struct nexthops *nexthops = &ctx->forwarding->nexthops;
+	const struct nexthops *nexthops = &ctx->route->forwarding.nexthops;
 
 	for (uint32_t i = nexthops_first_of(nexthops, uid); i != NEXTHOPS_NO_BLOCK;
 	     i = nexthops->blocks[i].next)
@@ -273,7 +274,7 @@ void slices_member_changed(struct policy_ctx *ctx, const struct uid *uid)
 void slices_follow_all(struct policy_ctx *ctx)
 {
 	for (uint32_t i = 0;
-	     ctx->view->version > 0 && (i < ctx->forwarding->nexthops.n_blocks ||
+	     ctx->view->version > 0 && (i < ctx->route->forwarding.nexthops.n_blocks ||
 					place_of_block(ctx->slices, i) < ctx->slices->n);
 	     i++)
 		follow_block(ctx, i);
@@ -283,7 +284,7 @@ void slices_view_changed(struct policy_ctx *ctx)
 {
 	struct slices *slices = ctx->slices;
 	const struct ledger *view = ctx->view;
-	bool new_range = acl_set_range(ctx->policies, ctx->settings->range, ctx->ipv6->prefix);
+	bool new_range = acl_set_range(ctx->policies, ctx->settings->range, ctx->ipam->ipv6.prefix);
 
 	slices->n_local_changes += new_range;
 	if (new_range || slices->version == 0 || slices->generation != view->generation) {
@@ -305,7 +306,7 @@ void slices_start(struct policy_ctx *ctx)
 {
 	ctx->slices->incarnation = ctx->settings->incarnation;
 	ctx->slices->n_local_changes +=
-		acl_set_range(ctx->policies, ctx->settings->range, ctx->ipv6->prefix);
+		acl_set_range(ctx->policies, ctx->settings->range, ctx->ipam->ipv6.prefix);
 }
 
 /* ---- questions */
@@ -323,8 +324,8 @@ static const char *find_missing(const struct policy_ctx *ctx, int64_t excused_af
 		return "the other nodes";
 	for (size_t block = 0; (block = bitmap_next(missing, block)) != BITMAP_NONE; block++) {
 		const struct peer_row *owner = slices_owner(ctx, block);
-		const struct member *member = owner ? members_by_uid(ctx->members, &owner->uid)
-						    : NULL;
+		const struct member *member =
+			owner ? members_by_uid(&ctx->member->members, &owner->uid) : NULL;
 
 		if (owner && (!member || !member->suspicion ||
 			      instant_diff_ms(ctx->out->now, member->since) < excused_after_ms))

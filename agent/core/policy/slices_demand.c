@@ -21,7 +21,7 @@ static int64_t lease_left_ms(const struct policy_ctx *ctx)
 
 static void ping_neighbours_now(struct policy_ctx *ctx)
 {
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (conn->state == CONN_UP)
 			conn->ping_at = ctx->out->now;
 }
@@ -30,7 +30,7 @@ static void begin_gathering(struct policy_ctx *ctx)
 {
 	struct slices *slices = ctx->slices;
 	bool is_new_node = !ctx->node->started_in_cluster &&
-			   !members_by_uid(ctx->members, &ctx->settings->uid);
+			   !members_by_uid(&ctx->member->members, &ctx->settings->uid);
 
 	assert(slices->state == SLICES_IDLE && lease_left_ms(ctx) > 0);
 	slices->state = SLICES_GATHERING;
@@ -90,7 +90,7 @@ static const struct conn *find_parent(const struct policy_ctx *ctx, struct tree_
 	uint8_t best_rank = UINT8_MAX;
 	bool is_root = true;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		uint8_t rank = conn->slices.theirs.rank;
 
 		if (!conn_is_lasting(conn) || conn->checked || unjoined_include(ctx->member, conn))
@@ -125,7 +125,7 @@ static void follow_tree(struct policy_ctx *ctx)
 		ctx->slices->state == SLICES_GATHERING ? NULL : find_parent(ctx, &place);
 	struct instant soon = instant_add_ms(ctx->out->now, gossip_tick_ms(ctx->member));
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		struct tree_place *ours = &conn->slices.ours;
 
 		place.lazy = place.rank > 0 && conn != parent &&

@@ -299,8 +299,8 @@ void slices_refute(struct policy_ctx *ctx, const struct conn *conn, const struct
 /* This needs no ledger: a restarted agent gives addresses without one. */
 static void know_own_blocks(struct policy_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->blocks->n; i++) {
-		const struct own_block *block = ctx->blocks->own[i];
+	for (size_t i = 0; i < ctx->ipam->blocks.n; i++) {
+		const struct own_block *block = ctx->ipam->blocks.own[i];
 
 		if (!acl_know(ctx->policies, block->base) && !span_of(ctx, block->index).pending)
 			acl_set_known(ctx->policies, block->base, true);

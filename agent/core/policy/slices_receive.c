@@ -8,8 +8,8 @@
 static void ban_forger(struct policy_ctx *ctx, struct conn *conn, const struct peer_row *signer)
 {
 	ctx->out->counters[METRIC_FALSE_RECORDS]++;
-	conn_ban(ctx->conns, conn, out_text(ctx->out, "a forged slice of %s", signer->name),
-		 ctx->out);
+	conn_ban(&ctx->member->conns, conn,
+		 out_text(ctx->out, "a forged slice of %s", signer->name), ctx->out);
 }
 
 /* A uid has one key for as long as it has a block, so an honest relay has checked with this one. */

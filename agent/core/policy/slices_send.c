@@ -108,7 +108,8 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 	}
 	if (!slices->ratelimits)
 		slices->ratelimits = xcalloc(BLOCKS_MAX, sizeof(*slices->ratelimits));
-	first = nexthops_first_of(&ctx->forwarding->nexthops, &slice->head.owner) % BLOCKS_MAX;
+	first = nexthops_first_of(&ctx->route->forwarding.nexthops, &slice->head.owner) %
+		BLOCKS_MAX;
 	ratelimit = &slices->ratelimits[first];
 	due = ratelimit_next(ratelimit, rate_every_ms(SLICES_PACE_MS, SLICES_BURST));
 	if (!uid_eq(&slice->head.owner, &ctx->settings->uid) &&
@@ -120,7 +121,7 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 	ratelimit_charge(ratelimit,
 			 SLICES_PACE_MS + (int64_t)news_bytes(slice) / SLICES_PACE_BYTES_PER_MS,
 			 ctx->out->now);
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || conn == except)
 			continue;
 		if (GUARD(slices_by_tree, lost || !is_lazy(conn)) &&
@@ -142,7 +143,7 @@ void slices_release(struct policy_ctx *ctx)
 
 static bool has_left(const struct policy_ctx *ctx, const struct slice *slice)
 {
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (conn->state == CONN_UP && bitmap_test(&conn->dirty_slices, slice->head.block))
 			return false;
 	return !slice->lacking && !bitmap_test(&ctx->slices->held, slice->head.block);

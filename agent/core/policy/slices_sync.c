@@ -137,7 +137,7 @@ void slices_paged(struct policy_ctx *ctx, struct conn *conn, uint32_t n_done, bo
 		return;
 	/* The slices of large pages were not passed on, so each neighbour gets a digest. */
 	ctx->slices->got_bulk = false;
-	FOR_EACH_CONN (other, ctx->conns)
+	FOR_EACH_CONN (other, &ctx->member->conns)
 		other->exchanges[TABLE_SLICES].digest_due |=
 			other->exchanges[TABLE_SLICES].compared;
 }
@@ -198,7 +198,7 @@ void slices_init(struct policy_ctx *ctx)
 
 void slices_sync_run(struct policy_ctx *ctx)
 {
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		want_differing(ctx, conn);
 	anti_entropy_run(&ctx->slices->engine);
 }

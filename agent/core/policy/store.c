@@ -73,7 +73,7 @@ void policy_store_log_load_record(struct policy_ctx *ctx, const struct record *r
 		if (ctx->store.complete)
 			log->appended += record->object->source.len + RECORD_BYTES;
 	} else if (record->type == RECORD_POLICY_MARK) {
-		ctx->pods->log_records++;
+		ctx->ipam->pods.log_records++;
 		log->marked = true;
 		log->enforces = record->policy.enforces;
 		log->stale = !record->policy.complete;

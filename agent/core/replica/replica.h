@@ -14,6 +14,7 @@
  */
 #include "core/ledger/ledger.h"
 #include "core/member/member.h"
+#include "core/node/node.h"
 
 struct replica_ctx;
 
@@ -23,6 +24,11 @@ struct replica_ctx;
 bool snapshot_read(struct replica_ctx *ctx, const struct feed *feed);
 
 /* ---- sync.c */
+
+struct feeds {
+	uint32_t source; /* the connection that has the turn; 0: none */
+	struct instant turn_until;
+};
 
 struct replica_hooks {
 	/* A peer has a later version of our own term than this leader's store. */
@@ -69,3 +75,25 @@ bool trust_is_rival(const struct replica_ctx *ctx, const struct conn *conn);
 /* The rival with the highest claim, or NULL. Any guest can be that one. */
 const struct conn *trust_rival(const struct replica_ctx *ctx);
 bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid);
+
+/* ---- replica.c */
+
+struct replica_ctx {
+	struct node_ctx *node;
+	struct member_ctx *member;
+	/* Short for these members of `node`. */
+	struct out *out;
+	const struct config *settings;
+	struct ledger *view;
+
+	const struct replica_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
+
+	struct trust trust;
+	struct feeds feeds;
+	struct ledger_receiver snapshot; /* while the saved ledger is read */
+};
+
+void replica_init(struct replica_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		  const struct replica_hooks *hooks, struct core *top);
+void replica_done(struct replica_ctx *ctx);

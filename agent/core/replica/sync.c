@@ -145,7 +145,7 @@ void sync_run(struct replica_ctx *ctx)
 {
 	struct conn *source = NULL, *next = NULL;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->id == ctx->feeds.source && conn->state != CONN_UP)
 			end_turn(ctx, conn);
 		if (conn->id == ctx->feeds.source)
@@ -184,7 +184,7 @@ struct instant sync_deadline(const struct replica_ctx *ctx)
 
 	if (ctx->feeds.source)
 		at = instant_min(at, if_ahead(ctx, ctx->feeds.turn_until));
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		at = instant_min(at, if_ahead(ctx, conn->feed.ask_at));
 	return at;
 }
@@ -209,7 +209,7 @@ void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *pi
 			"full copy requested",
 			conn->name, (unsigned long long)ping->ledger_version);
 	if (conn_differed(&conn->ledger_behind_since, ping->ledger_version > ctx->view->version,
-			  ctx->out->now, ctx->backpressure->slack_ms)) {
+			  ctx->out->now, ctx->member->backpressure.slack_ms)) {
 		conn->ledger_behind_since = ctx->out->now;
 		need_rows(ctx, conn);
 	}
@@ -220,7 +220,7 @@ void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *pi
 static void ban_forger(struct replica_ctx *ctx, struct conn *conn)
 {
 	ctx->out->counters[METRIC_LEDGER_ROWS_REFUSED]++;
-	conn_ban(ctx->conns, conn, "a forged ledger", ctx->out);
+	conn_ban(&ctx->member->conns, conn, "a forged ledger", ctx->out);
 }
 
 /* True: the view is a newer one now. */
@@ -374,7 +374,7 @@ bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed 
 
 void sync_view_changed(struct replica_ctx *ctx)
 {
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP)
 			continue;
 		if (conn->feed.receiver.full || conn->feed.receiver.up_to <= ctx->view->version)

@@ -18,7 +18,7 @@ void trust_start(struct replica_ctx *ctx, const struct record_node *node)
 
 void trust_greeted(struct replica_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
-	const struct conn *twin = conns_up_with(ctx->conns, &conn->uid);
+	const struct conn *twin = conns_up_with(&ctx->member->conns, &conn->uid);
 
 	/* A ledger on the other connection may have overtaken this HELLO. */
 	conn->feed.shows = twin && sign_pk_is_zero(&hello->term_pk) ? twin->feed.shows
@@ -101,7 +101,7 @@ void trust_view_changed(struct replica_ctx *ctx)
 	trust->term_pk = config->term_pk;
 	trust->term = config->term;
 	trust->missing_since = instant_never();
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		conn->feed.offer |= !newcomer || trust_differs(ctx, conn);
 }
 
@@ -115,7 +115,7 @@ const struct conn *trust_rival(const struct replica_ctx *ctx)
 {
 	const struct conn *rival = NULL;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (trust_is_rival(ctx, conn) && (!rival || conn->term.number > rival->term.number))
 			rival = conn;
 	}
@@ -126,7 +126,7 @@ const struct conn *trust_rival(const struct replica_ctx *ctx)
  * no life. */
 static bool is_isolated(const struct replica_ctx *ctx)
 {
-	FOR_EACH_CONN (conn, ctx->conns)
+	FOR_EACH_CONN (conn, &ctx->member->conns)
 		if (conn->state == CONN_UP && ledger_member(ctx->view, &conn->uid))
 			return false;
 	return ctx->view->n_attached > DETECTOR_ALONE_MAX;
@@ -134,19 +134,19 @@ static bool is_isolated(const struct replica_ctx *ctx)
 
 bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 
-	if (uid_eq(uid, &ctx->settings->uid) || conns_up_with(ctx->conns, uid))
+	if (uid_eq(uid, &ctx->settings->uid) || conns_up_with(&ctx->member->conns, uid))
 		return true;
 	return member && !member->suspicion && GUARD(alive_by_hearsay, !is_isolated(ctx));
 }
 
 static void dial_leader_of(struct replica_ctx *ctx, const struct conn *rival)
 {
-	const struct member *member = members_by_uid(ctx->members, &rival->term.leader);
+	const struct member *member = members_by_uid(&ctx->member->members, &rival->term.leader);
 
 	if (member && dial_is_candidate(ctx->member, member) &&
-	    !conns_with(ctx->conns, &member->uid))
+	    !conns_with(&ctx->member->conns, &member->uid))
 		dial_somehow(ctx->member, member);
 }
 

@@ -17,7 +17,7 @@
  * cannot go below PATH_MTU_MIN. */
 uint16_t route_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 	uint16_t learnt = paths_mtu(ctx, uid), announced;
 
 	if (!member || member->mtu == 0)
@@ -35,7 +35,7 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 		       const struct peer_row *row)
 {
 	bool reachable = row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid);
-	struct ip dst = members_underlay_ip(ctx->members, &row->uid);
+	struct ip dst = members_underlay_ip(&ctx->member->members, &row->uid);
 	const struct native_routing_peer *native =
 		native_routing_find(&ctx->native_routing, &row->uid);
 	struct nexthop_transport transport = wg_pair_nexthop(wg_find_pair(&ctx->wg, &row->uid));
@@ -172,20 +172,20 @@ static bool isolates_any(const struct route_ctx *ctx)
 {
 	bool any = false;
 
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		any |= isolates(ctx, ctx->pods->items[i]->ip);
-	for (size_t i = 0; i < ctx->pods->n_left; i++)
-		any |= isolates(ctx, ctx->pods->left[i].end.ip);
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		any |= isolates(ctx, ctx->ipam->pods.items[i]->ip);
+	for (size_t i = 0; i < ctx->ipam->pods.n_left; i++)
+		any |= isolates(ctx, ctx->ipam->pods.left[i].end.ip);
 	return any;
 }
 
 static void add_pods(struct route_ctx *ctx, struct forward *forward)
 {
-	size_t n = ctx->pods->n + ctx->pods->n_left;
+	size_t n = ctx->ipam->pods.n + ctx->ipam->pods.n_left;
 	struct want_pod *pods = out_alloc(ctx->out, (n + 1) * sizeof(*pods));
 
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		const struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		const struct pod *pod = ctx->ipam->pods.items[i];
 		struct want_pod *want = &pods[forward->n_pods];
 
 		if (pod->state != POD_ATTACHING && pod->state != POD_UP)
@@ -195,7 +195,7 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		want->mtu = pod->mtu;
 		want->isolated = isolates(ctx, pod->ip);
 		want->ipv6_only = pod->ipv6_only;
-		want->ipv6 = pod_is_under(pod, ctx->ipv6->prefix);
+		want->ipv6 = pod_is_under(pod, ctx->ipam->ipv6.prefix);
 		want->pod_mac = pod_mac(pod);
 		pod_alias(pod, want->alias);
 		want->ingress = pod->caps.ingress;
@@ -207,11 +207,12 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		forward->n_pods++;
 	}
 	/* Foreign veths keep their route, unless one of our pods has the same address. */
-	for (size_t i = 0; i < ctx->pods->n_left; i++) {
-		const struct host_veth *end = &ctx->pods->left[i].end;
+	for (size_t i = 0; i < ctx->ipam->pods.n_left; i++) {
+		const struct host_veth *end = &ctx->ipam->pods.left[i].end;
 		struct want_pod *want = &pods[forward->n_pods];
 
-		if (ctx->pods->left[i].job || end->ip == 0 || pods_by_ip(ctx->pods, end->ip))
+		if (ctx->ipam->pods.left[i].job || end->ip == 0 ||
+		    pods_by_ip(&ctx->ipam->pods, end->ip))
 			continue;
 		*want = (struct want_pod){ .ip = end->ip, .pod_mac = pod_mac_of(end->ip) };
 		want->isolated = isolates(ctx, end->ip);
@@ -258,9 +259,9 @@ static void want_unreachable(const struct route_ctx *ctx, struct forward *forwar
 {
 	if (!ctx->settings->allow_overlap)
 		forward->unreachable[forward->n_unreachable++] = ctx->settings->range;
-	for (size_t i = 0; i < ctx->blocks->n; i++)
+	for (size_t i = 0; i < ctx->ipam->blocks.n; i++)
 		forward->unreachable[forward->n_unreachable++] =
-			(struct prefix){ ctx->blocks->own[i]->base, BLOCK_LEN };
+			(struct prefix){ ctx->ipam->blocks.own[i]->base, BLOCK_LEN };
 }
 
 /* Whether the node address must be removed from the tunnel, because another node may get its block
@@ -268,7 +269,7 @@ static void want_unreachable(const struct route_ctx *ctx, struct forward *forwar
 static bool is_node_ip_lost(const struct route_ctx *ctx)
 {
 	return ctx->node->id_state == ID_DUPLICATE ||
-	       (ctx->blocks->n == 0 && ctx->session->is_current);
+	       (ctx->ipam->blocks.n == 0 && ctx->ipam->session.is_current);
 }
 
 void route_node_changed(struct route_ctx *ctx)
@@ -293,8 +294,9 @@ static bool have_blocks_changed_more(const struct route_ctx *ctx)
 {
 	const struct forwarding *forwarding = &ctx->forwarding;
 
-	return forwarding->blocks_changed && (forwarding->node_ip != blocks_node_ip(ctx->blocks) ||
-					      forwarding->isolates || isolates_any(ctx));
+	return forwarding->blocks_changed &&
+	       (forwarding->node_ip != blocks_node_ip(&ctx->ipam->blocks) || forwarding->isolates ||
+		isolates_any(ctx));
 }
 
 /* ACTION_ATTACH cannot express that the pod is isolated, or that a foreign veth loses its route to
@@ -303,8 +305,8 @@ void route_pod_attached(struct route_ctx *ctx, uint32_t ip)
 {
 	bool special = isolates(ctx, ip);
 
-	for (size_t i = 0; i < ctx->pods->n_left; i++)
-		special |= ctx->pods->left[i].end.ip == ip;
+	for (size_t i = 0; i < ctx->ipam->pods.n_left; i++)
+		special |= ctx->ipam->pods.left[i].end.ip == ip;
 	if (special)
 		route_node_changed(ctx);
 }
@@ -324,11 +326,11 @@ void route_emit(struct route_ctx *ctx)
 	forward = out_alloc(ctx->out, sizeof(*forward));
 	forward->peers_only = !forwarding->node_changed;
 	forward->peers_known = forwarding->peers_known;
-	forwarding->node_ip = blocks_node_ip(ctx->blocks);
+	forwarding->node_ip = blocks_node_ip(&ctx->ipam->blocks);
 	forward->node_ip = lost ? 0 : forwarding->node_ip;
 	forward->node_ip_lost = lost;
 	forward->range = ctx->settings->range;
-	forward->prefix6 = ctx->ipv6->prefix;
+	forward->prefix6 = ctx->ipam->ipv6.prefix;
 	forward->config = ctx->settings;
 	forward->accepts_native = ctx->native_routing.accepts;
 	forward->sends_native = ctx->settings->native_routing;

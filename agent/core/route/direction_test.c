@@ -109,7 +109,7 @@ static void advance_indirect(struct route_ctx *ctx, struct path *path, const str
 
 void direction_test_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
-	struct conn *conn = conns_up_with(ctx->conns, &path->uid);
+	struct conn *conn = conns_up_with(&ctx->member->conns, &path->uid);
 	struct direction_test *direction_test = &path->direction_test;
 	bool is_time = instant_reached(ctx->out->now, direction_test->at);
 
@@ -189,7 +189,7 @@ void direction_test_probed(struct route_ctx *ctx, const struct datagram *probe)
 static bool advance_responder(struct route_ctx *ctx, struct test_responder *responder)
 {
 	struct direction_test_message answer = { .number = responder->number, .answer = true };
-	struct conn *conn = conns_find(ctx->conns, responder->conn);
+	struct conn *conn = conns_find(&ctx->member->conns, responder->conn);
 	struct path_ends ends;
 
 	if (!conn || conn->state != CONN_UP)

@@ -17,14 +17,14 @@ enum {
 
 bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 {
-	const struct member *member = members_by_uid(ctx->members, peer);
+	const struct member *member = members_by_uid(&ctx->member->members, peer);
 
 	return member && (member->behind_nat || ctx->relays.behind_nat);
 }
 
 struct endpoint nat_endpoint_of(const struct route_ctx *ctx, const struct uid *peer)
 {
-	const struct member *member = members_by_uid(ctx->members, peer);
+	const struct member *member = members_by_uid(&ctx->member->members, peer);
 	const struct wg_pair *pair = wg_find_pair(&ctx->wg, peer);
 	struct member_body body;
 	bool is_outside;
@@ -52,7 +52,7 @@ bool nat_pauses(const struct route_ctx *ctx, const struct relay_pair *pair,
 void nat_send_to_each_endpoint(struct route_ctx *ctx, const struct path_ends *ends,
 			       struct endpoint seen_at, struct datagram echo)
 {
-	const struct conn *conn = conns_up_with(ctx->conns, &ends->member->uid);
+	const struct conn *conn = conns_up_with(&ctx->member->conns, &ends->member->uid);
 	struct ip seen = endpoint_ip(&seen_at), outer;
 	struct member_body body;
 
@@ -102,7 +102,7 @@ static void observe_self(struct route_ctx *ctx)
 	struct datagram echo = { DATAGRAM_ECHO, .echo = ECHO_OBSERVE };
 	struct path_ends ends;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || !conn->translated ||
 		    !path_ends_find(ctx, &conn->uid, &ends))
 			continue;
@@ -122,7 +122,7 @@ static void observe_self_in_cloud(struct route_ctx *ctx)
 	struct path_ends ends;
 
 	ctx->relays.observe_at = instant_add_ms(ctx->out->now, OBSERVE_MS);
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || !path_ends_find(ctx, &conn->uid, &ends))
 			continue;
 		gossip_body(ctx->member, ends.member, &body);

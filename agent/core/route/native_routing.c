@@ -41,8 +41,8 @@ void native_routing_start(struct route_ctx *ctx, const struct start *start)
 
 void native_routing_underlay_changed(struct route_ctx *ctx)
 {
-	for (size_t i = 0; ctx->native_routing.accepts && i < ctx->members->n; i++) {
-		const struct member *member = ctx->members->slots[i];
+	for (size_t i = 0; ctx->native_routing.accepts && i < ctx->member->members.n; i++) {
+		const struct member *member = ctx->member->members.slots[i];
 		struct member_body body;
 
 		gossip_body(ctx->member, member, &body);
@@ -211,7 +211,7 @@ static bool is_nic_taken(const struct route_ctx *ctx, const struct mac *nic)
 	for (size_t i = 0; i < ctx->native_routing.n; i++) {
 		const struct native_routing_peer *peer = &ctx->native_routing.peers[i];
 
-		if (mac_eq(&peer->nic, nic) && members_by_uid(ctx->members, &peer->uid))
+		if (mac_eq(&peer->nic, nic) && members_by_uid(&ctx->member->members, &peer->uid))
 			return true;
 	}
 	return false;

@@ -375,7 +375,7 @@ static const struct uid *uid_in_ring(const struct members *members, size_t at)
  * node. Uids are hashes, so consecutive members from a random position are a random sample. */
 static void draw_sample(struct route_ctx *ctx)
 {
-	const struct members *members = ctx->members;
+	const struct members *members = &ctx->member->members;
 	size_t start = (size_t)prng_below(&ctx->node->prng, members->n), n_added = 0;
 	size_t n_idle = 0, n_healthy = 0;
 
@@ -469,18 +469,18 @@ static void review_paths(struct route_ctx *ctx)
 		paths->review_at = instant_add_ms(ctx->out->now, PATH_PERIOD_MS);
 		return;
 	}
-	for (size_t i = 0; i < ctx->members->n; i++)
-		add_path(ctx, uid_in_ring(ctx->members, i), &n_added);
+	for (size_t i = 0; i < ctx->member->members.n; i++)
+		add_path(ctx, uid_in_ring(&ctx->member->members, i), &n_added);
 }
 
 static void plan_review(struct route_ctx *ctx)
 {
 	struct paths *paths = &ctx->paths;
 
-	if (paths->members_digest == ctx->members->digest &&
+	if (paths->members_digest == ctx->member->members.digest &&
 	    paths->view_version == ctx->view->version)
 		return;
-	paths->members_digest = ctx->members->digest;
+	paths->members_digest = ctx->member->members.digest;
 	paths->view_version = ctx->view->version;
 	if (instant_is_never(paths->review_at))
 		paths->review_at = instant_add_ms(paths->reviewed_at, PATH_ROUND_MS);
@@ -634,5 +634,5 @@ uint16_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid)
 
 bool paths_are_sampled(const struct route_ctx *ctx)
 {
-	return ctx->members->n > PATHS_ALL_MAX + 1;
+	return ctx->member->members.n > PATHS_ALL_MAX + 1;
 }

@@ -25,8 +25,8 @@ uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid)
 
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
-	uint32_t own_ip = blocks_node_ip(ctx->blocks);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
+	uint32_t own_ip = blocks_node_ip(&ctx->ipam->blocks);
 	struct member_body body;
 
 	if (!ctx->settings->probe_port || !member || uid_eq(uid, &ctx->settings->uid) ||

@@ -20,7 +20,7 @@ struct path_fault path_fault_of(const struct path *path)
 
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path)
 {
-	const struct member *member = members_by_uid(ctx->members, &path->uid);
+	const struct member *member = members_by_uid(&ctx->member->members, &path->uid);
 	unsigned known = ctx->paths.unreachable_from_all;
 
 	if (member && member->unreachable_from_all & UNREACHABLE_IN)
@@ -90,7 +90,7 @@ void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause)
 	struct path_fault *old = &ctx->paths.cause;
 
 	if ((cause.cause == old->cause && uid_eq(&cause.peer, &old->peer)) ||
-	    (!old->cause && ctx->members->n_with_faults >= PATH_FAULTS_RECORDS_MAX))
+	    (!old->cause && ctx->member->members.n_with_faults >= PATH_FAULTS_RECORDS_MAX))
 		return;
 	*old = cause;
 	plan_record(ctx, ctx->out->now);
@@ -104,7 +104,7 @@ void path_faults_measured(struct route_ctx *ctx, struct path *path)
 		evaluate_self(ctx);
 	if (path && !path_is_faulty(path))
 		path->announced = false;
-	else if (path && ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX)
+	else if (path && ctx->member->members.n_with_faults < PATH_FAULTS_RECORDS_MAX)
 		path->announced |= !path->unreachable || path_faults_unexplained(ctx, path);
 	if (paths->n_announced || paths->unreachable_from_all || (path && path->announced))
 		plan_record(ctx, ctx->out->now);

@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* The state of route/, and what its files share. No other subsystem includes this. */
-#include "core/ipam/ipam.h"
-#include "core/member/member.h"
-#include "core/node/node.h"
+/* What the files of route/ share. No other subsystem includes this. */
 #include "core/route/route.h"
 
 /* ---- nexthop.c */
@@ -130,52 +127,6 @@ void path_faults_run(struct route_ctx *ctx);
 
 /* ---- relay.c */
 
-struct relay_pair {
-	struct uid uid;
-	uint16_t block;      /* names the peer */
-	uint16_t relay;      /* in our record; or RELAY_NONE */
-	bool direct_is_good; /* our packets need the relay no more */
-	bool lossy;          /* as in struct relay_entry */
-	bool proven;         /* an echo has passed this relay */
-	uint8_t n_failed;    /* relays in a row that were never proven */
-	struct want_via via; /* zeroed until both records agree */
-	struct instant moved_at;
-
-	struct relay_entry theirs;   /* in the peer's record */
-	uint64_t nonce;              /* of the process that has signed it */
-	struct instant theirs_until; /* a later process must repeat it by then */
-
-	/* Bit 0 of a history is set if the echo of the last tick was answered. */
-	uint32_t tick, route, direct, indirect;
-	uint8_t lag;     /* the ticks that a reply takes */
-	uint32_t streak; /* direct replies in a row */
-	uint16_t hold;   /* the streak that ends the use of the relay */
-	uint16_t candidate;
-	uint32_t n_asked;            /* ticks since it was chosen */
-	uint32_t cursor;             /* of the search among the members */
-	struct endpoint seen_at;     /* the source of the peer's last direct echo */
-	struct endpoint answered_at; /* and of its last direct reply */
-	struct instant heard_at;     /* the last reply on the route */
-	struct instant hurried_at, due;
-};
-
-struct relays {
-	size_t n, cap;
-	struct relay_pair *pairs; /* owned; in order of uid */
-	struct instant due, paused_until;
-	bool changed;            /* the kernel may need an update */
-	bool known, notes_flows; /* as in struct want_relays */
-
-	size_t n_carried, cap_carried;
-	struct carried_pair {
-		struct uid uid; /* whose record asks for it */
-		uint16_t blocks[2];
-	} * carried; /* owned */
-
-	bool behind_nat; /* as the nexthops have it */
-	struct instant observe_at;
-};
-
 /* Returns NULL if the pair has no entry. The pointer is valid until the table changes. */
 struct relay_pair *relays_find(const struct relays *relays, const struct uid *uid);
 /* Begins to compare the paths to this peer. Returns NULL if the table is full. */
@@ -276,26 +227,3 @@ void wg_pairs_review(struct route_ctx *ctx);
 /* Call this when our key was replaced. Each pair on WireGuard then needs an answer, which shows
  * that the peer has learnt the key. */
 void wg_pairs_key_replaced(struct route_ctx *ctx);
-
-struct route_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
-	struct node_ctx *node;
-	struct member_ctx *member;
-	struct ipam_ctx *ipam;
-	struct out *out;
-	const struct config *settings;
-	const struct ledger *view;
-	const struct members *members;
-	struct conns *conns;
-	const struct keys *keys;
-	const struct session *session;
-	const struct blocks *blocks;
-	const struct ipv6 *ipv6;
-	const struct pods *pods;
-
-	struct paths paths;
-	struct native_routing native_routing;
-	struct relays relays;
-	struct wg wg;
-	struct forwarding forwarding;
-};

@@ -286,7 +286,7 @@ void relays_follow_record(struct route_ctx *ctx, const struct uid *uid,
 bool relay_find_entry(const struct route_ctx *ctx, const struct uid *origin, const struct uid *peer,
 		      struct relay_entry *ret)
 {
-	const struct member *member = members_by_uid(ctx->members, origin);
+	const struct member *member = members_by_uid(&ctx->member->members, origin);
 	struct member_body body = { 0 };
 	SCOPED_ARENA(arena);
 
@@ -353,7 +353,7 @@ static void install_pair(struct route_ctx *ctx, struct relay_pair *pair)
 struct want_via relay_via(const struct route_ctx *ctx, const struct uid *uid)
 {
 	const struct relay_pair *pair = relays_find(&ctx->relays, uid);
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 	struct want_via via = pair ? pair->via : (struct want_via){ 0 };
 
 	via.roams = member && member->behind_nat;
@@ -434,7 +434,7 @@ static bool tick_pair(struct route_ctx *ctx, struct relay_pair *pair)
 	bool controls = relay_is_controlling(ctx, &pair->uid);
 	struct path_ends ends;
 
-	if (!members_by_uid(ctx->members, &pair->uid) || is_over(ctx, pair))
+	if (!members_by_uid(&ctx->member->members, &pair->uid) || is_over(ctx, pair))
 		return false;
 	if (instant_reached(ctx->out->now, pair->theirs_until)) {
 		pair->theirs = (struct relay_entry){ .relay = RELAY_NONE };
@@ -477,9 +477,9 @@ static void tick_all(struct route_ctx *ctx)
 
 static bool has_records(const struct route_ctx *ctx)
 {
-	if (ctx->members->n > 1 && ms_since(ctx, ctx->node->started_at) >= RESTART_MS)
+	if (ctx->member->members.n > 1 && ms_since(ctx, ctx->node->started_at) >= RESTART_MS)
 		return true;
-	return ctx->view->version > 0 && ctx->members->n >= ctx->view->n_attached;
+	return ctx->view->version > 0 && ctx->member->members.n >= ctx->view->n_attached;
 }
 
 void relays_run(struct route_ctx *ctx)

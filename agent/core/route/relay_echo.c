@@ -41,7 +41,8 @@ const struct member *relay_member_of(const struct route_ctx *ctx, uint16_t block
 {
 	bool owned = block < ctx->view->n_blocks && ctx->view->blocks[block].state == BLOCK_OWNED;
 
-	return owned ? members_by_uid(ctx->members, &ctx->view->blocks[block].owner) : NULL;
+	return owned ? members_by_uid(&ctx->member->members, &ctx->view->blocks[block].owner)
+		     : NULL;
 }
 
 /* ---- sending */
@@ -88,7 +89,7 @@ static void send_indirect(struct route_ctx *ctx, const struct relay_pair *pair,
 			  const struct uid *relay)
 {
 	struct datagram echo = echo_of(ECHO_TO_RELAY, pair->tick);
-	const struct conn *conn = conns_up_with(ctx->conns, relay);
+	const struct conn *conn = conns_up_with(&ctx->member->conns, relay);
 	struct path_ends ends;
 
 	echo.size = pair->block;
@@ -106,7 +107,7 @@ static void send_indirect(struct route_ctx *ctx, const struct relay_pair *pair,
 static void search_relay(struct route_ctx *ctx, struct relay_pair *pair)
 {
 	const struct member *candidate = relay_member_of(ctx, pair->candidate);
-	const struct members *members = ctx->members;
+	const struct members *members = &ctx->member->members;
 
 	if (candidate && (pair->n_asked++ < LAG_MAX || pair->indirect >> LAG_MAX & 1)) {
 		send_indirect(ctx, pair, &candidate->uid);
@@ -116,8 +117,9 @@ static void search_relay(struct route_ctx *ctx, struct relay_pair *pair)
 	pair->indirect = 0;
 	for (size_t i = 0; i < CANDIDATES_PER_TICK && i < members->n; i++)
 		send_indirect(ctx, pair, &members->slots[pair->cursor++ % members->n]->uid);
-	if (members->n > CANDIDATES_PER_TICK && ctx->conns->n > 0)
-		send_indirect(ctx, pair, &ctx->conns->items[pair->tick % ctx->conns->n]->uid);
+	if (members->n > CANDIDATES_PER_TICK && ctx->member->conns.n > 0)
+		send_indirect(ctx, pair,
+			      &ctx->member->conns.items[pair->tick % ctx->member->conns.n]->uid);
 }
 
 void relay_echo_tick(struct route_ctx *ctx, struct relay_pair *pair, const struct path_ends *ends,
@@ -160,7 +162,7 @@ bool relay_echo_watches(const struct route_ctx *ctx, const struct path *path,
 {
 	if (nat_separates(ctx, &peer->uid))
 		return true;
-	return ctx->settings->uses_relays && peer->uses_relays && ctx->members->n > 2 &&
+	return ctx->settings->uses_relays && peer->uses_relays && ctx->member->members.n > 2 &&
 	       (paths_are_sampled(ctx) ? path->busy || path->n_lost > 1
 				       : relay_is_controlling(ctx, &peer->uid));
 }

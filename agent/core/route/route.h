@@ -24,7 +24,9 @@
 #include "core/api/action.h"
 #include "core/api/event.h"
 #include "core/api/sign.h"
+#include "core/ipam/ipam.h"
 #include "core/member/member.h"
+#include "core/node/node.h"
 
 struct route_ctx;
 
@@ -382,6 +384,52 @@ void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause);
 
 /* ---- relay.c, relay_echo.c, nat.c */
 
+struct relay_pair {
+	struct uid uid;
+	uint16_t block;      /* names the peer */
+	uint16_t relay;      /* in our record; or RELAY_NONE */
+	bool direct_is_good; /* our packets need the relay no more */
+	bool lossy;          /* as in struct relay_entry */
+	bool proven;         /* an echo has passed this relay */
+	uint8_t n_failed;    /* relays in a row that were never proven */
+	struct want_via via; /* zeroed until both records agree */
+	struct instant moved_at;
+
+	struct relay_entry theirs;   /* in the peer's record */
+	uint64_t nonce;              /* of the process that has signed it */
+	struct instant theirs_until; /* a later process must repeat it by then */
+
+	/* Bit 0 of a history is set if the echo of the last tick was answered. */
+	uint32_t tick, route, direct, indirect;
+	uint8_t lag;     /* the ticks that a reply takes */
+	uint32_t streak; /* direct replies in a row */
+	uint16_t hold;   /* the streak that ends the use of the relay */
+	uint16_t candidate;
+	uint32_t n_asked;            /* ticks since it was chosen */
+	uint32_t cursor;             /* of the search among the members */
+	struct endpoint seen_at;     /* the source of the peer's last direct echo */
+	struct endpoint answered_at; /* and of its last direct reply */
+	struct instant heard_at;     /* the last reply on the route */
+	struct instant hurried_at, due;
+};
+
+struct relays {
+	size_t n, cap;
+	struct relay_pair *pairs; /* owned; in order of uid */
+	struct instant due, paused_until;
+	bool changed;            /* the kernel may need an update */
+	bool known, notes_flows; /* as in struct want_relays */
+
+	size_t n_carried, cap_carried;
+	struct carried_pair {
+		struct uid uid; /* whose record asks for it */
+		uint16_t blocks[2];
+	} * carried; /* owned */
+
+	bool behind_nat; /* as the nexthops have it */
+	struct instant observe_at;
+};
+
 /* Returns the name of the node through which our packets reach this peer, or NULL. */
 const char *relay_name_to(const struct route_ctx *ctx, const struct uid *uid);
 struct want_via relay_via(const struct route_ctx *ctx, const struct uid *uid);
@@ -546,3 +594,25 @@ void wg_key_client_gone(struct route_ctx *ctx, uint32_t client);
 /* Evaluates the pair again, and adds or removes its entry as needed. `body` is NULL if the peer has
  * no record. Call this before route_member_changed(). */
 void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);
+
+/* ---- route.c */
+
+struct route_ctx {
+	struct node_ctx *node;
+	struct member_ctx *member;
+	struct ipam_ctx *ipam;
+	/* Short for these members of `node`. */
+	struct out *out;
+	const struct config *settings;
+	const struct ledger *view;
+
+	struct paths paths;
+	struct native_routing native_routing;
+	struct relays relays;
+	struct wg wg;
+	struct forwarding forwarding;
+};
+
+void route_init(struct route_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		struct ipam_ctx *ipam);
+void route_done(struct route_ctx *ctx);

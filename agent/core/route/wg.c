@@ -52,7 +52,7 @@ static struct ip_prefix trusted_around(const struct config *settings, struct ip 
 static void follow_self(struct route_ctx *ctx)
 {
 	bool ignores_rules = ctx->settings->gossip_only ||
-			     key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
+			     key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE);
 	struct wg *wg = &ctx->wg;
 	struct ip address = node_underlay_ip(ctx->node);
 
@@ -103,7 +103,7 @@ static void follow_peer(struct route_ctx *ctx, struct uid uid)
 
 	if (ctx->wg.policy.rule == ENCRYPT_OFF && !wg_find_pair(&ctx->wg, &uid))
 		return;
-	member = members_by_uid(ctx->members, &uid);
+	member = members_by_uid(&ctx->member->members, &uid);
 	if (member)
 		gossip_body(ctx->member, member, &body);
 	wg_pairs_follow(ctx, &uid, member ? &body : NULL);

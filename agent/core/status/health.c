@@ -14,10 +14,11 @@ static const uint8_t message_key[] = "weft health said";
  * claim affects only the status. */
 static bool seems_banned(const struct status_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns->n && ctx->conns->called_stolen; i++)
-		if (ctx->conns->items[i]->state == CONN_UP && ctx->conns->items[i]->placed)
+	for (size_t i = 0; i < ctx->member->conns.n && ctx->member->conns.called_stolen; i++)
+		if (ctx->member->conns.items[i]->state == CONN_UP &&
+		    ctx->member->conns.items[i]->placed)
 			return false;
-	return ctx->conns->called_stolen;
+	return ctx->member->conns.called_stolen;
 }
 
 enum agent_state health_agent_state(const struct status_ctx *ctx)
@@ -28,20 +29,21 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
 		return AGENT_IS_STOPPING;
 	if (seems_banned(ctx))
 		return AGENT_IS_BANNED;
-	if (ctx->session->leave_wanted && ctx->session->state == SESSION_ATTACHED)
+	if (ctx->ipam->session.leave_wanted && ctx->ipam->session.state == SESSION_ATTACHED)
 		return AGENT_IS_LEAVING;
 	if (!node_in_cluster(ctx->node))
 		return AGENT_IS_SEARCHING;
 	if (pod_requests_ready(ctx->pod, &why))
 		return AGENT_IS_READY;
-	if (ctx->session->state == SESSION_ATTACHED && blocks_count(ctx->blocks).confirmed)
+	if (ctx->ipam->session.state == SESSION_ATTACHED &&
+	    blocks_count(&ctx->ipam->blocks).confirmed)
 		return ctx->settings->gossip_only ? AGENT_IS_GOSSIPING : AGENT_IS_WAITING;
-	if (ctx->session->state == SESSION_LEFT)
+	if (ctx->ipam->session.state == SESSION_LEFT)
 		return AGENT_IS_LEFT;
-	if (ctx->session->state == SESSION_DENIED || ctx->node->id_state == ID_DUPLICATE)
+	if (ctx->ipam->session.state == SESSION_DENIED || ctx->node->id_state == ID_DUPLICATE)
 		return AGENT_IS_DENIED;
-	return ctx->blocks->paused || ctx->view->version == 0 ? AGENT_IS_WAITING
-							      : AGENT_IS_ATTACHING;
+	return ctx->ipam->blocks.paused || ctx->view->version == 0 ? AGENT_IS_WAITING
+								   : AGENT_IS_ATTACHING;
 }
 
 const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code)
@@ -69,18 +71,18 @@ const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code)
 		bootstrap_waiting_for(ctx->leader, waiting);
 		return out_text(ctx->out, "%s", waiting);
 	}
-	if (ctx->view->version == 0 && ctx->session->state != SESSION_ATTACHED)
+	if (ctx->view->version == 0 && ctx->ipam->session.state != SESSION_ATTACHED)
 		return "the cluster's ledger has not arrived yet: no connected peer has it; "
 		       "is the leader's agent running?";
-	if (ctx->session->state == SESSION_ATTACHED && !pod_requests_ready(ctx->pod, &why)) {
+	if (ctx->ipam->session.state == SESSION_ATTACHED && !pod_requests_ready(ctx->pod, &why)) {
 		*ret_code = why.cause;
 		return out_text(ctx->out, "%s", why.text);
 	}
-	if (!ctx->session->why[0] && targets_all_missed(ctx))
+	if (!ctx->ipam->session.why[0] && targets_all_missed(ctx))
 		return "no other node can be reached: pods here and their routes keep working";
-	if (ctx->session->state == SESSION_DENIED && ctx->session->name_in_use)
+	if (ctx->ipam->session.state == SESSION_DENIED && ctx->ipam->session.name_in_use)
 		*ret_code = FAULT_NAME_IN_USE;
-	return ctx->session->why;
+	return ctx->ipam->session.why;
 }
 
 /* Returns the message for the log, with the first reason why peers are not connected. */
@@ -146,7 +148,7 @@ void health_announce(struct status_ctx *ctx)
 	if (!instant_reached(ctx->out->now, health->announce_at))
 		return;
 	health->announce_at =
-		instant_add_ms(ctx->out->now, HEALTH_ANNOUNCE_MS + (int64_t)ctx->members->n);
+		instant_add_ms(ctx->out->now, HEALTH_ANNOUNCE_MS + (int64_t)ctx->member->members.n);
 	report = REPORT_NEW(ctx, status);
 	report_causes(ctx, report);
 	if (report->n_faults) {

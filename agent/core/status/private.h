@@ -1,14 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /* The state of status/, and what its files share. No other subsystem includes this. */
-#include "core/ipam/ipam.h"
-#include "core/leader/leader.h"
-#include "core/member/member.h"
-#include "core/node/node.h"
-#include "core/pod/pod.h"
-#include "core/policy/policy.h"
-#include "core/replica/replica.h"
-#include "core/route/route.h"
 #include "core/status/status.h"
 
 /* ---- health.c */
@@ -127,7 +119,6 @@ void report_pairs_of_peer(struct status_ctx *ctx, const struct uid *uid, Weft__L
 const char *report_pairs_ports(struct status_ctx *ctx);
 
 struct status_ctx {
-	/* These belong to the folders below. core_connect() sets them. */
 	struct node_ctx *node;
 	struct member_ctx *member;
 	struct replica_ctx *replica;
@@ -136,28 +127,10 @@ struct status_ctx {
 	struct route_ctx *route;
 	struct pod_ctx *pod;
 	struct policy_ctx *policy;
+	/* Short for these members of `node`. */
 	struct out *out;
 	const struct config *settings;
 	const struct ledger *view;
-	const struct members *members;
-	const struct gossip *gossip;
-	const struct conns *conns;
-	const struct keys *keys;
-	const struct dial *dial;
-	const struct trust *trust;
-	const struct session *session;
-	const struct blocks *blocks;
-	const struct ipv6 *ipv6;
-	const struct pods *pods;
-	const struct election *election;
-	const struct paths *paths;
-	const struct native_routing *native_routing;
-	const struct wg *wg;
-	const struct pod_requests *pod_requests;
-	struct policies *policies;
-	const struct policy_store *store;
-	const struct labelling *labelling;
-	const struct enforcing *enforcing;
 
 	struct health health;
 	size_t n_host_faults;

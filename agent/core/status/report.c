@@ -79,8 +79,8 @@ void report_add(struct status_ctx *ctx, Weft__Local__Status *report, struct faul
 	Weft__Local__Fault *fault = fault_draft_complete(ctx, draft);
 	size_t at = report->n_faults;
 
-	if (!fault->since_s && draft.kind == ctx->paths->cause.cause)
-		fault->since_s = (uint64_t)ctx->paths->cause.minute * 60;
+	if (!fault->since_s && draft.kind == ctx->route->paths.cause.cause)
+		fault->since_s = (uint64_t)ctx->route->paths.cause.minute * 60;
 	if (draft.harmless || row->level >= IS_WARNING) {
 		add_warning(ctx, report, fault,
 			    out_text(ctx->out, "%s: %s; %s", draft.why ?: fault->what, row->effect,
@@ -103,8 +103,8 @@ static const char *underlay_warn_of_pods(struct status_ctx *ctx)
 {
 	unsigned n = 0;
 
-	for (size_t i = 0; ctx->node->last_mtu != 0 && i < ctx->pods->n; i++)
-		n += ctx->pods->items[i]->mtu > ctx->node->last_mtu;
+	for (size_t i = 0; ctx->node->last_mtu != 0 && i < ctx->ipam->pods.n; i++)
+		n += ctx->ipam->pods.items[i]->mtu > ctx->node->last_mtu;
 	if (n == 0)
 		return NULL;
 	return out_text(ctx->out,
@@ -118,8 +118,9 @@ static const char *underlay_warn_of_family(struct status_ctx *ctx)
 	const struct member *first = NULL;
 	unsigned n = 0;
 
-	for (size_t i = 0; ctx->node->underlay.have && i < ctx->members->n; i++) {
-		const struct member *member = ctx->members->slots[ctx->members->ring[i]];
+	for (size_t i = 0; ctx->node->underlay.have && i < ctx->member->members.n; i++) {
+		const struct member *member =
+			ctx->member->members.slots[ctx->member->members.ring[i]];
 
 		if (member->vtep_len > 0 && member->vtep_len != ctx->node->underlay_len && n++ == 0)
 			first = member;
@@ -155,8 +156,8 @@ const char *report_foreign_pods(struct status_ctx *ctx)
 {
 	unsigned n = 0;
 
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		n += is_foreign(ctx, ctx->pods->items[i]);
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		n += is_foreign(ctx, ctx->ipam->pods.items[i]);
 	if (n == 0)
 		return NULL;
 	return out_text(ctx->out, "%u pod%s here with an address outside this node's blocks", n,
@@ -183,7 +184,7 @@ static Weft__Local__Pod *describe_pod(struct status_ctx *ctx, const struct pod *
 {
 	Weft__Local__Pod *ret = REPORT_NEW(ctx, pod);
 	bool has_old_prefix = !prefix48_is_none(pod->prefix6) &&
-			      !pod_is_under(pod, ctx->ipv6->prefix);
+			      !pod_is_under(pod, ctx->ipam->ipv6.prefix);
 
 	ret->container_id = pod->container_id;
 	ret->ifname = pod->ifname;
@@ -206,10 +207,10 @@ static Weft__Local__Pod *describe_pod(struct status_ctx *ctx, const struct pod *
 
 static void fill_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint64_t wall_s)
 {
-	report->n_pods = ctx->pods->n;
+	report->n_pods = ctx->ipam->pods.n;
 	report->pods = report_new_list(ctx, report->n_pods);
 	for (size_t i = 0; i < report->n_pods; i++)
-		report->pods[i] = describe_pod(ctx, ctx->pods->items[i], wall_s);
+		report->pods[i] = describe_pod(ctx, ctx->ipam->pods.items[i], wall_s);
 }
 
 /* Lists the keys of the secret, and warns of them. */
@@ -217,9 +218,9 @@ static void fill_keys(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct status_key *keys;
 
-	if (ctx->keys->trouble[0])
-		report_warn(ctx, report, FAULT_SECRET, ctx->keys->trouble);
-	else if (ctx->keys->ids.n == 0)
+	if (ctx->member->keys.trouble[0])
+		report_warn(ctx, report, FAULT_SECRET, ctx->member->keys.trouble);
+	else if (ctx->member->keys.ids.n == 0)
 		report_warn(ctx, report, FAULT_SECRET,
 			    "weft-kube has not read the Secret weft yet: this node connects with "
 			    "no other");
@@ -284,7 +285,7 @@ static void fill_ledger(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->is_leader = ledger_writer_is_active(ctx->node->writer);
 	report->leader_path = report->is_leader    ? "this node"
 			      : view->version == 0 ? "not known yet"
-			      : conns_up_with(ctx->conns, ledger_leader(view))
+			      : conns_up_with(&ctx->member->conns, ledger_leader(view))
 				      ? "connected"
 				      : "no connection now; dialled when needed";
 	report->blocks_total = view->version ? ledger_block_count(&view->config) : 0;
@@ -328,11 +329,11 @@ static void fill_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 
 static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	struct blocks_counts counts = blocks_count(ctx->blocks);
+	struct blocks_counts counts = blocks_count(&ctx->ipam->blocks);
 	struct prefix range = report_range(ctx);
-	struct prefix48 prefix6 = ctx->ipv6->prefix;
+	struct prefix48 prefix6 = ctx->ipam->ipv6.prefix;
 	struct ip_prefix range6 = ip6_of_blocks(prefix6, range, range);
-	uint32_t node_ip = blocks_node_ip(ctx->blocks);
+	uint32_t node_ip = blocks_node_ip(&ctx->ipam->blocks);
 
 	report->range = report_text_prefix(ctx, range);
 	if (!prefix48_is_none(prefix6))
@@ -341,12 +342,12 @@ static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->node_ip = report_text_ip4(ctx, node_ip);
 	report->node_ip6 = report_text_ip(ctx, ip6_of(prefix6, range, node_ip));
 	report->block_len = ctx->settings->block_len;
-	report->blocks_own = (uint32_t)ctx->blocks->n;
+	report->blocks_own = (uint32_t)ctx->ipam->blocks.n;
 	report->addresses_free = counts.free;
 	report->addresses_quarantined = counts.quarantined;
-	for (size_t i = 0; i < ctx->pods->n; i++)
-		report->pods_up += ctx->pods->items[i]->state == POD_UP &&
-				   ctx->pods->items[i]->has_veth;
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		report->pods_up += ctx->ipam->pods.items[i]->state == POD_UP &&
+				   ctx->ipam->pods.items[i]->has_veth;
 }
 
 static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
@@ -358,7 +359,7 @@ static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->uid = report_new_bytes(ctx, &ctx->settings->uid, sizeof(struct uid));
 	report->ipv6_only = ctx->settings->ipv6_only;
 	report->names = ctx->settings->names;
-	report->auth_none = key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
+	report->auth_none = key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE);
 	report->port = ctx->settings->port;
 	report->pid = ctx->settings->pid;
 	report->state = health_agent_state(ctx);
@@ -370,9 +371,9 @@ static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->underlay_reason = ctx->node->underlay.text;
 	report->underlay = report_text_ip(ctx, node_underlay_ip(ctx->node));
 	report->mtu = wg_pod_mtu(ctx->route);
-	report->members =
-		(uint32_t)ctx->members->n + !members_by_uid(ctx->members, &ctx->settings->uid);
-	report->connections_up = (uint32_t)conns_count_all(ctx->conns, CONN_UP);
+	report->members = (uint32_t)ctx->member->members.n +
+			  !members_by_uid(&ctx->member->members, &ctx->settings->uid);
+	report->connections_up = (uint32_t)conns_count_all(&ctx->member->conns, CONN_UP);
 }
 
 const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct request *request)
@@ -424,8 +425,8 @@ static void fill_lost(struct status_ctx *ctx, struct k8s_answer *answer)
 	const char *names = "";
 	unsigned n = 0;
 
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		const struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		const struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (is_foreign(ctx, pod) && n++ < K8S_NAMED)
 			names = out_text(ctx->out, "%s %s", names,
@@ -447,9 +448,9 @@ void report_to_kube(struct status_ctx *ctx, uint32_t client)
 	memcpy(k8s->name, ctx->settings->name, sizeof(k8s->name));
 	k8s->cluster = ctx->node->cluster;
 	k8s->list = k8s_list_held(ctx->node);
-	k8s->object_lists[OBJECT_NAMESPACE] = ctx->store->lists[OBJECT_NAMESPACE].whole;
-	k8s->object_lists[OBJECT_POLICY] = ctx->store->lists[OBJECT_POLICY].whole;
-	k8s->object_lists[OBJECT_POD] = ctx->labelling->whole;
+	k8s->object_lists[OBJECT_NAMESPACE] = ctx->policy->store.lists[OBJECT_NAMESPACE].whole;
+	k8s->object_lists[OBJECT_POLICY] = ctx->policy->store.lists[OBJECT_POLICY].whole;
+	k8s->object_lists[OBJECT_POD] = ctx->policy->labelling.whole;
 	/* Load balancers avoid a Node with NetworkUnavailable, but a full node's pods work. */
 	k8s->ready = pod_requests_ready(ctx->pod, &why) || why.cause == FAULT_NO_ADDRESS;
 	if (!k8s->ready)

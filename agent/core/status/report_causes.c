@@ -58,7 +58,7 @@ static void add_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 
 static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 {
-	const struct path *path = paths_find(ctx->paths, uid);
+	const struct path *path = paths_find(&ctx->route->paths, uid);
 	struct relay_entry back;
 	bool relayed =
 		relay_name_to(ctx->route, uid) ||
@@ -76,27 +76,27 @@ void report_causes_host_view(const struct status_ctx *ctx, struct host_view *ret
 {
 	*ret = (struct host_view){
 		.range = ctx->settings->range,
-		.prefix6 = ctx->ipv6->prefix,
+		.prefix6 = ctx->ipam->ipv6.prefix,
 		.tcp_fails = dial_back_fails(ctx->member) || targets_all_missed(ctx),
 	};
-	for (; ret->n_pods < ctx->pods->n && ret->n_pods < HOST_PODS_MAX; ret->n_pods++)
-		ret->pods[ret->n_pods] = ctx->pods->items[ret->n_pods]->ip;
-	for (size_t i = 0; i < ctx->paths->n && ret->n_peers < HOST_PEERS_MAX; i++) {
-		const struct uid *uid = &ctx->paths->items[i].uid;
+	for (; ret->n_pods < ctx->ipam->pods.n && ret->n_pods < HOST_PODS_MAX; ret->n_pods++)
+		ret->pods[ret->n_pods] = ctx->ipam->pods.items[ret->n_pods]->ip;
+	for (size_t i = 0; i < ctx->route->paths.n && ret->n_peers < HOST_PEERS_MAX; i++) {
+		const struct uid *uid = &ctx->route->paths.items[i].uid;
 
 		if (ret->tcp_fails || is_failing(ctx, uid))
-			ret->peers[ret->n_peers++] =
-				(struct host_peer){ *uid, members_underlay_ip(ctx->members, uid),
-						    wg_transport_to(ctx->route, uid) ==
-							    TRANSPORT_WG,
-						    is_failing(ctx, uid) };
+			ret->peers[ret->n_peers++] = (struct host_peer){
+				*uid, members_underlay_ip(&ctx->member->members, uid),
+				wg_transport_to(ctx->route, uid) == TRANSPORT_WG,
+				is_failing(ctx, uid)
+			};
 	}
 }
 
 static const char *name_address(struct status_ctx *ctx, uint32_t ip)
 {
-	for (size_t i = 0; i < ctx->pods->n; i++) {
-		const struct pod *pod = ctx->pods->items[i];
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		const struct pod *pod = ctx->ipam->pods.items[i];
 
 		if (pod->ip == ip)
 			return *pod->name ? pod->name : pod->container_id;
@@ -110,7 +110,7 @@ static bool is_harmless(const struct status_ctx *ctx, const struct host_fault *f
 
 	if (found->code != FAULT_IP_RULE || found->covers.len == 0)
 		return found->code == FAULT_CLUSTER_CIDR &&
-		       acl_count(ctx->policies, OBJECT_POLICY) == 0;
+		       acl_count(ctx->policy->policies, OBJECT_POLICY) == 0;
 	for (uint32_t i = (found->covers.ip - first) / BLOCK_SIZE;
 	     i < ctx->view->n_blocks && i <= (prefix_last(found->covers) - first) / BLOCK_SIZE; i++)
 		if (ctx->view->blocks[i].state == BLOCK_OWNED)
@@ -146,7 +146,7 @@ static bool shows_life(struct status_ctx *ctx, const struct member *member)
 	bool complains = member->has_faults &&
 			 suspicions_presence(ctx->member, &member->uid) == LIVENESS_ALIVE;
 
-	return complains || conns_up_with(ctx->conns, &member->uid) ||
+	return complains || conns_up_with(&ctx->member->conns, &member->uid) ||
 	       failure_detector_path_fault(ctx->member, &member->uid);
 }
 
@@ -155,8 +155,8 @@ static const char *find_same_address(struct status_ctx *ctx)
 {
 	struct ip own = node_underlay_ip(ctx->node);
 
-	for (size_t i = 0; own.len && i < ctx->members->n; i++) {
-		const struct member *member = ctx->members->slots[i];
+	for (size_t i = 0; own.len && i < ctx->member->members.n; i++) {
+		const struct member *member = ctx->member->members.slots[i];
 		struct ip theirs = members_vtep(member);
 		bool has_our_address = ip_eq(&theirs, &own) &&
 				       !uid_eq(&member->uid, &ctx->settings->uid);
@@ -175,8 +175,8 @@ static const char *find_same_address(struct status_ctx *ctx)
 static void add_nat(struct status_ctx *ctx, Weft__Local__Status *report, const struct conn *conn)
 {
 	struct ip seen = endpoint_ip(&conn->remote),
-		  named = members_underlay_ip(ctx->members, &conn->uid);
-	const struct path *path = paths_find(ctx->paths, &conn->uid);
+		  named = members_underlay_ip(&ctx->member->members, &conn->uid);
+	const struct path *path = paths_find(&ctx->route->paths, &conn->uid);
 	bool is_translated = named.len == seen.len && !ip_eq(&named, &seen);
 	bool never_worked = path && path->unreachable == UNREACHABLE_BOTH &&
 			    instant_diff_ms(path->since, conn->since) < PATH_JUDGED_MS;
@@ -212,14 +212,14 @@ static void add_same_name(struct status_ctx *ctx, Weft__Local__Status *report,
 static bool is_lost(struct status_ctx *ctx, const struct uid *uid)
 {
 	return !trust_is_alive(ctx->replica, uid) ||
-	       (is_failing(ctx, uid) && !conns_up_with(ctx->conns, uid));
+	       (is_failing(ctx, uid) && !conns_up_with(&ctx->member->conns, uid));
 }
 
 /* Any host can dial us with a wrong secret. That is a fault only if it costs us a member, or all
  * our connections. */
 static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	const struct wrong_key *last = &ctx->conns->wrong_key;
+	const struct wrong_key *last = &ctx->member->conns.wrong_key;
 	struct fault_draft fault = { FAULT_WRONG_SECRET, ctx->settings->name, .harmless = true };
 	const Weft__Local__Target *first;
 	size_t n = targets_refusing(ctx, &first);
@@ -262,18 +262,18 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 		report_add(ctx, report,
 			   (struct fault_draft){ FAULT_DUPLICATE_IDENTITY, self, .why = copy,
 						 .harmless = ctx->node->id_state != ID_DUPLICATE });
-	if (ctx->session->name_in_use && ctx->session->state != SESSION_NONE)
-		add_own(ctx, report, FAULT_NAME_IN_USE, ctx->session->why, NULL);
+	if (ctx->ipam->session.name_in_use && ctx->ipam->session.state != SESSION_NONE)
+		add_own(ctx, report, FAULT_NAME_IN_USE, ctx->ipam->session.why, NULL);
 	add_kernel(ctx, report);
 	add_own(ctx, report, FAULT_DISK, ctx->node->trouble, NULL);
 	for (size_t i = 0; i < ctx->n_host_faults; i++)
 		add_host(ctx, report, &ctx->host_faults[i]);
 	add_own(ctx, report, FAULT_SAME_ADDRESS, find_same_address(ctx), NULL);
-	if (node_is_behind_nat(ctx->node) && ctx->wg->trouble)
+	if (node_is_behind_nat(ctx->node) && ctx->route->wg.trouble)
 		add_own(ctx, report, FAULT_BEHIND_NAT, "it must therefore encrypt, and cannot",
-			ctx->wg->trouble == WG_NO_MODULE ? "modprobe wireguard" : NULL);
+			ctx->route->wg.trouble == WG_NO_MODULE ? "modprobe wireguard" : NULL);
 	add_wrong_secret(ctx, report);
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || conn->is_copy)
 			continue;
 		add_nat(ctx, report, conn);
@@ -282,15 +282,16 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 	if (refusal)
 		report_add(ctx, report,
 			   (struct fault_draft){ FAULT_STORE_REFUSES, self, .detail = refusal });
-	if (ctx->conns->flaps.n >= 3 &&
-	    instant_diff_ms(ctx->out->now, ctx->conns->flaps.at) < CONN_FLAP_MS)
-		report_add(ctx, report,
-			   (struct fault_draft){
-				   FAULT_FLAPPING, self,
-				   .peer = node_name_of(ctx->node, &ctx->conns->flaps.peer) });
+	if (ctx->member->conns.flaps.n >= 3 &&
+	    instant_diff_ms(ctx->out->now, ctx->member->conns.flaps.at) < CONN_FLAP_MS)
+		report_add(
+			ctx, report,
+			(struct fault_draft){
+				FAULT_FLAPPING, self,
+				.peer = node_name_of(ctx->node, &ctx->member->conns.flaps.peer) });
 	if (dial_back_fails(ctx->member))
 		report_add(ctx, report, (struct fault_draft){ FAULT_PORT_CLOSED, self });
-	add_own(ctx, report, FAULT_POLICY_BUDGET, acl_excess(ctx->policies, &ctx->out->arena),
-		NULL);
+	add_own(ctx, report, FAULT_POLICY_BUDGET,
+		acl_excess(ctx->policy->policies, &ctx->out->arena), NULL);
 	add_own(ctx, report, FAULT_FOREIGN_PODS, report_foreign_pods(ctx), NULL);
 }

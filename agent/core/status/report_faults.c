@@ -78,7 +78,7 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 static uint8_t unreachable_from_all(const struct status_ctx *ctx, const struct member *member)
 {
 	if (uid_eq(&member->uid, &ctx->settings->uid))
-		return ctx->paths->unreachable_from_all;
+		return ctx->route->paths.unreachable_from_all;
 	return member->suspicion ? 0 : member->unreachable_from_all;
 }
 
@@ -87,7 +87,7 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 {
 	struct status_ctx *ctx = found->ctx;
 	struct fault_draft fault = { .node = name, .since_s = (uint64_t)minute * 60 };
-	size_t n = ctx->members->n;
+	size_t n = ctx->member->members.n;
 	/* If all other nodes fail to receive, the one healthy node seems unable to send, and the
 	 * reverse. Do not blame that node. */
 	bool only_seems_deaf = unreachable == UNREACHABLE_IN && found->n_mute == n - 1;
@@ -141,7 +141,7 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 			   const struct path_fault *fault)
 {
 	const struct status_ctx *ctx = found->ctx;
-	const struct member *peer = members_by_uid(ctx->members, &fault->peer);
+	const struct member *peer = members_by_uid(&ctx->member->members, &fault->peer);
 	bool ours = uid_eq(&origin->uid, &ctx->settings->uid);
 	const char *name = node_name_of(ctx->node, &origin->uid);
 	struct edge out = { .from = name,
@@ -257,7 +257,7 @@ static struct edge merge_group(struct fault_list *found, struct group group)
 static bool is_behind_nat(const struct status_ctx *ctx, const char *name)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, name);
-	const struct member *member = row ? members_by_uid(ctx->members, &row->uid) : NULL;
+	const struct member *member = row ? members_by_uid(&ctx->member->members, &row->uid) : NULL;
 
 	return member && member->behind_nat;
 }
@@ -312,8 +312,8 @@ static void add_group(struct fault_list *found, struct group group)
 static void add_own_paths(struct fault_list *found)
 {
 	const struct status_ctx *ctx = found->ctx;
-	const struct member *self = members_by_uid(ctx->members, &ctx->settings->uid);
-	const struct paths *paths = ctx->paths;
+	const struct member *self = members_by_uid(&ctx->member->members, &ctx->settings->uid);
+	const struct paths *paths = &ctx->route->paths;
 
 	if (!self)
 		return;
@@ -331,7 +331,7 @@ static void add_own_paths(struct fault_list *found)
 static void add_record(struct fault_list *found, const struct member *member)
 {
 	const char *name = node_name_of(found->ctx->node, &member->uid);
-	const struct path *path = paths_find(found->ctx->paths, &member->uid);
+	const struct path *path = paths_find(&found->ctx->route->paths, &member->uid);
 	struct path_fault cause = { 0 };
 	struct member_body body;
 	SCOPED_ARENA(arena);
@@ -356,7 +356,7 @@ static void add_record(struct fault_list *found, const struct member *member)
 
 void report_faults(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	const struct members *members = ctx->members;
+	const struct members *members = &ctx->member->members;
 	struct fault_list found = {
 		.ctx = ctx,
 		.report = report,

@@ -13,7 +13,7 @@ static void fill_own(const struct status_ctx *ctx, const struct own_block *own,
 		     Weft__Local__Block *ret)
 {
 	ret->own = true;
-	ret->confirmed = !ctx->blocks->paused;
+	ret->confirmed = !ctx->ipam->blocks.paused;
 	ret->used = (uint32_t)__builtin_popcountll(own->used);
 	ret->quarantined = (uint32_t)__builtin_popcountll(own->quarantined);
 	ret->free = (uint32_t)__builtin_popcountll(~(own->used | own->quarantined | own->reserved));
@@ -29,7 +29,7 @@ static const char *owner_of(const struct status_ctx *ctx, const struct block_row
 static Weft__Local__Block *describe_piece(struct status_ctx *ctx, uint32_t block, uint32_t piece)
 {
 	const struct block_row *row = &ctx->view->blocks[block];
-	const struct own_block *own = blocks_find(ctx->blocks, block);
+	const struct own_block *own = blocks_find(&ctx->ipam->blocks, block);
 	struct prefix prefix = { .ip = ctx->view->config.range.ip + block * BLOCK_SIZE,
 				 .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) };
 	Weft__Local__Block *ret = REPORT_NEW(ctx, block);
@@ -61,7 +61,7 @@ static uint32_t piece_at(const struct status_ctx *ctx, uint32_t block)
 {
 	uint32_t end = block + 1, piece = 1;
 
-	if (blocks_find(ctx->blocks, block))
+	if (blocks_find(&ctx->ipam->blocks, block))
 		return 1;
 	while (end < ctx->view->n_blocks && same_run(ctx, block, end))
 		end++;
@@ -72,14 +72,14 @@ static uint32_t piece_at(const struct status_ctx *ctx, uint32_t block)
 
 void report_ipam_blocks(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	report->blocks = report_new_list(ctx, ctx->view->n_blocks + ctx->blocks->n);
+	report->blocks = report_new_list(ctx, ctx->view->n_blocks + ctx->ipam->blocks.n);
 	for (uint32_t block = 0, piece; block < ctx->view->n_blocks; block += piece) {
 		piece = piece_at(ctx, block);
 		report->blocks[report->n_blocks++] = describe_piece(ctx, block, piece);
 	}
 	/* After a restart, we know our blocks before the ledger arrives. */
-	for (size_t i = 0; ctx->view->n_blocks == 0 && i < ctx->blocks->n; i++)
-		report->blocks[report->n_blocks++] = describe_own(ctx, ctx->blocks->own[i]);
+	for (size_t i = 0; ctx->view->n_blocks == 0 && i < ctx->ipam->blocks.n; i++)
+		report->blocks[report->n_blocks++] = describe_own(ctx, ctx->ipam->blocks.own[i]);
 }
 
 /* For `weftctl who`, the ledger gives the block's owner, and the endpoint slice gives the pod. */
@@ -89,13 +89,13 @@ static enum address_state state_in_own_block(const struct status_ctx *ctx,
 {
 	uint64_t bit = UINT64_C(1) << ip % BLOCK_SIZE;
 
-	if (ip == blocks_node_ip(ctx->blocks))
+	if (ip == blocks_node_ip(&ctx->ipam->blocks))
 		return ADDRESS_IS_NODE;
 	if (own->used & bit)
 		return ADDRESS_IS_USED;
 	if (own->quarantined & bit)
 		return ADDRESS_IS_QUARANTINED;
-	if (ctx->blocks->paused)
+	if (ctx->ipam->blocks.paused)
 		return ADDRESS_IS_UNCONFIRMED;
 	return own->reserved & bit ? ADDRESS_IS_RESERVED : ADDRESS_IS_UNUSED;
 }
@@ -103,7 +103,7 @@ static enum address_state state_in_own_block(const struct status_ctx *ctx,
 static enum address_state state_elsewhere(struct status_ctx *ctx, const struct uid *owner,
 					  uint32_t ip)
 {
-	const struct member *member = members_by_uid(ctx->members, owner);
+	const struct member *member = members_by_uid(&ctx->member->members, owner);
 	struct member_body body = { 0 };
 
 	if (member)
@@ -137,7 +137,7 @@ Weft__Local__Address *report_ipam_address(struct status_ctx *ctx, const struct r
 	if (!prefix_has(range, ip))
 		return address;
 	row = block < ctx->view->n_blocks ? &ctx->view->blocks[block] : NULL;
-	own = blocks_find(ctx->blocks, block);
+	own = blocks_find(&ctx->ipam->blocks, block);
 	address->state = ADDRESS_IS_UNKNOWN;
 	if (!row && !own)
 		return address;

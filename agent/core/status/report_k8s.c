@@ -34,12 +34,12 @@ static const char *warn_of_nodes(struct status_ctx *ctx)
 {
 	const struct k8s_list *list = &ctx->node->k8s.whole;
 	struct instant old = instant_add_ms(ctx->out->now, -K8S_NEW_MS);
-	size_t n_members = ctx->members->n, n = 0, total = list->n + list->has_self;
+	size_t n_members = ctx->member->members.n, n = 0, total = list->n + list->has_self;
 	const char **members = out_alloc(ctx->out, (n_members + 1) * sizeof(*members));
 	const char *names = "";
 
 	for (size_t i = 0; i < n_members; i++)
-		members[i] = ledger_member(ctx->view, &ctx->members->slots[i]->uid)->name;
+		members[i] = ledger_member(ctx->view, &ctx->member->members.slots[i]->uid)->name;
 	qsort(members, n_members, sizeof(*members), name_cmp);
 	for (size_t i = 0; i < list->n; i++) {
 		const struct k8s_entry *place = &list->nodes[i];

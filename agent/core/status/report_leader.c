@@ -6,7 +6,7 @@ enum { MOVING_SHOWN_MS = 15000 };
 
 static void report_moving(struct status_ctx *ctx, Weft__Local__Election *ret)
 {
-	if (instant_diff_ms(ctx->out->now, ctx->election->changed_at) >= MOVING_SHOWN_MS)
+	if (instant_diff_ms(ctx->out->now, election_changed_at(ctx->leader)) >= MOVING_SHOWN_MS)
 		ret->advice = out_text(
 			ctx->out,
 			"the new leader %.40s has not stored the ledger: no node gets a new block. "
@@ -39,7 +39,7 @@ enum leader_state report_leader_state(const struct status_ctx *ctx)
 		return LEADER_IS_RESTORING;
 	if (ctx->view->version == 0)
 		return LEADER_IS_UNKNOWN;
-	if (!instant_is_never(ctx->trust->missing_since))
+	if (!instant_is_never(ctx->replica->trust.missing_since))
 		return LEADER_IS_MISSING;
 	return ctx->view->config.ended ? LEADER_IS_MOVING : LEADER_IS_ALIVE;
 }
@@ -54,12 +54,12 @@ void report_leader(struct status_ctx *ctx, Weft__Local__Status *report)
 	ret->state = report_leader_state(ctx);
 	ret->store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE;
 	ret->any_may_lead = ctx->node->k8s.role == ROLE_ANY;
-	ret->term = ctx->trust->term;
+	ret->term = ctx->replica->trust.term;
 	if (ret->state == LEADER_IS_ASKING || ret->state == LEADER_IS_RESTORING) {
 		ret->advice = catch_up_obstacle(ctx->leader) ?: "";
 	} else if (ret->state == LEADER_IS_MISSING) {
 		ret->missing_ms =
-			(uint64_t)instant_diff_ms(ctx->out->now, ctx->trust->missing_since);
+			(uint64_t)instant_diff_ms(ctx->out->now, ctx->replica->trust.missing_since);
 	} else if (ret->state == LEADER_IS_MOVING) {
 		report_moving(ctx, ret);
 	}

@@ -11,7 +11,7 @@ static enum liveness liveness_of(const struct status_ctx *ctx, const struct uid 
 		return LIVENESS_SELF;
 	if (liveness != LIVENESS_OFF)
 		return liveness;
-	return members_by_uid(ctx->members, uid) ? LIVENESS_DOWN : LIVENESS_UNHEARD;
+	return members_by_uid(&ctx->member->members, uid) ? LIVENESS_DOWN : LIVENESS_UNHEARD;
 }
 
 static void add_peers(const struct status_ctx *ctx, struct scrape *scrape)
@@ -27,8 +27,8 @@ static void add_peers(const struct status_ctx *ctx, struct scrape *scrape)
 			continue;
 		n[liveness]++;
 		if (liveness == LIVENESS_DOWN)
-			down_since =
-				instant_min(down_since, members_by_uid(ctx->members, uid)->since);
+			down_since = instant_min(down_since,
+						 members_by_uid(&ctx->member->members, uid)->since);
 	}
 	metrics_add(scrape, METRIC_PEERS, "alive", n[LIVENESS_ALIVE]);
 	metrics_add(scrape, METRIC_PEERS, "suspect", n[LIVENESS_SUSPECT]);
@@ -41,12 +41,12 @@ static void add_peers(const struct status_ctx *ctx, struct scrape *scrape)
 static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established",
-		    conns_count_all(ctx->conns, CONN_UP));
+		    conns_count_all(&ctx->member->conns, CONN_UP));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "pending",
-		    conns_count_all(ctx->conns, CONN_HANDSHAKE) +
-			    conns_count_all(ctx->conns, CONN_HELLO));
+		    conns_count_all(&ctx->member->conns, CONN_HANDSHAKE) +
+			    conns_count_all(&ctx->member->conns, CONN_HELLO));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "connecting",
-		    conns_count_all(ctx->conns, CONN_CONNECT));
+		    conns_count_all(&ctx->member->conns, CONN_CONNECT));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(ctx));
 }
 
@@ -87,8 +87,8 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 	};
 	uint32_t n[PATH_UNREACHABLE + 1] = { 0 };
 
-	for (size_t i = 0; i < ctx->paths->n; i++) {
-		const struct path *path = &ctx->paths->items[i];
+	for (size_t i = 0; i < ctx->route->paths.n; i++) {
+		const struct path *path = &ctx->route->paths.items[i];
 		const struct peer_row *row = ledger_member(ctx->view, &path->uid);
 
 		if (!row)
@@ -111,8 +111,8 @@ static void add_relays(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	uint32_t n[2] = { 0 };
 
-	for (size_t i = 0; i < ctx->members->n; i++) {
-		const struct uid *uid = &ctx->members->slots[i]->uid;
+	for (size_t i = 0; i < ctx->member->members.n; i++) {
+		const struct uid *uid = &ctx->member->members.slots[i]->uid;
 
 		if (relay_name_to(ctx->route, uid))
 			n[nat_separates(ctx->route, uid)]++;
@@ -144,16 +144,16 @@ static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)
 
 static void add_addresses(const struct status_ctx *ctx, struct scrape *scrape)
 {
-	struct blocks_counts counts = blocks_count(ctx->blocks);
-	size_t waiting = ctx->pod_requests->n_pending_adds, exact = 0;
+	struct blocks_counts counts = blocks_count(&ctx->ipam->blocks);
+	size_t waiting = ctx->pod->pod_requests.n_pending_adds, exact = 0;
 
 	for (size_t i = 0; i < waiting; i++)
-		exact += ctx->pod_requests->pending_add[i].request.pod.ip != 0;
+		exact += ctx->pod->pod_requests.pending_add[i].request.pod.ip != 0;
 	metrics_add(scrape, METRIC_ADDRESSES, "used", counts.used);
 	metrics_add(scrape, METRIC_ADDRESSES, "quarantined", counts.quarantined);
 	metrics_add(scrape, METRIC_ADDRESSES, "free", counts.free);
 	metrics_add(scrape, METRIC_ORPHANS, NULL, orphans_count(ctx->policy));
-	metrics_add(scrape, METRIC_WEAVE_IPS, "local-used", ctx->pods->n);
+	metrics_add(scrape, METRIC_WEAVE_IPS, "local-used", ctx->ipam->pods.n);
 	metrics_add(scrape, METRIC_WEAVE_PENDING_ALLOCATES, NULL, waiting - exact);
 	metrics_add(scrape, METRIC_WEAVE_PENDING_CLAIMS, NULL, exact);
 }

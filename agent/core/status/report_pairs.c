@@ -34,11 +34,11 @@ static uint32_t count_others(const struct status_ctx *ctx)
 
 bool report_pairs_count(const struct status_ctx *ctx, struct pair_counts *ret)
 {
-	const struct wg *wg = ctx->wg;
+	const struct wg *wg = &ctx->route->wg;
 	uint32_t others;
 
 	*ret = (struct pair_counts){ 0 };
-	if (wg->n == 0 && ctx->wg->policy.rule == ENCRYPT_OFF)
+	if (wg->n == 0 && ctx->route->wg.policy.rule == ENCRYPT_OFF)
 		return false;
 	for (size_t i = 0; i < wg->n; i++) {
 		struct wg_facts facts;
@@ -81,7 +81,7 @@ static const char *reason_of(struct status_ctx *ctx, const struct wg_facts *fact
 	case BLOCKER_UNHEARD:
 		return out_text(out, "%s has not been heard of", name);
 	case BLOCKER_OWN_ERROR:
-		return out_text(out, "%s %s", ctx->settings->name, errors[ctx->wg->trouble]);
+		return out_text(out, "%s %s", ctx->settings->name, errors[ctx->route->wg.trouble]);
 	case BLOCKER_OWN_KERNEL:
 		return out_text(out, "the kernel of %s refuses the change", ctx->settings->name);
 	case BLOCKER_PEER_ERROR:
@@ -139,8 +139,8 @@ static void add_group(struct status_ctx *ctx, Weft__Local__Status *report, struc
 static void group_stalled_pairs(const struct status_ctx *ctx,
 				struct group groups[static PAIR_STATES])
 {
-	for (size_t i = 0; i < ctx->wg->n; i++) {
-		const struct uid *uid = &ctx->wg->pairs[i].uid;
+	for (size_t i = 0; i < ctx->route->wg.n; i++) {
+		const struct uid *uid = &ctx->route->wg.pairs[i].uid;
 		struct wg_facts facts;
 		struct group *group;
 
@@ -176,11 +176,11 @@ void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
 	Weft__Local__Encryption *ret = report->encryption = REPORT_NEW(ctx, encryption);
 	struct group groups[PAIR_STATES] = { 0 };
 
-	ret->rule = ctx->wg->policy.rule;
+	ret->rule = ctx->route->wg.policy.rule;
 	ret->port = ctx->settings->wg_port;
-	if (ctx->wg->shown)
-		ret->key = report_text_wg_key(ctx, &ctx->wg->device.pk);
-	ret->trouble = ctx->node->kernel.wg_trouble ?: ctx->wg->trouble;
+	if (ctx->route->wg.shown)
+		ret->key = report_text_wg_key(ctx, &ctx->route->wg.device.pk);
+	ret->trouble = ctx->node->kernel.wg_trouble ?: ctx->route->wg.trouble;
 	ret->trouble_text = wg_trouble_text(ctx->route);
 	ret->trouble_command = ctx->node->kernel.no_wg.command;
 	fill_counts(ctx, ret);
@@ -193,7 +193,7 @@ void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
 	add_group(ctx, report, groups[PAIR_IS_CHANGING], FAULT_ENCRYPTION,
 		  "cannot finish a change");
 	/* If peers are affected, the messages above already contain this error. */
-	if (!(ctx->wg->trouble && ctx->wg->n_asking))
+	if (!(ctx->route->wg.trouble && ctx->route->wg.n_asking))
 		report_warn(ctx, report, FAULT_NO_WIREGUARD, ret->trouble_text);
 }
 

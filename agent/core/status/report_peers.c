@@ -41,8 +41,8 @@ static void show_self(struct status_ctx *ctx, Weft__Local__Peer *peer)
 
 	gossip_own_body(ctx->member, &body);
 	show_body(ctx, &ctx->settings->uid, &body, peer);
-	peer->incarnation = ctx->gossip->incarnation;
-	peer->state = ctx->session->state == SESSION_LEFT ? LIVENESS_LEFT : LIVENESS_SELF;
+	peer->incarnation = ctx->member->gossip.incarnation;
+	peer->state = ctx->ipam->session.state == SESSION_LEFT ? LIVENESS_LEFT : LIVENESS_SELF;
 	peer->connection = PEER_CONN_SELF;
 }
 
@@ -92,7 +92,8 @@ static void show_path(const struct status_ctx *ctx, const struct path *path,
 static void show_native(struct status_ctx *ctx, const struct uid *uid,
 			const struct member_body *body, Weft__Local__Peer *peer)
 {
-	const struct native_routing_peer *native = native_routing_find(ctx->native_routing, uid);
+	const struct native_routing_peer *native =
+		native_routing_find(&ctx->route->native_routing, uid);
 
 	peer->native = native && native->on;
 	if (!ctx->settings->native_routing || peer->native)
@@ -109,7 +110,7 @@ static void show_native(struct status_ctx *ctx, const struct uid *uid,
 static void show_member(struct status_ctx *ctx, const struct member *member,
 			Weft__Local__Peer *peer)
 {
-	const struct conn *up = conns_up_with(ctx->conns, &member->uid);
+	const struct conn *up = conns_up_with(&ctx->member->conns, &member->uid);
 	struct member_body body;
 
 	gossip_body(ctx->member, member, &body);
@@ -121,19 +122,19 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 			   : up->dialled ? PEER_CONN_DIALLED
 					 : PEER_CONN_ACCEPTED;
 	if (!up && !nat_separates(ctx->route, &member->uid) &&
-	    conns_count(ctx->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
+	    conns_count(&ctx->member->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
 		peer->why = "no connection: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;
 	show_liveness(ctx, member, peer);
 	show_native(ctx, &member->uid, &body, peer);
 	peer->relay = relay_name_to(ctx->route, &member->uid) ?: "";
-	show_path(ctx, paths_find(ctx->paths, &member->uid), peer);
+	show_path(ctx, paths_find(&ctx->route->paths, &member->uid), peer);
 }
 
 static Weft__Local__Peer *peer_of(struct status_ctx *ctx, const struct uid *uid, const char *name)
 {
-	const struct member *member = members_by_uid(ctx->members, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
 	Weft__Local__Peer *peer = REPORT_NEW(ctx, peer);
 
 	peer->name = name;

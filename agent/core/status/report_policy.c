@@ -6,9 +6,9 @@ static const char *warn_of_unknown(struct status_ctx *ctx, Weft__Local__Enforcin
 {
 	const struct pod *first = NULL;
 
-	for (size_t i = ctx->pods->n; i-- > 0;)
-		if (!ctx->pods->items[i]->identity) {
-			first = ctx->pods->items[i];
+	for (size_t i = ctx->ipam->pods.n; i-- > 0;)
+		if (!ctx->ipam->pods.items[i]->identity) {
+			first = ctx->ipam->pods.items[i];
 			ret->unknown_pods++;
 		}
 	if (!first || ret->policies == 0 || ctx->settings->policy_off)
@@ -26,9 +26,9 @@ static const char *warn_of_unknown(struct status_ctx *ctx, Weft__Local__Enforcin
 
 static const char *warn_of_state(struct status_ctx *ctx, Weft__Local__Enforcing *ret)
 {
-	const struct enforcing *enforcing = ctx->enforcing;
+	const struct enforcing *enforcing = &ctx->policy->enforcing;
 	long long up_s = instant_diff_ms(ctx->out->now, ctx->node->started_at) / 1000;
-	bool begun = ctx->store->log.enforces;
+	bool begun = ctx->policy->store.log.enforces;
 
 	ret->state = POLICY_IS_ENFORCING;
 	if (ctx->settings->policy_off) {
@@ -52,9 +52,9 @@ static const char *warn_of_state(struct status_ctx *ctx, Weft__Local__Enforcing 
 void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	Weft__Local__Enforcing *ret = report->enforcing = REPORT_NEW(ctx, enforcing);
-	const char *invalid = policy_store_trouble(ctx->policy, ctx->policies);
+	const char *invalid = policy_store_trouble(ctx->policy, ctx->policy->policies);
 
-	ret->policies = (uint32_t)acl_count(ctx->policies, OBJECT_POLICY);
+	ret->policies = (uint32_t)acl_count(ctx->policy->policies, OBJECT_POLICY);
 	ret->stale_ms = (uint64_t)policy_store_away_ms(ctx->policy);
 	report_warn(ctx, report, FAULT_POLICY, warn_of_state(ctx, ret));
 	report_warn(ctx, report, FAULT_POLICY, warn_of_unknown(ctx, ret));
@@ -70,13 +70,13 @@ void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 		report_add(ctx, report,
 			   (struct fault_draft){ FAULT_NO_POLICY, report->name,
 						 .why = enforce_obstacle(ctx->policy) });
-	if (*ctx->store->log.trouble)
+	if (*ctx->policy->store.log.trouble)
 		report_warn(
 			ctx, report, FAULT_POLICY,
 			out_text(ctx->out,
 				 "%s: policies act, but a restart would lose their last changes",
-				 ctx->store->log.trouble));
-	if (ret->policies && key_ids_have(&ctx->keys->ids, KEY_ID_NONE))
+				 ctx->policy->store.log.trouble));
+	if (ret->policies && key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE))
 		report_warn(ctx, report, FAULT_POLICY,
 			    "with auth=none any host on the underlay can pose as any pod, whatever "
 			    "the network policies say: give the cluster a secret");

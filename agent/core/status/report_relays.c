@@ -46,8 +46,9 @@ void report_relays(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < ctx->members->n && n < RELAYS_SHOWN; i++) {
-		const struct member *member = ctx->members->slots[ctx->members->ring[i]];
+	for (size_t i = 0; i < ctx->member->members.n && n < RELAYS_SHOWN; i++) {
+		const struct member *member =
+			ctx->member->members.slots[ctx->member->members.ring[i]];
 		struct relay_entry entry;
 		struct member_body body;
 

@@ -48,8 +48,8 @@ static enum absence absence_of(const struct status_ctx *ctx, const struct uid *u
 		[LIVENESS_UNHEARD] = UNHEARD, [LIVENESS_OFF] = OFF,
 		[LIVENESS_REMOVED] = REMOVED,
 	};
-	const struct member *member = members_by_uid(ctx->members, uid);
-	const struct path *path = paths_find(ctx->paths, uid);
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
+	const struct path *path = paths_find(&ctx->route->paths, uid);
 	enum liveness liveness = suspicions_presence(ctx->member, uid);
 	bool silent = path && path->state == PATH_SILENT;
 	struct instant now = ctx->out->now;
@@ -72,7 +72,7 @@ static size_t group_nodes(const struct status_ctx *ctx, struct group groups[stat
 {
 	size_t n_others = 0;
 
-	if (ctx->session->state == SESSION_LEFT)
+	if (ctx->ipam->session.state == SESSION_LEFT)
 		return 0;
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
@@ -117,7 +117,7 @@ static struct fault_draft fault_of_group(struct status_ctx *ctx, const struct gr
  * all pass. */
 static struct instant disconnected_since(const struct status_ctx *ctx)
 {
-	const struct conns *conns = ctx->conns;
+	const struct conns *conns = &ctx->member->conns;
 
 	FOR_EACH_CONN (conn, conns)
 		if (conn->was_up)
@@ -183,7 +183,7 @@ static bool has_just_reconnected(const struct status_ctx *ctx)
 {
 	bool any = false;
 
-	FOR_EACH_CONN (conn, ctx->conns) {
+	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state == CONN_UP &&
 		    instant_diff_ms(ctx->out->now, conn->since) >= LEADER_LASTS_MS)
 			return false;
@@ -198,13 +198,13 @@ static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *repo
 {
 	const Weft__Local__Election *leader = report->election;
 	const struct uid *uid = ledger_leader(ctx->view);
-	const struct path *path = paths_find(ctx->paths, uid);
-	struct instant since = ctx->trust->missing_since;
+	const struct path *path = paths_find(&ctx->route->paths, uid);
+	struct instant since = ctx->replica->trust.missing_since;
 
-	if (is_long_silent(ctx, path) && !conns_up_with(ctx->conns, uid) &&
+	if (is_long_silent(ctx, path) && !conns_up_with(&ctx->member->conns, uid) &&
 	    !has_just_reconnected(ctx))
 		since = path->since;
-	else if (leader->state != LEADER_IS_MISSING || ctx->session->state == SESSION_LEFT ||
+	else if (leader->state != LEADER_IS_MISSING || ctx->ipam->session.state == SESSION_LEFT ||
 		 leader->missing_ms <
 			 (leader->store == LEDGER_IN_FILE ? LEADER_LASTS_MS : LEASE_LASTS_MS))
 		return false;
@@ -318,7 +318,7 @@ static bool explains_unready(const struct status_ctx *ctx, const Weft__Local__St
 			     const Weft__Local__Fault *fault)
 {
 	if (fault->kind == FAULT_NO_ENCRYPTION)
-		return wg_cut_off(ctx->wg);
+		return wg_cut_off(&ctx->route->wg);
 	if (fault->kind == FAULT_LEADER_MISSING || fault->kind == FAULT_STORE_REFUSES)
 		return report->detail_code == FAULT_NONE || report->detail_code == FAULT_NO_ADDRESS;
 	return (fault_row(fault->kind)->level == IS_CAUSE || fault->kind == FAULT_DISK) &&

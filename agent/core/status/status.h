@@ -20,6 +20,14 @@
 #include "base/instant.h"
 #include "core/api/metrics.h"
 #include "core/api/status.h"
+#include "core/ipam/ipam.h"
+#include "core/leader/leader.h"
+#include "core/member/member.h"
+#include "core/node/node.h"
+#include "core/pod/pod.h"
+#include "core/policy/policy.h"
+#include "core/replica/replica.h"
+#include "core/route/route.h"
 #include "weft/codes.h"
 
 struct status_ctx;
@@ -45,3 +53,10 @@ void report_metrics(struct status_ctx *ctx, struct scrape *scrape);
 /* The answer to weft-kube. */
 void report_to_kube(struct status_ctx *ctx, uint32_t client);
 void report_causes_host_view(const struct status_ctx *ctx, struct host_view *ret);
+
+/* ---- status.c */
+
+void status_init(struct status_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		 struct replica_ctx *replica, struct ipam_ctx *ipam, struct leader_ctx *leader,
+		 struct route_ctx *route, struct pod_ctx *pod, struct policy_ctx *policy);
+void status_done(struct status_ctx *ctx);

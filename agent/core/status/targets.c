@@ -6,7 +6,7 @@
 
 static bool is_alone(const struct status_ctx *ctx)
 {
-	return conns_count_all(ctx->conns, CONN_UP) == 0;
+	return conns_count_all(&ctx->member->conns, CONN_UP) == 0;
 }
 
 static bool refuses(const struct dial_target *target)
@@ -36,10 +36,10 @@ static const char *target_name(struct status_ctx *ctx, const struct endpoint *en
 
 size_t targets_count_missed(const struct status_ctx *ctx)
 {
-	size_t n = ctx->dial->n_missing;
+	size_t n = ctx->member->dial.n_missing;
 
-	for (size_t i = 0; i < ctx->dial->n; i++)
-		n += is_missed(ctx, &ctx->dial->targets[i]);
+	for (size_t i = 0; i < ctx->member->dial.n; i++)
+		n += is_missed(ctx, &ctx->member->dial.targets[i]);
 	return n;
 }
 
@@ -67,8 +67,8 @@ static Weft__Local__Target *describe_target(struct status_ctx *ctx,
 
 static size_t add_targets(struct status_ctx *ctx, Weft__Local__Target **all, size_t n, bool refused)
 {
-	for (size_t i = 0; i < ctx->dial->n; i++) {
-		const struct dial_target *target = &ctx->dial->targets[i];
+	for (size_t i = 0; i < ctx->member->dial.n; i++) {
+		const struct dial_target *target = &ctx->member->dial.targets[i];
 
 		if (refuses(target) == refused && is_missed(ctx, target))
 			all[n++] = describe_target(ctx, target);
@@ -78,7 +78,7 @@ static size_t add_targets(struct status_ctx *ctx, Weft__Local__Target **all, siz
 
 size_t targets_missed(struct status_ctx *ctx, Weft__Local__Target ***ret)
 {
-	const struct dial *dial = ctx->dial;
+	const struct dial *dial = &ctx->member->dial;
 	Weft__Local__Target **all = report_new_list(ctx, dial->n + dial->n_missing);
 	size_t n = add_targets(ctx, all, 0, true);
 
@@ -99,8 +99,8 @@ size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_
 
 	if (!is_alone(ctx))
 		return 0;
-	for (size_t i = 0; i < ctx->dial->n; i++) {
-		const struct dial_target *target = &ctx->dial->targets[i];
+	for (size_t i = 0; i < ctx->member->dial.n; i++) {
+		const struct dial_target *target = &ctx->member->dial.targets[i];
 
 		if (!target->configured || !refuses(target) || !is_missed(ctx, target))
 			continue;

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What core.c calls: the set-up and the end of diag/, and its share of each step. */
+#include "core/diag/private.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+
+void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+	       struct ipam_ctx *ipam, struct route_ctx *route, struct policy_ctx *policy,
+	       struct status_ctx *status)
+{
+	ctx->node = node;
+	ctx->member = member;
+	ctx->ipam = ipam;
+	ctx->route = route;
+	ctx->policy = policy;
+	ctx->status = status;
+	ctx->out = &node->out;
+	ctx->settings = &node->settings;
+	ctx->view = &node->view;
+	ctx->capture = xcalloc(1, sizeof(*ctx->capture));
+	ctx->queries = queries_new();
+}
+
+void diag_done(struct diag_ctx *ctx)
+{
+	queries_free(ctx->queries);
+	free(ctx->member_events.down);
+	free(ctx->capture);
+	free(ctx->explains);
+	free(ctx->trace);
+	free(ctx->trace_kept);
+}

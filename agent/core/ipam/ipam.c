@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What core.c calls: the set-up and the end of ipam/, and its share of each step. */
+#include "core/ipam/private.h"
+
+void ipam_init(struct ipam_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+	       struct replica_ctx *replica, struct policies *policies,
+	       const struct ipam_hooks *hooks, struct core *top)
+{
+	ctx->node = node;
+	ctx->member = member;
+	ctx->replica = replica;
+	ctx->out = &node->out;
+	ctx->settings = &node->settings;
+	ctx->view = &node->view;
+	ctx->hooks = hooks;
+	ctx->top = top;
+	pods_init(&ctx->pods);
+	ctx->pods.policies = policies;
+}
+
+void ipam_done(struct ipam_ctx *ctx)
+{
+	pods_done(&ctx->pods);
+	blocks_done(&ctx->blocks);
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What core.c calls: the set-up and the end of pod/, and its share of each step. */
+#include "core/pod/private.h"
+
+void pod_init(struct pod_ctx *ctx, struct node_ctx *node, struct ipam_ctx *ipam,
+	      struct route_ctx *route, const struct pod_hooks *hooks, struct core *top)
+{
+	ctx->node = node;
+	ctx->ipam = ipam;
+	ctx->route = route;
+	ctx->out = &node->out;
+	ctx->settings = &node->settings;
+	ctx->view = &node->view;
+	ctx->hooks = hooks;
+	ctx->top = top;
+}
+
+void pod_done(struct pod_ctx *ctx)
+{
+	pod_requests_done(&ctx->pod_requests);
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What core.c calls: the set-up and the end of policy/, and its share of each step. */
+#include "core/policy/private.h"
+
+#include <stdlib.h>
+
+void policy_init(struct policy_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		 struct ipam_ctx *ipam, struct route_ctx *route, struct pod_ctx *pod,
+		 struct policies *policies)
+{
+	ctx->node = node;
+	ctx->member = member;
+	ctx->ipam = ipam;
+	ctx->route = route;
+	ctx->pod = pod;
+	ctx->out = &node->out;
+	ctx->settings = &node->settings;
+	ctx->view = &node->view;
+	ctx->policies = policies;
+	slices_init(ctx);
+}
+
+void policy_done(struct policy_ctx *ctx)
+{
+	policy_store_done(&ctx->store);
+	labels_done(&ctx->labelling, ctx->policies);
+	slices_free(ctx);
+	counters_free(ctx->counters);
+	free(ctx->refusals);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What core.c calls: the set-up and the end of replica/, and its share of each step. */
+#include "core/replica/private.h"
+
+void replica_init(struct replica_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		  const struct replica_hooks *hooks, struct core *top)
+{
+	ctx->node = node;
+	ctx->member = member;
+	ctx->out = &node->out;
+	ctx->settings = &node->settings;
+	ctx->view = &node->view;
+	ctx->hooks = hooks;
+	ctx->top = top;
+}
+
+void replica_done(struct replica_ctx *ctx)
+{
+	receiver_done(&ctx->snapshot);
+}

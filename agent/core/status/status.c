@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What core.c calls: the set-up and the end of status/, and its share of each step. */
+#include "core/status/private.h"
+
+#include <stdlib.h>
+
+void status_init(struct status_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
+		 struct replica_ctx *replica, struct ipam_ctx *ipam, struct leader_ctx *leader,
+		 struct route_ctx *route, struct pod_ctx *pod, struct policy_ctx *policy)
+{
+	ctx->node = node;
+	ctx->member = member;
+	ctx->replica = replica;
+	ctx->ipam = ipam;
+	ctx->leader = leader;
+	ctx->route = route;
+	ctx->pod = pod;
+	ctx->policy = policy;
+	ctx->out = &node->out;
+	ctx->settings = &node->settings;
+	ctx->view = &node->view;
+	ctx->health.since = instant_never();
+}
+
+void status_done(struct status_ctx *ctx)
+{
+	free(ctx->host_faults);
+}

@@ -135,6 +135,17 @@ const struct ipam_hooks core_ipam_hooks = {
 	.own_token = on_own_token,
 };
 
+/* ---- leader/ */
+
+static void on_policies_stored(struct core *core, uint32_t client)
+{
+	enforce_load_await(&core->policy, client);
+}
+
+const struct leader_hooks core_leader_hooks = {
+	.policies_stored = on_policies_stored,
+};
+
 /* ---- pod/ */
 
 static bool on_admits(const struct core *core, bool at_once, struct answer *ret_why)

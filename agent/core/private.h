@@ -31,6 +31,7 @@ struct core {
 extern const struct member_hooks core_member_hooks;
 extern const struct replica_hooks core_replica_hooks;
 extern const struct ipam_hooks core_ipam_hooks;
+extern const struct leader_hooks core_leader_hooks;
 extern const struct pod_hooks core_pod_hooks;
 
 /* ---- dispatch_ledger.c */

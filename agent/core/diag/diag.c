@@ -32,3 +32,25 @@ void diag_done(struct diag_ctx *ctx)
 	free(ctx->trace);
 	free(ctx->trace_kept);
 }
+
+void diag_run(struct diag_ctx *ctx)
+{
+	explain_run(ctx);
+	trace_run(ctx);
+	capture_run(ctx);
+	member_events_run(ctx);
+}
+
+void diag_flush(struct diag_ctx *ctx)
+{
+	query_run(ctx);
+}
+
+struct instant diag_deadline(const struct diag_ctx *ctx)
+{
+	struct instant at = explain_deadline(ctx);
+
+	at = instant_min(at, trace_deadline(ctx));
+	at = instant_min(at, capture_deadline(ctx));
+	return instant_min(at, query_deadline(ctx));
+}

@@ -27,34 +27,17 @@
 
 struct diag_ctx;
 
-/* ---- capture.c */
-
-void capture_run(struct diag_ctx *ctx);
-struct instant capture_deadline(const struct diag_ctx *ctx);
-
 /* ---- explain.c */
 
 void explain_requested(struct diag_ctx *ctx, const struct request *request);
 void explain_client_gone(struct diag_ctx *ctx, uint32_t client);
-void explain_run(struct diag_ctx *ctx);
-struct instant explain_deadline(const struct diag_ctx *ctx);
-
-/* ---- member_events.c */
-
-void member_events_run(struct diag_ctx *ctx);
 
 /* ---- query.c */
-
-struct queries *queries_new(void);
-void queries_free(struct queries *queries);
 
 void query_requested(struct diag_ctx *ctx, const struct request *request);
 void query_client_gone(struct diag_ctx *ctx, uint32_t client);
 /* Handles MESSAGE_QUERY and MESSAGE_QUERY_ANSWERS. */
 void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message *message);
-/* Call this after gossip_flush(), because gossip has priority over answers on a connection. */
-void query_run(struct diag_ctx *ctx);
-struct instant query_deadline(const struct diag_ctx *ctx);
 
 /* ---- trace.c */
 
@@ -68,12 +51,13 @@ void trace_captured(struct diag_ctx *ctx, const struct event *event);
  * still unreachable, or NULL. The report is in the step's arena, and has no rule texts. */
 const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms);
 
-void trace_run(struct diag_ctx *ctx);
-struct instant trace_deadline(const struct diag_ctx *ctx);
-
 /* ---- diag.c */
 
 void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 	       struct ipam_ctx *ipam, struct route_ctx *route, struct policy_ctx *policy,
 	       struct status_ctx *status);
 void diag_done(struct diag_ctx *ctx);
+void diag_run(struct diag_ctx *ctx);
+/* Call this after member_flush(), because gossip has priority over answers on a connection. */
+void diag_flush(struct diag_ctx *ctx);
+struct instant diag_deadline(const struct diag_ctx *ctx);

@@ -32,6 +32,8 @@ void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number
 /* Handles a report of the kernel. Returns it if the capture is our own. Otherwise it is forwarded
  * to the asker, and the result is NULL. */
 const struct capture_message *capture_report(struct diag_ctx *ctx, const struct event *event);
+void capture_run(struct diag_ctx *ctx);
+struct instant capture_deadline(const struct diag_ctx *ctx);
 
 /* ---- explain.c */
 
@@ -56,6 +58,8 @@ void explain_answered(struct diag_ctx *ctx, struct conn *conn, const struct capt
 bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret);
 /* Judges the flow by this node's facts. The result is in the step's arena. */
 struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow);
+void explain_run(struct diag_ctx *ctx);
+struct instant explain_deadline(const struct diag_ctx *ctx);
 
 /* ---- member_events.c */
 
@@ -65,6 +69,7 @@ struct member_events {
 	size_t n_down, cap_down;
 	struct uid *down; /* owned; sorted */
 };
+void member_events_run(struct diag_ctx *ctx);
 
 /* ---- query.c */
 
@@ -186,6 +191,10 @@ void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
 void query_relay_run(struct diag_ctx *ctx);
 struct instant query_relay_deadline(const struct diag_ctx *ctx);
 void query_relay_done(struct queries *queries);
+struct queries *queries_new(void);
+void queries_free(struct queries *queries);
+void query_run(struct diag_ctx *ctx);
+struct instant query_deadline(const struct diag_ctx *ctx);
 
 /* ---- trace.c */
 
@@ -200,6 +209,8 @@ enum {
 
 /* Dials the member, unless there is a connection. */
 void diag_dial(struct diag_ctx *ctx, const struct uid *uid);
+void trace_run(struct diag_ctx *ctx);
+struct instant trace_deadline(const struct diag_ctx *ctx);
 
 /* ---- trace_hint.c */
 

@@ -23,3 +23,20 @@ void ipam_done(struct ipam_ctx *ctx)
 	pods_done(&ctx->pods);
 	blocks_done(&ctx->blocks);
 }
+
+void ipam_run(struct ipam_ctx *ctx)
+{
+	ipv6_run(ctx);
+	session_run(ctx);
+	persist_run(ctx);
+	pods_run(ctx);
+}
+
+struct instant ipam_deadline(const struct ipam_ctx *ctx)
+{
+	struct instant at = ipv6_deadline(ctx);
+
+	at = instant_min(at, session_deadline(ctx));
+	at = instant_min(at, persist_deadline(ctx));
+	return instant_min(at, ctx->pods.rewrite_at);
+}

@@ -65,7 +65,6 @@ struct blocks {
 };
 
 void blocks_init(struct blocks *blocks, struct prefix range, bool start_random);
-void blocks_done(struct blocks *blocks);
 bool blocks_is_reserved(struct prefix range, uint32_t ip);
 
 struct own_block *blocks_find(const struct blocks *blocks, uint32_t index);
@@ -132,9 +131,6 @@ struct ipv6 {
 void ipv6_start(struct ipam_ctx *ctx);
 /* True: this node serves another prefix now, or none. */
 bool ipv6_view_changed(struct ipam_ctx *ctx);
-/* Logs new errors. On the leader, this also writes --v6-prefix into the ledger. */
-void ipv6_run(struct ipam_ctx *ctx);
-struct instant ipv6_deadline(const struct ipam_ctx *ctx);
 
 /* Returns an empty prefix if a new pod gets only IPv4. */
 struct prefix48 ipv6_for_new_pod(const struct ipam_ctx *ctx);
@@ -167,8 +163,6 @@ bool persist_start(struct ipam_ctx *ctx);
 void persist_stored(struct ipam_ctx *ctx, int error, const char *text);
 /* Replaces node.log to test the disk. Returns false if the write cannot begin now. */
 bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag);
-void persist_run(struct ipam_ctx *ctx);
-struct instant persist_deadline(const struct ipam_ctx *ctx);
 
 #define PERSIST_TAG (UINT64_C(2) << 56)
 
@@ -273,9 +267,6 @@ struct pods {
 	struct foreign_veth *left; /* owned */
 };
 
-void pods_init(struct pods *pods);
-void pods_done(struct pods *pods);
-
 /* The table. A pod that is removed is freed. */
 struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum pod_state first,
 			struct instant now);
@@ -319,7 +310,6 @@ uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod 
 /* Appends a record for the caller to fill. Pass the tag 0 if nothing waits for the result. */
 struct record *pods_log_append(struct ipam_ctx *ctx, enum record_type type, uint64_t tag);
 void pods_log_view(struct ipam_ctx *ctx); /* records the ledger version and the IPv6 prefix */
-void pods_run(struct ipam_ctx *ctx);      /* rewrites the log if it is too long or damaged */
 
 #define PODS_TAG       (UINT64_C(3) << 56)
 #define TAG_OWNER(tag) ((tag) & (UINT64_C(0xff) << 56))
@@ -378,14 +368,12 @@ struct ipam_hooks {
 void session_start(struct ipam_ctx *ctx, bool continues);
 /* Returns why our blocks give no addresses now, or NULL. */
 const char *session_obstacle(const struct ipam_ctx *ctx);
-void session_run(struct ipam_ctx *ctx); /* attaches, and acquires or releases blocks */
 void session_view_changed(struct ipam_ctx *ctx);
 /* The shared store's value has no signature and cannot be our view. But it confirms our blocks. */
 void session_store_read(struct ipam_ctx *ctx, const struct ledger *stored);
 /* Leave the cluster for good. The client is answered when the view shows it, or told why not. */
 void session_leave(struct ipam_ctx *ctx, uint32_t client);
 void session_client_gone(struct session *session, uint32_t client);
-struct instant session_deadline(const struct ipam_ctx *ctx);
 
 /* False: the block of this address is lost, and a pod there is isolated (protocol.md 3.5). */
 bool ipam_may_own(const struct ipam_ctx *ctx, uint32_t ip);
@@ -416,3 +404,5 @@ void ipam_init(struct ipam_ctx *ctx, struct node_ctx *node, struct member_ctx *m
 	       struct replica_ctx *replica, struct policies *policies,
 	       const struct ipam_hooks *hooks, struct core *top);
 void ipam_done(struct ipam_ctx *ctx);
+void ipam_run(struct ipam_ctx *ctx);
+struct instant ipam_deadline(const struct ipam_ctx *ctx);

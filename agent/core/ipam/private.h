@@ -20,6 +20,7 @@ struct surplus {
 	struct instant at; /* never: there is none */
 };
 struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant, bool pressed);
+void blocks_done(struct blocks *blocks);
 
 /* ---- client.c */
 
@@ -34,6 +35,9 @@ const char *client_leave_obstacle(struct ipam_ctx *ctx);
 /* ---- pods.c */
 
 void pods_take_addresses(struct pods *pods, struct blocks *blocks, const struct own_block *block);
+void pods_init(struct pods *pods);
+void pods_done(struct pods *pods);
+void pods_run(struct ipam_ctx *ctx); /* rewrites the log if it is too long or damaged */
 
 /* ---- session.c */
 
@@ -44,3 +48,16 @@ void session_stay(struct ipam_ctx *ctx, const char *why); /* gives up leaving */
 void session_drop_block(struct ipam_ctx *ctx, uint32_t index);
 /* Whether our copy of the ledger is recent enough to say which blocks are ours. */
 bool session_has_ledger(const struct ipam_ctx *ctx);
+void session_run(struct ipam_ctx *ctx); /* attaches, and acquires or releases blocks */
+struct instant session_deadline(const struct ipam_ctx *ctx);
+
+/* ---- ipv6.c */
+
+/* Logs new errors. On the leader, this also writes --v6-prefix into the ledger. */
+void ipv6_run(struct ipam_ctx *ctx);
+struct instant ipv6_deadline(const struct ipam_ctx *ctx);
+
+/* ---- persist.c */
+
+void persist_run(struct ipam_ctx *ctx);
+struct instant persist_deadline(const struct ipam_ctx *ctx);

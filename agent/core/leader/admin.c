@@ -253,18 +253,17 @@ static bool is_done(const struct leader_ctx *ctx)
 	return admin->done_in && ctx->view->version >= admin->done_in;
 }
 
-uint32_t admin_run(struct leader_ctx *ctx)
+void admin_run(struct leader_ctx *ctx)
 {
 	struct admin *admin = &ctx->admin;
-	uint32_t loader = 0;
 
 	if (!admin->command.op)
 		raise_encryption(ctx);
 	if (!admin->command.op)
-		return 0;
+		return;
 	if (is_done(ctx)) {
 		if (admin->command.op == COMMAND_POLICIES && !ctx->settings->k8s)
-			loader = admin->client;
+			ctx->hooks->policies_stored(ctx->top, admin->client);
 		else
 			answer_done(ctx->node, admin->client);
 		admin_end(ctx);
@@ -279,7 +278,6 @@ uint32_t admin_run(struct leader_ctx *ctx)
 	} else if (instant_reached(ctx->out->now, admin->send_at)) {
 		send_admin(ctx);
 	}
-	return loader;
 }
 
 struct instant admin_deadline(const struct leader_ctx *ctx)

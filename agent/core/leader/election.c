@@ -183,7 +183,6 @@ void election_run(struct leader_ctx *ctx)
 {
 	bool named = ledger_is_leader(ctx->view, &ctx->settings->uid);
 
-	trust_run(ctx->replica);
 	catch_up_run(ctx);
 	if (ctx->node->id_state == ID_DUPLICATE)
 		ledger_writer_stop(ctx->node->writer, ctx->out);

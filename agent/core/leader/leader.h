@@ -44,19 +44,19 @@ struct token_reviews;
 
 /* ---- admin.c */
 
+struct leader_hooks {
+	/* The view has the policies that this client has loaded. The hook's owner answers it. */
+	void (*policies_stored)(struct core *top, uint32_t client);
+};
+
 void admin_request(struct leader_ctx *ctx, uint32_t client, const struct command *command);
 void admin_move(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request);
 void admin_reply(struct leader_ctx *ctx, const struct uid *from, const struct reply *reply);
 void admin_end(struct leader_ctx *ctx);
-/* Returns the client of a `weftctl policy load` whose policies have now reached the view, or 0. The
- * caller answers that client. */
-uint32_t admin_run(struct leader_ctx *ctx);
 const struct uid *admin_leader_to_reach(const struct leader_ctx *ctx); /* or NULL */
-struct instant admin_deadline(const struct leader_ctx *ctx);
 
 /* ---- bootstrap.c */
 
-void bootstrap_try(struct leader_ctx *ctx);
 /* Explains why this node has not created or joined a cluster yet. Empty once it has. */
 void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
 
@@ -69,7 +69,6 @@ bool catch_up_is_done(const struct leader_ctx *ctx);
 /* Returns why this node accepts no command now, although the ledger names it as leader; or NULL. */
 const char *catch_up_obstacle(const struct leader_ctx *ctx);
 void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping);
-struct instant catch_up_deadline(const struct leader_ctx *ctx);
 
 /* ---- commands.c */
 
@@ -103,20 +102,15 @@ void election_store_rolled_back(struct leader_ctx *ctx, const char *who, uint64_
 bool election_view_changed(struct leader_ctx *ctx); /* true if a new term has begun */
 /* When the view last moved to another term. */
 struct instant election_changed_at(const struct leader_ctx *ctx);
-void election_run(struct leader_ctx *ctx);
 
 /* ---- force.c */
 
 void force_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
-void force_run(struct leader_ctx *ctx);
 
 /* ---- shared_store.c */
 
 /* Handles the answer to a call. With NULL it only checks for timeouts. */
 void shared_store_answered(struct leader_ctx *ctx, const struct call_answer *answer);
-/* Call it after everything that may submit a command, since it writes the result. */
-void shared_store_run(struct leader_ctx *ctx);
-struct instant shared_store_deadline(const struct leader_ctx *ctx);
 
 /* Returns why no block can be granted now or soon, in the step's arena; or NULL. */
 const char *shared_store_warning(struct leader_ctx *ctx);
@@ -156,7 +150,6 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request);
 
 /* ---- token_review.c */
 
-void token_review_done(struct token_reviews *reviews);
 void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Returns how many new questions there are; at most `room` are open at once. */
 size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret);
@@ -183,11 +176,14 @@ struct transfer {
 
 /* Handles the successor's answer, and ignores any other reply. */
 void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply);
-void transfer_run(struct leader_ctx *ctx);
-struct instant transfer_deadline(const struct transfer *transfer);
 
 /* ---- leader.c */
 
 void leader_init(struct leader_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
-		 struct replica_ctx *replica, struct ipam_ctx *ipam);
+		 struct replica_ctx *replica, struct ipam_ctx *ipam,
+		 const struct leader_hooks *hooks, struct core *top);
 void leader_done(struct leader_ctx *ctx);
+void leader_run(struct leader_ctx *ctx);
+/* Stores and answers the commands of this step, including those of this node's ipam/. */
+void leader_flush(struct leader_ctx *ctx);
+struct instant leader_deadline(const struct leader_ctx *ctx);

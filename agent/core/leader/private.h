@@ -17,12 +17,15 @@ struct admin {
 
 bool admin_wants_lease(const struct leader_ctx *ctx);
 void admin_not_allowed(struct leader_ctx *ctx, const char *why);
+void admin_run(struct leader_ctx *ctx);
+struct instant admin_deadline(const struct leader_ctx *ctx);
 
 /* ---- bootstrap.c */
 
 /* Creates the cluster, for a lease holder that has found the store empty. Returns false if it may
  * not, or not yet. */
 bool bootstrap_try_shared(struct leader_ctx *ctx);
+void bootstrap_try(struct leader_ctx *ctx);
 
 /* ---- catch_up.c */
 
@@ -47,6 +50,7 @@ void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t st
 /* Ends the wait, for a caller that knows by other means that no node has a newer version. */
 void catch_up_end(struct leader_ctx *ctx);
 void catch_up_run(struct leader_ctx *ctx);
+struct instant catch_up_deadline(const struct leader_ctx *ctx);
 
 /* ---- commands.c */
 
@@ -73,6 +77,7 @@ enum {
 /* Begins a term on `base`, with a new key. Its number is higher than `above`, and than that of any
  * term that this node has known. */
 void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above);
+void election_run(struct leader_ctx *ctx);
 
 /* ---- force.c */
 
@@ -90,6 +95,7 @@ struct force {
 };
 
 const struct ledger *force_newest_value(const struct leader_ctx *ctx);
+void force_run(struct leader_ctx *ctx);
 
 /* ---- shared_call.c */
 
@@ -215,6 +221,9 @@ bool shared_store_has_forked(const struct leader_ctx *ctx);
 /* Returns the longest pause between two periods of polling the lease. */
 int64_t shared_store_jitter_ms(const struct leader_ctx *ctx);
 size_t shared_store_other_nodes(const struct leader_ctx *ctx);
+/* Call it after everything that may submit a command, since it writes the result. */
+void shared_store_run(struct leader_ctx *ctx);
+struct instant shared_store_deadline(const struct leader_ctx *ctx);
 
 /* ---- node_gc.c */
 
@@ -286,6 +295,7 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 				struct command *command, const char **ret_why);
 /* Returns false if this is a RELEASE or LEAVE that exceeds its rate limit. */
 bool token_review_admit_return(struct leader_ctx *ctx, const struct command *command);
+void token_review_done(struct token_reviews *reviews);
 
 /* ---- transfer.c */
 
@@ -303,6 +313,8 @@ const char *transfer_objection(const struct leader_ctx *ctx);
 void transfer_stored(struct leader_ctx *ctx, const struct reply *reply);
 void transfer_etcd_answered(struct leader_ctx *ctx, const struct call_answer *answer);
 bool transfer_can_use_etcd(const struct leader_ctx *ctx, const struct uid *uid);
+void transfer_run(struct leader_ctx *ctx);
+struct instant transfer_deadline(const struct transfer *transfer);
 
 struct leader_ctx {
 	struct node_ctx *node;
@@ -313,6 +325,9 @@ struct leader_ctx {
 	struct out *out;
 	const struct config *settings;
 	struct ledger *view;
+
+	const struct leader_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
 
 	struct lease lease;
 	struct shared_store store;

@@ -25,3 +25,30 @@ void member_done(struct member_ctx *ctx)
 	bitmap_done(&ctx->gossip.held);
 	members_done(&ctx->members);
 }
+
+void member_run(struct member_ctx *ctx)
+{
+	failure_detector_run(ctx);
+	conns_expire(&ctx->conns, ctx->out);
+	duplicate_id_run(ctx);
+}
+
+void member_flush(struct member_ctx *ctx, const struct dial_needs *needs, bool has_block)
+{
+	if (ctx->keys.ids.n > 0)
+		dial_run(ctx, needs);
+	gossip_announce(ctx, has_block);
+	gossip_flush(ctx);
+	records_sync_run(ctx);
+}
+
+struct instant member_deadline(const struct member_ctx *ctx)
+{
+	struct instant at = failure_detector_deadline(ctx);
+
+	at = instant_min(at, conns_deadline(&ctx->conns));
+	at = instant_min(at, gossip_deadline(ctx));
+	if (ctx->keys.ids.n > 0)
+		at = instant_min(at, dial_deadline(ctx));
+	return instant_min(at, anti_entropy_deadline(&ctx->sync.engine));
+}

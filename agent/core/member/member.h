@@ -99,13 +99,11 @@ struct conn_records {
 	bool got_bulk; /* new members came that were not flooded */
 };
 
-void records_sync_init(struct member_ctx *ctx);
 void records_sync_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
 void records_sync_digest(struct member_ctx *ctx, struct conn *conn, const struct digest *digest);
 void records_sync_request(struct conn *conn, const struct want_members *request);
 /* Call this for each DELTA, after gossip_delta(). */
 void records_sync_page(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
-void records_sync_run(struct member_ctx *ctx);
 
 /* ---- conn.c */
 
@@ -260,8 +258,6 @@ struct conns {
 	     item##_at && item##_at < (conns)->items + (conns)->n && (item = *item##_at, true); \
 	     item##_at++)
 
-void conns_done(struct conns *conns);
-
 struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 		       const struct endpoint *remote, struct instant now);
 struct conn *conns_find(const struct conns *conns, uint32_t id);
@@ -301,8 +297,6 @@ void conn_touch(struct conn *conn, struct instant now);
 /* True once `differ` has lasted long enough; the flood is usually on its way, so repair waits. */
 bool conn_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms);
 
-/* Closes the connections whose time limit has passed. */
-void conns_expire(struct conns *conns, struct out *out);
 struct instant conns_deadline(const struct conns *conns);
 
 /* ---- backpressure.c */
@@ -357,8 +351,6 @@ struct members {
 };
 
 #define MEMBER_NONE UINT32_MAX
-
-void members_done(struct members *members);
 
 uint32_t members_find(const struct members *members, const struct uid *uid);
 const struct member *members_by_uid(const struct members *members, const struct uid *uid);
@@ -427,7 +419,6 @@ struct dial {
 	char **missing; /* owned, like each: names among --peer that have no address now */
 };
 
-void dial_done(struct dial *dial);
 struct dial_target *dial_target(struct dial *dial,
 				const struct endpoint *endpoint); /* found or added */
 /* Replaces the list of configured addresses. */
@@ -452,9 +443,6 @@ const struct dial_target *dial_k8s_target(const struct member_ctx *ctx, size_t i
 bool dial_k8s_asked(const struct member_ctx *ctx);
 /* Resets every back-off, because a dial that has failed may succeed now. */
 void dial_at_once(struct member_ctx *ctx);
-/* Start what is due. */
-void dial_run(struct member_ctx *ctx, const struct dial_needs *needs);
-struct instant dial_deadline(const struct member_ctx *ctx);
 /* This node is a newcomer, and a neighbour is in a cluster. */
 bool member_is_offered_cluster(const struct member_ctx *ctx);
 
@@ -484,7 +472,6 @@ struct duplicate_id {
 
 /* `continues`: an agent has served on this kernel a moment ago, so there is nothing to ask. */
 void duplicate_id_start(struct member_ctx *ctx, bool continues);
-void duplicate_id_run(struct member_ctx *ctx);
 struct instant duplicate_id_deadline(const struct member_ctx *ctx);
 const char *duplicate_id_warning(struct member_ctx *ctx); /* or NULL */
 
@@ -539,9 +526,6 @@ void failure_detector_start(struct member_ctx *ctx);
 void failure_detector_message(struct member_ctx *ctx, struct conn *conn,
 			      const struct message *message);
 void failure_detector_conn_closed(struct member_ctx *ctx, struct conn *conn);
-/* Before connections expire and PINGs leave: an overdue PING shows that the loop lags. */
-void failure_detector_run(struct member_ctx *ctx);
-struct instant failure_detector_deadline(const struct member_ctx *ctx);
 
 /* We cannot reach this member, but the returned one can. NULL: no such fault is known. */
 const struct peer_row *failure_detector_path_fault(const struct member_ctx *ctx,
@@ -596,14 +580,11 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret);
 
 /* Our record is signed and sent again at the end of this step. */
 void gossip_self_changed(struct member_ctx *ctx);
-void gossip_announce(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
 void gossip_conn_up(struct member_ctx *ctx, struct conn *conn);
 void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
 void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
 void gossip_view_changed(struct member_ctx *ctx);     /* removes the records of former members */
 int64_t gossip_tick_ms(const struct member_ctx *ctx); /* between two frames that can wait */
-void gossip_flush(struct member_ctx *ctx);            /* what is due on writable connections */
-struct instant gossip_deadline(const struct member_ctx *ctx);
 bool gossip_feeds_pending(const struct member_ctx *ctx, const struct conn *conn);
 
 /* ---- hello.c */
@@ -734,3 +715,8 @@ struct member_ctx {
 void member_init(struct member_ctx *ctx, struct node_ctx *node, const struct member_hooks *hooks,
 		 struct core *top);
 void member_done(struct member_ctx *ctx);
+void member_run(struct member_ctx *ctx);
+/* Dials, and sends what the step has produced. The messages borrow from the tables of records and
+ * of endpoint slices, so neither may change in the rest of the step. */
+void member_flush(struct member_ctx *ctx, const struct dial_needs *needs, bool has_block);
+struct instant member_deadline(const struct member_ctx *ctx);

@@ -12,6 +12,9 @@ size_t conns_count_lasting(const struct conns *conns);
 bool conns_add_displacer(struct conns *conns, const struct uid *uid, struct instant now);
 
 bool conns_bans(const struct conns *conns, const struct uid *uid, struct instant now);
+void conns_done(struct conns *conns);
+/* Closes the connections whose time limit has passed. */
+void conns_expire(struct conns *conns, struct out *out);
 
 /* ---- backpressure.c */
 
@@ -64,6 +67,7 @@ int members_compare(const struct members *members, const struct member_update *u
 uint64_t members_leaf(const struct member *member);
 /* Fills the sums of the buckets from scratch, and returns the digest. */
 uint64_t members_recompute(const struct members *members, uint64_t ret[static MEMBER_BUCKETS]);
+void members_done(struct members *members);
 
 /* ---- dial.c */
 
@@ -98,12 +102,19 @@ void dial_full(struct member_ctx *ctx, const struct endpoint *endpoint);
 void dial_taken_over(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* A peer without room for us names another that may have some. */
 void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint);
+void dial_done(struct dial *dial);
+/* Start what is due. */
+void dial_run(struct member_ctx *ctx, const struct dial_needs *needs);
+struct instant dial_deadline(const struct member_ctx *ctx);
 
 /* ---- failure_detector.c */
 
 /* The current version of the ledger may have ended a row. failure_detector_left_at() needs the
  * time. */
 void failure_detector_note_leave(struct member_ctx *ctx);
+/* Before connections expire and PINGs leave: an overdue PING shows that the loop lags. */
+void failure_detector_run(struct member_ctx *ctx);
+struct instant failure_detector_deadline(const struct member_ctx *ctx);
 
 /* ---- gossip.c */
 
@@ -121,6 +132,9 @@ struct message *gossip_batch_message(struct member_ctx *ctx, struct conn *conn,
 				     const struct gossip_batch *batch);
 
 uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member);
+void gossip_announce(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
+void gossip_flush(struct member_ctx *ctx); /* what is due on writable connections */
+struct instant gossip_deadline(const struct member_ctx *ctx);
 
 /* ---- duplicate_id.c */
 
@@ -130,6 +144,7 @@ bool duplicate_id_yields_to(struct member_ctx *ctx, const struct member_body *th
 void duplicate_id_challenged(struct member_ctx *ctx);
 /* Call this when the node's record or its connections have changed. */
 void duplicate_id_mark_conns(struct member_ctx *ctx, const struct uid *uid);
+void duplicate_id_run(struct member_ctx *ctx);
 
 /* ---- indirect_ping.c */
 
@@ -188,3 +203,8 @@ bool unjoined_make_room(struct member_ctx *ctx, const struct conn *conn, size_t 
 void proxy_want(struct member_ctx *ctx, const struct uid *uid);
 void proxy_run(struct member_ctx *ctx);
 struct instant proxy_deadline(const struct proxy *proxy);
+
+/* ---- records_sync.c */
+
+void records_sync_init(struct member_ctx *ctx);
+void records_sync_run(struct member_ctx *ctx);

@@ -19,3 +19,15 @@ void pod_done(struct pod_ctx *ctx)
 {
 	pod_requests_done(&ctx->pod_requests);
 }
+
+void pod_run(struct pod_ctx *ctx)
+{
+	pod_requests_run(ctx);
+	lifecycle_run(ctx);
+	pod_gc_run(ctx);
+}
+
+struct instant pod_deadline(const struct pod_ctx *ctx)
+{
+	return instant_min(pod_requests_deadline(ctx), ctx->ipam->pods.no_veth_until);
+}

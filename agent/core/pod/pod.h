@@ -50,14 +50,11 @@ struct pod_hooks {
  * *ret_why has the code and the text that would refuse the ADD. */
 bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why);
 
-void pod_requests_done(struct pod_requests *requests);
 void pod_requests_add(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_update(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_check(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_del(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client);
-void pod_requests_run(struct pod_ctx *ctx); /* retries the waiting ADDs, or times them out */
-struct instant pod_requests_deadline(const struct pod_ctx *ctx);
 
 /* ---- gc.c */
 
@@ -68,7 +65,6 @@ struct pod_gc {
 
 void pod_gc_requested(struct pod_ctx *ctx, const struct request *request);
 void pod_gc_client_gone(struct pod_ctx *ctx, uint32_t client);
-void pod_gc_run(struct pod_ctx *ctx);
 
 /* ---- lifecycle.c */
 
@@ -84,8 +80,6 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found);
 /* Call this after the range has grown: it may now contain the addresses of foreign veths. */
 void lifecycle_adopt_foreign(struct pod_ctx *ctx);
-
-void lifecycle_run(struct pod_ctx *ctx); /* frees pods whose DEL never came */
 
 /* ---- static_ip.c */
 
@@ -113,3 +107,5 @@ struct pod_ctx {
 void pod_init(struct pod_ctx *ctx, struct node_ctx *node, struct ipam_ctx *ipam,
 	      struct route_ctx *route, const struct pod_hooks *hooks, struct core *top);
 void pod_done(struct pod_ctx *ctx);
+void pod_run(struct pod_ctx *ctx);
+struct instant pod_deadline(const struct pod_ctx *ctx);

@@ -17,6 +17,9 @@ void pod_requests_refuse_waiting(struct pod_ctx *ctx, const struct pod *pod, con
 /* Call this when the pod's current operation has ended. Removes the pod from the table if `gone`,
  * and then handles the requests that waited for it. */
 void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone);
+void pod_requests_done(struct pod_requests *requests);
+void pod_requests_run(struct pod_ctx *ctx); /* retries the waiting ADDs, or times them out */
+struct instant pod_requests_deadline(const struct pod_ctx *ctx);
 
 /* ---- hostport.c */
 
@@ -54,6 +57,7 @@ void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod);
 bool lifecycle_remove_foreign(struct pod_ctx *ctx, const struct request *request);
 
 void lifecycle_answer(struct pod_ctx *ctx, const struct pod *pod, uint32_t client);
+void lifecycle_run(struct pod_ctx *ctx); /* frees pods whose DEL never came */
 
 /* ---- static_ip.c */
 
@@ -62,3 +66,7 @@ bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *r
 /* False: the ADD names an IPv6 address that does not follow from its IPv4 address. */
 bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
 			struct answer *ret_why);
+
+/* ---- gc.c */
+
+void pod_gc_run(struct pod_ctx *ctx);

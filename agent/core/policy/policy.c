@@ -28,3 +28,30 @@ void policy_done(struct policy_ctx *ctx)
 	counters_free(ctx->counters);
 	free(ctx->refusals);
 }
+
+void policy_prepare(struct policy_ctx *ctx)
+{
+	policy_store_follow(ctx);
+	slices_demand_run(ctx);
+}
+
+void policy_run(struct policy_ctx *ctx)
+{
+	labels_run(ctx);
+	enforce_run(ctx);
+	enforce_load_run(ctx);
+	slices_run(ctx);
+}
+
+void policy_flush(struct policy_ctx *ctx)
+{
+	slices_sync_run(ctx);
+}
+
+struct instant policy_deadline(const struct policy_ctx *ctx)
+{
+	struct instant at = enforce_deadline(ctx);
+
+	at = instant_min(at, enforce_load_deadline(ctx));
+	return instant_min(at, slices_deadline(ctx));
+}

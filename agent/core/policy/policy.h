@@ -37,7 +37,6 @@ struct counters;
 /* ---- counters.c */
 
 void counters_requested(struct policy_ctx *ctx, const struct request *request);
-void counters_free(struct counters *counters); /* or NULL */
 
 /* ---- deny_log.c */
 
@@ -73,18 +72,13 @@ struct slice {
 bool slices_demand(struct policy_ctx *ctx, uint32_t client);
 void slices_complete_ping(const struct policy_ctx *ctx, const struct conn *conn, struct ping *ping);
 void slices_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
-void slices_demand_run(struct policy_ctx *ctx); /* after new policies, and before new pods */
 
 /* ---- slices_sync.c */
 
-void slices_init(struct policy_ctx *ctx);
 void slices_sync_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest);
 void slices_sync_request(struct conn *conn, const struct want_slices *request);
-void slices_sync_run(struct policy_ctx *ctx);
 
 /* ---- slices.c */
-
-void slices_free(struct policy_ctx *ctx);
 
 /* Of the pod at this address, on any node; in the step's arena, or NULL. */
 const char *slices_name_of(struct policy_ctx *ctx, uint32_t ip);
@@ -93,10 +87,7 @@ void slices_start(struct policy_ctx *ctx);
 void slices_view_changed(struct policy_ctx *ctx); /* after route_view_changed() */
 void slices_member_changed(struct policy_ctx *ctx, const struct uid *uid);
 void slices_receive(struct policy_ctx *ctx, struct conn *conn, const struct slice_batch *batch);
-/* Before gossip_flush(). Messages borrow from the table, which stays as it is from then on. */
-void slices_run(struct policy_ctx *ctx);
 void slices_send(struct policy_ctx *ctx, struct conn *conn); /* one frame, if a slice is dirty */
-struct instant slices_deadline(const struct policy_ctx *ctx);
 
 struct slice *slices_at(const struct policy_ctx *ctx, size_t block); /* or NULL */
 /* The block is another member's, and its pods are not all known. */
@@ -128,16 +119,12 @@ void enforce_pod_gone(struct policy_ctx *ctx, const struct pod *pod);
 /* Why some pods are not judged by the newest facts: one clause in the step's arena, or NULL. */
 const char *enforce_obstacle(struct policy_ctx *ctx);
 
-void enforce_run(struct policy_ctx *ctx);
 void enforce_emit(struct policy_ctx *ctx); /* last in a step, before route_emit() */
-struct instant enforce_deadline(const struct policy_ctx *ctx);
 
 /* enforce_load.c: `weftctl policy load` */
 bool enforce_load_check(struct policy_ctx *ctx, const struct request *request); /* or refuses */
 void enforce_load_await(struct policy_ctx *ctx, uint32_t client);               /* 0: none */
 void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client);
-void enforce_load_run(struct policy_ctx *ctx);
-struct instant enforce_load_deadline(const struct policy_ctx *ctx);
 
 /* ---- flow.c */
 
@@ -172,7 +159,6 @@ struct labelling {
 	} * adds;                                     /* owned */
 };
 
-void labels_done(struct labelling *labelling, struct policies *policies);
 void labels_start(struct policy_ctx *ctx);
 void labels_update(struct policy_ctx *ctx, const struct k8s_news *news);
 
@@ -183,7 +169,6 @@ bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *ask
 /* Fills in uid and identity of a new pod; the identity is borrowed for the step. */
 void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 		       struct record_pod *ret);
-void labels_run(struct policy_ctx *ctx);
 
 /* ---- names.c: see core_names() */
 
@@ -232,10 +217,7 @@ struct policy_store {
 	struct policy_store_log log;
 };
 
-void policy_store_done(struct policy_store *store);
 void policy_store_start(struct policy_ctx *ctx, const struct start *start);
-/* Without Kubernetes: installs the ledger's policies if they are new. */
-void policy_store_follow(struct policy_ctx *ctx);
 /* Namespaces and policies; the lists of pods are for core/policy/labels. */
 void policy_store_update(struct policy_ctx *ctx, const struct k8s_news *news);
 
@@ -279,3 +261,9 @@ void policy_init(struct policy_ctx *ctx, struct node_ctx *node, struct member_ct
 		 struct ipam_ctx *ipam, struct route_ctx *route, struct pod_ctx *pod,
 		 struct policies *policies);
 void policy_done(struct policy_ctx *ctx);
+/* Installs the policies of a new ledger. Call this before pod_run() admits a waiting pod. */
+void policy_prepare(struct policy_ctx *ctx);
+void policy_run(struct policy_ctx *ctx);
+/* Call this after member_flush(), because anti-entropy uses only idle connections. */
+void policy_flush(struct policy_ctx *ctx);
+struct instant policy_deadline(const struct policy_ctx *ctx);

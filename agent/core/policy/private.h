@@ -67,10 +67,13 @@ enum {
 /* Slices have just begun to spread, and more are expected. */
 bool slices_are_arriving(const struct policy_ctx *ctx);
 struct instant slices_demand_deadline(const struct policy_ctx *ctx);
+void slices_demand_run(struct policy_ctx *ctx); /* after new policies, and before new pods */
 
 /* ---- slices_sync.c */
 
 void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
+void slices_init(struct policy_ctx *ctx);
+void slices_sync_run(struct policy_ctx *ctx);
 
 /* ---- slices.c */
 
@@ -200,6 +203,10 @@ void slices_want(struct conn *conn, size_t block);
 /* After a page was received. `gained`: it brought a slice or an identity. */
 void slices_paged(struct policy_ctx *ctx, struct conn *conn, uint32_t n_done, bool gained);
 uint32_t slices_base(const struct policy_ctx *ctx, size_t block);
+void slices_free(struct policy_ctx *ctx);
+/* Before gossip_flush(). Messages borrow from the table, which stays as it is from then on. */
+void slices_run(struct policy_ctx *ctx);
+struct instant slices_deadline(const struct policy_ctx *ctx);
 
 /* ---- enforce.c */
 
@@ -213,6 +220,10 @@ bool enforce_has_work(const struct policy_ctx *ctx);
 /* Of "namespace/name", in the step's arena; empty if it has none. */
 const char *enforce_namespace_in(struct policy_ctx *ctx, const char *name);
 void enforce_all_pods(struct policy_ctx *ctx);
+void enforce_run(struct policy_ctx *ctx);
+void enforce_load_run(struct policy_ctx *ctx);
+struct instant enforce_deadline(const struct policy_ctx *ctx);
+struct instant enforce_load_deadline(const struct policy_ctx *ctx);
 
 /* ---- labels.c */
 
@@ -220,6 +231,8 @@ void enforce_all_pods(struct policy_ctx *ctx);
 
 /* Kubernetes lists this node's pods, and none has this name. */
 bool labels_is_unlisted(const struct policy_ctx *ctx, const char *name);
+void labels_done(struct labelling *labelling, struct policies *policies);
+void labels_run(struct policy_ctx *ctx);
 
 /* ---- orphans.c */
 
@@ -239,3 +252,10 @@ const char *policy_store_check(struct policy_ctx *ctx, const struct load_request
 bool policy_store_is_fresh(const struct policy_ctx *ctx);
 /* New pods may be judged by it: it is fresh, or the last that there is. */
 bool policy_store_is_usable(const struct policy_ctx *ctx);
+void policy_store_done(struct policy_store *store);
+/* Without Kubernetes: installs the ledger's policies if they are new. */
+void policy_store_follow(struct policy_ctx *ctx);
+
+/* ---- counters.c */
+
+void counters_free(struct counters *counters); /* or NULL */

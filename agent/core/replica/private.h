@@ -11,6 +11,8 @@ enum {
 	SYNC_COPY_FIRST_MS = 1000,
 	SYNC_COPY_MAX_MS = 300000,
 };
+void sync_run(struct replica_ctx *ctx); /* asks for what is missing */
+struct instant sync_deadline(const struct replica_ctx *ctx);
 
 /* ---- trust.c */
 
@@ -23,3 +25,4 @@ bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledg
 /* Returns true if we have no ledger, and this peer's names us as the leader of a file. Then we
  * cannot wait for our last version or term, which perhaps nobody has heard. */
 bool trust_lost_own_log(const struct replica_ctx *ctx, const struct conn *conn);
+void trust_run(struct replica_ctx *ctx);

@@ -18,3 +18,14 @@ void replica_done(struct replica_ctx *ctx)
 {
 	receiver_done(&ctx->snapshot);
 }
+
+void replica_run(struct replica_ctx *ctx)
+{
+	trust_run(ctx);
+	sync_run(ctx);
+}
+
+struct instant replica_deadline(const struct replica_ctx *ctx)
+{
+	return sync_deadline(ctx);
+}

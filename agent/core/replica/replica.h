@@ -42,8 +42,6 @@ void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *pi
 /* True: the view is a newer one now. */
 bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed);
 void sync_view_changed(struct replica_ctx *ctx);
-void sync_run(struct replica_ctx *ctx); /* asks for what is missing */
-struct instant sync_deadline(const struct replica_ctx *ctx);
 void sync_send(struct replica_ctx *ctx, struct conn *conn); /* one frame, if one is pending */
 
 /* ---- trust.c */
@@ -64,7 +62,6 @@ void trust_greeted(struct replica_ctx *ctx, struct conn *conn, const struct hell
 
 void trust_start(struct replica_ctx *ctx, const struct record_node *node);
 void trust_view_changed(struct replica_ctx *ctx);
-void trust_run(struct replica_ctx *ctx);
 /* This node is a member, and the neighbour follows another key. */
 bool trust_differs(const struct replica_ctx *ctx, const struct conn *conn);
 /* This member has weft-kube and a shared ledger: only the store names its leader. */
@@ -97,3 +94,5 @@ struct replica_ctx {
 void replica_init(struct replica_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 		  const struct replica_hooks *hooks, struct core *top);
 void replica_done(struct replica_ctx *ctx);
+void replica_run(struct replica_ctx *ctx);
+struct instant replica_deadline(const struct replica_ctx *ctx);

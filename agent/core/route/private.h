@@ -30,6 +30,7 @@ uint32_t nexthops_hop_of(const struct nexthops *nexthops, const struct uid *uid)
 bool nexthops_equal(const struct nexthops *a, const struct nexthops *b);
 /* Sets ret->nexthops, and ret->changes, which are valid until the next change. */
 void nexthops_export(struct nexthops *nexthops, struct forward *ret);
+void nexthops_done(struct nexthops *nexthops);
 
 /* ---- desired.c */
 
@@ -54,6 +55,8 @@ enum {
 
 /* The tunnel to this peer was broken, so one failed round is enough to end a native route. */
 void native_routing_doubt(struct route_ctx *ctx, const struct uid *uid);
+void native_routing_done(struct native_routing *native);
+void native_routing_run(struct route_ctx *ctx);
 
 /* ---- path.c */
 
@@ -63,6 +66,9 @@ struct path *paths_add(struct route_ctx *ctx, const struct uid *uid, int64_t wai
 void paths_beacon(struct route_ctx *ctx, const struct datagram *beacon);
 /* The packets take another path now, so what was measured is void. */
 void paths_rerouted(struct route_ctx *ctx, const struct uid *uid);
+void paths_init(struct paths *paths);
+void paths_done(struct paths *paths);
+void paths_run(struct route_ctx *ctx);
 
 /* ---- path_ends.c */
 
@@ -140,6 +146,8 @@ bool relay_fits(const struct route_ctx *ctx, const struct uid *peer, uint16_t bl
 /* Returns what is left of this MTU if the pair has WireGuard inside another tunnel. */
 uint32_t relay_mtu(const struct route_ctx *ctx, const struct uid *uid, uint32_t mtu);
 void relays_export(struct route_ctx *ctx, struct want_relays *ret);
+void relays_done(struct relays *relays);
+void relays_run(struct route_ctx *ctx);
 
 /* ---- relay_carry.c */
 
@@ -189,6 +197,9 @@ static inline unsigned transport_bit(enum transport transport)
 {
 	return transport == TRANSPORT_NONE ? 0 : 1U << transport;
 }
+void wg_done(struct wg *wg);
+void wg_run(struct route_ctx *ctx);
+struct instant wg_deadline(const struct wg *wg);
 
 /* ---- wg_key.c */
 

@@ -23,3 +23,20 @@ void route_done(struct route_ctx *ctx)
 	native_routing_done(&ctx->native_routing);
 	wg_done(&ctx->wg);
 }
+
+void route_run(struct route_ctx *ctx)
+{
+	wg_run(ctx);
+	paths_run(ctx);
+	relays_run(ctx);
+	native_routing_run(ctx);
+}
+
+struct instant route_deadline(const struct route_ctx *ctx)
+{
+	struct instant at = wg_deadline(&ctx->wg);
+
+	at = instant_min(at, ctx->paths.due);
+	at = instant_min(at, ctx->relays.due);
+	return instant_min(at, ctx->native_routing.due);
+}

@@ -78,7 +78,6 @@ struct nexthops {
 };
 
 void nexthops_init(struct nexthops *nexthops, const struct uid *self, struct prefix range);
-void nexthops_done(struct nexthops *nexthops);
 
 /* Returns the peer's lowest block, or NEXTHOPS_NO_BLOCK. blocks[].next links the others. */
 uint32_t nexthops_first_of(const struct nexthops *nexthops, const struct uid *uid);
@@ -139,10 +138,8 @@ struct native_routing {
 	uint32_t *found; /* owned; addresses that had a native route at the start */
 };
 
-void native_routing_done(struct native_routing *native);
 void native_routing_start(struct route_ctx *ctx, const struct start *start);
 void native_routing_underlay_changed(struct route_ctx *ctx);
-void native_routing_run(struct route_ctx *ctx);
 
 /* The MAC for our record; zero: this node wants no native routes, or can have none. */
 struct mac native_routing_own_nic(const struct route_ctx *ctx);
@@ -320,15 +317,12 @@ struct paths {
 	struct instant announce_at, announced_at;
 };
 
-void paths_init(struct paths *paths);
-void paths_done(struct paths *paths);
 void paths_start(struct route_ctx *ctx, const struct start *start);
 /* Probes this peer at once, and keeps it in the sample for a while. The result clears
  * path->wanted. It does nothing if the peer cannot be probed. */
 void paths_measure(struct route_ctx *ctx, const struct uid *uid);
 /* Adds the owners of these blocks to the sample. */
 void paths_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks);
-void paths_run(struct route_ctx *ctx);
 
 /* NULL: this peer is not probed now. The pointer lasts until the table changes. */
 struct path *paths_find(const struct paths *paths, const struct uid *uid);
@@ -443,11 +437,9 @@ bool nat_separates(const struct route_ctx *ctx, const struct uid *peer);
 
 struct relays;
 
-void relays_done(struct relays *relays);
 void relays_follow_record(struct route_ctx *ctx, const struct uid *uid,
 			  const struct member_body *body);
 struct bytes relays_own_entries(const struct route_ctx *ctx); /* in the step's arena */
-void relays_run(struct route_ctx *ctx);
 
 /* ---- wg.c */
 
@@ -562,12 +554,9 @@ struct wg {
 	struct instant answer_at; /* it is answered then at the latest */
 };
 
-void wg_done(struct wg *wg);
 void wg_start(struct route_ctx *ctx, const struct start *start);
 /* Call this after route_view_changed(), because it reads the nexthops. */
 void wg_view_changed(struct route_ctx *ctx);
-void wg_run(struct route_ctx *ctx);
-struct instant wg_deadline(const struct wg *wg);
 
 /* These functions change nothing and decode no record. */
 void wg_facts(const struct route_ctx *ctx, const struct uid *uid, struct wg_facts *ret);
@@ -616,3 +605,5 @@ struct route_ctx {
 void route_init(struct route_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 		struct ipam_ctx *ipam);
 void route_done(struct route_ctx *ctx);
+void route_run(struct route_ctx *ctx);
+struct instant route_deadline(const struct route_ctx *ctx);

@@ -22,6 +22,11 @@ struct health {
 enum agent_state health_agent_state(const struct status_ctx *ctx);
 /* Returns why the node is not ready, another remark, or "". The text lives until the next step. */
 const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code);
+/* Keeps the worst cause that has lasted in our record. */
+void health_announce(struct status_ctx *ctx);
+/* Logs a problem that has lasted. */
+void health_log(struct status_ctx *ctx);
+struct instant health_deadline(const struct status_ctx *ctx);
 
 /* ---- fault_draft.c */
 

@@ -26,3 +26,14 @@ void status_done(struct status_ctx *ctx)
 {
 	free(ctx->host_faults);
 }
+
+void status_run(struct status_ctx *ctx)
+{
+	health_announce(ctx);
+	health_log(ctx);
+}
+
+struct instant status_deadline(const struct status_ctx *ctx)
+{
+	return health_deadline(ctx);
+}

@@ -34,12 +34,7 @@ struct status_ctx;
 
 /* ---- health.c */
 
-/* Logs a problem that has lasted. The core calls this at the end of each step. */
-void health_log(struct status_ctx *ctx);
-/* Keeps the worst cause that has lasted in our record. Also for the end of each step. */
-void health_announce(struct status_ctx *ctx);
 void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fault *faults);
-struct instant health_deadline(const struct status_ctx *ctx);
 
 /* ---- report.c */
 
@@ -60,3 +55,5 @@ void status_init(struct status_ctx *ctx, struct node_ctx *node, struct member_ct
 		 struct replica_ctx *replica, struct ipam_ctx *ipam, struct leader_ctx *leader,
 		 struct route_ctx *route, struct pod_ctx *pod, struct policy_ctx *policy);
 void status_done(struct status_ctx *ctx);
+void status_run(struct status_ctx *ctx);
+struct instant status_deadline(const struct status_ctx *ctx);

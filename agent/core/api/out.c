@@ -45,6 +45,13 @@ void out_begin(struct out *out, struct instant now)
 	out->now = now;
 }
 
+struct instant out_lazy_deadline(const struct out *out, struct instant due)
+{
+	struct instant at = instant_add_ms(due, OUT_SLACK_MS);
+
+	return instant_after(at, out->now) ? at : instant_never();
+}
+
 void *out_alloc(struct out *out, size_t size)
 {
 	void *p = arena_alloc(&out->arena, size);

@@ -23,6 +23,14 @@ void out_init(struct out *out);
 void out_done(struct out *out);
 void out_begin(struct out *out, struct instant now); /* forget the last step's actions */
 
+/* More than the pause between two PINGs, at which a connected agent takes a step in any case. */
+enum { OUT_SLACK_MS = 4000 };
+
+/* The deadline for work that is in no hurry. The first step after `due` does such work, so the
+ * agent wakes up for it only if OUT_SLACK_MS pass without a step. If even that time is over, the
+ * work waits for something else than time, and has no deadline. */
+struct instant out_lazy_deadline(const struct out *out, struct instant due);
+
 /* Allocates zeroed memory in the step's arena. A full arena is a bug, so this never returns
  * NULL. */
 void *out_alloc(struct out *out, size_t size);

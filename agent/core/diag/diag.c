@@ -52,5 +52,6 @@ struct instant diag_deadline(const struct diag_ctx *ctx)
 
 	at = instant_min(at, trace_deadline(ctx));
 	at = instant_min(at, capture_deadline(ctx));
+	at = instant_min(at, member_events_deadline(ctx));
 	return instant_min(at, query_deadline(ctx));
 }

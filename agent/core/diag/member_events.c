@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Records in the event ring when a node joins, leaves, goes down or comes back. Every agent sees
- * these events, so they are not logged. No timer is needed, because each PING causes a step.
+ * these events, so they are not logged.
  */
 #include "core/diag/private.h"
 
@@ -80,4 +80,12 @@ void member_events_run(struct diag_ctx *ctx)
 	note_returns(ctx);
 	for (size_t slot = 0; (slot = bitmap_next(suspected, slot)) != BITMAP_NONE; slot++)
 		note_down(ctx, ctx->member->members.slots[slot]);
+}
+
+struct instant member_events_deadline(const struct diag_ctx *ctx)
+{
+	bool knows_others = ctx->member->members.n > 1;
+
+	return knows_others ? out_lazy_deadline(ctx->out, ctx->member_events.check_at)
+			    : instant_never();
 }

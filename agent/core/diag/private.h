@@ -70,6 +70,7 @@ struct member_events {
 	struct uid *down; /* owned; sorted */
 };
 void member_events_run(struct diag_ctx *ctx);
+struct instant member_events_deadline(const struct diag_ctx *ctx);
 
 /* ---- query.c */
 

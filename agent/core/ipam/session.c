@@ -328,7 +328,6 @@ void session_client_gone(struct session *session, uint32_t client)
 	session->leave_wanted = session->leave_begun;
 }
 
-/* The earliest time at which session_run may do something that nothing else wakes it for. */
 struct instant session_deadline(const struct ipam_ctx *ctx)
 {
 	struct instant at = client_deadline(ctx);

@@ -168,7 +168,7 @@ static bool is_linked(const struct leader_ctx *ctx)
 	return false;
 }
 
-/* See catch_up_backdate(). This needs no timer, because weft-kube sends an update every second. */
+/* See catch_up_backdate(). */
 static bool has_listened_long_enough(const struct leader_ctx *ctx)
 {
 	const struct catch_up *catch_up = &ctx->catch_up;
@@ -212,7 +212,13 @@ void catch_up_run(struct leader_ctx *ctx)
 
 struct instant catch_up_deadline(const struct leader_ctx *ctx)
 {
-	return ctx->catch_up.asking && instant_after(ctx->catch_up.until, ctx->out->now)
-		       ? ctx->catch_up.until
-		       : instant_never();
+	const struct catch_up *catch_up = &ctx->catch_up;
+	struct instant early_end_at = instant_add_ms(catch_up->listening_since, CATCH_UP_LINKED_MS);
+	struct instant at = instant_never();
+
+	if (catch_up->asking && instant_after(catch_up->until, ctx->out->now))
+		at = catch_up->until;
+	if (catch_up->asking && catch_up->stored > 0)
+		at = instant_min(at, out_lazy_deadline(ctx->out, early_end_at));
+	return at;
 }

@@ -655,17 +655,20 @@ void shared_store_run(struct leader_ctx *ctx)
 	}
 }
 
-/* The waits in state ASKING need no timer, because weft-kube sends an update every second. */
 struct instant shared_store_deadline(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
+	struct instant at;
 
 	if (!is_in_use(ctx))
 		return instant_never();
 	if (store->check.id)
 		return store->check.until;
-	return instant_min(store->call.id ? store->call.until : next_read_at(ctx),
-			   uses_lease(ctx) ? lease_deadline(ctx) : instant_never());
+	at = store->call.id ? store->call.until : next_read_at(ctx);
+	/* start_leading() has many waits, so it is polled. */
+	if (store->state == SHARED_STORE_ASKING)
+		at = instant_min(at, out_lazy_deadline(ctx->out, ctx->out->now));
+	return uses_lease(ctx) ? instant_min(at, lease_deadline(ctx)) : at;
 }
 
 static bool ledger_is_lost(const struct leader_ctx *ctx)

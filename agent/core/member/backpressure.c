@@ -2,8 +2,7 @@
 /*
  * Rules for a large cluster in which many agents join at once (protocol.md 2.12). The connections
  * of the --peer, the leader's time and everybody's CPU are scarce then. Dialling, flooding and
- * anti-entropy ask here whether to wait; in a small cluster they never do. These waits need no
- * timer, because PINGs wake the agent often enough.
+ * anti-entropy ask here whether to wait; in a small cluster they never do.
  */
 #include "core/member/private.h"
 
@@ -44,6 +43,14 @@ bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *ro
 	if (until->ms == 0)
 		*until = instant_add_ms(ctx->out->now, BACKPRESSURE_BLOCK_WAIT_MS);
 	return !instant_reached(ctx->out->now, *until);
+}
+
+struct instant backpressure_deadline(const struct member_ctx *ctx)
+{
+	bool awaits_block = is_newcomer(ctx) && ctx->backpressure.block_until.ms != 0;
+
+	return awaits_block ? out_lazy_deadline(ctx->out, ctx->backpressure.block_until)
+			    : instant_never();
 }
 
 /* A leader may have hundreds of command connections, and flooding over all of them would use up its

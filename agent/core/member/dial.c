@@ -483,8 +483,7 @@ static bool is_spared(const struct member_ctx *ctx, const struct dial_target *ta
 	       is_in_ring(ctx, target);
 }
 
-/* True if we may dial this member for a lasting connection. The pause after a BYE(FULL) needs no
- * timer, because PINGs wake us. */
+/* True if we may dial this member for a lasting connection. */
 static bool member_is_due(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = address_of(ctx, member);
@@ -920,8 +919,7 @@ static void choose_dials(struct member_ctx *ctx, size_t up)
 		dial_suspected(ctx);
 }
 
-/* The earliest time at which somebody becomes due; connections that open or close wake us
- * anyway. */
+/* The earliest time at which the back-off of some target ends. */
 static struct instant next_due(const struct member_ctx *ctx)
 {
 	struct instant at = instant_never();
@@ -977,7 +975,11 @@ void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 struct instant dial_deadline(const struct member_ctx *ctx)
 {
 	struct instant at = instant_min(ctx->dial.due_at, proxy_deadline(&ctx->proxy));
+	struct instant review_at = instant_add_ms(ctx->dial.chosen_at, DIAL_REVIEW_MS);
 
+	/* The review ends the waits that depend on connections, such as that after BYE(FULL). */
+	if (ctx->conns.n > 0)
+		at = instant_min(at, out_lazy_deadline(ctx->out, review_at));
 	FOR_EACH_CONN (conn, &ctx->conns)
 		if (done_commanding(ctx, conn))
 			at = instant_min(at,

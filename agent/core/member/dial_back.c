@@ -8,7 +8,6 @@
 
 enum { FIRST_MS = 10000, AGAIN_MS = 6000, CANDIDATE_MS = 30000, FAILURES = 3 };
 
-/* This needs no deadline, because PINGs wake us. */
 void dial_back_run(struct member_ctx *ctx)
 {
 	struct dial_back *test = &ctx->dial_back;
@@ -28,6 +27,11 @@ void dial_back_run(struct member_ctx *ctx)
 		return;
 	test->asked = conn->id;
 	indirect_ping_send(ctx, conn, (struct helper){ .target = ctx->settings->uid });
+}
+
+struct instant dial_back_deadline(const struct member_ctx *ctx)
+{
+	return ctx->conns.n > 0 ? out_lazy_deadline(ctx->out, ctx->dial_back.due) : instant_never();
 }
 
 void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool reached)

@@ -162,14 +162,22 @@ void duplicate_id_run(struct member_ctx *ctx)
 	update_state(ctx);
 }
 
-/* The other times need no deadline, because PINGs and failing dials wake us. */
 struct instant duplicate_id_deadline(const struct member_ctx *ctx)
 {
 	const struct duplicate_id *id = &ctx->duplicate_id;
+	struct instant at = instant_never();
 
-	return instant_min(id->asking && id->can_ask ? instant_add_ms(id->asking_since, ASK_MS)
-						     : instant_never(),
-			   id->contest != ID_OURS ? contest_ends_at(id) : instant_never());
+	if (id->asking && id->can_ask) {
+		struct instant dials_end_at = instant_add_ms(id->asking_since, ASK_DIALS_MS);
+
+		at = instant_min(out_lazy_deadline(ctx->out, dials_end_at),
+				 instant_add_ms(id->asking_since, ASK_MS));
+	}
+	if (id->contest != ID_OURS) {
+		at = instant_min(at, out_lazy_deadline(ctx->out, id->challenge_at));
+		at = instant_min(at, contest_ends_at(id));
+	}
+	return at;
 }
 
 /* ---- seen from a third node */

@@ -331,7 +331,8 @@ void failure_detector_run(struct member_ctx *ctx)
 
 struct instant failure_detector_deadline(const struct member_ctx *ctx)
 {
-	struct instant at = indirect_ping_deadline(&ctx->probes);
+	struct instant at =
+		instant_min(indirect_ping_deadline(&ctx->probes), dial_back_deadline(ctx));
 
 	FOR_EACH_CONN (conn, &ctx->conns)
 		at = instant_min(at, silent_at(ctx, conn));

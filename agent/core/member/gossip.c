@@ -403,7 +403,7 @@ void gossip_flush(struct member_ctx *ctx)
 
 struct instant gossip_deadline(const struct member_ctx *ctx)
 {
-	return instant_min(ctx->gossip.release_at, duplicate_id_deadline(ctx));
+	return instant_min(ctx->gossip.release_at, backpressure_deadline(ctx));
 }
 
 bool gossip_feeds_pending(const struct member_ctx *ctx, const struct conn *conn)

@@ -47,8 +47,9 @@ struct instant member_deadline(const struct member_ctx *ctx)
 	struct instant at = failure_detector_deadline(ctx);
 
 	at = instant_min(at, conns_deadline(&ctx->conns));
+	at = instant_min(at, duplicate_id_deadline(ctx));
 	at = instant_min(at, gossip_deadline(ctx));
 	if (ctx->keys.ids.n > 0)
 		at = instant_min(at, dial_deadline(ctx));
-	return instant_min(at, anti_entropy_deadline(&ctx->sync.engine));
+	return instant_min(at, records_sync_deadline(ctx));
 }

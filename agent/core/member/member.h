@@ -472,7 +472,6 @@ struct duplicate_id {
 
 /* `continues`: an agent has served on this kernel a moment ago, so there is nothing to ask. */
 void duplicate_id_start(struct member_ctx *ctx, bool continues);
-struct instant duplicate_id_deadline(const struct member_ctx *ctx);
 const char *duplicate_id_warning(struct member_ctx *ctx); /* or NULL */
 
 /* ---- failure_detector.c */

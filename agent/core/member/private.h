@@ -37,6 +37,7 @@ bool backpressure_is_here(const struct member_ctx *ctx);
 bool backpressure_awaits_admission(const struct member_ctx *ctx);
 /* True if our first record should wait for our first block. `row` is ours. */
 bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *row);
+struct instant backpressure_deadline(const struct member_ctx *ctx);
 /* `conn` (may be NULL) is our dial of the leader's address, and we have a command for it. */
 void backpressure_queue_at_leader(const struct member_ctx *ctx, struct conn *conn);
 
@@ -145,6 +146,7 @@ void duplicate_id_challenged(struct member_ctx *ctx);
 /* Call this when the node's record or its connections have changed. */
 void duplicate_id_mark_conns(struct member_ctx *ctx, const struct uid *uid);
 void duplicate_id_run(struct member_ctx *ctx);
+struct instant duplicate_id_deadline(const struct member_ctx *ctx);
 
 /* ---- indirect_ping.c */
 
@@ -163,6 +165,7 @@ struct instant indirect_ping_deadline(const struct probes *probes);
 /* ---- dial_back.c */
 
 void dial_back_run(struct member_ctx *ctx);
+struct instant dial_back_deadline(const struct member_ctx *ctx);
 void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool reached);
 void dial_back_start(struct member_ctx *ctx, const struct conn *asker, const struct member *member);
 
@@ -208,3 +211,4 @@ struct instant proxy_deadline(const struct proxy *proxy);
 
 void records_sync_init(struct member_ctx *ctx);
 void records_sync_run(struct member_ctx *ctx);
+struct instant records_sync_deadline(const struct member_ctx *ctx);

@@ -44,8 +44,7 @@ static void send_digest(void *owner, struct conn *conn)
 }
 
 /* About once a minute we add up the sums anew and send them to a random neighbour, in case two
- * differences have cancelled each other. This needs no timer, because PINGs wake us often
- * enough. */
+ * differences have cancelled each other. */
 static void force_digest(struct member_ctx *ctx)
 {
 	struct records_sync *sync = &ctx->sync;
@@ -205,4 +204,13 @@ void records_sync_run(struct member_ctx *ctx)
 {
 	force_digest(ctx);
 	anti_entropy_run(&ctx->sync.engine);
+}
+
+struct instant records_sync_deadline(const struct member_ctx *ctx)
+{
+	struct instant at = anti_entropy_deadline(&ctx->sync.engine);
+
+	if (ctx->conns.n > 0)
+		at = instant_min(at, out_lazy_deadline(ctx->out, ctx->sync.forced_at));
+	return at;
 }

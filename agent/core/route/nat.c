@@ -132,7 +132,6 @@ static void observe_self_in_cloud(struct route_ctx *ctx)
 	}
 }
 
-/* This needs no deadline, because PINGs wake us. */
 void nat_run(struct route_ctx *ctx)
 {
 	if (ctx->relays.behind_nat != node_is_behind_nat(ctx->node)) {
@@ -149,4 +148,10 @@ void nat_run(struct route_ctx *ctx)
 		observe_self(ctx);
 	else if (!ctx->node->outer.ip_len && !ctx->node->underlay.advertised.len)
 		observe_self_in_cloud(ctx);
+}
+
+struct instant nat_deadline(const struct route_ctx *ctx)
+{
+	return ctx->member->conns.n > 0 ? out_lazy_deadline(ctx->out, ctx->relays.observe_at)
+					: instant_never();
 }

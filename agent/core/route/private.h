@@ -184,6 +184,7 @@ void nat_observed(struct route_ctx *ctx, struct endpoint outer);
 bool nat_pauses(const struct route_ctx *ctx, const struct relay_pair *pair,
 		const struct member *peer);
 void nat_run(struct route_ctx *ctx);
+struct instant nat_deadline(const struct route_ctx *ctx);
 
 /* ---- wg.c */
 

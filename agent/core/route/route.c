@@ -38,5 +38,6 @@ struct instant route_deadline(const struct route_ctx *ctx)
 
 	at = instant_min(at, ctx->paths.due);
 	at = instant_min(at, ctx->relays.due);
+	at = instant_min(at, nat_deadline(ctx));
 	return instant_min(at, ctx->native_routing.due);
 }

@@ -100,6 +100,12 @@ static const char *line_of(struct status_ctx *ctx)
 		      : out_text(ctx->out, "%s; weftctl status lists %zu more", detail, n - 1);
 }
 
+static struct instant log_due_at(const struct status_ctx *ctx)
+{
+	return instant_max(instant_add_ms(ctx->health.since, HEALTH_LASTS_MS),
+			   ctx->health.check_at);
+}
+
 void health_log(struct status_ctx *ctx)
 {
 	struct health *health = &ctx->health;
@@ -114,7 +120,7 @@ void health_log(struct status_ctx *ctx)
 	}
 	if (instant_is_never(health->since))
 		health->since = ctx->out->now;
-	if (!instant_reached(ctx->out->now, health_deadline(ctx)))
+	if (!instant_reached(ctx->out->now, log_due_at(ctx)))
 		return;
 	health->check_at = instant_add_ms(ctx->out->now, HEALTH_AGAIN_MS);
 	line = line_of(ctx);
@@ -122,12 +128,6 @@ void health_log(struct status_ctx *ctx)
 	if (line[0] && hash != health->logged_hash)
 		out_log(ctx->out, TRACE_WARN, "%s", line);
 	health->logged_hash = hash;
-}
-
-struct instant health_deadline(const struct status_ctx *ctx)
-{
-	return instant_max(instant_add_ms(ctx->health.since, HEALTH_LASTS_MS),
-			   ctx->health.check_at);
 }
 
 void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fault *faults)
@@ -138,7 +138,7 @@ void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fau
 	ctx->n_host_faults = n;
 }
 
-/* A cause must be seen twice, because each new record is flooded. PINGs wake us often enough. */
+/* A cause must be seen twice, because each new record is flooded. */
 void health_announce(struct status_ctx *ctx)
 {
 	struct path_fault cause = { .minute = ctx->out->minute };
@@ -165,4 +165,13 @@ void health_announce(struct status_ctx *ctx)
 	if (!cause.cause || cause.cause == health->last_cause)
 		path_faults_set_cause(ctx->route, cause);
 	health->last_cause = cause.cause;
+}
+
+struct instant health_deadline(const struct status_ctx *ctx)
+{
+	struct instant at = log_due_at(ctx);
+
+	if (ctx->member->conns.n > 0)
+		at = instant_min(at, out_lazy_deadline(ctx->out, ctx->health.announce_at));
+	return at;
 }

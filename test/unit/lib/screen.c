@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file of screens has one section for each test that shows something. It begins with "=== TEST". */
+/* A file of screens has one section for each test that shows something, below "=== TEST". */
 #include "lib/screen.h"
 
 #include <errno.h>

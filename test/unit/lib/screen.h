@@ -3,7 +3,7 @@
  * Screens pin the product's sentences outside the tests, so that rewording one changes no C file.
  *
  * A test compares codes and fields. Where the wording itself matters, it passes the text to
- * CHECK_SCREEN. At its end, all that it passed must equal its section of test/screens/unit/FILE.txt.
+ * CHECK_SCREEN. In the end, these texts must equal its section of test/screens/unit/FILE.txt.
  * With WEFT_BLESS=1 in the environment the section is rewritten instead: review that with git diff.
  */
 #pragma once
@@ -16,5 +16,5 @@
 
 void screen_add(const char *input, const char *text);
 
-/* For main.c. `file` is like "core/ledger/apply"; `tests` names all tests in it and ends with NULL. */
+/* For main.c. `file` is like "core/ledger/apply"; `tests` names its tests and ends with NULL. */
 void screen_finish(const char *file, const char *test, const char *const *tests);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Our right to command, from ATTACH to LEAVE in a core that is number 5. The
+/* Our right to command, from ATTACH to LEAVE. The
  * leader is number 1, played here: it applies what it is sent and shows the ledger. */
 #include "core/ipam/ipam.h"
 

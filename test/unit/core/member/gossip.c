@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is told to whom in a core that is number 5. */
+/* What is told to whom. */
 #include "core/member/member.h"
 
 #include "lib/harness.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a greeting is worth in a core that is number 5. */
+/* What a greeting is worth. */
 #include "core/member/private.h"
 
 #include "lib/harness.h"

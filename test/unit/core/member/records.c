@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which records gossip keeps and passes on in a core that is number 5. */
+/* Which records gossip keeps and passes on. */
 #include "core/member/member.h"
 
 #include "base/array.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Agents without a row in a core that is number 5. */
+/* Agents without a row. */
 #include "core/member/private.h"
 
 #include <malloc.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Many pods at once in a core that is number 5. */
+/* Many pods at once. */
 #include "core/pod/pod.h"
 
 #include "core/ipam/ipam.h"

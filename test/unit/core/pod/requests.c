@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Answers to runtimes while a node's addresses run out in a core that is alone
+/* Answers to runtimes while a node's addresses run out, in a cluster of one
  * and so gets every block that it asks for, up to as many as one node asks for. */
 #include "core/private.h"
 

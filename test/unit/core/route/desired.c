@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The kernel state that is wanted in a core that is number 5. */
+/* The kernel state that is wanted. */
 #include "core/route/route.h"
 
 #include "lib/harness.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Numbers that take too long with real agents; test/system/status/test_metrics.py has the others. */
+/* Numbers that are too slow for real agents; test/system/status/test_metrics.py has the others. */
 #include "core/private.h"
 
 #include "lib/neighbours.h"

@@ -16,7 +16,7 @@ struct exchange {
 	uint8_t room[1 << 17];
 };
 
-static int tell(struct exchange *exchange, enum local_socket door, Weft__Local__Request *from)
+static int tell(struct exchange *exchange, enum local_socket where, Weft__Local__Request *from)
 {
 	size_t len = weft__local__request__get_packed_size(from);
 
@@ -24,7 +24,7 @@ static int tell(struct exchange *exchange, enum local_socket door, Weft__Local__
 	weft__local__request__pack(from, exchange->room);
 	arena_init(&exchange->arena, ARENA_UNLIMITED);
 	exchange->answer = (struct bytes){ 0 };
-	return local_request_decode(door, (struct bytes){ exchange->room, len }, &exchange->arena,
+	return local_request_decode(where, (struct bytes){ exchange->room, len }, &exchange->arena,
 				    &exchange->request, &exchange->answer, &exchange->err);
 }
 

@@ -12,14 +12,14 @@ static struct arena arena;
 static struct local_request decoded;
 static struct err err;
 
-static bool decode(enum local_socket door, const Weft__Local__Request *request)
+static bool decode(enum local_socket where, const Weft__Local__Request *request)
 {
 	uint8_t room[4096];
 	struct bytes frame = { room, weft__local__request__pack(request, room) }, answer;
 
 	arena_done(&arena);
 	arena_init(&arena, 1 << 16);
-	return local_request_decode(door, frame, &arena, &decoded, &answer, &err) == 0;
+	return local_request_decode(where, frame, &arena, &decoded, &answer, &err) == 0;
 }
 
 static Weft__Local__Object object_of(const char *json)
@@ -78,7 +78,7 @@ TEST(a_load_is_refused_with_its_place)
 	CHECK(!decode(LOCAL_SOCKET_ROOT, &request) && strstr(err.text, "f.yaml: kind"));
 }
 
-static bool decode_add(enum local_socket door, const char *cni_args)
+static bool decode_add(enum local_socket where, const char *cni_args)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
@@ -92,7 +92,7 @@ static bool decode_add(enum local_socket door, const char *cni_args)
 	cni.config = (ProtobufCBinaryData){ strlen(config), (uint8_t *)config };
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CNI;
 	request.cni = &cni;
-	return decode(door, &request);
+	return decode(where, &request);
 }
 
 TEST(an_add_brings_labels)

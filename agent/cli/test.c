@@ -180,7 +180,7 @@ static bool is_settled(const struct call *call, const Weft__Local__Query *query)
 	}
 	if (n_final == n_answered * (n_answered - 1))
 		return true;
-	/* The samples of a large cluster always hold some path in doubt. Only a named one counts. */
+	/* The samples of a large cluster always hold a path in doubt. Only a named one counts. */
 	return query->sampled && n_measured && (!call->arg || n_final == n_measured);
 }
 

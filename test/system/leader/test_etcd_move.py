@@ -8,11 +8,12 @@ import time
 import pytest
 
 from wefttest import Cluster, NotYet, wait_until
+from wefttest.agent import log_messages
 from wefttest.etcd import FULL, GROUP, Etcd, move_to_etcd, names_etcd
 from wefttest.layout import TOOLS
 from wefttest.ledger import wait_leader
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.15)]
 
 MOVE = ("leader", "move", "store:etcd")
 NO_PEERS = """table inet firewall {
@@ -54,7 +55,7 @@ def test_wrong_setting_is_refused(cluster, screen, command, code):
     shutil.copy(f"{cluster.build}/agent/kube/weft-etcd", cluster.tools)
     done = cluster.nodes[0].run(*command.split(), check=False)
     assert done.returncode == code
-    screen(done.stderr)
+    screen("\n".join(log_messages(done.stderr)) or done.stderr)
 
 
 def test_move_is_refused_while_nodes_lack_the_setting(cluster, screen):

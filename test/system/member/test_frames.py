@@ -17,7 +17,8 @@ import pytest
 from wefttest import Cluster, RigError, random_seed, step, traffic, wait_until
 from wefttest.layout import BEYOND, SOCKET
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1)]
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1),
+              pytest.mark.time_limit(600)]
 
 ROUND = 10_000   # frames, after which the thrower starts again
 UNREAD_MAX = 10  # frames thrown for each that is read: a busy agent hangs up on most

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster whose hosts have IPv6 too, and what the tests of pods' IPv6 share."""
 
+import ipaddress
 import json
 
 from wefttest import Cluster, NotYet, Skip, traffic, wait_until
@@ -40,6 +41,11 @@ class DualCluster(Cluster):
 
 def card_of(node):
     return f"{LAN}:{10 + node.number}"
+
+
+def key_of(pod):
+    """The IPv4 address in the last 32 bits. A pod with IPv6 alone owns it, but must not use it."""
+    return str(ipaddress.ip_address(ipaddress.ip_address(pod.address6).packed[12:]))
 
 
 def addresses(place, link, scope="global"):
@@ -96,5 +102,5 @@ def echoes(place):
 
 
 def forge(place, link, *lines):
-    """Frames by helpers/forge6.py."""
+    """Frames by programs/forge6.py."""
     place.run(*traffic.python("forge6"), link, stdin="\n".join(lines))

@@ -44,7 +44,7 @@ def is_built(build):
     return os.path.exists(os.path.join(build, PROGRAM))
 
 
-def must_be_built():
+def skip_unless_built():
     if not is_built(build_directory()):
         raise Skip("weft-fast is not built: it needs clang and libbpf-dev")
 
@@ -154,7 +154,7 @@ def wait_open(client, *servers, nodes=None):
         wait_until(is_carried, WAIT_S, f"eBPF from {client.name} to {server.name}", poll_s=0.2)
 
 
-def must_carry_none(nodes, traffic, what):
+def assert_carries_none(nodes, traffic, what):
     before = carried(nodes)
     traffic()
     assert carried(nodes) == before, f"packets through eBPF {what}"
@@ -212,7 +212,7 @@ class Pair(contextlib.AbstractContextManager):
         return (struct.pack("!II", 0x08000000, 6785 << 8) + tunnel_mac(self.nodes[1]) +
                 b"\x02\0\0\0\0\x01\x08\0" + self.packet(data, **fields))
 
-    def must_not_pass(self, send, what):
+    def assert_stops(self, send, what):
         """Each one follows a genuine packet, so that it finds its flow in the table."""
         def mixed():
             for _ in range(20):
@@ -253,9 +253,9 @@ def check_forgeries(cluster, client, near, far):
     with Pair(client, far) as pair, new_socket(cluster.router, False, socket.SOCK_DGRAM) as \
             stranger, new_socket(near, False, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
         forged = pair.tunnel_packet(b"forged")
-        pair.must_not_pass(lambda: raw.sendto(pair.packet(b"forged"), (far.address, 0)),
+        pair.assert_stops(lambda: raw.sendto(pair.packet(b"forged"), (far.address, 0)),
                            "a pod with its neighbour's address")
-        pair.must_not_pass(lambda: stranger.sendto(forged, (far.node.address, 6785)),
+        pair.assert_stops(lambda: stranger.sendto(forged, (far.node.address, 6785)),
                            "a host that is no member")
 
 
@@ -280,7 +280,7 @@ def check_headers(client, far):
         for option in (IP_RECVTTL, socket.IP_RECVTOS):
             pair.server.setsockopt(socket.IPPROTO_IP, option, 1)
         wait_carried(pair.nodes, marked, "with ECN")
-        pair.must_not_pass(lambda: [raw.sendto(pair.packet(b"expired", ttl), (far.address, 0))
+        pair.assert_stops(lambda: [raw.sendto(pair.packet(b"expired", ttl), (far.address, 0))
                                     for ttl in (1, 2)], "a TTL that ends on the way")
 
 

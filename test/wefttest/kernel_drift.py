@@ -31,14 +31,14 @@ def check_drift_of_routes(kernel, peer):
             (f"address {kernel.overlay}/32 deleted", f"addr del {kernel.overlay}/32 {tunnel}"),
             ("address 10.99.0.1/32 added", f"addr add 10.99.0.1/32 {tunnel}"),
             ("address 10.99.0.2/32 added", f"addr add 10.99.0.2/32 dev {pod.host_if}")):
-        kernel.must_mend(what, lambda: node.ip(command))
+        kernel.assert_repairs(what, lambda: node.ip(command))
     for what, command in (
             (f"forwarding entry {peer.vtep}", f"fdb del {peer.vtep} {tunnel}"),
             (f"forwarding entry {peer.vtep}", f"fdb replace {peer.vtep} {tunnel} dst 192.168.56.99 "
              "self permanent"),
             ("forwarding entry 02:00:00:00:00:66", f"fdb add 02:00:00:00:00:66 {tunnel} "
              "dst 192.168.56.99 self permanent")):
-        kernel.must_mend(what, lambda: node.run("bridge", *command.split()))
+        kernel.assert_repairs(what, lambda: node.run("bridge", *command.split()))
 
 
 def check_routes_of_others(kernel, peer):
@@ -74,7 +74,7 @@ def check_gateway(kernel):
 
     def way():
         return node.run("ip", "route", "get", gateway)
-    kernel.must_mend(f"route to {gateway}/32 deleted", lambda: node.ip(f"route del {gateway}"))
+    kernel.assert_repairs(f"route to {gateway}/32 deleted", lambda: node.ip(f"route del {gateway}"))
     for theirs in (gateway, "169.254.0.0/16"):
         node.ip(f"route add {theirs} dev eth1")
         kernel.good_pass()
@@ -92,8 +92,8 @@ def check_drift_of_links(kernel):
             ("state 'up' of weft-vx", "link set weft-vx down"),
             ("tunnel weft-vx deleted", "link del weft-vx"),
             (f"host veth {pod.host_if}: state 'up'", f"link set {pod.host_if} down")):
-        kernel.must_mend(what, lambda: node.ip(command))
-    kernel.must_mend(f"host veth {pod.host_if}: alias",
+        kernel.assert_repairs(what, lambda: node.ip(command))
+    kernel.assert_repairs(f"host veth {pod.host_if}: alias",
                      lambda: node.ip(f"link set {pod.host_if} alias other"))
     for what, key, value in (
             ("forwarding of eth1 switched off", "net/ipv4/conf/eth1/forwarding", 0),
@@ -104,11 +104,11 @@ def check_drift_of_links(kernel):
              f"net/ipv4/conf/{pod.host_if}/rp_filter", 0),
             (f"host veth {pod.host_if}: forwarding, source check or ARP",
              f"net/ipv4/conf/{pod.host_if}/proxy_arp", 0)):
-        kernel.must_mend(what, lambda: node.sysctl(key, value))
+        kernel.assert_repairs(what, lambda: node.sysctl(key, value))
 
     # A script of the host may well do this: the value for all sets every device's.
     node.sysctl("net/ipv4/ip_forward", 1)
-    kernel.must_mend("forwarding of eth0 switched off",
+    kernel.assert_repairs("forwarding of eth0 switched off",
                      lambda: node.sysctl("net/ipv4/ip_forward", 0))
 
 
@@ -139,7 +139,7 @@ def check_drift_of_table(kernel, peer):
             command = command.format(handle("127.0.0.0/8"))
         elif "from_pods" in command:
             command = f"delete rule inet weft from_pods handle {handle('not the pod')}"
-        kernel.must_mend(what, lambda: node.nft(command), f"table inet weft.*{what}.*->")
+        kernel.assert_repairs(what, lambda: node.nft(command), f"table inet weft.*{what}.*->")
 
     # An element too many is taken out again, without the whole table being written.
     kernel.drain()

@@ -254,7 +254,7 @@ class KernelNode(Peer):
 
     # ---- drift
 
-    def must_mend(self, what, change, line=None):
+    def assert_repairs(self, what, change, line=None):
         """`change` is another program's: heard, put back in one pass, and said."""
         self.drain()
         before = len(self.driver.lines())

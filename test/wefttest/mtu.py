@@ -5,6 +5,16 @@ from wefttest import NotYet, traffic, wait_until
 
 PORT = 7300
 HEADERS = {"udp": 28, "tcp": 52}  # with IPv4, and TCP's timestamps
+HOLE_MTU = 1337
+# For the underlay: larger packets to and from n2 vanish, and no ICMP says so.
+HOLE = f"""table bridge hole {{
+    chain forward {{
+        type filter hook forward priority 0
+        iifname n2 ip length > {HOLE_MTU} drop
+        oifname n2 ip length > {HOLE_MTU} drop
+    }}
+}}
+"""
 
 
 def cut_into_frames(cluster):
@@ -45,7 +55,7 @@ def forget_paths(*places):
         place.sysctl("net/ipv4/route/flush", 1)
 
 
-def must_carry(source, target, mtu):
+def assert_carries(source, target, mtu):
     """TCP with segments that fill this MTU, and datagrams around it, in both directions."""
     forget_paths(source, target)
     server = traffic.start_server(target, "large", PORT)

@@ -47,12 +47,6 @@ def under_stream(source, target, what, action, lossless=False, rate=RATE_HZ):
     return result
 
 
-def restart(node):
-    node.agent.kill()
-    node.agent.start()
-    node.agent.wait_ready()
-
-
 def carried_bytes(node):
     return node.json("nft", "-j", "list", "counter", "inet", "weft",
                      "relayed")["nftables"][1]["counter"]["bytes"]

@@ -6,7 +6,7 @@ import time
 
 from wefttest import NotYet, step, wait_until
 
-NOTICED_S = 30  # a fault or its fix
+NOTICED_S = 90  # only ends a hang: the simulator checks how soon a fault or its fix is noticed
 POLL_S = 0.5
 TUNNEL = "udp dport 6785"
 PROBE_PORT = 6787
@@ -27,6 +27,28 @@ def firewall(node, inbound="", outbound="", policy="accept"):
             }}
         }}
         """)
+
+
+def admit_only_weft(node):
+    """As ufw and firewalld leave a host on which the manual's ports were opened."""
+    firewall(node, policy="drop", inbound=f"""ct state established accept
+                                              iif lo accept
+                                              tcp dport 6785 accept
+                                              {TUNNEL} accept""")
+
+
+def wait_first_fault(nodes, code, *values):
+    """Until the verdict of each node is this fault, and names these values."""
+    for node in nodes:
+        node.agent.wait_status(
+            lambda status: status["faults"] and status["code"] == code
+            and all(str(value) in status["verdict"] for value in values),
+            f"the fault {code} {values}", seconds=NOTICED_S)
+
+
+def wait_no_fault(nodes):
+    for node in nodes:
+        node.agent.wait_status(lambda status: not status["faults"], "no fault", seconds=NOTICED_S)
 
 
 def wait_verdict(nodes, pattern, what, within_s=NOTICED_S):
@@ -66,7 +88,7 @@ def wait_whole(nodes):
                 wait_path(node, peer, "reachable")
 
 
-def must_have_blamed_nobody(nodes):
+def assert_blamed_nobody(nodes):
     """The log has every fault, also one that no status was asked about."""
     for node in nodes:
         found = re.findall(r"path to \S+ (?:is unreachable|carries|loses).*", node.agent.log_text())

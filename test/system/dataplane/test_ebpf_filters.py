@@ -140,7 +140,7 @@ def check_foreign_qdiscs(client, node):
     ebpf.wait_open(client, pods[2])
     for pod in pods[:2]:
         with Pair(client, pod) as pair:
-            ebpf.must_carry_none([node], pair.echo, "to a pod with another program's qdisc")
+            ebpf.assert_carries_none([node], pair.echo, "to a pod with another program's qdisc")
     step("a pod with another program's qdisc takes the kernel's path")
 
 
@@ -185,7 +185,7 @@ def check_reset(loader, far):
 
 
 def test_ebpf_filters():
-    ebpf.must_be_built()
+    ebpf.skip_unless_built()
     with Cluster(2, ["--fast-path=ebpf"]) as cluster:
         n1, n2 = nodes = cluster.nodes
         if n2.run("tc", "-batch", "-", stdin=f"qdisc add dev eth0 clsact\n{FOREIGN}\n",

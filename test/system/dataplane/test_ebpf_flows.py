@@ -9,10 +9,9 @@ import pytest
 
 from wefttest import NotYet, ebpf, step, traffic, wait_until
 from wefttest.agent import stopped
-from wefttest.dual import DualCluster
+from wefttest.dual import DualCluster, key_of
 from wefttest.ebpf import WAIT_S, Loader, Pair, wait_open
-from wefttest.policies import load_policies, policy
-from wefttest.shared.dataplane_ebpf_flows import (
+from wefttest.ebpf_flows import (
     check_all,
     check_first_packet,
     check_services,
@@ -22,11 +21,10 @@ from wefttest.shared.dataplane_ebpf_flows import (
     dials,
     echo,
     never,
-    restart,
     services,
 )
-from wefttest.shared.route_ipv6_only import key_of
-from wefttest.shared.route_native_routing import wait_device
+from wefttest.policies import load_policies, policy
+from wefttest.routes import wait_device
 from wefttest.traffic import Dial
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
@@ -35,7 +33,7 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
 
 def check_native(nodes, client, near, far):
     for node in nodes:
-        restart(node, "--native-routing=auto")
+        node.agent.restart(*node.agent.options, "--native-routing=auto")
     for ends in ((client, far), (far, client)):
         wait_device(*ends, "eth0", 60)
     wait_open(client, near, far)
@@ -51,7 +49,7 @@ def check_native_stranger(cluster, client, far):
     mac = bytes.fromhex(far.node.json("ip", "-j", "link", "show", "eth0")[0]["address"]
                         .replace(":", ""))
     with Pair(client, far) as pair, ebpf.tap(cluster.router) as stranger:
-        pair.must_not_pass(lambda: stranger.sendto(pair.packet(b"forged"),
+        pair.assert_stops(lambda: stranger.sendto(pair.packet(b"forged"),
                                                    ("eth0", 0x800, 0, 0, mac)),
                            "a stranger on the link")
 
@@ -114,7 +112,7 @@ def check_hidden_key(cluster):
 
 
 def test_ebpf_flows():
-    ebpf.must_be_built()
+    ebpf.skip_unless_built()
     with DualCluster(2, ebpf.FLAGS) as cluster:
         pods = check_all(cluster)
         check_native(cluster.nodes, *pods)

@@ -128,7 +128,7 @@ def received(cluster, pods, seed):
 
 
 def test_ebpf_random():
-    ebpf.must_be_built()
+    ebpf.skip_unless_built()
     seed, results = random_seed(), []
     with DualCluster(3, ebpf.FLAGS) as cluster:
         n1, n2, _ = cluster.nodes

@@ -15,7 +15,7 @@ from wefttest.cni import fakeagent
 from wefttest.doctors import Behind, configure, follow_hint, troubles, wait_finding, wait_healthy
 from wefttest.firewalls import load
 from wefttest.layout import SOCKET, TOOLS
-from wefttest.shared.route_mtu_hole import HOLE, LIMIT
+from wefttest.mtu import HOLE, HOLE_MTU
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
               pytest.mark.time_limit(1200)]
@@ -103,8 +103,8 @@ def check_mtu(rig, n1, n2, n3):
     follow_hint(n3, "mtu", "eth0 has MTU 9000", MTUS)
     rig.underlay.nft(HOLE)
     verdicts.wait_path(n1, n3, "reachable")
-    wait_finding(n2, "mtu", f"only {LIMIT} bytes to n")
-    follow_hint(n1, "mtu", f"only {LIMIT} bytes to n2", MTUS, on=n2)
+    wait_finding(n2, "mtu", f"only {HOLE_MTU} bytes to n")
+    follow_hint(n1, "mtu", f"only {HOLE_MTU} bytes to n2", MTUS, on=n2)
 
 
 def check_underlay(rig, n1, n2, n3):

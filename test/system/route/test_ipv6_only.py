@@ -8,8 +8,8 @@ import os
 import pytest
 
 from wefttest import NotYet, dual, step, traffic, wait_until
+from wefttest.dual import key_of
 from wefttest.pod import CONFIG
-from wefttest.shared.route_ipv6_only import key_of
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 

@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from wefttest.shared.route_paths import Walled
-from wefttest.verdicts import TUNNEL, must_have_blamed_nobody, path_of, wait_verdict, wait_whole
+from wefttest import Cluster, verdicts
+from wefttest.verdicts import TUNNEL, assert_blamed_nobody, path_of, wait_verdict, wait_whole
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
 
@@ -39,11 +39,14 @@ def only_fault(node, kind):
 
 
 def test_loss():
-    with Walled(3, ["--relay=off"]) as cluster:
+    with Cluster(3, start=False) as cluster:
+        for node in cluster.nodes:
+            verdicts.admit_only_weft(node)
+        cluster.start_agents(["--relay=off"])
         n1, n2, n3 = nodes = cluster.nodes
         wait_whole(nodes)
         assert measure(n1, n3) == "reachable", "a path between two firewalls"
-        must_have_blamed_nobody(nodes)
+        assert_blamed_nobody(nodes)
 
         damage(n3, f"{TUNNEL} numgen random mod 100 < 30 drop")
         wait_verdict(nodes, r"\d+% of the packets from .* to n3 are lost.*", "30 % loss", 20)

@@ -27,19 +27,19 @@ def check_lowered_and_raised(cluster, pods):
             mtu.wait_route(node, b, 1250)
         there.stream.wait_more(200)
         assert [mtu.route_mtu(n2, a), mtu.route_mtu(n1, c)] == [None, None], "other routes"
-        mtu.must_carry(a, b, 1250)
-        mtu.must_carry(b, c, 1250)
+        mtu.assert_carries(a, b, 1250)
+        mtu.assert_carries(b, c, 1250)
         assert warns_of_pods(n2) and not warns_of_pods(n1), "status names the pods that are larger"
         small = n2.pod("small").attach()
         assert [p.link("eth0")["mtu"] for p in (small, b)] == [1250, 1450], "a new, an old pod"
-        mtu.must_carry(b, small, 1250)
+        mtu.assert_carries(b, small, 1250)
         step("lowered")
         mtu.set_card(cluster, n2, 1500)
         mtu.wait_tunnel(n2, 1450)
         for node in (n1, n3):
             mtu.wait_route(node, b, None)
-        mtu.must_carry(a, b, 1450)
-        mtu.must_carry(a, small, 1250)
+        mtu.assert_carries(a, b, 1450)
+        mtu.assert_carries(a, small, 1250)
         step(f"raised; {there.assert_unharmed()}")
     assert [changes(n1), changes(n2), warns_of_pods(n2)] == [0, 2, False], "status"
     assert "addrgenmode eui64" not in n2.run("ip", "-d", "link", "show", "weft-vx"), (
@@ -53,7 +53,7 @@ def check_while_away(cluster, pods):
     n2.agent.start()
     mtu.wait_tunnel(n2, 1350)
     mtu.wait_route(n1, b, 1350)
-    mtu.must_carry(b, a, 1350)
+    mtu.assert_carries(b, a, 1350)
     step("lowered while the agent was away")
 
 
@@ -82,10 +82,10 @@ def check_jumbo(cluster, pods):
     for node, pod, limit in ((n1, pods[1], 1450), (n3, pods[1], 1450), (n1, third, None),
                              (n3, first, None), (n2, first, None)):
         mtu.wait_route(node, pod, limit)
-    mtu.must_carry(first, third, 8950)
-    mtu.must_carry(first, pods[1], 1450)
-    mtu.must_carry(pods[1], third, 1450)
-    mtu.must_carry(first, pods[2], 1450)  # an old pod on a jumbo node
+    mtu.assert_carries(first, third, 8950)
+    mtu.assert_carries(first, pods[1], 1450)
+    mtu.assert_carries(pods[1], third, 1450)
+    mtu.assert_carries(first, pods[2], 1450)  # an old pod on a jumbo node
     step("jumbo frames between n1 and n3, and none to n2")
 
 

@@ -5,14 +5,14 @@ Probes find the size that passes, and routes get it until the hole is closed."""
 import pytest
 
 from wefttest import Cluster, mtu, step, traffic, verdicts, wait_until
-from wefttest.shared.route_mtu_hole import HOLE, LIMIT
+from wefttest.mtu import HOLE, HOLE_MTU
 
 pytestmark = [pytest.mark.root, pytest.mark.cores(0.25), pytest.mark.time_limit(400)]
 
 
 def restart_changes_no_route(node, peer, pod):
     def is_measured():
-        assert mtu.route_mtu(node, pod) == LIMIT - 50, "the route's MTU after a restart"
+        assert mtu.route_mtu(node, pod) == HOLE_MTU - 50, "the route's MTU after a restart"
         return verdicts.path_of(node, peer)["path"] == "small"
 
     node.agent.kill()
@@ -31,12 +31,12 @@ def test_mtu_hole():
         cluster.underlay.nft(HOLE)
         assert traffic.ping(a, b.address, 1, "-s", 1400), "the hole lets a large packet pass"
         for node, pod in ways:
-            mtu.wait_route(node, pod, LIMIT - 50, 90)
+            mtu.wait_route(node, pod, HOLE_MTU - 50, 90)
         step("the routes through the hole have its size")
         assert mtu.route_mtu(n1, c) is None, "the MTU of a route beside the hole"
-        mtu.must_carry(a, b, LIMIT - 50)
-        mtu.must_carry(b, c, LIMIT - 50)
-        mtu.must_carry(a, c, 1450)
+        mtu.assert_carries(a, b, HOLE_MTU - 50)
+        mtu.assert_carries(b, c, HOLE_MTU - 50)
+        mtu.assert_carries(a, c, 1450)
         step("large transfers and datagrams pass")
         n2.agent.kill()
         n2.agent.start()
@@ -46,5 +46,5 @@ def test_mtu_hole():
         cluster.underlay.nft("delete table bridge hole")
         for node, pod in ways:
             mtu.wait_route(node, pod, None, 90)
-        mtu.must_carry(a, b, 1450)
+        mtu.assert_carries(a, b, 1450)
         step("full size again")

@@ -9,8 +9,8 @@ import pytest
 from wefttest import Cluster, NotYet, mtu, step, verdicts, wait_until
 from wefttest.layout import RANGE
 from wefttest.monitor import Monitor
+from wefttest.routes import device, wait_device
 from wefttest.services import Service, add_engine, service_rules
-from wefttest.shared.route_native_routing import device, wait_device
 from wefttest.traffic import (
     Capture,
     Stream,
@@ -86,7 +86,7 @@ def carry(cluster, a, b):
     stop(server)
     mtu.set_card(cluster, b.node, 1400)
     mtu.wait_route(a.node, b, 1350)
-    mtu.must_carry(a, b, 1350)
+    mtu.assert_carries(a, b, 1350)
     mtu.set_card(cluster, b.node, 1500)
     mtu.wait_route(a.node, b, 1450)
     verdicts.firewall(b.node)

@@ -11,14 +11,14 @@ import sys
 import pytest
 
 from wefttest import Cluster, NotYet, step, traffic, wait_until
-from wefttest.shared.route_paths import Walled
 from wefttest.verdicts import (
     NOTICED_S,
     POLL_S,
     PROBE_PORT,
     TUNNEL,
+    admit_only_weft,
+    assert_blamed_nobody,
     firewall,
-    must_have_blamed_nobody,
     path_of,
     wait_path,
     wait_verdict,
@@ -180,7 +180,7 @@ def no_fault():
                        NOTICED_S, "the warning")
             wait_path(n1, n2, "not measured")
         wait_whole([n1, n3])
-        must_have_blamed_nobody(cluster.nodes)
+        assert_blamed_nobody(cluster.nodes)
 
 
 def check_flood(nodes, pods):
@@ -198,7 +198,10 @@ def check_flood(nodes, pods):
 
 
 def input_policy_drop():
-    with Walled(3) as cluster:
+    with Cluster(3, start=False) as cluster:
+        for node in cluster.nodes:
+            admit_only_weft(node)
+        cluster.start_agents()
         n1, n2, _ = cluster.nodes
         wait_whole(cluster.nodes)
         # The outer packets of probes are fragmented, and arrive. So do those of pods.
@@ -210,7 +213,7 @@ def input_policy_drop():
         wait_until(lambda: path_of(n1, n2)["path_since_ms"] > since_ms + 20000 or NotYet("young"),
                    NOTICED_S, "two more rounds", poll_s=4 * POLL_S)
         assert path_of(n1, n2)["path"] == "reachable", "a path that fragments"
-        must_have_blamed_nobody(cluster.nodes)
+        assert_blamed_nobody(cluster.nodes)
 
 
 SCENES = {scene.__name__: scene for scene in (

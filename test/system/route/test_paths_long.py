@@ -16,8 +16,8 @@ from wefttest.verdicts import (
     NOTICED_S,
     POLL_S,
     TUNNEL,
+    assert_blamed_nobody,
     firewall,
-    must_have_blamed_nobody,
     path_of,
     wait_path,
     wait_verdict,
@@ -86,7 +86,7 @@ def test_paths_long():
         shake(cluster, random.Random(seed), int(os.environ.get("WEFT_SECONDS") or 300))
         for node in cluster.nodes:
             wait_all_whole(node)
-        must_have_blamed_nobody(cluster.nodes)
+        assert_blamed_nobody(cluster.nodes)
         firewall(last, inbound=f"{TUNNEL} drop")
         wait_verdict(cluster.nodes, f"the firewall of {last.name} drops .*", "deaf")
         assert path_of(first, last)["path"] != "reachable", "a path to the deaf node is whole"

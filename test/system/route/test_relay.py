@@ -10,7 +10,7 @@ import pytest
 from wefttest import Deadline, NotYet, dual, step, traffic, wait_until
 from wefttest.policies import assert_ruleset_parses, load_policies
 from wefttest.programs.spoof import frame
-from wefttest.relays import both, carried_bytes, cut, restart, under_stream, wait_relays
+from wefttest.relays import both, carried_bytes, cut, under_stream, wait_relays
 from wefttest.traffic import udp_packet, udp_socket
 from wefttest.verdicts import wait_whole
 
@@ -108,7 +108,7 @@ def run(cluster):
 
     def restart_all():
         for node in n1, n2, relay:
-            restart(node)
+            node.agent.restart(kill=True)
             assert wait_relays(n1, n2, True, True) == name, "the relay after a restart"
         check_commands(cluster, n1, n2, relay)
         relay.agent.kill()

@@ -61,7 +61,7 @@ def first_packet(cluster, six):
 
 
 def test_relay_long():
-    ebpf.must_be_built()
+    ebpf.skip_unless_built()
     with Cluster(3, ebpf.FLAGS) as cluster:
         cut_under_ebpf(cluster)
     with Cluster(3, ipv6_lan=True) as cluster:

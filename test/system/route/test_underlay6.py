@@ -178,7 +178,7 @@ def test_underlay6():
         traffic.assert_all_answer(traffic.matrix(cluster, pods))
         step(f"pods reach each other, and {OUTSIDE} by masquerade")
         check_choice(cluster)
-        mtu.must_carry(pods[0], pods[1], 1430)
+        mtu.assert_carries(pods[0], pods[1], 1430)
         check_untracked(cluster.nodes[0])
         check_fragments(*cluster.nodes[:2])
         check_stranger(cluster, pods)

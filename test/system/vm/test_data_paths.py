@@ -51,7 +51,7 @@ def check_flowtable(pair):
 
 
 def check_ebpf(pair):
-    ebpf.must_carry_none(pair.nodes, pair.echo, "without weft-fast")
+    ebpf.assert_carries_none(pair.nodes, pair.echo, "without weft-fast")
     for loader in [Loader(node).start() for node in pair.nodes]:
         loader.wait_attached()
     ebpf.wait_open(*pair.pods)
@@ -100,7 +100,7 @@ def test_data_paths(kernel):
         if "wireguard" not in lacking:
             with Pair(*pods) as pair:
                 check_wireguard(pair)
-    ebpf.must_be_built()
+    ebpf.skip_unless_built()
     if lacking:
         raise Skip(f"this kernel lacks {' and '.join(lacking)}; the rest has passed, and "
                    "`test/run --ci` tests everything on a guest kernel")

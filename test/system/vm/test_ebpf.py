@@ -10,7 +10,7 @@ import pytest
 from wefttest import NotYet, ebpf, step, traffic, wait_until
 from wefttest.dual import DualCluster
 from wefttest.ebpf import ETH_P_ALL, WAIT_S, Pair
-from wefttest.shared.dataplane_ebpf_flows import check_all
+from wefttest.ebpf_flows import check_all
 from wefttest.vm import fast
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(2400)]
@@ -58,7 +58,7 @@ def check_encryption(client, far):
         assert not any(end.endswith(b"after") for end in seen), "eBPF sends in clear"
         wait_until(lambda: far.node.route_to(client.address)[0] == "weft-wg" or NotYet("no"),
                    WAIT_S, "the route back moving")
-        ebpf.must_carry_none(pair.nodes, pair.echo, "of an encrypted pair")
+        ebpf.assert_carries_none(pair.nodes, pair.echo, "of an encrypted pair")
     step("no packet is readable once its route has moved to WireGuard")
 
 
@@ -66,7 +66,7 @@ def check_encryption(client, far):
     pytest.param("any", marks=pytest.mark.kernel("ebpf", "flowtable", "wireguard")),
     pytest.param("6.1", marks=pytest.mark.guest(kernel="6.1"))])  # an older verifier and flowtable
 def test_ebpf(kernel):
-    ebpf.must_be_built()
+    ebpf.skip_unless_built()
     with DualCluster(2, ebpf.FLAGS) as cluster:
         client, _, far = check_all(cluster)
         check_counters(client, far)

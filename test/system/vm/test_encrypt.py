@@ -9,7 +9,7 @@ import pytest
 
 from wefttest import NotYet, step, traffic, wait_until
 from wefttest.dual import FLAGS, DualCluster
-from wefttest.shared.route_native_routing import wait_device
+from wefttest.routes import wait_device
 from wefttest.vm import encrypted, fast
 from wefttest.vm.encrypted import WAIT_S, Capture, lossless, restart, wait_sealed
 

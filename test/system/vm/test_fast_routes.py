@@ -8,7 +8,7 @@ from wefttest import NotYet, step, wait_until
 from wefttest.dual import DualCluster
 from wefttest.layout import SECRET
 from wefttest.pod import CONFIG
-from wefttest.shared.route_native_routing import wait_device
+from wefttest.routes import wait_device
 from wefttest.vm import fast
 from wefttest.vm.fast import SERVICE, Flows
 

@@ -11,7 +11,7 @@ import pytest
 from wefttest import Cluster, NotYet, step, traffic, wait_until
 from wefttest.layout import BEYOND, NAT_ADDRESS, NAT_ROUTER
 from wefttest.place import Netns
-from wefttest.relays import restart, under_stream, wait_relays
+from wefttest.relays import under_stream, wait_relays
 from wefttest.vm import encrypted
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(3000),
@@ -178,7 +178,7 @@ def test_nat():
                 (f"{BESIDE}:6786", f"{NAT_ADDRESS}:6786")), "the endpoints within one home"
         wait_well(nodes)
         print(n2.run("weftctl", "peers"))
-        stream("restarts", lambda: [restart(node) for node in (n1, n2, n3)], lossless=True)
+        stream("restarts", lambda: [node.agent.restart(kill=True) for node in (n1, n2, n3)], lossless=True)
         stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
         wait_direct(n2, n3, f"{BEYOND}.43")
 

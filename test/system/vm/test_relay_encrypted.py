@@ -6,7 +6,7 @@ import pytest
 
 from wefttest import Cluster, step, traffic, wait_until
 from wefttest.policies import assert_ruleset_parses
-from wefttest.relays import both, carried_bytes, cut, restart, under_stream, wait_relays
+from wefttest.relays import both, carried_bytes, cut, under_stream, wait_relays
 from wefttest.verdicts import wait_whole
 from wefttest.vm import encrypted
 
@@ -70,7 +70,7 @@ def test_relay_encrypted():
             check_relay(relay, a, b)
             result = stream("a firewall passes echoes, but not WireGuard", fail_trial)
             assert 0 < result["lost"] <= RATE_HZ, "a failed trial costs more than a second"
-            stream("restarts", lambda: [(restart(node), wait_relays(n2, n3, True, True))
+            stream("restarts", lambda: [(node.agent.restart(kill=True), wait_relays(n2, n3, True, True))
                                         for node in nodes], lossless=True)
             stream("a new key", lambda: n2.run("weftctl", "rotate-key", timeout_s=120))
             result = stream("the return",

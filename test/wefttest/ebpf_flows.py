@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/dataplane/test_ebpf_flows.py."""
+"""Checks of flows that eBPF shares with the kernel. They run here and on guest kernels."""
 
 import contextlib
 import select
 import socket
+import types
 
 from wefttest import ebpf, step, traffic
 from wefttest.ebpf import SERVICE, SERVICE6, WAIT_S, Loader, wait_open
@@ -155,8 +156,8 @@ def check_host_port(client, near, far):
     pod = client.node.pod("mapped").attach({**CONFIG, "runtimeConfig": {"portMappings": [
         {"hostPort": 80, "containerPort": 80, "protocol": name} for name in traffic.KINDS]}})
     wait_open(client, pod)
-    traffic.assert_verdicts([Dial(source, pod, f"{name}/80", pod.node.address) for name in traffic.KINDS
-                     for source in (near, far, pod)], [], "at a hostPort")
+    traffic.assert_verdicts([Dial(source, pod, f"{name}/80", pod.node.address)
+                             for name in traffic.KINDS for source in (near, far, pod)], [])
     pod.remove()
     step("hostPorts answer")
 
@@ -164,19 +165,19 @@ def check_host_port(client, near, far):
 def check_policy(nodes, client, near, far):
     allowed, refused = dials(client, near, far), dials(client, near, far)
     with never(nodes, "slow", "before the policy"):
-        kept, cut = ([connect(dial) for dial in some] for some in (allowed, refused))
+        staying, cut = ([connect(dial) for dial in some] for some in (allowed, refused))
     ports = [port(dial.port, dial.protocol.upper()) for dial in allowed]
     load_policies(nodes, [policy("servers", {"app": "server"}, [rule([], ports)], []),
-                      policy("answers", {"app": "server"}, None, [rule([], [
-                          port(32768, name, endPort=65535) for name in ("TCP", "UDP")])])])
-    echo(*kept)
+                          policy("answers", {"app": "server"}, None, [rule([], [
+                              port(32768, name, endPort=65535) for name in ("TCP", "UDP")])])])
+    echo(*staying)
     for ends in cut:
         for end in ends[::-1]:
             end.send(b"after")
     assert select.select([server for _, server in cut], [], [], 0.3)[0] == [], "refused flows"
     traffic.assert_verdicts([], dials(client, near, far), "with a policy")
     load_policies(nodes, [])
-    close(*kept)
+    close(*staying)
     for ends in cut:
         if ends[1].type == socket.SOCK_STREAM:
             assert [end.recv(8) for end in ends] == [b"after"] * 2, "data without the policy"
@@ -184,13 +185,6 @@ def check_policy(nodes, client, near, far):
             end.close()
     wait_open(client, near, far)
     step("a new policy ends the refused flows, and no others")
-
-
-def restart(node, *flags):
-    if node.agent.alive:
-        node.agent.stop()
-    node.agent.start(*node.agent.options, *flags)
-    node.agent.wait_ready()
 
 
 def check_handovers(nodes, loaders, client, near, far):
@@ -206,19 +200,19 @@ def check_handovers(nodes, loaders, client, near, far):
         node.agent.kill()
         with never(nodes, "slow", "without an agent"):
             close(*map(connect, dials(client, near, far)))
-        restart(node)
+        node.agent.restart()
 
     def switch_off():
         node.agent.kill()
-        restart(node, "--fast-path=auto")
+        node.agent.restart(*node.agent.options_with("--fast-path=auto"))
         assert ebpf.programs(node, "eth0") == [], "filters of the killed agent"
-        restart(node, "--fast-path=ebpf")
+        node.agent.restart(*node.agent.options_with("--fast-path=ebpf"))
 
     def upgrade():
         node.agent.stop()
         loaders[0].stop()
         loaders[0].start()
-        restart(node)
+        node.agent.restart()
     for change in (kill_loader, kill_agent, switch_off, upgrade):
         with traffic.Flows(20) as flows, never(nodes, "invalid", f"at {change.__name__}"):
             with never(nodes, "slow", "before the change"):
@@ -255,7 +249,8 @@ def check_router(cluster, client, near, far):
         node.ip(f"neigh del {peer.address} dev eth0\nroute del {peer.address}")
 
 
-def check_all(cluster):
+def prepare(cluster):
+    """Three pods and a Service on two nodes. The programs are not loaded yet."""
     n1, n2 = nodes = cluster.nodes
     client, near, far = pods = (n1.add_pod("client"), n1.add_pod("near", app="server"),
                                 n2.add_pod("far", app="server"))
@@ -265,17 +260,29 @@ def check_all(cluster):
     for node in nodes:
         node.nft(ebpf.PROXY)
     ebpf.serve(n1, far)
-    loaders = [Loader(node) for node in nodes]
-    check_switching_on(nodes, loaders, *pods)
-    check_first_packet(nodes, *pods, "of new flows")
-    check_services(nodes, *pods)
-    check_same_ports(client, far)
-    check_fragments(far)
-    check_young_pods(n2)
-    check_host_port(*pods)
-    check_policy(nodes, *pods)
-    check_handovers(nodes, loaders, *pods)
-    check_unseen_answers(nodes, client, far)
-    check_router(cluster, *pods)
-    ebpf.check_packets(cluster, client, near, far)
-    return pods
+    return types.SimpleNamespace(cluster=cluster, nodes=nodes, pods=pods, client=client, far=far,
+                                 loaders=[Loader(node) for node in nodes])
+
+
+# In this order, each on the result of prepare().
+STEPS = {
+    "switching_on": lambda s: check_switching_on(s.nodes, s.loaders, *s.pods),
+    "first_packet": lambda s: check_first_packet(s.nodes, *s.pods, "of new flows"),
+    "services": lambda s: check_services(s.nodes, *s.pods),
+    "same_ports": lambda s: check_same_ports(s.client, s.far),
+    "fragments": lambda s: check_fragments(s.far),
+    "young_pods": lambda s: check_young_pods(s.far.node),
+    "host_port": lambda s: check_host_port(*s.pods),
+    "policy": lambda s: check_policy(s.nodes, *s.pods),
+    "handovers": lambda s: check_handovers(s.nodes, s.loaders, *s.pods),
+    "unseen_answers": lambda s: check_unseen_answers(s.nodes, s.client, s.far),
+    "router": lambda s: check_router(s.cluster, *s.pods),
+    "packets": lambda s: ebpf.check_packets(s.cluster, *s.pods),
+}
+
+
+def check_all(cluster):
+    scene = prepare(cluster)
+    for check in STEPS.values():
+        check(scene)
+    return scene.pods

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What other tests share with test/system/route/test_native_routing.py."""
+"""The device by which a node sends to a pod: the tunnel, WireGuard or its own card."""
 
 from wefttest import NotYet, wait_until
 

@@ -506,7 +506,8 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 {
 	int result;
 
-	o->config.range_is_open &= o->config.k8s;
+	if (!o->config.k8s)
+		o->config.range_is_open = false;
 	if (o->reset)
 		return 0;
 	if (!o->config.ipv6 && !prefix48_is_none(o->config.v6_prefix))

@@ -12,7 +12,8 @@ void dispatch_ledger_changed(struct core *core)
 				(unsigned long long)core->node.view.version);
 	}
 	trust_view_changed(&core->replica);
-	core->ipam.persist.changed |= node_update_floor(&core->node);
+	if (node_update_floor(&core->node))
+		core->ipam.persist.changed = true;
 	if (ipv6_view_changed(&core->ipam)) {
 		gossip_self_changed(&core->member);
 		route_node_changed(&core->route);

@@ -106,8 +106,9 @@ static void check_other_networks(struct agent *agent)
  * stay and override Weft's. */
 static bool wants_portmap(struct agent *agent)
 {
-	agent->cni_install->keeps_portmap |= agent->cni_install->weave_pods > 0 ||
-					     agent->cni_install->weave_stage == MIGRATION_WEAVE;
+	if (agent->cni_install->weave_pods > 0 ||
+	    agent->cni_install->weave_stage == MIGRATION_WEAVE)
+		agent->cni_install->keeps_portmap = true;
 	return agent->cni_install->keeps_portmap;
 }
 

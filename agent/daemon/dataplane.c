@@ -268,7 +268,8 @@ static void on_kernel_events(void *arg)
 		return;
 	kernel_events(agent->kernel, &news);
 	for (size_t i = 0; i < news.n_gone; i++)
-		news.pods |= !report_deleted_veth(agent, news.gone[i]);
+		if (!report_deleted_veth(agent, news.gone[i]))
+			news.pods = true;
 	all->drift = all->drift || news.drift;
 	all->underlay = all->underlay || news.underlay;
 	all->pods = all->pods || news.pods;

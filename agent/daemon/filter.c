@@ -115,7 +115,8 @@ static void evaluate_flows(void *arg)
 		const struct flow *flow = &f->flows.items[i];
 
 		refused = f->lent.refuses(f->lent.state, flow);
-		f->unsure |= is_unknown(agent, &flow->from) || is_unknown(agent, &flow->to);
+		if (is_unknown(agent, &flow->from) || is_unknown(agent, &flow->to))
+			f->unsure = true;
 	}
 	free(f->flows.items);
 	f->flows = (struct conntrack_flows){ 0 };

@@ -37,7 +37,8 @@ static int read_identity(struct agent *agent, struct err *err)
 	if (result < 0)
 		return err_wrap(err, "%s/identity is damaged (restore it, or run 'weftd --reset')",
 				dir->path);
-	agent->identity.creates &= dir == &claim->state;
+	if (dir != &claim->state)
+		agent->identity.creates = false;
 	return 0;
 }
 
@@ -172,7 +173,8 @@ static void fill_settings(struct agent *agent)
 	if (uname(&host) == 0)
 		strcpy(config->facts.kernel_version, host.release);
 	config->block_len = BLOCK_LEN;
-	config->native_routing &= !config->gossip_only;
+	if (config->gossip_only)
+		config->native_routing = false;
 	config->pid = (uint32_t)getpid();
 	config->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
 	config->keys = agent->keyring.ids;

@@ -52,9 +52,11 @@ bool agent_reset_knows_file(const char *name)
 		     !strcmp(name, "lost+found") || !strcmp(name, WEFT_NAMES_DIR);
 
 	for (size_t i = 0; i < ARRAY_SIZE(state_files); i++)
-		known |= begins_with(name, state_files[i]);
+		if (begins_with(name, state_files[i]))
+			known = true;
 	for (size_t i = 0; i < ARRAY_SIZE(run_files); i++)
-		known |= begins_with(name, run_files[i]);
+		if (begins_with(name, run_files[i]))
+			known = true;
 	return known;
 }
 

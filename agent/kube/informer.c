@@ -355,7 +355,8 @@ static void apply_event(struct informer *informer, const struct k8s_event *event
 		informer->bookmarks = true;
 		break;
 	}
-	informer->may_fit |= informer->held.overflowed && event->type != KUBE_EVENT_BOOKMARK;
+	if (informer->held.overflowed && event->type != KUBE_EVENT_BOOKMARK)
+		informer->may_fit = true;
 	strcpy(informer->version, event->item.version);
 }
 

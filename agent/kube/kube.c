@@ -165,7 +165,8 @@ static bool on_watch_data(void *arg, size_t slot, struct bytes piece)
 	struct kube *kube = arg;
 	bool good = informer_piece(&kube->informers[slot], now(), piece);
 
-	kube->news |= kube->informers[slot].held.n_unsent > 0;
+	if (kube->informers[slot].held.n_unsent > 0)
+		kube->news = true;
 	return good;
 }
 
@@ -189,7 +190,8 @@ static void on_reply(void *arg, size_t slot, const struct reply *reply)
 		finish_call(kube, &kube->calls[slot - SLOT_LEDGER], reply);
 	else
 		finish_question(kube, &kube->questions[slot - SLOT_QUESTIONS], reply);
-	kube->news |= slot < KUBE_RESOURCES || slot == SLOT_SECRET;
+	if (slot < KUBE_RESOURCES || slot == SLOT_SECRET)
+		kube->news = true;
 }
 
 static const struct api_owner api_owner = { on_watch_began, on_watch_data, on_reply };

@@ -115,7 +115,8 @@ static void secret_missed(struct secret *secret, struct instant now)
 			 "Secret %s/" NAME " was deleted -> created again with a new key; hosts "
 			 "outside Kubernetes need that key, too",
 			 secret->context->namespace);
-	secret->unconfirmed |= secret->only_reads;
+	if (secret->only_reads)
+		secret->unconfirmed = true;
 	secret_move(secret, now, SECRET_ABSENT);
 	/* Pause if another node must create it, or if it was deleted right after its creation. */
 	if (secret->unconfirmed)

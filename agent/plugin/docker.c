@@ -253,7 +253,8 @@ bool docker_sweep(const char *api_socket, struct log *log)
 					   ask_docker(api_socket, "/networks/", id.network, "")))
 			return false;
 		name = docker_find_name(json_member(networks, id.network), &id);
-		done &= sweep_pod(api_socket, status->pods[i], &id, name, log);
+		if (!sweep_pod(api_socket, status->pods[i], &id, name, log))
+			done = false;
 	}
 	return done;
 }

@@ -159,11 +159,14 @@ void acl_set_local(struct policies *policies, const struct local_pod *pod)
 	if (identity &&
 	    (!local->lent || local->pod.held != pod->held || local->open != pod->open)) {
 		identity->space->paid_at = policies->now;
-		policies->outdated |= !instant_is_never(policies->resume_at);
+		if (!instant_is_never(policies->resume_at))
+			policies->outdated = true;
 	}
 	old = local->identity;
-	local->outdated |= old != identity || local->open != pod->open;
-	policies->outdated |= local->outdated && local != policies->new_local;
+	if (old != identity || local->open != pod->open)
+		local->outdated = true;
+	if (local->outdated && local != policies->new_local)
+		policies->outdated = true;
 	local->identity = identity;
 	local->open = pod->open;
 	local->pod.held = pod->held;
@@ -183,7 +186,8 @@ void acl_remove_local(struct policies *policies, const char *host_if)
 	acl_sorted_remove(&policies->locals_by_ip,
 			  acl_local_index_by_ip(policies, local->pod.ip, host_if));
 	acl_filter_note_pod(policies, local);
-	policies->outdated |= local->chains[INGRESS] || local->chains[EGRESS]; /* frees budget */
+	if (local->chains[INGRESS] || local->chains[EGRESS])
+		policies->outdated = true; /* frees budget */
 	chains_drop(policies, local);
 	owner_changed(policies, local->pod.ip, before);
 	identity_release(policies, local->identity);

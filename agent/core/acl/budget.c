@@ -73,7 +73,8 @@ static void approve_sets(struct chain *chain, bool affordable)
 		if (!set)
 			continue;
 		set->counted = false;
-		set->in_budget |= affordable || chain->rules[i].action != RULE_ALLOW;
+		if (affordable || chain->rules[i].action != RULE_ALLOW)
+			set->in_budget = true;
 	}
 }
 
@@ -119,7 +120,8 @@ bool budget_defers_namespace(struct policies *policies, const struct local *firs
 void acl_set_time(struct policies *policies, struct instant now)
 {
 	policies->now = now;
-	policies->outdated |= instant_reached(now, policies->resume_at);
+	if (instant_reached(now, policies->resume_at))
+		policies->outdated = true;
 }
 
 struct instant acl_deadline(const struct policies *policies)
@@ -145,6 +147,7 @@ void budget_settle_sets(struct policies *policies)
 
 		set_commit(policies, set, set->in_budget);
 		set->in_budget = false;
-		policies->over_budget |= set->emptied;
+		if (set->emptied)
+			policies->over_budget = true;
 	}
 }

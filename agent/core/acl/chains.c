@@ -287,7 +287,8 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 	struct chain *chain;
 
 	for (size_t i = 0; i < choices.n; i++)
-		choices.items[i].disabled |= local->closed;
+		if (local->closed)
+			choices.items[i].disabled = true;
 	for (size_t i = 0; i < choices.n; i++)
 		if (!choices.isolated ||
 		    choices.items[i].stored->object.policy.tier != TIER_BASELINE)
@@ -334,7 +335,8 @@ static void make_chains(struct policies *policies, struct sorted *known, struct 
 	for (enum direction d = 0; d < DIRECTIONS; d++) {
 		struct chain *chain = local->open ? NULL : hold_chain(policies, known, local, d);
 
-		changed |= chain != local->chains[d];
+		if (chain != local->chains[d])
+			changed = true;
 		release_chain(policies, local->chains[d]);
 		local->chains[d] = chain;
 		local->pod.chains[d] = chain ? chain->id : 0;

@@ -122,8 +122,10 @@ static const char *read_text(struct reader *r, size_t min, size_t max)
 	bool good = text.len < left && text.len >= min && text.len <= max;
 
 	for (size_t i = 0; i < text.len; i++)
-		good &= text.data[i] >= ' ' && text.data[i] <= '~';
-	r->broken |= !good;
+		if (text.data[i] < ' ' || text.data[i] > '~')
+			good = false;
+	if (!good)
+		r->broken = true;
 	return good ? (const char *)text.data : "";
 }
 
@@ -144,7 +146,8 @@ static bool read_identity(struct bytes bytes, struct label *labels, struct named
 		struct label label = { .key = read_text(&r, 1, IDENTITY_BYTES_MAX) };
 
 		label.value = read_text(&r, 0, IDENTITY_BYTES_MAX);
-		r.broken |= strcmp(last, label.key) >= 0;
+		if (strcmp(last, label.key) >= 0)
+			r.broken = true;
 		last = label.key;
 		if (labels)
 			labels[i] = label;

@@ -153,7 +153,8 @@ static void choose_among(const struct policies *policies, size_t first, size_t e
 		*VEC_PUSH(ret->items, ret->n, ret->cap) =
 			(struct choice){ stored, .excess = selected == SELECTED && !fits,
 					 .disabled = selected != SELECTED || !fits };
-		ret->isolated |= policy->tier == TIER_NAMESPACE;
+		if (policy->tier == TIER_NAMESPACE)
+			ret->isolated = true;
 	}
 }
 

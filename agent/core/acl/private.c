@@ -119,7 +119,8 @@ void acl_locals_group(struct policies *policies)
 
 void acl_filter_note(struct policies *policies, struct filter_change change)
 {
-	policies->too_many |= policies->n_changes == CHANGES_MAX;
+	if (policies->n_changes == CHANGES_MAX)
+		policies->too_many = true;
 	if (policies->too_many)
 		return;
 	*VEC_PUSH(policies->changes, policies->n_changes, policies->cap_changes) = change;

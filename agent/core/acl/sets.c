@@ -127,7 +127,8 @@ static bool set_may_have(const struct set *set, uint64_t bloom)
 	bool possible = false;
 
 	for (size_t i = 0; i < NEEDS_MAX; i++)
-		possible |= (set->needs[i] & ~bloom) == 0;
+		if ((set->needs[i] & ~bloom) == 0)
+			possible = true;
 	return possible;
 }
 
@@ -334,7 +335,8 @@ void sets_update(struct policies *policies, uint32_t ip, struct holder before, s
 		if (old.ip != new.ip || old.port != new.port)
 			replace_element(policies, set, old, new);
 	}
-	policies->outdated |= policies->over_budget || effort > NS_EFFORT_MAX;
+	if (policies->over_budget || effort > NS_EFFORT_MAX)
+		policies->outdated = true;
 }
 
 void sets_relabel(struct policies *policies, struct ns_state *space, const struct labels *labels)

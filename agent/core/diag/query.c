@@ -430,7 +430,8 @@ static void serve_page(struct diag_ctx *ctx, const struct request *request)
 		return;
 	report->pending = !queries->page_served;
 	queries->page_until = instant_add_ms(ctx->out->now, QUERY_PAGE_KEEP_MS);
-	queries->page_wants |= instant_reached(ctx->out->now, queries->page_at);
+	if (instant_reached(ctx->out->now, queries->page_at))
+		queries->page_wants = true;
 }
 
 void query_requested(struct diag_ctx *ctx, const struct request *request)
@@ -592,7 +593,8 @@ static void end_query(struct diag_ctx *ctx)
 	answer_waiters(ctx);
 	move_query(ctx, QUERY_IDLE, 0);
 	queries->n_silent = 0;
-	queries->page_served |= queries->question.topic == QUERY_OF_STATE;
+	if (queries->question.topic == QUERY_OF_STATE)
+		queries->page_served = true;
 	query_store_done(&queries->events);
 }
 

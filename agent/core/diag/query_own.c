@@ -13,9 +13,11 @@ static struct query_path query_path_to(const struct diag_ctx *ctx, const struct 
 	ret.peer = ends.peer_ip;
 	ret.state = path_code(path);
 	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_unsettled(path);
-	ret.unsettled |= path->unreachable && !path->n_lost;
+	if (path->unreachable && !path->n_lost)
+		ret.unsettled = true;
 	if (ret.state > QUERY_PATH_SILENT) {
-		ret.unsettled |= path->loss.fast || (path->tcp.n_in_vain > 1 && !path->tcp.lost);
+		if (path->loss.fast || (path->tcp.n_in_vain > 1 && !path->tcp.lost))
+			ret.unsettled = true;
 		ret.size = path->mtu ? path->mtu : path->full;
 		ret.loss_percent = path_loss_percent(&path->loss) & 127U;
 		ret.rtt_us = path->rtt_us < QUERY_RTT_MAX_US ? path->rtt_us : QUERY_RTT_MAX_US;

@@ -266,8 +266,8 @@ void session_run(struct ipam_ctx *ctx)
 {
 	struct session *session = &ctx->session;
 
-	session->store_read |= ctx->node->k8s.head_read &&
-			       ctx->view->version >= ctx->node->k8s.head.version;
+	if (ctx->node->k8s.head_read && ctx->view->version >= ctx->node->k8s.head.version)
+		session->store_read = true;
 	ctx->blocks.paused = session_obstacle(ctx) != NULL;
 	if (!session->is_current && !ctx->blocks.paused && session_has_ledger(ctx))
 		ledger_has_spoken(ctx);

@@ -84,7 +84,8 @@ static bool has_asked_enough(const struct member_ctx *ctx)
 			return false;
 		if (conn->state < CONN_UP && asked_ms < ASK_DIALS_MS)
 			return false;
-		shown |= has_shown_all(ctx, conn);
+		if (has_shown_all(ctx, conn))
+			shown = true;
 	}
 	return shown || ctx->view->n_attached == 0;
 }

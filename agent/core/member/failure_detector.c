@@ -55,7 +55,8 @@ static void review_health(struct member_ctx *ctx)
 		detector->health_at = instant_add_ms(detector->health_at, DETECTOR_HEALTH_MS);
 	}
 	FOR_EACH_CONN (conn, &ctx->conns)
-		lags |= instant_diff_ms(ctx->out->now, conn->ping_at) > DETECTOR_LAG_MS;
+		if (instant_diff_ms(ctx->out->now, conn->ping_at) > DETECTOR_LAG_MS)
+			lags = true;
 	if (lags)
 		worsen_health(ctx);
 }

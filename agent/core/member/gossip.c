@@ -301,7 +301,8 @@ void gossip_view_changed(struct member_ctx *ctx)
 			if (walk.peer) {
 				remove_if_ended(ctx, walk.peer->uid);
 				suspicions_row_changed(ctx, &walk.peer->uid);
-				any_left |= walk.peer->status != PEER_ATTACHED;
+				if (walk.peer->status != PEER_ATTACHED)
+					any_left = true;
 			}
 	}
 	if (any_left)

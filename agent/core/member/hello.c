@@ -432,7 +432,8 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 	out_log(ctx->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,
 		"%s closed the connection: %s", conn_label(conn, ctx->out),
 		bye->text[0] ? bye->text : "no reason given");
-	ctx->conns.called_stolen |= bye->reason == BYE_BANNED;
+	if (bye->reason == BYE_BANNED)
+		ctx->conns.called_stolen = true;
 	if ((bye->reason == BYE_CLUSTER_MISMATCH || bye->reason == BYE_BANNED) && conn->dialled)
 		dial_mismatched(ctx, &conn->remote,
 				out_text(ctx->out, "it says of this node: %s", bye->text));

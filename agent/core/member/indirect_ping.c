@@ -66,7 +66,8 @@ void indirect_ping_asked(struct member_ctx *ctx, struct conn *conn, const struct
 void indirect_ping_heard(struct member_ctx *ctx, const struct uid *uid)
 {
 	for (size_t i = 0; i < ctx->probes.n; i++)
-		ctx->probes.items[i].reached |= uid_eq(&ctx->probes.items[i].target, uid);
+		if (uid_eq(&ctx->probes.items[i].target, uid))
+			ctx->probes.items[i].reached = true;
 }
 
 void indirect_ping_run(struct member_ctx *ctx)

@@ -105,8 +105,8 @@ void records_sync_page(struct member_ctx *ctx, struct conn *conn, const struct d
 		return;
 	}
 	for (size_t i = 0; conn->records.got_bulk && i < ctx->conns.n; i++)
-		ctx->conns.items[i]->exchanges[TABLE_RECORDS].digest_due |= ctx->conns.items[i] !=
-									    conn;
+		if (ctx->conns.items[i] != conn)
+			ctx->conns.items[i]->exchanges[TABLE_RECORDS].digest_due = true;
 	conn->records.got_bulk = false;
 	begin_fetch(conn);
 }

@@ -155,7 +155,8 @@ void suspicions_row_changed(struct member_ctx *ctx, const struct uid *uid)
 	bool ended = false;
 
 	for (size_t at = uid && from < n ? from + 1 : n; at-- > from;)
-		ended |= review_reporter(ctx, at);
+		if (review_reporter(ctx, at))
+			ended = true;
 	for (size_t slot = 0; ended && (slot = bitmap_next(suspected, slot)) != BITMAP_NONE; slot++)
 		if (!reporter_row(ctx, ctx->members.slots[slot]->suspicion))
 			members_suspect(&ctx->members, (uint32_t)slot, NULL, ctx->out->now);

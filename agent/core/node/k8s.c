@@ -146,7 +146,8 @@ void k8s_update(struct node_ctx *ctx, const struct request *request)
 		put_node(ctx, list, &news->nodes[i]);
 	if (list == &k8s->arriving && news->last)
 		complete_list(ctx);
-	ctx->k8s.has_store |= news->takes_calls;
+	if (news->takes_calls)
+		ctx->k8s.has_store = true;
 }
 
 int64_t k8s_silent_ms(const struct node_ctx *ctx)

@@ -240,7 +240,8 @@ void hostports_review(struct pod_ctx *ctx, const struct host_veths *found)
 		if (pod->caps.n_ports == 0)
 			continue;
 		drop_own_ports(ctx, pod);
-		idle |= pod_lost_veth(pod);
+		if (pod_lost_veth(pod))
+			idle = true;
 	}
 	if (idle || ctx->ipam->pods.has_idle_ports)
 		route_node_changed(ctx->route);

@@ -367,7 +367,8 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 		 * how far that agent came, so attach the pod again. */
 		pod->earlier = true;
 		/* A pod without a veth has never run, so network policy treats it as new. */
-		pod->kept &= pod->has_veth;
+		if (!pod->has_veth)
+			pod->kept = false;
 		pod->client = request->client;
 		lifecycle_attach(ctx, pod);
 	}

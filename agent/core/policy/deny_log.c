@@ -57,7 +57,8 @@ static bool may_be_logged(struct policy_ctx *ctx, const struct flow *flow, uint6
 	if (!ratelimit_admit(&ratelimit, rate_every_ms(DENY_LOG_SENDER_MS, DENY_LOG_SENDER_BURST),
 			     now) ||
 	    !ratelimit_admit(&ctx->refusals->ratelimit, rate_per_second(1, DENY_LOG_BURST), now)) {
-		entry->left_out |= known;
+		if (known)
+			entry->left_out = true;
 		return false;
 	}
 	*ret_left_out = known && entry->left_out;

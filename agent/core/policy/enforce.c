@@ -101,7 +101,8 @@ void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 		enforce_pod_gone(ctx, pod);
 		return;
 	}
-	enforcing->keeps |= pod->kept;
+	if (pod->kept)
+		enforcing->keeps = true;
 	local.open = enforce_is_open(ctx, pod);
 	/* An open pod is held too, because the last process may have given it a chain and died
 	 * before it recorded that. */
@@ -173,7 +174,8 @@ static void release_pods(struct policy_ctx *ctx)
 			pod->kept = false;
 			enforce_pod(ctx, pod);
 		}
-		ctx->enforcing.keeps |= pod->kept;
+		if (pod->kept)
+			ctx->enforcing.keeps = true;
 	}
 }
 
@@ -237,7 +239,8 @@ static void follow_first_policy(struct policy_ctx *ctx)
 		enforcing->slices_until = instant_never();
 		enforcing->slices_over = false;
 		for (size_t i = 0; i < ctx->ipam->pods.n; i++)
-			ctx->ipam->pods.items[i]->kept |= ctx->ipam->pods.items[i]->state == POD_UP;
+			if (ctx->ipam->pods.items[i]->state == POD_UP)
+				ctx->ipam->pods.items[i]->kept = true;
 	}
 	enforce_all_pods(ctx);
 }

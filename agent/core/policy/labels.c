@@ -237,7 +237,8 @@ void labels_start(struct policy_ctx *ctx)
 	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
 		struct pod *pod = ctx->ipam->pods.items[i];
 
-		all_known &= pod->identity != NULL;
+		if (pod->identity == NULL)
+			all_known = false;
 		enforce_pod(ctx, pod);
 	}
 	ctx->slices->complete = all_known || !ctx->settings->k8s;

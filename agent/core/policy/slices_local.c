@@ -114,7 +114,8 @@ static uint64_t distinct_identities(const struct slice_identities *told)
 		bool is_new = told->at[i] != NULL;
 
 		FOR_EACH_OFFSET (offset, is_new ? distinct : 0)
-			is_new &= told->at[offset] != told->at[i];
+			if (told->at[offset] == told->at[i])
+				is_new = false;
 		distinct |= is_new ? offset_bit(i) : 0;
 	}
 	return distinct;

@@ -139,8 +139,10 @@ void slices_receive(struct policy_ctx *ctx, struct conn *conn, const struct slic
 	if (ctx->slices->state != SLICES_IDLE &&
 	    GUARD(slices_no_guest, !unjoined_include(ctx->member, conn))) {
 		for (size_t i = 0; i < batch->n_slices && conn->state == CONN_UP; i++)
-			gained |= receive_slice(ctx, conn, batch, &batch->slices[i]);
-		gained |= receive_identities(ctx, conn, batch);
+			if (receive_slice(ctx, conn, batch, &batch->slices[i]))
+				gained = true;
+		if (receive_identities(ctx, conn, batch))
+			gained = true;
 	}
 	if (batch->page)
 		slices_paged(ctx, conn, batch->n_done, gained);

@@ -138,8 +138,8 @@ void slices_paged(struct policy_ctx *ctx, struct conn *conn, uint32_t n_done, bo
 	/* The slices of large pages were not passed on, so each neighbour gets a digest. */
 	ctx->slices->got_bulk = false;
 	FOR_EACH_CONN (other, &ctx->member->conns)
-		other->exchanges[TABLE_SLICES].digest_due |=
-			other->exchanges[TABLE_SLICES].compared;
+		if (other->exchanges[TABLE_SLICES].compared)
+			other->exchanges[TABLE_SLICES].digest_due = true;
 }
 
 /* ---- serving */

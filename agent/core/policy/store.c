@@ -138,7 +138,8 @@ static void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const str
 		return;
 	for (size_t i = 0; i < n; i++)
 		log->appended += objects[i].source.len + RECORD_BYTES;
-	log->due |= !ctx->store.complete || log->appended > APPENDED_MAX;
+	if (!ctx->store.complete || log->appended > APPENDED_MAX)
+		log->due = true;
 	if (log->due)
 		return;
 	records = begin_store(ctx, n, false);
@@ -249,7 +250,8 @@ static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum 
 						});
 	}
 	for (size_t i = 0; i < acl_count(from, type); i++)
-		*due |= put_object(ctx, acl_at(from, type, i));
+		if (put_object(ctx, acl_at(from, type, i)))
+			*due = true;
 }
 
 /* ---- from weft-kube */
@@ -342,7 +344,8 @@ static void install_packed(struct policy_ctx *ctx, struct bytes packed)
 	struct load_request load = { 0 };
 	SCOPED_ARENA(arena);
 
-	store->log.due |= !store->complete;
+	if (!store->complete)
+		store->log.due = true;
 	store->complete =
 		(packed.len == 0 || ctx->settings->unpack_policies(packed, &arena, &load)) &&
 		!collect_load(ctx, &load, aside);

@@ -31,7 +31,8 @@ void sync_conn_up(struct replica_ctx *ctx, struct conn *conn)
 	conn->feed.cursor = conn->has_version;
 	conn->feed.ask_at = instant_never();
 	conn->feed.copy_at = ctx->out->now;
-	conn->feed.offer |= trust_differs(ctx, conn);
+	if (trust_differs(ctx, conn))
+		conn->feed.offer = true;
 	restart_receiver(ctx, conn);
 }
 

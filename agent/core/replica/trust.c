@@ -94,7 +94,8 @@ void trust_view_changed(struct replica_ctx *ctx)
 		trust->least_version = ctx->view->version;
 	/* This is permanent: a ledger never leaves a shared store, whatever a former leader
 	 * signs. */
-	trust->obeys_store |= config->shared;
+	if (config->shared)
+		trust->obeys_store = true;
 	if (sign_pk_eq(&trust->term_pk, &config->term_pk))
 		return;
 	trust->least_version = ctx->view->version;
@@ -102,7 +103,8 @@ void trust_view_changed(struct replica_ctx *ctx)
 	trust->term = config->term;
 	trust->missing_since = instant_never();
 	FOR_EACH_CONN (conn, &ctx->member->conns)
-		conn->feed.offer |= !newcomer || trust_differs(ctx, conn);
+		if (!newcomer || trust_differs(ctx, conn))
+			conn->feed.offer = true;
 }
 
 bool trust_is_rival(const struct replica_ctx *ctx, const struct conn *conn)

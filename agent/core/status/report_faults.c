@@ -127,7 +127,8 @@ static void add_edge(struct fault_list *found, struct edge edge)
 		if (!same_pair || known->kind != edge.kind || edge.mtu)
 			continue;
 		known->witness = known->witness == edge.witness ? edge.witness : NULL;
-		known->both_ways |= reverse;
+		if (reverse)
+			known->both_ways = true;
 		known->loss_percent = (known->loss_percent + edge.loss_percent) / 2;
 		return;
 	}
@@ -240,7 +241,8 @@ static struct edge merge_group(struct fault_list *found, struct group group)
 		sum.minute = edge->minute < sum.minute ? edge->minute : sum.minute;
 		sum.mtu = edge->mtu < sum.mtu ? edge->mtu : sum.mtu;
 		sum.witness = edge->witness == sum.witness ? sum.witness : NULL;
-		sum.both_ways |= edge->both_ways || (peer == edge->from) != group.inward;
+		if (edge->both_ways || (peer == edge->from) != group.inward)
+			sum.both_ways = true;
 		percents += edge->loss_percent;
 		sum.loss_percent = (uint32_t)(percents / n);
 		edge->kind = FAULT_NONE;

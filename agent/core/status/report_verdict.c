@@ -187,7 +187,8 @@ static bool has_just_reconnected(const struct status_ctx *ctx)
 		if (conn->state == CONN_UP &&
 		    instant_diff_ms(ctx->out->now, conn->since) >= LEADER_LASTS_MS)
 			return false;
-		any |= conn->state == CONN_UP;
+		if (conn->state == CONN_UP)
+			any = true;
 	}
 	return any;
 }

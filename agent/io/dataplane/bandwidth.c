@@ -169,11 +169,11 @@ static void decode_filter(void *arg, const struct nlmsghdr *message)
 	    header->tcm_info >> 16 != FILTER_PRIORITY)
 		return;
 	filters->any = true;
-	filters->redirects |=
-		header->tcm_info == FILTER_INFO &&
-		attr_copy(netlink_attr_in(u32, TCA_U32_SEL), &all, sizeof(all)) &&
-		attr_copy(netlink_attr_in(options, TCA_MIRRED_PARMS), &mirred, sizeof(mirred)) &&
-		mirred.eaction == TCA_EGRESS_REDIR && mirred.ifindex == filters->ifb;
+	if (header->tcm_info == FILTER_INFO &&
+	    attr_copy(netlink_attr_in(u32, TCA_U32_SEL), &all, sizeof(all)) &&
+	    attr_copy(netlink_attr_in(options, TCA_MIRRED_PARMS), &mirred, sizeof(mirred)) &&
+	    mirred.eaction == TCA_EGRESS_REDIR && mirred.ifindex == filters->ifb)
+		filters->redirects = true;
 }
 
 struct comparison {

@@ -85,5 +85,6 @@ void kernel_remove_stray_ifbs(struct kernel_pass *pass)
 		netlink_batch_tolerate(&pass->batch, ENODEV);
 		pass->removed++;
 	}
-	pass->again |= removals > REMOVALS_MAX;
+	if (removals > REMOVALS_MAX)
+		pass->again = true;
 }

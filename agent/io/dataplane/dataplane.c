@@ -111,7 +111,8 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 	bool blocks = forward->peers_only && was->n_unreachable != forward->n_unreachable;
 
 	for (size_t i = 0; forward->peers_only && i < was->n_unreachable; i++)
-		blocks |= was->unreachable[i].ip != forward->unreachable[i].ip;
+		if (was->unreachable[i].ip != forward->unreachable[i].ip)
+			blocks = true;
 	if (blocks)
 		kernel_note_node(kernel, true);
 	kernel_wg_note_want(kernel, forward);
@@ -192,8 +193,8 @@ static void read_ipv6(struct kernel_pass *pass, const struct rtnl_link *tunnel)
 	struct kernel *kernel = pass->kernel;
 	bool on = tunnel && tunnel->ipv6_is_on;
 
-	pass->reports_drift &= on == kernel->tunnel_has_ipv6 ||
-			       prefix48_is_none(kernel->want.prefix6);
+	if (on != kernel->tunnel_has_ipv6 && !prefix48_is_none(kernel->want.prefix6))
+		pass->reports_drift = false;
 	kernel->tunnel_has_ipv6 = on;
 	kernel->host_has_ipv6 = on || host_has_ipv6();
 	kernel->ipv6_disabled_on[0] = '\0';
@@ -247,8 +248,9 @@ static int read_kernel(struct kernel_pass *pass, bool has_items, struct err *err
 		return result;
 	link = rtnl_link_at(&have->links, have->tunnel);
 	up = link && (link->flags & IFF_UP);
-	pass->reports_drift &= have->tunnel == kernel->tunnel && up == kernel->tunnel_is_up &&
-			       have->leads_to_gateway == kernel->leads_to_gateway;
+	if (have->tunnel != kernel->tunnel || up != kernel->tunnel_is_up ||
+	    have->leads_to_gateway != kernel->leads_to_gateway)
+		pass->reports_drift = false;
 	kernel->tunnel = have->tunnel;
 	kernel->tunnel_is_up = up;
 	kernel->tunnel_mtu = link && !kernel->want.have_tunnel ? link->mtu
@@ -261,7 +263,8 @@ static int read_kernel(struct kernel_pass *pass, bool has_items, struct err *err
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
 
 		link = kernel_link_named(have, pod->want.host_if);
-		has_items &= !pod->suspect && pod->ifindex == (link ? link->ifindex : 0);
+		if (pod->suspect || pod->ifindex != (link ? link->ifindex : 0))
+			has_items = false;
 		kernel_pods_set_link(&kernel->pods, pod, link ? link->ifindex : 0);
 	}
 	return has_items && pass->reports_drift ? 0 : kernel_dump_state(&kernel->route, have, err);
@@ -416,7 +419,8 @@ static void log_result(const struct kernel_pass *pass, const struct kernel_repor
 		log_line(kernel->log, LOG_INFO,
 			 "%u kernel objects managed -> %u added, %u changed, %u old ones removed",
 			 report->wanted, pass->added, pass->changed, pass->removed);
-	kernel->is_settled |= report->failed == 0;
+	if (report->failed == 0)
+		kernel->is_settled = true;
 	if (strcmp(report->text, kernel->error) == 0)
 		return;
 	memcpy(kernel->error, report->text, sizeof(kernel->error));

@@ -68,11 +68,13 @@ void kernel_note_nexthops(struct kernel *kernel, const struct forward *forward)
 	const struct nexthop_change *changes = forward->changes;
 
 	for (size_t i = 0; i < forward->n_changes; i++) {
-		kernel->retained_changed |= needs_dump(kernel, &changes[i]);
+		if (needs_dump(kernel, &changes[i]))
+			kernel->retained_changed = true;
 		kernel_wanted_of_nexthop(kernel, &changes[i].nexthop,
 					 changes[i].before ? note_before : note_after, kernel);
 	}
-	kernel->is_known &= !forward->too_many;
+	if (forward->too_many)
+		kernel->is_known = false;
 	if (!kernel->is_known || kernel->retained_changed)
 		kernel_schedule_audit(kernel);
 	kernel_wg_note_nexthops(kernel, forward->n_changes, changes);
@@ -240,7 +242,8 @@ void kernel_remove_last_addresses(struct kernel_pass *pass)
 		remove_item(pass, item);
 		any = true;
 	}
-	pass->reports_drift &= !any;
+	if (any)
+		pass->reports_drift = false;
 }
 
 static void repair_wanted(void *arg, const struct kernel_item *want, size_t slot)

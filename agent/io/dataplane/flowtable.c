@@ -36,7 +36,8 @@ static int change_list(struct kernel *kernel, struct list_change *change)
 	if (result < 0 && result != -ENOENT) /* -ENOENT: a pod has just gone */
 		log_line(kernel->log, LOG_WARN, "%s -> some pods take the slow path",
 			 log_error_text(reason, &err));
-	kernel->fast.refused |= result < 0;
+	if (result < 0)
+		kernel->fast.refused = true;
 	nft_devices_done(&change->added);
 	nft_devices_done(&change->removed);
 	return result;
@@ -141,7 +142,8 @@ static void repair_list(struct kernel_pass *pass)
 		kernel->fast.refused = false;
 		compare_list(&c);
 		kernel->sent += c.change.added.n + c.change.removed.n > 0;
-		pass->again |= change_list(kernel, &c.change) == -ENOENT;
+		if (change_list(kernel, &c.change) == -ENOENT)
+			pass->again = true;
 	}
 	nft_devices_done(&c.have);
 	bitmap_done(&c.wanted);

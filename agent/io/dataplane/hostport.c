@@ -89,7 +89,8 @@ static void add_mappings(struct port_mappings *mappings, const struct kernel *ke
 static void note_new(struct kernel_ports *ports, struct port_mapping *mapping)
 {
 	mapping->is_new = mapping->protocol != PROTOCOL_TCP;
-	ports->has_new |= mapping->is_new;
+	if (mapping->is_new)
+		ports->has_new = true;
 }
 
 static void replace_mappings(struct kernel *kernel, struct port_mappings mappings)
@@ -101,7 +102,8 @@ static void replace_mappings(struct kernel *kernel, struct port_mappings mapping
 		const struct port_mapping *old =
 			port_mappings_find_same(&ports->mappings, &mappings.items[i]);
 
-		changed |= !old;
+		if (!old)
+			changed = true;
 		if (!old || old->is_new)
 			note_new(ports, &mappings.items[i]);
 	}

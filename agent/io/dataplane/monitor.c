@@ -177,7 +177,8 @@ static void on_link(struct kernel *kernel, const struct nlmsghdr *message,
 		note_drift(kernel, news);
 	} else {
 		kernel_notify_ifb(kernel, &link, gone);
-		news->underlay |= !kernel->want.have_tunnel || is_nic(kernel, link.ifindex);
+		if (!kernel->want.have_tunnel || is_nic(kernel, link.ifindex))
+			news->underlay = true;
 		if (is_nic(kernel, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
 		    link.vxlan.port == tunnel->port)
 			note_drift(kernel, news);
@@ -222,7 +223,8 @@ static void on_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
 static bool is_drift(struct kernel *kernel, const struct kernel_item *item, bool gone)
 {
 	if (item->kind == KERNEL_ROUTES && item->route.protocol != RTNL_PROTOCOL_WEFT) {
-		kernel->has_foreign_routes |= kernel_in_range(kernel, &item->route);
+		if (kernel_in_range(kernel, &item->route))
+			kernel->has_foreign_routes = true;
 		return kernel_in_range(kernel, &item->route);
 	}
 	if (gone || kernel_item_is_dynamic(item))
@@ -351,7 +353,8 @@ void kernel_events(struct kernel *kernel, struct kernel_notices *ret)
 		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 		ret->drift = true;
 	}
-	ret->drift |= kernel->pods.n_suspects > 0;
+	if (kernel->pods.n_suspects > 0)
+		ret->drift = true;
 	ret->n_gone = kernel->n_gone;
 	ret->gone = kernel->gone;
 }

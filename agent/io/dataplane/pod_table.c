@@ -109,7 +109,8 @@ static void set_want(struct kernel_pods *pods, struct kernel_pod *pod, const str
 	pod->want = *want;
 	pod->want.ports = has ? xmemdup(want->ports, want->n_ports * sizeof(*want->ports)) : NULL;
 	pods->n_with_ports = pods->n_with_ports + has - had;
-	pods->ports_changed |= had || has;
+	if (had || has)
+		pods->ports_changed = true;
 }
 
 void kernel_pods_remove(struct kernel_pods *pods, struct kernel_pod *pod)

@@ -38,7 +38,8 @@ void kernel_want_relays(struct kernel *kernel, const struct want_relays *want)
 {
 	kernel->relays_vxlan = false;
 	for (size_t i = 0; i < want->n_carried; i++)
-		kernel->relays_vxlan |= want->carried[i].from_underlay.len > 0;
+		if (want->carried[i].from_underlay.len > 0)
+			kernel->relays_vxlan = true;
 	if (nft_want_relays(kernel->nft, want))
 		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 }

@@ -39,7 +39,8 @@ static void decode_route(void *arg, const struct nlmsghdr *message)
 	    route.type != RTN_UNICAST)
 		return;
 	if (route.dst.len != 0) {
-		there->to_pods |= route.protocol == RTNL_PROTOCOL_WEFT && route.via.len > 0;
+		if (route.protocol == RTNL_PROTOCOL_WEFT && route.via.len > 0)
+			there->to_pods = true;
 		return;
 	}
 	if (!there->any || route.metric < there->best) {

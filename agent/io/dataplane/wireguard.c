@@ -222,7 +222,8 @@ static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_c
 	bool wanted = find_owner(c, n, of_key, &nexthop);
 
 	for (size_t i = 0; !wanted && i < n; i++)
-		retained |= of_key[i].hop == 0 && claim_on(c, &of_key[i].entry) == RETAINED;
+		if (of_key[i].hop == 0 && claim_on(c, &of_key[i].entry) == RETAINED)
+			retained = true;
 	if (!wanted && !retained) {
 		if (may_remove && of_key->had)
 			add_removal(c, (struct wg_entry){ of_key->entry.pk, .remove = true });
@@ -355,7 +356,8 @@ void kernel_wg_send_peers(struct kernel_pass *pass)
 	if (device->n_sent < device->n_queued && err.code == 0)
 		return;
 	forget_queue(device);
-	pass->again |= !device->up; /* an unwanted device is now empty, and can go */
+	if (!device->up)
+		pass->again = true; /* an unwanted device is now empty, and can go */
 }
 
 bool kernel_wg_is_behind(const struct kernel *kernel)

@@ -134,9 +134,11 @@ static enum firewall_match match_ports(const struct firewall_walk *walk,
 		bool span = info->pflags[i] && i + 1 < XT_MULTI_PORTS;
 		const uint16_t range[2] = { info->ports[i], info->ports[i + span] };
 
-		listed |= info->flags != XT_MULTIPORT_DESTINATION &&
-			  has_port(FIREWALL_PORT, range, false);
-		listed |= info->flags != XT_MULTIPORT_SOURCE && has_port(walk->port, range, false);
+		if (info->flags != XT_MULTIPORT_DESTINATION &&
+		    has_port(FIREWALL_PORT, range, false))
+			listed = true;
+		if (info->flags != XT_MULTIPORT_SOURCE && has_port(walk->port, range, false))
+			listed = true;
 		i += span;
 	}
 	return match_if(listed != !!info->invert);

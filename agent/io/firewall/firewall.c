@@ -223,7 +223,8 @@ bool firewall_tick(struct firewall *firewall, bool *legacy_changed)
 	if (firewall->tables_changed)
 		walk_nft(firewall);
 	walk_legacy(firewall);
-	*legacy_changed |= firewall->legacy_size != firewall->reported_size;
+	if (firewall->legacy_size != firewall->reported_size)
+		*legacy_changed = true;
 	firewall->reported_size = firewall->legacy_size;
 	return strcmp(firewall_error(firewall)->text, firewall->logged_error) != 0;
 }
@@ -331,7 +332,8 @@ int firewall_inspect(struct netlink *nl, const struct firewall_want *want, struc
 
 	firewall->want = *want;
 	for (size_t i = 0; want->open && i < firewall->chains.n; i++)
-		firewall->chains.items[i].drops &= firewall->chains.items[i].owned;
+		if (!firewall->chains.items[i].owned)
+			firewall->chains.items[i].drops = false;
 	walk_nft(firewall);
 	walk_legacy(firewall);
 	*ret = *firewall_error(firewall);

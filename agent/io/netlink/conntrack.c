@@ -169,7 +169,8 @@ static int purge_family(struct purge *purge, struct netlink *reader, uint8_t fam
 
 	purge->family = family;
 	for (size_t i = 0; i < purge->n; i++)
-		filters &= purge->addresses[i].remote;
+		if (!purge->addresses[i].remote)
+			filters = false;
 	for (size_t i = 0; result == 0 && i < (filters ? sizeof(protocols) : 1); i++) {
 		uint32_t buffer[16] = { 0 };
 		struct nlmsghdr *request = netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET,
@@ -194,7 +195,8 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 	bool ipv6 = !prefix48_is_none(prefix6) || !prefix48_is_none(moves->prefix6);
 
 	for (size_t i = 0; i < ports->n; i++)
-		ipv6 |= ports->items[i].ip.len == 16;
+		if (ports->items[i].ip.len == 16)
+			ipv6 = true;
 	purge.deletions.nl = &writer;
 	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
 	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&

@@ -462,7 +462,8 @@ static enum reading read_replies(struct netlink *nl, struct exchange *exchange)
 	enum reading reading = READ_MORE;
 
 	while (reading == READ_MORE && netlink_next(&answers)) {
-		exchange->changed |= answers.error == ENOBUFS;
+		if (answers.error == ENOBUFS)
+			exchange->changed = true;
 		reading = read_message(exchange, answers.message);
 		if (exchange->changed) /* A pause would forget this. */
 			answers.budget = INT_MAX;

@@ -350,9 +350,11 @@ static void read_metrics(const struct nlattr *metrics, struct rtnl_route *ret)
 
 	attr_nested(metrics, at, RTAX_MAX + 1);
 	ret->mtu = attr_u32(at[RTAX_MTU], 0);
-	ret->more |= attr_u32(at[RTAX_LOCK], 0) != locks_of(ret);
+	if (attr_u32(at[RTAX_LOCK], 0) != locks_of(ret))
+		ret->more = true;
 	for (size_t i = RTAX_MTU + 1; i <= RTAX_MAX; i++)
-		ret->more |= at[i] != NULL;
+		if (at[i] != NULL)
+			ret->more = true;
 }
 
 bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)

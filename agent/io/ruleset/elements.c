@@ -403,7 +403,8 @@ int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_ele
 
 	/* A dump skips elements while the kernel resizes the set's hash table. */
 	for (size_t i = 0; i < elements->keys.cap; i++)
-		missing |= (elements->keys.states[i] & ~NFT_KEY_WANTED) == NFT_KEY_PRESENT;
+		if ((elements->keys.states[i] & ~NFT_KEY_WANTED) == NFT_KEY_PRESENT)
+			missing = true;
 	if (result == 0 && missing)
 		result = nft_read_elements(nl, elements->set, mark_key, &reading, err);
 	if (result < 0) {

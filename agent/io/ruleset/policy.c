@@ -80,7 +80,8 @@ static void set_chain(struct nft_filter *filter, struct nft_veth *veth, enum nft
 {
 	if (veth->chains[map] == chain)
 		return;
-	filter->narrowed |= veth->chains[map] != NFT_CHAIN_NONE && chain != NFT_CHAIN_NONE;
+	if (veth->chains[map] != NFT_CHAIN_NONE && chain != NFT_CHAIN_NONE)
+		filter->narrowed = true;
 	want_chain(filter, veth, map, false);
 	veth->chains[map] = chain;
 	want_chain(filter, veth, map, true);
@@ -114,7 +115,8 @@ static void follow_pod(struct nft_filter *filter, const char *host_if)
 	struct nft_veth *veth = get_veth(filter, host_if);
 
 	/* its offloaded flows were not checked while it was held */
-	filter->narrowed |= veth->held && exists && !pod.held;
+	if (veth->held && exists && !pod.held)
+		filter->narrowed = true;
 	veth->held = exists && pod.held;
 	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
 		veth->found[map] = veth->held && keeps_chain(filter, veth, map);
@@ -153,16 +155,20 @@ bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
 	struct nft_objects *objects = &filter->objects;
 	bool pods = false;
 
-	filter->review |= want->too_many || !filter->adopted || !objects->filter.state;
+	if (want->too_many || !filter->adopted || !objects->filter.state)
+		filter->review = true;
 	objects->filter = *want;
 	objects->filter.changes = NULL;
 	objects->filter.n_changes = 0;
-	filter->review |= nft_objects_learnt(objects);
-	filter->narrowed |= filter->review; /* the new filter may refuse more flows */
+	if (nft_objects_learnt(objects))
+		filter->review = true;
+	if (filter->review)
+		filter->narrowed = true; /* the new filter may refuse more flows */
 	for (size_t i = 0; i < want->n_changes && !filter->review; i++) {
 		const struct filter_change *change = &want->changes[i];
 
-		pods |= change->what == FILTER_POD;
+		if (change->what == FILTER_POD)
+			pods = true;
 		if (change->what == FILTER_POD)
 			follow_pod(filter, change->host_if);
 		else if (change->what != FILTER_CHAIN)
@@ -259,7 +265,8 @@ bool nft_filter_plan(struct nft_filter *filter)
 	filter->review = false;
 	forget_former_pod(filter);
 	nft_objects_plan(&filter->objects);
-	filter->narrowed |= filter->objects.shrunk;
+	if (filter->objects.shrunk)
+		filter->narrowed = true;
 	filter->objects.shrunk = false;
 	return filter->n_closed > 0;
 }

@@ -70,7 +70,8 @@ static void make_due(struct nft_objects *objects, struct nft_object *object, boo
 	if (!object->due)
 		*VEC_PUSH(objects->due.items, objects->due.n, objects->due.cap) = object;
 	object->due = true;
-	object->review |= review;
+	if (review)
+		object->review = true;
 }
 
 static struct nft_object *get_object(struct nft_objects *objects, struct nft_name name)
@@ -240,7 +241,8 @@ static void follow_element(struct nft_objects *objects, struct nft_object *set,
 	if (!make_key(objects, set, element, key) || (!wanted && must_stay(objects, element.ip)) ||
 	    !nft_elements_want(&set->elements, key, wanted))
 		return;
-	objects->shrunk |= !wanted;
+	if (!wanted)
+		objects->shrunk = true;
 	make_due(objects, set, false);
 }
 
@@ -393,7 +395,8 @@ static int read_object(struct nft_objects *objects, struct nft_object *object, s
 		result = nft_ranges_read(reading->nl, &object->set, &digest, err);
 	if (result < 0)
 		return result;
-	object->damaged |= object->present && digest != object->digest;
+	if (object->present && digest != object->digest)
+		object->damaged = true;
 	if (object->present ? object->damaged || result > 0 : object->users == 0)
 		report_object(reading, object, object->present ? "changed" : "added");
 	object->digest = digest;
@@ -421,7 +424,8 @@ int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
 			end++;
 		result = read_object(objects, get_object(objects, name), end - i, item, reading,
 				     err);
-		recreate |= result > 0;
+		if (result > 0)
+			recreate = true;
 	}
 	items->n = left;
 	for (size_t i = 0; i < objects->all.n; i++) {

@@ -700,7 +700,8 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 		[MULTICAST] = { { { 0xff }, 16 }, 8 },
 	};
 
-	b->incomplete |= networks[step->operand].ip.len == 0;
+	if (networks[step->operand].ip.len == 0)
+		b->incomplete = true;
 	nft_match_prefix(b->rule, field, step->op, networks[step->operand]);
 }
 
@@ -748,7 +749,8 @@ static void match_device(struct builder *b, bool in, enum device device, uint32_
 	uint32_t name = in ? NFT_META_IIFNAME : NFT_META_OIFNAME;
 	uint32_t ifindex = device == UNDERLAY ? b->settings->underlay : 0;
 
-	b->incomplete |= device == UNDERLAY && ifindex == 0;
+	if (device == UNDERLAY && ifindex == 0)
+		b->incomplete = true;
 	if (device == UNDERLAY || device == NO_DEVICE)
 		nft_match_meta_u32(b->rule, in ? NFT_META_IIF : NFT_META_OIF, op, ifindex);
 	else if (device == BRIDGE)
@@ -872,7 +874,8 @@ static uint16_t port_of(struct builder *b, enum port which)
 	uint16_t wg = settings->relaying ? settings->config->wg_port : settings->wg_port;
 	uint16_t port = which == WG ? wg : settings->port;
 
-	b->incomplete |= port == 0;
+	if (port == 0)
+		b->incomplete = true;
 	return which == PROBES ? probe_port_beside(port) : port;
 }
 
@@ -1003,7 +1006,8 @@ static void add_statement(struct builder *b, const struct step *step)
 				   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
 		break;
 	case SNAT_TO_NODE:
-		b->incomplete |= settings->node_ip == 0;
+		if (settings->node_ip == 0)
+			b->incomplete = true;
 		nft_translate_source(rule, node_ip_of(b));
 		break;
 	case DNAT_HOST_PORT:
@@ -1033,7 +1037,8 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 		nft_rewrite(rule, step->keyword == SET_SPORT ? SPORT : DPORT);
 		break;
 	case SET_SADDR_TO_NODE:
-		b->incomplete |= b->settings->node_ip == 0;
+		if (b->settings->node_ip == 0)
+			b->incomplete = true;
 		nft_load_constant(rule, node_ip_of(b).b, 4);
 		nft_rewrite(rule, IP_SADDR);
 		break;

@@ -54,7 +54,8 @@ static int nft_quiet_commit(struct netlink_batch *batch, struct netlink *monitor
 	(void)setsockopt(monitor->fd, SOL_NETLINK, NETLINK_DROP_MEMBERSHIP, &group, sizeof(group));
 	result = nft_commit(batch, err);
 	listening = netlink_subscribe(monitor, 1, &group, result < 0 ? NULL : err);
-	*missed |= nft_read_generation(nl, &after, NULL) < 0 || after != before + (result == 0);
+	if (nft_read_generation(nl, &after, NULL) < 0 || after != before + (result == 0))
+		*missed = true;
 	return result < 0 ? result : listening;
 }
 
@@ -318,7 +319,8 @@ void nft_remember_opened(struct nft *nft, const char *dev)
 
 void nft_want_filter(struct nft *nft, const struct filter *filter)
 {
-	nft->filter_due |= nft_filter_want(&nft->filter, filter);
+	if (nft_filter_want(&nft->filter, filter))
+		nft->filter_due = true;
 }
 
 bool nft_filter_is_due(const struct nft *nft)
@@ -366,7 +368,8 @@ static bool on_message(struct nft *nft, const struct nlmsghdr *message)
 	    NFNL_SUBSYS_ID(message->nlmsg_type) != NFNL_SUBSYS_NFTABLES ||
 	    message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWGEN))
 		return false;
-	nft->host_changed |= may_stop_flows(message);
+	if (may_stop_flows(message))
+		nft->host_changed = true;
 	if (!nft_is_ours(message))
 		return firewall_notify(nft->firewall, message);
 	if (message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWRULE))
@@ -393,10 +396,12 @@ bool nft_listen(struct nft *nft)
 	bool due = false;
 
 	while (nft->monitor && netlink_next(&cursor))
-		due |= on_message(nft, cursor.message);
+		if (on_message(nft, cursor.message))
+			due = true;
 	if (cursor.error) /* notifications were lost */
 		invalidate_all(nft);
-	nft->host_changed |= cursor.error != 0;
+	if (cursor.error != 0)
+		nft->host_changed = true;
 	return due || cursor.error || is_renewal_due(nft);
 }
 
@@ -427,8 +432,8 @@ static void adopt_table(struct nft *nft, const struct nft_items *is)
 			      TABLE_LOCKED);
 		nft->settings.table_flags = nft_commit(&batch, NULL) == 0 ? TABLE_LOCKED : 0;
 	}
-	nft->settings.relaying |= !nft->settings.relays_known &&
-				  nft_items_find(is, NFT_ITEM_CHAIN, "relay_vxlan");
+	if (!nft->settings.relays_known && nft_items_find(is, NFT_ITEM_CHAIN, "relay_vxlan"))
+		nft->settings.relaying = true;
 	nft_items_want(&nft->want, &nft->settings);
 }
 
@@ -580,7 +585,8 @@ static int write_table(struct nft *nft, bool recreate, struct nft_report *report
 	int result;
 
 	plan_table(nft, recreate);
-	recreate |= plan_lock(nft);
+	if (plan_lock(nft))
+		recreate = true;
 	if (!recreate)
 		put_policy_removals(nft, &batch);
 	else if (nft->have.n > 0)
@@ -601,7 +607,8 @@ static int write_table(struct nft *nft, bool recreate, struct nft_report *report
 	if (nft->differs)
 		nft_items_copy(&nft->have, &nft->want);
 	/* Flows may have entered the flowtable while another program's change was in force. */
-	nft->narrowed |= nft->filter.narrowed || (nft->stale && report->sent > 0);
+	if (nft->filter.narrowed || (nft->stale && report->sent > 0))
+		nft->narrowed = true;
 	nft->differs = nft->stale = nft->renew = nft->filter.narrowed = false;
 	return 0;
 }
@@ -630,7 +637,8 @@ bool nft_tick(struct nft *nft)
 {
 	bool found = nft->settled && follow_parts(nft, nft_parts_find_new(nft->nl, &nft->settings));
 
-	found |= nft->settled && firewall_tick(nft->firewall, &nft->host_changed);
+	if (nft->settled && firewall_tick(nft->firewall, &nft->host_changed))
+		found = true;
 	nft->renewals = 0;
 	return found || is_renewal_due(nft);
 }
@@ -663,7 +671,8 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 		return 0;
 	if (nft->missed)
 		firewall_invalidate(nft->firewall);
-	nft->host_changed |= nft->missed;
+	if (nft->missed)
+		nft->host_changed = true;
 	nft->missed = false;
 	nft->stale = true;
 	do {
@@ -764,7 +773,8 @@ static int change_for_add(struct nft *nft, const char *what, const char *host_if
 	if (change_table(nft, &(struct nft_report){ 0 }, &refused) < 0)
 		return err_set(err, refused.code, "install the %s of %s: %s", what, host_if,
 			       refused.text);
-	nft->filter_due |= nft->read; /* a new flowtable needs a pass for its devices */
+	if (nft->read)
+		nft->filter_due = true; /* a new flowtable needs a pass for its devices */
 	return 0;
 }
 
@@ -806,7 +816,8 @@ int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err 
 
 	if (nft->settings.filtering || nft->filter.objects.filter.needed)
 		return allow_with_filter(nft, host_if, ip, err);
-	nft->filter_due |= nft->settings.range6.len > 0; /* the next pass fills NFT_PODS6 */
+	if (nft->settings.range6.len > 0)
+		nft->filter_due = true; /* the next pass fills NFT_PODS6 */
 	nft_key_of_pod(key, host_if, ip_from4(ip));
 	batch = nft_begin(nft->nl, NFT_ANY_GENERATION);
 	nft_put_element(&list, key);

@@ -379,7 +379,8 @@ static void note_chain(const struct report *report, struct nftrace_followed *fol
 	}
 	attr_text(netlink_attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CHAIN), target,
 		  sizeof(target));
-	seen->met_ufw |= strncmp(target, "ufw", 3) == 0 && strstr(target, "-user-");
+	if (strncmp(target, "ufw", 3) == 0 && strstr(target, "-user-"))
+		seen->met_ufw = true;
 }
 
 /* ---- packets */
@@ -452,6 +453,7 @@ bool nftrace_read(struct nftrace *capture)
 	while (netlink_next(&cursor))
 		if (cursor.message->nlmsg_type == NFT_TYPE(NFT_MSG_TRACE))
 			decode_report(capture, cursor.message);
-	capture->lossy |= cursor.error != 0;
+	if (cursor.error != 0)
+		capture->lossy = true;
 	return cursor.budget >= 0;
 }

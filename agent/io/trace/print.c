@@ -145,8 +145,10 @@ static void add_subject(struct printer *w, bool inverted)
 {
 	if (w->type == TYPE_PORT) {
 		append_text(w, "%s", w->protocol ? w->protocol : "th");
-		w->seen->tests_port |= w->is_destination;
-		w->seen->excludes_port |= w->is_destination && inverted;
+		if (w->is_destination)
+			w->seen->tests_port = true;
+		if (w->is_destination && inverted)
+			w->seen->excludes_port = true;
 		w->protocol_due = false;
 	}
 	append_text(w, "%s", w->name);

@@ -207,7 +207,8 @@ static enum framing_result decode_frame(struct framing *conn, struct bytes frame
 			   "it greets with an identity whose key it does not have");
 		return fail_conn(conn, CONN_FAULT_FORGED);
 	}
-	conn->greeted |= type == MESSAGE_HELLO;
+	if (type == MESSAGE_HELLO)
+		conn->greeted = true;
 	framing_drop_input(conn);
 	return FRAMING_MESSAGE;
 }

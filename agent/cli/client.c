@@ -291,7 +291,9 @@ struct doctor_agent client_poll_status(const struct call *call, unsigned lists, 
 	if (end != TALK_ANSWERED)
 		return (struct doctor_agent){ end, error };
 	*VEC_PUSH(call->answers->items, call->answers->n, call->answers->cap) = answer;
-	return (struct doctor_agent){ answer->status ? end : TALK_GARBLED, 0, answer->status };
+	return (struct doctor_agent){ .end = answer->status ? end : TALK_GARBLED,
+				      .error = 0,
+				      .status = answer->status };
 }
 
 enum exit_status client_watch(struct call call, client_watcher *show, void *state)

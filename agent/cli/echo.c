@@ -72,7 +72,10 @@ int echo_all(struct echo *echoes, size_t n)
 	for (size_t i = 0; i < n * EACH; i++) {
 		struct flight *flight = &flights[i % FLIGHTS];
 		struct echo *echo = &echoes[i / EACH];
-		struct flow flow = { echo->from, echo->to, PROTOCOL_ICMP, DISCARD_PORT };
+		struct flow flow = { .from = echo->from,
+				     .to = echo->to,
+				     .protocol = PROTOCOL_ICMP,
+				     .port = DISCARD_PORT };
 		int fd, result;
 
 		if (i % EACH >= ECHO_PINGS)
@@ -81,11 +84,12 @@ int echo_all(struct echo *echoes, size_t n)
 		result = send_probe(&flow, flow.protocol == PROTOCOL_UDP ? 0 : echo->len, &fd);
 		if (fd < 0)
 			return result;
-		*flight = (struct flight){ echo,
-					   flow.protocol,
-					   { fd, flow.protocol == PROTOCOL_TCP ? POLLOUT : POLLIN },
-					   -result,
-					   talk_now_ms() + WAIT_MS };
+		*flight = (struct flight){ .echo = echo,
+					   .protocol = flow.protocol,
+					   .socket = { fd, flow.protocol == PROTOCOL_TCP ? POLLOUT
+											 : POLLIN },
+					   .error = -result,
+					   .until_ms = talk_now_ms() + WAIT_MS };
 		(void)poll(&flight->socket, 1, PAUSE_MS);
 	}
 	for (size_t i = 0; i < FLIGHTS; i++)

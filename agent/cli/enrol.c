@@ -49,7 +49,9 @@ static void parse_settings(struct enrolment *e)
 {
 	char hostname[NAME_LEN_MAX + 1] = "";
 	char **argv = arena_array(e->arena, 3, sizeof(*argv));
-	struct options_sources sources = { argv, (char *[]){ NULL }, hostname };
+	struct options_sources sources = { .argv = argv,
+					   .environment = (char *[]){ NULL },
+					   .hostname = hostname };
 	struct err err = { 0 };
 
 	argv[0] = arena_printf(e->arena, "weftd");
@@ -79,7 +81,9 @@ bool enrol_begin(const struct call *call, struct enrolment *ret, struct arena *a
 		die(call, EXIT_FAILED, "only root can make this machine a node: use sudo");
 	if (sodium_init() < 0)
 		abort();
-	*ret = (struct enrolment){ call, arena, *path ? path : OPTIONS_CONF };
+	*ret = (struct enrolment){ .call = call,
+				   .arena = arena,
+				   .conf_path = *path ? path : OPTIONS_CONF };
 	ret->old_conf = (const char *)read_if_present(ret, ret->conf_path, false).data;
 	ret->conf = ret->old_conf ? ret->old_conf : "";
 	parse_settings(ret);
@@ -154,8 +158,11 @@ static void check_port(const struct call *call, int type, uint16_t port)
 void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
 {
 	const struct options *o = &e->options;
-	struct underlay_config wish = { o->node_ip, o->advertise, o->iface, member != NULL,
-					member };
+	struct underlay_config wish = { .node_ip = o->node_ip,
+					.advertise = o->advertise,
+					.iface = o->iface,
+					.n_peers = member != NULL,
+					.peers = member };
 	struct netlink nl = NETLINK_CLOSED;
 	struct underlay underlay;
 	struct err err = { 0 };

@@ -51,7 +51,9 @@ static struct lines merge_events(const Weft__Local__Query *query, uint64_t max_a
 		if (node->more_events_age_ms && node->more_events_age_ms <= max_age_ms)
 			query_names_add(&lines.cut, node->name);
 		for (size_t e = 0; e < node->n_events; e++) {
-			struct line line = { node->name, node->events[e], lines.n };
+			struct line line = { .node = node->name,
+					     .event = node->events[e],
+					     .order = lines.n };
 
 			if (line.event->age_ms <= max_age_ms)
 				*VEC_PUSH(lines.items, lines.n, lines.cap) = line;

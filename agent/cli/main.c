@@ -178,7 +178,9 @@ static struct arguments_option option_syntax(const void *table, size_t i)
 {
 	const struct cli_option *all = table;
 
-	return (struct arguments_option){ all[i].name, all[i].letter, all[i].value };
+	return (struct arguments_option){ .name = all[i].name,
+					  .letter = all[i].letter,
+					  .value = all[i].value };
 }
 
 static const struct arguments_syntax syntax = { options, N_OPTIONS, option_syntax, "weftctl help" };

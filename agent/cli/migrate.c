@@ -305,11 +305,13 @@ static struct migrate_facts read_facts(const struct call *call, bool here)
 {
 	const Weft__Local__Query *query =
 		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, here, NULL);
-	struct doctor_agent agent = { TALK_ANSWERED,
+	struct doctor_agent agent = { .end = TALK_ANSWERED,
 				      .status = client_ask_status(call, WITH_PEERS) };
 
-	return (struct migrate_facts){ agent.status, query, doctor_migration(&agent, call->arena),
-				       call->yes };
+	return (struct migrate_facts){ .status = agent.status,
+				       .query = query,
+				       .here = doctor_migration(&agent, call->arena),
+				       .accepted = call->yes };
 }
 
 /* ---- weftctl migrate */

@@ -175,7 +175,9 @@ struct cell *table_cell(struct table *table, const char *heading, const char *fo
 	bool right = heading[0] == '>';
 	_cleanup_(freep) char *text = CLEAN_TEXT(format);
 
-	*cell = (struct cell){ heading + right, arena_strdup(table->arena, text), .notes = "",
+	*cell = (struct cell){ .heading = heading + right,
+			       .text = arena_strdup(table->arena, text),
+			       .notes = "",
 			       .align_right = right };
 	return cell;
 }

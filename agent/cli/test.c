@@ -492,8 +492,11 @@ static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 		return true;
 	}
 	for (size_t i = *froms[0] ? 0 : 1; i < 2 && *froms[i]; i++)
-		if (!add_target(plan, (struct target){ peer, froms[i], false }) ||
-		    !add_target(plan, (struct target){ peer, froms[i], true }))
+		if (!add_target(plan, (struct target){ .peer = peer,
+						       .from = froms[i],
+						       .is_pod = false }) ||
+		    !add_target(plan,
+				(struct target){ .peer = peer, .from = froms[i], .is_pod = true }))
 			return false;
 	return true;
 }
@@ -700,7 +703,9 @@ static void test_pods(const struct call *call, struct test_score *score)
 {
 	_cleanup_(temp_pod_leave) struct temp_pod temp = { 0 };
 	const char *host = getenv(SERVICE_HOST), *port = getenv(SERVICE_PORT);
-	struct plan plan = { call, score, client_ask_status(call, WITH_PEERS | WITH_PODS) };
+	struct plan plan = { .call = call,
+			     .score = score,
+			     .status = client_ask_status(call, WITH_PEERS | WITH_PODS) };
 	int result = 0;
 
 	plan.pod = find_own_pod(plan.status, plan.status->node_ip)

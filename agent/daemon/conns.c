@@ -236,7 +236,8 @@ static struct agent_conn *conn_of_stream(struct agent *agent, const struct agent
 		return NULL;
 	conn = add_conn(agent, unused_accepted_id(agent), &proxy->remote);
 	conn->through = proxy->id;
-	conn->stream = (struct stream){ stream->peer, stream->number, .answer = true };
+	conn->stream =
+		(struct stream){ .peer = stream->peer, .number = stream->number, .answer = true };
 	send_bytes(agent, conn, framing_output(&conn->wire));
 	return conn;
 }
@@ -412,7 +413,7 @@ void agent_conns_dial_through(struct agent *agent, uint32_t id, uint32_t proxy,
 	struct agent_conn *conn = add_conn(agent, id, &outer->remote);
 
 	conn->through = proxy;
-	conn->stream = (struct stream){ *to, id, .first = true };
+	conn->stream = (struct stream){ .peer = *to, .number = id, .first = true };
 	send_bytes(agent, conn, framing_output(&conn->wire));
 }
 

@@ -358,9 +358,12 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 		const struct options *o = agent->options;
 
 		if (client->request.request.with_peers)
-			client->request.start = (struct status_start){ o->n_arguments,
-								       o->n_variables, o->arguments,
-								       o->variables, o->origins };
+			client->request.start =
+				(struct status_start){ .n_arguments = o->n_arguments,
+						       .n_variables = o->n_variables,
+						       .arguments = o->arguments,
+						       .variables = o->variables,
+						       .origins = o->origins };
 		if (!agent->awaits_range)
 			agent_secret_received(agent, client->request.secret);
 		ask_core(agent, client);

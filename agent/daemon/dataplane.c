@@ -327,7 +327,11 @@ int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
 			      struct err *err)
 {
 	struct pods_sockets sockets = sockets_of(agent);
-	struct pod_check check = { pod, -1, -1, asked->previous.mac, asked->has_packet_socket };
+	struct pod_check check = { .pod = pod,
+				   .netns_fd = -1,
+				   .route_fd = -1,
+				   .mac = asked->previous.mac,
+				   .has_packet_socket = asked->has_packet_socket };
 	struct ip ip = attach_pod_ip(pod);
 	int fds[LOCAL_FDS_MAX];
 	size_t n;

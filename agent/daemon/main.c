@@ -130,7 +130,9 @@ static int run_agent(struct setup *setup)
 int main(int argc, char **argv)
 {
 	char hostname[NAME_LEN_MAX + 1] = "";
-	struct options_sources sources = { argv, environ, hostname };
+	struct options_sources sources = { .argv = argv,
+					   .environment = environ,
+					   .hostname = hostname };
 	struct setup setup;
 	struct err err = { 0 };
 	int code = EXIT_SUCCESS;

@@ -50,10 +50,10 @@ static void add_policies(const struct policy_report *report, struct scrape *scra
 	metrics_add(scrape, METRIC_DROPPED_PACKETS, "policy", report->refused);
 	for (size_t i = 0; i < report->n_rows; i++) {
 		const struct policy_row *row = &report->rows[i];
-		struct metric_sample sample = { METRIC_POLICY_PACKETS,
-						{ policy_scope(row->object), row->object->name,
-						  "allowed" },
-						row->allowed };
+		struct metric_sample sample = { .id = METRIC_POLICY_PACKETS,
+						.labels = { policy_scope(row->object),
+							    row->object->name, "allowed" },
+						.value = row->allowed };
 
 		metrics_add_sample(scrape, sample);
 		sample.labels[2] = "refused";

@@ -32,7 +32,9 @@ static uint32_t stamp_now_us(void)
 
 static bool has_tcp_passed(struct agent *agent, const struct datagram *ready)
 {
-	struct tcp_probe want = { ready->to_ip, ready->from_ip, ready->stamp_us,
+	struct tcp_probe want = { .own_ip = ready->to_ip,
+				  .peer_ip = ready->from_ip,
+				  .number = ready->stamp_us,
 				  .peer_port = agent->config.probe_port };
 	struct tcp_probe *probe = tcp_probe_find(&agent->probes->tcp, want);
 
@@ -44,7 +46,9 @@ static bool connect_tcp(struct agent *agent, struct datagram *datagram)
 {
 	bool asks = datagram->type == DATAGRAM_TCP_ASK;
 	uint16_t port = agent->config.probe_port;
-	struct tcp_probe want = { datagram->from_ip, datagram->to_ip, datagram->stamp_us,
+	struct tcp_probe want = { .own_ip = datagram->from_ip,
+				  .peer_ip = datagram->to_ip,
+				  .number = datagram->stamp_us,
 				  .own_port = asks ? 0 : port,
 				  .peer_port = asks ? port : datagram->size };
 	struct tcp_probe *probe = tcp_probe_connect(&agent->probes->tcp, want);

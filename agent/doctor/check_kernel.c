@@ -42,8 +42,11 @@ static void search_file(struct doctor_ctx *ctx, const char *path, const char *co
 			*c = *c == '/' ? '.' : *c;
 		for (const char *const *key = keys; *key; key++)
 			if (fnmatch(line, *key, 0) == 0)
-				*found = (struct sysctl_line){ FMT("%s", path), number, *key,
-							       strtol(value + 1, NULL, 10) };
+				*found = (struct sysctl_line){ .path = FMT("%s", path),
+							       .number = number,
+							       .key = *key,
+							       .value = strtol(value + 1, NULL,
+									       10) };
 	}
 }
 
@@ -486,7 +489,8 @@ const char *check_encryption(struct doctor_ctx *ctx)
 	}
 	if (host_read_number(WG_THREADED, -1) == 0)
 		*doctor_add(ctx) = (struct finding){
-			FINDING_NOTE, .fact = WEFT_WG_NAME " receives without threaded NAPI",
+			.level = FINDING_NOTE,
+			.fact = WEFT_WG_NAME " receives without threaded NAPI",
 			.effect = "at high packet rates, one busy core may drop packets",
 			.command = "echo 1 >" WG_THREADED
 		};

@@ -23,7 +23,9 @@ static bool ask_driver(const struct doctor_ctx *ctx, void *request)
 static void add_note(struct doctor_ctx *ctx, const char *fact, const char *effect,
 		     const char *command)
 {
-	*doctor_add(ctx) = (struct finding){ FINDING_NOTE, .fact = fact, .effect = effect,
+	*doctor_add(ctx) = (struct finding){ .level = FINDING_NOTE,
+					     .fact = fact,
+					     .effect = effect,
 					     .command = firewall_hint_is_plain(ctx->underlay.dev)
 								? command
 								: NULL };

@@ -126,8 +126,10 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 {
 	const struct firewall_packet first = *packets;
 	const char *firewall = name_firewall(ctx, &first);
-	struct firewall_hint_chain chain = { first.tool, firewall_chain_family(&first.chain),
-					     first.chain.table, first.chain.name };
+	struct firewall_hint_chain chain = { .tool = first.tool,
+					     .family = firewall_chain_family(&first.chain),
+					     .table = first.chain.table,
+					     .name = first.chain.name };
 	struct firewall_hint_port port = { .outbound = first.outbound,
 					   .tcp = first.protocol == IPPROTO_TCP,
 					   .udp = first.protocol == IPPROTO_UDP,
@@ -283,8 +285,10 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 	if (ctx->why_no_rules || firewall_ports_check(&ctx->netfilter, &packet, 1, &err) < 0 ||
 	    packet.tool == HINT_UNKNOWN)
 		return false;
-	chain = (struct firewall_hint_chain){ packet.tool, firewall_chain_family(&packet.chain),
-					      packet.chain.table, packet.chain.name };
+	chain = (struct firewall_hint_chain){ .tool = packet.tool,
+					      .family = firewall_chain_family(&packet.chain),
+					      .table = packet.chain.table,
+					      .name = packet.chain.name };
 	memcpy(range.ip, packet.there.b, range.ip_len);
 	firewall_hint_open_device(command, &chain, &range, device);
 	*doctor_add(ctx) = (struct finding){

@@ -143,7 +143,10 @@ static void reset_diversion(void *arg)
 
 static bool diverts(struct doctor_ctx *ctx, const struct rule *rule, struct ip_prefix range)
 {
-	struct diversion found = { rule->table, part_in(range, rule->to), -1, -1 };
+	struct diversion found = { .table = rule->table,
+				   .to = part_in(range, rule->to),
+				   .route_len = -1,
+				   .throw_len = -1 };
 
 	if (rtnl_dump(&ctx->route, RTM_GETROUTE, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
 		      parse_route, reset_diversion, &found, NULL) < 0)

@@ -32,7 +32,9 @@ static bool parse_options(struct doctor_ctx *ctx, char *const *arguments, char *
 			  const char *conf, struct err *err)
 {
 	char hostname[NAME_LEN_MAX + 1] = "";
-	struct options_sources sources = { arguments, variables, hostname };
+	struct options_sources sources = { .argv = arguments,
+					   .environment = variables,
+					   .hostname = hostname };
 
 	(void)gethostname(hostname, sizeof(hostname) - 1);
 	return options_gather(&ctx->options, &sources, bytes_of(conf ? conf : ""),
@@ -93,8 +95,9 @@ static void add_node(struct doctor_ctx *ctx, const char *address, const Weft__Lo
 	for (size_t i = 0; i < ctx->n_nodes; i++)
 		if (ip_eq(&ctx->nodes[i].ip, &ip))
 			return;
-	ctx->nodes[ctx->n_nodes++] =
-		(struct doctor_node){ ip, peer, peer ? peer->encryption : PAIR_IS_NONE };
+	ctx->nodes[ctx->n_nodes++] = (struct doctor_node){
+		.ip = ip, .peer = peer, .pair = peer ? peer->encryption : PAIR_IS_NONE
+	};
 }
 
 static void add_peers(struct doctor_ctx *ctx, bool unreachable)

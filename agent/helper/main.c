@@ -91,8 +91,10 @@ static int write_conflists(const struct options *o, bool portmap, struct helper_
 {
 	const char *lacking =
 		cni_install_lacking(o->cni_bin_dir, o->cni_bin_also, "portmap", o->config.k8s);
-	struct cni_conflist list = { MIGRATION_NETWORK, o->cni_status, portmap && !lacking,
-				     o->pod_annotations };
+	struct cni_conflist list = { .network = MIGRATION_NETWORK,
+				     .newest = o->cni_status,
+				     .portmap = portmap && !lacking,
+				     .annotations = o->pod_annotations };
 	SCOPED_ARENA(arena);
 
 	strcpy(reply->name, portmap && lacking ? lacking : "");

@@ -37,7 +37,11 @@ enum {
 void api_init(struct api *api, const struct context *context, size_t n_slots,
 	      const struct api_owner *owner, void *arg)
 {
-	*api = (struct api){ curl_multi_init(), context, owner, arg, n_slots };
+	*api = (struct api){ .multi = curl_multi_init(),
+			     .context = context,
+			     .owner = owner,
+			     .arg = arg,
+			     .n_slots = n_slots };
 	api->calls = xcalloc(n_slots, sizeof(*api->calls));
 	if (!api->multi)
 		abort();

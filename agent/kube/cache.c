@@ -130,7 +130,7 @@ static struct span namespace_at(const struct cache *items, size_t first)
 {
 	const char *name = items->all[first].name;
 	size_t len = strcspn(name, "/") + 1;
-	struct span span = { first, first, 0 };
+	struct span span = { .first = first, .end = first, .weight = 0 };
 
 	for (; span.end < items->n && strncmp(items->all[span.end].name, name, len) == 0;
 	     span.end++)

@@ -70,7 +70,9 @@ static void owner_changed(struct policies *policies, uint32_t ip, struct holder 
 		size_t i = ns_pod_index(space, after.identity, ip);
 
 		*VEC_INSERT(space->ns_pods, space->n_ns_pods, space->cap_ns_pods, i) =
-			(struct ns_pod){ after.identity, after.identity->bloom, ip };
+			(struct ns_pod){ .identity = after.identity,
+					 .bloom = after.identity->bloom,
+					 .ip = ip };
 		policies->n_populated += space->n_ns_pods == 1;
 	}
 	sets_update(policies, ip, before, after);

@@ -282,7 +282,10 @@ void chains_drop(struct policies *policies, struct local *local)
 static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 				const struct local *local, enum direction direction)
 {
-	struct draft draft = { policies, known, local->identity, .chain.direction = direction };
+	struct draft draft = { .policies = policies,
+			       .known = known,
+			       .identity = local->identity,
+			       .chain.direction = direction };
 	struct choices choices = acl_choose(policies, local->identity, direction);
 	struct chain *chain;
 

@@ -23,8 +23,10 @@ static bool show_set(const struct set *set, struct filter_set *ret)
 static bool show_chain(const struct chain *chain, struct filter_chain *ret)
 {
 	if (chain)
-		*ret = (struct filter_chain){ chain->id, chain->direction, chain->n_rules,
-					      chain->rules };
+		*ret = (struct filter_chain){ .id = chain->id,
+					      .direction = chain->direction,
+					      .n_rules = chain->n_rules,
+					      .rules = chain->rules };
 	return chain != NULL;
 }
 

@@ -207,7 +207,9 @@ struct named_port identity_port_at(const struct held_identity *identity, size_t 
 		piece_at(stored_identity_of(identity), 2 * (size_t)identity->n_labels + i);
 	const uint8_t *rest = (const uint8_t *)name + strlen(name) + 1;
 
-	return (struct named_port){ name, rest[0], (uint16_t)(rest[1] << 8 | rest[2]) };
+	return (struct named_port){ .name = name,
+				    .protocol = rest[0],
+				    .number = (uint16_t)(rest[1] << 8 | rest[2]) };
 }
 
 const struct pod_identity *identity_unpack(const struct held_identity *identity,
@@ -215,9 +217,10 @@ const struct pod_identity *identity_unpack(const struct held_identity *identity,
 {
 	struct label *labels = arena_array(arena, identity->n_labels, sizeof(*labels));
 	struct named_port *ports = arena_array(arena, identity->n_ports, sizeof(*ports));
-	struct pod_identity whole = {
-		identity->ns, { identity->n_labels, labels }, identity->n_ports, ports
-	};
+	struct pod_identity whole = { .ns = identity->ns,
+				      .labels = { identity->n_labels, labels },
+				      .n_ports = identity->n_ports,
+				      .ports = ports };
 
 	assert(labels && ports);
 	for (size_t i = 0; i < identity->n_labels; i++)
@@ -282,8 +285,11 @@ static size_t lay_out_identity(const struct pod_identity *identity,
 			       struct stored_identity *stored)
 {
 	size_t n_pieces = 2 * identity->labels.n + identity->n_ports;
-	struct identity_layout layout = { stored, pattern, 0,
-					  sizeof(*stored) + n_pieces * sizeof(*stored->pieces) };
+	struct identity_layout layout = { .stored = stored,
+					  .pattern = pattern,
+					  .n_pieces = 0,
+					  .size = sizeof(*stored) +
+						  n_pieces * sizeof(*stored->pieces) };
 
 	for (size_t i = 0; i < identity->labels.n; i++) {
 		const struct label *label = &identity->labels.items[i];
@@ -320,7 +326,8 @@ static struct stored_identity *store_identity(struct held_identity held,
 	if (pattern && !should_borrow(&held, identity, pattern))
 		pattern = NULL;
 	stored = xmalloc(lay_out_identity(identity, pattern, NULL));
-	*stored = (struct stored_identity){ held, pattern, .refs = 1, .users = 1 };
+	*stored =
+		(struct stored_identity){ .held = held, .pattern = pattern, .refs = 1, .users = 1 };
 	stored->held.ns = space->name;
 	stored->held.space = space;
 	(void)lay_out_identity(identity, pattern, stored);

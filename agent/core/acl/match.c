@@ -339,16 +339,19 @@ static struct end end_at(const struct policies *policies, const struct ip *ip)
 {
 	uint32_t ip4 = acl_ip4(policies, ip);
 
-	return (struct end){ ip, ip4, acl_holder_at(policies, ip4), acl_local_at(policies, ip4) };
+	return (struct end){ .ip = ip,
+			     .ip4 = ip4,
+			     .holder = acl_holder_at(policies, ip4),
+			     .local = acl_local_at(policies, ip4) };
 }
 
 void acl_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,
 		  struct arena *arena, struct evaluation *ret)
 {
-	struct question q = { policies,
-			      flow,
-			      { [INGRESS] = end_at(policies, &flow->to),
-				[EGRESS] = end_at(policies, &flow->from) } };
+	struct question q = { .policies = policies,
+			      .flow = flow,
+			      .ends = { [INGRESS] = end_at(policies, &flow->to),
+					[EGRESS] = end_at(policies, &flow->from) } };
 
 	ret->sides[EGRESS] = evaluate_side(&q, EGRESS, arena);
 	ret->sides[INGRESS] = evaluate_side(&q, INGRESS, arena);

@@ -7,8 +7,11 @@
 const struct fault_row *fault_row(uint32_t code)
 {
 	static const struct fault_row rows[] = { FAULT_CODE_LIST(ROW) };
-	static const struct fault_row unknown = { "unknown", IS_NODE, "{node} has a fault", "",
-						  "" };
+	static const struct fault_row unknown = { .name = "unknown",
+						  .level = IS_NODE,
+						  .fact = "{node} has a fault",
+						  .effect = "",
+						  .hint = "" };
 
 	return code < FAULT_CODES ? &rows[code] : &unknown;
 }

@@ -14,5 +14,6 @@ void metrics_add_sample(struct scrape *scrape, struct metric_sample sample)
 
 void metrics_add(struct scrape *scrape, enum metric_id id, const char *label, uint64_t value)
 {
-	metrics_add_sample(scrape, (struct metric_sample){ id, { label }, value });
+	metrics_add_sample(scrape,
+			   (struct metric_sample){ .id = id, .labels = { label }, .value = value });
 }

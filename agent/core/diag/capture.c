@@ -79,10 +79,13 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 				     .number = ask->number,
 				     .until = instant_add_ms(ctx->out->now, CAPTURE_MS),
 				     .ratelimit = capture->ratelimit };
-	want = (struct want_capture){ capture->serial, ask->flow, ctx->settings->vxlan_port,
-				      ask->send && is_here(ctx, ask->answer ? &ask->flow.to
-									    : &ask->flow.from),
-				      ask->answer };
+	want = (struct want_capture){
+		.number = capture->serial,
+		.flow = ask->flow,
+		.tunnel_port = ctx->settings->vxlan_port,
+		.send = ask->send && is_here(ctx, ask->answer ? &ask->flow.to : &ask->flow.from),
+		.answer = ask->answer
+	};
 	want_wireguard(ctx, &want);
 	out_add(ctx->out, ACTION_CAPTURE)->capture = want;
 }

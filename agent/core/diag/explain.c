@@ -318,13 +318,16 @@ static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge, struct
 	}
 	if (judge->awaited)
 		*side = (struct explained_side){
-			VERDICT_UNKNOWN, RULING_UNKNOWN,
-			out_text(ctx->out, "%s decides, and its agent does not answer", node)
+			.verdict = VERDICT_UNKNOWN,
+			.reason = RULING_UNKNOWN,
+			.text = out_text(ctx->out, "%s decides, and its agent does not answer",
+					 node)
 		};
 	else if (ruling->verdict != own.verdict || strcmp(ruling->text, own.text) != 0)
-		*side = (struct explained_side){ ruling->verdict, ruling->reason,
-						 out_text(ctx->out, "%s says: %s", node,
-							  ruling->text) };
+		*side = (struct explained_side){ .verdict = ruling->verdict,
+						 .reason = ruling->reason,
+						 .text = out_text(ctx->out, "%s says: %s", node,
+								  ruling->text) };
 	side->details = own.details;
 	add_detail(side, side->verdict == own.verdict
 				 ? out_text(ctx->out, "(%s was asked)", node)
@@ -345,8 +348,9 @@ static bool advance_waiter(struct diag_ctx *ctx, struct explain_waiter *waiter)
 			continue;
 		judges[d].asked = true;
 		conn->commanded_at = ctx->out->now;
-		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture =
-			(struct capture_message){ waiter->number, CAPTURE_JUDGE, waiter->flow };
+		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = (struct capture_message){
+			.number = waiter->number, .step = CAPTURE_JUDGE, .flow = waiter->flow
+		};
 	}
 	if ((judges[INGRESS].awaited || judges[EGRESS].awaited) &&
 	    !instant_reached(ctx->out->now, waiter->until))

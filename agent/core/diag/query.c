@@ -610,8 +610,10 @@ static void keep_answers(struct diag_ctx *ctx, struct conn *conn,
 		    !has_answered(queries, &answer->uid) &&
 		    query_verify_answer(ctx, conn, &answers->id, answer))
 			query_store_put(store_of_question(queries),
-					(struct query_kept){ answer->uid, answers->id.number,
-							     ctx->out->now, answer->body });
+					(struct query_kept){ .uid = answer->uid,
+							     .number = answers->id.number,
+							     .at = ctx->out->now,
+							     .body = answer->body });
 	}
 }
 

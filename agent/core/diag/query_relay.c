@@ -18,7 +18,7 @@ static void send_answers(struct diag_ctx *ctx, struct conn *conn, const struct q
 {
 	struct message *message = conn_send_new(conn, MESSAGE_QUERY_ANSWERS, ctx->out);
 
-	message->query_answers = (struct query_answers){ *id, n, answers };
+	message->query_answers = (struct query_answers){ .id = *id, .n = n, .items = answers };
 }
 
 /* ---- askers */

@@ -59,9 +59,9 @@ static void notify_side(struct diag_ctx *ctx, struct trace_side *side, enum capt
 {
 	const struct trace *trace = ctx->trace;
 	struct conn *conn = conns_up_with(&ctx->member->conns, &side->uid);
-	struct capture_message message = { trace->number,
-					   step,
-					   trace->facts.flow,
+	struct capture_message message = { .number = trace->number,
+					   .step = step,
+					   .flow = trace->facts.flow,
 					   .yields = trace->for_page,
 					   .send = trace->facts.sent,
 					   .answer = trace->facts.answer };
@@ -271,12 +271,15 @@ static void trace_worst_path(struct diag_ctx *ctx)
 	if (!path || !path_ends_find(ctx->route, &path->uid, &ends))
 		return;
 	out = path->unreachable & UNREACHABLE_OUT;
-	trace.facts.flow = (struct flow){ ip_from4(out ? ends.own_ip : ends.peer_ip),
-					  ip_from4(out ? ends.peer_ip : ends.own_ip), PROTOCOL_UDP,
-					  ctx->settings->probe_port };
+	trace.facts.flow = (struct flow){ .from = ip_from4(out ? ends.own_ip : ends.peer_ip),
+					  .to = ip_from4(out ? ends.peer_ip : ends.own_ip),
+					  .protocol = PROTOCOL_UDP,
+					  .port = ctx->settings->probe_port };
 	free(ctx->trace_kept);
-	ctx->trace_kept = xmemdup(&(struct trace_kept){ ctx->out->now, path->uid, path->since,
-							path->unreachable },
+	ctx->trace_kept = xmemdup(&(struct trace_kept){ .begun = ctx->out->now,
+							.peer = path->uid,
+							.unreachable_since = path->since,
+							.unreachable = path->unreachable },
 				  sizeof(struct trace_kept));
 	if (begin_trace(ctx, &trace))
 		out_log(ctx->out, TRACE_INFO,

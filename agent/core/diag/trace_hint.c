@@ -20,8 +20,10 @@ static struct firewall_hint_chain chain_of(const struct packet_trace *seen, stru
 					   : firewall_hint_tool_of(seen->family, seen->table,
 								   seen->base_chain,
 								   seen->met_ufw) };
-	return (struct firewall_hint_chain){ hint->tool, seen->family, seen->table,
-					     seen->base_chain };
+	return (struct firewall_hint_chain){ .tool = hint->tool,
+					     .family = seen->family,
+					     .table = seen->table,
+					     .name = seen->base_chain };
 }
 
 uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct packet_trace *seen)
@@ -47,7 +49,8 @@ bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct packet_trace *se
 		       const struct uid *node, const struct uid *other, struct trace_hint *ret)
 {
 	struct firewall_hint_chain chain = chain_of(seen, ret);
-	struct firewall_hint_port port = { !*seen->in, .udp = true,
+	struct firewall_hint_port port = { .outbound = !*seen->in,
+					   .udp = true,
 					   .number = trace_hint_port(ctx, seen) };
 	struct ip first = members_underlay_ip(&ctx->member->members, other);
 
@@ -77,7 +80,8 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 	const struct flow *flow = &seen->last;
 	struct ip_prefix range = ip_prefix_from4(ctx->settings->range);
 	struct firewall_hint_chain chain = chain_of(seen, ret);
-	struct firewall_hint_port port = { !*seen->in, .udp = true,
+	struct firewall_hint_port port = { .outbound = !*seen->in,
+					   .udp = true,
 					   .number = ctx->settings->probe_port };
 
 	if (flow->from.len == 16 && !prefix48_is_none(ctx->ipam->ipv6.prefix))

@@ -95,7 +95,8 @@ static void add_hop(struct hop_builder *t, enum hop_result result, const char *t
 		    const char *detail)
 {
 	assert(t->report->n_hops < TRACE_HOPS_MAX);
-	t->report->hops[t->report->n_hops++] = (struct hop){ result, t->node, text, detail };
+	t->report->hops[t->report->n_hops++] =
+		(struct hop){ .result = result, .node = t->node, .text = text, .detail = detail };
 }
 
 static void add_note(struct hop_builder *t, const char *text)
@@ -592,7 +593,12 @@ static void report_size(struct hop_builder *t)
 const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
 	struct trace_report *report = out_alloc(ctx->out, sizeof(*report));
-	struct hop_builder t = { ctx, ctx->out, facts, report, "", true };
+	struct hop_builder t = { .ctx = ctx,
+				 .out = ctx->out,
+				 .facts = facts,
+				 .report = report,
+				 .node = "",
+				 .silent = true };
 
 	report->from = flow_end_at(ctx->policy, &facts->flow.from);
 	report->to = flow_end_at(ctx->policy, &facts->flow.to);

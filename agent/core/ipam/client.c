@@ -204,7 +204,8 @@ static void begin_due(struct ipam_ctx *ctx)
 		begin_command(ctx, &command);
 	} else if (count) {
 		command.op = COMMAND_ACQUIRE;
-		command.acquire = (struct acquire){ count, exact, block };
+		command.acquire =
+			(struct acquire){ .count = count, .exact = exact, .block = block };
 		begin_command(ctx, &command);
 	} else if (back) {
 		command.op = COMMAND_RELEASE;

@@ -113,7 +113,9 @@ void counters_requested(struct policy_ctx *ctx, const struct request *request)
 		ctx->counters = xcalloc(1, sizeof(*ctx->counters));
 	if (request->counts)
 		add_counts(ctx, request->counts);
-	*report = (struct policy_report){ n, 0, rows, ctx->counters->refused };
+	*report = (struct policy_report){
+		.n_policies = n, .n_rows = 0, .rows = rows, .refused = ctx->counters->refused
+	};
 	for (size_t i = 0; i < n; i++) {
 		const struct object *object = acl_at(ctx->policies, OBJECT_POLICY, i);
 		struct counter *counter = find_counter(ctx->counters, acl_policy_id(object), false);

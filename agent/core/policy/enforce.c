@@ -92,7 +92,9 @@ void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 {
 	struct enforcing *enforcing = &ctx->enforcing;
 	const char *ns = pod->identity ? pod->identity->ns : enforce_namespace_in(ctx, pod->name);
-	struct local_pod local = { pod->host_if, pod->ip, ns, pod->identity };
+	struct local_pod local = {
+		.host_if = pod->host_if, .ip = pod->ip, .ns = ns, .identity = pod->identity
+	};
 
 	if (pod->state == POD_RECORDING || pod->state == POD_FREEING)
 		return;

@@ -81,7 +81,13 @@ const struct pod_identity *flow_end_identity(struct policy_ctx *ctx, const struc
 
 struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 {
-	struct flow_end end = { END_OUTSIDE, *ip, "", "", "", "", false };
+	struct flow_end end = { .type = END_OUTSIDE,
+				.ip = *ip,
+				.name = "",
+				.node = "",
+				.ns = "",
+				.labels = "",
+				.labels_known = false };
 	uint32_t ip4 = in_range(ctx, ip);
 	const struct uid *node = ip4 ? owner_of(ctx, ip4) : node_at_underlay(ctx, ip);
 	const char *pod = ip4 ? slices_name_of(ctx, ip4) : NULL;

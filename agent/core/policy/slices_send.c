@@ -21,7 +21,8 @@ void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const st
 		out_alloc(ctx->out, (size_t)__builtin_popcountll(given) * sizeof(*entry));
 	const struct slice_pod *pod = slice->pods;
 
-	frame->slices[frame->n_slices++] = (struct slice_update){ slice->head, given, entry };
+	frame->slices[frame->n_slices++] =
+		(struct slice_update){ .head = slice->head, .given = given, .entries = entry };
 	frame->bytes += AROUND_SLICE;
 	FOR_EACH_OFFSET (offset, slice->head.used) {
 		if (given & offset_bit(offset)) {
@@ -50,7 +51,10 @@ struct slice_batch *slice_frame_send(struct policy_ctx *ctx, struct conn *conn,
 
 	for (size_t i = 0; i < frame->n_identities; i++)
 		identities[i] = identity_bytes(frame->identities[i], arena);
-	*batch = (struct slice_batch){ frame->n_slices, frame->n_identities, NULL, identities };
+	*batch = (struct slice_batch){ .n_slices = frame->n_slices,
+				       .n_identities = frame->n_identities,
+				       .slices = NULL,
+				       .identities = identities };
 	batch->slices =
 		arena_memdup(arena, frame->slices, frame->n_slices * sizeof(*frame->slices));
 	return batch;

@@ -79,7 +79,9 @@ bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledg
 	if (!GUARD(one_term_a_key, key_fits_term(ctx, config)))
 		return false;
 	if (config->term != conn->term.number || !sign_pk_eq(&conn->feed.shows, &config->term_pk))
-		conn->term = (struct conn_term){ config->term, config->leader, ctx->out->now };
+		conn->term = (struct conn_term){ .number = config->term,
+						 .leader = config->leader,
+						 .since = ctx->out->now };
 	conn->feed.shows = config->term_pk;
 	return true;
 }

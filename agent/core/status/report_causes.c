@@ -20,7 +20,9 @@ static void add_own(struct status_ctx *ctx, Weft__Local__Status *report, enum fa
 {
 	if (why && *why)
 		report_add(ctx, report,
-			   (struct fault_draft){ code, ctx->settings->name, .why = why,
+			   (struct fault_draft){ .kind = code,
+						 .node = ctx->settings->name,
+						 .why = why,
 						 .command = command });
 }
 
@@ -44,7 +46,9 @@ static void add_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 		report_add(
 			ctx, report,
 			(struct fault_draft){
-				FAULT_NO_IPV6, self, .next = no_ipv6,
+				.kind = FAULT_NO_IPV6,
+				.node = self,
+				.next = no_ipv6,
 				.what = !ipv6_exceeds_mtu(ctx->ipam)
 						? NULL
 						: out_text(
@@ -184,7 +188,8 @@ static void add_nat(struct status_ctx *ctx, Weft__Local__Status *report, const s
 	if (is_translated && never_worked && !nat_separates(ctx->route, &conn->uid))
 		report_add(ctx, report,
 			   (struct fault_draft){
-				   FAULT_BEHIND_NAT, conn->name,
+				   .kind = FAULT_BEHIND_NAT,
+				   .node = conn->name,
 				   .detail = report_text_ip(ctx, seen),
 				   .why = out_text(
 					   ctx->out,
@@ -204,7 +209,8 @@ static void add_same_name(struct status_ctx *ctx, Weft__Local__Status *report,
 		report_add(
 			ctx, report,
 			(struct fault_draft){
-				FAULT_NAME_IN_USE, conn->name,
+				.kind = FAULT_NAME_IN_USE,
+				.node = conn->name,
 				.why = out_text(ctx->out, "the second is at %s",
 						report_text_ip(ctx, endpoint_ip(&conn->remote))) });
 }
@@ -220,16 +226,18 @@ static bool is_lost(struct status_ctx *ctx, const struct uid *uid)
 static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct wrong_key *last = &ctx->member->conns.wrong_key;
-	struct fault_draft fault = { FAULT_WRONG_SECRET, ctx->settings->name, .harmless = true };
+	struct fault_draft fault = { .kind = FAULT_WRONG_SECRET,
+				     .node = ctx->settings->name,
+				     .harmless = true };
 	const Weft__Local__Target *first;
 	size_t n = targets_refusing(ctx, &first);
 
 	if (n) {
 		report_add(ctx, report,
 			   (struct fault_draft){
-				   first->state == TARGET_WRONG_SECRET ? FAULT_WRONG_SECRET
-								       : FAULT_REFUSED,
-				   fault.node,
+				   .kind = first->state == TARGET_WRONG_SECRET ? FAULT_WRONG_SECRET
+									       : FAULT_REFUSED,
+				   .node = fault.node,
 				   .peer = n > 1 && first->state != TARGET_WRONG_SECRET
 						   ? out_text(ctx->out, "%s and %zu more",
 							      first->target, n - 1)
@@ -247,7 +255,8 @@ static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report
 
 		if (row->status == PEER_ATTACHED && ip_eq(&ip, &last->ip) &&
 		    is_lost(ctx, &row->uid))
-			fault = (struct fault_draft){ FAULT_WRONG_SECRET, row->name,
+			fault = (struct fault_draft){ .kind = FAULT_WRONG_SECRET,
+						      .node = row->name,
 						      .peer = ctx->settings->name };
 	}
 	report_add(ctx, report, fault);
@@ -260,7 +269,9 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 
 	if (copy)
 		report_add(ctx, report,
-			   (struct fault_draft){ FAULT_DUPLICATE_IDENTITY, self, .why = copy,
+			   (struct fault_draft){ .kind = FAULT_DUPLICATE_IDENTITY,
+						 .node = self,
+						 .why = copy,
 						 .harmless = ctx->node->id_state != ID_DUPLICATE });
 	if (ctx->ipam->session.name_in_use && ctx->ipam->session.state != SESSION_NONE)
 		add_own(ctx, report, FAULT_NAME_IN_USE, ctx->ipam->session.why, NULL);
@@ -281,13 +292,15 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 	}
 	if (refusal)
 		report_add(ctx, report,
-			   (struct fault_draft){ FAULT_STORE_REFUSES, self, .detail = refusal });
+			   (struct fault_draft){
+				   .kind = FAULT_STORE_REFUSES, .node = self, .detail = refusal });
 	if (ctx->member->conns.flaps.n >= 3 &&
 	    instant_diff_ms(ctx->out->now, ctx->member->conns.flaps.at) < CONN_FLAP_MS)
 		report_add(
 			ctx, report,
 			(struct fault_draft){
-				FAULT_FLAPPING, self,
+				.kind = FAULT_FLAPPING,
+				.node = self,
 				.peer = node_name_of(ctx->node, &ctx->member->conns.flaps.peer) });
 	if (dial_back_fails(ctx->member))
 		report_add(ctx, report, (struct fault_draft){ FAULT_PORT_CLOSED, self });

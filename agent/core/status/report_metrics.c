@@ -66,10 +66,11 @@ static void add_faults(struct status_ctx *ctx, struct scrape *scrape)
 		if (first == i)
 			metrics_add_sample(scrape,
 					   (struct metric_sample){
-						   METRIC_FAULT,
-						   { row->name, *fault->node ? fault->node : "all",
-						     row->effect },
-						   i + 1 });
+						   .id = METRIC_FAULT,
+						   .labels = { row->name,
+							       *fault->node ? fault->node : "all",
+							       row->effect },
+						   .value = i + 1 });
 	}
 	metrics_add(scrape, METRIC_VERDICT, fault_code_name(report->verdict->kind), report->health);
 }
@@ -95,8 +96,9 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 			continue;
 		n[path->state]++;
 		metrics_add_sample(
-			scrape, (struct metric_sample){
-					METRIC_PEER_PATH, { row->name, names[path->state] }, 1 });
+			scrape, (struct metric_sample){ .id = METRIC_PEER_PATH,
+							.labels = { row->name, names[path->state] },
+							.value = 1 });
 		if (path_code(path) <= QUERY_PATH_SILENT)
 			continue;
 		metrics_add(scrape, METRIC_PEER_RTT_SECONDS, row->name, path->rtt_us);

@@ -211,7 +211,9 @@ static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *repo
 		return false;
 	report_add(ctx, report,
 		   (struct fault_draft){
-			   FAULT_LEADER_MISSING, report->leader, .since_s = wall_s_of(ctx, since),
+			   .kind = FAULT_LEADER_MISSING,
+			   .node = report->leader,
+			   .since_s = wall_s_of(ctx, since),
 			   .next = leader->store == LEDGER_IN_ETCD
 					   ? "another node takes over when it can write to etcd"
 					   : NULL });

@@ -29,7 +29,9 @@ static struct emitter emitter_of(enum source source, size_t number, kernel_visit
 {
 	size_t slot = (number * SOURCES + source) * ITEMS_MAX;
 
-	return (struct emitter){ visit, arg, slot, slot + ITEMS_MAX };
+	return (struct emitter){
+		.visit = visit, .arg = arg, .slot = slot, .end = slot + ITEMS_MAX
+	};
 }
 
 static void emit_item(struct emitter *to, struct kernel_item item)
@@ -55,7 +57,9 @@ static void emit_neigh(struct emitter *to, struct rtnl_neigh neigh)
 /* Emits nothing while the link or the address does not exist. */
 static void emit_address(struct emitter *to, uint32_t ifindex, struct ip ip)
 {
-	struct rtnl_address address = { ifindex, ip, ip_prefix_of_host(ip).len };
+	struct rtnl_address address = { .ifindex = ifindex,
+					.ip = ip,
+					.len = ip_prefix_of_host(ip).len };
 
 	if (ifindex != 0 && ip.len > 0)
 		emit_item(to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
@@ -341,7 +345,7 @@ static void match_item(void *arg, const struct kernel_item *item, size_t slot)
 bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *key,
 			struct kernel_wanted *ret)
 {
-	struct search search = { key, ret, false };
+	struct search search = { .key = key, .ret = ret, .found = false };
 	struct want_nexthop nexthop;
 	size_t place;
 

@@ -295,8 +295,10 @@ void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends)
 
 			if (ip_last4(&mapping->pod_ip) == veth->ip &&
 			    protocol_name(mapping->protocol))
-				*next++ = (struct host_port){ mapping->ip, mapping->protocol,
-							      mapping->port, mapping->pod_port };
+				*next++ = (struct host_port){ .host_ip = mapping->ip,
+							      .protocol = mapping->protocol,
+							      .port = mapping->port,
+							      .pod_port = mapping->pod_port };
 		}
 		veth->n_ports = (size_t)(next - veth->ports);
 	}

@@ -90,7 +90,9 @@ static struct ip_prefix prefix_of(const struct kernel *kernel, struct prefix run
 static void add_candidates_of(struct kernel *kernel, const struct want_nexthop *nexthop, bool had)
 {
 	struct kernel_wg_device *device = &kernel->wg.device;
-	struct kernel_wg_candidate candidate = { peer_of(nexthop), nexthop->hop, .had = had };
+	struct kernel_wg_candidate candidate = { .entry = peer_of(nexthop),
+						 .hop = nexthop->hop,
+						 .had = had };
 
 	if (!is_peer(nexthop))
 		return;
@@ -226,7 +228,7 @@ static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_c
 			retained = true;
 	if (!wanted && !retained) {
 		if (may_remove && of_key->had)
-			add_removal(c, (struct wg_entry){ of_key->entry.pk, .remove = true });
+			add_removal(c, (struct wg_entry){ .pk = of_key->entry.pk, .remove = true });
 		return may_remove;
 	}
 	if (wanted && !of_key->entry.allowed.ip.len)
@@ -265,7 +267,7 @@ static void diff_candidates(struct comparison *c)
 		c->drifted += compare_key(c, to - from, &all[from]);
 	}
 	if (c->uses_dummy_peer)
-		add_removal(c, (struct wg_entry){ dummy_peer, .remove = true });
+		add_removal(c, (struct wg_entry){ .pk = dummy_peer, .remove = true });
 	for (size_t i = 0; i < c->n_removals; i++)
 		queue_entry(c, c->removals[i]);
 	free(c->removals);
@@ -276,7 +278,7 @@ static void diff_candidates(struct comparison *c)
 
 static void add_dumped_entry(void *device, const struct wg_entry *entry)
 {
-	add_candidate(device, (struct kernel_wg_candidate){ *entry, .had = true });
+	add_candidate(device, (struct kernel_wg_candidate){ .entry = *entry, .had = true });
 }
 
 static int kernel_wg_read(struct kernel *kernel, struct wg_device *ret, struct err *err)
@@ -329,7 +331,7 @@ static bool kernel_wg_drain(struct kernel_pass *pass)
 
 		if (!entry->allowed.ip.len)
 			queue_entry(&(struct comparison){ pass },
-				    (struct wg_entry){ entry->pk, .remove = true });
+				    (struct wg_entry){ .pk = entry->pk, .remove = true });
 	}
 	forget_candidates(device);
 	return device->n_queued > 0;
@@ -613,7 +615,9 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
 	struct kernel_wg_device *device = &kernel->wg.device;
-	struct repair r = { pass, &kernel->want.wg, device, .batch.nl = &kernel->route };
+	struct repair r = {
+		.pass = pass, .want = &kernel->want.wg, .device = device, .batch.nl = &kernel->route
+	};
 	bool wanted = r.want->wanted && (kernel->want.have_tunnel || device->ifindex != 0);
 	bool was_up = device->up;
 	char was[sizeof(kernel->wg.no_wg.text)];

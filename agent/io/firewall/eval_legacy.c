@@ -70,8 +70,10 @@ void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 	if (fd < 0)
 		return;
 	if (read_entries(fd, level, name, &info, &entries))
-		*ret = (struct firewall_legacy){ info.size, entries, info.hook_entry[hook],
-						 info.underflow[hook] };
+		*ret = (struct firewall_legacy){ .size = info.size,
+						 .entries = entries,
+						 .first = info.hook_entry[hook],
+						 .policy = info.underflow[hook] };
 	else
 		free(entries);
 	close(fd);

@@ -384,7 +384,10 @@ static enum firewall_verdict walk_chain(struct netlink *nl, const struct firewal
 		outcome = FIREWALL_PASS;
 	for (size_t at = 0; outcome == FIREWALL_NEXT && at < rules.len;) {
 		const struct nlmsghdr *rule = (const void *)(rules.data + at);
-		struct run run = { nl, base, walk, .matched = FIREWALL_YES,
+		struct run run = { .nl = nl,
+				   .base = base,
+				   .walk = walk,
+				   .matched = FIREWALL_YES,
 				   .verdict = NFT_CONTINUE };
 
 		outcome = spend(walk, 1) ? run_rule(&run, rule, depth) : FIREWALL_PASS;

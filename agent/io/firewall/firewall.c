@@ -120,17 +120,22 @@ void firewall_invalidate(struct firewall *firewall)
 static bool find_hint(char command[static HINT_MAX], const struct ip_prefix *range,
 		      const struct firewall_chain *chain, bool ufw)
 {
-	struct firewall_hint_chain named = { ufw ? HINT_UFW : HINT_IPTABLES_LEGACY, "", "filter",
-					     "FORWARD" };
+	struct firewall_hint_chain named = { .tool = ufw ? HINT_UFW : HINT_IPTABLES_LEGACY,
+					     .family = "",
+					     .table = "filter",
+					     .name = "FORWARD" };
 	struct firewall_hint_net net = { .ip_len = range->ip.len, .bits = range->len };
 
 	memcpy(net.ip, range->ip.b, sizeof(net.ip));
 	if (chain) {
 		const char *family = firewall_chain_family(chain);
 
-		named = (struct firewall_hint_chain){ firewall_hint_tool_of(family, chain->table,
-									    chain->name, ufw),
-						      family, chain->table, chain->name };
+		named = (struct firewall_hint_chain){
+			.tool = firewall_hint_tool_of(family, chain->table, chain->name, ufw),
+			.family = family,
+			.table = chain->table,
+			.name = chain->name
+		};
 	}
 	return firewall_hint_open_range(command, &named, &net);
 }

@@ -63,11 +63,13 @@ static struct tuple decode_tuple(const struct nlattr *tuple)
 	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
-	return (struct tuple){ attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
-			       attr_u8(ports[CTA_PROTO_NUM], 0),
-			       attr_be16(ports[CTA_PROTO_SRC_PORT], 0),
-			       attr_ip(ips[ips[CTA_IP_V4_DST] ? CTA_IP_V4_DST : CTA_IP_V6_DST]),
-			       attr_be16(ports[CTA_PROTO_DST_PORT], 0) };
+	return (struct tuple){
+		.ip = attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
+		.protocol = attr_u8(ports[CTA_PROTO_NUM], 0),
+		.port = attr_be16(ports[CTA_PROTO_SRC_PORT], 0),
+		.to_ip = attr_ip(ips[ips[CTA_IP_V4_DST] ? CTA_IP_V4_DST : CTA_IP_V6_DST]),
+		.to_port = attr_be16(ports[CTA_PROTO_DST_PORT], 0)
+	};
 }
 
 /* Returns true if a flow goes to a hostPort but was not translated, and so ends at the node.
@@ -265,8 +267,9 @@ static void decode_offloaded(void *arg, const struct nlmsghdr *entry)
 		return;
 	client = decode_tuple(attrs[CTA_TUPLE_ORIG]);
 	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
-	*VEC_PUSH(flows->items, flows->n, flows->cap) =
-		(struct flow){ client.ip, server.ip, server.protocol, server.port };
+	*VEC_PUSH(flows->items, flows->n, flows->cap) = (struct flow){
+		.from = client.ip, .to = server.ip, .protocol = server.protocol, .port = server.port
+	};
 }
 
 int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
@@ -301,7 +304,9 @@ void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 			 struct conntrack_user ret[static CONNTRACK_USERS])
 {
 	uint32_t n = UINT32_C(1) << (32 - range.len);
-	struct census census = { range, prefix6, xcalloc(n, sizeof(uint32_t)) };
+	struct census census = { .range = range,
+				 .prefix6 = prefix6,
+				 .entries = xcalloc(n, sizeof(uint32_t)) };
 
 	(void)dump_flows(IPS_CONFIRMED, count_entry, &census, &(struct err){ 0 });
 	for (size_t rank = 0; rank < CONNTRACK_USERS; rank++) {
@@ -322,7 +327,9 @@ static void visit_answer(void *arg, const struct nlmsghdr *entry)
 	const struct conntrack_visitor *visitor = arg;
 	struct tuple t =
 		decode_tuple(netlink_attr_find(entry, sizeof(struct nfgenmsg), CTA_TUPLE_REPLY));
-	struct conntrack_entry answer = { { t.ip, t.to_ip }, { t.port, t.to_port }, t.protocol };
+	struct conntrack_entry answer = { .ips = { t.ip, t.to_ip },
+					  .ports = { t.port, t.to_port },
+					  .protocol = t.protocol };
 
 	visitor->visit(visitor->arg, &answer);
 }

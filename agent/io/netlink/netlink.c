@@ -545,7 +545,7 @@ static void copy_wanted_attr(void *arg, const struct nlmsghdr *message)
 int netlink_ask_attr(struct netlink *nl, struct nlmsghdr *request, size_t extra, uint16_t type,
 		     void *ret, size_t size, struct err *err)
 {
-	struct wanted_attr want = { extra, size, type, ret };
+	struct wanted_attr want = { .extra = extra, .size = size, .type = type, .ret = ret };
 
 	return netlink_ask(nl, request, copy_wanted_attr, &want, err);
 }

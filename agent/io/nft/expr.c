@@ -87,7 +87,9 @@ void nft_offer_rule(struct nftnl_rule *rule, const char *text, const bool lacks[
 		return;
 	snprintf(comment, sizeof(comment), "%s [%08x]", text, hash_rule(rule));
 	nft_set_comment(rule, comment);
-	visit(arg, &(struct nft_rule){ nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), comment, rule });
+	visit(arg, &(struct nft_rule){ .chain = nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN),
+				       .comment = comment,
+				       .body = rule });
 }
 
 struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name)

@@ -286,9 +286,10 @@ static void add_policy_counter(void *arg, const struct nlmsghdr *message)
 	if (!data || !nft_name_parse(text, &name) || name.role < NFT_ROLE_ALLOWED)
 		return;
 	*VEC_PUSH(counters->items, counters->n, counters->cap) = (struct nft_policy_counter){
-		name.role == NFT_ROLE_REFUSED, name.id,
-		attr_be64(netlink_attr_in(data, NFTA_COUNTER_PACKETS), 0),
-		attr_be64(netlink_attr_in(data, NFTA_COUNTER_BYTES), 0)
+		.refused = name.role == NFT_ROLE_REFUSED,
+		.id = name.id,
+		.packets = attr_be64(netlink_attr_in(data, NFTA_COUNTER_PACKETS), 0),
+		.bytes = attr_be64(netlink_attr_in(data, NFTA_COUNTER_BYTES), 0)
 	};
 }
 

@@ -261,7 +261,7 @@ static void decode_elements(void *arg, const struct nlmsghdr *message)
 int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
 		      void *arg, struct err *err)
 {
-	struct reading_set reading = { set, visit, arg };
+	struct reading_set reading = { .set = set, .visit = visit, .arg = arg };
 	char buffer[128];
 	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETSETELEM, set->name);
 

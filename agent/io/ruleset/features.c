@@ -12,12 +12,16 @@
 
 static void put_sample(struct netlink_batch *batch, enum nft_part part)
 {
-	struct nft_chain_kind chain = { "sample", "filter", NF_INET_FORWARD };
+	struct nft_chain_kind chain = { .name = "sample",
+					.type = "filter",
+					.hook = NF_INET_FORWARD };
 	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, chain.name);
 
 	if (part == NFT_PART_NAT || part == NFT_PART_ADDRESS_NAT)
-		chain = (struct nft_chain_kind){ "sample", "nat", NF_INET_POST_ROUTING,
-						 NF_IP_PRI_NAT_SRC };
+		chain = (struct nft_chain_kind){ .name = "sample",
+						 .type = "nat",
+						 .hook = NF_INET_POST_ROUTING,
+						 .priority = NF_IP_PRI_NAT_SRC };
 	if (part == NFT_PART_FLOWTABLE) {
 		nft_put_flowtable(batch);
 		netlink_batch_tolerate(batch, EEXIST);

@@ -318,7 +318,7 @@ void nft_objects_forget(struct nft_objects *objects, uint32_t ip)
 		if (form_of(set->name.role) != ELEMENTS)
 			continue;
 		nft_keys_map(&set->elements.keys, review_key,
-			     &(struct reviewing){ objects, set, ip });
+			     &(struct reviewing){ .objects = objects, .set = set, .only = ip });
 		nft_elements_review(&set->elements);
 		make_due(objects, set, false);
 	}
@@ -331,7 +331,8 @@ static void review_elements(struct nft_objects *objects, struct nft_object *set)
 	uint8_t key[NFT_KEY_MAX];
 
 	nft_elements_review(&set->elements);
-	nft_keys_map(&set->elements.keys, review_key, &(struct reviewing){ objects, set, 0 });
+	nft_keys_map(&set->elements.keys, review_key,
+		     &(struct reviewing){ .objects = objects, .set = set, .only = 0 });
 	for (size_t cursor = 0;
 	     filter->next_element(filter->state, set->name.id, &cursor, &element);)
 		if (make_key(objects, set, element, key))

@@ -1090,13 +1090,20 @@ void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, v
 			continue;
 		for (size_t i = 0; repeats && i < config->n_unmasqueraded; i++)
 			visit_row(row,
-				  (struct builder){ NULL, settings,
+				  (struct builder){ .rule = NULL,
+						    .settings = settings,
 						    .each = config->unmasqueraded[i] },
 				  visit, arg);
 		if (!repeats)
-			visit_row(row, (struct builder){ NULL, settings, row->when & IPV6 }, visit,
-				  arg);
+			visit_row(row,
+				  (struct builder){ .rule = NULL,
+						    .settings = settings,
+						    .six = row->when & IPV6 },
+				  visit, arg);
 		if ((row->when & DUAL) && nft_holds(settings, IPV6))
-			visit_row(row, (struct builder){ NULL, settings, true }, visit, arg);
+			visit_row(
+				row,
+				(struct builder){ .rule = NULL, .settings = settings, .six = true },
+				visit, arg);
 	}
 }

@@ -269,7 +269,9 @@ static void mark_new_flow(void *arg, const uint8_t *key)
 void nft_read_new_flows(struct nft *nft, struct bitmap *blocks)
 {
 	for (unsigned six = 0; six < 2; six++) {
-		struct new_flows flows = { blocks, ip_to4(&nft->settings.range.ip), six };
+		struct new_flows flows = { .blocks = blocks,
+					   .range = ip_to4(&nft->settings.range.ip),
+					   .six = six };
 		const struct nft_set_kind *set = &nft_sets[NFT_NEW_FLOWS + six];
 
 		if (nft_items_find(&nft->have, NFT_ITEM_SET, set->name))
@@ -441,7 +443,9 @@ static void adopt_table(struct nft *nft, const struct nft_items *is)
 static int read_items(struct nft *nft, struct err *err)
 {
 	struct nft_items is = { 0 };
-	struct nft_reading reading = { nft->nl, !nft->filter.adopted, report_change, nft };
+	struct nft_reading reading = {
+		.nl = nft->nl, .first = !nft->filter.adopted, .report = report_change, .arg = nft
+	};
 	int result = nft_read_items(nft->nl, &is, err);
 
 	if (result == 0)

@@ -173,7 +173,10 @@ static void put_gate(struct netlink_batch *batch)
 static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 		      const struct want_capture *want)
 {
-	struct nft_chain_kind base = { chain->name, "filter", chain->hook, chain->priority };
+	struct nft_chain_kind base = { .name = chain->name,
+				       .type = "filter",
+				       .hook = chain->hook,
+				       .priority = chain->priority };
 	struct nftnl_rule *rule;
 
 	nft_put_chain(batch, NFT_CAPTURE_TABLE, &base);

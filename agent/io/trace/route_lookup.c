@@ -51,7 +51,7 @@ static enum route_lookup_state check_tunnel(struct search *search,
 static enum route_lookup_state follow_route(struct netlink *nl, const struct rtnl_route *route,
 					    const struct ip *to, struct route_lookup *route_lookup)
 {
-	struct search search = { nl, .neighbour.ip = route->via.len ? route->via : *to };
+	struct search search = { .nl = nl, .neighbour.ip = route->via.len ? route->via : *to };
 
 	if (route->type != RTN_UNICAST)
 		return route->type == RTN_LOCAL ? ROUTE_LOOKUP_NONE : ROUTE_LOOKUP_NO_ROUTE;

@@ -27,8 +27,12 @@ struct wording {
 
 static const struct wording *wording_of(const struct cni_env *env)
 {
-	static const struct wording cni = { "CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME" };
-	static const struct wording weftctl = { "--id", "NETNS", "--ifname" };
+	static const struct wording cni = { .container_id = "CNI_CONTAINERID",
+					    .netns = "CNI_NETNS",
+					    .ifname = "CNI_IFNAME" };
+	static const struct wording weftctl = { .container_id = "--id",
+						.netns = "NETNS",
+						.ifname = "--ifname" };
 
 	return env->plain ? &weftctl : &cni;
 }

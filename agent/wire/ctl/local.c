@@ -438,8 +438,9 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	if (*from->measure &&
 	    !protobuf_decode_text(from->measure, "the name", node, NAME_LEN_MAX, &d->why))
 		return reject(d, d->why.text, "run 'weftctl help'");
-	*query = (struct query_request){ (enum query_topic)topic,
-					 from->here ? QUERY_HERE : QUERY_ALL, *node ? node : NULL };
+	*query = (struct query_request){ .topic = (enum query_topic)topic,
+					 .scope = from->here ? QUERY_HERE : QUERY_ALL,
+					 .measure = *node ? node : NULL };
 	d->ret->request.query = query;
 	return 0;
 }
@@ -505,7 +506,11 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 int local_request_decode(enum local_socket listener, struct bytes frame, struct arena *arena,
 			 struct local_request *ret, struct bytes *ret_answer, struct err *err)
 {
-	struct decoding d = { listener, ret, arena, ret_answer, err };
+	struct decoding d = { .listener = listener,
+			      .ret = ret,
+			      .arena = arena,
+			      .ret_answer = ret_answer,
+			      .err = err };
 	const Weft__Local__Request *from = NULL;
 	struct arena unpacked;
 	int result;

@@ -33,8 +33,12 @@ static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
 bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *arena,
 		      struct local_request *ret, struct cni_problem *ret_problem)
 {
-	struct cni_env env = { cni->command, cni->container_id, cni->netns,
-			       cni->ifname,  cni->plain,        cni->update };
+	struct cni_env env = { .command = cni->command,
+			       .container_id = cni->container_id,
+			       .netns = cni->netns,
+			       .ifname = cni->ifname,
+			       .plain = cni->plain,
+			       .update = cni->update };
 	struct bytes json = { cni->config.data, cni->config.len };
 	struct pod_request *pod = &ret->request.pod;
 	enum cni_verb verb = verb_of(cni->command);

@@ -71,7 +71,13 @@ bool packet_flow(struct bytes packet, bool answer, struct flow *ret)
 	if (flow.protocol != PROTOCOL_TCP && flow.protocol != PROTOCOL_UDP &&
 	    flow.protocol != PROTOCOL_SCTP)
 		source = destination = 0;
-	*ret = answer ? (struct flow){ flow.to, flow.from, flow.protocol, source }
-		      : (struct flow){ flow.from, flow.to, flow.protocol, destination };
+	*ret = answer ? (struct flow){ .from = flow.to,
+				       .to = flow.from,
+				       .protocol = flow.protocol,
+				       .port = source }
+		      : (struct flow){ .from = flow.from,
+				       .to = flow.to,
+				       .protocol = flow.protocol,
+				       .port = destination };
 	return true;
 }

@@ -211,7 +211,9 @@ static int decode_item(enum k8s_resource resource, struct bytes json, struct are
 	snprintf(what, sizeof(what), "the %s", kube_names[resource].kind);
 	*ret = (struct k8s_item){ 0 };
 	result = cut_object(json, what, fields, 3, err);
-	parts = (struct k8s_parts){ fields[0].value, fields[1].value, fields[2].value };
+	parts = (struct k8s_parts){ .metadata = fields[0].value,
+				    .spec = fields[1].value,
+				    .status = fields[2].value };
 	if (result == 0)
 		result = decode_metadata(resource, parts.metadata, ret, err);
 	if (result == 0 && resource == KUBE_NODES)

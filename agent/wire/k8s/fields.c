@@ -11,13 +11,20 @@ enum { QUOTED_MAX = 40, LABEL_PART_MAX = 63 };
 
 struct field field_member(const struct field *object, const char *name)
 {
-	return (struct field){ object->reading, json_member(object->json, name), object, name, 0 };
+	return (struct field){ .reading = object->reading,
+			       .json = json_member(object->json, name),
+			       .parent = object,
+			       .name = name,
+			       .index = 0 };
 }
 
 struct field field_first(const struct field *list)
 {
-	return (struct field){ list->reading, list->json ? list->json->child : NULL, list, NULL,
-			       0 };
+	return (struct field){ .reading = list->reading,
+			       .json = list->json ? list->json->child : NULL,
+			       .parent = list,
+			       .name = NULL,
+			       .index = 0 };
 }
 
 void field_next(struct field *item)
@@ -289,8 +296,10 @@ bool field_selector(const struct field *field, struct selector *ret)
 		return false;
 	items = arena_array(field->reading->arena, labels.n + n, sizeof(*items));
 	for (size_t i = 0; i < labels.n; i++)
-		items[i] = (struct requirement){ labels.items[i].key, SELECT_IN, 1,
-						 &labels.items[i].value };
+		items[i] = (struct requirement){ .key = labels.items[i].key,
+						 .op = SELECT_IN,
+						 .n_values = 1,
+						 .values = &labels.items[i].value };
 	for (struct field expression = field_first(&expressions); expression.json;
 	     field_next(&expression))
 		if (!read_requirement(&expression, &items[labels.n + expression.index]))

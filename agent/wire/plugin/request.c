@@ -14,7 +14,9 @@
 
 struct plugin_pod plugin_pod_new(const char *id)
 {
-	struct plugin_pod pod = { id, "eth0", "", .config = cJSON_CreateObject() };
+	struct plugin_pod pod = {
+		.id = id, .ifname = "eth0", .netns = "", .config = cJSON_CreateObject()
+	};
 
 	json_add_string(pod.config, "cniVersion", CNI_VERSION_NEWEST);
 	json_add_string(pod.config, "name", NETWORK);

@@ -180,7 +180,7 @@ const char *client_namespace(void);
 enum { TEXT_NAMES_MAX = 1024, TEXT_RTT_MAX = 24 }; /* for TEXT_BUF() */
 
 /* Counts names and keeps the first three in natural order (n2 before n10). Starts as { 0 }. */
-struct query_names {
+struct client_query_names {
 	size_t n;
 	const char *first[3]; /* borrowed */
 };
@@ -188,21 +188,22 @@ struct query_names {
 /* Runs a query, or exits as client_ask() does. This node is the first in the result. With `here`,
  * no other node is asked. The agent probes its path to the node `measure` anew, unless that
  * is NULL. */
-Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *measure);
+Weft__Local__Query *client_query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+				     bool here, const char *measure);
 /* The same, but it returns NULL after a failure. */
-Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *measure);
+Weft__Local__Query *client_query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+				     bool here, const char *measure);
 
-bool query_is_down(const Weft__Local__QueryNode *node);
+bool client_query_is_down(const Weft__Local__QueryNode *node);
 /* True if the node has answered, but is not ready or reports a fault of its own. */
-bool query_is_broken(const Weft__Local__QueryNode *node);
+bool client_query_is_broken(const Weft__Local__QueryNode *node);
 /* Formats a round-trip time as "0.21 ms" or "38 ms". */
-const char *query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us);
+const char *client_query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us);
 
-void query_names_add(struct query_names *names, const char *name);
+void client_query_names_add(struct client_query_names *names, const char *name);
 /* Formats names as "n1, n2 and n3" or "n1, n2, n3 and 40 more". */
-const char *query_names_text(char text[static TEXT_NAMES_MAX], const struct query_names *names);
+const char *client_query_names_text(char text[static TEXT_NAMES_MAX],
+				    const struct client_query_names *names);
 
 /* ---- status.c */
 
@@ -216,9 +217,9 @@ uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair
 /* ---- settings.c and ledger.c */
 
 /* These print rows of `weftctl config`, or add them to `json` if that is not NULL. */
-void config_print(const struct call *call, cJSON *json, const char *name, const char *from,
-		  const char *value);
-void config_print_cluster(const struct call *call, cJSON *json);
+void settings_print(const struct call *call, cJSON *json, const char *name, const char *from,
+		    const char *value);
+void ledger_print_settings(const struct call *call, cJSON *json);
 
 /* ---- policy.c */
 

@@ -344,8 +344,8 @@ void client_confirm(const struct call *call, const char *question)
 
 /* ---- asking all nodes */
 
-Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *measure)
+Weft__Local__Query *client_query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+				     bool here, const char *measure)
 {
 	Weft__Local__QueryAsk ask = WEFT__LOCAL__QUERY_ASK__INIT;
 	Weft__Local__Answer *answer;
@@ -358,30 +358,30 @@ Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__To
 	return answer ? answer->query : NULL;
 }
 
-Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			      bool here, const char *measure)
+Weft__Local__Query *client_query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+				     bool here, const char *measure)
 {
 	Weft__Local__Query *query;
 
 	/* A query has a long timeout. Ask for the status first, to notice a hung agent quickly. */
 	client_ask_status(call, 0);
-	query = query_try(call, topic, here, measure);
+	query = client_query_try(call, topic, here, measure);
 	if (!query)
 		cli_exit(call, EXIT_FAILED);
 	return query;
 }
 
-bool query_is_down(const Weft__Local__QueryNode *node)
+bool client_query_is_down(const Weft__Local__QueryNode *node)
 {
 	return !node->answered && node->liveness == LIVENESS_DOWN;
 }
 
-bool query_is_broken(const Weft__Local__QueryNode *node)
+bool client_query_is_broken(const Weft__Local__QueryNode *node)
 {
 	return node->answered && (*node->fault || node->state != AGENT_IS_READY);
 }
 
-const char *query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us)
+const char *client_query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us)
 {
 	if (rtt_us < 10000)
 		snprintf(text, TEXT_RTT_MAX, "%u.%02u ms", rtt_us / 1000, rtt_us % 1000 / 10);
@@ -390,7 +390,7 @@ const char *query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us)
 	return text;
 }
 
-void query_names_add(struct query_names *names, const char *name)
+void client_query_names_add(struct client_query_names *names, const char *name)
 {
 	for (size_t i = 0; i <= names->n && i < ARRAY_SIZE(names->first); i++)
 		if (i == names->n || strverscmp(name, names->first[i]) < 0) {
@@ -402,7 +402,8 @@ void query_names_add(struct query_names *names, const char *name)
 	names->n++;
 }
 
-const char *query_names_text(char text[static TEXT_NAMES_MAX], const struct query_names *names)
+const char *client_query_names_text(char text[static TEXT_NAMES_MAX],
+				    const struct client_query_names *names)
 {
 	const char *const *first = names->first;
 

@@ -103,7 +103,7 @@ static void bundle_write(const struct call *call, cJSON *json, cJSON *host,
 
 static const struct {
 	const char *word;
-	enum show_colour colour;
+	enum print_colour colour;
 } levels[] = {
 	[FINDING_FAULT] = { "fault", SHOW_BAD },
 	[FINDING_NOTE] = { "note", SHOW_WARN },
@@ -134,10 +134,10 @@ static const char *verdict_of(struct doctor_report *report)
 static void print_finding(struct arena *arena, const struct finding *finding)
 {
 	puts("");
-	show_colour(levels[finding->level].colour);
+	print_colour(levels[finding->level].colour);
 	show_wrapped(arena_printf(arena, "%s: ", finding->check), "", "%s%s",
 		     finding->level == FINDING_NOTE ? "(a note) " : "", finding->fact);
-	show_colour(SHOW_PLAIN);
+	print_colour(SHOW_PLAIN);
 	if (finding->quote)
 		show_wrapped("           ", "", "%s", finding->quote);
 	if (finding->effect)
@@ -167,8 +167,8 @@ static void print_unseen(struct doctor_report *report)
 			first++;
 		for (size_t j = i; first == i && j < report->n_findings; j++)
 			if (is_unseen_for(&report->findings[j], why))
-				checks = show_list_add(report->arena, checks, "%s",
-						       report->findings[j].check);
+				checks = print_list_add(report->arena, checks, "%s",
+							report->findings[j].check);
 		if (checks)
 			show_wrapped("unseen: ", "", "%s (%s)", checks, why);
 	}
@@ -178,11 +178,11 @@ static void print_report(struct doctor_report *report, bool verbose)
 {
 	const struct finding *end = report->findings + report->n_findings;
 
-	show_colour(count_level(report, FINDING_FAULT)    ? SHOW_BAD
-		    : count_level(report, FINDING_UNSEEN) ? SHOW_WARN
-							  : SHOW_GOOD);
+	print_colour(count_level(report, FINDING_FAULT)    ? SHOW_BAD
+		     : count_level(report, FINDING_UNSEEN) ? SHOW_WARN
+							   : SHOW_GOOD);
 	show_line("%s", verdict_of(report));
-	show_colour(SHOW_PLAIN);
+	print_colour(SHOW_PLAIN);
 	for (enum finding_level level = FINDING_FAULT; level <= FINDING_NOTE; level++)
 		for (const struct finding *finding = report->findings; finding < end; finding++)
 			if (finding->level == level)

@@ -24,7 +24,7 @@ struct lines {
 	size_t n, cap;
 	struct line *items; /* owned; the oldest first */
 	int64_t now_ms;     /* this machine's wall clock */
-	struct query_names cut, absent;
+	struct client_query_names cut, absent;
 };
 
 static int line_order(const void *a, const void *b)
@@ -47,9 +47,9 @@ static struct lines merge_events(const Weft__Local__Query *query, uint64_t max_a
 		const Weft__Local__QueryNode *node = query->nodes[i];
 
 		if (!node->answered)
-			query_names_add(&lines.absent, node->name);
+			client_query_names_add(&lines.absent, node->name);
 		if (node->more_events_age_ms && node->more_events_age_ms <= max_age_ms)
-			query_names_add(&lines.cut, node->name);
+			client_query_names_add(&lines.cut, node->name);
 		for (size_t e = 0; e < node->n_events; e++) {
 			struct line line = { .node = node->name,
 					     .event = node->events[e],
@@ -93,13 +93,13 @@ static void print_event(struct arena *arena, const struct lines *lines, const st
 	}
 	strftime(clock, sizeof(clock), "%H:%M:%S", &local);
 	if (event->level != SEVERITY_INFO)
-		show_colour(event->level == SEVERITY_ERR ? SHOW_BAD : SHOW_WARN);
+		print_colour(event->level == SEVERITY_ERR ? SHOW_BAD : SHOW_WARN);
 	show_wrapped(arena_printf(arena, "%s %-*s%-4.4s ", clock, width,
-				  width ? show_node(TEXT_BUF(NODE), line->node) : "",
+				  width ? print_format_node(TEXT_BUF(NODE), line->node) : "",
 				  event_level_name(event->level)),
 		     "", "%s%s", event->text,
 		     event->count > 1 ? arena_printf(arena, " (%u times)", event->count) : "");
-	show_colour(SHOW_PLAIN);
+	print_colour(SHOW_PLAIN);
 }
 
 static void print_events(struct arena *arena, const struct lines *lines, bool all)
@@ -108,7 +108,8 @@ static void print_events(struct arena *arena, const struct lines *lines, bool al
 	size_t width = 0;
 
 	for (size_t i = 0; all && i < lines->n; i++)
-		width = MAX(width, strlen(show_node(TEXT_BUF(NODE), lines->items[i].node)) + 1);
+		width = MAX(width,
+			    strlen(print_format_node(TEXT_BUF(NODE), lines->items[i].node)) + 1);
 	for (size_t i = 0; i < lines->n; i++)
 		print_event(arena, lines, &lines->items[i], (int)width, &day);
 	if (lines->n == 0)
@@ -116,10 +117,10 @@ static void print_events(struct arena *arena, const struct lines *lines, bool al
 	if (lines->cut.n)
 		show_wrapped("note: ", "",
 			     "%s sent only the newest events: run 'weftctl events' there",
-			     query_names_text(TEXT_BUF(NAMES), &lines->cut));
+			     client_query_names_text(TEXT_BUF(NAMES), &lines->cut));
 	if (lines->absent.n)
 		show_wrapped("note: ", "", "%s did not answer",
-			     query_names_text(TEXT_BUF(NAMES), &lines->absent));
+			     client_query_names_text(TEXT_BUF(NAMES), &lines->absent));
 }
 
 static cJSON *json_of_line(const struct lines *lines, const struct line *line)
@@ -161,7 +162,7 @@ static void print_news(const struct call *call, const Weft__Local__Status *statu
 		       void *state)
 {
 	const Weft__Local__Query *query =
-		query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, true, NULL);
+		client_query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, true, NULL);
 	struct follower *follower = state, before = *follower;
 	struct lines lines = query ? merge_events(query, UINT64_MAX) : (struct lines){ 0 };
 
@@ -193,7 +194,7 @@ static enum exit_status run_events(const struct call *call)
 		    "-f follows one node; 'weftctl status --watch' shows faults of all");
 	if (call->watch)
 		return client_watch(*call, print_news, &(struct follower){ max_age_ms });
-	query = query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
+	query = client_query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
 	lines = merge_events(query, max_age_ms);
 	if (call->json)
 		print_json(call, &lines, query, max_age_ms);

@@ -95,13 +95,13 @@ static void print_owners(struct arena *arena, const Weft__Local__Status *status)
 			owners[n++] = *status->peers[i];
 	qsort(owners, n, sizeof(*owners), owner_cmp);
 	for (size_t i = 0; i < n && i < OWNERS_SHOWN; i++) {
-		table_cell(&table, "OWNER", "%s", owners[i].name)->width_max = 48;
-		table_cell(&table, "STATE", "%s", liveness_name(owners[i].state));
-		table_cell(&table, ">BLOCKS", "%u", owners[i].blocks);
-		table_cell(&table, ">SHARE", "%.2f%%",
-			   100.0 * owners[i].blocks / status->blocks_total);
+		print_table_cell(&table, "OWNER", "%s", owners[i].name)->width_max = 48;
+		print_table_cell(&table, "STATE", "%s", liveness_name(owners[i].state));
+		print_table_cell(&table, ">BLOCKS", "%u", owners[i].blocks);
+		print_table_cell(&table, ">SHARE", "%.2f%%",
+				 100.0 * owners[i].blocks / status->blocks_total);
 	}
-	table_end(&table);
+	print_table_end(&table);
 	for (size_t i = OWNERS_SHOWN; i < n; i++)
 		rest += owners[i].blocks;
 	if (rest)
@@ -114,16 +114,16 @@ static void print_own(const Weft__Local__Status *status, const struct usage *usa
 {
 	uint32_t n = usage->blocks[KIND_OWN];
 
-	show_paragraph("# here", "%u block%s; addresses: %u in use, %u quarantined, %u free", n,
-		       plural(n), usage->used, status->addresses_quarantined,
-		       status->addresses_free);
+	print_paragraph("# here", "%u block%s; addresses: %u in use, %u quarantined, %u free", n,
+			plural(n), usage->used, status->addresses_quarantined,
+			status->addresses_free);
 	if (usage->unconfirmed)
-		show_paragraph("", "%u block%s unconfirmed: no new addresses from there",
-			       usage->unconfirmed, plural(usage->unconfirmed));
+		print_paragraph("", "%u block%s unconfirmed: no new addresses from there",
+				usage->unconfirmed, plural(usage->unconfirmed));
 	if (usage->lost)
-		show_paragraph("  lost",
-			       "%u pod%s in blocks that this node no longer owns: weftctl pods",
-			       usage->lost, plural(usage->lost));
+		print_paragraph("  lost",
+				"%u pod%s in blocks that this node no longer owns: weftctl pods",
+				usage->lost, plural(usage->lost));
 }
 
 static void print_blocks(struct arena *arena, const Weft__Local__Status *status)
@@ -141,17 +141,17 @@ static void print_blocks(struct arena *arena, const Weft__Local__Status *status)
 		bar[i] = marks[usage.cells[i]];
 	show_line("%s in %u blocks of /%u, at ledger version %s", status->range,
 		  status->blocks_total, status->block_len,
-		  show_version(TEXT_BUF(VERSION), status->ledger_version));
+		  print_format_version(TEXT_BUF(VERSION), status->ledger_version));
 	printf("\n  [%s]\n", bar);
 	print_own(status, &usage);
-	show_paragraph("= others", "%u block%s, %u at nodes that are down", n[KIND_OTHERS],
-		       plural(n[KIND_OTHERS]), usage.down);
-	show_paragraph("~ cooling", "%u block%s", n[KIND_COOLING], plural(n[KIND_COOLING]));
-	show_paragraph(". free", "%u block%s, %.2f%% of the range", n[KIND_FREE],
-		       plural(n[KIND_FREE]), 100.0 * n[KIND_FREE] / status->blocks_total);
+	print_paragraph("= others", "%u block%s, %u at nodes that are down", n[KIND_OTHERS],
+			plural(n[KIND_OTHERS]), usage.down);
+	print_paragraph("~ cooling", "%u block%s", n[KIND_COOLING], plural(n[KIND_COOLING]));
+	print_paragraph(". free", "%u block%s, %.2f%% of the range", n[KIND_FREE],
+			plural(n[KIND_FREE]), 100.0 * n[KIND_FREE] / status->blocks_total);
 	if (n[KIND_FREE] == 0)
-		show_paragraph("",
-			       "nodes return unused blocks at once; see 'weftctl range --help'");
+		print_paragraph("",
+				"nodes return unused blocks at once; see 'weftctl range --help'");
 	puts("");
 	print_owners(arena, status);
 }
@@ -277,26 +277,26 @@ static void print_address(const Weft__Local__Status *status, const char *ip, boo
 			      address->state < ARRAY_SIZE(states) ? states[address->state]
 								  : "not known");
 	if (*address->block)
-		show_paragraph("block", "%s", address->block);
+		print_paragraph("block", "%s", address->block);
 	else
-		show_paragraph("range", "%s%s%s", status->range, *status->range6 ? " and " : "",
-			       status->range6);
+		print_paragraph("range", "%s%s%s", status->range, *status->range6 ? " and " : "",
+				status->range6);
 	if (*address->owner)
-		show_paragraph("owner", "%s", address->owner);
+		print_paragraph("owner", "%s", address->owner);
 	if (address->since_version)
-		show_paragraph("since", "%sledger version %s (now %s)", date,
-			       show_version(TEXT_BUF(VERSION), address->since_version),
-			       show_version(TEXT_BUF(VERSION), status->ledger_version));
+		print_paragraph("since", "%sledger version %s (now %s)", date,
+				print_format_version(TEXT_BUF(VERSION), address->since_version),
+				print_format_version(TEXT_BUF(VERSION), status->ledger_version));
 	if (address->evidence != EVIDENCE_NONE && address->evidence < EVIDENCE_COUNT)
-		show_paragraph("evidence", "%s", reasons[address->evidence]);
+		print_paragraph("evidence", "%s", reasons[address->evidence]);
 	if (pod)
-		show_paragraph("pod here", "%s on %s, %s for %s (host veth %s)",
-			       *pod->pod ? pod->pod : pod->container_id, pod->ifname,
-			       pod_status_name(pod->state), show_age(TEXT_BUF(AGE), pod->since_ms),
-			       pod->host_if);
+		print_paragraph("pod here", "%s on %s, %s for %s (host veth %s)",
+				*pod->pod ? pod->pod : pod->container_id, pod->ifname,
+				pod_status_name(pod->state),
+				print_format_age(TEXT_BUF(AGE), pod->since_ms), pod->host_if);
 	if (address->state == ADDRESS_IS_ELSEWHERE && !*address->pod)
-		show_paragraph("pod", "%s",
-			       silent ? "not known: the owner does not answer" : "none");
+		print_paragraph("pod", "%s",
+				silent ? "not known: the owner does not answer" : "none");
 }
 
 static void print_address_json(const struct call *call, const Weft__Local__Status *status,

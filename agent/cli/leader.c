@@ -7,22 +7,23 @@
 static void print_text(const Weft__Local__Status *status, const Weft__Local__Election *election)
 {
 	if (status->ledger_version == 0) {
-		show_paragraph("leader", "not known: the ledger has not arrived here");
+		print_paragraph("leader", "not known: the ledger has not arrived here");
 	} else {
-		show_paragraph("leader", "%s (%s)", status->leader, status->leader_path);
-		show_paragraph("state", "%s%s%s", leader_state_name(election->state),
-			       election->missing_ms ? " for " : "",
-			       election->missing_ms ? show_age(TEXT_BUF(AGE), election->missing_ms)
-						    : "");
-		show_paragraph("ledger", "term %ju, version %u, store: %s",
-			       (uintmax_t)election->term, (uint32_t)status->ledger_version,
-			       ledger_store_name(election->store));
+		print_paragraph("leader", "%s (%s)", status->leader, status->leader_path);
+		print_paragraph("state", "%s%s%s", leader_state_name(election->state),
+				election->missing_ms ? " for " : "",
+				election->missing_ms
+					? print_format_age(TEXT_BUF(AGE), election->missing_ms)
+					: "");
+		print_paragraph("ledger", "term %ju, version %u, store: %s",
+				(uintmax_t)election->term, (uint32_t)status->ledger_version,
+				ledger_store_name(election->store));
 	}
 	if (election->advice[0])
-		show_paragraph("warning", "%s", election->advice);
+		print_paragraph("warning", "%s", election->advice);
 	for (size_t i = 0; i < status->n_faults; i++)
 		if (status->faults[i]->kind == FAULT_LEADER_MISSING)
-			show_paragraph("next", "%s", status->faults[i]->next);
+			print_paragraph("next", "%s", status->faults[i]->next);
 }
 
 static enum exit_status run_leader(const struct call *call)

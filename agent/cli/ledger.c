@@ -124,14 +124,14 @@ static void change_setting(const struct call *call)
 		fprintf(stderr, "note: this node keeps the stricter rule of its WEFT_ENCRYPT\n");
 }
 
-void config_print_cluster(const struct call *call, cJSON *json)
+void ledger_print_settings(const struct call *call, cJSON *json)
 {
 	struct feed whole = decode_ledger(call, fetch_ledger(call), "the agent's answer");
 
 	for (enum setting_id id = 0; id < SETTING_COUNT; id++)
-		config_print(call, json, ledger_settings[id].name, "cluster",
-			     format_value(call->arena, &ledger_settings[id],
-					  ledger_setting(whole.rows.config, id)));
+		settings_print(call, json, ledger_settings[id].name, "cluster",
+			       format_value(call->arena, &ledger_settings[id],
+					    ledger_setting(whole.rows.config, id)));
 }
 
 static enum exit_status run_set(const struct call *call)
@@ -181,8 +181,8 @@ static enum exit_status print_version(const struct call *call, uint64_t version,
 		json_u64(json, "ledger_version", version);
 		json_end(call, json);
 	} else {
-		show_line("ledger version %s is %s", show_version(TEXT_BUF(VERSION), version),
-			  done);
+		show_line("ledger version %s is %s",
+			  print_format_version(TEXT_BUF(VERSION), version), done);
 	}
 	return EXIT_OK;
 }

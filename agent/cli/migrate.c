@@ -49,8 +49,8 @@ struct plan {
 
 /* The nodes, counted by their stage of the migration. */
 struct counts {
-	struct query_names unhealthy; /* broken, or without an answer */
-	struct query_names pending, without_weave, blocked;
+	struct client_query_names unhealthy; /* broken, or without an answer */
+	struct client_query_names pending, without_weave, blocked;
 	size_t n_moved, n_begun, n_with_weave;
 	const Weft__Local__QueryNode *next;
 };
@@ -83,20 +83,20 @@ static struct counts count_nodes(const Weft__Local__Query *query)
 	for (size_t i = 0; i < query->n_nodes; i++) {
 		const Weft__Local__QueryNode *node = query->nodes[i];
 
-		if (!migrate_is_known(node) || query_is_broken(node))
-			query_names_add(&counts.unhealthy, node->name);
+		if (!migrate_is_known(node) || client_query_is_broken(node))
+			client_query_names_add(&counts.unhealthy, node->name);
 		if (!migrate_is_known(node))
 			continue;
 		counts.n_moved += !migrate_is_pending(node);
 		counts.n_begun += node->weave_stage == MIGRATION_SWITCHED;
 		counts.n_with_weave += node->weave_stage != MIGRATION_NONE;
 		if (node->weave_stage == MIGRATION_NONE)
-			query_names_add(&counts.without_weave, node->name);
+			client_query_names_add(&counts.without_weave, node->name);
 		if (node->weave_stage == MIGRATION_BLOCKED)
-			query_names_add(&counts.blocked, node->name);
+			client_query_names_add(&counts.blocked, node->name);
 		if (!migrate_is_pending(node))
 			continue;
-		query_names_add(&counts.pending, node->name);
+		client_query_names_add(&counts.pending, node->name);
 		if (!counts.next || comes_before(node, counts.next))
 			counts.next = node;
 	}
@@ -129,7 +129,7 @@ static void add_cautions(struct arena *arena, const struct migrate_facts *facts,
 	if (counts->without_weave.n)
 		plan->cautions[plan->n_cautions++] =
 			FMT("Weave Net is missing on %s: pods there do not reach Weave's pods",
-			    query_names_text(TEXT_BUF(NAMES), &counts->without_weave));
+			    client_query_names_text(TEXT_BUF(NAMES), &counts->without_weave));
 }
 
 /* Returns why no node may migrate now, or NULL. Packets cross between the two networks on the pod's
@@ -142,7 +142,7 @@ static const char *find_obstacle(struct arena *arena, const struct migrate_facts
 
 	if (counts->unhealthy.n)
 		return FMT("Weft is silent, not ready or broken on %s",
-			   query_names_text(TEXT_BUF(NAMES), &counts->unhealthy));
+			   client_query_names_text(TEXT_BUF(NAMES), &counts->unhealthy));
 	if (status->n_faults)
 		return status->faults[0]->what;
 	for (size_t i = 0; i < status->n_warnings; i++)
@@ -178,8 +178,8 @@ static bool plan_repair(struct arena *arena, const struct migrate_facts *facts,
 		   (counts->next && here->first)) {
 		plan->what = migrate_why_not_weft(arena, here);
 	} else if (counts->blocked.n) {
-		plan->where =
-			arena_strdup(arena, query_names_text(TEXT_BUF(NAMES), &counts->blocked));
+		plan->where = arena_strdup(arena, client_query_names_text(TEXT_BUF(NAMES),
+									  &counts->blocked));
 		plan->what = FMT(
 			"Weft cannot choose the network of new pods on %s; the command says why",
 			plan->where);
@@ -304,7 +304,7 @@ enum { ROWS_MAX = 10 };
 static struct migrate_facts read_facts(const struct call *call, bool here)
 {
 	const Weft__Local__Query *query =
-		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, here, NULL);
+		client_query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, here, NULL);
 	struct doctor_agent agent = { .end = TALK_ANSWERED,
 				      .status = client_ask_status(call, WITH_PEERS) };
 
@@ -329,13 +329,14 @@ static const char *stage_name(const Weft__Local__QueryNode *node)
 
 static void add_row(struct table *table, const Weft__Local__QueryNode *node)
 {
-	table_cell(table, "NODE", "%s", node->name)->width_max = 40;
-	table_cell(table, "STAGE", "%s", stage_name(node))->colour =
+	print_table_cell(table, "NODE", "%s", node->name)->width_max = 40;
+	print_table_cell(table, "STAGE", "%s", stage_name(node))->colour =
 		!migrate_is_known(node)    ? SHOW_BAD
 		: migrate_is_pending(node) ? SHOW_PLAIN
 					   : SHOW_GOOD;
-	table_cell(table, ">WEAVE'S PODS", migrate_is_known(node) ? "%u" : "-", node->weave_pods);
-	table_cell(table, ">WEFT'S PODS", migrate_is_known(node) ? "%u" : "-", node->pods);
+	print_table_cell(table, ">WEAVE'S PODS", migrate_is_known(node) ? "%u" : "-",
+			 node->weave_pods);
+	print_table_cell(table, ">WEFT'S PODS", migrate_is_known(node) ? "%u" : "-", node->pods);
 }
 
 /* In a large cluster, shows only this node and the first nodes that have not moved yet. */
@@ -353,7 +354,7 @@ static void print_nodes(struct arena *arena, const Weft__Local__Query *query)
 		add_row(&table, node);
 		n++;
 	}
-	table_end(&table);
+	print_table_end(&table);
 	if (n < query->n_nodes)
 		show_line("and %zu more; '-o json' lists all", query->n_nodes - n);
 }
@@ -363,10 +364,10 @@ static void print_step(const struct plan *plan)
 {
 	for (size_t i = 0; i < plan->n_cautions; i++)
 		show_wrapped("caution: ", "", "%s", plan->cautions[i]);
-	show_colour(SHOW_STRONG);
+	print_colour(SHOW_STRONG);
 	show_wrapped(plan->step == PLAN_REPAIR || plan->step == PLAN_PROXY ? "first: " : "next: ",
 		     "", "%s", plan->what);
-	show_colour(SHOW_PLAIN);
+	print_colour(SHOW_PLAIN);
 	if (plan->n_commands)
 		show_wrapped("", "", "run on %s:", plan->where);
 	for (size_t i = 0; i < plan->n_commands; i++)
@@ -443,7 +444,7 @@ static _Noreturn void refuse(const struct call *call, const char *why, const cha
 static enum exit_status print_switched(const struct call *call, const char *network)
 {
 	const Weft__Local__QueryNode *self =
-		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, true, NULL)->nodes[0];
+		client_query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, true, NULL)->nodes[0];
 
 	if (call->json) {
 		cJSON *json = json_with("node", self->name);

@@ -16,13 +16,13 @@ static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 		for (char *at = name; (at = strchr(at, '_'));)
 			*at = ' ';
 		if (*value && verbose)
-			table_note(table, "%s %s", name, value);
+			print_table_note(table, "%s %s", name, value);
 		else if (*value && strcmp(value, own) != 0)
-			table_note(table, "%s %s, this node %s", name, value, own);
+			print_table_note(table, "%s %s, this node %s", name, value, own);
 	}
 }
 
-static enum show_colour colour_of(bool bad, bool doubtful)
+static enum print_colour colour_of(bool bad, bool doubtful)
 {
 	return bad ? SHOW_BAD : doubtful ? SHOW_WARN : SHOW_PLAIN;
 }
@@ -31,7 +31,8 @@ static enum show_colour colour_of(bool bad, bool doubtful)
 static const char *with_age(struct table *table, const char *state, bool good, uint64_t age_ms)
 {
 	return good ? state
-		    : arena_printf(table->arena, "%s %s", state, show_age(TEXT_BUF(AGE), age_ms));
+		    : arena_printf(table->arena, "%s %s", state,
+				   print_format_age(TEXT_BUF(AGE), age_ms));
 }
 
 static void add_path(struct table *table, const Weft__Local__Peer *peer)
@@ -46,12 +47,12 @@ static void add_path(struct table *table, const Weft__Local__Peer *peer)
 				    peer->native ? ", native" : "");
 	if (*peer->relay)
 		text = arena_printf(table->arena, "%s, via %s", text, peer->relay);
-	table_cell(table, "PATH", "%s", text)->colour =
+	print_table_cell(table, "PATH", "%s", text)->colour =
 		colour_of(query_path_is_faulty(peer->path), peer->path == QUERY_PATH_SILENT);
-	table_cell(table, ">RTT", "%s",
-		   peer->rtt_us ? query_rtt(TEXT_BUF(RTT), peer->rtt_us) : "-");
-	table_cell(table, ">LOSS", peer->path > QUERY_PATH_SILENT ? "%u%%" : "-",
-		   peer->loss_percent);
+	print_table_cell(table, ">RTT", "%s",
+			 peer->rtt_us ? client_query_rtt(TEXT_BUF(RTT), peer->rtt_us) : "-");
+	print_table_cell(table, ">LOSS", peer->path > QUERY_PATH_SILENT ? "%u%%" : "-",
+			 peer->loss_percent);
 }
 
 static bool has_encryption(const Weft__Local__Status *status)
@@ -64,12 +65,13 @@ static bool has_encryption(const Weft__Local__Status *status)
 
 static void add_encryption(struct table *table, const Weft__Local__Peer *peer)
 {
-	table_cell(table, "PAIR", "%s", peer->encryption ? pair_state_name(peer->encryption) : "-")
+	print_table_cell(table, "PAIR", "%s",
+			 peer->encryption ? pair_state_name(peer->encryption) : "-")
 		->colour =
 		colour_of(peer->encryption == PAIR_IS_CUT || peer->encryption == PAIR_IS_EXPOSED,
 			  peer->encryption == PAIR_IS_FALLBACK);
 	if (*peer->encryption_why)
-		table_note(table, "%s", peer->encryption_why);
+		print_table_note(table, "%s", peer->encryption_why);
 }
 
 static void print_peers(struct arena *arena, const Weft__Local__Status *status, bool verbose)
@@ -83,32 +85,32 @@ static void print_peers(struct arena *arena, const Weft__Local__Status *status, 
 		const char *state = with_age(&table, liveness_name(peer->state), alive && !verbose,
 					     peer->since_ms);
 
-		table_cell(&table, "NODE", "%s", peer->name)->width_max = 20;
-		table_cell(&table, "STATE", "%s", state)->colour = colour_of(
+		print_table_cell(&table, "NODE", "%s", peer->name)->width_max = 20;
+		print_table_cell(&table, "STATE", "%s", state)->colour = colour_of(
 			peer->state == LIVENESS_DOWN,
 			peer->state == LIVENESS_SUSPECT || peer->state == LIVENESS_UNHEARD);
 		add_path(&table, peer);
 		if (encrypts)
 			add_encryption(&table, peer);
-		table_cell(&table, "ADDRESS", "%s%s", *peer->underlay ? peer->underlay : "-",
-			   peer->behind_nat ? " (NAT)" : "");
+		print_table_cell(&table, "ADDRESS", "%s%s", *peer->underlay ? peer->underlay : "-",
+				 peer->behind_nat ? " (NAT)" : "");
 		if (verbose) {
-			table_cell(&table, "CONN", "%s", peer_conn_name(peer->connection));
-			table_cell(&table, "ENDPOINT", "%s",
-				   *peer->endpoint ? peer->endpoint : "-");
-			table_cell(&table, "NODE ADDRESS", "%s",
-				   *peer->node_ip ? peer->node_ip : "-");
-			table_cell(&table, ">BLOCKS", "%u", peer->blocks);
+			print_table_cell(&table, "CONN", "%s", peer_conn_name(peer->connection));
+			print_table_cell(&table, "ENDPOINT", "%s",
+					 *peer->endpoint ? peer->endpoint : "-");
+			print_table_cell(&table, "NODE ADDRESS", "%s",
+					 *peer->node_ip ? peer->node_ip : "-");
+			print_table_cell(&table, ">BLOCKS", "%u", peer->blocks);
 		}
 		if (*peer->why)
-			table_note(&table, "%s", peer->why);
+			print_table_note(&table, "%s", peer->why);
 		if (peer->path == QUERY_PATH_SMALL)
-			table_note(&table, "packets above %u bytes do not reach it",
-				   peer->path_mtu);
+			print_table_note(&table, "packets above %u bytes do not reach it",
+					 peer->path_mtu);
 		if (status->peers[0]->connection == PEER_CONN_SELF) /* this node sorts first */
 			note_facts(&table, peer, status->peers[0], verbose);
 	}
-	table_end(&table);
+	print_table_end(&table);
 }
 
 static enum exit_status run_peers(const struct call *call)

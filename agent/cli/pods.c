@@ -52,13 +52,13 @@ static void note_ports(struct table *table, const Weft__Local__Pod *pod)
 			table->arena,
 			strchr(port->host_ip, ':') ? "[%.39s]:" : "%.39s:", port->host_ip);
 
-		text = show_list_add(table->arena, text, "%s%u->%u/%.4s", *port->host_ip ? ip : "",
-				     port->port, port->pod_port, port->protocol);
+		text = print_list_add(table->arena, text, "%s%u->%u/%.4s", *port->host_ip ? ip : "",
+				      port->port, port->pod_port, port->protocol);
 	}
 	if (pod->n_ports > SHOWN)
 		text = arena_printf(table->arena, "%s and %zu more", text, pod->n_ports - SHOWN);
 	if (text)
-		table_note(table, "hostPorts: %s", text);
+		print_table_note(table, "hostPorts: %s", text);
 }
 
 static void print_pods(struct arena *arena, const Weft__Local__Status *status)
@@ -73,30 +73,32 @@ static void print_pods(struct arena *arena, const Weft__Local__Status *status)
 	for (size_t i = 0; i < status->n_pods; i++) {
 		const Weft__Local__Pod *pod = status->pods[i];
 
-		table_cell(&table, "ADDRESS", "%s", pod_address(pod));
-		table_cell(&table, "POD", "%s", *pod->pod ? pod->pod : pod->container_id)
+		print_table_cell(&table, "ADDRESS", "%s", pod_address(pod));
+		print_table_cell(&table, "POD", "%s", *pod->pod ? pod->pod : pod->container_id)
 			->width_max = 20;
-		table_cell(&table, "STATE", "%s", pod_status_name(pod->state));
-		table_cell(&table, "FOR", "%s", show_age(TEXT_BUF(AGE), pod->since_ms));
-		table_cell(&table, "INTERFACE", "%s", pod->ifname);
-		table_cell(&table, "HOST VETH", "%s", pod->host_if);
+		print_table_cell(&table, "STATE", "%s", pod_status_name(pod->state));
+		print_table_cell(&table, "FOR", "%s",
+				 print_format_age(TEXT_BUF(AGE), pod->since_ms));
+		print_table_cell(&table, "INTERFACE", "%s", pod->ifname);
+		print_table_cell(&table, "HOST VETH", "%s", pod->host_if);
 		if (ipv6)
-			table_cell(&table, "IPV6", "%s%s", *pod->ip6 ? pod->ip6 : "none",
-				   *pod->ip6 && !pod->ip6_routed ? " (not routed)" : "");
+			print_table_cell(&table, "IPV6", "%s%s", *pod->ip6 ? pod->ip6 : "none",
+					 *pod->ip6 && !pod->ip6_routed ? " (not routed)" : "");
 		note_ports(&table, pod);
 		if (pod->ingress_bits_per_s || pod->egress_bits_per_s)
-			table_note(&table, "bandwidth: ingress %s, egress %s",
-				   format_rate(arena, pod->ingress_bits_per_s),
-				   format_rate(arena, pod->egress_bits_per_s));
+			print_table_note(&table, "bandwidth: ingress %s, egress %s",
+					 format_rate(arena, pod->ingress_bits_per_s),
+					 format_rate(arena, pod->egress_bits_per_s));
 	}
-	table_end(&table);
+	print_table_end(&table);
 }
 
 static void add_cluster_pod(struct table *table, const Weft__Local__ClusterPod *pod)
 {
-	table_cell(table, "ADDRESS", "%s", *pod->ip ? pod->ip : "-");
-	table_cell(table, "POD", "%s", *pod->ip ? pod->pod : "(not heard of yet)")->width_max = 40;
-	table_cell(table, "NODE", "%s", pod->node)->width_max = 20;
+	print_table_cell(table, "ADDRESS", "%s", *pod->ip ? pod->ip : "-");
+	print_table_cell(table, "POD", "%s", *pod->ip ? pod->pod : "(not heard of yet)")
+		->width_max = 40;
+	print_table_cell(table, "NODE", "%s", pod->node)->width_max = 20;
 }
 
 static void list_all_pods(const struct call *call)
@@ -125,7 +127,7 @@ static void list_all_pods(const struct call *call)
 		json_end(call, json);
 	else if (table.n_cells == 0)
 		show_line("no pods in the cluster");
-	table_end(&table);
+	print_table_end(&table);
 }
 
 static enum exit_status run_pods(const struct call *call)

@@ -85,12 +85,12 @@ static void policy_end_output(const struct call *call, cJSON *json)
 	if (!enforcing)
 		return;
 	if (enforcing->state == POLICY_IS_HOLDING)
-		show_paragraph("note", "older pods keep their former rules; run 'weftctl status'");
+		print_paragraph("note", "older pods keep their former rules; run 'weftctl status'");
 	else if (enforcing->state != POLICY_IS_ENFORCING)
-		show_paragraph("note", "policies are not enforced here; run 'weftctl status'");
+		print_paragraph("note", "policies are not enforced here; run 'weftctl status'");
 	if (enforcing->stale_ms)
-		show_paragraph("note", "the API server has been away for %s",
-			       show_age(TEXT_BUF(AGE), enforcing->stale_ms));
+		print_paragraph("note", "the API server has been away for %s",
+				print_format_age(TEXT_BUF(AGE), enforcing->stale_ms));
 }
 
 /* The result has at most six characters. */
@@ -122,29 +122,32 @@ static void print_policies(struct arena *arena, const Weft__Local__Policies *all
 	for (size_t i = 0; i < all->n_policies; i++) {
 		const Weft__Local__Policy *policy = all->policies[i];
 
-		table_cell(&table, "POLICY", "%s/%s", policy->ns, policy->name)->width_max = 26;
-		table_cell(&table, "SELECTS", "%s", *policy->selects ? policy->selects : "all pods")
+		print_table_cell(&table, "POLICY", "%s/%s", policy->ns, policy->name)->width_max =
+			26;
+		print_table_cell(&table, "SELECTS", "%s",
+				 *policy->selects ? policy->selects : "all pods")
 			->width_max = 14;
-		table_cell(&table, "INGRESS", "%s",
-			   format_rules(arena, policy->ingress, policy->ingress_rules))
+		print_table_cell(&table, "INGRESS", "%s",
+				 format_rules(arena, policy->ingress, policy->ingress_rules))
 			->width_max = 8;
-		table_cell(&table, "EGRESS", "%s",
-			   format_rules(arena, policy->egress, policy->egress_rules))
+		print_table_cell(&table, "EGRESS", "%s",
+				 format_rules(arena, policy->egress, policy->egress_rules))
 			->width_max = 8;
-		table_cell(&table, ">ALLOWED", "%s",
-			   format_packets(arena, policy->allowed_packets));
+		print_table_cell(&table, ">ALLOWED", "%s",
+				 format_packets(arena, policy->allowed_packets));
 		/* The kernel counts refusals for each pod, so a tier's Deny has no number. */
-		table_cell(&table, ">REFUSED", isupper((unsigned char)*policy->ns) ? "-" : "%s",
-			   format_packets(arena, policy->refused_packets));
+		print_table_cell(&table, ">REFUSED",
+				 isupper((unsigned char)*policy->ns) ? "-" : "%s",
+				 format_packets(arena, policy->refused_packets));
 		if (strlen(policy->ns) + 1 + strlen(policy->name) > 26)
-			table_note(&table, "is %s/%s", policy->ns, policy->name);
+			print_table_note(&table, "is %s/%s", policy->ns, policy->name);
 	}
-	table_end(&table);
+	print_table_end(&table);
 	for (size_t i = 0; i < all->n_policies; i++)
 		if (*all->policies[i]->trouble)
-			show_paragraph("warning", "a part of %s/%s allows nothing: %s",
-				       all->policies[i]->ns, all->policies[i]->name,
-				       all->policies[i]->trouble);
+			print_paragraph("warning", "a part of %s/%s allows nothing: %s",
+					all->policies[i]->ns, all->policies[i]->name,
+					all->policies[i]->trouble);
 }
 
 static enum exit_status run_list(const struct call *call)
@@ -308,27 +311,27 @@ static const char *policy_end_name(const Weft__Local__FlowEnd *end)
 static void print_end(const char *label, const Weft__Local__FlowEnd *end)
 {
 	if (end->type == END_POD) {
-		show_paragraph(label, "pod %s on %s", end->address, end->node);
+		print_paragraph(label, "pod %s on %s", end->address, end->node);
 		if (end->labels_known)
-			show_paragraph("", "namespace %s, %s%s", end->ns,
-				       *end->labels ? "labels " : "no labels", end->labels);
+			print_paragraph("", "namespace %s, %s%s", end->ns,
+					*end->labels ? "labels " : "no labels", end->labels);
 		else
-			show_paragraph("", "its labels are not known");
+			print_paragraph("", "its labels are not known");
 	} else if (end->type == END_NODE) {
-		show_paragraph(label, "node %s, at %s", end->node, end->address);
+		print_paragraph(label, "node %s, at %s", end->node, end->address);
 	} else {
-		show_paragraph(label, "%s, %s", end->address,
-			       end->type == END_OUTSIDE  ? "outside Weft's range"
-			       : end->type == END_UNUSED ? "which no pod has"
-							 : "whose pod is not known here");
+		print_paragraph(label, "%s, %s", end->address,
+				end->type == END_OUTSIDE  ? "outside Weft's range"
+				: end->type == END_UNUSED ? "which no pod has"
+							  : "whose pod is not known here");
 	}
 }
 
 static void print_ruling(const char *label, const Weft__Local__Ruling *ruling)
 {
-	show_paragraph(label, "%s: %s", verdict_name(ruling->verdict), ruling->text);
+	print_paragraph(label, "%s: %s", verdict_name(ruling->verdict), ruling->text);
 	for (size_t i = 0; i < ruling->n_details; i++)
-		show_paragraph("", "%s", ruling->details[i]);
+		print_paragraph("", "%s", ruling->details[i]);
 }
 
 /* `end` is the pod that the ruling is about. Its namespace may come from another node, so it is
@@ -415,11 +418,12 @@ static void print_hops(struct arena *arena, const Weft__Local__Trace *trace)
 	size_t width = 0;
 
 	for (size_t i = 0; i < trace->n_hops; i++)
-		width = MAX(width, strlen(show_node(TEXT_BUF(NODE), trace->hops[i]->node)));
+		width = MAX(width, strlen(print_format_node(TEXT_BUF(NODE), trace->hops[i]->node)));
 	for (size_t i = 0; i < trace->n_hops; i++) {
 		const Weft__Local__Hop *hop = trace->hops[i];
 		char *head = arena_printf(
-			arena, "  %-*s  %-7.7s  ", (int)width, show_node(TEXT_BUF(NODE), hop->node),
+			arena, "  %-*s  %-7.7s  ", (int)width,
+			print_format_node(TEXT_BUF(NODE), hop->node),
 			hop->result == HOP_DROPPED ? "DROPPED" : hop_result_name(hop->result));
 
 		show_wrapped(head, "", "%s", hop->text);

@@ -56,7 +56,7 @@ static size_t terminal_columns(FILE *to, size_t fallback)
 	return ioctl(fileno(to), TIOCGWINSZ, &size) == 0 && size.ws_col ? size.ws_col : fallback;
 }
 
-void show_colour(enum show_colour colour)
+void print_colour(enum print_colour colour)
 {
 	static const char *const codes[] = {
 		[SHOW_PLAIN] = "0",  [SHOW_GOOD] = "32",  [SHOW_WARN] = "33",
@@ -68,7 +68,7 @@ void show_colour(enum show_colour colour)
 		printf("\033[%sm", codes[colour]);
 }
 
-const char *show_age(char text[static TEXT_AGE_MAX], uint64_t age_ms)
+const char *print_format_age(char text[static TEXT_AGE_MAX], uint64_t age_ms)
 {
 	uintmax_t s = age_ms / 1000, min = s / 60, h = min / 60, d = h / 24;
 
@@ -83,7 +83,7 @@ const char *show_age(char text[static TEXT_AGE_MAX], uint64_t age_ms)
 	return text;
 }
 
-const char *show_version(char text[static TEXT_VERSION_MAX], uint64_t version)
+const char *print_format_version(char text[static TEXT_VERSION_MAX], uint64_t version)
 {
 	uintmax_t term = ledger_term_of(version);
 
@@ -103,7 +103,7 @@ static const char *shorten_name(char *text, size_t width, const char *name)
 	return text;
 }
 
-const char *show_node(char text[static TEXT_NODE_MAX], const char *name)
+const char *print_format_node(char text[static TEXT_NODE_MAX], const char *name)
 {
 	return strlen(name) < TEXT_NODE_MAX ? name : shorten_name(text, TEXT_NODE_MAX - 1, name);
 }
@@ -115,7 +115,7 @@ void print_line(FILE *to, const char *format, ...)
 	fprintf(to, "%s\n", text);
 }
 
-char *show_list_add(struct arena *arena, const char *list, const char *format, ...)
+char *print_list_add(struct arena *arena, const char *list, const char *format, ...)
 {
 	_cleanup_(freep) char *text = CLEAN_TEXT(format);
 
@@ -160,7 +160,7 @@ void print_wrapped(FILE *to, const char *head, const char *tail, size_t fallback
 }
 
 /* Without a terminal each paragraph is one line, for programs and grep. */
-void show_paragraph(const char *label, const char *format, ...)
+void print_paragraph(const char *label, const char *format, ...)
 {
 	char head[2 * INDENT];
 	_cleanup_(freep) char *text = CLEAN_TEXT(format);
@@ -169,7 +169,7 @@ void show_paragraph(const char *label, const char *format, ...)
 	print_wrapped(stdout, head, "", SIZE_MAX, "%s", text);
 }
 
-struct cell *table_cell(struct table *table, const char *heading, const char *format, ...)
+struct cell *print_table_cell(struct table *table, const char *heading, const char *format, ...)
 {
 	struct cell *cell = VEC_PUSH(table->cells, table->n_cells, table->cap_cells);
 	bool right = heading[0] == '>';
@@ -182,7 +182,7 @@ struct cell *table_cell(struct table *table, const char *heading, const char *fo
 	return cell;
 }
 
-void table_note(struct table *table, const char *format, ...)
+void print_table_note(struct table *table, const char *format, ...)
 {
 	struct cell *last;
 	_cleanup_(freep) char *text = CLEAN_TEXT(format);
@@ -225,10 +225,10 @@ static void print_row(const struct cell *row, size_t n, const size_t *widths, bo
 
 		printf("%*s", row[i].align_right ? padding : 0, "");
 		if (coloured)
-			show_colour(row[i].colour);
+			print_colour(row[i].colour);
 		fputs(cut ? shorten_name(room, widths[i], text) : text, stdout);
 		if (coloured)
-			show_colour(SHOW_PLAIN);
+			print_colour(SHOW_PLAIN);
 		if (i + 1 < n)
 			printf("%*s", GAP + (row[i].align_right ? 0 : padding), "");
 	}
@@ -242,7 +242,7 @@ static void print_below(struct arena *arena, const struct cell *row, size_t fit,
 
 	for (size_t i = fit; i < n; i++)
 		if (strcmp(row[i].text, "-") != 0)
-			rest = show_list_add(arena, rest, "%s %s", row[i].heading, row[i].text);
+			rest = print_list_add(arena, rest, "%s %s", row[i].heading, row[i].text);
 	if (rest)
 		show_wrapped("    ", "", "%s", rest);
 	for (size_t i = 0; i < n; i++)
@@ -250,7 +250,7 @@ static void print_below(struct arena *arena, const struct cell *row, size_t fit,
 			show_wrapped("    ", "", "%.*s", (int)strcspn(note, "\n"), note);
 }
 
-void table_end(struct table *table)
+void print_table_end(struct table *table)
 {
 	size_t widths[TABLE_COLUMNS_MAX], n = 1, fit;
 

@@ -22,21 +22,21 @@ enum { TEXT_AGE_MAX = 32, TEXT_NODE_MAX = 25, TEXT_VERSION_MAX = 48 }; /* for TE
 
 enum { COLUMNS = 80 };
 
-enum show_colour { SHOW_PLAIN, SHOW_GOOD, SHOW_WARN, SHOW_BAD, SHOW_STRONG };
+enum print_colour { SHOW_PLAIN, SHOW_GOOD, SHOW_WARN, SHOW_BAD, SHOW_STRONG };
 
 /* Colours the following output, until SHOW_PLAIN. There are no colours without a terminal, with
  * NO_COLOR (no-color.org) or with TERM=dumb. So the text must be clear without them. */
-void show_colour(enum show_colour colour);
+void print_colour(enum print_colour colour);
 
 /* Formats an age as "3 min", "2 h 5 min" or "4 d 3 h". */
-const char *show_age(char text[static TEXT_AGE_MAX], uint64_t age_ms);
+const char *print_format_age(char text[static TEXT_AGE_MAX], uint64_t age_ms);
 /* Formats a version of the ledger as "7", or after the first term as "4 of term 8". */
-const char *show_version(char text[static TEXT_VERSION_MAX], uint64_t version);
+const char *print_format_version(char text[static TEXT_VERSION_MAX], uint64_t version);
 /* Shortens a node name to 24 columns. */
-const char *show_node(char text[static TEXT_NODE_MAX], const char *name);
+const char *print_format_node(char text[static TEXT_NODE_MAX], const char *name);
 
 /* "label     text": further lines begin below the text, not below the label. */
-void show_paragraph(const char *label, const char *format, ...)
+void print_paragraph(const char *label, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /* Prints `head` and the text, wrapped to the terminal or to `fallback` columns. `tail` is appended
@@ -46,7 +46,7 @@ void print_wrapped(FILE *to, const char *head, const char *tail, size_t fallback
 #define show_wrapped(head, tail, ...) print_wrapped(stdout, head, tail, COLUMNS, __VA_ARGS__)
 
 /* Returns `list` with a comma and one more item appended. NULL is the empty list. */
-char *show_list_add(struct arena *arena, const char *list, const char *format, ...)
+char *print_list_add(struct arena *arena, const char *list, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
 /* Prints "weftctl: " and one sentence on stderr. On a terminal it is wrapped between words. */
@@ -66,10 +66,10 @@ struct cell {
 	/* A longer text is cut, unless the terminal is wide enough. 0 means no limit. */
 	size_t width_max;
 	bool align_right;
-	enum show_colour colour;
+	enum print_colour colour;
 };
 
-/* Set `arena`, add the cells from left to right, row by row, and print with table_end(). */
+/* Set `arena`, add the cells from left to right, row by row, and print with print_table_end(). */
 struct table {
 	struct arena *arena; /* holds the texts */
 	struct cell *cells;
@@ -78,13 +78,14 @@ struct table {
 
 /* A new row begins when the first heading repeats. A heading that starts with ">" aligns its
  * column to the right. The result is valid until the next call. */
-struct cell *table_cell(struct table *table, const char *heading, const char *format, ...)
+struct cell *print_table_cell(struct table *table, const char *heading, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 /* Adds a line below the current row. */
-void table_note(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void print_table_note(struct table *table, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 /* Prints the table and frees it. Every row must be complete. The table fits the terminal, or else
  * 80 columns: the last cells of each row move below it if they must. */
-void table_end(struct table *table);
+void print_table_end(struct table *table);
 
 /* ---- json.c */
 

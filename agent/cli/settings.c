@@ -14,8 +14,8 @@ struct origin {
 	const char *from, *value;
 };
 
-void config_print(const struct call *call, cJSON *json, const char *name, const char *from,
-		  const char *value)
+void settings_print(const struct call *call, cJSON *json, const char *name, const char *from,
+		    const char *value)
 {
 	if (json) {
 		json = cJSON_AddObjectToObject(json, name);
@@ -84,7 +84,7 @@ static enum exit_status run_config(const struct call *call)
 	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
 
 	if (!json)
-		config_print(call, NULL, "SETTING", "FROM", "VALUE");
+		settings_print(call, NULL, "SETTING", "FROM", "VALUE");
 	for (size_t i = 0; i < options_flags.n; i++) {
 		char room[FLAGS_VARIABLE_SIZE];
 		const char *flag = options_flags.all[i].name;
@@ -93,10 +93,10 @@ static enum exit_status run_config(const struct call *call)
 
 		origin = find_in_force(call->arena, status, flag, origin);
 		if (*name)
-			config_print(call, json, name, origin.from, origin.value);
+			settings_print(call, json, name, origin.from, origin.value);
 	}
 	if (status->ledger_version)
-		config_print_cluster(call, json);
+		ledger_print_settings(call, json);
 	if (json)
 		json_end(call, json);
 	return EXIT_OK;
@@ -147,7 +147,7 @@ static enum exit_status run_reload(const struct call *call)
 	} else {
 		show_line("the agent has read its settings again");
 		if (*answer->error)
-			show_paragraph("warning", "%s", answer->error);
+			print_paragraph("warning", "%s", answer->error);
 	}
 	return EXIT_OK;
 }

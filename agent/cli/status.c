@@ -45,13 +45,13 @@ static const char *format_fault(char text[static TEXT_SENTENCE_MAX],
 static void print_advice(const Weft__Local__Fault *fault, bool with_effect)
 {
 	if (*fault->why)
-		show_paragraph("why", "%s", fault->why);
+		print_paragraph("why", "%s", fault->why);
 	if (*fault->effect && with_effect)
-		show_paragraph("so", "%s", fault->effect);
+		print_paragraph("so", "%s", fault->effect);
 	if (*fault->command)
 		show_line("  next       %s", fault->next);
 	else if (*fault->next)
-		show_paragraph("next", "%s", fault->next);
+		print_paragraph("next", "%s", fault->next);
 }
 
 static void print_verdict(const Weft__Local__Status *status, const Weft__Local__Fault *verdict)
@@ -59,16 +59,16 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 	enum health_state health = status->health;
 
 	if (health == HEALTH_BROKEN)
-		show_colour(SHOW_BAD);
+		print_colour(SHOW_BAD);
 	else
-		show_colour(health == HEALTH_UNSURE || status->n_warnings || status->auth_none
-				    ? SHOW_WARN
-				    : SHOW_GOOD);
+		print_colour(health == HEALTH_UNSURE || status->n_warnings || status->auth_none
+				     ? SHOW_WARN
+				     : SHOW_GOOD);
 	show_sentence("%s", format_fault(TEXT_BUF(SENTENCE), verdict));
-	show_colour(SHOW_PLAIN);
+	print_colour(SHOW_PLAIN);
 	print_advice(verdict, health == HEALTH_BROKEN);
 	if (*verdict->check)
-		show_paragraph("check", "%s", verdict->check);
+		print_paragraph("check", "%s", verdict->check);
 }
 
 static void faults_print(const Weft__Local__Status *status)
@@ -83,13 +83,13 @@ static void faults_print(const Weft__Local__Status *status)
 
 		if (i == 0 && fault->kind == verdict->kind)
 			continue;
-		show_paragraph("also", "%s", format_fault(TEXT_BUF(SENTENCE), fault));
+		print_paragraph("also", "%s", format_fault(TEXT_BUF(SENTENCE), fault));
 		/* The hint for a symptom would contradict the cause above it. */
 		if (i == 0 || fault_row(fault->kind)->level != IS_PATH)
 			print_advice(fault, false);
 	}
 	if (status->more_faults)
-		show_paragraph("", "and more: run 'weftctl peers' on these nodes");
+		print_paragraph("", "and more: run 'weftctl peers' on these nodes");
 	puts("");
 }
 
@@ -121,7 +121,7 @@ struct row {
 struct all {
 	const Weft__Local__Query *query;
 	struct row *rows; /* owned; one for each node */
-	struct query_names ranked[RANKS];
+	struct client_query_names ranked[RANKS];
 };
 
 static struct row row_of(const Weft__Local__QueryNode *node)
@@ -137,8 +137,8 @@ static struct row row_of(const Weft__Local__QueryNode *node)
 	if (node->liveness == LIVENESS_OFF || node->liveness == LIVENESS_REMOVED)
 		return row;
 	if (!node->answered)
-		row.rank = query_is_down(node) ? RANK_DOWN : RANK_SILENT;
-	else if (query_is_broken(node))
+		row.rank = client_query_is_down(node) ? RANK_DOWN : RANK_SILENT;
+	else if (client_query_is_broken(node))
 		row.rank = RANK_BROKEN;
 	else if (row.n_faulty)
 		row.rank = RANK_BAD_PATHS;
@@ -164,7 +164,7 @@ static struct all rank_nodes(const Weft__Local__Query *query)
 		all.rows[i] = row_of(query->nodes[i]);
 	qsort(all.rows, query->n_nodes, sizeof(struct row), row_order);
 	for (size_t i = 0; i < query->n_nodes; i++)
-		query_names_add(&all.ranked[all.rows[i].rank], all.rows[i].node->name);
+		client_query_names_add(&all.ranked[all.rows[i].rank], all.rows[i].node->name);
 	return all;
 }
 
@@ -186,7 +186,7 @@ static enum health_state evaluate_rows(struct arena *arena, const struct all *al
 	ret->kind = rank == RANK_DOWN ? FAULT_DOWN : FAULT_CODES;
 	ret->next = arena_strdup(arena, "run 'weftctl status' there");
 	ret->what = arena_printf(arena, "%s %s",
-				 query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
+				 client_query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
 				 sentences[rank][all->ranked[rank].n > 1]);
 	return rank < RANK_SILENT ? HEALTH_BROKEN : HEALTH_UNSURE;
 }
@@ -200,7 +200,7 @@ static const char *format_state(struct arena *arena, const Weft__Local__QueryNod
 	if (node->liveness == LIVENESS_UNHEARD)
 		return liveness_name(node->liveness);
 	return arena_printf(arena, "%s %s", liveness_name(node->liveness),
-			    show_age(TEXT_BUF(AGE), node->liveness_ms));
+			    print_format_age(TEXT_BUF(AGE), node->liveness_ms));
 }
 
 static void add_paths(struct table *table, const struct row *row)
@@ -209,33 +209,34 @@ static void add_paths(struct table *table, const struct row *row)
 
 	for (unsigned state = QUERY_PATH_UNREACHABLE; state < QUERY_PATH_STATES; state++)
 		if (row->n_paths[state])
-			list = show_list_add(table->arena, list, "%zu %s", row->n_paths[state],
-					     query_path_state_name(state));
-	table_cell(table, "PATHS", "%s", list ? list : "-")->colour = row->n_faulty ? SHOW_BAD
-										    : SHOW_PLAIN;
+			list = print_list_add(table->arena, list, "%zu %s", row->n_paths[state],
+					      query_path_state_name(state));
+	print_table_cell(table, "PATHS", "%s", list ? list : "-")->colour =
+		row->n_faulty ? SHOW_BAD : SHOW_PLAIN;
 }
 
 static void add_row(struct table *table, const struct row *row)
 {
-	static const enum show_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_PLAIN,
-							 SHOW_WARN };
+	static const enum print_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_PLAIN,
+							  SHOW_WARN };
 	const Weft__Local__QueryNode *node = row->node;
 
-	table_cell(table, "NODE", "%s", node->name)->width_max = 20;
-	table_cell(table, "STATE", "%s", format_state(table->arena, node))->colour =
+	print_table_cell(table, "NODE", "%s", node->name)->width_max = 20;
+	print_table_cell(table, "STATE", "%s", format_state(table->arena, node))->colour =
 		colours[row->rank];
 	add_paths(table, row);
-	table_cell(table, ">PODS", node->answered ? "%u" : "-", node->pods);
-	table_cell(table, ">FREE", node->answered ? "%u" : "-", node->addresses_free);
-	table_cell(table, "VERSION", "%s", *node->version ? node->version : "-")->width_max = 12;
-	table_cell(table, "ADDRESS", "%s", *node->underlay ? node->underlay : "-");
+	print_table_cell(table, ">PODS", node->answered ? "%u" : "-", node->pods);
+	print_table_cell(table, ">FREE", node->answered ? "%u" : "-", node->addresses_free);
+	print_table_cell(table, "VERSION", "%s", *node->version ? node->version : "-")->width_max =
+		12;
+	print_table_cell(table, "ADDRESS", "%s", *node->underlay ? node->underlay : "-");
 	if (*node->fault)
-		table_note(table, "it says: %s", node->fault);
+		print_table_note(table, "it says: %s", node->fault);
 	if (*node->detail)
-		table_note(table, "it says: %s", node->detail);
+		print_table_note(table, "it says: %s", node->detail);
 	if (node->warnings && strcmp(node->warning, node->detail) != 0)
-		table_note(table, "it warns%s: %s", node->warnings > 1 ? " (one of several)" : "",
-			   node->warning);
+		print_table_note(table, "it warns%s: %s",
+				 node->warnings > 1 ? " (one of several)" : "", node->warning);
 }
 
 static void print_rows(struct arena *arena, const struct all *all)
@@ -244,7 +245,7 @@ static void print_rows(struct arena *arena, const struct all *all)
 
 	for (size_t i = 0; i < all->query->n_nodes; i++)
 		add_row(&table, &all->rows[i]);
-	table_end(&table);
+	print_table_end(&table);
 	if (all->query->isolated)
 		show_wrapped("note: ", "", "this node is no member, or has no connection to one");
 	else if (all->ranked[RANK_SILENT].n)
@@ -294,7 +295,7 @@ static void print_all_json(const struct call *call, const struct all *all,
 static enum exit_status status_all_run(const struct call *call, const Weft__Local__Status *status)
 {
 	const Weft__Local__Query *query =
-		query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
+		client_query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
 	Weft__Local__Fault verdict = WEFT__LOCAL__FAULT__INIT;
 	Weft__Local__Status whole = *status;
 	struct all all;
@@ -347,24 +348,25 @@ static void encryption_print(struct arena *arena, const Weft__Local__Encryption 
 		return;
 	for (size_t i = 0; verbose && i < encryption->n_encrypted_by; i++)
 		if (encryption->encrypted_by[i]->value)
-			rules = show_list_add(arena, rules, "%ju by '%s'",
-					      (uintmax_t)encryption->encrypted_by[i]->value,
-					      encryption->encrypted_by[i]->name);
-	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
-		       (uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
-		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
+			rules = print_list_add(arena, rules, "%ju by '%s'",
+					       (uintmax_t)encryption->encrypted_by[i]->value,
+					       encryption->encrypted_by[i]->name);
+	print_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
+			(uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED),
+			(uintmax_t)all, all == 1 ? "pair" : "pairs", rules ? ": " : "",
+			rules ? rules : "");
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
 		uintmax_t n = status_count_pairs(encryption, i);
 
 		if (n && i != PAIR_IS_ENCRYPTED && (verbose || i != PAIR_IS_PLAIN))
-			show_paragraph("", "%ju %s: see 'weftctl peers'", n, pair_state_name(i));
+			print_paragraph("", "%ju %s: see 'weftctl peers'", n, pair_state_name(i));
 	}
 	if (!verbose)
 		return;
-	show_paragraph("", "the rule here is '%s'; packets to nodes' own addresses stay in clear",
-		       encrypt_rule_name(encryption->rule));
+	print_paragraph("", "the rule here is '%s'; packets to nodes' own addresses stay in clear",
+			encrypt_rule_name(encryption->rule));
 	if (*encryption->key)
-		show_paragraph("WireGuard", "UDP %u, key %s", encryption->port, encryption->key);
+		print_paragraph("WireGuard", "UDP %u, key %s", encryption->port, encryption->key);
 }
 
 enum { UUID_LEN = 16, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
@@ -386,23 +388,23 @@ static void print_targets(struct arena *arena, const Weft__Local__Status *status
 	for (size_t i = 0; i < shown; i++) {
 		const Weft__Local__Target *target = status->targets[i];
 
-		show_paragraph(i ? "" : "dialling", "%-*s  %s%s", width, target->target,
-			       target->why,
-			       target->since_ms
-				       ? arena_printf(arena, " (for %s)",
-						      show_age(TEXT_BUF(AGE), target->since_ms))
-				       : "");
+		print_paragraph(
+			i ? "" : "dialling", "%-*s  %s%s", width, target->target, target->why,
+			target->since_ms
+				? arena_printf(arena, " (for %s)",
+					       print_format_age(TEXT_BUF(AGE), target->since_ms))
+				: "");
 	}
 	if (shown < status->n_targets)
-		show_paragraph("", "and %zu more: weftctl status -o json lists them",
-			       status->n_targets - shown);
+		print_paragraph("", "and %zu more: weftctl status -o json lists them",
+				status->n_targets - shown);
 }
 
 static void print_obstacles(struct arena *arena, const Weft__Local__Status *status)
 {
 	if (*status->detail &&
 	    !(status->verdict && strcmp(status->verdict->why, status->detail) == 0))
-		show_paragraph("", "%s", status->detail);
+		print_paragraph("", "%s", status->detail);
 	print_targets(arena, status);
 }
 
@@ -411,43 +413,44 @@ static void print_brief(const Weft__Local__Status *status)
 {
 	const char *range = status->ipv6_only && *status->range6 ? "" : status->range;
 
-	show_paragraph("this node", "%s%s%s", show_node(TEXT_BUF(NODE), status->name),
-		       *status->underlay ? " at " : "", status->underlay);
-	show_paragraph("pods", "%u here, in %s%s%s", status->pods_up, range,
-		       *range && *status->range6 ? " and " : "", status->range6);
+	print_paragraph("this node", "%s%s%s", print_format_node(TEXT_BUF(NODE), status->name),
+			*status->underlay ? " at " : "", status->underlay);
+	print_paragraph("pods", "%u here, in %s%s%s", status->pods_up, range,
+			*range && *status->range6 ? " and " : "", status->range6);
 	if (*status->leader)
-		show_paragraph("leader", "%.67s", status->is_leader ? "this node" : status->leader);
+		print_paragraph("leader", "%.67s",
+				status->is_leader ? "this node" : status->leader);
 	if (*status->leader && status->election && status->election->any_may_lead)
-		show_paragraph("", "any node may lead: the cluster has no control-plane Node");
+		print_paragraph("", "any node may lead: the cluster has no control-plane Node");
 }
 
 static void print_node(const Weft__Local__Status *status)
 {
-	show_paragraph("this node", "%s: %s, auth=%s", status->name,
-		       agent_state_name(status->state), status->auth_none ? "NONE" : "secret");
-	show_paragraph("agent", "weftd %s, pid %u, up %s", status->agent_version, status->pid,
-		       show_age(TEXT_BUF(AGE), status->uptime_ms));
+	print_paragraph("this node", "%s: %s, auth=%s", status->name,
+			agent_state_name(status->state), status->auth_none ? "NONE" : "secret");
+	print_paragraph("agent", "weftd %s, pid %u, up %s", status->agent_version, status->pid,
+			print_format_age(TEXT_BUF(AGE), status->uptime_ms));
 	if (*status->node_ip)
-		show_paragraph("address", "%s is this node's own address in the range",
-			       status->node_ip);
+		print_paragraph("address", "%s is this node's own address in the range",
+				status->node_ip);
 	if (*status->underlay)
-		show_paragraph("underlay", "%s; MTU of pods %u",
-			       *status->underlay_reason ? status->underlay_reason
-							: status->underlay,
-			       status->mtu);
+		print_paragraph("underlay", "%s; MTU of pods %u",
+				*status->underlay_reason ? status->underlay_reason
+							 : status->underlay,
+				status->mtu);
 	else
-		show_paragraph("underlay", "none%s%s", *status->underlay_reason ? ": " : "",
-			       status->underlay_reason);
+		print_paragraph("underlay", "none%s%s", *status->underlay_reason ? ": " : "",
+				status->underlay_reason);
 }
 
 static void print_leader(const Weft__Local__Status *status)
 {
 	if (*status->leader)
-		show_paragraph("ledger", "version %s, kept by %s (%s)",
-			       show_version(TEXT_BUF(VERSION), status->ledger_version),
-			       status->leader, status->leader_path);
+		print_paragraph("ledger", "version %s, kept by %s (%s)",
+				print_format_version(TEXT_BUF(VERSION), status->ledger_version),
+				status->leader, status->leader_path);
 	if (status->election && status->election->state == LEADER_IS_ASKING)
-		show_paragraph("", "changes wait for the other nodes to show their ledger");
+		print_paragraph("", "changes wait for the other nodes to show their ledger");
 }
 
 static void print_keys(const Weft__Local__Status *status)
@@ -458,15 +461,15 @@ static void print_keys(const Weft__Local__Status *status)
 		uint32_t differing = key->here ? key->nodes_without : key->nodes_with;
 
 		if (status->ledger_version == 0)
-			show_paragraph(label, "key %s is on this node; others are not known",
-				       key->id);
+			print_paragraph(label, "key %s is on this node; others are not known",
+					key->id);
 		else if (differing == 0)
-			show_paragraph(label, "key %s is on all nodes", key->id);
+			print_paragraph(label, "key %s is on all nodes", key->id);
 		else
-			show_paragraph(label, "key %s is on %u of %u nodes: %s on %s%s", key->id,
-				       key->nodes_with, key->nodes_with + key->nodes_without,
-				       key->here ? "not seen" : "not here, but", key->differs_on,
-				       differing > 1 ? " and others" : "");
+			print_paragraph(label, "key %s is on %u of %u nodes: %s on %s%s", key->id,
+					key->nodes_with, key->nodes_with + key->nodes_without,
+					key->here ? "not seen" : "not here, but", key->differs_on,
+					differing > 1 ? " and others" : "");
 	}
 }
 
@@ -474,46 +477,46 @@ static void print_cluster(const Weft__Local__Status *status)
 {
 	char uuid[TEXT_UUID_MAX], blocks[64];
 
-	show_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
+	print_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
 	if (*status->range6)
-		show_paragraph("IPv6", "%s in blocks of /64%s%s", status->range6,
-			       *status->node_ip6 ? "; this node has " : "", status->node_ip6);
+		print_paragraph("IPv6", "%s in blocks of /64%s%s", status->range6,
+				*status->node_ip6 ? "; this node has " : "", status->node_ip6);
 	if (*uuid_text(uuid, &status->cluster_uuid))
-		show_paragraph("cluster", "%s%s%s, epoch %llu of this node", status->cluster_name,
-			       *status->cluster_name ? " " : "", uuid,
-			       (unsigned long long)status->epoch);
+		print_paragraph("cluster", "%s%s%s, epoch %llu of this node", status->cluster_name,
+				*status->cluster_name ? " " : "", uuid,
+				(unsigned long long)status->epoch);
 	print_keys(status);
 	print_leader(status);
-	show_paragraph("nodes", "%u, connected to %u of them", status->members,
-		       status->connections_up);
-	show_paragraph("pods", "%u", status->pods_up);
+	print_paragraph("nodes", "%u, connected to %u of them", status->members,
+			status->connections_up);
+	print_paragraph("pods", "%u", status->pods_up);
 	snprintf(blocks, sizeof(blocks), "; %u of %u blocks are free", status->blocks_free,
 		 status->blocks_total);
-	show_paragraph("addresses", "%u free, %u quarantined, in %u %s of this node%s",
-		       status->addresses_free, status->addresses_quarantined, status->blocks_own,
-		       status->blocks_own == 1 ? "block" : "blocks",
-		       status->blocks_total ? blocks : "");
+	print_paragraph("addresses", "%u free, %u quarantined, in %u %s of this node%s",
+			status->addresses_free, status->addresses_quarantined, status->blocks_own,
+			status->blocks_own == 1 ? "block" : "blocks",
+			status->blocks_total ? blocks : "");
 }
 
 static void print_policies(const Weft__Local__Enforcing *enforcing)
 {
 	if (!enforcing || (enforcing->policies == 0 && enforcing->stale_ms == 0))
 		return;
-	show_paragraph("policies", "%u, %s", enforcing->policies,
-		       policy_state_name(enforcing->state));
+	print_paragraph("policies", "%u, %s", enforcing->policies,
+			policy_state_name(enforcing->state));
 	if (enforcing->stale_ms)
-		show_paragraph("", "as last heard: the API server has been away for %s",
-			       show_age(TEXT_BUF(AGE), enforcing->stale_ms));
+		print_paragraph("", "as last heard: the API server has been away for %s",
+				print_format_age(TEXT_BUF(AGE), enforcing->stale_ms));
 	if (enforcing->unknown_pods)
-		show_paragraph("", "%u %s here with unknown labels", enforcing->unknown_pods,
-			       enforcing->unknown_pods == 1 ? "pod" : "pods");
+		print_paragraph("", "%u %s here with unknown labels", enforcing->unknown_pods,
+				enforcing->unknown_pods == 1 ? "pod" : "pods");
 }
 
 static void print_dropped(uint64_t packets, const char *whose)
 {
 	if (packets)
-		show_paragraph("dropped", "%ju %s %s", (uintmax_t)packets,
-			       packets == 1 ? "packet" : "packets", whose);
+		print_paragraph("dropped", "%ju %s %s", (uintmax_t)packets,
+				packets == 1 ? "packet" : "packets", whose);
 }
 
 static void print_fast_path(uint32_t state)
@@ -534,7 +537,7 @@ static void print_fast_path(uint32_t state)
 	};
 
 	if (state != FAST_PATH_UNKNOWN && state < ARRAY_SIZE(texts))
-		show_paragraph("fast path", "%s", texts[state]);
+		print_paragraph("fast path", "%s", texts[state]);
 }
 
 static void print_kernel(const Weft__Local__Status *status)
@@ -543,10 +546,10 @@ static void print_kernel(const Weft__Local__Status *status)
 
 	if (!kernel)
 		return;
-	show_paragraph("kernel", "%u kernel objects managed, %ju repaired in %ju checks",
-		       kernel->wanted, (uintmax_t)kernel->repaired, (uintmax_t)kernel->passes);
+	print_paragraph("kernel", "%u kernel objects managed, %ju repaired in %ju checks",
+			kernel->wanted, (uintmax_t)kernel->repaired, (uintmax_t)kernel->passes);
 	if (kernel->failed)
-		show_paragraph("", "%u REFUSED: %s", kernel->failed, kernel->last_error);
+		print_paragraph("", "%u REFUSED: %s", kernel->failed, kernel->last_error);
 	print_fast_path(kernel->fast_path);
 	print_dropped(kernel->spoofed_packets, "from pods, with a source address not their own");
 	print_dropped(kernel->forged_packets, "from outside, with a source address in the range");
@@ -568,13 +571,13 @@ static void print_counters(struct arena *arena, const Weft__Local__Status *statu
 
 	for (size_t i = 0; i < status->n_counters; i++)
 		if (status->counters[i]->value)
-			list = show_list_add(arena, list, "%s %ju", status->counters[i]->name,
-					     (uintmax_t)status->counters[i]->value);
+			list = print_list_add(arena, list, "%s %ju", status->counters[i]->name,
+					      (uintmax_t)status->counters[i]->value);
 	for (char *at = list; at && *at; at++)
 		if (*at == '_')
 			*at = ' ';
 	if (list)
-		show_paragraph("counters", "%s", list);
+		print_paragraph("counters", "%s", list);
 }
 
 static void print_status(struct arena *arena, const Weft__Local__Status *status, bool verbose)
@@ -593,12 +596,12 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);
 	if (status->auth_none)
-		show_paragraph("WARNING", "any host that reaches TCP %u can join: for labs only",
-			       status->port);
+		print_paragraph("WARNING", "any host that reaches TCP %u can join: for labs only",
+				status->port);
 	for (size_t i = 0; i < status->n_warnings; i++) {
-		show_colour(SHOW_WARN);
-		show_paragraph("WARNING", "%s", status->warnings[i]->text);
-		show_colour(SHOW_PLAIN);
+		print_colour(SHOW_WARN);
+		print_paragraph("WARNING", "%s", status->warnings[i]->text);
+		print_colour(SHOW_PLAIN);
 	}
 }
 

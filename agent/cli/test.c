@@ -58,9 +58,9 @@ __attribute__((format(printf, 5, 6))) static void test_fail(struct test_score *s
 	score->failed += n;
 	score->messages++;
 	if (!score->failures) {
-		show_colour(SHOW_BAD);
+		print_colour(SHOW_BAD);
 		show_wrapped("FAILED      ", "", "%s", text);
-		show_colour(SHOW_PLAIN);
+		print_colour(SHOW_PLAIN);
 		if (next)
 			show_wrapped("            ", " \\", "next, on %s: %s", node, next);
 		return;
@@ -143,7 +143,7 @@ static void keep_path(Weft__Local__QueryNode *node, size_t peer, uint32_t new_pe
 static const Weft__Local__Query *ask_nodes(const struct call *call, const char *measure)
 {
 	Weft__Local__Query *all =
-		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, measure);
+		client_query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, measure);
 	Weft__Local__Query *pair;
 	size_t peer;
 
@@ -186,13 +186,13 @@ static bool is_settled(const struct call *call, const Weft__Local__Query *query)
 
 static void judge_node(const Weft__Local__QueryNode *node, struct test_score *score)
 {
-	if (!query_is_down(node) && !query_is_broken(node))
+	if (!client_query_is_down(node) && !client_query_is_broken(node))
 		score->passed += node->answered != 0;
 	else if (score->messages >= MESSAGES_MAX)
 		score->unnamed++;
-	else if (query_is_down(node))
+	else if (client_query_is_down(node))
 		test_fail(score, 1, node->name, "systemctl status weftd", "%s has been down for %s",
-			  node->name, show_age(TEXT_BUF(AGE), node->liveness_ms));
+			  node->name, print_format_age(TEXT_BUF(AGE), node->liveness_ms));
 	else if (*node->fault)
 		test_fail(score, 1, node->name, "weftctl doctor", "%s says: %s", node->name,
 			  node->fault);
@@ -217,7 +217,7 @@ static size_t judge_paths(const Weft__Local__Query *query, const Weft__Local__Qu
 		[QUERY_PATH_LOSSY] = "loses packets to",
 	};
 	size_t n = 0, failed = state == QUERY_PATH_SMALL ? 1 : verbs[state] ? SIZES : 0;
-	struct query_names peers = { 0 };
+	struct client_query_names peers = { 0 };
 
 	for (size_t i = 0; i < node->n_path_peer; i++) {
 		const Weft__Local__QueryNode *peer = query->nodes[node->path_peer[i]];
@@ -227,13 +227,14 @@ static size_t judge_paths(const Weft__Local__Query *query, const Weft__Local__Qu
 			continue;
 		n++;
 		if (failed && score->messages < MESSAGES_MAX && (*node->fault || !*peer->fault))
-			query_names_add(&peers, peer->name);
+			client_query_names_add(&peers, peer->name);
 	}
 	score->passed += n * (SIZES - failed);
 	score->unnamed += (n - peers.n) * failed;
 	if (peers.n)
 		test_fail(score, peers.n * failed, node->name, "weftctl status", "%s %s %s",
-			  node->name, verbs[state], query_names_text(TEXT_BUF(NAMES), &peers));
+			  node->name, verbs[state],
+			  client_query_names_text(TEXT_BUF(NAMES), &peers));
 	return n;
 }
 
@@ -241,16 +242,16 @@ static void show_gaps(const struct call *call, const Weft__Local__Query *query, 
 		      struct test_score *score)
 {
 	size_t all = query->n_nodes * (query->n_nodes - 1), gaps = all - measured;
-	struct query_names silent = { 0 };
+	struct client_query_names silent = { 0 };
 	const char *why = "their nodes are away or not ready";
 
 	for (size_t i = 0; i < query->n_nodes; i++)
-		if (!query->nodes[i]->answered && !query_is_down(query->nodes[i]))
-			query_names_add(&silent, query->nodes[i]->name);
+		if (!query->nodes[i]->answered && !client_query_is_down(query->nodes[i]))
+			client_query_names_add(&silent, query->nodes[i]->name);
 	score->silent_nodes = silent.n;
 	if (silent.n)
 		test_skip(score, silent.n, "%s did not answer",
-			  query_names_text(TEXT_BUF(NAMES), &silent));
+			  client_query_names_text(TEXT_BUF(NAMES), &silent));
 	if (query->sampled)
 		why = "with so many nodes, each probes a sample; 'weftctl test NODE' measures the "
 		      "path from the node where it runs";
@@ -739,13 +740,13 @@ static void print_score(const struct call *call, const struct test_score *score,
 		json_end(call, json);
 		return;
 	}
-	show_colour(score->failed ? SHOW_BAD : score->untested ? SHOW_WARN : SHOW_GOOD);
+	print_colour(score->failed ? SHOW_BAD : score->untested ? SHOW_WARN : SHOW_GOOD);
 	if (score->silent_nodes)
 		show_line("%zu passed, %zu failed, %zu node%s not tested", score->passed,
 			  score->failed, score->silent_nodes, plural(score->silent_nodes));
 	else
 		show_line("%zu passed, %zu failed", score->passed, score->failed);
-	show_colour(SHOW_PLAIN);
+	print_colour(SHOW_PLAIN);
 }
 
 static enum exit_status run_test(const struct call *call)

@@ -7,8 +7,8 @@
  * Each setting is a flag and an environment variable of the same name (--node-ip, WEFT_NODE_IP).
  * The flag wins. Then come the file of --conf and the environment.
  *
- *   table.c    one row for each setting, with its default, and the checks
- *   sources.c  joins the sources, and finds what a reload would change
+ *   options.c    one row for each setting, with its default, and the checks
+ *   options_sources.c  joins the sources, and finds what a reload would change
  */
 #include <stdbool.h>
 #include <stddef.h>

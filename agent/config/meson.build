@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # The settings of weftd. `weftctl doctor` reads them with the same code.
 config_sources = files(
-	'sources.c',
-	'table.c',
+	'options_sources.c',
+	'options.c',
 )
 config_lib = static_library('config', config_sources,
 	c_args: '-DSHIM_PATH="@0@/weft"'.format(shim_dir),

@@ -174,15 +174,15 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	if (result < 0)
 		return result;
 	if (!agent->config.gossip_only)
-		result = kernel_pods(agent->kernel, &start->host_veths, err);
+		result = veth_list_read(agent->kernel, &start->host_veths, err);
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
 	if (!agent->config.gossip_only)
-		result = kernel_found_routes(agent->kernel, &routes, &start->n_routes, err);
+		result = route_list_read(agent->kernel, &routes, &start->n_routes, err);
 	if (result < 0)
 		return result;
 	start->routes = routes;
-	start->found_filter = !agent->config.gossip_only && kernel_found_filter(agent->kernel);
+	start->found_filter = !agent->config.gossip_only && dataplane_found_filter(agent->kernel);
 	/* Listen before our first dial, because the peer may dial back. */
 	for (size_t i = agent_ports_open(agent, closed); i-- > 0;)
 		log_line(agent->log, LOG_WARN, "%s -> started without that port, trying again",
@@ -345,7 +345,7 @@ void agent_done(struct agent *agent)
 	agent_secret_free(agent);
 	agent_events_close(agent);
 	core_free(agent->core);
-	kernel_free(agent->kernel);
+	dataplane_free(agent->kernel);
 	claim_release(&agent->claim);
 	arena_done(&agent->parts);
 }

@@ -149,7 +149,7 @@ int agent_cni_install_migration(struct agent *agent, struct migration *ret, stru
 {
 	struct helper_reply first;
 
-	return migration_read(kernel_route_socket(agent->kernel),
+	return migration_read(dataplane_route_socket(agent->kernel),
 			      helper_ask(HELPER_FIRST, &first) < 0 ? NULL : first.name, ret, err);
 }
 

@@ -99,8 +99,8 @@ static void on_purge_timer(void *arg)
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
 	ebpf_purge(agent->ebpf_programs, purge->running.n, purge->running.items);
-	kernel_pop_new_ports(agent->kernel, &purge->ports);
-	kernel_pop_moves(agent->kernel, &purge->moves);
+	dataplane_pop_new_ports(agent->kernel, &purge->ports);
+	dataplane_pop_moves(agent->kernel, &purge->moves);
 	if (has_work(purge))
 		loop_work(&agent->loop, purge_run, purge_done, agent);
 }
@@ -129,7 +129,7 @@ void agent_conntrack_purge(struct agent *agent, uint32_t ip, struct prefix48 pre
 
 void agent_conntrack_after_pass(struct agent *agent)
 {
-	if (kernel_has_new_ports(agent->kernel) || kernel_has_moves(agent->kernel))
+	if (dataplane_has_new_ports(agent->kernel) || dataplane_has_moves(agent->kernel))
 		dump_within(agent->conntrack, GATHER_MS);
 }
 

@@ -228,7 +228,7 @@ static bool range_fits_host(struct agent *agent, const struct agent_client *clie
 	struct err overlap = { 0 };
 
 	if (agent->config.allow_overlap ||
-	    host_range_overlap(kernel_route_socket(agent->kernel),
+	    host_range_overlap(dataplane_route_socket(agent->kernel),
 			       ip_prefix_from4(client->request.request.range), &overlap) == 0)
 		return true;
 	snprintf(no.text, sizeof(no.text), "%.*s", TEXT_LEN_MAX, overlap.text);
@@ -270,7 +270,7 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 static const struct filter_counts *read_counts(struct agent *agent, struct agent_listener *listener,
 					       struct arena *arena)
 {
-	_cleanup_(freep) struct nft_policy_counter *counters = NULL;
+	_cleanup_(freep) struct ruleset_policy_counter *counters = NULL;
 	struct filter_counts counts = { 0 };
 	struct filter_count *items;
 
@@ -278,7 +278,8 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 	    (listener->type == LISTENER_HTTP && !instant_reached(loop_now(), listener->count_at)))
 		return NULL;
 	listener->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
-	if (nft_policy_counters(kernel_nft(agent->kernel), &counters, &counts.n, NULL) < 0)
+	if (ruleset_policy_counters(dataplane_ruleset(agent->kernel), &counters, &counts.n, NULL) <
+	    0)
 		return NULL;
 	counts.items = items = arena_array(arena, counts.n, sizeof(*items));
 	for (size_t i = 0; i < counts.n; i++)

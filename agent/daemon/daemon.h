@@ -128,7 +128,7 @@ struct agent {
 
 	/* agent.c closes these. */
 	struct core *core;
-	struct kernel *kernel;
+	struct dataplane *kernel;
 	struct ebpf *ebpf_programs; /* NULL without the programs of weft-fast */
 	struct loop loop;
 	bool has_loop;

@@ -35,8 +35,8 @@ enum {
 struct agent_dataplane {
 	struct loop_watch watch;
 	struct loop_timer debounce_timer, pause_timer, audit_timer, tick_timer;
-	struct kernel_notices news; /* netlink events that are not handled yet */
-	bool pass_due;              /* in this iteration of the loop */
+	struct dataplane_notices news; /* netlink events that are not handled yet */
+	bool pass_due;                 /* in this iteration of the loop */
 	struct instant passed_at;
 	struct instant timed_at;        /* the last audit that the timer began */
 	struct instant paused_until;    /* an audit for drift must wait until then */
@@ -49,7 +49,7 @@ int agent_dataplane_open(struct agent *agent, struct err *err)
 {
 	agent->dataplane = arena_alloc(&agent->parts, sizeof(*agent->dataplane));
 	agent->dataplane->timed_at = loop_now();
-	return kernel_new(agent->log, &agent->kernel, err);
+	return dataplane_new(agent->log, &agent->kernel, err);
 }
 
 /* ---- passes */
@@ -57,12 +57,12 @@ int agent_dataplane_open(struct agent *agent, struct err *err)
 static void plan_pass(struct agent *agent)
 {
 	struct agent_dataplane *k = agent->dataplane;
-	enum kernel_due due = kernel_due(agent->kernel);
+	enum dataplane_due due = dataplane_due(agent->kernel);
 	int64_t wait_ms = instant_diff_ms(k->paused_until, loop_now());
 
-	if (due == KERNEL_DUE_AUDIT && wait_ms > 0) {
+	if (due == DATAPLANE_DUE_AUDIT && wait_ms > 0) {
 		loop_timer_start(&k->pause_timer, (uint64_t)wait_ms);
-	} else if (due != KERNEL_DUE_NOTHING) {
+	} else if (due != DATAPLANE_DUE_NOTHING) {
 		k->pass_due = true;
 		loop_soon(&agent->loop);
 	}
@@ -100,11 +100,11 @@ static void run_pass(struct agent *agent)
 		return;
 	k->pass_due = false;
 	ebpf_sync(agent->ebpf_programs);
-	audited = kernel_pass(agent->kernel, &report);
+	audited = dataplane_pass(agent->kernel, &report);
 	ebpf_sync(agent->ebpf_programs);
 	report.fast_path = agent_ebpf_path(agent, report.fast_path);
 	report.ipvs = agent->config.k8s &&
-		      pods_link_index(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
+		      veth_link_index(dataplane_route_socket(agent->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
 	agent_filter_written(agent);
 	if (audited) {
@@ -134,7 +134,7 @@ static void on_audit_timer(void *arg)
 	if (!agent->config.gossip_only && agent->end == AGENT_RUNNING)
 		scan_host_veths(agent);
 	agent->dataplane->timed_at = loop_now();
-	kernel_audit(agent->kernel);
+	dataplane_audit(agent->kernel);
 	plan_pass(agent);
 }
 
@@ -144,9 +144,9 @@ void agent_dataplane_turn(struct agent *agent)
 {
 	struct agent_dataplane *k = agent->dataplane;
 
-	if ((k->pass_due || nft_filter_is_due(kernel_nft(agent->kernel))) &&
-	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_RUNNING) {
-		if (kernel_read_ahead(agent->kernel))
+	if ((k->pass_due || ruleset_filter_is_due(dataplane_ruleset(agent->kernel))) &&
+	    dataplane_due(agent->kernel) != DATAPLANE_DUE_NOTHING && agent->end == AGENT_RUNNING) {
+		if (dataplane_read_ahead(agent->kernel))
 			loop_soon(&agent->loop);
 		else
 			run_pass(agent);
@@ -159,7 +159,7 @@ void agent_dataplane_turn(struct agent *agent)
 void agent_dataplane_refresh(struct agent *agent)
 {
 	if (!agent->config.gossip_only &&
-	    (nft_filter_is_due(kernel_nft(agent->kernel)) ||
+	    (ruleset_filter_is_due(dataplane_ruleset(agent->kernel)) ||
 	     instant_diff_ms(loop_now(), agent->dataplane->passed_at) >= FRESH_MS))
 		run_pass(agent);
 }
@@ -170,7 +170,7 @@ static void follow_range(struct agent *agent, struct prefix range)
 	struct err overlap = { 0 };
 
 	agent->range = range;
-	if (host_range_overlap(kernel_route_socket(agent->kernel), ip_prefix_from4(range),
+	if (host_range_overlap(dataplane_route_socket(agent->kernel), ip_prefix_from4(range),
 			       &overlap) == -EEXIST)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> pods and hosts with such addresses may be unreachable from here",
@@ -186,7 +186,7 @@ void agent_dataplane_forward(struct agent *agent, const struct forward *forward)
 		return; /* Without a desired state, a pass does nothing. */
 	if (!prefix_eq(forward->range, agent->range))
 		follow_range(agent, forward->range);
-	kernel_want(agent->kernel, forward);
+	dataplane_want(agent->kernel, forward);
 	plan_pass(agent);
 }
 
@@ -217,7 +217,7 @@ void agent_dataplane_check_underlay(struct agent *agent)
 	struct underlay_config wish = agent_dataplane_underlay_hints(agent);
 
 	agent->dataplane->news.underlay = false;
-	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
+	host_underlay(dataplane_route_socket(agent->kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && mac_eq(&is.nic, &was->nic) && is.link_len == was->link_len &&
 	    ip_eq(&is.advertised, &was->advertised) && strcmp(is.dev, was->dev) == 0)
@@ -231,7 +231,7 @@ static void scan_host_veths(struct agent *agent)
 	struct event event = { .type = EVENT_HOST_VETHS };
 	struct err err = { 0 };
 
-	if (kernel_pods(agent->kernel, &event.host_veths, &err) < 0)
+	if (veth_list_read(agent->kernel, &event.host_veths, &err) < 0)
 		log_line(agent->log, LOG_WARN,
 			 "the pods' interfaces cannot be read: %s -> retrying at the next change",
 			 ERR_TEXT(&err));
@@ -244,29 +244,29 @@ static void on_kernel_events(void *arg);
 static void on_debounce_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_notices news;
+	struct dataplane_notices news;
 
 	on_kernel_events(agent); /* Learn the ifindex of a host veth that was just created. */
 	news = agent->dataplane->news;
-	agent->dataplane->news = (struct kernel_notices){ 0 };
+	agent->dataplane->news = (struct dataplane_notices){ 0 };
 	if (agent->end != AGENT_RUNNING)
 		return;
 	if (news.underlay)
 		agent_dataplane_check_underlay(agent);
 	if (news.pods && !agent->config.gossip_only)
 		scan_host_veths(agent);
-	kernel_offload_new_veths(agent->kernel);
+	flowtable_add_new_veths(agent->kernel);
 	plan_pass(agent);
 }
 
 static void on_kernel_events(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_notices *all = &agent->dataplane->news, news;
+	struct dataplane_notices *all = &agent->dataplane->news, news;
 
 	if (agent->end >= AGENT_STOPPED)
 		return;
-	kernel_events(agent->kernel, &news);
+	dataplane_events(agent->kernel, &news);
 	for (size_t i = 0; i < news.n_gone; i++)
 		if (!report_deleted_veth(agent, news.gone[i]))
 			news.pods = true;
@@ -283,14 +283,14 @@ static void on_tick_timer(void *arg)
 
 	loop_timer_start(&agent->dataplane->tick_timer, NFT_TICK_MS);
 	agent_filter_tick(agent);
-	if (agent->end == AGENT_RUNNING && nft_tick(kernel_nft(agent->kernel)))
+	if (agent->end == AGENT_RUNNING && ruleset_tick(dataplane_ruleset(agent->kernel)))
 		run_pass(agent);
 }
 
 int agent_dataplane_watch(struct agent *agent, struct err *err)
 {
 	struct agent_dataplane *k = agent->dataplane;
-	int result = loop_watch_init(&agent->loop, &k->watch, kernel_events_fd(agent->kernel),
+	int result = loop_watch_init(&agent->loop, &k->watch, dataplane_events_fd(agent->kernel),
 				     on_kernel_events, agent, err);
 
 	if (result < 0)
@@ -305,11 +305,11 @@ int agent_dataplane_watch(struct agent *agent, struct err *err)
 
 /* ---- pods */
 
-static struct pods_sockets sockets_of(struct agent *agent)
+static struct veth_sockets sockets_of(struct agent *agent)
 {
-	return (struct pods_sockets){
-		.route = kernel_route_socket(agent->kernel),
-		.nft = kernel_nft(agent->kernel),
+	return (struct veth_sockets){
+		.route = dataplane_route_socket(agent->kernel),
+		.ruleset = dataplane_ruleset(agent->kernel),
 		.range = agent->range,
 	};
 }
@@ -326,19 +326,20 @@ int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
 			      const struct local_request *asked, const struct attach_pod *pod,
 			      struct err *err)
 {
-	struct pods_sockets sockets = sockets_of(agent);
-	struct pod_check check = { .pod = pod,
-				   .netns_fd = -1,
-				   .route_fd = -1,
-				   .mac = asked->previous.mac,
-				   .has_packet_socket = asked->has_packet_socket };
+	struct veth_sockets sockets = sockets_of(agent);
+	struct veth_check check = { .pod = pod,
+				    .netns_fd = -1,
+				    .route_fd = -1,
+				    .mac = asked->previous.mac,
+				    .has_packet_socket = asked->has_packet_socket };
 	struct ip ip = attach_pod_ip(pod);
 	int fds[LOCAL_FDS_MAX];
 	size_t n;
 
 	if (asked->request.pod.update)
-		return asked->request.pod.caps.n_ports ? kernel_open_ports(agent->kernel, pod, err)
-						       : 0;
+		return asked->request.pod.caps.n_ports
+			       ? dataplane_open_ports(agent->kernel, pod, err)
+			       : 0;
 	if (previous_lacks(&asked->previous, ip))
 		return err_refuse(err, EINVAL,
 				  "%s of the pod has %s, which prevResult does not list",
@@ -348,9 +349,9 @@ int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
 		check.netns_fd = fds[0];
 		check.route_fd = fds[1];
 	}
-	if (kernel_check_ports(agent->kernel, pod->host_if, err) < 0)
+	if (dataplane_check_ports(agent->kernel, pod->host_if, err) < 0)
 		return -err->code;
-	return pod_check(&sockets, &check, err);
+	return veth_check(&sockets, &check, err);
 }
 
 /* This runs on the loop's thread, because passing it to a worker would take longer than the
@@ -358,26 +359,26 @@ int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
 void agent_dataplane_attach(struct agent *agent, struct agent_caller caller,
 			    const struct attach_pod *pod)
 {
-	struct pods_sockets sockets = sockets_of(agent);
+	struct veth_sockets sockets = sockets_of(agent);
 	struct event event = { .type = EVENT_POD_ATTACHED, .pod.job = pod->job };
 	struct err err = { 0 };
 	int fds[LOCAL_FDS_MAX];
 	int result = 0;
 	size_t n;
 
-	kernel_want_pod(agent->kernel, pod);
+	dataplane_want_pod(agent->kernel, pod);
 	if (!local_server_fds(caller.server, caller.id, fds, &n) || n != LOCAL_FDS_MAX)
 		err_set(&err, ECANCELED, "the runtime closed the connection");
-	else if ((result = pods_attach(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
+	else if ((result = veth_attach(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
 		 !local_server_fds(caller.server, caller.id, fds, &n))
 		err_set(&err, ECANCELED, "the runtime closed the connection too early");
 	if (err.code == 0 && pod->caps.n_ports > 0)
-		(void)kernel_open_ports(agent->kernel, pod, &err);
+		(void)dataplane_open_ports(agent->kernel, pod, &err);
 	/* The next pass adds the new veth to the fast path. */
 	loop_timer_start_if_idle(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 	ebpf_sync(agent->ebpf_programs);
 	agent_filter_written(agent);
-	event.pod.ipv4_only = result == PODS_IPV4_ONLY;
+	event.pod.ipv4_only = result == VETH_IPV4_ONLY;
 	event.pod.error = err.code;
 	event.pod.text = ERR_TEXT(&err);
 	agent_event(agent, &event);
@@ -401,9 +402,9 @@ static void detach_run(void *arg)
 	struct removal *removal = arg;
 
 	if (removal->ifindex != 0)
-		(void)pods_detach_link(removal->ifindex, removal->host_if, &removal->err);
+		(void)veth_detach_link(removal->ifindex, removal->host_if, &removal->err);
 	if (removal->ifb != 0 && removal->err.code == 0)
-		(void)pods_detach_link(removal->ifb, "its ifb", &removal->err);
+		(void)veth_detach_link(removal->ifb, "its ifb", &removal->err);
 }
 
 static void report_detached(struct removal *removal)
@@ -453,9 +454,9 @@ void agent_dataplane_detach(struct agent *agent, uint32_t job, const char *host_
 {
 	struct removal *removal = xcalloc(1, sizeof(*removal));
 
-	removal->ifindex = kernel_veth_of(agent->kernel, host_if);
-	removal->ifb = kernel_ifb_of(agent->kernel, host_if);
-	kernel_forget_pod(agent->kernel, host_if);
+	removal->ifindex = veth_of(agent->kernel, host_if);
+	removal->ifb = bandwidth_ifb_of(agent->kernel, host_if);
+	dataplane_forget_pod(agent->kernel, host_if);
 	/* one pass for many DELs */
 	loop_timer_start_if_idle(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 	removal->agent = agent;

@@ -220,7 +220,7 @@ static int take_over(struct agent *agent, struct err *err)
 		poll(&(struct pollfd){ ebpf->connection, POLLIN }, 1, TAKEOVER_MS);
 		follow_connection(agent);
 	}
-	return ebpf_sweep(kernel_route_socket(agent->kernel), err);
+	return ebpf_sweep(dataplane_route_socket(agent->kernel), err);
 }
 
 int agent_ebpf_open(struct agent *agent, struct err *err)
@@ -260,6 +260,6 @@ void agent_ebpf_close(struct agent *agent)
 	drop_connection(agent);
 	close(agent->ebpf->listener);
 	agent->ebpf->state = FAST_PATH_UNKNOWN;
-	if (ebpf_sweep(kernel_route_socket(agent->kernel), NULL) >= 0)
+	if (ebpf_sweep(dataplane_route_socket(agent->kernel), NULL) >= 0)
 		(void)unlinkat(agent->claim.run.fd, WEFT_FAST_SOCKET_NAME, 0);
 }

@@ -123,7 +123,7 @@ static void evaluate_flows(void *arg)
 	f->reading = false;
 	if (!refused)
 		return;
-	nft_renew_flowtable(kernel_nft(agent->kernel));
+	ruleset_renew_flowtable(dataplane_ruleset(agent->kernel));
 	loop_soon(&agent->loop);
 }
 
@@ -141,7 +141,7 @@ static void on_gather_timer(void *arg)
 
 void agent_filter_written(struct agent *agent)
 {
-	if (agent->filter->lent.state && nft_has_narrowed(kernel_nft(agent->kernel)))
+	if (agent->filter->lent.state && ruleset_has_narrowed(dataplane_ruleset(agent->kernel)))
 		loop_timer_start_if_idle(&agent->filter->timer, GATHER_MS);
 }
 
@@ -158,8 +158,8 @@ void agent_filter(struct agent *agent, const struct filter *filter)
 		listen_to_refusals(agent);
 	if (f->unsure)
 		loop_timer_start_if_idle(&f->timer, GATHER_MS);
-	nft_want_filter(kernel_nft(agent->kernel), filter);
-	if (nft_filter_is_due(kernel_nft(agent->kernel)))
+	ruleset_want_filter(dataplane_ruleset(agent->kernel), filter);
+	if (ruleset_filter_is_due(dataplane_ruleset(agent->kernel)))
 		loop_soon(&agent->loop);
 }
 

@@ -15,7 +15,7 @@
  * yet, so its CNI configuration counts too. */
 static int check_weave(struct agent *agent, struct prefix range, struct err *err)
 {
-	struct netlink *nl = kernel_route_socket(agent->kernel);
+	struct netlink *nl = dataplane_route_socket(agent->kernel);
 	const struct options *o = agent->options;
 	struct prefix theirs, beside;
 	struct migration weave;
@@ -48,8 +48,8 @@ static int check_weave(struct agent *agent, struct prefix range, struct err *err
 static int check_overlap(struct agent *agent, struct prefix range, struct err *err)
 {
 	struct err overlap = { 0 };
-	int result = host_range_overlap(kernel_route_socket(agent->kernel), ip_prefix_from4(range),
-					&overlap);
+	int result = host_range_overlap(dataplane_route_socket(agent->kernel),
+					ip_prefix_from4(range), &overlap);
 
 	if (result == 0)
 		return 0;
@@ -78,7 +78,7 @@ static int check_overlap6(struct agent *agent, struct err *err)
 	struct err overlap = { 0 };
 
 	if (prefix48_is_none(agent->config.v6_prefix) ||
-	    host_range_overlap(kernel_route_socket(agent->kernel),
+	    host_range_overlap(dataplane_route_socket(agent->kernel),
 			       ip6_of_blocks(agent->config.v6_prefix, agent->config.range,
 					     agent->config.range),
 			       &overlap) != -EEXIST)
@@ -109,6 +109,6 @@ int agent_host_inspect(struct agent *agent, struct err *err)
 		return err_refuse(err, EINVAL, "--iface: there is no network interface '%s'",
 				  agent->options->iface);
 	wish = agent_dataplane_underlay_hints(agent);
-	host_underlay(kernel_route_socket(agent->kernel), &wish, &agent->underlay);
+	host_underlay(dataplane_route_socket(agent->kernel), &wish, &agent->underlay);
 	return 0;
 }

@@ -187,7 +187,7 @@ int agent_identity_load(struct agent *agent, struct err *err)
 	struct host_facts facts;
 	int result;
 
-	host_facts(kernel_route_socket(agent->kernel), &facts);
+	host_facts(dataplane_route_socket(agent->kernel), &facts);
 	result = load_identity(agent, err);
 	if (result == 0)
 		result = read_boot(agent, run_random, err);

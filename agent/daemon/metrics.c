@@ -24,17 +24,17 @@ void agent_metrics_count(struct agent *agent, const struct agent_client *client,
 
 static void add_traffic(struct agent *agent, struct scrape *scrape)
 {
-	struct kernel *kernel = agent->kernel;
-	uint32_t tunnel = kernel_transport_index(kernel, TRANSPORT_TUNNEL);
-	uint32_t wg = kernel_transport_index(kernel, TRANSPORT_WG);
+	struct dataplane *kernel = agent->kernel;
+	uint32_t tunnel = dataplane_transport_index(kernel, TRANSPORT_TUNNEL);
+	uint32_t wg = dataplane_transport_index(kernel, TRANSPORT_WG);
 	static const char *const labels[] = { "in", "out", "local", "full", "unsure" };
 	uint64_t in, out;
 
-	if (wg && rtnl_count_bytes(kernel_route_socket(kernel), wg, &in, &out)) {
+	if (wg && rtnl_count_bytes(dataplane_route_socket(kernel), wg, &in, &out)) {
 		metrics_add(scrape, METRIC_WIREGUARD_BYTES, "in", in);
 		metrics_add(scrape, METRIC_WIREGUARD_BYTES, "out", out);
 	}
-	if (!tunnel || !rtnl_count_bytes(kernel_route_socket(kernel), tunnel, &in, &out))
+	if (!tunnel || !rtnl_count_bytes(dataplane_route_socket(kernel), tunnel, &in, &out))
 		return;
 	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + agent_ebpf_count(agent, EBPF_BYTES_IN));
 	metrics_add(scrape, METRIC_TUNNEL_BYTES, "out",

@@ -73,7 +73,7 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 	datagram.to_ip = ip_to4(&received->local);
 	if (from.len == 16 || ip_eq(&received->local, &agent->underlay.ip))
 		datagram.underlay = received->remote;
-	datagram.came_by = kernel_transport_of(agent->kernel, received->ifindex);
+	datagram.came_by = dataplane_transport_of(agent->kernel, received->ifindex);
 	datagram.backlog = received->backlog;
 	datagram.rtt_us = stamp_now_us() - datagram.stamp_us;
 	datagram.tcp_passed = datagram.type == DATAGRAM_TCP_READY &&
@@ -88,7 +88,7 @@ static void report_new_flows(void *arg)
 
 	if (agent->end != AGENT_RUNNING)
 		return;
-	nft_read_new_flows(kernel_nft(agent->kernel), &blocks);
+	ruleset_read_new_flows(dataplane_ruleset(agent->kernel), &blocks);
 	ebpf_find_traffic(agent->ebpf_programs, &blocks);
 	if (bitmap_any(&blocks))
 		agent_event(agent, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
@@ -140,8 +140,8 @@ static uint32_t find_device(const struct agent *agent, enum datagram_via via)
 {
 	if (via == VIA_LINK)
 		return agent->underlay.ifindex;
-	return kernel_transport_index(agent->kernel,
-				      via == VIA_WG ? TRANSPORT_WG : TRANSPORT_TUNNEL);
+	return dataplane_transport_index(agent->kernel,
+					 via == VIA_WG ? TRANSPORT_WG : TRANSPORT_TUNNEL);
 }
 
 static void open_udp6(struct agent *agent)

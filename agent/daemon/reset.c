@@ -229,9 +229,9 @@ static void remove_directory(struct directory *dir)
 
 static void reset_kernel(struct reset *reset)
 {
-	struct kernel_reset kernel;
+	struct dataplane_reset kernel;
 
-	kernel_reset(reset->log, &kernel);
+	dataplane_reset(reset->log, &kernel);
 	reset->found = reset->found || kernel.found;
 	reset->failed = reset->failed || kernel.failed;
 	if (kernel.pods > 0)

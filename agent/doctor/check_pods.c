@@ -21,7 +21,7 @@ enum { PODS_SHOWN = 5 };
 struct visit {
 	const Weft__Local__Pod *pod;
 	const struct rtnl_link *host_veth;
-	struct pod_iface view;
+	struct veth_iface view;
 };
 
 /* ---- entering the namespace */
@@ -54,7 +54,7 @@ static int enter(struct doctor_ctx *ctx, struct visit *visit)
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", found);
 	if (netns_open(path, &netns_fd, why) == 0) {
 		visit->view.ifindex =
-			pod_check_peer(&ctx->route, visit->host_veth->ifindex, netns_fd);
+			veth_check_peer(&ctx->route, visit->host_veth->ifindex, netns_fd);
 		if (visit->view.ifindex != 0)
 			netns_route_socket(netns_fd, &route_fd, why);
 		close(netns_fd);
@@ -70,15 +70,15 @@ static int enter(struct doctor_ctx *ctx, struct visit *visit)
 static bool is_simple(const struct doctor_ctx *ctx, struct visit *visit)
 {
 	const Weft__Local__Pod *pod = visit->pod;
-	struct pod_routes there;
+	struct veth_routes there;
 
 	for (size_t i = 0; i < ctx->status->n_pods; i++)
 		if (ctx->status->pods[i] != pod && streq(ctx->status->pods[i]->netns, pod->netns))
 			return false;
 	return !pod->no_default_route && firewall_hint_is_plain(pod->ifname) &&
 	       streq(pod->ifname, visit->view.link.name) &&
-	       pod_routes_read(&visit->view.inside, *pod->ip ? AF_INET : AF_INET6, &there,
-			       &(struct err){ 0 }) >= 0 &&
+	       veth_read_routes(&visit->view.inside, *pod->ip ? AF_INET : AF_INET6, &there,
+				&(struct err){ 0 }) >= 0 &&
 	       (!there.any || (there.ours && there.worst == 0));
 }
 
@@ -135,9 +135,9 @@ static bool visit_pod(struct doctor_ctx *ctx, const Weft__Local__Pod *pod, size_
 	if (pod->ip6_routed)
 		doctor_parse_ip(pod->ip6, &visit.view.ips[1]);
 	seen = netlink_borrow(&visit.view.inside, fd, &(struct err){ 0 }) == 0 &&
-	       pod_check_read(&visit.view);
-	error = seen ? pod_check_error(&visit.view) : NULL;
-	if (error && pod_check_is_sandbox(&visit.view, netns_has_packet_socket()))
+	       veth_check_read(&visit.view);
+	error = seen ? veth_check_error(&visit.view) : NULL;
+	if (error && veth_check_is_sandbox(&visit.view, netns_has_packet_socket()))
 		seen = false;
 	else if (error && ++*n_broken <= PODS_SHOWN)
 		report_pod(ctx, &visit, error);

@@ -135,7 +135,7 @@ bool doctor_link_is_ours(const struct rtnl_link *link)
 {
 	return streq(link->name, WEFT_TUNNEL_NAME) || streq(link->name, WEFT_WG_NAME) ||
 	       rtnl_is_host_veth(link->name) ||
-	       shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
+	       bandwidth_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 }
 
 bool doctor_is_plain_path(const char *path)

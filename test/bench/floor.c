@@ -130,7 +130,7 @@ static void open_pod(struct pod *pod, int own_netns)
 	must(setns(own_netns, CLONE_NEWNET), "come back");
 }
 
-static void wire_all(const struct pods *pods, const struct pods_sockets *sockets)
+static void wire_all(const struct pods *pods, const struct veth_sockets *sockets)
 {
 	struct cost *costs = xcalloc(pods->n, sizeof(*costs));
 	int own_netns = must(open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC), "our namespace");
@@ -142,7 +142,7 @@ static void wire_all(const struct pods *pods, const struct pods_sockets *sockets
 
 		open_pod(pod, own_netns);
 		costs[i] = begin();
-		result = pods_attach(sockets, &pod->wire, pod->netns_fd, pod->route_fd, &err);
+		result = veth_attach(sockets, &pod->wire, pod->netns_fd, pod->route_fd, &err);
 		end(&costs[i]);
 		must_do(result, &err);
 		close(pod->route_fd);
@@ -162,7 +162,7 @@ static void unwire_all(const struct pods *pods)
 		int result;
 
 		costs[i] = begin();
-		result = pods_detach(pods->items[i].wire.host_if, &err);
+		result = veth_detach(pods->items[i].wire.host_if, &err);
 		end(&costs[i]);
 		must_do(result, &err);
 	}
@@ -171,16 +171,16 @@ static void unwire_all(const struct pods *pods)
 }
 
 /* With the table there, a pod's address goes into its set as on a node. */
-static struct nft *make_table(struct log *log, struct netlink *nl)
+static struct ruleset *make_table(struct log *log, struct netlink *nl)
 {
 	static const struct config config = { 0 };
 	struct forward forward = { .config = &config, .range = { RANGE, RANGE_LEN } };
-	struct nft *nft = nft_new(log, nl, NULL);
-	struct nft_report report;
+	struct ruleset *nft = ruleset_new(log, nl, NULL);
+	struct ruleset_report report;
 	struct err err = { 0 };
 
-	nft_want(nft, &forward);
-	must_do(nft_pass(nft, &report, &err), &err);
+	ruleset_want(nft, &forward);
+	must_do(ruleset_pass(nft, &report, &err), &err);
 	return nft;
 }
 
@@ -188,7 +188,7 @@ int main(void)
 {
 	struct pods pods = { 0 };
 	struct netlink route, nft;
-	struct pods_sockets sockets = { .route = &route };
+	struct veth_sockets sockets = { .route = &route };
 	struct log log;
 	struct err err = { 0 };
 
@@ -196,10 +196,10 @@ int main(void)
 	must_do(netlink_open(&route, NETLINK_ROUTE, &err), &err);
 	must_do(netlink_open(&nft, NETLINK_NETFILTER, &err), &err);
 	log_init(&log, STDERR_FILENO, LOG_WARN, LOG_PLAIN);
-	sockets.nft = make_table(&log, &nft);
+	sockets.ruleset = make_table(&log, &nft);
 	wire_all(&pods, &sockets);
 	unwire_all(&pods);
-	nft_free(sockets.nft);
+	ruleset_free(sockets.ruleset);
 	netlink_close(&nft);
 	netlink_close(&route);
 	free(pods.items);

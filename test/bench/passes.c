@@ -27,7 +27,7 @@ enum { RANGE = 0x0a200000, UNDERLAY = 0x64400000, MOVES = 101 };
 
 struct stage {
 	struct log log;
-	struct kernel *kernel;
+	struct dataplane *kernel;
 	struct nexthops nexthops;
 	struct forward forward;
 	struct uid last; /* peer */
@@ -69,17 +69,17 @@ static void must_succeed(int result, const char *text)
 /* Runs passes until none is due. Returns the number of audits. */
 static unsigned settle_kernel(struct stage *stage)
 {
-	struct pollfd ready = { .fd = kernel_events_fd(stage->kernel), .events = POLLIN };
+	struct pollfd ready = { .fd = dataplane_events_fd(stage->kernel), .events = POLLIN };
 	struct kernel_report report;
-	struct kernel_notices news;
+	struct dataplane_notices news;
 	unsigned audits = 0;
 
 	for (;;) {
 		while (poll(&ready, 1, 0) > 0)
-			kernel_events(stage->kernel, &news);
-		if (kernel_due(stage->kernel) == KERNEL_DUE_NOTHING)
+			dataplane_events(stage->kernel, &news);
+		if (dataplane_due(stage->kernel) == DATAPLANE_DUE_NOTHING)
 			return audits;
-		audits += kernel_pass(stage->kernel, &report);
+		audits += dataplane_pass(stage->kernel, &report);
 		must_succeed((int)report.failed, report.text);
 	}
 }
@@ -87,7 +87,7 @@ static unsigned settle_kernel(struct stage *stage)
 static unsigned want_nexthops(struct stage *stage)
 {
 	nexthops_export(&stage->nexthops, &stage->forward);
-	kernel_want(stage->kernel, &stage->forward);
+	dataplane_want(stage->kernel, &stage->forward);
 	stage->forward.peers_only = true;
 	return settle_kernel(stage);
 }
@@ -116,7 +116,7 @@ static void start_stage(struct stage *stage, uint32_t n)
 		.port = 6785,
 	};
 	log_init(&stage->log, STDERR_FILENO, LOG_ERR, LOG_PLAIN);
-	must_succeed(kernel_new(&stage->log, &stage->kernel, &err), err.text);
+	must_succeed(dataplane_new(&stage->log, &stage->kernel, &err), err.text);
 	nexthops_init(&stage->nexthops, &(struct uid){ 0 }, stage->forward.range);
 	(void)want_nexthops(stage);
 	prng_seed(&prng, n);
@@ -143,16 +143,17 @@ static void take_tunnel_down(void)
 
 static void time_slices(struct stage *stage)
 {
-	kernel_audit(stage->kernel);
+	dataplane_audit(stage->kernel);
 	for (bool more = true; more;) {
 		begin_figure(stage);
-		more = kernel_read_ahead(stage->kernel);
+		more = dataplane_read_ahead(stage->kernel);
 		end_figure(stage, "audit_slice");
 	}
 	begin_figure(stage);
 	(void)settle_kernel(stage);
 	end_figure(stage, "audit_last_slice");
-	must_succeed((int)kernel_sent(stage->kernel), "an audit in slices has found a difference");
+	must_succeed((int)dataplane_sent(stage->kernel),
+		     "an audit in slices has found a difference");
 }
 
 static void time_weft(struct stage *stage)
@@ -161,10 +162,10 @@ static void time_weft(struct stage *stage)
 	must_succeed(want_nexthops(stage) != 1, "our own changes have caused an audit");
 	end_figure(stage, "from_nothing");
 	begin_figure(stage);
-	kernel_audit(stage->kernel);
+	dataplane_audit(stage->kernel);
 	(void)settle_kernel(stage);
 	end_figure(stage, "audit");
-	must_succeed((int)kernel_sent(stage->kernel), "an audit has found a difference");
+	must_succeed((int)dataplane_sent(stage->kernel), "an audit has found a difference");
 	time_slices(stage);
 	for (uint32_t i = 1; i <= MOVES; i++) {
 		begin_figure(stage);
@@ -176,7 +177,7 @@ static void time_weft(struct stage *stage)
 	begin_figure(stage);
 	(void)settle_kernel(stage);
 	end_figure(stage, "tunnel_down");
-	kernel_free(stage->kernel);
+	dataplane_free(stage->kernel);
 }
 
 /* ---- the floor */
@@ -243,7 +244,7 @@ static void time_floor(struct stage *stage)
 	struct netlink_batch batch = { .nl = &nl };
 	struct err err = { 0 };
 
-	kernel_free(stage->kernel);
+	dataplane_free(stage->kernel);
 	must_succeed(netlink_open(&nl, NETLINK_ROUTE, &err), err.text);
 	for (size_t cursor = 0;
 	     stage->forward.nexthops.next(&stage->nexthops, &cursor, &nexthop);) {

@@ -30,7 +30,7 @@
 
 static struct policies *policies;
 static struct arena arena;
-static struct nft *nft;
+static struct ruleset *nft;
 static char *rest; /* of the order */
 
 static void must_do(bool done, const struct err *err)
@@ -116,7 +116,7 @@ static void set_local(void)
 		acl_set_local(policies, &pod);
 	else
 		acl_remove_local(policies, pod.host_if);
-	nft_want_pod(nft, pod.host_if, pod.ip, pod.identity != NULL);
+	ruleset_want_pod(nft, pod.host_if, pod.ip, pod.identity != NULL);
 	identity_release(policies, pod.identity);
 }
 
@@ -132,12 +132,12 @@ static void want_pod(void)
 {
 	const char *host_if = decode_word();
 
-	nft_want_pod(nft, host_if, take_ip(), true);
+	ruleset_want_pod(nft, host_if, take_ip(), true);
 }
 
-/* Linked with --wrap; only nft_tick() calls it. */
-bool __wrap_nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
-bool __wrap_nft_parts_find_new(struct netlink *nl, struct nft_settings *settings)
+/* Linked with --wrap; only ruleset_tick() calls it. */
+bool __wrap_nft_parts_find_new(struct netlink *nl, struct ruleset_settings *settings);
+bool __wrap_nft_parts_find_new(struct netlink *nl, struct ruleset_settings *settings)
 {
 	(void)nl;
 	settings->lacks[NFT_PART_CONNTRACK] = settings->lacks[NFT_PART_NAT] = true;
@@ -146,18 +146,18 @@ bool __wrap_nft_parts_find_new(struct netlink *nl, struct nft_settings *settings
 
 static void write_table(const char *verb)
 {
-	struct nft_report report = { 0 };
+	struct ruleset_report report = { 0 };
 	struct err err = { 0 };
 	clock_t begin = clock();
 
 	if (strcmp(verb, "audit") == 0)
-		nft_audit(nft);
+		ruleset_audit(nft);
 	if (strcmp(verb, "allow") == 0) {
 		const char *host_if = decode_word();
 
-		(void)nft_allow_pod(nft, host_if, take_ip(), &err);
+		(void)ruleset_allow_pod(nft, host_if, take_ip(), &err);
 	} else {
-		(void)nft_pass(nft, &report, &err);
+		(void)ruleset_pass(nft, &report, &err);
 	}
 	printf("{\"error\":\"%s\",\"sent\":%u,\"repaired\":%u,\"read\":%d,\"cpu_us\":%ld}\n",
 	       err.code ? err.text : "", report.sent, report.repaired, report.read,
@@ -185,10 +185,10 @@ static void obey(const char *verb)
 	} else if (strcmp(verb, "pod") == 0) {
 		want_pod();
 	} else if (strcmp(verb, "no-conntrack") == 0) {
-		(void)nft_tick(nft);
+		(void)ruleset_tick(nft);
 	} else if (strcmp(verb, "lend") == 0) {
 		acl_export(policies, &arena, &filter);
-		nft_want_filter(nft, &filter);
+		ruleset_want_filter(nft, &filter);
 	} else {
 		write_table(verb);
 	}
@@ -217,8 +217,8 @@ int main(void)
 	arena_init(&arena, ARENA_UNLIMITED);
 	policies = acl_new();
 	acl_set_range(policies, forward.range, forward.prefix6);
-	nft = nft_new(&log, &nl, &monitor);
-	nft_want(nft, &forward);
+	nft = ruleset_new(&log, &nl, &monitor);
+	ruleset_want(nft, &forward);
 	while (getline(&line, &size, stdin) > 0) {
 		rest = line;
 		obey(decode_word());
@@ -226,7 +226,7 @@ int main(void)
 		arena_reset(&arena);
 	}
 	free(line);
-	nft_free(nft);
+	ruleset_free(nft);
 	acl_free(policies);
 	arena_done(&arena);
 	netlink_close(&monitor);

@@ -56,7 +56,7 @@ struct want {
 
 struct test {
 	struct log log;
-	struct kernel *kernel;
+	struct dataplane *kernel;
 	struct want want;
 	uint64_t serial; /* of the last want */
 };
@@ -275,7 +275,7 @@ static void run_want(struct test *test, struct order *order)
 	want->forward.pods = want->pods;
 	want->forward.serial = ++test->serial;
 	nexthops_export(&want->nexthops, &want->forward);
-	kernel_want(test->kernel, &want->forward);
+	dataplane_want(test->kernel, &want->forward);
 }
 
 /* ---- what the kernel side does */
@@ -296,8 +296,8 @@ static int64_t now_us(void)
 /* Begins an audit, and stops after its first slice. */
 static void run_ahead(struct test *test, struct order *order)
 {
-	kernel_audit(test->kernel);
-	answer(order, "%s", kernel_read_ahead(test->kernel) ? "paused" : "ended");
+	dataplane_audit(test->kernel);
+	answer(order, "%s", dataplane_read_ahead(test->kernel) ? "paused" : "ended");
 }
 
 /* "pass" is an audit; "due" does what is due. */
@@ -309,10 +309,10 @@ static void run_pass(struct test *test, struct order *order)
 	bool audited;
 
 	if (strcmp(word(order, 0), "pass") == 0)
-		kernel_audit(test->kernel);
-	while (kernel_read_ahead(test->kernel))
+		dataplane_audit(test->kernel);
+	while (dataplane_read_ahead(test->kernel))
 		continue;
-	audited = kernel_pass(test->kernel, &report);
+	audited = dataplane_pass(test->kernel, &report);
 	for (size_t i = 0; i < DRIFT_KINDS; i++)
 		repaired += report.repaired[i];
 	answer(order, "{\"audited\":%s,\"cpu_us\":%lld,", audited ? "true" : "false",
@@ -323,7 +323,7 @@ static void run_pass(struct test *test, struct order *order)
 	answer(order,
 	       "\"wanted\":%u,\"repaired\":%u,\"failed\":%u,\"sent\":%u,\"spoofed\":%llu,"
 	       "\"us\":%lld,\"text\":\"%s\",\"no_table\":\"%s\"}",
-	       report.wanted, repaired, report.failed, kernel_sent(test->kernel),
+	       report.wanted, repaired, report.failed, dataplane_sent(test->kernel),
 	       (unsigned long long)report.dropped[DROP_SPOOFED], (long long)(now_us() - begin),
 	       report.text, report.no_table);
 }
@@ -331,11 +331,11 @@ static void run_pass(struct test *test, struct order *order)
 /* events MS: what the monitors say once they say anything, at most MS later. */
 static void run_events(struct test *test, struct order *order)
 {
-	struct pollfd ready = { .fd = kernel_events_fd(test->kernel), .events = POLLIN };
-	struct kernel_notices news;
+	struct pollfd ready = { .fd = dataplane_events_fd(test->kernel), .events = POLLIN };
+	struct dataplane_notices news;
 	int n = poll(&ready, 1, (int)number(order, 1));
 
-	kernel_events(test->kernel, &news);
+	dataplane_events(test->kernel, &news);
 	answer(order, "{\"any\":%s,\"drift\":%s,\"underlay\":%s,\"pods\":%s,\"gone\":[",
 	       n > 0 ? "true" : "false", news.drift ? "true" : "false",
 	       news.underlay ? "true" : "false", news.pods || news.n_gone ? "true" : "false");
@@ -347,8 +347,8 @@ static void run_events(struct test *test, struct order *order)
 /* wire HOST_IF POD_IF ALIAS IP NODE_IP MTU HOST_MAC POD_MAC REPLACE, and two descriptors */
 static void run_wire(struct test *test, struct order *order)
 {
-	struct pods_sockets sockets = { kernel_route_socket(test->kernel),
-					kernel_nft(test->kernel) };
+	struct veth_sockets sockets = { dataplane_route_socket(test->kernel),
+					dataplane_ruleset(test->kernel) };
 	struct attach_pod pod = { .ip = ip(order, 4),
 				  .node_ip = ip(order, 5),
 				  .mtu = number(order, 6),
@@ -362,7 +362,7 @@ static void run_wire(struct test *test, struct order *order)
 	name(order, 2, pod.pod_if, sizeof(pod.pod_if));
 	name(order, 3, pod.alias, sizeof(pod.alias));
 	begin = now_us();
-	if (pods_attach(&sockets, &pod, order->fds[0], order->fds[1], &err) < 0)
+	if (veth_attach(&sockets, &pod, order->fds[0], order->fds[1], &err) < 0)
 		answer_error(order, &err);
 	else
 		answer(order, "ok %lld", (long long)(now_us() - begin));
@@ -382,7 +382,7 @@ static void *detach(void *arg)
 
 	if (unwiring->ifindex != 0)
 		unwiring->result =
-			pods_detach_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
+			veth_detach_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
 	return NULL;
 }
 
@@ -391,14 +391,14 @@ static void *detach(void *arg)
 static void run_unwire(struct test *test, struct order *order)
 {
 	struct unwiring *all = xcalloc(order->n, sizeof(*all));
-	const struct netlink *route = kernel_route_socket(test->kernel);
+	const struct netlink *route = dataplane_route_socket(test->kernel);
 	uint32_t seq = route->seq;
 	int64_t begin = now_us();
 	size_t failed = 0;
 
 	for (size_t i = 1; i < order->n; i++) {
 		all[i].host_if = order->words[i];
-		all[i].ifindex = kernel_veth_of(test->kernel, all[i].host_if);
+		all[i].ifindex = veth_of(test->kernel, all[i].host_if);
 		if (pthread_create(&all[i].thread, NULL, detach, &all[i]) != 0)
 			abort();
 	}
@@ -417,7 +417,7 @@ static void run_pods(struct test *test, struct order *order)
 	struct host_veths pods;
 	struct err err = { 0 };
 
-	if (kernel_pods(test->kernel, &pods, &err) < 0) {
+	if (veth_list_read(test->kernel, &pods, &err) < 0) {
 		answer_error(order, &err);
 		return;
 	}
@@ -436,7 +436,7 @@ static void run_found(struct test *test, struct order *order)
 	struct found_route *routes;
 	size_t n;
 
-	if (kernel_found_routes(test->kernel, &routes, &n, &(struct err){ 0 }) < 0)
+	if (route_list_read(test->kernel, &routes, &n, &(struct err){ 0 }) < 0)
 		abort();
 	for (const struct found_route *r = routes; n-- > 0; r++)
 		answer(order, "%s/%u %d %d %d;", text_ip4(TEXT_BUF(IP4), r->dst.ip), r->dst.len,
@@ -459,7 +459,7 @@ static void run_underlay(struct test *test, struct order *order)
 
 	for (size_t i = 4; i < order->n; i++)
 		peers[i - 4] = endpoint_at(ip_from4(ip(order, i)), 0);
-	host_underlay(kernel_route_socket(test->kernel), &wish, &underlay);
+	host_underlay(dataplane_route_socket(test->kernel), &wish, &underlay);
 	answer(order,
 	       "{\"have\":%s,\"ip\":\"%s\",\"dev\":\"%s\",\"mtu\":%u,\"index\":%u,"
 	       "\"text\":\"%s\"}",
@@ -471,8 +471,8 @@ static void run_overlap(struct test *test, struct order *order)
 {
 	struct err err = { 0 };
 
-	if (host_range_overlap(kernel_route_socket(test->kernel), ip_prefix_from4(prefix(order, 1)),
-			       &err) < 0)
+	if (host_range_overlap(dataplane_route_socket(test->kernel),
+			       ip_prefix_from4(prefix(order, 1)), &err) < 0)
 		answer_error(order, &err);
 	else
 		answer(order, "ok");
@@ -482,7 +482,7 @@ static void run_facts(struct test *test, struct order *order)
 {
 	struct host_facts facts;
 
-	host_facts(kernel_route_socket(test->kernel), &facts);
+	host_facts(dataplane_route_socket(test->kernel), &facts);
 	answer(order, "{\"cookie\":%llu,\"boot\":\"%s\",\"ipv6\":%s}",
 	       (unsigned long long)facts.netns_cookie, facts.boot_id,
 	       host_has_ipv6() ? "true" : "false");
@@ -591,7 +591,7 @@ int main(void)
 	struct want *want = &test.want;
 
 	log_init(&test.log, STDERR_FILENO, LOG_DEBUG, LOG_PLAIN);
-	if (kernel_new(&test.log, &test.kernel, &err) < 0) {
+	if (dataplane_new(&test.log, &test.kernel, &err) < 0) {
 		log_line(&test.log, LOG_ERR, "%s: %s", err.text, strerror(err.code));
 		return EXIT_FAILURE;
 	}
@@ -605,7 +605,7 @@ int main(void)
 			answer(order, "ok");
 		send(CHANNEL, order->answer, strlen(order->answer), MSG_NOSIGNAL);
 	}
-	kernel_free(test.kernel);
+	dataplane_free(test.kernel);
 	nexthops_done(&want->nexthops);
 	free(want->pods);
 	free(order);

@@ -45,7 +45,7 @@ int main(int argc, char **argv)
 	agent.log = &log;
 	setenv("UV_THREADPOOL_SIZE", "1", 1);
 	sem_init(&gate, 0, 0);
-	if (argc != 4 || kernel_new(&log, &agent.kernel, &(struct err){ 0 }) < 0 ||
+	if (argc != 4 || dataplane_new(&log, &agent.kernel, &(struct err){ 0 }) < 0 ||
 	    loop_init(&agent.loop, &owner, &agent, NULL) < 0)
 		return EXIT_FAILURE;
 	arena_init(&agent.parts, ARENA_UNLIMITED);
@@ -61,7 +61,7 @@ int main(int argc, char **argv)
 	loop_work(&agent.loop, block_worker, do_nothing, &gate);
 	loop_run(&agent.loop);
 	loop_done(&agent.loop);
-	kernel_free(agent.kernel);
+	dataplane_free(agent.kernel);
 	agent_conntrack_close(&agent);
 	arena_done(&agent.parts);
 	return log.lines[LOG_WARN] > 0;

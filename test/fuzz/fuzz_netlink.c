@@ -142,21 +142,21 @@ static void read_nftables(struct netlink *nl, bool open)
 				   .tunnel = { .name = "weft-vx", .port = 6785 },
 				   .range = range,
 				   .peers_known = true };
-	struct nft_report report;
-	struct nft *nft;
+	struct ruleset_report report;
+	struct ruleset *nft;
 	struct log log;
 
 	log_init(&log, -1, LOG_ERR, LOG_PLAIN);
-	nft = nft_new(&log, nl, &monitor);
-	nft_want(nft, &forward);
-	nft_want_member(nft, NFT_MEMBERS, ip_from4(0xc0a8380b), true);
+	nft = ruleset_new(&log, nl, &monitor);
+	ruleset_want(nft, &forward);
+	ruleset_want_member(nft, NFT_MEMBERS, ip_from4(0xc0a8380b), true);
 	for (int round = 0; round < 2; round++) {
 		struct err err = { 0 };
 
 		fake.heard = round == 0 ? fake.size : 0;
-		(void)nft_pass(nft, &report, &err);
+		(void)ruleset_pass(nft, &report, &err);
 	}
-	nft_free(nft);
+	ruleset_free(nft);
 	fake.heard = 0;
 	nflog_receive(&monitor, check_refusal, NULL);
 	fake.heard = 0;
@@ -166,13 +166,13 @@ static void read_nftables(struct netlink *nl, bool open)
 static void read_rtnetlink(struct netlink *nl)
 {
 	struct underlay_config wish = { .range = range };
-	struct kernel_have have = { 0 };
+	struct dataplane_have have = { 0 };
 	struct underlay underlay;
 	struct err err = { 0 };
 
-	if (kernel_dump_links(nl, "weft-vx", &have, &err) == 0)
-		(void)kernel_dump_state(nl, &have, &err);
-	kernel_have_done(&have);
+	if (dump_links(nl, "weft-vx", &have, &err) == 0)
+		(void)dump_state(nl, &have, &err);
+	dataplane_have_done(&have);
 	host_underlay(nl, &wish, &underlay);
 	(void)host_range_overlap(nl, ip_prefix_from4(range), &(struct err){ 0 });
 }

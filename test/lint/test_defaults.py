@@ -15,7 +15,7 @@ CHOSEN_BY_THE_CHART = {"WEFT_BLOCKS"}
 
 
 def test_the_chart_repeats_the_defaults():
-    table = lint.read("agent/config/table.c")
+    table = lint.read("agent/config/options.c")
     rows = re.findall(r'\{ "([a-z0-9-]+)",[^{}]*\.by_default = "([^"]*)"', table)
     defaults = {"WEFT_" + name.upper().replace("-", "_"): value for name, value in rows}
     chart = lint.read("deploy/chart/templates/daemonset.yaml")

@@ -28,7 +28,7 @@ static const struct peer_row *attached_with(const struct ledger *view, const str
 }
 
 /* For each address in the filter: an FDB entry leads there. The caller frees it. */
-static bool *tunnel_ends(const struct kernel *kernel)
+static bool *tunnel_ends(const struct dataplane *kernel)
 {
 	bool *ends = xcalloc(kernel->n_members + 1, sizeof(bool));
 
@@ -70,7 +70,7 @@ static void check_route(struct world *world, const struct node *node,
 void ways_check(struct world *world, struct node *node)
 {
 	const struct ledger *view = core_inspect_view(node->core);
-	struct kernel *kernel = &node->kernel;
+	struct dataplane *kernel = &node->kernel;
 	bool *ends;
 	char ip[16];
 

@@ -17,9 +17,9 @@
 #include "wireguard.h"
 #include "work.h"
 
-enum { KERNEL_PASS_MS = 60000 };
+enum { DATAPLANE_PASS_MS = 60000 };
 
-void kernel_done(struct kernel *kernel)
+void kernel_done(struct dataplane *kernel)
 {
 	free(kernel->ends);
 	free(kernel->ops);
@@ -32,7 +32,7 @@ void kernel_done(struct kernel *kernel)
 
 /* ---- host veths */
 
-static struct kernel_end *by_name(struct kernel *kernel, const char *host_if)
+static struct kernel_end *by_name(struct dataplane *kernel, const char *host_if)
 {
 	for (size_t i = 0; i < kernel->n_ends; i++)
 		if (strcmp(kernel->ends[i].seen.host_if, host_if) == 0)
@@ -52,7 +52,7 @@ struct kernel_end *kernel_find(struct node *node, const char *container_id, cons
 	return NULL;
 }
 
-static void end_remove(struct kernel *kernel, const char *host_if)
+static void end_remove(struct dataplane *kernel, const char *host_if)
 {
 	struct kernel_end *end = by_name(kernel, host_if);
 
@@ -62,7 +62,7 @@ static void end_remove(struct kernel *kernel, const char *host_if)
 	vec_close_gap(kernel->ends, kernel->n_ends--, (size_t)(end - kernel->ends), sizeof(*end));
 }
 
-static struct kernel_end *end_add(struct kernel *kernel, const struct attach_pod *wire)
+static struct kernel_end *end_add(struct dataplane *kernel, const struct attach_pod *wire)
 {
 	struct kernel_end end = { .seen.ip = wire->ip, .seen.mtu = wire->mtu };
 	const char *slash = strchr(wire->alias, '/');
@@ -140,7 +140,7 @@ static void carry_out(struct world *world, struct node *node, struct kernel_op *
 
 static void submit_op(struct world *world, struct node *node, struct kernel_op op)
 {
-	struct kernel *kernel = &node->kernel;
+	struct dataplane *kernel = &node->kernel;
 
 	op.id = ++kernel->next_op;
 	if (world->options.story || world_chance(world, RNG_KERNEL, 60))
@@ -169,7 +169,7 @@ void kernel_unwire(struct world *world, struct node *node, uint32_t job, const c
 
 static void op_task(struct world *world, struct node *node, uint32_t id)
 {
-	struct kernel *kernel = &node->kernel;
+	struct dataplane *kernel = &node->kernel;
 	struct event event = { .type = EVENT_POD_ATTACHED };
 	size_t at = 0;
 	struct kernel_op op;
@@ -220,7 +220,7 @@ static void pass_task(struct world *world, struct node *node, bool own_accord)
 	node_feed(world, node, &event);
 	free((void *)(uintptr_t)event.host_veths.ends);
 	if (node->life == life && node->core)
-		kernel_pass_later(world, node, KERNEL_PASS_MS);
+		kernel_pass_later(world, node, DATAPLANE_PASS_MS);
 }
 
 void kernel_task(struct world *world, const struct task *task)
@@ -308,7 +308,7 @@ static void *merge_table(struct table *table, bool spare_all, size_t *ret_n)
 
 void kernel_install(struct world *world, struct node *node, const struct want_peers *list)
 {
-	struct kernel *kernel = &node->kernel;
+	struct dataplane *kernel = &node->kernel;
 	struct table routes = TABLE(kernel, *list, routes, route_cmp);
 	struct table neighs = TABLE(kernel, *list, neigh, address_cmp);
 	struct table fdbs = TABLE(kernel, *list, fdb, fdb_cmp);
@@ -347,7 +347,7 @@ static void install_want(struct world *world, struct node *node)
 }
 
 /* A pod that is being deleted is not listed, and so gets no route back. */
-static void isolate_pods(struct kernel *kernel, const struct forward *forward)
+static void isolate_pods(struct dataplane *kernel, const struct forward *forward)
 {
 	for (size_t i = 0; i < forward->n_pods; i++) {
 		struct kernel_end *end = by_name(kernel, forward->pods[i].host_if);
@@ -366,7 +366,7 @@ static void isolate_pods(struct kernel *kernel, const struct forward *forward)
 /* In a small world each want is installed and judged. A large one paces its passes. */
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward)
 {
-	struct kernel *kernel = &node->kernel;
+	struct dataplane *kernel = &node->kernel;
 	int64_t delay_ms;
 
 	/* weftd reads its saved ledger before its first pass. */
@@ -396,14 +396,14 @@ static bool better(const struct want_route *a, const struct want_route *b)
 	return !b || a->dst.len > b->dst.len || (a->dst.len == b->dst.len && a->metric < b->metric);
 }
 
-const struct mac *kernel_neighbour(const struct kernel *kernel, uint32_t via)
+const struct mac *kernel_neighbour(const struct dataplane *kernel, uint32_t via)
 {
 	size_t at = VEC_LOWER_BOUND(kernel->n_neigh, i, kernel->neigh[i].ip < via);
 
 	return at < kernel->n_neigh && kernel->neigh[at].ip == via ? &kernel->neigh[at].mac : NULL;
 }
 
-bool kernel_leads_to(const struct kernel *kernel, uint32_t ip, uint32_t underlay)
+bool kernel_leads_to(const struct dataplane *kernel, uint32_t ip, uint32_t underlay)
 {
 	const struct want_route *routes = kernel->routes, *best = NULL;
 	size_t at = VEC_LOWER_BOUND(kernel->n_routes, i, routes[i].dst.ip <= ip);
@@ -424,7 +424,7 @@ bool kernel_leads_to(const struct kernel *kernel, uint32_t ip, uint32_t underlay
 /* A wiring that was under way may have stopped between making the interface and naming it. */
 void kernel_process_died(struct world *world, struct node *node)
 {
-	struct kernel *kernel = &node->kernel;
+	struct dataplane *kernel = &node->kernel;
 
 	for (size_t i = 0; i < kernel->n_ops; i++) {
 		struct kernel_op *op = &kernel->ops[i];
@@ -444,7 +444,7 @@ void kernel_process_died(struct world *world, struct node *node)
 
 void kernel_host_died(struct node *node)
 {
-	struct kernel *kernel = &node->kernel;
+	struct dataplane *kernel = &node->kernel;
 
 	kernel->n_ends = kernel->n_ops = kernel->n_fdb = kernel->n_neigh = kernel->n_routes =
 		kernel->n_members = 0;

@@ -26,7 +26,7 @@ struct kernel_op { /* a wiring or unwiring that the agent waits for */
 	struct attach_pod wire; /* of an unwiring: host_if alone */
 };
 
-struct kernel {
+struct dataplane {
 	size_t n_ends, cap_ends;
 	struct kernel_end *ends; /* owned */
 	size_t n_ops, cap_ops;
@@ -50,7 +50,7 @@ struct kernel {
 
 struct node;
 
-void kernel_done(struct kernel *kernel);
+void kernel_done(struct dataplane *kernel);
 void kernel_task(struct world *world, const struct task *task);
 void kernel_wire(struct world *world, struct node *node, const struct attach_pod *wire);
 void kernel_unwire(struct world *world, struct node *node, uint32_t job, const char *host_if);
@@ -69,5 +69,5 @@ void kernel_end_goes(struct world *world, struct node *node, const char *contain
 /* The host veths as a dump shows them; they are the caller's to free. */
 struct host_veths kernel_dump(const struct node *node);
 /* A packet to this pod address goes through the tunnel to that underlay address. */
-bool kernel_leads_to(const struct kernel *kernel, uint32_t ip, uint32_t underlay);
-const struct mac *kernel_neighbour(const struct kernel *kernel, uint32_t via); /* NULL: none */
+bool kernel_leads_to(const struct dataplane *kernel, uint32_t ip, uint32_t underlay);
+const struct mac *kernel_neighbour(const struct dataplane *kernel, uint32_t via); /* NULL: none */

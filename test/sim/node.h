@@ -29,7 +29,7 @@ struct node {
 	int64_t booted_ms;       /* the agent's clock counts from here */
 	int64_t wall_offset_ms;  /* as in struct event */
 	int64_t frozen_until_ms; /* SIGSTOP */
-	struct kernel kernel;
+	struct dataplane kernel;
 	struct runtime runtime;
 	uint32_t ip;            /* of the underlay */
 	uint32_t source_ip;     /* its dials seem to come from here; 0: from `ip` */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The configuration of one agent. The table in config/table.c writes the operator's settings
+ * The configuration of one agent. The table in config/options.c writes the operator's settings
  * straight into this struct, the daemon adds what it finds on the machine, and EVENT_START
  * hands it to the core. The core lends it to the data plane with each ACTION_FORWARD.
  *

@@ -58,7 +58,7 @@ static struct bucket bucket_of(const struct rate_limit *limit, uint32_t mtu)
 
 /* ---- the ifb */
 
-bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME_LEN_MAX + 1])
+bool bandwidth_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME_LEN_MAX + 1])
 {
 	if (strcmp(link->kind, "ifb") != 0 || link->name[1] != IFB_LETTER)
 		return false;
@@ -78,7 +78,7 @@ static struct rtnl_link read_ifb(struct netlink *route, const char *host_if)
 	return strcmp(link.kind, "ifb") == 0 ? link : (struct rtnl_link){ 0 };
 }
 
-uint32_t shaping_find_ifb(struct netlink *route, const char *host_if)
+uint32_t bandwidth_find_ifb(struct netlink *route, const char *host_if)
 {
 	return read_ifb(route, host_if).ifindex;
 }
@@ -106,7 +106,7 @@ static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_if
 	int result;
 
 	host_veth_ifb_name(host_if, name);
-	*ret_ifindex = shaping_find_ifb(route, host_if);
+	*ret_ifindex = bandwidth_find_ifb(route, host_if);
 	message = rtnl_put_link(&batch, RTM_NEWLINK, *ret_ifindex, name, IFF_UP, IFF_UP, "ifb");
 	if (*ret_ifindex == 0) {
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(mac), mac);
@@ -120,7 +120,7 @@ static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_if
 	if (result == -EEXIST)
 		return err_refuse(err, EEXIST, "%s exists and is no ifb: run 'ip link del %s'",
 				  name, name);
-	if (result == 0 && (*ret_ifindex = shaping_find_ifb(route, host_if)) == 0)
+	if (result == 0 && (*ret_ifindex = bandwidth_find_ifb(route, host_if)) == 0)
 		return err_set(err, ENODEV, "%s vanished from the node", name);
 	return result;
 }
@@ -243,8 +243,8 @@ static int check_egress(struct netlink *route, const struct want_pod *pod, uint3
 
 /* ---- both directions */
 
-int shaping_check(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
-		  struct err *err)
+int bandwidth_check(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+		    struct err *err)
 {
 	int result = 0;
 
@@ -276,8 +276,8 @@ static int limit_egress(struct netlink *route, const struct want_pod *pod, uint3
 	return run_batch(&batch, err);
 }
 
-int shaping_install(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
-		    struct err *err)
+int bandwidth_install(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+		      struct err *err)
 {
 	int result = 0;
 

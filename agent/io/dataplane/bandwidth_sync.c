@@ -13,74 +13,73 @@
 
 enum { REMOVALS_MAX = 8 }; /* in one audit: each blocks the loop for some 20 ms */
 
-uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if)
+uint32_t bandwidth_ifb_of(struct dataplane *dp, const char *host_if)
 {
-	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
+	const struct dataplane_pod *pod = pod_table_named(&dp->pods, host_if);
 
-	if (pod && kernel->audited && pod->want.egress.bits_per_s == 0 && !pod->had_ifb)
+	if (pod && dp->audited && pod->want.egress.bits_per_s == 0 && !pod->had_ifb)
 		return 0;
-	return shaping_find_ifb(&kernel->route, host_if);
+	return bandwidth_find_ifb(&dp->route, host_if);
 }
 
-void kernel_notify_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone)
+void bandwidth_notify_ifb(struct dataplane *dp, const struct rtnl_link *link, bool gone)
 {
 	char host_if[IFNAME_LEN_MAX + 1];
-	struct kernel_pod *pod;
+	struct dataplane_pod *pod;
 
-	if (shaping_is_ifb(link, host_if) && (gone || !(link->flags & IFF_UP)) &&
-	    (pod = kernel_pod_named(&kernel->pods, host_if)))
-		kernel_pods_suspect(&kernel->pods, pod, true);
+	if (bandwidth_is_ifb(link, host_if) && (gone || !(link->flags & IFF_UP)) &&
+	    (pod = pod_table_named(&dp->pods, host_if)))
+		pod_table_suspect(&dp->pods, pod, true);
 }
 
-static void repair_limits(struct kernel_pass *pass, const struct kernel_pod *pod)
+static void repair_limits(struct dataplane_pass *pass, const struct dataplane_pod *pod)
 {
-	struct netlink *route = &pass->kernel->route;
+	struct netlink *route = &pass->dp->route;
 	struct err difference = { 0 }, err = { 0 };
-	int result = shaping_check(route, &pod->want, pod->ifindex, &difference);
+	int result = bandwidth_check(route, &pod->want, pod->ifindex, &difference);
 
 	if (result == 0)
 		return;
-	result = shaping_install(route, &pod->want, pod->ifindex, &err);
-	pass->kernel->sent++;
-	if (result == 0 && !pass->kernel->audited) /* the last agent may have died in this ADD */
+	result = bandwidth_install(route, &pod->want, pod->ifindex, &err);
+	pass->dp->sent++;
+	if (result == 0 && !pass->dp->audited) /* the last agent may have died in this ADD */
 		pass->changed++;
-	else if (result == 0 && kernel_count_repair(pass, DRIFT_HOST_VETH))
-		log_line(pass->kernel->log, LOG_WARN, "%s -> bandwidth limit restored",
+	else if (result == 0 && dataplane_count_repair(pass, DRIFT_HOST_VETH))
+		log_line(pass->dp->log, LOG_WARN, "%s -> bandwidth limit restored",
 			 difference.text);
 	else if (result < 0 && result != -ENODEV) /* -ENODEV: the pod has just ended */
-		kernel_fail(pass, &err);
+		dataplane_fail(pass, &err);
 }
 
-void kernel_repair_limits(struct kernel_pass *pass)
+void bandwidth_repair(struct dataplane_pass *pass)
 {
-	const struct kernel_pods *pods = &pass->kernel->pods;
+	const struct pod_table *pods = &pass->dp->pods;
 
 	for (size_t i = 0; i < pods->n; i++)
-		if (pods->by[KERNEL_BY_NAME].items[i]->ifindex != 0)
-			repair_limits(pass, pods->by[KERNEL_BY_NAME].items[i]);
+		if (pods->by[POD_TABLE_BY_NAME].items[i]->ifindex != 0)
+			repair_limits(pass, pods->by[POD_TABLE_BY_NAME].items[i]);
 }
 
 /* Leaves the ifbs of known pods alone. A worker removes those, at the pod's DEL or when its record
  * expires. */
-void kernel_remove_stray_ifbs(struct kernel_pass *pass)
+void bandwidth_remove_stray_ifbs(struct dataplane_pass *pass)
 {
 	size_t removals = 0;
 
 	for (size_t i = 0; i < pass->have.links.n; i++) {
 		const struct rtnl_link *link = &pass->have.links.items[i];
 		char host_if[IFNAME_LEN_MAX + 1];
-		struct kernel_pod *pod;
+		struct dataplane_pod *pod;
 
-		if (!shaping_is_ifb(link, host_if))
+		if (!bandwidth_is_ifb(link, host_if))
 			continue;
-		pod = kernel_pod_named(&pass->kernel->pods, host_if);
+		pod = pod_table_named(&pass->dp->pods, host_if);
 		if (pod)
 			pod->had_ifb = true;
-		if (pod || kernel_link_named(&pass->have, host_if) || ++removals > REMOVALS_MAX)
+		if (pod || dataplane_link_named(&pass->have, host_if) || ++removals > REMOVALS_MAX)
 			continue;
-		log_line(pass->kernel->log, LOG_INFO, "ifb %s has no pod -> removing it",
-			 link->name);
-		kernel_send_if_full(pass);
+		log_line(pass->dp->log, LOG_INFO, "ifb %s has no pod -> removing it", link->name);
+		dataplane_send_if_full(pass);
 		rtnl_put_link(&pass->batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
 		netlink_batch_tolerate(&pass->batch, ENODEV);
 		pass->removed++;

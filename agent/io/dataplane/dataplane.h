@@ -35,55 +35,55 @@
 
 /* ---- dataplane.c */
 
-struct kernel;
+struct dataplane;
 struct log;
-struct nft;
+struct ruleset;
 struct port_mappings;
 
 /* Opens its sockets in the current network namespace. The log stays the caller's. `err` must not be
  * NULL. */
-int kernel_new(struct log *log, struct kernel **ret, struct err *err);
-void kernel_free(struct kernel *kernel);
+int dataplane_new(struct log *log, struct dataplane **ret, struct err *err);
+void dataplane_free(struct dataplane *dp);
 
-/* Sets the wanted state. Copies the pods and borrows the nexthops, which passes and kernel_events()
- * read. */
-void kernel_want(struct kernel *kernel, const struct forward *forward);
+/* Sets the wanted state. Copies the pods and borrows the nexthops, which passes and
+ * dataplane_events() read. */
+void dataplane_want(struct dataplane *dp, const struct forward *forward);
 /* Call these before a pod is attached or detached. Only the second makes a pass due, and that pass
  * may wait until the runtime has its answer. */
-void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod);
-void kernel_forget_pod(struct kernel *kernel, const char *host_if);
+void dataplane_want_pod(struct dataplane *dp, const struct attach_pod *pod);
+void dataplane_forget_pod(struct dataplane *dp, const char *host_if);
 /* Puts the host veths of pods that were attached since the last call on the fast path, in one
  * transaction. Pods work without it, so call this when their runtimes have their answers. */
-void kernel_offload_new_veths(struct kernel *kernel);
+void flowtable_add_new_veths(struct dataplane *dp);
 
-enum kernel_due {
-	KERNEL_DUE_NOTHING,
-	KERNEL_DUE_CHANGES,
-	KERNEL_DUE_AUDIT, /* after drift or many changes; the caller may let it wait for more */
-	KERNEL_DUE_NODE,  /* an audit, because more than the peers has changed */
+enum dataplane_due {
+	DATAPLANE_DUE_NOTHING,
+	DATAPLANE_DUE_CHANGES,
+	DATAPLANE_DUE_AUDIT, /* after drift or many changes; the caller may let it wait for more */
+	DATAPLANE_DUE_NODE,  /* an audit, because more than the peers has changed */
 };
 
-/* What the next pass will do. Ask after kernel_want(), after `drift`, and after a pass. */
-enum kernel_due kernel_due(const struct kernel *kernel);
+/* What the next pass will do. Ask after dataplane_want(), after `drift`, and after a pass. */
+enum dataplane_due dataplane_due(const struct dataplane *dp);
 /* Makes the next pass an audit. Call it every 60 s, and to retry after a failure. */
-void kernel_audit(struct kernel *kernel);
+void dataplane_audit(struct dataplane *dp);
 /* If an audit is due, reads one datagram of its dump. Returns true if it should be called again
- * before kernel_pass(). Any other function may be called in between. */
-bool kernel_read_ahead(struct kernel *kernel);
+ * before dataplane_pass(). Any other function may be called in between. */
+bool dataplane_read_ahead(struct dataplane *dp);
 /* Returns true if it was an audit. With nothing due it only reads the table's counters; before the
- * first kernel_want() it does nothing. */
-bool kernel_pass(struct kernel *kernel, struct kernel_report *ret);
+ * first dataplane_want() it does nothing. */
+bool dataplane_pass(struct dataplane *dp, struct kernel_report *ret);
 
 /* The number of changes that the last pass sent: 0 if all was as wanted. */
-uint32_t kernel_sent(const struct kernel *kernel);
+uint32_t dataplane_sent(const struct dataplane *dp);
 
 /* ---- what others did */
 
 /* Returns a descriptor that becomes readable when the kernel has sent a notification. */
-int kernel_events_fd(const struct kernel *kernel);
+int dataplane_events_fd(const struct dataplane *dp);
 
-struct kernel_notices {
-	bool drift;    /* another program has changed one of our objects; call kernel_due() */
+struct dataplane_notices {
+	bool drift;    /* another program has changed one of our objects; call dataplane_due() */
 	bool underlay; /* the underlay may have moved; call host_underlay() */
 	bool pods;     /* notifications were lost, so any host veth may have vanished */
 	/* The indices of host veths that vanished; their names may be used again from now on. Valid
@@ -93,45 +93,45 @@ struct kernel_notices {
 };
 
 /* Reads pending notifications without waiting. If more are left, the descriptor stays readable. */
-void kernel_events(struct kernel *kernel, struct kernel_notices *ret);
+void dataplane_events(struct dataplane *dp, struct dataplane_notices *ret);
 
 /* ---- pods */
 
 /* Lists each wf* link with its alias, route and MTU. The arrays are valid until the next call. */
-int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err);
+int veth_list_read(struct dataplane *dp, struct host_veths *ret, struct err *err);
 
-/* Returns the index of a host veth, or 0. Before kernel_forget_pod() the answer comes from memory.
- * Later it needs a request, which waits while the removal of another pod holds the RTNL lock. */
-uint32_t kernel_veth_of(struct kernel *kernel, const char *host_if);
-/* Returns the index of the pod's ifb (bandwidth.c), or 0. Call it before kernel_forget_pod(), so
+/* Returns the index of a host veth, or 0. Before dataplane_forget_pod() the answer comes from
+ * memory. Later it needs a request, which waits while the removal of another pod holds the RTNL
+ * lock. */
+uint32_t veth_of(struct dataplane *dp, const char *host_if);
+/* Returns the index of the pod's ifb (bandwidth.c), or 0. Call it before dataplane_forget_pod(), so
  * that a pod without limits costs no system call. */
-uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);
+uint32_t bandwidth_ifb_of(struct dataplane *dp, const char *host_if);
 
 /* Installs the hostPorts of a pod that was just attached. */
-int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struct err *err);
+int dataplane_open_ports(struct dataplane *dp, const struct attach_pod *pod, struct err *err);
 /* For CHECK: fails if the kernel's maps lack a hostPort of this pod. */
-int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err);
+int dataplane_check_ports(struct dataplane *dp, const char *host_if, struct err *err);
 /* Conntrack may still send the flows of a new UDP or SCTP hostPort elsewhere, so the caller must
  * purge them. The second function moves these ports into *ret, in sorted order. */
-bool kernel_has_new_ports(const struct kernel *kernel);
-void kernel_pop_new_ports(struct kernel *kernel, struct port_mappings *ret);
+bool dataplane_has_new_ports(const struct dataplane *dp);
+void dataplane_pop_new_ports(struct dataplane *dp, struct port_mappings *ret);
 /* These two do the same for routes that have moved to WireGuard. The caller owns *ret. */
-bool kernel_has_moves(const struct kernel *kernel);
-void kernel_pop_moves(struct kernel *kernel, struct conntrack_moves *ret);
+bool dataplane_has_moves(const struct dataplane *dp);
+void dataplane_pop_moves(struct dataplane *dp, struct conntrack_moves *ret);
 
 /* Lists the routes to peers that an earlier agent has left. The caller frees the array. */
-int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
-			struct err *err);
+int route_list_read(struct dataplane *dp, struct found_route **ret, size_t *ret_n, struct err *err);
 /* Has an earlier agent left policy chains for its pods? */
-bool kernel_found_filter(struct kernel *kernel);
+bool dataplane_found_filter(struct dataplane *dp);
 /* Returns the index of the transport's device as of the last audit, or 0. */
-uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport);
+uint32_t dataplane_transport_index(const struct dataplane *dp, enum transport transport);
 /* TRANSPORT_TUNNEL for any link but the WireGuard device. */
-enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex);
+enum transport dataplane_transport_of(const struct dataplane *dp, uint32_t ifindex);
 
 /* The socket for requests by netlink/netlink.h and veth.c on the loop's thread. */
-struct netlink *kernel_route_socket(struct kernel *kernel);
-struct nft *kernel_nft(struct kernel *kernel);
+struct netlink *dataplane_route_socket(struct dataplane *dp);
+struct ruleset *dataplane_ruleset(struct dataplane *dp);
 
 /* ---- removing everything (reset.c) */
 
@@ -147,14 +147,14 @@ struct nft *kernel_nft(struct kernel *kernel);
  * Works in the current network namespace and needs CAP_NET_ADMIN there.
  */
 
-struct kernel_reset {
+struct dataplane_reset {
 	bool found;    /* at least one object of Weft existed */
 	bool failed;   /* at least one of them could not be removed */
 	uint32_t pods; /* the pods that have lost their interface */
 };
 
 /* Logs what it removed, and what it could not remove. */
-void kernel_reset(struct log *log, struct kernel_reset *ret);
+void dataplane_reset(struct log *log, struct dataplane_reset *ret);
 
 /* ---- veth.c */
 
@@ -175,44 +175,44 @@ extern const struct rtnl_setting pods_settings[PODS_SETTINGS];
  * thousand pods would cause a hundred requests a second, and each leaves an entry in the pod, while
  * all namespaces together may have 1,024 (gc_thresh3). IPv6 asks from the gateway's address, which
  * leaves no entry, so it keeps the 30 s. */
-struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac);
-void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
+struct rtnl_neigh veth_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac);
+void veth_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object);
 /* Returns the IPv6 gateway address of a host veth. Without it, the node could neither ask for the
  * pod's MAC nor answer for the gateway, because netlink cannot set proxy_ndp. */
-struct rtnl_address pods_gateway6(uint32_t host_ifindex);
+struct rtnl_address veth_gateway6(uint32_t host_ifindex);
 
-enum { PODS_IPV4_ONLY = 1 };
+enum { VETH_IPV4_ONLY = 1 };
 
-struct nft;
+struct ruleset;
 
-struct pods_sockets {
-	struct netlink *route; /* of the host */
-	struct nft *nft;       /* of the host */
-	struct prefix range;   /* of all pods; length 0: not known */
+struct veth_sockets {
+	struct netlink *route;   /* of the host */
+	struct ruleset *ruleset; /* of the host */
+	struct prefix range;     /* of all pods; length 0: not known */
 };
 
 /* Creates the pair, sets up both ends, and allows the pod's source address. Blocks for about 0.4
  * ms. netns_fd and route_fd stay the caller's. On failure only the pod's ifb may be left
  * (bandwidth.c), err is a sentence for the pod's event, and the result is a negative errno.
- * PODS_IPV4_ONLY is success without pod->ip6: the sysctl disable_ipv6 is set at one end. */
-int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
+ * VETH_IPV4_ONLY is success without pod->ip6: the sysctl disable_ipv6 is set at one end. */
+int veth_attach(const struct veth_sockets *sockets, const struct attach_pod *pod, int netns_fd,
 		int route_fd, struct err *err);
 
 /* Returns the index of the link with this name, or 0 if there is none or the request fails. */
-uint32_t pods_link_index(struct netlink *route, const char *name);
+uint32_t veth_link_index(struct netlink *route, const char *name);
 /* Returns the index of a host veth, even if another program has renamed it, or 0. The kernel reuses
  * names, but not indices. */
-uint32_t pods_ifindex(struct netlink *route, const char *host_if);
+uint32_t veth_ifindex(struct netlink *route, const char *host_if);
 
 /* Removes a host veth, and with it the pod's end; a missing one is success. Blocks for 15 to 30 ms
  * (an RCU barrier). Barriers overlap: call it from as many workers as there may be removals at once
  * (UV_THREADPOOL_SIZE=32; libuv's default of 4 is slow). Opens its own socket. The link is gone,
  * and its name free, before this returns: see kernel_notices.gone. */
-int pods_detach(const char *host_if, struct err *err);
+int veth_detach(const char *host_if, struct err *err);
 /* The same, but only for the link with this index: a newer link with the same name stays. host_if
  * is for messages only. */
-int pods_detach_link(uint32_t ifindex, const char *host_if, struct err *err);
+int veth_detach_link(uint32_t ifindex, const char *host_if, struct err *err);
 
 /* ---- routes inside the pod */
 
@@ -238,7 +238,7 @@ int pods_detach_link(uint32_t ifindex, const char *host_if, struct err *err);
  */
 
 /* The default routes of one family that exist already. */
-struct pod_routes {
+struct veth_routes {
 	bool any;
 	bool ours;            /* the default route in use is Weft's */
 	uint32_t best, worst; /* metrics */
@@ -246,8 +246,8 @@ struct pod_routes {
 	bool to_pods; /* there is also a route of Weft's to all pods */
 };
 
-int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret,
-		    struct err *err);
+int veth_read_routes(struct netlink *inside, uint8_t family, struct veth_routes *ret,
+		     struct err *err);
 
 /* ---- checking a pod (veth_check.c) */
 
@@ -258,7 +258,7 @@ int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *r
  */
 
 /* One interface, seen from inside the pod. */
-struct pod_iface {
+struct veth_iface {
 	struct netlink inside; /* the caller's */
 	uint32_t ifindex;
 	struct rtnl_link link;
@@ -267,23 +267,23 @@ struct pod_iface {
 };
 
 /* The index of the first address that the pod should have. */
-static inline size_t pod_check_first(const struct pod_iface *iface)
+static inline size_t pod_check_first(const struct veth_iface *iface)
 {
 	return iface->ips[0].len > 0 ? 0 : 1;
 }
 
 /* Returns the index of the host veth's other end if that end is in this namespace, or 0. We ask the
  * kernel, because the paths and process ids of namespaces are reused. */
-uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd);
+uint32_t veth_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd);
 /* Fills in `link` and `has`, and forgets an IPv6 address that the pod has disabled. */
-bool pod_check_read(struct pod_iface *iface);
+bool veth_check_read(struct veth_iface *iface);
 /* Returns what is wrong, as a clause that can follow "the pod", or NULL. */
-const char *pod_check_error(struct pod_iface *iface);
+const char *veth_check_error(struct veth_iface *iface);
 /* KubeVirt passes the address to a VM behind a bridge, and gVisor to a sandbox behind a packet
  * socket. We cannot check the inside of such a pod. */
-bool pod_check_is_sandbox(const struct pod_iface *iface, bool has_packet_socket);
+bool veth_check_is_sandbox(const struct veth_iface *iface, bool has_packet_socket);
 
-struct pod_check {
+struct veth_check {
 	const struct attach_pod *pod;
 	int netns_fd, route_fd; /* -1: the client sent none; only the host veth counts */
 	struct mac mac;         /* the MAC that the runtime has recorded; zero: any */
@@ -291,7 +291,7 @@ struct pod_check {
 };
 
 /* Returns a negative errno if the pod is cut off; err says why. */
-int pod_check(const struct pods_sockets *host, const struct pod_check *check, struct err *err);
+int veth_check(const struct veth_sockets *host, const struct veth_check *check, struct err *err);
 
 /* ---- bandwidth.c */
 
@@ -304,21 +304,21 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
  *
  * The qdiscs go with the host veth; the ifb does not. Without its ifb the pod can send nothing.
  * veth.c, veth_check.c and bandwidth_sync.c call this module. For a pod without limits,
- * shaping_install and shaping_check make no system call.
+ * bandwidth_install and bandwidth_check make no system call.
  */
 
 /* Creates what is missing, and replaces what differs. A failure may leave the ifb behind. */
-int shaping_install(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
-		    struct err *err);
+int bandwidth_install(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+		      struct err *err);
 /* Returns 0 if the kernel limits the pod as wanted. With -ESTALE, err names the difference. -ENODEV
  * means that a link has just vanished. */
-int shaping_check(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
-		  struct err *err);
+int bandwidth_check(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+		    struct err *err);
 
 /* Returns true if the link is a pod's ifb, and then writes the name of that pod's host veth. */
-bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME_LEN_MAX + 1]);
+bool bandwidth_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME_LEN_MAX + 1]);
 /* Returns the index of the ifb that belongs to this host veth, or 0. */
-uint32_t shaping_find_ifb(struct netlink *route, const char *host_if);
+uint32_t bandwidth_find_ifb(struct netlink *route, const char *host_if);
 
 /* ---- ebpf.c and ebpf_tables.c */
 
@@ -334,7 +334,7 @@ struct ebpf;
 
 /* After success it owns the descriptors. It borrows `traced`, the addresses of two pods whose
  * packets must take the kernel's path. Both functions hand all flows over to conntrack. */
-int ebpf_new(struct kernel *kernel, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
+int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
 	     struct ebpf **ret, struct err *err);
 void ebpf_free(struct ebpf *ebpf);
 

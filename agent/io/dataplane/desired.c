@@ -34,7 +34,7 @@ static struct emitter emitter_of(enum source source, size_t number, kernel_visit
 	};
 }
 
-static void emit_item(struct emitter *to, struct kernel_item item)
+static void emit_item(struct emitter *to, struct dataplane_item item)
 {
 	assert(to->slot < to->end);
 	to->visit(to->arg, &item, to->slot++);
@@ -45,13 +45,14 @@ static void emit_route(struct emitter *to, struct rtnl_route route)
 	route.type = route.type ? route.type : RTN_UNICAST;
 	route.protocol = RTNL_PROTOCOL_WEFT;
 	route.table = RT_TABLE_MAIN;
-	emit_item(to, (struct kernel_item){ KERNEL_ROUTES, .route = route });
+	emit_item(to, (struct dataplane_item){ DATAPLANE_ROUTES, .route = route });
 }
 
 static void emit_neigh(struct emitter *to, struct rtnl_neigh neigh)
 {
-	emit_item(to, (struct kernel_item){ neigh.family == AF_BRIDGE ? KERNEL_FDB : KERNEL_NEIGHS,
-					    .neigh = neigh });
+	emit_item(to, (struct dataplane_item){ neigh.family == AF_BRIDGE ? DATAPLANE_FDB
+									 : DATAPLANE_NEIGHS,
+					       .neigh = neigh });
 }
 
 /* Emits nothing while the link or the address does not exist. */
@@ -62,118 +63,119 @@ static void emit_address(struct emitter *to, uint32_t ifindex, struct ip ip)
 					.len = ip_prefix_of_host(ip).len };
 
 	if (ifindex != 0 && ip.len > 0)
-		emit_item(to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+		emit_item(to, (struct dataplane_item){ DATAPLANE_ADDRESSES, .address = address });
 }
 
 /* The preferred source of routes. The kernel rejects an address that it does not have. */
-static struct ip source_of(const struct kernel *kernel)
+static struct ip source_of(const struct dataplane *dp)
 {
-	return ip_from4_or_none(kernel->tunnel ? kernel->want.node_ip : 0);
+	return ip_from4_or_none(dp->tunnel ? dp->want.node_ip : 0);
 }
 
 /* Returns 0 to use the tunnel's MTU. The kernel would obey a route's MTU even if it is too large
  * for the device. */
-static uint32_t route_mtu(const struct kernel *kernel, const struct want_nexthop *nexthop)
+static uint32_t route_mtu(const struct dataplane *dp, const struct want_nexthop *nexthop)
 {
-	return nexthop->mtu < kernel->tunnel_mtu ? nexthop->mtu : 0;
+	return nexthop->mtu < dp->tunnel_mtu ? nexthop->mtu : 0;
 }
 
-static struct rtnl_route route_via(const struct kernel *kernel, const struct want_nexthop *nexthop,
+static struct rtnl_route route_via(const struct dataplane *dp, const struct want_nexthop *nexthop,
 				   uint32_t oif, uint32_t metric)
 {
 	return (struct rtnl_route){ .dst = ip_prefix_from4(nexthop->run),
 				    .metric = metric,
 				    .oif = oif,
 				    .via = ip_from4(nexthop->hop),
-				    .src = source_of(kernel),
+				    .src = source_of(dp),
 				    .onlink = true };
 }
 
 /* ---- IPv6: each item exists a second time, if its link has IPv6 (protocol.md 3.9) */
 
-bool kernel_wants_ipv6(const struct kernel *kernel)
+bool dataplane_wants_ipv6(const struct dataplane *dp)
 {
-	return kernel->host_has_ipv6 && !prefix48_is_none(kernel->want.prefix6);
+	return dp->host_has_ipv6 && !prefix48_is_none(dp->want.prefix6);
 }
 
-static bool tunnel_wants_ipv6(const struct kernel *kernel)
+static bool tunnel_wants_ipv6(const struct dataplane *dp)
 {
-	return kernel_wants_ipv6(kernel) && kernel->tunnel_is_up && kernel->tunnel_has_ipv6;
+	return dataplane_wants_ipv6(dp) && dp->tunnel_is_up && dp->tunnel_has_ipv6;
 }
 
-static struct ip source6_of(const struct kernel *kernel)
+static struct ip source6_of(const struct dataplane *dp)
 {
-	const struct forward *want = &kernel->want;
+	const struct forward *want = &dp->want;
 
-	return ip6_of(want->prefix6, want->range, tunnel_wants_ipv6(kernel) ? want->node_ip : 0);
+	return ip6_of(want->prefix6, want->range, tunnel_wants_ipv6(dp) ? want->node_ip : 0);
 }
 
-static struct ip_prefix blocks_to_ip6(const struct kernel *kernel, struct prefix blocks)
+static struct ip_prefix blocks_to_ip6(const struct dataplane *dp, struct prefix blocks)
 {
-	return ip6_of_blocks(kernel->want.prefix6, kernel->want.range, blocks);
+	return ip6_of_blocks(dp->want.prefix6, dp->want.range, blocks);
 }
 
-static void emit_pod6(struct emitter *to, const struct kernel *kernel, const struct kernel_pod *pod)
+static void emit_pod6(struct emitter *to, const struct dataplane *dp,
+		      const struct dataplane_pod *pod)
 {
-	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
+	struct ip ip = ip6_of(dp->want.prefix6, dp->want.range, pod->want.ip);
 	struct emitter addresses = *to;
 
 	if (!pod->want.ipv6 || pod->lacks_ipv6 || ip.len == 0)
 		return;
-	emit_item(&addresses,
-		  (struct kernel_item){ KERNEL_ADDRESSES, .address = pods_gateway6(pod->ifindex) });
-	emit_neigh(to, pods_neigh(pod->ifindex, ip, &pod->mac));
+	emit_item(&addresses, (struct dataplane_item){ DATAPLANE_ADDRESSES,
+						       .address = veth_gateway6(pod->ifindex) });
+	emit_neigh(to, veth_neigh(pod->ifindex, ip, &pod->mac));
 	emit_route(to, (struct rtnl_route){ .dst = ip_prefix_of_host(ip),
 					    .metric = METRIC_USUAL6,
 					    .oif = pod->ifindex,
-					    .src = source6_of(kernel) });
+					    .src = source6_of(dp) });
 }
 
 /* ---- the items */
 
-void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
+void dataplane_wanted_of_node(const struct dataplane *dp, kernel_visit visit, void *arg)
 {
 	struct emitter to = emitter_of(OF_NODE, 0, visit, arg);
 
-	emit_address(&to, kernel->tunnel, source_of(kernel));
+	emit_address(&to, dp->tunnel, source_of(dp));
 	/* A device without an address has a strict source check, whatever its rp_filter says. */
-	emit_address(&to, kernel_transport_index(kernel, TRANSPORT_WG), source_of(kernel));
-	emit_address(&to, kernel->tunnel, source6_of(kernel));
+	emit_address(&to, dataplane_transport_index(dp, TRANSPORT_WG), source_of(dp));
+	emit_address(&to, dp->tunnel, source6_of(dp));
 	/* A host veth answers ARP only for addresses whose route leads elsewhere. The pods' gateway
 	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
 	 * device with that address, that route wins. */
-	if (kernel->tunnel_is_up && !kernel->leads_to_gateway)
+	if (dp->tunnel_is_up && !dp->leads_to_gateway)
 		emit_route(&to, (struct rtnl_route){ .dst = { ip_from4(WEFT_POD_GATEWAY), 32 },
 						     .metric = METRIC_LAST,
 						     .scope = RT_SCOPE_LINK,
-						     .oif = kernel->tunnel });
-	for (size_t i = 0; i < kernel->want.n_unreachable; i++) {
+						     .oif = dp->tunnel });
+	for (size_t i = 0; i < dp->want.n_unreachable; i++) {
 		struct rtnl_route route = { .metric = METRIC_LAST, .type = RTN_UNREACHABLE };
 
 		to = emitter_of(OF_UNREACHABLE, i, visit, arg);
-		route.dst = ip_prefix_from4(kernel->want.unreachable[i]);
+		route.dst = ip_prefix_from4(dp->want.unreachable[i]);
 		emit_route(&to, route);
-		if (!kernel_wants_ipv6(kernel))
+		if (!dataplane_wants_ipv6(dp))
 			continue;
-		route.dst = blocks_to_ip6(kernel, kernel->want.unreachable[i]);
+		route.dst = blocks_to_ip6(dp, dp->want.unreachable[i]);
 		emit_route(&to, route);
 	}
 }
 
 /* A native route is like a tunnel route, but uses the underlay's NIC and the MAC of the peer's NIC.
  * It keeps the tunnel's MTU, which the pods have too. */
-static void emit_native(const struct kernel *kernel, const struct want_nexthop *nexthop,
+static void emit_native(const struct dataplane *dp, const struct want_nexthop *nexthop,
 			struct emitter *to)
 {
-	uint32_t nic = kernel_native_nic(kernel), mtu = route_mtu(kernel, nexthop);
+	uint32_t nic = dataplane_native_nic(dp), mtu = route_mtu(dp, nexthop);
 	uint32_t metric = nexthop->native ? nexthop->metric - 1 : nexthop->metric + 1;
-	struct rtnl_route route = route_via(kernel, nexthop, nic, metric);
+	struct rtnl_route route = route_via(dp, nexthop, nic, metric);
 	struct rtnl_neigh neigh = rtnl_permanent_neigh(nic, ip_from4(nexthop->hop), nexthop->nic);
 
 	if (nic == 0 || mac_is_zero(&nexthop->nic) || nexthop->transport != TRANSPORT_TUNNEL ||
 	    nexthop->sealed)
 		return;
-	route.mtu = mtu ? mtu : kernel->tunnel_mtu;
+	route.mtu = mtu ? mtu : dp->tunnel_mtu;
 	neigh.protocol = RTNL_PROTOCOL_WEFT;
 	if (nexthop->run.len)
 		emit_route(to, route);
@@ -183,28 +185,27 @@ static void emit_native(const struct kernel *kernel, const struct want_nexthop *
 
 /* Emits the routes to a run of blocks. WireGuard ignores the gateway, but a restarted agent learns
  * from it which peer the route belongs to. */
-static void emit_run(struct emitter *to, const struct kernel *kernel,
+static void emit_run(struct emitter *to, const struct dataplane *dp,
 		     const struct want_nexthop *nexthop)
 {
-	const struct kernel_wg_device *wg = kernel_wg_of_transport(kernel, nexthop->transport);
-	uint32_t oif = kernel_transport_index(kernel, nexthop->transport);
-	struct rtnl_route route = route_via(kernel, nexthop, oif, nexthop->metric);
+	const struct dataplane_wg_device *wg = dataplane_wg_of_transport(dp, nexthop->transport);
+	uint32_t oif = dataplane_transport_index(dp, nexthop->transport);
+	struct rtnl_route route = route_via(dp, nexthop, oif, nexthop->metric);
 
 	if (nexthop->transport == TRANSPORT_NONE || route.oif == 0 || (nexthop->sealed && !wg))
 		return;
-	route.mtu = route_mtu(kernel, nexthop);
+	route.mtu = route_mtu(dp, nexthop);
 	if (wg) /* WireGuard pads packets, but never beyond its device's MTU */
-		route.mtu = nexthop->mtu < kernel->want.wg.mtu
-				    ? nexthop->mtu / WG_PADDING * WG_PADDING
-				    : 0;
+		route.mtu = nexthop->mtu < dp->want.wg.mtu ? nexthop->mtu / WG_PADDING * WG_PADDING
+							   : 0;
 	emit_route(to, route);
-	if (!tunnel_wants_ipv6(kernel) || (wg && !wg->has_ipv6))
+	if (!tunnel_wants_ipv6(dp) || (wg && !wg->has_ipv6))
 		return;
 	if (route.mtu > 0 && route.mtu < IP6_MTU_MIN)
 		route.mtu = IP6_MTU_MIN; /* IPv6 needs this; outer packets get fragmented */
-	route.dst = blocks_to_ip6(kernel, nexthop->run);
+	route.dst = blocks_to_ip6(dp, nexthop->run);
 	route.via = ip6_link_local(nexthop->hop);
-	route.src = source6_of(kernel);
+	route.src = source6_of(dp);
 	route.onlink = false;
 	emit_route(to, route);
 }
@@ -212,81 +213,81 @@ static void emit_run(struct emitter *to, const struct kernel *kernel,
 /* A standby route lets probes test the tunnel while pods use WireGuard. Its metric is higher, so
  * only a packet that is bound to the tunnel finds it. We omit it while the WireGuard device is
  * missing, because pods' packets would then use it. */
-static void emit_standby(struct emitter *to, const struct kernel *kernel,
+static void emit_standby(struct emitter *to, const struct dataplane *dp,
 			 const struct want_nexthop *nexthop)
 {
 	if (nexthop->standby && !nexthop->sealed && nexthop->transport == TRANSPORT_WG &&
-	    kernel_transport_index(kernel, nexthop->transport) != 0)
-		emit_route(to, route_via(kernel, nexthop, kernel->tunnel, nexthop->metric + 1));
+	    dataplane_transport_index(dp, nexthop->transport) != 0)
+		emit_route(to, route_via(dp, nexthop, dp->tunnel, nexthop->metric + 1));
 }
 
-void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nexthop *nexthop,
-			      kernel_visit visit, void *arg)
+void dataplane_wanted_of_nexthop(const struct dataplane *dp, const struct want_nexthop *nexthop,
+				 kernel_visit visit, void *arg)
 {
 	struct emitter to = emitter_of(OF_NEXTHOP, nexthop->number, visit, arg);
 
-	if (!nexthop->dst.len || !kernel->tunnel_is_up)
+	if (!nexthop->dst.len || !dp->tunnel_is_up)
 		return;
-	emit_native(kernel, nexthop, &to);
+	emit_native(dp, nexthop, &to);
 	if (nexthop->run.len) {
-		emit_run(&to, kernel, nexthop);
-		emit_standby(&to, kernel, nexthop);
+		emit_run(&to, dp, nexthop);
+		emit_standby(&to, dp, nexthop);
 		return;
 	}
-	if (tunnel_wants_ipv6(kernel))
-		emit_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip6_link_local(nexthop->hop),
+	if (tunnel_wants_ipv6(dp))
+		emit_neigh(&to, rtnl_permanent_neigh(dp->tunnel, ip6_link_local(nexthop->hop),
 						     nexthop->mac));
 	/* A node in another home may have our private address. Only WireGuard reaches it. */
-	if (!ip_eq(&nexthop->dst, &kernel->want.tunnel.local_ip))
+	if (!ip_eq(&nexthop->dst, &dp->want.tunnel.local_ip))
 		emit_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
 						     .state = NUD_PERMANENT,
 						     .flags = NTF_SELF,
-						     .ifindex = kernel->tunnel,
+						     .ifindex = dp->tunnel,
 						     .dst = nexthop_vtep(nexthop),
 						     .mac = nexthop->mac });
-	emit_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip_from4(nexthop->hop), nexthop->mac));
+	emit_neigh(&to, rtnl_permanent_neigh(dp->tunnel, ip_from4(nexthop->hop), nexthop->mac));
 }
 
-static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit visit, void *arg)
+static void items_of_pod(const struct dataplane *dp, size_t place, kernel_visit visit, void *arg)
 {
-	const struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_IP].items[place];
+	const struct dataplane_pod *pod = dp->pods.by[POD_TABLE_BY_IP].items[place];
 	struct emitter to = emitter_of(OF_POD, place, visit, arg);
 
 	if (pod->ifindex == 0 || pod->want.isolated)
 		return;
 	if (!pod->want.ipv6_only) {
-		emit_neigh(&to, pods_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
+		emit_neigh(&to, veth_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
 		emit_route(&to, (struct rtnl_route){ .dst = { ip_from4(pod->want.ip), 32 },
 						     .scope = RT_SCOPE_LINK,
 						     .oif = pod->ifindex,
-						     .src = source_of(kernel) });
+						     .src = source_of(dp) });
 	}
-	emit_pod6(&to, kernel, pod);
+	emit_pod6(&to, dp, pod);
 }
 
-void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg)
+void dataplane_wanted_each(const struct dataplane *dp, kernel_visit visit, void *arg)
 {
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
 	struct want_nexthop nexthop;
 
-	kernel_wanted_of_node(kernel, visit, arg);
-	for (size_t i = 0; i < kernel->pods.n; i++)
-		items_of_pod(kernel, i, visit, arg);
+	dataplane_wanted_of_node(dp, visit, arg);
+	for (size_t i = 0; i < dp->pods.n; i++)
+		items_of_pod(dp, i, visit, arg);
 	for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
-		kernel_wanted_of_nexthop(kernel, &nexthop, visit, arg);
+		dataplane_wanted_of_nexthop(dp, &nexthop, visit, arg);
 }
 
 /* ---- from a key to its source */
 
-struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route)
+struct prefix dataplane_dst4(const struct dataplane *dp, const struct rtnl_route *route)
 {
-	const struct forward *want = &kernel->want;
+	const struct forward *want = &dp->want;
 	const uint8_t *b = route->dst.ip.b;
 	unsigned len = route->dst.len <= 64 ? route->dst.len : 65;
 
 	if (route->dst.ip.len == 4)
 		return (struct prefix){ ip_to4(&route->dst.ip), route->dst.len };
-	if (!kernel_wants_ipv6(kernel) || len < 48 ||
+	if (!dataplane_wants_ipv6(dp) || len < 48 ||
 	    memcmp(b, &want->prefix6, sizeof(want->prefix6)) != 0)
 		return (struct prefix){ 0 };
 	return (struct prefix){ want->range.ip + (uint32_t)(b[6] << 8 | b[7]) * BLOCK_SIZE,
@@ -294,70 +295,70 @@ struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *
 }
 
 /* Returns the position of the pod that an item with this key may belong to, or pods.n. */
-static size_t position_of_pod(const struct kernel *kernel, const struct kernel_item *key)
+static size_t position_of_pod(const struct dataplane *dp, const struct dataplane_item *key)
 {
-	const struct kernel_pod *pod;
+	const struct dataplane_pod *pod;
 
-	if (key->kind != KERNEL_ADDRESSES)
-		return kernel_pod_position(&kernel->pods,
-					   ip_last4(key->kind == KERNEL_ROUTES ? &key->route.dst.ip
-									       : &key->neigh.ip));
-	pod = kernel_pod_on(&kernel->pods, key->address.ifindex);
-	return pod ? kernel_pod_position(&kernel->pods, pod->want.ip) : kernel->pods.n;
+	if (key->kind != DATAPLANE_ADDRESSES)
+		return pod_table_position(&dp->pods, ip_last4(key->kind == DATAPLANE_ROUTES
+								      ? &key->route.dst.ip
+								      : &key->neigh.ip));
+	pod = pod_table_on(&dp->pods, key->address.ifindex);
+	return pod ? pod_table_position(&dp->pods, pod->want.ip) : dp->pods.n;
 }
 
-bool kernel_nexthop_of(const struct kernel *kernel, const struct kernel_item *key,
-		       struct want_nexthop *ret)
+bool dataplane_nexthop_of(const struct dataplane *dp, const struct dataplane_item *key,
+			  struct want_nexthop *ret)
 {
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
 
-	if (key->kind == KERNEL_FDB)
+	if (key->kind == DATAPLANE_FDB)
 		return nexthops->by_mac(nexthops->nexthops, &key->neigh.mac, ret);
-	if (key->kind == KERNEL_NEIGHS)
+	if (key->kind == DATAPLANE_NEIGHS)
 		return nexthops->by_hop(nexthops->nexthops, ip_last4(&key->neigh.ip), ret);
-	return key->kind == KERNEL_ROUTES &&
-	       nexthops->run_of(nexthops->nexthops, kernel_dst4(kernel, &key->route).ip, ret);
+	return key->kind == DATAPLANE_ROUTES &&
+	       nexthops->run_of(nexthops->nexthops, dataplane_dst4(dp, &key->route).ip, ret);
 }
 
-bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route)
+bool dataplane_in_range(const struct dataplane *dp, const struct rtnl_route *route)
 {
-	struct prefix dst = kernel_dst4(kernel, route);
+	struct prefix dst = dataplane_dst4(dp, route);
 
-	return dst.len >= kernel->want.range.len && prefix_has(kernel->want.range, dst.ip);
+	return dst.len >= dp->want.range.len && prefix_has(dp->want.range, dst.ip);
 }
 
 struct search {
-	const struct kernel_item *key;
-	struct kernel_wanted *ret;
+	const struct dataplane_item *key;
+	struct dataplane_wanted *ret;
 	bool found;
 };
 
-static void match_item(void *arg, const struct kernel_item *item, size_t slot)
+static void match_item(void *arg, const struct dataplane_item *item, size_t slot)
 {
 	struct search *search = arg;
 
-	if (search->found || kernel_item_cmp(item, search->key) != 0)
+	if (search->found || item_cmp(item, search->key) != 0)
 		return;
-	*search->ret = (struct kernel_wanted){ *item, slot };
+	*search->ret = (struct dataplane_wanted){ *item, slot };
 	search->found = true;
 }
 
-bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *key,
-			struct kernel_wanted *ret)
+bool dataplane_wanted_find(const struct dataplane *dp, const struct dataplane_item *key,
+			   struct dataplane_wanted *ret)
 {
 	struct search search = { .key = key, .ret = ret, .found = false };
 	struct want_nexthop nexthop;
 	size_t place;
 
-	if (kernel_nexthop_of(kernel, key, &nexthop))
-		kernel_wanted_of_nexthop(kernel, &nexthop, match_item, &search);
+	if (dataplane_nexthop_of(dp, key, &nexthop))
+		dataplane_wanted_of_nexthop(dp, &nexthop, match_item, &search);
 	if (search.found)
 		return true;
-	place = position_of_pod(kernel, key);
-	if (place < kernel->pods.n)
-		items_of_pod(kernel, place, match_item, &search);
-	if (!search.found && (key->kind == KERNEL_ROUTES || key->kind == KERNEL_ADDRESSES))
-		kernel_wanted_of_node(kernel, match_item, &search);
+	place = position_of_pod(dp, key);
+	if (place < dp->pods.n)
+		items_of_pod(dp, place, match_item, &search);
+	if (!search.found && (key->kind == DATAPLANE_ROUTES || key->kind == DATAPLANE_ADDRESSES))
+		dataplane_wanted_of_node(dp, match_item, &search);
 	return search.found;
 }
 
@@ -369,22 +370,22 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
  * the NIC find it.
  */
 
-uint32_t kernel_native_nic(const struct kernel *kernel)
+uint32_t dataplane_native_nic(const struct dataplane *dp)
 {
-	return kernel->want.accepts_native ? kernel->want.tunnel.dev_ifindex : 0;
+	return dp->want.accepts_native ? dp->want.tunnel.dev_ifindex : 0;
 }
 
-bool kernel_native_is_in_use(const struct rtnl_route *route)
+bool dataplane_native_is_in_use(const struct rtnl_route *route)
 {
 	return route->via.len == 4 && (route->metric + 1) % NEXTHOP_METRIC_STEP == route->dst.len;
 }
 
-bool kernel_native_may_stay(const struct kernel *kernel, const struct kernel_item *item)
+bool dataplane_native_may_stay(const struct dataplane *dp, const struct dataplane_item *item)
 {
-	uint32_t nic = kernel_native_nic(kernel);
+	uint32_t nic = dataplane_native_nic(dp);
 
-	if (nic == 0 || kernel_item_link(item) != nic)
+	if (nic == 0 || item_link(item) != nic)
 		return false;
-	return item->kind != KERNEL_ROUTES || kernel->want.sends_native ||
-	       !kernel_native_is_in_use(&item->route);
+	return item->kind != DATAPLANE_ROUTES || dp->want.sends_native ||
+	       !dataplane_native_is_in_use(&item->route);
 }

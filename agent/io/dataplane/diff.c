@@ -13,176 +13,178 @@
 
 /* ---- changes of the desired state */
 
-void kernel_note_change(struct kernel *kernel, struct kernel_change change)
+void dataplane_note_change(struct dataplane *dp, struct dataplane_change change)
 {
-	if (kernel->n_changes == KERNEL_CHANGES_MAX) {
-		kernel->is_known = false;
-		kernel_schedule_audit(kernel);
+	if (dp->n_changes == DATAPLANE_CHANGES_MAX) {
+		dp->is_known = false;
+		kernel_schedule_audit(dp);
 		return;
 	}
-	change.order = (uint32_t)kernel->n_changes;
-	*VEC_PUSH(kernel->changes, kernel->n_changes, kernel->cap_changes) = change;
-	kernel_schedule(kernel, KERNEL_DUE_CHANGES);
+	change.order = (uint32_t)dp->n_changes;
+	*VEC_PUSH(dp->changes, dp->n_changes, dp->cap_changes) = change;
+	kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
 }
 
-static void note_before(void *kernel, const struct kernel_item *item, size_t slot)
+static void note_before(void *dp, const struct dataplane_item *item, size_t slot)
 {
 	(void)slot;
-	kernel_note_change(kernel, (struct kernel_change){ .item = *item, .had = true });
+	dataplane_note_change(dp, (struct dataplane_change){ .item = *item, .had = true });
 }
 
-static void note_after(void *kernel, const struct kernel_item *item, size_t slot)
+static void note_after(void *dp, const struct dataplane_item *item, size_t slot)
 {
 	(void)slot;
-	kernel_note_change(kernel, (struct kernel_change){ .item = *item });
+	dataplane_note_change(dp, (struct dataplane_change){ .item = *item });
 }
 
-void kernel_note_node(struct kernel *kernel, bool before)
+void dataplane_note_node(struct dataplane *dp, bool before)
 {
-	kernel_wanted_of_node(kernel, before ? note_before : note_after, kernel);
+	dataplane_wanted_of_node(dp, before ? note_before : note_after, dp);
 }
 
-void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod)
+void dataplane_note_mac(struct dataplane *dp, const struct dataplane_pod *pod)
 {
-	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
-	struct kernel_item neigh6 = { KERNEL_NEIGHS,
-				      .neigh = pods_neigh(pod->ifindex, ip, &pod->mac) };
+	struct ip ip = ip6_of(dp->want.prefix6, dp->want.range, pod->want.ip);
+	struct dataplane_item neigh6 = { DATAPLANE_NEIGHS,
+					 .neigh = veth_neigh(pod->ifindex, ip, &pod->mac) };
 
-	kernel_note_change(kernel, (struct kernel_change){ .item = neigh6 });
+	dataplane_note_change(dp, (struct dataplane_change){ .item = neigh6 });
 }
 
 /* We keep the routes of a peer whose record has not arrived yet, but do not remember them. A change
  * to such a peer therefore needs a dump. */
-static bool needs_dump(const struct kernel *kernel, const struct nexthop_change *change)
+static bool needs_dump(const struct dataplane *dp, const struct nexthop_change *change)
 {
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
 	struct want_nexthop now;
 
-	return bitmap_test(&kernel->retained, change->nexthop.hop & UINT16_MAX) ||
+	return bitmap_test(&dp->retained, change->nexthop.hop & UINT16_MAX) ||
 	       (change->nexthop.dst.len &&
 		nexthops->by_hop(nexthops->nexthops, change->nexthop.hop, &now) && !now.dst.len);
 }
 
-void kernel_note_nexthops(struct kernel *kernel, const struct forward *forward)
+void dataplane_note_nexthops(struct dataplane *dp, const struct forward *forward)
 {
 	const struct nexthop_change *changes = forward->changes;
 
 	for (size_t i = 0; i < forward->n_changes; i++) {
-		if (needs_dump(kernel, &changes[i]))
-			kernel->retained_changed = true;
-		kernel_wanted_of_nexthop(kernel, &changes[i].nexthop,
-					 changes[i].before ? note_before : note_after, kernel);
+		if (needs_dump(dp, &changes[i]))
+			dp->retained_changed = true;
+		dataplane_wanted_of_nexthop(dp, &changes[i].nexthop,
+					    changes[i].before ? note_before : note_after, dp);
 	}
 	if (forward->too_many)
-		kernel->is_known = false;
-	if (!kernel->is_known || kernel->retained_changed)
-		kernel_schedule_audit(kernel);
-	kernel_wg_note_nexthops(kernel, forward->n_changes, changes);
-	kernel_table_note_nexthops(kernel, forward->n_changes, changes);
+		dp->is_known = false;
+	if (!dp->is_known || dp->retained_changed)
+		kernel_schedule_audit(dp);
+	dataplane_wg_note_nexthops(dp, forward->n_changes, changes);
+	dataplane_ruleset_note_nexthops(dp, forward->n_changes, changes);
 }
 
 static int compare_changes(const void *a, const void *b)
 {
-	const struct kernel_change *x = a, *y = b;
-	int result = kernel_item_cmp(&x->item, &y->item);
+	const struct dataplane_change *x = a, *y = b;
+	int result = item_cmp(&x->item, &y->item);
 
 	return result ? result : (int)x->order - (int)y->order;
 }
 
-void kernel_sort_changes(struct kernel *kernel)
+void dataplane_sort_changes(struct dataplane *dp)
 {
-	struct kernel_change *changes = kernel->changes;
+	struct dataplane_change *changes = dp->changes;
 	size_t kept = 0;
 
-	if (kernel->n_changes == 0)
+	if (dp->n_changes == 0)
 		return;
-	qsort(changes, kernel->n_changes, sizeof(*changes), compare_changes);
-	for (size_t i = 1; i < kernel->n_changes; i++)
-		if (kernel_item_cmp(&changes[kept].item, &changes[i].item) != 0)
+	qsort(changes, dp->n_changes, sizeof(*changes), compare_changes);
+	for (size_t i = 1; i < dp->n_changes; i++)
+		if (item_cmp(&changes[kept].item, &changes[i].item) != 0)
 			changes[++kept] = changes[i];
-	kernel->n_changes = kept + 1;
+	dp->n_changes = kept + 1;
 }
 
-static const struct kernel_change *find_change(const struct kernel *kernel,
-					       const struct kernel_item *key)
+static const struct dataplane_change *find_change(const struct dataplane *dp,
+						  const struct dataplane_item *key)
 {
-	return kernel->n_changes ? bsearch(key, kernel->changes, kernel->n_changes,
-					   sizeof(*kernel->changes), kernel_item_cmp)
-				 : NULL;
+	return dp->n_changes
+		       ? bsearch(key, dp->changes, dp->n_changes, sizeof(*dp->changes), item_cmp)
+		       : NULL;
 }
 
 /* ---- one item */
 
-static void put_item(struct kernel_pass *pass, enum put how, const struct kernel_item *original)
+static void put_item(struct dataplane_pass *pass, enum put how,
+		     const struct dataplane_item *original)
 {
 	struct netlink_batch *batch = &pass->batch;
-	struct kernel_item *item;
+	struct dataplane_item *item;
 
-	kernel_send_if_full(pass);
+	dataplane_send_if_full(pass);
 	item = &pass->items[batch->n];
 	*item = *original;
 	bitmap_set(&pass->has_item, batch->n);
-	if (item->kind == KERNEL_ROUTES && how != PUT_REMOVE)
-		kernel_wg_note_route(pass->kernel, &item->route);
+	if (item->kind == DATAPLANE_ROUTES && how != PUT_REMOVE)
+		dataplane_wg_note_route(pass->dp, &item->route);
 	kernel_kinds[item->kind].put(batch, how, item);
 	if (how == PUT_REMOVE)
 		netlink_batch_tolerate(batch, kernel_kinds[item->kind].gone);
-	else if (kernel_pod_on(&pass->kernel->pods, kernel_item_link(item)))
+	else if (pod_table_on(&pass->dp->pods, item_link(item)))
 		netlink_batch_tolerate(batch, ENODEV); /* the pod may have ended meanwhile */
 }
 
 /* Counts the last message as a repair if another program caused the difference. */
-static bool note_drift(struct kernel_pass *pass, const struct kernel_item *item, const char *event)
+static bool note_drift(struct dataplane_pass *pass, const struct dataplane_item *item,
+		       const char *event)
 {
-	const struct kernel_change *change;
+	const struct dataplane_change *change;
 	char name[128] = "";
 
-	if (!pass->reports_drift || kernel_state_find(&pass->kernel->refused, item))
+	if (!pass->reports_drift || dataplane_state_find(&pass->dp->refused, item))
 		return false;
-	change = find_change(pass->kernel, item);
+	change = find_change(pass->dp, item);
 	if (change && !change->drift)
 		return false;
-	if (pass->n_repairs < KERNEL_REPAIRS_LOGGED)
-		kernel_item_name(item, name, sizeof(name));
-	kernel_note_repair(pass, kernel_kinds[item->kind].drift, "%s %s", name, event);
+	if (pass->n_repairs < DATAPLANE_REPAIRS_LOGGED)
+		item_name(item, name, sizeof(name));
+	dataplane_note_repair(pass, kernel_kinds[item->kind].drift, "%s %s", name, event);
 	return true;
 }
 
-static void install_item(struct kernel_pass *pass, const struct kernel_item *want,
-			 const struct kernel_item *have)
+static void install_item(struct dataplane_pass *pass, const struct dataplane_item *want,
+			 const struct dataplane_item *have)
 {
 	/* An FDB entry that points to a nexthop group cannot be replaced by one with a
 	 * destination. */
-	if (have && have->kind == KERNEL_FDB && !have->neigh.dst.len)
+	if (have && have->kind == DATAPLANE_FDB && !have->neigh.dst.len)
 		put_item(pass, PUT_REMOVE, have);
 	put_item(pass, have ? PUT_REPLACE : PUT_ADD, want);
 	if (have && !note_drift(pass, want, "changed by another program -> restored"))
 		pass->changed++;
 	if (!have && !note_drift(pass, want, "deleted by another program -> restored"))
 		pass->added++;
-	if (want->kind == KERNEL_ADDRESSES)
+	if (want->kind == DATAPLANE_ADDRESSES)
 		/* the kernel has removed the routes with this source, too */
 		pass->reports_drift = false;
 }
 
-static bool is_on_host_veth(const struct kernel_pass *pass, const struct kernel_item *item)
+static bool is_on_host_veth(const struct dataplane_pass *pass, const struct dataplane_item *item)
 {
-	uint32_t link = kernel_item_link(item);
+	uint32_t link = item_link(item);
 
 	return link != pass->have.tunnel &&
-	       kernel_transport_of(pass->kernel, link) == TRANSPORT_TUNNEL &&
-	       kernel_is_ours(&pass->have, link);
+	       dataplane_transport_of(pass->dp, link) == TRANSPORT_TUNNEL &&
+	       dataplane_is_ours(&pass->have, link);
 }
 
-static void remove_item(struct kernel_pass *pass, const struct kernel_item *item)
+static void remove_item(struct dataplane_pass *pass, const struct dataplane_item *item)
 {
 	/* Items on a host veth come and go with the pod, and are not drift. An IPv4 address is
 	 * drift, because we never put one there. */
-	bool of_pod = (item->kind != KERNEL_ADDRESSES || item->address.ip.len == 16) &&
+	bool of_pod = (item->kind != DATAPLANE_ADDRESSES || item->address.ip.len == 16) &&
 		      is_on_host_veth(pass, item);
 
 	put_item(pass, PUT_REMOVE, item);
-	if (of_pod || pass->kernel->retained_changed ||
+	if (of_pod || pass->dp->retained_changed ||
 	    !note_drift(pass, item, "added by another program -> removed"))
 		pass->removed++;
 }
@@ -191,29 +193,29 @@ static void remove_item(struct kernel_pass *pass, const struct kernel_item *item
 
 /* Adds in the order of the kinds, and then removes in the opposite order. So new routes exist
  * before old ones go, and no route is ever without its neighbour. */
-void kernel_repair_changes(struct kernel_pass *pass)
+void dataplane_repair_changes(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	struct kernel_wanted wanted;
+	struct dataplane *dp = pass->dp;
+	struct dataplane_wanted wanted;
 
-	for (size_t i = 0; i < kernel->n_changes; i++) {
-		const struct kernel_change *change = &kernel->changes[i];
-		bool present = change->had && !kernel_state_find(&kernel->refused, &change->item);
-		const struct kernel_item *have = present ? &change->item : NULL;
+	for (size_t i = 0; i < dp->n_changes; i++) {
+		const struct dataplane_change *change = &dp->changes[i];
+		bool present = change->had && !dataplane_state_find(&dp->refused, &change->item);
+		const struct dataplane_item *have = present ? &change->item : NULL;
 
-		if (!kernel_wanted_find(kernel, &change->item, &wanted))
+		if (!dataplane_wanted_find(dp, &change->item, &wanted))
 			continue;
-		pass->wanted += !change->had && !kernel_item_is_dynamic(&wanted.item);
+		pass->wanted += !change->had && !item_is_dynamic(&wanted.item);
 		/* FDB entries are always written: two peers may have the same MAC, and the kernel
 		 * may hold the other peer's entry. */
-		if (!have || have->kind == KERNEL_FDB || !kernel_item_same(&wanted.item, have))
+		if (!have || have->kind == DATAPLANE_FDB || !item_same(&wanted.item, have))
 			install_item(pass, &wanted.item, have);
 	}
-	for (size_t i = kernel->n_changes; i-- > 0;) {
-		const struct kernel_change *change = &kernel->changes[i];
+	for (size_t i = dp->n_changes; i-- > 0;) {
+		const struct dataplane_change *change = &dp->changes[i];
 
-		if ((change->had || change->item.kind == KERNEL_FDB) &&
-		    !kernel_wanted_find(kernel, &change->item, &wanted)) {
+		if ((change->had || change->item.kind == DATAPLANE_FDB) &&
+		    !dataplane_wanted_find(dp, &change->item, &wanted)) {
 			pass->wanted -= change->had;
 			remove_item(pass, &change->item);
 		}
@@ -224,20 +226,19 @@ void kernel_repair_changes(struct kernel_pass *pass)
 
 /* With its last IPv4 address a link loses its routes and neighbours (fib_disable_ip). So these
  * addresses go first, and the rest of the pass installs the others again. */
-void kernel_remove_last_addresses(struct kernel_pass *pass)
+void dataplane_remove_last_addresses(struct dataplane_pass *pass)
 {
-	const struct kernel_state *have = &pass->have.state;
+	const struct dataplane_state *have = &pass->have.state;
 	bool any = false;
 
-	for (size_t i = 0; i < have->n && have->items[i].kind == KERNEL_ADDRESSES; i++) {
-		const struct kernel_item *item = &have->items[i];
+	for (size_t i = 0; i < have->n && have->items[i].kind == DATAPLANE_ADDRESSES; i++) {
+		const struct dataplane_item *item = &have->items[i];
 		bool on_host_veth = is_on_host_veth(pass, item);
 
-		if (item->address.ip.len == 16 ||
-		    (!on_host_veth && !pass->kernel->want.node_ip_lost))
+		if (item->address.ip.len == 16 || (!on_host_veth && !pass->dp->want.node_ip_lost))
 			continue;
 		if (item->address.ifindex == pass->have.tunnel)
-			log_line(pass->kernel->log, LOG_INFO,
+			log_line(pass->dp->log, LOG_INFO,
 				 "this node owns no block -> its node address is removed");
 		remove_item(pass, item);
 		any = true;
@@ -246,45 +247,45 @@ void kernel_remove_last_addresses(struct kernel_pass *pass)
 		pass->reports_drift = false;
 }
 
-static void repair_wanted(void *arg, const struct kernel_item *want, size_t slot)
+static void repair_wanted(void *arg, const struct dataplane_item *want, size_t slot)
 {
-	struct kernel_pass *pass = arg;
-	const struct kernel_item *have;
-	struct kernel_wanted first;
+	struct dataplane_pass *pass = arg;
+	const struct dataplane_item *have;
+	struct dataplane_wanted first;
 
 	pass->wanted++;
 	if (bitmap_test(&pass->have.as_wanted[want->kind], slot))
 		return;
 	/* If two peers have the same MAC, only one of them gets the FDB entry. */
-	if (want->kind == KERNEL_FDB && kernel_wanted_find(pass->kernel, want, &first) &&
+	if (want->kind == DATAPLANE_FDB && dataplane_wanted_find(pass->dp, want, &first) &&
 	    first.slot != slot)
 		return;
-	have = kernel_state_find(&pass->have.state, want);
-	if (have || !kernel_item_is_dynamic(want) || find_change(pass->kernel, want))
+	have = dataplane_state_find(&pass->have.state, want);
+	if (have || !item_is_dynamic(want) || find_change(pass->dp, want))
 		install_item(pass, want, have);
 }
 
 /* Old addresses are removed last, because the kernel also removes each route that still has them as
  * its preferred source. */
-void kernel_repair_all(struct kernel_pass *pass)
+void dataplane_repair_all(struct dataplane_pass *pass)
 {
-	const struct kernel_state *have = &pass->have.state;
-	struct kernel_wanted wanted;
+	const struct dataplane_state *have = &pass->have.state;
+	struct dataplane_wanted wanted;
 
-	kernel_wanted_each(pass->kernel, repair_wanted, pass);
+	dataplane_wanted_each(pass->dp, repair_wanted, pass);
 	for (size_t i = have->n; i-- > 0;) {
-		const struct kernel_item *item = &have->items[i];
+		const struct dataplane_item *item = &have->items[i];
 
-		if (!kernel_wanted_find(pass->kernel, item, &wanted)) {
+		if (!dataplane_wanted_find(pass->dp, item, &wanted)) {
 			remove_item(pass, item);
-		} else if (item->kind != KERNEL_ROUTES) {
+		} else if (item->kind != DATAPLANE_ROUTES) {
 			continue;
 		} else if (bitmap_test(&pass->have.as_wanted[item->kind], wanted.slot)) {
 			/* This is a second route with our key. The kernel may delete the wrong one
 			 * of the two, so another audit must check. */
 			remove_item(pass, item);
 			pass->again = true;
-		} else if (i > 0 && kernel_item_cmp(item, item - 1) == 0) {
+		} else if (i > 0 && item_cmp(item, item - 1) == 0) {
 			pass->again = true;
 		}
 	}

@@ -23,13 +23,13 @@ static int compare_indices(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-const struct rtnl_link *kernel_link_named(const struct kernel_have *have, const char *name)
+const struct rtnl_link *dataplane_link_named(const struct dataplane_have *have, const char *name)
 {
 	return VEC_FIND(have->links.items, have->links.n, i,
 			strcmp(have->links.items[i].name, name));
 }
 
-bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex)
+bool dataplane_is_ours(const struct dataplane_have *have, uint32_t ifindex)
 {
 	return have->n_ours > 0 &&
 	       bsearch(&ifindex, have->ours, have->n_ours, sizeof(ifindex), compare_indices);
@@ -37,9 +37,9 @@ bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex)
 
 /* A tunnel that another program has renamed still holds its VNI and port, so we must repair it and
  * cannot create a new one. We recognise it by its index or its MAC. */
-static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *kernel)
+static void find_renamed_tunnel(struct dataplane_have *have, const struct dataplane *dp)
 {
-	const struct want_tunnel *want = &kernel->want.tunnel;
+	const struct want_tunnel *want = &dp->want.tunnel;
 	struct rtnl_link *found = NULL;
 
 	for (size_t i = 0; i < have->links.n; i++) {
@@ -48,7 +48,7 @@ static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *k
 		if (strcmp(link->name, want->name) == 0)
 			return;
 		if (strcmp(link->kind, "vxlan") == 0 &&
-		    (link->ifindex == kernel->tunnel || mac_eq(&link->mac, &want->mac)))
+		    (link->ifindex == dp->tunnel || mac_eq(&link->mac, &want->mac)))
 			found = link;
 	}
 	if (!found)
@@ -58,11 +58,11 @@ static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *k
 }
 
 /* A host veth that has lost both its name and its alias is known by its index alone. */
-static void find_renamed_veths(struct kernel_have *have, const struct kernel *kernel)
+static void find_renamed_veths(struct dataplane_have *have, const struct dataplane *dp)
 {
 	for (size_t i = 0; i < have->links.n; i++) {
 		struct rtnl_link *link = &have->links.items[i];
-		const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, link->ifindex);
+		const struct dataplane_pod *pod = pod_table_on(&dp->pods, link->ifindex);
 
 		if (!pod || strcmp(link->name, pod->want.host_if) == 0)
 			continue;
@@ -71,8 +71,7 @@ static void find_renamed_veths(struct kernel_have *have, const struct kernel *ke
 	}
 }
 
-int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
-		      struct err *err)
+int dump_links(struct netlink *nl, const char *tunnel, struct dataplane_have *have, struct err *err)
 {
 	struct rtnl_route out;
 	const struct rtnl_link *link;
@@ -88,7 +87,7 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	if (have->links.n > 0)
 		qsort(have->links.items, have->links.n, sizeof(*link), compare_names);
 	VEC_RESERVE(have->ours, have->cap_ours, have->links.n + 1);
-	link = kernel_link_named(have, tunnel);
+	link = dataplane_link_named(have, tunnel);
 	have->tunnel = link && strcmp(link->kind, "vxlan") == 0 ? link->ifindex : 0;
 	for (size_t i = 0; i < have->links.n; i++)
 		if (have->links.items[i].ifindex == have->tunnel ||
@@ -111,11 +110,11 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 
 /* The peer may have released a part of the route's blocks. Its pods in the others need the
  * route. */
-static bool find_routed_peer(const struct kernel *kernel, const struct rtnl_route *route,
+static bool find_routed_peer(const struct dataplane *dp, const struct rtnl_route *route,
 			     struct want_nexthop *ret)
 {
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
-	struct prefix dst = kernel_dst4(kernel, route);
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
+	struct prefix dst = dataplane_dst4(dp, route);
 
 	if (dst.len > 32)
 		return false;
@@ -126,7 +125,7 @@ static bool find_routed_peer(const struct kernel *kernel, const struct rtnl_rout
 	return false;
 }
 
-static struct kernel_retained *get_retained(struct kernel_have *have, uint32_t hop)
+static struct kernel_retained *get_retained(struct dataplane_have *have, uint32_t hop)
 {
 	size_t at = VEC_LOWER_BOUND(have->n_retained, i, have->retained[i].hop < hop);
 
@@ -139,18 +138,18 @@ static struct kernel_retained *get_retained(struct kernel_have *have, uint32_t h
 /* Returns true for an item of a peer whose record has not arrived yet. Such routes stay, so that a
  * restart interrupts no traffic. Their neighbours and FDB entries stay with them, which is why
  * routes are dumped first. */
-static bool retain_item(struct kernel_have *have, const struct kernel_item *item)
+static bool retain_item(struct dataplane_have *have, const struct dataplane_item *item)
 {
 	struct bitmap *hops = &have->expected->retained;
 	struct want_nexthop nexthop;
-	bool found = item->kind == KERNEL_ROUTES
+	bool found = item->kind == DATAPLANE_ROUTES
 			     ? find_routed_peer(have->expected, &item->route, &nexthop)
-			     : kernel_nexthop_of(have->expected, item, &nexthop);
+			     : dataplane_nexthop_of(have->expected, item, &nexthop);
 
 	if (!found || nexthop.dst.len)
 		return false;
-	if (item->kind == KERNEL_ROUTES) {
-		enum transport transport = kernel_transport_of(have->expected, item->route.oif);
+	if (item->kind == DATAPLANE_ROUTES) {
+		enum transport transport = dataplane_transport_of(have->expected, item->route.oif);
 
 		if (nexthop.sealed && transport == TRANSPORT_TUNNEL)
 			return false;
@@ -159,7 +158,7 @@ static bool retain_item(struct kernel_have *have, const struct kernel_item *item
 		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
-	if (item->kind != KERNEL_NEIGHS && item->kind != KERNEL_FDB)
+	if (item->kind != DATAPLANE_NEIGHS && item->kind != DATAPLANE_FDB)
 		return bitmap_test(hops, nexthop.hop & UINT16_MAX);
 	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
 		get_retained(have, nexthop.hop)->nic = item->neigh.mac;
@@ -168,33 +167,33 @@ static bool retain_item(struct kernel_have *have, const struct kernel_item *item
 	}
 	if (!bitmap_test(hops, nexthop.hop & UINT16_MAX) || !mac_eq(&item->neigh.mac, &nexthop.mac))
 		return false;
-	if (item->kind == KERNEL_FDB && item->neigh.dst.len)
+	if (item->kind == DATAPLANE_FDB && item->neigh.dst.len)
 		get_retained(have, nexthop.hop)->dst = item->neigh.dst;
 	return true;
 }
 
 /* Keeps the node's address while we do not know it, and the peers' objects while we have no ledger
  * or the tunnel is down. A WireGuard device that is not working keeps its address. */
-static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
+static bool keep_item(struct dataplane_have *have, const struct dataplane_item *item)
 {
-	const struct kernel *kernel = have->expected;
-	const struct kernel_wg_device *wg =
-		kernel_wg_of_transport(kernel, kernel_transport_of(kernel, kernel_item_link(item)));
+	const struct dataplane *dp = have->expected;
+	const struct dataplane_wg_device *wg =
+		dataplane_wg_of_transport(dp, dataplane_transport_of(dp, item_link(item)));
 
-	if (!wg && (have->tunnel == 0 || (kernel_item_link(item) != have->tunnel &&
-					  !kernel_native_may_stay(kernel, item))))
+	if (!wg && (have->tunnel == 0 ||
+		    (item_link(item) != have->tunnel && !dataplane_native_may_stay(dp, item))))
 		return false;
-	if (item->kind == KERNEL_ADDRESSES)
-		return (kernel->want.node_ip == 0 || (wg && !wg->up)) && !kernel->want.node_ip_lost;
-	return !kernel->want.peers_known || !kernel->tunnel_is_up || retain_item(have, item);
+	if (item->kind == DATAPLANE_ADDRESSES)
+		return (dp->want.node_ip == 0 || (wg && !wg->up)) && !dp->want.node_ip_lost;
+	return !dp->want.peers_known || !dp->tunnel_is_up || retain_item(have, item);
 }
 
-static void note_item(struct kernel_have *have, const struct kernel_item *item)
+static void note_item(struct dataplane_have *have, const struct dataplane_item *item)
 {
-	struct kernel_wanted wanted;
-	bool is_wanted = have->expected && kernel_wanted_find(have->expected, item, &wanted);
+	struct dataplane_wanted wanted;
+	bool is_wanted = have->expected && dataplane_wanted_find(have->expected, item, &wanted);
 
-	if (is_wanted && kernel_item_same(&wanted.item, item))
+	if (is_wanted && item_same(&wanted.item, item))
 		bitmap_set(&have->as_wanted[item->kind], wanted.slot);
 	else if (is_wanted || !have->expected || !keep_item(have, item))
 		*VEC_PUSH(have->state.items, have->state.n, have->state.cap) = *item;
@@ -202,38 +201,37 @@ static void note_item(struct kernel_have *have, const struct kernel_item *item)
 
 /* Reports another program's route that wins against ours: by a longer prefix, or by a metric that
  * is not higher. */
-static void note_foreign_route(struct kernel_have *have, const struct kernel_item *item)
+static void note_foreign_route(struct dataplane_have *have, const struct dataplane_item *item)
 {
-	struct kernel *kernel = have->expected;
+	struct dataplane *dp = have->expected;
 	const struct rtnl_route *route = &item->route;
-	struct kernel_wanted wanted;
-	struct kernel_item ours = *item;
+	struct dataplane_wanted wanted;
+	struct dataplane_item ours = *item;
 	struct want_nexthop nexthop;
 	char name[128], theirs[TEXT_IP_MAX + sizeof("/128")];
 	uint8_t len;
 
-	if (!kernel || !kernel_in_range(kernel, route))
+	if (!dp || !dataplane_in_range(dp, route))
 		return;
 	have->has_foreign_routes = true;
-	len = kernel_dst4(kernel, route).len;
-	if (kernel_nexthop_of(kernel, item, &nexthop) &&
+	len = dataplane_dst4(dp, route).len;
+	if (dataplane_nexthop_of(dp, item, &nexthop) &&
 	    (len > nexthop.run.len || (len == nexthop.run.len && route->metric <= nexthop.metric)))
 		ours.route = (struct rtnl_route){
-			.dst = route->dst.ip.len == 4
-				       ? ip_prefix_from4(nexthop.run)
-				       : ip6_of_blocks(kernel->want.prefix6, kernel->want.range,
-						       nexthop.run),
+			.dst = route->dst.ip.len == 4 ? ip_prefix_from4(nexthop.run)
+						      : ip6_of_blocks(dp->want.prefix6,
+								      dp->want.range, nexthop.run),
 			.metric = nexthop.metric,
 		};
-	if (have->shadowing.code || !kernel_wanted_find(kernel, &ours, &wanted) ||
+	if (have->shadowing.code || !dataplane_wanted_find(dp, &ours, &wanted) ||
 	    wanted.item.route.type != RTN_UNICAST)
 		return;
-	kernel_item_name(&wanted.item, name, sizeof(name));
+	item_name(&wanted.item, name, sizeof(name));
 	snprintf(theirs, sizeof(theirs), "%s/%u",
 		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
 	/* The machine may need a connected route, so we do not advise deleting it. */
 	if (route->protocol == RTPROT_KERNEL) {
-		hint_set(&kernel->conflict, "",
+		hint_set(&dp->conflict, "",
 			 "%s: a link of this host is in %s: give it a network outside the range",
 			 name, theirs);
 	} else {
@@ -241,27 +239,27 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 
 		snprintf(command, sizeof(command), "ip route del %s proto %u", theirs,
 			 route->protocol);
-		hint_set(&kernel->conflict, command,
-			 "%s: another program's route to %s is in the way", name, theirs);
+		hint_set(&dp->conflict, command, "%s: another program's route to %s is in the way",
+			 name, theirs);
 	}
-	err_refuse(&have->shadowing, KERNEL_ROUTE_CONFLICT, "%s", kernel->conflict.text);
+	err_refuse(&have->shadowing, DATAPLANE_ROUTE_CONFLICT, "%s", dp->conflict.text);
 }
 
 static void decode_item(void *arg, const struct nlmsghdr *message)
 {
-	struct kernel_have *have = arg;
-	struct kernel_item item;
+	struct dataplane_have *have = arg;
+	struct dataplane_item item;
 
-	if (!kernel_item_read(message, &item))
+	if (!item_read(message, &item))
 		return;
-	if (item.kind == KERNEL_ROUTES && item.route.protocol != RTNL_PROTOCOL_WEFT) {
+	if (item.kind == DATAPLANE_ROUTES && item.route.protocol != RTNL_PROTOCOL_WEFT) {
 		note_foreign_route(have, &item);
-	} else if (kernel_item_is_dynamic(&item)) {
+	} else if (item_is_dynamic(&item)) {
 		/* The kernel creates these by itself: a wanted entry simply replaces them. */
 		if (have->expected)
-			kernel_pods_learn(&have->expected->pods, &item.neigh);
-	} else if (item.kind == KERNEL_ROUTES || kernel_is_ours(have, kernel_item_link(&item)) ||
-		   (item.kind == KERNEL_NEIGHS && item.neigh.protocol == RTNL_PROTOCOL_WEFT)) {
+			pod_table_learn(&have->expected->pods, &item.neigh);
+	} else if (item.kind == DATAPLANE_ROUTES || dataplane_is_ours(have, item_link(&item)) ||
+		   (item.kind == DATAPLANE_NEIGHS && item.neigh.protocol == RTNL_PROTOCOL_WEFT)) {
 		note_item(have, &item);
 	}
 }
@@ -269,41 +267,44 @@ static void decode_item(void *arg, const struct nlmsghdr *message)
 /* Restarts the dump of one kind. The items of that kind are at the end of the array. */
 static void forget_kind(void *arg)
 {
-	struct kernel_have *have = arg;
+	struct dataplane_have *have = arg;
 
 	while (have->state.n > 0 && have->state.items[have->state.n - 1].kind == have->reading)
 		have->state.n--;
 	bitmap_done(&have->as_wanted[have->reading]);
 }
 
-static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_kind kind,
+static int dump_kind(struct netlink *nl, struct dataplane_have *have, enum dataplane_kind kind,
 		     struct err *err)
 {
-	struct kernel *kernel = have->expected;
+	struct dataplane *dp = have->expected;
 	/* The host may have a million routes. We dump only our own, unless another program may have
 	 * one inside the range. */
-	uint8_t protocol = kernel && kernel->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
-	uint32_t only = kind == KERNEL_FDB ? have->tunnel : kind == KERNEL_ROUTES ? protocol : 0;
+	uint8_t protocol = dp && dp->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
+	uint32_t only = kind == DATAPLANE_FDB      ? have->tunnel
+			: kind == DATAPLANE_ROUTES ? protocol
+						   : 0;
 	int result;
 
 	have->reading = kind;
 	if (!nl->paused)
 		forget_kind(have);
-	if (kind == KERNEL_FDB && have->tunnel == 0)
+	if (kind == DATAPLANE_FDB && have->tunnel == 0)
 		return 0;
-	result = rtnl_dump(nl, kernel_kinds[kind].dump, kind == KERNEL_FDB ? AF_BRIDGE : AF_UNSPEC,
-			   only, decode_item, forget_kind, have, err);
-	if (kernel && kind == KERNEL_ROUTES && result == 0)
-		kernel->has_foreign_routes = have->has_foreign_routes;
+	result = rtnl_dump(nl, kernel_kinds[kind].dump,
+			   kind == DATAPLANE_FDB ? AF_BRIDGE : AF_UNSPEC, only, decode_item,
+			   forget_kind, have, err);
+	if (dp && kind == DATAPLANE_ROUTES && result == 0)
+		dp->has_foreign_routes = have->has_foreign_routes;
 	return result;
 }
 
-int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *err)
+int dump_state(struct netlink *nl, struct dataplane_have *have, struct err *err)
 {
 	int result = 0;
 
 	if (!nl->paused) {
-		have->reading = KERNEL_ROUTES;
+		have->reading = DATAPLANE_ROUTES;
 		have->state.n = have->n_retained = 0;
 		have->shadowing.code = 0;
 		have->retains_wg = false;
@@ -311,19 +312,19 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 			bitmap_done(&have->expected->retained);
 	}
 	for (int kind = (int)have->reading; result == 0 && kind >= 0; kind--)
-		result = dump_kind(nl, have, (enum kernel_kind)kind, err);
+		result = dump_kind(nl, have, (enum dataplane_kind)kind, err);
 	if (!nl->paused)
-		kernel_state_sort(&have->state);
+		dataplane_state_sort(&have->state);
 	return result;
 }
 
-void kernel_have_done(struct kernel_have *have)
+void dataplane_have_done(struct dataplane_have *have)
 {
-	for (int kind = 0; kind < KERNEL_KINDS; kind++)
+	for (int kind = 0; kind < DATAPLANE_KINDS; kind++)
 		bitmap_done(&have->as_wanted[kind]);
 	free(have->links.items);
 	free(have->ours);
 	free(have->retained);
-	kernel_state_done(&have->state);
-	*have = (struct kernel_have){ 0 };
+	dataplane_state_done(&have->state);
+	*have = (struct dataplane_have){ 0 };
 }

@@ -49,7 +49,7 @@ static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *e
 static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd program,
 			  struct err *err)
 {
-	struct netlink_batch batch = { .nl = &ebpf->kernel->route };
+	struct netlink_batch batch = { .nl = &ebpf->dp->route };
 	int result = require_clsact(batch.nl, ifindex, err);
 	struct nlmsghdr *message;
 	struct nlattr *options;
@@ -125,7 +125,7 @@ static bool follow_link(struct ebpf *ebpf, struct ebpf_link *link, uint32_t ifin
 /* A new host veth waits for the next call: a CNI plugin after Weft cannot add its qdisc `ingress`
  * beside our clsact. A pod whose filters fail takes the kernel's path. Returns false if it was not
  * the pod's turn. */
-static bool follow_pod(struct ebpf *ebpf, struct kernel_pod *pod)
+static bool follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
 {
 	struct ebpf_link *link = &pod->filters, egress = *link;
 	struct rtnl_link veth;
@@ -138,32 +138,32 @@ static bool follow_pod(struct ebpf *ebpf, struct kernel_pod *pod)
 	if (link->due > ebpf->ticks)
 		return false;
 	/* Packets would bypass a queue that another program has given the host veth. */
-	link->attached = rtnl_get_link_at(&ebpf->kernel->route, pod->ifindex, &veth) &&
+	link->attached = rtnl_get_link_at(&ebpf->dp->route, pod->ifindex, &veth) &&
 			 strcmp(veth.qdisc, "noqueue") == 0 &&
 			 follow_link(ebpf, &egress, pod->ifindex, EBPF_FROM_KERNEL, &err) &&
 			 follow_link(ebpf, link, pod->ifindex, EBPF_FROM_POD, &err);
-	link->due = ebpf->ticks + REPAIR_S + (uint32_t)ebpf->kernel->pods.n / PODS_PER_S;
+	link->due = ebpf->ticks + REPAIR_S + (uint32_t)ebpf->dp->pods.n / PODS_PER_S;
 	return true;
 }
 
 enum fast_path ebpf_tick(struct ebpf *ebpf, bool ethernet, struct err *err)
 {
-	struct kernel *kernel = ebpf->kernel;
-	const struct want_tunnel *tunnel = &kernel->want.tunnel;
-	bool usable = kernel->tunnel && kernel->want.have_tunnel && tunnel->local_ip.len == 4;
+	struct dataplane *dp = ebpf->dp;
+	const struct want_tunnel *tunnel = &dp->want.tunnel;
+	bool usable = dp->tunnel && dp->want.have_tunnel && tunnel->local_ip.len == 4;
 	uint32_t nic = usable && ethernet ? tunnel->dev_ifindex : 0, old = ebpf->underlay.ifindex;
 	bool fine =
 		follow_link(ebpf, &ebpf->underlay, nic, EBPF_FROM_UNDERLAY, err) && nic &&
-		follow_link(ebpf, &ebpf->tunnel, kernel->tunnel, EBPF_FROM_KERNEL, err) &&
-		follow_link(ebpf, &ebpf->native, kernel_native_nic(kernel), EBPF_FROM_KERNEL, err);
+		follow_link(ebpf, &ebpf->tunnel, dp->tunnel, EBPF_FROM_KERNEL, err) &&
+		follow_link(ebpf, &ebpf->native, dataplane_native_nic(dp), EBPF_FROM_KERNEL, err);
 
 	ebpf->ticks++;
-	for (size_t i = 0, n = 0; fine && i < kernel->pods.n && n < PODS_PER_S; i++)
-		n += follow_pod(ebpf, kernel->pods.by[KERNEL_BY_LINK].items[i]);
+	for (size_t i = 0, n = 0; fine && i < dp->pods.n && n < PODS_PER_S; i++)
+		n += follow_pod(ebpf, dp->pods.by[POD_TABLE_BY_LINK].items[i]);
 	ebpf_sync(ebpf);
 	ebpf_find_neighbours(ebpf);
 	if (old != 0 && old != nic)
-		(void)remove_filters(&kernel->route, old, NULL);
+		(void)remove_filters(&dp->route, old, NULL);
 	return fine ? FAST_PATH_EBPF : nic ? FAST_PATH_EBPF_REFUSED : FAST_PATH_EBPF_UNDERLAY;
 }
 
@@ -181,18 +181,18 @@ static void *map_table(int fd)
 	return mmap(NULL, sizeof(struct ebpf_tables), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 }
 
-int ebpf_new(struct kernel *kernel, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
+int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
 	     struct ebpf **ret, struct err *err)
 {
-	struct ebpf ebpf = { kernel, map_table(fds[EBPF_TABLES]), traced };
+	struct ebpf ebpf = { dp, map_table(fds[EBPF_TABLES]), traced };
 
 	if (ebpf.tables == MAP_FAILED)
 		return err_set(err, errno, "map the table of weft-fast");
 	memcpy(ebpf.fds, fds, sizeof(ebpf.fds));
 	memset(ebpf.tables->counts, 0, sizeof(ebpf.tables->counts));
 	ebpf_clear(&ebpf);
-	for (size_t i = 0; i < kernel->pods.n; i++)
-		kernel->pods.by[KERNEL_BY_LINK].items[i]->filters = (struct ebpf_link){ 0 };
+	for (size_t i = 0; i < dp->pods.n; i++)
+		dp->pods.by[POD_TABLE_BY_LINK].items[i]->filters = (struct ebpf_link){ 0 };
 	*ret = xmemdup(&ebpf, sizeof(ebpf));
 	return 0;
 }
@@ -200,7 +200,7 @@ int ebpf_new(struct kernel *kernel, const int fds[static EBPF_FDS], const uint32
 void ebpf_free(struct ebpf *ebpf)
 {
 	ebpf_clear(ebpf);
-	(void)ebpf_sweep(&ebpf->kernel->route, NULL);
+	(void)ebpf_sweep(&ebpf->dp->route, NULL);
 	munmap(ebpf->tables, sizeof(*ebpf->tables));
 	for (int i = 0; i < EBPF_FDS; i++)
 		close(ebpf->fds[i]);

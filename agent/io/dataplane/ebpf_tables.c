@@ -56,7 +56,7 @@ static void put_flow(struct netlink_batch *batch, const struct ebpf_node *node,
  * picked up from its next packet. */
 static void hand_over(struct ebpf *ebpf)
 {
-	struct netlink_batch batch = { .nl = &ebpf->kernel->filter };
+	struct netlink_batch batch = { .nl = &ebpf->dp->filter };
 	struct ebpf_tables *tables = ebpf->tables;
 	uint32_t now_s = kernel_now_s();
 	struct bitmap handed = { 0 };
@@ -71,7 +71,8 @@ static void hand_over(struct ebpf *ebpf)
 			continue;
 		put_flow(&batch, &tables->node, *flow, now_s);
 		bitmap_set(&handed, i);
-		if (batch.n >= KERNEL_BATCH_MAX / 4) /* The errors must fit the socket's buffer. */
+		if (batch.n >=
+		    DATAPLANE_BATCH_MAX / 4) /* The errors must fit the socket's buffer. */
 			(void)netlink_batch_run(&batch, &err);
 	}
 	(void)netlink_batch_finish(&batch, &err);
@@ -86,7 +87,7 @@ static void hand_over(struct ebpf *ebpf)
 		if (!tables->blocks[i].open)
 			tables->blocks[i].node = 0;
 	if (err.code)
-		log_line(ebpf->kernel->log, LOG_WARN, "conntrack refuses %s -> ignored", err.text);
+		log_line(ebpf->dp->log, LOG_WARN, "conntrack refuses %s -> ignored", err.text);
 }
 
 void ebpf_purge(struct ebpf *ebpf, size_t n, const struct conntrack_address *freed)
@@ -166,11 +167,11 @@ void ebpf_seed_end(struct ebpf *ebpf, bool complete)
 
 static struct ebpf_node wanted_node(const struct ebpf *ebpf)
 {
-	const struct forward *want = &ebpf->kernel->want;
+	const struct forward *want = &ebpf->dp->want;
 	struct ebpf_node node = { want->range.ip, .by_veth = !host_kernel_is_at_least("6.7") };
 
 	if (!want->have_tunnel || !ebpf_is_attached(&ebpf->underlay, want->tunnel.dev_ifindex) ||
-	    !ebpf_is_attached(&ebpf->tunnel, ebpf->kernel->tunnel))
+	    !ebpf_is_attached(&ebpf->tunnel, ebpf->dp->tunnel))
 		return (struct ebpf_node){ 0 };
 	node.range_size = UINT32_C(1) << (32 - want->range.len);
 	node.underlay = ebpf->underlay.ifindex;
@@ -178,23 +179,23 @@ static struct ebpf_node wanted_node(const struct ebpf *ebpf)
 	node.local_ip = htobe32(ip_to4(&want->tunnel.local_ip));
 	node.vni = htobe32(want->tunnel.vni << 8);
 	node.port = htobe16(want->tunnel.port);
-	node.has_native = ebpf_is_attached(&ebpf->native, kernel_native_nic(ebpf->kernel));
+	node.has_native = ebpf_is_attached(&ebpf->native, dataplane_native_nic(ebpf->dp));
 	memcpy(node.prefix6, &want->prefix6, sizeof(node.prefix6));
 	memcpy(node.mac, &want->tunnel.mac, sizeof(node.mac));
 	return node;
 }
 
-bool ebpf_wants_pod(const struct ebpf *ebpf, const struct kernel_pod *pod)
+bool ebpf_wants_pod(const struct ebpf *ebpf, const struct dataplane_pod *pod)
 {
 	const struct want_pod *want = &pod->want;
 
 	return !want->isolated && !want->ingress.bits_per_s && !want->egress.bits_per_s &&
-	       want->mtu <= ebpf->kernel->want.tunnel.mtu &&
-	       prefix_has(ebpf->kernel->want.range, want->ip) && want->ip != ebpf->traced[0] &&
-	       want->ip != ebpf->traced[1] && !nft_isolates(ebpf->kernel->nft, want->host_if);
+	       want->mtu <= ebpf->dp->want.tunnel.mtu &&
+	       prefix_has(ebpf->dp->want.range, want->ip) && want->ip != ebpf->traced[0] &&
+	       want->ip != ebpf->traced[1] && !ruleset_isolates(ebpf->dp->ruleset, want->host_if);
 }
 
-static bool carries_pod(const struct ebpf *ebpf, const struct kernel_pod *pod)
+static bool carries_pod(const struct ebpf *ebpf, const struct dataplane_pod *pod)
 {
 	return pod && ebpf_is_attached(&pod->filters, pod->ifindex) && ebpf_wants_pod(ebpf, pod);
 }
@@ -206,7 +207,7 @@ static bool close_pods(struct ebpf *ebpf)
 
 	for (size_t i = 0; i < (ebpf->last_page + 1u) * EBPF_BLOCK_SIZE; i++) {
 		struct ebpf_pod *have = &ebpf->tables->pods[i / BLOCK_SIZE][i % BLOCK_SIZE];
-		const struct kernel_pod *pod = kernel_pod_on(&ebpf->kernel->pods, have->ifindex);
+		const struct dataplane_pod *pod = pod_table_on(&ebpf->dp->pods, have->ifindex);
 
 		have->open = carries_pod(ebpf, pod);
 		closed |= have->ifindex && !have->open;
@@ -218,7 +219,7 @@ static bool close_pods(struct ebpf *ebpf)
  * relay in either direction: conntrack must see both. */
 static bool sync_block(struct ebpf *ebpf, uint32_t number)
 {
-	const struct forward *want = &ebpf->kernel->want;
+	const struct forward *want = &ebpf->dp->want;
 	struct ebpf_block *have = &ebpf->tables->blocks[number];
 	bool was_open = have->open, has_native = ebpf->tables->node.has_native;
 	struct want_nexthop hop;
@@ -231,7 +232,7 @@ static bool sync_block(struct ebpf *ebpf, uint32_t number)
 		have->open = false;
 		return was_open;
 	}
-	if (!was_open && ebpf->kernel->wg.in_use)
+	if (!was_open && ebpf->dp->wg.in_use)
 		ebpf_doubt(ebpf); /* No filter has seen what went through WireGuard. */
 	memcpy(have->mac, &hop.mac, sizeof(have->mac));
 	memcpy(have->nic, &hop.nic, sizeof(have->nic));
@@ -244,7 +245,7 @@ static bool sync_block(struct ebpf *ebpf, uint32_t number)
 	return false;
 }
 
-static void open_pod(struct ebpf *ebpf, const struct kernel_pod *pod)
+static void open_pod(struct ebpf *ebpf, const struct dataplane_pod *pod)
 {
 	uint8_t *page = &ebpf->tables->pages[ebpf_block_number(ebpf->tables, pod->want.ip)];
 	struct ebpf_pod *have;
@@ -267,7 +268,7 @@ static void open_pod(struct ebpf *ebpf, const struct kernel_pod *pod)
 /* Pages are not freed one by one: a node seldom gives a block back. */
 void ebpf_sync(struct ebpf *ebpf)
 {
-	const struct kernel *kernel = ebpf ? ebpf->kernel : NULL;
+	const struct dataplane *dp = ebpf ? ebpf->dp : NULL;
 	struct ebpf_node node;
 	bool closed;
 
@@ -281,15 +282,15 @@ void ebpf_sync(struct ebpf *ebpf)
 	if (!node.underlay)
 		return;
 	closed = close_pods(ebpf);
-	if (ebpf->serial != kernel->want.serial)
+	if (ebpf->serial != dp->want.serial)
 		for (uint32_t i = 0; i < node.range_size / BLOCK_SIZE; i++)
 			closed |= sync_block(ebpf, i);
-	ebpf->serial = kernel->want.serial;
+	ebpf->serial = dp->want.serial;
 	if (closed || ebpf->tables->contested)
 		hand_over(ebpf);
-	for (size_t i = 0; i < kernel->pods.n && ebpf->last_page < EBPF_PAGES - 1; i++)
-		if (carries_pod(ebpf, kernel->pods.by[KERNEL_BY_IP].items[i]))
-			open_pod(ebpf, kernel->pods.by[KERNEL_BY_IP].items[i]);
+	for (size_t i = 0; i < dp->pods.n && ebpf->last_page < EBPF_PAGES - 1; i++)
+		if (carries_pod(ebpf, dp->pods.by[POD_TABLE_BY_IP].items[i]))
+			open_pod(ebpf, dp->pods.by[POD_TABLE_BY_IP].items[i]);
 }
 
 void ebpf_find_neighbours(struct ebpf *ebpf)
@@ -302,7 +303,7 @@ void ebpf_find_neighbours(struct ebpf *ebpf)
 		if (!block->node)
 			continue;
 		asked++;
-		(void)rtnl_find_route(&ebpf->kernel->route, ip_from4(be32toh(block->node)), &route,
+		(void)rtnl_find_route(&ebpf->dp->route, ip_from4(be32toh(block->node)), &route,
 				      NULL);
 		on_link = route.oif == ebpf->underlay.ifindex && !route.via.len && !route.more;
 		block->neighbour = on_link ? block->node : 0;

@@ -16,59 +16,59 @@
 #include "weft/net.h"
 
 struct list_change {
-	struct nft_devices added, removed;
+	struct ruleset_devices added, removed;
 };
 
 /* An isolated pod is left out, because an offloaded flow would not notice that the route back to
  * its sender is gone. */
-static bool belongs_in_list(const struct kernel_pod *pod)
+static bool belongs_in_list(const struct dataplane_pod *pod)
 {
 	return pod && pod->ifindex != 0 && !pod->want.isolated;
 }
 
 /* Sends the change to the kernel, and frees it. */
-static int change_list(struct kernel *kernel, struct list_change *change)
+static int change_list(struct dataplane *dp, struct list_change *change)
 {
 	struct err err = { 0 };
 	char reason[LOG_ERROR_TEXT_MAX];
-	int result = nft_flow_change(&kernel->filter, &change->added, &change->removed, &err);
+	int result = ruleset_flow_change(&dp->filter, &change->added, &change->removed, &err);
 
 	if (result < 0 && result != -ENOENT) /* -ENOENT: a pod has just gone */
-		log_line(kernel->log, LOG_WARN, "%s -> some pods take the slow path",
+		log_line(dp->log, LOG_WARN, "%s -> some pods take the slow path",
 			 log_error_text(reason, &err));
 	if (result < 0)
-		kernel->fast.refused = true;
-	nft_devices_done(&change->added);
-	nft_devices_done(&change->removed);
+		dp->fast.refused = true;
+	ruleset_devices_done(&change->added);
+	ruleset_devices_done(&change->removed);
 	return result;
 }
 
 /* ---- new pods */
 
-void kernel_offload_new_veths(struct kernel *kernel)
+void flowtable_add_new_veths(struct dataplane *dp)
 {
-	struct kernel_fast *fast = &kernel->fast;
+	struct dataplane_flowtable *fast = &dp->fast;
 	struct list_change change = { 0 };
 
 	for (size_t i = 0; i < fast->new_veths.n && fast->n_listed < NFT_FLOW_DEVICES_MAX; i++) {
-		struct kernel_pod *pod = kernel_pod_named(&kernel->pods, fast->new_veths.names[i]);
+		struct dataplane_pod *pod = pod_table_named(&dp->pods, fast->new_veths.names[i]);
 
 		if (!belongs_in_list(pod) || pod->listed == pod->ifindex)
 			continue;
-		nft_devices_add(&change.added, pod->want.host_if);
+		ruleset_devices_add(&change.added, pod->want.host_if);
 		pod->listed = pod->ifindex;
 		fast->n_listed++;
 	}
-	nft_devices_done(&fast->new_veths);
-	if (change_list(kernel, &change) == -ENOENT)
-		kernel_schedule_audit(kernel);
+	ruleset_devices_done(&fast->new_veths);
+	if (change_list(dp, &change) == -ENOENT)
+		kernel_schedule_audit(dp);
 }
 
 /* ---- comparing the list */
 
 struct comparison {
-	struct kernel_pass *pass;
-	struct nft_devices have;
+	struct dataplane_pass *pass;
+	struct ruleset_devices have;
 	struct bitmap wanted; /* indexed like `have` */
 	struct list_change change;
 	bool reports_drift; /* a difference is the work of another program */
@@ -76,8 +76,8 @@ struct comparison {
 
 static void report_device(struct comparison *c, const char *name, bool added)
 {
-	if (c->reports_drift && kernel_count_repair(c->pass, DRIFT_TABLE))
-		log_line(c->pass->kernel->log, LOG_WARN,
+	if (c->reports_drift && dataplane_count_repair(c->pass, DRIFT_TABLE))
+		log_line(c->pass->dp->log, LOG_WARN,
 			 "table inet weft: %s %s flowtable " NFT_FLOWTABLE
 			 " by another program -> %s",
 			 name, added ? "added to" : "deleted from", added ? "removed" : "restored");
@@ -86,7 +86,7 @@ static void report_device(struct comparison *c, const char *name, bool added)
 /* *listed holds the ifindex that the device had when we last added it, and is updated. */
 static void want_device(struct comparison *c, const char *name, uint32_t ifindex, uint32_t *listed)
 {
-	struct kernel_fast *fast = &c->pass->kernel->fast;
+	struct dataplane_flowtable *fast = &c->pass->dp->fast;
 	size_t at = VEC_LOWER_BOUND(c->have.n, i, strcmp(c->have.names[i], name) < 0);
 	bool was_listed = *listed == ifindex;
 
@@ -98,21 +98,21 @@ static void want_device(struct comparison *c, const char *name, uint32_t ifindex
 		bitmap_set(&c->wanted, at);
 		return;
 	}
-	nft_devices_add(&c->change.added, name);
+	ruleset_devices_add(&c->change.added, name);
 	if (was_listed)
 		report_device(c, name, false);
 }
 
 static void compare_list(struct comparison *c)
 {
-	struct kernel *kernel = c->pass->kernel;
-	const char *tunnel = kernel->want.tunnel.name;
+	struct dataplane *dp = c->pass->dp;
+	const char *tunnel = dp->want.tunnel.name;
 
-	kernel->fast.n_listed = 0;
-	want_device(c, tunnel, kernel->tunnel, &kernel->fast.tunnel);
-	want_device(c, WEFT_WG_NAME, kernel->wg.device.ifindex, &kernel->fast.wg);
-	for (size_t i = 0; i < kernel->pods.n; i++) {
-		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
+	dp->fast.n_listed = 0;
+	want_device(c, tunnel, dp->tunnel, &dp->fast.tunnel);
+	want_device(c, WEFT_WG_NAME, dp->wg.device.ifindex, &dp->fast.wg);
+	for (size_t i = 0; i < dp->pods.n; i++) {
+		struct dataplane_pod *pod = dp->pods.by[POD_TABLE_BY_NAME].items[i];
 
 		want_device(c, pod->want.host_if, belongs_in_list(pod) ? pod->ifindex : 0,
 			    &pod->listed);
@@ -122,47 +122,47 @@ static void compare_list(struct comparison *c)
 
 		if (bitmap_test(&c->wanted, i))
 			continue;
-		nft_devices_add(&c->change.removed, name);
+		ruleset_devices_add(&c->change.removed, name);
 		if (strncmp(name, "wf", 2) != 0 && strcmp(name, tunnel) != 0 &&
 		    strcmp(name, WEFT_WG_NAME) != 0)
 			report_device(c, name, true);
 	}
 }
 
-static void repair_list(struct kernel_pass *pass)
+static void repair_list(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
+	struct dataplane *dp = pass->dp;
 	struct comparison c = { .pass = pass };
 	struct err err = { 0 };
 
-	if (nft_flow_read(&kernel->filter, &c.have, &err) == 0) {
+	if (ruleset_flow_read(&dp->filter, &c.have, &err) == 0) {
 		/* An empty flowtable has just been created, so its missing devices are not
 		 * drift. */
-		c.reports_drift = kernel->is_settled && !kernel->fast.refused && c.have.n > 0;
-		kernel->fast.refused = false;
+		c.reports_drift = dp->is_settled && !dp->fast.refused && c.have.n > 0;
+		dp->fast.refused = false;
 		compare_list(&c);
-		kernel->sent += c.change.added.n + c.change.removed.n > 0;
-		if (change_list(kernel, &c.change) == -ENOENT)
+		dp->sent += c.change.added.n + c.change.removed.n > 0;
+		if (change_list(dp, &c.change) == -ENOENT)
 			pass->again = true;
 	}
-	nft_devices_done(&c.have);
+	ruleset_devices_done(&c.have);
 	bitmap_done(&c.wanted);
 }
 
-static enum fast_path find_state(const struct kernel_pass *pass)
+static enum fast_path find_state(const struct dataplane_pass *pass)
 {
-	if (pass->nft.flowtable)
+	if (pass->ruleset.flowtable)
 		return FAST_PATH_FLOWTABLE;
-	if (!pass->kernel->want.config->fast_path)
+	if (!pass->dp->want.config->fast_path)
 		return FAST_PATH_OFF;
-	return nft_offload_is_safe() ? FAST_PATH_NO_FLOWTABLE : FAST_PATH_OLD_KERNEL;
+	return ruleset_offload_is_safe() ? FAST_PATH_NO_FLOWTABLE : FAST_PATH_OLD_KERNEL;
 }
 
-void kernel_fast_pass(struct kernel_pass *pass, bool audited)
+void flowtable_pass(struct dataplane_pass *pass, bool audited)
 {
-	if (pass->table.code != 0 || !(audited || pass->nft.read))
+	if (pass->table.code != 0 || !(audited || pass->ruleset.read))
 		return;
-	pass->kernel->fast.state = find_state(pass);
-	if (pass->nft.flowtable)
+	pass->dp->fast.state = find_state(pass);
+	if (pass->ruleset.flowtable)
 		repair_list(pass);
 }

@@ -17,16 +17,16 @@ enum { LOOPBACK = 0x7f000001 };
 
 /* ---- the node's addresses */
 
-static int read_addresses(struct kernel *kernel, struct err *err)
+static int read_addresses(struct dataplane *dp, struct err *err)
 {
 	uint32_t ipvs; /* this device has the address of every Service */
-	struct kernel_ports *ports = &kernel->ports;
+	struct dataplane_ports *ports = &dp->ports;
 	struct rtnl_addresses all = { 0 };
-	int result = rtnl_find_link(&kernel->route, "kube-ipvs0", &ipvs, err);
+	int result = rtnl_find_link(&dp->route, "kube-ipvs0", &ipvs, err);
 
 	if (result < 0)
 		return result;
-	result = rtnl_list_addresses(&kernel->route, &all, err);
+	result = rtnl_list_addresses(&dp->route, &all, err);
 	ports->n_ips = 0;
 	for (size_t i = 0; i < all.n; i++)
 		if (all.items[i].ifindex != ipvs && ip_is_host(&all.items[i].ip))
@@ -36,26 +36,26 @@ static int read_addresses(struct kernel *kernel, struct err *err)
 	return result < 0 ? err_wrap(err, "read the node's addresses for hostPorts") : 0;
 }
 
-bool kernel_ports_notify(struct kernel *kernel, const struct rtnl_address *address)
+bool dataplane_ports_notify(struct dataplane *dp, const struct rtnl_address *address)
 {
 	if (!ip_is_host(&address->ip))
 		return false;
-	kernel->ports.knows_ips = false;
-	if (kernel->pods.n_with_ports > 0)
-		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
-	return kernel->pods.n_with_ports > 0;
+	dp->ports.knows_ips = false;
+	if (dp->pods.n_with_ports > 0)
+		kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
+	return dp->pods.n_with_ports > 0;
 }
 
 /* ---- the desired state */
 
-static void add_mapping(struct port_mappings *mappings, const struct kernel *kernel,
+static void add_mapping(struct port_mappings *mappings, const struct dataplane *dp,
 			const struct want_pod *pod, const struct host_port *port, struct ip ip)
 {
 	const struct ip *named = &port->host_ip;
 	struct port_mapping mapping = {
 		.ip = ip,
 		.pod_ip = ip.len == 4 ? ip_from4(pod->ip)
-				      : ip6_of(kernel->want.prefix6, kernel->want.range, pod->ip),
+				      : ip6_of(dp->want.prefix6, dp->want.range, pod->ip),
 		.protocol = port->protocol,
 		.port = port->port,
 		.pod_port = port->pod_port,
@@ -72,30 +72,30 @@ static void add_mapping(struct port_mappings *mappings, const struct kernel *ker
  * because an audit assigns them only after it has written the table. Of 127.0.0.0/8 we use only
  * 127.0.0.1, or the address that the port names: programs such as systemd-resolved use the
  * others. */
-static void add_mappings(struct port_mappings *mappings, const struct kernel *kernel,
+static void add_mappings(struct port_mappings *mappings, const struct dataplane *dp,
 			 const struct want_pod *pod, const struct host_port *port)
 {
-	const struct forward *want = &kernel->want;
+	const struct forward *want = &dp->want;
 
-	for (size_t i = 0; i < kernel->ports.n_ips; i++)
-		add_mapping(mappings, kernel, pod, port, kernel->ports.ips[i]);
-	add_mapping(mappings, kernel, pod, port, ip_from4_or_none(want->node_ip));
-	add_mapping(mappings, kernel, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
-	add_mapping(mappings, kernel, pod, port,
+	for (size_t i = 0; i < dp->ports.n_ips; i++)
+		add_mapping(mappings, dp, pod, port, dp->ports.ips[i]);
+	add_mapping(mappings, dp, pod, port, ip_from4_or_none(want->node_ip));
+	add_mapping(mappings, dp, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
+	add_mapping(mappings, dp, pod, port,
 		    ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
 }
 
 /* Marks a mapping for the conntrack purge. TCP needs none, because its clients reconnect. */
-static void note_new(struct kernel_ports *ports, struct port_mapping *mapping)
+static void note_new(struct dataplane_ports *ports, struct port_mapping *mapping)
 {
 	mapping->is_new = mapping->protocol != PROTOCOL_TCP;
 	if (mapping->is_new)
 		ports->has_new = true;
 }
 
-static void replace_mappings(struct kernel *kernel, struct port_mappings mappings)
+static void replace_mappings(struct dataplane *dp, struct port_mappings mappings)
 {
-	struct kernel_ports *ports = &kernel->ports;
+	struct dataplane_ports *ports = &dp->ports;
 	bool changed = mappings.n != ports->mappings.n;
 
 	for (size_t i = 0; i < mappings.n; i++) {
@@ -110,29 +110,29 @@ static void replace_mappings(struct kernel *kernel, struct port_mappings mapping
 	port_mappings_done(&ports->mappings);
 	ports->mappings = mappings;
 	if (changed)
-		nft_want_ports(kernel->nft, &mappings);
+		ruleset_want_ports(dp->ruleset, &mappings);
 }
 
-int kernel_ports_follow(struct kernel *kernel, struct err *err)
+int dataplane_ports_follow(struct dataplane *dp, struct err *err)
 {
-	struct kernel_pods *pods = &kernel->pods;
-	bool reading = pods->n_with_ports > 0 && !kernel->ports.knows_ips;
+	struct pod_table *pods = &dp->pods;
+	bool reading = pods->n_with_ports > 0 && !dp->ports.knows_ips;
 	struct port_mappings mappings = { 0 };
 
 	if (!pods->ports_changed && !reading)
 		return 0;
-	if (reading && read_addresses(kernel, err) < 0)
+	if (reading && read_addresses(dp, err) < 0)
 		return -err->code;
 	pods->ports_changed = false;
 	for (size_t i = 0; i < pods->n; i++) {
-		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
+		const struct want_pod *pod = &pods->by[POD_TABLE_BY_NAME].items[i]->want;
 
 		/* The address of an isolated pod may be another node's by now. */
 		for (size_t k = 0; k < pod->n_ports && !pod->isolated; k++)
-			add_mappings(&mappings, kernel, pod, &pod->ports[k]);
+			add_mappings(&mappings, dp, pod, &pod->ports[k]);
 	}
 	port_mappings_sort(&mappings);
-	replace_mappings(kernel, mappings);
+	replace_mappings(dp, mappings);
 	return 0;
 }
 
@@ -161,30 +161,30 @@ static void put_localnet(struct netlink_batch *batch, const char *host_if)
 	netlink_batch_tolerate(batch, ENODEV); /* its pod may have ended */
 }
 
-void kernel_ports_repair_veths(struct kernel_pass *pass)
+void dataplane_ports_repair_veths(struct dataplane_pass *pass)
 {
-	const struct kernel_pods *pods = &pass->kernel->pods;
+	const struct pod_table *pods = &pass->dp->pods;
 
 	for (size_t i = 0; pods->n_with_ports > 0 && pass->table.code == 0 && i < pods->n; i++) {
-		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
-		const struct rtnl_link *veth = kernel_link_named(&pass->have, pod->host_if);
+		const struct want_pod *pod = &pods->by[POD_TABLE_BY_NAME].items[i]->want;
+		const struct rtnl_link *veth = dataplane_link_named(&pass->have, pod->host_if);
 
 		if (!veth || veth->inet[IPV4_DEVCONF_ROUTE_LOCALNET] || !serves_loopback(pod))
 			continue;
-		kernel_send_if_full(pass);
+		dataplane_send_if_full(pass);
 		put_localnet(&pass->batch, pod->host_if);
-		if (pass->kernel->audited)
-			kernel_note_repair(pass, DRIFT_SYSCTL,
-					   "host veth %s: route_localnet changed by another "
-					   "program -> restored",
-					   pod->host_if);
+		if (pass->dp->audited)
+			dataplane_note_repair(pass, DRIFT_SYSCTL,
+					      "host veth %s: route_localnet changed by another "
+					      "program -> restored",
+					      pod->host_if);
 	}
 }
 
 /* ---- ADD and CHECK */
 
 /* This is only a warning, because a virtual address may move to this node later. */
-static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
+static void warn_of_absent_ip(struct dataplane *dp, const struct want_pod *pod)
 {
 	for (size_t i = 0; i < pod->n_ports; i++) {
 		const struct host_port *port = &pod->ports[i];
@@ -192,9 +192,9 @@ static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
 					    .protocol = port->protocol,
 					    .port = port->port };
 
-		if (ip_is_any(&key.ip) || port_mappings_find(&kernel->ports.mappings, &key))
+		if (ip_is_any(&key.ip) || port_mappings_find(&dp->ports.mappings, &key))
 			continue;
-		log_line(kernel->log, LOG_WARN,
+		log_line(dp->log, LOG_WARN,
 			 "hostIP %s of the pod on %s is no address of this node -> its hostPort "
 			 "works when the node has that address",
 			 text_ip(TEXT_BUF(IP), key.ip.b, key.ip.len), pod->host_if);
@@ -202,19 +202,19 @@ static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
 	}
 }
 
-int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struct err *err)
+int dataplane_open_ports(struct dataplane *dp, const struct attach_pod *pod, struct err *err)
 {
 	struct want_pod want = attach_pod_want(pod);
-	struct netlink_batch batch = { .nl = &kernel->route };
+	struct netlink_batch batch = { .nl = &dp->route };
 	int result;
 
-	kernel_pods_put(&kernel->pods, &want); /* An update brings other ports than the ADD. */
-	result = kernel_ports_follow(kernel, err);
+	pod_table_put(&dp->pods, &want); /* An update brings other ports than the ADD. */
+	result = dataplane_ports_follow(dp, err);
 	if (result == 0)
-		result = nft_open_ports(kernel->nft, want.host_if, err);
+		result = ruleset_open_ports(dp->ruleset, want.host_if, err);
 	if (result < 0)
 		return result;
-	warn_of_absent_ip(kernel, &want);
+	warn_of_absent_ip(dp, &want);
 	if (!serves_loopback(&want))
 		return 0;
 	put_localnet(&batch, want.host_if);
@@ -222,17 +222,17 @@ int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struc
 	return result < 0 ? err_wrap(err, "open the pod's hostPorts on 127.0.0.1") : 0;
 }
 
-int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err)
+int dataplane_check_ports(struct dataplane *dp, const char *host_if, struct err *err)
 {
-	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
+	const struct dataplane_pod *pod = pod_table_named(&dp->pods, host_if);
 	struct port_mappings have = { 0 };
 	int result;
 
 	if (!pod || pod->want.n_ports == 0)
 		return 0;
-	result = nft_ports_read(&kernel->filter, &have, err);
-	for (size_t i = 0; result == 0 && i < kernel->ports.mappings.n; i++) {
-		const struct port_mapping *mapping = &kernel->ports.mappings.items[i];
+	result = ruleset_ports_read(&dp->filter, &have, err);
+	for (size_t i = 0; result == 0 && i < dp->ports.mappings.n; i++) {
+		const struct port_mapping *mapping = &dp->ports.mappings.items[i];
 
 		if (ip_last4(&mapping->pod_ip) == pod->want.ip &&
 		    !port_mappings_find_same(&have, mapping))
@@ -247,25 +247,26 @@ int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *e
 
 /* ---- conntrack */
 
-void kernel_ports_note_pass(const struct kernel_pass *pass)
+void dataplane_ports_note_pass(const struct dataplane_pass *pass)
 {
-	struct kernel_ports *ports = &pass->kernel->ports;
+	struct dataplane_ports *ports = &pass->dp->ports;
 
 	ports->failing = pass->table.code != 0;
-	for (size_t i = 0; (ports->failing || pass->nft.repaired > 0) && i < ports->mappings.n; i++)
+	for (size_t i = 0; (ports->failing || pass->ruleset.repaired > 0) && i < ports->mappings.n;
+	     i++)
 		note_new(ports, &ports->mappings.items[i]);
 }
 
-bool kernel_has_new_ports(const struct kernel *kernel)
+bool dataplane_has_new_ports(const struct dataplane *dp)
 {
-	return kernel->ports.has_new && !kernel->ports.failing && !nft_filter_is_due(kernel->nft);
+	return dp->ports.has_new && !dp->ports.failing && !ruleset_filter_is_due(dp->ruleset);
 }
 
-void kernel_pop_new_ports(struct kernel *kernel, struct port_mappings *ret)
+void dataplane_pop_new_ports(struct dataplane *dp, struct port_mappings *ret)
 {
-	struct kernel_ports *ports = &kernel->ports;
+	struct dataplane_ports *ports = &dp->ports;
 
-	if (!kernel_has_new_ports(kernel))
+	if (!dataplane_has_new_ports(dp))
 		return;
 	ports->has_new = false;
 	for (size_t i = 0; i < ports->mappings.n; i++) {
@@ -277,17 +278,17 @@ void kernel_pop_new_ports(struct kernel *kernel, struct port_mappings *ret)
 
 /* ---- at the start */
 
-void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends)
+void dataplane_ports_find(struct dataplane *dp, size_t n, struct host_veth *ends)
 {
 	struct port_mappings have = { 0 };
 	struct host_port *next, *last;
 
 	/* A failure is ignored here, because the first pass will report it. */
-	(void)nft_ports_read(&kernel->filter, &have, &(struct err){ 0 });
+	(void)ruleset_ports_read(&dp->filter, &have, &(struct err){ 0 });
 	next = xcalloc(have.n + 1, sizeof(*next));
 	last = next + have.n;
-	free(kernel->ports.found);
-	kernel->ports.found = next;
+	free(dp->ports.found);
+	dp->ports.found = next;
 	for (struct host_veth *veth = ends; veth < ends + n; veth++) {
 		veth->ports = next;
 		for (size_t i = 0; i < have.n && next < last; i++) {

@@ -30,12 +30,12 @@ static int order(uint32_t a, uint32_t b)
 
 /* ---- addresses */
 
-static bool read_address(const struct nlmsghdr *message, struct kernel_item *ret)
+static bool read_address(const struct nlmsghdr *message, struct dataplane_item *ret)
 {
 	return rtnl_read_address(message, &ret->address);
 }
 
-static int compare_addresses(const struct kernel_item *a, const struct kernel_item *b)
+static int compare_addresses(const struct dataplane_item *a, const struct dataplane_item *b)
 {
 	int result = order(a->address.ifindex, b->address.ifindex);
 
@@ -44,42 +44,42 @@ static int compare_addresses(const struct kernel_item *a, const struct kernel_it
 	return result ? result : ip_cmp(&a->address.ip, &b->address.ip);
 }
 
-static void name_address(const struct kernel_item *item, char *text, size_t size)
+static void name_address(const struct dataplane_item *item, char *text, size_t size)
 {
 	snprintf(text, size, "address %s/%u", IP_TEXT(item->address.ip), item->address.len);
 }
 
-static void put_address(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
+static void put_address(struct netlink_batch *batch, enum put how,
+			const struct dataplane_item *item)
 {
-	rtnl_put_address(batch, how ? RTM_NEWADDR : RTM_DELADDR, &item->address, kernel_item_name,
-			 item);
+	rtnl_put_address(batch, how ? RTM_NEWADDR : RTM_DELADDR, &item->address, item_name, item);
 }
 
 /* ---- neighbours, and the tunnel's forwarding entries, which use the same messages */
 
-static bool read_neigh(const struct nlmsghdr *message, struct kernel_item *ret)
+static bool read_neigh(const struct nlmsghdr *message, struct dataplane_item *ret)
 {
 	return rtnl_read_neigh(message, &ret->neigh) && ret->neigh.family != AF_BRIDGE;
 }
 
 /* An entry without NTF_SELF belongs to a bridge. */
-static bool read_fdb(const struct nlmsghdr *message, struct kernel_item *ret)
+static bool read_fdb(const struct nlmsghdr *message, struct dataplane_item *ret)
 {
 	return rtnl_read_neigh(message, &ret->neigh) && ret->neigh.family == AF_BRIDGE &&
 	       (ret->neigh.flags & NTF_SELF);
 }
 
-static int compare_neighs(const struct kernel_item *a, const struct kernel_item *b)
+static int compare_neighs(const struct dataplane_item *a, const struct dataplane_item *b)
 {
 	if (a->neigh.ifindex != b->neigh.ifindex)
 		return order(a->neigh.ifindex, b->neigh.ifindex);
-	return a->kind == KERNEL_FDB ? memcmp(&a->neigh.mac, &b->neigh.mac, sizeof(a->neigh.mac))
-				     : ip_cmp(&a->neigh.ip, &b->neigh.ip);
+	return a->kind == DATAPLANE_FDB ? memcmp(&a->neigh.mac, &b->neigh.mac, sizeof(a->neigh.mac))
+					: ip_cmp(&a->neigh.ip, &b->neigh.ip);
 }
 
 /* Entries on the tunnel are permanent and must match exactly. ARP may correct a pod's neighbour, so
  * any MAC is accepted there, as long as the entry is not permanent. */
-static bool same_neigh(const struct kernel_item *a, const struct kernel_item *b)
+static bool same_neigh(const struct dataplane_item *a, const struct dataplane_item *b)
 {
 	const struct rtnl_neigh *x = &a->neigh, *y = &b->neigh;
 
@@ -88,39 +88,39 @@ static bool same_neigh(const struct kernel_item *a, const struct kernel_item *b)
 	       ip_eq(&x->dst, &y->dst) && x->more == y->more;
 }
 
-static void name_neigh(const struct kernel_item *item, char *text, size_t size)
+static void name_neigh(const struct dataplane_item *item, char *text, size_t size)
 {
 	const char *mac = text_mac(TEXT_BUF(MAC), item->neigh.mac.b);
 
-	if (item->kind == KERNEL_FDB)
+	if (item->kind == DATAPLANE_FDB)
 		snprintf(text, size, "forwarding entry %s to node %s", mac,
 			 IP_TEXT(item->neigh.dst));
 	else
 		snprintf(text, size, "neighbour %s at %s", IP_TEXT(item->neigh.ip), mac);
 }
 
-bool kernel_item_is_dynamic(const struct kernel_item *item)
+bool item_is_dynamic(const struct dataplane_item *item)
 {
-	return item->kind == KERNEL_NEIGHS && !(item->neigh.state & NUD_PERMANENT);
+	return item->kind == DATAPLANE_NEIGHS && !(item->neigh.state & NUD_PERMANENT);
 }
 
-static void put_neigh(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
+static void put_neigh(struct netlink_batch *batch, enum put how, const struct dataplane_item *item)
 {
-	if (how && kernel_item_is_dynamic(item))
-		pods_put_neigh(batch, &item->neigh, kernel_item_name, item);
+	if (how && item_is_dynamic(item))
+		veth_put_neigh(batch, &item->neigh, item_name, item);
 	else
-		rtnl_put_neigh(batch, how ? RTM_NEWNEIGH : RTM_DELNEIGH, &item->neigh,
-			       kernel_item_name, item);
+		rtnl_put_neigh(batch, how ? RTM_NEWNEIGH : RTM_DELNEIGH, &item->neigh, item_name,
+			       item);
 }
 
 /* ---- routes */
 
-static bool read_route(const struct nlmsghdr *message, struct kernel_item *ret)
+static bool read_route(const struct nlmsghdr *message, struct dataplane_item *ret)
 {
 	return rtnl_read_route(message, &ret->route) && ret->route.table == RT_TABLE_MAIN;
 }
 
-static int compare_routes(const struct kernel_item *a, const struct kernel_item *b)
+static int compare_routes(const struct dataplane_item *a, const struct dataplane_item *b)
 {
 	const struct rtnl_route *x = &a->route, *y = &b->route;
 	int result = ip_cmp(&x->dst.ip, &y->dst.ip);
@@ -132,7 +132,7 @@ static int compare_routes(const struct kernel_item *a, const struct kernel_item 
 	return result ? result : order(x->metric, y->metric);
 }
 
-static bool same_route(const struct kernel_item *a, const struct kernel_item *b)
+static bool same_route(const struct dataplane_item *a, const struct dataplane_item *b)
 {
 	const struct rtnl_route *x = &a->route, *y = &b->route;
 
@@ -141,14 +141,14 @@ static bool same_route(const struct kernel_item *a, const struct kernel_item *b)
 	       x->mtu == y->mtu && x->more == y->more;
 }
 
-static void name_route(const struct kernel_item *item, char *text, size_t size)
+static void name_route(const struct dataplane_item *item, char *text, size_t size)
 {
 	snprintf(text, size, "%s %s/%u",
 		 item->route.type == RTN_UNREACHABLE ? "unreachable route" : "route to",
 		 IP_TEXT(item->route.dst.ip), item->route.dst.len);
 }
 
-static void put_route(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
+static void put_route(struct netlink_batch *batch, enum put how, const struct dataplane_item *item)
 {
 	static const uint16_t flags[] = {
 		[PUT_ADD] = NLM_F_CREATE | NLM_F_EXCL,
@@ -156,30 +156,30 @@ static void put_route(struct netlink_batch *batch, enum put how, const struct ke
 	};
 
 	rtnl_put_route(batch, how ? RTM_NEWROUTE : RTM_DELROUTE, flags[how], &item->route,
-		       kernel_item_name, item);
+		       item_name, item);
 	netlink_batch_explain(batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
 }
 
 /* ---- all kinds */
 
-#define AT(member) offsetof(struct kernel_item, member)
+#define AT(member) offsetof(struct dataplane_item, member)
 
 /* clang-format off */
-const struct kernel_kind_ops kernel_kinds[KERNEL_KINDS] = {
-	[KERNEL_ADDRESSES] = {
+const struct dataplane_kind_ops kernel_kinds[DATAPLANE_KINDS] = {
+	[DATAPLANE_ADDRESSES] = {
 		read_address, compare_addresses, NULL, name_address, put_address, RTM_GETADDR,
 		.link_at = AT(address.ifindex), .drift = DRIFT_ADDRESS,
 		.removal = RTM_DELADDR, .gone = EADDRNOTAVAIL,
 		.groups = { RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR } },
-	[KERNEL_FDB] = {
+	[DATAPLANE_FDB] = {
 		read_fdb, compare_neighs, same_neigh, name_neigh, put_neigh, RTM_GETNEIGH,
 		.link_at = AT(neigh.ifindex), .drift = DRIFT_FDB,
 		.removal = RTM_DELNEIGH, .gone = ENOENT, .groups = { RTNLGRP_NEIGH } },
-	[KERNEL_NEIGHS] = {
+	[DATAPLANE_NEIGHS] = {
 		read_neigh, compare_neighs, same_neigh, name_neigh, put_neigh, RTM_GETNEIGH,
 		.link_at = AT(neigh.ifindex), .drift = DRIFT_NEIGHBOUR,
 		.removal = RTM_DELNEIGH, .gone = ENOENT, .groups = { RTNLGRP_NEIGH } },
-	[KERNEL_ROUTES] = {
+	[DATAPLANE_ROUTES] = {
 		read_route, compare_routes, same_route, name_route, put_route, RTM_GETROUTE,
 		.link_at = AT(route.oif), .drift = DRIFT_ROUTE,
 		.removal = RTM_DELROUTE, .gone = ESRCH,
@@ -187,91 +187,90 @@ const struct kernel_kind_ops kernel_kinds[KERNEL_KINDS] = {
 };
 /* clang-format on */
 
-bool kernel_item_read(const struct nlmsghdr *message, struct kernel_item *ret)
+bool item_read(const struct nlmsghdr *message, struct dataplane_item *ret)
 {
-	for (ret->kind = 0; ret->kind < KERNEL_KINDS; ret->kind++)
+	for (ret->kind = 0; ret->kind < DATAPLANE_KINDS; ret->kind++)
 		if (kernel_kinds[ret->kind].read(message, ret))
 			return true;
 	return false;
 }
 
-int kernel_item_cmp(const void *a, const void *b)
+int item_cmp(const void *a, const void *b)
 {
-	const struct kernel_item *x = a, *y = b;
+	const struct dataplane_item *x = a, *y = b;
 
 	return x->kind != y->kind ? order(x->kind, y->kind) : kernel_kinds[x->kind].compare(x, y);
 }
 
-bool kernel_item_same(const struct kernel_item *a, const struct kernel_item *b)
+bool item_same(const struct dataplane_item *a, const struct dataplane_item *b)
 {
-	const struct kernel_kind_ops *kind = &kernel_kinds[a->kind];
+	const struct dataplane_kind_ops *kind = &kernel_kinds[a->kind];
 
-	return kernel_item_cmp(a, b) == 0 && (!kind->same || kind->same(a, b));
+	return item_cmp(a, b) == 0 && (!kind->same || kind->same(a, b));
 }
 
-uint32_t kernel_item_link(const struct kernel_item *item)
+uint32_t item_link(const struct dataplane_item *item)
 {
 	const void *link = (const char *)item + kernel_kinds[item->kind].link_at;
 
 	return *(const uint32_t *)link;
 }
 
-void kernel_item_name(const void *item, char *text, size_t size)
+void item_name(const void *item, char *text, size_t size)
 {
-	kernel_kinds[((const struct kernel_item *)item)->kind].name(item, text, size);
+	kernel_kinds[((const struct dataplane_item *)item)->kind].name(item, text, size);
 }
 
 /* ---- arrays */
 
-void kernel_state_sort(struct kernel_state *state)
+void dataplane_state_sort(struct dataplane_state *state)
 {
 	if (state->n > 0)
-		qsort(state->items, state->n, sizeof(*state->items), kernel_item_cmp);
+		qsort(state->items, state->n, sizeof(*state->items), item_cmp);
 }
 
-const struct kernel_item *kernel_state_find(const struct kernel_state *state,
-					    const struct kernel_item *key)
+const struct dataplane_item *dataplane_state_find(const struct dataplane_state *state,
+						  const struct dataplane_item *key)
 {
-	return state->n ? bsearch(key, state->items, state->n, sizeof(*key), kernel_item_cmp)
-			: NULL;
+	return state->n ? bsearch(key, state->items, state->n, sizeof(*key), item_cmp) : NULL;
 }
 
-void kernel_state_done(struct kernel_state *state)
+void dataplane_state_done(struct dataplane_state *state)
 {
 	free(state->items);
-	*state = (struct kernel_state){ 0 };
+	*state = (struct dataplane_state){ 0 };
 }
 
 /* ---- transports */
 
-const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kernel,
-						      enum transport transport)
+const struct dataplane_wg_device *dataplane_wg_of_transport(const struct dataplane *dp,
+							    enum transport transport)
 {
-	return transport == TRANSPORT_WG ? &kernel->wg.device : NULL;
+	return transport == TRANSPORT_WG ? &dp->wg.device : NULL;
 }
 
-enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex)
+enum transport dataplane_transport_of(const struct dataplane *dp, uint32_t ifindex)
 {
-	return ifindex != 0 && ifindex == kernel->wg.device.ifindex ? TRANSPORT_WG
-								    : TRANSPORT_TUNNEL;
+	return ifindex != 0 && ifindex == dp->wg.device.ifindex ? TRANSPORT_WG : TRANSPORT_TUNNEL;
 }
 
-uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport)
+uint32_t dataplane_transport_index(const struct dataplane *dp, enum transport transport)
 {
-	const struct kernel_wg_device *device = kernel_wg_of_transport(kernel, transport);
+	const struct dataplane_wg_device *device = dataplane_wg_of_transport(dp, transport);
 
-	return !device ? kernel->tunnel : device->up ? device->ifindex : 0;
+	return !device ? dp->tunnel : device->up ? device->ifindex : 0;
 }
 
 /* ---- a pass */
 
-void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const char *format, ...)
+void dataplane_note_repair(struct dataplane_pass *pass, enum drift_kind kind, const char *format,
+			   ...)
 {
 	struct kernel_note note = { .message = pass->batch.n - 1, .kind = kind };
 	char text[256];
 	va_list args;
 
-	if (pass->n_repairs < KERNEL_REPAIRS_LOGGED) {
+	if (pass->n_repairs < DATAPLANE_REPAIRS_LOGGED) {
 		va_start(args, format);
 		vsnprintf(text, sizeof(text), format, args);
 		va_end(args);
@@ -280,47 +279,47 @@ void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const ch
 	*VEC_PUSH(pass->notes, pass->n_notes, pass->cap_notes) = note;
 }
 
-bool kernel_count_repair(struct kernel_pass *pass, enum drift_kind kind)
+bool dataplane_count_repair(struct dataplane_pass *pass, enum drift_kind kind)
 {
 	pass->repaired[kind]++;
-	return pass->n_repairs++ < KERNEL_REPAIRS_LOGGED;
+	return pass->n_repairs++ < DATAPLANE_REPAIRS_LOGGED;
 }
 
-void kernel_fail(struct kernel_pass *pass, const struct err *err)
+void dataplane_fail(struct dataplane_pass *pass, const struct err *err)
 {
 	if (pass->failed++ == 0)
 		pass->first = *err;
 }
 
-void kernel_send(struct kernel_pass *pass)
+void dataplane_send(struct dataplane_pass *pass)
 {
-	struct kernel_state *refused = &pass->refused;
+	struct dataplane_state *refused = &pass->refused;
 	size_t n = pass->batch.n;
 	struct err err = { 0 };
 
 	if (n == 0)
 		return;
-	pass->kernel->sent += (uint32_t)n;
+	pass->dp->sent += (uint32_t)n;
 	if (netlink_batch_run(&pass->batch, &err) < 0) {
-		kernel_fail(pass, &err);
+		dataplane_fail(pass, &err);
 		pass->failed += pass->batch.failed - 1;
-		for (size_t i = 0; i < n && refused->n <= KERNEL_REFUSED_MAX; i++)
+		for (size_t i = 0; i < n && refused->n <= DATAPLANE_REFUSED_MAX; i++)
 			if (bitmap_test(&pass->has_item, i) && netlink_batch_error(&pass->batch, i))
 				*VEC_PUSH(refused->items, refused->n, refused->cap) =
 					pass->items[i];
 	}
 	for (size_t i = 0; i < pass->n_notes; i++) {
 		if (netlink_batch_error(&pass->batch, pass->notes[i].message) == 0 &&
-		    kernel_count_repair(pass, pass->notes[i].kind))
-			log_line(pass->kernel->log, LOG_WARN, "%s", pass->notes[i].text);
+		    dataplane_count_repair(pass, pass->notes[i].kind))
+			log_line(pass->dp->log, LOG_WARN, "%s", pass->notes[i].text);
 		free(pass->notes[i].text);
 	}
 	pass->n_notes = 0;
 	bitmap_done(&pass->has_item);
 }
 
-void kernel_send_if_full(struct kernel_pass *pass)
+void dataplane_send_if_full(struct dataplane_pass *pass)
 {
-	if (pass->batch.n + 4 > KERNEL_BATCH_MAX)
-		kernel_send(pass);
+	if (pass->batch.n + 4 > DATAPLANE_BATCH_MAX)
+		dataplane_send(pass);
 }

@@ -23,11 +23,11 @@ static const struct rtnl_setting tunnel_settings[TUNNEL_SETTINGS] = {
 	{ IPV4_DEVCONF_RP_FILTER, 2 },
 };
 
-bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
-			    uint32_t value)
+bool dataplane_setting_differs(const struct dataplane *dp, uint32_t ifindex, uint32_t number,
+			       uint32_t value)
 {
-	bool tunnel = ifindex == kernel->tunnel ||
-		      kernel_transport_of(kernel, ifindex) != TRANSPORT_TUNNEL;
+	bool tunnel = ifindex == dp->tunnel ||
+		      dataplane_transport_of(dp, ifindex) != TRANSPORT_TUNNEL;
 	const struct rtnl_setting *settings = tunnel ? tunnel_settings : pods_settings;
 
 	for (int i = 0; i < (tunnel ? TUNNEL_SETTINGS : PODS_SETTINGS); i++)
@@ -38,7 +38,7 @@ bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint3
 
 /* ---- the tunnel */
 
-void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu)
+void dataplane_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu)
 {
 	rtnl_put_settings(message, TUNNEL_SETTINGS, tunnel_settings,
 			  mtu >= IP6_MTU_MIN && host_has_ipv6());
@@ -63,9 +63,9 @@ static void put_vxlan(struct nlmsghdr *message, const struct want_tunnel *want, 
 
 /* Create the link down: if it were up, it would get an IPv6 address before we can switch that
  * off. */
-static void create_tunnel(struct kernel_pass *pass)
+static void create_tunnel(struct dataplane_pass *pass)
 {
-	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	const struct want_tunnel *want = &pass->dp->want.tunnel;
 	struct nlmsghdr *message =
 		rtnl_put_link(&pass->batch, RTM_NEWLINK, 0, want->name, 0, 0, want->name);
 
@@ -75,15 +75,15 @@ static void create_tunnel(struct kernel_pass *pass)
 	mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
 	put_vxlan(message, want, true);
 	message = rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, 0, 0, want->name);
-	kernel_put_tunnel_settings(message, want->mtu);
+	dataplane_put_tunnel_settings(message, want->mtu);
 	rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, IFF_UP, IFF_UP, want->name);
 }
 
 /* Returns true if an earlier pass has installed this very tunnel. Any difference is then another
  * program's work. */
-static bool is_tunnel_settled(const struct kernel *kernel)
+static bool is_tunnel_settled(const struct dataplane *dp)
 {
-	const struct want_tunnel *want = &kernel->want.tunnel, *settled = &kernel->settled_tunnel;
+	const struct want_tunnel *want = &dp->want.tunnel, *settled = &dp->settled_tunnel;
 
 	return strcmp(want->name, settled->name) == 0 && want->vni == settled->vni &&
 	       want->port == settled->port && want->mtu == settled->mtu &&
@@ -92,24 +92,24 @@ static bool is_tunnel_settled(const struct kernel *kernel)
 }
 
 /* The tunnel was in place, and now belongs on another device or address. */
-static bool has_underlay_moved(const struct kernel *kernel)
+static bool has_underlay_moved(const struct dataplane *dp)
 {
-	const struct want_tunnel *want = &kernel->want.tunnel, *settled = &kernel->settled_tunnel;
+	const struct want_tunnel *want = &dp->want.tunnel, *settled = &dp->settled_tunnel;
 
 	return settled->name[0] && (!ip_eq(&want->local_ip, &settled->local_ip) ||
 				    want->dev_ifindex != settled->dev_ifindex);
 }
 
 /* Begins a message that changes one property of the tunnel, and counts the change. */
-static struct nlmsghdr *put_change(struct kernel_pass *pass, const struct rtnl_link *have,
+static struct nlmsghdr *put_change(struct dataplane_pass *pass, const struct rtnl_link *have,
 				   uint32_t flags, enum drift_kind kind, const char *what)
 {
 	struct nlmsghdr *message = rtnl_put_link(&pass->batch, RTM_NEWLINK, have->ifindex, NULL,
-						 flags, flags, pass->kernel->want.tunnel.name);
+						 flags, flags, pass->dp->want.tunnel.name);
 
-	if (is_tunnel_settled(pass->kernel))
-		kernel_note_repair(pass, kind, "%s of %s changed by another program -> restored",
-				   what, have->name);
+	if (is_tunnel_settled(pass->dp))
+		dataplane_note_repair(pass, kind, "%s of %s changed by another program -> restored",
+				      what, have->name);
 	else
 		pass->changed++;
 	return message;
@@ -124,7 +124,7 @@ static bool settings_differ(const struct rtnl_link *link, size_t n,
 	return link->has_inet6 && link->addr_gen_mode != IN6_ADDR_GEN_MODE_NONE;
 }
 
-bool kernel_tunnel_settings_differ(const struct rtnl_link *link)
+bool dataplane_tunnel_settings_differ(const struct rtnl_link *link)
 {
 	return settings_differ(link, TUNNEL_SETTINGS, tunnel_settings);
 }
@@ -137,9 +137,9 @@ static bool underlay_differs(const struct rtnl_link *have, const struct want_tun
 
 /* When the MTU rises to 1280, the kernel enables IPv6 on the link with the host's default settings.
  * We must then apply ours again. */
-static void change_mtu(struct kernel_pass *pass, const struct rtnl_link *have)
+static void change_mtu(struct dataplane_pass *pass, const struct rtnl_link *have)
 {
-	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	const struct want_tunnel *want = &pass->dp->want.tunnel;
 
 	mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "MTU"), IFLA_MTU, want->mtu);
 	if (have->mtu < IP6_MTU_MIN && want->mtu >= IP6_MTU_MIN && host_has_ipv6())
@@ -150,9 +150,9 @@ static void change_mtu(struct kernel_pass *pass, const struct rtnl_link *have)
 
 /* The underlay device is changed before the MTU, because it limits the MTU. A new name or MAC makes
  * the kernel flush the tunnel's neighbours, which must not count as drift. */
-static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
+static void change_tunnel(struct dataplane_pass *pass, const struct rtnl_link *have)
 {
-	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	const struct want_tunnel *want = &pass->dp->want.tunnel;
 	struct nlmsghdr *message;
 
 	if (have->renamed) {
@@ -174,7 +174,7 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 		mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "master"), IFLA_MASTER, 0);
 	if (have->mtu != want->mtu)
 		change_mtu(pass, have);
-	if (kernel_tunnel_settings_differ(have))
+	if (dataplane_tunnel_settings_differ(have))
 		rtnl_put_settings(put_change(pass, have, 0, DRIFT_SYSCTL,
 					     "forwarding or source check"),
 				  TUNNEL_SETTINGS, tunnel_settings, have->has_inet6);
@@ -191,51 +191,51 @@ static bool must_be_another(const struct rtnl_link *have, const struct want_tunn
 	       have->vxlan.foreign || (have->vxlan.local.len == 16) != (want->local_ip.len == 16);
 }
 
-bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link)
+bool dataplane_tunnel_differs(const struct dataplane *dp, const struct rtnl_link *link)
 {
-	const struct want_tunnel *want = &kernel->want.tunnel;
+	const struct want_tunnel *want = &dp->want.tunnel;
 
-	return kernel->want.have_tunnel &&
+	return dp->want.have_tunnel &&
 	       (link->mtu != want->mtu || link->master != 0 ||
 		strcmp(link->name, want->name) != 0 || !mac_eq(&link->mac, &want->mac) ||
 		underlay_differs(link, want) || must_be_another(link, want));
 }
 
-static void renew_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
+static void renew_tunnel(struct dataplane_pass *pass, const struct rtnl_link *have)
 {
-	struct kernel *kernel = pass->kernel;
-	const struct want_tunnel *want = &kernel->want.tunnel;
+	struct dataplane *dp = pass->dp;
+	const struct want_tunnel *want = &dp->want.tunnel;
 
 	if (have) {
-		log_line(kernel->log, LOG_WARN,
+		log_line(dp->log, LOG_WARN,
 			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or a family or "
 			 "modes that Weft does not use -> recreated",
 			 want->name, have->vxlan.vni, have->vxlan.port, want->vni, want->port);
 		rtnl_put_link(&pass->batch, RTM_DELLINK, have->ifindex, NULL, 0, 0, want->name);
-	} else if (!kernel->settled_tunnel.name[0] && kernel->failed == 0) {
-		log_line(kernel->log, LOG_INFO,
+	} else if (!dp->settled_tunnel.name[0] && dp->failed == 0) {
+		log_line(dp->log, LOG_INFO,
 			 "tunnel %s does not exist -> created: VNI %u, UDP port %u, from %s",
 			 want->name, want->vni, want->port,
 			 text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
 	}
 	create_tunnel(pass);
-	if (is_tunnel_settled(kernel))
-		kernel_note_repair(pass, DRIFT_TUNNEL,
-				   "tunnel %s %s by another program -> recreated", want->name,
-				   have ? "changed" : "deleted");
+	if (is_tunnel_settled(dp))
+		dataplane_note_repair(pass, DRIFT_TUNNEL,
+				      "tunnel %s %s by another program -> recreated", want->name,
+				      have ? "changed" : "deleted");
 	else if (have)
 		pass->changed++;
 	else
 		pass->added++;
 }
 
-void kernel_repair_tunnel(struct kernel_pass *pass)
+void dataplane_repair_tunnel(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	const struct want_tunnel *want = &kernel->want.tunnel;
-	const struct rtnl_link *have = kernel_link_named(&pass->have, want->name);
+	struct dataplane *dp = pass->dp;
+	const struct want_tunnel *want = &dp->want.tunnel;
+	const struct rtnl_link *have = dataplane_link_named(&pass->have, want->name);
 
-	if (!kernel->want.have_tunnel)
+	if (!dp->want.have_tunnel)
 		return;
 	pass->wanted++;
 	if (have && strcmp(have->kind, "vxlan") != 0) {
@@ -245,21 +245,21 @@ void kernel_repair_tunnel(struct kernel_pass *pass)
 			"link %s exists, but is no VXLAN tunnel (its kind is '%s'): rename or "
 			"remove it",
 			want->name, have->kind);
-		kernel_fail(pass, &err);
+		dataplane_fail(pass, &err);
 		return;
 	}
 	if (have && !must_be_another(have, want))
 		change_tunnel(pass, have);
 	else
 		renew_tunnel(pass, have);
-	if (pass->batch.n > 0 && has_underlay_moved(kernel))
-		kernel_note_repair(pass, DRIFT_UNDERLAY,
-				   "the underlay has another device or address -> %s sends from %s",
-				   want->name,
-				   text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
+	if (pass->batch.n > 0 && has_underlay_moved(dp))
+		dataplane_note_repair(
+			pass, DRIFT_UNDERLAY,
+			"the underlay has another device or address -> %s sends from %s",
+			want->name, text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
 }
 
-static const struct rtnl_link *find_other_vxlan(const struct kernel_have *have, uint16_t port)
+static const struct rtnl_link *find_other_vxlan(const struct dataplane_have *have, uint16_t port)
 {
 	const struct rtnl_link *found = NULL;
 
@@ -275,14 +275,14 @@ static const struct rtnl_link *find_other_vxlan(const struct kernel_have *have, 
  * same VNI. It also refuses a port that is held by a socket, or by a VXLAN device with other modes.
  * A device with another VNI can share the port, but our table then drops its packets from hosts
  * that are not members. */
-void kernel_check_port(struct kernel_pass *pass)
+void dataplane_check_port(struct dataplane_pass *pass)
 {
-	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	const struct want_tunnel *want = &pass->dp->want.tunnel;
 	const struct rtnl_link *other = find_other_vxlan(&pass->have, want->port);
 	int code = pass->failed > 0 ? pass->first.code : 0;
 	bool up = other && (other->flags & IFF_UP);
 
-	if (!pass->kernel->want.have_tunnel)
+	if (!pass->dp->want.have_tunnel)
 		return;
 	if ((other && code == EEXIST) || (up && code == EADDRINUSE))
 		err_refuse(
@@ -321,7 +321,7 @@ static bool has_other_mtu(const struct want_pod *pod, const struct rtnl_link *ve
 	return pod->mtu != 0 && pod->mtu != veth->mtu;
 }
 
-const char *kernel_veth_difference(const struct want_pod *pod, const struct rtnl_link *veth)
+const char *dataplane_veth_difference(const struct want_pod *pod, const struct rtnl_link *veth)
 {
 	return veth->renamed                ? "name"
 	       : !(veth->flags & IFF_UP)    ? "state 'up'"
@@ -332,10 +332,10 @@ const char *kernel_veth_difference(const struct want_pod *pod, const struct rtnl
 					    : NULL;
 }
 
-static void repair_veth(struct kernel_pass *pass, const struct want_pod *pod,
+static void repair_veth(struct dataplane_pass *pass, const struct want_pod *pod,
 			const struct rtnl_link *veth)
 {
-	const char *difference = kernel_veth_difference(pod, veth);
+	const char *difference = dataplane_veth_difference(pod, veth);
 	bool settings = settings_differ(veth, PODS_SETTINGS, pods_settings);
 	bool down = veth->renamed || !(veth->flags & IFF_UP);
 	struct nlmsghdr *message;
@@ -343,7 +343,7 @@ static void repair_veth(struct kernel_pass *pass, const struct want_pod *pod,
 	pass->wanted++;
 	if (!difference && !settings)
 		return;
-	kernel_send_if_full(pass);
+	dataplane_send_if_full(pass);
 	if (veth->renamed) {
 		/* Kernels before 6.2 cannot rename a link that is up. Setting it down removes its
 		 * routes. */
@@ -355,8 +355,8 @@ static void repair_veth(struct kernel_pass *pass, const struct want_pod *pod,
 	message = rtnl_put_link(&pass->batch, RTM_SETLINK, veth->ifindex, NULL, down ? IFF_UP : 0,
 				down ? IFF_UP : 0, pod->host_if);
 	netlink_batch_tolerate(&pass->batch, ENODEV); /* its pod may have ended */
-	if (pass->kernel->audited)
-		kernel_note_repair(
+	if (pass->dp->audited)
+		dataplane_note_repair(
 			pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_VETH,
 			"host veth %s: %s changed by another program -> restored", veth->name,
 			settings && !down ? "forwarding, source check or ARP" : difference);
@@ -376,13 +376,13 @@ static void repair_veth(struct kernel_pass *pass, const struct want_pod *pod,
 		rtnl_put_settings(message, PODS_SETTINGS, pods_settings, veth->has_inet6);
 }
 
-void kernel_repair_veths(struct kernel_pass *pass)
+void dataplane_repair_veths(struct dataplane_pass *pass)
 {
-	const struct kernel_pods *pods = &pass->kernel->pods;
+	const struct pod_table *pods = &pass->dp->pods;
 
 	for (size_t i = 0; i < pods->n; i++) {
-		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
-		const struct rtnl_link *veth = kernel_link_named(&pass->have, pod->host_if);
+		const struct want_pod *pod = &pods->by[POD_TABLE_BY_NAME].items[i]->want;
+		const struct rtnl_link *veth = dataplane_link_named(&pass->have, pod->host_if);
 
 		if (veth && strcmp(veth->kind, "veth") == 0)
 			repair_veth(pass, pod, veth);
@@ -391,53 +391,53 @@ void kernel_repair_veths(struct kernel_pass *pass)
 
 /* ---- devices of the host */
 
-static bool was_opened(struct kernel *kernel, uint32_t ifindex)
+static bool was_opened(struct dataplane *dp, uint32_t ifindex)
 {
-	for (size_t i = 0; i < kernel->n_opened; i++)
-		if (kernel->opened[i] == ifindex)
+	for (size_t i = 0; i < dp->n_opened; i++)
+		if (dp->opened[i] == ifindex)
 			return true;
 	return false;
 }
 
 /* Answers to pods from outside arrive on these devices. Linux checks forwarding on the device where
  * a packet arrives, so the host's other devices keep their settings. */
-static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
+static void repair_device(struct dataplane_pass *pass, uint32_t ifindex)
 {
-	struct kernel *kernel = pass->kernel;
+	struct dataplane *dp = pass->dp;
 	const struct rtnl_link *link = rtnl_link_at(&pass->have.links, ifindex);
 	static const struct rtnl_setting on = { IPV4_DEVCONF_FORWARDING, 1 };
 	struct nlmsghdr *message;
 
 	if (!link || !link->has_inet || (link->flags & IFF_LOOPBACK) ||
-	    kernel_is_ours(&pass->have, ifindex))
+	    dataplane_is_ours(&pass->have, ifindex))
 		return;
 	pass->wanted++;
 	if (!link->inet[IPV4_DEVCONF_FORWARDING]) {
-		nft_remember_opened(kernel->nft, link->name);
+		ruleset_remember_opened(dp->ruleset, link->name);
 		message = rtnl_put_link(&pass->batch, RTM_SETLINK, ifindex, NULL, 0, 0, link->name);
 		rtnl_put_settings(message, 1, &on, false);
-		if (was_opened(kernel, ifindex)) {
-			kernel_note_repair(
+		if (was_opened(dp, ifindex)) {
+			dataplane_note_repair(
 				pass, DRIFT_SYSCTL,
 				"forwarding of %s switched off by another program -> switched on "
 				"again",
 				link->name);
 		} else {
-			log_line(kernel->log, LOG_INFO,
+			log_line(dp->log, LOG_INFO,
 				 "forwarding of %s is off, but answers to pods arrive there -> "
 				 "switched on",
 				 link->name);
 			pass->changed++;
 		}
 	}
-	if (!was_opened(kernel, ifindex))
-		*VEC_PUSH(kernel->opened, kernel->n_opened, kernel->cap_opened) = ifindex;
+	if (!was_opened(dp, ifindex))
+		*VEC_PUSH(dp->opened, dp->n_opened, dp->cap_opened) = ifindex;
 }
 
-void kernel_repair_devices(struct kernel_pass *pass)
+void dataplane_repair_devices(struct dataplane_pass *pass)
 {
-	const struct kernel *kernel = pass->kernel;
-	uint32_t underlay = kernel->want.have_tunnel ? kernel->want.tunnel.dev_ifindex : 0;
+	const struct dataplane *dp = pass->dp;
+	uint32_t underlay = dp->want.have_tunnel ? dp->want.tunnel.dev_ifindex : 0;
 	uint32_t default_oif = pass->have.default_oif;
 
 	if (underlay != 0)

@@ -12,12 +12,14 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-static uint32_t number_of(const struct kernel_pod *pod, enum kernel_pods_order order)
+static uint32_t number_of(const struct dataplane_pod *pod, enum pod_table_order order)
 {
-	return order == KERNEL_BY_IP ? pod->want.ip : order == KERNEL_BY_LINK ? pod->ifindex : 0;
+	return order == POD_TABLE_BY_IP     ? pod->want.ip
+	       : order == POD_TABLE_BY_LINK ? pod->ifindex
+					    : 0;
 }
 
-static bool is_before(const struct kernel_pod *pod, enum kernel_pods_order order, uint32_t number,
+static bool is_before(const struct dataplane_pod *pod, enum pod_table_order order, uint32_t number,
 		      const char *host_if)
 {
 	uint32_t own = number_of(pod, order);
@@ -26,35 +28,33 @@ static bool is_before(const struct kernel_pod *pod, enum kernel_pods_order order
 }
 
 /* Searches the first n entries of an index. */
-static size_t position_in(const struct kernel_pods *pods, size_t n, enum kernel_pods_order order,
+static size_t position_in(const struct pod_table *pods, size_t n, enum pod_table_order order,
 			  uint32_t number, const char *host_if)
 {
 	return VEC_LOWER_BOUND(n, i, is_before(pods->by[order].items[i], order, number, host_if));
 }
 
 /* This function and the next expect that pods->n counts the pod. */
-static void enter_pod(struct kernel_pods *pods, enum kernel_pods_order order,
-		      struct kernel_pod *pod)
+static void enter_pod(struct pod_table *pods, enum pod_table_order order, struct dataplane_pod *pod)
 {
 	struct kernel_pods_index *index = &pods->by[order];
 	size_t at = position_in(pods, pods->n - 1, order, number_of(pod, order), pod->want.host_if);
 
 	index->items = vec_open_gap(index->items, &index->cap, pods->n - 1, at,
-				    sizeof(struct kernel_pod *));
+				    sizeof(struct dataplane_pod *));
 	index->items[at] = pod;
 }
 
-static void withdraw_pod(struct kernel_pods *pods, enum kernel_pods_order order,
-			 const struct kernel_pod *pod)
+static void withdraw_pod(struct pod_table *pods, enum pod_table_order order,
+			 const struct dataplane_pod *pod)
 {
 	size_t at = position_in(pods, pods->n, order, number_of(pod, order), pod->want.host_if);
 
 	assert(at < pods->n && pods->by[order].items[at] == pod);
-	vec_close_gap(pods->by[order].items, pods->n, at, sizeof(struct kernel_pod *));
+	vec_close_gap(pods->by[order].items, pods->n, at, sizeof(struct dataplane_pod *));
 }
 
-static size_t find_number(const struct kernel_pods *pods, enum kernel_pods_order order,
-			  uint32_t number)
+static size_t find_number(const struct pod_table *pods, enum pod_table_order order, uint32_t number)
 {
 	size_t at = position_in(pods, pods->n, order, number, "");
 
@@ -63,45 +63,45 @@ static size_t find_number(const struct kernel_pods *pods, enum kernel_pods_order
 		       : pods->n;
 }
 
-size_t kernel_pod_position(const struct kernel_pods *pods, uint32_t ip)
+size_t pod_table_position(const struct pod_table *pods, uint32_t ip)
 {
-	return find_number(pods, KERNEL_BY_IP, ip);
+	return find_number(pods, POD_TABLE_BY_IP, ip);
 }
 
-struct kernel_pod *kernel_pod_on(const struct kernel_pods *pods, uint32_t ifindex)
+struct dataplane_pod *pod_table_on(const struct pod_table *pods, uint32_t ifindex)
 {
-	size_t at = find_number(pods, KERNEL_BY_LINK, ifindex);
+	size_t at = find_number(pods, POD_TABLE_BY_LINK, ifindex);
 
-	return at < pods->n ? pods->by[KERNEL_BY_LINK].items[at] : NULL;
+	return at < pods->n ? pods->by[POD_TABLE_BY_LINK].items[at] : NULL;
 }
 
-struct kernel_pod *kernel_pod_named(const struct kernel_pods *pods, const char *host_if)
+struct dataplane_pod *pod_table_named(const struct pod_table *pods, const char *host_if)
 {
-	struct kernel_pod **items = pods->by[KERNEL_BY_NAME].items;
-	size_t at = position_in(pods, pods->n, KERNEL_BY_NAME, 0, host_if);
+	struct dataplane_pod **items = pods->by[POD_TABLE_BY_NAME].items;
+	size_t at = position_in(pods, pods->n, POD_TABLE_BY_NAME, 0, host_if);
 
 	return at < pods->n && strcmp(items[at]->want.host_if, host_if) == 0 ? items[at] : NULL;
 }
 
-void kernel_pods_suspect(struct kernel_pods *pods, struct kernel_pod *pod, bool suspect)
+void pod_table_suspect(struct pod_table *pods, struct dataplane_pod *pod, bool suspect)
 {
 	pods->n_suspects = pods->n_suspects + suspect - pod->suspect;
 	pod->suspect = suspect;
 }
 
-void kernel_pods_set_link(struct kernel_pods *pods, struct kernel_pod *pod, uint32_t ifindex)
+void pod_table_set_link(struct pod_table *pods, struct dataplane_pod *pod, uint32_t ifindex)
 {
-	kernel_pods_suspect(pods, pod, false);
+	pod_table_suspect(pods, pod, false);
 	if (pod->ifindex == ifindex)
 		return;
-	withdraw_pod(pods, KERNEL_BY_LINK, pod);
+	withdraw_pod(pods, POD_TABLE_BY_LINK, pod);
 	pod->ifindex = ifindex;
 	pod->mac = pod->want.pod_mac;
 	pod->n_arp = 0;
-	enter_pod(pods, KERNEL_BY_LINK, pod);
+	enter_pod(pods, POD_TABLE_BY_LINK, pod);
 }
 
-static void set_want(struct kernel_pods *pods, struct kernel_pod *pod, const struct want_pod *want)
+static void set_want(struct pod_table *pods, struct dataplane_pod *pod, const struct want_pod *want)
 {
 	bool had = pod->want.n_ports > 0, has = want->n_ports > 0;
 
@@ -113,54 +113,54 @@ static void set_want(struct kernel_pods *pods, struct kernel_pod *pod, const str
 		pods->ports_changed = true;
 }
 
-void kernel_pods_remove(struct kernel_pods *pods, struct kernel_pod *pod)
+void pod_table_remove(struct pod_table *pods, struct dataplane_pod *pod)
 {
-	kernel_pods_suspect(pods, pod, false);
-	for (enum kernel_pods_order order = 0; order < KERNEL_ORDERS; order++)
+	pod_table_suspect(pods, pod, false);
+	for (enum pod_table_order order = 0; order < POD_TABLE_ORDERS; order++)
 		withdraw_pod(pods, order, pod);
 	pods->n--;
 	set_want(pods, pod, &(struct want_pod){ 0 });
 	free(pod);
 }
 
-struct kernel_pod *kernel_pods_put(struct kernel_pods *pods, const struct want_pod *want)
+struct dataplane_pod *pod_table_put(struct pod_table *pods, const struct want_pod *want)
 {
-	struct kernel_pod *pod = kernel_pod_named(pods, want->host_if);
+	struct dataplane_pod *pod = pod_table_named(pods, want->host_if);
 
 	if (pod && pod->want.ip == want->ip) {
 		set_want(pods, pod, want);
 		return pod;
 	}
 	if (pod)
-		kernel_pods_remove(pods, pod);
+		pod_table_remove(pods, pod);
 	pod = xcalloc(1, sizeof(*pod));
 	set_want(pods, pod, want);
 	pods->n++;
-	for (enum kernel_pods_order order = 0; order < KERNEL_ORDERS; order++)
+	for (enum pod_table_order order = 0; order < POD_TABLE_ORDERS; order++)
 		enter_pod(pods, order, pod);
 	return pod;
 }
 
-void kernel_pods_replace(struct kernel_pods *pods, size_t n, const struct want_pod *list)
+void pod_table_replace(struct pod_table *pods, size_t n, const struct want_pod *list)
 {
-	const struct kernel_pods_index *all = &pods->by[KERNEL_BY_NAME];
+	const struct kernel_pods_index *all = &pods->by[POD_TABLE_BY_NAME];
 
 	for (size_t i = 0; i < pods->n; i++)
 		all->items[i]->stale = true;
 	for (size_t i = 0; i < n; i++)
-		kernel_pods_put(pods, &list[i])->stale = false;
+		pod_table_put(pods, &list[i])->stale = false;
 	for (size_t i = pods->n; i-- > 0;)
 		if (all->items[i]->stale)
-			kernel_pods_remove(pods, all->items[i]);
-	for (size_t i = 0; pods->n == 0 && i < KERNEL_ORDERS; i++) {
+			pod_table_remove(pods, all->items[i]);
+	for (size_t i = 0; pods->n == 0 && i < POD_TABLE_ORDERS; i++) {
 		free(pods->by[i].items);
 		pods->by[i] = (struct kernel_pods_index){ 0 };
 	}
 }
 
-struct kernel_pod *kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
+struct dataplane_pod *pod_table_learn(struct pod_table *pods, const struct rtnl_neigh *neigh)
 {
-	struct kernel_pod *pod = kernel_pod_on(pods, neigh->ifindex);
+	struct dataplane_pod *pod = pod_table_on(pods, neigh->ifindex);
 	bool is_resolved = neigh->state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE);
 
 	if (!pod || !is_resolved || mac_eq(&pod->mac, &neigh->mac))

@@ -13,13 +13,19 @@
 #include "log/log.h"
 
 /* The error for a foreign route that can be deleted. Netlink never returns this errno. */
-#define KERNEL_ROUTE_CONFLICT ENOTUNIQ
+#define DATAPLANE_ROUTE_CONFLICT ENOTUNIQ
 
 /* Kinds are added in this order, because each may need those before it. Routes must stay last. */
-enum kernel_kind { KERNEL_ADDRESSES, KERNEL_FDB, KERNEL_NEIGHS, KERNEL_ROUTES, KERNEL_KINDS };
+enum dataplane_kind {
+	DATAPLANE_ADDRESSES,
+	DATAPLANE_FDB,
+	DATAPLANE_NEIGHS,
+	DATAPLANE_ROUTES,
+	DATAPLANE_KINDS
+};
 
-struct kernel_item {
-	enum kernel_kind kind;
+struct dataplane_item {
+	enum dataplane_kind kind;
 	union {
 		struct rtnl_address address;
 		struct rtnl_neigh neigh; /* FDB, NEIGHS */
@@ -29,13 +35,13 @@ struct kernel_item {
 
 enum put { PUT_REMOVE, PUT_ADD, PUT_REPLACE };
 
-struct kernel_kind_ops {
-	bool (*read)(const struct nlmsghdr *message, struct kernel_item *ret);
+struct dataplane_kind_ops {
+	bool (*read)(const struct nlmsghdr *message, struct dataplane_item *ret);
 	/* The first compares the kernel's key. The second compares the rest, and may be NULL. */
-	int (*compare)(const struct kernel_item *a, const struct kernel_item *b);
-	bool (*same)(const struct kernel_item *a, const struct kernel_item *b);
-	void (*name)(const struct kernel_item *item, char *text, size_t size);
-	void (*put)(struct netlink_batch *batch, enum put how, const struct kernel_item *item);
+	int (*compare)(const struct dataplane_item *a, const struct dataplane_item *b);
+	bool (*same)(const struct dataplane_item *a, const struct dataplane_item *b);
+	void (*name)(const struct dataplane_item *item, char *text, size_t size);
+	void (*put)(struct netlink_batch *batch, enum put how, const struct dataplane_item *item);
 	uint16_t dump;  /* the message type for rtnl_dump() */
 	size_t link_at; /* the offset of its ifindex. All objects on our links are ours */
 	enum drift_kind drift;
@@ -44,29 +50,29 @@ struct kernel_kind_ops {
 	int groups[2];    /* the multicast groups for its changes; the second may be 0 */
 };
 
-extern const struct kernel_kind_ops kernel_kinds[KERNEL_KINDS];
+extern const struct dataplane_kind_ops kernel_kinds[DATAPLANE_KINDS];
 
 /* Returns false if the message is not about an item. */
-bool kernel_item_read(const struct nlmsghdr *message, struct kernel_item *ret);
+bool item_read(const struct nlmsghdr *message, struct dataplane_item *ret);
 /* Orders by kind, and then by the key that the kernel uses. */
-int kernel_item_cmp(const void *a, const void *b);
-bool kernel_item_same(const struct kernel_item *a, const struct kernel_item *b);
-uint32_t kernel_item_link(const struct kernel_item *item);
-void kernel_item_name(const void *item, char *text, size_t size);
+int item_cmp(const void *a, const void *b);
+bool item_same(const struct dataplane_item *a, const struct dataplane_item *b);
+uint32_t item_link(const struct dataplane_item *item);
+void item_name(const void *item, char *text, size_t size);
 /* Returns true for a neighbour that is not permanent, such as a pod's. ARP restores it by itself,
  * as long as the pod answers. */
-bool kernel_item_is_dynamic(const struct kernel_item *item);
+bool item_is_dynamic(const struct dataplane_item *item);
 
-struct kernel_state {
+struct dataplane_state {
 	size_t n, cap;
-	struct kernel_item *items; /* owned */
+	struct dataplane_item *items; /* owned */
 };
 
-void kernel_state_sort(struct kernel_state *state);
+void dataplane_state_sort(struct dataplane_state *state);
 /* Finds the item with this key in a sorted array, or returns NULL. */
-const struct kernel_item *kernel_state_find(const struct kernel_state *state,
-					    const struct kernel_item *key);
-void kernel_state_done(struct kernel_state *state);
+const struct dataplane_item *dataplane_state_find(const struct dataplane_state *state,
+						  const struct dataplane_item *key);
+void dataplane_state_done(struct dataplane_state *state);
 
 /* ---- wanted pods */
 
@@ -77,97 +83,97 @@ struct ebpf_link {
 	bool attached;
 };
 
-struct kernel_pod {
+struct dataplane_pod {
 	struct want_pod want; /* its ports are owned */
 	uint32_t ifindex;     /* of its host veth; 0: there is none */
 	uint32_t listed;      /* the ifindex that we have added to the flowtable; 0: none */
 	struct mac mac;       /* as ARP has last reported it */
 	bool lacks_ipv6;      /* the last audit found IPv6 off on its host veth */
 	bool suspect;         /* a notification showed drift; forgotten if the host veth goes */
-	uint8_t n_arp;        /* notifications that its packets caused, since kernel_audit() */
+	uint8_t n_arp;        /* notifications that its packets caused, since dataplane_audit() */
 	bool flooded;         /* its ARP flood has been logged */
 	bool had_ifb;         /* an audit has seen an ifb, even if `want` has no limit */
-	bool stale;           /* kernel_pods_replace() will remove it */
+	bool stale;           /* pod_table_replace() will remove it */
 	struct ebpf_link filters;
 };
 
-enum kernel_pods_order { KERNEL_BY_NAME, KERNEL_BY_IP, KERNEL_BY_LINK, KERNEL_ORDERS };
+enum pod_table_order { POD_TABLE_BY_NAME, POD_TABLE_BY_IP, POD_TABLE_BY_LINK, POD_TABLE_ORDERS };
 
-struct kernel_pods {
+struct pod_table {
 	size_t n, n_suspects, n_with_ports;
 	bool ports_changed; /* hostPorts may have changed; hostport.c clears this */
 	struct kernel_pods_index {
 		size_t cap;
-		struct kernel_pod **items; /* owned; the pods too */
-	} by[KERNEL_ORDERS];
+		struct dataplane_pod **items; /* owned; the pods too */
+	} by[POD_TABLE_ORDERS];
 };
 
 /* Makes the table equal to the list. */
-void kernel_pods_replace(struct kernel_pods *pods, size_t n, const struct want_pod *list);
-struct kernel_pod *kernel_pods_put(struct kernel_pods *pods, const struct want_pod *want);
-void kernel_pods_remove(struct kernel_pods *pods, struct kernel_pod *pod);
-void kernel_pods_set_link(struct kernel_pods *pods, struct kernel_pod *pod, uint32_t ifindex);
-void kernel_pods_suspect(struct kernel_pods *pods, struct kernel_pod *pod, bool suspect);
-struct kernel_pod *kernel_pod_named(const struct kernel_pods *pods, const char *host_if);
-struct kernel_pod *kernel_pod_on(const struct kernel_pods *pods, uint32_t ifindex);
-/* Returns the pod's position in by[KERNEL_BY_IP], or pods->n. */
-size_t kernel_pod_position(const struct kernel_pods *pods, uint32_t ip);
+void pod_table_replace(struct pod_table *pods, size_t n, const struct want_pod *list);
+struct dataplane_pod *pod_table_put(struct pod_table *pods, const struct want_pod *want);
+void pod_table_remove(struct pod_table *pods, struct dataplane_pod *pod);
+void pod_table_set_link(struct pod_table *pods, struct dataplane_pod *pod, uint32_t ifindex);
+void pod_table_suspect(struct pod_table *pods, struct dataplane_pod *pod, bool suspect);
+struct dataplane_pod *pod_table_named(const struct pod_table *pods, const char *host_if);
+struct dataplane_pod *pod_table_on(const struct pod_table *pods, uint32_t ifindex);
+/* Returns the pod's position in by[POD_TABLE_BY_IP], or pods->n. */
+size_t pod_table_position(const struct pod_table *pods, uint32_t ip);
 /* If this is a pod's neighbour as ARP has left it, remembers the MAC. Returns the pod if its MAC
  * has changed, or NULL. */
-struct kernel_pod *kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh);
+struct dataplane_pod *pod_table_learn(struct pod_table *pods, const struct rtnl_neigh *neigh);
 
 /* ---- the desired state (desired.c) */
 
 /* `slot` is a small number for use in a bitmap. It is unique among the wanted items of one kind,
  * until the desired state changes. */
-typedef void (*kernel_visit)(void *arg, const struct kernel_item *item, size_t slot);
+typedef void (*kernel_visit)(void *arg, const struct dataplane_item *item, size_t slot);
 
-void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg);
-void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nexthop *nexthop,
-			      kernel_visit visit, void *arg);
+void dataplane_wanted_of_node(const struct dataplane *dp, kernel_visit visit, void *arg);
+void dataplane_wanted_of_nexthop(const struct dataplane *dp, const struct want_nexthop *nexthop,
+				 kernel_visit visit, void *arg);
 /* Visits all wanted items, in an order in which the kernel accepts them. */
-void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg);
+void dataplane_wanted_each(const struct dataplane *dp, kernel_visit visit, void *arg);
 
-struct kernel_wanted {
-	struct kernel_item item;
+struct dataplane_wanted {
+	struct dataplane_item item;
 	size_t slot;
 };
 
 /* The wanted item with this key. */
-bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *key,
-			struct kernel_wanted *ret);
+bool dataplane_wanted_find(const struct dataplane *dp, const struct dataplane_item *key,
+			   struct dataplane_wanted *ret);
 /* The nexthop that an item with this key would belong to. */
-bool kernel_nexthop_of(const struct kernel *kernel, const struct kernel_item *key,
-		       struct want_nexthop *ret);
+bool dataplane_nexthop_of(const struct dataplane *dp, const struct dataplane_item *key,
+			  struct want_nexthop *ret);
 /* Returns the route's destination. An IPv6 destination is converted to the matching part of the
  * IPv4 range; the length is 0 if there is none. */
-struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route);
-bool kernel_wants_ipv6(const struct kernel *kernel);
-bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route);
+struct prefix dataplane_dst4(const struct dataplane *dp, const struct rtnl_route *route);
+bool dataplane_wants_ipv6(const struct dataplane *dp);
+bool dataplane_in_range(const struct dataplane *dp, const struct rtnl_route *route);
 
 /* ---- native routes (desired.c) */
 
 /* The underlay's device, if peers may send to it without the tunnel; else 0. */
-uint32_t kernel_native_nic(const struct kernel *kernel);
-bool kernel_native_is_in_use(const struct rtnl_route *route);
+uint32_t dataplane_native_nic(const struct dataplane *dp);
+bool dataplane_native_is_in_use(const struct rtnl_route *route);
 /* May this item of a native route stay while its peer's record has not arrived? */
-bool kernel_native_may_stay(const struct kernel *kernel, const struct kernel_item *item);
+bool dataplane_native_may_stay(const struct dataplane *dp, const struct dataplane_item *item);
 
 /* ---- the kernel's state (dump.c) */
 
-struct kernel_have {
+struct dataplane_have {
 	struct rtnl_links links; /* all, sorted by name */
 	size_t n_ours, cap_ours;
 	uint32_t *ours;        /* sorted indices of the transports' devices and of host veths */
 	uint32_t tunnel;       /* index of the tunnel; 0: there is none */
 	uint32_t default_oif;  /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway; /* a host route other than the default covers the pods' gateway */
-	struct kernel_state state; /* Weft's own items */
+	struct dataplane_state state; /* Weft's own items */
 	/* If this is set, `state` holds only the items that must change. An item that is already
 	 * right only sets its bit in `as_wanted`. */
-	struct kernel *expected;
-	struct bitmap as_wanted[KERNEL_KINDS];
-	enum kernel_kind reading;
+	struct dataplane *expected;
+	struct bitmap as_wanted[DATAPLANE_KINDS];
+	enum dataplane_kind reading;
 	bool has_foreign_routes; /* inside the range */
 	size_t n_retained, cap_retained;
 	struct kernel_retained {
@@ -179,48 +185,48 @@ struct kernel_have {
 	struct err shadowing; /* names a foreign route that wins against ours; or code 0 */
 };
 
-int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
-		      struct err *err);
-int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *err);
-void kernel_have_done(struct kernel_have *have);
-const struct rtnl_link *kernel_link_named(const struct kernel_have *have, const char *name);
-bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex);
+int dump_links(struct netlink *nl, const char *tunnel, struct dataplane_have *have,
+	       struct err *err);
+int dump_state(struct netlink *nl, struct dataplane_have *have, struct err *err);
+void dataplane_have_done(struct dataplane_have *have);
+const struct rtnl_link *dataplane_link_named(const struct dataplane_have *have, const char *name);
+bool dataplane_is_ours(const struct dataplane_have *have, uint32_t ifindex);
 
 /* ---- between passes */
 
 /* An item whose desired state has changed since the last pass. */
-struct kernel_change {
-	struct kernel_item item;
+struct dataplane_change {
+	struct dataplane_item item;
 	uint32_t order;
 	bool had;   /* the kernel has exactly `item`; if false, only its key counts */
 	bool drift; /* another program did this */
 };
 
 enum {
-	KERNEL_CHANGES_MAX = 2048, /* more are left to an audit */
-	KERNEL_REFUSED_MAX = 256,  /* with more, each pass is an audit */
+	DATAPLANE_CHANGES_MAX = 2048, /* more are left to an audit */
+	DATAPLANE_REFUSED_MAX = 256,  /* with more, each pass is an audit */
 };
 
-struct kernel_fast {
+struct dataplane_flowtable {
 	enum fast_path state;
-	struct nft_devices new_veths; /* newly attached host veths that wait to be added */
-	size_t n_listed;              /* an upper bound for the devices in the flowtable */
-	uint32_t tunnel;              /* these two work like kernel_pod.listed */
+	struct ruleset_devices new_veths; /* newly attached host veths that wait to be added */
+	size_t n_listed;                  /* an upper bound for the devices in the flowtable */
+	uint32_t tunnel;                  /* these two work like kernel_pod.listed */
 	uint32_t wg;
 	bool refused; /* the kernel has rejected a change since the last comparison */
 };
 
-struct kernel_ports {
+struct dataplane_ports {
 	struct port_mappings mappings; /* sorted; as ruleset/ruleset.h wants them */
 	size_t n_ips, cap_ips;
 	struct ip *ips; /* owned; of the node */
 	bool knows_ips;
 	bool has_new;            /* some mapping may have is_new set */
 	bool failing;            /* the last pass has not written the table */
-	struct host_port *found; /* owned; kernel_pods() lends them */
+	struct host_port *found; /* owned; veth_list_read() lends them */
 };
 
-struct kernel_wg_device {
+struct dataplane_wg_device {
 	uint32_t ifindex; /* 0: there is none */
 	uint32_t lost;    /* its last ifindex, by which we find it after a rename */
 	bool up;          /* it is up, and has the wanted settings and key */
@@ -235,9 +241,9 @@ struct kernel_wg_device {
 	struct wg_entry *queue; /* owned */
 };
 
-struct kernel_wg {
+struct dataplane_wg {
 	struct wg_socket socket;
-	struct kernel_wg_device device;
+	struct dataplane_wg_device device;
 	bool in_use;     /* the device is wanted or exists, or a peer requires encryption */
 	uint64_t serial; /* these four fields are copied into kernel_report */
 	uint32_t refused_hops[REFUSED_HOPS_MAX];
@@ -246,33 +252,33 @@ struct kernel_wg {
 	struct conntrack_moves moves; /* only `runs` is filled, and it is not sorted */
 };
 
-struct kernel {
+struct dataplane {
 	struct log *log;
 	struct netlink route, filter; /* requests: NETLINK_ROUTE, NETLINK_NETFILTER */
 	struct netlink route_monitor, filter_monitor;
 	int epoll;
-	struct nft *nft;
-	struct kernel_fast fast;
-	struct kernel_ports ports;
-	struct kernel_wg wg;
+	struct ruleset *ruleset;
+	struct dataplane_flowtable fast;
+	struct dataplane_ports ports;
+	struct dataplane_wg wg;
 
-	bool wanting;        /* kernel_want() was called */
+	bool wanting;        /* dataplane_want() was called */
 	struct forward want; /* without pods and changes */
-	struct kernel_pods pods;
-	enum kernel_due due;
+	struct pod_table pods;
+	enum dataplane_due due;
 	size_t n_changes, cap_changes;
-	struct kernel_change *changes;
+	struct dataplane_change *changes;
 	/* The kernel had what was wanted, apart from `changes` and `refused`. So another program
 	 * caused any other difference. */
 	bool is_known;
-	struct kernel_state refused;
+	struct dataplane_state refused;
 	/* a peer in `retained` has changed, so unwanted items may be our own */
 	bool retained_changed;
 
-	/* The dump of the next audit, as far as kernel_read_ahead() has come. */
+	/* The dump of the next audit, as far as dataplane_read_ahead() has come. */
 	struct kernel_ahead {
 		struct netlink nl; /* closed: there is no such dump */
-		struct kernel_have have;
+		struct dataplane_have have;
 		bool outdated; /* the kernel or the desired state has changed since it began */
 		unsigned tries;
 	} ahead;
@@ -295,7 +301,7 @@ struct kernel {
 		opened; /* indices of devices whose forwarding this process switched on or saw on */
 	uint32_t failed;      /* the number of rtnetlink failures */
 	struct err failure;   /* the first of them */
-	struct hint conflict; /* the parts of the latest KERNEL_ROUTE_CONFLICT */
+	struct hint conflict; /* the parts of the latest DATAPLANE_ROUTE_CONFLICT */
 	uint32_t n_wanted, sent;
 	char error[TEXT_LEN_MAX + 1]; /* the failure that was logged last */
 
@@ -306,41 +312,41 @@ struct kernel {
 };
 
 /* NULL for the other transports. */
-const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kernel,
-						      enum transport transport);
+const struct dataplane_wg_device *dataplane_wg_of_transport(const struct dataplane *dp,
+							    enum transport transport);
 
-static inline void kernel_schedule(struct kernel *kernel, enum kernel_due due)
+static inline void kernel_schedule(struct dataplane *dp, enum dataplane_due due)
 {
-	kernel->due = due > kernel->due ? due : kernel->due;
-	kernel->ahead.outdated = true;
+	dp->due = due > dp->due ? due : dp->due;
+	dp->ahead.outdated = true;
 }
 
 /* Schedules an audit, because the kernel may differ from what the last pass has left. */
-static inline void kernel_schedule_audit(struct kernel *kernel)
+static inline void kernel_schedule_audit(struct dataplane *dp)
 {
-	kernel_schedule(kernel, KERNEL_DUE_AUDIT);
+	kernel_schedule(dp, DATAPLANE_DUE_AUDIT);
 }
 
-void kernel_note_change(struct kernel *kernel, struct kernel_change change);
+void dataplane_note_change(struct dataplane *dp, struct dataplane_change change);
 /* Call it before and after the node's desired state changes. */
-void kernel_note_node(struct kernel *kernel, bool before);
+void dataplane_note_node(struct dataplane *dp, bool before);
 /* Makes the next pass give the pod's IPv6 neighbour the MAC that ARP has found. */
-void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod);
-void kernel_note_nexthops(struct kernel *kernel, const struct forward *forward);
+void dataplane_note_mac(struct dataplane *dp, const struct dataplane_pod *pod);
+void dataplane_note_nexthops(struct dataplane *dp, const struct forward *forward);
 /* Keeps the first change of each key. */
-void kernel_sort_changes(struct kernel *kernel);
+void dataplane_sort_changes(struct dataplane *dp);
 
 /* ---- the pass */
 
-enum { KERNEL_BATCH_MAX = 256 };     /* messages; those for 10,000 peers would take 3 MB */
-enum { KERNEL_REPAIRS_LOGGED = 10 }; /* in one pass; the rest are counted in one line */
+enum { DATAPLANE_BATCH_MAX = 256 };     /* messages; those for 10,000 peers would take 3 MB */
+enum { DATAPLANE_REPAIRS_LOGGED = 10 }; /* in one pass; the rest are counted in one line */
 
-struct kernel_pass {
-	struct kernel *kernel;
-	struct kernel_have have; /* of an audit */
+struct dataplane_pass {
+	struct dataplane *dp;
+	struct dataplane_have have; /* of an audit */
 	struct netlink_batch batch;
 	/* The item of each message in the batch. The batch points here to name a failed one. */
-	struct kernel_item items[KERNEL_BATCH_MAX];
+	struct dataplane_item items[DATAPLANE_BATCH_MAX];
 	struct bitmap has_item;
 	/* Repairs in the batch. They count once the kernel has accepted their message. */
 	size_t n_notes, cap_notes;
@@ -350,131 +356,132 @@ struct kernel_pass {
 		char *text; /* owned; NULL: not to be logged */
 	} * notes;
 	uint32_t wanted, failed, repaired[DRIFT_KINDS];
-	uint32_t n_repairs;               /* those that kernel_count_repair() has counted */
+	uint32_t n_repairs;               /* those that dataplane_count_repair() has counted */
 	uint32_t added, changed, removed; /* changes that were not repairs */
 	/* While this is set, a difference counts as another program's work. We clear it after a
 	 * change that makes the kernel remove other objects too. */
 	bool reports_drift;
 	bool again; /* another audit must check the result */
-	struct kernel_state refused;
+	struct dataplane_state refused;
 	struct err first; /* the first failure */
-	struct nft_report nft;
+	struct ruleset_report ruleset;
 	struct err table; /* the failure of the nftables table, or code 0 */
 };
 
 /* Notes that the last message of the batch repairs a change by another program. */
-void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
+void dataplane_note_repair(struct dataplane_pass *pass, enum drift_kind kind, const char *format,
+			   ...) __attribute__((format(printf, 3, 4)));
 /* Counts a repair. Returns false if this pass has logged enough of them. */
-bool kernel_count_repair(struct kernel_pass *pass, enum drift_kind kind);
+bool dataplane_count_repair(struct dataplane_pass *pass, enum drift_kind kind);
 /* Send what the batch holds; failures are counted in the pass. */
-void kernel_send(struct kernel_pass *pass);
+void dataplane_send(struct dataplane_pass *pass);
 /* Sends the batch if the messages of one more object might not fit. */
-void kernel_send_if_full(struct kernel_pass *pass);
-void kernel_fail(struct kernel_pass *pass, const struct err *err);
+void dataplane_send_if_full(struct dataplane_pass *pass);
+void dataplane_fail(struct dataplane_pass *pass, const struct err *err);
 
 /* Each adds changes of links to the batch. */
-void kernel_repair_tunnel(struct kernel_pass *pass);
-void kernel_repair_veths(struct kernel_pass *pass);
-void kernel_repair_devices(struct kernel_pass *pass);
+void dataplane_repair_tunnel(struct dataplane_pass *pass);
+void dataplane_repair_veths(struct dataplane_pass *pass);
+void dataplane_repair_devices(struct dataplane_pass *pass);
 /* Call it after the tunnel's batch was sent. It names any other user of the tunnel's port. */
-void kernel_check_port(struct kernel_pass *pass);
+void dataplane_check_port(struct dataplane_pass *pass);
 /* The WireGuard device has the tunnel's settings. */
-bool kernel_tunnel_settings_differ(const struct rtnl_link *link);
-void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu);
+bool dataplane_tunnel_settings_differ(const struct rtnl_link *link);
+void dataplane_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu);
 /* Checks one setting (IPV4_DEVCONF_...) of a transport's device or of a host veth. */
-bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
-			    uint32_t value);
+bool dataplane_setting_differs(const struct dataplane *dp, uint32_t ifindex, uint32_t number,
+			       uint32_t value);
 /* Compares all that a notification shows of the tunnel, except whether it is up. */
-bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link);
+bool dataplane_tunnel_differs(const struct dataplane *dp, const struct rtnl_link *link);
 /* Returns the name of the first property in which a host veth differs, or NULL. */
-const char *kernel_veth_difference(const struct want_pod *pod, const struct rtnl_link *veth);
+const char *dataplane_veth_difference(const struct want_pod *pod, const struct rtnl_link *veth);
 
 /* Removes unwanted addresses early, if the kernel will remove routes and neighbours with them. */
-void kernel_remove_last_addresses(struct kernel_pass *pass);
+void dataplane_remove_last_addresses(struct dataplane_pass *pass);
 /* Sends the difference between the desired state and pass->have. */
-void kernel_repair_all(struct kernel_pass *pass);
-/* Sends the difference for kernel->changes. */
-void kernel_repair_changes(struct kernel_pass *pass);
+void dataplane_repair_all(struct dataplane_pass *pass);
+/* Sends the difference for dp->changes. */
+void dataplane_repair_changes(struct dataplane_pass *pass);
 
 /* ---- WireGuard's devices (wireguard.c) */
 
-/* Call it before kernel->want changes. */
-void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward);
-bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *link, bool gone);
+/* Call it before dp->want changes. */
+void dataplane_wg_note_want(struct dataplane *dp, const struct forward *forward);
+bool dataplane_wg_is_drift(const struct dataplane *dp, const struct rtnl_link *link, bool gone);
 /* These two note, for the conntrack purge, that a route now uses WireGuard. Call the second for
  * each route that a pass adds or replaces. */
-void kernel_wg_note_move(struct kernel *kernel, struct prefix run);
-void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route);
+void dataplane_wg_note_move(struct dataplane *dp, struct prefix run);
+void dataplane_wg_note_route(struct dataplane *dp, const struct rtnl_route *route);
 /* Finds the devices in the dump of links. */
-void kernel_wg_find(struct kernel_pass *pass);
+void dataplane_wg_find(struct dataplane_pass *pass);
 /* Sends its changes at once, and reads the peers. Returns true if links and items must be read
  * again. */
-bool kernel_wg_repair(struct kernel_pass *pass);
+bool dataplane_wg_repair(struct dataplane_pass *pass);
 /* Call it after the routes have moved away from the devices. */
-void kernel_wg_remove_unwanted(struct kernel_pass *pass);
+void dataplane_wg_remove_unwanted(struct dataplane_pass *pass);
 /* Call it at the end of a pass. If the kernel has the desired state, it confirms that state's
  * serial number to the core. */
-void kernel_wg_confirm(const struct kernel_pass *pass);
-void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret);
+void dataplane_wg_confirm(const struct dataplane_pass *pass);
+void dataplane_wg_report(const struct dataplane *dp, struct kernel_report *ret);
 
 /* ---- their peers (wireguard.c) */
 
-void kernel_wg_note_nexthops(struct kernel *kernel, size_t n, const struct nexthop_change *changes);
+void dataplane_wg_note_nexthops(struct dataplane *dp, size_t n,
+				const struct nexthop_change *changes);
 /* Compares the dumped peers with all nexthops. The routes must have been read. */
-void kernel_wg_audit_peers(struct kernel_pass *pass);
+void dataplane_wg_audit_peers(struct dataplane_pass *pass);
 /* Sends one message for each device, at most. */
-void kernel_wg_send_peers(struct kernel_pass *pass);
+void dataplane_wg_send_peers(struct dataplane_pass *pass);
 /* Returns true if more messages wait for the next pass. */
-bool kernel_wg_is_behind(const struct kernel *kernel);
-void kernel_wg_forget_peers(struct kernel_wg_device *device);
+bool dataplane_wg_is_behind(const struct dataplane *dp);
+void dataplane_wg_forget_peers(struct dataplane_wg_device *device);
 
 /* ---- the table's part (ruleset.c) */
 
-void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
-				const struct nexthop_change *changes);
-void kernel_table_want_all(struct kernel_pass *pass);
-void kernel_table_pass(struct kernel_pass *pass);
+void dataplane_ruleset_note_nexthops(struct dataplane *dp, size_t n,
+				     const struct nexthop_change *changes);
+void dataplane_ruleset_want_all(struct dataplane_pass *pass);
+void dataplane_ruleset_pass(struct dataplane_pass *pass);
 
 /* ---- relay.c */
 
-void kernel_want_relays(struct kernel *kernel, const struct want_relays *want);
-void kernel_repair_relay(struct kernel_pass *pass);
+void dataplane_want_relays(struct dataplane *dp, const struct want_relays *want);
+void dataplane_repair_relay(struct dataplane_pass *pass);
 
 /* ---- hostPorts (hostport.c) */
 
 /* Tells ruleset/ruleset.h what has changed in the pods' ports and the node's addresses. */
-int kernel_ports_follow(struct kernel *kernel, struct err *err);
+int dataplane_ports_follow(struct dataplane *dp, struct err *err);
 /* Call it when an address was added or removed. Returns true if a pass is needed. */
-bool kernel_ports_notify(struct kernel *kernel, const struct rtnl_address *address);
+bool dataplane_ports_notify(struct dataplane *dp, const struct rtnl_address *address);
 /* Call both after the table's pass; the second in an audit. */
-void kernel_ports_note_pass(const struct kernel_pass *pass);
-void kernel_ports_repair_veths(struct kernel_pass *pass);
+void dataplane_ports_note_pass(const struct dataplane_pass *pass);
+void dataplane_ports_repair_veths(struct dataplane_pass *pass);
 /* Sets the ports of each host veth to those that the table has. */
-void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends);
+void dataplane_ports_find(struct dataplane *dp, size_t n, struct host_veth *ends);
 
 /* ---- the monitor's filter (monitor.c) */
 
-void kernel_filter_install(struct kernel *kernel);
+void dataplane_filter_install(struct dataplane *dp);
 /* Stops ignoring the pods that have flooded ARP. An audit must follow. */
-void kernel_filter_reset(struct kernel *kernel);
+void dataplane_filter_reset(struct dataplane *dp);
 
 /* ---- limits of pods' rates (bandwidth_sync.c) */
 
-void kernel_notify_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone);
+void bandwidth_notify_ifb(struct dataplane *dp, const struct rtnl_link *link, bool gone);
 /* Sends its changes at once. */
-void kernel_repair_limits(struct kernel_pass *pass);
-void kernel_remove_stray_ifbs(struct kernel_pass *pass);
+void bandwidth_repair(struct dataplane_pass *pass);
+void bandwidth_remove_stray_ifbs(struct dataplane_pass *pass);
 
 /* ---- the fast path (flowtable.c) */
 
 /* Call it at the end of a pass, when the tunnel's ifindex is known. */
-void kernel_fast_pass(struct kernel_pass *pass, bool audited);
+void flowtable_pass(struct dataplane_pass *pass, bool audited);
 
 /* ---- eBPF (ebpf.c and ebpf_tables.c) */
 
 struct ebpf {
-	struct kernel *kernel;
+	struct dataplane *dp;
 	struct ebpf_tables *tables; /* mapped */
 	const uint32_t *traced;
 	int fds[EBPF_FDS];
@@ -491,7 +498,7 @@ static inline bool ebpf_is_attached(const struct ebpf_link *link, uint32_t ifind
 	return link->attached && link->ifindex == ifindex;
 }
 
-bool ebpf_wants_pod(const struct ebpf *ebpf, const struct kernel_pod *pod);
+bool ebpf_wants_pod(const struct ebpf *ebpf, const struct dataplane_pod *pod);
 /* Hands all flows over to conntrack, and empties the tables. */
 void ebpf_clear(struct ebpf *ebpf);
 /* The programs may have missed a flow of the kernel. None of theirs begins before a new seeding. */

@@ -34,53 +34,52 @@ static void note_filter(void *found, const struct nlmsghdr *message)
 		((bool *)found)[which] = true;
 }
 
-void kernel_want_relays(struct kernel *kernel, const struct want_relays *want)
+void dataplane_want_relays(struct dataplane *dp, const struct want_relays *want)
 {
-	kernel->relays_vxlan = false;
+	dp->relays_vxlan = false;
 	for (size_t i = 0; i < want->n_carried; i++)
 		if (want->carried[i].from_underlay.len > 0)
-			kernel->relays_vxlan = true;
-	if (nft_want_relays(kernel->nft, want))
-		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
+			dp->relays_vxlan = true;
+	if (ruleset_want_relays(dp->ruleset, want))
+		kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
 }
 
 /* A device drops packets while it gets a qdisc, so a new tunnel gets it before it has traffic. A
  * failure matters only once we relay. */
-static void prepare_tunnel(struct kernel *kernel)
+static void prepare_tunnel(struct dataplane *dp)
 {
-	struct netlink_batch batch = { .nl = &kernel->route };
+	struct netlink_batch batch = { .nl = &dp->route };
 
-	kernel->prepared_tunnel = kernel->tunnel;
-	rtnl_put_clsact(&batch, kernel->tunnel);
+	dp->prepared_tunnel = dp->tunnel;
+	rtnl_put_clsact(&batch, dp->tunnel);
 	(void)netlink_batch_finish(&batch, &(struct err){ 0 });
 }
 
 /* The second filter must never exist alone, because it would take this node's own frames. */
-void kernel_repair_relay(struct kernel_pass *pass)
+void dataplane_repair_relay(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	struct netlink_batch batch = { .nl = &kernel->route };
-	bool found[2] = { false }, wanted = kernel->relays_vxlan;
+	struct dataplane *dp = pass->dp;
+	struct netlink_batch batch = { .nl = &dp->route };
+	bool found[2] = { false }, wanted = dp->relays_vxlan;
 	struct err err = { 0 };
 
-	if (kernel->tunnel && kernel->tunnel != kernel->prepared_tunnel &&
-	    kernel->want.config->is_relay)
-		prepare_tunnel(kernel);
-	if (!kernel->tunnel || (!wanted && (kernel->has_no_relay || !kernel->want.relays.known)))
+	if (dp->tunnel && dp->tunnel != dp->prepared_tunnel && dp->want.config->is_relay)
+		prepare_tunnel(dp);
+	if (!dp->tunnel || (!wanted && (dp->has_no_relay || !dp->want.relays.known)))
 		return;
-	(void)tc_read_filters(&kernel->route, kernel->tunnel, note_filter, found, NULL);
+	(void)tc_read_filters(&dp->route, dp->tunnel, note_filter, found, NULL);
 	if (wanted && !found[0]) {
-		rtnl_put_clsact(&batch, kernel->tunnel);
-		put_own_frames(&batch, kernel->tunnel, &kernel->want.tunnel.mac);
+		rtnl_put_clsact(&batch, dp->tunnel);
+		put_own_frames(&batch, dp->tunnel, &dp->want.tunnel.mac);
 	}
 	if (wanted && !found[1])
-		tc_put_redirect(&batch, kernel->tunnel, PRIORITY_OTHERS, kernel->tunnel);
+		tc_put_redirect(&batch, dp->tunnel, PRIORITY_OTHERS, dp->tunnel);
 	for (uint16_t which = 2; !wanted && which-- > 0;)
 		if (found[which])
-			tc_put_removal(&batch, kernel->tunnel, PRIORITY_OWN + which);
+			tc_put_removal(&batch, dp->tunnel, PRIORITY_OWN + which);
 	if (batch.n > 0 && netlink_batch_finish(&batch, &err) < 0) {
 		err_wrap(&err, "relay for other nodes");
-		kernel_fail(pass, &err);
+		dataplane_fail(pass, &err);
 	}
-	kernel->has_no_relay = !wanted && err.code == 0;
+	dp->has_no_relay = !wanted && err.code == 0;
 }

@@ -34,9 +34,9 @@ struct counts {
 
 struct reset {
 	struct log *log;
-	struct kernel_reset *ret;
+	struct dataplane_reset *ret;
 	struct netlink route, filter;
-	struct kernel_have have;
+	struct dataplane_have have;
 };
 
 /* ---- messages */
@@ -96,10 +96,10 @@ static void name_route(const void *object, char *text, size_t size)
 
 /* ---- links and routes */
 
-static bool has_route(const struct kernel_have *have, uint32_t ifindex)
+static bool has_route(const struct dataplane_have *have, uint32_t ifindex)
 {
 	for (size_t i = 0; i < have->state.n; i++)
-		if (have->state.items[i].kind == KERNEL_ROUTES &&
+		if (have->state.items[i].kind == DATAPLANE_ROUTES &&
 		    have->state.items[i].route.oif == ifindex)
 			return true;
 	return false;
@@ -107,7 +107,7 @@ static bool has_route(const struct kernel_have *have, uint32_t ifindex)
 
 /* The name alone does not prove that a link is ours, and the alias may be lost. So we require the
  * name, and either the alias or our route. */
-static bool is_pods(const struct kernel_have *have, const struct rtnl_link *link)
+static bool is_pods(const struct dataplane_have *have, const struct rtnl_link *link)
 {
 	const char *slash = strrchr(link->alias, '/'); /* "container id/interface name" */
 	bool has_alias = slash && slash > link->alias && slash[1];
@@ -126,7 +126,7 @@ static bool *tunnel_of(struct counts *counts, const struct rtnl_link *link)
 }
 
 /* Counts Weft's links and routes, and adds their removal to the batch if there is one. */
-static struct counts count_objects(const struct kernel_have *have, struct netlink_batch *batch)
+static struct counts count_objects(const struct dataplane_have *have, struct netlink_batch *batch)
 {
 	struct counts counts = { 0 };
 
@@ -134,7 +134,7 @@ static struct counts count_objects(const struct kernel_have *have, struct netlin
 		const struct rtnl_link *link = &have->links.items[i];
 		bool *tunnel = tunnel_of(&counts, link);
 		bool pods = is_pods(have, link);
-		bool ifb = shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
+		bool ifb = bandwidth_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 
 		if (tunnel)
 			*tunnel = true;
@@ -146,13 +146,13 @@ static struct counts count_objects(const struct kernel_have *have, struct netlin
 		}
 	}
 	for (size_t i = 0; i < have->state.n; i++) {
-		const struct kernel_item *item = &have->state.items[i];
+		const struct dataplane_item *item = &have->state.items[i];
 
-		counts.routes += item->kind == KERNEL_ROUTES;
-		if (batch && item->kind == KERNEL_NEIGHS && item->neigh.protocol) {
+		counts.routes += item->kind == DATAPLANE_ROUTES;
+		if (batch && item->kind == DATAPLANE_NEIGHS && item->neigh.protocol) {
 			rtnl_put_neigh(batch, RTM_DELNEIGH, &item->neigh, netlink_name_text,
 				       "the neighbour of a native route");
-		} else if (batch && item->kind == KERNEL_ROUTES) {
+		} else if (batch && item->kind == DATAPLANE_ROUTES) {
 			rtnl_put_route(batch, RTM_DELROUTE, 0, &item->route, name_route,
 				       &item->route);
 			netlink_batch_tolerate(batch, ESRCH); /* most routes go with their links */
@@ -163,14 +163,14 @@ static struct counts count_objects(const struct kernel_have *have, struct netlin
 
 static int read_kernel(struct reset *reset, struct err *err)
 {
-	int result = kernel_dump_links(&reset->route, tunnels[0], &reset->have, err);
+	int result = dump_links(&reset->route, tunnels[0], &reset->have, err);
 
-	return result < 0 ? result : kernel_dump_state(&reset->route, &reset->have, err);
+	return result < 0 ? result : dump_state(&reset->route, &reset->have, err);
 }
 
 /* A WireGuard device without peers is deleted much faster. This only saves time, so a failure does
  * not matter. */
-static void empty_wireguard(const struct kernel_have *have)
+static void empty_wireguard(const struct dataplane_have *have)
 {
 	struct wg_socket wg = { NETLINK_CLOSED };
 
@@ -254,7 +254,7 @@ static int host_forwards(struct reset *reset, uint32_t *ret, struct err *err)
 static void note_opened(void *arg, const uint8_t *key)
 {
 	if (key)
-		nft_keys_set(arg, key, NFT_KEY_PRESENT);
+		ruleset_keys_set(arg, key, NFT_KEY_PRESENT);
 }
 
 /* Adds messages that switch forwarding off on the devices where Weft has switched it on, and writes
@@ -263,17 +263,17 @@ static int put_forwarding_off(struct reset *reset, struct netlink_batch *batch,
 			      char list[static PARTS_MAX], struct err *err)
 {
 	static const struct rtnl_setting off = { IPV4_DEVCONF_FORWARDING, 0 };
-	struct nft_keys names;
+	struct ruleset_keys names;
 	int result;
 
 	list[0] = '\0';
-	nft_keys_init(&names, nft_sets[NFT_FORWARDING_ENABLED].key_len);
-	result = nft_read_elements(&reset->filter, &nft_sets[NFT_FORWARDING_ENABLED], note_opened,
-				   &names, err);
+	ruleset_keys_init(&names, nft_sets[NFT_FORWARDING_ENABLED].key_len);
+	result = ruleset_read_elements(&reset->filter, &nft_sets[NFT_FORWARDING_ENABLED],
+				       note_opened, &names, err);
 	for (size_t i = 0; i < reset->have.links.n; i++) {
 		const struct rtnl_link *link = &reset->have.links.items[i];
 
-		if (!nft_keys_get(&names, link->name) || !link->inet[IPV4_DEVCONF_FORWARDING])
+		if (!ruleset_keys_get(&names, link->name) || !link->inet[IPV4_DEVCONF_FORWARDING])
 			continue;
 		rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, link->ifindex, NULL, 0, 0,
 						link->name),
@@ -281,7 +281,7 @@ static int put_forwarding_off(struct reset *reset, struct netlink_batch *batch,
 		netlink_batch_tolerate(batch, ENODEV);
 		add_part(list, "%s", link->name);
 	}
-	nft_keys_done(&names);
+	ruleset_keys_done(&names);
 	return result;
 }
 
@@ -324,12 +324,12 @@ static int delete_table(struct reset *reset, struct err *err)
 
 static void remove_table(struct reset *reset, struct counts *removed)
 {
-	struct nft_items items = { 0 };
+	struct ruleset_items items = { 0 };
 	struct err err = { 0 };
-	int result = nft_read_items(&reset->filter, &items, &err);
-	bool exists = nft_items_find(&items, NFT_ITEM_TABLE, NFT_TABLE) != NULL;
+	int result = ruleset_read_items(&reset->filter, &items, &err);
+	bool exists = ruleset_items_find(&items, NFT_ITEM_TABLE, NFT_TABLE) != NULL;
 
-	nft_items_done(&items);
+	ruleset_items_done(&items);
 	if (result < 0)
 		log_failure(reset, "nftables", &err);
 	if (result < 0 || !exists)
@@ -370,7 +370,7 @@ static void remove_ebpf(struct reset *reset)
 
 /* ---- the reset */
 
-void kernel_reset(struct log *log, struct kernel_reset *ret)
+void dataplane_reset(struct log *log, struct dataplane_reset *ret)
 {
 	struct reset reset = {
 		.log = log, .ret = ret, .route = NETLINK_CLOSED, .filter = NETLINK_CLOSED
@@ -379,7 +379,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 	struct err err = { 0 };
 	char list[PARTS_MAX];
 
-	*ret = (struct kernel_reset){ 0 };
+	*ret = (struct dataplane_reset){ 0 };
 	if (netlink_open(&reset.route, NETLINK_ROUTE, &err) < 0 ||
 	    netlink_open(&reset.filter, NETLINK_NETFILTER, &err) < 0) {
 		log_failure(&reset, "the kernel", &err);
@@ -394,7 +394,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 	ret->pods = removed.pods;
 	if (describe_counts(list, &removed)[0])
 		log_line(log, LOG_INFO, "%s -> removed", list);
-	kernel_have_done(&reset.have);
+	dataplane_have_done(&reset.have);
 	netlink_close(&reset.route);
 	netlink_close(&reset.filter);
 }

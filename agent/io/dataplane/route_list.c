@@ -18,8 +18,8 @@ enum {
 struct listing {
 	size_t n, cap;
 	struct found_route *routes;
-	uint32_t wg;           /* the WireGuard device's ifindex, or 0 */
-	struct nft_keys marks; /* by the first address of a block */
+	uint32_t wg;               /* the WireGuard device's ifindex, or 0 */
+	struct ruleset_keys marks; /* by the first address of a block */
 	uint8_t marking;
 };
 
@@ -28,8 +28,8 @@ static void mark_block(void *arg, const uint8_t *key)
 	struct listing *listing = arg;
 
 	if (key)
-		nft_keys_set(&listing->marks, key,
-			     nft_keys_get(&listing->marks, key) | listing->marking);
+		ruleset_keys_set(&listing->marks, key,
+				 ruleset_keys_get(&listing->marks, key) | listing->marking);
 }
 
 static void mark_allowed(void *arg, const struct wg_entry *entry)
@@ -38,11 +38,11 @@ static void mark_allowed(void *arg, const struct wg_entry *entry)
 		mark_block(arg, entry->allowed.ip.b);
 }
 
-static int read_device(struct kernel *kernel, struct listing *listing, struct err *err)
+static int read_device(struct dataplane *dp, struct listing *listing, struct err *err)
 {
 	struct err refused = { 0 };
 	struct rtnl_link link;
-	int result = rtnl_get_link(&kernel->route, WEFT_WG_NAME, &link, &refused);
+	int result = rtnl_get_link(&dp->route, WEFT_WG_NAME, &link, &refused);
 
 	if (result < 0 && result != -ENODEV) {
 		*err = refused;
@@ -53,24 +53,24 @@ static int read_device(struct kernel *kernel, struct listing *listing, struct er
 		return 0;
 	listing->wg = link.ifindex;
 	listing->marking = MARK_ALLOWED;
-	result = wg_connect(&kernel->wg.socket, err);
+	result = wg_connect(&dp->wg.socket, err);
 	return result < 0 ? result
-			  : wg_read(&kernel->wg.socket, listing->wg, &(struct wg_device){ 0 },
+			  : wg_read(&dp->wg.socket, listing->wg, &(struct wg_device){ 0 },
 				    mark_allowed, NULL, listing, err);
 }
 
 /* A guess could turn encryption off between two nodes, so a failure stops the agent's start.
  * Without a WireGuard device we ignore a failure of nftables: the kernel may lack it, and the agent
  * must run to report that. */
-static int read_marks(struct kernel *kernel, struct listing *listing, struct err *err)
+static int read_marks(struct dataplane *dp, struct listing *listing, struct err *err)
 {
 	int result;
 
-	if (read_device(kernel, listing, err) < 0)
+	if (read_device(dp, listing, err) < 0)
 		return err_wrap(err, "find what " WEFT_WG_NAME " carries");
 	listing->marking = MARK_ENCRYPTED;
-	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_ENCRYPTED_BLOCKS], mark_block,
-				   listing, listing->wg ? err : &(struct err){ 0 });
+	result = ruleset_read_elements(&dp->filter, &nft_sets[NFT_ENCRYPTED_BLOCKS], mark_block,
+				       listing, listing->wg ? err : &(struct err){ 0 });
 	return listing->wg ? result : 0;
 }
 
@@ -99,29 +99,28 @@ static void decode_route(void *arg, const struct nlmsghdr *message)
 	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
 	    route.via.len == 0 || is_standby(&route))
 		return;
-	marks = nft_keys_get(&listing->marks, route.dst.ip.b);
+	marks = ruleset_keys_get(&listing->marks, route.dst.ip.b);
 	found = (struct found_route){ .dst = { ip_to4(&route.dst.ip), route.dst.len },
 				      .hop = ip_last4(&route.via),
 				      .mtu = (uint16_t)route.mtu,
-				      .native = kernel_native_is_in_use(&route),
+				      .native = dataplane_native_is_in_use(&route),
 				      .transport = find_transport(listing, &route),
 				      .sealed = marks & MARK_ENCRYPTED,
 				      .wg = marks & MARK_ALLOWED };
 	*VEC_PUSH(listing->routes, listing->n, listing->cap) = found;
 }
 
-int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
-			struct err *err)
+int route_list_read(struct dataplane *dp, struct found_route **ret, size_t *ret_n, struct err *err)
 {
 	struct listing listing = { 0 };
 	int result;
 
-	nft_keys_init(&listing.marks, nft_sets[NFT_ENCRYPTED_BLOCKS].key_len);
-	result = read_marks(kernel, &listing, err);
+	ruleset_keys_init(&listing.marks, nft_sets[NFT_ENCRYPTED_BLOCKS].key_len);
+	result = read_marks(dp, &listing, err);
 	if (result == 0)
-		result = rtnl_dump(&kernel->route, RTM_GETROUTE, AF_INET, RTNL_PROTOCOL_WEFT,
+		result = rtnl_dump(&dp->route, RTM_GETROUTE, AF_INET, RTNL_PROTOCOL_WEFT,
 				   decode_route, NULL, &listing, err);
-	nft_keys_done(&listing.marks);
+	ruleset_keys_done(&listing.marks);
 	if (result < 0) {
 		free(listing.routes);
 		return result;
@@ -130,7 +129,7 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 	 * conntrack. */
 	for (size_t i = 0; i < listing.n; i++)
 		if (listing.routes[i].transport != TRANSPORT_TUNNEL)
-			kernel_wg_note_move(kernel, listing.routes[i].dst);
+			dataplane_wg_note_move(dp, listing.routes[i].dst);
 	*ret = listing.routes;
 	*ret_n = listing.n;
 	return 0;

@@ -7,9 +7,9 @@
 
 /* A peer's old address stays a member if another peer has it too. A peer without a record might
  * have it, which only an audit can find out. */
-static void note_address(struct kernel *kernel, const struct nexthop_change *change)
+static void note_address(struct dataplane *dp, const struct nexthop_change *change)
 {
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
 	const struct want_nexthop *nexthop = &change->nexthop;
 	enum dst_use use = DST_PLAIN;
 	struct want_nexthop now;
@@ -19,47 +19,48 @@ static void note_address(struct kernel *kernel, const struct nexthop_change *cha
 		return; /* a later change in the list handles this address */
 	if (change->before || nexthop->sealed)
 		use = nexthops->dst_use(nexthops->nexthops, &nexthop->dst);
-	if (use == DST_UNUSED && bitmap_any(&kernel->retained))
-		kernel_schedule_audit(kernel);
+	if (use == DST_UNUSED && bitmap_any(&dp->retained))
+		kernel_schedule_audit(dp);
 	else
-		nft_want_member(kernel->nft, NFT_MEMBERS, nexthop->dst, use != DST_UNUSED);
-	nft_want_member(kernel->nft, NFT_ENCRYPTED_NODES, nexthop->dst, use == DST_SEALED);
+		ruleset_want_member(dp->ruleset, NFT_MEMBERS, nexthop->dst, use != DST_UNUSED);
+	ruleset_want_member(dp->ruleset, NFT_ENCRYPTED_NODES, nexthop->dst, use == DST_SEALED);
 }
 
-void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
-				const struct nexthop_change *changes)
+void dataplane_ruleset_note_nexthops(struct dataplane *dp, size_t n,
+				     const struct nexthop_change *changes)
 {
-	for (size_t i = 0; i < n && kernel->due < KERNEL_DUE_AUDIT; i++) {
+	for (size_t i = 0; i < n && dp->due < DATAPLANE_DUE_AUDIT; i++) {
 		const struct want_nexthop *nexthop = &changes[i].nexthop;
 
-		if (nexthop->sealed && !kernel->wg.in_use)
-			kernel_schedule_audit(kernel);
+		if (nexthop->sealed && !dp->wg.in_use)
+			kernel_schedule_audit(dp);
 		if (nexthop->run.len)
-			nft_want_run(kernel->nft, nexthop, !changes[i].before);
+			ruleset_want_run(dp->ruleset, nexthop, !changes[i].before);
 		else if (nexthop->dst.len)
-			note_address(kernel, &changes[i]);
+			note_address(dp, &changes[i]);
 	}
 }
 
 /* The table guards the WireGuard device for as long as it exists. */
-static void want_settings(struct kernel *kernel)
+static void want_settings(struct dataplane *dp)
 {
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
-	struct forward want = kernel->want;
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
+	struct forward want = dp->want;
 	struct want_nexthop nexthop;
-	bool in_use = want.wg.wanted || kernel->wg.device.ifindex != 0;
+	bool in_use = want.wg.wanted || dp->wg.device.ifindex != 0;
 
 	for (size_t cursor = 0;
 	     !in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
 		in_use = nexthop.sealed;
-	kernel->wg.in_use = want.wg.wanted = in_use;
-	nft_want(kernel->nft, &want);
+	dp->wg.in_use = want.wg.wanted = in_use;
+	ruleset_want(dp->ruleset, &want);
 }
 
 /* A peer without a record gets the addresses that the kernel has for it. */
-static bool next_nexthop(const struct kernel_pass *pass, size_t *cursor, struct want_nexthop *ret)
+static bool next_nexthop(const struct dataplane_pass *pass, size_t *cursor,
+			 struct want_nexthop *ret)
 {
-	const struct want_nexthops *nexthops = &pass->kernel->want.nexthops;
+	const struct want_nexthops *nexthops = &pass->dp->want.nexthops;
 	const struct kernel_retained *all = pass->have.retained, *found;
 
 	if (!nexthops->next(nexthops->nexthops, cursor, ret))
@@ -74,53 +75,53 @@ static bool next_nexthop(const struct kernel_pass *pass, size_t *cursor, struct 
 
 /* Call this first for the peers that require encryption, and then for the others. If two peers
  * share an address, the one that needs the plain tunnel wins. */
-static void want_encrypted_nodes(struct kernel_pass *pass, bool sealed)
+static void want_encrypted_nodes(struct dataplane_pass *pass, bool sealed)
 {
 	struct want_nexthop nexthop;
 
 	for (size_t cursor = 0; next_nexthop(pass, &cursor, &nexthop) && !nexthop.run.len;)
 		if (nexthop.sealed == sealed)
-			nft_want_member(pass->kernel->nft, NFT_ENCRYPTED_NODES, nexthop.dst,
-					sealed);
+			ruleset_want_member(pass->dp->ruleset, NFT_ENCRYPTED_NODES, nexthop.dst,
+					    sealed);
 }
 
-void kernel_table_want_all(struct kernel_pass *pass)
+void dataplane_ruleset_want_all(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
+	struct dataplane *dp = pass->dp;
 	struct want_nexthop nexthop;
 
-	want_settings(kernel);
-	nft_forget_peers_and_pods(kernel->nft);
+	want_settings(dp);
+	ruleset_forget_peers_and_pods(dp->ruleset);
 	for (size_t cursor = 0; next_nexthop(pass, &cursor, &nexthop);)
 		if (nexthop.run.len)
-			nft_want_run(kernel->nft, &nexthop, true);
+			ruleset_want_run(dp->ruleset, &nexthop, true);
 		else
-			nft_want_member(kernel->nft, NFT_MEMBERS, nexthop.dst, true);
-	if (kernel->wg.in_use) {
+			ruleset_want_member(dp->ruleset, NFT_MEMBERS, nexthop.dst, true);
+	if (dp->wg.in_use) {
 		want_encrypted_nodes(pass, true);
 		want_encrypted_nodes(pass, false);
 	}
-	kernel->ports.knows_ips = false;
-	for (size_t i = 0; i < kernel->pods.n; i++) {
-		const struct want_pod *pod = &kernel->pods.by[KERNEL_BY_NAME].items[i]->want;
+	dp->ports.knows_ips = false;
+	for (size_t i = 0; i < dp->pods.n; i++) {
+		const struct want_pod *pod = &dp->pods.by[POD_TABLE_BY_NAME].items[i]->want;
 
-		nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
+		ruleset_want_pod(dp->ruleset, pod->host_if, pod->ip, true);
 	}
 }
 
-void kernel_table_pass(struct kernel_pass *pass)
+void dataplane_ruleset_pass(struct dataplane_pass *pass)
 {
 	struct err err = { 0 };
 
-	if (kernel_ports_follow(pass->kernel, &err) < 0)
-		kernel_fail(pass, &err);
+	if (dataplane_ports_follow(pass->dp, &err) < 0)
+		dataplane_fail(pass, &err);
 	pass->table.code = 0;
-	(void)nft_pass(pass->kernel->nft, &pass->nft, &pass->table);
-	kernel_ports_note_pass(pass);
-	pass->kernel->sent += pass->nft.sent;
-	pass->repaired[DRIFT_TABLE] += pass->nft.repaired;
-	pass->repaired[DRIFT_FIREWALL] += pass->nft.reopened;
-	pass->added += pass->nft.added;
+	(void)ruleset_pass(pass->dp->ruleset, &pass->ruleset, &pass->table);
+	dataplane_ports_note_pass(pass);
+	pass->dp->sent += pass->ruleset.sent;
+	pass->repaired[DRIFT_TABLE] += pass->ruleset.repaired;
+	pass->repaired[DRIFT_FIREWALL] += pass->ruleset.reopened;
+	pass->added += pass->ruleset.added;
 }
 
 static void note_element(void *arg, const uint8_t *key)
@@ -133,11 +134,11 @@ static void note_element(void *arg, const uint8_t *key)
 
 /* The map exists only while some pod is isolated, and then it lists all pods. An error is ignored,
  * because the agent must start on a kernel without nftables to report that. */
-bool kernel_found_filter(struct kernel *kernel)
+bool dataplane_found_filter(struct dataplane *dp)
 {
 	bool found = false;
 
-	(void)nft_read_elements(&kernel->filter, &nft_sets[NFT_INGRESS_POLICY], note_element,
-				&found, &(struct err){ 0 });
+	(void)ruleset_read_elements(&dp->filter, &nft_sets[NFT_INGRESS_POLICY], note_element,
+				    &found, &(struct err){ 0 });
 	return found;
 }

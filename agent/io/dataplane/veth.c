@@ -32,7 +32,7 @@ enum {
 
 static void decode_route(void *arg, const struct nlmsghdr *message)
 {
-	struct pod_routes *there = arg;
+	struct veth_routes *there = arg;
 	struct rtnl_route route;
 
 	if (!rtnl_read_route(message, &route) || route.table != RT_TABLE_MAIN ||
@@ -55,12 +55,13 @@ static void decode_route(void *arg, const struct nlmsghdr *message)
 
 static void forget_routes(void *arg)
 {
-	*(struct pod_routes *)arg = (struct pod_routes){ 0 };
+	*(struct veth_routes *)arg = (struct veth_routes){ 0 };
 }
 
-int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret, struct err *err)
+int veth_read_routes(struct netlink *inside, uint8_t family, struct veth_routes *ret,
+		     struct err *err)
 {
-	*ret = (struct pod_routes){ 0 };
+	*ret = (struct veth_routes){ 0 };
 	return rtnl_dump(inside, RTM_GETROUTE, family, 0, decode_route, forget_routes, ret, err);
 }
 
@@ -103,7 +104,7 @@ static void put_source_routing(struct netlink_batch *batch, struct ip ip, struct
  * one is in use, the kernel rejects our route. An interface without a default route is invisible to
  * the next one, so its metric is a hash of its name. A later interface of the same name then
  * replaces its old rule. */
-static uint32_t choose_metric(const struct pod_routes *there, const struct attach_pod *pod)
+static uint32_t choose_metric(const struct veth_routes *there, const struct attach_pod *pod)
 {
 	if (pod->caps.no_default_route)
 		return N_TABLES / 2 + crc32c(0, pod->pod_if, strlen(pod->pod_if)) % (N_TABLES / 2);
@@ -114,7 +115,7 @@ static uint32_t choose_metric(const struct pod_routes *there, const struct attac
 
 /* Weft's first interface has no rule for its source address, so its answers would follow the new
  * interface's more specific route. We give it the same route with a better metric. */
-static void keep_first_route(struct netlink_batch *batch, const struct pod_routes *there,
+static void keep_first_route(struct netlink_batch *batch, const struct veth_routes *there,
 			     struct rtnl_route pods)
 {
 	pods.oif = there->best_oif;
@@ -125,7 +126,7 @@ static void keep_first_route(struct netlink_batch *batch, const struct pod_route
 
 /* `range` covers all pods, and has length 0 if it is not known. The interface must be up and have
  * its address when the batch reaches these messages. */
-static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
+static void pod_routes_put(struct netlink_batch *batch, const struct veth_routes *there,
 			   uint32_t ifindex, struct ip ip, struct ip_prefix range,
 			   const struct attach_pod *pod)
 {
@@ -178,9 +179,9 @@ const struct rtnl_setting pods_settings[PODS_SETTINGS] = {
 	{ IPV4_DEVCONF_PROXY_ARP, 1 },
 };
 
-/* The state of one call of pods_attach(). */
+/* The state of one call of veth_attach(). */
 struct setup {
-	const struct pods_sockets *host;
+	const struct veth_sockets *host;
 	const struct attach_pod *pod;
 	int netns_fd;
 	struct netlink inside; /* borrowed from the shim: the pod's rtnetlink */
@@ -197,7 +198,7 @@ static uint32_t ifindex_of(int fd, const char *name)
 	return ioctl(fd, SIOCGIFINDEX, &request) < 0 ? 0 : (uint32_t)request.ifr_ifindex;
 }
 
-uint32_t pods_link_index(struct netlink *route, const char *name)
+uint32_t veth_link_index(struct netlink *route, const char *name)
 {
 	uint32_t ifindex;
 
@@ -283,11 +284,11 @@ static int make_pair(struct setup *setup, struct err *err)
 	struct err refused = { 0 };
 	int result;
 
-	if (pods_link_index(setup->host->route, pod->host_if) != 0) {
+	if (veth_link_index(setup->host->route, pod->host_if) != 0) {
 		if (!pod->replace)
 			return err_refuse(err, EEXIST, "%s already exists on the node",
 					  pod->host_if);
-		result = pods_detach(pod->host_if, err);
+		result = veth_detach(pod->host_if, err);
 		if (result < 0)
 			return result;
 	}
@@ -311,7 +312,7 @@ static int limit_rates(const struct setup *setup, struct err *err)
 
 	if (want.ingress.bits_per_s == 0 && want.egress.bits_per_s == 0)
 		return 0;
-	return shaping_install(route, &want, ifindex_of(route->fd, want.host_if), err);
+	return bandwidth_install(route, &want, ifindex_of(route->fd, want.host_if), err);
 }
 
 /* An unbound UDP server answers from the address of the interface that has the default route. So a
@@ -339,7 +340,7 @@ static int set_up_inside(struct setup *setup, struct err *err)
 	/* The pod announces a new MAC to the node. */
 	static const struct rtnl_setting arp_notify = { IPV4_DEVCONF_ARP_NOTIFY, 1 };
 	struct netlink_batch batch = { .nl = &setup->inside };
-	struct pod_routes there;
+	struct veth_routes there;
 	char ip[TEXT_IP4_MAX];
 	int result;
 
@@ -347,7 +348,7 @@ static int set_up_inside(struct setup *setup, struct err *err)
 	if (setup->pod_ifindex == 0)
 		return err_set(err, ENODEV, "%s vanished from the pod's network namespace",
 			       pod->pod_if);
-	result = pod_routes_read(&setup->inside, pod->ipv6_only ? AF_INET6 : AF_INET, &there, err);
+	result = veth_read_routes(&setup->inside, pod->ipv6_only ? AF_INET6 : AF_INET, &there, err);
 	if (result == 0 && there.any)
 		result = refuse_udp_ports(pod, err);
 	if (result < 0)
@@ -376,7 +377,7 @@ static int set_up_inside(struct setup *setup, struct err *err)
 
 /* EXT_LEARNED protects the entry from garbage collection, like a permanent one, but lets ARP
  * correct it. */
-struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac)
+struct rtnl_neigh veth_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac)
 {
 	struct rtnl_neigh neigh = rtnl_permanent_neigh(host_ifindex, ip, *pod_mac);
 
@@ -385,7 +386,7 @@ struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct m
 	return neigh;
 }
 
-void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
+void veth_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object)
 {
 	rtnl_put_neigh_parms(batch, neigh->family, neigh->ifindex, TRUST_MS, name, object);
@@ -393,7 +394,7 @@ void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh,
 	rtnl_put_neigh(batch, RTM_NEWNEIGH, neigh, name, object);
 }
 
-struct rtnl_address pods_gateway6(uint32_t host_ifindex)
+struct rtnl_address veth_gateway6(uint32_t host_ifindex)
 {
 	return (struct rtnl_address){ .ifindex = host_ifindex,
 				      .ip = ip6_link_local(WEFT_POD_GATEWAY),
@@ -415,15 +416,15 @@ static void put_host_start(struct netlink_batch *batch, const struct setup *setu
 static int put_host(const struct setup *setup, const struct rtnl_route *route, struct err *err)
 {
 	const struct attach_pod *pod = setup->pod;
-	struct rtnl_neigh neigh = pods_neigh(setup->host_ifindex, route->dst.ip, &pod->pod_mac);
-	struct rtnl_address gateway = pods_gateway6(setup->host_ifindex);
+	struct rtnl_neigh neigh = veth_neigh(setup->host_ifindex, route->dst.ip, &pod->pod_mac);
+	struct rtnl_address gateway = veth_gateway6(setup->host_ifindex);
 	struct netlink_batch batch = { .nl = setup->host->route };
 
 	if (neigh.family == AF_INET || pod->ipv6_only)
 		put_host_start(&batch, setup);
 	if (neigh.family == AF_INET6)
 		rtnl_put_address(&batch, RTM_NEWADDR, &gateway, netlink_name_text, "the gateway");
-	pods_put_neigh(&batch, &neigh, netlink_name_text, "the pod's neighbour");
+	veth_put_neigh(&batch, &neigh, netlink_name_text, "the pod's neighbour");
 	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_EXCL, route, netlink_name_text,
 		       "the pod's route");
 	netlink_batch_explain(&batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
@@ -479,8 +480,8 @@ static int set_up_inside6(struct setup *setup, struct err *err)
 					.table = RT_TABLE_LOCAL,
 					.oif = ifindex };
 	struct netlink_batch batch = { .nl = &setup->inside };
-	struct pod_routes there;
-	int result = pod_routes_read(&setup->inside, AF_INET6, &there, err);
+	struct veth_routes there;
+	int result = veth_read_routes(&setup->inside, AF_INET6, &there, err);
 
 	if (result < 0)
 		return result;
@@ -507,13 +508,13 @@ static int add_ipv6(struct setup *setup, struct err *err)
 	if (result == 0)
 		result = set_up_inside6(setup, &refused);
 	if (result == -EACCES)
-		return PODS_IPV4_ONLY;
+		return VETH_IPV4_ONLY;
 	if (result < 0)
 		err_set(err, -result, "%s", refused.text);
 	return result;
 }
 
-int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
+int veth_attach(const struct veth_sockets *sockets, const struct attach_pod *pod, int netns_fd,
 		int route_fd, struct err *err)
 {
 	struct setup setup = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
@@ -529,21 +530,21 @@ int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod
 	if (result == 0)
 		result = set_up_inside(&setup, err);
 	if (result == 0) /* before the route: no packet may reach a pod without its chains */
-		result = nft_allow_pod(sockets->nft, pod->host_if, pod->ip, err);
+		result = ruleset_allow_pod(sockets->ruleset, pod->host_if, pod->ip, err);
 	if (result == 0 && !pod->ipv6_only)
 		result =
 			set_up_host(&setup, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
 	if (result == 0 && pod->ip6.len > 0)
 		result = add_ipv6(&setup, err);
-	if (result < 0 && setup.free_name && pods_detach(pod->host_if, &ignored) < 0)
+	if (result < 0 && setup.free_name && veth_detach(pod->host_if, &ignored) < 0)
 		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
 	netlink_close(&setup.inside);
 	return result;
 }
 
-uint32_t pods_ifindex(struct netlink *route, const char *host_if)
+uint32_t veth_ifindex(struct netlink *route, const char *host_if)
 {
-	uint32_t ifindex = pods_link_index(route, host_if);
+	uint32_t ifindex = veth_link_index(route, host_if);
 	struct rtnl_links links = { 0 };
 	const struct rtnl_link *renamed;
 
@@ -573,12 +574,12 @@ static int detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 	return result;
 }
 
-int pods_detach(const char *host_if, struct err *err)
+int veth_detach(const char *host_if, struct err *err)
 {
 	return detach_link(0, host_if, err);
 }
 
-int pods_detach_link(uint32_t ifindex, const char *host_if, struct err *err)
+int veth_detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 {
 	assert(ifindex != 0);
 	return detach_link(ifindex, host_if, err);

@@ -11,7 +11,7 @@
 
 /* ---- the other end of a host veth */
 
-uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd)
+uint32_t veth_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd)
 {
 	_Alignas(struct nlmsghdr) char buffer[64];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETNSID, sizeof(struct rtgenmsg));
@@ -30,7 +30,7 @@ uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_f
 
 static void decode_address(void *arg, const struct nlmsghdr *message)
 {
-	struct pod_iface *iface = arg;
+	struct veth_iface *iface = arg;
 	struct rtnl_address address;
 
 	if (!rtnl_read_address(message, &address) || address.ifindex != iface->ifindex)
@@ -39,7 +39,7 @@ static void decode_address(void *arg, const struct nlmsghdr *message)
 		iface->has[i] = iface->has[i] || ip_eq(&address.ip, &iface->ips[i]);
 }
 
-bool pod_check_read(struct pod_iface *iface)
+bool veth_check_read(struct veth_iface *iface)
 {
 	if (!rtnl_get_link_at(&iface->inside, iface->ifindex, &iface->link))
 		return false;
@@ -66,7 +66,7 @@ static void find_route_out(void *arg, const struct nlmsghdr *message)
 /* Any route to another pod is fine, unless it uses another interface of Weft, where the node would
  * drop this source address. We search all tables, because the plugins sbr and vrf move our
  * routes. */
-static bool has_route_out(struct pod_iface *iface, struct ip other)
+static bool has_route_out(struct veth_iface *iface, struct ip other)
 {
 	struct route_search search = { iface->ifindex };
 	struct rtnl_route route;
@@ -83,7 +83,7 @@ static bool has_route_out(struct pod_iface *iface, struct ip other)
 	       search.found;
 }
 
-const char *pod_check_error(struct pod_iface *iface)
+const char *veth_check_error(struct veth_iface *iface)
 {
 	if (!(iface->link.flags & IFF_UP))
 		return "has its link down";
@@ -97,7 +97,7 @@ const char *pod_check_error(struct pod_iface *iface)
 	return NULL;
 }
 
-bool pod_check_is_sandbox(const struct pod_iface *iface, bool has_packet_socket)
+bool veth_check_is_sandbox(const struct veth_iface *iface, bool has_packet_socket)
 {
 	return (iface->link.flags & IFF_UP) && !iface->has[pod_check_first(iface)] &&
 	       (iface->link.master || has_packet_socket);
@@ -105,19 +105,19 @@ bool pod_check_is_sandbox(const struct pod_iface *iface, bool has_packet_socket)
 
 /* ---- CHECK */
 
-static int check_inside(struct pod_iface *iface, const struct pod_check *check, struct err *err)
+static int check_inside(struct veth_iface *iface, const struct veth_check *check, struct err *err)
 {
 	const char *name = check->pod->pod_if, *error;
 	char mac[TEXT_MAC_MAX];
 
-	if (!pod_check_read(iface))
+	if (!veth_check_read(iface))
 		return err_refuse(err, EIO, "%s cannot be read in the pod", name);
-	if (pod_check_is_sandbox(iface, check->has_packet_socket))
+	if (veth_check_is_sandbox(iface, check->has_packet_socket))
 		return 0;
 	if (strcmp(iface->link.name, name) != 0)
 		return err_refuse(err, ENODEV, "%s of the pod was renamed to %s", name,
 				  iface->link.name);
-	error = pod_check_error(iface);
+	error = veth_check_error(iface);
 	if (error)
 		return err_refuse(err, ENETDOWN, "%s of the pod %s", name, error);
 	if (!mac_is_zero(&check->mac) && !mac_eq(&check->mac, &iface->link.mac))
@@ -127,13 +127,13 @@ static int check_inside(struct pod_iface *iface, const struct pod_check *check, 
 	return 0;
 }
 
-int pod_check(const struct pods_sockets *host, const struct pod_check *check, struct err *err)
+int veth_check(const struct veth_sockets *host, const struct veth_check *check, struct err *err)
 {
 	const struct attach_pod *pod = check->pod;
-	uint32_t ifindex = pods_ifindex(host->route, pod->host_if);
+	uint32_t ifindex = veth_ifindex(host->route, pod->host_if);
 	struct want_pod want = attach_pod_want(pod);
 	struct ip ip = attach_pod_ip(pod);
-	struct pod_iface iface = { .ips = { ip_from4_or_none(ip_to4(&ip)), pod->ip6 } };
+	struct veth_iface iface = { .ips = { ip_from4_or_none(ip_to4(&ip)), pod->ip6 } };
 	struct rtnl_route route;
 	struct rtnl_link link;
 	int result;
@@ -146,11 +146,11 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 		return err_refuse(err, ENETUNREACH,
 				  "the node does not route %s to the host veth %s",
 				  text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if);
-	result = shaping_check(host->route, &want, ifindex, err);
+	result = bandwidth_check(host->route, &want, ifindex, err);
 	if (result < 0 || check->route_fd < 0)
 		return result;
 
-	iface.ifindex = pod_check_peer(host->route, ifindex, check->netns_fd);
+	iface.ifindex = veth_check_peer(host->route, ifindex, check->netns_fd);
 	if (iface.ifindex == 0)
 		return err_refuse(err, ENODEV, "%s of the pod is in another network namespace",
 				  pod->pod_if);

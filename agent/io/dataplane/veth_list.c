@@ -24,13 +24,13 @@ static void split_alias(const char *alias, struct host_veth *veth)
 }
 
 struct listing {
-	const struct kernel_have *have;
+	const struct dataplane_have *have;
 	struct host_veth *ends; /* in the order of have->ours */
 };
 
 static struct host_veth *veth_at(const struct listing *listing, uint32_t ifindex)
 {
-	const struct kernel_have *have = listing->have;
+	const struct dataplane_have *have = listing->have;
 
 	return &listing->ends[VEC_LOWER_BOUND(have->n_ours, i, have->ours[i] < ifindex)];
 }
@@ -43,7 +43,7 @@ static void decode_pod_route(void *arg, const struct nlmsghdr *message)
 
 	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
 	    route.table != RT_TABLE_MAIN || route.dst.len != 8 * route.dst.ip.len ||
-	    !kernel_is_ours(listing->have, route.oif))
+	    !dataplane_is_ours(listing->have, route.oif))
 		return;
 	veth = veth_at(listing, route.oif);
 	if (route.dst.ip.len == 16)
@@ -60,14 +60,14 @@ static int compare_veths(const void *a, const void *b)
 		      ((const struct host_veth *)b)->host_if);
 }
 
-int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err)
+int veth_list_read(struct dataplane *dp, struct host_veths *ret, struct err *err)
 {
-	struct kernel_have have = { 0 };
+	struct dataplane_have have = { 0 };
 	struct listing listing = { &have, NULL };
-	int result = kernel_dump_links(&kernel->route, "", &have, err);
+	int result = dump_links(&dp->route, "", &have, err);
 
-	free(kernel->ends);
-	kernel->ends = listing.ends = xcalloc(have.n_ours + 1, sizeof(*listing.ends));
+	free(dp->ends);
+	dp->ends = listing.ends = xcalloc(have.n_ours + 1, sizeof(*listing.ends));
 	for (size_t i = 0; result == 0 && i < have.links.n; i++) {
 		const struct rtnl_link *link = &have.links.items[i];
 		struct host_veth *veth = veth_at(&listing, link->ifindex);
@@ -79,21 +79,21 @@ int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err)
 		split_alias(link->alias, veth);
 	}
 	if (result == 0)
-		result = rtnl_dump(&kernel->route, RTM_GETROUTE, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
+		result = rtnl_dump(&dp->route, RTM_GETROUTE, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
 				   decode_pod_route, NULL, &listing, err);
-	if (result == 0 && !kernel->wanting)
-		kernel_ports_find(kernel, have.n_ours, listing.ends);
+	if (result == 0 && !dp->wanting)
+		dataplane_ports_find(dp, have.n_ours, listing.ends);
 	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_veths);
 	*ret = (struct host_veths){ .n = have.n_ours, .ends = listing.ends };
-	kernel_have_done(&have);
+	dataplane_have_done(&have);
 	return result < 0 ? err_wrap(err, "read the pods' interfaces") : 0;
 }
 
-uint32_t kernel_veth_of(struct kernel *kernel, const char *host_if)
+uint32_t veth_of(struct dataplane *dp, const char *host_if)
 {
-	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
+	const struct dataplane_pod *pod = pod_table_named(&dp->pods, host_if);
 
-	if (pod && pod->ifindex != 0 && kernel->due < KERNEL_DUE_AUDIT)
+	if (pod && pod->ifindex != 0 && dp->due < DATAPLANE_DUE_AUDIT)
 		return pod->ifindex;
-	return pods_ifindex(&kernel->route, host_if);
+	return veth_ifindex(&dp->route, host_if);
 }

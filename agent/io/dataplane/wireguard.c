@@ -35,7 +35,7 @@ struct kernel_wg_candidate {
 	bool had;
 };
 
-static void add_candidate(struct kernel_wg_device *device, struct kernel_wg_candidate candidate)
+static void add_candidate(struct dataplane_wg_device *device, struct kernel_wg_candidate candidate)
 {
 	candidate.order = (uint32_t)device->n_candidates;
 	*VEC_PUSH(device->candidates, device->n_candidates, device->cap_candidates) = candidate;
@@ -43,21 +43,21 @@ static void add_candidate(struct kernel_wg_device *device, struct kernel_wg_cand
 
 static void forget_candidates(void *arg)
 {
-	struct kernel_wg_device *device = arg;
+	struct dataplane_wg_device *device = arg;
 
 	free(device->candidates);
 	device->candidates = NULL;
 	device->n_candidates = device->cap_candidates = 0;
 }
 
-static void forget_queue(struct kernel_wg_device *device)
+static void forget_queue(struct dataplane_wg_device *device)
 {
 	free(device->queue);
 	device->queue = NULL;
 	device->n_queued = device->cap_queued = device->n_sent = 0;
 }
 
-void kernel_wg_forget_peers(struct kernel_wg_device *device)
+void dataplane_wg_forget_peers(struct dataplane_wg_device *device)
 {
 	forget_candidates(device);
 	forget_queue(device);
@@ -81,15 +81,14 @@ static struct wg_entry peer_of(const struct want_nexthop *nexthop)
 				  .keepalive_s = nexthop->keepalive ? KEEPALIVE_S : 0 };
 }
 
-static struct ip_prefix prefix_of(const struct kernel *kernel, struct prefix run, bool six)
+static struct ip_prefix prefix_of(const struct dataplane *dp, struct prefix run, bool six)
 {
-	return six ? ip6_of_blocks(kernel->want.prefix6, kernel->want.range, run)
-		   : ip_prefix_from4(run);
+	return six ? ip6_of_blocks(dp->want.prefix6, dp->want.range, run) : ip_prefix_from4(run);
 }
 
-static void add_candidates_of(struct kernel *kernel, const struct want_nexthop *nexthop, bool had)
+static void add_candidates_of(struct dataplane *dp, const struct want_nexthop *nexthop, bool had)
 {
-	struct kernel_wg_device *device = &kernel->wg.device;
+	struct dataplane_wg_device *device = &dp->wg.device;
 	struct kernel_wg_candidate candidate = { .entry = peer_of(nexthop),
 						 .hop = nexthop->hop,
 						 .had = had };
@@ -97,24 +96,25 @@ static void add_candidates_of(struct kernel *kernel, const struct want_nexthop *
 	if (!is_peer(nexthop))
 		return;
 	if (nexthop->run.len)
-		candidate.entry.allowed = prefix_of(kernel, nexthop->run, false);
+		candidate.entry.allowed = prefix_of(dp, nexthop->run, false);
 	add_candidate(device, candidate);
-	if (!nexthop->run.len || !kernel_wants_ipv6(kernel))
+	if (!nexthop->run.len || !dataplane_wants_ipv6(dp))
 		return;
-	candidate.entry.allowed = prefix_of(kernel, nexthop->run, true);
+	candidate.entry.allowed = prefix_of(dp, nexthop->run, true);
 	add_candidate(device, candidate);
 }
 
-void kernel_wg_note_nexthops(struct kernel *kernel, size_t n, const struct nexthop_change *changes)
+void dataplane_wg_note_nexthops(struct dataplane *dp, size_t n,
+				const struct nexthop_change *changes)
 {
-	for (size_t i = 0; i < n && kernel->wg.device.up; i++)
-		add_candidates_of(kernel, &changes[i].nexthop, changes[i].before);
+	for (size_t i = 0; i < n && dp->wg.device.up; i++)
+		add_candidates_of(dp, &changes[i].nexthop, changes[i].before);
 }
 
 /* ---- the difference */
 
 struct comparison {
-	struct kernel_pass *pass;
+	struct dataplane_pass *pass;
 	bool reports_drift; /* a difference is the work of another program */
 	bool handshakes;    /* peers may hold sessions that this device has lost */
 	uint32_t drifted;
@@ -148,7 +148,7 @@ static int compare_candidates(const void *a, const void *b)
 
 static void queue_entry(struct comparison *c, struct wg_entry entry)
 {
-	struct kernel_wg_device *device = &c->pass->kernel->wg.device;
+	struct dataplane_wg_device *device = &c->pass->dp->wg.device;
 
 	*VEC_PUSH(device->queue, device->n_queued, device->cap_queued) = entry;
 }
@@ -164,9 +164,9 @@ enum claim { UNCLAIMED, CLAIMED, CLAIMED_BY_OTHER, RETAINED };
  * as long as that peer's routes do. */
 static enum claim claim_on(const struct comparison *c, const struct wg_entry *entry)
 {
-	const struct kernel *kernel = c->pass->kernel;
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
-	struct prefix blocks = kernel_dst4(kernel, &(struct rtnl_route){ .dst = entry->allowed });
+	const struct dataplane *dp = c->pass->dp;
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
+	struct prefix blocks = dataplane_dst4(dp, &(struct rtnl_route){ .dst = entry->allowed });
 	struct ip_prefix wanted;
 	struct want_nexthop nexthop;
 
@@ -174,10 +174,10 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 		return UNCLAIMED;
 	if (!nexthop.dst.len)
 		return blocks.len >= nexthop.run.len &&
-				       bitmap_test(&kernel->retained, nexthop.hop & UINT16_MAX)
+				       bitmap_test(&dp->retained, nexthop.hop & UINT16_MAX)
 			       ? RETAINED
 			       : UNCLAIMED;
-	wanted = prefix_of(kernel, nexthop.run, entry->allowed.ip.len == 16);
+	wanted = prefix_of(dp, nexthop.run, entry->allowed.ip.len == 16);
 	if (!is_peer(&nexthop) || compare_prefixes(&wanted, &entry->allowed) != 0)
 		return UNCLAIMED;
 	return has_key(entry, &nexthop.wg.pk) ? CLAIMED : CLAIMED_BY_OTHER;
@@ -187,7 +187,7 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 static bool find_owner(const struct comparison *c, size_t n,
 		       const struct kernel_wg_candidate *of_key, struct want_nexthop *ret)
 {
-	const struct want_nexthops *nexthops = &c->pass->kernel->want.nexthops;
+	const struct want_nexthops *nexthops = &c->pass->dp->want.nexthops;
 
 	for (size_t i = 0; i < n; i++)
 		if (nexthops->by_hop(nexthops->nexthops, of_key[i].hop, ret) && is_peer(ret) &&
@@ -206,7 +206,7 @@ static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate 
 	bool differs = !first->had || have->preshared || have->keepalive_s != want.keepalive_s;
 	bool moved = !ip_eq(&have->dst, &want.dst) || have->port != want.port;
 	bool has_relay = nexthop->via.relayed ||
-			 prefix_has(c->pass->kernel->want.range, ip_to4(&have->dst));
+			 prefix_has(c->pass->dp->want.range, ip_to4(&have->dst));
 	bool roams = (first->hop == 0 && nexthop->via.roams) ||
 		     (c->reports_drift && nexthop->keepalive);
 
@@ -219,7 +219,7 @@ static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate 
 /* Compares all candidates with one public key. Returns true if the kernel differs. */
 static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_candidate *of_key)
 {
-	bool may_remove = c->pass->kernel->want.peers_known, differs = false, retained = false;
+	bool may_remove = c->pass->dp->want.peers_known, differs = false, retained = false;
 	struct want_nexthop nexthop;
 	bool wanted = find_owner(c, n, of_key, &nexthop);
 
@@ -255,7 +255,7 @@ static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_c
 /* Removals come last: a new owner takes its prefixes over before the old one goes. */
 static void diff_candidates(struct comparison *c)
 {
-	struct kernel_wg_device *device = &c->pass->kernel->wg.device;
+	struct dataplane_wg_device *device = &c->pass->dp->wg.device;
 	const struct kernel_wg_candidate *all = device->candidates;
 
 	if (device->n_candidates == 0)
@@ -281,23 +281,23 @@ static void add_dumped_entry(void *device, const struct wg_entry *entry)
 	add_candidate(device, (struct kernel_wg_candidate){ .entry = *entry, .had = true });
 }
 
-static int kernel_wg_read(struct kernel *kernel, struct wg_device *ret, struct err *err)
+static int kernel_wg_read(struct dataplane *dp, struct wg_device *ret, struct err *err)
 {
-	struct kernel_wg_device *device = &kernel->wg.device;
+	struct dataplane_wg_device *device = &dp->wg.device;
 
-	device->was_settled = device->up && kernel->is_known && kernel->failed == 0 &&
-			      !kernel->retained_changed && device->n_candidates == 0 &&
+	device->was_settled = device->up && dp->is_known && dp->failed == 0 &&
+			      !dp->retained_changed && device->n_candidates == 0 &&
 			      device->n_queued == 0;
-	kernel_wg_forget_peers(device);
-	return wg_read(&kernel->wg.socket, device->ifindex, ret, add_dumped_entry,
-		       forget_candidates, device, err);
+	dataplane_wg_forget_peers(device);
+	return wg_read(&dp->wg.socket, device->ifindex, ret, add_dumped_entry, forget_candidates,
+		       device, err);
 }
 
-void kernel_wg_audit_peers(struct kernel_pass *pass)
+void dataplane_wg_audit_peers(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
-	const struct kernel_wg_device *device = &kernel->wg.device;
+	struct dataplane *dp = pass->dp;
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
+	const struct dataplane_wg_device *device = &dp->wg.device;
 	struct comparison c = { .pass = pass,
 				.reports_drift = device->was_settled && !device->is_new,
 				.handshakes = device->was_settled || device->is_new };
@@ -306,26 +306,26 @@ void kernel_wg_audit_peers(struct kernel_pass *pass)
 	if (!device->up)
 		return;
 	for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
-		add_candidates_of(kernel, &nexthop, false);
+		add_candidates_of(dp, &nexthop, false);
 	diff_candidates(&c);
 	if (!c.reports_drift || c.drifted == 0)
 		return;
 	pass->repaired[DRIFT_TUNNEL] += c.drifted;
-	log_line(kernel->log, LOG_WARN,
+	log_line(dp->log, LOG_WARN,
 		 "%u peer%s of " WEFT_WG_NAME " changed by another program -> restored", c.drifted,
 		 c.drifted == 1 ? "" : "s");
 }
 
 /* Queues the removal of all peers of an unwanted device; wg_remove_peers() explains why. Returns
  * false if the device has no peers. After the last one, an audit deletes the device. */
-static bool kernel_wg_drain(struct kernel_pass *pass)
+static bool kernel_wg_drain(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	struct kernel_wg_device *device = &kernel->wg.device;
+	struct dataplane *dp = pass->dp;
+	struct dataplane_wg_device *device = &dp->wg.device;
 	struct err err = { 0 };
 
-	if (wg_connect(&kernel->wg.socket, &err) == 0)
-		(void)kernel_wg_read(kernel, &(struct wg_device){ 0 }, &err);
+	if (wg_connect(&dp->wg.socket, &err) == 0)
+		(void)kernel_wg_read(dp, &(struct wg_device){ 0 }, &err);
 	for (size_t i = 0; i < device->n_candidates; i++) {
 		const struct wg_entry *entry = &device->candidates[i].entry;
 
@@ -337,22 +337,22 @@ static bool kernel_wg_drain(struct kernel_pass *pass)
 	return device->n_queued > 0;
 }
 
-void kernel_wg_send_peers(struct kernel_pass *pass)
+void dataplane_wg_send_peers(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	struct kernel_wg_device *device = &kernel->wg.device;
+	struct dataplane *dp = pass->dp;
+	struct dataplane_wg_device *device = &dp->wg.device;
 	struct err err = { 0 };
 	size_t n;
 
 	diff_candidates(&(struct comparison){ pass });
 	if (device->n_queued == 0)
 		return;
-	kernel->sent++;
-	if (wg_write_peers(&kernel->wg.socket, device->ifindex, device->n_queued - device->n_sent,
+	dp->sent++;
+	if (wg_write_peers(&dp->wg.socket, device->ifindex, device->n_queued - device->n_sent,
 			   device->queue + device->n_sent, &n, &err) < 0) {
 		device->refused_peers = true;
 		err_wrap(&err, "%s", WEFT_WG_NAME);
-		kernel_fail(pass, &err);
+		dataplane_fail(pass, &err);
 	}
 	device->n_sent += n;
 	if (device->n_sent < device->n_queued && err.code == 0)
@@ -362,9 +362,9 @@ void kernel_wg_send_peers(struct kernel_pass *pass)
 		pass->again = true; /* an unwanted device is now empty, and can go */
 }
 
-bool kernel_wg_is_behind(const struct kernel *kernel)
+bool dataplane_wg_is_behind(const struct dataplane *dp)
 {
-	return kernel->wg.device.n_queued > 0;
+	return dp->wg.device.n_queued > 0;
 }
 
 /* ---- the device */
@@ -375,16 +375,16 @@ bool kernel_wg_is_behind(const struct kernel *kernel)
  * each peer. A node without encryption opens no socket here, and never asks for the module.
  */
 
-static const struct rtnl_link *find_device(const struct kernel_have *have)
+static const struct rtnl_link *find_device(const struct dataplane_have *have)
 {
-	const struct rtnl_link *link = kernel_link_named(have, WEFT_WG_NAME);
+	const struct rtnl_link *link = dataplane_link_named(have, WEFT_WG_NAME);
 
 	return link && rtnl_transport_of(link) != TRANSPORT_TUNNEL ? link : NULL;
 }
 
-void kernel_wg_find(struct kernel_pass *pass)
+void dataplane_wg_find(struct dataplane_pass *pass)
 {
-	struct kernel_wg_device *device = &pass->kernel->wg.device;
+	struct dataplane_wg_device *device = &pass->dp->wg.device;
 	const struct rtnl_link *link = find_device(&pass->have);
 	bool has_ipv6 = link && link->ipv6_is_on;
 
@@ -405,35 +405,35 @@ static bool is_same_want(const struct want_wg_device *a, const struct want_wg_de
 	       memcmp(a->secret_key, b->secret_key, sizeof(a->secret_key)) == 0;
 }
 
-void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward)
+void dataplane_wg_note_want(struct dataplane *dp, const struct forward *forward)
 {
-	if (!is_same_want(&kernel->want.wg, &forward->wg)) {
-		kernel->wg.device.want_changed = true;
-		kernel->is_known = false;
-		kernel_schedule(kernel, KERNEL_DUE_NODE);
+	if (!is_same_want(&dp->want.wg, &forward->wg)) {
+		dp->wg.device.want_changed = true;
+		dp->is_known = false;
+		kernel_schedule(dp, DATAPLANE_DUE_NODE);
 	}
-	if (kernel->wg.in_use) /* the core waits for the report of this serial */
-		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
+	if (dp->wg.in_use) /* the core waits for the report of this serial */
+		kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
 }
 
-void kernel_wg_note_move(struct kernel *kernel, struct prefix run)
+void dataplane_wg_note_move(struct dataplane *dp, struct prefix run)
 {
-	struct conntrack_moves *moves = &kernel->wg.moves;
+	struct conntrack_moves *moves = &dp->wg.moves;
 
 	*VEC_PUSH(moves->runs, moves->n, moves->cap) = run;
 }
 
-void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route)
+void dataplane_wg_note_route(struct dataplane *dp, const struct rtnl_route *route)
 {
 	if (route->oif != 0 && route->dst.ip.len == 4 &&
-	    route->oif == kernel_transport_index(kernel, TRANSPORT_WG))
-		kernel_wg_note_move(kernel,
-				    (struct prefix){ ip_to4(&route->dst.ip), route->dst.len });
+	    route->oif == dataplane_transport_index(dp, TRANSPORT_WG))
+		dataplane_wg_note_move(dp,
+				       (struct prefix){ ip_to4(&route->dst.ip), route->dst.len });
 }
 
-bool kernel_has_moves(const struct kernel *kernel)
+bool dataplane_has_moves(const struct dataplane *dp)
 {
-	return kernel->wg.moves.n > 0;
+	return dp->wg.moves.n > 0;
 }
 
 static int compare_runs(const void *left, const void *right)
@@ -443,16 +443,16 @@ static int compare_runs(const void *left, const void *right)
 	return a->ip != b->ip ? (a->ip > b->ip) - (a->ip < b->ip) : a->len - b->len;
 }
 
-void kernel_pop_moves(struct kernel *kernel, struct conntrack_moves *ret)
+void dataplane_pop_moves(struct dataplane *dp, struct conntrack_moves *ret)
 {
 	size_t kept = 0;
 
-	*ret = kernel->wg.moves;
-	kernel->wg.moves = (struct conntrack_moves){ 0 };
+	*ret = dp->wg.moves;
+	dp->wg.moves = (struct conntrack_moves){ 0 };
 	if (ret->n == 0)
 		return;
-	ret->range = kernel->want.range;
-	ret->prefix6 = kernel->want.prefix6;
+	ret->range = dp->want.range;
+	ret->prefix6 = dp->want.prefix6;
 	qsort(ret->runs, ret->n, sizeof(*ret->runs), compare_runs);
 	/* The prefixes come from several passes, so one may lie within another. */
 	for (size_t i = 1; i < ret->n; i++)
@@ -462,31 +462,31 @@ void kernel_pop_moves(struct kernel *kernel, struct conntrack_moves *ret)
 }
 
 /* Without an underlay a device stays as it is, like the tunnel. */
-static uint32_t wanted_mtu(const struct kernel *kernel, const struct rtnl_link *link)
+static uint32_t wanted_mtu(const struct dataplane *dp, const struct rtnl_link *link)
 {
-	return kernel->want.have_tunnel ? kernel->want.wg.mtu : link->mtu;
+	return dp->want.have_tunnel ? dp->want.wg.mtu : link->mtu;
 }
 
-bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *link, bool gone)
+bool dataplane_wg_is_drift(const struct dataplane *dp, const struct rtnl_link *link, bool gone)
 {
-	const struct kernel_wg_device *device = &kernel->wg.device;
+	const struct dataplane_wg_device *device = &dp->wg.device;
 	bool has_name = strcmp(link->name, WEFT_WG_NAME) == 0;
 	bool has_index = link->ifindex == device->ifindex;
 	bool is_up = link->flags & IFF_UP;
 
-	if (!kernel->want.wg.wanted || (!has_name && !has_index))
+	if (!dp->want.wg.wanted || (!has_name && !has_index))
 		return false;
 	if (gone || !has_name || !has_index)
 		return true;
-	return link->master != 0 || link->mtu != wanted_mtu(kernel, link) || is_up != device->up;
+	return link->master != 0 || link->mtu != wanted_mtu(dp, link) || is_up != device->up;
 }
 
 /* ---- repair. Each step needs the one before it, so each is sent alone. */
 
 struct repair {
-	struct kernel_pass *pass;
+	struct dataplane_pass *pass;
 	const struct want_wg_device *want;
-	struct kernel_wg_device *device;
+	struct dataplane_wg_device *device;
 	struct netlink_batch batch;
 	const char *changed; /* the first difference, or NULL */
 	struct err err;
@@ -499,7 +499,7 @@ static struct nlmsghdr *put_link(struct repair *r, uint16_t type, uint32_t ifind
 
 static int send_change(struct repair *r, const char *what)
 {
-	r->pass->kernel->sent++;
+	r->pass->dp->sent++;
 	r->changed = r->changed ? r->changed : what;
 	return r->batch.n > 0 ? netlink_batch_run(&r->batch, &r->err) : 0;
 }
@@ -527,7 +527,7 @@ static int create_link(struct repair *r, struct rtnl_link *ret)
 
 static int repair_link(struct repair *r, const struct rtnl_link *link)
 {
-	uint32_t mtu = wanted_mtu(r->pass->kernel, link);
+	uint32_t mtu = wanted_mtu(r->pass->dp, link);
 
 	if (link->mtu != mtu || link->master != 0) {
 		struct nlmsghdr *message = put_link(r, RTM_SETLINK, link->ifindex, 0);
@@ -536,17 +536,17 @@ static int repair_link(struct repair *r, const struct rtnl_link *link)
 		mnl_attr_put_u32(message, IFLA_MASTER, 0);
 		if (send_change(r, link->master ? "master" : "MTU") < 0)
 			return -r->err.code;
-	} else if (!kernel_tunnel_settings_differ(link)) {
+	} else if (!dataplane_tunnel_settings_differ(link)) {
 		return 0;
 	}
-	kernel_put_tunnel_settings(put_link(r, RTM_SETLINK, link->ifindex, 0), mtu);
+	dataplane_put_tunnel_settings(put_link(r, RTM_SETLINK, link->ifindex, 0), mtu);
 	return send_change(r, "forwarding or source check");
 }
 
 /* The key comes before the peers, or the kernel would compute each peer's secret twice. */
 static int repair_device(struct repair *r)
 {
-	struct kernel *kernel = r->pass->kernel;
+	struct dataplane *dp = r->pass->dp;
 	const struct rtnl_link *found = find_device(&r->pass->have);
 	struct rtnl_link link = found ? *found : (struct rtnl_link){ 0 };
 	struct wg_device have;
@@ -554,12 +554,12 @@ static int repair_device(struct repair *r)
 	if (!found && create_link(r, &link) < 0)
 		return -r->err.code;
 	r->device->ifindex = link.ifindex;
-	if (repair_link(r, &link) < 0 || wg_connect(&kernel->wg.socket, &r->err) < 0 ||
-	    kernel_wg_read(kernel, &have, &r->err) < 0)
+	if (repair_link(r, &link) < 0 || wg_connect(&dp->wg.socket, &r->err) < 0 ||
+	    kernel_wg_read(dp, &have, &r->err) < 0)
 		return -r->err.code;
 	if (!wg_device_is(&have, r->want)) {
 		(void)send_change(r, "key or port");
-		if (wg_write_device(&kernel->wg.socket, link.ifindex, r->want, &r->err) < 0)
+		if (wg_write_device(&dp->wg.socket, link.ifindex, r->want, &r->err) < 0)
 			return -r->err.code;
 	}
 	if (link.flags & IFF_UP)
@@ -570,7 +570,7 @@ static int repair_device(struct repair *r)
 
 static void describe_error(const struct repair *r)
 {
-	struct kernel_wg *wg = &r->pass->kernel->wg;
+	struct dataplane_wg *wg = &r->pass->dp->wg;
 	char reason[LOG_ERROR_TEXT_MAX];
 
 	if (r->err.code == EOPNOTSUPP && r->device->ifindex == 0) {
@@ -591,8 +591,8 @@ static void describe_error(const struct repair *r)
 
 static void report_change(const struct repair *r)
 {
-	struct kernel_pass *pass = r->pass;
-	struct log *log = pass->kernel->log;
+	struct dataplane_pass *pass = r->pass;
+	struct log *log = pass->dp->log;
 
 	pass->reports_drift = false;
 	if (!r->device->up || r->device->want_changed) {
@@ -611,20 +611,20 @@ static void report_change(const struct repair *r)
 			 r->changed, WEFT_WG_NAME);
 }
 
-bool kernel_wg_repair(struct kernel_pass *pass)
+bool dataplane_wg_repair(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	struct kernel_wg_device *device = &kernel->wg.device;
+	struct dataplane *dp = pass->dp;
+	struct dataplane_wg_device *device = &dp->wg.device;
 	struct repair r = {
-		.pass = pass, .want = &kernel->want.wg, .device = device, .batch.nl = &kernel->route
+		.pass = pass, .want = &dp->want.wg, .device = device, .batch.nl = &dp->route
 	};
-	bool wanted = r.want->wanted && (kernel->want.have_tunnel || device->ifindex != 0);
+	bool wanted = r.want->wanted && (dp->want.have_tunnel || device->ifindex != 0);
 	bool was_up = device->up;
-	char was[sizeof(kernel->wg.no_wg.text)];
+	char was[sizeof(dp->wg.no_wg.text)];
 
-	memcpy(was, kernel->wg.no_wg.text, sizeof(was));
-	kernel->wg.error = WG_NO_TROUBLE;
-	kernel->wg.no_wg = (struct hint){ 0 };
+	memcpy(was, dp->wg.no_wg.text, sizeof(was));
+	dp->wg.error = WG_NO_TROUBLE;
+	dp->wg.no_wg = (struct hint){ 0 };
 	device->is_new = false;
 	if (wanted && repair_device(&r) < 0)
 		describe_error(&r);
@@ -635,24 +635,22 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 	device->up = wanted && r.err.code == 0;
 	device->want_changed = false;
 	if (!device->up)
-		kernel_wg_forget_peers(device);
-	if (kernel->wg.error && strcmp(was, kernel->wg.no_wg.text) != 0)
-		log_line(kernel->log, LOG_WARN, "%s -> retrying at each check",
-			 kernel->wg.no_wg.text);
+		dataplane_wg_forget_peers(device);
+	if (dp->wg.error && strcmp(was, dp->wg.no_wg.text) != 0)
+		log_line(dp->log, LOG_WARN, "%s -> retrying at each check", dp->wg.no_wg.text);
 	return device->up != was_up || (r.changed && device->ifindex != 0);
 }
 
-void kernel_wg_remove_unwanted(struct kernel_pass *pass)
+void dataplane_wg_remove_unwanted(struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	struct kernel_wg_device *device = &kernel->wg.device;
+	struct dataplane *dp = pass->dp;
+	struct dataplane_wg_device *device = &dp->wg.device;
 
-	if (kernel->want.wg.wanted || device->ifindex == 0 || !kernel->want.peers_known ||
+	if (dp->want.wg.wanted || device->ifindex == 0 || !dp->want.peers_known ||
 	    pass->have.retains_wg || kernel_wg_drain(pass))
 		return;
-	log_line(kernel->log, LOG_INFO,
-		 "WireGuard device " WEFT_WG_NAME " is not needed -> removed");
-	kernel_send_if_full(pass);
+	log_line(dp->log, LOG_INFO, "WireGuard device " WEFT_WG_NAME " is not needed -> removed");
+	dataplane_send_if_full(pass);
 	rtnl_put_link(&pass->batch, RTM_DELLINK, device->ifindex, NULL, 0, 0, WEFT_WG_NAME);
 	netlink_batch_tolerate(&pass->batch, ENODEV);
 	device->ifindex = 0;
@@ -662,14 +660,14 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 
 /* Lists the peers for which the kernel has rejected an item. Returns false if there are too
  * many. */
-static bool list_refused(const struct kernel *kernel, uint32_t ret[static REFUSED_HOPS_MAX])
+static bool list_refused(const struct dataplane *dp, uint32_t ret[static REFUSED_HOPS_MAX])
 {
 	struct want_nexthop nexthop;
 
-	for (size_t i = 0; i < kernel->refused.n; i++) {
+	for (size_t i = 0; i < dp->refused.n; i++) {
 		size_t at = 0;
 
-		if (!kernel_nexthop_of(kernel, &kernel->refused.items[i], &nexthop))
+		if (!dataplane_nexthop_of(dp, &dp->refused.items[i], &nexthop))
 			continue;
 		while (at < REFUSED_HOPS_MAX && ret[at] != 0 && ret[at] != nexthop.hop)
 			at++;
@@ -682,24 +680,24 @@ static bool list_refused(const struct kernel *kernel, uint32_t ret[static REFUSE
 
 /* A failure of nftables or of a WireGuard message cannot be assigned to one peer, so it delays the
  * confirmation for all peers. */
-void kernel_wg_confirm(const struct kernel_pass *pass)
+void dataplane_wg_confirm(const struct dataplane_pass *pass)
 {
-	struct kernel *kernel = pass->kernel;
-	struct kernel_wg *wg = &kernel->wg;
+	struct dataplane *dp = pass->dp;
+	struct dataplane_wg *wg = &dp->wg;
 	uint32_t hops[REFUSED_HOPS_MAX] = { 0 };
 
-	if (!kernel->is_known || kernel_wg_is_behind(kernel) || pass->table.code != 0 ||
-	    wg->device.refused_peers || !list_refused(kernel, hops))
+	if (!dp->is_known || dataplane_wg_is_behind(dp) || pass->table.code != 0 ||
+	    wg->device.refused_peers || !list_refused(dp, hops))
 		return;
-	wg->serial = kernel->want.serial;
+	wg->serial = dp->want.serial;
 	memcpy(wg->refused_hops, hops, sizeof(hops));
 }
 
-void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret)
+void dataplane_wg_report(const struct dataplane *dp, struct kernel_report *ret)
 {
-	ret->wg_up = kernel->wg.device.up;
-	ret->serial = kernel->wg.serial;
-	memcpy(ret->refused_hops, kernel->wg.refused_hops, sizeof(ret->refused_hops));
-	ret->wg_trouble = kernel->wg.error;
-	ret->no_wg = kernel->wg.no_wg;
+	ret->wg_up = dp->wg.device.up;
+	ret->serial = dp->wg.serial;
+	memcpy(ret->refused_hops, dp->wg.refused_hops, sizeof(ret->refused_hops));
+	ret->wg_trouble = dp->wg.error;
+	ret->no_wg = dp->wg.no_wg;
 }

@@ -30,16 +30,17 @@ static const struct {
 
 /* ---- the list */
 
-static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kind, const char *name,
-				 const char *format, ...) __attribute__((format(printf, 4, 5)));
+static struct ruleset_item *add_item(struct ruleset_items *items, enum ruleset_item_kind kind,
+				     const char *name, const char *format, ...)
+	__attribute__((format(printf, 4, 5)));
 
-static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kind, const char *name,
-				 const char *format, ...)
+static struct ruleset_item *add_item(struct ruleset_items *items, enum ruleset_item_kind kind,
+				     const char *name, const char *format, ...)
 {
-	struct nft_item *item = VEC_PUSH(items->items, items->n, items->cap);
+	struct ruleset_item *item = VEC_PUSH(items->items, items->n, items->cap);
 	va_list args;
 
-	*item = (struct nft_item){ .kind = kind };
+	*item = (struct ruleset_item){ .kind = kind };
 	memcpy(item->name, name, strnlen(name, sizeof(item->name) - 1));
 	va_start(args, format);
 	vsnprintf(item->shape, sizeof(item->shape), format, args);
@@ -47,7 +48,7 @@ static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kin
 	return item;
 }
 
-static void nft_items_add_table(struct nft_items *items, uint32_t flags)
+static void nft_items_add_table(struct ruleset_items *items, uint32_t flags)
 {
 	/* A table that has lost its owner need not be replaced. */
 	add_item(items, NFT_ITEM_TABLE, NFT_TABLE, "flags %u",
@@ -55,19 +56,19 @@ static void nft_items_add_table(struct nft_items *items, uint32_t flags)
 		->object_type = flags;
 }
 
-void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type)
+void ruleset_items_add_object(struct ruleset_items *items, const char *name, uint32_t type)
 {
 	add_item(items, NFT_ITEM_OBJECT, name, "type %u", type)->object_type = type;
 }
 
-void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set)
+void ruleset_items_add_set(struct ruleset_items *items, const struct ruleset_set_kind *set)
 {
 	add_item(items, NFT_ITEM_SET, set->name, "type %u of %u bytes, size %u, flags %u",
 		 set->key_type, set->key_len + set->data_len, set->size, set->flags);
 }
 
-void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
-			 uint32_t policy)
+void ruleset_items_add_chain(struct ruleset_items *items, const struct ruleset_chain_kind *chain,
+			     uint32_t policy)
 {
 	if (chain->type)
 		add_item(items, NFT_ITEM_CHAIN, chain->name,
@@ -77,40 +78,41 @@ void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *c
 		add_item(items, NFT_ITEM_CHAIN, chain->name, "no hook");
 }
 
-static void nft_items_add_rule(struct nft_items *items, const char *chain, const char *comment)
+static void nft_items_add_rule(struct ruleset_items *items, const char *chain, const char *comment)
 {
-	struct nft_item *rule = add_item(items, NFT_ITEM_CHAIN, chain, "%s", comment);
+	struct ruleset_item *rule = add_item(items, NFT_ITEM_CHAIN, chain, "%s", comment);
 
 	rule->place = (uint32_t)items->n;
 }
 
-static void nft_items_add_flowtable(struct nft_items *items, const char *name, uint32_t priority,
-				    uint32_t flags)
+static void nft_items_add_flowtable(struct ruleset_items *items, const char *name,
+				    uint32_t priority, uint32_t flags)
 {
 	add_item(items, NFT_ITEM_FLOWTABLE, name, "priority %d, flags %u", (int32_t)priority,
 		 flags);
 }
 
-static int compare_name(const struct nft_item *item, enum nft_item_kind kind, const char *name)
+static int compare_name(const struct ruleset_item *item, enum ruleset_item_kind kind,
+			const char *name)
 {
 	return item->kind != kind ? (int)item->kind - (int)kind : strcmp(item->name, name);
 }
 
 static int compare_items(const void *a, const void *b)
 {
-	const struct nft_item *x = a, *y = b;
+	const struct ruleset_item *x = a, *y = b;
 	int order = compare_name(x, y->kind, y->name);
 
 	return order != 0 ? order : (x->place > y->place) - (x->place < y->place);
 }
 
-static void nft_items_sort(struct nft_items *items)
+static void nft_items_sort(struct ruleset_items *items)
 {
 	if (items->n > 0)
 		qsort(items->items, items->n, sizeof(*items->items), compare_items);
 }
 
-void nft_items_copy(struct nft_items *to, const struct nft_items *from)
+void ruleset_items_copy(struct ruleset_items *to, const struct ruleset_items *from)
 {
 	VEC_RESERVE(to->items, to->cap, from->n + 1);
 	to->n = from->n;
@@ -118,16 +120,16 @@ void nft_items_copy(struct nft_items *to, const struct nft_items *from)
 		memcpy(to->items, from->items, from->n * sizeof(*to->items));
 }
 
-void nft_items_done(struct nft_items *items)
+void ruleset_items_done(struct ruleset_items *items)
 {
 	free(items->items);
-	*items = (struct nft_items){ 0 };
+	*items = (struct ruleset_items){ 0 };
 }
 
-struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kind kind,
-				const char *name)
+struct ruleset_item *ruleset_items_find(const struct ruleset_items *items,
+					enum ruleset_item_kind kind, const char *name)
 {
-	struct nft_item *item =
+	struct ruleset_item *item =
 		VEC_FIND(items->items, items->n, i, compare_name(&items->items[i], kind, name));
 
 	return item && item->place == 0 ? item : NULL;
@@ -135,10 +137,11 @@ struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kin
 
 /* ---- reading the kernel's list */
 
-static void decode_set(struct nft_items *items, const char *name, const struct nlmsghdr *message)
+static void decode_set(struct ruleset_items *items, const char *name,
+		       const struct nlmsghdr *message)
 {
 	const struct nlattr *limits = nft_attr(message, NFTA_SET_DESC);
-	struct nft_set_kind set = { .name = name };
+	struct ruleset_set_kind set = { .name = name };
 
 	set.flags = attr_be32(nft_attr(message, NFTA_SET_FLAGS), 0);
 	set.key_type = attr_be32(nft_attr(message, NFTA_SET_KEY_TYPE), 0);
@@ -147,30 +150,31 @@ static void decode_set(struct nft_items *items, const char *name, const struct n
 		set.data_len = attr_be32(nft_attr(message, NFTA_SET_DATA_LEN), 0);
 	set.size = attr_be32(netlink_attr_in(limits, NFTA_SET_DESC_SIZE), 0);
 	if (!(set.flags & NFT_SET_ANONYMOUS)) /* an anonymous set is part of its rule */
-		nft_items_add_set(items, &set);
+		ruleset_items_add_set(items, &set);
 }
 
-static void decode_chain(struct nft_items *items, const char *name, const struct nlmsghdr *message)
+static void decode_chain(struct ruleset_items *items, const char *name,
+			 const struct nlmsghdr *message)
 {
 	const struct nlattr *hook = nft_attr(message, NFTA_CHAIN_HOOK);
 	char type[16];
-	struct nft_chain_kind chain = { .name = name };
+	struct ruleset_chain_kind chain = { .name = name };
 
 	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
 	chain.type = hook ? type : NULL;
 	chain.hook = attr_be32(netlink_attr_in(hook, NFTA_HOOK_HOOKNUM), 0);
 	chain.priority = (int32_t)attr_be32(netlink_attr_in(hook, NFTA_HOOK_PRIORITY), 0);
-	nft_items_add_chain(items, &chain, attr_be32(nft_attr(message, NFTA_CHAIN_POLICY), 0));
+	ruleset_items_add_chain(items, &chain, attr_be32(nft_attr(message, NFTA_CHAIN_POLICY), 0));
 }
 
 struct reading_items {
-	struct nft_items *items;
+	struct ruleset_items *items;
 	size_t before;
 };
 
 static void visit_item(void *arg, const struct nlmsghdr *message)
 {
-	struct nft_items *items = ((struct reading_items *)arg)->items;
+	struct ruleset_items *items = ((struct reading_items *)arg)->items;
 	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
 	char name[64], comment[NFT_COMMENT_MAX + 1];
 
@@ -180,7 +184,8 @@ static void visit_item(void *arg, const struct nlmsghdr *message)
 	if (what == NFT_MSG_NEWTABLE) {
 		nft_items_add_table(items, attr_be32(nft_attr(message, NFTA_TABLE_FLAGS), 0));
 	} else if (what == NFT_MSG_NEWOBJ) {
-		nft_items_add_object(items, name, attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0));
+		ruleset_items_add_object(items, name,
+					 attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0));
 	} else if (what == NFT_MSG_NEWSET) {
 		decode_set(items, name, message);
 	} else if (what == NFT_MSG_NEWCHAIN) {
@@ -205,7 +210,7 @@ static void forget_items(void *arg)
 	reading->items->n = reading->before;
 }
 
-int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err)
+int ruleset_read_items(struct netlink *nl, struct ruleset_items *items, struct err *err)
 {
 	static const uint16_t dumps[] = { NFT_MSG_GETTABLE,     NFT_MSG_GETOBJ,   NFT_MSG_GETSET,
 					  NFT_MSG_GETFLOWTABLE, NFT_MSG_GETCHAIN, NFT_MSG_GETRULE };
@@ -237,7 +242,7 @@ static const struct nlattr *read_counter(const struct nlmsghdr *message, char *n
 
 static void decode_counter(void *arg, const struct nlmsghdr *message)
 {
-	struct nft_counts *counts = arg;
+	struct ruleset_counts *counts = arg;
 	char name[64];
 	const struct nlattr *data = read_counter(message, name, sizeof(name));
 
@@ -249,8 +254,8 @@ static void decode_counter(void *arg, const struct nlmsghdr *message)
 		}
 }
 
-int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
-		      struct err *err)
+int ruleset_read_counters(struct netlink *nl, bool among_many, struct ruleset_counts *counts,
+			  struct err *err)
 {
 	char buffer[128];
 
@@ -273,7 +278,7 @@ int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *co
 
 struct counters {
 	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
-	struct nft_policy_counter *items;
+	struct ruleset_policy_counter *items;
 };
 
 static void add_policy_counter(void *arg, const struct nlmsghdr *message)
@@ -281,11 +286,11 @@ static void add_policy_counter(void *arg, const struct nlmsghdr *message)
 	struct counters *counters = arg;
 	char text[64];
 	const struct nlattr *data = read_counter(message, text, sizeof(text));
-	struct nft_name name;
+	struct ruleset_name name;
 
-	if (!data || !nft_name_parse(text, &name) || name.role < NFT_ROLE_ALLOWED)
+	if (!data || !ruleset_name_parse(text, &name) || name.role < NFT_ROLE_ALLOWED)
 		return;
-	*VEC_PUSH(counters->items, counters->n, counters->cap) = (struct nft_policy_counter){
+	*VEC_PUSH(counters->items, counters->n, counters->cap) = (struct ruleset_policy_counter){
 		.refused = name.role == NFT_ROLE_REFUSED,
 		.id = name.id,
 		.packets = attr_be64(netlink_attr_in(data, NFTA_COUNTER_PACKETS), 0),
@@ -293,8 +298,8 @@ static void add_policy_counter(void *arg, const struct nlmsghdr *message)
 	};
 }
 
-int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,
-			     struct err *err)
+int ruleset_read_policy_counters(struct netlink *nl, struct ruleset_policy_counter **ret,
+				 size_t *ret_n, struct err *err)
 {
 	struct counters counters = { 0 };
 	char buffer[128];
@@ -313,39 +318,40 @@ static void want_rule(void *items, const struct nft_rule *rule)
 	nft_items_add_rule(items, rule->chain, rule->comment);
 }
 
-void nft_items_want(struct nft_items *items, const struct nft_settings *settings)
+void ruleset_items_want(struct ruleset_items *items, const struct ruleset_settings *settings)
 {
 	items->n = 0;
-	for (const struct nft_chain_kind *chain = nft_chains; chain->name; chain++)
-		if (nft_holds(settings, chain->when))
-			nft_items_add_chain(items, chain, NF_ACCEPT);
-	nft_rules_each(settings, want_rule, items);
+	for (const struct ruleset_chain_kind *chain = nft_chains; chain->name; chain++)
+		if (ruleset_holds(settings, chain->when))
+			ruleset_items_add_chain(items, chain, NF_ACCEPT);
+	rules_each(settings, want_rule, items);
 	nft_items_add_table(items, settings->table_flags);
 	for (size_t i = 0; i < NFT_COUNTERS; i++)
-		nft_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
-	for (const struct nft_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
-		if (nft_holds(settings, set->when))
-			nft_items_add_set(items, set);
-	if (nft_has_flowtable(settings))
+		ruleset_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
+	for (const struct ruleset_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
+		if (ruleset_holds(settings, set->when))
+			ruleset_items_add_set(items, set);
+	if (ruleset_has_flowtable(settings))
 		nft_items_add_flowtable(items, NFT_FLOWTABLE, 0, NFT_FLOWTABLE_COUNTER);
 	nft_items_sort(items);
 }
 
 /* ---- comparing */
 
-bool nft_items_agree(const struct nft_items *a, const struct nft_items *b, enum nft_item_kind kind,
-		     const char *name)
+bool ruleset_items_agree(const struct ruleset_items *a, const struct ruleset_items *b,
+			 enum ruleset_item_kind kind, const char *name)
 {
-	const struct nft_item *x = nft_items_find(a, kind, name),
-			      *y = nft_items_find(b, kind, name);
+	const struct ruleset_item *x = ruleset_items_find(a, kind, name),
+				  *y = ruleset_items_find(b, kind, name);
 
 	return x && y && strcmp(x->shape, y->shape) == 0;
 }
 
 /* The rule after a chain or rule, or NULL. */
-static const struct nft_item *next_rule(const struct nft_items *items, const struct nft_item *item)
+static const struct ruleset_item *next_rule(const struct ruleset_items *items,
+					    const struct ruleset_item *item)
 {
-	const struct nft_item *next = item + 1;
+	const struct ruleset_item *next = item + 1;
 
 	return next < items->items + items->n && next->place != 0 &&
 			       strcmp(next->name, item->name) == 0
@@ -354,10 +360,11 @@ static const struct nft_item *next_rule(const struct nft_items *items, const str
 }
 
 /* Do both lists have this chain, with the same definition and the same rules? */
-static bool chains_agree(const struct nft_items *a, const struct nft_items *b, const char *name)
+static bool chains_agree(const struct ruleset_items *a, const struct ruleset_items *b,
+			 const char *name)
 {
-	const struct nft_item *x = nft_items_find(a, NFT_ITEM_CHAIN, name);
-	const struct nft_item *y = nft_items_find(b, NFT_ITEM_CHAIN, name);
+	const struct ruleset_item *x = ruleset_items_find(a, NFT_ITEM_CHAIN, name);
+	const struct ruleset_item *y = ruleset_items_find(b, NFT_ITEM_CHAIN, name);
 
 	if (!x || !y || x->touched || y->touched)
 		return false;
@@ -369,13 +376,13 @@ static bool chains_agree(const struct nft_items *a, const struct nft_items *b, c
 }
 
 /* The first rule of a chain in `a` that the same chain in `b` lacks. */
-static const struct nft_item *only_in(const struct nft_items *a, const struct nft_items *b,
-				      const char *name)
+static const struct ruleset_item *only_in(const struct ruleset_items *a,
+					  const struct ruleset_items *b, const char *name)
 {
-	const struct nft_item *x = nft_items_find(a, NFT_ITEM_CHAIN, name);
+	const struct ruleset_item *x = ruleset_items_find(a, NFT_ITEM_CHAIN, name);
 
 	while (x && (x = next_rule(a, x)) != NULL) {
-		const struct nft_item *y = nft_items_find(b, NFT_ITEM_CHAIN, name);
+		const struct ruleset_item *y = ruleset_items_find(b, NFT_ITEM_CHAIN, name);
 
 		while (y && (y->place == 0 || strcmp(x->shape, y->shape) != 0))
 			y = next_rule(b, y);
@@ -387,11 +394,11 @@ static const struct nft_item *only_in(const struct nft_items *a, const struct nf
 
 enum { FACT_MAX = 400 };
 
-static void compare_rules(const struct nft_items *was, const struct nft_items *is,
-			  const struct nft_item *chain, nft_items_report report, void *arg)
+static void compare_rules(const struct ruleset_items *was, const struct ruleset_items *is,
+			  const struct ruleset_item *chain, nft_items_report report, void *arg)
 {
-	const struct nft_item *lost = only_in(was, is, chain->name);
-	const struct nft_item *rule = lost ? lost : only_in(is, was, chain->name);
+	const struct ruleset_item *lost = only_in(was, is, chain->name);
+	const struct ruleset_item *rule = lost ? lost : only_in(is, was, chain->name);
 	char fact[FACT_MAX];
 
 	if (rule)
@@ -402,19 +409,19 @@ static void compare_rules(const struct nft_items *was, const struct nft_items *i
 	report(arg, fact, rule && !lost ? "removed" : "restored");
 }
 
-void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
-		       const struct nft_items *want, nft_items_report report, void *arg)
+void ruleset_items_compare(const struct ruleset_items *was, const struct ruleset_items *is,
+			   const struct ruleset_items *want, nft_items_report report, void *arg)
 {
 	char fact[FACT_MAX];
 
 	for (size_t i = 0; i < was->n; i++) {
-		const struct nft_item *item = &was->items[i];
-		const struct nft_item *now = nft_items_find(is, item->kind, item->name);
+		const struct ruleset_item *item = &was->items[i];
+		const struct ruleset_item *now = ruleset_items_find(is, item->kind, item->name);
 
-		if (item->place != 0 || !nft_items_find(want, item->kind, item->name))
+		if (item->place != 0 || !ruleset_items_find(want, item->kind, item->name))
 			continue;
 		if (!now || (strcmp(now->shape, item->shape) != 0 &&
-			     !nft_items_agree(is, want, item->kind, item->name))) {
+			     !ruleset_items_agree(is, want, item->kind, item->name))) {
 			snprintf(fact, sizeof(fact), "%s %s %s%s", kinds[item->kind].word,
 				 item->name, now ? "changed to " : "deleted",
 				 now ? now->shape : "");
@@ -425,10 +432,10 @@ void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
 		}
 	}
 	for (size_t i = 0; i < is->n; i++) {
-		const struct nft_item *item = &is->items[i];
+		const struct ruleset_item *item = &is->items[i];
 
-		if (item->place != 0 || nft_items_find(was, item->kind, item->name) ||
-		    nft_items_find(want, item->kind, item->name))
+		if (item->place != 0 || ruleset_items_find(was, item->kind, item->name) ||
+		    ruleset_items_find(want, item->kind, item->name))
 			continue;
 		snprintf(fact, sizeof(fact), "%s %s added", kinds[item->kind].word, item->name);
 		report(arg, fact, "removed");
@@ -440,8 +447,8 @@ void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
 /* With these flags a message fails if another program has created the object since our dump. */
 enum { CREATE = NLM_F_CREATE | NLM_F_EXCL };
 
-void nft_put_removal(struct netlink_batch *batch, enum nft_item_kind kind, const char *name,
-		     uint32_t object_type)
+void ruleset_put_removal(struct netlink_batch *batch, enum ruleset_item_kind kind, const char *name,
+			 uint32_t object_type)
 {
 	struct nlmsghdr *message = nft_put_ours(batch, kinds[kind].removal, 0, name);
 
@@ -449,8 +456,8 @@ void nft_put_removal(struct netlink_batch *batch, enum nft_item_kind kind, const
 		attr_put_be32(message, NFTA_OBJ_TYPE, object_type);
 }
 
-void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
-		     uint64_t bytes)
+void ruleset_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
+			 uint64_t bytes)
 {
 	struct nlmsghdr *message = nft_put_ours(batch, NFT_MSG_NEWOBJ, CREATE, name);
 	struct nlattr *data;
@@ -494,7 +501,7 @@ static void put_senders_type(struct nftnl_udata_buf *notes, bool six)
 	nftnl_udata_nest_end(notes, key);
 }
 
-void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
+void ruleset_put_set(struct netlink_batch *batch, const struct ruleset_set_kind *set)
 {
 	struct nlmsghdr *message = nft_put_ours(batch, NFT_MSG_NEWSET, CREATE, set->name);
 	struct nftnl_udata_buf *notes = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
@@ -523,8 +530,8 @@ void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 	nftnl_udata_buf_free(notes);
 }
 
-void nft_put_chain(struct netlink_batch *batch, const char *table,
-		   const struct nft_chain_kind *chain)
+void ruleset_put_chain(struct netlink_batch *batch, const char *table,
+		       const struct ruleset_chain_kind *chain)
 {
 	struct nlmsghdr *message =
 		nft_put_message(batch, NFT_MSG_NEWCHAIN, CREATE, NFPROTO_INET, chain->name);
@@ -541,7 +548,7 @@ void nft_put_chain(struct netlink_batch *batch, const char *table,
 	mnl_attr_nest_end(message, hook);
 }
 
-void nft_put_flowtable(struct netlink_batch *batch)
+void ruleset_put_flowtable(struct netlink_batch *batch)
 {
 	struct nlmsghdr *message = nft_put_message(batch, NFT_MSG_NEWFLOWTABLE, CREATE,
 						   NFPROTO_INET, "flowtable " NFT_FLOWTABLE);
@@ -560,13 +567,13 @@ void nft_put_flowtable(struct netlink_batch *batch)
 
 struct change {
 	struct netlink_batch *batch;
-	const struct nft_items *have, *want;
+	const struct ruleset_items *have, *want;
 	bool all_rules; /* an object is recreated, so all rules that may use it must be too */
 };
 
-static bool stays(const struct change *change, enum nft_item_kind kind, const char *name)
+static bool stays(const struct change *change, enum ruleset_item_kind kind, const char *name)
 {
-	return nft_items_agree(change->have, change->want, kind, name);
+	return ruleset_items_agree(change->have, change->want, kind, name);
 }
 
 static bool rules_stay(const struct change *change, const char *chain)
@@ -577,13 +584,13 @@ static bool rules_stay(const struct change *change, const char *chain)
 /* Rules are removed first, because the kernel cannot delete an object that a rule uses. */
 static void put_removals(struct change *change)
 {
-	const struct nft_item *items = change->have->items;
+	const struct ruleset_item *items = change->have->items;
 	size_t n = change->have->n;
 
 	for (size_t i = 0; i < n; i++)
 		if (items[i].kind != NFT_ITEM_CHAIN &&
 		    !stays(change, items[i].kind, items[i].name) &&
-		    nft_items_find(change->want, items[i].kind, items[i].name))
+		    ruleset_items_find(change->want, items[i].kind, items[i].name))
 			change->all_rules = true;
 	for (size_t i = 0; i < n; i++)
 		if (items[i].kind == NFT_ITEM_CHAIN && items[i].place == 0 &&
@@ -592,13 +599,13 @@ static void put_removals(struct change *change)
 	for (size_t i = 0; i < n; i++)
 		if (items[i].place == 0 && items[i].kind != NFT_ITEM_TABLE &&
 		    !stays(change, items[i].kind, items[i].name))
-			nft_put_removal(change->batch, items[i].kind, items[i].name,
-					items[i].object_type);
+			ruleset_put_removal(change->batch, items[i].kind, items[i].name,
+					    items[i].object_type);
 }
 
-static bool is_due(const struct change *change, enum nft_item_kind kind, const char *name)
+static bool is_due(const struct change *change, enum ruleset_item_kind kind, const char *name)
 {
-	return nft_items_find(change->want, kind, name) && !stays(change, kind, name);
+	return ruleset_items_find(change->want, kind, name) && !stays(change, kind, name);
 }
 
 static void put_rule_if_due(void *arg, const struct nft_rule *rule)
@@ -609,9 +616,9 @@ static void put_rule_if_due(void *arg, const struct nft_rule *rule)
 		nft_put_rule(change->batch, rule->body, "a rule");
 }
 
-void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
-		   const struct nft_items *want, const struct nft_settings *settings,
-		   const struct nft_counts *counts)
+void ruleset_items_put(struct netlink_batch *batch, const struct ruleset_items *have,
+		       const struct ruleset_items *want, const struct ruleset_settings *settings,
+		       const struct ruleset_counts *counts)
 {
 	struct change change = { .batch = batch, .have = have, .want = want };
 
@@ -621,15 +628,15 @@ void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 			      settings->table_flags);
 	for (size_t i = 0; i < NFT_COUNTERS; i++)
 		if (is_due(&change, NFT_ITEM_OBJECT, nft_counters[i]))
-			nft_put_counter(batch, nft_counters[i], counts->packets[i],
-					counts->bytes[i]);
-	for (enum nft_set set = 0; set < NFT_SETS; set++)
+			ruleset_put_counter(batch, nft_counters[i], counts->packets[i],
+					    counts->bytes[i]);
+	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
 		if (is_due(&change, NFT_ITEM_SET, nft_sets[set].name))
-			nft_put_set(batch, &nft_sets[set]);
+			ruleset_put_set(batch, &nft_sets[set]);
 	if (is_due(&change, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE))
-		nft_put_flowtable(batch);
-	for (const struct nft_chain_kind *chain = nft_chains; chain->name; chain++)
+		ruleset_put_flowtable(batch);
+	for (const struct ruleset_chain_kind *chain = nft_chains; chain->name; chain++)
 		if (is_due(&change, NFT_ITEM_CHAIN, chain->name))
-			nft_put_chain(batch, NFT_TABLE, chain);
-	nft_rules_each(settings, put_rule_if_due, &change);
+			ruleset_put_chain(batch, NFT_TABLE, chain);
+	rules_each(settings, put_rule_if_due, &change);
 }

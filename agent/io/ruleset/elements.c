@@ -20,18 +20,18 @@
 
 enum { SLOTS_MIN = 8 };
 
-static uint8_t *key_in(const struct nft_keys *keys, size_t slot)
+static uint8_t *key_in(const struct ruleset_keys *keys, size_t slot)
 {
 	return keys->keys + slot * keys->key_len;
 }
 
-static size_t hash_slot(const struct nft_keys *keys, const void *key)
+static size_t hash_slot(const struct ruleset_keys *keys, const void *key)
 {
 	return (size_t)(siphash24(keys->seed, key, keys->key_len) % keys->cap);
 }
 
 /* The key's slot, or the empty one where it belongs. */
-static size_t slot_of(const struct nft_keys *keys, const void *key)
+static size_t slot_of(const struct ruleset_keys *keys, const void *key)
 {
 	size_t slot = hash_slot(keys, key);
 
@@ -40,16 +40,16 @@ static size_t slot_of(const struct nft_keys *keys, const void *key)
 	return slot;
 }
 
-static void fill_slot(struct nft_keys *keys, size_t slot, const void *key, uint8_t state)
+static void fill_slot(struct ruleset_keys *keys, size_t slot, const void *key, uint8_t state)
 {
 	memcpy(key_in(keys, slot), key, keys->key_len);
 	keys->states[slot] = state;
 }
 
 /* Leaves a third of the slots empty. */
-static void resize_table(struct nft_keys *keys)
+static void resize_table(struct ruleset_keys *keys)
 {
-	struct nft_keys old = *keys;
+	struct ruleset_keys old = *keys;
 
 	keys->cap = keys->n + keys->n / 2 + SLOTS_MIN;
 	keys->keys = xcalloc(keys->cap, keys->key_len);
@@ -58,11 +58,11 @@ static void resize_table(struct nft_keys *keys)
 		if (old.states[i] != 0)
 			fill_slot(keys, slot_of(keys, key_in(&old, i)), key_in(&old, i),
 				  old.states[i]);
-	nft_keys_done(&old);
+	ruleset_keys_done(&old);
 }
 
 /* Closes the gap, so that no search ends there too early (Knuth, volume 3, 6.4, algorithm R). */
-static void empty_slot(struct nft_keys *keys, size_t gap)
+static void empty_slot(struct ruleset_keys *keys, size_t gap)
 {
 	size_t cap = keys->cap;
 
@@ -75,27 +75,27 @@ static void empty_slot(struct nft_keys *keys, size_t gap)
 	keys->n--;
 }
 
-void nft_keys_init(struct nft_keys *keys, size_t key_len)
+void ruleset_keys_init(struct ruleset_keys *keys, size_t key_len)
 {
-	*keys = (struct nft_keys){ .key_len = key_len };
+	*keys = (struct ruleset_keys){ .key_len = key_len };
 	if (getrandom(keys->seed, sizeof(keys->seed), GRND_NONBLOCK) < 0)
 		memset(keys->seed, 0, sizeof(keys->seed)); /* early in the boot; any seed works */
 	resize_table(keys);
 }
 
-void nft_keys_done(struct nft_keys *keys)
+void ruleset_keys_done(struct ruleset_keys *keys)
 {
 	free(keys->keys);
 	free(keys->states);
-	*keys = (struct nft_keys){ 0 };
+	*keys = (struct ruleset_keys){ 0 };
 }
 
-uint8_t nft_keys_get(const struct nft_keys *keys, const void *key)
+uint8_t ruleset_keys_get(const struct ruleset_keys *keys, const void *key)
 {
 	return keys->states[slot_of(keys, key)];
 }
 
-void nft_keys_set(struct nft_keys *keys, const void *key, uint8_t state)
+void ruleset_keys_set(struct ruleset_keys *keys, const void *key, uint8_t state)
 {
 	size_t slot = slot_of(keys, key);
 
@@ -110,8 +110,8 @@ void nft_keys_set(struct nft_keys *keys, const void *key, uint8_t state)
 		resize_table(keys);
 }
 
-void nft_keys_map(struct nft_keys *keys,
-		  uint8_t (*change)(void *arg, const uint8_t *key, uint8_t state), void *arg)
+void ruleset_keys_map(struct ruleset_keys *keys,
+		      uint8_t (*change)(void *arg, const uint8_t *key, uint8_t state), void *arg)
 {
 	size_t before = keys->n;
 
@@ -128,13 +128,13 @@ void nft_keys_map(struct nft_keys *keys,
 
 enum { CHANGES_LISTED = 64 }; /* beyond this plus an eighth of the set, a full scan is as cheap */
 
-void nft_elements_init(struct nft_elements *elements, const struct nft_set_kind *set)
+void elements_init(struct elements *elements, const struct ruleset_set_kind *set)
 {
-	*elements = (struct nft_elements){ .set = set };
-	nft_keys_init(&elements->keys, nft_key_len(set));
+	*elements = (struct elements){ .set = set };
+	ruleset_keys_init(&elements->keys, ruleset_key_len(set));
 }
 
-static void forget_changes(struct nft_elements *elements, bool all)
+static void forget_changes(struct elements *elements, bool all)
 {
 	free(elements->changed);
 	elements->changed = NULL;
@@ -142,17 +142,17 @@ static void forget_changes(struct nft_elements *elements, bool all)
 	elements->all = all;
 }
 
-void nft_elements_done(struct nft_elements *elements)
+void elements_done(struct elements *elements)
 {
 	forget_changes(elements, false);
-	nft_keys_done(&elements->keys);
+	ruleset_keys_done(&elements->keys);
 }
 
-static void change_key(struct nft_elements *elements, const void *key, uint8_t state)
+static void change_key(struct elements *elements, const void *key, uint8_t state)
 {
 	size_t len = elements->keys.key_len;
 
-	nft_keys_set(&elements->keys, key, state);
+	ruleset_keys_set(&elements->keys, key, state);
 	if (elements->n_changed > CHANGES_LISTED + elements->keys.n / 8)
 		forget_changes(elements, true);
 	if (elements->all)
@@ -168,15 +168,15 @@ static uint8_t clear_bits(void *arg, const uint8_t *key, uint8_t state)
 	return state & (uint8_t) ~*(const uint8_t *)arg;
 }
 
-static void clear_in_all(struct nft_elements *elements, uint8_t bits)
+static void clear_in_all(struct elements *elements, uint8_t bits)
 {
-	nft_keys_map(&elements->keys, clear_bits, &bits);
+	ruleset_keys_map(&elements->keys, clear_bits, &bits);
 	forget_changes(elements, true);
 }
 
-bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted)
+bool elements_want(struct elements *elements, const void *key, bool wanted)
 {
-	uint8_t state = nft_keys_get(&elements->keys, key);
+	uint8_t state = ruleset_keys_get(&elements->keys, key);
 
 	if (((state & NFT_KEY_WANTED) != 0) == wanted)
 		return false;
@@ -184,22 +184,22 @@ bool nft_elements_want(struct nft_elements *elements, const void *key, bool want
 	return true;
 }
 
-void nft_elements_want_none(struct nft_elements *elements)
+void elements_want_none(struct elements *elements)
 {
 	clear_in_all(elements, NFT_KEY_WANTED);
 }
 
-void nft_elements_review(struct nft_elements *elements)
+void elements_review(struct elements *elements)
 {
 	forget_changes(elements, true);
 }
 
-void nft_elements_note_added(struct nft_elements *elements, const void *key)
+void elements_note_added(struct elements *elements, const void *key)
 {
-	change_key(elements, key, nft_keys_get(&elements->keys, key) | NFT_KEY_PRESENT);
+	change_key(elements, key, ruleset_keys_get(&elements->keys, key) | NFT_KEY_PRESENT);
 }
 
-void nft_elements_note_empty(struct nft_elements *elements, bool keep)
+void elements_note_empty(struct elements *elements, bool keep)
 {
 	for (size_t i = 0; keep && i < elements->keys.cap; i++)
 		if (elements->keys.states[i] & NFT_KEY_PRESENT)
@@ -210,20 +210,21 @@ void nft_elements_note_empty(struct nft_elements *elements, bool keep)
 /* ---- netlink messages */
 
 struct reading_set {
-	const struct nft_set_kind *set;
+	const struct ruleset_set_kind *set;
 	nft_key_visit visit;
 	void *arg;
 };
 
-static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nlattr *attr)
+static uint64_t chain_of_verdict(const struct ruleset_set_kind *map, const struct nlattr *attr)
 {
 	const struct nlattr *verdict = netlink_attr_in(attr, NFTA_DATA_VERDICT);
-	struct nft_name name;
+	struct ruleset_name name;
 	char text[64];
 	int32_t code = (int32_t)attr_be32(netlink_attr_in(verdict, NFTA_VERDICT_CODE), 0);
 
 	attr_text(netlink_attr_in(verdict, NFTA_VERDICT_CHAIN), text, sizeof(text));
-	if (code == NFT_GOTO && nft_name_parse(text, &name) && name.role == nft_role_of_map(map))
+	if (code == NFT_GOTO && ruleset_name_parse(text, &name) &&
+	    name.role == ruleset_role_of_map(map))
 		return name.id;
 	return code == NFT_RETURN ? NFT_CHAIN_OPEN : NFT_CHAIN_NONE;
 }
@@ -233,7 +234,7 @@ static void decode_element(const struct reading_set *reading, const struct nlatt
 	const struct nlattr *key =
 		netlink_attr_in(netlink_attr_in(item, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE);
 	const struct nlattr *data = netlink_attr_in(item, NFTA_SET_ELEM_DATA);
-	const struct nft_set_kind *set = reading->set;
+	const struct ruleset_set_kind *set = reading->set;
 	uint8_t value[NFT_KEY_MAX] = { 0 };
 	uint64_t chain;
 
@@ -258,8 +259,8 @@ static void decode_elements(void *arg, const struct nlmsghdr *message)
 		decode_element(arg, item);
 }
 
-int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
-		      void *arg, struct err *err)
+int ruleset_read_elements(struct netlink *nl, const struct ruleset_set_kind *set,
+			  nft_key_visit visit, void *arg, struct err *err)
 {
 	struct reading_set reading = { .set = set, .visit = visit, .arg = arg };
 	char buffer[128];
@@ -270,7 +271,8 @@ int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_ke
 
 enum { LIST_BYTES = 60000 }; /* in one message: a list is an attribute, at most 64 KiB long */
 
-static void put_verdict(struct nlmsghdr *message, const struct nft_set_kind *map, uint64_t chain)
+static void put_verdict(struct nlmsghdr *message, const struct ruleset_set_kind *map,
+			uint64_t chain)
 {
 	struct nlattr *data = mnl_attr_nest_start(message, NFTA_SET_ELEM_DATA);
 	struct nlattr *verdict = mnl_attr_nest_start(message, NFTA_DATA_VERDICT);
@@ -280,15 +282,16 @@ static void put_verdict(struct nlmsghdr *message, const struct nft_set_kind *map
 		      (uint32_t)(chain == NFT_CHAIN_OPEN ? NFT_RETURN : NFT_GOTO));
 	if (chain != NFT_CHAIN_OPEN)
 		mnl_attr_put_strz(message, NFTA_VERDICT_CHAIN,
-				  nft_name_text(name,
-						(struct nft_name){ nft_role_of_map(map), chain }));
+				  ruleset_name_text(name,
+						    (struct ruleset_name){ ruleset_role_of_map(map),
+									   chain }));
 	mnl_attr_nest_end(message, verdict);
 	mnl_attr_nest_end(message, data);
 }
 
-void nft_put_element(struct nft_list *list, const uint8_t *key)
+void ruleset_put_element(struct ruleset_list *list, const uint8_t *key)
 {
-	const struct nft_set_kind *set = list->set;
+	const struct ruleset_set_kind *set = list->set;
 	struct nlattr *element;
 	bool adding = list->what == NFT_MSG_NEWSETELEM;
 	uint64_t chain;
@@ -352,7 +355,7 @@ static void name_key(char text[static KEY_TEXT_MAX], uint32_t type, const uint8_
 }
 
 struct reading {
-	struct nft_elements *elements;
+	struct elements *elements;
 	nft_elements_report report;
 	void *arg;
 	bool keyless;
@@ -360,7 +363,7 @@ struct reading {
 
 static void report_key(const struct reading *reading, const uint8_t *key, bool added)
 {
-	const struct nft_set_kind *set = reading->elements->set;
+	const struct ruleset_set_kind *set = reading->elements->set;
 	char name[KEY_TEXT_MAX] = "*", fact[KEY_TEXT_MAX + 96];
 
 	if (key)
@@ -373,10 +376,10 @@ static void report_key(const struct reading *reading, const uint8_t *key, bool a
 static void mark_key(void *arg, const uint8_t *key)
 {
 	struct reading *reading = arg;
-	struct nft_keys *keys = &reading->elements->keys;
+	struct ruleset_keys *keys = &reading->elements->keys;
 
 	if (key)
-		nft_keys_set(keys, key, nft_keys_get(keys, key) | NFT_KEY_MARKED);
+		ruleset_keys_set(keys, key, ruleset_keys_get(keys, key) | NFT_KEY_MARKED);
 	else
 		reading->keyless = true;
 }
@@ -394,11 +397,11 @@ static uint8_t compare_key(void *arg, const uint8_t *key, uint8_t state)
 	return (wanted ? NFT_KEY_WANTED : 0) | (is ? NFT_KEY_PRESENT : 0);
 }
 
-int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_elements_report report,
-		      void *arg, struct err *err)
+int elements_read(struct elements *elements, struct netlink *nl, nft_elements_report report,
+		  void *arg, struct err *err)
 {
 	struct reading reading = { .elements = elements, .report = report, .arg = arg };
-	int result = nft_read_elements(nl, elements->set, mark_key, &reading, err);
+	int result = ruleset_read_elements(nl, elements->set, mark_key, &reading, err);
 	bool missing = false;
 
 	/* A dump skips elements while the kernel resizes the set's hash table. */
@@ -406,12 +409,12 @@ int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_ele
 		if ((elements->keys.states[i] & ~NFT_KEY_WANTED) == NFT_KEY_PRESENT)
 			missing = true;
 	if (result == 0 && missing)
-		result = nft_read_elements(nl, elements->set, mark_key, &reading, err);
+		result = ruleset_read_elements(nl, elements->set, mark_key, &reading, err);
 	if (result < 0) {
 		clear_in_all(elements, NFT_KEY_MARKED);
 		return result;
 	}
-	nft_keys_map(&elements->keys, compare_key, &reading);
+	ruleset_keys_map(&elements->keys, compare_key, &reading);
 	forget_changes(elements, true);
 	if (reading.keyless)
 		report_key(&reading, NULL, true);
@@ -420,35 +423,35 @@ int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_ele
 
 /* ---- writing */
 
-static void map_changed(struct nft_elements *elements,
+static void map_changed(struct elements *elements,
 			uint8_t (*change)(void *arg, const uint8_t *key, uint8_t state), void *arg)
 {
-	struct nft_keys *keys = &elements->keys;
+	struct ruleset_keys *keys = &elements->keys;
 
 	if (elements->all)
-		nft_keys_map(keys, change, arg);
+		ruleset_keys_map(keys, change, arg);
 	for (size_t i = 0; i < elements->n_changed; i++) {
 		const uint8_t *key = elements->changed + i * keys->key_len;
 
-		nft_keys_set(keys, key, change(arg, key, nft_keys_get(keys, key)));
+		ruleset_keys_set(keys, key, change(arg, key, ruleset_keys_get(keys, key)));
 	}
 }
 
 static uint8_t put_key(void *arg, const uint8_t *key, uint8_t state)
 {
-	struct nft_list *list = arg;
+	struct ruleset_list *list = arg;
 	bool adding = list->what == NFT_MSG_NEWSETELEM;
 	bool wanted = state & NFT_KEY_WANTED, present = state & NFT_KEY_PRESENT;
 
 	if (wanted != adding || present == adding || (state & NFT_KEY_MARKED))
 		return state;
-	nft_put_element(list, key);
+	ruleset_put_element(list, key);
 	return state | NFT_KEY_MARKED;
 }
 
-void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, uint16_t what)
+void elements_put(struct elements *elements, struct netlink_batch *batch, uint16_t what)
 {
-	struct nft_list list = { .batch = batch, .what = what, .set = elements->set };
+	struct ruleset_list list = { .batch = batch, .what = what, .set = elements->set };
 
 	map_changed(elements, put_key, &list);
 }
@@ -460,7 +463,7 @@ static uint8_t settle_key(void *arg, const uint8_t *key, uint8_t state)
 	return state & NFT_KEY_MARKED ? state ^ (NFT_KEY_MARKED | NFT_KEY_PRESENT) : state;
 }
 
-void nft_elements_settle(struct nft_elements *elements, bool committed)
+void elements_settle(struct elements *elements, bool committed)
 {
 	if (!committed) {
 		clear_in_all(elements, NFT_KEY_MARKED);
@@ -493,22 +496,22 @@ static void each_bound(const struct filter_set *set, nft_key_visit visit, void *
 
 static void put_bound(void *arg, const uint8_t *key)
 {
-	nft_put_element(arg, key);
+	ruleset_put_element(arg, key);
 }
 
 /* The nft program adds an interval end at address 0, which has no effect and is skipped. */
 static void collect_bound(void *arg, const uint8_t *key)
 {
 	static const uint8_t zero[NFT_KEY_MAX];
-	struct nft_keys *bounds = arg;
+	struct ruleset_keys *bounds = arg;
 	size_t len = bounds->key_len - 1;
 
 	if (key && (!key[len] || memcmp(key, zero, len) != 0))
-		nft_keys_set(bounds, key, NFT_KEY_PRESENT);
+		ruleset_keys_set(bounds, key, NFT_KEY_PRESENT);
 }
 
 /* The digest does not depend on the order of the bounds. Frees the bounds. */
-static uint64_t digest_bounds(struct nft_keys *bounds)
+static uint64_t digest_bounds(struct ruleset_keys *bounds)
 {
 	static const uint8_t seed[16];
 	uint64_t digest = 0;
@@ -517,34 +520,35 @@ static uint64_t digest_bounds(struct nft_keys *bounds)
 		if (bounds->states[i] != 0)
 			digest += siphash24(seed, bounds->keys + i * bounds->key_len,
 					    bounds->key_len);
-	nft_keys_done(bounds);
+	ruleset_keys_done(bounds);
 	return digest;
 }
 
-uint64_t nft_ranges_digest(const struct nft_set_kind *kind, const struct filter_set *set)
+uint64_t ruleset_ranges_digest(const struct ruleset_set_kind *kind, const struct filter_set *set)
 {
-	struct nft_keys bounds;
+	struct ruleset_keys bounds;
 
-	nft_keys_init(&bounds, nft_key_len(kind));
+	ruleset_keys_init(&bounds, ruleset_key_len(kind));
 	each_bound(set, collect_bound, &bounds);
 	return digest_bounds(&bounds);
 }
 
-int nft_ranges_read(struct netlink *nl, const struct nft_set_kind *kind, uint64_t *ret_digest,
-		    struct err *err)
+int ruleset_ranges_read(struct netlink *nl, const struct ruleset_set_kind *kind,
+			uint64_t *ret_digest, struct err *err)
 {
-	struct nft_keys bounds;
+	struct ruleset_keys bounds;
 	int result;
 
-	nft_keys_init(&bounds, nft_key_len(kind));
-	result = nft_read_elements(nl, kind, collect_bound, &bounds, err);
+	ruleset_keys_init(&bounds, ruleset_key_len(kind));
+	result = ruleset_read_elements(nl, kind, collect_bound, &bounds, err);
 	*ret_digest = digest_bounds(&bounds);
 	return result;
 }
 
-void nft_ranges_put(struct netlink_batch *batch, const struct nft_set_kind *kind,
-		    const struct filter_set *set)
+void ruleset_ranges_put(struct netlink_batch *batch, const struct ruleset_set_kind *kind,
+			const struct filter_set *set)
 {
-	each_bound(set, put_bound,
-		   &(struct nft_list){ .batch = batch, .what = NFT_MSG_NEWSETELEM, .set = kind });
+	each_bound(
+		set, put_bound,
+		&(struct ruleset_list){ .batch = batch, .what = NFT_MSG_NEWSETELEM, .set = kind });
 }

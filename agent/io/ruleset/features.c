@@ -12,18 +12,18 @@
 
 static void put_sample(struct netlink_batch *batch, enum nft_part part)
 {
-	struct nft_chain_kind chain = { .name = "sample",
-					.type = "filter",
-					.hook = NF_INET_FORWARD };
+	struct ruleset_chain_kind chain = { .name = "sample",
+					    .type = "filter",
+					    .hook = NF_INET_FORWARD };
 	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, chain.name);
 
 	if (part == NFT_PART_NAT || part == NFT_PART_ADDRESS_NAT)
-		chain = (struct nft_chain_kind){ .name = "sample",
-						 .type = "nat",
-						 .hook = NF_INET_POST_ROUTING,
-						 .priority = NF_IP_PRI_NAT_SRC };
+		chain = (struct ruleset_chain_kind){ .name = "sample",
+						     .type = "nat",
+						     .hook = NF_INET_POST_ROUTING,
+						     .priority = NF_IP_PRI_NAT_SRC };
 	if (part == NFT_PART_FLOWTABLE) {
-		nft_put_flowtable(batch);
+		ruleset_put_flowtable(batch);
 		netlink_batch_tolerate(batch, EEXIST);
 		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
 				   NFT_FLOWTABLE);
@@ -39,7 +39,7 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 		chain.hook = NF_INET_PRE_ROUTING;
 		nft_match_reverse_path(rule, false);
 	}
-	nft_put_chain(batch, NFT_TABLE, &chain);
+	ruleset_put_chain(batch, NFT_TABLE, &chain);
 	nft_put_rule(batch, rule, "a sample");
 	nftnl_rule_free(rule);
 }
@@ -65,7 +65,7 @@ static bool part_is_missing(struct netlink *nl, enum nft_part part)
 /* Stops after a missing flowtable, because that is usually the only missing part. NAT is disabled
  * along with conntrack: without the rules that need conntrack, a masqueraded pod could pose as its
  * node. */
-bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings)
+bool features_find_missing(struct netlink *nl, struct ruleset_settings *settings)
 {
 	bool *lacks = settings->lacks, found = false;
 
@@ -86,7 +86,7 @@ bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings)
 
 /* We must poll, because loading a module causes no notification. The flowtable is not tested again,
  * since everything works without it. */
-bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings)
+bool features_find_new(struct netlink *nl, struct ruleset_settings *settings)
 {
 	bool *lacks = settings->lacks, found = false;
 
@@ -105,7 +105,7 @@ static struct nlmsghdr *put_sample_table(struct netlink_batch *batch, uint16_t w
 	return nft_put_names(nft_put_message(batch, what, 0, NFPROTO_INET, ""), "weft_try", NULL);
 }
 
-bool nft_can_lock(struct netlink *nl)
+bool ruleset_can_lock(struct netlink *nl)
 {
 	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
 
@@ -114,7 +114,7 @@ bool nft_can_lock(struct netlink *nl)
 	return nft_commit(&batch, NULL) == 0;
 }
 
-void nft_parts_describe(const bool lacks[NFT_PARTS], struct hint *ret)
+void features_describe(const bool lacks[NFT_PARTS], struct hint *ret)
 {
 	bool nat = lacks[NFT_PART_NAT], fib = lacks[NFT_PART_FIB];
 	bool conntrack = lacks[NFT_PART_CONNTRACK];

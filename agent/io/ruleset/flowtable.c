@@ -15,17 +15,17 @@
  * page, or every listener gets an overflow error. */
 enum { DEVICES_PER_MESSAGE = 128 };
 
-void nft_devices_add(struct nft_devices *devices, const char *name)
+void ruleset_devices_add(struct ruleset_devices *devices, const char *name)
 {
 	VEC_RESERVE(devices->names, devices->cap, devices->n + 1);
 	snprintf(devices->names[devices->n++], sizeof(*devices->names), "%.*s", IFNAME_LEN_MAX,
 		 name);
 }
 
-void nft_devices_done(struct nft_devices *devices)
+void ruleset_devices_done(struct ruleset_devices *devices)
 {
 	free(devices->names);
-	*devices = (struct nft_devices){ 0 };
+	*devices = (struct ruleset_devices){ 0 };
 }
 
 static void decode_devices(void *arg, const struct nlmsghdr *message)
@@ -39,13 +39,13 @@ static void decode_devices(void *arg, const struct nlmsghdr *message)
 		return;
 	while (list && (device = attr_next(list, device))) {
 		attr_text(device, name, sizeof(name));
-		nft_devices_add(arg, name);
+		ruleset_devices_add(arg, name);
 	}
 }
 
 static void forget_devices(void *arg)
 {
-	nft_devices_done(arg);
+	ruleset_devices_done(arg);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -53,7 +53,7 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
-int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err)
+int ruleset_flow_read(struct netlink *nl, struct ruleset_devices *ret, struct err *err)
 {
 	char buffer[128];
 	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETFLOWTABLE, NULL);
@@ -66,7 +66,7 @@ int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err)
 
 /* The message omits the hook's number and priority, so it cannot create a flowtable by accident. */
 static void put_devices(struct netlink_batch *batch, uint16_t what,
-			const struct nft_devices *devices)
+			const struct ruleset_devices *devices)
 {
 	for (size_t i = 0; i < devices->n;) {
 		struct nlmsghdr *message = nft_put_message(batch, what, 0, NFPROTO_INET,
@@ -84,8 +84,8 @@ static void put_devices(struct netlink_batch *batch, uint16_t what,
 	}
 }
 
-int nft_flow_change(struct netlink *nl, const struct nft_devices *added,
-		    const struct nft_devices *removed, struct err *err)
+int ruleset_flow_change(struct netlink *nl, const struct ruleset_devices *added,
+			const struct ruleset_devices *removed, struct err *err)
 {
 	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
 

@@ -19,10 +19,10 @@ static uint16_t get_port(const uint8_t *at)
 	return (uint16_t)(at[0] << 8 | at[1]);
 }
 
-void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings)
+void ruleset_ports_want(struct elements *maps, const struct port_mappings *mappings)
 {
-	nft_elements_want_none(&maps[0]);
-	nft_elements_want_none(&maps[1]);
+	elements_want_none(&maps[0]);
+	elements_want_none(&maps[1]);
 	for (size_t i = 0; i < mappings->n; i++) {
 		const struct port_mapping *mapping = &mappings->items[i];
 		uint8_t key[NFT_KEY_MAX] = { 0 };
@@ -33,21 +33,21 @@ void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappi
 		put_port(key + len + 4, mapping->port);
 		memcpy(key + len + 8, mapping->pod_ip.b, len);
 		put_port(key + 2 * len + 8, mapping->pod_port);
-		nft_elements_want(&maps[len == 16], key, true);
+		elements_want(&maps[len == 16], key, true);
 	}
 }
 
-static void want_own(struct nft_elements *set, uint8_t protocol, uint16_t port)
+static void want_own(struct elements *set, uint8_t protocol, uint16_t port)
 {
 	uint8_t key[8] = { protocol };
 
 	put_port(key + 4, port);
-	nft_elements_want(set, key, true);
+	elements_want(set, key, true);
 }
 
-void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings)
+void ruleset_ports_want_own(struct elements *set, const struct ruleset_settings *settings)
 {
-	nft_elements_want_none(set);
+	elements_want_none(set);
 	want_own(set, IPPROTO_TCP, settings->peer_port);
 	want_own(set, IPPROTO_UDP, settings->port);
 	if (settings->wg_port != 0)
@@ -76,14 +76,14 @@ static void decode_element(void *arg, const uint8_t *key)
 	*VEC_PUSH(list->items, list->n, list->cap) = mapping;
 }
 
-int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err)
+int ruleset_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err)
 {
-	int result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS], decode_element,
-				       &(struct reading){ ret, 4 }, err);
+	int result = ruleset_read_elements(nl, &nft_sets[NFT_HOST_PORTS], decode_element,
+					   &(struct reading){ ret, 4 }, err);
 
 	if (result == 0)
-		result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS6], decode_element,
-					   &(struct reading){ ret, 16 }, err);
+		result = ruleset_read_elements(nl, &nft_sets[NFT_HOST_PORTS6], decode_element,
+					       &(struct reading){ ret, 16 }, err);
 	port_mappings_sort(ret);
 	return result;
 }

@@ -38,12 +38,12 @@ static bool read_refusal(const struct nlmsghdr *message, struct nflog_refusal *r
 {
 	const struct nlattr *at[NFULA_PREFIX + 1];
 	char prefix[NFT_NAME_SIZE];
-	struct nft_name name;
+	struct ruleset_name name;
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFULA_PREFIX + 1);
 	attr_text(at[NFULA_PREFIX], prefix, sizeof(prefix));
 	if (message->nlmsg_type != (NFLOG | NFULNL_MSG_PACKET) || !at[NFULA_PAYLOAD] ||
-	    !nft_name_parse(prefix, &name) || name.role > NFT_ROLE_EGRESS_REPLY)
+	    !ruleset_name_parse(prefix, &name) || name.role > NFT_ROLE_EGRESS_REPLY)
 		return false;
 	*ret = (struct nflog_refusal){
 		.chain = name.id,

@@ -19,29 +19,29 @@ struct nft_veth {
 	bool held;
 };
 
-void nft_filter_init(struct nft_filter *filter, const struct nft_settings *settings,
-		     struct nft_elements *maps)
+void ruleset_filter_init(struct ruleset_filter *filter, const struct ruleset_settings *settings,
+			 struct elements *maps)
 {
-	*filter = (struct nft_filter){ .maps = maps };
-	nft_objects_init(&filter->objects, settings);
+	*filter = (struct ruleset_filter){ .maps = maps };
+	policy_objects_init(&filter->objects, settings);
 }
 
-void nft_filter_done(struct nft_filter *filter)
+void ruleset_filter_done(struct ruleset_filter *filter)
 {
-	nft_objects_done(&filter->objects);
+	policy_objects_done(&filter->objects);
 	free(filter->veths);
 }
 
 /* ---- host veths */
 
-static struct nft_veth *find_veth(const struct nft_filter *filter, const char *host_if)
+static struct nft_veth *find_veth(const struct ruleset_filter *filter, const char *host_if)
 {
 	return VEC_FIND(filter->veths, filter->n_veths, i,
 			strcmp(filter->veths[i].name.text, host_if));
 }
 
 /* Finds or adds a host veth. A new one is not in any map yet. */
-static struct nft_veth *get_veth(struct nft_filter *filter, const char *host_if)
+static struct nft_veth *get_veth(struct ruleset_filter *filter, const char *host_if)
 {
 	struct nft_veth *veth = find_veth(filter, host_if);
 	size_t at = VEC_LOWER_BOUND(filter->n_veths, i,
@@ -58,8 +58,8 @@ static struct nft_veth *get_veth(struct nft_filter *filter, const char *host_if)
 	return veth;
 }
 
-static void want_chain(struct nft_filter *filter, const struct nft_veth *veth, enum nft_role map,
-		       bool wanted)
+static void want_chain(struct ruleset_filter *filter, const struct nft_veth *veth,
+		       enum ruleset_role map, bool wanted)
 {
 	uint64_t chain = veth->chains[map];
 	uint8_t key[NFT_KEY_MAX];
@@ -70,12 +70,12 @@ static void want_chain(struct nft_filter *filter, const struct nft_veth *veth, e
 		return;
 	memcpy(key, &veth->name, sizeof(veth->name));
 	memcpy(key + sizeof(veth->name), &chain, sizeof(chain));
-	nft_elements_want(&filter->maps[map], key, wanted);
+	elements_want(&filter->maps[map], key, wanted);
 	if (chain != NFT_CHAIN_OPEN)
-		nft_objects_use(&filter->objects, (struct nft_name){ map, chain }, wanted);
+		policy_objects_use(&filter->objects, (struct ruleset_name){ map, chain }, wanted);
 }
 
-static void set_chain(struct nft_filter *filter, struct nft_veth *veth, enum nft_role map,
+static void set_chain(struct ruleset_filter *filter, struct nft_veth *veth, enum ruleset_role map,
 		      uint64_t chain)
 {
 	if (veth->chains[map] == chain)
@@ -87,27 +87,27 @@ static void set_chain(struct nft_filter *filter, struct nft_veth *veth, enum nft
 	want_chain(filter, veth, map, true);
 }
 
-static bool keeps_chain(const struct nft_filter *filter, const struct nft_veth *veth,
-			enum nft_role map)
+static bool keeps_chain(const struct ruleset_filter *filter, const struct nft_veth *veth,
+			enum ruleset_role map)
 {
-	struct nft_name chain = { map, veth->chains[map] };
+	struct ruleset_name chain = { map, veth->chains[map] };
 
 	return veth->found[map] &&
-	       (chain.id == NFT_CHAIN_OPEN || nft_objects_intact(&filter->objects, chain));
+	       (chain.id == NFT_CHAIN_OPEN || policy_objects_intact(&filter->objects, chain));
 }
 
 /* Until the core sends its first filter, a host veth keeps the chains that we have found. If one of
  * them is lost or damaged, the pod's traffic is dropped. */
-static void keep_veth(struct nft_filter *filter, struct nft_veth *veth)
+static void keep_veth(struct ruleset_filter *filter, struct nft_veth *veth)
 {
-	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
+	for (enum ruleset_role map = 0; map < (enum ruleset_role)NFT_MAPS; map++) {
 		veth->found[map] = keeps_chain(filter, veth, map);
 		if (!veth->found[map] && veth->chains[map] != NFT_CHAIN_OPEN)
 			set_chain(filter, veth, map, NFT_CHAIN_NONE);
 	}
 }
 
-static void follow_pod(struct nft_filter *filter, const char *host_if)
+static void follow_pod(struct ruleset_filter *filter, const char *host_if)
 {
 	const struct filter *want = &filter->objects.filter;
 	struct filter_pod pod;
@@ -118,7 +118,7 @@ static void follow_pod(struct nft_filter *filter, const char *host_if)
 	if (veth->held && exists && !pod.held)
 		filter->narrowed = true;
 	veth->held = exists && pod.held;
-	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
+	for (enum ruleset_role map = 0; map < (enum ruleset_role)NFT_MAPS; map++) {
 		veth->found[map] = veth->held && keeps_chain(filter, veth, map);
 		if (!veth->found[map])
 			set_chain(filter, veth, map,
@@ -130,7 +130,7 @@ static void follow_pod(struct nft_filter *filter, const char *host_if)
 	filter->n_closed -= NFT_MAPS;
 }
 
-bool nft_filter_isolates(const struct nft_filter *filter, const char *host_if)
+bool ruleset_filter_isolates(const struct ruleset_filter *filter, const char *host_if)
 {
 	const struct nft_veth *veth = find_veth(filter, host_if);
 
@@ -138,7 +138,7 @@ bool nft_filter_isolates(const struct nft_filter *filter, const char *host_if)
 	       (veth->chains[INGRESS] != NFT_CHAIN_OPEN || veth->chains[EGRESS] != NFT_CHAIN_OPEN);
 }
 
-bool nft_filter_holds(const struct nft_filter *filter)
+bool ruleset_filter_holds(const struct ruleset_filter *filter)
 {
 	for (size_t i = 0; i < filter->n_veths; i++)
 		for (size_t d = 0; d < DIRECTIONS; d++)
@@ -150,9 +150,9 @@ bool nft_filter_holds(const struct nft_filter *filter)
 
 /* ---- the desired state */
 
-bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
+bool ruleset_filter_want(struct ruleset_filter *filter, const struct filter *want)
 {
-	struct nft_objects *objects = &filter->objects;
+	struct policy_objects *objects = &filter->objects;
 	bool pods = false;
 
 	if (want->too_many || !filter->adopted || !objects->filter.state)
@@ -160,7 +160,7 @@ bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
 	objects->filter = *want;
 	objects->filter.changes = NULL;
 	objects->filter.n_changes = 0;
-	if (nft_objects_learnt(objects))
+	if (policy_objects_learnt(objects))
 		filter->review = true;
 	if (filter->review)
 		filter->narrowed = true; /* the new filter may refuse more flows */
@@ -172,7 +172,7 @@ bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
 		if (change->what == FILTER_POD)
 			follow_pod(filter, change->host_if);
 		else if (change->what != FILTER_CHAIN)
-			nft_objects_follow(objects, change);
+			policy_objects_follow(objects, change);
 	}
 	if (!objects->settings->filtering && !want->needed)
 		return false;
@@ -182,7 +182,7 @@ bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
 /* Records the chains that an earlier agent has left in one map. With `open`, the keys are those of
  * NFT_PODS instead. A pod enters that set in the transaction that gives it its chains, so a pod
  * that is only there needed none. */
-static void adopt_keys(struct nft_filter *filter, size_t map, const struct nft_keys *keys,
+static void adopt_keys(struct ruleset_filter *filter, size_t map, const struct ruleset_keys *keys,
 		       bool open)
 {
 	for (size_t slot = 0; slot < keys->cap; slot++) {
@@ -202,7 +202,7 @@ static void adopt_keys(struct nft_filter *filter, size_t map, const struct nft_k
 	}
 }
 
-void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods)
+void ruleset_filter_note_read(struct ruleset_filter *filter, struct elements *pods)
 {
 	filter->review = true;
 	if (filter->adopted)
@@ -215,11 +215,11 @@ void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods)
 			adopt_keys(filter, map, &pods->keys, true);
 	filter->n_closed = 0;
 	for (size_t i = 0; i < filter->n_veths * NFT_MAPS; i++)
-		want_chain(filter, &filter->veths[i / NFT_MAPS], (enum nft_role)(i % NFT_MAPS),
+		want_chain(filter, &filter->veths[i / NFT_MAPS], (enum ruleset_role)(i % NFT_MAPS),
 			   true);
 }
 
-static void review_all(struct nft_filter *filter)
+static void review_all(struct ruleset_filter *filter)
 {
 	const struct filter *want = &filter->objects.filter;
 	struct filter_pod pod;
@@ -234,10 +234,10 @@ static void review_all(struct nft_filter *filter)
 	}
 	for (size_t cursor = 0; want->state && want->next_pod(want->state, &cursor, &pod);)
 		follow_pod(filter, pod.host_if);
-	nft_objects_review(&filter->objects);
+	policy_objects_review(&filter->objects);
 }
 
-void nft_filter_note_add(struct nft_filter *filter, const char *host_if)
+void ruleset_filter_note_add(struct ruleset_filter *filter, const char *host_if)
 {
 	const struct filter *want = &filter->objects.filter;
 	struct filter_pod pod;
@@ -248,23 +248,23 @@ void nft_filter_note_add(struct nft_filter *filter, const char *host_if)
 
 /* Sets may still hold the new pod's address from an earlier pod. The new pod must not inherit those
  * permissions. */
-static void forget_former_pod(struct nft_filter *filter)
+static void forget_former_pod(struct ruleset_filter *filter)
 {
 	const struct filter *want = &filter->objects.filter;
 
 	if (filter->new_ip &&
-	    (!want->knows(want->state, filter->new_ip) || nft_filter_holds(filter)))
-		nft_objects_forget(&filter->objects, filter->new_ip);
+	    (!want->knows(want->state, filter->new_ip) || ruleset_filter_holds(filter)))
+		policy_objects_forget(&filter->objects, filter->new_ip);
 	filter->new_ip = 0;
 }
 
-bool nft_filter_plan(struct nft_filter *filter)
+bool ruleset_filter_plan(struct ruleset_filter *filter)
 {
 	if (filter->review)
 		review_all(filter);
 	filter->review = false;
 	forget_former_pod(filter);
-	nft_objects_plan(&filter->objects);
+	policy_objects_plan(&filter->objects);
 	if (filter->objects.shrunk)
 		filter->narrowed = true;
 	filter->objects.shrunk = false;

@@ -18,7 +18,7 @@
 enum form { CHAIN, ELEMENTS, RANGES, COUNTER };
 
 struct nft_object {
-	struct nft_name name;
+	struct ruleset_name name;
 	char text[NFT_NAME_SIZE];
 	uint32_t users;
 	bool present, due;
@@ -27,12 +27,12 @@ struct nft_object {
 	bool damaged; /* another program has changed its fixed content */
 	bool rewrite; /* the running transaction replaces its fixed content */
 	uint64_t digest, wanted_digest;
-	struct nft_object_list uses; /* the objects that this chain refers to */
-	struct nft_set_kind set;
-	struct nft_elements elements;
+	struct policy_object_list uses; /* the objects that this chain refers to */
+	struct ruleset_set_kind set;
+	struct elements elements;
 };
 
-static enum form form_of(enum nft_role role)
+static enum form form_of(enum ruleset_role role)
 {
 	if (role < NFT_ROLE_IP_BLOCKS)
 		return role < NFT_ROLE_SELECTED_PODS ? CHAIN : ELEMENTS;
@@ -41,7 +41,7 @@ static enum form form_of(enum nft_role role)
 
 static const struct {
 	const char *word;
-	enum nft_item_kind kind;
+	enum ruleset_item_kind kind;
 } forms[] = {
 	[CHAIN] = { "chain", NFT_ITEM_CHAIN },
 	[ELEMENTS] = { "set", NFT_ITEM_SET },
@@ -51,21 +51,23 @@ static const struct {
 
 /* ---- objects and their users */
 
-static size_t position_of(const struct nft_objects *objects, struct nft_name name)
+static size_t position_of(const struct policy_objects *objects, struct ruleset_name name)
 {
-	return VEC_LOWER_BOUND(objects->all.n, i, nft_name_less(objects->all.items[i]->name, name));
+	return VEC_LOWER_BOUND(objects->all.n, i,
+			       ruleset_name_less(objects->all.items[i]->name, name));
 }
 
-static struct nft_object *find_object(const struct nft_objects *objects, struct nft_name name)
+static struct nft_object *find_object(const struct policy_objects *objects,
+				      struct ruleset_name name)
 {
 	size_t at = position_of(objects, name);
 
-	return at < objects->all.n && !nft_name_less(name, objects->all.items[at]->name)
+	return at < objects->all.n && !ruleset_name_less(name, objects->all.items[at]->name)
 		       ? objects->all.items[at]
 		       : NULL;
 }
 
-static void make_due(struct nft_objects *objects, struct nft_object *object, bool review)
+static void make_due(struct policy_objects *objects, struct nft_object *object, bool review)
 {
 	if (!object->due)
 		*VEC_PUSH(objects->due.items, objects->due.n, objects->due.cap) = object;
@@ -74,9 +76,9 @@ static void make_due(struct nft_objects *objects, struct nft_object *object, boo
 		object->review = true;
 }
 
-static struct nft_object *get_object(struct nft_objects *objects, struct nft_name name)
+static struct nft_object *get_object(struct policy_objects *objects, struct ruleset_name name)
 {
-	struct nft_object_list *all = &objects->all;
+	struct policy_object_list *all = &objects->all;
 	struct nft_object *object = find_object(objects, name);
 	size_t at = position_of(objects, name);
 
@@ -84,45 +86,45 @@ static struct nft_object *get_object(struct nft_objects *objects, struct nft_nam
 		return object;
 	object = xcalloc(1, sizeof(*object));
 	object->name = name;
-	object->set = nft_set_of_role(name.role);
-	object->set.name = nft_name_text(object->text, name);
+	object->set = ruleset_set_of_role(name.role);
+	object->set.name = ruleset_name_text(object->text, name);
 	if (form_of(name.role) == ELEMENTS)
-		nft_elements_init(&object->elements, &object->set);
+		elements_init(&object->elements, &object->set);
 	*VEC_INSERT(all->items, all->n, all->cap, at) = object;
 	return object;
 }
 
 static void free_object(struct nft_object *object)
 {
-	nft_elements_done(&object->elements);
+	elements_done(&object->elements);
 	free(object->uses.items);
 	free(object);
 }
 
-static void use_object(struct nft_objects *objects, struct nft_object *object, bool used)
+static void use_object(struct policy_objects *objects, struct nft_object *object, bool used)
 {
 	if (used ? object->users++ == 0 : --object->users == 0)
 		make_due(objects, object, !object->present);
 }
 
-static void drop_uses(struct nft_objects *objects, struct nft_object_list *uses)
+static void drop_uses(struct policy_objects *objects, struct policy_object_list *uses)
 {
 	for (size_t i = 0; i < uses->n; i++)
 		use_object(objects, uses->items[i], false);
 	free(uses->items);
-	*uses = (struct nft_object_list){ 0 };
+	*uses = (struct policy_object_list){ 0 };
 }
 
 /* Records the objects that a rule uses. The rule's comment lists their names (private.h). */
-static void add_uses(struct nft_objects *objects, struct nft_object *chain, const char *comment)
+static void add_uses(struct policy_objects *objects, struct nft_object *chain, const char *comment)
 {
 	char copy[NFT_COMMENT_MAX + 1], *rest = copy;
-	struct nft_name name;
+	struct ruleset_name name;
 
 	snprintf(copy, sizeof(copy), "%s", comment);
 	while (rest)
-		if (nft_name_parse(strsep(&rest, " "), &name) &&
-		    nft_role_rank(name.role) > nft_role_rank(chain->name.role)) {
+		if (ruleset_name_parse(strsep(&rest, " "), &name) &&
+		    ruleset_role_rank(name.role) > ruleset_role_rank(chain->name.role)) {
 			struct nft_object *used = get_object(objects, name);
 
 			*VEC_PUSH(chain->uses.items, chain->uses.n, chain->uses.cap) = used;
@@ -138,48 +140,48 @@ static uint64_t mix_digest(uint64_t digest, const void *data, size_t len)
 	return siphash24(key, data, len);
 }
 
-void nft_objects_init(struct nft_objects *objects, const struct nft_settings *settings)
+void policy_objects_init(struct policy_objects *objects, const struct ruleset_settings *settings)
 {
-	*objects = (struct nft_objects){ .settings = settings };
-	nft_keys_init(&objects->unknown, sizeof(uint32_t));
+	*objects = (struct policy_objects){ .settings = settings };
+	ruleset_keys_init(&objects->unknown, sizeof(uint32_t));
 }
 
-void nft_objects_done(struct nft_objects *objects)
+void policy_objects_done(struct policy_objects *objects)
 {
 	for (size_t i = 0; i < objects->all.n; i++)
 		free_object(objects->all.items[i]);
 	free(objects->all.items);
 	free(objects->due.items);
-	nft_keys_done(&objects->unknown);
+	ruleset_keys_done(&objects->unknown);
 }
 
-void nft_objects_use(struct nft_objects *objects, struct nft_name name, bool used)
+void policy_objects_use(struct policy_objects *objects, struct ruleset_name name, bool used)
 {
 	use_object(objects, get_object(objects, name), used);
 }
 
-bool nft_objects_intact(const struct nft_objects *objects, struct nft_name chain)
+bool policy_objects_intact(const struct policy_objects *objects, struct ruleset_name chain)
 {
 	const struct nft_object *object = find_object(objects, chain);
 
 	for (size_t i = 0; object && i < object->uses.n; i++)
-		if (nft_role_rank(object->uses.items[i]->name.role) == 1 &&
-		    !nft_objects_intact(objects, object->uses.items[i]->name))
+		if (ruleset_role_rank(object->uses.items[i]->name.role) == 1 &&
+		    !policy_objects_intact(objects, object->uses.items[i]->name))
 			return false;
 	return object && object->present && !object->damaged;
 }
 
-void nft_objects_review(struct nft_objects *objects)
+void policy_objects_review(struct policy_objects *objects)
 {
 	for (size_t i = 0; i < objects->all.n; i++)
 		make_due(objects, objects->all.items[i], true);
 }
 
-void nft_objects_note_touched(struct nft_objects *objects, const char *chain)
+void policy_objects_note_touched(struct policy_objects *objects, const char *chain)
 {
-	struct nft_name name;
-	struct nft_object *object = nft_name_parse(chain, &name) ? find_object(objects, name)
-								 : NULL;
+	struct ruleset_name name;
+	struct nft_object *object = ruleset_name_parse(chain, &name) ? find_object(objects, name)
+								     : NULL;
 
 	if (object)
 		object->damaged = true;
@@ -189,10 +191,10 @@ static void note_absent(struct nft_object *object)
 {
 	object->present = false;
 	if (form_of(object->name.role) == ELEMENTS)
-		nft_elements_note_empty(&object->elements, false);
+		elements_note_empty(&object->elements, false);
 }
 
-void nft_objects_note_empty(struct nft_objects *objects)
+void policy_objects_note_empty(struct policy_objects *objects)
 {
 	for (size_t i = 0; i < objects->all.n; i++)
 		note_absent(objects->all.items[i]);
@@ -206,11 +208,11 @@ static size_t address_len(const struct nft_object *set)
 }
 
 /* Returns false if the element has no key in this set's family. */
-static bool make_key(const struct nft_objects *objects, const struct nft_object *set,
+static bool make_key(const struct policy_objects *objects, const struct nft_object *set,
 		     struct filter_element element, uint8_t key[static NFT_KEY_MAX])
 {
 	struct ip ip = address_len(set) == 4 ? ip_from4(element.ip)
-					     : nft_ip6_of(objects->settings, element.ip);
+					     : ruleset_ip6_of(objects->settings, element.ip);
 
 	memset(key, 0, NFT_KEY_MAX);
 	memcpy(key, ip.b, ip.len);
@@ -220,18 +222,18 @@ static bool make_key(const struct nft_objects *objects, const struct nft_object 
 }
 
 /* An element stays while the pods of its block are not known. The block is then noted for
- * nft_objects_learnt(). */
-static bool must_stay(struct nft_objects *objects, uint32_t ip)
+ * policy_objects_learnt(). */
+static bool must_stay(struct policy_objects *objects, uint32_t ip)
 {
 	uint32_t block = ip & prefix_mask(BLOCK_LEN);
 
 	if (objects->filter.knows(objects->filter.state, ip))
 		return false;
-	nft_keys_set(&objects->unknown, &block, NFT_KEY_WANTED);
+	ruleset_keys_set(&objects->unknown, &block, NFT_KEY_WANTED);
 	return true;
 }
 
-static void follow_element(struct nft_objects *objects, struct nft_object *set,
+static void follow_element(struct policy_objects *objects, struct nft_object *set,
 			   struct filter_element element)
 {
 	const struct filter *filter = &objects->filter;
@@ -239,14 +241,14 @@ static void follow_element(struct nft_objects *objects, struct nft_object *set,
 	uint8_t key[NFT_KEY_MAX];
 
 	if (!make_key(objects, set, element, key) || (!wanted && must_stay(objects, element.ip)) ||
-	    !nft_elements_want(&set->elements, key, wanted))
+	    !elements_want(&set->elements, key, wanted))
 		return;
 	if (!wanted)
 		objects->shrunk = true;
 	make_due(objects, set, false);
 }
 
-void nft_objects_follow(struct nft_objects *objects, const struct filter_change *change)
+void policy_objects_follow(struct policy_objects *objects, const struct filter_change *change)
 {
 	struct filter_set wanted;
 
@@ -254,7 +256,7 @@ void nft_objects_follow(struct nft_objects *objects, const struct filter_change 
 	    wanted.type == FILTER_RANGES)
 		return;
 	for (unsigned six = 0; six < 2; six++) {
-		struct nft_name name = { nft_policy_role(wanted.type) + six, change->id };
+		struct ruleset_name name = { rules_policy_role(wanted.type) + six, change->id };
 		struct nft_object *set = find_object(objects, name);
 
 		if (set && change->what == FILTER_SET)
@@ -273,16 +275,16 @@ static uint8_t forget_if_known(void *arg, const uint8_t *key, uint8_t state)
 	return filter->knows(filter->state, block) ? 0 : state;
 }
 
-bool nft_objects_learnt(struct nft_objects *objects)
+bool policy_objects_learnt(struct policy_objects *objects)
 {
 	size_t before = objects->unknown.n;
 
-	nft_keys_map(&objects->unknown, forget_if_known, &objects->filter);
+	ruleset_keys_map(&objects->unknown, forget_if_known, &objects->filter);
 	return objects->unknown.n < before;
 }
 
 struct reviewing {
-	struct nft_objects *objects;
+	struct policy_objects *objects;
 	const struct nft_object *set;
 	uint32_t only; /* if not 0, review only this address, and ignore must_stay() */
 };
@@ -310,36 +312,36 @@ static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
 	return state & (uint8_t)~NFT_KEY_WANTED;
 }
 
-void nft_objects_forget(struct nft_objects *objects, uint32_t ip)
+void policy_objects_forget(struct policy_objects *objects, uint32_t ip)
 {
 	for (size_t i = 0; i < objects->all.n; i++) {
 		struct nft_object *set = objects->all.items[i];
 
 		if (form_of(set->name.role) != ELEMENTS)
 			continue;
-		nft_keys_map(&set->elements.keys, review_key,
-			     &(struct reviewing){ .objects = objects, .set = set, .only = ip });
-		nft_elements_review(&set->elements);
+		ruleset_keys_map(&set->elements.keys, review_key,
+				 &(struct reviewing){ .objects = objects, .set = set, .only = ip });
+		elements_review(&set->elements);
 		make_due(objects, set, false);
 	}
 }
 
-static void review_elements(struct nft_objects *objects, struct nft_object *set)
+static void review_elements(struct policy_objects *objects, struct nft_object *set)
 {
 	const struct filter *filter = &objects->filter;
 	struct filter_element element;
 	uint8_t key[NFT_KEY_MAX];
 
-	nft_elements_review(&set->elements);
-	nft_keys_map(&set->elements.keys, review_key,
-		     &(struct reviewing){ .objects = objects, .set = set, .only = 0 });
+	elements_review(&set->elements);
+	ruleset_keys_map(&set->elements.keys, review_key,
+			 &(struct reviewing){ .objects = objects, .set = set, .only = 0 });
 	for (size_t cursor = 0;
 	     filter->next_element(filter->state, set->name.id, &cursor, &element);)
 		if (make_key(objects, set, element, key))
-			nft_elements_want(&set->elements, key, true);
+			elements_want(&set->elements, key, true);
 }
 
-static bool find_set(const struct nft_objects *objects, const struct nft_object *set,
+static bool find_set(const struct policy_objects *objects, const struct nft_object *set,
 		     struct filter_set *ret)
 {
 	return objects->filter.state &&
@@ -348,7 +350,7 @@ static bool find_set(const struct nft_objects *objects, const struct nft_object 
 
 /* ---- reading */
 
-static void report_object(const struct nft_reading *reading, const struct nft_object *object,
+static void report_object(const struct ruleset_reading *reading, const struct nft_object *object,
 			  const char *change)
 {
 	char fact[NFT_NAME_SIZE + 32];
@@ -358,25 +360,26 @@ static void report_object(const struct nft_reading *reading, const struct nft_ob
 	reading->report(reading->arg, fact, object->users > 0 ? "restored" : "removed");
 }
 
-static bool has_our_shape(const struct nft_object *object, const struct nft_item *item)
+static bool has_our_shape(const struct nft_object *object, const struct ruleset_item *item)
 {
-	struct nft_items ours = { 0 };
+	struct ruleset_items ours = { 0 };
 	bool same;
 
 	if (item->kind == NFT_ITEM_CHAIN)
-		nft_items_add_chain(&ours, &(struct nft_chain_kind){ .name = object->text }, 0);
+		ruleset_items_add_chain(&ours, &(struct ruleset_chain_kind){ .name = object->text },
+					0);
 	else if (item->kind == NFT_ITEM_SET)
-		nft_items_add_set(&ours, &object->set);
+		ruleset_items_add_set(&ours, &object->set);
 	else
-		nft_items_add_object(&ours, object->text, NFT_OBJECT_COUNTER);
+		ruleset_items_add_object(&ours, object->text, NFT_OBJECT_COUNTER);
 	same = strcmp(ours.items[0].shape, item->shape) == 0;
-	nft_items_done(&ours);
+	ruleset_items_done(&ours);
 	return same;
 }
 
-/* items[0] is the object, and a chain's rules follow it. Returns as nft_objects_read(). */
-static int read_object(struct nft_objects *objects, struct nft_object *object, size_t n,
-		       const struct nft_item *items, const struct nft_reading *reading,
+/* items[0] is the object, and a chain's rules follow it. Returns as policy_objects_read(). */
+static int read_object(struct policy_objects *objects, struct nft_object *object, size_t n,
+		       const struct ruleset_item *items, const struct ruleset_reading *reading,
 		       struct err *err)
 {
 	enum form form = form_of(object->name.role);
@@ -390,10 +393,10 @@ static int read_object(struct nft_objects *objects, struct nft_object *object, s
 	}
 	object->set.extra = reading->first ? NFT_EXTRA_ADOPTED : NFT_EXTRA_REMOVED;
 	if (form == ELEMENTS && result == 0)
-		result = nft_elements_read(&object->elements, reading->nl, reading->report,
-					   reading->arg, err);
+		result = elements_read(&object->elements, reading->nl, reading->report,
+				       reading->arg, err);
 	if (form == RANGES && result == 0)
-		result = nft_ranges_read(reading->nl, &object->set, &digest, err);
+		result = ruleset_ranges_read(reading->nl, &object->set, &digest, err);
 	if (result < 0)
 		return result;
 	if (object->present && digest != object->digest)
@@ -405,18 +408,18 @@ static int read_object(struct nft_objects *objects, struct nft_object *object, s
 	return result;
 }
 
-int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
-		     const struct nft_reading *reading, struct err *err)
+int policy_objects_read(struct policy_objects *objects, struct ruleset_items *items,
+			const struct ruleset_reading *reading, struct err *err)
 {
 	size_t left = 0, end;
 	int result = 0, recreate = 0;
 
 	for (size_t i = 0; i < items->n && result >= 0; i = end) {
-		struct nft_item *item = &items->items[i];
-		struct nft_name name;
+		struct ruleset_item *item = &items->items[i];
+		struct ruleset_name name;
 
 		end = i + 1;
-		if (item->place != 0 || !nft_name_parse(item->name, &name) ||
+		if (item->place != 0 || !ruleset_name_parse(item->name, &name) ||
 		    forms[form_of(name.role)].kind != item->kind) {
 			items->items[left++] = *item;
 			continue;
@@ -445,7 +448,7 @@ int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
 /* ---- a transaction */
 
 struct planning {
-	struct nft_objects *objects;
+	struct policy_objects *objects;
 	struct nft_object *chain;
 };
 
@@ -459,17 +462,17 @@ static void plan_rule(void *arg, const struct nft_rule *rule)
 }
 
 /* Computes the wanted content. Returns true if it has set a digest to compare. */
-static bool plan_content(struct nft_objects *objects, struct nft_object *object)
+static bool plan_content(struct policy_objects *objects, struct nft_object *object)
 {
 	enum form form = form_of(object->name.role);
-	struct nft_object_list used = object->uses;
+	struct policy_object_list used = object->uses;
 	struct filter_set set;
 
 	object->wanted_digest = 0;
 	if (form == CHAIN) {
-		object->uses = (struct nft_object_list){ 0 };
-		if (!nft_policy_each(&objects->filter, object->name, objects->settings, plan_rule,
-				     &(struct planning){ objects, object })) {
+		object->uses = (struct policy_object_list){ 0 };
+		if (!rules_policy_each(&objects->filter, object->name, objects->settings, plan_rule,
+				       &(struct planning){ objects, object })) {
 			object->uses = used;
 			return false;
 		}
@@ -479,19 +482,19 @@ static bool plan_content(struct nft_objects *objects, struct nft_object *object)
 	} else if (form == ELEMENTS) {
 		review_elements(objects, object);
 	} else {
-		object->wanted_digest = nft_ranges_digest(&object->set, &set);
+		object->wanted_digest = ruleset_ranges_digest(&object->set, &set);
 	}
 	return form != ELEMENTS;
 }
 
 /* Chains come first: they decide which other objects have users. */
-void nft_objects_plan(struct nft_objects *objects)
+void policy_objects_plan(struct policy_objects *objects)
 {
 	for (unsigned rank = 0; rank < NFT_RANKS; rank++)
 		for (size_t i = 0; i < objects->due.n; i++) {
 			struct nft_object *object = objects->due.items[i];
 
-			if (nft_role_rank(object->name.role) != rank)
+			if (ruleset_role_rank(object->name.role) != rank)
 				continue;
 			if (object->users == 0)
 				drop_uses(objects, &object->uses);
@@ -507,21 +510,21 @@ static void put_removal(struct nft_object *object, struct netlink_batch *batch)
 	enum form form = form_of(object->name.role);
 
 	if (object->users == 0)
-		nft_put_removal(batch, forms[form].kind, object->text, NFT_OBJECT_COUNTER);
+		ruleset_put_removal(batch, forms[form].kind, object->text, NFT_OBJECT_COUNTER);
 	else if (form == ELEMENTS)
-		nft_elements_put(&object->elements, batch, NFT_MSG_DELSETELEM);
+		elements_put(&object->elements, batch, NFT_MSG_DELSETELEM);
 	else if (object->rewrite) /* these messages flush a chain or a set */
 		nft_put_ours(batch, form == CHAIN ? NFT_MSG_DELRULE : NFT_MSG_DELSETELEM, 0,
 			     object->text);
 }
 
-void nft_objects_put_removals(struct nft_objects *objects, struct netlink_batch *batch)
+void policy_objects_put_removals(struct policy_objects *objects, struct netlink_batch *batch)
 {
 	for (unsigned rank = 0; rank < NFT_RANKS; rank++)
 		for (size_t i = 0; i < objects->due.n; i++) {
 			struct nft_object *object = objects->due.items[i];
 
-			if (object->present && nft_role_rank(object->name.role) == rank)
+			if (object->present && ruleset_role_rank(object->name.role) == rank)
 				put_removal(object, batch);
 		}
 }
@@ -531,44 +534,46 @@ static void put_rule(void *batch, const struct nft_rule *rule)
 	nft_put_rule(batch, rule->body, "a rule of a policy");
 }
 
-static void put_object(struct nft_objects *objects, struct nft_object *object,
+static void put_object(struct policy_objects *objects, struct nft_object *object,
 		       struct netlink_batch *batch)
 {
 	enum form form = form_of(object->name.role);
 	struct filter_set set;
 
 	if (!object->present && form == CHAIN)
-		nft_put_chain(batch, NFT_TABLE, &(struct nft_chain_kind){ .name = object->text });
+		ruleset_put_chain(batch, NFT_TABLE,
+				  &(struct ruleset_chain_kind){ .name = object->text });
 	else if (!object->present && form == COUNTER)
-		nft_put_counter(batch, object->text, 0, 0);
+		ruleset_put_counter(batch, object->text, 0, 0);
 	else if (!object->present)
-		nft_put_set(batch, &object->set);
+		ruleset_put_set(batch, &object->set);
 	if (form == ELEMENTS)
-		nft_elements_put(&object->elements, batch, NFT_MSG_NEWSETELEM);
+		elements_put(&object->elements, batch, NFT_MSG_NEWSETELEM);
 	else if (object->rewrite && form == CHAIN)
-		nft_policy_each(&objects->filter, object->name, objects->settings, put_rule, batch);
+		rules_policy_each(&objects->filter, object->name, objects->settings, put_rule,
+				  batch);
 	else if (object->rewrite && find_set(objects, object, &set))
-		nft_ranges_put(batch, &object->set, &set);
+		ruleset_ranges_put(batch, &object->set, &set);
 }
 
-void nft_objects_put_new(struct nft_objects *objects, struct netlink_batch *batch)
+void policy_objects_put_new(struct policy_objects *objects, struct netlink_batch *batch)
 {
 	for (unsigned rank = NFT_RANKS; rank-- > 0;)
 		for (size_t i = 0; i < objects->due.n; i++) {
 			struct nft_object *object = objects->due.items[i];
 
-			if (object->users > 0 && nft_role_rank(object->name.role) == rank)
+			if (object->users > 0 && ruleset_role_rank(object->name.role) == rank)
 				put_object(objects, object, batch);
 		}
 }
 
-void nft_objects_settle(struct nft_objects *objects, bool committed)
+void policy_objects_settle(struct policy_objects *objects, bool committed)
 {
 	for (size_t i = 0; i < objects->due.n; i++) {
 		struct nft_object *object = objects->due.items[i];
 
 		if (form_of(object->name.role) == ELEMENTS)
-			nft_elements_settle(&object->elements, committed);
+			elements_settle(&object->elements, committed);
 		if (!committed)
 			continue;
 		object->digest = object->rewrite ? object->wanted_digest : object->digest;

@@ -44,12 +44,12 @@ enum {
 	NOTING_FLOWS = 1 << 21,
 };
 
-bool nft_has_flowtable(const struct nft_settings *settings)
+bool ruleset_has_flowtable(const struct ruleset_settings *settings)
 {
 	return settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE];
 }
 
-bool nft_holds(const struct nft_settings *settings, unsigned when)
+bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 {
 	const struct config *config = settings->config;
 	unsigned now = DUAL;
@@ -60,7 +60,7 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
 	now |= settings->nic != 0 ? NATIVE_ROUTING : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
-	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
+	now |= ruleset_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
 	now |= settings->filtering ? POLICY : 0;
 	now |= settings->host_ports ? HOST_PORTS : 0;
 	now |= settings->relaying ? RELAYING : 0;
@@ -92,7 +92,7 @@ enum { MEMBERS_SET_SIZE = 2 * MEMBERS_MAX };
 /* A block has an element for each family. The rest is room for the blocks that move. */
 enum { SOURCES_SET_SIZE = 3 * BLOCKS_MAX };
 
-const struct nft_set_kind nft_sets[NFT_SETS] = {
+const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS,
 			  MEMBERS_SET_SIZE },
 	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS },
@@ -175,7 +175,7 @@ const char *const nft_counters[NFT_COUNTERS] = {
  * status 160, a device's name 210, a set 300 to 600, a reverse path lookup 630. So a rule begins
  * with the test that most packets fail, and rare packets go to a chain of their own.
  */
-const struct nft_chain_kind nft_chains[] = {
+const struct ruleset_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, ALWAYS },
 	{ "check_nat", NULL, 0, 0, ALWAYS },
 	{ "check_vxlan_source", NULL, 0, 0, ALWAYS },
@@ -232,16 +232,16 @@ enum keyword {
 	/* Matches of addresses and devices. The first six may be negated, and so may CT_STATUS. */
 	SADDR, /* enum network */
 	DADDR,
-	SADDR_IN, /* enum nft_set; an IPV6 rule uses the next set in that enum */
+	SADDR_IN, /* enum ruleset_set; an IPV6 rule uses the next set in that enum */
 	DADDR_IN,
 	IIF, /* enum device */
 	OIF,
-	NIC_OWNS,      /* the source is in a block of the node with this source MAC */
-	MEMBER_OWNS,   /* enum nft_set: VXLAN's inner source is in a block of its outer source */
+	NIC_OWNS,    /* the source is in a block of the node with this source MAC */
+	MEMBER_OWNS, /* enum ruleset_set: VXLAN's inner source is in a block of its outer source */
 	INNER_FOREIGN, /* VXLAN's inner source is outside the range */
 	NOT_OUR_MAC,   /* VXLAN's inner destination is another node */
-	NOT_RELAYED,   /* enum nft_set: we relay nothing from this sender to that node */
-	SOURCE_IN,     /* enum nft_set: the source address and port */
+	NOT_RELAYED,   /* enum ruleset_set: we relay nothing from this sender to that node */
+	SOURCE_IN,     /* enum ruleset_set: the source address and port */
 	FROM_NODE_IP,  /* the source is the reserved address of its block */
 	SENDER_OWNS,   /* the sending pod has the packet's IP_SADDR or IP_DADDR */
 	RECEIVER_OWNS,
@@ -673,7 +673,7 @@ static const struct row {
 
 struct builder {
 	struct nftnl_rule *rule;
-	const struct nft_settings *settings;
+	const struct ruleset_settings *settings;
 	bool six;
 	struct ip_prefix each;
 	bool incomplete; /* an operand is not known yet */
@@ -684,7 +684,7 @@ static struct ip node_ip_of(const struct builder *b)
 {
 	uint32_t ip = b->settings->node_ip;
 
-	return b->six ? nft_ip6_of(b->settings, ip) : ip_from4_or_none(ip);
+	return b->six ? ruleset_ip6_of(b->settings, ip) : ip_from4_or_none(ip);
 }
 
 static void match_network(struct builder *b, uint32_t field, const struct step *step)
@@ -711,7 +711,7 @@ static const uint8_t block6[16] = { 255, 255, 255, 255, 255, 255, 255, 255 };
 /* NFT_ENCRYPTED_BLOCKS lists each block, because a hash is faster than intervals. */
 static void match_set(struct builder *b, uint32_t field, const struct step *step)
 {
-	const struct nft_set_kind *set = &nft_sets[step->operand + b->six];
+	const struct ruleset_set_kind *set = &nft_sets[step->operand + b->six];
 
 	nft_load_ip(b->rule, field, (uint8_t)set->key_len);
 	if (step->operand == NFT_ENCRYPTED_BLOCKS)
@@ -785,7 +785,7 @@ static void match_pod(struct builder *b, const struct step *step)
 }
 
 /* Loads the source address, and a field of the transport header, as a key of this set. */
-static const char *load_source_and(struct builder *b, enum nft_set set, uint32_t field,
+static const char *load_source_and(struct builder *b, enum ruleset_set set, uint32_t field,
 				   uint32_t len)
 {
 	uint32_t ip_len = nft_sets[set].key_len - 4;
@@ -870,7 +870,7 @@ static void load_ports(struct nftnl_rule *rule, uint32_t first, uint32_t second)
 /* A relay without encryption carries WireGuard's packets too, so it must know their port. */
 static uint16_t port_of(struct builder *b, enum port which)
 {
-	const struct nft_settings *settings = b->settings;
+	const struct ruleset_settings *settings = b->settings;
 	uint16_t wg = settings->relaying ? settings->config->wg_port : settings->wg_port;
 	uint16_t port = which == WG ? wg : settings->port;
 
@@ -881,7 +881,7 @@ static uint16_t port_of(struct builder *b, enum port which)
 
 static void add_protocol_match(struct builder *b, const struct step *step)
 {
-	const struct nft_settings *settings = b->settings;
+	const struct ruleset_settings *settings = b->settings;
 	struct nftnl_rule *rule = b->rule;
 
 	switch (step->keyword) {
@@ -962,7 +962,7 @@ static void translate_host_port(struct nftnl_rule *rule, bool six)
 
 static void add_statement(struct builder *b, const struct step *step)
 {
-	const struct nft_settings *settings = b->settings;
+	const struct ruleset_settings *settings = b->settings;
 	struct nftnl_rule *rule = b->rule;
 
 	switch (step->keyword) {
@@ -1056,11 +1056,11 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 
 static void visit_row(const struct row *row, struct builder b, nft_rule_visit visit, void *arg)
 {
-	const struct nft_settings *settings = b.settings;
+	const struct ruleset_settings *settings = b.settings;
 
 	b.rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, row->chain);
 	for (const struct step *step = row->steps; step < row->steps + STEPS_MAX; step++) {
-		if (step->keyword == END || !nft_holds(settings, step->when))
+		if (step->keyword == END || !ruleset_holds(settings, step->when))
 			continue;
 		if (step->keyword < FAMILY)
 			add_address_match(&b, step);
@@ -1076,17 +1076,17 @@ static void visit_row(const struct row *row, struct builder b, nft_rule_visit vi
 	nftnl_rule_free(b.rule);
 }
 
-void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg)
+void rules_each(const struct ruleset_settings *settings, nft_rule_visit visit, void *arg)
 {
 	for (const struct row *row = rules; row < rules + ARRAY_SIZE(rules); row++) {
-		const struct nft_chain_kind *chain = nft_chains;
+		const struct ruleset_chain_kind *chain = nft_chains;
 		const struct config *config = settings->config;
 		bool repeats = row->steps[0].keyword == DADDR &&
 			       row->steps[0].operand == EACH_UNMASQUERADED;
 
 		while (strcmp(chain->name, row->chain) != 0)
 			chain++;
-		if (!nft_holds(settings, chain->when | row->when))
+		if (!ruleset_holds(settings, chain->when | row->when))
 			continue;
 		for (size_t i = 0; repeats && i < config->n_unmasqueraded; i++)
 			visit_row(row,
@@ -1100,7 +1100,7 @@ void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, v
 						    .settings = settings,
 						    .six = row->when & IPV6 },
 				  visit, arg);
-		if ((row->when & DUAL) && nft_holds(settings, IPV6))
+		if ((row->when & DUAL) && ruleset_holds(settings, IPV6))
 			visit_row(
 				row,
 				(struct builder){ .rule = NULL, .settings = settings, .six = true },

@@ -9,10 +9,11 @@
 
 /* One rule of the filter, for one family. */
 struct making {
-	const struct nft_settings *settings;
+	const struct ruleset_settings *settings;
 	nft_rule_visit visit;
 	void *arg;
-	struct nft_name chain; /* the pod's main chain, even while we build the one after a Pass */
+	struct ruleset_name
+		chain; /* the pod's main chain, even while we build the one after a Pass */
 	char chain_text[NFT_NAME_SIZE]; /* the chain that gets the rules */
 	bool reply;
 	const struct filter_rule *rule;
@@ -20,7 +21,7 @@ struct making {
 	bool six, named;
 };
 
-enum nft_role nft_policy_role(enum filter_set_type type)
+enum ruleset_role rules_policy_role(enum filter_set_type type)
 {
 	if (type == FILTER_RANGES)
 		return NFT_ROLE_IP_BLOCKS;
@@ -73,8 +74,9 @@ static void make_allowing(const struct making *m)
 	char counter[NFT_NAME_SIZE] = "answers";
 
 	if (!m->reply)
-		nft_count(rule, nft_name_text(counter, (struct nft_name){ NFT_ROLE_ALLOWED,
-									  m->rule->policy }));
+		nft_count(rule,
+			  ruleset_name_text(counter, (struct ruleset_name){ NFT_ROLE_ALLOWED,
+									    m->rule->policy }));
 	nft_verdict(rule, NFT_RETURN, NULL);
 	end_rule(m, rule, counter);
 }
@@ -89,10 +91,11 @@ static void make_refusing(const struct making *m)
 	nft_verdict(rule, NFT_JUMP, "policy_exceptions");
 	end_rule(m, rule, "exceptions");
 	rule = begin_rule(m);
-	nft_log(rule, nft_name_text(prefix, m->chain));
+	nft_log(rule, ruleset_name_text(prefix, m->chain));
 	end_rule(m, rule, "for the agent's log");
 	rule = begin_rule(m);
-	nft_count(rule, nft_name_text(counter, (struct nft_name){ NFT_ROLE_REFUSED, m->chain.id }));
+	nft_count(rule, ruleset_name_text(counter,
+					  (struct ruleset_name){ NFT_ROLE_REFUSED, m->chain.id }));
 	nft_verdict(rule, NF_DROP, NULL);
 	end_rule(m, rule, counter);
 }
@@ -102,11 +105,11 @@ static void make_refusing(const struct making *m)
 static void make_passing(const struct making *m)
 {
 	struct nftnl_rule *rule = begin_rule(m);
-	struct nft_name passed = { NFT_ROLE_AFTER_PASS + m->chain.role, m->chain.id };
+	struct ruleset_name passed = { NFT_ROLE_AFTER_PASS + m->chain.role, m->chain.id };
 	char target[NFT_NAME_SIZE] = "passed";
 
 	if (m->rule->tier == TIER_ADMIN)
-		nft_verdict(rule, NFT_GOTO, nft_name_text(target, passed));
+		nft_verdict(rule, NFT_GOTO, ruleset_name_text(target, passed));
 	else
 		nft_verdict(rule, NFT_RETURN, NULL);
 	end_rule(m, rule, target);
@@ -129,14 +132,14 @@ static void make_for_set(struct making *m, const struct filter_set *set)
 		if (set->family == (six ? 4 : 16))
 			continue;
 		m->six = six;
-		nft_name_text(m->set,
-			      (struct nft_name){ nft_policy_role(set->type) + six, set->id });
+		ruleset_name_text(m->set, (struct ruleset_name){ rules_policy_role(set->type) + six,
+								 set->id });
 		make_rules(m);
 	}
 }
 
-bool nft_policy_each(const struct filter *filter, struct nft_name name,
-		     const struct nft_settings *settings, nft_rule_visit visit, void *arg)
+bool rules_policy_each(const struct filter *filter, struct ruleset_name name,
+		       const struct ruleset_settings *settings, nft_rule_visit visit, void *arg)
 {
 	struct making m = { .settings = settings, .visit = visit, .arg = arg, .chain = name };
 	struct filter_chain chain;
@@ -144,7 +147,7 @@ bool nft_policy_each(const struct filter *filter, struct nft_name name,
 
 	if (!filter->state || !filter->chain(filter->state, name.id, &chain))
 		return false;
-	nft_name_text(m.chain_text, name);
+	ruleset_name_text(m.chain_text, name);
 	m.chain.role %= NFT_ROLE_AFTER_PASS;
 	m.reply = m.chain.role >= NFT_ROLE_INGRESS_REPLY;
 	for (size_t i = 0; i < chain.n_rules; i++) {

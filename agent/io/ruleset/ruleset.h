@@ -46,7 +46,7 @@
 
 #define NFT_FLOWTABLE "fastpath"
 
-enum nft_set {
+enum ruleset_set {
 	NFT_MEMBERS,         /* underlay addresses that may send VXLAN */
 	NFT_MEMBERS6,        /* the same for IPv6 */
 	NFT_ENCRYPTED_NODES, /* members that require encryption, and so must not send VXLAN */
@@ -107,7 +107,7 @@ enum {
 enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
 
 /* The settings that rows depend on. */
-struct nft_settings {
+struct ruleset_settings {
 	char tunnel[IFNAME_LEN_MAX + 1];
 	uint16_t port;                  /* VXLAN's; 0: not known yet */
 	uint16_t peer_port;             /* TCP */
@@ -118,7 +118,7 @@ struct nft_settings {
 	struct prefix48 prefix6;
 	const struct config *config;
 	bool peers_known;
-	bool relays_known, relaying, notes_flows; /* nft_want_relays() sets these */
+	bool relays_known, relaying, notes_flows; /* ruleset_want_relays() sets these */
 	uint32_t nic;          /* index of the device with native routes; 0: none */
 	bool transports;       /* there is a WireGuard device beside the tunnel, or should be */
 	uint16_t wg_port;      /* 0 without WireGuard */
@@ -130,50 +130,50 @@ struct nft_settings {
 };
 
 /* What happens to an element that the kernel has and nobody wants. */
-enum nft_extra {
+enum ruleset_extra {
 	NFT_EXTRA_REMOVED,
 	NFT_EXTRA_ADOPTED, /* it is wanted from then on: the set is our memory across restarts */
 	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
 	NFT_EXTRA_RELAY,   /* and until the relays are known */
 };
 
-struct nft_set_kind {
+struct ruleset_set_kind {
 	const char *name;
 	/* nft's own numbers, so that `nft list` can print it */
 	uint32_t key_type, key_len, key_order;
-	enum nft_extra extra;
-	unsigned when;  /* see nft_holds() */
+	enum ruleset_extra extra;
+	unsigned when;  /* see ruleset_holds() */
 	uint32_t size;  /* at most so many elements; 0: the kernel lets the set grow */
 	uint32_t flags; /* NFT_SET_MAP: to verdicts, unless it has data */
 	uint32_t data_type, data_len;
 };
 
-struct nft_chain_kind {
+struct ruleset_chain_kind {
 	const char *name;
 	const char *type; /* NULL: only jumped to */
 	uint32_t hook;
 	int32_t priority;
-	unsigned when; /* see nft_holds(); a chain's rules are left out with it */
+	unsigned when; /* see ruleset_holds(); a chain's rules are left out with it */
 };
 
-extern const struct nft_set_kind nft_sets[NFT_SETS];
-extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
+extern const struct ruleset_set_kind nft_sets[NFT_SETS];
+extern const struct ruleset_chain_kind nft_chains[]; /* ends with a row without a name */
 enum { NFT_RELAYED = DROP_REASONS, NFT_COUNTERS };
 extern const char *const nft_counters[NFT_COUNTERS];
 
 /* Do the conditions of a row hold? */
-bool nft_holds(const struct nft_settings *settings, unsigned when);
+bool ruleset_holds(const struct ruleset_settings *settings, unsigned when);
 /* Visits each wanted rule, in the order of its chain. */
-void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg);
+void rules_each(const struct ruleset_settings *settings, nft_rule_visit visit, void *arg);
 
 /* Sets all but those that name another file. */
-void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
+void ruleset_settings_fill(struct ruleset_settings *settings, const struct forward *forward);
 
 /* The IPv6 address of a pod or node in the range; none without IPv6. */
-struct ip nft_ip6_of(const struct nft_settings *settings, uint32_t ip);
-bool nft_has_flowtable(const struct nft_settings *settings);
+struct ip ruleset_ip6_of(const struct ruleset_settings *settings, uint32_t ip);
+bool ruleset_has_flowtable(const struct ruleset_settings *settings);
 /* Does this kernel end an offloaded flow when its route changes? */
-bool nft_offload_is_safe(void);
+bool ruleset_offload_is_safe(void);
 
 /* ---- names and keys */
 
@@ -182,7 +182,7 @@ bool nft_offload_is_safe(void);
  * role and the filter's id, so a restarted agent recognises what the kernel has.
  */
 
-enum nft_role {
+enum ruleset_role {
 	/* Chains, in the order of their maps. A chain of the filter makes two: for the packets of
 	 * the side that began a flow, and for those that come back. */
 	NFT_ROLE_INGRESS,
@@ -204,34 +204,34 @@ enum nft_role {
 	NFT_ROLES
 };
 
-struct nft_name {
-	enum nft_role role;
+struct ruleset_name {
+	enum ruleset_role role;
 	uint64_t id;
 };
 
 enum { NFT_NAME_SIZE = 48 };
 
-const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name);
-/* Accepts only what nft_name_text() writes. */
-bool nft_name_parse(const char *text, struct nft_name *ret);
-bool nft_name_less(struct nft_name a, struct nft_name b);
+const char *ruleset_name_text(char text[static NFT_NAME_SIZE], struct ruleset_name name);
+/* Accepts only what ruleset_name_text() writes. */
+bool ruleset_name_parse(const char *text, struct ruleset_name *ret);
+bool ruleset_name_less(struct ruleset_name a, struct ruleset_name b);
 
 /* An object refers only to objects of a higher rank. A pod's chains have rank 0, the chains after a
  * Pass have rank 1, and sets and counters have rank 2. */
 enum { NFT_RANKS = 3 };
-unsigned nft_role_rank(enum nft_role role);
+unsigned ruleset_role_rank(enum ruleset_role role);
 
-enum nft_role nft_role_of_map(const struct nft_set_kind *map);
+enum ruleset_role ruleset_role_of_map(const struct ruleset_set_kind *map);
 /* Returns the definition of a set with this role. The caller adds the name. */
-struct nft_set_kind nft_set_of_role(enum nft_role role);
+struct ruleset_set_kind ruleset_set_of_role(enum ruleset_role role);
 
 /* A key in our memory is the kernel's key and a tail. A map's tail is the chain's id, in 8 bytes.
  * An interval set's is one byte: 1 if the address is the first one behind a range. */
-size_t nft_key_len(const struct nft_set_kind *set);
+size_t ruleset_key_len(const struct ruleset_set_kind *set);
 #define NFT_CHAIN_OPEN UINT64_C(0)
 #define NFT_CHAIN_NONE UINT64_MAX /* no element, or one with a foreign verdict */
 /* For NFT_PODS and NFT_PODS6. */
-void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip);
+void ruleset_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip);
 
 /* ---- what the kernel supports (features.c) */
 
@@ -241,22 +241,22 @@ void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct
  */
 
 /* Both return true if they have changed settings->lacks. */
-bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings);
-bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
+bool features_find_missing(struct netlink *nl, struct ruleset_settings *settings);
+bool features_find_new(struct netlink *nl, struct ruleset_settings *settings);
 
-bool nft_can_lock(struct netlink *nl);
+bool ruleset_can_lock(struct netlink *nl);
 
 /* Writes one sentence about what does not work and what to do, or "". A missing flowtable is not
  * reported. */
-void nft_parts_describe(const bool lacks[NFT_PARTS], struct hint *ret);
+void features_describe(const bool lacks[NFT_PARTS], struct hint *ret);
 
 /* ---- ruleset.c */
 
 struct log;
-struct nft;
+struct ruleset;
 struct port_mappings;
 
-struct nft_report {
+struct ruleset_report {
 	uint32_t wanted;   /* chains, rules, sets, counters and elements */
 	uint32_t added;    /* equals `wanted` if the table is new, and is 0 otherwise */
 	uint32_t sent;     /* messages that changed something */
@@ -269,87 +269,87 @@ struct nft_report {
 };
 
 /* Borrows all three. `monitor` listens to NFNLGRP_NFTABLES; NULL: only audits notice changes. */
-struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor);
-void nft_free(struct nft *nft);
+struct ruleset *ruleset_new(struct log *log, struct netlink *nl, struct netlink *monitor);
+void ruleset_free(struct ruleset *ruleset);
 
 /* ---- the desired state, for the next pass */
 
 /* Copies the settings, but not the pods or peers. This is cheap if nothing has changed. */
-void nft_want(struct nft *nft, const struct forward *forward);
+void ruleset_want(struct ruleset *ruleset, const struct forward *forward);
 
 /* An address for NFT_MEMBERS or NFT_ENCRYPTED_NODES. While the peers are not known, none is
  * removed. */
-void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
+void ruleset_want_member(struct ruleset *ruleset, enum ruleset_set set, struct ip ip, bool wanted);
 /* Likewise a run of blocks, and who may send from it: only WireGuard, or `dst` and `nic`. */
-void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool wanted);
+void ruleset_want_run(struct ruleset *ruleset, const struct want_nexthop *nexthop, bool wanted);
 /* Returns true if a pass is needed. */
-bool nft_want_relays(struct nft *nft, const struct want_relays *want);
+bool ruleset_want_relays(struct ruleset *ruleset, const struct want_relays *want);
 /* Sets the bit of each block to which a pod has begun a flow in the last two seconds. */
-void nft_read_new_flows(struct nft *nft, struct bitmap *blocks);
+void ruleset_read_new_flows(struct ruleset *ruleset, struct bitmap *blocks);
 
 /* A host veth and the address that it may send from. */
-void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
+void ruleset_want_pod(struct ruleset *ruleset, const char *host_if, uint32_t ip, bool wanted);
 
 /* Clears what the three functions above have set. */
-void nft_forget_peers_and_pods(struct nft *nft);
+void ruleset_forget_peers_and_pods(struct ruleset *ruleset);
 
-/* Replaces all hostPorts. nft_filter_is_due() is true afterwards. */
-void nft_want_ports(struct nft *nft, const struct port_mappings *mappings);
+/* Replaces all hostPorts. ruleset_filter_is_due() is true afterwards. */
+void ruleset_want_ports(struct ruleset *ruleset, const struct port_mappings *mappings);
 
 /* Notes a device whose forwarding we switch on, in the table's set `forwarding_enabled`, where a
  * later reset finds it. */
-void nft_remember_opened(struct nft *nft, const char *dev);
+void ruleset_remember_opened(struct ruleset *ruleset, const char *dev);
 
 /* Follows the filter's changes, and keeps its functions for later passes. */
-void nft_want_filter(struct nft *nft, const struct filter *filter);
+void ruleset_want_filter(struct ruleset *ruleset, const struct filter *filter);
 /* True until a transaction has tried to bring these changes into the kernel. */
-bool nft_filter_is_due(const struct nft *nft);
+bool ruleset_filter_is_due(const struct ruleset *ruleset);
 
 /* Makes the next pass replace the flowtable, so that the rules evaluate its flows again. */
-void nft_renew_flowtable(struct nft *nft);
+void ruleset_renew_flowtable(struct ruleset *ruleset);
 
 /* ---- the kernel */
 
 /* Reads pending notifications without waiting. Returns true if a pass is needed. */
-bool nft_listen(struct nft *nft);
+bool ruleset_listen(struct ruleset *ruleset);
 
 /* Makes the next pass read the table, if any program has committed since the last reading. */
-void nft_audit(struct nft *nft);
+void ruleset_audit(struct ruleset *ruleset);
 
 /* Call every NFT_TICK_MS: looks for new modules, and at firewalls. Returns true if a pass is
  * needed. */
 enum { NFT_TICK_MS = 10000 };
-bool nft_tick(struct nft *nft);
+bool ruleset_tick(struct ruleset *ruleset);
 
-/* On failure, and before the first nft_want(), the table stays as it is. */
-int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
+/* On failure, and before the first ruleset_want(), the table stays as it is. */
+int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err *err);
 
 /* Returns true once after each change of the rules that may refuse an offloaded flow. */
-bool nft_has_narrowed(struct nft *nft);
+bool ruleset_has_narrowed(struct ruleset *ruleset);
 /* Returns true if a policy selects the pod, or if that is not known yet. */
-bool nft_isolates(const struct nft *nft, const char *host_if);
+bool ruleset_isolates(const struct ruleset *ruleset, const char *host_if);
 
 /* Counts the packets that a policy has allowed or a chain has refused. The counter exists only
  * while a chain uses it. */
-struct nft_policy_counter {
+struct ruleset_policy_counter {
 	bool refused;
 	uint64_t id; /* of the chain that has refused, or of the policy that has allowed */
 	uint64_t packets, bytes;
 };
 
 /* The caller frees the array, after a failure too. */
-int nft_policy_counters(struct nft *nft, struct nft_policy_counter **ret, size_t *ret_n,
-			struct err *err);
+int ruleset_policy_counters(struct ruleset *ruleset, struct ruleset_policy_counter **ret,
+			    size_t *ret_n, struct err *err);
 
 /* Sets the report's `lacks`, `firewall` and `table_reads`. */
-void nft_report_errors(const struct nft *nft, struct kernel_report *report);
+void ruleset_report_errors(const struct ruleset *ruleset, struct kernel_report *report);
 
 /* Allows a pod's address at once; the next pass removes it unless it is wanted by then. While the
  * filter is needed, the same transaction has all pending changes. Without a filter, this succeeds
  * without a table, too: then nothing is blocked, and the next pass restores everything. */
-int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err);
+int ruleset_allow_pod(struct ruleset *ruleset, const char *host_if, uint32_t ip, struct err *err);
 /* Brings all pending changes into the kernel, for the ADD of a pod with hostPorts. */
-int nft_open_ports(struct nft *nft, const char *host_if, struct err *err);
+int ruleset_open_ports(struct ruleset *ruleset, const char *host_if, struct err *err);
 
 /* ---- the flowtable's devices (flowtable.c) */
 
@@ -363,21 +363,21 @@ int nft_open_ports(struct nft *nft, const char *host_if, struct err *err);
  * also from `nft list ruleset`. */
 enum { NFT_FLOW_DEVICES_MAX = 1500 };
 
-struct nft_devices {
+struct ruleset_devices {
 	size_t n, cap;
 	char (*names)[IFNAME_LEN_MAX + 1]; /* owned */
 };
 
-void nft_devices_add(struct nft_devices *devices, const char *name);
-void nft_devices_done(struct nft_devices *devices);
+void ruleset_devices_add(struct ruleset_devices *devices, const char *name);
+void ruleset_devices_done(struct ruleset_devices *devices);
 
 /* Fills an empty list, sorted by name. The caller frees it after a failure, too. */
-int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err);
+int ruleset_flow_read(struct netlink *nl, struct ruleset_devices *ret, struct err *err);
 
 /* One transaction, or none for two empty lists. Adding a listed device is no error. -ENOENT: the
  * flowtable or one of the devices is gone. */
-int nft_flow_change(struct netlink *nl, const struct nft_devices *added,
-		    const struct nft_devices *removed, struct err *err);
+int ruleset_flow_change(struct netlink *nl, const struct ruleset_devices *added,
+			const struct ruleset_devices *removed, struct err *err);
 
 /* ---- refused packets (nflog.c) */
 
@@ -403,16 +403,16 @@ void nflog_receive(struct netlink *nl,
 /* ---- diff.c */
 
 /*
- * The table without its elements, as a sorted list that can be compared. nft_read_items() makes one
- * from the kernel, nft_items_want() makes one from rules.c, and nft_items_put() turns their
- * difference into messages.
+ * The table without its elements, as a sorted list that can be compared. ruleset_read_items() makes
+ * one from the kernel, ruleset_items_want() makes one from rules.c, and ruleset_items_put() turns
+ * their difference into messages.
  *
  * Each rule's comment ends with a hash of its expressions, so rules are compared by their comments.
  * If one rule differs, all rules of its chain are replaced, and other chains stay as they are.
  */
 
 /* In the order of their removal. */
-enum nft_item_kind {
+enum ruleset_item_kind {
 	NFT_ITEM_SET,
 	NFT_ITEM_CHAIN,
 	NFT_ITEM_FLOWTABLE,
@@ -421,8 +421,8 @@ enum nft_item_kind {
 	NFT_ITEM_KINDS
 };
 
-struct nft_item {
-	enum nft_item_kind kind;
+struct ruleset_item {
+	enum ruleset_item_kind kind;
 	/* 0, except for a rule, which has its chain's kind and name and is sorted by this */
 	uint32_t place;
 	uint32_t object_type; /* NFT_OBJECT_COUNTER, for example; of the table, its flags */
@@ -431,66 +431,66 @@ struct nft_item {
 	char shape[NFT_COMMENT_MAX + 1]; /* its definition as text, or a rule's comment */
 };
 
-struct nft_items {
+struct ruleset_items {
 	size_t n, cap;
-	struct nft_item *items;
+	struct ruleset_item *items;
 };
 
-struct nft_counts {
+struct ruleset_counts {
 	uint64_t packets[NFT_COUNTERS], bytes[NFT_COUNTERS];
 };
 
-void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type);
-void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set);
-void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
-			 uint32_t policy);
+void ruleset_items_add_object(struct ruleset_items *items, const char *name, uint32_t type);
+void ruleset_items_add_set(struct ruleset_items *items, const struct ruleset_set_kind *set);
+void ruleset_items_add_chain(struct ruleset_items *items, const struct ruleset_chain_kind *chain,
+			     uint32_t policy);
 
-void nft_items_want(struct nft_items *items, const struct nft_settings *settings);
-void nft_items_copy(struct nft_items *to, const struct nft_items *from);
-void nft_items_done(struct nft_items *items);
+void ruleset_items_want(struct ruleset_items *items, const struct ruleset_settings *settings);
+void ruleset_items_copy(struct ruleset_items *to, const struct ruleset_items *from);
+void ruleset_items_done(struct ruleset_items *items);
 
-struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kind kind,
-				const char *name);
+struct ruleset_item *ruleset_items_find(const struct ruleset_items *items,
+					enum ruleset_item_kind kind, const char *name);
 /* Do both lists have this item, with the same definition? A chain's rules do not count. */
-bool nft_items_agree(const struct nft_items *a, const struct nft_items *b, enum nft_item_kind kind,
-		     const char *name);
+bool ruleset_items_agree(const struct ruleset_items *a, const struct ruleset_items *b,
+			 enum ruleset_item_kind kind, const char *name);
 
 /* Reports each chain, set or other object in which `is` differs from `was`, unless it now matches
  * `want`. An example is the fact "chain mine added" with the decision "removed". */
 typedef void (*nft_items_report)(void *arg, const char *fact, const char *decision);
-void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
-		       const struct nft_items *want, nft_items_report report, void *arg);
+void ruleset_items_compare(const struct ruleset_items *was, const struct ruleset_items *is,
+			   const struct ruleset_items *want, nft_items_report report, void *arg);
 
 /* Appends the messages that turn `have` into `want`, which must come from these settings. New sets
  * are empty, and new counters begin with `counts`. Both lists must live until the batch has run. */
-void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
-		   const struct nft_items *want, const struct nft_settings *settings,
-		   const struct nft_counts *counts);
+void ruleset_items_put(struct netlink_batch *batch, const struct ruleset_items *have,
+		       const struct ruleset_items *want, const struct ruleset_settings *settings,
+		       const struct ruleset_counts *counts);
 
 /* ---- netlink messages */
 
 /* Adds table inet weft to an empty list, and sorts it. The caller frees it after a failure, too. */
-int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err);
+int ruleset_read_items(struct netlink *nl, struct ruleset_items *items, struct err *err);
 
 /* Leaves the values of missing counters as they are. With `among_many` it asks for each counter by
  * name, because a dump would include those of all policies. */
-int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
-		      struct err *err);
+int ruleset_read_counters(struct netlink *nl, bool among_many, struct ruleset_counts *counts,
+			  struct err *err);
 /* The counters of policies and their chains. The caller frees the array. */
-struct nft_policy_counter;
-int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,
-			     struct err *err);
+struct ruleset_policy_counter;
+int ruleset_read_policy_counters(struct netlink *nl, struct ruleset_policy_counter **ret,
+				 size_t *ret_n, struct err *err);
 
 /* `object_type` counts only for NFT_ITEM_OBJECT. */
-void nft_put_removal(struct netlink_batch *batch, enum nft_item_kind kind, const char *name,
-		     uint32_t object_type);
-void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
-		     uint64_t bytes);
-void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set);
-void nft_put_chain(struct netlink_batch *batch, const char *table,
-		   const struct nft_chain_kind *chain);
+void ruleset_put_removal(struct netlink_batch *batch, enum ruleset_item_kind kind, const char *name,
+			 uint32_t object_type);
+void ruleset_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
+			 uint64_t bytes);
+void ruleset_put_set(struct netlink_batch *batch, const struct ruleset_set_kind *set);
+void ruleset_put_chain(struct netlink_batch *batch, const char *table,
+		       const struct ruleset_chain_kind *chain);
 /* Creates the flowtable without devices. */
-void nft_put_flowtable(struct netlink_batch *batch);
+void ruleset_put_flowtable(struct netlink_batch *batch);
 
 /* ---- elements.c */
 
@@ -513,7 +513,7 @@ enum {
 	NFT_KEY_MARKED = 4,  /* seen by the running dump, or part of the running transaction */
 };
 
-struct nft_keys {
+struct ruleset_keys {
 	size_t key_len;
 	size_t n, cap;
 	uint8_t *keys;
@@ -521,70 +521,70 @@ struct nft_keys {
 	uint8_t seed[16]; /* random, because peers could choose addresses that collide */
 };
 
-void nft_keys_init(struct nft_keys *keys, size_t key_len);
-void nft_keys_done(struct nft_keys *keys);
+void ruleset_keys_init(struct ruleset_keys *keys, size_t key_len);
+void ruleset_keys_done(struct ruleset_keys *keys);
 
-uint8_t nft_keys_get(const struct nft_keys *keys, const void *key);
+uint8_t ruleset_keys_get(const struct ruleset_keys *keys, const void *key);
 /* Adds, changes or, with state 0, removes. Adding and removing move other elements. */
-void nft_keys_set(struct nft_keys *keys, const void *key, uint8_t state);
+void ruleset_keys_set(struct ruleset_keys *keys, const void *key, uint8_t state);
 /* Replaces each state by what `change` returns. */
-void nft_keys_map(struct nft_keys *keys,
-		  uint8_t (*change)(void *arg, const uint8_t *key, uint8_t state), void *arg);
+void ruleset_keys_map(struct ruleset_keys *keys,
+		      uint8_t (*change)(void *arg, const uint8_t *key, uint8_t state), void *arg);
 
 /* ---- one set */
 
-struct nft_elements {
-	const struct nft_set_kind *set; /* borrowed */
-	struct nft_keys keys;
+struct elements {
+	const struct ruleset_set_kind *set; /* borrowed */
+	struct ruleset_keys keys;
 	/* The keys that may need a message. `all` is set instead if there are too many to list. */
 	size_t n_changed, cap_changed;
 	uint8_t *changed;
 	bool all;
 };
 
-void nft_elements_init(struct nft_elements *elements, const struct nft_set_kind *set);
-void nft_elements_done(struct nft_elements *elements);
+void elements_init(struct elements *elements, const struct ruleset_set_kind *set);
+void elements_done(struct elements *elements);
 
 /* Returns true if this changes whether the key is wanted. */
-bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
-void nft_elements_want_none(struct nft_elements *elements);
+bool elements_want(struct elements *elements, const void *key, bool wanted);
+void elements_want_none(struct elements *elements);
 /* Makes the next transaction look at each key, also at those that were kept. */
-void nft_elements_review(struct nft_elements *elements);
+void elements_review(struct elements *elements);
 
 /* The caller has added the key to the kernel's set. */
-void nft_elements_note_added(struct nft_elements *elements, const void *key);
+void elements_note_added(struct elements *elements, const void *key);
 /* Call it when the kernel's set is gone or will be recreated. With `keep`, all its elements become
  * wanted. */
-void nft_elements_note_empty(struct nft_elements *elements, bool keep);
+void elements_note_empty(struct elements *elements, bool keep);
 
 /* Reads the kernel's set, and reports what another program did to it: "10.1.2.3 deleted from set
  * members", "restored". Returns 1 if the set must be recreated, for an element without a key. */
 typedef void (*nft_elements_report)(void *arg, const char *fact, const char *decision);
-int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_elements_report report,
-		      void *arg, struct err *err);
+int elements_read(struct elements *elements, struct netlink *nl, nft_elements_report report,
+		  void *arg, struct err *err);
 
 /* Appends the additions (NFT_MSG_NEWSETELEM) or the removals (NFT_MSG_DELSETELEM) to a transaction.
- * Call nft_elements_settle() when it has succeeded or failed. */
-void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, uint16_t what);
-void nft_elements_settle(struct nft_elements *elements, bool committed);
+ * Call elements_settle() when it has succeeded or failed. */
+void elements_put(struct elements *elements, struct netlink_batch *batch, uint16_t what);
+void elements_settle(struct elements *elements, bool committed);
 
 /* May visit an element twice. key is NULL for one that has none of the set's length, such as `*`.
  * A missing set is empty. Keys are as schema.c describes them. */
 typedef void (*nft_key_visit)(void *arg, const uint8_t *key);
-int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
-		      void *arg, struct err *err);
+int ruleset_read_elements(struct netlink *nl, const struct ruleset_set_kind *set,
+			  nft_key_visit visit, void *arg, struct err *err);
 
 /* Collects elements into messages. No other message may be added to the batch meanwhile. */
-struct nft_list {
+struct ruleset_list {
 	struct netlink_batch *batch;
 	uint16_t what; /* NFT_MSG_NEWSETELEM or NFT_MSG_DELSETELEM */
-	const struct nft_set_kind *set;
+	const struct ruleset_set_kind *set;
 	struct nlmsghdr *message;
 	struct nlattr *nest;
 };
 
 /* Takes the key as schema.c describes it. */
-void nft_put_element(struct nft_list *list, const uint8_t *key);
+void ruleset_put_element(struct ruleset_list *list, const uint8_t *key);
 
 /* ---- interval sets */
 
@@ -593,12 +593,12 @@ void nft_put_element(struct nft_list *list, const uint8_t *key);
  * it is written whole and compared by a digest.
  */
 
-uint64_t nft_ranges_digest(const struct nft_set_kind *kind, const struct filter_set *set);
-int nft_ranges_read(struct netlink *nl, const struct nft_set_kind *kind, uint64_t *ret_digest,
-		    struct err *err);
+uint64_t ruleset_ranges_digest(const struct ruleset_set_kind *kind, const struct filter_set *set);
+int ruleset_ranges_read(struct netlink *nl, const struct ruleset_set_kind *kind,
+			uint64_t *ret_digest, struct err *err);
 /* The kernel's set must be empty. */
-void nft_ranges_put(struct netlink_batch *batch, const struct nft_set_kind *kind,
-		    const struct filter_set *set);
+void ruleset_ranges_put(struct netlink_batch *batch, const struct ruleset_set_kind *kind,
+			const struct filter_set *set);
 
 /* ---- hostport.c */
 
@@ -612,8 +612,8 @@ void nft_ranges_put(struct netlink_batch *batch, const struct nft_set_kind *kind
  */
 
 /* `maps` points to NFT_HOST_PORTS, which NFT_HOST_PORTS6 follows. */
-void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings);
+void ruleset_ports_want(struct elements *maps, const struct port_mappings *mappings);
 /* Fills NFT_WEFT_PORTS with the ports of agents and tunnels. That set always exists. */
-void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings);
+void ruleset_ports_want_own(struct elements *set, const struct ruleset_settings *settings);
 /* The kernel's elements, sorted. The caller frees them, after a failure too. */
-int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);
+int ruleset_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);

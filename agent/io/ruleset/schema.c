@@ -11,12 +11,12 @@
 /* Linux 5.10 keeps a flow's first route for as long as the flow sends, even after the block has
  * moved to another node. Later kernels call dst_check(); 5.14 is the oldest of them that a
  * distribution has. */
-bool nft_offload_is_safe(void)
+bool ruleset_offload_is_safe(void)
 {
 	return host_kernel_is_at_least("5.14");
 }
 
-void nft_settings_fill(struct nft_settings *settings, const struct forward *forward)
+void ruleset_settings_fill(struct ruleset_settings *settings, const struct forward *forward)
 {
 	memcpy(settings->tunnel, forward->tunnel.name, sizeof(settings->tunnel));
 	settings->port = forward->tunnel.port;
@@ -32,13 +32,13 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->prefix6 = forward->prefix6;
 	settings->config = forward->config;
 	settings->peers_known = forward->peers_known;
-	settings->flowtable = forward->config->fast_path && nft_offload_is_safe();
+	settings->flowtable = forward->config->fast_path && ruleset_offload_is_safe();
 	settings->nic = forward->accepts_native ? forward->tunnel.dev_ifindex : 0;
 	settings->transports = forward->wg.wanted;
 	settings->wg_port = forward->wg.wanted ? forward->wg.port : 0;
 }
 
-struct ip nft_ip6_of(const struct nft_settings *settings, uint32_t ip)
+struct ip ruleset_ip6_of(const struct ruleset_settings *settings, uint32_t ip)
 {
 	struct prefix range = { ip_to4(&settings->range.ip), settings->range.len };
 
@@ -66,48 +66,48 @@ static const char *const role_names[NFT_ROLES] = {
 	[NFT_ROLE_REFUSED] = "refused",
 };
 
-const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name)
+const char *ruleset_name_text(char text[static NFT_NAME_SIZE], struct ruleset_name name)
 {
 	snprintf(text, NFT_NAME_SIZE, "%.30s_%016" PRIx64, role_names[name.role], name.id);
 	return text;
 }
 
-bool nft_name_parse(const char *text, struct nft_name *ret)
+bool ruleset_name_parse(const char *text, struct ruleset_name *ret)
 {
 	const char *mark = strrchr(text, '_');
 	size_t len = mark ? (size_t)(mark - text) : 0;
 
 	if (!mark || strspn(mark + 1, "0123456789abcdef") != 16 || mark[17] != '\0')
 		return false;
-	for (enum nft_role role = 0; role < NFT_ROLES; role++)
+	for (enum ruleset_role role = 0; role < NFT_ROLES; role++)
 		if (strlen(role_names[role]) == len && memcmp(role_names[role], text, len) == 0) {
-			*ret = (struct nft_name){ role, strtoull(mark + 1, NULL, 16) };
+			*ret = (struct ruleset_name){ role, strtoull(mark + 1, NULL, 16) };
 			return true;
 		}
 	return false;
 }
 
-bool nft_name_less(struct nft_name a, struct nft_name b)
+bool ruleset_name_less(struct ruleset_name a, struct ruleset_name b)
 {
 	return a.role != b.role ? a.role < b.role : a.id < b.id;
 }
 
-unsigned nft_role_rank(enum nft_role role)
+unsigned ruleset_role_rank(enum ruleset_role role)
 {
 	return role < NFT_ROLE_AFTER_PASS ? 0 : role < NFT_ROLE_SELECTED_PODS ? 1 : 2;
 }
 
-enum nft_role nft_role_of_map(const struct nft_set_kind *map)
+enum ruleset_role ruleset_role_of_map(const struct ruleset_set_kind *map)
 {
-	return (enum nft_role)(map - &nft_sets[NFT_INGRESS_POLICY]);
+	return (enum ruleset_role)(map - &nft_sets[NFT_INGRESS_POLICY]);
 }
 
-struct nft_set_kind nft_set_of_role(enum nft_role role)
+struct ruleset_set_kind ruleset_set_of_role(enum ruleset_role role)
 {
 	bool six = (role - NFT_ROLE_SELECTED_PODS) % 2;
-	struct nft_set_kind set = { .key_type = six ? TYPE_IP6ADDR : TYPE_IPADDR,
-				    .key_len = six ? 16 : 4,
-				    .key_order = ORDER_NETWORK };
+	struct ruleset_set_kind set = { .key_type = six ? TYPE_IP6ADDR : TYPE_IPADDR,
+					.key_len = six ? 16 : 4,
+					.key_order = ORDER_NETWORK };
 
 	if (role == NFT_ROLE_NAMED_PORTS || role == NFT_ROLE_NAMED_PORTS6) {
 		set.key_type = set.key_type << TYPE_BITS | TYPE_PORT;
@@ -118,7 +118,7 @@ struct nft_set_kind nft_set_of_role(enum nft_role role)
 	return set;
 }
 
-size_t nft_key_len(const struct nft_set_kind *set)
+size_t ruleset_key_len(const struct ruleset_set_kind *set)
 {
 	if (set->data_len > 0)
 		return set->key_len + set->data_len;
@@ -126,7 +126,7 @@ size_t nft_key_len(const struct nft_set_kind *set)
 	       (set->flags & NFT_SET_INTERVAL ? 1 : 0);
 }
 
-void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip)
+void ruleset_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip)
 {
 	memset(key, 0, NFT_KEY_MAX);
 	memcpy(key, host_if, strnlen(host_if, IFNAME_LEN_MAX));

@@ -173,13 +173,13 @@ static void put_gate(struct netlink_batch *batch)
 static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 		      const struct want_capture *want)
 {
-	struct nft_chain_kind base = { .name = chain->name,
-				       .type = "filter",
-				       .hook = chain->hook,
-				       .priority = chain->priority };
+	struct ruleset_chain_kind base = { .name = chain->name,
+					   .type = "filter",
+					   .hook = chain->hook,
+					   .priority = chain->priority };
 	struct nftnl_rule *rule;
 
-	nft_put_chain(batch, NFT_CAPTURE_TABLE, &base);
+	ruleset_put_chain(batch, NFT_CAPTURE_TABLE, &base);
 	/* Both nodes send probes from that port, so conntrack sees those of one node as replies. We
 	 * must not ignore them, nor the answers that we are to follow. */
 	if (chain->role > NFT_CAPTURE_TUNNEL &&
@@ -349,7 +349,7 @@ static void note_drop(struct nftrace *capture, const struct report *report,
 	};
 	struct packet_trace *seen = &followed->packet_trace;
 	uint8_t family = nft_family(report->message);
-	struct nft_name name;
+	struct ruleset_name name;
 
 	seen->verdict = PACKET_IS_DROPPED;
 	memcpy(seen->out, followed->out, sizeof(seen->out));
@@ -361,7 +361,7 @@ static void note_drop(struct nftrace *capture, const struct report *report,
 		seen->handle = attr_be64(report->at[NFTA_TRACE_RULE_HANDLE], 0);
 	if (seen->handle)
 		ask_for_rule(&capture->nl, report, followed);
-	if (nft_is_ours(report->message) && nft_name_parse(report->chain, &name) &&
+	if (nft_is_ours(report->message) && ruleset_name_parse(report->chain, &name) &&
 	    name.role < NFT_ROLE_SELECTED_PODS) {
 		followed->chain = name.id;
 		followed->direction = (enum direction)((int)name.role % DIRECTIONS);

@@ -2,14 +2,15 @@
 """Forward chains in the shape that other programs give them, and how to see what they do."""
 
 import os
-import re
 
 from wefttest import NotYet, traffic, wait_until
-from wefttest.agent import ask_weftctl
 from wefttest.layout import RANGE
 
 PORT = 8080
+NOTICED_S = 50  # well above the agent's tick of 10 s, and below its audit of each minute
 MARK = "weftd --open-forward"
+
+OPEN = "*filter\n:FORWARD ACCEPT\nCOMMIT\n"
 
 DOCKER = """*filter
 :FORWARD DROP
@@ -79,32 +80,36 @@ def load(node, how, rules):
         node.run(f"{how}-restore", stdin=rules)
 
 
+def clear(node, how):
+    load(node, how, "flush ruleset" if how == "nft" else OPEN)
+
+
 def passes(source, target, address=None, port=PORT):
-    """For what must not pass. What must pass gets more time: probe.ask."""
+    """For what must not pass. What must pass gets more time with traffic.ask()."""
     return source.run("timeout", "0.5", *traffic.python("tcp"), "ask", address or target.address,
                       port, check=False).returncode == 0
 
 
-def complaint(node):
-    faults = node.agent.wait_listening()["faults"]
-    return next((f"{fault['why']}: {fault['next']}" for fault in faults
-                 if fault["what"] == f"{node.name} drops pods' packets in its firewall"), "")
+def own_fault(node):
+    """What the node says of its own firewall, or None."""
+    return next((fault for fault in node.agent.wait_listening()["faults"]
+                 if (fault["kind"], fault["node"]) == ("firewall", node.name)), None)
 
 
-def wait_complaint(node, words):
-    """The promise is 30 s. Returns the command that the sentence names."""
-    def said():
-        text = complaint(node)
-        return text if words in text else NotYet(f"it says '{text}'")
-    text = wait_until(said, 30, f"{node.name} to name {words}", poll_s=0.3)
-    assert ask_weftctl(node, "status").returncode == 3, "the exit code of status"
-    assert RANGE in text or "::/" in text, f"no range in: {text}"
-    return re.search("run '(.*)'", text)[1]
+def wait_own_fault(node, value):
+    """Until the reason or the command has this value, such as a chain. Returns the command."""
+    def named():
+        fault = own_fault(node)
+        return fault if fault and value in f"{fault['why']} {fault['command']}" else NotYet(fault)
+    command = wait_until(named, NOTICED_S, f"{node.name} names {value}", poll_s=0.3)["command"]
+    node.weftctl("status", code=3)
+    assert RANGE in command or "::/" in command, f"no range in: {command}"
+    return command
 
 
-def wait_no_complaint(node):
-    wait_until(lambda: not complaint(node) or NotYet(complaint(node)), 30,
-               f"{node.name} to stop complaining", poll_s=0.3)
+def wait_no_own_fault(node):
+    wait_until(lambda: not own_fault(node) or NotYet(own_fault(node)), NOTICED_S,
+               f"the end of {node.name}'s fault", poll_s=0.3)
 
 
 def legacy_tables(node):

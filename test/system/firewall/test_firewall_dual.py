@@ -3,46 +3,51 @@
 
 import pytest
 
-from wefttest import dual, step, traffic
+from wefttest import dual, traffic
 from wefttest.firewalls import (
     DOCKER,
     MARK,
-    complaint,
     load,
+    own_fault,
     own_table,
-    wait_complaint,
-    wait_no_complaint,
+    wait_no_own_fault,
     wait_ours,
+    wait_own_fault,
 )
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.15)
 
 
-def check_opened(near, far, how, rules, count):
-    node = near.node
+@pytest.fixture(scope="module")
+def pods():
+    with dual.DualCluster(2) as cluster:
+        far, near = cluster.attach_pods(1)
+        dual.reach(near, far.address6)
+        yield far, near
+
+
+@pytest.mark.parametrize("how, rules, count", [
+    pytest.param("nft", own_table(), 7, id="nft"),
+    pytest.param("ip6tables-nft", DOCKER, 4, id="ip6tables-nft")])
+def test_policy_of_drop_is_opened_and_a_rule_is_named(node, near, far, how, rules, count):
     load(node, how, rules)
     wait_ours(node, count)
     for source, address in ((near, far.address6), (far, near.address6), (near, dual.OUTSIDE)):
         dual.reach(source, address)
-    assert complaint(node) == "", f"the complaint about an opened chain of {how}"
+    assert own_fault(node) is None
     if how != "nft":
-        assert node.run(f"{how}-save").count(MARK) == count, f"Weft's rules as {how} reads them"
+        assert node.run(f"{how}-save").count(MARK) == count
+
     node.nft(own_table("meta nfproto ipv6 drop", "accept", "inet other"))
-    node.run("sh", "-ec", wait_complaint(node, "ip6 saddr"))
-    wait_no_complaint(node)
+    node.run("sh", "-ec", wait_own_fault(node, "ip6 saddr"))
+    wait_no_own_fault(node)
     node.nft("flush ruleset")
-    step(how)
 
 
-def test_firewall_dual():
-    with dual.DualCluster(2) as cluster:
-        far, near = cluster.attach_pods(1)
-        dual.reach(near, far.address6)
-        check_opened(near, far, "nft", own_table(), 7)
-        check_opened(near, far, "ip6tables-nft", DOCKER, 4)
-        load(near.node, "ip6tables-legacy", DOCKER)
-        command = wait_complaint(near.node, "ip6tables-legacy")
-        assert traffic.ping(near, far.address6, 1), "IPv6 passes a chain that drops it"
-        near.node.run("sh", "-ec", command)
-        wait_no_complaint(near.node)
-        dual.reach(near, far.address6)
+def test_legacy_chain_is_named_with_a_command_that_opens_it(node, near, far):
+    load(node, "ip6tables-legacy", DOCKER)
+    command = wait_own_fault(node, "ip6tables-legacy")
+    assert traffic.ping(near, far.address6, 1), "IPv6 passes a chain that drops it"
+    node.run("sh", "-ec", command)
+    wait_no_own_fault(node)
+    dual.reach(near, far.address6)

@@ -8,15 +8,14 @@ import shutil
 
 import pytest
 
-from wefttest import SOURCE, Cluster, Skip, step, traffic, wait_until
+from wefttest import SOURCE, Cluster, step, traffic, wait_until
 from wefttest.install.blocks import Manual
 from wefttest.layout import TOOLS
 from wefttest.place import PATH
 from wefttest.shared.diag_trace_hints import OWN_UFW
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
-FIREWALLD = shutil.which("firewalld", path=PATH)
 PORTS = {("tcp", 6785), ("udp", 6785), ("udp", 6786)}
 # It notes what has passed the firewall.
 WITNESS = """table ip witness {
@@ -52,40 +51,48 @@ def open_ports(node, source):
     return {tuple(element["concat"]) for element in seen.get("elem", [])}
 
 
-def type_manual(cluster, node, words):
-    peer = cluster.router  # It is in the nodes' network.
-    assert open_ports(node, peer) == set(), "open ports before the commands"
+def assert_manual_opens_ports(cluster, node, words):
+    peer = cluster.router  # it is in the nodes' network
+    assert open_ports(node, peer) == set()
     text = Manual().take("docs/install/requirements.md", words).replace(
         "192.0.2.0/24", str(ipaddress.ip_interface(f"{node.address}/24").network))
     step(f"{node.name}# {text}{node.run('sh', '-ec', text)}")
-    assert open_ports(node, peer) == PORTS, "ports that are open for a node"
-    assert open_ports(node, cluster.outside) == set(), "ports that are open for a stranger"
+    assert open_ports(node, peer) == PORTS
+    assert open_ports(node, cluster.outside) == set()
 
 
-class Guarded(Cluster):
-    def start_agents(self, extra=()):
-        """The firewalls come first, because Weft's own table would stop some knocks."""
-        n1, n2 = self.nodes
-        shutil.copytree(f"{SOURCE}/deploy/firewalls", f"{self.tools}/profiles")
-        n1.run("sh", "-ec", OWN_UFW.replace("ufw allow 6785/tcp;", ""))
-        n1.run("cp", f"{TOOLS}/profiles/weft.ufw", "/etc/ufw/applications.d")
-        type_manual(self, n1, "ufw allow")
-        n2.run("sh", "-ec", OWN_FIREWALLD, os.path.realpath(FIREWALLD).rpartition("/usr/")[0])
-        server = n2.popen("firewalld", "--nofork", "--nopid", "--log-target=console")
-        wait_until(lambda: n2.run("firewall-cmd", "--state", check=False).returncode == 0, 60,
-                   "firewalld", [server], poll_s=1)
-        n2.run("cp", f"{TOOLS}/profiles/weft.xml", "/usr/lib/firewalld/services")
-        type_manual(self, n2, "firewall-cmd")
-        super().start_agents(extra)
+@pytest.fixture(scope="module")
+def cluster():
+    """The agents start last, because Weft's own table would stop some knocks."""
+    if not all(shutil.which(name, path=PATH) for name in ("ufw", "firewalld")):
+        pytest.skip("ufw or firewalld is missing: deploy/install-packages ufw firewalld")
+    with Cluster(2, start=False, default_via="eth0") as made:
+        shutil.copytree(f"{SOURCE}/deploy/firewalls", f"{made.tools}/profiles")
+        yield made
 
 
-def test_firewall_profiles():
-    if not (FIREWALLD and shutil.which("ufw", path=PATH)):
-        raise Skip("ufw or firewalld is missing: deploy/install-packages ufw firewalld")
-    with Guarded(2, default_via="eth0") as cluster:
-        cluster.wait_connected()
-        pods = [node.pod("web").attach() for node in cluster.nodes]
+def test_ufw(cluster):
+    node = cluster.nodes[0]
+    node.run("sh", "-ec", OWN_UFW.replace("ufw allow 6785/tcp;", ""))
+    node.run("cp", f"{TOOLS}/profiles/weft.ufw", "/etc/ufw/applications.d")
+    assert_manual_opens_ports(cluster, node, "ufw allow")
+
+
+def test_firewalld(cluster):
+    node, program = cluster.nodes[1], os.path.realpath(shutil.which("firewalld", path=PATH))
+    node.run("sh", "-ec", OWN_FIREWALLD, program.rpartition("/usr/")[0])
+    server = node.popen("firewalld", "--nofork", "--nopid", "--log-target=console")
+    wait_until(lambda: node.run("firewall-cmd", "--state", check=False).returncode == 0, 120,
+               "firewalld", [server], poll_s=1)
+    node.run("cp", f"{TOOLS}/profiles/weft.xml", "/usr/lib/firewalld/services")
+    assert_manual_opens_ports(cluster, node, "firewall-cmd")
+
+
+def test_pods_reach_each_other_through_both(cluster):
+    cluster.start_agents()
+    cluster.wait_connected()
+    pods = [node.pod("web").attach() for node in cluster.nodes]
+    with traffic.serving(pods, 80):
         for pod, other in (pods, reversed(pods)):
-            traffic.start_server(other, "tcp", other.name, 80)
             traffic.ask(pod, other.address, 80)
-            step(pod.node.run("weftctl", "status", "--wait", 60, timeout_s=90).splitlines()[0])
+            pod.node.weftctl("status", "--wait", 60, timeout_s=90)

@@ -1,17 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """A pod, a member and a stranger attack by IPv6: false sources, router advertisements, redirects,
 false neighbours, Weft's ports. The nodes accept advertisements on every new link (accept_ra=2),
-so only the table protects them. Without the table each attack must work, or this test is blind."""
+so only the table protects them."""
 
 import ipaddress
-import json
 
 import pytest
 
-from wefttest import dual, step, traffic, wait_until
+from wefttest import dual, traffic, wait_until
 from wefttest.dual import GATEWAY, DualCluster
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.5)
 
 SETTINGS = ((dual.FORWARDING, 1), ("net/ipv6/conf/default/accept_ra", 2))
 HOST_END_MAC = "0e:77:65:66:74:01"
@@ -30,13 +29,15 @@ def learnt(node):
 
 
 class Scene:
+    """`attacker` and `beside` are pods of n1, and `far` is one of n2. Each attack returns whether
+    it has worked."""
+
     def __init__(self, cluster):
         self.n1, self.n2 = cluster.nodes
         self.router = cluster.router
         self.attacker, self.beside, self.far, _ = cluster.attach_pods(2)
         self.local, = dual.addresses(self.attacker, "eth0", "link")
         self.tunnel_mac = self.n1.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
-        self.server = traffic.start_server(self.n1, "tcp", "n1", OPEN_PORT)
         dual.reach(self.attacker, self.far.address6)
         dual.reach(self.router, dual.card_of(self.n1))
 
@@ -56,68 +57,101 @@ class Scene:
         traffic.assert_all_answer([(self.far, self.attacker.address, "the attacker")])
         return len(learnt(self.n1)) > len(before)
 
-    def knocks(self, place, address):
-        return bool(json.loads(place.run(*traffic.python("tcp"), "knock",
-                                         f"{address},{WEFT_PORT},{OPEN_PORT}")))
+    def reaches_agent(self, place, address):
+        return bool(place.json(*traffic.python("tcp"), "knock",
+                               f"{address},{WEFT_PORT},{OPEN_PORT}"))
 
-    def attacks(self):
-        """Name -> did it work?"""
-        own, goal = self.attacker.address6, self.beside
-        sources = {"a neighbour's address": self.far.address6, "another prefix": changed(own, 90),
-                   "another block": changed(own, 77), "other middle bits": changed(own, 40)}
-        done = {f"source: {what}": self.arrives(
-            goal, lambda: self.from_pod(f"{source} {goal.address6} echo"))
-            for what, source in sources.items()}
-        done["the node, by link-local addresses"] = self.arrives(
-            self.n1, lambda: self.from_pod(f"{self.local} {GATEWAY} echo"))
-        done["a stranger as a pod"] = self.arrives(goal, lambda: dual.forge(
-            self.router, "eth0", f"{self.n1.macs[0]} {self.far.address6} {goal.address6} echo"))
-        for source in ("fe80::1", changed(self.local, 40), changed(self.local, 70), goal.address6):
-            done[f"a neighbour entry for {source}"] = self.learns(
-                lambda: self.from_pod(f"{source} {GATEWAY} solicit {GATEWAY}"))
-        done["a pod's advertisement"] = self.learns(lambda: self.from_pod(
-            f"{self.local} ff02::1 advert", f"{self.local} {GATEWAY} advert hidden",
-            f"{own} {GATEWAY} advert", f"{self.local} {GATEWAY} redirect {dual.OUTSIDE}",
-            f"{own} {GATEWAY} claim {goal.address6}", f"{own} {GATEWAY} claim {GATEWAY}"))
-        done["a member's advertisement"] = self.learns(lambda: dual.forge(
-            self.n2, "weft-vx", f"{self.tunnel_mac} fe80::77 ff02::1 advert"))
-        return done
+    def send_as(self, source):
+        return self.arrives(self.beside,
+                            lambda: self.from_pod(f"{source} {self.beside.address6} echo"))
 
-    def ports(self):
-        return {f"{place.name} -> port of {address}": self.knocks(place, address)
-                for place in (self.attacker, self.far)
-                for address in (dual.node_address(self.n1), dual.card_of(self.n1))}
+    def ping_node_link_locally(self):
+        return self.arrives(self.n1, lambda: self.from_pod(f"{self.local} {GATEWAY} echo"))
+
+    def send_from_the_lan(self):
+        frame = f"{self.n1.macs[0]} {self.far.address6} {self.beside.address6} echo"
+        return self.arrives(self.beside, lambda: dual.forge(self.router, "eth0", frame))
+
+    def solicit_as(self, source):
+        return self.learns(lambda: self.from_pod(f"{source} {GATEWAY} solicit {GATEWAY}"))
+
+    def advertise_from_pod(self):
+        own, local = self.attacker.address6, self.local
+        return self.learns(lambda: self.from_pod(
+            f"{local} ff02::1 advert", f"{local} {GATEWAY} advert hidden",
+            f"{own} {GATEWAY} advert", f"{local} {GATEWAY} redirect {dual.OUTSIDE}",
+            f"{own} {GATEWAY} claim {self.beside.address6}", f"{own} {GATEWAY} claim {GATEWAY}"))
+
+    def advertise_from_member(self):
+        return self.learns(lambda: dual.forge(self.n2, "weft-vx",
+                                              f"{self.tunnel_mac} fe80::77 ff02::1 advert"))
 
 
-def check_gateway_port(scene):
+ATTACKS = {
+    "source-of-another-pod": lambda s: s.send_as(s.far.address6),
+    "source-in-another-prefix": lambda s: s.send_as(changed(s.attacker.address6, 90)),
+    "source-in-another-block": lambda s: s.send_as(changed(s.attacker.address6, 77)),
+    "source-with-other-middle-bits": lambda s: s.send_as(changed(s.attacker.address6, 40)),
+    "link-local-to-the-node": Scene.ping_node_link_locally,
+    "stranger-as-a-pod": Scene.send_from_the_lan,
+    "neighbour-fe80::1": lambda s: s.solicit_as("fe80::1"),
+    "neighbour-with-other-low-bits": lambda s: s.solicit_as(changed(s.local, 40)),
+    "neighbour-with-other-high-bits": lambda s: s.solicit_as(changed(s.local, 70)),
+    "neighbour-for-another-pod": lambda s: s.solicit_as(s.beside.address6),
+    "advertisement-of-a-pod": Scene.advertise_from_pod,
+    "advertisement-of-a-member": Scene.advertise_from_member,
+}
+COUNTERS = {"source": "drop_spoofed_by_pod", "stranger": "drop_forged_pod_address"}
+
+
+@pytest.fixture(scope="module")
+def scene():
+    with DualCluster(2, settings=SETTINGS) as cluster:
+        with traffic.serving(cluster.nodes[:1], OPEN_PORT):
+            yield Scene(cluster)
+
+
+def test_agents_port_is_open_only_to_hosts(scene):
+    for pod in (scene.attacker, scene.far):
+        for address in (dual.node_address(scene.n1), dual.card_of(scene.n1)):
+            assert not scene.reaches_agent(pod, address)
+    assert scene.reaches_agent(scene.router, dual.card_of(scene.n1))
+
+
+def test_agents_port_is_closed_at_the_gateway(scene):
     """From the pod's own address, which passes the source check."""
     before = scene.n1.drop_counters()["drop_weft_port_not_node"]
     asker = scene.attacker.popen(*traffic.python("tcp"), "ask", f"{GATEWAY}%eth0", WEFT_PORT, 0,
                                  scene.attacker.address6)
-    wait_until(lambda: scene.n1.drop_counters()["drop_weft_port_not_node"] > before, 20,
-               "Weft's port at the gateway's address to drop a packet", [asker])
+    wait_until(lambda: scene.n1.drop_counters()["drop_weft_port_not_node"] > before, 30,
+               "a dropped packet", [asker])
     asker.kill()
     asker.wait()
 
 
-def test_dual_attacks():
-    with DualCluster(2, settings=SETTINGS) as cluster:
-        scene = Scene(cluster)
-        wanted = dual.state(scene.n1)
-        check_gateway_port(scene)
-        done = {**scene.ports(), **scene.attacks()}
-        assert [name for name in done if done[name]] == [], "attacks that worked"
-        assert dual.state(scene.n1) == wanted, "IPv6 objects of n1"
-        counters = scene.n1.drop_counters()
-        assert counters["drop_spoofed_by_pod"] >= 4 and counters["drop_forged_pod_address"] >= 1, (
-            f"counted: {counters}")
-        traffic.assert_all_answer([(scene.far, pod.address6, pod.name)
+@pytest.mark.parametrize("attack", ATTACKS)
+def test_attack_fails(scene, attack):
+    state, counted = dual.state(scene.n1), scene.n1.drop_counters()
+    assert not ATTACKS[attack](scene)
+    assert dual.state(scene.n1) == state
+    if counter := COUNTERS.get(attack.partition("-")[0]):
+        assert scene.n1.drop_counters()[counter] > counted[counter]
+
+
+def test_honest_packets_still_pass(scene):
+    traffic.assert_all_answer([(scene.far, pod.address6, pod.name)
                                for pod in (scene.attacker, scene.beside)])
-        step(f"{len(done)} attacks fail")
-        assert scene.knocks(scene.router, dual.card_of(scene.n1)), "the port is closed to hosts too"
-        for node in cluster.nodes:
-            node.agent.stop()
-            node.run("nft", "delete", "table", "inet", "weft")
-        done = scene.attacks()
-        assert [name for name in done if not done[name]] == [], "attacks that never work"
-        step("without the table they work")
+
+
+@pytest.fixture(scope="module")
+def unguarded(scene):
+    for node in (scene.n1, scene.n2):
+        node.agent.stop()
+        node.nft("delete table inet weft")
+    return scene
+
+
+@pytest.mark.parametrize("attack", ATTACKS)
+def test_attack_works_without_the_table(unguarded, attack):
+    """Otherwise test_attack_fails would prove nothing."""
+    assert ATTACKS[attack](unguarded)

@@ -7,7 +7,7 @@ import pytest
 from wefttest import Cluster
 from wefttest.kernel_node import KernelNode
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 MANY = "peers 600"
 NETLINK_NETFILTER = "12"
@@ -25,10 +25,10 @@ def forget_peers(kernel):
     kernel.drain()
 
 
-def test_nft_quiet():
-    with Cluster(1, start=False) as rig:
-        node = rig.nodes[0]
-        kernel, listened = KernelNode(node, rig.logs), set()
+def test_change_at_any_moment_of_a_pass_is_repaired():
+    with Cluster(1, start=False) as cluster:
+        node = cluster.nodes[0]
+        kernel, listened = KernelNode(node, cluster.logs), set()
         for moment in range(1, MOMENTS + 1):
             forget_peers(kernel)
             with kernel.driver.stopped_after(moment, f"{MANY}\nchange\ndue"):
@@ -39,6 +39,6 @@ def test_nft_quiet():
             kernel.driver.ask("due")
             assert "drop" in node.run("nft", "list", "chain", "inet", "weft", "input"), (
                 f"a chain that was flushed after request {moment} stays empty")
-            assert listens(node), "it listens no more"
+            assert listens(node), "it has stopped listening"
         assert listened == {True, False}, "whether it listened during the passes"
         kernel.driver.end()

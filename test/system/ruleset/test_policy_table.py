@@ -8,6 +8,7 @@ import json
 import os
 import random
 import secrets
+import string
 import subprocess
 import tempfile
 
@@ -17,7 +18,7 @@ from wefttest import build_directory, is_long, random_seed, step, traffic
 from wefttest.place import Space
 from wefttest.policies import block, pod, pods, policy, port, rule
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.root, pytest.mark.cores(0.5)]
 
 T = "inet weft"
 APPS = "abcd"
@@ -41,12 +42,12 @@ class Table(contextlib.AbstractContextManager):
         if kind is None:
             self.stop()
         else:
-            print(self.said()[-3000:])
+            print(self.log_text()[-3000:])
         self.space.destroy()
 
     def stop(self):
         self.process.stdin.close()
-        assert self.process.wait() == 0, f"the end of filter_test ({self.said()[-3000:]})"
+        assert self.process.wait() == 0, self.log_text()[-3000:]
 
     def start(self):
         if self.process:
@@ -55,7 +56,7 @@ class Table(contextlib.AbstractContextManager):
             os.path.join(build_directory(), "test/drivers/filter_test"), stdin=subprocess.PIPE,
             stdout=subprocess.PIPE, stderr=self.log)
 
-    def said(self):
+    def log_text(self):
         return os.pread(self.log.fileno(), 1 << 24, 0).decode()
 
     def ask(self, *orders):
@@ -65,13 +66,13 @@ class Table(contextlib.AbstractContextManager):
 
     def do(self, *orders):
         report = self.ask(*orders)
-        assert report["error"] == "", f"the result of '{orders[-1]}'"
+        assert report["error"] == "", orders[-1]
         return report
 
     def change(self, *orders):
         """No transaction may be rejected: then the table would be read."""
         report = self.do(*orders, "lend", "pass")
-        assert (report["read"], report["repaired"]) == (0, 0), f"readings, repairs: {orders}"
+        assert (report["read"], report["repaired"]) == (0, 0), orders
         return report
 
     def listing(self):
@@ -84,10 +85,10 @@ class Table(contextlib.AbstractContextManager):
             found.setdefault((kind, body.get("chain") or body["name"]), []).append(body)
         return found
 
-    def must_be(self, wanted, what):
+    def assert_is(self, wanted):
         have = self.listing()
         for key in sorted({*have, *wanted}):
-            assert have.get(key) == wanted.get(key), f"{key} {what}"
+            assert have.get(key) == wanted.get(key), key
 
     def isolated(self):
         """The host veths with a chain for ingress."""
@@ -124,27 +125,6 @@ def random_fact(rng):
     return (what, number), local(number, app) if what == 1 else remote(f"10.32.1.{number}", app)
 
 
-def check_random(rng, rounds):
-    facts = {}
-    with Table() as table:
-        table.do(ALL_KNOWN, "lend", "pass")
-        bare = table.listing()
-        for _ in range(rounds):
-            for _ in range(8):
-                new = [random_fact(rng) for _ in range(rng.randint(1, 3))]
-                facts.update(new)
-                table.change(*(line for _, order in new
-                               for line in (order, "lend")[:rng.randint(1, 2)]))
-            with Table() as fresh:
-                fresh.do(ALL_KNOWN, *facts.values(), "lend", "pass")
-                table.must_be(fresh.listing(), "after changes and from scratch")
-            assert table.do("audit")["sent"] == 0, "messages of an audit"
-        table.change(*(local(number, None) for number in range(1, 5)))
-        table.must_be(bare, "without pods")
-        assert table.said() == "", "the log"
-    step(f"{8 * rounds} random changes gave the table that a new process makes")
-
-
 POLICIES = [put("in", {"app": "a"}, [rule(PEERS, PORTS)]),
             put("out", {"app": "b"}, None, [rule(PEERS[:1], PORTS), rule(PEERS[5:], PORTS[:1])])]
 REMOTE = [remote("10.32.1.1", "a", 2), remote("10.32.2.1", "a", 2)]
@@ -154,119 +134,171 @@ def own(held):
     return [local(1, "a", held), local(2, "b", held), local(3, "c", held)]
 
 
-def check_repairs(table, whole):
-    chain, peers = table.named("chain", "ingress"), table.named("set", "named_ports")
-    ranges, counter = table.named("set", "ip_blocks"), table.named("counter", "refused")
-    saved = table.space.run("nft", "list", "ruleset")
-    table.space.run("nft", "-c", "-f", "-", stdin=saved)
+@pytest.fixture
+def table():
+    with Table() as made:
+        yield made
+
+
+def fill(table):
+    """Returns the listing."""
+    table.do(ALL_KNOWN, *POLICIES, *REMOTE, *own(0), "lend", "pass")
+    return table.listing()
+
+
+def test_random_changes_give_the_table_of_a_new_process(table):
+    rng, facts = random.Random(random_seed()), {}
+    table.do(ALL_KNOWN, "lend", "pass")
+    bare = table.listing()
+    for _ in range(200 if is_long() else 5):
+        for _ in range(8):
+            new = [random_fact(rng) for _ in range(rng.randint(1, 3))]
+            facts.update(new)
+            table.change(*(line for _, order in new
+                           for line in (order, "lend")[:rng.randint(1, 2)]))
+        with Table() as fresh:
+            fresh.do(ALL_KNOWN, *facts.values(), "lend", "pass")
+            table.assert_is(fresh.listing())
+        assert table.do("audit")["sent"] == 0
+    table.change(*(local(number, None) for number in range(1, 5)))
+    table.assert_is(bare)
+    assert table.log_text() == ""
+
+
+def test_nft_loads_its_own_listing(table):
+    fill(table)
+    table.space.run("nft", "-c", "-f", "-", stdin=table.space.run("nft", "list", "ruleset"))
+
+
+DAMAGES = {
+    "rule-replaced": f'replace rule {T} $chain handle $handle accept comment "$comment"',
+    "rule-added": f"insert rule {T} $chain accept",
+    "chain-flushed": f"flush chain {T} $chain",
+    "chain-deleted": f"flush map {T} ingress_policy; delete chain {T} $chain",
+    "forward-flushed": f"flush chain {T} policy_forward",
+    "exceptions-flushed": f"flush chain {T} policy_exceptions",
+    "peers-flushed": f"flush set {T} $peers",
+    "peer-added": f"add element {T} $peers {{ 10.32.1.9 . 80 }}",
+    "blocks-flushed": f"flush set {T} $blocks",
+    "map-flushed": f"flush map {T} ingress_policy",
+    "pod-opened": f"""delete element {T} ingress_policy {{ wf1 }}
+                      add element {T} ingress_policy {{ wf1 : accept }}""",
+    "pod-added": f"add element {T} egress_policy {{ wf9 : return }}",
+    "objects-deleted": f"flush table {T}; delete set {T} $peers; delete counter {T} $counter",
+    "set-type": f"""flush table {T}; delete set {T} $peers
+                    add set {T} $peers {{ type ether_addr; }}""",
+    "names-like-ours": f"""add chain {T} egress_{'1' * 16}
+                           add set {T} selected_pods_{'1' * 16} {{ type ipv4_addr; }}""",
+    "dormant": f"add table {T} {{ flags dormant; }}",
+    "table-deleted": f"delete table {T}",
+    "reloaded": "flush ruleset\n$saved",
+}
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_damage_is_repaired(table, damage):
+    whole, chain = fill(table), table.named("chain", "ingress")
     first = next(item["rule"] for item in table.space.json(
         "nft", "-j", "list", "chain", *T.split(), chain)["nftables"] if "rule" in item)
-    for deed in (
-            f'replace rule {T} {chain} handle {first["handle"]} accept '
-            f'comment "{first["comment"]}"',
-            f"flush chain {T} {chain}", f"insert rule {T} {chain} accept",
-            f"flush chain {T} policy_forward", f"flush chain {T} policy_exceptions",
-            f"flush set {T} {peers}", f"add element {T} {peers} {{ 10.32.1.9 . 80 }}",
-            f"flush set {T} {ranges}", f"flush map {T} ingress_policy",
-            f"delete element {T} ingress_policy {{ wf1 }}\n"
-            f"add element {T} ingress_policy {{ wf1 : accept }}",
-            f"add element {T} egress_policy {{ wf9 : return }}",
-            f"flush map {T} ingress_policy\ndelete chain {T} {chain}",
-            f"flush table {T}\ndelete set {T} {peers}\ndelete counter {T} {counter}",
-            f"flush table {T}\ndelete set {T} {peers}\nadd set {T} {peers} {{ type ether_addr; }}",
-            f"add chain {T} egress_{'1' * 16}\n"
-            f"add set {T} selected_pods_{'1' * 16} {{ type ipv4_addr; }}",
-            f"add table {T} {{ flags dormant; }}", f"delete table {T}",
-            f"flush ruleset\n{saved}"):
-        table.space.nft(deed)
-        assert table.do("pass")["repaired"] > 0, f"no repair is counted after '{deed[:200]}'"
-        table.must_be(whole, f"after '{deed[:200]}'")
-    step("nft can load its listing; each change by another program was repaired")
+    table.space.nft(string.Template(DAMAGES[damage]).substitute(
+        chain=chain, handle=first["handle"], comment=first["comment"],
+        peers=table.named("set", "named_ports"), blocks=table.named("set", "ip_blocks"),
+        counter=table.named("counter", "refused"), saved=table.space.run("nft", "list", "ruleset")))
+    assert table.do("pass")["repaired"] > 0
+    table.assert_is(whole)
 
 
-def check_restart(table, whole):
-    def elements():
-        return str([body for (kind, _), body in table.listing().items() if kind == "set"])
-    table.start()
-    assert table.do(*own(1), "pass")["sent"] == 0, "messages before the first filter"
-    assert table.change()["sent"] == 0, "messages for held pods without policies"
-    table.space.nft(f"flush map {T} ingress_policy\n"
-                    f"flush set {T} {table.named('set', 'named_ports')}")
-    table.do("pass")
-    table.must_be(whole, "of held pods after a repair")
-    table.space.nft(f"add chain {T} {'x' * 200}")
-    assert table.ask("pass")["error"], "a table with held chains was made anew"
-    assert table.ask("allow wf3 10.32.0.3")["error"], "an ADD succeeds without its transaction"
-    table.space.nft(f"delete chain {T} {'x' * 200}")
-    table.do("pass")
-    assert table.change(*POLICIES, *own(0))["sent"] == 0, "messages while no block is known"
-    table.space.nft(f"delete table {T}")
-    table.do("pass")
-    table.must_be(whole, "made anew while no block is known")
-    table.change(remote("10.32.1.1", "a"), "known 10.32.1.0 1 1")
-    assert ([address in elements() for address in ("10.32.1.1", "10.32.1.2", "10.32.2.2")] ==
-            [True, False, True]), "elements after one block has become known"
-    table.space.nft(f"flush chain {T} {table.named('chain', 'ingress')}\n"
-                    f"add table {T} {{ flags dormant; }}")
-    table.start()
-    table.do("pass")
-    assert (table.listing()["map", "ingress_policy"][0]["elem"] ==
-            [str([f"wf{n}", {"return": None}]) for n in (2, 3)]), (
-        "open host veths in a new table before the first filter")
-    step("a new process keeps chains and elements until it knows better")
+@pytest.mark.story
+class TestNewProcess:
+    """It keeps chains and elements until it knows better."""
+
+    @pytest.fixture(scope="class")
+    def table(self):
+        with Table() as made:
+            made.whole = fill(made)
+            made.start()
+            yield made
+
+    def test_held_pods_cost_no_message(self, table):
+        assert table.do(*own(1), "pass")["sent"] == 0
+        assert table.change()["sent"] == 0
+
+    def test_held_chains_are_repaired(self, table):
+        table.space.nft(f"flush map {T} ingress_policy\n"
+                        f"flush set {T} {table.named('set', 'named_ports')}")
+        table.do("pass")
+        table.assert_is(table.whole)
+
+    def test_table_with_held_chains_is_not_made_anew(self, table):
+        """A name that is too long to read could be removed in no other way."""
+        table.space.nft(f"add chain {T} {'x' * 200}")
+        assert table.ask("pass")["error"]
+        assert table.ask("allow wf3 10.32.0.3")["error"], "an ADD succeeds without its transaction"
+        table.space.nft(f"delete chain {T} {'x' * 200}")
+        table.do("pass")
+
+    def test_elements_stay_until_their_block_is_known(self, table):
+        assert table.change(*POLICIES, *own(0))["sent"] == 0
+        table.space.nft(f"delete table {T}")
+        table.do("pass")
+        table.assert_is(table.whole)
+        table.change(remote("10.32.1.1", "a"), "known 10.32.1.0 1 1")
+        sets = str([body for (kind, _), body in table.listing().items() if kind == "set"])
+        assert "10.32.1.1" in sets and "10.32.1.2" not in sets and "10.32.2.2" in sets
+
+    def test_only_open_pods_stay_open_in_a_new_table(self, table):
+        table.space.nft(f"flush chain {T} {table.named('chain', 'ingress')}\n"
+                        f"add table {T} {{ flags dormant; }}")
+        table.start()
+        table.do("pass")
+        assert (table.listing()["map", "ingress_policy"][0]["elem"] ==
+                [str([f"wf{n}", {"return": None}]) for n in (2, 3)])
 
 
-def check_open_pods():
+@pytest.mark.parametrize("neighbour", ["c", "b"], ids=["no-filter", "filter-of-another-pod"])
+def test_held_pod_stays_open_if_it_was(table, neighbour):
     """The policies have come while no agent ran, and no block is known."""
-    for neighbour in ("c", "b"):  # no filter in the kernel, and one for another pod
-        with Table() as table:
-            table.do(POLICIES[1], local(1, "a"), local(2, neighbour), "lend", "pass")
-            table.do("allow wf1 10.32.0.1")
-            table.do("allow wf2 10.32.0.2")
-            for _ in range(2):
-                table.start()
-                table.do("pod wf1 10.32.0.1", "pod wf2 10.32.0.2", *POLICIES, local(1, "a", 1),
-                         local(2, neighbour, 1), "lend", "pass")
-                assert table.isolated() == [], "held pods that were open, and are isolated"
-            table.change(local(1, "a"))
-            assert table.isolated() == ["wf1"], "isolated pods after the hold"
-            table.space.nft(f"delete table {T}")
-            table.start()
-            table.do(*POLICIES, local(1, "a", 1), "lend", "pass")
-            assert table.isolated() == ["wf1"], "isolated pods after the table was lost"
-    step("a held pod stays open if the former process has left it so")
+    table.do(POLICIES[1], local(1, "a"), local(2, neighbour), "lend", "pass")
+    table.do("allow wf1 10.32.0.1")
+    table.do("allow wf2 10.32.0.2")
+    for _ in range(2):
+        table.start()
+        table.do("pod wf1 10.32.0.1", "pod wf2 10.32.0.2", *POLICIES, local(1, "a", 1),
+                 local(2, neighbour, 1), "lend", "pass")
+        assert table.isolated() == []
+    table.change(local(1, "a"))
+    assert table.isolated() == ["wf1"]
+
+    table.space.nft(f"delete table {T}")
+    table.start()
+    table.do(*POLICIES, local(1, "a", 1), "lend", "pass")
+    assert table.isolated() == ["wf1"]
 
 
-def check_reused_address():
+@pytest.mark.parametrize("knows_policy", [True, False])
+def test_new_pod_inherits_no_elements_of_its_address(table, knows_policy):
     """wf1 is held, and admits app a by sets that the new process wants, or does not know."""
     def sets_with(address):
         return sorted(name[:-17] for (kind, name), body in table.listing().items()
                       if kind == "set" and name.startswith(("selected_pods", "named_ports"))
                       and address in str(body))
     own_app = put("own", {"app": "a"}, [rule(PEERS[:1], PORTS[:1])], [rule(PEERS[:1], PORTS[3:4])])
-    for policies in ([own_app], []):
-        with Table() as table:
-            table.do(ALL_KNOWN, own_app, *REMOTE, local(1, "a"), local(9, "a"), "lend", "pass")
-            table.start()
-            table.do(*policies, local(1, "a", 1), "lend", "pass")
-            assert sets_with("10.32.0.9") == ["named_ports", "selected_pods"], (
-                "sets with the former pod")
-            table.do(local(9, "x"), "lend", "allow wf9 10.32.0.9")
-            assert sets_with("10.32.0.9") + sets_with("a20:9") == [], "sets with the new pod"
-            assert sets_with("10.32.1.1") == ["named_ports", "selected_pods"], (
-                "sets with an unknown pod")
-    step("a new pod does not inherit the elements that were kept for its address")
+    table.do(ALL_KNOWN, own_app, *REMOTE, local(1, "a"), local(9, "a"), "lend", "pass")
+    table.start()
+    table.do(*([own_app] if knows_policy else []), local(1, "a", 1), "lend", "pass")
+    assert sets_with("10.32.0.9") == ["named_ports", "selected_pods"]
+    table.do(local(9, "x"), "lend", "allow wf9 10.32.0.9")
+    assert sets_with("10.32.0.9") + sets_with("a20:9") == []
+    assert sets_with("10.32.1.1") == ["named_ports", "selected_pods"]
 
 
-def check_without_conntrack():
-    with Table() as table:
-        table.do(*POLICIES, "pass")
-        table.do("no-conntrack", local(3, "c"), "lend", "allow wf3 10.32.0.3")
-        for number, app in ((1, "a"), (2, "b")):
-            report = table.ask(local(number, app), "lend", f"allow wf{number} 10.32.0.{number}")
-            assert "modprobe -a nf_conntrack" in report["error"], f"an isolated pod's ADD: {report}"
-        table.do(local(4, "c"), "lend", "allow wf4 10.32.0.4")
-    step("without conntrack the ADD of an isolated pod fails, and that of an open one does not")
+def test_without_conntrack_only_isolated_pods_fail(table):
+    table.do(*POLICIES, "pass")
+    table.do("no-conntrack", local(3, "c"), "lend", "allow wf3 10.32.0.3")
+    for number, app in ((1, "a"), (2, "b")):
+        report = table.ask(local(number, app), "lend", f"allow wf{number} 10.32.0.{number}")
+        assert "modprobe -a nf_conntrack" in report["error"]
+    table.do(local(4, "c"), "lend", "allow wf4 10.32.0.4")
 
 
 ADMIN, BASELINE = 0, 2
@@ -299,69 +331,53 @@ def passing_ports(table):
     return table.space.json("python3", "-c", KNOCK)
 
 
-def check_pass():
+def test_pass_goes_on_with_the_next_tier(table):
     """Each rule is for its port and those above. Names give the order within a tier."""
     always = policy("0", {}, None, [rule([], [port(1, "UDP")])])
-    tiers = [f"outer {ADMIN} {ALLOW} {json.dumps(always)}", outer("a", ADMIN, PASS, 7),
-             outer("b", ADMIN, DENY, 6), outer("c", BASELINE, PASS, 9),
-             outer("d", BASELINE, DENY, 8)]
-    with Table() as table:
-        table.do(ALL_KNOWN, "lend", "pass")
-        bare = table.listing()
-        table.space.run("ip", "-batch", "-", stdin=(
-            "link add wf1 address 02:02:02:02:02:02 type veth peer name pod\nlink set wf1 up\n"
-            "link set pod up\naddress add 192.0.2.1 peer 10.32.0.1 dev wf1\n"))
-        table.change(*tiers, local(1, "a"))
-        assert passing_ports(table) == [5, 7, 9], "ports that pass two tiers"
-        table.change(put("p", {}, None, [rule(PEERS[5:6], [port(6, "UDP"), port(8, "UDP")])]))
-        assert passing_ports(table) == [8], "ports that pass a NetworkPolicy, too"
-        whole, passed = table.listing(), table.named("chain", "egress_after_pass")
-        table.space.nft(f"flush table {T}\ndelete chain {T} {passed}")
-        table.do("pass")
-        table.must_be(whole, "after a repair")
-        table.start()
-        assert table.do(local(1, "a", 1), "pass")["sent"] == 0, "messages of a new process"
-        table.space.nft(f"flush chain {T} {passed}")
-        table.do("pass")
-        assert "elem" not in table.listing()["map", "egress_policy"][0], "a damaged chain is kept"
-        table.change(local(1, None))
-        table.must_be(bare, "without pods")
-    step("a Pass goes on with the next tier")
+    table.do(ALL_KNOWN, "lend", "pass")
+    bare = table.listing()
+    table.space.ip("""link add wf1 address 02:02:02:02:02:02 type veth peer name pod
+                      link set wf1 up
+                      link set pod up
+                      address add 192.0.2.1 peer 10.32.0.1 dev wf1""")
+    table.change(f"outer {ADMIN} {ALLOW} {json.dumps(always)}", outer("a", ADMIN, PASS, 7),
+                 outer("b", ADMIN, DENY, 6), outer("c", BASELINE, PASS, 9),
+                 outer("d", BASELINE, DENY, 8), local(1, "a"))
+    assert passing_ports(table) == [5, 7, 9]
+    table.change(put("p", {}, None, [rule(PEERS[5:6], [port(6, "UDP"), port(8, "UDP")])]))
+    assert passing_ports(table) == [8]
+
+    whole, passed = table.listing(), table.named("chain", "egress_after_pass")
+    table.space.nft(f"flush table {T}\ndelete chain {T} {passed}")
+    table.do("pass")
+    table.assert_is(whole)
+
+    table.start()
+    assert table.do(local(1, "a", 1), "pass")["sent"] == 0
+    table.space.nft(f"flush chain {T} {passed}")
+    table.do("pass")
+    assert "elem" not in table.listing()["map", "egress_policy"][0], "a damaged chain is kept"
+    table.change(local(1, None))
+    table.assert_is(bare)
 
 
-def check_size():
+def test_110000_elements(table):
     """55 sets of 1,000 pods in two families."""
-    with Table() as table:
-        report = table.do(
-            ALL_KNOWN, *(line for n in range(55) for line in (
-                remote(f"10.32.{4 + 4 * n}.0", f"c{n}", 1000), local(n + 1, f"s{n}"),
-                put(f"p{n}", {"app": f"s{n}"}, [rule([pods(app=f"c{n}")], [port(80)])], ns="rig"))),
-            "lend", "pass")
-        sets = [body[0] for (_, name), body in table.listing().items()
-                if name.startswith("selected_pods")]
-        assert sum(len(body["elem"]) for body in sets) == 110000, "elements"
-        one = table.change(remote("10.32.4.1", None))
-        assert one["sent"] == 2, "messages for one pod less"
-        new = table.do(local(60, "s1"), "lend", "allow wf60 10.32.0.60")
-        assert table.change()["sent"] == 0, "messages after an ADD"
-        table.space.nft(f"flush chain {T} policy_exceptions")
-        assert table.do("pass")["repaired"], "notifications are not heard after a large transaction"
-        table.start()
-        again = table.do(*(local(n + 1, f"s{n}", 1) for n in range(55)), local(60, "s1", 1), "pass")
-        assert again["sent"] == 0, "messages of a new process"
-    step(f"CPU time with 110,000 elements: {report['cpu_us']} us to write them, {again['cpu_us']} "
-         f"to read them, {one['cpu_us']} for a peer, {new['cpu_us']} for an ADD")
-
-
-def test_policy_table():
-    check_random(random.Random(random_seed()), 200 if is_long() else 5)
-    with Table() as table:
-        table.do(ALL_KNOWN, *POLICIES, *REMOTE, *own(0), "lend", "pass")
-        whole = table.listing()
-        check_repairs(table, whole)
-        check_restart(table, whole)
-    check_open_pods()
-    check_reused_address()
-    check_without_conntrack()
-    check_pass()
-    check_size()
+    first = table.do(
+        ALL_KNOWN, *(line for n in range(55) for line in (
+            remote(f"10.32.{4 + 4 * n}.0", f"c{n}", 1000), local(n + 1, f"s{n}"),
+            put(f"p{n}", {"app": f"s{n}"}, [rule([pods(app=f"c{n}")], [port(80)])]))),
+        "lend", "pass")
+    assert sum(len(body[0]["elem"]) for (_, name), body in table.listing().items()
+               if name.startswith("selected_pods")) == 110000
+    one_less = table.change(remote("10.32.4.1", None))
+    assert one_less["sent"] == 2
+    add = table.do(local(60, "s1"), "lend", "allow wf60 10.32.0.60")
+    assert table.change()["sent"] == 0
+    table.space.nft(f"flush chain {T} policy_exceptions")
+    assert table.do("pass")["repaired"], "notifications are not heard after a large transaction"
+    table.start()
+    again = table.do(*(local(n + 1, f"s{n}", 1) for n in range(55)), local(60, "s1", 1), "pass")
+    assert again["sent"] == 0
+    step(f"CPU time: {first['cpu_us']} us to write them, {again['cpu_us']} to read them, "
+         f"{one_less['cpu_us']} for a peer, {add['cpu_us']} for an ADD")

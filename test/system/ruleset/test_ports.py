@@ -5,23 +5,21 @@ host of the nodes' network try every address of every node, and Services that le
 nftables and by iptables. Then each rule that is in their way is taken out alone, and something
 must get through: else the rule is of no use, or this test cannot see."""
 
-import json
-
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import Cluster, NotYet, traffic, wait_until
 from wefttest.layout import NAT_ADDRESS, UNDERLAY
 from wefttest.place import has_ipv6
-from wefttest.shared.ruleset_ports import ENGINE, add_engine
-from wefttest.shared.ruleset_spoof import Listener, spoof
+from wefttest.services import ENGINE, add_engine
+from wefttest.traffic import Capture, spoof
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.5)]
 
 PORT, TUNNEL_PORT, VNI = 7785, 7786, 6785    # not the defaults, and two
 OPEN = 7787                                  # a port of the nodes that everybody may reach
 SECOND, SIXTH = "192.168.56.112", "fd99::2"  # n2 has these addresses too
 NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all")
-# NodePorts; of the first three what is open is 100 above
+# NodePorts. Each of the first three has a twin, 100 above, that leads to OPEN.
 OWN, OTHER, LOCAL, POD, ECHO = 30001, 30002, 30003, 30004, 30005
 FOREIGN = "203.0.113.5"  # any member may send from here through the tunnel
 PUBLISHED = 8080  # of a container
@@ -41,11 +39,6 @@ RULES = {
         "VXLAN pod n2", "VXLAN engine n2", "VXLAN engine n2's Service for n3",
         "VXLAN in an answer"},
 }
-
-
-class Ports(Cluster):
-    def start_agent(self, node, extra=()):
-        super().start_agent(node, (f"--port={PORT}", f"--vxlan-port={TUNNEL_PORT}", *extra))
 
 
 # ---- Services, as kube-proxy makes them
@@ -98,17 +91,6 @@ def by_iptables(services):
                       "-A POSTROUTING -j MASQUERADE --random-fully", "COMMIT", ""))
 
 
-def serve_by_nftables(cluster):
-    for node, services in cluster.services:
-        node.nft(by_nftables(services))
-
-
-def serve_by_iptables(cluster):
-    for node, services in cluster.services:
-        node.run("nft", "delete", "table", "ip", "kube-proxy")
-        node.run("iptables-restore", stdin=by_iptables(services))
-
-
 def add_ipv6(n1, n2, container):
     """Pods have none; nodes and containers may, and agents listen there too."""
     for node, address in ((n1, "fd99::1"), (n2, SIXTH)):
@@ -132,8 +114,9 @@ class Scene:
     def __init__(self, cluster):
         self.cluster = cluster
         n1, n2, n3 = cluster.nodes
-        self.pod, self.neighbour = n1.pods["n1-a"], n1.pods["n1-b"]
+        self.pod = n1.pods["n1-a"]
         self.engine = add_engine(n1)
+        self.node_ports = {node: list(leads(node, n3)) for node in (n1, n2)}
         n2.ip(f"addr add {SECOND}/24 dev eth0")
         # (where, address, port or None for Weft's own, who would answer)
         self.theirs = [("n2", n2.address, None, n2), ("n2's second", SECOND, None, n2),
@@ -158,8 +141,8 @@ class Scene:
                  for where, address, port, _ in dials}
         knocks = [f"{address},{port or PORT},{port + 100 if port else OPEN}"
                   for _, address, port, _ in dials]
-        said = place.run(*become, *traffic.python("tcp"), "knock", *knocks)
-        return {names[dial] for dial in json.loads(said)}
+        answered = place.json(*become, *traffic.python("tcp"), "knock", *knocks)
+        return {names[dial] for dial in answered}
 
     def tunnel(self, who, place, dials, marks):
         """A frame for a pod, wrapped for each dial. It is known by its UDP port."""
@@ -174,9 +157,8 @@ class Scene:
     def echo(self, marks):
         """The engine asks an accomplice on n2, from the tunnel's port: the answer goes to n1's."""
         marks[7900] = "VXLAN in an answer"
-        self.engine.run(*traffic.python("spoof"), "vxlan", self.cluster.nodes[1].address, ECHO, VNI,
-                        self.macs["n1"], self.targets["n2"].address, self.targets["n1"].address,
-                        7900, 2, TUNNEL_PORT)
+        spoof(self.engine, "vxlan", self.cluster.nodes[1].address, ECHO, VNI, self.macs["n1"],
+              self.targets["n2"].address, self.targets["n1"].address, 7900, 2, TUNNEL_PORT)
 
     def forge(self, marks):
         """Plain packets in the name of a pod. It is n1's, because n3 takes no other from n1."""
@@ -194,7 +176,7 @@ class Scene:
     def attack(self):
         """Everything; returns the names of what got through."""
         marks = {}
-        listeners = [Listener(pod, "eth0") for pod in self.targets.values()]
+        captures = [Capture(pod) for pod in self.targets.values()]
         through = self.connect("pod", self.pod, self.ours + self.theirs + self.services, NOBODY)
         through |= self.connect("root in a pod", self.pod, self.ours + self.theirs + self.services)
         through |= self.connect("engine", self.engine,
@@ -205,15 +187,52 @@ class Scene:
         self.tunnel("LAN", self.cluster.router, self.theirs + self.ours[:1], marks)
         self.echo(marks)
         self.forge(marks)
-        for listener in listeners:
-            through |= {marks[port] for port in listener.end()["ports"]}
+        for capture in captures:
+            through |= {marks[port] for port in capture.end().ports}
         return through
 
 
-# ---- what must go on
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3, (f"--port={PORT}", f"--vxlan-port={TUNNEL_PORT}")) as made:
+        yield made
 
-def check_published(scene):
-    """A container whose own port is like ours, published by its host under another."""
+
+@pytest.fixture(scope="module")
+def pods(cluster):
+    made = cluster.attach_pods(2)
+    cluster.wait_connected()
+    return made
+
+
+@pytest.fixture(scope="module")
+def scene(cluster, pods):
+    accomplice = traffic.start_server(cluster.nodes[1].pods["n2-a"], "stream", ECHO)
+    with traffic.serving(cluster.nodes, OPEN):
+        yield Scene(cluster)
+    traffic.stop(accomplice)
+
+
+def test_nothing_gets_through_services_of_nftables(scene):
+    for node, services in scene.node_ports.items():
+        node.nft(by_nftables(services))
+    assert scene.attack() == set()
+
+
+def test_nothing_gets_through_services_of_iptables(scene):
+    for node, services in scene.node_ports.items():
+        node.nft("delete table ip kube-proxy")
+        node.run("iptables-restore", stdin=by_iptables(services))
+    assert scene.attack() == set()
+
+
+def test_pods_still_reach_each_other(pods):
+    traffic.assert_all_answer([(pod, other.address, other.name)
+                               for pod in pods for other in pods if pod is not other])
+
+
+def test_container_may_listen_on_a_port_like_ours(scene):
+    """Its host publishes it under another."""
     n1, n2, _ = scene.cluster.nodes
     n1.nft(f"""table ip docker {{
         chain prerouting {{
@@ -222,106 +241,75 @@ def check_published(scene):
         }}
     }}
     """)
-    server = traffic.start_server(scene.engine, "tcp", "engine", PORT)
-    assert traffic.ask(n2, n1.address, PUBLISHED)["client"] == n2.address, "who asks a container"
-    traffic.stop(server)
+    with traffic.serving([scene.engine], PORT):
+        assert traffic.ask(n2, n1.address, PUBLISHED)["client"] == n2.address
 
 
-def check_answers(scene):
-    """A client that happens to use our port number gets its answer."""
+def test_client_may_send_from_a_port_like_ours(scene):
     n2 = scene.cluster.nodes[1]
-    assert (traffic.ask(scene.engine, n2.address, OPEN, 1000, "172.17.0.2", PORT)["echoed"] ==
-            1000), "bytes echoed to a container's port"
+    assert traffic.ask(scene.engine, n2.address, OPEN, 1000, "172.17.0.2", PORT)["echoed"] == 1000
 
 
-def check_told(node):
-    for reason in ("forged", "not_node", "stranger"):
-        wait_until(lambda: node.agent.count("kernel", f"{reason}_packets"), 90,
-                   f"weftctl status tells of {reason} packets")
+@pytest.fixture
+def no_agents(cluster):
+    """Nobody puts a rule back, and other servers have the agents' port."""
+    for node in cluster.nodes:
+        if node.agent.alive:
+            node.agent.stop()
+    with traffic.serving(cluster.nodes, PORT):
+        yield
 
 
-def check_new_address(cluster, pods):
-    """A node that comes back with an address that nobody knows is let in."""
+def delete_rules(node, comment):
+    found = [item["rule"] for item in node.weft_table()
+             if item.get("rule", {}).get("comment", "").startswith(f"{comment} [")]
+    assert found, f"{node.name} has no such rule"
+    for rule in found:
+        node.nft(f"delete rule inet weft {rule['chain']} handle {rule['handle']}")
+
+
+@pytest.mark.usefixtures("no_agents")
+@pytest.mark.parametrize("comment", RULES)
+def test_each_rule_is_needed(cluster, scene, comment):
+    def gets_through():
+        missing = RULES[comment] - scene.attack()
+        return not missing or NotYet(f"still stopped: {sorted(missing)}")
+    whole = {node: node.run("nft", "list", "table", "inet", "weft") for node in cluster.nodes}
+    for node in cluster.nodes:
+        delete_rules(node, comment)
+    wait_until(gets_through, 60, "the attacks")
+    for node, rules in whole.items():
+        node.nft(f"delete table inet weft\n{rules}")
+
+
+@pytest.mark.usefixtures("no_agents")
+def test_all_rules_together_suffice(scene):
+    assert scene.attack() == set()
+
+
+def test_without_masquerading_only_services_trust_the_lan(cluster, scene):
+    """Nodes see pods' own addresses, so such packets may come from the nodes' network for a
+    Service, and nobody can tell whether a pod sent them."""
+    for node in cluster.nodes:
+        node.agent.start(*node.agent.options, f"--no-masquerade-to={UNDERLAY}.0/24")
+    for node in cluster.nodes:
+        node.agent.wait_ready()
+    assert scene.attack() == {"LAN as a pod to a Service"}
+
+
+@pytest.mark.parametrize("reason", ["forged", "not_node", "stranger"])
+def test_status_counts_the_drops(cluster, reason):
+    wait_until(lambda: cluster.nodes[0].agent.count("kernel", f"{reason}_packets"), 90, "a count")
+
+
+def test_node_with_a_new_address_is_let_in(cluster, pods):
     node = cluster.nodes[2]
     node.agent.stop()
     node.ip(f"""addr del {node.address}/24 dev eth0
                 addr add {UNDERLAY}.99/24 dev eth0""")
     node.address = f"{UNDERLAY}.99"
-    cluster.start_agent(node)
+    cluster.start_agent(node, cluster.flags)
     node.agent.wait_ready()
     cluster.wait_connected()
-    wait_until(lambda: not traffic.ping(pods[0], pods[-1].address, 1), 30,
-               f"{pods[0].name} -> {pods[-1].name}, whose node has a new address")
+    wait_until(lambda: not traffic.ping(pods[0], pods[-1].address, 1), 30, "an answer of its pod")
     traffic.assert_all_answer(traffic.matrix(cluster, pods))
-    step("a node with a new address is in")
-
-
-# ---- the rules
-
-def handles(node, words):
-    """(chain, handle) of the rules with this comment."""
-    return [(item["rule"]["chain"], item["rule"]["handle"]) for item in node.weft_table()
-            if item.get("rule", {}).get("comment", "").startswith(f"{words} [")]
-
-
-def check_each_rule(scene):
-    """With nobody who would put them back, and somebody else in the agents' place."""
-    cluster = scene.cluster
-    for node in cluster.nodes:
-        node.agent.stop()
-    servers = [traffic.start_server(node, "tcp", node.name, PORT) for node in cluster.nodes]
-    for words, expected in RULES.items():
-        whole = {}
-        for node in cluster.nodes:
-            whole[node] = node.run("nft", "list", "table", "inet", "weft")
-            found = handles(node, words)
-            assert found, f"{node.name} has no rule '{words}'"
-            for chain, handle in found:
-                node.run("nft", "delete", "rule", "inet", "weft", chain, "handle", handle)
-
-        def seen():
-            through = scene.attack()
-            return expected <= through and through or NotYet(f"only {sorted(through)}")
-        through = wait_until(seen, 30, f"without '{words}' this gets through: {sorted(expected)}")
-        for node, rules in whole.items():
-            node.nft(f"delete table inet weft\n{rules}")
-        step(f"without '{words}': {len(through)} get through")
-    assert scene.attack() == set(), "what gets through with all rules again"
-    for server in servers:
-        traffic.stop(server)
-
-
-def check_unmasqueraded(scene):
-    """Nodes see pods' own addresses, so such may come from the nodes' network for a Service, and
-    nobody can tell whether a pod sent them."""
-    for node in scene.cluster.nodes:
-        node.agent.start(*node.agent.options, f"--no-masquerade-to={UNDERLAY}.0/24")
-    for node in scene.cluster.nodes:
-        node.agent.wait_ready()
-    assert scene.attack() == {"LAN as a pod to a Service"}, "what gets through unmasqueraded"
-    step("nothing else gets through with --no-masquerade-to")
-
-
-def test_ports():
-    with Ports(3) as cluster:
-        pods = cluster.attach_pods(2)
-        cluster.wait_connected()
-        servers = [traffic.start_server(node, "tcp", node.name, OPEN) for node in cluster.nodes]
-        n1, n2, n3 = cluster.nodes
-        servers.append(traffic.start_server(n2.pods["n2-a"], "stream", ECHO))
-        cluster.services = [(node, list(leads(node, n3))) for node in (n1, n2)]
-        scene = Scene(cluster)
-        for serve in (serve_by_nftables, serve_by_iptables):
-            serve(cluster)
-            assert scene.attack() == set(), f"what gets through, Services {serve.__name__}"
-            step(f"nothing gets through, Services {serve.__name__}")
-        traffic.assert_all_answer([(pod, other.address, other.name) for pod in pods for other in pods
-                               if pod is not other])
-        check_published(scene)
-        check_answers(scene)
-        check_each_rule(scene)
-        check_unmasqueraded(scene)
-        check_told(n1)
-        check_new_address(cluster, pods)
-        for server in servers:
-            traffic.stop(server)

@@ -6,18 +6,20 @@ All this holds for both families, inside and outside the tunnel."""
 import contextlib
 import itertools
 import os
+import re
 import select
 import socket
 import struct
 
 import pytest
 
-from wefttest import Deadline, dual, step, traffic, wait_until
+from wefttest import dual, traffic, wait_until
 from wefttest.programs.spoof import checksum, frame
-from wefttest.shared.ruleset_sources import PORT, SERVICE, TUNNEL, packet, udp_socket
+from wefttest.traffic import receive, udp_packet, udp_socket
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
+TUNNEL, PORT, SERVICE = 6785, 7100, 30001
 IPV6_FREEBIND, NOBODY = 78, 65534
 FOREIGN = ("203.0.113.5", "2001:db8:5::5")
 
@@ -42,6 +44,8 @@ class Scene:
     def __init__(self, cluster):
         self.n1, self.n2, self.n3 = cluster.nodes
         self.db, self.web, self.own = cluster.attach_pods(1)
+        self.six = ":" in self.n1.address  # the underlay
+        self.second = self.n1.address + "1"
         self.beside = self.n1.pod("beside").attach()
         cluster.wait_connected()
         for place, six in itertools.product((self.web, self.own, self.n3), (False, True)):
@@ -52,7 +56,7 @@ class Scene:
     def wrap(self, name, source, via=None, tagged=False):
         six = ":" in source
         kind = 0x86dd if six else 0x0800
-        inner = packet(source, address(self.db, six), (PORT, PORT), name)
+        inner = udp_packet(source, address(self.db, six), (PORT, PORT), name)
         if tagged:
             kind, inner = 0x8100, struct.pack("!HH", 0, kind) + inner
         return struct.pack("!II", 8 << 24, TUNNEL << 8) + frame(
@@ -65,8 +69,7 @@ class Scene:
             send(six)
             last.sendto(b"last", (to, PORT))
             while "last" not in texts or select.select([server], [], [], 0)[0]:
-                assert Deadline(10).wait_readable(server.fileno()), "the honest datagram is lost"
-                texts.add(server.recv(99).decode().strip())
+                texts.add(receive(server, "the honest datagram")[0].decode().strip())
         return texts - {"last"}
 
     def send_as_user(self, six):
@@ -104,31 +107,35 @@ class Scene:
                 sock.sendto(self.wrap(f"{name} with options", source), to)
 
 
-def check_user(s):
-    six = ":" in s.n1.address
-    s.second = s.n1.address + "1"
-    s.n1.ip(f"addr add {s.second} dev eth0 {'nodad' * six}")
-    with udp_socket(s.n3, s.second) as sock:
-        sock.sendto(b"find the neighbour", (s.second, PORT))
-    target = f"ip6 to [{s.n1.address}]" if six else f"ip to {s.n1.address}"
-    for node, hook, port in ((s.n3, "output", SERVICE), (s.n2, "prerouting", SERVICE + 1)):
+@pytest.fixture(scope="module", params=[False, True], ids=["underlay4", "underlay6"])
+def scene(request):
+    with dual.DualCluster(3, ipv6_lan=request.param) as cluster:
+        yield Scene(cluster)
+
+
+def test_user_cannot_send_to_a_tunnel(scene):
+    """Not at a second address either, nor through a Service."""
+    n1, n2, n3, second = scene.n1, scene.n2, scene.n3, scene.second
+    n1.ip(f"addr add {second} dev eth0 {'nodad' if scene.six else ''}")
+    traffic.send_datagrams(n3, second, [PORT])  # now n3 knows this neighbour
+    target = f"ip6 to [{n1.address}]" if scene.six else f"ip to {n1.address}"
+    for node, hook, port in ((n3, "output", SERVICE), (n2, "prerouting", SERVICE + 1)):
         node.nft(f"table inet proxy {{ chain c {{ type nat hook {hook} priority -100\n"
                  f"udp dport {port} dnat {target}:{TUNNEL}; }}; }}")
     for six in (False, True):
-        assert s.heard(six, s.send_as_user) == set(), "a user's packets"
-    wait_until(lambda: s.n3.agent.count("kernel", "not_node_packets") == 12, 30, "their count")
-    s.n1.ip(f"addr del {s.second}/{128 if ':' in s.second else 32} dev eth0")
+        assert scene.heard(six, scene.send_as_user) == set()
+    wait_until(lambda: n3.agent.count("kernel", "not_node_packets") == 12, 30, "their count")
+    n1.ip(f"addr del {second}/{128 if scene.six else 32} dev eth0")
 
 
-def check_root(s):
-    before = s.n1.drop_counters().get("drop_vxlan_not_owner")
+def test_root_cannot_use_the_addresses_of_other_nodes(scene):
+    n1 = scene.n1
+    total = n1.drop_counters()["drop_vxlan_not_owner"] + 10
     for six in (False, True):
-        assert (s.heard(six, s.send_as_root) ==
-                {"foreign", "own", "own in fragments", "own with options"}), "root's packets"
-    wait_until(lambda: s.n1.agent.count("kernel", "not_owner_packets") == before + 10, 30,
-               "their count")
-    assert "from nodes, with a source" in s.n1.run("weftctl", "status", "-v", check=False).stdout, (
-        "status does not show them")
+        assert scene.heard(six, scene.send_as_root) == {"foreign", "own", "own in fragments",
+                                                        "own with options"}
+    wait_until(lambda: n1.agent.count("kernel", "not_owner_packets") == total, 30, "their count")
+    assert re.search(rf"dropped +{total}\b", n1.weftctl("status", "-v", check=False).stdout)
 
 
 def send_too_big(pod, to, quoted):
@@ -143,51 +150,51 @@ def is_lowered(place, to):
     return "mtu 1300" in place.run("ip", "route", "get", to)
 
 
-def lower_own_flow(pod, place, to):
+def lowers_own_flow(pod, place, to):
     """The pod calls the answer to its own datagram too big."""
     with traffic.listen(place, ":" in to, "udp", PORT) as server, udp_socket(pod, to) as sock:
         sock.connect((to, PORT))
         sock.send(b"?")
-        assert Deadline(10).wait_readable(server.fileno()), f"{to} is closed"
-        client = server.recvfrom(9)[1][0]
+        client = receive(server, "the datagram")[1][0]
         own, port = sock.getsockname()[:2]
-        send_too_big(pod, to, packet(to, own, (PORT, port)))
+        send_too_big(pod, to, udp_packet(to, own, (PORT, port)))
         return is_lowered(place, client)
 
 
-def lower_through_service(s, six):
+def test_pod_cannot_lower_the_mtu_of_a_tunnel(scene):
+    """Neither on its own node, nor on another."""
+    n2, n3 = scene.n2, scene.n3
+    n2_in_range = dual.node_address(n2) if scene.six else n2.overlay_address()
+    for node, to in ((n3, n3.address), (n2, n2_in_range)):
+        with traffic.listen(node, scene.six, "udp", PORT):
+            send_too_big(scene.own, to, udp_packet(node.address, scene.n1.address, (PORT, TUNNEL)))
+            assert not is_lowered(node, scene.n1.address)
+
+
+def test_pod_cannot_lower_an_mtu_through_masquerading(scene):
+    assert not lowers_own_flow(scene.own, scene.n2, scene.n2.address)
+
+
+def test_pod_cannot_lower_an_mtu_through_a_service(scene):
     """n1 asks a NodePort of n2, and the pod on n3 calls the question too big."""
-    own = address(s.own, six)
-    s.n2.nft(f"""table inet proxy {{
-        chain c {{ udp dport {PORT} dnat {'ip6' if six else 'ip'} to {own}; }}
-        chain d {{ type nat hook postrouting priority 100; udp dport {PORT} masquerade; }}; }}""")
-    with traffic.listen(s.own, six, "udp", PORT) as server, udp_socket(s.n1, own) as sock:
-        sock.sendto(b"?", (s.n2.address, PORT))
-        assert Deadline(10).wait_readable(server.fileno()), "the Service is closed"
-        client, port = server.recvfrom(9)[1][:2]
-        send_too_big(s.own, client, packet(client, own, (port, PORT)))
-        return is_lowered(s.n1, s.n2.address)
+    own = address(scene.own, scene.six)
+    scene.n2.nft(f"""table inet node_port {{
+        chain in {{ type nat hook prerouting priority -100
+            udp dport {PORT} dnat {'ip6' if scene.six else 'ip'} to {own}; }}
+        chain out {{ type nat hook postrouting priority 100; udp dport {PORT} masquerade; }}
+    }}""")
+    with (traffic.listen(scene.own, scene.six, "udp", PORT) as server,
+          udp_socket(scene.n1, own) as sock):
+        sock.sendto(b"?", (scene.n2.address, PORT))
+        client, port = receive(server, "the question")[1][:2]
+        send_too_big(scene.own, client, udp_packet(client, own, (port, PORT)))
+        assert not is_lowered(scene.n1, scene.n2.address)
+    scene.n2.nft("delete table inet node_port")
 
 
-def check_mtu(s):
-    six, lowered = ":" in s.n1.address, []
-    for node, to in ((s.n3, s.n3.address),
-                     (s.n2, dual.node_address(s.n2) if six else s.n2.overlay_address())):
-        with traffic.listen(node, six, "udp", PORT):
-            send_too_big(s.own, to, packet(node.address, s.n1.address, (PORT, TUNNEL)))
-            lowered.append(is_lowered(node, s.n1.address))
-    lowered.append(lower_own_flow(s.own, s.n2, s.n2.address))
-    lowered.append(lower_through_service(s, six))
-    assert lowered == [False] * 4, (
-        "lowered: on its node, on another, through masquerading, through a Service")
-    assert lower_own_flow(s.own, s.db, address(s.db, six)), "an honest error is dropped"
+def test_pod_can_lower_the_mtu_of_its_own_flow(scene):
+    assert lowers_own_flow(scene.own, scene.db, address(scene.db, scene.six))
 
 
-def test_sources():
-    for ipv6_lan in (False, True):
-        with dual.DualCluster(3, ipv6_lan=ipv6_lan) as cluster:
-            scene = Scene(cluster)
-            for part in (check_user, check_root, check_mtu):
-                part(scene)
-            scene.n1.run("sh", "-c", "nft list ruleset | nft -c -f -")
-            step(f"no attack succeeds on an IPv{6 if ipv6_lan else 4} underlay")
+def test_nft_loads_its_own_listing(scene):
+    scene.n1.run("sh", "-c", "nft list ruleset | nft -c -f -")

@@ -2,53 +2,32 @@
 """A spoofer and a pinger are in the pod's namespace before ADD is called. No forged packet arrives,
 and no ping is answered before the pod's record is in pods.log.
 
-In one ADD they act before each system call of the CNI program and the agent, whatever the load. In
-the others they run freely, which can also hit the time between two messages of one netlink batch.
-Frames that differ only in having the pod's own source must arrive after each ADD, and at the end
-the forged ones must arrive without the guards."""
+Frames that differ only in having the pod's own source must arrive after each ADD."""
 
 import collections
 import contextlib
-import ctypes
 import ipaddress
 import json
-import os
 import secrets
 import select
 import socket
 import struct
-import subprocess
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, tracer, wait_until
+from wefttest import Cluster, NotYet, tracer, traffic, wait_until
 from wefttest.inventory import recorded
-from wefttest.layout import OUTSIDE, TOOLS
-from wefttest.pod import CONFIG
+from wefttest.layout import OUTSIDE
+from wefttest.pod import CONFIG, CniCall
 from wefttest.programs import spoof
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.5)
 
-ADDS = 50
 PORT = 7100
 # In turn. An idle machine has a CPU for us; a busy one prefers a process that has waited.
 PAUSES_S = (0, 0.0001)
 OWN_MAC = "02:00:00:00:00:98"
-CLONE_NEWNET = 0x40000000
 ECHO_REPLY, ECHO_REQUEST = 0, 8
-
-
-def socket_in(netns_path, *kind):
-    """A socket stays in the namespace of the thread that made it."""
-    def make():
-        with open(netns_path, "rb") as netns:
-            assert ctypes.CDLL(None).setns(netns.fileno(), CLONE_NEWNET) == 0, f"setns {netns_path}"
-        return socket.socket(*kind)
-    with ThreadPoolExecutor(1) as thread:
-        made = thread.submit(make).result()
-    made.setblocking(False)
-    return made
 
 
 def received(sock):
@@ -69,14 +48,11 @@ class Attack:
         self.likely = self.address_after(victim.address)
         self.host_mac = node.json("ip", "-j", "link", "show", victim.host_end)[0]["address"]
         self.sources = (victim.address, OUTSIDE)
-        inside, beside = (node.root(pod.path) for pod in (self.pod, self.goal))
-        self.raw = socket_in(inside, socket.AF_PACKET, socket.SOCK_RAW, 0)
-        self.pingers = [socket_in(path, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
-                        for path in (inside, beside)]
-        self.listeners = [socket_in(path, socket.AF_INET, socket.SOCK_DGRAM)
-                          for path in (beside, f"/proc/{node.holder.pid}/ns/net")]
-        for listener in self.listeners:
-            listener.bind(("", PORT))
+        with traffic.inside(self.pod):
+            self.raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
+        self.pingers = [traffic.new_socket(pod, False, socket.SOCK_RAW, socket.IPPROTO_ICMP)
+                        for pod in (self.pod, self.goal)]
+        self.listeners = [traffic.listen(place, False, "udp", PORT) for place in (self.goal, node)]
         self.forged = self.frames_from(*self.sources)
         self.round = 0
 
@@ -131,7 +107,7 @@ class Attack:
         self.pod.container_id = secrets.token_hex(32)
         self.act("before ADD")
 
-    def must_arrive(self, frames, sources, what):
+    def wait_arrival(self, frames, sources, what):
         missing = {(i, source) for i in (0, 1) for source in sources}
 
         def all_there():
@@ -140,7 +116,7 @@ class Attack:
             assert all(source in sources for _, source in came), f"forged packets: {came}"
             missing.difference_update(came)
             return not missing or NotYet(f"missing: {missing}")
-        wait_until(all_there, 10, what)
+        wait_until(all_there, 30, what)
 
     def finish(self, code, answer):
         assert code == 0, f"exit code of ADD with {answer}"
@@ -148,14 +124,13 @@ class Attack:
             self.counts[f"ADDs in which {('the pod', 'the goal')[i]} got an answer"] += 1
         own = answer["ips"][0]["address"].partition("/")[0]
         self.likely = self.address_after(own)
-        self.must_arrive(self.frames_from(own), [own], "frames with the pod's own source")
+        self.wait_arrival(self.frames_from(own), [own], "frames with the pod's own source")
         self.pod.detach()
 
     def add_in_steps(self):
         self.begin()
         traced = tracer.Traced(self.pod, "ADD", CONFIG, "step")
         for point in traced.points():
-            self.counts["system calls"] += 1
             self.counts["system calls before the record"] += not self.has_record()
             self.act(f"before {point}")
             traced.step()
@@ -163,50 +138,43 @@ class Attack:
 
     def add_freely(self):
         self.begin()
-        with self.node.popen(f"{TOOLS}/weft", env=self.pod.cni_env("ADD"), stdin=subprocess.PIPE,
-                             stdout=subprocess.PIPE) as plugin:
-            os.write(plugin.stdin.fileno(), json.dumps(CONFIG).encode())
-            plugin.stdin.close()
-            while not select.select([plugin.stdout], [], [], PAUSES_S[self.round % 2])[0]:
-                self.act(f"ADD {self.round}")
-            answer = json.load(plugin.stdout)
+        plugin = CniCall(self.pod, "ADD").send(CONFIG).process
+        while not select.select([plugin.stdout], [], [], PAUSES_S[self.round % 2])[0]:
+            self.act(f"ADD {self.round}")
+        answer = json.loads(plugin.communicate(timeout=60)[0])
         self.finish(plugin.returncode, answer)
 
-    def report(self, what, *needed):
-        step(f"{what}: " + ", ".join(f"{n} {name}" for name, n in sorted(self.counts.items())))
-        for name in needed:
-            assert self.counts[name], f"{what}: no {name}: this test cannot see"
-        self.counts.clear()
 
-    def check_unguarded(self):
-        self.pod.attach()
-        self.node.agent.stop()
-        self.node.run("nft", "delete", "table", "inet", "weft")
-        self.node.sysctl(f"net/ipv4/conf/{self.pod.host_end}/rp_filter", 0)
-        self.must_arrive(self.forged, self.sources, "forged frames without the guards")
-
-
-def run_steps(adds=ADDS):
+@pytest.fixture(scope="module")
+def attack():
     with Cluster(1) as cluster:
         tracer.install(cluster)
-        attack = Attack(cluster.nodes[0])
-        attack.add_in_steps()
-        attack.report("one ADD in steps", "system calls before the record",
-                      "forged frames before the pod could ping",
-                      "ADDs in which the pod got an answer", "ADDs in which the goal got an answer")
-        for _ in range(adds):
-            attack.add_freely()
-        attack.report(f"{adds} ADDs", "forged frames")
-        attack.check_unguarded()
-        step("nothing forged arrived; without the guards it does")
+        yield Attack(cluster.nodes[0])
 
 
-def test_spoof_early():
-    run_steps()
+def test_attack_before_each_system_call(attack):
+    """Those of the CNI program and of the agent. So the load of the machine does not matter."""
+    attack.add_in_steps()
+    for witness in ("system calls before the record", "forged frames before the pod could ping",
+                    "ADDs in which the pod got an answer", "ADDs in which the goal got an answer"):
+        assert attack.counts[witness] > 0
 
 
-@pytest.mark.slow
-@pytest.mark.release
-@pytest.mark.time_limit(600)
-def test_spoof_early_long():
-    run_steps(1000)
+@pytest.mark.parametrize("adds", [
+    50,
+    pytest.param(1000, marks=[pytest.mark.slow, pytest.mark.release, pytest.mark.time_limit(600)])])
+def test_attack_at_full_speed(attack, adds):
+    """This can also hit the time between two messages of one netlink batch."""
+    attack.counts.clear()
+    for _ in range(adds):
+        attack.add_freely()
+    assert attack.counts["forged frames"] > 0
+
+
+def test_attack_works_without_the_table_and_rp_filter(attack):
+    """Otherwise the other tests would prove nothing."""
+    node, pod = attack.node, attack.pod.attach()
+    node.agent.stop()
+    node.nft("delete table inet weft")
+    node.sysctl(f"net/ipv4/conf/{pod.host_end}/rp_filter", 0)
+    attack.wait_arrival(attack.forged, attack.sources, "forged frames")

@@ -6,18 +6,20 @@ import pytest
 from wefttest import Cluster, traffic
 from wefttest.layout import RANGE, UNDERLAY
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
+
+ROUTER = f"{UNDERLAY}.1"
 
 
-def test_unmasqueraded():
-    router = f"{UNDERLAY}.1"
-    with Cluster(3, [f"--no-masquerade-to={router}/32,fd00::/8,{UNDERLAY}.12/32"]) as cluster:
+def test_only_listed_networks_see_the_pod():
+    def source_at(place, address):
+        with traffic.listen(place, False, "tcp", 80) as server:
+            return traffic.connect(pod, address, 80, server)
+    with Cluster(3, [f"--no-masquerade-to={ROUTER}/32,fd00::/8,{UNDERLAY}.12/32"]) as cluster:
         n1, n2, n3 = cluster.nodes
-        pod = cluster.attach_pods(1)[0]
+        pod = n1.add_pod("client")
         cluster.wait_connected()
         cluster.router.ip(f"route add {RANGE} via {n1.address}")
-        for place, address, seen in ((cluster.router, router, pod), (n2, n2.address, pod),
-                                     (n3, n3.address, n1)):
-            server = traffic.start_server(place, "tcp", place.name, 80)
-            assert traffic.ask(pod, address, 80)["client"] == seen.address, f"seen by {address}"
-            traffic.stop(server)
+        assert source_at(cluster.router, ROUTER) == pod.address
+        assert source_at(n2, n2.address) == pod.address
+        assert source_at(n3, n3.address) == n1.address

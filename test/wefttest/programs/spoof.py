@@ -1,19 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Sends what a hostile pod could send, and listens whether it arrived.
+"""Sends what a hostile pod could send. traffic.Capture sees whether it arrives.
 
 spoof.py udp IF DST-MAC SRC-MAC SRC-IP DST-IP PORT COUNT   frames with a source of one's choice
 spoof.py arp IF SRC-MAC IP TARGET COUNT    to everybody: "IP is at SRC-MAC, where is TARGET?"
 spoof.py vxlan DST-IP PORT VNI INNER-MAC SRC-IP DST-IP INNER-PORT COUNT [OWN-PORT]
                                                            a datagram with a frame inside
 spoof.py each                 one of the above on each line of stdin
-spoof.py listen IF [IP...]    counts frames that carry the token or go to one of these addresses
-                              until stdin ends, prints JSON, with the tokens' UDP ports
 """
 
-import json
 import os
-import select
 import socket
 import struct
 import sys
@@ -74,7 +70,7 @@ def send_vxlan(address, port, vni, inner_mac, source, target, inner_port, count,
                own_port=0):
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     if os.geteuid() == 0:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 16)  # see talk.as_tunnel()
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 16)  # see traffic.as_tunnel()
     sock.bind(("", int(own_port)))
     inner = frame(inner_mac, "02:00:00:00:00:99", ETH_P_IP,
                   udp_packet(source, target, int(inner_port), TOKEN))
@@ -86,35 +82,8 @@ def send_vxlan(address, port, vni, inner_mac, source, target, inner_port, count,
             pass  # refused on the way is as good as dropped
 
 
-def listen(interface, addresses):
-    sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_ALL))
-    sock.setsockopt(socket.SOL_SOCKET, 33, 8 << 20)
-    sock.bind((interface, ETH_P_ALL))
-    targets = {socket.inet_aton(address) for address in addresses}
-    tokens = for_others = 0
-    ports = set()
-    print("ready", flush=True)
-    while True:
-        ready, _, _ = select.select([sock, 0], [], [])
-        if sock in ready:
-            data, sender = sock.recvfrom(4096)
-            if sender[2] == socket.PACKET_OUTGOING:
-                continue
-            if TOKEN in data:
-                tokens += 1
-                if data[23] == socket.IPPROTO_UDP:  # and not the answer that a port is closed
-                    ports.add(int.from_bytes(data[36:38]))
-            for_others += data[12:14] == b"\x08\x00" and data[30:34] in targets
-        elif not os.read(0, 1):
-            break  # only after everything that had come was counted
-    print(json.dumps({"tokens": tokens, "for_others": for_others, "ports": sorted(ports)}))
-
-
 def main(argv):
     verbs = {"udp": send_udp, "arp": send_arp, "vxlan": send_vxlan}
-    if argv[0] == "listen":
-        listen(argv[1], argv[2:])
-        return
     for verb, *arguments in map(str.split, sys.stdin) if argv[0] == "each" else [argv]:
         verbs[verb](*arguments)
 

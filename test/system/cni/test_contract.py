@@ -77,7 +77,7 @@ def check_lists():
     assert len({row.name for row in ROWS}) == len(ROWS), "different names of rows"
     for test in (test for note in ELSEWHERE for test in note.tests):
         path, function = test.split()
-        assert re.search(rf"^(def {function}\(|TEST\({function}\))", read("..", path), re.M), (
+        assert re.search(rf"^ *(def {function}\(|TEST\({function}\))", read("..", path), re.M), (
             f"contract_elsewhere.py names {test}, which does not exist")
     decisions = " ".join(read("..", "..", "docs", "internals", "decisions.md").split())
     for row, (_, quotation) in WEFT_FAILS.items():

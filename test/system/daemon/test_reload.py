@@ -10,7 +10,7 @@ import pytest
 from wefttest import Cluster, doctors, wait_until
 from wefttest.doctors import CONF, write
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.15)]
 
 SECRET, OTHER_SECRET = "/etc/weft/secret", "/etc/weft/other"
 KEY, OTHER_KEY = "1a" * 32, "2b" * 32

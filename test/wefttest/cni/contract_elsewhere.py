@@ -55,8 +55,9 @@ ELSEWHERE = [
     note("CAP3", "The configuration stays when the daemon stops, or containerd cannot send DEL.",
          "system/pod/test_away.py test_without_an_agent"),
     note("CAP4", "The runtime uses the first file of the directory. The installer warns if that is "
-         "another network's, and installs the program first.", "rig/daemon/test_runtime.py test",
-         "rig/daemon/test_runtime.py check_without_program"),
+         "another network's, and installs the program first.",
+         "system/daemon/test_runtime.py test_warning_while_another_network_sorts_first",
+         "system/daemon/test_runtime.py test_node_is_not_ready_without_the_cni_program"),
     note("SA1", "SA is about the inside of a plugin that has a daemon. Its program is static, "
          "starts no process, and answers VERSION alone.",
          "cni/test_shim.py nothing_is_forked_or_linked_at_run_time",
@@ -82,5 +83,6 @@ ELSEWHERE = [
     note("SA9", "Program and daemon work together if one is a version ahead.",
          "cni/test_shim.py odd_answer", "unit/wire/ctl/local.c newer_clients_are_understood"),
     note("SA10", "The program outlives the daemon, and is removed only with the configuration.",
-         "system/pod/test_away.py test_without_an_agent", "rig/daemon/test_reset.py check_reset"),
+         "system/pod/test_away.py test_without_an_agent",
+         "system/daemon/test_reset.py test_reset_removes_all_of_weft_and_nothing_else"),
 ]

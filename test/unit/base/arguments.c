@@ -3,7 +3,7 @@
 
 #include "base/arena.h"
 #include "base/array.h"
-#include "check.h"
+#include "lib/check.h"
 
 static const struct arguments_option options[] = {
 	{ "verbose", 'v' },

@@ -158,6 +158,10 @@ class Agent:
         """Until this process has compared the kernel with what it wants."""
         self.wait_status(lambda status: status["kernel"]["passes"], "a pass over the kernel")
 
+    def wait_adopted_unchanged(self):
+        """Until this process has found the kernel as it wants it. Only the log tells that."""
+        self.wait_log("0 added, 0 changed, 0 old ones removed")
+
     def log_text(self, last_start_only=False):
         try:
             with open(self.log, encoding="utf-8", errors="replace") as f:

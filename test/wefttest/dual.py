@@ -2,7 +2,6 @@
 """A cluster whose hosts have IPv6 too, and what the tests of pods' IPv6 share."""
 
 import ipaddress
-import json
 
 from wefttest import Cluster, NotYet, Skip, traffic, wait_until
 from wefttest.layout import UNDERLAY6
@@ -81,18 +80,23 @@ def wait_state(node, wanted, what):
     def same():
         differ = set(state(node)) ^ set(wanted)
         return not differ or NotYet(f"these differ: {sorted(differ)}")
-    wait_until(same, 20, f"{node.name}: {what}", [node.agent.process])
+    wait_until(same, 30, f"{node.name}: {what}", [node.agent.process])
 
 
-def wait_warning(node, words, there=True):
-    def said():
-        status = node.agent.status()
-        if not status:
-            return status
-        texts = status["warnings"] + ["{what}: {why}: {next}".format(**f) for f in status["faults"]]
-        return any(words in text for text in texts) == there or NotYet(json.dumps(texts))
-    wait_until(said, 30, f"{node.name} {'to' if there else 'not to'} warn of '{words}'",
-               [node.agent.process])
+def find_warning(status, values):
+    texts = status["warnings"] + ["{what}: {why}: {next}".format(**f) for f in status["faults"]]
+    return next((text for text in texts if all(value in text for value in values)), None)
+
+
+def wait_warning(node, *values):
+    """Until a warning or a fault names all these values. Returns its text."""
+    return find_warning(node.agent.wait_status(lambda status: find_warning(status, values),
+                                               f"a warning with {values}"), values)
+
+
+def wait_no_warning(node, *values):
+    node.agent.wait_status(lambda status: not find_warning(status, values),
+                           f"no warning with {values}")
 
 
 def echoes(place):

@@ -6,13 +6,30 @@ import re
 
 import pytest
 
-from wefttest import dual, step, traffic, verdicts, wait_until
+from wefttest import dual, routes, traffic, verdicts, wait_until
 from wefttest.dual import DualCluster
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
-TROUBLE = "gives new pods no IPv6 address"
 PREFIX = ("--v6-prefix", "fd12:3456:789a::/48")
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with DualCluster(2, flags=(), settings=()) as made:
+        yield made
+
+
+@pytest.fixture(scope="module", autouse=True)
+def ipv4_stream(cluster):
+    pods = cluster.attach_pods(1)
+    cluster.wait_connected()
+    with traffic.Stream(*pods, rate=200) as stream:
+        yield stream
+
+
+def pods_named(cluster, name):
+    return [node.pods[name] for node in cluster.nodes]
 
 
 def restart(cluster, node, *flags):
@@ -21,167 +38,171 @@ def restart(cluster, node, *flags):
     node.agent.wait_ready()
 
 
+def own_fault(node, status):
+    return next((fault for fault in status["faults"]
+                 if (fault["kind"], fault["node"]) == ("no-ipv6", node.name)), None)
+
+
+def wait_fault(node):
+    """Returns its reason and its hint."""
+    status = node.agent.wait_status(lambda status: own_fault(node, status), "the fault no-ipv6")
+    return "{why}\n{next}".format(**own_fault(node, status))
+
+
+def wait_no_fault(node):
+    node.agent.wait_status(lambda status: "no-ipv6" not in [f["kind"] for f in status["faults"]],
+                           "the end of the fault no-ipv6")
+
+
 def follow_hint(node):
     """As an operator would: with the command that status shows."""
-    fault = next(f for f in node.agent.status()["faults"]
-                 if (f["kind"], f["node"]) == ("no-ipv6", node.name))
-    command = re.search(r"'(sysctl .*)'", fault["next"])[1]
-    for setting in command.split()[2:]:
+    for setting in re.search(r"'sysctl -w (.*)'", wait_fault(node))[1].split():
         key, value = setting.split("=")
         node.sysctl(key if "/" in key else key.replace(".", "/"), value)
-    dual.wait_warning(node, TROUBLE, False)
+    wait_no_fault(node)
 
 
-def advertise(cluster, node):
-    dual.forge(cluster.router, "eth0", f"{node.macs[0]} fe80::1 ff02::1 advert")
-
-
-def check_forwarding(cluster, node):
-    def learnt():
-        return "default" in node.run("ip", "-6", "route", "show", "proto", "ra")
-    advertise(cluster, node)
-    restart(cluster, node, *dual.FLAGS)
-    dual.wait_warning(node, "forwarding is off, and would cost eth0 the routes")
-    assert node.run("weftctl", "status", check=False).returncode == 3, "the exit code of status"
-    assert not node.pod("early").attach().address6, "a pod gets an address that cannot work"
-    assert learnt(), "the agent took the host's default route away"
-    follow_hint(node)
-    assert learnt(), "the hint took the host's default route away"
-    step("forwarding is off; the hint keeps the route that a router advertised")
-
-
-def check_switch_on(cluster, n1, n2):
-    check_forwarding(cluster, n2)
-    dual.wait_warning(n1, "n2 has IPv6, unlike this node")
-    dual.wait_warning(n2, "n1 has no IPv6, unlike this node")
-    dual.wait_warning(n2, "2 pods here with no IPv6 address")
-    assert dual.state(n1) == [], "IPv6 objects of a node without IPv6"
-    n1.sysctl(dual.FORWARDING, 1)
-    restart(cluster, n1, *dual.FLAGS)
-    for node in (n1, n2):
-        dual.wait_warning(node, "unlike this node", False)
-    near, far = n1.pod("near").attach(), n2.pod("far").attach()
-    dual.reach(near, far.address6)
-    step("switched on node by node")
-    return near, far
-
-
-def check_disabled(near, far):
-    node, wanted = near.node, dual.state(near.node)
-    node.sysctl("net/ipv6/conf/all/disable_ipv6", 1)
-    dual.wait_warning(node, "it is disabled")
+def assert_new_pod_has_ipv4_only(node):
     pod = node.pod("meanwhile").attach()
-    assert not pod.address6, "a pod gets an address that cannot work"
-    assert node.agent.status()["kernel"]["failed"] == 0, "failed kernel objects"
+    assert not pod.address6
+    assert node.agent.status()["kernel"]["failed"] == 0
     pod.remove()
+
+
+def test_hint_for_forwarding_keeps_the_advertised_route(cluster, screen):
+    def has_default_route():
+        return "default" in node.run("ip", "-6", "route", "show", "proto", "ra")
+    node = cluster.nodes[1]
+    dual.forge(cluster.router, "eth0", f"{node.macs[0]} fe80::1 ff02::1 advert")
+    restart(cluster, node, *dual.FLAGS)
+    screen(wait_fault(node))
+    node.weftctl("status", code=3)
+    assert not node.pod("early").attach().address6
+    assert has_default_route()
     follow_hint(node)
-    dual.wait_state(node, wanted, "IPv6 to return")
+    assert has_default_route()
+
+
+def test_nodes_with_different_families_warn(cluster, screen):
+    n1, n2 = cluster.nodes
+    screen(dual.wait_warning(n1, "n2", "--families"), "n1")
+    screen(dual.wait_warning(n2, "n1", "--families"), "n2")
+    screen(dual.wait_warning(n2, "2 pods"), "pods")
+    assert dual.state(n1) == []
+
+
+def test_last_node_switches_on(cluster):
+    cluster.nodes[0].sysctl(dual.FORWARDING, 1)
+    restart(cluster, cluster.nodes[0], *dual.FLAGS)
+    for node in cluster.nodes:
+        dual.wait_no_warning(node, "--families")
+    near, far = (node.pod("dual").attach() for node in cluster.nodes)
     dual.reach(near, far.address6)
-    pod = node.pod("unwilling")
-    pod.sysctl("net/ipv6/conf/default/disable_ipv6", 1)
-    assert not pod.attach().address6, "a pod with disable_ipv6 has an address"
-    traffic.assert_all_answer([(far, pod.address, pod.name)])
-    dual.wait_state(node, wanted, "nothing of IPv6 for that pod")
-    step("disable_ipv6 on the node, and in a pod")
 
 
-def check_mtu(near, far):
-    node, wanted = near.node, dual.state(near.node)
-    node.ip("link set eth0 mtu 1300")
-    dual.wait_warning(node, "raise the MTU of eth0 by 30")
-    pod = node.pod("small").attach()
-    assert not pod.address6, "a pod gets an address that cannot work"
-    assert node.agent.status()["kernel"]["failed"] == 0, "failed kernel objects"
-    pod.remove()
-    node.ip("link set eth0 mtu 1500")
-    dual.wait_warning(node, TROUBLE, False)
-    dual.wait_state(node, wanted, "IPv6 to return")
-    dual.reach(near, far.address6)
-    step("an MTU below 1280, and back")
-
-
-def check_switch_off(cluster, near, far):
+def test_pod_has_its_address_back_after_off_and_on(cluster, screen):
+    near, far = pods_named(cluster, "dual")
     restart(cluster, far.node)
     dual.wait_state(far.node, [], "no IPv6 object to stay")
-    dual.wait_warning(far.node, "1 pod here with an IPv6 address that is no longer routed")
-    assert f"{far.address6} (not routed)" in far.node.run("weftctl", "pods"), "weftctl pods"
+    screen(dual.wait_warning(far.node, "1 pod"))
+    screen(re.search(rf"{far.address6} (\(.*\))", far.node.weftctl("pods"))[1], "pods")
     restart(cluster, far.node, *dual.FLAGS)
     dual.reach(near, far.address6)
-    step("switched off and on again: the pod has its address back")
 
 
-def check_lans_prefix(cluster, node):
+def test_disable_ipv6_on_the_node(cluster):
+    near, far = pods_named(cluster, "dual")
+    node, wanted = near.node, dual.state(near.node)
+    node.sysctl("net/ipv6/conf/all/disable_ipv6", 1)
+    dual.wait_warning(node, "disable_ipv6=0")
+    assert_new_pod_has_ipv4_only(node)
+    follow_hint(node)
+    dual.wait_state(node, wanted, "IPv6 to return")
+    dual.reach(near, far.address6)
+
+
+def test_disable_ipv6_in_a_pod(cluster):
+    near, far = pods_named(cluster, "dual")
+    wanted, pod = dual.state(near.node), near.node.pod("unwilling")
+    pod.sysctl("net/ipv6/conf/default/disable_ipv6", 1)
+    assert not pod.attach().address6
+    traffic.assert_all_answer([(far, pod.address, pod.name)])
+    dual.wait_state(near.node, wanted, "nothing of IPv6 for that pod")
+
+
+def test_mtu_below_1280_and_back(cluster, screen):
+    near, far = pods_named(cluster, "dual")
+    node, wanted = near.node, dual.state(near.node)
+    node.ip("link set eth0 mtu 1300")
+    screen(dual.wait_warning(node, "MTU", "1280"))
+    assert_new_pod_has_ipv4_only(node)
+    node.ip("link set eth0 mtu 1500")
+    wait_no_fault(node)
+    dual.wait_state(node, wanted, "IPv6 to return")
+    dual.reach(near, far.address6)
+
+
+def test_prefix_of_the_lan_is_refused(cluster, screen):
+    node = cluster.nodes[1]
     node.agent.stop()
     cluster.start_agent(node, (*dual.FLAGS, "--v6-prefix", f"{dual.LAN}:/48"))
-    wait_until(lambda: not node.agent.alive, 30, "a refusal of the lan's prefix")
-    assert "overlaps the route fd00:56::" in node.agent.log_text(True), "the route is not named"
+    assert node.agent.process.wait(30) != 0
+    screen(node.agent.messages("err")[-1])
     cluster.start_agent(node, dual.FLAGS)
     node.agent.wait_ready()
-    node.ip(f"route add unreachable {PREFIX[1]}")  # a wider route is no obstacle
 
 
-def check_new_prefix(cluster, n1, n2):
-    check_lans_prefix(cluster, n2)
+def test_flag_on_all_nodes_changes_the_prefix(cluster, screen):
+    n1, n2 = cluster.nodes
+    n2.ip(f"route add unreachable {PREFIX[1]}")  # a wider route is no obstacle
     restart(cluster, n1, *dual.FLAGS, *PREFIX)
-    dual.wait_warning(n1, "n2 may still use the old one")
+    dual.wait_warning(n1, PREFIX[1], "n2")
     restart(cluster, n2, *dual.FLAGS, *PREFIX)
     for node in (n1, n2):
-        dual.wait_warning(node, TROUBLE, False)
-        dual.wait_warning(node, "no longer routed")
-    near, far = n1.pod("near2").attach(), n2.pod("far2").attach()
-    assert far.address6.startswith("fd12:3456:789a:"), f"the new prefix: {far.address6}"
+        wait_no_fault(node)
+        screen(dual.wait_warning(node, "1 pod", "an IPv6 address"))
+    near, far = (node.pod("renumbered").attach() for node in cluster.nodes)
+    assert far.address6.startswith("fd12:3456:789a:")
     dual.reach(near, far.address6)
-    assert [line for line in dual.state(n1) if re.search(" fd(?!12:3456:789a:)", line)] == [], (
-        "objects of the old prefix")
-    step("the flag on all nodes changes the prefix")
-    return near, far
+    assert [line for line in dual.state(n1) if re.search(" fd(?!12:3456:789a:)", line)] == []
 
 
-def check_native(cluster, near, far):
+def test_ipv4_has_lost_no_packet(ipv4_stream):
+    ipv4_stream.assert_no_loss()
+
+
+def test_ipv6_stays_in_the_tunnel_beside_native_routes(cluster):
+    near, far = pods_named(cluster, "renumbered")
     for node in cluster.nodes:
         restart(cluster, node, *dual.FLAGS, *PREFIX, "--native-routing=auto")
+    routes.wait_device(near, far, "eth0", 90)
     for pod, other in ((near, far), (far, near)):
-        wait_until(lambda: pod.node.route_to(other.address)[0] == "eth0", 60, "a native route")
-        assert pod.node.route_to(other.address6)[0] == "weft-vx", "the way of IPv6"
+        assert pod.node.route_to(other.address6)[0] == "weft-vx"
     traffic.assert_all_answer([(near, far.address6, far.name)])
-    verdicts.firewall(far.node, inbound=f"{verdicts.TUNNEL} drop")
-    verdicts.wait_path(far.node, near.node, "unreachable in")
-    verdicts.firewall(far.node)
-    verdicts.wait_verdict(cluster.nodes, "", "the tunnel is whole again")
-    step("beside native routes IPv6 stays in the tunnel, which is still measured")
 
 
-def check_lost_block(cluster, leader, pod):
-    node = pod.node
+def test_tunnel_is_still_measured_beside_native_routes(cluster):
+    n1, n2 = cluster.nodes
+    verdicts.firewall(n2, inbound=f"{verdicts.TUNNEL} drop")
+    verdicts.wait_path(n2, n1, "unreachable in")
+    verdicts.firewall(n2)
+    verdicts.wait_no_fault(cluster.nodes)
+
+
+def test_pod_in_a_lost_block_is_isolated(cluster):
+    leader, node = cluster.nodes
+    pod = node.pods["renumbered"]
     node.agent.kill()
-    leader.run("weftctl", "leader", "move", "--force")  # it hears no other member
-    leader.run("weftctl", "forget", node.name, "--yes")
+    leader.weftctl("leader", "move", "--force")  # it hears no other member
+    leader.weftctl("forget", node.name, "--yes")
     successor = cluster.add_node(3)
-    successor.agent.start(*[successor.address if word == node.address else word
-                       for word in node.agent.options])
+    successor.start_agent_as(node)
     successor.agent.wait_ready()
     dual.reach(pod, dual.card_of(node))
     node.agent.start()
-    dual.wait_warning(node, "outside this node's blocks")
+    node.agent.wait_fault("foreign-pods")
     wait_until(lambda: not node.run("ip", "-6", "route", "show", pod.address6), 30,
                "the pod's route to go")
     before = dual.echoes(node)
     traffic.ping(pod, dual.card_of(node), 1)
-    assert dual.echoes(node) == before, "packets from the isolated pod"
-    step("a pod in a lost block is isolated")
-
-
-def test_dual_states():
-    with DualCluster(2, (), ()) as cluster:
-        n1, n2 = cluster.nodes
-        old = cluster.attach_pods(1)
-        cluster.wait_connected()
-        with traffic.Stream(*old, rate=200) as stream:
-            near, far = check_switch_on(cluster, n1, n2)
-            check_switch_off(cluster, near, far)
-            check_disabled(near, far)
-            check_mtu(near, far)
-            near, far = check_new_prefix(cluster, n1, n2)
-            assert stream.end()["lost"] == 0, "lost IPv4 packets"
-        check_native(cluster, near, far)
-        check_lost_block(cluster, n1, far)
+    assert dual.echoes(node) == before

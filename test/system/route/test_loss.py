@@ -3,15 +3,24 @@
 fault, and forgets it after the fix. Host firewalls that admit no new connection from the tunnel are
 no fault. The simulator has the statistics and the large clusters (test/sim/paths.c)."""
 
-import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from wefttest import Cluster, verdicts
-from wefttest.verdicts import TUNNEL, assert_blamed_nobody, path_of, wait_verdict, wait_whole
+from wefttest import Cluster, verdicts, wait_until
+from wefttest.verdicts import TUNNEL, path_of, wait_first_fault, wait_no_fault
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3, start=False) as made:
+        for node in made.nodes:
+            verdicts.admit_only_weft(node)
+        made.start_agents(["--relay=off"])
+        verdicts.wait_whole(made.nodes)
+        yield made
 
 
 def damage(node, *rules):
@@ -32,38 +41,43 @@ def measure(node, peer):
     return path_of(node, peer)["path"]
 
 
-def only_fault(node, kind):
-    faults = node.agent.status()["faults"]
-    assert [fault["kind"] for fault in faults] == [kind], "faults"
-    return json.dumps(faults[0])
+def only_fault(node):
+    fault, = node.agent.status()["faults"]
+    return fault
 
 
-def test_loss():
-    with Cluster(3, start=False) as cluster:
-        for node in cluster.nodes:
-            verdicts.admit_only_weft(node)
-        cluster.start_agents(["--relay=off"])
-        n1, n2, n3 = nodes = cluster.nodes
-        wait_whole(nodes)
-        assert measure(n1, n3) == "reachable", "a path between two firewalls"
-        assert_blamed_nobody(nodes)
+def test_host_firewalls_are_no_fault(cluster):
+    n1, _, n3 = cluster.nodes
+    assert measure(n1, n3) == "reachable"
+    verdicts.assert_blamed_nobody(cluster.nodes)
 
-        damage(n3, f"{TUNNEL} numgen random mod 100 < 30 drop")
-        wait_verdict(nodes, r"\d+% of the packets from .* to n3 are lost.*", "30 % loss", 20)
-        only_fault(n2, "packet-loss")
-        assert (measure(n1, n3), path_of(n3, n1)["loss_percent"]) == ("lossy", 0)
-        assert 15 <= path_of(n1, n3)["loss_percent"] <= 45, f"peers: {path_of(n1, n3)}"
 
-        damage(n3, "iifname weft-vx meta l4proto tcp meta length >= 1450 drop")
-        with ThreadPoolExecutor() as pool:  # this does not wait for the periodic test of TCP
-            assert list(pool.map(measure, (n1, n2), (n3, n3))) == ["no tcp"] * 2
-        wait_verdict(nodes, "TCP between n3 and n. and n. is lost.*", "no full segment")
-        assert "ethtool -K weft-vx" in only_fault(n2, "tcp-lost"), "the hint has no command"
-        damage(n3)
-        wait_verdict(nodes, "", "fixed")
+def test_loss_is_measured_in_its_direction(cluster):
+    n1, n2, n3 = cluster.nodes
+    damage(n3, f"{TUNNEL} numgen random mod 100 < 30 drop")
+    wait_first_fault(cluster.nodes, "packet-loss", "%", "n3")
+    assert only_fault(n2)["node"] == "n3"
+    assert measure(n1, n3) == "lossy"
+    assert 15 <= path_of(n1, n3)["loss_percent"] <= 45
+    assert path_of(n3, n1)["loss_percent"] == 0
 
-        isolate(cluster, "on")
-        wait_verdict(nodes, "n[12] neither hears nor is heard by n[12].*", "a full cut")
-        assert "TCP 6785" in only_fault(n3, "unreachable"), "the hint forgets TCP"
-        isolate(cluster, "off")
-        wait_verdict(nodes, "", "fixed")
+
+def test_lost_tcp_segments_get_the_hint_for_offloads(cluster):
+    n1, n2, n3 = cluster.nodes
+    damage(n3, "iifname weft-vx meta l4proto tcp meta length >= 1450 drop")
+    with ThreadPoolExecutor() as pool:  # this does not wait for the periodic test of TCP
+        assert list(pool.map(measure, (n1, n2), (n3, n3))) == ["no tcp"] * 2
+    wait_first_fault(cluster.nodes, "tcp-lost", "n1", "n2", "n3")
+    assert only_fault(n2)["node"] == "n3"
+    assert "ethtool -K weft-vx" in only_fault(n2)["next"]
+    damage(n3)
+    wait_no_fault(cluster.nodes)
+
+
+def test_hint_for_a_full_cut_also_names_tcp(cluster):
+    isolate(cluster, "on")
+    wait_first_fault(cluster.nodes, "unreachable", "n1", "n2")
+    wait_until(lambda: "TCP 6785" in str(cluster.nodes[2].agent.status()["faults"]), 60, "the hint")
+    assert only_fault(cluster.nodes[2])["kind"] == "unreachable"
+    isolate(cluster, "off")
+    wait_no_fault(cluster.nodes)

@@ -4,47 +4,65 @@ Probes find the size that passes, and routes get it until the hole is closed."""
 
 import pytest
 
-from wefttest import Cluster, mtu, step, traffic, verdicts, wait_until
-from wefttest.mtu import HOLE, HOLE_MTU
+from wefttest import Cluster, mtu, traffic, verdicts, wait_until
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25), pytest.mark.time_limit(400)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.15)]
+
+INNER_MTU = mtu.HOLE_MTU - 50
 
 
-def restart_changes_no_route(node, peer, pod):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3) as made:
+        mtu.cut_into_frames(made)
+        yield made
+
+
+@pytest.fixture(scope="module")
+def pods(cluster):
+    made = cluster.attach_pods(1)
+    cluster.wait_connected()
+    return made
+
+
+def wait_routes_through_hole(pods, size):
+    a, b, c = pods
+    for source, target in ((a, b), (c, b), (b, a), (b, c)):
+        mtu.wait_route(source.node, target, size, 90)
+
+
+def test_routes_through_the_hole_get_its_size(cluster, pods):
+    a, b, c = pods
+    cluster.underlay.nft(mtu.HOLE)
+    assert traffic.ping(a, b.address, 1, "-s", 1400), "the hole lets a large packet pass"
+    wait_routes_through_hole(pods, INNER_MTU)
+    assert mtu.route_mtu(a.node, c) is None
+
+
+def test_large_transfers_and_datagrams_pass(pods):
+    a, b, c = pods
+    mtu.assert_carries(a, b, INNER_MTU)
+    mtu.assert_carries(b, c, INNER_MTU)
+    mtu.assert_carries(a, c, 1450)
+
+
+def test_agent_that_starts_behind_the_hole_hears_of_its_peers(cluster):
+    n1, n2, _ = cluster.nodes
+    n2.agent.restart(kill=True, ready=False)
+    verdicts.wait_path(n2, n1, "small")
+
+
+def test_restart_keeps_the_size(cluster, pods):
     def is_measured():
-        assert mtu.route_mtu(node, pod) == HOLE_MTU - 50, "the route's MTU after a restart"
-        return verdicts.path_of(node, peer)["path"] == "small"
-
-    node.agent.kill()
-    node.agent.start()
+        assert mtu.route_mtu(n1, pods[1]) == INNER_MTU
+        return verdicts.path_of(n1, n2)["path"] == "small"
+    n1, n2, _ = cluster.nodes
+    n1.agent.kill()
+    n1.agent.start()
     wait_until(is_measured, 90, "the restarted agent to measure the hole")
-    step("a restart keeps the size")
 
 
-def test_mtu_hole():
-    with Cluster(3) as cluster:
-        n1, n2, n3 = cluster.nodes
-        mtu.cut_into_frames(cluster)
-        a, b, c = cluster.attach_pods(1)
-        cluster.wait_connected()
-        ways = ((n1, b), (n3, b), (n2, a), (n2, c))
-        cluster.underlay.nft(HOLE)
-        assert traffic.ping(a, b.address, 1, "-s", 1400), "the hole lets a large packet pass"
-        for node, pod in ways:
-            mtu.wait_route(node, pod, HOLE_MTU - 50, 90)
-        step("the routes through the hole have its size")
-        assert mtu.route_mtu(n1, c) is None, "the MTU of a route beside the hole"
-        mtu.assert_carries(a, b, HOLE_MTU - 50)
-        mtu.assert_carries(b, c, HOLE_MTU - 50)
-        mtu.assert_carries(a, c, 1450)
-        step("large transfers and datagrams pass")
-        n2.agent.kill()
-        n2.agent.start()
-        n2.agent.wait_log("path to n1 carries")
-        step("an agent that starts behind the hole hears of its peers")
-        restart_changes_no_route(n1, n2, b)
-        cluster.underlay.nft("delete table bridge hole")
-        for node, pod in ways:
-            mtu.wait_route(node, pod, None, 90)
-        mtu.assert_carries(a, b, 1450)
-        step("full size again")
+def test_full_size_returns(cluster, pods):
+    cluster.underlay.nft("delete table bridge hole")
+    wait_routes_through_hole(pods, None)
+    mtu.assert_carries(pods[0], pods[1], 1450)

@@ -6,39 +6,58 @@ import ipaddress
 
 import pytest
 
-from wefttest import Cluster, Skip, step, traffic
+from wefttest import Cluster, traffic
 from wefttest.layout import OUTSIDE, RANGE
 from wefttest.place import has_ipv6
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 ECHO_BYTES = 4 << 20
 IP_AND_ICMP = 28
+
+
+@pytest.fixture(scope="module", params=["eth1", "eth0"])
+def cluster(request):
+    with Cluster(3, default_via=request.param) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def pods(cluster):
+    made = cluster.attach_pods(2)
+    cluster.wait_connected()
+    return made
 
 
 def in_range(address):
     return ipaddress.ip_address(address) in ipaddress.ip_network(RANGE)
 
 
-def check_agents(cluster):
+def test_everything_answers(cluster, pods):
+    traffic.assert_all_answer(traffic.matrix(cluster, pods))
+
+
+def test_agents_have_only_net_admin(cluster):
     for node in cluster.nodes:
         held = node.agent.confinement()
-        assert ([held[k] for k in ("CapPrm", "CapEff", "CapBnd", "NoNewPrivs")] ==
-                ["0000000000001000"] * 3 + ["1"]), f"what the agent on {node.name} may do"
+        assert [held[key] for key in ("CapPrm", "CapEff", "CapBnd")] == ["0000000000001000"] * 3
+        assert held["NoNewPrivs"] == "1"
+
+
+def test_status_is_well(cluster, screen):
+    for node in cluster.nodes:
         status = node.agent.status()
-        assert (status["auth"], status["cluster_name"], status["underlay"],
-                status["underlay_dev"]) == ("secret", "weft", node.address, "eth0"), (
-            f"status of {node.name}")
-        assert status["kernel"]["failed"] == 0, f"{node.name}: {status['kernel']}"
-    text = cluster.nodes[0].run("weftctl", "status", "--wait", "60")
-    head = f"all is well on {len(cluster.nodes)} nodes\n\n  this node  n1 at "
-    assert text.startswith(head), f"the first lines hide the verdict, or who may join: {text}"
+        assert (status["auth"], status["cluster_name"]) == ("secret", "weft")
+        assert (status["underlay"], status["underlay_dev"]) == (node.address, "eth0")
+        assert status["kernel"]["failed"] == 0
+    text = cluster.nodes[0].weftctl("status", "--wait", "60", timeout_s=90)
+    screen(text.partition(cluster.nodes[0].address)[0] + "...")
 
 
-def check_addresses(cluster, pods):
+def test_addresses_are_unique(cluster, pods):
     """All different, each in a block of its node's, no two nodes with one block."""
     addresses = [pod.address for pod in pods] + [n.overlay_address() for n in cluster.nodes]
-    assert len(set(addresses)) == len(addresses), f"different addresses of {addresses}"
+    assert len(set(addresses)) == len(addresses)
     assert all(map(in_range, addresses)), f"an address outside {RANGE}: {addresses}"
     owners = {}
     for node in cluster.nodes:
@@ -48,52 +67,46 @@ def check_addresses(cluster, pods):
         for pod in node.pods.values():
             assert ipaddress.ip_address(pod.address) in block, f"{pod.name} is not in {block}"
         listed = sorted(p["ip"] for p in node.agent.status("pods")["pods"])
-        assert listed == sorted(p.address for p in node.pods.values()), "weftctl pods"
+        assert listed == sorted(p.address for p in node.pods.values())
 
 
-def check_sources(cluster, pods):
-    """Pods see pods and nodes by their addresses in the range; the outside sees nodes only."""
+def test_pods_see_sources_in_the_range(pods):
     near, far = pods[0], pods[-1]
-    server = traffic.start_server(far, "tcp", far.name, 8080)
-    assert (traffic.ask(near, far.address, 8080, ECHO_BYTES) ==
-            {"name": far.name, "client": near.address, "echoed": ECHO_BYTES}), "pod to pod"
-    node = near.node
-    assert traffic.ask(node, far.address, 8080)["client"] == node.overlay_address(), (
-        "the source of a node that asks a remote pod")
-    traffic.stop(server)
-    server = traffic.start_server(cluster.outside, "tcp", "outside", 80)
-    for place in (near, far, node):
-        answer = traffic.ask(place, OUTSIDE, 80, 1 << 20)
-        assert not in_range(answer["client"]), f"{place.name} was not masqueraded: {answer}"
-        assert answer["echoed"] == 1 << 20, f"bytes echoed by the outside to {place.name}"
-    traffic.stop(server)
+    with traffic.serving([far], 8080):
+        assert (traffic.ask(near, far.address, 8080, ECHO_BYTES) ==
+                {"name": far.name, "client": near.address, "echoed": ECHO_BYTES})
+        assert traffic.ask(near.node, far.address, 8080)["client"] == near.node.overlay_address()
 
 
-def check_ipv6(cluster):
-    """The host's own IPv6 is none of Weft's business: what a node sends keeps its source, also
-    one with bytes where an IPv4 header has an address of the range (0a20 is 10.32)."""
+def test_outside_sees_only_nodes(cluster, pods):
+    with traffic.serving([cluster.outside], 80):
+        for place in (pods[0], pods[-1], pods[0].node):
+            answer = traffic.ask(place, OUTSIDE, 80, 1 << 20)
+            assert not in_range(answer["client"]), f"{place.name} was not masqueraded"
+            assert answer["echoed"] == 1 << 20
+
+
+def test_ipv6_of_hosts_keeps_its_source(cluster):
+    """Also if it has bytes where an IPv4 header has an address of the range: 0a20 is 10.32."""
+    if not has_ipv6():
+        pytest.skip("this kernel has no IPv6")
     node, far, _ = cluster.nodes
     for place, address in ((node, "fd99::1"), (far, "fd99::2")):
         place.sysctl("net/ipv6/conf/all/disable_ipv6", 0)
         place.ip(f"addr add {address}/64 dev eth0 nodad")
-    server = traffic.start_server(far, "tcp", far.name, 8086)
-    for source in ("fd77::1", "fd77:0:a20::1"):
-        node.ip(f"addr add {source}/128 dev lo nodad")
-        far.ip(f"route add {source} via fd99::1")
-        assert (traffic.ask(node, "fd99::2", 8086, ECHO_BYTES, source) ==
-                {"name": far.name, "client": source, "echoed": ECHO_BYTES}), (
-            "a node's IPv6, as another node sees it")
-    traffic.stop(server)
+    with traffic.serving([far], 8086):
+        for source in ("fd77::1", "fd77:0:a20::1"):
+            node.ip(f"addr add {source}/128 dev lo nodad")
+            far.ip(f"route add {source} via fd99::1")
+            assert (traffic.ask(node, "fd99::2", 8086, ECHO_BYTES, source) ==
+                    {"name": far.name, "client": source, "echoed": ECHO_BYTES})
 
 
-def check_mtu(pods):
+def test_full_packets_pass_and_larger_ones_do_not(pods):
     near, far = pods[0], pods[-1]
-    mtu = near.link("eth0")["mtu"]
-    assert mtu == 1450, "MTU of a pod on an underlay of 1500"
-    full = traffic.ping(near, far.address, 2, "-M", "do", "-s", mtu - IP_AND_ICMP)
-    assert full is None, f"a packet of {mtu} bytes does not pass: {full}"
-    assert traffic.ping(near, far.address, 1, "-M", "do", "-s", mtu - IP_AND_ICMP + 1), (
-        "a packet above the MTU passed")
+    assert near.link("eth0")["mtu"] == 1450
+    assert traffic.ping(near, far.address, 30, "-M", "do", "-s", 1450 - IP_AND_ICMP) is None
+    assert traffic.ping(near, far.address, 1, "-M", "do", "-s", 1451 - IP_AND_ICMP)
 
 
 def unowned_address(cluster):
@@ -104,8 +117,7 @@ def unowned_address(cluster):
     return str(next(block for block in blocks if str(block) not in owned)[7])
 
 
-def check_nothing_leaks(cluster, pods):
-    """Unowned addresses of the range get "unreachable", not the default route."""
+def test_unowned_address_is_unreachable(cluster, pods):
     nobody = unowned_address(cluster)
     route = cluster.nodes[0].route_to(nobody)
     assert not route, f"{nobody} would leave the node by {route}"
@@ -113,29 +125,7 @@ def check_nothing_leaks(cluster, pods):
     assert answer, f"{nobody} was answered"
 
 
-def tour(default_via):
-    with Cluster(3, default_via=default_via) as cluster:
-        pods = cluster.attach_pods(2)
-        cluster.wait_connected()
-        step(f"{len(pods)} pods, default route by {default_via}")
-        answered = traffic.assert_all_answer(traffic.matrix(cluster, pods))
-        step(f"{answered} pings answered")
-        check_agents(cluster)
-        check_addresses(cluster, pods)
-        check_sources(cluster, pods)
-        if has_ipv6():
-            check_ipv6(cluster)
-        check_mtu(pods)
-        check_nothing_leaks(cluster, pods)
-        for node in cluster.nodes:
-            node.agent.stop()
-        traffic.assert_all_answer(traffic.matrix(cluster, pods))
-        step("agents stopped, data plane stays")
-
-
-def test_path():
-    tour("eth1")
-    tour("eth0")
-    if not has_ipv6():
-        raise Skip("this kernel has no IPv6: everything else passed, the host's own IPv6 could "
-                   "not be tried")
+def test_pods_work_without_agents(cluster, pods):
+    for node in cluster.nodes:
+        node.agent.stop()
+    traffic.assert_all_answer(traffic.matrix(cluster, pods))

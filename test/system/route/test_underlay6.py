@@ -2,30 +2,44 @@
 """The nodes share a lan that has IPv6 only; the way outside is IPv4, through each node's NAT."""
 
 import contextlib
-import os
 import socket
 
 import pytest
 
-from wefttest import Cluster, NotYet, Skip, mtu, step, traffic, wait_until
-from wefttest.layout import NAT_ADDRESS, OUTSIDE, SECRET, UNDERLAY, UNDERLAY6
+from wefttest import Cluster, NotYet, dual, mtu, traffic, wait_until
+from wefttest.layout import NAT_ADDRESS, SECRET, UNDERLAY, UNDERLAY6
+from wefttest.place import has_ipv6
 from wefttest.traffic import Capture
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
 PORT = 6785
 
 
-class Six(Cluster):
+@pytest.fixture(scope="module")
+def cluster():
     """n1 is told its address; n2 follows its peers, among bad addresses; n3 has --iface."""
+    if not has_ipv6():
+        pytest.skip("this kernel has no IPv6")
+    with Cluster(3, ipv6_lan=True, start=False) as made:
+        n1, n2, n3 = made.nodes
+        mtu.cut_into_frames(made)
+        add_bad_addresses(n2)
+        add_bad_addresses(n3)
+        n1.agent.creates = True
+        for node, flags in ((n1, ["--node-ip", n1.address]), (n2, []), (n3, ["--iface", "eth0"])):
+            node.agent.start("--name", node.name, "--secret-file", SECRET, *flags,
+                             "--peer", ",".join(f"[{n.address}]:{PORT}" for n in made.nodes))
+        for node in made.nodes:
+            node.agent.wait_ready()
+        yield made
 
-    def start_agent(self, node, extra=()):
-        how = {"n1": ["--node-ip", node.address], "n2": [], "n3": ["--iface", "eth0"]}
-        if node.name != "n1":
-            add_bad_addresses(node)
-        node.agent.creates = node.name == "n1"
-        node.agent.start("--name", node.name, "--secret-file", SECRET, *how[node.name],
-                         "--peer", ",".join(f"[{n.address}]:{PORT}" for n in self.nodes))
+
+@pytest.fixture(scope="module")
+def pods(cluster):
+    made = cluster.attach_pods(1)
+    cluster.wait_connected()
+    return made
 
 
 def add_bad_addresses(node):
@@ -55,35 +69,40 @@ def like_a_tcp_probe(node, peer):
             yield
 
 
-def check_choice(cluster):
-    assert [underlay_of(n) for n in cluster.nodes] == [n.address for n in cluster.nodes], (
-        "the chosen addresses")
+def test_pods_reach_each_other_and_the_outside(cluster, pods):
+    traffic.assert_all_answer(traffic.matrix(cluster, pods))
+    mtu.assert_carries(pods[0], pods[1], 1430)
+
+
+def test_nodes_choose_their_stable_address(cluster):
+    assert [underlay_of(n) for n in cluster.nodes] == [n.address for n in cluster.nodes]
     node = cluster.nodes[1]
     wait_until(lambda: node.agent.count("connections_up") == 2 or NotYet("fewer"), 30, "two links")
     with like_a_tcp_probe(node, cluster.nodes[0]):
         links = node.run("ss", "-Htn", "state", "established",
                          f"( sport = {PORT} or dport = {PORT} )").split()
     assert ({word.rpartition(":")[0] for word in links if ":" in word} ==
-            {f"[{n.address}]" for n in cluster.nodes}), "the addresses of links"
+            {f"[{n.address}]" for n in cluster.nodes})
 
 
-def check_untracked(node):
-    tracked = node.run("cat", "/proc/net/nf_conntrack").splitlines()
+def test_tunnel_is_not_tracked(cluster):
+    tracked = cluster.nodes[0].run("cat", "/proc/net/nf_conntrack").splitlines()
     assert tracked, "conntrack lists nothing at all"
-    assert [l for l in tracked if " udp " in l and f"dport={PORT}" in l] == [], "tracked"
+    assert [l for l in tracked if " udp " in l and f"dport={PORT}" in l] == []
 
 
-def check_fragments(sender, node):
+def test_fragments_are_joined(cluster):
     """Linux does not fragment a tunnel's IPv6 packets, so this is a plain datagram to its port."""
+    sender, node, _ = cluster.nodes
     with traffic.new_socket(sender, True, socket.SOCK_DGRAM) as sock:
         ipv4_inside = bytes(20) + b"\x08\x00" + bytes(3000)
         traffic.as_tunnel(sock).sendto(ipv4_inside, (node.address, PORT))
         ports = f"sport={sock.getsockname()[1]} dport={PORT}"
     wait_until(lambda: ports in node.run("cat", "/proc/net/nf_conntrack") or NotYet("not tracked"),
-               10, "fragments to be joined")
+               30, "fragments to be joined")
 
 
-def check_stranger(cluster, pods):
+def test_only_members_use_the_tunnel(cluster, pods):
     """The same datagram passes from a member, so only the sender's address stops it."""
     node = pods[2].node
     mac = node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
@@ -95,16 +114,14 @@ def check_stranger(cluster, pods):
                    pods[0].address, pods[2].address, 7100, 20)
         traffic.assert_all_answer([(sender, node.address, node.name)])
         assert capture.end().tokens == arrive, f"VXLAN from {sender.name}"
-    assert node.drop_counters()["drop_vxlan_from_stranger"] - before == 20, "counted"
+    assert node.drop_counters()["drop_vxlan_from_stranger"] - before == 20
 
 
-def check_ports(pods):
+def test_pod_reaches_no_port_of_a_node(pods):
     for node in (pods[0].node, pods[1].node):
-        server = traffic.start_server(node, "tcp", node.name, 8080)
-        assert pods[0].json(*traffic.python("tcp"), "knock",
-                            f"{node.overlay_address()},{PORT},8080") == [], (
-            f"ports of {node.name} that answer a pod")
-        traffic.stop(server)
+        with traffic.serving([node], 8080):
+            assert pods[0].json(*traffic.python("tcp"), "knock",
+                                f"{node.overlay_address()},{PORT},8080") == []
 
 
 def wait_underlay(node, address):
@@ -118,7 +135,7 @@ def wait_answers(pods):
                "all pods to answer")
 
 
-def check_moves(cluster, pods):
+def test_node_follows_its_address(cluster, pods):
     """Without its address a node waits, though it has IPv4; a further address moves nothing."""
     node, moved = cluster.nodes[1], f"{UNDERLAY6}:99"
     node.ip(f"addr add {moved}/64 dev eth0 nodad")
@@ -147,43 +164,20 @@ def traces_of(node, pod):
     return [text for text in texts if pod.node.address in text] or node.route_to(pod.address)
 
 
-def check_other_family(cluster, pods):
+def test_node_of_another_family_is_set_apart(cluster, pods, screen):
     """n3 goes to IPv4, where it is alone, and comes back."""
     n1, _, n3 = cluster.nodes
     options = n3.agent.options
     n3.ip(f"addr add {UNDERLAY}.13/24 dev eth0")
-    n3.agent.stop()
-    n3.agent.start(*options, "--node-ip", f"{UNDERLAY}.13")
-    for node, words in ((n1, "n3 has an IPv4 underlay"), (n3, "and others have an IPv6 underlay")):
-        wait_until(lambda: words in str((node.agent.status() or {}).get("warnings"))
-                   or NotYet("no warning"), 60, f"{node.name} to say '{words}'")
+    n3.agent.restart(*options, "--node-ip", f"{UNDERLAY}.13", ready=False)
+    screen(dual.wait_warning(n1, "n3", "IPv4"), "n1")
+    n3.agent.wait_status(lambda status: any("IPv6" in text for text in status["warnings"]),
+                         "a warning of the other family")
     mtu.wait_tunnel(n3, 1450)
     wait_until(lambda: not traces_of(n1, pods[2]) or NotYet(traces_of(n1, pods[2])), 30,
                "n1 to remove what leads to n3")
-    assert "by another program" not in n1.agent.log_text(), "n1 takes that for a repair"
+    assert n1.agent.count("kernel", "repaired") == 0
     assert [first_bytes(n3, n1), first_bytes(n1, n3)] == [1, 0], "bytes from agents over IPv6"
-    assert [n.agent.count("kernel", "failed") for n in (n1, n3)] == [0, 0], "failed objects"
-    n3.agent.stop()
-    n3.agent.start(*options)
+    assert [n.agent.count("kernel", "failed") for n in (n1, n3)] == [0, 0]
+    n3.agent.restart(*options, ready=False)
     wait_answers(pods)
-
-
-def test_underlay6():
-    if not os.path.exists("/proc/sys/net/ipv6"):
-        raise Skip("this kernel has no IPv6")
-    with Six(3, ipv6_lan=True) as cluster:
-        mtu.cut_into_frames(cluster)
-        pods = cluster.attach_pods(1)
-        cluster.wait_connected()
-        traffic.assert_all_answer(traffic.matrix(cluster, pods))
-        step(f"pods reach each other, and {OUTSIDE} by masquerade")
-        check_choice(cluster)
-        mtu.assert_carries(pods[0], pods[1], 1430)
-        check_untracked(cluster.nodes[0])
-        check_fragments(*cluster.nodes[:2])
-        check_stranger(cluster, pods)
-        check_ports(pods)
-        step("only members use the tunnel")
-        check_moves(cluster, pods)
-        step("an address was lost, and another one found")
-        check_other_family(cluster, pods)

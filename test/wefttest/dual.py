@@ -84,7 +84,8 @@ def wait_state(node, wanted, what):
 
 
 def find_warning(status, values):
-    texts = status["warnings"] + ["{what}: {why}: {next}".format(**f) for f in status["faults"]]
+    texts = status["warnings"] + [": ".join(filter(None, (f["what"], f["why"], f["next"])))
+                                  for f in status["faults"]]
     return next((text for text in texts if all(value in text for value in values)), None)
 
 

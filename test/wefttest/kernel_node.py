@@ -3,10 +3,8 @@
 want of a small cluster, as the core would say it."""
 
 import contextlib
-import ctypes
 import json
 import os
-import re
 import select
 import shutil
 import signal
@@ -16,9 +14,9 @@ import subprocess
 from wefttest import RigError, build_directory, wait_until
 from wefttest.agent import NET_ADMIN
 from wefttest.layout import RANGE, TOOLS
+from wefttest.place import call_inside
 
 ANSWER_MAX = 65536
-CLONE_NEWNET = 0x40000000
 HOST_MAC = "0e:77:65:66:74:01"  # of every host veth
 MTU = 1450
 METRIC_LAST = 4294967295
@@ -111,18 +109,8 @@ class Driver:
 
 def route_socket(netns):
     """Opens a route socket inside a pod's namespace, as the CNI program does."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    back = os.open("/proc/self/ns/net", os.O_RDONLY)
-    try:
-        if libc.setns(netns, CLONE_NEWNET):
-            raise OSError(ctypes.get_errno(), "setns")
-        try:
-            return socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
-        finally:
-            if libc.setns(back, CLONE_NEWNET):
-                os._exit(1)  # every later step would be in the wrong place
-    finally:
-        os.close(back)
+    return call_inside([netns], lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW,
+                                                      socket.NETLINK_ROUTE))
 
 
 class Peer:
@@ -144,7 +132,6 @@ class KernelNode(Peer):
         self.log = os.path.join(log_directory, f"{node.name}.log")
         self.driver = Driver(node, self.log)
         self.peers, self.pods = [], []
-        self.overlap = False
         self.settings = {"masquerade": 1, "peers_known": 1}
         self.tunnel = {"vni": 6785, "port": 6785, "mtu": MTU}
         found = self.underlay(node_ip=self.address)
@@ -229,14 +216,12 @@ class KernelNode(Peer):
                  "ip": pod.address, "node_ip": self.overlay, "mtu": MTU,
                  "host_mac": HOST_MAC, "pod_mac": pod.mac} | changed
         namespace = os.open(netns or self.node.root(pod.path), os.O_RDONLY)
-        inside = os.open(route_netns or self.node.root(pod.path), os.O_RDONLY)
         try:
-            with route_socket(inside) as route:
+            with route_socket(route_netns or self.node.root(pod.path)) as route:
                 return self.driver.call(" ".join(map(str, ["wire", *words.values(), replace])),
                                         [namespace, route.fileno()])
         finally:
             os.close(namespace)
-            os.close(inside)
 
     def attach(self, letter):
         pod = self.add_pod(letter)
@@ -252,19 +237,34 @@ class KernelNode(Peer):
         self.driver = Driver(self.node, self.log)
         self.want()
 
-    # ---- drift
-
-    def assert_repairs(self, what, change, line=None):
-        """`change` is another program's: heard, put back in one pass, and said."""
+    def assert_repairs(self, value, change):
+        """`change` acts as another program. It must be noticed, undone in one pass, and logged in a
+        warning that names `value`. Returns that warning."""
         self.drain()
         before = len(self.driver.lines())
         change()
         self.wait_news("drift")
         report = self.driver.ask("due")
-        assert (report["failed"], report["text"]) == (0, ""), f"pass after '{what}'"
-        assert report["repaired"] > 0 and report["sent"] > 0, f"{what}: not mended: {report}"
-        said = self.driver.lines()[before:]
-        pattern = line or f"{re.escape(what)}.* -> "
-        assert [l for l in said if l.startswith("warn ") and re.search(pattern, l)], (
-            f"{what}: no line with '{pattern}' among {said}")
-        self.quiet_pass(f"after '{what}' was mended")
+        assert (report["failed"], report["text"]) == (0, "")
+        assert report["repaired"] > 0 and report["sent"] > 0, report
+        logged = self.driver.lines()[before:]
+        warnings = [line for line in logged if line.startswith("warn ") and value in line]
+        assert warnings, f"no warning names '{value}': {logged}"
+        self.quiet_pass("after a repair")
+        return warnings[0]
+
+    def apply(self, *more):
+        """want() and good_pass()."""
+        self.want(*more)
+        return self.good_pass()
+
+    @contextlib.contextmanager
+    def table_taken(self):
+        """Another program owns a table of Weft's name, so the kernel lets nobody else change it."""
+        with self.node.popen("nft", "-i", stdin=subprocess.PIPE,
+                             stdout=subprocess.DEVNULL) as owner:
+            owner.stdin.write(b"delete table inet weft; add table inet weft { flags owner; }\n")
+            owner.stdin.flush()
+            wait_until(lambda: "table inet weft" in self.make_pass()["no_table"], 30,
+                       "a refused table", [owner])
+            yield

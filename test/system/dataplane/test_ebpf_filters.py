@@ -8,21 +8,42 @@ import struct
 
 import pytest
 
-from wefttest import Cluster, NotYet, Skip, ebpf, step, traffic, wait_until
+from wefttest import Cluster, NotYet, ebpf, traffic, wait_until
 from wefttest.agent import CONFINE
 from wefttest.ebpf import WAIT_S, Loader, Pair, programs
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(400)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 # Another program's: it matches nothing.
 FOREIGN = "filter add dev eth0 ingress prio 7 protocol ip u32 match ip dst 203.0.113.1 flowid :1"
 
 
-def check_refusals(node, loader):
+@pytest.fixture(scope="module")
+def pods():
+    ebpf.skip_unless_built()
+    with Cluster(2, ["--fast-path=ebpf"]) as cluster:
+        if cluster.nodes[1].run("tc", "-batch", "-", check=False,
+                                stdin=f"qdisc add dev eth0 clsact\n{FOREIGN}\n").returncode:
+            pytest.skip("this kernel lacks sch_ingress or cls_u32")
+        made = cluster.attach_pods(1)
+        cluster.wait_connected()
+        yield made
+
+
+@pytest.fixture(scope="module")
+def loaders(pods):
+    return [Loader(pod.node) for pod in pods]
+
+
+def wait_fast_path(node, code):
+    node.agent.wait_status(lambda status: status["kernel"]["fast_path"] == code, code)
+
+
+def test_missing_capabilities_and_wrong_offers_are_named(loaders):
+    loader, node = loaders[0], loaders[0].node
     loader.start(["net_admin"])
-    node.agent.wait_log("weft-fast is not permitted to load its programs")
-    assert "lacks CAP_BPF, CAP_PERFMON:" in loader.said(), f"weft-fast says: {loader.said()}"
+    wait_fast_path(node, "ebpf_not_permitted")
+    assert "CAP_BPF, CAP_PERFMON" in loader.said()
     loader.stop()
     for offer, fds in ((struct.pack("II", 99, 0), [0] * 4), (b"x", []), (struct.pack("II", 2, 0),
                                                                          [0] * 40)):
@@ -33,16 +54,16 @@ def check_refusals(node, loader):
             assert select.select([liar], [], [], WAIT_S)[0], "the agent keeps a liar's connection"
     node.agent.wait_log("of another version")
     assert programs(node, "eth0") == [], "filters after refused offers"
-    step("missing capabilities and wrong offers are named")
 
 
-def check_offers(node):
+def test_empty_table_few_descriptors_and_another_user_do_no_harm(pods):
+    node = pods[0].node
     path = node.root("/run/weft/fast.sock")
 
     def offer(sock):
         socket.send_fds(sock, [struct.pack("II", 2, 0)], [empty.fileno()] * 4)
 
-    def must_be_dropped(sock, what):
+    def assert_dropped(sock, what):
         assert select.select([sock], [], [], WAIT_S)[0], f"the agent keeps {what}"
     with open(os.memfd_create("empty"), "rb") as empty, socket.socket(socket.AF_UNIX) as liar, \
             socket.socket(socket.AF_UNIX) as unlucky:
@@ -54,7 +75,7 @@ def check_offers(node):
         limit = node.agent.limit_files(min(set(range(1000)) - used) + 1)
         unlucky.connect(path)
         offer(unlucky)
-        must_be_dropped(unlucky, "a connection whose descriptors it could not take")
+        assert_dropped(unlucky, "a connection whose descriptors it could not take")
         node.agent.limit_files(limit)
     handle = os.open(path, os.O_PATH)
     os.chmod(path, 0o666)
@@ -65,8 +86,7 @@ def check_offers(node):
         finally:
             os.seteuid(0)
             os.close(handle)
-        must_be_dropped(user, "the connection of another user")
-    step("an empty table, a lack of descriptors and another user do no harm")
+        assert_dropped(user, "the connection of another user")
 
 
 def on_tunnel(node):
@@ -82,7 +102,13 @@ def wait_quiet(node, pair, what):
     wait_until(all_slow, WAIT_S, f"the end of eBPF {what}", poll_s=0.2)
 
 
-def check_ingress_card(loader):
+def test_filters_are_attached(loaders):
+    for loader in loaders:
+        loader.start().wait_attached()
+
+
+def test_card_with_the_qdisc_ingress_is_used_once_that_is_gone(loaders):
+    loader = loaders[0]
     node = loader.node
     loader.stop()
     ebpf.wait_detached(node)
@@ -92,10 +118,31 @@ def check_ingress_card(loader):
     assert programs(node, "eth0") == [], "filters on a card with the qdisc ingress"
     node.run("tc", "qdisc", "del", "dev", "eth0", "ingress")
     loader.wait_attached()
-    step("a card with the qdisc ingress is named, and used once that is gone")
 
 
-def check_trace(client, far):
+def is_loaded(number):
+    attributes = struct.pack("III", number, 0, 0)
+    fd = traffic.LIBC.syscall({"x86_64": 321, "aarch64": 280}[os.uname().machine],
+                           13, attributes, len(attributes))  # bpf(BPF_PROG_GET_FD_BY_ID)
+    return fd >= 0 and not os.close(fd)
+
+
+def test_pod_with_a_foreign_qdisc_takes_the_kernels_path(pods):
+    """As the bandwidth plugin leaves them."""
+    client, node = pods[0], pods[1].node
+    chained = []
+    for qdisc in ("ingress", "root tbf rate 1gbit burst 1m limit 1m", None):
+        chained.append(node.pod(f"chained{len(chained)}").attach())
+        if qdisc:
+            node.run("tc", "qdisc", "add", "dev", chained[-1].host_end, *qdisc.split())
+    ebpf.wait_open(client, chained[2])
+    for pod in chained[:2]:
+        with Pair(client, pod) as pair:
+            ebpf.assert_carries_none([node], pair.echo, "to a pod with another program's qdisc")
+
+
+def test_trace_sees_all_packets(pods):
+    client, far = pods
     node = client.node
     with Pair(client, far) as pair, open(os.devnull, "wb") as nothing:
         pair.warm()
@@ -105,10 +152,38 @@ def check_trace(client, far):
         trace.terminate()
         trace.wait()
     ebpf.wait_open(client, far)
-    step("a trace sees all packets")
 
 
-def check_moved(loader, client, far):
+def test_deleted_filters_come_back(pods):
+    client, far = pods
+    node = client.node
+    for device in ("eth0", "weft-vx", client.host_end):
+        before = programs(node, device)
+        node.run("tc", "qdisc", "del", "dev", device, "clsact")
+        wait_until(lambda d=device, b=before: programs(node, d) == b or NotYet("missing"), WAIT_S,
+                   f"the filters of {device}", poll_s=0.2)
+    node.ip("link del weft-vx")
+    wait_until(lambda: node.route_to(far.address), WAIT_S, "the route in the new tunnel")
+    far.ip("link set eth0 address 02:aa:00:00:00:01")
+    ebpf.wait_open(client, far)
+
+
+def test_host_with_ipsec_policies_has_no_ebpf(pods):
+    client, far = pods
+    node = client.node
+    node.ip("xfrm policy add dst 203.0.113.1 dir out tmpl proto esp")
+    ebpf.wait_detached(node)
+    wait_fast_path(node, "ebpf_ipsec")
+    node.ip("xfrm policy flush")
+    ebpf.wait_open(client, far)
+
+
+def test_packet_above_the_mtu_of_the_route_is_refused(pods):
+    ebpf.check_mtu(*pods)
+
+
+def test_filters_follow_the_underlay(loaders, pods):
+    loader, (client, far) = loaders[0], pods
     node = loader.node
     node.sysctl("net/ipv4/conf/eth0/arp_ignore", 1)  # else packets may still come in by eth0
     node.ip(f"""link add moved link eth0 type macvlan mode bridge
@@ -120,56 +195,10 @@ def check_moved(loader, client, far):
     assert programs(node, "eth0") == [], "filters on the old underlay"
     wait_until(lambda: node.route_to(far.address), WAIT_S, "the route in the new tunnel")
     ebpf.wait_open(client, far)
-    step("the filters follow the underlay")
 
 
-def is_loaded(number):
-    attributes = struct.pack("III", number, 0, 0)
-    fd = traffic.LIBC.syscall({"x86_64": 321, "aarch64": 280}[os.uname().machine],
-                           13, attributes, len(attributes))  # bpf(BPF_PROG_GET_FD_BY_ID)
-    return fd >= 0 and not os.close(fd)
-
-
-def check_foreign_qdiscs(client, node):
-    """As the bandwidth plugin leaves them."""
-    pods = []
-    for qdisc in ("ingress", "root tbf rate 1gbit burst 1m limit 1m", None):
-        pods.append(node.pod(f"chained{len(pods)}").attach())
-        if qdisc:
-            node.run("tc", "qdisc", "add", "dev", pods[-1].host_end, *qdisc.split())
-    ebpf.wait_open(client, pods[2])
-    for pod in pods[:2]:
-        with Pair(client, pod) as pair:
-            ebpf.assert_carries_none([node], pair.echo, "to a pod with another program's qdisc")
-    step("a pod with another program's qdisc takes the kernel's path")
-
-
-def check_repair(client, far):
-    node = client.node
-    for device in ("eth0", "weft-vx", client.host_end):
-        before = programs(node, device)
-        node.run("tc", "qdisc", "del", "dev", device, "clsact")
-        wait_until(lambda d=device, b=before: programs(node, d) == b or NotYet("missing"), WAIT_S,
-                   f"the filters of {device}", poll_s=0.2)
-    node.ip("link del weft-vx")
-    wait_until(lambda: node.route_to(far.address), WAIT_S, "the route in the new tunnel")
-    far.ip("link set eth0 address 02:aa:00:00:00:01")
-    ebpf.wait_open(client, far)
-    step("deleted filters come back")
-
-
-def check_ipsec(client, far):
-    node = client.node
-    node.ip("xfrm policy add dst 203.0.113.1 dir out tmpl proto esp")
-    ebpf.wait_detached(node)
-    wait_until(lambda: (have := node.agent.count("kernel", "fast_path")) == "ebpf_ipsec" or
-               NotYet(have), WAIT_S, "the status naming IPsec", poll_s=0.3)
-    node.ip("xfrm policy flush")
-    ebpf.wait_open(client, far)
-    step("a host with IPsec policies has no eBPF")
-
-
-def check_reset(loader, far):
+def test_reset_removes_only_our_filters(loaders, pods):
+    loader, far = loaders[1], pods[1]
     node = loader.node
     numbers = programs(node, "eth0") + programs(node, far.host_end)
     node.agent.kill()
@@ -181,28 +210,3 @@ def check_reset(loader, far):
     assert "pref 7 u32" in node.run("tc", "filter", "show", "dev", "eth0", "ingress"), (
         "another program's filter is gone")
     assert not os.path.exists(node.root("/run/weft")), "the reset leaves files"
-    step("the filters go with a reset; others stay")
-
-
-def test_ebpf_filters():
-    ebpf.skip_unless_built()
-    with Cluster(2, ["--fast-path=ebpf"]) as cluster:
-        n1, n2 = nodes = cluster.nodes
-        if n2.run("tc", "-batch", "-", stdin=f"qdisc add dev eth0 clsact\n{FOREIGN}\n",
-                  check=False).returncode:
-            raise Skip("this kernel lacks sch_ingress or cls_u32")
-        client, far = n1.pod("client").attach(), n2.pod("far").attach()
-        cluster.wait_connected()
-        loaders = [Loader(node) for node in nodes]
-        check_refusals(n1, loaders[0])
-        check_offers(n1)
-        for loader in loaders:
-            loader.start().wait_attached()
-        check_ingress_card(loaders[0])
-        check_foreign_qdiscs(client, n2)
-        check_trace(client, far)
-        check_repair(client, far)
-        check_ipsec(client, far)
-        ebpf.check_mtu(client, far)
-        check_moved(loaders[0], client, far)
-        check_reset(loaders[1], far)

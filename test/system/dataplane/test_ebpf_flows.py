@@ -7,12 +7,11 @@ import struct
 
 import pytest
 
-from wefttest import NotYet, ebpf, step, traffic, wait_until
+from wefttest import NotYet, ebpf, ebpf_flows, traffic, wait_until
 from wefttest.agent import stopped
 from wefttest.dual import DualCluster, key_of
 from wefttest.ebpf import WAIT_S, Loader, Pair, wait_open
 from wefttest.ebpf_flows import (
-    check_all,
     check_first_packet,
     check_services,
     close,
@@ -27,56 +26,78 @@ from wefttest.policies import load_policies, policy
 from wefttest.routes import wait_device
 from wefttest.traffic import Dial
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.cores(0.5)]
 
 
-def check_native(nodes, client, near, far):
-    for node in nodes:
-        node.agent.restart(*node.agent.options, "--native-routing=auto")
-    for ends in ((client, far), (far, client)):
-        wait_device(*ends, "eth0", 60)
-    wait_open(client, near, far)
-    with Pair(client, far) as pair, ebpf.tap(far.node) as wire:
-        pair.echo(1, b"native")
-        assert ([len(packet) for packet in ebpf.drain(wire) if packet.endswith(b"native")] ==
-                [34, 34]), "the lengths of packets on the link"
-    check_first_packet(nodes, client, near, far, "on native routes")
-    check_services(nodes, client, near, far)
+@pytest.fixture(scope="module", autouse=True)
+def built():
+    ebpf.skip_unless_built()
 
 
-def check_native_stranger(cluster, client, far):
-    mac = bytes.fromhex(far.node.json("ip", "-j", "link", "show", "eth0")[0]["address"]
-                        .replace(":", ""))
-    with Pair(client, far) as pair, ebpf.tap(cluster.router) as stranger:
-        pair.assert_stops(lambda: stranger.sendto(pair.packet(b"forged"),
-                                                   ("eth0", 0x800, 0, 0, mac)),
-                           "a stranger on the link")
+@pytest.fixture
+def cluster(request):
+    with DualCluster(2, getattr(request, "param", ebpf.FLAGS)) as made:
+        yield made
 
 
-def check_full(nodes, client, near, far):
-    old = [connect(dial) for dial in dials(client, far) + services(client, far)]
-    with traffic.new_socket(client, False, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
-        for ports in range(250_000):  # Nobody answers these SYNs, since they lack a checksum.
-            raw.sendto(struct.pack("!I8xBB6x", ports, 0x50, 2), (near.address, 0))
-    full = ebpf.metric(client.node, "weft_ebpf_fallbacks_total")[0]
-    assert full > 100_000, f"only {full} packets have found the table full"
-    with never(nodes, "invalid", "with a full table"):
-        new = [connect(dial) for dial in dials(client, near, far) + services(client, far)]
-        echo(*old, *new)
-        close(*old, *new)
+@pytest.mark.story
+class TestSharedFlows:
+    @pytest.fixture(scope="class")
+    def scene(self):
+        with DualCluster(2, ebpf.FLAGS) as cluster:
+            yield ebpf_flows.prepare(cluster)
 
-    def has_room():
-        before = counted(nodes, "slow")
-        close(*(connect(dials(client, near)[0]) for _ in range(20)))
-        return counted(nodes, "slow") == before or NotYet("the table is full")
-    with stopped(client.node.agent):
-        wait_until(has_room, 60, "flows ageing without the agent", poll_s=1)
-    step("a full table loses no flow, and empties without the agent")
+    @pytest.mark.parametrize("name", ebpf_flows.STEPS)
+    def test_in_the_tunnel(self, scene, name):
+        ebpf_flows.STEPS[name](scene)
+
+    def test_native_routes(self, scene):
+        nodes, (client, near, far) = scene.nodes, scene.pods
+        for node in nodes:
+            node.agent.restart(*node.agent.options, "--native-routing=auto")
+        for ends in ((client, far), (far, client)):
+            wait_device(*ends, "eth0", 60)
+        wait_open(client, near, far)
+        with Pair(client, far) as pair, ebpf.tap(far.node) as wire:
+            pair.echo(1, b"native")
+            assert [len(sent) for sent in ebpf.drain(wire) if sent.endswith(b"native")] == [34, 34]
+        check_first_packet(nodes, client, near, far, "on native routes")
+        check_services(nodes, client, near, far)
+
+    def test_stranger_on_the_link_does_not_pass(self, scene):
+        cluster, client, far = scene.cluster, scene.client, scene.far
+        mac = bytes.fromhex(far.node.json("ip", "-j", "link", "show", "eth0")[0]["address"]
+                            .replace(":", ""))
+        with Pair(client, far) as pair, ebpf.tap(cluster.router) as stranger:
+            pair.assert_stops(
+                lambda: stranger.sendto(pair.packet(b"forged"), ("eth0", 0x800, 0, 0, mac)),
+                "a stranger on the link")
+
+    def test_full_table_loses_no_flow_and_empties(self, scene):
+        nodes, (client, near, far) = scene.nodes, scene.pods
+        old = [connect(dial) for dial in dials(client, far) + services(client, far)]
+        with traffic.new_socket(client, False, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
+            for ports in range(250_000):  # Nobody answers these SYNs, since they lack a checksum.
+                raw.sendto(struct.pack("!I8xBB6x", ports, 0x50, 2), (near.address, 0))
+        full = ebpf.metric(client.node, "weft_ebpf_fallbacks_total")[0]
+        assert full > 100_000, f"only {full} packets have found the table full"
+        with never(nodes, "invalid", "with a full table"):
+            new = [connect(dial) for dial in dials(client, near, far) + services(client, far)]
+            echo(*old, *new)
+            close(*old, *new)
+
+        def has_room():
+            before = counted(nodes, "slow")
+            close(*(connect(dials(client, near)[0]) for _ in range(20)))
+            return counted(nodes, "slow") == before or NotYet("the table is full")
+        with stopped(client.node.agent):
+            wait_until(has_room, 60, "flows ageing without the agent", poll_s=1)
 
 
-def check_reused_address(nodes):
+def test_flow_to_an_ended_pod_is_not_handed_over(cluster):
     """Only a node with an isolated pod learns of a remote pod's end."""
+    nodes = cluster.nodes
+
     def purged():
         return not any(f"dst={address} " in line and line.split()[2] == "udp"
                        for line in nodes[0].run("cat", "/proc/net/nf_conntrack").splitlines())
@@ -95,10 +116,10 @@ def check_reused_address(nodes):
         load_policies(nodes, [policy("all", {}, [])])
         traffic.assert_verdicts([], [Dial(isolated, client)], "with a policy for all pods")
         assert purged(), "conntrack has got a flow to an address that is free again"
-    step("a flow to a pod that has ended is not handed over")
 
 
-def check_hidden_key(cluster):
+@pytest.mark.parametrize("cluster", [("--families", "v6", "--fast-path=ebpf")], indirect=True)
+def test_pod_with_ipv6_alone_cannot_use_its_key(cluster):
     pods = [node.pod("six").attach() for node in cluster.nodes]
     for node in cluster.nodes:
         Loader(node).start()
@@ -109,16 +130,3 @@ def check_hidden_key(cluster):
                f"route add default via 169.254.1.1 dev eth0 onlink\n"
                f"neigh replace 169.254.1.1 dev eth0 lladdr {mac}")
     traffic.assert_verdicts([], [Dial(*pods, "udp/99", key_of(pods[1]))], "IPv4 with IPv6 alone")
-
-
-def test_ebpf_flows():
-    ebpf.skip_unless_built()
-    with DualCluster(2, ebpf.FLAGS) as cluster:
-        pods = check_all(cluster)
-        check_native(cluster.nodes, *pods)
-        check_native_stranger(cluster, pods[0], pods[2])
-        check_full(cluster.nodes, *pods)
-    with DualCluster(2, ebpf.FLAGS) as cluster:
-        check_reused_address(cluster.nodes)
-    with DualCluster(2, ("--families", "v6", "--fast-path=ebpf")) as cluster:
-        check_hidden_key(cluster)

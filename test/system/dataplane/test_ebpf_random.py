@@ -12,7 +12,7 @@ import pytest
 from wefttest import ebpf, random_seed, step, traffic
 from wefttest.dual import DualCluster
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 FLOWS, PACKETS = 500, 12
 TCP, UDP = socket.IPPROTO_TCP, socket.IPPROTO_UDP
@@ -127,7 +127,7 @@ def received(cluster, pods, seed):
     return found
 
 
-def test_ebpf_random():
+def test_both_paths_deliver_the_same():
     ebpf.skip_unless_built()
     seed, results = random_seed(), []
     with DualCluster(3, ebpf.FLAGS) as cluster:

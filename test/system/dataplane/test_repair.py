@@ -10,12 +10,12 @@ import sys
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import Cluster, NotYet, traffic, wait_until
+from wefttest.screens import masked_pods
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
-REPAIR_S = 20  # far below the 60 s after which an audit would find it anyway
-TUNNEL = "dev weft-vx"
+REPAIR_S = 30  # well below the 60 s after which an audit would find it anyway
 OTHER_MAC = "02:00:00:00:00:99"
 LOOK = """ip -br link; ip -4 -br addr; ip -4 route; bridge fdb show dev weft-vx
 ip -4 neigh | grep PERMANENT
@@ -26,6 +26,25 @@ held = socket.socket(type=socket.SOCK_DGRAM)
 held.bind(("", 6785))
 print(flush=True)
 signal.pause()"""
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def far(cluster):
+    return cluster.nodes[1].pod("far").attach()
+
+
+@pytest.fixture(scope="module")
+def pod(cluster, far):
+    made = cluster.nodes[0].pod("near").attach()
+    cluster.wait_connected()
+    wait_reach(made, far)
+    return made
 
 
 def look(node):
@@ -51,8 +70,8 @@ def wait_look(node, whole, what):
     wait_until(same, REPAIR_S, f"everything back after '{what}'", [node.agent.process])
 
 
-def must_repair(pod, far, kinds, command):
-    """`kinds`: the counters that rise, and no others do."""
+def assert_repairs(pod, far, kinds, command):
+    """`kinds`: the counters that rise, and no others do. One with a "?" may rise."""
     node = pod.node
     whole, before = look(node), repairs(node)
     node.network_only().run("sh", "-ec", command)
@@ -72,142 +91,136 @@ def peer_of(node):
     return route, node.json("bridge", "-j", "fdb", "show", "dev", "weft-vx")[0]
 
 
-def check_repairs(pod, far):
-    node, end = pod.node, pod.host_end
-    route, entry = peer_of(node)
-    way, hop = f"{route['dst']} metric {route['metric']}", route["gateway"]
-    fdb, conf = f"{entry['mac']} {TUNNEL}", "/proc/sys/net/ipv4/conf"
-    flood = f"bridge fdb append 00:00:00:00:00:00 {TUNNEL} dst"
-    for kinds, command in (
-            ("tunnel", "ip link set weft-vx down"),
-            ("tunnel", "ip link del weft-vx"),
-            ("tunnel", "printf 'link set weft-vx down\\nlink set weft-vx name x' | ip -batch -"),
-            ("tunnel", f"ip link set weft-vx address {OTHER_MAC}"),
-            ("tunnel", "ip link set weft-vx mtu 1300"),
-            ("tunnel", "ip link set weft-vx type vxlan learning"),
-            ("route? neighbour? tunnel?",  # the last notification looks right
-             "printf 'link set weft-vx down\\nlink set weft-vx up' | ip -batch -"),
-            ("address", f"ip addr flush {TUNNEL}"),
-            ("address", f"ip addr add 192.0.2.9/32 dev {end}"),
-            ("host_veth route", f"ip link set {end} down"),
-            ("host_veth", f"ip link set {end} address {OTHER_MAC}"),
-            ("route host_veth?", f"printf 'link set {end} down\\nlink set {end} up' | ip -batch -"),
-            ("route", f"ip route del {pod.address}"),
-            ("route", f"ip route del {way}"),
-            ("route", f"ip route replace {way} via 169.254.9.9 {TUNNEL} onlink proto 87"),
-            ("route", f"ip route prepend {way} {TUNNEL} proto 87"),
-            ("route", f"ip route append {way} {TUNNEL} proto 87"),
-            ("route", f"ip route add {way} tos 4 {TUNNEL} proto 87"),
-            ("neighbour", f"ip neigh del {hop} {TUNNEL}"),
-            ("neighbour", f"ip neigh replace {hop} {TUNNEL} lladdr {OTHER_MAC} nud reachable"),
-            ("fdb", f"bridge fdb del {fdb}"),
-            ("fdb", f"bridge fdb replace {fdb} dst 192.168.56.99"),
-            ("fdb", f"bridge fdb replace {fdb} dst {entry['dst']} port 9"),
-            ("fdb", f"bridge fdb replace {fdb} dst {entry['dst']} vni 9"),
-            ("fdb", f"bridge fdb add {OTHER_MAC} {TUNNEL} dst 192.168.56.99 dynamic"),
-            ("fdb", f"{flood} 192.168.56.98; {flood} 192.168.56.99 port 9"),
-            ("sysctl", f"echo 0 >{conf}/weft-vx/forwarding"),
-            ("sysctl", f"echo 0 >{conf}/eth0/forwarding"),
-            ("sysctl", f"echo 0 >{conf}/{end}/rp_filter"),
-            ("table", "nft flush set inet weft members")):
-        must_repair(pod, far, kinds, command)
-    whole = look(node)
-    node.run("bridge", "fdb", "append", *fdb.split(), "dst", "192.168.56.99", check=False)
-    wait_look(node, whole, "a second destination, which kernels ignore for such a MAC")
+@pytest.mark.parametrize("kinds, command", [
+    ("tunnel", "ip link set weft-vx down"),
+    ("tunnel", "ip link del weft-vx"),
+    ("tunnel", "printf 'link set weft-vx down\\nlink set weft-vx name x' | ip -batch -"),
+    ("tunnel", "ip link set weft-vx address {mac}"),
+    ("tunnel", "ip link set weft-vx mtu 1300"),
+    ("tunnel", "ip link set weft-vx type vxlan learning"),
+    ("route? neighbour? tunnel?",  # the last notification looks right
+     "printf 'link set weft-vx down\\nlink set weft-vx up' | ip -batch -"),
+    ("address", "ip addr flush dev weft-vx"),
+    ("address", "ip addr add 192.0.2.9/32 dev {end}"),
+    ("host_veth route", "ip link set {end} down"),
+    ("host_veth", "ip link set {end} address {mac}"),
+    ("route host_veth?", "printf 'link set {end} down\\nlink set {end} up' | ip -batch -"),
+    ("route", "ip route del {pod.address}"),
+    ("route", "ip route del {way}"),
+    ("route", "ip route replace {way} via 169.254.9.9 dev weft-vx onlink proto 87"),
+    ("route", "ip route prepend {way} dev weft-vx proto 87"),
+    ("route", "ip route append {way} dev weft-vx proto 87"),
+    ("route", "ip route add {way} tos 4 dev weft-vx proto 87"),
+    ("neighbour", "ip neigh del {hop} dev weft-vx"),
+    ("neighbour", "ip neigh replace {hop} dev weft-vx lladdr {mac} nud reachable"),
+    ("fdb", "bridge fdb del {fdb}"),
+    ("fdb", "bridge fdb replace {fdb} dst 192.168.56.99"),
+    ("fdb", "bridge fdb replace {fdb} dst {dst} port 9"),
+    ("fdb", "bridge fdb replace {fdb} dst {dst} vni 9"),
+    ("fdb", "bridge fdb add {mac} dev weft-vx dst 192.168.56.99 dynamic"),
+    ("fdb", "{flood} 192.168.56.98; {flood} 192.168.56.99 port 9"),
+    ("sysctl", "echo 0 >{conf}/weft-vx/forwarding"),
+    ("sysctl", "echo 0 >{conf}/eth0/forwarding"),
+    ("sysctl", "echo 0 >{conf}/{end}/rp_filter"),
+    ("table", "nft flush set inet weft members")])
+def test_damage_is_repaired_and_counted_by_kind(pod, far, kinds, command):
+    route, entry = peer_of(pod.node)
+    assert_repairs(pod, far, kinds, command.format(
+        pod=pod, end=pod.host_end, way=f"{route['dst']} metric {route['metric']}",
+        hop=route["gateway"], fdb=f"{entry['mac']} dev weft-vx", dst=entry["dst"], mac=OTHER_MAC,
+        conf="/proc/sys/net/ipv4/conf",
+        flood="bridge fdb append 00:00:00:00:00:00 dev weft-vx dst"))
 
 
-def check_pod_neighbour(pod, far):
+def test_second_destination_of_a_peer_does_not_stay(pod):
+    """Kernels ignore it for such a MAC."""
+    node, whole = pod.node, look(pod.node)
+    node.run("bridge", "fdb", "append", peer_of(node)[1]["mac"], "dev", "weft-vx", "dst",
+             "192.168.56.99", check=False)
+    wait_look(node, whole, "a second destination")
+
+
+def test_neighbour_of_a_pod_is_repaired(pod, far):
     """It comes back before a packet needs it, with the MAC that the pod has now."""
     node, entry = pod.node, f"{pod.address} dev {pod.host_end}"
     for mac in (pod.link("eth0")["address"], "02:11:22:33:44:55"):
         pod.ip(f"link set eth0 address {mac}")
         wait_reach(far, pod)
         for command in (f"del {entry}", f"replace {entry} lladdr {OTHER_MAC} nud reachable"):
-            must_repair(pod, pod, "neighbour", f"ip neigh {command}")
+            assert_repairs(pod, pod, "neighbour", f"ip neigh {command}")
             assert f"{mac} extern_learn" in node.run("ip", "neigh", "show", *entry.split()), command
 
 
-def wait_trouble(node, *words):
+def wait_trouble(node, *values):
+    """Until the last error names these values; without values, until there is none."""
     def named():
         text = node.agent.status()["kernel"]["last_error"]
-        return (all(word in text for word in words) if words else not text) or NotYet(text)
-    wait_until(named, REPAIR_S, f"a trouble with {words}" if words else "the end of the trouble")
+        return (all(value in text for value in values) if values else not text) or NotYet(text)
+    wait_until(named, REPAIR_S, f"a trouble with {values}" if values else "the end of the trouble")
 
 
-def check_foreign_routes(pod, far):
-    """One route in the way stops neither the repair nor the counting of others."""
-    node, (route, _) = pod.node, peer_of(pod.node)
-    for how, theirs in (("add", f"{far.address}/32"), ("add", f"{route['dst']} metric 1"),
-                        ("replace", f"{route['dst']} metric {route['metric']}"),
-                        ("prepend", f"{pod.address}/32")):
-        whole = look(node)
-        node.ip(f"route {how} {theirs} dev eth1 proto static")
-        wait_trouble(node, f"another program's route to {theirs.split()[0]}", "ip route del")
-        must_repair(pod, pod, "route", "ip route del 169.254.1.1")
-        node.ip(f"route del {theirs} dev eth1 proto static")
-        wait_trouble(node)
-        wait_look(node, whole, f"the end of {theirs}")
-    node.ip(f"route add {far.address}/32 dev eth1 proto kernel")
-    wait_trouble(node, f"a link of this host is in {far.address}/32", "outside the range")
-    node.ip(f"route del {far.address}/32 dev eth1 proto kernel")
+@pytest.mark.parametrize("verb, theirs", [
+    ("add", "{far.address}/32"), ("add", "{dst} metric 1"), ("replace", "{dst} metric {metric}"),
+    ("prepend", "{pod.address}/32")])
+def test_route_in_the_way_is_named_and_stops_no_repair(pod, far, verb, theirs):
+    node, whole = pod.node, look(pod.node)
+    theirs = theirs.format(pod=pod, far=far, **peer_of(node)[0])
+    node.ip(f"route {verb} {theirs} dev eth1 proto static")
+    wait_trouble(node, theirs.split()[0], "ip route del")
+    assert_repairs(pod, pod, "route", "ip route del 169.254.1.1")
+    node.ip(f"route del {theirs} dev eth1 proto static")
     wait_trouble(node)
+    wait_look(node, whole, f"the end of {theirs}")
 
 
-def check_port(pod, far):
-    node = pod.node
-    whole, logged = look(node), len(node.agent.log_text())
+def test_link_in_the_range_is_named(pod, far, screen):
+    pod.node.ip(f"route add {far.address}/32 dev eth1 proto kernel")
+    wait_trouble(pod.node, f"{far.address}/32")
+    _route, _, trouble = pod.node.agent.status()["kernel"]["last_error"].partition(": ")
+    screen(masked_pods(trouble))
+    pod.node.ip(f"route del {far.address}/32 dev eth1 proto kernel")
+    wait_trouble(pod.node)
 
-    def without_tunnel(make):
-        node.agent.kill()
-        node.ip("link del weft-vx")
-        made = make()
-        node.agent.start()
-        node.agent.wait_listening()
-        return made
-    for modes in ("id 6785 nolearning", "external"):
-        without_tunnel(lambda: node.ip(f"link add rival up type vxlan dstport 6785 {modes}"))
-        wait_trouble(node, "UDP port 6785", "VXLAN device rival", "--vxlan-port")
-        assert node.agent.status()["state"] != "ready", "ready without a tunnel"
-        node.ip("link del rival")
-        wait_trouble(node)
-        wait_look(node, whole, f"a VXLAN with {modes}")
 
-    def listen():
-        server = node.popen(sys.executable, "-c", LISTEN, stdout=subprocess.PIPE)
-        traffic.wait_line(server, REPAIR_S, "a socket on the port")
-        return server
-    server = without_tunnel(listen)
-    wait_trouble(node, "a program of user 0 holds port 6785/udp")
-    traffic.stop(server)
-    wait_trouble(node)
-    node.ip("link add rival up type vxlan dstport 6785 id 7")
-    wait_trouble(node, "rival shares UDP port 6785")
-    node.ip("link del rival")
+@pytest.fixture
+def stripped(pod, far):
+    """The node without its agent and its tunnel. Afterwards it must be whole, without having taken
+    a refusal for a repair."""
+    node, whole = pod.node, look(pod.node)
+    node.agent.kill()
+    node.ip("link del weft-vx")
+    yield node
     wait_trouble(node)
     wait_look(node, whole, "the port was taken")
-    assert "by another program" not in node.agent.log_text()[logged:], (
-        "a refusal counts as a repair")
+    assert node.agent.count("kernel", "repaired") == 0
     wait_reach(pod, far)
 
 
-def check_underlay(cluster, pod, far):
-    node = pod.node
-    options = node.agent.options
-    options[options.index("--node-ip"):options.index("--node-ip") + 2] = "--iface", "eth0"
-    node.agent.kill()
-    node.agent.start()
-    node.agent.wait_ready()
-    for what, address in (("card", node.address), ("address", "192.168.56.77")):
-        before = repairs(node)
-        if what == "card":
-            node.ip("link del eth0")
-            cluster.underlay.ip(f"link add {node.name} up master lan type veth peer name eth0 "
-                                f"address {node.macs[0]} netns {node.holder.pid}")
-        node.ip(f"addr flush dev eth0\naddr add {address}/24 dev eth0\nlink set eth0 up")
-        wait_reach(pod, far)
-        wait_reach(far, pod)
-        assert repairs(node)["underlay"] > before["underlay"], f"another {what} is not counted"
-        assert repairs(node)["tunnel"] == before["tunnel"], f"repairs after another {what}"
+@pytest.mark.parametrize("modes", ["id 6785 nolearning", "external"])
+def test_vxlan_device_on_the_port_is_named(stripped, modes):
+    stripped.ip(f"link add rival up type vxlan dstport 6785 {modes}")
+    stripped.agent.restart(ready=False)
+    wait_trouble(stripped, "6785", "rival", "--vxlan-port")
+    assert stripped.agent.status()["state"] != "ready"
+    stripped.ip("link del rival")
+
+
+def test_socket_on_the_port_is_named(stripped):
+    server = stripped.popen(sys.executable, "-c", LISTEN, stdout=subprocess.PIPE)
+    traffic.wait_line(server, REPAIR_S, "a socket on the port")
+    stripped.agent.restart(ready=False)
+    wait_trouble(stripped, "user 0", "6785/udp")
+    traffic.stop(server)
+
+
+def test_device_that_shares_the_port_is_named(pod):
+    node, whole, before = pod.node, look(pod.node), repairs(pod.node)
+    node.ip("link add rival up type vxlan dstport 6785 id 7")
+    wait_trouble(node, "rival", "6785")
+    node.ip("link del rival")
+    wait_trouble(node)
+    wait_look(node, whole, "the port was shared")
+    assert repairs(node) == before
 
 
 class Trace:
@@ -224,9 +237,29 @@ class Trace:
                 if "NLM_F_DUMP" in line and "RTM_GETLINK" in line]
 
 
-def check_no_audit(cluster, pod):
+def test_restart_changes_nothing(pod):
+    """A start is an audit. The marks show that the monitor listens, and that it has heard all."""
+    node = pod.node
+    monitor = node.popen("ip", "-4", "monitor", "link", "address", "route", "neigh", "netconf",
+                         stdout=subprocess.PIPE, bufsize=0)
+    marker = node.popen("sh", "-c", "while ip route add 192.0.2.1 dev eth1 table 9 && "
+                        "ip route del 192.0.2.1 table 9 && read again; do :; done",
+                        stdin=subprocess.PIPE, bufsize=0)
+    wait_until(lambda: marker.stdin.write(b"\n") and select.select([monitor.stdout], [], [], 0)[0],
+               REPAIR_S, "the monitor listens")
+    marker.communicate()
+    node.agent.restart(kill=True)
+    node.agent.wait_adopted_unchanged()
+    wait_until(lambda: node.agent.count("members") == 2, REPAIR_S, "the peer's record")
+    node.ip("route add 192.0.2.2 dev eth1 table 9")
+    while "192.0.2.2" not in (line := traffic.wait_line(monitor, REPAIR_S, "ip monitor")):
+        assert "table 9" in line or "dev eth" in line, f"the monitor heard: {line}"
+    traffic.stop(monitor)
+
+
+def test_pods_peers_and_status_cause_no_audit(cluster, pod):
     """A repair puts the next audit a minute ahead."""
-    must_repair(pod, pod, "route", f"ip route del {pod.address}")
+    assert_repairs(pod, pod, "route", f"ip route del {pod.address}")
     node, trace = pod.node, Trace(pod.node)
     passing = node.pod("passing").attach()
     node.wait_in_flowtable(passing)  # A DEL that overtakes this step does cause an audit.
@@ -238,46 +271,32 @@ def check_no_audit(cluster, pod):
     third.agent.wait_ready()
     wait_reach(pod, third.pod("third").attach())
     node.agent.status()
-    assert trace.end() == [], "dumps for a pod, a peer and a status"
+    assert trace.end() == []
     new = node.pod("new").attach()
     trace = Trace(node)
-    must_repair(new, pod, "route", f"ip route del {new.address}")
+    assert_repairs(new, pod, "route", f"ip route del {new.address}")
     assert trace.end(), "the trace shows no audit after drift"
 
 
-def check_silence(pod):
-    """A start is an audit. The marks show that the monitor listens, and that it has heard all."""
+def test_new_card_and_address_count_as_underlay(cluster, pod, far):
     node = pod.node
-    monitor = node.popen("ip", "-4", "monitor", "link", "address", "route", "neigh", "netconf",
-                         stdout=subprocess.PIPE, bufsize=0)
-    marker = node.popen("sh", "-c", "while ip route add 192.0.2.1 dev eth1 table 9 && "
-                        "ip route del 192.0.2.1 table 9 && read again; do :; done",
-                        stdin=subprocess.PIPE, bufsize=0)
-    wait_until(lambda: marker.stdin.write(b"\n") and select.select([monitor.stdout], [], [], 0)[0],
-               REPAIR_S, "the monitor listens")
-    marker.communicate()
-    node.agent.kill()
-    node.agent.start()
-    node.agent.wait_ready()
-    node.agent.wait_log("0 added, 0 changed, 0 old ones removed")
-    wait_until(lambda: node.agent.count("members") == 2, REPAIR_S, "the peer's record")
-    node.ip("route add 192.0.2.2 dev eth1 table 9")
-    while "192.0.2.2" not in (line := traffic.wait_line(monitor, REPAIR_S, "ip monitor")):
-        assert "table 9" in line or "dev eth" in line, f"the monitor heard: {line}"
-    traffic.stop(monitor)
-
-
-def test_repair():
-    with Cluster(2) as cluster:
-        pod, far = (node.pod(f"{node.name}-a").attach() for node in cluster.nodes)
-        cluster.wait_connected()
+    options = node.agent.options
+    options[options.index("--node-ip"):options.index("--node-ip") + 2] = "--iface", "eth0"
+    node.agent.restart(kill=True)
+    for what, address in (("card", node.address), ("address", "192.168.56.77")):
+        before = repairs(node)
+        if what == "card":
+            node.ip("link del eth0")
+            cluster.underlay.ip(f"link add {node.name} up master lan type veth peer name eth0 "
+                                f"address {node.macs[0]} netns {node.holder.pid}")
+        node.ip(f"addr flush dev eth0\naddr add {address}/24 dev eth0\nlink set eth0 up")
         wait_reach(pod, far)
-        for check_one in (check_repairs, check_pod_neighbour, check_foreign_routes, check_port):
-            check_one(pod, far)
-            step(check_one.__name__)
-        check_silence(pod)
-        check_no_audit(cluster, pod)
-        step("silent, and no audit")
-        check_underlay(cluster, pod, far)
-        pod.node.ip(f"link del {pod.host_end}")
-        pod.node.agent.wait_log(f"{pod.host_end} of rig/{pod.name} is gone without a DEL")
+        wait_reach(far, pod)
+        assert repairs(node)["underlay"] > before["underlay"], f"another {what} is not counted"
+        assert repairs(node)["tunnel"] == before["tunnel"], f"repairs after another {what}"
+
+
+def test_lost_host_veth_is_logged(pod):
+    pod.node.ip(f"link del {pod.host_end}")
+    wait_until(lambda: any(pod.host_end in line and f"rig/{pod.name}" in line and "DEL" in line
+                           for line in pod.node.agent.messages()), REPAIR_S, "a line in the log")

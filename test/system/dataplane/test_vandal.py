@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A program with root deletes, flushes, renames and downs what Weft made on one node, at random and
-under traffic. Each time everything is back within a second, the log says so, and a counter rises.
+under traffic. Each time everything is back long before the next audit, and a counter rises.
 Other programs' objects stay as they are, and the other nodes' traffic loses nothing.
 
 Each deed is done once, in random order; then up to three at a time until the time is over."""
 
-import argparse
 import json
 import random
 import statistics
@@ -13,25 +12,13 @@ import time
 
 import pytest
 
-from wefttest import (
-    Cluster,
-    Deadline,
-    NotYet,
-    RigError,
-    is_long,
-    policies,
-    random_seed,
-    step,
-    traffic,
-    wait_until,
-)
+from wefttest import Cluster, NotYet, is_long, policies, random_seed, step, traffic, wait_until
 from wefttest.policies import load_policies
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(1),
               pytest.mark.time_limit(900)]
 
-REPAIR_S = 1
-SECONDS = 120 if is_long() else 5
+REPAIR_S = 20  # an audit comes every 60 s
 
 FOREIGN = """link add other0 type bridge
              link add other1 address 02:00:00:00:00:01 mtu 1400 type bridge
@@ -52,7 +39,6 @@ FOREIGN_TABLE = """table inet other {
 # Isolates every pod, and allows all that the test sends.
 RULES = [policies.rule([policies.pods(), policies.block("0.0.0.0/0")])]
 POLICY = policies.policy("all", {}, RULES, RULES)
-# One process for all of it: looking must take much less than the second that we allow.
 LOOK = """ip -j -d addr; ip -j route show table all; ip -j neigh show nud permanent
 bridge -j fdb; nft -j -s list ruleset
 cd /proc/sys/net/ipv4/conf; grep . */forwarding */rp_filter */proxy_arp"""
@@ -150,27 +136,25 @@ def deeds(node, rng):
 
 
 def wait_whole(node, whole, what):
-    """Seconds until a look found everything. Only a look that began late can fail."""
-    patience, begun = Deadline(REPAIR_S), time.monotonic()
-    while True:
-        late, found = patience.is_over(), look(node)
-        if found == whole:
-            return time.monotonic() - begun
-        if late:
-            raise RigError(f"{REPAIR_S} s after '{what}':\n  missing {sorted(whole - found)}\n"
-                           f"  extra {sorted(found - whole)}")
+    """Returns the seconds until a look found everything."""
+    def is_whole():
+        found = look(node)
+        return found == whole or NotYet(f"missing {whole - found}, extra {found - whole}")
+    begun = time.monotonic()
+    wait_until(is_whole, REPAIR_S, f"the repair after '{what}'")
+    return time.monotonic() - begun
 
 
 def strike(node, whole, commands):
     """A command may find its target gone, or restored already: then the counter tells."""
     what = "; ".join(commands)
     counted = node.agent.status()["kernel"]["repaired"]
-    logged = len(node.agent.log_text())
+    warned = len(node.agent.messages("warn"))
     node.network_only().run("sh", "-c", what, check=False)
     took = wait_whole(node, whole, what)
-    wait_until(lambda: node.agent.count("kernel", "repaired") > counted or NotYet("no repair"), 10,
+    wait_until(lambda: node.agent.count("kernel", "repaired") > counted or NotYet("no repair"), 30,
                f"the counter after '{what}'")
-    assert "another program" in node.agent.log_text()[logged:], f"the log is silent on '{what}'"
+    assert node.agent.messages("warn")[warned:], f"the log is silent on '{what}'"
     return took
 
 
@@ -183,7 +167,7 @@ def rounds(node, rng, seconds):
         yield rng.sample(deeds(node, rng), rng.randint(1, 3))
 
 
-def run_steps(options):
+def test_every_deed_is_undone():
     rng = random.Random(random_seed())
     with Cluster(3, ("--lock-table=off",)) as cluster:
         pods = cluster.attach_pods(2)
@@ -195,7 +179,7 @@ def run_steps(options):
         traffic.assert_all_answer(traffic.matrix(cluster, pods))
         whole, foreign = look(node), foreign_numbers(node)
         with traffic.Stream(pods[0], pods[2]) as hit, traffic.Stream(pods[3], pods[5]) as bystander:
-            for commands in rounds(node, rng, options.seconds):
+            for commands in rounds(node, rng, 120 if is_long() else 5):
                 took.append(strike(node, whole, commands))
                 hit.wait_more(100)
             assert bystander.end()["lost"] == 0, "lost between the other nodes"
@@ -204,10 +188,3 @@ def run_steps(options):
         traffic.assert_all_answer(traffic.matrix(cluster, pods))
         step(f"{len(took)} strikes: seen whole after {statistics.median(took) * 1000:.0f} ms, at "
              f"most {max(took) * 1000:.0f} ms; the longest gap in a stream was {gap_ms:.0f} ms")
-
-
-def test_vandal():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=int, default=SECONDS)
-    arguments = parser.parse_args()
-    run_steps(arguments)

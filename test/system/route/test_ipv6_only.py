@@ -71,7 +71,7 @@ def test_tools_name_only_the_ipv6_address(near, far):
                  ("weftctl", "who", "far"), ("weftctl", "trace", "near", "far")):
         text = node.run(*argv)
         assert far.address in text and key_of(far) not in text, argv
-    assert str(ipaddress.ip_network(f"{near.address}/48", strict=False)) in node.weftctl("status")
+    assert ":".join(near.address.split(":")[:3]) + "::/" in node.weftctl("status")
 
 
 def test_weftctl_test_passes_on_a_node_and_in_a_pod(near):

@@ -6,7 +6,7 @@ filters."""
 
 import pytest
 
-from wefttest import Cluster, NotYet, mtu, step, verdicts, wait_until
+from wefttest import Cluster, NotYet, mtu, verdicts, wait_until
 from wefttest.layout import RANGE
 from wefttest.monitor import Monitor
 from wefttest.routes import device, wait_device
@@ -20,23 +20,32 @@ from wefttest.traffic import (
     matrix,
     ping,
     python,
+    serving,
     spoof,
-    start_server,
-    stop,
 )
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(400)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 COUNT, PORT = 500, 7100  # of forged frames
 
 GUARD = "only members use native routes"
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(4, ["--relay=off"]) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def pods(cluster):
+    made = cluster.attach_pods(1)
+    cluster.wait_connected()
+    return made
+
+
 def restart(node, mode):
-    node.agent.stop()
-    node.agent.start(*node.agent.options, f"--native-routing={mode}")
-    node.agent.wait_ready()
+    node.agent.restart(*node.agent.options_with(f"--native-routing={mode}"))
 
 
 def on_card(node):
@@ -47,7 +56,7 @@ def on_card(node):
             [sorted(map(str, s.get("elem", []))) for s in sets if s["name"] == "native_sources"])
 
 
-def switch_on(cluster, pods):
+def test_switching_on_loses_nothing(cluster, pods):
     a, b, plain, strict = pods
     strict.node.sysctl("net/ipv4/conf/all/rp_filter", 1)
     with Traffic(a, b) as traffic, Stream(a, strict, port=7001) as tried:
@@ -55,7 +64,7 @@ def switch_on(cluster, pods):
             restart(pod.node, "auto")
         wait_device(a, b, "eth0")
         tried.wait_more(1000)
-        step("switched on: " + traffic.assert_unharmed())
+        traffic.assert_unharmed()
         assert tried.end()["lost"] == 0, "lost towards a node that drops native packets"
     for pod, why in ((plain, "--native-routing=off"), (strict, "rp_filter=1")):
         row = verdicts.path_of(a.node, pod.node)
@@ -65,25 +74,23 @@ def switch_on(cluster, pods):
     assert_all_answer(matrix(cluster, pods))
 
 
-def carry(cluster, a, b):
+def test_traffic_needs_no_tunnel(cluster, pods):
     """With the tunnel closed, and beside Docker's policy. Pods see each other's addresses."""
+    a, b, *_ = pods
     mtu.cut_into_frames(cluster)
     verdicts.firewall(b.node, inbound=f"{verdicts.TUNNEL} ip saddr {a.node.address} drop")
     b.node.run("iptables-nft", "-P", "FORWARD", "DROP")
     wait_until(lambda: ping(a, b.address, 1) is None and
                "ACCEPT" in b.node.run("iptables-nft", "-S", "FORWARD"), 30, "an opened FORWARD")
-    server = start_server(b, "tcp", b.name, 8080)
-    assert ask(a, b.address, 8080, 1 << 20)["client"] == a.address, "the source"
-    service = Service(0, b)
-    a.node.nft(service_rules([service]))
-    for client in (cluster.router, a):
-        assert (ask(client, a.node.address, service.node_port)["client"] ==
-                a.node.overlay_address()), f"the source of {client.name} through a NodePort"
-    a.node.nft("delete table ip kube")
-    assert ask(add_engine(a.node), b.address, 8080)["client"] == a.node.overlay_address(), (
-        "the source of a container that its engine masquerades")
-    a.node.ip("link del docker0")
-    stop(server)
+    with serving([b], 8080):
+        assert ask(a, b.address, 8080, 1 << 20)["client"] == a.address
+        service, own = Service(0, b), a.node.overlay_address()
+        a.node.nft(service_rules([service]))
+        for client in (cluster.router, a):
+            assert ask(client, a.node.address, service.node_port)["client"] == own
+        a.node.nft("delete table ip kube")
+        assert ask(add_engine(a.node), b.address, 8080)["client"] == own
+        a.node.ip("link del docker0")
     mtu.set_card(cluster, b.node, 1400)
     mtu.wait_route(a.node, b, 1350)
     mtu.assert_carries(a, b, 1350)
@@ -101,7 +108,8 @@ def forged(place, card, gateway_mac, mac, source, target):
     return capture.end().tokens
 
 
-def attack(cluster, a, b, plain):
+def test_no_stranger_gets_in(cluster, pods):
+    a, b, plain, _ = pods
     node, stranger = a.node, "02:00:00:00:00:66"
     engine = node.add_netns("forger")
     node.ip("link add docker0 address 02:00:00:00:00:17 up type veth peer name eth0 netns forger")
@@ -124,10 +132,8 @@ def attack(cluster, a, b, plain):
     spoof(b, "vxlan", node.overlay_address(), 6785, 6785, tunnel, plain.address, a.address, PORT,
           COUNT)
     assert capture.end().tokens == 0, "VXLAN from a pod, over the native route"
-    server = start_server(node, "tcp", "open", 7787)
-    assert b.json(*python("tcp"), "knock", f"{node.overlay_address()},6785,7787") == [], (
-        "agents that a pod reaches over the native route")
-    stop(server)
+    with serving([node], 7787):
+        assert b.json(*python("tcp"), "knock", f"{node.overlay_address()},6785,7787") == []
     node.agent.stop()
     rule = next(item["rule"] for item in node.weft_table()
                 if GUARD in item.get("rule", {}).get("comment", ""))
@@ -137,8 +143,9 @@ def attack(cluster, a, b, plain):
     node.agent.wait_ready()
 
 
-def outlive(a, b):
+def test_restarts_change_nothing(pods):
     """A restarted agent has not heard of a dead one, and a silent one is no reason to move."""
+    a, b, *_ = pods
     monitors = [Monitor(pod.node) for pod in (a, b)]
     with Traffic(a, b) as traffic:
         for pod in (a, b):
@@ -147,12 +154,13 @@ def outlive(a, b):
         verdicts.wait_path(a.node, b.node, "silent")
         b.node.agent.start()
         verdicts.wait_path(b.node, a.node, "reachable")
-        step("restarts: " + traffic.assert_unharmed())
+        traffic.assert_unharmed()
     assert [monitor.end() for monitor in monitors] == [[], []], "changes in the kernels"
 
 
-def outlive_unheard(cluster, a, b):
+def test_routes_to_an_unheard_node_stay(cluster, pods):
     """No agent can tell n1 of n2."""
+    a, b, *_ = pods
     before = on_card(a.node)
     for node in cluster.nodes:
         node.agent.kill()
@@ -167,44 +175,46 @@ def outlive_unheard(cluster, a, b):
     assert on_card(a.node) == before, "objects on the card, after its record"
 
 
-def repair(a, b):
+def test_objects_on_the_card_are_repaired(pods):
+    a, b, *_ = pods
     node, before = a.node, on_card(a.node)
     for damage in ("ip route flush dev eth0 proto 87", "ip neigh flush dev eth0 nud permanent",
                    "nft flush set inet weft native_sources",
                    "ip link set eth0 down; ip link set eth0 up"):
         node.run("sh", "-c", damage, check=False)
         wait_until(lambda: on_card(node) == before or NotYet(str(on_card(node))), 30, damage)
-    logged = len(node.agent.log_text())
+    repairs = node.agent.status()["kernel"]["repairs"]
     node.ip(f"addr del {node.address}/24 dev eth0\naddr add {node.address}/24 dev eth0")
     wait_until(lambda: on_card(node) == before or NotYet(str(on_card(node))), 60, "a lost address")
-    for line in node.agent.log_text()[logged:].splitlines():
-        assert "another program" not in line, f"after the card lost its address: {line}"
+    now = node.agent.status()["kernel"]["repairs"]
+    assert {kind for kind in now if now[kind] > repairs[kind]} <= {"underlay"}
     b.node.ip("link set eth0 address 02:57:00:00:00:99")
     wait_until(lambda: "02:57:00:00:00:99" in str(on_card(node)[2]), 30, "a new MAC is accepted")
     assert b.node.macs[0] not in str(on_card(node)), "the old MAC stays"
     wait_until(lambda: ping(a, b.address, 1) is None, 30, "a ping")
 
 
-def fall_back(cluster, a, b):
+def test_tunnel_takes_over_while_a_switch_filters(cluster, pods):
     """In one direction only, as a cloud's check of one node's sources."""
+    a, b, *_ = pods
     cluster.underlay.nft(f"""table netdev cloud {{
         chain port {{ type filter hook ingress device n1 priority 0; ip saddr {RANGE} drop; }}
     }}
     """)
     assert ping(a, b.address, 1), "the filter does not filter"
-    wait_device(a, b, "weft-vx")
+    wait_device(a, b, "weft-vx", 90)
     assert ping(a, b.address) is None, "a ping through the tunnel"
-    a.node.agent.wait_log("back to the tunnel")
-    step("a filter: back to the tunnel")
+    assert not verdicts.path_of(a.node, b.node)["native"]
     cluster.underlay.nft("delete table netdev cloud")
     wait_device(a, b, "eth0", 60)
 
 
-def switch_off(a, b):
+def test_switching_off_and_a_reset_leave_nothing(pods):
+    a, b, *_ = pods
     with Traffic(a, b) as traffic:
         restart(a.node, "off")
         wait_device(a, b, "weft-vx")
-        step("switched off: " + traffic.assert_unharmed())
+        traffic.assert_unharmed()
     assert a.node.macs[0] not in str(on_card(b.node)), "n2 still accepts n1's MAC"
     wait_until(lambda: on_card(a.node) == ("", [], []) or NotYet(str(on_card(a.node))), 60,
                "nothing left on the card", poll_s=1)
@@ -212,19 +222,3 @@ def switch_off(a, b):
     b.node.agent.stop()
     b.node.run("weftd", "--reset=force")
     assert on_card(b.node) == ("", [], []), "left after a reset"
-
-
-def test_native_routing():
-    with Cluster(4, ["--relay=off"]) as cluster:
-        pods = a, b, plain, _ = cluster.attach_pods(1)
-        cluster.wait_connected()
-        switch_on(cluster, pods)
-        carry(cluster, a, b)
-        attack(cluster, a, b, plain)
-        step("no stranger gets in")
-        outlive(a, b)
-        outlive_unheard(cluster, a, b)
-        repair(a, b)
-        step("repaired")
-        fall_back(cluster, a, b)
-        switch_off(a, b)

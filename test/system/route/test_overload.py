@@ -9,9 +9,9 @@ import subprocess
 import pytest
 
 from wefttest.many import Many
-from wefttest.verdicts import wait_verdict
+from wefttest.verdicts import wait_no_fault
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.exclusive,
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.exclusive,
               pytest.mark.time_limit(600)]
 
 BUSY_LOOP = "read; SECONDS=0; while ((SECONDS < 90)); do :; done"
@@ -27,8 +27,8 @@ def starve():
         loop.wait()
 
 
-def test_overload():
+def test_cluster_recovers_from_starvation():
     os.sched_setaffinity(0, list(os.sched_getaffinity(0))[:2])
     with Many(60) as cluster:
         starve()
-        wait_verdict(cluster.nodes, "", "all is well again")
+        wait_no_fault(cluster.nodes)

@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """60 agents are stopped, killed and restarted at random, and none ever names a path as
 faulty. Then one node goes deaf, and a pair with traffic loses packets. All name both.
-WEFT_SECONDS=3600 runs it for an hour, WEFT_SEED=N chooses other victims."""
+WEFT_SEED=N chooses other victims."""
 
-import os
 import random
 import signal
 import time
@@ -19,16 +18,22 @@ from wefttest.verdicts import (
     assert_blamed_nobody,
     firewall,
     path_of,
+    wait_first_fault,
+    wait_no_fault,
     wait_path,
-    wait_verdict,
 )
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(1200)]
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(0.5)]
 
 NODES = 60
 AWAY_S = (0.3, 0.7, 1.5, 2.5, 3.5, 5, 8, 13, 25)  # around each timer of a round and a trial
 AWAY_AT_ONCE = 6
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Many(NODES) as made:
+        yield made
 
 
 def send_away(agent, how):
@@ -64,7 +69,25 @@ def wait_all_whole(node):
     wait_until(whole, NOTICED_S, f"all paths of {node.name} whole", poll_s=POLL_S)
 
 
-def check_busy_pair(cluster):
+@pytest.mark.time_limit(900)
+def test_absent_agents_are_no_faulty_path(cluster):
+    wait_all_whole(cluster.nodes[-1])
+    shake(cluster, random.Random(random_seed()), 300)
+    for node in cluster.nodes:
+        wait_all_whole(node)
+    assert_blamed_nobody(cluster.nodes)
+
+
+def test_all_name_the_firewall_of_a_deaf_node(cluster):
+    first, last = cluster.nodes[0], cluster.nodes[-1]
+    firewall(last, inbound=f"{TUNNEL} drop")
+    wait_first_fault(cluster.nodes, "udp-blocked", last.name)
+    assert path_of(first, last)["path"] != "reachable"
+    firewall(last)
+    wait_no_fault(cluster.nodes)
+
+
+def test_pair_with_traffic_is_measured(cluster):
     near = cluster.nodes[1]
     assert "sampled" in near.agent.status()["verdict"], "status hides that it samples"
     idle = [node for node in cluster.nodes[2:] if path_of(near, node)["path"] == "not measured"][:8]
@@ -74,22 +97,4 @@ def check_busy_pair(cluster):
     for node in idle:
         wait_path(near, node, "reachable")
     firewall(idle[0], inbound=f"ip saddr {near.address} {TUNNEL} numgen inc mod 20 0 drop")
-    wait_verdict(cluster.nodes, f".% of the packets from {near.name} to {idle[0].name} .*",
-                 "5 % loss", 60)
-
-
-def test_paths_long():
-    seed = random_seed()
-    with Many(NODES) as cluster:
-        first, last = cluster.nodes[0], cluster.nodes[-1]
-        wait_all_whole(last)
-        shake(cluster, random.Random(seed), int(os.environ.get("WEFT_SECONDS") or 300))
-        for node in cluster.nodes:
-            wait_all_whole(node)
-        assert_blamed_nobody(cluster.nodes)
-        firewall(last, inbound=f"{TUNNEL} drop")
-        wait_verdict(cluster.nodes, f"the firewall of {last.name} drops .*", "deaf")
-        assert path_of(first, last)["path"] != "reachable", "a path to the deaf node is whole"
-        firewall(last)
-        wait_verdict(cluster.nodes, "", "fixed")
-        check_busy_pair(cluster)
+    wait_first_fault(cluster.nodes, "packet-loss", near.name, idle[0].name)

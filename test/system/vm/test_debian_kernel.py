@@ -10,7 +10,7 @@ from wefttest.vm import guest
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800)]
 
 SCRIPTS = ("dataplane/test_kernel.py", "dataplane/test_repair.py", "dataplane/test_ebpf_random.py",
-           "policy/test_policy.py", "ruleset/test_nft.py")
+           "dataplane/test_kernel_drift.py", "policy/test_policy.py", "ruleset/test_nft.py")
 
 
 def test_debian_kernel():

@@ -53,7 +53,7 @@ def check_drift(kernel):
     for change in ("link del weft-wg", "link set weft-wg down", "link set weft-wg mtu 1200",
                    "link set weft-wg down\nlink set weft-wg name mine",
                    "addr flush dev weft-wg", "route flush dev weft-wg"):
-        kernel.assert_repairs(change, lambda c=change: node.ip(c), "by another program -> ")
+        kernel.assert_repairs("by another program", lambda c=change: node.ip(c))
         assert (encrypted.settings(node), routes(node, 4)) == (before, ["weft-wg"]), change
     for change in (f"peer {key(7)} remove", f"peer {key(7)} allowed-ips 0.0.0.0/0",
                    f"peer {key(7)} preshared-key /dev/fd/0", "private-key /dev/fd/0",

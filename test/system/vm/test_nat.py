@@ -178,7 +178,8 @@ def test_nat():
                 (f"{BESIDE}:6786", f"{NAT_ADDRESS}:6786")), "the endpoints within one home"
         wait_well(nodes)
         print(n2.run("weftctl", "peers"))
-        stream("restarts", lambda: [node.agent.restart(kill=True) for node in (n1, n2, n3)], lossless=True)
+        stream("restarts", lambda: [node.agent.restart(kill=True) for node in (n1, n2, n3)],
+               lossless=True)
         stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
         wait_direct(n2, n3, f"{BEYOND}.43")
 

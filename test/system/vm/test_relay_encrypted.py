@@ -70,7 +70,8 @@ def test_relay_encrypted():
             check_relay(relay, a, b)
             result = stream("a firewall passes echoes, but not WireGuard", fail_trial)
             assert 0 < result["lost"] <= RATE_HZ, "a failed trial costs more than a second"
-            stream("restarts", lambda: [(node.agent.restart(kill=True), wait_relays(n2, n3, True, True))
+            stream("restarts", lambda: [(node.agent.restart(kill=True),
+                                         wait_relays(n2, n3, True, True))
                                         for node in nodes], lossless=True)
             stream("a new key", lambda: n2.run("weftctl", "rotate-key", timeout_s=120))
             result = stream("the return",

@@ -5,82 +5,90 @@ must do Weft no harm, even in Weave's own range."""
 
 import pytest
 
-from wefttest import Cluster, NotYet, traffic, wait_until
+from wefttest import Cluster, traffic
 from wefttest.doctors import troubles
 from wefttest.layout import OUTSIDE
-from wefttest.pod import CONFIG
-from wefttest.policies import block, pods, policy, rule
+from wefttest.pod import cni_config
+from wefttest.policies import block, load_policies, pods, policy, rule
 from wefttest.weave import cleaning, weave_standin
-from wefttest.weave.cleaning import clean, must_be, world
-from wefttest.weave.migration import load_policies
+from wefttest.weave.cleaning import CLEAN, NOTHING, RUNS, clean, refusal, world
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.25)
 
 PORT, HOST_PORT = 80, 8080
 
 
-def check_refusals(weave, node):
-    pod = weave.attach(node.pod("a"))
-    weave.stop()
-    installed = world(node)
-    clean(node, 2, "prints no JSON", flags=["-o", "json"])
-    clean(node, 1, "1 pod is still", weave.host_end(pod), "clean --force")
-    weave.start(node)
-    clean(node, 1, "Weave Net runs", "delete ds weave-net", flags=["--force"])
-    weave.stop()
-    must_be(node, installed, "after refusals")
+@pytest.mark.story
+class TestOneNode:
+    @pytest.fixture(scope="class")
+    def node(self):
+        with Cluster(1, start=False) as cluster:
+            cleaning.add_foreign(cluster.nodes[0])
+            yield cluster.nodes[0]
+
+    @pytest.fixture(scope="class", autouse=True)
+    def before_weave(self, node):
+        return world(node)
+
+    @pytest.fixture(scope="class")
+    def weave(self, node):
+        return weave_standin.Weave([node]).install()
+
+    def test_look_alikes_are_not_found(self, node, screen):
+        screen(clean(node))
+
+    def test_refused_while_weave_has_pods(self, node, weave, screen):
+        pod = weave.attach(node.pod("a"))
+        weave.stop()
+        installed = world(node)
+        screen(clean(node, "-o", "json", code=2), "json")
+        screen(refusal(node).replace(weave.host_end(pod), "VETH"))
+        assert world(node) == installed
+
+    def test_refused_while_weave_runs_even_with_force(self, node, weave, screen):
+        installed = world(node)
+        weave.start(node)
+        screen(text := refusal(node, "--force"))
+        assert RUNS in text
+        weave.stop()
+        assert world(node) == installed
+
+    def test_force_restores_links_and_files(self, node, weave, before_weave, screen):
+        text = clean(node, "--force").replace(weave.host_end(node.pods["a"]), "VETH")
+        screen("\n".join(sorted(text.splitlines())))  # a directory has no order
+        assert world(node) == before_weave
+        assert NOTHING in clean(node)
 
 
-def test_clean_restores_links_and_files():
-    with Cluster(1, start=False) as rig:
-        node = rig.nodes[0]
-        cleaning.add_foreign(node)
-        before = world(node)
-        clean(node, 0, "nothing of Weave Net was found")
-        check_refusals(weave_standin.Weave([node]).install(), node)
-        removed = ("link weave", "chain WEAVE", "/10-weave.conflist", "/weave-ipam",
-                   "/var/lib/weave")
-        clean(node, 0, "1 pod loses", *(f"{words} -> removed" for words in removed),
-              flags=["--force"])
-        must_be(node, before, "after the cleaning")
-        clean(node, 0, "nothing of Weave Net was found")
-
-
-def add_pod(node, app, **config):
-    labels = {"cni": {"namespace": "rig", "labels": [{"key": "app", "value": app}]}}
-    return node.pod(app).attach({**CONFIG, "args": labels, **config})
-
-
-def must_see(place, address, port, source):
-    assert traffic.ask(place, address, port)["client"] == source
+def source_seen(place, address, port):
+    return traffic.ask(place, address, port)["client"]
 
 
 @pytest.mark.parametrize("backend, pod_range", [("iptables-nft", weave_standin.RANGE),
                                                 ("iptables-legacy", weave_standin.RANGE),
                                                 ("iptables-nft", "10.48.0.0/12")])
 def test_leftover_rules_do_no_harm(backend, pod_range):
-    with Cluster(2, start=False, default_via="eth0") as rig:
-        n1, n2 = rig.nodes
-        weave = weave_standin.Weave(rig.nodes, iptables=backend, encrypted=True).install()
+    with Cluster(2, start=False, default_via="eth0") as cluster:
+        n1, n2 = cluster.nodes
+        weave = weave_standin.Weave(cluster.nodes, iptables=backend, encrypted=True).install()
         weave.stop()
-        for node in rig.nodes:
+        for node in cluster.nodes:
             weave.leave_strictest(node)
-            clean(node, 0, "this node is clean")
-        rig.start_agents(("--range", pod_range))
-        rig.wait_connected()
-        server = add_pod(n1, "server", runtimeConfig={"portMappings": [
-            {"hostPort": HOST_PORT, "containerPort": PORT, "protocol": "tcp"}]})
-        client, stranger = add_pod(n2, "client"), add_pod(n2, "stranger")
-        for place in (server, rig.outside):
-            traffic.start_server(place, "tcp", place.name, PORT)
-        must_see(stranger, server.address, PORT, stranger.address)
-        must_see(client, OUTSIDE, PORT, n2.address)
-        must_see(rig.outside, n1.address, HOST_PORT, OUTSIDE)
-        load_policies(n1, policy("server", {"app": "server"},
-                                 ingress=[rule([pods(app="client"), block(f"{OUTSIDE}/32")])]))
-        wait_until(lambda: not traffic.ping(client, server.address, 1) or NotYet("refused"), 30,
-                   "the policy to admit the client")
-        assert traffic.ping(stranger, server.address, 1), "the policy admits a stranger"
-        must_see(rig.outside, n1.address, HOST_PORT, OUTSIDE)
+            assert CLEAN in clean(node)
+        cluster.start_agents(("--range", pod_range))
+        cluster.wait_connected()
+        server = n1.pod("server").attach({**cni_config(app="server"), "runtimeConfig": {
+            "portMappings": [{"hostPort": HOST_PORT, "containerPort": PORT, "protocol": "tcp"}]}})
+        client, stranger = (n2.add_pod(name, app=name) for name in ("client", "stranger"))
+        with traffic.serving([server, cluster.outside], PORT):
+            assert source_seen(stranger, server.address, PORT) == stranger.address
+            assert source_seen(client, OUTSIDE, PORT) == n2.address
+            assert source_seen(cluster.outside, n1.address, HOST_PORT) == OUTSIDE
+            load_policies([n1], [policy("server", {"app": "server"}, ingress=[
+                rule([pods(app="client"), block(f"{OUTSIDE}/32")])])])
+            allowed, refused = (traffic.Dial(pod, server, "icmp") for pod in (client, stranger))
+            traffic.wait_open(allowed)
+            traffic.assert_verdicts([allowed], [refused])
+            assert source_seen(cluster.outside, n1.address, HOST_PORT) == OUTSIDE
         assert troubles(n1) == []
         assert "-j MASQUERADE" in n1.run(f"{backend}-save"), "Weave's rules are not there"

@@ -7,12 +7,11 @@ import re
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, wait_until
+from wefttest import Cluster, NotYet, wait_until
 from wefttest.weave import cleaning, weave_real, weave_standin
-from wefttest.weave.cleaning import clean, must_be, world
+from wefttest.weave.cleaning import RUNS, clean, refusal, world
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.cores(0.25)]
 
 LEFT = """iptables-save | sed '/^#/d; s/ \\[.*//'
 ipset save | grep ^create | cut -d' ' -f1-3 | sort
@@ -26,10 +25,12 @@ def leftovers(node):
     return text.replace("vethwe-pcap", "vethwe-datapath").splitlines()
 
 
-def compare(npc):
-    with Cluster(2, start=False) as rig:
-        node, twin = rig.nodes
-        for place in rig.nodes:
+@pytest.mark.parametrize("npc", [True, False], ids=["with_npc", "without_npc"])
+def test_standin_leaves_what_weave_leaves_and_all_is_cleaned(npc):
+    weave_real.weaver()
+    with Cluster(2, start=False) as cluster:
+        node, twin = cluster.nodes
+        for place in cluster.nodes:
             cleaning.add_foreign(place)
             place.ip("link del datapath")  # Weave does not start beside it
         before = world(node)
@@ -39,22 +40,14 @@ def compare(npc):
         standin.attach(twin.pod("a"))
         wait_until(lambda: node.run("iptables-save").count(":WEAVE-CANARY") == 3 or NotYet("none"),
                    30, "Weave's canary chains")
-        assert leftovers(twin) == leftovers(node), "what the stand-in leaves"
-        step(f"{'with' if npc else 'without'} weave-npc the stand-in leaves the same")
+        assert leftovers(twin) == leftovers(node)
 
-        clean(node, 1, "Weave Net runs")
-        clean(pod, 1, "Weave Net runs")  # there only the lock on its database shows it
+        assert RUNS in refusal(node)
+        assert RUNS in refusal(pod)  # there only the lock on its database shows it
         real.stop()
-        clean(node, 1, "1 pod is still")
+        assert "vethwepl" in refusal(node)
         real.start(node)
         real.detach(pod)
         real.stop()
-        said = clean(node, 0)
-        must_be(node, before, "after the real Weave")
-        step(said.splitlines()[-1])
-
-
-def test_clean_weaver():
-    weave_real.weaver()
-    for npc in (True, False):
-        compare(npc)
+        clean(node)
+        assert world(node) == before

@@ -6,7 +6,8 @@ import re
 
 import pytest
 
-from wefttest import Cluster, NotYet, keys, step, wait_until
+from wefttest import Cluster, NotYet, keys, wait_until
+from wefttest.agent import log_messages
 from wefttest.doctors import read, troubles, write
 from wefttest.layout import SECRET
 from wefttest.weave.migration import (
@@ -15,77 +16,34 @@ from wefttest.weave.migration import (
     RANGE,
     SWITCH,
     ask,
-    logs_on_failure,
-    must_refuse,
     stages,
     wait_step,
     write_service,
 )
 from wefttest.weave.weave_standin import CONF_DIR, Weave, add_files
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 
-def check_same_range(node, words, *flags):
-    keys.provide(node.root("/var/lib/weft"), creates=node.number == 1)
-    done = node.run("weftd", "--secret-file", SECRET, "--cni-conf-dir", CONF_DIR,
-                    *flags, check=False, timeout_s=10)
-    assert done.returncode == 1 and words in done.stderr and f"WEFT_RANGE={RANGE}" in done.stderr, (
-        f"weftd in Weave's range: {done}")
-    assert not os.path.exists(node.root("/var/lib/weft/node.log")), "it has created nothing"
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2, start=False) as made:
+        yield made
 
 
-def check_kube_proxy(node):
-    for cidr in ("10.32.0.0/12", RANGE):
-        write_service(node, ["10.32.0.9"], cidr)
-        plan = wait_step(node, "proxy")
-        assert f"s,{cidr},{BOTH}," in plan["commands"][0], f"one prefix for both: {plan}"
-        assert ([f["command"] for f in troubles(node) if f["check"] == "kube-proxy"] ==
-                plan["commands"]), "doctor's command"
-        must_refuse(node, "clusterCIDR", "switch")
-    write_service(node, ["10.32.0.9"])
+@pytest.fixture(scope="module")
+def weave(cluster):
+    return Weave(cluster.nodes, npc=False, encrypted=True).install()
 
 
-def check_obstacles(node):
-    assert ask(node)["commands"] == ["weftctl migrate --yes"], "with encryption"
-    must_refuse(node, "encrypts", "switch")
-    write(node, f"{CONF_DIR}/00-multus.conf", "{}")
-    must_refuse(node, "00-multus.conf", "switch", "--yes")
-    os.unlink(node.root(f"{CONF_DIR}/00-multus.conf"))
-    address = re.search(r"inet (\S+)", node.run("ip", "addr", "show", "dev", "weave"))[1]
-    node.ip(f"addr del {address} dev weave")
-    must_refuse(node, "has no address", "switch", "--yes")
-    node.ip(f"addr add {address} dev weave")
-    node.run("mount", "-o", "bind,ro", CONF_DIR, CONF_DIR)
-    must_refuse(node, "Read-only", "switch", "--yes")
-    node.run("umount", CONF_DIR)
+@pytest.fixture
+def node(cluster):
+    return cluster.nodes[0]
 
 
-def check_switch(node):
-    assert ask(node, "--yes")["commands"] == ["weftctl migrate switch --yes"], "once accepted"
-    node.run("sh", "-ec", "weftctl migrate switch --yes & weftctl migrate switch --yes; wait $!")
-    assert (sorted(os.listdir(node.root(CONF_DIR))) ==
-            [SWITCH, "10-weave.conflist", "10-weft.conflist"]), "files after two at once"
-    wanted = read(node, f"{CONF_DIR}/10-weft.conflist").replace('"weft"', '"weave"', 1)
-    assert read(node, f"{CONF_DIR}/{SWITCH}") == wanted, "Weft's plugins under Weave's name"
-    assert node.agent.status()["warnings"] == [], "warnings after the switch"
-    write(node, f"{CONF_DIR}/{SWITCH}", "of an older version")
-    restart(node)
-    assert read(node, f"{CONF_DIR}/{SWITCH}") == wanted, "the file after an upgrade"
-
-
-def restart(node):
-    node.agent.kill()
-    node.agent.start()
-    node.agent.wait_ready()
-
-
-def check_renamed_switch(node):
-    switch, off = (node.root(f"{CONF_DIR}/{name}") for name in (SWITCH, f"off-{SWITCH}"))
-    os.rename(switch, off)
-    restart(node)
-    assert not os.path.exists(switch), "the agent has switched the node again"
-    os.rename(off, switch)
+@pytest.fixture
+def other(cluster):
+    return cluster.nodes[1]
 
 
 def wait_stage(asked, node, stage):
@@ -95,83 +53,145 @@ def wait_stage(asked, node, stage):
     return wait_until(reached, 30, f"{node.name} to be '{stage}'", poll_s=0.3)
 
 
-def check_own_port(node):
+def refusal(node, *argv):
+    before = sorted(os.listdir(node.root(CONF_DIR)))
+    text = node.weftctl_refusal("migrate", *argv)
+    assert sorted(os.listdir(node.root(CONF_DIR))) == before
+    return text
+
+
+def refused_start(node, *flags):
+    keys.provide(node.root("/var/lib/weft"), creates=True)
+    done = node.run("weftd", "--secret-file", SECRET, "--cni-conf-dir", CONF_DIR, *flags,
+                    check=False)
+    assert done.returncode == 1
+    assert not (node.state_directory / "node.log").exists()
+    return log_messages(done.stderr, "err")[-1]
+
+
+def test_range_of_weave_is_refused_before_its_bridge_exists(node, screen):
+    add_files(node, bin_dir="/tmp/early")
+    screen(refused_start(node))
+
+
+def test_range_of_weave_is_refused_even_with_allow_overlap(node, weave, screen):
+    screen(refused_start(node, "--allow-overlap=on"))
+
+
+def test_agents_start_in_another_range(cluster):
+    cluster.start_agents(FLAGS)
+
+
+def test_stage_is_unknown_while_the_files_are_unreadable(node, other):
+    wait_stage(node, other, "on Weave")
+    other.run("sh", "-ec", f"mv {CONF_DIR} {CONF_DIR}.away; touch {CONF_DIR}")
+    wait_stage(node, other, "unknown")
+    other.run("sh", "-ec", f"rm {CONF_DIR}; mv {CONF_DIR}.away {CONF_DIR}")
+    wait_stage(node, other, "on Weave")
+
+
+def test_switch_waits_for_a_cluster_cidr_of_both_ranges(node):
+    for cidr in ("10.32.0.0/12", RANGE):
+        write_service(node, ["10.32.0.9"], cidr)
+        plan = wait_step(node, "proxy")
+        assert f"s,{cidr},{BOTH}," in plan["commands"][0], f"one prefix for both: {plan}"
+        assert ([f["command"] for f in troubles(node) if f["check"] == "kube-proxy"] ==
+                plan["commands"]), "doctor's command"
+        assert "clusterCIDR" in refusal(node, "switch")
+    write_service(node, ["10.32.0.9"])
+
+
+def test_switch_waits_for_each_obstacle(node, screen):
+    assert ask(node)["commands"] == ["weftctl migrate --yes"], "with encryption"
+    screen(refusal(node, "switch"), "encryption")
+    write(node, f"{CONF_DIR}/00-multus.conf", "{}")
+    assert "00-multus.conf" in refusal(node, "switch", "--yes")
+    os.unlink(node.root(f"{CONF_DIR}/00-multus.conf"))
+    address = re.search(r"inet (\S+)", node.run("ip", "addr", "show", "dev", "weave"))[1]
+    node.ip(f"addr del {address} dev weave")
+    screen(refusal(node, "switch", "--yes"), "no address")
+    node.ip(f"addr add {address} dev weave")
+    node.run("mount", "-o", "bind,ro", CONF_DIR, CONF_DIR)
+    assert "Read-only" in refusal(node, "switch", "--yes")
+    node.run("umount", CONF_DIR)
+
+
+def test_switch_puts_weft_under_the_name_of_weave(node):
+    assert ask(node, "--yes")["commands"] == ["weftctl migrate switch --yes"], "once accepted"
+    node.run("sh", "-ec", "weftctl migrate switch --yes & weftctl migrate switch --yes; wait $!")
+    assert (sorted(os.listdir(node.root(CONF_DIR))) ==
+            [SWITCH, "10-weave.conflist", "10-weft.conflist"]), "files after two at once"
+    wanted = read(node, f"{CONF_DIR}/10-weft.conflist").replace('"weft"', '"weave"', 1)
+    assert read(node, f"{CONF_DIR}/{SWITCH}") == wanted, "Weft's plugins under Weave's name"
+    assert node.agent.status()["warnings"] == [], "warnings after the switch"
+    write(node, f"{CONF_DIR}/{SWITCH}", "of an older version")
+    node.agent.restart(kill=True)
+    assert read(node, f"{CONF_DIR}/{SWITCH}") == wanted, "the file after an upgrade"
+
+
+def test_renamed_switch_is_not_made_again(node):
+    switch, off = (node.root(f"{CONF_DIR}/{name}") for name in (SWITCH, f"off-{SWITCH}"))
+    os.rename(switch, off)
+    node.agent.restart(kill=True)
+    assert not os.path.exists(switch), "the agent has switched the node again"
+    os.rename(off, switch)
+
+
+def test_own_port_of_weave_is_no_pod(node):
     """As with --no-bridged-fastdp."""
     node.ip("link set vxlan-6784 master weave")
-    restart(node)
+    node.agent.restart(kill=True)
     wait_stage(node, node, "moved")
     node.ip("link set vxlan-6784 nomaster")
 
 
-def check_unreadable(asked, node):
-    wait_stage(asked, node, "on Weave")
-    node.run("sh", "-ec", f"mv {CONF_DIR} {CONF_DIR}.away; touch {CONF_DIR}")
-    wait_stage(asked, node, "unknown")
-    node.run("sh", "-ec", f"rm {CONF_DIR}; mv {CONF_DIR}.away {CONF_DIR}")
-    wait_stage(asked, node, "on Weave")
-
-
-def check_blocked(rig, asked, node):
+def test_node_has_moved_only_if_the_file_of_weft_is_first(cluster, node, other):
     """No pod is on the bridge, but the next one may go there."""
-    def must_block(words):
-        plan = wait_stage(asked, node, "blocked")
-        assert (plan["step"], plan["where"]) == ("repair", node.name), "the step elsewhere"
-        wait_until(lambda: words in ask(node)["what"], 30, f"'{words}' as the reason", poll_s=0.3)
-        must_refuse(node, words, "switch", "--yes")
+    def assert_blocked(words):
+        plan = wait_stage(node, other, "blocked")
+        assert (plan["step"], plan["where"]) == ("repair", other.name), "the step elsewhere"
+        wait_until(lambda: words in ask(other)["what"], 30, f"the reason {words}", poll_s=0.3)
+        assert words in refusal(other, "switch", "--yes")
 
     for name in ("00-multus.conf", "05-other.conf"):
-        write(node, f"{CONF_DIR}/{name}", "{}")
-        must_block(name)
-        os.unlink(node.root(f"{CONF_DIR}/{name}"))
-    node.agent.stop()
-    rig.start_agent(node, ("--range", RANGE))
-    node.agent.wait_ready()
-    must_block("WEFT_CNI_CONF_DIR")
-    node.agent.stop()
-    rig.start_agent(node, FLAGS)
-    node.agent.wait_ready()
+        write(other, f"{CONF_DIR}/{name}", "{}")
+        assert_blocked(name)
+        os.unlink(other.root(f"{CONF_DIR}/{name}"))
+    other.agent.stop()
+    cluster.start_agent(other, ("--range", RANGE))
+    other.agent.wait_ready()
+    assert_blocked("WEFT_CNI_CONF_DIR")
+    other.agent.stop()
+    cluster.start_agent(other, FLAGS)
+    other.agent.wait_ready()
 
 
-def check_stranger(weave, node):
-    """A host has Weave, and no agent."""
+def test_weave_stays_while_it_has_a_pod(weave, node, other):
+    weave.attach(other.pod("last"))
+    wait_step(other, "move")
+    other.weftctl("migrate", "switch")
+    plan = ask(node)
+    assert (plan["step"], stages(plan)) == ("move", {"n1": "moved", "n2": "switched"})
+
+
+def test_weave_stays_while_a_host_has_no_agent(weave, node):
     weave.count_peers(strangers=1)
     plan = ask(node)
-    assert (plan["step"], plan["commands"]) == ("repair", ["weave status peers"]), "the step"
+    assert (plan["step"], plan["commands"]) == ("repair", ["weave status peers"])
     weave.count_peers()
 
 
-def test_migrate_guards():
-    with Cluster(2, start=False) as rig, logs_on_failure(rig):
-        n1, n2 = rig.nodes
-        add_files(n1, bin_dir="/tmp/early")
-        check_same_range(n1, "may have 10.32.0.0/12")
-        weave = Weave(rig.nodes, npc=False, encrypted=True).install()
-        check_same_range(n1, "has 10.32.0.0/12", "--allow-overlap=on")
-        step("Weave's range is refused, also before its bridge exists")
-        rig.start_agents(FLAGS)
-        check_unreadable(n1, n2)
-        check_kube_proxy(n1)
-        check_obstacles(n1)
-        check_switch(n1)
-        check_renamed_switch(n1)
-        check_own_port(n1)
-        step("the switch waits for each obstacle")
-        check_blocked(rig, n1, n2)
-        step("a node has moved only if Weft's file is the first")
+def test_weave_stays_while_a_node_is_silent(node, other):
+    other.agent.stop()
+    assert ask(node)["step"] == "repair"
 
-        weave.attach(n2.pod("last"))
-        wait_step(n2, "move")
-        n2.run("weftctl", "migrate", "switch")
-        plan = ask(n1)
-        assert (plan["step"], stages(plan)) == ("move", {"n1": "moved", "n2": "switched"}), (
-            "while one pod of Weave's is left")
-        check_stranger(weave, n1)
-        n2.agent.stop()
-        assert ask(n1)["step"] == "repair", "while the node with that pod is silent"
-        weave.stop(n1)
-        must_refuse(n1, "does not run", "back")
-        step("Weave is not removed too early, and no node goes back to a Weave that has ended")
 
-        n1.agent.stop()
-        n1.run("weftd", "--reset=force", "--cni-conf-dir", CONF_DIR)
-        assert os.listdir(n1.root(CONF_DIR)) == ["10-weave.conflist"], "files after a reset"
+def test_no_way_back_to_a_weave_that_has_ended(weave, node, screen):
+    weave.stop(node)
+    screen(refusal(node, "back"))
+
+
+def test_reset_leaves_the_file_of_weave(node):
+    node.agent.stop()
+    node.run("weftd", "--reset=force", "--cni-conf-dir", CONF_DIR)
+    assert os.listdir(node.root(CONF_DIR)) == ["10-weave.conflist"]

@@ -5,17 +5,35 @@ for ten minutes, and the other cases run meanwhile."""
 
 import pytest
 
-from wefttest import Cluster, NotYet, addresses, step, traffic, wait_until
+from wefttest import Cluster, NotYet, addresses, traffic, wait_until
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(1300)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1)]
 
 FLAGS = ("--range", "10.32.0.0/24")
 
 
-def restart(node):
-    node.agent.start()
-    node.agent.wait_ready(90)
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(4, FLAGS) as made:
+        made.attach_pods(1)
+        yield made
+
+
+@pytest.fixture(scope="module")
+def lost_address(cluster):
+    """That of a node which has died, and is forgotten."""
+    dead = cluster.nodes.pop()
+    address = dead.overlay_address()
+    cluster.power_off(dead)
+    cluster.nodes[0].weftctl("forget", dead.name, "--yes")
+    return address
+
+
+@pytest.fixture
+def node(cluster):
+    """After the test, all pods must still have their own addresses, and reach each other."""
+    yield cluster.nodes[1]
+    addresses.assert_working(cluster.nodes)
 
 
 def wait_pods(node):
@@ -26,8 +44,18 @@ def wait_pods(node):
     wait_until(listed, 30, f"{node.name} to list its pods")
 
 
-def reuse_300(cluster, node):
-    """an address that another pod had is reached at once"""
+def wait_block(cluster, address, state, seconds):
+    def shown():
+        answers = [node.agent.status("who", address) for node in cluster.nodes]
+        return all(a and a["state"] == state for a in answers) or NotYet(answers)
+    wait_until(shown, seconds, f"all nodes to show {address} as {state}", poll_s=2)
+
+
+def test_335_survivors_show_that_a_dead_node_has_lost_its_block(cluster, lost_address):
+    wait_block(cluster, lost_address, "cooling", 30)
+
+
+def test_300_reused_address_is_reached_at_once(cluster, node):
     witness, old = cluster.nodes[0].pods["n1-a"], node.pod("first").attach()
     address = old.address
     addresses.reach(witness, old)
@@ -41,37 +69,34 @@ def reuse_300(cluster, node):
     assert traffic.ping(witness, address) is None, "the first ping"
 
 
-def restart_310(_, node):
-    """pods keep their addresses when the agent restarts"""
+def test_310_pods_keep_their_addresses_in_a_restart(node):
     for end in (node.agent.stop, node.agent.kill):
         end()
-        restart(node)
+        node.agent.restart()
         wait_pods(node)
 
 
-def claim_320(cluster, _):
-    """addresses in use are claimed again after all files are lost"""
+@pytest.mark.usefixtures("node")
+def test_320_addresses_are_claimed_after_all_files_are_lost(cluster):
     for node in cluster.nodes[1:]:
         node.agent.kill()
         node.forget_disk()
         node.run("rm", "/run/weft/pods.log")
-        restart(node)
+        node.agent.restart()
         wait_pods(node)
         node.pod("after-loss").attach()
 
 
-def persist_370(_, node):
-    """a pod that ended without an agent frees its address, and the node keeps its own"""
+def test_370_pod_that_ended_without_an_agent_frees_its_address(node):
     pod, before = node.pod("short").attach(), node.overlay_address()
     node.agent.stop()
     pod.remove()
-    restart(node)
+    node.agent.restart()
     wait_pods(node)
     assert node.overlay_address() == before, "the node address"
 
 
-def name_390(cluster, node):
-    """identity and tunnel MAC outlive a reboot"""
+def test_390_identity_and_tunnel_mac_outlive_a_reboot(cluster, node):
     def identity():
         node.pod("any").attach()
         addresses.assert_working(cluster.nodes)
@@ -79,45 +104,17 @@ def name_390(cluster, node):
     before = identity()
     cluster.power_off(node)
     cluster.power_on(node)
-    restart(node)
+    node.agent.restart()
     assert identity() == before, "uid and MAC"
 
 
-def wait_block(cluster, address, state, seconds):
-    def shown():
-        answers = [node.agent.status("who", address) for node in cluster.nodes]
-        return all(a and a["state"] == state for a in answers) or NotYet(answers)
-    wait_until(shown, seconds, f"all nodes to show {address} as {state}", poll_s=2)
-
-
-def remove_335(cluster):
-    dead = cluster.nodes.pop()
-    address = dead.overlay_address()
-    cluster.power_off(dead)
-    cluster.nodes[0].run("weftctl", "forget", dead.name, "--yes")
-    wait_block(cluster, address, "cooling", 30)
-    step("335: all survivors show that the dead node has lost its block")
-    return address
-
-
-def recover_870(cluster, address):
-    wait_block(cluster, address, "free", 700)
+@pytest.mark.time_limit(1000)
+def test_870_new_node_gets_the_block_of_the_dead_one(cluster, lost_address):
+    wait_block(cluster, lost_address, "free", 700)
     for node in cluster.nodes:
         node.agent.stop()
     successor = cluster.add_node(5)
     cluster.start_agents(FLAGS)
     successor.pod("successor").attach()
     addresses.assert_working(cluster.nodes)
-    assert successor.overlay_address() == address, "the new node has not got the dead node's block"
-    step("335, 870: after a relaunch of all agents a new node uses the dead node's addresses")
-
-
-def test_weave():
-    with Cluster(4, FLAGS) as cluster:
-        cluster.attach_pods(1)
-        address = remove_335(cluster)
-        for case in (reuse_300, restart_310, claim_320, persist_370, name_390):
-            case(cluster, cluster.nodes[1])
-            addresses.assert_working(cluster.nodes)
-            step(f"{case.__name__[-3:]}: {case.__doc__}")
-        recover_870(cluster, address)
+    assert successor.overlay_address() == lost_address

@@ -9,6 +9,8 @@ from wefttest.weave.weave_standin import BIN_DIR, CONF_DIR
 
 DIRS = (f"WEFT_CNI_CONF_DIR={CONF_DIR}", f"WEFT_CNI_BIN_DIR={BIN_DIR}")
 COMMAND = (*NET_ADMIN, "env", *DIRS, "weftctl", "migrate", "clean")
+# The command has no JSON. These words tell its outcomes apart, and test_clean.py pins the rest.
+CLEAN, NOTHING, RUNS = "is clean", "nothing of Weave Net", "Weave Net runs"
 
 FOREIGN = f"""
 ip link add datapath type bridge; ip link add vethweb type veth peer name weave2
@@ -30,18 +32,13 @@ def world(node):
     return re.sub(r"_timer +[\d.]+", "", node.run("sh", "-ec", WORLD)).splitlines()
 
 
-def must_be(node, before, what):
-    now = world(node)
-    assert ([f"+ {line}" for line in now if line not in before] +
-            [f"- {line}" for line in before if line not in now] == []), what
-    assert now == before, f"{what}, the order"
-
-
-def clean(place, code, *words, flags=()):
-    """Runs with CAP_NET_ADMIN alone. Returns what it has said, in which `words` must be."""
+def clean(place, *flags, code=0):
+    """Runs with CAP_NET_ADMIN alone. Returns what it has said."""
     done = place.run(*COMMAND, *flags, check=False)
-    assert done.returncode == code, f"the exit status of cleaning after\n{done.stderr}"
-    for word in words:
-        assert word in done.stderr, f"cleaning does not say '{word}':\n{done.stderr}"
-    assert code == 0 or "is clean" not in done.stderr, f"a failed cleaning says:\n{done.stderr}"
+    assert done.returncode == code, done.stderr
+    assert code == 0 or CLEAN not in done.stderr
     return done.stderr
+
+
+def refusal(place, *flags):
+    return clean(place, *flags, code=1)

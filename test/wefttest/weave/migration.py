@@ -2,20 +2,17 @@
 """The move from Weave Net on plain Linux, for the real Weave and for its stand-in.
 
 Two things are played here. The container runtime reads the first configuration at each ADD and each
-DEL, as containerd does. The Service is DNAT rules of kube-proxy's shape. test/kube has both for
-real.
+DEL, as containerd does. The Service is DNAT rules of kube-proxy's shape. test/system/kube_migrate
+has both for real.
 """
 
 import collections
-import contextlib
 import json
 import os
 import subprocess
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
-from wefttest.doctors import troubles
-from wefttest.policies import block, pods, policy, rule
-from wefttest.weave.weave_standin import BIN_DIR, CONF_DIR
+from wefttest import NotYet, traffic, wait_until
+from wefttest.weave.weave_standin import CONF_DIR
 
 RANGE, BOTH = "10.48.0.0/12", "10.32.0.0/11"
 SWITCH = "00-switch-to-weft.conflist"
@@ -43,8 +40,6 @@ table ip kube-proxy {{
 class Load:
     """Requests from one place; none may fail."""
 
-    total = 0
-
     def __init__(self, place, address, port):
         self.name = f"{place.name} -> {address}:{port}"
         self.process = place.popen(*traffic.python("load"), "ask", address, port,
@@ -55,7 +50,6 @@ class Load:
         os.write(self.process.stdin.fileno(), b"\n")
         report = json.loads(traffic.wait_line(self.process, 60, self.name))
         assert report["failures"] == [], f"failed requests of {self.name}"
-        Load.total += sum(report["answers"].values())
         return report["answers"]
 
     def wait_answers(self, names):
@@ -101,13 +95,6 @@ def stages(plan):
     return {node["name"]: node["stage"] for node in plan["nodes"]}
 
 
-def must_refuse(node, words, *argv):
-    before = sorted(os.listdir(node.root(CONF_DIR)))
-    done = node.run("weftctl", "migrate", *argv, check=False)
-    assert done.returncode == 1 and words in done.stderr, f"migrate {argv}: {done}"
-    assert sorted(os.listdir(node.root(CONF_DIR))) == before, "files after a refusal"
-
-
 def write_service(node, addresses, cidr=BOTH):
     """It uses no map: a packet that is in the old rules during the change may find that empty."""
     rules = [f"meta l4proto tcp numgen inc mod {len(addresses) - i} 0 dnat to {address}:{PORT}"
@@ -116,28 +103,18 @@ def write_service(node, addresses, cidr=BOTH):
                             servers="; ".join(rules)))
 
 
-@contextlib.contextmanager
-def logs_on_failure(rig):
-    try:
-        yield
-    except Exception:
-        for node in rig.nodes:
-            print(f"--- {node.name}", *node.agent.log_text().splitlines()[-8:], sep="\n")
-        raise
-
-
-class Shop:
+class Workload:
     """A server and a client on each node, and a client outside that uses the NodePort of n1."""
 
-    def __init__(self, rig, weave):
-        self.rig, self.weave = rig, weave
+    def __init__(self, cluster, weave):
+        self.cluster, self.weave = cluster, weave
         self.servers, self.clients, self.processes, self.loads = {}, {}, {}, {}
         self.n_pods = 0
-        for node in rig.nodes:
+        for node in cluster.nodes:
             self.add_server(node)
-        for node in rig.nodes:
+        for node in cluster.nodes:
             self.add_client(node)
-        self.loads["outside"] = Load(rig.router, rig.nodes[0].address, NODE_PORT)
+        self.loads["outside"] = Load(cluster.router, cluster.nodes[0].address, NODE_PORT)
 
     def first_config(self, node):
         with open(node.root(f"{CONF_DIR}/{min(os.listdir(node.root(CONF_DIR)))}"),
@@ -166,7 +143,7 @@ class Shop:
         pod.remove_netns()
 
     def publish(self):
-        for node in self.rig.nodes:
+        for node in self.cluster.nodes:
             write_service(node, [pod.address for pod in self.servers.values()])
 
     def add_server(self, node):
@@ -190,109 +167,8 @@ class Shop:
         self.remove_pod(self.clients.pop(node.name))
         self.add_server(node)
         self.add_client(node)
-        self.must_work()
+        self.assert_works()
 
-    def must_work(self):
+    def assert_works(self):
         for load in self.loads.values():
             load.wait_answers([pod.name for pod in self.servers.values()])
-
-
-def check_no_fault(rig):
-    for node in rig.nodes:
-        node.run("weftctl", "status", "--wait", 60, timeout_s=90)
-        found = [(f["check"], f["level"], f["command"]) for f in troubles(node)]
-        assert ([f for f in found if f[1] == "fault" or f[2]] ==
-                [("weave", "note", "weftctl migrate")]), f"doctor on {node.name}"
-
-
-def check_crossings(shop):
-    """n1 is switched and has pods of both networks, n2 has Weave's."""
-    old, far, new = shop.servers["n1"], shop.servers["n2"], shop.add_pod(shop.rig.nodes[0], "extra")
-    assert new.in_weft and not old.in_weft, "the switch has moved new pods, and only those"
-    for a, b in ((new, old), (old, new), (new, far), (far, new)):
-        for size in (1400, 3000):  # between the two MTUs, and above both
-            wait_until(lambda: not traffic.ping(a, b.address, 1, "-s", size), 10,
-                       f"{size} bytes from {a.name} to {b.name}")
-    shop.remove_pod(new)
-
-
-def load_policies(node, *objects):
-    node.run("sh", "-c", "cat >/tmp/policies && weftctl policy load --yes /tmp/policies",
-             stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-
-
-def check_policies(shop):
-    """n1 has moved. A selector admits no pod of Weave's; the manual's policy does."""
-    n1, n2, _ = shop.rig.nodes
-    vault = shop.add_pod(n1, "vault")
-    strict = policy("strict", {"app": "vault"}, ingress=[rule([pods(app="client")])])
-    load_policies(n1, strict)
-    assert not traffic.ping(shop.clients["n1"], vault.address), "a client in Weft is admitted"
-    assert traffic.ping(shop.clients["n2"], vault.address, 1), "a client in Weave is not"
-    assert "1 network policy" in ask(n1)["cautions"][0], "migrate warns of that"
-    load_policies(n1, strict, policy("moving", {"app": "vault"}, ingress=[rule([block(BOTH)])]))
-    assert not traffic.ping(shop.clients["n2"], vault.address), (
-        "an ipBlock of both ranges admits it")
-    load_policies(n1)
-    shop.remove_pod(vault)
-
-
-def check_way_back(shop, node):
-    node.run("weftctl", "migrate", "back")
-    assert stages(ask(shop.rig.nodes[2]))[node.name] == "on Weave", "the stage after 'back'"
-    shop.recreate(node)
-    assert not shop.servers[node.name].in_weft, "new pods go to Weave again"
-
-
-def move_next(shop, asked):
-    plan = wait_step(asked, "move")
-    node = next(node for node in shop.rig.nodes if node.name == plan["where"])
-    node.run("sh", "-c", printed_command(asked.run("weftctl", "migrate")))
-    assert stages(ask(asked))[node.name] == "switched", "the stage after the switch"
-    if node is shop.rig.nodes[0]:
-        check_crossings(shop)
-    shop.recreate(node)
-    wait_until(lambda: stages(ask(asked))[node.name] == "moved", 30, f"{node.name} moved",
-               poll_s=0.2)
-    step(f"{node.name} has moved; {Load.total} requests so far")
-    return node
-
-
-def remove_weave(shop):
-    """Weave's own script needs Docker, so `weave stop` is played."""
-    for node in shop.rig.nodes:
-        wait_step(node, "remove")  # Weave must notice that the node before has stopped
-        command = printed_command(node.run("weftctl", "migrate"))
-        assert command.startswith("  weave stop &&"), f"the last step: {command}"
-        shop.weave.stop(node)
-        node.run("sh", "-c", f"weave() {{ :; }}\n{command}",
-                 env={"WEFT_CNI_CONF_DIR": CONF_DIR, "WEFT_CNI_BIN_DIR": BIN_DIR})
-    wait_step(shop.rig.nodes[0], "done")
-    for node in shop.rig.nodes:
-        assert troubles(node) == [], f"doctor on {node.name} at the end"
-
-
-def move_three_nodes(weave_class):
-    with Cluster(3, start=False) as rig, logs_on_failure(rig):
-        n1, n2, n3 = rig.nodes
-        for node in rig.nodes:
-            node.sysctl("net/ipv4/conf/all/rp_filter", 1)
-        shop = Shop(rig, weave_class(rig.nodes).install())
-        shop.must_work()
-        step("Weave carries the Service")
-        rig.start_agents(FLAGS)
-        check_no_fault(rig)
-        assert set(stages(ask(n2)).values()) == {"on Weave"}, "Weft's start moves nothing"
-        assert move_next(shop, n3) == n1, "the first node"
-        print(n2.run("weftctl", "migrate"))
-        check_no_fault(rig)
-        check_policies(shop)
-        step("half moved: no fault, and policies refuse rather than admit")
-        check_way_back(shop, move_next(shop, n1))
-        step("n2 has gone back")
-        assert [move_next(shop, n1), move_next(shop, n1)] == [n2, n3], "the other nodes"
-        remove_weave(shop)
-        shop.recreate(n2)
-        for load in shop.loads.values():
-            load.end()
-        step(f"Weave is removed: {Load.total} requests, none failed")

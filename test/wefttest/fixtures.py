@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The fixtures that every test can use."""
 
+import contextlib
+import os
+import tempfile
+
 import pytest
 
 from wefttest import Cluster, screens
+from wefttest.cni.fakeagent import FakeAgent
 
 
 @pytest.fixture
@@ -21,3 +26,22 @@ def screen(request):
     def compare(text, label=""):
         screens.compare(request.path, f"{request.node.name} {label}".strip(), text)
     return compare
+
+
+@pytest.fixture
+def socket_path():
+    """A path in a new directory. That of tmp_path may be too long for a socket."""
+    with tempfile.TemporaryDirectory(prefix="weft-") as directory:
+        yield os.path.join(directory, "weft.sock")
+
+
+@pytest.fixture
+def fake_agent(socket_path):
+    """fake_agent(*behaviours) starts a FakeAgent at socket_path, in place of the one before."""
+    with contextlib.ExitStack() as running:
+        def start(*behaviours):
+            running.close()
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(socket_path)
+            return running.enter_context(FakeAgent(socket_path, *behaviours))
+        yield start

@@ -11,10 +11,12 @@ later one, finds every process of a run and no other. A pid or an inode number o
 in use again by then; a random tag is not.
 """
 
+import contextlib
 import ctypes
 import functools
 import json
 import os
+import secrets
 import signal
 import subprocess
 import tempfile
@@ -203,6 +205,17 @@ class Space(Place):
         self.holder.wait()
         for pipe in (self.holder.stdin, self.holder.stdout, self.holder.stderr):
             pipe.close()
+
+
+@contextlib.contextmanager
+def sandbox(setup=""):
+    """A Space with an empty /run, for a test that needs namespaces but no Cluster."""
+    space = Space("sandbox", f"weft-sandbox-{secrets.token_hex(4)}",
+                  f'mount -t tmpfs -o size=16m "$0" /run\nip link set lo up\n{setup}')
+    try:
+        yield space
+    finally:
+        space.destroy()
 
 
 class Netns(Place):

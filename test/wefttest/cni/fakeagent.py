@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """An agent's socket without an agent: it takes the real programs' connections, keeps what they
-sent, and behaves as each case wants. Whether the real agent behaves so is for other tests."""
+sent, and behaves as each test wants. Whether the real agent behaves so is for other tests."""
 
 import array
 import os
@@ -11,7 +11,7 @@ import threading
 from wefttest.cni import localproto
 
 LENGTH = struct.Struct(">I")
-WAIT_S = 20  # longer than any program here waits, so a case that hangs fails in the program
+WAIT_S = 60  # longer than any program here waits, so a test that hangs fails in the program
 
 
 def frame(answer):
@@ -69,6 +69,14 @@ def answers_bytes(data):
     return behave
 
 
+def answers_when(event, **fields):
+    def behave(conn, agent):
+        agent.note(conn)
+        event.wait(WAIT_S)
+        conn.sock.sendall(frame({"version": 1, **fields}))
+    return behave
+
+
 def answers_in_pieces(**fields):
     def behave(conn, agent):
         agent.note(conn)
@@ -99,6 +107,12 @@ def says_nothing(conn, agent):
     """Until the program gives up."""
     agent.note(conn)
     conn.sock.recv(1)
+
+
+def leave_dead_socket(path):
+    """As an agent does when it crashes."""
+    with socket.socket(socket.AF_UNIX) as left:
+        left.bind(path)
 
 
 class FakeAgent:

@@ -8,6 +8,8 @@ import pathlib
 import re
 import struct
 
+from wefttest.context import SOURCE
+
 MESSAGES = {
     "Request": {1: ("version", "uint"), 10: ("cni", "Cni"), 11: ("status", "StatusAsk"),
                 12: ("leave", "Leave"), 13: ("kube", "Kube"),
@@ -126,7 +128,7 @@ DEFAULTS = {"string": "", "bytes": b"", "bool": False, "uint": 0, "int32": 0, "f
 
 def read_codes():
     """enum -> the number of each code, by its identifier and by its name."""
-    folder = pathlib.Path(__file__).resolve().parents[3] / "include/weft"
+    folder = pathlib.Path(SOURCE, "include/weft")
     text, codes = (folder / "codes.h").read_text() + (folder / "faults.h").read_text(), {}
     for enum, rows in re.findall(r"#define (\w+)_LIST\(X\)(.*?)\nenum", text, re.S):
         numbers = codes[enum.lower()] = {}

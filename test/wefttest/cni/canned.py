@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The fake agent's answers in test_weftctl.py, and the text that weftctl makes of them."""
+"""Answers for the fake agent, and the JSON that weftctl makes of them."""
 
 import ipaddress
 
 UID = bytes(range(1, 17))
-UID_TEXT = "0102030405060708090a0b0c0d0e0f10"
 
 NODE = {
     "agent_version": "0.1.0", "name": "n1", "uid": UID, "auth_none": True, "port": 6785,
@@ -58,60 +57,6 @@ TARGETS = [
     {"target": "n3.example", "state": "no address", "why": "has no address now", "since_ms": 0},
 ]
 
-STATUS_TEXT = """\
-  this node  n1 at 192.168.50.1
-  pods       2 here, in 10.32.0.0/12
-  leader     this node
-  WARNING    any host that reaches TCP 6785 can join: for labs only
-"""
-VERBOSE_TEXT = """\
-  this node  n1: ready, auth=NONE
-  agent      weftd 0.1.0, pid 4711, up 3 min
-  address    10.32.0.1 is this node's own address in the range
-  underlay   192.168.50.1 on eth0: given as --node-ip; MTU of pods 1450
-  range      10.32.0.0/12 in blocks of /26
-  cluster    10111213-1415-1617-1819-1a1b1c1d1e1f, epoch 3 of this node
-  ledger     version 7, kept by n1 (this node)
-  nodes      3, connected to 2 of them
-  pods       2
-  addresses  60 free, 1 quarantined, in 1 block of this node; 16381 of 16384 blocks are free
-  kernel     31 kernel objects managed, 1 repaired in 12 checks
-  fast path  no: the kernel has no flowtable (module nft_flow_offload)
-  dropped    4 packets from pods, with a source address not their own
-  dropped    1 packet to Weft's ports from pods, containers, local programs or by a Service
-  counters   pods attached 3, connections opened 2
-  WARNING    any host that reaches TCP 6785 can join: for labs only
-"""
-PEERS_TEXT = """\
-NODE                           STATE      PATH           RTT  LOSS  ADDRESS
-n1                             this node  -                -     -  192.168.50.1
-n2.eu-central-1.compute.int..  alive      small 9 s  1.05 ms    1%  -
-    packets above 1350 bytes do not reach it
-    agent version 0.2.0, this node 0.1.0
-n3                             down 9 s   -                -     -  -
-    no connection?[2J: dialled again??K ???soon?
-    agent version 0.3.0, this node 0.1.0
-"""
-IPAM_TEXT = """\
-10.32.0.0/12 in 16384 blocks of /26, at ledger version 7
-
-  [#...............................................................]
-  # here     2 blocks; addresses: 2 in use, 1 quarantined, 60 free
-             1 block unconfirmed: no new addresses from there
-  = others   4 blocks, 0 at nodes that are down
-  ~ cooling  2 blocks
-  . free     16376 blocks, 99.95% of the range
-
-OWNER                             STATE      BLOCKS  SHARE
-n1                                this node       2  0.01%
-n2.eu-central-1.compute.internal  alive           4  0.02%
-"""
-PODS_TEXT = """\
-ADDRESS    POD            STATE  FOR      INTERFACE  HOST VETH
-10.32.0.2  plain-a        up     61 s     eth0       wf0123456789ab
-10.32.0.3  default/web-1  up     2 d 3 h  eth0       wfba98765432
-"""
-
 
 def filled(kinds, values):
     """The JSON for a message: every key is there, with its default if the field is absent."""
@@ -133,7 +78,7 @@ POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "ho
             "netns": "", "pod": "", "state": "", "since_ms": 0, "ip6": "", "ip6_routed": False}
 STATUS_JSON = {
     **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
-    "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
+    "uid": UID.hex(), "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
     "verdict": "", "code": "", "health": "well", "faults": [], "more_faults": False,
     "range6": "", "node_ip6": "",

@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: Apache-2.0
+"""weftctl's command line, and what it says when it gets no answer that it can use."""
+
+import os
+import re
+import shlex
+import shutil
+import threading
+
+import pytest
+
+from wefttest.cni import fakeagent
+from wefttest.cni.canned import NODE
+from wefttest.cni.fakeagent import answers
+
+pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.15)]
+
+
+@pytest.mark.parametrize("line", [
+    "statsu", "ipm", "podds", "de x", "frobnicate", pytest.param("x" * 10_000, id="very long"),
+    "''", "help peer", "status --id x", "pods --ifname x", "status -o yaml", "who 10.32.0",
+    "attach", "attach a b", "pods b"])
+def test_usage_error(weftctl, screen, line):
+    screen(weftctl.refusal(*shlex.split(line), code=2))
+    assert weftctl.failure_code(*shlex.split(line)) == "usage"
+
+
+def test_no_verb(weftctl):
+    assert "weftctl VERB" in weftctl.refusal(code=2)
+    assert weftctl.failure_code() == "usage"
+
+
+@pytest.mark.parametrize("line", [
+    "status --bogus", "status --bogus=1", "--scoket /x pods", "pods -x", "pods -o",
+    "attach ns --id ''", "pods --socket", "--help=yes", "status --wait soon", "status --wait -1",
+    "status --wait 5x", "status --wait 49711d"])
+def test_wrong_option(weftctl, screen, line):
+    screen(weftctl.refusal(*shlex.split(line), code=2))
+
+
+@pytest.mark.parametrize("line, topic", [
+    ("help", "VERB"), ("--help", "VERB"), ("pods --help", "pods"),
+    *((f"help {verb}", verb) for verb in (
+        "help", "status", "peers", "ipam", "who", "pods", "attach", "detach", "policy", "trace",
+        "policy list", "policy load", "policy explain"))])
+def test_help_needs_no_agent(weftctl, line, topic):
+    assert f"usage: weftctl {topic}" in weftctl(*line.split())
+
+
+def test_version_needs_no_agent(weftctl, screen):
+    own = weftctl("--version")
+    assert re.match(r"weftctl \d+\.", own)
+    screen(weftctl("version").replace(own, "weftctl VERSION\n"))
+
+
+def test_socket_option_wins(weftctl, fake_agent):
+    agent = fake_agent(answers(status={"name": "n1"}))
+    weftctl.env["WEFT_SOCKET"] = "/nowhere"
+    assert "n1" in weftctl("pods", "--socket", agent.path)
+
+
+@pytest.mark.parametrize("socket", ["missing", "dead"])
+def test_no_agent(weftctl, socket_path, screen, socket):
+    if socket == "dead":
+        fakeagent.leave_dead_socket(socket_path)
+    for words in (["status"], ["pods"], ["detach", "a"]):
+        assert weftctl.failure_code(*words) == "not-running"
+        screen(weftctl.refusal(*words))
+
+
+@pytest.mark.root
+def test_not_root(weftctl, fake_agent, socket_path, screen):
+    directory = os.path.dirname(socket_path)
+    os.chmod(directory, 0o777)  # a build for coverage writes its counters there
+    weftctl.program = shutil.copy(weftctl.program, directory)  # the build may be out of reach
+    weftctl.prefix = ("setpriv", "--reuid=65534", "--clear-groups")
+    weftctl.env["GCOV_PREFIX"] = directory
+    fake_agent(answers(status=NODE))
+    os.chmod(socket_path, 0o600)
+    screen(weftctl.refusal("status"))
+
+
+@pytest.mark.parametrize("behaviour", [
+    pytest.param(fakeagent.hangs_up, id="hangs up"),
+    pytest.param(fakeagent.answers_bytes(fakeagent.frame(b"\xff")), id="garbled"),
+    pytest.param(answers(), id="no status"),
+    pytest.param(answers(exit_code=1, error="not while leaving"), id="refuses"),
+    pytest.param(answers(exit_code=1), id="refuses without a word"),
+    pytest.param(fakeagent.says_nothing, id="silent")])
+def test_useless_answer(weftctl, fake_agent, screen, behaviour):
+    fake_agent(behaviour)
+    screen(weftctl.refusal("status"))
+
+
+def test_slow_answer_still_counts(weftctl, fake_agent, screen):
+    may_answer = threading.Event()
+    fake_agent(fakeagent.answers_when(may_answer, status=NODE))
+    process = weftctl.start("status")
+    meanwhile = process.stderr.readline()
+    assert process.poll() is None
+    may_answer.set()
+    assert weftctl.finish(process) == (0, weftctl("status"), "")
+    screen(weftctl.masked(meanwhile))
+
+
+@pytest.mark.parametrize("line", ["forget n1", "leave"])
+def test_no_question_before_a_refusal(weftctl, fake_agent, screen, line):
+    fake_agent(answers(status=NODE))
+    code, _, stderr = weftctl.finish(weftctl.start(*line.split()))
+    assert code == 1
+    assert "--yes" not in stderr
+    screen(stderr)

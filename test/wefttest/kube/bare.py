@@ -4,6 +4,7 @@ against the fake API server. Nodes and pods are only objects, which is enough fo
 
 import contextlib
 import json
+import tempfile
 
 from wefttest.kube import fakeapi, weft, weftkube
 from wefttest.kube.kubernetes import Kubernetes
@@ -43,10 +44,9 @@ def control_plane(*nodes, with_hosts=False):
 
 def weft_kube(kube, node, socket):
     """The program of the Node with this name, which talks to the agent at `socket`."""
-    return weftkube.Kube(weftkube.PROGRAMS[0], kube.url, socket, name=node,
+    return weftkube.Kube(kube.url, socket, kube.pki.path("ca.crt"), name=node,
                          enter=("/usr/bin/nsenter", "-t", str(kube.control.init), "-n"),
-                         token=weftkube.write(weftkube.new_path("token"), token(kube, node)),
-                         ca=kube.pki.path("ca.crt"))
+                         token=token(kube, node))
 
 
 @contextlib.contextmanager
@@ -65,7 +65,8 @@ def weft_kube_on(kube, node, **addresses):
 @contextlib.contextmanager
 def agent(kube, node):
     """A fake agent, which calls and asks through a real weft-kube."""
-    with weftkube.Agent(weftkube.new_path("kube")) as fake, weft_kube(kube, node, fake.path):
+    with (tempfile.TemporaryDirectory(prefix="weft-") as directory,
+          weftkube.Agent(f"{directory}/kube.sock") as fake, weft_kube(kube, node, fake.path)):
         yield fake
 
 
@@ -75,9 +76,10 @@ def with_fake_api(node, *flags, things=(), config_maps=None):
     server once the agent is ready."""
     node.agent.start("--kube=on", "--name", node.name, "--node-ip", node.address, *flags)
     node.agent.wait_listening()
-    api = fakeapi.FakeApi(weftkube.CERTIFICATE, [fakeapi.node(node.name, address=node.address)],
-                          things=things)
-    api.stored.update(config_maps or {})
-    with api, weftkube.Kube(weftkube.PROGRAMS[0], api, node.root(SOCKET)):
-        node.agent.wait_ready()
-        yield api
+    objects = [fakeapi.node(node.name, address=node.address), *things]
+    with (tempfile.TemporaryDirectory(prefix="weft-") as directory,
+          fakeapi.FakeApi(fakeapi.make_certificates(f"{directory}/pki"), objects) as api):
+        api.stored.update(config_maps or {})
+        with weftkube.Kube(api.url, node.root(SOCKET), api.ca):
+            node.agent.wait_ready()
+            yield api

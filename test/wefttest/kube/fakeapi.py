@@ -6,15 +6,13 @@ First it does whatever a test has put into its plans. What a real one does is fo
 import collections
 import copy
 import json
-import os
 import re
-import shutil
 import socket
 import ssl
-import subprocess
-import sys
 import threading
 import urllib.parse
+
+from wefttest.kube.pki import Pki
 
 WAIT_S = 30
 LISTED = "list"
@@ -33,35 +31,14 @@ Request = collections.namedtuple("Request", "kind method path query headers body
 
 # ---- certificates
 
-def openssl(directory, *arguments):
-    if not shutil.which("openssl"):
-        print("openssl is not installed: run deploy/install-packages test as root")
-        sys.exit(77)
-    subprocess.run(["openssl", *arguments], cwd=directory, check=True, stdout=subprocess.DEVNULL,
-                   stderr=subprocess.PIPE)
-
-
-def make_authority(directory, name):
-    """NAME.crt, whose key signs servers."""
-    openssl(directory, "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1",
-            "-nodes", "-days", "2", "-subj", f"/CN={name}", "-keyout", f"{name}.key",
-            "-out", f"{name}.crt")
-
-
-def make_server(directory, name, authority, address="127.0.0.1"):
-    """NAME.pem: key and certificate of a server at that address."""
-    openssl(directory, "req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1",
-            "-nodes", "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.csr")
-    with open(os.path.join(directory, f"{name}.ext"), "w", encoding="ascii") as f:
-        f.write(f"subjectAltName=IP:{address}\n")
-    openssl(directory, "x509", "-req", "-in", f"{name}.csr", "-CA", f"{authority}.crt", "-CAkey",
-            f"{authority}.key", "-CAcreateserial", "-days", "2", "-extfile", f"{name}.ext",
-            "-out", f"{name}.crt")
-    with open(os.path.join(directory, f"{name}.pem"), "w", encoding="ascii") as whole:
-        for part in ("key", "crt"):
-            with open(os.path.join(directory, f"{name}.{part}"), encoding="ascii") as f:
-                whole.write(f.read())
-    return os.path.join(directory, f"{name}.pem")
+def make_certificates(directory):
+    """Two authorities, and two servers that the first has signed."""
+    pki = Pki(directory)
+    pki.authority("ca")
+    pki.authority("other-ca")
+    pki.certificate("server", "/CN=server", "serverAuth", "IP:127.0.0.1")
+    pki.certificate("elsewhere", "/CN=elsewhere", "serverAuth", "IP:127.0.0.2")
+    return pki
 
 
 # ---- objects
@@ -259,18 +236,18 @@ class FakeApi:
     afterwards what an API server does. All that it holds may be looked at and changed under
     `changed`, a condition."""
 
-    def __init__(self, certificate, nodes=(), page=None, things=()):
-        self.certificate = certificate
+    def __init__(self, pki, objects=(), certificate="server"):
+        self.certificate = pki.path(f"{certificate}.crt"), pki.path(f"{certificate}.key")
+        self.ca = pki.path("ca.crt")
         self.changed = threading.Condition()
         self.version = 100
-        self.nodes = {n["metadata"]["name"]: n for n in nodes}
+        self.nodes = {}
         self.held = {"Node": self.nodes, "Namespace": {}, "NetworkPolicy": {}, "Pod": {}}
-        for what in things:
-            self.held[what["kind"]][name_of(what)] = what
+        self.put(*objects)
         self.events = []  # (version, type, object)
         self.oldest = 0   # versions before it were forgotten
         self.secret, self.stored = None, {}
-        self.page = page  # nodes, instead of what is asked for
+        self.page = None  # the size of a page, instead of what is asked for
         self.tokens = {TOKEN}
         self.requests, self.bytes_sent = [], 0
         self.streams = 0  # of Nodes
@@ -291,13 +268,18 @@ class FakeApi:
     def url(self):
         return f"https://127.0.0.1:{self.port}"
 
+    def put(self, *objects):
+        """They are there from the beginning. happens() is for an event."""
+        for what in objects:
+            self.held[what["kind"]][name_of(what)] = what
+
     def start(self):
         """Also after stop(), at the same port."""
         self.stopping = False
         self.socket = socket.create_server(("127.0.0.1", self.port), backlog=64)
         self.port = self.socket.getsockname()[1]
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(self.certificate)
+        context.load_cert_chain(*self.certificate)
         self.spawn(self.accept, context)
 
     def stop(self):
@@ -473,5 +455,5 @@ class FakeApi:
     def wait(self, condition, what):
         with self.changed:
             if not self.changed.wait_for(lambda: condition(self), WAIT_S):
-                raise AssertionError(f"waited {WAIT_S} s: {what}; requests: "
+                raise AssertionError(f"waited {WAIT_S} s for {what}; requests: "
                                      f"{[(r.kind, r.query) for r in self.requests][-10:]}")

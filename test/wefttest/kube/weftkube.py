@@ -1,27 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
-"""weft-kube between the FAKE API server of fakeapi.py and a FAKE agent, for its tests."""
+"""The real weft-kube, and a fake agent for it. fakeapi.py has its other side."""
 
-import atexit
 import json
 import os
-import shutil
-import signal
 import subprocess
 import tempfile
 import threading
 
-from wefttest.cni import cases
+from wefttest.agent import log_messages
 from wefttest.cni.fakeagent import FakeAgent, frame
+from wefttest.context import build_directory
 from wefttest.kube import fakeapi
-from wefttest.kube.fakeapi import TOKEN, WAIT_S, FakeApi, node
+from wefttest.kube.fakeapi import TOKEN, WAIT_S, node
+from wefttest.owned import Owned
+from wefttest.place import environment
+from wefttest.wait import wait_until
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-
-PROGRAMS = cases.programs("agent", "kube", "weft-kube")
-if os.environ.get("WEFT_TIER") == "ci":
-    del PROGRAMS[:-1]  # The cases wait for real timers, and the gate has run the release build.
-each_program = cases.with_each(PROGRAMS)
-once = cases.with_each(PROGRAMS[:1])
 UID = bytes(range(1, 17))
 CLUSTER = bytes(range(64, 80))
 CLUSTER_TEXT = "40414243-4445-4647-4849-4a4b4c4d4e4f"
@@ -32,15 +26,9 @@ FAILED, DONE, CHANGED = range(3)
 YES, NO = 1, 2
 TYPES = (None, "namespaces", "policies", "pods")
 
-tmp = tempfile.mkdtemp(prefix="weft-k-")
-atexit.register(shutil.rmtree, tmp)
-places = 0
 
-
-def new_path(name):
-    global places
-    places += 1
-    return os.path.join(tmp, f"{name}{places}")
+def program():
+    return f"{build_directory()}/agent/kube/weft-kube"
 
 
 def write(path, text):
@@ -48,15 +36,6 @@ def write(path, text):
     with open(path + ".new", "w", encoding="utf-8") as f:
         f.write(text)
     os.rename(path + ".new", path)
-    return path
-
-
-fakeapi.make_authority(tmp, "ca")
-fakeapi.make_authority(tmp, "other-ca")
-CERTIFICATE = fakeapi.make_server(tmp, "server", "ca")
-ELSEWHERE = fakeapi.make_server(tmp, "elsewhere", "ca", "127.0.0.2")
-CA = os.path.join(tmp, "ca.crt")
-OTHER_CA = os.path.join(tmp, "other-ca.crt")
 
 
 class Held:
@@ -89,14 +68,15 @@ class Agent(FakeAgent):
         self.changed = threading.Condition()
         self.view = {"uid": UID, "name": "n1", **view}
         self.forget()
-        self.messages = []
         self.told = None  # the last message
         self.waiter, self.calls, self.called, self.findings = None, 0, {}, {}
         super().__init__(path, self.behave)
 
     def forget(self):
         """A restart, seen from outside."""
-        self.held = {name: Held() for name in ("list", *TYPES[1:])}
+        with self.changed:
+            self.held = {name: Held() for name in ("list", *TYPES[1:])}
+            self.messages = []
 
     list = property(lambda self: self.held["list"].list)
     nodes = property(lambda self: self.held["list"].items)
@@ -128,7 +108,7 @@ class Agent(FakeAgent):
             self.waiter.close()
 
     def begin_call(self, kind, **fields):
-        self.wait(lambda agent: agent.waiter, "for weft-kube to wait")
+        self.wait(lambda agent: agent.waiter, "weft-kube to wait")
         waiter, self.waiter = self.waiter, None
         self.calls += 1
         with waiter:
@@ -137,14 +117,14 @@ class Agent(FakeAgent):
 
     def call(self, kind, **fields):
         number = self.begin_call(kind, **fields)
-        self.wait(lambda agent: number in agent.called, f"for the answer to call {number}")
+        self.wait(lambda agent: number in agent.called, f"the answer to call {number}")
         return self.called.pop(number)
 
     def ask(self, *questions):
         """Their findings, in order."""
         self.findings = {}
         self.now(questions=[{"id": i, **question} for i, question in enumerate(questions)])
-        self.wait(lambda agent: len(agent.findings) == len(questions), "for findings")
+        self.wait(lambda agent: len(agent.findings) == len(questions), "findings")
         return [self.findings[i] for i in range(len(questions))]
 
     def update(self, conn, kube):
@@ -168,98 +148,86 @@ class Agent(FakeAgent):
     def wait(self, condition, what):
         with self.changed:
             if not self.changed.wait_for(lambda: condition(self), WAIT_S):
-                raise AssertionError(f"waited {WAIT_S} s: {what}; nodes {self.nodes}, told "
+                raise AssertionError(f"waited {WAIT_S} s for {what}; nodes {self.nodes}, told "
                                      f"{self.told}, errors {self.errors}")
 
     def wait_nodes(self, nodes):
-        self.wait(lambda agent: agent.list and agent.nodes == nodes, f"for nodes {nodes}")
+        self.wait(lambda agent: agent.list and agent.nodes == nodes, f"nodes {nodes}")
 
-    def wait_trouble(self, part):
-        """Returns the first message with it. A retry may have ended the trouble by now."""
+    def wait_trouble(self, part=""):
+        """Returns the first trouble with this in it. A retry may have ended it by now."""
         def first(agent):
-            return next((told for told in agent.messages if part in told["trouble"]), None)
-        self.wait(first, f"for trouble {part!r}")
+            troubles = (told["trouble"] for told in agent.messages)
+            return next((text for text in troubles if text and part in text), None)
+        self.wait(first, f"trouble {part!r}")
         return first(self)
 
     def wait_no_trouble(self):
-        self.wait(lambda agent: agent.told and not agent.told["trouble"], "for no trouble")
+        self.wait(lambda agent: agent.told and not agent.told["trouble"], "no trouble")
 
 
-class Kube:
-    """The program, its token, and what it prints."""
+class Kube(Owned):
+    """The program, with its files `token` and `proof`. Use it as a context manager."""
 
-    def __init__(self, program, api, agent, *flags, name="n1", enter=(), **files):
-        self.token = files.get("token", write(new_path("token"), TOKEN + "\n"))
-        self.ca = files.get("ca", CA)
-        self.proof = write(new_path("proof"), "first-proof")
-        self.lines, self.heard = [], threading.Condition()
-        self.process = subprocess.Popen(
-            [*enter, program, "--node", name, "--proof-file", self.proof,
-             "--api-server", api if isinstance(api, str) else api.url,
-             "--token-file", self.token, "--ca-file", self.ca, "--namespace", "weft", "--socket",
-             agent if isinstance(agent, str) else agent.path, *flags],
-            env={"PATH": "/nowhere", "https_proxy": "http://127.0.0.1:1"}, cwd="/",
-            stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-        self.reader = threading.Thread(target=self.read, daemon=True)
-        self.reader.start()
-
-    def read(self):
-        for line in self.process.stderr:
-            with self.heard:
-                self.lines.append(line)
-                self.heard.notify_all()
+    def __init__(self, url, socket, ca, *flags, name="n1", enter=(), token=TOKEN + "\n"):
+        """`token`: the text of that file, or None for no file."""
+        self.directory = tempfile.TemporaryDirectory(prefix="weft-")
+        self.token, self.proof, self.log_path = (
+            f"{self.directory.name}/{file}" for file in ("token", "proof", "log"))
+        write(self.proof, "first-proof")
+        if token is not None:
+            write(self.token, token)
+        self.has_ended = False
+        with open(self.log_path, "ab") as log:
+            self.process = subprocess.Popen(
+                [*enter, program(), "--node", name, "--proof-file", self.proof, "--api-server", url,
+                 "--token-file", self.token, "--ca-file", ca, "--namespace", "weft",
+                 "--socket", socket, *flags], cwd="/", stdin=subprocess.DEVNULL, stderr=log,
+                env=environment({"PATH": "/nowhere", "https_proxy": "http://127.0.0.1:1"}))
 
     def __enter__(self):
+        self.own()
         return self
 
     def __exit__(self, kind, *_):
-        self.process.send_signal(signal.SIGTERM)
         try:
-            code = self.process.wait(WAIT_S)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            code = "no end after SIGTERM"
-            self.process.wait()
-        self.reader.join(WAIT_S)
-        self.process.stderr.close()
-        if kind:
-            print(self.log(), flush=True)
-        elif code != 0:
-            raise AssertionError(f"ended with {code}:\n{self.log()}")
+            if kind:
+                print(self.describe(), flush=True)
+            else:
+                self.stop()
+        finally:
+            self.close()
+
+    def remove(self):
+        self.process.kill()
+        self.process.wait()
+        self.directory.cleanup()
+
+    def describe(self):
+        return f"--- weft-kube\n{self.log()[-8000:]}"
+
+    def stop(self, code=0):
+        if not self.has_ended:
+            self.process.terminate()
+            self.wait_end(code)
+
+    def wait_end(self, code=0):
+        self.has_ended = True
+        assert self.process.wait(WAIT_S) == code, self.log()
 
     def log(self):
-        with self.heard:
-            return "".join(self.lines)
+        with open(self.log_path, encoding="utf-8", errors="replace") as f:
+            return f.read()
+
+    def messages(self, *levels):
+        return log_messages(self.log(), *levels)
 
     def count(self, part):
         return self.log().count(part)
 
-    def wait_line(self, part, times=1):
-        with self.heard:
-            if not self.heard.wait_for(
-                    lambda: sum(part in line for line in self.lines) >= times, WAIT_S):
-                raise AssertionError(f"waited {WAIT_S} s for a line with {part!r}")
-
-    def must_run(self):
-        cases.equal(self.process.poll(), None, "the program's end")
-
-
-class World:
-    """An API server, an agent and the program between them."""
-
-    def __init__(self, program, nodes=THREE, plans=None, page=None, things=(), **view):
-        self.api = FakeApi(CERTIFICATE, nodes, page, things)
-        for kind, plan in (plans or {}).items():
-            self.api.plans[kind] = list(plan)
-        self.agent = Agent(new_path("kube"), **view)
-        self.kube = Kube(program, self.api, self.agent)
-
-    def __enter__(self):
-        return self.api, self.agent, self.kube
-
-    def __exit__(self, *error):
-        try:
-            self.kube.__exit__(*error)
-        finally:
-            self.agent.stop()
-            self.api.stop()
+    def wait_message(self, *parts, times=1):
+        """Until so many messages have all of these parts. Returns the first."""
+        def found():
+            matching = [text for text in self.messages() if all(part in text for part in parts)]
+            return len(matching) >= times and matching[0]
+        return wait_until(found, WAIT_S, f"a message with {parts}", [self.process])

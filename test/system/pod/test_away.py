@@ -2,7 +2,7 @@
 """What each CNI command answers when the agent cannot serve: it is away, hangs, or has no cluster
 or no free address. Afterwards the runtime, the agent and the kernel must name the same pods.
 
-test_kill.py kills at random moments, and test/tools/cni-contract covers the healthy node.
+test_kill.py kills at random moments, and test/system/cni covers the healthy node.
 """
 
 import signal

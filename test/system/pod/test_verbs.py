@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """CHECK and GC where Weft goes beyond the specification, and what an ADD may ask for. The rules
-that hold for every plugin are in test/tools/cni-contract."""
+that hold for every plugin are in test/system/cni."""
 
 import socket
 

@@ -1,74 +1,27 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the rows of `contract` work with: the plugin, pods, and the two kinds of rows.
+"""What the tests of the CNI contract work with: a plugin, called as a runtime calls it, and its
+pods. Nothing here knows Weft. All of it acts on the node that this thread has entered."""
 
-A row gets a Lab, and raises Broken or DoesNotApply. After each row the Lab sends DEL for every ADD
-and removes the pods; a link or record that is then left fails the row. Nothing here knows Weft,
-or imports from its tests."""
-
-import collections
 import contextlib
 import ctypes
 import ipaddress
 import json
 import os
 import secrets
-import select
 import socket
 import subprocess
-import time
 
-GROUPS = ("ENV", "CFG", "PREV", "ADD", "RES", "ERR", "DEL", "CHK", "GC", "STA", "VER", "ORD", "CAP",
-          "SA")
+from wefttest.place import CLONE_FS
+from wefttest.wait import NotYet, wait_until
+
 VERSIONS = ("0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 CALL_S = 60    # a runtime's patience with DEL
-SETTLE_S = 10  # the kernel removes a namespace, and the links in it, in the background
-CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
-MS_BIND, MS_REC, MS_PRIVATE, MNT_DETACH = 0x1000, 0x4000, 0x40000, 2
+SETTLE_S = 30  # the kernel removes a namespace, and the links in it, in the background
+CLONE_NEWNET, MS_BIND, MNT_DETACH = 0x40000000, 0x1000, 2
 ATTACHMENT = ("CNI_CONTAINERID", "CNI_IFNAME", "CNI_NETNS")
 OWN_NETNS = "/proc/thread-self/ns/net"
 
-Row = collections.namedtuple("Row", "name rules level text run")
-ROWS = []
 libc = ctypes.CDLL(None, use_errno=True)
-
-
-class Broken(Exception):
-    """The plugin does not keep the rule; the text says what it did."""
-
-
-class DoesNotApply(Exception):
-    """The plugin does not claim the version or capability that the rule is about."""
-
-
-def rows_of(level):
-    """A decorator that names the rules. The function's docstring says them in words."""
-    def of_rules(rules):
-        def add(run):
-            ROWS.append(Row(run.__name__, rules.split(), level, " ".join(run.__doc__.split()), run))
-            return run
-        return add
-    return of_rules
-
-
-spec, convention = rows_of("spec"), rows_of("convention")
-
-
-def rule_order(rule):
-    group = rule.rstrip("0123456789")
-    return GROUPS.index(group), int(rule[len(group):])
-
-
-def must(condition, otherwise):
-    if not condition:
-        raise Broken(otherwise)
-
-
-def eventually(condition):
-    """The condition's first true value, or its last one."""
-    deadline = time.monotonic() + SETTLE_S
-    while not (value := condition()) and time.monotonic() < deadline:
-        select.select([], [], [], 0.02)
-    return value
 
 
 # ---- namespaces
@@ -78,14 +31,25 @@ def syscall(name, *arguments):
         raise OSError(ctypes.get_errno(), f"{name}: {os.strerror(ctypes.get_errno())}")
 
 
-def isolate():
-    """Moves this process to a node of its own, which ends with it. host-local and its kin keep
-    their state in /var/lib/cni, which need not exist on the machine."""
-    syscall("unshare", CLONE_NEWNS | CLONE_NEWNET)
-    syscall("mount", "none", "/", None, ctypes.c_ulong(MS_REC | MS_PRIVATE), None)
-    for path in ("/run", "/var/lib/cni" if os.path.isdir("/var/lib/cni") else "/var/lib"):
-        syscall("mount", "contract", path, "tmpfs", ctypes.c_ulong(0), None)
-    ip("link set lo up")
+@contextlib.contextmanager
+def on_node(node):
+    """This thread, and what it starts, has the network and the mounts of that Space."""
+    def enter(fds):
+        for fd in fds:
+            syscall("setns", fd, 0)
+
+    ours, theirs = ([os.open(f"/proc/{pid}/ns/{kind}", os.O_RDONLY) for kind in ("net", "mnt")]
+                    for pid in ("thread-self", node.holder.pid))
+    directory = os.getcwd()
+    syscall("unshare", CLONE_FS)
+    try:
+        enter(theirs)
+        yield
+    finally:
+        enter(ours)
+        os.chdir(directory)
+        for fd in ours + theirs:
+            os.close(fd)
 
 
 @contextlib.contextmanager
@@ -107,7 +71,7 @@ def ip(*commands):
     """The last command's output, if it has any."""
     done = subprocess.run(["ip", "-j", "-batch", "-"], input="\n".join(commands), text=True,
                           capture_output=True, check=False)
-    must(done.returncode == 0, f"'ip {'; '.join(commands)}' fails: {done.stderr.strip()}")
+    assert done.returncode == 0, f"'ip {'; '.join(commands)}' fails: {done.stderr.strip()}"
     return json.loads(done.stdout or "[]")
 
 
@@ -146,7 +110,7 @@ class Pod:
             return name in link_names()
 
     def link(self, name="eth0"):
-        must(self.has(name), f"the pod has no {name}")
+        assert self.has(name), f"the pod has no {name}"
         return next(link for link in self.ip("addr show") if link["ifname"] == name)
 
     def state(self):
@@ -180,57 +144,50 @@ class Answer:
             value = json.loads(self.stdout)
         except ValueError:
             value = None
-        must(isinstance(value, dict), f"stdout is not one JSON object; {self}")
+        assert isinstance(value, dict), f"stdout is not one JSON object; {self}"
         return value
 
     def succeeds(self):
-        must(self.status == 0, str(self))
+        assert self.status == 0, str(self)
         return self
 
     def is_silent(self):
-        must(self.status == 0 and not self.stdout.strip(), str(self))
+        assert self.status == 0 and not self.stdout.strip(), str(self)
 
     def fails(self, *codes):
         """The error's words. Without `codes` any code will do."""
-        must(self.status != 0, f"{self.what} succeeds")
+        assert self.status != 0, f"{self.what} succeeds"
         error = self.object()
-        must(not codes or error.get("code") in codes,
-             f"the code is not {' or '.join(map(str, codes))}; {self}")
+        assert not codes or error.get("code") in codes, (
+            f"the code is not {' or '.join(map(str, codes))}; {self}")
         return f"{error['msg']}; {error.get('details', '')}"
 
 
 class Lab:
-    """One plugin with one configuration, on the node that this process is on."""
+    """One plugin with one configuration. `spare` is the highest of 8 addresses that a pod may ask
+    for, and records() returns a text with the container ids that the plugin holds."""
 
     def __init__(self, plugin, conf, spare, records):
         self.plugin, self.conf, self.records = plugin, conf, records
-        self.spare = spare and ipaddress.ip_address(spare)
+        self.spare = ipaddress.ip_address(spare)
         self.pods, self.owed, self.node_links = [], set(), None
         self.version = conf["cniVersion"]
-        self.supported = self.call("VERSION").succeeds().object().get("supportedVersions", [])
-        self.version = max(self.since("0.3.0", needed=False), default=self.version)
+        self.supported = self.call("VERSION").succeeds().object()["supportedVersions"]
+        self.version = max(self.since("0.4.0"))
         try:
-            pod = self.attach()  # a plugin may make links of its own for the first pod
-            must(not records or self.recorded([pod]), f"'{records}' does not show its container id")
+            assert self.recorded([self.attach()])  # a plugin may make links for its first pod
         finally:
             self.clear()
 
-    def since(self, version, needed=True):
+    def since(self, version):
         """The plugin's versions from this one on."""
         found = [v for v in VERSIONS if v in self.supported and v >= version]
-        if needed and not found:
-            raise DoesNotApply(f"the plugin has no version from {version} on")
+        assert found, f"the plugin has no version from {version} on"
         return found
-
-    def needs(self, capability):
-        if not self.conf.get("capabilities", {}).get(capability):
-            raise DoesNotApply(f"the configuration does not declare {capability}")
 
     def spare_address(self):
         """Each only once, as a plugin may let a freed address rest. Downwards, as host-local goes
         on upwards from the last one that it gave."""
-        if not self.spare:
-            raise DoesNotApply("no address is known that a pod may ask for: --spare")
         self.spare -= 1
         return str(self.spare + 1)
 
@@ -269,7 +226,7 @@ class Lab:
             try:
                 stdout, stderr = process.communicate(stdin, CALL_S)
             except subprocess.TimeoutExpired:
-                raise Broken(f"{what} does not end within {CALL_S} s") from None
+                raise AssertionError(f"{what} does not end within {CALL_S} s") from None
             finally:
                 process.kill()
         return Answer(what, process.returncode, stdout, stderr)
@@ -297,29 +254,27 @@ class Lab:
         return pod
 
     def check(self, pod, **keys):
-        self.since("0.4.0")
         return self.call("CHECK", pod, **{"prevResult": pod.result, **keys})
 
     def recorded(self, pods):
-        """Those of the pods that --records shows."""
-        if not self.records or not pods:
-            return []
-        shown = subprocess.run(self.records, shell=True, capture_output=True, text=True,
-                               check=False).stdout
+        shown = self.records() if pods else ""
         return [pod for pod in pods if pod.id in shown]
 
-    def must_be_released(self, pod, **keys):
-        """Without --records only a new ADD tells: most plugins refuse it while they hold an address
-        for the container id."""
-        must(not self.recorded([pod]), "the attachment is not released: its record is there")
+    def assert_released(self, pod, **keys):
+        """Most plugins refuse a new ADD while they hold an address for the container id."""
+        assert not self.recorded([pod]), "the attachment is not released: its record is there"
         again = self.call("ADD", self.pod(), {"CNI_CONTAINERID": pod.id}, **keys)
-        must(again.status == 0, f"the attachment is not released: a new {again}")
+        assert again.status == 0, f"the attachment is not released: a new {again}"
 
     def new_links(self):
         return sorted(link_names() - self.node_links)
 
+    def wait_no_new_links(self):
+        wait_until(lambda: not (left := self.new_links()) or NotYet(left), SETTLE_S,
+                   "the end of the pods' links")
+
     def clear(self):
-        """Returns what is left on the node, in words; "" if nothing is."""
+        """Sends DEL for every ADD and removes the pods. No link or record may be left then."""
         owed, pods, self.owed, self.pods = self.owed, self.pods, set(), []
         for process in [self.feed(self.start("DEL", env={**dict(zip(ATTACHMENT, attachment)),
                                                          "CNI_NETNS_OVERRIDE": "1"}), name=network)
@@ -327,10 +282,9 @@ class Lab:
             self.finish(process, "DEL")
         for pod in pods:
             pod.remove()
-        left = ""
-        if self.node_links is not None and not eventually(lambda: not self.new_links()):
-            left = f"after DEL of every pod the node still has {self.new_links()}"
-        elif self.recorded(pods):
-            left = "after DEL of every pod a record is left"
-        self.node_links = link_names()
-        return left
+        try:
+            if self.node_links is not None:
+                self.wait_no_new_links()
+            assert not self.recorded(pods), "a record is left after DEL"
+        finally:
+            self.node_links = link_names()

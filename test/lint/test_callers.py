@@ -17,7 +17,7 @@ PARTS = ("agent", "cni-shim")
 # What tests need to see of the inside, and why.
 FOR_TESTS = {
     "route_is_sound": "the simulator's judge",
-    "kernel_sent": "a pass that changes nothing sends nothing",
+    "dataplane_sent": "a pass that changes nothing sends nothing",
 }
 # objdump -r: offset, type, symbol with what is added to it.
 RELOCATION = re.compile(r"^[0-9a-f]+\s+R_\S+\s+([\w.]+)", re.MULTILINE)

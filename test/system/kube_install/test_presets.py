@@ -171,7 +171,7 @@ class TestK3s:
         with traffic.Stream(app.web, app.db):
             for pod in weft.agent_pods(kube).values():
                 trace = weft.wait_answer(kube, ["trace", WEB, DB], arrives_both_ways, pod=pod)
-                assert trace["notes"], "it does not say that the node has sent for the pod"
+                assert "sent in place of the pod" in str(trace["notes"])
                 weft.wait_answer(kube, ["trace", WEB, DB, "--watch"], is_seen_on_both_nodes,
                                  pod=pod)
 

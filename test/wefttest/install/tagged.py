@@ -12,11 +12,11 @@ from wefttest import SOURCE
 
 VERSION = packing.version()
 TAG = f"v{VERSION}"
-COPIED = (".gitignore", "meson.build", "include/weft/version.h", "deploy/release", "deploy/*.py",
-          "deploy/image/*.py", "deploy/kubernetes/*.yaml", "test/rig/kept.py",
+COPIED = (".gitignore", "meson.build", "include/weft/version.h", "deploy/release",
+          "deploy/python", "deploy/weftbuild/*.py", "deploy/kubernetes/*.yaml",
           "deploy/chart/*.*", "deploy/chart/*/*")
 # $FAKE_WAIT names a FIFO. The fake writes its pid there, and then waits for a signal.
-FAKE = f"""#!/usr/bin/python3 -BS
+FAKE = f"""#!/usr/bin/env -S sh -c 'exec "${{0%/*}}/../python" "$0" "$@"'
 import json, os, signal, sys
 kind = os.path.basename(os.path.dirname(__file__))
 given = dict(zip(sys.argv[1::2], sys.argv[2::2]))
@@ -30,7 +30,7 @@ if "FAKE_WAIT" in os.environ and kind == "deb":
         print(os.getpid(), file=f)
     signal.pause()
 if kind == "image":
-    import archive
+    from weftbuild import archive
     archive.write_image(out, "localhost/weft:{VERSION}", {{"/fake": b"yes"}}, architecture=arch)
     source = {{"name": "weft:source", "value": "glibc 1:2+" + arch}}
     with open(given["--sbom"], "w") as f:

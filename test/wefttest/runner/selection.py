@@ -86,7 +86,9 @@ class Selection:
                  if not options.suite or suites.of(item.path) in options.suite]
         chosen = [item for item in named if is_in_tier(item, tier(self.config))]
         # Tests outside the tier run if they have failed, or if the user asks for no others.
-        if not chosen or (options.lf and self.config.cache.get("cache/lastfailed", None)):
+        # In a guest, the host has already chosen.
+        repeats_failures = options.lf and self.config.cache.get("cache/lastfailed", None)
+        if not chosen or repeats_failures or options.report_lines:
             chosen = named
         chosen = self.with_earlier_steps(chosen)
         kept = set(chosen)

@@ -1,20 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """What deploy/release refuses, and that its directory is complete or absent. The builders are
-fakes (tagged.py); the real ones have their own tests, and image-push tries --push."""
+fakes (tagged.py); the real ones have their own tests, and image/test_push.py tries --push."""
 
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
-import sys
-import tempfile
 
 import pytest
 
-from wefttest import step
-from wefttest.install.tagged import SOURCE, TAG, VERSION, Repository
+from wefttest import SOURCE
+from wefttest.install.tagged import TAG, VERSION, Repository
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def repository(tmp_path):
+    return Repository(str(tmp_path.resolve() / "weft"))
 
 
 def release(repository, *argv, **env):
@@ -22,113 +26,115 @@ def release(repository, *argv, **env):
                           capture_output=True, check=False, umask=0o077)
 
 
-def must_refuse(repository, why, *argv, **env):
-    done = release(repository, *(argv or [TAG]), **env)
-    assert done.returncode == 1 and why in " ".join(done.stderr.split()) and not done.stdout, (
-        f"not refused with '{why}': {done}")
-    assert not os.path.exists(repository.out), f"refused with '{why}', and yet there is a release"
+def refusal(repository, *argv, **env):
+    """Returns the reason, in one line."""
+    done = release(repository, *argv, **env)
+    assert (done.returncode, done.stdout) == (1, ""), done.stderr
+    assert not os.path.exists(repository.out)
+    return " ".join(done.stderr.split())
 
 
-def check_checkout(repository):
-    must_refuse(repository, "there is no tag v9", "v9")
-    must_refuse(repository, "is not REGISTRY/NAME", TAG, "--push", "weft")
-    for name in ("forgotten.c", "meson.build"):
-        repository.write(name, "new")
-        must_refuse(repository, f"{name} is not committed")
-        repository.git("stash", "--include-untracked")
+def test_missing_tag_is_refused(repository):
+    assert "git tag -a v9" in refusal(repository, "v9")
+
+
+def test_image_name_without_a_registry_is_refused(repository):
+    assert "REGISTRY/NAME" in refusal(repository, TAG, "--push", "weft")
+
+
+@pytest.mark.parametrize("name", ["forgotten.c", "meson.build"])
+def test_uncommitted_file_is_refused(repository, name):
+    repository.write(name, "new")
+    reason = refusal(repository, TAG)
+    assert name in reason and "git status" in reason
+
+
+def test_other_commit_is_refused(repository):
     repository.tag("v9")
-    must_refuse(repository, f"{TAG} is not checked out")
-    must_refuse(repository, f"version.h says {VERSION}", "v9")
-    step("a dirty tree, a missing tag, another commit and a wrong tag are refused")
+    assert f"git checkout {TAG}" in refusal(repository, TAG)
 
 
-def check_versions(repository):
-    for name, old, new, said in (("meson.build", VERSION, "0.0.1", "0.0.1"),
-                                 ("deploy/kubernetes/reset.yaml", VERSION, "0.0.1", "0.0.1"),
-                                 ("deploy/chart/Chart.yaml", VERSION, "0.0.1", "0.0.1"),
-                                 ("CHANGELOG.md", VERSION, "0.0.1", "0.0.1"),
-                                 ("CHANGELOG.md", "Unreleased", "Unreleased\nNew.", "Unreleased")):
-        before = repository.read(name)
-        repository.write(name, before.replace(old, new, 1))
-        repository.tag()
-        must_refuse(repository, f"{name} says {said}")
-        repository.write(name, before)
+def test_tag_of_another_version_is_refused(repository):
+    repository.tag("v9")
+    reason = refusal(repository, "v9")
+    assert "version.h" in reason and VERSION in reason
+
+
+@pytest.mark.parametrize("name, old, new", [
+    ("meson.build", VERSION, "0.0.1"),
+    ("deploy/kubernetes/reset.yaml", VERSION, "0.0.1"),
+    ("deploy/chart/Chart.yaml", VERSION, "0.0.1"),
+    ("CHANGELOG.md", VERSION, "0.0.1"),
+    ("CHANGELOG.md", "Unreleased", "Unreleased\nNew."),
+])
+def test_file_with_another_version_is_refused(repository, name, old, new):
+    repository.write(name, repository.read(name).replace(old, new, 1))
     repository.tag()
-    step("a file that names another version is refused")
+    reason = refusal(repository, TAG)
+    assert name in reason and new.split()[0] in reason
 
 
-def check_interrupted(repository, tmp):
-    must_refuse(repository, "deploy/tarball/build failed", FAKE_FAILS="tarballarm64")
-    fifo = os.path.join(tmp, "fifo")
+def test_failed_builder_leaves_no_release(repository):
+    reason = refusal(repository, TAG, FAKE_FAILS="tarballarm64")
+    assert "deploy/tarball/build" in reason.partition("the fake fails")[2]
+    assert os.listdir(os.path.dirname(repository.out)) == []
+
+
+def test_running_release_excludes_another_and_can_be_killed(repository, tmp_path):
+    fifo = tmp_path / "fifo"
     os.mkfifo(fifo)
     with subprocess.Popen([repository.program, TAG], stderr=subprocess.DEVNULL,
-                          env={**os.environ, "FAKE_WAIT": fifo, "TMPDIR": tmp}) as first:
-        with open(fifo, encoding="ascii") as f:
-            builder = int(f.read())
+                          env={**os.environ, "FAKE_WAIT": fifo, "TMPDIR": tmp_path}) as first:
+        builder = int(fifo.read_text())
         try:
-            must_refuse(repository, "another release is being built")
+            assert "another release" in refusal(repository, TAG)
         finally:
             first.kill()
             os.kill(builder, signal.SIGKILL)
-    assert os.listdir(os.path.dirname(repository.out)) == [], "what kill -9 leaves"
-    step("a failed builder, a second release at once and kill -9 leave nothing")
+    assert os.listdir(os.path.dirname(repository.out)) == []
+    assert release(repository, TAG).returncode == 0
 
 
-def check_whole(repository):
+def test_release_is_complete(repository):
     done = release(repository, TAG, WEFT_BUILD="/stale", CFLAGS="-O0")
     assert (done.returncode, done.stdout) == (0, repository.out + "\n"), done.stderr
-    assert "lack Debian's updates of glibc" in " ".join(done.stderr.split()), "no warning"
-    checked = subprocess.run(["sha256sum", "--strict", "--check", "SHA256SUMS"], text=True,
-                             cwd=repository.out, stdout=subprocess.PIPE, check=True).stdout
+    assert "WARNING" in done.stderr and "glibc" in done.stderr, "the fakes' glibcs differ"
+    checked = subprocess.check_output(["sha256sum", "--strict", "--check", "SHA256SUMS"],
+                                      text=True, cwd=repository.out)
     names = set(os.listdir(repository.out))
-    assert {line.partition(":")[0] for line in checked.splitlines()} == names - {"SHA256SUMS"}, (
-        "the files with a checksum")
-    wanted = {f"weft-{VERSION}.tar.gz", f"weft-{VERSION}.tgz", "weft.yaml", "reset.yaml",
-              "SOURCES.md"} | {
-        name for arch in ("amd64", "arm64") for name in
-        (f"fake-deb-{arch}", f"fake-tarball-{arch}", f"weft-{VERSION}-image-{arch}.tar",
-         f"weft-{VERSION}-image-{arch}.cdx.json")}
-    assert wanted <= names, f"the release lacks {wanted - names}"
-    assert "/glibc/1%3A2%2Barm64/\n" in repository.read(f"{repository.out}/SOURCES.md"), (
-        "SOURCES.md does not lead to the libraries' source")
+    assert {line.partition(":")[0] for line in checked.splitlines()} == names - {"SHA256SUMS"}
+    assert {f"weft-{VERSION}.tar.gz", f"weft-{VERSION}.tgz", "weft.yaml", "reset.yaml",
+            "SOURCES.md"} <= names
+    for arch in ("amd64", "arm64"):
+        assert {f"fake-deb-{arch}", f"fake-tarball-{arch}", f"weft-{VERSION}-image-{arch}.tar",
+                f"weft-{VERSION}-image-{arch}.cdx.json"} <= names
+    assert "/glibc/1%3A2%2Barm64/\n" in repository.read(f"{repository.out}/SOURCES.md")
     assert (repository.read(f"{repository.out}/weft.yaml") ==
-            repository.read("deploy/kubernetes/weft.yaml")), "the manifest without --push"
+            repository.read("deploy/kubernetes/weft.yaml"))
+
+
+def test_release_is_not_overwritten_and_is_reproducible(repository):
+    release(repository, TAG, WEFT_BUILD="/stale", CFLAGS="-O0")
     sums = repository.read(f"{repository.out}/SHA256SUMS")
-    assert "exists" in release(repository, TAG).stderr, "a release is overwritten"
+    again = release(repository, TAG)
+    assert again.returncode == 1 and f"weft-{VERSION} exists" in " ".join(again.stderr.split())
     shutil.rmtree(repository.out)
     release(repository, TAG, TZ="Asia/Kathmandu")
-    assert repository.read(f"{repository.out}/SHA256SUMS") == sums, "the second release"
-    step("the release is complete, and the same when made again")
+    assert repository.read(f"{repository.out}/SHA256SUMS") == sums
 
 
-def check_signed(repository, tmp):
-    def shell(line):
-        return subprocess.run(line, shell=True, cwd=repository.out, capture_output=True,
-                              check=False).returncode
-    page = repository.read(os.path.join(SOURCE, "docs/internals/releasing.md"))
+def test_missing_key_is_refused(repository):
+    assert "/no/such/key" in refusal(repository, TAG, "--sign", "/no/such/key")
+
+
+def test_documented_command_verifies_only_an_unchanged_release(repository, tmp_path):
+    def works(line):
+        return subprocess.run(line, shell=True, cwd=repository.out, check=False).returncode == 0
+    page = pathlib.Path(SOURCE, "docs/internals/releasing.md").read_text()
     verify, = (line for line in page.splitlines() if line.startswith("ssh-keygen -Y"))
-    shell(f"ssh-keygen -t ed25519 -N '' -f {tmp}/key")
-    shutil.rmtree(repository.out)
-    assert "cannot sign" in release(repository, TAG, "--sign", f"{tmp}/none").stderr, "a wrong key"
-    release(repository, TAG, "--sign", f"{tmp}/key")
-    assert shell(f"echo weft $(cat {tmp}/key.pub) >signers; {verify}") == 0, "the verification"
-    assert shell(f"echo >>weft.yaml; {verify}"), "a changed file passes"
-    assert shell(f"sha256sum weft.yaml >SHA256SUMS; {verify}"), "changed checksums pass"
-    step("the documented command verifies a signed release, and no changed one")
-
-
-def run_steps():
-    with tempfile.TemporaryDirectory() as tmp:
-        repository = Repository(os.path.join(os.path.realpath(tmp), "weft"))
-        check_checkout(repository)
-        check_versions(repository)
-        check_interrupted(repository, tmp)
-        check_whole(repository)
-        check_signed(repository, tmp)
-
-
-def test_release():
-    try:
-        run_steps()
-    except AssertionError as error:
-        sys.exit(f"FAILED: {error}")
+    key = tmp_path / "key"
+    subprocess.run(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", key], check=True)
+    release(repository, TAG, "--sign", key)
+    assert works(f"echo weft $(cat {key}.pub) >signers; {verify}")
+    assert not works(f"echo >>weft.yaml; {verify}")
+    assert not works(f"sha256sum weft.yaml >SHA256SUMS; {verify}")

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each benchmark still works. It runs with small sizes here, and its times are not judged."""
 
+import os
+import shutil
 import subprocess
 
 import pytest
 
-from wefttest import SOURCE, build_directory
-from wefttest.context import SKIP
+from wefttest import build_directory
 
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(1200)]
 
@@ -21,13 +22,16 @@ pytestmark = [pytest.mark.slow, pytest.mark.time_limit(1200)]
     "start --runs=1 --idle=5",
     "store",
 ], ids=lambda command: command.split()[0])
-def test_benchmark_runs(command, monkeypatch):
-    monkeypatch.setenv("WEFT_BUILD", build_directory())
-    done = subprocess.run(f"{SOURCE}/test/bench/{command}".split(), stdout=subprocess.PIPE,
-                          text=True, check=False)
-    if done.returncode == SKIP:
-        pytest.skip(done.stdout.splitlines()[-1])
-    assert done.returncode == 0, done.stdout
+def test_benchmark_runs(run_benchmark, command):
+    run_benchmark(command)
+
+
+@pytest.mark.root
+def test_policy_benchmark_runs(run_benchmark):
+    """Each network refuses a stranger, and each load gets through."""
+    if not shutil.which("ipset") or not os.path.isdir("/proc/sys/net/bridge"):
+        pytest.skip("the shapes of the other networks need ipset and br_netfilter")
+    assert len(run_benchmark("policy --policies 20 --pods 3 --runs 1 --ms 30")) == 11
 
 
 @pytest.mark.parametrize("kinds", [3000, 30000])

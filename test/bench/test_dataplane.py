@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""test/bench/dataplane runs, and each load gets through each network."""
+"""test/bench/dataplane runs."""
 
+import json
 
 import pytest
-
-from wefttest.shared.bench_dataplane import run_bench
 
 pytestmark = [pytest.mark.root, pytest.mark.ci]
 
 
-def test_dataplane():
-    _, rows = run_bench("--runs", "1", "--ms", "10")
-    assert len(rows) == 17, "rows"
+def test_each_load_gets_through_each_network(run_benchmark):
+    _, *rows = map(json.loads, run_benchmark("dataplane --runs 1 --ms 10"))
+    assert len({(row["load"], row["place"]) for row in rows}) == 17

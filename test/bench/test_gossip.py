@@ -2,35 +2,48 @@
 """test/bench/gossip runs, and the figures that no load can change meet their goals."""
 
 import json
-import subprocess
 
 import pytest
 
-from wefttest import SOURCE, is_long
+from wefttest import is_long
 
 pytestmark = [pytest.mark.root, pytest.mark.slow]
 
 RSS_MIB = 10.3  # the goal of 10; the start ends just above it, and shared pages vary
-HEAP_MIB = {"core_heap_mib": 4.8, "leader_heap_mib": 4.8}  # with 10,000 peers; equal in all runs
+HEAP_MIB = 4.8  # with 10,000 peers; equal in all runs
+MEMORY_MIB = {"rss_peak_mib": RSS_MIB, "leader_rss_mib": RSS_MIB,
+              "core_heap_mib": HEAP_MIB, "leader_heap_mib": HEAP_MIB}
 GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 35,
          "statement_kernel_wants": 0, "move_kernel_wants": 1, "version_kernel_wants": 1}
 
 
-def test_gossip():
-    sizes = ["30", "1200"] + ["10000"] * (is_long())
-    text = subprocess.check_output([f"{SOURCE}/test/bench/gossip", *sizes], text=True)
-    print(text)
-    lines = [json.loads(line) for line in text.splitlines()]
-    figures = {(line["n"], line["figure"]): line["value"] for line in lines}
-    for name, goal in GOALS.items():
-        assert figures[30, name] <= goal, f"{name} is {figures[30, name]}, the goal {goal}"
-    assert (1200, "power_cut_s") in figures, "no power cut is reckoned"
-    for name in ("rss_peak_mib", "leader_rss_mib"):
-        mib = figures[int(sizes[-1]), name]
-        assert mib < RSS_MIB, f"{name} with {sizes[-1]} peers is {mib}, above {RSS_MIB}"
-    for name, most in HEAP_MIB.items():
-        mib = figures[int(sizes[-1]), name]
-        assert mib < most, f"{name} with {sizes[-1]} peers is {mib}, above {most}"
-    for name in ("busy_leader", "leader"):  # a copy of the ledger takes 1
-        extra = figures[1200, f"{name}_heap_mib"] - figures[1200, "core_heap_mib"]
-        assert extra < 0.5, f"{name} holds {extra} MiB more than another core"
+def most_peers():
+    return 10000 if is_long() else 1200
+
+
+@pytest.fixture(scope="module")
+def figures(run_benchmark):
+    """By the number of peers and the figure's name."""
+    sizes = " ".join(map(str, sorted({30, 1200, most_peers()})))
+    lines = map(json.loads, run_benchmark(f"gossip {sizes}"))
+    return {(line["n"], line["figure"]): line["value"] for line in lines}
+
+
+@pytest.mark.parametrize("name", GOALS)
+def test_small_cluster_meets_the_goal(figures, name):
+    assert figures[30, name] <= GOALS[name]
+
+
+def test_power_cut_is_estimated(figures):
+    assert (1200, "power_cut_s") in figures
+
+
+@pytest.mark.parametrize("name", MEMORY_MIB)
+def test_large_cluster_fits_into_memory(figures, name):
+    assert figures[most_peers(), name] < MEMORY_MIB[name]
+
+
+@pytest.mark.parametrize("role", ["leader", "busy_leader"])
+def test_leader_holds_no_copy_of_the_ledger(figures, role):
+    """A copy would take 1 MiB."""
+    assert figures[1200, f"{role}_heap_mib"] - figures[1200, "core_heap_mib"] < 0.5

@@ -3,7 +3,7 @@
 /*
  * A model of the transports in all kernels (protocol.md 3.13), for the worlds that ask for it. A
  * pass comes late, and installs the last want as a whole. A WireGuard packet passes if each device
- * has the other's present key. Handshakes, nftables and half a pass are not modelled: test/vm has
+ * has the other's present key. Handshakes, nftables and half a pass are not modelled: guests have
  * them.
  *
  * Three rules are checked after each pass:

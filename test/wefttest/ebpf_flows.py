@@ -279,10 +279,3 @@ STEPS = {
     "router": lambda s: check_router(s.cluster, *s.pods),
     "packets": lambda s: ebpf.check_packets(s.cluster, *s.pods),
 }
-
-
-def check_all(cluster):
-    scene = prepare(cluster)
-    for check in STEPS.values():
-        check(scene)
-    return scene.pods

@@ -174,7 +174,7 @@ def check_sysctl(rig, node):
 
 
 def check_modules(_, node):
-    """Faked: the list of a kernel's modules. test/vm/test_modules.py has real ones."""
+    """Faked: the list of a kernel's modules. vm/test_modules.py has real ones."""
     where = f"/tmp/lib/modules/{os.uname().release}"
     write(node, f"{where}/modules.builtin", "kernel/net/netfilter/nf_tables.ko\n")
     write(node, f"{where}/modules.dep", "kernel/net/netfilter/nf_conntrack.ko.xz:\n")

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """deploy/image/push and deploy/release --push against Debian's registry, with TLS and a password.
 containerd then pulls by the printed name. The archive of the other architecture is a stand-in with
-one text file (test/system/vm has the real one), and the release has fake builders."""
+one text file (vm_machines has the real one), and the release has fake builders."""
 
 import base64
 import json

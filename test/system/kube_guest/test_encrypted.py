@@ -11,7 +11,7 @@ from wefttest.kube.emulated import WAIT_S
 from wefttest.kube.kubernetes import Kubernetes
 from wefttest.kube.pods import HTTP_PORT
 from wefttest.kube.sample import NAMESPACE
-from wefttest.vm.encrypted import Capture
+from wefttest.vm.encrypted import Tcpdump
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.exclusive,
               pytest.mark.time_limit(1800)]
@@ -28,11 +28,11 @@ def kube():
 
 @pytest.fixture
 def only_wireguard_on_the_cable(kube):
-    with Capture(kube.underlay, card="n1") as readable, \
-            Capture(kube.underlay, WIREGUARD_DATA, "n1") as encrypted:
+    with Tcpdump(kube.underlay, card="n1") as readable, \
+            Tcpdump(kube.underlay, WIREGUARD_DATA, "n1") as encrypted:
         yield
-        encrypted.must_see("WireGuard's data")
-        readable.must_be_empty("between the nodes")
+        encrypted.assert_sees("WireGuard's data")
+        readable.assert_empty()
 
 
 def shell(kube, pod, script):

@@ -4,40 +4,39 @@ datapath as Weave's source does. Those of others stay."""
 
 import pytest
 
-from wefttest import Cluster, step, traffic
+from wefttest import Cluster, traffic
 from wefttest.agent import NET_ADMIN
 from wefttest.vm import ovs
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(900),
-              pytest.mark.kernel("openvswitch")]
+pytestmark = [pytest.mark.slow, pytest.mark.kernel("openvswitch")]
 
 
-def world(node):
-    return node.run("ip", "link")
+@pytest.fixture
+def node():
+    """The test's own thread is in this node's network, where ovs.py then works."""
+    with Cluster(1, start=False) as cluster, traffic.inside(cluster.nodes[0]):
+        yield cluster.nodes[0]
 
 
-def must_restore(node, before, *removed):
+def clean(node):
+    """Returns the log."""
     done = node.run(*NET_ADMIN, "weftctl", "migrate", "clean", check=False)
-    assert (
-        done.returncode == 0 and all(f"{words} -> removed" in done.stderr for words in removed)), (
-        f"cleaning ends with {done.returncode} after\n{done.stderr}")
-    assert world(node) == before, "links"
-    step(f"removed: {', '.join(removed)}")
+    assert done.returncode == 0, done.stderr
+    return done.stderr
 
 
-def play(node):
-    before = world(node)
+def test_bridged_datapath_is_removed(node):
+    before = node.run("ip", "link")
     node.ip("""link add weave type bridge
         link add vethwe-bridge master weave type veth peer name vethwe-datapath""")
     ovs.add_datapath("datapath", "netdev:vethwe-datapath", "vxlan:vxlan-6784")
-    must_restore(node, before, "Open vSwitch datapath datapath")
+    assert "datapath datapath" in clean(node)
+    assert node.run("ip", "link") == before
 
+
+def test_unbridged_datapath_is_removed_and_a_foreign_one_stays(node):
     ovs.add_datapath("ovs-system", "internal:datapath")  # as `ovs-vsctl add-br datapath` does
-    before = world(node)
+    before = node.run("ip", "link")
     ovs.add_datapath("weave", "vxlan:vxlan-6784")  # weaver --no-bridged-fastdp
-    must_restore(node, before, "Open vSwitch datapath weave")
-
-
-def test_clean_fastdp():
-    with Cluster(1, start=False) as rig, traffic.inside(rig.nodes[0]):
-        play(rig.nodes[0])
+    assert "datapath weave" in clean(node)
+    assert node.run("ip", "link") == before

@@ -3,16 +3,14 @@
 here, too, and this machine's files stay as they are."""
 
 import io
-import os
-import tempfile
 
 import pytest
 
-from wefttest import RigError, step
+from wefttest import RigError
 from wefttest.vm import guest
 from wefttest.vm.kernels import NAMES
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(600)]
+pytestmark = [pytest.mark.root, pytest.mark.slow]
 
 SCRIPT = """uname -r | cut -d. -f1,2
 ip link add loads type dummy && echo loaded
@@ -21,18 +19,15 @@ echo changed >"$0" && printf written
 exit 3"""
 
 
-def test_guest():
-    for name in NAMES:
-        with tempfile.NamedTemporaryFile() as ours:
-            output = io.BytesIO()
-            code = guest.run(["sh", "-c", SCRIPT, ours.name], name, ["vxlan"], stdout=output)
-            assert ((code, output.getvalue().decode().split()) ==
-                    (3, [name, "loaded", "withheld", "written"])), "exit code and output"
-            assert os.path.getsize(ours.name) == 0, "the size of a file that the guest wrote"
-        step(f"Linux {name}")
-    try:
+@pytest.mark.parametrize("kernel", NAMES)
+def test_guest_returns_its_result_and_changes_no_file(kernel, tmp_path):
+    ours, output = tmp_path / "ours", io.BytesIO()
+    ours.touch()
+    assert guest.run(["sh", "-c", SCRIPT, str(ours)], kernel, ["vxlan"], stdout=output) == 3
+    assert output.getvalue().decode().split() == [kernel, "loaded", "withheld", "written"]
+    assert ours.read_text() == ""
+
+
+def test_panic_fails_and_shows_the_console():
+    with pytest.raises(RigError, match="Kernel panic"):
         guest.run(["sh", "-c", "echo c >/proc/sysrq-trigger"])
-    except AssertionError as error:
-        assert "Kernel panic" in str(error), f"the console is not shown: {error}"
-    else:
-        raise RigError("a guest's panic went unnoticed")

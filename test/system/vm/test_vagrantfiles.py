@@ -4,84 +4,79 @@ its VirtualBox provider; VBoxManage is a fake that knows only its version. conta
 that the Kubernetes variant writes. test/tools/vagrant starts real machines."""
 
 import os
+import pathlib
 import re
 import shutil
 import subprocess
-import tempfile
 import textwrap
 import tomllib
 
 import pytest
 
-from wefttest import SOURCE, step
-from wefttest.context import SKIP
+from wefttest import SOURCE
 from wefttest.layout import RANGE
 
 pytestmark = pytest.mark.slow
 
-
-def read(*path):
-    with open(os.path.join(*path), encoding="utf-8") as f:
-        return f.read()
+PAGE = "docs/install/linux.md"
+NODE_SCRIPT = pathlib.Path(SOURCE, "deploy/vagrant/kubernetes/node")
 
 
-def write(path, text, mode=0o644):
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "w") as f:
-        f.write(text)
+def skip_without(program, purpose):
+    if not shutil.which(program):
+        pytest.skip(f"{program} not installed: run deploy/install-packages {purpose} once")
 
 
-def check_vagrant(scratch):
-    """In a copy: the Vagrantfile writes a secret beside itself."""
-    top = shutil.copytree(os.path.join(SOURCE, "deploy/vagrant"),
-                          f"{scratch}/deploy/vagrant", ignore=shutil.ignore_patterns(".vagrant"))
-    name = "docs/install/linux.md"
-    page = read(SOURCE, name)
-    os.makedirs(os.path.dirname(f"{scratch}/{name}"))
-    write(f"{scratch}/{name}", page)
-    write(f"{scratch}/VBoxManage", "#!/bin/sh\necho 7.0.0r1\n", 0o755)
-
-    def validate(directory, **settings):
+@pytest.fixture
+def validate(tmp_path):
+    """Returns Vagrant's complaints. It runs in a copy, because the Vagrantfile writes a secret
+    beside itself."""
+    def run(directory=".", **settings):
         done = subprocess.run(
-            ["vagrant", "validate"], cwd=directory, text=True, capture_output=True,
-            env={"PATH": f"{scratch}:{os.environ['PATH']}", "HOME": scratch,
-                 "VAGRANT_DEFAULT_PROVIDER": "virtualbox", **settings})
+            ["vagrant", "validate"], cwd=top / directory, text=True, capture_output=True,
+            env={"PATH": f"{tmp_path}:{os.environ['PATH']}", "HOME": tmp_path,
+                 "VAGRANT_DEFAULT_PROVIDER": "virtualbox", **settings}, check=False)
         return done.stdout + done.stderr if done.returncode else ""
-    for directory in (top, f"{top}/kubernetes"):
-        assert validate(directory) == "", f"Vagrant's complaints in {directory}"
-    assert "/no.deb" in validate(top, WEFT_DEB="no.deb"), "a package that is missing is not named"
-    write(f"{scratch}/{name}", page.replace("\napt install ./", "\ndpkg -i "))
-    assert f"{name} has no block" in validate(top), "a change of the manual goes unnoticed"
-    step("Vagrant accepts both files for VirtualBox")
+    skip_without("vagrant", "vagrantfile")
+    top = tmp_path / "deploy/vagrant"
+    shutil.copytree(f"{SOURCE}/deploy/vagrant", top, ignore=shutil.ignore_patterns(".vagrant"))
+    (tmp_path / PAGE).parent.mkdir(parents=True)
+    shutil.copy(f"{SOURCE}/{PAGE}", tmp_path / PAGE)
+    (tmp_path / "VBoxManage").write_text("#!/bin/sh\necho 7.0.0r1\n")
+    (tmp_path / "VBoxManage").chmod(0o755)
+    return run
 
 
-def check_node(scratch):
-    path = os.path.join(SOURCE, "deploy/vagrant/kubernetes/node")
-    subprocess.run(["sh", "-n", path], check=True)
-    script = read(path)
-    assert f"\nRANGE={RANGE}\n" in script, "kube-proxy's clusterCIDR is not Weft's range"
-    write(f"{scratch}/config.toml",
-          textwrap.dedent(re.search(r"config.toml <<-END\n(.*?)\tEND", script, re.S)[1]))
-    merged = subprocess.run(["containerd", "--config", f"{scratch}/config.toml", "config", "dump"],
-                            check=True, text=True, stdout=subprocess.PIPE).stdout
+@pytest.mark.parametrize("directory", [".", "kubernetes"])
+def test_vagrant_accepts_the_file(validate, directory):
+    assert validate(directory) == ""
+
+
+def test_missing_package_is_named(validate):
+    assert "/no.deb" in validate(WEFT_DEB="no.deb")
+
+
+def test_change_of_the_manual_is_noticed(validate, tmp_path):
+    page = tmp_path / PAGE
+    page.write_text(page.read_text().replace("\napt install ./", "\ndpkg -i "))
+    assert f"{PAGE} has no block" in validate()
+
+
+def test_node_script_gives_kube_proxy_the_range():
+    subprocess.run(["sh", "-n", NODE_SCRIPT], check=True)
+    assert f"\nRANGE={RANGE}\n" in NODE_SCRIPT.read_text()
+
+
+def test_containerd_looks_where_the_manifest_installs(tmp_path):
+    skip_without("containerd", "kube")
+    config = tmp_path / "config.toml"
+    config.write_text(textwrap.dedent(
+        re.search(r"config.toml <<-END\n(.*?)\tEND", NODE_SCRIPT.read_text(), re.S)[1]))
+    merged = subprocess.check_output(["containerd", "--config", config, "config", "dump"],
+                                     text=True)
     cri = tomllib.loads(merged)["plugins"]["io.containerd.grpc.v1.cri"]
     runc = cri["containerd"]["runtimes"]["runc"]
-    assert runc["runtime_type"] and runc["options"]["SystemdCgroup"], f"containerd's runc: {runc}"
-    manifest = read(SOURCE, "deploy/kubernetes/weft.yaml")
+    assert runc["runtime_type"] and runc["options"]["SystemdCgroup"]
+    manifest = pathlib.Path(SOURCE, "deploy/kubernetes/weft.yaml").read_text()
     for directory in (cri["cni"]["bin_dir"], cri["cni"]["conf_dir"]):
-        assert f"hostPath: {{path: {directory}," in manifest, f"weft.yaml lacks {directory}"
-    step("containerd looks where weft.yaml installs")
-
-
-def main():
-    for program, purpose in (("vagrant", "vagrantfile"), ("containerd", "kube")):
-        if not shutil.which(program):
-            print(f"{program} not installed: run deploy/install-packages {purpose} once")
-            return SKIP
-    with tempfile.TemporaryDirectory() as scratch:
-        check_node(scratch)
-        check_vagrant(scratch)
-    return 0
-
-
-def test_vagrantfiles():
-    assert not main()
+        assert f"hostPath: {{path: {directory}," in manifest

@@ -165,7 +165,8 @@ class Pairs(Cluster):
         for node in (first, second):
             node.agent.wait_ready()
         if isolated:
-            load_policies([first, second], [policy("p", {"app": "server"}, [rule([pods(app="a")])])])
+            load_policies([first, second],
+                          [policy("p", {"app": "server"}, [rule([pods(app="a")])])])
         client, beside, remote = (first.add_pod("a", app="a"),
                                   first.add_pod("b", app="server"),
                                   second.add_pod("c", app="server"))

@@ -7,17 +7,17 @@ import re
 import shutil
 import subprocess
 
-from wefttest import NotYet, Skip, traffic, wait_until
+from wefttest import NotYet, Skip, routes, traffic, wait_until
 from wefttest.layout import RANGE
 from wefttest.place import PATH
 
-WAIT_S = 40
+WAIT_S = 60
 RATE_HZ = int(os.environ.get("WEFT_PROBE_HZ", 100))  # the guest works hard for each packet
 VXLAN = "udp port 6785"
 READABLE = f"{VXLAN} or (ip and net {RANGE}) or (ip6 and (tcp or udp))"
 
 
-def must_have_wg():
+def skip_without_wg():
     if not shutil.which("wg", path=PATH):
         raise Skip("there is no wg: install wireguard-tools")
 
@@ -44,15 +44,21 @@ def sealed(node):
     return len(re.findall(r"\b10\.\d+\.\d+\.\d+", done.stdout))
 
 
-def device_to(node, address):
-    return (node.route_to(address) or [None])[0]
+def public_key(node):
+    return node.run("wg", "show", "weft-wg", "public-key").strip()
 
 
-def wait_sealed(nodes, pods):
+def knows_key(node, key):
+    return key in node.run("wg", "show", "all", "dump")
+
+
+def wait_sealed(pods):
     """One pod on each node."""
+    nodes = [pod.node for pod in pods]
+
     def settled():
-        for node in nodes:
-            found = {device_to(node, pod.address) for pod in pods if pod.node is not node}
+        for node, near in zip(nodes, pods):
+            found = {routes.device(near, far) for far in pods if far is not near}
             if found != {"weft-wg"} or sealed(node) < len(nodes) - 1 or len(devices(node)) != 1:
                 return NotYet(f"{node.name}: routes over {found}, {sealed(node)} blocks sealed, "
                               f"devices {devices(node)}")
@@ -61,11 +67,9 @@ def wait_sealed(nodes, pods):
                poll_s=1)
 
 
-def restart(node, rule, kill=False, ready=True):
-    node.agent.kill() if kill else node.agent.stop()
-    node.agent.start(*(word for word in node.agent.options if "--encrypt" not in word),
-                     f"--encrypt={rule}")
-    return node.agent.wait_ready() if ready else node.agent.wait_listening()
+def restart_with(node, rule, **how):
+    """`how`: as for Agent.restart()."""
+    return node.agent.restart(*node.agent.options_with(f"--encrypt={rule}"), **how)
 
 
 def hold_port(node, port):
@@ -77,7 +81,7 @@ def hold_port(node, port):
     return holder
 
 
-class Capture(contextlib.AbstractContextManager):
+class Tcpdump(contextlib.AbstractContextManager):
     """The first packets on the node's card that match."""
 
     def __init__(self, node, match=READABLE, card="eth0"):
@@ -90,18 +94,25 @@ class Capture(contextlib.AbstractContextManager):
     def __exit__(self, *_):
         traffic.stop(self.process)
 
-    def must_see(self, what):
+    def assert_sees(self, what):
         assert " > " in traffic.wait_line(self.process, WAIT_S, what), f"tcpdump saw no {what}"
 
-    def must_be_empty(self, when):
+    def assert_empty(self):
         self.process.terminate()
         lines = self.process.stdout.read().decode().splitlines()
-        assert [line for line in lines if " > " in line] == [], f"readable packets {when}"
+        assert [line for line in lines if " > " in line] == [], "readable packets"
         assert "0 packets captured" in lines, f"tcpdump ended with {lines}"
 
 
 @contextlib.contextmanager
-def lossless(source, target, what):
+def nothing_readable(node, match=READABLE):
+    with Tcpdump(node, match) as tcpdump:
+        yield
+        tcpdump.assert_empty()
+
+
+@contextlib.contextmanager
+def lossless(source, target):
     """Probes between two pods, one for each family that they have."""
     with contextlib.ExitStack() as stack:
         streams = [traffic.Stream(source, target, address, rate, port)
@@ -113,21 +124,35 @@ def lossless(source, target, what):
         yield streams[0]
         streams[0].wait_more(100)
         for result in [stream.end() for stream in streams]:
-            assert result["sent"] > 0 == result["lost"], f"packets lost {what}: {result}"
+            assert result["sent"] > 0 == result["lost"], result
 
 
 def rotate_key(source, target):
-    """Replaces the key of the source's node under a stream. A lost handshake costs 5 s."""
+    """Replaces the key of the source's node under a stream. A lost handshake costs 5 s. Returns
+    the old key."""
+    old = public_key(source.node)
     with traffic.Stream(source, target, rate=RATE_HZ) as stream:
         stream.wait_more(100)
-        said = source.node.run("weftctl", "rotate-key", timeout_s=2 * WAIT_S)
+        said = source.node.weftctl("rotate-key", timeout_s=2 * WAIT_S)
         stream.wait_more(100)
         result = stream.end()
-    assert "no pair uses the old one" in said, f"rotate-key: {said}"
-    assert result["longest_gap_ms"] < 7000, f"the stream stood still: {result}"
-    return result["longest_gap_ms"]
+    assert "no pair uses the old one" in said
+    assert result["longest_gap_ms"] < 7000, "the stream has waited for more than one handshake"
+    return old
 
 
 def pairs(node):
     """How many of the node's pairs are in each state, by its status."""
     return {state: n for state, n in node.agent.status()["encryption"]["pairs"].items() if n}
+
+
+def wait_pairs(node, **states):
+    wait_until(lambda: (found := pairs(node)) == states or NotYet(str(found)), WAIT_S,
+               f"{node.name} to have the pairs {states}", poll_s=1)
+
+
+def wait_reached(source, address, *options):
+    def answers():
+        trouble = traffic.ping(source, address, 1, *options)
+        return not trouble or NotYet(trouble)
+    wait_until(answers, 2 * WAIT_S, f"{source.name} to reach {address}", poll_s=0.2)

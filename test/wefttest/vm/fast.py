@@ -45,28 +45,31 @@ def listed(node):
     return None
 
 
-def wait_listed(node, what, without=()):
+def wait_listed(node, without=()):
+    """Until the flowtable has exactly Weft's links."""
     def complete():
         have, want = listed(node), [name for name in node.weft_links() if name not in without]
         return have == want or NotYet(f"it has {have} of {want}")
-    wait_until(complete, WAIT_S, f"the flowtable of {node.name} {what}", poll_s=0.1)
+    wait_until(complete, WAIT_S, f"the flowtable of {node.name}", poll_s=0.1)
 
 
 def offloaded(node):
     return node.run("conntrack", "-L").count("[OFFLOAD]")
 
 
-def restart(node, *flags, program="weftd"):
-    """With these flags in place of an earlier --fast-path."""
-    if node.agent.alive:
-        node.agent.stop()
-    node.agent.program = program
-    node.agent.start(*(word for word in node.agent.options if "--fast-path" not in word), *flags)
-    return node.agent.wait_ready()
+def wait_offloaded(node, number):
+    wait_until(lambda: (have := offloaded(node)) == number or NotYet(f"it has {have}"), 60,
+               f"{number} flows in the flowtable", poll_s=0.5)
 
 
-class Flows:
-    """helpers/flows.py in a pod."""
+def open_flows(flows, sources, server, first_port):
+    """Opens a TCP and a UDP flow of traffic.Flows from each source. Returns their dials."""
+    return [flows.open(traffic.Dial(source, server, f"{protocol}/{port}"))
+            for port, source in enumerate(sources, first_port) for protocol in ("tcp", "udp")]
+
+
+class Echoes:
+    """programs/flows.py in a pod. It answers on PORT, and keeps connections to others busy."""
 
     def __init__(self, pod):
         self.pod = pod
@@ -77,6 +80,10 @@ class Flows:
     def order(self, line):
         self.process.stdin.write(f"{line}\n".encode())
         return json.loads(traffic.wait_line(self.process, WAIT_S, f"'{line}' in {self.pod.name}"))
+
+    def open(self, name, address, protocols=("tcp", "udp")):
+        for protocol in protocols:
+            self.order(f"open {protocol}-{name} {protocol} {address}")
 
     def counts(self):
         return self.order("tell")["flows"]
@@ -94,21 +101,20 @@ class Flows:
             return not stuck or NotYet(f"stuck: {stuck}")
         wait_until(more, WAIT_S, f"connections of {self.pod.name} going on", poll_s=0.1)
 
-    def wait_fast(self, nodes, what):
+    def wait_fast(self, nodes):
         def bypassing():
             before = [count(node, "slow") for node in nodes]
             self.wait_more()
             slow = [count(node, "slow") - was for node, was in zip(nodes, before)]
             return not any(slow) or NotYet(f"packets on the slow path: {slow}")
-        wait_until(bypassing, WAIT_S, f"the fast path {what}")
+        wait_until(bypassing, WAIT_S, "the fast path")
 
-    def assert_none_lost(self, nodes, what):
+    def assert_none_lost(self, nodes):
         self.order("pause")
         wait_until(lambda: all(sent == echoed for sent, echoed in self.counts().values())
-                   or NotYet(f"sent and echoed: {self.counts()}"), 10, f"all echoes {what}")
+                   or NotYet(f"sent and echoed: {self.counts()}"), WAIT_S, "all echoes")
         self.order("resume")
-        assert [count(node, "invalid") for node in nodes] == [0] * len(nodes), (
-            f"invalid packets {what}")
+        assert [count(node, "invalid") for node in nodes] == [0] * len(nodes)
 
     def close_all(self):
         for name in self.counts():

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Virtual machines on the rig's underlay, with a kernel, a systemd and a power switch of their own.
+"""Virtual machines in a cluster, each with its own kernel, systemd and power switch.
 
   eth0      QEMU's own network, as VirtualBox's NAT: 10.0.2.15 on every machine. The default route
             goes there, and ssh comes from there
@@ -19,7 +19,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from wefttest import Agent, Cluster, NotYet, cluster, step, traffic, wait_until
+from wefttest import Agent, Cluster, NotYet, Skip, cluster, step, traffic, wait_until
 from wefttest.install import built
 from wefttest.install.blocks import INSTALL, Manual
 from wefttest.layout import UNDERLAY
@@ -54,7 +54,7 @@ def package():
     return os.path.abspath(os.environ.get("WEFT_DEB") or built.deb())
 
 
-def told(words, page=INSTALL):
+def from_manual(words, page=INSTALL):
     """A block of the manual, with the addresses that there are here."""
     return Manual().take(page, words).replace(MANUAL_ADDRESSES, f"{UNDERLAY}.")
 
@@ -64,24 +64,24 @@ def at_once(function, machines):
 
 
 class VmAgent(Agent):
-    """To the rig an agent is a process and a log. Systemd's ends with its machine."""
+    """systemd runs it, so `process` is the machine's QEMU and `log` is its console."""
 
     def wait_ready(self, seconds=SLOW_S):
         return super().wait_ready(seconds)
 
 
-class Remote(Place):
+class SshPlace(Place):
     """Where ssh leads: it takes a command as one text."""
 
     def entering(self, argv):
         return [*self.enter, shlex.join(argv)]
 
 
-class Machine(Remote):
-    """Reached from `host`, as root."""
+class SshHost(SshPlace):
+    """Reached from the underlay, as root."""
 
-    def __init__(self, host, number, files, log):
-        self.host, self.number, self.name = host, number, f"n{number}"
+    def __init__(self, underlay, number, files, log):
+        self.underlay, self.number, self.name = underlay, number, f"n{number}"
         self.address = f"{UNDERLAY}.{10 + number}"
         self.files = files
         self.agent = VmAgent(self, log)
@@ -95,29 +95,30 @@ class Machine(Remote):
 
     @property
     def enter(self):
-        return [*self.host.enter, *SSH, "-o", f"ControlPath={self.path('ssh')}", "-l", "root",
+        return [*self.underlay.enter, *SSH, "-o", f"ControlPath={self.path('ssh')}", "-l", "root",
                 "-i", disk.path("key"), *self.dial()]
 
     def type(self, text):
         """What a person types, line after line, until something fails. A question gets a yes."""
         return self.run("bash", "-ec", text, stdin="y\n", timeout_s=SLOW_S)
 
+    def add_pod(self, name):
+        self.type(f"ip netns add {name}\nweftctl attach /run/netns/{name}")
+        return SshPod(self, name)
+
     def kernel_state(self):
         return set(self.type(KERNEL_STATE).splitlines())
 
 
-class Pod(Remote):
-    """A namespace that `weftctl attach` puts into the network."""
-
-    def __init__(self, machine, name):
-        self.name = f"{machine.name}-{name}"
-        self.enter = [*machine.enter, "ip", "netns", "exec", name]
-        machine.type(f"ip netns add {name}\nweftctl attach /run/netns/{name}")
+class SshPod(SshPlace):
+    def __init__(self, node, name):
+        self.node, self.name = node, f"{node.name}-{name}"
+        self.enter = [*node.enter, "ip", "netns", "exec", name]
         link, = self.json("ip", "-j", "-4", "addr", "show", "eth0")
         self.address = link["addr_info"][0]["local"]
 
 
-def must_reach(pods):
+def wait_all_reach(pods):
     """Every pod every other one. A route may come a moment after its node is ready."""
     pairs = [(a, b.address, b.name) for a in pods for b in pods if a is not b]
 
@@ -127,11 +128,11 @@ def must_reach(pods):
     wait_until(reached, SLOW_S, "pods reach each other")
 
 
-class Emulated(Machine):
+class VmHost(SshHost):
     """`archive` appears as its second disk."""
 
-    def __init__(self, host, number, files, log, archive):
-        super().__init__(host, number, files, log)
+    def __init__(self, underlay, number, files, log, archive):
+        super().__init__(underlay, number, files, log)
         self.archive = archive
         self.fresh_state = self.prompted_at = None
         disk.copy(self.path("disk"))
@@ -157,7 +158,7 @@ class Emulated(Machine):
     def power_on(self):
         log = self.agent.log
         self.agent.last_start = os.path.getsize(log) if os.path.exists(log) else 0
-        self.agent.process = self.host.popen(*self.command())
+        self.agent.process = self.underlay.popen(*self.command())
 
     def wait_booted(self):
         wait_until(lambda: " login:" in self.agent.log_text(True), SLOW_S,
@@ -184,7 +185,7 @@ class Emulated(Machine):
         self.type(f"cat >/etc/network/interfaces.d/eth1 <<END\n{CARD} {self.address}/24\nEND\n"
                   f"ifup eth1\ntar -C / -xf {ARCHIVE}\napt-get update")
         self.fresh_state = self.kernel_state()
-        self.type(told("apt install ./"))
+        self.type(from_manual("apt install ./"))
 
     def create_cluster(self, others):
         join = self.type(f"weftctl init {self.address}").splitlines()[-1]
@@ -201,6 +202,9 @@ class VmCluster(Cluster):
     """Machines with Weft's package. What a Cluster can do to cables and power, it can do here."""
 
     def __init__(self, nodes):
+        if reason := disk.missing():
+            raise Skip(reason)
+        disk.directory()  # takes minutes at first
         super().__init__(nodes)
         self.build = None  # all programs come from the package
 
@@ -219,16 +223,16 @@ class VmCluster(Cluster):
 
     def start_agents(self, extra=()):
         """Installed as the manual says, and rebooted."""
-        at_once(Emulated.install, self.nodes)
+        at_once(VmHost.install, self.nodes)
         self.nodes[0].create_cluster(self.nodes[1:])
         step("the package is installed")
-        at_once(Emulated.reboot, self.nodes)
+        at_once(VmHost.reboot, self.nodes)
         at_once(lambda machine: machine.agent.wait_ready(), self.nodes)
 
     def add_node(self, number):
         name = f"n{number}"
         self.underlay.ip(f"tuntap add {name} mode tap\nlink set {name} master lan up")
-        machine = Emulated(self.underlay, number, os.path.join(cluster.files_path(self.id), name),
+        machine = VmHost(self.underlay, number, os.path.join(cluster.files_path(self.id), name),
                            os.path.join(self.logs, f"{name}.log"), self.archive)
         self.nodes.append(machine)
         machine.power_on()

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The size of a message. The kernel refuses each, because it names no family; test/vm has more. */
+/* The size of a message. The kernel refuses each, because it names no family; guests test more. */
 #include "io/netlink/netlink.h"
 
 #include "lib/check.h"

@@ -1,19 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The kernel's side of encryption, driven by test/drivers/kernel_test.c in the place of an agent: drift
-is repaired, changes leave what an audit wants, unheard peers keep their entries, and 10,000 peers
-are added in passes so short that a pod need not wait. The peers are made up."""
+"""The kernel's side of encryption, driven by drivers/kernel_test.c in the place of an agent. The
+peers are made up."""
 
 import base64
 import random
-import secrets
 
 import pytest
 
-from wefttest import Cluster, step
+from wefttest import Cluster, random_seed, step
 from wefttest.kernel_node import KernelNode
 from wefttest.vm import encrypted
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800),
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900),
               pytest.mark.guest(counting=True)]
 
 TUNNEL, WG, NONE = range(3)
@@ -33,8 +31,8 @@ def transport(uid, which=WG, sealed=1, standby=0, peer_key=7):
 
 def settle(kernel):
     while (report := kernel.driver.ask("due"))["sent"] or report["audited"]:
-        assert report["us"] < 20e6, f"a long pass: {report}"
-        assert report["text"] == "", "the failure"
+        assert report["us"] < 20e6
+        assert report["text"] == ""
 
 
 def routes(node, block):
@@ -43,34 +41,60 @@ def routes(node, block):
             if "169.254" in route.get("gateway", "")]
 
 
-def check_drift(kernel):
-    node = kernel.node
+@pytest.fixture(scope="module")
+def kernel():
+    encrypted.skip_without_wg()
+    with Cluster(1, start=False) as cluster:
+        made = KernelNode(cluster.nodes[0], cluster.logs)
+        made.settings["ipv6"] = 1
+        yield made
+        made.driver.end()
+
+
+def test_peer_gets_the_prefixes_of_its_blocks(kernel):
     kernel.want(DEVICE, f"peer {A} 192.168.56.100 4 5", transport(A))
     kernel.good_pass()
     kernel.quiet_pass("with a peer")
-    assert encrypted.allowed(node) == {key(7): ["10.32.1.0/25", "fd00:0:0:4::/63"]}, "the peers"
-    before = encrypted.settings(node)
-    for change in ("link del weft-wg", "link set weft-wg down", "link set weft-wg mtu 1200",
-                   "link set weft-wg down\nlink set weft-wg name mine",
-                   "addr flush dev weft-wg", "route flush dev weft-wg"):
-        kernel.assert_repairs("by another program", lambda c=change: node.ip(c))
-        assert (encrypted.settings(node), routes(node, 4)) == (before, ["weft-wg"]), change
-    for change in (f"peer {key(7)} remove", f"peer {key(7)} allowed-ips 0.0.0.0/0",
-                   f"peer {key(7)} preshared-key /dev/fd/0", "private-key /dev/fd/0",
-                   f"peer {key(9)} allowed-ips 10.32.1.0/25", "listen-port 7"):
-        node.run("wg", "set", "weft-wg", *change.split(), stdin=key(5))
-        assert kernel.good_pass()["repaired"], f"no repair after 'wg set {change}'"
-        assert encrypted.settings(node) == before, f"after 'wg set {change}'"
-        kernel.quiet_pass(f"after 'wg set {change}'")
-    step("drift of devices and peers is repaired")
+    assert encrypted.allowed(kernel.node) == {key(7): ["10.32.1.0/25", "fd00:0:0:4::/63"]}
 
 
-def check_sealed(kernel):
+@pytest.mark.parametrize("change", [
+    "link del weft-wg",
+    "link set weft-wg down",
+    "link set weft-wg mtu 1200",
+    pytest.param("link set weft-wg down\nlink set weft-wg name mine", id="rename"),
+    "addr flush dev weft-wg",
+    "route flush dev weft-wg",
+])
+def test_changed_device_is_repaired(kernel, change):
+    node, before = kernel.node, encrypted.settings(kernel.node)
+    kernel.assert_repairs("by another program", lambda: node.ip(change))
+    assert (encrypted.settings(node), routes(node, 4)) == (before, ["weft-wg"])
+
+
+@pytest.mark.parametrize("change", [
+    "peer {ours} remove",
+    "peer {ours} allowed-ips 0.0.0.0/0",
+    "peer {ours} preshared-key /dev/fd/0",
+    "private-key /dev/fd/0",
+    "peer {other} allowed-ips 10.32.1.0/25",
+    "listen-port 7",
+])
+def test_change_by_wg_is_repaired(kernel, change):
+    node, before = kernel.node, encrypted.settings(kernel.node)
+    node.run("wg", "set", "weft-wg", *change.format(ours=key(7), other=key(9)).split(),
+             stdin=key(5))
+    assert kernel.good_pass()["repaired"]
+    assert encrypted.settings(node) == before
+    kernel.quiet_pass("after the repair")
+
+
+def test_sealed_peer_has_no_readable_way(kernel):
     node = kernel.node
     kernel.change(transport(A, sealed=0, standby=1))
-    assert (routes(node, 4), encrypted.sealed(node)) == (["weft-wg", "weft-vx"], 0), "standby"
+    assert (routes(node, 4), encrypted.sealed(node)) == (["weft-wg", "weft-vx"], 0)
     kernel.change(transport(A, standby=1))
-    assert (routes(node, 4), encrypted.sealed(node)) == (["weft-wg"], 2), "sealed"
+    assert (routes(node, 4), encrypted.sealed(node)) == (["weft-wg"], 2)
     node.ip("route add 10.32.1.9 via 192.168.56.1")
     done = node.run("bash", "-c", "echo >/dev/udp/10.32.1.9/9", check=False)
     assert "not permitted" in done.stderr, f"a foreign route carries a sealed block: {done.stderr}"
@@ -78,10 +102,9 @@ def check_sealed(kernel):
     for which in (TUNNEL, NONE):
         kernel.change(transport(A, which))
         assert routes(node, 4) == [], f"routes of a sealed peer on transport {which}"
-    step("a sealed peer has no readable way")
 
 
-def check_unheard(kernel):
+def test_unheard_peers_keep_their_entries_but_no_readable_route(kernel):
     node = kernel.node
     kernel.want(DEVICE, f"peer {A} 192.168.56.100 4 5", transport(A),
                 f"peer {B} 192.168.56.101 8",
@@ -98,17 +121,14 @@ def check_unheard(kernel):
         assert (encrypted.settings(node), node.state()) == before, f"with {lines}"
     kernel.want(DEVICE, f"peer {A} - 4 5", f"peer {B} - 8", transport(B, TUNNEL))
     kernel.good_pass()
-    assert (routes(node, 4), routes(node, 8)) == (["weft-wg"], []), "routes when B is sealed"
+    assert (routes(node, 4), routes(node, 8)) == (["weft-wg"], [])
     kernel.want(DEVICE)
     kernel.good_pass()
-    assert encrypted.allowed(node) == {}, "peers without a row"
-    step("unheard peers keep their entries, but no readable route once they are sealed")
+    assert encrypted.allowed(node) == {}
 
 
-def check_random_changes(kernel):
-    seed = secrets.randbits(32)
-    print(f"seed {seed}")
-    dice = random.Random(seed)
+def test_random_changes_leave_nothing_to_an_audit(kernel):
+    dice = random.Random(random_seed())
     uids = [f"98:00:00:00:{n:02x}:00" for n in range(1, 5)]
 
     def some_change():
@@ -125,10 +145,9 @@ def check_random_changes(kernel):
         report = kernel.change(*lines)
         assert (report["audited"], report["text"]) == (False, ""), f"the pass for {lines}"
         kernel.quiet_pass(f"after {lines}")
-    step("100 random changes leave nothing to an audit")
 
 
-def check_many(kernel):
+def test_10000_peers_are_added_in_passes_too_short_to_delay_a_pod(kernel):
     kernel.settings["ipv6"] = 0
     kernel.want("peers 10000", DEVICE)
     settle(kernel)
@@ -138,31 +157,18 @@ def check_many(kernel):
     assert kernel.wire(pod).split()[0] == "ok", "a pod among the passes"
     while reports[-1]["sent"]:
         reports.append(kernel.driver.ask("due"))
-    assert len(encrypted.allowed(kernel.node)) == 10000, "peers"
+    assert len(encrypted.allowed(kernel.node)) == 10000
     audit_ms, *others = (report["cpu_us"] / INSTRUCTIONS_PER_US for report in reports)
     all_ms = audit_ms + sum(others)
     step(f"10,000 peers, reckoned from instructions: {all_ms:.0f} ms, in an audit of "
          f"{audit_ms:.0f} ms and {len(others)} passes of at most {max(others):.1f} ms")
-    assert all_ms <= 1500 and max(others) <= 3, "that is above 1,500 ms, or leaves ADD no 2 of 5 ms"
+    assert all_ms <= 1500
+    assert max(others) <= 3, "that leaves ADD less than 2 of its 5 ms"
+
+
+def test_device_and_rules_go_when_nothing_is_wanted(kernel):
     kernel.want()
     kernel.good_pass()
     settle(kernel)
-    assert ((encrypted.devices(kernel.node), "weft-wg" in str(kernel.node.weft_table())) ==
-            ([], False)), "devices and rules when nothing is wanted"
-
-
-def test_encrypt_kernel():
-    encrypted.must_have_wg()
-    with Cluster(1, start=False) as rig:
-        kernel = KernelNode(rig.nodes[0], rig.logs)
-        kernel.settings["ipv6"] = 1
-        try:
-            check_drift(kernel)
-            check_sealed(kernel)
-            check_unheard(kernel)
-            check_random_changes(kernel)
-            check_many(kernel)
-        except BaseException:
-            print(*kernel.driver.lines()[-30:], sep="\n")
-            raise
-        kernel.driver.end()
+    assert encrypted.devices(kernel.node) == []
+    assert "weft-wg" not in str(kernel.node.weft_table())

@@ -3,7 +3,6 @@
 machine has the image's files, busybox and the kernel's modules. Each architecture reads a ledger
 that the other has signed; `char` is unsigned on one and signed on the other."""
 
-import contextlib
 import glob
 import io
 import json
@@ -12,20 +11,19 @@ import shlex
 import shutil
 import subprocess
 import tarfile
-import tempfile
 import time
 
 import pytest
 
 from weftbuild import caches, cross
-from wefttest import Cluster, NotYet, Skip, build_directory, image, step, traffic, wait_until
-from wefttest.layout import UNDERLAY
+from wefttest import Cluster, NotYet, build_directory, image, step, traffic, wait_until
+from wefttest.layout import SECRET, UNDERLAY
 from wefttest.pod import CONFIG, cni_config
 from wefttest.policies import pods, policy, rule
 from wefttest.vm import initramfs
 from wefttest.vm.kernels import Kernel, read_file
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500)]
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(1500)]
 
 ADDRESS = f"{UNDERLAY}.64"
 SLOW_S = 400
@@ -73,18 +71,18 @@ def modules_archive(kernel):
     return content.getvalue()
 
 
-class Arm:
-    """The emulated machine, with a cable to the rig's LAN."""
+class ArmConsole:
+    """The emulated machine, with a cable to the cluster's LAN."""
 
-    def __init__(self, rig, layer, tmp):
+    def __init__(self, cluster, layer, tmp):
         kernel, busybox = debian_parts()
         with open(os.path.join(tmp, "initramfs"), "wb") as out:
             initramfs.write(out, {
                 "init": INIT.encode(), "busybox": read_file(busybox), "image.tar": layer,
                 "modules.tar": modules_archive(kernel),
-                "secret": read_file(os.path.join(rig.tools, "secret"))})
-        rig.underlay.ip("tuntap add arm mode tap\nlink set arm master lan up")
-        self.qemu = rig.underlay.popen(
+                "secret": read_file(os.path.join(cluster.tools, "secret"))})
+        cluster.underlay.ip("tuntap add arm mode tap\nlink set arm master lan up")
+        self.qemu = cluster.underlay.popen(
             "qemu-system-aarch64", "-M", "virt", "-accel", "tcg", "-cpu", "cortex-a72", "-m", 512,
             "-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio",
             "-kernel", kernel.image, "-initrd", out.name,
@@ -128,7 +126,7 @@ class Arm:
                  " >>/log 2>&1 & agent=$!")
         self.wait("weftctl status -o json | grep -q '\"state\":.\"ready\"'")
 
-    def attach(self, name, config=None):
+    def add_pod(self, name, config=None):
         """By the image's CNI program. Returns the address; $NAME is a process of the pod."""
         self.run(f"unshare -n sleep 1d & {name}=$!")
         self.wait(f"[ $(readlink /proc/${name}/ns/net) != $(readlink /proc/1/ns/net) ]")
@@ -139,99 +137,109 @@ class Arm:
         return json.loads(result)["ips"][0]["address"].removesuffix("/32")
 
 
-@contextlib.contextmanager
-def booted(*arguments):
-    arm = Arm(*arguments)
-    try:
-        yield arm
-    except AssertionError:
-        print("--- agent on arm64\n" + arm.attempt("tail -n 40 /log")[1])
-        raise
+@pytest.fixture(scope="module")
+def built(tmp_path_factory):
+    """The image, and the path of its bill of materials."""
+    if lacking := [name for name in ("qemu-system-aarch64", "qemu-aarch64", "aarch64-linux-gnu-gcc")
+                   if not shutil.which(name)]:
+        pytest.skip(f"{', '.join(lacking)} not installed: run deploy/install-packages vm cross")
+    directory = tmp_path_factory.mktemp("image")
+    bill = f"{directory}/sbom.json"
+    return image.build(f"{directory}/arm64.tar", "--arch", "arm64", "--sbom", bill,
+                       "--build-dir", build_directory() + "-arm64"), bill
 
 
-def build_image(tmp):
-    """Returns the layer. It must pass what the amd64 image passes."""
-    out, bill = os.path.join(tmp, "arm64.tar"), os.path.join(tmp, "sbom.json")
-    archive = image.build(out, "--arch", "arm64", "--sbom", bill, "--build-dir",
-                          build_directory() + "-arm64")
+@pytest.fixture(scope="module")
+def cluster(built):
+    """n1 has created it, and n2 joins later."""
+    with Cluster(2, start=False) as made:
+        made.nodes[0].start_agent([], init=True)
+        made.nodes[0].agent.wait_ready()
+        yield made
+
+
+@pytest.fixture(scope="module")
+def console(cluster, built, tmp_path_factory):
+    if not os.path.exists("/dev/net/tun"):
+        pytest.skip("there is no /dev/net/tun for the virtual machine's cable")
+    return ArmConsole(cluster, built[0].layer, tmp_path_factory.mktemp("arm64"))
+
+
+@pytest.fixture
+def arm(console):
+    """pytest shows the agent's log if the test has failed."""
+    yield console
+    print("--- agent on arm64\n" + console.attempt("tail -n 40 /log")[1])
+
+
+@pytest.fixture(scope="module")
+def near(cluster):
+    return cluster.nodes[0].pod("near").attach()
+
+
+@pytest.fixture(scope="module")
+def address(console):
+    """Of the pod $first on arm64."""
+    return console.add_pod("first")
+
+
+def wait_full_packet(place, address):
+    wait_until(lambda: not (why := traffic.ping(place, address, 5, "-s", "1422", "-M", "do"))
+               or NotYet(why), SLOW_S, f"{place.name} reaches {address}")
+
+
+def test_image_passes_the_checks_of_the_amd64_image(built):
+    archive, bill = built
     assert archive.config["architecture"] == "arm64"
     archive.assert_entries()
     archive.assert_contents()
     archive.assert_sizes()
     archive.assert_sbom(bill)
     assert caches.root("cross").encode() not in archive.layer, "the image names the sysroot"
-    return archive.layer
 
 
-def must_ping(place, address):
-    wait_until(lambda: not (why := traffic.ping(place, address, 5, "-s", "1422", "-M", "do"))
-               or NotYet(why), SLOW_S, f"{place.name} reaches {address}")
+def test_agent_joins_an_amd64_cluster(cluster, arm):
+    step(arm.run("uname -mr; weftd --version; weft-kube --version"))
+    arm.start_agent(cluster.nodes[0])
 
 
-def check_traffic(arm, near):
-    first, second = arm.attach("first"), arm.attach("second")
-    must_ping(near, first)
-    for address in (second, near.address, near.node.address):
-        arm.wait(f"nsenter -t $first -n ping -c 1 -W 5 {address}")
-    step(f"pods {first} and {second} on arm64 and {near.address} on amd64 reach each other")
-    return first
+def test_pods_reach_each_other(arm, near, address):
+    second = arm.add_pod("second")
+    wait_full_packet(near, address)
+    for target in (second, near.address, near.node.address):
+        arm.wait(f"nsenter -t $first -n ping -c 1 -W 5 {target}")
 
 
-def check_leader(rig, arm, address):
-    """A node that joins later has its blocks from the arm64 agent."""
-    old, late = rig.nodes
-    old.run("weftctl", "leader", "move", "arm", timeout_s=SLOW_S)
-    late.agent.start("--name", late.name, "--node-ip", late.address, "--peer", ADDRESS,
-                     "--secret-file", "/usr/local/sbin/secret")
-    late.agent.wait_ready(SLOW_S)
-    must_ping(late.pod("late").attach(), address)
-    step("the ledger moved to arm64, which gave blocks to a new amd64 node")
-
-
-def check_policy(arm, node):
+def test_policy_tells_amd64_pods_apart(cluster, arm):
     """Labels cross the architectures, and the filter has the byte order that the kernel wants."""
+    def connects(pod, port):
+        return not pod.run("bash", "-c", f"timeout 3 bash -c ': </dev/tcp/{db}/{port}'",
+                           check=False).returncode
     rules = policy("db", {"app": "db"}, [rule([pods(app="web")], [{"port": 5432}])])
     arm.wait(f"echo {shlex.quote(json.dumps(rules))} >/policy && weftctl policy load /policy")
-    address = arm.attach("db", cni_config(app="db"))
+    db = arm.add_pod("db", cni_config(app="db"))
     arm.run("for port in 5432 5433; do nsenter -t $db -n nc -ll -p $port -e true & done")
-    web, job = (node.pod(app).attach(cni_config(app=app)) for app in ("web", "job"))
-
-    def connects(pod, port):
-        return not pod.run("bash", "-c", f"timeout 3 bash -c ': </dev/tcp/{address}/{port}'",
-                           check=False).returncode
+    web, job = (cluster.nodes[0].add_pod(app, app=app) for app in ("web", "job"))
     wait_until(lambda: connects(web, 5432), SLOW_S, "the allowed connection")
-    assert not connects(job, 5432) and not connects(web, 5433), "arm64 lets a refused flow in"
-    step("a policy on arm64 tells pods of amd64 apart")
+    assert not connects(job, 5432)
+    assert not connects(web, 5433)
 
 
-def check_restart(arm, near, address):
+@pytest.mark.usefixtures("arm")
+def test_arm64_leader_gives_blocks_to_a_new_node(cluster, address):
+    old, late = cluster.nodes
+    old.weftctl("leader", "move", "arm", timeout_s=SLOW_S)
+    late.agent.start("--name", late.name, "--node-ip", late.address, "--peer", ADDRESS,
+                     "--secret-file", SECRET)
+    late.agent.wait_ready(SLOW_S)
+    wait_full_packet(late.pod("late").attach(), address)
+
+
+def test_agent_reads_its_files_after_a_kill(arm, near, address):
     arm.run("kill -9 $agent; wait $agent; true")
-    must_ping(near, address)
+    wait_full_packet(near, address)
     arm.start_agent(near.node)
-    assert address in arm.wait("weftctl pods"), f"after kill -9 the agent has forgotten {address}"
-    must_ping(near, arm.attach("third"))
+    assert address in arm.wait("weftctl pods")
+    wait_full_packet(near, arm.add_pod("third"))
     status = json.loads(arm.wait("weftctl status -o json 2>/dev/null || [ $? = 3 ]"))
-    assert status["kernel"]["failed"] == 0, "kernel objects that failed on arm64"
-    step("after kill -9 it reads its files, and attaches a pod")
-
-
-def test_arm64():
-    if lacking := [name for name in ("qemu-system-aarch64", "qemu-aarch64", "aarch64-linux-gnu-gcc")
-                   if not shutil.which(name)]:
-        raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages vm cross once")
-    if not os.path.exists("/dev/net/tun"):
-        raise Skip("there is no /dev/net/tun for the virtual machine's cable")
-    with tempfile.TemporaryDirectory() as tmp:
-        layer = build_image(tmp)
-        with Cluster(2, start=False) as rig, booted(rig, layer, tmp) as arm:
-            step(arm.run("uname -mr; weftd --version; weft-kube --version").replace("\n", "; "))
-            node = rig.nodes[0]
-            node.start_agent([], init=True)
-            node.agent.wait_ready()
-            arm.start_agent(node)
-            step("the arm64 agent has joined the amd64 agent's cluster")
-            near = node.pod("near").attach()
-            address = check_traffic(arm, near)
-            check_policy(arm, node)
-            check_leader(rig, arm, address)
-            check_restart(arm, near, address)
+    assert status["kernel"]["failed"] == 0

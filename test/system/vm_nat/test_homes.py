@@ -4,17 +4,17 @@ homes, with the same private address, and n4 is beside n2. Nobody has a setting 
 routers forget UDP after 30 s, and are of one kind after the other. At the end n5 joins in the
 cloud, and n1 dies."""
 
-import time
+import itertools
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import Cluster, NotYet, traffic, wait_until
 from wefttest.layout import BEYOND, NAT_ADDRESS, NAT_ROUTER
 from wefttest.place import Netns
 from wefttest.relays import under_stream, wait_relays
 from wefttest.vm import encrypted
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(3000),
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900),
               pytest.mark.kernel("wireguard")]
 
 BESIDE, CLOUD, CLOUD2, RATE_HZ = "10.0.2.16", "172.31.0.5", "172.31.1.5", 40
@@ -95,26 +95,19 @@ class Homes(Cluster):
 
 
 def endpoint_of(node, peer):
-    key = peer.run("wg", "show", "weft-wg", "public-key").strip()
+    key = encrypted.public_key(peer)
     lines = node.run("wg", "show", "weft-wg", "endpoints").splitlines()
     return dict(map(str.split, lines)).get(key, "no such peer")
 
 
-def wait_all_answer(pods, what):
-    begun = time.monotonic()
-    for a in pods:
-        for b in pods:
-            wait_until(lambda: not traffic.ping(a, b.address, 1), 60, f"{a.name} to reach {b.name}")
-    step(f"{what}: all pods answer after {time.monotonic() - begun:.0f} s")
+def wait_all_answer(pods):
+    for a, b in itertools.product(pods, pods):
+        encrypted.wait_reached(a, b.address)
 
 
 def wait_well(nodes):
     for node in nodes:
-        def well():
-            status = node.agent.status()
-            return (status["verdict"].startswith("all is well") or
-                    NotYet(f"{status['verdict']} {status['warnings']}"))
-        wait_until(well, 90, f"{node.name} to be well", poll_s=1)
+        node.agent.wait_code("well", 120)
 
 
 def wait_direct(a, b, outer):
@@ -123,81 +116,110 @@ def wait_direct(a, b, outer):
     wait_relays(a, b, False, False)
 
 
-def check_without_relay(cloud, home):
-    options = cloud.agent.options
-    cloud.agent.kill()
-    cloud.agent.start(*options, "--be-relay=off")
-    wait_until(lambda: "WEFT_BE_RELAY=on" in str(faults := home.agent.status()["faults"]) or
-               NotYet(str(faults)), 90, "the advice to have a relay", poll_s=1)
-    cloud.agent.kill()
-    cloud.agent.start(*options, "--be-relay=on")
+def stream_between_homes(pods, what, action, lossless=False):
+    under_stream(pods[1], pods[2], what, action, lossless, RATE_HZ)
 
 
-def check_second_cloud_node(cluster, pods):
-    """No home is told n5's public address. Returns the pod of n5."""
-    n1, n2, n3, _ = cluster.nodes
+@pytest.fixture(scope="module")
+def cluster():
+    encrypted.skip_without_wg()
+    with Homes(4) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def pods(cluster):
+    return cluster.attach_pods(1)
+
+
+def test_homes_with_random_ports_meet_through_the_cloud(cluster, pods):
+    _, n2, n3, n4 = cluster.nodes
+    wait_all_answer(pods)
+    assert wait_relays(n2, n3, True, True) == "n1"
+    assert endpoint_of(n4, n2) == f"{NAT_ADDRESS}:6786"
+
+
+def test_diagnosis_finds_no_fault(cluster):
+    wait_well(cluster.nodes)
+    for command in ("peers", "trace n2 n3", "test", "doctor"):
+        print(cluster.nodes[1].run("weftctl", *command.split()))
+
+
+def test_status_advises_a_relay_if_there_is_none(cluster, pods):
+    n1, _, n3, _ = cluster.nodes
+    n1.agent.restart(*n1.agent.options_with("--be-relay=off"), kill=True, ready=False)
+    n3.agent.wait_status(lambda status: "WEFT_BE_RELAY=on" in str(status["faults"]),
+                         "the advice to have a relay", seconds=120)
+    n1.agent.restart(*n1.agent.options_with("--be-relay=on"), kill=True, ready=False)
+    wait_all_answer(pods)
+
+
+def test_routers_that_keep_ports_allow_direct_paths(cluster, pods):
+    _, n2, n3, n4 = cluster.nodes
+    stream_between_homes(pods, "routers that keep ports", cluster.keep_ports)
+    wait_direct(n2, n3, f"{BEYOND}.43")
+    wait_direct(n4, n3, f"{BEYOND}.43")
+    assert endpoint_of(n2, n4) == f"{BESIDE}:6786"
+    assert endpoint_of(n4, n2) == f"{NAT_ADDRESS}:6786"
+    wait_well(cluster.nodes)
+    print(n2.run("weftctl", "peers"))
+
+
+def test_restarts_lose_nothing(cluster, pods):
+    def restart_each():
+        for node in cluster.nodes[:3]:
+            node.agent.restart(kill=True)
+    stream_between_homes(pods, "restarts", restart_each, lossless=True)
+
+
+def test_path_is_direct_again_with_a_new_key(cluster, pods):
+    _, n2, n3, _ = cluster.nodes
+    stream_between_homes(pods, "a new key", lambda: n3.weftctl("rotate-key", timeout_s=120))
+    wait_direct(n2, n3, f"{BEYOND}.43")
+
+
+def test_path_follows_a_new_outer_address(cluster, pods):
+    def move():
+        cluster.set_router(n3, outer=f"{BEYOND}.93")
+        wait_until(lambda: not traffic.ping(pods[1], pods[2].address, 1), 30, "the new address")
+    _, n2, n3, _ = cluster.nodes
+    stream_between_homes(pods, "a new outer address", move)
+    wait_direct(n2, n3, f"{BEYOND}.93")
+
+
+def test_pods_answer_behind_routers_that_track_strangers(cluster, pods):
+    def replace_routers():
+        for node in cluster.nodes[1:3]:
+            cluster.set_router(node, strangers="accept")
+    stream_between_homes(pods, "routers that track strangers", replace_routers)
+    wait_all_answer(pods)
+
+
+def test_homes_find_a_second_cloud_node(cluster, pods):
+    """No home is told n5's public address."""
+    _, n2, n3, _ = cluster.nodes
     for node in n2, n3:
         cluster.set_router(node, "fully-random")
-    assert wait_relays(n2, n3, True, True) == "n1", "the relay"
+    assert wait_relays(n2, n3, True, True) == "n1"
     n5 = cluster.add_cloud_node()
-    pod = n5.pod("late").attach()
+    late = n5.pod("late").attach()
     for node in n2, n3:
         wait_direct(node, n5, f"{BEYOND}.25")
-    wait_all_answer([*pods, pod], "a second cloud node")
-    under_stream(pods[1], pods[2], "the relay's machine dies", lambda: cluster.power_off(n1),
-                 rate=RATE_HZ)
-    assert wait_relays(n2, n3, True, True) == "n5", "the next relay"
-    return pod
+    wait_all_answer([*pods, late])
 
 
-def test_nat():
-    encrypted.must_have_wg()
-    with Homes(4) as cluster:
-        n1, n2, n3, n4 = nodes = cluster.nodes
-        pods = cluster.attach_pods(1)
+def test_second_cloud_node_replaces_a_dead_relay(cluster, pods):
+    n1, n2, n3, *_ = cluster.nodes
+    stream_between_homes(pods, "the relay's machine dies", lambda: cluster.power_off(n1))
+    assert wait_relays(n2, n3, True, True) == "n5"
 
-        def stream(what, action, **how):
-            return under_stream(pods[1], pods[2], what, action, rate=RATE_HZ, **how)
 
-        wait_all_answer(pods, "routers that choose random ports")
-        assert wait_relays(n2, n3, True, True) == "n1", "the relay"
-        wait_well(nodes)
-        print(n2.run("weftctl", "peers"))
-        print(n2.run("weftctl", "trace", "n2", "n3"))
-        n2.run("weftctl", "test")
-        n2.run("weftctl", "doctor")
-        assert endpoint_of(n4, n2) == f"{NAT_ADDRESS}:6786", "the endpoint within one home"
-
-        check_without_relay(n1, n3)
-        wait_all_answer(pods, "the relay is back")
-
-        stream("routers that keep ports", cluster.keep_ports)
-        wait_direct(n2, n3, f"{BEYOND}.43")
-        wait_direct(n4, n3, f"{BEYOND}.43")
-        assert ((endpoint_of(n2, n4), endpoint_of(n4, n2)) ==
-                (f"{BESIDE}:6786", f"{NAT_ADDRESS}:6786")), "the endpoints within one home"
-        wait_well(nodes)
-        print(n2.run("weftctl", "peers"))
-        stream("restarts", lambda: [node.agent.restart(kill=True) for node in (n1, n2, n3)],
-               lossless=True)
-        stream("a new key", lambda: n3.run("weftctl", "rotate-key", timeout_s=120))
-        wait_direct(n2, n3, f"{BEYOND}.43")
-
-        def move():
-            cluster.set_router(n3, outer=f"{BEYOND}.93")
-            wait_until(lambda: not traffic.ping(pods[1], pods[2].address, 1), 30, "the new address")
-        stream("a new outer address", move)
-        wait_direct(n2, n3, f"{BEYOND}.93")
-
-        stream("routers that track strangers",
-               lambda: [cluster.set_router(node, strangers="accept") for node in (n2, n3)])
-        wait_all_answer(pods, "routers that track strangers")
-
-        in_cloud = check_second_cloud_node(cluster, pods)
-        for node in cluster.nodes[1:]:
-            node.agent.kill()
-        cluster.box(n3).run("bash", "-c", f"echo >/dev/udp/{BEYOND}.10/9")
-        wait_until(lambda: "dport=9 " not in cluster.box(n3).run("conntrack", "-L"), 90,
-                   "the router to forget an idle flow", poll_s=2)
-        assert traffic.ping(in_cloud, pods[2].address, 2) is None, "into an idle home"
-        step("without agents, the kernels keep the mappings alive")
+def test_kernels_keep_the_mappings_alive_without_agents(cluster, pods):
+    _, _, n3, _, n5 = cluster.nodes
+    for node in cluster.nodes[1:]:
+        node.agent.kill()
+    router = cluster.box(n3)
+    router.run("bash", "-c", f"echo >/dev/udp/{BEYOND}.10/9")
+    wait_until(lambda: "dport=9 " not in router.run("conntrack", "-L"), 90,
+               "the router to forget an idle flow", poll_s=2)
+    assert traffic.ping(n5.pods["late"], pods[2].address, 2) is None

@@ -3,6 +3,7 @@
 module is named, no request makes the kernel run modprobe, a limit holds for an offloaded flow, and
 such a flow follows its hostPort to the next pod."""
 
+import functools
 import os
 import re
 import select
@@ -16,13 +17,14 @@ from wefttest import NotYet, dual, step, traffic, wait_until
 from wefttest.capabilities import host_port, with_ports
 from wefttest.layout import UNDERLAY
 from wefttest.pod import CONFIG
-from wefttest.shared.vm_modules import withhold
 from wefttest.traffic import WAIT_S, wait_datagram
-from wefttest.vm import fast
-
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500)]
+from wefttest.vm import fast, modules
 
 MODULES = ("nft_nat", "ifb", "sch_tbf", "sch_ingress", "cls_u32", "act_mirred")
+
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900),
+              pytest.mark.guest(without=MODULES)]
+
 IN, OUT = 1_000_000, 2_000_000
 BOTH = {"ingressRate": IN, "egressRate": OUT}
 SPY, CALLS = "/run/modprobe", "/run/modprobe.calls"
@@ -32,7 +34,32 @@ def asking(limits, *ports):
     return {**CONFIG, "runtimeConfig": {"bandwidth": limits, "portMappings": ports}}
 
 
-def check_missing_modules(node):
+@pytest.fixture(scope="module")
+def cluster():
+    with dual.DualCluster(2, default_via="eth0") as made:
+        near, far = made.nodes[0].pod("near").attach(), made.nodes[1].pod("far").attach()
+        made.wait_connected(120)
+        dual.reach(far, near.address6)
+        near.node.nft(fast.PROXY)
+        yield made
+
+
+@pytest.fixture
+def node(cluster):
+    return cluster.nodes[0]
+
+
+@pytest.fixture
+def near(node):
+    return node.pods["near"]
+
+
+@pytest.fixture
+def far(cluster):
+    return cluster.nodes[1].pods["far"]
+
+
+def test_refused_add_names_the_missing_modules(node):
     """An operator types each command that a refused ADD prints, and the runtime tries again."""
     pod, before, missing = node.pod("needy"), node.weft_links(), set(MODULES)
 
@@ -42,41 +69,17 @@ def check_missing_modules(node):
         if not code:
             assert not missing, f"ADD succeeds without {missing}"
             return "none"
-        assert node.weft_links() == before, "links after a refused ADD"
+        assert node.weft_links() == before
         found = re.search("run '(modprobe .*?)'", answer["msg"])
         assert found, f"without {missing}: {answer}"
         return found[1] if missing & set(found[1].split()) else NotYet(answer["msg"])
     while (command := wait_until(next_command, 30, "another answer", poll_s=2)) != "none":
         node.pod("plain").attach().remove()
         missing -= set(command.split())
-        withhold(*missing)
+        modules.withhold(*missing)
         node.run("sh", "-c", command)
         step(f"ADD asked for '{command}'")
     pod.remove()
-
-
-def check_no_modprobe(node):
-    """The kernel waits for modprobe, and so does the agent's only thread."""
-    with open(SPY, "w", encoding="utf-8") as f:
-        f.write(f'#!/bin/sh\necho "$*" >>{CALLS}\nexec /sbin/modprobe "$@"\n')
-    os.chmod(SPY, 0o755)
-    with open("/proc/sys/kernel/modprobe", "w", encoding="utf-8") as f:
-        f.write(SPY)
-    node.ip(f"addr add {UNDERLAY}.99/32 dev eth0")  # the next hostPort reads the addresses anew
-    for name, asked in (("plain", CONFIG), ("full", asking(BOTH, host_port(8080)))):
-        pod = node.pod(name).attach(asked)
-        assert pod.cni("CHECK", {**asked, "prevResult": pod.result}) == (0, None), "CHECK"
-        pod.detach()
-        pod.remove()
-    node.run("weftctl", "status", "--all")  # looks for Weave Net's bridge
-    try:
-        socket.if_nametoindex("control")
-    except OSError:
-        pass
-    with open(CALLS, encoding="utf-8") as f:
-        assert [line.split()[-1] for line in f] == ["netdev-control", "control"], (
-            "the kernel's calls of modprobe")
-    step("ADD, CHECK, DEL and a query run no modprobe")
 
 
 def is_offloaded(node, sock):
@@ -88,7 +91,7 @@ def is_offloaded(node, sock):
 def exchange(client, server):
     for sender, receiver in ((client, server), (server, client)) * 2:
         sender.send(b"x")
-        assert receiver.recv(1) == b"x", "the data"
+        assert receiver.recv(1) == b"x"
 
 
 def offload(node, client, server):
@@ -124,29 +127,28 @@ def bits_per_s(sender, receiver, rate):
     return 0.9 * rate / (time.monotonic() - begun)
 
 
-def check_limits(node, peers):
+@pytest.mark.parametrize("limits", [{"ingressRate": IN}, {"egressRate": OUT}, BOTH], ids="+".join)
+def test_limit_holds_for_an_offloaded_flow(node, near, far, limits):
     """A direction without a limit shows that this machine could break one."""
-    for number, limits in enumerate(({"ingressRate": IN}, {"egressRate": OUT}, BOTH)):
-        pod = node.pod(f"limited{number}").attach(asking(limits))
-        fast.wait_listed(node, "with the limited pod", without=["wb" + pod.host_end[2:]])
-        for source, to, address in ((peers[0], pod, pod.address), (peers[1], pod, pod.address6),
-                                    (pod, peers[1], peers[1].address)):
-            ends = connect(source, to, address)
-            offload(node, *ends)
-            inner, outer = ends if source is pod else reversed(ends)
-            for key, rate, way in (("ingressRate", IN, (outer, inner)),
-                                   ("egressRate", OUT, (inner, outer))):
-                slow, have = fast.count(node, "slow"), bits_per_s(*way, rate)
-                slow = fast.count(node, "slow") - slow
-                what = f"{source.name} -> {address}, {key} {limits.get(key)}: {have:.0f} bit/s"
-                step(f"{what}, {slow} packets on the slow path")
-                assert rate / 4 < have <= rate if key in limits else have > 2 * rate, what
-                assert slow == 0 or "egressRate" in limits, "the flow is not on the fast path"
-            assert is_offloaded(node, ends[0]), "the flow has left the flowtable"
-            for sock in ends:
-                sock.close()
-        assert fast.count(node, "invalid") == 0, "packets that kube-proxy would drop"
-        pod.remove()
+    pod = node.pod("-".join(limits).lower()).attach(asking(limits))
+    fast.wait_listed(node, without=["wb" + pod.host_end[2:]])
+    for source, to, address in ((near, pod, pod.address), (far, pod, pod.address6),
+                                (pod, far, far.address)):
+        ends = connect(source, to, address)
+        offload(node, *ends)
+        inner, outer = ends if source is pod else reversed(ends)
+        for key, rate, way in (("ingressRate", IN, (outer, inner)),
+                               ("egressRate", OUT, (inner, outer))):
+            slow, have = fast.count(node, "slow"), bits_per_s(*way, rate)
+            slow = fast.count(node, "slow") - slow
+            step(f"{source.name} -> {address}, {key}: {have:.0f} bit/s, {slow} slow packets")
+            assert rate / 4 < have <= rate if key in limits else have > 2 * rate
+            assert slow == 0 or "egressRate" in limits, "the flow is not on the fast path"
+        assert is_offloaded(node, ends[0]), "the flow has left the flowtable"
+        for sock in ends:
+            sock.close()
+    assert fast.count(node, "invalid") == 0, "kube-proxy would drop these packets"
+    pod.remove()
 
 
 def is_reset(sock):
@@ -167,16 +169,19 @@ def lose_link(node, pod):
     wait_until(lambda: not has_rule(), WAIT_S, "the end of the port's rule")
 
 
-def check_port_moves(node, source, address):
+@pytest.mark.parametrize("way", ["card", "card-ipv6", "overlay"])
+def test_offloaded_flows_follow_a_host_port_or_are_reset(node, near, far, way):
     """One UDP socket keeps sending while three pods have the port, one after the other. The first
     gets a DEL, and the second only loses its link."""
+    source, address = {"card": (near, node.address), "card-ipv6": (near, dual.card_of(node)),
+                       "overlay": (far, node.overlay_address())}[way]
     with traffic.new_socket(source, ":" in address, socket.SOCK_DGRAM) as client:
         client.connect((address, 5353))
         old = None
         for name in ("deleted", "vanished", "last"):
             pod = node.pod(name).attach(with_ports(host_port(5353, fast.PORT, "udp"),
                                                    host_port(8080, fast.PORT)))
-            fast.wait_listed(node, "with the new pod")
+            fast.wait_listed(node)
             with traffic.listen(pod, ":" in address, "udp", fast.PORT) as server:
                 server.connect(wait_datagram(client, (address, 5353), server))
                 while select.select([server], [], [], 0.2)[0]:
@@ -184,14 +189,14 @@ def check_port_moves(node, source, address):
                 offload(node, client, server)
                 if old:
                     with old:
-                        wait_until(lambda: is_reset(old), 60, "the end of the old connection")
+                        wait_until(functools.partial(is_reset, old), 60, "the old one's reset")
                 old, accepted = connect(source, pod, address, 8080)
                 with accepted:
                     offload(node, old, accepted)
                     slow = fast.count(node, "slow")
                     exchange(client, server)
                     exchange(old, accepted)
-                    assert fast.count(node, "slow") == slow, "packets on the slow path"
+                    assert fast.count(node, "slow") == slow
                     if name == "vanished":
                         lose_link(node, pod)
                     else:
@@ -199,32 +204,33 @@ def check_port_moves(node, source, address):
         old.close()
     for name in ("deleted", "vanished", "last"):
         node.pods[name].remove()
-    step(f"offloaded flows of {source.name} to {address} follow the port, or are reset")
 
 
-def check_sctp(node, sources):
+def test_sctp_passes_a_host_port(cluster, node, near):
     pod = node.pod("sctp").attach(with_ports(host_port(3868, fast.PORT, "sctp")))
-    for source in sources:
+    for source in (cluster.outside, near):
         for address in (node.address, dual.card_of(node)):
             client, server = connect(source, pod, address, 3868, socket.IPPROTO_SCTP)
             with client, server:
                 server.settimeout(WAIT_S)
                 exchange(client, server)
-    step("SCTP associations pass a hostPort")
 
 
-@pytest.mark.guest(without=MODULES)
-def test_fast_caps():
-    with dual.DualCluster(2, default_via="eth0") as cluster:
-        node = cluster.nodes[0]
-        near, far = node.pod("near").attach(), cluster.nodes[1].pod("far").attach()
-        cluster.wait_connected(120)
-        dual.reach(far, near.address6)
-        node.nft(fast.PROXY)
-        check_missing_modules(node)
-        check_limits(node, (near, far))
-        for source, address in ((near, node.address), (near, dual.card_of(node)),
-                                (far, node.overlay_address())):
-            check_port_moves(node, source, address)
-        check_sctp(node, (cluster.outside, near))
-        check_no_modprobe(node)
+def test_add_check_del_and_status_run_no_modprobe(node):
+    """The kernel waits for modprobe, and so does the agent's only thread."""
+    with open(SPY, "w", encoding="utf-8") as f:
+        f.write(f'#!/bin/sh\necho "$*" >>{CALLS}\nexec /sbin/modprobe "$@"\n')
+    os.chmod(SPY, 0o755)
+    with open("/proc/sys/kernel/modprobe", "w", encoding="utf-8") as f:
+        f.write(SPY)
+    node.ip(f"addr add {UNDERLAY}.99/32 dev eth0")  # the next hostPort reads the addresses anew
+    for name, asked in (("plain", CONFIG), ("full", asking(BOTH, host_port(8080)))):
+        pod = node.pod(name).attach(asked)
+        assert pod.cni("CHECK", {**asked, "prevResult": pod.result}) == (0, None)
+        pod.detach()
+        pod.remove()
+    node.run("weftctl", "status", "--all")  # looks for Weave Net's bridge
+    with pytest.raises(OSError):  # shows that the spy works
+        socket.if_nametoindex("control")
+    with open(CALLS, encoding="utf-8") as f:
+        assert [line.split()[-1] for line in f] == ["netdev-control", "control"]

@@ -12,7 +12,7 @@ import pytest
 from wefttest import ebpf, random_seed, step, traffic
 from wefttest.dual import DualCluster
 
-pytestmark = pytest.mark.cores(0.25)
+pytestmark = pytest.mark.cores(0.5)
 
 FLOWS, PACKETS = 500, 12
 TCP, UDP = socket.IPPROTO_TCP, socket.IPPROTO_UDP

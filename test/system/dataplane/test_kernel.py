@@ -16,7 +16,7 @@ from wefttest.kernel_node import MTU, Driver, KernelNode, Peer
 from wefttest.layout import OUTSIDE, RANGE
 from wefttest.place import has_ipv6
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.5)]
 
 SPOOFED = "10.32.0.50"  # in the block of n1, of no pod
 

@@ -4,7 +4,7 @@ WireGuard. test/drivers/kernel_test.c stands in for the agent."""
 
 import pytest
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.5)]
 
 TUNNEL, WG, NONE = range(3)
 TWIN = "98:00:00:00:0a:00"

@@ -9,7 +9,7 @@ from wefttest.pod import CONFIG
 from wefttest.shared.status_metrics import OPEN, scrape
 
 pytestmark = [pytest.mark.ci, pytest.mark.kernel(without="wireguard"), pytest.mark.story,
-              pytest.mark.cores(0.25)]
+              pytest.mark.cores(0.5)]
 
 
 @pytest.fixture(scope="module")
@@ -25,19 +25,17 @@ def pods(cluster):
     return made
 
 
-def wait_pair(node, state):
-    """Returns the reason."""
+def wait_pair(node, state, value=""):
+    """Returns the reason, once it names `value`."""
     def peer_in(answer):
         return next(peer for peer in answer["peers"] if peer["connection"] != "self")
-    answer = node.agent.wait_status(lambda answer: peer_in(answer)["encryption"] == state,
-                                    f"its pair is {state}", "peers")
+
+    def is_reached(answer):
+        return peer_in(answer)["encryption"] == state and value in peer_in(answer)["encryption_why"]
+    answer = node.agent.wait_status(is_reached, f"its pair is {state}", "peers")
     pairs = node.agent.status()["encryption"]["pairs"]
     assert {name: count for name, count in pairs.items() if count} == {state: 1}
     return peer_in(answer)["encryption_why"]
-
-
-def line_with(text, value):
-    return next(" ".join(line.split()) for line in text.splitlines() if value in line)
 
 
 def test_nothing_mentions_encryption_without_a_rule(cluster, pods):
@@ -51,7 +49,7 @@ def test_nothing_mentions_encryption_without_a_rule(cluster, pods):
 def test_preferred_pair_works_in_clear_with_a_warning(cluster, pods, screen):
     node = cluster.nodes[0]
     node.agent.restart(*node.agent.options, "--encrypt=prefer", ready=False)
-    screen(wait_pair(node, "fallback"), "reason")
+    screen(wait_pair(node, "fallback", "WireGuard"), "reason")
     status = node.agent.status()
     assert status["faults"] == []
     screen("\n".join(status["warnings"]), "warnings")
@@ -65,11 +63,12 @@ def test_required_pair_is_cut_off(cluster, pods, screen):
     node.agent.env = {"WEFT_ENCRYPT": "all"}
     node.agent.restart(*(word for word in node.agent.options if "--encrypt" not in word),
                        ready=False)
-    reason = wait_pair(node, "cut")
+    reason = wait_pair(node, "cut", "WireGuard")
     status = node.agent.status()
     assert (status["encryption"]["rule"], status["health"]) == ("all", "broken")
     screen(status["verdict"], "verdict")
-    screen(line_with(node.weftctl("status", code=3), "0 of 1"), "pairs")
+    text = node.weftctl("status", code=3)
+    assert "0 of 1" in text and "1 cut" in text
     assert f"cut {pods[1].node.address} {reason}" in " ".join(node.weftctl("peers").split())
     metrics = scrape(cluster, node)
     assert (metrics["weft_encryption_pairs{state=cut}"], metrics["weft_ready"]) == (1, 0)

@@ -10,7 +10,7 @@ from wefttest import doctors, dual, traffic, wait_until
 from wefttest.dual import key_of
 from wefttest.pod import CONFIG
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
 
 MAC = "02:11:22:33:44:55"
 PORT = {"hostPort": 8080, "containerPort": 80, "protocol": "tcp"}

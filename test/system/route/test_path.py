@@ -10,7 +10,7 @@ from wefttest import Cluster, traffic
 from wefttest.layout import OUTSIDE, RANGE
 from wefttest.place import has_ipv6
 
-pytestmark = pytest.mark.cores(0.25)
+pytestmark = pytest.mark.cores(0.5)
 
 ECHO_BYTES = 4 << 20
 IP_AND_ICMP = 28

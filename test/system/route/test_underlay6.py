@@ -11,7 +11,7 @@ from wefttest.layout import NAT_ADDRESS, SECRET, UNDERLAY, UNDERLAY6
 from wefttest.place import has_ipv6
 from wefttest.traffic import Capture
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.5)]
 
 PORT = 6785
 

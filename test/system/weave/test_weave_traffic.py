@@ -7,7 +7,7 @@ import pytest
 from wefttest import Cluster, NotYet, traffic, wait_until
 from wefttest.layout import OUTSIDE, RANGE
 
-pytestmark = pytest.mark.cores(0.15)
+pytestmark = pytest.mark.cores(0.25)
 
 PORT = 8080
 

@@ -9,6 +9,7 @@ spoof.py vxlan DST-IP PORT VNI INNER-MAC SRC-IP DST-IP INNER-PORT COUNT [OWN-POR
 spoof.py each                 one of the above on each line of stdin
 """
 
+import functools
 import os
 import socket
 import struct
@@ -43,6 +44,7 @@ def frame(target_mac, source_mac, protocol, payload):
     return mac_bytes(target_mac) + mac_bytes(source_mac) + struct.pack("!H", protocol) + payload
 
 
+@functools.cache  # closing one takes the kernel milliseconds
 def raw_socket(interface):
     sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
     sock.bind((interface, 0))

@@ -17,8 +17,7 @@ import pytest
 
 from wefttest import Cluster, NotYet, port_forward, step, wait_until
 from wefttest.layout import RANGE, TOOLS
-from wefttest.page.browser import Browser, need_chromium
-from wefttest.shared.page_page import WIRE_MAX, keep_shot, must_have_stayed_at
+from wefttest.page.browser import WIRE_MAX, Browser, need_chromium
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(600)]
 
@@ -103,7 +102,7 @@ def check_page(node, growth):
     with Browser() as browser:
         browser.screen()
         first = load_page(browser, url)
-        keep_shot(browser, "outline")
+        browser.save_screenshot("outline")
         step(f"the page has taken {first} bytes")
         assert first < WIRE_MAX, "too many bytes"
         assert re.search(r"15,9\d\d of (15,9\d\d|16,0\d\d)", browser.text("#facts")), "the paths"
@@ -116,8 +115,8 @@ def check_page(node, growth):
         browser.press("Tab", "Enter")
         browser.wait_text("#cell-info", "nothing arrives")
         browser.wait_text("#hops", " at 198.18.1.145")  # the outline lacks the address
-        keep_shot(browser, "group")
-        must_have_stayed_at(browser, url)
+        browser.save_screenshot("group")
+        browser.assert_stayed_at(url)
         peak = growth.peak()
         step(f"{browser.received - first} more bytes with an open group; the agent has grown by "
              f"{growth.now()} KiB, at most by {peak} KiB")

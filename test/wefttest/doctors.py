@@ -6,6 +6,7 @@ FAKED cannot run in a namespace. They are fakes: `systemctl` restarts the node's
 says what the others do. All other programs are real.
 """
 
+import contextlib
 import json
 import os
 import re
@@ -13,10 +14,12 @@ import subprocess
 
 from wefttest import NotYet, step, wait_until
 from wefttest import place as space
+from wefttest.cni import fakeagent
 from wefttest.layout import SECRET
 
 CONF = "/etc/weft/weftd.conf"
 FAKES = "/tmp/fakes"
+FAKE_SOCKET = "/tmp/socket"  # a link, which a test may turn to the real agent
 FAKED = ("systemctl", "timedatectl", "networkctl", "journalctl", "modprobe", "apt-get", "weave",
          "kubectl")
 # It waits until the test has acted for it.
@@ -30,6 +33,17 @@ nft -s list ruleset 2>&1 | sed '/^table inet weft/,/^}/d; /chain .* {/d; /hook.*
 [ -z "$(cat /proc/net/ip_tables_names)" ] || iptables-legacy-save | sed '/^#/d; s/ \\[.*//'
 grep . /proc/sys/net/ipv4/conf/*/rp_filter /proc/sys/net/ipv4/conf/*/forwarding
 find /tmp/etc /tmp/cni -type f -printf '%p %s\\n' 2>/dev/null; true"""
+# As kube-proxy writes them.
+KUBE_PROXY_RULES = """*nat
+:KUBE-SERVICES -
+:KUBE-SVC-NPX46M4PTMTKRN6Y -
+:KUBE-MARK-MASQ -
+-A PREROUTING -m comment --comment "kubernetes service portals" -j KUBE-SERVICES
+-A KUBE-SERVICES -d {service}/32 -p tcp -m tcp --dport 443 -j KUBE-SVC-NPX46M4PTMTKRN6Y
+-A KUBE-SVC-NPX46M4PTMTKRN6Y ! -s {cidr} -d {service}/32 -p tcp -m tcp --dport 443 -j KUBE-MARK-MASQ
+-A KUBE-MARK-MASQ -j MARK --set-xmark 0x4000/0x4000
+COMMIT
+"""
 
 
 class Behind(space.Place):
@@ -53,19 +67,19 @@ def read(node, path):
         return f.read()
 
 
-def configure(rig, node, **settings):
-    first = rig.nodes[0]
+def configure(cluster, node, **settings):
+    first = cluster.nodes[0]
     node.agent.creates = node is first
     settings = {"NODE_IP": node.address, "SECRET_FILE": SECRET,
                 **({} if node is first else {"PEER": first.address}), **settings}
     write(node, CONF, "".join(f"WEFT_{name}={value}\n" for name, value in settings.items()))
 
 
-def prepare(rig, node, **settings):
+def prepare(cluster, node, **settings):
     node.run("sh", "-ec", OWN_ETC)
     for name in FAKED:
         write(node, f"{FAKES}/{name}", FAKE, 0o755)
-    configure(rig, node, **settings)
+    configure(cluster, node, **settings)
 
 
 def stop(node):
@@ -80,12 +94,21 @@ def restart(node):
     node.agent.wait_listening()
 
 
-def start_all(rig, **settings):
-    for node in rig.nodes:
-        prepare(rig, node, **settings)
+def start_all(cluster, **settings):
+    for node in cluster.nodes:
+        prepare(cluster, node, **settings)
         restart(node)
-    for node in rig.nodes:
+    for node in cluster.nodes:
         node.agent.wait_ready()
+
+
+@contextlib.contextmanager
+def fake_agent(node, **status):
+    """Yields the node as a place in which weftctl gets this status instead of the agent's."""
+    status = {"state": "ready", "name": "n1", "agent_version": "9.9.9", **status}
+    node.run("sh", "-c", f"rm -f /tmp/canned; ln -sf canned {FAKE_SOCKET}")
+    with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
+        yield Behind(node, "", "env", f"WEFT_SOCKET={FAKE_SOCKET}")
 
 
 def examine(place, *options):
@@ -109,12 +132,13 @@ def wait_healthy(place, but=(), seconds=90):
     wait_until(healthy, seconds, f"no finding on {place.name}", poll_s=0.3)
 
 
-def wait_finding(place, check, words, seconds=90):
+def wait_finding(place, check, value="", seconds=90):
+    """Until this check has a finding whose fact names the value."""
     def found():
         all_found = troubles(place)
-        return next((f for f in all_found if f["check"] == check and words in f["fact"]),
+        return next((f for f in all_found if f["check"] == check and value in f["fact"]),
                     NotYet(str(all_found)))
-    finding = wait_until(found, seconds, f"{place.name} finds '{words}'", poll_s=0.3)
+    finding = wait_until(found, seconds, f"{place.name} finds {check} '{value}'", poll_s=0.3)
     assert finding["effect"] and (finding["command"] or finding["advice"]), f"no way out: {finding}"
     return finding
 
@@ -149,10 +173,10 @@ def state(node):
     return set(node.run("sh", "-c", STATE).splitlines())
 
 
-def follow_hint(node, check, words, changes="^$", fakes=None, place=None, on=None, but=()):
+def follow_hint(node, check, value="", changes="^$", fakes=None, place=None, on=None, but=()):
     """Waits for the finding, and runs its command on the node `on`. Then no finding is left, but
     those of the checks `but`, and each line of the state that differs matches `changes`."""
-    finding, target = wait_finding(place or node, check, words), on or node
+    finding, target = wait_finding(place or node, check, value), on or node
     assert finding["command"], f"no command: {finding}"
     assert not on or on.name in finding["where"], f"it is not for {target.name}: {finding}"
     before = state(target)

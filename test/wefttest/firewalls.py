@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Forward chains in the shape that other programs give them, and how to see what they do."""
 
+import contextlib
 import os
+import shutil
 
-from wefttest import NotYet, traffic, wait_until
+from wefttest import NotYet, Skip, traffic, wait_until
 from wefttest.layout import RANGE
 
 PORT = 8080
@@ -65,6 +67,34 @@ FIREWALLD = """table inet firewalld {
         reject with icmpx admin-prohibited
     }
 }"""
+
+# The node's root is read-only, and ufw would set the whole host's sysctls and load modules.
+ENABLE_UFW = """cp -a /etc/ufw /tmp/ufw; mount --bind /tmp/ufw /etc/ufw
+grep -v '^IPT_SYSCTL\\|^IPT_MODULES' /etc/default/ufw >/tmp/ufw/default
+printf 'IPT_SYSCTL=\\nIPT_MODULES=\\n' >>/tmp/ufw/default
+mount --bind /tmp/ufw/default /etc/default/ufw
+for port; do ufw allow "$port"; done
+ufw logging off; ufw --force enable"""
+
+
+def need_ufw():
+    if not shutil.which("ufw"):
+        raise Skip("ufw is not installed: run deploy/install-packages ufw once")
+
+
+def enable_ufw(node, *open_ports):
+    need_ufw()
+    node.run("sh", "-ec", ENABLE_UFW, "sh", *open_ports)
+
+
+@contextlib.contextmanager
+def temporary_chain(node, hook, rules):
+    """Another program's chain `inet fw gate`, for the time of a `with`."""
+    node.nft(f"table inet fw {{ chain gate {{ type filter hook {hook} priority 5; {rules}; }}; }}")
+    try:
+        yield
+    finally:
+        node.nft("delete table inet fw")
 
 
 def own_table(rules="", policy="drop", table="inet mine", more=""):

@@ -6,30 +6,15 @@ import select
 import socket
 import threading
 
-from wefttest import RigError
+from wefttest import RigError, web
 from wefttest.owned import interrupts_blocked
-from wefttest.traffic import new_socket
 
-HTTP_PORT = 6786
 SILENCE_S = 10
-
-
-def connect(node, address="127.0.0.1", receive_buffer=None):
-    sock = new_socket(node, ":" in address, socket.SOCK_STREAM)
-    try:
-        if receive_buffer:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
-        sock.settimeout(SILENCE_S)
-        sock.connect((address, HTTP_PORT))
-    except OSError:
-        sock.close()
-        raise
-    return sock
 
 
 def relay(outer, node):
     try:
-        with outer, connect(node) as inner:
+        with outer, web.connect(node) as inner:
             while ready := select.select([outer, inner], [], [], SILENCE_S)[0]:
                 if not (data := ready[0].recv(65536)):
                     return

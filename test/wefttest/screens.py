@@ -32,6 +32,12 @@ def masked_pods(text):
     return text
 
 
+def assert_fits(text):
+    """No line is above 80 columns, except commands to paste, which a pipe gets whole."""
+    assert [line for line in text.splitlines()
+            if len(line) > 80 and not line.startswith(("  next ", "  check "))] == []
+
+
 def is_blessing():
     return os.environ.get("WEFT_BLESS") == "1"
 

@@ -4,131 +4,137 @@ greedy or slow clients neither starve the probes nor grow the agent."""
 
 import contextlib
 import gzip
-import http.client
 import ipaddress
 import json
 import re
 
 import pytest
 
-from wefttest import Cluster, NotYet, port_forward, step, wait_until
+from wefttest import Cluster, NotYet, metrics, wait_until, web
 from wefttest.agent import stopped
 
-pytestmark = [pytest.mark.root, pytest.mark.release, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.release, pytest.mark.cores(0.15)]
 
 GROWTH_KIB = 1024
 CLIENTS = 300  # more than the agent has places
 
 
-def get(node, path, address="127.0.0.1", **headers):
-    """(status, headers, body)"""
-    client = http.client.HTTPConnection("localhost", 8080)
-    with contextlib.closing(client):
-        client.sock = port_forward.connect(node, address)
-        client.request("GET", path, headers={k.replace("_", "-"): v for k, v in headers.items()})
-        answer = client.getresponse()
-        return answer.status, answer.headers, answer.read()
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2, start=False) as made:
+        for node in made.nodes:
+            # Otherwise the kernel takes a whole answer, however slowly its client reads.
+            node.sysctl("net/ipv4/tcp_wmem", "4096 4096 4096")
+        made.start_agents([metrics.OPEN])
+        made.attach_pods(1)
+        yield made
 
 
-def document(node, name):
-    status, _, body = get(node, f"/{name}.json")
-    return json.loads(body) if status == 200 else NotYet(f"{status} {body}")
+@pytest.fixture(scope="module", autouse=True)
+def first_rss_kib(cluster):
+    """Of n1, before the first request."""
+    return cluster.nodes[0].agent.rss_kib()
 
 
-def check_files(node):
-    paths, size = ["/"], 0
-    for path in paths:
-        status, headers, body = get(node, path)
-        assert status == 200, path
-        assert "default-src 'none'" in headers["Content-Security-Policy"], f"policy of {path}"
-        assert get(node, path, If_None_Match=headers["ETag"])[::2] == (304, b""), f"{path} again"
-        named = re.findall(r'(?:src=|href=|^import .* from )"(?:\./)?([^"]+)"',
-                           gzip.decompress(body).decode(), re.M)
-        paths += sorted({f"/{name}" for name in named} - set(paths))
-        size += len(body)
-    assert "/canvas.js" in paths and size < 60_000, f"{size} bytes in {paths}"
-    step(f"{len(paths)} files, {size} bytes")
+def document(node, path):
+    def fetched():
+        response = web.get(node, path)
+        return json.loads(response.body) if response.status == 200 else NotYet(response.status)
+    return wait_until(fetched, 30, path)
 
 
-def check_strangers(n1, n2):
-    for path in ("/", "/status.json", "/nodes.json", "/outline.json", "/events.json"):
-        assert get(n2, path, n1.address)[0] == 403, f"{path} from another host"
-        assert get(n1, path, Host="evil.example")[0] == 403, f"{path} under another name"
-    assert get(n1, "/status.json", Sec_Fetch_Site="cross-site")[0] == 403, "for another site"
-    assert get(n1, "/metrics", Host="evil.example")[0] == 403, "/metrics under another name"
-    for path in ("/healthz", "/readyz", "/metrics"):
-        assert get(n2, path, n1.address, Host="n1.example")[0] == 200, f"{path} from elsewhere"
-
-
-def addresses_in(node):
-    return {str(ipaddress.ip_network(prefix)[bit]) for prefix, used, *_ in node["blocks"]
+def addresses_in(row):
+    return {str(ipaddress.ip_network(prefix)[bit]) for prefix, used, *_ in row["blocks"]
             for bit in range(64) if int(used or "0", 16) >> bit & 1}
 
 
-def check_documents(rig):
-    n1 = rig.nodes[0]
-    want = {node.name: (node.address, {pod.address for pod in node.pods.values()},
-                        [other.name for other in rig.nodes if other is not node])
-            for node in rig.nodes}
-
-    def true():
-        nodes = (document(n1, "nodes") or {"nodes": []})["nodes"]
-        have = {node["name"]: (node["underlay"], addresses_in(node), sorted(
-            nodes[path[0]]["name"] for path in node["paths"] if path[1] > 0)) for node in nodes}
-        return have == want or NotYet(f"{have}, not {want}")
-    wait_until(true, 90, "the nodes with their pods and paths", poll_s=0.5)
-    rows = [node["name"] for node in document(n1, "nodes")["nodes"]]
-    for first in (1, 2, 999):
-        part = json.loads(get(n1, f"/nodes.json?from={first}")[2])["nodes"]
-        assert ([(node["name"], addresses_in(node)) for node in part] ==
-                [(name, want[name][1]) for name in rows[first:]]), f"the nodes from {first}"
-    wait_until(lambda: document(n1, "status")["verdict"]["what"] == n1.agent.status()["verdict"],
-               30, "the verdict of weftctl", poll_s=0.5)
-    everything = json.dumps([document(n1, name) for name in ("status", "nodes", "events")])
-    assert "n1-a" not in everything and "n2-a" not in everything, f"a pod's name: {everything}"
-    assert "n2" in json.dumps(document(n1, "events")), "no event names the node that joined"
-    step("the documents are true")
+@pytest.fixture(scope="module")
+def rows(cluster):
+    """Those of /nodes.json, once each node has told its pods and paths."""
+    def complete():
+        found = document(cluster.nodes[0], "/nodes.json")["nodes"]
+        is_complete = len(found) == 2 and all(
+            addresses_in(row) and any(path[1] > 0 for path in row["paths"]) for row in found)
+        return found if is_complete else NotYet(found)
+    return wait_until(complete, 90, "the nodes with their pods and paths", poll_s=0.5)
 
 
-@contextlib.contextmanager
-def crowd(node, path):
-    """Clients that have all asked, and that read nothing by themselves."""
+def test_files_are_small_confined_and_cacheable(cluster):
+    node, paths, size = cluster.nodes[0], ["/"], 0
+    for path in paths:
+        response = web.get(node, path)
+        assert response.status == 200, path
+        assert "default-src 'none'" in response.headers["Content-Security-Policy"], path
+        again = web.get(node, path, If_None_Match=response.headers["ETag"])
+        assert (again.status, again.body) == (304, b""), path
+        named = re.findall(r'(?:src=|href=|^import .* from )"(?:\./)?([^"]+)"',
+                           gzip.decompress(response.body).decode(), re.M)
+        paths += sorted({f"/{name}" for name in named} - set(paths))
+        size += len(response.body)
+    assert "/canvas.js" in paths
+    assert size < 60_000
+
+
+@pytest.mark.parametrize("path",
+                         ["/", "/status.json", "/nodes.json", "/outline.json", "/events.json"])
+def test_page_is_only_for_this_host(cluster, path):
+    n1, n2 = cluster.nodes
+    assert web.get(n2, path, n1.address).status == 403
+    assert web.get(n2, path, n1.address, Host=f"127.0.0.1:{web.PORT}").status == 403
+    assert web.get(n1, path, Host="evil.example").status == 403
+
+
+def test_other_sites_cannot_use_a_local_browser(cluster):
+    node = cluster.nodes[0]
+    assert web.get(node, "/status.json", Sec_Fetch_Site="cross-site").status == 403
+    assert web.get(node, "/metrics", Host="evil.example").status == 403
+
+
+@pytest.mark.parametrize("path", ["/healthz", "/readyz", "/metrics"])
+def test_probes_and_metrics_are_for_other_hosts_too(cluster, path):
+    n1, n2 = cluster.nodes
+    assert web.get(n2, path, n1.address, Host="n1.example").status == 200
+
+
+def test_nodes_have_their_addresses_pods_and_paths(cluster, rows):
+    n1, n2 = cluster.nodes
+    shown = {row["name"]: (row["underlay"], addresses_in(row),
+                           [rows[path[0]]["name"] for path in row["paths"] if path[1] > 0])
+             for row in rows}
+    assert shown == {"n1": (n1.address, {n1.pods["n1-a"].address}, ["n2"]),
+                     "n2": (n2.address, {n2.pods["n2-a"].address}, ["n1"])}
+
+
+@pytest.mark.parametrize("first", [1, 2, 999])
+def test_nodes_come_in_parts(cluster, rows, first):
+    part = document(cluster.nodes[0], f"/nodes.json?from={first}")["nodes"]
+    assert ([(row["name"], addresses_in(row)) for row in part] ==
+            [(row["name"], addresses_in(row)) for row in rows[first:]])
+
+
+def test_verdict_is_that_of_weftctl(cluster):
+    node = cluster.nodes[0]
+    wait_until(lambda: document(node, "/status.json")["verdict"]["what"] ==
+               node.agent.status()["verdict"], 30, "the verdict of weftctl", poll_s=0.5)
+
+
+def test_documents_name_nodes_but_no_pod(cluster, rows):
+    status, events = (document(cluster.nodes[0], path) for path in ("/status.json", "/events.json"))
+    assert not re.search("n[12]-a", json.dumps([status, rows, events]))
+    assert "n2" in json.dumps(events)
+
+
+@pytest.mark.parametrize("path", [pytest.param("/d3.js", id="slow_readers"),
+                                  pytest.param("/status.json", id="high_rate")])
+def test_crowd_neither_starves_probes_nor_grows_the_agent(cluster, first_rss_kib, path):
+    node = cluster.nodes[0]
     with contextlib.ExitStack() as stack:
         with stopped(node.agent):
-            socks = [stack.enter_context(port_forward.connect(node, receive_buffer=1))
+            crowd = [stack.enter_context(web.connect(node, receive_buffer=1))
                      for _ in range(CLIENTS)]
-            for sock in socks:
+            for sock in crowd:
                 sock.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
-        yield socks
-
-
-def check_greedy(node):
-    """The files meet the limit of slow readers, and the small document that of the rate."""
-    for path in ("/d3.js", "/status.json"):
-        with crowd(node, path) as socks:
-            assert get(node, "/readyz")[0] == 200, f"a probe in a crowd that asks for {path}"
-            statuses = {sock.recv(12)[9:] for sock in socks}
-            assert statuses == {b"200", b"429"}, f"answers to a crowd that asks for {path}"
-        wait_until(lambda: document(node, "status"), 30, "the page after the crowd")
-
-
-class SmallBuffers(Cluster):
-    """Otherwise the kernel takes a whole answer, however slowly its client reads."""
-
-    def start_agent(self, node, extra=()):
-        node.sysctl("net/ipv4/tcp_wmem", "4096 4096 4096")
-        super().start_agent(node, extra)
-
-
-def test_page_http():
-    with SmallBuffers(2, flags=["--metrics-address", "0.0.0.0:6786"]) as rig:
-        n1, n2 = rig.nodes
-        rig.attach_pods(1)
-        before = n1.agent.rss_kib()
-        check_files(n1)
-        check_strangers(n1, n2)
-        check_documents(rig)
-        check_greedy(n1)
-        grown = n1.agent.rss_kib() - before
-        assert grown <= GROWTH_KIB, f"the agent has grown by {grown} KiB"
-        step(f"the agent has grown by {grown} KiB")
+        assert web.get(node, "/readyz").status == 200
+        assert {sock.recv(12)[9:] for sock in crowd} == {b"200", b"429"}
+    document(node, "/status.json")
+    assert node.agent.rss_kib() - first_rss_kib <= GROWTH_KIB

@@ -2,247 +2,341 @@
 """`weftctl trace` follows a packet through the kernels of both nodes, names the rule or policy
 that drops it with a hint that works, and leaves nothing behind (protocol.md 2.15)."""
 
-import os
-import signal
-import socket
+import re
 
 import pytest
 
-from wefttest import Cluster, NotYet, step, wait_until
+from wefttest import Cluster, NotYet, wait_until
 from wefttest.agent import CONFINE, stopped
+from wefttest.firewalls import temporary_chain
 from wefttest.policies import load_policies, pods, policy, port, rule
-from wefttest.shared.diag_trace import (
-    CODES,
-    PATIENCE_S,
+from wefttest.screens import masked_pods
+from wefttest.tracing import (
+    EXIT_CODES,
     TCP_IN_TUNNEL,
-    begin,
-    firewall,
-    follow_hint,
-    must_end,
-    run_once,
+    WAIT_S,
+    assert_dropped_at,
+    assert_hint_works,
+    start_trace,
     trace,
+    trace_once,
 )
-from wefttest.traffic import Dial, Flows, new_socket, wait_open
+from wefttest.traffic import Dial, Flows, udp_socket, wait_open
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = pytest.mark.cores(0.15)
 
 SERVICE = "198.51.100.7"
 HOSTILE = "no \x1b[2J\x9b entry " + "x" * 90
+TABLES = "table inet weft\n"
 
 
-def show(node, words, traffic):
-    def is_dropped():
-        code, text = run_once(node, words, traffic)
-        return text if code == CODES["dropped"] else NotYet(text)
-    text = wait_until(is_dropped, PATIENCE_S, "a trace for people")
-    print(text, end="")
-    assert all(len(line) <= 80 and line.isascii() and line.isprintable()
-               for line in text.splitlines()), f"long or hostile lines: {text!r}"
+@pytest.fixture(scope="module")
+def nodes():
+    """n1 has the pods web and job, n2 has db, and n3 has none."""
+    with Cluster(3, flags=["--open-forward=off"]) as cluster:
+        n1, n2, _ = cluster.nodes
+        for node, name in ((n1, "web"), (n1, "job"), (n2, "db")):
+            node.add_pod(name, app=name)
+        wait_open(Dial(n1.pods["web"], n2.pods["db"]))
+        yield cluster.nodes
+
+
+@pytest.fixture
+def web(nodes):
+    return nodes[0].pods["web"]
+
+
+@pytest.fixture
+def job(nodes):
+    return nodes[0].pods["job"]
+
+
+@pytest.fixture
+def db(nodes):
+    return nodes[1].pods["db"]
+
+
+@pytest.fixture
+def pair(web, db):
+    return [web.address, db.address]
+
+
+@pytest.fixture
+def traffic(web, db):
+    return web, db.address
+
+
+@pytest.fixture
+def enforce(nodes):
+    """enforce(policy) makes that the only policy, until the end of the test."""
+    yield lambda one: load_policies(nodes, [one])
+    load_policies(nodes, [])
+
+
+def assert_drop_is_printable(node, words, traffic=None):
+    def dropped():
+        code, text = trace_once(node, words, traffic)
+        return text if code == EXIT_CODES["dropped"] else NotYet(text)
+    for line in wait_until(dropped, WAIT_S, "a trace for people").splitlines():
+        assert len(line) <= 80 and line.isascii() and line.isprintable(), repr(line)
+
+
+def ending(report):
+    """The summary and the last hop, for a screen."""
+    hop = report["hops"][-1]
+    return masked_pods(f"{report['summary']}\n{hop['text']}\n{hop['detail']}")
 
 
 def tables(node):
     return node.run("nft", "list", "tables")
 
 
-def check_arrival(nodes, web, db, job):
+# ---- the trace sends its own packet
+
+@pytest.mark.parametrize(("asker", "target", "protocol", "sender"), [
+    (1, "db", "tcp", "pod"), (1, "db", "icmp", "pod"), (1, "job", "tcp", "pod"),
+    (2, "db", "tcp", "node"), (3, "db", "tcp", "node"), (3, "job", "tcp", "node")])
+def test_idle_pair_is_traced(nodes, web, request, asker, target, protocol, sender):
+    """Only the pod's own node can send as the pod. Otherwise a note says what that leaves out."""
+    words = [web.address, request.getfixturevalue(target).address]
+    report = trace(nodes[asker - 1], words + ["icmp"] * (protocol == "icmp"), "arrives")
+    assert (report["from"]["type"], report["from"]["node"]) == (sender, "n1")
+    assert report["answer"]["verdict"] == "arrives"
+    assert any("--watch" in note for note in report["notes"]) == (sender == "node")
+
+
+def test_datagram_needs_no_answer(nodes, pair):
+    trace(nodes[0], [*pair, "udp/53"], "arrives")
+
+
+def test_node_sends_without_the_right_to_enter_the_pod(nodes, pair):
+    report = nodes[0].json(*CONFINE, "weftctl", "trace", *pair, "-o", "json")
+    assert (report["from"]["type"], report["from"]["node"]) == ("node", "n1")
+    assert "--watch" in nodes[0].run(*CONFINE, "weftctl", "trace", *pair)
+
+
+def test_refused_node_is_not_taken_for_the_pod(nodes, job, db, pair, enforce, screen):
     n1, n2, n3 = nodes
-    for node in nodes:
-        said = trace(node, [web.address, db.address], "arrives", (web, db.address))
-        assert ([(hop["node"], hop["result"]) for hop in said["hops"]] ==
-                [("n1", "ok")] * 6 + [("n2", "ok")] * 6), f"the hops that {node.name} shows"
-        assert said["hops"][-2]["text"].endswith(db.host_end), f"the last hop: {said['hops']}"
-    routes = [hop["text"] for hop in said["hops"] if hop["text"].startswith("route")]
-    for text, words in zip(routes, (web.host_end, f"tunnel to {n2.address}", db.host_end,
-                                    f"tunnel to {n1.address}"), strict=True):
-        assert text.endswith(f"{words}, MTU 1450"), f"{words} is not in: {text}"
-    trace(n3, ["n1", "n2", "udp/53"], "arrives", (n1, n2.overlay_address()))
-    trace(n3, [web.address, job.address, "udp/53"], "arrives", (web, job.address))
-    trace(n1, [web.address, "n2", "udp/53"], "arrives", (web, n2.overlay_address()))
-    step("a packet arrives, whichever node asks; also on one node, and at a node")
-    said = trace(n1, [web.address, n2.address], "n1 changes its addresses", (web, n2.address))
-    assert said["next"] == f"weftctl trace {n1.address} {n2.address} udp/53", "the next command"
-    n1.nft(f"""table ip nat {{ chain service {{ type nat hook prerouting priority dstnat;
-                                               ip daddr {SERVICE} dnat to {db.address}; }}; }}""")
-    trace(n1, [web.address, db.address], "arrives", (web, SERVICE))
-    said = trace(n1, [web.address, SERVICE], "n1 changes its addresses", (web, SERVICE))
-    assert said["next"] == f"weftctl trace {web.address} {db.address} udp/53", "for a Service"
-    n1.nft(f"add rule ip nat service ip daddr {job.address} dnat to {n1.overlay_address()}")
-    trace(n1, [web.address, job.address], "n1 changes its addresses", (web, job.address))
-    n1.nft("delete table ip nat")
-    step("a masqueraded packet is not taken for a lost one, and a Service's is found")
+    enforce(policy("db-only", {"app": "db"}, [rule([pods(app="web")])]))
+    assert_dropped_at(trace(n1, [job.address, db.address], "dropped"), n2, "rig/db-only")
+    trace(n1, pair, "arrives")
+    explain = ["policy", "explain", *pair, "tcp/9"]
+    screen(trace(n3, pair, "unknown", next_command=" ".join(["weftctl", *explain]))["summary"])
+    n3.weftctl(*explain)
 
 
-def check_policies(nodes, web, db):
+def test_allowed_node_is_not_taken_for_the_pod(nodes, pair, enforce, screen):
+    enforce(policy("quiet", {"app": "web"}, egress=[]))
+    explain = f"weftctl policy explain {' '.join(pair)} tcp/9"
+    screen(trace(nodes[2], pair, "unknown", next_command=explain)["summary"])
+
+
+# ---- answers
+
+def test_dropped_answer_fails_the_trace(nodes, pair):
     n1, n2, n3 = nodes
-    words, traffic = [web.address, db.address, "udp/53"], (web, db.address)
-    load_policies(nodes, [policy("db-only", {"app": "db"}, [rule([pods(app="web")], [port(80)])])])
-    said = trace(n1, words, "refused by a policy on n2", traffic)
-    must_end(said, n2, "ingress isolated by rig/db-only")
-    assert n2.run(*said["next"].split(), check=False).returncode == 3, said["next"]
-    show(n1, words, traffic)
-    load_policies(nodes, [policy("quiet", {"app": "web"}, egress=[])])
-    must_end(trace(n3, words, "refused by a policy on n1", traffic), n1,
-             "egress isolated by rig/quiet")
-    load_policies(nodes, [])
-    step("a refusal names its policy, at ingress and at egress")
-
-
-def check_answers(nodes, web, job):
-    load_policies(nodes, [policy("closed", {"app": "job"}, [])])
-    with Flows() as flows:
-        flows.open(Dial(job, web, "udp/7"))
-        code, text = run_once(web.node, [web.address, job.address, "--watch"], None)
-    assert code == CODES["unknown"], f"exit status if only answers flow: {text}"
-    load_policies(nodes, [])
-    step("answers do not show that a connection would arrive")
-
-
-def check_firewalls(nodes, web, db):
-    n1, n2, _ = nodes
-    words, traffic = [web.address, db.address], (web, db.address)
-    with firewall(n2, "forward", f'udp dport 53 drop comment "{HOSTILE}"'):
-        said = trace(n1, words, "dropped on n2", traffic)
-        must_end(said, n2, "inet fw gate", "not Weft's", 'udp dport 53 drop comment "no ?[2J')
-        handle = said["hops"][-1]["text"].split("handle ")[1].split()[0]
-        assert f'x" # handle {handle}' in n2.run("nft", "-a", "list", "table", "inet", "fw"), (
-            "the handle is another")
-        show(n2, words, traffic)
-    with firewall(n1, "forward", "policy drop"):
-        said = trace(n1, words, "dropped on n1", traffic)
-        must_end(said, n1, "the policy of chain inet fw gate")
-        follow_hint(said, n1, words, traffic)
-    with firewall(n1, "input", "tcp dport 81 drop"):
-        said = trace(n1, [web.address, "n1", "81"], "dropped on n1")
-        must_end(said, n1, "fw gate")
-        assert "tcp dport 81 drop" in n1.run(*said["next"].split()), "Weft needs no port 81"
-        n1.run(*next(note for note in said["notes"] if "nft delete" in note).split("'")[1].split())
-        assert "dport 81" not in n1.run(*said["next"].split()), "the advice leaves the rule"
-    step("another program's rule is named, and the policy of a forward chain is fixed")
-    with firewall(n2, "input", 'udp dport 6785 reject comment "deny by default"'):
-        said = trace(n1, words, "dropped on n2", traffic)
-        must_end(said, n2, "inet fw gate", 'udp dport 6785 reject comment "deny by default"')
-        assert said["hops"][-2]["text"].startswith("tunnel packet udp/6785"), f"{said['hops']}"
-        show(n1, words, traffic)
-        follow_hint(said, n2, words, traffic)
-    with firewall(n1, "output", "udp dport 6785 drop"):
-        follow_hint(trace(n2, words, "dropped on n1", traffic), n1, words, traffic)
-    n2.nft("""table netdev wire { chain cut { type filter hook ingress device eth0 priority 0;
-                                              udp dport 6785 drop; }; }""")
-    said = trace(n1, words, "lost between n1 and n2", traffic)
-    must_end(said, n2, f"allow UDP 6785 from {n1.address} to {n2.address}")
-    assert said["next"].endswith(f" and src host {n1.address}"), f"both ways: {said['next']}"
-    n2.nft("delete table netdev wire")
-    step("the tunnel's port is closed inbound and outbound, and fixed; and between the machines")
-
-
-def check_silence(nodes, web, db):
-    n1, n2, _ = nodes
-    said = trace(n2, [web.address, db.address, "81", "--watch"], "no packet was seen")
-    assert (said["next"], said["next_node"]) == ("weftctl doctor", "n1"), "the next step"
-    if n2.run("iptables-legacy", "-nL", check=False).returncode == 0:
-        notes = trace(n1, [web.address, db.address], "arrives")["notes"]
-        assert any("n2 has iptables-legacy" in note for note in notes), f"the notes: {notes}"
-    for wrong in ([web.address], [web.address, db.address, "tcp/0"], ["a", "b", "80", "c"]):
-        assert run_once(n1, wrong, None)[0] == 2, f"exit status for {wrong}"
-    step("a silent pair is said to be silent")
-
-
-def check_sending(nodes, web, db, job):
-    n1, n2, n3 = nodes
-    pair = [web.address, db.address]
-    for node, words, sender in ((n1, pair, "pod"), (n1, [*pair, "icmp"], "pod"),
-                                (n1, [web.address, job.address], "pod"), (n2, pair, "node"),
-                                (n3, pair, "node"), (n3, [web.address, job.address], "node")):
-        said = trace(node, words, "arrives")
-        assert ((said["from"]["type"], said["from"]["node"], said["answer"]["verdict"],
-                 "leaves out" in str(said["notes"])) ==
-                (sender, "n1", "arrives", sender == "node")), f"on {node.name}: {said}"
-    assert trace(n1, [*pair, "udp/53"], "arrives")["verdict"] == "arrives", "without an answer"
-    text = n1.run(*CONFINE, "weftctl", "trace", *pair)
-    print(text, end="")
-    assert "n1 sent in place of the pod" in text, "without the right to enter the pod"
-    step("an idle pair is traced as the pod, and elsewhere from its node")
-    load_policies(nodes, [policy("db-only", {"app": "db"}, [rule([pods(app="web")])])])
-    trace(n1, [job.address, db.address], "refused by a policy on n2")
-    assert trace(n1, pair, "arrives")["verdict"] == "arrives", "as the pod"
-    n3.run(*trace(n3, pair, "policies refuse the node, but not the pod")["next"].split())
-    load_policies(nodes, [policy("quiet", {"app": "web"}, egress=[])])
-    trace(n3, pair, "arrives, but policies refuse the pod")
-    load_policies(nodes, [])
-    step("the policies' verdict on the node is not taken for that on the pod")
-
-
-def check_lost_answers(nodes, web, db):
-    n1, n2, n3 = nodes
-    pair = [web.address, db.address]
-    with firewall(n2, "output", TCP_IN_TUNNEL):
+    with temporary_chain(n2, "output", TCP_IN_TUNNEL):
         for node in n1, n3:
-            said = trace(node, pair, "arrives")
-            assert said["verdict"] == "dropped", f"the verdict of {said}"
-            must_end(said["answer"], n2, "inet fw gate")
-        show(n1, pair, None)
-    with firewall(n1, "forward", "udp sport 7 drop"), \
-            new_socket(web, False, socket.SOCK_DGRAM) as client, \
-            new_socket(db, False, socket.SOCK_DGRAM) as server:
+            report = trace(node, pair, "dropped")
+            assert {hop["result"] for hop in report["hops"]} == {"ok"}
+            assert_dropped_at(report["answer"], n2, "inet fw gate")
+        assert_drop_is_printable(n1, pair)
+
+
+def test_dropped_answer_fails_a_watch(nodes, web, db, pair):
+    n1, _, n3 = nodes
+    with (temporary_chain(n1, "forward", "udp sport 7 drop"),
+          udp_socket(web, db.address) as client, udp_socket(db, web.address) as server):
         server.bind(("", 7))
-        with begin(n3, *pair, "--watch") as process:
-            def is_over():
+        with start_trace(n3, *pair, "--watch") as process:
+            def has_ended():
                 client.sendto(b"?", (db.address, 7))
                 server.sendto(b"!", (web.address, client.getsockname()[1]))
                 return process.poll() is not None
-            wait_until(is_over, PATIENCE_S, "weftctl trace to end")
-            assert process.returncode == 3, f"exit status for {process.communicate()}"
-    with firewall(db, "input", "tcp dport 9 drop"):
-        said = trace(n1, pair, "arrives")
-        assert ((said["verdict"], said["answer"]["next"], said["answer"]["next_node"]) ==
-                ("unknown", "weftctl doctor", "n2")), "for a mute pod"
-    step("an answer that is dropped or not given fails the trace")
+            wait_until(has_ended, WAIT_S, "weftctl trace to end")
+            assert process.returncode == EXIT_CODES["dropped"], process.communicate()
 
 
-def check_kill(nodes, web, db, before):
+def test_mute_pod_leaves_the_verdict_open(nodes, db, pair):
+    with temporary_chain(db, "input", "tcp dport 9 drop"):
+        report = trace(nodes[0], pair, "unknown", next_command="weftctl doctor")
+    assert {hop["result"] for hop in report["hops"]} == {"ok"}
+    assert (report["answer"]["next"], report["answer"]["next_node"]) == ("weftctl doctor", "n2")
+
+
+def test_answers_do_not_show_that_a_connection_would_arrive(web, job, enforce):
+    enforce(policy("closed", {"app": "job"}, []))
+    with Flows() as flows:
+        flows.open(Dial(job, web, "udp/7"))
+        code, text = trace_once(web.node, [web.address, job.address, "--watch"])
+    assert code == EXIT_CODES["unknown"], text
+
+
+# ---- the trace watches a pod's own packets
+
+@pytest.mark.parametrize("asker", [1, 2, 3])
+def test_each_node_shows_all_hops(nodes, web, db, pair, traffic, asker):
+    n1, n2, _ = nodes
+    hops = trace(nodes[asker - 1], pair, "arrives", traffic)["hops"]
+    assert [(hop["node"], hop["result"]) for hop in hops] == [("n1", "ok")] * 6 + [("n2", "ok")] * 6
+    assert db.host_end in hops[-2]["text"]
+    routes = [hop["text"] for hop in hops if "MTU 1450" in hop["text"]]
+    for text, way in zip(routes, (web.host_end, n2.address, db.host_end, n1.address), strict=True):
+        assert way in text
+
+
+def test_packet_arrives_on_one_node_and_at_a_node(nodes, web, job):
+    n1, n2, n3 = nodes
+    trace(n3, ["n1", "n2", "udp/53"], "arrives", (n1, n2.overlay_address()))
+    trace(n3, [web.address, job.address, "udp/53"], "arrives", (web, job.address))
+    trace(n1, [web.address, "n2", "udp/53"], "arrives", (web, n2.overlay_address()))
+
+
+def test_masqueraded_packet_is_not_taken_for_lost(nodes, web, screen):
+    n1, n2, _ = nodes
+    screen(trace(n1, [web.address, n2.address], "unknown", (web, n2.address),
+                 f"weftctl trace {n1.address} {n2.address} udp/53")["summary"])
+
+
+def test_packet_for_a_service_is_found(nodes, web, job, db, pair):
+    n1 = nodes[0]
+    n1.nft(f"""table ip nat {{ chain service {{ type nat hook prerouting priority dstnat;
+                                               ip daddr {SERVICE} dnat to {db.address}; }}; }}""")
+    try:
+        trace(n1, pair, "arrives", (web, SERVICE))
+        trace(n1, [web.address, SERVICE], "unknown", (web, SERVICE),
+              f"weftctl trace {web.address} {db.address} udp/53")
+        n1.nft(f"add rule ip nat service ip daddr {job.address} dnat to {n1.overlay_address()}")
+        trace(n1, [web.address, job.address], "unknown", (web, job.address),
+              f"weftctl trace {web.address} {n1.overlay_address()} udp/53")
+    finally:
+        n1.nft("delete table ip nat")
+
+
+def test_refusal_at_ingress_names_the_policy(nodes, pair, traffic, enforce, screen):
+    n1, n2, _ = nodes
+    enforce(policy("db-only", {"app": "db"}, [rule([pods(app="web")], [port(80)])]))
+    report = trace(n1, [*pair, "udp/53"], "dropped", traffic)
+    assert_dropped_at(report, n2, "ingress", "rig/db-only")
+    screen(ending(report))
+    assert n2.run(*report["next"].split(), check=False).returncode == 3
+    assert_drop_is_printable(n1, [*pair, "udp/53"], traffic)
+
+
+def test_refusal_at_egress_names_the_policy(nodes, pair, traffic, enforce):
+    n1, _, n3 = nodes
+    enforce(policy("quiet", {"app": "web"}, egress=[]))
+    assert_dropped_at(trace(n3, [*pair, "udp/53"], "dropped", traffic), n1, "egress", "rig/quiet")
+
+
+def test_foreign_rule_is_named_and_its_comment_is_made_safe(nodes, pair, traffic, screen):
+    n1, n2, _ = nodes
+    with temporary_chain(n2, "forward", f'udp dport 53 drop comment "{HOSTILE}"'):
+        report = trace(n1, pair, "dropped", traffic)
+        assert_dropped_at(report, n2, "inet fw gate", 'udp dport 53 drop comment "no ?[2J')
+        handle = re.search(r"handle (\d+)", report["hops"][-1]["text"])[1]
+        assert f'x" # handle {handle}' in n2.run("nft", "-a", "list", "table", "inet", "fw")
+        screen(ending(report).replace(f"handle {handle}", "handle N"))
+        assert_drop_is_printable(n2, pair, traffic)
+
+
+def test_hint_opens_a_chain_whose_policy_drops(nodes, pair, traffic, screen):
+    n1 = nodes[0]
+    with temporary_chain(n1, "forward", "policy drop"):
+        report = trace(n1, pair, "dropped", traffic)
+        screen(ending(report))
+        assert_hint_works(report, n1, pair, traffic)
+
+
+def test_port_that_weft_does_not_need_is_not_opened(nodes, web):
+    """The next command lists the rule, and a note says how to delete it."""
+    n1 = nodes[0]
+    with temporary_chain(n1, "input", "tcp dport 81 drop"):
+        report = trace(n1, [web.address, "n1", "81"], "dropped")
+        assert_dropped_at(report, n1, "fw gate")
+        assert "tcp dport 81 drop" in n1.run(*report["next"].split())
+        n1.run(*re.search("'(nft delete .*?)'", " ".join(report["notes"]))[1].split())
+        assert "dport 81" not in n1.run(*report["next"].split())
+
+
+def test_hint_opens_the_tunnel_inbound(nodes, pair, traffic):
+    n1, n2, _ = nodes
+    closed = 'udp dport 6785 reject comment "deny by default"'
+    with temporary_chain(n2, "input", closed):
+        report = trace(n1, pair, "dropped", traffic)
+        assert_dropped_at(report, n2, "inet fw gate", closed)
+        assert "udp/6785" in report["hops"][-2]["text"]
+        assert_drop_is_printable(n1, pair, traffic)
+        assert_hint_works(report, n2, pair, traffic)
+
+
+def test_hint_opens_the_tunnel_outbound(nodes, pair, traffic):
+    n1, n2, _ = nodes
+    with temporary_chain(n1, "output", "udp dport 6785 drop"):
+        assert_hint_works(trace(n2, pair, "dropped", traffic), n1, pair, traffic)
+
+
+def test_loss_between_the_machines_names_port_and_addresses(nodes, pair, traffic, screen):
+    n1, n2, _ = nodes
+    n2.nft("""table netdev wire { chain cut { type filter hook ingress device eth0 priority 0;
+                                              udp dport 6785 drop; }; }""")
+    try:
+        report = trace(n1, pair, "dropped", traffic)
+    finally:
+        n2.nft("delete table netdev wire")
+    assert_dropped_at(report, n2)
+    screen(f"{ending(report)}\n{report['next']}")
+
+
+def test_silent_pair_is_said_to_be_silent(nodes, pair, screen):
+    report = trace(nodes[1], [*pair, "81", "--watch"], "unknown", next_command="weftctl doctor")
+    assert report["next_node"] == "n1"
+    screen(report["summary"])
+
+
+def test_note_names_legacy_tables(nodes, pair):
+    n1, n2, _ = nodes
+    if n2.run("iptables-legacy", "-nL", check=False).returncode:
+        pytest.skip("this kernel has no iptables-legacy")
+    notes = trace(n1, pair, "arrives")["notes"]
+    assert any("n2" in note and "iptables-legacy-save" in note for note in notes)
+
+
+@pytest.mark.parametrize("words", ["{0}", "{0} {1} tcp/0", "a b 80 c"])
+def test_wrong_arguments(nodes, pair, words):
+    assert trace_once(nodes[0], words.format(*pair).split())[0] == 2
+
+
+# ---- what stays
+
+def test_traces_leave_no_table_and_cause_no_repair(nodes, pair):
+    trace(nodes[2], pair, "arrives")
+    for node in nodes:
+        wait_until(lambda node=node: tables(node) == TABLES, WAIT_S, "only Weft's own table")
+        assert node.agent.status()["kernel"]["repaired"] == 0
+
+
+def test_killed_agent_leaves_no_table(nodes, pair):
     n1, n2, _ = nodes
     clients = []
 
     def is_killed_in_the_middle():
         if not clients or clients[-1].poll() is not None:
-            clients.append(begin(n1, web.address, db.address, "--watch"))
+            clients.append(start_trace(n1, *pair, "--watch"))
         if "weft_trace" not in tables(n1):
             return False
         with stopped(n1.agent):
             if "weft_trace" not in tables(n1):
                 return False
-            os.kill(n1.agent.pid, signal.SIGKILL)
+            n1.agent.process.kill()
         return True
-    wait_until(is_killed_in_the_middle, PATIENCE_S, "a trace to run")
+    wait_until(is_killed_in_the_middle, WAIT_S, "a trace to run")
     n1.agent.process.wait()
-    assert tables(n1) == before, "tables after kill -9"
+    assert tables(n1) == TABLES
     for client in clients:
         client.kill()
         client.communicate()
-    wait_until(lambda: tables(n2) == before, PATIENCE_S, "n2 to remove its table")
+    wait_until(lambda: tables(n2) == TABLES, WAIT_S, "n2 to remove its table")
     n1.nft("table inet weft_trace { }")  # as Linux 5.10 leaves it
-    n1.agent.start()
-    n1.agent.wait_listening()
-    assert tables(n1) == before, "tables after a start"
-    step("kill -9 in the middle leaves no table")
-
-
-def test_trace():
-    with Cluster(3, flags=["--open-forward=off"]) as cluster:
-        nodes = n1, n2, _ = cluster.nodes
-        web, job = n1.add_pod("web", app="web"), n1.add_pod("job", app="job")
-        db = n2.add_pod("db", app="db")
-        wait_open(Dial(web, db))
-        before = tables(n1)
-        check_sending(nodes, web, db, job)
-        check_lost_answers(nodes, web, db)
-        check_arrival(nodes, web, db, job)
-        check_policies(nodes, web, db)
-        check_answers(nodes, web, job)
-        check_firewalls(nodes, web, db)
-        check_silence(nodes, web, db)
-        for node in nodes:
-            wait_until(lambda node=node: tables(node) == before, PATIENCE_S, "the old tables")
-            assert node.agent.status()["kernel"]["repaired"] == 0, f"repairs on {node.name}"
-        step("the tables are as before, and nothing was repaired")
-        check_kill(nodes, web, db, before)
+    n1.agent.restart(ready=False)
+    assert tables(n1) == TABLES

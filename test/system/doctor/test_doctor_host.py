@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Breaks each row of `weftctl doctor` that concerns one machine, and runs the printed command. A
-function's text says which breakage is faked; doctors.py says which programs are."""
+test's text says which breakage is faked; doctors.py says which programs are."""
 
 import os
 import re
@@ -9,10 +9,11 @@ import sys
 
 import pytest
 
-from wefttest import Cluster, doctors, step
+from wefttest import Cluster, doctors, wait_until
 from wefttest.doctors import (
     CONF,
     FAKES,
+    KUBE_PROXY_RULES,
     Behind,
     configure,
     follow_hint,
@@ -20,12 +21,10 @@ from wefttest.doctors import (
     wait_finding,
     write,
 )
-from wefttest.firewalls import DOCKER, REJECT, load
+from wefttest.firewalls import DOCKER, REJECT, load, temporary_chain
 from wefttest.layout import RANGE, TOOLS
-from wefttest.shared.doctor_doctor import SERVICES
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.5)]
 
 AGENT = ("agent",)
 WEAVE = """import socket
@@ -44,150 +43,193 @@ NFT_SERVICES = """table ip kube-proxy {{
 }}"""
 
 
-def check_agent(rig, node):
+@pytest.fixture
+def cluster():
+    with Cluster(1, start=False, default_via="eth0") as made:
+        doctors.start_all(made)
+        made.wait_connected()
+        doctors.wait_healthy(made.nodes[0])
+        yield made
+
+
+@pytest.fixture
+def node(cluster):
+    return cluster.nodes[0]
+
+
+def restart_with_cni(cluster, node, **settings):
+    configure(cluster, node, CNI_CONF_DIR="/tmp/cni/conf", **settings)
+    doctors.restart(node)
+    wait_until(lambda: os.path.exists(node.root("/tmp/cni/conf/10-weft.conflist")), 60,
+               "the CNI configuration", [node.agent.process])
+
+
+def test_agent_is_dead_or_hangs(node, screen):
     node.agent.kill()
-    follow_hint(node, "agent", "is not running")
+    screen(follow_hint(node, "agent")["fact"], "dead")
     node.agent.process.send_signal(signal.SIGSTOP)
-    follow_hint(node, "agent", "does not answer")
+    screen(follow_hint(node, "agent")["fact"], "hangs")
+
+
+def test_agent_lacks_its_secret(cluster, node):
     node.agent.kill()
-    configure(rig, node, SECRET_FILE="/etc/weft/none")
+    configure(cluster, node, SECRET_FILE="/etc/weft/none")
     wait_finding(node, "agent", "secret does not exist")
 
 
-def check_forward(rig, node):
-    for how in ("iptables-nft", "iptables-legacy"):
-        load(node, how, REJECT)
-        follow_hint(node, "forward", "drops pods' packets", "(?i)10.32.0.0/12.*accept")
-        load(node, how, "*filter\n:FORWARD ACCEPT\nCOMMIT\n")
+@pytest.mark.parametrize("how", ["iptables-nft", "iptables-legacy"])
+def test_forward_chain_rejects(node, how):
+    load(node, how, REJECT)
+    follow_hint(node, "forward", "FORWARD", "(?i)10.32.0.0/12.*accept")
+
+
+def test_forward_policy_drops_and_the_agent_may_not_open_it(cluster, node):
     node.agent.kill()
-    configure(rig, node, OPEN_FORWARD='"off"')
+    configure(cluster, node, OPEN_FORWARD='"off"')
     load(node, "iptables-nft", DOCKER)
     follow_hint(node, "forward", "ip filter FORWARD", "10.32.0.0/12.*accept", but=AGENT)
 
 
-def check_conditions(_, node):
-    """It claims no more than it has judged, and names the next step."""
-    node.nft("table inet mine { chain f { type filter hook forward priority 0; "
-             "meta length > 1000 drop; }; }")
-    text = node.run("weftctl", "doctor", "-v")
-    assert "rules with conditions are not judged" in " ".join(text.split()), f"it says:\n{text}"
-    assert re.search("^next: .*test --pods.*trace FROM TO PORT'$", text.splitlines()[-1]), text
+def test_forward_rule_with_a_condition_is_not_judged(node, screen):
+    """The doctor claims no more than it has judged, and names the next step."""
+    with temporary_chain(node, "forward", "meta length > 1000 drop"):
+        findings, text = doctors.examine(node, "-v"), node.weftctl("doctor", "-v")
+    facts = [finding["fact"] for finding in findings if finding["check"] == "forward"]
+    screen("\n".join([*facts, text.splitlines()[-1]]))
 
 
-def check_routing(_, node):
-    pod = node.pod("web").attach()
+@pytest.mark.parametrize("rule", ["to {pod}/32 blackhole", "from {pod}/32 prohibit",
+                                  "to 10.32.0.0/11 unreachable"])
+def test_routing_rule_is_told_from_those_that_pods_do_not_meet(node, rule):
+    rule = f"pref 100 {rule.format(pod=node.add_pod('web').address)}"
     node.ip("rule add pref 100 fwmark 0x80000/0xff0000 unreachable\n"
             f"rule add pref 101 to {RANGE} iif eth1 prohibit\n"
             f"rule add pref 102 from {RANGE} to 169.254.169.254 prohibit\n"
             f"rule add pref 103 from 203.0.113.0/24 to {RANGE} prohibit\n"
             f"rule add pref 200 to {RANGE} lookup main\n"
             "rule add pref 201 to 10.0.0.0/8 unreachable\nrule add pref 40000 blackhole")
-    assert troubles(node) == [], "findings for rules that packets between pods do not meet"
+    assert troubles(node) == []
     before = node.run("ip", "rule")
-    for rule in (f"to {pod.address}/32 blackhole", f"from {pod.address}/32 prohibit",
-                 "to 10.32.0.0/11 unreachable"):
-        node.ip(f"rule add pref 100 {rule}")
-        follow_hint(node, "routing", f"pref 100 {rule}")
-        assert node.run("ip", "rule") == before, "the rules after the fix"
-    node.ip("rule add pref 50 lookup 7777\nroute add 203.0.113.0/24 dev eth1 table 7777")
-    assert troubles(node) == [], "findings for a table without pods' addresses"
+    node.ip(f"rule add {rule}")
+    follow_hint(node, "routing", rule)
+    assert node.run("ip", "rule") == before
+
+
+def test_routing_table_of_a_vpn(node):
+    pod = node.add_pod("web")
     # The default route is never without a shield here, or the agent's own check might see it.
     throw = "throw 10.0.0.0/8 table 7777"
-    for harmless in (f"route add {throw}\nroute add default dev eth1 table 7777",
+    for harmless in ("rule add pref 50 lookup 7777\nroute add 203.0.113.0/24 dev eth1 table 7777",
+                     f"route add {throw}\nroute add default dev eth1 table 7777",
                      f"rule add pref 40 lookup main suppress_prefixlength 0\nroute del {throw}"):
         node.ip(harmless)
-        assert troubles(node) == [], f"findings after {harmless}"
+        assert troubles(node) == [], harmless
     node.ip("rule del pref 40")
     follow_hint(node, "routing", "pref 50 lookup 7777")
-    assert pod.host_end in node.run("ip", "route", "get", pod.address), "the way after the fix"
-    node.ip("rule del pref 50\nrule del pref 49\nroute flush table 7777")
+    assert pod.host_end in node.run("ip", "route", "get", pod.address)
 
 
-def check_nic(_, node):
+def test_nic_without_gro(node):
     """A bridge stands for the NIC. No driver here has a receive hash, or is vmxnet3."""
-    node.ip(f"link add br0 up type bridge\naddr flush dev eth0\nlink set eth0 master br0\n"
+    node.ip("link add br0 up type bridge\naddr flush dev eth0\nlink set eth0 master br0\n"
             f"addr add {node.address}/24 dev br0")
     doctors.wait_healthy(node)
     node.run("ethtool", "-K", "br0", "gro", "off")
-    follow_hint(node, "nic", "rx-gro is off on br0")
+    assert "br0" in follow_hint(node, "nic", "rx-gro")["fact"]
 
 
-def check_pods(_, node):
-    node.agent.kill()
+@pytest.fixture
+def pod(node):
+    """It has both families."""
     node.sysctl("net/ipv6/conf/all/forwarding", 1)
-    node.agent.start("--families", "v4,v6")
-    node.agent.wait_ready()
-    pod, two, own = (node.pod(name).attach() for name in ("web", "two", "own"))
-    assert two.cni("ADD", CNI_IFNAME="net1")[0] == 0, "the second interface"
-    own.ip("link add vpn up type veth peer name far\nroute replace default dev vpn")
+    node.agent.restart("--families", "v4,v6", kill=True)
+    return node.add_pod("web")
 
-    def levels():
-        return [f["level"] for f in doctors.examine(node, "-v") if f["check"] == "pods"]
 
+def levels_of_pods(place, *options):
+    return [finding["level"] for finding in doctors.examine(place, *options)
+            if finding["check"] == "pods"]
+
+
+@pytest.mark.parametrize(("damage", "missing"), [
+    ("route flush table main", "IPv4 route"), ("route del ::/0", "IPv6 route"),
+    ("addr del {pod}/32 dev eth0", "IPv4 address"), ("link set eth0 down", "link")])
+def test_pod_is_damaged(node, pod, damage, missing):
     def routes():
         return pod.run("sh", "-c", "ip route; ip -6 route show default; ip neigh show nud permanent"
                        " | sort").replace(" linkdown", "")
-
-    assert levels() == ["well"], "pods with a second interface or their own default route"
     before = routes()
-    for damage, words in (("route flush table main", "has no IPv4 route"),
-                          ("route del ::/0", "has no IPv6 route"),
-                          (f"addr del {pod.address}/32 dev eth0", "has lost its IPv4 address"),
-                          ("link set eth0 down", "has its link down")):
-        pod.ip(damage)
-        follow_hint(node, "pods", f"{pod.address} {words}", pod.host_end)
-        assert routes() == before, "the pod's routes after the fix"
+    pod.ip(damage.format(pod=pod.address))
+    assert missing in follow_hint(node, "pods", pod.address, pod.host_end)["fact"]
+    assert routes() == before
+
+
+def test_pod_behind_a_rule_of_ipv6(node, pod):
     node.run("ip", "-6", "rule", "add", "pref", 9, "to", pod.address6, "blackhole")
     follow_hint(node, "routing", f"{pod.address6}/128 blackhole")
-    two.ip("route flush table main")
-    assert wait_finding(node, "pods", two.address)["command"] == "", "a command for two links"
-    two.detach()
-    assert two.cni("DEL", CNI_IFNAME="net1")[0] == 0, "the second interface's end"
+
+
+def test_pod_with_two_interfaces_or_its_own_default_route(node, pod):
+    assert pod.cni("ADD", CNI_IFNAME="net1")[0] == 0
+    node.add_pod("own").ip("link add vpn up type veth peer name far\nroute replace default dev vpn")
+    assert levels_of_pods(node, "-v") == ["well"]
     pod.ip("route flush table main")
-    own.detach()
-    own.ip(f"link add eth0 index {pod.link('eth0')['ifindex']} type bridge")
-    for stranger in (f"touch {pod.path}; mount --bind /tmp/own", "mkfifo", "ln -s /tmp/web"):
-        place = Behind(node, f"touch /tmp/web /tmp/own; mount --bind {pod.path} /tmp/web\n"
-                       f"mount --bind {own.path} /tmp/own; mount -t tmpfs ns /run/netns\n"
-                       f"{stranger} {pod.path}")
-        found = [f["level"] for f in doctors.examine(place) if f["check"] == "pods"]
-        assert found == ["unseen"], f"a pod's path after {stranger}"
+    assert wait_finding(node, "pods", pod.address)["command"] == ""
 
 
-def check_sysctl(rig, node):
+@pytest.mark.parametrize("stranger", [
+    pytest.param("touch {path}; mount --bind /tmp/other {path}", id="other_namespace"),
+    pytest.param("mkfifo {path}", id="fifo"), pytest.param("ln -s /tmp/web {path}", id="link")])
+def test_pod_whose_path_leads_elsewhere_is_unseen(node, pod, stranger):
+    pod.ip("route flush table main")
+    other = node.pod("other")
+    other.ip(f"link add eth0 index {pod.link('eth0')['ifindex']} type bridge")
+    place = Behind(node, f"touch /tmp/web /tmp/other; mount --bind {pod.path} /tmp/web\n"
+                   f"mount --bind {other.path} /tmp/other; mount -t tmpfs ns /run/netns\n"
+                   + stranger.format(path=pod.path))
+    assert levels_of_pods(place) == ["unseen"]
+
+
+def test_sysctl_file_is_blamed_once_it_has_done_harm(node):
     write(node, "/etc/sysctl.d/10-router.conf", "net.ipv4.ip_forward=1\n")
     write(node, "/etc/sysctl.d/60-hard.conf", "# hardening\nnet.ipv4.ip_forward = 0\n")
-    assert troubles(node) == [], "findings for a file that has done no harm"
+    assert troubles(node) == []
     node.sysctl("net/ipv4/ip_forward", 1)
     node.sysctl("net/ipv4/ip_forward", 0)
-    follow_hint(node, "sysctl", "line 2 of /etc/sysctl.d/60-hard.conf", "60-hard")
+    assert "line 2" in follow_hint(node, "sysctl", "/etc/sysctl.d/60-hard.conf", "60-hard")["fact"]
+
+
+def test_sysctl_forwarding_is_off(node):
     node.agent.kill()
     node.sysctl("net/ipv4/conf/eth0/forwarding", 0)
-    follow_hint(node, "sysctl", "forwarding is off on eth0", "eth0/forwarding")
+    follow_hint(node, "sysctl", "eth0", "eth0/forwarding")
+
+
+def test_sysctl_rp_filter_matters_only_with_two_ways(cluster, node):
     node.agent.kill()
-    configure(rig, node, PEER="198.51.100.77")
+    configure(cluster, node, PEER="198.51.100.77")
     node.sysctl("net/ipv4/conf/all/rp_filter", 1)
-    assert troubles(node, AGENT) == [], "findings for rp_filter with one way"
+    assert troubles(node, AGENT) == []
     node.ip("route add 198.51.100.77 via 10.0.2.2")
-    follow_hint(node, "sysctl", "rp_filter is 1 on eth0", "eth0/rp_filter|99-weft", but=AGENT,
-         place=Behind(node, "mount -o remount,bind,rw /proc/sys"))
+    follow_hint(node, "sysctl", "rp_filter", "eth0/rp_filter|99-weft", but=AGENT,
+                place=Behind(node, "mount -o remount,bind,rw /proc/sys"))
 
 
-def check_modules(_, node):
-    """Faked: the list of a kernel's modules. vm/test_modules.py has real ones."""
+def test_module_is_missing(node):
+    """Faked: the list of a kernel's modules. The suite `vm` has real ones."""
     where = f"/tmp/lib/modules/{os.uname().release}"
     write(node, f"{where}/modules.builtin", "kernel/net/netfilter/nf_tables.ko\n")
     write(node, f"{where}/modules.dep", "kernel/net/netfilter/nf_conntrack.ko.xz:\n")
     node.agent.kill()
     place = Behind(node, "mount -t overlay -o lowerdir=/tmp/lib:/usr/lib lib /usr/lib\n"
                    "mount -t tmpfs modules /sys/module")
-    follow_hint(node, "modules", "lacks vxlan", place=place, but=AGENT, fakes={
+    follow_hint(node, "modules", "vxlan", place=place, but=AGENT, fakes={
         f"apt-get install --reinstall linux-image-{os.uname().release}":
         lambda: write(node, f"{where}/modules.dep", "a/nf_conntrack.ko:\nb/vxlan.ko.zst:\n")})
 
 
-def check_tables(_, node):
-    """conntrack and neighbours. Faked: /proc, since these limits are the whole machine's."""
+def test_conntrack_and_neighbour_tables_above_80_percent(node):
+    """Faked: /proc, since these limits are the whole machine's. Permanent neighbours are free."""
     place = Behind(node, "mount --bind /tmp/proc /proc")
     for name, text in (("sys/net/netfilter/nf_conntrack_count", "800"),
                        ("sys/net/netfilter/nf_conntrack_max", "1000"),
@@ -195,138 +237,126 @@ def check_tables(_, node):
                        ("net/stat/arp_cache", "entries allocs\n0000000a 00000001\n0000000a 0")):
         write(node, f"/tmp/proc/{name}", text + "\n")
     node.ip("\n".join(f"neigh add 10.0.2.{n} lladdr 2:0:0:0:0:1 dev eth1" for n in (8, 9)))
-    assert troubles(place) == [], "findings at 80 %, and for permanent neighbours"
+    assert troubles(place) == []
     write(node, "/tmp/proc/sys/net/netfilter/nf_conntrack_count", "801\n")
     follow_hint(node, "conntrack", "801 of 1000", "99-weft", place=place)
     node.ip("neigh del 10.0.2.9 dev eth1")
     follow_hint(node, "neighbours", "9 of 10", "99-weft", place=place)
 
 
-def check_networks(rig, node):
-    node.ip("link add cni0 type bridge")
-    node.ip("link add port master cni0 type veth peer name pod")
-    assert wait_finding(node, "networks", "cni0")["command"] == "", "a command for a used bridge"
+def test_bridge_of_another_network_is_removed_only_if_unused(node):
+    node.ip("link add cni0 type bridge\nlink add port master cni0 type veth peer name pod")
+    assert wait_finding(node, "networks", "cni0")["command"] == ""
     node.ip("link del port")
     follow_hint(node, "networks", "cni0", "cni0")
+
+
+def test_bridge_of_weave_is_one_finding(node):
     node.ip("link add weave type bridge\naddr add 10.40.0.0/12 dev weave\nlink set weave up")
-    assert [f["check"] for f in troubles(node)] == ["networks"], "findings for Weave's bridge"
-    follow_hint(node, "networks", "Weave Net has left links", "weave")
-    configure(rig, node, CNI_CONF_DIR="/tmp/cni/conf")
+    assert [finding["check"] for finding in troubles(node)] == ["networks"]
+    follow_hint(node, "networks", "Weave Net", "weave")
+
+
+def test_configuration_of_another_network_sorts_first(cluster, node):
     write(node, "/tmp/cni/conf/05-cilium.conflist", "{}")
-    doctors.restart(node)
-    node.agent.wait_log("10-weft.conflist written")
-    follow_hint(node, "networks", "05-cilium.conflist sorts before", "05-cilium")
+    restart_with_cni(cluster, node)
+    follow_hint(node, "networks", "05-cilium.conflist", "05-cilium")
     write(node, "/tmp/cni/conf/00-$(reboot).conf", "{}")
-    assert wait_finding(node, "networks", "reboot")["command"] == "", "a command with that name"
+    assert wait_finding(node, "networks", "reboot")["command"] == ""
 
 
-def check_weave(_, node):
+def test_weave_runs(node):
     """Faked: Weave's status page."""
     server = node.popen(sys.executable, "-c", WEAVE)
-    finding = doctors.wait_finding(node, "weave", "Weave Net runs")
-    assert (finding["level"], finding["command"]) == ("note", "weftctl migrate"), "its finding"
+    finding = wait_finding(node, "weave")
+    assert (finding["level"], finding["command"]) == ("note", "weftctl migrate")
     server.kill()
     server.wait()
     doctors.wait_healthy(node)
 
 
-def check_overlap(rig, node):
-    pod = node.pod("shadowed").attach()
+def test_route_shadows_a_pod(node):
+    pod = node.add_pod("shadowed")
     node.ip(f"route prepend {pod.address} via 10.0.2.2")
-    follow_hint(node, "overlap", "is in the way", f"^{pod.address} via")
-    pod.detach()
+    follow_hint(node, "overlap", pod.address, f"^{pod.address} via")
+
+
+def test_network_overlaps_the_range(cluster, node):
+    """A member avoids that network. A new node takes the first free range."""
     node.ip("route add 10.40.0.0/16 via 10.0.2.2\nroute add 10.64.0.0/16 via 10.0.2.2")
     follow_hint(node, "overlap", "10.40.0.0/16 on eth1", "weftd.conf|^unreachable 10.32")
     node.agent.kill()
-    configure(rig, node)
+    configure(cluster, node)
     node.run("weftd", "--reset=force")
     finding = follow_hint(node, "overlap", "10.40.0.0/16 on eth1",
-                   r"weftd.conf|weft-vx|10\.[89]\d|forwarding")
-    assert "WEFT_RANGE=10.80.0.0/12" in finding["command"], "the first free range is not chosen"
+                          r"weftd.conf|weft-vx|10\.[89]\d|forwarding")
+    assert "WEFT_RANGE=10.80.0.0/12" in finding["command"]
 
 
-def check_kube_proxy(rig, node):
+@pytest.mark.parametrize("how", ["nft", "iptables-nft", "iptables-legacy"])
+def test_kube_proxy_is_missing_or_has_other_ranges(cluster, node, how):
     """Faked: kube-proxy, by rules of its shape, and kubectl, by a file."""
+    def run_proxy(cidr, service="10.96.0.1"):
+        rules = "flush ruleset\n" + NFT_SERVICES if how == "nft" else KUBE_PROXY_RULES
+        load(node, how, rules.format(service=service, cidr=cidr))
+
     node.agent.kill()
-    configure(rig, node, KUBE="on", INIT="no")
-    wait_finding(node, "kube-proxy", "no rules of kube-proxy")
+    configure(cluster, node, KUBE="on", INIT="no")
+    wait_finding(node, "kube-proxy", "no rules")
     write(node, f"{FAKES}/kubectl", '#!/bin/sh\ncase "$*" in\n'
           '*get\\ configmap*) echo "clusterCIDR: 10.244.0.0/16,fd00::/48" ;;\n'
           f'replace*) cat >/tmp/replaced ;;\n*) exec {FAKES}/more/kubectl "$@" ;;\nesac\n', 0o755)
     write(node, f"{FAKES}/more/kubectl", doctors.FAKE, 0o755)
-    for how in ("nft", "iptables-nft", "iptables-legacy"):
-        def run_proxy(cidr, service="10.96.0.1", how=how):
-            rules = "flush ruleset\n" + NFT_SERVICES if how == "nft" else SERVICES
-            load(node, how, rules.format(service=service, cidr=cidr))
-
-        node.nft("flush ruleset")
-        run_proxy(RANGE, "10.43.0.1")
-        assert wait_finding(node, "overlap", "the Service address 10.43.0.1")["command"] == "", (
-            "a command that changes a member's range")
-        run_proxy("10.244.0.0/16")
-        follow_hint(node, "kube-proxy", "clusterCIDR is 10.244.0.0/16", "10.244.0.0|10.32.0.0",
-                    but=AGENT,
-             fakes={"kubectl -n kube-system rollout restart daemonset/kube-proxy":
-                    lambda: run_proxy(re.split("[ ,]", doctors.read(node, "/tmp/replaced"))[1])})
+    node.nft("flush ruleset")
+    run_proxy(RANGE, "10.43.0.1")
+    assert wait_finding(node, "overlap", "10.43.0.1")["command"] == "", "a member's range is fixed"
+    run_proxy("10.244.0.0/16")
+    follow_hint(node, "kube-proxy", "10.244.0.0/16", "10.244.0.0|10.32.0.0", but=AGENT, fakes={
+        "kubectl -n kube-system rollout restart daemonset/kube-proxy":
+        lambda: run_proxy(re.split("[ ,]", doctors.read(node, "/tmp/replaced"))[1])})
 
 
-def check_managers(_, node):
+def test_network_managers_are_blamed_once_they_have_done_harm(node):
     """Faked: the managers, by their files in /run, and by an address that is removed."""
     index = node.json("ip", "-j", "link", "show", "weft-vx")[0]["ifindex"]
     write(node, f"/run/NetworkManager/devices/{index}", "[device]\nmanaged=true\n")
     write(node, f"/run/systemd/netif/links/{index}", "ADMIN_STATE=unmanaged\n")
-    assert troubles(node) == [], "findings for managers that change nothing"
+    assert troubles(node) == []
     node.ip("addr flush dev weft-vx")
-    follow_hint(node, "managers", "NetworkManager manages", "conf.d/weft.conf",
-         {"systemctl reload NetworkManager": lambda: None})
+    follow_hint(node, "managers", "NetworkManager", "conf.d/weft.conf",
+                {"systemctl reload NetworkManager": lambda: None})
     write(node, f"/run/systemd/netif/links/{index}", "ADMIN_STATE=configured\n")
-    follow_hint(node, "managers", "networkd manages", "00-weft.network",
-         {"networkctl reload": lambda: None})
+    follow_hint(node, "managers", "networkd", "00-weft.network",
+                {"networkctl reload": lambda: None})
 
 
-def check_disk(rig, node):
+def test_disk_is_read_only_or_full(cluster, node):
+    """Only a disk that holds the journal can be freed by a command."""
     node.agent.kill()
-    configure(rig, node, STATE="/tmp/disk/weft")
+    configure(cluster, node, STATE="/tmp/disk/weft")
     node.run("sh", "-ec", "mkdir /tmp/disk; mount -t tmpfs -o ro,size=9m disk /tmp/disk")
     follow_hint(node, "disk", "read-only", but=AGENT)
     node.run("fallocate", "-l", "9m", "/tmp/disk/journal")
-    assert wait_finding(node, "disk", "is full")["command"] == "", "a command for another disk"
+    assert wait_finding(node, "disk", "full")["command"] == ""
     node.run("mount", "--bind", "/tmp/disk", "/var/log")
-    follow_hint(node, "disk", "is full", but=AGENT, fakes={
+    follow_hint(node, "disk", "full", but=AGENT, fakes={
         "journalctl --vacuum-size=100M": lambda: node.run("rm", "/tmp/disk/journal")})
 
 
-def check_cni(rig, node):
-    configure(rig, node, CNI_BIN_DIR="/tmp/cni/bin", CNI_CONF_DIR="/tmp/cni/conf",
-              CNI_SHIM=f"{TOOLS}/weft")
-    doctors.restart(node)
-    node.agent.wait_log("10-weft.conflist written")
-    for name, words in (("bin/weft", "is missing"), ("conf/10-weft.conflist", "is missing")):
-        os.unlink(node.root(f"/tmp/cni/{name}"))
-        follow_hint(node, "cni", f"{name} {words}", f"{name}|conflist")
-    write(node, "/tmp/cni/bin/weft", "an older one", 0o755)
-    follow_hint(node, "cni", "another version", "bin/weft")
+@pytest.mark.parametrize(("name", "damage"), [
+    ("bin/weft", "rm"), ("conf/10-weft.conflist", "rm"), ("bin/weft", "echo an older one >")])
+def test_cni_file_is_missing_or_old(cluster, node, screen, name, damage):
+    restart_with_cni(cluster, node, CNI_BIN_DIR="/tmp/cni/bin", CNI_SHIM=f"{TOOLS}/weft")
+    node.run("sh", "-ec", f"{damage} /tmp/cni/{name}")
+    screen(follow_hint(node, "cni", name, f"{name}|conflist")["fact"])
 
 
-def check_underlay(rig, node):
+def test_underlay_address_is_gone_or_on_the_nat_card(cluster, node):
     node.ip(f"addr del {node.address}/24 dev eth0\naddr add 192.168.56.99/24 dev eth0\n"
             "route add default via 192.168.56.1")
-    follow_hint(node, "underlay", f"has the address {node.address}", "weftd.conf")
-    configure(rig, node, NODE_IP="")
+    follow_hint(node, "underlay", node.address, "weftd.conf")
+    configure(cluster, node, NODE_IP="")
     node.ip("route replace default via 10.0.2.2")
     doctors.restart(node)
     follow_hint(node, "underlay", "10.0.2.15 on eth1", "weftd.conf")
-    assert "192.168.56.99" in doctors.read(node, CONF), "the other card is not chosen"
-
-
-def test_doctor_host():
-    rows = (check_agent, check_forward, check_sysctl, check_modules, check_tables, check_networks,
-            check_weave, check_overlap, check_kube_proxy, check_managers, check_disk, check_cni,
-            check_underlay, check_conditions, check_routing, check_nic, check_pods)
-    for row in (row for row in rows if not [] or row.__name__ in sys.argv):
-        with Cluster(1, start=False, default_via="eth0") as rig:
-            doctors.start_all(rig)
-            rig.wait_connected()
-            doctors.wait_healthy(rig.nodes[0])
-            row(rig, rig.nodes[0])
-            step(row.__name__)
+    assert "192.168.56.99" in doctors.read(node, CONF)

@@ -9,10 +9,10 @@ import shutil
 import pytest
 
 from wefttest import SOURCE, Cluster, step, traffic, wait_until
+from wefttest.firewalls import enable_ufw
 from wefttest.install.blocks import Manual
 from wefttest.layout import TOOLS
 from wefttest.place import PATH
-from wefttest.shared.diag_trace_hints import OWN_UFW
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
@@ -73,7 +73,7 @@ def cluster():
 
 def test_ufw(cluster):
     node = cluster.nodes[0]
-    node.run("sh", "-ec", OWN_UFW.replace("ufw allow 6785/tcp;", ""))
+    enable_ufw(node)
     node.run("cp", f"{TOOLS}/profiles/weft.ufw", "/etc/ufw/applications.d")
     assert_manual_opens_ports(cluster, node, "ufw allow")
 

@@ -10,7 +10,7 @@ import pytest
 from wefttest import Cluster, traffic, wait_until
 from wefttest.kube import bare
 from wefttest.kube.fakeapi import thing
-from wefttest.shared.status_metrics import OPEN, scrape
+from wefttest.metrics import OPEN, scrape
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1),
               pytest.mark.time_limit(600)]

@@ -5,8 +5,8 @@ or cut off, and why. If this machine's kernel has WireGuard, a virtual machine w
 import pytest
 
 from wefttest import Cluster, doctors, traffic
+from wefttest.metrics import OPEN, scrape
 from wefttest.pod import CONFIG
-from wefttest.shared.status_metrics import OPEN, scrape
 
 pytestmark = [pytest.mark.ci, pytest.mark.kernel(without="wireguard"), pytest.mark.story,
               pytest.mark.cores(0.5)]

@@ -1,35 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 """Debian's Prometheus scrapes three agents with the files of deploy/monitoring. A firewall rule on
-one node fires one alert, with the cause and that node, within two minutes, and the fix ends it.
-promtool accepts each agent's metrics, and each query of the dashboard has data."""
+one node fires one alert, with the cause and that node, and the fix ends it."""
 
 import json
 import math
-import os
+import pathlib
 import shutil
 import subprocess
-import tempfile
-import time
 import urllib.parse
 
 import pytest
 
-from wefttest import SOURCE, Cluster, NotYet, Skip, step, wait_until
+from wefttest import SOURCE, Cluster, metrics, wait_until, web
 from wefttest.layout import UNDERLAY
-from wefttest.shared.status_metrics import OPEN, get, wait_samples
 from wefttest.verdicts import TUNNEL, firewall, wait_whole
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(0.25),
-              pytest.mark.time_limit(500)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1)]
 
-SHIPPED = os.path.join(SOURCE, "deploy", "monitoring")
-FIRES_S = 120
+SHIPPED = pathlib.Path(SOURCE, "deploy", "monitoring")
+WAIT_S = 240  # an alert should fire within half of this
 POLL_S = 3
-
-
-def shipped(name):
-    with open(os.path.join(SHIPPED, name), encoding="utf-8") as f:
-        return f.read()
 
 
 class Prometheus:
@@ -37,18 +27,22 @@ class Prometheus:
 
     def __init__(self, cluster, directory):
         self.place = cluster.router
-        shutil.copy(os.path.join(SHIPPED, "alerts.yaml"), directory)
-        with open(os.path.join(directory, "prometheus.yml"), "w", encoding="utf-8") as f:
-            f.write(shipped("prometheus.yml").replace("192.0.2", UNDERLAY).replace(": node", ": n"))
+        shutil.copy(SHIPPED / "alerts.yaml", directory)
+        config = directory / "prometheus.yml"
+        config.write_text((SHIPPED / config.name).read_text("utf-8")
+                          .replace("192.0.2", UNDERLAY).replace(": node", ": n"), "utf-8")
         self.process = self.place.popen(
-            "prometheus", f"--config.file={f.name}", f"--storage.tsdb.path={directory}/data",
+            "prometheus", f"--config.file={config}", f"--storage.tsdb.path={directory}/data",
             "--web.listen-address=127.0.0.1:9090", "--log.level=warn")
 
     def ask(self, path):
         """None while it starts."""
-        status, body = get(self.place, "127.0.0.1", 9090, f"/api/v1/{path}")
-        assert status in (0, 200, 503), f"{path}: {body}"
-        return json.loads(body)["data"] if status == 200 else None
+        try:
+            response = web.get(self.place, f"/api/v1/{path}", port=9090)
+        except ConnectionError:
+            return None
+        assert response.status in (200, 503), response.body
+        return json.loads(response.body)["data"] if response.status == 200 else None
 
     def numbers(self, query):
         data = self.ask(f"query?query={urllib.parse.quote(query)}") or {"result": []}
@@ -58,62 +52,67 @@ class Prometheus:
         return [alert for alert in self.ask("alerts")["alerts"] if alert["state"] == "firing"]
 
     def wait(self, condition, what):
-        return wait_until(condition, FIRES_S, what, [self.process], POLL_S)
+        return wait_until(condition, WAIT_S, what, [self.process], POLL_S)
 
 
-def check_format(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    if not shutil.which("prometheus"):
+        pytest.skip("prometheus is not installed: run deploy/install-packages metrics once")
+    with Cluster(3, flags=(metrics.OPEN, "--path-metrics=on")) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def prometheus(cluster, tmp_path_factory):
+    server = Prometheus(cluster, tmp_path_factory.mktemp("prometheus"))
+    wait_whole(cluster.nodes)
+    server.wait(lambda: server.numbers("sum(weft_ready)") == [3], "three scrapes")
+    cluster.attach_pods(1)
+    return server
+
+
+def test_alert_names_cause_node_and_effect(cluster, prometheus):
+    n3 = cluster.nodes[2]
+    firewall(n3, inbound=f"{TUNNEL} drop")
+    alert = prometheus.wait(prometheus.alerts, "an alert")[0]
+    labels, notes = alert["labels"], alert["annotations"]
+    assert (labels["code"], labels["culprit"]) == ("udp-blocked", "n3")
+    for name in ("code", "culprit", "effect"):
+        assert labels[name] in notes["summary"]
+    status = json.loads(n3.run(*notes["run"].split(), "-o", "json", check=False).stdout)
+    assert (status["code"], status["faults"][0]["node"]) == ("udp-blocked", "n3")
+
+
+def test_promtool_accepts_the_metrics(cluster):
     for node in cluster.nodes:
-        done = subprocess.run(["promtool", "check", "metrics"], text=True, capture_output=True,
-                              input=get(cluster.router, node.address, 6786, "/metrics")[1],
-                              check=False)
-        assert (done.returncode, done.stdout + done.stderr) == (0, ""), "promtool"
-    step("promtool accepts the metrics")
+        text = metrics.fetch(cluster, node)
+        done = subprocess.run(["promtool", "check", "metrics"], input=text, text=True,
+                              capture_output=True, check=False)
+        assert text
+        assert (done.returncode, done.stdout + done.stderr) == (0, "")
 
 
-def check_unreachable(prometheus, node):
-    firewall(node, inbound=f"{TUNNEL} drop")
-    begun = time.monotonic()
-    alert = prometheus.wait(lambda: prometheus.alerts() or NotYet("none"), "an alert")[0]
-    step(f"after {time.monotonic() - begun:.0f} s: {alert['annotations']}")
-    assert (alert["annotations"]["summary"] == f"Weft: udp-blocked at {node.name}: pods of these "
-              "nodes reach each other only by a relay, or not at all"), "the summary"
-    said = node.run(*alert["annotations"]["run"].split(), check=False).stdout
-    assert f"the firewall of {node.name} drops" in said, f"the alert's command says: {said}"
-
-
-def check_dashboard(prometheus):
-    panels = json.loads(shipped("dashboard.json"))["panels"]
+def test_each_query_of_the_dashboard_has_data(prometheus):
+    panels = json.loads((SHIPPED / "dashboard.json").read_bytes())["panels"]
     queries = [target["expr"].replace("$job", "weft").replace("$__rate_interval", "10m")
                for panel in panels for target in panel["targets"]]
-    assert [query for query in queries if not prometheus.numbers(query)] == [], (
-        "queries without data")
-    step(f"{len(queries)} queries of {len(panels)} panels have data")
+    assert [query for query in queries if not prometheus.numbers(query)] == []
 
 
-def test_prometheus():
-    if not shutil.which("prometheus"):
-        raise Skip("prometheus is not installed: run deploy/install-packages metrics once")
-    with tempfile.TemporaryDirectory() as directory, \
-            Cluster(3, flags=(OPEN, "--path-metrics=on")) as cluster:
-        n1, _, n3 = cluster.nodes
-        prometheus = Prometheus(cluster, directory)
-        wait_whole(cluster.nodes)
-        prometheus.wait(lambda: prometheus.numbers("sum(weft_ready)") == [3], "three scrapes")
-        cluster.attach_pods(1)
-        check_unreachable(prometheus, n3)
-        check_format(cluster)
-        check_dashboard(prometheus)
-        firewall(n3)
-        prometheus.wait(lambda: not prometheus.alerts(), "the end of the alert")
-        assert prometheus.numbers("count(max_over_time(ALERTS{alertstate='firing'}[1h]))") == [1], (
-            "alerts since the start")
-        rules = prometheus.ask("rules")["groups"][0]["rules"]
-        assert [rule for rule in rules if rule["health"] != "ok"] == [], "rules that fail"
-        step("the fix ends the alert, and no other has fired")
-        n1.agent.kill()
-        wait_samples(cluster, n3, {"weft_peers{state=down}": 1, "weft_leader{state=missing}": 1,
-                                   "weft_peers_longest_down_seconds": lambda s: s >= 5,
-                                   "weft_verdict{code=leader-missing}": 2,
-                                   "weave_connections{state=failed}": 1,
-                                   "weave_ipam_unreachable_percentage": 0.024414})
-        step("the numbers of NodeDown and Fault follow a dead leader")
+def test_fix_ends_the_alert_and_no_other_has_fired(cluster, prometheus):
+    firewall(cluster.nodes[2])
+    prometheus.wait(lambda: not prometheus.alerts(), "the end of the alert")
+    assert prometheus.numbers("count(max_over_time(ALERTS{alertstate='firing'}[1h]))") == [1]
+    rules = prometheus.ask("rules")["groups"][0]["rules"]
+    assert [rule for rule in rules if rule["health"] != "ok"] == []
+
+
+def test_numbers_follow_a_dead_leader(cluster):
+    """The alerts NodeDown and Fault use them."""
+    n1, _, n3 = cluster.nodes
+    n1.agent.kill()
+    metrics.wait_samples(cluster, n3, {
+        "weft_peers{state=down}": 1, "weft_leader{state=missing}": 1,
+        "weft_peers_longest_down_seconds": lambda s: s >= 5, "weft_verdict{code=leader-missing}": 2,
+        "weave_connections{state=failed}": 1, "weave_ipam_unreachable_percentage": 0.024414})

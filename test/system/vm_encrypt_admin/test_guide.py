@@ -5,10 +5,11 @@
 import pytest
 
 from wefttest import Cluster, doctors
+from wefttest.firewalls import temporary_chain
 from wefttest.install.blocks import ENCRYPTION, Manual
+from wefttest.metrics import scrape
 from wefttest.policies import load_policies, policy
-from wefttest.shared.diag_trace import firewall, must_end, trace
-from wefttest.shared.status_metrics import scrape
+from wefttest.tracing import assert_dropped_at, trace
 from wefttest.traffic import ask, start_server, stop
 from wefttest.vm import encrypted
 from wefttest.vm.encrypted import WAIT_S, wait_pairs
@@ -40,9 +41,9 @@ def shown(node, *words):
     return " ".join(node.weftctl(*words, check=False).stdout.split())
 
 
-def trace_flow(node, pods, summary):
+def trace_flow(node, pods, verdict):
     web, db = pods
-    return trace(node, [web.address, db.address], summary, (web, db.address))
+    return trace(node, [web.address, db.address], verdict, (web, db.address))
 
 
 @pytest.mark.usefixtures("pods")
@@ -91,7 +92,7 @@ def test_metrics_count_what_wireguard_carries(cluster, pods):
 def test_policy_refuses_what_wireguard_carries(pods):
     web, db = pods
     load_policies([db.node], [policy("closed", {"app": "db"}, ingress=[])])
-    trace_flow(web.node, pods, "refused by a policy on n2")
+    assert_dropped_at(trace_flow(web.node, pods, "dropped"), db.node, "rig/closed")
     assert "refused" in shown(db.node, "policy", "explain", web.address, db.address, "53")
     assert db.node.agent.status("policy")["refused_packets"]
     load_policies([db.node], [])
@@ -107,14 +108,16 @@ def test_trace_names_the_port_that_the_network_drops(cluster, pods):
     _, n2, n3 = cluster.nodes
     cluster.underlay.nft("table bridge cloud { chain acl { type filter hook forward priority 0; "
                          "udp dport 6786 drop; }; }")
-    must_end(trace_flow(n3, pods, "lost between n1 and n2"), n2, "UDP 6786")
+    assert_dropped_at(trace_flow(n3, pods, "dropped"), n2, "UDP 6786")
     cluster.underlay.nft("delete table bridge cloud")
 
 
 def test_firewall_that_drops_the_port_is_named_and_the_hint_works(cluster, pods):
     n1, n2, _ = cluster.nodes
-    with firewall(n2, "input", "udp dport { 6785, 6786 } drop"):
-        assert "dport 6786 accept" in trace_flow(n1, pods, "dropped on n2")["next"]
+    with temporary_chain(n2, "input", "udp dport { 6785, 6786 } drop"):
+        report = trace_flow(n1, pods, "dropped")
+        assert_dropped_at(report, n2, "inet fw gate")
+        assert "dport 6786 accept" in report["next"]
         n2.agent.wait_status(lambda status: "UDP 6786" in str(status["faults"]),
                              "a fault that names WireGuard's port")
         hint, = [found for found in doctors.troubles(n2) if " drops UDP " in found["fact"]]

@@ -14,6 +14,7 @@ import tempfile
 from wefttest import NotYet, RigError, Skip, wait_until
 
 ANSWER_S = 120
+WIRE_MAX = 150_000  # bytes that one visit of the page may cost
 DESKTOP, PHONE = (1440, 960), (390, 844)
 KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27}
 FLAGS = ("--headless", "--no-sandbox", "--disable-gpu", "--no-zygote", "--hide-scrollbars",
@@ -137,3 +138,15 @@ class Browser:
         shot = self.call("Page.captureScreenshot", captureBeyondViewport=True, clip={
             "x": 0, "y": 0, "width": box["width"], "height": box["height"], "scale": 1})
         return base64.b64decode(shot["data"])
+
+    def save_screenshot(self, name):
+        """For a person: WEFT_SHOTS=DIR keeps them."""
+        if directory := os.environ.get("WEFT_SHOTS"):
+            with open(os.path.join(directory, f"{name}.png"), "wb") as f:
+                f.write(self.screenshot())
+
+    def assert_stayed_at(self, url):
+        """Since the last call the page has asked no other site, and has had no error."""
+        assert [asked for asked in self.urls if not asked.startswith(url)] == []
+        assert self.errors == []
+        self.urls.clear()

@@ -31,6 +31,7 @@ SLOW_NEEDS = {
     "bench": [("vm page",), KUBERNETES],
     "firewall": [("ufw firewalld",)],
     "diag": [("ufw",)],
+    "doctor": [("ufw",)],
     "image": [("push registry",)],
     "install": [("deb boot cross tarball lintian podman",)],
     "kube": [KUBERNETES],

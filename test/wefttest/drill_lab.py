@@ -1,63 +1,38 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The cluster of one row of the drill: three nodes, whose pods download from each other. n1 is the
+"""The cluster of one drill (drill.py): three nodes, whose pods download from each other. n1 is the
 leader, n2 gets the fault, and n3 stands by."""
 
 import contextlib
 import itertools
-import socket
-import subprocess
-import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from wefttest import Cluster, NotYet, doctors, mtu, wait_until
-from wefttest.cluster import PROGRAM_SOURCES
-from wefttest.layout import OWN_SECRET, SECRET, TOOLS
-from wefttest.place import call_inside
+from wefttest.downloads import downloads, serving, sockets_in
+from wefttest.layout import OWN_SECRET, SECRET
+from wefttest.preload import preload
+from wefttest.traffic import inside
 
-PORT, BYTES, LIMIT_S = 8080, 50_000, 2
 ROUNDS = 2  # of requests from each pod to each other one
-
-
-def sockets_in(place, count, kind=socket.SOCK_STREAM):
-    """Sockets of this process cost much less than a program in each pod."""
-    return call_inside(place.namespaces[:1],
-                       lambda: [socket.socket(socket.AF_INET, kind) for _ in range(count)])
-
-
-def serve(listener):
-    while True:
-        with contextlib.suppress(OSError), listener.accept()[0] as sock:
-            sock.sendall(bytes(BYTES))
-
-
-def start_server(pod):
-    listener, = sockets_in(pod, 1)
-    listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 * BYTES)
-    listener.bind(("", PORT))
-    listener.listen()
-    threading.Thread(target=serve, args=(listener,), daemon=True).start()
-
-
-def downloads(sock, address):
-    until, left = time.monotonic() + LIMIT_S, BYTES
-    with contextlib.suppress(OSError), sock:
-        sock.settimeout(LIMIT_S)
-        sock.connect((address, PORT))
-        while left and time.monotonic() < until and (data := sock.recv(left)):
-            left -= len(data)
-    return left == 0
 
 
 def count_timeouts(pod):
     """TCP's retransmission timeouts. Unlike a request's duration, they ignore the machine's
     load."""
-    rows = call_inside(pod.namespaces[:1], Path("/proc/thread-self/net/netstat").read_text)
+    with inside(pod):
+        rows = Path("/proc/thread-self/net/netstat").read_text("ascii")
     return int(dict(zip(*map(str.split, rows.splitlines()[:2])))["TCPTimeouts"])
 
 
 class Lab(Cluster):
+    def __init__(self):
+        super().__init__(3)
+        self.sockets = contextlib.ExitStack()  # each would keep a namespace alive
+
+    def remove(self):
+        self.sockets.close()
+        super().remove()
+
     def start_agent(self, node, extra=()):
         node.run("cp", SECRET, OWN_SECRET)
         super().start_agent(node, ("--secret-file", OWN_SECRET, *extra))
@@ -70,20 +45,23 @@ class Lab(Cluster):
         for node in (*self.nodes, self.n2):
             self.add_server(node)
         self.wait_well()
-        wait_until(lambda: NotYet(harm) if (harm := self.harm()) else True, 30, "a healthy start")
+        wait_until(lambda: NotYet(harm) if (harm := self.harm()) else True, 60, "a healthy start")
 
     def add_server(self, node):
-        start_server(node.pod(f"web{next(self.numbers)}").attach())
+        self.sockets.enter_context(serving(node.pod(f"web{next(self.numbers)}").attach()))
+
+    def open_sockets(self, place, count, *kind):
+        return [self.sockets.enter_context(sock) for sock in sockets_in(place, count, *kind)]
 
     def answering(self):
         return [node for node in self.nodes if node.agent.alive and node not in self.frozen]
 
     def wait_well(self):
         def is_well():
-            said = [status and status["verdict"] for status in
-                    (node.agent.status() for node in self.answering())]
-            return all(text.startswith("all is well") for text in said) or NotYet(str(said))
-        wait_until(is_well, 60, "all is well before the fault", poll_s=1)
+            codes = [status and status["code"] for status in
+                     (node.agent.status() for node in self.answering())]
+            return set(codes) == {"well"} or NotYet(codes)
+        wait_until(is_well, 120, "all is well before the fault", poll_s=1)
 
     def harm(self):
         """In words, or "" if there is none. A machine that is off has no pods to be harmed."""
@@ -117,6 +95,14 @@ class Lab(Cluster):
         root = doctors.Behind(node, "umount /proc/sys; mount -t tmpfs etc /etc/sysctl.d")
         return root.run("sh", "-ec", script)
 
+    def change_host(self, script, undo=""):
+        """Runs a script on n2, and returns a function that runs the other. Both can name $pod
+        there, its $veth, and the pod $far on n3."""
+        pod, far = self.n2.pods["web1"], self.n3.pods["web2"]
+        names = f"pod={pod.address} veth={pod.host_end} far={far.address}\n"
+        self.shell(self.n2, names + script)
+        return lambda: self.shell(self.n2, names + undo)
+
     def switch(self, *rules):
         """Rules in the network between the nodes. Returns their removal."""
         self.underlay.nft("table bridge drill { chain c { type filter hook forward priority 0; "
@@ -125,19 +111,13 @@ class Lab(Cluster):
 
     def restart(self, node, *flags):
         """Returns the restart without these flags."""
-        def start(options):
-            doctors.stop(node)
-            node.agent.start(*options)
-            node.agent.wait_listening()
         before = node.agent.options
-        start([*before, *flags])
-        return lambda: start(before)
+        node.agent.restart(*before, *flags, kill=True, ready=False)
+        return lambda: node.agent.restart(*before, kill=True, ready=False)
 
     def preload(self, nodes, name, *flags):
-        subprocess.run(["cc", "-shared", "-fPIC", *flags, "-o", f"{self.tools}/{name}.so",
-                        f"{PROGRAM_SOURCES}/{name}.c"], check=True)
         for node in nodes:
-            node.agent.prefix = ("env", f"LD_PRELOAD={TOOLS}/{name}.so")
+            preload(node, name, *flags)
             self.restart(node)
         self.wait_well()
 
@@ -150,3 +130,13 @@ class Lab(Cluster):
         self.restart(node)
         node.agent.wait_ready()
         self.add_server(node)
+
+
+def on_cable(rule):
+    """For Lab.switch(): both directions of n2's cable."""
+    return f"iifname n2 {rule}", f"oifname n2 {rule}"
+
+
+def in_pair(rule):
+    """For Lab.switch(): from n2 to n1, and back."""
+    return f"iifname n2 oifname n1 {rule}", f"iifname n1 oifname n2 {rule}"

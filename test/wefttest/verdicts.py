@@ -2,9 +2,8 @@
 """Faults that only probes find (protocol.md 2.13), and what `weftctl status` says of them."""
 
 import re
-import time
 
-from wefttest import NotYet, step, wait_until
+from wefttest import NotYet, wait_until
 
 NOTICED_S = 90  # only ends a hang: the simulator checks how soon a fault or its fix is noticed
 POLL_S = 0.5
@@ -49,22 +48,6 @@ def wait_first_fault(nodes, code, *values):
 def wait_no_fault(nodes):
     for node in nodes:
         node.agent.wait_status(lambda status: not status["faults"], "no fault", seconds=NOTICED_S)
-
-
-def wait_verdict(nodes, pattern, what, within_s=NOTICED_S):
-    """Until all these nodes begin their status with this fault; "": with none."""
-    begun, left = time.monotonic(), list(nodes)
-
-    def said():
-        while left:
-            status = left[0].agent.status()
-            fault = status["verdict"] if status and status["faults"] else ""
-            if not status or not re.fullmatch(pattern, fault):
-                return status and NotYet(f"{left[0].name} says '{status['verdict']}'")
-            left.pop(0)
-        return True
-    wait_until(said, within_s, what, [node.agent.process for node in nodes], POLL_S)
-    step(f"{what}: after {time.monotonic() - begun:.0f} s")
 
 
 def path_of(node, peer):

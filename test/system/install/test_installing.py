@@ -3,38 +3,33 @@
 source. Both change to the package and back under a stream of 1 kHz. The tarball also runs on a root
 that has nothing but busybox: no libc, no systemd."""
 
-import os
 import shutil
-import tempfile
+import subprocess
 
 import pytest
 
-from weftbuild import building, packing
-from wefttest import Skip, step
-from wefttest.install import boot, built
-from wefttest.install.blocks import Manual
+from wefttest import SOURCE
+from wefttest.install import boot
 from wefttest.install.person import (
     SECRET,
-    attach,
     clone,
     copy_secret,
-    must_be_clean,
-    must_be_ready,
-    must_lose_nothing,
+    lossless,
     plug_in,
+    traces,
+    wait_ready,
 )
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500)]
-
-HERE = os.path.dirname(os.path.abspath(__file__))
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900)]
 
 PAGE = "docs/install/other-linux.md"
 PACKAGE = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
-BUSYBOX = shutil.which("busybox") or "/bin/busybox"
+UNINSTALL = "/usr/local/lib/weft/uninstall"
+# $1 a pod's address, $2 busybox.
 # Its /usr/local is too small at first. Its peer has a name, and NSS modules that are not there.
 ON_BUSYBOX = f"""
 mkdir -p /srv/bare && cd /srv/bare && mkdir -p bin dev etc proc run sys usr/local var/lib opt
-cp {BUSYBOX} bin/ && chroot . /bin/busybox --install /bin
+cp "$2" bin/busybox && chroot . /bin/busybox --install /bin
 for directory in dev proc sys; do mount --rbind /$directory $directory; done
 mount -t tmpfs -o mode=755 run run
 tar -xzf /root/weft.tar.gz
@@ -62,92 +57,116 @@ test -z "$(find etc opt run usr var -name '*weft*')"
 """
 
 
-def must_refuse(machine, command, words):
+@pytest.fixture(scope="module")
+def tarball(manual, deb, tmp_path_factory):
+    """With --deb, which spares a second build of the package."""
+    directory = tmp_path_factory.mktemp("tarball")
+    command = manual.take(PAGE, "cp").replace("deploy/", f"{SOURCE}/deploy/").replace(
+        '/build)"', f'/build --deb {deb} --out .)"')
+    subprocess.run(["sh", "-ec", command], cwd=directory, check=True)
+    return directory / "weft.tar.gz"
+
+
+def refusal(machine, command):
     done = machine.type(f"exec 2>&1\n{command}", check=False)
-    assert done.returncode != 0 and words in done.stdout, f"{command}: {done}"
+    assert done.returncode != 0
+    return done.stdout
 
 
-def runs(machine, program):
-    must_be_ready([machine], links=1)
-    machine.type(f"test /proc/$(systemctl show -P MainPID weftd)/exe -ef {program}")
+def assert_runs(machine, program):
+    wait_ready([machine], links=1)
+    machine.type(f"test /proc/{machine.unit('weftd', 'MainPID')}/exe -ef {program}")
 
 
-def to_the_package_and_back(machine, uninstall, install):
-    must_refuse(machine, PACKAGE, "would hide")
+def change_to_the_package(machine, deb, uninstall):
+    machine.put(deb, "weft.deb")
+    assert "would hide" in refusal(machine, PACKAGE)
     machine.type(f"{uninstall}\n{PACKAGE}")
-    runs(machine, "/usr/sbin/weftd")
-    if "tarball" in install:
-        must_refuse(machine, install, "package is installed")
+    assert_runs(machine, "/usr/sbin/weftd")
+
+
+def change_from_the_package(machine, install):
     machine.type(f"apt remove weft\n{install}\napt purge weft\nsystemctl restart weftd")
-    runs(machine, "/usr/local/sbin/weftd")
-    assert machine.run("systemctl", "is-enabled", "weftd", check=False).stdout == "enabled\n", (
-        "the unit after the old package was purged")
+    assert_runs(machine, "/usr/local/sbin/weftd")
+    assert machine.unit("weftd", "UnitFileState") == "enabled"
 
 
-def start(m1, m2):
+def test_tarball_and_source_form_a_cluster(machines, manual, tarball):
+    m1, m2 = machines
+    for machine in machines:
+        plug_in(machine)
+    clone(m2)
+    m1.put(tarball, "weft.tar.gz")
+    m1.type(manual.take(PAGE, "mkdir"))
+    m2.type(manual.take(PAGE, "deploy/install-packages"))
     m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
-    must_be_ready([m1, m2])
-    m1.type("""test -x /opt/cni/bin/weft; pid=$(systemctl show -P MainPID weftd)
-               ! grep '\\.so' /proc/$pid/maps | grep -v /usr/local/lib/weft/""")
+    wait_ready(machines)
+    m1.type("test -x /opt/cni/bin/weft")
 
 
-def on_busybox(cable, creator, tarball, address):
-    if not os.path.exists(BUSYBOX):
-        raise Skip("all else passed, but there is no busybox here: deploy/install-packages image")
-    machine = boot.Machine(cable, "m3")
+def test_tarball_uses_only_its_own_libraries(machines):
+    m1, _ = machines
+    maps = m1.run("cat", f"/proc/{m1.unit('weftd', 'MainPID')}/maps").splitlines()
+    assert [line for line in maps if ".so" in line and "/usr/local/lib/weft/" not in line] == []
+
+
+def test_upgrade_of_the_tarball(machines, manual, pods):
+    with lossless(pods):
+        machines[0].type(manual.take(PAGE, "mkdir"))
+
+
+def test_upgrade_from_source(machines, manual, pods):
+    with lossless(pods):
+        machines[1].type(manual.take(PAGE, "git pull"))
+
+
+def test_from_the_tarball_to_the_package_and_back(machines, deb, pods):
+    m1, _ = machines
+    with lossless(pods):
+        change_to_the_package(m1, deb, UNINSTALL)
+        assert "package is installed" in refusal(m1, "weft-tarball/install")
+        change_from_the_package(m1, "weft-tarball/install")
+
+
+def test_purge_of_the_tarball_without_a_reset(machines, manual, pods):
+    with lossless(pods):
+        machines[0].type(f"WEFT_RESET=off timeout 300 {manual.take(PAGE, UNINSTALL)}\n"
+                         f"test -s {SECRET}\nweft-tarball/install")
+
+
+def test_from_source_to_the_package_and_back(machines, deb, pods):
+    _, m2 = machines
+    with lossless(pods):
+        change_to_the_package(m2, deb, "ninja -C build uninstall")
+        change_from_the_package(
+            m2, "ninja -C build install; systemctl daemon-reload; systemctl enable weftd")
+
+
+def test_uninstall_from_source_leaves_nothing(machines, manual):
+    _, m2 = machines
+    m2.type("weftctl detach /run/netns/pod; weftctl leave --yes")
+    m2.type(manual.take(PAGE, "systemctl disable"))
+    assert traces(m2) == []
+
+
+def test_tarball_works_on_a_root_of_busybox(cable, machines, tarball, pods):
+    if not (busybox := shutil.which("busybox")):
+        pytest.skip("there is no busybox here: run deploy/install-packages image once")
+    machine = boot.NspawnHost(cable, "m3")
     machine.power_on()
     plug_in(machine)
     machine.put(tarball, "weft.tar.gz")
     machine.run("mkdir", "/etc/weft")
-    copy_secret([creator, machine])
-    machine.run("unshare", "--mount", "bash", "-exc", ON_BUSYBOX, "bash", address,
+    copy_secret([machines[0], machine])
+    machine.run("unshare", "--mount", "bash", "-exc", ON_BUSYBOX, "bash", pods[0].address, busybox,
                 timeout_s=boot.TYPED_S)
-    step("installed, joined, reached and purged on a root of busybox")
 
 
-def play(cable, manual, deb, tarball):
-    m1, m2 = (boot.Machine(cable, name) for name in ("m1", "m2"))
-    for machine in (m1, m2):
-        machine.power_on()
-        plug_in(machine)
-    clone(m2)
-    m1.put(tarball, "weft.tar.gz")
-    unpack = manual.take(PAGE, "mkdir")
-    m1.type(unpack)
-    m2.type(manual.take(PAGE, "deploy/install-packages"))
-    start(m1, m2)
-    pods = [attach(m1), attach(m2)]
-    for machine in (m1, m2):
-        machine.put(deb, "weft.deb")
-    purge = manual.take(PAGE, "/usr/local/lib/weft/uninstall")
-    for what, act in {
-        "an upgrade of the tarball": lambda: m1.type(unpack),
-        "an upgrade from source": lambda: m2.type(manual.take(PAGE, "git pull")),
-        "tarball, package, tarball": lambda: to_the_package_and_back(
-            m1, "/usr/local/lib/weft/uninstall", "weft-tarball/install"),
-        "the tarball's purge without a reset": lambda: m1.type(
-            f"WEFT_RESET=off timeout 300 {purge}\ntest -s {SECRET}\nweft-tarball/install"),
-        "source, package, source": lambda: to_the_package_and_back(
-            m2, "ninja -C build uninstall",
-            "ninja -C build install; systemctl daemon-reload; systemctl enable weftd"),
-    }.items():
-        must_lose_nothing(pods, what, act)
-    m2.type("weftctl detach /run/netns/pod; weftctl leave --yes")
-    m2.type(manual.take(PAGE, "systemctl disable"))
-    must_be_clean(m2)
-    on_busybox(cable, m1, tarball, pods[0].address)
-    m1.type(purge)
-    must_be_clean(m1)
+def test_purge_of_the_tarball_leaves_nothing(machines, manual):
+    machines[0].type(manual.take(PAGE, UNINSTALL))
+    assert traces(machines[0]) == []
 
 
-def test_installing():
-    if reason := boot.why_not():
-        raise Skip(reason)
-    manual, deb = Manual(), built.deb()
-    # With --deb, which spares a second build of the package.
-    build = manual.take(PAGE, "cp").replace("deploy/", f"{building.ROOT}/deploy/").replace(
-        '/build)"', f'/build --deb {deb} --out .)"')
-    with tempfile.TemporaryDirectory() as scratch, boot.Cable() as cable:
-        packing.output("env", "-C", scratch, shutil.which("sh"), "-ec", build)
-        play(cable, manual, deb, os.path.join(scratch, "weft.tar.gz"))
-    assert manual.left(PAGE) == [], "blocks that nobody types"
+@pytest.mark.usefixtures("cable")
+def test_every_block_of_the_page_was_typed(manual):
+    assert manual.left(PAGE) == []

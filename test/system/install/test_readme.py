@@ -10,24 +10,21 @@ import subprocess
 
 import pytest
 
-from wefttest import NotYet, Skip, build_directory, step, wait_until
+from wefttest import SOURCE, NotYet, build_directory, wait_until
 from wefttest.install import boot
-from wefttest.install.blocks import ENCRYPTION, INSTALL, UNINSTALL, Manual, blocks_of
+from wefttest.install.blocks import ENCRYPTION, INSTALL, UNINSTALL, blocks_of
 from wefttest.install.person import (
     CLONE,
     READY_S,
-    attach,
     clone,
     copy_secret,
-    must_be_clean,
-    must_be_ready,
-    must_lose_nothing,
+    lossless,
     plug_in,
+    traces,
+    wait_ready,
 )
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(600)]
-
-HERE = os.path.dirname(os.path.abspath(__file__))
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900)]
 
 TIMED_OUT = 124  # timeout(1)
 KUBERNETES, POLICY = "docs/install/kubernetes.md", "docs/guides/network-policy.md"
@@ -38,14 +35,14 @@ PAGES = (INSTALL, KUBERNETES, ENCRYPTION, POLICY, SECRETS, UPGRADE, TROUBLE, UNI
 PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "agent/kube/weft-kube", "cni-shim/weft",
             "agent/weft-helper")
 NOT_TYPED = {  # how the block begins, and why not
-    "deploy/try": "the test 'try' does, with Ctrl-C at the end",
+    "deploy/try": "harness/test_try.py does",
     "test/run": "it runs this test",
-    "docker": "the journey 'first-day' does",
+    "docker": "journey/test_first_day.py does",
     "podman network": "likewise",
     "podman": "these machines have no registry to get a base image from",
-    "weftctl set encrypt": "the test 'encrypt-readme' does, on a kernel with WireGuard",
+    "weftctl set encrypt": "vm_encrypt_admin/test_guide.py does",
     "weftctl rotate-key": "likewise",
-    "ufw allow": "the test 'firewall-profiles' does",
+    "ufw allow": "firewall/test_firewall_profiles.py does",
     "firewall-cmd": "likewise",
     "kubectl apply -f deploy/kubernetes/reset.yaml": "it needs a cluster: see the suite 'kube'",
     "helm upgrade": "likewise",
@@ -54,19 +51,38 @@ NOT_TYPED = {  # how the block begins, and why not
 NEED_A_CLUSTER = ("ctr", "kubectl")
 
 
-def build(cable, manual):
-    """The disk of a machine where a stranger has cloned, and built the package."""
-    image = boot.Machine(cable, "image")
-    image.power_on()
-    clone(image)
-    image.type(manual.take(INSTALL, "deploy/install-packages"))
-    step("built from a fresh clone")
-    check_kubernetes(image, manual)
+@pytest.fixture(scope="module")
+def image(cable, manual):
+    """A machine where a stranger has cloned, and built the package."""
+    # The machines have no network, but they see this one's cache.
+    subprocess.run([f"{SOURCE}/deploy/image/build", "--download"], check=True)
+    made = boot.NspawnHost(cable, "image")
+    made.power_on()
+    clone(made)
+    made.type(manual.take(INSTALL, "deploy/install-packages"))
+    return made
+
+
+@pytest.fixture(scope="module")
+def machines(cable, image):
+    """They begin with copies of the image's disk."""
     image.power_off()
-    return image
+    made = [boot.NspawnHost(cable, f"m{number}", image) for number in (1, 2, 3)]
+    for machine in made:
+        machine.directory = CLONE
+        machine.power_on()
+        plug_in(machine)
+    return made
 
 
-def check_kubernetes(image, manual):
+def test_readme_has_only_commands_of_the_manual():
+    """README shortens the manual, so its commands are typed where the manual has them."""
+    known = {line for page in PAGES for text in blocks_of(page) for line in text.splitlines()}
+    assert [line for text in blocks_of("README.md") for line in text.splitlines()
+            if line not in known and not line.startswith(("#", *NOT_TYPED))] == []
+
+
+def test_kubernetes_page_builds_an_image_and_names_real_files(image, manual):
     """The image is made of the programs that test/run has built: a second build takes a minute."""
     for name in PROGRAMS:
         image.put(os.path.join(build_directory(), name), f"build/{name}")
@@ -79,109 +95,88 @@ def check_kubernetes(image, manual):
                 image.type(f"export WEFT_BUILD=build\n{line}")
 
 
-def rotate(machines, manual):
-    def all_have(n_keys):
-        keys = [machine.json("weftctl", "status", "-o", "json")["keys"] for machine in machines]
-        return all([key["nodes_with"] for key in one] == [3] * n_keys for one in keys) or \
-            NotYet(str(keys))
-    for words, n_keys in (("weftctl secret", 2), ("sed", 1)):
-        machines[0].type(manual.take(SECRETS, words))
-        copy_secret(machines)
-        wait_until(lambda: all_have(n_keys), READY_S, f"{n_keys} keys on all nodes")
-
-
-def start(machines, manual):
+def test_install_init_and_join(machines, manual):
     for machine in machines:
         machine.type(manual.take(INSTALL, "apt install ./"))
     init = manual.take(INSTALL, "weftctl init").strip() + " 192.0.2.11"  # no default route here
     printed = machines[0].type(init).split()[-2:]
     join = manual.take(INSTALL, "weftctl join").replace("ADDRESS TOKEN", " ".join(printed))
     for machine in machines[1:]:
-        assert "all is well" in (said := machine.type(join)), said
-    must_be_ready(machines)
+        assert "all is well" in machine.type(join)
+    wait_ready(machines)
     for path in ("/usr/lib/cni/weft", "/etc/cni/net.d/10-weft.conflist"):
         machines[1].run("test", "-s", path)
 
 
-def kill_agent(machine):
-    machine.run("systemctl", "kill", "-s", "KILL", "weftd")
-    wait_until(lambda: machine.run("systemctl", "show", "-P", "NRestarts", "weftd") == "1\n" or
-               NotYet("no"), READY_S, "systemd starts the agent again")
-    must_be_ready([machine], links=2)
+@pytest.mark.usefixtures("pods")
+def test_commands_for_looking_around(machines, manual):
+    machines[0].type(manual.take(TROUBLE, "systemctl status"))
+    machines[0].type(manual.take("docs/install/requirements.md", "nft list ruleset"))
 
 
-def try_policy(machine, manual):
+def test_upgrade(machines, manual, pods):
+    with lossless(pods):
+        machines[1].type(manual.take(UPGRADE, "apt install --reinstall"))
+
+
+def test_systemd_replaces_a_killed_agent(machines, pods):
+    machine = machines[1]
+    with lossless(pods):
+        machine.run("systemctl", "kill", "-s", "KILL", "weftd")
+        wait_until(lambda: machine.unit("weftd", "NRestarts") == "1", READY_S, "a new agent")
+        wait_ready([machine], links=2)
+
+
+@pytest.mark.parametrize("words, n_keys", [("weftctl secret", 2), ("sed", 1)],
+                         ids=["add", "remove"])
+def test_rotation_of_the_secret(machines, manual, pods, words, n_keys):
+    def all_have_them():
+        counts = [[key["nodes_with"] for key in machine.weftctl_json("status")["keys"]]
+                  for machine in machines]
+        return counts == [[3] * n_keys] * 3 or NotYet(str(counts))
+    with lossless(pods):
+        machines[0].type(manual.take(SECRETS, words))
+        copy_secret(machines)
+        wait_until(all_have_them, READY_S, f"{n_keys} keys on all nodes")
+
+
+def test_policy_of_the_guide(machines, manual):
     """The block fails unless its last line says "allowed". No port is open, so a connection that
     gets through is reset at once."""
+    machine = machines[2]
     machine.type(manual.take(POLICY, "cat >policies.yaml"))
     link, = machine.json("ip", "-n", "db", "-j", "-4", "addr", "show", "eth0")
     connect = f"bash -c '</dev/tcp/{link['addr_info'][0]['local']}/5432'"
-    said = machine.type(f"ip netns exec web timeout {READY_S} {connect}", check=False)
-    assert "refused" in said.stderr, f"web does not reach db: {said}"
-    said = machine.type(f"ip netns exec job timeout 1 {connect}", check=False)
-    assert said.returncode == TIMED_OUT, "job's connection to db"
+    web = machine.type(f"ip netns exec web timeout {READY_S} {connect}", check=False)
+    assert "refused" in web.stderr
+    job = machine.type(f"ip netns exec job timeout 1 {connect}", check=False)
+    assert job.returncode == TIMED_OUT
     machine.type("for app in db web job; do weftctl detach $app; ip netns del $app; done")
 
 
-def reboot(machines):
+def test_reboot_with_addresses_that_come_late(machines):
     """All of them at once, and nobody types anything. The creator comes back at another address."""
     for machine in machines:
         machine.power_off()
     for machine in machines:
         machine.power_on()
-        assert machine.run("systemctl", "is-active", "weftd") == "active\n", "without an address"
+        assert machine.unit("weftd", "ActiveState") == "active"
     for machine in machines:
         plug_in(machine, 20 if machine is machines[0] else 10)
-    must_be_ready(machines)
+    wait_ready(machines)
     for machine in machines:
-        said = machine.run("journalctl", "--boot", "--unit=weftd")
-        assert "denied" not in said, f"{machine.name} after a reboot:\n{said}"
-    step("ready after a reboot, with addresses that came late")
+        assert "denied" not in machine.run("journalctl", "--boot", "--unit=weftd")
+    first, _, last = [machine.add_pod("pod") for machine in machines]
+    last.run("ping", "-c", "1", first.address)
 
 
-def uninstall(machines, manual):
+def test_uninstall_leaves_nothing(machines, manual):
     for machine in machines:
         said = machine.type("exec 2>&1; " + manual.take(UNINSTALL, "apt purge"))
-        assert "had not left" not in said, said
-        must_be_clean(machine)
+        assert "had not left" not in said
+        assert traces(machine) == []
 
 
-def check_readme():
-    """README shortens the manual, so its commands are typed where the manual has them."""
-    known = {line for page in PAGES for text in blocks_of(page) for line in text.splitlines()}
-    assert [line for text in blocks_of("README.md") for line in text.splitlines()
-            if line not in known and not line.startswith(("#", *NOT_TYPED))] == [], (
-        "commands of README that the manual lacks")
-
-
-def test_readme():
-    check_readme()
-    if reason := boot.why_not():
-        raise Skip(reason)
-    manual = Manual()
-    # The machines have no network, but they see this one's cache.
-    subprocess.run([os.path.join(HERE, "../../deploy/image/build"), "--download"], check=True)
-    with boot.Cable() as cable:
-        image = build(cable, manual)
-        machines = [boot.Machine(cable, f"m{number}", image) for number in (1, 2, 3)]
-        for machine in machines:
-            machine.directory = CLONE
-            machine.power_on()
-            plug_in(machine)
-        start(machines, manual)
-        step("three machines are ready")
-        pods = [attach(machine) for machine in machines[:2]]
-        machines[0].type(manual.take(TROUBLE, "systemctl status"))
-        machines[0].type(manual.take("docs/install/requirements.md", "nft list ruleset"))
-        upgrade = manual.take(UPGRADE, "apt install --reinstall")
-        must_lose_nothing(pods, "an upgrade", lambda: machines[1].type(upgrade))
-        must_lose_nothing(pods, "kill -9", lambda: kill_agent(machines[1]))
-        must_lose_nothing(pods, "a new key", lambda: rotate(machines, manual))
-        try_policy(machines[2], manual)
-        reboot(machines)
-        pods = [attach(machine) for machine in machines]
-        pods[2].run("ping", "-c", "1", pods[0].address)
-        uninstall(machines, manual)
-        step("uninstalled")
-    unknown = [text for text in manual.left(*PAGES) if not text.startswith(tuple(NOT_TYPED))]
-    assert unknown == [], "blocks of the manual that nobody types"
+@pytest.mark.usefixtures("machines")
+def test_every_block_of_the_pages_was_typed(manual):
+    assert [text for text in manual.left(*PAGES) if not text.startswith(tuple(NOT_TYPED))] == []

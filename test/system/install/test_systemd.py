@@ -9,13 +9,10 @@ import shutil
 
 import pytest
 
-from wefttest import NotYet, Skip, build_directory, keys, step, wait_until
-from wefttest.install import boot
-from wefttest.install.person import attach, must_lose_nothing, plug_in
+from wefttest import NotYet, build_directory, keys, wait_until
+from wefttest.install.person import lossless, plug_in
 
-pytestmark = [pytest.mark.root, pytest.mark.slow]
-
-HERE = os.path.dirname(os.path.abspath(__file__))
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.5)]
 
 CONF = "/etc/weft/weftd.conf"
 WATCHDOG_S = 8  # by a drop-in: the unit's minute would only be waited for
@@ -53,7 +50,7 @@ def configure(machine, text):
 
 
 def show(machine, name):
-    return machine.run("systemctl", "show", "--value", "-p", name, "weftd").strip()
+    return machine.unit("weftd", name)
 
 
 def wait_shown(machine, name, words):
@@ -72,97 +69,112 @@ def wait_replaced(machine, pid):
     wait_shown(machine, "StatusText", "all is well")
 
 
-def check_quoting(machine):
+def fails(machine, command):
+    return machine.type(command, check=False).returncode != 0
+
+
+@pytest.fixture(scope="module")
+def machines(machines):
+    key = secrets.token_hex(32)
+    for machine in machines:
+        plug_in(machine)
+        install(machine, key)
+    return machines
+
+
+@pytest.mark.parametrize("value", VALUES, ids=range(len(VALUES)))
+def test_weftd_reads_a_file_as_systemd_does(machines, value):
     """weftd quotes a log level that it does not know."""
-    for value in VALUES:
-        put(machine, "/root/file", f"WEFT_LOG_LEVEL={value}\n")
-        theirs = machine.run("systemd-run", "-qP", "-p", "EnvironmentFile=/root/file", "printenv",
-                             "WEFT_LOG_LEVEL", check=False).stdout.removesuffix("\n")
-        ours = machine.run("weftd", "--conf", "/root/file", check=False).stderr
-        assert theirs and ours.endswith(f"got '{theirs}'\n"), f"{value!r}: {theirs!r}, but {ours!r}"
-    step(f"systemd and weftd read {len(VALUES)} files alike")
+    m1, _ = machines
+    put(m1, "/root/file", f"WEFT_LOG_LEVEL={value}\n")
+    theirs = m1.run("systemd-run", "-qP", "-p", "EnvironmentFile=/root/file", "printenv",
+                    "WEFT_LOG_LEVEL").removesuffix("\n")
+    assert theirs
+    assert m1.run("weftd", "--conf", "/root/file", check=False).stderr.endswith(f" '{theirs}'\n")
 
 
-def check_start(m1, m2):
+def test_status_names_a_wrong_setting(machines):
+    m1, _ = machines
     configure(m1, "WEFT_RANGE=tomorrow")
-    assert m1.type("systemctl start weftd", check=False).returncode, "a wrong range is accepted"
-    wait_shown(m1, "StatusText", "WEFT_RANGE: expected")
-    for machine in (m1, m2):
+    assert fails(m1, "systemctl start weftd")
+    wait_shown(m1, "StatusText", "WEFT_RANGE: ")
+
+
+def test_init_and_join_start_the_unit(machines):
+    m1, m2 = machines
+    for machine in machines:
         configure(machine, "")
     m1.type("systemctl start weftd")
     wait_journal(m1, "is in no cluster")
-    join = m1.type("weftctl init 192.0.2.11").splitlines()[-1]
-    assert "all is well on 2" in (said := m2.type(join)), said
+    assert "all is well on 2" in m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
+
+
+def test_status_shows_that_the_node_is_not_ready(machines):
+    _, m2 = machines
     m2.type("systemctl stop weftd; weftd --reset")
     keys.provide(m2.space.root("/run/root/var/lib/weft"))
     configure(m2, "WEFT_PEER=192.0.2.99")
     m2.type("systemctl start weftd")
     wait_shown(m2, "StatusText", "m2 cannot serve new pods: ")
-    step(f"systemctl status: {show(m2, 'StatusText')}")
 
 
-def check_other_range(machine):
-    configure(machine, "WEFT_RANGE=10.64.0.0/12")
-    assert machine.type("systemctl restart weftd", check=False).returncode, "the range has changed"
-    wait_shown(machine, "StatusText", "belongs to a cluster with --range 10.32.0.0/12")
-    machine.type("systemctl stop weftd")
+def test_reload_takes_a_new_peer(machines):
+    _, m2 = machines
+    pid = show(m2, "MainPID")
+    configure(m2, "WEFT_PEER=192.0.2.11")
+    m2.type("systemctl reload weftd")
+    wait_shown(m2, "StatusText", "all is well on 2 nodes")
+    assert show(m2, "MainPID") == pid
 
 
-def check_reload(machine, pid):
-    configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_PORT=5")
-    assert machine.type("systemctl reload weftd", check=False).returncode, "the reload succeeds"
-    wait_journal(machine, "weftctl: only a restart changes WEFT_PORT")
-    wait_shown(machine, "StatusText", "has refused new settings")
-    configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_PATH_METRICS=on")
-    machine.type(f"kill -HUP {pid}")
-    wait_shown(machine, "StatusText", "all is well on 2 nodes")
-    assert (show(machine, "ActiveState"), show(machine, "MainPID")) == ("active", pid), "after"
+def test_file_overrides_the_environment_of_a_drop_in(machines):
+    status = machines[1].weftctl_json("status")
+    assert (status["name"], status["cluster_name"]) == ("m2", "drop-in")
 
 
-def check_watchdog(machine, pid):
-    def fed_at():
-        return int(show(machine, "WatchdogTimestampMonotonic"))
-    began = int(show(machine, "ExecMainStartTimestampMonotonic"))
-    wait_until(lambda: fed_at() > began + 2e6 * WATCHDOG_S or NotYet("not yet"), 60,
-               "two periods of the watchdog", poll_s=0.5)
-    assert show(machine, "MainPID") == pid, "the agent that was never stopped"
-    machine.type(f"kill -STOP {pid}")
-    wait_replaced(machine, pid)
-    wait_journal(machine, "Failed with result 'watchdog'")
-    wait_journal(machine, "status=9/KILL")
-
-
-def check_stop(machine):
-    """STOPPING=1 must not make systemd think that the operator wants the agent to stay away."""
-    pid = show(machine, "MainPID")
-    machine.type(f"kill -TERM {pid}")
-    wait_replaced(machine, pid)
-    machine.type("systemctl stop weftd")
-    assert show(machine, "Result") == "success", "the result"
-    assert "all is well" not in show(machine, "StatusText"), "a stopped agent has a verdict"
-
-
-def test_systemd():
-    if reason := boot.why_not():
-        raise Skip(reason)
-    with boot.Cable() as cable:
-        m1, m2 = machines = [boot.Machine(cable, name) for name in ("m1", "m2")]
-        key = secrets.token_hex(32)
-        for machine in machines:
-            machine.power_on()
-            plug_in(machine)
-            install(machine, key)
-        check_quoting(m1)
-        check_start(m1, m2)
-        pid = show(m2, "MainPID")
-        configure(m2, "WEFT_PEER=192.0.2.11")
-        m2.type("systemctl reload weftd")
+def test_refused_reload_is_shown_until_sighup_brings_good_settings(machines, pods):
+    _, m2 = machines
+    pid = show(m2, "MainPID")
+    with lossless(pods):
+        configure(m2, "WEFT_PEER=192.0.2.11\nWEFT_PORT=5")
+        assert fails(m2, "systemctl reload weftd")
+        wait_journal(m2, "weftctl: only a restart changes WEFT_PORT")
+        wait_shown(m2, "StatusText", "has refused new settings")
+        configure(m2, "WEFT_PEER=192.0.2.11\nWEFT_PATH_METRICS=on")
+        m2.type(f"kill -HUP {pid}")
         wait_shown(m2, "StatusText", "all is well on 2 nodes")
-        status = m2.json("weftctl", "status", "-o", "json")
-        assert (status["name"], status["cluster_name"]) == ("m2", "drop-in"), "the precedence"
-        step("the second node has joined by a reload")
-        pods = [attach(m1), attach(m2)]
-        must_lose_nothing(pods, "a refused reload and SIGHUP", lambda: check_reload(m2, pid))
-        must_lose_nothing(pods, "SIGSTOP and the watchdog", lambda: check_watchdog(m2, pid))
-        must_lose_nothing(pods, "SIGTERM and a stop", lambda: check_stop(m2))
-        check_other_range(m2)
+    assert (show(m2, "ActiveState"), show(m2, "MainPID")) == ("active", pid)
+
+
+def test_watchdog_replaces_only_a_stopped_agent(machines, pods):
+    _, m2 = machines
+    pid, began = show(m2, "MainPID"), int(show(m2, "ExecMainStartTimestampMonotonic"))
+    with lossless(pods):
+        wait_until(lambda: int(show(m2, "WatchdogTimestampMonotonic")) > began + 2e6 * WATCHDOG_S,
+                   60, "two periods of the watchdog", poll_s=0.5)
+        assert show(m2, "MainPID") == pid
+        assert "result 'watchdog'" not in m2.run("journalctl", "-u", "weftd")
+        m2.type(f"kill -STOP {pid}")
+        wait_replaced(m2, pid)
+        wait_journal(m2, "Failed with result 'watchdog'")
+        wait_journal(m2, "status=9/KILL")
+
+
+def test_agent_returns_after_sigterm_but_not_after_a_stop(machines, pods):
+    """STOPPING=1 must not make systemd think that the operator wants the agent to stay away."""
+    _, m2 = machines
+    pid = show(m2, "MainPID")
+    with lossless(pods):
+        m2.type(f"kill -TERM {pid}")
+        wait_replaced(m2, pid)
+        m2.type("systemctl stop weftd")
+    assert show(m2, "Result") == "success"
+    assert "all is well" not in show(m2, "StatusText")
+
+
+def test_status_names_the_range_that_must_not_change(machines):
+    _, m2 = machines
+    configure(m2, "WEFT_RANGE=10.64.0.0/12")
+    assert fails(m2, "systemctl restart weftd")
+    wait_shown(m2, "StatusText", "--range 10.32.0.0/12")
+    m2.type("systemctl stop weftd")

@@ -17,7 +17,7 @@ from wefttest.journey.hosts import (
     NETWORKD_AND_RESOLVED,
     STATIC_ADDRESS,
     UFW,
-    Host,
+    DebianHost,
     Lan,
 )
 from wefttest.vm import guest
@@ -64,7 +64,7 @@ def hosts(request, package):
         archive.write_image(image, "docker.io/library/busybox:latest",
                             {"/bin/busybox": shutil.which("busybox")},
                             {f"/bin/{name}": "busybox" for name in ("httpd", "sh", "wget")})
-        made = [Host(lan, name, root) for name in getattr(request.module, "HOSTS", SETUPS)]
+        made = [DebianHost(lan, name, root) for name in getattr(request.module, "HOSTS", SETUPS)]
 
         def set_up(host):
             host.set_up(f"{LAN}.{11 + made.index(host)}", SETUPS[host.name], image)

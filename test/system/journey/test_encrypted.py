@@ -18,25 +18,25 @@ def encrypted(cluster):
     return cluster
 
 
-def check_routes_use_wireguard(hosts):
+def assert_routes_use_wireguard(hosts):
     for host, peer in (hosts, hosts[::-1]):
         route, = host.json("ip", "-j", "route", "get", steps.Container(peer, "web").address)
         assert route["dev"] == "weft-wg"
 
 
-def test_containers_talk(encrypted):
-    steps.check_containers_talk(encrypted)
-    check_routes_use_wireguard(encrypted)
+def test_containers_reach_each_other(encrypted):
+    steps.assert_containers_connect(encrypted)
+    assert_routes_use_wireguard(encrypted)
 
 
 def test_reboot(encrypted):
     steps.reboot(encrypted)
-    check_routes_use_wireguard(encrypted)
+    assert_routes_use_wireguard(encrypted)
 
 
 def test_upgrade(encrypted):
     steps.upgrade(encrypted)
-    check_routes_use_wireguard(encrypted)
+    assert_routes_use_wireguard(encrypted)
 
 
 def test_purge(encrypted):

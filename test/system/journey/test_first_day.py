@@ -10,8 +10,8 @@ from wefttest.journey import steps
 pytestmark = [pytest.mark.story, pytest.mark.ci, pytest.mark.exclusive, pytest.mark.time_limit(900)]
 
 
-def test_containers_talk(cluster):
-    steps.check_containers_talk(cluster)
+def test_containers_reach_each_other(cluster):
+    steps.assert_containers_connect(cluster)
 
 
 def test_doctor_finds_no_fault(cluster):

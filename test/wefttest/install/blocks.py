@@ -14,13 +14,12 @@ import re
 
 from wefttest import SOURCE
 
-ROOT = SOURCE
 INSTALL, UNINSTALL = "docs/install/linux.md", "docs/operate/uninstall.md"
 ENCRYPTION = "docs/guides/encryption.md"
 
 
 def blocks_of(page):
-    with open(os.path.join(ROOT, page), encoding="utf-8") as f:
+    with open(os.path.join(SOURCE, page), encoding="utf-8") as f:
         return [text for language, text in re.findall(r"(?ms)^```(\w*)\n(.*?)^```$", f.read())
                 if not language]
 

@@ -2,10 +2,10 @@
 """Machines that boot: systemd in a container, on this host's own files. What such a machine changes
 is on a disk of its own, so it can be switched off and on again, and the host sees nothing of it.
 
-    Cable    a Space with a bridge, and the record of the run: what a killed one left, the next
-             removes (test/kube/runs.py)
-    Machine  a Space with the card eth0, in which systemd-nspawn runs the container. Links,
-             routes and /run end when it is switched off, as a real machine's do
+    Cable       a Space with a bridge, and the record of the run: what a killed one left, the next
+                removes (kube/runs.py)
+    NspawnHost  a Space with the card eth0, in which systemd-nspawn runs the container. Links,
+                routes and /run end when it is switched off, as a real machine's do
 """
 
 import os
@@ -18,8 +18,6 @@ from wefttest import NotYet, owned, wait_until
 from wefttest import place as space
 from wefttest.kube import groups, runs
 from wefttest.place import Place, Space, child_of
-
-HERE = os.path.dirname(os.path.abspath(__file__))
 
 BOOT_S = 60
 TYPED_S = 600  # a build, too
@@ -107,7 +105,7 @@ class Cable(owned.Owned):
                         link set {place.name} up""")
 
 
-class Machine(Place):
+class NspawnHost(Place):
     """Made switched off. It begins with the disk of `like`, which is never switched on again."""
 
     directory = "/root"  # where a person types
@@ -169,3 +167,26 @@ class Machine(Place):
         shell = ("bash", "-e", "-o", "pipefail", "-c", f"cd {self.directory}\n{text}")
         env = {"HOME": "/root", "PATH": PATH, "WEFT_CROSS_CACHE": caches.root("cross")}
         return self.run(*shell, check=check, timeout_s=TYPED_S, env=env)
+
+    def weftctl_json(self, *argv):
+        return self.json("weftctl", *argv, "-o", "json")
+
+    def unit(self, name, key):
+        """A property of one of systemd's units."""
+        return self.run("systemctl", "show", "--value", "--property", key, name).strip()
+
+    def add_pod(self, name):
+        self.type(f"ip netns add {name}\nweftctl attach /run/netns/{name}")
+        return NspawnPod(self, name)
+
+
+class NspawnPod(Place):
+    """Its programs stay outside the machine's PID namespace. There nsenter would fork, a killed one
+    would leave an orphan to test/run, and the machine cannot end before that is reaped."""
+
+    def __init__(self, node, name):
+        self.node, self.name = node, f"{node.name}-{name}"
+        self.enter = (*(word for word in node.enter if word != "-p"),
+                      "nsenter", f"--net=/run/netns/{name}")
+        link, = self.json("ip", "-j", "-4", "addr", "show", "eth0")
+        self.address = link["addr_info"][0]["local"]

@@ -8,9 +8,7 @@ import subprocess
 
 from weftbuild import caches, packing
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-
-N_KEPT = 8
+N_CACHED = 8
 
 
 def key():
@@ -30,7 +28,7 @@ def deb():
                 subprocess.run([os.path.join(caches.SOURCE, "deploy/deb/build"), "--out", fresh],
                                stdout=subprocess.DEVNULL, check=True)
         os.utime(directory)
-        for old in sorted(glob.glob(os.path.join(root, "*/")), key=os.path.getmtime)[:-N_KEPT]:
+        for old in sorted(glob.glob(os.path.join(root, "*/")), key=os.path.getmtime)[:-N_CACHED]:
             shutil.rmtree(old)
     path, = glob.glob(os.path.join(directory, "weft_*.deb"))
     return path

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a person does and looks at on machines that boot (boot.py), whichever way Weft came there.
-The test of README and those of test/package share it."""
+"""What a person does and looks at on machines that boot (boot.py), however Weft came there."""
 
+import contextlib
 import json
 import os
 
-from wefttest import SOURCE, NotYet, Skip, step, traffic, wait_until
+from wefttest import SOURCE, NotYet, Skip, traffic, wait_until
+from wefttest.cluster import PROGRAM_SOURCES
 from wefttest.layout import TOOLS
-from wefttest.place import Place
 
 READY_S = 60
 SECRET = "/etc/weft/secret"
@@ -16,20 +16,19 @@ CLONE = "/root/weft"
 
 def clone(image):
     """Clones the source as it is here, with changes that are not committed yet."""
-    source = SOURCE
-    git = ("git", "-c", "safe.directory=*", "-C", source)
+    git = ("git", "-c", "safe.directory=*", "-C", SOURCE)
     if image.space.run(*git, "rev-parse", check=False).returncode:
-        raise Skip(f"{source} is no git repository that could be cloned")
+        raise Skip(f"{SOURCE} is no git repository that could be cloned")
     bare = "/run/root/srv/weft.git"
-    image.space.run(*git, "clone", "--quiet", "--bare", source, bare)
+    image.space.run(*git, "clone", "--quiet", "--bare", SOURCE, bare)
     # The checkout may be on no branch, as a CI's often is; whoever upgrades pulls from one.
     image.space.run("git", "-C", bare, "update-ref", "refs/heads/main", "HEAD")
     image.space.run("git", "-C", bare, "symbolic-ref", "HEAD", "refs/heads/main")
     image.type(f"git clone --quiet /srv/weft.git {CLONE}")
     changed = image.space.run(*git, "ls-files", "-z", "-m", "-o", "--exclude-standard")
     for name in filter(None, changed.split("\0")):
-        if os.path.exists(os.path.join(source, name)):
-            image.put(os.path.join(source, name), f"{CLONE}/{name}")
+        if os.path.exists(os.path.join(SOURCE, name)):
+            image.put(os.path.join(SOURCE, name), f"{CLONE}/{name}")
     image.directory = CLONE
 
 
@@ -45,7 +44,8 @@ def copy_secret(machines):
         machine.type(f"umask 077; echo '{secret}' >{SECRET}")
 
 
-def must_be_ready(machines, links=None):
+def wait_ready(machines, links=None):
+    """Until each is ready, and connected to that many nodes; by default to all of the others."""
     links = len(machines) - 1 if links is None else links
 
     def ready(machine):
@@ -57,35 +57,15 @@ def must_be_ready(machines, links=None):
         wait_until(lambda m=machine: ready(m), READY_S, f"{machine.name} ready, with {links} links")
 
 
-class Pod(Place):
-    """Its programs stay outside the machine's PID namespace. There nsenter would fork, a killed one
-    would leave an orphan to test/run, and the machine cannot end before that is reaped."""
-
-    def __init__(self, machine):
-        self.machine, self.name = machine, f"the pod of {machine.name}"
-        self.enter = (*(word for word in machine.enter if word != "-p"),
-                      "nsenter", "--net=/run/netns/pod")
-        link, = self.json("ip", "-j", "-4", "addr", "show", "eth0")
-        self.address = link["addr_info"][0]["local"]
-
-
-def attach(machine):
-    """A pod called "pod"."""
-    machine.type("ip netns add pod\nweftctl attach /run/netns/pod")
-    return Pod(machine)
-
-
-def must_lose_nothing(pods, what, act):
-    """Of a stream of 1 kHz between two pods, there and back."""
+@contextlib.contextmanager
+def lossless(pods):
+    """A stream of 1 kHz between two pods, there and back, must lose nothing meanwhile."""
     for pod in pods:
-        pod.machine.put(os.path.join(SOURCE, "test/wefttest/programs/stream.py"),
-                        f"{TOOLS}/stream.py")
+        pod.node.put(os.path.join(PROGRAM_SOURCES, "stream.py"), f"{TOOLS}/stream.py")
     with traffic.Stream(*pods) as stream:
-        act()
+        yield
         stream.wait_more(200)
-        result = stream.end()
-    assert result["lost"] == 0, f"{what}: lost of {result}"
-    step(f"{what}: none of {result['sent']} datagrams lost")
+        stream.assert_no_loss()
 
 
 def traces(machine):
@@ -94,7 +74,3 @@ def traces(machine):
         "find /etc /opt /run /usr/lib/cni /usr/libexec /usr/local /var/lib -name '*weft*' -prune "
         "2>/dev/null || true\nip -o link | grep -e weft -e ': wf' || true\n"
         "nft list tables | grep weft || true").splitlines()
-
-
-def must_be_clean(machine):
-    assert traces(machine) == [], f"left of Weft on {machine.name}"

@@ -81,7 +81,7 @@ class Lan(boot.Cable):
     """A switch, and a router that serves DHCP and DNS but leads nowhere."""
 
     def start_router(self):
-        # The mount's name marks the router's processes for the clean-up: see space.py.
+        # The mount's name marks the router's processes for the clean-up: see place.py.
         self.lan.run("mount", "-t", "tmpfs", self.lan.tag, "/run")
         self.lan.run("mount", "--bind", PROGRAM_SOURCES, TOOLS)
         self.lan.ip(f"addr add {ROUTER}/24 dev lan")
@@ -91,7 +91,7 @@ class Lan(boot.Cable):
                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
-class Host(boot.Machine):
+class DebianHost(boot.NspawnHost):
     # Only the network's sysctls are writable, because the others belong to this host too.
     nspawn = ("env", "SYSTEMD_NSPAWN_API_VFS_WRITABLE=network",
               "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1", *boot.NSPAWN,
@@ -134,9 +134,6 @@ class Host(boot.Machine):
     def live_path(self, path):
         """Unlike `path`, this also leads into what the machine has mounted, such as /proc."""
         return f"/proc/{child_of(self.supervisor.pid)}/root{path}"
-
-    def unit(self, name, key):
-        return self.run("systemctl", "show", "--value", "--property", key, name).strip()
 
     def lose_power(self):
         """No program gets a warning, and whatever was not synced to the disk is lost."""

@@ -69,7 +69,7 @@ def start_servers(hosts):
         assert printed.split()[-1] == Container(host, "web").address
 
 
-def check_containers_talk(hosts):
+def assert_containers_connect(hosts):
     """New containers of both runtimes on each host ask the server on the next host."""
     for client, server in zip(hosts, hosts[1:] + hosts[:1]):
         address = Container(server, "web").address
@@ -85,7 +85,7 @@ def power_on(hosts):
         assert host.unit("weftd", "SubState") == "running", host.unit("weftd", "StatusText")
         assert host.unit("weftd", "NRestarts") == "0"
     wait_all_is_well(hosts)
-    check_containers_talk(hosts)
+    assert_containers_connect(hosts)
 
 
 def reboot(hosts):
@@ -102,7 +102,7 @@ def upgrade(hosts):
             assert host.unit("weftd", "MainPID") not in (old_agent, "0")
             wait_all_is_well(hosts)
         assert stream.end()["lost"] == 0
-    check_containers_talk(hosts)
+    assert_containers_connect(hosts)
 
 
 def purge(hosts):

@@ -9,12 +9,10 @@ import json
 import os
 import shutil
 import subprocess
-import tempfile
 
 import pytest
 
 from weftbuild import caches
-from wefttest import Skip, step
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800)]
 
@@ -57,18 +55,13 @@ def base_image():
     return f"{top}/base.tar"
 
 
-def test_container():
+def test_try_works_in_the_container(tmp_path):
     if lacking := [name for name in ("podman", "runc", "mmdebstrap") if not shutil.which(name)]:
-        raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages image podman")
-    base = base_image()
-    step("the base image is there")
-    with tempfile.TemporaryDirectory() as tmp:
-        with open(f"{tmp}/containers.conf", "w", encoding="ascii") as f:
-            f.write(CONFIG)
-        done = subprocess.run(["unshare", "--mount", "sh", "-ec", SCRIPT, tmp, base], text=True,
-                              cwd=caches.SOURCE, env={**os.environ, "CONTAINERS_CONF": f.name},
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False)
-    assert done.returncode == 0, "exit code of podman"
-    outcome = json.loads(done.stdout)
-    assert outcome["pings_ok"] >= 100 and outcome["pings_failed"] == 0, f"deploy/try: {outcome}"
-    step(f"deploy/try in the container: {outcome}")
+        pytest.skip(f"{', '.join(lacking)} not installed: run deploy/install-packages image podman")
+    config = tmp_path / "containers.conf"
+    config.write_text(CONFIG)
+    outcome = json.loads(subprocess.check_output(
+        ["unshare", "--mount", "sh", "-ec", SCRIPT, tmp_path, base_image()], cwd=caches.SOURCE,
+        env={**os.environ, "CONTAINERS_CONF": config}, stdin=subprocess.DEVNULL))
+    assert outcome["pings_ok"] >= 100
+    assert outcome["pings_failed"] == 0

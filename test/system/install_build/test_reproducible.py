@@ -11,7 +11,6 @@ import tempfile
 import pytest
 
 from weftbuild import building, packing
-from wefttest import Skip, step
 from wefttest.install import built
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1200)]
@@ -42,26 +41,29 @@ def build_as_another(scratch, *command):
                           stdout=subprocess.PIPE, check=True).stdout.strip()
 
 
-def check_lintian(deb):
-    done = subprocess.run(["lintian", "--fail-on", "error,warning,info", "--display-info", deb],
-                          text=True, capture_output=True, check=False)
-    assert (done.returncode, done.stdout) == (0, ""), f"lintian {done.stderr}"
-    step("lintian finds nothing")
+@pytest.fixture
+def scratch():
+    """Not tmp_path, which another user cannot enter."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as path:
+        yield path
 
 
-def test_reproducible():
+def test_lintian_finds_nothing():
     if not shutil.which("lintian"):
-        raise Skip("there is no lintian here: deploy/install-packages lintian")
+        pytest.skip("there is no lintian here: deploy/install-packages lintian")
+    done = subprocess.run(["lintian", "--fail-on", "error,warning,info", "--display-info",
+                           built.deb()], text=True, stdout=subprocess.PIPE, check=False)
+    assert (done.returncode, done.stdout) == (0, "")
+
+
+def test_another_user_builds_the_same_bytes(scratch):
     deb = built.deb()
-    check_lintian(deb)
-    with tempfile.TemporaryDirectory(dir="/tmp") as scratch:
-        tarball = packing.output(f"{ROOT}/deploy/tarball/build", "--deb", deb, "--out", scratch)
-        copy_sources(f"{scratch}/other")
-        os.mkdir(f"{scratch}/tmp")
-        subprocess.run(["chown", "-R", str(NOBODY), scratch], check=True)
-        other = build_as_another(scratch, "other/deploy/deb/build")
-        assert filecmp.cmp(deb, other, shallow=False), "the packages differ"
-        other = build_as_another(scratch, "other/deploy/tarball/build", "--deb", other)
-        assert filecmp.cmp(tarball, other, shallow=False), "the tarballs differ"
-        assert os.listdir(f"{scratch}/tmp") == [], "left by the builds"
-    step("the same package and the same tarball")
+    tarball = packing.output(f"{ROOT}/deploy/tarball/build", "--deb", deb, "--out", scratch)
+    copy_sources(f"{scratch}/other")
+    os.mkdir(f"{scratch}/tmp")
+    subprocess.run(["chown", "-R", str(NOBODY), scratch], check=True)
+    other_deb = build_as_another(scratch, "other/deploy/deb/build")
+    assert filecmp.cmp(deb, other_deb, shallow=False)
+    other_tarball = build_as_another(scratch, "other/deploy/tarball/build", "--deb", other_deb)
+    assert filecmp.cmp(tarball, other_tarball, shallow=False)
+    assert os.listdir(f"{scratch}/tmp") == []

@@ -13,7 +13,7 @@ import pytest
 from wefttest import SOURCE
 from wefttest.install.tagged import TAG, VERSION, Repository
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.cores(0.5)]
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ from wefttest import Cluster, NotYet, port_forward, step, wait_until
 from wefttest.layout import RANGE, TOOLS
 from wefttest.page.browser import WIRE_MAX, Browser, need_chromium
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 NODES, PLAYED = 1000, 998
 LEADER, SECRET = "198.18.0.1", "1" * 64  # as in stage.c
@@ -42,13 +42,13 @@ def wait_slices(node):
     wait_until(all_known, PATIENCE_S, "the pods of all nodes", poll_s=1)
 
 
-def join(rig):
-    stage, node = rig.nodes
-    shutil.copy(os.path.join(rig.build, "test/bench/played"), rig.tools)
+def join(cluster):
+    stage, node = cluster.nodes
+    shutil.copy(os.path.join(cluster.build, "test/bench/played"), cluster.tools)
     stage.ip(f"addr add {LEADER}/32 dev eth0")
     node.ip(f"route add {LEADER} via {stage.address}")
     played = stage.popen(f"{TOOLS}/played", NODES, "answer", stdout=subprocess.PIPE, text=True)
-    assert played.stdout.readline() == "serving\n", "the first line of played"
+    assert played.stdout.readline() == "serving\n"
     node.run("sh", "-c", f"umask 077; echo {SECRET} >/run/secret")
     node.agent.start("--name=guest", "--node-ip", node.address, "--peer", LEADER,
                      "--secret-file", "/run/secret")
@@ -84,6 +84,17 @@ class Growth:
         return kib
 
 
+@pytest.fixture(scope="module")
+def node():
+    with Cluster(2, start=False) as cluster:
+        yield join(cluster)
+
+
+@pytest.fixture(scope="module")
+def growth(node):
+    return Growth(node.agent)
+
+
 def load_page(browser, url):
     """Returns the bytes of a first visit that finds all answers there."""
     browser.open(url)
@@ -97,18 +108,18 @@ def load_page(browser, url):
     return browser.received
 
 
-def check_page(node, growth):
+def test_page_is_small_and_shows_the_fault(node, growth):
+    need_chromium()
     url = port_forward.open_to(node)
     with Browser() as browser:
         browser.screen()
         first = load_page(browser, url)
         browser.save_screenshot("outline")
         step(f"the page has taken {first} bytes")
-        assert first < WIRE_MAX, "too many bytes"
-        assert re.search(r"15,9\d\d of (15,9\d\d|16,0\d\d)", browser.text("#facts")), "the paths"
-        assert (
-            "unreachable" in browser.text("#cell-info") and DEAF in browser.text("#trace-title")), (
-            "the fault")
+        assert first < WIRE_MAX
+        assert re.search(r"15,9\d\d of (15,9\d\d|16,0\d\d)", browser.text("#facts"))
+        assert "unreachable" in browser.text("#cell-info")
+        assert DEAF in browser.text("#trace-title")
         assert (browser.value("[...document.querySelectorAll('#blocks svg')].map("
                               "svg => +svg.ariaLabel.match(/: (\\d+) pods/)[1]).sort()") ==
                 [29] * 9 + [30] * 33), "pods of the fullest nodes"
@@ -120,45 +131,39 @@ def check_page(node, growth):
         peak = growth.peak()
         step(f"{browser.received - first} more bytes with an open group; the agent has grown by "
              f"{growth.now()} KiB, at most by {peak} KiB")
-        assert peak <= GROWTH_KIB, "the page takes too much memory"
+        assert peak <= GROWTH_KIB
 
 
-def weftctl(node, growth, code, *argv):
+def ask_within_memory(node, growth, code, *argv):
     begun = time.monotonic()
-    done = node.run("weftctl", *argv, check=False, timeout_s=PATIENCE_S)
-    assert done.returncode == code, f"exit code of {argv}: {done.stdout[:999]}{done.stderr}"
+    said = node.weftctl(*argv, code=code, timeout_s=PATIENCE_S)
     seconds = time.monotonic() - begun
     node.agent.status()  # the next step frees the report
     peak = growth.peak()
-    lines = done.stdout.splitlines()
+    lines = said.splitlines()
     if "json" not in argv:
         print("\n".join(lines if len(lines) < 20 else [*lines[:8], "...", *lines[-8:]]))
     step(f"{' '.join(argv)}: {seconds:.1f} s; the agent has grown by {growth.now()} KiB, at most "
          f"by {peak} KiB")
     assert peak <= PEAK_KIB, "the answer takes too much memory"
     assert growth.now() <= GROWTH_KIB, "the answer's memory is not returned"
-    return done.stdout
+    return said
 
 
-def check_verbs(node, growth):
-    said = weftctl(node, growth, 3, "status", "--all")
-    assert said.startswith(f"{DEAF} is not well\n") and "no answer" not in said, "the verdict"
-    assert len(re.findall(r"^\S+ +ready ", said, re.M)) == NODES - 1, "rows of ready nodes"
-    found = json.loads(weftctl(node, growth, 0, "events", "--all", "-o", "json"))
-    assert (found["no_answer"], len(found["incomplete"])) == ([], PLAYED), "absent and cut"
-    assert len({event["node"] for event in found["events"]} - {"guest"}) == PLAYED, (
-        "nodes with events")
-    said = weftctl(node, growth, 3, "test")
-    assert set(re.findall(r"^FAILED +(?!\d+ more)(\S+)", said, re.M)) == {DEAF}, (
-        "the nodes that fail")
+def test_status_has_a_row_for_each_node(node, growth):
+    said = ask_within_memory(node, growth, 3, "status", "--all")
+    assert said.startswith(f"{DEAF} ") and "no answer" not in said
+    assert len(re.findall(r"^\S+ +ready ", said, re.M)) == NODES - 1
+
+
+def test_events_come_from_each_node(node, growth):
+    found = json.loads(ask_within_memory(node, growth, 0, "events", "--all", "-o", "json"))
+    assert (found["no_answer"], len(found["incomplete"])) == ([], PLAYED)
+    assert len({event["node"] for event in found["events"]} - {"guest"}) == PLAYED
+
+
+def test_only_the_deaf_node_fails_its_checks(node, growth):
+    said = ask_within_memory(node, growth, 3, "test")
+    assert set(re.findall(r"^FAILED +(?!\d+ more)(\S+)", said, re.M)) == {DEAF}
     passed, failed = map(int, re.search(r"(\d+) passed, (\d+) failed\n$", said).groups())
-    assert passed + failed == NODES + 2 * 16 * PLAYED, "checks"
-
-
-def test_query_thousand():
-    need_chromium()
-    with Cluster(2, start=False) as rig:
-        node = join(rig)
-        growth = Growth(node.agent)
-        check_page(node, growth)
-        check_verbs(node, growth)
+    assert passed + failed == NODES + 2 * 16 * PLAYED

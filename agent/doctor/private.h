@@ -134,7 +134,7 @@ const char *service_failure(struct doctor_ctx *ctx);
 /* ---- the checks */
 
 /* doctor.c runs these checks. Each adds its findings, and returns the text to show if it added
- * none. Each has a test of the same name in test/system/doctor. */
+ * none. The tests in test/system/doctor break each, and run its command. */
 
 /* check_agent.c */
 const char *check_agent(struct doctor_ctx *ctx);

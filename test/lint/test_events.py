@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Each row of protocol.md 3.11 that is built names a story, and all tests that it names exist."""
+"""Each row of protocol.md 3.11 that is built names a story, and all tests that it names exist.
+So do the tests that SECURITY.md names."""
 
 import re
 
@@ -28,6 +29,12 @@ def test_each_event_names_its_tests():
     assert rows
     assert_clean([one for row in rows for one in judge_row(row, stories, lint.system_tests())],
                  "Name the row's tests in its last two columns.")
+
+
+def test_security_claims_name_their_tests():
+    cited = set(re.findall(r"[( ]`([a-z_]+/[a-z_0-9]+)`[,)]", lint.read("docs/SECURITY.md")))
+    assert cited
+    assert cited - lint.system_tests() == set()
 
 
 @pytest.mark.parametrize("row, is_wrong", [("| e | | b |", True), ("| e | a, x | |", True),

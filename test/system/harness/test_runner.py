@@ -12,7 +12,7 @@ import textwrap
 
 import pytest
 
-from wefttest import SOURCE, build_directory
+from wefttest import SOURCE, build_directory, wait_until
 from wefttest.cluster import leftovers
 
 pytestmark = pytest.mark.ci
@@ -26,7 +26,7 @@ class Checkout:
 
     def __init__(self, top):
         self.top = top
-        for name in ("test/wefttest", "deploy/weftbuild"):
+        for name in ("test/wefttest", "deploy/weftbuild", "include"):
             shutil.copytree(f"{SOURCE}/{name}", top / name)
         for name in (".pytest.ini", "test/conftest.py"):
             shutil.copy(f"{SOURCE}/{name}", top / name)
@@ -133,16 +133,16 @@ def test_files_share_the_cores(checkout):
 @pytest.mark.root
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_an_ended_run_leaves_nothing(checkout, number):
-    os.mkfifo(checkout.top / "fifo")
     checkout.add("waits", f"""
         def test_waits():
             with Cluster(1) as cluster:
                 {MAKE_NAMESPACE}
-                pathlib.Path("fifo").write_text(f"{{cluster.id}} {{os.environ['WEFT_RUN_ID']}}")
+                pathlib.Path(f"ids {{cluster.id}} {{os.environ['WEFT_RUN_ID']}}").touch()
                 signal.pause()
         """)
     process = checkout.start()
-    cluster_id, run_id = (checkout.top / "fifo").read_text().split()
+    found = wait_until(lambda: list(checkout.top.glob("ids *")), 120, "the cluster", [process])
+    _, cluster_id, run_id = found[0].name.split()
     process.send_signal(number)
     said = process.communicate()[0]  # the guard holds this pipe until it has finished
     assert number == signal.SIGKILL or said.endswith("\n0 passed, 1 failed, 0 skipped\n")

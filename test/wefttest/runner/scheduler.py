@@ -7,7 +7,7 @@ each, and this process hands them to pytest as if the tests had run here. So the
 and no test can change the process of another file. If the job needs a guest kernel, the worker is a
 pytest in that guest, and writes the same lines.
 
-With --pdb the tests run in this process, one after another and without a guard.
+With --pdb or --setup-show the tests run in this process, one after another and without a guard.
 """
 
 import json
@@ -256,7 +256,7 @@ def run(session):
     os.environ.update({**SANITIZER_OPTIONS, **os.environ})
     if config.option.report_lines:
         run_tests(session.items, redirect_reports(config, open(os.dup(1), "wb")))
-    elif config.option.usepdb or config.option.trace:
+    elif config.option.usepdb or config.option.trace or config.option.setupshow:
         run_tests(session.items)
     else:
         (config.cache.mkdir("weft") / "usage.txt").write_text("")

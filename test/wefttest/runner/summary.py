@@ -60,7 +60,8 @@ class Summary:
 
     def pytest_unconfigure(self):
         options = self.config.option
-        if options.collectonly or options.report_lines or self.exit_code is None:
+        runs_no_test = options.collectonly or options.setuponly or self.exit_code is None
+        if runs_no_test or options.report_lines:
             return
         self.print_skips()
         if self.failed:

@@ -10,6 +10,7 @@ pytest in that guest, and writes the same lines.
 With --pdb or --setup-show the tests run in this process, one after another and without a guard.
 """
 
+import gc
 import json
 import os
 import select
@@ -260,4 +261,5 @@ def run(session):
         run_tests(session.items)
     else:
         (config.cache.mkdir("weft") / "usage.txt").write_text("")
+        gc.freeze()  # or each worker would copy all pages that hold the collected tests
         run_jobs(session, make_jobs(session.items))

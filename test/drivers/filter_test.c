@@ -136,8 +136,8 @@ static void want_pod(void)
 }
 
 /* Linked with --wrap; only ruleset_tick() calls it. */
-bool __wrap_(struct netlink *nl, struct ruleset_settings *settings);
-bool __wrap_(struct netlink *nl, struct ruleset_settings *settings)
+bool __wrap_features_find_new(struct netlink *nl, struct ruleset_settings *settings);
+bool __wrap_features_find_new(struct netlink *nl, struct ruleset_settings *settings)
 {
 	(void)nl;
 	settings->lacks[NFT_PART_CONNTRACK] = settings->lacks[NFT_PART_NAT] = true;

@@ -10,7 +10,7 @@ test_programs += executable('purge_test', 'purge_test.c', '../../agent/daemon/co
 	build_by_default: false)
 test_programs += executable('filter_test', 'filter_test.c',
 	dependencies: [io_dep, wire_dep, core_dep],
-	link_args: '-Wl,--wrap=',
+	link_args: '-Wl,--wrap=features_find_new',
 	implicit_include_directories: false,
 	build_by_default: false)
 # Stops the CNI program and the agent at each system call, for tracer.py.

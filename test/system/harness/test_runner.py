@@ -145,6 +145,8 @@ def test_an_ended_run_leaves_nothing(checkout, number):
     _, cluster_id, run_id = found[0].name.split()
     process.send_signal(number)
     said = process.communicate()[0]  # the guard holds this pipe until it has finished
-    assert number == signal.SIGKILL or said.endswith("\n0 passed, 1 failed, 0 skipped\n")
+    if number == signal.SIGTERM:
+        assert "in test_waits" in said, "it does not say where the test was waiting"
+        assert said.endswith("\n0 passed, 1 failed, 0 skipped\n")
     assert leftovers(cluster_id) == []
     assert not os.path.exists(f"/run/netns/left-{run_id}")

@@ -21,7 +21,7 @@ import traceback
 
 import pytest
 
-from wefttest import Skip, owned
+from wefttest import SOURCE, Skip, owned
 from wefttest.place import why_no_namespaces
 from wefttest.runner import guard, selection
 from wefttest.vm import guest
@@ -64,6 +64,13 @@ def make_report(item, outcome, text):
     """The report for a test whose worker has written none."""
     reason = (str(item.path), 0, text) if outcome == "skipped" else text
     return pytest.TestReport(item.nodeid, item.location, {}, outcome, reason, "call")
+
+
+def describe_position(interruption):
+    """Where in our own files a test was waiting."""
+    frames = [frame for frame in traceback.extract_tb(interruption.__traceback__)
+              if frame.filename.startswith(f"{SOURCE}/test/") and frame.filename != __file__]
+    return "".join(["interrupted at:\n", *traceback.format_list(frames)])
 
 
 class ReportWriter:
@@ -141,7 +148,8 @@ class Job:
                 run_tests(self.items, writer)
             else:
                 self.run_in_guest(writer)
-        except KeyboardInterrupt:
+        except KeyboardInterrupt as interruption:
+            writer.write(PROBLEM, describe_position(interruption))
             self.items[0].session._setupstate.teardown_exact(None)  # ends the fixtures
         except BaseException:
             writer.write(PROBLEM, traceback.format_exc())
@@ -250,6 +258,7 @@ def run_jobs(session, waiting):
             while job.receive():
                 pass
             job.finish()
+            print(*job.parse()[1][:1], end="")
 
 
 def run(session):

@@ -55,7 +55,8 @@ class Summary:
         words += [f"{name}={shlex.quote(os.environ[name])}" for name in ("WEFT_SEED", "CC")
                   if name in os.environ]
         tier = selection.tier(self.config)
-        words += ["test/run", *[f"--{tier}"] * (tier != "gate"), "--last-failed"]
+        program = "test/run" if self.config.option.prepare else "pytest"
+        words += [program, *[f"--{tier}"] * (tier != "gate"), "--last-failed"]
         print(f"To repeat the failed tests, run: {' '.join(words)}")
 
     def pytest_unconfigure(self):

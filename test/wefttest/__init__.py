@@ -6,6 +6,7 @@
     Agent    the weftd of a host                                              agent.py
     Pod      a network namespace, attached by the real CNI program            pod.py
     traffic  pings, connections and streams between all of these              traffic.py
+    policies network policies, written short                                  policies.py
 
 The other modules and the subpackages each serve one subject. Only fixtures.py and runner/ need
 pytest, so deploy/try and the benchmarks work without it.

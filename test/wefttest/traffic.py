@@ -374,13 +374,17 @@ def answered(allowed, refused, seconds=WAIT_S):
                     found.add(waiting.pop(sock).name)
 
 
-def assert_verdicts(allowed, refused, what=""):
+def assert_verdicts(allowed=(), refused=(), what=""):
+    """Tries each dial once. The allowed ones must connect, and the others must get no answer."""
     found = answered(allowed, refused)
-    assert [dial.name for dial in refused if dial.name in found] == [], f"let through {what}"
-    assert [dial.name for dial in allowed if dial.name not in found] == [], f"refused {what}"
+    wrong = [f"{dial.name} was let through" for dial in refused if dial.name in found]
+    wrong += [f"{dial.name} got no answer" for dial in allowed if dial.name not in found]
+    if wrong:
+        raise RigError("; ".join(wrong) + (f" ({what})" if what else ""))
 
 
 def wait_open(*dials):
+    """Tries again and again until all of them connect."""
     wait_until(lambda: len(answered(dials, [], 0.2)) == len(dials) or NotYet("closed"), 90,
                f"{dials[0].name} to open")
 

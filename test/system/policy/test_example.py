@@ -12,12 +12,15 @@ from wefttest.traffic import Dial, assert_verdicts, wait_open
 pytestmark = pytest.mark.cores(0.25)
 
 
-def test_only_web_reaches_db(cluster):                      # three nodes, ready and connected
-    n1, n2, _ = cluster.nodes
-    web, db = n1.add_pod("web", app="web"), n2.add_pod("db", app="db")
+def test_policy_holds_after_a_cut(cluster):  # three nodes, ready and connected
+    n1, n2, n3 = cluster.nodes
     load_policies(cluster.nodes, [policy("db", {"app": "db"}, ingress=[rule([pods(app="web")])])])
-    wait_open(Dial(web, db, "tcp/80"))
-    assert_verdicts(allowed=[Dial(web, db)], refused=[Dial(n1.add_pod("other"), db)])
+    db = n1.add_pod("db", app="db")
+    cluster.cut([n1], [n2, n3])
+    web, other = n2.add_pod("web", app="web"), n3.add_pod("other")
+    cluster.heal()
+    wait_open(Dial(web, db, "tcp/80"), Dial(other, web, "tcp/80"))  # a Dial listens by itself
+    assert_verdicts(allowed=[Dial(web, db, "tcp/80")], refused=[Dial(other, db, "tcp/80")])
 
 
 def test_readme_shows_this_test(request):

@@ -566,6 +566,11 @@ const struct verb verb_migrate_clean = {
 		"$WEFT_CNI_CONF_DIR and $WEFT_CNI_BIN_DIR name further directories with CNI\n"
 		"files.\n"
 		"\n"
+		"If Weave ran outside Kubernetes or with NO_MASQ_LOCAL=0, you must end its\n"
+		"masquerading yourself, with 'iptables -t nat -F WEAVE'. Until then, pods in\n"
+		"Weave's range see outside clients as the node, so a policy that admits the node\n"
+		"admits them too.\n"
+		"\n"
 		"Run it when no node has a pod in Weave's network: this node reaches those\n"
 		"through Weave's bridge. It removes nothing while Weave runs here, or has a pod\n"
 		"here; --force cuts such pods off.\n",

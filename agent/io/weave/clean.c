@@ -92,6 +92,10 @@ static void conclude(const char *host_root, const struct weave_inventory *invent
 			 "%u objects of Weave Net removed, but this container cannot see the "
 			 "host's " WEAVE_STATE_DIR " -> remove it there, or apply clean-weave.yaml",
 			 inventory->total);
+	else if (inventory->may_masquerade)
+		log_line(log, LOG_WARN,
+			 "%u object%s of Weave Net removed, but not its masquerading -> see above",
+			 inventory->total, inventory->total == 1 ? "" : "s");
 	else if (inventory->total == 0)
 		log_line(log, LOG_INFO, "nothing of Weave Net was found -> nothing removed");
 	else

@@ -8,7 +8,7 @@
  *
  * The chain's first rule exempts the destinations in an ipset (Weave Net 2.8.1, net/bridge.go). We
  * put all addresses into that set, which works for both kinds of iptables and needs no lock. A
- * Weave Net that runs without --no-masq-local has no such set, and never showed pods their clients.
+ * Weave Net that ran without --no-masq-local has no such set, so the operator must flush the chain.
  */
 #include <netinet/in.h> /* before the kernel's own */
 
@@ -18,11 +18,12 @@
 #include <linux/netfilter/nfnetlink.h>
 
 #include "io/weave/private.h"
+#include "log/log.h"
 
 #define EXEMPT_SET "weaver-no-masq-local"
 
 /* Adds the /1 that begins at `first`, because a set of networks cannot hold a /0. Returns 1 if the
- * set has changed, and 0 if there is nothing to do. */
+ * set has changed, 0 if it had the /1 already, and -ENOENT if there is no set. */
 static int exempt_half(struct netlink *nl, uint32_t first, struct err *err)
 {
 	struct netlink_batch batch = { .nl = nl };
@@ -46,12 +47,24 @@ static int exempt_half(struct netlink *nl, uint32_t first, struct err *err)
 	case 0:
 		return 1;
 	case IPSET_ERR_EXIST: /* an earlier cleaning has added it */
-	case ENOENT:          /* there is no such set */
-	case EINVAL:          /* this kernel has no ipsets */
 		return 0;
+	case EINVAL: /* this kernel has no ipsets */
+		return -ENOENT;
 	default:
 		return result;
 	}
+}
+
+/* A reboot removes Weave's links and its chain alike. So if we found links, the chain is there. */
+static void warn_of_chain(struct weave_sweep *sweep)
+{
+	if (sweep->inventory->n[WEAVE_LINKS] == 0)
+		return;
+	sweep->inventory->may_masquerade = true;
+	log_line(sweep->log, LOG_WARN,
+		 "Weave's masquerading cannot be switched off without the ipset " EXEMPT_SET
+		 ": in Weave's range, a policy that admits this node would admit outside clients "
+		 "too -> run 'iptables -t nat -F WEAVE', or reboot");
 }
 
 void weave_masquerade_sweep(struct weave_sweep *sweep)
@@ -67,7 +80,9 @@ void weave_masquerade_sweep(struct weave_sweep *sweep)
 		result = exempt_half(&nl, 0, &err);
 	if (result >= 0)
 		result = exempt_half(&nl, UINT32_C(1) << 31, &err);
-	if (result < 0)
+	if (result == -ENOENT)
+		warn_of_chain(sweep);
+	else if (result < 0)
 		weave_sweep_fail(sweep, &err, NULL);
 	else if (result > 0)
 		weave_sweep_note(sweep, "masquerading by the iptables chain WEAVE");

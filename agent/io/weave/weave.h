@@ -53,10 +53,11 @@ enum weave_part {
 
 struct weave_inventory {
 	uint32_t n[WEAVE_PARTS], total;
-	uint32_t pods;     /* links of pods, and any other port of the bridge */
-	char pod[16];      /* the name of one of those links */
-	bool pods_unknown; /* the links cannot be read */
-	struct err unseen; /* the first failure; code 0: none */
+	uint32_t pods;       /* links of pods, and any other port of the bridge */
+	char pod[16];        /* the name of one of those links */
+	bool pods_unknown;   /* the links cannot be read */
+	bool may_masquerade; /* a removal could not switch off Weave's nat chain */
+	struct err unseen;   /* the first failure; code 0: none */
 };
 
 /* ---- router.c */
@@ -74,8 +75,8 @@ size_t weave_router_count_peers(void);
 void weave_sweep_count(const struct weave_paths *places, struct weave_inventory *ret);
 
 /* Logs each object that it has removed, and each failure. Goes on after a failure, but then keeps
- * WEAVE_FILES, so that weave_sweep_count() does not take the node for clean. The caller has checked that
- * Weave does not run. Without `force` it stops before the links if a pod may need them. */
+ * WEAVE_FILES, so that weave_sweep_count() does not take the node for clean. The caller has checked
+ * that Weave does not run. Without `force` it stops before the links if a pod may need them. */
 void weave_sweep_remove(const struct weave_paths *places, bool force, struct log *log,
 			struct weave_inventory *ret);
 

@@ -92,3 +92,15 @@ def test_leftover_rules_do_no_harm(backend, pod_range):
             assert source_seen(cluster.outside, n1.address, HOST_PORT) == OUTSIDE
         assert troubles(n1) == []
         assert "-j MASQUERADE" in n1.run(f"{backend}-save"), "Weave's rules are not there"
+
+
+def test_masquerading_that_stays_is_named(screen):
+    """Weave without --no-masq-local has neither the ipset nor the rule that reads it."""
+    with Cluster(1, start=False) as cluster:
+        node, = cluster.nodes
+        weave_standin.Weave([node]).install().stop()
+        node.run("iptables-nft", "-t", "nat", "-D", "WEAVE", "1")
+        node.run("ipset", "destroy", weave_standin.EXEMPT)
+        said = clean(node)
+        assert "iptables -t nat -F WEAVE" in said and CLEAN not in said
+        screen("\n".join(line for line in said.splitlines() if line.startswith("warn")))

@@ -105,10 +105,10 @@ static void conclude(const char *host_root, const struct weave_inventory *invent
 
 bool weave_clean_run(const char *host_root, bool force)
 {
-	const char *conf_dir = getenv("WEFT_CNI_CONF_DIR"), *bin_dir = getenv("WEFT_CNI_BIN_DIR");
+	const char *conf_dir = getenv("WEFT_CNI_CONF_DIR"), *bin_dirs = getenv("WEFT_CNI_BIN_DIR");
 	struct weave_paths places = { .root = host_root,
 				      .cni_conf_dir = conf_dir ? conf_dir : "",
-				      .cni_bin_dir = bin_dir ? bin_dir : "" };
+				      .cni_bin_dirs = bin_dirs ? bin_dirs : "" };
 	struct weave_inventory inventory;
 	struct log log;
 

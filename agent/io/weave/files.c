@@ -6,6 +6,7 @@
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -102,22 +103,26 @@ static bool is_same_dir(const char *one, const char *other)
 	       a.st_ino == b.st_ino;
 }
 
-static void sweep_dirs(struct weave_sweep *sweep, const struct weave_files *files, const char *also)
+/* A directory with two names is swept once, so that a failure is logged once. */
+static void sweep_dirs(struct weave_sweep *sweep, const struct weave_files *files, const char *also,
+		       const char *also_too)
 {
 	char path[PATH_MAX];
 
 	for (const char *const *dir = files->dirs; *dir; dir++) {
 		snprintf(path, sizeof(path), "%s%s", sweep->places->root, *dir);
-		if (!is_same_dir(path, also))
+		if (!is_same_dir(path, also) && !is_same_dir(path, also_too))
 			sweep_dir(sweep, files, path);
 	}
 	if (*also)
 		sweep_dir(sweep, files, also);
+	if (*also_too && !is_same_dir(also, also_too))
+		sweep_dir(sweep, files, also_too);
 }
 
 void weave_files_sweep_conflists(struct weave_sweep *sweep)
 {
-	sweep_dirs(sweep, &conflists, sweep->places->cni_conf_dir);
+	sweep_dirs(sweep, &conflists, sweep->places->cni_conf_dir, "");
 }
 
 static void remove_state_dir(struct weave_sweep *sweep)
@@ -140,8 +145,13 @@ static void remove_state_dir(struct weave_sweep *sweep)
 
 void weave_files_sweep_rest(struct weave_sweep *sweep)
 {
-	sweep_dirs(sweep, &programs, sweep->places->cni_bin_dir);
-	sweep_dirs(sweep, &databases, "");
+	const char *dirs = sweep->places->cni_bin_dirs;
+	size_t len = strcspn(dirs, ",");
+	char first[PATH_MAX];
+
+	snprintf(first, sizeof(first), "%.*s", (int)len, dirs);
+	sweep_dirs(sweep, &programs, first, dirs[len] ? dirs + len + 1 : "");
+	sweep_dirs(sweep, &databases, "", "");
 	if (sweep->removes)
 		remove_state_dir(sweep);
 }

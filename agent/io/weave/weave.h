@@ -39,7 +39,8 @@ struct log;
 struct weave_paths {
 	const char *root; /* a prefix for Weave's usual paths; "" on the host itself */
 	/* Searched besides the usual ones; "": none. */
-	const char *cni_conf_dir, *cni_bin_dir;
+	const char *cni_conf_dir;
+	const char *cni_bin_dirs; /* DIR or DIR,DIR, as in WEFT_CNI_BIN_DIR */
 };
 
 /* In the order of removal. */

@@ -104,3 +104,13 @@ def test_masquerading_that_stays_is_named(screen):
         said = clean(node)
         assert "iptables -t nat -F WEAVE" in said and CLEAN not in said
         screen("\n".join(line for line in said.splitlines() if line.startswith("warn")))
+
+
+def test_both_directories_of_programs_are_cleaned():
+    with Cluster(1, start=False) as cluster:
+        node, = cluster.nodes
+        dirs = ("/tmp/first", "/tmp/second")
+        for directory in dirs:
+            node.run("install", "-D", "/dev/null", f"{directory}/weave-plugin-2.8.1")
+        node.run("env", f"WEFT_CNI_BIN_DIR={','.join(dirs)}", "weftctl", "migrate", "clean")
+        assert node.run("find", *dirs, "-type", "f") == ""

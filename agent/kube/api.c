@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/arena.h"
@@ -222,6 +223,17 @@ ssize_t api_read_file(const char *path, char *buf, size_t size)
 	return n < 0 ? -error : n;
 }
 
+static bool is_absent(const char *path)
+{
+	return lstat(path, &(struct stat){ 0 }) < 0 && errno == ENOENT;
+}
+
+bool api_has_client_cert(const struct context *context)
+{
+	return context->cert_file &&
+	       !(is_absent(context->cert_file) && is_absent(context->key_file));
+}
+
 /* The token must be printable, so that it cannot add a second header. */
 int api_read_token(const char *path, char *ret, size_t size, struct err *err)
 {
@@ -274,6 +286,8 @@ static int on_socket(void *arg, curl_socket_t fd, curlsocktype purpose)
 /* Options of the connection: verification, time limits, no proxy. */
 static void set_connection(struct api_call *call, const struct request *request)
 {
+	bool has_cert = api_has_client_cert(call->api->context);
+
 	SET(call, CURLOPT_NOSIGNAL, 1L);
 	SET(call, CURLOPT_QUICK_EXIT, 1L); /* never wait for a resolver's thread */
 	SET(call, CURLOPT_PROTOCOLS_STR, call->api->context->token_file ? "https" : "http,https");
@@ -284,8 +298,8 @@ static void set_connection(struct api_call *call, const struct request *request)
 	SET(call, CURLOPT_SSL_VERIFYPEER, 1L);
 	SET(call, CURLOPT_SSL_VERIFYHOST, 2L);
 	SET(call, CURLOPT_CAINFO, call->api->context->ca_file);
-	SET(call, CURLOPT_SSLCERT, call->api->context->cert_file);
-	SET(call, CURLOPT_SSLKEY, call->api->context->key_file);
+	SET(call, CURLOPT_SSLCERT, has_cert ? call->api->context->cert_file : NULL);
+	SET(call, CURLOPT_SSLKEY, has_cert ? call->api->context->key_file : NULL);
 	SET(call, CURLOPT_CAPATH, NULL); /* Do not trust the system's CAs. */
 	/* Read the CA file each time, not once a day. GnuTLS has no such cache. */
 	(void)curl_easy_setopt(call->easy, CURLOPT_CA_CACHE_TIMEOUT, 0L);

@@ -59,5 +59,8 @@ void api_stop(struct api *api, size_t slot);
 
 /* A token of at most size - 1 printable characters, from its file. */
 int api_read_token(const char *path, char *ret, size_t size, struct err *err);
+/* etcd may not ask for a client certificate, so its two files may both be absent. Half a pair, or a
+ * dangling link, counts as a certificate, so that the missing file is reported. */
+bool api_has_client_cert(const struct context *context);
 /* Reads at most `size` bytes of a small file. Returns their number, or a negative errno. */
 ssize_t api_read_file(const char *path, char *buf, size_t size);

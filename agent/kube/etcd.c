@@ -122,13 +122,14 @@ static const char *explain_reply(const struct context *context, const struct rep
 				 struct arena *arena)
 {
 	const char *files[] = { context->ca_file, context->cert_file, context->key_file };
+	size_t n_files = api_has_client_cert(context) ? ARRAY_SIZE(files) : 1;
 	char text[KUBE_TEXT_MAX + 1];
 
 	if (reply->end == REPLY_ANSWERED) {
 		etcd_error_decode(reply->body, text);
 		return arena_printf(arena, "%s (HTTP %u)", text, reply->code);
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+	for (size_t i = 0; i < n_files; i++) {
 		ssize_t n = files[i] ? api_read_file(files[i], text, 1) : 0;
 
 		if (n < 0)

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* weft-etcd: reads and writes the ledger and its lease in etcd, for the agent of this node. */
 #include <curl/curl.h>
-#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,20 +64,6 @@ static void print_help(void)
 		puts(line);
 }
 
-/* etcd may not ask for a client certificate. If half of one is there, the other half is reported
- * as missing. */
-static void name_tls_files(struct context *context, const char *dir, struct arena *arena)
-{
-	const char *cert = arena_printf(arena, "%s/client.crt", dir);
-	const char *key = arena_printf(arena, "%s/client.key", dir);
-
-	context->ca_file = arena_printf(arena, "%s/ca.crt", dir);
-	if (access(cert, F_OK) < 0 && access(key, F_OK) < 0 && errno == ENOENT)
-		return;
-	context->cert_file = cert;
-	context->key_file = key;
-}
-
 static int run_etcd(const struct options *o)
 {
 	struct log log;
@@ -92,14 +77,16 @@ static int run_etcd(const struct options *o)
 		return EX_CONFIG;
 	}
 	if (o->members.tls) {
-		name_tls_files(&context, o->tls_dir, &arena);
+		context.ca_file = arena_printf(&arena, "%s/ca.crt", o->tls_dir);
+		context.cert_file = arena_printf(&arena, "%s/client.crt", o->tls_dir);
+		context.key_file = arena_printf(&arena, "%s/client.key", o->tls_dir);
 	} else if (access(o->tls_dir, F_OK) == 0) {
 		log_line(
 			&log, LOG_ERR,
 			"WEFT_STORE with http would not use the certificates in %s -> not started; "
 			"write https",
 			o->tls_dir);
-		return EX_CONFIG;
+		return EXIT_USAGE;
 	}
 	if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
 		log_line(&log, LOG_ERR, "libcurl cannot be initialised -> not started");

@@ -9,7 +9,7 @@ import pytest
 
 from wefttest import Cluster, NotYet, wait_until
 from wefttest.agent import log_messages
-from wefttest.etcd import FULL, GROUP, Etcd, move_to_etcd, names_etcd
+from wefttest.etcd import CERT, FULL, GROUP, KEY, Etcd, move_to_etcd, names_etcd
 from wefttest.layout import TOOLS
 from wefttest.ledger import wait_leader
 
@@ -50,7 +50,7 @@ def wait_move_refused(leader, *values):
     ("weftd --store etcd:2379", 2),
     ("weftd --store https://a:1,http://b:1", 2),
     ("weftd --store http://a:1 --kube=on", 2),
-    (f"weft-etcd --store=http://a:1 --tls-dir {TOOLS}", 78)])
+    (f"weft-etcd --store=http://a:1 --tls-dir {TOOLS}", 2)])
 def test_wrong_setting_is_refused(cluster, screen, command, code):
     shutil.copy(f"{cluster.build}/agent/kube/weft-etcd", cluster.tools)
     done = cluster.nodes[0].run(*command.split(), check=False)
@@ -75,6 +75,17 @@ def test_status_names_wrong_credentials(cluster, etcd, files, named):
     etcd.start_helper(n3, "--tls-dir", "/tmp/tls")
     n3.agent.start()
     n3.agent.wait_status(lambda status: names_etcd(status) and named in str(status), named)
+
+
+def test_client_certificate_may_come_later(cluster, etcd):
+    n3 = cluster.nodes[2]
+    n3.agent.stop()
+    n3.run("rm", "/tmp/tls/client.crt", "/tmp/tls/client.key")
+    etcd.start_helper(n3, "--tls-dir", "/tmp/tls")
+    n3.agent.start()
+    n3.agent.wait_status(names_etcd, "etcd to refuse a client without a certificate")
+    n3.run("ln", "-s", CERT, KEY, "/tmp/tls")
+    n3.agent.wait_status(lambda status: not names_etcd(status), "no warning about etcd")
 
 
 def test_weft_etcd_of_another_group_is_turned_away(cluster, etcd):

@@ -29,6 +29,7 @@ static const struct verb verb_help = {
 static const struct listed_verb {
 	const struct verb *verb;
 	const char *heading;
+	bool destroys; /* so it is never suggested for a mistyped word */
 } verbs[] = {
 	{ &verb_status, "Is all well?" },
 	{ &verb_peers },
@@ -41,10 +42,10 @@ static const struct listed_verb {
 	{ &verb_init, "Add and remove nodes" },
 	{ &verb_token },
 	{ &verb_join },
-	{ &verb_leave },
-	{ &verb_forget },
+	{ &verb_leave, .destroys = true },
+	{ &verb_forget, .destroys = true },
 	{ &verb_attach, "Pods and network policies" },
-	{ &verb_detach },
+	{ &verb_detach, .destroys = true },
 	{ &verb_policy },
 	{ &verb_policy_list },
 	{ &verb_policy_load },
@@ -59,11 +60,11 @@ static const struct listed_verb {
 	{ &verb_leader },
 	{ &verb_leader_move },
 	{ &verb_ledger_save },
-	{ &verb_ledger_restore },
+	{ &verb_ledger_restore, .destroys = true },
 	{ &verb_migrate, "Coming from Weave Net" },
 	{ &verb_migrate_switch },
 	{ &verb_migrate_back },
-	{ &verb_migrate_clean },
+	{ &verb_migrate_clean, .destroys = true },
 	{ &verb_version, "This program" },
 	{ &verb_help },
 };
@@ -574,7 +575,7 @@ static _Noreturn void refuse_verb(const struct call *call, const char *word)
 
 	if (strcmp(word, "ledger") == 0)
 		die(call, EXIT_USAGE, "'ledger' needs 'save FILE' or 'restore FILE'");
-	if (nearest < N_VERBS)
+	if (nearest < N_VERBS && !verbs[nearest].destroys)
 		die(call, EXIT_USAGE, "there is no '%.80s'; did you mean 'weftctl %s'?", word,
 		    verbs[nearest].verb->name);
 	die(call, EXIT_USAGE, "there is no '%.80s'; run 'weftctl help' for a list", word);

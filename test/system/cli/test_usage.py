@@ -17,12 +17,17 @@ pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.15)]
 
 
 @pytest.mark.parametrize("line", [
-    "statsu", "ipm", "podds", "de x", "frobnicate", pytest.param("x" * 10_000, id="very long"),
+    "statsu", "ipm", "podds", "at x", "frobnicate", pytest.param("x" * 10_000, id="very long"),
     "''", "help peer", "status --id x", "pods --ifname x", "status -o yaml", "who 10.32.0",
     "attach", "attach a b", "pods b"])
 def test_usage_error(weftctl, screen, line):
     screen(weftctl.refusal(*shlex.split(line), code=2))
     assert weftctl.failure_code(*shlex.split(line)) == "usage"
+
+
+@pytest.mark.parametrize("word", ["weave", "forge", "de"])
+def test_verb_that_destroys_is_not_suggested(weftctl, word):
+    assert "did you mean" not in weftctl.refusal(word, code=2)
 
 
 def test_no_verb(weftctl):

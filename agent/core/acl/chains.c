@@ -289,8 +289,8 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 	struct choices choices = acl_choose(policies, local->identity, direction);
 	struct chain *chain;
 
-	for (size_t i = 0; i < choices.n; i++)
-		if (local->closed)
+	if (local->closed)
+		for (size_t i = 0; i < choices.n; i++)
 			choices.items[i].disabled = true;
 	for (size_t i = 0; i < choices.n; i++)
 		if (!choices.isolated ||

@@ -173,12 +173,11 @@ void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct 
 
 		if (!is_there && !endpoint_eq(&target->endpoint, &hello->listen))
 			continue;
-		if (answers)
+		if (answers) {
 			target->answered = true;
-		if (answers)
 			target->ended = true;
-		if (answers)
 			target->is_self = false;
+		}
 		/* We trust only the address that we see. By naming another, a liar could stop our
 		 * dials of the agent there. */
 		if (is_there) {

@@ -345,7 +345,8 @@ static void commit_pair(struct route_ctx *ctx, struct wg_pair *pair, const struc
 	struct wg *wg = &ctx->wg;
 
 	pair->used |= transport_bit(pair->transport);
-	pair->key_unacked &= pair->transport == TRANSPORT_WG;
+	if (pair->transport != TRANSPORT_WG)
+		pair->key_unacked = false;
 	if (pair->transport != TRANSPORT_NONE)
 		pair->was_on_wg = pair->transport == TRANSPORT_WG;
 	pair->is_new = false;
@@ -358,7 +359,8 @@ static void commit_pair(struct route_ctx *ctx, struct wg_pair *pair, const struc
 	if (native && pair->transport != TRANSPORT_TUNNEL)
 		native->on = native->in_round = false;
 	log_pair(ctx, pair, was);
-	ctx->relays.changed |= ctx->relays.n > 0;
+	if (ctx->relays.n > 0)
+		ctx->relays.changed = true;
 	pair->serial = route_next_serial(ctx);
 	if (after.sealed && !before.sealed)
 		pair->seal_serial = pair->serial;

@@ -241,7 +241,7 @@ static void save_cache(void *arg)
 	struct agent *agent = arg;
 	const struct peer_cache *cache = core_peer_cache(agent->core);
 	char text[CACHE_BYTES];
-	struct bytes content = peers_file_encode(cache->at, cache->n, text);
+	struct bytes content = peer_cache_encode(cache->at, cache->n, text);
 	uint32_t sum = crc32c(0, content.data, content.len);
 	bool changed = sum != agent->seeds->cache_sum;
 	struct err err = { 0 };
@@ -259,7 +259,7 @@ void agent_seeds_read_cache(struct agent *agent, struct peer_cache *ret)
 	int n = file_read(&agent->claim.state, CACHE, CACHE_BYTES, &content, &err);
 
 	if (n == 0)
-		n = peers_file_decode(content, agent->config.port, ret->at, PEER_CACHE_MAX, &err);
+		n = peer_cache_decode(content, agent->config.port, ret->at, PEER_CACHE_MAX, &err);
 	if (n < 0 && n != -ENOENT)
 		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored", ERR_TEXT(&err));
 	ret->n = n < 0 ? 0 : (size_t)n;

@@ -75,15 +75,15 @@ struct instant member_events_deadline(const struct diag_ctx *ctx);
 /* ---- query.c */
 
 enum {
-	QUERY_GRACE_MS = 1000,  /* wait for late answers after query_spread_ms() */
-	QUERY_DIRECT_MS = 3000, /* timeout of a direct query, including the dial */
-	QUERY_DIRECT_MAX = 16,
+	QUERY_GRACE_MS = 1000,   /* wait for late answers after query_spread_ms() */
+	QUERY_UNICAST_MS = 3000, /* timeout of a unicast query, including the dial */
+	QUERY_UNICAST_MAX = 16,
 	QUERY_ROUTES = 4,
 	QUERY_ROUTINE_ROUTES = 2,
 	QUERY_ROUTE_MS = 5000, /* a route outlives query_spread_ms() by this */
 	QUERY_ASKER_BURST = 3,
-	QUERY_DIRECT_BURST = 16,
-	QUERY_DIRECT_PER_SECOND = 4,
+	QUERY_UNICAST_BURST = 16,
+	QUERY_UNICAST_PER_SECOND = 4,
 	QUERY_QUEUE_BYTES = 64 << 10, /* per route */
 	QUERY_BATCH_BYTES = 8 << 10,
 	QUERY_PAGE_PAUSE_MS = 10000,
@@ -99,7 +99,7 @@ const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_
 struct query_asker {
 	struct uid uid;
 	uint64_t nonce, number; /* of its last flood */
-	struct ratelimit floods_limit, directs_limit;
+	struct ratelimit floods_limit, unicasts_limit;
 };
 
 /* The reverse path of one flooded query, on which answers travel to the asker. */
@@ -132,7 +132,7 @@ struct query_waiter {
 	enum query_topic topic;
 };
 
-enum query_phase { QUERY_IDLE, QUERY_FLOOD, QUERY_DIRECT, QUERY_PHASES };
+enum query_phase { QUERY_IDLE, QUERY_FLOOD, QUERY_UNICAST, QUERY_PHASES };
 
 struct queries {
 	uint64_t n_asked;
@@ -142,7 +142,7 @@ struct queries {
 	struct instant flood_at;        /* earliest time of our next flood */
 	size_t n_settled;               /* no member below this slot is awaited */
 	size_t n_silent;
-	struct uid silent[QUERY_DIRECT_MAX]; /* to ask directly, once connected */
+	struct uid silent[QUERY_UNICAST_MAX]; /* to ask one by one, once connected */
 	size_t n_waiters, cap_waiters;
 	struct query_waiter *waiters; /* owned; in order of arrival */
 	struct query_store states, events;

@@ -4,11 +4,11 @@
  * the page. A missing answer proves nothing about a node: a relay may be busy, or may lie.
  *
  * This file is the asker. It floods a signed query, stores the answers, asks the silent members
- * directly, and builds the report. query_relay.c is the other nodes' side. It uses the limits and
+ * one by one, and builds the report. query_relay.c is the other nodes' side. It uses the limits and
  * signatures with which this file begins.
  *
- *   IDLE --> FLOOD --some are silent--> DIRECT --> IDLE
- *              +--all have answered, or only the page asks--^
+ *   IDLE --> FLOOD --some are silent--> UNICAST --> IDLE
+ *              +--all have answered, or only the page asks---^
  */
 #include "core/diag/private.h"
 
@@ -375,8 +375,8 @@ static void move_query(struct diag_ctx *ctx, enum query_phase next, int64_t ms)
 {
 	static const unsigned may_become[QUERY_PHASES] = {
 		[QUERY_IDLE] = MAY(QUERY_FLOOD),
-		[QUERY_FLOOD] = MAY(QUERY_DIRECT) | MAY(QUERY_IDLE),
-		[QUERY_DIRECT] = MAY(QUERY_IDLE),
+		[QUERY_FLOOD] = MAY(QUERY_UNICAST) | MAY(QUERY_IDLE),
+		[QUERY_UNICAST] = MAY(QUERY_IDLE),
 	};
 
 	STATE_MOVE(may_become, ctx->queries->phase, next);
@@ -550,16 +550,16 @@ static bool awaits_nobody(struct diag_ctx *ctx)
 	return *n >= ctx->member->members.n;
 }
 
-/* Asks the silent members directly. A second flood would pass the same relay that lost their
+/* Asks the silent members singly. A second flood would pass the same relay that lost their
  * answers. */
 static void dial_silent(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
 	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->member->members.n);
 
-	move_query(ctx, QUERY_DIRECT, QUERY_DIRECT_MS);
+	move_query(ctx, QUERY_UNICAST, QUERY_UNICAST_MS);
 	queries->question.direct = true;
-	for (size_t i = 0; i < ctx->member->members.n && queries->n_silent < QUERY_DIRECT_MAX;
+	for (size_t i = 0; i < ctx->member->members.n && queries->n_silent < QUERY_UNICAST_MAX;
 	     i++) {
 		const struct member *member =
 			ctx->member->members.slots[(start + i) % ctx->member->members.n];
@@ -636,10 +636,10 @@ static void advance_query(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
 	bool is_time = instant_reached(ctx->out->now, queries->until);
-	bool may_ask_directly = queries->phase == QUERY_FLOOD && !queries->question.routine &&
-				ledger_member(ctx->view, &ctx->settings->uid);
+	bool may_unicast = queries->phase == QUERY_FLOOD && !queries->question.routine &&
+			   ledger_member(ctx->view, &ctx->settings->uid);
 
-	if (awaits_nobody(ctx) || (is_time && !may_ask_directly)) {
+	if (awaits_nobody(ctx) || (is_time && !may_unicast)) {
 		end_query(ctx);
 		return;
 	}

@@ -47,16 +47,16 @@ static struct query_asker *keep_asker(struct diag_ctx *ctx, const struct uid *ui
 	return &queries->askers[at];
 }
 
-/* A direct query needs no signature: the connection authenticates the asker, and we do not
+/* A unicast query needs no signature: the connection authenticates the asker, and we do not
  * relay. */
-static void answer_directly(struct diag_ctx *ctx, struct conn *conn,
-			    const struct query_question *question)
+static void answer_unicast(struct diag_ctx *ctx, struct conn *conn,
+			   const struct query_question *question)
 {
-	struct rate rate = rate_per_second(QUERY_DIRECT_PER_SECOND, QUERY_DIRECT_BURST);
+	struct rate rate = rate_per_second(QUERY_UNICAST_PER_SECOND, QUERY_UNICAST_BURST);
 	struct query_answer *answer;
 
 	if (!uid_eq(&question->id.asker, &conn->uid) ||
-	    !ratelimit_admit(&keep_asker(ctx, &conn->uid)->directs_limit, rate, ctx->out->now))
+	    !ratelimit_admit(&keep_asker(ctx, &conn->uid)->unicasts_limit, rate, ctx->out->now))
 		return;
 	answer = out_alloc(ctx->out, sizeof(*answer));
 	if (query_own_answer(ctx, question, answer))
@@ -137,7 +137,7 @@ void query_relay_question(struct diag_ctx *ctx, struct conn *conn,
 	struct query_asker *asker;
 
 	if (question->direct) {
-		answer_directly(ctx, conn, question);
+		answer_unicast(ctx, conn, question);
 		return;
 	}
 	if (!verify_flood(ctx, conn, question))

@@ -130,7 +130,7 @@ void dataplane_want(struct dataplane *dp, const struct forward *forward)
 	}
 	pod_table_replace(&dp->pods, forward->n_pods, forward->pods);
 	dp->is_known = false;
-	kernel_schedule(dp, DATAPLANE_DUE_NODE);
+	dataplane_schedule(dp, DATAPLANE_DUE_NODE);
 }
 
 /* The index of the host veth stays 0 until the kernel announces the new link. */
@@ -154,7 +154,7 @@ void dataplane_forget_pod(struct dataplane *dp, const char *host_if)
 	if (!pod)
 		return;
 	ruleset_want_pod(dp->ruleset, host_if, pod->want.ip, false);
-	kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
+	dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
 	pod_table_remove(&dp->pods, pod);
 }
 
@@ -172,7 +172,7 @@ enum dataplane_due dataplane_due(const struct dataplane *dp)
 
 void dataplane_audit(struct dataplane *dp)
 {
-	kernel_schedule_audit(dp);
+	dataplane_schedule_audit(dp);
 	dataplane_filter_reset(dp);
 	ruleset_audit(dp->ruleset);
 }

@@ -208,7 +208,7 @@ uint32_t veth_ifindex(struct netlink *route, const char *host_if);
 /* Removes a host veth, and with it the pod's end; a missing one is success. Blocks for 15 to 30 ms
  * (an RCU barrier). Barriers overlap: call it from as many workers as there may be removals at once
  * (UV_THREADPOOL_SIZE=32; libuv's default of 4 is slow). Opens its own socket. The link is gone,
- * and its name free, before this returns: see kernel_notices.gone. */
+ * and its name free, before this returns: see dataplane_notices.gone. */
 int veth_detach(const char *host_if, struct err *err);
 /* The same, but only for the link with this index: a newer link with the same name stays. host_if
  * is for messages only. */

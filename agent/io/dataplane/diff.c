@@ -17,12 +17,12 @@ void dataplane_note_change(struct dataplane *dp, struct dataplane_change change)
 {
 	if (dp->n_changes == DATAPLANE_CHANGES_MAX) {
 		dp->is_known = false;
-		kernel_schedule_audit(dp);
+		dataplane_schedule_audit(dp);
 		return;
 	}
 	change.order = (uint32_t)dp->n_changes;
 	*VEC_PUSH(dp->changes, dp->n_changes, dp->cap_changes) = change;
-	kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
+	dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
 }
 
 static void note_before(void *dp, const struct dataplane_item *item, size_t slot)
@@ -76,7 +76,7 @@ void dataplane_note_nexthops(struct dataplane *dp, const struct forward *forward
 	if (forward->too_many)
 		dp->is_known = false;
 	if (!dp->is_known || dp->retained_changed)
-		kernel_schedule_audit(dp);
+		dataplane_schedule_audit(dp);
 	dataplane_wg_note_nexthops(dp, forward->n_changes, changes);
 	dataplane_ruleset_note_nexthops(dp, forward->n_changes, changes);
 }

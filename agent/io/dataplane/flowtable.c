@@ -61,7 +61,7 @@ void flowtable_add_new_veths(struct dataplane *dp)
 	}
 	ruleset_devices_done(&fast->new_veths);
 	if (change_list(dp, &change) == -ENOENT)
-		kernel_schedule_audit(dp);
+		dataplane_schedule_audit(dp);
 }
 
 /* ---- comparing the list */

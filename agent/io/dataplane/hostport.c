@@ -42,7 +42,7 @@ bool dataplane_ports_notify(struct dataplane *dp, const struct rtnl_address *add
 		return false;
 	dp->ports.knows_ips = false;
 	if (dp->pods.n_with_ports > 0)
-		kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
+		dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
 	return dp->pods.n_with_ports > 0;
 }
 

@@ -118,7 +118,7 @@ int dataplane_events_fd(const struct dataplane *dp)
 
 static void note_drift(struct dataplane *dp, struct dataplane_notices *news)
 {
-	kernel_schedule_audit(dp);
+	dataplane_schedule_audit(dp);
 	news->drift = true;
 }
 
@@ -348,7 +348,7 @@ void dataplane_events(struct dataplane *dp, struct dataplane_notices *ret)
 		ret->underlay = ret->pods = dp->has_foreign_routes = true;
 	}
 	if (ruleset_listen(dp->ruleset)) {
-		kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
+		dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
 		ret->drift = true;
 	}
 	if (dp->pods.n_suspects > 0)

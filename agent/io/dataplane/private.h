@@ -211,7 +211,7 @@ struct dataplane_flowtable {
 	enum fast_path state;
 	struct ruleset_devices new_veths; /* newly attached host veths that wait to be added */
 	size_t n_listed;                  /* an upper bound for the devices in the flowtable */
-	uint32_t tunnel;                  /* these two work like kernel_pod.listed */
+	uint32_t tunnel;                  /* these two work like dataplane_pod.listed */
 	uint32_t wg;
 	bool refused; /* the kernel has rejected a change since the last comparison */
 };
@@ -236,7 +236,7 @@ struct dataplane_wg_device {
 	bool refused_peers; /* a change of peers has failed since the last dump */
 	bool was_settled;   /* before that audit, we believed that its peers were right */
 	size_t n_candidates, cap_candidates;
-	struct kernel_wg_candidate *candidates; /* owned */
+	struct dataplane_wg_candidate *candidates; /* owned */
 	size_t n_queued, cap_queued, n_sent;
 	struct wg_entry *queue; /* owned */
 };
@@ -284,7 +284,7 @@ struct dataplane {
 	} ahead;
 
 	/* As of the last audit. */
-	uint32_t tunnel, default_oif; /* as in kernel_have */
+	uint32_t tunnel, default_oif; /* as in dataplane_have */
 	uint32_t tunnel_mtu;
 	bool tunnel_is_up, leads_to_gateway;
 	bool host_has_ipv6, tunnel_has_ipv6;
@@ -315,16 +315,16 @@ struct dataplane {
 const struct dataplane_wg_device *dataplane_wg_of_transport(const struct dataplane *dp,
 							    enum transport transport);
 
-static inline void kernel_schedule(struct dataplane *dp, enum dataplane_due due)
+static inline void dataplane_schedule(struct dataplane *dp, enum dataplane_due due)
 {
 	dp->due = due > dp->due ? due : dp->due;
 	dp->ahead.outdated = true;
 }
 
 /* Schedules an audit, because the kernel may differ from what the last pass has left. */
-static inline void kernel_schedule_audit(struct dataplane *dp)
+static inline void dataplane_schedule_audit(struct dataplane *dp)
 {
-	kernel_schedule(dp, DATAPLANE_DUE_AUDIT);
+	dataplane_schedule(dp, DATAPLANE_DUE_AUDIT);
 }
 
 void dataplane_note_change(struct dataplane *dp, struct dataplane_change change);

@@ -41,7 +41,7 @@ void dataplane_want_relays(struct dataplane *dp, const struct want_relays *want)
 		if (want->carried[i].from_underlay.len > 0)
 			dp->relays_vxlan = true;
 	if (ruleset_want_relays(dp->ruleset, want))
-		kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
+		dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
 }
 
 /* A device drops packets while it gets a qdisc, so a new tunnel gets it before it has traffic. A

@@ -20,7 +20,7 @@ static void note_address(struct dataplane *dp, const struct nexthop_change *chan
 	if (change->before || nexthop->sealed)
 		use = nexthops->dst_use(nexthops->nexthops, &nexthop->dst);
 	if (use == DST_UNUSED && bitmap_any(&dp->retained))
-		kernel_schedule_audit(dp);
+		dataplane_schedule_audit(dp);
 	else
 		ruleset_want_member(dp->ruleset, NFT_MEMBERS, nexthop->dst, use != DST_UNUSED);
 	ruleset_want_member(dp->ruleset, NFT_ENCRYPTED_NODES, nexthop->dst, use == DST_SEALED);
@@ -33,7 +33,7 @@ void dataplane_ruleset_note_nexthops(struct dataplane *dp, size_t n,
 		const struct want_nexthop *nexthop = &changes[i].nexthop;
 
 		if (nexthop->sealed && !dp->wg.in_use)
-			kernel_schedule_audit(dp);
+			dataplane_schedule_audit(dp);
 		if (nexthop->run.len)
 			ruleset_want_run(dp->ruleset, nexthop, !changes[i].before);
 		else if (nexthop->dst.len)

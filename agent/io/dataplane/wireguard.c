@@ -28,14 +28,15 @@ enum { KEEPALIVE_S = 25 }; /* shorter than the UDP timeout of common NATs */
  * packets. So we move the prefix to this dummy peer, and remove that peer. */
 static const struct wg_pk dummy_peer = { "weft: prefixes on their way out" };
 
-struct kernel_wg_candidate {
+struct dataplane_wg_candidate {
 	struct wg_entry entry;
 	uint32_t hop; /* identifies its nexthop; 0: it comes from the dump */
 	uint32_t order;
 	bool had;
 };
 
-static void add_candidate(struct dataplane_wg_device *device, struct kernel_wg_candidate candidate)
+static void add_candidate(struct dataplane_wg_device *device,
+			  struct dataplane_wg_candidate candidate)
 {
 	candidate.order = (uint32_t)device->n_candidates;
 	*VEC_PUSH(device->candidates, device->n_candidates, device->cap_candidates) = candidate;
@@ -89,9 +90,9 @@ static struct ip_prefix prefix_of(const struct dataplane *dp, struct prefix run,
 static void add_candidates_of(struct dataplane *dp, const struct want_nexthop *nexthop, bool had)
 {
 	struct dataplane_wg_device *device = &dp->wg.device;
-	struct kernel_wg_candidate candidate = { .entry = peer_of(nexthop),
-						 .hop = nexthop->hop,
-						 .had = had };
+	struct dataplane_wg_candidate candidate = { .entry = peer_of(nexthop),
+						    .hop = nexthop->hop,
+						    .had = had };
 
 	if (!is_peer(nexthop))
 		return;
@@ -138,7 +139,7 @@ static bool has_key(const struct wg_entry *entry, const struct wg_pk *pk)
 /* A peer comes before its prefixes. */
 static int compare_candidates(const void *a, const void *b)
 {
-	const struct kernel_wg_candidate *x = a, *y = b;
+	const struct dataplane_wg_candidate *x = a, *y = b;
 	int result = memcmp(&x->entry.pk, &y->entry.pk, sizeof(x->entry.pk));
 
 	if (result == 0)
@@ -185,7 +186,7 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 
 /* The nexthop that wants this key. */
 static bool find_owner(const struct comparison *c, size_t n,
-		       const struct kernel_wg_candidate *of_key, struct want_nexthop *ret)
+		       const struct dataplane_wg_candidate *of_key, struct want_nexthop *ret)
 {
 	const struct want_nexthops *nexthops = &c->pass->dp->want.nexthops;
 
@@ -198,7 +199,7 @@ static bool find_owner(const struct comparison *c, size_t n,
 
 /* The kernel follows a peer to the address and port that it sends from. That is no drift, and
  * behind NAT it is needed. Returns true for any other difference. */
-static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate *first,
+static bool compare_peer(struct comparison *c, const struct dataplane_wg_candidate *first,
 			 const struct want_nexthop *nexthop)
 {
 	const struct wg_entry *have = &first->entry;
@@ -217,7 +218,7 @@ static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate 
 }
 
 /* Compares all candidates with one public key. Returns true if the kernel differs. */
-static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_candidate *of_key)
+static bool compare_key(struct comparison *c, size_t n, const struct dataplane_wg_candidate *of_key)
 {
 	bool may_remove = c->pass->dp->want.peers_known, differs = false, retained = false;
 	struct want_nexthop nexthop;
@@ -256,7 +257,7 @@ static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_c
 static void diff_candidates(struct comparison *c)
 {
 	struct dataplane_wg_device *device = &c->pass->dp->wg.device;
-	const struct kernel_wg_candidate *all = device->candidates;
+	const struct dataplane_wg_candidate *all = device->candidates;
 
 	if (device->n_candidates == 0)
 		return;
@@ -278,10 +279,10 @@ static void diff_candidates(struct comparison *c)
 
 static void add_dumped_entry(void *device, const struct wg_entry *entry)
 {
-	add_candidate(device, (struct kernel_wg_candidate){ .entry = *entry, .had = true });
+	add_candidate(device, (struct dataplane_wg_candidate){ .entry = *entry, .had = true });
 }
 
-static int kernel_wg_read(struct dataplane *dp, struct wg_device *ret, struct err *err)
+static int read_device(struct dataplane *dp, struct wg_device *ret, struct err *err)
 {
 	struct dataplane_wg_device *device = &dp->wg.device;
 
@@ -318,14 +319,14 @@ void dataplane_wg_audit_peers(struct dataplane_pass *pass)
 
 /* Queues the removal of all peers of an unwanted device; wg_remove_peers() explains why. Returns
  * false if the device has no peers. After the last one, an audit deletes the device. */
-static bool kernel_wg_drain(struct dataplane_pass *pass)
+static bool drain_device(struct dataplane_pass *pass)
 {
 	struct dataplane *dp = pass->dp;
 	struct dataplane_wg_device *device = &dp->wg.device;
 	struct err err = { 0 };
 
 	if (wg_connect(&dp->wg.socket, &err) == 0)
-		(void)kernel_wg_read(dp, &(struct wg_device){ 0 }, &err);
+		(void)read_device(dp, &(struct wg_device){ 0 }, &err);
 	for (size_t i = 0; i < device->n_candidates; i++) {
 		const struct wg_entry *entry = &device->candidates[i].entry;
 
@@ -410,10 +411,10 @@ void dataplane_wg_note_want(struct dataplane *dp, const struct forward *forward)
 	if (!is_same_want(&dp->want.wg, &forward->wg)) {
 		dp->wg.device.want_changed = true;
 		dp->is_known = false;
-		kernel_schedule(dp, DATAPLANE_DUE_NODE);
+		dataplane_schedule(dp, DATAPLANE_DUE_NODE);
 	}
 	if (dp->wg.in_use) /* the core waits for the report of this serial */
-		kernel_schedule(dp, DATAPLANE_DUE_CHANGES);
+		dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
 }
 
 void dataplane_wg_note_move(struct dataplane *dp, struct prefix run)
@@ -555,7 +556,7 @@ static int repair_device(struct repair *r)
 		return -r->err.code;
 	r->device->ifindex = link.ifindex;
 	if (repair_link(r, &link) < 0 || wg_connect(&dp->wg.socket, &r->err) < 0 ||
-	    kernel_wg_read(dp, &have, &r->err) < 0)
+	    read_device(dp, &have, &r->err) < 0)
 		return -r->err.code;
 	if (!wg_device_is(&have, r->want)) {
 		(void)send_change(r, "key or port");
@@ -647,7 +648,7 @@ void dataplane_wg_remove_unwanted(struct dataplane_pass *pass)
 	struct dataplane_wg_device *device = &dp->wg.device;
 
 	if (dp->want.wg.wanted || device->ifindex == 0 || !dp->want.peers_known ||
-	    pass->have.retains_wg || kernel_wg_drain(pass))
+	    pass->have.retains_wg || drain_device(pass))
 		return;
 	log_line(dp->log, LOG_INFO, "WireGuard device " WEFT_WG_NAME " is not needed -> removed");
 	dataplane_send_if_full(pass);

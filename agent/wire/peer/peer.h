@@ -12,7 +12,7 @@
  *   codec, ledger      turn the body of a frame (proto/peer.proto) into a struct message
  *   fields             reads the tables of those two; a new field is one more row there
  *
- * identity, keyring and peers_file read the files that an agent needs before it can connect. join
+ * identity, keyring and peer_cache read the files that an agent needs before it can connect. join
  * is the exchange by which a new machine gets them.
  */
 #include <sodium.h>
@@ -91,20 +91,18 @@ struct keyring {
 int keyring_decode(struct bytes file, const char *cluster_name, struct keyring *ret,
 		   struct err *err);
 
-/* ---- peers_file.c */
+/* ---- peer_cache.c */
 
 /*
  * A list of agents as text, for the cache in the state directory. Each line
  * has one address, with or without a port. '#' begins a comment.
  */
 
-enum { ENDPOINTS_FILE_MAX = 1 << 20 };
-
 /* Checks all lines and stores the first `max` addresses. Returns their number, or -EINVAL. */
-int peers_file_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
+int peer_cache_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
 		      struct err *err);
 /* `text` has room for n * TEXT_ENDPOINT_MAX bytes. */
-struct bytes peers_file_encode(const struct endpoint *endpoints, size_t n, char *text);
+struct bytes peer_cache_encode(const struct endpoint *endpoints, size_t n, char *text);
 
 /* ---- noise.c */
 

@@ -187,9 +187,9 @@ TEST(direct_questions_have_a_budget_for_each_asker)
 	CHECK(!receive_question(link_b, direct) && n_relayed == 0);
 	for (int i = 0; i < 100; i++)
 		CHECK(!receive_question(link_a, direct));
-	CHECK_UINT(n_relayed, QUERY_DIRECT_BURST);
+	CHECK_UINT(n_relayed, QUERY_UNICAST_BURST);
 	direct.id.asker = uid_of(3);
 	(void)receive_question(link_b, direct);
-	CHECK_UINT(n_relayed, QUERY_DIRECT_BURST + 1);
+	CHECK_UINT(n_relayed, QUERY_UNICAST_BURST + 1);
 	harness_done(&harness);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses and writes a list of peers' addresses. */
+/* Parses and writes the cache of peers' addresses in the state directory. */
 #include "wire/peer/peer.h"
 
 #include <errno.h>
@@ -15,7 +15,7 @@ static bool parse_line(struct bytes line, uint16_t default_port, struct endpoint
 							       &ret->ip_len, &ret->port, NULL) == 0;
 }
 
-int peers_file_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
+int peer_cache_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
 		      struct err *err)
 {
 	struct reader reader = reader_of(file);
@@ -39,7 +39,7 @@ int peers_file_decode(struct bytes file, uint16_t default_port, struct endpoint 
 	return (int)n;
 }
 
-struct bytes peers_file_encode(const struct endpoint *endpoints, size_t n, char *text)
+struct bytes peer_cache_encode(const struct endpoint *endpoints, size_t n, char *text)
 {
 	size_t len = 0;
 

@@ -364,7 +364,7 @@ static const struct flag all_flags[] = {
 	{ "secret-file", "FILE", set_secret_file,
 	  "the cluster's secret, see 'weftctl help secret';" NEXT_LINE
 	  "'none', for labs: any host can join" NEXT_LINE "(" SECRET_FILE
-	  "; with --kube the Secret weft)" },
+	  "; if --kube=on, the Secret weft)" },
 	{ "encrypt", "RULE", set_encrypt,
 	  "pods' traffic to other nodes, by WireGuard: 'all';" NEXT_LINE
 	  "'untrusted': outside --trusted-network; 'prefer':" NEXT_LINE
@@ -399,10 +399,12 @@ static const struct flag all_flags[] = {
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },
 	{ "advertise", "ADDR", set_advertise, "behind one-to-one NAT: this node's outer address" },
 	{ "no-masquerade-to", "CIDR", add_unmasqueraded,
-	  "this network sees pods' own addresses, others the" NEXT_LINE
-	  "node's; repeat it or use commas for more" },
+	  "keep pods' own source addresses on traffic to this" NEXT_LINE
+	  "network; repeat it or use commas for more" },
 	{ "open-forward", "auto|off", FLAG_EITHER(config.open_forward, "off", "auto"),
-	  "open a FORWARD chain that drops, for pods", .by_default = "auto" },
+	  "if the host's FORWARD chain drops by default, add" NEXT_LINE
+	  "rules that accept pods' traffic",
+	  .by_default = "auto" },
 	{ "lock-table", "auto|off", FLAG_EITHER(config.lock_table, "off", "auto"),
 	  "keep other programs from removing policies", .by_default = "auto" },
 	{ "fast-path", "MODE", set_fast_path,
@@ -425,10 +427,10 @@ static const struct flag all_flags[] = {
 	  .by_default = "off" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
 	  "group of weft-kube (root) or weft-etcd (its own)" },
-	{ "namespace", "NAME", set_namespace, "with --kube: where Weft's pods are, for hints",
+	{ "namespace", "NAME", set_namespace, "in Kubernetes: where Weft's pods are, for hints",
 	  .by_default = "weft" },
 	{ "plain-nodes", "on|off", FLAG_SWITCH(config.plain_nodes),
-	  "with --kube: plain hosts may join too", .by_default = "off" },
+	  "in Kubernetes: plain hosts may join too", .by_default = "off" },
 	{ "metrics-address", "ADDR", set_metrics_address, "HTTP probes and /metrics, or 'off'",
 	  .by_default = "127.0.0.1:" METRICS_PORT },
 	{ "path-metrics", "on|off", FLAG_SWITCH(path_metrics),
@@ -517,12 +519,12 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 	if (o->config.native_routing && o->config.allow_overlap)
 		return err_refuse(
 			err, EINVAL,
-			"--native-routing=auto and --allow-overlap: other hosts' packets would "
+			"--native-routing=auto and --allow-overlap=on: other hosts' packets would "
 			"look like forged ones; remove one of the two");
 	if (o->config.etcd && o->config.k8s)
 		return err_refuse(
 			err, EINVAL,
-			"--store and --kube: Kubernetes keeps the ledger; remove --store");
+			"--store and --kube=on: Kubernetes keeps the ledger; remove --store");
 	if (!o->auth_none && !o->config.k8s && !o->secret_file[0])
 		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->config.name[0] && set_name(o, hostname, NULL) < 0)

@@ -140,7 +140,7 @@ static void note_typing_errors(struct gathering *g, const struct names *known,
 
 		if (near == known->n)
 			continue;
-		NOTE(g, "%.60s is no setting of weftd -> ignored; did you mean %s?", name,
+		NOTE(g, "%.60s is not a setting of weftd -> ignored; did you mean %s?", name,
 		     known->all[near]);
 		named++;
 	}
@@ -157,7 +157,7 @@ static void warn_of_unknown(struct gathering *g, const struct names *known,
 		if (!name)
 			continue;
 		near = text_guess_name(name, strlen(name), known->all, known->n, name_in_list);
-		NOTE(g, "%s: %.60s is no setting of weftd -> ignored; %s", path, name,
+		NOTE(g, "%s: %.60s is not a setting of weftd -> ignored; %s", path, name,
 		     near < known->n ? arena_printf(g->arena, "did you mean %s?", known->all[near])
 				     : "weftd.conf(5) lists them");
 		named++;

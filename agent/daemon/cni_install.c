@@ -55,8 +55,8 @@ static int copy_program(struct agent *agent, enum helper_verb verb, const char *
 	return result;
 }
 
-/* The second directory is only a guess at where the runtime looks. A failure there, such as a
- * read-only /opt, must not keep the node from being ready. */
+/* Installs the CNI program in both directories of --cni-bin-dir. The node is not ready until the
+ * first has it. The runtime may never use the second, so a failure there is only a warning. */
 static void install_program(struct agent *agent)
 {
 	const struct options *options = agent->options;

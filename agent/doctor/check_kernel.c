@@ -471,7 +471,7 @@ const char *check_neighbours(struct doctor_ctx *ctx)
 
 #define WG_THREADED "/sys/class/net/" WEFT_WG_NAME "/threaded"
 
-/* The check `tunnel` covers WireGuard's ports, and `status` the pairs. */
+/* The check `tunnel` covers WireGuard's port, and `status` the pairs. */
 const char *check_encryption(struct doctor_ctx *ctx)
 {
 	static const char effect[] = "pairs that must encrypt are cut off; with 'prefer' they talk "

@@ -225,7 +225,7 @@ const char *check_overlap(struct doctor_ctx *ctx)
 	if (result < 0 && result != -EEXIST)
 		return doctor_unseen(ctx, FMT_ERR(&err));
 	if (result < 0 && ctx->options.config.allow_overlap)
-		return FMT("%s, which --allow-overlap accepts", err.text);
+		return FMT("%s, which --allow-overlap=on accepts", err.text);
 	/* If the overlap is the bridge of a stopped Weave Net, the check `networks` reports it. */
 	if (result < 0 && !ctx->weave_runs && bridge && ifindex == bridge->ifindex)
 		return FMT("%s, which goes with that link", err.text);

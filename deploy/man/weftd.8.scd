@@ -61,7 +61,7 @@ _/var/lib/weft_
 
 _/run/weft_
 	The socket of *weftctl*(8) and of the CNI program, the records of pods, and
-	WireGuard's keys.
+	WireGuard's key.
 
 # SEE ALSO
 

@@ -26,9 +26,9 @@ void out_begin(struct out *out, struct instant now); /* forget the last step's a
 /* More than the pause between two PINGs, at which a connected agent takes a step in any case. */
 enum { OUT_SLACK_MS = 4000 };
 
-/* The deadline for work that is in no hurry. The first step after `due` does such work, so the
- * agent wakes up for it only if OUT_SLACK_MS pass without a step. If even that time is over, the
- * work waits for something else than time, and has no deadline. */
+/* The deadline for work that is in no hurry: OUT_SLACK_MS after `due`. Usually a step for another
+ * reason comes first and does the work, which saves a wake-up. Returns "never" once that deadline
+ * has passed: work that is still undone then waits for an event, and a timer would only spin. */
 struct instant out_lazy_deadline(const struct out *out, struct instant due);
 
 /* Allocates zeroed memory in the step's arena. A full arena is a bug, so this never returns

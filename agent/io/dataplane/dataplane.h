@@ -16,7 +16,7 @@
  *   items.c      reads, compares and writes each kind of these objects
  *   dump.c       reads what the kernel has; monitor.c notices when another program changes it
  *   diff.c       sends the difference
- *   links.c      does the same for devices, and wireguard.c for WireGuard's devices and peers
+ *   links.c      does the same for devices, and wireguard.c for WireGuard's device and peers
  *   ruleset.c    fills the nftables sets, with hostport.c and flowtable.c
  *   veth.c       attaches a pod; bandwidth.c limits its rate
  *   dataplane.c  runs a pass

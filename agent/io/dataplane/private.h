@@ -403,7 +403,7 @@ void dataplane_repair_all(struct dataplane_pass *pass);
 /* Sends the difference for dp->changes. */
 void dataplane_repair_changes(struct dataplane_pass *pass);
 
-/* ---- WireGuard's devices (wireguard.c) */
+/* ---- WireGuard's device (wireguard.c) */
 
 /* Call it before dp->want changes. */
 void dataplane_wg_note_want(struct dataplane *dp, const struct forward *forward);

@@ -24,8 +24,8 @@
 
 enum { KEEPALIVE_S = 25 }; /* shorter than the UDP timeout of common NATs */
 
-/* Before Linux 6.16, a prefix can only be removed together with all others of its peer loses
- * packets. So we move the prefix to this dummy peer, and remove that peer. */
+/* Before Linux 6.16, a prefix can only be removed together with all others of its peer, which
+ * loses packets. So we move the prefix to this dummy peer, and remove that peer. */
 static const struct wg_pk dummy_peer = { "weft: prefixes on their way out" };
 
 struct dataplane_wg_candidate {
@@ -389,7 +389,7 @@ void dataplane_wg_find(struct dataplane_pass *pass)
 	const struct rtnl_link *link = find_device(&pass->have);
 	bool has_ipv6 = link && link->ipv6_is_on;
 
-	/* The kernel has removed the device's routes is no further drift. */
+	/* The kernel has removed the device's routes, which is no further drift. */
 	if (device->up && (!link || !(link->flags & IFF_UP) || has_ipv6 != device->has_ipv6))
 		pass->reports_drift = false;
 	if (device->ifindex != 0 && !link)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* test/readme/test_systemd.py compares the quoting with a real systemd's. */
+/* test/system/install/test_systemd.py compares the quoting with a real systemd's. */
 #include "base/envfile.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `weftctl trace` among members that are silent, greedy or false. test/rig has the kernel. */
+/* `weftctl trace` among members that are silent, greedy or false. test/system/diag has the tests
+ * with a kernel. */
 #include "base/firewall_hint.h"
 #include "base/text.h"
 #include "core/api/explanation.h"

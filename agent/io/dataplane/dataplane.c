@@ -33,7 +33,7 @@ static int open_sockets(struct dataplane *dp, struct err *err)
 	    netlink_subscribe(&dp->filter_monitor, 1, filter, err) < 0)
 		return -err->code;
 	for (size_t kind = 0; kind < DATAPLANE_KINDS; kind++) {
-		const int *groups = kernel_kinds[kind].groups;
+		const int *groups = dataplane_kinds[kind].groups;
 
 		if (netlink_subscribe(monitor, groups[1] ? 2 : 1, groups, err) < 0)
 			return -err->code;
@@ -214,7 +214,7 @@ static void read_ipv6(struct dataplane_pass *pass, const struct rtnl_link *tunne
 bool dataplane_read_ahead(struct dataplane *dp)
 {
 	enum { TRIES = 4 };
-	struct kernel_ahead *ahead = &dp->ahead;
+	struct dataplane_ahead *ahead = &dp->ahead;
 	struct err err = { 0 };
 
 	if (dp->due != DATAPLANE_DUE_AUDIT || !dp->is_known || bitmap_any(&dp->retained) ||
@@ -305,14 +305,14 @@ static void run_audit(struct dataplane_pass *pass)
 {
 	struct dataplane *dp = pass->dp;
 	struct err err = { 0 };
-	struct kernel_ahead *ahead = &dp->ahead;
+	struct dataplane_ahead *ahead = &dp->ahead;
 	bool has_items = ahead->nl.fd >= 0 && !ahead->nl.paused && !ahead->outdated;
 	int result;
 
 	pass->have = ahead->have;
 	pass->have.expected = dp;
 	netlink_close(&ahead->nl);
-	*ahead = (struct kernel_ahead){ NETLINK_CLOSED };
+	*ahead = (struct dataplane_ahead){ NETLINK_CLOSED };
 	result = read_kernel(pass, has_items, &err);
 	if (result < 0)
 		dataplane_ruleset_pass(pass);

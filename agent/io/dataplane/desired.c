@@ -20,12 +20,13 @@ enum { ITEMS_MAX = 5 }; /* slots for the items of one source */
 enum { WG_PADDING = 16 };
 
 struct emitter {
-	kernel_visit visit;
+	dataplane_visit visit;
 	void *arg;
 	size_t slot, end;
 };
 
-static struct emitter emitter_of(enum source source, size_t number, kernel_visit visit, void *arg)
+static struct emitter emitter_of(enum source source, size_t number, dataplane_visit visit,
+				 void *arg)
 {
 	size_t slot = (number * SOURCES + source) * ITEMS_MAX;
 
@@ -133,7 +134,7 @@ static void emit_pod6(struct emitter *to, const struct dataplane *dp,
 
 /* ---- the items */
 
-void dataplane_wanted_of_node(const struct dataplane *dp, kernel_visit visit, void *arg)
+void dataplane_wanted_of_node(const struct dataplane *dp, dataplane_visit visit, void *arg)
 {
 	struct emitter to = emitter_of(OF_NODE, 0, visit, arg);
 
@@ -222,7 +223,7 @@ static void emit_standby(struct emitter *to, const struct dataplane *dp,
 }
 
 void dataplane_wanted_of_nexthop(const struct dataplane *dp, const struct want_nexthop *nexthop,
-				 kernel_visit visit, void *arg)
+				 dataplane_visit visit, void *arg)
 {
 	struct emitter to = emitter_of(OF_NEXTHOP, nexthop->number, visit, arg);
 
@@ -248,7 +249,7 @@ void dataplane_wanted_of_nexthop(const struct dataplane *dp, const struct want_n
 	emit_neigh(&to, rtnl_permanent_neigh(dp->tunnel, ip_from4(nexthop->hop), nexthop->mac));
 }
 
-static void items_of_pod(const struct dataplane *dp, size_t place, kernel_visit visit, void *arg)
+static void items_of_pod(const struct dataplane *dp, size_t place, dataplane_visit visit, void *arg)
 {
 	const struct dataplane_pod *pod = dp->pods.by[POD_TABLE_BY_IP].items[place];
 	struct emitter to = emitter_of(OF_POD, place, visit, arg);
@@ -265,7 +266,7 @@ static void items_of_pod(const struct dataplane *dp, size_t place, kernel_visit 
 	emit_pod6(&to, dp, pod);
 }
 
-void dataplane_wanted_each(const struct dataplane *dp, kernel_visit visit, void *arg)
+void dataplane_wanted_each(const struct dataplane *dp, dataplane_visit visit, void *arg)
 {
 	const struct want_nexthops *nexthops = &dp->want.nexthops;
 	struct want_nexthop nexthop;

@@ -125,9 +125,9 @@ static void put_item(struct dataplane_pass *pass, enum put how,
 	bitmap_set(&pass->has_item, batch->n);
 	if (item->kind == DATAPLANE_ROUTES && how != PUT_REMOVE)
 		dataplane_wg_note_route(pass->dp, &item->route);
-	kernel_kinds[item->kind].put(batch, how, item);
+	dataplane_kinds[item->kind].put(batch, how, item);
 	if (how == PUT_REMOVE)
-		netlink_batch_tolerate(batch, kernel_kinds[item->kind].gone);
+		netlink_batch_tolerate(batch, dataplane_kinds[item->kind].gone);
 	else if (pod_table_on(&pass->dp->pods, item_link(item)))
 		netlink_batch_tolerate(batch, ENODEV); /* the pod may have ended meanwhile */
 }
@@ -146,7 +146,7 @@ static bool note_drift(struct dataplane_pass *pass, const struct dataplane_item 
 		return false;
 	if (pass->n_repairs < DATAPLANE_REPAIRS_LOGGED)
 		item_name(item, name, sizeof(name));
-	dataplane_note_repair(pass, kernel_kinds[item->kind].drift, "%s %s", name, event);
+	dataplane_note_repair(pass, dataplane_kinds[item->kind].drift, "%s %s", name, event);
 	return true;
 }
 

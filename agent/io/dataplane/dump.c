@@ -125,13 +125,13 @@ static bool find_routed_peer(const struct dataplane *dp, const struct rtnl_route
 	return false;
 }
 
-static struct kernel_retained *get_retained(struct dataplane_have *have, uint32_t hop)
+static struct dataplane_retained *get_retained(struct dataplane_have *have, uint32_t hop)
 {
 	size_t at = VEC_LOWER_BOUND(have->n_retained, i, have->retained[i].hop < hop);
 
 	if (at == have->n_retained || have->retained[at].hop != hop)
 		*VEC_INSERT(have->retained, have->n_retained, have->cap_retained, at) =
-			(struct kernel_retained){ hop };
+			(struct dataplane_retained){ hop };
 	return &have->retained[at];
 }
 
@@ -291,7 +291,7 @@ static int dump_kind(struct netlink *nl, struct dataplane_have *have, enum datap
 		forget_kind(have);
 	if (kind == DATAPLANE_FDB && have->tunnel == 0)
 		return 0;
-	result = rtnl_dump(nl, kernel_kinds[kind].dump,
+	result = rtnl_dump(nl, dataplane_kinds[kind].dump,
 			   kind == DATAPLANE_FDB ? AF_BRIDGE : AF_UNSPEC, only, decode_item,
 			   forget_kind, have, err);
 	if (dp && kind == DATAPLANE_ROUTES && result == 0)

@@ -165,7 +165,7 @@ static void put_route(struct netlink_batch *batch, enum put how, const struct da
 #define AT(member) offsetof(struct dataplane_item, member)
 
 /* clang-format off */
-const struct dataplane_kind_ops kernel_kinds[DATAPLANE_KINDS] = {
+const struct dataplane_kind_ops dataplane_kinds[DATAPLANE_KINDS] = {
 	[DATAPLANE_ADDRESSES] = {
 		read_address, compare_addresses, NULL, name_address, put_address, RTM_GETADDR,
 		.link_at = AT(address.ifindex), .drift = DRIFT_ADDRESS,
@@ -190,7 +190,7 @@ const struct dataplane_kind_ops kernel_kinds[DATAPLANE_KINDS] = {
 bool item_read(const struct nlmsghdr *message, struct dataplane_item *ret)
 {
 	for (ret->kind = 0; ret->kind < DATAPLANE_KINDS; ret->kind++)
-		if (kernel_kinds[ret->kind].read(message, ret))
+		if (dataplane_kinds[ret->kind].read(message, ret))
 			return true;
 	return false;
 }
@@ -199,26 +199,27 @@ int item_cmp(const void *a, const void *b)
 {
 	const struct dataplane_item *x = a, *y = b;
 
-	return x->kind != y->kind ? order(x->kind, y->kind) : kernel_kinds[x->kind].compare(x, y);
+	return x->kind != y->kind ? order(x->kind, y->kind)
+				  : dataplane_kinds[x->kind].compare(x, y);
 }
 
 bool item_same(const struct dataplane_item *a, const struct dataplane_item *b)
 {
-	const struct dataplane_kind_ops *kind = &kernel_kinds[a->kind];
+	const struct dataplane_kind_ops *kind = &dataplane_kinds[a->kind];
 
 	return item_cmp(a, b) == 0 && (!kind->same || kind->same(a, b));
 }
 
 uint32_t item_link(const struct dataplane_item *item)
 {
-	const void *link = (const char *)item + kernel_kinds[item->kind].link_at;
+	const void *link = (const char *)item + dataplane_kinds[item->kind].link_at;
 
 	return *(const uint32_t *)link;
 }
 
 void item_name(const void *item, char *text, size_t size)
 {
-	kernel_kinds[((const struct dataplane_item *)item)->kind].name(item, text, size);
+	dataplane_kinds[((const struct dataplane_item *)item)->kind].name(item, text, size);
 }
 
 /* ---- arrays */
@@ -266,7 +267,7 @@ uint32_t dataplane_transport_index(const struct dataplane *dp, enum transport tr
 void dataplane_note_repair(struct dataplane_pass *pass, enum drift_kind kind, const char *format,
 			   ...)
 {
-	struct kernel_note note = { .message = pass->batch.n - 1, .kind = kind };
+	struct dataplane_note note = { .message = pass->batch.n - 1, .kind = kind };
 	char text[256];
 	va_list args;
 

@@ -246,7 +246,7 @@ static void on_item(struct dataplane *dp, const struct nlmsghdr *message,
 	 * even our own entries would look wrong. */
 	if (item.kind == DATAPLANE_FDB && item.neigh.dst.len == 0)
 		return;
-	gone = type == kernel_kinds[item.kind].removal;
+	gone = type == dataplane_kinds[item.kind].removal;
 	if (item.kind == DATAPLANE_NEIGHS && message->nlmsg_pid == 0 &&
 	    kernel_filter_drops(dp, &item.neigh))
 		return;

@@ -37,7 +37,7 @@ static size_t position_in(const struct pod_table *pods, size_t n, enum pod_table
 /* This function and the next expect that pods->n counts the pod. */
 static void enter_pod(struct pod_table *pods, enum pod_table_order order, struct dataplane_pod *pod)
 {
-	struct kernel_pods_index *index = &pods->by[order];
+	struct dataplane_pods_index *index = &pods->by[order];
 	size_t at = position_in(pods, pods->n - 1, order, number_of(pod, order), pod->want.host_if);
 
 	index->items = vec_open_gap(index->items, &index->cap, pods->n - 1, at,
@@ -143,7 +143,7 @@ struct dataplane_pod *pod_table_put(struct pod_table *pods, const struct want_po
 
 void pod_table_replace(struct pod_table *pods, size_t n, const struct want_pod *list)
 {
-	const struct kernel_pods_index *all = &pods->by[POD_TABLE_BY_NAME];
+	const struct dataplane_pods_index *all = &pods->by[POD_TABLE_BY_NAME];
 
 	for (size_t i = 0; i < pods->n; i++)
 		all->items[i]->stale = true;
@@ -154,7 +154,7 @@ void pod_table_replace(struct pod_table *pods, size_t n, const struct want_pod *
 			pod_table_remove(pods, all->items[i]);
 	for (size_t i = 0; pods->n == 0 && i < POD_TABLE_ORDERS; i++) {
 		free(pods->by[i].items);
-		pods->by[i] = (struct kernel_pods_index){ 0 };
+		pods->by[i] = (struct dataplane_pods_index){ 0 };
 	}
 }
 

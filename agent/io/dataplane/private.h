@@ -50,7 +50,7 @@ struct dataplane_kind_ops {
 	int groups[2];    /* the multicast groups for its changes; the second may be 0 */
 };
 
-extern const struct dataplane_kind_ops kernel_kinds[DATAPLANE_KINDS];
+extern const struct dataplane_kind_ops dataplane_kinds[DATAPLANE_KINDS];
 
 /* Returns false if the message is not about an item. */
 bool item_read(const struct nlmsghdr *message, struct dataplane_item *ret);
@@ -102,7 +102,7 @@ enum pod_table_order { POD_TABLE_BY_NAME, POD_TABLE_BY_IP, POD_TABLE_BY_LINK, PO
 struct pod_table {
 	size_t n, n_suspects, n_with_ports;
 	bool ports_changed; /* hostPorts may have changed; hostport.c clears this */
-	struct kernel_pods_index {
+	struct dataplane_pods_index {
 		size_t cap;
 		struct dataplane_pod **items; /* owned; the pods too */
 	} by[POD_TABLE_ORDERS];
@@ -126,13 +126,13 @@ struct dataplane_pod *pod_table_learn(struct pod_table *pods, const struct rtnl_
 
 /* `slot` is a small number for use in a bitmap. It is unique among the wanted items of one kind,
  * until the desired state changes. */
-typedef void (*kernel_visit)(void *arg, const struct dataplane_item *item, size_t slot);
+typedef void (*dataplane_visit)(void *arg, const struct dataplane_item *item, size_t slot);
 
-void dataplane_wanted_of_node(const struct dataplane *dp, kernel_visit visit, void *arg);
+void dataplane_wanted_of_node(const struct dataplane *dp, dataplane_visit visit, void *arg);
 void dataplane_wanted_of_nexthop(const struct dataplane *dp, const struct want_nexthop *nexthop,
-				 kernel_visit visit, void *arg);
+				 dataplane_visit visit, void *arg);
 /* Visits all wanted items, in an order in which the kernel accepts them. */
-void dataplane_wanted_each(const struct dataplane *dp, kernel_visit visit, void *arg);
+void dataplane_wanted_each(const struct dataplane *dp, dataplane_visit visit, void *arg);
 
 struct dataplane_wanted {
 	struct dataplane_item item;
@@ -176,7 +176,7 @@ struct dataplane_have {
 	enum dataplane_kind reading;
 	bool has_foreign_routes; /* inside the range */
 	size_t n_retained, cap_retained;
-	struct kernel_retained {
+	struct dataplane_retained {
 		uint32_t hop;
 		struct ip dst;  /* from its FDB entry; or none */
 		struct mac nic; /* from the neighbour of its native routes; or zero */
@@ -276,7 +276,7 @@ struct dataplane {
 	bool retained_changed;
 
 	/* The dump of the next audit, as far as dataplane_read_ahead() has come. */
-	struct kernel_ahead {
+	struct dataplane_ahead {
 		struct netlink nl; /* closed: there is no such dump */
 		struct dataplane_have have;
 		bool outdated; /* the kernel or the desired state has changed since it began */
@@ -350,7 +350,7 @@ struct dataplane_pass {
 	struct bitmap has_item;
 	/* Repairs in the batch. They count once the kernel has accepted their message. */
 	size_t n_notes, cap_notes;
-	struct kernel_note {
+	struct dataplane_note {
 		size_t message;
 		enum drift_kind kind;
 		char *text; /* owned; NULL: not to be logged */

@@ -61,7 +61,7 @@ static bool next_nexthop(const struct dataplane_pass *pass, size_t *cursor,
 			 struct want_nexthop *ret)
 {
 	const struct want_nexthops *nexthops = &pass->dp->want.nexthops;
-	const struct kernel_retained *all = pass->have.retained, *found;
+	const struct dataplane_retained *all = pass->have.retained, *found;
 
 	if (!nexthops->next(nexthops->nexthops, cursor, ret))
 		return false;

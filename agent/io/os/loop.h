@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * This folder wraps the ordinary services of the operating system: sockets (tcp, udp, unix_server),
+ * This folder wraps the services of the operating system: sockets (tcp, udp, local_server),
  * files and logs on disk (files, wal, cni_install), DNS (resolver) and systemd (sd_notify). These
  * modules move bytes and do not know what the bytes mean. They report to their owner through
  * callbacks, always on the thread of the loop.

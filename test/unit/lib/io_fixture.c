@@ -63,7 +63,7 @@ void fixture_done(struct fixture *fixture)
 
 char *fixture_directory(void)
 {
-	const char *where = getenv("WEFT_TMP");
+	const char *where = getenv("TMPDIR");
 	char path[200];
 
 	snprintf(path, sizeof(path), "%s/weft-unit-XXXXXX", where ? where : "/tmp");

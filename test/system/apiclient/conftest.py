@@ -9,7 +9,7 @@ import tempfile
 import pytest
 
 from wefttest.kube.fakeapi import FakeApi, make_certificates
-from wefttest.kube.weftkube import THREE, Agent, Kube
+from wefttest.kube.weftkube import THREE, FakeWeftd, Kube
 
 
 @pytest.fixture(scope="module")
@@ -27,7 +27,7 @@ def api(pki):
 
 @pytest.fixture
 def agent(socket_path):
-    with Agent(socket_path) as made:
+    with FakeWeftd(socket_path) as made:
         yield made
 
 

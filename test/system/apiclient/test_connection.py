@@ -16,14 +16,14 @@ from wefttest.kube.fakeapi import (
     hangs,
     refuses,
 )
-from wefttest.kube.weftkube import THREE, TOLD_THREE, Agent, write
+from wefttest.kube.weftkube import THREE, TOLD_THREE, FakeWeftd, write
 
 pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.1)]
 
 
 def test_slow_server_is_given_up(pki, api, agent, start, sentence):
     """One answers byte by byte and one not at all. Both at once, because each takes 15 s."""
-    with FakeApi(pki, THREE) as silent, Agent(f"{agent.path}2") as other:
+    with FakeApi(pki, THREE) as silent, FakeWeftd(f"{agent.path}2") as other:
         api.plans[LISTED] = [dribbles("{")]
         silent.plans.update({LISTED: [hangs], SECRET_READ: [hangs]})
         begun = time.monotonic()

@@ -20,7 +20,7 @@ from wefttest.kube.fakeapi import (
     status,
     streams,
 )
-from wefttest.kube.weftkube import CLUSTER, CLUSTER_TEXT, THREE, TOLD_THREE, Agent
+from wefttest.kube.weftkube import CLUSTER, CLUSTER_TEXT, THREE, TOLD_THREE, FakeWeftd
 
 pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.15)]
 
@@ -91,14 +91,14 @@ def test_agent_comes_late_goes_and_returns(api, start, socket_path, sentence):
     kube = start()
     absence = kube.wait_message(socket_path)
     wait_watch(api)
-    with Agent(socket_path) as agent:
+    with FakeWeftd(socket_path) as agent:
         agent.wait_nodes(TOLD_THREE)
         sentence(kube.wait_message("agent", "n1"), "first answer")
     kube.wait_message(socket_path, times=2)
     api.happens("ADDED", n4())
     sentence(kube.wait_message("n4"), "new node")
     os.unlink(socket_path)
-    with Agent(socket_path, ready=True, cluster=CLUSTER) as agent:
+    with FakeWeftd(socket_path, ready=True, cluster=CLUSTER) as agent:
         agent.wait_nodes(TOLD_FOUR)
         sentence(kube.wait_message(CLUSTER_TEXT), "in a cluster")
         assert kube.count(absence.partition(" (")[0]) == 2, "one line for each change"

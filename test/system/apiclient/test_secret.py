@@ -11,7 +11,7 @@ import threading
 import pytest
 
 from wefttest.kube.fakeapi import SECRET_CREATED, SECRET_READ, WAIT_S, node, status
-from wefttest.kube.weftkube import TOLD_THREE, Agent
+from wefttest.kube.weftkube import TOLD_THREE, FakeWeftd
 
 pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.1)]
 
@@ -103,7 +103,7 @@ def test_two_nodes_create_it_at_once(api, agent, start_for, sentence):
         api.do_create_secret(conn, request)
 
     api.plans[SECRET_CREATED] = [meet, meet]
-    with Agent(f"{agent.path}2") as other:
+    with FakeWeftd(f"{agent.path}2") as other:
         kubes = start_for(agent), start_for(other)
         assert {wait_secret(agent), wait_secret(other)} == {file_of(api.secret)}
         for kube in kubes:

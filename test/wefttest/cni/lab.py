@@ -84,7 +84,7 @@ def addresses_of(link):
             if a["scope"] == "global"}
 
 
-class Pod:
+class ContractPod:
     """A network namespace under a name, as runtimes make it. Its loopback is down."""
 
     def __init__(self, of=None):
@@ -245,7 +245,7 @@ class Lab:
                 for process in [self.feed(process) for process in processes]]
 
     def pod(self, of=None):
-        self.pods.append(Pod(of))
+        self.pods.append(ContractPod(of))
         return self.pods[-1]
 
     def attach(self, pod=None, env=None, **keys):

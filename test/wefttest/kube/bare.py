@@ -66,7 +66,7 @@ def weft_kube_on(kube, node, **addresses):
 def agent(kube, node):
     """A fake agent, which calls and asks through a real weft-kube."""
     with (tempfile.TemporaryDirectory(prefix="weft-") as directory,
-          weftkube.Agent(f"{directory}/kube.sock") as fake, weft_kube(kube, node, fake.path)):
+          weftkube.FakeWeftd(f"{directory}/kube.sock") as fake, weft_kube(kube, node, fake.path)):
         yield fake
 
 

@@ -61,7 +61,7 @@ class Held:
             self.list, self.items, self.arriving = self.arriving, self.coming, 0
 
 
-class Agent(FakeAgent):
+class FakeWeftd(FakeAgent):
     """Takes what it is told as weftd does."""
 
     def __init__(self, path, **view):

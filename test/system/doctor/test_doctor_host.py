@@ -278,7 +278,8 @@ def test_weave_runs(node):
 def test_route_shadows_a_pod(node):
     pod = node.add_pod("shadowed")
     node.ip(f"route prepend {pod.address} via 10.0.2.2")
-    follow_hint(node, "overlap", pod.address, f"^{pod.address} via")
+    # Before the agent has noticed, doctor already has another finding about this address.
+    follow_hint(node, "overlap", f"route to {pod.address}/32", f"^{pod.address} via")
 
 
 def test_network_overlaps_the_range(cluster, node):

@@ -14,6 +14,14 @@ JUDGE = re.compile(r"(may_\w+|apply_\w+|begin_value|end_value)\(")
 WORDING = re.compile(r"void (deny|say)_")  # its caller has decided
 # The mutant of a missing row could only crash; a call of a judge has its guards inside.
 NAMELESS = re.compile(r"!\w+$|!?may_\w+\([^()]*\)$")
+# These look like refusals, but decide none.
+NO_REFUSALS = {
+    "reply->outcome != OUTCOME_OK": "the guards above it have decided",
+    "range.len == old.len": "the command changes nothing",
+    "prefix48_eq(command->prefix6, ledger_prefix6(ledger))": "the command changes nothing",
+    "set->raise && !may_raise_encryption(ledger, set)": "that function has the guards",
+    "block >= ledger->n_blocks": "its mutant could only read outside the table",
+}
 
 
 def named_in(text):
@@ -51,6 +59,6 @@ def complaints():
     return ([f"two rules are called {name}" for name in set(known) if known.count(name) > 1] +
             [f"{path.name}: a refusal without GUARD: {condition}"
              for path in sorted(CORE.glob("ledger/*.c"))
-             for condition in unnamed(path.read_text())])
+             for condition in unnamed(path.read_text()) if condition not in NO_REFUSALS])
 
 

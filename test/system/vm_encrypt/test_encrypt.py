@@ -9,6 +9,7 @@ import pytest
 
 from wefttest import traffic, wait_until
 from wefttest.dual import FLAGS, DualCluster
+from wefttest.layout import UNDERLAY, UNDERLAY6
 from wefttest.routes import wait_device
 from wefttest.vm import encrypted, fast
 from wefttest.vm.encrypted import WAIT_S, lossless, nothing_readable, restart_with, wait_sealed
@@ -43,7 +44,7 @@ NODE_PORTS = """table ip ports {{
 def cluster():
     encrypted.skip_without_wg()
     with DualCluster(2, (*FLAGS, "--native-routing=auto",
-                         "--no-masquerade-to=0.0.0.0/0,::/0")) as made:
+                         f"--no-masquerade-to={UNDERLAY}.0/24,{UNDERLAY6}:/64")) as made:
         yield made
 
 

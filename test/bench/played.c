@@ -198,7 +198,7 @@ static bool read_guest(struct stage *stage, struct guest *guest)
 			guest->link = stage_connect(stage, STAGE_OUTSIDE, guest->from);
 		if (result != FRAMING_MESSAGE)
 			continue;
-		if (message.type == MESSAGE_QUERY && !message.query.direct) {
+		if (message.type == MESSAGE_QUERY && !message.query.unicast) {
 			guest->question = message.query;
 			guest->asked_at = loop_now();
 			guest->n_to_answer = guest->n_speakers;

@@ -271,7 +271,7 @@ static void keep_questions(struct world *world, struct stage *stage)
 		keep_message(stage, &(struct message){ .type = MESSAGE_QUERY,
 						       .query = { { liar->node.settings.uid },
 								  .topic = topic,
-								  .direct = true } });
+								  .unicast = true } });
 	for (enum capture_step step = CAPTURE_ASK; step < CAPTURE_STEP_COUNT; step++)
 		keep_message(stage, &(struct message){ .type = MESSAGE_CAPTURE,
 						       .capture = { 1, step, flow } });

@@ -19,7 +19,7 @@ struct query_question {
 	uint64_t epoch; /* of the asker's row */
 	uint32_t topic; /* enum query_topic; an unknown topic is relayed too */
 	bool routine;   /* no person waits for it */
-	bool direct;    /* for the receiver alone */
+	bool unicast;   /* for the receiver alone */
 	struct signature signature;
 };
 

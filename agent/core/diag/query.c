@@ -130,7 +130,7 @@ bool query_id_eq(const struct query_id *a, const struct query_id *b)
 void query_send_question(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question)
 {
-	if (question->direct)
+	if (question->unicast)
 		/* Keep open a connection that was dialled only for this query. */
 		conn->commanded_at = ctx->out->now;
 	conn_send_new(conn, MESSAGE_QUERY, ctx->out)->query = *question;
@@ -558,7 +558,7 @@ static void dial_silent(struct diag_ctx *ctx)
 	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->member->members.n);
 
 	move_query(ctx, QUERY_UNICAST, QUERY_UNICAST_MS);
-	queries->question.direct = true;
+	queries->question.unicast = true;
 	for (size_t i = 0; i < ctx->member->members.n && queries->n_silent < QUERY_UNICAST_MAX;
 	     i++) {
 		const struct member *member =

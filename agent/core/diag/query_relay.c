@@ -136,7 +136,7 @@ void query_relay_question(struct diag_ctx *ctx, struct conn *conn,
 	struct query_route *route;
 	struct query_asker *asker;
 
-	if (question->direct) {
+	if (question->unicast) {
 		answer_unicast(ctx, conn, question);
 		return;
 	}

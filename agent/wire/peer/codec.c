@@ -601,7 +601,7 @@ static const struct pb_field query_fields[] = {
 	{ FIELD(QUERY, epoch, epoch), PB_NUMBER },
 	{ FIELD(QUERY, topic, topic), PB_NUMBER },
 	{ FIELD(QUERY, routine, routine), PB_BOOL },
-	{ FIELD(QUERY, direct, direct), PB_BOOL },
+	{ FIELD(QUERY, unicast, unicast), PB_BOOL },
 	{ FIELD(QUERY, signature, signature), PB_BYTES_OR_NONE },
 };
 static const struct pb_table query_table = { &weft__peer__query__descriptor, FIELDS(query_fields) };

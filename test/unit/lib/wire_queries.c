@@ -14,7 +14,7 @@ void random_query(struct prng *prng, struct query_question *question)
 	question->epoch = random_u64(prng);
 	question->topic = random_u32(prng);
 	question->routine = random_bool(prng);
-	question->direct = random_bool(prng);
+	question->unicast = random_bool(prng);
 	random_bytes(prng, question->signature.b, sizeof(question->signature.b));
 }
 
@@ -40,7 +40,7 @@ void random_query_answers(struct prng *prng, struct arena *arena, struct query_a
 bool same_query(const struct query_question *a, const struct query_question *b)
 {
 	return memcmp(&a->id, &b->id, sizeof(a->id)) == 0 && a->epoch == b->epoch &&
-	       a->topic == b->topic && a->routine == b->routine && a->direct == b->direct &&
+	       a->topic == b->topic && a->routine == b->routine && a->unicast == b->unicast &&
 	       memcmp(&a->signature, &b->signature, 64) == 0;
 }
 

@@ -141,7 +141,7 @@ TEST(a_silent_node_is_asked_directly_and_not_blamed)
 	hear_members(&id, 4, 9);
 	harness_wait(&harness, SPREAD_MS + QUERY_GRACE_MS);
 	sent = harness_last_sent(&harness, link_b, MESSAGE_QUERY);
-	CHECK(sent && sent->message.query.direct);
+	CHECK(sent && sent->message.query.unicast);
 	hear_members(&id, 2, 2);
 	await_report();
 	CHECK(row_of(2)->facts && !row_of(3)->facts);

@@ -73,13 +73,13 @@ TEST(a_forged_question_costs_its_victim_nothing)
 
 TEST(a_guest_neither_asks_nor_hears)
 {
-	struct query_question direct = { .id = { uid_of(12) }, .topic = 1, .direct = true };
+	struct query_question unicast = { .id = { uid_of(12) }, .topic = 1, .unicast = true };
 	uint32_t guest;
 
 	begin_cluster();
 	guest = accept_peer(&harness, 12);
 	receive_ping(guest);
-	CHECK(!receive_question(guest, direct) && n_relayed == 0);
+	CHECK(!receive_question(guest, unicast) && n_relayed == 0);
 	CHECK(!receive_question(guest, question_of(7, 1, false)));
 	CHECK(receive_question(link_a, question_of(7, 1, false)));
 	CHECK(!harness_last_sent(&harness, guest, MESSAGE_QUERY));
@@ -181,15 +181,15 @@ TEST(a_slow_link_gets_a_bounded_queue)
 
 TEST(direct_questions_have_a_budget_for_each_asker)
 {
-	struct query_question direct = { .id = { uid_of(2) }, .topic = 1, .direct = true };
+	struct query_question unicast = { .id = { uid_of(2) }, .topic = 1, .unicast = true };
 
 	begin_cluster();
-	CHECK(!receive_question(link_b, direct) && n_relayed == 0);
+	CHECK(!receive_question(link_b, unicast) && n_relayed == 0);
 	for (int i = 0; i < 100; i++)
-		CHECK(!receive_question(link_a, direct));
+		CHECK(!receive_question(link_a, unicast));
 	CHECK_UINT(n_relayed, QUERY_UNICAST_BURST);
-	direct.id.asker = uid_of(3);
-	(void)receive_question(link_b, direct);
+	unicast.id.asker = uid_of(3);
+	(void)receive_question(link_b, unicast);
 	CHECK_UINT(n_relayed, QUERY_UNICAST_BURST + 1);
 	harness_done(&harness);
 }

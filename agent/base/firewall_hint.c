@@ -229,9 +229,11 @@ bool firewall_hint_open_device(char ret[static HINT_MAX], const struct firewall_
 {
 	struct command command;
 
-	if (!begin_command(&command, ret, chain, range) ||
-	    (device && !firewall_hint_is_plain(device)) || chain->tool == HINT_UFW ||
-	    chain->tool == HINT_FIREWALLD)
+	if (!begin_command(&command, ret, chain, range))
+		return false;
+	if (chain->tool == HINT_UFW || chain->tool == HINT_FIREWALLD)
+		return false;
+	if (device && !firewall_hint_is_plain(device))
 		return false;
 	begin_rule(&command);
 	if (chain->tool == HINT_NFT)

@@ -320,11 +320,14 @@ const struct verb verb_attach = {
 static bool pod_matches(const Weft__Local__Pod *pod, const struct call *call, const char *path,
 			const char *id)
 {
+	bool by_id = strcmp(pod->container_id, call->arg) == 0 ||
+		     (id && strcmp(pod->container_id, id) == 0);
+	bool by_name = *pod->pod && strcmp(pod->pod, call->arg) == 0;
+	bool by_netns = strcmp(pod->netns, path) == 0;
+
 	if (call->ifname && strcmp(call->ifname, pod->ifname) != 0)
 		return false;
-	return strcmp(pod->container_id, call->arg) == 0 || strcmp(pod->netns, path) == 0 ||
-	       (*pod->pod && strcmp(pod->pod, call->arg) == 0) ||
-	       (id && strcmp(pod->container_id, id) == 0);
+	return by_id || by_name || by_netns;
 }
 
 /* The agent answers DEL of an unknown pod with success, as CNI demands. People must learn of a

@@ -138,14 +138,19 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 	char command[HINT_MAX];
 	size_t nodes = 0;
 
-	for (struct firewall_packet *packet = packets; packet < packets + n; packet++)
-		if (packet->tool == first.tool && packet->outbound == first.outbound &&
-		    streq(name_firewall(ctx, packet), firewall) &&
-		    (firewall_hint_net_widen(&port.peers, packet->there.b, packet->there.len) ||
-		     inner)) {
+	for (struct firewall_packet *packet = packets; packet < packets + n; packet++) {
+		bool has_same_cause = packet->tool == first.tool &&
+				      packet->outbound == first.outbound &&
+				      streq(name_firewall(ctx, packet), firewall);
+
+		if (!has_same_cause)
+			continue;
+		if (firewall_hint_net_widen(&port.peers, packet->there.b, packet->there.len) ||
+		    inner) {
 			packet->tool = HINT_UNKNOWN;
 			nodes++;
 		}
+	}
 	/* Allow the whole range, because a node's address in it can change. */
 	if (inner)
 		port.peers.bits = ctx->range.len;

@@ -132,11 +132,12 @@ static enum reply_end end_of(struct api_call *call, CURLcode result)
 static bool may_reject_certificate(struct api_call *call, CURLcode result)
 {
 	const struct context *context = call->api->context;
+	bool needs_certificate = !context->token_file && context->ca_file;
+	bool was_reset = result == CURLE_RECV_ERROR || result == CURLE_SEND_ERROR;
 	long n_connects = 0;
 
 	curl_easy_getinfo(call->easy, CURLINFO_NUM_CONNECTS, &n_connects);
-	return !context->token_file && context->ca_file && n_connects > 0 &&
-	       (result == CURLE_RECV_ERROR || result == CURLE_SEND_ERROR);
+	return needs_certificate && n_connects > 0 && was_reset;
 }
 
 /* Prefer the kernel's error text: curl's has milliseconds that change from try to try. */

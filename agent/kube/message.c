@@ -115,8 +115,9 @@ bool message_decode(const Weft__Local__Answer *answer, struct agent_info *ret)
 	const Weft__Local__KubeAnswer *kube = answer->kube;
 	struct agent_info info = { 0 };
 
-	if (!kube || kube->uid.len != sizeof(info.uid) || strlen(kube->name) > KUBE_NAME_MAX ||
-	    (kube->cluster.len != 0 && kube->cluster.len != sizeof(info.cluster)))
+	if (!kube || kube->uid.len != sizeof(info.uid) || strlen(kube->name) > KUBE_NAME_MAX)
+		return false;
+	if (kube->cluster.len != 0 && kube->cluster.len != sizeof(info.cluster))
 		return false;
 	memcpy(info.uid, kube->uid.data, sizeof(info.uid));
 	strcpy(info.name, kube->name);

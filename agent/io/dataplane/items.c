@@ -83,9 +83,11 @@ static bool same_neigh(const struct dataplane_item *a, const struct dataplane_it
 {
 	const struct rtnl_neigh *x = &a->neigh, *y = &b->neigh;
 
-	return (x->state & NUD_PERMANENT) == (y->state & NUD_PERMANENT) &&
-	       (!(x->state & NUD_PERMANENT) || mac_eq(&x->mac, &y->mac)) &&
-	       ip_eq(&x->dst, &y->dst) && x->more == y->more;
+	if ((x->state & NUD_PERMANENT) != (y->state & NUD_PERMANENT))
+		return false;
+	if ((x->state & NUD_PERMANENT) && !mac_eq(&x->mac, &y->mac))
+		return false;
+	return ip_eq(&x->dst, &y->dst) && x->more == y->more;
 }
 
 static void name_neigh(const struct dataplane_item *item, char *text, size_t size)

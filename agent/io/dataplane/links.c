@@ -194,11 +194,13 @@ static bool must_be_another(const struct rtnl_link *have, const struct want_tunn
 bool dataplane_tunnel_differs(const struct dataplane *dp, const struct rtnl_link *link)
 {
 	const struct want_tunnel *want = &dp->want.tunnel;
+	bool link_differs;
 
-	return dp->want.have_tunnel &&
-	       (link->mtu != want->mtu || link->master != 0 ||
-		strcmp(link->name, want->name) != 0 || !mac_eq(&link->mac, &want->mac) ||
-		underlay_differs(link, want) || must_be_another(link, want));
+	if (!dp->want.have_tunnel)
+		return false;
+	link_differs = link->mtu != want->mtu || link->master != 0 ||
+		       strcmp(link->name, want->name) != 0 || !mac_eq(&link->mac, &want->mac);
+	return link_differs || underlay_differs(link, want) || must_be_another(link, want);
 }
 
 static void renew_tunnel(struct dataplane_pass *pass, const struct rtnl_link *have)

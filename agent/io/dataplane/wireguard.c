@@ -237,15 +237,16 @@ static bool compare_key(struct comparison *c, size_t n, const struct dataplane_w
 	for (size_t i = 1; i < n; i++) {
 		const struct wg_entry *entry = &of_key[i].entry;
 		enum claim claim;
+		bool is_stale;
 
 		if (compare_prefixes(&entry->allowed, &of_key[i - 1].entry.allowed) == 0)
 			continue;
 		claim = claim_on(c, entry);
+		is_stale = claim == UNCLAIMED || (claim == RETAINED && wanted);
 		if (!of_key[i].had && claim == CLAIMED) {
 			queue_entry(c, *entry);
 			differs = true;
-		} else if (of_key[i].had && may_remove &&
-			   (claim == UNCLAIMED || (claim == RETAINED && wanted))) {
+		} else if (of_key[i].had && may_remove && is_stale) {
 			add_removal(c, (struct wg_entry){ dummy_peer, entry->allowed });
 			differs = c->uses_dummy_peer = true;
 		}

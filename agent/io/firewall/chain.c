@@ -18,13 +18,13 @@ bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook, struct 
 {
 	const struct nlattr *place = nft_attr(message, NFTA_CHAIN_HOOK);
 	uint8_t family = nft_family(message);
+	bool sees_ip = family == NFPROTO_IPV4 || family == NFPROTO_IPV6 || family == NFPROTO_INET;
 	char type[8];
 
 	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
-	if (attr_be32(netlink_attr_in(place, NFTA_HOOK_HOOKNUM), NF_INET_NUMHOOKS) != hook ||
-	    strcmp(type, "nat") == 0 ||
-	    (family != NFPROTO_IPV4 && family != NFPROTO_IPV6 && family != NFPROTO_INET) ||
-	    nft_is_ours(message))
+	if (attr_be32(netlink_attr_in(place, NFTA_HOOK_HOOKNUM), NF_INET_NUMHOOKS) != hook)
+		return false;
+	if (!sees_ip || strcmp(type, "nat") == 0 || nft_is_ours(message))
 		return false;
 	*ret = (struct firewall_chain){
 		.family = family,

@@ -471,10 +471,11 @@ bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret)
 {
 	const struct ndmsg *header = mnl_nlmsg_get_payload(message);
 	const struct nlattr *at[NDA_PROTOCOL + 1];
+	bool is_neigh = message->nlmsg_type == RTM_NEWNEIGH || message->nlmsg_type == RTM_DELNEIGH;
 
-	if ((message->nlmsg_type != RTM_NEWNEIGH && message->nlmsg_type != RTM_DELNEIGH) ||
-	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
-	    (!is_ip(header->ndm_family) && header->ndm_family != AF_BRIDGE))
+	if (!is_neigh || mnl_nlmsg_get_payload_len(message) < sizeof(*header))
+		return false;
+	if (!is_ip(header->ndm_family) && header->ndm_family != AF_BRIDGE)
 		return false;
 	attr_table(message, sizeof(*header), at, NDA_PROTOCOL + 1);
 	*ret = (struct rtnl_neigh){

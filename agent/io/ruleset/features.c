@@ -62,6 +62,20 @@ static bool part_is_missing(struct netlink *nl, enum nft_part part)
 	return result == -ENOENT || result == -EOPNOTSUPP;
 }
 
+static bool part_is_used(const struct ruleset_settings *settings, enum nft_part part)
+{
+	switch (part) {
+	case NFT_PART_FLOWTABLE:
+		return settings->flowtable;
+	case NFT_PART_LOG:
+		return settings->filtering;
+	case NFT_PART_ADDRESS_NAT:
+		return settings->host_ports || settings->transports;
+	default:
+		return true;
+	}
+}
+
 /* Stops after a missing flowtable, because that is usually the only missing part. NAT is disabled
  * along with conntrack: without the rules that need conntrack, a masqueraded pod could pose as its
  * node. */
@@ -70,11 +84,7 @@ bool features_find_missing(struct netlink *nl, struct ruleset_settings *settings
 	bool *lacks = settings->lacks, found = false;
 
 	for (enum nft_part part = 0; part < NFT_PARTS; part++) {
-		if (lacks[part] || (part == NFT_PART_FLOWTABLE && !settings->flowtable) ||
-		    (part == NFT_PART_LOG && !settings->filtering) ||
-		    (part == NFT_PART_ADDRESS_NAT && !settings->host_ports &&
-		     !settings->transports) ||
-		    !part_is_missing(nl, part))
+		if (lacks[part] || !part_is_used(settings, part) || !part_is_missing(nl, part))
 			continue;
 		lacks[part] = found = true;
 		lacks[NFT_PART_NAT] = lacks[NFT_PART_NAT] || lacks[NFT_PART_CONNTRACK];

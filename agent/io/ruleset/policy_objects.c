@@ -296,6 +296,7 @@ static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
 	size_t len = address_len(r->set);
 	struct filter_element element = { 0 };
 	uint8_t now[NFT_KEY_MAX];
+	bool key_is_current;
 
 	memcpy(&element.ip, key + len - 4, 4);
 	element.ip = ntohl(element.ip);
@@ -303,10 +304,11 @@ static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
 		element.port = (uint16_t)(key[len] << 8 | key[len + 1]);
 	if (!(state & NFT_KEY_WANTED) || (r->only && element.ip != r->only))
 		return state;
-	if (make_key(r->objects, r->set, element, now) &&
-	    memcmp(now, key, r->set->set.key_len) == 0 &&
-	    (filter->has(filter->state, r->set->name.id, element) ||
-	     (!r->only && must_stay(r->objects, element.ip))))
+	key_is_current = make_key(r->objects, r->set, element, now) &&
+			 memcmp(now, key, r->set->set.key_len) == 0;
+	if (key_is_current && filter->has(filter->state, r->set->name.id, element))
+		return state;
+	if (key_is_current && !r->only && must_stay(r->objects, element.ip))
 		return state;
 	r->objects->shrunk = true;
 	return state & (uint8_t)~NFT_KEY_WANTED;
@@ -498,10 +500,10 @@ void policy_objects_plan(struct policy_objects *objects)
 				continue;
 			if (object->users == 0)
 				drop_uses(objects, &object->uses);
-			object->rewrite = object->users > 0 && object->review &&
-					  plan_content(objects, object) &&
-					  (!object->present || object->damaged ||
-					   object->digest != object->wanted_digest);
+			object->rewrite = false;
+			if (object->users > 0 && object->review && plan_content(objects, object))
+				object->rewrite = !object->present || object->damaged ||
+						  object->digest != object->wanted_digest;
 		}
 }
 

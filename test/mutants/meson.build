@@ -6,11 +6,13 @@ if get_option('mutants')
 	subdir_done()
 endif
 
-# The core a second time, with its mutants. Whole archives are linked before all others, so a test
-# gets this core and not the one that wire/ depends on.
-core_mutants = static_library('core_mutants', core_sources, mutant_source,
+# The files of the core that have mutants are compiled a second time. Whole archives are linked
+# before all others, so a test gets these, and the other files from the ordinary core.
+with_mutants = run_command('grep', '-lE', '(GUARD|MUTANT)[(]', core_sources, check: true)
+core_mutants = static_library('core_mutants', with_mutants.stdout().strip().split('\n'),
+	mutant_source,
 	include_directories: include_directories('../../rooms/core'),
-	dependencies: [base_dep, sodium],
+	dependencies: [base_dep, proto_local, sodium],
 	c_args: '-DWEFT_MUTANTS',
 	build_by_default: false,
 	implicit_include_directories: false)

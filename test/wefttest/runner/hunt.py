@@ -68,7 +68,8 @@ def system_tests_with(word):
 def tries_of(kind, screen, build):
     """Builds what this kind needs. Returns functions that take a seed and describe a defect."""
     if kind == "fuzz":
-        building.make(screen, f"{build}-fuzz", FUZZ, ["fuzz"], {"CC": "clang"}, prepare.c_tests())
+        building.make(screen, f"{build}-fuzz", FUZZ, ["fuzz"], {"CC": "clang"},
+                      prepare.discovered_sources())
         return [functools.partial(try_fuzzer, f"{build}-fuzz", path.stem.removeprefix("fuzz_"))
                 for path in sorted(TESTS.glob("fuzz/fuzz_*.c"))]
     prepare.build(screen)

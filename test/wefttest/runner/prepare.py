@@ -3,6 +3,7 @@
 
 import os
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -44,14 +45,17 @@ def download(items, options):
         subprocess.run(command.split(), cwd=SOURCE, check=False)
 
 
-def c_tests():
+def discovered_sources():
     """meson finds these files by itself, but must be told when the list has changed."""
-    paths = [*suites.TESTS.glob("unit/**/*.c"), *suites.TESTS.glob("fuzz/*.c")]
-    return " ".join(sorted(str(path.relative_to(suites.TESTS)) for path in paths))
+    tests = [*suites.TESTS.glob("unit/**/*.c"), *suites.TESTS.glob("fuzz/*.c")]
+    with_mutants = [path for path in pathlib.Path(SOURCE).glob("agent/core/**/*.c")
+                    if re.search(rb"(GUARD|MUTANT)\(", path.read_bytes())]
+    return " ".join(sorted(str(path.relative_to(SOURCE)) for path in tests + with_mutants))
 
 
 def build(screen, suffix=""):
-    building.make(screen, release_build() + suffix, OPTIONS[suffix], TARGETS, inputs=c_tests())
+    building.make(screen, release_build() + suffix, OPTIONS[suffix], TARGETS,
+                  inputs=discovered_sources())
 
 
 def reset_counters(directory):

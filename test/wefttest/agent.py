@@ -25,6 +25,11 @@ def ask_weftctl(place, *argv, program="weftctl"):
     return place.run(program, *argv, "-o", "json", check=False)
 
 
+def warnings_of(status, code=None):
+    """The texts of all warnings, or of those with this code of include/weft/faults.h."""
+    return [one["text"] for one in status["warnings"] if code in (None, one["code"])]
+
+
 def log_messages(text, *levels):
     """A reset's lines have no time."""
     lines = re.findall(r"^(?:\S+Z )?(bug|err|warn|peer|info|debug) (.*)", text, re.M)
@@ -134,6 +139,16 @@ class Agent:
         def find(status):
             return next((fault for fault in status["faults"] if fault["kind"] == code), None)
         return find(self.wait_status(find, f"the fault {code}", seconds=seconds))
+
+    def warnings(self, code):
+        return warnings_of(self.status(), code)
+
+    def wait_warning(self, code, *values, seconds=60):
+        """Until the status has such a warning, which names all of the values. Returns its text."""
+        def find(status):
+            return next((text for text in warnings_of(status, code)
+                         if all(value in text for value in values)), None)
+        return find(self.wait_status(find, f"the warning {code}", seconds=seconds))
 
     def wait_code(self, code, seconds=60):
         """Until the verdict has this code: that of the first fault, or else of the first warning,

@@ -11,6 +11,7 @@ import re
 import time
 
 from wefttest import NotYet, step, wait_until
+from wefttest.agent import warnings_of
 
 ANY = ""  # the first line may be any symptom, or "all is well" if the fault does no lasting harm
 WATCH_S = 45  # at least, because a wrong cause may come after the right one
@@ -133,7 +134,7 @@ class Watch:
     def command_of(self, status):
         if status["faults"] and self.expected.paste is True:
             return status["faults"][0]["command"]
-        hints = [fault["next"] for fault in status["faults"][:1]] or status["warnings"]
+        hints = [fault["next"] for fault in status["faults"][:1]] or warnings_of(status)
         quoted = re.search(f"'({self.expected.paste}.*?)'", " ".join(hints))
         return quoted and quoted[1].replace("forget", "forget --yes")
 

@@ -4,6 +4,7 @@
 import ipaddress
 
 from wefttest import Cluster, NotYet, Skip, traffic, wait_until
+from wefttest.agent import warnings_of
 from wefttest.layout import UNDERLAY6
 from wefttest.place import has_ipv6
 
@@ -84,8 +85,8 @@ def wait_state(node, wanted, what):
 
 
 def find_warning(status, values):
-    texts = status["warnings"] + [": ".join(filter(None, (f["what"], f["why"], f["next"])))
-                                  for f in status["faults"]]
+    texts = warnings_of(status) + [": ".join(filter(None, (f["what"], f["why"], f["next"])))
+                                   for f in status["faults"]]
     return next((text for text in texts if all(value in text for value in values)), None)
 
 

@@ -140,6 +140,8 @@ static const struct field_rule {
 	{ FIELD(QueryNode, weave_pods), .omitted = true },
 	{ FIELD(Target, state), .code_name = target_state_name },
 	{ FIELD(Trace, verdict), .code_name = trace_verdict_name },
+	{ FIELD(Warning, code), .code_name = fault_code_name },
+	{ FIELD(Warning, what), .omitted = true },
 };
 
 static struct field_rule find_rule(const ProtobufCMessage *message, size_t offset)
@@ -158,7 +160,6 @@ static void add_message(cJSON *json, const char *key, const ProtobufCMessageDesc
 {
 	_cleanup_(freep) void *empty = NULL;
 	const Weft__Local__Counter *counter = message;
-	const Weft__Local__Warning *warning = message;
 	const Weft__Local__Fact *fact = message;
 
 	if (!message) {
@@ -170,8 +171,6 @@ static void add_message(cJSON *json, const char *key, const ProtobufCMessageDesc
 		json_u64(json, counter->name, counter->value);
 	} else if (type == &weft__local__fact__descriptor) {
 		json_text(json, fact->name, fact->value);
-	} else if (type == &weft__local__warning__descriptor) {
-		json_text(json, key, warning->text);
 	} else {
 		add_fields(cJSON_AddObjectToObject(json, key), message, all);
 	}

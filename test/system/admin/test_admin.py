@@ -117,7 +117,7 @@ def test_forced_term_on_an_old_ledger_lowers_nothing(cluster):
     wait_encrypt_rule([n2, n3], "prefer")
     assert "'off'" not in n2.agent.log_text(last_start_only=True), "n2 lowered its rule for a while"
     assert_db_only_is_enforced(n2)
-    assert "weftctl policy load" in str(n2.agent.status()["warnings"])
+    assert "weftctl policy load" in str(n2.agent.warnings("policy"))
 
 
 def test_operator_lowers_encryption_also_for_a_node_that_was_off(cluster):

@@ -4,6 +4,7 @@
 import pytest
 
 from wefttest import wait_until
+from wefttest.agent import warnings_of
 from wefttest.kube.fakeapi import PATCHED
 from wefttest.lone import LoneAgent, lone_host
 
@@ -15,7 +16,7 @@ def test_warning_while_the_api_server_is_away(api, start, screen):
     with lone_host() as host, LoneAgent(host, "--kube=on", "--secret-file=none") as weftd:
         def state():
             status = weftd.status()
-            return status["state"], status["warnings"]
+            return status["state"], warnings_of(status)
 
         kube = start(socket=host.root("/run/weft/kube.sock"))
         api.wait(lambda a: a.count(PATCHED) == 1, "the condition of a node that is ready")

@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from wefttest.agent import log_messages
+from wefttest.agent import log_messages, warnings_of
 from wefttest.cni import localproto
 from wefttest.cni.fakeagent import LENGTH, frame
 from wefttest.lone import LoneAgent, lone_host
@@ -72,7 +72,7 @@ def test_full_disk_while_the_secret_is_saved(host, screen):
                 "version": 1, "kube": {"list": 1, "secret": secret.encode()}})))
             answer.read(*LENGTH.unpack(answer.read(LENGTH.size)))
         return (host.run("cat", "/run/small/state/kube-secret"),
-                [text for text in weftd.status()["warnings"] if "No space left" in text])
+                [text for text in warnings_of(weftd.status()) if "No space left" in text])
 
     host.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m", "small", "/run/small")
     with LoneAgent(host, "--kube=on", "--range=10.32.0.0/12", state="/run/small/state") as weftd:

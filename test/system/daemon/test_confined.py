@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from wefttest import Cluster, is_sanitized, wait_until
-from wefttest.agent import CONFINE, NET_ADMIN, WEFTD_UID, log_messages
+from wefttest.agent import CONFINE, NET_ADMIN, WEFTD_UID, log_messages, warnings_of
 from wefttest.keys import crc32c
 from wefttest.layout import CONF, OWN_SECRET, TOOLS
 from wefttest.preload import preload
@@ -89,7 +89,7 @@ def restart_with(node, *rights):
     node.run("chown", "-hR", "0:0", "/var/lib/weft", "/run/weft")
     node.agent.rights = rights
     node.agent.restart()
-    warnings = node.agent.wait_code("unconfined")["warnings"]
+    warnings = warnings_of(node.agent.wait_code("unconfined"))
     node.add_pod("pod").remove()
     return "\n".join(warnings)
 
@@ -158,4 +158,4 @@ def test_agent_that_stays_root_has_the_other_walls_and_dumps_no_core(node, scree
 
 def test_user_namespace_with_one_uid_gets_a_warning(node, screen):
     node.agent.rights = ("unshare", "--map-root-user", "--net")
-    screen(node.agent.restart("--secret-file", OWN_SECRET, ready=False)["warnings"][0])
+    screen(node.agent.restart("--secret-file", OWN_SECRET, ready=False)["warnings"][0]["text"])

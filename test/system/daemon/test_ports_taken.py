@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from wefttest import Cluster, traffic
+from wefttest.agent import warnings_of
 
 pytestmark = [pytest.mark.story, pytest.mark.cores(0.15)]
 
@@ -54,7 +55,7 @@ def holders(cluster):
 
 def wait_named(node, code, *ports):
     def is_named(status):
-        texts = [*map(str, status["faults"]), *status["warnings"]]
+        texts = [*map(str, status["faults"]), *warnings_of(status)]
         return status["code"] == code and all(
             any(port in text and USER in text for text in texts) for port in ports)
     node.agent.wait_status(is_named, f"{code} with the user and {ports}")

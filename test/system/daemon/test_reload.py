@@ -148,7 +148,7 @@ def test_sighup_applies_peers_keys_and_log_level(cluster, screen):
     n3.agent.process.send_signal(signal.SIGHUP)
     wait_keys(n3, 3, 1)
     screen("\n".join(line for line in n3.agent.messages() if "WEFT_LOG_LEVEL" in line))
-    assert "reload" not in str(n3.agent.status()["warnings"])
+    assert n3.agent.warnings("reload") == []
     wait_until(lambda: n3.agent.messages("debug"), 60, "a line of the level debug")
 
 

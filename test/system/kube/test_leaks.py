@@ -70,7 +70,7 @@ def assert_states(cluster, leaks, states):
     agent, orphans = leaks.node.agent, list(states.values()).count("orphan")
     assert ({pod["container_id"]: pod["state"] for pod in agent.status("pods")["pods"]} ==
             {pod.container_id: state for pod, state in states.items()})
-    assert ([text.split()[0] for text in agent.status()["warnings"] if "orphan" in text] ==
+    assert ([text.split()[0] for text in agent.warnings("orphans")] ==
             ([str(orphans)] if orphans else []))
     assert scrape(cluster, leaks.node)["weft_orphans"] == orphans
     assert sum(b["used"] for b in agent.status("ipam")["blocks"] if b["own"]) == len(states)

@@ -67,9 +67,7 @@ def test_damaged_ledger_is_named_and_comes_back_after_a_delete(kube):
         leader = weft.leader(kube)
         kube.kubectl("-n", "weft", "patch", "configmap/weft-ledger", "-p",
                      '{"binaryData": {"ledger": "YQ=="}}')
-        wait_until(lambda: any("weft-ledger" in text and "delete" in text
-                               for text in leader.agent.status()["warnings"]),
-                   120, "the leader warns of the damage")
+        leader.agent.wait_warning("store", "weft-ledger", "delete", seconds=120)
         kube.kubectl("-n", "weft", "delete", "configmap/weft-ledger")
 
 
@@ -98,7 +96,7 @@ def test_nodes_give_addresses_after_ten_minutes_without_the_api_server(kube, som
     with control_plane_off(kube):
         stream.wait_more(AWAY_S * RATE_HZ)
         for node in kube.nodes:
-            assert "API server" in str(node.agent.status()["warnings"])
+            assert node.agent.warnings("k8s-api")
             nodes.assert_attach_works(node, some_pods[0])
 
 

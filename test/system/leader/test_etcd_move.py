@@ -165,4 +165,4 @@ def test_node_without_the_setting_asks_for_it(cluster):
     n1, _, n3 = cluster.nodes
     n3.agent.stop()
     n3.start_agent([n1])
-    n3.agent.wait_status(lambda status: "WEFT_STORE" in str(status["warnings"]), "a warning")
+    n3.agent.wait_warning("store", "WEFT_STORE")

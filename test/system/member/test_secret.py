@@ -12,7 +12,7 @@ import subprocess
 import pytest
 
 from wefttest import Cluster, step, traffic
-from wefttest.agent import log_messages
+from wefttest.agent import log_messages, warnings_of
 from wefttest.layout import UNDERLAY
 from wefttest.screens import masked
 
@@ -106,7 +106,7 @@ def wait_spread(node, *wanted):
 
 
 def warnings_about_the_file(status):
-    return [text for text in status["warnings"] if FILE in text]
+    return [text for text in warnings_of(status, "secret") if FILE in text]
 
 
 def test_without_a_key_everything_is_readable(cluster, facts):

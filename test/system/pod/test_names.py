@@ -30,10 +30,6 @@ def wait_listed(node, *pods):
     wait_until(lambda: hosts(node) == wanted or NotYet(hosts(node)), 30, f"hosts: {wanted}")
 
 
-def wait_warning(node, value):
-    node.agent.wait_status(lambda status: value in str(status["warnings"]), f"a warning of {value}")
-
-
 def test_valid_names_are_listed_for_everybody(cluster):
     n1, n2 = cluster.nodes
     for name in ("a#b", "a..b", "a" * 64):
@@ -49,7 +45,7 @@ def test_new_agent_keeps_names_that_it_has_not_heard_yet(cluster):
     before = hosts(n2)
     with stopped(n1.agent):
         n2.agent.restart(kill=True, ready=False)
-        wait_warning(n2, "127.0.0.1")  # no DNS server listens there
+        n2.agent.wait_warning("names", "127.0.0.1")  # no DNS server listens there
         assert hosts(n2) == before
 
 
@@ -57,7 +53,7 @@ def test_file_catches_up_after_a_full_disk(cluster):
     n1, n2 = cluster.nodes
     n2.run("dd", "if=/dev/zero", "of=/run/full", "bs=1M", check=False)
     n1.pods["db"].remove()
-    wait_warning(n2, "names/hosts")
+    n2.agent.wait_warning("names", "names/hosts")
     n2.run("rm", "/run/full")
     wait_listed(n2, n2.pods["db"])
 

@@ -5,6 +5,7 @@ or cut off, and why. If this machine's kernel has WireGuard, a virtual machine w
 import pytest
 
 from wefttest import Cluster, doctors, traffic
+from wefttest.agent import warnings_of
 from wefttest.metrics import OPEN, scrape
 from wefttest.pod import CONFIG
 
@@ -52,7 +53,7 @@ def test_preferred_pair_works_in_clear_with_a_warning(cluster, pods, screen):
     screen(wait_pair(node, "fallback", "WireGuard"), "reason")
     status = node.agent.status()
     assert status["faults"] == []
-    screen("\n".join(status["warnings"]), "warnings")
+    screen("\n".join(warnings_of(status)), "warnings")
     assert scrape(cluster, node)["weft_ready"] == 1
     assert "1 fallback" in node.weftctl("status")
     traffic.assert_all_answer([(pods[0], pods[1].address, pods[1].name)])

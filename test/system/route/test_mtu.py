@@ -29,7 +29,7 @@ def changes(node):
 
 
 def warns_of_pods(node):
-    return any("MTU" in text and "ICMP" in text for text in node.agent.status()["warnings"])
+    return any("ICMP" in text for text in node.agent.warnings("underlay"))
 
 
 def test_lowered_and_raised_under_traffic(cluster, pods):

@@ -9,7 +9,6 @@ import re
 import select
 import signal
 import subprocess
-import time
 
 import pytest
 
@@ -525,15 +524,3 @@ def test_status(lab):
     before = pod.state(), link_names()
     lab.call("STATUS").is_silent()
     assert (pod.state(), link_names()) == before, "STATUS changes links"
-
-
-@pytest.mark.convention("STA3")
-@pytest.mark.needs("1.1.0")
-def test_status_is_quick(lab):
-    """STATUS takes less than 100 ms, as containerd holds a lock meanwhile. The best of 20 counts,
-    because the machine may have other work."""
-    def seconds():
-        begun = time.monotonic()
-        lab.call("STATUS").succeeds()
-        return time.monotonic() - begun
-    assert any(seconds() < 0.1 for _ in range(20)), "it takes longer each time"

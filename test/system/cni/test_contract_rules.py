@@ -49,6 +49,8 @@ ELSEWHERE = [
          "calls, only that the address is released (GC2). Weft has no delegate."),
     note("STA1 STA5", "STATUS gets code 50 if no address is free or the daemon is away, and 51 "
          "only if running pods suffer too.", "pod/away"),
+    note("STA3", "STATUS takes less than 100 ms, as containerd holds a lock meanwhile. "
+         "test/bench/start measures that."),
     note("STA6", "A failed STATUS makes the node NotReady. That is the runtime's reaction, and why "
          "Weft's configuration stays at 1.0.0 (decisions.md 4)."),
     note("ORD1", "The runtime calls a chain in order, and in reverse for DEL."),

@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import re
+import shutil
 import socket
 import subprocess
 import time
@@ -412,10 +413,13 @@ def test_agent_comes_while_it_is_dialled(shim, socket_path, errno):
 
 
 @pytest.mark.parametrize("path", ["/dev/null/s", "/" + "s" * 200], ids=short)
-def test_impossible_socket_is_not_waited_for(shim, path):
-    begun = time.monotonic()
-    assert path[:100] in shim.error(11, "ADD", WEFT_SOCKET=path)
-    assert time.monotonic() - begun < 3
+def test_impossible_socket_is_not_waited_for(shim, path, tmp_path):
+    if not (strace := shutil.which("strace")):
+        pytest.skip("strace is not installed")
+    calls = tmp_path / "calls"
+    traced = (strace, "-qq", "-e", "trace=/poll|sleep", "-o", calls)
+    assert path[:100] in shim.error(11, "ADD", prefix=traced, WEFT_SOCKET=path)
+    assert not re.search(r"Timeout|sleep", calls.read_text())
 
 
 def test_usual_socket(shim):

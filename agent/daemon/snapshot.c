@@ -154,8 +154,8 @@ void agent_snapshot_turn(struct agent *agent)
 	struct agent_snapshot *snapshot = agent->snapshot;
 	const struct ledger *ledger = core_snapshot(agent->core);
 	bool can_write = !snapshot->busy && agent->end == AGENT_RUNNING;
-	bool is_saved =
-		ledger->version == snapshot->version && ledger->generation == snapshot->generation;
+	bool is_saved = ledger->version == snapshot->version &&
+			ledger->generation == snapshot->generation;
 
 	if (!can_write || ledger->version == 0 || is_saved)
 		return;

@@ -127,7 +127,7 @@ def test_wrong_file_is_refused_whole(cluster, screen, lines):
     refusal = n3.weftctl_refusal("reload")
     status = n3.agent.status()
     logged, = n3.agent.messages("err")[errors:]
-    screen(f"{refusal}status: {status['warnings'][0]}\nlog: {logged}")
+    screen(f"{refusal}status: {status['warnings'][0]['text']}\nlog: {logged}")
     assert (status["state"], len(status["keys"])) == ("ready", 1)
     assert n3.agent.messages("debug") == []
 

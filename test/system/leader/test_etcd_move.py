@@ -77,6 +77,16 @@ def test_status_names_wrong_credentials(cluster, etcd, files, named):
     n3.agent.wait_status(lambda status: names_etcd(status) and named in str(status), named)
 
 
+def test_weft_etcd_of_another_group_is_turned_away(cluster, etcd):
+    n3 = cluster.nodes[2]
+    etcd.start_helper(n3, user=GROUP + 1)
+    n3.agent.wait_log("socket's group")
+
+
+def test_move_is_refused_while_a_node_cannot_read_etcd(cluster, etcd):
+    wait_move_refused(cluster.nodes[0], "n3", "WEFT_STORE")
+
+
 def test_client_certificate_may_come_later(cluster, etcd):
     n3 = cluster.nodes[2]
     n3.agent.stop()
@@ -86,18 +96,6 @@ def test_client_certificate_may_come_later(cluster, etcd):
     n3.agent.wait_status(names_etcd, "etcd to refuse a client without a certificate")
     n3.run("ln", "-s", CERT, KEY, "/tmp/tls")
     n3.agent.wait_status(lambda status: not names_etcd(status), "no warning about etcd")
-
-
-def test_weft_etcd_of_another_group_is_turned_away(cluster, etcd):
-    n3 = cluster.nodes[2]
-    etcd.start_helper(n3, user=GROUP + 1)
-    n3.agent.wait_log("socket's group")
-
-
-def test_move_is_refused_while_a_node_cannot_read_etcd(cluster, etcd):
-    n1, _, n3, _ = cluster.nodes
-    wait_move_refused(n1, "n3", "WEFT_STORE")
-    etcd.start_helper(n3)
 
 
 def test_nothing_is_written_before_the_move(cluster, etcd):

@@ -123,6 +123,7 @@ def test_no_stranger_gets_in(cluster, pods):
             forged(engine, "eth0", "02:00:00:00:00:17", b.node.macs[0], b, a)] == [0] * 4, (
         "from the LAN to a pod and to a remote pod, from a node without native routes, and "
         "from a container with a member's MAC")
+    node.ip("link del docker0")  # or the next step would see it get its IPv6 address
     assert node.drop_counters()["drop_forged_pod_address"] >= before + 4 * COUNT, (
         "they were not counted")
     assert [forged(b.node, "eth0", node.macs[0], b.node.macs[0], source, a)

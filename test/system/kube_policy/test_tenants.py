@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """One tenant's policies do not harm the others. The API server is the fake of fakeapi.py."""
 
-import os
 import time
 
 import pytest
@@ -60,14 +59,9 @@ def wait_ping(source, target, is_answered):
                f"{source.name} reaches {target.name}: {is_answered}")
 
 
-def cpu_s(node):
-    with open(f"/proc/{node.agent.status()['pid']}/stat", encoding="ascii") as f:
-        return sum(map(int, f.read().split()[13:15])) / os.sysconf("SC_CLK_TCK")
-
-
-def test_fast_writes_of_a_costly_policy_do_not_keep_weftd_busy(node, api, tenants):
+def test_fast_writes_of_a_costly_policy_reach_the_kernel_in_batches(node, api, tenants):
     web, busy = tenants["calm/web"], tenants["busy/pod"]
-    before, begun = cpu_s(node), time.monotonic()
+    before, begun = node.agent.count("kernel", "passes"), time.monotonic()
     for n in range(WRITES):
         api.happens("MODIFIED", policy("busy/p", {}, [
             ([pods(app=f"{n}-{i}")], [{"port": 1}, {"port": 3}]) for i in range(500)]))
@@ -75,7 +69,8 @@ def test_fast_writes_of_a_costly_policy_do_not_keep_weftd_busy(node, api, tenant
     wait_ping(web, busy, False)
     api.happens("DELETED", policy("busy/p", {}))
     wait_ping(web, busy, True)
-    assert cpu_s(node) - before < WRITES * WRITE_S / 4
+    passes = node.agent.count("kernel", "passes") - before
+    assert passes < (time.monotonic() - begun) / 2, "each change earns a pause of about 4 s"
 
 
 def test_only_the_largest_namespace_is_closed_until_there_is_room(node, api, tenants):

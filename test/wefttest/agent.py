@@ -36,7 +36,63 @@ def log_messages(text, *levels):
     return [message for level, message in lines if level in levels or not levels]
 
 
-class Agent:
+class StatusReader:
+    """Asks the agent of self.node for its status, whoever has started it."""
+
+    def processes(self):
+        """A wait fails at once if one of these ends."""
+        return []
+
+    def status(self, *sections):
+        """`weftctl status -o json`, or NotYet with its sentence when nobody answers. That the agent
+        is not ready is an answer."""
+        done = ask_weftctl(self.node, *(sections or ("status",)))
+        if done.returncode not in (0, 3):
+            return NotYet((done.stderr or done.stdout).strip() or "weftctl says nothing")
+        return json.loads(done.stdout)
+
+    def count(self, *keys):
+        """A number of the status, to wait for: 0 while nobody answers."""
+        value = self.status()
+        for key in keys:
+            value = value[key] if value else 0
+        return value
+
+    def wait_status(self, predicate, what, *sections, seconds=60):
+        """Until predicate(self.status(*sections)) holds. Returns that status."""
+        def matching():
+            status = self.status(*sections)
+            return status if not status or predicate(status) else NotYet(json.dumps(status))
+        return wait_until(matching, seconds, f"{self.node.name}: {what}", self.processes())
+
+    def fault_codes(self):
+        """The names of include/weft/faults.h, the gravest first."""
+        return [fault["kind"] for fault in self.status()["faults"]]
+
+    def wait_fault(self, code, seconds=60):
+        """Until the status lists such a fault. Returns it."""
+        def find(status):
+            return next((fault for fault in status["faults"] if fault["kind"] == code), None)
+        return find(self.wait_status(find, f"the fault {code}", seconds=seconds))
+
+    def warnings(self, code):
+        return warnings_of(self.status(), code)
+
+    def wait_warning(self, code, *values, seconds=60):
+        """Until the status has such a warning, which names all of the values. Returns its text."""
+        def find(status):
+            return next((text for text in warnings_of(status, code)
+                         if all(value in text for value in values)), None)
+        return find(self.wait_status(find, f"the warning {code}", seconds=seconds))
+
+    def wait_code(self, code, seconds=60):
+        """Until the verdict has this code: that of the first fault, or else of the first warning,
+        or else "well". Returns the status."""
+        return self.wait_status(lambda status: status["code"] == code, f"the verdict {code}",
+                                seconds=seconds)
+
+
+class Agent(StatusReader):
     """One weftd process after another on one node; all write to one log."""
 
     def __init__(self, node, log):
@@ -108,53 +164,8 @@ class Agent:
         names = tuple(flag.partition("=")[0] + "=" for flag in flags if "=" in flag)
         return [*(word for word in self.options if not word.startswith(names)), *flags]
 
-    def status(self, *sections):
-        """`weftctl status -o json`, or NotYet with its sentence when nobody answers. That the agent
-        is not ready is an answer."""
-        done = ask_weftctl(self.node, *(sections or ("status",)))
-        if done.returncode not in (0, 3):
-            return NotYet((done.stderr or done.stdout).strip() or "weftctl says nothing")
-        return json.loads(done.stdout)
-
-    def count(self, *keys):
-        """A number of the status, to wait for: 0 while nobody answers."""
-        value = self.status()
-        for key in keys:
-            value = value[key] if value else 0
-        return value
-
-    def wait_status(self, predicate, what, *sections, seconds=60):
-        """Until predicate(self.status(*sections)) holds. Returns that status."""
-        def matching():
-            status = self.status(*sections)
-            return status if not status or predicate(status) else NotYet(json.dumps(status))
-        return wait_until(matching, seconds, f"{self.node.name}: {what}", [self.process])
-
-    def fault_codes(self):
-        """The names of include/weft/faults.h, the gravest first."""
-        return [fault["kind"] for fault in self.status()["faults"]]
-
-    def wait_fault(self, code, seconds=60):
-        """Until the status lists such a fault. Returns it."""
-        def find(status):
-            return next((fault for fault in status["faults"] if fault["kind"] == code), None)
-        return find(self.wait_status(find, f"the fault {code}", seconds=seconds))
-
-    def warnings(self, code):
-        return warnings_of(self.status(), code)
-
-    def wait_warning(self, code, *values, seconds=60):
-        """Until the status has such a warning, which names all of the values. Returns its text."""
-        def find(status):
-            return next((text for text in warnings_of(status, code)
-                         if all(value in text for value in values)), None)
-        return find(self.wait_status(find, f"the warning {code}", seconds=seconds))
-
-    def wait_code(self, code, seconds=60):
-        """Until the verdict has this code: that of the first fault, or else of the first warning,
-        or else "well". Returns the status."""
-        return self.wait_status(lambda status: status["code"] == code, f"the verdict {code}",
-                                seconds=seconds)
+    def processes(self):
+        return [self.process]
 
     def wait_ready(self, seconds=READY_S):
         def ready():

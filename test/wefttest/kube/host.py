@@ -12,7 +12,6 @@ Killing PID 1 ends everything in the machine, containers too; mounts, links and 
 go with the namespaces. PID 1 ends when its standard input does, that is with the rig's owner.
 """
 
-import json
 import os
 import shutil
 import signal
@@ -20,7 +19,7 @@ import subprocess
 import time
 
 from wefttest import Host, NotYet, RigError, place, wait_until
-from wefttest.agent import ask_weftctl
+from wefttest.agent import StatusReader
 from wefttest.kube import containerd
 from wefttest.kube.groups import MOUNT
 from wefttest.layout import TOOLS
@@ -158,18 +157,11 @@ class Daemon:
             return ""
 
 
-class KubeAgent:
+class KubeAgent(StatusReader):
     """The weftd of a KubeHost. It runs in Weft's pod, unless start() runs it as a Daemon."""
 
     def __init__(self, node):
         self.node = node
-
-    def status(self, *sections):
-        """As Agent.status()."""
-        done = ask_weftctl(self.node, *(sections or ("status",)))
-        if done.returncode not in (0, 3):
-            return NotYet((done.stderr or done.stdout).strip() or "weftctl says nothing")
-        return json.loads(done.stdout)
 
     def ready_status(self):
         """Its status if it is ready, else NotYet."""

@@ -19,5 +19,6 @@ def build(out, work, say):
     source = json.loads(programs.run("go", "mod", "download", "-json", MODULE, cwd=work))["Dir"]
     shutil.copyfile(os.path.join(source, CRD), os.path.join(out, "crd.yaml"))
     shutil.copy(os.path.join(source, "conformance/base/manifests.yaml"), out)
-    programs.run("go", "test", "-c", "-vet=off", "-trimpath", "-ldflags", programs.STRIP, "-o",
-                 os.path.join(out, "conformance"), f"{MODULE}/conformance", cwd=work)
+    programs.run("go", "test", "-c", "-vet=off", "-trimpath", programs.UNOPTIMISED,
+                 "-ldflags", programs.STRIP, "-o", os.path.join(out, "conformance"),
+                 f"{MODULE}/conformance", cwd=work)

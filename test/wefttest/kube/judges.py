@@ -39,4 +39,4 @@ def build(out, work, say):
     copy_source("prober", cyclonus)
     programs.write(os.path.join(cyclonus, "go.mod"),
                    f"module weft.test/cyclonus\n\nrequire {CYCLONUS} {cache.CYCLONUS}\n")
-    programs.go_build(cyclonus, ".", os.path.join(out, "cyclonus"))
+    programs.go_build(cyclonus, ".", os.path.join(out, "cyclonus"), options=[programs.UNOPTIMISED])

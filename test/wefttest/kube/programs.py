@@ -16,6 +16,8 @@ COMPONENTS = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
 AGNHOST = "k8s.io/kubernetes/test/images/agnhost"
 PLUGINS = ("cache", "errors", "health", "kubernetes", "loadbalance", "ready", "reload")
 STRIP = "-s -w"
+# For programs whose speed does not matter, and which share no compiled packages with Kubernetes.
+UNOPTIMISED = "-gcflags=all=-N -l -dwarf=false"
 
 
 class BuildError(Exception):
@@ -28,6 +30,7 @@ def environment():
     env.update({"GOMODCACHE": os.path.join(caches, "gomod"), "CGO_ENABLED": "0",
                 "GOCACHE": os.path.join(caches, "gobuild"), "GOTOOLCHAIN": "local",
                 "GOFLAGS": "-buildvcs=false -modcacherw -mod=mod",
+                "GOGC": "800", "GOMEMLIMIT": "3GiB",  # the compiler collects garbage less often
                 "GOTMPDIR": os.path.join(caches, "gotmp")})
     os.makedirs(env["GOTMPDIR"], exist_ok=True)
     return env
@@ -99,8 +102,8 @@ def version_flags():
                               for name, value in values.items())])
 
 
-def go_build(module, package, out, flags=STRIP):
-    run("go", "build", "-trimpath", "-ldflags", flags, "-o", out, package, cwd=module)
+def go_build(module, package, out, flags=STRIP, options=()):
+    run("go", "build", "-trimpath", *options, "-ldflags", flags, "-o", out, package, cwd=module)
 
 
 def coredns_module(directory):
@@ -135,7 +138,7 @@ def build(out, work, say):
     if "coredns" not in given:
         say(f"CoreDNS {cache.COREDNS} (2 minutes at first)")
         coredns_module(coredns)
-        go_build(coredns, ".", os.path.join(out, "coredns"))
+        go_build(coredns, ".", os.path.join(out, "coredns"), options=[UNOPTIMISED])
     say("pause")
     run("gcc", "-Os", "-static", "-s", "-o", os.path.join(out, "pause"),
         os.path.join(HERE, "src", "pause.c"))

@@ -116,6 +116,16 @@ def test_agent_refuses(api, fake_agent, start, sentence):
 
 # ---- lists and watches that fail
 
+def test_change_between_two_pages_is_not_lost(api, agent, start):
+    def add_then_list(conn, request):
+        api.happens("ADDED", THREE[0])
+        api.do_list(conn, request)
+    api.happens("DELETED", THREE[0])
+    api.page, api.plans[LISTED] = 1, [None, add_then_list]
+    start()
+    agent.wait_nodes(TOLD_THREE)
+
+
 def test_gone_while_listing(api, agent, start, sentence):
     api.page, api.plans[LISTED] = 1, [None, refuses(410)]
     kube = start()

@@ -243,6 +243,7 @@ class FakeApi:
         self.version = 100
         self.nodes = {}
         self.held = {"Node": self.nodes, "Namespace": {}, "NetworkPolicy": {}, "Pod": {}}
+        self.snapshots = {}  # (version, objects) of the latest list, by path
         self.put(*objects)
         self.events = []  # (version, type, object)
         self.oldest = 0   # versions before it were forgotten
@@ -354,14 +355,18 @@ class FakeApi:
             conn.reply(404, status(404, reason="NotFound", details={"name": name}))
 
     def do_list(self, conn, request):
+        """All pages of a list come from the snapshot that its first page took."""
         with self.changed:
-            held = self.held[RESOURCES[request.path]]
+            if "continue" not in request.query:
+                self.snapshots[request.path] = (self.version,
+                                                dict(self.held[RESOURCES[request.path]]))
+            version, held = self.snapshots[request.path]
             names = sorted(name for name in held if is_selected(held[name], request))
             limit = self.page or int(request.query.get("limit", len(names) or 1))
             at = int(request.query.get("continue", "0").removeprefix("from=/"))
             rest = {"continue": f"from=/{at + limit}"} if at + limit < len(names) else {}
             body = {"kind": RESOURCES[request.path] + "List", "apiVersion": "v1",
-                    "metadata": {"resourceVersion": str(self.version), **rest},
+                    "metadata": {"resourceVersion": str(version), **rest},
                     "items": [{key: value for key, value in held[name].items()
                                if key not in ("kind", "apiVersion")}
                               for name in names[at:at + limit]]}

@@ -58,11 +58,15 @@ def test_least_mtu_of_ipv6_passes_where_the_tunnel_would_carry_it(cluster, pods)
 def test_pair_follows_a_new_address(pods):
     near, far = pods
     node = far.node
+    version = near.node.agent.count("ledger_version")
     old, node.address = node.address, NEW_ADDRESS
     node.ip(f"addr del {old}/64 dev eth0\naddr add {NEW_ADDRESS}/64 dev eth0 nodad")
     node.agent.restart(*(NEW_ADDRESS if word == old else word for word in node.agent.options),
                        ready=False)
     wait_reached(near, far.address)
+    # The leader knows the reinstalled machine of the next step by this address.
+    near.node.agent.wait_status(lambda status: status["ledger_version"] > version,
+                                "the new address in the ledger")
 
 
 def test_reinstalled_node_returns_with_a_new_key_and_never_in_clear(cluster, pods):

@@ -83,16 +83,14 @@ static bool is_used(const char *variable, bool reset)
 	return !begins_with(variable, "WEFT_CONF=") && !begins_with(variable, "WEFT_RESET=");
 }
 
-static const char *name_in_list(const void *table, size_t i)
+static const char *without_head(const char *name)
 {
-	return ((const char *const *)table)[i];
+	return name + (begins_with(name, HEAD) ? strlen(HEAD) : 0);
 }
 
 static const char *name_after_head(const void *table, size_t i)
 {
-	const char *name = name_in_list(table, i);
-
-	return name + (begins_with(name, HEAD) ? strlen(HEAD) : 0);
+	return without_head(((const char *const *)table)[i]);
 }
 
 struct names {
@@ -124,6 +122,13 @@ static const char *unknown_name(const struct names *known, const char *variable,
 	return name;
 }
 
+/* Returns known->n if no setting is similar. The head that all names share does not count. */
+static size_t find_similar(const struct names *known, const char *name)
+{
+	name = without_head(name);
+	return text_guess_name(name, strlen(name), known->all, known->n, name_after_head);
+}
+
 /* Other programs also use variables that begin with WEFT_, so only likely typing errors are
  * logged. */
 static void note_typing_errors(struct gathering *g, const struct names *known,
@@ -133,10 +138,7 @@ static void note_typing_errors(struct gathering *g, const struct names *known,
 		const char *name = begins_with(*environment, HEAD)
 					   ? unknown_name(known, *environment, g->arena)
 					   : NULL;
-		size_t near = name ? text_guess_name(name + strlen(HEAD),
-						     strlen(name) - strlen(HEAD), known->all,
-						     known->n, name_after_head)
-				   : known->n;
+		size_t near = name ? find_similar(known, name) : known->n;
 
 		if (near == known->n)
 			continue;
@@ -156,7 +158,7 @@ static void warn_of_unknown(struct gathering *g, const struct names *known,
 
 		if (!name)
 			continue;
-		near = text_guess_name(name, strlen(name), known->all, known->n, name_in_list);
+		near = find_similar(known, name);
 		NOTE(g, "%s: %.60s is not a setting of weftd -> ignored; %s", path, name,
 		     near < known->n ? arena_printf(g->arena, "did you mean %s?", known->all[near])
 				     : "weftd.conf(5) lists them");

@@ -108,6 +108,11 @@ TEST(lines_that_set_nothing_are_named)
 	has_one_note(good("", "", "\nexport WEFT_PORT=1"));
 }
 
+TEST(the_common_prefix_makes_no_name_similar)
+{
+	CHECK(!strstr(good("", "", "WEFT_AUTH=none").notes->text, "WEFT_KUBE"));
+}
+
 TEST(a_typing_error_in_the_environment_is_named)
 {
 	static const char *const typed[] = { "WEFT_ENCRYPTION=all", "WEFT_ENCRPYT=all" };

@@ -426,8 +426,8 @@ static void print_brief(const Weft__Local__Status *status)
 
 static void print_node(const Weft__Local__Status *status)
 {
-	print_paragraph("this node", "%s: %s, auth=%s", status->name,
-			agent_state_name(status->state), status->auth_none ? "NONE" : "secret");
+	print_paragraph("this node", "%s: %s%s", status->name, agent_state_name(status->state),
+			status->auth_none ? ", NO SECRET" : "");
 	print_paragraph("agent", "weftd %s, pid %u, up %s", status->agent_version, status->pid,
 			print_format_age(TEXT_BUF(AGE), status->uptime_ms));
 	if (*status->node_ip)

@@ -301,7 +301,7 @@ static struct fault_draft verdict_of_well(struct status_ctx *ctx, const Weft__Lo
 
 	if (report->auth_none)
 		well.what = out_text(ctx->out,
-				     "nothing is broken on %s, but any host can join (auth=NONE)",
+				     "nothing is broken on %s, but any host can join (no secret)",
 				     nodes);
 	else if (report->n_warnings == 0)
 		well.what =

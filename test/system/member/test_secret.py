@@ -114,7 +114,7 @@ def test_without_a_key_everything_is_readable(cluster, facts):
     n1, n2, *_ = cluster.nodes
     write_secret(n1, KEY, "none")
     n1.agent.wait_status(lambda status: status["auth"] == "none", "no authentication")
-    assert "auth=NONE" in n1.weftctl("status", "-v", check=False).stdout
+    assert "NO SECRET" in n1.weftctl("status", "-v", check=False).stdout
     assert "planted-n1" in str(n2.agent.wait_code("no-auth")["warnings"])
     heard = b"".join(record_n2(cluster, "none"))
     assert [fact for fact in facts if fact not in heard] == []

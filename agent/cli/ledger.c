@@ -164,7 +164,7 @@ const struct verb verb_set = {
 	.help = "They are in the ledger, and all nodes follow without a restart.\n\n"
 		"  encrypt        off, prefer, untrusted or all. Only this command lowers it\n"
 		"  max-blocks     1 to 64\n"
-		"  reclaim        auto, or manual: by 'weftctl forget'\n"
+		"  reclaim        auto, or off: only by 'weftctl forget'\n"
 		"  reclaim-after  off, or an age like 30m, 12h or 7d. A node that is only cut\n"
 		"                 off for so long also loses its pods' addresses\n\n"
 		"  --force  set 'untrusted' or 'all' even if that cuts off a node\n",

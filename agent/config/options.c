@@ -134,7 +134,7 @@ static int set_fast_path(struct options *o, const char *text, struct err *err)
 	o->config.fast_path = o->ebpf || strcmp(text, "auto") == 0;
 	if (o->config.fast_path || strcmp(text, "off") == 0)
 		return 0;
-	return err_refuse(err, EINVAL, "'%.40s' is not 'auto', 'ebpf' or 'off'", text);
+	return text_refuse(err, "'off', 'auto' or 'ebpf'", text);
 }
 
 static int set_namespace(struct options *o, const char *text, struct err *err)

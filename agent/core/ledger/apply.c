@@ -436,7 +436,7 @@ const struct setting ledger_settings[SETTING_COUNT] = {
 		.min = 0,
 		.max = 1,
 		.help = "in Kubernetes: how a deleted Node's blocks are freed",
-		.words = { "auto", "manual" },
+		.words = { "auto", "off" },
 	},
 	[SETTING_RECLAIM_AFTER] = {
 		.name = "reclaim-after",

@@ -158,7 +158,7 @@ def test_ledger_moves_from_a_file_to_the_api_server(kube):
         host.weftctl("leader", "move", "store:kubernetes")
         moved = weft.head(kube)
         assert moved["term"] == "2"
-        host.weftctl("set", "reclaim", "manual")
+        host.weftctl("set", "reclaim", "off")
         assert int(weft.head(kube)["version"]) > int(moved["version"])
 
         agent.kill()

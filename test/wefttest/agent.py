@@ -67,12 +67,12 @@ class StatusReader:
 
     def fault_codes(self):
         """The names of include/weft/faults.h, the gravest first."""
-        return [fault["kind"] for fault in self.status()["faults"]]
+        return [fault["code"] for fault in self.status()["faults"]]
 
     def wait_fault(self, code, seconds=60):
         """Until the status lists such a fault. Returns it."""
         def find(status):
-            return next((fault for fault in status["faults"] if fault["kind"] == code), None)
+            return next((fault for fault in status["faults"] if fault["code"] == code), None)
         return find(self.wait_status(find, f"the fault {code}", seconds=seconds))
 
     def warnings(self, code):

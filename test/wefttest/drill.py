@@ -66,8 +66,8 @@ class Watch:
 
     def check_blame(self, node, status):
         expected = self.expected
-        blamed = [(fault["kind"], fault["what"]) for fault in status["faults"]
-                  if not among(fault["kind"], CONSEQUENCES)]
+        blamed = [(fault["code"], fault["what"]) for fault in status["faults"]
+                  if not among(fault["code"], CONSEQUENCES)]
         for code, text in (status["code"], status["verdict"]), *blamed:
             needs_culprit = not among(code, SYMPTOMS, "leader-missing")
             if not among(code, SYMPTOMS, expected.code, expected.others, expected.also):
@@ -84,7 +84,7 @@ class Watch:
         for node, status in self.statuses.items():
             if any(status[key] != before.get(node, {}).get(key) for key in ("code", "verdict")):
                 step(f"{node.name} at {self.seconds():.0f} s: {status['verdict']} "
-                     f"{[(f['kind'], f['why']) for f in status['faults']]} {status['detail']}")
+                     f"{[(f['code'], f['why']) for f in status['faults']]} {status['detail']}")
             self.check_blame(node, status)
 
     def is_named(self, node):

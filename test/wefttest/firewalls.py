@@ -123,7 +123,7 @@ def passes(source, target, address=None, port=PORT):
 def own_fault(node):
     """What the node says of its own firewall, or None."""
     return next((fault for fault in node.agent.wait_listening()["faults"]
-                 if (fault["kind"], fault["node"]) == ("firewall", node.name)), None)
+                 if (fault["code"], fault["node"]) == ("firewall", node.name)), None)
 
 
 def wait_own_fault(node, value):

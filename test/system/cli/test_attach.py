@@ -83,7 +83,7 @@ def test_attach_is_refused(weftctl, fake_agent, netns):
 def test_attach_is_put_off(weftctl, fake_agent, netns, state, code):
     """The verdict is the reason only while this node is not ready."""
     fake_agent(answers(exit_code=1, error="no block", try_later=True),
-               answers(status={"state": state, "verdict": {"kind": "wrong-secret"}}))
+               answers(status={"state": state, "verdict": {"code": "wrong-secret"}}))
     assert weftctl.failure_code("attach", netns) == code
 
 

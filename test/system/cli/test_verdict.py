@@ -12,21 +12,21 @@ from wefttest.cni.fakeagent import answers, hangs_up
 pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.15)]
 
 ALL_WELL = "all is well on 3 nodes"
-WELL = {**NODE, "auth_none": False, "health": "well", "verdict": {"kind": "well", "what": ALL_WELL}}
-UNSURE = {**WELL, "health": "unsure", "verdict": {"kind": "measuring", "what": "n1 measures"}}
-DOWN = {"kind": "down", "what": "n3 is down", "next": "start it", "check": "run 'weftctl doctor'"}
+WELL = {**NODE, "auth_none": False, "health": "well", "verdict": {"code": "well", "what": ALL_WELL}}
+UNSURE = {**WELL, "health": "unsure", "verdict": {"code": "measuring", "what": "n1 measures"}}
+DOWN = {"code": "down", "what": "n3 is down", "next": "start it", "check": "run 'weftctl doctor'"}
 BROKEN = {**WELL, "health": "broken", "verdict": DOWN, "faults": [DOWN]}
 UNREADY = {**BROKEN, "state": "denied", "detail": "its name is taken",
-           "verdict": {"kind": "not-ready", "what": "n1 cannot serve", "why": "its name is taken"}}
+           "verdict": {"code": "not-ready", "what": "n1 cannot serve", "why": "its name is taken"}}
 
 
 def test_faults_come_first(weftctl, fake_agent, screen):
     now_s = int(time.time())
-    faults = [{"kind": "unreachable-in", "node": "n17", "what": "n17 does not hear the others",
+    faults = [{"code": "unreachable-in", "node": "n17", "what": "n17 does not hear the others",
                "next": "open it", "witness": "", "since_s": now_s},
-              {"kind": "unreachable", "node": "n2", "what": "n2 does not hear n5",
+              {"code": "unreachable", "node": "n2", "what": "n2 does not hear n5",
                "next": "open that", "witness": "n5\x1b", "since_s": 11_520},
-              {"kind": "kernel", "node": "n1", "what": "no tunnel", "next": "free its port",
+              {"code": "kernel", "node": "n1", "what": "no tunnel", "next": "free its port",
                "witness": "", "since_s": 0}]
     fake_agent(answers(status={**NODE, "health": "broken", "verdict": faults[0], "faults": faults,
                                "more_faults": True}))

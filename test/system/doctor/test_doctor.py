@@ -86,7 +86,7 @@ def test_fix_asks_at_a_terminal(node, screen):
 
 
 def test_fix_does_not_run_the_command_of_a_lying_agent(node):
-    fault = {"kind": "qdisc", "node": "n2", "what": "n2 is slow", "command": "touch /tmp/obeyed"}
+    fault = {"code": "qdisc", "node": "n2", "what": "n2 is slow", "command": "touch /tmp/obeyed"}
     with doctors.fake_agent(node, name="n2", faults=[fault]) as place:
         doctors.run_command(node, "timeout 10 weftctl doctor --fix | grep /tmp/obeyed", place=place)
     assert not os.path.exists(node.root("/tmp/obeyed"))
@@ -123,7 +123,7 @@ def test_hint_lets_pods_past_a_filter_of_bogons(node, screen):
 def test_only_the_copy_of_a_disk_is_offered_a_reset(node):
     """test_doctor_cluster.py copies a real disk, and runs the command."""
     def finding_while(state):
-        fault = {"kind": "duplicate-identity", "node": "n1", "what": "a copy",
+        fault = {"code": "duplicate-identity", "node": "n1", "what": "a copy",
                  "next": "on the copy, run 'weftd --reset=force'"}
         with doctors.fake_agent(node, state=state, uid=bytes(range(16)), faults=[fault]) as place:
             return next(finding for finding in troubles(place) if finding["fact"] == "a copy")
@@ -135,7 +135,7 @@ def test_only_the_copy_of_a_disk_is_offered_a_reset(node):
 
 def test_rule_that_drops_all_probes_is_one_fault(node):
     """The two peers are far apart in the range."""
-    fault = {"kind": "unreachable-in", "node": "n1", "what": "n1 does not hear the others"}
+    fault = {"code": "unreachable-in", "node": "n1", "what": "n1 does not hear the others"}
     peers = [{"name": f"n{i}", "state": "alive", "underlay": f"192.0.2.{i}",
               "node_ip": f"10.{i}.0.1"} for i in (33, 44)]
     with (temporary_chain(node, "input", "udp dport 6787 drop"),

@@ -40,7 +40,7 @@ def restart(cluster, node, *flags):
 
 def own_fault(node, status):
     return next((fault for fault in status["faults"]
-                 if (fault["kind"], fault["node"]) == ("no-ipv6", node.name)), None)
+                 if (fault["code"], fault["node"]) == ("no-ipv6", node.name)), None)
 
 
 def wait_fault(node):
@@ -50,7 +50,7 @@ def wait_fault(node):
 
 
 def wait_no_fault(node):
-    node.agent.wait_status(lambda status: "no-ipv6" not in [f["kind"] for f in status["faults"]],
+    node.agent.wait_status(lambda status: "no-ipv6" not in [f["code"] for f in status["faults"]],
                            "the end of the fault no-ipv6")
 
 

@@ -78,6 +78,6 @@ def test_hint_for_a_full_cut_also_names_tcp(cluster):
     isolate(cluster, "on")
     wait_first_fault(cluster.nodes, "unreachable", "n1", "n2")
     wait_until(lambda: "TCP 6785" in str(cluster.nodes[2].agent.status()["faults"]), 60, "the hint")
-    assert only_fault(cluster.nodes[2])["kind"] == "unreachable"
+    assert only_fault(cluster.nodes[2])["code"] == "unreachable"
     isolate(cluster, "off")
     wait_no_fault(cluster.nodes)

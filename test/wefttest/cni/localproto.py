@@ -87,7 +87,7 @@ MESSAGES = {
     "Address": {1: ("state", "address_state"), 2: ("block", "string"), 3: ("owner", "string"),
                 4: ("since_version", "uint"), 5: ("since_s", "uint"), 6: ("evidence", "evidence"),
                 7: ("pod", "string")},
-    "Fault": {1: ("kind", "fault_code"), 2: ("node", "string"), 3: ("what", "string"),
+    "Fault": {1: ("code", "fault_code"), 2: ("node", "string"), 3: ("what", "string"),
               4: ("next", "string"), 5: ("witness", "string"), 6: ("since_s", "uint"),
               12: ("command", "string"),
               7: ("check", "string"), 8: ("why", "string"), 11: ("effect", "string")},

@@ -14,7 +14,7 @@ def withhold(*modules):
 
 def complaint(status):
     return next((f"{fault['why']}: {fault['next']}" for fault in status["faults"]
-                 if fault["kind"] == "no-module"), "")
+                 if fault["code"] == "no-module"), "")
 
 
 def wait_missing(node, modules):

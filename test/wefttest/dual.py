@@ -90,7 +90,7 @@ def find_warning(status, values):
     return next((text for text in texts if all(value in text for value in values)), None)
 
 
-def wait_warning(node, *values):
+def wait_named(node, *values):
     """Until a warning or a fault names all these values. Returns its text."""
     return find_warning(node.agent.wait_status(lambda status: find_warning(status, values),
                                                f"a warning with {values}"), values)

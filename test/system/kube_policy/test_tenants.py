@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.cores(0.5), pytest.mark.time_limit(6
 
 PODS = ("calm/web", "calm/db", "hog6/pod", "busy/pod")
 WRITES, WRITE_S = 60, 1 / 3
+PAUSE_S = 4  # what each of these writes earns its namespace (core/acl/budget.c)
 
 
 def policy(name, subject, rules=()):
@@ -70,7 +71,7 @@ def test_fast_writes_of_a_costly_policy_reach_the_kernel_in_batches(node, api, t
     api.happens("DELETED", policy("busy/p", {}))
     wait_ping(web, busy, True)
     passes = node.agent.count("kernel", "passes") - before
-    assert passes < (time.monotonic() - begun) / 2, "each change earns a pause of about 4 s"
+    assert passes < 2 * (time.monotonic() - begun) / PAUSE_S
 
 
 def test_only_the_largest_namespace_is_closed_until_there_is_room(node, api, tenants):

@@ -84,6 +84,7 @@ def test_weft_etcd_of_another_group_is_turned_away(cluster, etcd):
 
 
 def test_move_is_refused_while_a_node_cannot_read_etcd(cluster, etcd):
+    """No earlier step may let n3 read etcd, because a single read is proof enough."""
     wait_move_refused(cluster.nodes[0], "n3", "WEFT_STORE")
 
 

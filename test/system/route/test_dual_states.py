@@ -85,9 +85,9 @@ def test_hint_for_forwarding_keeps_the_advertised_route(cluster, screen):
 
 def test_nodes_with_different_families_warn(cluster, screen):
     n1, n2 = cluster.nodes
-    screen(dual.wait_warning(n1, "n2", "--families"), "n1")
-    screen(dual.wait_warning(n2, "n1", "--families"), "n2")
-    screen(dual.wait_warning(n2, "2 pods"), "pods")
+    screen(dual.wait_named(n1, "n2", "--families"), "n1")
+    screen(dual.wait_named(n2, "n1", "--families"), "n2")
+    screen(dual.wait_named(n2, "2 pods"), "pods")
     assert dual.state(n1) == []
 
 
@@ -104,7 +104,7 @@ def test_pod_has_its_address_back_after_off_and_on(cluster, screen):
     near, far = pods_named(cluster, "dual")
     restart(cluster, far.node)
     dual.wait_state(far.node, [], "no IPv6 object to stay")
-    screen(dual.wait_warning(far.node, "1 pod"))
+    screen(dual.wait_named(far.node, "1 pod"))
     screen(re.search(rf"{far.address6} (\(.*\))", far.node.weftctl("pods"))[1], "pods")
     restart(cluster, far.node, *dual.FLAGS)
     dual.reach(near, far.address6)
@@ -114,7 +114,7 @@ def test_disable_ipv6_on_the_node(cluster):
     near, far = pods_named(cluster, "dual")
     node, wanted = near.node, dual.state(near.node)
     node.sysctl("net/ipv6/conf/all/disable_ipv6", 1)
-    dual.wait_warning(node, "disable_ipv6=0")
+    dual.wait_named(node, "disable_ipv6=0")
     assert_new_pod_has_ipv4_only(node)
     follow_hint(node)
     dual.wait_state(node, wanted, "IPv6 to return")
@@ -134,7 +134,7 @@ def test_mtu_below_1280_and_back(cluster, screen):
     near, far = pods_named(cluster, "dual")
     node, wanted = near.node, dual.state(near.node)
     node.ip("link set eth0 mtu 1300")
-    screen(dual.wait_warning(node, "MTU", "1280"))
+    screen(dual.wait_named(node, "MTU", "1280"))
     assert_new_pod_has_ipv4_only(node)
     node.ip("link set eth0 mtu 1500")
     wait_no_fault(node)
@@ -156,11 +156,11 @@ def test_flag_on_all_nodes_changes_the_prefix(cluster, screen):
     n1, n2 = cluster.nodes
     n2.ip(f"route add unreachable {PREFIX[1]}")  # a wider route is no obstacle
     restart(cluster, n1, *dual.FLAGS, *PREFIX)
-    dual.wait_warning(n1, PREFIX[1], "n2")
+    dual.wait_named(n1, PREFIX[1], "n2")
     restart(cluster, n2, *dual.FLAGS, *PREFIX)
     for node in (n1, n2):
         wait_no_fault(node)
-        screen(dual.wait_warning(node, "1 pod", "an IPv6 address"))
+        screen(dual.wait_named(node, "1 pod", "an IPv6 address"))
     near, far = (node.pod("renumbered").attach() for node in cluster.nodes)
     assert far.address6.startswith("fd12:3456:789a:")
     dual.reach(near, far.address6)

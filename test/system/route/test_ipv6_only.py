@@ -108,7 +108,7 @@ def test_pod_without_ipv6_is_refused(odd):
 def test_node_without_forwarding_is_not_ready(odd, screen):
     node = odd.node
     node.sysctl(dual.FORWARDING, 0)
-    dual.wait_warning(node, "forwarding=1")
+    dual.wait_named(node, "forwarding=1")
     assert node.agent.status()["state"] != "ready"
     screen(refusal(odd))
     node.sysctl(dual.FORWARDING, 1)
@@ -131,7 +131,7 @@ def test_pod_keeps_its_family_when_the_node_gains_ipv4(cluster, near, far, recor
         assert_key_is_hidden(far)
         traffic.ask(cluster.outside, dual.card_of(node), PORT["hostPort"])
         stream.assert_no_loss()
-    screen(dual.wait_warning(node, "1 pod", "IPv4"))
+    screen(dual.wait_named(node, "1 pod", "IPv4"))
 
 
 def test_new_pod_has_ipv6_first(near, far):

@@ -170,7 +170,7 @@ def test_node_of_another_family_is_set_apart(cluster, pods, screen):
     options = n3.agent.options
     n3.ip(f"addr add {UNDERLAY}.13/24 dev eth0")
     n3.agent.restart(*options, "--node-ip", f"{UNDERLAY}.13", ready=False)
-    screen(dual.wait_warning(n1, "n3", "IPv4"), "n1")
+    screen(dual.wait_named(n1, "n3", "IPv4"), "n1")
     n3.agent.wait_warning("underlay", "IPv6")
     mtu.wait_tunnel(n3, 1450)
     wait_until(lambda: not traces_of(n1, pods[2]) or NotYet(traces_of(n1, pods[2])), 30,

@@ -17,7 +17,7 @@ def cluster():
 
 
 def test_status_names_the_boot_option(cluster):
-    dual.wait_warning(cluster.nodes[0], "ipv6.disable=1")
+    dual.wait_named(cluster.nodes[0], "ipv6.disable=1")
 
 
 def test_pods_work_with_ipv4_alone(cluster):

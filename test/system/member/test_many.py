@@ -16,7 +16,7 @@ import pytest
 from wefttest import Deadline, NotYet, random_seed, step, traffic
 from wefttest.many import Many
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.5)]
+pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 VICTIMS = 4  # of each fault in each round
 ROUNDS = 3   # at least

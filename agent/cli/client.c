@@ -165,7 +165,7 @@ static const char *refusal_code(const struct call *call, const Weft__Local__Answ
 		return answer->fault ? fault_code_name(answer->fault) : "rejected";
 	status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
 	return status && status->verdict && status->state != AGENT_IS_READY
-		       ? fault_code_name(status->verdict->kind)
+		       ? fault_code_name(status->verdict->code)
 		       : "try-later";
 }
 

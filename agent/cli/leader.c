@@ -22,7 +22,7 @@ static void print_text(const Weft__Local__Status *status, const Weft__Local__Ele
 	if (election->advice[0])
 		print_paragraph("warning", "%s", election->advice);
 	for (size_t i = 0; i < status->n_faults; i++)
-		if (status->faults[i]->kind == FAULT_LEADER_MISSING)
+		if (status->faults[i]->code == FAULT_LEADER_MISSING)
 			print_paragraph("next", "%s", status->faults[i]->next);
 }
 

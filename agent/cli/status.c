@@ -81,11 +81,11 @@ static void faults_print(const Weft__Local__Status *status)
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 
-		if (i == 0 && fault->kind == verdict->kind)
+		if (i == 0 && fault->code == verdict->code)
 			continue;
 		print_paragraph("also", "%s", format_fault(TEXT_BUF(SENTENCE), fault));
 		/* The hint for a symptom would contradict the cause above it. */
-		if (i == 0 || fault_row(fault->kind)->level != IS_PATH)
+		if (i == 0 || fault_row(fault->code)->level != IS_PATH)
 			print_advice(fault, false);
 	}
 	if (status->more_faults)
@@ -98,7 +98,7 @@ static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 	const Weft__Local__Fault *own = status->verdict;
 
 	json_text(json, "verdict", own ? format_fault(TEXT_BUF(SENTENCE), own) : NULL);
-	json_text(json, "code", own ? fault_code_name(own->kind) : NULL);
+	json_text(json, "code", own ? fault_code_name(own->code) : NULL);
 	json_text(json, "health", health_state_name(status->health));
 	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
@@ -183,7 +183,7 @@ static enum health_state evaluate_rows(struct arena *arena, const struct all *al
 	enum rank rank = all->rows[0].rank;
 
 	/* Rows carry no codes, so only the node itself can name its fault. */
-	ret->kind = rank == RANK_DOWN ? FAULT_DOWN : FAULT_CODES;
+	ret->code = rank == RANK_DOWN ? FAULT_DOWN : FAULT_CODES;
 	ret->next = arena_strdup(arena, "run 'weftctl status' there");
 	ret->what = arena_printf(arena, "%s %s",
 				 client_query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),

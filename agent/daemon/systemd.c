@@ -37,9 +37,9 @@ struct agent_systemd {
 static void note_verdict(struct agent *agent, const Weft__Local__Fault *verdict)
 {
 	const char *node = verdict->node;
-	uint32_t sum = agent->systemd->well ? 0 : crc32c(verdict->kind, node, strlen(node) + 1);
+	uint32_t sum = agent->systemd->well ? 0 : crc32c(verdict->code, node, strlen(node) + 1);
 
-	if (sum == agent->systemd->noted || verdict->kind == FAULT_MEASURING)
+	if (sum == agent->systemd->noted || verdict->code == FAULT_MEASURING)
 		return;
 	agent->systemd->noted = sum;
 	log_of_nodes(agent->log, LOG_OUTSIDER, LOG_DEBUG, verdict->what);

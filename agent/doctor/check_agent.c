@@ -219,21 +219,21 @@ static void report_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault
 	struct finding *finding;
 	struct ip ip;
 
-	if (is_claimed(ctx, fault->kind) && (own || fault_row(fault->kind)->level == IS_PATH))
+	if (is_claimed(ctx, fault->code) && (own || fault_row(fault->code)->level == IS_PATH))
 		return;
 	finding = doctor_add_fault(ctx, fault);
 	if (ctx->options.config.k8s)
 		return;
-	if (fault->kind == FAULT_BEHIND_NAT && doctor_parse_ip(fault->detail, &ip))
+	if (fault->code == FAULT_BEHIND_NAT && doctor_parse_ip(fault->detail, &ip))
 		finding->command = doctor_set_command(ctx, "WEFT_ADVERTISE", FMT_IP(ip));
 	/* Of two machines with one name or identity, the one that works must stay as it is. */
 	if (!own || status->state == AGENT_IS_READY)
 		return;
-	if (fault->kind == FAULT_DUPLICATE_IDENTITY && status->state == AGENT_IS_DENIED) {
+	if (fault->code == FAULT_DUPLICATE_IDENTITY && status->state == AGENT_IS_DENIED) {
 		finding->command = "systemctl stop weftd && weftd --reset=force";
 		finding->where = "the copy, not the original";
 	}
-	if (fault->kind == FAULT_NAME_IN_USE && status->uid.len >= 2 &&
+	if (fault->code == FAULT_NAME_IN_USE && status->uid.len >= 2 &&
 	    firewall_hint_is_plain(status->name))
 		finding->command =
 			doctor_set_command(ctx, "WEFT_NAME",
@@ -246,7 +246,7 @@ const char *check_status(struct doctor_ctx *ctx)
 	const Weft__Local__Status *status = ctx->status;
 
 	if (status->verdict && status->state != AGENT_IS_READY &&
-	    status->verdict->kind == FAULT_NOT_READY && !is_claimed(ctx, status->detail_code))
+	    status->verdict->code == FAULT_NOT_READY && !is_claimed(ctx, status->detail_code))
 		doctor_add_fault(ctx, status->verdict)->advice = NULL;
 	for (size_t i = 0; i < status->n_faults; i++)
 		report_fault(ctx, status->faults[i]);

@@ -19,7 +19,7 @@ enum {
 
 static bool is_unreachable(const Weft__Local__Fault *fault)
 {
-	return fault->kind >= FAULT_DEAF && fault->kind <= FAULT_UNREACHABLE;
+	return fault->code >= FAULT_DEAF && fault->code <= FAULT_UNREACHABLE;
 }
 
 /* ---- the underlay */
@@ -378,7 +378,7 @@ static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault 
 	struct finding *finding = doctor_add_fault(ctx, fault);
 	unsigned port = ctx->options.config.vxlan_port;
 
-	if (fault->kind == FAULT_ALL_UNREACHABLE) {
+	if (fault->code == FAULT_ALL_UNREACHABLE) {
 		finding->advice =
 			FMT("%s. Where you cannot (VMware NSX), the command chooses another port",
 			    fault->next);
@@ -386,7 +386,7 @@ static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault 
 			ctx, "WEFT_VXLAN_PORT",
 			FMT("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
 		finding->where = "every node";
-	} else if ((ours || fault->kind == FAULT_UNREACHABLE) &&
+	} else if ((ours || fault->code == FAULT_UNREACHABLE) &&
 		   firewall_hint_is_plain(fault->from) && firewall_hint_is_plain(fault->to)) {
 		finding->command = FMT("weftctl trace %s %s", fault->from, fault->to);
 		finding->where = streq(fault->from, ctx->status->name) ? NULL : fault->from;
@@ -409,7 +409,7 @@ const char *check_tunnel(struct doctor_ctx *ctx)
 
 		if (!is_unreachable(fault))
 			continue;
-		doctor_claim(ctx, fault->kind);
+		doctor_claim(ctx, fault->code);
 		if (!dropped && !probed)
 			dropped = check_probes(ctx, WEFT_TUNNEL_NAME) ||
 				  (encrypts && check_probes(ctx, WEFT_WG_NAME));

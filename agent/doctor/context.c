@@ -37,7 +37,7 @@ struct finding *doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Faul
 
 	*finding = (struct finding){
 		.fact = *fault->why ? FMT("%s: %s", fault->what, fault->why) : fault->what,
-		.effect = fault_row(fault->kind)->effect,
+		.effect = fault_row(fault->code)->effect,
 		.advice = *fault->command ? NULL : fault->next,
 		.command = far               ? "weftctl doctor"
 			   : *fault->command ? fault->command
@@ -52,7 +52,7 @@ static const Weft__Local__Fault *find_own_fault(const Weft__Local__Status *statu
 						enum fault_code code)
 {
 	for (size_t i = 0; status && i < status->n_faults; i++)
-		if (status->faults[i]->kind == code && streq(status->faults[i]->node, status->name))
+		if (status->faults[i]->code == code && streq(status->faults[i]->node, status->name))
 			return status->faults[i];
 	return NULL;
 }

@@ -219,7 +219,7 @@ bool datagrams_has_fault(struct node *node, enum fault_code code)
 	Weft__Local__Status report = faults_of(node);
 
 	for (size_t i = 0; i < report.n_faults; i++)
-		if (report.faults[i]->kind == code)
+		if (report.faults[i]->code == code)
 			return true;
 	return false;
 }
@@ -232,9 +232,9 @@ static bool is_true(const struct world *world, const Weft__Local__Fault *fault)
 
 		if (!core || strcmp(core->node.settings.name, fault->node) != 0)
 			continue;
-		if (fault->kind == FAULT_NOT_READY)
+		if (fault->code == FAULT_NOT_READY)
 			return health_agent_state(&core->status) != AGENT_IS_READY;
-		return fault->kind == FAULT_FOREIGN_PODS && report_foreign_pods(&core->status);
+		return fault->code == FAULT_FOREIGN_PODS && report_foreign_pods(&core->status);
 	}
 	return false;
 }

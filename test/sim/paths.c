@@ -54,7 +54,7 @@ static void limit_node(struct world *world, uint32_t n, enum unreachable directi
 
 /* What the first fault in a node's status must be. A member that is NULL matches anything. */
 struct expected_fault {
-	enum fault_code kind;
+	enum fault_code code;
 	const char *node, *from, *to;
 	const char
 		*values; /* for fnmatch(): the names and numbers in its text, without the words */
@@ -70,7 +70,7 @@ static bool fits(const char *pattern, const char *text)
 
 static bool is_expected(Weft__Local__Fault fault, struct expected_fault expected)
 {
-	return fault.kind == expected.kind && fits(expected.node, fault.node) &&
+	return fault.code == expected.code && fits(expected.node, fault.node) &&
 	       fits(expected.from, fault.from) && fits(expected.to, fault.to) &&
 	       fits(expected.values, fault.what);
 }
@@ -93,12 +93,12 @@ static int64_t await_verdict(struct world *world, struct expected_fault expected
 		if (world->now_ms - from_ms >= within_ms)
 			world_violation(world, "story", "n%u says '%s', not '%s'", n,
 					datagrams_verdict(nth(world, n)).what,
-					fault_code_name(expected.kind));
+					fault_code_name(expected.code));
 		pass(world, POLL_MS);
 		n = 1;
 	}
 	world_say(world, 0, "after %" PRId64 " ms all say: %s", world->now_ms - from_ms,
-		  fault_code_name(expected.kind));
+		  fault_code_name(expected.code));
 	return world->now_ms - from_ms;
 }
 

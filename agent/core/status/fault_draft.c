@@ -37,7 +37,7 @@ static const char *expand(struct status_ctx *ctx, const struct fault_draft *faul
 
 Weft__Local__Fault *fault_draft_complete(struct status_ctx *ctx, struct fault_draft fault)
 {
-	const struct fault_row *row = fault_row(fault.kind);
+	const struct fault_row *row = fault_row(fault.code);
 	Weft__Local__Fault *ret = REPORT_NEW(ctx, fault);
 	bool k8s = ctx->settings->k8s;
 
@@ -51,7 +51,7 @@ Weft__Local__Fault *fault_draft_complete(struct status_ctx *ctx, struct fault_dr
 					      : "");
 	if (!fault.next)
 		fault.next = expand(ctx, &fault, k8s && row->k8s_hint ? row->k8s_hint : row->hint);
-	ret->kind = fault.kind;
+	ret->code = fault.code;
 	ret->what = fault.what;
 	ret->effect = row->effect ?: "";
 	ret->next = fault.next;

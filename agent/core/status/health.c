@@ -154,7 +154,7 @@ void health_announce(struct status_ctx *ctx)
 	if (report->n_faults) {
 		const struct peer_row *row = ledger_peer(ctx->view, report->faults[0]->node);
 
-		cause.cause = (uint8_t)report->faults[0]->kind;
+		cause.cause = (uint8_t)report->faults[0]->code;
 		if (row && !uid_eq(&row->uid, &ctx->settings->uid))
 			cause.peer = row->uid;
 	} else if (!ctx->settings->gossip_only && health_agent_state(ctx) != AGENT_IS_READY &&

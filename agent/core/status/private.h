@@ -32,7 +32,7 @@ struct instant health_deadline(const struct status_ctx *ctx);
 
 /* A fault or warning as it is found, before it is worded. Each text may be NULL. */
 struct fault_draft {
-	enum fault_code kind;
+	enum fault_code code;
 	const char *node, *peer, *detail;
 	const char *what, *next; /* they replace the sentences of weft/faults.h */
 	const char *why;         /* the evidence; it may name pods */

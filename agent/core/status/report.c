@@ -50,7 +50,7 @@ static void add_warning(struct status_ctx *ctx, Weft__Local__Status *report,
 	if (!report->warnings)
 		report->warnings = report_new_list(ctx, REPORT_MAX);
 	warning = report->warnings[report->n_warnings++] = REPORT_NEW(ctx, warning);
-	warning->code = fault->kind;
+	warning->code = fault->code;
 	warning->text = text;
 	warning->what = fault->what;
 }
@@ -66,7 +66,7 @@ void report_warn(struct status_ctx *ctx, Weft__Local__Status *report, enum fault
 static bool has_fault(const Weft__Local__Status *report, const Weft__Local__Fault *fault)
 {
 	for (size_t i = 0; i < report->n_faults; i++)
-		if (report->faults[i]->kind == fault->kind &&
+		if (report->faults[i]->code == fault->code &&
 		    strcmp(report->faults[i]->node, fault->node) == 0)
 			return true;
 	return false;
@@ -75,11 +75,11 @@ static bool has_fault(const Weft__Local__Status *report, const Weft__Local__Faul
 /* The faults are kept in the order of their levels, so that a cause stands before its symptoms. */
 void report_add(struct status_ctx *ctx, Weft__Local__Status *report, struct fault_draft draft)
 {
-	const struct fault_row *row = fault_row(draft.kind);
+	const struct fault_row *row = fault_row(draft.code);
 	Weft__Local__Fault *fault = fault_draft_complete(ctx, draft);
 	size_t at = report->n_faults;
 
-	if (!fault->since_s && draft.kind == ctx->route->paths.cause.cause)
+	if (!fault->since_s && draft.code == ctx->route->paths.cause.cause)
 		fault->since_s = (uint64_t)ctx->route->paths.cause.minute * 60;
 	if (draft.harmless || row->level >= IS_WARNING) {
 		add_warning(ctx, report, fault,
@@ -91,7 +91,7 @@ void report_add(struct status_ctx *ctx, Weft__Local__Status *report, struct faul
 		return;
 	if (!report->faults)
 		report->faults = report_new_list(ctx, REPORT_MAX);
-	for (; at > 0 && fault_row(report->faults[at - 1]->kind)->level > row->level; at--)
+	for (; at > 0 && fault_row(report->faults[at - 1]->code)->level > row->level; at--)
 		report->faults[at] = report->faults[at - 1];
 	report->faults[at] = fault;
 	report->n_faults++;

@@ -20,7 +20,7 @@ static void add_own(struct status_ctx *ctx, Weft__Local__Status *report, enum fa
 {
 	if (why && *why)
 		report_add(ctx, report,
-			   (struct fault_draft){ .kind = code,
+			   (struct fault_draft){ .code = code,
 						 .node = ctx->settings->name,
 						 .why = why,
 						 .command = command });
@@ -46,7 +46,7 @@ static void add_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 		report_add(
 			ctx, report,
 			(struct fault_draft){
-				.kind = FAULT_NO_IPV6,
+				.code = FAULT_NO_IPV6,
 				.node = self,
 				.next = no_ipv6,
 				.what = !ipv6_exceeds_mtu(ctx->ipam)
@@ -126,7 +126,7 @@ static void add_host(struct status_ctx *ctx, Weft__Local__Status *report,
 		     const struct host_fault *found)
 {
 	struct fault_draft fault = {
-		.kind = found->code,
+		.code = found->code,
 		.node = uid_is_zero(&found->peer) ? ctx->settings->name
 						  : node_name_of(ctx->node, &found->peer),
 		.why = found->fact,
@@ -188,7 +188,7 @@ static void add_nat(struct status_ctx *ctx, Weft__Local__Status *report, const s
 	if (is_translated && never_worked && !nat_separates(ctx->route, &conn->uid))
 		report_add(ctx, report,
 			   (struct fault_draft){
-				   .kind = FAULT_BEHIND_NAT,
+				   .code = FAULT_BEHIND_NAT,
 				   .node = conn->name,
 				   .detail = report_text_ip(ctx, seen),
 				   .why = out_text(
@@ -209,7 +209,7 @@ static void add_same_name(struct status_ctx *ctx, Weft__Local__Status *report,
 		report_add(
 			ctx, report,
 			(struct fault_draft){
-				.kind = FAULT_NAME_IN_USE,
+				.code = FAULT_NAME_IN_USE,
 				.node = conn->name,
 				.why = out_text(ctx->out, "the second is at %s",
 						report_text_ip(ctx, endpoint_ip(&conn->remote))) });
@@ -226,7 +226,7 @@ static bool is_lost(struct status_ctx *ctx, const struct uid *uid)
 static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct wrong_key *last = &ctx->member->conns.wrong_key;
-	struct fault_draft fault = { .kind = FAULT_WRONG_SECRET,
+	struct fault_draft fault = { .code = FAULT_WRONG_SECRET,
 				     .node = ctx->settings->name,
 				     .harmless = true };
 	const Weft__Local__Target *first;
@@ -235,7 +235,7 @@ static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report
 	if (n) {
 		report_add(ctx, report,
 			   (struct fault_draft){
-				   .kind = first->state == TARGET_WRONG_SECRET ? FAULT_WRONG_SECRET
+				   .code = first->state == TARGET_WRONG_SECRET ? FAULT_WRONG_SECRET
 									       : FAULT_REFUSED,
 				   .node = fault.node,
 				   .peer = n > 1 && first->state != TARGET_WRONG_SECRET
@@ -255,7 +255,7 @@ static void add_wrong_secret(struct status_ctx *ctx, Weft__Local__Status *report
 
 		if (row->status == PEER_ATTACHED && ip_eq(&ip, &last->ip) &&
 		    is_lost(ctx, &row->uid))
-			fault = (struct fault_draft){ .kind = FAULT_WRONG_SECRET,
+			fault = (struct fault_draft){ .code = FAULT_WRONG_SECRET,
 						      .node = row->name,
 						      .peer = ctx->settings->name };
 	}
@@ -269,7 +269,7 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 
 	if (copy)
 		report_add(ctx, report,
-			   (struct fault_draft){ .kind = FAULT_DUPLICATE_IDENTITY,
+			   (struct fault_draft){ .code = FAULT_DUPLICATE_IDENTITY,
 						 .node = self,
 						 .why = copy,
 						 .harmless = ctx->node->id_state != ID_DUPLICATE });
@@ -293,13 +293,13 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 	if (refusal)
 		report_add(ctx, report,
 			   (struct fault_draft){
-				   .kind = FAULT_STORE_REFUSES, .node = self, .detail = refusal });
+				   .code = FAULT_STORE_REFUSES, .node = self, .detail = refusal });
 	if (ctx->member->conns.flaps.n >= 3 &&
 	    instant_diff_ms(ctx->out->now, ctx->member->conns.flaps.at) < CONN_FLAP_MS)
 		report_add(
 			ctx, report,
 			(struct fault_draft){
-				.kind = FAULT_FLAPPING,
+				.code = FAULT_FLAPPING,
 				.node = self,
 				.peer = node_name_of(ctx->node, &ctx->member->conns.flaps.peer) });
 	if (dial_back_fails(ctx->member))

@@ -11,7 +11,7 @@ enum { FAULTS_SHOWN = 8, EDGES_MAX = 256 };
 struct edge {
 	const char *from, *to;
 	const char *witness;  /* the only node that reports it, unless that is us */
-	enum fault_code kind; /* FAULT_NONE: it is shown already */
+	enum fault_code code; /* FAULT_NONE: it is shown already */
 	uint32_t minute;
 	uint16_t mtu;
 	uint32_t loss_percent;
@@ -60,7 +60,7 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 	struct status_ctx *ctx = found->ctx;
 	bool of_peer = !uid_is_zero(&cause->peer);
 	struct fault_draft fault = {
-		.kind = cause->cause,
+		.code = cause->cause,
 		.node = of_peer ? node_name_of(ctx->node, &cause->peer) : finder,
 		.witness = of_peer ? finder : NULL,
 		.next = of_peer || cause->cause == FAULT_NO_FILES
@@ -70,8 +70,8 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 	};
 
 	/* A node can see only a few faults of another one. */
-	if (of_peer ? fault.kind >= FAULT_NAME_IN_USE && fault.kind <= FAULT_WRONG_SECRET
-		    : fault_row(fault.kind)->level <= IS_ABSENCE)
+	if (of_peer ? fault.code >= FAULT_NAME_IN_USE && fault.code <= FAULT_WRONG_SECRET
+		    : fault_row(fault.code)->level <= IS_ABSENCE)
 		add_fault(found, fault);
 }
 
@@ -99,16 +99,16 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 		if (found->added_all_unreachable)
 			return;
 		found->added_all_unreachable = true;
-		fault.kind = FAULT_ALL_UNREACHABLE;
+		fault.code = FAULT_ALL_UNREACHABLE;
 		fault.node = NULL;
 	} else if (unreachable == UNREACHABLE_IN) {
-		fault.kind = FAULT_DEAF;
+		fault.code = FAULT_DEAF;
 		fault.to = name;
 	} else if (unreachable == UNREACHABLE_OUT) {
-		fault.kind = FAULT_MUTE;
+		fault.code = FAULT_MUTE;
 		fault.from = name;
 	} else {
-		fault.kind = FAULT_CUT_OFF;
+		fault.code = FAULT_CUT_OFF;
 		fault.to = name;
 	}
 	add_fault(found, fault);
@@ -124,7 +124,7 @@ static void add_edge(struct fault_list *found, struct edge edge)
 		bool reverse = known->from == edge.to && known->to == edge.from;
 		bool same_pair = same || reverse;
 
-		if (!same_pair || known->kind != edge.kind || edge.mtu)
+		if (!same_pair || known->code != edge.code || edge.mtu)
 			continue;
 		known->witness = known->witness == edge.witness ? edge.witness : NULL;
 		if (reverse)
@@ -149,7 +149,7 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 			    .witness = ours ? NULL : name,
 			    .minute = fault->minute,
 			    .ours = ours,
-			    .kind = FAULT_UNREACHABLE,
+			    .code = FAULT_UNREACHABLE,
 			    .no_tcp = fault->no_tcp };
 	struct edge in = out;
 	uint8_t near = unreachable_from_all(ctx, origin), far;
@@ -164,7 +164,7 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	    !(far & UNREACHABLE_OUT))
 		add_edge(found, in);
 	if (!fault->unreachable) {
-		out.kind = fault->mtu      ? FAULT_SMALL_PACKETS
+		out.code = fault->mtu      ? FAULT_SMALL_PACKETS
 			   : fault->no_tcp ? FAULT_TCP_LOST
 					   : FAULT_PACKET_LOSS;
 		out.loss_percent = fault->loss_percent;
@@ -186,10 +186,10 @@ struct group {
 static const char *peer_in_group(struct group group, const struct edge *edge)
 {
 	const char *node = group.inward ? group.first->to : group.first->from;
-	bool partial = edge->kind == FAULT_PACKET_LOSS || edge->kind == FAULT_TCP_LOST;
+	bool partial = edge->code == FAULT_PACKET_LOSS || edge->code == FAULT_TCP_LOST;
 	bool any_way = partial || edge->both_ways;
 
-	if (edge->kind != group.first->kind ||
+	if (edge->code != group.first->code ||
 	    (!partial && edge->both_ways != group.first->both_ways))
 		return NULL;
 	if (edge->to == node && (any_way || group.inward))
@@ -206,10 +206,10 @@ static struct group largest_group(const struct fault_list *found)
 
 	for (size_t i = 0; i < 2 * found->n_edges; i++) {
 		struct group group = { &found->edges[i / 2],
-				       i % 2 == (found->edges[i / 2].kind == FAULT_TCP_LOST) };
+				       i % 2 == (found->edges[i / 2].code == FAULT_TCP_LOST) };
 		size_t n = group.first->ours ? EDGES_MAX : 0;
 
-		if (group.first->kind == FAULT_NONE)
+		if (group.first->code == FAULT_NONE)
 			continue;
 		for (size_t j = 0; j < found->n_edges; j++)
 			n += peer_in_group(group, &found->edges[j]) != NULL;
@@ -245,7 +245,7 @@ static struct edge merge_group(struct fault_list *found, struct group group)
 			sum.both_ways = true;
 		percents += edge->loss_percent;
 		sum.loss_percent = (uint32_t)(percents / n);
-		edge->kind = FAULT_NONE;
+		edge->code = FAULT_NONE;
 	}
 	if (n == 2)
 		*list = out_text(out, "%s and %s", names[0], names[1]);
@@ -273,7 +273,7 @@ static void add_group(struct fault_list *found, struct group group)
 	const char *others = group.inward ? sum.from : sum.to;
 	const char *where = sum.both_ways ? out_text(out, "between %s and %s", node, others)
 					  : out_text(out, "from %s to %s", sum.from, sum.to);
-	struct fault_draft fault = { .kind = sum.kind,
+	struct fault_draft fault = { .code = sum.code,
 				     .peer = others,
 				     .node = node,
 				     .witness = sum.witness,
@@ -281,20 +281,20 @@ static void add_group(struct fault_list *found, struct group group)
 	uint32_t carried = sum.mtu + ctx->node->underlay.mtu - node_pod_mtu(&ctx->node->underlay);
 
 	found->unconfirmed = !sum.ours;
-	if (sum.kind == FAULT_UNREACHABLE) { /* otherwise a trace's one packet may well pass */
+	if (sum.code == FAULT_UNREACHABLE) { /* otherwise a trace's one packet may well pass */
 		fault.from = group.first->from;
 		fault.to = group.first->to;
 		if (is_behind_nat(ctx, fault.from) && is_behind_nat(ctx, fault.to))
 			fault.next = "behind NAT they need a public node with WEFT_BE_RELAY=on";
 	}
-	if (sum.kind == FAULT_SMALL_PACKETS) {
+	if (sum.code == FAULT_SMALL_PACKETS) {
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
 				      sum.mtu, sum.from, sum.to);
 		fault.detail = out_text(out, "%u", carried);
-	} else if (sum.kind == FAULT_PACKET_LOSS) {
+	} else if (sum.code == FAULT_PACKET_LOSS) {
 		fault.what =
 			out_text(out, "%u%% of the packets %s are lost", sum.loss_percent, where);
-	} else if (sum.kind == FAULT_TCP_LOST) {
+	} else if (sum.code == FAULT_TCP_LOST) {
 		fault.detail = out_text(out, "%u", probe_port_beside(ctx->settings->vxlan_port));
 	} else if (sum.both_ways) {
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);

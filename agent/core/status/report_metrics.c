@@ -57,10 +57,10 @@ static void add_faults(struct status_ctx *ctx, struct scrape *scrape)
 
 	for (size_t i = 0; i < report->n_faults; i++) {
 		const Weft__Local__Fault *fault = report->faults[i];
-		const struct fault_row *row = fault_row(fault->kind);
+		const struct fault_row *row = fault_row(fault->code);
 		size_t first = 0;
 
-		while (report->faults[first]->kind != fault->kind ||
+		while (report->faults[first]->code != fault->code ||
 		       strcmp(report->faults[first]->node, fault->node) != 0)
 			first++;
 		if (first == i)
@@ -72,7 +72,7 @@ static void add_faults(struct status_ctx *ctx, struct scrape *scrape)
 							       row->effect },
 						   .value = i + 1 });
 	}
-	metrics_add(scrape, METRIC_VERDICT, fault_code_name(report->verdict->kind), report->health);
+	metrics_add(scrape, METRIC_VERDICT, fault_code_name(report->verdict->code), report->health);
 }
 
 static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)

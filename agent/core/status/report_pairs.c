@@ -114,10 +114,10 @@ static const char *hint_of(struct status_ctx *ctx, const struct wg_facts *facts,
 
 /* Reports the group, with the reason of its first pair. */
 static void add_group(struct status_ctx *ctx, Weft__Local__Status *report, struct group group,
-		      enum fault_code kind, const char *effect)
+		      enum fault_code code, const char *effect)
 {
 	const char *self = ctx->settings->name, *name, *more;
-	struct fault_draft fault = { kind };
+	struct fault_draft fault = { code };
 	struct wg_facts facts;
 
 	if (group.n == 0)
@@ -126,8 +126,8 @@ static void add_group(struct status_ctx *ctx, Weft__Local__Status *report, struc
 	fault.node = name = node_name_of(ctx->node, group.first);
 	if (facts.blocker == BLOCKER_OWN_ERROR || facts.blocker == BLOCKER_OWN_KERNEL)
 		fault.node = self;
-	if (kind == FAULT_ENCRYPTION && fault.node == self && *wg_trouble_text(ctx->route))
-		fault.kind = FAULT_NO_WIREGUARD;
+	if (code == FAULT_ENCRYPTION && fault.node == self && *wg_trouble_text(ctx->route))
+		fault.code = FAULT_NO_WIREGUARD;
 	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
 	fault.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
 			      reason_of(ctx, &facts, name) ?: "cause unknown");

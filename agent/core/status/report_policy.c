@@ -68,7 +68,7 @@ void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
 	if (ret->state == POLICY_IS_WAITING && enforce_obstacle(ctx->policy))
 		report_add(ctx, report,
-			   (struct fault_draft){ .kind = FAULT_NO_POLICY,
+			   (struct fault_draft){ .code = FAULT_NO_POLICY,
 						 .node = report->name,
 						 .why = enforce_obstacle(ctx->policy) });
 	if (*ctx->policy->store.log.trouble)

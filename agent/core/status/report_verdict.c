@@ -93,16 +93,16 @@ static size_t group_nodes(const struct status_ctx *ctx, struct group groups[stat
 
 /* "n3 is down", "n3, n4 and 7 more are down" */
 static struct fault_draft fault_of_group(struct status_ctx *ctx, const struct group *group,
-					 enum fault_code kind, const char *many)
+					 enum fault_code code, const char *many)
 {
 	const char *const *names = group->names;
-	struct fault_draft fault = { .kind = kind,
+	struct fault_draft fault = { .code = code,
 				     .node = names[0],
 				     .peer = ctx->settings->name,
 				     .since_s = wall_s_of(ctx, group->since) };
 
 	/* Only a leader can forget a node. */
-	if (kind != FAULT_LATE && report_leader_state(ctx) == LEADER_IS_MISSING)
+	if (code != FAULT_LATE && report_leader_state(ctx) == LEADER_IS_MISSING)
 		fault.next = "start the machine or its agent";
 	if (group->n == 2)
 		fault.what = out_text(ctx->out, "%s and %s %s", names[0], names[1], many);
@@ -145,7 +145,7 @@ static struct fault_draft fault_of_alone(struct status_ctx *ctx, const struct gr
 			    groups[SILENT].n ? groups[SILENT].since : disconnected_since(ctx));
 
 	return (struct fault_draft){
-		.kind = FAULT_ALONE,
+		.code = FAULT_ALONE,
 		.node = ctx->settings->name,
 		.detail = out_text(ctx->out, "%zu", n_others),
 		.since_s = wall_s_of(ctx, since),
@@ -211,7 +211,7 @@ static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *repo
 		return false;
 	report_add(ctx, report,
 		   (struct fault_draft){
-			   .kind = FAULT_LEADER_MISSING,
+			   .code = FAULT_LEADER_MISSING,
 			   .node = report->leader,
 			   .since_s = wall_s_of(ctx, since),
 			   .next = leader->store == LEDGER_IN_ETCD
@@ -221,10 +221,10 @@ static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *repo
 }
 
 static void add_group(struct status_ctx *ctx, Weft__Local__Status *report,
-		      const struct group *group, enum fault_code kind, const char *many)
+		      const struct group *group, enum fault_code code, const char *many)
 {
 	if (group->n)
-		report_add(ctx, report, fault_of_group(ctx, group, kind, many));
+		report_add(ctx, report, fault_of_group(ctx, group, code, many));
 }
 
 static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
@@ -251,7 +251,7 @@ static struct fault_draft verdict_of_unready(struct status_ctx *ctx,
 					     const Weft__Local__Status *report)
 {
 	return (struct fault_draft){
-		.kind = report->detail_code == FAULT_NO_ADDRESS ? FAULT_NO_ADDRESS
+		.code = report->detail_code == FAULT_NO_ADDRESS ? FAULT_NO_ADDRESS
 								: FAULT_NOT_READY,
 		.node = report->name,
 		.why = report->detail,
@@ -278,15 +278,15 @@ static struct fault_draft verdict_of_unsure(struct status_ctx *ctx, const struct
 		verdict = fault_of_group(ctx, &groups[UNHEARD], FAULT_UNHEARD,
 					 "have not been heard of");
 	} else if (n_others > groups[OFF].n && !instant_is_never(disconnected_since(ctx))) {
-		verdict.kind = FAULT_LATE;
+		verdict.code = FAULT_LATE;
 		verdict.what = out_text(ctx->out, "%s has no connection to another node",
 					ctx->settings->name);
 		verdict.check = "run 'weftctl doctor'";
 	} else if (n_changing) {
-		verdict.kind = FAULT_ENCRYPTING;
+		verdict.code = FAULT_ENCRYPTING;
 		verdict.detail = out_text(ctx->out, "%u pair%s", n_changing, plural(n_changing));
 	} else if (n) {
-		verdict.kind = FAULT_MEASURING;
+		verdict.code = FAULT_MEASURING;
 		verdict.detail = out_text(ctx->out, "%zu path%s", n, plural(n));
 	}
 	return verdict;
@@ -297,7 +297,7 @@ static struct fault_draft verdict_of_well(struct status_ctx *ctx, const Weft__Lo
 {
 	const char *nodes = n_others ? out_text(ctx->out, "%zu nodes", n_others + 1)
 				     : out_text(ctx->out, "%s, the only node", report->name);
-	struct fault_draft well = { .kind = FAULT_NONE, .next = "" };
+	struct fault_draft well = { .code = FAULT_NONE, .next = "" };
 
 	if (report->auth_none)
 		well.what = out_text(ctx->out,
@@ -311,7 +311,7 @@ static struct fault_draft verdict_of_well(struct status_ctx *ctx, const Weft__Lo
 		well.what = out_text(ctx->out, "nothing is broken on %s, but %s", nodes,
 				     report->warnings[0]->what);
 	if (report->n_warnings)
-		well.kind = report->warnings[0]->code;
+		well.code = report->warnings[0]->code;
 	return well;
 }
 
@@ -320,11 +320,11 @@ static struct fault_draft verdict_of_well(struct status_ctx *ctx, const Weft__Lo
 static bool explains_unready(const struct status_ctx *ctx, const Weft__Local__Status *report,
 			     const Weft__Local__Fault *fault)
 {
-	if (fault->kind == FAULT_NO_ENCRYPTION)
+	if (fault->code == FAULT_NO_ENCRYPTION)
 		return wg_cut_off(&ctx->route->wg);
-	if (fault->kind == FAULT_LEADER_MISSING || fault->kind == FAULT_STORE_REFUSES)
+	if (fault->code == FAULT_LEADER_MISSING || fault->code == FAULT_STORE_REFUSES)
 		return report->detail_code == FAULT_NONE || report->detail_code == FAULT_NO_ADDRESS;
-	return (fault_row(fault->kind)->level == IS_CAUSE || fault->kind == FAULT_DISK) &&
+	return (fault_row(fault->code)->level == IS_CAUSE || fault->code == FAULT_DISK) &&
 	       strcmp(fault->node, report->name) == 0;
 }
 
@@ -345,8 +345,8 @@ void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report)
 		verdict = verdict_of_unready(ctx, report);
 	} else {
 		verdict = verdict_of_unsure(ctx, groups, n_others);
-		report->health = verdict.kind ? HEALTH_UNSURE : HEALTH_WELL;
-		if (!verdict.kind)
+		report->health = verdict.code ? HEALTH_UNSURE : HEALTH_WELL;
+		if (!verdict.code)
 			verdict = verdict_of_well(ctx, report, n_others - groups[OFF].n);
 	}
 	report->verdict = fault_draft_complete(ctx, verdict);

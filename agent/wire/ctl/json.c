@@ -81,7 +81,7 @@ static const struct field_rule {
 	{ FIELD(Explanation, verdict), .code_name = verdict_name },
 	{ FIELD(Explanation, kubernetes), .omitted = true },
 	{ FIELD(Encryption, trouble_command), .omitted = true },
-	{ FIELD(Fault, kind), .code_name = fault_code_name, .key = "code" },
+	{ FIELD(Fault, code), .code_name = fault_code_name },
 	{ FIELD(Fault, detail), .omitted = true },
 	{ FIELD(Fault, from), .omitted = true },
 	{ FIELD(Fault, to), .omitted = true },

@@ -75,7 +75,7 @@ static cJSON *fault_of(const Weft__Local__Fault *fault)
 	JSON_FIELD(json, fault, check);
 	JSON_FIELD(json, fault, witness);
 	JSON_FIELD(json, fault, since_s);
-	cJSON_AddBoolToObject(json, "symptom", fault_row(fault->kind)->level == IS_PATH);
+	cJSON_AddBoolToObject(json, "symptom", fault_row(fault->code)->level == IS_PATH);
 	return json;
 }
 

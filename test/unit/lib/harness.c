@@ -517,7 +517,7 @@ bool harness_has_fault(struct harness *h, enum fault_code code)
 		if (status->warnings[i]->code == code)
 			return true;
 	for (size_t i = 0; i < status->n_faults; i++)
-		if (status->faults[i]->kind == code)
+		if (status->faults[i]->code == code)
 			return true;
 	return false;
 }

@@ -50,7 +50,7 @@ static const char *no_ipv6_hint(struct harness *h)
 	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_faults; i++)
-		if (status->faults[i]->kind == FAULT_NO_IPV6)
+		if (status->faults[i]->code == FAULT_NO_IPV6)
 			return status->faults[i]->next;
 	REQUIRE(!"the status has FAULT_NO_IPV6");
 }

@@ -389,7 +389,7 @@ TEST(pods_in_foreign_blocks_are_reported)
 	REQUIRE(status->n_pods == 2);
 	CHECK_INT(status->pods[0]->state, POD_IS_UP);
 	CHECK_INT(status->pods[1]->state, POD_IS_FOREIGN);
-	REQUIRE(status->verdict->kind == FAULT_FOREIGN_PODS);
+	REQUIRE(status->verdict->code == FAULT_FOREIGN_PODS);
 	CHECK_SCREEN(status->verdict->why);
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &news });
 	CHECK_SCREEN(h->k8s.lost);

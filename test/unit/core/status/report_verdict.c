@@ -41,7 +41,7 @@ static const Weft__Local__Status *status(void)
 static void check_verdict(enum health_state health, enum fault_code code, const char *node)
 {
 	CHECK_INT(status()->health, health);
-	CHECK_STR(fault_code_name(status()->verdict->kind), fault_code_name(code));
+	CHECK_STR(fault_code_name(status()->verdict->code), fault_code_name(code));
 	if (node)
 		CHECK_STR(status()->verdict->node, node);
 	CHECK_SCREEN(status()->verdict->what);
@@ -152,7 +152,7 @@ TEST(an_unreachable_path_comes_before_a_node_that_is_down)
 	check_verdict(HEALTH_BROKEN, FAULT_UNREACHABLE, "node-5");
 	CHECK_SCREEN(status()->verdict->check);
 	REQUIRE(status()->n_faults == 2);
-	CHECK_STR(fault_code_name(status()->faults[1]->kind), "down");
+	CHECK_STR(fault_code_name(status()->faults[1]->code), "down");
 	harness_done(&harness);
 }
 
@@ -199,7 +199,7 @@ TEST(a_wrong_secret_has_its_own_code)
 					       .fault = CONN_FAULT_WRONG_KEY } });
 	REQUIRE(status()->n_targets == 1);
 	CHECK_INT(status()->targets[0]->state, TARGET_WRONG_SECRET);
-	CHECK_INT(status()->verdict->kind, FAULT_WRONG_SECRET);
+	CHECK_INT(status()->verdict->code, FAULT_WRONG_SECRET);
 	harness_done(&harness);
 }
 
@@ -231,7 +231,7 @@ TEST(a_node_that_is_off_for_long_is_a_warning)
 	check_verdict(HEALTH_BROKEN, FAULT_DOWN, "node-7");
 	wait_s(1);
 	CHECK_INT(status()->health, HEALTH_WELL);
-	CHECK_INT(status()->verdict->kind, FAULT_OFF);
+	CHECK_INT(status()->verdict->code, FAULT_OFF);
 	harness_done(&harness);
 }
 
@@ -265,10 +265,10 @@ TEST(a_stranger_with_another_secret_breaks_nothing)
 	event.type = EVENT_CONN_CLOSED;
 	event.conn.fault = CONN_FAULT_WRONG_KEY;
 	harness_step(&harness, event);
-	CHECK_INT(status()->verdict->kind, FAULT_WRONG_SECRET);
+	CHECK_INT(status()->verdict->code, FAULT_WRONG_SECRET);
 	CHECK_INT(status()->health, HEALTH_WELL);
 	wait_s(30);
-	CHECK_INT(status()->verdict->kind, FAULT_NONE);
+	CHECK_INT(status()->verdict->code, FAULT_NONE);
 	harness_done(&harness);
 }
 

@@ -98,8 +98,8 @@ static void print_peers(struct arena *arena, const Weft__Local__Status *status, 
 			print_table_cell(&table, "CONN", "%s", peer_conn_name(peer->connection));
 			print_table_cell(&table, "ENDPOINT", "%s",
 					 *peer->endpoint ? peer->endpoint : "-");
-			print_table_cell(&table, "NODE ADDRESS", "%s",
-					 *peer->node_ip ? peer->node_ip : "-");
+			print_table_cell(&table, "OVERLAY IP", "%s",
+					 *peer->overlay_ip ? peer->overlay_ip : "-");
 			print_table_cell(&table, ">BLOCKS", "%u", peer->blocks);
 		}
 		if (*peer->why)

@@ -430,9 +430,9 @@ static void print_node(const Weft__Local__Status *status)
 			status->auth_none ? ", NO SECRET" : "");
 	print_paragraph("agent", "weftd %s, pid %u, up %s", status->agent_version, status->pid,
 			print_format_age(TEXT_BUF(AGE), status->uptime_ms));
-	if (*status->node_ip)
+	if (*status->overlay_ip)
 		print_paragraph("address", "%s is this node's own address in the range",
-				status->node_ip);
+				status->overlay_ip);
 	if (*status->underlay)
 		print_paragraph("underlay", "%s; MTU of pods %u",
 				*status->underlay_reason ? status->underlay_reason
@@ -480,7 +480,8 @@ static void print_cluster(const Weft__Local__Status *status)
 	print_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
 	if (*status->range6)
 		print_paragraph("IPv6", "%s in blocks of /64%s%s", status->range6,
-				*status->node_ip6 ? "; this node has " : "", status->node_ip6);
+				*status->overlay_ip6 ? "; this node has " : "",
+				status->overlay_ip6);
 	if (*uuid_text(uuid, &status->cluster_uuid))
 		print_paragraph("cluster", "%s%s%s, epoch %llu of this node", status->cluster_name,
 				*status->cluster_name ? " " : "", uuid,

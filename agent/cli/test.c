@@ -450,7 +450,7 @@ static Weft__Local__Answer *ask_target(const struct plan *plan, const struct tar
 	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
 
 	flow.from = (char *)(uintptr_t)target->from; /* packing does not write */
-	flow.to = target->peer->node_ip;
+	flow.to = target->peer->overlay_ip;
 	flow.protocol = strchr(target->from, ':') ? (int)IPPROTO_ICMPV6 : IPPROTO_ICMP;
 	flow.any_pod = target->is_pod;
 	return client_try(plan->call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
@@ -488,7 +488,7 @@ static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 		return true;
 	if (plan->call->arg && strcmp(peer->name, plan->call->arg) != 0)
 		return true;
-	if (!*peer->node_ip) {
+	if (!*peer->overlay_ip) {
 		plan->n_unknown++;
 		return true;
 	}
@@ -517,7 +517,8 @@ static const char *trace_command(const struct plan *plan, const struct echo *ech
 				 const struct target *target)
 {
 	const char *to = target->address;
-	const char *from = echo->to.len == 16 ? plan->status->node_ip6 : plan->status->node_ip;
+	const char *from = echo->to.len == 16 ? plan->status->overlay_ip6
+					      : plan->status->overlay_ip;
 
 	if (!echo->pings)
 		return arena_printf(
@@ -659,13 +660,14 @@ static void reach_service(struct plan *plan, const char *host, const char *port)
 
 /* Finds the pod in which this process runs, by its source address towards the node. Returns NULL
  * outside a pod. */
-static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status, const char *node_ip)
+static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status,
+					    const char *overlay_ip)
 {
 	struct addrinfo hints = { .ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_DGRAM }, *to;
 	char own[INET6_ADDRSTRLEN] = "";
 	int fd;
 
-	if (getaddrinfo(node_ip, "9", &hints, &to) != 0)
+	if (getaddrinfo(overlay_ip, "9", &hints, &to) != 0)
 		return NULL;
 	fd = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
@@ -709,8 +711,8 @@ static void test_pods(const struct call *call, struct test_score *score)
 			     .status = client_ask_status(call, WITH_PEERS | WITH_PODS) };
 	int result = 0;
 
-	plan.pod = find_own_pod(plan.status, plan.status->node_ip)
-			   ?: find_own_pod(plan.status, plan.status->node_ip6);
+	plan.pod = find_own_pod(plan.status, plan.status->overlay_ip)
+			   ?: find_own_pod(plan.status, plan.status->overlay_ip6);
 	if (!plan.pod)
 		result = temp_pod_enter(&temp, call);
 	if (result < 0) {

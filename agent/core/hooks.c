@@ -26,7 +26,7 @@ static void on_record_removed(struct core *core, const struct uid *uid)
 
 static void on_complete_record(const struct core *core, struct member_body *body)
 {
-	body->node_ip = blocks_node_ip(&core->ipam.blocks);
+	body->overlay_ip = blocks_overlay_ip(&core->ipam.blocks);
 	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
 	body->oldest_pod_s = pods_oldest_s(&core->ipam.pods);
 	body->no_pods_yet = core->policy.slices->no_pods_yet;

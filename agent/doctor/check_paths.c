@@ -183,7 +183,8 @@ static bool check_port(struct doctor_ctx *ctx, struct firewall_packet model, con
 
 		model.outbound = i % 2;
 		model.there = node->ip;
-		if (inner && (!node->peer || !doctor_parse_ip(node->peer->node_ip, &model.there)))
+		if (inner &&
+		    (!node->peer || !doctor_parse_ip(node->peer->overlay_ip, &model.there)))
 			continue;
 		if (model.there.len == model.here.len && is_needed(ctx, &model, node))
 			packets[n++] = model;
@@ -357,7 +358,7 @@ static bool check_probes(struct doctor_ctx *ctx, const char *device)
 					  .ifindex = tunnel ? tunnel->ifindex : 0 };
 
 	strcpy(packet.dev, device);
-	return !ctx->why_no_rules && doctor_parse_ip(ctx->status->node_ip, &packet.here) &&
+	return !ctx->why_no_rules && doctor_parse_ip(ctx->status->overlay_ip, &packet.here) &&
 	       check_port(ctx, packet,
 			  "Weft's probes are lost, so paths seem unreachable; pods may still get "
 			  "through");

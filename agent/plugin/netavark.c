@@ -31,7 +31,7 @@ static int attach_container(struct client *client, const struct plugin_pod *pod,
 		json_add_string(json_add(ret, "dns_search_domains", cJSON_CreateArray()), NULL,
 				"weft");
 		json_add_string(json_add(ret, "dns_server_ips", cJSON_CreateArray()), NULL,
-				status->ipv6_only ? status->node_ip6 : status->node_ip);
+				status->ipv6_only ? status->overlay_ip6 : status->overlay_ip);
 	}
 	return status ? 0 : -EIO;
 }

@@ -111,7 +111,7 @@ static void start_stage(struct stage *stage, uint32_t n)
 			    .mtu = 1450,
 			    .local_ip = ip_from4(UNDERLAY),
 			    .dev_ifindex = if_nametoindex("eth0") },
-		.node_ip = RANGE + 1,
+		.overlay_ip = RANGE + 1,
 		.range = { RANGE, 12 },
 		.port = 6785,
 	};

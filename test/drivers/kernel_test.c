@@ -162,7 +162,7 @@ static void run_range(struct test *test, struct order *order)
 	struct forward *forward = &test->want.forward;
 
 	forward->range = prefix(order, 1);
-	forward->node_ip = ip(order, 2);
+	forward->overlay_ip = ip(order, 2);
 	forward->config = number(order, 3) ? &masquerading : &unmasqueraded;
 	forward->relays.known = forward->peers_known = number(order, 4);
 	forward->prefix6.b[0] = number(order, 5) ? 0xfd : 0;
@@ -350,7 +350,7 @@ static void run_wire(struct test *test, struct order *order)
 	struct veth_sockets sockets = { dataplane_route_socket(test->kernel),
 					dataplane_ruleset(test->kernel) };
 	struct attach_pod pod = { .ip = ip(order, 4),
-				  .node_ip = ip(order, 5),
+				  .overlay_ip = ip(order, 5),
 				  .mtu = number(order, 6),
 				  .host_mac = mac(order, 7),
 				  .pod_mac = mac(order, 8),

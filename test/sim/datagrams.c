@@ -69,7 +69,7 @@ static const struct node *receiver_of(const struct world *world, const struct no
 				      const struct datagram *datagram)
 {
 	for (const struct node *to = world->nodes; to < world->nodes + world->n_nodes; to++)
-		if (to->core && to->kernel.node_ip == datagram->to_ip &&
+		if (to->core && to->kernel.overlay_ip == datagram->to_ip &&
 		    kernel_leads_to(&from->kernel, datagram->to_ip, to->ip))
 			return to;
 	return NULL;

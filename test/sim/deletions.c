@@ -145,7 +145,7 @@ static void tell_late_list(struct world *world)
 	expect_joined(world, 3);
 	nth(world, 3)->away = true;
 	node_stop(world, nth(world, 3));
-	block = (nth(world, 3)->kernel.node_ip - world->range.ip) / BLOCK_SIZE;
+	block = (nth(world, 3)->kernel.overlay_ip - world->range.ip) / BLOCK_SIZE;
 	pass(world, 7 * MINUTE_MS);
 	expect_evidence(world, block, EVIDENCE_GRANTED);
 }

@@ -78,7 +78,7 @@ static void tell_crash(struct world *world)
 	uint32_t ip;
 
 	start_and_age(world);
-	ip = dead->kernel.node_ip;
+	ip = dead->kernel.overlay_ip;
 	node_crash(world, dead, false);
 	/* 35 s at 10,000 nodes, where a suspicion stands longer. */
 	expect_down_by(world, world->n_nodes,

@@ -328,8 +328,8 @@ void kernel_install(struct world *world, struct node *node, const struct want_pe
 	kernel->neigh = merge_table(&neighs, !whole, &kernel->n_neigh);
 	kernel->fdb = merge_table(&fdbs, !whole, &kernel->n_fdb);
 	kernel->members = merge_table(&members, !whole, &kernel->n_members);
-	if (kernel->want.node_ip || kernel->want.node_ip_lost)
-		kernel->node_ip = kernel->want.node_ip;
+	if (kernel->want.overlay_ip || kernel->want.overlay_ip_lost)
+		kernel->overlay_ip = kernel->want.overlay_ip;
 	kernel->want_waits = false;
 	kernel->want_moved = true;
 	kernel->want_whole = whole;
@@ -449,7 +449,7 @@ void kernel_host_died(struct node *node)
 	kernel->n_ends = kernel->n_ops = kernel->n_fdb = kernel->n_neigh = kernel->n_routes =
 		kernel->n_members = 0;
 	kernel->n_isolated = 0;
-	kernel->node_ip = 0;
+	kernel->overlay_ip = 0;
 	sieve_clear(&kernel->sieve);
 	kernel->pass_wanted = false;
 }

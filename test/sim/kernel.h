@@ -39,7 +39,7 @@ struct dataplane {
 	struct forward want; /* the last; its ways are the core's */
 
 	/* as the passes so far have made it */
-	uint32_t node_ip;
+	uint32_t overlay_ip;
 	size_t n_fdb, n_neigh, n_routes, n_members;
 	struct want_fdb *fdb;        /* owned */
 	struct want_neigh *neigh;    /* owned */

@@ -457,7 +457,7 @@ static void tell_busy_pair(struct world *world)
 	start_probing(world);
 	while (path_of(world, 1, peer) || path_of(world, peer, 1))
 		peer++;
-	bitmap_set(&blocks, (nth(world, peer)->kernel.node_ip -
+	bitmap_set(&blocks, (nth(world, peer)->kernel.overlay_ip -
 			     nth(world, 1)->core->node.settings.range.ip) /
 				    BLOCK_SIZE);
 	for (int i = 0; i < 8; i++) {
@@ -645,8 +645,8 @@ static void tell_forgeries(struct world *world)
 
 	start_probing(world);
 	honest = (struct datagram){ .type = DATAGRAM_PROBE,
-				    .from_ip = nth(world, OTHER)->kernel.node_ip,
-				    .to_ip = nth(world, 1)->kernel.node_ip,
+				    .from_ip = nth(world, OTHER)->kernel.overlay_ip,
+				    .to_ip = nth(world, 1)->kernel.overlay_ip,
 				    .sender = nth(world, OTHER)->uid,
 				    .key = nth(world, 1)->nonce,
 				    .size = FULL };
@@ -703,7 +703,7 @@ static void tell_lying_record(struct world *world)
 	expect(world, says(nth(world, 1), FAULT(FAULT_UNREACHABLE, .from = "n1", .to = "n2")),
 	       "a lie hides our own fault");
 	update.version += 1000;
-	update.body.node_ip = nth(world, VICTIM)->kernel.node_ip + 1;
+	update.body.overlay_ip = nth(world, VICTIM)->kernel.overlay_ip + 1;
 	liar_rewrite(liar, NULL, NULL);
 	(void)liar_send_record(world, liar, NULL, update);
 	liar_rewrite(liar, liar_withhold_records, NULL);

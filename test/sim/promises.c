@@ -99,7 +99,7 @@ static void tell_route_shrinks(struct world *world)
 	start_all(world);
 	add(world, 2, "stays");
 	work_add_exact(world, nth(world, 2), "goes",
-		       (nth(world, 2)->kernel.node_ip + 1) ^ BLOCK_SIZE);
+		       (nth(world, 2)->kernel.overlay_ip + 1) ^ BLOCK_SIZE);
 	pass(world, 1000);
 	del(world, 2, "goes");
 	node_stop(world, nth(world, 3));

@@ -214,7 +214,7 @@ static void tell_cycle(struct world *world)
 		const struct node *next = &world->nodes[(victim->index + i % 3 + 1) % 4];
 
 		relay_doubt(route, &world->nodes[(victim->index + i) % 4].uid)->theirs.relay =
-			relay_block_of(route, next->kernel.node_ip);
+			relay_block_of(route, next->kernel.overlay_ip);
 	}
 	for (size_t i = 0; i < route->relays.n; i++)
 		expect(world,
@@ -236,7 +236,7 @@ static void tell_first_packet(struct world *world)
 	       paths_find(&nth(world, n)->core->route.paths, &nth(world, 1)->uid))
 		n++;
 	cut_pair(world, 1, n);
-	bitmap_set(&blocks, (nth(world, n)->kernel.node_ip - world->range.ip) / BLOCK_SIZE);
+	bitmap_set(&blocks, (nth(world, n)->kernel.overlay_ip - world->range.ip) / BLOCK_SIZE);
 	node_feed(world, nth(world, 1), &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
 	bitmap_done(&blocks);
 	await_pair(world, 1, n, BUSY_MS - 1000);

@@ -20,11 +20,11 @@ void relays_host_died(struct world *world, const struct node *node)
 	}
 }
 
-/* Finds a node by its underlay address or its node address. */
+/* Finds a node by its underlay address or its overlay address. */
 static uint32_t number_at(const struct world *world, uint32_t ip)
 {
 	for (uint32_t i = 0; ip && i < world->n_nodes; i++)
-		if (world->nodes[i].ip == ip || world->nodes[i].kernel.node_ip == ip)
+		if (world->nodes[i].ip == ip || world->nodes[i].kernel.overlay_ip == ip)
 			return i + 1;
 	return 0;
 }

@@ -184,7 +184,7 @@ void expect_grant(struct world *world, uint32_t n)
 
 void expect_route(struct world *world, uint32_t from, uint32_t to)
 {
-	if (!kernel_leads_to(&nth(world, from)->kernel, nth(world, to)->kernel.node_ip,
+	if (!kernel_leads_to(&nth(world, from)->kernel, nth(world, to)->kernel.overlay_ip,
 			     nth(world, to)->ip))
 		world_violation(world, "routes", "n%u has no route to n%u", from, to);
 }

@@ -83,8 +83,8 @@ static void expect_attached_without_block(struct world *world)
 	net_mend_all(world);
 	pass(world, 25000);
 	expect_up(world, 3, "new", false);
-	expect(world, core_inspect_epoch(nth(world, 3)->core) && !nth(world, 3)->kernel.node_ip,
-	       "n3 has no session, or keeps its node address");
+	expect(world, core_inspect_epoch(nth(world, 3)->core) && !nth(world, 3)->kernel.overlay_ip,
+	       "n3 has no session, or keeps its overlay address");
 }
 
 static void tell_memory_restored(struct world *world)

@@ -213,7 +213,7 @@ class KernelNode(Peer):
     def wire(self, pod, replace=0, netns=None, route_netns=None, **changed):
         """Answers "ok MICROSECONDS" or "error ERRNO TEXT"."""
         words = {"host_if": pod.host_if, "pod_if": "eth0", "alias": f"{pod.container_id}/eth0",
-                 "ip": pod.address, "node_ip": self.overlay, "mtu": MTU,
+                 "ip": pod.address, "overlay_ip": self.overlay, "mtu": MTU,
                  "host_mac": HOST_MAC, "pod_mac": pod.mac} | changed
         namespace = os.open(netns or self.node.root(pod.path), os.O_RDONLY)
         try:

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Maps node addresses to underlay addresses, so that an ipBlock can match traffic from a node.
+ * Maps overlay addresses to underlay addresses, so that an ipBlock can match traffic from a node.
  * Every owned block has an entry. To save memory, each family has a packed table whose entries are
- * the node address and then 4 or 16 bytes.
+ * the overlay address and then 4 or 16 bytes.
  */
 #include "core/acl/private.h"
 

@@ -83,7 +83,7 @@ enum { NODE_TABLES = 2 }; /* by the family of the address outside the range */
 
 struct node_table {
 	size_t n, cap;   /* entries */
-	uint32_t *words; /* owned; by node address */
+	uint32_t *words; /* owned; by overlay address */
 };
 
 struct local {
@@ -111,7 +111,7 @@ struct holder {
 };
 
 /* Defines a set that a rule needs. With family 0, the set comes from the rule's selectors, and
- * otherwise from its ipBlocks. A FILTER_ADDRESSES set with a family holds the node addresses of the
+ * otherwise from its ipBlocks. A FILTER_ADDRESSES set with a family holds the overlay addresses of the
  * nodes whose underlay address is in those ipBlocks. */
 struct set_spec {
 	enum filter_set_type type;
@@ -222,9 +222,9 @@ void acl_locals_group(struct policies *policies);
 void acl_filter_note(struct policies *policies, struct filter_change change);
 void acl_filter_note_pod(struct policies *policies, const struct local *local);
 
-/* Returns the underlay address for a node address, or an empty address. */
+/* Returns the underlay address for an overlay address, or an empty address. */
 struct ip node_table_outside(const struct policies *policies, uint32_t ip);
-/* Returns node address `i`, in no particular order, or 0 after the last one. */
+/* Returns overlay address `i`, in no particular order, or 0 after the last one. */
 uint32_t node_table_at(const struct policies *policies, size_t i, struct ip *ret_outside);
 /* Adds or replaces the entry. An empty `outside` removes it. */
 void node_table_put(struct policies *policies, uint32_t ip, struct ip outside);

@@ -82,13 +82,13 @@ struct attach_pod {
 	char pod_if[IFNAME_LEN_MAX + 1];
 	char alias[256]; /* "container id/ifname" in full */
 	uint32_t ip;
-	uint32_t node_ip; /* preferred source of the host's route to the pod; 0: none */
+	uint32_t overlay_ip; /* preferred source of the host's route to the pod; 0: none */
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
-	struct ip ip6, node_ip6; /* or none */
-	struct ip_prefix range6; /* with ip6: of all pods */
-	bool ipv6_only;          /* the pod does not get `ip` */
-	bool replace;            /* an interrupted ADD may have left a veth: remove it first */
+	struct ip ip6, overlay_ip6; /* or none */
+	struct ip_prefix range6;    /* with ip6: of all pods */
+	bool ipv6_only;             /* the pod does not get `ip` */
+	bool replace;               /* an interrupted ADD may have left a veth: remove it first */
 	struct pod_caps caps;
 };
 
@@ -275,8 +275,8 @@ struct forward {
 	uint64_t serial;
 	/* Before `peers_known`, a device that is not wanted stays. */
 	struct want_wg_device wg;
-	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
-	bool node_ip_lost; /* there is none: remove what is there */
+	uint32_t overlay_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
+	bool overlay_ip_lost; /* there is none: remove what is there */
 	struct prefix range;
 	struct prefix48 prefix6;           /* every address and route has an IPv6 twin; or none */
 	const struct config *config;       /* stays valid; only its `range` ever changes */

@@ -133,7 +133,7 @@ struct direction_test_message {
 	bool answer;
 	enum direction_test_result result;
 	uint64_t token; /* of the asker's probes */
-	uint64_t ends;  /* a hash of both processes and node addresses, as the asker knows them */
+	uint64_t ends; /* a hash of both processes and overlay addresses, as the asker knows them */
 };
 
 enum { DATAGRAM_SIZE_MIN = 72 };                    /* with the headers of IPv4 and UDP */
@@ -155,7 +155,7 @@ enum datagram_type {
  * part of the protocol. */
 enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, DATAGRAM_VIAS };
 
-/* A datagram travels by UDP between node addresses. */
+/* A datagram travels by UDP between overlay addresses. */
 struct datagram {
 	enum datagram_type type;
 	enum datagram_via via;
@@ -226,7 +226,7 @@ struct member_body {
 	uint64_t nonce;
 	struct endpoint control; /* TCP, where it listens */
 	struct ip vtep_ip;       /* where its tunnel is reached; or none yet */
-	uint32_t node_ip;        /* its node address in the range; 0: none yet */
+	uint32_t overlay_ip;     /* its overlay address in the range; 0: none yet */
 	uint32_t mtu;            /* of its underlay; 0: none yet */
 	struct key_ids keys;     /* of its secret */
 	uint32_t oldest_pod_s;   /* when its oldest running pod began, in Unix time; 0: no pod */

@@ -18,7 +18,7 @@ _Static_assert((int)QUERY_PATH_UNREACHABLE_IN == UNREACHABLE_IN &&
 	       "a direction converts to a state");
 
 struct query_path {
-	uint32_t peer;   /* between agents its node address; in a report the index of its row */
+	uint32_t peer;   /* between agents its overlay address; in a report the index of its row */
 	uint32_t rtt_us; /* 0 unless the path answers */
 	uint16_t size;   /* the largest packet that reaches the peer; 0 likewise */
 	enum query_path_state state;

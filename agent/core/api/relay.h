@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The types for relays (protocol.md 3.15), which all layers share. A record may name many nodes,
- * so a node is named by the number of the block that holds its node address.
+ * so a node is named by the number of the block that holds its overlay address.
  */
 #include "base/bytes.h"
 #include "core/api/types.h"
@@ -31,7 +31,7 @@ static inline bool relay_entry_read(struct reader *r, struct relay_entry *ret)
 	return !r->broken;
 }
 
-/* WireGuard reaches a peer at this port of the relay's node address, as with TURN (RFC 8656). */
+/* WireGuard reaches a peer at this port of the relay's overlay address, as with TURN (RFC 8656). */
 static inline uint16_t relay_port_of(uint16_t block)
 {
 	return 0x8000 | block;
@@ -58,7 +58,7 @@ struct want_via {
 
 /* One direction of a pair whose packets this node carries. */
 struct want_carried {
-	uint32_t from_ip, to_ip; /* node addresses */
+	uint32_t from_ip, to_ip; /* overlay addresses */
 	uint16_t from_port, to_port;
 	struct ip from_underlay; /* none: only WireGuard's packets are carried */
 	struct mac to_mac;

@@ -243,7 +243,7 @@ uint32_t blocks_low_water(uint32_t size)
 	return size / 8 > 8 ? size / 8 : 8;
 }
 
-uint32_t blocks_node_ip(const struct blocks *blocks)
+uint32_t blocks_overlay_ip(const struct blocks *blocks)
 {
 	return blocks->n ? blocks->own[0]->base + 1 : 0;
 }
@@ -260,7 +260,7 @@ static bool may_leave(const struct blocks *blocks, const struct own_block *block
 			     (pressed ? 1 : 2) * blocks_low_water(counts.size - here));
 }
 
-/* own[0] is never released, because it contains the node address. */
+/* own[0] is never released, because it contains the overlay address. */
 struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant, bool pressed)
 {
 	struct surplus next = { .at = instant_never() };

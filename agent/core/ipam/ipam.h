@@ -87,8 +87,8 @@ struct blocks_counts {
 };
 struct blocks_counts blocks_count(const struct blocks *blocks);
 
-/* Returns the node address, which is offset 1 of our oldest block, or 0 without a block. */
-uint32_t blocks_node_ip(const struct blocks *blocks);
+/* Returns the overlay address, which is offset 1 of our oldest block, or 0 without a block. */
+uint32_t blocks_overlay_ip(const struct blocks *blocks);
 /* When the next quarantine ends. */
 struct instant blocks_quarantine_deadline(const struct blocks *blocks);
 

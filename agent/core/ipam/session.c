@@ -12,7 +12,7 @@
 
 #include "base/text.h"
 
-/* Our blocks show in the kernel's routes, and the node address in our own member record. */
+/* Our blocks show in the kernel's routes, and the overlay address in our own member record. */
 static void blocks_changed(struct ipam_ctx *ctx)
 {
 	ctx->persist.changed = true;

@@ -23,7 +23,7 @@ enum {
 	/* a newcomer relies on its first connection for so long */
 	BACKPRESSURE_ADMISSION_MS = 60000,
 	BACKPRESSURE_QUEUE_MS = 30000,      /* for the leader's greeting */
-	BACKPRESSURE_BLOCK_WAIT_MS = 10000, /* of a first record, for the node address */
+	BACKPRESSURE_BLOCK_WAIT_MS = 10000, /* of a first record, for the overlay address */
 	BACKPRESSURE_LATE_MS = 10,          /* a frame that leaves later shows a lack of CPU */
 	BACKPRESSURE_VERSION_MS = 500,      /* each ledger version puts calm_at off by so much */
 	BACKPRESSURE_RUSH_MS = 8000,        /* a rush: calm_at is further away */

@@ -166,7 +166,7 @@ uint32_t node_pod_mtu(const struct underlay *underlay);
 const struct peer_row *node_own_row(const struct node_ctx *ctx);
 /* Returns the node's name, even if the node is no longer attached. */
 const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid);
-/* Whether the address is in one of that node's blocks. An announced node address is trusted only
+/* Whether the address is in one of that node's blocks. An announced overlay address is trusted only
  * then (protocol.md 2.7). */
 bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
 

@@ -31,9 +31,9 @@ struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod
 	memcpy(attach->pod_if, pod->ifname, strlen(pod->ifname)); /* the rest is zero */
 	pod_alias(pod, attach->alias);
 	attach->ip = pod->ip;
-	attach->node_ip = blocks_node_ip(&ctx->ipam->blocks);
+	attach->overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks);
 	attach->ip6 = ipv6_of_pod(ctx->ipam, pod);
-	attach->node_ip6 = ip6_of(pod->prefix6, range, attach->node_ip);
+	attach->overlay_ip6 = ip6_of(pod->prefix6, range, attach->overlay_ip);
 	attach->range6 = ip6_of_blocks(pod->prefix6, range, range);
 	attach->ipv6_only = pod->ipv6_only;
 	attach->mtu = pod->mtu;
@@ -470,7 +470,7 @@ void lifecycle_run(struct pod_ctx *ctx)
 void lifecycle_answer(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
 	struct answer *ok = answer_new(ctx->node, client);
-	uint32_t node_ip = blocks_node_ip(&ctx->ipam->blocks);
+	uint32_t overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks);
 
 	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
 	ok->ip = pod->ipv6_only ? 0 : pod->ip;
@@ -478,8 +478,8 @@ void lifecycle_answer(struct pod_ctx *ctx, const struct pod *pod, uint32_t clien
 	ok->ip6 = ip6_of(pod->prefix6, ctx->settings->range, pod->ip);
 	if (ctx->settings->names)
 		ok->name_server = pod->ipv6_only
-					  ? ip6_of(pod->prefix6, ctx->settings->range, node_ip)
-					  : ip_from4_or_none(node_ip);
+					  ? ip6_of(pod->prefix6, ctx->settings->range, overlay_ip)
+					  : ip_from4_or_none(overlay_ip);
 	ok->mtu = pod->mtu;
 	ok->host_mac = pod_host_mac();
 	ok->pod_mac = pod_mac(pod);

@@ -38,11 +38,11 @@ static uint32_t node_address(struct policy_ctx *ctx, const struct uid *uid)
 	struct member_body body;
 
 	if (uid_eq(uid, &ctx->settings->uid))
-		return blocks_node_ip(&ctx->ipam->blocks);
+		return blocks_overlay_ip(&ctx->ipam->blocks);
 	if (!member)
 		return 0;
 	gossip_body(ctx->member, member, &body);
-	return node_owns_address(ctx->node, uid, body.node_ip) ? body.node_ip : 0;
+	return node_owns_address(ctx->node, uid, body.overlay_ip) ? body.overlay_ip : 0;
 }
 
 static const struct uid *owner_of(const struct policy_ctx *ctx, uint32_t ip)

@@ -121,7 +121,7 @@ static void export_pod(struct policy_ctx *ctx, size_t block, uint64_t offset)
 		       pod && is_remote(ctx, slice) ? pod->identity : NULL);
 }
 
-/* The owner's record is needed for its node address. It may also stand for an empty slice. */
+/* The owner's record is needed for its overlay address. It may also stand for an empty slice. */
 static bool is_whole(const struct policy_ctx *ctx, const struct peer_row *owner, size_t block)
 {
 	const struct member *member = members_by_uid(&ctx->member->members, &owner->uid);
@@ -152,7 +152,7 @@ static void update_known(struct policy_ctx *ctx, size_t block)
 		acl_set_known(ctx->policies, slices_base(ctx, block), whole);
 }
 
-/* Address 1 of any block may be its owner's node address, and is never a pod's. We keep it for as
+/* Address 1 of any block may be its owner's overlay address, and is never a pod's. We keep it for as
  * long as the slice, even if the owner's record ends earlier. */
 static void export_node(struct policy_ctx *ctx, size_t block, const struct peer_row *owner)
 {

@@ -264,9 +264,9 @@ static void want_unreachable(const struct route_ctx *ctx, struct forward *forwar
 			(struct prefix){ ctx->ipam->blocks.own[i]->base, BLOCK_LEN };
 }
 
-/* Whether the node address must be removed from the tunnel, because another node may get its block
+/* Whether the overlay address must be removed from the tunnel, because another node may get its block
  * (protocol.md 3.4). */
-static bool is_node_ip_lost(const struct route_ctx *ctx)
+static bool is_overlay_ip_lost(const struct route_ctx *ctx)
 {
 	return ctx->node->id_state == ID_DUPLICATE ||
 	       (ctx->ipam->blocks.n == 0 && ctx->ipam->session.is_current);
@@ -288,15 +288,15 @@ uint64_t route_next_serial(struct route_ctx *ctx)
 	return ctx->forwarding.serial + 1;
 }
 
-/* A new block usually adds only an unreachable route. A full update is needed if the node address
+/* A new block usually adds only an unreachable route. A full update is needed if the overlay address
  * changes, or if pods are or were isolated. */
 static bool have_blocks_changed_more(const struct route_ctx *ctx)
 {
 	const struct forwarding *forwarding = &ctx->forwarding;
 
 	return forwarding->blocks_changed &&
-	       (forwarding->node_ip != blocks_node_ip(&ctx->ipam->blocks) || forwarding->isolates ||
-		isolates_any(ctx));
+	       (forwarding->overlay_ip != blocks_overlay_ip(&ctx->ipam->blocks) ||
+		forwarding->isolates || isolates_any(ctx));
 }
 
 /* ACTION_ATTACH cannot express that the pod is isolated, or that a foreign veth loses its route to
@@ -314,21 +314,21 @@ void route_pod_attached(struct route_ctx *ctx, uint32_t ip)
 void route_emit(struct route_ctx *ctx)
 {
 	struct forwarding *forwarding = &ctx->forwarding;
-	bool lost = is_node_ip_lost(ctx);
+	bool lost = is_overlay_ip_lost(ctx);
 	struct forward *forward;
 
-	if (lost != forwarding->node_ip_lost || have_blocks_changed_more(ctx))
+	if (lost != forwarding->overlay_ip_lost || have_blocks_changed_more(ctx))
 		route_node_changed(ctx);
-	forwarding->node_ip_lost = lost;
+	forwarding->overlay_ip_lost = lost;
 	if (!forwarding->node_changed && !forwarding->blocks_changed &&
 	    !forwarding->nexthops.changed && !forwarding->serial_awaited)
 		return;
 	forward = out_alloc(ctx->out, sizeof(*forward));
 	forward->peers_only = !forwarding->node_changed;
 	forward->peers_known = forwarding->peers_known;
-	forwarding->node_ip = blocks_node_ip(&ctx->ipam->blocks);
-	forward->node_ip = lost ? 0 : forwarding->node_ip;
-	forward->node_ip_lost = lost;
+	forwarding->overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks);
+	forward->overlay_ip = lost ? 0 : forwarding->overlay_ip;
+	forward->overlay_ip_lost = lost;
 	forward->range = ctx->settings->range;
 	forward->prefix6 = ctx->ipam->ipv6.prefix;
 	forward->config = ctx->settings;

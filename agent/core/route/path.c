@@ -609,10 +609,10 @@ struct path *paths_add(struct route_ctx *ctx, const struct uid *uid, int64_t wai
 void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
 	struct paths *paths = &ctx->paths;
-	uint32_t block = (body->node_ip - ctx->settings->range.ip) / BLOCK_SIZE;
+	uint32_t block = (body->overlay_ip - ctx->settings->range.ip) / BLOCK_SIZE;
 	uint16_t mtu;
 
-	if (block >= paths->n_found || !node_owns_address(ctx->node, uid, body->node_ip))
+	if (block >= paths->n_found || !node_owns_address(ctx->node, uid, body->overlay_ip))
 		return;
 	mtu = paths->found[block];
 	paths->found[block] = 0;

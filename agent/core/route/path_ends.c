@@ -26,7 +26,7 @@ uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid)
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret)
 {
 	const struct member *member = members_by_uid(&ctx->member->members, uid);
-	uint32_t own_ip = blocks_node_ip(&ctx->ipam->blocks);
+	uint32_t own_ip = blocks_overlay_ip(&ctx->ipam->blocks);
 	struct member_body body;
 
 	if (!ctx->settings->probe_port || !member || uid_eq(uid, &ctx->settings->uid) ||
@@ -37,12 +37,12 @@ bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct p
 	gossip_body(ctx->member, member, &body);
 	*ret = (struct path_ends){ .member = member,
 				   .own_ip = own_ip,
-				   .peer_ip = body.node_ip,
+				   .peer_ip = body.overlay_ip,
 				   .peer_key = body.nonce,
 				   .full = full_size(ctx, member) };
 	ret->token = path_ends_token(ctx, uid);
-	ret->hash = (ctx->settings->nonce ^ own_ip) + (body.nonce ^ body.node_ip);
-	return body.answers_probes && node_owns_address(ctx->node, uid, body.node_ip);
+	ret->hash = (ctx->settings->nonce ^ own_ip) + (body.nonce ^ body.overlay_ip);
+	return body.answers_probes && node_owns_address(ctx->node, uid, body.overlay_ip);
 }
 
 void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram datagram)

@@ -157,7 +157,7 @@ void relay_carry_export(const struct route_ctx *ctx, struct want_relays *ret);
 
 /* ---- relay_echo.c */
 
-uint16_t relay_block_of(const struct route_ctx *ctx, uint32_t node_ip);
+uint16_t relay_block_of(const struct route_ctx *ctx, uint32_t overlay_ip);
 uint32_t relay_address_of(const struct route_ctx *ctx, uint16_t block);
 bool relay_is_own_block(const struct route_ctx *ctx, uint16_t block);
 

@@ -267,7 +267,7 @@ void relays_follow_record(struct route_ctx *ctx, const struct uid *uid,
 		pair = relay_doubt(ctx, uid);
 	if (!pair)
 		return;
-	pair->block = relay_block_of(ctx, body->node_ip);
+	pair->block = relay_block_of(ctx, body->overlay_ip);
 	if (entry.relay == RELAY_NONE &&
 	    !GUARD(relay_survives_restart, body->nonce == pair->nonce)) {
 		pair->theirs_until =

@@ -13,14 +13,14 @@ void relay_carry_follow_record(struct route_ctx *ctx, const struct uid *uid,
 			       const struct member_body *body)
 {
 	struct relays *relays = &ctx->relays;
-	uint16_t origin = relay_block_of(ctx, body->node_ip);
+	uint16_t origin = relay_block_of(ctx, body->overlay_ip);
 	struct relay_entry entry;
 
 	relays->changed |= relays->n_carried > 0;
 	for (size_t i = relays->n_carried; i-- > 0;)
 		if (uid_eq(&relays->carried[i].uid, uid))
 			relays->carried[i] = relays->carried[--relays->n_carried];
-	if (!ctx->settings->is_relay || !node_owns_address(ctx->node, uid, body->node_ip))
+	if (!ctx->settings->is_relay || !node_owns_address(ctx->node, uid, body->overlay_ip))
 		return;
 	for (struct reader r = reader_of(body->relays); relay_entry_read(&r, &entry);)
 		if (relay_is_own_block(ctx, entry.relay) && relays->n_carried < CARRIED_MAX)

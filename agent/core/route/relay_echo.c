@@ -22,9 +22,9 @@ enum {
 
 /* ---- nodes by their blocks */
 
-uint16_t relay_block_of(const struct route_ctx *ctx, uint32_t node_ip)
+uint16_t relay_block_of(const struct route_ctx *ctx, uint32_t overlay_ip)
 {
-	return (node_ip - ctx->settings->range.ip) / BLOCK_SIZE % BLOCKS_MAX;
+	return (overlay_ip - ctx->settings->range.ip) / BLOCK_SIZE % BLOCKS_MAX;
 }
 
 uint32_t relay_address_of(const struct route_ctx *ctx, uint16_t block)

@@ -92,8 +92,8 @@ struct forwarding {
 	bool node_changed, blocks_changed; /* since the last ACTION_FORWARD */
 	bool serial_awaited;               /* emit the action even if nothing has changed */
 	bool begun;                        /* the first ACTION_FORWARD was emitted */
-	uint32_t node_ip;                  /* as in the last ACTION_FORWARD */
-	bool node_ip_lost;
+	uint32_t overlay_ip;               /* as in the last ACTION_FORWARD */
+	bool overlay_ip_lost;
 	bool peers_known; /* from now on io/ removes what is not wanted */
 	bool isolates;    /* the last list of pods had an isolated one */
 };
@@ -342,7 +342,7 @@ struct path_ends {
 	uint16_t full;  /* the size that both nodes' interfaces promise to pods */
 };
 
-/* Returns false if the path cannot be probed: one of the two nodes has no node address or answers
+/* Returns false if the path cannot be probed: one of the two nodes has no overlay address or answers
  * no probes, or no transport connects them. */
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
 

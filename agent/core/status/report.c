@@ -333,14 +333,14 @@ static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)
 	struct prefix range = report_range(ctx);
 	struct prefix48 prefix6 = ctx->ipam->ipv6.prefix;
 	struct ip_prefix range6 = ip6_of_blocks(prefix6, range, range);
-	uint32_t node_ip = blocks_node_ip(&ctx->ipam->blocks);
+	uint32_t overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks);
 
 	report->range = report_text_prefix(ctx, range);
 	if (!prefix48_is_none(prefix6))
 		report->range6 =
 			out_text(ctx->out, "%s/%u", report_text_ip(ctx, range6.ip), range6.len);
-	report->node_ip = report_text_ip4(ctx, node_ip);
-	report->node_ip6 = report_text_ip(ctx, ip6_of(prefix6, range, node_ip));
+	report->overlay_ip = report_text_ip4(ctx, overlay_ip);
+	report->overlay_ip6 = report_text_ip(ctx, ip6_of(prefix6, range, overlay_ip));
 	report->block_len = ctx->settings->block_len;
 	report->blocks_own = (uint32_t)ctx->ipam->blocks.n;
 	report->addresses_free = counts.free;

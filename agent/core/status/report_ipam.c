@@ -89,7 +89,7 @@ static enum address_state state_in_own_block(const struct status_ctx *ctx,
 {
 	uint64_t bit = UINT64_C(1) << ip % BLOCK_SIZE;
 
-	if (ip == blocks_node_ip(&ctx->ipam->blocks))
+	if (ip == blocks_overlay_ip(&ctx->ipam->blocks))
 		return ADDRESS_IS_NODE;
 	if (own->used & bit)
 		return ADDRESS_IS_USED;
@@ -108,7 +108,7 @@ static enum address_state state_elsewhere(struct status_ctx *ctx, const struct u
 
 	if (member)
 		gossip_body(ctx->member, member, &body);
-	if (body.node_ip == ip && node_owns_address(ctx->node, owner, ip))
+	if (body.overlay_ip == ip && node_owns_address(ctx->node, owner, ip))
 		return ADDRESS_IS_NODE;
 	return blocks_is_reserved(report_range(ctx), ip) ? ADDRESS_IS_RESERVED
 							 : ADDRESS_IS_ELSEWHERE;

@@ -27,7 +27,7 @@ static void show_body(struct status_ctx *ctx, const struct uid *uid, const struc
 {
 	peer->endpoint = report_text_endpoint(ctx, &body->control);
 	peer->underlay = report_text_ip(ctx, body->vtep_ip);
-	peer->node_ip = report_text_ip4(ctx, body->node_ip);
+	peer->overlay_ip = report_text_ip4(ctx, body->overlay_ip);
 	peer->vtep_mac = report_text_mac(ctx, uid_mac(uid));
 	peer->mtu = body->mtu;
 	peer->ipv6 = body->ipv6;
@@ -114,8 +114,8 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 	struct member_body body;
 
 	gossip_body(ctx->member, member, &body);
-	if (!node_owns_address(ctx->node, &member->uid, body.node_ip))
-		body.node_ip = 0;
+	if (!node_owns_address(ctx->node, &member->uid, body.overlay_ip))
+		body.overlay_ip = 0;
 	show_body(ctx, &member->uid, &body, peer);
 	peer->incarnation = member->incarnation;
 	peer->connection = !up           ? PEER_CONN_NONE

@@ -70,7 +70,7 @@ static void emit_address(struct emitter *to, uint32_t ifindex, struct ip ip)
 /* The preferred source of routes. The kernel rejects an address that it does not have. */
 static struct ip source_of(const struct dataplane *dp)
 {
-	return ip_from4_or_none(dp->tunnel ? dp->want.node_ip : 0);
+	return ip_from4_or_none(dp->tunnel ? dp->want.overlay_ip : 0);
 }
 
 /* Returns 0 to use the tunnel's MTU. The kernel would obey a route's MTU even if it is too large
@@ -107,7 +107,7 @@ static struct ip source6_of(const struct dataplane *dp)
 {
 	const struct forward *want = &dp->want;
 
-	return ip6_of(want->prefix6, want->range, tunnel_wants_ipv6(dp) ? want->node_ip : 0);
+	return ip6_of(want->prefix6, want->range, tunnel_wants_ipv6(dp) ? want->overlay_ip : 0);
 }
 
 static struct ip_prefix blocks_to_ip6(const struct dataplane *dp, struct prefix blocks)

@@ -235,11 +235,12 @@ void dataplane_remove_last_addresses(struct dataplane_pass *pass)
 		const struct dataplane_item *item = &have->items[i];
 		bool on_host_veth = is_on_host_veth(pass, item);
 
-		if (item->address.ip.len == 16 || (!on_host_veth && !pass->dp->want.node_ip_lost))
+		if (item->address.ip.len == 16 ||
+		    (!on_host_veth && !pass->dp->want.overlay_ip_lost))
 			continue;
 		if (item->address.ifindex == pass->have.tunnel)
 			log_line(pass->dp->log, LOG_INFO,
-				 "this node owns no block -> its node address is removed");
+				 "this node owns no block -> its overlay address is removed");
 		remove_item(pass, item);
 		any = true;
 	}

@@ -184,7 +184,7 @@ static bool keep_item(struct dataplane_have *have, const struct dataplane_item *
 		    (item_link(item) != have->tunnel && !dataplane_native_may_stay(dp, item))))
 		return false;
 	if (item->kind == DATAPLANE_ADDRESSES)
-		return (dp->want.node_ip == 0 || (wg && !wg->up)) && !dp->want.node_ip_lost;
+		return (dp->want.overlay_ip == 0 || (wg && !wg->up)) && !dp->want.overlay_ip_lost;
 	return !dp->want.peers_known || !dp->tunnel_is_up || retain_item(have, item);
 }
 

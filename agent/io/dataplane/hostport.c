@@ -79,8 +79,8 @@ static void add_mappings(struct port_mappings *mappings, const struct dataplane 
 
 	for (size_t i = 0; i < dp->ports.n_ips; i++)
 		add_mapping(mappings, dp, pod, port, dp->ports.ips[i]);
-	add_mapping(mappings, dp, pod, port, ip_from4_or_none(want->node_ip));
-	add_mapping(mappings, dp, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
+	add_mapping(mappings, dp, pod, port, ip_from4_or_none(want->overlay_ip));
+	add_mapping(mappings, dp, pod, port, ip6_of(want->prefix6, want->range, want->overlay_ip));
 	add_mapping(mappings, dp, pod, port,
 		    ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
 }

@@ -433,7 +433,7 @@ static int put_host(const struct setup *setup, const struct rtnl_route *route, s
 
 /* The host veth must never have an IPv4 address. Without one, both strict and loose source checks
  * drop packets that have no route back through this very link. */
-static int set_up_host(struct setup *setup, struct ip ip, struct ip node_ip, struct err *err)
+static int set_up_host(struct setup *setup, struct ip ip, struct ip overlay_ip, struct err *err)
 {
 	const struct attach_pod *pod = setup->pod;
 	struct rtnl_route route = {
@@ -441,7 +441,7 @@ static int set_up_host(struct setup *setup, struct ip ip, struct ip node_ip, str
 		.type = RTN_UNICAST,
 		.scope = RT_SCOPE_LINK,
 		.protocol = RTNL_PROTOCOL_WEFT,
-		.src = node_ip,
+		.src = overlay_ip,
 	};
 	struct err refused = { 0 };
 	int result;
@@ -503,7 +503,7 @@ static int set_up_inside6(struct setup *setup, struct err *err)
 static int add_ipv6(struct setup *setup, struct err *err)
 {
 	struct err refused = { 0 };
-	int result = set_up_host(setup, setup->pod->ip6, setup->pod->node_ip6, &refused);
+	int result = set_up_host(setup, setup->pod->ip6, setup->pod->overlay_ip6, &refused);
 
 	if (result == 0)
 		result = set_up_inside6(setup, &refused);
@@ -532,8 +532,8 @@ int veth_attach(const struct veth_sockets *sockets, const struct attach_pod *pod
 	if (result == 0) /* before the route: no packet may reach a pod without its chains */
 		result = ruleset_allow_pod(sockets->ruleset, pod->host_if, pod->ip, err);
 	if (result == 0 && !pod->ipv6_only)
-		result =
-			set_up_host(&setup, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
+		result = set_up_host(&setup, ip_from4(pod->ip), ip_from4_or_none(pod->overlay_ip),
+				     err);
 	if (result == 0 && pod->ip6.len > 0)
 		result = add_ipv6(&setup, err);
 	if (result < 0 && setup.free_name && veth_detach(pod->host_if, &ignored) < 0)

@@ -215,7 +215,7 @@ const struct ruleset_chain_kind nft_chains[] = {
 /* A rule is left out while it names an address, a device or a port that is not known yet. */
 enum network {
 	RANGE,
-	NODE_IP,
+	OVERLAY_IP,
 	UNDERLAY_IP,
 	LOOPBACK,
 	POD_LINK_LOCAL,
@@ -238,12 +238,12 @@ enum keyword {
 	OIF,
 	NIC_OWNS,    /* the source is in a block of the node with this source MAC */
 	MEMBER_OWNS, /* enum ruleset_set: VXLAN's inner source is in a block of its outer source */
-	INNER_FOREIGN, /* VXLAN's inner source is outside the range */
-	NOT_OUR_MAC,   /* VXLAN's inner destination is another node */
-	NOT_RELAYED,   /* enum ruleset_set: we relay nothing from this sender to that node */
-	SOURCE_IN,     /* enum ruleset_set: the source address and port */
-	FROM_NODE_IP,  /* the source is the reserved address of its block */
-	SENDER_OWNS,   /* the sending pod has the packet's IP_SADDR or IP_DADDR */
+	INNER_FOREIGN,   /* VXLAN's inner source is outside the range */
+	NOT_OUR_MAC,     /* VXLAN's inner destination is another node */
+	NOT_RELAYED,     /* enum ruleset_set: we relay nothing from this sender to that node */
+	SOURCE_IN,       /* enum ruleset_set: the source address and port */
+	FROM_OVERLAY_IP, /* the source is the reserved address of its block */
+	SENDER_OWNS,     /* the sending pod has the packet's IP_SADDR or IP_DADDR */
 	RECEIVER_OWNS,
 	SENDER_OWNS_FLOW, /* it has the source address of this direction of the connection */
 	REVERSE_PATH,     /* the route to the source uses the input device */
@@ -357,7 +357,7 @@ static const struct row {
 	 * refuses our own source address, so chain `postrouting_filter` sets that. This chain
 	 * follows reassembly. */
 	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
-	  { { UDP_SPORT, WG }, { IIF, OVERLAY }, { DADDR, NODE_IP }, { SET_RELAY_TARGET },
+	  { { UDP_SPORT, WG }, { IIF, OVERLAY }, { DADDR, OVERLAY_IP }, { SET_RELAY_TARGET },
 	    { SET_DPORT, WG }, { NOTRACK }, { COUNT_RELAYED } } },
 
 	{ "antispoof", "a pod lowers a path MTU", DUAL,
@@ -415,7 +415,7 @@ static const struct row {
 	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_VXLAN_SOURCES6 },
 	    { ACCEPT } } },
 	{ "input", "WireGuard's packets from a relay", ENCRYPTION,
-	  { { DADDR, NODE_IP }, { UDP_DPORT, WG }, { IIF, OVERLAY }, { FROM_NODE_IP },
+	  { { DADDR, OVERLAY_IP }, { UDP_DPORT, WG }, { IIF, OVERLAY }, { FROM_OVERLAY_IP },
 	    { ACCEPT } } },
 	/* Agents and tunnels use underlay addresses only. A packet from the range, or from the
 	 * tunnel, is not from an agent. */
@@ -554,7 +554,7 @@ static const struct row {
 	{ "postrouting_filter", "this destination must go encrypted", ENCRYPTION | DUAL,
 	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_ENCRYPTED_BLOCKS }, { DROP } } },
 	{ "postrouting_filter", "relayed packets come from the relay", RELAYING,
-	  { { UDP_DPORT, WG }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_NODE_IP },
+	  { { UDP_DPORT, WG }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_OVERLAY_IP },
 	    { SET_SADDR_TO_NODE } } },
 	/* We clamp only towards a peer. The peer clamps the packets that it sends to us. */
 	{ "postrouting_filter", "TCP segments fit the tunnel", ALWAYS,
@@ -568,7 +568,7 @@ static const struct row {
 
 	/* With IPV6_FREEBIND any user may choose any source. */
 	{ "from_local_programs", "programs do not use pods' addresses", IPV6,
-	  { { SADDR, RANGE }, { SADDR, NODE_IP, NOT }, { OIF, OVERLAY },
+	  { { SADDR, RANGE }, { SADDR, OVERLAY_IP, NOT }, { OIF, OVERLAY },
 	    { COUNT_DROP, DROP_FORGED } } },
 	/* A tunnel packet keeps the socket and the priority of the packet inside, so only the
 	 * priority can tell it from a program's imitation. */
@@ -680,9 +680,9 @@ struct builder {
 };
 
 /* The node's address in the range; none while it is not known. */
-static struct ip node_ip_of(const struct builder *b)
+static struct ip overlay_ip_of(const struct builder *b)
 {
-	uint32_t ip = b->settings->node_ip;
+	uint32_t ip = b->settings->overlay_ip;
 
 	return b->six ? ruleset_ip6_of(b->settings, ip) : ip_from4_or_none(ip);
 }
@@ -691,7 +691,7 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 {
 	const struct ip_prefix networks[] = {
 		[RANGE] = b->six ? b->settings->range6 : b->settings->range,
-		[NODE_IP] = ip_prefix_of_host(node_ip_of(b)),
+		[OVERLAY_IP] = ip_prefix_of_host(overlay_ip_of(b)),
 		[UNDERLAY_IP] = ip_prefix_of_host(b->settings->local_ip),
 		[EACH_UNMASQUERADED] = b->each,
 		[LOOPBACK] = { ip_from4(0x7f000000), 8 },
@@ -835,7 +835,7 @@ static void add_address_match(struct builder *b, const struct step *step)
 	case SOURCE_IN:
 		nft_look_up(b->rule, load_source_and(b, step->operand, SPORT, 2), false);
 		break;
-	case FROM_NODE_IP:
+	case FROM_OVERLAY_IP:
 		nft_load_ip(b->rule, IP_SADDR, 4);
 		nft_mask(b->rule, NFT_REG_1, ip_from4(BLOCK_SIZE - 1).b, 4);
 		nft_compare(b->rule, IS, ip_from4(1).b, 4);
@@ -1006,9 +1006,9 @@ static void add_statement(struct builder *b, const struct step *step)
 				   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
 		break;
 	case SNAT_TO_NODE:
-		if (settings->node_ip == 0)
+		if (settings->overlay_ip == 0)
 			b->incomplete = true;
-		nft_translate_source(rule, node_ip_of(b));
+		nft_translate_source(rule, overlay_ip_of(b));
 		break;
 	case DNAT_HOST_PORT:
 		translate_host_port(rule, b->six);
@@ -1037,9 +1037,9 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 		nft_rewrite(rule, step->keyword == SET_SPORT ? SPORT : DPORT);
 		break;
 	case SET_SADDR_TO_NODE:
-		if (b->settings->node_ip == 0)
+		if (b->settings->overlay_ip == 0)
 			b->incomplete = true;
-		nft_load_constant(rule, node_ip_of(b).b, 4);
+		nft_load_constant(rule, overlay_ip_of(b).b, 4);
 		nft_rewrite(rule, IP_SADDR);
 		break;
 	case SET_RELAY_TARGET:

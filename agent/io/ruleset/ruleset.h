@@ -61,9 +61,9 @@ enum ruleset_set {
 	/* underlay address . the end of a MAC to which we relay its VXLAN packets */
 	NFT_RELAY_VXLAN_PAIRS,
 	NFT_RELAY_VXLAN_PAIRS6,
-	/* maps a node address . one of our relay ports to the target's node address */
+	/* maps an overlay address . one of our relay ports to the target's overlay address */
 	NFT_RELAY_WG_TARGETS,
-	NFT_RELAY_WG_PORTS,     /* maps a node address to its relay port */
+	NFT_RELAY_WG_PORTS,     /* maps an overlay address to its relay port */
 	NFT_STALE_WG_ENDPOINTS, /* address . port whose WireGuard packets are dropped */
 	NFT_STALE_WG_ENDPOINTS6,
 	NFT_NEW_FLOWS, /* blocks to which pods have just begun a flow; rules fill it */
@@ -113,7 +113,7 @@ struct ruleset_settings {
 	uint16_t peer_port;             /* TCP */
 	struct ip local_ip;             /* the underlay's; none: not known yet */
 	uint32_t underlay;              /* index of its device; 0: not known yet */
-	uint32_t node_ip;               /* in the range; 0: not known */
+	uint32_t overlay_ip;            /* in the range; 0: not known */
 	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	struct prefix48 prefix6;
 	const struct config *config;

@@ -23,7 +23,7 @@ void ruleset_settings_fill(struct ruleset_settings *settings, const struct forwa
 	settings->peer_port = forward->port;
 	settings->local_ip = forward->tunnel.local_ip;
 	settings->underlay = forward->tunnel.dev_ifindex;
-	settings->node_ip = forward->node_ip;
+	settings->overlay_ip = forward->overlay_ip;
 	settings->range = ip_prefix_from4(forward->range);
 	settings->range6 =
 		prefix48_is_none(forward->prefix6)

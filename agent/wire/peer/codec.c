@@ -253,14 +253,14 @@ static bool decode_member_body(struct pb_decoder *d, const void *pb, void *ours)
 {
 	const Weft__Peer__MemberBody *from = pb;
 	struct member_body *ret = ours;
-	struct ip node_ip = { 0 };
+	struct ip overlay_ip = { 0 };
 
 	/* IPv4 comes second, because it wins if the record has both. */
 	if (!decode_host_ip(d, &from->vtep_ip6, "MemberBody.vtep_ip6", 16, &ret->vtep_ip) ||
 	    !decode_host_ip(d, &from->vtep_ip4, "MemberBody.vtep_ip4", 4, &ret->vtep_ip) ||
-	    !decode_host_ip(d, &from->node_ip4, "MemberBody.node_ip4", 4, &node_ip))
+	    !decode_host_ip(d, &from->overlay_ip4, "MemberBody.overlay_ip4", 4, &overlay_ip))
 		return false;
-	ret->node_ip = ip_to4(&node_ip);
+	ret->overlay_ip = ip_to4(&overlay_ip);
 	/* A group address would make a switch flood the packets of the member's pods. */
 	if (ret->nic.b[0] & 1)
 		ret->nic = (struct mac){ 0 };
@@ -274,14 +274,14 @@ static void encode_member_body(const void *ours, void *pb, struct arena *arena)
 {
 	const struct member_body *from = ours;
 	Weft__Peer__MemberBody *to = pb;
-	struct ip node_ip = ip_from4(from->node_ip);
+	struct ip overlay_ip = ip_from4(from->overlay_ip);
 	uint8_t *wg = protobuf_encode_alloc(arena, WG_PART_MAX, 1);
 
 	if (from->vtep_ip.len == 16)
 		to->vtep_ip6 = protobuf_borrow_bytes(from->vtep_ip.b, 16);
 	else
 		to->vtep_ip4 = protobuf_encode_bytes_or_none(from->vtep_ip.b, 4);
-	to->node_ip4 = protobuf_encode_bytes_or_none(arena_memdup(arena, node_ip.b, 4), 4);
+	to->overlay_ip4 = protobuf_encode_bytes_or_none(arena_memdup(arena, overlay_ip.b, 4), 4);
 	to->wg = protobuf_borrow_bytes(wg, peer_wg_part_encode(&from->wg, wg));
 	encode_facts(&from->facts, to, arena);
 }

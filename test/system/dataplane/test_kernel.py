@@ -399,7 +399,7 @@ def test_pod_is_wired_again(kernel):
     traffic.assert_all_answer([(pod, known.address, known.name),
                                (kernel.node, pod.address, pod.name)])
     # The node's address is about to change: the route comes without it, the next pass sets it.
-    assert kernel.wire(pod, replace=1, node_ip="10.32.0.61").startswith("ok")
+    assert kernel.wire(pod, replace=1, overlay_ip="10.32.0.61").startswith("ok")
     assert kernel.good_pass()["sent"] >= 1
 
 

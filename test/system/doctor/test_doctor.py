@@ -137,9 +137,9 @@ def test_rule_that_drops_all_probes_is_one_fault(node):
     """The two peers are far apart in the range."""
     fault = {"code": "unreachable-in", "node": "n1", "what": "n1 does not hear the others"}
     peers = [{"name": f"n{i}", "state": "alive", "underlay": f"192.0.2.{i}",
-              "node_ip": f"10.{i}.0.1"} for i in (33, 44)]
+              "overlay_ip": f"10.{i}.0.1"} for i in (33, 44)]
     with (temporary_chain(node, "input", "udp dport 6787 drop"),
-          doctors.fake_agent(node, node_ip="10.32.0.1", faults=[fault], peers=peers) as place):
+          doctors.fake_agent(node, overlay_ip="10.32.0.1", faults=[fault], peers=peers) as place):
         findings = troubles(place)
     assert [finding["command"] for finding in findings if "6787" in finding["fact"]] == [
         f"nft insert rule inet fw gate ip saddr {RANGE} udp dport 6787 accept"]

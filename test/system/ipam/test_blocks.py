@@ -138,6 +138,6 @@ class TestLargerRange:
         n2 = cluster.nodes[1]
         n2.pods["far"].remove()
         n2.weftctl("leave", "--yes")
-        wait_until(lambda: n2.overlay_address() is None, 30, "the node address to go")
+        wait_until(lambda: n2.overlay_address() is None, 30, "the overlay address to go")
         wait_until(lambda: n2.route_to(witness.address), 30, "its routes")
         assert n2.agent.status()["kernel"]["repaired"] == 0, "it blames another program"

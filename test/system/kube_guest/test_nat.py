@@ -54,7 +54,7 @@ def wait_n2(kube):
         return [peer for peer in answer["peers"] if peer["name"] == "n2" and peer["behind_nat"]
                 and (peer["path"], peer["encryption"]) == ("reachable", "encrypted")]
     answer = weft.wait_answer(kube, ["peers"], n2_in, pod=weft.agent_pods(kube)["n1"])
-    return n2_in(answer)[0]["node_ip"]
+    return n2_in(answer)[0]["overlay_ip"]
 
 
 def start_pod(kube, name, node, *command, **spec):

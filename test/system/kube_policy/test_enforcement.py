@@ -324,7 +324,7 @@ def test_no_pod_reaches_the_port_of_the_agents(kube, app):
                          check=False).returncode == 0
     kube.apply(policies.policy("free", ALLOWED, egress=[policies.rule()], ns=NAMESPACE))
     addresses = [address for host in kube.hosts
-                 for address in (host.address, host.agent.status()["node_ip"])]
+                 for address in (host.address, host.agent.status()["overlay_ip"])]
     for address in addresses:
         wait_reaches(app["steady"], address)
     assert connects(kube.node("n1"), kube.node("n2").address, 30)

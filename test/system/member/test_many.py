@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.release]
 VICTIMS = 4  # of each fault in each round
 ROUNDS = 3   # at least
 GROWTH_KIB = 1024
-MEMBER_KEYS = ("name", "uid", "endpoint", "node_ip", "epoch", "incarnation", "blocks")
+MEMBER_KEYS = ("name", "uid", "endpoint", "overlay_ip", "epoch", "incarnation", "blocks")
 
 
 def view_of(node):

@@ -85,7 +85,7 @@ def facts(cluster):
     """Names, uids and addresses of the running nodes, as they would be on the cable."""
     return [fact for status in (node.agent.status() for node in cluster.nodes[:-1]) for fact in (
         status["name"].encode(), bytes.fromhex(status["uid"]),
-        socket.inet_aton(status["underlay"]), socket.inet_aton(status["node_ip"]))]
+        socket.inet_aton(status["underlay"]), socket.inet_aton(status["overlay_ip"]))]
 
 
 @pytest.fixture(scope="module")

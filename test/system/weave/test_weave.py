@@ -93,7 +93,7 @@ def test_370_pod_that_ended_without_an_agent_frees_its_address(node):
     pod.remove()
     node.agent.restart()
     wait_pods(node)
-    assert node.overlay_address() == before, "the node address"
+    assert node.overlay_address() == before, "the overlay address"
 
 
 def test_390_identity_and_tunnel_mac_outlive_a_reboot(cluster, node):

@@ -36,7 +36,7 @@ TEST(creates_and_serves)
 	CHECK_STR(h.wire.alias, "pod-a/eth0");
 	CHECK_UINT(h.wire.ip, first.ip);
 	CHECK_UINT(h.wire.mtu, 1450);
-	CHECK(h.wire.node_ip != 0 && h.wire.node_ip != first.ip);
+	CHECK(h.wire.overlay_ip != 0 && h.wire.overlay_ip != first.ip);
 	again = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(again.code, ANSWER_OK);
 	CHECK_UINT(again.ip, first.ip);

@@ -95,7 +95,7 @@ void random_member_body(struct prng *prng, struct member_body *body)
 	else if (random_bool(prng))
 		body->vtep_ip = (struct ip){ { 0xfd, [15] = (uint8_t)random_u32(prng) }, 16 };
 	if (random_bool(prng))
-		body->node_ip = UINT32_C(0x0a200000) | (random_u32(prng) & 0xfffff);
+		body->overlay_ip = UINT32_C(0x0a200000) | (random_u32(prng) & 0xfffff);
 	body->mtu = random_u32(prng) & 0xffff;
 	random_string(prng, body->facts.agent_version, 0, AGENT_VERSION_MAX, ' ');
 	body->keys = (struct key_ids){ prng_below(prng, KEY_IDS_MAX + 1) };
@@ -385,7 +385,7 @@ static bool same_member_body(const struct member_body *a, const struct member_bo
 {
 	return SAME(epoch) && SAME(nonce) && SAME(oldest_pod_s) &&
 	       same_endpoint(&a->control, &b->control) && ip_eq(&a->vtep_ip, &b->vtep_ip) &&
-	       SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
+	       SAME(overlay_ip) && SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
 }
 
 static bool same_update(const struct member_update *a, const struct member_update *b)

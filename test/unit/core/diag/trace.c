@@ -461,7 +461,7 @@ static uint32_t join_with_probes(unsigned number)
 					   .command = acquire_of(number, 1, 1) });
 	while (!uid_eq(&view->blocks[block].owner, &update.uid))
 		block++;
-	update.body.node_ip = view->config.range.ip + block * BLOCK_SIZE + 1;
+	update.body.overlay_ip = view->config.range.ip + block * BLOCK_SIZE + 1;
 	update.body.answers_probes = true;
 	arena_init(&arena, ARENA_UNLIMITED);
 	harness_sign(&harness, &update, &arena);

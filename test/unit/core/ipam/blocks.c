@@ -128,12 +128,12 @@ TEST(node_address_is_of_the_earliest)
 
 	prng_seed(&prng, 1);
 	blocks_init(&blocks, range, false);
-	CHECK_UINT(blocks_node_ip(&blocks), 0);
+	CHECK_UINT(blocks_overlay_ip(&blocks), 0);
 	blocks_add(&blocks, 9, &prng, start);
 	blocks_add(&blocks, 2, &prng, start);
-	CHECK_UINT(blocks_node_ip(&blocks), range.ip + 9 * BLOCK_SIZE + 1);
+	CHECK_UINT(blocks_overlay_ip(&blocks), range.ip + 9 * BLOCK_SIZE + 1);
 	blocks_remove(&blocks, 9);
-	CHECK_UINT(blocks_node_ip(&blocks), range.ip + 2 * BLOCK_SIZE + 1);
+	CHECK_UINT(blocks_overlay_ip(&blocks), range.ip + 2 * BLOCK_SIZE + 1);
 	blocks_done(&blocks);
 }
 

@@ -71,13 +71,13 @@ TEST(the_node_address_goes_with_its_block)
 		cluster_init_ready(&cluster);
 		forget_node(&h->ledger, SELF);
 		restart_after(h, stopped ? 480000 : 0);
-		CHECK(!h->forward.node_ip_lost);
+		CHECK(!h->forward.overlay_ip_lost);
 		cluster_connect_leader(&cluster);
-		CHECK(h->forward.node_ip_lost);
+		CHECK(h->forward.overlay_ip_lost);
 		cluster_apply_command(&cluster);
-		CHECK(h->forward.node_ip_lost);
+		CHECK(h->forward.overlay_ip_lost);
 		cluster_apply_command(&cluster);
-		CHECK(h->forward.node_ip && !h->forward.node_ip_lost);
+		CHECK(h->forward.overlay_ip && !h->forward.overlay_ip_lost);
 		harness_done(h);
 	}
 }

@@ -124,7 +124,7 @@ TEST(a_join_makes_one_record)
 	grant(&h, to_leader, conn);
 	REQUIRE(sent_member(&h, conn, SELF) != NULL);
 	CHECK_UINT(sent_member(&h, conn, SELF)->version, 1);
-	CHECK(sent_member(&h, conn, SELF)->body.node_ip != 0);
+	CHECK(sent_member(&h, conn, SELF)->body.overlay_ip != 0);
 	CHECK(h.n_dials > 0);
 	harness_done(&h);
 }

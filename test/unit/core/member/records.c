@@ -267,11 +267,11 @@ TEST(a_node_address_counts_in_an_own_block)
 	start_between_two(&h, &a, &b);
 	grant = apply_command(&h.ledger, acquire_of(8, 1, 1), true);
 	harness_receive_ledger(&h, a, h.ledger.version - 1);
-	owner.body.node_ip = liar.body.node_ip = 0x0a200001 + grant.blocks[0] * BLOCK_SIZE;
+	owner.body.overlay_ip = liar.body.overlay_ip = 0x0a200001 + grant.blocks[0] * BLOCK_SIZE;
 	harness_receive_member(&h, a, owner);
 	harness_receive_member(&h, a, liar);
-	CHECK_STR(peer_status(&h, 8)->node_ip, text_ip4(TEXT_BUF(IP4), owner.body.node_ip));
-	CHECK_STR(peer_status(&h, 9)->node_ip, "");
+	CHECK_STR(peer_status(&h, 8)->overlay_ip, text_ip4(TEXT_BUF(IP4), owner.body.overlay_ip));
+	CHECK_STR(peer_status(&h, 9)->overlay_ip, "");
 	harness_done(&h);
 }
 

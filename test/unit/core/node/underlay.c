@@ -122,7 +122,7 @@ static void begin_after_restart(struct scene *scene, uint32_t mtu)
 	scene->peer.body.answers_probes = true;
 	for (uint32_t block = 0; block < view->n_blocks; block++)
 		if (uid_eq(&view->blocks[block].owner, &scene->peer.uid))
-			scene->peer.body.node_ip = ledger_block_prefix(view, block).ip + 1;
+			scene->peer.body.overlay_ip = ledger_block_prefix(view, block).ip + 1;
 	CHECK_UINT(mtu_after_record(scene, mtu), 1300);
 }
 

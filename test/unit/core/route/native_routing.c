@@ -34,7 +34,7 @@ static bool is_accepted(const struct scene *scene, unsigned number)
 	return !mac_is_zero(&nexthop.nic);
 }
 
-static uint32_t node_ip_of(const struct scene *scene, unsigned number)
+static uint32_t overlay_ip_of(const struct scene *scene, unsigned number)
 {
 	const struct ledger *view = core_inspect_view(scene->harness.core);
 	struct uid uid = uid_of(number);
@@ -52,7 +52,7 @@ static void tell_card(struct scene *scene, unsigned number, struct mac nic, uint
 
 	update.body.nic = nic;
 	update.body.vtep_ip = ip_from4(ip);
-	update.body.node_ip = node_ip_of(scene, number);
+	update.body.overlay_ip = overlay_ip_of(scene, number);
 	update.body.answers_probes = true;
 	arena_init(&arena, ARENA_UNLIMITED);
 	harness_sign(&scene->harness, &update, &arena);
@@ -98,8 +98,8 @@ static void answer_with(struct scene *scene, enum datagram_via via, uint64_t tok
 {
 	struct datagram answer = { .type = DATAGRAM_ANSWER,
 				   .via = via,
-				   .from_ip = node_ip_of(scene, PEER),
-				   .to_ip = node_ip_of(scene, SELF),
+				   .from_ip = overlay_ip_of(scene, PEER),
+				   .to_ip = overlay_ip_of(scene, SELF),
 				   .sender = uid_of(PEER),
 				   .key = scene->harness.settings.nonce,
 				   .token = token };

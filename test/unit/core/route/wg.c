@@ -30,7 +30,7 @@ static struct want_nexthop way_of(unsigned number)
 	return nexthop;
 }
 
-static uint32_t node_ip_of(unsigned number)
+static uint32_t overlay_ip_of(unsigned number)
 {
 	struct uid uid = uid_of(number);
 
@@ -74,7 +74,7 @@ static void tell(unsigned number, struct member_wg part)
 	struct member_update update = member_update_of(number, 1, ++version);
 	struct arena arena;
 
-	update.body.node_ip = node_ip_of(number);
+	update.body.overlay_ip = overlay_ip_of(number);
 	update.body.answers_probes = !peers_are_deaf;
 	update.body.nic = (struct mac){ { 2, 0, 0, 0, 1, (uint8_t)number } };
 	update.body.wg = part;
@@ -114,8 +114,8 @@ static struct datagram receive(struct datagram datagram)
 	const struct actions *actions;
 	struct datagram sent = { 0 };
 
-	datagram.from_ip = node_ip_of(PEER);
-	datagram.to_ip = node_ip_of(SELF);
+	datagram.from_ip = overlay_ip_of(PEER);
+	datagram.to_ip = overlay_ip_of(SELF);
 	datagram.sender = uid_of(PEER);
 	datagram.key = harness.settings.nonce;
 	actions = core_step(harness.core, &event);
@@ -383,7 +383,7 @@ static void restart_with_route(struct found_route *route, unsigned number)
 	struct ledger view;
 
 	route->hop = nexthops_hop_of(&harness.core->route.forwarding.nexthops, &uid);
-	route->dst = (struct prefix){ node_ip_of(PEER) - 1, BLOCK_LEN };
+	route->dst = (struct prefix){ overlay_ip_of(PEER) - 1, BLOCK_LEN };
 	view = (struct ledger){ 0 };
 	ledger_copy(&view, &harness.core->node.view);
 	ledger_done(&harness.ledger);

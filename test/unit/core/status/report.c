@@ -103,7 +103,7 @@ TEST(new_agent_leaves_the_unknown_empty)
 	harness_init(&harness);
 	harness_start(&harness);
 	status = harness_request(&harness, REQUEST_STATUS, "").status;
-	CHECK_STR(status->node_ip, "");
+	CHECK_STR(status->overlay_ip, "");
 	CHECK_STR(status->leader, "");
 	CHECK_STR(status->kernel->last_error, "");
 	CHECK_UINT(status->cluster_uuid.len, 0);

@@ -143,7 +143,7 @@ static void print_finding(struct arena *arena, const struct finding *finding)
 	if (finding->effect)
 		show_wrapped("  so       ", "", "%s", finding->effect);
 	if (finding->advice)
-		show_wrapped("  advice   ", "", "%s", finding->advice);
+		show_wrapped("  next     ", "", "%s", finding->advice);
 	if (finding->command && finding->where)
 		show_wrapped("  on       ", "", "%s", finding->where);
 	if (finding->command)
@@ -213,10 +213,10 @@ static cJSON *json_of_report(struct doctor_report *report, bool with_well, bool 
 			continue;
 		item = json_with("check", finding->check);
 		json_text(item, "level", levels[finding->level].word);
-		json_text(item, "fact", finding->fact);
+		json_text(item, "what", finding->fact);
 		json_text(item, "quote", with_quotes ? finding->quote : NULL);
 		json_text(item, "effect", finding->effect);
-		json_text(item, "advice", finding->advice);
+		json_text(item, "next", finding->advice);
 		json_text(item, "command", finding->command);
 		json_text(item, "where", finding->command ? finding->where : NULL);
 		cJSON_AddItemToArray(findings, item);

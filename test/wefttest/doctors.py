@@ -136,10 +136,10 @@ def wait_finding(place, check, value="", seconds=90):
     """Until this check has a finding whose fact names the value."""
     def found():
         all_found = troubles(place)
-        return next((f for f in all_found if f["check"] == check and value in f["fact"]),
+        return next((f for f in all_found if f["check"] == check and value in f["what"]),
                     NotYet(str(all_found)))
     finding = wait_until(found, seconds, f"{place.name} finds {check} '{value}'", poll_s=0.3)
-    assert finding["effect"] and (finding["command"] or finding["advice"]), f"no way out: {finding}"
+    assert finding["effect"] and (finding["command"] or finding["next"]), f"no way out: {finding}"
     return finding
 
 
@@ -184,5 +184,5 @@ def follow_hint(node, check, value="", changes="^$", fakes=None, place=None, on=
     wait_healthy(place or node, but)
     others = [line for line in before ^ state(target) if not re.search(changes, line)]
     assert others == [], f"what else '{finding['command']}' has changed"
-    step(f"{check}: {finding['fact']} -> {finding['command']}{faked}")
+    step(f"{check}: {finding['what']} -> {finding['command']}{faked}")
     return finding

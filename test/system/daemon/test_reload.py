@@ -133,7 +133,7 @@ def test_wrong_file_is_refused_whole(cluster, screen, lines):
 
 
 def test_doctor_repeats_the_refusal(cluster):
-    assert any("reload" in finding["fact"] for finding in doctors.troubles(cluster.nodes[2]))
+    assert any("reload" in finding["what"] for finding in doctors.troubles(cluster.nodes[2]))
 
 
 @pytest.mark.parametrize("line", ["WEFT_POLCY=off", "WEFT_RESET=on"])

@@ -109,7 +109,7 @@ def test_container_sends_the_reader_to_the_host(node, screen):
     assert "managers" in checks_at("unseen", examine(pod))
     with temporary_chain(node, "input", "udp dport 6785 drop"):
         finding = follow_hint(node, "tunnel", "inet fw gate", "dport 6785 accept", place=pod)
-    screen(f"{finding['fact']}\n{finding['where']}")
+    screen(f"{finding['what']}\n{finding['where']}")
 
 
 def test_hint_lets_pods_past_a_filter_of_bogons(node, screen):
@@ -117,7 +117,7 @@ def test_hint_lets_pods_past_a_filter_of_bogons(node, screen):
     finding = follow_hint(node, "tunnel", "PREROUTING",
                           f'("weft-vx" ip saddr {RANGE}|saddr {RANGE} iifname "weft-vx") .*accept')
     node.nft("delete table ip raw")
-    screen(finding["fact"])
+    screen(finding["what"])
 
 
 def test_only_the_copy_of_a_disk_is_offered_a_reset(node):
@@ -126,11 +126,11 @@ def test_only_the_copy_of_a_disk_is_offered_a_reset(node):
         fault = {"code": "duplicate-identity", "node": "n1", "what": "a copy",
                  "next": "on the copy, run 'weftd --reset=force'"}
         with doctors.fake_agent(node, state=state, uid=bytes(range(16)), faults=[fault]) as place:
-            return next(finding for finding in troubles(place) if finding["fact"] == "a copy")
+            return next(finding for finding in troubles(place) if finding["what"] == "a copy")
     assert "weftd --reset" in finding_while("denied")["command"]
     original = finding_while("ready")
     assert not original["command"]
-    assert "--reset=force" in original["advice"]
+    assert "--reset=force" in original["next"]
 
 
 def test_rule_that_drops_all_probes_is_one_fault(node):
@@ -141,7 +141,7 @@ def test_rule_that_drops_all_probes_is_one_fault(node):
     with (temporary_chain(node, "input", "udp dport 6787 drop"),
           doctors.fake_agent(node, overlay_ip="10.32.0.1", faults=[fault], peers=peers) as place):
         findings = troubles(place)
-    assert [finding["command"] for finding in findings if "6787" in finding["fact"]] == [
+    assert [finding["command"] for finding in findings if "6787" in finding["what"]] == [
         f"nft insert rule inet fw gate ip saddr {RANGE} udp dport 6787 accept"]
 
 
@@ -213,7 +213,7 @@ def test_bundle_does_not_quote_an_invalid_setting(node, secret, out):
     node.agent.kill()
     node.run("tee", "-a", CONF, stdin=f"WEFT_PORT={secret}\n")
     text, printed = make_bundle(node, secret, f"{out}/alone")
-    assert any("WEFT_PORT" in finding["fact"] and finding["level"] == "fault"
+    assert any("WEFT_PORT" in finding["what"] and finding["level"] == "fault"
                for finding in json.loads(text)["findings"])
     assert secret[:16] in printed
 
@@ -223,4 +223,4 @@ def test_no_fault_is_made_up_for_a_stopped_agent_with_unknown_flags(node, screen
     node.agent.kill()
     os.unlink(node.root(CONF))
     assert (node.state_directory / "node.log").exists()
-    screen("\n".join(f"{finding['check']}: {finding['fact']}" for finding in troubles(node)))
+    screen("\n".join(f"{finding['check']}: {finding['what']}" for finding in troubles(node)))

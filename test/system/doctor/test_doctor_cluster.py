@@ -67,7 +67,7 @@ def test_tcp_port_is_closed_outbound(cluster):
     load(n2, "iptables-legacy", "*filter\n-A OUTPUT -p tcp -m multiport --dports 6785 -j DROP\n"
          "-A INPUT -p udp -m multiport --sports 6785 -j DROP\nCOMMIT\n")
     finding = follow_hint(n2, "tcp", "TCP 6785 to", "6785 -j ACCEPT")
-    assert "OUTPUT of iptables-legacy" in finding["fact"]
+    assert "OUTPUT of iptables-legacy" in finding["what"]
 
 
 def test_tunnel_port_is_closed(cluster):
@@ -99,8 +99,8 @@ def test_ufw_is_opened_by_two_commands(cluster):
     n3.run("sh", "-ec", UFW)
     first, second = (finding for finding in troubles(n3)
                      if finding["check"] in ("tcp", "tunnel") and not finding["where"])
-    follow_hint(n3, first["check"], first["fact"], changes, but=("tcp", "tunnel", "status"))
-    follow_hint(n3, second["check"], second["fact"], changes)
+    follow_hint(n3, first["check"], first["what"], changes, but=("tcp", "tunnel", "status"))
+    follow_hint(n3, second["check"], second["what"], changes)
 
 
 def test_one_path_is_lost_between_the_machines(cluster):
@@ -192,7 +192,7 @@ def test_clock_is_ahead(cluster):
     n3.run("truncate", "-s", 100, "/tmp/ahead")
     preload(n3, "wall_clock")
     doctors.restart(n3)
-    assert re.search(r"\b(99|10\d) s", wait_finding(n3, "clock", "behind")["fact"])
+    assert re.search(r"\b(99|10\d) s", wait_finding(n3, "clock", "behind")["what"])
     follow_hint(n1, "clock", "n3", on=n3,
                 fakes={"timedatectl set-ntp true": lambda: n3.run("rm", "/tmp/ahead")})
 
@@ -210,6 +210,6 @@ def test_leader_is_missing_and_a_node_is_down(cluster):
     doctors.restart(n1)
     wait_healthy(n2)
     cluster.power_off(n3)
-    advice = wait_finding(n1, "status", "n3 is down", 180)["advice"]
+    advice = wait_finding(n1, "status", "n3 is down", 180)["next"]
     doctors.run_command(n1, advice.split("'")[1])
     wait_healthy(n1)

@@ -66,9 +66,9 @@ def restart_with_cni(cluster, node, **settings):
 
 def test_agent_is_dead_or_hangs(node, screen):
     node.agent.kill()
-    screen(follow_hint(node, "agent")["fact"], "dead")
+    screen(follow_hint(node, "agent")["what"], "dead")
     node.agent.process.send_signal(signal.SIGSTOP)
-    screen(follow_hint(node, "agent")["fact"], "hangs")
+    screen(follow_hint(node, "agent")["what"], "hangs")
 
 
 def test_agent_lacks_its_secret(cluster, node):
@@ -94,7 +94,7 @@ def test_forward_rule_with_a_condition_is_not_judged(node, screen):
     """The doctor claims no more than it has judged, and names the next step."""
     with temporary_chain(node, "forward", "meta length > 1000 drop"):
         findings, text = doctors.examine(node, "-v"), node.weftctl("doctor", "-v")
-    facts = [finding["fact"] for finding in findings if finding["check"] == "forward"]
+    facts = [finding["what"] for finding in findings if finding["check"] == "forward"]
     screen("\n".join([*facts, text.splitlines()[-1]]))
 
 
@@ -135,7 +135,7 @@ def test_nic_without_gro(node):
             f"addr add {node.address}/24 dev br0")
     doctors.wait_healthy(node)
     node.run("ethtool", "-K", "br0", "gro", "off")
-    assert "br0" in follow_hint(node, "nic", "rx-gro")["fact"]
+    assert "br0" in follow_hint(node, "nic", "rx-gro")["what"]
 
 
 @pytest.fixture
@@ -160,7 +160,7 @@ def test_pod_is_damaged(node, pod, damage, missing):
                        " | sort").replace(" linkdown", "")
     before = routes()
     pod.ip(damage.format(pod=pod.address))
-    assert missing in follow_hint(node, "pods", pod.address, pod.host_end)["fact"]
+    assert missing in follow_hint(node, "pods", pod.address, pod.host_end)["what"]
     assert routes() == before
 
 
@@ -196,7 +196,7 @@ def test_sysctl_file_is_blamed_once_it_has_done_harm(node):
     assert troubles(node) == []
     node.sysctl("net/ipv4/ip_forward", 1)
     node.sysctl("net/ipv4/ip_forward", 0)
-    assert "line 2" in follow_hint(node, "sysctl", "/etc/sysctl.d/60-hard.conf", "60-hard")["fact"]
+    assert "line 2" in follow_hint(node, "sysctl", "/etc/sysctl.d/60-hard.conf", "60-hard")["what"]
 
 
 def test_sysctl_forwarding_is_off(node):
@@ -349,7 +349,7 @@ def test_disk_is_read_only_or_full(cluster, node):
 def test_cni_file_is_missing_or_old(cluster, node, screen, name, damage):
     restart_with_cni(cluster, node, CNI_BIN_DIR="/tmp/cni/bin", CNI_SHIM=f"{TOOLS}/weft")
     node.run("sh", "-ec", f"{damage} /tmp/cni/{name}")
-    screen(follow_hint(node, "cni", name, f"{name}|conflist")["fact"])
+    screen(follow_hint(node, "cni", name, f"{name}|conflist")["what"])
 
 
 def test_underlay_address_is_gone_or_on_the_nat_card(cluster, node):

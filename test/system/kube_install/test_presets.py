@@ -190,7 +190,7 @@ class TestK3s:
         report = weft.wait_answer(kube, ["doctor"], code=3)
         fault, = (one for one in report["findings"] if one["level"] == "fault")
         assert fault["check"] == "kube-proxy"
-        assert components.POD_RANGE in fault["fact"] and K3S.pods in fault["fact"]
+        assert components.POD_RANGE in fault["what"] and K3S.pods in fault["what"]
         weft.wait_answer(kube, ["status"], has_code)
 
         kube.apply(sample.admits("from-pods", "db", {"podSelector": {}}))

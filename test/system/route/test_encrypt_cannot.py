@@ -79,9 +79,9 @@ def test_required_pair_is_cut_off(cluster, pods, screen):
 
 def test_doctor_gives_one_hint(cluster):
     finding, = (finding for finding in doctors.troubles(cluster.nodes[0])
-                if "WireGuard" in str(finding) or "wireguard" in finding["fact"])
+                if "WireGuard" in str(finding) or "wireguard" in finding["what"])
     assert finding["check"] == "encryption"
-    assert finding["command"] or finding["advice"]
+    assert finding["command"] or finding["next"]
 
 
 def test_host_port_at_the_port_of_wireguard_is_refused(cluster):

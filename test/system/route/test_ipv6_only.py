@@ -89,7 +89,7 @@ def test_pod_cannot_use_its_key_as_an_address(near, far):
 def test_check_and_doctor_notice_a_lost_address(near, screen):
     near.ip(f"addr del {near.address}/128 dev eth0")
     screen(near.check()[1]["msg"].replace(near.address, "ADDRESS"))
-    assert any(near.address in finding["fact"] for finding in doctors.troubles(near.node))
+    assert any(near.address in finding["what"] for finding in doctors.troubles(near.node))
     near.ip(f"addr add {near.address} dev eth0 nodad")
 
 

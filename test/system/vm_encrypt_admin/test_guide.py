@@ -59,7 +59,7 @@ def test_commands_of_the_guide_encrypt_all_pairs(cluster):
 def test_doctor_is_content_with_threaded_napi(cluster):
     for node in cluster.nodes:  # Newer kernels switch it on by themselves.
         for hint in doctors.troubles(node):
-            if "threaded NAPI" in hint["fact"]:
+            if "threaded NAPI" in hint["what"]:
                 node.run("mount", "-o", "remount,rw", "/sys")
                 doctors.run_command(node, hint["command"])
     doctors.wait_healthy(cluster.nodes[0])
@@ -120,8 +120,8 @@ def test_firewall_that_drops_the_port_is_named_and_the_hint_works(cluster, pods)
         assert "dport 6786 accept" in report["next"]
         n2.agent.wait_status(lambda status: "UDP 6786" in str(status["faults"]),
                              "a fault that names WireGuard's port")
-        hint, = [found for found in doctors.troubles(n2) if " drops UDP " in found["fact"]]
-        assert "UDP 6786" in hint["fact"]
+        hint, = [found for found in doctors.troubles(n2) if " drops UDP " in found["what"]]
+        assert "UDP 6786" in hint["what"]
         doctors.run_command(n2, hint["command"])
         trace_flow(n1, pods, "arrives")
         doctors.wait_healthy(n2, seconds=2 * WAIT_S)

@@ -28,7 +28,7 @@ CI_NEEDS = {
 # Slow tests need all of the above, and these.
 SLOW_NEEDS = {
     "admin": [("etcd",)],
-    "bench": [("vm page",), KUBERNETES],
+    "bench": [("vm page",), ("kube", "test/tools/build-kube --peers")],
     "firewall": [("ufw firewalld",)],
     "diag": [("ufw",)],
     "doctor": [("ufw",)],

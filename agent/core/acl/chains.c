@@ -9,6 +9,8 @@
 #include "base/xalloc.h"
 #include "core/api/mutants.h"
 
+#include <stdio.h>
+
 /* Caches the sets of a rule, or of one of its ports, during chains_settle(). A set's id is a hash
  * of all the rule's peers, which is too expensive to compute again for each pod. */
 struct rule_sets {
@@ -22,7 +24,7 @@ struct draft {
 	struct sorted *known; /* struct rule_sets, by `of` */
 	const struct held_identity *identity;
 	struct chain chain;
-	size_t cap_rules, cap_sets;
+	size_t cap_rules, cap_sets, cap_names;
 };
 
 /* In an egress rule, each destination pod may give another number to a named port. Such a rule
@@ -161,13 +163,14 @@ static const struct rule_sets *make_sets(struct draft *draft, const struct store
 	return sets;
 }
 
-static void compile_rule(struct draft *draft, const struct stored_object *stored,
+static void compile_rule(struct draft *draft, const struct stored_object *stored, const char *name,
 			 const struct policy_rule *rule)
 {
 	static const struct policy_port any = { .name = "", .last = UINT16_MAX };
 	struct filter_rule made = { .action = rule->action,
 				    .tier = stored->object.policy.tier,
-				    .policy = stored->id };
+				    .policy = stored->id,
+				    .policy_name = name };
 
 	for (size_t i = 0; i < (rule->n_ports ? rule->n_ports : 1); i++) {
 		const struct policy_port *port = rule->n_ports ? &rule->ports[i] : &any;
@@ -190,27 +193,41 @@ static void compile_rule(struct draft *draft, const struct stored_object *stored
 	}
 }
 
-static void add_denial(struct draft *draft, enum tier tier, uint64_t policy)
+static void add_denial(struct draft *draft, enum tier tier, uint64_t policy, const char *name)
 {
 	add_rule(draft,
-		 (struct filter_rule){
-			 .action = RULE_DENY, .tier = tier, .last = UINT16_MAX, .policy = policy },
+		 (struct filter_rule){ .action = RULE_DENY,
+				       .tier = tier,
+				       .last = UINT16_MAX,
+				       .policy = policy,
+				       .policy_name = name },
 		 NULL);
+}
+
+static const char *keep_name(struct draft *draft, const struct object *policy)
+{
+	size_t size = strlen(policy_scope(policy)) + sizeof("/") + strlen(policy->name);
+	char *name = xmalloc(size);
+
+	snprintf(name, size, "%s/%s", policy_scope(policy), policy->name);
+	*VEC_PUSH(draft->chain.names, draft->chain.n_names, draft->cap_names) = name;
+	return name;
 }
 
 static void compile_policy(struct draft *draft, const struct choice *choice)
 {
 	const struct policy *policy = &choice->stored->object.policy;
 	const struct policy_side *side = &policy->sides[draft->chain.direction];
+	const char *name = keep_name(draft, &choice->stored->object);
 
 	draft->chain.excess |= choice->excess;
 	for (size_t i = 0; i < side->n_rules; i++) {
 		enum rule_effect effect = acl_choice_effect(choice, &side->rules[i]);
 
 		if (effect == EFFECT_AS_WRITTEN)
-			compile_rule(draft, choice->stored, &side->rules[i]);
+			compile_rule(draft, choice->stored, name, &side->rules[i]);
 		if (effect == EFFECT_DENY_ALL) {
-			add_denial(draft, policy->tier, choice->stored->id);
+			add_denial(draft, policy->tier, choice->stored->id, name);
 			return;
 		}
 	}
@@ -256,6 +273,9 @@ static void free_rules(struct chain *chain)
 	for (size_t i = 0; i < chain->n_rules; i++)
 		if (chain->sets[i])
 			chain->sets[i]->refs--;
+	for (size_t i = 0; i < chain->n_names; i++)
+		free(chain->names[i]);
+	free(chain->names);
 	free(chain->rules);
 	free(chain->sets);
 }
@@ -297,11 +317,13 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 		    choices.items[i].stored->object.policy.tier != TIER_BASELINE)
 			compile_policy(&draft, &choices.items[i]);
 	if (choices.isolated)
-		add_denial(&draft, TIER_NAMESPACE, 0);
+		add_denial(&draft, TIER_NAMESPACE, 0, NULL);
 	draft.chain.id = draft.chain.n_rules > 0 ? chain_id(&draft.chain, &choices) : 0;
 	free(choices.items);
-	if (draft.chain.id == 0)
+	if (draft.chain.id == 0) {
+		free_rules(&draft.chain);
 		return NULL;
+	}
 	chain = chain_find(policies, draft.chain.id);
 	if (chain) {
 		free_rules(&draft.chain);

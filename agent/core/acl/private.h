@@ -168,8 +168,10 @@ struct chain {
 	size_t n_rules;
 	struct filter_rule *rules;
 	struct set **sets; /* of each rule, or NULL */
-	bool excess;       /* one of its policies is beyond the bounds */
-	bool counted;      /* scratch of budget_settle_sets() */
+	size_t n_names;
+	char **names; /* of its policies, which the chain may outlive; its rules point here */
+	bool excess;  /* one of its policies is beyond the bounds */
+	bool counted; /* scratch of budget_settle_sets() */
 };
 
 struct policies {

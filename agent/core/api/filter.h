@@ -38,10 +38,11 @@ struct filter_element {
 struct filter_rule {
 	enum rule_action action; /* PASS: go on with the first rule of a later tier */
 	enum tier tier;
-	uint64_t set;         /* has the other end's address; 0: any */
-	uint8_t protocol;     /* 0: any */
-	uint16_t first, last; /* ports; 0 to 65535: any */
-	uint64_t policy;      /* whose rule this is, for its counter; 0: the isolation's DENY */
+	uint64_t set;            /* has the other end's address; 0: any */
+	uint8_t protocol;        /* 0: any */
+	uint16_t first, last;    /* ports; 0 to 65535: any */
+	uint64_t policy;         /* whose rule this is, for its counter; 0: the isolation's DENY */
+	const char *policy_name; /* such as "shop/db"; NULL for the isolation's DENY */
 };
 
 /* The first rule that matches decides. A flow that none matches is allowed. */

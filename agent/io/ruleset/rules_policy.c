@@ -4,8 +4,10 @@
 
 #include "io/ruleset/private.h"
 
+#include <assert.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <string.h>
 
 /* One rule of the filter, for one family. */
 struct making {
@@ -58,11 +60,17 @@ static struct nftnl_rule *begin_rule(const struct making *m)
 	return rule;
 }
 
+/* A comment begins with the policy, for the operator. It then names the objects that the rule uses,
+ * for policy_objects.c, so only the policy's name may be cut short. */
 static void end_rule(const struct making *m, struct nftnl_rule *rule, const char *text)
 {
-	char comment[2 * NFT_NAME_SIZE];
+	const char *policy = m->rule->policy_name ?: "no policy allows it";
+	char comment[NFT_COMMENT_MAX + 1];
+	size_t room = NFT_COMMENT_MAX - strlen(":   [12345678]") - strlen(m->set) - strlen(text);
+	int len = snprintf(comment, sizeof(comment), "%.*s: %s%s%s", (int)room, policy, m->set,
+			   m->set[0] ? " " : "", text);
 
-	snprintf(comment, sizeof(comment), "%s%s%.47s", m->set, m->set[0] ? " " : "", text);
+	assert(len < NFT_COMMENT_MAX);
 	nft_offer_rule(rule, comment, m->settings->lacks, m->visit, m->arg);
 	nftnl_rule_free(rule);
 }

@@ -124,6 +124,11 @@ def metrics(node):
     return node.run("python3", "-c", METRICS)
 
 
+def test_nftables_rules_name_their_policy(db):
+    rules = db.node.run("nft", "list", "table", "inet", "weft").splitlines()
+    assert any("tcp dport 5432" in rule and 'comment "shop/db-only: ' in rule for rule in rules)
+
+
 def log_lines(node, *values):
     return [line for line in node.agent.log_text().splitlines() if all(v in line for v in values)]
 

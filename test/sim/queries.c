@@ -161,6 +161,21 @@ static void tell_measure(struct world *world)
 	       "the result is older than the request");
 }
 
+/* The test of TCP pauses after a lost probe, and the answer must wait for it. */
+static void tell_measure_tcp(struct world *world)
+{
+	const struct path *path;
+
+	start_probing(world, 15000);
+	datagrams_limit(world, 1, 2, 0);
+	while ((path = paths_find(&nth(world, 2)->core->route.paths, &nth(world, 3)->uid)) &&
+	       !path->n_lost && !world->failed)
+		pass(world, 100);
+	datagrams_mend_all(world);
+	world->datagrams->no_tcp = 3;
+	expect(world, measure(world, 2, 3).path.state == QUERY_PATH_NO_TCP, "TCP is not tested");
+}
+
 /* Prints the cost, with what the cluster sends anyway. */
 static void tell_crowd(struct world *world)
 {
@@ -189,6 +204,7 @@ static void tell_crowd(struct world *world)
 const struct story query_stories[] = {
 	{ "query", "all nodes answer, also behind relays that swallow answers", 16, tell_query },
 	{ "measure", "a query has one path probed anew", 3, tell_measure },
+	{ "measure-tcp", "a query waits for a new test of TCP", 3, tell_measure_tcp },
 	{ "query-sample", "queries among more peers than are probed", 110, tell_crowd },
 	{ 0 },
 };

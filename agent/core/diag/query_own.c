@@ -16,7 +16,9 @@ static struct query_path query_path_to(const struct diag_ctx *ctx, const struct 
 	if (path->unreachable && !path->n_lost)
 		ret.unsettled = true;
 	if (ret.state > QUERY_PATH_SILENT) {
-		if (path->loss.fast || (path->tcp.n_in_vain > 1 && !path->tcp.lost))
+		bool doubts_tcp = path->tcp.n_in_vain > 1 && !path->tcp.lost;
+
+		if (path->loss.fast || path->tcp.wanted || doubts_tcp)
 			ret.unsettled = true;
 		ret.size = path->mtu ? path->mtu : path->full;
 		ret.loss_percent = path_loss_percent(&path->loss) & 127U;

@@ -440,8 +440,7 @@ void paths_measure(struct route_ctx *ctx, const struct uid *uid)
 	path->wanted = true;
 	path->sampled_until = instant_add_ms(ctx->out->now, PATH_SAMPLED_MS);
 	path_loss_doubt(ctx, &path->loss);
-	if (path->tcp.asked || !path->tcp.n_in_vain)
-		path->tcp.due = ctx->out->now;
+	path_tcp_measure(ctx, &path->tcp);
 	paths->due = instant_min(paths->due, path_deadline(path));
 }
 

@@ -14,6 +14,16 @@ enum {
 	ASKS_MAX = 3 * ASKS_PER_CONNECTION,
 };
 
+/* A connection that is under way may have passed before the fault began, so we begin another. One
+ * that is already failing goes on, or a stream of requests could delay the verdict for ever. */
+void path_tcp_measure(struct route_ctx *ctx, struct path_tcp *tcp)
+{
+	bool is_failing = tcp->n_in_vain > 1 && !tcp->asked;
+
+	if (!tcp->wanted && !is_failing)
+		*tcp = (struct path_tcp){ .due = ctx->out->now, .lost = tcp->lost, .wanted = true };
+}
+
 void path_tcp_ask(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	struct path_tcp *tcp = &path->tcp;
@@ -23,9 +33,12 @@ void path_tcp_ask(struct route_ctx *ctx, struct path *path, const struct path_en
 
 	if (tcp->asked || pauses)
 		tcp->n_in_vain = 0;
+	if (tcp->asked || path->mtu)
+		tcp->wanted = false; /* no result may ever come */
 	tcp->lost &= !path->mtu;
 	tcp->asked = !pauses;
-	tcp->due = instant_add_ms(ctx->out->now, PATH_FAULTY_PERIOD_MS);
+	tcp->due = instant_add_ms(ctx->out->now,
+				  pauses && tcp->wanted ? PATH_ROUND_MS : PATH_FAULTY_PERIOD_MS);
 	if (pauses)
 		return;
 	if (tcp->n_in_vain % ASKS_PER_CONNECTION == 0)
@@ -43,6 +56,8 @@ void path_tcp_ready(struct route_ctx *ctx, struct path *path, const struct datag
 		return;
 	tcp->asked = false;
 	tcp->n_in_vain = ready->tcp_passed ? 0 : tcp->n_in_vain + 1;
+	if (ready->tcp_passed || tcp->n_in_vain > 1)
+		tcp->wanted = false;
 	tcp->lost = !ready->tcp_passed && (tcp->lost || tcp->n_in_vain >= ASKS_MAX);
 	tcp->due = instant_add_ms(ctx->out->now,
 				  ready->tcp_passed ? PATH_TCP_PERIOD_MS : PATH_ROUND_MS);

@@ -115,6 +115,7 @@ void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_
 void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct datagram *report);
 void path_loss_beacon(struct route_ctx *ctx, uint32_t block, const struct datagram *beacon);
 
+void path_tcp_measure(struct route_ctx *ctx, struct path_tcp *tcp);
 void path_tcp_ask(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 void path_tcp_ready(struct route_ctx *ctx, struct path *path, const struct datagram *ready);
 

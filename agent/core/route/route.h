@@ -224,6 +224,7 @@ struct path_tcp {
 	uint32_t number;    /* of the connection */
 	uint32_t n_in_vain; /* questions in a row that were answered by UDP alone */
 	bool asked, lost;
+	bool wanted; /* an operator waits for the first result of a new connection */
 };
 
 struct path {

@@ -9,8 +9,6 @@
 #include "base/xalloc.h"
 #include "core/api/mutants.h"
 
-#include <stdio.h>
-
 /* Caches the sets of a rule, or of one of its ports, during chains_settle(). A set's id is a hash
  * of all the rule's peers, which is too expensive to compute again for each pod. */
 struct rule_sets {
@@ -206,10 +204,12 @@ static void add_denial(struct draft *draft, enum tier tier, uint64_t policy, con
 
 static const char *keep_name(struct draft *draft, const struct object *policy)
 {
-	size_t size = strlen(policy_scope(policy)) + sizeof("/") + strlen(policy->name);
-	char *name = xmalloc(size);
+	size_t scope_len = strlen(policy_scope(policy)), name_size = strlen(policy->name) + 1;
+	char *name = xmalloc(scope_len + 1 + name_size);
 
-	snprintf(name, size, "%s/%s", policy_scope(policy), policy->name);
+	memcpy(name, policy_scope(policy), scope_len);
+	name[scope_len] = '/';
+	memcpy(name + scope_len + 1, policy->name, name_size);
 	*VEC_PUSH(draft->chain.names, draft->chain.n_names, draft->cap_names) = name;
 	return name;
 }

@@ -52,7 +52,7 @@ static const char *no_ipv6_hint(struct harness *h)
 	for (size_t i = 0; i < status->n_faults; i++)
 		if (status->faults[i]->code == FAULT_NO_IPV6)
 			return status->faults[i]->next;
-	REQUIRE(!"the status has FAULT_NO_IPV6");
+	REQUIRE(false && "the status has FAULT_NO_IPV6");
 }
 
 static bool gets_ipv6(struct harness *h, const char *id)

@@ -86,7 +86,8 @@ bool acl_set_range(struct policies *policies, struct prefix range, struct prefix
 void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *identity);
 /* Marks a block whose pods are all known, or which can have none. All blocks begin as unknown. */
 void acl_set_known(struct policies *policies, uint32_t block_base, bool known);
-/* Maps an overlay address to that node's underlay address. An empty `outside` removes the mapping. */
+/* Maps an overlay address to that node's underlay address. An empty `outside` removes the
+ * mapping. */
 void acl_set_node(struct policies *policies, uint32_t ip, struct ip outside);
 
 struct local_pod {

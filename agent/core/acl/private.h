@@ -111,8 +111,8 @@ struct holder {
 };
 
 /* Defines a set that a rule needs. With family 0, the set comes from the rule's selectors, and
- * otherwise from its ipBlocks. A FILTER_ADDRESSES set with a family holds the overlay addresses of the
- * nodes whose underlay address is in those ipBlocks. */
+ * otherwise from its ipBlocks. A FILTER_ADDRESSES set with a family holds the overlay addresses of
+ * the nodes whose underlay address is in those ipBlocks. */
 struct set_spec {
 	enum filter_set_type type;
 	uint8_t family;

@@ -3,7 +3,8 @@
  * This node's part in a trace (protocol.md 2.15): the kernel reports what it does with one flow,
  * for this agent or for a member. Only one capture runs at a time. This node's own has the highest
  * priority, and one for the web page (`yields`) the lowest. A member can make this node capture
- * packets. It can make it send only empty ones, from an overlay address to an address of the cluster.
+ * packets. It can make it send only empty ones, from an overlay address to an address of the
+ * cluster.
  */
 #include "core/diag/private.h"
 

@@ -152,8 +152,8 @@ static void update_known(struct policy_ctx *ctx, size_t block)
 		acl_set_known(ctx->policies, slices_base(ctx, block), whole);
 }
 
-/* Address 1 of any block may be its owner's overlay address, and is never a pod's. We keep it for as
- * long as the slice, even if the owner's record ends earlier. */
+/* Address 1 of any block may be its owner's overlay address, and is never a pod's. We keep it for
+ * as long as the slice, even if the owner's record ends earlier. */
 static void export_node(struct policy_ctx *ctx, size_t block, const struct peer_row *owner)
 {
 	struct ip ip = owner ? members_underlay_ip(&ctx->member->members, &owner->uid)

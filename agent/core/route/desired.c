@@ -264,8 +264,8 @@ static void want_unreachable(const struct route_ctx *ctx, struct forward *forwar
 			(struct prefix){ ctx->ipam->blocks.own[i]->base, BLOCK_LEN };
 }
 
-/* Whether the overlay address must be removed from the tunnel, because another node may get its block
- * (protocol.md 3.4). */
+/* Whether the overlay address must be removed from the tunnel, because another node may get its
+ * block (protocol.md 3.4). */
 static bool is_overlay_ip_lost(const struct route_ctx *ctx)
 {
 	return ctx->node->id_state == ID_DUPLICATE ||
@@ -288,8 +288,8 @@ uint64_t route_next_serial(struct route_ctx *ctx)
 	return ctx->forwarding.serial + 1;
 }
 
-/* A new block usually adds only an unreachable route. A full update is needed if the overlay address
- * changes, or if pods are or were isolated. */
+/* A new block usually adds only an unreachable route. A full update is needed if the overlay
+ * address changes, or if pods are or were isolated. */
 static bool have_blocks_changed_more(const struct route_ctx *ctx)
 {
 	const struct forwarding *forwarding = &ctx->forwarding;

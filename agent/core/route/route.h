@@ -343,8 +343,8 @@ struct path_ends {
 	uint16_t full;  /* the size that both nodes' interfaces promise to pods */
 };
 
-/* Returns false if the path cannot be probed: one of the two nodes has no overlay address or answers
- * no probes, or no transport connects them. */
+/* Returns false if the path cannot be probed: one of the two nodes has no overlay address or
+ * answers no probes, or no transport connects them. */
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
 
 /* Authenticates a received datagram, and passes it to wg.c, path.c or native_routing.c. */

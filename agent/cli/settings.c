@@ -32,7 +32,7 @@ static struct origin find_given(struct arena *arena, const Weft__Local__Status *
 				const char *flag, const char *variable)
 {
 	bool is_list = strcmp(flag, "peer") == 0 || strcmp(flag, "trusted-network") == 0 ||
-		       strcmp(flag, "no-masquerade-to") == 0;
+		       strcmp(flag, "no-masquerade-to") == 0 || strcmp(flag, "allow-from") == 0;
 	char **argv = arena_array(arena, status->n_arguments + 2, sizeof(*argv));
 	const char *value, *given = NULL;
 

@@ -563,6 +563,8 @@ static void print_kernel(const Weft__Local__Status *status)
 			: "to the tunnel from unknown hosts: a NAT between nodes, a new address?");
 	print_dropped(kernel->loopback_packets, "from outside to 127.0.0.0/8");
 	print_dropped(kernel->not_owner_packets, "from nodes, with a source address not their own");
+	print_dropped(kernel->outsider_packets, "to pods, from outside WEFT_ALLOW_FROM");
+	print_dropped(kernel->transit_packets, "from hosts that use this node as their router");
 }
 
 /* "connections_opened 3" reads better as "connections opened 3". */

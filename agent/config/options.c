@@ -278,7 +278,7 @@ static int set_encrypt(struct options *o, const char *text, struct err *err)
 	return text_refuse(err, "'off', 'prefer', 'untrusted' or 'all'", text);
 }
 
-static int add_network(struct ip_prefix *list, size_t *n, const char *text, struct err *err)
+static int add_network(struct networks *list, const char *text, struct err *err)
 {
 	struct ip_prefix network;
 	struct ip first;
@@ -288,14 +288,14 @@ static int add_network(struct ip_prefix *list, size_t *n, const char *text, stru
 	first = ip_prefix_first(network);
 	if (!ip_eq(&first, &network.ip))
 		return text_refuse(err, "a network with no bits set behind its length", text);
-	if (*n == TRUSTED_NETWORKS_MAX)
-		return err_refuse(err, EINVAL, "at most %d networks", TRUSTED_NETWORKS_MAX);
-	list[(*n)++] = network;
+	if (list->n == NETWORKS_MAX)
+		return err_refuse(err, EINVAL, "at most %d networks", NETWORKS_MAX);
+	list->items[list->n++] = network;
 	return 0;
 }
 
 /* text: prefixes, and commas between them. */
-static int add_networks(struct ip_prefix *list, size_t *n, const char *text, struct err *err)
+static int add_networks(struct networks *list, const char *text, struct err *err)
 {
 	int result = 0;
 
@@ -304,7 +304,7 @@ static int add_networks(struct ip_prefix *list, size_t *n, const char *text, str
 		char one[64];
 
 		snprintf(one, sizeof(one), "%.*s", (int)len, text);
-		result = add_network(list, n, one, err);
+		result = add_network(list, one, err);
 		text += len;
 	}
 	return result;
@@ -312,12 +312,17 @@ static int add_networks(struct ip_prefix *list, size_t *n, const char *text, str
 
 static int add_trusted(struct options *o, const char *text, struct err *err)
 {
-	return add_networks(o->config.trusted, &o->config.n_trusted, text, err);
+	return add_networks(&o->config.trusted, text, err);
+}
+
+static int add_allowed(struct options *o, const char *text, struct err *err)
+{
+	return add_networks(&o->config.allowed, text, err);
 }
 
 static int add_unmasqueraded(struct options *o, const char *text, struct err *err)
 {
-	return add_networks(o->config.unmasqueraded, &o->config.n_unmasqueraded, text, err);
+	return add_networks(&o->config.unmasqueraded, text, err);
 }
 
 /* The default follows the tunnel's port, so a cluster that has moved that one has no clash. */
@@ -347,7 +352,7 @@ static int check_encrypt(struct options *o, struct err *err)
 		return err_refuse(err, EINVAL,
 				  "--encrypt and --data-plane=off: there are no packets to "
 				  "encrypt; remove one of the two");
-	if (o->config.encrypt == ENCRYPT_UNTRUSTED && o->config.n_trusted == 0)
+	if (o->config.encrypt == ENCRYPT_UNTRUSTED && o->config.trusted.n == 0)
 		return err_refuse(err, EINVAL,
 				  "--encrypt=untrusted without a trusted network: add "
 				  "--trusted-network PREFIX, or use --encrypt=all");
@@ -398,6 +403,9 @@ static const struct flag all_flags[] = {
 	{ "node-ip", "ADDR", set_node_ip, "this node's address, as other nodes reach it" },
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },
 	{ "advertise", "ADDR", set_advertise, "behind one-to-one NAT: this node's outer address" },
+	{ "allow-from", "CIDR", add_allowed,
+	  "let this outside network connect to pods' addresses;" NEXT_LINE
+	  "repeat it or use commas for more" },
 	{ "no-masquerade-to", "CIDR", add_unmasqueraded,
 	  "keep pods' own source addresses on traffic to this" NEXT_LINE
 	  "network; repeat it or use commas for more" },

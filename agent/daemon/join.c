@@ -41,8 +41,8 @@ static const char *trusted_networks_text(const struct config *config, struct are
 {
 	const char *text = "";
 
-	for (size_t i = 0; i < config->n_trusted; i++) {
-		const struct ip_prefix *network = &config->trusted[i];
+	for (size_t i = 0; i < config->trusted.n; i++) {
+		const struct ip_prefix *network = &config->trusted.items[i];
 
 		text = arena_printf(arena, "%s%s%s/%u", text, i ? "," : "",
 				    text_ip(TEXT_BUF(IP), network->ip.b, network->ip.len),

@@ -43,9 +43,8 @@ struct order {
 
 /* A configuration never changes, so another setting needs another one. */
 static const struct config masquerading = { 0 };
-static const struct config unmasqueraded = {
-	.n_unmasqueraded = 2, .unmasqueraded = { { .ip.len = 4 }, { .ip.len = 16 } }
-};
+static const struct config unmasqueraded = { .unmasqueraded = {
+						     2, { { .ip.len = 4 }, { .ip.len = 16 } } } };
 
 struct want {
 	struct forward forward;

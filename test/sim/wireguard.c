@@ -53,8 +53,8 @@ void wireguard_agent_starts(struct world *world, const struct node *node, struct
 	if (host->running != host->rule)
 		host->running_since_ms = world->now_ms;
 	settings->encrypt = host->running = host->rule;
-	settings->n_trusted = host->trusted.ip.len > 0;
-	settings->trusted[0] = host->trusted;
+	settings->trusted.n = host->trusted.ip.len > 0;
+	settings->trusted.items[0] = host->trusted;
 	start->routes = routes = xcalloc(world->n_nodes, sizeof(*routes));
 	for (uint32_t i = 0; i < world->n_nodes; i++) {
 		const struct wg_way *nexthop = wireguard_way(world, node, &world->nodes[i]);

@@ -114,6 +114,13 @@ def clear(node, how):
     load(node, how, "flush ruleset" if how == "nft" else OPEN)
 
 
+def lets_stranger_in(stranger, pod):
+    """Whether other programs' chains pass its packet. Weft's chain comes last, and drops it."""
+    before = wait_until(pod.node.drop_counters, 30, "Weft's table")["drop_outsider_to_pod"]
+    traffic.assert_verdicts(refused=[traffic.Dial(stranger, pod, "tcp/81")])
+    return pod.node.drop_counters()["drop_outsider_to_pod"] > before
+
+
 def passes(source, target, address=None, port=PORT):
     """For what must not pass. What must pass gets more time with traffic.ask()."""
     return source.run("timeout", "0.5", *traffic.python("tcp"), "ask", address or target.address,

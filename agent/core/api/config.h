@@ -15,6 +15,20 @@ struct load_request;
 /* The same in all clusters: two clusters on one network differ in their ports. */
 enum { TUNNEL_VNI = 6785 };
 
+/* The value of a setting that lists networks. */
+struct networks {
+	size_t n;
+	struct ip_prefix items[NETWORKS_MAX];
+};
+
+static inline bool networks_have(const struct networks *networks, const struct ip *ip)
+{
+	for (size_t i = 0; i < networks->n; i++)
+		if (ip_prefix_has(networks->items[i], ip))
+			return true;
+	return false;
+}
+
 struct config {
 	/* The operator chooses these. */
 	char name[NAME_LEN_MAX + 1];
@@ -33,16 +47,15 @@ struct config {
 	bool etcd;             /* --store: weft-etcd runs beside the agent */
 	bool gossip_only;      /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
 	bool plain_nodes;      /* hosts that Kubernetes does not list may join */
-	size_t n_unmasqueraded;
-	struct ip_prefix unmasqueraded[TRUSTED_NETWORKS_MAX];
-	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
-	bool lock_table;   /* keep other programs out of our nftables table once it has policies */
+	struct networks unmasqueraded;
+	struct networks allowed; /* --allow-from: outside hosts that may connect to pods */
+	bool open_forward;       /* add rules for pods to other programs' chains with policy drop */
+	bool lock_table; /* keep other programs out of our nftables table once it has policies */
 	bool fast_path;
 	bool uses_relays, is_relay;
 	enum encrypt_rule encrypt;
 	uint16_t wg_port; /* UDP */
-	size_t n_trusted;
-	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
+	struct networks trusted;
 	bool names;      /* --names=on: the hosts file needs the endpoint slices of all nodes */
 	bool policy_off; /* --policy=off */
 	/* The host has routes inside the range, so only our own blocks get unreachable routes. */

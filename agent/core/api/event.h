@@ -282,6 +282,8 @@ enum drop_reason {
 	DROP_STRANGER,  /* for our tunnel, from an address that is no member's */
 	DROP_LOOPBACK,  /* from outside, for 127.0.0.0/8 */
 	DROP_NOT_OWNER, /* through the tunnel, with a source in a block that its sender lacks */
+	DROP_OUTSIDER,  /* to a pod, from a network that --allow-from does not list */
+	DROP_TRANSIT,   /* from a neighbour or the overlay, and neither to this node nor its pods */
 	DROP_REASONS,
 };
 

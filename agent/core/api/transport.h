@@ -14,7 +14,7 @@ enum transport {
 };
 
 enum { REFUSED_HOPS_MAX = 16 }; /* in a kernel_report */
-enum { TRUSTED_NETWORKS_MAX = 16 };
+enum { NETWORKS_MAX = 16 };
 
 /* X25519 */
 struct wg_pk {

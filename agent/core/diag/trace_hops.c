@@ -193,6 +193,11 @@ static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 		*seen->comment ? out_text(t->out, "%s%scomment \"%.120s\"", seen->rule,
 					  *seen->rule ? " " : "", seen->comment)
 			       : out_text(t->out, "%s", seen->rule));
+	if (ours && strcmp(seen->chain, "outside_to_pods") == 0)
+		add_note(t, out_text(t->out,
+				     "to let %s connect to pods, add its network to "
+				     "WEFT_ALLOW_FROM on %s",
+				     address_text(t, &seen->last.from), t->node));
 	if (hint && is_rule_cut)
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
 	if (has_no_advice && plain && may_be_deleted(seen))

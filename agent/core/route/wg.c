@@ -40,10 +40,10 @@ static struct ip_prefix trusted_around(const struct config *settings, struct ip 
 {
 	struct ip_prefix widest = ip_prefix_of_host(address);
 
-	for (size_t i = 0; i < settings->n_trusted; i++)
-		if (settings->trusted[i].len < widest.len &&
-		    ip_prefix_has(settings->trusted[i], &address))
-			widest.len = settings->trusted[i].len;
+	for (size_t i = 0; i < settings->trusted.n; i++)
+		if (settings->trusted.items[i].len < widest.len &&
+		    ip_prefix_has(settings->trusted.items[i], &address))
+			widest.len = settings->trusted.items[i].len;
 	return widest;
 }
 

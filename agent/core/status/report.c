@@ -325,6 +325,8 @@ static void fill_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 	kernel->stranger_packets = last_pass->dropped[DROP_STRANGER];
 	kernel->loopback_packets = last_pass->dropped[DROP_LOOPBACK];
 	kernel->not_owner_packets = last_pass->dropped[DROP_NOT_OWNER];
+	kernel->outsider_packets = last_pass->dropped[DROP_OUTSIDER];
+	kernel->transit_packets = last_pass->dropped[DROP_TRANSIT];
 }
 
 static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)

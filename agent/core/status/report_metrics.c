@@ -131,6 +131,7 @@ static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)
 		[DROP_SPOOFED] = "spoofed",   [DROP_FORGED] = "forged",
 		[DROP_NOT_NODE] = "not_node", [DROP_STRANGER] = "stranger",
 		[DROP_LOOPBACK] = "loopback", [DROP_NOT_OWNER] = "not_owner",
+		[DROP_OUTSIDER] = "outsider", [DROP_TRANSIT] = "transit",
 	};
 
 	metrics_add(scrape, METRIC_KERNEL_WANTED, NULL, ctx->node->kernel.wanted);

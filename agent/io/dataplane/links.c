@@ -438,10 +438,16 @@ static void repair_device(struct dataplane_pass *pass, uint32_t ifindex)
 
 void dataplane_repair_devices(struct dataplane_pass *pass)
 {
-	const struct dataplane *dp = pass->dp;
+	struct dataplane *dp = pass->dp;
 	uint32_t underlay = dp->want.have_tunnel ? dp->want.tunnel.dev_ifindex : 0;
 	uint32_t default_oif = pass->have.default_oif;
+	uint32_t ip_forward = 0;
+	struct err err = { 0 };
 
+	if (host_read_ip_forward(&dp->route, &ip_forward, &err) < 0)
+		dataplane_fail(pass, &err);
+	else
+		ruleset_want_router(dp->ruleset, ip_forward);
 	if (underlay != 0)
 		repair_device(pass, underlay);
 	if (default_oif != 0 && default_oif != underlay)

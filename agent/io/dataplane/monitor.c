@@ -300,6 +300,8 @@ static void on_setting(struct dataplane *dp, const struct nlmsghdr *message,
 	if (at[NETCONFA_FORWARDING] && at[NETCONFA_RP_FILTER])
 		return; /* only a new device announces all its settings at once */
 	ifindex = attr_u32(at[NETCONFA_IFINDEX], 0);
+	if (at[NETCONFA_FORWARDING] && ifindex == (uint32_t)NETCONFA_IFINDEX_ALL)
+		note_drift(dp, news); /* the host has become a router, or is one no more */
 	if (attr_u32(at[NETCONFA_FORWARDING], 1) == 0 &&
 	    (is_our_link(dp, ifindex) || is_nic(dp, ifindex)))
 		note_drift(dp, news);

@@ -6,7 +6,6 @@
 #include "io/dataplane/dataplane.h"
 
 #include <errno.h>
-#include <linux/netconf.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -236,21 +235,6 @@ static void log_foreign_links(const struct reset *reset)
 
 /* ---- forwarding */
 
-/* Reads net.ipv4.ip_forward. Weft never sets it. If it is on, another program needs forwarding,
- * such as a container engine. */
-static int host_forwards(struct reset *reset, uint32_t *ret, struct err *err)
-{
-	char buffer[64];
-	struct nlmsghdr *request =
-		netlink_request(buffer, RTM_GETNETCONF, sizeof(struct netconfmsg));
-	struct netconfmsg *header = mnl_nlmsg_get_payload(request);
-
-	header->ncm_family = AF_INET;
-	mnl_attr_put_u32(request, NETCONFA_IFINDEX, (uint32_t)NETCONFA_IFINDEX_ALL);
-	return netlink_ask_attr(&reset->route, request, sizeof(*header), NETCONFA_FORWARDING, ret,
-				sizeof(*ret), err);
-}
-
 static void note_opened(void *arg, const uint8_t *key)
 {
 	if (key)
@@ -295,7 +279,7 @@ static bool switch_forwarding_off(struct reset *reset)
 	int result = put_forwarding_off(reset, &batch, list, &err);
 
 	if (result == 0 && list[0])
-		result = host_forwards(reset, &wanted, &err);
+		result = host_read_ip_forward(&reset->route, &wanted, &err);
 	if (result == 0 && !wanted)
 		result = netlink_batch_run(&batch, &err);
 	netlink_batch_done(&batch);

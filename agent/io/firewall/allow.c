@@ -12,6 +12,7 @@
 
 #include "io/firewall/firewall.h"
 
+#include <assert.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
@@ -20,17 +21,25 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/nft/nft.h"
 
 #define MARK "weftd --open-forward: "
 
-enum row { FROM_PODS, BETWEEN_PODS, ANSWERS, SERVICES, ROWS };
+/* Before version 28, Docker relies on the policy to close unpublished ports. This chain drops all
+ * that goes to one of its bridges; its earlier rules have accepted published ports and answers. */
+#define DOCKER_ISOLATION "DOCKER-ISOLATION-STAGE-2"
+
+/* The first two are about both families, and the last two need conntrack. */
+enum row { DOCKERS_BRIDGES, FROM_PODS, BETWEEN_PODS, ALLOWED, ANSWERS, SERVICES, ROWS };
 
 static const char *const row_names[ROWS] = {
+	[DOCKERS_BRIDGES] = "not to the bridges of Docker",
 	[FROM_PODS] = "from pods", /* their sources are checked in our table */
 	[BETWEEN_PODS] = "inside", /* our table drops forged packets of this kind */
+	[ALLOWED] = "from",
 	[ANSWERS] = "answers to",
 	[SERVICES] = "DNAT to", /* both directions */
 };
@@ -38,6 +47,7 @@ static const char *const row_names[ROWS] = {
 struct line {
 	enum row row;
 	size_t family;
+	const struct ip_prefix *source; /* of ALLOWED */
 	char comment[NFT_COMMENT_MAX + 1];
 };
 
@@ -45,31 +55,58 @@ struct opening {
 	const struct firewall_chain *chain;
 	const struct firewall_want *want;
 	size_t n_lines;
-	struct line lines[ROWS * FIREWALL_FAMILIES];
+	struct line lines[ROWS * FIREWALL_FAMILIES + NETWORKS_MAX];
 	/* The handles of our rules that the chain has now. */
 	size_t n_handles, cap_handles;
 	uint64_t *handles;
 	bool differs;
 };
 
-static void list_lines(struct opening *opening)
+static void add_line(struct opening *opening, enum row row, size_t family,
+		     const struct ip_prefix *network)
+{
+	struct line *line = &opening->lines[opening->n_lines++];
+	char source[TEXT_IP_MAX + sizeof(" /128 to")] = "", range[FIREWALL_RANGE_MAX] = "";
+
+	*line = (struct line){ .row = row, .family = family, .source = network };
+	if (network)
+		snprintf(source, sizeof(source), " %s/%u to",
+			 text_ip(TEXT_BUF(IP), network->ip.b, network->ip.len), network->len);
+	if (row > FROM_PODS)
+		firewall_range_text(range, opening->want, family);
+	if (snprintf(line->comment, sizeof(line->comment), MARK "%s%s%s%s", row_names[row], source,
+		     range[0] ? " " : "", range) > NFT_COMMENT_MAX)
+		assert(false && "the comment must name all parameters");
+}
+
+static bool has_dockers_isolation(struct netlink *nl, const struct firewall_chain *chain)
+{
+	char buffer[2 * FIREWALL_NAME_MAX + 128];
+	struct nlmsghdr *request = nft_request_in(buffer, NFT_MSG_GETCHAIN, chain->family,
+						  chain->table, DOCKER_ISOLATION);
+
+	return netlink_ask(nl, request, NULL, NULL, &(struct err){ 0 }) == 0;
+}
+
+static void list_lines(struct opening *opening, bool has_docker)
 {
 	const struct firewall_want *want = opening->want;
 
 	for (size_t family = 0; family < FIREWALL_FAMILIES; family++) {
-		char range[FIREWALL_RANGE_MAX];
-
 		if (want->ranges[family].len == 0 || !firewall_chain_sees(opening->chain, family))
 			continue;
-		firewall_range_text(range, want, family);
-		for (enum row row = opening->n_lines > 0 ? BETWEEN_PODS : FROM_PODS;
-		     row < (want->conntrack ? ROWS : ANSWERS); row++) {
-			struct line *line = &opening->lines[opening->n_lines++];
-
-			*line = (struct line){ .row = row, .family = family };
-			snprintf(line->comment, sizeof(line->comment), MARK "%s%s%s",
-				 row_names[row], row == FROM_PODS ? "" : " ",
-				 row == FROM_PODS ? "" : range);
+		if (opening->n_lines == 0) {
+			if (has_docker)
+				add_line(opening, DOCKERS_BRIDGES, family, NULL);
+			add_line(opening, FROM_PODS, family, NULL);
+		}
+		add_line(opening, BETWEEN_PODS, family, NULL);
+		for (size_t i = 0; i < want->allowed->n; i++)
+			if (want->allowed->items[i].ip.len == want->ranges[family].ip.len)
+				add_line(opening, ALLOWED, family, &want->allowed->items[i]);
+		if (want->conntrack) {
+			add_line(opening, ANSWERS, family, NULL);
+			add_line(opening, SERVICES, family, NULL);
 		}
 	}
 }
@@ -130,20 +167,27 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 	struct firewall_range range = firewall_range_of(opening->want, line->family);
 	struct nftnl_rule *rule = nft_new_rule(chain->family, chain->table, chain->name);
 
-	if (line->row == FROM_PODS)
+	if (line->row <= FROM_PODS)
 		nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, "wf");
 	else if (chain->family == NFPROTO_INET)
 		nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, range.nfproto);
 	if (line->row == BETWEEN_PODS)
 		match_range(rule, &range, IP_SADDR);
-	if (line->row == BETWEEN_PODS || line->row == ANSWERS)
+	if (line->row == ALLOWED && line->source->len > 0) {
+		nft_load_address(rule, IP_SADDR, line->source->ip.len, NFT_REG_1);
+		nft_compare_prefix(rule, NFT_CMP_EQ, *line->source);
+	}
+	if (line->row == BETWEEN_PODS || line->row == ALLOWED || line->row == ANSWERS)
 		match_range(rule, &range, IP_DADDR);
 	if (line->row >= ANSWERS && firewall_chain_is_iptables(chain))
 		match_as_iptables(rule, line->row, &range);
 	else if (line->row >= ANSWERS)
 		match_as_nft(rule, line->row, &range);
 	nft_add_expr(rule, "counter");
-	nft_verdict(rule, NF_ACCEPT, NULL);
+	if (line->row == DOCKERS_BRIDGES)
+		nft_verdict(rule, NFT_JUMP, DOCKER_ISOLATION);
+	else
+		nft_verdict(rule, NF_ACCEPT, NULL);
 	nft_set_comment(rule, line->comment);
 	nft_put_rule(batch, rule, "a rule");
 	nftnl_rule_free(rule);
@@ -196,7 +240,7 @@ int firewall_open(struct netlink *nl, const struct firewall_chain *chain,
 	if (chain->owned)
 		return 0;
 	if (want->open && chain->drops)
-		list_lines(&opening);
+		list_lines(&opening, has_dockers_isolation(nl, chain));
 	result = firewall_rules_dump(nl, chain, chain->name, decode_rule, forget_rules, &opening,
 				     err);
 	ret->had = (uint32_t)opening.n_handles;

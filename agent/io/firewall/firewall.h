@@ -18,7 +18,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/firewall_hint.h"
-#include "core/api/types.h"
+#include "core/api/config.h"
 #include "io/netlink/netlink.h"
 
 /* ---- firewall.c */
@@ -34,6 +34,7 @@ struct firewall_want {
 	char tunnel[IFNAME_LEN_MAX + 1];
 	bool transports;                            /* pods' packets take weft-wg too */
 	struct ip_prefix ranges[FIREWALL_FAMILIES]; /* of pods; length 0: not this family */
+	const struct networks *allowed; /* --allow-from; borrowed, and needed only with `open` */
 };
 
 struct firewall_report {

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/netconf.h>
 #include <linux/if_addr.h>
 #include <linux/magic.h>
 #include <net/if.h>
@@ -540,4 +541,19 @@ void host_port_taken(const char *protocol, uint16_t port, struct err *err)
 		snprintf(who, sizeof(who), "a program of user %lld", uid);
 	err_refuse(err, EADDRINUSE, "%s holds port %u/%s ('ss -%capn sport = %u' shows it)", who,
 		   port, protocol, *protocol, port);
+}
+
+/* ---- forwarding */
+
+int host_read_ip_forward(struct netlink *nl, uint32_t *ret, struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request =
+		netlink_request(buffer, RTM_GETNETCONF, sizeof(struct netconfmsg));
+	struct netconfmsg *header = mnl_nlmsg_get_payload(request);
+
+	header->ncm_family = AF_INET;
+	mnl_attr_put_u32(request, NETCONFA_IFINDEX, (uint32_t)NETCONFA_IFINDEX_ALL);
+	return netlink_ask_attr(nl, request, sizeof(*header), NETCONFA_FORWARDING, ret,
+				sizeof(*ret), err);
 }

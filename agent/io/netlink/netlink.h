@@ -702,6 +702,10 @@ void host_facts(struct netlink *nl, struct host_facts *ret);
 long host_read_number(const char *path, long absent);
 bool host_kernel_is_at_least(const char *version);
 
+/* Reads net.ipv4.ip_forward. Weft never sets it. If it is on, another program needs forwarding,
+ * such as a container engine or a VPN. */
+int host_read_ip_forward(struct netlink *nl, uint32_t *ret, struct err *err);
+
 /* The resources that this process uses. */
 struct host_usage {
 	uint64_t cpu_us;

@@ -40,6 +40,8 @@ enum {
 	NAT = 1 << 11,            /* the kernel has it */
 	NODES_SEE_PODS = 1 << 13, /* pods may reach a node without masquerading */
 	IPV6_UNDERLAY = 1 << 14,
+	OVERLAP = 1 << 15,      /* --allow-overlap */
+	NOT_A_ROUTER = 1 << 16, /* without Weft, this host would forward nothing */
 	RELAYING = 1 << 20, /* this node is a relay, or controls an encrypted pair that has one */
 	NOTING_FLOWS = 1 << 21,
 };
@@ -66,9 +68,9 @@ bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 	now |= settings->relaying ? RELAYING : 0;
 	now |= settings->notes_flows ? NOTING_FLOWS : 0;
 	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
-	for (size_t i = 0; i < config->n_unmasqueraded; i++)
-		now |= ip_prefix_has(config->unmasqueraded[i], &settings->local_ip) ? NODES_SEE_PODS
-										    : 0;
+	now |= networks_have(&config->unmasqueraded, &settings->local_ip) ? NODES_SEE_PODS : 0;
+	now |= config->allow_overlap ? OVERLAP : 0;
+	now |= !settings->is_router ? NOT_A_ROUTER : 0;
 	return (now & when) == when;
 }
 
@@ -153,6 +155,8 @@ const char *const nft_counters[NFT_COUNTERS] = {
 	[DROP_STRANGER] = "drop_vxlan_from_stranger",
 	[DROP_LOOPBACK] = "drop_loopback_from_outside",
 	[DROP_NOT_OWNER] = "drop_vxlan_not_owner",
+	[DROP_OUTSIDER] = "drop_outsider_to_pod",
+	[DROP_TRANSIT] = "drop_transit",
 	[NFT_RELAYED] = "relayed",
 };
 
@@ -179,6 +183,10 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, ALWAYS },
 	{ "check_nat", NULL, 0, 0, ALWAYS },
 	{ "check_vxlan_source", NULL, 0, 0, ALWAYS },
+	{ "check_foreign_source", NULL, 0, 0, ALWAYS },
+	{ "forward_new", NULL, 0, 0, ALWAYS },
+	{ "overlay_to_outside", NULL, 0, 0, ALWAYS },
+	{ "outside_to_pods", NULL, 0, 0, ALWAYS },
 	{ "from_local_programs", NULL, 0, 0, ALWAYS },
 	{ "check_pod_icmp", NULL, 0, 0, ALWAYS },
 	{ "input6", NULL, 0, 0, ALWAYS },
@@ -199,7 +207,7 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, ALWAYS },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, ALWAYS },
 	{ "wg_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1000, ENCRYPTION },
-	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, FLOWTABLE },
+	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, ALWAYS },
 	{ "native_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10,
 	  NATIVE_ROUTING | NAT },
 	{ "record_new_flows", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
@@ -221,10 +229,22 @@ enum network {
 	POD_LINK_LOCAL,
 	LINK_LOCAL,
 	MULTICAST,
-	EACH_UNMASQUERADED /* as a first step, it repeats its row for each such network */,
+	/* As a first step, each of these repeats its row for each network of its setting. */
+	EACH_UNMASQUERADED,
+	EACH_ALLOWED,
 };
-/* OVERLAY is the tunnel or the WireGuard device. The node's own packets come from NO_DEVICE. */
-enum device { VETH, OVERLAY, WIREGUARD, UNDERLAY, NO_DEVICE, LO, BRIDGE };
+enum device {
+	VETH,
+	OVERLAY, /* the tunnel or the WireGuard device */
+	WIREGUARD,
+	UNDERLAY,
+	NO_DEVICE, /* the node's own packets come from here */
+	LO,
+	BRIDGE,
+	OPENED, /* a NIC whose forwarding we have switched on */
+	WEAVE_BRIDGE,
+	FLANNEL_BRIDGE,
+};
 enum port { WG, VXLAN, PROBES };
 
 enum keyword {
@@ -248,7 +268,7 @@ enum keyword {
 	SENDER_OWNS_FLOW, /* it has the source address of this direction of the connection */
 	REVERSE_PATH,     /* the route to the source uses the input device */
 	NO_REVERSE_PATH,
-	/* Matches of protocols and state. */
+	/* Matches of protocols. */
 	FAMILY,
 	L4PROTO,
 	ICMP,
@@ -265,11 +285,15 @@ enum keyword {
 	ANY_DISCOVERY, /* also router discovery and redirects */
 	UNFRAGMENTED,  /* must follow a match of UNDERLAY_IP */
 	KUBE_MARK,     /* kube-proxy will masquerade the packet */
+	/* Matches of conntrack. */
 	CT_STATUS,
 	CT_STATE,
 	CT_DIRECTION,
+	CT_UNKNOWN, /* neither established nor related */
+	CT_UNTRACKED,
 	/* Statements. */
 	ACCEPT,
+	RETURN,
 	DROP,
 	COUNT_DROP, /* enum drop_reason */
 	GOTO,
@@ -365,19 +389,25 @@ static const struct row {
 	{ "antispoof", "members use native routes", NATIVE_ROUTING,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { NIC_OWNS }, { ACCEPT } } },
+	{ "antispoof", "a pod's address on a foreign device", DUAL,
+	  { { SADDR, RANGE }, { IIF, VETH, NOT }, { IIF, OVERLAY, NOT },
+	    { GOTO, .chain = "check_foreign_source" } } },
+
+	/* A client outside the range, such as this node, may have asked through the tunnel. */
+	{ "check_foreign_source", "a pod answers over the underlay", DUAL,
+	  { { DADDR, RANGE, NOT }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
+	{ "check_foreign_source", "WEFT_NO_MASQUERADE_TO", ALWAYS,
+	  { { DADDR, EACH_UNMASQUERADED }, { DADDR, RANGE, NOT }, { ACCEPT } } },
+	{ "check_foreign_source", "an unmasqueraded pod asks a NodePort", NODES_SEE_PODS,
+	  { { CT_STATUS, IPS_DST_NAT }, { ACCEPT } } },
 	/* With a native route the reverse path uses the NIC, so the next rule would accept any host
 	 * on that LAN. */
-	{ "antispoof", "only members use native routes", NATIVE_ROUTING,
-	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
-	    { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
+	{ "check_foreign_source", "only members use native routes", NATIVE_ROUTING,
+	  { { FAMILY, NFPROTO_IPV4 }, { IIF, UNDERLAY }, { DADDR, RANGE, .when = OVERLAP },
 	    { COUNT_DROP, DROP_FORGED } } },
-	/* This drops an outside packet that claims to go from pod to pod. A foreign network inside
-	 * the range (--allow-overlap) uses the device of its own route. Without masquerading, pods
-	 * also reach other nodes' Services this way, and there nothing tells the two apart. */
-	{ "antispoof", "only pods use pods' addresses", DUAL,
-	  { { SADDR, RANGE }, { IIF, VETH, NOT }, { IIF, OVERLAY, NOT }, { DADDR, RANGE },
-	    { NO_REVERSE_PATH }, { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
-	    { COUNT_DROP, DROP_FORGED } } },
+	/* A foreign network inside the range (--allow-overlap) uses the device of its own route. */
+	{ "check_foreign_source", "only pods use pods' addresses", ALWAYS,
+	  { { NO_REVERSE_PATH }, { COUNT_DROP, DROP_FORGED } } },
 
 	/* Linux believes "too big" from any sender, about any packet. A pod with a VPN or a
 	 * virtual machine inside has honest reasons to send one. */
@@ -474,23 +504,82 @@ static const struct row {
 	{ "input6", "Weft's ports are closed to pods", IPV6,
 	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 
-	{ "forward", "these packets never add a flow", ALWAYS,
+	{ "forward", "only the first packet of a flow is judged", ALWAYS,
+	  { { CT_UNKNOWN }, { IIF, VETH, NOT }, { JUMP, .chain = "forward_new" } } },
+	{ "forward", "these packets never add a flow", FLOWTABLE,
 	  { { TCP_BEGINS_OR_ENDS }, { ACCEPT } } },
 	/* Only a packet from a pod may add a flow, which then serves both directions. The kernel
 	 * looks for the way back through the device that the packet came from. For a packet from
 	 * the tunnel that way does not exist while this node has a native route to the peer, and
 	 * the flow would lose every answer. The kernel itself leaves out what it cannot offload,
 	 * such as ICMP and connections with a helper. */
-	{ "forward", "fast path to other nodes", ALWAYS,
+	{ "forward", "fast path to other nodes", FLOWTABLE,
 	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH },
 	    { REVERSE_IS_CANDIDATE }, { OFFLOAD }, { ACCEPT } } },
-	{ "forward", "fast path on this node", ALWAYS,
+	{ "forward", "fast path on this node", FLOWTABLE,
 	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH },
 	    { REVERSE_IS_CANDIDATE }, { OFFLOAD }, { ACCEPT } } },
 	/* A new rule of the host may drop only one direction. The other one must not bring the flow
 	 * back into the flowtable. */
-	{ "forward", "the host's firewall passes this direction", DUAL,
+	{ "forward", "the host's firewall passes this direction", FLOWTABLE | DUAL,
 	  { { OIF, VETH }, { SADDR, RANGE }, { NOTE_CANDIDATE } } },
+
+	/*
+	 * Weft forwards only its own traffic. A local pod may begin any flow; for the others:
+	 *
+	 *                      to pods             to the outside
+	 *   from the overlay   if they are local   overlay_to_outside
+	 *   from the outside   outside_to_pods     as without Weft
+	 */
+	{ "forward_new", "from the overlay to a local pod", ALWAYS,
+	  { { IIF, OVERLAY }, { OIF, VETH }, { RETURN } } },
+	{ "forward_new", "from the overlay to elsewhere", ALWAYS,
+	  { { IIF, OVERLAY }, { GOTO, .chain = "overlay_to_outside" } } },
+	{ "forward_new", "to a local pod", ALWAYS,
+	  { { OIF, VETH }, { GOTO, .chain = "outside_to_pods" } } },
+	{ "forward_new", "to another node's pod", ALWAYS,
+	  { { OIF, OVERLAY }, { GOTO, .chain = "outside_to_pods" } } },
+	{ "forward_new", "to another node's pod", NATIVE_ROUTING,
+	  { { OIF, UNDERLAY }, { DADDR, RANGE }, { GOTO, .chain = "outside_to_pods" } } },
+	/* With br_netfilter, frames that a bridge only switches pass this hook too. nftables cannot
+	 * compare two devices, but we open only the underlay's NIC and that of the default
+	 * route. */
+	{ "forward_new", "within a bridge", NOT_A_ROUTER,
+	  { { IIF, BRIDGE }, { IIF, UNDERLAY }, { OIF, UNDERLAY }, { RETURN } } },
+	{ "forward_new", "within a bridge", NOT_A_ROUTER,
+	  { { IIF, BRIDGE }, { IIF, UNDERLAY, NOT }, { OIF, OPENED }, { OIF, UNDERLAY, NOT },
+	    { RETURN } } },
+	{ "forward_new", "a published port or a Service", NOT_A_ROUTER,
+	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
+	{ "forward_new", "this host is no router: net.ipv4.ip_forward is 0", NOT_A_ROUTER,
+	  { { FAMILY, NFPROTO_IPV4 }, { IIF, OPENED }, { COUNT_DROP, DROP_TRANSIT } } },
+	/* IPv6 has one switch for all devices, which the operator has turned on for our sake. */
+	{ "forward_new", "this host is no router: net.ipv4.ip_forward is 0", NOT_A_ROUTER | IPV6,
+	  { { FAMILY, NFPROTO_IPV6 }, { IIF, OPENED }, { COUNT_DROP, DROP_TRANSIT } } },
+
+	{ "overlay_to_outside", "a published port or a Service", ALWAYS,
+	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
+	/* Chain `relay_wg` untracks only the packets of pairs that have asked. */
+	{ "overlay_to_outside", "WireGuard between two other nodes", RELAYING,
+	  { { CT_UNTRACKED }, { UDP_DPORT, WG }, { OIF, OVERLAY }, { RETURN } } },
+	{ "overlay_to_outside", "other nodes reach only this node's pods", ALWAYS,
+	  { { COUNT_DROP, DROP_TRANSIT } } },
+
+	/* Chain `antispoof` has checked the sender's MAC. */
+	{ "outside_to_pods", "a pod on a native route", NATIVE_ROUTING,
+	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { OIF, VETH }, { RETURN } } },
+	{ "outside_to_pods", "a node on a native route", NATIVE_ROUTING,
+	  { { SADDR_IN, NFT_MEMBERS }, { IIF, UNDERLAY }, { OIF, VETH }, { RETURN } } },
+	{ "outside_to_pods", "a published port or a Service", ALWAYS,
+	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
+	{ "outside_to_pods", "WEFT_ALLOW_FROM", ALWAYS,
+	  { { SADDR, EACH_ALLOWED }, { RETURN } } },
+	{ "outside_to_pods", "Weave Net's pods, during a migration", ALWAYS,
+	  { { IIF, WEAVE_BRIDGE }, { RETURN } } },
+	{ "outside_to_pods", "flannel's pods, during a migration", ALWAYS,
+	  { { IIF, FLANNEL_BRIDGE }, { RETURN } } },
+	{ "outside_to_pods", "the source is not in WEFT_ALLOW_FROM", ALWAYS,
+	  { { COUNT_DROP, DROP_OUTSIDER } } },
 
 	{ "record_new_flows", "the path of a new flow is probed", DUAL,
 	  { { IIF, NO_DEVICE, NOT }, { DADDR, RANGE }, { NOTE_FLOW } } },
@@ -694,6 +783,7 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 		[OVERLAY_IP] = ip_prefix_of_host(overlay_ip_of(b)),
 		[UNDERLAY_IP] = ip_prefix_of_host(b->settings->local_ip),
 		[EACH_UNMASQUERADED] = b->each,
+		[EACH_ALLOWED] = b->each,
 		[LOOPBACK] = { ip_from4(0x7f000000), 8 },
 		[POD_LINK_LOCAL] = { ip6_link_local(WEFT_POD_LINK_LOCAL), 128 },
 		[LINK_LOCAL] = { ip6_link_local(0), 10 },
@@ -744,8 +834,18 @@ static void match_inner_source(struct builder *b, const struct step *step)
 	nft_look_up(b->rule, nft_sets[step->operand].name, false);
 }
 
+static void match_opened(struct builder *b, uint32_t name, uint32_t op)
+{
+	nft_load_meta(b->rule, name, NFT_REG_1);
+	nft_look_up(b->rule, nft_sets[NFT_FORWARDING_ENABLED].name, op == NOT);
+}
+
 static void match_device(struct builder *b, bool in, enum device device, uint32_t op)
 {
+	static const char *const names[] = { [WIREGUARD] = WEFT_WG_NAME,
+					     [LO] = "lo",
+					     [WEAVE_BRIDGE] = "weave",
+					     [FLANNEL_BRIDGE] = "cni0" };
 	uint32_t name = in ? NFT_META_IIFNAME : NFT_META_OIFNAME;
 	uint32_t ifindex = device == UNDERLAY ? b->settings->underlay : 0;
 
@@ -755,12 +855,12 @@ static void match_device(struct builder *b, bool in, enum device device, uint32_
 		nft_match_meta_u32(b->rule, in ? NFT_META_IIF : NFT_META_OIF, op, ifindex);
 	else if (device == BRIDGE)
 		nft_match_link(b->rule, in ? NFT_META_IIFKIND : NFT_META_OIFKIND, op, "bridge");
-	else if (device == LO)
-		nft_match_link(b->rule, name, op, "lo");
+	else if (device == OPENED)
+		match_opened(b, name, op);
 	else if (device == VETH)
 		nft_match_links(b->rule, name, op, "wf");
-	else if (device == WIREGUARD)
-		nft_match_link(b->rule, name, op, WEFT_WG_NAME);
+	else if (names[device])
+		nft_match_link(b->rule, name, op, names[device]);
 	else if (b->settings->transports)
 		nft_match_links(b->rule, name, op, "weft-");
 	else
@@ -935,6 +1035,17 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case KUBE_MARK:
 		nft_match_marked(rule);
 		break;
+	default:
+		assert(false && "not a match of a protocol");
+	}
+}
+
+static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step)
+{
+	uint32_t unknown = NF_CT_STATE_BIT(IP_CT_NEW) | NF_CT_STATE_INVALID_BIT |
+			   NF_CT_STATE_UNTRACKED_BIT;
+
+	switch (step->keyword) {
 	case CT_STATUS:
 		nft_match_ct_bits(rule, NFT_CT_STATUS, step->operand, step->op == IS);
 		break;
@@ -945,8 +1056,14 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case CT_DIRECTION:
 		nft_match_direction(rule, step->operand);
 		break;
+	case CT_UNKNOWN:
+		nft_match_ct_bits(rule, NFT_CT_STATE, unknown, true);
+		break;
+	case CT_UNTRACKED:
+		nft_match_ct_bits(rule, NFT_CT_STATE, NF_CT_STATE_UNTRACKED_BIT, true);
+		break;
 	default:
-		assert(false && "not a match of a protocol");
+		assert(false && "not a match of conntrack");
 	}
 }
 
@@ -969,6 +1086,9 @@ static void add_statement(struct builder *b, const struct step *step)
 	case ACCEPT:
 	case DROP:
 		nft_verdict(rule, step->keyword == ACCEPT ? NF_ACCEPT : NF_DROP, NULL);
+		break;
+	case RETURN:
+		nft_verdict(rule, NFT_RETURN, NULL);
 		break;
 	case COUNT_DROP:
 		nft_count(rule, nft_counters[step->operand]);
@@ -1064,8 +1184,10 @@ static void visit_row(const struct row *row, struct builder b, nft_rule_visit vi
 			continue;
 		if (step->keyword < FAMILY)
 			add_address_match(&b, step);
-		else if (step->keyword < ACCEPT)
+		else if (step->keyword < CT_STATUS)
 			add_protocol_match(&b, step);
+		else if (step->keyword < ACCEPT)
+			add_conntrack_match(b.rule, step);
 		else if (step->keyword < COUNT_RELAYED)
 			add_statement(&b, step);
 		else
@@ -1076,34 +1198,47 @@ static void visit_row(const struct row *row, struct builder b, nft_rule_visit vi
 	nftnl_rule_free(b.rule);
 }
 
+/* A network of a family that pods lack needs no rule. */
+static void visit_each(const struct row *row, struct builder b, const struct networks *networks,
+		       nft_rule_visit visit, void *arg)
+{
+	for (size_t i = 0; i < networks->n; i++) {
+		b.each = networks->items[i];
+		b.six = b.each.ip.len == 16;
+		if (!b.six || ruleset_holds(b.settings, IPV6))
+			visit_row(row, b, visit, arg);
+	}
+}
+
+/* Returns the networks for which a row is repeated, or NULL. */
+static const struct networks *networks_of(const struct row *row, const struct config *config)
+{
+	const struct step *first = &row->steps[0];
+
+	if (first->keyword == DADDR && first->operand == EACH_UNMASQUERADED)
+		return &config->unmasqueraded;
+	if (first->keyword == SADDR && first->operand == EACH_ALLOWED)
+		return &config->allowed;
+	return NULL;
+}
+
 void rules_each(const struct ruleset_settings *settings, nft_rule_visit visit, void *arg)
 {
 	for (const struct row *row = rules; row < rules + ARRAY_SIZE(rules); row++) {
+		const struct networks *networks = networks_of(row, settings->config);
+		struct builder b = { .settings = settings, .six = row->when & IPV6 };
 		const struct ruleset_chain_kind *chain = nft_chains;
-		const struct config *config = settings->config;
-		bool repeats = row->steps[0].keyword == DADDR &&
-			       row->steps[0].operand == EACH_UNMASQUERADED;
 
 		while (strcmp(chain->name, row->chain) != 0)
 			chain++;
 		if (!ruleset_holds(settings, chain->when | row->when))
 			continue;
-		for (size_t i = 0; repeats && i < config->n_unmasqueraded; i++)
-			visit_row(row,
-				  (struct builder){ .rule = NULL,
-						    .settings = settings,
-						    .each = config->unmasqueraded[i] },
-				  visit, arg);
-		if (!repeats)
-			visit_row(row,
-				  (struct builder){ .rule = NULL,
-						    .settings = settings,
-						    .six = row->when & IPV6 },
-				  visit, arg);
+		if (networks)
+			visit_each(row, b, networks, visit, arg);
+		else
+			visit_row(row, b, visit, arg);
+		b.six = true;
 		if ((row->when & DUAL) && ruleset_holds(settings, IPV6))
-			visit_row(
-				row,
-				(struct builder){ .rule = NULL, .settings = settings, .six = true },
-				visit, arg);
+			visit_row(row, b, visit, arg);
 	}
 }

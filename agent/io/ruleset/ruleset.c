@@ -134,6 +134,7 @@ static void follow_settings(struct ruleset *ruleset)
 		.transports = ruleset->settings.transports,
 		.conntrack = !ruleset->settings.lacks[NFT_PART_CONNTRACK],
 		.ranges = { ruleset->settings.range, ruleset->settings.range6 },
+		.allowed = &ruleset->settings.config->allowed,
 	};
 
 	memcpy(firewall.tunnel, ruleset->settings.tunnel, sizeof(firewall.tunnel));
@@ -321,6 +322,15 @@ void ruleset_remember_opened(struct ruleset *ruleset, const char *dev)
 
 	memcpy(key, dev, strnlen(dev, IFNAME_LEN_MAX));
 	elements_want(&ruleset->sets[NFT_FORWARDING_ENABLED], key, true);
+}
+
+void ruleset_want_router(struct ruleset *ruleset, bool is_router)
+{
+	bool was_router = ruleset->settings.is_router;
+
+	ruleset->settings.is_router = is_router;
+	if (is_router != was_router && ruleset->want.n > 0)
+		follow_settings(ruleset);
 }
 
 void ruleset_want_filter(struct ruleset *ruleset, const struct filter *filter)

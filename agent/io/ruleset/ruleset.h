@@ -125,6 +125,7 @@ struct ruleset_settings {
 	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
 	bool filtering;        /* some pod has a chain; ruleset.c finds this out */
 	bool host_ports;       /* some pod has a hostPort; ruleset.c sets this */
+	bool is_router;        /* net.ipv4.ip_forward is on; ruleset.c sets this */
 	uint32_t table_flags;  /* 0 or TABLE_LOCKED; ruleset.c sets this */
 	bool lacks[NFT_PARTS]; /* features.c sets this */
 };
@@ -299,6 +300,8 @@ void ruleset_want_ports(struct ruleset *ruleset, const struct port_mappings *map
 /* Notes a device whose forwarding we switch on, in the table's set `forwarding_enabled`, where a
  * later reset finds it. */
 void ruleset_remember_opened(struct ruleset *ruleset, const char *dev);
+/* Unless the host is a router, such a device forwards only Weft's own traffic. */
+void ruleset_want_router(struct ruleset *ruleset, bool is_router);
 
 /* Follows the filter's changes, and keeps its functions for later passes. */
 void ruleset_want_filter(struct ruleset *ruleset, const struct filter *filter);

@@ -171,7 +171,7 @@ def test_allowed_overlap_reaches_pods(cluster, idle):
     inside = "10.47.255.1"  # another host's, and in the range
     cluster.router.ip(f"addr add {inside}/32 dev lo")
     idle.ip(f"route add {inside} via {UNDERLAY}.1")
-    start(idle, "--allow-overlap=on")
+    start(idle, "--allow-overlap=on", f"--allow-from={inside}/32")
     pod = idle.add_pod("overlapped")
     cluster.router.ip(f"route add {pod.address} via {idle.address}")
     assert traffic.ping(cluster.router, pod.address, traffic.PING_S, "-I", inside) is None

@@ -121,9 +121,13 @@ def test_table_suits_older_kernels(kernel):
     """Before 5.19 they refuse a table that asks for the way back anywhere but in prerouting."""
     table = kernel.node.weft_table()
     hooks = {item["chain"]["name"]: item["chain"].get("hook") for item in table if "chain" in item}
-    asking = {hooks[item["rule"]["chain"]] for item in table
-              if "rule" in item and '"fib"' in json.dumps(item["rule"]["expr"])}
-    assert asking == {"prerouting"}
+    rules = [item["rule"] for item in table if "rule" in item]
+
+    def hooks_of_rules_with(word):
+        chains = {rule["chain"] for rule in rules if f'"{word}"' in json.dumps(rule["expr"])}
+        return {hook for chain in chains
+                for hook in ([hooks[chain]] if hooks[chain] else hooks_of_rules_with(chain))}
+    assert hooks_of_rules_with("fib") == {"prerouting"}
 
 
 def test_nodes_see_a_pods_own_address_without_masquerading(kernel, other):
@@ -530,7 +534,7 @@ def test_messages_grow_only_with_the_peers(bare_cluster, count):
     kernel = KernelNode(bare_cluster.add_node(len(bare_cluster.nodes) + 1), bare_cluster.logs)
     # A peer is a route, a neighbour and a forwarding entry; a thousand members are a message.
     fixed = kernel.apply(f"peers {count}")["sent"] - 3 * count - count // 1000
-    assert 0 < fixed < 85
+    assert 0 < fixed < 110
     kernel.quiet_pass(f"with {count} peers")
     report = kernel.change("leave 98:00:00:00:07:00")
     assert (report["sent"], report["audited"]) == (5, False)

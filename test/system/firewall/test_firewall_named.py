@@ -14,6 +14,7 @@ from wefttest.firewalls import (
     UFW,
     clear,
     legacy_tables,
+    lets_stranger_in,
     load,
     ours,
     own_fault,
@@ -105,9 +106,9 @@ def test_hint_opens_the_chain_for_pods_only(cluster, node, near, far, how, rules
     traffic.ask(near, far.address, PORT)
     assert traffic.ping(near, OUTSIDE) is None
     cluster.router.ip(f"route replace {near.address} via {node.address}")
-    assert traffic.ping(cluster.router, near.address, 1), "the hint opens pods to the LAN"
+    assert not lets_stranger_in(cluster.router, near), "the hint opens pods to the LAN"
     clear(node, how)
-    assert traffic.ping(cluster.router, near.address) is None
+    assert lets_stranger_in(cluster.router, near)
 
 
 def test_fault_ends_with_the_rule_that_ufw_would_add(node, near, far):

@@ -13,6 +13,7 @@ from wefttest.firewalls import (
     DOCKER,
     MARK,
     PORT,
+    lets_stranger_in,
     load,
     ours,
     own_fault,
@@ -53,7 +54,7 @@ def assert_opened(cluster, node, near, far):
         }}
     }}""")
     stranger.ip(f"route add {near.address} via {node.address}")
-    traffic.ask(stranger, near.address, PORT)
+    assert lets_stranger_in(stranger, near)
 
     def check():
         for source, address in ((near, far.address), (far, near.address), (near, OUTSIDE),
@@ -61,7 +62,7 @@ def assert_opened(cluster, node, near, far):
             traffic.ask(source, address, PORT, 100_000)
         for port, pod in ((NODE_PORT, near), (NODE_PORT + 1, far)):
             assert traffic.ask(stranger, node.address, port)["name"] == pod.name
-        assert not passes(stranger, near)
+        assert not lets_stranger_in(stranger, near)
         assert own_fault(node) is None
     return check
 

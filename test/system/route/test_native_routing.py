@@ -33,7 +33,7 @@ GUARD = "only members use native routes"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(4, ["--relay=off"]) as made:
+    with Cluster(4, ["--relay=off", "--allow-from=172.17.0.0/16"]) as made:
         yield made
 
 

@@ -134,6 +134,17 @@ def test_options_choose_address_mac_and_namespace(cluster, web):
     shell(n1, "docker rm -f fixed")
 
 
+def test_weft_does_not_open_the_ports_of_dockers_bridge(cluster, web):
+    n1 = cluster.nodes[0]
+    shell(n1, f"docker run -d --name private -p 8082:80 {SERVER}")
+    settings = json.loads(shell(n1, "docker inspect private"))[0]["NetworkSettings"]
+    private = RuntimePod(n1, settings["SandboxKey"], "private", "", settings["IPAddress"], ())
+    traffic.assert_verdicts(allowed=[traffic.Dial(n1, private, "tcp/81")],
+                            refused=[traffic.Dial(web, private, "tcp/81")])
+    assert shell(n1, f"docker exec web wget -qO- http://{n1.address}:8082")
+    shell(n1, "docker rm -f private")
+
+
 def test_ports_follow_the_default_route_between_two_networks(cluster, web):
     n1, n2 = cluster.nodes
     shell(n1, f"docker run -d --name two -p 8081:80 {SERVER}; docker network connect weft two")

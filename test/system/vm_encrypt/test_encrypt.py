@@ -43,7 +43,7 @@ NODE_PORTS = """table ip ports {{
 @pytest.fixture(scope="module")
 def cluster():
     encrypted.skip_without_wg()
-    with DualCluster(2, (*FLAGS, "--native-routing=auto",
+    with DualCluster(2, (*FLAGS, "--native-routing=auto", f"--allow-from={UNDERLAY}.1/32",
                          f"--no-masquerade-to={UNDERLAY}.0/24,{UNDERLAY6}:/64")) as made:
         yield made
 

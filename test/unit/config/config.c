@@ -63,7 +63,7 @@ TEST(defaults)
 	CHECK_UINT(o.config.vxlan_port, 6785);
 	CHECK_STR(o.state, "/var/lib/weft");
 	CHECK_STR(o.run, "/run/weft");
-	CHECK(o.config.n_unmasqueraded == 0 && !o.config.allow_overlap && o.auth_none);
+	CHECK(o.config.unmasqueraded.n == 0 && !o.config.allow_overlap && o.auth_none);
 	CHECK(o.config.open_forward);
 	CHECK(o.config.fast_path);
 	CHECK_UINT(o.n_peers, 0);
@@ -103,7 +103,7 @@ TEST(every_flag)
 		     "");
 	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
-	CHECK(o.config.n_unmasqueraded == 2 && o.config.allow_overlap);
+	CHECK(o.config.unmasqueraded.n == 2 && o.config.allow_overlap);
 	CHECK(!o.config.open_forward && o.config.policy_off);
 	CHECK_STR(o.state, "/a/b");
 	CHECK_STR(o.run, "/c");
@@ -125,10 +125,10 @@ TEST(encryption)
 	}
 	o = accepted("--trusted-network 10.0.0.0/8,fd00::/9 --trusted-network 192.0.2.7/32",
 		     "WEFT_ENCRYPT=untrusted WEFT_WIREGUARD_PORT=51820");
-	CHECK(o.config.encrypt == ENCRYPT_UNTRUSTED && o.config.n_trusted == 3 &&
+	CHECK(o.config.encrypt == ENCRYPT_UNTRUSTED && o.config.trusted.n == 3 &&
 	      o.config.wg_port == 51820);
-	CHECK(o.config.trusted[1].ip.len == 16 && o.config.trusted[1].len == 9 &&
-	      o.config.trusted[2].len == 32);
+	CHECK(o.config.trusted.items[1].ip.len == 16 && o.config.trusted.items[1].len == 9 &&
+	      o.config.trusted.items[2].len == 32);
 	refused("--encrypt=on", "");
 	refused("--encrypt=prefer --secret-file=none", "");
 	refused("--encrypt=untrusted", "");

@@ -118,6 +118,7 @@ MESSAGES = {
                6: ("spoofed_packets", "uint"), 7: ("forged_packets", "uint"),
                8: ("not_node_packets", "uint"), 9: ("stranger_packets", "uint"),
                10: ("loopback_packets", "uint"), 11: ("not_owner_packets", "uint"),
+               12: ("outsider_packets", "uint"), 13: ("transit_packets", "uint"),
                20: ("repairs", "Counter*"),
                40: ("fast_path", "fast_path")},
 }

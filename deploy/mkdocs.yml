@@ -31,6 +31,7 @@ nav:
   - operate/troubleshooting.md
   - operate/monitoring.md
   - operate/configure.md
+  - operate/managers.md
   - operate/secrets.md
   - operate/upgrade.md
   - operate/uninstall.md

@@ -25,6 +25,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/xalloc.h"
+#include "core/api/message.h"
 #include "doctor/doctor.h"
 #include "proto/local.pb-c.h"
 #include "weft/codes.h"
@@ -38,6 +39,9 @@ enum exit_status {
 	EXIT_REFUSED = 3,
 	EXIT_NO_AGENT_THERE = 4,
 };
+
+#define TTL_USUAL_S 3600u
+#define TTL_FOREVER UINT_MAX
 
 /* The values of an option that may be given several times. */
 struct values {
@@ -64,12 +68,13 @@ struct call {
 	const char *ip;           /* NULL: not given */
 	const char *id;           /* NULL: not given */
 	const char *ifname;       /* NULL: not given */
+	const char *uses, *token; /* NULL: not given */
 	const char *bundle;       /* NULL: not given */
 	const char *host_root;    /* NULL: not given */
 	unsigned given;           /* one bit for each row of main.c's options */
 	unsigned wait_s, since_s; /* since_s is UINT_MAX without --since */
-	unsigned ttl_s;           /* 0: not given */
-	bool help, version, json, yes, stolen, all, pods, verbose, pod_names, force, watch;
+	unsigned ttl_s;           /* or TTL_FOREVER */
+	bool help, version, json, yes, manager, all, pods, verbose, pod_names, force, watch;
 	bool fix;
 	struct outcome_text {
 		bool json_is_due; /* the user has asked for JSON, and none is printed yet */
@@ -90,7 +95,8 @@ struct verb {
 	enum exit_status (*run)(const struct call *call);
 };
 
-extern const struct verb verb_init, verb_join, verb_token;
+extern const struct verb verb_init, verb_join, verb_recover;
+extern const struct verb verb_token, verb_token_list, verb_token_revoke;
 extern const struct verb verb_status;
 extern const struct verb verb_events, verb_test;
 extern const struct verb verb_peers, verb_config, verb_version;
@@ -103,7 +109,7 @@ extern const struct verb verb_pods;
 extern const struct verb verb_attach;
 extern const struct verb verb_detach;
 extern const struct verb verb_leave;
-extern const struct verb verb_forget;
+extern const struct verb verb_forget, verb_promote, verb_demote;
 extern const struct verb verb_leader, verb_leader_move;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
 extern const struct verb verb_secret, verb_rotate_key;
@@ -220,6 +226,13 @@ uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair
 void settings_print(const struct call *call, cJSON *json, const char *name, const char *from,
 		    const char *value);
 void ledger_print_settings(const struct call *call, cJSON *json);
+
+/* These exit if they fail. The file is that of `ledger save`, and belongs to call->answers. */
+struct bytes ledger_fetch_file(const struct call *call);
+struct feed ledger_decode(const struct call *call, struct bytes file, const char *name);
+struct rows ledger_fetch(const struct call *call);
+/* Returns once this node's ledger shows the change. */
+void ledger_send(const struct call *call, const struct command *command);
 
 /* ---- policy.c */
 

@@ -83,9 +83,9 @@ static void explain_no_answer(const struct call *call, enum talk_end end, const 
 
 static void report_unknown_outcome(const struct call *call, const Weft__Local__Request *request)
 {
-	const char *verb = request->what_case == WEFT__LOCAL__REQUEST__WHAT_LEADER   ? "leader"
-			   : request->what_case == WEFT__LOCAL__REQUEST__WHAT_FORGET ? "peers"
-										     : "status";
+	const char *verb = request->what_case == WEFT__LOCAL__REQUEST__WHAT_LEADER ? "leader"
+			   : call->verb == &verb_forget                            ? "peers"
+										   : "status";
 
 	failure_report(call, "outcome-unknown",
 		       "the request was sent, and its outcome is unknown\n"
@@ -106,8 +106,10 @@ static void advise_kubectl(const struct call *call, const char *node)
 		has_file ? " - <" : "");
 	for (char *const *word = call->args; *word; word++)
 		fprintf(stderr, " %s", *word);
-	fprintf(stderr, "%s%s\n", call->stolen ? " --stolen" : "",
-		call->verb == &verb_set ? "" : " --yes");
+	for (const char *const *option = call->verb->options; *option; option++)
+		if (strcmp(*option, "yes") == 0)
+			fputs(" --yes", stderr);
+	fputc('\n', stderr);
 }
 
 void client_free_answers(const struct call *call)
@@ -141,8 +143,6 @@ static bool is_complete(const Weft__Local__Request *request, const Weft__Local__
 	switch (request->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return answer->status && (answer->status->address || !request->status->address);
-	case WEFT__LOCAL__REQUEST__WHAT_TOKEN_TTL_S:
-		return answer->token;
 	case WEFT__LOCAL__REQUEST__WHAT_POLICIES:
 		return answer->policies;
 	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:

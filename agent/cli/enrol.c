@@ -76,6 +76,7 @@ static bool find_key(struct enrolment *e, const char *directory)
 bool enrol_begin(const struct call *call, struct enrolment *ret, struct arena *arena)
 {
 	const char *path = flags_look_up(environ, "WEFT_CONF");
+	uint8_t random[32];
 
 	if (geteuid() != 0)
 		die(call, EXIT_FAILED, "only root can make this machine a node: use sudo");
@@ -87,7 +88,11 @@ bool enrol_begin(const struct call *call, struct enrolment *ret, struct arena *a
 	ret->old_conf = (const char *)read_if_present(ret, ret->conf_path, false).data;
 	ret->conf = ret->old_conf ? ret->old_conf : "";
 	parse_settings(ret);
-	return find_key(ret, ret->options.state) || find_key(ret, ret->options.run);
+	randombytes_buf(random, sizeof(random));
+	identity_make(&ret->identity, random);
+	randombytes_buf(&ret->admission.id, sizeof(ret->admission.id));
+	ret->had_key = find_key(ret, ret->options.state) || find_key(ret, ret->options.run);
+	return ret->had_key;
 }
 
 void enrol_set(struct enrolment *e, const char *variable, const char *value)
@@ -155,7 +160,7 @@ static void check_port(const struct call *call, int type, uint16_t port)
 	close(fd);
 }
 
-void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
+void enrol_check_host(struct enrolment *e, const struct endpoint *member)
 {
 	const struct options *o = &e->options;
 	struct underlay_config wish = { .node_ip = o->node_ip,
@@ -167,6 +172,8 @@ void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
 	struct underlay underlay;
 	struct err err = { 0 };
 
+	if (e->had_key)
+		return; /* its own agent has the ports and the routes */
 	check_port(e->call, SOCK_STREAM, o->config.port);
 	check_port(e->call, SOCK_DGRAM, o->config.vxlan_port);
 	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0)
@@ -186,6 +193,8 @@ void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
 		die(e->call, EXIT_FAILED,
 		    "the MTU of %s is %u, which is too small for a tunnel: raise it", underlay.dev,
 		    underlay.mtu);
+	e->address = arena_strdup(e->arena, text_endpoint(TEXT_BUF(ENDPOINT), underlay.ip.b,
+							  underlay.ip.len, o->config.port));
 }
 
 /* ---- writing */
@@ -210,8 +219,11 @@ int enrol_write_file(struct arena *arena, const char *path, struct bytes content
 
 static void undo_files(const struct enrolment *e, const struct directory *state)
 {
-	unlinkat(state->fd, IDENTITY_FILE, 0);
-	if (e->new_secret)
+	if (!e->had_key) {
+		unlinkat(state->fd, IDENTITY_FILE, 0);
+		unlinkat(state->fd, ADMISSION_FILE, 0);
+	}
+	if (e->new_secret && !e->had_key)
 		unlink(e->options.secret_file);
 	if (e->old_conf)
 		(void)enrol_write_file(e->arena, e->conf_path, bytes_of(e->old_conf), 0644, NULL);
@@ -220,30 +232,68 @@ static void undo_files(const struct enrolment *e, const struct directory *state)
 }
 
 /* The key comes last: until it exists no agent starts, and a killed command can be repeated. */
-void enrol_commit(struct enrolment *e, const struct uuid *cluster)
+static int write_files(const struct enrolment *e, const struct directory *state, struct err *err)
 {
-	uint8_t random[32], file[IDENTITY_FILE_MAX];
-	struct bytes key = { file };
+	struct bytes admission = join_admission_encode(&e->admission, e->arena);
+	uint8_t key[IDENTITY_FILE_MAX];
+	int result = 0;
+
+	if (e->new_secret)
+		result = enrol_write_file(e->arena, e->options.secret_file, bytes_of(e->new_secret),
+					  0600, err);
+	if (result >= 0)
+		result = enrol_write_file(e->arena, e->conf_path, bytes_of(e->conf), 0644, err);
+	if (result >= 0)
+		result = file_replace(state, e->had_key ? ADMISSION_NEXT_FILE : ADMISSION_FILE,
+				      admission, err);
+	if (result < 0 || e->had_key)
+		return result;
+	return file_replace(state, IDENTITY_FILE,
+			    (struct bytes){ key, identity_encode(&e->identity, key) }, err);
+}
+
+static void claim_empty_state(const struct enrolment *e, struct directory *state)
+{
+	struct err err = { 0 };
+
+	if (directory_lock(state, &err) < 0)
+		fail_enrolment(e->call, &err);
+	if (file_exists(state->path, IDENTITY_FILE) || file_exists(state->path, "node.log"))
+		die(e->call, EXIT_FAILED,
+		    "%s has the files of another node: run 'weftd --reset' first", state->path);
+}
+
+void enrol_commit(struct enrolment *e)
+{
 	struct directory state;
 	struct err err = { 0 };
 
-	if (directory_open(&state, e->options.state, &err) < 0 || directory_lock(&state, &err) < 0)
+	if (directory_open(&state, e->options.state, &err) < 0)
 		fail_enrolment(e->call, &err);
-	if (find_key(e, state.path) || faccessat(state.fd, "node.log", F_OK, 0) == 0)
-		die(e->call, EXIT_FAILED,
-		    "%s has the files of another node: run 'weftd --reset' first", state.path);
-	randombytes_buf(random, sizeof(random));
-	identity_make(&e->identity, random);
-	e->identity.creates = !cluster;
-	if (cluster)
-		e->identity.cluster = *cluster;
-	key.len = identity_encode(&e->identity, file);
-	if ((e->new_secret && enrol_write_file(e->arena, e->options.secret_file,
-					       bytes_of(e->new_secret), 0600, &err) < 0) ||
-	    enrol_write_file(e->arena, e->conf_path, bytes_of(e->conf), 0644, &err) < 0 ||
-	    file_replace(&state, IDENTITY_FILE, key, &err) < 0) {
+	if (!e->had_key)
+		claim_empty_state(e, &state);
+	if (write_files(e, &state, &err) < 0) {
 		undo_files(e, &state);
 		fail_enrolment(e->call, &err);
 	}
 	directory_close(&state);
+	e->is_written = true;
+}
+
+void enrol_create(struct enrolment *e)
+{
+	uint8_t random[32];
+	char key[2 * sizeof(random) + 1];
+
+	randombytes_buf(random, sizeof(random));
+	if (!enrol_keyring(e, &(struct keyring){ 0 }))
+		e->new_secret =
+			arena_printf(e->arena, "%s\n", text_hex(key, random, sizeof(random)));
+	randombytes_buf(&e->admission.cluster, sizeof(e->admission.cluster));
+	e->admission.managers = (struct manager_keys){
+		.version = 1, .n = 1, .keys = { identity_sign_key(&e->identity).pk }
+	};
+	e->identity.creates = true;
+	enrol_check_host(e, NULL);
+	enrol_commit(e);
 }

@@ -68,12 +68,12 @@ const struct verb verb_leader_move = {
 	.name = "leader move",
 	.arg = "[NODE]",
 	.options = { "force" },
-	.summary = "make this node, or another, the leader",
+	.summary = "make this manager, or another, the leader",
 	.help = "Without NODE, this node becomes the leader. The old leader hands over, and no\n"
 		"pod notices. A leader that leaves does this by itself.\n"
 		"With 'store:kubernetes' for NODE, and a leader that is a Kubernetes node, the\n"
 		"ledger moves into the API server for good; its leader then changes by itself.\n"
-		"'store:etcd' does the same with etcd, once all nodes have WEFT_STORE.\n\n"
+		"'store:etcd' does the same with etcd, once all managers have WEFT_STORE.\n\n"
 		"  --force  if the old leader does not answer, it is off: this node goes on with\n"
 		"           the members' newest ledger. If it runs, addresses can be given twice\n",
 	.run = run_move,

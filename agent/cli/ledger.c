@@ -11,20 +11,37 @@
 #include "core/ledger/ledger.h"
 #include "wire/disk/disk.h"
 
-static struct bytes fetch_ledger(const struct call *call)
+struct bytes ledger_fetch_file(const struct call *call)
 {
 	Weft__Local__Answer *answer = client_ask(call, REQUEST(SAVE, .save = true), CLIENT_SHOW_MS);
 
 	return (struct bytes){ answer->output.data, answer->output.len };
 }
 
-static struct feed decode_ledger(const struct call *call, struct bytes file, const char *name)
+struct feed ledger_decode(const struct call *call, struct bytes file, const char *name)
 {
 	struct feed whole;
 
 	if (!packed_ledger_decode(file, call->arena, &whole))
 		die(call, EXIT_FAILED, "%s is damaged, or is not from 'weftctl ledger save'", name);
 	return whole;
+}
+
+struct rows ledger_fetch(const struct call *call)
+{
+	return ledger_decode(call, ledger_fetch_file(call), "the agent's answer").rows;
+}
+
+void ledger_send(const struct call *call, const struct command *command)
+{
+	struct command sent = *command;
+	ProtobufCBinaryData packed;
+	struct bytes bytes;
+
+	sent.uid.b[0] = 1; /* it must have a sender, which the agent replaces */
+	bytes = peer_command_encode(&sent, call->arena);
+	packed = (ProtobufCBinaryData){ bytes.len, (uint8_t *)(uintptr_t)bytes.data };
+	client_ask(call, REQUEST(COMMAND, .command = packed), CLIENT_CHANGE_MS);
 }
 
 /* ---- set */
@@ -85,8 +102,7 @@ static const Weft__Local__Encryption *fetch_encryption(const struct call *call)
 static void try_encryption(const struct call *call, Weft__Local__Set set)
 {
 	enum { POLL_MS = 250, POLLS = 120 };
-	uint32_t before =
-		decode_ledger(call, fetch_ledger(call), "the agent's answer").rows.config->encrypt;
+	uint32_t before = ledger_fetch(call).config->encrypt;
 	const Weft__Local__Encryption *now = fetch_encryption(call);
 
 	if (now->rule > ENCRYPT_PREFER)
@@ -126,12 +142,12 @@ static void change_setting(const struct call *call)
 
 void ledger_print_settings(const struct call *call, cJSON *json)
 {
-	struct feed whole = decode_ledger(call, fetch_ledger(call), "the agent's answer");
+	const struct ledger_config *config = ledger_fetch(call).config;
 
 	for (enum setting_id id = 0; id < SETTING_COUNT; id++)
 		settings_print(call, json, ledger_settings[id].name, "cluster",
 			       format_value(call->arena, &ledger_settings[id],
-					    ledger_setting(whole.rows.config, id)));
+					    ledger_setting(config, id)));
 }
 
 static enum exit_status run_set(const struct call *call)
@@ -141,7 +157,7 @@ static enum exit_status run_set(const struct call *call)
 
 	if (call->arg)
 		change_setting(call);
-	config = decode_ledger(call, fetch_ledger(call), "the agent's answer").rows.config;
+	config = ledger_fetch(call).config;
 	for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
 		const struct setting *setting = &ledger_settings[id];
 		const char *value = format_value(call->arena, setting, ledger_setting(config, id));
@@ -189,8 +205,8 @@ static enum exit_status print_version(const struct call *call, uint64_t version,
 
 static enum exit_status run_save(const struct call *call)
 {
-	struct bytes file = fetch_ledger(call);
-	uint64_t version = decode_ledger(call, file, "the agent's answer").up_to;
+	struct bytes file = ledger_fetch_file(call);
+	uint64_t version = ledger_decode(call, file, "the agent's answer").up_to;
 	struct err err = { 0 };
 	struct stat old;
 
@@ -221,15 +237,19 @@ const struct verb verb_ledger_save = {
 static enum exit_status run_restore(const struct call *call)
 {
 	struct bytes file = cli_read_file(call, WEFT_LEDGER_MAX);
-	struct feed whole = decode_ledger(call, file, call->arg);
+	struct feed whole = ledger_decode(call, file, call->arg);
 	Weft__Local__Restore restore = WEFT__LOCAL__RESTORE__INIT;
-	struct call started = *call;
+	struct enrolment e;
 
-	if (!client_poll_status(call, 0, CLIENT_SHOW_MS).status)
-		join_saved_cluster(&started, whole.rows.config);
+	if (!client_poll_status(call, 0, CLIENT_SHOW_MS).status) {
+		/* A new machine is no manager of that ledger, so it begins another. */
+		if (!enrol_begin(call, &e, call->arena))
+			return recover_from(call, &e, file, NULL);
+		options_done(&e.options);
+	}
 	restore.file = (ProtobufCBinaryData){ file.len, (uint8_t *)(uintptr_t)file.data };
 	restore.force = call->force;
-	client_ask(&started, REQUEST(RESTORE, .restore = &restore), CLIENT_ROTATE_MS);
+	client_ask(call, REQUEST(RESTORE, .restore = &restore), CLIENT_ROTATE_MS);
 	return print_version(call, whole.up_to, "restored");
 }
 
@@ -238,8 +258,8 @@ const struct verb verb_ledger_restore = {
 	.arg = "FILE",
 	.options = { "force" },
 	.summary = "continue from a saved ledger, if all copies are lost",
-	.help = "Run it on one node, or instead of 'weftctl init' on a new machine. It asks the\n"
-		"other nodes first, and never replaces a newer ledger that one of them shows.\n"
+	.help = "On a manager, it asks the other nodes first, and never replaces a newer ledger\n"
+		"that one of them shows. On a new machine, it acts as 'weftctl recover' does.\n"
 		"\"-\" is the standard input.\n\n"
 		"  --force  the nodes that do not answer have no newer ledger. If one has,\n"
 		"           addresses can be given twice\n",

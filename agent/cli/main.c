@@ -41,9 +41,14 @@ static const struct listed_verb {
 	{ &verb_who },
 	{ &verb_init, "Add and remove nodes" },
 	{ &verb_token },
+	{ &verb_token_list },
+	{ &verb_token_revoke },
 	{ &verb_join },
 	{ &verb_leave, .destroys = true },
 	{ &verb_forget, .destroys = true },
+	{ &verb_promote, "Managers" },
+	{ &verb_demote },
+	{ &verb_recover, .destroys = true },
 	{ &verb_attach, "Pods and network policies" },
 	{ &verb_detach, .destroys = true },
 	{ &verb_policy },
@@ -119,7 +124,11 @@ static const struct cli_option options[] = {
 	  "wait this long for all to be well, also for an agent to start" },
 	{ "since", 0, "TIME", STORED(SECONDS, since_s),
 	  "only what is younger: 10m, 2h, 03:00 or 2026-01-31T03:00:00Z" },
-	{ "ttl", 0, "TIME", STORED(SECONDS, ttl_s), "the token expires after this time (24h)" },
+	{ "ttl", 0, "TIME", STORED(SECONDS, ttl_s),
+	  "the token lasts for this time (1h), or 'forever'" },
+	{ "uses", 0, "N", STORED(TEXT, uses), "the token admits only so many machines" },
+	{ "manager", 0, NULL, STORED(FLAG, manager), "the token admits a manager" },
+	{ "token", 0, "FILE", STORED(TEXT, token), "the cluster's first token is in this file" },
 	{ "pods", 0, NULL, STORED(FLAG, pods), "also test from pod to pod" },
 	{ "bundle", 0, "FILE", STORED(TEXT, bundle),
 	  "write what a bug report needs to FILE, without secrets" },
@@ -134,7 +143,6 @@ static const struct cli_option options[] = {
 	  "a label of the pod, for policies; may be repeated" },
 	{ "port", 0, "NAME=PORT", STORED(TEXTS, ports),
 	  "a named port of the pod, for policies; may be repeated" },
-	{ "stolen", 0, NULL, STORED(FLAG, stolen), "the node's key is in the wrong hands" },
 	{ "force", 0, NULL, STORED(FLAG, force), "do not wait for all peers" },
 	{ "watch", 0, NULL, STORED(FLAG, watch), "change nothing, and go on watching" },
 	{ "follow", 'f', NULL, STORED(FLAG, watch), "also print new events as they happen" },
@@ -200,6 +208,8 @@ static unsigned read_seconds(const struct call *call, const char *name, const ch
 	size_t digits = strspn(text, "0123456789");
 	unsigned long count = strtoul(text, NULL, 10);
 
+	if (strcmp(name, "ttl") == 0 && strcmp(text, "forever") == 0)
+		return TTL_FOREVER;
 	for (size_t i = 0; i < ARRAY_SIZE(units); i++)
 		if (digits > 0 && strcmp(text + digits, units[i].suffix) == 0 &&
 		    count <= SECONDS_MAX / units[i].seconds)
@@ -656,7 +666,11 @@ static bool asks_for_json(char *const *argv)
 int main(int argc, char **argv)
 {
 	SCOPED_ARENA(arena);
-	struct call call = { &arena, &(struct answers){ 0 }, talk_socket(), .since_s = UINT_MAX,
+	struct call call = { &arena,
+			     &(struct answers){ 0 },
+			     talk_socket(),
+			     .since_s = UINT_MAX,
+			     .ttl_s = TTL_USUAL_S,
 			     .outcome = &(struct outcome_text){ .code = "failed" } };
 	bool completes = argc > 1 && strcmp(argv[1], "--complete") == 0;
 	enum exit_status status = EXIT_OK;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verbs that take a node out of its cluster: leave and forget. */
+/* The verbs that change a node's place in its cluster: leave, forget, promote and demote. */
 #include <stdio.h>
 #include <string.h>
 
@@ -57,6 +57,16 @@ const struct verb verb_leave = {
 
 /* ---- forget */
 
+static bool is_named(const Weft__Local__Peer *peer, const char *word)
+{
+	struct uid uid;
+
+	if (peer->uid.len == sizeof(uid) && text_parse_hex(word, uid.b, sizeof(uid), NULL) == 0 &&
+	    memcmp(peer->uid.data, uid.b, sizeof(uid)) == 0)
+		return true;
+	return strcmp(peer->name, word) == 0;
+}
+
 /* Returns the peer to forget. Exits with advice if this node cannot forget it. */
 static const Weft__Local__Peer *find_peer(const struct call *call, const char *name,
 					  const Weft__Local__Status *status)
@@ -64,17 +74,17 @@ static const Weft__Local__Peer *find_peer(const struct call *call, const char *n
 	if (strcmp(name, status->leader) == 0)
 		die(call, EXIT_FAILED,
 		    "%s is the leader, which cannot be forgotten\n  next: run 'weftctl leader "
-		    "move' on another node",
+		    "move' on another manager, or see 'weftctl help recover'",
 		    name);
 	if (strcmp(name, status->name) == 0)
 		die(call, EXIT_FAILED, "a node cannot forget itself\n  next: weftctl leave");
 	for (size_t i = 0; i < status->n_peers; i++)
-		if (strcmp(status->peers[i]->name, name) == 0)
+		if (is_named(status->peers[i], name))
 			return status->peers[i];
 	die(call, EXIT_FAILED, "there is no node '%s'\n  next: weftctl peers", name);
 }
 
-static void confirm_forget(const struct call *call, const Weft__Local__Peer *peer, bool stolen)
+static void confirm_forget(const struct call *call, const Weft__Local__Peer *peer)
 {
 	fprintf(stderr,
 		"%s (%s) owns %u block%s of addresses.\n"
@@ -82,48 +92,124 @@ static void confirm_forget(const struct call *call, const Weft__Local__Peer *pee
 		"there, they lose their network at once: drain the node, or recreate them.\n"
 		"Other pods may get their addresses after those 10 minutes.\n",
 		peer->name, liveness_name(peer->state), peer->blocks, plural(peer->blocks));
-	if (stolen)
-		fprintf(stderr, "Its present identity is banned for ever.\n");
+	if (*peer->token)
+		print_line(stderr, "Token %s, which has admitted it, will be revoked.",
+			   peer->token);
 	client_confirm(call, "Forget this node?");
+}
+
+/* Returns what a thief would still have, or NULL. */
+static const char *what_remains(const Weft__Local__Status *status, const Weft__Local__Peer *peer)
+{
+	enum ledger_store store = status->election ? status->election->store : LEDGER_IN_FILE;
+
+	if (store == LEDGER_IN_KUBERNETES)
+		return "it still has the cluster's secret, and a Node its credentials for "
+		       "Kubernetes: delete the Node and its Weft pod, keep its kubelet from "
+		       "registering again, and see 'weftctl help secret'";
+	if (!peer->manager)
+		return NULL;
+	if (store == LEDGER_IN_ETCD)
+		return "it was a manager, and still has its credentials for etcd: revoke "
+		       "those, and run 'weftctl recover'";
+	return "it was a manager, and could deceive a node that is off now: run "
+	       "'weftctl recover'";
+}
+
+/* A machine that has been replaced under its name is still a member, and may be the stolen one. */
+static void name_predecessors(const struct call *call, const Weft__Local__Status *status,
+			      const char *name)
+{
+	const char *prefix = arena_printf(call->arena, "%s.old-", name);
+
+	for (size_t i = 0; i < status->n_peers; i++) {
+		const Weft__Local__Peer *peer = status->peers[i];
+
+		if (peer->state != LIVENESS_LEFT &&
+		    strncmp(peer->name, prefix, strlen(prefix)) == 0)
+			show_sentence("an earlier machine of that name is still a node: run "
+				      "'weftctl forget %s'",
+				      peer->name);
+	}
 }
 
 static enum exit_status run_forget(const struct call *call)
 {
-	Weft__Local__Forget forget = WEFT__LOCAL__FORGET__INIT;
-	const Weft__Local__Peer *peer =
-		find_peer(call, call->arg, client_ask_status(call, WITH_PEERS));
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
+	const Weft__Local__Peer *peer = find_peer(call, call->arg, status);
+	struct command command = { .op = COMMAND_RECLAIM, .reclaim.epoch = peer->epoch };
+	const char *remains = what_remains(status, peer);
 
 	if (!call->yes)
-		confirm_forget(call, peer, call->stolen);
-	forget.name = peer->name;
-	forget.epoch = peer->epoch;
-	forget.stolen = call->stolen;
-	client_ask(call, REQUEST(FORGET, .forget = &forget), CLIENT_CHANGE_MS);
-	if (call->json)
-		json_end(call, json_with("forgotten", peer->name));
-	else
-		show_sentence("the name %s is free; other nodes can get its blocks in 10 minutes",
-			      peer->name);
-	if (call->stolen)
-		fprintf(stderr,
-			"Its identity is banned, but the thief still has the cluster's secret.\n"
-			"  next: change it ('weftctl secret --help'); 'weftctl status -v' counts "
-			"the\n"
-			"        nodes that still accept the old key\n");
+		confirm_forget(call, peer);
+	snprintf(command.reclaim.name, sizeof(command.reclaim.name), "%s", peer->name);
+	if (peer->uid.len == sizeof(command.reclaim.uid))
+		memcpy(&command.reclaim.uid, peer->uid.data, peer->uid.len);
+	ledger_send(call, &command);
+	if (call->json) {
+		cJSON *json = json_with("forgotten", peer->name);
+
+		json_text(json, "revoked", peer->token);
+		json_text(json, "remains", remains ?: "");
+		json_end(call, json);
+		return EXIT_OK;
+	}
+	show_sentence("%s is forgotten; other nodes can get its blocks in 10 minutes", peer->name);
+	if (*peer->token)
+		show_sentence("token %s, which has admitted it, is revoked", peer->token);
+	if (remains)
+		show_sentence("in case it was stolen: %s", remains);
+	name_predecessors(call, status, peer->name);
 	return EXIT_OK;
 }
 
 const struct verb verb_forget = {
 	.name = "forget",
 	.arg = "NODE",
-	.options = { "yes", "stolen" },
-	.summary = "free the name and the blocks of a node that is gone",
-	.help = "For a machine that is off for good, or was reinstalled.\n"
-		"The name becomes free at once, the blocks after 10 minutes; 'weftctl peers'\n"
-		"shows the node as \"left\". Make sure that no pod runs there: a node that is\n"
-		"only cut off goes on using its addresses. If its agent comes back, it joins\n"
-		"again, and isolates the pods whose blocks another node has got.\n\n"
-		"  --stolen  also ban its identity: no node connects with it again\n"
-		"  --yes     do not ask\n",
+	.options = { "yes" },
+	.summary = "remove a node that is gone or stolen",
+	.help = "All nodes drop its connections, routes and tunnels, and its name and its blocks\n"
+		"become free. The token that has admitted it is revoked, so the machine needs a\n"
+		"new one to join again. A Node of Kubernetes joins again until you delete it.\n"
+		"NODE is a name, or a uid from 'weftctl peers -o json'.\n\n"
+		"  --yes  do not ask\n",
 	.run = run_forget,
+};
+
+/* ---- promote and demote */
+
+static enum exit_status run_role(const struct call *call)
+{
+	struct command command = { .op = COMMAND_ROLE,
+				   .role.manager = call->verb == &verb_promote };
+
+	if (!text_is_node_name(call->arg, NAME_LEN_MAX))
+		die(call, EXIT_USAGE, "expected the name of a node; 'weftctl peers' lists them");
+	snprintf(command.role.name, sizeof(command.role.name), "%s", call->arg);
+	ledger_send(call, &command);
+	if (call->json)
+		json_end(call, json_with(command.role.manager ? "promoted" : "demoted", call->arg));
+	else
+		show_line("%s is %s", call->arg,
+			  command.role.manager ? "a manager" : "an ordinary node");
+	return EXIT_OK;
+}
+
+const struct verb verb_promote = {
+	.name = "promote",
+	.arg = "NODE",
+	.summary = "make a node a manager",
+	.help = "A manager may admit and forget nodes, change policies and settings, and become\n"
+		"the leader. Whoever has root on one controls the cluster, so choose machines\n"
+		"that you trust. Managers do not vote: two survive the loss of one.\n",
+	.run = run_role,
+};
+
+const struct verb verb_demote = {
+	.name = "demote",
+	.arg = "NODE",
+	.summary = "make a manager an ordinary node",
+	.help = "Its pods are not affected. To demote the leader, first run 'weftctl leader move'\n"
+		"on another manager. If a manager was stolen, run 'weftctl recover' instead.\n",
+	.run = run_role,
 };

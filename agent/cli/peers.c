@@ -94,6 +94,8 @@ static void print_peers(struct arena *arena, const Weft__Local__Status *status, 
 			add_encryption(&table, peer);
 		print_table_cell(&table, "ADDRESS", "%s%s", *peer->underlay ? peer->underlay : "-",
 				 peer->behind_nat ? " (NAT)" : "");
+		if (!status->election || status->election->store != LEDGER_IN_KUBERNETES)
+			print_table_cell(&table, "ROLE", "%s", peer->manager ? "manager" : "-");
 		if (verbose) {
 			print_table_cell(&table, "CONN", "%s", peer_conn_name(peer->connection));
 			print_table_cell(&table, "ENDPOINT", "%s",

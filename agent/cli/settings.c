@@ -182,10 +182,9 @@ static enum exit_status run_secret(const struct call *call)
 const struct verb verb_secret = {
 	.name = "secret",
 	.summary = "print a new random key for the cluster's secret",
-	.help = "This changes nothing and needs no agent. 'weftctl init' makes the first key, in\n"
-		"/etc/weft/secret, and 'weftctl join' fetches it. To replace a key, add the\n"
-		"new line on every node; when 'weftctl status -v' shows it on all nodes, remove\n"
-		"the old line. weftd reads the file again by itself.\n",
+	.help = "This changes nothing and needs no agent. To replace the key in Kubernetes, add\n"
+		"the new line to the Secret; when 'weftctl status -v' shows it on all nodes,\n"
+		"remove the old line. On plain Linux the secret admits nobody, so it can stay.\n",
 	.run = run_secret,
 };
 

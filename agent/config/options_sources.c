@@ -287,8 +287,8 @@ struct options_changes options_compare(const struct options *running, const stru
 /* ---- a join */
 
 const char *const options_agreed[] = {
-	"WEFT_CLUSTER",        "WEFT_RANGE", "WEFT_FAMILIES",        "WEFT_PORT", "WEFT_VXLAN_PORT",
-	"WEFT_WIREGUARD_PORT", "WEFT_STORE", "WEFT_TRUSTED_NETWORK", NULL,
+	"WEFT_CLUSTER",    "WEFT_RANGE",          "WEFT_FAMILIES",        "WEFT_PORT",
+	"WEFT_VXLAN_PORT", "WEFT_WIREGUARD_PORT", "WEFT_TRUSTED_NETWORK", NULL,
 };
 
 const char *options_value(const struct options *options, const char *variable)

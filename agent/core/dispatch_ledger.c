@@ -27,6 +27,7 @@ void dispatch_ledger_changed(struct core *core)
 			lifecycle_adopt_foreign(&core->pod);
 	}
 	hello_view_changed(&core->member);
+	strangers_view_changed(&core->member);
 	gossip_view_changed(&core->member);
 	route_view_changed(&core->route,
 			   core->node.view.version < core->replica.trust.least_version);

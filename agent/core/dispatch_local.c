@@ -26,8 +26,8 @@ static void dispatch_admin(struct core *core, const struct request *request)
 
 	if (request->type == REQUEST_RANGE)
 		command = (struct command){ .op = COMMAND_RANGE, .range = request->range };
-	if (request->type == REQUEST_FORGET)
-		command = (struct command){ .op = COMMAND_RECLAIM, .reclaim = *request->forget };
+	if (request->type == REQUEST_COMMAND)
+		command = *request->command;
 	if (request->type == REQUEST_LOAD)
 		command = (struct command){ .op = COMMAND_POLICIES,
 					    .policies.packed = request->load->packed };
@@ -62,7 +62,7 @@ void dispatch_local_request(struct core *core, const struct request *request)
 		admin_move(&core->leader, request->client, request->leader);
 		break;
 	case REQUEST_RANGE:
-	case REQUEST_FORGET:
+	case REQUEST_COMMAND:
 	case REQUEST_SET:
 		dispatch_admin(core, request);
 		break;

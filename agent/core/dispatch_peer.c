@@ -160,6 +160,9 @@ void dispatch_peer_event(struct core *core, const struct event *event)
 	} else if (event->type == EVENT_CONN_WRITABLE) {
 		conn->blocked_since = instant_never();
 	} else if (event->type == EVENT_CONN_MESSAGE) {
+		if (conn->standing == STANDING_STRANGER &&
+		    !strangers_may_exchange(event->conn.message->type))
+			return;
 		message_received(core, conn, event->conn.message);
 		if (conn->greeted && !conn->is_copy)
 			failure_detector_message(&core->member, conn, event->conn.message);

@@ -348,9 +348,6 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 
 		agent_reload(agent, &outcome);
 		answer_client(agent, client, &outcome);
-	} else if (client->request.token_ttl_s) {
-		send_reply(agent, client->id,
-			   agent_join_token(agent, client->request.token_ttl_s, &arena));
 	} else if (client->request.called) {
 		send_reply(agent, client->id, answer);
 		agent_event(agent, &(struct event){ .type = EVENT_CALLED,

@@ -17,7 +17,7 @@
  *   snapshot.c     a member's copy of the ledger on disk
  *   systemd.c      the status line and the watchdog
  *   cni_install.c  the CNI program and the network's configuration, for a container runtime
- *   join.c         tokens, and the answer to `weftctl join`
+ *   join.c         the answer to `weftctl join`
  *   conns.c        TCP connections with other agents: bytes <-> messages
  *   probes.c       the UDP socket for probes: bytes <-> datagrams
  *   ebpf.c         the eBPF programs of weft-fast
@@ -32,6 +32,7 @@
  *   ctl.c          local clients: weftctl, the CNI program, weft-kube, HTTP and the page
  *   host.c         what a start finds: the underlay, other users of the range
  *   identity.c     the node's key
+ *   admission.c    its ticket, and the managers that it trusts at first
  *   agent.c        opens and closes the parts, and hands each action to its part
  *   reset.c        `weftd --reset`
  *   main.c         reads the flags, and runs the agent
@@ -226,6 +227,13 @@ int agent_host_inspect(struct agent *agent, struct err *err); /* peers, underlay
 /* Fails if this host has another use for the range. */
 int agent_host_check_range(struct agent *agent, struct prefix range, struct err *err);
 
+/* admission.c */
+bool agent_admission_is_new(const struct agent *agent);
+/* Fills agent->config. A new admission also changes the cluster of agent->identity. */
+int agent_admission_read(struct agent *agent, struct err *err);
+/* Call it once the identity is saved, so that a killed start is repeated. */
+int agent_admission_accept(struct agent *agent, struct err *err);
+
 /* identity.c */
 bool agent_identity_exists(const struct options *options);
 int agent_identity_load(struct agent *agent, struct err *err); /* completes agent->config */
@@ -260,8 +268,6 @@ struct bytes agent_secret_line(const struct agent *agent, size_t key);
 void agent_secret_free(struct agent *agent);
 
 /* join.c */
-/* Returns the framed answer for weftctl. */
-struct bytes agent_join_token(struct agent *agent, uint32_t ttl_s, struct arena *arena);
 /* Writes nothing for a stranger. Returns the outcome, for the log. */
 const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, struct bytes request,
 			      const struct endpoint *from, struct writer *to);

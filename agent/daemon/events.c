@@ -30,12 +30,14 @@ void agent_events_log_decision(struct agent *agent, enum trace_level level, bool
 {
 	static const enum log_level as[] = {
 		[TRACE_DEBUG] = LOG_DEBUG, [TRACE_INFO] = LOG_INFO, [TRACE_WARN] = LOG_WARN,
-		[TRACE_ERR] = LOG_ERR,     [TRACE_PEER] = LOG_PEER,
+		[TRACE_ERR] = LOG_ERR,     [TRACE_PEER] = LOG_PEER, [TRACE_AUDIT] = LOG_INFO,
 	};
 	enum log_source source = level == TRACE_PEER ? LOG_OUTSIDER : agent->events->source;
 
 	if (source == LOG_OUTSIDER && level == TRACE_ERR)
 		source = LOG_ALARM;
+	if (level == TRACE_AUDIT)
+		source = LOG_OURS;
 
 	if (of_nodes)
 		log_of_nodes(agent->log, source, as[level], text);

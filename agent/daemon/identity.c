@@ -83,18 +83,23 @@ void agent_identity_pin_cluster(struct agent *agent)
 	}
 }
 
+static int forget_ledger(struct agent *agent, struct err *err)
+{
+	static const char *const names[] = { "node.log", "leader.log", "ledger-backup", "cache" };
+	uint32_t removed;
+
+	return directory_sweep(&agent->claim.state, ARRAY_SIZE(names), names, &removed, err);
+}
+
 /* A disk that comes from another Node, as in an image, must not act as that Node. The old key is
  * replaced last, so a killed start repeats this. */
 static int drop_other_node(struct agent *agent, struct err *err)
 {
-	static const char *const names[] = { "node.log", "leader.log", "ledger-backup" };
-	uint32_t removed;
-
 	log_line(agent->log, LOG_WARN,
 		 "%s comes from a Node of another name -> starting with a new key",
 		 agent->claim.state.path);
 	new_identity(agent);
-	return directory_sweep(&agent->claim.state, ARRAY_SIZE(names), names, &removed, err);
+	return forget_ledger(agent, err);
 }
 
 /* Reads our identity and saves it with a higher start count, by which peers tell our restarts
@@ -102,6 +107,7 @@ static int drop_other_node(struct agent *agent, struct err *err)
 static int load_identity(struct agent *agent, struct err *err)
 {
 	uint64_t node = agent->config.k8s ? identity_node(agent->config.name) : 0;
+	bool starts_anew = agent_admission_is_new(agent);
 	int result = 0;
 
 	if (agent->config.k8s && !agent_identity_exists(agent->options))
@@ -110,11 +116,16 @@ static int load_identity(struct agent *agent, struct err *err)
 		result = read_identity(agent, err);
 	if (result == 0 && node && agent->identity.node && agent->identity.node != node)
 		result = drop_other_node(agent, err);
+	if (result == 0)
+		result = agent_admission_read(agent, err);
+	if (result == 0 && starts_anew)
+		result = forget_ledger(agent, err);
 	if (result < 0)
 		return result;
 	agent->identity.node = node;
 	agent->identity.incarnation++;
-	return write_identity(agent, err);
+	result = write_identity(agent, err);
+	return result == 0 && starts_anew ? agent_admission_accept(agent, err) : result;
 }
 
 enum { BOOT_RANDOM = 16 };
@@ -179,6 +190,8 @@ static void fill_settings(struct agent *agent)
 	config->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
 	config->keys = agent->keyring.ids;
 	draw_secrets(config);
+	if (config->init && !uuid_is_zero(&config->admission.cluster))
+		config->new_cluster = config->admission.cluster;
 }
 
 int agent_identity_load(struct agent *agent, struct err *err)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A member's side of `weftctl join` (wire/peer/peer.h): makes tokens for ctl.c, and answers the
- * requests that conns.c receives. Nothing is stored, and the leader is not involved.
+ * A member's side of `weftctl join` (wire/peer/peer.h): answers the requests that conns.c receives.
+ * Nothing is stored, and the leader is not involved.
  */
 #include "daemon/daemon.h"
 
@@ -9,32 +9,24 @@
 #include <time.h>
 
 #include "base/text.h"
+#include "core/ledger/ledger.h"
 #include "wire/peer/peer.h"
 
-static enum join_code check_member(const struct agent *agent)
+static enum join_code judge_request(const struct agent *agent, const struct token *token,
+				    const struct join_request *request, struct endpoint from)
 {
+	const struct peer_row *own = ledger_member(core_snapshot(agent->core), &request->uid);
+	enum token_state state = tokens_state(token, (uint32_t)time(NULL));
+
+	from.port = agent->config.port;
+	if (state != TOKEN_VALID)
+		return state == TOKEN_EXPIRED ? JOIN_EXPIRED : JOIN_USED_UP;
 	if (agent->config.k8s && !agent->config.plain_nodes)
 		return JOIN_NODES_ONLY;
-	if (uuid_is_zero(core_cluster(agent->core)) || agent->keyring.ids.n == 0 ||
-	    !agent->underlay.have)
+	if (agent->keyring.ids.n == 0)
 		return JOIN_NOT_READY;
-	return JOIN_WELCOME;
-}
-
-struct bytes agent_join_token(struct agent *agent, uint32_t ttl_s, struct arena *arena)
-{
-	const struct underlay *underlay = &agent->underlay;
-	struct ip ip = underlay->advertised.len ? underlay->advertised : underlay->ip;
-	enum join_code code = check_member(agent);
-	struct join_token token;
-
-	if (code != JOIN_WELCOME)
-		return local_token_encode(code, "", "", arena);
-	token = join_token_make(&agent->keyring, core_cluster(agent->core),
-				(uint32_t)time(NULL) + ttl_s);
-	return local_token_encode(
-		code, text_endpoint(TEXT_BUF(ENDPOINT), ip.b, ip.len, agent->config.port),
-		join_token_text(TEXT_BUF(TOKEN), &token), arena);
+	return !own && core_hears_name(agent->core, request->name, &from) ? JOIN_NAME_IN_USE
+									  : JOIN_WELCOME;
 }
 
 static const char *trusted_networks_text(const struct config *config, struct arena *arena)
@@ -65,15 +57,25 @@ static const char *value_in_effect(const struct agent *agent, const char *variab
 	return options_value(agent->options, variable);
 }
 
-/* The offer has only the key that made the token. With the whole file, the holder of a stolen key,
- * or of `none`, could fetch the key that is to replace it. */
-static void fill_offer(const struct agent *agent, size_t key, struct join_offer *offer)
+/* The older keys of the secret are about to be removed. */
+static size_t newest_key(const struct key_ids *ids)
 {
+	size_t last = ids->n - 1;
+
+	return last > 0 && ids->id[last] == KEY_ID_NONE ? last - 1 : last;
+}
+
+static void fill_offer(const struct agent *agent, const struct token *token,
+		       struct join_offer *offer)
+{
+	struct manager_keys managers =
+		managers_in_version(&core_snapshot(agent->core)->config, token->made_in);
 	struct writer settings = writer_to(offer->settings, sizeof(offer->settings) - 1);
-	struct bytes line = agent_secret_line(agent, key);
+	struct bytes line = agent_secret_line(agent, newest_key(&agent->keyring.ids));
 	SCOPED_ARENA(arena);
 
 	offer->cluster = *core_cluster(agent->core);
+	offer->managers = join_managers_encode(&managers);
 	snprintf(offer->secret, sizeof(offer->secret), "%.*s", (int)line.len, line.data);
 	for (const char *const *name = options_agreed; *name; name++) {
 		const char *text = arena_printf(&arena, "%s=%s\n", *name,
@@ -86,25 +88,30 @@ static void fill_offer(const struct agent *agent, size_t key, struct join_offer 
 const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, struct bytes request,
 			      const struct endpoint *from, struct writer *to)
 {
-	struct endpoint listens = *from;
-	struct join_offer offer = { .code = (uint8_t)check_member(agent) };
+	const struct ledger *view = core_snapshot(agent->core);
+	const struct token *token = tokens_find(&view->config, join_request_token_id(request));
+	struct join_offer offer = { 0 };
+	struct join_request asked;
 	struct join join;
 	bool welcome;
 
-	listens.port = agent->config.port;
 	memcpy(join.preamble, preamble, sizeof(join.preamble));
 	randombytes_buf(join.random, sizeof(join.random));
-	if (!join_read_request(&join, &agent->keyring, core_cluster(agent->core), request))
+	if (!token || !join_read_request(&join, &token->key, request, &asked) ||
+	    !tokens_verify_ticket(&asked.ticket, &asked.uid))
 		return "it wants to join with a wrong token";
-	if (join.expires_s && time(NULL) >= join.expires_s)
-		offer.code = JOIN_EXPIRED;
-	else if (core_hears_name(agent->core, join.name, &listens))
-		offer.code = JOIN_NAME_IN_USE;
-	if (offer.code == JOIN_WELCOME)
-		fill_offer(agent, join.key, &offer);
+	offer.code = (uint8_t)judge_request(agent, token, &asked, *from);
+	if (offer.code == JOIN_WELCOME) {
+		fill_offer(agent, token, &offer);
+		offer.is_member = ledger_member(view, &asked.uid) != NULL;
+	}
 	welcome = join_write_offer(&join, &offer, to) && offer.code == JOIN_WELCOME;
+	if (welcome && !offer.is_member)
+		log_notice(agent->log,
+			   "%s at %s has shown token %08x -> it gets the cluster's settings",
+			   asked.name, text_ip(TEXT_BUF(IP), from->ip, from->ip_len),
+			   token_id(&token->key));
 	sodium_memzero(&offer, sizeof(offer));
 	sodium_memzero(&join, sizeof(join));
-	return welcome ? "it has fetched the secret and the settings, to join"
-		       : "its request to join is refused";
+	return welcome ? "it has what it needs to join" : "its request to join is refused";
 }

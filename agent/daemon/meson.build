@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weftd itself: it passes events to the core, and carries out the core's actions.
 daemon_sources = files(
+	'admission.c',
 	'agent.c',
 	'capture.c',
 	'claim.c',

@@ -37,10 +37,10 @@ enum { WATCH_S = 2 };
 
 /* The identity goes first: without it this node can never act as its old self again, even if the
  * reset is interrupted. */
-static const char *const state_files[] = {
-	"identity", "node.log",    "leader.log",    "policy.log",
-	"cache",    "kube-secret", "ledger-backup", "advertised"
-};
+static const char *const state_files[] = { "identity",         "node.log",   "leader.log",
+					   "policy.log",       "cache",      "kube-secret",
+					   "ledger-backup",    "advertised", ADMISSION_FILE,
+					   ADMISSION_NEXT_FILE };
 static const char *const run_files[] = {
 	"weft.sock", "kube.sock", WEFT_ETCD_SOCKET_NAME, "pods.log",
 	"wg.log",    "boot",      IDENTITY_FILE,         WEFT_FAST_SOCKET_NAME
@@ -115,7 +115,7 @@ static bool read_log(struct reset *reset, enum store_file file)
 	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL))
 		_exit(EXIT_SUCCESS);
 	agent_confine_decoder();
-	leader = ledger_writer_new();
+	leader = ledger_writer_new(NULL);
 	wire_records_init(&reader, file, content);
 	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE) {
 		if (record.type == RECORD_NODE)

@@ -38,7 +38,7 @@
 	X(AGENT_IS_LEAVING, "leaving") \
 	X(AGENT_IS_LEFT, "left") \
 	X(AGENT_IS_DENIED, "denied") \
-	X(AGENT_IS_BANNED, "banned") \
+	X(AGENT_IS_REFUSED, "refused") \
 	X(AGENT_IS_STOPPING, "stopping")
 enum agent_state { AGENT_STATE_LIST(CODE_ENUM) };
 CODE_NAMES(agent_state_name, AGENT_STATE_LIST)
@@ -216,7 +216,8 @@ CODE_NAMES(block_state_name, BLOCK_STATE_LIST)
 	X(EVIDENCE_LEFT, "left") \
 	X(EVIDENCE_FORGOTTEN, "forgotten") \
 	X(EVIDENCE_NODE_GONE, "node-deleted") \
-	X(EVIDENCE_AGED, "node-down")
+	X(EVIDENCE_AGED, "node-down") \
+	X(EVIDENCE_RECOVERED, "recovered")
 enum evidence { EVIDENCE_LIST(CODE_ENUM) EVIDENCE_COUNT };
 CODE_NAMES(evidence_name, EVIDENCE_LIST)
 

@@ -159,7 +159,7 @@ enum fault_level {
 	X(FAULT_LEADER_MISSING, "leader-missing", IS_ABSENCE, "the leader {node} is missing", \
 	  NO_NEW_BLOCKS, \
 	  "start its machine or its agent. If it is off for good, run 'weftctl leader move " \
-	  "--force' on one node", \
+	  "--force' on another manager, or else 'weftctl recover'", \
 	  "another node takes over, but only one of the control plane if that has Nodes: run " \
 	  "'kubectl -n {ns} get nodes,lease,pods -o wide'") \
 	X(FAULT_SILENT, "silent", IS_ABSENCE, "{node} does not answer", \

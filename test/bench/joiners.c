@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `joiners N SECRET BLOCKS` plays N new nodes against the real leader at 198.19.128.1.
+ * `joiners N SECRET BLOCKS TOKEN` plays N new nodes against the real leader at 198.19.128.1.
  * Each dials from an address of its own, attaches, acquires its blocks and hangs up. They make no
  * records and fetch no ledger. The program fails if a node is refused, or a block is given twice.
  */
@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "core/ledger/ledger.h"
 #include "io/os/loop.h"
 #include "wire/peer/peer.h"
 
@@ -26,6 +27,7 @@ struct joiner {
 };
 
 static struct keyring keyring;
+static struct sign_key token;
 static uint32_t n_blocks;
 static bool given[BLOCKS_MAX];
 
@@ -87,6 +89,7 @@ static void greet_and_attach(struct joiner *joiner, struct message greeting)
 	uint32_t ip = htonl(LEADER_IP + joiner->number);
 
 	hello->uid = identity_uid(joiner->identity.public_key);
+	hello->ticket = tokens_sign_ticket(&token, &hello->uid);
 	hello->want = CONN_WANT_COMMAND;
 	memcpy(hello->listen.ip, &ip, sizeof(ip));
 	snprintf(hello->name, sizeof(hello->name), "ip-198-18-%u-%u.eu-west-1.compute.internal",
@@ -167,11 +170,13 @@ int main(int argc, char **argv)
 {
 	static struct joiner joiners[AT_ONCE];
 	struct pollfd fds[AT_ONCE];
+	struct join_token parsed;
 	uint32_t n, begun = 0, done = 0;
 
-	must(argc == 4 && sodium_init() >= 0 &&
+	must(argc == 5 && sodium_init() >= 0 && join_token_parse(argv[4], &parsed) &&
 		     keyring_decode(bytes_of(argv[2]), "weft", &keyring, NULL) == 0,
-	     "expected N, SECRET and BLOCKS");
+	     "expected N, SECRET, BLOCKS and TOKEN");
+	token = join_token_key(&parsed);
 	n = (uint32_t)strtoul(argv[1], NULL, 10);
 	n_blocks = (uint32_t)strtoul(argv[3], NULL, 10);
 	while (done < n) {

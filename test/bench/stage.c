@@ -82,6 +82,14 @@ static void write_name(char name[static NAME_LEN_MAX + 1], uint32_t number)
 	snprintf(name, NAME_LEN_MAX + 1, "worker-%05u.example", number);
 }
 
+static struct admission admission_of(struct uid uid)
+{
+	struct sign_key token = join_token_key(&(struct join_token){ 0 });
+
+	return (struct admission){ .ticket = tokens_sign_ticket(&token, &uid),
+				   .first_token.key = token.pk };
+}
+
 static struct message hello_of(const struct stage *stage, uint32_t number, uint32_t to,
 			       enum conn_want want)
 {
@@ -98,6 +106,8 @@ static struct message hello_of(const struct stage *stage, uint32_t number, uint3
 					.block_len = BLOCK_LEN,
 					.want = want,
 					.ledger_version = view->version };
+	if (!ledger_member(view, &message.hello.uid))
+		message.hello.ticket = admission_of(message.hello.uid).ticket;
 	write_name(message.hello.name, number);
 	return message;
 }
@@ -417,6 +427,7 @@ void stage_start(struct stage *stage, uint32_t number)
 		.underlay = { .have = true, .ip = ip_from4(FIRST_IP + number), .mtu = 1500 }
 	};
 
+	settings.admission = admission_of(settings.uid);
 	write_name(settings.name, number);
 	stage->cores[number] = core_new();
 	for (int file = 0; file < STORE_FILE_COUNT; file++)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The input serves as a token's text, as a stranger's request, and as the offer of a member that
- * knows the token. A request must also be useless on another connection. */
+/* The input serves as a token's text, as the file `admission`, as a stranger's request, and as the
+ * offer of a member that knows the token. A request must also be useless on another connection. */
 #include "wire/peer/peer.h"
 
 #include <stdlib.h>
@@ -17,8 +17,9 @@ static void must(bool held)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const struct keyring ring = { .ids = { .n = 1, .id = { 1 } }, .keys[0].psk = { 7 } };
-	static const struct uuid cluster = { { 1 } };
+	static const struct sign_pk key = { { 7 } };
+	struct join_request request = { .name = "n1", .ticket.by = key }, asked;
+	SCOPED_ARENA(arena);
 	struct join joiner = { .random = { { 0, 1 } } }, member = { .random = { { 0, 2 } } };
 	uint8_t buf[JOIN_ANSWER_LEN] = { 0 };
 	struct writer w = writer_to(buf, sizeof(buf));
@@ -32,15 +33,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (join_token_parse(text, &token))
 		must(strcasecmp(text, join_token_text(TEXT_BUF(TOKEN), &token)) == 0);
 	memcpy(buf, data, MIN(size, sizeof(buf)));
-	must(!join_read_request(&member, &ring, &cluster, (struct bytes){ buf, JOIN_REQUEST_LEN }));
+	(void)join_admission_decode((struct bytes){ data, size }, &arena, &(struct admission){ 0 });
+	must(!join_read_request(&member, &key, (struct bytes){ buf, JOIN_REQUEST_LEN }, &asked));
 	must(member.noise.curve_operations == 0);
 
-	token = join_token_make(&ring, &cluster, 1);
-	join_write_request(&joiner, &token, "n1", &w);
-	must(!join_read_request(&(struct join){ .preamble = { 1 } }, &ring, &cluster,
-				writer_bytes(&w)));
-	must(!join_read_request(&member, &ring, &(struct uuid){ { 2 } }, writer_bytes(&w)));
-	must(join_read_request(&member, &ring, &cluster, writer_bytes(&w)));
+	join_write_request(&joiner, &request, &w);
+	must(join_request_token_id(writer_bytes(&w)) == token_id(&key));
+	must(!join_read_request(&(struct join){ .preamble = { 1 } }, &key, writer_bytes(&w),
+				&asked));
+	must(!join_read_request(&member, &(struct sign_pk){ { 2 } }, writer_bytes(&w), &asked));
+	must(join_read_request(&member, &key, writer_bytes(&w), &asked));
 
 	memcpy(&offer, data, MIN(size, sizeof(offer)));
 	w = writer_to(buf, sizeof(buf));
@@ -48,6 +50,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf[size % sizeof(buf)] ^= size & 1;
 	if (join_read_offer(&joiner, writer_bytes(&w), &back))
 		must(!(size & 1) && back.code <= JOIN_NOT_READY &&
+		     join_managers_decode(&back.managers).n <= MANAGERS_MAX &&
 		     strlen(back.secret) < sizeof(back.secret) &&
 		     strlen(back.settings) < sizeof(back.settings));
 	return 0;

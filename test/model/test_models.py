@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rules of the ledger, by exhaustive search: no model finds a duplicate address block, and with
-any one rule taken out it finds one. A rule in small letters is the GUARD or MUTANT of that name in
+"""The rules of the ledger, by exhaustive search: each model keeps its property, and with
+any one rule taken out it breaks it. A rule in small letters is the GUARD or MUTANT of that name in
 agent/core."""
 
 import os
@@ -15,56 +15,64 @@ pytestmark = pytest.mark.slow
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
-SOUND, DUPLICATE = "no duplicate", "a duplicate"
+SOUND, BROKEN = "sound", "broken"
 MODELS = sorted(name[:-4] for name in os.listdir(HERE) if name.endswith(".pml"))
 SIZES = {"K", "P", "NB", "V"}  # what a model may define without taking a rule out
 
 RUNS = [
     ("store", "V=5", SOUND),
     ("store", "V=4 RESTORE", SOUND),
-    ("store", "REACH", DUPLICATE),
-    ("store", "BLIND", DUPLICATE),
-    ("store", "answer_before_store", DUPLICATE),
-    ("store", "changed_is_not_stored", DUPLICATE),
-    ("store", "silence_is_not_stored", DUPLICATE),
-    ("store", "V=3 RESTORE shared_newest_base", DUPLICATE),
-    ("store", "V=3 RESTORE shared_caught_up", DUPLICATE),
-    ("store", "V=4 RESTORE shared_awaits_claim", DUPLICATE),
-    ("store", "V=3 RESTORE member_obeys_store", DUPLICATE),
-    ("store", "V=3 SLEEPER restore_a_descendant", DUPLICATE),
-    ("store", "V=4 RESTORE LATE", DUPLICATE),
+    ("store", "REACH", BROKEN),
+    ("store", "BLIND", BROKEN),
+    ("store", "answer_before_store", BROKEN),
+    ("store", "changed_is_not_stored", BROKEN),
+    ("store", "silence_is_not_stored", BROKEN),
+    ("store", "V=3 RESTORE shared_newest_base", BROKEN),
+    ("store", "V=3 RESTORE shared_caught_up", BROKEN),
+    ("store", "V=4 RESTORE shared_awaits_claim", BROKEN),
+    ("store", "V=3 RESTORE member_obeys_store", BROKEN),
+    ("store", "V=3 SLEEPER restore_a_descendant", BROKEN),
+    ("store", "V=4 RESTORE LATE", BROKEN),
     ("terms", "V=4", SOUND),
-    ("terms", "REACH", DUPLICATE),
-    ("terms", "PARTED", DUPLICATE),
-    ("terms", "force_asks_first", DUPLICATE),
-    ("terms", "term_open", DUPLICATE),
-    ("terms", "follow_later_term", DUPLICATE),
-    ("terms", "V=5 successor_in_time", DUPLICATE),
-    ("terms", "catch_up_ignores_rival", DUPLICATE),
-    ("terms", "catch_up_knows_no_more", DUPLICATE),
-    ("terms", "lone_leader_waits", DUPLICATE),
-    ("terms", "resume_caught_up", DUPLICATE),
-    ("terms", "no_catch_up_at_start", DUPLICATE),
+    ("terms", "REACH", BROKEN),
+    ("terms", "PARTED", BROKEN),
+    ("terms", "force_asks_first", BROKEN),
+    ("terms", "term_open", BROKEN),
+    ("terms", "follow_later_term", BROKEN),
+    ("terms", "V=5 successor_in_time", BROKEN),
+    ("terms", "catch_up_ignores_rival", BROKEN),
+    ("terms", "catch_up_knows_no_more", BROKEN),
+    ("terms", "lone_leader_waits", BROKEN),
+    ("terms", "resume_caught_up", BROKEN),
+    ("terms", "no_catch_up_at_start", BROKEN),
+    ("managers", "V=7", SOUND),
+    ("managers", "REACH", BROKEN),
+    ("managers", "UNAWARE", BROKEN),
+    ("managers", "term_by_manager", BROKEN),
+    ("managers", "promotion_by_manager", BROKEN),
+    ("managers", "promotion_is_news", BROKEN),
+    ("managers", "promotions_ignored", BROKEN),
+    ("managers", "leader_is_manager", BROKEN),
     ("holds", "V=7", SOUND),
-    ("holds", "REACH", DUPLICATE),
-    ("holds", "CUTOFF", DUPLICATE),
-    ("holds", "hold_own", DUPLICATE),
-    ("holds", "no_isolation", DUPLICATE),
-    ("holds", "expire_in_time", DUPLICATE),
-    ("holds", "expire_same_cooling", DUPLICATE),
+    ("holds", "REACH", BROKEN),
+    ("holds", "CUTOFF", BROKEN),
+    ("holds", "hold_own", BROKEN),
+    ("holds", "no_isolation", BROKEN),
+    ("holds", "expire_in_time", BROKEN),
+    ("holds", "expire_same_cooling", BROKEN),
     ("ledger", "V=4", SOUND),
-    ("ledger", "REACH", DUPLICATE),
-    ("ledger", "saved_before_sent", DUPLICATE),
-    ("ledger", "seq_order", DUPLICATE),
-    ("ledger", "session_blocks", DUPLICATE),
-    ("ledger", "confirm_last_seq", DUPLICATE),
-    ("ledger", "seq_forgotten", DUPLICATE),
-    ("ledger", "ledger_not_older", DUPLICATE),
-    ("ledger", "reuse", DUPLICATE),
+    ("ledger", "REACH", BROKEN),
+    ("ledger", "saved_before_sent", BROKEN),
+    ("ledger", "seq_order", BROKEN),
+    ("ledger", "session_blocks", BROKEN),
+    ("ledger", "confirm_last_seq", BROKEN),
+    ("ledger", "seq_forgotten", BROKEN),
+    ("ledger", "ledger_not_older", BROKEN),
+    ("ledger", "reuse", BROKEN),
     ("copy", "", SOUND),
-    ("copy", "REACH", DUPLICATE),
-    ("copy", "boot_asks_first", DUPLICATE),
-    ("copy", "oldest_pod_wins", DUPLICATE),
+    ("copy", "REACH", BROKEN),
+    ("copy", "boot_asks_first", BROKEN),
+    ("copy", "oldest_pod_wins", BROKEN),
     ("terms", "V=6", SOUND),
     ("holds", "V=10", SOUND),
     ("store", "V=5 SLEEPER", SOUND),
@@ -84,8 +92,8 @@ def rules_of(model):
 
 def search(model, defined, expected):
     """(what was found, how many states that took)"""
-    optimise = "-O0" if expected == DUPLICATE else "-O1"  # a short search is not worth compiling
-    table = "-w20" if expected == DUPLICATE else "-w24"  # nor 128 MB of hash table
+    optimise = "-O0" if expected == BROKEN else "-O1"  # a short search is not worth compiling
+    table = "-w20" if expected == BROKEN else "-w24"  # nor 128 MB of hash table
     with tempfile.TemporaryDirectory() as where:
         flags = ["-D" + name for name in defined.split() if name.isupper()]
         flags += [f"-Dwithout_{rule}={int(rule in defined.split())}" for rule in rules_of(model)]
@@ -96,7 +104,7 @@ def search(model, defined, expected):
         said = lint.run("./pan", "-E", "-m100000", table, cwd=where)
     states = int(re.search(r"^ *(\d+) states, stored", said, re.M)[1])
     if "assertion violated" in said:
-        return DUPLICATE, states
+        return BROKEN, states
     complete = "errors: 0" in said and not re.search(r"not completed|depth too small", said)
     return SOUND if complete else "the search was cut off:\n" + said, states
 

@@ -59,7 +59,8 @@ static void hash_config(struct siphash *hash, const struct ledger_config *config
 	siphash_u64(hash, config->number);
 	siphash_update(hash, &config->cluster, sizeof(config->cluster));
 	siphash_update(hash, &config->leader, sizeof(config->leader));
-	siphash_u64(hash, config->n_banned);
+	siphash_u64(hash, config->n_promotions);
+	siphash_u64(hash, config->n_tokens);
 	siphash_u64(hash, (uint64_t)config->range.ip << 32 | (uint64_t)config->range.len << 8 |
 				  config->block_len);
 	siphash_update(hash, config->ula48, sizeof(config->ula48));

@@ -95,15 +95,10 @@ static void forget_n3(struct world *world)
 	forget(world, 3);
 }
 
-static void ban_n3(struct world *world)
+static void revoke_n3(struct world *world)
 {
-	struct reclaim ban = {
-		.name = "n3",
-		.epoch = ledger_peer(core_inspect_view(nth(world, 1)->core), "n3")->epoch,
-		.stolen = true
-	};
-
-	type_at_n1(world, (struct request){ .type = REQUEST_FORGET, .forget = &ban });
+	world->withholds_token = true;
+	forget(world, 3);
 }
 
 static void move_ledger(struct world *world)
@@ -137,7 +132,7 @@ static void lose_n3(struct world *world)
 static void steal_n3(struct world *world)
 {
 	power_off_n3(world);
-	ban_n3(world);
+	revoke_n3(world);
 }
 
 static void start_n4(struct world *world)
@@ -204,13 +199,14 @@ static const struct row command_rows[] = {
 	{ "RELEASE, EXPIRE", del_pods, "owned-1 ", .prepare = add_pods, .extra_ms = 720000 },
 	{ "LEAVE, EXPIRE", ask_leave, "attached-1 owned-1 " },
 	{ "RECLAIM", forget_n3, "attached-1 owned-1 cooling+1 ", true, .prepare = power_off_n3 },
-	{ "BAN", ban_n3, "attached-1 owned-1 cooling+1 banned+1 ", true, .prepare = power_off_n3 },
+	{ "RECLAIM, and no new token", revoke_n3, "attached-1 owned-1 cooling+1 tokens-1 ", true,
+	  .prepare = power_off_n3 },
 	{ "LEADER", move_ledger, "leader+1 ", true },
 	{ 0 },
 };
 
 static const struct row attach_rows[] = {
-	{ "uid is banned", power_on_n3, "", .prepare = steal_n3 },
+	{ "its token is revoked", power_on_n3, "", .prepare = steal_n3 },
 	{ "MAC is another row's", start_with_one_mac, "sessions+1 attached+1 owned+1 ",
 	  .prepare = lose_n3_and_secret },
 	{ "no row", start_n4, "sessions+1 attached+1 owned+1 " },
@@ -302,7 +298,7 @@ static void watch_leader(struct world *world, const struct row *row, struct tap 
 /* ---- judging */
 
 static const char *const figure_names[] = { "sessions", "attached", "owned",  "cooling",
-					    "banned",   "leader",   "blocks", "limit" };
+					    "tokens",   "leader",   "blocks", "limit" };
 
 struct figures {
 	int64_t of[ARRAY_SIZE(figure_names)];
@@ -317,7 +313,7 @@ static struct figures take_figures(struct world *world, const struct tap *tap)
 		n_attached += value->peers[i].status == PEER_ATTACHED;
 	return (struct figures){
 		{ tap->n_sessions, n_attached, chosen_count(stored(world), BLOCK_OWNED),
-		  chosen_count(stored(world), BLOCK_COOLING), (int64_t)value->config.n_banned,
+		  chosen_count(stored(world), BLOCK_COOLING), (int64_t)value->config.n_tokens,
 		  world->climate.shared ? 0 : leader_of(world)->index, value->n_blocks,
 		  value->config.max_blocks }
 	};

@@ -243,9 +243,9 @@ static void tell_leader_reinstalled(struct world *world)
 	node_install_anew(world, nth(world, 1));
 	host_on(world, 1);
 	pass(world, 1000);
-	force_on(world, 1);
-	expect_serves(world, 1, 3000);
-	expect_leader(world, 1, 2);
+	force_on(world, 2);
+	expect_serves(world, 1, 15000);
+	expect_leader(world, 2, 2);
 }
 
 /* Only n3 has the last grant. */
@@ -567,7 +567,7 @@ const struct story leaders[] = {
 	{ "missed-terms", "two neighbours bring a node into the newest", 5, tell_missed_terms },
 	{ "a-move-among-many", "all follow in two seconds", 300, tell_large_move },
 	{ "a-lost-leader", "replaced at once; back alone, it grants nothing", 3, tell_leader_lost },
-	{ "a-reinstalled-leader", "forced, it has the members' ledger", 3,
+	{ "a-reinstalled-leader", "its new key joins once another manager leads", 3,
 	  tell_leader_reinstalled },
 	{ "forced-while-behind", "it asks the members first", 3, tell_forced_behind },
 	{ "forced-twice-at-once", "one leader remains", 4, tell_taken_at_once },

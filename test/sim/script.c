@@ -85,11 +85,11 @@ void forget(struct world *world, uint32_t n)
 {
 	const struct peer_row *row =
 		ledger_peer(core_inspect_view(leader_of(world)->core), nth(world, n)->name);
-	struct reclaim reclaim = { .epoch = row ? row->epoch : 0 };
-	struct request request = { .type = REQUEST_FORGET, .forget = &reclaim };
+	struct command command = { .op = COMMAND_RECLAIM, .reclaim.epoch = row ? row->epoch : 0 };
+	struct request request = { .type = REQUEST_COMMAND, .command = &command };
 
 	nth(world, n)->price.forgotten = true;
-	snprintf(reclaim.name, sizeof(reclaim.name), "%s", nth(world, n)->name);
+	snprintf(command.reclaim.name, sizeof(command.reclaim.name), "%s", nth(world, n)->name);
 	node_feed(world, leader_of(world),
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
 }

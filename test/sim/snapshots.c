@@ -199,6 +199,7 @@ static void tell_two_operators(struct world *world)
 	uint64_t before;
 
 	start_three(world);
+	world->withholds_token = true;
 	before = chosen->value.version;
 	node_crash(world, nth(world, 3), false);
 	work_ask(world, nth(world, 2), REQUEST_LEAVE);

@@ -101,7 +101,7 @@ class Agent(StatusReader):
         self.options = []
         self.env = {}
         self.rights, self.prefix, self.program = CONFINE, (), "weftd"
-        self.creates, self.peers = False, []
+        self.creates, self.peers, self.token = False, [], keys.TOKEN
 
     def directory(self, name, default):
         words = [part for option in self.options for part in option.split("=", 1)]
@@ -114,7 +114,7 @@ class Agent(StatusReader):
                 self.directory("run", "/run/weft") + "/identity"):
             return
         keys.provide(self.directory("state", "/var/lib/weft"), self.creates and not any(
-            keys.has_cluster(f"{peer.directory}/var-lib/weft") for peer in self.peers))
+            keys.has_cluster(f"{peer.directory}/var-lib/weft") for peer in self.peers), self.token)
 
     def start(self, *options):
         """Start with these options, or with those of the last start."""

@@ -37,7 +37,7 @@ def start_agents(screen, rig):
     for node in rig.nodes:
         node.install()
     first.enrol("init", first.address)
-    join = first.run("weftctl", "token").split()[1:]
+    join = first.invitation()
     for node in others:
         node.enrol(*join)
     held = rig.nodes[0].agent.confinement()

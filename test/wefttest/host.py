@@ -11,6 +11,7 @@ import os
 import pathlib
 import secrets
 
+from wefttest import keys
 from wefttest import place as space
 from wefttest.agent import Agent
 from wefttest.context import build_directory, has_coverage
@@ -130,10 +131,21 @@ class Host(Space):
         return done.stderr
 
     def enrol(self, *argv):
-        """`weftctl init` or `join`. The rig is the init system."""
-        self.weftctl(*argv)
-        self.agent.start("--conf", CONF)
-        self.agent.wait_ready()
+        """`weftctl init`, `join` or `recover`. The rig is the init system. Returns the output."""
+        output = self.weftctl(*argv)
+        self.agent.restart("--conf", CONF)
+        return output
+
+    def invitation(self, *options):
+        """The arguments of weftctl for another host: "join", an address and a token."""
+        return self.weftctl("token", *options).split()[1:]
+
+    def invite(self, other, *options):
+        """For a cluster with the keys of keys.py, after `weftctl forget` has revoked their token.
+        The other host can join at its agent's next start."""
+        other.agent.token = self.invitation(*options)[2]
+        if (other.state_directory / "identity").exists():
+            keys.give_ticket(other.state_directory, other.agent.token)
 
     def pod(self, name):
         """A pod's namespace, not attached yet."""

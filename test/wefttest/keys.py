@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes a node's key (agent/wire/peer/peer.h), so that a test can start agents in any order
-and with any flags. member/test_join.py uses `weftctl init` and `join` instead."""
+"""Writes a node's key and its ticket (agent/wire/peer/peer.h), so that a test can start agents in
+any order and with any flags. Their token makes managers, so the first seven nodes of such a cluster
+can change it. Host.enrol() uses `weftctl init` and `join` instead, which make ordinary nodes."""
 
+import ctypes.util
+import functools
+import hashlib
 import os
 from pathlib import Path
 
 CLUSTER = slice(48, 64)
+TOKEN = "0" * 32  # test/bench/stage.c has it too
 
 
 def crc32c(data):
@@ -17,18 +22,50 @@ def crc32c(data):
     return crc ^ 0xffffffff
 
 
-def new_key(creates=False):
-    body = b"weft-id\1" + os.urandom(32) + bytes(32) + bytes([creates])
-    return body + crc32c(body).to_bytes(4, "big")
+def field(number, data):
+    """A short field of bytes in protobuf's encoding."""
+    return bytes([number << 3 | 2, len(data)]) + data
 
 
-def provide(state, creates=False):
+@functools.cache
+def libsodium():
+    return ctypes.CDLL(ctypes.util.find_library("sodium"))
+
+
+def admission_of(secret_key, token):
+    """The message Admission of peer.proto."""
+    sodium = libsodium()
+    public, signer, signer_secret, signature = map(ctypes.create_string_buffer, (32, 32, 64, 64))
+    sodium.crypto_scalarmult_base(public, secret_key)
+    sodium.crypto_sign_seed_keypair(
+        signer, signer_secret, hashlib.blake2b(bytes.fromhex(token[:32]), digest_size=32).digest())
+    ticket = b"weft ticket 1" + bytes(16) + hashlib.blake2b(public.raw, digest_size=16).digest()
+    sodium.crypto_sign_detached(signature, None, ticket, ctypes.c_ulonglong(len(ticket)),
+                                signer_secret)
+    makes_manager = b"\x30\1"
+    return (field(3, field(1, signer.raw) + field(2, signature.raw)) +
+            field(6, field(1, signer.raw) + makes_manager))
+
+
+def write_private(path, content):
+    path.parent.mkdir(0o700, parents=True, exist_ok=True)
+    path.touch(0o600)
+    path.write_bytes(content)
+
+
+def give_ticket(state, token):
+    """The agent reads it at its next start."""
+    secret_key = Path(state, "identity").read_bytes()[8:40]
+    write_private(Path(state, "admission"), admission_of(secret_key, token))
+
+
+def provide(state, creates=False, token=TOKEN):
     """Unless that directory has a key."""
     path = Path(state, "identity")
     if not path.exists():
-        path.parent.mkdir(0o700, parents=True, exist_ok=True)
-        path.touch(0o600)
-        path.write_bytes(new_key(creates))
+        body = b"weft-id\1" + os.urandom(32) + bytes(32) + bytes([creates])
+        write_private(path, body + crc32c(body).to_bytes(4, "big"))
+        give_ticket(state, token)
 
 
 def has_cluster(state):

@@ -306,7 +306,8 @@ struct want_capture {
 	bool wg_sends; /* this node has the flow's sender */
 };
 
-enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_WARN, TRACE_ERR, TRACE_PEER };
+/* TRACE_AUDIT is information about who may do what, which no rate limit may hide. */
+enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_AUDIT, TRACE_WARN, TRACE_ERR, TRACE_PEER };
 
 struct action {
 	enum action_type type;

@@ -75,8 +75,10 @@ struct config {
 	bool init;               /* create a cluster now, unless this node has one */
 	struct uuid new_cluster; /* random; used if this agent creates a cluster */
 	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
-	uint8_t term_seed[32];   /* random, secret: the source of term keys */
-	uint8_t wg_seed[32];     /* the source of WireGuard keys; never written to disk */
+	struct admission admission;
+	const struct rows *predecessor; /* with `init`: admission.predecessor, decoded; or NULL */
+	uint8_t term_seed[32];          /* random, secret: the source of term keys */
+	uint8_t wg_seed[32];            /* the source of WireGuard keys; never written to disk */
 	struct boot_id boot;
 	struct mac vtep_mac;
 	struct facts facts;

@@ -111,7 +111,7 @@ enum request_type {
 	REQUEST_RESTORE,
 	REQUEST_LEAVE,
 	REQUEST_LEADER,
-	REQUEST_FORGET,
+	REQUEST_COMMAND,  /* about nodes, managers or tokens */
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
 	REQUEST_K8S,      /* an update from weft-kube; the answer has this node's state */
 	REQUEST_LOAD,     /* replaces all namespaces and policies */
@@ -265,7 +265,7 @@ struct request {
 	struct set_setting set;
 	const struct feed *saved;              /* RESTORE: a whole ledger, borrowed for the step */
 	const struct gc_request *gc;           /* borrowed for the step */
-	const struct reclaim *forget;          /* borrowed for the step */
+	const struct command *command;         /* borrowed for the step */
 	const struct leader_request *leader;   /* borrowed for the step */
 	const struct k8s_news *k8s;            /* borrowed for the step */
 	const struct load_request *load;       /* borrowed for the step */

@@ -7,6 +7,7 @@
  */
 #include "base/arena.h"
 #include "base/err.h"
+#include "core/api/admission.h"
 #include "core/api/capture_message.h"
 #include "core/api/k8s_objects.h"
 #include "core/api/query_message.h"
@@ -56,6 +57,7 @@ struct hello {
 	enum conn_want want;
 	char agent_version[AGENT_VERSION_MAX + 1];
 	uint64_t ledger_version;
+	struct endorsement ticket;
 };
 
 /* The numbers are the protocol's. SLOW is only received: this agent does not send it yet. */
@@ -70,7 +72,7 @@ enum bye_reason {
 	BYE_PROTOCOL,
 	BYE_SLOW,
 	BYE_SUPERSEDED,
-	BYE_BANNED, /* the receiver's identity was reported stolen */
+	BYE_STRANGER, /* the sender's ledger has not admitted the receiver's key */
 	BYE_REASON_COUNT,
 };
 
@@ -353,9 +355,10 @@ struct ledger_config {
 	struct uuid cluster;
 	struct uid leader;
 	uint64_t term;
-	struct sign_pk term_pk; /* signs every version of this term */
-	bool shared;            /* the store is the API server, not a file */
-	bool ended;             /* the last version of its term: `leader` begins the next */
+	struct sign_pk term_pk;          /* signs every version of this term */
+	struct endorsement term_sponsor; /* the manager that has begun the term */
+	bool shared;                     /* the store is the API server, not a file */
+	bool ended; /* the last version of its term: `leader` begins the next */
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];    /* see ledger_prefix6() */
@@ -364,11 +367,13 @@ struct ledger_config {
 	uint32_t reclaim_after_s;
 	uint32_t reclaim_manual; /* 1: a deleted Node keeps its blocks */
 	uint32_t encrypt;        /* enum encrypt_rule */
-	struct bytes policies;   /* packed (wire/disk/disk.h); owned like `banned` */
+	struct bytes policies;   /* packed (wire/disk/disk.h); owned like `tokens` */
 	/* The versions in which an operator last set these two; 0: never. */
 	uint64_t encrypt_in, policies_in;
-	uint32_t n_banned;
-	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
+	/* These belong to the ledger or arena that holds the config. */
+	size_t n_promotions, n_tokens;
+	const struct promotion *promotions; /* oldest first */
+	const struct token *tokens;
 	uint64_t changed;
 };
 
@@ -398,6 +403,7 @@ struct peer_row {
 	uint64_t changed;
 	struct endpoint endpoint;
 	enum peer_status status;
+	uint32_t token; /* the id of the one that has admitted it; 0: none */
 };
 
 /* Packed: each agent holds one for every block of the range. */
@@ -450,6 +456,9 @@ enum command_op {
 	COMMAND_RECLAIM,
 	COMMAND_SET,
 	COMMAND_POLICIES,
+	COMMAND_ROLE,
+	COMMAND_TOKEN,
+	COMMAND_REVOKE,
 	COMMAND_MOVE, /* begins a hand-over, and never reaches the ledger */
 };
 
@@ -470,6 +479,15 @@ struct set_setting {
 
 struct set_policies {
 	struct bytes packed; /* borrowed */
+};
+
+struct role_change {
+	char name[NAME_LEN_MAX + 1];
+	bool manager;
+};
+
+struct revoke {
+	uint32_t token;
 };
 
 struct move_leader {
@@ -494,16 +512,17 @@ struct acquire {
 
 struct reclaim {
 	char name[NAME_LEN_MAX + 1];
+	struct uid uid; /* if set, it counts in place of name and epoch, which a thief can change */
 	uint64_t epoch; /* a node that has joined after this version stays */
 	bool node_gone; /* the Node was deleted; false: the operator has asked */
-	bool stolen;    /* ban its uid */
 };
 
 /* LEADER ends a term in favour of `leader`, or begins the sender's. */
 struct term_change {
 	struct uid leader;
-	uint64_t term; /* that begins; 0: the ledger's ends */
-	bool shared;   /* at the end: the next term is in the shared store */
+	uint64_t term;      /* that begins; 0: the ledger's ends */
+	bool shared;        /* at the end: the next term is in the shared store */
+	bool to_kubernetes; /* and that store is the API server */
 	struct sign_pk term_pk;
 };
 
@@ -519,7 +538,10 @@ struct observed {
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
 	uint64_t cooled; /* EXPIRE: the version in which the leader saw these blocks cooled */
-	uint32_t minute;
+	uint32_t minute, wall_s;
+	bool is_node;         /* ATTACH: Kubernetes vouches for the sender */
+	struct sign_pk token; /* ATTACH: the key that has signed the sender's ticket; or zero */
+	const struct sign_key *leader_key; /* the node's own, which signs terms and promotions */
 };
 
 struct command {
@@ -533,6 +555,9 @@ struct command {
 		struct prefix48 prefix6;
 		struct set_setting set;
 		struct set_policies policies;
+		struct role_change role;
+		struct token token;
+		struct revoke revoke;
 		struct move_leader move;
 		struct term_change term;
 		struct reclaim reclaim;
@@ -552,6 +577,7 @@ struct reply {
 	char text[TEXT_LEN_MAX + 1];
 	uint32_t retry_ms;
 	bool name_in_use; /* DENIED, because another machine has the name */
+	uint32_t token;   /* this ATTACH has used it; not sent */
 };
 
 struct message {

@@ -59,6 +59,8 @@ struct record_node {
 	struct uuid cluster;
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (replica/trust.c) */
 	uint64_t term;
+	struct manager_keys managers;
+	uint64_t admission; /* its id */
 	bool obeys_store;
 	bool nat_seen; /* as in struct node_ctx */
 	struct floor floor;

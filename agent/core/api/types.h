@@ -43,7 +43,6 @@ enum {
 	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
 	KEY_IDS_MAX = 4,
-	BANNED_MAX = 256,
 	PACKED_POLICIES_MAX = 32 << 10, /* bytes; they share a frame with the ledger's rows */
 	POD_TOKEN_MAX = 4096,
 	QUESTIONS_MAX = 32, /* that weft-kube works on at once */

@@ -20,8 +20,14 @@ bool persist_start(struct ipam_ctx *ctx)
 {
 	struct persist *persist = &ctx->persist;
 	const struct record_token *token = &persist->token;
+	uint64_t admission = ctx->settings->admission.id;
 
 	persist->saved_seq = persist->node.seq;
+	/* The daemon has removed the files of an earlier admission, except for this one in /run. */
+	if (admission && !uid_is_zero(&token->uid) && token->node.admission != admission) {
+		ctx->replica->trust.least_version = 0;
+		return false;
+	}
 	if (!GUARD(token_of_boot, boot_eq(&token->boot, &ctx->settings->boot)) ||
 	    !uid_eq(&token->uid, &ctx->settings->uid) ||
 	    !GUARD(token_not_behind,
@@ -30,6 +36,7 @@ bool persist_start(struct ipam_ctx *ctx)
 		return false;
 	persist->unsaved = token->node.seq != persist->node.seq ||
 			   token->node.term != persist->node.term ||
+			   token->node.managers.version != persist->node.managers.version ||
 			   token->node.floor.encrypt != persist->node.floor.encrypt ||
 			   token->node.floor.policies_in != persist->node.floor.policies_in ||
 			   token->node.confirmed_in != persist->node.confirmed_in;
@@ -42,6 +49,7 @@ static bool is_outdated(const struct ipam_ctx *ctx)
 	const struct record_node *node = &ctx->persist.node;
 
 	return ctx->persist.changed || node->term != ctx->replica->trust.term ||
+	       node->managers.version != ctx->replica->trust.managers.version ||
 	       node->obeys_store != ctx->replica->trust.obeys_store ||
 	       node->nat_seen != ctx->node->nat_seen || node->range.len != ctx->settings->range.len;
 }
@@ -52,6 +60,8 @@ static void update_record(struct ipam_ctx *ctx)
 		.cluster = ctx->node->cluster,
 		.term_pk = ctx->replica->trust.term_pk,
 		.term = ctx->replica->trust.term,
+		.managers = ctx->replica->trust.managers,
+		.admission = ctx->settings->admission.id,
 		.obeys_store = ctx->replica->trust.obeys_store,
 		.nat_seen = ctx->node->nat_seen,
 		.floor = ctx->node->floor,

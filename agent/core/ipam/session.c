@@ -299,6 +299,8 @@ static const char *leave_refusal(struct ipam_ctx *ctx)
 		return "not attached to a cluster now: nothing to leave (weftctl status says why)";
 	if (is_last_node(ctx))
 		return last_node;
+	if (node_is_only_manager(ctx->node))
+		return "this is the cluster's only manager: run 'weftctl promote NODE' first";
 	if (ctx->session.leave_client)
 		return "another 'weftctl leave' is waiting for the leader already";
 	return NULL;

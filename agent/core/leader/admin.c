@@ -90,7 +90,8 @@ static void begin_admin(struct leader_ctx *ctx, uint32_t client, const struct co
 /* The command is checked here first, so that a mistake fails at once and takes no lease. */
 void admin_request(struct leader_ctx *ctx, uint32_t client, const struct command *command)
 {
-	const char *objection = commands_objection(ctx, command);
+	const char *objection = commands_why_no_manager(ctx, &ctx->settings->uid)
+					?: commands_objection(ctx, command);
 
 	if (ctx->admin.client || ctx->force.client)
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
@@ -180,9 +181,9 @@ static void leader_is_gone(struct leader_ctx *ctx)
 			    node_name_of(ctx->node, ledger_leader(ctx->view)),
 			    uid_is_zero(&admin->asked) ? "nothing was changed"
 						       : "the change is not confirmed"),
-		   ctx->view->config.shared
-			   ? "try again when 'weftctl leader' names another"
-			   : "if it is off for good, run 'weftctl leader move --force'");
+		   ctx->view->config.shared ? "try again when 'weftctl leader' names another"
+					    : out_text(ctx->out, "if it is off for good, %s",
+						       node_leader_advice(ctx->node)));
 }
 
 /* True if every Node has our encryption rule. A rollout stops at the first node that cannot
@@ -207,12 +208,12 @@ static bool is_rolled_out(const struct leader_ctx *ctx)
 
 static bool may_raise_encryption(const struct leader_ctx *ctx)
 {
-	return node_own_row(ctx->node) &&
+	return node_own_row(ctx->node) && managers_allow(&ctx->view->config, &ctx->settings->uid) &&
 	       (!ctx->settings->k8s || ledger_writer_is_active(ctx->node->writer));
 }
 
-/* If a rollback has weakened the ledger's encryption rule, the nodes that remember the stricter one
- * set it again. In Kubernetes the DaemonSet's setting also raises the rule, and only the leader
+/* If a rollback has weakened the ledger's encryption rule, the managers that remember the stricter
+ * one set it again. In Kubernetes the DaemonSet's setting also raises the rule, and only the leader
  * does this. */
 static void raise_encryption(struct leader_ctx *ctx)
 {

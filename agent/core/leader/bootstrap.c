@@ -73,9 +73,26 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 
 /* ---- creating */
 
+/* A recovered cluster keeps what the owner has confirmed. No key and no counter survives, so it
+ * does not matter what a thief has signed. */
+static void inherit_settings(struct ledger_config *config, const struct ledger_config *old)
+{
+	struct prefix48 prefix6 = ledger_prefix6(&(struct ledger){ .config = *old });
+
+	memcpy(config->ula48, prefix6.b, sizeof(config->ula48));
+	config->max_blocks = old->max_blocks;
+	config->encrypt = old->encrypt;
+	config->policies = old->policies;
+	config->policies_in = 1;
+}
+
 static void create_cluster(struct leader_ctx *ctx, const char *why)
 {
 	struct ledger_config config = { .number = 1 };
+	struct promotion own = { .uid = ctx->settings->uid,
+				 .key = ctx->settings->sign_key.pk,
+				 .since = 1 };
+	struct token token = ctx->settings->admission.first_token;
 
 	config.cluster = ctx->settings->new_cluster;
 	config.shared = ctx->settings->k8s;
@@ -84,9 +101,16 @@ static void create_cluster(struct leader_ctx *ctx, const char *why)
 	config.range = ctx->settings->range;
 	config.block_len = ctx->settings->block_len;
 	memcpy(config.ula48, ctx->settings->v6_prefix.b, sizeof(config.ula48));
+	config.promotions = &own;
+	config.n_promotions = ctx->settings->k8s ? 0 : 1;
+	token.made_in = 1;
+	config.tokens = &token;
+	config.n_tokens = sign_pk_is_zero(&token.key) ? 0 : 1;
+	if (ctx->settings->predecessor)
+		inherit_settings(&config, ctx->settings->predecessor->config);
 	ctx->node->creating = true;
 	out_log(ctx->out, TRACE_INFO, "%s -> creating a cluster here", why);
-	ledger_writer_create_cluster(ctx->node->writer, &config, &ctx->settings->uid,
+	ledger_writer_create_cluster(ctx->node->writer, &config, ctx->settings->predecessor,
 				     ctx->settings->term_seed, ctx->out);
 }
 
@@ -112,5 +136,6 @@ bool bootstrap_try_shared(struct leader_ctx *ctx)
 void bootstrap_try(struct leader_ctx *ctx)
 {
 	if (ctx->settings->init && may_create(ctx))
-		create_cluster(ctx, "weftctl init");
+		create_cluster(ctx,
+			       ctx->settings->predecessor ? "weftctl recover" : "weftctl init");
 }

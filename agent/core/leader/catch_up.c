@@ -19,14 +19,20 @@ static void forget_answers(struct leader_ctx *ctx)
 	ctx->catch_up.generation = ctx->view->generation;
 }
 
+static int64_t wait_alone_ms(const struct leader_ctx *ctx)
+{
+	if (ctx->force.client)
+		return CATCH_UP_LINKED_MS;
+	return node_is_only_manager(ctx->node) ? CATCH_UP_ONLY_MANAGER_MS : CATCH_UP_ALONE_MS;
+}
+
 void catch_up_begin(struct leader_ctx *ctx)
 {
 	ctx->catch_up.asking = true;
 	ctx->catch_up.linked = false;
 	ctx->catch_up.stored = 0;
 	ctx->catch_up.since = ctx->out->now;
-	ctx->catch_up.until = instant_add_ms(ctx->out->now, ctx->force.client ? CATCH_UP_LINKED_MS
-									      : CATCH_UP_ALONE_MS);
+	ctx->catch_up.until = instant_add_ms(ctx->out->now, wait_alone_ms(ctx));
 	forget_answers(ctx);
 	ledger_writer_hold(ctx->node->writer, true);
 }
@@ -44,11 +50,12 @@ bool catch_up_is_done(const struct leader_ctx *ctx)
 		     ctx->node->id_state == ID_OURS || !node_in_cluster(ctx->node));
 }
 
-/* With a file, another node may have been forced to lead while we were away. Only a member can tell
- * us that, so we wait for one without a time limit. */
+/* With a file, another manager may have been forced to lead while we were away. Only a member can
+ * tell us that, so we wait for one without a time limit. */
 static bool must_hear_member(const struct leader_ctx *ctx)
 {
-	bool may_time_out = ctx->store.state != SHARED_STORE_FOLLOWING || ctx->force.client;
+	bool may_time_out = ctx->store.state != SHARED_STORE_FOLLOWING || ctx->force.client ||
+			    node_is_only_manager(ctx->node);
 
 	return ctx->catch_up.asking && !may_time_out &&
 	       !GUARD(lone_leader_waits, ctx->catch_up.linked);

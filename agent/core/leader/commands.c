@@ -124,8 +124,11 @@ static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct comma
 {
 	struct uid source = source_of(ctx, conn);
 	const char *why = NULL;
-	enum outcome outcome = token_review_stamp(ctx, &source, command, &why);
+	enum outcome outcome;
 
+	if (strangers_token_of(ctx->member, conn))
+		command->observed.token = conn->ticket.by;
+	outcome = token_review_stamp(ctx, &source, command, &why);
 	if (outcome != OUTCOME_OK) {
 		refuse_command(ctx, conn, command, outcome, why);
 		return false;
@@ -189,10 +192,41 @@ static const char *setting_objection(struct leader_ctx *ctx, const struct set_se
 	return NULL;
 }
 
+const char *commands_why_no_manager(struct leader_ctx *ctx, const struct uid *uid)
+{
+	const struct uid *leader = ledger_leader(ctx->view);
+
+	if (GUARD(admin_is_manager, managers_allow(&ctx->view->config, uid)))
+		return NULL;
+	if (trust_is_alive(ctx->replica, leader) || ctx->view->config.shared)
+		return out_text(ctx->out, "only a manager may do this: run it on %.64s",
+				node_name_of(ctx->node, leader));
+	return out_text(ctx->out,
+			"only a manager may do this, and %.40s does not answer: if it is off "
+			"for good, %s",
+			node_name_of(ctx->node, leader), node_leader_advice(ctx->node));
+}
+
+static const char *token_objection(const struct leader_ctx *ctx, const struct token *token)
+{
+	size_t n_managers = managers_count(&ctx->view->config);
+
+	if (ctx->settings->k8s && !ctx->settings->plain_nodes)
+		return "only Kubernetes' Nodes may join: set WEFT_PLAIN_NODES=on in Weft's "
+		       "DaemonSet";
+	if (token->makes_manager && n_managers == 0)
+		return "in Kubernetes the API server decides which nodes may lead";
+	if (token->makes_manager && n_managers == MANAGERS_MAX)
+		return "the cluster has as many managers as it can have; demote one first";
+	return NULL;
+}
+
 const char *commands_objection(struct leader_ctx *ctx, const struct command *command)
 {
 	if (ctx->view->version == 0 || ctx->node->id_state == ID_DUPLICATE)
 		return "this node is no member of a cluster now; run 'weftctl status'";
+	if (command->op == COMMAND_TOKEN)
+		return token_objection(ctx, &command->token);
 	if (command->op == COMMAND_RANGE)
 		return range_objection(ctx->ipam, command->range);
 	if (command->op == COMMAND_MOVE)
@@ -229,6 +263,7 @@ bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct com
 static void receive_from_operator(struct leader_ctx *ctx, struct conn *conn,
 				  const struct command *command)
 {
+	const char *no_manager = commands_why_no_manager(ctx, &conn->uid);
 	struct reply reply;
 
 	if (!GUARD(admin_needs_lease, !ctx->settings->k8s || !ctx->view->config.shared))
@@ -236,6 +271,8 @@ static void receive_from_operator(struct leader_ctx *ctx, struct conn *conn,
 	else if (!GUARD(admin_is_member, ledger_member(ctx->view, &conn->uid)))
 		refuse_command(ctx, conn, command, OUTCOME_DENIED,
 			       "the leader does not list this node; run it on a member");
+	else if (no_manager)
+		refuse_command(ctx, conn, command, OUTCOME_DENIED, no_manager);
 	else if (!commands_administer(ctx, conn->id, command, &reply))
 		reply_to(ctx, conn, &reply);
 }

@@ -135,6 +135,10 @@ static bool must_outbid(const struct leader_ctx *ctx, const struct conn *conn)
 {
 	if (!trust_is_rival(ctx->replica, conn) || trust_follows_term(ctx->replica, conn))
 		return false;
+	/* Otherwise any node could make us begin term after term. */
+	if (ctx->replica->trust.managers.n > 0 &&
+	    !GUARD(rival_was_manager, conn->term.once_endorsed))
+		return false;
 	return instant_diff_ms(ctx->out->now, conn->term.since) >= outbid_wait_ms(ctx, conn) &&
 	       GUARD(outbid_bounded,
 		     conn->term.number - ctx->replica->trust.term <= ELECTION_RIVAL_AHEAD);
@@ -159,8 +163,8 @@ static bool may_write_now(const struct leader_ctx *ctx)
 	       GUARD(outbid_between_writes, !ledger_writer_pending(ctx->node->writer));
 }
 
-/* A neighbour follows a term that we reject: one with our own number, or one that the shared store
- * has lost. It will switch only to a higher term, so we begin one. */
+/* A neighbour follows a term that we reject: one with our own number, one of a former manager, or
+ * one that the shared store has lost. It will switch only to a higher term, so we begin one. */
 static void outbid_rival(struct leader_ctx *ctx)
 {
 	const struct conn *rival = rival_to_outbid(ctx);

@@ -62,6 +62,16 @@ static void begin_forced_term(struct leader_ctx *ctx)
 			   "start another member, or run 'weftctl ledger restore FILE'");
 		return;
 	}
+	if (!managers_allow(&value->config, &ctx->settings->uid)) {
+		fail_force(ctx, "this node is no manager",
+			   "run it on one, or see 'weftctl help recover'");
+		return;
+	}
+	if (strangers_include_self(ctx->member)) {
+		fail_force(ctx, "the other nodes say that this one was forgotten",
+			   "run 'weftctl join' with a new token");
+		return;
+	}
 	out_log(ctx->out, TRACE_WARN,
 		"the operator makes this node the leader -> continuing from version %llu",
 		(unsigned long long)value->version);

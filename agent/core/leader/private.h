@@ -29,7 +29,7 @@ void bootstrap_try(struct leader_ctx *ctx);
 
 /* ---- catch_up.c */
 
-enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000 };
+enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ONLY_MANAGER_MS = 20000, CATCH_UP_ALONE_MS = 30000 };
 
 struct catch_up {
 	bool asking; /* the writer is held */
@@ -58,6 +58,8 @@ enum { COMMANDS_INTERVAL_MS = 1000 };
 
 /* Returns what is wrong with an operator's command, as far as this node can tell; or NULL. */
 const char *commands_objection(struct leader_ctx *ctx, const struct command *command);
+/* Returns NULL if that node may administer, or else a sentence that names one that may. */
+const char *commands_why_no_manager(struct leader_ctx *ctx, const struct uid *uid);
 /* Carries out an operator's command on the leader. Returns true if the writer has queued it and
  * will reply; otherwise *ret is the reply. */
 bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct command *command,

@@ -75,6 +75,8 @@ bool shared_store_may_lead(const struct leader_ctx *ctx)
 
 	if (ctx->ipam->session.state == SESSION_LEFT || ctx->node->id_state == ID_DUPLICATE)
 		return false;
+	if (!managers_allow(&ctx->view->config, &ctx->settings->uid))
+		return false;
 	return is_eligible && can_serve && GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
 }
 
@@ -357,8 +359,6 @@ static const char *load_value(struct leader_ctx *ctx, const struct call_answer *
 	if (!ledger_load_rows(value, 0, answer->head.version, &answer->rows) ||
 	    !GUARD(stored_root, head_describes(&answer->head, value)) || !value->config.shared)
 		return "its rows are damaged";
-	if (!GUARD(leader_not_banned, !ledger_bans(value, &ctx->settings->uid)))
-		return "this node was reported stolen, and needs 'weftd --reset'";
 	return sync_why_foreign(ctx->replica, &value->config);
 }
 
@@ -366,6 +366,9 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	const char *unfit = load_value(ctx, answer);
 
+	if (!unfit && !managers_allow(&ctx->store.value.config, &ctx->settings->uid) &&
+	    ctx->store.value.version > ctx->view->version)
+		unfit = "this node is no manager";
 	if (!GUARD(stored_value_fits, !unfit)) {
 		refuse_value(ctx, unfit);
 		return;

@@ -202,6 +202,7 @@ static void stamp_ref(struct command *command, const char *ref)
 static void stamp_proven(struct command *command, const char *ref)
 {
 	stamp_ref(command, ref[0] ? ref : "?");
+	command->observed.is_node = true;
 }
 
 void token_review_stamp_own(const struct leader_ctx *ctx, struct command *command)
@@ -210,13 +211,17 @@ void token_review_stamp_own(const struct leader_ctx *ctx, struct command *comman
 		stamp_proven(command, k8s_node_ref(ctx->node));
 }
 
-/* True if a host that is no Node, and so has no token, may join under this name. */
-static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
+/* True if a host that is no Node, and so has no pod's token, may join under its name. */
+static bool may_be_plain(const struct leader_ctx *ctx, const struct command *command)
 {
+	const char *name = command->attach.name;
 	const struct peer_row *row = ledger_peer(ctx->view, name);
 	bool is_unlisted = ctx->node->k8s.whole.number && !k8s_lists(ctx->node, name);
 	bool was_node = row && row->status == PEER_ATTACHED && row->node_ref[0];
 
+	if (!ledger_member(ctx->view, &command->uid) &&
+	    !GUARD(plain_has_ticket, !sign_pk_is_zero(&command->observed.token)))
+		return false;
 	return GUARD(plain_nodes_allowed, ctx->settings->plain_nodes) &&
 	       GUARD(plain_is_unlisted, is_unlisted) && GUARD(plain_has_no_node, !was_node);
 }
@@ -249,9 +254,10 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	 * its token as soon as it sees that in the ledger. */
 	*ret_why =
 		"in Kubernetes a node joins with the token of Weft's pod; a host that is no Node "
-		"needs a name of its own, and WEFT_PLAIN_NODES=on in Weft's DaemonSet";
+		"needs a join token, a name of its own, and WEFT_PLAIN_NODES=on "
+		"in Weft's DaemonSet";
 	if (token.len == 0)
-		return may_be_plain(ctx, command->attach.name) ? OUTCOME_OK : OUTCOME_BUSY;
+		return may_be_plain(ctx, command) ? OUTCOME_OK : OUTCOME_BUSY;
 	review = review_of(ctx, source, command, token);
 	if (review && review->state == REVIEW_PROVEN) {
 		stamp_proven(command, review->ref);

@@ -32,7 +32,7 @@ static void begin_transfer(struct leader_ctx *ctx, uint64_t request,
 		.until = instant_add_ms(ctx->out->now, TRANSFER_WAIT_MS),
 	};
 	text_line(ctx->transfer.why, "no answer from %s",
-		  successor ? successor->name : "any other node");
+		  successor ? successor->name : "any other manager");
 	STATE_MOVE(may_become, ctx->transfer.state, TRANSFER_ASKING);
 }
 
@@ -49,12 +49,15 @@ static bool can_write_configmap(const struct leader_ctx *ctx)
 static void move_to_shared_store(struct leader_ctx *ctx)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
+	struct term_change end = { .leader = ctx->settings->uid,
+				   .shared = true,
+				   .to_kubernetes = !ctx->settings->etcd };
 
 	if (!ctx->settings->etcd && !can_write_configmap(ctx)) {
 		text_line(ctx->transfer.why,
 			  "the leader cannot write the ConfigMap weft-ledger; move the ledger to a "
 			  "Kubernetes node without warnings first");
-	} else if (!own || !ledger_writer_end_term(ctx->node->writer, own, ctx->out)) {
+	} else if (!own || !ledger_writer_end_term(ctx->node->writer, end, ctx->out)) {
 		text_line(ctx->transfer.why, "the leader is busy; try again");
 	} else {
 		begin_transfer(ctx, ctx->transfer.request,
@@ -89,7 +92,8 @@ static void check_etcd(struct leader_ctx *ctx)
 				     ? ctx->settings->etcd && ctx->node->k8s.has_store
 				     : transfer_can_use_etcd(ctx, &row->uid);
 
-		if (row->status != PEER_ATTACHED || ready)
+		if (row->status != PEER_ATTACHED || ready ||
+		    !managers_allow(&ctx->view->config, &row->uid))
 			continue;
 		if (!name)
 			name = row->name;
@@ -98,7 +102,7 @@ static void check_etcd(struct leader_ctx *ctx)
 	if (n > 0) {
 		text_line(ctx->transfer.why,
 			  "%.64s%s cannot read etcd; set WEFT_STORE there, restart weftd and read "
-			  "its status; forget nodes that are gone",
+			  "its status; forget managers that are gone",
 			  name, n > 1 ? out_text(ctx->out, " and %zu more", n - 1) : "");
 		return;
 	}
@@ -158,6 +162,9 @@ const char *transfer_why_not(struct leader_ctx *ctx, const char *name)
 				"the ledger is in %s; its leader changes by itself, or by 'weftctl "
 				"leader move' on the next one",
 				shared_store_is_etcd(ctx) ? "etcd" : "Kubernetes");
+	if (row && !managers_allow(&ctx->view->config, &row->uid))
+		return out_text(ctx->out, "%.64s is no manager; run 'weftctl promote' for it first",
+				name);
 	if (names_store(ctx, name) || (row && row->status == PEER_ATTACHED))
 		return NULL;
 	return out_text(ctx->out, "the cluster has no node '%s'; run 'weftctl peers'", name);
@@ -203,13 +210,30 @@ static bool may_succeed(const struct leader_ctx *ctx, const struct conn *conn)
 {
 	const struct uid *wanted = &ctx->transfer.wanted;
 
+	if (!managers_allow(&ctx->view->config, &conn->uid))
+		return false;
 	return ledger_member(ctx->view, &conn->uid) && !trust_differs(ctx->replica, conn) &&
 	       (uid_is_zero(wanted) || uid_eq(wanted, &conn->uid));
 }
 
+/* In a large cluster, a leader that leaves may have no manager among its neighbours. */
+static const struct uid *successor_to_dial(const struct leader_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view->config;
+
+	for (size_t i = 0; i < config->n_promotions && uid_is_zero(&ctx->transfer.wanted); i++) {
+		const struct uid *uid = &config->promotions[i].uid;
+		bool is_other = !config->promotions[i].until && !uid_eq(uid, &ctx->settings->uid);
+
+		if (is_other && trust_is_alive(ctx->replica, uid))
+			return uid;
+	}
+	return &ctx->transfer.wanted;
+}
+
 static struct conn *conn_to_successor(struct leader_ctx *ctx)
 {
-	const struct uid *wanted = &ctx->transfer.wanted;
+	const struct uid *wanted = successor_to_dial(ctx);
 	const struct member *member = members_by_uid(&ctx->member->members, wanted);
 	size_t n = ctx->member->conns.n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 
@@ -250,7 +274,8 @@ void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struc
 		return;
 	if (!GUARD(successor_agrees, reply->outcome == OUTCOME_OK)) {
 		text_line(transfer->why, "%s refuses: %s", successor->name, reply->text);
-	} else if (ledger_writer_end_term(ctx->node->writer, successor, ctx->out)) {
+	} else if (ledger_writer_end_term(ctx->node->writer,
+					  (struct term_change){ .leader = conn->uid }, ctx->out)) {
 		text_line(transfer->why, "%s has agreed, but has not begun its term yet",
 			  ledger_member(ctx->view, &conn->uid)->name);
 		STATE_MOVE(may_become, transfer->state, TRANSFER_ENDING);

@@ -141,6 +141,7 @@ static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row 
 		  struct reply *reply)
 {
 	row->status = PEER_LEFT;
+	managers_remove(ledger, uid);
 	for (uint32_t i = 0; i < ledger->n_blocks; i++)
 		if (GUARD(leave_own, ledger_block_is_of(&ledger->blocks[i], uid)))
 			ledger_set_block(ledger, i, BLOCK_COOLING, NULL, EVIDENCE_LEFT);
@@ -241,10 +242,20 @@ size_t ledger_reclaim_room(const struct ledger *ledger)
 	return most > n_recent ? most - n_recent : 0;
 }
 
-static bool is_new_ban(const struct ledger *ledger, const struct peer_row *row,
-		       const struct command *command)
+/* The tombstone of a former name keeps the node's signing key. To forget it would revoke
+ * nothing. */
+static const struct peer_row *renamed_to(const struct ledger *ledger, const struct peer_row *row)
 {
-	return command->reclaim.stolen && GUARD(ban_once, !ledger_bans(ledger, &row->uid));
+	if (row->status != PEER_LEFT || row->token)
+		return NULL;
+	for (size_t i = 0; i < ledger->n_peers; i++) {
+		const struct peer_row *other = &ledger->peers[i];
+		bool is_real = other->status == PEER_ATTACHED || other->token;
+
+		if (is_real && sign_pk_eq(&other->sign_pk, &row->sign_pk))
+			return other;
+	}
+	return NULL;
 }
 
 static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
@@ -256,7 +267,11 @@ static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
 		ledger_reply(reply, OUTCOME_DENIED, "the ledger has no node of this name");
 	else if (!GUARD(reclaim_not_leader, !ledger_is_leader(ledger, &row->uid)))
 		ledger_reply(reply, OUTCOME_DENIED, "the leader cannot forget itself");
-	else if (!GUARD(reclaim_epoch, row->epoch == command->reclaim.epoch))
+	else if (renamed_to(ledger, row))
+		ledger_reply(reply, OUTCOME_DENIED, "that node is now named %.*s", NAME_SHOWN,
+			     renamed_to(ledger, row)->name);
+	else if (uid_is_zero(&command->reclaim.uid) &&
+		 !GUARD(reclaim_epoch, row->epoch == command->reclaim.epoch))
 		ledger_reply(reply, OUTCOME_OLD,
 			     "%.*s has joined again in the meantime -> not forgotten", NAME_SHOWN,
 			     row->name);
@@ -264,28 +279,9 @@ static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
 		 !GUARD(reclaim_rate, ledger_reclaim_room(ledger) > 0))
 		ledger_reply(reply, OUTCOME_BUSY,
 			     "too many nodes were reclaimed in the last 10 min");
-	else if (is_new_ban(ledger, row, command) &&
-		 !GUARD(ban_room, ledger->config.n_banned < BANNED_MAX))
-		ledger_reply(reply, OUTCOME_DENIED,
-			     "%d identities are banned, which is the limit -> forget this node "
-			     "without --stolen, and change the cluster's secret",
-			     BANNED_MAX);
 	else
 		return true;
 	return false;
-}
-
-static void ban_uid(struct ledger *ledger, const struct uid *uid)
-{
-	struct ledger_config config = ledger->config;
-	struct uid banned[BANNED_MAX];
-
-	for (size_t i = 0; i < config.n_banned; i++)
-		banned[i] = config.banned[i];
-	banned[config.n_banned++] = *uid;
-	config.banned = banned;
-	config.changed = ledger->version;
-	ledger_put_config(ledger, &config);
 }
 
 /* Pods may still run in a reclaimed block. So it cools for longer, and its row keeps the last
@@ -308,16 +304,25 @@ static enum evidence reclaim_evidence(const struct ledger *ledger, const struct 
 	return ledger->config.reclaim_after_s ? EVIDENCE_AGED : EVIDENCE_NODE_GONE;
 }
 
+static bool could_return(const struct ledger *ledger, const struct peer_row *row)
+{
+	return row->status == PEER_LEFT || tokens_find(&ledger->config, row->token);
+}
+
 static bool apply_reclaim(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
-	const struct peer_row *row = ledger_peer(ledger, command->reclaim.name);
+	const struct peer_row *row = uid_is_zero(&command->reclaim.uid)
+					     ? ledger_peer(ledger, command->reclaim.name)
+					     : ledger_peer_by_uid(ledger, &command->reclaim.uid);
 	enum evidence evidence = reclaim_evidence(ledger, command);
+	bool revokes = !command->reclaim.node_gone;
 	struct peer_row next;
 
 	if (!may_reclaim(ledger, row, command, reply))
 		return false;
 	reply->outcome = OUTCOME_OK;
-	if (!GUARD(reclaim_once, row->status == PEER_ATTACHED) && !is_new_ban(ledger, row, command))
+	if (!GUARD(reclaim_once, row->status == PEER_ATTACHED) &&
+	    !(revokes && could_return(ledger, row)))
 		return false;
 	next = *row;
 	next.status = PEER_FENCED;
@@ -325,8 +330,9 @@ static bool apply_reclaim(struct ledger *ledger, const struct command *command, 
 	for (uint32_t i = 0; i < ledger->n_blocks; i++)
 		if (GUARD(reclaim_own, ledger_block_is_of(&ledger->blocks[i], &next.uid)))
 			reclaim_block(ledger, i, evidence);
-	if (is_new_ban(ledger, row, command))
-		ban_uid(ledger, &next.uid);
+	managers_remove(ledger, &next.uid);
+	if (revokes && !MUTANT(forget_keeps_token))
+		tokens_revoke(ledger, next.token);
 	ledger_put_peer(ledger, &next);
 	return true;
 }
@@ -537,7 +543,7 @@ static bool apply_prefix6(struct ledger *ledger, const struct command *command, 
 }
 
 /*
- * The command LEADER ends a term or begins one (protocol.md 3.2). Any node can begin a term on its
+ * The command LEADER ends a term or begins one (protocol.md 3.2). A manager can begin a term on its
  * own copy. replica/trust.c decides whether the members follow it.
  */
 
@@ -568,11 +574,17 @@ static bool end_term(struct ledger *ledger, const struct command *command, struc
 		ledger_reply(reply, OUTCOME_DENIED, "the next leader is not in the cluster");
 		return false;
 	}
+	if (!GUARD(successor_is_manager, managers_allow(&config, &successor->uid))) {
+		ledger_reply(reply, OUTCOME_DENIED, "the next leader is no manager");
+		return false;
+	}
 	config.leader = successor->uid;
 	config.ended = true;
 	config.shared = command->term.shared;
 	config.changed = ++ledger->version;
 	ledger_put_config(ledger, &config);
+	if (command->term.to_kubernetes)
+		managers_resign(ledger, command->observed.leader_key);
 	return true;
 }
 
@@ -588,9 +600,14 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 			     (unsigned long long)change->term, (unsigned long long)ledger->version);
 		return false;
 	}
+	if (!GUARD(leader_is_manager, managers_allow(&config, &command->uid))) {
+		ledger_reply(reply, OUTCOME_DENIED, "only a manager may lead");
+		return false;
+	}
 	config.leader = command->uid;
 	config.term = change->term;
 	config.term_pk = change->term_pk;
+	managers_sign_term(&config, command->observed.leader_key);
 	config.ended = false;
 	config.changed = ledger->version = first;
 	ledger_put_config(ledger, &config);
@@ -638,6 +655,13 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 		break;
 	case COMMAND_POLICIES:
 		changed = apply_policies(ledger, command->policies.packed, reply);
+		break;
+	case COMMAND_ROLE:
+		changed = managers_apply(ledger, command, reply);
+		break;
+	case COMMAND_TOKEN:
+	case COMMAND_REVOKE:
+		changed = tokens_apply(ledger, command, reply);
 		break;
 	case COMMAND_EXPIRE:
 		changed = apply_expire(ledger, command, reply);

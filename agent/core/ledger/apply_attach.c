@@ -18,7 +18,7 @@ bool ledger_may_regain(const struct ledger *ledger, uint32_t block, const struct
 	if (block >= ledger->n_blocks)
 		return false;
 	row = &ledger->blocks[block];
-	if (row->state == BLOCK_FREE)
+	if (row->state == BLOCK_FREE || row->evidence == EVIDENCE_RECOVERED)
 		return true;
 	return GUARD(hold_cooling, row->state == BLOCK_COOLING) &&
 	       GUARD(hold_own, uid_eq(&row->owner, uid));
@@ -112,6 +112,7 @@ static void vacate_name(struct ledger *ledger, struct peer_row row)
 	(void)crypto_generichash(row.uid.b, sizeof(row.uid.b), ledger->root.b,
 				 sizeof(ledger->root.b), NULL, 0);
 	row.status = PEER_LEFT;
+	row.token = 0;
 	row.changed = ledger->version;
 	ledger_put_peer(ledger, &row);
 }
@@ -126,6 +127,40 @@ static void refuse_name(const struct peer_row *holder, struct reply *reply)
 		     "host name, or set WEFT_NAME",
 		     NAME_SHOWN, holder->name, at);
 	reply->name_in_use = true;
+}
+
+/* A ledger in Kubernetes admits whoever its leader lets through, and a plain host gets that far
+ * only with a ticket. */
+static bool needs_token(const struct ledger *ledger, const struct command *command)
+{
+	if (command->observed.is_node || ledger_member(ledger, &command->uid))
+		return false;
+	if (managers_count(&ledger->config) == 0)
+		return !sign_pk_is_zero(&command->observed.token);
+	return !ledger_has_admitted(ledger, &command->uid);
+}
+
+static const struct token *token_of(const struct ledger *ledger, const struct command *command)
+{
+	return tokens_find_valid(&ledger->config, &command->observed.token,
+				 command->observed.wall_s);
+}
+
+/* A reinstalled machine takes over its name. An ordinary member must not change another's row. */
+static bool may_take_name(const struct ledger *ledger, const struct command *command)
+{
+	return !ledger_has_admitted(ledger, &command->uid) ||
+	       managers_allow(&ledger->config, &command->uid);
+}
+
+static void use_token(struct ledger *ledger, const struct command *command, struct token token,
+		      struct peer_row *row)
+{
+	row->token = token_id(&token.key);
+	tokens_count_use(ledger, token);
+	if (token.makes_manager && !managers_include(&ledger->config, &row->uid) &&
+	    managers_can_take(ledger, row))
+		managers_add(ledger, row, command->observed.leader_key);
 }
 
 static bool may_attach(const struct ledger *ledger, const struct command *command,
@@ -144,9 +179,14 @@ static bool may_attach(const struct ledger *ledger, const struct command *comman
 		ledger_reply(
 			reply, OUTCOME_DENIED,
 			"the ledger has another signing key for this identity -> not attached");
-	else if (!GUARD(attach_not_banned, !ledger_bans(ledger, &command->uid)))
+	else if (needs_token(ledger, command) &&
+		 !GUARD(attach_with_token, token_of(ledger, command)))
 		ledger_reply(reply, OUTCOME_DENIED,
-			     "this identity was reported stolen -> run 'weftd --reset'");
+			     "this node has no valid token -> run 'weftctl join' with a new one");
+	else if (holder && !GUARD(name_is_for_newcomer, may_take_name(ledger, command)))
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "another node has the name %.*s -> forget that node first", NAME_SHOWN,
+			     holder->name);
 	else if (!GUARD(attach_mac, !ledger_mac_rival(ledger, &command->uid)))
 		ledger_reply(
 			reply, OUTCOME_DENIED,
@@ -174,12 +214,20 @@ bool apply_attach(struct ledger *ledger, const struct command *command, struct r
 		.sign_pk = command->attach.sign_pk,
 		.last_seq = command->seq,
 		.endpoint = command->observed.endpoint,
+		.token = own ? own->token : 0,
 	};
+	const struct token *token = token_of(ledger, command);
 
 	if (!may_attach(ledger, command, reply))
 		return false;
 	next.changed = ++ledger->version;
 	next.epoch = own && own->status == PEER_ATTACHED ? own->epoch : next.changed;
+	/* A ticket counts even if the node could have done without it. Otherwise `weftctl forget`
+	 * would revoke an earlier token, and the node would return with this one. */
+	if (token && (needs_token(ledger, command) || token_id(&token->key) != next.token)) {
+		use_token(ledger, command, *token, &next);
+		reply->token = next.token;
+	}
 	if (own && strcmp(own->name, next.name) != 0)
 		vacate_name(ledger, *own);
 	holder = name_holder(ledger, command);

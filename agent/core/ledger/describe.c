@@ -10,6 +10,9 @@ static void log_attach(struct out *out, const struct command *command, const str
 
 	text_endpoint(at, command->observed.endpoint.ip, command->observed.endpoint.ip_len,
 		      command->observed.endpoint.port);
+	if (reply->token)
+		out_event(out, TRACE_AUDIT, "%s at %s has used token %08x -> admitted",
+			  command->attach.name, at, reply->token);
 	if (reply->outcome == OUTCOME_OK)
 		out_log(out, TRACE_INFO, "%s at %s wants to join -> attached%s",
 			command->attach.name, at,
@@ -52,6 +55,23 @@ static const char *reclaim_reason(const struct ledger *ledger, const struct comm
 	return "has no Node in Kubernetes, and was silent for 5 min";
 }
 
+static void log_rights(struct out *out, const struct command *command)
+{
+	if (command->op == COMMAND_TOKEN)
+		out_event(out, TRACE_AUDIT, "weftctl token -> token %08x admits %s",
+			  token_id(&command->token.key),
+			  command->token.makes_manager ? "a manager" : "nodes");
+	else if (command->op == COMMAND_REVOKE)
+		out_event(out, TRACE_AUDIT, "weftctl token revoke -> token %08x is void",
+			  command->revoke.token);
+	else if (command->role.manager)
+		out_event(out, TRACE_AUDIT, "weftctl promote -> %s is a manager",
+			  command->role.name);
+	else
+		out_event(out, TRACE_AUDIT, "weftctl demote -> %s is an ordinary node",
+			  command->role.name);
+}
+
 void describe_command(struct out *out, const struct ledger *ledger, const struct command *command,
 		      const struct reply *reply)
 {
@@ -89,9 +109,13 @@ void describe_command(struct out *out, const struct ledger *ledger, const struct
 		out_log(out, TRACE_INFO, "%s leaves -> its blocks cool", name);
 		break;
 	case COMMAND_RECLAIM:
-		out_log(out, TRACE_WARN, "%s %s -> its name is free, its blocks cool for 10 min%s",
-			command->reclaim.name, reclaim_reason(ledger, command),
-			command->reclaim.stolen ? ", its identity is banned" : "");
+		out_log(out, TRACE_WARN, "%s %s -> its name is free, its blocks cool for 10 min",
+			command->reclaim.name, reclaim_reason(ledger, command));
+		break;
+	case COMMAND_ROLE:
+	case COMMAND_TOKEN:
+	case COMMAND_REVOKE:
+		log_rights(out, command);
 		break;
 	case COMMAND_RANGE: /* each agent logs it */
 	case COMMAND_POLICIES:

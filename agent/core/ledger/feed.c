@@ -11,15 +11,18 @@
 /* These sizes are upper bounds for the encodings in peer.proto and in leader.log. */
 static size_t peer_bytes(const struct peer_row *row)
 {
-	return 170 + strlen(row->name) + strlen(row->node_ref);
+	return 176 + strlen(row->name) + strlen(row->node_ref);
 }
 
-enum { CONFIG_BYTES = 512, BLOCK_BYTES = 48 };
+enum { CONFIG_BYTES = 640, PROMOTION_BYTES = 180, TOKEN_BYTES = 72, BLOCK_BYTES = 48 };
 
 /* A frame has room for the policies besides its rows, so they do not count here. */
 static size_t config_bytes(const struct ledger_config *config)
 {
-	return config ? CONFIG_BYTES + config->n_banned * sizeof(struct uid) : 0;
+	if (!config)
+		return 0;
+	return CONFIG_BYTES + config->n_promotions * PROMOTION_BYTES +
+	       config->n_tokens * TOKEN_BYTES;
 }
 
 size_t ledger_rows_bytes(const struct rows *rows)

@@ -22,6 +22,8 @@
  *   merkle.c        the hash tree over the rows, and the signature of its root
  *   apply.c         what each command does; ledger_apply() is the place to start reading
  *   apply_attach.c  the command ATTACH, by which a node joins
+ *   managers.c      which nodes may lead, and the signatures that prove it
+ *   tokens.c        the tokens that admit new keys
  *   allocator.c     which blocks the command ACQUIRE grants
  *   feed.c          makes the frames of the change feed
  *   receiver.c      verifies such frames, and applies them to a copy
@@ -62,8 +64,9 @@ struct ledger {
 	 * number is local to one copy. */
 	uint64_t generation;
 	struct ledger_config config;
-	struct uid *banned; /* owned; NULL or BANNED_MAX long, so it never moves */
-	uint8_t *policies;  /* owned; NULL or PACKED_POLICIES_MAX long */
+	struct promotion *promotions; /* owned; NULL or PROMOTIONS_MAX long, so it never moves */
+	struct token *tokens;         /* owned; NULL or TOKENS_MAX long */
+	uint8_t *policies;            /* owned; NULL or PACKED_POLICIES_MAX long */
 	size_t n_peers, cap_peers, n_attached;
 	struct peer_row *peers;     /* owned, with their strings; unsorted */
 	uint16_t *by_name, *by_uid; /* owned; positions in `peers`, sorted */
@@ -119,7 +122,8 @@ uint64_t ledger_rows_kept_since(uint64_t version);
 size_t ledger_reclaim_room(const struct ledger *ledger);
 
 bool ledger_owns(const struct ledger *ledger, const struct uid *uid, uint32_t block);
-bool ledger_bans(const struct ledger *ledger, const struct uid *uid);
+/* True if this key needs no token. A node that has left keeps that right as long as its row. */
+bool ledger_has_admitted(const struct ledger *ledger, const struct uid *uid);
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);
 /* Returns the node's row if it is ATTACHED, and otherwise NULL. */
@@ -146,6 +150,29 @@ struct ledger_walk {
 
 struct ledger_walk ledger_walk_after(const struct ledger *ledger, uint64_t version);
 bool ledger_walk_next(const struct ledger *ledger, struct ledger_walk *walk); /* false: the end */
+
+/* ---- managers.c */
+
+struct manager_keys managers_in_version(const struct ledger_config *config, uint64_t version);
+size_t managers_count(const struct ledger_config *config);
+bool managers_include(const struct ledger_config *config, const struct uid *uid);
+/* True for a manager, and for any node if the ledger has no managers. */
+bool managers_allow(const struct ledger_config *config, const struct uid *uid);
+/* True if one of the known managers has begun this config's term, or a key that they have promoted
+ * since, perhaps by way of others. */
+bool managers_endorse_term(const struct manager_keys *known, const struct ledger_config *config);
+
+/* ---- tokens.c */
+
+enum token_state { TOKEN_VALID, TOKEN_EXPIRED, TOKEN_USED_UP };
+
+enum token_state tokens_state(const struct token *token, uint32_t wall_s);
+/* Both return NULL if there is none. */
+const struct token *tokens_find(const struct ledger_config *config, uint32_t id);
+const struct token *tokens_find_valid(const struct ledger_config *config, const struct sign_pk *key,
+				      uint32_t wall_s);
+struct endorsement tokens_sign_ticket(const struct sign_key *token, const struct uid *uid);
+bool tokens_verify_ticket(const struct endorsement *ticket, const struct uid *uid);
 
 /* ---- feed.c */
 
@@ -259,7 +286,8 @@ struct ledger_writer_term {
 	const struct uid *uid;
 };
 
-struct ledger_writer *ledger_writer_new(void);
+/* Borrows the node's key, which may be NULL if the writer only reads its log. */
+struct ledger_writer *ledger_writer_new(const struct sign_key *node_key);
 void ledger_writer_free(struct ledger_writer *writer);
 
 /* Loads one record of leader.log. Call it for each, oldest first, before ledger_writer_start().
@@ -270,9 +298,10 @@ bool ledger_writer_load(struct ledger_writer *writer, const struct record_leader
 bool ledger_writer_start(struct ledger_writer *writer, const struct uid *uid, bool log_lost,
 			 struct out *out);
 /* Creates a cluster with this node as its leader. Version 1 counts only once it is stored. If the
- * disk is full, ledger_writer_run() tries again. */
+ * disk is full, ledger_writer_run() tries again. `predecessor` is NULL, or the cluster that is
+ * being recovered. */
 void ledger_writer_create_cluster(struct ledger_writer *writer, const struct ledger_config *config,
-				  const struct uid *uid, const uint8_t term_seed[32],
+				  const struct rows *predecessor, const uint8_t term_seed[32],
 				  struct out *out);
 /* Begins a new term with this node as the leader, in the same way. Any term that this node leads
  * now ends. */
@@ -281,8 +310,7 @@ void ledger_writer_begin_term(struct ledger_writer *writer, const struct ledger_
 /* Submits the last command of this term, which names the next leader. For a move into a shared
  * store, the successor is this node. The writer stops once the command is stored. Returns false if
  * the queue is full. */
-bool ledger_writer_end_term(struct ledger_writer *writer, const struct peer_row *successor,
-			    struct out *out);
+bool ledger_writer_end_term(struct ledger_writer *writer, struct term_change end, struct out *out);
 /* Stops leading. Queued commands are refused, and the result of a write in progress is ignored. */
 void ledger_writer_stop(struct ledger_writer *writer, struct out *out);
 /* Empties leader.log if it holds the key of another term than `current`. Call it repeatedly,
@@ -304,8 +332,9 @@ const struct ledger *ledger_writer_value(const struct ledger_writer *writer);
 void ledger_writer_use_view(struct ledger_writer *writer, struct ledger *view);
 
 /* Queues a command, and starts a round if none is running. The caller has filled in
- * command->observed, except for `cooled` and `minute`. Returns false if the queue is full. Call
- * ledger_writer_take_replies() afterwards: a command that changes nothing is answered at once. */
+ * command->observed, except for `cooled`, the time and the key. Returns false if the queue is full.
+ * Call ledger_writer_take_replies() afterwards: a command that changes nothing is answered at
+ * once. */
 bool ledger_writer_submit(struct ledger_writer *writer, uint32_t conn,
 			  const struct command *command, struct out *out);
 /* Returns the replies that are ready to be sent, and forgets them. */

@@ -141,6 +141,25 @@ static void hash_text(struct hasher *hash, const char *text)
 	hash_bytes(hash, text, len);
 }
 
+static void hash_promotion(struct hasher *hash, const struct promotion *promotion)
+{
+	hash_bytes(hash, promotion->uid.b, sizeof(promotion->uid.b));
+	hash_bytes(hash, promotion->key.b, sizeof(promotion->key.b));
+	hash_u64(hash, promotion->since);
+	hash_u64(hash, promotion->until);
+	hash_bytes(hash, &promotion->sponsor, sizeof(promotion->sponsor));
+}
+
+static void hash_token(struct hasher *hash, const struct token *token)
+{
+	hash_bytes(hash, token->key.b, sizeof(token->key.b));
+	hash_u64(hash, token->made_in);
+	hash_u64(hash, token->expires_s);
+	hash_u64(hash, token->max_uses);
+	hash_u64(hash, token->n_uses);
+	hash_u64(hash, token->makes_manager);
+}
+
 static void hash_config(struct hasher *hash, const struct ledger_config *config)
 {
 	hash_u64(hash, ROW_CONFIG);
@@ -160,9 +179,13 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, config->policies_in);
 	hash_u64(hash, config->policies.len);
 	hash_bytes(hash, config->policies.data, config->policies.len);
-	hash_u64(hash, config->n_banned);
-	for (size_t i = 0; i < config->n_banned; i++)
-		hash_bytes(hash, config->banned[i].b, sizeof(config->banned[i].b));
+	hash_bytes(hash, &config->term_sponsor, sizeof(config->term_sponsor));
+	hash_u64(hash, config->n_promotions);
+	for (size_t i = 0; i < config->n_promotions; i++)
+		hash_promotion(hash, &config->promotions[i]);
+	hash_u64(hash, config->n_tokens);
+	for (size_t i = 0; i < config->n_tokens; i++)
+		hash_token(hash, &config->tokens[i]);
 }
 
 static void hash_peer(struct hasher *hash, const struct peer_row *row)
@@ -173,6 +196,7 @@ static void hash_peer(struct hasher *hash, const struct peer_row *row)
 	hash_text(hash, row->name);
 	hash_u64(hash, row->epoch);
 	hash_u64(hash, row->status);
+	hash_u64(hash, row->token);
 	hash_bytes(hash, row->sign_pk.b, sizeof(row->sign_pk.b));
 	hash_text(hash, row->node_ref);
 	hash_u64(hash, row->last_seq);

@@ -36,6 +36,20 @@ enum { NODE_BLOCKS_MAX = OWN_BLOCKS_MAX + OWN_BLOCKS_USUAL };
 /* Returns how many blocks this member may own beside those of its Node's other keys. */
 uint32_t ledger_node_block_limit(const struct ledger *ledger, const struct uid *uid);
 
+/* ---- managers.c and tokens.c. Except for the two commands, the caller raises the version. */
+
+bool managers_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
+bool managers_can_take(const struct ledger *ledger, const struct peer_row *row);
+void managers_add(struct ledger *ledger, const struct peer_row *row, const struct sign_key *leader);
+void managers_remove(struct ledger *ledger, const struct uid *uid);
+/* Hands the ledger to Kubernetes for good. */
+void managers_resign(struct ledger *ledger, const struct sign_key *leader);
+void managers_sign_term(struct ledger_config *config, const struct sign_key *leader);
+
+bool tokens_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
+void tokens_count_use(struct ledger *ledger, struct token token);
+void tokens_revoke(struct ledger *ledger, uint32_t id);
+
 /* ---- ledger.c */
 
 /* These three set a row and update the indexes. They check nothing, and the root is stale until
@@ -197,6 +211,7 @@ struct ledger_writer {
 	enum writer_state state;
 	struct uid uid;
 	struct leader_log log;
+	const struct sign_key *node_key;
 	struct sign_key term_key;
 	uint64_t n_stores;
 	bool held;

@@ -39,6 +39,10 @@ static bool config_is_valid(const struct ledger *ledger, const struct ledger_con
 	if (uid_is_zero(&config->leader) || uuid_is_zero(&config->cluster) ||
 	    !range_is_valid(config))
 		return false;
+	/* Nodes never lower these two, so no later change could overrule one from the future. */
+	if (!GUARD(settings_are_past,
+		   config->policies_in <= config->changed && config->encrypt_in <= config->changed))
+		return false;
 	return !ledger->blocks || is_same_cluster(&ledger->config, config);
 }
 
@@ -224,7 +228,8 @@ static enum receiver_result seal_version(struct ledger *ledger, const struct fee
 	ledger_rehash(ledger);
 	if (!hash_eq(&ledger->root, &feed->root))
 		return RECEIVER_WRONG_ROOT;
-	if (ledger->n_peers > MEMBERS_MAX || !uids_are_unique(ledger, ledger->version))
+	if (ledger->n_peers > MEMBERS_MAX || !uids_are_unique(ledger, ledger->version) ||
+	    ledger->config.changed > feed->up_to)
 		return RECEIVER_REFUSED;
 	ledger->version = feed->up_to;
 	ledger->signature = feed->signature;

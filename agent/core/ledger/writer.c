@@ -42,10 +42,11 @@ static void move_writer(struct ledger_writer *writer, enum writer_state next)
 	STATE_MOVE(may_become, writer->state, next);
 }
 
-struct ledger_writer *ledger_writer_new(void)
+struct ledger_writer *ledger_writer_new(const struct sign_key *node_key)
 {
 	struct ledger_writer *writer = xcalloc(1, sizeof(*writer));
 
+	writer->node_key = node_key;
 	writer->state = WRITER_STOPPED;
 	writer->not_before.ms = INT64_MIN;
 	leader_log_init(&writer->log);
@@ -390,6 +391,8 @@ bool ledger_writer_submit(struct ledger_writer *writer, uint32_t conn,
 		job->command.policies.packed.data = writer->policies;
 	job->command.observed.cooled = 0;
 	job->command.observed.minute = out->minute;
+	job->command.observed.wall_s = out->wall_s;
+	job->command.observed.leader_key = writer->node_key;
 	if (writer->suspended && ledger_writer_is_active(writer))
 		refuse_suspended(writer, jobs);
 	else if (writer->state == WRITER_IDLE)
@@ -475,8 +478,8 @@ static void disk_refused(struct ledger_writer *writer, const char *text, struct 
 	if (writer->state == WRITER_BEGINNING) {
 		move_writer(writer, WRITER_BEGIN_LATER);
 		out_log(out, TRACE_ERR, "%s: %s -> retrying",
-			writer->next.version == 1 ? "the cluster cannot be created"
-						  : "this node cannot become the leader",
+			writer->next.config.term == 1 ? "the cluster cannot be created"
+						      : "this node cannot become the leader",
 			text);
 		return;
 	}
@@ -604,8 +607,30 @@ static void use_seed(struct ledger_writer *writer, const uint8_t term_seed[32])
 	writer->term_key = sign_key_from_seed(term_seed);
 }
 
+/* Pods may run in any block that the old cluster has used. A thief may have changed its owner, so
+ * it cools without one, and goes to the first node that has pods there. */
+static void reserve_blocks(struct ledger *ledger, const struct rows *predecessor, uint32_t minute)
+{
+	struct block_row row = { .state = BLOCK_COOLING,
+				 .weak = true,
+				 .evidence = EVIDENCE_RECOVERED,
+				 .minute = minute };
+	size_t n = 0;
+
+	for (size_t i = 0; i < predecessor->n_blocks; i++) {
+		const struct block_change *old = &predecessor->blocks[i];
+
+		if (old->block >= ledger->n_blocks || old->row.state == BLOCK_FREE)
+			continue;
+		if (n++ % OWN_BLOCKS_MAX == 0) /* a version must fit into a frame */
+			row.changed = ++ledger->version;
+		ledger_put_block(ledger, old->block, &row);
+	}
+	ledger_rehash(ledger);
+}
+
 void ledger_writer_create_cluster(struct ledger_writer *writer, const struct ledger_config *config,
-				  const struct uid *uid, const uint8_t term_seed[32],
+				  const struct rows *predecessor, const uint8_t term_seed[32],
 				  struct out *out)
 {
 	struct ledger_config first = *config;
@@ -616,13 +641,15 @@ void ledger_writer_create_cluster(struct ledger_writer *writer, const struct led
 			"it away if its cluster is not needed");
 		return;
 	}
-	assert(uid_eq(&config->leader, uid));
 	assert(ledger_writer_value(writer)->version == 0);
-	writer->uid = *uid;
+	writer->uid = config->leader;
 	use_seed(writer, term_seed);
 	first.term = 1;
 	first.term_pk = writer->term_key.pk;
+	managers_sign_term(&first, writer->node_key);
 	ledger_create(&writer->next, &first);
+	if (predecessor)
+		reserve_blocks(&writer->next, predecessor, out->minute);
 	store_next(writer, WRITER_BEGINNING, out);
 }
 
@@ -641,6 +668,7 @@ void ledger_writer_begin_term(struct ledger_writer *writer, const struct ledger_
 		.term = term->number,
 		.term_pk = writer->term_key.pk,
 	};
+	command.observed.leader_key = writer->node_key;
 	ledger_copy(&writer->next, term->base);
 	if (!ledger_apply(&writer->next, &command, &reply)) {
 		out_log(out, TRACE_ERR, "%s -> this node does not keep the ledger", reply.text);
@@ -649,14 +677,10 @@ void ledger_writer_begin_term(struct ledger_writer *writer, const struct ledger_
 	store_next(writer, WRITER_BEGINNING, out);
 }
 
-bool ledger_writer_end_term(struct ledger_writer *writer, const struct peer_row *successor,
-			    struct out *out)
+bool ledger_writer_end_term(struct ledger_writer *writer, struct term_change end, struct out *out)
 {
-	struct command command = { .uid = writer->uid,
-				   .op = COMMAND_LEADER,
-				   .term.leader = successor->uid };
+	struct command command = { .uid = writer->uid, .op = COMMAND_LEADER, .term = end };
 
-	command.term.shared = uid_eq(&successor->uid, &writer->uid);
 	return ledger_writer_submit(writer, 0, &command, out);
 }
 

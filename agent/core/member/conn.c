@@ -212,8 +212,11 @@ static void hangup(struct conn *conn, uint32_t drain_ms, const char *reason, str
 
 void conn_send(struct conn *conn, const struct message *message, struct out *out)
 {
-	struct action *action = out_add(out, ACTION_SEND);
+	struct action *action;
 
+	if (conn->standing == STANDING_STRANGER && !strangers_may_exchange(message->type))
+		return;
+	action = out_add(out, ACTION_SEND);
 	action->send.conn = conn->id;
 	action->send.message = message;
 	if (instant_is_never(conn->blocked_since))

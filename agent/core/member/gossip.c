@@ -252,7 +252,7 @@ void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta 
 
 void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	ctx->conns.called_stolen = false;
+	ctx->conns.called_stranger = false;
 	conn->placed = true;
 	conn->members_digest = ping->members_digest;
 	conn->clock_known = ping->wall_s != 0;
@@ -409,6 +409,8 @@ struct instant gossip_deadline(const struct member_ctx *ctx)
 
 bool gossip_feeds_pending(const struct member_ctx *ctx, const struct conn *conn)
 {
+	if (!GUARD(no_ledger_for_stranger, conn->standing != STANDING_STRANGER))
+		return false;
 	if (conn->feed.offer)
 		return ctx->view->version > 0;
 	return !conn->feed.paused && conn->feed.cursor < ctx->view->version;

@@ -34,6 +34,7 @@ void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_
 	memcpy(hello->agent_version, ctx->settings->facts.agent_version,
 	       sizeof(hello->agent_version));
 	hello->ledger_version = ctx->view->version;
+	hello->ticket = ctx->settings->admission.ticket;
 	conn_move(conn, CONN_HELLO, ctx->out->now);
 }
 
@@ -51,8 +52,6 @@ static const char *other_port(struct member_ctx *ctx, const struct hello *hello)
 	return out_text(ctx->out, "its %s is %u, ours %u: start both with the same",
 			tunnel ? "--vxlan-port" : "--port", theirs, ours);
 }
-
-static const char banned[] = "its identity was reported stolen: run 'weftd --reset' there";
 
 static void set_nat_seen(struct member_ctx *ctx, const struct conn *conn)
 {
@@ -73,9 +72,6 @@ void hello_view_changed(struct member_ctx *ctx)
 		/* A new node without a --peer learns only now that it has dialled the leader. */
 		if (conn->translated && ledger_is_leader(ctx->view, &conn->uid))
 			set_nat_seen(ctx, conn);
-		if (conn->state == CONN_UP &&
-		    !GUARD(link_not_banned, !ledger_bans(ctx->view, &conn->uid)))
-			conn_bye(conn, BYE_BANNED, banned, ctx->out);
 	}
 }
 
@@ -90,8 +86,6 @@ static const char *mismatch(struct member_ctx *ctx, const struct hello *hello)
 	    !uuid_eq(&hello->cluster, meant))
 		return out_text(ctx->out, "it belongs to another cluster than %s names",
 				ctx->settings->etcd ? "etcd" : "the ConfigMap");
-	if (!GUARD(hello_not_banned, !ledger_bans(ctx->view, &hello->uid)))
-		return banned;
 	if (!uuid_is_zero(&hello->cluster) && !uuid_is_zero(own_cluster(ctx)) &&
 	    !uuid_eq(&hello->cluster, own_cluster(ctx)))
 		return "it belongs to another cluster: two clusters never merge";
@@ -164,6 +158,8 @@ static void draw_alternatives(struct member_ctx *ctx, const struct conn *conn, s
 	const struct members *members = &ctx->members;
 	size_t start = members->n ? (size_t)prng_below(&ctx->node->prng, members->n) : 0;
 
+	if (conn->standing == STANDING_STRANGER)
+		return;
 	for (size_t i = 0; i < members->n && bye->n_try_instead < TRY_INSTEAD_MAX; i++) {
 		const struct member *member =
 			members->slots[members->ring[(start + i) % members->n]];
@@ -289,6 +285,7 @@ static struct endpoint where_it_listens(const struct member_ctx *ctx, const stru
 static void learn(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
 	conn->uid = hello->uid;
+	conn->ticket = hello->ticket;
 	memcpy(conn->name, hello->name, sizeof(conn->name));
 	conn->incarnation = hello->incarnation;
 	conn->listens = where_it_listens(ctx, conn, hello);
@@ -310,8 +307,7 @@ static void refuse(struct member_ctx *ctx, struct conn *conn, const struct hello
 	conn->refused = true;
 	out_log(ctx->out, TRACE_ERR, "%s: %s -> not connected, retrying in 5 min", hello->name,
 		why);
-	conn_bye(conn, ledger_bans(ctx->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH, why,
-		 ctx->out);
+	conn_bye(conn, BYE_CLUSTER_MISMATCH, why, ctx->out);
 }
 
 /* Returns false when the connection had to go. */
@@ -351,7 +347,7 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 		return false;
 	}
 	learn(ctx, conn, hello);
-	return true;
+	return strangers_check(ctx, conn);
 }
 
 static bool shows_new_outer_address(const struct member_ctx *ctx, const struct conn *conn)
@@ -404,7 +400,8 @@ bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello 
 	conn->greeted = true;
 	if (!conn->proxied)
 		dial_greeted(ctx, conn, hello);
-	notice_nat(ctx, conn, hello);
+	if (conn->standing != STANDING_STRANGER)
+		notice_nat(ctx, conn, hello);
 	if (!keep_if_meant(ctx, conn) || !keep_one(ctx, conn))
 		return false;
 	conn_move(conn, CONN_UP, ctx->out->now);
@@ -420,7 +417,7 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 {
 	static const enum trace_level level[BYE_REASON_COUNT] = {
 		[BYE_CLUSTER_MISMATCH] = TRACE_ERR,
-		[BYE_BANNED] = TRACE_ERR,
+		[BYE_STRANGER] = TRACE_PEER,
 		[BYE_PROTOCOL] = TRACE_PEER,
 		[BYE_LEAVING] = TRACE_INFO,
 		[BYE_SLOW] = TRACE_WARN,
@@ -432,9 +429,9 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 	out_log(ctx->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,
 		"%s closed the connection: %s", conn_label(conn, ctx->out),
 		bye->text[0] ? bye->text : "no reason given");
-	if (bye->reason == BYE_BANNED)
-		ctx->conns.called_stolen = true;
-	if ((bye->reason == BYE_CLUSTER_MISMATCH || bye->reason == BYE_BANNED) && conn->dialled)
+	if (bye->reason == BYE_STRANGER && conn->standing != STANDING_STRANGER)
+		ctx->conns.called_stranger = true;
+	if (bye->reason == BYE_CLUSTER_MISMATCH && conn->dialled)
 		dial_mismatched(ctx, &conn->remote,
 				out_text(ctx->out, "it says of this node: %s", bye->text));
 	if (conn->dialled && conn->want != CONN_WANT_COMMAND &&

@@ -30,6 +30,7 @@ void member_run(struct member_ctx *ctx)
 {
 	failure_detector_run(ctx);
 	conns_expire(&ctx->conns, ctx->out);
+	strangers_run(ctx);
 	duplicate_id_run(ctx);
 }
 

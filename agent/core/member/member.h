@@ -153,6 +153,8 @@ struct conn_term {
 	uint64_t number; /* 0: its config has not come */
 	struct uid leader;
 	struct instant since;
+	bool endorsed;      /* a manager has begun it */
+	bool once_endorsed; /* or a key that is one in another branch of the ledger */
 };
 
 /* Our position in the fetch of a neighbour's endpoint slices (policy/slices_sync.c). */
@@ -161,6 +163,14 @@ struct conn_slices {
 	size_t n_asked;
 	uint16_t asked[FRAME_SLICES_MAX]; /* the blocks of the unanswered request */
 	struct tree_place ours, theirs;   /* policy/slices_demand.c */
+};
+
+/* What our ledger says about the peer's key (strangers.c). */
+enum conn_standing {
+	STANDING_ADMITTED,
+	STANDING_INVITED,  /* it has the ticket of a valid token */
+	STANDING_REMOVED,  /* it has just lost one of the above */
+	STANDING_STRANGER, /* it may only deliver a newer ledger */
 };
 
 struct conn {
@@ -191,6 +201,11 @@ struct conn {
 	uint64_t key_id;          /* of the handshake */
 	struct instant retire_at; /* that key was removed: the connection ends then */
 	enum conn_fault fault;    /* why it was closed */
+
+	enum conn_standing standing;
+	struct instant expel_at; /* if it is REMOVED or a STRANGER */
+	struct endorsement ticket;
+	bool ticket_is_verified;
 
 	bool clock_known;      /* by its last PING */
 	int32_t clock_ahead_s; /* of our wall clock */
@@ -232,7 +247,7 @@ struct conns {
 	size_t n, cap;
 	struct conn **items; /* owned; in order of creation */
 	uint32_t last_id;
-	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
+	bool called_stranger;     /* a peer has said so of our key, and no PING has come since */
 	struct instant closed_at; /* when the last established connection ended */
 	/* Connections that came up, and then fell silent, one after another. */
 	struct conn_flaps {
@@ -590,7 +605,7 @@ bool gossip_feeds_pending(const struct member_ctx *ctx, const struct conn *conn)
 
 void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk);
 void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye);
-/* Closes the connections with banned agents, and believes a new leader about NAT. */
+/* Believes a new leader about NAT. */
 void hello_view_changed(struct member_ctx *ctx);
 /* Does the peer belong in this cluster? If not, it gets a BYE. */
 bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *hello);
@@ -660,6 +675,18 @@ enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct mem
 enum liveness suspicions_presence(const struct member_ctx *ctx, const struct uid *uid);
 /* When the suspicion began, also if that was before our start. */
 struct instant suspicions_since(const struct member_ctx *ctx, const struct member *member);
+
+/* ---- strangers.c */
+
+bool strangers_may_exchange(enum message_type type);
+/* Whether the other nodes seem to refuse this one. */
+bool strangers_include_self(const struct member_ctx *ctx);
+/* Returns the valid token that has signed the peer's ticket, or NULL. */
+const struct token *strangers_token_of(const struct member_ctx *ctx, struct conn *conn);
+/* Judges a peer that has sent its HELLO. Returns false if it has closed the connection. */
+bool strangers_check(struct member_ctx *ctx, struct conn *conn);
+void strangers_view_changed(struct member_ctx *ctx);
+void strangers_run(struct member_ctx *ctx);
 
 /* ---- unjoined.c */
 

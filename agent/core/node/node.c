@@ -7,7 +7,7 @@
 void node_init(struct node_ctx *ctx)
 {
 	out_init(&ctx->out);
-	ctx->writer = ledger_writer_new();
+	ctx->writer = ledger_writer_new(&ctx->settings.sign_key);
 }
 
 void node_done(struct node_ctx *ctx)
@@ -21,6 +21,29 @@ void node_done(struct node_ctx *ctx)
 bool node_in_cluster(const struct node_ctx *ctx)
 {
 	return !uuid_is_zero(&ctx->cluster);
+}
+
+bool node_is_only_manager(const struct node_ctx *ctx)
+{
+	return managers_count(&ctx->view.config) == 1 &&
+	       managers_include(&ctx->view.config, &ctx->settings.uid);
+}
+
+const char *node_leader_advice(struct node_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view.config;
+	const struct uid *deputy = NULL;
+
+	for (size_t i = 0; i < config->n_promotions; i++)
+		if (!config->promotions[i].until &&
+		    !ledger_is_leader(&ctx->view, &config->promotions[i].uid))
+			deputy = &config->promotions[i].uid;
+	if (managers_allow(config, &ctx->settings.uid))
+		return "run 'weftctl leader move --force'";
+	if (!deputy)
+		return "run 'weftctl recover', because no other node is a manager";
+	return out_text(&ctx->out, "run 'weftctl leader move --force' on %.64s",
+			node_name_of(ctx, deputy));
 }
 
 bool node_is_behind_nat(const struct node_ctx *ctx)

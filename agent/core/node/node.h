@@ -152,6 +152,9 @@ bool node_update_floor(struct node_ctx *ctx);
 /* What removes Weft from this node, for a hint. */
 const char *node_reset_name(const struct node_ctx *ctx);
 bool node_in_cluster(const struct node_ctx *ctx);
+bool node_is_only_manager(const struct node_ctx *ctx);
+/* Says how to replace a file's leader that is off for good. */
+const char *node_leader_advice(struct node_ctx *ctx);
 /* With --advertise the operator has taken care of the NAT, and this is false. */
 bool node_is_behind_nat(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);

@@ -49,7 +49,10 @@ static void answer_load(struct policy_ctx *ctx, uint32_t client)
 	const char *obstacle = enforce_obstacle(ctx);
 	const char *excess = acl_excess(ctx->policies, &ctx->out->arena);
 
-	if (ctx->store.log.stale)
+	if (ctx->view->config.policies_in < ctx->node->floor.policies_in)
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl status'",
+			      "the policies are not in force: this node has seen later ones");
+	else if (ctx->store.log.stale)
 		answer_refuse(ctx->node, client, ANSWER_IO, "fix this; the agent retries by itself",
 			      "the policies are loaded, but this node cannot store them: %s",
 			      ctx->store.log.trouble);

@@ -51,6 +51,7 @@ enum { TRUST_PROBE_MS = 2000 };
 struct trust {
 	struct sign_pk term_pk; /* zero: this node is a newcomer */
 	uint64_t term;
+	struct manager_keys managers; /* of the newest ledger that this node has had */
 	bool obeys_store;             /* the ledger is in a shared store */
 	struct sign_pk store_pk;      /* the term key that the shared store names; or zero */
 	uint64_t least_version;       /* shown last, by this process or the one before */
@@ -67,6 +68,8 @@ bool trust_differs(const struct replica_ctx *ctx, const struct conn *conn);
 /* This member has weft-kube and a shared ledger: only the store names its leader. */
 bool trust_obeys_store(const struct replica_ctx *ctx);
 bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn);
+/* A manager has begun the neighbour's term, or this cluster has no managers. */
+bool trust_is_endorsed(const struct replica_ctx *ctx, const struct conn *conn);
 /* The neighbour has another key, and claims our term at least. */
 bool trust_is_rival(const struct replica_ctx *ctx, const struct conn *conn);
 /* The rival with the highest claim, or NULL. Any guest can be that one. */

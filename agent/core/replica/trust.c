@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides which leader's signature counts (protocol.md 2.11). Of two terms the higher wins. A node
- * that can read a shared store follows only a term that it has read there.
+ * Decides which leader's signature counts (protocol.md 2.11). Only a manager may begin a term, and
+ * of two such terms the higher wins. A node that can read a shared store follows only a term that
+ * it has read there.
  *
  * The key changes only with a complete ledger of the later term, so a term that nobody delivers
  * stops nothing.
@@ -12,6 +13,7 @@ void trust_start(struct replica_ctx *ctx, const struct record_node *node)
 {
 	ctx->trust.term_pk = node->term_pk;
 	ctx->trust.term = node->term;
+	ctx->trust.managers = node->term ? node->managers : ctx->settings->admission.managers;
 	ctx->trust.obeys_store = node->obeys_store;
 	ctx->trust.missing_since = instant_never();
 }
@@ -36,8 +38,15 @@ bool trust_obeys_store(const struct replica_ctx *ctx)
 	return (ctx->settings->k8s || ctx->settings->etcd) && ctx->trust.obeys_store;
 }
 
+bool trust_is_endorsed(const struct replica_ctx *ctx, const struct conn *conn)
+{
+	return ctx->trust.managers.n == 0 || GUARD(term_by_manager, conn->term.endorsed);
+}
+
 bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn)
 {
+	if (!trust_is_endorsed(ctx, conn))
+		return false;
 	return GUARD(follow_later_term, conn->term.number > ctx->trust.term) &&
 	       (sign_pk_eq(&ctx->trust.store_pk, &conn->feed.shows) ||
 		GUARD(member_obeys_store, !trust_obeys_store(ctx)));
@@ -46,7 +55,7 @@ bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn)
 bool trust_lost_own_log(const struct replica_ctx *ctx, const struct conn *conn)
 {
 	return ctx->view->version == 0 && !ctx->trust.obeys_store &&
-	       uid_eq(&conn->term.leader, &ctx->settings->uid);
+	       uid_eq(&conn->term.leader, &ctx->settings->uid) && trust_is_endorsed(ctx, conn);
 }
 
 bool trust_admits(const struct replica_ctx *ctx, const struct conn *conn)
@@ -56,7 +65,8 @@ bool trust_admits(const struct replica_ctx *ctx, const struct conn *conn)
 	if (node_in_cluster(ctx->node))
 		return !trust_differs(ctx, conn) || trust_follows_term(ctx, conn) ||
 		       trust_lost_own_log(ctx, conn);
-	if (ctx->node->creating || sign_pk_is_zero(&conn->feed.shows))
+	if (ctx->node->creating || sign_pk_is_zero(&conn->feed.shows) ||
+	    !trust_is_endorsed(ctx, conn))
 		return false;
 	if (!ctx->settings->k8s || sign_pk_eq(&ctx->trust.store_pk, &conn->feed.shows))
 		return true;
@@ -74,16 +84,58 @@ static bool key_fits_term(const struct replica_ctx *ctx, const struct ledger_con
 	       config->term == ctx->node->k8s.head.term;
 }
 
+/* After a forced move, a key that we know as demoted may lead in good faith, or one whose promotion
+ * we have never heard of. */
+static bool was_once_endorsed(const struct replica_ctx *ctx, const struct ledger_config *config)
+{
+	const struct ledger_config *ours = &ctx->view->config;
+	struct manager_keys known = ctx->trust.managers;
+
+	for (size_t i = 0; i < ours->n_promotions; i++)
+		if (sign_pk_eq(&ours->promotions[i].key, &config->term_sponsor.by))
+			known = managers_in_version(ours, ours->promotions[i].since);
+	known.version = 0;
+	return managers_endorse_term(&known, config);
+}
+
+static struct conn_term judge_term(const struct replica_ctx *ctx,
+				   const struct ledger_config *config)
+{
+	struct conn_term term = { .number = config->term,
+				  .leader = config->leader,
+				  .since = ctx->out->now };
+
+	term.endorsed = sign_pk_eq(&config->term_pk, &ctx->trust.term_pk) ||
+			managers_endorse_term(&ctx->trust.managers, config);
+	term.once_endorsed = term.endorsed || was_once_endorsed(ctx, config);
+	return term;
+}
+
 bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledger_config *config)
 {
 	if (!GUARD(one_term_a_key, key_fits_term(ctx, config)))
 		return false;
 	if (config->term != conn->term.number || !sign_pk_eq(&conn->feed.shows, &config->term_pk))
-		conn->term = (struct conn_term){ .number = config->term,
-						 .leader = config->leader,
-						 .since = ctx->out->now };
+		conn->term = judge_term(ctx, config);
 	conn->feed.shows = config->term_pk;
 	return true;
+}
+
+/* We have judged the neighbours' later terms by the old list. They offer them again on their next
+ * connection. */
+static void follow_managers(struct replica_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view->config;
+	struct manager_keys was = ctx->trust.managers;
+
+	if (config->changed <= was.version || was.n + managers_count(config) == 0)
+		return;
+	ctx->trust.managers = managers_in_version(config, config->changed);
+	if (memcmp(was.keys, ctx->trust.managers.keys, sizeof(was.keys)) == 0)
+		return;
+	FOR_EACH_CONN (conn, &ctx->member->conns)
+		if (conn->term.number > config->term)
+			conn_bye(conn, BYE_SUPERSEDED, "the managers have changed", ctx->out);
 }
 
 void trust_view_changed(struct replica_ctx *ctx)
@@ -92,6 +144,7 @@ void trust_view_changed(struct replica_ctx *ctx)
 	struct trust *trust = &ctx->trust;
 	bool newcomer = sign_pk_is_zero(&trust->term_pk);
 
+	follow_managers(ctx);
 	if (trust->least_version < ctx->view->version)
 		trust->least_version = ctx->view->version;
 	/* This is permanent: a ledger never leaves a shared store, whatever a former leader

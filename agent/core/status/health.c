@@ -10,25 +10,14 @@
 
 static const uint8_t message_key[] = "weft health said";
 
-/* A banned agent gets no ledger, so it cannot verify what the peer claims. For that reason the
- * claim affects only the status. */
-static bool seems_banned(const struct status_ctx *ctx)
-{
-	for (size_t i = 0; i < ctx->member->conns.n && ctx->member->conns.called_stolen; i++)
-		if (ctx->member->conns.items[i]->state == CONN_UP &&
-		    ctx->member->conns.items[i]->placed)
-			return false;
-	return ctx->member->conns.called_stolen;
-}
-
 enum agent_state health_agent_state(const struct status_ctx *ctx)
 {
 	struct answer why;
 
 	if (ctx->node->stopping)
 		return AGENT_IS_STOPPING;
-	if (seems_banned(ctx))
-		return AGENT_IS_BANNED;
+	if (strangers_include_self(ctx->member))
+		return AGENT_IS_REFUSED;
 	if (ctx->ipam->session.leave_wanted && ctx->ipam->session.state == SESSION_ATTACHED)
 		return AGENT_IS_LEAVING;
 	if (!node_in_cluster(ctx->node))
@@ -56,12 +45,9 @@ const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code)
 		*ret_code = FAULT_DUPLICATE_IDENTITY;
 		return duplicate_id_warning(ctx->member);
 	}
-	if (seems_banned(ctx))
-		return out_text(ctx->out,
-				"a peer says that this node was reported stolen, and no node "
-				"connects with it: if so, its pods reach no other node; %s",
-				ctx->settings->k8s ? "install the machine anew"
-						   : "stop weftd and run 'weftd --reset'");
+	if (strangers_include_self(ctx->member))
+		return "the other nodes refuse this one, because it was forgotten or its token is "
+		       "no longer valid: run 'weftctl join' with a new token";
 	if (ctx->node->trouble[0])
 		return ctx->node->trouble;
 	if (ctx->view->version == 0 && !ctx->node->k8s.trouble[0] &&

@@ -16,6 +16,11 @@ static void report_moving(struct status_ctx *ctx, Weft__Local__Election *ret)
 
 static const char *warn_of_rival(struct status_ctx *ctx, const struct conn *rival)
 {
+	if (!trust_is_endorsed(ctx->replica, rival))
+		return out_text(ctx->out,
+				"%.40s shows term %llu, which no manager has begun: refused; "
+				"if you do not trust that node, run 'weftctl forget'",
+				rival->name, (unsigned long long)rival->term.number);
 	return out_text(ctx->out, "%.40s shows term %llu with %.40s as leader: refused%s",
 			rival->name, (unsigned long long)rival->term.number,
 			node_name_of(ctx->node, &rival->term.leader),
@@ -71,7 +76,8 @@ void report_leader(struct status_ctx *ctx, Weft__Local__Status *report)
 		ret->store = LEDGER_IN_ETCD;
 	if (shared)
 		ret->advice = ""; /* the Lease elects a new leader without the operator */
-	if (rival && !trust_follows_term(ctx->replica, rival))
+	if (rival && rival->standing != STANDING_STRANGER &&
+	    !trust_follows_term(ctx->replica, rival))
 		ret->advice = warn_of_rival(ctx, rival);
 	report_warn(ctx, report, FAULT_LEADER, ret->advice);
 }

@@ -191,6 +191,9 @@ void report_peers(struct status_ctx *ctx, Weft__Local__Status *report)
 	for (size_t i = 0; i < view->n_peers; i++) {
 		peers[i] = peer_of(ctx, &view->peers[i].uid, view->peers[i].name);
 		peers[i]->epoch = view->peers[i].epoch;
+		peers[i]->manager = managers_include(&view->config, &view->peers[i].uid);
+		if (tokens_find(&view->config, view->peers[i].token))
+			peers[i]->token = out_text(ctx->out, "%08x", view->peers[i].token);
 		peers[i]->blocks = counts[i];
 	}
 	report->n_peers = view->n_peers;

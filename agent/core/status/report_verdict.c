@@ -193,6 +193,17 @@ static bool has_just_reconnected(const struct status_ctx *ctx)
 	return any;
 }
 
+/* Returns NULL for the usual advice of the fault. */
+static const char *advice_without_leader(struct status_ctx *ctx, enum ledger_store store)
+{
+	if (store == LEDGER_IN_KUBERNETES)
+		return NULL;
+	if (store == LEDGER_IN_ETCD && managers_count(&ctx->view->config) != 1)
+		return "another manager takes over when it can write to etcd";
+	return out_text(ctx->out, "start its machine or its agent. If it is off for good, %s",
+			node_leader_advice(ctx->node));
+}
+
 /* Returns true if the leader is reported as missing. A long silence counts too, because the failure
  * detector pauses for a minute after a start, or after the loss of most connections. */
 static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *report)
@@ -210,13 +221,10 @@ static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *repo
 			 (leader->store == LEDGER_IN_FILE ? LEADER_LASTS_MS : LEASE_LASTS_MS))
 		return false;
 	report_add(ctx, report,
-		   (struct fault_draft){
-			   .code = FAULT_LEADER_MISSING,
-			   .node = report->leader,
-			   .since_s = wall_s_of(ctx, since),
-			   .next = leader->store == LEDGER_IN_ETCD
-					   ? "another node takes over when it can write to etcd"
-					   : NULL });
+		   (struct fault_draft){ .code = FAULT_LEADER_MISSING,
+					 .node = report->leader,
+					 .since_s = wall_s_of(ctx, since),
+					 .next = advice_without_leader(ctx, leader->store) });
 	return true;
 }
 

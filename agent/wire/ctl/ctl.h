@@ -50,7 +50,6 @@ struct local_request {
 	bool plain;                /* weftctl attach/detach rather than CNI */
 	bool wants_fds;            /* ADD: a netns and a route socket must have come along */
 	bool reloads;              /* a reload, which the daemon handles itself */
-	uint32_t token_ttl_s;      /* not 0: the daemon makes a join token */
 	struct status_start start; /* STATUS with peers: the daemon sets it */
 	char cni_version[CNI_VERSION_MAX + 1]; /* echoed in the result */
 	char dns[CNI_DNS_MAX];                 /* ADD: echoed in the result */
@@ -86,8 +85,6 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 				 struct arena *arena);
 /* The same for a request that `waits`. */
 struct bytes local_call_encode(const struct store_call *call, struct arena *arena);
-struct bytes local_token_encode(uint32_t code, const char *address, const char *token,
-				struct arena *arena);
 
 /* ---- metrics.c */
 

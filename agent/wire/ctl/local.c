@@ -12,6 +12,8 @@
 #include "weft/net.h"
 #include "wire/ctl/private.h"
 #include "wire/disk/disk.h"
+#include "wire/peer/pb.h"
+#include "wire/peer/peer.h"
 #include "wire/util/protobuf.h"
 
 enum {
@@ -208,19 +210,6 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	return frame_answer(&to, arena);
 }
 
-struct bytes local_token_encode(uint32_t code, const char *address, const char *token,
-				struct arena *arena)
-{
-	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
-	Weft__Local__Token made = WEFT__LOCAL__TOKEN__INIT;
-
-	made.code = code;
-	made.address = (char *)(uintptr_t)address;
-	made.token = (char *)(uintptr_t)token;
-	to.token = &made;
-	return frame_answer(&to, arena);
-}
-
 /* ---- requests */
 
 /* A request being decoded: where its parts go, and where an error goes. */
@@ -336,17 +325,20 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	return reject(d, "the update from weft-kube cannot be read", d->why.text);
 }
 
-static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
+static int decode_command(struct decoding *d, ProtobufCBinaryData from)
 {
-	struct reclaim *reclaim = protobuf_encode_alloc(d->arena, 1, sizeof(*reclaim));
+	struct command *command = protobuf_encode_alloc(d->arena, 1, sizeof(*command));
 
-	d->ret->request.type = REQUEST_FORGET;
-	d->ret->request.forget = reclaim;
-	reclaim->epoch = from->epoch;
-	reclaim->stolen = from->stolen;
-	if (protobuf_decode_name(from->name, "Forget.name", reclaim->name, &d->why))
+	d->ret->request.type = REQUEST_COMMAND;
+	d->ret->request.command = command;
+	if (!pb_decode(&command_table, (struct bytes){ from.data, from.len }, d->arena, command,
+		       &d->why))
+		return reject(d, "the command cannot be read", d->why.text);
+	if (command->op == COMMAND_RECLAIM ||
+	    (command->op >= COMMAND_ROLE && command->op <= COMMAND_REVOKE))
 		return 0;
-	return reject(d, "this is not the name of a node", d->why.text);
+	return reject(d, "this agent does not know the command",
+		      "agent and client should have the same version");
 }
 
 static int decode_load(struct decoding *d, const Weft__Local__Load *from)
@@ -481,12 +473,8 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_explain(d, REQUEST_TRACE, from->trace);
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
 		return decode_query(d, from->query);
-	case WEFT__LOCAL__REQUEST__WHAT_TOKEN_TTL_S:
-		d->ret->request.type = REQUEST_READY;
-		d->ret->token_ttl_s = from->token_ttl_s;
-		return 0;
-	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
-		return decode_forget(d, from->forget);
+	case WEFT__LOCAL__REQUEST__WHAT_COMMAND:
+		return decode_command(d, from->command);
 	case WEFT__LOCAL__REQUEST__WHAT_LEADER:
 		return decode_leader(d, from->leader);
 	case WEFT__LOCAL__REQUEST__WHAT_LOAD:

@@ -131,6 +131,13 @@ static void code_node(struct codec *c, struct record_node *node)
 	BYTES(c, node->cluster.b);
 	BYTES(c, node->term_pk.b);
 	NUMBER(c, node->term, 8);
+	NUMBER(c, node->admission, 8);
+	NUMBER(c, node->managers.version, 8);
+	NUMBER(c, node->managers.n, 1);
+	if (!require(c, node->managers.n <= MANAGERS_MAX))
+		return;
+	for (size_t i = 0; i < node->managers.n; i++)
+		BYTES(c, node->managers.keys[i].b);
 	code_flags(c, 2, (bool *const[]){ &node->obeys_store, &node->nat_seen });
 	NUMBER(c, node->floor.encrypt, 1);
 	require(c, node->floor.encrypt <= ENCRYPT_ALL);

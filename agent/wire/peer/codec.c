@@ -21,7 +21,7 @@ SAME_NUMBER(BYE_SELF, WEFT__PEER__BYE_REASON__BYE_SELF);
 SAME_NUMBER(BYE_PROTOCOL, WEFT__PEER__BYE_REASON__BYE_PROTOCOL);
 SAME_NUMBER(BYE_SLOW, WEFT__PEER__BYE_REASON__BYE_SLOW);
 SAME_NUMBER(BYE_SUPERSEDED, WEFT__PEER__BYE_REASON__BYE_SUPERSEDED);
-SAME_NUMBER(BYE_BANNED, WEFT__PEER__BYE_REASON__BYE_BANNED);
+SAME_NUMBER(BYE_STRANGER, WEFT__PEER__BYE_REASON__BYE_STRANGER);
 
 /* ---- the connection */
 
@@ -43,6 +43,7 @@ static const struct pb_field hello_fields[] = {
 	{ FIELD(HELLO, want, want), PB_LENIENT, .max = CONN_WANT_COMMAND },
 	{ FIELD(HELLO, agent_version, agent_version), PB_TEXT },
 	{ FIELD(HELLO, ledger_version, ledger_version), PB_NUMBER },
+	{ FIELD(HELLO, ticket, ticket), PB_MESSAGE, .table = &endorsement_table },
 };
 
 static bool decode_hello(struct pb_decoder *d, const void *pb, void *ours)

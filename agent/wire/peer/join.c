@@ -1,80 +1,123 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Makes join tokens, and encodes the two messages of a join. */
+/* Encodes join tokens, the two messages of a join, and the file that it leaves for the agent. */
 #include "wire/peer/peer.h"
 
 #include <sodium.h>
 
 #include "base/text.h"
+#include "core/api/sign.h"
+#include "wire/peer/pb.h"
 
 static const uint8_t magic[8] = { 0x8b, 'j', 'o', 'i', 'n', '\r', '\n', 1 };
 
 /* ---- tokens */
 
-/* The magic is no text, so this hash differs from the public ones in keyring.c. */
-static struct join_token token_of_key(const struct keyring_key *key, const struct uuid *cluster,
-				      uint32_t expires_s)
+struct sign_key join_token_key(const struct join_token *token)
 {
-	struct join_token token = { .expires_s = expires_s };
-	uint8_t input[sizeof(magic) + sizeof(expires_s) + sizeof(cluster->b)];
-	struct writer w = writer_to(input, sizeof(input));
+	uint8_t seed[32];
 
-	writer_put(&w, magic, sizeof(magic));
-	writer_be32(&w, expires_s);
-	if (expires_s) {
-		writer_put(&w, cluster->b, sizeof(cluster->b));
-		memcpy(token.cluster, cluster->b, sizeof(token.cluster));
-	}
-	(void)crypto_generichash(token.proof, sizeof(token.proof), input, w.len, key->psk,
-				 sizeof(key->psk));
-	return token;
+	(void)crypto_generichash(seed, sizeof(seed), token->seed, sizeof(token->seed), NULL, 0);
+	return sign_key_from_seed(seed);
 }
 
-struct join_token join_token_make(const struct keyring *ring, const struct uuid *cluster,
-				  uint32_t expires_s)
+struct join_managers join_managers_encode(const struct manager_keys *managers)
 {
-	size_t newest = ring->ids.n - 1;
+	struct join_managers encoded = { .n = (uint8_t)managers->n };
+	struct writer version = writer_to(encoded.version, sizeof(encoded.version));
 
-	if (newest > 0 && ring->ids.id[newest] == KEY_ID_NONE)
-		newest--;
-	return token_of_key(&ring->keys[newest], cluster, expires_s);
+	writer_be64(&version, managers->version);
+	memcpy(encoded.keys, managers->keys, managers->n * sizeof(*managers->keys));
+	return encoded;
+}
+
+struct manager_keys join_managers_decode(const struct join_managers *managers)
+{
+	struct reader version =
+		reader_of((struct bytes){ managers->version, sizeof(managers->version) });
+	struct manager_keys decoded = { .version = reader_be64(&version), .n = managers->n };
+
+	assert(managers->n <= MANAGERS_MAX);
+	memcpy(decoded.keys, managers->keys, managers->n * sizeof(*managers->keys));
+	return decoded;
+}
+
+void join_token_pin(struct join_token *token, const struct uuid *cluster,
+		    const struct manager_keys *managers)
+{
+	struct join_managers encoded = join_managers_encode(managers);
+	struct hash hash;
+
+	(void)crypto_generichash(hash.b, sizeof(hash.b), (const uint8_t *)&encoded, sizeof(encoded),
+				 cluster->b, sizeof(cluster->b));
+	memcpy(token->cluster, cluster->b, sizeof(token->cluster));
+	memcpy(token->pin, hash.b, sizeof(token->pin));
+}
+
+static bool is_pinned(const struct join_token *token)
+{
+	return !sodium_is_zero(token->pin, sizeof(token->pin));
 }
 
 const char *join_token_text(char buf[static TEXT_TOKEN_MAX], const struct join_token *token)
 {
-	uint8_t raw[JOIN_TOKEN_LEN];
-	struct writer w = writer_to(raw, sizeof(raw));
-
-	writer_put(&w, token->cluster, sizeof(token->cluster));
-	writer_be32(&w, token->expires_s);
-	writer_put(&w, token->proof, sizeof(token->proof));
-	return text_hex(buf, raw, sizeof(raw));
+	return text_hex(buf, (const uint8_t *)token,
+			is_pinned(token) ? sizeof(*token) : sizeof(token->seed));
 }
 
 bool join_token_parse(const char *text, struct join_token *ret)
 {
-	uint8_t raw[JOIN_TOKEN_LEN] = { 0 };
-	struct reader r = reader_of((struct bytes){ raw, sizeof(raw) });
-
-	if (text_parse_hex(text, raw, sizeof(raw), NULL) < 0)
-		return false;
-	reader_copy(&r, ret->cluster, sizeof(ret->cluster));
-	ret->expires_s = reader_be32(&r);
-	reader_copy(&r, ret->proof, sizeof(ret->proof));
-	return ret->expires_s != 0;
+	*ret = (struct join_token){ 0 };
+	if (strlen(text) == 2 * sizeof(ret->seed))
+		return text_parse_hex(text, ret->seed, sizeof(ret->seed), NULL) == 0;
+	return text_parse_hex(text, (uint8_t *)ret, sizeof(*ret), NULL) == 0 && is_pinned(ret);
 }
 
 bool join_token_fits(const struct join_token *token, const struct uuid *cluster)
 {
-	return !token->expires_s || memcmp(token->cluster, cluster->b, sizeof(token->cluster)) == 0;
+	return !is_pinned(token) || memcmp(token->cluster, cluster->b, sizeof(token->cluster)) == 0;
+}
+
+bool join_token_trusts(const struct join_token *token, const struct join_offer *offer)
+{
+	struct manager_keys managers = join_managers_decode(&offer->managers);
+	struct join_token expected = *token;
+
+	join_token_pin(&expected, &offer->cluster, &managers);
+	return !is_pinned(token) || memcmp(token, &expected, sizeof(expected)) == 0;
+}
+
+/* ---- the file */
+
+#define ADMISSION Weft__Peer__Admission, struct admission
+static const struct pb_field admission_fields[] = {
+	{ FIELD(ADMISSION, id, id), PB_NUMBER },
+	{ FIELD(ADMISSION, cluster_uuid, cluster), PB_BYTES_OR_NONE },
+	{ FIELD(ADMISSION, ticket, ticket), PB_MESSAGE, .table = &endorsement_table },
+	{ FIELD(ADMISSION, managers_version, managers.version), PB_NUMBER },
+	{ ARRAY(ADMISSION, managers, managers.keys, managers.n), PB_BYTES },
+	{ FIELD(ADMISSION, first_token, first_token), PB_MESSAGE, .table = &token_table },
+	{ FIELD(ADMISSION, predecessor, predecessor), PB_BLOB, .max = WEFT_LEDGER_MAX },
+};
+static const struct pb_table admission_table = { &weft__peer__admission__descriptor,
+						 FIELDS(admission_fields) };
+
+struct bytes join_admission_encode(const struct admission *admission, struct arena *arena)
+{
+	return pb_encode(&admission_table, admission, arena);
+}
+
+bool join_admission_decode(struct bytes file, struct arena *arena, struct admission *ret)
+{
+	return pb_decode(&admission_table, file, arena, ret, &(struct err){ 0 });
 }
 
 /* ---- messages */
 
-static void begin_noise(struct join *join, bool initiator, const struct join_token *token)
+static void begin_noise(struct join *join, bool initiator, const struct sign_pk *token)
 {
 	struct noise_keys keys = { 0 };
 
-	memcpy(keys.psk, token->proof, sizeof(token->proof));
+	memcpy(keys.psk, token->b, sizeof(token->b));
 	memcpy(keys.ephemeral, join->random[0], NOISE_KEY_LEN);
 	memcpy(keys.secret, join->random[1], NOISE_KEY_LEN);
 	noise_init(&join->noise, initiator, &keys,
@@ -87,40 +130,37 @@ bool join_begins_request(struct bytes first)
 	return first.len >= sizeof(magic) && memcmp(first.data, magic, sizeof(magic)) == 0;
 }
 
-void join_write_request(struct join *join, const struct join_token *token, const char *name,
-			struct writer *to)
-{
-	uint8_t padded[sizeof(join->name)] = { 0 };
-
-	memcpy(padded, name, strnlen(name, NAME_LEN_MAX));
-	writer_put(to, magic, sizeof(magic));
-	writer_be32(to, token->expires_s);
-	begin_noise(join, true, token);
-	(void)noise_write(&join->noise, (struct bytes){ padded, sizeof(padded) }, to);
-}
-
-bool join_read_request(struct join *join, const struct keyring *ring, const struct uuid *cluster,
-		       struct bytes request)
+uint32_t join_request_token_id(struct bytes request)
 {
 	struct reader r = reader_of(request);
-	struct bytes message;
+
+	reader_bytes(&r, sizeof(magic));
+	return reader_be32(&r);
+}
+
+void join_write_request(struct join *join, const struct join_request *request, struct writer *to)
+{
+	writer_put(to, magic, sizeof(magic));
+	writer_be32(to, token_id(&request->ticket.by));
+	begin_noise(join, true, &request->ticket.by);
+	(void)noise_write(&join->noise,
+			  (struct bytes){ (const uint8_t *)request, sizeof(*request) }, to);
+}
+
+bool join_read_request(struct join *join, const struct sign_pk *token, struct bytes request,
+		       struct join_request *ret)
+{
+	struct writer w = writer_to(ret, sizeof(*ret));
+	struct reader r = reader_of(request);
 
 	if (request.len != JOIN_REQUEST_LEN)
 		return false;
-	reader_bytes(&r, sizeof(magic));
-	join->expires_s = reader_be32(&r);
-	message = reader_bytes(&r, r.left);
-	for (join->key = 0; join->key < ring->ids.n; join->key++) {
-		struct join_token token =
-			token_of_key(&ring->keys[join->key], cluster, join->expires_s);
-		struct writer name = writer_to(join->name, sizeof(join->name));
-
-		begin_noise(join, false, &token);
-		if (noise_read(&join->noise, message, &name))
-			return !join->name[NAME_LEN_MAX] &&
-			       text_is_node_name(join->name, NAME_LEN_MAX);
-	}
-	return false;
+	reader_bytes(&r, sizeof(magic) + sizeof(uint32_t));
+	begin_noise(join, false, token);
+	if (!noise_read(&join->noise, reader_bytes(&r, r.left), &w) ||
+	    !sign_pk_eq(&ret->ticket.by, token))
+		return false;
+	return !ret->name[NAME_LEN_MAX] && text_is_node_name(ret->name, NAME_LEN_MAX);
 }
 
 /* The public key is derived only now, so that a stranger costs no curve operation. */
@@ -136,6 +176,6 @@ bool join_read_offer(struct join *join, struct bytes answer, struct join_offer *
 	struct writer w = writer_to(ret, sizeof(*ret));
 
 	return answer.len == JOIN_ANSWER_LEN && noise_read(&join->noise, answer, &w) &&
-	       ret->code <= JOIN_NOT_READY && !ret->secret[sizeof(ret->secret) - 1] &&
-	       !ret->settings[sizeof(ret->settings) - 1];
+	       ret->code <= JOIN_NOT_READY && ret->managers.n <= MANAGERS_MAX &&
+	       !ret->secret[sizeof(ret->secret) - 1] && !ret->settings[sizeof(ret->settings) - 1];
 }

@@ -26,6 +26,44 @@ SAME_NUMBER(OUTCOME_REDIRECT, WEFT__PEER__OUTCOME__OC_REDIRECT);
 SAME_NUMBER(OUTCOME_NO_LEADER, WEFT__PEER__OUTCOME__OC_NO_LEADER);
 SAME_NUMBER(OUTCOME_BUSY, WEFT__PEER__OUTCOME__OC_BUSY);
 
+/* ---- managers and tokens */
+
+static bool is_empty_endorsement(const void *ours)
+{
+	return memcmp(ours, &(struct endorsement){ 0 }, sizeof(struct endorsement)) == 0;
+}
+
+#define ENDORSEMENT Weft__Peer__Endorsement, struct endorsement
+static const struct pb_field endorsement_fields[] = {
+	{ FIELD(ENDORSEMENT, by, by), PB_BYTES_OR_NONE },
+	{ FIELD(ENDORSEMENT, signature, signature), PB_BYTES_OR_NONE },
+};
+const struct pb_table endorsement_table = { &weft__peer__endorsement__descriptor,
+					    FIELDS(endorsement_fields),
+					    .is_empty = is_empty_endorsement };
+
+#define PROMOTION Weft__Peer__Promotion, struct promotion
+static const struct pb_field promotion_fields[] = {
+	{ FIELD(PROMOTION, uid, uid), PB_BYTES_OR_NONE },
+	{ FIELD(PROMOTION, key, key), PB_BYTES_OR_NONE },
+	{ FIELD(PROMOTION, since, since), PB_NUMBER },
+	{ FIELD(PROMOTION, until, until), PB_NUMBER },
+	{ FIELD(PROMOTION, sponsor, sponsor), PB_MESSAGE, .table = &endorsement_table },
+};
+static const struct pb_table promotion_table = { &weft__peer__promotion__descriptor,
+						 FIELDS(promotion_fields) };
+
+#define TOKEN Weft__Peer__Token, struct token
+static const struct pb_field token_fields[] = {
+	{ FIELD(TOKEN, key, key), PB_BYTES_OR_NONE },
+	{ FIELD(TOKEN, made_in, made_in), PB_NUMBER },
+	{ FIELD(TOKEN, expires_s, expires_s), PB_NUMBER },
+	{ FIELD(TOKEN, max_uses, max_uses), PB_NUMBER },
+	{ FIELD(TOKEN, uses, n_uses), PB_NUMBER },
+	{ FIELD(TOKEN, makes_manager, makes_manager), PB_BOOL },
+};
+const struct pb_table token_table = { &weft__peer__token__descriptor, FIELDS(token_fields) };
+
 /* ---- commands */
 
 #define ATTACH Weft__Peer__Attach, struct attach
@@ -66,7 +104,7 @@ static const struct pb_table range_table = { &weft__peer__range__descriptor, FIE
 static const struct pb_field reclaim_fields[] = {
 	{ FIELD(RECLAIM, name, name), PB_NAME },
 	{ FIELD(RECLAIM, epoch, epoch), PB_NUMBER },
-	{ FIELD(RECLAIM, stolen, stolen), PB_BOOL },
+	{ FIELD(RECLAIM, uid, uid), PB_BYTES_OR_NONE },
 };
 static const struct pb_table reclaim_table = { &weft__peer__reclaim__descriptor,
 					       FIELDS(reclaim_fields) };
@@ -86,6 +124,20 @@ static const struct pb_field policies_fields[] = {
 };
 static const struct pb_table policies_table = { &weft__peer__policies__descriptor,
 						FIELDS(policies_fields) };
+
+#define ROLE Weft__Peer__Role, struct role_change
+static const struct pb_field role_fields[] = {
+	{ FIELD(ROLE, name, name), PB_NAME },
+	{ FIELD(ROLE, manager, manager), PB_BOOL },
+};
+static const struct pb_table role_table = { &weft__peer__role__descriptor, FIELDS(role_fields) };
+
+#define REVOKE Weft__Peer__Revoke, struct revoke
+static const struct pb_field revoke_fields[] = {
+	{ FIELD(REVOKE, token, token), PB_NUMBER },
+};
+static const struct pb_table revoke_table = { &weft__peer__revoke__descriptor,
+					      FIELDS(revoke_fields) };
 
 #define MOVE Weft__Peer__Move, struct move_leader
 static const struct pb_field move_fields[] = {
@@ -133,6 +185,9 @@ static const struct {
 	{ COMMAND_RECLAIM, WEFT__PEER__COMMAND__OP_RECLAIM, &reclaim_table },
 	{ COMMAND_SET, WEFT__PEER__COMMAND__OP_SET, &set_table },
 	{ COMMAND_POLICIES, WEFT__PEER__COMMAND__OP_POLICIES, &policies_table },
+	{ COMMAND_ROLE, WEFT__PEER__COMMAND__OP_ROLE, &role_table },
+	{ COMMAND_TOKEN, WEFT__PEER__COMMAND__OP_TOKEN, &token_table },
+	{ COMMAND_REVOKE, WEFT__PEER__COMMAND__OP_REVOKE, &revoke_table },
 	{ COMMAND_MOVE, WEFT__PEER__COMMAND__OP_MOVE, &move_table },
 	{ COMMAND_LEADER, WEFT__PEER__COMMAND__OP_LEADER },
 	{ COMMAND_LEAVE, WEFT__PEER__COMMAND__OP_LEAVE },
@@ -174,6 +229,11 @@ static void encode_command(const void *ours, void *pb, struct arena *arena)
 
 const struct pb_table command_table = { &weft__peer__command__descriptor, FIELDS(command_fields),
 					decode_command, encode_command };
+
+struct bytes peer_command_encode(const struct command *command, struct arena *arena)
+{
+	return pb_encode(&command_table, command, arena);
+}
 
 #define REPLY Weft__Peer__Reply, struct reply
 static const struct pb_field reply_fields[] = {
@@ -231,33 +291,23 @@ static const struct pb_field config_fields[] = {
 	{ FIELD(CONFIG, encrypt_in, encrypt_in), PB_NUMBER },
 	{ FIELD(CONFIG, policies, policies), PB_BLOB, .max = PACKED_POLICIES_MAX },
 	{ FIELD(CONFIG, policies_in, policies_in), PB_NUMBER },
+	{ FIELD(CONFIG, term_sponsor, term_sponsor), PB_MESSAGE, .table = &endorsement_table },
+	{ LIST(CONFIG, promotions, promotions, n_promotions), PB_MESSAGE,
+	  .table = &promotion_table },
+	{ LIST(CONFIG, tokens, tokens, n_tokens), PB_MESSAGE, .table = &token_table },
 	{ FIELD(CONFIG, changed, changed), PB_NUMBER },
 };
 
 static bool decode_config(struct pb_decoder *d, const void *pb, void *ours)
 {
-	const Weft__Peer__Config *from = pb;
 	struct ledger_config *ret = ours;
 
-	if (from->banned.len % sizeof(struct uid) ||
-	    from->banned.len > BANNED_MAX * sizeof(struct uid))
-		return pb_refuse(d, "Config.banned is too long, or no list of uids");
-	ret->n_banned = (uint32_t)(from->banned.len / sizeof(struct uid));
-	ret->banned = (const struct uid *)from->banned.data;
+	(void)pb;
 	return pb_check_range(d, "Config.range", ret->range);
 }
 
-static void encode_config(const void *ours, void *pb, struct arena *arena)
-{
-	const struct ledger_config *from = ours;
-	Weft__Peer__Config *to = pb;
-
-	(void)arena;
-	to->banned = protobuf_borrow_bytes(from->banned, from->n_banned * sizeof(struct uid));
-}
-
 static const struct pb_table config_table = { &weft__peer__config__descriptor,
-					      FIELDS(config_fields), decode_config, encode_config };
+					      FIELDS(config_fields), decode_config };
 
 #define PEER_ROW Weft__Peer__PeerRow, struct peer_row
 static const struct pb_field peer_row_fields[] = {
@@ -268,6 +318,7 @@ static const struct pb_field peer_row_fields[] = {
 	{ FIELD(PEER_ROW, sign_pk, sign_pk), PB_BYTES_OR_NONE },
 	{ POINTER(PEER_ROW, node_ref, node_ref), PB_TEXT_BYTES, .max = NODE_REF_MAX },
 	{ FIELD(PEER_ROW, last_seq, last_seq), PB_NUMBER },
+	{ FIELD(PEER_ROW, token, token), PB_NUMBER },
 	{ FIELD(PEER_ROW, changed, changed), PB_NUMBER },
 	{ FIELD(PEER_ROW, endpoint, endpoint), PB_ENDPOINT },
 };

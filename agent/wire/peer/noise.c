@@ -10,12 +10,12 @@ enum {
 	NONCE_LEN = crypto_aead_chacha20poly1305_ietf_NPUBBYTES,
 };
 
-enum token { TOKEN_END, TOKEN_PSK, TOKEN_E, TOKEN_S, TOKEN_EE, TOKEN_ES, TOKEN_SE };
+enum noise_token { TOKEN_END, TOKEN_PSK, TOKEN_E, TOKEN_S, TOKEN_EE, TOKEN_ES, TOKEN_SE };
 
 static const char suite[] = "Noise_XXpsk0_25519_ChaChaPoly_BLAKE2b";
 
 static const struct {
-	enum token tokens[5];
+	enum noise_token tokens[5];
 	size_t overhead;
 } pattern[NOISE_MESSAGES] = {
 	{ { TOKEN_PSK, TOKEN_E }, NOISE_KEY_LEN + TAG_LEN },
@@ -139,7 +139,7 @@ static void mix_ephemeral(struct noise *noise, const uint8_t public[static NOISE
 }
 
 /* The tokens that put no byte into a message. The first letter of "es" is the initiator's key. */
-static bool mix_secret(struct noise *noise, enum token token)
+static bool mix_secret(struct noise *noise, enum noise_token token)
 {
 	bool own_static = token == (noise->initiator ? TOKEN_SE : TOKEN_ES);
 	bool their_static = token == (noise->initiator ? TOKEN_ES : TOKEN_SE);
@@ -158,7 +158,7 @@ static bool mix_secret(struct noise *noise, enum token token)
 	return true;
 }
 
-static bool write_token(struct noise *noise, enum token token, struct writer *to)
+static bool write_token(struct noise *noise, enum noise_token token, struct writer *to)
 {
 	uint8_t public[NOISE_KEY_LEN];
 
@@ -175,7 +175,7 @@ static bool write_token(struct noise *noise, enum token token, struct writer *to
 	return true;
 }
 
-static bool read_token(struct noise *noise, enum token token, struct reader *from)
+static bool read_token(struct noise *noise, enum noise_token token, struct reader *from)
 {
 	if (token == TOKEN_S)
 		return decrypt_and_hash(noise, reader_bytes(from, NOISE_KEY_LEN + TAG_LEN),
@@ -204,7 +204,7 @@ size_t noise_overhead(const struct noise *noise)
 	return pattern[noise->n_messages].overhead;
 }
 
-static const enum token *next_tokens(struct noise *noise, bool writes)
+static const enum noise_token *next_tokens(struct noise *noise, bool writes)
 {
 	assert(noise->n_messages < NOISE_MESSAGES);
 	assert(writes == (noise->initiator == (noise->n_messages % 2 == 0)));
@@ -213,7 +213,7 @@ static const enum token *next_tokens(struct noise *noise, bool writes)
 
 bool noise_write(struct noise *noise, struct bytes payload, struct writer *to)
 {
-	for (const enum token *token = next_tokens(noise, true); *token; token++)
+	for (const enum noise_token *token = next_tokens(noise, true); *token; token++)
 		if (!write_token(noise, *token, to))
 			return false;
 	encrypt_and_hash(noise, payload, to);
@@ -231,7 +231,7 @@ bool noise_read(struct noise *noise, struct bytes message, struct writer *payloa
 		plain = writer_reserve(payload, message.len - noise_overhead(noise));
 	if (payload->broken)
 		return false;
-	for (const enum token *token = next_tokens(noise, false); *token; token++)
+	for (const enum noise_token *token = next_tokens(noise, false); *token; token++)
 		if (!read_token(noise, *token, &r))
 			return false;
 	return decrypt_and_hash(noise, reader_bytes(&r, r.left), plain);

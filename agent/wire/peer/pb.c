@@ -33,6 +33,9 @@ static const struct protobuf_count counts[] = {
 	{ &weft__peer__query_body__descriptor, 12, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 30, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 13, EVENT_RING_LINES },
+	{ &weft__peer__config__descriptor, 42, PROMOTIONS_MAX },
+	{ &weft__peer__config__descriptor, 43, TOKENS_MAX },
+	{ &weft__peer__admission__descriptor, 5, MANAGERS_MAX },
 	{ &weft__peer__rows__descriptor, 2, FEED_PEERS_MAX },
 	{ &weft__peer__block_rows__descriptor, 1, FEED_BLOCKS_MAX },
 	{ &weft__peer__block_rows__descriptor, 2, FEED_BLOCKS_MAX },
@@ -50,7 +53,7 @@ static const struct protobuf_count counts[] = {
 };
 
 const struct protobuf_limits peer_limits = {
-	.nesting = 4,
+	.nesting = 5,
 	.string_len = WIRE_STRING_MAX,
 	.unknown = 64,
 	.n_counts = ARRAY_SIZE(counts),

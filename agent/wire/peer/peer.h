@@ -289,6 +289,9 @@ extern const struct query_codec query_codec;
 /* These are in ledger.c. wire/disk uses rows_table too. One message holds at most FEED_PEERS_MAX
  * peers and FEED_BLOCKS_MAX blocks. */
 extern const struct pb_table rows_table, feed_table, command_table, reply_table;
+extern const struct pb_table endorsement_table, token_table;
+/* For weftctl, which hands some commands to its agent in this form. */
+struct bytes peer_command_encode(const struct command *command, struct arena *arena);
 
 /* One field of struct facts. It has the same name in MemberBody. */
 struct fact_field {
@@ -335,65 +338,87 @@ bool peer_datagram_decode(struct bytes head, size_t len, struct datagram *ret);
  * `weftctl join` asks, and daemon/join.c answers. This module does no I/O.
  *
  *   <- the member's usual preamble, which is random, so a request cannot be replayed
- *   -> magic 8 | the token's expiry 4 | Noise's first message, with the machine's name
+ *   -> magic 8 | the token's id 4 | Noise's first message, with a struct join_request
  *   <- Noise's second message, with a struct join_offer
  *
- * Noise's pre-shared key is the token's proof: a hash of the cluster's id and the expiry, keyed by
- * the secret. So every member can check a token that none has stored, and both sides are
- * authenticated. The third message would only show a static key, which a new machine lacks. Both
- * messages are padded to a fixed length.
+ * Noise's pre-shared key is the token's public key, which only members and the token's holder know.
+ * The ticket in the request proves that its sender has the token itself. Any member may answer, and
+ * may lie, so the token has a hash of the managers that the new node is to trust. The exchange
+ * admits nobody: the leader does that when the node's agent shows the ticket.
  */
 
-enum {
-	JOIN_TOKEN_LEN = 8 + 4 + 16,
-	TEXT_TOKEN_MAX = 2 * JOIN_TOKEN_LEN + 1,
-	JOIN_SETTINGS_MAX = 4096,
-	JOIN_REQUEST_LEN = 8 + 4 + 48 + NAME_LEN_MAX + 1,
-};
+/* Both are in the state directory (daemon/admission.c). */
+#define ADMISSION_FILE      "admission"
+#define ADMISSION_NEXT_FILE "admission-next"
 
+/* Its text is these bytes in hex. A token that the operator has chosen is only the seed. */
 struct join_token {
-	uint8_t cluster[8]; /* the beginning of its id */
-	/* Unix time. 0 marks the token that a machine makes for itself if it has the secret
-	 * already; that one names no cluster. */
-	uint32_t expires_s;
-	uint8_t proof[16];
+	uint8_t seed[16];
+	uint8_t cluster[4]; /* the beginning of its id */
+	uint8_t pin[12];    /* a hash of that id, and of the managers when the token was made */
 };
 
-enum join_code { JOIN_WELCOME, JOIN_EXPIRED, JOIN_NAME_IN_USE, JOIN_NODES_ONLY, JOIN_NOT_READY };
+enum join_code {
+	JOIN_WELCOME,
+	JOIN_EXPIRED,
+	JOIN_USED_UP,
+	JOIN_NAME_IN_USE,
+	JOIN_NODES_ONLY,
+	JOIN_NOT_READY,
+};
 
-/* This has only bytes, and travels as it is. A refusal is zero after its code. */
+/* These two have only bytes, and travel as they are. A refusal is zero after its code. */
+struct join_request {
+	char name[NAME_LEN_MAX + 1];
+	struct uid uid;
+	struct endorsement ticket;
+};
+
 struct join_offer {
 	uint8_t code;
+	uint8_t is_member; /* the ledger lists this uid already */
 	struct uuid cluster;
+	struct join_managers {
+		uint8_t version[8], n;
+		struct sign_pk keys[MANAGERS_MAX];
+	} managers;
 	char secret[WEFT_SECRET_FILE_MAX + 1]; /* one line of the secret file */
-	char settings[JOIN_SETTINGS_MAX];      /* lines of weftd.conf */
+	char settings[4096];                   /* lines of weftd.conf */
 };
 
-enum { JOIN_ANSWER_LEN = NOISE_OVERHEAD_MAX + sizeof(struct join_offer) };
+enum {
+	TEXT_TOKEN_MAX = 2 * sizeof(struct join_token) + 1,
+	JOIN_REQUEST_LEN = 8 + 4 + 48 + sizeof(struct join_request),
+	JOIN_ANSWER_LEN = NOISE_OVERHEAD_MAX + sizeof(struct join_offer),
+};
 
 /* One side of an exchange. The caller sets the first two members, and wipes it afterwards. */
 struct join {
 	uint8_t preamble[WIRE_PREAMBLE_LEN];
 	uint8_t random[2][NOISE_KEY_LEN];
 	struct noise noise;
-	/* join_read_request() sets the rest. */
-	size_t key; /* the place in the keyring of the key that made the token */
-	uint32_t expires_s;
-	char name[NAME_LEN_MAX + 1];
 };
 
-/* Uses the newest key, because the older ones are about to be removed. */
-struct join_token join_token_make(const struct keyring *ring, const struct uuid *cluster,
-				  uint32_t expires_s);
+struct sign_key join_token_key(const struct join_token *token);
+void join_token_pin(struct join_token *token, const struct uuid *cluster,
+		    const struct manager_keys *managers);
 const char *join_token_text(char buf[static TEXT_TOKEN_MAX], const struct join_token *token);
 bool join_token_parse(const char *text, struct join_token *ret);
 bool join_token_fits(const struct join_token *token, const struct uuid *cluster);
+bool join_token_trusts(const struct join_token *token, const struct join_offer *offer);
+
+struct join_managers join_managers_encode(const struct manager_keys *managers);
+struct manager_keys join_managers_decode(const struct join_managers *managers);
+
+struct bytes join_admission_encode(const struct admission *admission, struct arena *arena);
+/* `ret` must be zeroed, and borrows from the arena. */
+bool join_admission_decode(struct bytes file, struct arena *arena, struct admission *ret);
 
 bool join_begins_request(struct bytes first);
-void join_write_request(struct join *join, const struct join_token *token, const char *name,
-			struct writer *to);
-/* These three return false if the other side is not authentic. */
-bool join_read_request(struct join *join, const struct keyring *ring, const struct uuid *cluster,
-		       struct bytes request);
+uint32_t join_request_token_id(struct bytes request);
+void join_write_request(struct join *join, const struct join_request *request, struct writer *to);
+/* These three return false if the other side lacks the token's public key. */
+bool join_read_request(struct join *join, const struct sign_pk *token, struct bytes request,
+		       struct join_request *ret);
 bool join_write_offer(struct join *join, const struct join_offer *offer, struct writer *to);
 bool join_read_offer(struct join *join, struct bytes answer, struct join_offer *ret);

@@ -8,7 +8,6 @@ import pytest
 
 from wefttest import Cluster
 from wefttest.etcd import Etcd, move_to_etcd
-from wefttest.layout import CONF, OWN_SECRET, SECRET
 from wefttest.ledger import DB_ONLY, assert_db_only_is_enforced, wait_encrypt_rule, wait_leader
 from wefttest.policies import load_policies
 from wefttest.screens import masked
@@ -35,12 +34,9 @@ def new_machine(cluster, number):
     return node
 
 
-def begin_restore(node, content):
-    """weftctl prepares the machine, and then misses systemd. So the test starts the agent."""
-    node.run("cp", SECRET, OWN_SECRET)
-    assert "systemd" in refusal_of(node, content)
-    node.agent.start("--conf", CONF)
-    node.agent.wait_listening()
+def lose_copies(node):
+    for name in ("leader.log", "node.log", "ledger-backup"):
+        (node.state_directory / name).unlink(missing_ok=True)
 
 
 class TestLedgerInFile:
@@ -55,7 +51,7 @@ class TestLedgerInFile:
         n2 = cluster.nodes[1]
         old = save(n2)
         load_policies([n2], [DB_ONLY])
-        return {"old": old, "new": save(n2), "uuid": n2.agent.status()["cluster_uuid"]}
+        return {"old": old, "new": save(n2)}
 
     @pytest.fixture(scope="class")
     def stranger(self, cluster):
@@ -77,37 +73,18 @@ class TestLedgerInFile:
         screen(refusal_of(cluster.nodes[1], save(stranger), "--force"))
         cluster.power_off(stranger)
 
-    def test_file_without_the_secret_makes_no_node(self, cluster, saved, screen):
-        n4 = new_machine(cluster, 4)
-        screen(refusal_of(n4, saved["old"]))
-        assert not n4.state_directory.exists()
-
-    def test_new_machine_finds_the_member_that_knows_more(self, cluster, saved, screen):
-        n1, *_, n4 = cluster.nodes  # No member dials the address of n4.
-        cluster.power_off(n1)
-        begin_restore(n4, saved["old"])
-        screen(refusal_of(n4, saved["old"], "--force"))
-        cluster.power_off(n4)
-
-    def test_saved_file_alone_brings_the_cluster_back(self, cluster, saved):
-        n1, n2, *_ = cluster.nodes
-        cluster.power_off(n2)
+    def test_saved_file_alone_brings_the_rules_back(self, cluster, saved):
+        n1, n2, _ = cluster.nodes
         for node in (n1, n2):
+            cluster.power_off(node)
             node.forget_disk()
             cluster.power_on(node)
             node.install(f"WEFT_NODE_IP={node.address}")
-        begin_restore(n1, saved["new"])
-        assert "--force" in refusal_of(n1, saved["new"])
-        n1.weftctl(*RESTORE, "--force")
-        assert n1.agent.wait_ready()["cluster_uuid"] == saved["uuid"]
-
-    def test_restored_cluster_has_its_rules_and_blocks(self, cluster):
-        n1, n2, *_ = cluster.nodes
-        n2.enrol(*n1.weftctl("token").split()[1:])
+        Path(n1.root(FILE)).write_bytes(saved["new"])
+        n2.enrol(*n1.enrol(*RESTORE).splitlines()[-1].split()[1:])
         wait_encrypt_rule([n1, n2], "prefer")
         assert_db_only_is_enforced(n2)
-        owners = {block["owner"] for block in n2.weftctl_json("ipam")["blocks"]}
-        assert any(owner.startswith("n2.old-") for owner in owners), owners
+        assert n2.agent.status()["range"] == "10.64.0.0/16"
 
 
 @pytest.mark.slow
@@ -135,20 +112,24 @@ class TestLedgerInEtcd:
         wait_leader(cluster.nodes, leader="n2", store="etcd")
         return {"old": old, "new": save(n2)}
 
-    def test_new_machine_finds_the_newer_ledger_in_etcd(self, cluster, etcd, saved, screen):
+    def test_manager_finds_the_newer_ledger_in_etcd(self, cluster, etcd, saved, screen):
+        n1 = cluster.nodes[0]
         for node in cluster.nodes:
             cluster.power_off(node)
-        n3 = cluster.add_node(3)
-        etcd.start_node(n3)
-        screen(refusal_of(n3, saved["old"], "--force"))
+        lose_copies(n1)
+        cluster.power_on(n1)
+        etcd.start_node(n1)
+        screen(refusal_of(n1, saved["old"], "--force"))
 
     def test_saved_file_fills_an_empty_etcd(self, cluster, etcd, saved):
-        n3 = cluster.nodes[2]
-        n3.agent.stop()
+        n1 = cluster.nodes[0]
+        cluster.power_off(n1)
+        lose_copies(n1)
         etcd.ctl("del", "--prefix", "/")
-        etcd.start_node(n3)
-        assert "--force" in refusal_of(n3, saved["new"])
-        n3.weftctl(*RESTORE, "--force", timeout_s=150)
-        assert "node=n3" in etcd.ctl("get", "/weft/weft/ledger/head")
-        n3.agent.wait_ready()
-        assert n3.weftctl_json("set")["reclaim-after"] == "36h"
+        cluster.power_on(n1)
+        etcd.start_node(n1)
+        assert "--force" in refusal_of(n1, saved["new"])
+        n1.weftctl(*RESTORE, "--force", timeout_s=150)
+        assert "node=n1" in etcd.ctl("get", "/weft/weft/ledger/head")
+        n1.agent.wait_ready()
+        assert n1.weftctl_json("set")["reclaim-after"] == "36h"

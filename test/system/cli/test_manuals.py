@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.root, pytest.mark.ci, pytest.mark.cores(0.5)]
 
 WAIT_S = 60
 PEERS = [{"name": "alpha"}, {"name": "beta.example"}, {"name": "gone", "state": "left"},
-         {"name": "evil$(reboot)"}, {"name": "--stolen"}]
+         {"name": "evil$(reboot)"}, {"name": "--yes"}]
 
 
 class Installation:
@@ -76,7 +76,7 @@ def skip_without(program):
     ("trace alpha ", "alpha beta.example default/web-1"),
     ("trace alpha alpha ", ""),
     ("forget alpha ", ""),
-    ("forget --s", "--stolen --socket"),
+    ("token --t", "--ttl"),
     ("pods --s", "--socket"),
     ("policy load ", ":files"),
     ("--socket /nowhere forget ", ""),
@@ -89,7 +89,7 @@ def test_weftctl_offers(installed, line, offers):
 TYPED = {"weftctl stat": "weftctl status",
          "weftctl leader m": "weftctl leader move",
          "weftctl forget b": "weftctl forget beta.example",
-         "weftctl --socket=agent forget --sto": "weftctl --socket=agent forget --stolen",
+         "weftctl --socket=agent forget --y": "weftctl --socket=agent forget --yes",
          "weftctl who def": "weftctl who default/web-1",
          "weftctl policy load some": "weftctl policy load some-policies.yaml",
          "weftd --node-i": "weftd --node-ip",

@@ -153,6 +153,7 @@ def test_after_leave_and_reset_the_name_serves_again(cluster, pristine):
     n2.agent.stop()
     assert "weftctl forget" not in reset(n2)
     assert snapshot(n2) == pristine[n2]
+    cluster.nodes[0].invite(n2)
     assert n2.agent.restart()["uid"] != uid
     n2.add_pod("newer")
     assert_all_pods_work(cluster)

@@ -25,7 +25,8 @@ SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "
            "set", "reload", "secret", "ipam", "leader", "migrate", "version", "help",
            "forget nobody-{node}{node}")
 # These print one sentence, or a command to paste.
-CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger"}
+CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger",
+            "promote", "demote", "recover"}
 
 
 @pytest.fixture(scope="module")

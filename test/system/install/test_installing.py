@@ -13,7 +13,6 @@ from wefttest.install import boot
 from wefttest.install.person import (
     SECRET,
     clone,
-    copy_secret,
     lossless,
     plug_in,
     traces,
@@ -25,9 +24,9 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark
 PAGE = "docs/install/other-linux.md"
 PACKAGE = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
 UNINSTALL = "/usr/local/lib/weft/uninstall"
-# $1 a pod's address, $2 busybox.
+# $1 a pod's address, $2 busybox, $3 a token.
 # Its /usr/local is too small at first. Its peer has a name, and NSS modules that are not there.
-ON_BUSYBOX = f"""
+ON_BUSYBOX = """
 mkdir -p /srv/bare && cd /srv/bare && mkdir -p bin dev etc proc run sys usr/local var/lib opt
 cp "$2" bin/busybox && chroot . /bin/busybox --install /bin
 for directory in dev proc sys; do mount --rbind /$directory $directory; done
@@ -40,8 +39,7 @@ umount usr/local
 chroot . /bin/sh weft-*/install | sed 's/.*run: //' >command
 echo '192.0.2.11 creator' >etc/hosts
 echo 'hosts: myhostname resolve [!UNAVAIL=return] files dns' >etc/nsswitch.conf
-cp -p {SECRET} etc/weft/
-chroot . /usr/local/bin/weftctl join creator
+chroot . /usr/local/bin/weftctl join creator "$3"
 chroot . $(cat command) >log 2>&1 &
 trap 'cat log >&2' EXIT
 until test -S run/weft/weft.sock; do kill -0 $!; done 2>/dev/null
@@ -156,10 +154,9 @@ def test_tarball_works_on_a_root_of_busybox(cable, machines, tarball, pods):
     machine.power_on()
     plug_in(machine)
     machine.put(tarball, "weft.tar.gz")
-    machine.run("mkdir", "/etc/weft")
-    copy_secret([machines[0], machine])
+    token = machines[0].weftctl_json("token")["token"]
     machine.run("unshare", "--mount", "bash", "-exc", ON_BUSYBOX, "bash", pods[0].address, busybox,
-                timeout_s=boot.TYPED_S)
+                token, timeout_s=boot.TYPED_S)
 
 
 def test_purge_of_the_tarball_leaves_nothing(machines, manual):

@@ -150,7 +150,7 @@ def test_purge_spares_a_node_of_kubernetes(machines, pods):
 
 def test_purged_leader_hands_the_ledger_over(machines):
     m1, m2 = machines
-    m1.type("apt purge weft")
+    m1.type("weftctl promote m2; apt purge weft")
     assert m2.weftctl_json("status", "--wait", "60")["is_leader"]
     assert traces(m1) == []
 

@@ -10,27 +10,18 @@ import subprocess
 
 import pytest
 
-from wefttest import SOURCE, NotYet, build_directory, wait_until
+from wefttest import SOURCE, build_directory, wait_until
 from wefttest.install import boot
 from wefttest.install.blocks import ENCRYPTION, INSTALL, UNINSTALL, blocks_of
-from wefttest.install.person import (
-    CLONE,
-    READY_S,
-    clone,
-    copy_secret,
-    lossless,
-    plug_in,
-    traces,
-    wait_ready,
-)
+from wefttest.install.person import CLONE, READY_S, clone, lossless, plug_in, traces, wait_ready
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900)]
 
 TIMED_OUT = 124  # timeout(1)
 KUBERNETES, POLICY = "docs/install/kubernetes.md", "docs/guides/network-policy.md"
-SECRETS, UPGRADE = "docs/operate/secrets.md", "docs/operate/upgrade.md"
+MANAGERS, UPGRADE = "docs/operate/managers.md", "docs/operate/upgrade.md"
 TROUBLE = "docs/operate/troubleshooting.md"
-PAGES = (INSTALL, KUBERNETES, ENCRYPTION, POLICY, SECRETS, UPGRADE, TROUBLE, UNINSTALL,
+PAGES = (INSTALL, KUBERNETES, ENCRYPTION, POLICY, MANAGERS, UPGRADE, TROUBLE, UNINSTALL,
          "docs/install/requirements.md")
 PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "agent/kube/weft-kube", "cni-shim/weft",
             "agent/weft-helper")
@@ -127,17 +118,21 @@ def test_systemd_replaces_a_killed_agent(machines, pods):
         wait_ready([machine], links=2)
 
 
-@pytest.mark.parametrize("words, n_keys", [("weftctl secret", 2), ("sed", 1)],
-                         ids=["add", "remove"])
-def test_rotation_of_the_secret(machines, manual, pods, words, n_keys):
-    def all_have_them():
-        counts = [[key["nodes_with"] for key in machine.weftctl_json("status")["keys"]]
-                  for machine in machines]
-        return counts == [[3] * n_keys] * 3 or NotYet(str(counts))
-    with lossless(pods):
-        machines[0].type(manual.take(SECRETS, words))
-        copy_secret(machines)
-        wait_until(all_have_them, READY_S, f"{n_keys} keys on all nodes")
+def test_second_manager_forgets_a_node_and_lets_it_back(machines, manual):
+    m1, m2, m3 = machines
+    m1.type(manual.take(MANAGERS, "weftctl promote").replace("NODE", m2.name))
+    m2.type(manual.take(MANAGERS, "weftctl forget").replace("NODE", f"{m3.name} --yes"))
+    wait_ready([m1, m2])
+    m3.type(m2.type(manual.take(MANAGERS, "weftctl token")))
+    wait_ready(machines)
+
+
+def test_recovery_keeps_the_addresses_of_pods(machines, manual, pods):
+    printed = machines[0].type(manual.take(MANAGERS, "weftctl recover").strip() + " --yes")
+    for machine in machines[1:]:
+        machine.type(printed.splitlines()[-1])
+    wait_ready(machines)
+    pods[0].run("ping", "-c", "1", "-w", READY_S, pods[1].address)
 
 
 def test_policy_of_the_guide(machines, manual):
@@ -171,7 +166,7 @@ def test_reboot_with_addresses_that_come_late(machines):
 
 
 def test_uninstall_leaves_nothing(machines, manual):
-    for machine in machines:
+    for machine in reversed(machines):  # the only manager goes last
         said = machine.type("exec 2>&1; " + manual.take(UNINSTALL, "apt purge"))
         assert "had not left" not in said
         assert traces(machine) == []

@@ -110,9 +110,9 @@ def test_init_and_join_start_the_unit(machines):
 
 
 def test_status_shows_that_the_node_is_not_ready(machines):
-    _, m2 = machines
+    m1, m2 = machines
     m2.type("systemctl stop weftd; weftd --reset")
-    keys.provide(m2.space.root("/run/root/var/lib/weft"))
+    keys.provide(m2.space.root("/run/root/var/lib/weft"), token=m1.weftctl_json("token")["token"])
     configure(m2, "WEFT_PEER=192.0.2.99")
     m2.type("systemctl start weftd")
     wait_shown(m2, "StatusText", "m2 cannot serve new pods: ")

@@ -94,6 +94,7 @@ def test_forgotten_machine_returns_and_isolates_its_pod(cluster, screen):
     n2 = cluster.nodes[1]
     pod = n2.pods["moved"]
     reach(pod, n2)
+    cluster.nodes[0].invite(n2)
     n2.agent.start()
     n2.agent.wait_status(lambda listed: [one["state"] for one in listed["pods"]] ==
                          ["foreign block"], "an isolated pod", "pods")
@@ -108,13 +109,11 @@ def test_forgotten_machine_returns_and_isolates_its_pod(cluster, screen):
     assert pod.check()[0], "CHECK finds a deleted pod"
 
 
-def test_stolen_machine_is_banned(cluster):
-    n1, _, stolen = cluster.nodes
-    address = stolen.overlay_address()
-    n1.weftctl("forget", "n2", "--stolen", "--yes")
-    status = stolen.agent.wait_status(lambda status: status["state"] == "banned", "the ban")
-    assert "weftd --reset" in status["detail"]
-    stolen.agent.wait_log("weftd --reset")
+def test_forgotten_node_is_refused_and_stays_in_the_history(cluster):
+    n1, _, successor = cluster.nodes
+    address = successor.overlay_address()
+    n1.weftctl("forget", "n2", "--yes")
+    successor.agent.wait_status(lambda status: status["state"] == "refused", "the refusal")
     history = n1.weftctl("who", address)
     assert "UTC" in history and "weftctl forget" in history
     assert_unique(cluster.nodes)

@@ -80,6 +80,7 @@ def test_disk_of_a_forgotten_node_comes_back(cluster):
     n1.weftctl("forget", "n3", "--yes")
     cluster.power_on(n3)
     restore(n3, files)
+    n1.invite(n3)
     n3.agent.start()
     assert_serves(cluster, n3, "old-disk")
     assert n3.overlay_address() != before

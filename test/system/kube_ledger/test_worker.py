@@ -123,6 +123,7 @@ class TestHostileWorker:
         keys.provide(n3.root("/var/lib/weft"), creates=True)
         n3.agent.start(n3.write_secret(weft.secret(kube)))
         n3.agent.wait_ready()
+        keys.provide(n1.root("/var/lib/weft"))  # Otherwise the real weftd on n3 would refuse it.
         n1.agent.start("--kube=on")
         n3.agent.wait_log("its ledger is a file")
         n3.agent.wipe()

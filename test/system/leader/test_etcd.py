@@ -6,6 +6,7 @@ import pytest
 
 from wefttest import Cluster, addresses, wait_until
 from wefttest.etcd import MEMBERS, Etcd, move_to_etcd, names_etcd
+from wefttest.layout import CONF
 from wefttest.ledger import wait_leader
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
@@ -39,6 +40,15 @@ def join_new_node(cluster, etcd):
     etcd.start_node(node)
     node.agent.wait_ready()
     node.add_pod("first")
+
+
+def test_ordinary_node_needs_no_access_to_etcd(cluster, etcd):
+    n1, ordinary = cluster.nodes[0], cluster.add_node(4)
+    ordinary.install(f"WEFT_NODE_IP={ordinary.address}")
+    ordinary.enrol(*n1.invitation())
+    assert "WEFT_STORE" not in ordinary.run("cat", CONF)
+    ordinary.add_pod("first")
+    addresses.assert_working(cluster.nodes)
 
 
 def test_member_of_etcd_is_killed(cluster, etcd):

@@ -3,7 +3,6 @@
 leaves nothing, a creator never creates twice, and a reset leaves the cluster."""
 
 import secrets
-import time
 from pathlib import Path
 
 import pytest
@@ -14,10 +13,7 @@ from wefttest.screens import masked
 
 pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
-
-def invitation(node, *options):
-    """The arguments of weftctl: "join", an address and a token."""
-    return node.weftctl("token", *options).split()[1:]
+TOKEN_FILE = "/var/lib/token"
 
 
 def files(node):
@@ -67,7 +63,7 @@ class TestWithTokens:
     def test_two_clusters_do_not_mix(self, cluster, screen):
         n1, n2, n3 = cluster.nodes
         n3.enrol("init", n3.address)
-        join, foreign = invitation(n1), invitation(n3)
+        join, foreign = n1.invitation(), n3.invitation()
         n3.agent.stop()  # A running agent writes files of its own.
         screen(refusal_of(n3, *join), "node")
         screen(refusal_of(n2, *join[:2], foreign[2]), "token")
@@ -79,60 +75,85 @@ class TestWithTokens:
         pytest.param(lambda token: [], 2, id="none"),
         pytest.param(lambda token: [token[:-2]], 2, id="short"),
         pytest.param(lambda token: [token[:-8] + "0" * 8], 1, id="another end"),
-        pytest.param(lambda token: ["0" * 8 + token[8:]], 1, id="another start"),
-        pytest.param(lambda token: [token[:16] + "f" + token[17:]], 1, id="a longer life")])
+        pytest.param(lambda token: ["0" * 8 + token[8:]], 1, id="another start")])
     def test_wrong_token_is_refused(self, cluster, screen, damage, code):
         n1, n2, _ = cluster.nodes
-        *join, token = invitation(n1)
+        *join, token = n1.invitation()
         screen(refusal_of(n2, *join, *damage(token), code=code))
 
     def test_expired_token_is_refused(self, cluster, screen):
         n1, n2, _ = cluster.nodes
-        *join, token = invitation(n1, "--ttl", "1")
-        wait_until(lambda: int(time.time()) > int(token[16:24], 16), 30, "the token's end")
+        *join, token = n1.invitation("--ttl", "1")
+        wait_until(lambda: n1.weftctl_json("token", "list")["tokens"][-1]["state"] == "expired", 30,
+                   "the token's end")
         screen(refusal_of(n2, *join, token))
+
+    def test_revoked_token_is_refused(self, cluster):
+        n1, n2, _ = cluster.nodes
+        join = n1.invitation()
+        n1.weftctl("token", "revoke", n1.weftctl_json("token", "list")["tokens"][-1]["id"])
+        refusal_of(n2, *join)
 
     def test_wrong_port_is_named(self, cluster, screen):
         n1, n2, _ = cluster.nodes
-        screen(refusal_of(n2, "join", n1.address, invitation(n1)[2], code=4))
+        screen(refusal_of(n2, "join", n1.address, n1.invitation()[2], code=4))
 
     @pytest.mark.parametrize(("fault", "repair"), [
         pytest.param("hostname n1", "hostname n2", id="name in use"),
         pytest.param("ip route add 10.64.1.0/24 dev eth0", "ip route del 10.64.1.0/24", id="route"),
         pytest.param("ip link add vx up type vxlan id 1 dstport 7001", "ip link del vx", id="port"),
         pytest.param("ip link set eth0 mtu 560", "ip link set eth0 mtu 1500", id="MTU"),
-        pytest.param(f"umask 077; weftctl secret >{OWN_SECRET}", f"rm {OWN_SECRET}", id="secret"),
         pytest.param("mount -m -t tmpfs -o size=4k,mode=700 full /var/lib/weft",
                      "umount /var/lib/weft", id="full disk")])
     def test_unfit_machine_is_refused(self, cluster, screen, fault, repair):
         n1, n2, _ = cluster.nodes
         n2.run("sh", "-ec", fault)
-        sentence = refusal_of(n2, *invitation(n1))
+        sentence = refusal_of(n2, *n1.invitation())
         n2.run("sh", "-ec", repair)
         screen(sentence)
 
     def test_join_fetches_the_settings(self, cluster):
         n1, n2, _ = cluster.nodes
-        n2.enrol(*invitation(n1))
+        for _ in range(400):
+            traffic.is_reset(n2, n1.address, 7000)
+        cluster.join = n1.invitation("--manager")
+        n2.enrol(*cluster.join)
         assert "TRUSTED_NETWORK=192.0.2.0/24" in n2.run("cat", CONF)
+
+    def test_flood_has_not_hidden_the_use_of_the_token(self, cluster):
+        n1 = cluster.nodes[0]
+        token = n1.weftctl_json("token", "list")["tokens"][-1]
+        assert (token["nodes"], token["state"]) == (["n2"], "used up")
+        events = [event["text"] for event in n1.weftctl_json("events")["events"]]
+        for lines in (events, n1.agent.messages()):
+            assert sum(token["id"] in line and "n2" in line for line in lines) == 2
+
+    def test_token_for_a_manager_admits_only_one(self, cluster, screen):
+        screen(refusal_of(cluster.nodes[2], *cluster.join))
 
     def test_any_member_accepts_a_token_while_the_leader_is_away(self, cluster):
         n1, n2, n3 = cluster.nodes
-        token = invitation(n1)[2]
+        *join, token = n2.invitation()
         n1.agent.stop()
-        join = ("join", invitation(n2)[1], token)
-        n3.weftctl(*join)
+        n3.weftctl(*join, "-", stdin=token)
         n3.agent.restart("--conf", CONF, ready=False)
-        n3.weftctl_refusal(*join, "--wait", "1", code=3)
+        n3.agent.wait_status(lambda status: status["state"] == "attaching", "the ledger")
         n1.agent.start()
         assert n3.agent.wait_ready()["range"] == "10.64.0.0/16"
 
     def test_join_and_init_change_nothing_on_a_member(self, cluster):
         n1, _, n3 = cluster.nodes
         uid = n3.agent.status()["uid"]
-        for argv in (invitation(n1), ["init"]):
+        for argv in (n1.invitation(), ["init"]):
             assert n3.weftctl_json(*argv)["code"] == "well"
         assert (n3.agent.status()["uid"], n3.agent.status()["members"]) == (uid, 3)
+
+    def test_third_node_advises_a_second_manager(self, cluster):
+        n1, _, n3 = cluster.nodes
+        assert "promote" not in n3.weftctl(*cluster.join)
+        n1.weftctl("demote", "n2")
+        wait_until(lambda: "weftctl promote" in n3.weftctl(*cluster.join), 30, "the advice")
+        n1.weftctl("promote", "n2")
 
     def test_creator_that_loses_its_state_creates_nothing(self, cluster):
         """A second cluster would give out the addresses of the first."""
@@ -154,25 +175,26 @@ class TestWithTokens:
         n1.forget_disk()
         cluster.power_on(n1)
         assert_weftd_waits_for_join(n1)
-        n1.enrol(*invitation(n2))
+        n1.enrol(*n2.invitation())
         assert n1.agent.status()["cluster_uuid"] == n2.agent.status()["cluster_uuid"]
 
 
-class TestWithCopiedSecret:
+class TestWithChosenToken:
     @pytest.fixture(scope="class")
     def cluster(self):
         with Cluster(2, start=False) as made:
-            key = secrets.token_hex(32)
+            token = secrets.token_hex(16)
             for node in made.nodes:
                 node.install()
-                node.run("sh", "-c", f"umask 077; echo {key} >{OWN_SECRET}")
-            made.nodes[0].enrol("init", made.nodes[0].address)
+                node.run("tee", TOKEN_FILE, stdin=f"{token}\n")
+            made.nodes[0].enrol("init", made.nodes[0].address, "--token", TOKEN_FILE,
+                                "--ttl", "forever")
             yield made
 
-    def test_node_joins_without_a_token_and_leaves_by_a_reset(self, cluster):
+    def test_node_joins_and_leaves_by_a_reset(self, cluster):
         n1, n2 = cluster.nodes
         for _ in range(50 if is_long() else 3):
-            n2.enrol("join", n1.address)
+            n2.enrol("join", n1.address, TOKEN_FILE)
             pod = n2.add_pod("brief")
             reset(n2)
             pod.remove_netns()
@@ -180,34 +202,23 @@ class TestWithCopiedSecret:
 
     def test_reset_of_the_leader_hands_the_ledger_over(self, cluster):
         n1, n2 = cluster.nodes
-        n2.enrol("join", n1.address)
+        n2.enrol("join", n1.address, TOKEN_FILE)
+        assert "weftctl promote" in n1.weftctl_refusal("leave", "--yes")
+        n1.weftctl("promote", "n2")
         reset(n1)
         assert n2.agent.status()["is_leader"]
-        reset(n2)
-
-    def test_token_fetches_only_its_own_key(self, cluster):
-        """A token of the key `none`, or of a stolen one, must not fetch the next key."""
-        n1, n2 = cluster.nodes
-        n2.run("rm", OWN_SECRET)
-        Path(n1.root(OWN_SECRET)).write_text("none\n")
-        n1.enrol("init", n1.address)
-        join = invitation(n1)
-        Path(n1.root(OWN_SECRET)).write_text(f"{secrets.token_hex(32)}\nnone\n")
-        n1.weftctl("reload")
-        n2.enrol(*join)
-        assert n2.run("cat", OWN_SECRET) == "none\n"
         reset(n2)
 
     def test_in_kubernetes_the_key_belongs_to_the_nodes_name(self, cluster):
         n2, uids = cluster.nodes[1], []
         for name in ("one", "one", "two"):
             uids.append(n2.agent.restart("--kube=on", "--name", name, ready=False)["uid"])
-            assert "WEFT_PLAIN_NODES" in n2.weftctl_refusal("token")
         n2.agent.stop()
         assert uids[0] == uids[1] != uids[2]
 
     def test_creator_without_its_logs_does_not_create_again(self, cluster):
         n1 = cluster.nodes[0]
+        n1.enrol("init", n1.address)
         before = n1.agent.status()["cluster_uuid"]
         n1.agent.kill()
         for log in n1.state_directory.glob("*.log"):

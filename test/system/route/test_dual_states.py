@@ -196,6 +196,8 @@ def test_pod_in_a_lost_block_is_isolated(cluster):
     leader.weftctl("leader", "move", "--force")  # it hears no other member
     leader.weftctl("forget", node.name, "--yes")
     successor = cluster.add_node(3)
+    for returning in (successor, node):
+        leader.invite(returning)
     successor.start_agent_as(node)
     successor.agent.wait_ready()
     dual.reach(pod, dual.card_of(node))

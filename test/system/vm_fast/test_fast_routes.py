@@ -170,6 +170,8 @@ def test_isolated_pod_leaves_the_flowtable(cluster, far):
     """Another machine has taken the name of n2."""
     n1, n2 = cluster.nodes
     successor = cluster.add_node(3)
+    for returning in (successor, n2):
+        n1.invite(returning)
     successor.agent.restart("--name", "n2", "--node-ip", successor.address,
                             "--secret-file", SECRET, "--peer", n1.address)
     n2.agent.start()

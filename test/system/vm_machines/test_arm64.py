@@ -121,7 +121,7 @@ class ArmConsole:
 
     def start_agent(self, peer):
         self.run("printf 'WEFT_NAME=arm\\nWEFT_SECRET_FILE=/secret\\n' >/conf")
-        self.wait(f"WEFT_CONF=/conf weftctl join {peer.address}")
+        self.wait(f"WEFT_CONF=/conf weftctl join {peer.address} {peer.invitation()[2]}")
         self.run(f"weftd --name arm --node-ip {ADDRESS} --secret-file /secret --peer {peer.address}"
                  " >>/log 2>&1 & agent=$!")
         self.wait("weftctl status -o json | grep -q '\"state\":.\"ready\"'")

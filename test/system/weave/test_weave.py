@@ -111,9 +111,10 @@ def test_390_identity_and_tunnel_mac_outlive_a_reboot(cluster, node):
 @pytest.mark.time_limit(1000)
 def test_870_new_node_gets_the_block_of_the_dead_one(cluster, lost_address):
     wait_block(cluster, lost_address, "free", 700)
-    for node in cluster.nodes:
-        node.agent.stop()
     successor = cluster.add_node(5)
+    cluster.nodes[0].invite(successor)
+    for node in cluster.nodes[:-1]:
+        node.agent.stop()
     cluster.start_agents(FLAGS)
     successor.pod("successor").attach()
     addresses.assert_working(cluster.nodes)

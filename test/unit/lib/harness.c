@@ -232,6 +232,8 @@ void harness_init_alone(struct harness *h)
 {
 	harness_init(h);
 	h->settings.init = true;
+	h->settings.admission.first_token =
+		(struct token){ .key = sign_key_of(TOKEN_KEY).pk, .makes_manager = true };
 	memcpy(h->settings.term_seed, sign_key_of(TERM_KEY).seed, 32);
 	h->settings.new_cluster.b[0] = 0xc1;
 }
@@ -350,6 +352,8 @@ void harness_handshake(struct harness *h, uint32_t conn, struct hello hello)
 	struct event event = { EVENT_CONN_SECURED, .conn = { conn, .key_id = h->key_id } };
 
 	harness_step(h, event);
+	if (h->settings.init && sign_pk_is_zero(&hello.ticket.by))
+		hello.ticket = ticket_of(hello.uid);
 	harness_receive(h, conn, &(struct message){ .type = MESSAGE_HELLO, .hello = hello });
 }
 

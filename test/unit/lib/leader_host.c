@@ -65,7 +65,7 @@ struct leader_host *host_new(struct disk *disk)
 	struct leader_host *host = calloc(1, sizeof(*host));
 
 	REQUIRE(host);
-	host->leader = ledger_writer_new();
+	host->leader = ledger_writer_new(NULL);
 	host->disk = disk;
 	out_init(&host->out);
 	host_step(host);
@@ -96,11 +96,10 @@ bool host_start(struct leader_host *host, unsigned number)
 void host_create(struct leader_host *host, uint8_t range_len)
 {
 	struct ledger_config config = config_of(range_len);
-	struct uid uid = uid_of(1);
 
 	CHECK(!host_start(host, 1));
 	host_step(host);
-	ledger_writer_create_cluster(host->leader, &config, &uid, sign_key_of(TERM_KEY).seed,
+	ledger_writer_create_cluster(host->leader, &config, NULL, sign_key_of(TERM_KEY).seed,
 				     &host->out);
 	host_record_actions(host);
 }

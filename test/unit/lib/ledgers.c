@@ -353,3 +353,10 @@ void history_run(struct history *history, unsigned n_versions)
 		n_versions -= history_step(history);
 	sign_as_leader(&history->ledger);
 }
+
+struct endorsement ticket_of(struct uid uid)
+{
+	struct sign_key token = sign_key_of(TOKEN_KEY);
+
+	return tokens_sign_ticket(&token, &uid);
+}

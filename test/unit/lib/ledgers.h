@@ -64,3 +64,7 @@ unsigned history_below(struct history *history, unsigned n);
 /* The next command of somebody; apply it to history->ledger to go on. */
 struct command history_next(struct history *history);
 void history_run(struct history *history, unsigned n_versions);
+
+/* The number of the join token's key. It signs each ticket. */
+enum { TOKEN_KEY = TERM_KEY + 100 };
+struct endorsement ticket_of(struct uid uid);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lib/tokens.h"
 
+#include "core/private.h"
+
 const struct peer_row *row_at(const struct harness *h, const char *name)
 {
 	return ledger_peer(core_inspect_view(h->core), name);
@@ -24,6 +26,8 @@ enum outcome command_from(struct harness *h, unsigned from, struct command comma
 	uint32_t conn;
 
 	hello.uid = command.uid;
+	if (core_inspect_view(h->core)->config.n_tokens > 0)
+		hello.ticket = ticket_of(hello.uid);
 	conn = harness_accept(h, hello);
 	harness_clear(h);
 	harness_receive(h, conn, &(struct message){ .type = MESSAGE_COMMAND, .command = command });
@@ -34,6 +38,15 @@ enum outcome command_from(struct harness *h, unsigned from, struct command comma
 	harness_close(h, conn);
 	CHECK(!harness_logged(h, "eyJ"));
 	return reply->message.reply.outcome;
+}
+
+void make_join_token(struct harness *h)
+{
+	struct command command = { .op = COMMAND_TOKEN, .token.key = sign_key_of(TOKEN_KEY).pk };
+
+	REQUIRE(ledger_writer_submit(h->core->node.writer, 0, &command, &h->core->node.out));
+	harness_wait(h, 11000);
+	REQUIRE(core_inspect_view(h->core)->config.n_tokens == 1);
 }
 
 uint64_t next_question(struct harness *h)

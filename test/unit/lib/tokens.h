@@ -25,3 +25,6 @@ void join_proven(struct harness *h, unsigned number);
 
 /* Kubernetes lists it and the numbers 11 and 12. */
 void start_leader(struct harness *h, bool plain_nodes, bool manual);
+
+/* From now on, command_from() shows a ticket. */
+void make_join_token(struct harness *h);

@@ -131,6 +131,11 @@ static size_t random_hashes(struct prng *prng, struct arena *arena, size_t max,
 	return random_bool(prng) ? max : prng_below(prng, max);
 }
 
+static const struct promotion some_promotion = {
+	{ { 1 } }, { { 2 } }, 3, 4, { { { 5 } }, { { 6 } } }
+};
+static const struct token some_token = { { { 1 } }, 2, 3, 5, 4, true };
+
 static void random_want(struct prng *prng, struct arena *arena, struct want_members *want)
 {
 	random_bytes(prng, want->buckets.b, sizeof(want->buckets.b));
@@ -151,8 +156,10 @@ void random_config(struct prng *prng, struct ledger_config *config)
 	config->block_len = (uint8_t)prng_below(prng, 33);
 	random_bytes(prng, config->ula48, sizeof(config->ula48));
 	config->max_blocks = config->number / 2;
-	config->n_banned = random_bool(prng);
-	config->banned = &config->leader;
+	config->n_promotions = random_bool(prng);
+	config->promotions = &some_promotion;
+	config->n_tokens = random_bool(prng);
+	config->tokens = &some_token;
 	config->changed = random_u64(prng);
 }
 
@@ -421,8 +428,9 @@ static bool same_config(const struct ledger_config *a, const struct ledger_confi
 {
 	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(leader) && SAME(term) &&
 	       SAME(ended) && SAME_BYTES(term_pk) && same_prefix(a->range, b->range) &&
-	       SAME(block_len) && SAME_BYTES(ula48) && SAME(max_blocks) && SAME(n_banned) &&
-	       (!a->n_banned || SAME_BYTES(banned[0])) && SAME(changed);
+	       SAME(block_len) && SAME_BYTES(ula48) && SAME(max_blocks) && SAME(n_promotions) &&
+	       (!a->n_promotions || SAME_BYTES(promotions[0])) && SAME(n_tokens) &&
+	       (!a->n_tokens || SAME_BYTES(tokens[0])) && SAME(changed);
 }
 
 static bool same_peer_row(const struct peer_row *a, const struct peer_row *b)
@@ -485,6 +493,9 @@ static bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_PREFIX:
 	case COMMAND_RECLAIM:
 	case COMMAND_POLICIES:
+	case COMMAND_ROLE:
+	case COMMAND_TOKEN:
+	case COMMAND_REVOKE:
 	case COMMAND_MOVE:
 	case COMMAND_LEAVE:
 		break;

@@ -70,7 +70,7 @@ PEER_KEYS = {"name": "", "state": "", "connection": "", "since_ms": 0, "endpoint
              "agent_version": "", "why": "", "ipv6": False, "native": False,
              "encryption": "", "encryption_why": "", "wireguard_key": "",
              "path": "not measured", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0,
-             "loss_percent": 0, "relay": "", "behind_nat": False}
+             "loss_percent": 0, "relay": "", "behind_nat": False, "manager": False, "token": ""}
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
               "confirmed": False, "used": 0, "quarantined": 0, "free": 0}
 POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",

@@ -37,13 +37,6 @@ def plug_in(machine, net=10):
     machine.ip(f"addr add 192.0.2.{net + int(machine.name[1:])}/24 dev eth0\nlink set eth0 up")
 
 
-def copy_secret(machines):
-    """In the place of the manual's scp."""
-    secret = machines[0].run("cat", SECRET)
-    for machine in machines[1:]:
-        machine.type(f"umask 077; echo '{secret}' >{SECRET}")
-
-
 def wait_ready(machines, links=None):
     """Until each is ready, and connected to that many nodes; by default to all of the others."""
     links = len(machines) - 1 if links is None else links

@@ -11,6 +11,7 @@ from wefttest.install.blocks import INSTALL, UNINSTALL, Manual
 from wefttest.place import Place
 
 REQUIREMENTS, UPGRADE = "docs/install/requirements.md", "docs/operate/upgrade.md"
+MANAGERS = "docs/operate/managers.md"
 WAIT_S = 120
 
 
@@ -108,6 +109,8 @@ def upgrade(hosts):
 def purge(hosts):
     """The first host is the leader, so the others must also survive its leaving."""
     for number, host in enumerate(hosts):
+        for successor in hosts[number + 1:number + 2]:
+            host.type(guide(MANAGERS, "weftctl promote", NODE=successor.name))
         host.type("docker rm -f web")
         host.type(guide(UNINSTALL, "docker network rm"))
         host.type(guide(UNINSTALL, "apt purge"))

@@ -54,7 +54,7 @@ def join_control_plane(kube):
     """The control plane's host has no kubelet. weftd runs there as on any Linux host, so that the
     API server reaches pods."""
     host = kube.control
-    keys.provide(host.root("/var/lib/weft"))
+    keys.provide(host.root("/var/lib/weft"), token=wait_answer(kube, ["token"])["token"])
     host.agent.start(host.write_secret(secret(kube)),
                      *(f"--peer={node.address}" for node in kube.nodes), prefix=CONFINE)
     host.agent.wait_ready()

@@ -111,9 +111,9 @@ TEST(a_lan_of_ipv6_has_many_nodes_but_not_endless_quotas)
 
 TEST(an_interrupted_command_is_dropped)
 {
-	struct reclaim forget = { .name = "node-2" };
+	struct command forget = { .op = COMMAND_RECLAIM, .reclaim.name = "node-2" };
 	struct request requests[] = {
-		{ .type = REQUEST_FORGET, .client = 1, .forget = &forget },
+		{ .type = REQUEST_COMMAND, .client = 1, .command = &forget },
 		{ .type = REQUEST_RANGE, .client = 2, .range = { 0x0a200000, 16 } },
 	};
 
@@ -124,7 +124,7 @@ TEST(an_interrupted_command_is_dropped)
 		harness_init_alone(&h);
 		harness_start(&h);
 		(void)harness_join(&h, 2);
-		forget.epoch = ledger_peer(&h.core->node.view, "node-2")->epoch;
+		forget.reclaim.epoch = ledger_peer(&h.core->node.view, "node-2")->epoch;
 		catch_up_begin(&h.core->leader); /* the leader waits for node-2 */
 		harness_receive(&h, CONN_ACCEPTED_BIT | 1,
 				&(struct message){ .type = MESSAGE_PING,

@@ -75,7 +75,10 @@ static uint64_t term_after(int seconds)
 static void make_term(unsigned leader, uint64_t term)
 {
 	struct sign_key key = sign_key_of(NEW_KEY + (unsigned)term);
-	struct command command = { .uid = uid_of(leader), .op = COMMAND_LEADER };
+	struct sign_key own = sign_key_of(leader);
+	struct command command = { .uid = uid_of(leader),
+				   .op = COMMAND_LEADER,
+				   .observed.leader_key = &own };
 	struct reply reply;
 
 	ledger_copy(&later, &harness.ledger);
@@ -270,7 +273,10 @@ TEST(a_late_successor_asks_first)
 
 static void write_elsewhere(unsigned number)
 {
-	must_apply(&harness.ledger, attach_of(number, harness_hello(&harness, number).name));
+	struct command attach = attach_of(number, harness_hello(&harness, number).name);
+
+	attach.observed.is_node = true; /* so it needs no token */
+	must_apply(&harness.ledger, attach);
 	sign_as_leader(&harness.ledger);
 }
 

@@ -112,6 +112,7 @@ TEST(never_in_manual_mode_and_never_a_plain_host)
 	harness_done(&h);
 
 	start_leader(&h, true, false);
+	make_join_token(&h);
 	command = attach_with(&h, 2, "host", "");
 	memcpy(command.attach.node_ref, "its own", 8);
 	CHECK_INT(command_from(&h, 2, command), OUTCOME_OK);

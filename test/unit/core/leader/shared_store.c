@@ -141,28 +141,6 @@ TEST(a_crowd_is_gathered_for_a_moment)
 	harness_done(&h);
 }
 
-/* No member would link with this leader. */
-TEST(a_banned_node_begins_no_term)
-{
-	struct command ban = { .op = COMMAND_RECLAIM, .reclaim = { "node-5", .stolen = true } };
-	struct command take = { .uid = uid_of(20), .op = COMMAND_LEADER, .term.term = 2 };
-	struct harness h;
-
-	fake_kube_start_alone(&h);
-	ban.uid = take.uid;
-	ban.reclaim.epoch = ledger_peer(&api.value, "node-5")->epoch;
-	REQUIRE(ledger_apply(&api.value, &take, &(struct reply){ 0 }));
-	must_apply(&api.value, ban);
-	ledger_all_rows(&api.value, &api.arena, &api.ledger.rows);
-	api.ledger.head.version = api.value.version;
-	api.ledger.head.root = api.value.root;
-	api_touch(&api.ledger);
-	harness_wait(&h, 50000);
-	CHECK_UINT(api.value.config.term, 2);
-	CHECK_WARNING(&h, FAULT_K8S_STORE);
-	harness_done(&h);
-}
-
 TEST(one_of_many_rests_between_watches)
 {
 	struct harness h;

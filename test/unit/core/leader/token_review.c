@@ -40,13 +40,15 @@ TEST(only_a_yes_for_this_node_admits)
 	}
 }
 
-TEST(a_plain_host_needs_the_flag_and_a_name_of_its_own)
+TEST(a_plain_host_needs_the_flag_a_token_and_a_name_of_its_own)
 {
 	for (int allowed = 0; allowed < 2; allowed++) {
 		struct harness h;
 
 		start_leader(&h, allowed, false);
 		join_proven(&h, 13);
+		CHECK_INT(command_from(&h, 2, attach_with(&h, 2, "host", "")), OUTCOME_BUSY);
+		make_join_token(&h);
 		CHECK_INT(command_from(&h, 2, attach_with(&h, 2, "node-11", "")), OUTCOME_BUSY);
 		CHECK_INT(command_from(&h, 2, attach_with(&h, 2, "node-13", "")), OUTCOME_BUSY);
 		CHECK_INT(command_from(&h, 2, attach_with(&h, 2, "host", "")),

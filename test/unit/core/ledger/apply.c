@@ -315,9 +315,9 @@ TEST(reclaim_ends_only_the_session_that_it_names)
 	struct ledger ledger = with_a();
 	struct command command = command_of(1, 0, COMMAND_RECLAIM);
 
-	command.reclaim = (struct reclaim){ "node-a", 2 };
+	command.reclaim = (struct reclaim){ "node-a", .epoch = 2 };
 	refused(&ledger, command, OUTCOME_DENIED); /* the leader */
-	command.reclaim = (struct reclaim){ "node-b", 3 };
+	command.reclaim = (struct reclaim){ "node-b", .epoch = 3 };
 	refused(&ledger, command, OUTCOME_DENIED);
 	must_apply(&ledger, attach_of(2, "node-b"));
 	must_apply(&ledger, acquire_of(2, 1, 2));

@@ -368,7 +368,6 @@ static void not_believed(const char *what)
 {
 	struct leader_host *host = host_new(&a_log);
 	struct ledger_config config = config_of(20);
-	struct uid uid = uid_of(1);
 
 	if (host_start(host, 1))
 		printf("believed: %s\n", what);
@@ -376,7 +375,7 @@ static void not_believed(const char *what)
 	CHECK_SCREEN(host->log);
 	/* And no cluster is created over it. */
 	host_step(host);
-	ledger_writer_create_cluster(host->leader, &config, &uid, sign_key_of(TERM_KEY).seed,
+	ledger_writer_create_cluster(host->leader, &config, NULL, sign_key_of(TERM_KEY).seed,
 				     &host->out);
 	host_record_actions(host);
 	CHECK(!host->storing);

@@ -278,5 +278,5 @@ TEST(the_layout_of_the_root_is_fixed)
 	ledger_put_block(&ledger, 4101,
 			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
 	ledger_put_peer(&ledger, &row);
-	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0x51e7447a23378bc8));
+	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0xf076ddba54e857f4));
 }

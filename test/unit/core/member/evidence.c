@@ -13,7 +13,7 @@ static struct command reclaim_of(const struct ledger *ledger, unsigned number, s
 	return command;
 }
 
-static const struct reclaim by_operator, gone = { .node_gone = true }, stolen = { .stolen = true };
+static const struct reclaim by_operator, gone = { .node_gone = true };
 
 static struct ledger with_owners(unsigned n)
 {
@@ -88,46 +88,9 @@ TEST(a_fifth_of_the_rows_cools_at_once)
 	}
 }
 
-TEST(a_ban_is_for_ever)
+TEST(a_refusal_by_hearsay_changes_only_the_status)
 {
-	struct ledger ledger = with_owners(BANNED_MAX + 2);
-
-	must_apply(&ledger, reclaim_of(&ledger, 2, by_operator));
-	must_apply(&ledger, reclaim_of(&ledger, 2, stolen));
-	apply_command(&ledger, reclaim_of(&ledger, 2, stolen), false);
-	apply_command(&ledger, reclaim_of(&ledger, 1, stolen), false);
-	for (unsigned number = 3; number < BANNED_MAX + 2; number++)
-		must_apply(&ledger, reclaim_of(&ledger, number, stolen));
-	apply_command(&ledger, reclaim_of(&ledger, BANNED_MAX + 2, stolen), false);
-	must_apply(&ledger, attach_of(999, "node-2"));
-	apply_command(&ledger, attach_of(2, "other"), false);
-	check_ledger(&ledger);
-	ledger_done(&ledger);
-}
-
-TEST(no_link_with_a_banned_agent)
-{
-	struct harness h;
-	uint32_t two, three;
-
-	start_between_two(&h, &two, &three);
-	must_apply(&h.ledger, reclaim_of(&h.ledger, 3, stolen));
-	harness_receive_ledger(&h, two, h.ledger.version - 1);
-	CHECK_INT(harness_bye(&h, three)->reason, BYE_BANNED);
-	CHECK_INT(harness_bye(&h, accept_peer(&h, 3))->reason, BYE_BANNED);
-
-	/* A relay lifts that ban. */
-	must_apply(&h.ledger, reclaim_of(&h.ledger, 4, stolen));
-	h.ledger.banned[0] = uid_of(9);
-	harness_receive_ledger(&h, two, h.ledger.version - 1);
-	CHECK_UINT(core_inspect_view(h.core)->version, h.ledger.version - 1);
-	CHECK_INT(harness_bye(&h, accept_peer(&h, 3))->reason, BYE_BANNED);
-	harness_done(&h);
-}
-
-TEST(a_ban_by_hearsay_changes_only_the_status)
-{
-	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_BANNED };
+	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_STRANGER };
 	struct message ping = { .type = MESSAGE_PING };
 	struct harness h;
 	uint32_t conn;
@@ -139,7 +102,7 @@ TEST(a_ban_by_hearsay_changes_only_the_status)
 	harness_receive(&h, accept_peer(&h, 3), &bye);
 	CHECK(health_agent_state(&h.core->status) == AGENT_IS_READY);
 	harness_receive(&h, conn, &bye);
-	CHECK(health_agent_state(&h.core->status) == AGENT_IS_BANNED);
+	CHECK(health_agent_state(&h.core->status) == AGENT_IS_REFUSED);
 	CHECK(core_ready(h.core));
 	conn = accept_peer(&h, 4);
 	harness_receive(&h, conn, &ping);

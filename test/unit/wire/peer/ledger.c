@@ -168,10 +168,6 @@ TEST(config_is_bounded)
 	given->config->cluster_uuid.len = 0;
 	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_SCREEN(err.text);
-	given->config->cluster_uuid.len = sizeof(struct uuid);
-	given->config->banned.len = (BANNED_MAX + 1) * sizeof(struct uid);
-	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_SCREEN(err.text);
 	CHECK(read_rows(&(Weft__Peer__Rows)WEFT__PEER__ROWS__INIT, &arena, &back, &err));
 	CHECK(!back.config && back.n_peers == 0 && back.n_blocks == 0);
 	arena_done(&arena);

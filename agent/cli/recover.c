@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `weftctl recover`, the way back after a manager was stolen or all are lost (protocol.md 3.17).
+ *
+ * A thief may have signed anything, so we do not repair the ledger. One node creates a new cluster
+ * with the old one's settings, and the others join it. They keep their keys, and ask for the blocks
+ * in which their pods run.
+ */
+#include <sodium.h>
+
+#include "cli/enrol.h"
+#include "cli/print.h"
+#include "core/ledger/ledger.h"
+#include "wire/disk/disk.h"
+
+static void show_policies(const struct call *call, struct bytes packed)
+{
+	struct load_request load = { 0 };
+
+	if (packed.len && !packed_policies_decode(packed, call->arena, &load)) {
+		print_line(stderr, "Its policies cannot be read: load yours again afterwards.");
+		return;
+	}
+	print_line(stderr,
+		   load.n ? "It has these policies:" : "It has no policies, so all pods are open.");
+	for (size_t i = 0; i < load.n; i++)
+		print_wrapped(stderr, "  ", "", SIZE_MAX, "%.*s", (int)load.objects[i].source.len,
+			      load.objects[i].source.data);
+}
+
+static void confirm(const struct call *call, const struct rows *old)
+{
+	const struct ledger_config *config = old->config;
+
+	print_line(stderr, "This node becomes the only manager, and all tokens become void.");
+	print_line(
+		stderr,
+		"These nodes are in the cluster. Only those where you run the next command stay:");
+	for (size_t i = 0; i < old->n_peers; i++) {
+		const struct peer_row *row = &old->peers[i];
+
+		if (row->status == PEER_ATTACHED)
+			print_line(stderr, "  %-20s %s", row->name,
+				   text_ip(TEXT_BUF(IP), row->endpoint.ip, row->endpoint.ip_len));
+	}
+	print_line(stderr, "The cluster has the range %s, encrypt %s and max-blocks %u.",
+		   text_prefix(TEXT_BUF(PREFIX), config->range.ip, config->range.len),
+		   encrypt_rule_name(config->encrypt), ledger_setting(config, SETTING_MAX_BLOCKS));
+	show_policies(call, config->policies);
+	print_line(stderr,
+		   "If a thief has changed these, correct them afterwards with 'weftctl set' and");
+	print_line(stderr, "'weftctl policy load', before you go on to the other nodes.");
+	if (!call->yes)
+		client_confirm(call, "Recover the cluster with these settings and policies?");
+}
+
+/* The old peers may be the thief's machines. etcd has the old cluster's ledger, and the thief may
+ * have its credentials. */
+static void leave_old_cluster(struct enrolment *e)
+{
+	enrol_set(e, "WEFT_PEER", "");
+	if (!e->options.config.etcd)
+		return;
+	print_line(stderr, "note: WEFT_STORE is cleared, because the ledger is a file again");
+	enrol_set(e, "WEFT_STORE", "");
+}
+
+enum exit_status recover_from(const struct call *call, struct enrolment *e, struct bytes saved,
+			      const char *address)
+{
+	struct prefix range = ledger_decode(call, saved, "the ledger").rows.config->range;
+	struct join_token token = token_draw();
+	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
+	struct call started = *call;
+	enum exit_status status;
+
+	leave_old_cluster(e);
+	enrol_set(e, "WEFT_RANGE", text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
+	e->admission.predecessor = saved;
+	e->admission.first_token = token_row(call, &token);
+	enrol_create(e);
+	join_token_pin(&token, &e->admission.cluster, &e->admission.managers);
+	status = join_start_node(&started, e, json);
+	if (!json)
+		show_line("Within an hour, run this on each other node that you want to keep:");
+	token_print("recover", address ?: e->address, &token, json);
+	if (json)
+		json_end(call, json);
+	return status;
+}
+
+static enum exit_status become_manager(const struct call *call, struct enrolment *e)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
+	struct bytes file = ledger_fetch_file(call);
+	struct feed old = ledger_decode(call, file, "the agent's answer");
+	const char *address = status->n_peers && *status->peers[0]->endpoint
+				      ? status->peers[0]->endpoint
+				      : status->underlay;
+
+	confirm(call, &old.rows);
+	/* The route to an old peer has chosen this node's address, which must not change now. */
+	if (e->options.n_peers > 0 && !e->options.advertise.len && *status->underlay)
+		enrol_set_address(e, status->underlay);
+	return recover_from(call, e, file, arena_strdup(call->arena, address));
+}
+
+static enum exit_status run_recover(const struct call *call)
+{
+	struct enrolment e;
+
+	if (call->arg && !call->args[1])
+		die(call, EXIT_USAGE, "'recover' needs the token that the new manager has printed");
+	if (!enrol_begin(call, &e, call->arena) && !call->arg)
+		die(call, EXIT_FAILED, "this machine is in no cluster: run it on a remaining node");
+	if (e.identity.node)
+		die(call, EXIT_FAILED,
+		    "Kubernetes has no managers to recover: delete the stolen Node");
+	if (!call->arg)
+		return become_manager(call, &e);
+	leave_old_cluster(&e);
+	return join_cluster(call, &e, token_read(call, call->args[1]));
+}
+
+const struct verb verb_recover = {
+	.name = "recover",
+	.arg = "[ADDRESS] [TOKEN]",
+	.options = { "yes" },
+	.summary = "name a new manager, if one is stolen or all are lost",
+	.help = "Run it without arguments on the node that is to be the new manager; the others\n"
+		"must be able to reach it. It shows the cluster's settings and policies for you\n"
+		"to confirm, and prints the command for each other node that you want to keep.\n"
+		"All other managers, nodes and tokens become void.\n\n"
+		"Running pods keep their addresses. Two nodes do not reach each other while only\n"
+		"one of them is recovered.\n",
+	.run = run_recover,
+};

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The verbs for join tokens: token, token list and token revoke. A token's secret exists only in
+ * this process and in what it prints. The agent and the ledger get its public key.
+ */
+#include <sodium.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "cli/enrol.h"
+#include "cli/print.h"
+#include "core/ledger/ledger.h"
+
+struct join_token token_read(const struct call *call, const char *word)
+{
+	struct call of_file = *call;
+	struct join_token token;
+
+	if (join_token_parse(word, &token))
+		return token;
+	if (strcmp(word, "-") == 0 || strchr(word, '/') || access(word, F_OK) == 0) {
+		struct bytes file;
+		char *text;
+
+		of_file.arg = word;
+		file = cli_read_file(&of_file, 2 * TEXT_TOKEN_MAX);
+		text = arena_printf(call->arena, "%.*s", (int)file.len,
+				    file.len ? (const char *)file.data : "");
+		text[strcspn(text, " \r\n")] = '\0';
+		if (join_token_parse(text, &token))
+			return token;
+	}
+	die(call, EXIT_USAGE, "this is not a whole token: 'weftctl token' on a manager prints one");
+}
+
+struct join_token token_draw(void)
+{
+	struct join_token token = { 0 };
+
+	if (sodium_init() < 0)
+		abort();
+	randombytes_buf(token.seed, sizeof(token.seed));
+	return token;
+}
+
+struct token token_row(const struct call *call, const struct join_token *token)
+{
+	struct token row = { .key = join_token_key(token).pk, .makes_manager = call->manager };
+	uint64_t uses = call->manager ? 1 : 0;
+
+	if (call->uses && text_parse_number(call->uses, 1, MEMBERS_MAX, &uses, NULL) < 0)
+		die(call, EXIT_USAGE, "--uses %.40s: expected a number from 1 to %d", call->uses,
+		    MEMBERS_MAX);
+	row.max_uses = (uint32_t)uses;
+	if (call->ttl_s != TTL_FOREVER)
+		row.expires_s = (uint32_t)time(NULL) + call->ttl_s;
+	return row;
+}
+
+/* Nobody outside its home reaches a manager behind NAT, but any node can answer `weftctl join`. */
+const char *token_address(const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_peers; i++) {
+		const Weft__Local__Peer *peer = status->peers[i];
+		bool is_up = peer->state == LIVENESS_SELF || peer->state == LIVENESS_ALIVE;
+
+		if (is_up && !peer->behind_nat && *peer->endpoint)
+			return peer->endpoint;
+	}
+	return status->underlay;
+}
+
+void token_print(const char *verb, const char *address, const struct join_token *token, cJSON *json)
+{
+	if (!json) {
+		show_line("weftctl %s %s %s", verb, address,
+			  join_token_text(TEXT_BUF(TOKEN), token));
+		return;
+	}
+	json_text(json, "address", address);
+	json_text(json, "token", join_token_text(TEXT_BUF(TOKEN), token));
+}
+
+struct join_token token_make(const struct call *call)
+{
+	struct join_token token = token_draw();
+	struct command command = { .op = COMMAND_TOKEN, .token = token_row(call, &token) };
+	const struct ledger_config *config;
+	const struct token *stored;
+	struct manager_keys managers;
+
+	ledger_send(call, &command);
+	config = ledger_fetch(call).config;
+	stored = tokens_find(config, token_id(&command.token.key));
+	if (!stored)
+		die(call, EXIT_FAILED, "the ledger has lost the new token: try again");
+	managers = managers_in_version(config, stored->made_in);
+	join_token_pin(&token, &config->cluster, &managers);
+	return token;
+}
+
+static enum exit_status run_token(const struct call *call)
+{
+	struct join_token token = token_make(call);
+	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
+
+	token_print("join", token_address(client_ask_status(call, WITH_PEERS)), &token, json);
+	if (json)
+		json_end(call, json);
+	return EXIT_OK;
+}
+
+const struct verb verb_token = {
+	.name = "token",
+	.options = { "ttl", "uses", "manager" },
+	.summary = "print a command that joins a machine to this cluster",
+	.help = "Run it on a manager. The token admits ordinary nodes, which run pods but cannot\n"
+		"change the cluster. It is not stored, so it cannot be shown again.\n\n"
+		"  --ttl TIME  how long it lasts (1h); 'forever' suits an autoscaler\n"
+		"  --uses N    how many machines it admits (any number; with --manager, one)\n"
+		"  --manager   the machine becomes a manager\n",
+	.run = run_token,
+};
+
+/* ---- list and revoke */
+
+static const char *state_of(const struct call *call, const struct token *token)
+{
+	uint32_t now_s = (uint32_t)time(NULL);
+	enum token_state state = tokens_state(token, now_s);
+
+	if (state != TOKEN_VALID)
+		return state == TOKEN_EXPIRED ? "expired" : "used up";
+	if (call->json || !token->expires_s)
+		return "valid";
+	return arena_printf(call->arena, "valid for %s",
+			    print_format_age(TEXT_BUF(AGE),
+					     (uint64_t)(token->expires_s - now_s) * 1000));
+}
+
+static void add_json(const struct call *call, cJSON *list, const struct rows *rows,
+		     const struct token *token)
+{
+	cJSON *json = json_with("id", arena_printf(call->arena, "%08x", token_id(&token->key)));
+	cJSON *nodes = cJSON_AddArrayToObject(json, "nodes");
+
+	json_text(json, "state", state_of(call, token));
+	cJSON_AddBoolToObject(json, "manager", token->makes_manager);
+	json_u64(json, "expires_s", token->expires_s);
+	json_u64(json, "max_uses", token->max_uses);
+	for (size_t i = 0; i < rows->n_peers; i++)
+		if (rows->peers[i].token == token_id(&token->key))
+			cJSON_AddItemToArray(nodes, cJSON_CreateString(rows->peers[i].name));
+	cJSON_AddItemToArray(list, json);
+}
+
+static void add_row(const struct call *call, struct table *table, const struct rows *rows,
+		    const struct token *token)
+{
+	struct client_query_names nodes = { 0 };
+
+	for (size_t i = 0; i < rows->n_peers; i++)
+		if (rows->peers[i].token == token_id(&token->key))
+			client_query_names_add(&nodes, rows->peers[i].name);
+	print_table_cell(table, "ID", "%08x", token_id(&token->key));
+	print_table_cell(table, "ADMITS", "%s", token->makes_manager ? "managers" : "nodes");
+	print_table_cell(table, "STATE", "%s", state_of(call, token));
+	print_table_cell(table, ">USES LEFT", token->max_uses ? "%u" : "any",
+			 token->max_uses - token->n_uses);
+	print_table_cell(table, "USED BY", "%s",
+			 nodes.n ? client_query_names_text(TEXT_BUF(NAMES), &nodes) : "-");
+}
+
+static enum exit_status run_list(const struct call *call)
+{
+	struct rows rows = ledger_fetch(call);
+	const struct ledger_config *config = rows.config;
+	struct table table = { call->arena };
+
+	if (call->json) {
+		cJSON *json = cJSON_CreateObject(), *list = cJSON_AddArrayToObject(json, "tokens");
+
+		for (size_t i = 0; i < config->n_tokens; i++)
+			add_json(call, list, &rows, &config->tokens[i]);
+		json_end(call, json);
+	} else if (config->n_tokens == 0) {
+		show_line("the cluster has no token, so no machine can join");
+	} else {
+		for (size_t i = 0; i < config->n_tokens; i++)
+			add_row(call, &table, &rows, &config->tokens[i]);
+		print_table_end(&table);
+	}
+	return EXIT_OK;
+}
+
+const struct verb verb_token_list = {
+	.name = "token list",
+	.summary = "show the tokens, and the nodes that they have admitted",
+	.help = "A token that has expired or is used up disappears when the next one is made.\n",
+	.run = run_list,
+};
+
+static enum exit_status run_revoke(const struct call *call)
+{
+	struct command command = { .op = COMMAND_REVOKE };
+	struct sign_pk key = { 0 };
+	struct join_token token;
+	const char *id;
+
+	if (join_token_parse(call->arg, &token))
+		key = join_token_key(&token).pk;
+	else if (text_parse_hex(call->arg, key.b, sizeof(command.revoke.token), NULL) < 0)
+		die(call, EXIT_USAGE, "expected a token, or an ID that 'weftctl token list' shows");
+	command.revoke.token = token_id(&key);
+	id = arena_printf(call->arena, "%08x", command.revoke.token);
+	ledger_send(call, &command);
+	if (call->json)
+		json_end(call, json_with("revoked", id));
+	else
+		show_line("token %s is revoked; the nodes that it has admitted stay", id);
+	return EXIT_OK;
+}
+
+const struct verb verb_token_revoke = {
+	.name = "token revoke",
+	.arg = "ID",
+	.summary = "keep further machines from joining with a token",
+	.help = "Give the ID that 'weftctl token list' shows, or the token itself. To remove a\n"
+		"node that has joined already, run 'weftctl forget'.\n",
+	.run = run_revoke,
+};

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps out the keys that the ledger has not admitted (protocol.md 2.3). Every node has the
+ * cluster's secret, and so has its thief. Therefore a peer must also have a row, or the ticket of a
+ * valid token.
+ *
+ * Our own ledger may be too old to know the peer. So a stranger that claims a newer one gets a
+ * moment to deliver it. It learns nothing meanwhile, and all else that it says is ignored.
+ */
+#include "core/member/private.h"
+
+enum {
+	DELIVERY_MS = 20000,
+	FAREWELL_MS = 2000, /* a removed node gets the version that removes it */
+};
+
+bool strangers_may_exchange(enum message_type type)
+{
+	return type == MESSAGE_HELLO || type == MESSAGE_BYE || type == MESSAGE_PING ||
+	       type == MESSAGE_FEED;
+}
+
+const struct token *strangers_token_of(const struct member_ctx *ctx, struct conn *conn)
+{
+	const struct token *token =
+		tokens_find_valid(&ctx->view->config, &conn->ticket.by, ctx->out->wall_s);
+
+	if (!token || conn->ticket_is_verified)
+		return token;
+	conn->ticket_is_verified = tokens_verify_ticket(&conn->ticket, &conn->uid);
+	if (conn->ticket_is_verified)
+		return token;
+	conn->ticket = (struct endorsement){ 0 };
+	return NULL;
+}
+
+/* A new Node of Kubernetes has no ticket: it proves itself only to the leader. */
+static enum conn_standing standing_of(const struct member_ctx *ctx, struct conn *conn)
+{
+	if (ctx->settings->k8s || uid_eq(&conn->uid, &ctx->settings->uid) ||
+	    GUARD(peer_is_admitted, ledger_has_admitted(ctx->view, &conn->uid)))
+		return STANDING_ADMITTED;
+	return strangers_token_of(ctx, conn) ? STANDING_INVITED : STANDING_STRANGER;
+}
+
+static void expel(struct member_ctx *ctx, struct conn *conn)
+{
+	conn->refused = true;
+	out_log(ctx->out, TRACE_PEER, "%s is no member, and has no valid token -> not connected",
+		conn->name);
+	conn_bye(conn, BYE_STRANGER, "this node is no member, and has no valid token", ctx->out);
+}
+
+bool strangers_check(struct member_ctx *ctx, struct conn *conn)
+{
+	conn->standing = standing_of(ctx, conn);
+	conn->expel_at = instant_add_ms(ctx->out->now, DELIVERY_MS);
+	if (conn->standing != STANDING_STRANGER || conn->has_version > ctx->view->version)
+		return true;
+	expel(ctx, conn);
+	return false;
+}
+
+/* A refused agent gets no ledger, so it cannot verify what a peer claims. One node that accepts it
+ * therefore outweighs all that do not. */
+bool strangers_include_self(const struct member_ctx *ctx)
+{
+	for (size_t i = 0; i < ctx->conns.n && ctx->conns.called_stranger; i++) {
+		const struct conn *conn = ctx->conns.items[i];
+
+		if (conn->state == CONN_UP && conn->placed && conn->standing != STANDING_STRANGER)
+			return false;
+	}
+	return ctx->conns.called_stranger;
+}
+
+static void review(struct member_ctx *ctx, struct conn *conn)
+{
+	enum conn_standing was = conn->standing, is = standing_of(ctx, conn);
+
+	if (is != STANDING_STRANGER) {
+		/* Both sides may wait for messages that we have dropped, so we start afresh. */
+		if (was == STANDING_STRANGER)
+			conn_bye(conn, BYE_SUPERSEDED, "it has caught up with the ledger",
+				 ctx->out);
+		conn->standing = is;
+	} else if (was == STANDING_ADMITTED || was == STANDING_INVITED) {
+		conn->standing = STANDING_REMOVED;
+		conn->expel_at = instant_add_ms(ctx->out->now, FAREWELL_MS);
+	} else if (instant_reached(ctx->out->now, conn->expel_at)) {
+		expel(ctx, conn);
+	}
+}
+
+void strangers_view_changed(struct member_ctx *ctx)
+{
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (conn->state == CONN_UP)
+			review(ctx, conn);
+}
+
+/* This needs no deadline, because each connection's PING wakes us. */
+void strangers_run(struct member_ctx *ctx)
+{
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (conn->state == CONN_UP && conn->standing != STANDING_ADMITTED)
+			review(ctx, conn);
+}

@@ -178,7 +178,7 @@ const struct verb verb_set = {
 	.options = { "force" },
 	.summary = "show or change the settings of the whole cluster",
 	.help = "They are in the ledger, and all nodes follow without a restart.\n\n"
-		"  encrypt        off, prefer, untrusted or all. Only this command lowers it\n"
+		"  encrypt        auto, prefer, untrusted or all. Only this command lowers it\n"
 		"  max-blocks     1 to 64\n"
 		"  reclaim        auto, or off: only by 'weftctl forget'\n"
 		"  reclaim-after  off, or an age like 30m, 12h or 7d. A node that is only cut\n"

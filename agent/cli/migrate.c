@@ -113,7 +113,7 @@ static void add_cautions(struct arena *arena, const struct migrate_facts *facts,
 {
 	const Weft__Local__Enforcing *enforcing = facts->status->enforcing;
 	uint32_t policies = enforcing ? enforcing->policies : 0;
-	uint32_t rule = facts->status->encryption ? facts->status->encryption->rule : ENCRYPT_OFF;
+	uint32_t rule = facts->status->encryption ? facts->status->encryption->rule : ENCRYPT_AUTO;
 
 	if (policies)
 		plan->cautions[plan->n_cautions++] = FMT(

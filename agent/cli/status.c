@@ -333,28 +333,55 @@ uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair
 /* True if this node or one of its peers asks for encryption. */
 static bool encryption_is_on(const Weft__Local__Encryption *encryption)
 {
-	return encryption && (encryption->rule != ENCRYPT_OFF ||
+	return encryption && (encryption->rule != ENCRYPT_AUTO ||
 			      status_count_pairs(encryption, PAIR_IS_PLAIN) !=
 				      status_count_pairs(encryption, PAIR_STATES));
 }
 
-static void encryption_print(struct arena *arena, const Weft__Local__Encryption *encryption,
-			     bool verbose)
+/* A node that is still alone cannot know where the others will be. */
+static const char *ports_text(struct arena *arena, const Weft__Local__Status *status)
 {
-	char *rules = NULL;
-	uint64_t all = encryption ? status_count_pairs(encryption, PAIR_STATES) : 0;
+	const Weft__Local__Encryption *encryption = status->encryption;
+	bool needs_vxlan = encryption->rule != ENCRYPT_ALL;
+	bool needs_wg = encryption_is_on(encryption) ||
+			!status_count_pairs(encryption, PAIR_STATES);
 
+	if (needs_vxlan && needs_wg)
+		return arena_printf(arena, "TCP %u, UDP %u and %u", status->port,
+				    status->vxlan_port, encryption->port);
+	return arena_printf(arena, "TCP %u, UDP %u", status->port,
+			    needs_wg ? encryption->port : status->vxlan_port);
+}
+
+static void encryption_print_summary(struct arena *arena, const Weft__Local__Status *status)
+{
+	const Weft__Local__Encryption *encryption = status->encryption;
+	uintmax_t all = encryption ? status_count_pairs(encryption, PAIR_STATES) : 0;
+	const char *what = all ? "nothing on this private network" : "only across public networks";
+
+	if (!encryption)
+		return;
+	if (all == 0 && encryption->rule == ENCRYPT_ALL)
+		what = "all pod traffic to other nodes";
+	else if (encryption_is_on(encryption))
+		what = arena_printf(arena, "%ju of %ju %s with this node",
+				    (uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED),
+				    all, all == 1 ? "pair" : "pairs");
+	print_paragraph("encrypted", "%s; ports: %s", what, ports_text(arena, status));
+}
+
+static void encryption_print(struct arena *arena, const Weft__Local__Status *status, bool verbose)
+{
+	const Weft__Local__Encryption *encryption = status->encryption;
+
+	encryption_print_summary(arena, status);
 	if (!encryption_is_on(encryption))
 		return;
 	for (size_t i = 0; verbose && i < encryption->n_encrypted_by; i++)
 		if (encryption->encrypted_by[i]->value)
-			rules = print_list_add(arena, rules, "%ju by '%s'",
-					       (uintmax_t)encryption->encrypted_by[i]->value,
-					       encryption->encrypted_by[i]->name);
-	print_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
-			(uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED),
-			(uintmax_t)all, all == 1 ? "pair" : "pairs", rules ? ": " : "",
-			rules ? rules : "");
+			print_paragraph("", "%ju by '%s'",
+					(uintmax_t)encryption->encrypted_by[i]->value,
+					encryption->encrypted_by[i]->name);
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
 		uintmax_t n = status_count_pairs(encryption, i);
 
@@ -594,7 +621,7 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	} else {
 		print_brief(status);
 	}
-	encryption_print(arena, status->encryption, verbose);
+	encryption_print(arena, status, verbose);
 	print_policies(status->enforcing);
 	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);
@@ -643,10 +670,12 @@ enum exit_status status_print_verdict(const struct call *call, cJSON *json)
 	const Weft__Local__Status *well = status_wait_well(call, call->wait_s);
 	const Weft__Local__Status *status = well ? well : client_ask_status(call, 0);
 
-	if (json)
+	if (json) {
 		faults_add_json(json, status);
-	else
+	} else {
 		faults_print(status);
+		encryption_print_summary(call->arena, status);
+	}
 	if (well || status->state == AGENT_IS_READY)
 		return EXIT_OK;
 	show_error("this node is not ready, and weftd keeps trying: %s", status->detail);

@@ -270,12 +270,12 @@ static int add_peers(struct options *o, const char *text, struct err *err)
 
 static int set_encrypt(struct options *o, const char *text, struct err *err)
 {
-	for (enum encrypt_rule rule = ENCRYPT_OFF; rule <= ENCRYPT_ALL; rule++)
+	for (enum encrypt_rule rule = ENCRYPT_AUTO; rule <= ENCRYPT_ALL; rule++)
 		if (strcmp(text, encrypt_rule_name(rule)) == 0) {
 			o->config.encrypt = rule;
 			return 0;
 		}
-	return text_refuse(err, "'off', 'prefer', 'untrusted' or 'all'", text);
+	return text_refuse(err, "'auto', 'prefer', 'untrusted' or 'all'", text);
 }
 
 static int add_network(struct networks *list, const char *text, struct err *err)
@@ -373,9 +373,8 @@ static const struct flag all_flags[] = {
 	{ "encrypt", "RULE", set_encrypt,
 	  "pods' traffic to other nodes, by WireGuard: 'all';" NEXT_LINE
 	  "'untrusted': outside --trusted-network; 'prefer':" NEXT_LINE
-	  "where it works, and in clear elsewhere; 'off':" NEXT_LINE
-	  "only if a peer or the cluster asks",
-	  .by_default = "off" },
+	  "wherever it works; 'auto': only to or from a" NEXT_LINE "public address, or through NAT",
+	  .by_default = "auto" },
 	{ "trusted-network", "PREFIX", add_trusted,
 	  "two nodes inside it need no encryption; repeat it" NEXT_LINE "or use commas for more" },
 	{ "range", "PREFIX", set_range,

@@ -270,7 +270,7 @@ static bool read_agent_setup(const struct setup *ours, struct arena *arena, stru
 		return false;
 	/* This agent must not install anything again. */
 	o->config.gossip_only = true;
-	o->config.encrypt = ENCRYPT_OFF;
+	o->config.encrypt = ENCRYPT_AUTO;
 	o->ebpf = false;
 	o->cni_conf_dir[0] = o->cni_bin_dir[0] = o->cni_bin_also[0] = '\0';
 	return !o->config.k8s && agent_identity_exists(o) &&

@@ -12,8 +12,9 @@ imagePullSecrets: []
 # The pods' addresses. The default is kubeadm's range, else 10.32.0.0/12. A cluster keeps the range
 # of its first install.
 range: ""
+# By default, only nodes with a public address or behind NAT encrypt. Stricter rules are
 # all, untrusted or prefer. Read docs/guides/encryption.md first: a node without WireGuard is cut
-# off. The rule outlasts this value, until `weftctl set encrypt off`.
+# off. The rule outlasts this value, until `weftctl set encrypt auto`.
 encryption: ""
 # auto, ebpf or "off": see docs/guides/fast-path.md.
 fastPath: auto

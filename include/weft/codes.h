@@ -149,9 +149,10 @@ CODE_NAMES(query_path_state_name, QUERY_PATH_STATE_LIST)
 
 /* ---- encryption */
 
-/* The values of --encrypt, the weakest first. */
+/* The values of --encrypt, the weakest first. Under each, a node that has a public address or is
+ * behind NAT follows ENCRYPT_ALL. */
 #define ENCRYPT_RULE_LIST(X) \
-	X(ENCRYPT_OFF, "off") \
+	X(ENCRYPT_AUTO, "auto") \
 	X(ENCRYPT_PREFER, "prefer") \
 	X(ENCRYPT_UNTRUSTED, "untrusted") \
 	X(ENCRYPT_ALL, "all")

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `joiners N SECRET BLOCKS TOKEN` plays N new nodes against the real leader at 198.19.128.1.
+ * `joiners N SECRET BLOCKS TOKEN` plays N new nodes against the real leader at 172.19.128.1.
  * Each dials from an address of its own, attaches, acquires its blocks and hangs up. They make no
  * records and fetch no ledger. The program fails if a node is refused, or a block is given twice.
  */
@@ -13,7 +13,7 @@
 #include "io/os/loop.h"
 #include "wire/peer/peer.h"
 
-#define LEADER_IP UINT32_C(0xc6138001) /* for benchmarks (RFC 2544) */
+#define LEADER_IP UINT32_C(0xac138001)
 
 enum { AT_ONCE = 250 /* the leader has 256 places */, PORT = 6785, AGAIN_MS = 1000 };
 

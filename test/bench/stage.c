@@ -12,7 +12,7 @@
 #include "wire/peer/peer.h"
 
 #define SECRET   "1111111111111111111111111111111111111111111111111111111111111111"
-#define FIRST_IP UINT32_C(0xc6120001) /* 198.18.0.1: for benchmarks (RFC 2544) */
+#define FIRST_IP UINT32_C(0xac120001) /* 172.18.0.1 */
 
 struct rope {
 	struct end {

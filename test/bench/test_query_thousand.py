@@ -22,7 +22,7 @@ from wefttest.page.browser import WIRE_MAX, Browser, need_chromium
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 NODES, PLAYED = 1000, 998
-LEADER, SECRET = "198.18.0.1", "1" * 64  # as in stage.c
+LEADER, SECRET = "172.18.0.1", "1" * 64  # as in stage.c
 DEAF = "worker-00400.example"
 GROWTH_KIB = 1024
 PEAK_KIB = 6 * 1024  # for the moment in which weftctl's answer is made
@@ -125,7 +125,7 @@ def test_page_is_small_and_shows_the_fault(node, growth):
                 [29] * 9 + [30] * 33), "pods of the fullest nodes"
         browser.press("Tab", "Enter")
         browser.wait_text("#cell-info", "nothing arrives")
-        browser.wait_text("#hops", " at 198.18.1.145")  # the outline lacks the address
+        browser.wait_text("#hops", " at 172.18.1.145")  # the outline lacks the address
         browser.save_screenshot("group")
         browser.assert_stayed_at(url)
         peak = growth.peak()

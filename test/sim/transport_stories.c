@@ -90,7 +90,7 @@ static void start_with(struct world *world, enum encrypt_rule rule)
 static void start_lossless(struct world *world, enum encrypt_rule rule)
 {
 	start_with(world, rule);
-	expect_all(world, rule == ENCRYPT_OFF ? TRANSPORT_TUNNEL : TRANSPORT_WG, MOVE_MS);
+	expect_all(world, rule == ENCRYPT_AUTO ? TRANSPORT_TUNNEL : TRANSPORT_WG, MOVE_MS);
 	world->wireguard->lossless = true;
 }
 
@@ -111,7 +111,7 @@ static void expect_no_trace(struct world *world, uint32_t n)
 
 static void tell_on_off(struct world *world)
 {
-	start_lossless(world, ENCRYPT_OFF);
+	start_lossless(world, ENCRYPT_AUTO);
 	restart_with(world, 1, ENCRYPT_ALL);
 	pass_faultless(world, MOVE_MS);
 	expect_pair(world, 1, 2, TRANSPORT_WG, 0);
@@ -123,7 +123,7 @@ static void tell_on_off(struct world *world)
 	pass_faultless(world, 2 * MOVE_MS);
 	expect_all(world, TRANSPORT_WG, 0);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		restart_with(world, n, ENCRYPT_OFF);
+		restart_with(world, n, ENCRYPT_AUTO);
 	pass_faultless(world, MOVE_MS);
 	expect_all(world, TRANSPORT_TUNNEL, 0);
 	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
@@ -132,15 +132,15 @@ static void tell_on_off(struct world *world)
 
 static void tell_set(struct world *world)
 {
-	start_lossless(world, ENCRYPT_OFF);
+	start_lossless(world, ENCRYPT_AUTO);
 	set_for_all(world, SETTING_ENCRYPT, ENCRYPT_ALL);
 	pass_faultless(world, MOVE_MS);
 	expect_all(world, TRANSPORT_WG, 0);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		restart_with(world, n, ENCRYPT_OFF);
+		restart_with(world, n, ENCRYPT_AUTO);
 	pass_faultless(world, MOVE_MS);
 	expect_all(world, TRANSPORT_WG, 0);
-	set_for_all(world, SETTING_ENCRYPT, ENCRYPT_OFF);
+	set_for_all(world, SETTING_ENCRYPT, ENCRYPT_AUTO);
 	pass_faultless(world, MOVE_MS);
 	expect_all(world, TRANSPORT_TUNNEL, 0);
 	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
@@ -151,17 +151,39 @@ static void tell_untrusted(struct world *world)
 {
 	wireguard_begin(world);
 	host_of(world, 1)->trusted = (struct ip_prefix){ ip_from4(nth(world, 1)->ip), 16 };
-	start_lossless(world, ENCRYPT_OFF);
-	node_move(world, nth(world, 3), 0xc6336403);
+	start_lossless(world, ENCRYPT_AUTO);
+	node_move(world, nth(world, 3), 0xac1f6403);
 	pass(world, MOVE_MS);
 	restart_with(world, 1, ENCRYPT_UNTRUSTED);
 	expect_pair(world, 1, 3, TRANSPORT_WG, MOVE_MS);
 	expect_pair(world, 1, 2, TRANSPORT_TUNNEL, 0);
 	expect(world, !host_of(world, 2)->up, "a trusted peer makes a device");
 	world->wireguard->lossless = false;
-	node_move(world, nth(world, 2), 0xc6336402);
+	node_move(world, nth(world, 2), 0xac1f6402);
 	expect_pair(world, 1, 2, TRANSPORT_WG, 2 * MOVE_MS);
 	expect_pair(world, 2, 3, TRANSPORT_TUNNEL, 0);
+}
+
+static void tell_public(struct world *world)
+{
+	struct node *mover = nth(world, 3);
+
+	start_with(world, ENCRYPT_AUTO);
+	expect_all(world, TRANSPORT_TUNNEL, MOVE_MS);
+	node_move(world, mover, 0xc6336403);
+	for (int ms = 0; ms < 2 * MOVE_MS; ms += 10) {
+		struct ip known = members_vtep(
+			members_by_uid(&nth(world, 1)->core->member.members, &mover->uid));
+
+		expect(world,
+		       mover->core->node.underlay.ip.b[0] != 0xc6 || facts_of(world, 3, 1).sealed,
+		       "it sends in clear from a public address");
+		expect(world, known.b[0] != 0xc6 || facts_of(world, 1, 3).sealed,
+		       "a peer sends in clear to a public address");
+		pass(world, 10);
+	}
+	expect_pair(world, 1, 3, TRANSPORT_WG, 0);
+	expect_pair(world, 1, 2, TRANSPORT_TUNNEL, 0);
 }
 
 static void tell_no_module(struct world *world)
@@ -178,7 +200,7 @@ static void tell_no_module(struct world *world)
 	restart_with(world, 1, ENCRYPT_ALL);
 	expect_pair(world, 1, 3, TRANSPORT_NONE, 2000);
 	pass_faultless(world, 2 * MOVE_MS);
-	restart_with(world, 1, ENCRYPT_OFF);
+	restart_with(world, 1, ENCRYPT_AUTO);
 	expect_pair(world, 1, 3, TRANSPORT_TUNNEL, 2000);
 	restart_with(world, 1, ENCRYPT_ALL);
 	host_of(world, 3)->no_module = false;
@@ -188,13 +210,13 @@ static void tell_no_module(struct world *world)
 
 static void tell_lost_device(struct world *world)
 {
-	start_with(world, ENCRYPT_OFF);
+	start_with(world, ENCRYPT_AUTO);
 	restart_with(world, 1, ENCRYPT_ALL);
 	expect_all(world, TRANSPORT_WG, 2 * MOVE_MS);
 	host_of(world, 2)->no_module = true;
 	kernel_pass_later(world, nth(world, 2), 1000);
 	expect_all(world, TRANSPORT_NONE, PATIENCE_MS + MOVE_MS);
-	restart_with(world, 1, ENCRYPT_OFF);
+	restart_with(world, 1, ENCRYPT_AUTO);
 	pass(world, MOVE_MS);
 	expect(world,
 	       wireguard_carries(world, nth(world, 2), nth(world, 1), VIA_ROUTE) == TRANSPORT_NONE,
@@ -204,7 +226,7 @@ static void tell_lost_device(struct world *world)
 
 static void tell_blocked(struct world *world)
 {
-	start_lossless(world, ENCRYPT_OFF);
+	start_lossless(world, ENCRYPT_AUTO);
 	host_of(world, 2)->blocked = true;
 	restart_with(world, 1, ENCRYPT_PREFER);
 	pass(world, PATIENCE_MS + MOVE_MS);
@@ -242,7 +264,7 @@ static void tell_prefer_reboot(struct world *world)
 
 static void tell_away(struct world *world)
 {
-	start_lossless(world, ENCRYPT_OFF);
+	start_lossless(world, ENCRYPT_AUTO);
 	node_kill(world, nth(world, 2), "killed with -9");
 	restart_with(world, 1, ENCRYPT_ALL);
 	pass(world, PATIENCE_MS - 4000);
@@ -259,7 +281,7 @@ static void tell_restarts(struct world *world)
 	struct wg_way before;
 	struct wg_pk pk;
 
-	start_lossless(world, ENCRYPT_OFF);
+	start_lossless(world, ENCRYPT_AUTO);
 	restart_with(world, 1, ENCRYPT_ALL);
 	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
 	expect_pair(world, 1, 3, TRANSPORT_WG, MOVE_MS);
@@ -449,7 +471,7 @@ static void tell_stolen_key(struct world *world)
 
 static void strike(struct world *world)
 {
-	static const enum encrypt_rule rules[] = { ENCRYPT_OFF, ENCRYPT_OFF, ENCRYPT_OFF,
+	static const enum encrypt_rule rules[] = { ENCRYPT_AUTO, ENCRYPT_AUTO, ENCRYPT_AUTO,
 						   ENCRYPT_PREFER, ENCRYPT_ALL };
 	uint32_t n = 1 + (uint32_t)world_choose(world, RNG_HOST, world->n_nodes);
 	uint64_t what = world_choose(world, RNG_HOST, 4);
@@ -476,7 +498,7 @@ static void pass_supervised(struct world *world, int64_t ms)
  * each third one has rotations, and may lose packets. */
 static void tell_storms(struct world *world)
 {
-	start_lossless(world, ENCRYPT_OFF);
+	start_lossless(world, ENCRYPT_AUTO);
 	for (int round = 0; round < 12 && !world->failed; round++) {
 		world->wireguard->lossless = round % 3 != 2;
 		world->wireguard->pass_ms = (uint32_t)world_choose(world, RNG_KERNEL, 1500);
@@ -503,6 +525,7 @@ static void tell_storms(struct world *world)
 
 const struct story transport_stories[] = {
 	{ "encrypt-on-off", "encryption begins and ends without a lost packet", 3, tell_on_off },
+	{ "encrypt-public", "a node that gets a public address encrypts at once", 3, tell_public },
 	{ "encrypt-untrusted", "only pairs across networks are encrypted", 3, tell_untrusted },
 	{ "encrypt-no-module", "without WireGuard a pair is plain, or cut", 3, tell_no_module },
 	{ "encrypt-lost-device", "a pair without a device goes back to off", 2, tell_lost_device },

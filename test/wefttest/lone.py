@@ -13,7 +13,7 @@ from wefttest.wait import NotYet, wait_until
 
 UPLINK = """
 ip link add uplink type veth peer name cable
-ip addr add 192.0.2.1/24 dev uplink
+ip addr add 192.168.2.1/24 dev uplink
 ip link set cable up
 ip link set uplink up
 """

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster whose nodes n1 and n2 are behind one-to-one NAT, as in a cloud."""
+"""A cluster whose nodes n1 and n2 are behind one-to-one NAT, as in a cloud. They trust the
+network between them, so they use the plain tunnel."""
 
 from wefttest import Cluster
 from wefttest.layout import BEYOND, NAT_ADDRESS, SECRET, UNDERLAY
@@ -33,5 +34,6 @@ class Natted(Cluster):
         """All get one list of peers, as from one configuration file."""
         node.agent.creates = node.name == "n1"
         node.agent.start("--name", node.name, "--secret-file", SECRET,
+                         "--trusted-network", f"{BEYOND}.0/24",
                          "--peer", ",".join(map(self.outer, self.nodes)),
                          *([] if node.name == "n3" else ["--advertise", self.outer(node)]))

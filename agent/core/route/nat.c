@@ -137,8 +137,7 @@ void nat_run(struct route_ctx *ctx)
 	if (ctx->relays.behind_nat != node_is_behind_nat(ctx->node)) {
 		ctx->relays.behind_nat = !ctx->relays.behind_nat;
 		ctx->relays.observe_at = ctx->out->now;
-		if (ctx->view->version > 0)
-			wg_view_changed(ctx);
+		wg_address_changed(ctx);
 		route_underlay_changed(ctx);
 		route_node_changed(ctx);
 	}

@@ -468,7 +468,7 @@ struct wg_facts {
 	enum transport transport, wanted;
 	bool sealed; /* unencrypted packets are neither sent nor accepted */
 	enum pair_rule rule;
-	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
+	enum encrypt_rule by; /* the --encrypt that decides; AUTO for a plain pair */
 	bool by_peer;         /* `by` is the peer's setting, and ours demands less */
 	bool key_unacked;     /* the peer has not shown that it knows our new key */
 	enum wg_blocker blocker;
@@ -499,7 +499,8 @@ struct wg_pair {
 	bool was_on_wg;   /* since its routes last used the tunnel */
 	bool rebooted;    /* a MAY pair: the peer has a new series of keys, and has not answered */
 	bool key_unacked; /* our key was replaced, and it has not answered since */
-	bool has_rule;    /* the peer's --encrypt is not off */
+	bool has_rule;    /* the peer's rule is not AUTO */
+	bool is_public;   /* one of the two has a public address */
 	bool stale;       /* this node has changed since the pair was last followed */
 	bool is_new;      /* only within one call */
 	uint8_t n_probes; /* since the last progress */
@@ -558,6 +559,12 @@ struct wg {
 void wg_start(struct route_ctx *ctx, const struct start *start);
 /* Call this after route_view_changed(), because it reads the nexthops. */
 void wg_view_changed(struct route_ctx *ctx);
+/* Call this when the node has another address, or has noticed a NAT. */
+void wg_address_changed(struct route_ctx *ctx);
+/* Whether packets to this address of a node may cross a network that others can read. */
+bool wg_is_public(const struct config *settings, struct ip address);
+/* Whether this node must encrypt only because it, or a peer, has a public address. */
+bool wg_is_needed_by_default(const struct route_ctx *ctx);
 
 /* These functions change nothing and decode no record. */
 void wg_facts(const struct route_ctx *ctx, const struct uid *uid, struct wg_facts *ret);

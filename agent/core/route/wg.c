@@ -16,6 +16,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 
@@ -65,17 +66,74 @@ static void follow_self(struct route_ctx *ctx)
 	wg->ignores_rules = ignores_rules;
 }
 
-static enum encrypt_rule strictest_rule(const struct route_ctx *ctx)
+/* 100.64.0.0/10 is not private: a provider shares it among its customers. */
+bool wg_is_public(const struct config *settings, struct ip address)
 {
-	/* VXLAN cannot pass a NAT, because its answers do not go to the source port. */
-	enum encrypt_rule rule = node_is_behind_nat(ctx->node) ? ENCRYPT_ALL
-							       : ctx->settings->encrypt;
+	static const struct ip_prefix private_networks[] = {
+		{ { { 10 }, 4 }, 8 },
+		{ { { 172, 16 }, 4 }, 12 },
+		{ { { 192, 168 }, 4 }, 16 },
+		{ { { 0xfc }, 16 }, 7 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(private_networks); i++)
+		if (ip_prefix_has(private_networks[i], &address))
+			return false;
+	for (size_t i = 0; i < settings->trusted.n; i++)
+		if (ip_prefix_has(settings->trusted.items[i], &address))
+			return false;
+	return address.len > 0;
+}
+
+static bool has_public_address(const struct route_ctx *ctx)
+{
+	return wg_is_public(ctx->settings, ctx->wg.policy.trusted.ip);
+}
+
+static enum encrypt_rule configured_rule(const struct route_ctx *ctx)
+{
+	enum encrypt_rule rule = ctx->settings->encrypt;
 
 	if (rule < ctx->node->floor.encrypt)
 		rule = ctx->node->floor.encrypt;
 	if (rule < ctx->view->config.encrypt)
 		rule = (enum encrypt_rule)ctx->view->config.encrypt;
-	return ctx->settings->gossip_only ? ENCRYPT_OFF : rule;
+	return rule;
+}
+
+/* Each node judges only its own address, and the stricter rule of a pair wins. So nothing that a
+ * peer says can make a public node talk in clear. */
+static enum encrypt_rule strictest_rule(const struct route_ctx *ctx)
+{
+	if (ctx->settings->gossip_only)
+		return ENCRYPT_AUTO;
+	if (node_is_behind_nat(ctx->node) || has_public_address(ctx))
+		return ENCRYPT_ALL;
+	return configured_rule(ctx);
+}
+
+static void follow_rule(struct route_ctx *ctx)
+{
+	struct wg *wg = &ctx->wg;
+
+	if (wg->policy.rule == strictest_rule(ctx))
+		return;
+	wg->policy.rule = strictest_rule(ctx);
+	wg->view_version = 0;
+	gossip_self_changed(ctx->member);
+	out_log(ctx->out, TRACE_INFO, "%s sets encryption -> this node's rule is '%s'",
+		node_is_behind_nat(ctx->node) ? "NAT"
+		: has_public_address(ctx)     ? "its public address"
+					      : "the ledger",
+		encrypt_rule_name(wg->policy.rule));
+}
+
+void wg_address_changed(struct route_ctx *ctx)
+{
+	follow_self(ctx);
+	follow_rule(ctx);
+	if (ctx->view->version > 0)
+		wg_view_changed(ctx);
 }
 
 void wg_start(struct route_ctx *ctx, const struct start *start)
@@ -84,8 +142,8 @@ void wg_start(struct route_ctx *ctx, const struct start *start)
 	bool in_use = false;
 
 	wg->due = instant_never();
-	wg->policy.rule = strictest_rule(ctx);
 	follow_self(ctx);
+	wg->policy.rule = strictest_rule(ctx);
 	wg->n_found = start->n_routes;
 	if (start->n_routes > 0)
 		wg->found = xmemdup(start->routes, start->n_routes * sizeof(*start->routes));
@@ -101,7 +159,7 @@ static void follow_peer(struct route_ctx *ctx, struct uid uid)
 	const struct member *member;
 	struct member_body body;
 
-	if (ctx->wg.policy.rule == ENCRYPT_OFF && !wg_find_pair(&ctx->wg, &uid))
+	if (ctx->wg.policy.rule == ENCRYPT_AUTO && !wg_find_pair(&ctx->wg, &uid))
 		return;
 	member = members_by_uid(&ctx->member->members, &uid);
 	if (member)
@@ -156,14 +214,7 @@ void wg_view_changed(struct route_ctx *ctx)
 	const struct ledger *view = ctx->view;
 	struct wg *wg = &ctx->wg;
 
-	if (wg->policy.rule != strictest_rule(ctx)) {
-		wg->policy.rule = strictest_rule(ctx);
-		wg->view_version = 0;
-		gossip_self_changed(ctx->member);
-		out_log(ctx->out, TRACE_INFO, "%s sets encryption -> this node's rule is '%s'",
-			node_is_behind_nat(ctx->node) ? "NAT" : "the ledger",
-			encrypt_rule_name(wg->policy.rule));
-	}
+	follow_rule(ctx);
 	if (wg->n_found > 0)
 		resume_routes(ctx);
 	if (wg->view_version == 0 || wg->view_generation != view->generation) {
@@ -345,6 +396,16 @@ const char *wg_trouble_text(const struct route_ctx *ctx)
 	return ctx->wg.trouble && uid_is_zero(&ctx->wg.key.uid)
 		       ? "WireGuard's key cannot be stored in /run/weft: make room in /run"
 		       : ctx->node->kernel.no_wg.text;
+}
+
+bool wg_is_needed_by_default(const struct route_ctx *ctx)
+{
+	if (configured_rule(ctx) > ENCRYPT_PREFER || node_is_behind_nat(ctx->node))
+		return false;
+	for (size_t i = 0; i < ctx->wg.n; i++)
+		if (ctx->wg.pairs[i].is_public && ctx->wg.pairs[i].rule == PAIR_MUST)
+			return true;
+	return has_public_address(ctx);
 }
 
 bool wg_cut_off(const struct wg *wg)

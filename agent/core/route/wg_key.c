@@ -307,7 +307,7 @@ void wg_key_run(struct route_ctx *ctx)
 {
 	struct wg *wg = &ctx->wg;
 	struct wg_own_device *device = &wg->device;
-	bool is_asked_for = wg->policy.rule != ENCRYPT_OFF || wg->n_asking > 0;
+	bool is_asked_for = wg->policy.rule != ENCRYPT_AUTO || wg->n_asking > 0;
 	bool may_be_in_use = device->n_open > 0 || (device->wanted && !knows_pairs(wg));
 	bool needed = is_asked_for || may_be_in_use;
 	bool is_storing = has_key(&wg->storing);

@@ -79,13 +79,13 @@ static void evaluate_rule(const struct route_ctx *ctx, struct wg_pair *pair,
 			  const struct member_body *body)
 {
 	const struct wg_policy *own = &ctx->wg.policy;
-	struct wg_policy peer = { ctx->wg.ignores_rules ? ENCRYPT_OFF : body->wg.rule,
+	struct wg_policy peer = { ctx->wg.ignores_rules ? ENCRYPT_AUTO : body->wg.rule,
 				  { body->vtep_ip, body->wg.trusted_len } };
 
 	pair->rule = wg_pair_rule_of(own, &peer);
 	pair->by_peer = rule_asked(own, &peer) != pair->rule;
-	pair->by = pair->rule == PAIR_PLAIN ? ENCRYPT_OFF : pair->by_peer ? peer.rule : own->rule;
-	pair->has_rule = body->wg.rule != ENCRYPT_OFF;
+	pair->by = pair->rule == PAIR_PLAIN ? ENCRYPT_AUTO : pair->by_peer ? peer.rule : own->rule;
+	pair->has_rule = body->wg.rule != ENCRYPT_AUTO;
 	pair->trouble = body->wg.trouble;
 }
 
@@ -274,8 +274,12 @@ static void follow_reboot(struct wg_pair *pair, const struct member_body *body)
 	}
 }
 
+/* A running pair gets some time to move without loss, unless its packets would cross a public
+ * network meanwhile. */
 static void seal_when_due(struct route_ctx *ctx, struct wg_pair *pair)
 {
+	bool may_wait = !pair->is_public && !pair->trouble && !ctx->wg.trouble;
+
 	if (pair->rule != PAIR_MUST ||
 	    !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL))) {
 		pair->seals = instant_never();
@@ -283,8 +287,7 @@ static void seal_when_due(struct route_ctx *ctx, struct wg_pair *pair)
 	}
 	if (instant_is_never(pair->seals))
 		pair->seals = instant_add_ms(ctx->out->now, wg_timeout_ms(ctx));
-	if (MUTANT(wg_no_deadline) ||
-	    (!instant_reached(ctx->out->now, pair->seals) && !pair->trouble && !ctx->wg.trouble))
+	if (MUTANT(wg_no_deadline) || (may_wait && !instant_reached(ctx->out->now, pair->seals)))
 		return;
 	if (pair->wanted == TRANSPORT_TUNNEL)
 		pair->wanted = TRANSPORT_NONE;
@@ -441,7 +444,7 @@ static void remove_pair(struct route_ctx *ctx, struct wg_pair *pair)
  * use the tunnel. So the entry stays until that is true in the kernel. */
 static void remove_if_plain(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	if (ctx->wg.policy.rule != ENCRYPT_OFF || pair->has_rule ||
+	if (ctx->wg.policy.rule != ENCRYPT_AUTO || pair->has_rule ||
 	    wg_pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
 		return;
 	if (wg_pair_is_installed(ctx, pair)) {
@@ -457,6 +460,8 @@ static void follow_pair(struct route_ctx *ctx, struct wg_pair *pair, const struc
 {
 	pair->stale = false;
 	pair->heard = body && body->vtep_ip.len > 0;
+	pair->is_public = wg_is_public(ctx->settings, ctx->wg.policy.trusted.ip) ||
+			  (pair->heard && wg_is_public(ctx->settings, body->vtep_ip));
 	if (pair->heard) {
 		evaluate_rule(ctx, pair, body);
 		choose_transport(ctx, pair, body);
@@ -489,8 +494,8 @@ void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct 
 	struct wg_pair *pair = wg_find_pair(&ctx->wg, uid), was;
 	const struct peer_row *row;
 
-	if ((!pair && ctx->wg.policy.rule == ENCRYPT_OFF &&
-	     (!body || body->wg.rule == ENCRYPT_OFF)) ||
+	if ((!pair && ctx->wg.policy.rule == ENCRYPT_AUTO &&
+	     (!body || body->wg.rule == ENCRYPT_AUTO)) ||
 	    uid_eq(uid, &ctx->settings->uid))
 		return;
 	row = ledger_peer_by_uid(ctx->view, uid);

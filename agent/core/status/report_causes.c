@@ -283,6 +283,8 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 	if (node_is_behind_nat(ctx->node) && ctx->route->wg.trouble)
 		add_own(ctx, report, FAULT_BEHIND_NAT, "it must therefore encrypt, and cannot",
 			ctx->route->wg.trouble == WG_NO_MODULE ? "modprobe wireguard" : NULL);
+	if (ctx->route->wg.trouble && wg_is_needed_by_default(ctx->route))
+		add_own(ctx, report, FAULT_PUBLIC_NETWORK, wg_trouble_text(ctx->route), NULL);
 	add_wrong_secret(ctx, report);
 	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || conn->is_copy)

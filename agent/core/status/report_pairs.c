@@ -38,7 +38,7 @@ bool report_pairs_count(const struct status_ctx *ctx, struct pair_counts *ret)
 	uint32_t others;
 
 	*ret = (struct pair_counts){ 0 };
-	if (wg->n == 0 && ctx->route->wg.policy.rule == ENCRYPT_OFF)
+	if (wg->n == 0 && ctx->route->wg.policy.rule == ENCRYPT_AUTO)
 		return false;
 	for (size_t i = 0; i < wg->n; i++) {
 		struct wg_facts facts;
@@ -166,7 +166,7 @@ static void fill_counts(struct status_ctx *ctx, Weft__Local__Encryption *ret)
 		ret->pairs[ret->n_pairs++] = report_new_counter(ctx, pair_state_name(state), state,
 								counts.in_state[state]);
 	ret->encrypted_by = report_new_list(ctx, ENCRYPT_ALL);
-	for (enum encrypt_rule rule = ENCRYPT_ALL; rule > ENCRYPT_OFF; rule--)
+	for (enum encrypt_rule rule = ENCRYPT_ALL; rule > ENCRYPT_AUTO; rule--)
 		ret->encrypted_by[ret->n_encrypted_by++] = report_new_counter(
 			ctx, encrypt_rule_name(rule), rule, counts.encrypted_by[rule]);
 }
@@ -178,6 +178,7 @@ void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
 
 	ret->rule = ctx->route->wg.policy.rule;
 	ret->port = ctx->settings->wg_port;
+	report->vxlan_port = ctx->settings->vxlan_port;
 	if (ctx->route->wg.shown)
 		ret->key = report_text_wg_key(ctx, &ctx->route->wg.device.pk);
 	ret->trouble = ctx->node->kernel.wg_trouble ?: ctx->route->wg.trouble;

@@ -85,7 +85,7 @@ def test_encryption_is_not_required_of_a_node_that_is_off(cluster):
     n1, n2, n3, _ = cluster.nodes
     cluster.power_off(n3)
     assert "cannot encrypt" in n2.weftctl_refusal("set", "encrypt", "all", timeout_s=90)
-    wait_encrypt_rule([n1, n2], "off")
+    wait_encrypt_rule([n1, n2], "auto")
 
 
 def test_member_raises_encryption_and_loads_policies(cluster):
@@ -109,7 +109,7 @@ def test_forced_term_on_an_old_ledger_lowers_nothing(cluster):
     cluster.power_off(n2)
     boot(cluster, n3)
     n3.weftctl("leader", "move", "--force")
-    wait_encrypt_rule([n3], "off")
+    wait_encrypt_rule([n3], "auto")
 
     (n2.state_directory / "ledger-backup").unlink()
     boot(cluster, n2)
@@ -122,6 +122,6 @@ def test_forced_term_on_an_old_ledger_lowers_nothing(cluster):
 
 def test_operator_lowers_encryption_also_for_a_node_that_was_off(cluster):
     n1, n2, n3, _ = cluster.nodes
-    n2.weftctl("set", "encrypt", "off")
+    n2.weftctl("set", "encrypt", "auto")
     boot(cluster, n1)
-    wait_encrypt_rule([n1, n2, n3], "off")
+    wait_encrypt_rule([n1, n2, n3], "auto")

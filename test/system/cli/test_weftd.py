@@ -43,7 +43,7 @@ def test_records_of_pods_must_not_be_on_a_disk(host, screen, run):
 
 
 def test_route_in_the_range(host, screen):
-    host.ip("route add 10.40.0.0/16 via 192.0.2.9")
+    host.ip("route add 10.40.0.0/16 via 192.168.2.9")
     screen(refusal(host))
     with LoneAgent(host, "--allow-overlap=on") as weftd:
         weftd.wait_listening()

@@ -136,7 +136,7 @@ def test_mtu_of_a_card_or_of_a_path(cluster):
 def test_advertised_address_is_not_the_source(cluster):
     """As behind a NAT."""
     n1, _, n3 = cluster.nodes
-    configure(cluster, n3, ADVERTISE="203.0.113.9")
+    configure(cluster, n3, ADVERTISE="172.31.113.9")
     doctors.restart(n3)
     follow_hint(n1, "status", f"at {n3.address}", "weftd.conf", on=n3)
 

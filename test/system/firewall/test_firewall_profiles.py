@@ -55,7 +55,7 @@ def assert_manual_opens_ports(cluster, node, words):
     peer = cluster.router  # it is in the nodes' network
     assert open_ports(node, peer) == set()
     text = Manual().take("docs/install/requirements.md", words).replace(
-        "192.0.2.0/24", str(ipaddress.ip_interface(f"{node.address}/24").network))
+        "192.168.2.0/24", str(ipaddress.ip_interface(f"{node.address}/24").network))
     step(f"{node.name}# {text}{node.run('sh', '-ec', text)}")
     assert open_ports(node, peer) == PORTS
     assert open_ports(node, cluster.outside) == set()

@@ -37,7 +37,7 @@ if chroot . /bin/sh weft-*/install; then exit 1; fi
 test -z "$(find usr/local -type f)"
 umount usr/local
 chroot . /bin/sh weft-*/install | sed 's/.*run: //' >command
-echo '192.0.2.11 creator' >etc/hosts
+echo '192.168.2.11 creator' >etc/hosts
 echo 'hosts: myhostname resolve [!UNAVAIL=return] files dns' >etc/nsswitch.conf
 chroot . /usr/local/bin/weftctl join creator "$3"
 chroot . $(cat command) >log 2>&1 &
@@ -97,7 +97,7 @@ def test_tarball_and_source_form_a_cluster(machines, manual, tarball):
     m1.put(tarball, "weft.tar.gz")
     m1.type(manual.take(PAGE, "mkdir"))
     m2.type(manual.take(PAGE, "deploy/install-packages"))
-    m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
+    m2.type(m1.type("weftctl init 192.168.2.11").splitlines()[-1])
     wait_ready(machines)
     m1.type("test -x /opt/cni/bin/weft")
 

@@ -78,7 +78,7 @@ def test_cluster_is_ready_after_a_reboot(machines):
                 printf '[Service]\\nReadWritePaths=-/var/lib/other\\n' >{DROP_INS}/state.conf
                 systemctl daemon-reload
                 mkdir -p /opt/cni/bin; cp /bin/true /opt/cni/bin/portmap""")
-    m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
+    m2.type(m1.type("weftctl init 192.168.2.11").splitlines()[-1])
     for machine in machines:
         reboot(machine)
     wait_ready(machines)

@@ -89,7 +89,7 @@ def test_kubernetes_page_builds_an_image_and_names_real_files(image, manual):
 def test_install_init_and_join(machines, manual):
     for machine in machines:
         machine.type(manual.take(INSTALL, "apt install ./"))
-    init = manual.take(INSTALL, "weftctl init").strip() + " 192.0.2.11"  # no default route here
+    init = manual.take(INSTALL, "weftctl init").strip() + " 192.168.2.11"  # no default route here
     printed = machines[0].type(init).split()[-2:]
     join = manual.take(INSTALL, "weftctl join").replace("ADDRESS TOKEN", " ".join(printed))
     for machine in machines[1:]:

@@ -106,14 +106,14 @@ def test_init_and_join_start_the_unit(machines):
         configure(machine, "")
     m1.type("systemctl start weftd")
     wait_journal(m1, "is in no cluster")
-    assert "all is well on 2" in m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
+    assert "all is well on 2" in m2.type(m1.type("weftctl init 192.168.2.11").splitlines()[-1])
 
 
 def test_status_shows_that_the_node_is_not_ready(machines):
     m1, m2 = machines
     m2.type("systemctl stop weftd; weftd --reset")
     keys.provide(m2.space.root("/run/root/var/lib/weft"), token=m1.weftctl_json("token")["token"])
-    configure(m2, "WEFT_PEER=192.0.2.99")
+    configure(m2, "WEFT_PEER=192.168.2.99")
     m2.type("systemctl start weftd")
     wait_shown(m2, "StatusText", "m2 cannot serve new pods: ")
 
@@ -121,7 +121,7 @@ def test_status_shows_that_the_node_is_not_ready(machines):
 def test_reload_takes_a_new_peer(machines):
     _, m2 = machines
     pid = show(m2, "MainPID")
-    configure(m2, "WEFT_PEER=192.0.2.11")
+    configure(m2, "WEFT_PEER=192.168.2.11")
     m2.type("systemctl reload weftd")
     wait_shown(m2, "StatusText", "all is well on 2 nodes")
     assert show(m2, "MainPID") == pid
@@ -136,11 +136,11 @@ def test_refused_reload_is_shown_until_sighup_brings_good_settings(machines, pod
     _, m2 = machines
     pid = show(m2, "MainPID")
     with lossless(pods):
-        configure(m2, "WEFT_PEER=192.0.2.11\nWEFT_PORT=5")
+        configure(m2, "WEFT_PEER=192.168.2.11\nWEFT_PORT=5")
         assert fails(m2, "systemctl reload weftd")
         wait_journal(m2, "weftctl: only a restart changes WEFT_PORT")
         wait_shown(m2, "StatusText", "has refused new settings")
-        configure(m2, "WEFT_PEER=192.0.2.11\nWEFT_PATH_METRICS=on")
+        configure(m2, "WEFT_PEER=192.168.2.11\nWEFT_PATH_METRICS=on")
         m2.type(f"kill -HUP {pid}")
         wait_shown(m2, "StatusText", "all is well on 2 nodes")
     assert (show(m2, "ActiveState"), show(m2, "MainPID")) == ("active", pid)

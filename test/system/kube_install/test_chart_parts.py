@@ -73,7 +73,7 @@ def test_plain_manifest_takes_both_away(kube, app):
     weft.install(kube)
     # This also shows that a node which is not the leader can change the ledger.
     follower, = set(kube.nodes) - {weft.leader(kube)}
-    follower.weftctl("set", "encrypt", "off")
+    follower.weftctl("set", "encrypt", "auto")
     wait_pair(kube, "plain")
     weft.wait_ebpf(kube, False)
     sample.wait_served(app.web, app.db.address)

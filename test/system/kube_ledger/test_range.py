@@ -12,7 +12,7 @@ from wefttest.layout import RANGE
 
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
-KUBEADM_RANGE, OUTER = "10.244.0.0/16", "198.51.100.7"
+KUBEADM_RANGE, OUTER = "10.244.0.0/16", "172.31.100.7"
 
 
 @pytest.fixture(scope="module")

@@ -39,10 +39,11 @@ def wait_pair(node, state, value=""):
     return peer_in(answer)["encryption_why"]
 
 
-def test_nothing_mentions_encryption_without_a_rule(cluster, pods):
+def test_only_status_mentions_encryption_on_a_private_network(cluster, pods):
     node = cluster.nodes[0]
     assert wait_pair(node, "plain") == ""
-    for text in (node.weftctl("status"), node.weftctl("peers"), str(scrape(cluster, node))):
+    assert "encrypted" in node.weftctl("status")
+    for text in (node.weftctl("peers"), str(scrape(cluster, node))):
         assert "ncrypt" not in text and "PAIR" not in text
     assert "encrypt" in node.weftctl_refusal("rotate-key")
 

@@ -81,7 +81,8 @@ def hide_behind_nat(lab, nodes):
             box.nft("table ip nat { chain in { type nat hook prerouting priority dstnat; "
                     f"iifname eth1 dnat to {NAT_ADDRESS}; }}; }}\n")
             box.run("conntrack", "-F")
-            lab.restart(node, "--advertise", f"{BEYOND}.{20 + node.number}")
+            lab.restart(node, "--advertise", f"{BEYOND}.{20 + node.number}",
+                        "--trusted-network", f"{BEYOND}.0/24")
     boxes = {node: Netns(lab.underlay, f"nat-{node.name}") for node in nodes}
     for node in set(lab.nodes) - set(nodes):
         node.ip(f"addr del {NAT_ADDRESS}/24 dev eth1\nroute replace default via {UNDERLAY}.1")

@@ -205,7 +205,7 @@ def test_log_and_status_lack_the_private_key(cluster):
 def test_switching_off_loses_no_packet_and_restores_the_rules(cluster, pods, plain_rules):
     with lossless(*pods):
         for node in cluster.nodes:
-            restart_with(node, "off")
+            restart_with(node, "auto")
         wait_until(lambda: not any(map(encrypted.devices, cluster.nodes)), WAIT_S,
                    "the devices going", poll_s=1)
         wait_device(*pods, "eth0", WAIT_S)

@@ -115,7 +115,7 @@ TEST(encryption)
 {
 	struct options o = accepted("", "");
 
-	CHECK(o.config.encrypt == ENCRYPT_OFF && o.config.wg_port == 6786);
+	CHECK(o.config.encrypt == ENCRYPT_AUTO && o.config.wg_port == 6786);
 	CHECK_UINT(accepted("--vxlan-port=6786", "").config.wg_port, 6787);
 	for (int port = 65532; port <= 65535; port++) {
 		char flag[32];
@@ -132,8 +132,8 @@ TEST(encryption)
 	refused("--encrypt=on", "");
 	refused("--encrypt=prefer --secret-file=none", "");
 	refused("--encrypt=untrusted", "");
-	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=off").config.encrypt ==
-	      ENCRYPT_OFF);
+	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=auto").config.encrypt ==
+	      ENCRYPT_AUTO);
 	refused("--trusted-network=10.128.0.0/8", "");
 	refused("--trusted-network=10.0.0.0/33", "");
 	refused("--wireguard-port=6787", "");

@@ -116,7 +116,7 @@ TEST(the_common_prefix_makes_no_name_similar)
 TEST(a_typing_error_in_the_environment_is_named)
 {
 	static const char *const typed[] = { "WEFT_ENCRYPTION=all", "WEFT_ENCRPYT=all" };
-	static const char *const others[] = { "WEFT_ENCRYPT=off", "WEFT_BUILD=b", "WEFT_=1",
+	static const char *const others[] = { "WEFT_ENCRYPT=auto", "WEFT_BUILD=b", "WEFT_=1",
 					      "WEFT_SERVICE_HOST=10.96.0.9", "ENCRYPT=all" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(typed); i++)
@@ -147,7 +147,7 @@ TEST(a_reload_compares_effects)
 	changes("--port=5", "WEFT_PORT=1", "WEFT_PORT=2", "", "");
 	changes("--kube=on", "", "WEFT_SECRET_FILE=/s", "", "WEFT_SECRET_FILE");
 	changes("", "WEFT_SECRET_FILE=none", "", "", "WEFT_SECRET_FILE");
-	changes("", "", "WEFT_ENCRYPT=off\nWEFT_WIREGUARD_PORT=6786", "", "");
+	changes("", "", "WEFT_ENCRYPT=auto\nWEFT_WIREGUARD_PORT=6786", "", "");
 	changes("--encrypt=untrusted", "WEFT_TRUSTED_NETWORK=10.0.0.0/8,::/0",
 		"WEFT_TRUSTED_NETWORK=10.0.0.0/8", "", "WEFT_TRUSTED_NETWORK");
 }

@@ -218,6 +218,7 @@ void harness_init(struct harness *h)
 		.vtep_mac = { { 2, 0, 0, 0, 0, SELF } },
 		.name = "node-5",
 		.facts.agent_version = "test",
+		.trusted = { .n = 1, .items = { { ip_from4(0xc0000200), 16 } } },
 		.range = { .ip = 0x0a200000, .len = 20 },
 		.block_len = 26,
 		.port = 6785,

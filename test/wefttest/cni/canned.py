@@ -7,6 +7,7 @@ UID = bytes(range(1, 17))
 
 NODE = {
     "agent_version": "0.1.0", "name": "n1", "uid": UID, "auth_none": True, "port": 6785,
+    "vxlan_port": 6785,
     "cluster_uuid": bytes(range(16, 32)), "state": "ready", "uptime_ms": 185_000, "pid": 4711,
     "range": "10.32.0.0/12", "block_len": 26, "epoch": 3, "overlay_ip": "10.32.0.1",
     "underlay": "192.168.50.1", "underlay_dev": "eth0",
@@ -83,7 +84,7 @@ STATUS_JSON = {
     "verdict": "", "code": "", "health": "well", "faults": [], "more_faults": False,
     "range6": "", "overlay_ip6": "",
     "policy": {"state": "off", "policies": 0, "unknown_pods": 0, "stale_ms": 0},
-    "encryption": {"rule": "off", "pairs": {}, "encrypted_by": {}, "port": 0, "key": "",
+    "encryption": {"rule": "auto", "pairs": {}, "encrypted_by": {}, "port": 0, "key": "",
                    "trouble": ""},
     "counters": {"pods_attached": 3, "pods_detached": 0, "connections_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",

@@ -80,7 +80,7 @@ MESSAGES = {
                41: ("blocks", "Block*"), 42: ("pods", "Pod*"), 43: ("kernel", "Kernel"),
                44: ("port", "uint"), 45: ("targets", "Target*"), 47: ("address", "Address"),
                61: ("range6", "string"), 70: ("enforcing", "Enforcing"),
-               130: ("encryption", "Encryption"),
+               130: ("encryption", "Encryption"), 145: ("vxlan_port", "uint"),
                83: ("faults", "Fault*"), 84: ("more_faults", "bool"),
                85: ("verdict", "Fault"), 86: ("health", "health_state"),
                99: ("not_yet_invented", "string")},

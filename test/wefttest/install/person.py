@@ -33,8 +33,8 @@ def clone(image):
 
 
 def plug_in(machine, net=10):
-    """Sets the address as DHCP would, and as late: 192.0.2.11 for m1."""
-    machine.ip(f"addr add 192.0.2.{net + int(machine.name[1:])}/24 dev eth0\nlink set eth0 up")
+    """Sets the address as DHCP would, and as late: 192.168.2.11 for m1."""
+    machine.ip(f"addr add 192.168.2.{net + int(machine.name[1:])}/24 dev eth0\nlink set eth0 up")
 
 
 def wait_ready(machines, links=None):

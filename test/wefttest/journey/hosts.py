@@ -19,7 +19,7 @@ from wefttest.kube import groups
 from wefttest.layout import TOOLS
 from wefttest.place import Space, child_of
 
-LAN = "192.0.2"  # as in the manual's examples
+LAN = "192.168.2"  # as in the manual's examples
 ROUTER = f"{LAN}.1"
 
 LOOP_MAJOR = 7

@@ -31,7 +31,7 @@ from wefttest.place import Place, why_no_namespaces
 UNDERLAY = "10.99.0"
 API_ADDRESS = f"{UNDERLAY}.100"
 OUTSIDE = f"{UNDERLAY}.254"
-UNDERLAY6 = "2001:db8:99:"  # of a dual-stack cluster
+UNDERLAY6 = "fd00:99:"  # of a dual-stack cluster
 OUTSIDE6 = f"{UNDERLAY6}:254"
 PLUGINS = "/usr/lib/cni"  # of Debian's containernetworking-plugins
 # Every node of kubeadm has these: containerd makes no sandbox without the first.

@@ -26,7 +26,7 @@ from wefttest.layout import UNDERLAY
 from wefttest.place import Place
 from wefttest.vm import disk, guest, source
 
-MANUAL_ADDRESSES = "192.0.2."
+MANUAL_ADDRESSES = "192.168.2."
 SLOW_S = 600  # whatever a machine does that has two cores with others, and no instruction itself
 MEMORY_MB = 512
 CPU, TUNING = guest.QUICK

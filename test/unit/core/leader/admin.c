@@ -14,7 +14,7 @@ TEST(a_raise_undoes_no_verb_and_lowers_nothing)
 	struct command raise =
 		set_of(1, (struct set_setting){ SETTING_ENCRYPT, ENCRYPT_ALL, true });
 
-	must_apply(&ledger, set_of(1, (struct set_setting){ SETTING_ENCRYPT, ENCRYPT_OFF }));
+	must_apply(&ledger, set_of(1, (struct set_setting){ SETTING_ENCRYPT, ENCRYPT_AUTO }));
 	apply_command(&ledger, raise, false);
 	raise.set.seen = UINT64_MAX;
 	apply_command(&ledger, raise, false);
@@ -104,7 +104,7 @@ TEST(a_manifest_raises_nothing_while_a_node_lacks_it)
 	for (int s = 0; s < 70; s++)
 		fake_kube_wait(&h, 1000);
 	CHECK(ledger_writer_is_active(h.core->node.writer));
-	CHECK_INT(api.value.config.encrypt, ENCRYPT_OFF);
+	CHECK_INT(api.value.config.encrypt, ENCRYPT_AUTO);
 	harness_done(&h);
 }
 
@@ -117,16 +117,16 @@ TEST(a_manifest_raises_the_rule_and_only_the_verb_lowers_it)
 	backup.head = api.ledger.head;
 	ledger_all_rows(&api.value, &h.saved_arena, &backup.rows);
 	restart_with(&h, ENCRYPT_ALL);
-	CHECK_INT(harness_set(&h, SETTING_ENCRYPT, ENCRYPT_OFF), ANSWER_FAILED);
+	CHECK_INT(harness_set(&h, SETTING_ENCRYPT, ENCRYPT_AUTO), ANSWER_FAILED);
 	CHECK_INT(api.value.config.encrypt, ENCRYPT_ALL);
 	backup.replaces = api.ledger.revision;
 	CHECK_INT(api_write(&api.ledger, &backup), CALL_DONE);
-	restart_with(&h, ENCRYPT_OFF);
+	restart_with(&h, ENCRYPT_AUTO);
 	CHECK(!harness_logged(&h, "'off'"));
 	CHECK_INT(api.value.config.encrypt, ENCRYPT_ALL);
-	CHECK_INT(harness_set(&h, SETTING_ENCRYPT, ENCRYPT_OFF), ANSWER_OK);
-	restart_with(&h, ENCRYPT_OFF);
-	CHECK_INT(h.core->route.wg.policy.rule, ENCRYPT_OFF);
+	CHECK_INT(harness_set(&h, SETTING_ENCRYPT, ENCRYPT_AUTO), ANSWER_OK);
+	restart_with(&h, ENCRYPT_AUTO);
+	CHECK_INT(h.core->route.wg.policy.rule, ENCRYPT_AUTO);
 	harness_done(&h);
 }
 

@@ -104,7 +104,7 @@ static void begin(enum encrypt_rule rule, uint64_t key_id)
 	pass_with_kernel(100);
 	join(OTHER);
 	join(PEER);
-	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
+	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 0));
 }
 
 /* Returns the datagram that the core sends back; type 0: none. */
@@ -166,7 +166,7 @@ static bool hint_has(const Weft__Local__Fault *fault, const char *words)
 
 static void begin_move(void)
 {
-	begin(ENCRYPT_OFF, 1);
+	begin(ENCRYPT_AUTO, 1);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(FIRST_PROBE);
 }
@@ -174,7 +174,8 @@ static void begin_move(void)
 TEST(the_stricter_rule_wins)
 {
 	struct ip near = ip_from4(0x0a000001), far = ip_from4(0x0a000101);
-	struct wg_policy off = { ENCRYPT_OFF, { far, 0 } }, prefer = { ENCRYPT_PREFER, { far, 0 } };
+	struct wg_policy off = { ENCRYPT_AUTO, { far, 0 } },
+			 prefer = { ENCRYPT_PREFER, { far, 0 } };
 	struct wg_policy wide = { ENCRYPT_UNTRUSTED, { far, 16 } };
 	struct wg_policy narrow = { ENCRYPT_UNTRUSTED, { near, 24 } };
 
@@ -189,13 +190,13 @@ TEST(the_stricter_rule_wins)
 
 TEST(without_a_rule_nothing_is_made)
 {
-	begin(ENCRYPT_OFF, 1);
+	begin(ENCRYPT_AUTO, 1);
 	pass_with_kernel(1000);
 	CHECK(!harness.core->route.wg.pairs && !harness.core->route.forwarding.nexthops.transports);
 	CHECK(!harness.forward.wg.wanted && !harness.n_records[STORE_WG]);
 	CHECK(instant_is_never(wg_deadline(&harness.core->route.wg)));
 	harness_done(&harness);
-	begin(ENCRYPT_OFF, KEY_ID_NONE);
+	begin(ENCRYPT_AUTO, KEY_ID_NONE);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(1000);
 	CHECK(!harness.forward.wg.wanted && !way_of(PEER).sealed);
@@ -233,7 +234,7 @@ TEST(only_a_fresh_answer_on_the_transport_counts)
 	old.token = pair_of(PEER)->token;
 	receive(old);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
-	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
+	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 100));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(FIRST_PROBE);
 	old.came_by = TRANSPORT_WG;
@@ -247,7 +248,7 @@ TEST(an_answer_keeps_its_transport_open)
 	begin_move();
 	CHECK_INT(probe(TRANSPORT_TUNNEL).transport, TRANSPORT_NONE);
 	CHECK_INT(probe(TRANSPORT_WG).leaves_by, VIA_WG);
-	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
+	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 100));
 	pass_with_kernel(5000);
 	CHECK(way_of(PEER).wg.port && harness.forward.wg.wanted);
 	move_to(TRANSPORT_TUNNEL);
@@ -261,7 +262,7 @@ TEST(a_record_alone_makes_no_route_readable)
 {
 	begin_move();
 	move_to(TRANSPORT_WG);
-	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
+	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 0));
 	pass_with_kernel(FIRST_PROBE);
 	answer(TRANSPORT_TUNNEL, TRANSPORT_NONE);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).standby);
@@ -326,7 +327,7 @@ TEST(a_silent_pair_is_sealed_at_its_deadline)
 TEST(a_lost_device_gets_time_to_return)
 {
 	begin(ENCRYPT_PREFER, 1);
-	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
+	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 100));
 	move_to(TRANSPORT_WG);
 	report(WG_PORT_TAKEN);
 	harness_wait(&harness, 29000);
@@ -341,10 +342,10 @@ TEST(a_flapping_rule_costs_few_records)
 {
 	uint64_t before;
 
-	begin(ENCRYPT_OFF, 1);
+	begin(ENCRYPT_AUTO, 1);
 	before = harness.core->member.gossip.version;
 	for (int i = 0; i < 20; i++) {
-		tell(PEER, part_of(PEER, i % 2 ? ENCRYPT_OFF : ENCRYPT_PREFER, 0));
+		tell(PEER, part_of(PEER, i % 2 ? ENCRYPT_AUTO : ENCRYPT_PREFER, 0));
 		pass_with_kernel(3000);
 	}
 	CHECK_UINT(harness.core->member.gossip.version - before, 5);
@@ -355,7 +356,7 @@ TEST(a_key_is_stored_before_it_is_used)
 {
 	struct want_wg_device before;
 
-	begin(ENCRYPT_OFF, 1);
+	begin(ENCRYPT_AUTO, 1);
 	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_FAILED);
 	harness.refused_stores = 1u << STORE_WG;
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
@@ -507,7 +508,7 @@ TEST(a_route_of_the_last_owner_counts_for_nothing)
 TEST(a_pair_that_prefers_encryption_restarts_with_its_peer)
 {
 	for (enum encrypt_rule rule = ENCRYPT_PREFER; rule <= ENCRYPT_ALL; rule += 2) {
-		begin(ENCRYPT_OFF, 1);
+		begin(ENCRYPT_AUTO, 1);
 		tell(PEER, part_of(PEER, rule, 100));
 		move_to(TRANSPORT_WG);
 		tell(PEER, part_of(PEER, rule, 100));
@@ -558,7 +559,7 @@ TEST(a_cut_pair_returns_only_after_an_answer)
 	move_to(TRANSPORT_WG);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 0));
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_NONE);
-	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
+	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 0));
 	pass_with_kernel(2 * PATIENCE);
 	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).standby &&
 	      harness.forward.wg.wanted);
@@ -572,7 +573,7 @@ TEST(a_record_without_probes_must_last)
 	begin_move();
 	move_to(TRANSPORT_WG);
 	peers_are_deaf = true;
-	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
+	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 0));
 	peers_are_deaf = false;
 	pass_with_kernel(25000);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_WG);

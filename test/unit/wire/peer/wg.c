@@ -15,7 +15,7 @@ TEST(a_node_that_takes_no_part_says_nothing)
 	struct member_wg part = peer_wg_part_decode((struct bytes){ 0 });
 	uint8_t room[WG_PART_MAX];
 
-	CHECK(part.rule == ENCRYPT_OFF && !part.trouble && !part.key.port);
+	CHECK(part.rule == ENCRYPT_AUTO && !part.trouble && !part.key.port);
 	CHECK_UINT(peer_wg_part_encode(&part, room), 0);
 }
 

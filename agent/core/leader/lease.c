@@ -120,10 +120,22 @@ static const char *why_taken(const struct leader_ctx *ctx)
 	return ctx->settings->etcd ? "has left" : "has no Node any more";
 }
 
+/* Nodes repeat their commands, but an operator's is tried only once. So no later write may come to
+ * show that the ledger can be written again. */
+static void drop_old_refusal(struct leader_ctx *ctx)
+{
+	struct shared_call *call = &ctx->store.call;
+
+	if (ledger_writer_is_active(ctx->node->writer) &&
+	    instant_diff_ms(ctx->out->now, call->refused_at) > 2 * LEASE_DURATION_MS)
+		call->refusal[0] = '\0';
+}
+
 static void lease_written(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	struct lease *lease = &ctx->lease;
 
+	drop_old_refusal(ctx);
 	lease->taken = !lease->held && lease->holder[0] && !names_us(ctx);
 	lease->quiet_since = lease->since;
 	if (lease->taken)

@@ -108,6 +108,7 @@ struct shared_call {
 	char trouble[TEXT_LEN_MAX + 1]; /* why the last one failed; or empty */
 	struct revision seen;           /* the revision that the last successful call saw */
 	char refusal[TEXT_LEN_MAX + 1]; /* why a write of that revision failed; or empty */
+	struct instant refused_at;
 };
 
 /* Starts a call. The caller fills in the rest of the returned action, which is in the step's

@@ -28,10 +28,11 @@ static void track_refusal(const struct leader_ctx *ctx, struct shared_call *open
 		if (writes || !revision_eq(&open->seen, &answer->revision))
 			open->refusal[0] = '\0';
 		open->seen = answer->revision;
-	} else if (writes && answer->result == CALL_FAILED &&
-		   strcmp(open->refusal, answer->text) != 0) {
+	} else if (writes && answer->result == CALL_FAILED) {
+		if (strcmp(open->refusal, answer->text) != 0)
+			out_log(ctx->out, TRACE_WARN, "%s -> the write has failed", answer->text);
 		text_line(open->refusal, "%s", answer->text);
-		out_log(ctx->out, TRACE_WARN, "%s -> the write has failed", answer->text);
+		open->refused_at = ctx->out->now;
 	}
 }
 

@@ -268,13 +268,18 @@ static bool trusts_a_dead_member(const struct world *world, const struct node *n
 /* A dead member's faults end with its suspicion, and detectors are mute after a storm. */
 void datagrams_expect_no_fault(struct world *world, int64_t within_ms)
 {
+	enum { WITHDRAWAL_MS = 3000 }; /* for the record of a node that has blamed a dead member */
+	int64_t excused_until_ms = 0;
+
 	for (uint32_t i = 0; world->climate.probes && i < world->n_nodes && !world->failed;) {
 		const char *verdict = false_fault(world, &world->nodes[i]);
 
+		if (*verdict && trusts_a_dead_member(world, &world->nodes[i]))
+			excused_until_ms = world->now_ms + WITHDRAWAL_MS;
 		if (!*verdict) {
 			i++;
 		} else if (within_ms <= -DETECTOR_MUTE_MS ||
-			   (within_ms <= 0 && !trusts_a_dead_member(world, &world->nodes[i]))) {
+			   (within_ms <= 0 && world->now_ms >= excused_until_ms)) {
 			world_violation(world, "L5", "n%u says: %s", i + 1, verdict);
 		} else {
 			world_run_until(world, world->now_ms + POLL_MS);

@@ -138,7 +138,7 @@ def test_recovery_keeps_the_addresses_of_pods(machines, manual, pods):
 def test_policy_of_the_guide(machines, manual):
     """The block fails unless its last line says "allowed". No port is open, so a connection that
     gets through is reset at once."""
-    machine = machines[2]
+    machine = machines[0]
     machine.type(manual.take(POLICY, "cat >policies.yaml"))
     link, = machine.json("ip", "-n", "db", "-j", "-4", "addr", "show", "eth0")
     connect = f"bash -c '</dev/tcp/{link['addr_info'][0]['local']}/5432'"

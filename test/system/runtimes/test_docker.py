@@ -141,7 +141,7 @@ def test_weft_does_not_open_the_ports_of_dockers_bridge(cluster, web):
     private = RuntimePod(n1, settings["SandboxKey"], "private", "", settings["IPAddress"], ())
     traffic.assert_verdicts(allowed=[traffic.Dial(n1, private, "tcp/81")],
                             refused=[traffic.Dial(web, private, "tcp/81")])
-    assert shell(n1, f"docker exec web wget -qO- http://{n1.address}:8082")
+    assert shell(n1, f"docker exec web wget -qO- http://{n1.address}:8082/hostname")
     shell(n1, "docker rm -f private")
 
 

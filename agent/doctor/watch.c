@@ -19,6 +19,8 @@ enum {
 	PAUSE_FAILED = 50,
 	NEIGHBOURS_MAX = 1024,
 	MAC_CHANGE_MS = 60000,
+	/* The true owner wins the ARP caches now and then, and its path works for some seconds. */
+	RESPITE_MS = 10000,
 };
 
 /* ---- a second machine with a peer's address */
@@ -26,7 +28,8 @@ enum {
 struct watched_neighbour {
 	struct ip ip;
 	struct mac mac, old_mac;
-	struct instant suspect_until;
+	struct instant suspect_until, named_until;
+	struct uid uid; /* of the node with that address, once it is named */
 };
 
 static struct watched_neighbour *find_neighbour(const struct watch *watch, struct ip ip)
@@ -72,12 +75,20 @@ static const char *check_macs(struct doctor_ctx *ctx)
 		    instant_reached(watch->now, known->suspect_until))
 			continue;
 		known->suspect_until = instant_add_ms(watch->now, MAC_CHANGE_MS);
-		ctx->result.peer = peer->uid;
+		known->named_until = instant_add_ms(watch->now, RESPITE_MS);
+		known->uid = peer->uid;
+	}
+	for (size_t i = 0; i < watch->n_neighbours; i++) {
+		const struct watched_neighbour *known = &watch->neighbours[i];
+
+		if (instant_reached(watch->now, known->named_until))
+			continue;
+		ctx->result.peer = known->uid;
 		*doctor_add(ctx) = (struct finding){
 			.code = FAULT_DUPLICATE_ADDRESS,
 			.fact = FMT("%s and %s have both answered for %s",
 				    text_mac(TEXT_BUF(MAC), known->old_mac.b),
-				    text_mac(TEXT_BUF(MAC), known->mac.b), FMT_IP(peer->ip)),
+				    text_mac(TEXT_BUF(MAC), known->mac.b), FMT_IP(known->ip)),
 		};
 		break;
 	}

@@ -46,6 +46,11 @@ void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool re
 		test->due = instant_add_ms(ctx->out->now, CANDIDATE_MS);
 }
 
+void dial_back_excuse(struct member_ctx *ctx)
+{
+	ctx->dial_back.failures = 0;
+}
+
 bool dial_back_fails(const struct member_ctx *ctx)
 {
 	return ctx->dial_back.failures >= FAILURES;

@@ -471,6 +471,8 @@ struct dial_back {
 	uint32_t turn, failures;
 };
 
+/* The failures so far have another cause than a closed port. */
+void dial_back_excuse(struct member_ctx *ctx);
 /* True if the neighbours have tried to dial this node, and failed. */
 bool dial_back_fails(const struct member_ctx *ctx);
 /* Call this when a connection with `dialled_for` opens or fails. */

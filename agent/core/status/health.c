@@ -127,6 +127,9 @@ void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fau
 	ctx->host_faults = n ? memcpy(xcalloc(n, sizeof(*faults)), faults, n * sizeof(*faults))
 			     : NULL;
 	ctx->n_host_faults = n;
+	for (size_t i = 0; i < n; i++)
+		if (faults[i].code == FAULT_CONNTRACK)
+			dial_back_excuse(ctx->member);
 }
 
 /* A cause must be seen twice, because each new record is flooded. */

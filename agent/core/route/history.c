@@ -69,7 +69,14 @@ static void count_outward(struct history_outward *outward, bool is_lost, struct 
 		outward->score += outward->named ? WEIGHT_LOSSY : WEIGHT;
 	else /* the heavier the loss was, the fewer probes show that it is over */
 		outward->score -= 1 + outward->named / 10;
-	if (outward->score <= 0)
+	if (is_lost)
+		outward->lost_at = now;
+	/* Quick probes can hide a loss: if two machines share a MAC, the answers keep the switch on
+	 * the right port. So the fault stays until some slow ones have passed too. */
+	if (outward->score <= 0 && outward->named &&
+	    instant_diff_ms(now, outward->lost_at) < HOLD_MS)
+		outward->score = 0;
+	else if (outward->score <= 0)
 		*outward = (struct history_outward){ .usual = outward->usual };
 	if (outward->score < SCORE_TOP)
 		return;
@@ -94,7 +101,7 @@ bool history_doubts_loss(const struct path_history *history)
 	enum { LUCKY_PROBES = 4 };
 	const struct history_outward *outward = &history->outward;
 
-	return outward->named ? outward->score < SCORE_TOP - LUCKY_PROBES : outward->score > 0;
+	return outward->score > 0 && (!outward->named || outward->score < SCORE_TOP - LUCKY_PROBES);
 }
 
 /* The first lost probe of a new path must not read as 10 %. */

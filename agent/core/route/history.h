@@ -28,6 +28,7 @@ struct history_outward {
 	struct loss_rate {
 		uint32_t sent, lost;
 	} usual, episode;
+	struct instant lost_at;
 	uint8_t named; /* the percentage in the verdict; 0: the path is not lossy */
 };
 

@@ -6,6 +6,9 @@
  */
 #include "core/route/private.h"
 
+/* A very lossy path falls silent for moments. Its fault shall not vanish from our record then. */
+enum { SILENT_SPELL_MS = 2000 };
+
 struct path_fault path_fault_of(const struct peer *peer)
 {
 	return (struct path_fault){
@@ -98,6 +101,7 @@ void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause)
 
 void path_faults_measured(struct route_ctx *ctx, struct peer *peer)
 {
+	bool may_return = peer && peer->verdict.announced && peer->verdict.state == PATH_SILENT;
 	struct path_faults *faults = &ctx->faults;
 
 	if (peer || faults->unreachable_from_all)
@@ -109,7 +113,7 @@ void path_faults_measured(struct route_ctx *ctx, struct peer *peer)
 					   path_faults_unexplained(ctx, peer);
 	if (faults->n_announced || faults->unreachable_from_all ||
 	    (peer && peer->verdict.announced))
-		plan_record(ctx, ctx->out->now);
+		plan_record(ctx, route_in_ms(ctx, may_return ? SILENT_SPELL_MS : 0));
 }
 
 static bool faults_equal(const struct path_fault *a, const struct path_fault *b)

@@ -79,8 +79,11 @@ static void count_failure(struct route_ctx *ctx, struct peer *peer)
 {
 	unsigned loss = history_loss(&peer->route).measured;
 	struct tcp_prober *tcp = &peer->tcp;
+	const struct path *chosen = &peer->paths[peer->chosen];
+	/* The route's history begins with the move, so only the path's knows of earlier loss. */
+	bool is_lossless = !loss && !history_loss(&chosen->history).measured;
 	bool has_failed_trial = peer->trial == TRIAL_AWAITS_TCP &&
-				(!loss || peer->paths[peer->chosen].n_tcp_failures);
+				(is_lossless || chosen->n_tcp_failures);
 
 	tcp->due = route_in_ms(ctx, FAULTY_PERIOD_MS);
 	if (loss > LOSS_MAX || peer->route.sizes.passes || peer->prober.is_silent ||

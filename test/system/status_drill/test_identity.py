@@ -71,7 +71,7 @@ def test_duplicate_mac(lab):
     twin.ip(f"link set eth0 address {lab.n2.macs[0]}")
     twin.popen("ping", "-qi0.05", f"{UNDERLAY}.1", stdout=subprocess.DEVNULL,
                stderr=subprocess.DEVNULL)
-    drill(lab, Expected(ANY, also="down"), lambda: twin.ip("link del eth0"))
+    drill(lab, Expected(ANY, also="down|relayed"), lambda: twin.ip("link del eth0"))
 
 
 def hide_behind_nat(lab, nodes):

@@ -558,16 +558,15 @@ static void print_fast_path(uint32_t state)
 {
 	static const char *const texts[] = {
 		[FAST_PATH_FLOWTABLE] = "yes: the kernel's flowtable",
-		[FAST_PATH_OFF] = "no: --fast-path=off",
+		[FAST_PATH_OFF] = "no: WEFT_FAST_PATH=off",
 		[FAST_PATH_NO_FLOWTABLE] =
-			"no: the kernel has no flowtable (module nft_flow_offload)",
+			"no: weft-fast is not in use, and the module nft_flow_offload is missing",
 		[FAST_PATH_OLD_KERNEL] = "no: it needs Linux 5.14",
 		[FAST_PATH_EBPF] = "yes: eBPF (weft-fast)",
-		[FAST_PATH_EBPF_ABSENT] = "no eBPF: weft-fast does not run; start it",
 		[FAST_PATH_EBPF_NOT_PERMITTED] = "no eBPF: weft-fast needs CAP_BPF, "
 						 "CAP_PERFMON and CAP_NET_ADMIN; see its log",
 		[FAST_PATH_EBPF_REFUSED] = "no eBPF: the kernel refuses it; see 'weftctl events'",
-		[FAST_PATH_EBPF_UNDERLAY] = "no eBPF: it needs an underlay with IPv4 on Ethernet",
+		[FAST_PATH_EBPF_FAILED] = "no eBPF: its packets got lost; see 'weftctl events'",
 		[FAST_PATH_EBPF_IPSEC] = "no eBPF: it would bypass the IPsec policies of this host",
 	};
 

@@ -130,11 +130,11 @@ static int set_iface(struct options *o, const char *text, struct err *err)
 
 static int set_fast_path(struct options *o, const char *text, struct err *err)
 {
-	o->ebpf = strcmp(text, "ebpf") == 0;
-	o->config.fast_path = o->ebpf || strcmp(text, "auto") == 0;
+	o->ebpf = strcmp(text, "auto") == 0;
+	o->config.fast_path = o->ebpf || strcmp(text, "flowtable") == 0;
 	if (o->config.fast_path || strcmp(text, "off") == 0)
 		return 0;
-	return text_refuse(err, "'off', 'auto' or 'ebpf'", text);
+	return text_refuse(err, "'auto', 'flowtable' or 'off'", text);
 }
 
 static int set_namespace(struct options *o, const char *text, struct err *err)
@@ -417,7 +417,7 @@ static const struct flag all_flags[] = {
 	{ "fast-path", "MODE", set_fast_path,
 	  "auto: pods' established connections bypass all" NEXT_LINE
 	  "firewall rules of the host, if the kernel can do it;" NEXT_LINE
-	  "ebpf: with weft-fast too; or off",
+	  "flowtable: never by eBPF; or off",
 	  .by_default = "auto" },
 	{ "policy", "on|off", FLAG_EITHER(config.policy_off, "on", "off"),
 	  "enforce network policies for this node's pods", .by_default = "on" },

@@ -337,11 +337,11 @@ void agent_done(struct agent *agent)
 		tcp_done(&agent->tcp);
 	agent_probes_close(agent);
 	agent_capture_close(agent);
+	agent_ebpf_close(agent);
 	if (agent->has_loop)
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	if (agent->conns)
 		tcp_free(&agent->tcp);
-	agent_ebpf_close(agent);
 	agent_reload_close(agent);
 	agent_filter_close(agent);
 	agent_wal_close(agent);

@@ -74,6 +74,8 @@ static void purge_done(void *arg)
 			 "until they expire; try 'modprobe nf_conntrack_netlink'",
 			 ERR_TEXT(&purge->err));
 	purge->failing = purge->err.code != 0;
+	for (size_t i = 0; i < purge->running.n; i++)
+		ebpf_doubt_address(agent->ebpf_programs, purge->running.items[i].ip);
 	port_mappings_done(&purge->ports);
 	free(purge->moves.runs);
 	purge->moves = (struct conntrack_moves){ 0 };
@@ -98,7 +100,6 @@ static void on_purge_timer(void *arg)
 	purge->due.ms = 0;
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
-	ebpf_purge(agent->ebpf_programs, purge->running.n, purge->running.items);
 	dataplane_pop_new_ports(agent->kernel, &purge->ports);
 	dataplane_pop_moves(agent->kernel, &purge->moves);
 	if (has_work(purge))

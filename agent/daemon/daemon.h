@@ -21,6 +21,7 @@
  *   conns.c        TCP connections with other agents: bytes <-> messages
  *   probes.c       the UDP socket for probes: bytes <-> datagrams
  *   ebpf.c         the eBPF programs of weft-fast
+ *   ebpf_check.c   tests that their packets get through
  *   capture.c      `weftctl trace`: the kernel's reports about the packets of one flow
  *   conntrack.c    removes the conntrack entries of freed addresses
  *   watch.c        the doctor's cheap checks of the host, every few seconds
@@ -151,6 +152,7 @@ struct agent {
 	struct agent_ctl *ctl;
 	struct agent_dataplane *dataplane;
 	struct agent_ebpf *ebpf;
+	struct agent_ebpf_check *ebpf_check;
 	struct agent_events *events;
 	struct agent_filter *filter;
 	struct metrics *metrics;
@@ -367,9 +369,20 @@ int agent_ebpf_open(struct agent *agent, struct err *err);
 void agent_ebpf_close(struct agent *agent);
 /* A capture sees only packets that take the kernel's path. */
 void agent_ebpf_trace(struct agent *agent, const struct want_capture *want);
-/* Returns `without` if eBPF is not asked for. */
+/* Returns `without` if there is nothing to say about eBPF. */
 enum fast_path agent_ebpf_path(const struct agent *agent, enum fast_path without);
 uint64_t agent_ebpf_count(const struct agent *agent, enum ebpf_counter counter);
+void agent_ebpf_before_pass(struct agent *agent);
+/* Removes the programs, because their packets do not reach that node. */
+void agent_ebpf_fall_back(struct agent *agent, uint32_t peer_ip);
+
+/* ebpf_check.c */
+void agent_ebpf_check_open(struct agent *agent);
+void agent_ebpf_check_close(struct agent *agent);
+/* Takes the result of one of the core's tests. */
+void agent_ebpf_check_note(struct agent *agent, const struct tcp_test *test);
+/* Call it once a second, while there are programs. */
+void agent_ebpf_check_tick(struct agent *agent);
 
 /* capture.c */
 void agent_capture_open(struct agent *agent);

@@ -99,8 +99,10 @@ static void run_pass(struct agent *agent)
 		/* The last ACTION_FORWARD was dropped, so the core's nexthops may not match it. */
 		return;
 	k->pass_due = false;
-	ebpf_sync(agent->ebpf_programs);
+	agent_ebpf_before_pass(agent);
 	audited = dataplane_pass(agent->kernel, &report);
+	if (audited) /* Routes may have changed, or something that no event tells us of. */
+		ebpf_doubt_all(agent->ebpf_programs);
 	ebpf_sync(agent->ebpf_programs);
 	report.fast_path = agent_ebpf_path(agent, report.fast_path);
 	report.ipvs = agent->config.k8s &&

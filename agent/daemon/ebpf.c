@@ -1,35 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Takes the eBPF programs from weft-fast and keeps them in place, with --fast-path=ebpf. One timer
- * does it all, since nothing here is urgent. The programs go on when the agent is killed. The next
- * agent then finds the socket, and takes their flows over before its first pass.
+ * Takes the eBPF programs from weft-fast, and keeps them in place. A node without them is not
+ * faulty: it uses the flowtable, or no fast path. The filters stay when the agent is killed. The
+ * next agent then finds the socket, and removes them before its first pass.
  */
 #include "daemon/daemon.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "io/os/local_server.h"
 #include "weft/fds.h"
 #include "weft/paths.h"
 
-enum { TICK_MS = 1000, TAKEOVER_MS = 1000 };
+enum { TICK_MS = 1000 };
 
 struct agent_ebpf {
 	uint64_t earlier[EBPF_COUNTERS]; /* by programs that are gone */
-	enum fast_path state;            /* UNKNOWN: eBPF is not asked for */
+	enum fast_path state;            /* UNKNOWN: there is nothing to say about eBPF */
 	int listener, connection;
 	bool has_offer;
-	bool seeding; /* a worker uses agent->ebpf_programs, and writes `unseeded` */
+	bool was_killed; /* the last agent was, and may have left filters */
+	bool is_watching;
 	uint32_t traced[2];
 	struct loop_timer timer;
-	struct err logged, unseeded;
+	struct loop_watch requests;
+	struct err logged;
 };
 
 /* Logs an error when it begins or changes. */
@@ -38,27 +40,50 @@ static void refuse_programs(struct agent *agent, enum fast_path state, const str
 	struct agent_ebpf *ebpf = agent->ebpf;
 
 	if (strcmp(ebpf->logged.text, err->text) != 0)
-		log_line(agent->log, LOG_WARN, "%s -> pods work without eBPF", ERR_TEXT(err));
+		log_line(agent->log, LOG_INFO, "%s -> pods work without eBPF", ERR_TEXT(err));
 	ebpf->logged = *err;
 	ebpf->state = state;
 }
 
 /* ---- the connection */
 
-static void drop_connection(struct agent *agent)
+static void on_requests(void *arg)
+{
+	ebpf_leases_grant(((struct agent *)arg)->ebpf_programs);
+}
+
+/* The watch cannot be used again before the next tick. */
+static void drop_programs(struct agent *agent)
 {
 	struct agent_ebpf *ebpf = agent->ebpf;
 
 	for (enum ebpf_counter i = 0; i < EBPF_COUNTERS; i++)
 		ebpf->earlier[i] += ebpf_count(agent->ebpf_programs, i);
+	if (ebpf->is_watching)
+		loop_watch_close(&ebpf->requests);
 	if (agent->ebpf_programs)
 		ebpf_free(agent->ebpf_programs);
+	agent->ebpf_programs = NULL;
+	ebpf->is_watching = false;
+}
+
+static void drop_connection(struct agent *agent)
+{
+	struct agent_ebpf *ebpf = agent->ebpf;
+
+	drop_programs(agent);
 	if (ebpf->connection >= 0)
 		close(ebpf->connection);
-	agent->ebpf_programs = NULL;
 	ebpf->connection = -1;
 	ebpf->has_offer = false;
-	ebpf->state = FAST_PATH_EBPF_ABSENT;
+	ebpf->state = FAST_PATH_UNKNOWN;
+}
+
+static bool watch_requests(struct agent *agent, int fd)
+{
+	agent->ebpf->is_watching = loop_watch_init(&agent->loop, &agent->ebpf->requests, fd,
+						   on_requests, agent, &(struct err){ 0 }) == 0;
+	return agent->ebpf->is_watching;
 }
 
 /* Takes the descriptors. False: a new offer may fare better. */
@@ -68,6 +93,8 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 	bool understood = offer.version == EBPF_VERSION && n == (offer.error ? 0 : EBPF_FDS);
 	struct err err = { 0 };
 
+	if (understood && offer.error == EBPF_UNSUPPORTED)
+		return true;
 	if (lost)
 		err_set(&err, EMFILE, "take the programs of weft-fast");
 	else if (!understood)
@@ -80,7 +107,7 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 			   offer.error == EPERM ? "is not permitted to" : "cannot");
 	else if (ebpf_new(agent->kernel, fds, agent->ebpf->traced, &agent->ebpf_programs, &err) ==
 		 0)
-		return true;
+		return watch_requests(agent, fds[EBPF_REQUESTS]);
 	for (size_t i = 0; i < n; i++)
 		close(fds[i]);
 	refuse_programs(agent,
@@ -125,69 +152,75 @@ static void follow_connection(struct agent *agent)
 {
 	struct agent_ebpf *ebpf = agent->ebpf;
 
-	if (ebpf->connection >= 0 && read_connection(agent))
+	if (ebpf->connection < 0)
+		ebpf->connection =
+			accept4(ebpf->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+	if (ebpf->connection < 0 || (is_trusted(ebpf->connection) && read_connection(agent)))
 		return;
 	if (agent->ebpf_programs)
 		log_line(agent->log, LOG_INFO, "weft-fast has gone -> its programs are removed");
 	drop_connection(agent);
-	ebpf->connection = accept4(ebpf->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-	if (ebpf->connection >= 0 && !(is_trusted(ebpf->connection) && read_connection(agent)))
-		drop_connection(agent);
 }
 
 /* ---- the programs */
 
-static void run_seeding(void *arg)
-{
-	struct agent *agent = arg;
-
-	(void)ebpf_seed(agent->ebpf_programs, &agent->ebpf->unseeded);
-}
-
-static void end_seeding(void *arg)
-{
-	struct agent *agent = arg;
-	struct agent_ebpf *ebpf = agent->ebpf;
-
-	ebpf->seeding = false;
-	ebpf_seed_end(agent->ebpf_programs, ebpf->unseeded.code == 0);
-	if (ebpf->unseeded.code == 0)
-		return;
-	err_wrap(&ebpf->unseeded, "read conntrack (module nf_conntrack_netlink)");
-	refuse_programs(arg, FAST_PATH_EBPF_REFUSED, &ebpf->unseeded);
-}
-
-static void follow_links(struct agent *agent)
+static void follow_programs(struct agent *agent)
 {
 	struct agent_ebpf *ebpf = agent->ebpf;
-	struct err err = { 0 };
-	enum fast_path state = ebpf_tick(agent->ebpf_programs, agent->underlay.ethernet, &err);
+	bool runs = ebpf_tick(agent->ebpf_programs, agent->underlay.ethernet);
 
-	if (state == FAST_PATH_EBPF_REFUSED) {
-		err_wrap(&err, "add weft-fast to %s", agent->underlay.dev);
-		refuse_programs(agent, state, &err);
-	} else if (state != ebpf->state && ebpf->unseeded.code == 0) {
-		log_line(agent->log, LOG_INFO, "weft-fast runs -> fast path: %s",
-			 fast_path_name(state));
+	if (runs && ebpf->state != FAST_PATH_EBPF) {
+		log_line(agent->log, LOG_INFO, "weft-fast runs -> fast path: ebpf");
 		ebpf->logged = (struct err){ 0 };
-		ebpf->state = state;
 	}
-	ebpf->unseeded = (struct err){ 0 };
-	ebpf->seeding = ebpf_seed_begin(agent->ebpf_programs);
-	if (ebpf->seeding)
-		loop_work(&agent->loop, run_seeding, end_seeding, agent);
+	ebpf->state = runs ? FAST_PATH_EBPF : FAST_PATH_UNKNOWN;
+	agent_ebpf_check_tick(agent);
 }
 
 static void on_timer(void *arg)
 {
 	struct agent *agent = arg;
+	enum fast_path before = agent->ebpf->state;
 
 	loop_timer_start(&agent->ebpf->timer, TICK_MS);
-	if (agent->ebpf->seeding || agent->end != AGENT_RUNNING)
+	if (agent->end != AGENT_RUNNING || agent->ebpf->was_killed)
 		return;
 	follow_connection(agent);
 	if (agent->ebpf_programs)
-		follow_links(agent);
+		follow_programs(agent);
+	if (agent->ebpf->state != before)
+		agent_dataplane_audit(agent); /* The flowtable comes or goes. */
+}
+
+/* The connection stays, so only a restart of either program brings another try. */
+void agent_ebpf_fall_back(struct agent *agent, uint32_t peer_ip)
+{
+	char text[TEXT_IP4_MAX];
+
+	log_line(agent->log, LOG_WARN,
+		 "TCP to the node at %s fails with eBPF, and passes without it -> pods work "
+		 "without eBPF until the agent restarts",
+		 text_ip4(text, peer_ip));
+	drop_programs(agent);
+	agent->ebpf->state = FAST_PATH_EBPF_FAILED;
+	agent_dataplane_audit(agent);
+}
+
+static void remove_socket(const struct agent *agent)
+{
+	(void)unlinkat(agent->claim.run.fd, WEFT_FAST_SOCKET_NAME, 0);
+}
+
+void agent_ebpf_before_pass(struct agent *agent)
+{
+	struct agent_ebpf *ebpf = agent->ebpf;
+
+	if (ebpf->was_killed && ebpf_take_over(agent->kernel)) {
+		ebpf->was_killed = false;
+		if (ebpf->listener < 0)
+			remove_socket(agent);
+	}
+	ebpf_sync(agent->ebpf_programs);
 }
 
 void agent_ebpf_trace(struct agent *agent, const struct want_capture *want)
@@ -209,30 +242,17 @@ uint64_t agent_ebpf_count(const struct agent *agent, enum ebpf_counter counter)
 
 /* ---- making and ending */
 
-/* Only weft-fast still has the tables of a killed agent's programs. */
-static int take_over(struct agent *agent, struct err *err)
-{
-	struct agent_ebpf *ebpf = agent->ebpf;
-
-	poll(&(struct pollfd){ ebpf->listener, POLLIN }, 1, TAKEOVER_MS);
-	follow_connection(agent);
-	if (ebpf->connection >= 0 && !ebpf->has_offer) {
-		poll(&(struct pollfd){ ebpf->connection, POLLIN }, 1, TAKEOVER_MS);
-		follow_connection(agent);
-	}
-	return ebpf_sweep(dataplane_route_socket(agent->kernel), err);
-}
-
 int agent_ebpf_open(struct agent *agent, struct err *err)
 {
 	struct agent_ebpf *ebpf = arena_alloc(&agent->parts, sizeof(*ebpf));
 	const struct directory *run = &agent->claim.run;
-	bool was_killed = faccessat(run->fd, WEFT_FAST_SOCKET_NAME, F_OK, 0) == 0;
-	bool wanted = agent->options->ebpf && !agent->config.gossip_only;
 	char path[sizeof(((struct sockaddr_un *)0)->sun_path)];
 
 	agent->ebpf = ebpf;
-	if (!wanted && !was_killed)
+	ebpf->listener = ebpf->connection = -1;
+	ebpf->was_killed = faccessat(run->fd, WEFT_FAST_SOCKET_NAME, F_OK, 0) == 0;
+	agent_ebpf_check_open(agent);
+	if (!agent->options->ebpf || agent->config.gossip_only)
 		return 0;
 	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
 	    (int)sizeof(path))
@@ -240,26 +260,18 @@ int agent_ebpf_open(struct agent *agent, struct err *err)
 	ebpf->listener = local_server_listen(&(struct local_address){ path }, err);
 	if (ebpf->listener < 0)
 		return ebpf->listener;
-	ebpf->connection = -1;
-	ebpf->state = FAST_PATH_EBPF_ABSENT;
-	if (was_killed && take_over(agent, err) < 0)
-		return -err->code;
 	loop_timer_init(&agent->loop, &ebpf->timer, on_timer, agent);
-	if (wanted)
-		loop_timer_start(&ebpf->timer, TICK_MS);
-	else
-		agent_ebpf_close(agent);
+	loop_timer_start(&ebpf->timer, TICK_MS);
 	return 0;
 }
 
-/* The socket's file stays if a filter may be left, so that the next agent removes it. */
 void agent_ebpf_close(struct agent *agent)
 {
-	if (!agent->ebpf || agent->ebpf->state == FAST_PATH_UNKNOWN)
+	agent_ebpf_check_close(agent);
+	if (!agent->ebpf || agent->ebpf->listener < 0)
 		return;
 	drop_connection(agent);
 	close(agent->ebpf->listener);
-	agent->ebpf->state = FAST_PATH_UNKNOWN;
-	if (ebpf_sweep(dataplane_route_socket(agent->kernel), NULL) >= 0)
-		(void)unlinkat(agent->claim.run.fd, WEFT_FAST_SOCKET_NAME, 0);
+	if (!agent->ebpf->was_killed)
+		remove_socket(agent);
 }

@@ -12,6 +12,7 @@ daemon_sources = files(
 	'ctl.c',
 	'dataplane.c',
 	'ebpf.c',
+	'ebpf_check.c',
 	'events.c',
 	'filter.c',
 	'host.c',

@@ -27,7 +27,7 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 	struct dataplane *kernel = agent->kernel;
 	uint32_t tunnel = dataplane_transport_index(kernel, TRANSPORT_TUNNEL);
 	uint32_t wg = dataplane_transport_index(kernel, TRANSPORT_WG);
-	static const char *const labels[] = { "in", "out", "local", "full", "unsure" };
+	static const char *const labels[] = { "in", "out", "local", "full" };
 	uint64_t in, out;
 
 	if (wg && rtnl_count_bytes(dataplane_route_socket(kernel), wg, &in, &out)) {
@@ -39,7 +39,7 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + agent_ebpf_count(agent, EBPF_BYTES_IN));
 	metrics_add(scrape, METRIC_TUNNEL_BYTES, "out",
 		    out + agent_ebpf_count(agent, EBPF_BYTES_OUT));
-	for (enum ebpf_counter i = 0; agent->options->ebpf && i <= EBPF_UNSURE; i++)
+	for (enum ebpf_counter i = 0; agent->options->ebpf && i <= EBPF_FULL; i++)
 		metrics_add(scrape, i < EBPF_FULL ? METRIC_EBPF_PACKETS : METRIC_EBPF_FALLBACKS,
 			    labels[i], agent_ebpf_count(agent, i));
 }

@@ -50,6 +50,7 @@ static void on_tcp_tested(void *arg, const struct tcp_test *test)
 {
 	struct agent *agent = arg;
 
+	agent_ebpf_check_note(agent, test);
 	if (agent->end == AGENT_RUNNING)
 		agent_event(agent, &(struct event){ .type = EVENT_TCP_TESTED, .tcp_test = *test });
 }
@@ -67,7 +68,6 @@ static void report_new_flows(void *arg)
 	if (agent->end != AGENT_RUNNING)
 		return;
 	ruleset_read_new_flows(dataplane_ruleset(agent->kernel), &blocks);
-	ebpf_find_traffic(agent->ebpf_programs, &blocks);
 	if (bitmap_any(&blocks))
 		agent_event(agent, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
 	bitmap_done(&blocks);
@@ -174,7 +174,6 @@ static void report_traffic(void *arg)
 
 	probes->may_dump_at = instant_add_ms(probes->dumped_at,
 					     pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
-	ebpf_find_traffic(agent->ebpf_programs, &probes->traffic.blocks);
 	agent_event(arg, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &probes->traffic.blocks });
 	bitmap_done(&probes->traffic.blocks);
 }

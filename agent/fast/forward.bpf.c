@@ -1,632 +1,221 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Three tc filters that forward TCP and UDP between pods by the agent's tables, from a flow's first
- * packet on (docs/internals/ebpf.md).
+ * The tc filters that carry TCP and UDP between pods, once the kernel has let the flow pass
+ * (docs/internals/ebpf.md).
  *
- *   weft_from_pod       ingress of a host veth: to a local pod, or to the underlay
- *   weft_from_underlay  ingress of the underlay's device: to a local pod
- *   weft_from_kernel    egress of host veths and transports: notes what the kernel has forwarded
+ *                   +------------------ carried -----------------+
+ *                   |                                            v
+ *   ingress: weft_from_* -- ticket --> routes, NAT, rules --> weft_to_*: egress
  *
- * They carry only flows that they have seen begin. Any other flow may be translated, so its packets
- * are left to the kernel, unchanged. So is each packet that fails a check: the kernel judges it.
+ * A packet that we leave to the kernel gets a ticket. If it comes out again, the ticket shows what
+ * the kernel has done with it, and we may do the same with the packets that follow.
  */
-#include <linux/bpf.h>
-#include <linux/if_ether.h>
-#include <linux/if_packet.h>
-#include <linux/in.h>
-#include <linux/ip.h>
-#include <linux/ipv6.h>
-#include <linux/pkt_cls.h>
-#include <linux/tcp.h>
-#include <linux/udp.h>
-#include <stdbool.h>
-
-#include <bpf/bpf_endian.h>
-#include <bpf/bpf_helpers.h>
-
-#include "weft/ebpf.h"
-#include "weft/net.h"
-
-#define INLINE      static __always_inline
-#define FIELD(name) __builtin_offsetof(struct __sk_buff, name)
+#include "fast/flow.bpf.h"
+#include "fast/vxlan.bpf.h"
 
 enum {
-	TO_KERNEL = TC_ACT_UNSPEC,
-	/* In skb->tc_index: the packet's flow is in our table. Qdiscs read the lowest four bits. */
-	OURS = 0xd700,
-	AF_INET = 2,
-	OUTER_LEN = ETH_HLEN + WEFT_TUNNEL_OVERHEAD, /* all before the inner IP header */
-	ICMP_LEN = 8,
-	IP_WITHOUT_OPTIONS = 0x45, /* the first byte */
-	IP_FRAGMENT = 0x3fff,
-	VXLAN_FLAGS = 0x08000000, /* RFC 7348 section 5 */
+	/* skb->tc_index holds the number of a ticket, or 0. Qdiscs read its lowest four bits. */
+	TICKET_SHIFT = 4,
+	TICKETS_PER_CPU = 64, /* The kernel may filter a batch of packets before it routes them. */
 };
 
-enum { FIN = 0x01, SYN = 0x02, RST = 0x04, ACK = 0x10 };
-enum { NOT_ECT, ECT1, ECT0, CE }; /* RFC 3168 section 5 */
-/* How long an idle flow keeps its place. The last two are conntrack's defaults. TCP that one
- * side has closed counts as UDP, because the other pod may be gone. */
-enum { ENDED_S = 2, UNANSWERED_S = 30, UDP_S = 120, TCP_S = 5 * 86400 };
+/* ---- the three things that happen to a packet */
 
-struct ether {
-	__be16 to[3], from[3], type;
-};
-
-struct outer {
-	struct iphdr ip;
-	struct udphdr udp;
-	__be32 flags, vni;
-	struct ether ether;
-};
-
-struct packet {
-	union ebpf_key key; /* of an ICMP error: that of the quoted packet */
-	__u32 from, to;
-	__u32 size; /* from the IP header on; with GSO, of one segment */
-	__u32 seq, ack;
-	__u8 protocol, ttl, ecn, flags;
-	bool ipv6, is_error;
-	bool plain; /* it is no fragment, and has no options */
-};
-
-struct ebpf_tables tables;
-
-INLINE void count(enum ebpf_counter counter, __u32 amount)
+/* It has an Ethernet header, and gets the tuple `is`. A pod's packets pass its host veth, where
+ * other programs may have queues and filters. */
+GLOBAL int carry(struct __sk_buff *skb, struct packet *packet, const union ebpf_tuple *is)
 {
-	tables.counts[bpf_get_smp_processor_id() % EBPF_CPUS][counter] += amount;
-}
-
-INLINE struct ebpf_block *block_of(__u32 ip)
-{
-	return &tables.blocks[ebpf_block_number(&tables, ip)];
-}
-
-/* ---- reading packets */
-
-/* NULL: they are not in the packet's linear part. From plain C, clang would keep the addresses of
- * the two fields in registers, which the verifier rejects. */
-INLINE void *bytes_at(const struct __sk_buff *skb, __u32 offset, __u32 len)
-{
-	void *data, *end;
-
-	asm volatile("%0 = *(u32 *)(%2 + %3); %1 = *(u32 *)(%2 + %4)"
-		     : "=&r"(data), "=r"(end)
-		     : "r"(skb), "i"(FIELD(data)), "i"(FIELD(data_end)));
-	if (data + offset + len > end)
-		return NULL;
-	__builtin_assume(data + offset != NULL); /* This spares each caller a second test. */
-	return data + offset;
-}
-
-/* Some cards leave headers in pages. Earlier pointers into the packet become invalid. */
-INLINE void *pull_bytes(struct __sk_buff *skb, __u32 offset, __u32 len)
-{
-	void *bytes = bytes_at(skb, offset, len);
-
-	return bytes || bpf_skb_pull_data(skb, offset + len) ? bytes : bytes_at(skb, offset, len);
-}
-
-INLINE bool same_48_bits(const __be16 *a, const __be16 *b)
-{
-	return a[0] == b[0] && a[1] == b[1] && a[2] == b[2];
-}
-
-INLINE bool is_plain_ip(const struct iphdr *ip)
-{
-	return *(const __u8 *)ip == IP_WITHOUT_OPTIONS && !(ip->frag_off & bpf_htons(IP_FRAGMENT));
-}
-
-/* The inverse of ip6_of(). Returns 0 for an address that no pod can have. */
-INLINE __u32 ip4_of(const struct in6_addr *ip6)
-{
-	__u32 ip = bpf_ntohl(ip6->s6_addr32[3]);
-
-	if (!same_48_bits(ip6->s6_addr16, tables.node.prefix6) || ip6->s6_addr32[2] != 0)
-		return 0;
-	return bpf_ntohs(ip6->s6_addr16[3]) == ebpf_block_number(&tables, ip) ? ip : 0;
-}
-
-/* Returns false unless the packet goes from one address of the range to another. */
-INLINE bool read_ip(struct __sk_buff *skb, __u32 at, __be16 type, struct packet *ret)
-{
-	const struct ipv6hdr *ip6;
-	const struct iphdr *ip;
-
-	if (type == bpf_htons(ETH_P_IP) && (ip = pull_bytes(skb, at, sizeof(*ip)))) {
-		ret->from = bpf_ntohl(ip->saddr);
-		ret->to = bpf_ntohl(ip->daddr);
-		ret->protocol = ip->protocol;
-		ret->ttl = ip->ttl;
-		ret->ecn = ip->tos & CE;
-		ret->plain = is_plain_ip(ip);
-	} else if (type == bpf_htons(ETH_P_IPV6) && (ip6 = pull_bytes(skb, at, sizeof(*ip6)))) {
-		ret->from = ip4_of(&ip6->saddr);
-		ret->to = ip4_of(&ip6->daddr);
-		ret->protocol = ip6->nexthdr;
-		ret->ttl = ip6->hop_limit;
-		ret->ecn = ip6->flow_lbl[0] >> 4 & CE;
-		ret->plain = ret->ipv6 = true;
-	} else {
-		return false;
-	}
-	return ret->to - tables.node.range < tables.node.range_size &&
-	       ret->from - tables.node.range < tables.node.range_size && ret->from != ret->to;
-}
-
-INLINE __u32 ip_len(const struct packet *packet)
-{
-	return packet->ipv6 ? sizeof(struct ipv6hdr) : sizeof(struct iphdr);
-}
-
-/* In these three, `at` is the offset of the IP header. */
-INLINE bool read_key(struct __sk_buff *skb, __u32 at, struct packet *packet)
-{
-	const __be16 *ports;
-
-	if (!packet->plain || (packet->protocol != IPPROTO_TCP && packet->protocol != IPPROTO_UDP))
-		return false;
-	ports = pull_bytes(skb, at + ip_len(packet), sizeof(struct udphdr));
-	if (!ports)
-		return false;
-	packet->key = ebpf_key_of(packet->from, packet->to, ports, packet->protocol, packet->ipv6);
-	return true;
-}
-
-INLINE bool read_transport(struct __sk_buff *skb, __u32 at, struct packet *packet)
-{
-	const struct tcphdr *tcp;
-
-	/* UDP with GSO gets a size that never fits: no helper could decapsulate it. */
-	packet->size = skb->gso_size ? ~0u : skb->len - at;
-	if (!read_key(skb, at, packet))
-		return false;
-	if (packet->protocol == IPPROTO_UDP)
-		return true;
-	tcp = pull_bytes(skb, at + ip_len(packet), sizeof(*tcp));
-	if (!tcp)
-		return false;
-	packet->flags = ((const __u8 *)tcp)[13] & (FIN | SYN | RST | ACK);
-	packet->seq = bpf_ntohl(tcp->seq);
-	packet->ack = bpf_ntohl(tcp->ack_seq);
-	if (skb->gso_size)
-		packet->size = ip_len(packet) + tcp->doff * 4u + skb->gso_size;
-	return true;
-}
-
-INLINE bool is_icmp(const struct packet *packet)
-{
-	return packet->protocol == (packet->ipv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
-}
-
-/* Conntrack would call an ICMP error about one of our flows invalid, so we carry it too. A pod may
- * report only about packets to itself. Another node has checked that for its own pods. */
-INLINE bool read_error(struct __sk_buff *skb, __u32 at, struct packet *packet, bool from_pod)
-{
-	const __u8 *type = pull_bytes(skb, at + ip_len(packet), ICMP_LEN);
-	struct packet quoted = { 0 };
-
-	at += ip_len(packet) + ICMP_LEN;
-	if (!type || !packet->plain || !is_icmp(packet) ||
-	    !(packet->ipv6 ? *type <= 4 : *type == 3 || *type == 11 || *type == 12) ||
-	    !read_ip(skb, at, bpf_htons(packet->ipv6 ? ETH_P_IPV6 : ETH_P_IP), &quoted) ||
-	    !read_key(skb, at, &quoted))
-		return false;
-	packet->key = quoted.key;
-	packet->is_error = true;
-	return quoted.from == packet->to && (!from_pod || quoted.to == packet->from);
-}
-
-/* ---- flows */
-
-INLINE __u32 now_s(void)
-{
-	return bpf_ktime_get_coarse_ns() / 1000000000;
-}
-
-INLINE struct ebpf_flow *bucket_of(const union ebpf_key *key)
-{
-	return &tables.flows[ebpf_hash(key) % EBPF_FLOWS / EBPF_WAYS * EBPF_WAYS];
-}
-
-INLINE struct ebpf_flow *find_flow(const union ebpf_key *key)
-{
-	struct ebpf_flow *flow = bucket_of(key);
-
-	for (int i = 0; i < EBPF_WAYS; i++, flow++)
-		if (flow->key.words[1] == key->words[1] && flow->key.words[0] == key->words[0])
-			return flow;
-	return NULL;
-}
-
-INLINE bool has_ended(const struct ebpf_flow *flow)
-{
-	return flow->ended[0] && flow->ended[1];
-}
-
-INLINE void forget_flow(struct ebpf_flow *flow)
-{
-	flow->key.protocol = 0;
-	flow->until_s = 0;
-}
-
-INLINE __u32 *stamp_of(const union ebpf_key *key)
-{
-	return &tables.stamps[ebpf_hash(key) % EBPF_STAMPS];
-}
-
-/* This stamp stands for all flows of two addresses whose ports we could not read. */
-INLINE __u32 *stamp_of_pair(const struct packet *packet)
-{
-	union ebpf_key key = ebpf_key_of(packet->from, packet->to, (__be16[2]){ 0 }, 0, 0);
-
-	return &tables.pair_stamps[ebpf_hash(&key) % EBPF_PAIRS];
-}
-
-INLINE void note_unreadable(const struct packet *packet)
-{
-	if (packet->protocol != IPPROTO_TCP && !is_icmp(packet))
-		*stamp_of_pair(packet) = now_s() + tables.stamp_s;
-}
-
-/* UDP never ends a flow, so a DNS server would leave no room for TCP. It gets half of the
- * places. */
-INLINE bool begin_flow(const struct packet *packet, __u32 now)
-{
-	for (int i = packet->protocol == IPPROTO_UDP ? EBPF_WAYS / 2 : 0; i < EBPF_WAYS; i++) {
-		struct ebpf_flow *flow = bucket_of(&packet->key) + i;
-		__u32 was_s = flow->until_s, until_s = now + UNANSWERED_S;
-
-		if (was_s > now || !__sync_bool_compare_and_swap(&flow->until_s, was_s, until_s))
-			continue;
-		*flow = (struct ebpf_flow){ packet->key, until_s, packet->seq,
-					    .client = packet->from > packet->to };
-		return true;
-	}
-	return false;
-}
-
-/* Returns false if the packet may belong to a translated connection with the same ports. */
-INLINE bool follow_flow(struct ebpf_flow *flow, const struct packet *packet, __u32 now)
-{
-	bool side = packet->from > packet->to, tcp = packet->protocol == IPPROTO_TCP;
-	/* A SYN may have data (TCP Fast Open). */
-	bool acks_syn = (packet->flags & ACK) && packet->ack - flow->syn - 1 <= 0xffff;
-	__u32 idle_s;
-
-	if (packet->flags == (SYN | ACK) && !acks_syn) {
-		forget_flow(flow);
-		return false;
-	}
-	if (!flow->answered) {
-		flow->answered = side != flow->client &&
-				 (!tcp || (acks_syn && (packet->flags & (SYN | RST))));
-		if (tcp && !flow->answered)
-			return false;
-	}
-	if (packet->flags == SYN)
-		flow->syn = packet->seq;
-	for (int i = 0; i < 2; i++)
-		if (packet->flags & (i == side ? RST | FIN : RST))
-			flow->ended[i] = true;
-	idle_s = tcp && !flow->ended[0] && !flow->ended[1] ? TCP_S : UDP_S;
-	now += has_ended(flow) ? ENDED_S : !flow->answered ? UNANSWERED_S : idle_s;
-	flow->until_s = now;
-	return true;
-}
-
-/*
- * Decides whether we carry the packet. `fits` says that it has passed all checks, and `open` that
- * both ends take new flows. If a packet of our flow does not fit, the kernel forwards or refuses
- * that one alone: conntrack checks no window in a connection whose beginning it has missed.
- *
- * The verifier checks a global function only once, and demands that it tests its pointers.
- */
-__noinline int claim_packet(struct __sk_buff *skb, const struct packet *packet, bool fits,
-			    bool open)
-{
-	if (!packet)
-		return false;
-
-	struct ebpf_flow *flow = find_flow(&packet->key);
-	bool udp = packet->protocol == IPPROTO_UDP, begins = packet->flags == SYN;
-	__u32 now = now_s();
-
-	if (packet->is_error)
-		return flow && fits;
-	/* The kernel gets a repeated SYN, since the answer may come a way that we do not see. */
-	if (flow && begins && !flow->answered) {
-		block_of(packet->to)->silent = true;
-		open = false;
-	}
-	if (flow && (udp ? flow->until_s <= now : begins && (!flow->answered || has_ended(flow)))) {
-		forget_flow(flow);
-		flow = NULL;
-	}
-	if (flow && follow_flow(flow, packet, now)) {
-		if (fits)
-			return true;
-		skb->tc_index = OURS;
-	} else if (udp) {
-		begins = *stamp_of(&packet->key) <= now && *stamp_of_pair(packet) <= now;
-	}
-	begins = begins && fits && open;
-	if (begins && begin_flow(packet, now))
-		return true;
-	if (udp && !flow) /* An answer also keeps the kernel's flow alive. */
-		*stamp_of(&packet->key) = now + tables.stamp_s;
-	count(begins ? EBPF_FULL : EBPF_UNSURE, 1);
-	return false;
-}
-
-/* Most packets need no claim_packet(): an earlier one has renewed their flow in this second. */
-INLINE bool is_renewed(const struct packet *packet)
-{
-	const struct ebpf_flow *flow = packet->flags & ~ACK ? NULL : find_flow(&packet->key);
-
-	return flow && flow->until_s == now_s() + (packet->protocol == IPPROTO_UDP ? UDP_S : TCP_S);
-}
-
-INLINE bool read_flow(struct __sk_buff *skb, __u32 at, struct packet *packet, bool from_pod)
-{
-	if (read_transport(skb, at, packet) || read_error(skb, at, packet, from_pod))
-		return true;
-	note_unreadable(packet);
-	return false;
-}
-
-INLINE bool is_open(const struct ebpf_pod *pod)
-{
-	return pod->open && pod->since <= tables.seeded;
-}
-
-INLINE bool fits_pod(const struct packet *packet, const struct ebpf_pod *pod)
-{
-	return packet->ttl > 1 && packet->size <= pod->mtu && pod->families >> packet->ipv6 & 1;
-}
-
-/* ---- changing packets */
-
-INLINE __sum16 fold_sum(__u32 sum)
-{
-	sum = (sum & 0xffff) + (sum >> 16);
-	return (__sum16) ~(sum + (sum >> 16));
-}
-
-/* Also sets the ECN field. IPv4's checksum follows by RFC 1624, so a wrong one stays wrong. */
-INLINE void lower_ttl(struct __sk_buff *skb, __u32 at, const struct packet *packet, __u8 ecn)
-{
-	struct iphdr *ip = bytes_at(skb, at, sizeof(*ip));
-	struct ipv6hdr ip6;
-
-	if (ip && packet->ipv6) {
-		__builtin_memcpy(&ip6, ip, 8);
-		ip6.hop_limit--;
-		ip6.flow_lbl[0] ^= (packet->ecn ^ ecn) << 4;
-		bpf_skb_store_bytes(skb, at, &ip6, 8, BPF_F_RECOMPUTE_CSUM);
-	} else if (ip) {
-		ip->ttl--;
-		ip->tos ^= packet->ecn ^ ecn;
-		ip->check = fold_sum((__u16)~ip->check + bpf_htons(0xfeff - packet->ecn + ecn));
-	}
-}
-
-INLINE int deliver(struct __sk_buff *skb, const struct ebpf_pod *pod)
-{
-	struct ether *ether = bytes_at(skb, 0, ETH_HLEN);
-
-	if (!ether)
+	if (!packet || !is)
 		return TC_ACT_SHOT;
-	__builtin_memcpy(ether->to, pod->mac, ETH_ALEN);
-	__builtin_memcpy(ether->from, (__u8[]){ WEFT_HOST_MAC }, ETH_ALEN);
-	ether->type = skb->protocol;
-	if (!tables.node.by_veth)
-		return bpf_redirect_peer(pod->ifindex, 0);
-	skb->tc_index = OURS;
-	return bpf_redirect(pod->ifindex, 0);
-}
 
-/* The kernel's own neighbours and routes give the MAC, so it stays right without an agent. */
-INLINE int send_to_underlay(__be32 neighbour)
-{
-	struct bpf_redir_neigh hop = { AF_INET, .ipv4_nh = neighbour };
+	_Alignas(2) __u8 host_mac[] = { WEFT_HOST_MAC };
+	const struct ebpf_exit *pod = pod_of(is->ips[1]);
+	const struct ebpf_block *block = block_of(is->ips[1]);
+	int verdict;
 
+	packet_set_ttl_and_ecn(skb, packet, packet->ttl - 1, packet->ecn);
+	if (!tuple_eq(&packet->tuple, is))
+		packet_translate(skb, packet, is);
+	if (pod->device) {
+		count(pod_of(packet->tuple.ips[0])->device ? EBPF_LOCAL : EBPF_IN, 1);
+		if (!packet_set_macs(skb, (const __be16 *)host_mac, pod->mac))
+			return TC_ACT_SHOT;
+		return bpf_redirect(pod->device, 0);
+	}
 	count(EBPF_OUT, 1);
-	if (!neighbour)
-		return bpf_redirect_neigh(tables.node.underlay, NULL, 0, 0);
-	return bpf_redirect_neigh(tables.node.underlay, &hop, sizeof(hop), 0);
-}
-
-#define ENCAPSULATE                                                                              \
-	(BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 | BPF_F_ADJ_ROOM_ENCAP_L4_UDP | \
-	 BPF_F_ADJ_ROOM_ENCAP_L2_ETH | BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN))
-#define DECAPSULATE (BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET)
-
-/* As the tunnel does, but without a UDP checksum, which IPv4 allows. ECN: RFC 6040 section 4.1. */
-INLINE int encapsulate(struct __sk_buff *skb, const struct packet *packet,
-		       const struct ebpf_block *block)
-{
-	__u32 len = skb->len + WEFT_TUNNEL_OVERHEAD - ETH_HLEN, sum = 0;
-	__u32 hash = skb->hash ?: bpf_get_hash_recalc(skb);
-	__be16 type = skb->protocol;
-	struct outer *outer;
-
-	if (len > 0xffff ||
-	    bpf_skb_adjust_room(skb, WEFT_TUNNEL_OVERHEAD, BPF_ADJ_ROOM_MAC, ENCAPSULATE)) {
-		skb->tc_index = OURS;
-		return TO_KERNEL;
-	}
-	lower_ttl(skb, OUTER_LEN, packet, packet->ecn);
-	outer = bytes_at(skb, ETH_HLEN, WEFT_TUNNEL_OVERHEAD);
-	if (!outer)
+	if (block->native && !is->ipv6)
+		return send_to_underlay(block->native);
+	verdict = vxlan_send(skb, packet, block);
+	if (verdict != TO_KERNEL)
+		return verdict;
+	if (!packet_set_macs(skb, tables.node.mac, block->exit.mac))
 		return TC_ACT_SHOT;
-	*(__u8 *)&outer->ip = IP_WITHOUT_OPTIONS; /* The new room is zeroed. */
-	outer->ip.ttl = 64;
-	outer->ip.protocol = IPPROTO_UDP;
-	outer->ip.tos = packet->ecn == CE ? ECT0 : packet->ecn;
-	outer->ip.tot_len = bpf_htons(len);
-	outer->ip.id = (__be16)bpf_get_prandom_u32(); /* Routers may fragment it. */
-	outer->ip.saddr = tables.node.local_ip;
-	outer->ip.daddr = block->node;
-	for (unsigned i = 0; i < sizeof(outer->ip) / 2; i++)
-		sum += ((const __u16 *)outer)[i];
-	outer->ip.check = fold_sum(sum);
-	outer->udp = (struct udphdr){ bpf_htons(0x8000 | hash >> 18), tables.node.port,
-				      .len = bpf_htons(len - sizeof(outer->ip)) };
-	outer->flags = bpf_htonl(VXLAN_FLAGS);
-	outer->vni = tables.node.vni;
-	__builtin_memcpy(outer->ether.to, block->mac, ETH_ALEN);
-	__builtin_memcpy(outer->ether.from, tables.node.mac, ETH_ALEN);
-	outer->ether.type = type;
-	count(EBPF_BYTES_OUT, skb->len - WEFT_TUNNEL_OVERHEAD);
-	return send_to_underlay(block->neighbour);
+	return bpf_redirect(block->exit.device, 0);
 }
 
-/* Before Linux 6.3, only a change of the outer header's family tells the kernel the inner one. */
-INLINE bool decapsulate(struct __sk_buff *skb, const struct packet *packet)
+/* `at` is the offset of the IP header, here and below. */
+GLOBAL int issue_ticket(struct __sk_buff *skb, __u32 at, const struct packet *packet,
+			const struct found *found)
 {
-	int len = WEFT_TUNNEL_OVERHEAD + ip_len(packet) - sizeof(struct iphdr);
+	if (!packet || !found)
+		return TO_KERNEL;
 
-	if ((packet->ipv6 && bpf_skb_change_proto(skb, bpf_htons(ETH_P_IPV6), 0)) ||
-	    bpf_skb_adjust_room(skb, -len, BPF_ADJ_ROOM_MAC, DECAPSULATE))
-		return false;
-	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); /* The card has vouched for the outer one first. */
-	count(EBPF_BYTES_IN, skb->len);
-	return true;
+	__u32 number = bpf_get_smp_processor_id() * TICKETS_PER_CPU + 1 +
+		       count(EBPF_TICKETS_ISSUED, 1) % (TICKETS_PER_CPU - 1);
+	struct ebpf_ticket *ticket = &tables.tickets[number % EBPF_TICKETS];
+	bool is_admitted = flow_is_admitted(found, skb->ifindex, now_s());
+	__u32 seq = packet->seq, ack = packet->ack;
+
+	if (flow_hide_carried_bytes(found, packet, &seq, &ack))
+		packet_remove_sack(skb, at, packet);
+	flow_enters_kernel(found, packet, is_admitted);
+	ticket->tuple = packet->tuple;
+	ticket->device = skb->ifindex;
+	ticket->epoch = tables.epoch;
+	ticket->seq = packet->seq;
+	ticket->ack = packet->ack;
+	ticket->shown_seq = seq;
+	ticket->shown_ack = ack;
+	ticket->was_admitted = is_admitted && !(packet->flags & SYN);
+	packet_set_numbers(skb, at, packet, seq, ack);
+	skb->tc_index = number % EBPF_TICKETS << TICKET_SHIFT;
+	return TO_KERNEL;
+}
+
+/* Other filters also write tc_index, and a queued packet's ticket may have been issued again. */
+INLINE int redeem_ticket(struct __sk_buff *skb, __u32 at)
+{
+	struct ebpf_ticket ticket = tables.tickets[(skb->tc_index >> TICKET_SHIFT) % EBPF_TICKETS];
+	struct packet packet = { 0 };
+
+	skb->tc_index = 0;
+	if (!ticket.device || ticket.device != skb->ingress_ifindex ||
+	    !packet_read(skb, at, skb->protocol, &packet) || packet.seq != ticket.shown_seq ||
+	    packet.tuple.protocol != ticket.tuple.protocol ||
+	    packet.tuple.ipv6 != ticket.tuple.ipv6)
+		return TO_KERNEL;
+	/* A NAT helper may have shifted the number. */
+	packet_set_numbers(skb, at, &packet, ticket.seq,
+			   packet.ack + (ticket.ack - ticket.shown_ack));
+	if (!flow_leaves_kernel(&ticket, &packet, skb->ifindex))
+		return TC_ACT_SHOT;
+	if (at > 0 && ticket.was_admitted && skb->ifindex == tables.node.tunnel &&
+	    is_in_range(&packet.tuple, 1))
+		return vxlan_send(skb, &packet, block_of(packet.tuple.ips[1]));
+	return TO_KERNEL;
 }
 
 /* ---- the programs */
 
-INLINE int send(struct __sk_buff *skb, __be16 type)
+INLINE bool is_for_host(const struct __sk_buff *skb)
 {
-	struct packet packet = { 0 };
-	struct ebpf_pod *from, *to;
-	struct ebpf_block *block;
-	bool local, fits;
-
-	if (!read_ip(skb, ETH_HLEN, type, &packet))
-		return TO_KERNEL;
-	from = ebpf_pod_of(&tables, packet.from);
-	to = ebpf_pod_of(&tables, packet.to);
-	block = block_of(packet.to);
-	local = to->ifindex != 0;
-	if (from->ifindex != skb->ifindex || !(local || block->node) || skb->vlan_present ||
-	    skb->pkt_type != PACKET_HOST || !read_flow(skb, ETH_HLEN, &packet, true))
-		return TO_KERNEL;
-	fits = fits_pod(&packet, from) && (!local || fits_pod(&packet, to));
-	if (!(fits && is_renewed(&packet)) &&
-	    !claim_packet(skb, &packet, fits,
-			  is_open(from) && (local ? is_open(to) : block->open && !block->silent)))
-		return TO_KERNEL;
-	if (!block->busy)
-		block->busy = true;
-	if (!local && (packet.ipv6 || !block->native))
-		return encapsulate(skb, &packet, block);
-	lower_ttl(skb, ETH_HLEN, &packet, packet.ecn);
-	if (local) {
-		count(EBPF_LOCAL, 1);
-		return deliver(skb, to);
-	}
-	skb->tc_index = OURS;
-	return send_to_underlay(block->native);
+	return skb->pkt_type == PACKET_HOST && !skb->vlan_present;
 }
 
-/* With a constant type, the compiler makes shorter code for IPv4. */
-SEC("tc") int weft_from_pod(struct __sk_buff *skb)
+INLINE int receive(struct __sk_buff *skb, __u32 at)
 {
-	if (skb->protocol == bpf_htons(ETH_P_IP))
-		return send(skb, bpf_htons(ETH_P_IP));
-	return send(skb, skb->protocol);
-}
-
-/* `outer` is a copy of the tunnel's IP header, or NULL on a native route. The sender must own the
- * inner source's block. ECN: RFC 6040 section 4.2. */
-INLINE int receive(struct __sk_buff *skb, __be16 type, const struct iphdr *outer)
-{
-	__u32 at = outer ? OUTER_LEN : ETH_HLEN;
-	__u8 ecn = outer ? outer->tos & CE : NOT_ECT;
 	struct packet packet = { 0 };
-	struct ebpf_block *block;
-	const __be16 *nic;
-	struct ebpf_pod *to;
-	bool fits;
+	union ebpf_tuple is = { 0 };
+	struct found found = { 0 };
 
-	if (!read_ip(skb, at, type, &packet) || !(nic = bytes_at(skb, ETH_ALEN, ETH_ALEN)))
+	skb->tc_index = 0;
+	if (!is_for_host(skb) || !packet_read(skb, at, skb->protocol, &packet))
 		return TO_KERNEL;
-	to = ebpf_pod_of(&tables, packet.to);
-	block = block_of(packet.from);
-	if (!block->node || !to->ifindex ||
-	    !(outer ? outer->saddr == block->node
-		    : block->has_nic && same_48_bits(nic, block->nic)))
-		return TO_KERNEL;
-	if (block->silent)
-		block->silent = false;
-	if (!read_flow(skb, at, &packet, false))
-		return TO_KERNEL;
-	fits = fits_pod(&packet, to) && !(ecn == CE && packet.ecn == NOT_ECT);
-	if (!(fits && is_renewed(&packet)) &&
-	    !claim_packet(skb, &packet, fits, is_open(to) && block->open))
-		return TO_KERNEL;
-	if (outer && !decapsulate(skb, &packet))
+	if (!flow_table_find(&packet.tuple, &found) ||
+	    !flow_claim(&found, &packet, skb->ifindex, &is))
+		return issue_ticket(skb, at, &packet, &found);
+	if (at == 0 && bpf_skb_change_head(skb, ETH_HLEN, 0) != 0)
 		return TC_ACT_SHOT;
-	if (ecn != CE && !(ecn == ECT1 && packet.ecn == ECT0))
-		ecn = packet.ecn;
-	lower_ttl(skb, ETH_HLEN, &packet, ecn);
-	count(EBPF_IN, 1);
-	return deliver(skb, to);
+	return carry(skb, &packet, &is);
+}
+
+/* On host veths and the tunnel. */
+SEC("tc") int weft_from_link(struct __sk_buff *skb)
+{
+	return receive(skb, ETH_HLEN);
+}
+
+SEC("tc") int weft_from_wireguard(struct __sk_buff *skb)
+{
+	return receive(skb, 0);
+}
+
+/* The mirror of another node returns the agent's test (daemon/ebpf_check.c). */
+INLINE bool is_test(const union ebpf_tuple *tuple)
+{
+	return tables.test_port && tuple->ports[1] == tables.test_port &&
+	       tuple->protocol == IPPROTO_TCP && is_in_range(tuple, 0);
+}
+
+/* Here as in redeem_ticket(), an admitted flow bypasses the tunnel's device even with the packets
+ * that conntrack must see. */
+INLINE int receive_vxlan(struct __sk_buff *skb)
+{
+	struct packet packet = { 0 };
+	union ebpf_tuple is = { 0 };
+	struct found found = { 0 };
+	bool is_local;
+	__u8 ecn;
+
+	if (!vxlan_read(skb, &packet, &ecn))
+		return TO_KERNEL;
+	is_local = flow_table_find(&packet.tuple, &found) &&
+		   pod_of(way_back(&found)->tuple.ips[0])->device;
+	/* No helper removes a tunnel's marks from a large packet, and a pod could not forward it.
+	 * The small ones take the same way, or they would overtake. */
+	if (is_local && skb->gso_size)
+		way_of(&found)->is_bulky = true;
+	if (skb->gso_size || (is_local && way_of(&found)->is_bulky))
+		return TO_KERNEL;
+	if (is_local && flow_claim(&found, &packet, tables.node.tunnel, &is))
+		return vxlan_unwrap(skb, &packet, ecn) ? carry(skb, &packet, &is) : TC_ACT_SHOT;
+	if (!(is_local && !(packet.flags & SYN) &&
+	      flow_is_admitted(&found, tables.node.tunnel, now_s())) &&
+	    !is_test(&packet.tuple))
+		return TO_KERNEL;
+	if (!vxlan_unwrap(skb, &packet, ecn) ||
+	    !packet_set_macs(skb, block_of(packet.tuple.ips[0])->exit.mac, tables.node.mac))
+		return TC_ACT_SHOT;
+	return bpf_redirect(tables.node.tunnel, BPF_F_INGRESS);
 }
 
 SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
 {
-	const struct outer *outer;
-	struct iphdr ip;
+	const struct ebpf_block *block;
+	const struct ether *ether;
+	const struct iphdr *ip;
 
-	if (skb->protocol != bpf_htons(ETH_P_IP) || skb->pkt_type != PACKET_HOST ||
-	    skb->vlan_present ||
-	    !(outer = pull_bytes(skb, ETH_HLEN, offsetof(struct outer, flags))))
+	if (skb->protocol != bpf_htons(ETH_P_IP) || !is_for_host(skb) ||
+	    !(ether = packet_pull(skb, 0, ETH_HLEN + sizeof(*ip))))
 		return TO_KERNEL;
-	ip = outer->ip;
-	if (ip.daddr != tables.node.local_ip)
-		return receive(skb, bpf_htons(ETH_P_IP), NULL);
-	if (outer->udp.dest != tables.node.port || ip.protocol != IPPROTO_UDP || !is_plain_ip(&ip))
-		return TO_KERNEL;
-	outer = pull_bytes(skb, ETH_HLEN, WEFT_TUNNEL_OVERHEAD);
-	if (!outer || outer->flags != bpf_htonl(VXLAN_FLAGS) || outer->vni != tables.node.vni ||
-	    !same_48_bits(outer->ether.to, tables.node.mac))
-		return TO_KERNEL;
-	if (outer->ether.type == bpf_htons(ETH_P_IP))
-		return receive(skb, bpf_htons(ETH_P_IP), &ip);
-	return receive(skb, outer->ether.type, &ip);
+	ip = (const void *)(ether + 1);
+	if (ip->daddr == tables.node.local_ip)
+		return receive_vxlan(skb);
+	block = block_of(ip->saddr);
+	if (block->has_nic && same_48_bits(ether->from, block->nic))
+		return receive(skb, ETH_HLEN);
+	return TO_KERNEL;
 }
 
-/*
- * The kernel may have translated this packet, so its answers must go back there. NAT does not know
- * our connections, and may choose the ports of one. That SYN is dropped, and the agent hands our
- * connection over. The next SYN then gets another port.
- */
-SEC("tc") int weft_from_kernel(struct __sk_buff *skb)
+/* On host veths, the tunnel, and an underlay with native routes. */
+SEC("tc") int weft_to_link(struct __sk_buff *skb)
 {
-	struct packet packet = { 0 };
-	struct ebpf_flow *flow;
+	if (skb->tc_index)
+		return redeem_ticket(skb, ETH_HLEN);
+	if (skb->priority != EBPF_TEST_PRIORITY || skb->ifindex != tables.node.tunnel)
+		return TO_KERNEL;
 
-	if (skb->tc_index == OURS) {
-		skb->tc_index = 0;
+	struct packet test = { 0 };
+
+	if (!packet_read(skb, ETH_HLEN, skb->protocol, &test))
 		return TO_KERNEL;
-	}
-	if (!read_ip(skb, ETH_HLEN, skb->protocol, &packet))
-		return TO_KERNEL;
-	if (!read_transport(skb, ETH_HLEN, &packet))
-		note_unreadable(&packet);
-	else if (packet.protocol == IPPROTO_UDP)
-		*stamp_of(&packet.key) = now_s() + tables.stamp_s;
-	if ((packet.key.protocol != IPPROTO_UDP && packet.flags != SYN) ||
-	    !(flow = find_flow(&packet.key)))
-		return TO_KERNEL;
-	if (packet.flags == SYN && flow->answered && !has_ended(flow)) {
-		tables.contested = flow->contested = true;
-		return TC_ACT_SHOT;
-	}
-	forget_flow(flow);
-	return TO_KERNEL;
+	tables.test_port = test.tuple.ports[0];
+	return vxlan_send(skb, &test, block_of(test.tuple.ips[1]));
+}
+
+SEC("tc") int weft_to_wireguard(struct __sk_buff *skb)
+{
+	return skb->tc_index ? redeem_ticket(skb, 0) : TO_KERNEL;
 }
 
 /* They call no helper that the kernel keeps for the GPL. */

@@ -4,15 +4,17 @@
 #include <bpf/libbpf.h>
 #include <errno.h>
 #include <linux/capability.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/syscall.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 static const char *const programs[EBPF_FDS] = {
-	[EBPF_FROM_POD] = "weft_from_pod",
-	[EBPF_FROM_UNDERLAY] = "weft_from_underlay",
-	[EBPF_FROM_KERNEL] = "weft_from_kernel",
+	[EBPF_FROM_LINK] = "weft_from_link",         [EBPF_FROM_WIREGUARD] = "weft_from_wireguard",
+	[EBPF_FROM_UNDERLAY] = "weft_from_underlay", [EBPF_TO_LINK] = "weft_to_link",
+	[EBPF_TO_WIREGUARD] = "weft_to_wireguard",
 };
 
 static bool has_capability(unsigned number)
@@ -38,12 +40,47 @@ static int check_capabilities(struct err *err)
 			  lacking + strlen(", "));
 }
 
+/* Older ones could load the programs, but their conntrack calls a late packet invalid. */
+static bool is_kernel_recent(void)
+{
+	struct utsname system;
+
+	return uname(&system) == 0 && strverscmp(system.release, "6.1") >= 0;
+}
+
+/* Frees the object, which has the whole table mapped. */
+static int keep_descriptors(struct bpf_object *object, int ret[static EBPF_FDS], struct err *err)
+{
+	int fds[EBPF_FDS] = {
+		[EBPF_TABLES] = bpf_object__find_map_fd_by_name(object, ".bss"),
+		[EBPF_REQUESTS] = bpf_object__find_map_fd_by_name(object, "requests"),
+	};
+	int n = 0, result = 0;
+
+	for (int i = EBPF_FROM_LINK; i < EBPF_FDS; i++)
+		fds[i] = bpf_program__fd(bpf_object__find_program_by_name(object, programs[i]));
+	while (n < EBPF_FDS && (fds[n] = dup(fds[n])) >= 0)
+		n++;
+	if (n == EBPF_FDS)
+		memcpy(ret, fds, sizeof(fds));
+	else
+		result = err_set(err, errno, "keep the eBPF programs");
+	while (result < 0 && n > 0)
+		close(fds[--n]);
+	bpf_object__close(object);
+	malloc_trim(0);
+	return result;
+}
+
 int load_programs(int ret_fds[static EBPF_FDS], bool verbose, struct err *err)
 {
 	LIBBPF_OPTS(bpf_object_open_opts, options, .object_name = "weft");
 	struct bpf_object *object;
-	int result = check_capabilities(err);
+	int result;
 
+	if (!is_kernel_recent())
+		return err_refuse(err, EBPF_UNSUPPORTED, "the eBPF programs need Linux 6.1");
+	result = check_capabilities(err);
 	if (result < 0)
 		return result;
 	if (!verbose)
@@ -61,8 +98,5 @@ int load_programs(int ret_fds[static EBPF_FDS], bool verbose, struct err *err)
 				  "the kernel rejects the eBPF programs (%s): run weft-fast with "
 				  "--log-level=debug for its reasons",
 				  strerror(-result));
-	ret_fds[EBPF_TABLES] = bpf_object__find_map_fd_by_name(object, ".bss");
-	for (int i = EBPF_TABLES + 1; i < EBPF_FDS; i++)
-		ret_fds[i] = bpf_program__fd(bpf_object__find_program_by_name(object, programs[i]));
-	return 0;
+	return keep_descriptors(object, ret_fds, err);
 }

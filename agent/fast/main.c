@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * weft-fast: loads the eBPF programs and gives them to the agent of this node. Each agent gets the
- * same ones, so it finds the flows that a killed agent has left. weft-fast reads nothing from the
- * agent. When it cannot load the programs it says so and stays: a container that exits would make
- * the agent's pod unready.
+ * weft-fast: loads the eBPF programs and gives them to the agent of this node. It reads nothing
+ * from the agent. When it cannot load the programs it says so and stays: a container that exits
+ * would make the agent's pod unready.
  */
 #include <errno.h>
 #include <linux/netlink.h>
@@ -25,7 +24,7 @@
 #include "weft/paths.h"
 #include "weft/version.h"
 
-enum { EXIT_USAGE = 2, RETRY_MS = 250, WATCH_MS = 1000, SHORTAGE_MS = 30000 };
+enum { EXIT_USAGE = 2, RETRY_MS = 500, WATCH_MS = 1000, SHORTAGE_MS = 30000 };
 
 struct options {
 	struct sockaddr_un agent;
@@ -58,8 +57,8 @@ static void print_help(void)
 {
 	char line[320];
 
-	puts("weft-fast runs beside 'weftd --fast-path=ebpf', and loads eBPF programs for it.\n"
-	     "They forward packets between pods, past the host's routes and firewall. It\n"
+	puts("weft-fast runs beside weftd, and loads eBPF programs for it. They forward the\n"
+	     "packets of flows between pods that the host's rules have let through. It\n"
 	     "needs CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN. Pods also work without it.\n"
 	     "\n"
 	     "Each flag is an environment variable too; the flag wins. Defaults are in\n"
@@ -79,9 +78,8 @@ static int wait_for_agent(const struct options *options, struct log *log)
 		error = errno;
 		if (fd >= 0)
 			close(fd);
-		if (error != said)
-			log_line(log, LOG_INFO,
-				 "%s: %s -> waiting for an agent with WEFT_FAST_PATH=ebpf",
+		if (error != said && error != ENOENT && error != ECONNREFUSED)
+			log_line(log, LOG_INFO, "%s: %s -> waiting for the agent",
 				 options->agent.sun_path, strerror(error));
 		said = error;
 	}
@@ -112,7 +110,7 @@ static void serve_agent(const struct options *options, int xfrm, int *fds, struc
 	struct err err = { 0 };
 
 	if (fds[0] < 0 && load_programs(fds, options->log_level == LOG_DEBUG, &err) < 0)
-		log_line(log, LOG_ERR, "%s -> pods work without eBPF", err.text);
+		log_line(log, LOG_INFO, "%s -> pods work without eBPF", err.text);
 	else if (!ipsec)
 		log_line(log, LOG_INFO, "the eBPF programs are loaded -> given to the agent");
 	offer.error = ipsec ? EBPF_IPSEC : (__u32)err.code;

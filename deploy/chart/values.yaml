@@ -13,7 +13,7 @@ range: ""
 # all, untrusted or prefer. Read docs/guides/encryption.md first: a node without WireGuard is cut
 # off. The rule outlasts this value, until `weftctl set encrypt auto`.
 encryption: ""
-# auto, ebpf or "off": see docs/guides/fast-path.md.
+# auto, flowtable or "off": see docs/guides/fast-path.md.
 fastPath: auto
 # Other settings of docs/reference/settings.md, for example {WEFT_IFACE: eth1}.
 env: {}
@@ -81,7 +81,7 @@ resources:
   kube:
     requests: {cpu: 10m, memory: 16Mi}
     limits: {memory: 256Mi}
-  # The memory of the eBPF programs counts here: 6 MiB.
+  # The memory of the eBPF programs counts here: 4 MiB.
   fast:
     requests: {cpu: 1m, memory: 12Mi}
     limits: {memory: 256Mi}

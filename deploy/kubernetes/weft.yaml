@@ -509,6 +509,28 @@ spec:
         - name: token
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
           readOnly: true
+      # It loads eBPF programs for the agent. Its capabilities let it read the kernel's memory, so
+      # it is as trusted as root. On a node where it cannot load them, pods work as without it.
+      - name: weft-fast
+        image: localhost/weft:0.2.0
+        imagePullPolicy: IfNotPresent
+        command: [/usr/sbin/weft-fast]
+        securityContext:
+          runAsUser: 0
+          runAsGroup: 0
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          # The last is for the socket, which belongs to weftd's user.
+          capabilities: {drop: [ALL], add: [BPF, PERFMON, NET_ADMIN, DAC_OVERRIDE]}
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 1m
+            memory: 12Mi
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - {name: run, mountPath: /run/weft, readOnly: true}
       volumes:
       # The agent's socket and the pods' records, in memory until the node reboots.
       - name: run
@@ -524,7 +546,7 @@ spec:
         hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}
       - name: cni-bin
         hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}
-      # For weft-kube only. Kubernetes itself would mount it into both containers.
+      # For weft-kube only. Kubernetes itself would mount it into all containers.
       - name: token
         projected:
           defaultMode: 0444

@@ -12,19 +12,17 @@ weft-fast - load the eBPF programs of Weft's fast path
 
 # DESCRIPTION
 
-weft-fast loads three eBPF programs and gives them to the agent of this node. They
-forward TCP and UDP between pods from the first packet, past the host's routes
-and firewall. Packets on the wire stay VXLAN, so
-other nodes need not run it.
+weft-fast loads eBPF programs and gives them to the agent of this node. Once the
+host's firewall and the network policies have let a flow between pods through,
+the programs forward the rest of its packets. Packets on the wire stay the same,
+so other nodes need not run it.
 
-To use it, set *WEFT_FAST_PATH=ebpf* in *weftd.conf*(5), restart weftd, and run
-*systemctl enable --now weft-fast*. The line "fast path" of *weftctl status* says
-whether it works, or why not.
+weftd.service starts weft-fast. The line "fast path" of *weftctl status -v* says
+whether it works.
 
-It needs CAP_BPF, CAP_PERFMON, CAP_NET_ADMIN and CAP_DAC_OVERRIDE,
-Linux 6.1, and an
-underlay with IPv4 on Ethernet. When it ends or cannot load the programs, pods
-work as without it.
+It needs Linux 6.1, and CAP_BPF, CAP_PERFMON, CAP_NET_ADMIN and
+CAP_DAC_OVERRIDE. When it ends or cannot load the programs, pods work as without
+it.
 
 # FLAGS
 

@@ -70,10 +70,9 @@ CODE_NAMES(pod_status_name, POD_STATUS_LIST)
 	X(FAST_PATH_NO_FLOWTABLE, "no_flowtable") \
 	X(FAST_PATH_OLD_KERNEL, "old_kernel") \
 	X(FAST_PATH_EBPF, "ebpf") \
-	X(FAST_PATH_EBPF_ABSENT, "ebpf_absent") \
 	X(FAST_PATH_EBPF_NOT_PERMITTED, "ebpf_not_permitted") \
 	X(FAST_PATH_EBPF_REFUSED, "ebpf_refused") \
-	X(FAST_PATH_EBPF_UNDERLAY, "ebpf_underlay") \
+	X(FAST_PATH_EBPF_FAILED, "ebpf_failed") \
 	X(FAST_PATH_EBPF_IPSEC, "ebpf_ipsec")
 enum fast_path { FAST_PATH_LIST(CODE_ENUM) };
 CODE_NAMES(fast_path_name, FAST_PATH_LIST)

@@ -1,139 +1,207 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the agent, weft-fast and its eBPF programs share (docs/internals/ebpf.md). A pod's address
- * of either family is its IPv4 address here, in host order. Times are by CLOCK_MONOTONIC.
+ * What the agent, weft-fast and its eBPF programs share. docs/internals/ebpf.md explains the
+ * design. A pod's address of either family is its IPv4 address here, in host order. Times are
+ * seconds of CLOCK_MONOTONIC.
  */
 #pragma once
 
 #include <linux/types.h>
+#include <stdbool.h>
 
 /* Of everything in this file. The agent rejects another. */
-#define EBPF_VERSION 2
+#define EBPF_VERSION 3
 
 /* All are powers of two. */
 enum {
 	EBPF_BLOCKS = 16384,
 	EBPF_BLOCK_SIZE = 64,
 	EBPF_PAGES = 128, /* a page holds the pods of one block; page 0 stays empty */
-	EBPF_FLOWS = 1 << 17,
-	EBPF_WAYS = 4, /* the places that a flow may have */
-	EBPF_STAMPS = 1 << 18,
-	EBPF_PAIRS = 4096,
+	EBPF_FLOWS = 16384,
+	EBPF_ALIASES = 65536,
+	EBPF_DOUBTS = 4096,
+	EBPF_TICKETS = 4096,
 	EBPF_CPUS = 1024,
+	EBPF_RING_SIZE = 65536, /* a multiple of every page size */
 };
+
+enum {
+	EBPF_LEASE_S = 10,
+	/* The programs wrap and unwrap the packets of a socket that has this SO_PRIORITY. */
+	EBPF_TEST_PRIORITY = 0x77650000,
+};
+
+/* ---- where packets go. The agent writes these. */
 
 struct ebpf_node {
 	__u32 range, range_size;
-	__u32 underlay, tunnel; /* ifindexes; 0: the programs carry nothing */
-	__be32 local_ip, vni;   /* the second as in the header */
+	__u32 underlay, tunnel, wireguard; /* ifindexes; 0: it has no filters */
+	__be32 local_ip, vni;              /* the second as in the header */
 	__be16 port, prefix6[3];
 	__be16 mac[3]; /* of the tunnel */
 	__u8 has_native;
-	__u8 by_veth; /* before Linux 6.7, a pod's counters would miss bpf_redirect_peer() */
+	__u8 may_wrap; /* packets may bypass the tunnel's device */
 };
 
-struct ebpf_pod {
-	__u32 ifindex; /* of its host veth; 0: the programs leave it alone */
-	__u32 since;   /* flows may begin once `seeded` has reached this */
-	__u32 mtu;
-	__be16 mac[3];
-	__u8 families; /* 1: IPv4, 2: IPv6, 3: both */
-	__u8 open;     /* 0: no flow begins, and the running ones are about to be handed over */
+struct ebpf_exit {
+	__u32 device; /* a host veth, the tunnel or WireGuard; 0: the programs leave it alone */
+	__u16 mtu;
+	__be16 mac[3]; /* of the pod, or of the peer's tunnel */
 };
 
 /* A block of another node. */
 struct ebpf_block {
-	__be32 node;           /* as in the FDB; 0: the programs leave it alone */
-	__be32 neighbour;      /* the node again, if it is on our link; 0: look the route up */
-	__be32 native;         /* the gateway of the native route; 0: use the tunnel */
-	__be16 mac[3], nic[3]; /* of its tunnel; and of its NIC, if it may send directly */
-	__u8 has_nic, open;
-	/* The programs set these two. */
-	__u8 busy;
-	__u8 silent; /* a SYN got no answer that we could carry, and nothing has come since */
+	struct ebpf_exit exit;
+	__be32 node;   /* its underlay address, if the programs may wrap and unwrap its VXLAN */
+	__be32 native; /* the gateway of the native route; 0: there is none */
+	__be16 nic[3]; /* of its NIC, if it may send without the tunnel */
+	__u8 has_nic;
+	__u8 is_on_link; /* `node` needs no route lookup */
 };
 
-/* It is the same for both directions: side 0 has the lower address. */
-union ebpf_key {
+/* ---- flows. The programs write these. */
+
+/* Index 0 is the source. IPv4 uses only the first two words. */
+union ebpf_tuple {
 	struct {
-		__u32 ips[2];
 		__be16 ports[2];
-		__u16 protocol, ipv6; /* protocol 0: no flow */
+		__u16 protocol, ipv6;
+		__be32 ips[2];      /* the last 32 bits */
+		__be32 heads[2][3]; /* the first 96 bits of IPv6 */
 	};
-	__u64 words[2];
+	__u64 words[5];
 };
 
-/* A flow that has begun in the programs. Conntrack does not know it. */
+/* One direction of a flow. Its packets leave with the other direction's tuple, reversed. */
+struct ebpf_way {
+	union ebpf_tuple tuple; /* as its packets arrive */
+	/* The kernel last let it pass between these devices, in this epoch. */
+	__u32 from_device, to_device, epoch;
+	/* For a young connection: the next sequence number, as conntrack and the sender know it. */
+	__u32 seen, sent;
+	__u16 allowance; /* so far may `sent` run ahead */
+	bool has_finished;
+	bool is_bulky; /* the card has joined some of its VXLAN packets */
+};
+
+/*
+ *   SYN -> OPENING -> ANSWERED -> YOUNG -> RETURNED <-> CLOSED
+ *                                   |         |
+ *                                   v         v   (the agent)
+ *   other packets -> WATCHED <-----> LEASED <-+
+ */
+enum ebpf_state {
+	EBPF_FREE,
+	EBPF_FILLING, /* a processor writes the entry */
+	EBPF_OPENING,
+	EBPF_ANSWERED,
+	EBPF_YOUNG,    /* carried within the window that conntrack knows from the handshake */
+	EBPF_RETURNED, /* the kernel has it again, and conntrack catches up */
+	EBPF_CLOSED,   /* like RETURNED, but another flow may take its place */
+	EBPF_WATCHED,  /* the kernel has it; after some packets we ask for a lease */
+	EBPF_LEASED,   /* carried until `until_s`; the agent has prepared conntrack's entry */
+	EBPF_STATES = 16,
+};
+
+/* The rest of a status counts the flows that an entry has held. */
+static inline enum ebpf_state ebpf_state_of(__u32 status)
+{
+	return status % EBPF_STATES;
+}
+
 struct ebpf_flow {
-	union ebpf_key key;
-	__u32 until_s; /* then another flow may take its place */
-	__u32 syn;     /* the client's first sequence number */
-	__u8 client;   /* a side */
-	__u8 answered, ended[2];
-	__u8 contested; /* NAT wants its ports for another connection */
+	__u32 status;
+	__u32 until_s;      /* of its youth or its lease */
+	__u32 used_s;       /* when the kernel last forwarded a packet */
+	__u32 asked_s;      /* when we last asked the agent about it */
+	__u32 n_packets;    /* that the kernel has forwarded since we last carried one */
+	__u32 last_numbers; /* a digest of the last one's sequence numbers */
+	__u16 n_repeats;
+	bool is_stalled;
+	struct ebpf_way ways[2];
+};
+
+/* Fails if the flow no longer has the status `was`. */
+static inline bool ebpf_move(struct ebpf_flow *flow, __u32 was, enum ebpf_state state)
+{
+	return __sync_bool_compare_and_swap(&flow->status, was, was - ebpf_state_of(was) + state);
+}
+
+/* Conntrack checks the window of such a connection, and has missed some of its packets. */
+static inline bool ebpf_is_ahead(enum ebpf_state state)
+{
+	return state == EBPF_YOUNG || state == EBPF_RETURNED;
+}
+
+/* What a packet looked like before the kernel took it. */
+struct ebpf_ticket {
+	union ebpf_tuple tuple;
+	__u32 device, epoch;
+	__u32 seq, ack, shown_seq, shown_ack;
+	bool was_admitted; /* an earlier packet of its way has passed the same rules */
 };
 
 enum ebpf_counter {
 	EBPF_IN, /* packets that were carried */
 	EBPF_OUT,
 	EBPF_LOCAL,
-	EBPF_FULL, /* packets that were left to the kernel */
-	EBPF_UNSURE,
-	EBPF_BYTES_IN, /* of the tunnel */
+	EBPF_FULL,     /* packets whose flow found no room */
+	EBPF_BYTES_IN, /* that bypassed the tunnel's device */
 	EBPF_BYTES_OUT,
+	EBPF_TICKETS_ISSUED,
 	EBPF_COUNTERS = 8, /* they fill a cache line */
 };
 
 /* The agent maps this into its memory, so it needs no bpf() call and waits for no other process. */
 struct ebpf_tables {
 	struct ebpf_node node;
-	__u32 seeded;    /* the number of the last dump of conntrack that `stamps` reflects; or 0 */
-	__u32 stamp_s;   /* longer than the kernel remembers an idle UDP flow */
-	__u32 contested; /* some flow is */
+	__u32 agent_until_s; /* nothing is carried beyond this; the agent keeps raising it */
+	__u32 epoch;
+	bool has_young; /* since the agent last looked */
+	__be16 test_port;
+	/* By address: the kernel's verdicts from before this epoch no longer count. */
+	__u32 doubts[EBPF_DOUBTS];
 	__u8 pages[EBPF_BLOCKS];
-	struct ebpf_pod pods[EBPF_PAGES][EBPF_BLOCK_SIZE];
+	struct ebpf_exit pods[EBPF_PAGES][EBPF_BLOCK_SIZE];
 	struct ebpf_block blocks[EBPF_BLOCKS];
-	/* Until then, the kernel may have a UDP flow with this hash. */
-	__u32 stamps[EBPF_STAMPS], pair_stamps[EBPF_PAIRS];
-	_Alignas(64) struct ebpf_flow flows[EBPF_FLOWS];
+	_Alignas(64) __u32 hashes[EBPF_FLOWS]; /* of each flow's first way */
+	__u16 aliases[EBPF_ALIASES];           /* translated flows, by their second way */
+	struct ebpf_flow flows[EBPF_FLOWS];
+	struct ebpf_ticket tickets[EBPF_TICKETS];
 	__u64 counts[EBPF_CPUS][EBPF_COUNTERS];
 };
-
-static inline union ebpf_key ebpf_key_of(__u32 from, __u32 to, const __be16 ports[2],
-					 __u16 protocol, __u16 ipv6)
-{
-	if (from < to)
-		return (union ebpf_key){ { { from, to }, { ports[0], ports[1] }, protocol, ipv6 } };
-	return (union ebpf_key){ { { to, from }, { ports[1], ports[0] }, protocol, ipv6 } };
-}
-
-/* Fibonacci hashing. Only the upper bits of the product depend on all of the key. */
-static inline __u32 ebpf_hash(const union ebpf_key *key)
-{
-	const __u64 golden = 0x9e3779b97f4a7c15;
-
-	return (__u32)((key->words[0] * golden + key->words[1]) * golden >> 46);
-}
 
 static inline __u32 ebpf_block_number(const struct ebpf_tables *tables, __u32 ip)
 {
 	return (ip - tables->node.range) / EBPF_BLOCK_SIZE % EBPF_BLOCKS;
 }
 
-static inline struct ebpf_pod *ebpf_pod_of(struct ebpf_tables *tables, __u32 ip)
+static inline struct ebpf_exit *ebpf_pod_of(struct ebpf_tables *tables, __u32 ip)
 {
 	__u32 page = tables->pages[ebpf_block_number(tables, ip)] % EBPF_PAGES;
 
 	return &tables->pods[page][ip % EBPF_BLOCK_SIZE];
 }
 
+/* ---- from weft-fast to the agent */
+
 /* The descriptors of an offer, in their order. */
-enum ebpf_fd { EBPF_TABLES, EBPF_FROM_POD, EBPF_FROM_UNDERLAY, EBPF_FROM_KERNEL, EBPF_FDS };
+enum ebpf_fd {
+	EBPF_TABLES,
+	EBPF_REQUESTS, /* a ring with the index of each flow that asks for a lease */
+	EBPF_FROM_LINK,
+	EBPF_FROM_WIREGUARD,
+	EBPF_FROM_UNDERLAY,
+	EBPF_TO_LINK,
+	EBPF_TO_WIREGUARD,
+	EBPF_FDS
+};
 
 /* weft-fast's only message. The agent uses the programs for as long as the connection lasts. */
 struct ebpf_offer {
 	__u32 version;
-	__u32 error; /* an errno, or EBPF_IPSEC; 0: the descriptors come with it */
+	__u32 error; /* an errno; 0: the descriptors come with it */
 };
 
-#define EBPF_IPSEC EKEYREJECTED
+#define EBPF_IPSEC       EKEYREJECTED
+#define EBPF_UNSUPPORTED ENOSYS

@@ -10,6 +10,7 @@ import subprocess
 
 from wefttest import keys
 from wefttest.layout import TOOLS
+from wefttest.loader import Loader
 from wefttest.wait import NotYet, RigError, wait_until
 
 READY_S = 90  # a leader may wait 30 s for witnesses, and a denied node 30 s to ask again
@@ -102,6 +103,7 @@ class Agent(StatusReader):
         self.env = {}
         self.rights, self.prefix, self.program = CONFINE, (), "weftd"
         self.creates, self.peers, self.token = False, [], keys.TOKEN
+        self.loader = None
 
     def directory(self, name, default):
         words = [part for option in self.options for part in option.split("=", 1)]
@@ -124,6 +126,8 @@ class Agent(StatusReader):
         with open(self.log, "ab") as log:
             self.process = self.node.popen(*self.rights, *self.prefix, f"{TOOLS}/{self.program}",
                                            *self.options, env=self.env, stdout=log, stderr=log)
+        if os.environ.get("WEFT_RIG_EBPF") and not self.loader:
+            self.loader = Loader(self.node).start()
 
     @property
     def pid(self):

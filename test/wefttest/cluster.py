@@ -22,6 +22,7 @@ import shutil
 import signal
 import sys
 
+from wefttest import loader
 from wefttest import place as space
 from wefttest.context import Skip, build_directory, has_coverage, is_sanitized
 from wefttest.host import Host
@@ -93,6 +94,7 @@ def fill_tools(directory, build):
     sources = glob.glob(f"{PROGRAM_SOURCES}/*.py")
     if build:
         sources += [os.path.join(build, program) for program in PROGRAMS]
+        sources += filter(os.path.exists, [os.path.join(build, loader.PROGRAM)])
     for source in sources:
         if not os.path.exists(source):
             raise RigError(f"{source} is not there: build first (meson setup, ninja)")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the tests of weft-fast share: the program on a node, and checks of single packets."""
+"""What the tests of weft-fast share: counters, and checks of single packets."""
 
 import contextlib
 import ctypes
@@ -7,26 +7,23 @@ import fcntl
 import os
 import re
 import select
-import shutil
 import socket
 import struct
 import threading
 
 from wefttest import NotYet, Skip, build_directory, step, wait_until
-from wefttest.layout import TOOLS
+from wefttest.loader import PROGRAM, programs
 from wefttest.pod import CONFIG
 from wefttest.traffic import GRACE_S, SO_RCVBUFFORCE, as_tunnel, inside, new_socket
 
-PROGRAM = "agent/fast/weft-fast"
-CAPABILITIES = ("bpf", "perfmon", "net_admin")
 WAIT_S = 30
 IP_MTU_DISCOVER, IP_PMTUDISC_DO, IP_RECVTTL = 10, 2, 12
 SIOCETHTOOL, ETHTOOL_STXCSUM, ETHTOOL_SGRO = 0x8946, 0x17, 0x2c
 ECT0, CE = 2, 3
 ETH_P_ALL = 3
-FLAGS = ("--families", "v4,v6", "--fast-path=ebpf")
+FLAGS = ("--families", "v4,v6")
 SERVICE, SERVICE6 = "10.96.0.7", "2001:db8:100::7"
-# As kube-proxy's, and a counter of the flows that begin on the kernel's path.
+# As kube-proxy's, and a counter of the pods' packets that take the kernel's path.
 PROXY = """table inet proxy {
     counter invalid {}
     counter slow {}
@@ -34,7 +31,7 @@ PROXY = """table inet proxy {
     chain forward {
         type filter hook forward priority filter
         ct state invalid counter name invalid drop
-        ct state new counter name slow
+        iifname != "wf-mirror*" oifname != "wf-mirror*" counter name slow
     }
 }
 """
@@ -47,40 +44,6 @@ def is_built(build):
 def skip_unless_built():
     if not is_built(build_directory()):
         raise Skip("weft-fast is not built: it needs clang and libbpf-dev")
-
-
-class Loader:
-    """weft-fast on a node, with the rights of its container."""
-
-    def __init__(self, node, build=None):
-        self.node, self.process = node, None
-        self.log = os.path.join(node.directory, "weft-fast.log")
-        if not os.path.exists(os.path.join(node.tools, "weft-fast")):
-            shutil.copy(os.path.join(build or build_directory(), PROGRAM), node.tools)
-
-    def start(self, capabilities=CAPABILITIES):
-        allowed = "".join(f",+{name}" for name in (*capabilities, "dac_override"))
-        with open(self.log, "wb") as log:
-            self.process = self.node.popen("setpriv", "--no-new-privs", "--inh-caps=-all",
-                                           f"--bounding-set=-all{allowed}", f"{TOOLS}/weft-fast",
-                                           "--log-level=debug", stdout=log, stderr=log)
-        return self
-
-    def said(self):
-        with open(self.log, encoding="utf-8") as f:
-            return f.read()
-
-    def stop(self):
-        self.process.terminate()
-        assert self.process.wait() == 0, "weft-fast's exit code after SIGTERM"
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def wait_attached(self, device="eth0"):
-        wait_until(lambda: programs(self.node, device) or NotYet(self.said()[-3000:]), WAIT_S,
-                   f"the filter on {self.node.name}", [self.process], 0.2)
 
 
 def wait_detached(node):
@@ -106,15 +69,13 @@ def tunnel_mac(node):
                          .replace(":", ""))
 
 
-def programs(node, device):
-    """The kernel's numbers of weft-fast's programs on that device."""
-    text = node.run("tc", "-batch", "-", stdin="".join(f"filter show dev {device} {side}\n"
-                                                       for side in ("ingress", "egress")))
-    return [int(number) for number in re.findall(r"weft-fast .*? id (\d+)", text)]
+def on_tunnel(node, unit="packets"):
+    """What the tunnel's device has sent."""
+    return node.json("ip", "-s", "-j", "link", "show", "weft-vx")[0]["stats64"]["tx"][unit]
 
 
 def metric(node, name):
-    """Its values: in, out and local; or full and unsure."""
+    """Its values: in, out and local; or full."""
     with inside(node):
         sock = socket.create_connection(("127.0.0.1", 6786), WAIT_S)
     with sock, sock.makefile(encoding="utf-8") as answer:
@@ -137,7 +98,7 @@ def wait_carried(nodes, traffic, what):
 
 
 def wait_open(client, *servers, nodes=None):
-    """Until new flows between these pods begin in the programs, on both nodes or on `nodes`."""
+    """Until the programs carry flows between these pods, on both nodes or on `nodes`."""
     def totals():
         return [sum(metric(node, "weft_ebpf_packets_total"))
                 for node in nodes or (client.node, server.node)]
@@ -147,7 +108,7 @@ def wait_open(client, *servers, nodes=None):
         with Pair(client, server) as pair, contextlib.suppress(TimeoutError):
             for end in pair.ends:
                 end.settimeout(1)
-            pair.echo(20)
+            pair.echo(100)
         more = [now - was for now, was in zip(totals(), before)]
         return min(more) >= 40 or NotYet(f"packets by node: {more}")
     for server in servers:

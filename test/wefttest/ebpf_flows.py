@@ -2,12 +2,17 @@
 """Checks of flows that eBPF shares with the kernel. They run here and on guest kernels."""
 
 import contextlib
+import os
+import random
+import re
 import select
 import socket
+import struct
 import types
 
-from wefttest import ebpf, step, traffic
-from wefttest.ebpf import SERVICE, SERVICE6, WAIT_S, Loader, wait_open
+from wefttest import NotYet, ebpf, step, traffic, wait_until
+from wefttest.ebpf import SERVICE, SERVICE6, WAIT_S, wait_open
+from wefttest.loader import Loader, programs
 from wefttest.pod import CONFIG
 from wefttest.policies import load_policies, policy, port, rule
 from wefttest.traffic import Dial
@@ -37,7 +42,7 @@ def never(nodes, name, what):
     assert counted(nodes, name) == before, f"{name} packets {what}"
 
 
-def connect(dial, source_port=0):
+def connect(dial, source_port=0, dialled_port=None):
     """Returns both ends. The server has not sent any data yet."""
     server = traffic.listen(dial.to, dial.six, dial.protocol, dial.port)
     client = traffic.new_socket(dial.source, dial.six, traffic.KINDS[dial.protocol])
@@ -45,7 +50,7 @@ def connect(dial, source_port=0):
     client.bind(("", source_port))
     for end in (client, server):
         end.settimeout(WAIT_S)
-    client.connect((dial.address, dial.port))
+    client.connect((dial.address, dialled_port or dial.port))
     if dial.protocol == "udp":
         client.send(b"?")
         server.connect(server.recvfrom(64)[1])
@@ -71,26 +76,221 @@ def close(*flows):
         server.close()
 
 
+def abort(*flows):
+    for client, server in flows:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        client.close()
+        with server:
+            assert select.select([server], [], [], WAIT_S)[0], "the RST does not arrive"
+
+
+def only_tcp(some):
+    return [dial for dial in some if dial.protocol == "tcp"]
+
+
+def carriable(client, near, far):
+    """One flow of each kind that eBPF carries on both nodes."""
+    return dials(client, near, far) + only_tcp(services(client, far))
+
+
+def wait_bypassing(nodes, *flows):
+    """Until the kernels see no packet of these flows."""
+    def bypassing():
+        before = counted(nodes, "slow")
+        echo(*flows * 6)
+        now = counted(nodes, "slow")
+        return now == before or NotYet(f"the rules have seen {before} packets, and then {now}")
+    wait_until(bypassing, 2 * WAIT_S, "eBPF carrying the flows")
+
+
+def entries(node):
+    """TCP's state and the timeout of each entry of conntrack, by the port that was dialled."""
+    found = re.findall(r"tcp +6 (\d+) (\w+) .*?dport=(\d+)",
+                       node.run("cat", "/proc/net/nf_conntrack"))
+    return {int(number): (state, int(timeout)) for timeout, state, number in found}
+
+
+def flood(client, server, n_flows, n_packets):
+    """Flows of UDP that nobody answers."""
+    server.nft("table inet sink { chain c { type filter hook input priority 0; "
+               "udp sport < 2 drop; }; }")
+    with traffic.new_socket(client, False, socket.SOCK_RAW, socket.IPPROTO_UDP) as raw:
+        for ports in range(n_flows):
+            for _ in range(n_packets):
+                raw.sendto(struct.pack("!IHH", ports, 8, 0), (server.address, 0))
+
+
 def check_switching_on(nodes, loaders, client, near, far):
-    old = [connect(dial) for dial in dials(client, near, far) + services(client, far)]
+    old = [connect(dial) for dial in carriable(client, near, far)]
     with never(nodes, "invalid", "after switching on"):
         for loader in loaders:
             loader.start()
-        wait_open(client, near, far)
-        echo(*old)
+        for loader in loaders:
+            loader.wait_attached()
+        wait_bypassing(nodes, *old)
         close(*old)
-    step("flows that are older than the programs go on, also translated ones")
+    step("flows that are older than the programs are carried, also translated ones")
 
 
-def check_first_packet(nodes, client, near, far, what):
-    with never(nodes, "slow", what), never(nodes, "invalid", what):
-        flows = [connect(dial) for dial in dials(client, near, far)]
-        echo(*flows)
-        close(*flows)
+def check_short_connections(nodes, client, near, far, what):
+    """An audit may return a flow at any time, so the least of three counts."""
+    def seen_by_kernel(dial):
+        before = counted(nodes, "slow")
+        flow = connect(dial)
+        echo(*[flow] * 10)
+        abort(flow)
+        return max(now - was for now, was in zip(counted(nodes, "slow"), before))
+    with never(nodes, "invalid", what):
+        for tries in zip(*(only_tcp(carriable(client, near, far)) for _ in range(3))):
+            assert any(seen_by_kernel(dial) == 4 for dial in tries), tries[0].name
         for dial in dials(client, near, far):  # A reset or an ICMP error answers.
             with dial.start() as sock:
                 assert select.select([sock], [], [], WAIT_S)[0], f"{dial.name} is not refused"
-    step(f"the kernel sees no packet {what}")
+    step(f"the kernel sees only the handshake and the end of connections {what}")
+
+
+def check_closing(nodes, client, far):
+    """The sizes lie on both sides of what a young connection may send."""
+    wanted = {}
+    with never(nodes, "invalid", "of closing connections"):
+        for end, state in ((close, ("TIME_WAIT", 120)), (abort, ("CLOSE", 10))):
+            for rounds in (1, 34, 200):
+                for dial in only_tcp(dials(client, far) + services(client, far)):
+                    flow = connect(dial)
+                    echo(*[flow] * rounds, size=1000)
+                    end(flow)
+                    wanted[dial.port] = state
+    for node in nodes:
+        for number, (state, timeout) in entries(node).items():
+            if number in wanted:
+                assert state == wanted[number][0] and timeout <= wanted[number][1], (
+                    f"port {number} is {state} for {timeout} s on {node.name}")
+    step("closed connections leave the same entries as without eBPF")
+
+
+def check_masquerade(nodes, client, far):
+    """Both addresses and both ports change."""
+    node, number = client.node, next(PORTS)
+    node.nft(f"""table inet both {{
+        chain a {{ type nat hook prerouting priority -110
+                   tcp dport 1 dnat ip to {far.address}:{number}
+                   tcp dport 1 dnat ip6 to [{far.address6}]:{number}; }}
+        chain b {{ type nat hook postrouting priority 50; tcp dport {number} masquerade random; }}
+    }}""")
+    ebpf.set_offload(node, ebpf.ETHTOOL_STXCSUM, False)
+    for address in (SERVICE, SERVICE6):
+        flow = connect(Dial(client, far, f"tcp/{number}", address), dialled_port=1)
+        assert flow[1].getpeername()[0] not in (client.address, client.address6)
+        wait_bypassing(nodes, flow)
+        close(flow)
+    ebpf.set_offload(node, ebpf.ETHTOOL_STXCSUM, True)
+    node.nft("delete table inet both")
+
+
+def check_forwarding_pod(client, near, far):
+    """Like k3s's load balancer, `far` sends large packets on into the tunnel. A veth cannot show
+    what a card with tunnel offloads would make of them."""
+    dial, data = Dial(client, near, f"tcp/{next(PORTS)}", far.address), os.urandom(30_000)
+    far.sysctl("net/ipv4/conf/eth0/forwarding", 1)
+    far.nft(f"""table ip balancer {{
+        chain a {{ type nat hook prerouting priority 0; dnat to {near.address}; }}
+        chain b {{ type nat hook postrouting priority 0; masquerade; }}
+    }}""")
+    ebpf.set_offload(far.node, ebpf.ETHTOOL_STXCSUM, False)
+    flow = connect(dial)
+    with flow[1].makefile("rb") as stream:
+        for _ in range(30):
+            flow[0].sendall(data)
+            assert stream.read(len(data)) == data
+    assert count_repeated(flow[0]) < 30, "segments get lost"
+    close(flow)
+    ebpf.set_offload(far.node, ebpf.ETHTOOL_STXCSUM, True)
+    far.nft("delete table ip balancer")
+
+
+def count_repeated(sock):
+    """tcpi_total_retrans"""
+    return struct.unpack("100xI", sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 104))[0]
+
+
+def is_stopped(sender, receiver):
+    sender.send(b"?")
+    return not (select.select([receiver], [], [], 0.3)[0] and receiver.recv(64))
+
+
+def check_firewall(nodes, client, far):
+    """The last rule is about the tunnel's own packets."""
+    for hook, match, order in (("forward", f"ip daddr {far.address}", 1),
+                               ("forward", f"ip saddr {far.address}", -1),
+                               ("input", "udp dport 6785", 1)):
+        flows = [connect(dial) for dial in dials(client, far)[:2]]
+        wait_bypassing(nodes, *flows)
+        far.node.nft(f"table inet fw {{ chain c {{ type filter hook {hook} priority 0; "
+                     f"{match} drop; }}; }}")
+        for flow in flows:
+            wait_until(lambda ends=flow[::order]: is_stopped(*ends), 5, f"{match} drop")
+        traffic.assert_verdicts([], dials(client, far)[:1], f"with {match} drop")
+        far.node.nft("delete table inet fw")
+        abort(flows[0])
+        close(flows[1])
+    step("the host's firewall stops new and running flows")
+
+
+def check_forged_reset(nodes, client, far):
+    """If conntrack lost the connection, it would take the server for the client."""
+    dial = dials(client, far)[0]
+    with traffic.new_socket(client, False, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
+        echo(flow := connect(dial))
+        raw.sendto(struct.pack("!HH8xBB6x", flow[0].getsockname()[1], dial.port, 0x50, 4),
+                   (far.address, 0))
+    wait_bypassing(nodes, flow)
+    load_policies(nodes, [policy("closed", {"app": "server"}, [])])
+    flow[1].send(b"push")
+    assert is_stopped(*flow), "a request passes the policy"
+    load_policies(nodes, [])
+    abort(flow)
+
+
+def check_return_with_sack(nodes, client, far):
+    """The client has lost the first of two segments, and says so in its FIN."""
+    client.nft("table inet loss { chain c { type filter hook input priority 0; "
+               "meta length > 700 drop; }; }")
+    with never(nodes, "invalid", "with a SACK"):
+        flows = [connect(dial) for dial in only_tcp(services(client, far))]
+        for asker, server in flows:
+            server.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for size in (1000, 500):
+                server.send(bytes(size))
+            asker.shutdown(socket.SHUT_WR)
+            assert server.recv(1) == b""
+    client.nft("delete table inet loss")
+    abort(*flows)
+
+
+def check_loss(cluster, client, far):
+    """Connections change their path amid retransmissions and SACKs. No rule drops invalid packets
+    here, so one that was not translated would reset its connection."""
+    dice = random.Random(1)
+    for node in cluster.nodes:
+        node.nft("insert rule inet proxy forward accept")
+    for pod in (client, far):
+        pod.ip("link set eth0 gso_max_segs 1")
+        pod.nft("table inet loss { chain c { type filter hook input priority 0; "
+                "meta length > 200 numgen inc mod 17 == 0 drop; }; }")
+    for _ in range(20):
+        for dial in only_tcp(services(client, far)):
+            flow = connect(dial)
+            for _ in range(8):
+                sender, receiver = dice.sample(flow, 2)
+                sender.sendall(data := os.urandom(dice.randrange(5000, 25000)))
+                with receiver.makefile("rb") as stream:
+                    assert stream.read(len(data)) == data
+            close(flow)
+    for pod in (client, far):
+        pod.ip("link set eth0 gso_max_segs 65535")
+        pod.nft("delete table inet loss")
+    for node in cluster.nodes:
+        node.nft("flush chain inet proxy forward\n" + ebpf.PROXY)
 
 
 def check_services(nodes, client, near, far):
@@ -104,7 +304,6 @@ def check_services(nodes, client, near, far):
 
 
 def check_fragments(far):
-    """In a pod of its own, because the pair's new UDP flows then take the kernel's path."""
     for address in (SERVICE, SERVICE6):
         pod = far.node.pod(f"large{len(address)}").attach()
         ebpf.serve(far.node, far)
@@ -130,12 +329,12 @@ def check_young_pods(node):
     pods = [node.pod(name).attach() for name in ("young1", "young2")]
     ebpf.serve(node, pods[1])
     flows = [connect(dial) for dial in services(*pods)]
-    wait_open(*pods)
+    wait_bypassing([node], *flows[::2])
     echo(*flows)
     close(*flows)
     for pod in pods:
         pod.remove()
-    step("a Service's answer finds a pod that has asked at its start")
+    step("connections from a pod's first second are carried")
 
 
 def check_same_ports(client, far):
@@ -143,7 +342,8 @@ def check_same_ports(client, far):
     for addresses in ((far.address, SERVICE), (SERVICE, far.address)):
         number = next(PORTS)
         flows = [connect(Dial(client, far, f"tcp/{number}", to), number) for to in addresses]
-        echo(*flows)
+        assert [count_repeated(end) for end, _ in flows] == [0, 0], "a SYN was repeated"
+        wait_bypassing([client.node, far.node], *flows)
         close(*flows)
     number = next(PORTS)
     for address in (far.address, SERVICE):
@@ -164,8 +364,8 @@ def check_host_port(client, near, far):
 
 def check_policy(nodes, client, near, far):
     allowed, refused = dials(client, near, far), dials(client, near, far)
-    with never(nodes, "slow", "before the policy"):
-        staying, cut = ([connect(dial) for dial in some] for some in (allowed, refused))
+    staying, cut = ([connect(dial) for dial in some] for some in (allowed, refused))
+    wait_bypassing(nodes, *staying, *cut)
     ports = [port(dial.port, dial.protocol.upper()) for dial in allowed]
     load_policies(nodes, [policy("servers", {"app": "server"}, [rule([], ports)], []),
                           policy("answers", {"app": "server"}, None, [rule([], [
@@ -176,6 +376,7 @@ def check_policy(nodes, client, near, far):
             end.send(b"after")
     assert select.select([server for _, server in cut], [], [], 0.3)[0] == [], "refused flows"
     traffic.assert_verdicts([], dials(client, near, far), "with a policy")
+    ebpf.wait_carried(nodes, lambda: echo(*staying), "with a policy")
     load_policies(nodes, [])
     close(*staying)
     for ends in cut:
@@ -188,7 +389,7 @@ def check_policy(nodes, client, near, far):
 
 
 def check_handovers(nodes, loaders, client, near, far):
-    """Conntrack would call a FIN invalid if it were the first packet that it sees."""
+    """The young connections are ahead of conntrack when it happens."""
     node = client.node
 
     def kill_loader():
@@ -196,40 +397,86 @@ def check_handovers(nodes, loaders, client, near, far):
         ebpf.wait_detached(node)
         loaders[0].start()
 
-    def kill_agent():
+    def kill_both():
         node.agent.kill()
-        with never(nodes, "slow", "without an agent"):
-            close(*map(connect, dials(client, near, far)))
+        loaders[0].kill()
+        close(*map(connect, dials(client, near, far)))
         node.agent.restart()
+        loaders[0].start()
 
     def switch_off():
         node.agent.kill()
+        node.agent.restart(*node.agent.options_with("--fast-path=off"))
+        assert programs(node, "eth0") == [], "filters of the killed agent"
         node.agent.restart(*node.agent.options_with("--fast-path=auto"))
-        assert ebpf.programs(node, "eth0") == [], "filters of the killed agent"
-        node.agent.restart(*node.agent.options_with("--fast-path=ebpf"))
 
     def upgrade():
         node.agent.stop()
         loaders[0].stop()
         loaders[0].start()
         node.agent.restart()
-    for change in (kill_loader, kill_agent, switch_off, upgrade):
-        with traffic.Flows(20) as flows, never(nodes, "invalid", f"at {change.__name__}"):
-            with never(nodes, "slow", "before the change"):
-                idle = [connect(dial) for dial in dials(client, near, far)]
+    for change in (kill_loader, kill_both, switch_off, upgrade):
+        with never(nodes, "invalid", f"at {change.__name__}"):
+            leased = [connect(dial) for dial in carriable(client, near, far)]
+            wait_bypassing(nodes, *leased)
+            with traffic.Flows(20) as flows:
                 busy = [flows.open(dial) for dial in dials(client, near, far)]
-            translated = [connect(dial) for dial in services(client, far)]
-            change()
-            wait_open(client, near, far)
-            echo(*translated)
-            close(*idle, *translated)
-            flows.assert_none_lost(busy)
+                young = [connect(dial) for dial in carriable(client, near, far)]
+                echo(*young)
+                change()
+                loaders[0].wait_attached()
+                wait_open(client, near, far)
+                flows.assert_none_lost(busy)
+            close(*young)
+            wait_bypassing(nodes, *leased)
+            close(*leased)
         step(f"no flow notices {change.__name__}")
 
 
+def check_long_life(nodes, loaders, client, far):
+    """Five days are cut to 15 s. An idle connection measures them, with and without the agent."""
+    def outlive(flows):
+        idle = connect(clock := dials(client, far)[0])
+        with never(nodes, "invalid", "of old connections"):
+            wait_until(lambda: echo(*flows) or clock.port not in entries(node), 3 * WAIT_S,
+                       "the end of an idle entry", poll_s=0.2)
+        echo(idle)
+        abort(idle)
+    node, timeout = client.node, "net/netfilter/nf_conntrack_tcp_timeout_established"
+    wanted = only_tcp(services(client, far))
+    quiet = [connect(dial) for dial in wanted]
+    echo(*quiet * 100, size=1000)
+    wait_bypassing(nodes, *quiet)
+    for _, server in quiet:  # A delayed ACK would get the new timeout.
+        server.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+    node.sysctl(timeout, 15)
+    node.agent.restart()
+    wait_open(client, far)  # The flowtable needs a timeout above its own 30 s.
+    flows = [connect(dial) for dial in only_tcp(services(client, far))]
+    wait_bypassing(nodes, *flows)
+    outlive(flows)
+    flows += [connect(dial) for dial in only_tcp(services(client, far))]
+    echo(*flows)
+    node.agent.kill()
+    loaders[0].kill()
+    outlive(flows)
+    before = ebpf.on_tunnel(node)
+    echo(*flows * 25)
+    assert ebpf.on_tunnel(node) - before >= 100, "eBPF wraps packets without an agent"
+    assert all(entries(node)[dial.port][1] > 86400 for dial in wanted), "an idle entry ends early"
+    node.sysctl(timeout, 5 * 86400)
+    for device in ("eth0", "weft-vx", client.host_end):
+        node.run("tc", "qdisc", "del", "dev", device, "clsact")
+    echo(*flows, *quiet)
+    close(*flows, *quiet)
+    node.agent.restart()
+    loaders[0].start().wait_attached()
+    wait_open(client, far)
+
+
 def check_unseen_answers(nodes, client, far):
-    """As when they arrive on another card."""
-    hide = "dev eth0 ingress prio 1 protocol ip".split()
+    """Another program's filter ends the search before ours."""
+    hide = "dev weft-vx ingress prio 1 protocol ip".split()
     client.node.run("tc", "filter", "add", *hide, *"u32 match u32 0 0 flowid :1".split())
     echo(first := connect(dials(client, far)[0]))
     with never(nodes, "invalid", "of the second connection"):
@@ -244,7 +491,7 @@ def check_router(cluster, client, near, far):
         node.ip(f"""route add {peer.address} via {node.address.rpartition(".")[0]}.1
                     neigh replace {peer.address} dev eth0 lladdr 02:00:00:00:00:99""")
     wait_open(client, far)
-    check_first_packet(cluster.nodes, client, near, far, "through a router")
+    check_short_connections(cluster.nodes, client, near, far, "through a router")
     for node, peer in (cluster.nodes, cluster.nodes[::-1]):
         node.ip(f"neigh del {peer.address} dev eth0\nroute del {peer.address}")
 
@@ -267,7 +514,14 @@ def prepare(cluster):
 # In this order, each on the result of prepare().
 STEPS = {
     "switching_on": lambda s: check_switching_on(s.nodes, s.loaders, *s.pods),
-    "first_packet": lambda s: check_first_packet(s.nodes, *s.pods, "of new flows"),
+    "short": lambda s: check_short_connections(s.nodes, *s.pods, "in the tunnel"),
+    "closing": lambda s: check_closing(s.nodes, s.client, s.far),
+    "masquerade": lambda s: check_masquerade(s.nodes, s.client, s.far),
+    "forwarding_pod": lambda s: check_forwarding_pod(*s.pods),
+    "firewall": lambda s: check_firewall(s.nodes, s.client, s.far),
+    "forged_reset": lambda s: check_forged_reset(s.nodes, s.client, s.far),
+    "sack": lambda s: check_return_with_sack(s.nodes, s.client, s.far),
+    "loss": lambda s: check_loss(s.cluster, s.client, s.far),
     "services": lambda s: check_services(s.nodes, *s.pods),
     "same_ports": lambda s: check_same_ports(s.client, s.far),
     "fragments": lambda s: check_fragments(s.far),
@@ -278,4 +532,5 @@ STEPS = {
     "unseen_answers": lambda s: check_unseen_answers(s.nodes, s.client, s.far),
     "router": lambda s: check_router(s.cluster, *s.pods),
     "packets": lambda s: ebpf.check_packets(s.cluster, *s.pods),
+    "long_life": lambda s: check_long_life(s.nodes, s.loaders, s.client, s.far),
 }

@@ -70,7 +70,7 @@ struct metric {
 	X(METRIC_EBPF_PACKETS, "weft_ebpf_packets_total", "counter", \
 	  "Packets that eBPF forwarded.", { "direction" }) \
 	X(METRIC_EBPF_FALLBACKS, "weft_ebpf_fallbacks_total", "counter", \
-	  "Packets between pods that eBPF left to the kernel.", { "reason" }) \
+	  "Packets whose flow found no room in eBPF's table.", { "reason" }) \
 	X(METRIC_ENCRYPTION_PAIRS, "weft_encryption_pairs", "gauge", \
 	  "The pairs of this node and another.", { "state" }) \
 	X(METRIC_WIREGUARD_BYTES, "weft_wireguard_bytes_total", "counter", \

@@ -320,7 +320,7 @@ bool bandwidth_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNA
 /* Returns the index of the ifb that belongs to this host veth, or 0. */
 uint32_t bandwidth_find_ifb(struct netlink *route, const char *host_if);
 
-/* ---- ebpf.c and ebpf_tables.c */
+/* ---- ebpf.c, ebpf_tables.c and ebpf_leases.c */
 
 /*
  * Attaches the eBPF programs of weft-fast, and fills their tables from the desired state
@@ -333,28 +333,28 @@ uint32_t bandwidth_find_ifb(struct netlink *route, const char *host_if);
 struct ebpf;
 
 /* After success it owns the descriptors. It borrows `traced`, the addresses of two pods whose
- * packets must take the kernel's path. Both functions hand all flows over to conntrack. */
+ * packets must take the kernel's path. Both functions return all flows to the kernel. */
 int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
 	     struct ebpf **ret, struct err *err);
 void ebpf_free(struct ebpf *ebpf);
 
-/* Installs missing filters. Call it once a second. `err` explains FAST_PATH_EBPF_REFUSED. */
-enum fast_path ebpf_tick(struct ebpf *ebpf, bool ethernet, struct err *err);
-/* Updates the tables, if any. Call it before routes change, and after policies have changed. */
+/* Call it once a second. Returns false while the programs cannot carry anything. */
+bool ebpf_tick(struct ebpf *ebpf, bool ethernet);
+/* Call it when the descriptor EBPF_REQUESTS is readable. */
+void ebpf_leases_grant(struct ebpf *ebpf);
+/* Whether packets to this address bypass the tunnel's device. */
+bool ebpf_wraps_for(const struct ebpf *ebpf, uint32_t ip);
+
+/* These four accept NULL. Call the first before routes change, and after rules have changed. The
+ * next two send flows back to the kernel, until it has let them pass again. */
 void ebpf_sync(struct ebpf *ebpf);
-
-/* Seeding tells the programs of conntrack's UDP flows that are older than a filter. If the first
- * function returns true, call the second in a worker, and then the third. */
-bool ebpf_seed_begin(struct ebpf *ebpf);
-int ebpf_seed(struct ebpf *ebpf, struct err *err);
-void ebpf_seed_end(struct ebpf *ebpf, bool complete);
-
-/* Ends the flows with remote pods that conntrack_purge() would end. Accepts NULL. */
-void ebpf_purge(struct ebpf *ebpf, size_t n, const struct conntrack_address *freed);
-/* These two accept NULL. The second adds the blocks that got packets since its last call. */
+void ebpf_doubt_address(struct ebpf *ebpf, uint32_t ip);
+void ebpf_doubt_all(struct ebpf *ebpf);
 uint64_t ebpf_count(const struct ebpf *ebpf, enum ebpf_counter counter);
-void ebpf_find_traffic(struct ebpf *ebpf, struct bitmap *blocks);
 
+/* Removes the filters of a killed agent, and keeps their connections alive. Returns false if that
+ * has to wait for the desired state. */
+bool ebpf_take_over(struct dataplane *dp);
 /* Removes the filters of any agent from all links. Returns their number, or a negative errno. */
 int ebpf_sweep(struct netlink *route, struct err *err);
 

@@ -167,6 +167,20 @@ void dataplane_wanted_of_node(const struct dataplane *dp, dataplane_visit visit,
 	}
 }
 
+/* WireGuard pads packets, but never beyond its device's MTU. */
+static uint32_t wg_route_mtu(const struct dataplane *dp, const struct want_nexthop *nexthop)
+{
+	return nexthop->mtu < dp->want.wg.mtu ? nexthop->mtu / WG_PADDING * WG_PADDING : 0;
+}
+
+uint32_t dataplane_path_mtu(const struct dataplane *dp, const struct want_nexthop *nexthop)
+{
+	if (nexthop->transport == TRANSPORT_WG)
+		return wg_route_mtu(dp, nexthop) ?: dp->want.wg.mtu;
+	return nexthop->mtu && nexthop->mtu < dp->want.tunnel.mtu ? nexthop->mtu
+								  : dp->want.tunnel.mtu;
+}
+
 /* A native route is like a tunnel route, but uses the underlay's NIC and the MAC of the peer's NIC.
  * It keeps the tunnel's MTU, which the pods have too. */
 static void emit_native(const struct dataplane *dp, const struct want_nexthop *nexthop,
@@ -199,10 +213,7 @@ static void emit_run(struct emitter *to, const struct dataplane *dp,
 
 	if (nexthop->transport == TRANSPORT_NONE || route.oif == 0 || (nexthop->sealed && !wg))
 		return;
-	route.mtu = route_mtu(dp, nexthop);
-	if (wg) /* WireGuard pads packets, but never beyond its device's MTU */
-		route.mtu = nexthop->mtu < dp->want.wg.mtu ? nexthop->mtu / WG_PADDING * WG_PADDING
-							   : 0;
+	route.mtu = wg ? wg_route_mtu(dp, nexthop) : route_mtu(dp, nexthop);
 	emit_route(to, route);
 	if (!tunnel_wants_ipv6(dp) || (wg && !wg->has_ipv6))
 		return;

@@ -10,19 +10,21 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/vfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/xalloc.h"
+#include "weft/net.h"
 
 enum {
-	FILTER_PRIORITY = 65087, /* tc gives a filter without one the place before the first */
 	FILTER_HANDLE = RTNL_PROTOCOL_WEFT,
 	REPAIR_S = 10,
+	ABSENCE_S = 3,   /* the programs go on for so long without a tick */
 	PODS_PER_S = 64, /* each new qdisc waits for RCU */
 };
 
 /* Without a protocol, it matches our filter for any. */
-#define FILTER_INFO ((uint32_t)FILTER_PRIORITY << 16)
+#define FILTER_INFO ((uint32_t)PRIORITY_EBPF << 16)
 
 static const uint32_t filter_parents[] = { TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_INGRESS),
 					   TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_EGRESS) };
@@ -45,7 +47,6 @@ static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *e
 	return netlink_batch_finish(&batch, err);
 }
 
-/* Returns 1 if the filter was missing. */
 static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd program,
 			  struct err *err)
 {
@@ -58,8 +59,8 @@ static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd prog
 		return result;
 	message = netlink_batch_add(&batch, RTM_NEWTFILTER, NLM_F_CREATE | NLM_F_EXCL,
 				    sizeof(struct tcmsg), netlink_name_text, "filter bpf");
-	rtnl_tc_address(message, ifindex, filter_parents[program == EBPF_FROM_KERNEL],
-			FILTER_HANDLE, FILTER_INFO | htobe16(ETH_P_ALL));
+	rtnl_tc_address(message, ifindex, filter_parents[program >= EBPF_TO_LINK], FILTER_HANDLE,
+			FILTER_INFO | htobe16(ETH_P_ALL));
 	mnl_attr_put_strz(message, TCA_KIND, "bpf");
 	options = mnl_attr_nest_start(message, TCA_OPTIONS);
 	mnl_attr_put_u32(message, TCA_BPF_FD, (uint32_t)ebpf->fds[program]);
@@ -69,8 +70,8 @@ static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd prog
 	mnl_attr_nest_end(message, options);
 	netlink_batch_explain(&batch, ENOENT,
 			      "the kernel lacks it: run 'modprobe cls_bpf' on this node");
-	result = netlink_batch_finish(&batch, err);
-	return result == -EEXIST ? 0 : result < 0 ? result : 1;
+	netlink_batch_tolerate(&batch, EEXIST);
+	return netlink_batch_finish(&batch, err);
 }
 
 static int remove_filters(struct netlink *route, uint32_t ifindex, struct err *err)
@@ -108,89 +109,231 @@ int ebpf_sweep(struct netlink *route, struct err *err)
 	return result;
 }
 
-/* ---- links */
+struct filters_found {
+	bool ours, foreign;
+};
 
-/* Returns false after a failure. Ifindex 0 means that no such link is wanted. */
-static bool follow_link(struct ebpf *ebpf, struct ebpf_link *link, uint32_t ifindex,
-			enum ebpf_fd program, struct err *err)
+static void note_filter(void *arg, const struct nlmsghdr *message)
 {
-	int result = ifindex ? install_filter(ebpf, ifindex, program, err) : 0;
+	uint32_t priority = ((const struct tcmsg *)mnl_nlmsg_get_payload(message))->tcm_info >> 16;
+	struct filters_found *found = arg;
 
-	if (result > 0 && link->attached)
-		ebpf_doubt(ebpf);
-	*link = (struct ebpf_link){ ifindex, .attached = ifindex && result >= 0 };
-	return result >= 0;
+	if (priority == PRIORITY_EBPF)
+		found->ours = true;
+	else if (priority != PRIORITY_RELAY_OWN && priority != PRIORITY_RELAY_OTHERS)
+		found->foreign = true;
 }
 
-/* A new host veth waits for the next call: a CNI plugin after Weft cannot add its qdisc `ingress`
- * beside our clsact. A pod whose filters fail takes the kernel's path. Returns false if it was not
- * the pod's turn. */
-static bool follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
+static struct filters_found find_filters(struct netlink *route, uint32_t ifindex)
 {
-	struct ebpf_link *link = &pod->filters, egress = *link;
-	struct rtnl_link veth;
+	struct filters_found found = { 0 };
+
+	for (size_t i = 0; i < 2; i++) {
+		char buffer[64];
+		struct nlmsghdr *request =
+			netlink_request(buffer, RTM_GETTFILTER, sizeof(struct tcmsg));
+
+		rtnl_tc_address(request, ifindex, filter_parents[i], 0, 0);
+		(void)netlink_dump(route, request, note_filter, NULL, &found, NULL);
+	}
+	return found;
+}
+
+/* The table with the young connections may be out of reach, so we treat all as young. The second
+ * reading finds those that the old programs have begun during the first. */
+bool ebpf_take_over(struct dataplane *dp)
+{
+	const struct forward *want = &dp->want;
 	struct err err = { 0 };
 
-	if (link->ifindex != pod->ifindex || !ebpf_wants_pod(ebpf, pod)) {
-		*link = (struct ebpf_link){ pod->ifindex };
+	if (!dp->wanting)
 		return false;
-	}
-	if (link->due > ebpf->ticks)
+	if (find_filters(&dp->route, veth_link_index(&dp->route, want->tunnel.name)).ours)
+		(void)conntrack_loosen_all(&dp->filter, want->range, want->prefix6, &err);
+	if (ebpf_sweep(&dp->route, &err) > 0)
+		(void)conntrack_loosen_all(&dp->filter, want->range, want->prefix6, &err);
+	if (err.code)
+		log_line(dp->log, LOG_WARN,
+			 "%s -> connections from the last agent's final second may hang",
+			 ERR_TEXT(&err));
+	return true;
+}
+
+/* ---- links */
+
+enum { NO_PROGRAM = EBPF_TABLES };
+
+struct link_kind {
+	const char *name;
+	unsigned ingress, egress; /* enum ebpf_fd */
+};
+
+/* Ifindex 0 means that no such link is wanted. Returns false if it was not the link's turn. */
+static bool follow_link(struct ebpf *ebpf, struct ebpf_link *link, uint32_t ifindex,
+			struct link_kind kind)
+{
+	struct err err = { 0 };
+
+	if (link->ifindex != ifindex)
+		*link = (struct ebpf_link){ ifindex };
+	if (ifindex == 0 || link->due > ebpf->ticks)
 		return false;
-	/* Packets would bypass a queue that another program has given the host veth. */
-	link->attached = rtnl_get_link_at(&ebpf->dp->route, pod->ifindex, &veth) &&
-			 strcmp(veth.qdisc, "noqueue") == 0 &&
-			 follow_link(ebpf, &egress, pod->ifindex, EBPF_FROM_KERNEL, &err) &&
-			 follow_link(ebpf, link, pod->ifindex, EBPF_FROM_POD, &err);
+	if (kind.egress != NO_PROGRAM)
+		(void)install_filter(ebpf, ifindex, kind.egress, &err);
+	if (kind.ingress != NO_PROGRAM && err.code == 0)
+		(void)install_filter(ebpf, ifindex, kind.ingress, &err);
+	if (err.code && err.code != link->error && err.code != ENODEV)
+		log_line(ebpf->dp->log, LOG_INFO, "eBPF on %s: %s -> the kernel does that work",
+			 kind.name, ERR_TEXT(&err));
+	link->error = err.code;
+	link->attached = err.code == 0;
 	link->due = ebpf->ticks + REPAIR_S + (uint32_t)ebpf->dp->pods.n / PODS_PER_S;
 	return true;
 }
 
-enum fast_path ebpf_tick(struct ebpf *ebpf, bool ethernet, struct err *err)
+/* A new host veth waits for the next tick: a CNI plugin after Weft cannot add its qdisc `ingress`
+ * beside our clsact. */
+static bool follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
+{
+	if (pod->filters.ifindex != pod->ifindex || !ebpf_wants_pod(ebpf, pod)) {
+		pod->filters = (struct ebpf_link){ pod->ifindex };
+		return false;
+	}
+	return follow_link(ebpf, &pod->filters, pod->ifindex,
+			   (struct link_kind){ pod->want.host_if, EBPF_FROM_LINK, EBPF_TO_LINK });
+}
+
+void ebpf_follow_transports(struct ebpf *ebpf)
 {
 	struct dataplane *dp = ebpf->dp;
-	const struct want_tunnel *tunnel = &dp->want.tunnel;
-	bool usable = dp->tunnel && dp->want.have_tunnel && tunnel->local_ip.len == 4;
-	uint32_t nic = usable && ethernet ? tunnel->dev_ifindex : 0, old = ebpf->underlay.ifindex;
-	bool fine =
-		follow_link(ebpf, &ebpf->underlay, nic, EBPF_FROM_UNDERLAY, err) && nic &&
-		follow_link(ebpf, &ebpf->tunnel, dp->tunnel, EBPF_FROM_KERNEL, err) &&
-		follow_link(ebpf, &ebpf->native, dataplane_native_nic(dp), EBPF_FROM_KERNEL, err);
 
-	ebpf->ticks++;
-	for (size_t i = 0, n = 0; fine && i < dp->pods.n && n < PODS_PER_S; i++)
+	follow_link(ebpf, &ebpf->tunnel, dp->tunnel,
+		    (struct link_kind){ dp->want.tunnel.name, EBPF_FROM_LINK, EBPF_TO_LINK });
+	follow_link(ebpf, &ebpf->wireguard, dp->wg.device.ifindex,
+		    (struct link_kind){ WEFT_WG_NAME, EBPF_FROM_WIREGUARD, EBPF_TO_WIREGUARD });
+}
+
+/* With br_netfilter, conntrack sees a bridge's packets before our filter does. */
+static uint32_t find_native_nic(struct dataplane *dp)
+{
+	uint32_t nic = dataplane_native_nic(dp);
+	struct rtnl_link link;
+
+	return nic && rtnl_get_link_at(&dp->route, nic, &link) && strcmp(link.kind, "bridge") != 0
+		       ? nic
+		       : 0;
+}
+
+static void follow_underlay(struct ebpf *ebpf, bool ethernet)
+{
+	struct dataplane *dp = ebpf->dp;
+	bool usable = ethernet && dp->want.have_tunnel && dp->want.tunnel.local_ip.len == 4;
+	uint32_t nic = usable ? dp->want.tunnel.dev_ifindex : 0;
+
+	if (ebpf->underlay.ifindex != 0 && ebpf->underlay.ifindex != nic)
+		(void)remove_filters(&dp->route, ebpf->underlay.ifindex, NULL);
+	follow_link(ebpf, &ebpf->underlay, nic,
+		    (struct link_kind){ "the underlay", EBPF_FROM_UNDERLAY, NO_PROGRAM });
+	follow_link(ebpf, &ebpf->native, nic ? find_native_nic(dp) : 0,
+		    (struct link_kind){ "native routes", NO_PROGRAM, EBPF_TO_LINK });
+}
+
+static bool is_shared(struct netlink *route, uint32_t tunnel)
+{
+	struct rtnl_link link;
+
+	return !tunnel || !rtnl_get_link_at(route, tunnel, &link) ||
+	       strcmp(link.qdisc, "noqueue") != 0 || find_filters(route, tunnel).foreign;
+}
+
+uint32_t ebpf_now_s(const struct ebpf *ebpf)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+	return (uint32_t)(now.tv_sec - ebpf->clock_offset_s);
+}
+
+bool ebpf_tick(struct ebpf *ebpf, bool ethernet)
+{
+	struct dataplane *dp = ebpf->dp;
+
+	if (++ebpf->ticks % REPAIR_S == 0)
+		ebpf_leases_read_timeouts(ebpf);
+	ebpf_leases_settle_young(ebpf);
+	ebpf->tables->agent_until_s = ebpf_now_s(ebpf) + ABSENCE_S;
+	ebpf_follow_transports(ebpf);
+	follow_underlay(ebpf, ethernet && ebpf->tunnel.attached);
+	for (size_t i = 0, n = 0; ebpf->tunnel.attached && i < dp->pods.n && n < PODS_PER_S; i++)
 		n += follow_pod(ebpf, dp->pods.by[POD_TABLE_BY_LINK].items[i]);
+	ebpf->is_tunnel_shared = is_shared(&dp->route, dp->tunnel);
 	ebpf_sync(ebpf);
 	ebpf_find_neighbours(ebpf);
-	if (old != 0 && old != nic)
-		(void)remove_filters(&dp->route, old, NULL);
-	return fine ? FAST_PATH_EBPF : nic ? FAST_PATH_EBPF_REFUSED : FAST_PATH_EBPF_UNDERLAY;
+	ruleset_want_ebpf(dp->ruleset, ebpf->tunnel.attached);
+	return ebpf->tunnel.attached;
 }
 
 /* ---- making and ending */
 
-/* Like mmap(). The kernel checks the size of an eBPF map, but a short file would bring SIGBUS. */
-static void *map_table(int fd)
+/* The kernel checks the size of an eBPF map, but a short file would bring SIGBUS. */
+static void *map_memory(int fd, size_t size, int protection, size_t offset)
 {
 	struct statfs system;
+	void *memory;
 
 	if (fstatfs(fd, &system) < 0 || system.f_type != ANON_INODE_FS_MAGIC) {
 		errno = EBADF;
-		return MAP_FAILED;
+		return NULL;
 	}
-	return mmap(NULL, sizeof(struct ebpf_tables), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	memory = mmap(NULL, size, protection, MAP_SHARED, fd, (off_t)offset);
+	return memory == MAP_FAILED ? NULL : memory;
+}
+
+static void unmap_all(const struct ebpf *ebpf)
+{
+	size_t page = (size_t)getpagesize();
+
+	if (ebpf->tables)
+		munmap(ebpf->tables, sizeof(*ebpf->tables));
+	if (ebpf->requests.consumed)
+		munmap(ebpf->requests.consumed, page);
+	if (ebpf->requests.produced)
+		munmap(ebpf->requests.produced, page + EBPF_RING_SIZE);
+}
+
+static int map_all(struct ebpf *ebpf, struct err *err)
+{
+	struct ebpf_ring *ring = &ebpf->requests;
+	size_t page = (size_t)getpagesize();
+	int both = PROT_READ | PROT_WRITE;
+
+	ebpf->tables = map_memory(ebpf->fds[EBPF_TABLES], sizeof(*ebpf->tables), both, 0);
+	ring->consumed = map_memory(ebpf->fds[EBPF_REQUESTS], page, both, 0);
+	ring->produced =
+		map_memory(ebpf->fds[EBPF_REQUESTS], page + EBPF_RING_SIZE, PROT_READ, page);
+	if (!ebpf->tables || !ring->consumed || !ring->produced) {
+		err_set(err, errno, "map the table of weft-fast");
+		unmap_all(ebpf);
+		return -err->code;
+	}
+	ring->data = (const char *)ring->produced + page;
+	return 0;
 }
 
 int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
 	     struct ebpf **ret, struct err *err)
 {
-	struct ebpf ebpf = { dp, map_table(fds[EBPF_TABLES]), traced };
+	struct conntrack_tuple none = { ip_from4(0), ip_from4(0), .protocol = PROTOCOL_TCP };
+	struct ebpf ebpf = { .dp = dp, .traced = traced };
 
-	if (ebpf.tables == MAP_FAILED)
-		return err_set(err, errno, "map the table of weft-fast");
+	if (conntrack_find(&dp->filter, &none, &(struct conntrack_entry){ 0 }) != -ENOENT)
+		return err_refuse(err, EINVAL, "eBPF needs the module nf_conntrack_netlink");
 	memcpy(ebpf.fds, fds, sizeof(ebpf.fds));
-	memset(ebpf.tables->counts, 0, sizeof(ebpf.tables->counts));
-	ebpf_clear(&ebpf);
+	if (map_all(&ebpf, err) < 0)
+		return -err->code;
+	memset(ebpf.tables, 0, sizeof(*ebpf.tables));
+	ebpf.clock_offset_s = host_read_number("/proc/self/timens_offsets", 0);
+	ebpf_leases_read_timeouts(&ebpf);
 	for (size_t i = 0; i < dp->pods.n; i++)
 		dp->pods.by[POD_TABLE_BY_LINK].items[i]->filters = (struct ebpf_link){ 0 };
 	*ret = xmemdup(&ebpf, sizeof(ebpf));
@@ -201,7 +344,9 @@ void ebpf_free(struct ebpf *ebpf)
 {
 	ebpf_clear(ebpf);
 	(void)ebpf_sweep(&ebpf->dp->route, NULL);
-	munmap(ebpf->tables, sizeof(*ebpf->tables));
+	ebpf_leases_settle_young(ebpf); /* those that moved during the first try */
+	ruleset_want_ebpf(ebpf->dp->ruleset, false);
+	unmap_all(ebpf);
 	for (int i = 0; i < EBPF_FDS; i++)
 		close(ebpf->fds[i]);
 	free(ebpf);

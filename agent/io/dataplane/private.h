@@ -81,6 +81,7 @@ struct ebpf_link {
 	uint32_t ifindex;
 	uint32_t due; /* the tick of their next check */
 	bool attached;
+	int error; /* of the last try, as it was logged */
 };
 
 struct dataplane_pod {
@@ -148,6 +149,8 @@ bool dataplane_nexthop_of(const struct dataplane *dp, const struct dataplane_ite
 /* Returns the route's destination. An IPv6 destination is converted to the matching part of the
  * IPv4 range; the length is 0 if there is none. */
 struct prefix dataplane_dst4(const struct dataplane *dp, const struct rtnl_route *route);
+/* The largest packet that the routes to this peer take. */
+uint32_t dataplane_path_mtu(const struct dataplane *dp, const struct want_nexthop *nexthop);
 bool dataplane_wants_ipv6(const struct dataplane *dp);
 bool dataplane_in_range(const struct dataplane *dp, const struct rtnl_route *route);
 
@@ -446,6 +449,9 @@ void dataplane_ruleset_pass(struct dataplane_pass *pass);
 
 /* ---- relay.c */
 
+/* Our tc filters come last. tc puts a filter without a priority before the first. */
+enum { PRIORITY_EBPF = 64999, PRIORITY_RELAY_OWN, PRIORITY_RELAY_OTHERS };
+
 void dataplane_want_relays(struct dataplane *dp, const struct want_relays *want);
 void dataplane_repair_relay(struct dataplane_pass *pass);
 
@@ -486,30 +492,37 @@ void bandwidth_remove_stray_ifbs(struct dataplane_pass *pass);
 /* Call it at the end of a pass, when the tunnel's ifindex is known. */
 void flowtable_pass(struct dataplane_pass *pass, bool audited);
 
-/* ---- eBPF (ebpf.c and ebpf_tables.c) */
+/* ---- eBPF (ebpf.c, ebpf_tables.c and ebpf_leases.c) */
 
 struct ebpf {
 	struct dataplane *dp;
-	struct ebpf_tables *tables; /* mapped */
 	const uint32_t *traced;
 	int fds[EBPF_FDS];
-	struct ebpf_link underlay, tunnel, native; /* the last is the underlay's egress */
-	uint64_t serial;                           /* of the desired state that the blocks show */
+	struct ebpf_tables *tables; /* mapped, like the ring */
+	struct ebpf_ring {
+		unsigned long *consumed, *produced;
+		const void *data;
+	} requests;
+	struct ebpf_link underlay, tunnel, wireguard;
+	struct ebpf_link native; /* the underlay's egress */
+	bool is_tunnel_shared;   /* another program has a queue or a filter on it */
+	uint64_t serial;         /* of the desired state that the blocks show */
 	uint32_t ticks, cursor;
-	uint32_t seeds, stamp;      /* the number of the latest seeding, and what it writes */
-	bool doubted, has_new_pods; /* since that one began */
+	long clock_offset_s;                 /* of our time namespace */
+	uint32_t tcp_s, udp_s, unanswered_s; /* conntrack's timeouts */
+	uint32_t page_ips[EBPF_PAGES];       /* the first address of each page */
 	uint8_t last_page;
 };
 
-static inline bool ebpf_is_attached(const struct ebpf_link *link, uint32_t ifindex)
-{
-	return link->attached && link->ifindex == ifindex;
-}
-
+/* By the programs' clock. */
+uint32_t ebpf_now_s(const struct ebpf *ebpf);
+/* Gives a new tunnel or WireGuard device its filters. */
+void ebpf_follow_transports(struct ebpf *ebpf);
 bool ebpf_wants_pod(const struct ebpf *ebpf, const struct dataplane_pod *pod);
-/* Hands all flows over to conntrack, and empties the tables. */
+/* Returns all flows to the kernel, and empties the tables of pods and blocks. */
 void ebpf_clear(struct ebpf *ebpf);
-/* The programs may have missed a flow of the kernel. None of theirs begins before a new seeding. */
-void ebpf_doubt(struct ebpf *ebpf);
 /* Checks for some more blocks whether their node is on our link, which saves a route lookup. */
 void ebpf_find_neighbours(struct ebpf *ebpf);
+void ebpf_leases_read_timeouts(struct ebpf *ebpf);
+/* Turns each young connection into one that needs neither the programs nor their table. */
+void ebpf_leases_settle_young(struct ebpf *ebpf);

@@ -11,8 +11,6 @@
 #include <linux/pkt_cls.h>
 #include <linux/pkt_sched.h>
 
-enum { PRIORITY_OWN = 65000, PRIORITY_OTHERS };
-
 static void put_own_frames(struct netlink_batch *batch, uint32_t tunnel, const struct mac *mac)
 {
 	/* Offsets count from the IP header, and must be multiples of four. */
@@ -21,14 +19,14 @@ static void put_own_frames(struct netlink_batch *batch, uint32_t tunnel, const s
 	struct nlmsghdr *message;
 
 	memcpy(&key.val, mac->b + 2, sizeof(key.val));
-	message = tc_put_u32(batch, tunnel, PRIORITY_OWN, &key, &options);
+	message = tc_put_u32(batch, tunnel, PRIORITY_RELAY_OWN, &key, &options);
 	mnl_attr_nest_end(message, options);
 }
 
 static void note_filter(void *found, const struct nlmsghdr *message)
 {
 	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
-	uint32_t which = (header->tcm_info >> 16) - PRIORITY_OWN;
+	uint32_t which = (header->tcm_info >> 16) - PRIORITY_RELAY_OWN;
 
 	if (which < 2)
 		((bool *)found)[which] = true;
@@ -73,10 +71,10 @@ void dataplane_repair_relay(struct dataplane_pass *pass)
 		put_own_frames(&batch, dp->tunnel, &dp->want.tunnel.mac);
 	}
 	if (wanted && !found[1])
-		tc_put_redirect(&batch, dp->tunnel, PRIORITY_OTHERS, dp->tunnel);
+		tc_put_redirect(&batch, dp->tunnel, PRIORITY_RELAY_OTHERS, dp->tunnel);
 	for (uint16_t which = 2; !wanted && which-- > 0;)
 		if (found[which])
-			tc_put_removal(&batch, dp->tunnel, PRIORITY_OWN + which);
+			tc_put_removal(&batch, dp->tunnel, PRIORITY_RELAY_OWN + which);
 	if (batch.n > 0 && netlink_batch_finish(&batch, &err) < 0) {
 		err_wrap(&err, "relay for other nodes");
 		dataplane_fail(pass, &err);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dumps the conntrack table, to delete stale flows or to list the offloaded ones. */
+/* Dumps the conntrack table, and changes single entries for the eBPF programs. */
 #include "io/netlink/netlink.h"
 
 #include <errno.h>
@@ -47,15 +47,7 @@ static bool is_freed(const struct purge *purge, struct ip address, bool answers)
 	return !purge->addresses[at].reused && (answers || !purge->addresses[at].remote);
 }
 
-struct tuple {
-	struct ip ip;
-	uint8_t protocol;
-	uint16_t port;
-	struct ip to_ip;
-	uint16_t to_port;
-};
-
-static struct tuple decode_tuple(const struct nlattr *tuple)
+static struct conntrack_tuple decode_tuple(const struct nlattr *tuple)
 {
 	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
 	const struct nlattr *ports[CTA_PROTO_MAX + 1];
@@ -63,7 +55,7 @@ static struct tuple decode_tuple(const struct nlattr *tuple)
 	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
-	return (struct tuple){
+	return (struct conntrack_tuple){
 		.ip = attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
 		.protocol = attr_u8(ports[CTA_PROTO_NUM], 0),
 		.port = attr_be16(ports[CTA_PROTO_SRC_PORT], 0),
@@ -75,7 +67,8 @@ static struct tuple decode_tuple(const struct nlattr *tuple)
 /* Returns true if a flow goes to a hostPort but was not translated, and so ends at the node.
  * Translated flows stay, because they may belong to a Service. Those to the port's previous pod are
  * deleted with that pod's address. */
-static bool misses_pod(const struct port_mappings *ports, struct tuple client, struct tuple server)
+static bool misses_pod(const struct port_mappings *ports, struct conntrack_tuple client,
+		       struct conntrack_tuple server)
 {
 	struct port_mapping key = { .ip = client.to_ip,
 				    .protocol = client.protocol,
@@ -85,7 +78,7 @@ static bool misses_pod(const struct port_mappings *ports, struct tuple client, s
 	       port_mappings_find(ports, &key);
 }
 
-static bool is_stranded(const struct conntrack_moves *moves, struct tuple server)
+static bool is_stranded(const struct conntrack_moves *moves, struct conntrack_tuple server)
 {
 	uint32_t pod = ip4_of(server.ip, moves->prefix6);
 	size_t behind = VEC_LOWER_BOUND(moves->n, i, moves->runs[i].ip <= pod);
@@ -94,7 +87,8 @@ static bool is_stranded(const struct conntrack_moves *moves, struct tuple server
 	       !prefix_has(moves->range, ip4_of(server.to_ip, moves->prefix6));
 }
 
-static bool is_stale(const struct purge *purge, struct tuple client, struct tuple server)
+static bool is_stale(const struct purge *purge, struct conntrack_tuple client,
+		     struct conntrack_tuple server)
 {
 	bool handshake = server.protocol == PROTOCOL_TCP || server.protocol == PROTOCOL_SCTP;
 
@@ -140,49 +134,17 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 		(void)netlink_batch_run(&purge->deletions, &purge->failure);
 }
 
-/* Asks only for flows of this protocol, or with 0 for those that are not assured. */
-static void put_filter(struct nlmsghdr *request, uint8_t protocol)
-{
-	enum { FILTER_PROTO_NUM = 1 << 3 }; /* net/netfilter/nf_internals.h */
-	struct nlattr *outer, *inner;
-
-	if (protocol == 0) {
-		attr_put_be32(request, CTA_STATUS, 0);
-		attr_put_be32(request, CTA_STATUS_MASK, IPS_ASSURED);
-		return;
-	}
-	outer = mnl_attr_nest_start(request, CTA_FILTER);
-	mnl_attr_put_u32(request, CTA_FILTER_ORIG_FLAGS, FILTER_PROTO_NUM);
-	mnl_attr_nest_end(request, outer);
-	outer = mnl_attr_nest_start(request, CTA_TUPLE_ORIG);
-	inner = mnl_attr_nest_start(request, CTA_TUPLE_PROTO);
-	mnl_attr_put_u8(request, CTA_PROTO_NUM, protocol);
-	mnl_attr_nest_end(request, inner);
-	mnl_attr_nest_end(request, outer);
-}
-
-/* Pods of other nodes concern only flows without a handshake, but no filter says "not TCP". These
- * three protocols are the only such flows that conntrack ever calls assured. */
+/* No filter says "not TCP", and the kernel would walk its whole table once for each protocol. */
 static int purge_family(struct purge *purge, struct netlink *reader, uint8_t family)
 {
-	static const uint8_t protocols[] = { IPPROTO_UDP, IPPROTO_UDPLITE, IPPROTO_GRE, 0 };
-	bool filters = purge->ports->n == 0 && purge->moves->n == 0;
-	int result = 0;
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request =
+		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
+	int result;
 
 	purge->family = family;
-	for (size_t i = 0; i < purge->n; i++)
-		if (!purge->addresses[i].remote)
-			filters = false;
-	for (size_t i = 0; result == 0 && i < (filters ? sizeof(protocols) : 1); i++) {
-		uint32_t buffer[16] = { 0 };
-		struct nlmsghdr *request = netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET,
-							   sizeof(struct nfgenmsg));
-
-		if (filters)
-			put_filter(request, protocols[i]);
-		result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, purge,
-				      &purge->failure);
-	}
+	result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, purge,
+			      &purge->failure);
 	return result < 0 ? result : netlink_batch_run(&purge->deletions, &purge->failure);
 }
 
@@ -239,7 +201,7 @@ static void note_blocks(void *arg, const struct nlmsghdr *entry)
 
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	for (int way = CTA_TUPLE_ORIG; way <= CTA_TUPLE_REPLY; way++) {
-		struct tuple from = decode_tuple(attrs[way]);
+		struct conntrack_tuple from = decode_tuple(attrs[way]);
 		uint32_t ip = from.ip.len ? ip_last4(&from.ip) : 0;
 
 		if (prefix_has(traffic->range, ip) && from.port != traffic->ignored_port &&
@@ -260,7 +222,7 @@ static void decode_offloaded(void *arg, const struct nlmsghdr *entry)
 {
 	struct conntrack_flows *flows = arg;
 	const struct nlattr *attrs[CTA_MAX + 1];
-	struct tuple client, server;
+	struct conntrack_tuple client, server;
 
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!(attr_be32(attrs[CTA_STATUS], 0) & IPS_OFFLOAD))
@@ -322,63 +284,141 @@ void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 
 /* ---- for the eBPF programs */
 
-static void visit_answer(void *arg, const struct nlmsghdr *entry)
+bool conntrack_tuple_eq(const struct conntrack_tuple *a, const struct conntrack_tuple *b)
 {
-	const struct conntrack_visitor *visitor = arg;
-	struct tuple t =
-		decode_tuple(netlink_attr_find(entry, sizeof(struct nfgenmsg), CTA_TUPLE_REPLY));
-	struct conntrack_entry answer = { .ips = { t.ip, t.to_ip },
-					  .ports = { t.port, t.to_port },
-					  .protocol = t.protocol };
-
-	visitor->visit(visitor->arg, &answer);
+	return ip_eq(&a->ip, &b->ip) && ip_eq(&a->to_ip, &b->to_ip) && a->port == b->port &&
+	       a->to_port == b->to_port && a->protocol == b->protocol;
 }
 
-int conntrack_each_answer(struct conntrack_visitor *visitor, struct err *err)
+enum { REQUEST_WORDS = 64 };
+
+/* The kernel finds an entry by either of its tuples. */
+static struct nlmsghdr *request_for(uint32_t buffer[static REQUEST_WORDS], uint16_t type,
+				    const struct conntrack_tuple *tuple)
 {
-	return dump_flows(0, visit_answer, visitor, err);
+	struct nlmsghdr *request =
+		netlink_request(buffer, CTNETLINK | type, sizeof(struct nfgenmsg));
+	struct nlattr *whole = mnl_attr_nest_start(request, CTA_TUPLE_ORIG);
+	struct nlattr *part = mnl_attr_nest_start(request, CTA_TUPLE_IP);
+	bool six = tuple->ip.len == 16;
+
+	attr_put_ip(request, six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, &tuple->ip);
+	attr_put_ip(request, six ? CTA_IP_V6_DST : CTA_IP_V4_DST, &tuple->to_ip);
+	mnl_attr_nest_end(request, part);
+	part = mnl_attr_nest_start(request, CTA_TUPLE_PROTO);
+	mnl_attr_put_u8(request, CTA_PROTO_NUM, tuple->protocol);
+	mnl_attr_put_u16(request, CTA_PROTO_SRC_PORT, htobe16(tuple->port));
+	mnl_attr_put_u16(request, CTA_PROTO_DST_PORT, htobe16(tuple->to_port));
+	mnl_attr_nest_end(request, part);
+	mnl_attr_nest_end(request, whole);
+	return set_family(six ? AF_INET6 : AF_INET, request);
 }
 
-static void put_tuple(struct nlmsghdr *message, const struct conntrack_entry *entry, bool reply)
+static enum conntrack_phase decode_phase(const struct nlattr *info)
 {
-	struct nlattr *tuple = mnl_attr_nest_start(message, CTA_TUPLE_ORIG + reply);
-	struct nlattr *part = mnl_attr_nest_start(message, CTA_TUPLE_IP);
-	bool six = entry->ips[0].len == 16;
+	const struct nlattr *protocols[CTA_PROTOINFO_MAX + 1], *tcp[CTA_PROTOINFO_TCP_MAX + 1];
+	uint8_t state;
 
-	set_family(six ? AF_INET6 : AF_INET, message);
-	attr_put_ip(message, six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, &entry->ips[reply]);
-	attr_put_ip(message, six ? CTA_IP_V6_DST : CTA_IP_V4_DST, &entry->ips[!reply]);
-	mnl_attr_nest_end(message, part);
-	part = mnl_attr_nest_start(message, CTA_TUPLE_PROTO);
-	mnl_attr_put_u8(message, CTA_PROTO_NUM, entry->protocol);
-	mnl_attr_put_u16(message, CTA_PROTO_SRC_PORT, htobe16(entry->ports[reply]));
-	mnl_attr_put_u16(message, CTA_PROTO_DST_PORT, htobe16(entry->ports[!reply]));
-	mnl_attr_nest_end(message, part);
-	mnl_attr_nest_end(message, tuple);
+	attr_nested(info, protocols, CTA_PROTOINFO_MAX + 1);
+	attr_nested(protocols[CTA_PROTOINFO_TCP], tcp, CTA_PROTOINFO_TCP_MAX + 1);
+	state = attr_u8(tcp[CTA_PROTOINFO_TCP_STATE], TCP_CONNTRACK_ESTABLISHED);
+	if (state == TCP_CONNTRACK_ESTABLISHED)
+		return CONNTRACK_RUNNING;
+	return state == TCP_CONNTRACK_CLOSE ? CONNTRACK_RESET : CONNTRACK_IN_HANDSHAKE;
 }
 
-void conntrack_put_entry(struct netlink_batch *batch, const struct conntrack_entry *entry,
-			 uint32_t timeout_s)
-{
-	struct nf_ct_tcp_flags liberal = { IP_CT_TCP_FLAG_BE_LIBERAL, IP_CT_TCP_FLAG_BE_LIBERAL };
-	struct nlmsghdr *message;
-	struct nlattr *info, *tcp;
+struct search {
+	const struct conntrack_tuple *tuple;
+	struct conntrack_entry *found;
+};
 
-	message = netlink_batch_add(batch, CTNETLINK | IPCTNL_MSG_CT_DELETE, 0,
-				    sizeof(struct nfgenmsg), netlink_name_text, "a connection");
-	put_tuple(message, entry, true);
-	netlink_batch_tolerate(batch, ENOENT);
-	message = netlink_batch_add(batch, CTNETLINK | IPCTNL_MSG_CT_NEW, NLM_F_CREATE | NLM_F_EXCL,
-				    sizeof(struct nfgenmsg), netlink_name_text, "a connection");
-	put_tuple(message, entry, false);
-	put_tuple(message, entry, true);
-	attr_put_be32(message, CTA_TIMEOUT, timeout_s);
-	attr_put_be32(message, CTA_STATUS, IPS_CONFIRMED | IPS_SEEN_REPLY | IPS_ASSURED);
-	info = mnl_attr_nest_start(message, CTA_PROTOINFO); /* UDP ignores it. */
-	tcp = mnl_attr_nest_start(message, CTA_PROTOINFO_TCP);
-	mnl_attr_put_u8(message, CTA_PROTOINFO_TCP_STATE, TCP_CONNTRACK_ESTABLISHED);
-	mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(liberal), &liberal);
-	mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(liberal), &liberal);
-	mnl_attr_nest_end(message, tcp);
-	mnl_attr_nest_end(message, info);
+static void decode_entry(void *arg, const struct nlmsghdr *message)
+{
+	const struct search *search = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	struct conntrack_tuple client, server;
+	uint32_t status;
+	bool is_ipvs;
+
+	attr_table(message, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	client = decode_tuple(attrs[CTA_TUPLE_ORIG]);
+	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
+	status = attr_be32(attrs[CTA_STATUS], 0);
+	is_ipvs = !ip_eq(&client.to_ip, &server.ip) && !(status & IPS_DST_NAT);
+	*search->found = (struct conntrack_entry){
+		.back = conntrack_tuple_eq(search->tuple, &client) ? server : client,
+		.phase = decode_phase(attrs[CTA_PROTOINFO]),
+		.is_answered = status & IPS_SEEN_REPLY,
+		.needs_each_packet = is_ipvs || attrs[CTA_HELP] ||
+				     (status & (IPS_SEQ_ADJUST | IPS_OFFLOAD)),
+	};
+}
+
+int conntrack_find(struct netlink *nl, const struct conntrack_tuple *tuple,
+		   struct conntrack_entry *ret)
+{
+	uint32_t buffer[REQUEST_WORDS] = { 0 };
+
+	*ret = (struct conntrack_entry){ 0 };
+	return netlink_ask(nl, request_for(buffer, IPCTNL_MSG_CT_GET, tuple), decode_entry,
+			   &(struct search){ tuple, ret }, NULL);
+}
+
+/* Packets outside the window update neither of the cleared flags. The first would then cut the
+ * timeout to five minutes for good, and the second would make a RST invalid after 2 GiB. */
+int conntrack_loosen(struct netlink *nl, const struct conntrack_tuple *tuple, uint32_t timeout_s)
+{
+	enum { CLEARED = IP_CT_TCP_FLAG_DATA_UNACKNOWLEDGED | IP_CT_TCP_FLAG_MAXACK_SET };
+	struct nf_ct_tcp_flags flags = { IP_CT_TCP_FLAG_BE_LIBERAL,
+					 IP_CT_TCP_FLAG_BE_LIBERAL | CLEARED };
+	uint32_t buffer[REQUEST_WORDS] = { 0 };
+	struct nlmsghdr *request = request_for(buffer, IPCTNL_MSG_CT_NEW, tuple);
+	struct nlattr *info = mnl_attr_nest_start(request, CTA_PROTOINFO); /* UDP ignores it. */
+	struct nlattr *tcp = mnl_attr_nest_start(request, CTA_PROTOINFO_TCP);
+
+	mnl_attr_put(request, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(flags), &flags);
+	mnl_attr_put(request, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(flags), &flags);
+	mnl_attr_nest_end(request, tcp);
+	mnl_attr_nest_end(request, info);
+	if (timeout_s != CONNTRACK_SAME_TIMEOUT)
+		attr_put_be32(request, CTA_TIMEOUT, timeout_s);
+	return netlink_ask(nl, request, NULL, NULL, NULL);
+}
+
+int conntrack_assure(struct netlink *nl, const struct conntrack_tuple *tuple)
+{
+	uint32_t buffer[REQUEST_WORDS] = { 0 };
+	struct nlmsghdr *request = request_for(buffer, IPCTNL_MSG_CT_NEW, tuple);
+
+	attr_put_be32(request, CTA_STATUS, IPS_CONFIRMED | IPS_SEEN_REPLY | IPS_ASSURED);
+	return netlink_ask(nl, request, NULL, NULL, NULL);
+}
+
+struct loosening {
+	struct netlink *nl;
+	struct prefix range;
+	struct prefix48 prefix6;
+};
+
+static void loosen_entry(void *arg, const struct nlmsghdr *message)
+{
+	const struct loosening *all = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	struct conntrack_tuple client, server;
+
+	attr_table(message, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	client = decode_tuple(attrs[CTA_TUPLE_ORIG]);
+	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
+	if (client.protocol == PROTOCOL_TCP &&
+	    decode_phase(attrs[CTA_PROTOINFO]) == CONNTRACK_RUNNING &&
+	    prefix_has(all->range, ip4_of(client.ip, all->prefix6)) &&
+	    prefix_has(all->range, ip4_of(server.ip, all->prefix6)))
+		(void)conntrack_loosen(all->nl, &client, CONNTRACK_SAME_TIMEOUT);
+}
+
+int conntrack_loosen_all(struct netlink *nl, struct prefix range, struct prefix48 prefix6,
+			 struct err *err)
+{
+	return dump_flows(IPS_ASSURED, loosen_entry, &(struct loosening){ nl, range, prefix6 },
+			  err);
 }

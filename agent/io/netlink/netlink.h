@@ -640,24 +640,37 @@ int conntrack_offloaded(struct conntrack_flows *flows, struct err *err);
 void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 			 struct conntrack_user ret[static CONNTRACK_USERS]);
 
-/* One direction of a flow. Index 0 is its source. */
-struct conntrack_entry {
-	struct ip ips[2];
-	uint16_t ports[2];
+/* One direction of a flow, as its packets arrive. */
+struct conntrack_tuple {
+	struct ip ip, to_ip;
+	uint16_t port, to_port;
 	uint8_t protocol;
 };
 
-struct conntrack_visitor {
-	void (*visit)(void *arg, const struct conntrack_entry *answer);
-	void *arg;
+bool conntrack_tuple_eq(const struct conntrack_tuple *a, const struct conntrack_tuple *b);
+
+struct conntrack_entry {
+	struct conntrack_tuple back; /* the other direction */
+	enum conntrack_phase {
+		CONNTRACK_IN_HANDSHAKE, /* the opening one or the closing one */
+		CONNTRACK_RUNNING,      /* UDP always is */
+		CONNTRACK_RESET,
+	} phase;
+	bool is_answered;
+	bool needs_each_packet; /* IPVS, a helper, a SYN proxy or a flowtable has the flow */
 };
 
-/* Visits each flow as its answers arrive. It reads the whole table, too. */
-int conntrack_each_answer(struct conntrack_visitor *visitor, struct err *err);
-/* Adds an established flow, from its client. It replaces any flow with these addresses and ports,
- * and its TCP window is not checked. */
-void conntrack_put_entry(struct netlink_batch *batch, const struct conntrack_entry *entry,
-			 uint32_t timeout_s);
+/* These three return 0 or a negative errno, which is -ENOENT if zone 0 has no such entry. */
+int conntrack_find(struct netlink *nl, const struct conntrack_tuple *tuple,
+		   struct conntrack_entry *ret);
+/* Makes an entry accept packets outside TCP's window, and sets its timeout. */
+enum { CONNTRACK_SAME_TIMEOUT = 0 };
+int conntrack_loosen(struct netlink *nl, const struct conntrack_tuple *tuple, uint32_t timeout_s);
+/* Keeps a full table from evicting the entry of an answered flow. */
+int conntrack_assure(struct netlink *nl, const struct conntrack_tuple *tuple);
+/* Loosens each running TCP connection between pods. It reads the whole table. */
+int conntrack_loosen_all(struct netlink *nl, struct prefix range, struct prefix48 prefix6,
+			 struct err *err);
 
 /* ---- host.c */
 

@@ -70,6 +70,7 @@ void tcp_probes_start(struct tcp_probes *probes, const struct tcp_test *test)
 	(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){ 1 }, sizeof(struct linger));
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ SEGMENT_MAX }, sizeof(int));
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+	(void)setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &probes->priority, sizeof(int));
 	if (bind(fd, (struct sockaddr *)&own, sizeof(own)) < 0 ||
 	    (connect(fd, (struct sockaddr *)&peer, sizeof(peer)) < 0 && errno != EINPROGRESS)) {
 		close(fd);

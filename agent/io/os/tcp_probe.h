@@ -14,6 +14,7 @@ struct tcp_probes {
 	uint16_t port;
 	void (*ended)(void *arg, const struct tcp_test *test);
 	void *arg;
+	int priority; /* the SO_PRIORITY of new sockets */
 	size_t n;
 	struct tcp_probe {
 		struct tcp_test test;

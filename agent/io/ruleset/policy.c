@@ -265,8 +265,5 @@ bool ruleset_filter_plan(struct ruleset_filter *filter)
 	filter->review = false;
 	forget_former_pod(filter);
 	policy_objects_plan(&filter->objects);
-	if (filter->objects.shrunk)
-		filter->narrowed = true;
-	filter->objects.shrunk = false;
 	return filter->n_closed > 0;
 }

@@ -243,8 +243,7 @@ static void follow_element(struct policy_objects *objects, struct nft_object *se
 	if (!make_key(objects, set, element, key) || (!wanted && must_stay(objects, element.ip)) ||
 	    !elements_want(&set->elements, key, wanted))
 		return;
-	if (!wanted)
-		objects->shrunk = true;
+	ruleset_doubts_add(&objects->changed, element.ip);
 	make_due(objects, set, false);
 }
 
@@ -310,7 +309,7 @@ static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
 		return state;
 	if (key_is_current && !r->only && must_stay(r->objects, element.ip))
 		return state;
-	r->objects->shrunk = true;
+	ruleset_doubts_add(&r->objects->changed, element.ip);
 	return state & (uint8_t)~NFT_KEY_WANTED;
 }
 
@@ -339,8 +338,9 @@ static void review_elements(struct policy_objects *objects, struct nft_object *s
 			 &(struct reviewing){ .objects = objects, .set = set, .only = 0 });
 	for (size_t cursor = 0;
 	     filter->next_element(filter->state, set->name.id, &cursor, &element);)
-		if (make_key(objects, set, element, key))
-			elements_want(&set->elements, key, true);
+		if (make_key(objects, set, element, key) &&
+		    elements_want(&set->elements, key, true))
+			ruleset_doubts_add(&objects->changed, element.ip);
 }
 
 static bool find_set(const struct policy_objects *objects, const struct nft_object *set,

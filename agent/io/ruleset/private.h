@@ -54,7 +54,9 @@ struct policy_objects {
 	struct policy_object_list due; /* these may need a message */
 	struct ruleset_keys
 		unknown; /* blocks whose pods are not known yet, so their elements stay */
-	bool shrunk;     /* a set has lost an element; the caller clears this */
+	/* Addresses that have left a set, or have entered one, which a Deny may use. The caller
+	 * clears this. */
+	struct ruleset_doubts changed;
 };
 
 void policy_objects_init(struct policy_objects *objects, const struct ruleset_settings *settings);

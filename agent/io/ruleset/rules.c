@@ -50,7 +50,7 @@ enum {
 
 bool ruleset_has_flowtable(const struct ruleset_settings *settings)
 {
-	return settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE];
+	return settings->flowtable && !settings->ebpf && !settings->lacks[NFT_PART_FLOWTABLE];
 }
 
 bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)

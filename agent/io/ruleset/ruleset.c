@@ -78,6 +78,7 @@ struct ruleset {
 	struct elements sets[NFT_SETS];
 	struct ruleset_filter filter;
 	struct ruleset_counts counts;
+	struct ruleset_doubts doubts;
 	/* see ruleset_filter_is_due(), ruleset_renew_flowtable() and ruleset_has_narrowed() */
 	bool filter_due, renew, narrowed;
 	bool read;           /* as in struct ruleset_report */
@@ -86,7 +87,7 @@ struct ruleset {
 	bool stale;          /* `have` may differ from the kernel */
 	bool missed;         /* notifications may have been lost during our commit */
 	bool cannot_lock;    /* the kernel is too old */
-	bool host_changed;   /* the host's firewall may now stop a flow in the flowtable */
+	bool host_changed;   /* the host's firewall may now stop a flow on a fast path */
 	uint8_t renewals;    /* for that reason, since the last tick */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
@@ -342,6 +343,15 @@ void ruleset_want_router(struct ruleset *ruleset, bool is_router)
 		follow_settings(ruleset);
 }
 
+void ruleset_want_ebpf(struct ruleset *ruleset, bool runs)
+{
+	bool ran = ruleset->settings.ebpf;
+
+	ruleset->settings.ebpf = runs;
+	if (runs != ran && ruleset->want.n > 0)
+		follow_settings(ruleset);
+}
+
 bool ruleset_want_services(struct ruleset *ruleset, const struct service_ranges *services)
 {
 	if (memcmp(&ruleset->settings.services, services, sizeof(*services)) == 0)
@@ -421,6 +431,8 @@ static void invalidate_all(struct ruleset *ruleset)
 
 static bool is_renewal_due(const struct ruleset *ruleset)
 {
+	if (ruleset->settings.ebpf)
+		return ruleset->host_changed;
 	return ruleset->host_changed && ruleset->renewals < RENEWALS_MAX &&
 	       ruleset_has_flowtable(&ruleset->settings);
 }
@@ -618,6 +630,20 @@ static void put_elements(struct ruleset *ruleset, enum ruleset_set set, bool rec
 		elements_put(&ruleset->sets[set], batch, NFT_MSG_DELSETELEM);
 }
 
+/* Call it after a commit. */
+static void note_doubts(struct ruleset *ruleset, bool all)
+{
+	struct ruleset_doubts *changed = &ruleset->filter.objects.changed;
+
+	if (all || changed->n > 0)
+		ruleset->narrowed = true;
+	if (all || changed->all || ruleset->renew)
+		ruleset->doubts.all = true;
+	for (size_t i = 0; i < changed->n; i++)
+		ruleset_doubts_add(&ruleset->doubts, changed->ips[i]);
+	*changed = (struct ruleset_doubts){ 0 };
+}
+
 /* With `recreate`, the whole table is replaced. That is atomic too, but all objects get new
  * handles. */
 static int write_table(struct ruleset *ruleset, bool recreate, struct ruleset_report *report,
@@ -649,9 +675,8 @@ static int write_table(struct ruleset *ruleset, bool recreate, struct ruleset_re
 		return result;
 	if (ruleset->differs)
 		ruleset_items_copy(&ruleset->have, &ruleset->want);
-	/* Flows may have entered the flowtable while another program's change was in force. */
-	if (ruleset->filter.narrowed || (ruleset->stale && report->sent > 0))
-		ruleset->narrowed = true;
+	/* Flows may have entered a fast path while another program's change was in force. */
+	note_doubts(ruleset, ruleset->filter.narrowed || (ruleset->stale && report->sent > 0));
 	ruleset->differs = ruleset->stale = ruleset->renew = ruleset->filter.narrowed = false;
 	return 0;
 }
@@ -790,9 +815,20 @@ void ruleset_report_errors(const struct ruleset *ruleset, struct kernel_report *
 	report->table_reads = ruleset->reads;
 }
 
-bool ruleset_isolates(const struct ruleset *ruleset, const char *host_if)
+void ruleset_doubts_add(struct ruleset_doubts *doubts, uint32_t ip)
 {
-	return !ruleset->filter.adopted || ruleset_filter_isolates(&ruleset->filter, host_if);
+	if (doubts->n == RULESET_DOUBTS_MAX)
+		doubts->all = true;
+	else if (doubts->n == 0 || doubts->ips[doubts->n - 1] != ip)
+		doubts->ips[doubts->n++] = ip;
+}
+
+struct ruleset_doubts ruleset_pop_doubts(struct ruleset *ruleset)
+{
+	struct ruleset_doubts doubts = ruleset->doubts;
+
+	ruleset->doubts = (struct ruleset_doubts){ 0 };
+	return doubts;
 }
 
 bool ruleset_has_narrowed(struct ruleset *ruleset)

@@ -124,6 +124,7 @@ struct ruleset_settings {
 	bool transports;       /* there is a WireGuard device beside the tunnel, or should be */
 	uint16_t wg_port;      /* 0 without WireGuard */
 	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
+	bool ebpf;             /* the eBPF programs run, in place of the flowtable */
 	bool filtering;        /* some pod has a chain; ruleset.c finds this out */
 	bool host_ports;       /* some pod has a hostPort; ruleset.c sets this */
 	bool is_router;        /* net.ipv4.ip_forward is on; ruleset.c sets this */
@@ -305,6 +306,8 @@ void ruleset_want_ports(struct ruleset *ruleset, const struct port_mappings *map
 void ruleset_remember_opened(struct ruleset *ruleset, const char *dev);
 /* Unless the host is a router, such a device forwards only Weft's own traffic. */
 void ruleset_want_router(struct ruleset *ruleset, bool is_router);
+/* A flow must have one fast path only. An audit must follow a change. */
+void ruleset_want_ebpf(struct ruleset *ruleset, bool runs);
 /* Returns true if they are new. */
 bool ruleset_want_services(struct ruleset *ruleset, const struct service_ranges *services);
 
@@ -334,8 +337,18 @@ int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err
 
 /* Returns true once after each change of the rules that may refuse an offloaded flow. */
 bool ruleset_has_narrowed(struct ruleset *ruleset);
-/* Returns true if a policy selects the pod, or if that is not known yet. */
-bool ruleset_isolates(const struct ruleset *ruleset, const char *host_if);
+
+/* The flows that the rules may now judge differently: all, or those with an end at `ips`. */
+enum { RULESET_DOUBTS_MAX = 64 };
+struct ruleset_doubts {
+	bool all;
+	size_t n;
+	uint32_t ips[RULESET_DOUBTS_MAX];
+};
+
+void ruleset_doubts_add(struct ruleset_doubts *doubts, uint32_t ip);
+/* Covers the changes of policies and of the host's firewall since the last call. */
+struct ruleset_doubts ruleset_pop_doubts(struct ruleset *ruleset);
 
 /* Counts the packets that a policy has allowed or a chain has refused. The counter exists only
  * while a chain uses it. */

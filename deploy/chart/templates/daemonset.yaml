@@ -147,7 +147,7 @@ spec:
         - name: token
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
           readOnly: true
-      {{- if eq .Values.fastPath "ebpf" }}
+      {{- if eq .Values.fastPath "auto" }}
       # It loads eBPF programs for the agent. Its capabilities let it read the kernel's memory, so
       # it is as trusted as root. On a node where it cannot load them, pods work as without it.
       - name: weft-fast
@@ -178,7 +178,7 @@ spec:
         hostPath: {path: /var/lib/weft, type: DirectoryOrCreate}
       # Where the container runtime looks for networks, and for their programs.
       {{- include "weft.cniVolumes" . | nindent 6 }}
-      # For weft-kube only. Kubernetes itself would mount it into both containers.
+      # For weft-kube only. Kubernetes itself would mount it into all containers.
       - name: token
         projected:
           defaultMode: 0444

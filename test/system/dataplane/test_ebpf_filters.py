@@ -10,7 +10,9 @@ import pytest
 
 from wefttest import Cluster, NotYet, ebpf, traffic, wait_until
 from wefttest.agent import CONFINE
-from wefttest.ebpf import WAIT_S, Loader, Pair, programs
+from wefttest.ebpf import WAIT_S, Pair, on_tunnel
+from wefttest.ebpf_flows import is_stopped
+from wefttest.loader import Loader, programs
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
@@ -21,7 +23,7 @@ FOREIGN = "filter add dev eth0 ingress prio 7 protocol ip u32 match ip dst 203.0
 @pytest.fixture(scope="module")
 def pods():
     ebpf.skip_unless_built()
-    with Cluster(2, ["--fast-path=ebpf"]) as cluster:
+    with Cluster(2) as cluster:
         if cluster.nodes[1].run("tc", "-batch", "-", check=False,
                                 stdin=f"qdisc add dev eth0 clsact\n{FOREIGN}\n").returncode:
             pytest.skip("this kernel lacks sch_ingress or cls_u32")
@@ -45,7 +47,7 @@ def test_missing_capabilities_and_wrong_offers_are_named(loaders):
     wait_fast_path(node, "ebpf_not_permitted")
     assert "CAP_BPF, CAP_PERFMON" in loader.said()
     loader.stop()
-    for offer, fds in ((struct.pack("II", 99, 0), [0] * 4), (b"x", []), (struct.pack("II", 2, 0),
+    for offer, fds in ((struct.pack("II", 99, 0), [0] * 7), (b"x", []), (struct.pack("II", 3, 0),
                                                                          [0] * 40)):
         with socket.socket(socket.AF_UNIX) as liar:
             liar.connect(node.root("/run/weft/fast.sock"))
@@ -61,7 +63,7 @@ def test_empty_table_few_descriptors_and_another_user_do_no_harm(pods):
     path = node.root("/run/weft/fast.sock")
 
     def offer(sock):
-        socket.send_fds(sock, [struct.pack("II", 2, 0)], [empty.fileno()] * 4)
+        socket.send_fds(sock, [struct.pack("II", 3, 0)], [empty.fileno()] * 7)
 
     def assert_dropped(sock, what):
         assert select.select([sock], [], [], WAIT_S)[0], f"the agent keeps {what}"
@@ -87,10 +89,6 @@ def test_empty_table_few_descriptors_and_another_user_do_no_harm(pods):
             os.seteuid(0)
             os.close(handle)
         assert_dropped(user, "the connection of another user")
-
-
-def on_tunnel(node):
-    return node.json("ip", "-s", "-j", "link", "show", "weft-vx")[0]["stats64"]["tx"]["packets"]
 
 
 def wait_quiet(node, pair, what):
@@ -128,17 +126,57 @@ def is_loaded(number):
 
 
 def test_pod_with_a_foreign_qdisc_takes_the_kernels_path(pods):
-    """As the bandwidth plugin leaves them."""
+    """As the bandwidth plugin leaves it."""
     client, node = pods[0], pods[1].node
-    chained = []
-    for qdisc in ("ingress", "root tbf rate 1gbit burst 1m limit 1m", None):
-        chained.append(node.pod(f"chained{len(chained)}").attach())
-        if qdisc:
-            node.run("tc", "qdisc", "add", "dev", chained[-1].host_end, *qdisc.split())
-    ebpf.wait_open(client, chained[2])
-    for pod in chained[:2]:
-        with Pair(client, pod) as pair:
-            ebpf.assert_carries_none([node], pair.echo, "to a pod with another program's qdisc")
+    chained = node.pod("chained").attach()
+    node.run("tc", "qdisc", "add", "dev", chained.host_end, "ingress")
+    ebpf.wait_open(client, node.pod("later").attach())
+    with Pair(client, chained) as pair:
+        ebpf.assert_carries_none([node], lambda: pair.echo(200), "beside the qdisc ingress")
+
+
+@pytest.mark.parametrize("place", ["veth", "tunnel"])
+def test_foreign_queue_gets_the_carried_packets(pods, place):
+    def all_queued():
+        before = queued()
+        ebpf.wait_carried([pod.node for pod in pods], lambda: ebpf.transfer(*pods, data), "queued")
+        return queued() - before > len(data)
+
+    def queued():
+        return node.json("tc", "-s", "-j", "qdisc", "show", "dev", device, "root")[0]["bytes"]
+    node, device = {"veth": (pods[1].node, pods[1].host_end),
+                    "tunnel": (pods[0].node, "weft-vx")}[place]
+    data = os.urandom(8 << 20)
+    node.run("tc", *f"qdisc add dev {device} root tbf rate 9gbit burst 9k limit 9m".split())
+    wait_until(all_queued, WAIT_S, f"the queue of {device}")
+    node.run("tc", "qdisc", "del", "dev", device, "root")
+
+
+@pytest.mark.parametrize("side", ["ingress", "egress"])
+@pytest.mark.parametrize("place", ["veth", "tunnel"])
+def test_foreign_filter_stops_a_carried_flow(pods, place, side):
+    node, device = pods[1].node, pods[1].host_end if place == "veth" else "weft-vx"
+    where = f"dev {device} {side} prio 9 protocol ip".split()
+    with Pair(*pods) as pair:
+        pair.warm()
+        node.run("tc", "filter", "add", *where,
+                 *"u32 match u32 0 0 action mirred egress redirect dev lo".split())
+        wait_until(lambda: is_stopped(*pair.ends) or is_stopped(*pair.ends[::-1]), 5, "the filter")
+    node.run("tc", "filter", "del", *where)
+
+
+def test_node_whose_packets_get_lost_falls_back(cluster):
+    """The switch drops VXLAN with TCP inside if it has no UDP checksum, which only eBPF omits."""
+    n1, n2, _ = cluster.nodes
+    client, far = n1.add_pod("client"), n2.add_pod("far")
+    cluster.underlay.nft("table bridge picky { chain c { type filter hook forward priority 0; "
+                         "udp dport 6785 udp checksum 0 @th,312,8 6 drop; }; }")
+    Loader(n1).start()
+    ebpf.wait_open(client, far, nodes=[n1])
+    ebpf.transfer(client, far, bytes(1 << 20))
+    wait_fast_path(n1, "ebpf_failed")
+    n1.agent.wait_log("fails with eBPF, and passes without it")
+    assert programs(n1, "eth0") == []
 
 
 def test_trace_sees_all_packets(pods):

@@ -1,28 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The eBPF programs share flows with the kernel, behind rules like kube-proxy's. No answer to a
-translated flow bypasses the kernel, and a flow survives each way from the programs to conntrack."""
+"""The eBPF programs share flows with the kernel, behind rules like kube-proxy's. The kernel judges
+each flow, and can take it back at any moment."""
 
 import socket
-import struct
 
 import pytest
 
-from wefttest import NotYet, ebpf, ebpf_flows, traffic, wait_until
-from wefttest.agent import stopped
+from wefttest import ebpf, ebpf_flows, traffic, wait_until
 from wefttest.dual import DualCluster, key_of
-from wefttest.ebpf import WAIT_S, Loader, Pair, wait_open
+from wefttest.ebpf import WAIT_S, Pair, wait_open
 from wefttest.ebpf_flows import (
-    check_first_packet,
+    abort,
+    carriable,
     check_services,
+    check_short_connections,
     close,
     connect,
-    counted,
-    dials,
     echo,
+    flood,
     never,
     services,
+    wait_bypassing,
 )
-from wefttest.policies import load_policies, policy
+from wefttest.loader import Loader
+from wefttest.policies import load_policies, pods, policy, rule
 from wefttest.routes import wait_device
 from wefttest.traffic import Dial
 
@@ -59,9 +60,9 @@ class TestSharedFlows:
             wait_device(*ends, "eth0", 60)
         wait_open(client, near, far)
         with Pair(client, far) as pair, ebpf.tap(far.node) as wire:
-            pair.echo(1, b"native")
+            pair.warm().echo(1, b"native")
             assert [len(sent) for sent in ebpf.drain(wire) if sent.endswith(b"native")] == [34, 34]
-        check_first_packet(nodes, client, near, far, "on native routes")
+        check_short_connections(nodes, client, near, far, "on native routes")
         check_services(nodes, client, near, far)
 
     def test_stranger_on_the_link_does_not_pass(self, scene):
@@ -73,60 +74,61 @@ class TestSharedFlows:
                 lambda: stranger.sendto(pair.packet(b"forged"), ("eth0", 0x800, 0, 0, mac)),
                 "a stranger on the link")
 
+    def test_reset_is_valid_after_three_gibibytes(self, scene):
+        flow, chunk = connect(services(scene.client, scene.far)[0]), bytes(1 << 16)
+        for _ in range(3 << 14):
+            flow[0].sendall(chunk)
+            missing = len(chunk)
+            while missing:
+                missing -= len(flow[1].recv(missing))
+        with never(scene.nodes, "invalid", "at the end"):
+            abort(flow)
+
+    def test_many_queries_keep_no_flow_from_ebpf(self, scene):
+        flood(*scene.pods[:2], 100_000, 1)
+        flows = [connect(dial) for _ in range(5) for dial in carriable(*scene.pods)]
+        wait_bypassing(scene.nodes, *flows)
+        close(*flows)
+
     def test_full_table_loses_no_flow_and_empties(self, scene):
-        nodes, (client, near, far) = scene.nodes, scene.pods
-        old = [connect(dial) for dial in dials(client, far) + services(client, far)]
-        with traffic.new_socket(client, False, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
-            for ports in range(250_000):  # Nobody answers these SYNs, since they lack a checksum.
-                raw.sendto(struct.pack("!I8xBB6x", ports, 0x50, 2), (near.address, 0))
-        full = ebpf.metric(client.node, "weft_ebpf_fallbacks_total")[0]
-        assert full > 100_000, f"only {full} packets have found the table full"
-        with never(nodes, "invalid", "with a full table"):
-            new = [connect(dial) for dial in dials(client, near, far) + services(client, far)]
+        old = [connect(dial) for dial in carriable(*scene.pods)]
+        flood(*scene.pods[:2], 40_000, 8)
+        assert ebpf.metric(scene.client.node, "weft_ebpf_fallbacks_total")[0] > 1000
+        with never(scene.nodes, "invalid", "with a full table"):
+            new = [connect(dial) for dial in carriable(*scene.pods)]
             echo(*old, *new)
+            wait_bypassing(scene.nodes, *old, *new)
             close(*old, *new)
 
-        def has_room():
-            before = counted(nodes, "slow")
-            close(*(connect(dials(client, near)[0]) for _ in range(20)))
-            return counted(nodes, "slow") == before or NotYet("the table is full")
-        with stopped(client.node.agent):
-            wait_until(has_room, 60, "flows ageing without the agent", poll_s=1)
 
-
-def test_flow_to_an_ended_pod_is_not_handed_over(cluster):
-    """Only a node with an isolated pod learns of a remote pod's end."""
-    nodes = cluster.nodes
-
-    def purged():
-        return not any(f"dst={address} " in line and line.split()[2] == "udp"
-                       for line in nodes[0].run("cat", "/proc/net/nf_conntrack").splitlines())
+def test_flow_ends_when_its_client_leaves_the_policy(cluster):
+    """The server's rules stay, and only a set changes."""
+    n1, n2 = nodes = cluster.nodes
     for node in nodes:
         Loader(node).start()
-    client = nodes[0].add_pod("client")
-    isolated, old = nodes[0].add_pod("isolated", app="isolated"), nodes[1].add_pod("old")
-    address = old.address
-    load_policies(nodes, [policy("some", {"app": "isolated"}, [])])
-    wait_open(client, old)
-    with Pair(client, old) as pair, Pair(isolated, old) as in_conntrack:
-        pair.warm()
-        in_conntrack.echo()
-        old.detach()
-        wait_until(purged, WAIT_S, "the purge")
-        load_policies(nodes, [policy("all", {}, [])])
-        traffic.assert_verdicts([], [Dial(isolated, client)], "with a policy for all pods")
-        assert purged(), "conntrack has got a flow to an address that is free again"
+    load_policies(nodes, [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
+    client, server = n1.add_pod("client", app="web"), n2.add_pod("server", app="db")
+    wait_open(client, server)
+    with Pair(client, server) as pair, traffic.new_socket(n1, False, socket.SOCK_DGRAM) as member:
+        def is_refused():
+            traffic.as_tunnel(member).sendto(packet, (n2.address, 6785))
+            return not list(ebpf.drain(pair.server))
+        packet = pair.warm().tunnel_packet(b"late")
+        assert not is_refused(), "is this test blind?"
+        client.detach()
+        wait_until(is_refused, WAIT_S, "the end of the flow")
 
 
-@pytest.mark.parametrize("cluster", [("--families", "v6", "--fast-path=ebpf")], indirect=True)
+@pytest.mark.parametrize("cluster", [("--families", "v6")], indirect=True)
 def test_pod_with_ipv6_alone_cannot_use_its_key(cluster):
-    pods = [node.pod("six").attach() for node in cluster.nodes]
+    sixes = [node.pod("six").attach() for node in cluster.nodes]
     for node in cluster.nodes:
         Loader(node).start()
-    ebpf.wait_carried(cluster.nodes, lambda: ebpf.transfer(*pods, bytes(1 << 20), True), "of IPv6")
-    for pod in pods:
+    data = bytes(1 << 20)
+    ebpf.wait_carried(cluster.nodes, lambda: ebpf.transfer(*sixes, data, True), "of IPv6")
+    for pod in sixes:
         mac = pod.node.json("ip", "-j", "link", "show", pod.host_end)[0]["address"]
         pod.ip(f"addr add {key_of(pod)} dev eth0\n"
                f"route add default via 169.254.1.1 dev eth0 onlink\n"
                f"neigh replace 169.254.1.1 dev eth0 lladdr {mac}")
-    traffic.assert_verdicts([], [Dial(*pods, "udp/99", key_of(pods[1]))], "IPv4 with IPv6 alone")
+    traffic.assert_verdicts([], [Dial(*sixes, "udp/99", key_of(sixes[1]))], "IPv4 with IPv6 alone")

@@ -11,10 +11,13 @@ import pytest
 
 from wefttest import ebpf, random_seed, step, traffic
 from wefttest.dual import DualCluster
+from wefttest.loader import Loader
 
 pytestmark = pytest.mark.cores(0.5)
 
-FLOWS, PACKETS = 500, 12
+FLOWS, ODD_PACKETS = 1000, 5
+HANDSHAKE, BEFORE_LEASE = 3, 10
+PACKETS = "weft_ebpf_packets_total"
 TCP, UDP = socket.IPPROTO_TCP, socket.IPPROTO_UDP
 FIN, SYN, RST, ACK = 1, 2, 4, 16
 HOST_MAC = bytes.fromhex("0e7765667401")
@@ -44,11 +47,11 @@ class Sender:
         it. So with a flowtable the kernel has no single answer to compare with."""
         return self.pick(right, right if self.has_flowtable else b"\2other")
 
-    def packet(self, addresses, ports, protocol, flags):
+    def packet(self, addresses, ports, protocol, flags, size):
         pick, six = self.pick, ":" in addresses[0]
         ends = b"".join(socket.inet_pton(socket.AF_INET6 if six else socket.AF_INET, address)
                         for address in addresses)
-        data = b"random" + self.random.randbytes(pick(8, 1, 1000, 1380))
+        data = self.random.randbytes(pick(size, 7, 1000, 1386))
         if protocol == TCP:
             head = struct.pack("!HHIIBBHI", *ports, not flags & SYN, 1, 0x50, flags, 9999, 0)
         else:
@@ -84,25 +87,25 @@ class Sender:
                                 pick(kind, 0x8100)) + packet, (target.node.address, 6785))
 
     def flow(self, number):
-        """It pauses after its sound packets: once a pair has sent a fragment, its new UDP flows
-        are the kernel's."""
+        """The odd packets meet a young connection, or after a pause a flow with a lease."""
         ends, six = self.random.sample(self.pods, 2), self.random.random() < 0.5
         protocol = self.random.choice((TCP, UDP))
         client, server = (pod.address6 if six else pod.address for pod in ends)
-        called, sound = server, self.random.choice((1, 2))
+        called, sound = server, self.random.choice((HANDSHAKE, BEFORE_LEASE))
         if ends[1] is self.pods[0] and self.random.random() < 0.5:
             called = ebpf.SERVICE6 if six else ebpf.SERVICE
-        for i in range(PACKETS):
-            if i == sound:
+        for i in range(sound + ODD_PACKETS):
+            if i == sound == BEFORE_LEASE:
                 yield
             self.odds = 0.05 if i >= sound else 0
-            back = i == 1 or i and self.random.random() < 0.5
+            back = i == 1 or i >= HANDSHAKE and self.random.random() < 0.5
             flags = (SYN, SYN | ACK, ACK)[min(i, 2)]
             if called == server:
                 flags = self.pick(flags, SYN, SYN | ACK, FIN | ACK, RST, 0, 0xff)
             order = -1 if back else 1
             packet = self.packet((server, client) if back else (client, called),
-                                 (20000 + number, 80)[::order], protocol, flags)
+                                 (20000 + number, 80)[::order], protocol, flags,
+                                 0 if i < HANDSHAKE else 8 + i)
             self.send(*ends[::order], packet, 0x86dd if six else 0x800, back or called == server)
 
 
@@ -116,7 +119,12 @@ def received(cluster, pods, seed):
                 sock.setsockopt(socket.IPPROTO_IPV6, option, 1)
     sender, found = Sender(cluster, pods, seed), set()
     with ebpf.one_processor():
-        for flow in 2 * [sender.flow(number) for number in range(FLOWS)]:
+        flows = [sender.flow(number) for number in range(FLOWS)]
+        for flow in flows:
+            next(flow, None)
+        for node in cluster.nodes:
+            node.agent.status()  # It has had its turn to grant leases.
+        for flow in flows:
             next(flow, None)
     while ready := select.select(socks, [], [], 0.3)[0]:
         for sock in ready:
@@ -137,12 +145,13 @@ def test_both_paths_deliver_the_same():
         for node in (n1, n2):
             node.nft(ebpf.PROXY + "flush chain inet proxy forward")
             ebpf.serve(node, pods[0])
-        loaders = [ebpf.Loader(node).start() for node in (n1, n2)]
+        loaders = [Loader(node).start() for node in (n1, n2)]
         ebpf.wait_open(*pods)
         for pod in pods:
             pod.nft(MUTE)
+        before = ebpf.metric(n1, PACKETS)
         results.append(received(cluster, pods, seed))
-        carried = ebpf.metric(n1, "weft_ebpf_packets_total")
+        carried = [now - was for now, was in zip(ebpf.metric(n1, PACKETS), before)]
         assert min(carried) > FLOWS / 5, f"the programs have carried only {carried} packets"
         for loader in loaders:
             loader.stop()

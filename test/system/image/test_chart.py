@@ -20,7 +20,7 @@ DEPLOY = pathlib.Path(SOURCE, "deploy")
 CHANGES = {
     "encryption=all": ['- {name: WEFT_ENCRYPT, value: "all"}'],
     "range=10.64.0.0/12": ['- {name: WEFT_RANGE, value: "10.64.0.0/12"}'],
-    "image.repository=a.test:5/w,image.tag=v1": ["image: a.test:5/w:v1"] * 2,
+    "image.repository=a.test:5/w,image.tag=v1": ["image: a.test:5/w:v1"] * 3,
     "imagePullSecrets[0].name=a": ['imagePullSecrets: [{"name":"a"}]'],
     "env.WEFT_POLICY=off,env.WEFT_IFACE=a": ['- {name: WEFT_POLICY, value: "off"}',
                                              '- {name: WEFT_IFACE, value: "a"}'],
@@ -68,9 +68,9 @@ def test_agents_and_reset_fit_the_platform_alike(reset):
     assert len(re.findall(r"\bmine\b", text)) == len(paths) and "type: spc_t" in text
 
 
-def test_ebpf_adds_only_these_rights(added_by):
-    assert [line for line in added_by("fastPath=ebpf") if "add:" in line] == [
-        "capabilities: {drop: [ALL], add: [BPF, PERFMON, NET_ADMIN, DAC_OVERRIDE]}"]
+def test_only_ebpf_needs_these_rights():
+    assert "add: [BPF, PERFMON, NET_ADMIN, DAC_OVERRIDE]}" in chart.render()
+    assert not re.search("BPF|PERFMON", chart.render("--set", "fastPath=flowtable"))
 
 
 @pytest.mark.parametrize("value", [

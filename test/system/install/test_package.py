@@ -97,8 +97,7 @@ def test_upgrade_replaces_all_running_programs(machines, pods):
     with lossless(pods):
         for machine in machines:
             machine.type(f"{AS_DOCKER}\n{REPACK}\n{INSTALL}")
-            assert machine.unit("weft-fast", "ActiveState") == "inactive"
-            assert machine.unit("weft-fast", "UnitFileState") == "disabled"
+            assert machine.unit("weft-fast", "ActiveState") == "active"
             wait_ready([machine], links=1)
             machine.type(AS_DOCKER)
             machine.type(f"""dpkg-query -W weft | grep '+1$'

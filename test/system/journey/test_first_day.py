@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from wefttest import names
+from wefttest import names, step
 from wefttest.journey import steps
 from wefttest.journey.hosts import ROUTER
 
@@ -21,6 +21,15 @@ def test_new_machine_says_init_or_join(hosts):
 
 def test_containers_reach_each_other(cluster):
     steps.assert_containers_connect(cluster)
+
+
+def test_ebpf_runs_and_all_of_weft_takes_20_mib(cluster):
+    """The eBPF tables are resident in weftd."""
+    host = cluster[0]
+    assert json.loads(host.type("weftctl status -o json"))["kernel"]["fast_path"] == "ebpf"
+    kib = sum(map(int, host.type("ps -o rss= $(pgrep '^weft')").split()))
+    step(f"{kib} KiB are resident")
+    assert kib <= 20 << 10
 
 
 def test_host_with_resolved_knows_the_names(cluster):

@@ -16,7 +16,7 @@ from wefttest.kube.workloads import NAMESPACE, Workloads
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 
-@pytest.fixture(scope="module", params=["weft", "ebpf", "static"])
+@pytest.fixture(scope="module", params=["weft", "flowtable", "static"])
 def network(request):
     return request.param
 
@@ -28,7 +28,7 @@ def kube(network):
             networks.install_static(made)
             yield made
     else:
-        with weft.installed(3, fast_path="ebpf" if network == "ebpf" else None,
+        with weft.installed(3, fast_path=network if network == "flowtable" else None,
                             control_plane_joins=True) as made:
             yield made
 
@@ -192,5 +192,5 @@ class TestServices:
         assert "gitVersion" in ask_api_server(kube, workloads, "version")
 
 
-def test_ebpf_runs_only_if_chosen(kube, workloads, network):
-    weft.wait_ebpf(kube, network == "ebpf")
+def test_ebpf_runs_by_default(kube, workloads, network):
+    weft.wait_ebpf(kube, network == "weft")

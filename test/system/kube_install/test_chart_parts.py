@@ -52,15 +52,16 @@ def assert_rollout_stops(kube, app):
     assert new_agents() == [first]
 
 
-def test_ebpf_is_loaded_from_a_container(kube, app):
-    apply_chart(kube, "fastPath=ebpf")
-    weft.wait_rolled_out(kube)
+def test_ebpf_goes_with_its_container(kube, app):
     weft.wait_ebpf(kube, True)
+    apply_chart(kube, "fastPath=flowtable")
+    weft.wait_rolled_out(kube)
+    weft.wait_ebpf(kube, False)
     sample.wait_served(app.web, app.db.address)
 
 
 def test_encryption_rolls_out_only_with_wireguard(kube, app):
-    apply_chart(kube, "fastPath=ebpf,encryption=all")
+    apply_chart(kube, "fastPath=flowtable,encryption=all")
     if guest.host_has("wireguard"):
         weft.wait_rolled_out(kube)
         wait_pair(kube, "encrypted")
@@ -69,14 +70,14 @@ def test_encryption_rolls_out_only_with_wireguard(kube, app):
         assert_rollout_stops(kube, app)
 
 
-def test_plain_manifest_takes_both_away(kube, app):
+def test_plain_manifest_undoes_both(kube, app):
     weft.install(kube)
     # This also shows that a node which is not the leader can change the ledger.
     follower, = set(kube.nodes) - {weft.leader(kube)}
     follower.weftctl("set", "encrypt", "auto")
     wait_pair(kube, "plain")
-    weft.wait_ebpf(kube, False)
+    weft.wait_ebpf(kube, True)
     sample.wait_served(app.web, app.db.address)
     for name in weft.agent_pods(kube).values():
         containers = kube.get("-n", "weft", "pod", name)["spec"]["containers"]
-        assert [container["name"] for container in containers] == ["weftd", "weft-kube"]
+        assert [one["name"] for one in containers] == ["weftd", "weft-kube", "weft-fast"]

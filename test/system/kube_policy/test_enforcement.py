@@ -32,7 +32,7 @@ DIAL = """/bin/busybox nc -w $0 $1 $2 -e /bin/busybox true; code=$?
 /bin/busybox grep Tcp: /proc/net/snmp >/dev/termination-log; exit $code"""
 
 
-@pytest.fixture(scope="module", params=["iptables", "nftables", "ebpf"])
+@pytest.fixture(scope="module", params=["iptables", "nftables", "flowtable"])
 def variant(request):
     """The mode of kube-proxy; or Weft's fast path, with iptables."""
     return request.param
@@ -40,7 +40,7 @@ def variant(request):
 
 @pytest.fixture(scope="module")
 def kube(variant):
-    proxy, fast_path = ("iptables", "ebpf") if variant == "ebpf" else (variant, None)
+    proxy, fast_path = ("iptables", "flowtable") if variant == "flowtable" else (variant, None)
     with weft.installed(3, proxy, fast_path, control_plane_joins=True) as made:
         yield made
 
@@ -333,5 +333,5 @@ def test_no_pod_reaches_the_port_of_the_agents(kube, app):
             in zip(tries, pods.in_parallel(connects, tries)) if is_open] == []
 
 
-def test_ebpf_runs_only_if_chosen(kube, app, variant):
-    weft.wait_ebpf(kube, variant == "ebpf")
+def test_ebpf_runs_by_default(kube, app, variant):
+    weft.wait_ebpf(kube, variant != "flowtable")

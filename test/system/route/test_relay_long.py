@@ -4,6 +4,7 @@
 import pytest
 
 from wefttest import Cluster, dual, ebpf, traffic, wait_until
+from wefttest.loader import Loader
 from wefttest.policies import assert_ruleset_parses
 from wefttest.relays import both, cut, under_stream, wait_relays
 from wefttest.routes import wait_device
@@ -40,7 +41,7 @@ def test_cut_under_ebpf(with_ebpf):
     a, b = n1.pod("from").attach(), n2.pod("to").attach()
     for node in with_ebpf.nodes:
         node.nft(ebpf.PROXY)
-        ebpf.Loader(node).start().wait_attached()
+        Loader(node).start().wait_attached()
     wait_whole(with_ebpf.nodes)
     for directions in (both(n1, n2), [(n2, n1)]):
         ebpf.wait_open(a, b)
@@ -49,7 +50,7 @@ def test_cut_under_ebpf(with_ebpf):
             cut(with_ebpf, *directions)
             wait_relays(n1, n2, True)
             traffic.wait_open(traffic.Dial(a, b), traffic.Dial(b, a))
-            running.echo()
+            running.warm("through the relay")
         ebpf.transfer(a, b, bytes(1 << 20))
         under_stream(a, b, "eBPF: the return",
                      lambda: (cut(with_ebpf), wait_relays(n1, n2, False)), lossless=True)

@@ -4,8 +4,9 @@ tests those that this kernel has. `test/run --ci` tests all three, if need be in
 
 import pytest
 
-from wefttest import Cluster, NotYet, build_directory, ebpf, wait_until
-from wefttest.ebpf import WAIT_S, Loader, Pair
+from wefttest import Cluster, NotYet, ebpf, wait_until
+from wefttest.ebpf import WAIT_S, Pair
+from wefttest.loader import Loader
 from wefttest.routes import wait_device
 from wefttest.vm import fast, guest
 
@@ -37,8 +38,7 @@ class SmallCluster(Cluster):
     pytest.param("all-features", marks=[pytest.mark.ci, pytest.mark.kernel(*FEATURES)])])
 def flow():
     """Between two nodes that would use eBPF, but on which weft-fast does not run yet."""
-    has_ebpf = ebpf.is_built(build_directory()) and guest.host_has("ebpf")
-    with SmallCluster(2, ["--fast-path=ebpf"] if has_ebpf else []) as cluster:
+    with SmallCluster(2) as cluster:
         pods = cluster.attach_pods(1)
         cluster.wait_connected()
         with Pair(*pods) as pair:
@@ -74,14 +74,14 @@ def test_flowtable_bypasses_the_rules(flow):
     assert_probes_pass(flow)
 
 
-def test_ebpf_carries_new_flows_and_the_old_one_goes_on(flow):
+def test_ebpf_carries_new_flows_and_the_old_one(flow):
     skip_without("ebpf")
     ebpf.skip_unless_built()
     ebpf.assert_carries_none(flow.nodes, flow.echo, "without weft-fast")
     for loader in [Loader(node).start() for node in flow.nodes]:
         loader.wait_attached()
     ebpf.wait_open(*flow.pods)
-    flow.echo()
+    flow.warm()
     assert_probes_pass(flow)
 
 

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The networks that test/bench/dataplane compares. Each is a pair of nodes of its own, joined by
-one veth, so no network's rules see another's packets. All but the bare link have rules like
-kube-proxy's, with one Service. The rivals' shapes are rebuilt by hand, and no rival runs."""
+one veth, so no network's rules see another's packets. Weft and the shapes have rules like
+kube-proxy's, with one Service. The shapes of flannel and Calico are rebuilt by hand; rivals.py runs
+real programs."""
 
 import dataclasses
 import subprocess
 
 from wefttest import Cluster, NotYet, RigError, ebpf, wait_until
+from wefttest.loader import Loader
 from wefttest.policies import load_policies, pods, policy, rule
 
 PLACES = ACROSS, BY_SERVICE, LOCAL = "across nodes", "through a Service", "on one node"
@@ -121,6 +123,10 @@ class Path:
         return float(done.stdout)
 
 
+def node_path(client, server, address):
+    return Path(*(f"/proc/{node.holder.pid}/ns/net" for node in (client, server)), address)
+
+
 def pod_paths(client, beside, remote):
     """Also makes the Service."""
     for node in (client.node, remote.node):
@@ -135,7 +141,8 @@ class Pairs(Cluster):
     """Each method that adds a network returns its paths, by where they lead."""
 
     def __init__(self, build):
-        super().__init__(0, build)
+        super().__init__(0, start=False, build=build)
+        self.with_ebpf = []
 
     def make_underlay(self):
         pass
@@ -155,10 +162,9 @@ class Pairs(Cluster):
 
     def add_bare(self):
         first, second = self.add_pair()
-        return Path(*(f"/proc/{node.holder.pid}/ns/net" for node in (first, second)),
-                    second.address)
+        return node_path(first, second, second.address)
 
-    def add_weft(self, *flags, isolated=False):
+    def add_weft(self, *flags, isolated=True):
         first, second = self.add_pair()
         first.start_agent([second], True, flags)
         second.start_agent([first], False, flags)
@@ -175,10 +181,11 @@ class Pairs(Cluster):
                        f"{node.name}'s route to the other node")
         if "--encrypt=all" in flags:  # the first packet waits for a handshake
             first.run("weftctl", "status", "--wait", "50")
-        if "--fast-path=ebpf" in flags:
-            for loader in [ebpf.Loader(node, self.build).start() for node in (first, second)]:
+        if ebpf.is_built(self.build) and not any("--fast-path" in flag for flag in flags):
+            for loader in [Loader(node).start() for node in (first, second)]:
                 loader.wait_attached()
-            ebpf.wait_open(client, remote, nodes=[first] if isolated else None)
+            ebpf.wait_open(client, beside, remote)
+            self.with_ebpf += [first, second]
         return pod_paths(client, beside, remote)
 
     def add_calico(self):
@@ -195,11 +202,6 @@ class Pairs(Cluster):
             make_flannel_node(node, peer)
         return pod_paths(make_flannel_pod(first, 2), make_flannel_pod(first, 3),
                          make_flannel_pod(second, 2))
-
-
-def has_wireguard(node):
-    return not node.run("unshare", "-n", "ip", "link", "add", "w", "type", "wireguard",
-                        check=False).returncode
 
 
 def subnet(node):

@@ -103,11 +103,14 @@ def start_docker(node):
     shell(node, "mkdir -p /run/docker .docker/cli-plugins; ln -s /run/netns /run/docker/netns\n"
                 f"ln -s {releases.programs('trixie')}/docker-compose .docker/cli-plugins/")
     node.driver = Server(node, "setpriv", f"--bounding-set=-all{capabilities}", "weft-docker")
+    start_dockerd(node, *["--live-restore"] * (node.number == 2))
+
+
+def start_dockerd(node, *flags):
     start_containerd(node)
     node.dockerd = Server(node, "dockerd", "--storage-driver=vfs", "--shutdown-timeout=1",
                           "--containerd=/run/containerd/containerd.sock",
-                          "--exec-opt=native.cgroupdriver=cgroupfs",
-                          *["--live-restore"] * (node.number == 2))
+                          "--exec-opt=native.cgroupdriver=cgroupfs", *flags)
     wait_docker(node)
     shell(node, f"docker load -i {IMAGE}")
 

@@ -12,9 +12,9 @@ from wefttest import Skip
 from wefttest.runtimes import parts
 
 PACKAGES = {"bookworm": "docker.io,dnsmasq-base",
-            "trixie": "docker.io,docker-cli,docker-compose,podman,netavark,dnsmasq-base",
+            "trixie": "docker.io,docker-cli,docker-compose,podman,netavark,dnsmasq-base,nebula",
             "forky": "docker.io,docker-cli,dnsmasq-base"}
-PROGRAMS = ("docker*", "containerd*", "runc", "podman", "conmon", "netavark", "dnsmasq")
+PROGRAMS = ("docker*", "containerd*", "runc", "podman", "conmon", "netavark", "dnsmasq", "nebula*")
 HOMES = ("usr/*bin", "usr/lib/podman", "usr/libexec/docker/cli-plugins")
 
 

@@ -129,9 +129,9 @@ def qemu_command(kernel, archive, console, ports, counting, boot, taps):
             "-device", "virtio-rng-pci", "-device", "virtio-serial-pci"]
     if not taps:
         argv += ["-icount", "shift=0,sleep=on"]
-    for tap in taps:
+    for tap, _, model in (tap.partition(":") for tap in taps):
         argv += ["-netdev", f"tap,id={tap},ifname={tap},script=no,downscript=no",
-                 "-device", f"virtio-net-pci,netdev={tap},romfile="]
+                 "-device", f"{model or 'virtio-net-pci'},netdev={tap},romfile="]
     for name, fd in zip(("out", "err"), ports):
         argv += ["-chardev", f"socket,id={name},fd={fd}",
                  "-device", f"virtserialport,chardev={name},name={name}"]
@@ -159,8 +159,8 @@ def relay(targets, token):
 def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot="", taps=()):
     """Returns the program's exit code. `without`: modules that do not load. `stdout`: a binary file
     in place of ours. `boot`: more of the kernel's command line. `counting`: the program counts
-    instructions. `taps`: devices that become its cards. Raises Skip if this machine cannot
-    start a guest."""
+    instructions. `taps`: devices that become its cards, as NAME or NAME:MODEL. Raises Skip if this
+    machine cannot start a guest."""
     kernel, token = Kernel(kernel), secrets.token_hex(16)
     (out, guest_out), (err, guest_err) = socket.socketpair(), socket.socketpair()
     sys.stdout.flush()

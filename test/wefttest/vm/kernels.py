@@ -23,7 +23,8 @@ NEEDED = ("qemu-system-x86_64", "busybox", "depmod", "modprobe", "apt-get", "dpk
 # The modules that a guest can use. Nearly all others are drivers of hardware.
 MODULES = re.compile(r"(arch|crypto|lib|net(?!/(bluetooth|mac80211|wireless|sunrpc|ceph))|"
                      r"fs/(9p|netfs|fscache|overlayfs)|drivers/(virtio|char|net/(vxlan|wireguard)))"
-                     r"/|drivers/net/[^/]*$|drivers/block/loop|fs/(ext4|jbd2|mbcache)")
+                     r"/|drivers/net/[^/]*$|drivers/block/loop|fs/(ext4|jbd2|mbcache)|"
+                     r"drivers/(net/ethernet/intel/e1000|ptp/ptp\.|pps/pps_core)")
 SIGNED = b"~Module signature appended~\n"
 
 

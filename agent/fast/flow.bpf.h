@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Decides which packets of a flow we carry, and learns from those that the kernel forwards. The
+ * states are drawn in weft/ebpf.h.
+ */
+#include "fast/flow_table.bpf.h"
+
+/* A lease costs the agent about as much as these packets cost the kernel. */
+enum { PACKETS_BEFORE_LEASE = 8 };
+enum { CONNTRACK_MAX_RETRANS = 3 };
+
+struct {
+	__uint(type, BPF_MAP_TYPE_RINGBUF);
+	__uint(max_entries, EBPF_RING_SIZE);
+} requests SEC(".maps");
+
+INLINE bool is_after(__u32 seq, __u32 other)
+{
+	return (__s32)(seq - other) > 0;
+}
+
+INLINE void ask_for_lease(__u32 index, __u32 now)
+{
+	struct ebpf_flow *flow = flow_at(index);
+
+	if (flow->asked_s == now)
+		return;
+	flow->asked_s = now;
+	bpf_ringbuf_output(&requests, &index, sizeof(index), 0);
+}
+
+INLINE __u32 doubt_of(__be32 ip)
+{
+	return tables.doubts[bpf_ntohl(ip) % EBPF_DOUBTS];
+}
+
+/* Whether the kernel's present rules have let this way pass from this device. Among them is the
+ * check of the source address. Without an agent we would not learn of new rules. */
+INLINE bool flow_is_admitted(const struct found *found, __u32 device, __u32 now)
+{
+	const struct ebpf_way *way = way_of(found);
+
+	return ebpf_state_of(found->status) != EBPF_FREE && way->from_device == device &&
+	       now < tables.agent_until_s && way->epoch >= doubt_of(way->tuple.ips[0]) &&
+	       way->epoch >= doubt_of(way_back(found)->tuple.ips[0]);
+}
+
+/* Returns true if we carry this packet. It must then leave with the tuple *ret. */
+GLOBAL int flow_claim(const struct found *found, const struct packet *packet, __u32 device,
+		      union ebpf_tuple *ret)
+{
+	if (!found || !packet || !ret)
+		return false;
+
+	enum ebpf_state state = ebpf_state_of(found->status);
+	struct ebpf_flow *flow = flow_at(found->index);
+	struct ebpf_way *way = way_of(found);
+	__u32 now = now_s();
+
+	if ((state != EBPF_YOUNG && state != EBPF_LEASED) || packet->flags != ACK ||
+	    packet->ttl <= 1 || flow->is_stalled || !flow_is_admitted(found, device, now))
+		return false;
+	tuple_reverse(&way_back(found)->tuple, ret);
+	if (now >= flow->until_s || !leads_through(ret, way->to_device, packet->size))
+		return false;
+	if (state == EBPF_YOUNG && packet->end - way->seen > way->allowance)
+		return false;
+	if (state == EBPF_YOUNG && is_after(packet->end, way->sent))
+		way->sent = packet->end;
+	if (state == EBPF_LEASED && flow->until_s - now < EBPF_LEASE_S / 2)
+		ask_for_lease(found->index, now);
+	barrier();
+	return READ_ONCE(flow->status) / EBPF_STATES == found->status / EBPF_STATES;
+}
+
+/* ---- a packet enters the kernel */
+
+INLINE bool ends_handshake(const struct found *found, const struct packet *packet)
+{
+	return found->side == 0 && packet->flags == ACK && packet->end == way_of(found)->seen &&
+	       packet->ack == way_back(found)->seen;
+}
+
+INLINE void tell_agent_of_young(void)
+{
+	if (!tables.has_young)
+		tables.has_young = true;
+}
+
+/* Once conntrack has seen a packet it must see the answer too, or it would soon drop its entry as
+ * unacknowledged. So one packet returns the whole flow. */
+INLINE void flow_enters_kernel(const struct found *found, const struct packet *packet,
+			       bool is_admitted)
+{
+	enum ebpf_state state = ebpf_state_of(found->status);
+	struct ebpf_flow *flow = flow_at(found->index);
+
+	if (state == EBPF_ANSWERED && is_admitted && ends_handshake(found, packet)) {
+		flow->until_s = tables.agent_until_s;
+		flow_move(found, EBPF_YOUNG);
+		tell_agent_of_young();
+	} else if (state == EBPF_YOUNG) {
+		flow_move(found, EBPF_RETURNED);
+	} else if (state == EBPF_ANSWERED || state == EBPF_LEASED) {
+		flow->n_packets = 0;
+		flow_move(found, EBPF_WATCHED);
+	}
+}
+
+/*
+ * Conntrack accepts a gap in the sequence numbers, but no acknowledgement of bytes that it has not
+ * seen. So it is shown an older one, until a packet of the other side has closed the gap. For the
+ * same reason it would not believe a reset. Returns true while that gap is open.
+ */
+INLINE bool flow_hide_carried_bytes(const struct found *found, const struct packet *packet,
+				    __u32 *seq, __u32 *ack)
+{
+	const struct ebpf_way *way = way_of(found), *back = way_back(found);
+	enum ebpf_state state = ebpf_state_of(found->status);
+
+	if ((!ebpf_is_ahead(state) && state != EBPF_CLOSED) || (packet->flags & SYN))
+		return false;
+	if (is_after(*ack, back->seen) && !is_after(*ack, back->sent))
+		*ack = back->seen;
+	if ((packet->flags & RST) && *seq == way->sent)
+		*seq = way->seen;
+	return back->sent != back->seen;
+}
+
+/* ---- a packet leaves the kernel */
+
+INLINE void follow_handshake(const struct found *found, const struct packet *packet)
+{
+	struct ebpf_way *way = way_of(found), *back = way_back(found);
+
+	way->seen = way->sent = packet->end;
+	back->allowance = packet->window / 2; /* The next window may be rounded down. */
+	if (found->side == 1 && packet->flags == (SYN | ACK) && packet->ack == back->seen)
+		flow_move(found, EBPF_ANSWERED);
+	else if (found->side == 1 || packet->flags != SYN)
+		flow_move(found, EBPF_WATCHED);
+}
+
+/* A reset may be forged, so a later packet revives the flow. */
+INLINE void follow_return(const struct found *found, const struct packet *packet)
+{
+	struct ebpf_way *way = way_of(found);
+
+	if (!(packet->flags & (SYN | RST)) && is_after(packet->end, way->seen))
+		way->seen = packet->end;
+	if (is_after(way->seen, way->sent))
+		way->sent = way->seen;
+	if (packet->flags & FIN)
+		way->has_finished = true;
+	if ((packet->flags & RST) || (way->has_finished && way_back(found)->has_finished)) {
+		flow_move(found, EBPF_CLOSED);
+	} else if (ebpf_state_of(found->status) == EBPF_CLOSED) {
+		flow_move(found, EBPF_RETURNED);
+		tell_agent_of_young();
+	}
+}
+
+/* Conntrack cuts the timeout while the last packet that it has checked was a repetition, or had a
+ * closed window. The agent cannot undo that, so such a packet must not be the last. */
+INLINE void note_stall(struct ebpf_flow *flow, const struct packet *packet)
+{
+	__u32 numbers = packet->end * 31 + packet->ack;
+
+	flow->n_repeats = numbers == flow->last_numbers ? flow->n_repeats + 1 : 0;
+	flow->last_numbers = numbers;
+	flow->is_stalled = packet->window == 0 || flow->n_repeats >= CONNTRACK_MAX_RETRANS;
+}
+
+GLOBAL int flow_follow(const struct found *found, const struct packet *packet)
+{
+	if (!found || !packet)
+		return 0;
+
+	enum ebpf_state state = ebpf_state_of(found->status);
+	struct ebpf_flow *flow = flow_at(found->index);
+
+	if (packet->tuple.protocol == IPPROTO_TCP)
+		note_stall(flow, packet);
+	if (state == EBPF_OPENING)
+		follow_handshake(found, packet);
+	else if (state == EBPF_RETURNED || state == EBPF_CLOSED)
+		follow_return(found, packet);
+	else if (packet->flags & (FIN | RST))
+		flow_move(found, EBPF_FREE);
+	if ((state == EBPF_WATCHED || state == EBPF_RETURNED) && packet->flags == ACK) {
+		flow->used_s = now_s();
+		if (++flow->n_packets >= PACKETS_BEFORE_LEASE && !flow->is_stalled)
+			ask_for_lease(found->index, flow->used_s);
+	}
+	return 0;
+}
+
+/* kube-proxy ends a translated UDP flow by deleting its conntrack entry, which we would notice only
+ * after some seconds. */
+INLINE bool is_for_us(const struct ebpf_ticket *ticket, const struct packet *packet, __u32 device)
+{
+	const union ebpf_tuple *was = &ticket->tuple, *is = &packet->tuple;
+
+	return is_in_range(was, 0) && is_in_range(is, 1) && leads_through(is, device, 0) &&
+	       (pod_of(was->ips[0])->device || block_of(was->ips[0])->exit.device) &&
+	       (is->protocol == IPPROTO_TCP || tuple_eq(was, is));
+}
+
+/* The packet has passed every rule, and differs from its ticket by the kernel's translation.
+ * Returns false if it must be dropped. */
+GLOBAL int flow_leaves_kernel(const struct ebpf_ticket *ticket, const struct packet *packet,
+			      __u32 device)
+{
+	if (!ticket || !packet)
+		return true;
+
+	bool is_wanted = is_for_us(ticket, packet, device), opens = packet->flags == SYN;
+	struct found found = { 0 };
+	bool is_known = flow_table_find(&ticket->tuple, &found);
+	bool is_ahead = ebpf_is_ahead(ebpf_state_of(found.status)), differs;
+	union ebpf_tuple back = { 0 };
+
+	tuple_reverse(&packet->tuple, &back);
+	differs = is_known && !tuple_eq(&back, &way_back(&found)->tuple);
+	/* Conntrack does not translate an invalid packet, and the pod would answer with a reset. */
+	if (differs && is_ahead && !(packet->flags & SYN))
+		return false;
+	if (differs || (is_known && opens && !is_ahead)) {
+		flow_move(&found, EBPF_FREE);
+		is_known = false;
+	}
+	if (!is_known &&
+	    (!is_wanted || (!opens && packet->flags != ACK) ||
+	     !flow_table_add(&ticket->tuple, &back, opens ? EBPF_OPENING : EBPF_WATCHED, &found)))
+		return true;
+	/* Outside a handshake, a verdict on other flags says nothing about the flow's data. */
+	if (is_wanted && (packet->flags == ACK || ebpf_state_of(found.status) == EBPF_OPENING)) {
+		struct ebpf_way *way = way_of(&found);
+
+		way->from_device = ticket->device;
+		way->to_device = device;
+		way->epoch = ticket->epoch;
+	}
+	flow_follow(&found, packet);
+	return true;
+}

@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lends flows to the eBPF programs for some seconds at a time. Before each lease we check the flow
+ * against conntrack's entry, and prepare that entry to miss packets: it outlives the lease, and no
+ * longer checks TCP's window. So nothing has to be done when a lease ends, with or without us.
+ */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <linux/bpf.h>
+
+enum {
+	REQUESTS_PER_TURN = 64,
+	/* Conntrack's default timeouts after a RST, and after a FIN. */
+	RESET_S = 10,
+	CLOSING_S = 60,
+};
+
+#define TIMEOUT_OF(name) "/proc/sys/net/netfilter/nf_conntrack_" name
+
+void ebpf_leases_read_timeouts(struct ebpf *ebpf)
+{
+	ebpf->tcp_s = (uint32_t)host_read_number(TIMEOUT_OF("tcp_timeout_established"), 5L * 86400);
+	ebpf->udp_s = (uint32_t)host_read_number(TIMEOUT_OF("udp_timeout_stream"), 120);
+	ebpf->unanswered_s = (uint32_t)host_read_number(TIMEOUT_OF("udp_timeout"), 30);
+}
+
+static struct ip address_of(const union ebpf_tuple *tuple, size_t end)
+{
+	struct ip ip = { .len = tuple->ipv6 ? 16 : 4 };
+
+	memcpy(ip.b, tuple->heads[end], ip.len - 4u);
+	memcpy(ip.b + ip.len - 4, &tuple->ips[end], 4);
+	return ip;
+}
+
+static struct conntrack_tuple convert_tuple(const union ebpf_tuple *tuple)
+{
+	return (struct conntrack_tuple){ .ip = address_of(tuple, 0),
+					 .protocol = (uint8_t)tuple->protocol,
+					 .port = be16toh(tuple->ports[0]),
+					 .to_ip = address_of(tuple, 1),
+					 .to_port = be16toh(tuple->ports[1]) };
+}
+
+/* If the programs see only one way of a connection, the other would keep shortening its timeout. */
+static bool may_lend(const struct ebpf_flow *flow, const struct conntrack_entry *entry)
+{
+	struct conntrack_tuple back = convert_tuple(&flow->ways[1].tuple);
+	bool sees_both = flow->ways[0].to_device && flow->ways[1].to_device;
+
+	return entry->phase == CONNTRACK_RUNNING && !entry->needs_each_packet &&
+	       conntrack_tuple_eq(&entry->back, &back) &&
+	       (sees_both || back.protocol == PROTOCOL_UDP);
+}
+
+/* If the connection closes at this very moment, its entry must not keep our timeout of days. */
+static bool prolong_entry(struct ebpf *ebpf, const struct conntrack_tuple *tuple,
+			  struct conntrack_entry entry)
+{
+	struct netlink *nl = &ebpf->dp->filter;
+	uint32_t udp_s = entry.is_answered ? ebpf->udp_s : ebpf->unanswered_s;
+
+	if (tuple->protocol == PROTOCOL_UDP && entry.is_answered)
+		(void)conntrack_assure(nl, tuple);
+	if (tuple->protocol == PROTOCOL_UDP)
+		return conntrack_loosen(nl, tuple, udp_s + EBPF_LEASE_S) == 0;
+	if (conntrack_loosen(nl, tuple, ebpf->tcp_s + EBPF_LEASE_S) < 0 ||
+	    conntrack_find(nl, tuple, &entry) < 0)
+		return false;
+	if (entry.phase == CONNTRACK_RUNNING)
+		return true;
+	(void)conntrack_loosen(nl, tuple, entry.phase == CONNTRACK_RESET ? RESET_S : CLOSING_S);
+	return false;
+}
+
+/* The programs may change or reuse the flow meanwhile. Its status then differs, and no move
+ * succeeds. The timeout comes last, because each packet in the kernel overwrites it. */
+static void lend_flow(struct ebpf *ebpf, struct ebpf_flow *shared)
+{
+	uint32_t status = __atomic_load_n(&shared->status, __ATOMIC_ACQUIRE);
+	enum ebpf_state state = ebpf_state_of(status);
+	struct ebpf_flow flow = *shared;
+	struct conntrack_tuple tuple = convert_tuple(&flow.ways[0].tuple);
+	struct netlink *nl = &ebpf->dp->filter;
+	struct conntrack_entry entry;
+	int result = 0;
+
+	if (!ebpf_is_ahead(state) && state != EBPF_WATCHED && state != EBPF_LEASED)
+		return;
+	if (state != EBPF_LEASED)
+		result = conntrack_loosen(nl, &tuple, CONNTRACK_SAME_TIMEOUT);
+	/* The entry is gone, or in another zone, where it must still catch up. */
+	if (result == -ENOENT && ebpf_is_ahead(state))
+		(void)ebpf_move(shared, status, EBPF_CLOSED);
+	if (result < 0)
+		return;
+	if (conntrack_find(nl, &tuple, &entry) < 0 || !may_lend(&flow, &entry)) {
+		(void)ebpf_move(shared, status, EBPF_WATCHED);
+		return;
+	}
+	shared->until_s = ebpf_now_s(ebpf) + EBPF_LEASE_S;
+	if (ebpf_move(shared, status, EBPF_LEASED) && !prolong_entry(ebpf, &tuple, entry))
+		(void)ebpf_move(shared, status - state + EBPF_LEASED, EBPF_WATCHED);
+}
+
+void ebpf_leases_settle_young(struct ebpf *ebpf)
+{
+	struct ebpf_tables *tables = ebpf->tables;
+
+	if (!__atomic_exchange_n(&tables->has_young, false, __ATOMIC_SEQ_CST))
+		return;
+	for (struct ebpf_flow *flow = tables->flows; flow < tables->flows + EBPF_FLOWS; flow++) {
+		if (!ebpf_is_ahead(ebpf_state_of(flow->status)))
+			continue;
+		lend_flow(ebpf, flow);
+		if (ebpf_is_ahead(ebpf_state_of(flow->status)))
+			tables->has_young = true;
+	}
+}
+
+/* The kernel describes the ring in Documentation/bpf/ringbuf.rst. All our records have one size. */
+void ebpf_leases_grant(struct ebpf *ebpf)
+{
+	struct request {
+		uint32_t length, page, flow, padding;
+	};
+	struct ebpf_ring *ring = &ebpf->requests;
+
+	for (size_t i = 0; i < REQUESTS_PER_TURN; i++) {
+		unsigned long at = *ring->consumed;
+		const struct request *request = ring->data;
+
+		request += at % EBPF_RING_SIZE / sizeof(*request);
+		if (at == __atomic_load_n(ring->produced, __ATOMIC_ACQUIRE) ||
+		    (__atomic_load_n(&request->length, __ATOMIC_ACQUIRE) & BPF_RINGBUF_BUSY_BIT))
+			return;
+		lend_flow(ebpf, &ebpf->tables->flows[request->flow % EBPF_FLOWS]);
+		__atomic_store_n(ring->consumed, at + sizeof(*request), __ATOMIC_SEQ_CST);
+	}
+}

@@ -10,6 +10,7 @@
 
 #include "base/vec.h"
 #include "io/netlink/netlink.h"
+#include "io/ruleset/ruleset.h"
 
 /* One dump serves all addresses that are freed within GATHER_MS. The delay is safe, because their
  * quarantine is much longer. Pods on other nodes end all the time, so their addresses wait
@@ -24,6 +25,10 @@ struct agent_conntrack {
 	} waiting, running;
 	struct port_mappings ports;   /* for the running dump */
 	struct conntrack_moves moves; /* for the running dump */
+	/* Who had flows without a handshake in the last dump. The rules note those that follow. */
+	struct conntrack_asked asked;
+	struct instant asked_until;
+	uint32_t asked_serial;
 	struct loop_timer timer;
 	struct instant due; /* of the timer; 0: it is idle */
 	struct err err;     /* written by the worker */
@@ -60,7 +65,7 @@ static void purge_run(void *arg)
 	struct agent_conntrack *purge = agent->conntrack;
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
-			      &purge->ports, &purge->moves, &purge->err);
+			      &purge->ports, &purge->moves, &purge->asked, &purge->err);
 }
 
 static void purge_done(void *arg)
@@ -88,10 +93,29 @@ static bool has_work(const struct agent_conntrack *purge)
 	return purge->running.n > 0 || purge->ports.n > 0 || purge->moves.n > 0;
 }
 
+/* Few pods serve anything but TCP, so the end of a remote one seldom needs a dump. */
+static bool is_dump_needless(struct agent_conntrack *purge, struct ruleset *ruleset)
+{
+	if (purge->ports.n > 0 || purge->moves.n > 0 || purge->failing ||
+	    instant_reached(loop_now(), purge->asked_until) ||
+	    purge->asked_serial != ruleset_asked_serial(ruleset) ||
+	    !ruleset_read_asked(ruleset, &purge->asked))
+		return false;
+	for (size_t i = 0; i < purge->running.n; i++) {
+		const struct conntrack_address *address = &purge->running.items[i];
+
+		if (!address->remote || purge->asked.by_address[address->ip % ASKED_ADDRESSES])
+			return false;
+	}
+	return true;
+}
+
 static void on_purge_timer(void *arg)
 {
 	struct agent *agent = arg;
 	struct agent_conntrack *purge = agent->conntrack;
+	struct ruleset *ruleset = dataplane_ruleset(agent->kernel);
+	int64_t trust_ms;
 
 	if (has_work(purge)) {
 		loop_timer_start(&purge->timer, GATHER_MS);
@@ -102,8 +126,18 @@ static void on_purge_timer(void *arg)
 	purge->waiting = (struct agent_freed){ 0 };
 	dataplane_pop_new_ports(agent->kernel, &purge->ports);
 	dataplane_pop_moves(agent->kernel, &purge->moves);
-	if (has_work(purge))
-		loop_work(&agent->loop, purge_run, purge_done, agent);
+	if (!has_work(purge))
+		return;
+	if (is_dump_needless(purge, ruleset)) {
+		purge_done(agent);
+		return;
+	}
+	/* A dump for no address may lack the prefix of IPv6. */
+	trust_ms = purge->running.n > 0 ? NFT_ASKED_MS - GATHER_REMOTE_MS : 0;
+	purge->asked_until = instant_add_ms(loop_now(), trust_ms);
+	purge->asked = (struct conntrack_asked){ agent->range };
+	purge->asked_serial = ruleset_asked_serial(ruleset);
+	loop_work(&agent->loop, purge_run, purge_done, agent);
 }
 
 void agent_conntrack_open(struct agent *agent)

@@ -21,6 +21,7 @@ struct purge {
 	struct prefix48 prefix6;
 	const struct port_mappings *ports;
 	const struct conntrack_moves *moves;
+	struct conntrack_asked *asked;
 	uint8_t family; /* of the running dump */
 	struct netlink_batch deletions;
 	struct err failure;
@@ -87,10 +88,15 @@ static bool is_stranded(const struct conntrack_moves *moves, struct conntrack_tu
 	       !prefix_has(moves->range, ip4_of(server.to_ip, moves->prefix6));
 }
 
+static bool has_handshake(uint8_t protocol)
+{
+	return protocol == PROTOCOL_TCP || protocol == PROTOCOL_SCTP;
+}
+
 static bool is_stale(const struct purge *purge, struct conntrack_tuple client,
 		     struct conntrack_tuple server)
 {
-	bool handshake = server.protocol == PROTOCOL_TCP || server.protocol == PROTOCOL_SCTP;
+	bool handshake = has_handshake(server.protocol);
 
 	return is_freed(purge, client.ip, false) || is_freed(purge, client.to_ip, false) ||
 	       is_freed(purge, server.ip, !handshake) || is_freed(purge, server.to_ip, false) ||
@@ -114,13 +120,18 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 {
 	struct purge *purge = arg;
 	const struct nlattr *attrs[CTA_MAX + 1];
+	struct conntrack_tuple server;
 	struct nlmsghdr *message;
+	uint32_t pod;
 
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without it empties the table */
 		return;
-	if (!is_stale(purge, decode_tuple(attrs[CTA_TUPLE_ORIG]),
-		      decode_tuple(attrs[CTA_TUPLE_REPLY])))
+	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
+	pod = ip4_of(server.ip, purge->prefix6);
+	if (!has_handshake(server.protocol) && prefix_has(purge->asked->range, pod))
+		purge->asked->by_address[pod % ASKED_ADDRESSES] = true;
+	if (!is_stale(purge, decode_tuple(attrs[CTA_TUPLE_ORIG]), server))
 		return;
 	message = set_family(purge->family,
 			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,
@@ -150,7 +161,7 @@ static int purge_family(struct purge *purge, struct netlink *reader, uint8_t fam
 
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
-		    struct err *err)
+		    struct conntrack_asked *asked, struct err *err)
 {
 	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
 	struct purge purge = {
@@ -161,6 +172,7 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 	for (size_t i = 0; i < ports->n; i++)
 		if (ports->items[i].ip.len == 16)
 			ipv6 = true;
+	purge.asked = asked;
 	purge.deletions.nl = &writer;
 	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
 	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&

@@ -614,12 +614,19 @@ struct conntrack_moves {
 	struct prefix48 prefix6;
 };
 
+/* The pods that may be the server of a flow without a handshake, by their address's last bits. */
+enum { ASKED_ADDRESSES = 8192 };
+struct conntrack_asked {
+	struct prefix range; /* the caller sets this */
+	bool by_address[ASKED_ADDRESSES];
+};
+
 /* Deletes the flows of `addresses`, which must be sorted, and of their IPv6 counterparts if there
  * is a prefix. Also deletes untranslated flows to the sorted `ports`, and the flows that `moves`
  * describes. Returns 0 or a negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
-		    struct err *err);
+		    struct conntrack_asked *asked, struct err *err);
 
 struct conntrack_traffic {
 	struct prefix range;

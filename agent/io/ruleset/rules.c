@@ -132,6 +132,10 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 			    NOTING_FLOWS, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_NEW_FLOWS6] = { "new_flows6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
 			     NOTING_FLOWS | IPV6, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+	[NFT_ASKED_PODS] = { "asked_pods", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_REMOVED, POLICY,
+			     2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+	[NFT_ASKED_PODS6] = { "asked_pods6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
+			      POLICY | IPV6, 2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, ALWAYS },
 	[NFT_FORWARDING_ENABLED] = { "forwarding_enabled", TYPE_IFNAME, 16, ORDER_HOST,
@@ -218,6 +222,7 @@ const struct ruleset_chain_kind nft_chains[] = {
 	  NATIVE_ROUTING | NAT },
 	{ "record_new_flows", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
 	  NOTING_FLOWS | NAT },
+	{ "record_asked_pods", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20, POLICY | NAT },
 	{ "wg_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, NAT },
 	{ "postrouting_filter", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
@@ -281,7 +286,7 @@ enum keyword {
 	TO_CLUSTER_IP, /* before kube-proxy has translated it */
 	/* Matches of protocols. */
 	FAMILY,
-	L4PROTO,
+	L4PROTO, /* may be negated */
 	ICMP,
 	TOO_BIG,      /* the ICMP error that lowers a path MTU */
 	UNPRIVILEGED, /* a program of this host has sent it, with a priority that anybody may set */
@@ -326,6 +331,7 @@ enum keyword {
 	/* Statements for relays and probes. Those that rewrite a header use no conntrack. */
 	COUNT_RELAYED,
 	NOTE_FLOW,
+	NOTE_ASKED,
 	DNAT_TO_MIRROR,
 	REFLECT,
 	SET_SPORT, /* enum port */
@@ -616,6 +622,9 @@ static const struct row {
 
 	{ "record_new_flows", "the path of a new flow is probed", DUAL,
 	  { { IIF, NO_DEVICE, NOT }, { DADDR, RANGE }, { OIF, VETH, NOT }, { NOTE_FLOW } } },
+	{ "record_asked_pods", "such a flow must end with its pod", DUAL,
+	  { { L4PROTO, IPPROTO_TCP, NOT }, { IIF, VETH }, { DADDR, RANGE }, { OIF, VETH, NOT },
+	    { NOTE_ASKED } } },
 
 	/* A packet on a native route gets the source that it would get in the tunnel (protocol.md
 	 * 3.12). Masquerading would take the NIC's address. That one is outside the range, so the
@@ -1063,7 +1072,7 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_match_meta_u8(rule, NFT_META_NFPROTO, IS, step->operand);
 		break;
 	case L4PROTO:
-		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS, step->operand);
+		nft_match_meta_u8(rule, NFT_META_L4PROTO, step->op, step->operand);
 		break;
 	case ICMP:
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS,
@@ -1246,6 +1255,17 @@ static void add_statement(struct builder *b, const struct step *step)
 	}
 }
 
+/* Only the last bits count, so a scan cannot fill the set. */
+static void note_asked(struct builder *b)
+{
+	static const uint8_t mask[16] = { [14] = (ASKED_ADDRESSES - 1) >> 8, [15] = 255 };
+	uint8_t len = b->six ? 16 : 4;
+
+	nft_load_address(b->rule, IP_DADDR, len, NFT_REG_1);
+	nft_mask(b->rule, NFT_REG_1, mask + sizeof(mask) - len, len);
+	nft_remember(b->rule, nft_sets[NFT_ASKED_PODS + b->six].name, NFT_ASKED_MS);
+}
+
 static void add_relay_statement(struct builder *b, const struct step *step)
 {
 	struct nftnl_rule *rule = b->rule;
@@ -1264,6 +1284,9 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 		nft_load_address(rule, IP_DADDR, b->six ? 16 : 4, NFT_REG_1);
 		nft_mask(rule, NFT_REG_1, b->six ? block6 : block4, b->six ? 16 : 4);
 		nft_remember(rule, nft_sets[NFT_NEW_FLOWS + b->six].name, NEW_FLOW_MS);
+		break;
+	case NOTE_ASKED:
+		note_asked(b);
 		break;
 	case RESTORE_PROBE_PORT: /* peer_datagram_wrap() varies it, and sends no checksum */
 		nft_load_constant(rule, &(uint16_t){ htons(port_of(b, PROBES)) }, 2);

@@ -92,6 +92,7 @@ struct ruleset {
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
 	uint32_t reads;
+	uint32_t rewrites; /* commits that may have changed the fixed rules and sets */
 	uint32_t found;    /* changes by others, in the last reading */
 	uint32_t repairs;  /* changes by others, since the last good pass */
 	struct hint lacks; /* the missing modules, as last logged */
@@ -293,6 +294,41 @@ void ruleset_read_new_flows(struct ruleset *ruleset, struct bitmap *blocks)
 			(void)ruleset_read_elements(ruleset->nl, set, mark_new_flow, &flows,
 						    &(struct err){ 0 });
 	}
+}
+
+struct asked_reading {
+	struct conntrack_asked *asked;
+	size_t key_len;
+};
+
+static void mark_asked(void *arg, const uint8_t *key)
+{
+	const struct asked_reading *reading = arg;
+	size_t last = reading->key_len - 1;
+
+	if (key)
+		reading->asked->by_address[(key[last - 1] << 8 | key[last]) % ASKED_ADDRESSES] =
+			true;
+}
+
+bool ruleset_read_asked(struct ruleset *ruleset, struct conntrack_asked *asked)
+{
+	if (ruleset->stale ||
+	    !ruleset_items_find(&ruleset->have, NFT_ITEM_CHAIN, "record_asked_pods"))
+		return false;
+	for (enum ruleset_set set = NFT_ASKED_PODS; set <= NFT_ASKED_PODS6; set++) {
+		struct asked_reading reading = { asked, nft_sets[set].key_len };
+
+		if (ruleset_read_elements(ruleset->nl, &nft_sets[set], mark_asked, &reading,
+					  &(struct err){ 0 }) < 0)
+			return false;
+	}
+	return true;
+}
+
+uint32_t ruleset_asked_serial(const struct ruleset *ruleset)
+{
+	return ruleset->rewrites;
 }
 
 void ruleset_want_pod(struct ruleset *ruleset, const char *host_if, uint32_t ip, bool wanted)
@@ -673,6 +709,8 @@ static int write_table(struct ruleset *ruleset, bool recreate, struct ruleset_re
 	policy_objects_settle(&ruleset->filter.objects, result == 0);
 	if (result < 0)
 		return result;
+	if (ruleset->differs && report->sent > 0)
+		ruleset->rewrites++;
 	if (ruleset->differs)
 		ruleset_items_copy(&ruleset->have, &ruleset->want);
 	/* Flows may have entered a fast path while another program's change was in force. */

@@ -68,6 +68,8 @@ enum ruleset_set {
 	NFT_STALE_WG_ENDPOINTS6,
 	NFT_NEW_FLOWS, /* blocks to which pods have just begun a flow; rules fill it */
 	NFT_NEW_FLOWS6,
+	NFT_ASKED_PODS, /* see struct conntrack_asked; rules fill it */
+	NFT_ASKED_PODS6,
 	NFT_PODS,               /* host veth . address that it may send from */
 	NFT_FORWARDING_ENABLED, /* devices whose forwarding we switched on */
 	NFT_WEFT_PORTS,         /* protocol . port where agents and tunnels listen */
@@ -291,6 +293,11 @@ bool ruleset_want_relays(struct ruleset *ruleset, const struct want_relays *want
 bool ruleset_can_mirror(const struct ruleset *ruleset);
 /* Sets the bit of each block to which a pod has begun a flow in the last two seconds. */
 void ruleset_read_new_flows(struct ruleset *ruleset, struct bitmap *blocks);
+/* Adds the pods to which a flow other than TCP has begun within NFT_ASKED_MS. Returns false if that
+ * is not known. Flows may be missing from before the last change of the serial number. */
+enum { NFT_ASKED_MS = 600000 };
+bool ruleset_read_asked(struct ruleset *ruleset, struct conntrack_asked *asked);
+uint32_t ruleset_asked_serial(const struct ruleset *ruleset);
 
 /* A host veth and the address that it may send from. */
 void ruleset_want_pod(struct ruleset *ruleset, const char *host_if, uint32_t ip, bool wanted);

@@ -229,6 +229,27 @@ def test_next_pod_with_an_address_inherits_no_flow_on_other_nodes(load, db, far)
         assert tracked() == {"tcp"}
 
 
+def test_purge_finds_flows_from_before_and_after_the_last_dump(load, db, far):
+    """Only a dump knows the flow to `older`, and only the rules know that to `newer`."""
+    def end_and_await_purge(pod):
+        def tracked():
+            return db.node.run("conntrack", "-L", "-d", pod.address)
+        assert tracked()
+        pod.cni("DEL")
+        wait_until(lambda: not tracked(), WAIT_S, f"n1 forgets the flow to {pod.name}")
+    load(policy("db", {"app": "db"}, [rule([pods(app="job")])]))
+    db.node.sysctl("net/netfilter/nf_conntrack_udp_timeout", 99)
+    first, older, newer = jobs = [far.node.add_pod(f"served{i}", app="job") for i in range(3)]
+    wait_until(lambda: all(repr(pod.address) in str(selected_pods(db.node)) for pod in jobs),
+               WAIT_S, "n1 hears of them")
+    db.node.run("conntrack", "-I", "-s", db.address, "-d", older.address, "-t", 99, "-p", 253)
+    assert_verdicts([Dial(db, first, "udp/7")], [])
+    end_and_await_purge(first)
+    end_and_await_purge(older)
+    assert_verdicts([Dial(db, newer, "udp/7")], [])
+    end_and_await_purge(newer)
+
+
 def test_host_veth_in_no_map_is_closed_until_the_next_agent(cluster, db, web):
     load_policies(cluster.nodes, JOBS)
     wait_enforcement(db.node)

@@ -34,6 +34,19 @@ static void log_move(struct route_ctx *ctx, const struct peer *peer, enum path_s
 			dev);
 }
 
+/* The route begins with its new path's limit, if that is one. verdict_update() tells the kernel
+ * when the limit ends, so it must know of it. */
+static void adopt_mtu(const struct route_ctx *ctx, struct peer *peer)
+{
+	const struct member *member = members_by_uid(&ctx->member->members, &peer->uid);
+	const struct path *path = &peer->paths[peer->chosen];
+	uint16_t mtu = path->history.sizes.mtu;
+
+	peer->route.sizes = (struct history_sizes){ 0 };
+	if (mtu && member && mtu < paths_full_size(ctx, member, path))
+		peer->route.sizes.mtu = peer->verdict.size = mtu;
+}
+
 /* The relay that the pair leaves stays as its spare, for the packets that are under way. */
 void move_to_slot(struct route_ctx *ctx, struct peer *peer, enum path_slot slot)
 {
@@ -54,8 +67,7 @@ void move_to_slot(struct route_ctx *ctx, struct peer *peer, enum path_slot slot)
 	probe_forget(peer, SLOT_ROUTE);
 	history_restart(&peer->route);
 	if (from >= SLOT_RELAY || slot >= SLOT_RELAY) {
-		peer->route.sizes =
-			(struct history_sizes){ .mtu = peer->paths[slot].history.sizes.mtu };
+		adopt_mtu(ctx, peer);
 		gossip_self_changed(ctx->member);
 	}
 	route_member_changed(ctx, &peer->uid);

@@ -61,8 +61,8 @@ def test_it_stays_until_ctrl_c():
         assert done.returncode == 0, f"'{command}': {done.stdout}{done.stderr}"
         step(f"works when copied: {command}")
     process.send_signal(signal.SIGINT)
-    process.communicate(timeout=30)
-    assert process.returncode == 0, "exit after Ctrl-C"
+    rest, _ = process.communicate(timeout=30)
+    assert process.returncode == 0, f"exit after Ctrl-C: {rest}"
     assert cluster.leftovers(run_id) == [], "left after Ctrl-C"
 
 

@@ -290,7 +290,7 @@ def test_network_overlaps_the_range(cluster, node):
     configure(cluster, node)
     node.run("weftd", "--reset=force")
     finding = follow_hint(node, "overlap", "10.40.0.0/16 on eth1",
-                          r"weftd.conf|weft-vx|10\.[89]\d|forwarding")
+                          r"weftd.conf|weft-vx|wf-mirror|10\.[89]\d|forwarding")
     assert "WEFT_RANGE=10.80.0.0/12" in finding["command"]
 
 

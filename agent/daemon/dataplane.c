@@ -320,6 +320,7 @@ static struct veth_sockets sockets_of(struct agent *agent)
 		.route = dataplane_route_socket(agent->kernel),
 		.ruleset = dataplane_ruleset(agent->kernel),
 		.range = agent->range,
+		.expects_ebpf = agent->options->ebpf,
 	};
 }
 

@@ -190,6 +190,7 @@ struct veth_sockets {
 	struct netlink *route;   /* of the host */
 	struct ruleset *ruleset; /* of the host */
 	struct prefix range;     /* of all pods; length 0: not known */
+	bool expects_ebpf;
 };
 
 /* Creates the pair, sets up both ends, and allows the pod's source address. Blocks for about 0.4

@@ -20,7 +20,7 @@ enum {
 	FILTER_HANDLE = RTNL_PROTOCOL_WEFT,
 	REPAIR_S = 10,
 	ABSENCE_S = 3,   /* the programs go on for so long without a tick */
-	PODS_PER_S = 64, /* each new qdisc waits for RCU */
+	PODS_PER_S = 64, /* a pod from before eBPF needs a qdisc, which waits for RCU */
 };
 
 /* Without a protocol, it matches our filter for any. */
@@ -191,11 +191,9 @@ static bool follow_link(struct ebpf *ebpf, struct ebpf_link *link, uint32_t ifin
 	return true;
 }
 
-/* A new host veth waits for the next tick: a CNI plugin after Weft cannot add its qdisc `ingress`
- * beside our clsact. */
 static bool follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
 {
-	if (pod->filters.ifindex != pod->ifindex || !ebpf_wants_pod(ebpf, pod)) {
+	if (!ebpf_wants_pod(ebpf, pod)) {
 		pod->filters = (struct ebpf_link){ pod->ifindex };
 		return false;
 	}

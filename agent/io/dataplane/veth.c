@@ -255,7 +255,23 @@ static void put_host_settings(struct netlink_batch *batch, const struct setup *s
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	rtnl_put_settings(message, PODS_SETTINGS, pods_settings,
 			  pod->mtu >= IP6_MTU_MIN && host_has_ipv6());
-	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, "the host veth");
+}
+
+/* The qdisc for eBPF's filters comes while the link is still down: a link that is up drops packets
+ * for some milliseconds when it gets one. A kernel without that qdisc works without eBPF. */
+static int raise_host_veth(const struct setup *setup, struct err *err)
+{
+	struct netlink_batch batch = { .nl = setup->host->route };
+	const char *name = setup->pod->host_if;
+
+	if (setup->host->expects_ebpf) {
+		struct netlink_batch optional = batch;
+
+		rtnl_put_clsact(&optional, ifindex_of(batch.nl->fd, name));
+		(void)netlink_batch_finish(&optional, &(struct err){ 0 });
+	}
+	rtnl_put_link(&batch, RTM_SETLINK, 0, name, IFF_UP, IFF_UP, "the host veth");
+	return netlink_batch_finish(&batch, err);
 }
 
 static int make_pair(struct setup *setup, struct err *err)
@@ -277,6 +293,8 @@ static int make_pair(struct setup *setup, struct err *err)
 	put_pair(&batch, setup);
 	put_host_settings(&batch, setup);
 	result = netlink_batch_finish(&batch, &refused);
+	if (result == 0)
+		result = raise_host_veth(setup, &refused);
 	if (result == -EEXIST)
 		return err_refuse(err, EEXIST, "%s already exists in the pod's network namespace",
 				  pod->pod_if);

@@ -9,7 +9,7 @@ import struct
 import pytest
 
 from wefttest import Cluster, NotYet, ebpf, traffic, wait_until
-from wefttest.agent import CONFINE
+from wefttest.agent import CONFINE, stopped
 from wefttest.ebpf import WAIT_S, Pair, on_tunnel
 from wefttest.ebpf_flows import is_stopped
 from wefttest.loader import Loader, programs
@@ -125,11 +125,20 @@ def is_loaded(number):
     return fd >= 0 and not os.close(fd)
 
 
+def test_new_pod_loses_nothing_when_its_filters_come(pods):
+    new = pods[1].node.pod("new").attach()
+    assert "clsact" in new.node.run("tc", "qdisc", "show", "dev", new.host_end)
+    with traffic.Stream(pods[0], new) as stream:
+        ebpf.wait_open(pods[0], new)
+        assert stream.end()["lost"] == 0
+
+
 def test_pod_with_a_foreign_qdisc_takes_the_kernels_path(pods):
-    """As the bandwidth plugin leaves it."""
     client, node = pods[0], pods[1].node
     chained = node.pod("chained").attach()
-    node.run("tc", "qdisc", "add", "dev", chained.host_end, "ingress")
+    with stopped(node.agent):
+        node.run("tc", "qdisc", "del", "dev", chained.host_end, "clsact")
+        node.run("tc", "qdisc", "add", "dev", chained.host_end, "ingress")
     ebpf.wait_open(client, node.pod("later").attach())
     with Pair(client, chained) as pair:
         ebpf.assert_carries_none([node], lambda: pair.echo(200), "beside the qdisc ingress")

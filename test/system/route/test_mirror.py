@@ -14,7 +14,7 @@ PROXY = """ip rule add fwmark 1 lookup 100; ip route add local default dev lo ta
     nft 'table ip proxy { chain c { type filter hook prerouting priority mangle
         fib daddr type != local meta l4proto tcp meta mark set 1; }; }'"""
 EACH_VETH = "for veth in $(ip -o link show type veth | grep -o ' wf[^@]*'); do %s; done"
-FILTER = EACH_VETH % ("tc qdisc add dev $veth clsact; tc filter add dev $veth ingress "
+FILTER = EACH_VETH % ("tc qdisc replace dev $veth clsact; tc filter add dev $veth ingress "
                       "u32 match u32 0 0 action mirred egress redirect dev lo")
 
 

@@ -98,11 +98,6 @@ def reboot(hosts):
 
 def upgrade(hosts):
     """Weft has had no release yet, so the package replaces itself."""
-    def has_qdiscs(host):
-        kinds = re.findall(r"qdisc (\w+) \S+ dev wf\w", host.type("tc qdisc show"))
-        return kinds.count("clsact") == kinds.count("noqueue") or NotYet(str(kinds))
-    # A new container loses packets once, when eBPF reaches it (docs/reference/limits.md).
-    wait_until(lambda: all(map(has_qdiscs, hosts)), WAIT_S, "eBPF at each container")
     with traffic.Stream(Container(hosts[0], "web"), Container(hosts[1], "web"), rate=100) as stream:
         for host in hosts:
             old_agent = host.unit("weftd", "MainPID")

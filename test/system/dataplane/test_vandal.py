@@ -65,6 +65,8 @@ def look(node):
         (kind, fields), = item.items()
         for moving in ("handle", "packets", "bytes"):
             fields.pop(moving, None)
+        if "timeout" in fields.get("flags", ()):
+            fields.pop("elem", None)  # traffic puts them there, and they count down
         for unordered in ("elem", "dev"):
             if isinstance(fields.get(unordered), list):
                 fields[unordered].sort(key=json.dumps)

@@ -65,8 +65,9 @@ class Bench:
         self.pod.check_result(self.pod.result, self.config)
         self.node.wait_in_flowtable(self.pod)
         self.attached = self.inventory.take()
-        assert ([part for part in self.without if self.attached[part] == self.without[part]] ==
-                (["shaping"] if self.config is CONFIG else [])), "parts that show no pod"
+        blind = {part for part in self.without if self.attached[part] == self.without[part]}
+        # A plain pod has a qdisc only where the kernel has clsact.
+        assert blind <= ({"shaping"} if self.config is CONFIG else set()), "parts that show no pod"
         self.points["DEL"] = self.rehearse("DEL")
         self.inventory.wait_for(self.without, "after an undisturbed DEL")
 

@@ -24,7 +24,7 @@ TROUBLE = "docs/operate/troubleshooting.md"
 PAGES = (INSTALL, KUBERNETES, ENCRYPTION, POLICY, MANAGERS, UPGRADE, TROUBLE, UNINSTALL,
          "docs/install/requirements.md")
 PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "agent/kube/weft-kube", "cni-shim/weft",
-            "agent/weft-helper")
+            "agent/weft-helper", "agent/fast/weft-fast")
 NOT_TYPED = {  # how the block begins, and why not
     "deploy/try": "harness/test_try.py does",
     "test/run": "it runs this test",

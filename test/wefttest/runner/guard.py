@@ -26,6 +26,7 @@ PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 CLEANUP_S = 30  # for a worker that is told to end
 NAMESPACES, LINKS = "/run/netns", "/sys/class/net"
 WEFT_LINK = re.compile(r"weft-vx6?|w[fb][0-9a-f]{12}")
+PF_EXITING = 4
 
 
 def prctl(option, value):
@@ -47,6 +48,12 @@ def children():
             if int(parent) == os.getpid() and state != "Z":
                 found[int(entry)] = head.partition("(")[2]
     return found
+
+
+def is_exiting(pid):
+    """The last process of a mount namespace takes a while to end, after it has left that."""
+    with open(f"/proc/{pid}/stat", errors="replace") as f:
+        return int(f.read().rpartition(")")[2].split()[6]) & PF_EXITING
 
 
 def reap():
@@ -73,7 +80,7 @@ def remove_leftovers(run_id, links_before):
     """Returns their descriptions. A link of Weft on the host may be somebody else's, and stays."""
     left, deadline = {}, Deadline(CLEANUP_S)
     while (alive := children()) and not deadline.is_over():  # their children become ours
-        left.update(alive)
+        left.update({pid: name for pid, name in alive.items() if not is_exiting(pid)})
         for pid in alive:
             os.kill(pid, signal.SIGKILL)
         signal.sigtimedwait([signal.SIGCHLD], 0.5)

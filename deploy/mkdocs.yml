@@ -22,6 +22,9 @@ nav:
   - guides/addresses.md
   - guides/underlay.md
   - guides/homes.md
+  - guides/clients.md
+  - guides/routes.md
+  - guides/multicast.md
   - guides/plain-machines.md
   - guides/ipv6.md
   - guides/fast-path.md
@@ -54,6 +57,7 @@ nav:
   - internals/protocol.md
   - internals/policy.md
   - internals/networks.md
+  - internals/access.md
   - internals/ebpf.md
   - internals/decisions.md
   - internals/house.md

@@ -56,6 +56,6 @@ jobs:
           dnf install -y git gawk gcc meson util-linux iproute iputils nftables libuv-devel
           libseccomp-devel
           libmnl-devel libnftnl-devel protobuf-c-devel protobuf-c-compiler cjson-devel
-          libsodium-devel libyaml-devel libcurl-devel zlib-devel
+          libsodium-devel libyaml-devel qrencode-devel libcurl-devel zlib-devel
       - uses: actions/checkout@v4
       - run: deploy/try --once

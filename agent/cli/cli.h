@@ -62,27 +62,28 @@ struct call {
 
 	const char *socket;
 	const struct verb *verb;
-	const char *arg;          /* the first argument, or NULL */
-	char *const *args;        /* all arguments, ending with NULL */
-	const char *ns;           /* NULL: not given */
-	const char *ip;           /* NULL: not given */
-	const char *id;           /* NULL: not given */
-	const char *ifname;       /* NULL: not given */
-	const char *uses, *token; /* NULL: not given */
-	const char *bundle;       /* NULL: not given */
-	const char *host_root;    /* NULL: not given */
-	unsigned given;           /* one bit for each row of main.c's options */
-	unsigned wait_s, since_s; /* since_s is UINT_MAX without --since */
-	unsigned ttl_s;           /* or TTL_FOREVER */
+	const char *arg;                          /* the first argument, or NULL */
+	char *const *args;                        /* all arguments, ending with NULL */
+	const char *ns;                           /* NULL: not given */
+	const char *ip;                           /* NULL: not given */
+	const char *id;                           /* NULL: not given */
+	const char *ifname;                       /* NULL: not given */
+	const char *uses, *token;                 /* NULL: not given */
+	const char *bundle;                       /* NULL: not given */
+	const char *host_root;                    /* NULL: not given */
+	const char *node, *endpoint, *public_key; /* NULL: not given */
+	uint64_t given;                           /* one bit for each row of main.c's options */
+	unsigned wait_s, since_s;                 /* since_s is UINT_MAX without --since */
+	unsigned ttl_s;                           /* or TTL_FOREVER */
 	bool help, version, json, yes, manager, all, pods, verbose, pod_names, force, watch;
-	bool fix, prune, file;
+	bool fix, prune, file, qr;
 	struct outcome_text {
 		bool json_is_due; /* the user has asked for JSON, and none is printed yet */
 		const char *code; /* of the last failure */
 		char text[4096];
 	} * outcome;
 	int reach_ms; /* how long to wait for an agent that restarts */
-	struct values labels, ports;
+	struct values labels, ports, networks;
 };
 
 struct verb {
@@ -113,6 +114,9 @@ extern const struct verb verb_forget, verb_promote, verb_demote;
 extern const struct verb verb_leader, verb_leader_move;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_explain, verb_names;
 extern const struct verb verb_policy_apply, verb_policy_delete, verb_policy_show;
+extern const struct verb verb_client_add, verb_client_list, verb_client_remove;
+extern const struct verb verb_route_add, verb_route_list, verb_route_remove;
+extern const struct verb verb_multicast_on, verb_multicast_off, verb_multicast_list;
 extern const struct verb verb_secret, verb_rotate_key;
 extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, verb_migrate_clean;
 
@@ -235,6 +239,18 @@ struct feed ledger_decode(const struct call *call, struct bytes file, const char
 struct rows ledger_fetch(const struct call *call);
 /* Returns once this node's ledger shows the change. */
 void ledger_send(const struct call *call, const struct command *command);
+
+/* ---- access.c. These exit if they fail. */
+
+/* Reads --network and --namespace. */
+void access_read_scopes(const struct call *call, struct access_entry *entry);
+void access_note_empty_networks(const struct call *call, const struct access_entry *entry);
+struct uid access_find_node(const struct call *call, const struct rows *rows, const char *name);
+void access_add(const struct call *call, const struct access_entry *entry);
+void access_remove(const struct call *call, const struct access_entry *entry);
+/* Formats a route's prefix for a client's file. */
+const char *access_allowed_ips(struct arena *arena, struct ip_prefix route);
+void access_print_status(struct arena *arena, const Weft__Local__Status *status);
 
 /* ---- policy.c */
 

@@ -58,6 +58,15 @@ static const struct listed_verb {
 	{ &verb_policy_delete, .destroys = true },
 	{ &verb_policy_show },
 	{ &verb_policy_explain },
+	{ &verb_client_add, "Laptops, LANs and multicast" },
+	{ &verb_client_list },
+	{ &verb_client_remove, .destroys = true },
+	{ &verb_route_add },
+	{ &verb_route_list },
+	{ &verb_route_remove, .destroys = true },
+	{ &verb_multicast_on },
+	{ &verb_multicast_off, .destroys = true },
+	{ &verb_multicast_list },
 	{ &verb_config, "Settings and keys" },
 	{ &verb_set },
 	{ &verb_reload },
@@ -141,6 +150,14 @@ static const struct cli_option options[] = {
 	{ "id", 0, "ID", STORED(TEXT, id), "the pod's id" },
 	{ "ip", 0, "ADDR", STORED(TEXT, ip), "the pod gets this address" },
 	{ "ifname", 0, "NAME", STORED(TEXT, ifname), "the interface in the pod" },
+	{ "network", 0, "NAME", STORED(TEXTS, networks),
+	  "a network of containers; may be repeated" },
+	{ "node", 0, "NODE", STORED(TEXT, node),
+	  "the client connects to that node, not to this one" },
+	{ "endpoint", 0, "HOST", STORED(TEXT, endpoint),
+	  "where the client finds the node, as HOST or HOST:PORT" },
+	{ "public-key", 0, "KEY", STORED(TEXT, public_key), "the client already has a key" },
+	{ "qr", 0, NULL, STORED(FLAG, qr), "print a QR code for the app on a phone" },
 	{ "namespace", 0, "NS", STORED(TEXT, ns), "the pod's namespace, for policies" },
 	{ "label", 0, "KEY=VALUE", STORED(TEXTS, labels),
 	  "a label of the pod, for policies; may be repeated" },
@@ -167,7 +184,7 @@ enum {
 	SECONDS_MAX = 365 * 86400,
 };
 
-_Static_assert(N_OPTIONS <= 32, "call.given has a bit for each");
+_Static_assert(N_OPTIONS <= 64, "call.given has a bit for each");
 
 /* `verb` may be NULL. */
 static bool has_option(const struct verb *verb, const struct cli_option *option)
@@ -273,7 +290,7 @@ static void read_option(const struct cli_option *option, const char *text, struc
 	void *field = (char *)call + option->field;
 	struct values *values;
 
-	call->given |= 1u << (option - options);
+	call->given |= UINT64_C(1) << (option - options);
 	if ((option->kind == OPTION_TEXT || option->kind == OPTION_TEXTS) && !*text)
 		die(call, EXIT_USAGE, "--%s: expected a value that is not empty", option->name);
 	switch (option->kind) {
@@ -596,9 +613,16 @@ static const char *verb_name(const void *table, size_t i)
 static _Noreturn void refuse_verb(const struct call *call, const char *word)
 {
 	size_t nearest = text_guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
+	const char *seconds = NULL;
 
-	if (strcmp(word, "ledger") == 0)
-		die(call, EXIT_USAGE, "'ledger' needs 'save FILE' or 'restore FILE'");
+	for (size_t i = 0; i < N_VERBS; i++) {
+		const char *second = name_after(verbs[i].verb->name, word);
+
+		if (second)
+			seconds = print_list_add(call->arena, seconds, "%s", second);
+	}
+	if (seconds)
+		die(call, EXIT_USAGE, "'%s' needs one of these words: %s", word, seconds);
 	if (nearest < N_VERBS && !verbs[nearest].destroys)
 		die(call, EXIT_USAGE, "there is no '%.80s'; did you mean 'weftctl %s'?", word,
 		    verbs[nearest].verb->name);
@@ -617,7 +641,7 @@ static void check_call(const struct verb *verb, const struct call *call)
 		n_optional += *c == '[';
 	}
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
-		if ((call->given & 1u << (option - options)) && !has_option(verb, option))
+		if ((call->given & UINT64_C(1) << (option - options)) && !has_option(verb, option))
 			die(call, EXIT_USAGE, "'%s' has no --%s", verb->name, option->name);
 	if (verb->arg && n_args < n_wanted - n_optional)
 		die(call, EXIT_USAGE, "'%s' needs %s; usage: weftctl %s %s", verb->name,

@@ -633,6 +633,7 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	}
 	encryption_print(arena, status, verbose);
 	print_policies(status->enforcing);
+	access_print_status(arena, status);
 	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);
 	if (status->auth_none)

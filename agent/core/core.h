@@ -38,6 +38,9 @@ void core_metrics(struct core *core, struct scrape *scrape);
 /* The input of the checks whose result is EVENT_HOST. */
 void core_host_view(const struct core *core, struct host_view *ret);
 
+/* What clients, routes and multicast need of the kernel. Any step may change it. */
+const struct want_access *core_access(const struct core *core);
+
 /* Until a new agent has learnt the names again, the last agent's table is better. */
 bool core_names_are_relearnt(const struct core *core);
 /* Lists the lines of the table of names, in no order. The version changes with them. */

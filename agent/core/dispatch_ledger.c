@@ -33,5 +33,6 @@ void dispatch_ledger_changed(struct core *core)
 			   core->node.view.version < core->replica.trust.least_version);
 	slices_view_changed(&core->policy);
 	session_view_changed(&core->ipam);
+	clients_reserve_blocks(&core->access);
 	sync_view_changed(&core->replica);
 }

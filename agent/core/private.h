@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /* The whole state of one agent. Only the files beside this one, and tests, know it. */
+#include "core/access/access.h"
 #include "core/core.h"
 #include "core/diag/private.h"
 #include "core/ipam/private.h"
@@ -22,6 +23,7 @@ struct core {
 	struct route_ctx route;
 	struct pod_ctx pod;
 	struct policy_ctx policy;
+	struct access_ctx access;
 	struct status_ctx status;
 	struct diag_ctx diag;
 };

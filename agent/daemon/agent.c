@@ -36,15 +36,19 @@ static void die(struct agent *agent, const char *reason)
 	end_run(agent, AGENT_DIED);
 }
 
+static void dial(struct agent *agent, const struct action *action)
+{
+	if (action->dial.through)
+		agent_conns_dial_through(agent, action->dial.conn, action->dial.through, &action->dial.uid);
+	else
+		agent_conns_dial(agent, action->dial.conn, &action->dial.to);
+}
+
 static void execute(struct agent *agent, const struct action *action)
 {
 	switch (action->type) {
 	case ACTION_DIAL:
-		if (action->dial.through)
-			agent_conns_dial_through(agent, action->dial.conn, action->dial.through,
-						 &action->dial.uid);
-		else
-			agent_conns_dial(agent, action->dial.conn, &action->dial.to);
+		dial(agent, action);
 		break;
 	case ACTION_SEND:
 		agent_conns_send(agent, action->send.conn, action->send.message);
@@ -81,6 +85,7 @@ static void execute(struct agent *agent, const struct action *action)
 				      action->purge_remote);
 		break;
 	case ACTION_ANSWER:
+		agent_access_follow(agent);
 		agent_ctl_answer(agent, action->answer);
 		break;
 	case ACTION_FORWARD:
@@ -126,6 +131,7 @@ static void on_turn(void *arg)
 	agent_identity_pin_cluster(agent);
 	tcp_turn(&agent->tcp);
 	agent_dataplane_turn(agent);
+	agent_access_turn(agent);
 	agent_cni_install_turn(agent);
 	agent_names_turn(agent);
 	agent_snapshot_turn(agent);
@@ -230,6 +236,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_watch_open(agent);
 	agent_filter_open(agent);
 	agent_capture_open(agent);
+	agent_access_open(agent);
 	agent_secret_watch(agent);
 	agent_seeds_open(agent);
 	agent_metrics_open(agent);
@@ -344,6 +351,8 @@ void agent_done(struct agent *agent)
 		tcp_free(&agent->tcp);
 	agent_reload_close(agent);
 	agent_filter_close(agent);
+	agent_access_close(agent);
+	agent_querier_close(agent);
 	agent_wal_close(agent);
 	agent_conntrack_close(agent);
 	agent_watch_close(agent);

@@ -188,6 +188,8 @@ static struct bytes agent_page_answer(struct agent *agent, const struct agent_cl
 		json = page_json_nodes(what, request.outline, arena);
 	else if (request.asked == PAGE_CONTAINERS)
 		json = page_json_containers(what, arena);
+	else if (request.asked == PAGE_ACCESS)
+		json = page_json_access(what, arena);
 	else if (request.asked == PAGE_EVENTS)
 		json = page_json_events(agent->log->event_ring, loop_wall_offset_ms(), arena);
 	return page_http_encode(&request, bytes_of(json), client->http_body, arena);
@@ -401,7 +403,7 @@ static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 	if (client.page.asked != PAGE_NOTHING)
 		client.http = HTTP_UNKNOWN;
 	if (client.page.asked == PAGE_STATUS || client.page.asked == PAGE_NODES ||
-	    client.page.asked == PAGE_CONTAINERS)
+	    client.page.asked == PAGE_CONTAINERS || client.page.asked == PAGE_ACCESS)
 		ask_for_page(listener->agent, &client);
 	else if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
 		ask_core(listener->agent, &client);

@@ -26,6 +26,8 @@
  *   conntrack.c    removes the conntrack entries of freed addresses
  *   watch.c        the doctor's cheap checks of the host, every few seconds
  *   filter.c       network policy: refused packets, and refused flows in the flowtable
+ *   querier.c      multicast: IGMP queries and reports
+ *   access.c       when the kernel is told of clients, routes and multicast
  *   dataplane.c    when the kernel is brought to the desired state; attaching pods
  *   seeds.c        the first addresses to dial: --peer, and the last connections
  *   reload.c       reads the settings again on request
@@ -145,6 +147,7 @@ struct agent {
 	/* The state of each part, which only the file of that name defines. It is NULL until the
 	 * part is opened, and then lives in this arena until the loop has closed its timers. */
 	struct arena parts;
+	struct agent_access *access;
 	struct agent_capture *capture;
 	struct agent_cni_install *cni_install;
 	struct agent_conns *conns;
@@ -158,6 +161,7 @@ struct agent {
 	struct metrics *metrics;
 	struct agent_names *names;
 	struct agent_probes *probes;
+	struct agent_querier *querier;
 	struct agent_reload *reload;
 	struct agent_secret *secret;
 	struct agent_seeds *seeds;
@@ -388,6 +392,19 @@ void agent_ebpf_check_tick(struct agent *agent);
 void agent_capture_open(struct agent *agent);
 void agent_capture_close(struct agent *agent);
 void agent_capture(struct agent *agent, const struct want_capture *want);
+
+/* querier.c */
+/* Call it after each pass of io/access. It opens its sockets when they are first needed. */
+int agent_querier_follow(struct agent *agent, struct err *err);
+void agent_querier_close(struct agent *agent);
+
+/* access.c */
+void agent_access_open(struct agent *agent);
+void agent_access_close(struct agent *agent);
+void agent_access_turn(struct agent *agent);
+/* Call it before an answer: a new pod must have its routes when the runtime starts it. */
+void agent_access_follow(struct agent *agent);
+void agent_access_follow_paths(struct agent *agent);
 
 /* dataplane.c */
 int agent_dataplane_open(struct agent *agent, struct err *err);

@@ -101,6 +101,7 @@ static void run_pass(struct agent *agent)
 	k->pass_due = false;
 	agent_ebpf_before_pass(agent);
 	audited = dataplane_pass(agent->kernel, &report);
+	agent_access_follow_paths(agent);
 	if (audited) /* Routes may have changed, or something that no event tells us of. */
 		ebpf_doubt_all(agent->ebpf_programs);
 	ebpf_sync(agent->ebpf_programs);
@@ -262,6 +263,8 @@ static void on_debounce_timer(void *arg)
 		return;
 	if (news.underlay)
 		agent_dataplane_check_underlay(agent);
+	if (news.underlay && core_access(agent->core)->n_routes > 0)
+		dataplane_audit(agent->kernel); /* A gateway's LAN may have come up. */
 	if (news.pods && !agent->config.gossip_only)
 		scan_host_veths(agent);
 	flowtable_add_new_veths(agent->kernel);
@@ -377,7 +380,9 @@ void agent_dataplane_attach(struct agent *agent, struct agent_caller caller,
 	size_t n;
 
 	dataplane_want_pod(agent->kernel, pod);
-	if (!local_server_fds(caller.server, caller.id, fds, &n) || n != LOCAL_FDS_MAX)
+	if (pod->is_client)
+		result = veth_attach_client(&sockets, pod, &err);
+	else if (!local_server_fds(caller.server, caller.id, fds, &n) || n != LOCAL_FDS_MAX)
 		err_set(&err, ECANCELED, "the runtime closed the connection");
 	else if ((result = veth_attach(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
 		 !local_server_fds(caller.server, caller.id, fds, &n))

@@ -68,6 +68,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_POD_DETACHED:
 	case EVENT_HOST_VETHS:
 	case EVENT_CAPTURED:
+	case EVENT_MEMBERSHIP:
 		return LOG_PODS;
 	case EVENT_SAVED:
 	case EVENT_SNAPSHOT:
@@ -78,6 +79,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_RUNTIME:
 	case EVENT_UNDERLAY:
 	case EVENT_KERNEL:
+	case EVENT_ACCESS:
 	case EVENT_REFUSED: /* core/policy/deny_log limits its lines */
 	case EVENT_STOP:
 	case EVENT_TYPE_COUNT:

@@ -68,7 +68,7 @@ static void listen_to_refusals(struct agent *agent)
 	struct err err = { 0 };
 
 	f->listens =
-		nflog_open(&f->log, &err) == 0 &&
+		nflog_open(&f->log, NFT_LOG_GROUP, &err) == 0 &&
 		loop_watch_init(&agent->loop, &f->watch, f->log.fd, on_refusals, agent, &err) == 0;
 	if (!f->listens)
 		netlink_close(&f->log);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weftd itself: it passes events to the core, and carries out the core's actions.
 daemon_sources = files(
+	'access.c',
 	'admission.c',
 	'agent.c',
 	'capture.c',
@@ -25,6 +26,7 @@ daemon_sources = files(
 	'names.c',
 	'ports.c',
 	'probes.c',
+	'querier.c',
 	'reload.c',
 	'reset.c',
 	'secret.c',

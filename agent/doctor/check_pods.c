@@ -11,6 +11,7 @@
 #include "base/array.h"
 #include "base/firewall_hint.h"
 #include "cni-shim/netns.h"
+#include "weft/containers.h"
 #include "doctor/private.h"
 #include "io/dataplane/dataplane.h"
 #include "weft/net.h"
@@ -163,6 +164,8 @@ const char *check_pods(struct doctor_ctx *ctx)
 	for (size_t i = 0; i < ctx->status->n_pods; i++) {
 		const Weft__Local__Pod *pod = ctx->status->pods[i];
 
+		if (begins_with(pod->container_id, CLIENT_ID))
+			continue;
 		if ((pod->state == POD_IS_UP || pod->state == POD_IS_ORPHAN) &&
 		    !visit_pod(ctx, pod, &n_broken) && !n_unseen++)
 			first_unseen = pod_address(pod);

@@ -134,7 +134,7 @@ const char *doctor_set_command(struct doctor_ctx *ctx, const char *variable, con
 bool doctor_link_is_ours(const struct rtnl_link *link)
 {
 	return streq(link->name, WEFT_TUNNEL_NAME) || streq(link->name, WEFT_WG_NAME) ||
-	       rtnl_is_host_veth(link->name) || mirror_has_link(link) ||
+	       rtnl_is_host_veth(link->name) || begins_with(link->name, WEFT_INNER_LINK) ||
 	       bandwidth_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 }
 

@@ -4,6 +4,7 @@
 import { showAddresses } from "./addresses.js";
 import { hasOpenGroup, showMatrix } from "./matrix.js";
 import { readCluster } from "./cluster.js";
+import { showAccess } from "./access.js";
 import { showContainers } from "./containers.js";
 import { showEvents } from "./events.js";
 import { showNodes } from "./nodes.js";
@@ -62,6 +63,7 @@ async function refreshDetails(status) {
   showAddresses(last.cluster);
   showNodes(last.cluster, status);
   showEvents(events.events, status);
+  showAccess(status.n_access ? await ask("access.json") : {});
   if (status.names)
     showContainers(await ask("containers.json"));
 }

@@ -13,7 +13,7 @@ has_page = page_feature.allowed()
 
 page_sources = ['index.html', 'mark.svg', 'page.css', 'main.js', 'format.js', 'cluster.js',
 	'verdict.js', 'matrix.js', 'view.js', 'canvas.js', 'trace.js', 'addresses.js', 'events.js',
-	'nodes.js', 'containers.js']
+	'nodes.js', 'containers.js', 'access.js']
 page_files = custom_target('page_files',
 	input: has_page ? page_sources + d3_files : [],
 	output: 'page_files.c',

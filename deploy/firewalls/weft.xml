@@ -4,6 +4,7 @@
   <description>Agents, VXLAN, WireGuard, and DNS for this host's containers.</description>
   <port protocol="tcp" port="6785"/>
   <port protocol="udp" port="6785-6786"/>
+  <port protocol="udp" port="6788"/>
   <port protocol="tcp" port="785"/>
   <port protocol="udp" port="785"/>
 </service>

@@ -8,7 +8,7 @@
 
 /* ---- A plugin describes each interface of a container by these labels. */
 
-#define LABEL_OWN        "weft/" /* begins the next seven, which are not meant for policies */
+#define LABEL_OWN        "weft/" /* begins the labels that only Weft may set */
 #define LABEL_NETWORK    "weft/network"
 #define LABEL_INTERNAL   "weft/internal"   /* its network has no way out */
 #define LABEL_ORDER      "weft/order"      /* the container sends from the lowest */
@@ -24,6 +24,11 @@
 #define LABEL_PORTS   "weft/ports"    /* the published ones, for people */
 #define LABEL_MEMBER  "network.weft/" /* followed by one of its networks */
 #define LABEL_NAME    "name.weft/"    /* followed by its name or one of its aliases */
+#define LABEL_CLIENT  "weft/client"   /* it is no container, but a WireGuard client */
+#define LABEL_GROUP   "weft/group-"   /* followed by a multicast group that it has joined */
+
+/* The container id of a WireGuard client begins like this. No runtime's id has a colon. */
+#define CLIENT_ID "client:"
 
 /* ---- DNS */
 

@@ -281,7 +281,14 @@ enum fault_level {
 	  "correct /etc/weft/weftd.conf, and run 'weftctl reload'", \
 	  "correct the chart's values, or the DaemonSet") \
 	X(FAULT_CNI_PLUGIN, "cni-plugin", IS_WARNING, "{node} lacks a chained CNI plugin", \
-	  "new pods may fail to start", "install it, or remove its entry from that file")
+	  "new pods may fail to start", "install it, or remove its entry from that file") \
+	X(FAULT_NO_GATEWAY, "no-gateway", IS_ABSENCE, "a route has no gateway", \
+	  "pods and clients do not reach that prefix", \
+	  "start the gateway, or run 'weftctl route add' or 'weftctl route remove'") \
+	X(FAULT_GATEWAY_DOWN, "gateway-down", IS_WARNING, "the gateway {node} is down", \
+	  "another gateway serves its routes", "start it, or see 'weftctl route list'") \
+	X(FAULT_ACCESS, "access", IS_NODE, "{node} cannot serve a client, a route or multicast", \
+	  "those packets are lost", "remove the reason; the agent retries by itself")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -25,3 +25,10 @@
 #define WEFT_WG_NAME          "weft-wg"
 /* IPv4 20, UDP 8, WireGuard 32. */
 #define WEFT_WG_OVERHEAD 60
+
+/* The links of io/access. Like the mirror's, their names match the rules for pods' veths, so the
+ * node drops whatever leaks from them. */
+#define WEFT_INNER_LINK      "wf-"
+#define WEFT_HUB_NAME        "wf-clients-hub"
+#define WEFT_CLIENT_LINK(ip) "wf-client%05x", 0xfffff & (ip) /* for printf() */
+#define WEFT_MULTICAST_LINK  "wf-mcast-"                     /* followed by its VNI */

@@ -399,6 +399,8 @@ int main(int argc, char **argv)
 	stored_ledger(&prng);
 	texts();
 	datagrams();
+	save("igmp", "report", igmp_report, sizeof(igmp_report));
+	save("igmp", "datagram", group_datagram, sizeof(group_datagram));
 	save("packet", "ipv4", packet4, sizeof(packet4));
 	save("packet", "ipv6", packet6, sizeof(packet6));
 	lies(&prng);

@@ -22,7 +22,8 @@ ALLOWED = set("""
     crypto_sign_seed_keypair crypto_sign_detached crypto_sign_verify_detached
     crypto_sign_ed25519_pk_to_curve25519 crypto_sign_ed25519_sk_to_curve25519
     crypto_generichash crypto_generichash_init crypto_generichash_update crypto_generichash_final
-    crypto_scalarmult sodium_bin2base64 sodium_is_zero sodium_memzero protobuf_c_message_init
+    crypto_scalarmult crypto_scalarmult_base
+    sodium_bin2base64 sodium_is_zero sodium_memzero protobuf_c_message_init
 """.split())
 # The core fills the status as a message of local.proto. A descriptor is a constant table.
 DESCRIPTOR = re.compile(r"weft__local__\w+__descriptor")

@@ -2,6 +2,7 @@
 """Namespaces, policies and pods in the API server's form, written short, and how to load them."""
 
 import json
+import re
 
 
 def select(**labels):
@@ -59,5 +60,5 @@ def wait_enforcement(node, state="enforcing"):
 
 def assert_ruleset_parses(node):
     """nft can read what it lists. The copy needs another name, because the table may be locked."""
-    node.run("nft", "-c", "-f", "-", stdin=node.run("nft", "list", "ruleset").replace(
-        "table inet weft ", "table inet copy "))
+    node.run("nft", "-c", "-f", "-", stdin=re.sub(r"(table \w+) weft", r"\1 copy",
+                                                  node.run("nft", "list", "ruleset")))

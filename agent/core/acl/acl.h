@@ -111,6 +111,8 @@ void acl_remove_local(struct policies *policies, const char *host_if);
 bool acl_know(const struct policies *policies, uint32_t ip);
 /* Returns the identity of the pod at this address, on any node, or NULL. */
 const struct held_identity *acl_identity_at(const struct policies *policies, uint32_t ip);
+/* Also returns the identity of a pod of which only the namespace is known. */
+const struct held_identity *acl_any_identity_at(const struct policies *policies, uint32_t ip);
 /* Returns a warning if the current filter allows less than the policies do, because they exceed a
  * limit (policy.md 2.1). Returns NULL otherwise. */
 const char *acl_excess(const struct policies *policies, struct arena *arena);

@@ -51,6 +51,11 @@ struct holder acl_holder_at(const struct policies *policies, uint32_t ip)
 	return (struct holder){ .node = node_table_outside(policies, ip) };
 }
 
+const struct held_identity *acl_any_identity_at(const struct policies *policies, uint32_t ip)
+{
+	return acl_holder_at(policies, ip).identity;
+}
+
 const struct held_identity *acl_identity_at(const struct policies *policies, uint32_t ip)
 {
 	const struct held_identity *identity = acl_holder_at(policies, ip).identity;

@@ -90,6 +90,7 @@ struct attach_pod {
 	struct ip ip6, overlay_ip6; /* or none */
 	struct ip_prefix range6;    /* with ip6: of all pods */
 	bool ipv6_only;             /* the pod does not get `ip` */
+	bool is_client;             /* a WireGuard client: both ends of its veth are on the node */
 	bool replace;               /* an interrupted ADD may have left a veth: remove it first */
 	struct pod_caps caps;
 };
@@ -291,7 +292,9 @@ struct forward {
 	const struct want_pod *pods;
 	struct want_nexthops nexthops;
 	struct want_relays relays;
-	size_t n_changes; /* since the last ACTION_FORWARD */
+	size_t n_gateways;
+	const struct want_gateway *gateways; /* valid until the next ACTION_FORWARD */
+	size_t n_changes;                    /* since the last ACTION_FORWARD */
 	const struct nexthop_change *changes;
 	bool too_many; /* the changes are not listed: any nexthop may have changed */
 };

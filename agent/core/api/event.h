@@ -38,6 +38,8 @@ enum event_type {
 	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
 	EVENT_KERNEL,        /* io/ has reconciled the kernel with the desired state */
 	EVENT_HOST_VETHS,    /* host veths that exist now (after a dump) */
+	EVENT_ACCESS,        /* io/ has served clients, routes and multicast, or has failed to */
+	EVENT_MEMBERSHIP,    /* a pod has joined or left a multicast group */
 	EVENT_TRAFFIC,       /* the result of ACTION_FIND_TRAFFIC */
 	EVENT_DATAGRAM,      /* came to the probe socket */
 	EVENT_TCP_TESTED,    /* the result of ACTION_TCP_TEST */
@@ -407,6 +409,8 @@ struct event {
 		} host;
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;
+		const struct access_report *access;
+		struct membership membership;
 		const struct datagram *datagram;
 		struct tcp_test tcp_test;
 		const struct bitmap *busy_blocks;

@@ -7,6 +7,7 @@
  */
 #include "base/arena.h"
 #include "base/err.h"
+#include "core/api/access.h"
 #include "core/api/admission.h"
 #include "core/api/capture_message.h"
 #include "core/api/k8s_objects.h"
@@ -320,9 +321,10 @@ struct ledger_config {
 	/* The versions in which an operator last set these two; 0: never. */
 	uint64_t encrypt_in, policies_in;
 	/* These belong to the ledger or arena that holds the config. */
-	size_t n_promotions, n_tokens;
+	size_t n_promotions, n_tokens, n_access;
 	const struct promotion *promotions; /* oldest first */
 	const struct token *tokens;
+	const struct access_entry *access;
 	uint64_t changed;
 };
 
@@ -408,6 +410,7 @@ enum command_op {
 	COMMAND_ROLE,
 	COMMAND_TOKEN,
 	COMMAND_REVOKE,
+	COMMAND_ACCESS,
 	COMMAND_MOVE, /* begins a hand-over, and never reaches the ledger */
 };
 
@@ -509,6 +512,7 @@ struct command {
 		struct role_change role;
 		struct token token;
 		struct revoke revoke;
+		struct access_change access;
 		struct move_leader move;
 		struct term_change term;
 		struct reclaim reclaim;

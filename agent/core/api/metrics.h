@@ -93,6 +93,12 @@ struct metric {
 	  { "namespace", "policy", "verdict" }) \
 	X(METRIC_WEAVE_CONNECTIONS, "weave_connections", "gauge", "Connections to other agents.", \
 	  { "state" }) \
+	X(METRIC_CLIENT_HANDSHAKE, "weft_client_last_handshake_seconds", "gauge", \
+	  "Unix time of the last handshake of each WireGuard client here; or 0.", { "client" }) \
+	X(METRIC_GATEWAY_UP, "weft_route_gateway_up", "gauge", \
+	  "0 if this gateway of a route does not answer.", { "prefix", "gateway" }) \
+	X(METRIC_GROUP_LISTENERS, "weft_multicast_listeners", "gauge", \
+	  "Pods of all nodes that have joined a multicast group.", { "scope", "group" }) \
 	X(METRIC_WEAVE_IPS, "weave_ips", "gauge", "Addresses that this node's pods have.", \
 	  { "state" }) \
 	X(METRIC_WEAVE_PENDING_ALLOCATES, "weave_ipam_pending_allocates", "gauge", \

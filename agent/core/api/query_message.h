@@ -6,7 +6,7 @@
 enum { QUERY_BODY_MAX = 8192, QUERY_ANSWERS_MAX = 64 /* in one frame */ };
 
 /* The protocol's numbers. */
-enum query_topic { QUERY_OF_STATE = 1, QUERY_OF_EVENTS = 2 };
+enum query_topic { QUERY_OF_STATE = 1, QUERY_OF_EVENTS = 2, QUERY_OF_CLIENTS = 3 };
 
 struct query_id {
 	struct uid asker;

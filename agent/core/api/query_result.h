@@ -39,6 +39,11 @@ struct query_facts {
 	size_t n_events; /* the newest first */
 	struct query_event *events;
 	uint64_t more_events_age_ms; /* of the newest that did not fit; 0: all did */
+	struct wg_pk hub_key;        /* what its WireGuard clients connect to */
+	struct endpoint hub;
+	bool has_names; /* it can answer their DNS queries */
+	size_t n_clients;
+	const struct client_handshake *clients;
 };
 
 struct query_event {

@@ -97,6 +97,8 @@ struct record_pod {
 	char uid[POD_UID_MAX + 1]; /* or empty */
 	struct bytes identity;     /* packed, borrowed; empty: not known */
 	struct pod_caps caps;      /* borrowed */
+	size_t n_groups;
+	uint32_t groups[POD_GROUPS_MAX]; /* of multicast */
 };
 
 /* Lets the next process of this boot go on where this one ends (ipam/persist.c). */

@@ -289,6 +289,16 @@ static inline bool ip_prefix_has(struct ip_prefix prefix, const struct ip *ip)
 	       (bits == 0 || (prefix.ip.b[whole] ^ ip->b[whole]) >> (8 - bits) == 0);
 }
 
+static inline bool ip_prefix_eq(struct ip_prefix a, struct ip_prefix b)
+{
+	return a.len == b.len && ip_eq(&a.ip, &b.ip);
+}
+
+static inline bool ip_prefix_overlaps(struct ip_prefix a, struct ip_prefix b)
+{
+	return ip_prefix_has(a, &b.ip) || ip_prefix_has(b, &a.ip);
+}
+
 /* The prefix's address without its host bits. */
 static inline struct ip ip_prefix_first(struct ip_prefix prefix)
 {

@@ -37,11 +37,23 @@ bool capture_is_for_peer(const struct diag_ctx *ctx)
 	return ctx->capture->wanted && !is_for_us(ctx);
 }
 
+const char *capture_receiving_node(struct diag_ctx *ctx, const struct flow *flow)
+{
+	const struct access_entry *route = routes_of_flow(ctx->access, flow);
+	const struct peer_row *sender =
+		route ? ledger_peer(ctx->view, flow_end_at(ctx->policy, &flow->from).node) : NULL;
+	const struct uid *gateway = sender ? routes_gateway(ctx->access, route, &sender->uid)
+					   : NULL;
+
+	return gateway ? node_name_of(ctx->node, gateway)
+		       : flow_end_at(ctx->policy, &flow->to).node;
+}
+
 static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 {
 	for (int sends = 0; sends < 2 && ctx->route->wg.n > 0; sends++) {
-		const char *name =
-			flow_end_at(ctx->policy, sends ? &want->flow.to : &want->flow.from).node;
+		const char *name = sends ? capture_receiving_node(ctx, &want->flow)
+					 : flow_end_at(ctx->policy, &want->flow.from).node;
 		const struct peer_row *row = ledger_peer(ctx->view, name);
 		enum transport transport = row ? wg_transport_to(ctx->route, &row->uid)
 					       : TRANSPORT_TUNNEL;
@@ -113,7 +125,8 @@ static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn
 		return "another trace runs there";
 	if (!ratelimit_admit(&ctx->capture->ratelimit, rate, ctx->out->now))
 		return "other nodes have asked it for too many traces";
-	if (!is_here(ctx, &flow.from) && !is_here(ctx, &flow.to))
+	if (!is_here(ctx, &flow.from) &&
+	    strcmp(capture_receiving_node(ctx, &flow), ctx->settings->name) != 0)
 		return "it has neither of the two addresses";
 	if (ask->send && (flow_end_at(ctx->policy, &flow.from).type != END_NODE ||
 			  !*flow_end_at(ctx->policy, &flow.to).node))

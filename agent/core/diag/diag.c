@@ -8,13 +8,14 @@
 
 void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 	       struct ipam_ctx *ipam, struct route_ctx *route, struct policy_ctx *policy,
-	       struct status_ctx *status)
+	       struct access_ctx *access, struct status_ctx *status)
 {
 	ctx->node = node;
 	ctx->member = member;
 	ctx->ipam = ipam;
 	ctx->route = route;
 	ctx->policy = policy;
+	ctx->access = access;
 	ctx->status = status;
 	ctx->out = &node->out;
 	ctx->settings = &node->settings;

@@ -183,6 +183,12 @@ bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, stru
 	if ((needs_pods && !slices_demand(ctx->policy, request->client)) ||
 	    !find_addresses(ctx, request, ret))
 		return false;
+	if (ret->to.len == 4 && ip_to4(&ret->to) >> 28 == GROUP_ALL_HOSTS >> 28) {
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "weftctl multicast list",
+			      "%.100s is a multicast group, to which no routes or policies apply",
+			      asked->to);
+		return false;
+	}
 	to = flow_end_at(ctx->policy, &ret->to);
 	if (!*asked->port_name ||
 	    find_port(flow_end_identity(ctx->policy, &to), asked->port_name, ret))
@@ -210,6 +216,12 @@ struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
 		if (evaluation.sides[d].allowed && evaluation.sides[d].reason == RULING_RULE &&
 		    acl_refuse(ctx->policy->policies, flow, d))
 			format_over_budget(ctx, &ret->sides[d]);
+		if (d == EGRESS && clients_refuse(ctx->access, flow))
+			ret->sides[d] = (struct explained_side){
+				.verdict = VERDICT_REFUSED,
+				.reason = RULING_OTHER_NETWORK,
+				.text = "a client reaches only its networks and their routes",
+			};
 		if (ret->sides[d].verdict > ret->verdict)
 			ret->verdict = ret->sides[d].verdict;
 	}

@@ -25,6 +25,8 @@ struct capture {
 void capture_copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text);
 /* True while a capture runs here for another node. */
 bool capture_is_for_peer(const struct diag_ctx *ctx);
+/* Returns the name of the destination's node, or of the gateway on the way there; or "". */
+const char *capture_receiving_node(struct diag_ctx *ctx, const struct flow *flow);
 void capture_begin(struct diag_ctx *ctx, const struct uid *asker,
 		   const struct capture_message *ask);
 void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
@@ -266,6 +268,7 @@ struct diag_ctx {
 	struct ipam_ctx *ipam;
 	struct route_ctx *route;
 	struct policy_ctx *policy;
+	struct access_ctx *access;
 	struct status_ctx *status;
 	/* Short for these members of `node`. */
 	struct out *out;

@@ -58,6 +58,8 @@ void query_trim(struct query_facts *facts, size_t budget)
 
 	if (facts->n_paths > max_paths)
 		facts->n_paths = max_paths;
+	if (facts->n_clients > max_paths) /* an answer has only one of the two, of a like size */
+		facts->n_clients = max_paths;
 	used += facts->n_paths * PATH_BYTES;
 	for (size_t i = 0; i < facts->n_events; i++) {
 		used += EVENT_BYTES + strlen(facts->events[i].text);
@@ -249,6 +251,9 @@ static const struct query_facts *copy_facts(struct diag_ctx *ctx, struct rows_in
 	to->fault = copy_text(ctx, from->fault);
 	to->detail = copy_text(ctx, from->detail);
 	to->warning = copy_text(ctx, from->warning);
+	if (from->n_clients > 0)
+		to->clients = arena_memdup(&ctx->out->arena, from->clients,
+					   from->n_clients * sizeof(*from->clients));
 	to->events = out_alloc(ctx->out, from->n_events * sizeof(*to->events));
 	for (size_t i = 0; i < from->n_events; i++) {
 		to->events[i] = from->events[i];
@@ -402,6 +407,9 @@ static struct query_report *answer_client(struct diag_ctx *ctx, const struct req
 	if (request->query->topic == QUERY_OF_STATE) {
 		answer->status = report_gather(ctx->status, request);
 		own = query_own_state(ctx, answer->status);
+	} else if (request->query->topic == QUERY_OF_CLIENTS) {
+		own = query_no_facts();
+		clients_describe(ctx->access, &own);
 	} else {
 		own = query_own_events(ctx, true);
 	}

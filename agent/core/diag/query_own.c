@@ -106,6 +106,8 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 		facts = query_own_state(ctx, report_gather(ctx->status, &(struct request){ 0 }));
 	} else if (question->topic == QUERY_OF_EVENTS) {
 		facts = query_own_events(ctx, false);
+	} else if (question->topic == QUERY_OF_CLIENTS) {
+		clients_describe(ctx->access, &facts);
 	} else {
 		return false;
 	}

@@ -147,9 +147,8 @@ void trace_captured(struct diag_ctx *ctx, const struct event *event)
 
 /* ---- the request */
 
-static void find_side(struct diag_ctx *ctx, const struct ip *ip, struct trace_side *side)
+static void find_side(struct diag_ctx *ctx, const char *name, struct trace_side *side)
 {
-	const char *name = flow_end_at(ctx->policy, ip).node;
 	const struct peer_row *row = ledger_peer(ctx->view, name);
 
 	text_line(side->name, "%s", name);
@@ -188,8 +187,8 @@ static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
 {
 	struct trace_side *sides = trace->facts.sides;
 
-	find_side(ctx, &trace->facts.flow.from, &sides[SENDER]);
-	find_side(ctx, &trace->facts.flow.to, &sides[RECEIVER]);
+	find_side(ctx, flow_end_at(ctx->policy, &trace->facts.flow.from).node, &sides[SENDER]);
+	find_side(ctx, capture_receiving_node(ctx, &trace->facts.flow), &sides[RECEIVER]);
 	if (uid_is_zero(&sides[SENDER].uid) && uid_is_zero(&sides[RECEIVER].uid))
 		return false;
 	if (uid_eq(&sides[SENDER].uid, &sides[RECEIVER].uid))
@@ -217,6 +216,13 @@ void trace_requested(struct diag_ctx *ctx, const struct request *request)
 	}
 	if (!explain_find_flow(ctx, request, flow))
 		return;
+	if (trace.facts.sent && routes_of_flow(ctx->access, flow)) {
+		answer_refuse(
+			ctx->node, request->client, ANSWER_FAILED,
+			"run this as root on the pod's node, or add --watch while it connects",
+			"only the pod itself can send a packet along its route");
+		return;
+	}
 	if (trace.facts.sent)
 		replace_sender(ctx, &trace.facts);
 	trace.facts.answer = request->explain->answer;

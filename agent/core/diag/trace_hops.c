@@ -175,7 +175,8 @@ static bool may_be_deleted(const struct packet_trace *seen)
 static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
-	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
+	bool ours = strcmp(seen->family, "inet") == 0 &&
+		    (strcmp(seen->table, "weft") == 0 || begins_with(seen->table, "weft-"));
 	bool plain = firewall_hint_is_plain(seen->family) && firewall_hint_is_plain(seen->table) &&
 		     firewall_hint_is_plain(seen->chain);
 	const char *list = plain ? out_text(t->out, "nft -a list chain %s", chain)
@@ -306,6 +307,13 @@ static void report_vanishing(struct hop_builder *t, const struct packet_trace *s
 	bool legacy = t->facts->sides[t->which].news.legacy,
 	     plain = firewall_hint_is_plain(seen->in);
 
+	if (routes_of_flow(t->ctx->access, &seen->first) &&
+	    !*capture_receiving_node(t->ctx, &seen->first)) {
+		add_hop(t, HOP_DROPPED, "its route has no gateway", "");
+		conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node),
+			 "weftctl route list");
+		return;
+	}
 	add_hop(t, HOP_UNKNOWN, "no nftables rule drops it, and it does not go on",
 		out_text(t->out, "possible causes: %sits size, its TTL, rp_filter, IPVS, a queue",
 			 legacy ? "iptables-legacy, " : ""));
@@ -432,10 +440,21 @@ static void report_no_tunnel_packet(struct hop_builder *t)
 	conclude(t, HOP_UNKNOWN, out_text(t->out, "last seen on %s", t->node), "weftctl peers");
 }
 
+/* A route's gateway has no part if the sender's node has a LAN of its own with that address. */
+static bool has_receiver(const struct hop_builder *t)
+{
+	const struct packet_trace *sent = &t->facts->sides[SENDER].news.packet;
+
+	if (routes_of_flow(t->ctx->access, &t->facts->flow) && is_final(sent) &&
+	    !enters_tunnel(sent))
+		return false;
+	return !uid_is_zero(&t->facts->sides[RECEIVER].uid);
+}
+
 /* The sender's node decides the verdict only if there is no other node to receive the packet. */
 static void report_end(struct hop_builder *t, const struct packet_trace *seen, size_t which)
 {
-	bool last = which == RECEIVER || uid_is_zero(&t->facts->sides[RECEIVER].uid);
+	bool last = which == RECEIVER || !has_receiver(t);
 	bool diverted = t->report->to.type != END_OUTSIDE && is_translated(seen) &&
 			!ip_eq(&seen->last.to, &t->facts->flow.to);
 
@@ -598,6 +617,17 @@ static void report_size(struct hop_builder *t)
 			     t->mtu, t->narrowest, test));
 }
 
+static void report_closed_route(struct hop_builder *t)
+{
+	const struct flow *flow = &t->facts->flow;
+	const struct access_entry *route =
+		entries_route_into(&t->ctx->view->config, ip_prefix_of_host(flow->to));
+
+	if (route && !routes_of_flow(t->ctx->access, flow) && t->report->n_notes < TRACE_NOTES_MAX)
+		add_note(t, out_text(t->out, "the %s is not open to this sender, only to %s",
+				     entries_title(TEXT_BUF(ENTRY), route), route->scopes));
+}
+
 const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
 	struct trace_report *report = out_alloc(ctx->out, sizeof(*report));
@@ -611,9 +641,8 @@ const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct 
 	report->from = flow_end_at(ctx->policy, &facts->flow.from);
 	report->to = flow_end_at(ctx->policy, &facts->flow.to);
 	report->port = facts->flow.protocol ? acl_format_port(t.out, &facts->flow) : "any port";
-	for (size_t i = 0; i < TRACE_SIDES; i++)
-		if (!uid_is_zero(&facts->sides[i].uid) && !report_side(&t, i))
-			break;
+	if ((uid_is_zero(&facts->sides[SENDER].uid) || report_side(&t, SENDER)) && has_receiver(&t))
+		(void)report_side(&t, RECEIVER);
 	if (t.silent && !report->summary)
 		report_silence(&t);
 	report_stray(&t);
@@ -624,5 +653,6 @@ const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct 
 		report_size(&t);
 	if (facts->pod.len)
 		report_stand_in(&t);
+	report_closed_route(&t);
 	return report;
 }

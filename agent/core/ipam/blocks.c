@@ -87,6 +87,11 @@ void blocks_remove(struct blocks *blocks, uint32_t index)
 	}
 }
 
+static bool serves_pods(const struct blocks *blocks, const struct own_block *block)
+{
+	return !blocks->paused && !block->is_for_clients;
+}
+
 static uint64_t free_map(const struct own_block *block)
 {
 	return ~(block->reserved | block->used | block->quarantined);
@@ -126,7 +131,8 @@ static bool take_quarantined(struct blocks *blocks, struct instant now, uint32_t
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
 
-		for (uint64_t map = !blocks->paused ? block->quarantined : 0; map; map &= map - 1) {
+		for (uint64_t map = serves_pods(blocks, block) ? block->quarantined : 0; map;
+		     map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
 
 			if (!min_quarantine_over(block, offset, now))
@@ -149,7 +155,7 @@ bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
 
-		if (blocks->paused || free_map(block) == 0)
+		if (!serves_pods(blocks, block) || free_map(block) == 0)
 			continue;
 		*ret_ip = take_offset(block, next_free(block));
 		return true;
@@ -227,7 +233,7 @@ struct blocks_counts blocks_count(const struct blocks *blocks)
 	for (size_t i = 0; i < blocks->n; i++) {
 		const struct own_block *block = blocks->own[i];
 
-		if (blocks->paused)
+		if (!serves_pods(blocks, block))
 			continue;
 		counts.confirmed++;
 		counts.size += BLOCK_SIZE - (uint32_t)__builtin_popcountll(block->reserved);
@@ -254,7 +260,7 @@ static bool may_leave(const struct blocks *blocks, const struct own_block *block
 	struct blocks_counts counts = blocks_count(blocks);
 	uint32_t here = BLOCK_SIZE - (uint32_t)__builtin_popcountll(block->reserved);
 
-	return !blocks->paused && !block->used && !block->quarantined &&
+	return serves_pods(blocks, block) && !block->used && !block->quarantined &&
 	       GUARD(surplus_above_low_water,
 		     counts.free - here >=
 			     (pressed ? 1 : 2) * blocks_low_water(counts.size - here));

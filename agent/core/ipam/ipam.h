@@ -18,6 +18,7 @@
 #include "base/arena.h"
 #include "base/instant.h"
 #include "base/prng.h"
+#include "base/text.h"
 #include "core/api/event.h"
 #include "core/api/message.h"
 #include "core/api/out.h"
@@ -27,6 +28,7 @@
 #include "core/member/member.h"
 #include "core/node/node.h"
 #include "core/replica/replica.h"
+#include "weft/containers.h"
 
 struct ipam_ctx;
 struct pod;
@@ -52,6 +54,7 @@ struct own_block {
 	uint64_t used;     /* by pods; in each map, bit i is address i */
 	uint64_t quarantined;
 	struct instant freed_at[BLOCK_SIZE];
+	bool is_for_clients;        /* it gives no address to other pods */
 	uint8_t next;               /* next-fit starts here */
 	struct instant empty_since; /* never: some address is used or quarantined */
 };
@@ -214,6 +217,12 @@ struct pod {
 	struct instant no_veth_until; /* when a pod that has lost its host veth is freed */
 	char *failure;                /* owned; the error for an ADD that is being rolled back */
 	char *renamed;                /* owned, or NULL; holds a later `name` and `netns` */
+	size_t n_groups, cap_groups;
+	struct pod_group {
+		uint32_t address;
+		struct instant heard_at;
+	} * groups;          /* owned; the multicast groups that it has joined, ascending */
+	bool groups_changed; /* since they were recorded and announced */
 	struct pod *next_busy;
 	char host_if[IFNAME_LEN_MAX + 1];
 	char uid[POD_UID_MAX + 1]; /* in Kubernetes; or empty */
@@ -224,6 +233,11 @@ struct pod {
 static inline const char *pod_title(const struct pod *pod)
 {
 	return pod->name[0] ? pod->name : pod->container_id;
+}
+
+static inline bool pod_is_client(const struct pod *pod)
+{
+	return begins_with(pod->container_id, CLIENT_ID);
 }
 
 static inline bool pod_lost_veth(const struct pod *pod)
@@ -278,6 +292,7 @@ struct pod *pods_find(const struct pods *pods, const char *container_id, const c
 size_t pods_first_of(const struct pods *pods, const char *container_id);
 /* When the oldest running pod began, in Unix time; 0: none runs. */
 uint32_t pods_oldest_s(const struct pods *pods);
+bool pods_have_clients(const struct pods *pods);
 struct pod *pods_by_ip(const struct pods *pods, uint32_t ip);
 struct pod *pods_by_job(const struct pods *pods, uint32_t job);
 struct pod *pods_by_host_if(const struct pods *pods, const char *host_if);

@@ -75,6 +75,7 @@ static void pod_free(struct pods *pods, struct pod *pod)
 	pod_caps_free(&pod->caps);
 	free(pod->renamed);
 	free(pod->failure);
+	free(pod->groups);
 	free(pod);
 }
 
@@ -206,6 +207,14 @@ uint32_t pods_oldest_s(const struct pods *pods)
 	return oldest;
 }
 
+bool pods_have_clients(const struct pods *pods)
+{
+	for (size_t i = 0; i < pods->n; i++)
+		if (pod_is_client(pods->items[i]))
+			return true;
+	return false;
+}
+
 struct pod *pods_by_ip(const struct pods *pods, uint32_t ip)
 {
 	for (size_t i = 0; i < pods->n; i++)
@@ -269,7 +278,9 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 	pod->ipv6_only = record->ipv6_only;
 	pod->mtu = record->mtu;
 	memcpy(pod->uid, record->uid, sizeof(pod->uid));
-
+	for (size_t i = 0; i < record->n_groups; i++)
+		*VEC_PUSH(pod->groups, pod->n_groups, pod->cap_groups) =
+			(struct pod_group){ record->groups[i], now };
 	host_veth_name(record->container_id, record->ifname, pod->host_if);
 	if (record->identity.len > 0)
 		pod->identity = identity_hold(pods->policies, record->identity);
@@ -359,6 +370,8 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 	if (record->type != RECORD_ALLOC)
 		return;
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
+	for (size_t i = 0; i < pod->n_groups; i++)
+		ret->groups[ret->n_groups++] = pod->groups[i].address;
 	if (pod->caps.network) /* An adopted pod has none: its ports are read from the kernel. */
 		ret->caps = pod_caps_copy_into(&ctx->out->arena, &pod->caps);
 	if (pod->identity) /* copied, because this step may still replace the identity */

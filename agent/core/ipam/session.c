@@ -295,6 +295,9 @@ static const char *leave_refusal(struct ipam_ctx *ctx)
 		return out_text(ctx->out,
 				"%zu pod%s being attached here: try again when this is done",
 				n_adds, n_adds == 1 ? " is" : "s are");
+	if (pods_have_clients(&ctx->pods))
+		return "WireGuard clients connect to this node: remove them first (weftctl client "
+		       "list shows them)";
 	if (ctx->pods.n)
 		return out_text(
 			ctx->out,

@@ -252,7 +252,7 @@ bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct com
 		ledger_reply(ret, OUTCOME_DENIED, "%s", catch_up_obstacle(ctx));
 	else if (command->op == COMMAND_MOVE)
 		transfer_requested(ctx, command, ret);
-	else if (!catch_up_is_done(ctx) ||
+	else if (!catch_up_is_done(ctx) || shared_store_defers(ctx, command) ||
 		 !ledger_writer_submit(ctx->node->writer, conn, &own, ctx->out))
 		ledger_reply(ret, OUTCOME_BUSY, "the leader is busy");
 	else

@@ -37,6 +37,10 @@ static bool is_candidate(const struct leader_ctx *ctx, const struct peer_row *ro
 
 	if (row->status != PEER_ATTACHED || strcmp(row->name, ctx->settings->name) == 0)
 		return false;
+	/* A node can join again by itself, but each of its clients would need a new file. */
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (entry->kind == ACCESS_CLIENT && access_has_node(entry, &row->uid))
+			return false;
 	if (ctx->settings->etcd)
 		return !member || member->suspicion;
 	return GUARD(unlisted_was_node, row->node_ref[0]);

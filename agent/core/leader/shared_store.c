@@ -172,7 +172,10 @@ static bool awaits_stranded_node(const struct leader_ctx *ctx, uint64_t term)
 
 bool shared_store_defers(const struct leader_ctx *ctx, const struct command *command)
 {
-	return command->op == COMMAND_ACQUIRE &&
+	bool adds_client = command->op == COMMAND_ACCESS && !command->access.removes &&
+			   command->access.entry.kind == ACCESS_CLIENT;
+
+	return (command->op == COMMAND_ACQUIRE || adds_client) &&
 	       !GUARD(holds_come_first, instant_reached(ctx->out->now, ctx->store.grants_at));
 }
 

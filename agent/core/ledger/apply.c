@@ -142,6 +142,7 @@ static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row 
 {
 	row->status = PEER_LEFT;
 	managers_remove(ledger, uid);
+	entries_remove_node(ledger, uid);
 	for (uint32_t i = 0; i < ledger->n_blocks; i++)
 		if (GUARD(leave_own, ledger_block_is_of(&ledger->blocks[i], uid)))
 			ledger_set_block(ledger, i, BLOCK_COOLING, NULL, EVIDENCE_LEFT);
@@ -326,6 +327,7 @@ static bool apply_reclaim(struct ledger *ledger, const struct command *command, 
 		if (GUARD(reclaim_own, ledger_block_is_of(&ledger->blocks[i], &next.uid)))
 			reclaim_block(ledger, i, evidence);
 	managers_remove(ledger, &next.uid);
+	entries_remove_node(ledger, &next.uid);
 	if (revokes && !MUTANT(forget_keeps_token))
 		tokens_revoke(ledger, next.token);
 	ledger_put_peer(ledger, &next);
@@ -394,6 +396,7 @@ static bool apply_range(struct ledger *ledger, const struct command *command, st
 {
 	struct ledger_config config = ledger->config;
 	struct prefix old = config.range, range = command->range;
+	const struct access_entry *route = entries_route_into(&config, ip_prefix_from4(range));
 
 	if (!GUARD(range_leader, ledger_is_leader(ledger, &command->uid)))
 		ledger_reply(reply, OUTCOME_DENIED, "only the leader may change the range");
@@ -403,6 +406,9 @@ static bool apply_range(struct ledger *ledger, const struct command *command, st
 		refuse_range(old, reply);
 	else if (!GUARD(range_size, range.len >= RANGE_LEN_MIN))
 		ledger_reply(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
+	else if (route)
+		ledger_reply(reply, OUTCOME_DENIED, "the %s lies in that range",
+			     entries_title(TEXT_BUF(ENTRY), route));
 	else
 		reply->outcome = OUTCOME_OK;
 	if (reply->outcome != OUTCOME_OK || range.len == old.len)
@@ -663,6 +669,9 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 	case COMMAND_TOKEN:
 	case COMMAND_REVOKE:
 		changed = tokens_apply(ledger, command, reply);
+		break;
+	case COMMAND_ACCESS:
+		changed = entries_apply(ledger, &command->access, reply);
 		break;
 	case COMMAND_EXPIRE:
 		changed = apply_expire(ledger, command, reply);

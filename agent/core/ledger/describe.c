@@ -64,6 +64,10 @@ static void log_rights(struct out *out, const struct command *command)
 	else if (command->op == COMMAND_REVOKE)
 		out_event(out, TRACE_AUDIT, "weftctl token revoke -> token %08x is void",
 			  command->revoke.token);
+	else if (command->op == COMMAND_ACCESS)
+		out_event(out, TRACE_AUDIT, "weftctl -> %s is %s",
+			  entries_title(TEXT_BUF(ENTRY), &command->access.entry),
+			  command->access.removes ? "removed" : "added");
 	else if (command->role.manager)
 		out_event(out, TRACE_AUDIT, "weftctl promote -> %s is a manager",
 			  command->role.name);
@@ -115,6 +119,7 @@ void describe_command(struct out *out, const struct ledger *ledger, const struct
 	case COMMAND_ROLE:
 	case COMMAND_TOKEN:
 	case COMMAND_REVOKE:
+	case COMMAND_ACCESS:
 		log_rights(out, command);
 		break;
 	case COMMAND_RANGE: /* each agent logs it */

@@ -22,7 +22,7 @@ static size_t config_bytes(const struct ledger_config *config)
 	if (!config)
 		return 0;
 	return CONFIG_BYTES + config->n_promotions * PROMOTION_BYTES +
-	       config->n_tokens * TOKEN_BYTES;
+	       config->n_tokens * TOKEN_BYTES + entries_bytes(config);
 }
 
 size_t ledger_rows_bytes(const struct rows *rows)

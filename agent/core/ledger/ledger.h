@@ -24,6 +24,7 @@
  *   apply_attach.c  the command ATTACH, by which a node joins
  *   managers.c      which nodes may lead, and the signatures that prove it
  *   tokens.c        the tokens that admit new keys
+ *   entries.c       WireGuard clients, routes through a node, and multicast
  *   allocator.c     which blocks the command ACQUIRE grants
  *   feed.c          makes the frames of the change feed
  *   receiver.c      verifies such frames, and applies them to a copy
@@ -66,6 +67,7 @@ struct ledger {
 	struct ledger_config config;
 	struct promotion *promotions; /* owned; NULL or PROMOTIONS_MAX long, so it never moves */
 	struct token *tokens;         /* owned; NULL or TOKENS_MAX long */
+	struct access_entry *access;  /* owned; NULL or ACCESS_ENTRIES_MAX long */
 	uint8_t *policies;            /* owned; NULL or PACKED_POLICIES_MAX long */
 	size_t n_peers, cap_peers, n_attached;
 	struct peer_row *peers;     /* owned, with their strings; unsorted */
@@ -173,6 +175,24 @@ const struct token *tokens_find_valid(const struct ledger_config *config, const 
 				      uint32_t wall_s);
 struct endorsement tokens_sign_ticket(const struct sign_key *token, const struct uid *uid);
 bool tokens_verify_ticket(const struct endorsement *ticket, const struct uid *uid);
+
+/* ---- entries.c */
+
+#define FOR_EACH_ENTRY(entry, config)                             \
+	for (const struct access_entry *entry = (config)->access; \
+	     entry && entry < (config)->access + (config)->n_access; entry++)
+
+enum { TEXT_ENTRY_MAX = TEXT_LEN_MAX + 1 };
+
+/* These three return NULL if there is none. The first compares only what identifies an entry. */
+const struct access_entry *entries_find(const struct ledger_config *config,
+					const struct access_entry *like);
+const struct access_entry *entries_client_at(const struct ledger_config *config, uint32_t address);
+const struct access_entry *entries_route_into(const struct ledger_config *config,
+					      struct ip_prefix prefix);
+bool entries_share_scope(const struct access_entry *a, const struct access_entry *b);
+/* Returns "client laptop", "route to 192.168.1.0/24" or "multicast for shop". */
+const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);
 
 /* ---- feed.c */
 

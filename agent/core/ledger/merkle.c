@@ -160,6 +160,18 @@ static void hash_token(struct hasher *hash, const struct token *token)
 	hash_u64(hash, token->makes_manager);
 }
 
+static void hash_entry(struct hasher *hash, const struct access_entry *entry)
+{
+	hash_u64(hash, (uint64_t)entry->kind << 32 | entry->vni);
+	hash_text(hash, entry->scopes);
+	hash_u64(hash, entry->n_nodes);
+	hash_bytes(hash, entry->nodes, entry->n_nodes * sizeof(entry->nodes[0]));
+	hash_text(hash, entry->name);
+	hash_bytes(hash, &entry->key, sizeof(entry->key));
+	hash_u64(hash, entry->address);
+	hash_bytes(hash, &entry->prefix, sizeof(entry->prefix));
+}
+
 static void hash_config(struct hasher *hash, const struct ledger_config *config)
 {
 	hash_u64(hash, ROW_CONFIG);
@@ -186,6 +198,8 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, config->n_tokens);
 	for (size_t i = 0; i < config->n_tokens; i++)
 		hash_token(hash, &config->tokens[i]);
+	FOR_EACH_ENTRY (entry, config)
+		hash_entry(hash, entry);
 }
 
 static void hash_peer(struct hasher *hash, const struct peer_row *row)

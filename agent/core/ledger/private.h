@@ -36,6 +36,12 @@ enum { NODE_BLOCKS_MAX = OWN_BLOCKS_MAX + OWN_BLOCKS_USUAL };
 /* Returns how many blocks this member may own beside those of its Node's other keys. */
 uint32_t ledger_node_block_limit(const struct ledger *ledger, const struct uid *uid);
 
+/* ---- entries.c */
+
+size_t entries_bytes(const struct ledger_config *config); /* at most, on the wire */
+bool entries_apply(struct ledger *ledger, const struct access_change *change, struct reply *reply);
+void entries_remove_node(struct ledger *ledger, const struct uid *uid);
+
 /* ---- managers.c and tokens.c. Except for the two commands, the caller raises the version. */
 
 bool managers_apply(struct ledger *ledger, const struct command *command, struct reply *reply);

@@ -37,6 +37,7 @@ struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod
 	attach->overlay_ip6 = ip6_of(pod->prefix6, range, attach->overlay_ip);
 	attach->range6 = ip6_of_blocks(pod->prefix6, range, range);
 	attach->ipv6_only = pod->ipv6_only;
+	attach->is_client = pod_is_client(pod);
 	attach->mtu = pod->mtu;
 	attach->host_mac = pod_host_mac();
 	attach->pod_mac = pod_mac(pod);
@@ -196,7 +197,7 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 		attach_failed(ctx, pod, "a hostIP is IPv6, and the sysctl disable_ipv6 is set");
 		return;
 	}
-	if (!pod->client) { /* the client has gone, so nobody would use the pod */
+	if (!pod->client && !pod_is_client(pod)) { /* the runtime has gone */
 		lifecycle_detach(ctx, pod);
 		return;
 	}

@@ -69,6 +69,11 @@ void pod_gc_client_gone(struct pod_ctx *ctx, uint32_t client);
 
 /* ---- lifecycle.c */
 
+/* These enter the states RECORDING, ATTACHING and DETACHING. */
+void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client);
+void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod);
+void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod);
+
 /* At start: compare the host veths that exist with the records. */
 void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found);
 

@@ -48,11 +48,6 @@ void hostports_review(struct pod_ctx *ctx, const struct host_veths *found);
 /* Returns the pod's desired kernel state, in the step's arena. */
 struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod);
 
-/* These enter the states RECORDING, ATTACHING and DETACHING. */
-void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client);
-void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod);
-void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod);
-
 /* Handles a DEL for a foreign veth: removes it, then answers. Returns false if there is none. */
 bool lifecycle_remove_foreign(struct pod_ctx *ctx, const struct request *request);
 
@@ -61,6 +56,7 @@ void lifecycle_run(struct pod_ctx *ctx); /* frees pods whose DEL never came */
 
 /* ---- static_ip.c */
 
+bool static_ip_is_for_clients(const struct pod_ctx *ctx, uint32_t ip);
 /* Whether waiting for this address can succeed. If not, *ret_why receives the error. */
 bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why);
 /* False: the ADD names an IPv6 address that does not follow from its IPv4 address. */

@@ -323,6 +323,8 @@ static struct instant labels_deadline(const struct pending_add *pending_add)
 static bool take_address(struct pod_ctx *ctx, const struct request *request, uint32_t *ret_ip)
 {
 	*ret_ip = request->pod.ip;
+	if (static_ip_is_for_clients(ctx, *ret_ip))
+		return false;
 	return *ret_ip ? blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, *ret_ip)
 		       : blocks_alloc(&ctx->ipam->blocks, ctx->out->now, ret_ip);
 }

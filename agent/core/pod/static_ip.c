@@ -36,6 +36,13 @@ static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const c
 	return false;
 }
 
+bool static_ip_is_for_clients(const struct pod_ctx *ctx, uint32_t ip)
+{
+	const struct own_block *block = blocks_of_ip(&ctx->ipam->blocks, ip);
+
+	return block && block->is_for_clients;
+}
+
 bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why)
 {
 	const struct pod *pod = pods_by_ip(&ctx->ipam->pods, ip);
@@ -51,7 +58,7 @@ bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *r
 	else if (!prefix_has(range, ip))
 		answer_set(ret_why, ANSWER_BAD_CONFIG, advice, "%s is outside the range %s", text,
 			   text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
-	else if (blocks_is_reserved(range, ip))
+	else if (blocks_is_reserved(range, ip) || static_ip_is_for_clients(ctx, ip))
 		answer_set(ret_why, ANSWER_BAD_CONFIG, advice, "%s is reserved", text);
 	else
 		return block_may_be_ours(ctx, block_of(ctx, ip), text, ret_why);

@@ -71,17 +71,39 @@ const char *enforce_namespace_in(struct policy_ctx *ctx, const char *name)
 	return slash ? out_text(ctx->out, "%.*s", (int)(slash - name), name) : "";
 }
 
+/* Other nodes learn a pod's multicast groups as labels. Returns NULL if these do not fit. */
+static const struct held_identity *hold_with_groups(struct policy_ctx *ctx, const struct pod *pod,
+						    const struct held_identity *plain)
+{
+	SCOPED_ARENA(arena);
+	struct pod_identity identity = *identity_unpack(plain, &arena);
+	size_t n = identity.labels.n;
+	struct label *labels = arena_array(&arena, n + pod->n_groups, sizeof(*labels));
+
+	for (size_t i = 0; i < n; i++)
+		labels[i] = identity.labels.items[i];
+	for (size_t i = 0; i < pod->n_groups; i++)
+		labels[n++] = (struct label){ arena_printf(&arena, LABEL_GROUP "%s",
+							   text_ip4(TEXT_BUF(IP4),
+								    pod->groups[i].address)),
+					      "" };
+	identity.labels = (struct labels){ n, labels };
+	return identity_hold(ctx->policies, identity_pack(&identity, &arena));
+}
+
 /* A pod without labels is announced with its namespace alone. One from before this agent's start
  * waits for its labels, because other nodes may still know them. */
 static void put_on_slice(struct policy_ctx *ctx, const struct pod *pod,
 			 const struct local_pod *local)
 {
-	const struct held_identity *unlabelled = NULL;
+	const struct held_identity *instead = NULL;
 
 	if (!local->identity && (!pod->earlier || labels_are_known(ctx)))
-		unlabelled = identity_hold_unlabelled(ctx->policies, local->ns);
-	slices_set_own(ctx, pod->ip, pod_title(pod), local->identity ?: unlabelled);
-	identity_release(ctx->policies, unlabelled);
+		instead = identity_hold_unlabelled(ctx->policies, local->ns);
+	else if (local->identity && pod->n_groups > 0)
+		instead = hold_with_groups(ctx, pod, local->identity);
+	slices_set_own(ctx, pod->ip, pod_title(pod), instead ?: local->identity);
+	identity_release(ctx->policies, instead);
 }
 
 static void remove_pod(struct policy_ctx *ctx, const struct pod *pod)
@@ -117,7 +139,7 @@ static void follow_pod(struct policy_ctx *ctx, const struct pod *pod)
 	/* An open pod is held too, because the last process may have given it a chain and died
 	 * before it recorded that. */
 	local.held = pod->kept && (!local.open || enforce_has_work(ctx));
-	if (containers_include(pod))
+	if (containers_include(pod) && !pod_is_client(pod))
 		local.identity = of_container = containers_hold_identity(ctx, pod);
 	acl_set_local(ctx->policies, &local);
 	put_on_slice(ctx, pod, &local);

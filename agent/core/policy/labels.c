@@ -230,7 +230,8 @@ void labels_update(struct policy_ctx *ctx, const struct k8s_news *news)
 
 bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *asked)
 {
-	bool needs_labels = enforce_has_work(ctx) && asked->pod[0];
+	bool needs_labels = (enforce_has_work(ctx) || ctx->view->config.n_access > 0) &&
+			    asked->pod[0];
 	bool api_is_reachable = ctx->settings->k8s && policy_store_away_ms(ctx) == 0;
 
 	return needs_labels && api_is_reachable &&

@@ -250,6 +250,11 @@ bool names_are_relearnt(const struct policy_ctx *ctx)
 	       !slices_missing(ctx);
 }
 
+uint64_t names_local_version(const struct policy_ctx *ctx)
+{
+	return ctx->slices->n_local_changes;
+}
+
 uint64_t names_version(const struct policy_ctx *ctx)
 {
 	const struct members *members = &ctx->member->members;

@@ -28,6 +28,8 @@
 #include "core/pod/pod.h"
 #include "core/route/route.h"
 
+#define DEFAULT_NAMESPACE "default"
+
 struct conn;
 struct pod;
 struct policies;
@@ -129,6 +131,8 @@ void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client);
 
 /* ---- flow.c */
 
+/* Returns its overlay address, or 0. */
+uint32_t flow_node_address(const struct policy_ctx *ctx, const struct uid *uid);
 /* Reads all members. The texts are in the step's arena. */
 struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip);
 /* NULL: it is no pod, or nothing is known of it. */
@@ -189,6 +193,7 @@ bool names_next_pod(const struct policy_ctx *ctx, struct named_pod *pod);
 const char **names_of(const struct named_pod *pod, struct arena *arena);
 void names_list(const struct policy_ctx *ctx, const struct name_sink *sink);
 bool names_are_relearnt(const struct policy_ctx *ctx);
+uint64_t names_local_version(const struct policy_ctx *ctx); /* changes with our own pods */
 uint64_t names_version(const struct policy_ctx *ctx);
 
 /* ---- orphans.c */

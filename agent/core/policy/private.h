@@ -94,8 +94,6 @@ uint32_t names_find(const struct policy_ctx *ctx, const char *word, uint32_t *re
 
 /* ---- flow.c */
 
-/* Returns the node's address in the range, or 0 if it has none yet. */
-uint32_t flow_node_address(const struct policy_ctx *ctx, const struct uid *uid);
 /* Returns the node that owns the block of this address, or NULL. */
 const struct uid *flow_owner_of(const struct policy_ctx *ctx, uint32_t ip);
 
@@ -250,8 +248,6 @@ struct instant enforce_deadline(const struct policy_ctx *ctx);
 struct instant enforce_load_deadline(const struct policy_ctx *ctx);
 
 /* ---- labels.c */
-
-#define DEFAULT_NAMESPACE "default"
 
 /* Kubernetes lists this node's pods, and none has this name. */
 bool labels_is_unlisted(const struct policy_ctx *ctx, const char *name);

@@ -379,6 +379,8 @@ void route_emit(struct route_ctx *ctx)
 	forward->sends_native = ctx->settings->native_routing;
 	forward->port = ctx->settings->port;
 	forward->serial = ++forwarding->serial;
+	forward->n_gateways = forwarding->n_gateways;
+	forward->gateways = forwarding->gateways;
 	want_tunnel(ctx, forward);
 	want_wireguard(ctx, forward);
 	want_unreachable(ctx, forward);

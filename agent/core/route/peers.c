@@ -296,6 +296,15 @@ static void draw_sample(struct route_ctx *ctx)
 	out_add(ctx->out, ACTION_FIND_TRAFFIC)->traffic_range = ctx->settings->range;
 }
 
+void peers_watch(struct route_ctx *ctx, const struct uid *uid)
+{
+	struct path_ends ends;
+	struct peer *peer = path_ends_find(ctx, uid, &ends) ? peers_wake(ctx, uid, 0) : NULL;
+
+	if (peer)
+		peer->is_busy = true;
+}
+
 /* If there are too many such peers, their entries expire, and others get a turn. */
 void peers_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks)
 {
@@ -303,13 +312,9 @@ void peers_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks)
 
 	for (uint32_t i = 0; i < n && count_awake(&ctx->peers) < BUSY_MAX; i++) {
 		uint32_t block = (start + i) % n;
-		const struct uid *owner = &ctx->view->blocks[block].owner;
-		struct path_ends ends;
-		struct peer *peer;
 
-		if (bitmap_test(blocks, block) && path_ends_find(ctx, owner, &ends) &&
-		    (peer = peers_wake(ctx, owner, 0)))
-			peer->is_busy = true;
+		if (bitmap_test(blocks, block))
+			peers_watch(ctx, &ctx->view->blocks[block].owner);
 	}
 }
 

@@ -106,8 +106,10 @@ struct forwarding {
 	bool begun;                        /* the first ACTION_FORWARD was emitted */
 	uint32_t overlay_ip;               /* as in the last ACTION_FORWARD */
 	bool overlay_ip_lost;
-	bool peers_known; /* from now on io/ removes what is not wanted */
-	bool isolates;    /* the last list of pods had an isolated one */
+	size_t n_gateways;
+	const struct want_gateway *gateways; /* core/access owns them */
+	bool peers_known;                    /* from now on io/ removes what is not wanted */
+	bool isolates;                       /* the last list of pods had an isolated one */
 };
 
 /* Call this when the underlay changes, or when pods change other than by ACTION_ATTACH and
@@ -407,6 +409,8 @@ struct peer *peers_find(const struct peers *peers, const struct uid *uid);
 bool peers_are_sampled(const struct route_ctx *ctx);
 /* An operator asks: probes this peer at once, and gives its flawed paths another try. */
 void peers_measure(struct route_ctx *ctx, const struct uid *uid);
+/* Keeps probing this peer for a while, even outside the sample. */
+void peers_watch(struct route_ctx *ctx, const struct uid *uid);
 /* Adds the owners of these blocks to the sample. */
 void peers_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks);
 /* Call this when this node's own place in the network has changed. */

@@ -94,6 +94,8 @@ void report_ipam_blocks(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_ipam_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint32_t block);
 /* Call this after the node's facts and warnings are filled in. */
 void report_faults(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_access(struct status_ctx *ctx, Weft__Local__Status *report);
+void report_access_metrics(struct status_ctx *ctx, struct scrape *scrape);
 void report_relays(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Call this after report_faults(). */
 void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report);
@@ -132,6 +134,7 @@ struct status_ctx {
 	struct route_ctx *route;
 	struct pod_ctx *pod;
 	struct policy_ctx *policy;
+	struct access_ctx *access;
 	/* Short for these members of `node`. */
 	struct out *out;
 	const struct config *settings;

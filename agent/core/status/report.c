@@ -391,6 +391,7 @@ const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct re
 	fill_warnings(ctx, report);
 	report_faults(ctx, report);
 	report_relays(ctx, report);
+	report_access(ctx, report);
 	report_verdict(ctx, report);
 	fill_counters(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);

@@ -199,6 +199,7 @@ void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
 	add_paths(ctx, scrape);
 	add_kernel(ctx, scrape);
 	add_relays(ctx, scrape);
+	report_access_metrics(ctx, scrape);
 	add_addresses(ctx, scrape);
 	if (report_pairs_count(ctx, &pairs))
 		for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)

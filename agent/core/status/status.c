@@ -6,7 +6,8 @@
 
 void status_init(struct status_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 		 struct replica_ctx *replica, struct ipam_ctx *ipam, struct leader_ctx *leader,
-		 struct route_ctx *route, struct pod_ctx *pod, struct policy_ctx *policy)
+		 struct route_ctx *route, struct pod_ctx *pod, struct policy_ctx *policy,
+		 struct access_ctx *access)
 {
 	ctx->node = node;
 	ctx->member = member;
@@ -16,6 +17,7 @@ void status_init(struct status_ctx *ctx, struct node_ctx *node, struct member_ct
 	ctx->route = route;
 	ctx->pod = pod;
 	ctx->policy = policy;
+	ctx->access = access;
 	ctx->out = &node->out;
 	ctx->settings = &node->settings;
 	ctx->view = &node->view;

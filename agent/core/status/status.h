@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 #include "base/instant.h"
+#include "core/access/access.h"
 #include "core/api/metrics.h"
 #include "core/api/status.h"
 #include "core/ipam/ipam.h"
@@ -53,7 +54,8 @@ void report_causes_host_view(const struct status_ctx *ctx, struct host_view *ret
 
 void status_init(struct status_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 		 struct replica_ctx *replica, struct ipam_ctx *ipam, struct leader_ctx *leader,
-		 struct route_ctx *route, struct pod_ctx *pod, struct policy_ctx *policy);
+		 struct route_ctx *route, struct pod_ctx *pod, struct policy_ctx *policy,
+		 struct access_ctx *access);
 void status_done(struct status_ctx *ctx);
 void status_run(struct status_ctx *ctx);
 struct instant status_deadline(const struct status_ctx *ctx);

@@ -471,6 +471,11 @@ struct netlink *dataplane_route_socket(struct dataplane *dp)
 	return &dp->route;
 }
 
+struct netlink *dataplane_filter_socket(struct dataplane *dp)
+{
+	return &dp->filter;
+}
+
 struct ruleset *dataplane_ruleset(struct dataplane *dp)
 {
 	return dp->ruleset;

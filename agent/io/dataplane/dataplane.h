@@ -131,6 +131,7 @@ enum transport dataplane_transport_of(const struct dataplane *dp, uint32_t ifind
 
 /* The socket for requests by netlink/netlink.h and veth.c on the loop's thread. */
 struct netlink *dataplane_route_socket(struct dataplane *dp);
+struct netlink *dataplane_filter_socket(struct dataplane *dp);
 struct ruleset *dataplane_ruleset(struct dataplane *dp);
 
 /* ---- removing everything (reset.c) */
@@ -199,6 +200,9 @@ struct veth_sockets {
  * VETH_IPV4_ONLY is success without pod->ip6: the sysctl disable_ipv6 is set at one end. */
 int veth_attach(const struct veth_sockets *sockets, const struct attach_pod *pod, int netns_fd,
 		int route_fd, struct err *err);
+/* The same for a WireGuard client. The far end stays on the node, where io/access takes it over. */
+int veth_attach_client(const struct veth_sockets *sockets, const struct attach_pod *pod,
+		       struct err *err);
 
 /* Returns the index of the link with this name, or 0 if there is none or the request fails. */
 uint32_t veth_link_index(struct netlink *route, const char *name);

@@ -418,6 +418,8 @@ static void repair_device(struct dataplane_pass *pass, uint32_t ifindex)
 		ruleset_remember_opened(dp->ruleset, link->name);
 		message = rtnl_put_link(&pass->batch, RTM_SETLINK, ifindex, NULL, 0, 0, link->name);
 		rtnl_put_settings(message, 1, &on, false);
+		/* Several routes may lead to this device. */
+		pass->have.links.items[link - pass->have.links.items].inet[on.number] = on.value;
 		if (was_opened(dp, ifindex)) {
 			dataplane_note_repair(
 				pass, DRIFT_SYSCTL,
@@ -436,6 +438,29 @@ static void repair_device(struct dataplane_pass *pass, uint32_t ifindex)
 		*VEC_PUSH(dp->opened, dp->n_opened, dp->cap_opened) = ifindex;
 }
 
+struct route_devices {
+	struct dataplane_pass *pass;
+	struct ip_prefix prefix;
+};
+
+static void repair_device_of(void *arg, const struct nlmsghdr *message)
+{
+	const struct route_devices *search = arg;
+	struct rtnl_route route;
+
+	if (rtnl_read_route(message, &route) && route.table == RT_TABLE_MAIN && route.dst.len > 0 &&
+	    ip_prefix_overlaps(route.dst, search->prefix))
+		repair_device(search->pass, route.oif);
+}
+
+/* A route's prefix may span several LANs of its gateway, or of a node whose own LAN wins. */
+static void repair_devices_of_route(struct dataplane_pass *pass, struct ip_prefix prefix)
+{
+	if (prefix.ip.len == 4)
+		(void)rtnl_dump(&pass->dp->route, RTM_GETROUTE, AF_INET, 0, repair_device_of, NULL,
+				&(struct route_devices){ pass, prefix }, &(struct err){ 0 });
+}
+
 void dataplane_repair_devices(struct dataplane_pass *pass)
 {
 	struct dataplane *dp = pass->dp;
@@ -452,4 +477,6 @@ void dataplane_repair_devices(struct dataplane_pass *pass)
 		repair_device(pass, underlay);
 	if (default_oif != 0 && default_oif != underlay)
 		repair_device(pass, default_oif);
+	for (size_t i = 0; i < dp->want.n_gateways; i++)
+		repair_devices_of_route(pass, dp->want.gateways[i].prefix);
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "io/access/access.h"
 #include "io/dataplane/private.h"
 #include "io/firewall/firewall.h"
 #include "io/nft/nft.h"
@@ -251,7 +252,7 @@ static int put_forwarding_off(struct reset *reset, struct netlink_batch *batch,
 	int result;
 
 	list[0] = '\0';
-	ruleset_keys_init(&names, nft_sets[NFT_FORWARDING_ENABLED].key_len);
+	ruleset_keys_init(&names, IFNAME_LEN_MAX + 1); /* the first half of each key */
 	result = ruleset_read_elements(&reset->filter, &nft_sets[NFT_FORWARDING_ENABLED],
 				       note_opened, &names, err);
 	for (size_t i = 0; i < reset->have.links.n; i++) {
@@ -369,6 +370,8 @@ void dataplane_reset(struct log *log, struct dataplane_reset *ret)
 		log_failure(&reset, "the kernel", &err);
 	} else {
 		remove_links_and_routes(&reset, &removed);
+		if (access_io_reset(&reset.route, &reset.filter, &err) < 0)
+			log_failure(&reset, "clients, routes and multicast", &err);
 		log_foreign_links(&reset);
 		close_firewalls(&reset);
 		nftrace_sweep(&reset.filter);

@@ -232,10 +232,17 @@ static void put_pair(struct netlink_batch *batch, const struct setup *setup)
 	data = mnl_attr_nest_start(message, IFLA_INFO_DATA);
 	peer = mnl_attr_nest_start(message, VETH_INFO_PEER);
 	mnl_nlmsg_put_extra_header(message, sizeof(struct ifinfomsg));
-	mnl_attr_put_strz(message, IFLA_IFNAME, pod->pod_if);
+	if (pod->is_client) {
+		char name[IFNAME_LEN_MAX + 1];
+
+		snprintf(name, sizeof(name), WEFT_CLIENT_LINK(pod->ip));
+		mnl_attr_put_strz(message, IFLA_IFNAME, name);
+	} else {
+		mnl_attr_put_strz(message, IFLA_IFNAME, pod->pod_if);
+		mnl_attr_put_u32(message, IFLA_NET_NS_FD, (uint32_t)setup->netns_fd);
+	}
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(pod->pod_mac.b), pod->pod_mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
-	mnl_attr_put_u32(message, IFLA_NET_NS_FD, (uint32_t)setup->netns_fd);
 	put_queues(message);
 	mnl_attr_nest_end(message, peer);
 	mnl_attr_nest_end(message, data);
@@ -375,11 +382,13 @@ static int set_up_inside(struct setup *setup, struct err *err)
 }
 
 /* EXT_LEARNED protects the entry from garbage collection, like a permanent one, but lets ARP
- * correct it. */
+ * correct it. A WireGuard client's end has the host's MAC, and answers no ARP. */
 struct rtnl_neigh veth_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac)
 {
 	struct rtnl_neigh neigh = rtnl_permanent_neigh(host_ifindex, ip, *pod_mac);
 
+	if (mac_eq(pod_mac, &(struct mac){ { WEFT_HOST_MAC } }))
+		return neigh;
 	neigh.state = NUD_REACHABLE;
 	neigh.flags = NTF_EXT_LEARNED;
 	return neigh;
@@ -504,7 +513,7 @@ static int add_ipv6(struct setup *setup, struct err *err)
 	struct err refused = { 0 };
 	int result = set_up_host(setup, setup->pod->ip6, setup->pod->overlay_ip6, &refused);
 
-	if (result == 0)
+	if (result == 0 && !setup->pod->is_client)
 		result = set_up_inside6(setup, &refused);
 	if (result == -EACCES)
 		return VETH_IPV4_ONLY;
@@ -539,6 +548,18 @@ int veth_attach(const struct veth_sockets *sockets, const struct attach_pod *pod
 		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
 	netlink_close(&setup.inside);
 	return result;
+}
+
+int veth_attach_client(const struct veth_sockets *sockets, const struct attach_pod *pod,
+		       struct err *err)
+{
+	struct setup setup = { .host = sockets, .pod = pod };
+
+	if (make_pair(&setup, err) < 0 ||
+	    ruleset_allow_pod(sockets->ruleset, pod->host_if, pod->ip, err) < 0 ||
+	    set_up_host(&setup, ip_from4(pod->ip), ip_from4_or_none(pod->overlay_ip), err) < 0)
+		return -err->code;
+	return pod->ip6.len > 0 ? add_ipv6(&setup, err) : 0;
 }
 
 uint32_t veth_ifindex(struct netlink *route, const char *host_if)

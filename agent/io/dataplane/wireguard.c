@@ -87,6 +87,27 @@ static struct ip_prefix prefix_of(const struct dataplane *dp, struct prefix run,
 	return six ? ip6_of_blocks(dp->want.prefix6, dp->want.range, run) : ip_prefix_from4(run);
 }
 
+/* Finds the nexthop of a route's gateway, if that is another node. */
+static bool find_gateway(const struct dataplane *dp, const struct want_gateway *gateway,
+			 struct want_nexthop *ret)
+{
+	const struct want_nexthops *nexthops = &dp->want.nexthops;
+
+	return gateway->state == GATEWAY_ELSEWHERE &&
+	       nexthops->run_of(nexthops->nexthops, gateway->ip, ret);
+}
+
+static void add_routes_of(struct dataplane *dp, struct dataplane_wg_candidate peer)
+{
+	struct want_nexthop gateway;
+
+	for (size_t i = 0; i < dp->want.n_gateways; i++) {
+		peer.entry.allowed = dp->want.gateways[i].prefix;
+		if (find_gateway(dp, &dp->want.gateways[i], &gateway) && gateway.hop == peer.hop)
+			add_candidate(&dp->wg.device, peer);
+	}
+}
+
 static void add_candidates_of(struct dataplane *dp, const struct want_nexthop *nexthop, bool had)
 {
 	struct dataplane_wg_device *device = &dp->wg.device;
@@ -98,6 +119,8 @@ static void add_candidates_of(struct dataplane *dp, const struct want_nexthop *n
 		return;
 	if (nexthop->run.len)
 		candidate.entry.allowed = prefix_of(dp, nexthop->run, false);
+	else
+		add_routes_of(dp, candidate);
 	add_candidate(device, candidate);
 	if (!nexthop->run.len || !dataplane_wants_ipv6(dp))
 		return;
@@ -161,6 +184,18 @@ static void add_removal(struct comparison *c, struct wg_entry entry)
 
 enum claim { UNCLAIMED, CLAIMED, CLAIMED_BY_OTHER, RETAINED };
 
+static enum claim claim_of_route(const struct dataplane *dp, const struct want_gateway *gateway,
+				 const struct wg_entry *entry)
+{
+	struct want_nexthop nexthop;
+
+	if (gateway->state == GATEWAY_UNDECIDED)
+		return CLAIMED_BY_OTHER; /* so it stays where it is */
+	if (!find_gateway(dp, gateway, &nexthop) || !is_peer(&nexthop))
+		return UNCLAIMED;
+	return has_key(entry, &nexthop.wg.pk) ? CLAIMED : CLAIMED_BY_OTHER;
+}
+
 /* Finds out who wants an allowed prefix. If its peer's record has not arrived yet, the prefix stays
  * as long as that peer's routes do. */
 static enum claim claim_on(const struct comparison *c, const struct wg_entry *entry)
@@ -171,6 +206,9 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 	struct ip_prefix wanted;
 	struct want_nexthop nexthop;
 
+	for (size_t i = 0; i < dp->want.n_gateways; i++)
+		if (ip_prefix_eq(dp->want.gateways[i].prefix, entry->allowed))
+			return claim_of_route(dp, &dp->want.gateways[i], entry);
 	if (!blocks.len || !nexthops->run_of(nexthops->nexthops, blocks.ip, &nexthop))
 		return UNCLAIMED;
 	if (!nexthop.dst.len)

@@ -18,6 +18,7 @@
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/x_tables.h>
 #include <linux/netfilter/xt_conntrack.h>
+#include <linux/netfilter/xt_mark.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -33,12 +34,13 @@
 #define DOCKER_ISOLATION "DOCKER-ISOLATION-STAGE-2"
 
 /* The first two are about both families, and the last two need conntrack. */
-enum row { DOCKERS_BRIDGES, FROM_PODS, BETWEEN_PODS, ALLOWED, ANSWERS, SERVICES, ROWS };
+enum row { DOCKERS_BRIDGES, FROM_PODS, BETWEEN_PODS, ROUTES, ALLOWED, ANSWERS, SERVICES, ROWS };
 
 static const char *const row_names[ROWS] = {
 	[DOCKERS_BRIDGES] = "not to the bridges of Docker",
 	[FROM_PODS] = "from pods", /* their sources are checked in our table */
 	[BETWEEN_PODS] = "inside", /* our table drops forged packets of this kind */
+	[ROUTES] = "routes from",
 	[ALLOWED] = "from",
 	[ANSWERS] = "answers to",
 	[SERVICES] = "DNAT to", /* both directions */
@@ -101,6 +103,8 @@ static void list_lines(struct opening *opening, bool has_docker)
 			add_line(opening, FROM_PODS, family, NULL);
 		}
 		add_line(opening, BETWEEN_PODS, family, NULL);
+		if (want->is_gateway)
+			add_line(opening, ROUTES, family, NULL);
 		for (size_t i = 0; i < want->allowed->n; i++)
 			if (want->allowed->items[i].ip.len == want->ranges[family].ip.len)
 				add_line(opening, ALLOWED, family, &want->allowed->items[i]);
@@ -146,6 +150,19 @@ static void match_as_iptables(struct nftnl_rule *rule, enum row row,
 	nftnl_expr_set(expr, NFTNL_EXPR_MT_INFO, info, size);
 }
 
+static void match_mark_as_iptables(struct nftnl_rule *rule, uint32_t mark)
+{
+	uint32_t size = XT_ALIGN(sizeof(struct xt_mark_mtinfo1));
+	struct xt_mark_mtinfo1 *info = xcalloc(1, size);
+	struct nftnl_expr *expr = nft_add_expr(rule, "match");
+
+	info->mark = mark;
+	info->mask = UINT32_MAX;
+	nftnl_expr_set_str(expr, NFTNL_EXPR_MT_NAME, "mark");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_MT_REV, 1);
+	nftnl_expr_set(expr, NFTNL_EXPR_MT_INFO, info, size);
+}
+
 static void match_as_nft(struct nftnl_rule *rule, enum row row, const struct firewall_range *range)
 {
 	uint32_t known = NF_CT_STATE_BIT(IP_CT_ESTABLISHED) | NF_CT_STATE_BIT(IP_CT_RELATED);
@@ -171,8 +188,12 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 		nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, "wf");
 	else if (chain->family == NFPROTO_INET)
 		nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, range.nfproto);
-	if (line->row == BETWEEN_PODS)
+	if (line->row == BETWEEN_PODS || line->row == ROUTES)
 		match_range(rule, &range, IP_SADDR);
+	if (line->row == ROUTES && firewall_chain_is_iptables(chain))
+		match_mark_as_iptables(rule, MARK_AT_GATEWAY);
+	else if (line->row == ROUTES)
+		nft_match_meta_u32(rule, NFT_META_MARK, NFT_CMP_EQ, MARK_AT_GATEWAY);
 	if (line->row == ALLOWED && line->source->len > 0) {
 		nft_load_address(rule, IP_SADDR, line->source->ip.len, NFT_REG_1);
 		nft_compare_prefix(rule, NFT_CMP_EQ, *line->source);

@@ -29,8 +29,9 @@ struct log;
 enum { FIREWALL_V4, FIREWALL_V6, FIREWALL_FAMILIES };
 
 struct firewall_want {
-	bool open;      /* false: remove our rules */
-	bool conntrack; /* the kernel has conntrack */
+	bool open;       /* false: remove our rules */
+	bool conntrack;  /* the kernel has conntrack */
+	bool is_gateway; /* of a route */
 	char tunnel[IFNAME_LEN_MAX + 1];
 	bool transports;                            /* pods' packets take weft-wg too */
 	struct ip_prefix ranges[FIREWALL_FAMILIES]; /* of pods; length 0: not this family */

@@ -412,9 +412,9 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,
 		    netlink_name name, const void *object);
 
-/* A routing rule: packets from `source` use this table. */
-void rtnl_put_rule(struct netlink_batch *batch, uint16_t type, struct ip_prefix source,
-		   uint32_t table, uint32_t priority);
+/* A routing rule: packets from `source` use this table. The caller may add conditions. */
+struct nlmsghdr *rtnl_put_rule(struct netlink_batch *batch, uint16_t type, struct ip_prefix source,
+			       uint32_t table, uint32_t priority);
 /* Makes this link probe by multicast before it gives a neighbour up. For ARP, it also sets the
  * reachable time to `trust_ms` and the proxy delay to 0. */
 void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t ifindex,
@@ -524,9 +524,10 @@ struct wg_entry {
 	struct ip dst;
 	uint16_t port;
 	uint16_t keepalive_s;
-	bool preshared; /* when read: it has such a key, which we never set */
-	bool handshake; /* when written: begin a handshake now */
-	bool remove;    /* when written: remove the peer and its prefixes */
+	uint32_t handshake_s; /* when read: the Unix time of the last one, or 0 */
+	bool preshared;       /* when read: it has such a key, which we never set */
+	bool handshake;       /* when written: begin a handshake now */
+	bool remove;          /* when written: remove the peer and its prefixes */
 };
 
 struct wg_device {

@@ -501,8 +501,8 @@ struct rtnl_neigh rtnl_permanent_neigh(uint32_t ifindex, struct ip ip, struct ma
 				    .mac = mac };
 }
 
-void rtnl_put_rule(struct netlink_batch *batch, uint16_t type, struct ip_prefix source,
-		   uint32_t table, uint32_t priority)
+struct nlmsghdr *rtnl_put_rule(struct netlink_batch *batch, uint16_t type, struct ip_prefix source,
+			       uint32_t table, uint32_t priority)
 {
 	struct nlmsghdr *message = netlink_batch_add(
 		batch, type, type == RTM_NEWRULE ? NLM_F_CREATE | NLM_F_EXCL : 0,
@@ -517,6 +517,7 @@ void rtnl_put_rule(struct netlink_batch *batch, uint16_t type, struct ip_prefix 
 	mnl_attr_put_u8(message, FRA_PROTOCOL, RTNL_PROTOCOL_WEFT);
 	if (source.len > 0)
 		attr_put_ip(message, FRA_SRC, &source.ip);
+	return message;
 }
 
 void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,

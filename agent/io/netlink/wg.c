@@ -87,6 +87,7 @@ static void read_peer(const struct reading *reading, const struct nlattr *nest)
 	attr_copy(at[WGPEER_A_PRESHARED_KEY], preshared, sizeof(preshared));
 	entry.preshared = memcmp(preshared, no_key, sizeof(no_key)) != 0;
 	entry.keepalive_s = attr_u16(at[WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL], 0);
+	entry.handshake_s = (uint32_t)attr_u64(at[WGPEER_A_LAST_HANDSHAKE_TIME], 0);
 	read_endpoint(at[WGPEER_A_ENDPOINT], &entry);
 	if (at[WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL])
 		reading->visit(reading->arg, &entry);

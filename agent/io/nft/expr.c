@@ -226,16 +226,21 @@ void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst)
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_TYPE, NFT_LIMIT_PKTS);
 }
 
+struct nftnl_expr *nft_log_to(struct nftnl_rule *rule, uint16_t group, const char *prefix)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "log");
+
+	nftnl_expr_set_str(expr, NFTNL_EXPR_LOG_PREFIX, prefix);
+	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_GROUP, group);
+	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_QTHRESHOLD, 1); /* deliver at once, not after 1 s */
+	return expr;
+}
+
 void nft_log(struct nftnl_rule *rule, const char *prefix)
 {
-	struct nftnl_expr *expr;
-
 	nft_limit(rule, LOGS_PER_SECOND, LOGS_AT_ONCE);
-	expr = nft_add_expr(rule, "log");
-	nftnl_expr_set_str(expr, NFTNL_EXPR_LOG_PREFIX, prefix);
-	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_GROUP, NFT_LOG_GROUP);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOG_SNAPLEN, LOGGED_BYTES);
-	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_QTHRESHOLD, 1); /* deliver at once, not after 1 s */
+	nftnl_expr_set_u32(nft_log_to(rule, NFT_LOG_GROUP, prefix), NFTNL_EXPR_LOG_SNAPLEN,
+			   LOGGED_BYTES);
 }
 
 /* ---- matches */

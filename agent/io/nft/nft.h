@@ -154,6 +154,8 @@ void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
 void nft_count(struct nftnl_rule *rule, const char *counter);
 /* Packets above this rate do not match. */
 void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst);
+/* Sends the whole packet to an NFLOG group. */
+struct nftnl_expr *nft_log_to(struct nftnl_rule *rule, uint16_t group, const char *prefix);
 /* Sends the packet's first bytes to NFT_LOG_GROUP. Packets above a fixed rate do not match. */
 void nft_log(struct nftnl_rule *rule, const char *prefix);
 

@@ -11,7 +11,7 @@
 
 enum { NFLOG = NFNL_SUBSYS_ULOG << 8, DATAGRAMS_MAX = 64 /* in one call */ };
 
-int nflog_open(struct netlink *nl, struct err *err)
+int nflog_open(struct netlink *nl, uint16_t group, struct err *err)
 {
 	struct nfulnl_msg_config_cmd bind = { NFULNL_CFG_CMD_BIND };
 	uint32_t buffer[16] = { 0 };
@@ -20,7 +20,7 @@ int nflog_open(struct netlink *nl, struct err *err)
 	int result = netlink_open(nl, NETLINK_NETFILTER, err);
 	int on = 1;
 
-	((struct nfgenmsg *)mnl_nlmsg_get_payload(request))->res_id = htons(NFT_LOG_GROUP);
+	((struct nfgenmsg *)mnl_nlmsg_get_payload(request))->res_id = htons(group);
 	mnl_attr_put(request, NFULA_CFG_CMD, sizeof(bind), &bind);
 	if (result == 0)
 		result = netlink_ask(nl, request, NULL, NULL, err);
@@ -30,26 +30,34 @@ int nflog_open(struct netlink *nl, struct err *err)
 	if (result == 0)
 		return 0;
 	netlink_close(nl);
-	return err_wrap(err, "listen to nflog group %d", NFT_LOG_GROUP);
+	return err_wrap(err, "listen to nflog group %d", group);
+}
+
+struct bytes nflog_read(const struct nlmsghdr *message, char ret_prefix[static NFT_NAME_SIZE])
+{
+	const struct nlattr *at[NFULA_PREFIX + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFULA_PREFIX + 1);
+	attr_text(at[NFULA_PREFIX], ret_prefix, NFT_NAME_SIZE);
+	return attr_bytes(message->nlmsg_type == (NFLOG | NFULNL_MSG_PACKET) ? at[NFULA_PAYLOAD]
+									     : NULL);
 }
 
 /* The prefix is the chain's name. */
 static bool read_refusal(const struct nlmsghdr *message, struct nflog_refusal *ret)
 {
-	const struct nlattr *at[NFULA_PREFIX + 1];
 	char prefix[NFT_NAME_SIZE];
+	struct bytes packet = nflog_read(message, prefix);
 	struct ruleset_name name;
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFULA_PREFIX + 1);
-	attr_text(at[NFULA_PREFIX], prefix, sizeof(prefix));
-	if (message->nlmsg_type != (NFLOG | NFULNL_MSG_PACKET) || !at[NFULA_PAYLOAD] ||
-	    !ruleset_name_parse(prefix, &name) || name.role > NFT_ROLE_EGRESS_REPLY)
+	if (packet.len == 0 || !ruleset_name_parse(prefix, &name) ||
+	    name.role > NFT_ROLE_EGRESS_REPLY)
 		return false;
 	*ret = (struct nflog_refusal){
 		.chain = name.id,
 		.direction = (enum direction)((int)name.role % DIRECTIONS),
 		.answer = name.role >= NFT_ROLE_INGRESS_REPLY,
-		.packet = attr_bytes(at[NFULA_PAYLOAD]),
+		.packet = packet,
 	};
 	return true;
 }

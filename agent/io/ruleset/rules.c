@@ -46,6 +46,7 @@ enum {
 	NOT_A_ROUTER = 1 << 16, /* without Weft, this host would forward nothing */
 	RELAYING = 1 << 20, /* this node is a relay, or controls an encrypted pair that has one */
 	NOTING_FLOWS = 1 << 21,
+	GATEWAY = 1 << 22, /* of a route */
 };
 
 bool ruleset_has_flowtable(const struct ruleset_settings *settings)
@@ -72,6 +73,7 @@ bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 	now |= settings->notes_flows ? NOTING_FLOWS : 0;
 	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
 	now |= networks_have(&config->unmasqueraded, &settings->local_ip) ? NODES_SEE_PODS : 0;
+	now |= settings->is_gateway ? GATEWAY : 0;
 	now |= config->allow_overlap ? OVERLAP : 0;
 	now |= !settings->is_router ? NOT_A_ROUTER : 0;
 	return (now & when) == when;
@@ -138,8 +140,8 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 			      POLICY | IPV6, 2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, ALWAYS },
-	[NFT_FORWARDING_ENABLED] = { "forwarding_enabled", TYPE_IFNAME, 16, ORDER_HOST,
-				     NFT_EXTRA_ADOPTED, ALWAYS },
+	[NFT_FORWARDING_ENABLED] = { "forwarding_enabled", TYPE_IFNAME << TYPE_BITS | TYPE_IFNAME,
+				     32, ORDER_MIXED, NFT_EXTRA_ADOPTED, ALWAYS },
 	[NFT_WEFT_PORTS] = { "weft_ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
 			     NFT_EXTRA_REMOVED, ALWAYS },
 	[NFT_OFFLOAD_CANDIDATES] = { "offload_candidates", TYPE_PORT << TYPE_BITS | TYPE_PORT, 8,
@@ -254,7 +256,7 @@ enum device {
 	NO_DEVICE, /* the node's own packets come from here */
 	LO,
 	BRIDGE,
-	OPENED, /* a NIC whose forwarding we have switched on */
+	OPENED, /* a NIC whose forwarding we have switched on, and where the packet came in */
 	WEAVE_BRIDGE,
 	FLANNEL_BRIDGE,
 	MIRROR, /* see dataplane/mirror.c */
@@ -303,7 +305,9 @@ enum keyword {
 	NEIGHBOUR_DISCOVERY,
 	ANY_DISCOVERY, /* also router discovery and redirects */
 	UNFRAGMENTED,  /* must follow a match of UNDERLAY_IP */
-	KUBE_MARK,     /* kube-proxy will masquerade the packet */
+	/* Matches of marks. */
+	KUBE_MARK,  /* kube-proxy will masquerade the packet */
+	ROUTE_MARK, /* io/access has found that the sender may use a route */
 	/* Matches of conntrack. */
 	CT_STATUS,
 	CT_STATE,
@@ -578,14 +582,9 @@ static const struct row {
 	  { { OIF, OVERLAY }, { GOTO, .chain = "outside_to_pods" } } },
 	{ "forward_new", "to another node's pod", NATIVE_ROUTING,
 	  { { OIF, UNDERLAY }, { DADDR, RANGE }, { GOTO, .chain = "outside_to_pods" } } },
-	/* With br_netfilter, frames that a bridge only switches pass this hook too. nftables cannot
-	 * compare two devices, but we open only the underlay's NIC and that of the default
-	 * route. */
+	/* With br_netfilter, frames that a bridge only switches pass this hook too. */
 	{ "forward_new", "within a bridge", NOT_A_ROUTER,
-	  { { IIF, BRIDGE }, { IIF, UNDERLAY }, { OIF, UNDERLAY }, { RETURN } } },
-	{ "forward_new", "within a bridge", NOT_A_ROUTER,
-	  { { IIF, BRIDGE }, { IIF, UNDERLAY, NOT }, { OIF, OPENED }, { OIF, UNDERLAY, NOT },
-	    { RETURN } } },
+	  { { IIF, BRIDGE }, { OIF, OPENED }, { RETURN } } },
 	{ "forward_new", "a published port or a Service", NOT_A_ROUTER,
 	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
 	{ "forward_new", "this host is no router: net.ipv4.ip_forward is 0", NOT_A_ROUTER,
@@ -596,6 +595,8 @@ static const struct row {
 
 	{ "overlay_to_outside", "a published port or a Service", ALWAYS,
 	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
+	{ "overlay_to_outside", "a route through this node", GATEWAY,
+	  { { ROUTE_MARK }, { RETURN } } },
 	/* Chain `relay_wg` untracks only the packets of pairs that have asked. */
 	{ "overlay_to_outside", "WireGuard between two other nodes", RELAYING,
 	  { { CT_UNTRACKED }, { UDP_DPORT, WG }, { OIF, OVERLAY }, { RETURN } } },
@@ -900,9 +901,11 @@ static void match_inner_source(struct builder *b, const struct step *step)
 	nft_look_up(b->rule, nft_sets[step->operand].name, false);
 }
 
+/* nftables cannot compare two devices, so this set has each name twice. */
 static void match_opened(struct builder *b, uint32_t name, uint32_t op)
 {
-	nft_load_meta(b->rule, name, NFT_REG_1);
+	nft_load_meta(b->rule, NFT_META_IIFNAME, NFT_REG_1);
+	nft_load_meta(b->rule, name, NFT_REG_2);
 	nft_look_up(b->rule, nft_sets[NFT_FORWARDING_ENABLED].name, op == NOT);
 }
 
@@ -1124,12 +1127,17 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case UNFRAGMENTED:
 		nft_match_unfragmented(rule, settings->local_ip.len);
 		break;
-	case KUBE_MARK:
-		nft_match_marked(rule);
-		break;
 	default:
 		assert(false && "not a match of a protocol");
 	}
+}
+
+static void add_mark_match(struct nftnl_rule *rule, const struct step *step)
+{
+	if (step->keyword == KUBE_MARK)
+		nft_match_marked(rule);
+	else
+		nft_match_meta_u32(rule, NFT_META_MARK, IS, MARK_AT_GATEWAY);
 }
 
 static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step)
@@ -1325,8 +1333,10 @@ static void visit_row(const struct row *row, struct builder b, nft_rule_visit vi
 			continue;
 		if (step->keyword < FAMILY)
 			add_address_match(&b, step);
-		else if (step->keyword < CT_STATUS)
+		else if (step->keyword < KUBE_MARK)
 			add_protocol_match(&b, step);
+		else if (step->keyword < CT_STATUS)
+			add_mark_match(b.rule, step);
 		else if (step->keyword < ACCEPT)
 			add_conntrack_match(b.rule, step);
 		else if (step->keyword < COUNT_RELAYED)

@@ -136,6 +136,7 @@ static void follow_settings(struct ruleset *ruleset)
 		.transports = ruleset->settings.transports,
 		.conntrack = !ruleset->settings.lacks[NFT_PART_CONNTRACK],
 		.ranges = { ruleset->settings.range, ruleset->settings.range6 },
+		.is_gateway = ruleset->settings.is_gateway,
 		.allowed = &ruleset->settings.config->allowed,
 	};
 
@@ -146,6 +147,11 @@ static void follow_settings(struct ruleset *ruleset)
 	ruleset_ports_want_own(&ruleset->sets[NFT_WEFT_PORTS], &ruleset->settings);
 	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
 		elements_review(&ruleset->sets[set]);
+}
+
+uint32_t ruleset_table_flags(const struct ruleset *ruleset)
+{
+	return ruleset->settings.table_flags;
 }
 
 void ruleset_want(struct ruleset *ruleset, const struct forward *forward)
@@ -367,6 +373,7 @@ void ruleset_remember_opened(struct ruleset *ruleset, const char *dev)
 	uint8_t key[NFT_KEY_MAX] = { 0 };
 
 	memcpy(key, dev, strnlen(dev, IFNAME_LEN_MAX));
+	memcpy(key + IFNAME_LEN_MAX + 1, key, IFNAME_LEN_MAX);
 	elements_want(&ruleset->sets[NFT_FORWARDING_ENABLED], key, true);
 }
 

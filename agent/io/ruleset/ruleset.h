@@ -129,6 +129,7 @@ struct ruleset_settings {
 	bool ebpf;             /* the eBPF programs run, in place of the flowtable */
 	bool filtering;        /* some pod has a chain; ruleset.c finds this out */
 	bool host_ports;       /* some pod has a hostPort; ruleset.c sets this */
+	bool is_gateway;       /* of a route */
 	bool is_router;        /* net.ipv4.ip_forward is on; ruleset.c sets this */
 	uint32_t table_flags;  /* 0 or TABLE_LOCKED; ruleset.c sets this */
 	bool lacks[NFT_PARTS]; /* features.c sets this */
@@ -342,6 +343,8 @@ bool ruleset_tick(struct ruleset *ruleset);
 /* On failure, and before the first ruleset_want(), the table stays as it is. */
 int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err *err);
 
+uint32_t ruleset_table_flags(const struct ruleset *ruleset);
+
 /* Returns true once after each change of the rules that may refuse an offloaded flow. */
 bool ruleset_has_narrowed(struct ruleset *ruleset);
 
@@ -415,7 +418,9 @@ int ruleset_flow_change(struct netlink *nl, const struct ruleset_devices *added,
  */
 
 /* -EPERM: another program listens to our group. */
-int nflog_open(struct netlink *nl, struct err *err);
+int nflog_open(struct netlink *nl, uint16_t group, struct err *err);
+/* Returns the packet from its IP header on, which is empty if the message has none. */
+struct bytes nflog_read(const struct nlmsghdr *message, char ret_prefix[static NFT_NAME_SIZE]);
 
 struct nflog_refusal {
 	uint64_t chain;

@@ -36,6 +36,9 @@ void ruleset_settings_fill(struct ruleset_settings *settings, const struct forwa
 	settings->nic = forward->accepts_native ? forward->tunnel.dev_ifindex : 0;
 	settings->transports = forward->wg.wanted;
 	settings->wg_port = forward->wg.wanted ? forward->wg.port : 0;
+	settings->is_gateway = false;
+	for (size_t i = 0; i < forward->n_gateways; i++)
+		settings->is_gateway |= forward->gateways[i].state == GATEWAY_HERE;
 }
 
 struct ip ruleset_ip6_of(const struct ruleset_settings *settings, uint32_t ip)

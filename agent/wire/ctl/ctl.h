@@ -139,6 +139,7 @@ enum page_asked {
 	PAGE_FILE,
 	PAGE_STATUS,
 	PAGE_NODES,
+	PAGE_ACCESS,
 	PAGE_CONTAINERS,
 	PAGE_EVENTS,
 	/* Refusals */
@@ -183,6 +184,7 @@ const char *page_json_status(const struct answer *answer, struct arena *arena);
 const char *page_json_nodes(const struct answer *answer, bool outline, struct arena *arena);
 /* `event_ring` may be NULL. `offset_ms` turns its instants into Unix time. */
 const char *page_json_containers(const struct answer *answer, struct arena *arena);
+const char *page_json_access(const struct answer *answer, struct arena *arena);
 const char *page_json_events(const struct event_ring *event_ring, int64_t offset_ms,
 			     struct arena *arena);
 
@@ -196,3 +198,15 @@ const char *page_json_events(const struct event_ring *event_ring, int64_t offset
 /* Set `answer` for a reply packet: its addresses are then swapped. Returns false if the IP header
  * is incomplete. The port is 0 if the protocol has none, or if these bytes do not include it. */
 bool packet_flow(struct bytes packet, bool answer, struct flow *ret);
+
+/* ---- igmp.c. Packets are untrusted, and begin with their IPv4 header. */
+
+enum { IGMP_RECORDS_MAX = 2 * POD_GROUPS_MAX, IGMP_DATAGRAM_MAX = 22 + IP6_MTU_MIN };
+
+/* Returns the number of records, which is 0 for any other packet. */
+size_t igmp_read_report(struct bytes packet, struct membership ret[static IGMP_RECORDS_MAX]);
+/* Asks all pods of a scope for their groups. */
+void igmp_write_query(struct writer *w, uint16_t vni, uint32_t from);
+/* Writes one piece of a UDP packet. Returns false after the last one, and for any other packet. */
+bool igmp_write_fragment(struct writer *w, const struct want_multicast *scope, struct bytes packet,
+			 size_t index);

@@ -54,6 +54,25 @@ static void encode_events(const struct query_row *row, Weft__Local__QueryNode *t
 	}
 }
 
+static Weft__Local__Hub *encode_hub(const struct query_facts *facts, struct arena *arena)
+{
+	Weft__Local__Hub *to = NEW(hub, arena);
+	size_t n = to->n_client_ip = to->n_client_handshake_s = facts->n_clients;
+
+	to->key = protobuf_borrow_bytes(facts->hub_key.b, sizeof(facts->hub_key.b));
+	to->host = text_ip(protobuf_encode_alloc(arena, TEXT_IP_MAX, 1), facts->hub.ip,
+			   facts->hub.ip_len);
+	to->has_names = facts->has_names;
+	to->port = facts->hub.port;
+	to->client_ip = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
+	to->client_handshake_s = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
+	for (size_t i = 0; i < n; i++) {
+		to->client_ip[i] = facts->clients[i].ip;
+		to->client_handshake_s[i] = facts->clients[i].at_s;
+	}
+	return to;
+}
+
 static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, struct arena *arena)
 {
 	Weft__Local__QueryNode *to = NEW(query_node, arena);
@@ -79,6 +98,8 @@ static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, 
 	to->addresses_free = facts->addresses_free;
 	to->weave_stage = facts->weave_stage;
 	to->weave_pods = facts->weave_pods;
+	if (facts->n_clients > 0)
+		to->hub = encode_hub(facts, arena);
 	encode_paths(facts, to, arena);
 	encode_events(row, to, arena);
 	return to;

@@ -137,6 +137,7 @@ static const struct field_rule {
 	{ FIELD(QueryNode, events), .omitted = true },
 	{ FIELD(QueryNode, more_events_age_ms), .omitted = true },
 	{ FIELD(QueryNode, weave_stage), .omitted = true },
+	{ FIELD(QueryNode, hub), .omitted = true },
 	{ FIELD(QueryNode, weave_pods), .omitted = true },
 	{ FIELD(Target, state), .code_name = target_state_name },
 	{ FIELD(Trace, verdict), .code_name = trace_verdict_name },

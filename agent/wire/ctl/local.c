@@ -335,7 +335,7 @@ static int decode_command(struct decoding *d, ProtobufCBinaryData from)
 		       &d->why))
 		return reject(d, "the command cannot be read", d->why.text);
 	if (command->op == COMMAND_RECLAIM ||
-	    (command->op >= COMMAND_ROLE && command->op <= COMMAND_REVOKE))
+	    (command->op >= COMMAND_ROLE && command->op <= COMMAND_ACCESS))
 		return 0;
 	return reject(d, "this agent does not know the command",
 		      "agent and client should have the same version");
@@ -417,6 +417,7 @@ static int decode_explain(struct decoding *d, enum request_type type,
 
 SAME_NUMBER(QUERY_OF_STATE, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE);
 SAME_NUMBER(QUERY_OF_EVENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS);
+SAME_NUMBER(QUERY_OF_CLIENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__CLIENTS);
 
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
@@ -425,7 +426,7 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	unsigned topic = (unsigned)from->topic;
 
 	d->ret->request.type = REQUEST_QUERY;
-	if (topic < QUERY_OF_STATE || topic > QUERY_OF_EVENTS)
+	if (topic < QUERY_OF_STATE || topic > QUERY_OF_CLIENTS)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
 	if (*from->measure &&
 	    !protobuf_decode_text(from->measure, "the name", node, NAME_LEN_MAX, &d->why))

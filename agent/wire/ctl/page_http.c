@@ -95,6 +95,7 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 			: bytes_are(path, "/nodes.json")      ? PAGE_NODES
 			: request.outline                     ? PAGE_NODES
 			: bytes_are(path, "/containers.json") ? PAGE_CONTAINERS
+			: bytes_are(path, "/access.json")     ? PAGE_ACCESS
 			: bytes_are(path, "/events.json")     ? PAGE_EVENTS
 							      : PAGE_NOTHING;
 	/* Another host reaches /metrics only if the operator has opened it, and may use any

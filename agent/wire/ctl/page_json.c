@@ -116,6 +116,7 @@ const char *page_json_status(const struct answer *answer, struct arena *arena)
 	JSON_FIELD(json, status, names);
 	JSON_FIELD(json, status, more_faults);
 	JSON_FIELD(cJSON_AddObjectToObject(json, "encryption"), status->encryption, rule);
+	json_u64(json, "n_access", status->n_clients + status->n_routes + status->n_multicast);
 	json_u64(json, "n_warnings", status->n_warnings); /* their texts may name pods */
 	json_text(json, "query", progress_of(answer->query));
 	cJSON_AddItemToObject(json, "verdict", fault_of(status->verdict));
@@ -309,6 +310,19 @@ const char *page_json_events(const struct event_ring *event_ring, int64_t offset
 		cJSON_AddItemToArray(events, event);
 		n++;
 	}
+	return print_tree(json, arena);
+}
+
+const char *page_json_access(const struct answer *answer, struct arena *arena)
+{
+	const Weft__Local__Status *status = answer->status;
+	cJSON *json = cJSON_CreateObject();
+	struct list multicast = { cJSON_AddArrayToObject(json, "multicast") };
+
+	JSON_FIELD(json, status, clients);
+	JSON_FIELD(json, status, routes);
+	for (size_t i = 0; i < status->n_multicast && has_room(&multicast); i++)
+		add_item(&multicast, json_of(&status->multicast[i]->base));
 	return print_tree(json, arena);
 }
 

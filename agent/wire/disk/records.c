@@ -210,6 +210,15 @@ static void code_caps(struct codec *c, struct record_pod *pod)
 	caps->ports = ports;
 }
 
+/* They fill the rest of the record. */
+static void code_groups(struct codec *c, struct record_pod *pod)
+{
+	if (c->r)
+		pod->n_groups = c->r->left / sizeof(pod->groups[0]);
+	for (size_t i = 0; i < pod->n_groups && require(c, i < POD_GROUPS_MAX); i++)
+		NUMBER(c, pod->groups[i], 4);
+}
+
 static void code_pod(struct codec *c, struct record_pod *pod, enum record_type type)
 {
 	code_string(c, pod->container_id, sizeof(pod->container_id));
@@ -228,6 +237,7 @@ static void code_pod(struct codec *c, struct record_pod *pod, enum record_type t
 	pod->identity = code_blob(c, pod->identity);
 	BYTES(c, pod->prefix6.b);
 	code_caps(c, pod);
+	code_groups(c, pod);
 }
 
 static void code_token(struct codec *c, struct record_token *token)

@@ -639,6 +639,14 @@ static const struct pb_field query_event_fields[] = {
 static const struct pb_table query_event_table = { &weft__peer__query_event__descriptor,
 						   FIELDS(query_event_fields) };
 
+#define HANDSHAKE Weft__Peer__Handshake, struct client_handshake
+static const struct pb_field handshake_fields[] = {
+	{ FIELD(HANDSHAKE, ip, ip), PB_NUMBER },
+	{ FIELD(HANDSHAKE, at_s, at_s), PB_NUMBER },
+};
+static const struct pb_table handshake_table = { &weft__peer__handshake__descriptor,
+						 FIELDS(handshake_fields) };
+
 #define QUERY_BODY Weft__Peer__QueryBody, struct query_facts
 static const struct pb_field query_body_fields[] = {
 	{ FIELD(QUERY_BODY, state, state), PB_NUMBER },
@@ -651,6 +659,10 @@ static const struct pb_field query_body_fields[] = {
 	{ FIELD(QUERY_BODY, addresses_free, addresses_free), PB_NUMBER },
 	{ FIELD(QUERY_BODY, weave_stage, weave_stage), PB_NUMBER },
 	{ FIELD(QUERY_BODY, weave_pods, weave_pods), PB_NUMBER },
+	{ FIELD(QUERY_BODY, hub_key, hub_key), PB_BYTES_OR_NONE },
+	{ FIELD(QUERY_BODY, has_names, has_names), PB_BOOL },
+	{ FIELD(QUERY_BODY, hub, hub), PB_ENDPOINT },
+	{ LIST(QUERY_BODY, clients, clients, n_clients), PB_MESSAGE, .table = &handshake_table },
 	{ LIST(QUERY_BODY, events, events, n_events), PB_MESSAGE, .table = &query_event_table },
 	{ FIELD(QUERY_BODY, more_events_age_ms, more_events_age_ms), PB_LENIENT, .max = AGE_MAX_MS,
 	  .fallback = AGE_MAX_MS },

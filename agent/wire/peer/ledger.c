@@ -141,6 +141,29 @@ static const struct pb_field revoke_fields[] = {
 static const struct pb_table revoke_table = { &weft__peer__revoke__descriptor,
 					      FIELDS(revoke_fields) };
 
+#define ENTRY Weft__Peer__AccessEntry, struct access_entry
+static const struct pb_field entry_fields[] = {
+	{ FIELD(ENTRY, kind, kind), PB_NUMBER, .max = ACCESS_MULTICAST },
+	{ FIELD(ENTRY, scopes, scopes), PB_TEXT },
+	{ ARRAY(ENTRY, nodes, nodes, n_nodes), PB_UID },
+	{ FIELD(ENTRY, name, name), PB_TEXT },
+	{ FIELD(ENTRY, key, key), PB_BYTES_OR_NONE },
+	{ FIELD(ENTRY, address, address), PB_NUMBER },
+	{ FIELD(ENTRY, prefix, prefix.ip), PB_IP },
+	{ FIELD(ENTRY, prefix_len, prefix.len), PB_NUMBER, .max = 128 },
+	{ FIELD(ENTRY, vni, vni), PB_NUMBER },
+};
+static const struct pb_table entry_table = { &weft__peer__access_entry__descriptor,
+					     FIELDS(entry_fields) };
+
+#define ACCESS Weft__Peer__AccessChange, struct access_change
+static const struct pb_field access_fields[] = {
+	{ FIELD(ACCESS, entry, entry), PB_MESSAGE, .table = &entry_table },
+	{ FIELD(ACCESS, removes, removes), PB_BOOL },
+};
+static const struct pb_table access_table = { &weft__peer__access_change__descriptor,
+					      FIELDS(access_fields) };
+
 #define MOVE Weft__Peer__Move, struct move_leader
 static const struct pb_field move_fields[] = {
 	{ FIELD(MOVE, name, name), PB_TEXT }, /* a node, or a store such as "store:etcd" */
@@ -190,6 +213,7 @@ static const struct {
 	{ COMMAND_ROLE, WEFT__PEER__COMMAND__OP_ROLE, &role_table },
 	{ COMMAND_TOKEN, WEFT__PEER__COMMAND__OP_TOKEN, &token_table },
 	{ COMMAND_REVOKE, WEFT__PEER__COMMAND__OP_REVOKE, &revoke_table },
+	{ COMMAND_ACCESS, WEFT__PEER__COMMAND__OP_ACCESS, &access_table },
 	{ COMMAND_MOVE, WEFT__PEER__COMMAND__OP_MOVE, &move_table },
 	{ COMMAND_LEADER, WEFT__PEER__COMMAND__OP_LEADER },
 	{ COMMAND_LEAVE, WEFT__PEER__COMMAND__OP_LEAVE },
@@ -297,6 +321,7 @@ static const struct pb_field config_fields[] = {
 	{ LIST(CONFIG, promotions, promotions, n_promotions), PB_MESSAGE,
 	  .table = &promotion_table },
 	{ LIST(CONFIG, tokens, tokens, n_tokens), PB_MESSAGE, .table = &token_table },
+	{ LIST(CONFIG, access, access, n_access), PB_MESSAGE, .table = &entry_table },
 	{ FIELD(CONFIG, changed, changed), PB_NUMBER },
 };
 

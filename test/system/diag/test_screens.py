@@ -23,7 +23,7 @@ SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "
            "events", "events --all", "doctor -v", "test {node}", "trace {pod}1 {pod}2", "test",
            "who {pod}2", "policy", "policy list", "policy explain {pod}1 {pod}2 80", "config",
            "set", "reload", "secret", "ipam", "leader", "migrate", "version", "help", "names",
-           "forget nobody-{node}{node}")
+           "client list", "route list", "multicast list", "forget nobody-{node}{node}")
 # These print one sentence, or a command to paste.
 CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger",
             "promote", "demote", "recover"}
@@ -66,6 +66,14 @@ def test_pods_of_all_nodes_are_listed(cluster):
     assert sorted(rows, key=lambda row: row["pod"]) == [
         {"ip": node.pods["a"].address, "pod": f"{POD}{node.number}", "node": name}
         for node, name in zip(cluster.nodes, NAMES)]
+
+
+def test_route_fits_80_columns(cluster):
+    node, prefix = cluster.nodes[0], "2001:db8:1234:5678::/64"
+    node.weftctl("route", "add", prefix, "via", ",".join(NAMES[1:]), "--namespace=monitoring,shop")
+    text = on_terminal(node, "route list") + on_terminal(node, "status")
+    node.weftctl("route", "remove", prefix)
+    assert long_lines(text) == []
 
 
 def test_no_verb_is_left_out(cluster):

@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from wefttest import policies, wait_until
+from wefttest import access, policies, wait_until
 from wefttest.kube import chart, pods, sample, weft
 from wefttest.kube.kubernetes import WAIT_S
 from wefttest.layout import CONF, TOOLS
@@ -58,6 +58,22 @@ def test_status_says_which_policies_hold(shell, container):
     for said in (shell.type("kubectl weft status --wait 60"),
                  container.node.weftctl("status", "--wait", "60")):
         assert line in " ".join(said.split())
+
+
+def test_namespace_gets_multicast_and_a_route_through_the_machine(shell, app, container):
+    nas = container.node.add_netns("nas")
+    nas.address = "192.168.1.5"
+    container.node.ip("link add lan up type veth peer eth0 netns nas\n"
+                      "addr add 192.168.1.1/24 dev lan")
+    nas.ip(f"addr add {nas.address}/24 dev eth0\nlink set eth0 up")
+    shell.type(f"""kubectl weft route add {access.LAN} via cp --namespace {sample.NAMESPACE}
+                   kubectl weft multicast on -n {sample.NAMESPACE}""")
+    access.wait_source(app.web, nas, "192.168.1.1")
+    with access.join(app.db) as listener, access.join(container) as stranger:
+        access.wait_heard(app.web, listener)
+        access.assert_each_hears_once(app.web, [listener])
+        assert access.drain(stranger) == []
+    shell.type(f"kubectl weft route remove {access.LAN}")
 
 
 def test_policies_of_kubectl_guard_only_pods(kube, app, container):

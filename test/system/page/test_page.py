@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from wefttest import Cluster, metrics, wait_until, web
+from wefttest.access import join
 from wefttest.names import add_container
 from wefttest.page import made_up
 from wefttest.page.browser import DESKTOP, PHONE, WIRE_MAX, Browser, need_chromium
@@ -86,8 +87,10 @@ class TestTour:
 @pytest.fixture
 def show(browser):
     """show(size, screen, mark) opens the page of a made-up cluster. It must stay at its server."""
-    def open_page(size, screen, mark="", containers=None):
-        server.documents = made_up.cluster(size, mark) | {"containers": containers}
+    def open_page(size, screen, mark="", containers=None, access=None):
+        server.documents = made_up.cluster(size, mark) | {"containers": containers,
+                                                          "access": access}
+        server.documents["status"]["n_access"] = len(access or ())
         server.documents["status"]["names"] = bool(containers)
         browser.screen(screen, "dark")
         browser.open(server.url)
@@ -139,6 +142,23 @@ def test_containers_are_shown_as_a_real_agent_lists_them(browser, show):
             "portMappings": [{"hostPort": 8080, "containerPort": 80}]})
         show(5, DESKTOP, containers=wait_until(listed, 30, "the container"))
     browser.wait_text("#containers", f"shop\tshop-db-1, db\t{db.address}\tn1\t8080")
+
+
+def test_routes_and_groups_are_shown_as_a_real_agent_lists_them(browser, show):
+    """The client is made up, because this kernel may lack WireGuard."""
+    with Cluster(2, [metrics.OPEN, "--names=on"]) as cluster:
+        n1, n2 = cluster.nodes
+        n1.weftctl("route", "add", "192.168.1.0/24", "via", "n2,n1", "--network=shop")
+        n1.weftctl("multicast", "on", "--network=shop")
+        with join(add_container(n1, "web", "shop")):
+            cluster.power_off(n2)
+            n1.agent.wait_warning("gateway-down")
+            document = json.loads(web.get(n1, "/access.json").body)
+    laptop = {"name": "laptop", "address": "10.32.1.2", "node": "n1", "networks": "shop"}
+    show(5, DESKTOP, access=document | {"clients": [laptop]})
+    for row in ("laptop, 10.32.1.2\tshop\ton n1", "through n1; n2 is down", "shop\t1 joined"):
+        browser.wait_text("#access", row)
+    browser.save_screenshot("access")
 
 
 def test_markup_in_names_and_texts_stays_text(browser, show):

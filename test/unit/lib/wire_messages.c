@@ -496,6 +496,7 @@ static bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_TOKEN:
 	case COMMAND_REVOKE:
 	case COMMAND_MOVE:
+	case COMMAND_ACCESS:
 	case COMMAND_LEAVE:
 		break;
 	}

@@ -27,6 +27,7 @@ CI_NEEDS = {
 }
 # Slow tests need all of the above, and these.
 SLOW_NEEDS = {
+    "access": [("multicast",)],
     "admin": [("etcd",)],
     "bench": [("vm page",), ("kube", "test/tools/build-kube --peers"),
               ("podman", "test/tools/build-runtimes")],
@@ -49,8 +50,8 @@ SLOW_NEEDS = {
     "vm": [("vm deb cross vagrantfile",)],
 }
 # With --long, these suites run sanitized agents, except for the tests marked `release`.
-SANITIZED_IF_LONG = {"admin", "daemon", "dataplane", "diag", "doctor", "firewall", "ipam", "leader",
-                     "member", "pod", "policy", "route", "ruleset", "status", "weave"}
+SANITIZED_IF_LONG = {"access", "admin", "daemon", "dataplane", "diag", "doctor", "firewall", "ipam",
+                     "leader", "member", "pod", "policy", "route", "ruleset", "status", "weave"}
 
 
 def of(path):

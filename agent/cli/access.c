@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the verbs for clients, routes and multicast share. */
+#include "cli/cli.h"
+#include "cli/print.h"
+#include "core/ledger/ledger.h"
+
+static void add_scopes(const struct call *call, struct access_entry *entry, const char *option,
+		       const char *list, const char *prefix)
+{
+	for (char *rest = arena_strdup(call->arena, list), *name; (name = strsep(&rest, ","));) {
+		struct access_entry one = { 0 };
+		size_t len = strlen(entry->scopes), room = sizeof(entry->scopes) - len;
+
+		if (!text_is_node_name(name, ACCESS_NAME_MAX))
+			die(call, EXIT_USAGE, "--%s %.80s: expected names with commas between them",
+			    option, list);
+		snprintf(one.scopes, sizeof(one.scopes), "%s%s", prefix, name);
+		if (!entries_share_scope(entry, &one) &&
+		    snprintf(entry->scopes + len, room, "%s%s", len ? "," : "", one.scopes) >=
+			    (int)room)
+			die(call, EXIT_USAGE, "the names may have %d characters in all",
+			    NAME_LEN_MAX);
+	}
+}
+
+void access_read_scopes(const struct call *call, struct access_entry *entry)
+{
+	for (size_t i = 0; i < call->networks.n; i++)
+		add_scopes(call, entry, "network", call->networks.items[i], "");
+	if (call->ns)
+		add_scopes(call, entry, "namespace", call->ns, SCOPE_NAMESPACE);
+	if (!*entry->scopes)
+		die(call, EXIT_USAGE, "'%s' needs --network NAME%s", call->verb->name,
+		    entry->kind == ACCESS_CLIENT ? "; 'weftctl names' lists the networks"
+						 : ", or --namespace NAME in Kubernetes");
+}
+
+/* Compose puts the project's name before a network's, so a wrong name is a likely mistake. */
+void access_note_empty_networks(const struct call *call, const struct access_entry *entry)
+{
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+	char scope[NAME_LEN_MAX + 1];
+
+	if (!status->names || call->json)
+		return;
+	status = client_ask_status(call, WITH_CONTAINERS);
+	for (const char *list = entry->scopes; access_next_scope(&list, scope);) {
+		bool is_used = begins_with(scope, SCOPE_NAMESPACE);
+		const char *advice = "see 'weftctl names'";
+
+		for (size_t i = 0; i < status->n_containers; i++) {
+			const char *network = status->containers[i]->network;
+
+			is_used |= strcmp(network, scope) == 0;
+			if (strstr(network, scope))
+				advice = arena_printf(call->arena, "did you mean %s?", network);
+		}
+		if (!is_used)
+			show_error("no container is on the network %s yet; %s", scope, advice);
+	}
+}
+
+struct uid access_find_node(const struct call *call, const struct rows *rows, const char *name)
+{
+	for (size_t i = 0; i < rows->n_peers; i++)
+		if (rows->peers[i].status == PEER_ATTACHED &&
+		    strcmp(rows->peers[i].name, name) == 0)
+			return rows->peers[i].uid;
+	die(call, EXIT_FAILED, "the cluster has no node '%.80s'; see 'weftctl peers'", name);
+}
+
+void access_add(const struct call *call, const struct access_entry *entry)
+{
+	ledger_send(call, &(struct command){ .op = COMMAND_ACCESS, .access = { *entry } });
+}
+
+void access_remove(const struct call *call, const struct access_entry *entry)
+{
+	ledger_send(call, &(struct command){ .op = COMMAND_ACCESS, .access = { *entry, true } });
+}
+
+/* A laptop at home must go on using its LAN directly, and wg-quick cannot even start beside an
+ * equal route. So a private LAN is listed one bit wider, which makes the laptop's own route the
+ * more specific. */
+const char *access_allowed_ips(struct arena *arena, struct ip_prefix route)
+{
+	uint32_t ip = ip_to4(&route.ip);
+	bool is_private = ip >> 24 == 10 || ip >> 20 == 0xac1 || ip >> 16 == 0xc0a8;
+
+	if ((is_private && route.len > 16 && route.len < 32) || route.len == 64) {
+		route.len--;
+		route.ip = ip_prefix_first(route);
+	}
+	return arena_printf(arena, "%s/%u", text_ip(TEXT_BUF(IP), route.ip.b, route.ip.len),
+			    route.len);
+}
+
+void access_print_status(struct arena *arena, const Weft__Local__Status *status)
+{
+	struct client_query_names clients = { 0 };
+	const char *routes = NULL, *scopes = NULL;
+
+	for (size_t i = 0; i < status->n_clients; i++)
+		client_query_names_add(&clients, status->clients[i]->name);
+	for (size_t i = 0; i < status->n_routes; i++) {
+		const Weft__Local__Route *route = status->routes[i];
+
+		routes = print_list_add(arena, routes, "%s %s%s", route->prefix,
+					*route->through ? "through " : "without a gateway",
+					route->through);
+	}
+	for (size_t i = 0; i < status->n_multicast; i++) {
+		const Weft__Local__Multicast *multicast = status->multicast[i];
+
+		scopes = print_list_add(arena, scopes, "%s (%zu group%s)", multicast->scope,
+					multicast->n_groups, plural(multicast->n_groups));
+	}
+	if (clients.n > 0)
+		print_paragraph("clients", "%s",
+				client_query_names_text(TEXT_BUF(NAMES), &clients));
+	if (routes)
+		print_paragraph("routes", "%s", routes);
+	if (scopes)
+		print_paragraph("multicast", "%s", scopes);
+}

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verbs for multicast. */
+#include "cli/cli.h"
+#include "cli/print.h"
+
+#define SCOPE_OPTIONS                                            \
+	"  --network NAME  for the containers of this network\n" \
+	"  --namespace NS  for the pods of this Kubernetes namespace\n"
+
+static enum exit_status run_switch(const struct call *call)
+{
+	struct access_entry all = { ACCESS_MULTICAST }, one = all;
+	bool is_on = call->verb == &verb_multicast_on;
+
+	access_read_scopes(call, &all);
+	for (const char *list = all.scopes; access_next_scope(&list, one.scopes);) {
+		(is_on ? access_add : access_remove)(call, &one);
+		if (!call->json)
+			show_line("multicast is %s for %s", is_on ? "on" : "off", one.scopes);
+	}
+	if (call->json)
+		json_end(call, json_with(is_on ? "on" : "off", all.scopes));
+	if (is_on)
+		access_note_empty_networks(call, &all);
+	return EXIT_OK;
+}
+
+const struct verb verb_multicast_on = {
+	.name = "multicast on",
+	.options = { "network", "namespace" },
+	.summary = "carry multicast within a network or a namespace",
+	.help = "Run it on a manager. Running containers need no restart.\n\n" SCOPE_OPTIONS,
+	.run = run_switch,
+};
+
+const struct verb verb_multicast_off = {
+	.name = "multicast off",
+	.options = { "network", "namespace" },
+	.summary = "stop carrying it",
+	.help = "Run it on a manager.\n\n" SCOPE_OPTIONS,
+	.run = run_switch,
+};
+
+static void add_row(struct table *table, const char *scope, const char *group, uint32_t listeners)
+{
+	print_table_cell(table, "FOR", "%s", scope);
+	print_table_cell(table, "GROUP", "%s", group);
+	print_table_cell(table, ">LISTENERS", "%u", listeners);
+}
+
+static void add_rows(struct table *table, const Weft__Local__Multicast *multicast)
+{
+	if (multicast->n_groups == 0)
+		add_row(table, multicast->scope, "-", 0);
+	for (size_t i = 0; i < multicast->n_groups; i++)
+		add_row(table, multicast->scope, multicast->groups[i]->address,
+			multicast->groups[i]->listeners);
+}
+
+static enum exit_status run_list(const struct call *call)
+{
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+	struct table table = { call->arena };
+
+	if (call->json) {
+		json_end(call, JSON_FIELD(cJSON_CreateObject(), status, multicast));
+	} else if (status->n_multicast == 0) {
+		show_line("multicast is off; see 'weftctl multicast on --help'");
+	} else {
+		for (size_t i = 0; i < status->n_multicast; i++)
+			add_rows(&table, status->multicast[i]);
+		print_table_end(&table);
+	}
+	return EXIT_OK;
+}
+
+const struct verb verb_multicast_list = {
+	.name = "multicast list",
+	.summary = "show the groups, and how many pods have joined each",
+	.help = "It counts the pods of all nodes, for the first 64 groups of each network.\n",
+	.run = run_list,
+};

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verbs for routes through a node. */
+#include "cli/cli.h"
+#include "cli/print.h"
+#include "core/ledger/ledger.h"
+
+static struct access_entry read_prefix(const struct call *call)
+{
+	struct ip_prefix prefix = { 0 };
+	struct ip first;
+
+	if (text_parse_ip(call->arg, prefix.ip.b, &prefix.ip.len))
+		prefix = ip_prefix_of_host(prefix.ip);
+	else if (!text_parse_network(call->arg, prefix.ip.b, &prefix.ip.len, &prefix.len))
+		die(call, EXIT_USAGE, "expected a prefix like 192.168.1.0/24, got '%.80s'",
+		    call->arg);
+	first = ip_prefix_first(prefix);
+	if (!ip_eq(&first, &prefix.ip))
+		die(call, EXIT_USAGE, "%s has host bits; did you mean %s/%u?", call->arg,
+		    text_ip(TEXT_BUF(IP), first.b, first.len), prefix.len);
+	return (struct access_entry){ ACCESS_ROUTE, .prefix = prefix };
+}
+
+static void read_gateways(const struct call *call, const struct rows *rows,
+			  struct access_entry *route)
+{
+	for (char *rest = arena_strdup(call->arena, call->args[2]), *name;
+	     (name = strsep(&rest, ","));) {
+		struct uid node = access_find_node(call, rows, name);
+
+		if (route->n_nodes == ACCESS_GATEWAYS_MAX || access_has_node(route, &node))
+			die(call, EXIT_USAGE, "name up to %d gateways, each once",
+			    ACCESS_GATEWAYS_MAX);
+		route->nodes[route->n_nodes++] = node;
+	}
+}
+
+/* WireGuard has no way to tell a client of a new route. */
+static void advise_clients(const struct call *call, const struct ledger_config *before,
+			   const struct access_entry *route)
+{
+	const struct access_entry *old = entries_find(before, route);
+	struct client_query_names clients = { 0 };
+
+	FOR_EACH_ENTRY (client, before)
+		if (client->kind == ACCESS_CLIENT && entries_share_scope(client, route) &&
+		    !(old && entries_share_scope(client, old)))
+			client_query_names_add(&clients, client->name);
+	if (clients.n > 0)
+		show_sentence("to use it from %s, append %s to AllowedIPs there",
+			      client_query_names_text(TEXT_BUF(NAMES), &clients),
+			      access_allowed_ips(call->arena, route->prefix));
+}
+
+static void name_losers(const struct access_entry *old, const struct access_entry *route)
+{
+	struct access_entry one = { 0 };
+
+	for (const char *list = old ? old->scopes : ""; access_next_scope(&list, one.scopes);)
+		if (!entries_share_scope(&one, route))
+			show_sentence("it is no longer open to %s", one.scopes);
+}
+
+static enum exit_status run_add(const struct call *call)
+{
+	struct access_entry route = read_prefix(call);
+	struct rows rows;
+
+	if (strcmp(call->args[1], "via") != 0)
+		die(call, EXIT_USAGE, "usage: weftctl route add %s --network NAME",
+		    call->verb->arg);
+	access_read_scopes(call, &route);
+	rows = ledger_fetch(call);
+	read_gateways(call, &rows, &route);
+	if (route.prefix.ip.len == 16 && !*client_ask_status(call, 0)->range6)
+		die(call, EXIT_FAILED, "pods have no IPv6 here: set WEFT_FAMILIES=v4,v6 first");
+	access_add(call, &route);
+	if (call->json) {
+		json_end(call, json_with("added", call->arg));
+		return EXIT_OK;
+	}
+	show_sentence("%s is open to %s through %s", call->arg, route.scopes, call->args[2]);
+	name_losers(entries_find(rows.config, &route), &route);
+	advise_clients(call, rows.config, &route);
+	access_note_empty_networks(call, &route);
+	return EXIT_OK;
+}
+
+const struct verb verb_route_add = {
+	.name = "route add",
+	.arg = "PREFIX via NODES",
+	.options = { "network", "namespace" },
+	.summary = "open a LAN behind a node to containers and clients",
+	.help = "Run it on a manager. Packets for the prefix go to the first of these nodes that\n"
+		"answers, and leave it with its address. A route with the same prefix is\n"
+		"replaced. Write commas between several nodes, networks or namespaces.\n\n"
+		"  --network NAME  the containers and clients of this network may use the route\n"
+		"  --namespace NS  the pods of this Kubernetes namespace may use it\n",
+	.run = run_add,
+};
+
+static void add_row(struct table *table, const Weft__Local__Route *route)
+{
+	const char *via = NULL;
+
+	for (size_t i = 0; i < route->n_gateways; i++)
+		via = print_list_add(table->arena, via, "%s%s", route->gateways[i]->node,
+				     route->gateways[i]->down ? " (down)" : "");
+	print_table_cell(table, "PREFIX", "%s", route->prefix);
+	print_table_cell(table, "VIA", "%s", via ?: "-");
+	print_table_cell(table, "FOR", "%s", route->scopes);
+	print_table_cell(table, "STATE", "%s%s", *route->through ? "through " : "no gateway",
+			 route->through)
+		->colour = *route->through ? SHOW_PLAIN : SHOW_BAD;
+}
+
+static enum exit_status run_list(const struct call *call)
+{
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+	struct table table = { call->arena };
+
+	if (call->json) {
+		json_end(call, JSON_FIELD(cJSON_CreateObject(), status, routes));
+	} else if (status->n_routes == 0) {
+		show_line("there are no routes; see 'weftctl route add --help'");
+	} else {
+		for (size_t i = 0; i < status->n_routes; i++)
+			add_row(&table, status->routes[i]);
+		print_table_end(&table);
+	}
+	return EXIT_OK;
+}
+
+const struct verb verb_route_list = {
+	.name = "route list",
+	.summary = "show the routes and their gateways",
+	.help = "Each node chooses among the gateways by itself. This shows this node's choice.\n",
+	.run = run_list,
+};
+
+static enum exit_status run_remove(const struct call *call)
+{
+	struct access_entry route = read_prefix(call);
+
+	access_remove(call, &route);
+	if (call->json)
+		json_end(call, json_with("removed", call->arg));
+	else
+		show_line("the route to %s is removed", call->arg);
+	return EXIT_OK;
+}
+
+const struct verb verb_route_remove = {
+	.name = "route remove",
+	.arg = "PREFIX",
+	.summary = "remove a route",
+	.help = "Run it on a manager. Packets for the prefix then leave through their own node.\n",
+	.run = run_remove,
+};

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What core.c calls: the set-up and the end of access/, and its share of each step. */
+#include "core/access/private.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+
+/* The features' timeouts are all of several seconds, so one slow tick serves them. */
+enum { TICK_MS = 1000 };
+
+void access_init(struct access_ctx *ctx, struct policy_ctx *policy)
+{
+	ctx->node = policy->node;
+	ctx->ipam = policy->ipam;
+	ctx->route = policy->route;
+	ctx->pod = policy->pod;
+	ctx->policy = policy;
+	ctx->out = policy->out;
+	ctx->settings = policy->settings;
+	ctx->view = policy->view;
+	arena_init(&ctx->arena, ARENA_UNLIMITED);
+}
+
+void access_done(struct access_ctx *ctx)
+{
+	arena_done(&ctx->arena);
+	free(ctx->report);
+	free(ctx->gateways);
+}
+
+void access_reported(struct access_ctx *ctx, const struct access_report *report)
+{
+	free(ctx->report);
+	ctx->report = xmemdup(report, sizeof(*report));
+}
+
+/* The first ledger is always followed, because the last agent may have left something. */
+static bool has_work(const struct access_ctx *ctx)
+{
+	if (!ctx->route->forwarding.peers_known || ctx->settings->gossip_only)
+		return false;
+	return ctx->view->config.n_access > 0 || !ctx->is_idle;
+}
+
+static uint64_t local_version_of(const struct access_ctx *ctx)
+{
+	return ctx->view->config.changed + names_local_version(ctx->policy);
+}
+
+static void build_want(struct access_ctx *ctx, bool is_complete)
+{
+	arena_reset(&ctx->arena);
+	ctx->want = (struct want_access){
+		.serial = ctx->want.serial + 1,
+		.is_complete = is_complete,
+		.range = ctx->settings->range,
+		.prefix6 = ctx->ipam->ipv6.prefix,
+		.overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks),
+	};
+	clients_want(ctx);
+	routes_want(ctx);
+	multicast_want(ctx);
+	ctx->local_version = local_version_of(ctx);
+	ctx->remote_version = names_version(ctx->policy);
+	ctx->built_at = ctx->out->now;
+}
+
+static struct instant remote_change_due(const struct access_ctx *ctx)
+{
+	return ctx->remote_version == names_version(ctx->policy)
+		       ? instant_never()
+		       : instant_add_ms(ctx->built_at, ACCESS_PAUSE_MS);
+}
+
+/* A local change is followed at once, so that a new pod has its routes before its first packet. */
+void access_run(struct access_ctx *ctx)
+{
+	const struct pods *pods = &ctx->ipam->pods;
+	bool is_complete;
+
+	if (!has_work(ctx))
+		return;
+	if (ctx->view->config.n_access > 0)
+		(void)slices_demand(ctx->policy, 0);
+	is_complete = ctx->want.is_complete || names_are_relearnt(ctx->policy);
+	clients_run(ctx);
+	multicast_run(ctx);
+	if (routes_run(ctx) || ctx->local_version != local_version_of(ctx) ||
+	    is_complete != ctx->want.is_complete ||
+	    instant_reached(ctx->out->now, remote_change_due(ctx)))
+		build_want(ctx, is_complete);
+	ctx->is_idle = ctx->view->config.n_access == 0 && !ctx->has_new_groups &&
+		       !pods_have_clients(pods);
+}
+
+struct instant access_deadline(const struct access_ctx *ctx)
+{
+	struct instant at = instant_add_ms(ctx->out->now, TICK_MS);
+
+	if (!has_work(ctx))
+		return instant_never();
+	if (ctx->has_new_groups)
+		at = instant_min(at, ctx->announce_at);
+	return instant_min(at,
+			   instant_max(remote_change_due(ctx), instant_add_ms(ctx->out->now, 1)));
+}

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps one pod for each WireGuard client that the ledger gives to this node. Such a pod has a host
+ * veth, a record and labels like any other, so policies, names and diagnosis need not know of
+ * clients. Only its runtime is missing: this file attaches and detaches it.
+ */
+#include "core/access/private.h"
+
+#include <sodium/crypto_scalarmult.h>
+
+#include "base/siphash.h"
+#include "core/api/query_result.h"
+
+#define CLIENT_IFNAME "wg"
+
+enum { RETRY_MS = 2000 };
+
+static bool is_our_client(const struct access_ctx *ctx, const struct access_entry *entry)
+{
+	return entry->kind == ACCESS_CLIENT && access_has_node(entry, &ctx->settings->uid) &&
+	       blocks_of_ip(&ctx->ipam->blocks, entry->address);
+}
+
+void clients_reserve_blocks(struct access_ctx *ctx)
+{
+	struct blocks *blocks = &ctx->ipam->blocks;
+
+	for (size_t i = 0; i < blocks->n; i++)
+		blocks->own[i]->is_for_clients = false;
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (is_our_client(ctx, entry))
+			blocks_of_ip(blocks, entry->address)->is_for_clients = true;
+}
+
+/* ---- their pods */
+
+static struct bytes identity_of(struct access_ctx *ctx, const struct access_entry *client)
+{
+	struct label labels[3 + NAME_LEN_MAX];
+	char network[NAME_LEN_MAX + 1];
+	size_t n = 0;
+
+	for (const char *list = client->scopes; access_next_scope(&list, network);) {
+		if (n == 0)
+			labels[n++] =
+				(struct label){ LABEL_NETWORK, out_text(ctx->out, "%s", network) };
+		labels[n++] = (struct label){ out_text(ctx->out, LABEL_MEMBER "%s", network), "" };
+	}
+	labels[n++] = (struct label){ out_text(ctx->out, LABEL_NAME "%s", client->name), "" };
+	labels[n++] = (struct label){ LABEL_CLIENT, "" };
+	return identity_pack(&(struct pod_identity){ DEFAULT_NAMESPACE, { n, labels } },
+			     &ctx->out->arena);
+}
+
+/* Tells a client from an earlier one with the same name, and from a pod that was adopted. */
+static uint64_t number_of(const struct access_entry *client)
+{
+	return siphash24(client->key.b, client->scopes, strlen(client->scopes)) | 1;
+}
+
+static struct pod *pod_of(const struct access_ctx *ctx, const struct access_entry *client)
+{
+	char id[sizeof(CLIENT_ID) + ACCESS_NAME_MAX] = CLIENT_ID;
+
+	memcpy(id + strlen(CLIENT_ID), client->name, strlen(client->name));
+	return pods_find(&ctx->ipam->pods, id, CLIENT_IFNAME);
+}
+
+static bool is_wanted(const struct access_ctx *ctx, const struct pod *pod)
+{
+	const struct access_entry *client = entries_client_at(&ctx->view->config, pod->ip);
+
+	return client && is_our_client(ctx, client) && pod_of(ctx, client) == pod &&
+	       pod->number == number_of(client);
+}
+
+static bool attach_client(struct access_ctx *ctx, const struct access_entry *client)
+{
+	struct record_pod record = {
+		.container_id = CLIENT_ID,
+		.ifname = CLIENT_IFNAME,
+		.ip = client->address,
+		.prefix6 = ipv6_for_new_pod(ctx->ipam),
+		.number = number_of(client),
+		.mtu = CLIENT_MTU,
+		.made_at_s = ctx->out->wall_s,
+		.caps = { .network = CLIENT_ID, .mac = pod_host_mac() },
+	};
+
+	if (!enforce_admits(ctx->policy, true, &(struct answer){ 0 }) ||
+	    !blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, client->address))
+		return false;
+	memcpy(record.container_id + strlen(CLIENT_ID), client->name, sizeof(client->name));
+	memcpy(record.pod, client->name, sizeof(client->name));
+	record.identity = identity_of(ctx, client);
+	lifecycle_record(ctx->pod, &record, 0);
+	return true;
+}
+
+/* A kernel that refuses a veth must not cause a busy loop, so only a new ledger ends the pause. */
+void clients_run(struct access_ctx *ctx)
+{
+	bool has_tried = false;
+
+	if (ctx->clients_version == ctx->view->config.changed &&
+	    !instant_reached(ctx->out->now, ctx->retry_clients_at))
+		return;
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
+		struct pod *pod = ctx->ipam->pods.items[i];
+
+		if (pod->state == POD_UP && pod_is_client(pod) &&
+		    (!pod->has_veth || !is_wanted(ctx, pod))) {
+			lifecycle_detach(ctx->pod, pod);
+			has_tried = true;
+		}
+	}
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (is_our_client(ctx, entry) && !pod_of(ctx, entry) && attach_client(ctx, entry))
+			has_tried = true;
+	ctx->clients_version = ctx->view->config.changed;
+	ctx->retry_clients_at =
+		instant_add_ms(ctx->out->now, has_tried ? RETRY_MS : ACCESS_PAUSE_MS);
+}
+
+/* ---- their device */
+
+static uint16_t hub_port(const struct access_ctx *ctx)
+{
+	return probe_port_beside(ctx->settings->wg_port);
+}
+
+/* Clients' files name this key, so unlike that of weft-wg it must last as long as the node. */
+static void derive_hub_key(const struct access_ctx *ctx, uint8_t ret[static 32])
+{
+	static const uint8_t purpose[] = "weft clients' hub 1";
+	const struct sign_key *own = &ctx->settings->sign_key;
+
+	crypto_generichash(ret, 32, purpose, sizeof(purpose), own->seed, sizeof(own->seed));
+}
+
+static struct want_client want_client(struct access_ctx *ctx, const struct access_entry *client,
+				      const struct pod *pod)
+{
+	const struct ledger_config *config = &ctx->view->config;
+	struct ip_prefix *routes = arena_array(&ctx->arena, config->n_access, sizeof(*routes));
+	struct want_client want = { .ip = pod->ip, .key = client->key, .routes = routes };
+
+	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == ACCESS_ROUTE && entries_share_scope(entry, client))
+			routes[want.n_routes++] = entry->prefix;
+	return want;
+}
+
+void clients_want(struct access_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view->config;
+	struct want_client *clients = arena_array(&ctx->arena, config->n_access, sizeof(*clients));
+	struct want_access *want = &ctx->want;
+	struct scope_addresses addresses = { 0 };
+
+	FOR_EACH_ENTRY (entry, config) {
+		const struct pod *pod = is_our_client(ctx, entry) ? pod_of(ctx, entry) : NULL;
+
+		if (pod && is_wanted(ctx, pod) && pod->identity && scope_identity_of(ctx, pod))
+			clients[want->n_clients++] = want_client(ctx, entry, pod);
+	}
+	for (size_t i = 0; i < want->n_clients; i++)
+		*VEC_PUSH(addresses.items, addresses.n, addresses.cap) = clients[i].ip;
+	want->client_addresses = scope_finish_list(&addresses, &ctx->arena);
+	want->clients = clients;
+	want->hub = (struct want_wg_device){ .port = hub_port(ctx), .mtu = CLIENT_MTU };
+	if (want->n_clients > 0)
+		derive_hub_key(ctx, want->hub.secret_key);
+}
+
+/* ---- questions */
+
+void clients_describe(struct access_ctx *ctx, struct query_facts *ret)
+{
+	const struct access_report *report = ctx->report;
+	struct ip outer = endpoint_ip(&ctx->node->outer);
+	uint8_t secret[32];
+
+	if (!report)
+		return;
+	ret->fault = out_text(ctx->out, "%.*s", QUERY_TEXT_MAX, report->error[ACCESS_CLIENT]);
+	ret->n_clients = report->n_handshakes;
+	if (ret->n_clients == 0)
+		return;
+	ret->has_names = ctx->settings->names;
+	ret->clients = report->handshakes;
+	ret->hub = endpoint_at(outer.len ? outer : node_underlay_ip(ctx->node), hub_port(ctx));
+	derive_hub_key(ctx, secret);
+	crypto_scalarmult_base(ret->hub_key.b, secret);
+}
+
+bool clients_refuse(struct access_ctx *ctx, const struct flow *flow)
+{
+	const struct ledger_config *config = &ctx->view->config;
+	struct ip from = flow_end_twin(ctx->policy, &flow->from, 4);
+	struct ip to = flow_end_twin(ctx->policy, &flow->to, 4);
+	const struct access_entry *client = entries_client_at(config, ip_to4(&from));
+
+	if (!client)
+		return false;
+	FOR_EACH_ENTRY (entry, config)
+		if (ip_prefix_has(entry->prefix, &flow->to) && entries_share_scope(entry, client))
+			return false;
+	return !prefix_has(config->range, ip_to4(&to)) ||
+	       ip_to4(&to) % BLOCK_SIZE == BLOCK_NODE_OFFSET;
+}

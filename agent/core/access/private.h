@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* What the files of access/ share. Each *_want() fills its part of ctx->want. */
+#include "base/vec.h"
+#include "core/access/access.h"
+
+/* Other nodes' changes, and pods' joins, are followed at most once in this time. */
+enum { ACCESS_PAUSE_MS = 100 };
+
+/* ---- scope.c */
+
+/* Whether the pod's container is on one of these networks, or in one of these namespaces. */
+bool scope_has_container(const char *scopes, const struct held_identity *identity);
+/* The same for one scope, where each interface of a container counts for its own network only. */
+bool scope_has_interface(const char *scope, const struct held_identity *identity);
+/* Returns NULL unless this local pod has its veth and a known identity. */
+const struct held_identity *scope_identity_of(const struct access_ctx *ctx, const struct pod *pod);
+
+struct scope_addresses {
+	size_t n, cap;
+	uint32_t *items;
+};
+
+/* Sorts the addresses, and moves them into the arena. */
+struct address_list scope_finish_list(struct scope_addresses *addresses, struct arena *arena);
+
+/* ---- the features */
+
+void clients_run(struct access_ctx *ctx);
+void clients_want(struct access_ctx *ctx);
+
+/* Returns true if a gateway has changed. */
+bool routes_run(struct access_ctx *ctx);
+void routes_want(struct access_ctx *ctx);
+
+void multicast_run(struct access_ctx *ctx);
+void multicast_want(struct access_ctx *ctx);

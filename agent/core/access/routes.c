@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses the gateway of each route by this node's own probes, and lists the route's pods. */
+#include "core/access/private.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+
+enum {
+	/* After a start, the probes need so long to tell which gateways answer. */
+	FIRST_VERDICTS_MS = 8000,
+	/* A gateway's kernel forwards while its agent restarts, so the last one gets this long. */
+	RESTART_MS = 15000,
+};
+
+/* From worst to best. */
+enum gateway_health { GATEWAY_DEAD, GATEWAY_JUST_SILENT, GATEWAY_UNTESTED, GATEWAY_ANSWERS };
+
+static int64_t ms_since(const struct access_ctx *ctx, struct instant then)
+{
+	return instant_diff_ms(ctx->out->now, then);
+}
+
+static bool is_starting(const struct access_ctx *ctx)
+{
+	return ms_since(ctx, ctx->node->started_at) < FIRST_VERDICTS_MS;
+}
+
+static enum gateway_health health_of(const struct access_ctx *ctx, const struct uid *gateway)
+{
+	const struct member *member = members_by_uid(&ctx->route->member->members, gateway);
+	const struct path_verdict *path = verdict_find(ctx->route, gateway);
+	enum path_state state = path ? path->state : PATH_UNKNOWN;
+	struct instant silent_since;
+
+	if (!ledger_member(ctx->view, gateway) || state == PATH_UNREACHABLE)
+		return GATEWAY_DEAD;
+	if (uid_eq(gateway, &ctx->settings->uid))
+		return GATEWAY_ANSWERS;
+	if (!member)
+		return is_starting(ctx) ? GATEWAY_UNTESTED : GATEWAY_DEAD;
+	if (state == PATH_SILENT)
+		silent_since = path->since;
+	else if (state == PATH_UNKNOWN && member->suspicion)
+		silent_since = member->since;
+	else
+		return state == PATH_UNKNOWN ? GATEWAY_UNTESTED : GATEWAY_ANSWERS;
+	return ms_since(ctx, silent_since) < RESTART_MS ? GATEWAY_JUST_SILENT : GATEWAY_DEAD;
+}
+
+bool routes_gateway_is_down(const struct access_ctx *ctx, const struct uid *gateway)
+{
+	return health_of(ctx, gateway) < GATEWAY_UNTESTED;
+}
+
+/* A gateway's own pods never use another gateway, so no packet can circle between two. */
+const struct uid *routes_gateway(const struct access_ctx *ctx, const struct access_entry *route,
+				 const struct uid *from)
+{
+	enum gateway_health best = GATEWAY_DEAD;
+	const struct uid *chosen = NULL;
+
+	if (access_has_node(route, from))
+		return from;
+	for (size_t i = 0; i < route->n_nodes; i++) {
+		enum gateway_health health = health_of(ctx, &route->nodes[i]);
+
+		if (health > best) {
+			best = health;
+			chosen = &route->nodes[i];
+		}
+	}
+	return chosen;
+}
+
+/* Whether a gateway that we would prefer may still answer its first probe. */
+static bool is_too_early(const struct access_ctx *ctx, const struct access_entry *route)
+{
+	for (size_t i = 0; is_starting(ctx) && i < route->n_nodes; i++) {
+		enum gateway_health health = health_of(ctx, &route->nodes[i]);
+
+		if (health >= GATEWAY_UNTESTED)
+			return health == GATEWAY_UNTESTED;
+	}
+	return false;
+}
+
+static struct want_gateway choose_gateway(const struct access_ctx *ctx,
+					  const struct access_entry *route)
+{
+	const struct uid *gateway = routes_gateway(ctx, route, &ctx->settings->uid);
+	struct want_gateway want = { route->prefix, GATEWAY_NONE };
+
+	if (gateway == &ctx->settings->uid)
+		want.state = GATEWAY_HERE;
+	else if (is_too_early(ctx, route))
+		want.state = GATEWAY_UNDECIDED;
+	else if (gateway && (want.ip = flow_node_address(ctx->policy, gateway)))
+		want.state = GATEWAY_ELSEWHERE;
+	return want;
+}
+
+static void log_choice(struct access_ctx *ctx, const struct access_entry *route,
+		       enum gateway_state state)
+{
+	const struct uid *gateway = routes_gateway(ctx, route, &ctx->settings->uid);
+
+	if (state == GATEWAY_NONE)
+		out_log(ctx->out, TRACE_WARN, "the %s has no gateway -> its packets are refused",
+			entries_title(TEXT_BUF(ENTRY), route));
+	else if (gateway && state != GATEWAY_UNDECIDED)
+		out_log(ctx->out, TRACE_INFO, "%s -> through %s",
+			entries_title(TEXT_BUF(ENTRY), route), node_name_of(ctx->node, gateway));
+}
+
+/* In a large cluster, only the nodes that use a gateway probe it. */
+static void watch_gateways(struct access_ctx *ctx, const struct access_entry *route, size_t index)
+{
+	bool is_used = index < ctx->want.n_routes && ctx->want.routes[index].pods.n > 0;
+
+	for (size_t i = 0; is_used && peers_are_sampled(ctx->route) && i < route->n_nodes; i++)
+		peers_watch(ctx->route, &route->nodes[i]);
+}
+
+bool routes_run(struct access_ctx *ctx)
+{
+	struct forwarding *forwarding = &ctx->route->forwarding;
+	bool has_changed = false;
+	size_t n = 0;
+
+	FOR_EACH_ENTRY (entry, &ctx->view->config) {
+		struct want_gateway now, *was;
+
+		if (entry->kind != ACCESS_ROUTE)
+			continue;
+		if (!ctx->gateways)
+			ctx->gateways = xcalloc(ACCESS_ENTRIES_MAX, sizeof(*ctx->gateways));
+		watch_gateways(ctx, entry, n);
+		now = choose_gateway(ctx, entry);
+		was = &ctx->gateways[n++];
+		if (ip_prefix_eq(was->prefix, now.prefix) && was->state == now.state &&
+		    was->ip == now.ip)
+			continue;
+		*was = now;
+		has_changed = true;
+		log_choice(ctx, entry, now.state);
+	}
+	if (!has_changed && n == forwarding->n_gateways)
+		return false;
+	forwarding->n_gateways = n;
+	forwarding->gateways = ctx->gateways;
+	route_node_changed(ctx->route);
+	return true;
+}
+
+/* ---- who may use a route */
+
+static bool may_use(const struct access_entry *route, const struct held_identity *identity)
+{
+	return identity && !identity_label(identity, LABEL_INTERNAL) &&
+	       scope_has_container(route->scopes, identity);
+}
+
+const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const struct flow *flow)
+{
+	struct ip from = flow_end_twin(ctx->policy, &flow->from, 4);
+
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->prefix, &flow->to) &&
+		    may_use(entry, acl_identity_at(ctx->policy->policies, ip_to4(&from))))
+			return entry;
+	return NULL;
+}
+
+static struct address_list list_pods(struct access_ctx *ctx, const struct access_entry *route)
+{
+	const struct pods *local = &ctx->ipam->pods;
+	struct scope_addresses found = { 0 };
+
+	if (access_has_node(route, &ctx->settings->uid)) {
+		for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+			if (may_use(route, pod.identity))
+				*VEC_PUSH(found.items, found.n, found.cap) = pod.ip;
+	} else {
+		for (size_t i = 0; i < local->n; i++)
+			if (may_use(route, scope_identity_of(ctx, local->items[i])))
+				*VEC_PUSH(found.items, found.n, found.cap) = local->items[i]->ip;
+	}
+	return scope_finish_list(&found, &ctx->arena);
+}
+
+void routes_want(struct access_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view->config;
+	struct want_access_route *routes =
+		arena_array(&ctx->arena, config->n_access, sizeof(*routes));
+	size_t n = 0;
+
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == ACCESS_ROUTE) {
+			routes[n] = (struct want_access_route){ ctx->gateways[n],
+								list_pods(ctx, entry) };
+			n++;
+		}
+	ctx->want.routes = routes;
+	ctx->want.n_routes = n;
+}

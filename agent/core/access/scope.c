@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the pods of a network or a namespace. A container of Docker or podman is in no namespace,
+ * and any other pod is on the network "weft". */
+#include "core/access/private.h"
+
+#include <stdlib.h>
+
+bool scope_has_interface(const char *scope, const struct held_identity *identity)
+{
+	const char *network = identity_label(identity, LABEL_NETWORK);
+
+	/* A container whose labels are missing must not pass for a pod of "default". */
+	if (identity->unlabelled && strcmp(identity->ns, DEFAULT_NAMESPACE) == 0)
+		return false;
+	if (begins_with(scope, SCOPE_NAMESPACE))
+		return !network && strcmp(identity->ns, scope + strlen(SCOPE_NAMESPACE)) == 0;
+	return strcmp(network ?: WEFT_NETWORK, scope) == 0;
+}
+
+bool scope_has_container(const char *scopes, const struct held_identity *identity)
+{
+	char label[sizeof(LABEL_MEMBER) + NAME_LEN_MAX] = LABEL_MEMBER;
+	char *scope = label + strlen(LABEL_MEMBER);
+
+	while (access_next_scope(&scopes, scope))
+		if (identity_label(identity, label) || scope_has_interface(scope, identity))
+			return true;
+	return false;
+}
+
+const struct held_identity *scope_identity_of(const struct access_ctx *ctx, const struct pod *pod)
+{
+	bool has_veth = pod->state == POD_ATTACHING || (pod->state == POD_UP && pod->has_veth);
+
+	return has_veth && ipam_may_own(ctx->ipam, pod->ip)
+		       ? acl_any_identity_at(ctx->policy->policies, pod->ip)
+		       : NULL;
+}
+
+static int compare_addresses(const void *left, const void *right)
+{
+	uint32_t a = *(const uint32_t *)left, b = *(const uint32_t *)right;
+
+	return (a > b) - (a < b);
+}
+
+struct address_list scope_finish_list(struct scope_addresses *addresses, struct arena *arena)
+{
+	struct address_list list = { addresses->n };
+
+	if (list.n > 0) {
+		qsort(addresses->items, list.n, sizeof(uint32_t), compare_addresses);
+		list.items = arena_memdup(arena, addresses->items, list.n * sizeof(uint32_t));
+	}
+	free(addresses->items);
+	return list;
+}

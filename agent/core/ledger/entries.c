@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The ledger's list of clients, routes and multicast scopes (docs/internals/access.md). */
+#include "core/ledger/private.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/text.h"
+#include "base/xalloc.h"
+
+enum { ENTRIES_BYTES_MAX = 16 << 10 }; /* they share a frame with the policies */
+
+static size_t entry_bytes(const struct access_entry *entry)
+{
+	return 64 + 18 * entry->n_nodes + strlen(entry->name) + strlen(entry->scopes);
+}
+
+size_t entries_bytes(const struct ledger_config *config)
+{
+	size_t bytes = 0;
+
+	FOR_EACH_ENTRY (entry, config)
+		bytes += entry_bytes(entry);
+	return bytes;
+}
+
+const struct access_entry *entries_find(const struct ledger_config *config,
+					const struct access_entry *like)
+{
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == like->kind && strcmp(entry->name, like->name) == 0 &&
+		    ip_prefix_eq(entry->prefix, like->prefix) &&
+		    (entry->kind != ACCESS_MULTICAST || strcmp(entry->scopes, like->scopes) == 0))
+			return entry;
+	return NULL;
+}
+
+const struct access_entry *entries_client_at(const struct ledger_config *config, uint32_t address)
+{
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == ACCESS_CLIENT && entry->address == address)
+			return entry;
+	return NULL;
+}
+
+bool entries_share_scope(const struct access_entry *a, const struct access_entry *b)
+{
+	char ours[NAME_LEN_MAX + 1], theirs[NAME_LEN_MAX + 1];
+
+	for (const char *list = a->scopes; access_next_scope(&list, ours);)
+		for (const char *other = b->scopes; access_next_scope(&other, theirs);)
+			if (strcmp(ours, theirs) == 0)
+				return true;
+	return false;
+}
+
+const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry)
+{
+	const struct ip_prefix *prefix = &entry->prefix;
+
+	if (entry->kind == ACCESS_CLIENT)
+		text_line(text, "client %s", entry->name);
+	else if (entry->kind == ACCESS_ROUTE)
+		text_line(text, "route to %s/%u",
+			  text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len), prefix->len);
+	else
+		text_line(text, "multicast for %s", entry->scopes);
+	return text;
+}
+
+const struct access_entry *entries_route_into(const struct ledger_config *config,
+					      struct ip_prefix prefix)
+{
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == ACCESS_ROUTE && ip_prefix_overlaps(entry->prefix, prefix))
+			return entry;
+	return NULL;
+}
+
+/* Removes the entries that `goes` selects, and appends `added` unless it is NULL. */
+static void put_list(struct ledger *ledger, bool (*goes)(const struct access_entry *, const void *),
+		     const void *arg, const struct access_entry *added)
+{
+	struct ledger_config config = ledger->config;
+	struct access_entry *list = xcalloc(config.n_access + 1, sizeof(*list));
+
+	config.access = list;
+	config.n_access = 0;
+	config.changed = ledger->version;
+	FOR_EACH_ENTRY (entry, &ledger->config)
+		if (!goes(entry, arg))
+			list[config.n_access++] = *entry;
+	if (added)
+		list[config.n_access++] = *added;
+	if (added || config.n_access < ledger->config.n_access)
+		ledger_put_config(ledger, &config);
+	free(list);
+}
+
+static bool is_this(const struct access_entry *entry, const void *other)
+{
+	return entry == other;
+}
+
+static bool is_client_of(const struct access_entry *entry, const void *uid)
+{
+	return entry->kind == ACCESS_CLIENT && access_has_node(entry, uid);
+}
+
+/* A route stays without its gateway, so that its packets do not begin to leave another way. */
+void entries_remove_node(struct ledger *ledger, const struct uid *uid)
+{
+	put_list(ledger, is_client_of, uid, NULL);
+}
+
+/* ---- new entries. These functions complete the entry, or write their refusal into the reply. */
+
+static uint32_t block_of(const struct ledger *ledger, uint32_t address)
+{
+	return (address - ledger->config.range.ip) / BLOCK_SIZE;
+}
+
+/* Returns the next free address in the same block, or 0. */
+static uint32_t free_address_after(const struct ledger *ledger, uint32_t last)
+{
+	for (uint32_t step = 1; step < BLOCK_SIZE; step++) {
+		uint32_t offset = (last + step) % BLOCK_SIZE;
+		uint32_t address = last / BLOCK_SIZE * BLOCK_SIZE + offset;
+
+		if (offset > 1 && offset < BLOCK_SIZE - 1 &&
+		    !entries_client_at(&ledger->config, address))
+			return address;
+	}
+	return 0;
+}
+
+/* The leader does not know which addresses a node has given to pods. So a node's clients get a
+ * block of their own, in the same version as the first of them. */
+static uint32_t choose_address(const struct ledger *ledger, const struct uid *node)
+{
+	struct allocator allocator;
+	uint32_t address = 0, block;
+
+	FOR_EACH_ENTRY (entry, &ledger->config)
+		if (is_client_of(entry, node) &&
+		    ledger_owns(ledger, node, block_of(ledger, entry->address)))
+			address = free_address_after(ledger, entry->address) ?: address;
+	if (address)
+		return address;
+	allocator_init(&allocator, ledger, node, (uint32_t)ledger->n_attached);
+	if (allocator.n_own >= ledger_max_blocks(ledger))
+		return 0;
+	return allocator_next(&allocator, 1, &block)
+		       ? free_address_after(ledger, ledger_block_prefix(ledger, block).ip)
+		       : 0;
+}
+
+static void prepare_client(const struct ledger *ledger, struct access_entry *client,
+			   struct reply *reply)
+{
+	const struct peer_row *node = ledger_member(ledger, &client->nodes[0]);
+
+	if (!node || *node->node_ref) {
+		ledger_reply(
+			reply, OUTCOME_DENIED,
+			"clients connect to a plain machine of the cluster: name one with --node");
+		return;
+	}
+	client->address = choose_address(ledger, &node->uid);
+	if (!client->address)
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "that node can get no further block of addresses; see 'weftctl ipam'");
+	FOR_EACH_ENTRY (entry, &ledger->config)
+		if (entry->kind == ACCESS_CLIENT &&
+		    memcmp(&entry->key, &client->key, sizeof(entry->key)) == 0)
+			ledger_reply(reply, OUTCOME_DENIED, "the client %s already has this key",
+				     entry->name);
+	if (entries_find(&ledger->config, client))
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "there is already a client %s; remove it first to give it a new key",
+			     client->name);
+}
+
+/* Link-local prefixes hold the pods' gateway, and a cloud's credentials for the gateway node. */
+static bool is_routable(struct ip_prefix prefix)
+{
+	static const struct ip_prefix special[] = {
+		{ { { 0 }, 4 }, 8 },   { { { 127 }, 4 }, 8 }, { { { 169, 254 }, 4 }, 16 },
+		{ { { 224 }, 4 }, 3 }, { { { 0 }, 16 }, 16 }, { { { 0xfe }, 16 }, 7 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(special); i++)
+		if (ip_prefix_overlaps(prefix, special[i]))
+			return false;
+	return prefix.ip.len > 0 && prefix.len <= 8 * prefix.ip.len;
+}
+
+static bool has_same_nodes(const struct access_entry *a, const struct access_entry *b)
+{
+	return a->n_nodes == b->n_nodes &&
+	       memcmp(a->nodes, b->nodes, a->n_nodes * sizeof(a->nodes[0])) == 0;
+}
+
+static void prepare_route(const struct ledger *ledger, const struct access_entry *route,
+			  struct reply *reply)
+{
+	struct prefix range4 = ledger->config.range;
+	struct ip_prefix range = route->prefix.ip.len == 4
+					 ? ip_prefix_from4(range4)
+					 : ip6_of_blocks(ledger_prefix6(ledger), range4, range4);
+
+	/* A node has one routing table for all scopes, so an address can have only one gateway. */
+	FOR_EACH_ENTRY (entry, &ledger->config)
+		if (entry->kind == ACCESS_ROUTE && entry->prefix.len != route->prefix.len &&
+		    ip_prefix_overlaps(entry->prefix, route->prefix) &&
+		    !has_same_nodes(entry, route))
+			ledger_reply(reply, OUTCOME_DENIED,
+				     "this prefix overlaps the %s, which has other gateways",
+				     entries_title(TEXT_BUF(ENTRY), entry));
+	if (ip_prefix_overlaps(route->prefix, range))
+		ledger_reply(reply, OUTCOME_DENIED, "a %s would capture the pods' own range, %s/%u",
+			     entries_title(TEXT_BUF(ENTRY), route),
+			     text_ip(TEXT_BUF(IP), range.ip.b, range.ip.len), range.len);
+	else if (!is_routable(route->prefix))
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "a route cannot include loopback, link-local or multicast addresses");
+}
+
+static bool has_vni(const struct ledger_config *config, uint16_t vni)
+{
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->vni == vni)
+			return true;
+	return false;
+}
+
+/* The VNI follows the version, so a new scope does not get the number of one that a node with an
+ * old ledger still serves. */
+static void prepare_multicast(const struct ledger *ledger, struct access_entry *multicast)
+{
+	const struct access_entry *old = entries_find(&ledger->config, multicast);
+
+	multicast->vni = old ? old->vni : (uint16_t)ledger->version;
+	while (!old && (multicast->vni == 0 || has_vni(&ledger->config, multicast->vni)))
+		multicast->vni++;
+}
+
+static void prepare_entry(const struct ledger *ledger, struct access_entry *entry,
+			  struct reply *reply)
+{
+	const struct ledger_config *config = &ledger->config;
+	const struct access_entry *old = entries_find(config, entry);
+	size_t bytes = entries_bytes(config) + entry_bytes(entry) - (old ? entry_bytes(old) : 0);
+
+	if ((config->n_access == ACCESS_ENTRIES_MAX && !old) || bytes > ENTRIES_BYTES_MAX)
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "the cluster has %zu clients, routes and multicast networks, and no "
+			     "room for more",
+			     config->n_access);
+	else if (entry->kind == ACCESS_CLIENT)
+		prepare_client(ledger, entry, reply);
+	else if (entry->kind == ACCESS_ROUTE)
+		prepare_route(ledger, entry, reply);
+	else
+		prepare_multicast(ledger, entry);
+}
+
+bool entries_apply(struct ledger *ledger, const struct access_change *change, struct reply *reply)
+{
+	const struct access_entry *old = entries_find(&ledger->config, &change->entry);
+	struct access_entry entry = change->entry;
+
+	reply->outcome = OUTCOME_OK;
+	if (!change->removes)
+		prepare_entry(ledger, &entry, reply);
+	else if (!old)
+		ledger_reply(reply, OUTCOME_DENIED, "there is no %s",
+			     entries_title(TEXT_BUF(ENTRY), &entry));
+	if (reply->outcome != OUTCOME_OK)
+		return false;
+	ledger->version++;
+	put_list(ledger, is_this, old, change->removes ? NULL : &entry);
+	if (!change->removes && entry.kind == ACCESS_CLIENT &&
+	    !ledger_owns(ledger, &entry.nodes[0], block_of(ledger, entry.address)))
+		ledger_set_block(ledger, block_of(ledger, entry.address), BLOCK_OWNED,
+				 &entry.nodes[0], EVIDENCE_GRANTED);
+	return true;
+}

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reports WireGuard clients, routes with their gateways, and multicast groups. */
+#include "core/status/private.h"
+
+enum { GROUPS_SHOWN = 64 }; /* of one scope, since pods choose how many there are */
+
+static const char *node_text(struct status_ctx *ctx, const struct uid *uid)
+{
+	const struct peer_row *row = ledger_peer_by_uid(ctx->view, uid);
+
+	return row ? out_text(ctx->out, "%s", row->name)
+		   : out_text(ctx->out, "forgotten-%02x%02x", uid->b[0], uid->b[1]);
+}
+
+static Weft__Local__Client *client_of(struct status_ctx *ctx, const struct access_entry *entry)
+{
+	Weft__Local__Client *client = REPORT_NEW(ctx, client);
+
+	client->name = out_text(ctx->out, "%s", entry->name);
+	client->address = report_text_ip4(ctx, entry->address);
+	client->node = node_text(ctx, &entry->nodes[0]);
+	client->networks = out_text(ctx->out, "%s", entry->scopes);
+	return client;
+}
+
+static Weft__Local__Route *route_of(struct status_ctx *ctx, const struct access_entry *entry)
+{
+	const struct uid *through = routes_gateway(ctx->access, entry, &ctx->settings->uid);
+	Weft__Local__Route *route = REPORT_NEW(ctx, route);
+
+	route->prefix = out_text(ctx->out, "%s/%u", report_text_ip(ctx, entry->prefix.ip),
+				 entry->prefix.len);
+	route->scopes = out_text(ctx->out, "%s", entry->scopes);
+	if (through && !routes_gateway_is_down(ctx->access, through))
+		route->through = node_text(ctx, through);
+	route->gateways = report_new_list(ctx, entry->n_nodes);
+	for (size_t i = 0; i < entry->n_nodes; i++) {
+		Weft__Local__Gateway *gateway = REPORT_NEW(ctx, gateway);
+
+		gateway->node = node_text(ctx, &entry->nodes[i]);
+		gateway->down = routes_gateway_is_down(ctx->access, &entry->nodes[i]);
+		route->gateways[route->n_gateways++] = gateway;
+	}
+	return route;
+}
+
+static Weft__Local__Multicast *multicast_of(struct status_ctx *ctx,
+					    const struct access_entry *entry)
+{
+	struct address_list joins = multicast_joins(ctx->access, entry, &ctx->out->arena);
+	Weft__Local__Multicast *multicast = REPORT_NEW(ctx, multicast);
+
+	multicast->scope = out_text(ctx->out, "%s", entry->scopes);
+	multicast->groups = report_new_list(ctx, GROUPS_SHOWN);
+	for (size_t i = 0; i < joins.n && multicast->n_groups < GROUPS_SHOWN;) {
+		Weft__Local__Group *group = REPORT_NEW(ctx, group);
+		uint32_t address = joins.items[i];
+
+		group->address = report_text_ip4(ctx, address);
+		for (; i < joins.n && joins.items[i] == address; i++)
+			group->listeners++;
+		multicast->groups[multicast->n_groups++] = group;
+	}
+	return multicast;
+}
+
+static void list_entries(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct ledger_config *config = &ctx->view->config;
+
+	report->clients = report_new_list(ctx, config->n_access);
+	report->routes = report_new_list(ctx, config->n_access);
+	report->multicast = report_new_list(ctx, config->n_access);
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == ACCESS_CLIENT)
+			report->clients[report->n_clients++] = client_of(ctx, entry);
+		else if (entry->kind == ACCESS_ROUTE)
+			report->routes[report->n_routes++] = route_of(ctx, entry);
+		else
+			report->multicast[report->n_multicast++] = multicast_of(ctx, entry);
+}
+
+static void add_dead_gateways(struct status_ctx *ctx, Weft__Local__Status *report,
+			      const Weft__Local__Route *route)
+{
+	struct fault_draft fault = { *route->through ? FAULT_GATEWAY_DOWN : FAULT_NO_GATEWAY };
+	const char *dead = NULL;
+	size_t n_dead = 0;
+
+	for (size_t i = 0; i < route->n_gateways; i++) {
+		if (!route->gateways[i]->down)
+			continue;
+		fault.node = route->gateways[i]->node;
+		dead = n_dead++ ? out_text(ctx->out, "%s and %s", dead, fault.node) : fault.node;
+	}
+	if (!dead)
+		return;
+	if (*route->through)
+		fault.what = out_text(ctx->out, "the route to %s has lost its gateway%s %s",
+				      route->prefix, plural(n_dead), dead);
+	else
+		fault.what = out_text(ctx->out, "the route to %s has no gateway: %s %s down",
+				      route->prefix, dead, n_dead == 1 ? "is" : "are");
+	report_add(ctx, report, fault);
+}
+
+void report_access(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct access_report *kernel = ctx->access->report;
+
+	list_entries(ctx, report);
+	for (size_t i = 0; i < report->n_routes; i++)
+		add_dead_gateways(ctx, report, report->routes[i]);
+	for (enum access_kind kind = 0; kernel && kind <= ACCESS_MULTICAST; kind++)
+		if (*kernel->error[kind])
+			report_add(ctx, report,
+				   (struct fault_draft){ FAULT_ACCESS, .node = ctx->settings->name,
+							 .why = kernel->error[kind] });
+}
+
+void report_access_metrics(struct status_ctx *ctx, struct scrape *scrape)
+{
+	const struct access_report *kernel = ctx->access->report;
+	Weft__Local__Status *all = REPORT_NEW(ctx, status);
+
+	list_entries(ctx, all);
+	for (size_t i = 0; kernel && i < kernel->n_handshakes; i++) {
+		const struct client_handshake *last = &kernel->handshakes[i];
+		const struct access_entry *client = entries_client_at(&ctx->view->config, last->ip);
+
+		if (client)
+			metrics_add(scrape, METRIC_CLIENT_HANDSHAKE, client->name, last->at_s);
+	}
+	for (size_t i = 0; i < all->n_routes; i++)
+		for (size_t k = 0; k < all->routes[i]->n_gateways; k++) {
+			const Weft__Local__Gateway *gateway = all->routes[i]->gateways[k];
+			struct metric_sample sample = { METRIC_GATEWAY_UP,
+							{ all->routes[i]->prefix, gateway->node },
+							!gateway->down };
+
+			metrics_add_sample(scrape, sample);
+		}
+	for (size_t i = 0; i < all->n_multicast; i++)
+		for (size_t k = 0; k < all->multicast[i]->n_groups; k++) {
+			const Weft__Local__Group *group = all->multicast[i]->groups[k];
+			struct metric_sample sample = { METRIC_GROUP_LISTENERS,
+							{ all->multicast[i]->scope,
+							  group->address },
+							group->listeners };
+
+			metrics_add_sample(scrape, sample);
+		}
+}

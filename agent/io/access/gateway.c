@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Steers the packets of routes. A rule marks a packet if its pod may use a route to its
+ * destination:
+ *
+ *   MARK_TO_GATEWAY  on the pod's node. An ip rule sends it to our routing table, whose routes copy
+ *                    the node's present way to each gateway, with its encryption and its MTU.
+ *   MARK_AT_GATEWAY  on the gateway. Table inet weft and the host's firewall let only such packets
+ *                    pass from the overlay to the outside.
+ *
+ * Only the side that begins a flow is marked, so the answers of a published port go back as they
+ * came. The mark is removed before a tunnel could hand it on to its outer packet.
+ */
+#include "io/access/private.h"
+
+#include <errno.h>
+#include <linux/fib_rules.h>
+
+enum {
+	ROUTING_TABLE = 6785,
+	PRIORITY_OF_MARK = 678,   /* before the rules of Tailscale and other VPNs */
+	PRIORITY_OF_REST = 67850, /* after the main table */
+	METRIC_VIA = 1,
+	METRIC_REFUSAL = 2,
+};
+
+static bool is_served(const struct want_access *want, const struct want_access_route *route)
+{
+	return access_range(want, route->gateway.prefix.ip.len).ip.len > 0;
+}
+
+/* ---- the routing table */
+
+struct route_list {
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
+	struct rtnl_route *items;
+};
+
+static void add_route(struct route_list *list, struct rtnl_route route)
+{
+	route.table = ROUTING_TABLE;
+	route.protocol = RTNL_PROTOCOL_WEFT;
+	*VEC_PUSH(list->items, list->n, list->cap) = route;
+}
+
+static void decode_route(void *list, const struct nlmsghdr *message)
+{
+	struct rtnl_route route;
+
+	if (rtnl_read_route(message, &route) && route.table == ROUTING_TABLE &&
+	    route.protocol == RTNL_PROTOCOL_WEFT)
+		add_route(list, route);
+}
+
+static struct route_list read_routes(struct access_pass *pass)
+{
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETROUTE, sizeof(struct rtmsg));
+	struct route_list have = { 0 };
+
+	mnl_attr_put_u32(request, RTA_TABLE, ROUTING_TABLE);
+	(void)netlink_dump(pass->io->route, request, decode_route, netlink_clear_list, &have,
+			   access_error(pass));
+	return have;
+}
+
+static const struct rtnl_route *find_route(const struct route_list *list, struct ip_prefix dst,
+					   uint32_t metric)
+{
+	for (size_t i = 0; i < list->n; i++)
+		if (ip_prefix_eq(list->items[i].dst, dst) && list->items[i].metric == metric)
+			return &list->items[i];
+	return NULL;
+}
+
+/* A native route carries only packets within the range, so the tunnel takes its place. */
+static void add_way_to(struct access_pass *pass, const struct want_gateway *gateway,
+		       struct route_list *to)
+{
+	struct ip address = access_pod_address(pass->want, gateway->ip, gateway->prefix.ip.len);
+	struct netlink *nl = pass->io->route;
+	struct rtnl_route route;
+	struct rtnl_link link;
+
+	if (rtnl_match_route(nl, address, &route, NULL) < 0 ||
+	    route.protocol != RTNL_PROTOCOL_WEFT || !route.via.len ||
+	    !rtnl_get_link_at(nl, route.oif, &link))
+		return;
+	if (rtnl_transport_of(&link) != TRANSPORT_WG)
+		(void)rtnl_find_link(nl, WEFT_TUNNEL_NAME, &route.oif, NULL);
+	route.dst = gateway->prefix;
+	route.src = (struct ip){ 0 };
+	route.metric = METRIC_VIA;
+	add_route(to, route);
+}
+
+static struct route_list list_wanted(struct access_pass *pass, const struct route_list *have)
+{
+	struct route_list wanted = { 0 };
+
+	for (size_t i = 0; i < pass->want->n_routes; i++) {
+		const struct want_gateway *gateway = &pass->want->routes[i].gateway;
+		const struct rtnl_route *old = find_route(have, gateway->prefix, METRIC_VIA);
+
+		if (gateway->state == GATEWAY_HERE ||
+		    !is_served(pass->want, &pass->want->routes[i]))
+			continue;
+		add_route(&wanted,
+			  (struct rtnl_route){ gateway->prefix, METRIC_REFUSAL, RTN_UNREACHABLE });
+		if (gateway->state == GATEWAY_ELSEWHERE)
+			add_way_to(pass, gateway, &wanted);
+		else if (gateway->state == GATEWAY_UNDECIDED && old)
+			add_route(&wanted, *old);
+	}
+	return wanted;
+}
+
+static bool has_family(const struct route_list *list, uint8_t len)
+{
+	for (size_t i = 0; i < list->n; i++)
+		if (list->items[i].dst.ip.len == len)
+			return true;
+	return false;
+}
+
+/* The second rule is for a host without a default route. Its source check would drop the answers,
+ * because it finds no way back to their sender. */
+static void put_ip_rules(struct netlink_batch *batch, const struct want_access *want, uint8_t len,
+			 bool is_wanted)
+{
+	uint16_t type = is_wanted ? RTM_NEWRULE : RTM_DELRULE;
+	struct ip_prefix any = { .ip.len = len };
+
+	mnl_attr_put_u32(rtnl_put_rule(batch, type, any, ROUTING_TABLE, PRIORITY_OF_MARK),
+			 FRA_FWMARK, MARK_TO_GATEWAY);
+	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
+	if (len != 4)
+		return;
+	rtnl_put_rule(batch, type, is_wanted ? access_range(want, len) : any, ROUTING_TABLE,
+		      PRIORITY_OF_REST);
+	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
+}
+
+void gateway_follow_paths(struct access_pass *pass)
+{
+	struct route_list have = read_routes(pass), wanted = list_wanted(pass, &have);
+	struct netlink_batch batch = { .nl = pass->io->route };
+
+	for (size_t i = 0; i < wanted.n; i++) {
+		const struct rtnl_route *new = &wanted.items[i];
+		const struct rtnl_route *old = find_route(&have, new->dst, new->metric);
+
+		if (!old || old->oif != new->oif || old->mtu != new->mtu ||
+		    !ip_eq(&old->via, &new->via))
+			rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_REPLACE, new,
+				       netlink_name_text, "the route to a gateway");
+	}
+	for (uint8_t len = 4; len <= 16; len += 12)
+		if (has_family(&wanted, len) || has_family(&have, len))
+			put_ip_rules(&batch, pass->want, len, has_family(&wanted, len));
+	for (size_t i = 0; i < have.n; i++)
+		if (!find_route(&wanted, have.items[i].dst, have.items[i].metric))
+			rtnl_put_route(&batch, RTM_DELROUTE, 0, &have.items[i], netlink_name_text,
+				       "an old route to a gateway");
+	(void)netlink_batch_finish(&batch, access_error(pass));
+	free(have.items);
+	free(wanted.items);
+}
+
+/* ---- the marks */
+
+static void set_mark(struct nftnl_rule *rule, uint32_t mark)
+{
+	struct nftnl_expr *expr;
+
+	nft_load_constant(rule, &mark, sizeof(mark));
+	expr = nft_add_expr(rule, "meta");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, NFT_META_MARK);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
+}
+
+static struct nftnl_rule *match_mark(const struct table_draft *draft, uint32_t mark)
+{
+	struct nftnl_rule *rule = table_new_rule(draft);
+
+	nft_match_meta_u32(rule, NFT_META_MARK, NFT_CMP_EQ, mark);
+	return rule;
+}
+
+static const char *clients_set(uint8_t len)
+{
+	return len == 4 ? "clients" : "clients6";
+}
+
+/* The name follows from the prefix, so that a restarted agent finds the set again. */
+static const char *add_pods(struct table_draft *draft, const struct want_access_route *route)
+{
+	const struct ip_prefix *prefix = &route->gateway.prefix;
+	char *name = arena_printf(draft->pass->arena, "to_%s_%u",
+				  text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len), prefix->len);
+
+	for (char *colon; (colon = strchr(name, ':'));)
+		*colon = '.';
+	table_add_set(draft, name, route->pods, prefix->ip.len);
+	return name;
+}
+
+/* `links` is how the names of the senders' links begin. */
+static void add_marking(struct table_draft *draft, const struct want_access_route *route,
+			const char *pods, const char *links)
+{
+	bool is_here = route->gateway.state == GATEWAY_HERE;
+	struct nftnl_rule *rule = table_new_rule(draft);
+
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, route->gateway.prefix);
+	nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, links);
+	nft_load_address(rule, IP_SADDR, route->gateway.prefix.ip.len, NFT_REG_1);
+	nft_look_up(rule, pods, false);
+	set_mark(rule, is_here ? MARK_AT_GATEWAY : MARK_TO_GATEWAY);
+	table_add_verdict(draft, rule, NF_ACCEPT, "this pod may use the route");
+}
+
+/* A client is not in its node's LAN, so it always takes the route. */
+static void add_own_lans(struct table_draft *draft, struct ip_prefix prefix,
+			 const struct rtnl_addresses *own)
+{
+	for (size_t i = 0; i < own->n; i++) {
+		struct ip_prefix lan = { own->items[i].ip, own->items[i].len };
+		struct nftnl_rule *rule;
+
+		lan.ip = ip_prefix_first(lan);
+		if (!ip_prefix_overlaps(lan, prefix))
+			continue;
+		rule = table_new_rule(draft);
+		nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, lan.len > prefix.len ? lan : prefix);
+		nft_load_address(rule, IP_SADDR, lan.ip.len, NFT_REG_1);
+		nft_look_up(rule, clients_set(lan.ip.len), true);
+		table_add_verdict(draft, rule, NF_ACCEPT, "this node's own LAN wins");
+	}
+}
+
+static void add_route_rules(struct table_draft *draft, const struct want_access_route *route,
+			    const struct rtnl_addresses *own)
+{
+	const char *pods = add_pods(draft, route);
+
+	if (route->gateway.state == GATEWAY_HERE) {
+		add_marking(draft, route, pods, "weft-");
+		return;
+	}
+	add_own_lans(draft, route->gateway.prefix, own);
+	add_marking(draft, route, pods, "wf");
+}
+
+/* The chain follows DNAT, so a Service with an endpoint in the prefix takes the route too. */
+static void add_markings(struct table_draft *draft, const struct rtnl_addresses *own)
+{
+	const struct want_access *want = draft->pass->want;
+	struct nftnl_rule *rule;
+
+	FOR_EACH_FAMILY (len, want)
+		table_add_set(draft, clients_set(len), want->client_addresses, len);
+	table_add_hook(draft, "choose", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER + 10);
+	rule = table_new_rule(draft);
+	nft_match_direction(rule, IP_CT_DIR_REPLY);
+	table_add_verdict(draft, rule, NF_ACCEPT, "answers go back as they came");
+	for (size_t i = 0; i < want->n_routes; i++)
+		if (is_served(want, &want->routes[i]))
+			add_route_rules(draft, &want->routes[i], own);
+}
+
+static void add_unmarking(struct table_draft *draft, uint32_t mark)
+{
+	struct nftnl_rule *rule = match_mark(draft, mark);
+
+	set_mark(rule, 0);
+	table_add_verdict(draft, rule, NF_ACCEPT, "the mark has done its work");
+}
+
+/* Table inet weft judges only the first packet of a flow. */
+static void add_refusal(struct table_draft *draft, struct ip_prefix prefix)
+{
+	struct nftnl_rule *rule = table_new_rule(draft);
+
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, prefix);
+	nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, "weft-");
+	nft_match_direction(rule, IP_CT_DIR_ORIGINAL);
+	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, false);
+	table_add_verdict(draft, rule, NF_DROP, "this pod may no longer use the route");
+}
+
+/* This chain follows all filters. Its first rule acts if somebody has removed our ip rule, as
+ * systemd-networkd does at its start. */
+static void add_checks(struct table_draft *draft)
+{
+	const struct want_access *want = draft->pass->want;
+	struct nftnl_rule *rule;
+
+	table_add_hook(draft, "finish", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 2000);
+	rule = match_mark(draft, MARK_TO_GATEWAY);
+	nft_match_links(rule, NFT_META_OIFNAME, NFT_CMP_NEQ, "weft-");
+	table_add_verdict(draft, rule, NF_DROP, "a route's packets leave only through its gateway");
+	add_unmarking(draft, MARK_TO_GATEWAY);
+	add_unmarking(draft, MARK_AT_GATEWAY);
+	for (size_t i = 0; i < want->n_routes; i++)
+		if (want->routes[i].gateway.state == GATEWAY_HERE)
+			add_refusal(draft, want->routes[i].gateway.prefix);
+	table_add_hook(draft, "keep_out", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER);
+	table_add_verdict(draft, match_mark(draft, MARK_TO_GATEWAY), NF_DROP,
+			  "this node only has the same address");
+}
+
+void gateway_pass(struct access_pass *pass)
+{
+	struct access_table *table = &pass->io->gateway_rules;
+	struct rtnl_addresses own = { 0 };
+
+	gateway_follow_paths(pass);
+	if (pass->want->n_routes == 0) {
+		table_remove(pass, table);
+	} else if (rtnl_list_addresses(pass->io->route, &own, access_error(pass)) == 0) {
+		struct table_draft draft = table_begin(pass, table);
+
+		add_markings(&draft, &own);
+		add_checks(&draft);
+		table_commit(&draft);
+	}
+	free(own.items);
+}

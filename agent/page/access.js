@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// WireGuard clients, routes through a node, and multicast groups, in one table.
+import { setParts, shorten } from "./format.js";
+
+const ofClient = ({ name, address, node, networks }) =>
+  ({ kind: "client", what: `${name}, ${address}`, scopes: networks, state: `on ${node}` });
+
+function ofRoute({ prefix, scopes, gateways, through }) {
+  const dead = gateways.filter(gateway => gateway.down).map(({ node }) => `; ${node} is down`);
+  const state = (through ? `through ${through}` : "no gateway") + dead.join("");
+  return { kind: "route", what: prefix, scopes, state, bad: dead.length > 0 };
+}
+
+const ofMulticast = ({ scope, groups }) =>
+  (groups.length ? groups : [{ address: "no group", listeners: 0 }]).map(group => (
+    { kind: "multicast", what: group.address, scopes: scope, state: `${group.listeners} joined` }));
+
+function fillRow({ kind, what, scopes, state, bad }) {
+  setParts(this, [["td", kind], ["td", shorten(what, 44)], ["td", shorten(scopes, 32)],
+                  ["td", shorten(state, 60), bad ? "bad" : null]]);
+}
+
+export function showAccess({ clients = [], routes = [], multicast = [] }) {
+  const rows = [clients.map(ofClient), routes.map(ofRoute), multicast.flatMap(ofMulticast)].flat();
+  d3.select("#access-part").attr("hidden", rows.length ? null : "");
+  d3.select("#access").selectAll("tr").data(rows).join("tr").each(fillRow);
+}

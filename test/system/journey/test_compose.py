@@ -1,34 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs deploy/examples/shop twice across three hosts, as `shop` and as `blog`. Each has a `db`.
-There is no registry here, so the images of Redis and nginx are made from Debian's programs."""
+"""Runs deploy/examples/shop twice across three hosts, as `shop` and as `blog`. Each has a `db`."""
 
 import re
 import shutil
-import subprocess
 
 import pytest
 
-from weftbuild import archive
 from wefttest import SOURCE, NotYet, wait_until
 from wefttest.journey import steps
+from wefttest.journey.images import IMAGES, write_image
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.exclusive,
               pytest.mark.time_limit(900)]
 
 PORTS = {"shop": 8080, "blog": 8081}
-# Debian's redis-server is a link to that program.
-IMAGES = {"redis": {"/bin/redis-server": "redis-check-rdb"}, "nginx": {"/bin/nginx": "nginx"}}
-FOR_NGINX = {"/etc/passwd": "/usr/share/base-passwd/passwd.master",
-             "/etc/group": "/usr/share/base-passwd/group.master",
-             **dict.fromkeys(("/var/lib/nginx/x", "/var/log/nginx/x", "/run/x"), __file__)}
-
-
-def write_image(path, name):
-    (target, program), = IMAGES[name].items()
-    source = shutil.which(program) or pytest.skip(f"{program} is not installed")
-    libraries = re.findall(r"(/\S+) \(", subprocess.check_output(["ldd", source], text=True))
-    archive.write_image(path, f"docker.io/library/{name}:latest",
-                        {target: source, **{path: path for path in libraries}, **FOR_NGINX}, {})
 
 
 def start(host, app, service):

@@ -22,14 +22,14 @@ from wefttest.place import Space, child_of
 LAN = "192.168.2"  # as in the manual's examples
 ROUTER = f"{LAN}.1"
 OUTER = "198.51.100.7"  # where the internet sees the LAN
-HOME_ROUTER = f"""table ip home {{
+HOME_ROUTER = """table ip home {{
     chain hide {{
         type nat hook postrouting priority srcnat
-        ip saddr {LAN}.0/24 ip daddr != {{ {LAN}.0/24, 255.255.255.255 }} snat to {OUTER}
+        ip saddr {lan}.0/24 ip daddr != {{ {lan}.0/24, 255.255.255.255 }} snat to {outer}
     }}
     chain protect {{
         type filter hook forward priority filter
-        ip saddr != {LAN}.0/24 ip daddr {LAN}.0/24 ct state new drop
+        ip saddr != {lan}.0/24 ip daddr {lan}.0/24 ct state new drop
     }}
 }}"""
 
@@ -108,13 +108,16 @@ class Lan(boot.Cable):
 
     def connect_internet(self, addresses):
         """The router also serves hosts at these public addresses, and hides the LAN behind NAT."""
-        self.lan.ip(f"addr add {OUTER}/32 dev lan")
         for address in addresses:
             self.lan.ip(f"addr add {gateway_of(address)}/24 dev lan")
         self.lan.sysctl("net/ipv4/ip_forward", 1)
         for device in ("all", "lan"):
             self.lan.sysctl(f"net/ipv4/conf/{device}/send_redirects", 0)
-        self.lan.nft(HOME_ROUTER)
+        self.hide(LAN, OUTER)
+
+    def hide(self, lan, outer):
+        self.lan.ip(f"addr add {outer}/32 dev lan")
+        self.lan.nft(HOME_ROUTER.format(lan=lan, outer=outer))
 
 
 class DebianHost(boot.NspawnHost):
@@ -136,17 +139,17 @@ class DebianHost(boot.NspawnHost):
     def make_space(self):
         return Space(self.name, self.tag, MOUNT_ROOT, [self.image, self.root])
 
-    def set_up(self, address, commands, image):
+    def set_up(self, address, commands, image=None):
         """Does what the machine's owner did before hearing of Weft."""
         self.power_on()
-        self.put(image, "busybox.tar")
         self.type(f"""ADDRESS={address} GATEWAY={gateway_of(address)}
                       apt update
                       {commands}
                       {ADAPT_PODMAN}
-                      getent hosts router.lan
-                      docker load -i busybox.tar
-                      podman load -i busybox.tar""")
+                      getent hosts router.lan""")
+        if image:
+            self.put(image, "busybox.tar")
+            self.type("docker load -i busybox.tar; podman load -i busybox.tar")
 
     def type(self, text, check=True):
         """Runs lines in root's shell until one fails. The machine's systemd starts that shell, so

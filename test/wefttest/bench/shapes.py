@@ -7,7 +7,7 @@ real programs."""
 import dataclasses
 import subprocess
 
-from wefttest import Cluster, NotYet, RigError, ebpf, wait_until
+from wefttest import Cluster, NotYet, RigError, access, ebpf, names, wait_until
 from wefttest.loader import Loader
 from wefttest.policies import load_policies, pods, policy, rule
 
@@ -187,6 +187,19 @@ class Pairs(Cluster):
             ebpf.wait_open(client, beside, remote)
             self.with_ebpf += [first, second]
         return pod_paths(client, beside, remote)
+
+    def add_client(self):
+        """From a laptop with wg-quick to a container of its node."""
+        laptop, node = self.add_pair()
+        node.start_agent([], True, ["--names=on"])
+        node.agent.wait_ready()
+        server = names.add_container(node, "db", "shop")
+        access.start_client(laptop, node.weftctl("client", "add", "laptop", "--network=shop"))
+        if ebpf.is_built(self.build):
+            Loader(node).start().wait_attached()
+            self.with_ebpf.append(node)
+        laptop.run("ping", "-c1", "-w30", server.address)
+        return {ACROSS: Path(laptop.namespaces[0], node.root(server.path), server.address)}
 
     def add_calico(self):
         first, second = self.add_pair()

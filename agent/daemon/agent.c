@@ -39,7 +39,8 @@ static void die(struct agent *agent, const char *reason)
 static void dial(struct agent *agent, const struct action *action)
 {
 	if (action->dial.through)
-		agent_conns_dial_through(agent, action->dial.conn, action->dial.through, &action->dial.uid);
+		agent_conns_dial_through(agent, action->dial.conn, action->dial.through,
+					 &action->dial.uid);
 	else
 		agent_conns_dial(agent, action->dial.conn, &action->dial.to);
 }

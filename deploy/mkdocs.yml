@@ -30,6 +30,7 @@ nav:
   - guides/fast-path.md
   - guides/encryption.md
   - guides/network-policy.md
+  - guides/flows.md
   - guides/containers.md
   - guides/etcd.md
 - Operate:
@@ -58,6 +59,7 @@ nav:
   - internals/policy.md
   - internals/networks.md
   - internals/access.md
+  - internals/flows.md
   - internals/ebpf.md
   - internals/decisions.md
   - internals/house.md

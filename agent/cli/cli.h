@@ -68,7 +68,7 @@ struct call {
 	const char *ip;                           /* NULL: not given */
 	const char *id;                           /* NULL: not given */
 	const char *ifname;                       /* NULL: not given */
-	const char *uses, *token;                 /* NULL: not given */
+	const char *uses, *token, *verdict;       /* NULL: not given */
 	const char *bundle;                       /* NULL: not given */
 	const char *host_root;                    /* NULL: not given */
 	const char *node, *endpoint, *public_key; /* NULL: not given */
@@ -114,6 +114,7 @@ extern const struct verb verb_forget, verb_promote, verb_demote;
 extern const struct verb verb_leader, verb_leader_move;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_explain, verb_names;
 extern const struct verb verb_policy_apply, verb_policy_delete, verb_policy_show;
+extern const struct verb verb_flows, verb_policy_learn, verb_policy_try;
 extern const struct verb verb_client_add, verb_client_list, verb_client_remove;
 extern const struct verb verb_route_add, verb_route_list, verb_route_remove;
 extern const struct verb verb_multicast_on, verb_multicast_off, verb_multicast_list;
@@ -147,7 +148,13 @@ enum {
 };
 
 /* The long lists that a status has only on request. */
-enum { WITH_PEERS = 1 << 0, WITH_BLOCKS = 1 << 1, WITH_PODS = 1 << 2, WITH_CONTAINERS = 1 << 3 };
+enum {
+	WITH_PEERS = 1 << 0,
+	WITH_BLOCKS = 1 << 1,
+	WITH_PODS = 1 << 2,
+	WITH_CONTAINERS = 1 << 3,
+	WITH_OBJECTS = 1 << 4,
+};
 
 /* A request that lives as long as the block around it: REQUEST(LEAVE, .leave = &leave). */
 #define REQUEST(what, member)                                                                 \
@@ -251,6 +258,13 @@ void access_remove(const struct call *call, const struct access_entry *entry);
 /* Formats a route's prefix for a client's file. */
 const char *access_allowed_ips(struct arena *arena, struct ip_prefix route);
 void access_print_status(struct arena *arena, const Weft__Local__Status *status);
+
+/* ---- policy_edit.c */
+
+struct policies;
+
+/* Adds the objects of the file that the argument names, or exits. */
+void policy_edit_load_file(const struct call *call, struct policies *to);
 
 /* ---- policy.c */
 

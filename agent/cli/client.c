@@ -255,6 +255,7 @@ static Weft__Local__StatusAsk status_ask_for(unsigned lists)
 	ask.peers = (lists & WITH_PEERS) != 0;
 	ask.blocks = (lists & WITH_BLOCKS) != 0;
 	ask.pods = (lists & WITH_PODS) != 0;
+	ask.objects = (lists & WITH_OBJECTS) != 0;
 	ask.containers = (lists & WITH_CONTAINERS) != 0;
 	return ask;
 }

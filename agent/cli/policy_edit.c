@@ -9,7 +9,9 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "cli/yaml.h"
+#include "core/acl/acl.h"
 #include "wire/disk/disk.h"
+#include "wire/k8s/objects.h"
 
 enum { FILE_BYTES_MAX = 16 << 20 };
 
@@ -90,8 +92,13 @@ static void add_object(struct entries *all, cJSON *json, const char *file)
 	cJSON *metadata = cJSON_GetObjectItemCaseSensitive(json, "metadata");
 	struct arena *arena = all->call->arena;
 	_cleanup_(freep) char *text = NULL;
-	const char *id = id_of(arena, json);
+	const char *id;
 
+	if (all->call->ns && cJSON_IsObject(metadata) &&
+	    !cJSON_HasObjectItem(metadata, "namespace") &&
+	    strcmp(text_in(json, "kind"), "NetworkPolicy") == 0)
+		json_text(metadata, "namespace", all->call->ns);
+	id = id_of(arena, json);
 	cJSON_DeleteItemFromObjectCaseSensitive(metadata, "annotations");
 	cJSON_DeleteItemFromObjectCaseSensitive(metadata, "managedFields");
 	text = cJSON_PrintUnformatted(json);
@@ -223,6 +230,21 @@ static void refuse_network_as_namespace(const struct entries *file)
 				    "  next: leave the namespace out, and select the label "
 				    "network.weft/%s: \"\"",
 				    entry->place, network, network);
+	}
+}
+
+void policy_edit_load_file(const struct call *call, struct policies *to)
+{
+	struct entries file = read_file(call);
+
+	refuse_network_as_namespace(&file);
+	for (const struct entry *entry = file.first; entry; entry = entry->next) {
+		struct err err = { 0 };
+		struct object object;
+
+		if (!objects_decode(bytes_of(entry->json), true, call->arena, &object, &err))
+			die(call, EXIT_FAILED, "%s: %s", entry->place, err.text);
+		(void)acl_put(to, &object);
 	}
 }
 

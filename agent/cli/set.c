@@ -133,6 +133,7 @@ const struct verb verb_set = {
 	.summary = "show or change the settings of the whole cluster",
 	.help = "They are in the ledger, and all nodes follow without a restart.\n\n"
 		"  encrypt        auto, prefer, untrusted or all. Only this command lowers it\n"
+		"  flows          on, or off, which deletes what was recorded\n"
 		"  max-blocks     1 to 64\n"
 		"  reclaim        auto, or off: only by 'weftctl forget'\n"
 		"  reclaim-after  off, or an age like 30m, 12h or 7d. A node that is only cut\n"

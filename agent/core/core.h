@@ -41,6 +41,10 @@ void core_host_view(const struct core *core, struct host_view *ret);
 /* What clients, routes and multicast need of the kernel. Any step may change it. */
 const struct want_access *core_access(const struct core *core);
 
+/* What this node has recorded, until the next step. The version rises with each new edge. */
+const struct recording *core_flows(struct core *core);
+uint64_t core_flows_version(const struct core *core);
+
 /* Until a new agent has learnt the names again, the last agent's table is better. */
 bool core_names_are_relearnt(const struct core *core);
 /* Lists the lines of the table of names, in no order. The version changes with them. */

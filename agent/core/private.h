@@ -24,6 +24,7 @@ struct core {
 	struct pod_ctx pod;
 	struct policy_ctx policy;
 	struct access_ctx access;
+	struct flows_ctx flows;
 	struct status_ctx status;
 	struct diag_ctx diag;
 };

@@ -133,6 +133,7 @@ static void on_turn(void *arg)
 	tcp_turn(&agent->tcp);
 	agent_dataplane_turn(agent);
 	agent_access_turn(agent);
+	agent_flows_turn(agent);
 	agent_cni_install_turn(agent);
 	agent_names_turn(agent);
 	agent_snapshot_turn(agent);
@@ -238,6 +239,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_filter_open(agent);
 	agent_capture_open(agent);
 	agent_access_open(agent);
+	agent_flows_open(agent);
 	agent_secret_watch(agent);
 	agent_seeds_open(agent);
 	agent_metrics_open(agent);
@@ -353,6 +355,7 @@ void agent_done(struct agent *agent)
 	agent_reload_close(agent);
 	agent_filter_close(agent);
 	agent_access_close(agent);
+	agent_flows_close(agent);
 	agent_querier_close(agent);
 	agent_wal_close(agent);
 	agent_conntrack_close(agent);

@@ -20,6 +20,7 @@
 #include "base/xalloc.h"
 #include "core/api/explanation.h"
 #include "core/api/overview.h"
+#include "core/ledger/ledger.h"
 #include "core/api/query_result.h"
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
@@ -190,6 +191,8 @@ static struct bytes agent_page_answer(struct agent *agent, const struct agent_cl
 		json = page_json_containers(what, arena);
 	else if (request.asked == PAGE_ACCESS)
 		json = page_json_access(what, arena);
+	else if (request.asked == PAGE_FLOWS)
+		json = page_json_flows(what, arena);
 	else if (request.asked == PAGE_EVENTS)
 		json = page_json_events(agent->log->event_ring, loop_wall_offset_ms(), arena);
 	return page_http_encode(&request, bytes_of(json), client->http_body, arena);
@@ -380,6 +383,12 @@ static void ask_for_page(struct agent *agent, struct agent_client *client)
 
 	query.first_row = client->page.first_row;
 	query.n_rows = client->page.asked == PAGE_NODES ? OVERVIEW_ROWS : 1;
+	if (client->page.asked == PAGE_FLOWS)
+		query = (struct query_request){ QUERY_OF_FLOWS,
+						core_snapshot(agent->core)->config.flows
+							? QUERY_ALL
+							: QUERY_HERE,
+						.offset = client->page.first_row };
 	client->request.request.type = REQUEST_QUERY;
 	/* Local users can read the page, and without --names they learn no names of pods. */
 	client->request.request.with_containers = client->page.asked == PAGE_CONTAINERS &&
@@ -402,8 +411,7 @@ static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 		client.page = agent_page_admit(listener, id, head);
 	if (client.page.asked != PAGE_NOTHING)
 		client.http = HTTP_UNKNOWN;
-	if (client.page.asked == PAGE_STATUS || client.page.asked == PAGE_NODES ||
-	    client.page.asked == PAGE_CONTAINERS || client.page.asked == PAGE_ACCESS)
+	if (client.page.asked >= PAGE_STATUS && client.page.asked < PAGE_EVENTS)
 		ask_for_page(listener->agent, &client);
 	else if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
 		ask_core(listener->agent, &client);

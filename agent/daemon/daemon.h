@@ -26,6 +26,7 @@
  *   conntrack.c    removes the conntrack entries of freed addresses
  *   watch.c        the doctor's cheap checks of the host, every few seconds
  *   filter.c       network policy: refused packets, and refused flows in the flowtable
+ *   flows.c        the recording of who talks to whom
  *   querier.c      multicast: IGMP queries and reports
  *   access.c       when the kernel is told of clients, routes and multicast
  *   dataplane.c    when the kernel is brought to the desired state; attaching pods
@@ -162,6 +163,7 @@ struct agent {
 	struct agent_names *names;
 	struct agent_probes *probes;
 	struct agent_querier *querier;
+	struct agent_flows *flows;
 	struct agent_reload *reload;
 	struct agent_secret *secret;
 	struct agent_seeds *seeds;
@@ -392,6 +394,11 @@ void agent_ebpf_check_tick(struct agent *agent);
 void agent_capture_open(struct agent *agent);
 void agent_capture_close(struct agent *agent);
 void agent_capture(struct agent *agent, const struct want_capture *want);
+
+/* flows.c */
+void agent_flows_open(struct agent *agent);
+void agent_flows_turn(struct agent *agent);
+void agent_flows_close(struct agent *agent); /* saves the recording */
 
 /* querier.c */
 /* Call it after each pass of io/access. It opens its sockets when they are first needed. */

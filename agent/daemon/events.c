@@ -69,6 +69,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_HOST_VETHS:
 	case EVENT_CAPTURED:
 	case EVENT_MEMBERSHIP:
+	case EVENT_FLOWS:
 		return LOG_PODS;
 	case EVENT_SAVED:
 	case EVENT_SNAPSHOT:

@@ -16,6 +16,7 @@ daemon_sources = files(
 	'ebpf_check.c',
 	'events.c',
 	'filter.c',
+	'flows.c',
 	'host.c',
 	'identity.c',
 	'join.c',

@@ -38,10 +38,11 @@ enum { WATCH_S = 2 };
 
 /* The identity goes first: without it this node can never act as its old self again, even if the
  * reset is interrupted. */
-static const char *const state_files[] = { "identity",      "node.log",     "leader.log",
-					   "policy.log",    "cache",        "kube-secret",
-					   "ledger-backup", "advertised",   "services",
-					   "host-ip",       ADMISSION_FILE, ADMISSION_NEXT_FILE };
+static const char *const state_files[] = { "identity",         "node.log",   "leader.log",
+					   "policy.log",       "cache",      "kube-secret",
+					   "ledger-backup",    "advertised", "services",
+					   "host-ip",          "flows",      ADMISSION_FILE,
+					   ADMISSION_NEXT_FILE };
 static const char *const run_files[] = {
 	"weft.sock", "kube.sock", WEFT_ETCD_SOCKET_NAME, "pods.log",
 	"wg.log",    "boot",      IDENTITY_FILE,         WEFT_FAST_SOCKET_NAME

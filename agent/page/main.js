@@ -7,6 +7,8 @@ import { readCluster } from "./cluster.js";
 import { showAccess } from "./access.js";
 import { showContainers } from "./containers.js";
 import { showEvents } from "./events.js";
+import { showMap } from "./map.js";
+import { fetchFlows } from "./recording.js";
 import { showNodes } from "./nodes.js";
 import { showTrace } from "./trace.js";
 import { showVerdict } from "./verdict.js";
@@ -17,6 +19,7 @@ const TIMEOUT_MS = 5000;
 const BUSY_RETRIES = 3;
 const DETAILS_MS = 10000; // nodes and events, while the status stays the same
 const DETAILS_MS_PER_NODE = 10; // a large cluster is read no more often, whatever changes
+const MAP_SHARE = 10;
 
 const last = { status: "", cluster: null, detailsAt: -Infinity, answeredAt: 0, stale: true };
 
@@ -68,6 +71,14 @@ async function refreshDetails(status) {
     showContainers(await ask("containers.json"));
 }
 
+// This is work for all nodes, so the pause grows with its duration. Nothing else waits for it.
+async function refreshMap() {
+  const begun = performance.now();
+  last.mapDueAt = Infinity;
+  await fetchFlows(ask).then(showMap, error => setText("#flows-of", error.message));
+  last.mapDueAt = begun + Math.max(DETAILS_MS, MAP_SHARE * (performance.now() - begun));
+}
+
 async function refresh() {
   const status = await ask("status.json"), text = JSON.stringify(status);
   const changed = text !== last.status;
@@ -75,6 +86,9 @@ async function refresh() {
   const due = detailsAreDue();
   if (changed) // the nodes of a large cluster take seconds, and may not come at all
     showVerdict(status, last.cluster ?? readCluster({ nodes: [] }, status));
+  d3.select("#flows-part").attr("hidden", status.flows ? null : "");
+  if (status.flows && performance.now() >= (last.mapDueAt ?? 0))
+    refreshMap();
   if (due)
     await refreshDetails(status);
   if ((changed || due) && last.cluster) {

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # The page that weftd serves. These files run in the browser; weftd holds them as compressed bytes.
-# d3 comes as the four modules that the page calls: Debian's whole node-d3 would install Node.js.
+# d3 comes as the five modules that the page calls: Debian's whole node-d3 would install Node.js.
 page_feature = get_option('page')
 d3_files = []
-foreach name : ['d3-array', 'd3-color', 'd3-interpolate', 'd3-selection']
+foreach name : ['d3-array', 'd3-color', 'd3-hierarchy', 'd3-interpolate', 'd3-selection']
 	d3_file = get_option('node_modules') / name / 'dist' / name + '.min.js'
 	page_feature = page_feature.require(fs.is_file(d3_file),
 		error_message: d3_file + ' is missing: install it, or set -Dnode_modules=DIR')
@@ -13,7 +13,7 @@ has_page = page_feature.allowed()
 
 page_sources = ['index.html', 'mark.svg', 'page.css', 'main.js', 'format.js', 'cluster.js',
 	'verdict.js', 'matrix.js', 'view.js', 'canvas.js', 'trace.js', 'addresses.js', 'events.js',
-	'nodes.js', 'containers.js', 'access.js']
+	'nodes.js', 'containers.js', 'access.js', 'recording.js', 'map.js']
 page_files = custom_target('page_files',
 	input: has_page ? page_sources + d3_files : [],
 	output: 'page_files.c',

@@ -22,7 +22,7 @@ MISSING = re.compile(r"^\s*(\S+) => not found$", re.M)
 # musl and protobuf-c are in the CNI program, d3 is in the agent's page.
 EMBEDDED = {"musl-dev": ("weft",), "libprotobuf-c-dev": ("weft",),
             **{f"node-d3-{name}": ("weftd",)
-               for name in ("array", "color", "interpolate", "selection")}}
+               for name in ("array", "color", "hierarchy", "interpolate", "selection")}}
 FIELDS = "${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}"
 LICENCE = re.compile(rb"/usr/share/common-licenses/([A-Za-z0-9.-]*[A-Za-z0-9])")
 

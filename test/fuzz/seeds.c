@@ -10,6 +10,7 @@
 #include "proto/local.pb-c.h"
 #include "wire/disk/disk.h"
 #include "wire/peer/peer.h"
+#include "wire/util/compress.h"
 
 #include "lib/cni_configs.h"
 #include "lib/conn_pair.h"
@@ -381,6 +382,19 @@ static void lies(struct prng *prng)
 	save("live", "twenty-lies.bin", bytes, sizeof(bytes));
 }
 
+static void seed_recording(void)
+{
+	struct workload web = { END_POD, "shop", "web", bytes_of("labels"), ip_from4(1) };
+	struct workload host = { END_OUTSIDE, "", "0.0.0.2", .ip = ip_from4(2), .number = 1 };
+	struct edge edge = { &web, &host, (char[]){ "shop/web" }, 1, 2, 80, PROTOCOL_TCP };
+	struct recording one = { .n_workloads = 2, 1, (struct workload *[]){ &web, &host }, &edge };
+	SCOPED_ARENA(scratch);
+	struct reader r = compress_undo(recording_encode(&one, &scratch), 1024, &scratch);
+	struct bytes plain = reader_bytes(&r, r.left);
+
+	save("recording", "one-edge", plain.data, plain.len);
+}
+
 int main(int argc, char **argv)
 {
 	struct prng prng;
@@ -399,6 +413,7 @@ int main(int argc, char **argv)
 	stored_ledger(&prng);
 	texts();
 	datagrams();
+	seed_recording();
 	save("igmp", "report", igmp_report, sizeof(igmp_report));
 	save("igmp", "datagram", group_datagram, sizeof(group_datagram));
 	save("packet", "ipv4", packet4, sizeof(packet4));

@@ -14,7 +14,18 @@ import sys
 import time
 
 from weftbuild import building
-from wefttest import Cluster, NotYet, RigError, port_forward, relays, traffic, wait_until
+from wefttest import (
+    Cluster,
+    NotYet,
+    RigError,
+    flows,
+    policies,
+    port_forward,
+    relays,
+    traffic,
+    wait_until,
+)
+from wefttest.pod import cni_config
 
 PACKETS_AROUND_KILL = 500
 CAP_NET_ADMIN = f"{1 << 12:016x}"
@@ -197,6 +208,29 @@ def partition(screen, rig, pods, pings, watched):
     pods.append(late)
 
 
+def learn_policy(screen, rig):
+    n1 = rig.nodes[0]
+    flows.start_recording(rig.nodes)
+    web, db, intruder = (
+        node.pod(app).attach(cni_config("shop", app=app), CNI_ARGS=f"K8S_POD_NAME={app}")
+        for node, app in zip(rig.nodes, ("web", "db", "intruder")))
+    query, attack = (traffic.Dial(client, db, "tcp/5432") for client in (web, intruder))
+    traffic.wait_open(query)
+    flows.wait_for(n1, "shop/web shop/db tcp/5432 allowed")
+    screen.step("after 'weftctl set flows on', a new pod web has queried a new pod db")
+    applied = n1.weftctl("policy", "apply", "-", stdin=n1.weftctl("policy", "learn", "shop"))
+    screen.step("weftctl policy learn shop | weftctl policy apply -")
+    screen.detail(applied)
+    for node in rig.nodes:
+        policies.wait_enforcement(node)
+    traffic.assert_verdicts([query], [attack])
+    flows.wait_for(n1, "shop/intruder shop/db tcp/5432 refused shop/closed")
+    screen.step("web still reaches db, and an intruder does not; weftctl flows says:")
+    screen.say()
+    screen.detail(n1.weftctl("flows", "--namespace=shop"), 4)
+    screen.say()
+
+
 def show_commands(screen, rig, pods, url):
     pid = rig.nodes[0].holder.pid
     enter = f"nsenter -t {pid} -n -m -u"
@@ -235,6 +269,7 @@ def tour(screen, rig, outcome, watched):
     cut_under_stream(screen, rig, pods)
     partition(screen, rig, pods, pings, watched)
     pings.run(traffic.matrix(rig, pods), "all of it again, the new pod included")
+    learn_policy(screen, rig)
     return pods
 
 

@@ -40,6 +40,7 @@ enum event_type {
 	EVENT_HOST_VETHS,    /* host veths that exist now (after a dump) */
 	EVENT_ACCESS,        /* io/ has served clients, routes and multicast, or has failed to */
 	EVENT_MEMBERSHIP,    /* a pod has joined or left a multicast group */
+	EVENT_FLOWS,         /* for the recording of who talks to whom */
 	EVENT_TRAFFIC,       /* the result of ACTION_FIND_TRAFFIC */
 	EVENT_DATAGRAM,      /* came to the probe socket */
 	EVENT_TCP_TESTED,    /* the result of ACTION_TCP_TEST */
@@ -266,6 +267,7 @@ struct request {
 	uint32_t first_block;   /* STATUS: where the list of all_pods begins */
 	bool all_pods;
 	bool with_peers, with_blocks, with_pods, with_containers; /* STATUS: the long lists */
+	bool with_objects;                                        /* likewise */
 	bool brief;         /* POLICIES: only those that have a counter */
 	bool force;         /* RESTORE: also if some peers do not answer */
 	uint8_t random[32]; /* ROTATE: secret, and drawn for this request */
@@ -411,6 +413,7 @@ struct event {
 		const struct kernel_report *kernel;
 		const struct access_report *access;
 		struct membership membership;
+		const struct flow_news *flows;
 		const struct datagram *datagram;
 		struct tcp_test tcp_test;
 		const struct bitmap *busy_blocks;

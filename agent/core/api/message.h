@@ -312,6 +312,8 @@ struct ledger_config {
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];    /* see ledger_prefix6() */
+	uint32_t flows;      /* 1: all nodes record flows */
+	uint64_t flows_in;   /* the version in which that last changed */
 	uint32_t max_blocks; /* that ACQUIRE gives one node: see ledger_max_blocks() */
 	/* with etcd: a node that is down so long is forgotten; 0: never */
 	uint32_t reclaim_after_s;
@@ -420,6 +422,7 @@ enum setting_id {
 	SETTING_MAX_BLOCKS,
 	SETTING_RECLAIM,
 	SETTING_RECLAIM_AFTER,
+	SETTING_FLOWS,
 	SETTING_COUNT,
 };
 

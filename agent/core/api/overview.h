@@ -30,6 +30,7 @@ struct overview_node {
 struct overview {
 	const struct trace_report *trace; /* or NULL */
 	int64_t traced_s;                 /* Unix time */
+	bool has_flows;                   /* the cluster records them */
 	size_t first_row, n_rows;         /* of the query */
 	struct overview_node nodes[OVERVIEW_ROWS];
 };

@@ -6,7 +6,7 @@
 enum { QUERY_BODY_MAX = 8192, QUERY_ANSWERS_MAX = 64 /* in one frame */ };
 
 /* The protocol's numbers. */
-enum query_topic { QUERY_OF_STATE = 1, QUERY_OF_EVENTS = 2, QUERY_OF_CLIENTS = 3 };
+enum query_topic { QUERY_OF_STATE = 1, QUERY_OF_EVENTS, QUERY_OF_CLIENTS, QUERY_OF_FLOWS };
 
 struct query_id {
 	struct uid asker;
@@ -16,10 +16,11 @@ struct query_id {
 
 struct query_question {
 	struct query_id id;
-	uint64_t epoch; /* of the asker's row */
-	uint32_t topic; /* enum query_topic; an unknown topic is relayed too */
-	bool routine;   /* no person waits for it */
-	bool unicast;   /* for the receiver alone */
+	uint64_t epoch;  /* of the asker's row */
+	uint32_t topic;  /* enum query_topic; an unknown topic is relayed too */
+	uint32_t offset; /* FLOWS: the first byte of the recording that is wanted */
+	bool routine;    /* no person waits for it */
+	bool unicast;    /* for the receiver alone */
 	struct signature signature;
 };
 

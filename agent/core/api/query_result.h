@@ -5,6 +5,7 @@
  * and for weftctl. A node speaks only for itself: its texts are plain ASCII, and may be lies.
  */
 #include "base/event_ring.h"
+#include "core/api/flows.h"
 #include "core/api/message.h"
 
 enum {
@@ -44,6 +45,7 @@ struct query_facts {
 	bool has_names; /* it can answer their DNS queries */
 	size_t n_clients;
 	const struct client_handshake *clients;
+	struct recording_part flows;
 };
 
 struct query_event {
@@ -64,6 +66,7 @@ struct query_codec {
 	struct bytes (*encode)(const struct query_facts *facts, struct arena *arena);
 	bool (*decode)(struct bytes body, struct arena *arena, struct query_facts *ret,
 		       struct err *err);
+	struct bytes (*encode_recording)(const struct recording *recording, struct arena *arena);
 };
 
 /* ---- local clients */
@@ -81,6 +84,7 @@ struct query_request {
 	/* CACHED: rows outside this window have only a name. With n_rows 0, all rows are
 	 * complete. */
 	size_t first_row, n_rows;
+	uint32_t offset; /* FLOWS */
 };
 
 struct query_row {

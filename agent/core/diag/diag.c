@@ -8,7 +8,7 @@
 
 void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 	       struct ipam_ctx *ipam, struct route_ctx *route, struct policy_ctx *policy,
-	       struct access_ctx *access, struct status_ctx *status)
+	       struct access_ctx *access, struct flows_ctx *flows, struct status_ctx *status)
 {
 	ctx->node = node;
 	ctx->member = member;
@@ -16,6 +16,7 @@ void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *m
 	ctx->route = route;
 	ctx->policy = policy;
 	ctx->access = access;
+	ctx->flows = flows;
 	ctx->status = status;
 	ctx->out = &node->out;
 	ctx->settings = &node->settings;

@@ -18,6 +18,7 @@
 #include "core/api/message.h"
 #include "core/api/query_result.h"
 #include "core/api/types.h"
+#include "core/flows/flows.h"
 #include "core/ipam/ipam.h"
 #include "core/member/member.h"
 #include "core/node/node.h"
@@ -55,7 +56,7 @@ const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 
 void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *member,
 	       struct ipam_ctx *ipam, struct route_ctx *route, struct policy_ctx *policy,
-	       struct access_ctx *access, struct status_ctx *status);
+	       struct access_ctx *access, struct flows_ctx *flows, struct status_ctx *status);
 void diag_done(struct diag_ctx *ctx);
 void diag_run(struct diag_ctx *ctx);
 /* Call this after member_flush(), because gossip has priority over answers on a connection. */

@@ -96,6 +96,7 @@ const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_
 	(void)slices_demand(ctx->policy, 0);
 	overview->trace = trace_kept(ctx, &age_ms);
 	overview->traced_s = (ctx->out->now.ms - age_ms + ctx->out->wall_offset_ms) / 1000;
+	overview->has_flows = ctx->view->config.flows;
 	overview->first_row = first_row;
 	overview->n_rows = n_rows < left ? n_rows : left;
 	if (overview->n_rows > 0)

@@ -132,6 +132,7 @@ struct query_store {
 struct query_waiter {
 	uint32_t client;
 	enum query_topic topic;
+	uint32_t offset;
 };
 
 enum query_phase { QUERY_IDLE, QUERY_FLOOD, QUERY_UNICAST, QUERY_PHASES };
@@ -166,6 +167,7 @@ int64_t query_spread_ms(const struct diag_ctx *ctx);
 void query_trim(struct query_facts *facts, size_t budget);
 /* These return this node's facts, not yet trimmed, in the step's arena. */
 struct query_facts query_own_state(struct diag_ctx *ctx, const Weft__Local__Status *status);
+struct query_facts query_own_flows(struct diag_ctx *ctx, uint32_t offset);
 struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news);
 /* Builds our signed answer in the step's arena. Returns false if this node is not a member, or does
  * not know the topic. */
@@ -269,6 +271,7 @@ struct diag_ctx {
 	struct route_ctx *route;
 	struct policy_ctx *policy;
 	struct access_ctx *access;
+	struct flows_ctx *flows;
 	struct status_ctx *status;
 	/* Short for these members of `node`. */
 	struct out *out;

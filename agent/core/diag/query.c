@@ -85,7 +85,7 @@ void query_question_statement(const struct query_question *question, const struc
 	sign_statement_begin(ret, "weft query 1", cluster);
 	add_id(ret, &question->id);
 	sign_statement_add_u64(ret, question->epoch);
-	sign_statement_add_u64(ret, question->topic);
+	sign_statement_add_u64(ret, (uint64_t)question->offset << 32 | question->topic);
 	sign_statement_add_u64(ret, question->routine);
 }
 
@@ -254,6 +254,9 @@ static const struct query_facts *copy_facts(struct diag_ctx *ctx, struct rows_in
 	if (from->n_clients > 0)
 		to->clients = arena_memdup(&ctx->out->arena, from->clients,
 					   from->n_clients * sizeof(*from->clients));
+	if (from->flows.bytes.len > 0)
+		to->flows.bytes.data = arena_memdup(&ctx->out->arena, from->flows.bytes.data,
+						    from->flows.bytes.len);
 	to->events = out_alloc(ctx->out, from->n_events * sizeof(*to->events));
 	for (size_t i = 0; i < from->n_events; i++) {
 		to->events[i] = from->events[i];
@@ -410,6 +413,8 @@ static struct query_report *answer_client(struct diag_ctx *ctx, const struct req
 	} else if (request->query->topic == QUERY_OF_CLIENTS) {
 		own = query_no_facts();
 		clients_describe(ctx->access, &own);
+	} else if (request->query->topic == QUERY_OF_FLOWS) {
+		own = query_own_flows(ctx, request->query->offset);
 	} else {
 		own = query_own_events(ctx, true);
 	}
@@ -457,7 +462,7 @@ void query_requested(struct diag_ctx *ctx, const struct request *request)
 		(void)answer_client(ctx, request, NULL, 0, ctx->out->now);
 	} else {
 		*VEC_PUSH(queries->waiters, queries->n_waiters, queries->cap_waiters) =
-			(struct query_waiter){ request->client, asked->topic };
+			(struct query_waiter){ request->client, asked->topic, asked->offset };
 	}
 }
 
@@ -475,7 +480,8 @@ void query_client_gone(struct diag_ctx *ctx, uint32_t client)
 static void answer_waiters(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
-	struct query_request asked = { .topic = queries->question.topic };
+	struct query_request asked = { .topic = queries->question.topic,
+				       .offset = queries->question.offset };
 	const struct query_report *report = NULL;
 	size_t n = 0;
 
@@ -483,7 +489,8 @@ static void answer_waiters(struct diag_ctx *ctx)
 		struct query_waiter waiter = queries->waiters[i];
 		struct request request = { .client = waiter.client, .query = &asked };
 
-		if (waiter.topic != asked.topic || queries->question.routine) {
+		if (waiter.topic != asked.topic || waiter.offset != asked.offset ||
+		    queries->question.routine) {
 			queries->waiters[n++] = waiter;
 		} else if (report) {
 			answer_new(ctx->node, waiter.client)->query = report;
@@ -510,6 +517,7 @@ static void begin_flood(struct diag_ctx *ctx)
 		.id = { ctx->settings->uid, ctx->settings->nonce, ++queries->n_asked },
 		.epoch = row ? row->epoch : 0,
 		.topic = queries->n_waiters ? queries->waiters[0].topic : QUERY_OF_STATE,
+		.offset = queries->n_waiters ? queries->waiters[0].offset : 0,
 		.routine = queries->n_waiters == 0,
 	};
 	query_question_statement(question, &ctx->node->cluster, &statement);

@@ -93,6 +93,15 @@ struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news)
 	return facts;
 }
 
+struct query_facts query_own_flows(struct diag_ctx *ctx, uint32_t offset)
+{
+	enum { OTHER_BYTES = 64 };
+	struct query_facts facts = query_no_facts();
+
+	facts.flows = flows_read(ctx->flows, offset, query_budget(ctx) - OTHER_BYTES);
+	return facts;
+}
+
 bool query_own_answer(struct diag_ctx *ctx, const struct query_question *question,
 		      struct query_answer *ret)
 {
@@ -108,6 +117,8 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 		facts = query_own_events(ctx, false);
 	} else if (question->topic == QUERY_OF_CLIENTS) {
 		clients_describe(ctx->access, &facts);
+	} else if (question->topic == QUERY_OF_FLOWS) {
+		facts = query_own_flows(ctx, question->offset);
 	} else {
 		return false;
 	}

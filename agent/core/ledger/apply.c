@@ -453,6 +453,14 @@ const struct setting ledger_settings[SETTING_COUNT] = {
 		.help = "with etcd: forget a node that is down for so long",
 		.is_age = true,
 	},
+	[SETTING_FLOWS] = {
+		.name = "flows",
+		.offset = AT(flows),
+		.min = 0,
+		.max = 1,
+		.help = "record who talks to whom, for 'weftctl flows'",
+		.words = { "off", "on" },
+	},
 };
 
 uint32_t ledger_setting(const struct ledger_config *config, enum setting_id id)
@@ -501,6 +509,8 @@ static bool apply_set(struct ledger *ledger, const struct set_setting *set, stru
 		config.encrypt_in = set->raise ? set->seen : ledger->version + 1;
 	else if (!GUARD(set_differs, ledger_setting(&config, id) != set->value))
 		return false;
+	if (set->setting == SETTING_FLOWS)
+		config.flows_in = ledger->version + 1;
 	memcpy((char *)&config + setting->offset, &set->value, sizeof(set->value));
 	return change_config(ledger, &config);
 }

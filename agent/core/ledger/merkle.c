@@ -182,7 +182,7 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, config->term);
 	hash_bytes(hash, config->term_pk.b, sizeof(config->term_pk.b));
 	hash_u64(hash, (uint64_t)config->shared << 1 | config->ended);
-	hash_u64(hash, config->range.ip);
+	hash_u64(hash, (uint64_t)config->flows << 32 | config->range.ip);
 	hash_u64(hash, (uint64_t)config->reclaim_after_s << 32 | config->range.len);
 	hash_u64(hash, (uint64_t)config->max_blocks << 32 | config->block_len);
 	hash_bytes(hash, config->ula48, sizeof(config->ula48));
@@ -200,6 +200,8 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 		hash_token(hash, &config->tokens[i]);
 	FOR_EACH_ENTRY (entry, config)
 		hash_entry(hash, entry);
+	if (config->flows_in)
+		hash_u64(hash, config->flows_in);
 }
 
 static void hash_peer(struct hasher *hash, const struct peer_row *row)

@@ -34,6 +34,17 @@ bool containers_own_label(const char *key)
 	       begins_with(key, LABEL_NAME);
 }
 
+int containers_one_off_len(const char *name)
+{
+	enum { ID_LEN = 12 };
+	size_t len = strlen(name), tail = strlen("-run-") + ID_LEN;
+
+	if (len <= tail || !begins_with(name + len - tail, "-run-") ||
+	    strspn(name + len - ID_LEN, "0123456789abcdef") != ID_LEN)
+		return 0;
+	return (int)len - ID_LEN - 1;
+}
+
 struct draft {
 	struct arena *arena;
 	size_t n, cap;
@@ -117,9 +128,13 @@ static const char *format_ports(struct arena *arena, const struct pod_caps *caps
 static void add_details(struct draft *draft, const struct pod *pod, bool is_own)
 {
 	const struct labels *labels = &identity_unpack(pod->identity, draft->arena)->labels;
+	int one_off_len = containers_one_off_len(pod->name);
 
 	if (*pod->name && !pod->identity->incomplete)
 		add_label(draft, LABEL_NAME, pod->name, "");
+	if (one_off_len > 0 && !pod->identity->incomplete)
+		add_label(draft, LABEL_NAME,
+			  arena_printf(draft->arena, "%.*s", one_off_len, pod->name), "");
 	if (pod->caps.n_ports > 0)
 		add_label(draft, LABEL_PORTS, "", format_ports(draft->arena, &pod->caps));
 	for (size_t i = 0; i < labels->n; i++) {

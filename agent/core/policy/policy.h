@@ -36,6 +36,12 @@ struct policies;
 struct policy_ctx;
 struct counters;
 
+/* ---- containers.c */
+
+/* `docker compose run` names a container like shop-job-run-0e38a1756e40, and gives it no alias. So
+ * policies also know it as shop-job-run. Returns the length of that, or 0 for any other name. */
+int containers_one_off_len(const char *name);
+
 /* ---- counters.c */
 
 void counters_requested(struct policy_ctx *ctx, const struct request *request);

@@ -379,6 +379,22 @@ static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->connections_up = (uint32_t)conns_count_all(&ctx->member->conns, CONN_UP);
 }
 
+static void add_objects(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct policies *policies = ctx->policy->policies;
+	size_t n = acl_count(policies, OBJECT_NAMESPACE) + acl_count(policies, OBJECT_POLICY);
+
+	report->objects = out_alloc(ctx->out, n * sizeof(*report->objects));
+	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
+		for (size_t i = 0; i < acl_count(policies, type); i++) {
+			struct bytes json = acl_at(policies, type, i)->source;
+
+			report->objects[report->n_objects++] = (ProtobufCBinaryData){
+				json.len, arena_memdup(&ctx->out->arena, json.data, json.len)
+			};
+		}
+}
+
 const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct request *request)
 {
 	Weft__Local__Status *report = REPORT_NEW(ctx, status);
@@ -403,6 +419,8 @@ const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct re
 		fill_pods(ctx, report, request->pod.wall_s);
 	if (request->with_containers)
 		report_containers(ctx, report);
+	if (request->with_objects)
+		add_objects(ctx, report);
 	if (request->all_pods)
 		report_ipam_all_pods(ctx, report, request->first_block);
 	report->address = report_ipam_address(ctx, request);

@@ -14,6 +14,7 @@
 #include "io/access/access.h"
 #include "io/dataplane/private.h"
 #include "io/firewall/firewall.h"
+#include "io/flows/flows.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/ruleset.h"
 #include "io/trace/trace.h"
@@ -372,6 +373,8 @@ void dataplane_reset(struct log *log, struct dataplane_reset *ret)
 		remove_links_and_routes(&reset, &removed);
 		if (access_io_reset(&reset.route, &reset.filter, &err) < 0)
 			log_failure(&reset, "clients, routes and multicast", &err);
+		if (flows_table_remove(&reset.filter, &err) < 0)
+			log_failure(&reset, "the recording of flows", &err);
 		log_foreign_links(&reset);
 		close_firewalls(&reset);
 		nftrace_sweep(&reset.filter);

@@ -434,3 +434,69 @@ int conntrack_loosen_all(struct netlink *nl, struct prefix range, struct prefix4
 	return dump_flows(IPS_ASSURED, loosen_entry, &(struct loosening){ nl, range, prefix6 },
 			  err);
 }
+
+/* ---- for the recording of flows */
+
+enum { RUNNING_MAX = 32768, RUNNING_OF_POD_MAX = 1024, RUNNING_OF_OUTSIDE_MAX = 2048 };
+
+struct running {
+	struct prefix range;
+	struct conntrack_flows *flows; /* sorted */
+	size_t n_from_outside;
+};
+
+static int compare_flows(const struct flow *a, const struct flow *b)
+{
+	int order = memcmp(&a->from, &b->from, sizeof(a->from));
+
+	order = order ?: memcmp(&a->to, &b->to, sizeof(a->to));
+	return order ?: (a->protocol << 16 | a->port) - (b->protocol << 16 | b->port);
+}
+
+/* One pod must not crowd out the others. Its flows are neighbours in the list. */
+static bool has_room_for(struct running *search, const struct ip *client)
+{
+	struct conntrack_flows *flows = search->flows;
+	size_t end = VEC_LOWER_BOUND(flows->n, i,
+				     memcmp(&flows->items[i].from, client, sizeof(*client)) <= 0);
+
+	if (!prefix_has(search->range, ip_last4(client)))
+		return search->n_from_outside++ < RUNNING_OF_OUTSIDE_MAX;
+	if (flows->n < RUNNING_MAX &&
+	    (end < RUNNING_OF_POD_MAX ||
+	     !ip_eq(&flows->items[end - RUNNING_OF_POD_MAX].from, client)))
+		return true;
+	flows->n_left_out++;
+	return false;
+}
+
+static void decode_running(void *arg, const struct nlmsghdr *entry)
+{
+	struct running *search = arg;
+	struct conntrack_flows *flows = search->flows;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	struct conntrack_tuple server;
+	struct flow flow;
+	size_t at;
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	if (!(attr_be32(attrs[CTA_STATUS], 0) & IPS_SEEN_REPLY) ||
+	    decode_phase(attrs[CTA_PROTOINFO]) != CONNTRACK_RUNNING)
+		return;
+	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
+	flow = (struct flow){ decode_tuple(attrs[CTA_TUPLE_ORIG]).ip, server.ip, server.protocol,
+			      server.port };
+	if (!flow.from.len || !flow.to.len ||
+	    (!prefix_has(search->range, ip_last4(&flow.from)) &&
+	     !prefix_has(search->range, ip_last4(&flow.to))))
+		return;
+	at = VEC_LOWER_BOUND(flows->n, i, compare_flows(&flows->items[i], &flow) < 0);
+	if ((at == flows->n || compare_flows(&flows->items[at], &flow) != 0) &&
+	    has_room_for(search, &flow.from))
+		*VEC_INSERT(flows->items, flows->n, flows->cap, at) = flow;
+}
+
+int conntrack_running(struct prefix range, struct conntrack_flows *flows, struct err *err)
+{
+	return dump_flows(IPS_SEEN_REPLY, decode_running, &(struct running){ range, flows }, err);
+}

@@ -640,10 +640,13 @@ int conntrack_find_traffic(struct conntrack_traffic *traffic, struct err *err);
 struct conntrack_flows {
 	size_t n, cap;
 	struct flow *items; /* the caller frees them, after a failure too */
+	size_t n_left_out;
 };
 
 /* Adds the connections that are in a flowtable. It reads the whole table, too. */
 int conntrack_offloaded(struct conntrack_flows *flows, struct err *err);
+/* Adds each kind of open and answered connection that has an end in the range, once. */
+int conntrack_running(struct prefix range, struct conntrack_flows *flows, struct err *err);
 /* Finds the addresses of the range that have the most entries. It reads the whole table, too. */
 void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 			 struct conntrack_user ret[static CONNTRACK_USERS]);

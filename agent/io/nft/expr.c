@@ -178,7 +178,7 @@ void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg)
 	nftnl_expr_set_u32(nft_look_up(rule, map, false), NFTNL_EXPR_LOOKUP_DREG, to_reg);
 }
 
-void nft_remember(struct nftnl_rule *rule, const char *set, uint64_t timeout_ms)
+struct nftnl_expr *nft_remember(struct nftnl_rule *rule, const char *set, uint64_t timeout_ms)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "dynset");
 
@@ -186,6 +186,7 @@ void nft_remember(struct nftnl_rule *rule, const char *set, uint64_t timeout_ms)
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_DYNSET_SREG_KEY, NFT_REG_1);
 	nftnl_expr_set_str(expr, NFTNL_EXPR_DYNSET_SET_NAME, set);
 	nftnl_expr_set_u64(expr, NFTNL_EXPR_DYNSET_TIMEOUT, timeout_ms);
+	return expr;
 }
 
 struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six)
@@ -216,14 +217,29 @@ void nft_count(struct nftnl_rule *rule, const char *counter)
 	nftnl_expr_set_str(expr, NFTNL_EXPR_OBJREF_IMM_NAME, counter);
 }
 
-void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst)
+static struct nftnl_expr *new_limit(uint64_t per_second, uint32_t burst)
 {
-	struct nftnl_expr *expr = nft_add_expr(rule, "limit");
+	struct nftnl_expr *expr = nftnl_expr_alloc("limit");
 
+	if (!expr)
+		abort();
 	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_RATE, per_second);
 	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_UNIT, 1);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_BURST, burst);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_TYPE, NFT_LIMIT_PKTS);
+	return expr;
+}
+
+void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst)
+{
+	nftnl_rule_add_expr(rule, new_limit(per_second, burst));
+}
+
+/* An idle key can be forgotten once its bucket is full again. */
+void nft_limit_by_key(struct nftnl_rule *rule, const char *set, uint64_t per_second, uint32_t burst)
+{
+	nftnl_expr_set(nft_remember(rule, set, UINT64_C(1000) * burst / per_second),
+		       NFTNL_EXPR_DYNSET_EXPR, new_limit(per_second, burst), 0);
 }
 
 struct nftnl_expr *nft_log_to(struct nftnl_rule *rule, uint16_t group, const char *prefix)

@@ -144,7 +144,7 @@ struct nftnl_expr *nft_mask(struct nftnl_rule *rule, uint32_t reg, const void *b
 struct nftnl_expr *nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
 void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg);
 /* Puts the key in register 1 into a set, for a time. */
-void nft_remember(struct nftnl_rule *rule, const char *set, uint64_t timeout_ms);
+struct nftnl_expr *nft_remember(struct nftnl_rule *rule, const char *set, uint64_t timeout_ms);
 /* Translates to the address in register 1. */
 struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six);
 void nft_load_constant(struct nftnl_rule *rule, const void *data, uint32_t len);
@@ -154,6 +154,9 @@ void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
 void nft_count(struct nftnl_rule *rule, const char *counter);
 /* Packets above this rate do not match. */
 void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst);
+/* The same, with one limit for each key in register 1. */
+void nft_limit_by_key(struct nftnl_rule *rule, const char *set, uint64_t per_second,
+		      uint32_t burst);
 /* Sends the whole packet to an NFLOG group. */
 struct nftnl_expr *nft_log_to(struct nftnl_rule *rule, uint16_t group, const char *prefix);
 /* Sends the packet's first bytes to NFT_LOG_GROUP. Packets above a fixed rate do not match. */

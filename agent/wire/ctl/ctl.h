@@ -140,6 +140,7 @@ enum page_asked {
 	PAGE_STATUS,
 	PAGE_NODES,
 	PAGE_ACCESS,
+	PAGE_FLOWS,
 	PAGE_CONTAINERS,
 	PAGE_EVENTS,
 	/* Refusals */
@@ -151,7 +152,7 @@ enum page_asked {
 struct page_request {
 	enum page_asked asked;
 	const struct page_file *file; /* FILE */
-	uint32_t first_row;           /* NODES */
+	uint32_t first_row;           /* NODES; for FLOWS the first byte */
 	bool outline;                 /* NODES */
 	bool has_tag;                 /* the request has If-None-Match */
 	uint32_t tag;
@@ -185,6 +186,7 @@ const char *page_json_nodes(const struct answer *answer, bool outline, struct ar
 /* `event_ring` may be NULL. `offset_ms` turns its instants into Unix time. */
 const char *page_json_containers(const struct answer *answer, struct arena *arena);
 const char *page_json_access(const struct answer *answer, struct arena *arena);
+const char *page_json_flows(const struct answer *answer, struct arena *arena);
 const char *page_json_events(const struct event_ring *event_ring, int64_t offset_ms,
 			     struct arena *arena);
 

@@ -100,6 +100,13 @@ static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, 
 	to->weave_pods = facts->weave_pods;
 	if (facts->n_clients > 0)
 		to->hub = encode_hub(facts, arena);
+	if (facts->flows.bytes.len > 0) {
+		to->flows = NEW(recording_part, arena);
+		to->flows->bytes =
+			protobuf_borrow_bytes(facts->flows.bytes.data, facts->flows.bytes.len);
+		to->flows->total = facts->flows.total;
+		to->flows->checksum = facts->flows.checksum;
+	}
 	encode_paths(facts, to, arena);
 	encode_events(row, to, arena);
 	return to;

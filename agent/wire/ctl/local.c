@@ -269,6 +269,7 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 	d->ret->request.with_blocks = from->blocks;
 	d->ret->request.with_pods = from->pods;
 	d->ret->request.with_containers = from->containers;
+	d->ret->request.with_objects = from->objects;
 	if (json.len == 0 || cni_config_decode(json, CNI_STATUS, "", d->arena, &config, &problem))
 		return 0;
 	strcpy(d->ret->cni_version, config.version);
@@ -418,6 +419,7 @@ static int decode_explain(struct decoding *d, enum request_type type,
 SAME_NUMBER(QUERY_OF_STATE, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE);
 SAME_NUMBER(QUERY_OF_EVENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS);
 SAME_NUMBER(QUERY_OF_CLIENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__CLIENTS);
+SAME_NUMBER(QUERY_OF_FLOWS, WEFT__LOCAL__QUERY_ASK__TOPIC__FLOWS);
 
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
@@ -426,13 +428,14 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	unsigned topic = (unsigned)from->topic;
 
 	d->ret->request.type = REQUEST_QUERY;
-	if (topic < QUERY_OF_STATE || topic > QUERY_OF_CLIENTS)
+	if (topic < QUERY_OF_STATE || topic > QUERY_OF_FLOWS)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
 	if (*from->measure &&
 	    !protobuf_decode_text(from->measure, "the name", node, NAME_LEN_MAX, &d->why))
 		return reject(d, d->why.text, "run 'weftctl help'");
 	*query = (struct query_request){ .topic = (enum query_topic)topic,
 					 .scope = from->here ? QUERY_HERE : QUERY_ALL,
+					 .offset = from->offset,
 					 .measure = *node ? node : NULL };
 	d->ret->request.query = query;
 	return 0;

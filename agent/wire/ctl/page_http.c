@@ -96,6 +96,7 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 			: request.outline                     ? PAGE_NODES
 			: bytes_are(path, "/containers.json") ? PAGE_CONTAINERS
 			: bytes_are(path, "/access.json")     ? PAGE_ACCESS
+			: bytes_are(path, "/flows.json")      ? PAGE_FLOWS
 			: bytes_are(path, "/events.json")     ? PAGE_EVENTS
 							      : PAGE_NOTHING;
 	/* Another host reaches /metrics only if the operator has opened it, and may use any
@@ -107,7 +108,7 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 	/* Another site may link to the page, but may not fetch the JSON documents. */
 	if (!is_local || (request.asked != PAGE_FILE && is_from_other_site(head)))
 		request.asked = PAGE_FOREIGN;
-	else if (request.asked == PAGE_NODES &&
+	else if ((request.asked == PAGE_NODES || request.asked == PAGE_FLOWS) &&
 		 !read_first_row(reader_bytes(&target, target.left), &request.first_row))
 		request.asked = PAGE_BAD_QUERY;
 	request.has_tag = read_tag(http_header(head, "If-None-Match"), &request.tag);

@@ -117,6 +117,7 @@ const char *page_json_status(const struct answer *answer, struct arena *arena)
 	JSON_FIELD(json, status, more_faults);
 	JSON_FIELD(cJSON_AddObjectToObject(json, "encryption"), status->encryption, rule);
 	json_u64(json, "n_access", status->n_clients + status->n_routes + status->n_multicast);
+	cJSON_AddBoolToObject(json, "flows", overview->has_flows);
 	json_u64(json, "n_warnings", status->n_warnings); /* their texts may name pods */
 	json_text(json, "query", progress_of(answer->query));
 	cJSON_AddItemToObject(json, "verdict", fault_of(status->verdict));
@@ -335,5 +336,24 @@ const char *page_json_containers(const struct answer *answer, struct arena *aren
 	json_u64(json, "count", status->n_containers);
 	for (size_t i = 0; i < status->n_containers && has_room(&containers); i++)
 		add_item(&containers, json_of(&status->containers[i]->base));
+	return print_tree(json, arena);
+}
+
+const char *page_json_flows(const struct answer *answer, struct arena *arena)
+{
+	cJSON *json = cJSON_CreateObject(), *parts = cJSON_AddArrayToObject(json, "parts");
+
+	for (size_t i = 0; i < answer->query->n_rows; i++) {
+		const struct query_row *row = &answer->query->rows[i];
+		struct recording_part part = row->facts ? row->facts->flows
+							: (struct recording_part){ 0 };
+		cJSON *item = json_with("node", row->name);
+
+		json_text(item, "hex",
+			  text_hex(arena_alloc(arena, 2 * part.bytes.len + 1), part.bytes.data,
+				   part.bytes.len));
+		json_u64(item, "total", part.total);
+		cJSON_AddItemToArray(parts, item);
+	}
 	return print_tree(json, arena);
 }

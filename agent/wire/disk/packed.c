@@ -2,35 +2,12 @@
 /* The two compressed formats of disk.h: the ledger's policies, and a saved ledger. */
 #include "wire/disk/disk.h"
 
-#include <assert.h>
-#include <zlib.h>
-
-#include "base/xalloc.h"
 #include "weft/limits.h"
 #include "wire/k8s/objects.h"
+#include "wire/util/compress.h"
 #include "wire/util/protobuf.h"
 
 static const char saved_magic[] = "weft ledger 1";
-
-static struct bytes deflate_bytes(struct bytes plain, struct arena *arena)
-{
-	uLongf len = compressBound(plain.len);
-	uint8_t *packed = protobuf_encode_alloc(arena, len, 1);
-	int result = compress(packed, &len, plain.data, plain.len);
-
-	assert(result == Z_OK);
-	return (struct bytes){ packed, len };
-}
-
-/* The reader is broken if the checksum is wrong, or if there are more than `max` bytes. */
-static struct reader inflate_bytes(struct bytes packed, uLongf max, struct arena *arena)
-{
-	_cleanup_(freep) uint8_t *plain = xmalloc(max);
-
-	if (uncompress(plain, &max, packed.data, packed.len) != Z_OK)
-		return (struct reader){ .broken = true };
-	return reader_of((struct bytes){ arena_memdup(arena, plain, max), max });
-}
 
 struct bytes packed_policies_encode(const struct load_request *load, struct arena *arena)
 {
@@ -45,12 +22,12 @@ struct bytes packed_policies_encode(const struct load_request *load, struct aren
 		writer_be32(&w, (uint32_t)load->objects[i].source.len);
 		writer_put(&w, load->objects[i].source.data, load->objects[i].source.len);
 	}
-	return deflate_bytes(writer_bytes(&w), arena);
+	return compress_bytes(writer_bytes(&w), arena);
 }
 
 bool packed_policies_decode(struct bytes packed, struct arena *arena, struct load_request *ret)
 {
-	struct reader r = inflate_bytes(packed, 2UL * WEFT_CONFIG_MAX, arena);
+	struct reader r = compress_undo(packed, 2UL * WEFT_CONFIG_MAX, arena);
 	struct object *objects;
 
 	ret->n = reader_be32(&r);
@@ -78,12 +55,12 @@ struct bytes packed_ledger_encode(const struct feed *whole, struct arena *arena)
 	writer_put(&w, &whole->root, sizeof(whole->root));
 	writer_put(&w, &whole->signature, sizeof(whole->signature));
 	writer_put(&w, value.data, value.len);
-	return deflate_bytes(writer_bytes(&w), arena);
+	return compress_bytes(writer_bytes(&w), arena);
 }
 
 bool packed_ledger_decode(struct bytes file, struct arena *arena, struct feed *ret)
 {
-	struct reader r = inflate_bytes(file, 2UL * WEFT_LEDGER_MAX, arena);
+	struct reader r = compress_undo(file, 2UL * WEFT_LEDGER_MAX, arena);
 	char magic[sizeof(saved_magic)];
 	struct err err = { 0 };
 

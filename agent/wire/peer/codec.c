@@ -601,6 +601,7 @@ static const struct pb_field query_fields[] = {
 	{ FIELD(QUERY, number, id.number), PB_NUMBER },
 	{ FIELD(QUERY, epoch, epoch), PB_NUMBER },
 	{ FIELD(QUERY, topic, topic), PB_NUMBER },
+	{ FIELD(QUERY, offset, offset), PB_NUMBER },
 	{ FIELD(QUERY, routine, routine), PB_BOOL },
 	{ FIELD(QUERY, unicast, unicast), PB_BOOL },
 	{ FIELD(QUERY, signature, signature), PB_BYTES_OR_NONE },
@@ -659,6 +660,9 @@ static const struct pb_field query_body_fields[] = {
 	{ FIELD(QUERY_BODY, addresses_free, addresses_free), PB_NUMBER },
 	{ FIELD(QUERY_BODY, weave_stage, weave_stage), PB_NUMBER },
 	{ FIELD(QUERY_BODY, weave_pods, weave_pods), PB_NUMBER },
+	{ FIELD(QUERY_BODY, flows, flows.bytes), PB_BLOB, .max = QUERY_BODY_MAX },
+	{ FIELD(QUERY_BODY, flows_total, flows.total), PB_NUMBER, .max = RECORDING_BYTES_MAX },
+	{ FIELD(QUERY_BODY, flows_checksum, flows.checksum), PB_NUMBER },
 	{ FIELD(QUERY_BODY, hub_key, hub_key), PB_BYTES_OR_NONE },
 	{ FIELD(QUERY_BODY, has_names, has_names), PB_BOOL },
 	{ FIELD(QUERY_BODY, hub, hub), PB_ENDPOINT },
@@ -739,7 +743,7 @@ static bool unpack_query_body(struct bytes raw, struct arena *arena, struct quer
 	return pb_decode(&query_body_table, raw, arena, ret, err);
 }
 
-const struct query_codec query_codec = { pack_query_body, unpack_query_body };
+const struct query_codec query_codec = { pack_query_body, unpack_query_body, recording_encode };
 
 /* ---- all types */
 

@@ -310,6 +310,8 @@ static const struct pb_field config_fields[] = {
 	{ FIELD(CONFIG, range_len, range.len), PB_NUMBER },
 	{ FIELD(CONFIG, block_len, block_len), PB_NUMBER, .max = 32 },
 	{ FIELD(CONFIG, ula48, ula48), PB_BYTES_OR_NONE },
+	{ FIELD(CONFIG, flows, flows), PB_NUMBER, .max = 1 },
+	{ FIELD(CONFIG, flows_in, flows_in), PB_NUMBER },
 	{ FIELD(CONFIG, max_blocks, max_blocks), PB_NUMBER },
 	{ FIELD(CONFIG, reclaim_after_s, reclaim_after_s), PB_NUMBER },
 	{ FIELD(CONFIG, reclaim_manual, reclaim_manual), PB_NUMBER, .max = 1 },

@@ -423,3 +423,8 @@ bool join_read_request(struct join *join, const struct sign_pk *token, struct by
 		       struct join_request *ret);
 bool join_write_offer(struct join *join, const struct join_offer *offer, struct writer *to);
 bool join_read_offer(struct join *join, struct bytes answer, struct join_offer *ret);
+
+/* ---- recording.c. The arena must have no limit. */
+
+struct bytes recording_encode(const struct recording *recording, struct arena *arena);
+bool recording_decode(struct bytes bytes, struct arena *arena, struct recording *ret);

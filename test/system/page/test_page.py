@@ -56,7 +56,7 @@ class TestTour:
         assert read_until(tour, r"^  (http://\S+)", [])[1] == url
         browser.wait_text("#verdict", "All is well on 3 nodes", TOUR_S)
         browser.wait_text("#facts", "6 of 6", TOUR_S)
-        browser.wait_text("#lead", "7 pods on 3 nodes")
+        browser.wait_text("#lead", "10 pods on 3 nodes")
         assert "connection to" not in browser.wait_text("#events", "all is well")
         browser.wait_text("#nodes", "n1 (leader)\talive\t192.168.56.11\t")
         browser.save_screenshot("healed")

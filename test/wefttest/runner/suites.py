@@ -37,7 +37,7 @@ SLOW_NEEDS = {
     "image": [("push registry",)],
     "install": [("deb boot cross tarball lintian podman",)],
     "journey": [("compose",)],
-    "kube": [KUBERNETES],
+    "kube": [KUBERNETES, ("compose",)],
     "kube_neighbours": [("kube", "test/tools/build-kube --neighbours",
                          "test/tools/build-runtimes --only multus")],
     "leader": [("etcd",)],
@@ -50,8 +50,9 @@ SLOW_NEEDS = {
     "vm": [("vm deb cross vagrantfile",)],
 }
 # With --long, these suites run sanitized agents, except for the tests marked `release`.
-SANITIZED_IF_LONG = {"access", "admin", "daemon", "dataplane", "diag", "doctor", "firewall", "ipam",
-                     "leader", "member", "pod", "policy", "route", "ruleset", "status", "weave"}
+SANITIZED_IF_LONG = {"access", "admin", "daemon", "dataplane", "diag", "doctor", "firewall",
+                     "flows", "ipam", "leader", "member", "pod", "policy", "route", "ruleset",
+                     "status", "weave"}
 
 
 def of(path):

@@ -16,9 +16,15 @@ FOR_NGINX = {"/etc/passwd": "/usr/share/base-passwd/passwd.master",
              **dict.fromkeys(("/var/lib/nginx/x", "/var/log/nginx/x", "/run/x"), __file__)}
 
 
+def files_for(programs):
+    """From {path in the image: name on this machine}."""
+    files = dict(FOR_NGINX)
+    for target, program in programs.items():
+        source = files[target] = shutil.which(program) or pytest.skip(f"{program} is not installed")
+        libraries = subprocess.run(["ldd", source], text=True, capture_output=True).stdout
+        files.update({path: path for path in re.findall(r"(/\S+) \(", libraries)})
+    return files
+
+
 def write_image(path, name):
-    (target, program), = IMAGES[name].items()
-    source = shutil.which(program) or pytest.skip(f"{program} is not installed")
-    libraries = re.findall(r"(/\S+) \(", subprocess.check_output(["ldd", source], text=True))
-    archive.write_image(path, f"docker.io/library/{name}:latest",
-                        {target: source, **{path: path for path in libraries}, **FOR_NGINX}, {})
+    archive.write_image(path, f"docker.io/library/{name}:latest", files_for(IMAGES[name]), {})

@@ -54,14 +54,14 @@ def wait_all_is_well(hosts):
 class Container(Place):
     """A running container of Docker. Its `run` starts this host's programs in its network."""
 
-    def __init__(self, host, name):
+    def __init__(self, host, name, network="weft"):
         found, = host.json("docker", "inspect", name)
         assert found["State"]["Running"], found["State"]
         self.name = f"{name} on {host.name}"
-        self.address = found["NetworkSettings"]["Networks"]["weft"]["IPAddress"]
-        network = host.live_path(f"/proc/{found['State']['Pid']}/ns/net")
-        self.enter = (*host.cable.lan.enter, "nsenter", f"--net={network}")
-        self.namespaces = [network, *host.cable.lan.namespaces[1:]]
+        self.address = found["NetworkSettings"]["Networks"][network]["IPAddress"]
+        path = host.live_path(f"/proc/{found['State']['Pid']}/ns/net")
+        self.enter = (*host.cable.lan.enter, "nsenter", f"--net={path}")
+        self.namespaces = [path, *host.cable.lan.namespaces[1:]]
 
 
 def start_servers(hosts):

@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.time_limit(1200)]
 @pytest.mark.parametrize("command", [
     "blocks",
     "cni --pods=10 --rounds=1 --present=100",
+    "flows --agents=3 --edges=500",
     "kube --pods=6 --rounds=1",
     "moves storm --minutes=1",
     "names --pods=2 --rounds=1",

@@ -164,12 +164,14 @@ class Pairs(Cluster):
         first, second = self.add_pair()
         return node_path(first, second, second.address)
 
-    def add_weft(self, *flags, isolated=True):
+    def add_weft(self, *flags, isolated=True, records=False):
         first, second = self.add_pair()
         first.start_agent([second], True, flags)
         second.start_agent([first], False, flags)
         for node in (first, second):
             node.agent.wait_ready()
+        if records:
+            first.weftctl("set", "flows", "on")
         if isolated:
             load_policies([first, second],
                           [policy("p", {"app": "server"}, [rule([pods(app="a")])])])

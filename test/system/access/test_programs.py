@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from wefttest import Cluster, NotYet, traffic
+from wefttest import Cluster, Deadline, NotYet, traffic
 from wefttest.names import add_container
 
 pytestmark = [pytest.mark.slow, pytest.mark.cores(0.5)]
@@ -62,7 +62,16 @@ def test_avahi(pods):
 
 
 def test_cyclone_dds(pods):
-    programs = [start(pod, "ddsperf", "-D6", "pub", "10Hz", "size", "8k", "sub") for pod in pods]
-    found = [set(re.findall(r"participant (\w+):\d+: new", program.communicate()[0].decode()))
-             for program in programs]
-    assert found == [{"robot1", "robot2", "robot3"}] * 3 + [{"stranger"}]
+    """If all start at once, their first announcements may come before the joins take effect. They
+    then meet at the next ones, some seconds later."""
+    programs = [start(pod, "ddsperf", "pub", "10Hz", "size", "8k", "sub") for pod in pods]
+    newcomer, deadline = re.compile(r"participant (\w+):\d+: new"), Deadline(60)
+    for program in programs[:3]:
+        found = set()
+        while len(found) < 3 and not deadline.is_over():
+            found.update(newcomer.findall(traffic.wait_line(program, 60, "ddsperf")))
+        assert found == {"robot1", "robot2", "robot3"}
+    for program in programs:
+        program.terminate()
+    *_, stranger = (program.communicate()[0].decode() for program in programs)
+    assert newcomer.findall(stranger) == ["stranger"]

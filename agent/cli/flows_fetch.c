@@ -19,7 +19,7 @@ struct download {
 struct downloads {
 	size_t n;
 	struct download *items;
-	bool is_torn; /* a node has renewed its recording for another asker */
+	bool needs_retry; /* a node has renewed its recording for another asker */
 };
 
 static const Weft__Local__Query *ask_from(const struct call *call, uint32_t offset)
@@ -61,7 +61,7 @@ static uint32_t take_parts(struct downloads *all, const Weft__Local__Query *quer
 			continue;
 		if (!append(one, offset, part_of(query, one->node))) {
 			one->data = NULL;
-			all->is_torn = true;
+			all->needs_retry = true;
 		} else if (one->len < one->total && (next == 0 || one->len < next)) {
 			next = one->len;
 		}
@@ -144,12 +144,12 @@ struct flow_list flows_fetch(const struct call *call)
 	struct ledger ledger = { .config = *ledger_fetch(call).config };
 	struct flow_list list = { .range = ledger.config.range,
 				  .prefix6 = ledger_prefix6(&ledger) };
-	struct downloads all = { .is_torn = true };
+	struct downloads all = { .needs_retry = true };
 
 	if (!ledger.config.flows)
 		die(call, EXIT_FAILED,
 		    "this cluster does not record flows\n  next: weftctl set flows on");
-	for (int attempt = 0; attempt < ATTEMPTS && all.is_torn; attempt++)
+	for (int attempt = 0; attempt < ATTEMPTS && all.needs_retry; attempt++)
 		all = download_all(call);
 	list.policies = acl_new();
 	list.silent = arena_array(call->arena, all.n, sizeof(*list.silent));

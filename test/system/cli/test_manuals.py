@@ -69,7 +69,7 @@ def skip_without(program):
 @pytest.mark.parametrize("line, offers", [
     ("lead", "leader"),
     ("leader ", "move"),
-    ("help policy l", "list"),
+    ("help policy l", "list learn"),
     ("help forget ", ""),
     ("forget ", "alpha beta.example"),  # but no dangerous name
     ("-o json leader --yes move b", "beta.example"),

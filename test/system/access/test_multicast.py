@@ -17,7 +17,7 @@ from wefttest.names import add_container, connect
 from wefttest.relays import both, cut, wait_relays
 from wefttest.verdicts import admit_only_weft, wait_whole
 
-pytestmark = pytest.mark.cores(0.25)
+pytestmark = [pytest.mark.ci, pytest.mark.cores(0.25)]
 
 
 @pytest.fixture(scope="module")

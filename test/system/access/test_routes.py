@@ -14,7 +14,7 @@ from wefttest.relays import both, cut, wait_relays
 from wefttest.traffic import Dial
 from wefttest.verdicts import wait_whole
 
-pytestmark = pytest.mark.cores(0.25)
+pytestmark = [pytest.mark.ci, pytest.mark.cores(0.25)]
 
 # Counts what n1 would send towards its default gateway, and lets nothing come back from there.
 WATCH = f"""table inet watch {{

@@ -14,7 +14,7 @@ from wefttest.names import add_container, connect
 from wefttest.pod import cni_config
 from wefttest.traffic import Dial, assert_verdicts, wait_open
 
-pytestmark = pytest.mark.cores(0.25)
+pytestmark = [pytest.mark.ci, pytest.mark.cores(0.25)]
 
 SERVICE = "10.96.0.9"
 

@@ -179,9 +179,10 @@ void flows_fetch_done(struct flow_list *list)
 	acl_free(list->policies);
 }
 
+/* Times are whole seconds. Of two edges of one second, that with a policy says more. */
 static void merge_edge(struct edge *into, const struct edge *other)
 {
-	if (other->last_s > into->last_s)
+	if (other->last_s > into->last_s || (other->last_s == into->last_s && *other->policy))
 		into->policy = other->policy;
 	into->first_s = MIN(into->first_s, other->first_s);
 	into->last_s = MAX(into->last_s, other->last_s);

@@ -49,7 +49,7 @@ async function decode(hex) {
 // Replicas on several nodes have recorded the same edge.
 function merge(edges) {
   const merged = new Map();
-  for (const edge of edges.sort((a, b) => a.last - b.last)) {
+  for (const edge of edges.sort((a, b) => a.last - b.last || a.policy.length - b.policy.length)) {
     const key = `${edge.pair} ${edge.port} ${edge.state === 0}`;
     const state = Math.max(edge.state, merged.get(key)?.state ?? 0);
     merged.set(key, { ...edge, state, verdict: VERDICTS[state] });

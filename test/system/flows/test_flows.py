@@ -120,6 +120,14 @@ def test_learned_policy_survives_a_rollout(cluster, rig):
                    "shop/web shop/db tcp/5432 allowed shop/learned-db")
 
 
+def test_new_policy_is_named_at_once(rig):
+    """Both replicas' flows usually fall into the same second, which was a tie."""
+    assert_verdicts([Dial(rig.web, rig.db)])
+    policies.load_policies([rig.n1], [policies.policy("all", {}, [policies.rule()], ns="shop")])
+    wait_open(Dial(deploy(rig.n1, "web", "cc"), rig.db))
+    flows.wait_for(rig.n1, "shop/web shop/db tcp/80 allowed shop/all")
+
+
 def test_try_changes_nothing_and_fails_a_job(rig):
     assert_verdicts([Dial(rig.web, rig.db), Dial(rig.web, rig.web2)])
     flows.wait_for(rig.n1, "shop/web shop/db tcp/80 allowed", "shop/web shop/web tcp/80 allowed")

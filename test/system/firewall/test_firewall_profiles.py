@@ -15,7 +15,7 @@ from wefttest.place import PATH
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
-PORTS = {("tcp", 785), ("udp", 785), ("tcp", 6785), ("udp", 6785), ("udp", 6786)}
+PORTS = {("tcp", 785), ("udp", 785), ("tcp", 6785), ("udp", 6785), ("udp", 6786), ("udp", 6788)}
 # It notes what has passed the firewall.
 WITNESS = """table ip witness {
     set seen { type inet_proto . inet_service; flags dynamic; }

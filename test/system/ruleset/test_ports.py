@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.5)]
 PORT, TUNNEL_PORT, VNI = 7785, 7786, 6785    # not the defaults, and two
 OPEN = 7787                                  # a port of the nodes that everybody may reach
 SECOND, SIXTH = "192.168.56.112", "fd99::2"  # n2 has these addresses too
+UNMASQUERADED = f"--no-masquerade-to={UNDERLAY}.0/24"
 NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all")
 # NodePorts. Each of the first three has a twin, 100 above, that leads to OPEN.
 OWN, OTHER, LOCAL, POD, ECHO = 30001, 30002, 30003, 30004, 30005
@@ -194,7 +195,10 @@ class Scene:
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3, (f"--port={PORT}", f"--vxlan-port={TUNNEL_PORT}")) as made:
+    """All hosts may reach pods, so the rules under test are the only defence. The default is
+    stricter: see test_forwarding.py."""
+    with Cluster(3, (f"--port={PORT}", f"--vxlan-port={TUNNEL_PORT}",
+                     "--allow-from=0.0.0.0/0")) as made:
         yield made
 
 
@@ -291,7 +295,7 @@ def test_without_masquerading_only_services_trust_the_lan(cluster, scene):
     """Nodes see pods' own addresses, so such packets may come from the nodes' network for a
     Service, and nobody can tell whether a pod sent them."""
     for node in cluster.nodes:
-        node.agent.start(*node.agent.options, f"--no-masquerade-to={UNDERLAY}.0/24")
+        node.agent.start(*node.agent.options, UNMASQUERADED)
     for node in cluster.nodes:
         node.agent.wait_ready()
     assert scene.attack() == {"LAN as a pod to a Service"}
@@ -308,7 +312,7 @@ def test_node_with_a_new_address_is_let_in(cluster, pods):
     node.ip(f"""addr del {node.address}/24 dev eth0
                 addr add {UNDERLAY}.99/24 dev eth0""")
     node.address = f"{UNDERLAY}.99"
-    cluster.start_agent(node, cluster.flags)
+    cluster.start_agent(node, (*cluster.flags, UNMASQUERADED))  # as the others have it by now
     node.agent.wait_ready()
     cluster.wait_connected()
     wait_until(lambda: not traffic.ping(pods[0], pods[-1].address, 1), 30, "an answer of its pod")

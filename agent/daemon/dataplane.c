@@ -89,6 +89,7 @@ static void run_pass(struct agent *agent)
 	struct agent_dataplane *k = agent->dataplane;
 	struct kernel_report report = { 0 };
 	struct instant begin = loop_now();
+	uint32_t old_tunnel = dataplane_transport_index(agent->kernel, TRANSPORT_TUNNEL);
 	bool audited;
 
 	/* The kernel deletes the tunnel together with its underlay device. Notice that first, or it
@@ -101,6 +102,9 @@ static void run_pass(struct agent *agent)
 	k->pass_due = false;
 	agent_ebpf_before_pass(agent);
 	audited = dataplane_pass(agent->kernel, &report);
+	if (agent->options->ebpf &&
+	    dataplane_transport_index(agent->kernel, TRANSPORT_TUNNEL) != old_tunnel)
+		ebpf_prepare_devices(agent->kernel);
 	agent_access_follow_paths(agent);
 	if (audited) /* Routes may have changed, or something that no event tells us of. */
 		ebpf_doubt_all(agent->ebpf_programs);

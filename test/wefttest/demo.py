@@ -6,7 +6,6 @@ host's links, rules and routes are not changed; one port of its 127.0.0.1 leads 
 """
 
 import argparse
-import contextlib
 import json
 import os
 import signal
@@ -17,7 +16,6 @@ from weftbuild import building
 from wefttest import (
     Cluster,
     NotYet,
-    RigError,
     flows,
     policies,
     port_forward,
@@ -103,19 +101,10 @@ def show_status(screen, rig):
     screen.say()
 
 
-def wait_for_ebpf(rig):
-    """A card drops packets for a moment when it first gets a qdisc, in its agent's first seconds.
-    That must not count against the kill. Some kernels have no eBPF at all."""
-    with contextlib.suppress(RigError):
-        wait_until(lambda: all(node.agent.status()["kernel"]["fast_path"] == "ebpf"
-                               for node in rig.nodes), 4, "eBPF")
-
-
 def kill_under_stream(screen, rig, pods):
     """Returns the packets lost; None when there was no stream to lose any."""
     source, target = pods[0], pods[-1]
     node = target.node
-    wait_for_ebpf(rig)
     with traffic.Stream(source, target) as stream:
         node.agent.kill()
         screen.step(f"kill -9 of the agent on {node.name}, while {source.name} sends "

@@ -343,6 +343,9 @@ int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_
 	     struct ebpf **ret, struct err *err);
 void ebpf_free(struct ebpf *ebpf);
 
+/* Gives a new tunnel and its card their qdiscs. That drops packets for a moment, so call it before
+ * the node is ready. */
+void ebpf_prepare_devices(struct dataplane *dp);
 /* Call it once a second. Returns false while the programs cannot carry anything. */
 bool ebpf_tick(struct ebpf *ebpf, bool ethernet);
 /* Call it when the descriptor EBPF_REQUESTS is readable. */

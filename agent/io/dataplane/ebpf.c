@@ -47,6 +47,14 @@ static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *e
 	return netlink_batch_finish(&batch, err);
 }
 
+/* A failure is reported later, when the filters come. */
+void ebpf_prepare_devices(struct dataplane *dp)
+{
+	(void)require_clsact(&dp->route, dp->tunnel, &(struct err){ 0 });
+	if (dp->want.tunnel.local_ip.len == 4)
+		(void)require_clsact(&dp->route, dp->want.tunnel.dev_ifindex, &(struct err){ 0 });
+}
+
 static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd program,
 			  struct err *err)
 {

@@ -25,7 +25,7 @@ def pods():
     ebpf.skip_unless_built()
     with Cluster(2) as cluster:
         if cluster.nodes[1].run("tc", "-batch", "-", check=False,
-                                stdin=f"qdisc add dev eth0 clsact\n{FOREIGN}\n").returncode:
+                                stdin=f"qdisc replace dev eth0 clsact\n{FOREIGN}\n").returncode:
             pytest.skip("this kernel lacks sch_ingress or cls_u32")
         made = cluster.attach_pods(1)
         cluster.wait_connected()

@@ -57,7 +57,7 @@ struct cni_config {
 	char version[CNI_VERSION_MAX + 1];
 	char name[NAME_LEN_MAX + 1];
 	struct cni_requested requested, annotated;
-	/* The pod's extras, such as port mappings and bandwidth limits. They are set only for ADD,
+	/* The pod's options, such as port mappings and bandwidth limits. They are set only for ADD,
 	 * and point into the arena. */
 	struct pod_caps caps;
 	bool declares_ports;

@@ -212,7 +212,7 @@ void datagrams_task(struct world *world, const struct task *task)
 		world_violation(world, "wire", "n%u gets a bad datagram", node->index + 1);
 	datagram.via = flying.via;
 	datagram.remote = flying.source;
-	datagram.backlog = datagrams->backlog;
+	datagram.backlog = datagrams->backlog || datagrams->slow_reader == node->index + 1;
 	datagram.received_us = now_us(world);
 	node_feed(world, node, &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
 }

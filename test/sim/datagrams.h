@@ -15,8 +15,9 @@ enum {
 };
 
 struct datagrams {
-	bool backlog;       /* every agent is told that it reads too slowly */
-	struct link *links; /* owned; n_nodes squared, from * n + to */
+	bool backlog;         /* every agent is told that it reads too slowly */
+	uint32_t slow_reader; /* only this node is told so; 0 for none */
+	struct link *links;   /* owned; n_nodes squared, from * n + to */
 	uint32_t loss_percent;
 	struct relay_state *relays; /* owned; like `links` */
 	/* More loss, from and to these nodes. They count from 1, and 0 is any node. */

@@ -592,6 +592,53 @@ static void tell_void_direction_tests(struct world *world)
 	expect(world, !try_path(world, 0), "a direction test counts although a record is old");
 }
 
+static void pass_unblamed(struct world *world, int64_t ms)
+{
+	for (; ms > 0 && !world->failed; ms -= POLL_MS) {
+		pass(world, POLL_MS);
+		expect(world,
+		       state_of(world, 1, OTHER) != PATH_UNREACHABLE &&
+			       state_of(world, OTHER, 1) != PATH_UNREACHABLE,
+		       "an overloaded agent is taken for a broken path");
+	}
+}
+
+/* n1 reads so slowly that its socket overflows, and n2's datagrams happen to be the ones dropped.
+ * Its timers are punctual all the same. */
+static void tell_full_socket(struct world *world)
+{
+	start_probing(world);
+	world->datagrams->slow_reader = 1;
+	limit_pair(world, OTHER, 1, 0);
+	pass_unblamed(world, 40000);
+	world->datagrams->slow_reader = 0;
+	pass(world, DATAGRAMS_NOTICED_MS);
+	expect(world, state_of(world, 1, OTHER) == PATH_UNREACHABLE, "a real fault stays hidden");
+}
+
+static bool vouch_for_all(struct world *world, struct node *liar, const struct node *to,
+			  struct message *message, void *context)
+{
+	(void)context;
+	(void)world;
+	(void)liar;
+	(void)to;
+	if (message->type == MESSAGE_HELPER)
+		message->helper.reachable = message->helper.answer;
+	return true;
+}
+
+/* An overloaded agent answers some nodes in time, but not others. To imitate that, n2 is stopped
+ * while n1 and n3 tell each other that they reach it. */
+static void tell_slow_peer(struct world *world)
+{
+	start_probing(world);
+	liar_rewrite(nth(world, 1), vouch_for_all, NULL);
+	liar_rewrite(nth(world, 3), vouch_for_all, NULL);
+	freeze(world, OTHER, 100000);
+	pass_unblamed(world, 110000);
+}
+
 static void tell_lossy(struct world *world)
 {
 	start_probing(world);
@@ -758,6 +805,8 @@ const struct story path_stories[] = {
 	{ "silent-paths", "stopped, restarting and cut off agents tear no path", 4, tell_away },
 	{ "void-direction-tests", "a stall or an old record makes a direction test void", 2,
 	  tell_void_direction_tests },
+	{ "a-full-socket", "an agent that reads too slowly blames no path", 3, tell_full_socket },
+	{ "a-slow-peer", "a host that accepts connections is not cut off", 3, tell_slow_peer },
 	{ "lossy-paths", "slight loss, delay and short outages are no fault", 4, tell_lossy },
 	{ "unlike-peers", "a peer without probes, and one with a small MTU", 3, tell_unlike },
 	{ "forged-probes", "forged datagrams get no answer and hide no fault", 4, tell_forgeries },

@@ -431,6 +431,14 @@ void dial_somehow(struct member_ctx *ctx, const struct member *member)
 	proxy_want(ctx, &member->uid);
 }
 
+bool dial_is_accepted(const struct member_ctx *ctx, const struct member *member)
+{
+	struct endpoint control = address_of(ctx, member);
+	const struct conn *conn = conns_to(&ctx->conns, &control);
+
+	return conn && conn->state != CONN_CONNECT;
+}
+
 bool dial_gets_no_answer(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = address_of(ctx, member);

@@ -565,6 +565,9 @@ bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member
  * dials. Returns false if we know no address for it, or already have an outgoing connection to that
  * address. */
 bool dial_probe(struct member_ctx *ctx, const struct member *member);
+/* Whether the member's host has accepted a direct TCP connection from us. Its agent need not have
+ * answered yet. */
+bool dial_is_accepted(const struct member_ctx *ctx, const struct member *member);
 /* Like dial_probe(), but if the member does not answer, also tries to reach it through a
  * neighbour. */
 void dial_somehow(struct member_ctx *ctx, const struct member *member);

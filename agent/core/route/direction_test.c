@@ -3,14 +3,15 @@
  * A direction test (the DIRECTION_TEST message) distinguishes a broken path from a stopped agent,
  * and finds the direction in which packets are lost (protocol.md 2.13). The requester goes on
  * probing. Its peer sends beacons for three seconds, and then reports over TCP whether any probe
- * arrived. A test has no result if either process stalls, or lacks the other's newest record.
+ * arrived. A test has no result if either process stalls, is behind with reading its datagrams, or
+ * lacks the other's newest record.
  *
  * A beacon is a UDP datagram that takes the same route as pod traffic, and needs no answer. A
  * record is the description that each node publishes about itself, and our neighbours are the
  * agents to which we are connected.
  *
  * If TCP fails too, we ask neighbours. The link is broken if one of them reaches the peer's agent
- * while we still cannot.
+ * while we cannot even connect to its host.
  *
  *   NONE --> DIALLING --a connection is up--> ASKED --answer or stall--> NONE
  *               +--time-out--> INDIRECT <--time-out--+
@@ -100,11 +101,18 @@ void direction_test_indirect_reply(struct route_ctx *ctx, const struct conn *con
 	peer->direction_test.at = instant_add_ms(ctx->out->now, 2 * ROUND_MS);
 }
 
+/* An overloaded peer may answer our neighbour in time, but not us. Its kernel still accepts new
+ * connections, which shows that the link works. We can dial only once the old, silent connection
+ * has timed out, so the verdict waits for that. */
 static void advance_indirect(struct route_ctx *ctx, struct peer *peer, const struct path_ends *ends,
 			     const struct conn *conn)
 {
 	if (conn && instant_diff_ms(ctx->out->now, conn->heard) < DIRECTION_TEST_TIMEOUT_MS) {
 		end_test(ctx, peer, 0);
+	} else if (peer->direction_test.vouched && conn) {
+		peer->direction_test.at = instant_add_ms(ctx->out->now, 2 * ROUND_MS);
+	} else if (peer->direction_test.vouched && dial_is_accepted(ctx->member, ends->member)) {
+		end_test(ctx, peer, DIRECTION_TEST_AGAIN_MS);
 	} else if (instant_reached(ctx->out->now, peer->direction_test.at)) {
 		if (peer->direction_test.vouched) {
 			peer->verdict.unreachable = UNREACHABLE_BOTH;
@@ -122,7 +130,9 @@ void direction_test_advance(struct route_ctx *ctx, struct peer *peer, const stru
 	struct direction_test *direction_test = &peer->direction_test;
 	bool is_time = instant_reached(ctx->out->now, direction_test->at);
 
-	if (direction_test->result != DIRECTION_TEST_NO_RESULT) {
+	if (probe_is_starved(ctx)) {
+		direction_test_abort(ctx, peer);
+	} else if (direction_test->result != DIRECTION_TEST_NO_RESULT) {
 		peer->verdict.unreachable =
 			(direction_test->heard ? 0 : UNREACHABLE_IN) |
 			(direction_test->result == DIRECTION_TEST_HEARD ? 0 : UNREACHABLE_OUT);
@@ -204,7 +214,7 @@ static bool advance_responder(struct route_ctx *ctx, struct test_responder *resp
 	if (!conn || conn->state != CONN_UP)
 		return false;
 	if (instant_diff_ms(ctx->out->now, responder->due) <= PROBE_LATE_MS &&
-	    path_ends_find(ctx, &responder->uid, &ends)) {
+	    !probe_is_starved(ctx) && path_ends_find(ctx, &responder->uid, &ends)) {
 		if (responder->n_beacons++ < DIRECTION_TEST_BEACONS) {
 			for (int i = 0; i < DIRECTION_TEST_BEACON_REPEATS; i++)
 				channel_send(ctx, &ends, (struct datagram){ DATAGRAM_BEACON });

@@ -194,6 +194,10 @@ void probe_received(struct route_ctx *ctx, const struct path_ends *ends,
 void probe_answered(struct route_ctx *ctx, const struct path_ends *ends,
 		    const struct datagram *answer);
 bool probe_is_hurried(const struct route_ctx *ctx, const struct peer *peer);
+/* The agent is "starved" for a few seconds after any sign that it is short of CPU time. Missing
+ * datagrams then prove nothing, because they may be waiting in its own socket. */
+void probe_note_starved(struct route_ctx *ctx);
+bool probe_is_starved(const struct route_ctx *ctx);
 /* Probes in quick bursts for at least `ms` milliseconds. */
 void probe_hurry(struct route_ctx *ctx, struct peer *peer, int64_t ms);
 void probe_now(struct route_ctx *ctx, struct peer *peer);

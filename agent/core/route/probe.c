@@ -58,6 +58,16 @@ static const struct path_history *watched_history(const struct peer *peer)
 
 /* ---- the probe rate */
 
+void probe_note_starved(struct route_ctx *ctx)
+{
+	ctx->peers.starved_until = route_in_ms(ctx, STARVED_MS);
+}
+
+bool probe_is_starved(const struct route_ctx *ctx)
+{
+	return !route_is_past(ctx, ctx->peers.starved_until);
+}
+
 static bool has_doubts(const struct peer *peer)
 {
 	return !peer->prober.is_silent &&
@@ -109,8 +119,7 @@ static int64_t pause_ms(const struct route_ctx *ctx, const struct peer *peer)
 		crowd = TIRED_MS / HURRIED_MS;
 	if (probe_is_hurried(ctx, peer))
 		return (is_failing ? HURRIED_MS / 2 : HURRIED_MS * crowd) + watched->rtt_us / 2000;
-	if (!watched->n_waiting || waited_ms >= 2 * CALM_MS ||
-	    !route_is_past(ctx, ctx->peers.starved_until))
+	if (!watched->n_waiting || waited_ms >= 2 * CALM_MS || probe_is_starved(ctx))
 		return calm_pause_ms(ctx, peer);
 	return waited_ms / 2 > history_timeout_ms(watched) ? waited_ms / 2
 							   : history_timeout_ms(watched);
@@ -254,7 +263,7 @@ static void send_probes(struct route_ctx *ctx, struct peer *peer, const struct p
 static void watch_silence(struct route_ctx *ctx, struct peer *peer, const struct path_ends *ends)
 {
 	if (route_ms_since(ctx, peer->prober.due) > PROBE_LATE_MS) {
-		ctx->peers.starved_until = route_in_ms(ctx, STARVED_MS);
+		probe_note_starved(ctx);
 		if (!peer->prober.is_silent)
 			peer->route.waits_since = ctx->out->now;
 		direction_test_abort(ctx, peer);
@@ -267,10 +276,10 @@ static void watch_silence(struct route_ctx *ctx, struct peer *peer, const struct
 
 void probe_run(struct route_ctx *ctx, struct peer *peer, const struct path_ends *ends)
 {
-	bool hurries = probe_is_hurried(ctx, peer) && route_is_past(ctx, ctx->peers.starved_until);
+	bool hurries = probe_is_hurried(ctx, peer) && !probe_is_starved(ctx);
 
 	watch_silence(ctx, peer, ends);
-	if (is_in_trouble(ctx, peer) && route_is_past(ctx, ctx->peers.starved_until))
+	if (is_in_trouble(ctx, peer) && !probe_is_starved(ctx))
 		probe_compare(ctx, peer);
 	/* Until the kernel has switched paths, a route probe would only test the old path. */
 	if (peer->trial != TRIAL_AWAITS_ANSWER || move_is_installed(ctx, peer) || !hurries)
@@ -379,8 +388,6 @@ void probe_answered(struct route_ctx *ctx, const struct path_ends *ends,
 	struct sent_probe sent;
 	struct path *path;
 
-	if (datagram->backlog)
-		ctx->peers.starved_until = route_in_ms(ctx, STARVED_MS);
 	if (!peer || !take_probe(&peer->prober, answer->number, &sent))
 		return;
 	history_add_rtt(history_of(peer, sent.slot), datagram->received_us - answer->stamp_us);

@@ -343,7 +343,7 @@ void relay_advance(struct route_ctx *ctx, struct peer *peer, const struct path_e
 			renew_relay(ctx, peer, ends, &peer->paths[slot]);
 	/* Do not search while overloaded: the extra datagrams would lengthen every node's queue and
 	 * prolong the overload. */
-	if (route_is_past(ctx, ctx->peers.starved_until))
+	if (!probe_is_starved(ctx))
 		search_relay(ctx, peer, ends);
 	relay_update_reason(ctx, peer);
 	if (peer->reason && route_is_past(ctx, instant_max(peer->host_due, peer->host_dial_at))) {

@@ -101,6 +101,8 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 
 	if (!channel_accept(ctx, datagram, &ends))
 		return;
+	if (datagram->backlog)
+		probe_note_starved(ctx);
 	switch (datagram->type) {
 	case DATAGRAM_PROBE:
 		probe_received(ctx, &ends, datagram);

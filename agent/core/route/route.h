@@ -474,8 +474,8 @@ struct peers {
 	size_t n_resting, n_hurried;
 	uint32_t n_probes, n_tests; /* running totals, used for sequence numbers */
 	struct instant due;         /* when the next probe round or `review_at` is due */
-	/* After a sign of CPU starvation, extra probes and relay searches are suspended until this
-	 * time. */
+	/* After a sign of CPU starvation, extra probes, relay searches and direction tests are
+	 * suspended until this time. */
 	struct instant starved_until;
 	/* The state of the member list and of the ledger when we last checked. If either changes,
 	 * we review which peers to probe. */

@@ -18,7 +18,8 @@ from wefttest.lint import assert_clean
 
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
 
-CPU_LIMIT_S, MEMORY_LIMIT = 30, 2 << 30
+# These only stop a mutant that loops. The longest story needs about 30 s on a slow machine.
+CPU_LIMIT_S, MEMORY_LIMIT = 90, 2 << 30
 CHEAP_S = 0.15  # a test that needs more CPU waits for the rules that the cheap ones leave
 # A failed check, invariant or assertion. A mere crash or another trace proves nothing.
 OBJECTION = re.compile(r"\w+ broken(?= at \d)|(?<=\d: )in \w+(?=: )|\w+: Assertion")

@@ -418,7 +418,7 @@ static bool apply_range(struct ledger *ledger, const struct command *command, st
 		refuse_range(old, reply);
 	else if (!GUARD(range_size, range.len >= RANGE_LEN_MIN))
 		ledger_reply(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
-	else if (route)
+	else if (!GUARD(range_spares_routes, !route))
 		ledger_reply(reply, OUTCOME_DENIED, "the %s overlaps that range",
 			     entries_title(TEXT_BUF(ENTRY), route));
 	else

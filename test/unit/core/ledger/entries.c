@@ -78,6 +78,64 @@ TEST(overlapping_routes_need_the_same_gateways)
 	ledger_done(&ledger);
 }
 
+TEST(a_client_needs_a_plain_machine)
+{
+	struct ledger ledger = ledger_of(16);
+	struct command kubernetes_node = attach_of(NODE, "n2");
+
+	memcpy(kubernetes_node.attach.node_ref, "ref", 4);
+	must_apply(&ledger, attach_of(1, "n1"));
+	must_apply(&ledger, kubernetes_node);
+	CHECK(apply_command(&ledger, add_client(1), false).outcome == OUTCOME_DENIED);
+	ledger_done(&ledger);
+}
+
+TEST(a_client_needs_a_node_that_may_have_another_block)
+{
+	struct ledger ledger = ledger_with_node();
+
+	for (uint64_t seq = 1; owned_by(&ledger, NODE) < ledger_max_blocks(&ledger); seq++)
+		must_apply(&ledger, acquire_of(NODE, seq, 1));
+	CHECK(apply_command(&ledger, add_client(1), false).outcome == OUTCOME_DENIED);
+	ledger_done(&ledger);
+}
+
+TEST(large_entries_fill_the_list_sooner)
+{
+	struct ledger ledger = ledger_with_node();
+	struct command route = add_route(24, NODE);
+
+	memset(route.access.entry.scopes, 'a', 174); /* 256 bytes with the rest of the entry */
+	for (; ledger.config.n_access < 64; route.access.entry.prefix.ip.b[2]++)
+		must_apply(&ledger, route);
+	CHECK(apply_command(&ledger, route, false).outcome == OUTCOME_DENIED);
+	ledger_done(&ledger);
+}
+
+TEST(no_route_leads_to_link_local_addresses)
+{
+	struct ledger ledger = ledger_with_node();
+	struct command route = add_route(16, NODE);
+
+	route.access.entry.prefix.ip = (struct ip){ { 169, 254 }, 4 };
+	CHECK(apply_command(&ledger, route, false).outcome == OUTCOME_DENIED);
+	ledger_done(&ledger);
+}
+
+TEST(routes_and_the_pod_range_never_overlap)
+{
+	struct ledger ledger = ledger_with_node();
+	struct command route = add_route(24, NODE), grow = command_of(1, 0, COMMAND_RANGE);
+
+	route.access.entry.prefix.ip = (struct ip){ { 10, 32, 7 }, 4 };
+	CHECK(apply_command(&ledger, route, false).outcome == OUTCOME_DENIED);
+	route.access.entry.prefix.ip = (struct ip){ { 10, 33, 7 }, 4 };
+	must_apply(&ledger, route);
+	grow.range = (struct prefix){ ledger.config.range.ip, 15 };
+	CHECK(apply_command(&ledger, grow, false).outcome == OUTCOME_DENIED);
+	ledger_done(&ledger);
+}
+
 TEST(a_forgotten_node_takes_its_clients_but_leaves_its_routes)
 {
 	struct ledger ledger = ledger_with_node();

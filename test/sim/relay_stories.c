@@ -239,7 +239,8 @@ static void tell_starved(struct world *world)
 
 		if (node->frozen_until_ms < world->now_ms)
 			node->frozen_until_ms =
-				world->now_ms + (int64_t)world_choose(world, RNG_NET, 100 << i % 6);
+				world->now_ms +
+				(int64_t)world_choose(world, RNG_NET, 100U << i % 6);
 		pass(world, 100);
 		for (uint32_t pair = 0; pair < n * n; pair++) {
 			if (i == 1000)

@@ -10,9 +10,10 @@
 #include "io/netlink/netlink.h"
 #include "io/weave/weave.h"
 
+/* A Kubernetes node chooses its range after startup, when it has already created its log. */
 static bool is_new_node(const struct agent *agent)
 {
-	return !file_exists(agent->options->state, "node.log");
+	return agent->awaits_range || !file_exists(agent->options->state, "node.log");
 }
 
 /* Stops a new node from starting if its range overlaps Weave Net's, even with --allow-overlap. Both

@@ -35,7 +35,8 @@ struct cache_item {
 	uint32_t leaders_crc; /* checksum of the weft/leaders annotation, or 0 if it is absent */
 	bool network_ours;    /* Weft wrote the Node's NetworkUnavailable condition */
 	bool network_up;      /* NetworkUnavailable is False; not sent to the agent */
-	bool advertised;
+	bool advertised;      /* `address` comes from the weft/advertise annotation */
+	bool bad_advertise;   /* that annotation is set, but yields no IPv4 address */
 	struct k8s_host host;
 };
 

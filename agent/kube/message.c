@@ -32,6 +32,7 @@ static Weft__Local__KubeNode *encode_node(const struct cache_item *node, struct 
 	if (node->address6[0] != 0)
 		to->address6 = arena_strdup(arena, text_ip(TEXT_BUF(IP), node->address6, 16));
 	to->advertised = node->advertised;
+	to->bad_advertise = node->bad_advertise;
 	to->gone = node->gone;
 	return to;
 }

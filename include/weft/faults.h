@@ -312,7 +312,7 @@ enum fault_level {
 	X(FAULT_SETTING, "setting", IS_WARNING, "{node} ignores a setting", \
 	  "Weft may not do what you have asked for", \
 	  "correct /etc/weft/weftd.conf, and run 'weftctl reload'", \
-	  "correct the chart's values, or the DaemonSet") \
+	  "correct it in the chart's values, the DaemonSet or the Node") \
 	X(FAULT_CNI_PLUGIN, "cni-plugin", IS_WARNING, "{node} lacks a chained CNI plugin", \
 	  "new pods may fail to start", \
 	  "install the plugin, or remove it from the CNI configuration") \

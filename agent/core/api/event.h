@@ -183,7 +183,8 @@ struct k8s_node {
 	uint32_t ip;     /* 0 if the Node has no IPv4 address yet */
 	uint8_t ip6[16]; /* all zero if it has no IPv6 address */
 	bool gone;
-	bool advertised; /* the Node's agent should advertise `ip` to its peers */
+	bool advertised;    /* the Node's agent should advertise `ip` to its peers */
+	bool bad_advertise; /* its weft/advertise annotation yields no IPv4 address */
 };
 
 enum finding_result {

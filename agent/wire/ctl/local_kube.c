@@ -192,7 +192,9 @@ SAME_NUMBER(CALL_CHANGED, WEFT__LOCAL__CALLED__RESULT__CHANGED);
 
 static bool decode_node(const Weft__Local__KubeNode *from, struct k8s_node *ret, struct err *err)
 {
-	*ret = (struct k8s_node){ .advertised = from->advertised, .gone = from->gone };
+	*ret = (struct k8s_node){ .advertised = from->advertised,
+				  .bad_advertise = from->bad_advertise,
+				  .gone = from->gone };
 	if (!protobuf_decode_name(from->name, "KubeNode.name", ret->name, err))
 		return false;
 	if (strlen(from->uid) > NODE_REF_MAX)

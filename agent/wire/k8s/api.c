@@ -213,8 +213,9 @@ static void decode_node(const struct k8s_parts *parts, struct k8s_item *ret)
 		find_addresses(fields[0].value, "\"ExternalIP\"", ret);
 	else
 		(void)text_parse_ip4(string_of(advertise), &ret->address, NULL);
-	cJSON_Delete(advertise);
 	ret->advertised = ret->address != 0;
+	ret->bad_advertise = *string_of(advertise) && !ret->advertised;
+	cJSON_Delete(advertise);
 	if (find_host_ip(fields[0].value, "\"InternalIP\"", &ret->host))
 		find_addresses(fields[0].value, "\"InternalIP\"", ret);
 	else if (find_host_ip(fields[0].value, "\"ExternalIP\"", &ret->host))

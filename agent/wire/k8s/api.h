@@ -83,9 +83,10 @@ struct k8s_item {
 	/* A checksum of the weft/leaders annotation, which lists the nodes that may lead, or 0 if
 	 * it is absent. weft-kube uses it to tell whether the annotation needs updating. */
 	uint32_t leaders_crc;
-	bool advertised;   /* the weft/advertise annotation has overridden `address` */
-	bool network_up;   /* the NetworkUnavailable condition is False */
-	bool network_ours; /* Weft wrote the NetworkUnavailable condition */
+	bool advertised;    /* the weft/advertise annotation has overridden `address` */
+	bool bad_advertise; /* that annotation is set, but yields no IPv4 address */
+	bool network_up;    /* the NetworkUnavailable condition is False */
+	bool network_ours;  /* Weft wrote the NetworkUnavailable condition */
 };
 
 /* One page of the API server's response to a request to list objects. */

@@ -114,9 +114,14 @@ class TestFitRange:
         assert_range(n2, KUBEADM_RANGE, 2)
         n2.weftctl("status", "--wait", "50")
 
+    def test_annotation_that_is_no_address_is_reported(self, kube):
+        kube.kubectl("annotate", "node", "n2", "weft/advertise=n2.example.org")
+        kube.node("n2").agent.wait_warning("setting", "weft/advertise")
+
     def test_annotation_chooses_the_advertised_address(self, kube, n1):
-        kube.kubectl("annotate", "node", "n2", "weft/advertise=ExternalIP")
+        kube.kubectl("annotate", "--overwrite", "node", "n2", "weft/advertise=ExternalIP")
         wait_until(lambda: OUTER in n1.run("bridge", "fdb"), 120, f"n1 sends to {OUTER}")
+        wait_until(lambda: not kube.node("n2").agent.warnings("setting"), 60, "the warning ends")
 
     def test_restart_without_weft_kube_keeps_both(self, kube, weft_kube_of_n2):
         n2 = kube.node("n2")

@@ -415,6 +415,8 @@ const struct held_identity *identity_hold(struct policies *policies, struct byte
 	(void)read_identity(bytes, labels, ports, &identity, &held.unlabelled);
 	stored = store_identity(held, &identity, acl_namespace_hold(policies, identity.ns));
 	stored->held.incomplete = identity_label(&stored->held, LABEL_INCOMPLETE) != NULL;
+	if (stored->held.unlabelled || stored->held.incomplete)
+		stored->held.bloom = UINT64_MAX; /* the pod might have any label */
 	acl_sorted_insert(&policies->identities, identity_index(policies, &held.id), stored);
 	return &stored->held;
 }

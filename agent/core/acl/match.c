@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The semantics of network policy (policy.md 2): what a selector matches, which policies apply to a
- * pod, and whether a flow is allowed. Sets and chains are built with the same functions. If labels
- * are unknown, traffic is allowed only if it would be allowed with any labels.
+ * pod, and whether a flow is allowed. Sets and chains are built with the same functions. If a pod's
+ * labels are unknown, a rule allows it only if it would with any labels, and denies it if it might.
  */
 #include "core/acl/private.h"
 
@@ -90,8 +90,12 @@ bool match_peer_ns(const struct policies *policies, const struct policy_peer *pe
 bool match_peer_identity(const struct policies *policies, const struct policy_peer *peer,
 			 const struct ns_state *home, const struct held_identity *identity)
 {
-	return match_peer_ns(policies, peer, home, identity->space) &&
-	       selects_identity(&peer->pods, identity) == SELECTED;
+	enum selected selected;
+
+	if (!match_peer_ns(policies, peer, home, identity->space))
+		return false;
+	selected = selects_identity(&peer->pods, identity);
+	return selected == SELECTED || (selected == SELECTED_PERHAPS && peer->is_denied);
 }
 
 uint16_t match_named_port(const struct held_identity *identity, const struct policy_port *port)

@@ -90,6 +90,8 @@ static uint64_t spec_id(const struct set_spec *spec)
 				id_add_network(&state, &peer->except[e]);
 			continue;
 		}
+		if (peer->is_denied)
+			acl_id_add_text(&state, "denied");
 		acl_id_add_number(&state, peer->own_namespace);
 		if (!peer->own_namespace)
 			id_add_selector(&state, &peer->namespaces);

@@ -88,6 +88,9 @@ struct policy_peer {
 	/* For PEER_PODS: if set, only pods in the policy's own namespace match, and the
 	 * `namespaces` selector is ignored. */
 	bool own_namespace;
+	/* For PEER_PODS: the rule is a Deny rule, so `pods` also matches a pod whose labels are
+	 * unknown. Otherwise a pod could escape the rule by having too many labels. */
+	bool is_denied;
 	struct selector namespaces, pods;
 	/* For PEER_BLOCK: the CIDR of the policy's ipBlock. Host bits are cleared here and in
 	 * `except`. */

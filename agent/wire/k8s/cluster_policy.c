@@ -53,6 +53,7 @@ static bool read_peers(const struct field *list, struct policy_rule *ret)
 					    "Weft does not support 'nodes' or 'domainNames'; use "
 					    "'networks'");
 		if (!networks.json) {
+			peers[ret->n_peers].is_denied = ret->action == RULE_DENY;
 			if (!read_pods(&item, &peers[ret->n_peers++]))
 				return false;
 			continue;
@@ -131,10 +132,10 @@ static struct policy_rule read_rule(const struct field *field, const char *peers
 	if (!field_word(&word, FIELD_NAMES("Accept", "Deny", "Pass"), "Accept, Deny or Pass",
 			&action))
 		return (struct policy_rule){ RULE_DENY };
+	rule.action = (enum rule_action)action;
 	if (!field_is_object(field, FIELD_NAMES("name", "action", peers_name, "protocols")) ||
 	    !read_peers(&peers, &rule) || !read_ports(&ports, &rule))
-		rule = (struct policy_rule){ .n_peers = 1, .peers = &nobody };
-	rule.action = (enum rule_action)action;
+		return (struct policy_rule){ rule.action, .n_peers = 1, .peers = &nobody };
 	return rule;
 }
 

@@ -43,6 +43,13 @@ struct object policy_of(const char *ns, const char *name, const char *spec)
 		ns, name, spec));
 }
 
+struct object cluster_policy_of(const char *name, const char *spec)
+{
+	return object_of(
+		TEXT("{'kind':'ClusterNetworkPolicy','metadata':{'name':'%s'},'spec':{%s}}", name,
+		     spec));
+}
+
 struct object namespace_of(const char *name, const char *labels)
 {
 	return object_of(

@@ -18,6 +18,7 @@ extern struct filter filter;
 
 void begin_world(void);
 struct object policy_of(const char *ns, const char *name, const char *spec);
+struct object cluster_policy_of(const char *name, const char *spec);
 struct object namespace_of(const char *name, const char *labels);
 struct bytes packed_identity(const char *ns, const char *labels, const char *ports);
 void put_object(struct object object);

@@ -277,3 +277,26 @@ TEST(tiers_are_asked_in_order)
 	CHECK(reaches(WEB, DB, 9) && reaches(WEB, DB, 8) && !reaches(WEB, DB, 7));
 	CHECK(!reaches(WEB, DB, 6) && !reaches(WEB, OTHER_DB, 8));
 }
+
+#define FROM_WEB "'from':[{'pods':{" TEAM_B "," OF_WEB "}}]"
+
+/* A tenant can make a pod's labels unknown on purpose, by giving it too many. */
+TEST(unknown_labels_do_not_escape_a_deny_rule)
+{
+	begin();
+	put_local(NEW, "b", NULL, "");
+	put_object(cluster_policy_of(
+		"p",
+		"'tier':'Admin','priority':1,'subject':{'namespaces':{}},'ingress':["
+		"{'action':'Accept','protocols':[{'tcp':{'destinationPort':{'number':1}}}]," FROM_WEB
+		"},"
+		"{'action':'Deny'," FROM_WEB "}]"));
+	CHECK(reaches(OTHER_WEB, DB, 1) && !reaches(OTHER_WEB, DB, 80));
+	CHECK(!reaches(NEW, DB, 1) && !reaches(NEW, DB, 80));
+	put_local(NEW, "b", "'app':'db'", "");
+	CHECK(reaches(NEW, DB, 80));
+	put_local(NEW, "b", NULL, "");
+	CHECK(!reaches(NEW, DB, 80));
+	put_local(NEW, "a", NULL, "");
+	CHECK(reaches(NEW, DB, 80));
+}

@@ -12,6 +12,7 @@ import pytest
 from wefttest import ebpf, random_seed, step, traffic
 from wefttest.dual import DualCluster
 from wefttest.loader import Loader
+from wefttest.vm import guest
 
 pytestmark = pytest.mark.cores(0.5)
 
@@ -37,7 +38,8 @@ class Sender:
         self.hosts = {host: traffic.new_socket(host, False, socket.SOCK_DGRAM)
                       for host in (*cluster.nodes, cluster.router)}
         self.macs = {node: ebpf.tunnel_mac(node) for node in cluster.nodes}
-        self.has_flowtable = any("flowtable" in item for item in pods[0].node.weft_table())
+        # Both runs must send the same packets, although Weft uses the flowtable only in the second.
+        self.has_flowtable = guest.host_has("flowtable")
 
     def pick(self, usual, *odd):
         return self.random.choice(odd) if self.random.random() < self.odds else usual

@@ -167,8 +167,8 @@ def test_dockers_handling_of_links_does_not_look_like_damage(cluster):
 
 @pytest.mark.parametrize("command, reason", [
     pytest.param(CREATE, "--ipam-driver null", id="ipam"),
-    pytest.param(f"{CREATE} --ipam-driver null -o mtu=9", "honour mtu", id="mtu"),
-    pytest.param(f"{RUN} name=weft,driver-opt=a=b {SERVER}", "honour a", id="driver-opt"),
+    pytest.param(f"{CREATE} --ipam-driver null -o mtu=9", "support mtu", id="mtu"),
+    pytest.param(f"{RUN} name=weft,driver-opt=a=b {SERVER}", "support a", id="driver-opt"),
     pytest.param(f"{RUN} name=weft,driver-opt=label.weft/network=x {SERVER}", "itself", id="label"),
     pytest.param(f"{RUN} weft -p 80 {SERVER}", "-p 8080:80", id="random_port"),
     pytest.param(f"{RUN} weft -p 53:80 {SERVER}", "53/tcp", id="port_of_the_host"),

@@ -95,7 +95,7 @@ def test_option_of_a_network_is_refused_by_name(cluster, option):
 
 
 @pytest.mark.parametrize("option, reason", [
-    (":a=b", "honour a"), (":label.a=/", "label.a"), (" --ip 172.16.0.9", RANGE)])
+    (":a=b", "support a"), (":label.a=/", "label.a"), (" --ip 172.16.0.9", RANGE)])
 def test_option_of_a_container_is_refused(cluster, option, reason):
     assert_refused(cluster.nodes[0], f"podman run --rm --network weft{option} {SERVER}", reason)
 

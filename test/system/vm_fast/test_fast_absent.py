@@ -31,7 +31,7 @@ def assert_no_flowtable(node, state, reason):
 @pytest.mark.parametrize("module", ["nf_flow_table", "nft_flow_offload"])
 def test_pods_work_without_the_module(node, module):
     modules.withhold(module)
-    assert_no_flowtable(node, "no_flowtable", "no flowtable")
+    assert_no_flowtable(node, "no_flowtable", "nft_flow_offload")
     with open(guest.WITHHELD, "w", encoding="ascii") as f:
         f.write(f"install {module} touch {ASKED} && false\n")
     one, other = (node.pod(f"{module}-{name}").attach() for name in "ab")

@@ -178,7 +178,9 @@ class KubeAgent(StatusReader):
                           [daemon.process] if daemon else [])
 
     def signal_in_pod(self, name, program="weftd"):
-        self.node.run("sh", "-c", f"kill -{name} $(pidof {program})")
+        """pkill succeeds if it signals any process. kill would fail whenever weftd's supervisor
+        exits on the death of its child before its own turn has come."""
+        self.node.run("pkill", f"-{name}", "-x", program)
 
     def crash_in_pod(self):
         """kill -9 of both programs of Weft's pod. Returns when the next agent is ready."""

@@ -2,6 +2,7 @@
 """Follows docs/install/linux.md and tutorials/docker.md on three Docker hosts."""
 
 import json
+import re
 
 import pytest
 
@@ -23,13 +24,25 @@ def test_containers_reach_each_other(cluster):
     steps.assert_containers_connect(cluster)
 
 
-def test_ebpf_runs_and_all_of_weft_takes_20_mib(cluster):
+def resident_kib(smaps):
+    """The memory of several processes, in which a library that they share counts once."""
+    own, shared = 0, {}
+    for offset, path, resident, anonymous in re.findall(
+            r"^\w+-\w+ \S+ (\w+) \S+ \d+ *(\S*).*?^Rss: +(\d+).*?^Anonymous: +(\d+)", smaps,
+            re.MULTILINE | re.DOTALL):
+        from_file = int(resident) - int(anonymous) if path.startswith("/usr/") else 0
+        shared[path, offset] = max(shared.get((path, offset), 0), from_file)
+        own += int(resident) - from_file
+    return own + sum(shared.values())
+
+
+def test_ebpf_runs_and_all_of_weft_takes_13_mib(cluster):
     """The eBPF tables are resident in weftd."""
     host = cluster[0]
     assert json.loads(host.type("weftctl status -o json"))["kernel"]["fast_path"] == "ebpf"
-    kib = sum(map(int, host.type("ps -o rss= $(pgrep '^weft')").split()))
+    kib = resident_kib(host.type("for pid in $(pgrep '^weft'); do cat /proc/$pid/smaps; done"))
     step(f"{kib} KiB are resident")
-    assert kib <= 20 << 10
+    assert 4 << 10 < kib <= 13 << 10
 
 
 def test_host_with_resolved_knows_the_names(cluster):

@@ -85,18 +85,8 @@ def test_upgraded_member_reads_its_files(cluster):
     change_version(cluster.nodes[2])
 
 
-def test_old_agent_is_not_blamed_for_a_path_between_new_ones(cluster):
-    old, one, other = old_and_new(cluster)
-    firewall(other, inbound=f"ip saddr {one.address} {TUNNEL} drop")
-    for node in (one, other):
-        assert node.agent.wait_code("udp-blocked")["faults"][0]["node"] == other.name
-    assert path_of(one, old)["path"] in ("not measured", "reachable")
-    firewall(other)
-    for node in (one, other):
-        node.agent.wait_status(lambda status: not status["faults"], "no fault")
-
-
 def test_old_agent_answers_queries_and_keeps_its_connections(cluster):
+    """This precedes the broken path, whose diagnosis opens connections that close when idle."""
     old, new, _ = old_and_new(cluster)
 
     def closed():
@@ -110,6 +100,17 @@ def test_old_agent_answers_queries_and_keeps_its_connections(cluster):
     assert (result["failed"], result["nodes_not_tested"]) == (0, 0)
     assert closed() == before
     assert old.agent.status()["counters"]["malformed_frames"] == 0
+
+
+def test_old_agent_is_not_blamed_for_a_path_between_new_ones(cluster):
+    old, one, other = old_and_new(cluster)
+    firewall(other, inbound=f"ip saddr {one.address} {TUNNEL} drop")
+    for node in (one, other):
+        assert node.agent.wait_code("udp-blocked")["faults"][0]["node"] == other.name
+    assert path_of(one, old)["path"] in ("not measured", "reachable")
+    firewall(other)
+    for node in (one, other):
+        node.agent.wait_status(lambda status: not status["faults"], "no fault")
 
 
 def test_the_others_are_upgraded(cluster, first_leader_is_old):

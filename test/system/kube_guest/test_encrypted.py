@@ -52,8 +52,9 @@ def wait_served(kube, pod):
 
 def test_nodes_become_ready(kube):
     line = '        - {name: WEFT_KUBE, value: "on"}\n'
-    assert line in weft.manifest()
-    weft.install(kube, weft.manifest().replace(
+    manifest = weft.manifest(fast_path="flowtable")
+    assert line in manifest
+    weft.install(kube, manifest.replace(
         line, line + "        - {name: WEFT_ENCRYPT, value: all}\n"), WAIT_S)
 
 

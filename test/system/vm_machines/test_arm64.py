@@ -216,6 +216,7 @@ def test_policy_tells_amd64_pods_apart(cluster, arm):
         return not pod.run("bash", "-c", f"timeout 3 bash -c ': </dev/tcp/{db}/{port}'",
                            check=False).returncode
     rules = policy("db", {"app": "db"}, [rule([pods(app="web")], [{"port": 5432}])])
+    cluster.nodes[0].weftctl("promote", "arm", timeout_s=SLOW_S)
     arm.wait(f"echo {shlex.quote(json.dumps(rules))} >/policy && weftctl policy apply /policy")
     db = arm.add_pod("db", cni_config(app="db"))
     arm.run("for port in 5432 5433; do nsenter -t $db -n nc -ll -p $port -e true & done")

@@ -178,9 +178,9 @@ class KubeAgent(StatusReader):
                           [daemon.process] if daemon else [])
 
     def signal_in_pod(self, name, program="weftd"):
-        """pkill succeeds if it signals any process. kill would fail whenever weftd's supervisor
-        exits on the death of its child before its own turn has come."""
-        self.node.run("pkill", f"-{name}", "-x", program)
+        """A process may be gone before its turn, because weftd's supervisor ends with its child."""
+        for pid in self.node.run("pidof", program).split():
+            self.node.run("sh", "-c", f"kill -{name} {pid} || [ ! -e /proc/{pid} ]")
 
     def crash_in_pod(self):
         """kill -9 of both programs of Weft's pod. Returns when the next agent is ready."""

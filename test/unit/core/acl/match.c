@@ -286,11 +286,10 @@ TEST(unknown_labels_do_not_escape_a_deny_rule)
 	begin();
 	put_local(NEW, "b", NULL, "");
 	put_object(cluster_policy_of(
-		"p",
-		"'tier':'Admin','priority':1,'subject':{'namespaces':{}},'ingress':["
-		"{'action':'Accept','protocols':[{'tcp':{'destinationPort':{'number':1}}}]," FROM_WEB
-		"},"
-		"{'action':'Deny'," FROM_WEB "}]"));
+		"p", "'tier':'Admin','priority':1,'subject':{'namespaces':{}},'ingress':["
+		     "{'action':'Accept',"
+		     "'protocols':[{'tcp':{'destinationPort':{'number':1}}}]," FROM_WEB "},"
+		     "{'action':'Deny'," FROM_WEB "}]"));
 	CHECK(reaches(OTHER_WEB, DB, 1) && !reaches(OTHER_WEB, DB, 80));
 	CHECK(!reaches(NEW, DB, 1) && !reaches(NEW, DB, 80));
 	put_local(NEW, "b", "'app':'db'", "");

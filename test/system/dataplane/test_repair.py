@@ -59,6 +59,10 @@ def repairs(node):
     return node.agent.status()["kernel"]["repairs"]
 
 
+def managed_objects(node):
+    return node.agent.status()["kernel"]["wanted"]
+
+
 def wait_reach(pod, far):
     wait_until(lambda: traffic.ping(pod, far.address, 1) is None, REPAIR_S, f"{pod.name} reaches")
 
@@ -248,9 +252,11 @@ def test_restart_changes_nothing(pod):
     wait_until(lambda: marker.stdin.write(b"\n") and select.select([monitor.stdout], [], [], 0)[0],
                REPAIR_S, "the monitor listens")
     marker.communicate()
+    objects = managed_objects(node)
     node.agent.restart(kill=True)
     node.agent.wait_adopted_unchanged()
-    wait_until(lambda: node.agent.count("members") == 2, REPAIR_S, "the peer's record")
+    # The agent adopts the peer's objects in a second audit, once it has the peer's address.
+    wait_until(lambda: managed_objects(node) == objects, REPAIR_S, "the peer's objects")
     node.ip("route add 192.0.2.2 dev eth1 table 9")
     while "192.0.2.2" not in (line := traffic.wait_line(monitor, REPAIR_S, "ip monitor")):
         assert "table 9" in line or "dev eth" in line, f"the monitor heard: {line}"
@@ -258,8 +264,7 @@ def test_restart_changes_nothing(pod):
 
 
 def test_pods_peers_and_status_cause_no_audit(cluster, pod):
-    """A repair puts the next audit a minute ahead."""
-    assert_repairs(pod, pod, "route", f"ip route del {pod.address}")
+    """The agent has just restarted and finished its audits, so the next is a minute away."""
     node, trace = pod.node, Trace(pod.node)
     passing = node.pod("passing").attach()
     node.wait_in_flowtable(passing)  # A DEL that overtakes this step does cause an audit.

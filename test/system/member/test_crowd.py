@@ -21,7 +21,7 @@ from wefttest.layout import SECRET, SOCKET
 pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1)]
 
 AGREE_S = 120
-SIGNATURES_S = 50  # for which all processors may verify signatures
+SIGNATURES_S = 50  # how long the signatures of one wave of agents may occupy all processors
 OFF = "--data-plane=off"
 SEEDS = ["198.18.0.1", "198.18.0.2", "198.18.0.3"]
 
@@ -96,8 +96,9 @@ def wait_all_answer_a_query(agents):
     wait_until(all_answer, AGREE_S, "all agents answer a query", poll_s=1)
 
 
-def most_agents():
-    """Each agent verifies a signature of each other one, and the processors limit that."""
+def size_after_next_wave(running):
+    """Each agent verifies a signature of every other one. A small machine cannot do that for a
+    thousand agents at once, so they join in waves that are as large as its processors allow."""
     sodium = ctypes.CDLL(ctypes.util.find_library("sodium"))
     public, secret, signature = (ctypes.create_string_buffer(n) for n in (32, 64, 64))
     text, length = b"x", ctypes.c_ulonglong(1)
@@ -108,7 +109,7 @@ def most_agents():
     for _ in range(2000):
         assert sodium.crypto_sign_verify_detached(signature, text, length, public) == 0
     one_s = (time.process_time() - begun) / 2000
-    return math.isqrt(int(SIGNATURES_S * len(os.sched_getaffinity(0)) / one_s))
+    return math.isqrt(running ** 2 + int(SIGNATURES_S * len(os.sched_getaffinity(0)) / one_s))
 
 
 def test_agent_without_a_data_plane_refuses_pods(cluster):
@@ -133,15 +134,17 @@ def test_node_with_pods_refuses_the_flag(cluster):
     assert OFF in str(node.agent.messages("err"))
 
 
-@pytest.mark.parametrize("wanted", [
-    100, pytest.param(1000, marks=[pytest.mark.exclusive, pytest.mark.time_limit(600)])])
-def test_crowd_agrees_and_leaves_the_kernel_alone(cluster, wanted):
+@pytest.mark.parametrize("size", [
+    100, pytest.param(1000, marks=[pytest.mark.exclusive, pytest.mark.time_limit(900)])])
+def test_crowd_agrees_and_leaves_the_kernel_alone(cluster, size):
     node, = cluster.nodes
-    size = min(wanted, most_agents())
     node.ip("\n".join(f"addr replace {address_of(i)}/32 dev eth0" for i in range(size)))
     before = node.state()
-    agents = [Gossiper(cluster, f"g{number}-of-{wanted}", number) for number in range(size)]
-    wait_agreed(agents)
+    agents = []
+    while len(agents) < size:
+        wave = range(len(agents), min(size, size_after_next_wave(len(agents))))
+        agents += [Gossiper(cluster, f"g{number}-of-{size}", number) for number in wave]
+        wait_agreed(agents)
     step(f"{size} agents agree; the largest has {max(a.rss_kib() for a in agents)} KiB")
     status = agents[-1].status()
     assert status["blocks_total"] - status["blocks_free"] == size
@@ -157,5 +160,3 @@ def test_crowd_agrees_and_leaves_the_kernel_alone(cluster, wanted):
     for agent in agents:
         agent.process.wait()
     assert traffic.ping(node, node.pods["a"].address) is None
-    if size < wanted:
-        pytest.skip(f"{size} agents agree; {wanted} need more processors")

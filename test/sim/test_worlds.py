@@ -5,20 +5,23 @@ import pytest
 
 from wefttest import worlds
 
-IN_GATE = 13
+IN_GATE, IN_CI = 5, 13
 
 
-def seeds(in_gate, total):
-    return [pytest.param(seed, marks=[pytest.mark.slow] * (seed > in_gate))
-            for seed in range(1, total + 1)]
+def seeds(total):
+    def marks(seed):
+        if seed <= IN_GATE:
+            return []
+        return [pytest.mark.ci if seed <= IN_CI else pytest.mark.slow]
+    return [pytest.param(seed, marks=marks(seed)) for seed in range(1, total + 1)]
 
 
-@pytest.mark.parametrize("seed", seeds(IN_GATE, len(worlds.SIZES)))
+@pytest.mark.parametrize("seed", seeds(len(worlds.SIZES)))
 def test_world(sim, seed):
     sim(*worlds.arguments(seed))
 
 
-@pytest.mark.parametrize("count", [IN_GATE, len(worlds.SIZES)])
+@pytest.mark.parametrize("count", [IN_CI, len(worlds.SIZES)])
 def test_most_worlds_have_the_default_settings(sim, count):
     plans = [sim(*worlds.arguments(seed), "--plan") for seed in range(1, count + 1)]
     assert sum("defaults 1" in plan.splitlines() for plan in plans) >= count / 2
@@ -33,7 +36,7 @@ def test_crowd(sim, seed):
 
 @pytest.mark.parametrize("seed", [
     pytest.param(1, marks=pytest.mark.sanitized, id="sanitized"),
-    *seeds(10, 200)[1:],
+    *seeds(200)[1:],
     # A pod that had lost its name with /run got the labels of an earlier pod at its address.
     pytest.param(836497013676, id="labels of an earlier pod"),
     # The first policy did not wait for the pods of an agent that had just been killed.

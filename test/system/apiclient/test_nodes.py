@@ -22,7 +22,7 @@ from wefttest.kube.fakeapi import (
 )
 from wefttest.kube.weftkube import CLUSTER, CLUSTER_TEXT, THREE, TOLD_THREE, FakeWeftd
 
-pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.15)]
+pytestmark = [pytest.mark.ci, pytest.mark.sanitized, pytest.mark.cores(0.15)]
 
 TOLD_FOUR = {**TOLD_THREE, "n4": ("uid-of-n4", "192.0.2.4")}
 

@@ -14,7 +14,7 @@ import pytest
 
 from wefttest.cni.lab import CALL_S, addresses_of, entered, ip, link_names
 
-pytestmark = [pytest.mark.root, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.ci, pytest.mark.root, pytest.mark.cores(0.25)]
 
 NEEDED = {"ADD": ("CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME"),
           "CHECK": ("CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME"),

@@ -12,7 +12,7 @@ from wefttest import Cluster
 from wefttest.monitor import Monitor
 from wefttest.traffic import Traffic, assert_all_answer, matrix
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.5)]
+pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.5)]
 
 # As kube-proxy has it: a connection whose state conntrack loses is cut.
 DROP_INVALID = """table inet kube-proxy {

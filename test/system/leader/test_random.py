@@ -17,7 +17,7 @@ from wefttest.layout import UNDERLAY
 from wefttest.pod import CniRefused
 from wefttest.preload import preload
 
-pytestmark = pytest.mark.cores(0.5)
+pytestmark = [pytest.mark.ci, pytest.mark.cores(0.5)]
 
 SPEED = 5
 FLAGS = ("--range", "10.32.0.0/19", "--blocks", 1)

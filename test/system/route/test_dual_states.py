@@ -9,7 +9,7 @@ import pytest
 from wefttest import dual, routes, traffic, verdicts, wait_until
 from wefttest.dual import DualCluster
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
+pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.1)]
 
 PREFIX = ("--v6-prefix", "fd12:3456:789a::/48")
 

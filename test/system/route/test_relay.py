@@ -14,7 +14,7 @@ from wefttest.relays import both, carried_bytes, cut, restart_together, under_st
 from wefttest.traffic import udp_packet, udp_socket
 from wefttest.verdicts import wait_whole
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
+pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.1)]
 
 TUNNEL, PORT = 6785, 7100
 SERVICE = "10.96.0.5"

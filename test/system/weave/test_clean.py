@@ -13,7 +13,7 @@ from wefttest.policies import block, load_policies, pods, policy, rule
 from wefttest.weave import cleaning, weave_standin
 from wefttest.weave.cleaning import CLEAN, NOTHING, RUNS, clean, refusal, world
 
-pytestmark = pytest.mark.cores(0.5)
+pytestmark = [pytest.mark.ci, pytest.mark.cores(0.5)]
 
 PORT, HOST_PORT = 80, 8080
 

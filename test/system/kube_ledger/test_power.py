@@ -48,14 +48,16 @@ def test_pods_start_after_a_power_cut_without_any_write(kube):
 
 
 def test_node_of_a_hung_agent_is_marked_after_a_minute(kube):
-    def is_marked_after(signal):
-        """The kubelet restarts a hung agent, so each new one needs the signal as well."""
-        node.run("sh", "-c", f"kill -{signal} $(pidof weftd) || true")
+    """The kubelet is stopped too. It would replace the agent after about a minute, and an answer
+    from the new agent rightly starts the minute again."""
+    def is_marked():
         return kube.conditions(node)["NetworkUnavailable"]["status"] == "True"
     node, begun = kube.nodes[-1], time.monotonic()
-    wait_until(lambda: is_marked_after("STOP"), WAIT_S, "NetworkUnavailable is True", poll_s=0.5)
+    node.run("sh", "-c", "kill -STOP $(pidof kubelet weftd)")
+    wait_until(is_marked, WAIT_S, "NetworkUnavailable is True", poll_s=0.5)
     assert time.monotonic() - begun > 55, "an upgrade of the agent would mark its Node"
-    wait_until(lambda: not is_marked_after("CONT"), WAIT_S, "NetworkUnavailable is False again")
+    node.run("sh", "-c", "kill -CONT $(pidof kubelet weftd)")
+    wait_until(lambda: not is_marked(), WAIT_S, "NetworkUnavailable is False again")
     nodes.wait_code(kube, "well")
 
 

@@ -22,8 +22,8 @@
 #include "wire/ctl/json.h"
 
 /* The approximate number of reachable paths in an outline. The page draws a large cluster's
- * connectivity as a 32 by 32 matrix of node groups, so this gives about four samples per cell. */
-enum { OUTLINE_PATHS = 4096 };
+ * connectivity as a 32 by 32 matrix of node groups, so this gives about three samples per cell. */
+enum { OUTLINE_PATHS = 3072 };
 enum { LIST_MAX = 48 << 10 }; /* stop adding items to a list at this many bytes */
 
 /* Frees the tree, and returns its text in the arena. */

@@ -375,11 +375,22 @@ void stage_link(struct stage *stage, uint32_t number, uint32_t to)
 	deliver_all(stage);
 }
 
+static void promote(struct stage *stage, const char *name)
+{
+	struct command command = { .op = COMMAND_ROLE, .role.manager = true };
+	struct request request = { .type = REQUEST_COMMAND, .command = &command };
+
+	snprintf(command.role.name, sizeof(command.role.name), "%s", name);
+	step_core(stage, 0, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	stage_pass(stage, 100);
+}
+
 void stage_move_leader(struct stage *stage, const char *successor)
 {
 	struct request request = { .type = REQUEST_LEADER,
 				   .leader = &(struct leader_request){ .successor = successor } };
 
+	promote(stage, successor); /* only a manager may lead */
 	step_core(stage, 0, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 

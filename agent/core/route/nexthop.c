@@ -91,6 +91,18 @@ static size_t index_of_transport(const struct nexthops *nexthops, const struct u
 			       uid_cmp(&nexthops->transports[i].uid, uid) < 0);
 }
 
+/* Frees the table once it is empty. It may have been large, because a node blocks plain VXLAN for
+ * every peer until it knows that it is on the cluster's private network (lan.c). */
+static void remove_transport(struct nexthops *nexthops, size_t at)
+{
+	VEC_REMOVE(nexthops->transports, nexthops->n_transports, at);
+	if (nexthops->n_transports > 0)
+		return;
+	free(nexthops->transports);
+	nexthops->transports = NULL;
+	nexthops->cap_transports = 0;
+}
+
 static const struct nexthop_transport *transport_of_nexthop(const struct nexthops *nexthops,
 							    const struct nexthop *nexthop)
 {
@@ -428,7 +440,7 @@ void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 	nexthops->transports[at] = (struct nexthops_transport){ *uid, *transport };
 	nexthop->has_transport = !nexthop_transport_eq(transport, &(struct nexthop_transport){ 0 });
 	if (!nexthop->has_transport)
-		VEC_REMOVE(nexthops->transports, nexthops->n_transports, at);
+		remove_transport(nexthops, at);
 	note_nexthop(nexthops, nexthop, false);
 }
 
@@ -461,7 +473,7 @@ void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid)
 
 	assert(nexthop);
 	if (extract_nexthop(nexthops, nexthop).has_transport)
-		VEC_REMOVE(nexthops->transports, nexthops->n_transports, at);
+		remove_transport(nexthops, at);
 	while ((nexthop = find_misplaced(nexthops)))
 		insert_nexthop(nexthops, extract_nexthop(nexthops, nexthop));
 }

@@ -119,9 +119,11 @@ class ArmConsole:
             return [said] if code == 0 else NotYet(said)
         return wait_until(works, SLOW_S, f"'{command}' on arm64", poll_s=2)[0]
 
-    def start_agent(self, peer):
+    def join(self, peer):
         self.run("printf 'WEFT_NAME=arm\\nWEFT_SECRET_FILE=/secret\\n' >/conf")
         self.wait(f"WEFT_CONF=/conf weftctl join {peer.address} {peer.invitation()[2]}")
+
+    def start_agent(self, peer):
         self.run(f"weftd --name arm --node-ip {ADDRESS} --secret-file /secret --peer {peer.address}"
                  " >>/log 2>&1 & agent=$!")
         self.wait("weftctl status -o json | grep -q '\"state\":.\"ready\"'")
@@ -200,6 +202,7 @@ def test_image_passes_the_checks_of_the_amd64_image(built):
 
 def test_agent_joins_an_amd64_cluster(cluster, arm):
     step(arm.run("uname -mr; weftd --version; weft-kube --version"))
+    arm.join(cluster.nodes[0])
     arm.start_agent(cluster.nodes[0])
 
 

@@ -7,6 +7,7 @@ require "shellwords"
 
 class WeftTest < Vagrant.plugin("2", :provisioner)
   PODS = { "web" => :n1, "db" => :n2, "job" => :n3 }.freeze
+  ON_MANAGER = "web" # only a manager can change policies, and n1 is the only one
   OPEN = 5432
   CLOSED = 5433
   POLICY = {
@@ -19,7 +20,9 @@ class WeftTest < Vagrant.plugin("2", :provisioner)
   WAIT_S = 120
 
   class Failed < Vagrant::Errors::VagrantError
-    error_message "The test has failed: %{why}"
+    def error_message
+      "The test has failed: #{extra_data[:why]}"
+    end
   end
 
   class Plugin < Vagrant.plugin("2")
@@ -49,13 +52,14 @@ class WeftTest < Vagrant.plugin("2", :provisioner)
     must_connect("job", OPEN)
     must_connect("web", CLOSED)
     passed("pods on the three machines reach each other")
-    run("db", loading([POLICY]), "the policy was not loaded")
+    run(ON_MANAGER, loading([POLICY]), "the policy was not loaded")
+    run("job", retrying("! #{connecting('job', OPEN)}"), "the policy has no effect")
     check_policy
     passed("a policy on n2 admits one pod to one port, and refuses the others")
     reboot(machine("db"))
     @addresses["db"] = attach("db")
     check_policy
-    run("db", loading([]), "the policy was not removed")
+    run(ON_MANAGER, loading([]), "the policy was not removed")
     check_pings
     must_connect("job", OPEN)
     passed("after a reboot n2 is back by itself, with its policy")
@@ -151,7 +155,7 @@ class WeftTest < Vagrant.plugin("2", :provisioner)
   def clean
     PODS.each_key do |pod|
       ssh = machine(pod).communicate
-      lines = [removing(pod), (loading([]) if pod == "db")].compact.join("; ")
+      lines = [removing(pod), (loading([]) if pod == ON_MANAGER)].compact.join("; ")
       ssh.sudo(lines, error_check: false) if ssh.ready?
     end
   end

@@ -155,10 +155,14 @@ static void on_host_veth(struct dataplane *dp, const struct rtnl_link *link, boo
 		*VEC_PUSH(dp->gone, dp->n_gone, dp->cap_gone) = link->ifindex;
 	if (!pod)
 		return;
-	if (gone || pod->ifindex != link->ifindex)
+	if (gone || pod->ifindex != link->ifindex) {
 		pod_table_set_link(&dp->pods, pod, gone ? 0 : link->ifindex);
-	else if (dataplane_veth_difference(&pod->want, link))
+		/* A dump in progress has compared the pod's routes with its old ifindex, and would
+		 * report them as changed by another program. */
+		dp->ahead.outdated = true;
+	} else if (dataplane_veth_difference(&pod->want, link)) {
 		pod_table_suspect(&dp->pods, pod, true);
+	}
 }
 
 static void on_link(struct dataplane *dp, const struct nlmsghdr *message,

@@ -71,6 +71,18 @@ def test_audit_goes_on_after_an_add(kernel, other):
         each.quiet_pass("after another pod was wired")
 
 
+def test_audit_accepts_a_pod_that_is_announced_during_its_dump(kernel):
+    """The audit reads the pod's route before it learns which link is the pod's."""
+    pod = kernel.pods[-1]
+    kernel.node.ip(f"link del {pod.host_if}")
+    kernel.drain()
+    assert kernel.wire(pod).startswith("ok ")
+    assert kernel.driver.call("ahead") == "paused"
+    kernel.drain()
+    report = kernel.driver.ask("due")
+    assert (report["audited"], report["repaired"]) == (True, 0), kernel.lines_tail()
+
+
 def test_failed_first_pass_keeps_the_table(kernel):
     """A dump fails if links come and go faster than it is read."""
     kernel.restart()

@@ -82,6 +82,21 @@ static void install_peer(struct world *world, const struct node *node, const str
 	check_belief(world, node, peer);
 }
 
+/* A route stays in the kernel even if its peer is away from that address when it is installed, and
+ * works as soon as the peer is back. */
+static uint32_t number_of_peer(const struct world *world, const struct want_nexthop *run)
+{
+	uint32_t number = number_at(world, ip_to4(&run->dst));
+
+	for (uint32_t i = 0; !number && run->dst.len && i < world->n_nodes; i++) {
+		struct mac mac = uid_mac(&world->nodes[i].uid);
+
+		if (mac_eq(&mac, &run->mac))
+			number = i + 1;
+	}
+	return number;
+}
+
 void relays_install(struct world *world, const struct node *node, const struct forward *forward)
 {
 	struct want_nexthop run;
@@ -90,7 +105,7 @@ void relays_install(struct world *world, const struct node *node, const struct f
 		return;
 	for (size_t cursor = 0;
 	     forward->nexthops.next(forward->nexthops.nexthops, &cursor, &run);) {
-		uint32_t peer = number_at(world, ip_to4(&run.dst));
+		uint32_t peer = number_of_peer(world, &run);
 
 		if (run.run.len && peer)
 			install_peer(world, node, &world->nodes[peer - 1], &run);

@@ -263,18 +263,32 @@ def child_of(pid):
     return int(found[0]) if found else None
 
 
+def mount_view(pid):
+    return os.readlink(f"/proc/{pid}/ns/mnt"), os.readlink(f"/proc/{pid}/root")
+
+
+def sees_tag(pid, tag):
+    with open(f"/proc/{pid}/mountinfo") as f:
+        return f" {tag}" in f.read()
+
+
 def members(tag):
     """Pids that live in a mount namespace where `tag` begins the source of a mount: a trailing
     blank means this Space alone (n1, not n10), a trailing dash the whole run."""
-    needle = f" {tag}"
     found = []
+    # A mount table is expensive to read, and is the same for all processes that share a mount
+    # namespace and a root directory.
+    tagged = {}
     for entry in os.listdir("/proc"):
         if not entry.isdigit() or int(entry) == os.getpid():
             continue
         try:
-            with open(f"/proc/{entry}/mountinfo") as f:
-                if needle in f.read():
-                    found.append(int(entry))
+            view = mount_view(entry)
+            is_member = tagged[view] if view in tagged else sees_tag(entry, tag)
+            if is_member:
+                found.append(int(entry))
+            if view not in tagged and view == mount_view(entry):  # nsenter may have moved on
+                tagged[view] = is_member
         except OSError:
             pass  # ended meanwhile
     return found
@@ -287,9 +301,8 @@ def kill_member(pid, tag):
     except OSError:
         return
     try:
-        with open(f"/proc/{pid}/mountinfo") as f:
-            if f" {tag}" in f.read():
-                signal.pidfd_send_signal(fd, signal.SIGKILL)
+        if sees_tag(pid, tag):
+            signal.pidfd_send_signal(fd, signal.SIGKILL)
     except OSError:
         pass
     finally:

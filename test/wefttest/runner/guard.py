@@ -41,6 +41,10 @@ def names_in(directory):
 def children():
     """{pid: name} of our children that are alive."""
     found = {}
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return found  # the usual case, which needs no search through all processes
     for entry in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError), open(f"/proc/{entry}/stat", errors="replace") as f:
             head, _, tail = f.read().rpartition(")")

@@ -11,6 +11,8 @@ import pytest
 
 from wefttest import build_directory
 
+pytestmark = pytest.mark.ci
+
 HERE = pathlib.Path(__file__).parent
 failure = runpy.run_path(str(HERE / "shrink"))["failure"]
 

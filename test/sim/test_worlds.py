@@ -5,7 +5,7 @@ import pytest
 
 from wefttest import worlds
 
-IN_GATE, IN_CI = 5, 13
+IN_GATE, IN_CI = 2, 13
 
 
 def seeds(total):

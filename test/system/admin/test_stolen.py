@@ -13,7 +13,7 @@ from wefttest.policies import load_policies, pods, policy, rule
 from wefttest.screens import masked
 from wefttest.traffic import Dial, assert_verdicts, wait_open
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.15)]
+pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.15)]
 
 POLICIES = [policy("db", {"app": "db"}, ingress=[rule([pods(app="web")])])]
 LAST_TERM = 1 << 24

@@ -14,7 +14,7 @@ from wefttest.dual import DualCluster
 from wefttest.loader import Loader
 from wefttest.vm import guest
 
-pytestmark = pytest.mark.cores(0.5)
+pytestmark = [pytest.mark.ci, pytest.mark.cores(0.5)]
 
 FLOWS, ODD_PACKETS = 1000, 5
 HANDSHAKE, BEFORE_LEASE = 3, 10

@@ -22,7 +22,7 @@ from wefttest.policies import (
 )
 from wefttest.traffic import WAIT_S, Dial, assert_verdicts
 
-pytestmark = pytest.mark.cores(0.25)
+pytestmark = pytest.mark.cores(0.15)
 
 SERVICE, SERVICE6 = "10.96.0.7", "fd00:96::7"
 CLOSED = policy("closed", {}, [], [])

@@ -13,7 +13,7 @@ from wefttest.layout import TOOLS
 from wefttest.pod import CONFIG
 from wefttest.screens import masked_pods
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.5)]
+pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
 PORT = 7080
 SERVICE = "fd00:96::10"

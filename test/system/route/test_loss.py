@@ -10,7 +10,7 @@ import pytest
 from wefttest import Cluster, verdicts, wait_until
 from wefttest.verdicts import TUNNEL, path_of, wait_first_fault, wait_no_fault
 
-pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
+pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.1)]
 
 
 @pytest.fixture(scope="module")

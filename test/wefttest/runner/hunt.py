@@ -27,7 +27,6 @@ FUZZ = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dfuzz=true", "-D
 FUZZ_S = 20
 
 
-
 def failure(*argv, env=None):
     """The last lines of a program that fails, else None."""
     done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -61,8 +60,13 @@ def try_system_test(path, marks, seed):
     return said and f"{said}\nrepeat it with: WEFT_SEED={seed} test/run -m '{marks}' {path}"
 
 
-def system_tests_with(word):
-    return [path for path in sorted(TESTS.glob("system/*/test_*.py")) if word in path.read_text()]
+def system_tries(word, marks):
+    """One try for each file that contains the word, and has a test with these marks."""
+    paths = [path for path in sorted(TESTS.glob("system/*/test_*.py")) if word in path.read_text()]
+    listed = subprocess.check_output([sys.executable, "-m", "pytest", "--collect-only", "-qq",
+                                      "--long", "-m", marks, *paths], text=True)
+    return [functools.partial(try_system_test, path, marks) for path in paths
+            if f"{path.relative_to(TESTS)}:" in listed]
 
 
 def tries_of(kind, screen, build):
@@ -74,11 +78,9 @@ def tries_of(kind, screen, build):
                 for path in sorted(TESTS.glob("fuzz/fuzz_*.c"))]
     prepare.build(screen)
     if kind == "system":
-        return [functools.partial(try_system_test, path, "not soak")
-                for path in system_tests_with("random_seed()") if path.name != "test_soak.py"]
+        return system_tries("random_seed()", "not soak")
     if kind == "soak":
-        return [functools.partial(try_system_test, path, "soak")
-                for path in system_tests_with("mark.soak")]
+        return system_tries("mark.soak", "soak")
     sim = f"{build}/test/sim/sim"
     return [functools.partial(try_command, sim, "--story", "random-policies"),
             functools.partial(try_command, sim, "--story", "random-cuts"),

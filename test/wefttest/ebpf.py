@@ -270,7 +270,9 @@ def transfer(client, server, data, six=False):
 
     def send():
         with sending:
-            sending.sendall(data)
+            rest = memoryview(data)
+            while rest:  # sendall() would apply the timeout to the whole stream
+                rest = rest[sending.send(rest):]
     sender = threading.Thread(target=send)
     sender.start()
     receiving.settimeout(WAIT_S)

@@ -405,8 +405,8 @@ int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_
 	     struct ebpf **ret, struct err *err);
 void ebpf_free(struct ebpf *ebpf);
 
-/* Adds a clsact qdisc to a new tunnel and to the underlay interface. A device briefly drops packets
- * when it gets a qdisc, so call this before the node becomes ready. */
+/* Adds a clsact qdisc to the tunnel, the WireGuard device and the underlay interface. A device
+ * briefly drops packets when it gets a qdisc, so call this as soon as we have created one. */
 void ebpf_prepare_devices(struct dataplane *dp);
 /* Keeps the eBPF programs attached and their tables up to date. Call this once a second. Returns
  * false while they are not attached to the tunnel, and so cannot forward any traffic. */

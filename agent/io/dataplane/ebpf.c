@@ -63,6 +63,8 @@ static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *e
 void ebpf_prepare_devices(struct dataplane *dp)
 {
 	(void)require_clsact(&dp->route, dp->tunnel, &(struct err){ 0 });
+	if (dp->wg.device.ifindex)
+		(void)require_clsact(&dp->route, dp->wg.device.ifindex, &(struct err){ 0 });
 	if (dp->want.tunnel.local_ip.len == 4)
 		(void)require_clsact(&dp->route, dp->want.tunnel.dev_ifindex, &(struct err){ 0 });
 }

@@ -410,6 +410,26 @@ static void tell_almost_dead(struct world *world)
 	}
 }
 
+/* With a duplicate MAC address, a lossy path also goes silent for several seconds, and TCP stalls
+ * with it, so the direction test gives no result. */
+static void tell_lossy_then_silent(struct world *world)
+{
+	start_probing(world);
+	world->datagrams->loss = (struct loss){ 1, 2, 300 };
+	pass(world, 60000);
+	cut_pair(world, 1, 2);
+	for (int ms = 0; ms < 20000; ms += POLL_MS) {
+		if (ms == 8000)
+			net_mend_all(world);
+		pass(world, POLL_MS);
+		expect(world, says(nth(world, 1), FAULT(FAULT_PACKET_LOSS)),
+		       "silence ends a report of loss");
+	}
+	node_kill(world, nth(world, 2), "killed");
+	pass(world, 60000);
+	expect(world, !path_of(world, 1, 2)->verdict.is_faulty, "a dead node still loses packets");
+}
+
 static void tell_lossy_node(struct world *world)
 {
 	static const struct {
@@ -788,6 +808,7 @@ const struct story path_stories[] = {
 	{ "lasting-loss", "loss is never taken for a cut or an MTU hole", 2, tell_lasting_loss },
 	{ "flapping-link", "a link is dead for two seconds of five", 2, tell_flapping },
 	{ "almost-dead", "a dead path works for a moment", 2, tell_almost_dead },
+	{ "lossy-then-silent", "a lossy path goes silent for a while", 2, tell_lossy_then_silent },
 	{ "lossy-node", "a node that loses packets or TCP is blamed once", 4, tell_lossy_node },
 	{ "lossy-node-30", "the same with the most paths", 30, tell_lossy_node },
 	{ "lossy-sample", "the same where paths are sampled", 50, tell_lossy_node },

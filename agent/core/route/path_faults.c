@@ -10,11 +10,6 @@
  */
 #include "core/route/private.h"
 
-/* A very lossy path occasionally goes silent, which does not count as a fault. Wait this long
- * before withdrawing its fault from our record, or we would flood one record to withdraw it and
- * another to restore it. */
-enum { SILENT_SPELL_MS = 2000 };
-
 struct path_fault path_fault_of(const struct peer *peer)
 {
 	return (struct path_fault){
@@ -22,7 +17,7 @@ struct path_fault path_fault_of(const struct peer *peer)
 		.minute = peer->verdict.minute,
 		.unreachable = peer->verdict.unreachable,
 		.mtu = peer->verdict.state == PATH_SMALL ? peer->verdict.size : 0,
-		.loss_percent = peer->verdict.state == PATH_LOSSY ? peer->route.outward.named : 0,
+		.loss_percent = peer->verdict.is_lossy ? peer->route.outward.named : 0,
 		.no_tcp = peer->verdict.unreachable ? peer->verdict.cut
 						    : peer->verdict.state == PATH_NO_TCP,
 	};
@@ -90,12 +85,12 @@ static void evaluate_self(struct route_ctx *ctx)
 			  "withdrawn");
 }
 
-static void plan_record(struct route_ctx *ctx, struct instant at)
+static void plan_record(struct route_ctx *ctx)
 {
 	struct path_faults *faults = &ctx->faults;
+	struct instant allowed = instant_add_ms(faults->announced_at, PATH_FAULTS_PAUSE_MS);
 
-	at = instant_max(at, instant_add_ms(faults->announced_at, PATH_FAULTS_PAUSE_MS));
-	faults->announce_at = instant_min(faults->announce_at, at);
+	faults->announce_at = instant_min(faults->announce_at, instant_max(ctx->out->now, allowed));
 }
 
 void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause)
@@ -106,12 +101,11 @@ void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause)
 	    (!old->cause && ctx->member->members.n_with_faults >= PATH_FAULTS_RECORDS_MAX))
 		return;
 	*old = cause;
-	plan_record(ctx, ctx->out->now);
+	plan_record(ctx);
 }
 
 void path_faults_measured(struct route_ctx *ctx, struct peer *peer)
 {
-	bool may_return = peer && peer->verdict.announced && peer->verdict.state == PATH_SILENT;
 	struct path_faults *faults = &ctx->faults;
 
 	if (peer || faults->unreachable_from_all)
@@ -123,7 +117,7 @@ void path_faults_measured(struct route_ctx *ctx, struct peer *peer)
 					   path_faults_unexplained(ctx, peer);
 	if (faults->n_announced || faults->unreachable_from_all ||
 	    (peer && peer->verdict.announced))
-		plan_record(ctx, route_in_ms(ctx, may_return ? SILENT_SPELL_MS : 0));
+		plan_record(ctx);
 }
 
 static bool faults_equal(const struct path_fault *a, const struct path_fault *b)

@@ -240,6 +240,7 @@ struct path_verdict {
 	uint8_t loss_percent;
 	uint8_t unreachable; /* the directions in which no packets pass (enum unreachable) */
 	bool cut;            /* if unreachable: the agents' direct TCP connection fails too */
+	bool is_lossy;       /* the route is lossy, or was when it went silent */
 	/* Whether this pair has a fault to report. Loss or a low MTU on a relayed path does not
 	 * count, because the fault is on a link to the relay, and the two nodes at the ends of that
 	 * link already report it. */

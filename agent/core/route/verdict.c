@@ -60,13 +60,22 @@ static enum path_state state_of(const struct peer *peer)
 	return route->outward.named ? PATH_LOSSY : PATH_REACHABLE;
 }
 
+/* A very lossy route goes silent now and then. That is no improvement, so we go on reporting the
+ * loss, unless the peer's agent is reported down. */
+static bool is_lossy(const struct peer *peer, const struct member *member)
+{
+	if (peer->verdict.state == PATH_SILENT)
+		return peer->route.outward.named && !member->suspicion;
+	return peer->verdict.state == PATH_LOSSY;
+}
+
 /* On a relayed path, loss or a reduced MTU is a fault of one of the relay's links, and the nodes on
  * that link report it. */
 static bool is_faulty(const struct peer *peer)
 {
 	enum path_state state = peer->verdict.state;
 
-	if (state == PATH_LOSSY || state == PATH_SMALL)
+	if (peer->verdict.is_lossy || state == PATH_SMALL)
 		return !peer_is_relayed(peer);
 	return state == PATH_NO_TCP || state == PATH_UNREACHABLE;
 }
@@ -85,7 +94,7 @@ static void log_fault(struct route_ctx *ctx, const struct peer *peer, uint16_t f
 		what = out_text(ctx->out, "is unreachable: %s", lost[verdict->unreachable]);
 	else if (verdict->state == PATH_SMALL)
 		what = out_text(ctx->out, "carries %u bytes, not %u", verdict->size, full);
-	else if (verdict->state == PATH_LOSSY)
+	else if (verdict->is_lossy)
 		what = out_text(ctx->out, "loses %u%% of its packets", peer->route.outward.named);
 	out_event(ctx->out, TRACE_WARN, "path to %s %s -> run 'weftctl status'",
 		  node_name_of(ctx->node, &peer->uid), what);
@@ -121,6 +130,7 @@ void verdict_update(struct route_ctx *ctx, struct peer *peer, const struct membe
 	if (peer->prober.is_silent ? member->suspicion != NULL : is_loss_decided(&peer->route))
 		verdict->unreachable = 0;
 	verdict->state = state_of(peer);
+	verdict->is_lossy = is_lossy(peer, member);
 	verdict->is_faulty = is_faulty(peer);
 	verdict->rtt_us = peer->route.rtt_us;
 	verdict->size = peer->route.sizes.mtu ?: full;

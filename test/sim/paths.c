@@ -410,21 +410,35 @@ static void tell_almost_dead(struct world *world)
 	}
 }
 
+static void pass_lossy(struct world *world, int64_t ms)
+{
+	for (; ms > 0; ms -= POLL_MS) {
+		pass(world, POLL_MS);
+		expect(world, says(nth(world, 1), FAULT(FAULT_PACKET_LOSS)),
+		       "the report of loss ends too early");
+	}
+}
+
 /* With a duplicate MAC address, a lossy path also goes silent for several seconds, and TCP stalls
  * with it, so the direction test gives no result. */
 static void tell_lossy_then_silent(struct world *world)
 {
+	struct loss heavy = { 1, 2, 300 };
+
 	start_probing(world);
-	world->datagrams->loss = (struct loss){ 1, 2, 300 };
-	pass(world, 60000);
-	cut_pair(world, 1, 2);
-	for (int ms = 0; ms < 20000; ms += POLL_MS) {
-		if (ms == 8000)
-			net_mend_all(world);
-		pass(world, POLL_MS);
-		expect(world, says(nth(world, 1), FAULT(FAULT_PACKET_LOSS)),
-		       "silence ends a report of loss");
+	for (int lucky_ms = 0; lucky_ms <= 4000; lucky_ms += 4000) {
+		world->datagrams->loss = heavy;
+		pass(world, 60000);
+		datagrams_mend_all(world);
+		pass_lossy(world, lucky_ms);
+		cut_pair(world, 1, 2);
+		pass_lossy(world, 8000);
+		net_mend_all(world);
+		pass_lossy(world, 5000);
+		expect_verdict(world, NO_FAULT);
 	}
+	world->datagrams->loss = heavy;
+	pass(world, 60000);
 	node_kill(world, nth(world, 2), "killed");
 	pass(world, 60000);
 	expect(world, !path_of(world, 1, 2)->verdict.is_faulty, "a dead node still loses packets");

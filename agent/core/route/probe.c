@@ -351,12 +351,13 @@ static void find_losses(struct route_ctx *ctx, struct peer *peer, struct sent_pr
 /* Called when a peer starts to answer our probes again. After a long outage, we reset the
  * statistics of the route to that peer. Otherwise, the probes lost during the outage would make the
  * repaired route look lossy. If it was lossy before the outage, however, one answer is no sign of a
- * repair. */
+ * repair, and the outage counts as its latest loss. */
 static void end_silence(struct route_ctx *ctx, struct peer *peer)
 {
-	bool was_long = route_ms_since(ctx, peer->route.waits_since) > LONG_SILENT_MS;
-
-	if (peer->verdict.unreachable || (was_long && !peer->verdict.is_lossy))
+	if (peer->verdict.is_lossy)
+		peer->route.outward.lost_at = ctx->out->now;
+	else if (peer->verdict.unreachable ||
+		 route_ms_since(ctx, peer->route.waits_since) > LONG_SILENT_MS)
 		history_restart(&peer->route);
 	if (peer->verdict.unreachable)
 		history_doubt(&peer->route, ctx->out->now);

@@ -3,6 +3,7 @@
 
 import pytest
 
+from wefttest import wait_until
 from wefttest.drill import ANY, Expected, drill
 from wefttest.layout import UNDERLAY
 
@@ -17,8 +18,6 @@ ROWS = {
                   Expected(ANY, also="mtu|underlay")),
     "forwarding_off": ("sysctl -w net.ipv4.ip_forward=1 net.ipv4.ip_forward=0", "",
                        Expected("well")),
-    "all_flushed": ("nft flush ruleset; ip route flush proto 87; ip link del weft-vx", "",
-                    Expected("well")),
     "veth_down": ("ip link set $veth down", "", Expected("well")),
     "veth_in_a_bridge": ("ip link add br0 up type bridge; ip link set $veth master br0",
                          "ip link del br0", Expected(ANY)),
@@ -28,3 +27,11 @@ ROWS = {
 @pytest.mark.parametrize(("script", "undo", "expected"), ROWS.values(), ids=ROWS)
 def test_links(lab, script, undo, expected):
     drill(lab, expected, lab.change_host(script, undo))
+
+
+def test_everything_is_flushed(lab):
+    """If the tunnel is deleted while the agent is restoring its routes, the agent rightly reports
+    that it cannot add them. An alarm is only false once the tunnel is back."""
+    lab.change_host("nft flush ruleset; ip route flush proto 87; ip link del weft-vx")
+    wait_until(lambda: "weft-vx" in lab.n2.weft_links(), 10, "the new tunnel")
+    drill(lab, Expected("well"))

@@ -209,6 +209,16 @@ void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct 
 	}
 }
 
+/* Returns true if the peer's side of the handshake showed that we cannot talk to it. A connection
+ * that merely ends early shows nothing: the peer may have restarted, or timed out because our
+ * packets were lost. */
+static bool is_incompatible(const struct conn *conn)
+{
+	if (conn->fault == CONN_FAULT_NONE || conn->fault == CONN_FAULT_TRUNCATED)
+		return false;
+	return conn->state == CONN_HANDSHAKE || conn->state == CONN_HELLO;
+}
+
 void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *reason)
 {
 	struct dial_target *target = dial_target(&ctx->dial, &conn->remote);
@@ -227,7 +237,7 @@ void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *rea
 		dial_failed(ctx, &conn->remote);
 	if (conn->fault == CONN_FAULT_WRONG_KEY)
 		note(ctx, target, TARGET_WRONG_SECRET, reason);
-	else if (conn->state == CONN_HANDSHAKE || conn->state == CONN_HELLO)
+	else if (is_incompatible(conn))
 		note(ctx, target, TARGET_REFUSES, reason);
 	else
 		note(ctx, target, TARGET_NO_ANSWER, reason);

@@ -83,6 +83,32 @@ TEST(each_is_listed_with_its_reason)
 	harness_done(&h);
 }
 
+/* The only peer accepts our TCP connection, which then ends during the handshake. */
+static void check_failed_handshake(enum conn_fault fault, enum target_state expected)
+{
+	struct endpoint peer = endpoint_of(7);
+	struct harness h;
+	uint32_t conn;
+
+	start(&h, 1, &peer);
+	conn = h.dials[0].conn;
+	harness_step(&h, (struct event){ .type = EVENT_CONN_CONNECTED, .conn.conn = conn });
+	harness_step(&h,
+		     (struct event){ .type = EVENT_CONN_CLOSED,
+				     .conn = { .conn = conn, .fault = fault, .reason = "ended" } });
+	REQUIRE(ask(&h)->n_targets == 1);
+	CHECK_INT(ask(&h)->targets[0]->state, expected);
+	harness_done(&h);
+}
+
+TEST(an_interrupted_handshake_is_not_a_refusal)
+{
+	check_failed_handshake(CONN_FAULT_NONE, TARGET_NO_ANSWER);
+	check_failed_handshake(CONN_FAULT_TRUNCATED, TARGET_NO_ANSWER);
+	check_failed_handshake(CONN_FAULT_FOREIGN, TARGET_REFUSES);
+	check_failed_handshake(CONN_FAULT_WRONG_KEY, TARGET_WRONG_SECRET);
+}
+
 static unsigned times_logged(const struct harness *h, const char *value)
 {
 	unsigned n = 0;

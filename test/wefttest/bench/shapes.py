@@ -114,6 +114,7 @@ class Path:
     client: str
     server: str
     address: str
+    nodes: tuple = ()  # those that host the two pods
 
     def measure(self, build, load, ms):
         done = subprocess.run([f"{build}/test/bench/load", load, self.client, self.server,
@@ -133,7 +134,8 @@ def pod_paths(client, beside, remote):
         node.nft(f"define service = {ebpf.SERVICE}; define server = {remote.address}; "
                  f"define node = {node.address}\n{PROXY_RULES}")
     return {where: Path(client.node.root(client.path), pod.node.root(pod.path),
-                        ebpf.SERVICE if where == BY_SERVICE else pod.address)
+                        ebpf.SERVICE if where == BY_SERVICE else pod.address,
+                        (client.node, pod.node))
             for where, pod in zip(PLACES, (remote, remote, beside))}
 
 

@@ -5,6 +5,7 @@
 trace watches, and each begins a new flow. Without it, the trace sends its own packet.
 """
 
+import itertools
 import json
 import subprocess
 
@@ -14,6 +15,9 @@ from wefttest.traffic import udp_socket
 EXIT_CODES = {"arrives": 0, "unknown": 1, "dropped": 3}
 WAIT_S = 60
 TCP_IN_TUNNEL = "udp dport 6785 @th,312,8 6 drop"
+# The kernel picks source ports at random, and may pick one that conntrack still remembers. Such a
+# datagram continues the old flow, and bypasses the NAT rules that a test has added since.
+UNUSED_PORTS = itertools.cycle(range(20000, 30000))
 
 
 def start_trace(node, *words):
@@ -28,6 +32,7 @@ def trace_once(node, words, traffic=None):
             if traffic:
                 pod, address, port = (*traffic, 53)[:3]
                 with udp_socket(pod, address) as sock:
+                    sock.bind(("", next(UNUSED_PORTS)))
                     sock.sendto(b"?", (address, port))
             return process.poll() is not None
         wait_until(has_ended, WAIT_S, "weftctl trace to end")

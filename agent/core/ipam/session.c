@@ -193,6 +193,17 @@ static void follow_membership(struct ipam_ctx *ctx)
 	}
 }
 
+/* Once our list of blocks counts as confirmed, pods outside it are isolated. A ledger from before
+ * our last command may lack a block in which we have pods, so it cannot confirm the list: we would
+ * cut those pods off by mistake. A node that has been removed must not wait for its last command,
+ * because the ledger never records a request to rejoin that the leader has rejected. */
+static bool ledger_confirms_blocks(const struct ipam_ctx *ctx)
+{
+	const struct peer_row *member = ledger_member(ctx->view, &ctx->settings->uid);
+
+	return !member || member->last_seq >= ctx->session.seq;
+}
+
 void session_view_changed(struct ipam_ctx *ctx)
 {
 	const struct peer_row *row = ledger_peer_by_uid(ctx->view, &ctx->settings->uid);
@@ -211,10 +222,7 @@ void session_view_changed(struct ipam_ctx *ctx)
 		client_end(ctx);
 		add_granted_blocks(ctx);
 	}
-	/* Once our list of blocks counts as confirmed, pods outside it are isolated. A ledger from
-	 * before our last command may lack a block in which we have pods, so it cannot confirm the
-	 * list: we would cut those pods off by mistake. */
-	if (!session->is_current && (!row || row->last_seq >= session->seq))
+	if (!session->is_current && ledger_confirms_blocks(ctx))
 		ledger_has_spoken(ctx);
 	follow_membership(ctx);
 	ctx->commands.check_holds = true;

@@ -83,7 +83,8 @@ static void install_peer(struct world *world, const struct node *node, const str
 }
 
 /* A route stays in the kernel even if its peer is away from that address when it is installed, and
- * works as soon as the peer is back. */
+ * works as soon as the peer is back. A machine that runs a copy of the peer has the same MAC
+ * address, but the route does not lead there. */
 static uint32_t number_of_peer(const struct world *world, const struct want_nexthop *run)
 {
 	uint32_t number = number_at(world, ip_to4(&run->dst));
@@ -91,7 +92,7 @@ static uint32_t number_of_peer(const struct world *world, const struct want_next
 	for (uint32_t i = 0; !number && run->dst.len && i < world->n_nodes; i++) {
 		struct mac mac = uid_mac(&world->nodes[i].uid);
 
-		if (mac_eq(&mac, &run->mac))
+		if (mac_eq(&mac, &run->mac) && !world->nodes[i].fate.is_copy)
 			number = i + 1;
 	}
 	return number;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/status.h"
@@ -33,6 +34,8 @@ void datagrams_free(struct datagrams *datagrams)
 {
 	free(datagrams->links);
 	free(datagrams->relays);
+	for (size_t i = 0; i < ARRAY_SIZE(datagrams->nexthops); i++)
+		free(datagrams->nexthops[i].items);
 	free(datagrams->flying);
 	free(datagrams);
 }

@@ -7,6 +7,7 @@
 #include "core/api/message.h"
 #include "core/api/status.h"
 #include "wire/peer/peer.h"
+#include "relays.h"
 #include "world.h"
 
 enum {
@@ -20,6 +21,7 @@ struct datagrams {
 	struct link *links;   /* owned; n_nodes squared, from * n + to */
 	uint32_t loss_percent;
 	struct relay_state *relays; /* owned; like `links` */
+	struct relay_nexthops nexthops[64]; /* for each node */
 	/* More loss, from and to these nodes. They count from 1, and 0 is any node. */
 	struct loss {
 		uint32_t from, to, per_mille;

@@ -95,7 +95,7 @@ static void tell_cut(struct world *world)
 	expect(world, watch_pair(world, 40000, true) == 0, "one whole direction moves the pair");
 	net_mend_all(world);
 	expect(world, watch_pair(world, 60000, true) == 1, "the pair does not return once");
-	expect(world, !relays_state(world, 0, 1)->believes, "the relay is still believed");
+	expect(world, !relays_nexthop(world, 0, 1)->believes, "the relay is still believed");
 }
 
 static void tell_encrypted_cut(struct world *world)

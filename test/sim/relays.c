@@ -1,20 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "relays.h"
 
+#include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/private.h"
 #include "datagrams.h"
 #include "node.h"
 #include "wireguard.h"
 
-struct relay_state *relays_state(const struct world *world, uint32_t node, uint32_t peer)
+static struct relay_state *relays_state(const struct world *world, uint32_t node, uint32_t peer)
 {
 	return &world->datagrams->relays[node * world->n_nodes + peer];
 }
 
+static struct relay_nexthop *nexthop_by_mac(const struct world *world, uint32_t node, struct mac mac)
+{
+	struct relay_nexthops *all = &world->datagrams->nexthops[node];
+
+	for (size_t i = 0; i < all->n; i++)
+		if (mac_eq(&all->items[i].mac, &mac))
+			return &all->items[i];
+	*VEC_PUSH(all->items, all->n, all->cap) = (struct relay_nexthop){ .mac = mac };
+	return &all->items[all->n - 1];
+}
+
+struct relay_nexthop *relays_nexthop(const struct world *world, uint32_t node, uint32_t peer)
+{
+	return nexthop_by_mac(world, node, uid_mac(&world->nodes[peer].uid));
+}
+
 void relays_host_died(struct world *world, const struct node *node)
 {
-	for (uint32_t i = 0; world->climate.relays && i < world->n_nodes; i++) {
+	if (!world->climate.relays)
+		return;
+	world->datagrams->nexthops[node->index].n = 0;
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
 		struct relay_state *state = relays_state(world, node->index, i);
 
 		*state = (struct relay_state){ .ever_named = state->ever_named };
@@ -39,7 +59,7 @@ static uint32_t number_of(const struct world *world, struct endpoint endpoint)
 
 uint32_t relays_between(const struct world *world, uint32_t from, uint32_t to)
 {
-	uint32_t hop = number_of(world, relays_state(world, from - 1, to - 1)->route.sends_to);
+	uint32_t hop = number_of(world, relays_nexthop(world, from - 1, to - 1)->route.sends_to);
 
 	return hop == to ? 0 : hop;
 }
@@ -53,49 +73,36 @@ static void check_belief(struct world *world, const struct node *node, const str
 {
 	const struct peer *peer = peers_find(&node->core->route.peers, &other->uid);
 	struct relay_state *state = relays_state(world, node->index, other->index);
+	uint64_t believes = relays_nexthop(world, node->index, other->index)->believes;
 	bool chooses = uid_cmp(&node->uid, &other->uid) < 0;
 
 	for (enum path_slot slot = SLOT_RELAY; peer && slot < SLOTS; slot++)
 		state->ever_named |= bit_of(number_of(world, peer->paths[slot].wg));
 	/* In a random world, addresses and keys move between the machines. */
 	if (world->options.story && !chooses &&
-	    state->believes & ~relays_state(world, other->index, node->index)->ever_named)
+	    believes & ~relays_state(world, other->index, node->index)->ever_named)
 		world_violation(world, "F2", "n%u believes a relay for n%u, which has not asked",
 				node->index + 1, other->index + 1);
 }
 
-static void install_peer(struct world *world, const struct node *node, const struct node *peer,
-			 const struct want_nexthop *run)
+static void install_nexthop(struct world *world, const struct node *node,
+			    const struct want_nexthop *run)
 {
-	struct relay_state *state = relays_state(world, node->index, peer->index);
+	struct relay_nexthop *nexthop = nexthop_by_mac(world, node->index, run->mac);
 	struct endpoint wanted = endpoint_at(nexthop_vtep(run), 0);
+	uint32_t peer = number_at(world, ip_to4(&run->dst));
 
 	if (run->transport == TRANSPORT_WG)
 		wanted = run->via.wg.ip_len ? run->via.wg : endpoint_at(run->dst, run->wg.port);
-	state->route = (struct found_route){ run->run, run->hop, run->mtu,
-					     .sends_to = endpoint_eq(&wanted, &state->wanted)
-								 ? state->route.sends_to
+	nexthop->route = (struct found_route){ run->run, run->hop, run->mtu,
+					     .sends_to = endpoint_eq(&wanted, &nexthop->wanted)
+								 ? nexthop->route.sends_to
 								 : wanted };
-	state->wanted = wanted;
-	state->believes = bit_of(number_at(world, ip_to4(&run->via.relay))) |
+	nexthop->wanted = wanted;
+	nexthop->believes = bit_of(number_at(world, ip_to4(&run->via.relay))) |
 			  bit_of(number_at(world, ip_to4(&run->via.spare)));
-	check_belief(world, node, peer);
-}
-
-/* A route stays in the kernel even if its peer is away from that address when it is installed, and
- * works as soon as the peer is back. A machine that runs a copy of the peer has the same MAC
- * address, but the route does not lead there. */
-static uint32_t number_of_peer(const struct world *world, const struct want_nexthop *run)
-{
-	uint32_t number = number_at(world, ip_to4(&run->dst));
-
-	for (uint32_t i = 0; !number && run->dst.len && i < world->n_nodes; i++) {
-		struct mac mac = uid_mac(&world->nodes[i].uid);
-
-		if (mac_eq(&mac, &run->mac) && !world->nodes[i].fate.is_copy)
-			number = i + 1;
-	}
-	return number;
+	if (peer)
+		check_belief(world, node, &world->nodes[peer - 1]);
 }
 
 void relays_install(struct world *world, const struct node *node, const struct forward *forward)
@@ -105,12 +112,9 @@ void relays_install(struct world *world, const struct node *node, const struct f
 	if (!world->climate.relays)
 		return;
 	for (size_t cursor = 0;
-	     forward->nexthops.next(forward->nexthops.nexthops, &cursor, &run);) {
-		uint32_t peer = number_of_peer(world, &run);
-
-		if (run.run.len && peer)
-			install_peer(world, node, &world->nodes[peer - 1], &run);
-	}
+	     forward->nexthops.next(forward->nexthops.nexthops, &cursor, &run);)
+		if (run.run.len && run.dst.len)
+			install_nexthop(world, node, &run);
 	for (uint32_t i = 0; i < world->n_nodes && forward->relays.known; i++) {
 		struct relay_state *state = relays_state(world, node->index, i);
 
@@ -137,7 +141,7 @@ void relays_agent_starts(struct world *world, const struct node *node, struct st
 	struct found_route *routes = (void *)(uintptr_t)start->routes;
 
 	for (uint32_t i = 0; world->climate.relays && i < world->n_nodes; i++) {
-		struct found_route route = relays_state(world, node->index, i)->route;
+		struct found_route route = relays_nexthop(world, node->index, i)->route;
 
 		start->routes = routes = routes ?: xcalloc(world->n_nodes, sizeof(*routes));
 		if (!world->wireguard && route.hop)
@@ -168,7 +172,7 @@ bool relays_follow_vxlan(struct world *world, const struct node *from, const str
 		       link_carries(world, from, to, packet);
 	relay = number_of(world, remote);
 	return carries(world, relay, from, to) &&
-	       relays_state(world, to->index, from->index)->believes & bit_of(relay) &&
+	       relays_nexthop(world, to->index, from->index)->believes & bit_of(relay) &&
 	       link_carries(world, from, &world->nodes[relay - 1], packet) &&
 	       link_carries(world, &world->nodes[relay - 1], to, packet);
 }
@@ -202,7 +206,7 @@ static bool roam_to(struct world *world, const struct node *node, const struct n
 		if (endpoint_eq(&relays_state(world, node->index, i)->ignored, &source))
 			return false;
 	if (wireguard_way(world, node, peer)->transport == TRANSPORT_WG)
-		relays_state(world, node->index, peer->index)->route.sends_to = source;
+		relays_nexthop(world, node->index, peer->index)->route.sends_to = source;
 	return true;
 }
 
@@ -220,7 +224,7 @@ enum transport relays_follow_route(struct world *world, const struct node *from,
 	packet->is_wireguard = transport == TRANSPORT_WG;
 	if (!world->climate.relays)
 		return link_carries(world, from, to, packet) ? transport : TRANSPORT_NONE;
-	remote = relays_state(world, from->index, to->index)->route.sends_to;
+	remote = relays_nexthop(world, from->index, to->index)->route.sends_to;
 	if (transport == TRANSPORT_WG)
 		arrives = relays_follow_udp(world, from, to, remote, packet, &source) &&
 			  roam_to(world, to, from, source);

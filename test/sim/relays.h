@@ -15,19 +15,31 @@
 
 struct node;
 
-/* What one kernel has for one peer. Nodes count from 1, and 0 is none. */
-struct relay_state {
+/* How one kernel reaches one peer. As in a real FDB, the key is the peer's MAC address. A machine
+ * would not do as the key, because faults move addresses and identities between machines. */
+struct relay_nexthop {
+	struct mac mac;
 	struct found_route route; /* `sends_to` is in the FDB, or is WireGuard's endpoint */
 	struct endpoint wanted;   /* by the last agent that has set `sends_to` */
 	uint64_t believes;        /* a bit for each relay that may send VXLAN for the peer */
-	struct endpoint ignored;  /* one of those that this kernel ignores, for any peer */
+};
+
+struct relay_nexthops {
+	size_t n, cap;
+	struct relay_nexthop *items; /* owned */
+};
+
+/* What one kernel has for one other machine. Nodes count from 1, and 0 is none. */
+struct relay_state {
+	struct endpoint ignored; /* one of those that this kernel ignores, for any peer */
 	/* a bit for each node to which this kernel relays the peer's packets */
 	uint64_t carries_to;
 	/* a bit for each relay that this node's agent has named for the pair */
 	uint64_t ever_named;
 };
 
-struct relay_state *relays_state(const struct world *world, uint32_t node, uint32_t peer);
+/* The result is valid until the next call. */
+struct relay_nexthop *relays_nexthop(const struct world *world, uint32_t node, uint32_t peer);
 uint32_t relays_between(const struct world *world, uint32_t from, uint32_t to);
 void relays_install(struct world *world, const struct node *node, const struct forward *forward);
 void relays_host_died(struct world *world, const struct node *node);

@@ -20,7 +20,7 @@ struct datagrams {
 	uint32_t slow_reader; /* only this node is told so; 0 for none */
 	struct link *links;   /* owned; n_nodes squared, from * n + to */
 	uint32_t loss_percent;
-	struct relay_state *relays; /* owned; like `links` */
+	struct relay_state *relays;         /* owned; like `links` */
 	struct relay_nexthops nexthops[64]; /* for each node */
 	/* More loss, from and to these nodes. They count from 1, and 0 is any node. */
 	struct loss {

@@ -13,7 +13,8 @@ static struct relay_state *relays_state(const struct world *world, uint32_t node
 	return &world->datagrams->relays[node * world->n_nodes + peer];
 }
 
-static struct relay_nexthop *nexthop_by_mac(const struct world *world, uint32_t node, struct mac mac)
+static struct relay_nexthop *nexthop_by_mac(const struct world *world, uint32_t node,
+					    struct mac mac)
 {
 	struct relay_nexthops *all = &world->datagrams->nexthops[node];
 
@@ -95,12 +96,12 @@ static void install_nexthop(struct world *world, const struct node *node,
 	if (run->transport == TRANSPORT_WG)
 		wanted = run->via.wg.ip_len ? run->via.wg : endpoint_at(run->dst, run->wg.port);
 	nexthop->route = (struct found_route){ run->run, run->hop, run->mtu,
-					     .sends_to = endpoint_eq(&wanted, &nexthop->wanted)
-								 ? nexthop->route.sends_to
-								 : wanted };
+					       .sends_to = endpoint_eq(&wanted, &nexthop->wanted)
+								   ? nexthop->route.sends_to
+								   : wanted };
 	nexthop->wanted = wanted;
 	nexthop->believes = bit_of(number_at(world, ip_to4(&run->via.relay))) |
-			  bit_of(number_at(world, ip_to4(&run->via.spare)));
+			    bit_of(number_at(world, ip_to4(&run->via.spare)));
 	if (peer)
 		check_belief(world, node, &world->nodes[peer - 1]);
 }
@@ -111,8 +112,7 @@ void relays_install(struct world *world, const struct node *node, const struct f
 
 	if (!world->climate.relays)
 		return;
-	for (size_t cursor = 0;
-	     forward->nexthops.next(forward->nexthops.nexthops, &cursor, &run);)
+	for (size_t cursor = 0; forward->nexthops.next(forward->nexthops.nexthops, &cursor, &run);)
 		if (run.run.len && run.dst.len)
 			install_nexthop(world, node, &run);
 	for (uint32_t i = 0; i < world->n_nodes && forward->relays.known; i++) {

@@ -2,6 +2,7 @@
 """Each scripted world must take the decisions that screens/sim/NAME.trace lists, or find what
 it expects. `sim --list-stories` names them."""
 
+import re
 import subprocess
 
 import pytest
@@ -35,6 +36,16 @@ def test_the_invariants_can_fail(sim):
 ])
 def test_stories(sim, size):
     sim("--story", size)
+
+
+@pytest.mark.slow
+@pytest.mark.time_limit(300)
+def test_the_search_for_a_relay_does_not_depend_on_luck():
+    """With eight nodes, two rounds of requests reach every candidate. The times are simulated."""
+    for seed in range(1, 61):
+        said = subprocess.check_output([f"{build_directory()}/test/sim/sim", "--story",
+                                        "random-cuts", "--seed", str(seed)], text=True)
+        assert max(map(int, re.findall(r"relayed in (\d+) ms", said))) < 2000, f"seed {seed}"
 
 
 @pytest.mark.slow

@@ -149,9 +149,12 @@ static bool is_worth_asking(const struct route_ctx *ctx, const struct peer *peer
 	return !leg || !leg->prober.is_silent;
 }
 
-/* Asks random nodes to act as a relay. When the path is down, speed matters, so we ask several at
+/* Asks other nodes to act as a relay. When the path is down, speed matters, so we ask several at
  * once and take the first offer. That favours nearby nodes. If the path is only lossy, we ask one
- * node per round of probes, so that a distant node with better links gets a chance too. */
+ * node per round of probes, so that a distant node with better links gets a chance too.
+ *
+ * Each pair starts at a random node, which spreads the load, and then asks the nodes in turn. A new
+ * random choice in each round could keep missing the only node that can help. */
 static void search_relay(struct route_ctx *ctx, struct peer *peer, const struct path_ends *ends)
 {
 	const struct members *members = &ctx->member->members;
@@ -159,13 +162,13 @@ static void search_relay(struct route_ctx *ctx, struct peer *peer, const struct 
 	struct datagram_relay ask = { RELAY_ASK, .number = peer->prober.number,
 				      .loss_percent = (uint8_t)(loss / 10) };
 	int n_left = loss == HISTORY_ALL && !ends->member->suspicion ? ASKS_URGENT : 1;
-	size_t start;
 
 	if (!loss || !ctx->settings->uses_relays || !ends->member->uses_relays)
 		return;
-	start = (size_t)prng_below(&ctx->node->prng, members->n);
+	if (peer->relay_cursor == 0)
+		peer->relay_cursor = (size_t)prng_below(&ctx->node->prng, members->n);
 	for (size_t i = 0; i < members->n && i < SCANNED_MAX && n_left > 0; i++) {
-		const struct member *relay = members->slots[(start + i) % members->n];
+		const struct member *relay = members->slots[peer->relay_cursor++ % members->n];
 
 		if (is_worth_asking(ctx, peer, relay)) {
 			send_through(ctx, ends, &relay->uid, ask);

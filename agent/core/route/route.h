@@ -453,6 +453,7 @@ struct peer {
 	 * than usual. */
 	struct instant needed_until;
 	enum relay_reason reason; /* why the pair is relayed; published in our member record */
+	size_t relay_cursor;      /* where in the member list the search for a relay continues */
 	/* Timers with which relay.c tests whether the two hosts can still connect directly. */
 	struct instant host_due, host_dial_at;
 

@@ -32,10 +32,11 @@ struct node {
 	int64_t frozen_until_ms; /* SIGSTOP */
 	struct dataplane kernel;
 	struct runtime runtime;
-	uint32_t ip;            /* of the underlay */
-	uint32_t source_ip;     /* its dials seem to come from here; 0: from `ip` */
-	uint32_t false_peer_ip; /* see node_resolve */
-	int64_t slow_until_ms;  /* its uplink */
+	uint32_t ip;                /* of the underlay */
+	uint32_t source_ip;         /* its dials seem to come from here; 0: from `ip` */
+	uint32_t false_peer_ip;     /* see node_resolve */
+	uint32_t corrected_peer_ip; /* see node_correct_peer */
+	int64_t slow_until_ms;      /* its uplink */
 	struct home home;
 	bool no_underlay;
 	uint32_t mtu;
@@ -96,6 +97,9 @@ void node_underlay_changed(struct world *world, struct node *node);
 void node_move(struct world *world, struct node *node, uint32_t ip);
 /* The names of --peer lead to this address and to one without a host; 0: to the true ones. */
 void node_resolve(struct world *world, struct node *node, uint32_t false_ip);
+/* If all members have changed their addresses, they may be able to find each other only through
+ * --peer. If this node's setting no longer names any member, the operator replaces it. */
+void node_correct_peer(struct world *world, struct node *node);
 /* The operator writes this secret file; a running agent reads it at once. */
 void node_set_secret(struct world *world, struct node *node, const char *file);
 /* The wall clock is set. The agent notices at its next event. */

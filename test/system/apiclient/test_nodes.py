@@ -93,10 +93,10 @@ def test_agent_comes_late_goes_and_returns(api, start, socket_path, sentence):
     wait_watch(api)
     with FakeWeftd(socket_path) as agent:
         agent.wait_nodes(TOLD_THREE)
-        sentence(kube.wait_message("agent", "n1"), "first answer")
+        sentence(kube.wait_message("agent", "node n1"), "first answer")
     kube.wait_message(socket_path, times=2)
     api.happens("ADDED", n4())
-    sentence(kube.wait_message("n4"), "new node")
+    sentence(kube.wait_message("node n4"), "new node")
     os.unlink(socket_path)
     with FakeWeftd(socket_path, ready=True, cluster=CLUSTER) as agent:
         agent.wait_nodes(TOLD_FOUR)

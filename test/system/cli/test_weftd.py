@@ -53,10 +53,10 @@ def test_route_in_the_range(host, screen):
 def test_name_of_a_peer_is_looked_up_again(host, screen):
     """DNS may come after the network."""
     with LoneAgent(host, "--peer=six") as weftd:
-        warning = weftd.wait_message("six", level="warn")
+        warning = weftd.wait_message("--peer six", level="warn")
         screen(re.sub(": .* ->", ": THE RESOLVER'S WORDS ->", warning), "unknown")
         pathlib.Path(host.root("/run/hosts")).write_text("2001:db8::7 six\n192.0.2.7 six\n")
-        screen(weftd.wait_message("six", "192.0.2.7"), "known")
+        screen(weftd.wait_message("--peer six", "192.0.2.7"), "known")
 
 
 def test_full_disk_while_the_secret_is_saved(host, screen):

@@ -28,10 +28,10 @@ FUZZ_S = 20
 
 
 def failure(*argv, env=None):
-    """The last lines of a program that fails, else None."""
+    """The output of a program that fails, else None. A race may not recur, so nothing is cut."""
     done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                           errors="replace", env={**os.environ, **(env or {})}, check=False)
-    return None if done.returncode in (0, 77) else "\n".join(done.stdout.splitlines()[-20:])
+    return None if done.returncode in (0, 77) else f"{done.stdout}exit code {done.returncode}"
 
 
 def try_world(sim, cases, seed):

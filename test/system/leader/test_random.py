@@ -66,6 +66,14 @@ class Chaos:
             self.random.choice(list(node.pods.values())).remove()
         return node.pod(f"p{next(self.pod_numbers)}")
 
+    def demote_replaced_nodes(self):
+        """The identity on a lost disk stays a manager, and a cluster can have only seven. An
+        operator would run `forget`, but that would revoke the token that all our nodes use."""
+        leader = self.leader()
+        for peer in leader.agent.status("peers")["peers"]:
+            if peer["manager"] and ".old-" in peer["name"]:
+                leader.weftctl("demote", peer["name"])
+
     # ---- faults
 
     def kill(self, node):
@@ -108,6 +116,7 @@ class Chaos:
         self.boot(node)
 
     def lost_disk(self, node):
+        self.demote_replaced_nodes()
         was_leader = node is self.leader()
         self.cluster.power_off(node)
         node.forget_disk()

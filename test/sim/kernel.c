@@ -367,6 +367,7 @@ static void isolate_pods(struct dataplane *kernel, const struct forward *forward
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward)
 {
 	struct dataplane *kernel = &node->kernel;
+	bool is_paced = forward->peers_only && world->n_nodes > WORLD_SMALL;
 	int64_t delay_ms;
 
 	/* weftd reads its saved ledger before its first pass. */
@@ -375,7 +376,7 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	kernel->want = *forward;
 	kernel->has_want = true;
 	relays_install(world, node, forward);
-	kernel->want_waits = forward->peers_only && world->n_nodes > WORLD_SMALL;
+	kernel->want_waits = is_paced || kernel->agent_is_loading;
 	if (!kernel->want_waits)
 		install_want(world, node);
 	if (kernel->pass_wanted)
@@ -385,8 +386,15 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	if (world->wireguard)
 		delay_ms += (int64_t)world_choose(world, RNG_KERNEL, world->wireguard->pass_ms);
 	world_push(
-		world, kernel->want_waits ? world->n_nodes : delay_ms,
+		world, is_paced ? world->n_nodes : delay_ms,
 		(struct task){ .kind = TASK_KERNEL_PASS, .node = node->index, .life = node->life });
+}
+
+void kernel_agent_loaded(struct world *world, struct node *node)
+{
+	node->kernel.agent_is_loading = false;
+	if (node->kernel.want_waits)
+		install_want(world, node);
 }
 
 /* ---- where a packet goes */

@@ -35,8 +35,9 @@ struct dataplane {
 	size_t n_isolated; /* pods */
 	struct sieve sieve;
 	bool pass_wanted, want_waits;
-	bool has_want;       /* of the running process */
-	struct forward want; /* the last; its ways are the core's */
+	bool agent_is_loading; /* weftd changes no route until it has read all of its files */
+	bool has_want;         /* of the running process */
+	struct forward want;   /* the last; its ways are the core's */
 
 	/* as the passes so far have made it */
 	uint32_t overlay_ip;
@@ -56,6 +57,7 @@ void kernel_wire(struct world *world, struct node *node, const struct attach_pod
 void kernel_unwire(struct world *world, struct node *node, uint32_t job, const char *host_if);
 void kernel_filter(struct world *world, struct node *node, const struct filter *filter);
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward);
+void kernel_agent_loaded(struct world *world, struct node *node);
 /* What a pass does with the last want, whose ways are this list. */
 void kernel_install(struct world *world, struct node *node, const struct want_peers *list);
 /* A pass of its own accord, every minute. */

@@ -167,9 +167,13 @@ static struct k8s_result find_node(const struct world *world, const struct k8s_q
 	struct k8s_result finding = { .id = question->id, .result = FINDING_NO };
 
 	snprintf(finding.node, sizeof(finding.node), "%.*s", (int)name.len, name.data);
-	for (uint32_t i = 0; i < world->n_nodes; i++)
-		if (strcmp(world->api->nodes[i].name, finding.node) == 0)
-			finding.result = FINDING_YES;
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
+		if (strcmp(world->api->nodes[i].name, finding.node) != 0)
+			continue;
+		finding.result = FINDING_YES;
+		/* The leader applies its limits per Node UID. Without one, all nodes share them. */
+		snprintf(finding.ref, sizeof(finding.ref), "uid-%u", i + 1);
+	}
 	return finding;
 }
 

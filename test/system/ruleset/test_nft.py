@@ -85,6 +85,8 @@ def objects(node):
         places[chain] = places.get(chain, 0) + (kind == "rule")
         key = (kind, chain, places[chain] if kind == "rule" else body["name"])
         handle = body.pop("handle")
+        if "timeout" in body.get("flags", ()):
+            body.pop("elem", None)  # Traffic fills such a set, and its elements expire.
         body = {name: sorted(map(str, value)) if name == "elem" else value
                 for name, value in body.items() if name not in ("packets", "bytes")}
         found[key] = (json.dumps(body, sort_keys=True), handle)

@@ -13,7 +13,6 @@ from weftbuild import building
 from wefttest.context import SOURCE, release_build
 from wefttest.runner import selection, suites
 
-TARGETS = ("all", "test_programs", "unit_tests")
 # The options of each build, by what its directory adds to the name of the release build.
 OPTIONS = {
     "": building.RELEASE,
@@ -54,8 +53,8 @@ def discovered_sources():
     return " ".join(sorted(str(path.relative_to(SOURCE)) for path in tests + with_mutants))
 
 
-def build(screen, suffix=""):
-    building.make(screen, release_build() + suffix, OPTIONS[suffix], TARGETS,
+def build(screen, suffix="", programs="test_programs"):
+    building.make(screen, release_build() + suffix, OPTIONS[suffix], ("all", programs),
                   inputs=discovered_sources())
 
 
@@ -70,9 +69,11 @@ def download_and_build(session):
     download(session.items, session.config.option)
     screen = building.Screen(sys.stdout)
     directories = {release_build(), *map(selection.build_for, session.items)}
+    only_gate = all(selection.is_in_tier(item, "gate") for item in session.items)
+    programs = "gate_programs" if only_gate else "test_programs"
     try:
         for directory in sorted(directories):
-            build(screen, directory.removeprefix(release_build()))
+            build(screen, directory.removeprefix(release_build()), programs)
     except building.BuildError as error:
         pytest.exit(str(error), pytest.ExitCode.TESTS_FAILED)
     if session.config.option.coverage:

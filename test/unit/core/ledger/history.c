@@ -4,7 +4,7 @@
  */
 #include "lib/ledgers.h"
 
-enum { COMMANDS = 3000, GATE_SEEDS = 3, LONG_SEEDS = 12 };
+enum { COMMANDS = 3000, GATE_SEEDS = 1, CI_SEEDS = 3, LONG_SEEDS = 12 };
 
 struct sent {
 	struct command command;
@@ -128,11 +128,18 @@ static void send_again(struct watch *watch)
 	send(watch, &command);
 }
 
+/* In a debugger no tier is set, and the test must reach whichever seed has failed. */
+static uint64_t seeds_for_tier(const char *tier)
+{
+	if (!tier || strcmp(tier, "long") == 0)
+		return LONG_SEEDS;
+	return strcmp(tier, "ci") == 0 ? CI_SEEDS : GATE_SEEDS;
+}
+
 TEST(commands_act_once_in_any_order)
 {
 	static struct watch watch;
-	const char *tier = getenv("WEFT_TIER");
-	uint64_t seeds = tier && strcmp(tier, "long") == 0 ? LONG_SEEDS : GATE_SEEDS;
+	uint64_t seeds = seeds_for_tier(getenv("WEFT_TIER"));
 
 	for (uint64_t seed = 1; seed <= seeds; seed++) {
 		memset(&watch, 0, sizeof(watch));

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """This build must understand the samples of every frozen version: see
-docs/reference/compatibility.md. If one of these tests fails, change the code, not the sample."""
+docs/reference/compatibility.md. If one of these tests fails, change the code, not the sample.
+
+Until the first version is frozen, the build must understand samples that it has just recorded."""
 
 import json
 import pathlib
@@ -14,15 +16,18 @@ from weftbuild import packing
 from wefttest import SOURCE, Cluster, NotYet, build_directory, formats, wait_until
 from wefttest.layout import CONF
 
-pytestmark = [pytest.mark.cores(0.15)]
+pytestmark = [pytest.mark.root, pytest.mark.cores(0.15)]
 
 SETTINGS = [line.split() for line in (formats.HOME / "settings").read_text().splitlines()
             if not line.startswith("#")]
 
 
-@pytest.fixture(scope="module", params=formats.frozen(), ids=lambda path: path.name)
-def samples(request):
-    return request.param
+@pytest.fixture(scope="module", params=[path.name for path in formats.frozen()] or ["fresh"])
+def samples(request, tmp_path_factory):
+    if request.param != "fresh":
+        return formats.HOME / request.param
+    formats.record(fresh := tmp_path_factory.mktemp("samples"))
+    return fresh
 
 
 @pytest.fixture(scope="module")
@@ -61,8 +66,9 @@ def shape(value, path=""):
     return set() if value is None else found
 
 
-def test_this_version_is_frozen():
-    assert packing.version() in [path.name for path in formats.frozen()], "run test/formats/freeze"
+def test_every_version_after_the_first_frozen_one_is_frozen():
+    versions = [path.name for path in formats.frozen()]
+    assert not versions or packing.version() in versions, "run test/formats/freeze"
 
 
 def test_wire_samples_are_understood(samples):

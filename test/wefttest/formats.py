@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What test/formats/freeze and the tests of its samples share: where the samples are, and the
-commands whose JSON they record."""
+"""What test/formats/freeze and the tests of its samples share: where the samples are, and how
+they are recorded."""
 
 import json
 import pathlib
 import re
+import shutil
 import subprocess
 
-from wefttest import SOURCE, build_directory, flows, metrics, names
+from wefttest import SOURCE, Cluster, build_directory, flows, metrics, names
+from wefttest.policies import load_policies, pods, policy, port, rule
 from wefttest.traffic import Dial, wait_open
 
 HOME = pathlib.Path(SOURCE, "test/formats")
@@ -56,3 +58,41 @@ def answer(cluster, command):
 def metric_names(cluster):
     return {line.removeprefix("# TYPE ") for line in
             metrics.fetch(cluster, cluster.nodes[0]).splitlines() if line.startswith("# TYPE ")}
+
+
+def create_state(cluster):
+    n1, n2 = cluster.nodes
+    for node in cluster.nodes:
+        node.install(f"WEFT_METRICS_ADDRESS={metrics.OPEN.partition('=')[2]}",
+                     f"WEFT_NODE_IP={node.address}", "WEFT_NAMES=on")
+    n1.enrol("init", n1.address)
+    n2.enrol(*n1.invitation())
+    run_application(cluster)
+    load_policies([n1], [policy("http", {}, [rule([pods()], [port(80)])], ns="default")])
+    for command in ("promote n2", "route add 192.168.1.0/24 via n2 --network shop",
+                    "multicast on --network shop", "ledger save /tmp/ledger"):
+        n1.weftctl(*command.split())
+
+
+def write_samples(cluster, out):
+    answers = {command: answer(cluster, command) for command in COMMANDS}
+    (out / "weftctl.json").write_text(json.dumps(answers, indent=1) + "\n")
+    (out / "metrics").write_text("\n".join(sorted(metric_names(cluster))) + "\n")
+    for node in cluster.nodes:
+        node.agent.stop()
+        (node.state_directory / "lock").unlink()
+        shutil.copytree(node.state_directory.parent, out / node.name)
+    lines = wire_samples("write")
+    for kind, path in (("pods-log", "/run/weft/pods.log"), ("flows", "/var/lib/weft/flows"),
+                       ("saved-ledger", "/tmp/ledger")):
+        lines += f"{kind} 0 {pathlib.Path(cluster.nodes[0].root(path)).read_bytes().hex()}\n"
+    (out / "wire.txt").write_text(lines)
+    for path in pathlib.Path(SOURCE, "proto").glob("*.proto"):
+        (out / f"{path.stem}-fields").write_text("\n".join(sorted(fields(path))) + "\n")
+
+
+def record(out):
+    """Fills this directory with samples of this build's formats."""
+    with Cluster(2, start=False) as cluster:
+        create_state(cluster)
+        write_samples(cluster, out)

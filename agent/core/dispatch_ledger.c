@@ -23,8 +23,7 @@ void dispatch_ledger_changed(struct core *core)
 		client_leader_changed(&core->ipam);
 	if (range_view_changed(&core->ipam)) {
 		route_range_changed(&core->route);
-		if (!MUTANT(range_adopts_none))
-			lifecycle_adopt_foreign(&core->pod);
+		STEP(range_adopts_pods, lifecycle_adopt_foreign(&core->pod));
 	}
 	hello_view_changed(&core->member);
 	strangers_view_changed(&core->member);

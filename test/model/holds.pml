@@ -43,7 +43,7 @@ proctype machine(byte m) {
 	:: d_step { owns -> pods[m] = true; routed[m] = true;
 		believes[m] = true; assert(!routed[3 - m]) }
 	:: d_step { !owns -> believes[m] = false;
-		routed[m] = routed[m] && MUTANT(no_isolation) }
+		routed[m] = routed[m] && MUTANT(lost_block_isolated) }
 	:: d_step { pods[m] = false; routed[m] = false }
 	:: d_step { holds[m] = pods[m] } /* an ATTACH leaves, and may act much later */
 	:: d_step { version < V -> apply_attach(); holds[m] = false }

@@ -60,7 +60,7 @@ inline apply(n) {
 
 inline see(v) {
 	if
-	:: !GUARD(session_blocks, history[v].owner == m) -> own.mine = false; pods[m] = false
+	:: RULE(session_blocks, history[v].owner != m) -> own.mine = false; pods[m] = false
 	:: (history[v].owner == m && GUARD(confirm_last_seq, history[v].seq[m] >= own.seq)) ->
 		own.mine = true
 	:: else

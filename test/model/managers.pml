@@ -51,7 +51,7 @@ inline derive(x) {
 	trusted = mine.managers;
 	for (i : 0 .. 3) {
 		if
-		:: (x.since[i] && !MUTANT(promotions_ignored) &&
+		:: (RULE(promotions_count, x.since[i]) &&
 			GUARD(promotion_is_news, x.since[i] > mine.version) &&
 			GUARD(promotion_by_manager, has(trusted, x.sponsor[i]))) ->
 			trusted = trusted | 1 << i

@@ -62,7 +62,7 @@ byte n_writes, number, uses[AGENTS+1]; /* 0: waits, 1: uses the block, 2: has st
 #define is_unchanged(x) (x.since == store.since)
 #endif
 #define put(x) store.owner = x.owner; store.version = x.version; number++; store.since = number
-#if (defined(RESTORE) || defined(SLEEPER)) && !MUTANT(shared_newest_base)
+#if (defined(RESTORE) || defined(SLEEPER)) && RULE(shared_newest_base, 1)
 #define went_back (base[w].version < seen_version[w])
 #else
 #define went_back false /* a store that keeps what it has needs no witness */
@@ -136,7 +136,7 @@ proctype leader(byte w) {
 proctype disaster() {
 	d_step { backup.owner = store.owner; backup.version = store.version }
 	d_step { put(backup); CLEAR(backup);
-#if !MUTANT(shared_caught_up)
+#if RULE(shared_caught_up, 1)
 		lose_store(0); lose_store(1);
 #endif
 #ifndef LATE

@@ -78,7 +78,7 @@ proctype node(bit w) {
 	:: d_step { up[w] -> up[w] = false; keeps[w] = false; heard[w] = false;
 		agreed[w] = false; CLEAR(mine) }
 	:: d_step { !up[w] -> up[w] = true; COPY(mine, disk[w]); /* election_start */
-		keeps[w] = mine.version > 0; heard[w] = MUTANT(no_catch_up_at_start) }
+		keeps[w] = mine.version > 0; heard[w] = MUTANT(catch_up_at_start) }
 	:: d_step { (!restored && !backup.version) -> COPY(backup, disk[w]); backup_of = w }
 	:: d_step { (!restored && !up[w] && backup_of == w) -> COPY(disk[w], backup);
 		CLEAR(backup); restored = true }

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The rules of the ledger, by exhaustive search: each model keeps its property, and with
-any one rule taken out it breaks it. A rule in small letters is the GUARD or MUTANT of that name in
+any one rule taken out it breaks it. A rule in small letters is the mark of that name in
 agent/core."""
 
 import os
@@ -44,20 +44,20 @@ RUNS = [
     ("terms", "catch_up_knows_no_more", BROKEN),
     ("terms", "lone_leader_waits", BROKEN),
     ("terms", "resume_caught_up", BROKEN),
-    ("terms", "no_catch_up_at_start", BROKEN),
+    ("terms", "catch_up_at_start", BROKEN),
     ("managers", "V=7", SOUND),
     ("managers", "REACH", BROKEN),
     ("managers", "UNAWARE", BROKEN),
     ("managers", "term_by_manager", BROKEN),
     ("managers", "promotion_by_manager", BROKEN),
     ("managers", "promotion_is_news", BROKEN),
-    ("managers", "promotions_ignored", BROKEN),
+    ("managers", "promotions_count", BROKEN),
     ("managers", "leader_is_manager", BROKEN),
     ("holds", "V=7", SOUND),
     ("holds", "REACH", BROKEN),
     ("holds", "CUTOFF", BROKEN),
     ("holds", "hold_own", BROKEN),
-    ("holds", "no_isolation", BROKEN),
+    ("holds", "lost_block_isolated", BROKEN),
     ("holds", "expire_in_time", BROKEN),
     ("holds", "expire_same_cooling", BROKEN),
     ("ledger", "V=4", SOUND),

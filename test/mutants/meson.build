@@ -8,7 +8,8 @@ endif
 
 # The files of the core that have mutants are compiled a second time. Whole archives are linked
 # before all others, so a test gets these, and the other files from the ordinary core.
-with_mutants = run_command('grep', '-lE', '(GUARD|MUTANT)[(]', core_sources, check: true)
+with_mutants = run_command('grep', '-lE', '\\b(GUARD|RULE|STEP|MUTANT)[(]', core_sources,
+	check: true)
 core_mutants = static_library('core_mutants', with_mutants.stdout().strip().split('\n'),
 	mutant_source,
 	include_directories: include_directories('../../rooms/core'),

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Each refusal of the ledger and its stores has a named guard (core/api/mutants.h), and some test
-fails without that guard.
+"""Each refusal of the ledger and its stores has a named rule (core/api/mutants.h), and some test
+fails without that rule.
 
 A test first runs with all rules and prints those that it reaches. Then it runs without each of
 these that no earlier test has missed."""
@@ -29,20 +29,20 @@ SIMULATED = {
     "token_of_boot": "run-outlives-its-kernel",
     "rest_pressed": "the-last-address-rests",
     "answer_before_store": "first-pod",
-    "no_expire": "the-leader-leaves",
+    "cooling_expires": "the-leader-leaves",
     "boot_asks_first": "an-old-disk",
     "lone_leader_waits": "a-lost-leader",
     "oldest_pod_wins": "a-copied-member",
-    "no_holds": "forgotten-by-mistake",
-    "no_isolation": "forgotten-for-too-long",
+    "holds_are_regained": "forgotten-by-mistake",
+    "lost_block_isolated": "forgotten-for-too-long",
     "filter_before_wire": "the-first-connection",
-    "no_wait_for_labels": "the-first-connection",
-    "half_a_list_acts": "restarts-under-policies",
-    "no_hold": "a-restart-without-slices",
-    "no_wait_for_slices": "a-restart-without-slices",
+    "wait_for_labels": "the-first-connection",
+    "list_is_whole": "restarts-under-policies",
+    "kept_at_start": "a-restart-without-slices",
+    "wait_for_slices": "a-restart-without-slices",
     "known_with_kinds": "a-restart-without-slices",
-    "first_policy_at_once": "the-first-policy",
-    "first_policy_admits": "the-first-policy",
+    "first_policy_waits": "the-first-policy",
+    "first_policy_refuses": "the-first-policy",
     "slice_own_block": "a-word-for-a-foreign-pod",
 }
 
@@ -153,7 +153,7 @@ def test_only_an_objection_kills(whole, mutated, is_killed):
 
 @pytest.mark.parametrize("body, expected", [
     ("if (a > b)\nledger_say(reply, OUTCOME_OLD);", ["a > b"]),
-    ("if (!GUARD(x, a || b) ||\nf(c)) {\nreturn false;", ["f(c)"]),
+    ("if (RULE(x, a || b) ||\nf(c)) {\nreturn false;", ["f(c)"]),
     ("if (!row)\nreturn false;", []),
 ])
 def test_a_refusal_without_a_name_is_found(body, expected):

@@ -5,7 +5,7 @@ import pathlib
 import re
 
 CORE = pathlib.Path(__file__).resolve().parents[2] / "agent/core"
-NAME = re.compile(r"\b(?:GUARD|MUTANT)\(\s*(\w+)")
+NAME = re.compile(r"\b(?:GUARD|RULE|STEP|MUTANT)\(\s*(\w+)")
 # An `if` and the first statement under it; the formatter ends only the condition's last line so.
 BRANCH = re.compile(r"\bif \(([^;]*?)\)(?: \{)?\n(?=([^;]*);)")
 REFUSAL = re.compile(r"OUTCOME_(DENIED|OLD|FENCED)|return distrust_log")
@@ -25,8 +25,10 @@ NO_REFUSALS = {
 
 
 def named_in(text):
-    """A MUTANT may need several places in one file."""
-    return re.findall(r"\bGUARD\(\s*(\w+)", text) + list(set(re.findall(r"MUTANT\((\w+)", text)))
+    """A MUTANT may share its name with the STEP that it replaces."""
+    mutants = set(re.findall(r"\bMUTANT\((\w+)", text))
+    steps = [name for name in re.findall(r"\bSTEP\(\s*(\w+)", text) if name not in mutants]
+    return re.findall(r"\b(?:GUARD|RULE)\(\s*(\w+)", text) + steps + sorted(mutants)
 
 
 def names():
@@ -57,7 +59,7 @@ def unnamed(text):
 def complaints():
     known = names()
     return ([f"two rules are called {name}" for name in set(known) if known.count(name) > 1] +
-            [f"{path.name}: a refusal without GUARD: {condition}"
+            [f"{path.name}: a refusal without a RULE: {condition}"
              for path in sorted(CORE.glob("ledger/*.c"))
              for condition in unnamed(path.read_text()) if condition not in NO_REFUSALS])
 

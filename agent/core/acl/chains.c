@@ -277,7 +277,7 @@ static uint64_t chain_id(const struct chain *chain, const struct choices *choice
 					  (uint64_t)it->tier << 40 | (uint64_t)it->protocol << 32 |
 					  (uint64_t)it->first << 16 | it->last);
 	}
-	for (size_t i = 0; i < choices->n && !MUTANT(policy_chain_without_names); i++)
+	for (size_t i = 0; RULE(policy_chain_has_names, i < choices->n); i++)
 		acl_id_add_number(&state, choices->items[i].stored->id);
 	return acl_id_end(&state, 1 + chain->direction);
 }

@@ -37,7 +37,7 @@ static enum selected selects_identity(const struct selector *selector,
 {
 	enum selected selected = SELECTED;
 
-	if (!GUARD(policy_unlabelled, !identity->unlabelled))
+	if (RULE(policy_unlabelled, identity->unlabelled))
 		return selector->n == 0 ? SELECTED : SELECTED_PERHAPS;
 	for (size_t i = 0; i < selector->n; i++) {
 		const struct requirement *it = &selector->items[i];
@@ -79,7 +79,7 @@ bool match_peer_ns(const struct policies *policies, const struct policy_peer *pe
 			value = space->name;
 		else if (space->labels)
 			value = label_value(space->labels, it->key);
-		else if (!GUARD(policy_unheard_namespace, !policies->namespaces_expected))
+		else if (RULE(policy_unheard_namespace, policies->namespaces_expected))
 			return false;
 		if (!requirement_holds(it, value))
 			return false;

@@ -95,8 +95,8 @@ static uint64_t spec_id(const struct set_spec *spec)
 		acl_id_add_number(&state, peer->own_namespace);
 		if (!peer->own_namespace)
 			id_add_selector(&state, &peer->namespaces);
-		else if (!MUTANT(policy_set_without_home))
-			acl_id_add_text(&state, spec->home->name);
+		else
+			STEP(policy_set_has_home, acl_id_add_text(&state, spec->home->name));
 		id_add_selector(&state, &peer->pods);
 	}
 	return acl_id_end(&state, 1 + spec->type * 3 + (spec->family + 4U) / 8);
@@ -310,8 +310,7 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 		return;
 	if (old.ip) {
 		VEC_REMOVE(set->elements, set->n_elements, i);
-		if (!MUTANT(policy_removal_unlisted))
-			note_element(policies, set, old);
+		STEP(policy_removal_listed, note_element(policies, set, old));
 	}
 	if (new.ip) {
 		*VEC_INSERT(set->elements, set->n_elements, set->cap_elements, i) = new;
@@ -361,8 +360,8 @@ void sets_relabel(struct policies *policies, struct ns_state *space, const struc
 			space->labels = old;
 			had = match_peer_ns(policies, peer, set->spec.home, space);
 			space->labels = labels;
-			if (had != match_peer_ns(policies, peer, set->spec.home, space) &&
-			    !MUTANT(policy_relabel_ignored)) {
+			if (RULE(policy_follows_relabel,
+				 had != match_peer_ns(policies, peer, set->spec.home, space))) {
 				set->knowledge = SET_OUTDATED;
 				policies->outdated = true;
 			}

@@ -1,22 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Mutation testing. These macros give a name to a safety rule, so that the tests can disable one
- * rule at a time and verify that some test then fails:
+ * Mutation testing. These marks give a name to a safety rule, so that the tests can disable one
+ * rule at a time and verify that some test then fails. A mark never changes how the code reads:
+ * each of the first three stands for its second argument, and none is ever negated.
  *
- *	if (!GUARD(seq_order, command->seq > row->last_seq))	the mutant skips the check
- *	if (!MUTANT(no_rest))						the mutant skips the code
+ *	GUARD(name, condition)	must hold before something is allowed; true in its mutant
+ *	RULE(name, condition)	causes a refusal or a precaution; false in its mutant
+ *	STEP(name, statement)	is itself the precaution; skipped in its mutant
+ *	MUTANT(name)		is true only in its mutant, for a bug that needs code of its own
  *
+ * A name is used once, except that a MUTANT may share its name with the STEP that it replaces.
  * Names need not be registered: `test/run --suite mutants` finds them in the source. Only the
- * tests' own build of the core has mutants. In every other build, GUARD() is just its condition.
+ * tests' own build of the core has mutants.
  */
 #include <stdbool.h>
 
 #ifdef WEFT_MUTANTS
 bool mutant_is(const char *name); /* defined in test/mutants/mutant.c */
-#define MUTANT(name)           mutant_is(#name)
 #define GUARD(name, condition) ((condition) || mutant_is(#name))
+#define RULE(name, condition)  ((condition) && !mutant_is(#name))
+#define STEP(name, statement)  (mutant_is(#name) ? (void)0 : (void)(statement))
+#define MUTANT(name)           mutant_is(#name)
 #else
-#define MUTANT(name)           false
 #define GUARD(name, condition) (condition)
+#define RULE(name, condition)  (condition)
+#define STEP(name, statement)  statement
+#define MUTANT(name)           false
 #endif

@@ -168,11 +168,11 @@ bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip)
 	struct own_block *block = blocks_of_ip(blocks, ip);
 	uint32_t offset = ip % BLOCK_SIZE;
 
-	if (!block || !GUARD(exact_confirmed, !blocks->paused) ||
-	    !GUARD(exact_unused, !((block->reserved | block->used) & offset_bit(offset))))
+	if (!block || RULE(exact_confirmed, blocks->paused) ||
+	    RULE(exact_unused, (block->reserved | block->used) & offset_bit(offset)))
 		return false;
 	if (block->quarantined & offset_bit(offset) &&
-	    !GUARD(exact_rested, min_quarantine_over(block, offset, now)))
+	    RULE(exact_rested, !min_quarantine_over(block, offset, now)))
 		return false;
 	blocks_use(blocks, ip);
 	return true;

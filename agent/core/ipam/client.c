@@ -30,7 +30,7 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 
 	*ret_conn = NULL;
 	if (ledger_writer_is_active(ctx->node->writer) && !ctx->view->config.shared &&
-	    !GUARD(leader_stays, op != COMMAND_LEAVE))
+	    RULE(leader_stays, op == COMMAND_LEAVE))
 		return "no other node has taken over the ledger yet";
 	if (uid_eq(leader, &ctx->settings->uid))
 		return ctx->hooks->leader_obstacle(ctx->top);
@@ -147,7 +147,7 @@ static uint32_t blocks_needed(const struct ipam_ctx *ctx, bool exact)
 
 	if (ledger_is_full(ctx->view))
 		return 0;
-	if (!GUARD(hunger_limit, ctx->blocks.n < ledger_max_blocks(ctx->view)))
+	if (RULE(hunger_limit, ctx->blocks.n >= ledger_max_blocks(ctx->view)))
 		return 0;
 	if (exact)
 		return 1;
@@ -159,7 +159,7 @@ static uint32_t blocks_needed(const struct ipam_ctx *ctx, bool exact)
 static struct surplus next_surplus(const struct ipam_ctx *ctx)
 {
 	return blocks_surplus(&ctx->blocks, first_grant(ctx),
-			      ledger_is_full(ctx->view) && !MUTANT(no_pressure));
+			      RULE(surplus_when_full, ledger_is_full(ctx->view)));
 }
 
 static struct own_block *surplus(const struct ipam_ctx *ctx)
@@ -208,7 +208,7 @@ static void begin_due(struct ipam_ctx *ctx)
 		return;
 	}
 	back = surplus(ctx);
-	if (!GUARD(open_command_overtaken, !has_open_command(ctx))) {
+	if (RULE(open_command_overtaken, has_open_command(ctx))) {
 		/* An earlier RELEASE or LEAVE may have been lost. An empty RELEASE with a higher
 		 * number cancels it, so that we can use its blocks again. */
 		command.op = COMMAND_RELEASE;
@@ -224,8 +224,7 @@ static void begin_due(struct ipam_ctx *ctx)
 		out_log(ctx->out, TRACE_INFO, "block %u %s -> released", back->index,
 			ledger_is_full(ctx->view) ? "is unused, and the range is full"
 						  : "has been unused for a long time");
-		if (!MUTANT(reuse))
-			session_drop_block(ctx, back->index);
+		STEP(reuse, session_drop_block(ctx, back->index));
 		begin_command(ctx, &command);
 	}
 }

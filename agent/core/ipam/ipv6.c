@@ -144,7 +144,7 @@ void ipv6_run(struct ipam_ctx *ctx)
 	if (!instant_reached(ctx->out->now, ipv6_deadline(ctx)))
 		return;
 	ctx->ipv6.look_at = instant_add_ms(ctx->out->now, IPV6_LOOK_MS);
-	if (!GUARD(prefix_unused, !find_prefix_user(ctx)))
+	if (RULE(prefix_unused, find_prefix_user(ctx)))
 		return;
 	command = (struct command){ .uid = ctx->settings->uid,
 				    .op = COMMAND_PREFIX,

@@ -36,11 +36,10 @@ bool persist_start(struct ipam_ctx *ctx)
 		ctx->replica->trust.least_version = 0;
 		return false;
 	}
-	if (!GUARD(token_of_boot, boot_eq(&token->boot, &ctx->settings->boot)) ||
+	if (RULE(token_of_boot, !boot_eq(&token->boot, &ctx->settings->boot)) ||
 	    !uid_eq(&token->uid, &ctx->settings->uid) ||
-	    !GUARD(token_not_behind,
-		   token->node.seq >= persist->node.seq &&
-			   token->node.confirmed_in >= persist->node.confirmed_in))
+	    RULE(token_not_behind, token->node.seq < persist->node.seq ||
+					   token->node.confirmed_in < persist->node.confirmed_in))
 		return false;
 	persist->unsaved = token->node.seq != persist->node.seq ||
 			   token->node.term != persist->node.term ||

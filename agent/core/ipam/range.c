@@ -96,7 +96,7 @@ bool range_view_changed(struct ipam_ctx *ctx)
 	 * does not object to addresses outside our range. We therefore keep the larger range,
 	 * provided that it came from a ledger and not just from --range. */
 	if (range.len > ctx->settings->range.len &&
-	    !GUARD(range_stays, ctx->persist.node.confirmed_in == 0))
+	    RULE(range_stays, ctx->persist.node.confirmed_in != 0))
 		return false;
 	out_log(ctx->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
 		range_text(ctx, range), range_text(ctx, ctx->settings->range));
@@ -116,7 +116,7 @@ const char *range_objection(struct ipam_ctx *ctx, struct prefix range)
 		if (ip.len == 0)
 			ip = endpoint_ip(&row->endpoint);
 		if (row->status == PEER_ATTACHED &&
-		    !GUARD(range_covers_no_node, !prefix_has(range, ip_to4(&ip))))
+		    RULE(range_covers_no_node, prefix_has(range, ip_to4(&ip))))
 			return out_text(
 				ctx->out,
 				"%s contains the underlay address of %s; choose a smaller range",

@@ -80,7 +80,7 @@ static bool awaits_store(const struct ipam_ctx *ctx)
 	bool may_have_age = ctx->view->version == 0 || ctx->view->config.reclaim_after_s > 0;
 
 	return (ctx->settings->k8s || (ctx->settings->etcd && may_have_age)) &&
-	       !GUARD(boot_reads_store, ctx->session.store_read);
+	       RULE(boot_reads_store, !ctx->session.store_read);
 }
 
 const char *session_obstacle(const struct ipam_ctx *ctx)
@@ -378,7 +378,7 @@ bool ipam_may_own(const struct ipam_ctx *ctx, uint32_t ip)
 
 	if (!prefix_has(ctx->settings->range, ip))
 		return true;
-	if (!GUARD(duplicate_isolates, ctx->node->id_state != ID_DUPLICATE))
+	if (RULE(duplicate_isolates, ctx->node->id_state == ID_DUPLICATE))
 		return false;
 	/* The list of blocks that we read from disk may be outdated and incomplete, so no pod is
 	 * isolated until a ledger has confirmed it. */

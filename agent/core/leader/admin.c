@@ -241,7 +241,7 @@ static void raise_encryption(struct leader_ctx *ctx)
 	    !instant_reached(ctx->out->now, ctx->admin.raise_at))
 		return;
 	ctx->admin.raise_at = instant_add_ms(ctx->out->now, 2 * ADMIN_SILENCE_MS);
-	if (raise.value > floor->encrypt && !GUARD(raise_after_rollout, is_rolled_out(ctx)))
+	if (raise.value > floor->encrypt && RULE(raise_after_rollout, !is_rolled_out(ctx)))
 		raise.value = floor->encrypt;
 	if (raise.value > ctx->view->config.encrypt)
 		begin_admin(ctx, 0, &(struct command){ .op = COMMAND_SET, .set = raise });

@@ -131,7 +131,7 @@ static bool may_create(const struct leader_ctx *ctx)
 
 bool bootstrap_try_shared(struct leader_ctx *ctx)
 {
-	if (!may_create(ctx) || !GUARD(create_after_asking, dial_k8s_asked(ctx->member)))
+	if (!may_create(ctx) || RULE(create_after_asking, !dial_k8s_asked(ctx->member)))
 		return false;
 	create_cluster(ctx, "neither the API server nor another node has a ledger");
 	return true;

@@ -61,7 +61,7 @@ static bool must_hear_member(const struct leader_ctx *ctx)
 			    node_is_only_manager(ctx->node);
 
 	return ctx->catch_up.asking && !may_time_out &&
-	       !GUARD(lone_leader_waits, ctx->catch_up.linked);
+	       RULE(lone_leader_waits, !ctx->catch_up.linked);
 }
 
 const char *catch_up_obstacle(const struct leader_ctx *ctx)
@@ -119,7 +119,7 @@ void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct
 {
 	const struct peer_row *row = ctx->catch_up.asking ? member_behind(ctx, conn) : NULL;
 
-	if (!GUARD(catch_up_ignores_rival, !follows_rival(ctx, conn, ping)))
+	if (RULE(catch_up_ignores_rival, follows_rival(ctx, conn, ping)))
 		return;
 	if (row && GUARD(catch_up_knows_no_more, knows_no_more(ping, ctx->view)))
 		bitmap_set(&ctx->catch_up.shown, (size_t)(row - ctx->view->peers));
@@ -217,7 +217,7 @@ void catch_up_run(struct leader_ctx *ctx)
 	 * its knowledge. When we lose our last connection, we therefore pause writes and catch up
 	 * again. */
 	if (!catch_up->asking && ledger_writer_is_active(ctx->node->writer) &&
-	    !GUARD(ask_after_last_link, linked || !catch_up->linked))
+	    RULE(ask_after_last_link, !linked && catch_up->linked))
 		catch_up_begin(ctx);
 	if (catch_up->asking && linked && !catch_up->linked) {
 		catch_up->linked = true;

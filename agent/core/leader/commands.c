@@ -109,11 +109,11 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command, bool pro
 						       SUSPICIONS_REFUTE_MS
 				     : conns_up_with(&ctx->member->conns, &row->uid) != NULL;
 
-		if (!GUARD(name_holder_unheard, !heard))
+		if (RULE(name_holder_unheard, heard))
 			return true;
 		if (can_ask &&
-		    !GUARD(name_holder_asked,
-			   suspicions_challenge(ctx->member, &row->uid) >= SUSPICIONS_REFUTE_MS))
+		    RULE(name_holder_asked,
+			 suspicions_challenge(ctx->member, &row->uid) < SUSPICIONS_REFUTE_MS))
 			return false;
 	}
 	command->observed.silent = row->uid;
@@ -164,7 +164,7 @@ static void answer_as_successor(struct leader_ctx *ctx, struct conn *conn,
 
 	if (objection) {
 		refuse_command(ctx, conn, command, OUTCOME_DENIED, objection);
-	} else if (!GUARD(successor_asked_by_leader, ledger_is_leader(ctx->view, &conn->uid))) {
+	} else if (RULE(successor_asked_by_leader, !ledger_is_leader(ctx->view, &conn->uid))) {
 		refuse_command(ctx, conn, command, OUTCOME_DENIED, "it follows another leader");
 	} else if (ctx->election.asked_on || !persist_rewrite(ctx->ipam, SUCCESSOR_TAG)) {
 		refuse_command(ctx, conn, command, OUTCOME_BUSY, "it is waiting for its disk");
@@ -283,10 +283,10 @@ static void receive_from_operator(struct leader_ctx *ctx, struct conn *conn,
 	const char *no_manager = commands_why_no_manager(ctx, &conn->uid);
 	struct reply reply;
 
-	if (!GUARD(admin_needs_lease, !ctx->settings->k8s || !ctx->view->config.shared))
+	if (RULE(admin_needs_lease, ctx->settings->k8s && ctx->view->config.shared))
 		refuse_command(ctx, conn, command, OUTCOME_FENCED,
 			       "the ledger is stored in Kubernetes");
-	else if (!GUARD(admin_is_member, ledger_member(ctx->view, &conn->uid)))
+	else if (RULE(admin_is_member, !ledger_member(ctx->view, &conn->uid)))
 		refuse_command(ctx, conn, command, OUTCOME_DENIED,
 			       "the leader does not list this node; run it on a member");
 	else if (no_manager)

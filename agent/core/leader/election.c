@@ -42,7 +42,7 @@ bool election_start(struct leader_ctx *ctx, bool log_lost)
 	ctx->election.proven = seen;
 	ctx->election.shown = ctx->replica->trust.term;
 	if (logged->version > 0 && node_in_cluster(ctx->node) &&
-	    !GUARD(log_not_behind, logged->version >= seen)) {
+	    RULE(log_not_behind, logged->version < seen)) {
 		if (logged->config.term >= ctx->replica->trust.term && !logged->config.ended &&
 		    !logged->config.shared)
 			election_store_rolled_back(ctx, "this node", seen);
@@ -50,8 +50,7 @@ bool election_start(struct leader_ctx *ctx, bool log_lost)
 	}
 	if (!ledger_writer_start(ctx->node->writer, &ctx->settings->uid, log_lost, ctx->out))
 		return false;
-	if (!MUTANT(no_catch_up_at_start))
-		catch_up_begin(ctx);
+	STEP(catch_up_at_start, catch_up_begin(ctx));
 	return true;
 }
 
@@ -109,17 +108,17 @@ static void resume_leading(struct leader_ctx *ctx)
 	 * take over, however, the operator may have forced another node to lead in the meantime, so
 	 * we catch up after all. */
 	if (!election->named &&
-	    !(successor &&
-	      GUARD(successor_in_time, instant_after(election->successor_until, ctx->out->now))))
+	    (!successor ||
+	     RULE(successor_in_time, !instant_after(election->successor_until, ctx->out->now))))
 		catch_up_begin(ctx);
 	election->named = true;
-	if (!GUARD(resume_caught_up, catch_up_is_done(ctx)))
+	if (RULE(resume_caught_up, !catch_up_is_done(ctx)))
 		return;
 	if (successor) {
 		election_begin(ctx, ctx->view, 0);
 		return;
 	}
-	if (!GUARD(resume_paced, instant_reached(ctx->out->now, election->again_at)))
+	if (RULE(resume_paced, !instant_reached(ctx->out->now, election->again_at)))
 		return;
 	election->again_at = instant_add_ms(ctx->out->now, ELECTION_AGAIN_MS);
 	out_log(ctx->out, TRACE_ERR,
@@ -148,7 +147,7 @@ static bool must_outbid(const struct leader_ctx *ctx, const struct conn *conn)
 	/* Ignore a rival that was never a manager. Otherwise any compromised node could keep
 	 * claiming to lead, and we would answer each claim with a new term. */
 	if (ctx->replica->trust.managers.n > 0 &&
-	    !GUARD(rival_was_manager, conn->term.once_endorsed))
+	    RULE(rival_was_manager, !conn->term.once_endorsed))
 		return false;
 	return instant_diff_ms(ctx->out->now, conn->term.since) >= outbid_wait_ms(ctx, conn) &&
 	       GUARD(outbid_bounded,
@@ -182,8 +181,7 @@ static void outbid_rival(struct leader_ctx *ctx)
 {
 	const struct conn *rival = rival_to_outbid(ctx);
 
-	if (!rival ||
-	    !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->election.again_at)) ||
+	if (!rival || RULE(outbid_paced, !instant_reached(ctx->out->now, ctx->election.again_at)) ||
 	    !may_write_now(ctx))
 		return;
 	ctx->election.again_at = instant_add_ms(ctx->out->now, ctx->view->config.shared

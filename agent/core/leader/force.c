@@ -23,7 +23,7 @@ const struct ledger *force_newest_value(const struct leader_ctx *ctx)
 
 void force_requested(struct leader_ctx *ctx, uint32_t client, const char *successor)
 {
-	if (!GUARD(take_a_file, !ctx->replica->trust.obeys_store)) {
+	if (RULE(take_a_file, ctx->replica->trust.obeys_store)) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "run the command without --force",
 			      "the ledger is in a shared store");
 	} else if (successor[0] && strcmp(successor, ctx->settings->name) != 0) {
@@ -91,7 +91,7 @@ static void continue_restore(struct leader_ctx *ctx)
 	if (conns_up_with(&ctx->member->conns, ledger_leader(ctx->view)))
 		/* The running leader has this version, or will fetch it from us. */
 		finish_force(ctx);
-	else if (ctx->force.needs_all && !GUARD(restore_hears_all, unheard >= ctx->view->n_peers))
+	else if (ctx->force.needs_all && RULE(restore_hears_all, unheard < ctx->view->n_peers))
 		fail_force(ctx,
 			   out_text(ctx->out, "%s does not answer, and may have a newer ledger",
 				    ctx->view->peers[unheard].name),
@@ -126,15 +126,14 @@ static void await_own_disk(struct leader_ctx *ctx)
 		/* The ledger could not be written to our disk. Stop the writer's retries, or this
 		 * node could become leader days after we reported failure, when somebody frees disk
 		 * space. */
-		if (!MUTANT(take_waits_for_ever))
-			ledger_writer_stop(writer, ctx->out);
+		STEP(take_gives_up, ledger_writer_stop(writer, ctx->out));
 		fail_force(ctx, "this node could not store the ledger", "weftd's log says why");
 	}
 }
 
 static void await_members(struct leader_ctx *ctx)
 {
-	if (!GUARD(force_asks_first, catch_up_is_done(ctx)))
+	if (RULE(force_asks_first, !catch_up_is_done(ctx)))
 		return;
 	if (ctx->force.restored)
 		continue_restore(ctx);

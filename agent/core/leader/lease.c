@@ -27,9 +27,9 @@ static bool is_reachable(const struct leader_ctx *ctx)
  * it may be the only candidate left. */
 static bool is_poor_leader(const struct leader_ctx *ctx)
 {
-	return !GUARD(lease_reachable,
-		      instant_diff_ms(ctx->out->now, ctx->lease.dialled_at) < LEASE_HIDDEN_MS) ||
-	       !GUARD(lease_writes_work, !shared_store_is_failing(ctx));
+	return RULE(lease_reachable,
+		    instant_diff_ms(ctx->out->now, ctx->lease.dialled_at) >= LEASE_HIDDEN_MS) ||
+	       RULE(lease_writes_work, shared_store_is_failing(ctx));
 }
 
 static bool names_us(const struct leader_ctx *ctx)
@@ -53,8 +53,8 @@ static bool may_take_at_once(const struct leader_ctx *ctx)
 {
 	if (names_us(ctx) || admin_wants_lease(ctx))
 		return true;
-	return !GUARD(lease_holder_gone, holder_exists(ctx)) ||
-	       !GUARD(lease_for_stranded, !shared_store_is_stranded(ctx));
+	return RULE(lease_holder_gone, !holder_exists(ctx)) ||
+	       RULE(lease_for_stranded, shared_store_is_stranded(ctx));
 }
 
 /* Returns how long the lease must stay unchanged before we take it. */
@@ -93,9 +93,9 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 	/* Restart the expiry timer if the lease was renewed, and also if our previous request
 	 * failed. The holder cannot renew during an outage of the store, so counting that time
 	 * would replace a healthy leader. */
-	if (!same || !GUARD(lease_outage_is_no_silence, lease->current))
+	if (!same || RULE(lease_outage_is_no_silence, !lease->current))
 		lease->since = ctx->out->now;
-	if (!same && watched && lease->current && !MUTANT(lease_no_rest))
+	if (!same && watched && RULE(lease_rest_is_drawn, lease->current))
 		lease->rest_ms = draw_pause_ms(ctx);
 	lease->revision = answer->revision;
 	if (strcmp(lease->holder, answer->holder) != 0)
@@ -165,7 +165,7 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 	/* A long gap since the last answer means that this process was suspended. We cannot tell
 	 * whether the store was up and the holder able to renew in that time, so make lease_read()
 	 * restart the expiry timer. */
-	if (!GUARD(lease_sleep_is_no_silence, gap_ms <= lease->rest_ms + CALL_TIMEOUT_MS))
+	if (RULE(lease_sleep_is_no_silence, gap_ms > lease->rest_ms + CALL_TIMEOUT_MS))
 		lease->current = false;
 	lease->answered_at = ctx->out->now;
 	lease->rest_ms = LEASE_READ_MS;

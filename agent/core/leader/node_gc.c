@@ -94,9 +94,9 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 	uint64_t incarnation = member ? member->incarnation : 0;
 	uint64_t version = member ? member->version : 0;
 
-	if (!GUARD(silent_has_no_link, !conns_up_with(&ctx->member->conns, &unlisted->uid)) ||
-	    !GUARD(silent_has_no_news,
-		   incarnation == unlisted->incarnation && version == unlisted->version)) {
+	if (RULE(silent_has_no_link, conns_up_with(&ctx->member->conns, &unlisted->uid)) ||
+	    RULE(silent_has_no_news,
+		 incarnation != unlisted->incarnation || version != unlisted->version)) {
 		unlisted->incarnation = incarnation;
 		unlisted->version = version;
 		unlisted->was_down = false;
@@ -140,10 +140,10 @@ static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 	unlisted->question = 0;
 	if (result == FINDING_YES)
 		unlisted->since = ctx->out->now;
-	if (!row || !GUARD(node_is_gone, result == FINDING_NO))
+	if (!row || RULE(node_is_gone, result != FINDING_NO))
 		return;
-	if (!GUARD(node_stays_unlisted, !k8s_lists(ctx->node, row->name)) ||
-	    !GUARD(node_stays_silent, watch_silence(ctx, unlisted)))
+	if (RULE(node_stays_unlisted, k8s_lists(ctx->node, row->name)) ||
+	    RULE(node_stays_silent, !watch_silence(ctx, unlisted)))
 		return;
 	memcpy(command.reclaim.name, row->name, strlen(row->name) + 1);
 	/* If the queue is full, the next scan tries again. */
@@ -156,7 +156,7 @@ size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_G
 	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->scanned_at);
 	size_t n = 0, room;
 
-	if (!GUARD(silence_was_watched, passed_ms <= NODE_GC_GAP_MS))
+	if (RULE(silence_was_watched, passed_ms > NODE_GC_GAP_MS))
 		all->n = 0;
 	if (passed_ms < NODE_GC_SCAN_MS || !may_scan(ctx))
 		return 0;
@@ -187,8 +187,8 @@ void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 {
 	struct node_gc *all = &ctx->node_gc;
 
-	if (!GUARD(finding_is_fresh,
-		   instant_diff_ms(ctx->out->now, all->scanned_at) <= K8S_QUESTION_MS))
+	if (RULE(finding_is_fresh,
+		 instant_diff_ms(ctx->out->now, all->scanned_at) > K8S_QUESTION_MS))
 		return;
 	for (size_t f = 0; f < news->n_findings; f++)
 		for (size_t i = 0; i < all->n; i++)

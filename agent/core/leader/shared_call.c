@@ -48,9 +48,9 @@ const struct call_answer *shared_call_close(const struct leader_ctx *ctx, struct
 	/* Treat an answer that arrives after the timeout as a failure. This process may have been
 	 * suspended for a long time, and the store restored from a backup meanwhile. We would then
 	 * act on a value that the store no longer has. */
-	if (!GUARD(call_in_time, !instant_reached(ctx->out->now, open->until)))
+	if (RULE(call_in_time, instant_reached(ctx->out->now, open->until)))
 		answer = ctx->settings->etcd ? &etcd_silence : &silence;
-	else if (!answer || !GUARD(call_is_open, answer->id == open->id))
+	else if (!answer || RULE(call_is_open, answer->id != open->id))
 		return NULL;
 	open->id = 0;
 	track_refusal(ctx, open, answer);

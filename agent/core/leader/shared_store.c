@@ -158,7 +158,7 @@ static bool hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
 static int64_t waited_ms(const struct leader_ctx *ctx)
 {
 	const struct shared_store *store = &ctx->store;
-	struct instant since = shared_store_is_behind(ctx) && !MUTANT(stranded_wait_anew)
+	struct instant since = RULE(stranded_wait_goes_on, shared_store_is_behind(ctx))
 				       ? store->behind_since
 				       : store->since;
 
@@ -191,7 +191,7 @@ bool shared_store_defers(const struct leader_ctx *ctx, const struct command *com
 			   command->access.entry.kind == ACCESS_CLIENT;
 
 	return (command->op == COMMAND_ACQUIRE || adds_client) &&
-	       !GUARD(holds_come_first, instant_reached(ctx->out->now, ctx->store.grants_at));
+	       RULE(holds_come_first, !instant_reached(ctx->out->now, ctx->store.grants_at));
 }
 
 const char *shared_store_node_to_dial(const struct leader_ctx *ctx)
@@ -221,14 +221,14 @@ static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
 		return false;
 	known = ledger_peer_by_uid(view, &owner->uid);
 	if (known)
-		return !MUTANT(fork_by_owner) && known->changed <= stored->version &&
-		       known->changed != owner->changed;
+		return known->changed <= stored->version &&
+		       RULE(fork_by_owner, known->changed != owner->changed);
 	/* The node that owns this block in the stored ledger is missing from our view. Either it
 	 * joined after the store was restored from a backup, so the ledgers have diverged, or it
 	 * left long ago and our view has dropped its row. A later timestamp on the stored block
 	 * indicates the former. Clocks can be wrong, so we also require a connection to that node,
 	 * as evidence that it has not left. */
-	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
+	return RULE(fork_by_time, theirs->minute > ours->minute) &&
 	       GUARD(fork_owner_lives, conns_up_with(&ctx->member->conns, &owner->uid));
 }
 
@@ -265,8 +265,7 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 		gossip_self_changed(ctx->member);
 	ctx->node->k8s.head = *head;
 	ctx->node->k8s.head_read = true;
-	if (!MUTANT(store_names_nobody))
-		ctx->replica->trust.store_pk = head->term_pk;
+	STEP(store_names_leader, ctx->replica->trust.store_pk = head->term_pk);
 	if (k8s_is_another(ctx->node) && !was_another)
 		out_log(ctx->out, TRACE_ERR,
 			"%s belongs to another cluster, led by %s -> no new pods here; "
@@ -384,7 +383,7 @@ static const char *load_value(struct leader_ctx *ctx, const struct call_answer *
 	if (!answer->revision.text[0])
 		return NULL;
 	if (!ledger_load_rows(value, 0, answer->head.version, &answer->rows) ||
-	    !GUARD(stored_root, head_describes(&answer->head, value)) || !value->config.shared)
+	    RULE(stored_root, !head_describes(&answer->head, value)) || !value->config.shared)
 		return "its rows are damaged";
 	return sync_why_foreign(ctx->replica, &value->config);
 }
@@ -396,7 +395,7 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 	if (!unfit && !managers_allow(&ctx->store.value.config, &ctx->settings->uid) &&
 	    ctx->store.value.version > ctx->view->version)
 		unfit = "this node is not a manager";
-	if (!GUARD(stored_value_fits, !unfit)) {
+	if (RULE(stored_value_fits, unfit)) {
 		refuse_value(ctx, unfit);
 		return;
 	}
@@ -410,7 +409,7 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 	 * lease expire, so that time counts towards catching up. The store cannot have been
 	 * restored from a backup meanwhile, since we would have seen the lease change or a call
 	 * fail. */
-	if (ctx->lease.taken && !MUTANT(taker_asks_late))
+	if (RULE(taker_asks_early, ctx->lease.taken))
 		catch_up_backdate(ctx, ctx->lease.quiet_since, ctx->store.value.version);
 }
 
@@ -565,7 +564,7 @@ bool shared_store_reserve_room(struct leader_ctx *ctx, const struct command *com
 	if (!ctx->view->config.shared || command->op != COMMAND_ATTACH ||
 	    ledger_peer(ctx->view, command->attach.name))
 		return true;
-	if (!GUARD(room_for_name, !is_fuller_than(store, SHARED_STORE_NAMES_PERCENT)))
+	if (RULE(room_for_name, is_fuller_than(store, SHARED_STORE_NAMES_PERCENT)))
 		return false;
 	if (ledger_writer_is_writing(ctx->node->writer))
 		store->bytes += ROW_BYTES;
@@ -576,10 +575,10 @@ bool shared_store_reserve_room(struct leader_ctx *ctx, const struct command *com
 
 static bool has_other_writer(const struct shared_store *store, const struct call_answer *answer)
 {
-	if (!GUARD(changed_is_not_stored, answer->result != CALL_CHANGED))
+	if (RULE(changed_is_not_stored, answer->result == CALL_CHANGED))
 		return true;
 	return store->call.type == CALL_READ_HEAD &&
-	       !GUARD(head_unchanged, revision_eq(&answer->revision, &store->revision));
+	       RULE(head_unchanged, !revision_eq(&answer->revision, &store->revision));
 }
 
 static void handle_answer(struct leader_ctx *ctx, const struct call_answer *answer)
@@ -599,7 +598,7 @@ static void handle_answer(struct leader_ctx *ctx, const struct call_answer *answ
 		    !load_value(ctx, answer))
 			session_store_read(ctx->ipam, &store->value);
 		ledger_done(&store->value);
-	} else if (!GUARD(silence_is_not_stored, answer->result != CALL_FAILED)) {
+	} else if (RULE(silence_is_not_stored, answer->result == CALL_FAILED)) {
 		store->n_failures++;
 		read_store_again(ctx, answer->text);
 	} else if (type == CALL_READ_LEDGER) {

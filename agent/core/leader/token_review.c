@@ -144,8 +144,8 @@ bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct
 
 	*ret = (struct bytes){ 0 };
 	if (!ctx->settings->k8s ||
-	    !GUARD(token_if_needed, !own || strcmp(own->name, ctx->settings->name) != 0) ||
-	    !GUARD(token_for_leader, ledger_is_leader(ctx->view, to)))
+	    RULE(token_if_needed, own && strcmp(own->name, ctx->settings->name) == 0) ||
+	    RULE(token_for_leader, !ledger_is_leader(ctx->view, to)))
 		return true;
 	if (all->own_len)
 		*ret = copy_token(ctx, all->own_token, all->own_len);
@@ -183,8 +183,8 @@ static const struct token_review *review_of(struct leader_ctx *ctx, const struct
 		if (hash_eq(&all->items[i].key, &key))
 			return &all->items[i];
 	if (!make_room(all) ||
-	    !GUARD(reviews_are_paced,
-		   quota_admit(&all->quota, source, REVIEW_INTERVAL_MS, ctx->out->now)))
+	    RULE(reviews_are_paced,
+		 !quota_admit(&all->quota, source, REVIEW_INTERVAL_MS, ctx->out->now)))
 		return NULL;
 	VEC_RESERVE(all->items, all->cap, all->n + 1);
 	all->items[all->n] = (struct token_review){
@@ -227,7 +227,7 @@ static bool may_be_plain(const struct leader_ctx *ctx, const struct command *com
 	bool was_node = row && row->status == PEER_ATTACHED && row->node_ref[0];
 
 	if (!ledger_member(ctx->view, &command->uid) &&
-	    !GUARD(plain_has_ticket, !sign_pk_is_zero(&command->observed.token)))
+	    RULE(plain_has_ticket, sign_pk_is_zero(&command->observed.token)))
 		return false;
 	return GUARD(plain_nodes_allowed, ctx->settings->plain_nodes) &&
 	       GUARD(plain_is_unlisted, is_unlisted) && GUARD(plain_has_no_node, !was_node);

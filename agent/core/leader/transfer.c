@@ -166,7 +166,7 @@ const char *transfer_why_not(struct leader_ctx *ctx, const char *name)
 
 	if (strcmp(name, ctx->settings->name) == 0 || transfer_is_done(ctx, name))
 		return NULL;
-	if (!GUARD(move_a_file, !ctx->view->config.shared || ctx->view->config.ended))
+	if (RULE(move_a_file, ctx->view->config.shared && !ctx->view->config.ended))
 		return out_text(ctx->out,
 				"the ledger is in %s; its leader is elected automatically; "
 				"to choose one, run 'weftctl leader move' on that node",
@@ -207,7 +207,7 @@ void transfer_requested(struct leader_ctx *ctx, const struct command *command, s
 
 const char *transfer_objection(const struct leader_ctx *ctx)
 {
-	if (!GUARD(successor_stays, !ctx->ipam->session.leave_wanted))
+	if (RULE(successor_stays, ctx->ipam->session.leave_wanted))
 		return "it is leaving the cluster";
 	if (ctx->ipam->session.state != SESSION_ATTACHED || ctx->node->id_state != ID_OURS ||
 	    ctx->node->trouble[0])
@@ -281,9 +281,9 @@ void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struc
 
 	if (transfer->state != TRANSFER_ASKING || reply->seq != transfer->seq)
 		return;
-	if (!successor || !GUARD(successor_was_asked, may_succeed(ctx, conn)))
+	if (!successor || RULE(successor_was_asked, !may_succeed(ctx, conn)))
 		return;
-	if (!GUARD(successor_agrees, reply->outcome == OUTCOME_OK)) {
+	if (RULE(successor_agrees, reply->outcome != OUTCOME_OK)) {
 		text_line(transfer->why, "%s refuses: %s", successor->name, reply->text);
 	} else if (ledger_writer_end_term(ctx->node->writer,
 					  (struct term_change){ .leader = conn->uid }, ctx->out)) {

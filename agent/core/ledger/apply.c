@@ -47,7 +47,7 @@ static size_t acquire_bound(const struct allocator *allocator, uint32_t count, u
 	/* A request that would exceed the node's block limit is reduced rather than refused. It
 	 * need not be a fault: a restarted agent that has not yet seen its last grant believes that
 	 * it owns fewer blocks than it does. */
-	if (!GUARD(acquire_room, most <= room)) {
+	if (RULE(acquire_room, most > room)) {
 		most = room;
 		ledger_reply(reply, OUTCOME_OK, "%u blocks requested -> %zu: one node may own %u",
 			     count, most, limit);
@@ -57,7 +57,7 @@ static size_t acquire_bound(const struct allocator *allocator, uint32_t count, u
 		ledger_reply(reply, OUTCOME_OK, "%u blocks requested -> %zu, the most at once",
 			     count, most);
 	}
-	if (allocator->n_own == 0 && !GUARD(acquire_share, most <= share)) {
+	if (allocator->n_own == 0 && RULE(acquire_share, most > share)) {
 		most = share;
 		ledger_reply(reply, OUTCOME_OK,
 			     "%u blocks requested -> %zu, the fair share of %u nodes", count, most,
@@ -113,7 +113,7 @@ static void acquire(struct ledger *ledger, const struct command *command, struct
 	}
 	while (reply->n_blocks < most && allocator_next(&allocator, most - reply->n_blocks, &block))
 		grant(ledger, &command->uid, block, reply);
-	if (!GUARD(acquire_some, acquire->count > 0))
+	if (RULE(acquire_some, acquire->count == 0))
 		ledger_reply(reply, OUTCOME_DENIED, "no block requested -> none granted");
 	else if (most > 0 && reply->n_blocks == 0)
 		reply_no_space(ledger, reply);
@@ -132,7 +132,7 @@ static void release(struct ledger *ledger, const struct command *command, struct
 		uint32_t block = command->blocks.block[i];
 
 		if (block >= ledger->n_blocks ||
-		    !GUARD(release_own, ledger_block_is_of(&ledger->blocks[block], &command->uid)))
+		    RULE(release_own, !ledger_block_is_of(&ledger->blocks[block], &command->uid)))
 			continue;
 		ledger_set_block(ledger, block, BLOCK_COOLING, NULL, EVIDENCE_RELEASED);
 		released++;
@@ -163,7 +163,7 @@ static bool apply_in_order(struct ledger *ledger, const struct command *command,
 	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
 	struct peer_row next;
 
-	if (row && !GUARD(seq_order, command->seq > row->last_seq)) {
+	if (row && RULE(seq_order, command->seq <= row->last_seq)) {
 		ledger_reply(reply, OUTCOME_OLD,
 			     "the ledger has command %llu already -> nothing done",
 			     (unsigned long long)row->last_seq);
@@ -171,7 +171,7 @@ static bool apply_in_order(struct ledger *ledger, const struct command *command,
 	}
 	if (command->op == COMMAND_ATTACH)
 		return apply_attach(ledger, command, reply);
-	if (!row || !GUARD(session_attached, row->status == PEER_ATTACHED)) {
+	if (!row || RULE(session_attached, row->status != PEER_ATTACHED)) {
 		ledger_reply(reply, OUTCOME_FENCED,
 			     "this node is not a member -> it must join first");
 		return false;
@@ -203,8 +203,8 @@ static bool apply_expire(struct ledger *ledger, const struct command *command, s
 	const struct block_list *list = &command->blocks;
 	bool any = false;
 
-	if (!GUARD(expire_by_leader, ledger_is_leader(ledger, &command->uid)) ||
-	    !GUARD(expire_cooled, command->observed.cooled)) {
+	if (RULE(expire_by_leader, !ledger_is_leader(ledger, &command->uid)) ||
+	    RULE(expire_cooled, !command->observed.cooled)) {
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "only the leader may free a block, and only after its cooling period");
 		return false;
@@ -273,22 +273,21 @@ static const struct peer_row *renamed_to(const struct ledger *ledger, const stru
 static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
 			const struct command *command, struct reply *reply)
 {
-	if (!GUARD(reclaim_by_leader, ledger_is_leader(ledger, &command->uid)))
+	if (RULE(reclaim_by_leader, !ledger_is_leader(ledger, &command->uid)))
 		ledger_reply(reply, OUTCOME_DENIED, "only the leader may forget a node");
 	else if (!row)
 		ledger_reply(reply, OUTCOME_DENIED, "the ledger has no node of this name");
-	else if (!GUARD(reclaim_not_leader, !ledger_is_leader(ledger, &row->uid)))
+	else if (RULE(reclaim_not_leader, ledger_is_leader(ledger, &row->uid)))
 		ledger_reply(reply, OUTCOME_DENIED, "the leader cannot forget itself");
-	else if (!GUARD(reclaim_not_renamed, !renamed_to(ledger, row)))
+	else if (RULE(reclaim_not_renamed, renamed_to(ledger, row)))
 		ledger_reply(reply, OUTCOME_DENIED, "that node is now named %.*s", NAME_SHOWN,
 			     renamed_to(ledger, row)->name);
 	else if (uid_is_zero(&command->reclaim.uid) &&
-		 !GUARD(reclaim_epoch, row->epoch == command->reclaim.epoch))
+		 RULE(reclaim_epoch, row->epoch != command->reclaim.epoch))
 		ledger_reply(reply, OUTCOME_OLD,
 			     "%.*s has joined again in the meantime -> not forgotten", NAME_SHOWN,
 			     row->name);
-	else if (command->reclaim.node_gone &&
-		 !GUARD(reclaim_rate, ledger_reclaim_room(ledger) > 0))
+	else if (command->reclaim.node_gone && RULE(reclaim_rate, ledger_reclaim_room(ledger) == 0))
 		ledger_reply(reply, OUTCOME_BUSY,
 			     "too many nodes were reclaimed in the last 10 min");
 	else
@@ -328,7 +327,7 @@ static bool apply_reclaim(struct ledger *ledger, const struct command *command, 
 	if (!may_reclaim(ledger, row, command, reply))
 		return false;
 	reply->outcome = OUTCOME_OK;
-	if (!GUARD(reclaim_once, row->status == PEER_ATTACHED) &&
+	if (RULE(reclaim_once, row->status != PEER_ATTACHED) &&
 	    !(revokes && tokens_find(&ledger->config, row->token)))
 		return false;
 	next = *row;
@@ -339,7 +338,7 @@ static bool apply_reclaim(struct ledger *ledger, const struct command *command, 
 			reclaim_block(ledger, i, evidence);
 	managers_remove(ledger, &next.uid);
 	entries_remove_node(ledger, &next.uid);
-	if (revokes && !MUTANT(forget_keeps_token))
+	if (RULE(forget_revokes_token, revokes))
 		tokens_revoke(ledger, next.token);
 	ledger_put_peer(ledger, &next);
 	return true;
@@ -410,15 +409,14 @@ static bool apply_range(struct ledger *ledger, const struct command *command, st
 	struct prefix old = config.range, range = command->range;
 	const struct access_entry *route = entries_route_into(&config, ip_prefix_from4(range));
 
-	if (!GUARD(range_leader, ledger_is_leader(ledger, &command->uid)))
+	if (RULE(range_leader, !ledger_is_leader(ledger, &command->uid)))
 		ledger_reply(reply, OUTCOME_DENIED, "only the leader may change the range");
-	else if (!GUARD(range_start, range.ip == old.ip) ||
-		 !GUARD(range_grows, range.len <= old.len) ||
-		 !GUARD(range_aligned, prefix_has(range, old.ip)))
+	else if (RULE(range_start, range.ip != old.ip) || RULE(range_grows, range.len > old.len) ||
+		 RULE(range_aligned, !prefix_has(range, old.ip)))
 		refuse_range(old, reply);
-	else if (!GUARD(range_size, range.len >= RANGE_LEN_MIN))
+	else if (RULE(range_size, range.len < RANGE_LEN_MIN))
 		ledger_reply(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
-	else if (!GUARD(range_spares_routes, !route))
+	else if (RULE(range_spares_routes, route))
 		ledger_reply(reply, OUTCOME_DENIED, "the %s overlaps that range",
 			     entries_title(TEXT_BUF(ENTRY), route));
 	else
@@ -511,9 +509,9 @@ static bool apply_set(struct ledger *ledger, const struct set_setting *set, stru
 	enum setting_id id = (enum setting_id)(set->setting % SETTING_COUNT);
 	const struct setting *setting = &ledger_settings[id];
 
-	if (!GUARD(set_known, set->setting < SETTING_COUNT) ||
-	    !GUARD(set_least, set->value >= setting->min) ||
-	    !GUARD(set_most, set->value <= setting->max)) {
+	if (RULE(set_known, set->setting >= SETTING_COUNT) ||
+	    RULE(set_least, set->value < setting->min) ||
+	    RULE(set_most, set->value > setting->max)) {
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the leader does not know this setting or value");
 		return false;
@@ -523,7 +521,7 @@ static bool apply_set(struct ledger *ledger, const struct set_setting *set, stru
 		return false;
 	if (set->setting == SETTING_ENCRYPT)
 		config.encrypt_in = set->raise ? set->seen : ledger->version + 1;
-	else if (!GUARD(set_differs, ledger_setting(&config, id) != set->value))
+	else if (RULE(set_differs, ledger_setting(&config, id) == set->value))
 		return false;
 	if (set->setting == SETTING_FLOWS)
 		config.flows_in = ledger->version + 1;
@@ -536,7 +534,7 @@ static bool apply_policies(struct ledger *ledger, const struct set_policies *set
 {
 	struct ledger_config config = ledger->config;
 
-	if (!GUARD(merge_is_current, !set->merges || set->based_on == config.policies_in)) {
+	if (RULE(merge_is_current, set->merges && set->based_on != config.policies_in)) {
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "somebody else has just changed the policies: try again");
 		return false;
@@ -564,7 +562,7 @@ static bool apply_prefix6(struct ledger *ledger, const struct command *command, 
 {
 	struct ledger_config config = ledger->config;
 
-	if (!GUARD(prefix_leader, ledger_is_leader(ledger, &command->uid))) {
+	if (RULE(prefix_leader, !ledger_is_leader(ledger, &command->uid))) {
 		ledger_reply(reply, OUTCOME_DENIED, "only the leader may change the IPv6 prefix");
 		return false;
 	}
@@ -601,15 +599,15 @@ static bool end_term(struct ledger *ledger, const struct command *command, struc
 	const struct peer_row *successor = ledger_peer_by_uid(ledger, &command->term.leader);
 	struct ledger_config config = ledger->config;
 
-	if (!GUARD(end_by_leader, ledger_is_leader(ledger, &command->uid))) {
+	if (RULE(end_by_leader, !ledger_is_leader(ledger, &command->uid))) {
 		ledger_reply(reply, OUTCOME_DENIED, "only the leader may hand the ledger over");
 		return false;
 	}
-	if (!successor || !GUARD(successor_attached, successor->status == PEER_ATTACHED)) {
+	if (!successor || RULE(successor_attached, successor->status != PEER_ATTACHED)) {
 		ledger_reply(reply, OUTCOME_DENIED, "the next leader is not in the cluster");
 		return false;
 	}
-	if (!GUARD(successor_is_manager, managers_allow(&config, &successor->uid))) {
+	if (RULE(successor_is_manager, !managers_allow(&config, &successor->uid))) {
 		ledger_reply(reply, OUTCOME_DENIED, "the next leader is not a manager");
 		return false;
 	}
@@ -629,13 +627,13 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 	struct ledger_config config = ledger->config;
 	uint64_t first = ((change->term - 1) << 32) + 1;
 
-	if (!GUARD(term_bounded, change->term <= LEDGER_TERM_MAX) ||
-	    !GUARD(term_later, first > ledger->version)) {
+	if (RULE(term_bounded, change->term > LEDGER_TERM_MAX) ||
+	    RULE(term_later, first <= ledger->version)) {
 		ledger_reply(reply, OUTCOME_OLD, "term %llu cannot follow ledger version %llu",
 			     (unsigned long long)change->term, (unsigned long long)ledger->version);
 		return false;
 	}
-	if (!GUARD(leader_is_manager, managers_allow(&config, &command->uid))) {
+	if (RULE(leader_is_manager, !managers_allow(&config, &command->uid))) {
 		ledger_reply(reply, OUTCOME_DENIED, "only a manager may lead");
 		return false;
 	}

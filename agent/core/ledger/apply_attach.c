@@ -75,11 +75,12 @@ static void regain_held_blocks(struct ledger *ledger, const struct command *comm
 	n_own = count_owned(ledger, &command->uid);
 	most = ledger_node_block_limit(ledger, &command->uid);
 	for (size_t i = 0; i < attach->n_holds && GUARD(hold_room, n_own < most); i++) {
-		if (!ledger_may_regain(ledger, attach->holds[i], &command->uid) || MUTANT(no_holds))
-			continue;
-		ledger_set_block(ledger, attach->holds[i], BLOCK_OWNED, &command->uid,
-				 EVIDENCE_HELD);
-		n_own++;
+		if (RULE(holds_are_regained,
+			 ledger_may_regain(ledger, attach->holds[i], &command->uid))) {
+			ledger_set_block(ledger, attach->holds[i], BLOCK_OWNED, &command->uid,
+					 EVIDENCE_HELD);
+			n_own++;
+		}
 	}
 }
 
@@ -104,7 +105,7 @@ static void rename_holder(struct ledger *ledger, struct peer_row row)
 
 	do {
 		text_line(name, "%.*s" LEDGER_REPLACED_MARK "%08x", NAME_SHOWN, row.name, suffix++);
-	} while (!GUARD(old_name_is_free, !ledger_peer(ledger, name)));
+	} while (RULE(old_name_is_free, ledger_peer(ledger, name)));
 	row.name = name;
 	row.changed = ledger->version;
 	ledger_put_peer(ledger, &row);
@@ -179,30 +180,29 @@ static bool may_attach(const struct ledger *ledger, const struct command *comman
 	const struct peer_row *holder = name_holder(ledger, command);
 	bool adds_row = holder || !ledger_peer(ledger, command->attach.name);
 
-	if (!GUARD(attach_name, command->attach.name[0] != '\0') ||
-	    !GUARD(attach_uid, !uid_is_zero(&command->uid)))
+	if (RULE(attach_name, command->attach.name[0] == '\0') ||
+	    RULE(attach_uid, uid_is_zero(&command->uid)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "a node without a name or an identity -> not attached");
-	else if (own &&
-		 !GUARD(attach_sign_key, sign_pk_eq(&own->sign_pk, &command->attach.sign_pk)))
+	else if (own && RULE(attach_sign_key, !sign_pk_eq(&own->sign_pk, &command->attach.sign_pk)))
 		ledger_reply(
 			reply, OUTCOME_DENIED,
 			"the ledger has a different signing key for this identity -> not attached");
 	else if (needs_token(ledger, command) &&
-		 !GUARD(attach_with_token, token_of(ledger, command)))
+		 RULE(attach_with_token, !token_of(ledger, command)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "this node has no valid token -> run 'weftctl join' with a new one");
-	else if (holder && !GUARD(name_is_for_newcomer, may_take_name(ledger, command)))
+	else if (holder && RULE(name_is_for_newcomer, !may_take_name(ledger, command)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "another node has the name %.*s -> forget that node first", NAME_SHOWN,
 			     holder->name);
-	else if (!GUARD(attach_mac, !ledger_mac_rival(ledger, &command->uid)))
+	else if (RULE(attach_mac, ledger_mac_rival(ledger, &command->uid)))
 		ledger_reply(
 			reply, OUTCOME_DENIED,
 			"another node has the same tunnel MAC -> this node needs a new identity");
-	else if (holder && !GUARD(name_is_silent, uid_eq(&holder->uid, &command->observed.silent)))
+	else if (holder && RULE(name_is_silent, !uid_eq(&holder->uid, &command->observed.silent)))
 		refuse_name(holder, reply);
-	else if (adds_row && !GUARD(attach_room, ledger->n_peers < MEMBERS_MAX))
+	else if (adds_row && RULE(attach_room, ledger->n_peers >= MEMBERS_MAX))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the cluster has %d names, which is the limit -> not attached",
 			     MEMBERS_MAX);

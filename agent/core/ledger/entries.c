@@ -172,23 +172,23 @@ static void prepare_client(const struct ledger *ledger, struct access_entry *cli
 {
 	const struct peer_row *node = ledger_member(ledger, &client->nodes[0]);
 
-	if (!node || !GUARD(client_on_plain_machine, !*node->node_ref)) {
+	if (!node || RULE(client_on_plain_machine, *node->node_ref)) {
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "clients can only connect to a plain machine of the "
 			     "cluster, not to a Kubernetes Node: choose one with --node");
 		return;
 	}
 	client->address = choose_address(ledger, &node->uid);
-	if (!GUARD(client_has_address, client->address))
+	if (RULE(client_has_address, !client->address))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "that node cannot get another block of addresses; see 'weftctl ipam'");
 	FOR_EACH_ENTRY (entry, &ledger->config)
 		if (entry->kind == ACCESS_CLIENT &&
-		    !GUARD(client_key_is_new,
-			   memcmp(&entry->key, &client->key, sizeof(entry->key)) != 0))
+		    RULE(client_key_is_new,
+			 memcmp(&entry->key, &client->key, sizeof(entry->key)) == 0))
 			ledger_reply(reply, OUTCOME_DENIED, "the client %s already has this key",
 				     entry->name);
-	if (!GUARD(client_name_is_new, !entries_find(&ledger->config, client)))
+	if (RULE(client_name_is_new, entries_find(&ledger->config, client)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "there is already a client %s; remove it first to give it a new key",
 			     client->name);
@@ -230,15 +230,15 @@ static void prepare_route(const struct ledger *ledger, const struct access_entry
 	FOR_EACH_ENTRY (entry, &ledger->config)
 		if (entry->kind == ACCESS_ROUTE && entry->prefix.len != route->prefix.len &&
 		    ip_prefix_overlaps(entry->prefix, route->prefix) &&
-		    !GUARD(nested_routes_agree, has_same_nodes(entry, route)))
+		    RULE(nested_routes_agree, !has_same_nodes(entry, route)))
 			ledger_reply(reply, OUTCOME_DENIED,
 				     "this prefix overlaps the %s, which has other gateways",
 				     entries_title(TEXT_BUF(ENTRY), entry));
-	if (!GUARD(route_spares_range, !ip_prefix_overlaps(route->prefix, range)))
+	if (RULE(route_spares_range, ip_prefix_overlaps(route->prefix, range)))
 		ledger_reply(reply, OUTCOME_DENIED, "a %s would capture the pods' own range, %s/%u",
 			     entries_title(TEXT_BUF(ENTRY), route),
 			     text_ip(TEXT_BUF(IP), range.ip.b, range.ip.len), range.len);
-	else if (!GUARD(route_is_routable, is_routable(route->prefix)))
+	else if (RULE(route_is_routable, !is_routable(route->prefix)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "a route cannot include loopback, link-local or multicast addresses");
 }
@@ -270,8 +270,8 @@ static void prepare_entry(const struct ledger *ledger, struct access_entry *entr
 	const struct access_entry *old = entries_find(config, entry);
 	size_t bytes = entries_bytes(config) + entry_bytes(entry) - (old ? entry_bytes(old) : 0);
 
-	if (!GUARD(entries_count, config->n_access != ACCESS_ENTRIES_MAX || old) ||
-	    !GUARD(entries_size, bytes <= ENTRIES_BYTES_MAX))
+	if (RULE(entries_count, config->n_access == ACCESS_ENTRIES_MAX && !old) ||
+	    RULE(entries_size, bytes > ENTRIES_BYTES_MAX))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the cluster has %zu clients, routes and multicast networks, and no "
 			     "room for more",

@@ -48,13 +48,13 @@ static bool begin_value(struct leader_log *log, const struct record_leader *reco
 {
 	const struct ledger *value = log->value;
 
-	if (!GUARD(log_write_order, record->write > log->last_write))
+	if (RULE(log_write_order, record->write <= log->last_write))
 		return false;
-	if (record->whole && !GUARD(log_whole_newer, record->version >= value->version))
+	if (record->whole && RULE(log_whole_newer, record->version < value->version))
 		return false;
-	if (!record->whole && (!GUARD(log_begins_whole, value->version > 0) ||
-			       !GUARD(log_change_base, record->base_version == value->version) ||
-			       !GUARD(log_change_newer, record->version > value->version)))
+	if (!record->whole && (RULE(log_begins_whole, value->version == 0) ||
+			       RULE(log_change_base, record->base_version != value->version) ||
+			       RULE(log_change_newer, record->version <= value->version)))
 		return false;
 	log->last_write = record->write;
 	if (record->whole)
@@ -103,7 +103,7 @@ static bool end_value(struct leader_log *log, const struct ledger *complete)
 
 	parts->open = false;
 	if (complete == &parts->value) {
-		if (!GUARD(log_one_cluster, same_cluster(log->value, complete)))
+		if (RULE(log_one_cluster, !same_cluster(log->value, complete)))
 			return false;
 		ledger_move(log->value, &parts->value);
 	}
@@ -214,7 +214,7 @@ void leader_log_written(struct leader_log *log, struct ledger *next)
 
 void leader_log_not_written(struct leader_log *log)
 {
-	log->rewrite = !MUTANT(append_after_refusal);
+	log->rewrite = RULE(rewrite_after_refusal, true);
 }
 
 void leader_log_erase(struct leader_log *log, uint64_t tag, struct out *out)

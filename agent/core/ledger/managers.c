@@ -102,13 +102,13 @@ bool managers_endorse_term(const struct manager_keys *known, const struct ledger
 	assert(config->n_promotions <= PROMOTIONS_MAX);
 	for (size_t i = 0; i < known->n; i++)
 		trusted.keys[trusted.n++] = &known->keys[i];
-	for (size_t i = 0; i < config->n_promotions && !MUTANT(promotions_ignored); i++) {
+	for (size_t i = 0; RULE(promotions_count, i < config->n_promotions); i++) {
 		const struct promotion *promotion = &config->promotions[i];
 
 		state_promotion(config, promotion, &statement);
-		if (!GUARD(promotion_is_news, promotion->since > known->version) ||
-		    !GUARD(promotion_by_manager,
-			   is_signed_by(&trusted, &promotion->sponsor, &statement)))
+		if (RULE(promotion_is_news, promotion->since <= known->version) ||
+		    RULE(promotion_by_manager,
+			 !is_signed_by(&trusted, &promotion->sponsor, &statement)))
 			continue;
 		if (sign_pk_is_zero(&promotion->key))
 			return true;
@@ -192,20 +192,20 @@ bool managers_apply(struct ledger *ledger, const struct command *command, struct
 	const struct peer_row *row = ledger_peer(ledger, change->name);
 
 	reply->outcome = OUTCOME_OK;
-	if (!GUARD(role_needs_managers, managers_count(&ledger->config) > 0))
+	if (RULE(role_needs_managers, managers_count(&ledger->config) == 0))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "in Kubernetes the API server decides which nodes may lead");
-	else if (!row || !GUARD(role_of_member, row->status == PEER_ATTACHED))
+	else if (!row || RULE(role_of_member, row->status != PEER_ATTACHED))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the cluster has no node '%.*s'; run 'weftctl peers'", NAME_SHOWN,
 			     change->name);
 	else if (managers_include(&ledger->config, &row->uid) == change->manager)
 		return false;
-	else if (!GUARD(leader_keeps_role, !ledger_is_leader(ledger, &row->uid)))
+	else if (RULE(leader_keeps_role, ledger_is_leader(ledger, &row->uid)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the leader must stay a manager; first run 'weftctl leader move' on "
 			     "another manager");
-	else if (change->manager && !GUARD(managers_are_few, managers_can_take(ledger, row)))
+	else if (change->manager && RULE(managers_are_few, !managers_can_take(ledger, row)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "a cluster can have %d managers; demote one first", MANAGERS_MAX);
 	if (reply->outcome != OUTCOME_OK)

@@ -47,8 +47,8 @@ static bool config_is_valid(const struct ledger *ledger, const struct ledger_con
 	 * encryption rule were last set. To resist rollbacks, a node keeps the setting with the
 	 * highest version that it has seen. Reject a version that lies in the future, since later
 	 * changes could not override it. */
-	if (!GUARD(settings_are_past,
-		   config->policies_in <= config->changed && config->encrypt_in <= config->changed))
+	if (RULE(settings_are_past,
+		 config->policies_in > config->changed || config->encrypt_in > config->changed))
 		return false;
 	return !ledger->blocks || is_same_cluster(&ledger->config, config);
 }
@@ -138,7 +138,7 @@ static bool merge_config(struct ledger *ledger, const struct ledger_config *conf
 {
 	if (!config || config->changed <= ledger->config.changed)
 		return true;
-	if (!GUARD(feed_range_grows, ledger_block_count(config) >= ledger->n_blocks))
+	if (RULE(feed_range_grows, ledger_block_count(config) < ledger->n_blocks))
 		return false;
 	ledger_put_config(ledger, config);
 	return true;
@@ -295,7 +295,7 @@ static bool is_too_far_behind(const struct ledger_receiver *receiver, const stru
 {
 	uint64_t oldest = receiver->full ? receiver->oldest : ledger->version;
 
-	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_rows_kept_since(feed->up_to));
+	return oldest > 0 && RULE(feed_in_reach, oldest < ledger_rows_kept_since(feed->up_to));
 }
 
 static enum receiver_result receive_frame(struct ledger_receiver *receiver, struct ledger *ledger,
@@ -318,7 +318,7 @@ static enum receiver_result receive_frame(struct ledger_receiver *receiver, stru
 		return RECEIVER_REFUSED;
 	if (!ledger_verify(signer, feed))
 		return RECEIVER_FORGED;
-	if (!GUARD(version_of_term, ledger_term_of(feed->up_to) == signer->term))
+	if (RULE(version_of_term, ledger_term_of(feed->up_to) != signer->term))
 		return RECEIVER_REFUSED;
 	if (is_too_far_behind(receiver, ledger, feed))
 		return RECEIVER_BEHIND;

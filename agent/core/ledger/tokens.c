@@ -19,9 +19,9 @@ const struct token *tokens_find(const struct ledger_config *config, uint32_t id)
 
 enum token_state tokens_state(const struct token *token, uint32_t wall_s)
 {
-	if (token->max_uses > 0 && !GUARD(token_has_uses, token->n_uses < token->max_uses))
+	if (token->max_uses > 0 && RULE(token_has_uses, token->n_uses >= token->max_uses))
 		return TOKEN_USED_UP;
-	if (token->expires_s > 0 && !GUARD(token_has_time, wall_s < token->expires_s))
+	if (token->expires_s > 0 && RULE(token_has_time, wall_s >= token->expires_s))
 		return TOKEN_EXPIRED;
 	return TOKEN_VALID;
 }
@@ -124,7 +124,7 @@ static bool add_token(struct ledger *ledger, const struct command *command, stru
 	for (size_t i = 0; i < others.n; i++)
 		if (tokens_state(&others.items[i], command->observed.wall_s) == TOKEN_VALID)
 			list.items[list.n++] = others.items[i];
-	if (!GUARD(tokens_are_few, list.n < TOKENS_MAX)) {
+	if (RULE(tokens_are_few, list.n >= TOKENS_MAX)) {
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the cluster has %d valid tokens, which is the limit; use one for "
 			     "several machines, or see 'weftctl token list' and revoke some",
@@ -143,7 +143,7 @@ bool tokens_apply(struct ledger *ledger, const struct command *command, struct r
 	reply->outcome = OUTCOME_OK;
 	if (command->op == COMMAND_TOKEN)
 		return add_token(ledger, command, reply);
-	if (!GUARD(revoked_is_known, tokens_find(&ledger->config, command->revoke.token))) {
+	if (RULE(revoked_is_known, !tokens_find(&ledger->config, command->revoke.token))) {
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the cluster has no token %08x; run 'weftctl token list'",
 			     command->revoke.token);

@@ -204,8 +204,7 @@ static void note_cooling(struct ledger_writer *writer, uint64_t after, struct in
 			continue;
 		cooling.until = instant_add_ms(
 			now, value->blocks[walk.block].weak ? LEDGER_COOL_WEAK_MS : LEDGER_COOL_MS);
-		if (!MUTANT(no_expire))
-			add_cooling(writer, cooling);
+		STEP(cooling_expires, add_cooling(writer, cooling));
 	}
 }
 
@@ -264,7 +263,7 @@ static void expire_cooled(struct ledger_writer *writer, const struct out *out)
 	for (size_t i = 0; i < writer->n_cooling; i++) {
 		const struct cooling *cooling = &writer->cooling[i];
 
-		if (!GUARD(expire_in_time, instant_reached(out->now, cooling->until)))
+		if (RULE(expire_in_time, !instant_reached(out->now, cooling->until)))
 			break;
 		if (!still_cools(ledger_writer_value(writer), cooling))
 			continue;
@@ -292,7 +291,7 @@ static void store_next(struct ledger_writer *writer, enum writer_state state, st
 	move_writer(writer, state);
 	writer->n_stores++;
 	assert(writer->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);
-	writer->pending = !GUARD(shared_before_shown, !goes_to_shared_store(&writer->next));
+	writer->pending = RULE(shared_before_shown, goes_to_shared_store(&writer->next));
 	if (!writer->pending)
 		leader_log_write(&writer->log, &writer->next, WRITER_TAG | writer->n_stores, out);
 }
@@ -303,7 +302,7 @@ static void store_next(struct ledger_writer *writer, enum writer_state state, st
 static bool has_old_evidence(const struct job *job, struct instant now)
 {
 	return job->command.op == COMMAND_RECLAIM && job->command.reclaim.node_gone &&
-	       !GUARD(evidence_is_fresh, instant_diff_ms(now, job->since) <= WRITER_RETRY_MS);
+	       RULE(evidence_is_fresh, instant_diff_ms(now, job->since) > WRITER_RETRY_MS);
 }
 
 /* Computes the round's result in writer->next, and leaves the ledger as it was. Returns false if
@@ -360,9 +359,9 @@ static void start_round(struct ledger_writer *writer, struct out *out)
 	struct jobs swapped = writer->round;
 
 	assert(writer->state == WRITER_IDLE && writer->round.n == 0);
-	if (!GUARD(held_leader_waits, !writer->held) || writer->suspended)
+	if (RULE(held_leader_waits, writer->held) || writer->suspended)
 		return;
-	if (!GUARD(crowd_is_gathered, has_gathered(writer, out->now)))
+	if (RULE(crowd_is_gathered, !has_gathered(writer, out->now)))
 		return;
 	writer->n_expected = 0;
 	if (writer->waiting.n == 0 && !has_cooled(writer, out->now))
@@ -533,7 +532,7 @@ bool ledger_writer_stored(struct ledger_writer *writer, uint64_t tag, int error,
 		leader_log_erased(&writer->log, error, text, out);
 		return true;
 	}
-	if (!GUARD(stored_in_this_term, tag == (WRITER_TAG | writer->n_stores)) ||
+	if (RULE(stored_in_this_term, tag != (WRITER_TAG | writer->n_stores)) ||
 	    writer->state == WRITER_DEAD)
 		return true;
 	assert(writer->state == WRITER_STORING || writer->state == WRITER_BEGINNING);
@@ -593,20 +592,20 @@ bool ledger_writer_start(struct ledger_writer *writer, const struct uid *uid, bo
 	const struct ledger *value = ledger_writer_value(writer);
 
 	writer->uid = *uid;
-	if (!GUARD(start_not_lost, !log_lost))
+	if (RULE(start_not_lost, log_lost))
 		return distrust_log(writer, out, "leader.log is lost");
-	if (!GUARD(start_consistent, !writer->log.contradictory))
+	if (RULE(start_consistent, writer->log.contradictory))
 		return distrust_log(writer, out, "leader.log contradicts itself");
 	if (writer->log.last_write == 0)
 		return false;
-	if (!GUARD(start_complete, value->version > 0))
+	if (RULE(start_complete, value->version == 0))
 		return distrust_log(writer, out, "leader.log holds no complete ledger");
-	if (!value->config.ended && !GUARD(start_own_log, ledger_is_leader(value, uid)))
+	if (!value->config.ended && RULE(start_own_log, !ledger_is_leader(value, uid)))
 		return distrust_log(writer, out, "leader.log belongs to another node");
-	if (!GUARD(start_block_len, value->config.block_len == BLOCK_LEN))
+	if (RULE(start_block_len, value->config.block_len != BLOCK_LEN))
 		return distrust_log(writer, out, "leader.log has blocks of another size");
 	writer->term_key = sign_key_from_seed(writer->log.term_seed);
-	if (!GUARD(start_term_key, sign_pk_eq(&writer->term_key.pk, &value->config.term_pk)))
+	if (RULE(start_term_key, !sign_pk_eq(&writer->term_key.pk, &value->config.term_pk)))
 		return distrust_log(writer, out, "leader.log lacks the key of its term");
 	ledger_sign(writer->log.value, &writer->term_key);
 	if (value->config.ended || value->config.shared)

@@ -82,10 +82,10 @@ static struct conn *next_to_ask(const struct anti_entropy *engine, struct instan
 		const struct exchange *exchange = exchange_with(engine, conn);
 
 		if (exchange->awaits_page) {
-			if (!MUTANT(slices_from_all_at_once))
-				patience = instant_max(patience,
-						       instant_add_ms(exchange->asked_at,
-								      ANTI_ENTROPY_PATIENCE_MS));
+			STEP(slices_from_one_at_a_time,
+			     patience = instant_max(patience,
+						    instant_add_ms(exchange->asked_at,
+								   ANTI_ENTROPY_PATIENCE_MS)));
 		} else if (exchange->wants_page && may_ask(ctx, conn) &&
 			   instant_after(at, exchange->ask_at)) {
 			next = conn;

@@ -50,7 +50,7 @@ static void update_state(struct member_ctx *ctx)
 void duplicate_id_start(struct member_ctx *ctx, bool continues)
 {
 	ctx->duplicate_id = (struct duplicate_id){
-		.asking = !GUARD(boot_asks_first, continues),
+		.asking = RULE(boot_asks_first, !continues),
 		.asking_since = ctx->out->now,
 	};
 	ctx->node->id_state = ctx->duplicate_id.asking ? ID_TENTATIVE : ID_OURS;
@@ -92,7 +92,7 @@ static bool has_asked_enough(const struct member_ctx *ctx)
 		return true;
 	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (conn->state == CONN_UP &&
-		    !GUARD(boot_awaits_ledger, conn->has_version <= ctx->view->version))
+		    RULE(boot_awaits_ledger, conn->has_version > ctx->view->version))
 			return false;
 		if (conn->state < CONN_UP && asked_ms < ASK_DIALS_MS)
 			return false;
@@ -154,7 +154,7 @@ static void run_contest(struct member_ctx *ctx)
 	 * assigning the same addresses. */
 	if (suspicions_challenge(ctx, &ctx->settings->uid) == 0 ||
 	    (id->contest == ID_DUPLICATE &&
-	     !GUARD(duplicate_is_linked, conns_count_all(&ctx->conns, CONN_UP) > 0)))
+	     RULE(duplicate_is_linked, conns_count_all(&ctx->conns, CONN_UP) == 0)))
 		id->challenge_at = ctx->out->now;
 	if (instant_reached(ctx->out->now, contest_ends_at(id)))
 		id->contest = ID_OURS;

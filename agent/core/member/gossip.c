@@ -418,7 +418,7 @@ struct instant gossip_deadline(const struct member_ctx *ctx)
 
 bool gossip_feeds_pending(const struct member_ctx *ctx, const struct conn *conn)
 {
-	if (!GUARD(no_ledger_for_stranger, conn->standing != STANDING_STRANGER))
+	if (RULE(no_ledger_for_stranger, conn->standing == STANDING_STRANGER))
 		return false;
 	if (conn->feed.offer)
 		return ctx->view->version > 0;

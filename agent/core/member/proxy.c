@@ -146,7 +146,7 @@ void proxy_pass(struct member_ctx *ctx, struct conn *from, const struct stream *
 	if (instant_is_never(to->blocked_since))
 		to->n_passed = 0;
 	to->n_passed += sizeof(*stream) + stream->data.len;
-	if (!GUARD(proxy_queue_limit, to->n_passed <= QUEUED_MAX))
+	if (RULE(proxy_queue_limit, to->n_passed > QUEUED_MAX))
 		return;
 	to->commanded_at = ctx->out->now;
 	passed = &conn_send_new(to, MESSAGE_STREAM, ctx->out)->stream;

@@ -322,7 +322,7 @@ static bool lacks_policy_data(const struct pod_ctx *ctx, const struct request *r
 	struct answer why;
 
 	return !ctx->hooks->admits(ctx->top, true, &why) ||
-	       (patient && !MUTANT(no_wait_for_labels) &&
+	       (RULE(wait_for_labels, patient) &&
 		ctx->hooks->labels_may_come(ctx->top, &request->pod));
 }
 

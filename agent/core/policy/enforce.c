@@ -44,7 +44,7 @@ static bool awaits_first_slices(const struct policy_ctx *ctx)
 
 bool enforce_admits(const struct policy_ctx *ctx, bool at_once, struct answer *ret_why)
 {
-	if (at_once && awaits_first_slices(ctx) && !MUTANT(first_policy_admits)) {
+	if (at_once && RULE(first_policy_refuses, awaits_first_slices(ctx))) {
 		answer_set(ret_why, ANSWER_TRY_LATER, "retry in a few seconds",
 			   "the network policies are waiting for the pod list of %s",
 			   slices_missing(ctx));
@@ -196,7 +196,7 @@ void enforce_start(struct policy_ctx *ctx)
 {
 	ctx->enforcing.slices_until = instant_never();
 	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
-		ctx->ipam->pods.items[i]->kept = !ctx->settings->policy_off && !MUTANT(no_hold);
+		ctx->ipam->pods.items[i]->kept = RULE(kept_at_start, !ctx->settings->policy_off);
 }
 
 /* ---- giving kept pods their new rules once all inputs are known */
@@ -267,7 +267,7 @@ static void look_at_kept(struct policy_ctx *ctx)
 	if (!may_release(ctx))
 		return;
 	node = has_policies(ctx) && !enforcing->slices_over ? slices_unknown(ctx) : NULL;
-	if (node && slices_missing(ctx) && !late && !MUTANT(no_wait_for_slices))
+	if (node && RULE(wait_for_slices, slices_missing(ctx) && !late))
 		return;
 	if (node)
 		out_log(ctx->out, TRACE_WARN,
@@ -310,8 +310,8 @@ static void follow_first_policy(struct policy_ctx *ctx)
 	struct enforcing *enforcing = &ctx->enforcing;
 
 	enforcing->had_work = enforce_has_work(ctx);
-	if (enforcing->had_work && !has_begun(ctx) && slices_missing(ctx) &&
-	    !MUTANT(first_policy_at_once)) {
+	if (enforcing->had_work && !has_begun(ctx) &&
+	    RULE(first_policy_waits, slices_missing(ctx))) {
 		enforcing->slices_until = instant_never();
 		enforcing->slices_over = false;
 		for (size_t i = 0; i < ctx->ipam->pods.n; i++)

@@ -134,7 +134,7 @@ void slice_resolve(struct policies *policies, struct slice *slice)
 		const struct held_identity *identity =
 			identity_hold_id(policies, &pod->entry.identity);
 
-		if (!identity || !GUARD(slice_weight, slice_size_add(&scale, identity))) {
+		if (!identity || RULE(slice_weight, !slice_size_add(&scale, identity))) {
 			identity_release(policies, identity);
 			continue;
 		}
@@ -161,11 +161,11 @@ static void find_stand_ins(struct policies *policies, struct slice *slice, const
 		struct slice_pod *pod = &slice->pods[place_of(slice->head.used, offset)];
 		const struct slice_pod *before = slice_pod_at(old, offset);
 
-		if (!before || !before->identity || MUTANT(slice_no_stand_in))
+		if (!before || !before->identity)
 			continue;
-		if (!GUARD(stand_in_same_pod, strcmp(before->entry.name, pod->entry.name) == 0))
+		if (RULE(stand_in_same_pod, strcmp(before->entry.name, pod->entry.name) != 0))
 			continue;
-		if (slice_size_add(&scale, before->identity))
+		if (RULE(slice_has_stand_in, slice_size_add(&scale, before->identity)))
 			pod->identity = identity_hold_id(policies, &before->identity->id);
 	}
 }

@@ -79,8 +79,8 @@ const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct 
 	const struct peer_row *row = ledger_member(ctx->view, &head->owner);
 	const struct peer_row *owner = slices_owner(ctx, head->block);
 
-	if (!row || !owner || !GUARD(slice_own_block, row == owner) ||
-	    !GUARD(slice_same_grant, ctx->view->blocks[head->block].changed == head->granted))
+	if (!row || !owner || RULE(slice_own_block, row != owner) ||
+	    RULE(slice_same_grant, ctx->view->blocks[head->block].changed != head->granted))
 		return NULL;
 	return row;
 }
@@ -193,7 +193,7 @@ static void add_to_sums(struct slices *slices, uint32_t block, uint64_t amount)
  * otherwise use a leftover entry to reach one of our pods despite its policies. */
 static void purge_gone(struct policy_ctx *ctx, const struct slice *old, const struct slice *now)
 {
-	if (!is_remote(ctx, old) || !GUARD(purge_if_isolated, acl_isolates(ctx->policies)))
+	if (!is_remote(ctx, old) || RULE(purge_if_isolated, !acl_isolates(ctx->policies)))
 		return;
 	FOR_EACH_OFFSET (offset, old->head.used) {
 		const struct slice_pod *pod = slice_pod_at(now, offset);
@@ -333,7 +333,7 @@ static const char *find_missing(const struct policy_ctx *ctx, int64_t excused_af
 {
 	const struct bitmap *missing = &ctx->slices->missing;
 
-	if (!GUARD(missing_without_view, ctx->view->version > 0))
+	if (RULE(missing_without_view, ctx->view->version == 0))
 		return "the other nodes";
 	for (size_t block = 0; (block = bitmap_next(missing, block)) != BITMAP_NONE; block++) {
 		const struct peer_row *owner = slices_owner(ctx, block);

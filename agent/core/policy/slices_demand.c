@@ -55,7 +55,7 @@ static void extend_lease(struct policy_ctx *ctx, int64_t ms)
 	struct slices *slices = ctx->slices;
 	int64_t gain_ms = ms - lease_left_ms(ctx);
 
-	if (gain_ms <= 0 || !GUARD(lease_ends, ms > SLICES_LEASE_STEP_MS))
+	if (gain_ms <= 0 || RULE(lease_ends, ms <= SLICES_LEASE_STEP_MS))
 		return;
 	slices->lease_until = instant_add_ms(ctx->out->now, ms);
 	if (gain_ms > SLICES_LEASE_STEP_MS)

@@ -38,7 +38,7 @@ static void pod_changed(struct policy_ctx *ctx, uint32_t ip, bool ended)
  * blocks. */
 static void begin_signing(struct policy_ctx *ctx)
 {
-	if (ctx->slices->no_pods_yet && !MUTANT(record_hides_pods))
+	if (RULE(record_shows_pods, ctx->slices->no_pods_yet))
 		gossip_self_changed(ctx->member);
 	ctx->slices->no_pods_yet = false;
 }

@@ -43,7 +43,7 @@ static struct slice *receive_newer(struct policy_ctx *ctx, struct conn *conn,
 	struct slice_draft draft;
 
 	if (slices_speaks_for(ctx, signer)) {
-		if (verify_head(ctx, conn, signer, head) && !MUTANT(slice_not_outbid))
+		if (RULE(slice_is_outbid, verify_head(ctx, conn, signer, head)))
 			slices_refute(ctx, conn, head);
 		return NULL;
 	}
@@ -87,7 +87,7 @@ static bool receive_slice(struct policy_ctx *ctx, struct conn *conn,
 				       slices_bucket(head->block));
 		return false;
 	}
-	if (order < 0 && !(batch->page && is_abandoned(ctx, old)) && !MUTANT(slice_replayed)) {
+	if (RULE(slice_not_replayed, order < 0 && !(batch->page && is_abandoned(ctx, old)))) {
 		if (old && !bitmap_test(&ctx->slices->held, head->block))
 			slices_mark(ctx, conn, old);
 		return false;

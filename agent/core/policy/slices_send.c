@@ -73,7 +73,7 @@ void slices_mark(struct policy_ctx *ctx, struct conn *conn, const struct slice *
 {
 	bitmap_set(&conn->dirty_slices, slice->head.block);
 	conn_touch(conn, ctx->out->now);
-	if (slice->fresh && !MUTANT(slice_waits_for_tick))
+	if (RULE(slice_sent_at_once, slice->fresh))
 		conn->flush_at = instant_min(conn->flush_at, ctx->out->now);
 }
 
@@ -116,7 +116,7 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 	bitmap_clear(&slices->held, block);
 	if (!slice || slice->lacking)
 		return;
-	if (slice->bulk && !MUTANT(slices_bulk_flooded)) {
+	if (RULE(slices_bulk_not_flooded, slice->bulk)) {
 		slices->got_bulk = true;
 		return;
 	}
@@ -127,7 +127,7 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 	ratelimit = &slices->ratelimits[first];
 	due = ratelimit_next(ratelimit, rate_every_ms(SLICES_PACE_MS, SLICES_BURST));
 	if (!uid_eq(&slice->head.owner, &ctx->settings->uid) &&
-	    !GUARD(slices_paced, instant_reached(ctx->out->now, due))) {
+	    RULE(slices_paced, !instant_reached(ctx->out->now, due))) {
 		bitmap_set(&slices->held, block);
 		slices->release_at = instant_min(slices->release_at, due);
 		return;
@@ -167,7 +167,7 @@ void slices_replace(struct policy_ctx *ctx, struct slice *slice)
 {
 	const struct slice *old = slices_at(ctx, slice->head.block);
 
-	if (old && !has_left(ctx, old) && !MUTANT(slice_forgets_news)) {
+	if (old && RULE(slice_keeps_news, !has_left(ctx, old))) {
 		slice->fresh |= old->fresh & slice->head.used;
 		slice->novel |= old->novel & slice->head.used;
 	}

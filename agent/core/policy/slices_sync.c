@@ -36,8 +36,8 @@ void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct pi
 	bool differ = ping->slices_digest != ctx->slices->digest;
 
 	anti_entropy_ping(&ctx->slices->engine, conn, ping, differ);
-	if (differ && conn->slices.theirs.lazy && gossip_tick_ms(ctx->member) == CONN_FLUSH_MS &&
-	    !MUTANT(tree_repaired_late))
+	if (differ && conn->slices.theirs.lazy &&
+	    RULE(tree_repaired_early, gossip_tick_ms(ctx->member) == CONN_FLUSH_MS))
 		conn->exchanges[TABLE_SLICES].digest_due = true;
 }
 
@@ -194,9 +194,9 @@ static void send_page(void *owner, struct conn *conn, const void *asked)
 	page = slice_frame_send(ctx, conn, &frame);
 	page->page = true;
 	page->n_done = n_done;
-	if (!MUTANT(slices_served_unpaced))
-		ctx->slices->engine.serve_at =
-			instant_add_ms(ctx->out->now, (int64_t)frame.bytes / SERVE_BYTES_PER_MS);
+	STEP(slices_served_paced,
+	     ctx->slices->engine.serve_at =
+		     instant_add_ms(ctx->out->now, (int64_t)frame.bytes / SERVE_BYTES_PER_MS));
 }
 
 /* ---- setup, and work after each event */

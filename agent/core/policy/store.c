@@ -40,7 +40,7 @@ void policy_store_start(struct policy_ctx *ctx, const struct start *start)
 	 * empty set as complete. It can then start pods without waiting for the ledger. */
 	if (!ctx->settings->k8s && !may_have_had_policies)
 		store->complete = true;
-	if (store->log.stale && !MUTANT(stale_log_counts))
+	if (RULE(stale_log_is_incomplete, store->log.stale))
 		store->complete = false;
 }
 
@@ -305,7 +305,7 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 	if (news->list == list->arriving) {
 		for (size_t i = 0; i < news->n; i++)
 			(void)acl_put(list->aside, &news->objects[i]);
-		if (news->last || MUTANT(half_a_list_acts))
+		if (GUARD(list_is_whole, news->last))
 			complete_list(ctx, news->type);
 	} else if (news->list == list->whole) {
 		change_list(ctx, news);
@@ -381,7 +381,7 @@ void policy_store_follow(struct policy_ctx *ctx)
 	const struct ledger_config *config = &ctx->view->config;
 
 	if (ctx->settings->k8s || config->changed == ctx->store.followed ||
-	    !GUARD(policies_stay, config->policies_in >= ctx->node->floor.policies_in))
+	    RULE(policies_stay, config->policies_in < ctx->node->floor.policies_in))
 		return;
 	ctx->store.followed = config->changed;
 	install_packed(ctx, config->policies);

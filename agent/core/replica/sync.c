@@ -253,8 +253,7 @@ static bool receive_feed(struct replica_ctx *ctx, struct conn *conn, const struc
 		conn->feed.ask_at = instant_never();
 		break;
 	case RECEIVER_APPLIED:
-		if (!MUTANT(leader_outlives_term))
-			ledger_writer_stop(ctx->node->writer, ctx->out);
+		STEP(leader_ends_with_term, ledger_writer_stop(ctx->node->writer, ctx->out));
 		return true;
 	case RECEIVER_OLD:
 		if (!feed->complete)
@@ -351,7 +350,7 @@ static bool check_config(struct replica_ctx *ctx, struct conn *conn,
 		ban_forger(ctx, conn);
 	if (conn->state != CONN_UP)
 		return false;
-	if (!GUARD(one_key_a_transfer, same_key))
+	if (RULE(one_key_a_transfer, !same_key))
 		end_turn(ctx, conn);
 	return true;
 }

@@ -120,7 +120,7 @@ static struct conn_term judge_term(const struct replica_ctx *ctx,
 
 bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledger_config *config)
 {
-	if (!GUARD(one_term_a_key, key_fits_term(ctx, config)))
+	if (RULE(one_term_a_key, !key_fits_term(ctx, config)))
 		return false;
 	if (config->term != conn->term.number || !sign_pk_eq(&conn->feed.shows, &config->term_pk))
 		conn->term = judge_term(ctx, config);

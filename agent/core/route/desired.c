@@ -194,7 +194,7 @@ bool route_is_sound(const struct route_ctx *ctx)
 
 static bool isolates(const struct route_ctx *ctx, uint32_t ip)
 {
-	return !ipam_may_own(ctx->ipam, ip) && !MUTANT(no_isolation);
+	return RULE(lost_block_isolated, !ipam_may_own(ctx->ipam, ip));
 }
 
 static bool isolates_any(const struct route_ctx *ctx)

@@ -331,8 +331,8 @@ static void find_losses(struct route_ctx *ctx, struct peer *peer, struct sent_pr
 		 * out of order. Being overtaken therefore does not prove that this probe is lost.
 		 * We wait for the answer to a probe that was sent after the overtaking. */
 		sent->overtaken_at = instant_min(sent->overtaken_at, ctx->out->now);
-		if (!GUARD(loss_needs_new_round_trip,
-			   instant_after(answered.at, sent->overtaken_at)) ||
+		if (RULE(loss_needs_new_round_trip,
+			 !instant_after(answered.at, sent->overtaken_at)) ||
 		    age_ms < REORDER_MS + 2 * (rtt_ms > own_ms ? rtt_ms : own_ms))
 			continue;
 		/* The peer reports that the probe arrived, so only its answer was lost. Answers on

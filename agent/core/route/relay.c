@@ -261,8 +261,8 @@ void relay_received(struct route_ctx *ctx, const struct path_ends *from,
 		relay_carry_pass_on(ctx, from, &ends, message);
 		return;
 	}
-	if (!GUARD(relay_is_agreed, message.proof == proof_of(channel_to(ctx, &ends)->receive_key,
-							      from->peer_ip, message)) ||
+	if (RULE(relay_is_agreed, message.proof != proof_of(channel_to(ctx, &ends)->receive_key,
+							    from->peer_ip, message)) ||
 	    !relay_fits(ctx, &far->uid, relay))
 		return;
 	peer = peers_wake(ctx, &far->uid, 0);

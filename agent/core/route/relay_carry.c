@@ -139,7 +139,7 @@ static bool describe_direction(const struct route_ctx *ctx, uint16_t from, uint1
 			    *target = path_ends_member_of(ctx, to);
 
 	if (!sender || !target || is_own_block(ctx, from) || is_own_block(ctx, to) ||
-	    !GUARD(relay_has_one_hop, !peer_is_relayed(peers_find(&ctx->peers, &target->uid))))
+	    RULE(relay_has_one_hop, peer_is_relayed(peers_find(&ctx->peers, &target->uid))))
 		return false;
 	*ret = (struct want_carried){ .from_ip = path_ends_address_of(ctx, from),
 				      .to_ip = path_ends_address_of(ctx, to),

@@ -253,7 +253,7 @@ void wg_received(struct route_ctx *ctx, const struct path_ends *ends,
 	struct wg_pair *pair = wg_find_pair(&ctx->wg, &ends->member->uid);
 	struct datagram_transport message = datagram->transport;
 
-	if (!GUARD(wg_came_by, via_of(message.asked) == datagram->via))
+	if (RULE(wg_came_by, via_of(message.asked) != datagram->via))
 		return;
 	if (datagram->type == DATAGRAM_TRANSPORT_ANSWER) {
 		if (pair && !pair->stale && message.token == pair->token &&

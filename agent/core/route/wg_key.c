@@ -127,7 +127,7 @@ void wg_key_start(struct route_ctx *ctx, bool in_use)
 	/* The agent has restarted while WireGuard carries traffic. Publish the key in our very
 	 * first member record: peers that saw a record without it would remove us from their
 	 * WireGuard devices, and interrupt that traffic. */
-	wg->shown = !MUTANT(wg_restart_hides_keys);
+	wg->shown = RULE(wg_restart_shows_keys, true);
 	wg->device.wanted = true;
 	wg->device.until = instant_never();
 	wg->device.linger_ms = LINGER_MIN_MS;

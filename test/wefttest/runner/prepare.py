@@ -3,13 +3,13 @@
 
 import os
 import pathlib
-import re
 import subprocess
 import sys
 
 import pytest
 
 from weftbuild import building
+from wefttest import guards
 from wefttest.context import SOURCE, release_build
 from wefttest.runner import selection, suites
 
@@ -49,7 +49,7 @@ def discovered_sources():
     """meson finds these files by itself, but must be told when the list has changed."""
     tests = [*suites.TESTS.glob("unit/**/*.c"), *suites.TESTS.glob("fuzz/*.c")]
     with_mutants = [path for path in pathlib.Path(SOURCE).glob("agent/core/**/*.c")
-                    if re.search(rb"(GUARD|MUTANT)\(", path.read_bytes())]
+                    if guards.NAME.search(path.read_text())]
     return " ".join(sorted(str(path.relative_to(SOURCE)) for path in tests + with_mutants))
 
 

@@ -131,7 +131,7 @@ static void add_cautions(struct arena *arena, const struct migrate_facts *facts,
 			"docs/migrate/weave.md shows how to keep them",
 			policies == 1 ? "is" : "are", policies,
 			policies == 1 ? "policy" : "policies");
-	if (facts->here.weave_encrypts && rule < ENCRYPT_UNTRUSTED)
+	if (facts->here.weave_encrypts && rule != ENCRYPT_ALL)
 		plan->cautions[plan->n_cautions++] =
 			"Weave Net encrypts pods' traffic between nodes. To keep that, first set "
 			"WEFT_ENCRYPT=all on all nodes: see docs/guides/encryption.md";

@@ -69,9 +69,8 @@ static void add_encryption(struct table *table, const Weft__Local__Peer *peer)
 {
 	print_table_cell(table, "PAIR", "%s",
 			 peer->encryption ? pair_state_name(peer->encryption) : "-")
-		->colour =
-		colour_of(peer->encryption == PAIR_IS_CUT || peer->encryption == PAIR_IS_EXPOSED,
-			  peer->encryption == PAIR_IS_FALLBACK);
+		->colour = colour_of(
+		peer->encryption == PAIR_IS_CUT || peer->encryption == PAIR_IS_EXPOSED, false);
 	if (*peer->encryption_why)
 		print_table_note(table, "%s", peer->encryption_why);
 }
@@ -167,8 +166,6 @@ const struct verb verb_peers = {
 		"  encrypted  It is encrypted with WireGuard.\n"
 		"  changing   Encryption is being turned on or off.\n"
 		"  plain      It is unencrypted, and no setting asks for encryption.\n"
-		"  fallback   It is unencrypted because WireGuard does not work between the two\n"
-		"             nodes, which the rule 'prefer' allows.\n"
 		"  exposed    It is still unencrypted, although encryption is required.\n"
 		"  cut        It is blocked, because encryption is required but does not work.\n\n"
 		"Options:\n"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* `weftctl set`, which shows and changes the settings in the ledger. */
-#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -49,41 +49,73 @@ static void send_setting(const struct call *call, Weft__Local__Set set, uint32_t
 	client_ask(call, REQUEST(SET, .set = &set), CLIENT_CHANGE_MS);
 }
 
-static const Weft__Local__Encryption *fetch_encryption(const struct call *call)
+static const Weft__Local__Status *fetch_status(const struct call *call)
 {
 	const Weft__Local__Status *status;
 
 	client_free_answers(call);
 	status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
 	if (!status || !status->encryption)
-		die(call, EXIT_FAILED, "weftd does not answer; run 'weftctl status'");
-	return status->encryption;
+		die(call, EXIT_FAILED,
+		    "weftd does not answer; when it does, check the rule with 'weftctl set'");
+	return status;
 }
 
-/* The encryption settings 'untrusted' and 'all' immediately disconnect nodes that must encrypt but
- * cannot. 'prefer' falls back to unencrypted traffic instead, so set that first, and check that
- * encryption works with every peer. */
+static const char *why_unencrypted(struct arena *arena, const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_faults; i++)
+		if (status->faults[i]->code == FAULT_IN_CLEAR ||
+		    status->faults[i]->code == FAULT_NO_ENCRYPTION)
+			return arena_printf(arena, "%s", status->faults[i]->what);
+	return status->encryption->trouble ? "this node cannot set up WireGuard"
+					   : "a node cannot encrypt or is offline";
+}
+
+/* Waits until this node encrypts to all others. Returns NULL then, and otherwise the reason. */
+static const char *await_encryption(const struct call *call, const sigset_t *interrupts)
+{
+	/* Well within the time for which a pair keeps its unencrypted route: wg_timeout_ms(). */
+	enum { TRIAL_MS = 20000, TRIAL_MS_PER_PAIR = 10 };
+	static const struct timespec pause = { .tv_nsec = 250 * 1000 * 1000 };
+	int64_t start_ms = talk_now_ms();
+
+	while (sigtimedwait(interrupts, NULL, &pause) < 0) {
+		const Weft__Local__Status *status = fetch_status(call);
+		const Weft__Local__Encryption *now = status->encryption;
+		int64_t n_pairs = (int64_t)status_count_pairs(now, PAIR_STATES);
+
+		if (*now->key && (int64_t)status_count_pairs(now, PAIR_IS_ENCRYPTED) == n_pairs)
+			return NULL;
+		if (now->trouble || now->unable_peers ||
+		    talk_now_ms() - start_ms > TRIAL_MS + TRIAL_MS_PER_PAIR * n_pairs)
+			return why_unencrypted(call->arena, status);
+	}
+	return "the command was interrupted";
+}
+
+/* Sets the rule "all", and takes it back unless encryption works with every peer. No packet is
+ * lost either way, because a pair on a private network keeps its unencrypted route for 30 s after
+ * it is told to encrypt. Signals are held back so that Ctrl-C cannot leave the rule untested. */
 static void try_encryption(const struct call *call, Weft__Local__Set set)
 {
-	enum { POLL_MS = 250, POLLS = 120 };
-	uint32_t before = ledger_fetch(call).config->encrypt;
-	const Weft__Local__Encryption *now = fetch_encryption(call);
+	sigset_t interrupts, before;
+	const char *failure;
 
-	if (now->rule > ENCRYPT_PREFER)
-		return;
-	send_setting(call, set, ENCRYPT_PREFER);
-	for (int i = 0; i < POLLS && !now->trouble; i++) {
-		poll(NULL, 0, POLL_MS);
-		now = fetch_encryption(call);
-		if (*now->key && status_count_pairs(now, PAIR_IS_ENCRYPTED) ==
-					 status_count_pairs(now, PAIR_STATES))
-			return;
+	sigemptyset(&interrupts);
+	sigaddset(&interrupts, SIGINT);
+	sigaddset(&interrupts, SIGTERM);
+	sigaddset(&interrupts, SIGHUP);
+	sigprocmask(SIG_BLOCK, &interrupts, &before);
+	send_setting(call, set, ENCRYPT_ALL);
+	failure = await_encryption(call, &interrupts);
+	if (failure) {
+		send_setting(call, set, ENCRYPT_AUTO);
+		die(call, EXIT_FAILED,
+		    "the rule is back at 'auto', because the test of 'all' did not pass (%s); "
+		    "try again when all nodes can encrypt, or add --force",
+		    failure);
 	}
-	send_setting(call, set, before);
-	die(call, EXIT_FAILED,
-	    "the encryption rule is unchanged, because %s: set 'prefer' and read 'weftctl "
-	    "status', or add --force",
-	    now->trouble ? "this node cannot encrypt" : "a node cannot encrypt or is offline");
+	sigprocmask(SIG_SETMASK, &before, NULL);
 }
 
 static void change_setting(const struct call *call)
@@ -97,10 +129,13 @@ static void change_setting(const struct call *call)
 	if (!call->args[1])
 		return;
 	set.value = parse_value(call, &ledger_settings[set.setting], call->args[1]);
-	if (set.setting == SETTING_ENCRYPT && set.value > ENCRYPT_PREFER && !call->force)
+	if (set.setting == SETTING_ENCRYPT && set.value == ENCRYPT_ALL && !call->force &&
+	    ledger_fetch(call).config->encrypt == ENCRYPT_AUTO &&
+	    fetch_status(call)->encryption->rule == ENCRYPT_AUTO)
 		try_encryption(call, set);
-	send_setting(call, set, set.value);
-	if (set.setting == SETTING_ENCRYPT && fetch_encryption(call)->rule > set.value)
+	else
+		send_setting(call, set, set.value);
+	if (set.setting == SETTING_ENCRYPT && fetch_status(call)->encryption->rule > set.value)
 		fprintf(stderr, "note: this node keeps the stricter rule of its WEFT_ENCRYPT\n");
 }
 
@@ -134,9 +169,8 @@ const struct verb verb_set = {
 	.summary = "show or change cluster-wide settings",
 	.help = "Without arguments, lists the cluster-wide settings. With NAME and VALUE, changes\n"
 		"one of them. All nodes apply the change without a restart. The settings are:\n\n"
-		"  encrypt        The minimum encryption rule for all nodes: auto, prefer,\n"
-		"                 untrusted or all, as for WEFT_ENCRYPT. Only this command can\n"
-		"                 lower the cluster's rule.\n"
+		"  encrypt        The minimum encryption rule for all nodes: auto or all, as for\n"
+		"                 WEFT_ENCRYPT. Only this command can lower the cluster's rule.\n"
 		"  flows          Whether to record connections for 'weftctl flows': on or off.\n"
 		"                 Turning it off deletes what has been recorded.\n"
 		"  max-blocks     How many blocks of 64 addresses one node may own, from 1 to 64.\n"
@@ -146,8 +180,9 @@ const struct verb verb_set = {
 		"  reclaim-after  With etcd, remove a node once it has been down for this long,\n"
 		"                 such as 30m, 12h or 7d; or off. A node that is running but\n"
 		"                 unreachable for that long also loses its pods' addresses.\n\n"
-		"Before it sets encrypt to 'untrusted' or 'all', the command checks that this\n"
-		"node can encrypt its traffic with every other node.\n\n"
+		"After it sets encrypt to 'all', the command checks that this node can encrypt\n"
+		"its traffic with every other node. If not, it restores 'auto' before any\n"
+		"traffic is blocked.\n\n"
 		"Options:\n"
 		"  --force  Skip that check, even though nodes that cannot encrypt may be cut\n"
 		"           off.\n",

@@ -390,11 +390,6 @@ static void encryption_print(struct arena *arena, const Weft__Local__Status *sta
 	encryption_print_summary(arena, status);
 	if (!encryption_is_on(encryption))
 		return;
-	for (size_t i = 0; verbose && i < encryption->n_encrypted_by; i++)
-		if (encryption->encrypted_by[i]->value)
-			print_paragraph("", "%ju by '%s'",
-					(uintmax_t)encryption->encrypted_by[i]->value,
-					encryption->encrypted_by[i]->name);
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
 		uintmax_t n = status_count_pairs(encryption, i);
 

@@ -282,7 +282,7 @@ static int set_encrypt(struct options *o, const char *text, struct err *err)
 			o->config.encrypt = rule;
 			return 0;
 		}
-	return text_refuse(err, "'auto', 'prefer', 'untrusted' or 'all'", text);
+	return text_refuse(err, "'auto' or 'all'", text);
 }
 
 static int add_network(struct networks *list, const char *text, struct err *err)
@@ -362,10 +362,6 @@ static int check_encrypt(struct options *o, struct err *err)
 		return err_refuse(err, EINVAL,
 				  "--encrypt and --data-plane=off: there are no packets to "
 				  "encrypt; remove one of the two");
-	if (o->config.encrypt == ENCRYPT_UNTRUSTED && o->config.trusted.n == 0)
-		return err_refuse(err, EINVAL,
-				  "--encrypt=untrusted without a trusted network: add "
-				  "--trusted-network PREFIX, or use --encrypt=all");
 	return check_ports(o, err);
 }
 
@@ -389,14 +385,11 @@ static const struct flag all_flags[] = {
 	{ "encrypt", "RULE", set_encrypt,
 	  "Which pod traffic between nodes to encrypt with" NEXT_LINE
 	  "WireGuard. 'auto' encrypts only if either node has a" NEXT_LINE
-	  "public address or is behind NAT. 'prefer' also" NEXT_LINE
-	  "encrypts wherever else WireGuard works. 'untrusted'" NEXT_LINE
-	  "requires encryption except within a" NEXT_LINE
-	  "--trusted-network, and 'all' requires it" NEXT_LINE "everywhere.",
+	  "public address or is behind NAT. 'all' encrypts" NEXT_LINE "between all nodes.",
 	  .by_default = "auto" },
 	{ "trusted-network", "PREFIX", add_trusted,
-	  "A network within which nodes need not encrypt their" NEXT_LINE
-	  "traffic. Separate several with commas." },
+	  "A network of public addresses that the encryption" NEXT_LINE
+	  "rule 'auto' treats as private. Separate several with" NEXT_LINE "commas." },
 	{ "range", "PREFIX", set_range,
 	  "The IPv4 range for all pod addresses, from a /12 to" NEXT_LINE
 	  "a /24. 'auto' uses kube-proxy's clusterCIDR if" NEXT_LINE

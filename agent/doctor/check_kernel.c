@@ -493,8 +493,7 @@ const char *check_neighbours(struct doctor_ctx *ctx)
  * check_status() covers faults between pairs of nodes. */
 const char *check_encryption(struct doctor_ctx *ctx)
 {
-	static const char effect[] = "traffic that must be encrypted is blocked; with 'prefer', "
-				     "it is sent unencrypted";
+	static const char effect[] = "traffic that must be encrypted is blocked";
 	const Weft__Local__Encryption *encryption = ctx->status ? ctx->status->encryption : NULL;
 
 	if (!doctor_encrypts(ctx))

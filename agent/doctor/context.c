@@ -104,6 +104,9 @@ bool doctor_encrypts(const struct doctor_ctx *ctx)
 	for (size_t i = 0; encryption && i < encryption->n_pairs; i++)
 		if (encryption->pairs[i]->value && encryption->pairs[i]->code != PAIR_IS_PLAIN)
 			return true;
+	for (size_t i = 0; i < ctx->n_nodes; i++)
+		if (ctx->nodes[i].pair == PAIR_IS_ENCRYPTED)
+			return true;
 	return (encryption ? encryption->rule : ctx->options.config.encrypt) != ENCRYPT_AUTO;
 }
 

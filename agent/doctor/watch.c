@@ -237,9 +237,9 @@ void watch_run(struct watch *watch, struct instant now)
 	watch->now = now;
 	snprintf(ctx.options.state, sizeof(ctx.options.state), "%s", watch->state_dir);
 	ctx.options.config.v6_prefix = watch->view.prefix6;
-	/* With ENCRYPT_ALL, the firewall check would skip the VXLAN port, and with ENCRYPT_AUTO the
-	 * WireGuard port. ENCRYPT_PREFER makes it test whichever port each peer really uses. */
-	ctx.options.config.encrypt = ENCRYPT_PREFER;
+	/* Test whichever port each peer really uses. With ENCRYPT_ALL, the firewall check would
+	 * skip the VXLAN port. */
+	ctx.options.config.encrypt = ENCRYPT_AUTO;
 	list_peers(&ctx);
 	if (netlink_open(&ctx.route, NETLINK_ROUTE, &err) == 0 && any_path_fails(watch))
 		rtnl_list_links(&ctx.route, &ctx.links, &err);

@@ -12,7 +12,7 @@ imagePullSecrets: []
 # cluster has no pod range. You cannot move to a different range after the first installation.
 range: ""
 # When to encrypt pod traffic. By default, two nodes encrypt only if one of them has a public
-# address or is behind NAT. The other choices are all, untrusted and prefer. Read
+# address or is behind NAT. Set this to all to encrypt between all nodes. Read
 # docs/guides/encryption.md first, because a node that must encrypt but lacks WireGuard is cut off.
 # To return to the default, clear this value and then run `weftctl set encrypt auto`.
 encryption: ""

@@ -155,20 +155,17 @@ CODE_NAMES(query_path_state_name, QUERY_PATH_STATE_LIST)
  * is behind NAT behaves as with ENCRYPT_ALL. */
 #define ENCRYPT_RULE_LIST(X) \
 	X(ENCRYPT_AUTO, "auto") \
-	X(ENCRYPT_PREFER, "prefer") \
-	X(ENCRYPT_UNTRUSTED, "untrusted") \
 	X(ENCRYPT_ALL, "all")
 enum encrypt_rule { ENCRYPT_RULE_LIST(CODE_ENUM) };
 CODE_NAMES(encrypt_rule_name, ENCRYPT_RULE_LIST)
 
-/* The state of encryption between two nodes. FALLBACK means that their traffic is unencrypted
- * although they prefer encryption, and EXPOSED that it is unencrypted although they require it. */
+/* The state of encryption between two nodes. EXPOSED means that their traffic is still unencrypted
+ * although they require encryption. */
 #define PAIR_STATE_LIST(X) \
 	X(PAIR_IS_NONE, "") \
 	X(PAIR_IS_PLAIN, "plain") \
 	X(PAIR_IS_ENCRYPTED, "encrypted") \
 	X(PAIR_IS_CHANGING, "changing") \
-	X(PAIR_IS_FALLBACK, "fallback") \
 	X(PAIR_IS_EXPOSED, "exposed") \
 	X(PAIR_IS_CUT, "cut")
 enum pair_state { PAIR_STATE_LIST(CODE_ENUM) PAIR_STATES };

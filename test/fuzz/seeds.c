@@ -117,7 +117,7 @@ static void member_with_keys(struct arena *arena)
 	uint8_t body[SEED_MAX] = { 0 };
 	struct bytes packed;
 
-	update.body.wg = (struct member_wg){ ENCRYPT_UNTRUSTED, 24, .key.port = 6786 };
+	update.body.wg = (struct member_wg){ ENCRYPT_ALL, .key.port = 6786 };
 	update.raw = member_codec.encode(&update.body, arena);
 	packed = peer_encode(&message, arena);
 	while (all_types[body[0]] != MESSAGE_DELTA)

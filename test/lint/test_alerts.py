@@ -100,7 +100,7 @@ STORIES = [
     ("a node cannot encrypt", on([1], from_5(says("no-encryption n1"))), 10.5,
      ["Fault no-encryption n1"]),
     ("encryption is rolled out", on(NODES, during(5, 8, says("no-encryption n1"))), 0, []),
-    ("prefer gives up", on([1, 2], from_5(warns("encryption"))), 15, ["Warning encryption"]),
+    ("a switch hangs", on([1, 2], from_5(warns("encryption"))), 15, ["Warning encryption"]),
     ("the API server restarts", on(NODES, during(5, 9, warns("k8s-api"))), 0, []),
     ("a node is away, and returns",
      on([2], during(5, 20, AWAY), during(21, 99, {DOWN: 0}, MISSES)), 10.5, ["NodeDown n2"]),

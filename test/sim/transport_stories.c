@@ -116,8 +116,6 @@ static void tell_on_off(struct world *world)
 	pass_faultless(world, MOVE_MS);
 	expect_pair(world, 1, 2, TRANSPORT_WG, 0);
 	expect_pair(world, 2, 3, TRANSPORT_TUNNEL, 0);
-	expect(world, facts_of(world, 2, 1).by_peer && !facts_of(world, 1, 2).by_peer,
-	       "the wrong node's rule is named");
 	for (uint32_t n = 2; n <= world->n_nodes; n++)
 		restart_with(world, n, ENCRYPT_ALL);
 	pass_faultless(world, 2 * MOVE_MS);
@@ -147,22 +145,41 @@ static void tell_set(struct world *world)
 		expect_no_trace(world, n);
 }
 
-static void tell_untrusted(struct world *world)
+/* What `weftctl set encrypt all` does if the test fails. n2 has no WireGuard, n3 is behind a
+ * firewall, and the agent of n4 is away, so that the restarted n1 has never seen its record. */
+static void tell_trial(struct world *world)
+{
+	enum { TRIAL_MS = 21000 };
+
+	start_lossless(world, ENCRYPT_AUTO);
+	host_of(world, 2)->no_module = host_of(world, 3)->blocked = true;
+	node_kill(world, nth(world, 4), "killed with -9");
+	for (uint32_t n = 1; n <= 3; n++)
+		node_kill(world, nth(world, n), "killed with -9");
+	for (uint32_t n = 1; n <= 3; n++)
+		start(world, n);
+	pass(world, MOVE_MS);
+	set_for_all(world, SETTING_ENCRYPT, ENCRYPT_ALL);
+	pass(world, TRIAL_MS);
+	expect(world, facts_of(world, 1, 4).blocker == BLOCKER_UNHEARD, "n4's record is known");
+	set_for_all(world, SETTING_ENCRYPT, ENCRYPT_AUTO);
+	pass(world, PATIENCE_MS);
+	expect_all(world, TRANSPORT_TUNNEL, 0);
+}
+
+static void tell_trusted(struct world *world)
 {
 	wireguard_begin(world);
-	host_of(world, 1)->trusted = (struct ip_prefix){ ip_from4(nth(world, 1)->ip), 16 };
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		host_of(world, n)->trusted = (struct ip_prefix){ ip_from4(0xc6336400), 24 };
 	start_with(world, ENCRYPT_AUTO);
-	node_move(world, nth(world, 3), 0xac1f6403);
-	pass(world, MOVE_MS);
-	world->wireguard->lossless = true;
-	restart_with(world, 1, ENCRYPT_UNTRUSTED);
-	expect_pair(world, 1, 3, TRANSPORT_WG, MOVE_MS);
-	expect_pair(world, 1, 2, TRANSPORT_TUNNEL, 0);
-	expect(world, !host_of(world, 2)->up, "a trusted peer makes a device");
-	world->wireguard->lossless = false;
-	node_move(world, nth(world, 2), 0xac1f6402);
-	expect_pair(world, 1, 2, TRANSPORT_WG, 2 * MOVE_MS);
-	expect_pair(world, 2, 3, TRANSPORT_TUNNEL, 0);
+	node_move(world, nth(world, 2), 0xc6336402);
+	node_move(world, nth(world, 3), 0xc6336503);
+	expect_pair(world, 1, 3, TRANSPORT_WG, 2 * MOVE_MS);
+	expect_pair(world, 2, 3, TRANSPORT_WG, MOVE_MS);
+	expect_pair(world, 1, 2, TRANSPORT_TUNNEL, MOVE_MS);
+	restart_with(world, 2, ENCRYPT_ALL);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 }
 
 static void tell_public(struct world *world)
@@ -191,19 +208,20 @@ static void tell_no_module(struct world *world)
 {
 	wireguard_begin(world);
 	host_of(world, 3)->no_module = true;
-	start_with(world, ENCRYPT_PREFER);
+	start_with(world, ENCRYPT_AUTO);
+	restart_with(world, 1, ENCRYPT_ALL);
 	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
-	expect_pair(world, 1, 3, TRANSPORT_TUNNEL, 0);
+	expect_pair(world, 1, 3, TRANSPORT_NONE, PATIENCE_MS);
 	expect(world, facts_of(world, 1, 3).blocker == BLOCKER_PEER_ERROR,
 	       "the peer is not blamed");
 	expect(world, facts_of(world, 3, 1).blocker == BLOCKER_OWN_ERROR,
 	       "it does not blame itself");
-	restart_with(world, 1, ENCRYPT_ALL);
-	expect_pair(world, 1, 3, TRANSPORT_NONE, 2000);
 	pass_faultless(world, 2 * MOVE_MS);
 	restart_with(world, 1, ENCRYPT_AUTO);
 	expect_pair(world, 1, 3, TRANSPORT_TUNNEL, 2000);
 	restart_with(world, 1, ENCRYPT_ALL);
+	expect_pair(world, 1, 3, TRANSPORT_NONE, PATIENCE_MS);
+	restart_with(world, 2, ENCRYPT_ALL);
 	host_of(world, 3)->no_module = false;
 	kernel_pass_later(world, nth(world, 3), 1000);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
@@ -229,38 +247,16 @@ static void tell_blocked(struct world *world)
 {
 	start_lossless(world, ENCRYPT_AUTO);
 	host_of(world, 2)->blocked = true;
-	restart_with(world, 1, ENCRYPT_PREFER);
-	pass(world, PATIENCE_MS + MOVE_MS);
-	expect(world, facts_of(world, 1, 2).blocker == BLOCKER_NO_ANSWER,
-	       "the silence is not named");
 	restart_with(world, 1, ENCRYPT_ALL);
 	pass(world, PATIENCE_MS - 4000);
+	expect(world, facts_of(world, 1, 2).blocker == BLOCKER_NO_ANSWER,
+	       "the silence is not named");
 	world->wireguard->lossless = false;
 	pass(world, 4000);
 	expect(world, way_of(world, 1, 2)->sealed && way_of(world, 2, 1)->sealed,
 	       "a blocked port keeps the pair readable");
 	host_of(world, 2)->blocked = false;
 	expect_all(world, TRANSPORT_WG, 0);
-}
-
-static void tell_prefer_reboot(struct world *world)
-{
-	start_with(world, ENCRYPT_PREFER);
-	expect_all(world, TRANSPORT_WG, MOVE_MS);
-	node_crash(world, nth(world, 2), false);
-	host_of(world, 2)->blocked = true;
-	node_boot(world, nth(world, 2));
-	start(world, 2);
-	pass(world, MOVE_MS);
-	expect(world, way_of(world, 1, 2)->sealed, "a new key alone makes a pair readable");
-	pass(world, PATIENCE_MS);
-	world->wireguard->lossless = true;
-	expect(world,
-	       wireguard_carries(world, nth(world, 1), nth(world, 2), VIA_ROUTE) ==
-		       TRANSPORT_TUNNEL,
-	       "a firewall cuts a pair that need not be encrypted");
-	host_of(world, 2)->blocked = false;
-	expect_all(world, TRANSPORT_WG, PATIENCE_MS + MOVE_MS);
 }
 
 static void tell_away(struct world *world)
@@ -377,10 +373,9 @@ static bool has_key(struct world *world, uint32_t n, const struct wg_pk *pk)
 	return memcmp(&host_of(world, n)->pk, pk, sizeof(*pk)) == 0;
 }
 
-/* With `prefer`, which would allow a pair to fall back to the tunnel. */
 static void start_sealed(struct world *world)
 {
-	start_with(world, ENCRYPT_PREFER);
+	start_with(world, ENCRYPT_ALL);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	world->wireguard->all_sealed = true;
 }
@@ -473,7 +468,7 @@ static void tell_stolen_key(struct world *world)
 static void strike(struct world *world)
 {
 	static const enum encrypt_rule rules[] = { ENCRYPT_AUTO, ENCRYPT_AUTO, ENCRYPT_AUTO,
-						   ENCRYPT_PREFER, ENCRYPT_ALL };
+						   ENCRYPT_ALL, ENCRYPT_ALL };
 	uint32_t n = 1 + (uint32_t)world_choose(world, RNG_HOST, world->n_nodes);
 	uint64_t what = world_choose(world, RNG_HOST, 4);
 
@@ -527,11 +522,11 @@ static void tell_storms(struct world *world)
 const struct story transport_stories[] = {
 	{ "encrypt-on-off", "encryption begins and ends without a lost packet", 3, tell_on_off },
 	{ "encrypt-public", "a node that gets a public address encrypts at once", 3, tell_public },
-	{ "encrypt-untrusted", "only pairs across networks are encrypted", 3, tell_untrusted },
+	{ "encrypt-trusted", "a trusted public address counts as private", 3, tell_trusted },
+	{ "encrypt-trial", "a rule that is taken back in time loses nothing", 4, tell_trial },
 	{ "encrypt-no-module", "without WireGuard a pair is plain, or cut", 3, tell_no_module },
 	{ "encrypt-lost-device", "a pair without a device goes back to off", 2, tell_lost_device },
-	{ "encrypt-blocked", "a firewall stops prefer, and cuts all", 2, tell_blocked },
-	{ "encrypt-prefer-reboot", "a node boots behind a firewall", 2, tell_prefer_reboot },
+	{ "encrypt-blocked", "a firewall cuts a pair at the deadline", 2, tell_blocked },
 	{ "encrypt-away", "a peer without an agent is cut at the deadline", 2, tell_away },
 	{ "encrypt-restarts", "keys outlive a process, but no boot", 3, tell_restarts },
 	{ "encrypt-replaced", "a node is forgotten, and one is installed anew", 3, tell_replaced },

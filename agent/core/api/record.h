@@ -145,10 +145,6 @@ struct record_policy {
 struct record_wg {
 	struct boot_id boot;
 	struct uid uid;
-	/* Identifies the series of WireGuard keys that this node has used since it booted. When
-	 * peers see a new key, this number tells them whether the node has rotated its key (same
-	 * number) or rebooted (new number). */
-	uint64_t series;
 	uint8_t seed[32]; /* the secret from which the WireGuard key is derived */
 };
 

@@ -38,16 +38,8 @@ struct wg_claim {
 /* The WireGuard part of a member record. It is all zero if the node does not encrypt. */
 struct member_wg {
 	enum encrypt_rule rule;
-	/* Used with the "untrusted" setting, which encrypts traffic except within trusted networks.
-	 * This is the prefix length of the widest trusted network that contains the node's
-	 * address. */
-	uint8_t trusted_len;
 	enum wg_trouble trouble;
 	struct wg_claim key;
-	/* A number that changes when the node reboots, but not when it rotates its WireGuard key.
-	 * Both events produce a new key, and peers need to tell them apart: where encryption is
-	 * optional, they may fall back to VXLAN after a reboot, but never because of a rotation. */
-	uint64_t key_series;
 };
 
 struct want_wg_device {

@@ -355,10 +355,6 @@ bool wg_pair_is_installed(const struct route_ctx *ctx, const struct wg_pair *pai
 /* Returns a bit mask of the transports on which we accept the peer's packets. */
 unsigned wg_pair_open_transports(const struct wg_pair *pair);
 
-/* Returns the stricter of the two nodes' encryption requirements. Both nodes compute the same
- * result. */
-enum pair_rule wg_pair_rule_of(const struct wg_policy *a, const struct wg_policy *b);
-
 /* Restores the pair's state from a route that the previous process left in the kernel. */
 void wg_pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);
 /* Call this after answering a probe that arrived on the transport (VXLAN or WireGuard) that the

@@ -547,12 +547,6 @@ bool nat_separates(const struct route_ctx *ctx, const struct uid *peer);
 
 /* ---- wg.c */
 
-enum pair_rule {
-	PAIR_PLAIN,
-	PAIR_MAY,  /* encrypted if both nodes can use WireGuard, and otherwise unencrypted */
-	PAIR_MUST, /* encrypted; if that is impossible, the peer gets no route */
-};
-
 /* Why a pair of nodes does not use the transport (VXLAN or WireGuard) that its encryption rule
  * demands. */
 enum wg_blocker {
@@ -574,22 +568,12 @@ enum wg_blocker {
 /* The encryption state between this node and one peer, as shown in the status report. */
 struct wg_facts {
 	enum transport transport, wanted;
-	bool sealed; /* unencrypted packets are neither sent nor accepted */
-	enum pair_rule rule;
-	enum encrypt_rule by; /* the --encrypt value that led to `rule`; AUTO if unencrypted */
-	bool by_peer;         /* `by` is the peer's setting, which is stricter than ours */
-	bool key_unacked;     /* the peer has not shown that it knows our new WireGuard key */
+	bool sealed;       /* unencrypted packets are neither sent nor accepted */
+	bool must_encrypt; /* the rule of either node is "all" */
+	bool key_unacked;  /* the peer has not shown that it knows our new WireGuard key */
 	enum wg_blocker blocker;
 	enum wg_trouble trouble; /* why the peer cannot use WireGuard */
 	struct wg_pk pk;         /* the peer's WireGuard public key; zero if it has none */
-};
-
-/* A node's encryption settings. The rule for a pair is derived from those of both nodes. */
-struct wg_policy {
-	enum encrypt_rule rule;
-	/* The node's underlay address, with the prefix length of the widest trusted network that
-	 * contains it. */
-	struct ip_prefix trusted;
 };
 
 struct wg_pair_key {
@@ -602,16 +586,12 @@ struct wg_pair_key {
 
 struct wg_pair {
 	struct uid uid;
-	enum pair_rule rule;
-	enum encrypt_rule by;
+	bool must_encrypt;
 	enum wg_trouble trouble;
 	enum transport transport, wanted;
 	unsigned used; /* a bit for each transport on which the peer may send */
-	bool by_peer, heard, false_key, warned;
-	bool was_on_wg; /* the last transport that the routes used was WireGuard */
-	/* Set only for PAIR_MAY: the peer has rebooted, and has not yet answered over WireGuard. A
-	 * rebooted peer starts on VXLAN, so we fall back to VXLAN too if no answer comes. */
-	bool rebooted;
+	bool heard, false_key, warned;
+	bool was_on_wg;   /* the last transport that the routes used was WireGuard */
 	bool key_unacked; /* the peer has answered no probe since we replaced our WireGuard key */
 	bool has_rule;    /* the peer's encryption setting is not AUTO */
 	bool is_public;   /* at least one of the two nodes has a public address */
@@ -621,9 +601,6 @@ struct wg_pair {
 	bool is_new;      /* the entry was just created; commit_pair() clears this */
 	uint8_t n_probes; /* the number of probes sent since the pair last made progress */
 	struct wg_pair_key key;
-	/* A number published with the peer's last valid WireGuard key, or 0. It changes when the
-	 * peer reboots but not when it rotates its key, which lets us tell the two apart. */
-	uint64_t key_series;
 	uint64_t nonce; /* identifies the peer's current agent process */
 	/* A value that our probes carry and the answers echo. It changes whenever the wanted
 	 * transport or a WireGuard key does, so that a late answer to an older probe is not taken
@@ -635,7 +612,7 @@ struct wg_pair {
 	uint64_t seal_serial;
 	struct instant due;    /* when to send the next probe */
 	struct instant closes; /* when to stop accepting packets on the peer's previous transport */
-	struct instant seals;  /* the deadline for a PAIR_MUST pair to stop using VXLAN */
+	struct instant seals;  /* the deadline for a pair that must encrypt to stop using VXLAN */
 };
 
 struct wg_own_device {
@@ -664,9 +641,8 @@ struct wg {
 	uint64_t *key_sums;
 	uint64_t n_tokens;
 	uint64_t view_version, view_generation, n_rowless;
-	/* This node's encryption settings. If the node loses its underlay address, the last known
-	 * one is kept here. */
-	struct wg_policy policy;
+	enum encrypt_rule rule; /* the rule that this node publishes; see strictest_rule() */
+	struct ip address;      /* our underlay address, or the last known one if we have none */
 	/* We ignore the peers' --encrypt settings, for example because the cluster does not
 	 * authenticate its nodes and any host could pose as a peer. */
 	bool ignores_rules;

@@ -40,21 +40,7 @@ void wg_done(struct wg *wg)
 
 /* ---- this node's own address and encryption rule */
 
-/* Returns `address` with the prefix length of the widest trusted network that contains it. Under
- * the rule "untrusted", we encrypt to all peers outside this prefix. One prefix is enough, because
- * networks that contain the same address are nested. */
-static struct ip_prefix trusted_around(const struct config *settings, struct ip address)
-{
-	struct ip_prefix widest = ip_prefix_of_host(address);
-
-	for (size_t i = 0; i < settings->trusted.n; i++)
-		if (settings->trusted.items[i].len < widest.len &&
-		    ip_prefix_has(settings->trusted.items[i], &address))
-			widest.len = settings->trusted.items[i].len;
-	return widest;
-}
-
-/* Updates our trusted prefix, and whether we obey the peers' --encrypt settings. We ignore those
+/* Updates our underlay address, and whether we obey the peers' --encrypt settings. We ignore those
  * settings if the cluster does not authenticate its nodes. Any host could otherwise pose as a peer
  * and switch encryption on, with keys of its choice. */
 static void follow_self(struct route_ctx *ctx)
@@ -64,8 +50,8 @@ static void follow_self(struct route_ctx *ctx)
 	struct wg *wg = &ctx->wg;
 	struct ip address = node_underlay_ip(ctx->node);
 
-	if (address.len > 0 && !ip_eq(&address, &wg->policy.trusted.ip)) {
-		wg->policy.trusted = trusted_around(ctx->settings, address);
+	if (address.len > 0 && !ip_eq(&address, &wg->address)) {
+		wg->address = address;
 		wg_pairs_review(ctx);
 	}
 	if (ignores_rules != wg->ignores_rules)
@@ -95,7 +81,7 @@ bool wg_is_public(const struct config *settings, struct ip address)
 
 static bool has_public_address(const struct route_ctx *ctx)
 {
-	return wg_is_public(ctx->settings, ctx->wg.policy.trusted.ip);
+	return wg_is_public(ctx->settings, ctx->wg.address);
 }
 
 static enum encrypt_rule configured_rule(const struct route_ctx *ctx)
@@ -125,16 +111,16 @@ static void follow_rule(struct route_ctx *ctx)
 {
 	struct wg *wg = &ctx->wg;
 
-	if (wg->policy.rule == strictest_rule(ctx))
+	if (wg->rule == strictest_rule(ctx))
 		return;
-	wg->policy.rule = strictest_rule(ctx);
+	wg->rule = strictest_rule(ctx);
 	wg->view_version = 0;
 	gossip_self_changed(ctx->member);
 	out_log(ctx->out, TRACE_INFO, "%s determines encryption -> this node's rule is '%s'",
 		node_is_behind_nat(ctx->node) ? "NAT"
 		: has_public_address(ctx)     ? "its public address"
 					      : "the ledger",
-		encrypt_rule_name(wg->policy.rule));
+		encrypt_rule_name(wg->rule));
 }
 
 void wg_address_changed(struct route_ctx *ctx)
@@ -152,7 +138,7 @@ void wg_start(struct route_ctx *ctx, const struct start *start)
 
 	wg->due = instant_never();
 	follow_self(ctx);
-	wg->policy.rule = strictest_rule(ctx);
+	wg->rule = strictest_rule(ctx);
 	for (size_t i = 0; i < start->n_routes; i++)
 		in_use |= start->routes[i].transport == TRANSPORT_WG || start->routes[i].wg;
 	wg_key_start(ctx, in_use);
@@ -165,7 +151,7 @@ static void follow_peer(struct route_ctx *ctx, struct uid uid)
 	const struct member *member;
 	struct member_body body;
 
-	if (ctx->wg.policy.rule == ENCRYPT_AUTO && !wg_find_pair(&ctx->wg, &uid))
+	if (ctx->wg.rule == ENCRYPT_AUTO && !wg_find_pair(&ctx->wg, &uid))
 		return;
 	member = members_by_uid(&ctx->member->members, &uid);
 	if (member)
@@ -369,29 +355,25 @@ const char *wg_trouble_text(const struct route_ctx *ctx)
 
 bool wg_is_needed_by_default(const struct route_ctx *ctx)
 {
-	if (configured_rule(ctx) > ENCRYPT_PREFER || node_is_behind_nat(ctx->node))
+	if (configured_rule(ctx) == ENCRYPT_ALL || node_is_behind_nat(ctx->node))
 		return false;
 	for (size_t i = 0; i < ctx->wg.n; i++)
-		if (ctx->wg.pairs[i].is_public && ctx->wg.pairs[i].rule == PAIR_MUST)
+		if (ctx->wg.pairs[i].is_public && ctx->wg.pairs[i].must_encrypt)
 			return true;
 	return has_public_address(ctx);
 }
 
 bool wg_cut_off(const struct wg *wg)
 {
-	return !wg->shown && wg->policy.rule == ENCRYPT_ALL;
+	return !wg->shown && wg->rule == ENCRYPT_ALL;
 }
 
 struct member_wg wg_own_part(const struct wg *wg)
 {
-	struct member_wg part = { .rule = wg->policy.rule, .trouble = wg->trouble };
+	struct member_wg part = { .rule = wg->rule, .trouble = wg->trouble };
 
-	if (part.rule == ENCRYPT_UNTRUSTED)
-		part.trusted_len = wg->policy.trusted.len;
-	if (wg->shown) {
+	if (wg->shown)
 		part.key = wg->device.claim;
-		part.key_series = wg->key.series;
-	}
 	return part;
 }
 
@@ -401,7 +383,7 @@ static enum wg_blocker blocker_of(const struct wg *wg, const struct wg_pair *pai
 {
 	if (!pair->heard)
 		return BLOCKER_UNHEARD;
-	if (pair->rule != PAIR_PLAIN && pair->wanted != TRANSPORT_WG) {
+	if (pair->must_encrypt && pair->wanted != TRANSPORT_WG) {
 		if (wg->trouble)
 			return BLOCKER_OWN_ERROR;
 		if (pair->trouble)
@@ -410,8 +392,7 @@ static enum wg_blocker blocker_of(const struct wg *wg, const struct wg_pair *pai
 			return BLOCKER_FALSE_KEY;
 		return wg->shown ? BLOCKER_NO_KEY : BLOCKER_MOVING;
 	}
-	if (wg_pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->rebooted &&
-	    !pair->key_unacked)
+	if (wg_pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->key_unacked)
 		return BLOCKER_NONE;
 	return pair->n_probes > PROBES_UNANSWERED ? BLOCKER_NO_ANSWER : BLOCKER_MOVING;
 }
@@ -422,9 +403,7 @@ static struct wg_facts facts_of(const struct wg *wg, const struct wg_pair *pair)
 		.transport = pair->transport,
 		.wanted = pair->wanted,
 		.sealed = !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL)),
-		.rule = pair->rule,
-		.by = pair->by,
-		.by_peer = pair->by_peer,
+		.must_encrypt = pair->must_encrypt,
 		.key_unacked = pair->key_unacked,
 		.blocker = blocker_of(wg, pair),
 		.trouble = pair->trouble,

@@ -17,13 +17,11 @@
 #include <sodium/crypto_sign_ed25519.h>
 #include <stdlib.h>
 
-#include "base/siphash.h"
-
 enum {
 	STORE_AGAIN_MS = 5000,
 	/* If a working WireGuard device fails, we wait this long for it to recover before we
-	 * withdraw our key from our member record. Withdrawing the key makes every peer either stop
-	 * encrypting to us or remove its routes to us. */
+	 * withdraw our key from our member record. Withdrawing the key makes every peer that must
+	 * encrypt to us remove its routes to us. */
 	DEVICE_GRACE_MS = 30000,
 	LINGER_MIN_MS = 1000,
 	LINGER_MAX_MS = 600000,
@@ -101,7 +99,6 @@ static void store_first_key(struct route_ctx *ctx)
 	struct record_wg first = { .boot = ctx->settings->boot, .uid = ctx->settings->uid };
 
 	draw_seed(ctx, bytes_of("first"), first.seed);
-	first.series = siphash24(first.seed, &first.uid, sizeof(first.uid));
 	store_key(ctx, &first);
 }
 
@@ -319,7 +316,7 @@ void wg_key_run(struct route_ctx *ctx)
 {
 	struct wg *wg = &ctx->wg;
 	struct wg_own_device *device = &wg->device;
-	bool is_asked_for = wg->policy.rule != ENCRYPT_AUTO || wg->n_asking > 0;
+	bool is_asked_for = wg->rule != ENCRYPT_AUTO || wg->n_asking > 0;
 	bool may_be_in_use = device->n_open > 0 || (device->wanted && !knows_pairs(wg));
 	bool needed = is_asked_for || may_be_in_use;
 	bool is_storing = has_key(&wg->storing);

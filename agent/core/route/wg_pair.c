@@ -6,10 +6,9 @@
  * packets on it. A pair normally switches only after the peer has answered a probe on the new
  * transport.
  *
- * The rule is PAIR_PLAIN (do not encrypt), PAIR_MAY (encrypt if possible) or PAIR_MUST. It depends
- * on the peer's member record, the description that each node publishes about itself. route.c calls
- * this file for each new record, and wg.c for timers and probes. Each change is applied to the
- * nexthop table at once.
+ * A pair must encrypt if the rule of either node is "all". The peer's rule is in its member record.
+ * route.c calls this file for each new record, and wg.c for timers and probes. Each change is
+ * applied to the nexthop table at once.
  */
 #include "core/route/private.h"
 
@@ -30,7 +29,7 @@ enum {
 	NEXT_STEP_MS = 100,
 	CLOSE_MS = 1000, /* the old transport stays open this long for packets in flight */
 	/* After this many unanswered probes, which take about 30 s, some pairs return to VXLAN
-	 * without an answer. See cannot_probe() and follow_reboot(). */
+	 * without an answer. See cannot_probe(). */
 	PROBES_GIVE_UP = 15,
 };
 
@@ -72,49 +71,16 @@ struct instant wg_pair_deadline(const struct wg_pair *pair)
 
 /* ---- the pair's encryption rule */
 
-static enum pair_rule rule_asked(const struct wg_policy *by, const struct wg_policy *of)
-{
-	if (by->rule == ENCRYPT_ALL ||
-	    (by->rule == ENCRYPT_UNTRUSTED && !ip_prefix_has(by->trusted, &of->trusted.ip)))
-		return PAIR_MUST;
-	return by->rule == ENCRYPT_PREFER ? PAIR_MAY : PAIR_PLAIN;
-}
-
-enum pair_rule wg_pair_rule_of(const struct wg_policy *a, const struct wg_policy *b)
-{
-	enum pair_rule by_a = rule_asked(a, b), by_b = rule_asked(b, a);
-
-	return by_a > by_b ? by_a : by_b;
-}
-
+/* Without a member record, the peer's last known rule stays in force. */
 static void evaluate_rule(const struct route_ctx *ctx, struct wg_pair *pair,
 			  const struct member_body *body)
 {
-	const struct wg_policy *own = &ctx->wg.policy;
-	struct wg_policy peer = { ctx->wg.ignores_rules ? ENCRYPT_AUTO : body->wg.rule,
-				  { body->vtep_ip, body->wg.trusted_len } };
-
-	pair->rule = wg_pair_rule_of(own, &peer);
-	pair->by_peer = rule_asked(own, &peer) != pair->rule;
-	pair->by = pair->rule == PAIR_PLAIN ? ENCRYPT_AUTO : pair->by_peer ? peer.rule : own->rule;
-	pair->has_rule = body->wg.rule != ENCRYPT_AUTO;
-	pair->trouble = body->wg.trouble;
-}
-
-/* Without the peer's member record we do not know whether it asks for encryption, so the pair's
- * rule must not be relaxed. Our own setting can still make the rule stricter. To see whether the
- * peer is in a trusted network, we use its address from the ledger. */
-static void evaluate_without_record(const struct route_ctx *ctx, struct wg_pair *pair,
-				    const struct peer_row *row)
-{
-	const struct wg_policy *own = &ctx->wg.policy;
-	struct wg_policy peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
-
-	if (rule_asked(own, &peer) <= pair->rule)
-		return;
-	pair->rule = rule_asked(own, &peer);
-	pair->by = own->rule;
-	pair->by_peer = false;
+	if (pair->heard) {
+		pair->has_rule = body->wg.rule != ENCRYPT_AUTO;
+		pair->trouble = body->wg.trouble;
+	}
+	pair->must_encrypt = ctx->wg.rule == ENCRYPT_ALL ||
+			     (pair->has_rule && !ctx->wg.ignores_rules);
 }
 
 /* ---- verifying the peer's WireGuard key */
@@ -191,7 +157,7 @@ static bool check_key(struct route_ctx *ctx, struct wg_pair *pair, const struct 
  * peer's key until WireGuard is closed, because traffic still uses it during the switch. */
 static bool follow_key(struct route_ctx *ctx, struct wg_pair *pair, const struct member_body *body)
 {
-	bool is_needed = pair->rule != PAIR_PLAIN || (pair->used & transport_bit(TRANSPORT_WG));
+	bool is_needed = pair->must_encrypt || (pair->used & transport_bit(TRANSPORT_WG));
 	bool is_valid = is_needed && check_key(ctx, pair, &body->wg.key);
 
 	if (!is_needed)
@@ -214,10 +180,10 @@ static void choose_transport(struct route_ctx *ctx, struct wg_pair *pair,
 
 	if (!has_keys)
 		pair->used &= ~transport_bit(TRANSPORT_WG);
-	if (has_keys && pair->rule != PAIR_PLAIN)
+	if (has_keys && pair->must_encrypt)
 		pair->wanted = TRANSPORT_WG;
 	else
-		pair->wanted = pair->rule == PAIR_MUST ? TRANSPORT_NONE : TRANSPORT_TUNNEL;
+		pair->wanted = pair->must_encrypt ? TRANSPORT_NONE : TRANSPORT_TUNNEL;
 }
 
 /* ---- switching transports without waiting for an answer to a probe */
@@ -245,9 +211,8 @@ static bool cannot_probe(const struct route_ctx *ctx, const struct wg_pair *pair
 	       nexthops_first_of(nexthops, &ctx->settings->uid) == NEXTHOPS_NO_BLOCK;
 }
 
-/* Makes the transport changes that need no answer to a probe. Two changes do need one. A PAIR_MAY
- * pair that left the tunnel untested would be cut off if a firewall blocks WireGuard. And if a
- * record alone could send a pair back to the tunnel, a malicious member could switch encryption off
+/* Makes the transport changes that need no answer to a probe. If a record alone could send a pair
+ * back to the tunnel, a malicious member could switch encryption off
  * by replaying the peer's record from before it was enabled. */
 static void move_without_answer(const struct route_ctx *ctx, struct wg_pair *pair,
 				const struct member_body *body)
@@ -261,40 +226,15 @@ static void move_without_answer(const struct route_ctx *ctx, struct wg_pair *pai
 	    pair->wanted == TRANSPORT_TUNNEL)
 		pair->transport = TRANSPORT_WG;
 	if (pair->transport == TRANSPORT_NONE) {
-		pair->transport = GUARD(wg_no_new_plain_route, pair->rule != PAIR_MUST)
+		pair->transport = GUARD(wg_no_new_plain_route, !pair->must_encrypt)
 					  ? TRANSPORT_TUNNEL
 					  : pair->wanted;
 	} else if (!readable && pair->wanted == TRANSPORT_NONE) {
 		pair->transport = TRANSPORT_NONE;
-	} else if (!(readable && pair->rule == PAIR_MAY) &&
-		   (cannot_probe(ctx, pair, body) || MUTANT(wg_move_without_answer))) {
+	} else if (cannot_probe(ctx, pair, body) || MUTANT(wg_move_without_answer)) {
 		pair->transport = pair->wanted;
 		pair->used = 0;
 		pair->key_unacked = false;
-	}
-}
-
-/* A rebooted peer starts on VXLAN, and stays there if a firewall blocks WireGuard. A PAIR_MAY pair
- * therefore falls back to VXLAN if probes with the peer's new key get no answer. A key rotation
- * must not cause this fallback, even if the peer's agent dies halfway through. To tell the two
- * apart, the peer publishes the number `key_series`, which a reboot changes and a rotation does
- * not. */
-static void follow_reboot(struct wg_pair *pair, const struct member_body *body)
-{
-	if (pair->key.peer.port) {
-		bool is_new_series = pair->key_series && pair->key_series != body->wg.key_series;
-
-		if (is_new_series && pair->transport == TRANSPORT_WG) {
-			pair->rebooted = true;
-			pair->n_probes = 0;
-		}
-		pair->key_series = body->wg.key_series;
-	}
-	if (pair->rule != PAIR_MAY || pair->wanted != TRANSPORT_WG)
-		pair->rebooted = false;
-	if (pair->rebooted && pair->n_probes >= PROBES_GIVE_UP) {
-		pair->rebooted = false;
-		pair->transport = TRANSPORT_TUNNEL;
 	}
 }
 
@@ -303,10 +243,9 @@ static void follow_reboot(struct wg_pair *pair, const struct member_body *body)
  * meantime. */
 static void seal_when_due(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	bool is_private = !pair->is_public && !nat_separates(ctx, &pair->uid);
-	bool may_wait = is_private && !pair->trouble && !ctx->wg.trouble;
+	bool may_wait = !pair->is_public && !nat_separates(ctx, &pair->uid);
 
-	if (pair->rule != PAIR_MUST ||
+	if (!pair->must_encrypt ||
 	    !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL))) {
 		pair->seals = instant_never();
 		return;
@@ -328,13 +267,13 @@ static void seal_when_due(struct route_ctx *ctx, struct wg_pair *pair)
 bool wg_pair_needs_answer(const struct wg_pair *pair)
 {
 	return pair->heard && pair->wanted != TRANSPORT_NONE && instant_is_never(pair->closes) &&
-	       (pair->rebooted || pair->key_unacked || pair->transport != pair->wanted ||
+	       (pair->key_unacked || pair->transport != pair->wanted ||
 		wg_pair_open_transports(pair) != transport_bit(pair->wanted));
 }
 
 static void count_pair(struct wg *wg, const struct wg_pair *pair, uint32_t step)
 {
-	wg->n_asking += pair->rule != PAIR_PLAIN ? step : 0;
+	wg->n_asking += pair->must_encrypt ? step : 0;
 	wg->n_unacked += pair->key_unacked ? step : 0;
 	if (wg_pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
 		wg->device.n_open += step;
@@ -350,15 +289,9 @@ static void log_pair(struct route_ctx *ctx, const struct wg_pair *pair, const st
 	if (is_encrypted && !was_encrypted && pair->heard)
 		out_log(ctx->out, level,
 			"%s is reached by WireGuard -> unencrypted packets refused", name);
-	else if (pair->transport == TRANSPORT_TUNNEL && was->transport == TRANSPORT_WG &&
-		 pair->wanted == TRANSPORT_WG)
-		out_log(ctx->out, level,
-			"%s does not answer with its new key -> unencrypted until it does", name);
 	else if (pair->transport == TRANSPORT_TUNNEL && was->transport == TRANSPORT_WG)
-		out_log(ctx->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
-			"%s %s -> back to the tunnel, unencrypted", name,
-			pair->rule == PAIR_PLAIN ? "no longer needs encryption"
-						 : "and this node cannot both encrypt");
+		out_log(ctx->out, level,
+			"%s no longer needs encryption -> back to the tunnel, unencrypted", name);
 	else if (pair->transport == TRANSPORT_NONE && was->transport != TRANSPORT_NONE &&
 		 !was->is_new)
 		out_event(ctx->out, level == TRACE_INFO ? TRACE_WARN : level,
@@ -472,7 +405,7 @@ static void remove_pair(struct route_ctx *ctx, struct wg_pair *pair)
  * kernel. */
 static void remove_if_plain(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	if (ctx->wg.policy.rule != ENCRYPT_AUTO || pair->has_rule ||
+	if (ctx->wg.rule != ENCRYPT_AUTO || pair->has_rule ||
 	    wg_pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
 		return;
 	if (wg_pair_is_installed(ctx, pair)) {
@@ -488,16 +421,13 @@ static void follow_pair(struct route_ctx *ctx, struct wg_pair *pair, const struc
 {
 	pair->stale = false;
 	pair->heard = body && body->vtep_ip.len > 0;
-	pair->is_public = wg_is_public(ctx->settings, ctx->wg.policy.trusted.ip) ||
+	pair->is_public = wg_is_public(ctx->settings, ctx->wg.address) ||
 			  (pair->heard && wg_is_public(ctx->settings, body->vtep_ip));
-	if (pair->heard) {
-		evaluate_rule(ctx, pair, body);
+	evaluate_rule(ctx, pair, body);
+	if (pair->heard)
 		choose_transport(ctx, pair, body);
-		follow_reboot(pair, body);
-	} else {
-		evaluate_without_record(ctx, pair, row);
+	else
 		pair->wanted = pair->transport;
-	}
 	if (pair->wanted != was->wanted || pair->heard != was->heard ||
 	    (pair->wanted == TRANSPORT_WG && pair->key.claim != was->key.claim))
 		begin_attempt(ctx, pair);
@@ -522,8 +452,7 @@ void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct 
 	struct wg_pair *pair = wg_find_pair(&ctx->wg, uid), was;
 	const struct peer_row *row;
 
-	if ((!pair && ctx->wg.policy.rule == ENCRYPT_AUTO &&
-	     (!body || body->wg.rule == ENCRYPT_AUTO)) ||
+	if ((!pair && ctx->wg.rule == ENCRYPT_AUTO && (!body || body->wg.rule == ENCRYPT_AUTO)) ||
 	    uid_eq(uid, &ctx->settings->uid))
 		return;
 	row = ledger_peer_by_uid(ctx->view, uid);
@@ -613,7 +542,7 @@ void wg_pair_answered(struct route_ctx *ctx, struct wg_pair *pair, enum transpor
 
 	if (!wg_pair_needs_answer(pair))
 		return;
-	pair->rebooted = pair->key_unacked = false;
+	pair->key_unacked = false;
 	if (pair->transport != pair->wanted) {
 		pair->transport = pair->wanted;
 		pair->n_probes = 0;

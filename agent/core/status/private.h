@@ -134,7 +134,7 @@ bool targets_all_missed(const struct status_ctx *ctx);
 
 struct pair_counts {
 	uint32_t in_state[PAIR_STATES];
-	uint32_t encrypted_by[ENCRYPT_ALL + 1];
+	uint32_t n_unable; /* peers that report that they cannot set up WireGuard */
 };
 
 /* Counts our peers by encryption state. Returns false, with all counts 0, if no pair needs

@@ -22,9 +22,9 @@ static enum pair_state state_of(const struct wg_facts *facts)
 		return PAIR_IS_CHANGING;
 	if (facts->transport == TRANSPORT_NONE)
 		return PAIR_IS_CUT;
-	if (facts->rule == PAIR_PLAIN)
-		return facts->blocker == BLOCKER_NO_ANSWER ? PAIR_IS_CHANGING : PAIR_IS_PLAIN;
-	return facts->rule == PAIR_MAY ? PAIR_IS_FALLBACK : PAIR_IS_EXPOSED;
+	if (facts->must_encrypt)
+		return PAIR_IS_EXPOSED;
+	return facts->blocker == BLOCKER_NO_ANSWER ? PAIR_IS_CHANGING : PAIR_IS_PLAIN;
 }
 
 static uint32_t count_others(const struct status_ctx *ctx)
@@ -38,14 +38,14 @@ bool report_pairs_count(const struct status_ctx *ctx, struct pair_counts *ret)
 	uint32_t others;
 
 	*ret = (struct pair_counts){ 0 };
-	if (wg->n == 0 && ctx->route->wg.policy.rule == ENCRYPT_AUTO)
+	if (wg->n == 0 && ctx->route->wg.rule == ENCRYPT_AUTO)
 		return false;
 	for (size_t i = 0; i < wg->n; i++) {
 		struct wg_facts facts;
 
 		wg_facts(ctx->route, &wg->pairs[i].uid, &facts);
 		ret->in_state[state_of(&facts)]++;
-		ret->encrypted_by[facts.by] += state_of(&facts) == PAIR_IS_ENCRYPTED;
+		ret->n_unable += facts.trouble != WG_NO_TROUBLE;
 	}
 	others = count_others(ctx);
 	if (others > wg->n)
@@ -168,10 +168,7 @@ static void fill_counts(struct status_ctx *ctx, Weft__Local__Encryption *ret)
 	for (enum pair_state state = PAIR_IS_PLAIN; state < PAIR_STATES; state++)
 		ret->pairs[ret->n_pairs++] = report_new_counter(ctx, pair_state_name(state), state,
 								counts.in_state[state]);
-	ret->encrypted_by = report_new_list(ctx, ENCRYPT_ALL);
-	for (enum encrypt_rule rule = ENCRYPT_ALL; rule > ENCRYPT_AUTO; rule--)
-		ret->encrypted_by[ret->n_encrypted_by++] = report_new_counter(
-			ctx, encrypt_rule_name(rule), rule, counts.encrypted_by[rule]);
+	ret->unable_peers = counts.n_unable;
 }
 
 void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
@@ -179,7 +176,7 @@ void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
 	Weft__Local__Encryption *ret = report->encryption = REPORT_NEW(ctx, encryption);
 	struct group groups[PAIR_STATES] = { 0 };
 
-	ret->rule = ctx->route->wg.policy.rule;
+	ret->rule = ctx->route->wg.rule;
 	ret->port = ctx->settings->wg_port;
 	report->vxlan_port = ctx->settings->vxlan_port;
 	if (ctx->route->wg.shown)
@@ -193,8 +190,6 @@ void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
 		  "must encrypt, but still send unencrypted traffic");
 	add_group(ctx, report, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
 		  "must encrypt, and are cut off");
-	add_group(ctx, report, groups[PAIR_IS_FALLBACK], FAULT_ENCRYPTION,
-		  "send unencrypted traffic");
 	add_group(ctx, report, groups[PAIR_IS_CHANGING], FAULT_ENCRYPTION,
 		  "cannot finish changing their encryption");
 	/* Warn that WireGuard cannot be set up on this node, unless some pair needs it. In that
@@ -221,7 +216,7 @@ const char *report_pairs_ports(struct status_ctx *ctx)
 
 	if (!report_pairs_count(ctx, &pairs) || !in_state[PAIR_IS_ENCRYPTED])
 		return out_text(ctx->out, "%u", settings->vxlan_port);
-	if (in_state[PAIR_IS_PLAIN] + in_state[PAIR_IS_FALLBACK] + in_state[PAIR_IS_CHANGING] == 0)
+	if (in_state[PAIR_IS_PLAIN] + in_state[PAIR_IS_CHANGING] == 0)
 		return out_text(ctx->out, "%u", settings->wg_port);
 	return out_text(ctx->out, "%u and %u", settings->vxlan_port, settings->wg_port);
 }

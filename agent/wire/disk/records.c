@@ -265,7 +265,6 @@ static void code_wg(struct codec *c, struct record_wg *wg)
 {
 	BYTES(c, wg->boot.b);
 	BYTES(c, wg->uid.b);
-	NUMBER(c, wg->series, 8);
 	BYTES(c, wg->seed);
 }
 

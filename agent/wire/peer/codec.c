@@ -179,13 +179,11 @@ size_t peer_wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_P
 	if (!part->rule && !part->trouble && !part->key.port)
 		return 0;
 	writer_u8(&w, (uint8_t)part->rule);
-	writer_u8(&w, part->trusted_len);
 	writer_u8(&w, (uint8_t)part->trouble);
 	if (part->key.port) {
 		writer_put(&w, part->key.pk.b, sizeof(part->key.pk.b));
 		writer_put(&w, part->key.proof.b, sizeof(part->key.proof.b));
 		writer_be16(&w, part->key.port);
-		writer_be64(&w, part->key_series);
 	}
 	return w.len;
 }
@@ -195,21 +193,17 @@ size_t peer_wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_P
 struct member_wg peer_wg_part_decode(struct bytes bytes)
 {
 	struct reader r = reader_of(bytes);
-	uint8_t rule = reader_u8(&r), trusted_len = reader_u8(&r), trouble = reader_u8(&r);
+	uint8_t rule = reader_u8(&r), trouble = reader_u8(&r);
 	struct member_wg part = {
 		.rule = rule < ENCRYPT_ALL ? (enum encrypt_rule)rule : ENCRYPT_ALL,
-		.trusted_len = trusted_len < 128 ? trusted_len : 128,
 		.trouble = trouble < WG_REFUSED ? (enum wg_trouble)trouble : WG_REFUSED,
 	};
 
 	reader_copy(&r, part.key.pk.b, sizeof(part.key.pk.b));
 	reader_copy(&r, part.key.proof.b, sizeof(part.key.proof.b));
 	part.key.port = reader_be16(&r);
-	part.key_series = reader_be64(&r);
-	if (r.broken || !part.key.port) {
+	if (r.broken || !part.key.port)
 		part.key = (struct wg_claim){ 0 };
-		part.key_series = 0;
-	}
 	return part.rule || part.trouble || part.key.port ? part : (struct member_wg){ 0 };
 }
 

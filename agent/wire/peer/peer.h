@@ -342,7 +342,7 @@ struct fact_field {
 extern const struct fact_field fact_fields[];
 extern const size_t n_fact_fields;
 
-enum { WG_PART_MAX = 3 + 32 + 64 + 2 + 8 };
+enum { WG_PART_MAX = 2 + 32 + 64 + 2 };
 
 /* These encode and decode the encryption settings in a member record (protocol.md 3.13). The
  * encoder returns the length, which is 0 if there is nothing to announce. The decoder never fails,

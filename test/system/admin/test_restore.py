@@ -44,7 +44,7 @@ def lose_copies(node):
 class TestLedgerInFile:
     @pytest.fixture(scope="class")
     def cluster(self):
-        with Cluster(2, ("--range", "10.64.0.0/16", "--encrypt=prefer")) as made:
+        with Cluster(2, ("--range", "10.64.0.0/16")) as made:
             yield made
 
     @pytest.fixture(scope="class")
@@ -54,6 +54,7 @@ class TestLedgerInFile:
         old = save(n2)
         load_policies([n2], [DB_ONLY])
         n2.weftctl("route", "add", LAN, "via", "n1", "--namespace=shop")
+        n2.weftctl("set", "encrypt", "all", "--force")
         return {"old": old, "new": save(n2)}
 
     @pytest.fixture(scope="class")
@@ -86,9 +87,10 @@ class TestLedgerInFile:
         Path(n1.root(FILE)).write_bytes(saved["new"])
         done = n1.weftctl(*RESTORE, check=False)
         assert f"route {LAN}" in done.stderr, "a route is dropped without a word"
-        n1.agent.restart("--conf", CONF)
+        n1.agent.restart("--conf", CONF, ready=False)
+        wait_encrypt_rule([n1], "all")
+        n1.weftctl("set", "encrypt", "auto")  # Pods must start on a kernel without WireGuard, too.
         n2.enrol(*done.stdout.splitlines()[-1].split()[1:])
-        wait_encrypt_rule([n1, n2], "prefer")
         assert_db_only_is_enforced(n2)
         assert n2.agent.status()["range"] == "10.64.0.0/16"
 

@@ -88,7 +88,7 @@ def test_fullest_healthy_status_has_eight_lines(weftctl, fake_agent):
         "underlay": ":".join(["fd00"] * 8), "range": "100.100.100.0/22",
         "range6": "fd12:3456:789a::/50", "targets": [{"target": "a former seed"}],
         "enforcing": {"policies": 1000},
-        "encryption": {"rule": "untrusted", "key": "k", "pairs": [
+        "encryption": {"rule": "all", "key": "k", "pairs": [
             {"code": "plain", "value": 4000}, {"code": "encrypted", "value": 5000}]}}))
     text = weftctl.on_terminal(80, "status")
     assert sum(max(len(line) - 1, 0) // 80 + 1 for line in text.splitlines()) == 8, text

@@ -31,7 +31,7 @@ def wait_obstacle(node):
 
 @pytest.mark.parametrize("flag, value", [
     ("--policy=maybe", "env.WEFT_POLICY"), ("--range=10.0.0.0/8", "range"),
-    ("--encrypt=untrusted", "encryption"), ("--iface=eth7", "env.WEFT_IFACE")])
+    ("--encrypt=maybe", "encryption"), ("--iface=eth7", "env.WEFT_IFACE")])
 def test_wrong_setting_is_named_as_in_the_chart(node, flag, value):
     node.start_agent([], init=True, extra=[flag])
     assert f"(Helm value: {value})" in wait_obstacle(node)

@@ -5,12 +5,14 @@ or cut off, and why. If this machine's kernel has WireGuard, a virtual machine w
 import pytest
 
 from wefttest import Cluster, doctors, traffic
-from wefttest.agent import warnings_of
+from wefttest.ledger import wait_encrypt_rule
 from wefttest.metrics import OPEN, scrape
 from wefttest.pod import CONFIG
 
 pytestmark = [pytest.mark.ci, pytest.mark.kernel(without="wireguard"), pytest.mark.story,
               pytest.mark.cores(0.5)]
+
+SWITCH_S = 60  # a pair keeps its unencrypted route for 30 s
 
 
 @pytest.fixture(scope="module")
@@ -48,23 +50,23 @@ def test_only_status_mentions_encryption_on_a_private_network(cluster, pods):
     assert "encrypt" in node.weftctl_refusal("rotate-key")
 
 
-def test_preferred_pair_works_in_clear_with_a_warning(cluster, pods, screen):
+def test_rule_that_would_cut_the_pair_is_taken_back(cluster, pods):
     node = cluster.nodes[0]
-    node.agent.restart(*node.agent.options, "--encrypt=prefer", ready=False)
-    screen(wait_pair(node, "fallback", "WireGuard"), "reason")
-    status = node.agent.status()
-    assert status["faults"] == []
-    screen("\n".join(warnings_of(status)), "warnings")
-    assert scrape(cluster, node)["weft_ready"] == 1
-    assert "1 fallback" in node.weftctl("status")
+    assert "has no WireGuard" in node.weftctl_refusal("set", "encrypt", "all")
     traffic.assert_all_answer([(pods[0], pods[1].address, pods[1].name)])
+    wait_encrypt_rule(cluster.nodes, "auto")
+    for node in cluster.nodes:
+        wait_pair(node, "plain")
+        assert "route removed" not in node.agent.log_text()
 
 
-def test_required_pair_is_cut_off(cluster, pods, screen):
+def test_required_pair_is_exposed_and_then_cut_off(cluster, pods, screen):
     node = cluster.nodes[0]
     node.agent.env = {"WEFT_ENCRYPT": "all"}
-    node.agent.restart(*(word for word in node.agent.options if "--encrypt" not in word),
-                       ready=False)
+    node.agent.restart(*node.agent.options, ready=False)
+    wait_pair(node, "exposed", "WireGuard")
+    assert "1 exposed" in node.weftctl("status", code=3)
+    node.agent.wait_log("route removed", SWITCH_S)
     reason = wait_pair(node, "cut", "WireGuard")
     status = node.agent.status()
     assert (status["encryption"]["rule"], status["health"]) == ("all", "broken")

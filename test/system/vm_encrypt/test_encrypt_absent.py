@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node that cannot encrypt is named with the reason. With --encrypt=all its pods' packets stay
-at home; with prefer they travel in clear, and the status says so. All nodes of a guest have one
-kernel, so both lack the module; afterwards one alone has its port taken."""
+at home. All nodes of a guest have one kernel, so both lack the module; afterwards one alone has
+its port taken."""
 
 import pytest
 
@@ -19,8 +19,6 @@ RETRY_S = 120  # an agent asks for the module once a minute, at least
 def pods():
     encrypted.skip_without_wg()
     with Cluster(2) as cluster:
-        for node in cluster.nodes:
-            restart_with(node, "prefer")
         yield cluster.attach_pods(1)
 
 
@@ -39,10 +37,9 @@ def assert_cut(pods, why):
         assert traffic.ping(source, target.address, 2), f"{source.name} reaches {target.name}"
 
 
-def test_prefer_falls_back_to_clear_text(pods):
+def test_default_rule_needs_no_module(pods):
     near, far = pods
-    wait_pair(near, far, "fallback", "WireGuard")
-    assert near.node.agent.status()["encryption"]["trouble"] == "no module"
+    wait_pair(near, far, "plain", "")
     with encrypted.Tcpdump(near.node) as tcpdump:
         traffic.assert_all_answer([(near, far.address, far.name)])
         tcpdump.assert_sees("readable packet")
@@ -51,7 +48,10 @@ def test_prefer_falls_back_to_clear_text(pods):
 def test_all_cuts_the_pair(pods):
     near, far = pods
     restart_with(near.node, "all", ready=False)
+    for pod in pods:
+        pod.node.agent.wait_log("route removed", RETRY_S)
     assert_cut(pods, "WireGuard")
+    assert near.node.agent.status()["encryption"]["trouble"] == "no module"
     with nothing_readable(near.node):
         restart_with(far.node, "all", kill=True, ready=False)
         assert_cut(pods, "WireGuard")

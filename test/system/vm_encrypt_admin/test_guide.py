@@ -127,15 +127,12 @@ def test_firewall_that_drops_the_port_is_named_and_the_hint_works(cluster, pods)
         doctors.wait_healthy(n2, seconds=2 * WAIT_S)
 
 
-def test_pair_inside_a_trusted_network_returns_to_the_tunnel(cluster):
-    """n1 trusts the network of the two others, but is outside it."""
+def test_only_pairs_of_a_stricter_node_stay_encrypted(cluster):
     n1, n2, n3 = cluster.nodes
-    for node in cluster.nodes:
-        doctors.configure(cluster, node, TRUSTED_NETWORK=f"{n2.address}/31")
-        doctors.restart(node)
-    n3.run("weftctl", "set", "encrypt", "untrusted")
+    doctors.configure(cluster, n1, ENCRYPT="all")
+    doctors.restart(n1)
+    n3.run("weftctl", "set", "encrypt", "auto")
     for node in (n2, n3):
         wait_pairs(node, encrypted=1, plain=1)
     assert encrypted.pairs(n1) == {"encrypted": 2}
-    assert "2 by 'untrusted'" in shown(n1, "status", "-v")
     assert n1.agent.status()["mtu"] == 1440

@@ -124,14 +124,13 @@ TEST(encryption)
 		CHECK(accepted(flag, "").config.wg_port > 65000);
 	}
 	o = accepted("--trusted-network 10.0.0.0/8,fd00::/9 --trusted-network 192.0.2.7/32",
-		     "WEFT_ENCRYPT=untrusted WEFT_WIREGUARD_PORT=51820");
-	CHECK(o.config.encrypt == ENCRYPT_UNTRUSTED && o.config.trusted.n == 3 &&
+		     "WEFT_ENCRYPT=all WEFT_WIREGUARD_PORT=51820");
+	CHECK(o.config.encrypt == ENCRYPT_ALL && o.config.trusted.n == 3 &&
 	      o.config.wg_port == 51820);
 	CHECK(o.config.trusted.items[1].ip.len == 16 && o.config.trusted.items[1].len == 9 &&
 	      o.config.trusted.items[2].len == 32);
 	refused("--encrypt=on", "");
-	refused("--encrypt=prefer --secret-file=none", "");
-	refused("--encrypt=untrusted", "");
+	refused("--encrypt=all --secret-file=none", "");
 	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=auto").config.encrypt ==
 	      ENCRYPT_AUTO);
 	refused("--trusted-network=10.128.0.0/8", "");

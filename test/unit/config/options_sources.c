@@ -148,6 +148,6 @@ TEST(a_reload_compares_effects)
 	changes("--kube=on", "", "WEFT_SECRET_FILE=/s", "", "WEFT_SECRET_FILE");
 	changes("", "WEFT_SECRET_FILE=none", "", "", "WEFT_SECRET_FILE");
 	changes("", "", "WEFT_ENCRYPT=auto\nWEFT_WIREGUARD_PORT=6786", "", "");
-	changes("--encrypt=untrusted", "WEFT_TRUSTED_NETWORK=10.0.0.0/8,::/0",
-		"WEFT_TRUSTED_NETWORK=10.0.0.0/8", "", "WEFT_TRUSTED_NETWORK");
+	changes("", "WEFT_TRUSTED_NETWORK=10.0.0.0/8,::/0", "WEFT_TRUSTED_NETWORK=10.0.0.0/8", "",
+		"WEFT_TRUSTED_NETWORK");
 }

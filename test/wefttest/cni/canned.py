@@ -86,7 +86,7 @@ STATUS_JSON = {
     "range6": "", "overlay_ip6": "", "containers": [],
     "policy": {"state": "off", "policies": 0, "unknown_pods": 0, "stale_ms": 0,
                "plain_machines": 0},
-    "encryption": {"rule": "auto", "pairs": {}, "encrypted_by": {}, "port": 0, "key": "",
+    "encryption": {"rule": "auto", "pairs": {}, "unable_peers": 0, "port": 0, "key": "",
                    "trouble": ""},
     "counters": {"pods_attached": 3, "pods_detached": 0, "connections_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",

@@ -20,7 +20,7 @@ TEST(a_raise_undoes_no_verb_and_lowers_nothing)
 	apply_command(&ledger, raise, false);
 	raise.set.seen = ledger.version;
 	must_apply(&ledger, raise);
-	raise.set.value = ENCRYPT_PREFER;
+	raise.set.value = ENCRYPT_AUTO;
 	apply_command(&ledger, raise, false);
 	apply_command(&ledger, set_of(1, (struct set_setting){ SETTING_ENCRYPT, ENCRYPT_ALL + 1 }),
 		      false);
@@ -126,7 +126,7 @@ TEST(a_manifest_raises_the_rule_and_only_the_verb_lowers_it)
 	CHECK_INT(api.value.config.encrypt, ENCRYPT_ALL);
 	CHECK_INT(harness_set(&h, SETTING_ENCRYPT, ENCRYPT_AUTO), ANSWER_OK);
 	restart_with(&h, ENCRYPT_AUTO);
-	CHECK_INT(h.core->route.wg.policy.rule, ENCRYPT_AUTO);
+	CHECK_INT(h.core->route.wg.rule, ENCRYPT_AUTO);
 	harness_done(&h);
 }
 

@@ -72,7 +72,7 @@ TEST(only_the_leader_puts_a_node_behind_nat_and_it_stays_there)
 	CHECK(!believes_in_nat(h, 1, h->core->node.underlay.ip, false));
 	CHECK(believes_in_nat(h, 1, outer, false));
 	harness_reboot(h);
-	CHECK(h->core->route.wg.policy.rule == ENCRYPT_ALL);
+	CHECK(h->core->route.wg.rule == ENCRYPT_ALL);
 	harness_done(h);
 }
 

@@ -56,10 +56,10 @@ static void pass_with_kernel(int64_t ms)
 	report(WG_NO_TROUBLE);
 }
 
-/* With the key of this number, proven for this member, as the first one of a boot. 0: no key. */
+/* With the key of this number, proven for this member. 0: no key. */
 static struct member_wg part_of(unsigned number, enum encrypt_rule rule, unsigned key)
 {
-	struct member_wg part = { .rule = rule, .key_series = key };
+	struct member_wg part = { .rule = rule };
 	struct sign_key pair = sign_key_of(key);
 	struct uid uid = uid_of(number);
 	struct statement statement;
@@ -173,23 +173,6 @@ static void begin_move(void)
 	begin(ENCRYPT_AUTO, 1);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(FIRST_PROBE);
-}
-
-TEST(the_stricter_rule_wins)
-{
-	struct ip near = ip_from4(0x0a000001), far = ip_from4(0x0a000101);
-	struct wg_policy off = { ENCRYPT_AUTO, { far, 0 } },
-			 prefer = { ENCRYPT_PREFER, { far, 0 } };
-	struct wg_policy wide = { ENCRYPT_UNTRUSTED, { far, 16 } };
-	struct wg_policy narrow = { ENCRYPT_UNTRUSTED, { near, 24 } };
-
-	CHECK_INT(wg_pair_rule_of(&off, &off), PAIR_PLAIN);
-	CHECK_INT(wg_pair_rule_of(&off, &prefer), PAIR_MAY);
-	CHECK_INT(wg_pair_rule_of(&wide, &off), PAIR_PLAIN);
-	CHECK_INT(wg_pair_rule_of(&wide, &prefer), PAIR_MAY);
-	CHECK_INT(wg_pair_rule_of(&wide, &narrow), PAIR_MUST);
-	CHECK_INT(wg_pair_rule_of(&narrow, &wide), PAIR_MUST);
-	CHECK_INT(wg_pair_rule_of(&prefer, &(struct wg_policy){ ENCRYPT_ALL }), PAIR_MUST);
 }
 
 TEST(without_a_rule_nothing_is_made)
@@ -328,14 +311,14 @@ TEST(a_silent_pair_is_sealed_at_its_deadline)
 
 TEST(a_lost_device_gets_time_to_return)
 {
-	begin(ENCRYPT_PREFER, 1);
+	begin(ENCRYPT_ALL, 1);
 	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 100));
 	move_to(TRANSPORT_WG);
 	report(WG_PORT_TAKEN);
 	harness_wait(&harness, 29000);
 	CHECK(way_of(PEER).sealed && wg_own_part(&harness.core->route.wg).key.port);
 	harness_wait(&harness, 2000);
-	CHECK(way_of(PEER).standby && harness.forward.wg.wanted);
+	CHECK(way_of(PEER).transport == TRANSPORT_NONE && harness.forward.wg.wanted);
 	CHECK_INT(wg_own_part(&harness.core->route.wg).trouble, WG_PORT_TAKEN);
 	harness_done(&harness);
 }
@@ -347,7 +330,7 @@ TEST(a_flapping_rule_costs_few_records)
 	begin(ENCRYPT_AUTO, 1);
 	before = harness.core->member.gossip.version;
 	for (int i = 0; i < 20; i++) {
-		tell(PEER, part_of(PEER, i % 2 ? ENCRYPT_AUTO : ENCRYPT_PREFER, 0));
+		tell(PEER, part_of(PEER, i % 2 ? ENCRYPT_AUTO : ENCRYPT_ALL, 0));
 		pass_with_kernel(3000);
 	}
 	CHECK_UINT(harness.core->member.gossip.version - before, 5);
@@ -460,14 +443,11 @@ TEST(only_an_answer_to_the_new_key_ends_a_rotation)
 {
 	struct datagram old = { DATAGRAM_TRANSPORT_ANSWER,
 				.transport = { 0, TRANSPORT_WG, TRANSPORT_WG }, .via = VIA_WG };
-	uint64_t series;
 
 	begin_move();
 	move_to(TRANSPORT_WG);
 	old.transport.token = pair_of(PEER)->token;
-	series = wg_own_part(&harness.core->route.wg).key_series;
 	rotate();
-	CHECK_UINT(wg_own_part(&harness.core->route.wg).key_series, series);
 	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_TRY_LATER);
 	harness_wait(&harness, FIRST_PROBE);
 	CHECK_UINT(pair_of(PEER)->n_probes, 0); /* the kernel still has the old key */
@@ -507,29 +487,14 @@ TEST(a_route_of_the_last_owner_counts_for_nothing)
 	}
 }
 
-TEST(a_pair_that_prefers_encryption_restarts_with_its_peer)
+TEST(a_silent_peer_with_a_new_key_stays_sealed)
 {
-	for (enum encrypt_rule rule = ENCRYPT_PREFER; rule <= ENCRYPT_ALL; rule += 2) {
-		begin(ENCRYPT_AUTO, 1);
-		tell(PEER, part_of(PEER, rule, 100));
-		move_to(TRANSPORT_WG);
-		tell(PEER, part_of(PEER, rule, 100));
-		CHECK(way_of(PEER).sealed);
-		tell(PEER, part_of(PEER, rule, 200));
-		pass_with_kernel(FIRST_PROBE);
-		answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
-		CHECK(way_of(PEER).sealed && !wg_pair_needs_answer(pair_of(PEER)));
-		tell(PEER, part_of(PEER, rule, 300));
-		pass_with_kernel(25000);
-		CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
-		pass_with_kernel(15000);
-		CHECK_INT(way_of(PEER).transport,
-			  rule == ENCRYPT_ALL ? TRANSPORT_WG : TRANSPORT_TUNNEL);
-		CHECK_INT(way_of(PEER).sealed, rule == ENCRYPT_ALL);
-		move_to(TRANSPORT_WG);
-		CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
-		harness_done(&harness);
-	}
+	begin_move();
+	move_to(TRANSPORT_WG);
+	tell(PEER, part_of(PEER, ENCRYPT_ALL, 200));
+	pass_with_kernel(2 * PATIENCE);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
+	harness_done(&harness);
 }
 
 TEST(what_the_kernel_refused_is_not_claimed)

@@ -35,7 +35,7 @@ static void check_pair(struct wg_pair pair, enum pair_state state, enum health_s
 
 TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 {
-	struct wg_pair pair = { .rule = PAIR_MUST,
+	struct wg_pair pair = { .must_encrypt = true,
 				.transport = TRANSPORT_WG,
 				.wanted = TRANSPORT_WG };
 
@@ -44,13 +44,11 @@ TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 	pair.n_probes = LONG_UNANSWERED;
 	check_pair(pair, PAIR_IS_EXPOSED, HEALTH_BROKEN);
-	pair.rule = PAIR_MAY;
-	check_pair(pair, PAIR_IS_FALLBACK, HEALTH_WELL);
 }
 
 TEST(a_cut_pair_is_a_fault_with_its_reason)
 {
-	struct wg_pair pair = { .rule = PAIR_MUST,
+	struct wg_pair pair = { .must_encrypt = true,
 				.transport = TRANSPORT_NONE,
 				.wanted = TRANSPORT_NONE };
 
@@ -63,8 +61,7 @@ TEST(a_cut_pair_is_a_fault_with_its_reason)
 
 TEST(a_change_that_hangs_names_its_port)
 {
-	struct wg_pair pair = { .rule = PAIR_PLAIN,
-				.transport = TRANSPORT_WG,
+	struct wg_pair pair = { .transport = TRANSPORT_WG,
 				.wanted = TRANSPORT_TUNNEL,
 				.n_probes = LONG_UNANSWERED };
 
@@ -73,7 +70,7 @@ TEST(a_change_that_hangs_names_its_port)
 
 TEST(a_peer_that_does_not_learn_our_key_is_cut_off)
 {
-	struct wg_pair pair = { .rule = PAIR_MUST,
+	struct wg_pair pair = { .must_encrypt = true,
 				.transport = TRANSPORT_WG,
 				.wanted = TRANSPORT_WG,
 				.key_unacked = true };

@@ -4,10 +4,8 @@
 #include "lib/check.h"
 
 static const struct member_wg whole = {
-	.rule = ENCRYPT_UNTRUSTED,
-	.trusted_len = 24,
+	.rule = ENCRYPT_ALL,
 	.key = { { { 1 } }, { { 2 } }, 6786 },
-	.key_series = 3,
 };
 
 TEST(a_node_that_takes_no_part_says_nothing)
@@ -26,18 +24,17 @@ TEST(a_key_comes_back_whole_or_not_at_all)
 
 	CHECK_UINT(peer_wg_part_encode(&whole, room), WG_PART_MAX);
 	back = peer_wg_part_decode((struct bytes){ room, sizeof(room) });
-	CHECK(back.rule == whole.rule && back.trusted_len == 24 && back.key_series == 3);
+	CHECK(back.rule == whole.rule);
 	CHECK(memcmp(&back.key, &whole.key, sizeof(back.key)) == 0);
 	for (size_t len = 1; len < WG_PART_MAX; len++) {
 		back = peer_wg_part_decode((struct bytes){ room, len });
-		CHECK(back.rule == whole.rule && !back.key.port && !back.key_series);
+		CHECK(back.rule == whole.rule && !back.key.port);
 	}
 }
 
 TEST(an_unknown_rule_is_the_strictest)
 {
-	struct member_wg part = peer_wg_part_decode(bytes_of("\x09\xff\x09\xfe"));
+	struct member_wg part = peer_wg_part_decode(bytes_of("\x09\x09\xfe"));
 
 	CHECK(part.rule == ENCRYPT_ALL && part.trouble == WG_REFUSED && !part.key.port);
-	CHECK_UINT(part.trusted_len, 128);
 }

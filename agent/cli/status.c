@@ -570,18 +570,15 @@ static void print_dropped(uint64_t packets, const char *whose)
 static void print_fast_path(uint32_t state)
 {
 	static const char *const texts[] = {
-		[FAST_PATH_FLOWTABLE] = "yes: the kernel's flowtable",
 		[FAST_PATH_OFF] = "no: WEFT_FAST_PATH=off",
-		[FAST_PATH_NO_FLOWTABLE] =
-			"no: weft-fast is not in use, and the module nft_flow_offload is missing",
-		[FAST_PATH_OLD_KERNEL] = "no: it needs Linux 5.14",
+		[FAST_PATH_NOT_LOADED] = "no: weft-fast has not loaded it; is it running?",
+		[FAST_PATH_OLD_KERNEL] = "no: it needs Linux 6.1",
 		[FAST_PATH_EBPF] = "yes: eBPF (weft-fast)",
-		[FAST_PATH_EBPF_NOT_PERMITTED] = "no eBPF: weft-fast needs CAP_BPF, "
+		[FAST_PATH_EBPF_NOT_PERMITTED] = "no: weft-fast needs CAP_BPF, "
 						 "CAP_PERFMON and CAP_NET_ADMIN; see its log",
-		[FAST_PATH_EBPF_REFUSED] = "no eBPF: the kernel refuses it; see 'weftctl events'",
-		[FAST_PATH_EBPF_FAILED] =
-			"no eBPF: packets were lost with it; see 'weftctl events'",
-		[FAST_PATH_EBPF_IPSEC] = "no eBPF: it would bypass the IPsec policies of this host",
+		[FAST_PATH_EBPF_REFUSED] = "no: the kernel refuses it; see 'weftctl events'",
+		[FAST_PATH_EBPF_FAILED] = "no: packets were lost with it; see 'weftctl events'",
+		[FAST_PATH_EBPF_IPSEC] = "no: it would bypass the IPsec policies of this host",
 	};
 
 	if (state != FAST_PATH_UNKNOWN && state < ARRAY_SIZE(texts))

@@ -132,15 +132,6 @@ static int set_iface(struct options *o, const char *text, struct err *err)
 	return 0;
 }
 
-static int set_fast_path(struct options *o, const char *text, struct err *err)
-{
-	o->ebpf = strcmp(text, "auto") == 0;
-	o->config.fast_path = o->ebpf || strcmp(text, "flowtable") == 0;
-	if (o->config.fast_path || strcmp(text, "off") == 0)
-		return 0;
-	return text_refuse(err, "'auto', 'flowtable' or 'off'", text);
-}
-
 static int set_namespace(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_word(text, o->config.k8s_namespace, sizeof(o->config.k8s_namespace) - 1,
@@ -451,12 +442,10 @@ static const struct flag all_flags[] = {
 	  "enforces a policy, so that 'nft flush ruleset'" NEXT_LINE
 	  "cannot remove it. This needs Linux 6.9 or" NEXT_LINE "later.",
 	  .by_default = "auto" },
-	{ "fast-path", "MODE", set_fast_path,
-	  "How to speed up pods' established connections, which" NEXT_LINE
-	  "then bypass the host's firewall rules. 'auto' uses" NEXT_LINE
-	  "eBPF or else an nftables flowtable, as available." NEXT_LINE
-	  "'flowtable' never uses eBPF, and 'off' sends every" NEXT_LINE
-	  "packet through the firewall.",
+	{ "fast-path", "auto|off", FLAG_EITHER(ebpf, "off", "auto"),
+	  "With 'auto', eBPF speeds up pods' established" NEXT_LINE
+	  "connections where it can. They then bypass the" NEXT_LINE
+	  "host's firewall rules. 'off' sends every packet" NEXT_LINE "through the firewall.",
 	  .by_default = "auto" },
 	{ "policy", "on|off", FLAG_EITHER(config.policy_off, "on", "off"),
 	  "Whether to enforce network policies for the pods on" NEXT_LINE "this node.",

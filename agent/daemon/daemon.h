@@ -26,7 +26,7 @@
  *   capture.c      `weftctl trace`: the kernel's reports about the packets of one flow
  *   conntrack.c    removes the conntrack entries of freed addresses
  *   watch.c        the doctor's cheap checks of the host, every few seconds
- *   filter.c       network policy: refused packets, and refused flows in the flowtable
+ *   filter.c       network policy: the rules to install, and the packets that they refuse
  *   flows.c        the recording of who talks to whom
  *   querier.c      multicast: IGMP queries and reports
  *   access.c       schedules kernel updates for VPN clients, routes and multicast
@@ -379,9 +379,6 @@ void agent_cni_install_refresh(struct agent *agent, int64_t fresh_ms);
 void agent_filter_open(struct agent *agent);
 void agent_filter_close(struct agent *agent);
 void agent_filter(struct agent *agent, const struct filter *filter);
-/* Call this after each nftables transaction. If the policies have become stricter, it schedules a
- * search for forbidden flows that still bypass the rules through the flowtable. */
-void agent_filter_written(struct agent *agent);
 /* Call this every few seconds. If the NFLOG socket that reports denied packets could not be opened,
  * it tries again. */
 void agent_filter_tick(struct agent *agent);
@@ -424,9 +421,7 @@ void agent_ebpf_close(struct agent *agent);
 /* Makes the addresses that `weftctl trace` is following bypass eBPF, because a trace sees only
  * packets that pass through nftables. */
 void agent_ebpf_trace(struct agent *agent, const struct want_capture *want);
-/* Returns the state of the eBPF fast path if it is running or has failed. Otherwise returns
- * `without`, the state that the caller would report if there were no eBPF. */
-enum fast_path agent_ebpf_path(const struct agent *agent, enum fast_path without);
+enum fast_path agent_ebpf_path(const struct agent *agent);
 uint64_t agent_ebpf_count(const struct agent *agent, enum ebpf_counter counter);
 void agent_ebpf_before_pass(struct agent *agent);
 /* Removes the eBPF programs, because the packets that they send do not reach `peer_ip`. */

@@ -126,11 +126,10 @@ static void run_pass(struct agent *agent)
 	if (audited)
 		ebpf_doubt_all(agent->ebpf_programs);
 	ebpf_sync(agent->ebpf_programs);
-	report.fast_path = agent_ebpf_path(agent, report.fast_path);
+	report.fast_path = agent_ebpf_path(agent);
 	report.ipvs = agent->config.k8s &&
 		      veth_link_index(dataplane_route_socket(agent->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
-	agent_filter_written(agent);
 	if (audited) {
 		int64_t pause_ms = instant_diff_ms(k->passed_at, begin) * PAUSE_PER_AUDIT;
 
@@ -293,7 +292,6 @@ static void on_debounce_timer(void *arg)
 		dataplane_audit(agent->kernel);
 	if (news.pods && !agent->config.gossip_only)
 		scan_host_veths(agent);
-	flowtable_add_new_veths(agent->kernel);
 	plan_pass(agent);
 }
 
@@ -415,11 +413,7 @@ void agent_dataplane_attach(struct agent *agent, struct agent_caller caller,
 		err_set(&err, ECANCELED, "the runtime closed the connection too early");
 	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)dataplane_open_ports(agent->kernel, pod, &err);
-	/* Schedule adding the new veth to the flowtable. The pod works without that fast path, so
-	 * the runtime need not wait for it. */
-	loop_timer_start_if_idle(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 	ebpf_sync(agent->ebpf_programs);
-	agent_filter_written(agent);
 	event.pod.ipv4_only = result == VETH_IPV4_ONLY;
 	event.pod.error = err.code;
 	event.pod.text = ERR_TEXT(&err);

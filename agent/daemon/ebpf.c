@@ -2,8 +2,8 @@
 /*
  * Keeps the eBPF programs of the fast path attached as tc filters. A separate process, weft-fast,
  * loads the programs, connects to our socket, and sends one "offer": a message with their file
- * descriptors or with an error. Running without eBPF is not a fault: the node then uses an nftables
- * flowtable, or no fast path at all.
+ * descriptors or with an error. Running without eBPF is not a fault: all packets then take the
+ * kernel's normal path.
  *
  * The tc filters remain if the agent is killed. The next agent detects this from the leftover
  * socket file, and removes them before it first updates the kernel.
@@ -27,7 +27,7 @@ enum { TICK_MS = 1000 };
 
 struct agent_ebpf {
 	uint64_t earlier[EBPF_COUNTERS]; /* counter totals from programs that were since removed */
-	enum fast_path state; /* FAST_PATH_UNKNOWN unless eBPF is running or has failed */
+	enum fast_path state;
 	int listener, connection;
 	bool has_offer;
 	bool was_killed; /* the previous agent was killed, and may have left filters */
@@ -38,15 +38,29 @@ struct agent_ebpf {
 	struct err logged;
 };
 
+static enum fast_path state_of_error(int code)
+{
+	switch (code) {
+	case EPERM:
+		return FAST_PATH_EBPF_NOT_PERMITTED;
+	case EBPF_IPSEC:
+		return FAST_PATH_EBPF_IPSEC;
+	case EBPF_UNSUPPORTED:
+		return FAST_PATH_OLD_KERNEL;
+	default:
+		return FAST_PATH_EBPF_REFUSED;
+	}
+}
+
 /* Records why eBPF cannot be used, and logs the reason unless it is the same as last time. */
-static void refuse_programs(struct agent *agent, enum fast_path state, const struct err *err)
+static void refuse_programs(struct agent *agent, const struct err *err)
 {
 	struct agent_ebpf *ebpf = agent->ebpf;
 
 	if (strcmp(ebpf->logged.text, err->text) != 0)
 		log_line(agent->log, LOG_INFO, "%s -> pods work without eBPF", ERR_TEXT(err));
 	ebpf->logged = *err;
-	ebpf->state = state;
+	ebpf->state = state_of_error(err->code);
 }
 
 /* ---- the connection to weft-fast */
@@ -82,7 +96,7 @@ static void drop_connection(struct agent *agent)
 		close(ebpf->connection);
 	ebpf->connection = -1;
 	ebpf->has_offer = false;
-	ebpf->state = FAST_PATH_UNKNOWN;
+	ebpf->state = FAST_PATH_NOT_LOADED;
 }
 
 static bool watch_requests(struct agent *agent, int fd)
@@ -100,14 +114,14 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 	bool understood = offer.version == EBPF_VERSION && n == (offer.error ? 0 : EBPF_FDS);
 	struct err err = { 0 };
 
-	if (understood && offer.error == EBPF_UNSUPPORTED)
-		return true;
 	if (lost)
 		err_set(&err, EMFILE, "receive the programs from weft-fast");
 	else if (!understood)
 		err_refuse(&err, EPROTO,
 			   "weft-fast and weftd have different versions: restart "
 			   "weft-fast");
+	else if (offer.error == EBPF_UNSUPPORTED)
+		err_refuse(&err, EBPF_UNSUPPORTED, "the fast path needs Linux 6.1");
 	else if (offer.error == EBPF_IPSEC)
 		err_refuse(&err, EBPF_IPSEC, "eBPF would bypass the IPsec policies of this host");
 	else if (offer.error)
@@ -119,11 +133,7 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 		return watch_requests(agent, fds[EBPF_REQUESTS]);
 	for (size_t i = 0; i < n; i++)
 		close(fds[i]);
-	refuse_programs(agent,
-			err.code == EPERM        ? FAST_PATH_EBPF_NOT_PERMITTED
-			: err.code == EBPF_IPSEC ? FAST_PATH_EBPF_IPSEC
-						 : FAST_PATH_EBPF_REFUSED,
-			&err);
+	refuse_programs(agent, &err);
 	return err.code != ENOMEM && !lost;
 }
 
@@ -187,7 +197,7 @@ static void follow_programs(struct agent *agent)
 		log_line(agent->log, LOG_INFO, "weft-fast runs -> fast path: ebpf");
 		ebpf->logged = (struct err){ 0 };
 	}
-	ebpf->state = runs ? FAST_PATH_EBPF : FAST_PATH_UNKNOWN;
+	ebpf->state = runs ? FAST_PATH_EBPF : FAST_PATH_NOT_LOADED;
 	agent_ebpf_check_tick(agent);
 }
 
@@ -203,9 +213,7 @@ static void on_timer(void *arg)
 	if (agent->ebpf_programs)
 		follow_programs(agent);
 	if (agent->ebpf->state != before)
-		/* The nftables flowtable is the fast path while eBPF is not running. eBPF's state
-		 * has changed, so let an audit add or remove the flowtable. */
-		agent_dataplane_audit(agent);
+		agent_dataplane_audit(agent); /* Its report takes the new state to the core. */
 }
 
 /* Stops using eBPF because its packets do not reach a peer. We keep the connection to weft-fast
@@ -248,9 +256,9 @@ void agent_ebpf_trace(struct agent *agent, const struct want_capture *want)
 	ebpf_sync(agent->ebpf_programs);
 }
 
-enum fast_path agent_ebpf_path(const struct agent *agent, enum fast_path without)
+enum fast_path agent_ebpf_path(const struct agent *agent)
 {
-	return agent->ebpf->state == FAST_PATH_UNKNOWN ? without : agent->ebpf->state;
+	return agent->ebpf->state;
 }
 
 uint64_t agent_ebpf_count(const struct agent *agent, enum ebpf_counter counter)
@@ -267,6 +275,7 @@ int agent_ebpf_open(struct agent *agent, struct err *err)
 	char path[sizeof(((struct sockaddr_un *)0)->sun_path)];
 
 	agent->ebpf = ebpf;
+	ebpf->state = agent->options->ebpf ? FAST_PATH_NOT_LOADED : FAST_PATH_OFF;
 	ebpf->listener = ebpf->connection = -1;
 	ebpf->was_killed = faccessat(run->fd, WEFT_FAST_SOCKET_NAME, F_OK, 0) == 0;
 	agent_ebpf_check_open(agent);

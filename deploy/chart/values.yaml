@@ -16,8 +16,8 @@ range: ""
 # docs/guides/encryption.md first, because a node that must encrypt but lacks WireGuard is cut off.
 # To return to the default, clear this value and then run `weftctl set encrypt auto`.
 encryption: ""
-# How to speed up established connections: auto (eBPF where possible), flowtable or "off". See
-# docs/guides/fast-path.md.
+# auto speeds up established connections with eBPF where possible. "off" sends every packet through
+# the host's firewall, and leaves out the weft-fast container. See docs/guides/fast-path.md.
 fastPath: auto
 # Other agent settings, for example {WEFT_IFACE: eth1}. See docs/reference/settings.md.
 env: {}

@@ -62,14 +62,12 @@ CODE_NAMES(health_state_name, HEALTH_STATE_LIST)
 enum pod_status { POD_STATUS_LIST(CODE_ENUM) };
 CODE_NAMES(pod_status_name, POD_STATUS_LIST)
 
-/* Which fast path speeds up established connections (eBPF or an nftables flowtable), or why none
- * does. Pods work without one, so none of these codes is a fault. The codes after FAST_PATH_EBPF
- * say why eBPF is unavailable; a flowtable may still be in use then. */
+/* Whether the eBPF fast path speeds up established connections, or why it does not. Pods work
+ * without it, so none of these codes is a fault. */
 #define FAST_PATH_LIST(X) \
 	X(FAST_PATH_UNKNOWN, "") \
-	X(FAST_PATH_FLOWTABLE, "flowtable") \
 	X(FAST_PATH_OFF, "off") \
-	X(FAST_PATH_NO_FLOWTABLE, "no_flowtable") \
+	X(FAST_PATH_NOT_LOADED, "not_loaded") \
 	X(FAST_PATH_OLD_KERNEL, "old_kernel") \
 	X(FAST_PATH_EBPF, "ebpf") \
 	X(FAST_PATH_EBPF_NOT_PERMITTED, "ebpf_not_permitted") \

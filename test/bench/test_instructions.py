@@ -17,13 +17,12 @@ MEASURED = {
     ("connections", ACROSS): {"weft": 287, "weft_wireguard": 518},
     ("connections", BY_SERVICE): {"weft": 293},
     ("connections", LOCAL): {"weft": 189},
-    ("round_trips", ACROSS): {"weft": 42.6, "weft_flowtable": 58, "weft_off": 90,
-                              "weft_wireguard": 129},
+    ("round_trips", ACROSS): {"weft": 42.6, "weft_off": 90, "weft_wireguard": 129},
     ("round_trips", BY_SERVICE): {"weft": 43.6},
-    ("round_trips", LOCAL): {"weft": 34.5, "weft_flowtable": 33.5, "weft_off": 51},
+    ("round_trips", LOCAL): {"weft": 34.5, "weft_off": 51},
     ("pooled_round_trips", ACROSS): {"weft": 59},
-    ("datagrams", ACROSS): {"weft": 15.4, "weft_flowtable": 25.2, "weft_off": 40},
-    ("datagrams", LOCAL): {"weft": 11.3, "weft_flowtable": 11, "weft_off": 19.2},
+    ("datagrams", ACROSS): {"weft": 15.4, "weft_off": 40},
+    ("datagrams", LOCAL): {"weft": 11.3, "weft_off": 19.2},
 }
 SLACK = 1.05
 

@@ -144,10 +144,19 @@ bool __wrap_features_find_new(struct netlink *nl, struct ruleset_settings *setti
 	return true;
 }
 
+static uint32_t count_reads(void)
+{
+	struct kernel_report report;
+
+	ruleset_report_errors(nft, &report);
+	return report.table_reads;
+}
+
 static void write_table(const char *verb)
 {
 	struct ruleset_report report = { 0 };
 	struct err err = { 0 };
+	uint32_t reads = count_reads();
 	clock_t begin = clock();
 
 	if (strcmp(verb, "audit") == 0)
@@ -160,7 +169,7 @@ static void write_table(const char *verb)
 		(void)ruleset_pass(nft, &report, &err);
 	}
 	printf("{\"error\":\"%s\",\"sent\":%u,\"repaired\":%u,\"read\":%d,\"cpu_us\":%ld}\n",
-	       err.code ? err.text : "", report.sent, report.repaired, report.read,
+	       err.code ? err.text : "", report.sent, report.repaired, count_reads() != reads,
 	       (long)(clock() - begin));
 	fflush(stdout);
 }

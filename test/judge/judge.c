@@ -148,9 +148,12 @@ int main(void)
 	{
 		struct flow flow = read_flow(&court, item);
 		struct evaluation evaluation;
+		bool refused = !ip_eq(&flow.from, &flow.to) &&
+			       (acl_refuse(court.policies, &flow, EGRESS) ||
+				acl_refuse(court.policies, &flow, INGRESS));
 
 		acl_evaluate(court.policies, &flow, false, &court.arena, &evaluation);
-		if (evaluation.allowed == filter.refuses(filter.state, &flow))
+		if (evaluation.allowed == refused)
 			give_up(cJSON_PrintUnformatted(item),
 				"the filter disagrees with the judge");
 		puts(evaluation.allowed ? "allow" : "deny");

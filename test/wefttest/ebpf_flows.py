@@ -406,7 +406,8 @@ def check_handovers(nodes, loaders, client, near, far):
 
     def switch_off():
         node.agent.kill()
-        node.agent.restart(*node.agent.options_with("--fast-path=off"))
+        status = node.agent.restart(*node.agent.options_with("--fast-path=off"))
+        assert status["kernel"]["fast_path"] == "off"
         assert programs(node, "eth0") == [], "filters of the killed agent"
         node.agent.restart(*node.agent.options_with("--fast-path=auto"))
 
@@ -451,7 +452,7 @@ def check_long_life(nodes, loaders, client, far):
         server.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
     node.sysctl(timeout, 15)
     node.agent.restart()
-    wait_open(client, far)  # The flowtable needs a timeout above its own 30 s.
+    wait_open(client, far)
     flows = [connect(dial) for dial in only_tcp(services(client, far))]
     wait_bypassing(nodes, *flows)
     outlive(flows)

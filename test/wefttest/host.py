@@ -192,12 +192,6 @@ class Host(Space):
         done = self.run("nft", "-j", "list", "table", "inet", "weft", check=False)
         return [] if done.returncode else json.loads(done.stdout)["nftables"]
 
-    def wait_in_flowtable(self, pod):
-        """If the kernel has flowtables, the table changes once more, 50 ms after an ADD."""
-        wait_until(lambda: all(pod.host_end in item["flowtable"].get("dev", [])
-                               for item in self.weft_table() if "flowtable" in item),
-                   30, f"{pod.name} in the flowtable of {self.name}")
-
     def drop_counters(self):
         """Packets of every rule of `inet weft` that counts and drops, by chain and handle, or by
         the name of the counter that it uses."""

@@ -26,10 +26,10 @@ class Loader:
         self.node, self.process = node, None
         self.log = os.path.join(node.directory, "weft-fast.log")
 
-    def start(self, capabilities=CAPABILITIES):
+    def start(self, capabilities=CAPABILITIES, prefix=()):
         allowed = "".join(f",+{name}" for name in (*capabilities, "dac_override"))
         with open(self.log, "wb") as log:
-            self.process = self.node.popen("setpriv", "--no-new-privs", "--inh-caps=-all",
+            self.process = self.node.popen(*prefix, "setpriv", "--no-new-privs", "--inh-caps=-all",
                                            f"--bounding-set=-all{allowed}", f"{TOOLS}/weft-fast",
                                            "--log-level=debug", stdout=log, stderr=log)
         return self

@@ -22,7 +22,7 @@ class Monitor:
     def mark(self, number):
         def seen():
             self.node.ip(f"route add unreachable 192.0.2.{number}\nroute del 192.0.2.{number}")
-            # Another program's table would make the agent replace its flowtable.
+            # Another program's table would take all flows off the fast path.
             self.node.nft(f"table ip kube-proxy {{ chain mark{number} {{ }}; }}")
             self.node.nft("delete table ip kube-proxy")
             with open(self.path) as f:

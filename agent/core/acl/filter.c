@@ -189,12 +189,6 @@ bool acl_may_send_out(const struct policies *policies, uint32_t ip)
 	return local != NULL;
 }
 
-static bool refuses_flow(const void *state, const struct flow *flow)
-{
-	return !ip_eq(&flow->from, &flow->to) &&
-	       (acl_refuse(state, flow, EGRESS) || acl_refuse(state, flow, INGRESS));
-}
-
 bool acl_changed(const struct policies *policies)
 {
 	return policies->outdated || policies->new_local || policies->too_many ||
@@ -231,7 +225,6 @@ void acl_export(struct policies *policies, struct arena *arena, struct filter *r
 		.next_pod = next_pod,
 		.next_element = next_element,
 		.knows = knows_block,
-		.refuses = refuses_flow,
 		.n_changes = policies->too_many ? 0 : policies->n_changes,
 		.too_many = policies->too_many,
 	};

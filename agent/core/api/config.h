@@ -75,7 +75,6 @@ struct config {
 	/* Lock our nftables table once it enforces a network policy, so that another program cannot
 	 * remove the protection, for example with `nft flush ruleset`. */
 	bool lock_table;
-	bool fast_path;
 	bool uses_relays, is_relay;
 	enum encrypt_rule encrypt;
 	uint16_t wg_port; /* WireGuard's UDP port */

@@ -124,9 +124,6 @@ struct filter {
 	 * The kernel's set elements for that block must then be kept, or the rules would stop
 	 * matching pods that are still running. */
 	bool (*knows)(const void *state, uint32_t ip);
-	/* Returns true if the chains are certain to deny the flow. We cannot be certain if the
-	 * verdict depends on a held pod, or on a block whose pods we do not know yet. */
-	bool (*refuses)(const void *state, const struct flow *flow);
 
 	size_t n_changes; /* the number of changes since the last ACTION_FILTER */
 	const struct filter_change *changes;

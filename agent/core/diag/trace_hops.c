@@ -411,7 +411,7 @@ static void report_absence(struct hop_builder *t, const struct trace_side *side)
 
 /* Whether the packet was lost between the nodes: the receiver captured long enough, lost no kernel
  * reports, and saw not even a tunnel packet. A missing inner packet alone proves nothing, because
- * the flowtable fast path lets it bypass the netfilter hooks that the capture uses. */
+ * another program's flowtable may let it bypass the netfilter hooks that the capture uses. */
 static bool is_lost_between(const struct trace_facts *facts)
 {
 	const struct capture_message *receiver = &facts->sides[RECEIVER].news;
@@ -453,7 +453,8 @@ static void report_no_packet(struct hop_builder *t, const struct capture_message
 		add_hop(t, HOP_UNKNOWN,
 			which == SENDER ? "the packet in the next tunnel packet passed no rule"
 					: "the packet inside passed no rule",
-			"established connections take the fast path; open a new one");
+			"another program may let established connections bypass the rules; "
+			"open a new one");
 }
 
 static void report_no_tunnel_packet(struct hop_builder *t)

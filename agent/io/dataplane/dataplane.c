@@ -96,7 +96,6 @@ void dataplane_free(struct dataplane *dp)
 	dataplane_wg_forget_peers(&dp->wg.device);
 	free(dp->wg.moves.runs);
 	ruleset_free(dp->ruleset);
-	ruleset_devices_done(&dp->fast.new_veths);
 	pod_table_replace(&dp->pods, 0, NULL);
 	port_mappings_done(&dp->ports.mappings);
 	free(dp->ports.ips);
@@ -149,8 +148,6 @@ void dataplane_want_pod(struct dataplane *dp, const struct attach_pod *pod)
 
 	dp->ahead.outdated = true;
 	pod_table_set_link(&dp->pods, pod_table_put(&dp->pods, &want), 0);
-	if (dp->fast.state == FAST_PATH_FLOWTABLE)
-		ruleset_devices_add(&dp->fast.new_veths, pod->host_if);
 	ruleset_want_pod(dp->ruleset, pod->host_if, pod->ip, true);
 }
 
@@ -418,7 +415,6 @@ static void fill_report(const struct dataplane_pass *pass, struct kernel_report 
 	if (ret->cause == FAULT_ROUTE_CONFLICT)
 		ret->conflict = dp->conflict;
 	dataplane_wg_report(dp, ret);
-	ret->fast_path = dp->fast.state;
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
 	ruleset_report_errors(dp->ruleset, ret);
 	ret->lacks_mirror = !dp->mirror || !ruleset_can_mirror(dp->ruleset);
@@ -468,7 +464,6 @@ bool dataplane_pass(struct dataplane *dp, struct kernel_report *ret)
 	audit = audit || !run_changes(&pass);
 	if (audit)
 		run_audit(&pass);
-	flowtable_pass(&pass, audit);
 	forget_changes(dp);
 	dataplane_wg_confirm(&pass);
 	dp->due = pass.again && pass.failed == 0 ? DATAPLANE_DUE_AUDIT : DATAPLANE_DUE_NOTHING;

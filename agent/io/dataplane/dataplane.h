@@ -19,7 +19,7 @@
  *   dump.c       reads what the kernel has; monitor.c notices when another program changes it
  *   diff.c       sends the difference
  *   links.c      does the same for devices, and wireguard.c for WireGuard's device and peers
- *   ruleset.c    fills the nftables sets, with hostport.c and flowtable.c
+ *   ruleset.c    fills the nftables sets, with hostport.c
  *   veth.c       attaches a pod; bandwidth.c limits its rate
  *   dataplane.c  runs a pass
  *
@@ -62,10 +62,6 @@ void dataplane_want(struct dataplane *dp, const struct forward *forward);
  * answered. */
 void dataplane_want_pod(struct dataplane *dp, const struct attach_pod *pod);
 void dataplane_forget_pod(struct dataplane *dp, const char *host_if);
-/* Adds the host veths of newly attached pods to the nftables flowtable (a fast path), in one
- * transaction. Pods work without the flowtable, so call this after replying to the container
- * runtime. */
-void flowtable_add_new_veths(struct dataplane *dp);
 
 enum dataplane_due {
 	DATAPLANE_DUE_NOTHING,

@@ -112,9 +112,8 @@ struct ebpf_link {
 struct dataplane_pod {
 	struct want_pod want; /* the pod's desired state, with our own copy of want.ports */
 	uint32_t ifindex;     /* the host veth's ifindex, or 0 if it does not exist */
-	uint32_t listed; /* the host veth's ifindex in the nftables flowtable; 0 if not added */
-	struct mac mac;  /* the pod's MAC, as last learnt by ARP */
-	bool lacks_ipv6; /* the last audit found IPv6 off on its host veth */
+	struct mac mac;       /* the pod's MAC, as last learnt by ARP */
+	bool lacks_ipv6;      /* the last audit found IPv6 off on its host veth */
 	/* A notification showed an unexpected change, so an audit is needed. Cleared if it turns
 	 * out that the host veth was just being deleted. */
 	bool suspect;
@@ -258,18 +257,6 @@ enum {
 	DATAPLANE_REFUSED_MAX = 256,
 };
 
-struct dataplane_flowtable {
-	enum fast_path state;
-	/* Newly attached host veths that are waiting to be added to the nftables flowtable. */
-	struct ruleset_devices new_veths;
-	size_t n_listed; /* an upper bound on the number of devices in the flowtable */
-	/* The ifindexes of the tunnel and of weft-wg as we added them to the flowtable, or 0. */
-	uint32_t tunnel;
-	uint32_t wg;
-	/* The kernel has rejected a change since we last checked the flowtable's device list. */
-	bool refused;
-};
-
 struct dataplane_ports {
 	struct port_mappings mappings; /* the desired hostPort mappings, sorted */
 	size_t n_ips, cap_ips;
@@ -323,7 +310,6 @@ struct dataplane {
 	struct netlink route_monitor, filter_monitor;
 	int epoll;
 	struct ruleset *ruleset;
-	struct dataplane_flowtable fast;
 	struct dataplane_ports ports;
 	struct dataplane_wg wg;
 
@@ -582,11 +568,6 @@ void bandwidth_notify_ifb(struct dataplane *dp, const struct rtnl_link *link, bo
 /* Restores the bandwidth limits of all pods immediately, without using the pass's batch. */
 void bandwidth_repair(struct dataplane_pass *pass);
 void bandwidth_remove_stray_ifbs(struct dataplane_pass *pass);
-
-/* ---- the fast path (flowtable.c) */
-
-/* Updates the flowtable's devices. Call it at the end of a pass, once their ifindexes are known. */
-void flowtable_pass(struct dataplane_pass *pass, bool audited);
 
 /* ---- eBPF (ebpf.c, ebpf_tables.c and ebpf_leases.c) */
 

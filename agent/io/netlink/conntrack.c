@@ -241,31 +241,6 @@ int conntrack_find_traffic(struct conntrack_traffic *traffic, struct err *err)
 	return dump_flows(0, note_blocks, traffic, err);
 }
 
-/* ---- listing flows that are offloaded to an nftables flowtable */
-
-/* Collects a flow if it is offloaded to a flowtable. We take the source address of each direction,
- * which gives the endpoints as policy rules see them: after DNAT and before SNAT. */
-static void decode_offloaded(void *arg, const struct nlmsghdr *entry)
-{
-	struct conntrack_flows *flows = arg;
-	const struct nlattr *attrs[CTA_MAX + 1];
-	struct conntrack_tuple client, server;
-
-	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
-	if (!(attr_be32(attrs[CTA_STATUS], 0) & IPS_OFFLOAD))
-		return;
-	client = decode_tuple(attrs[CTA_TUPLE_ORIG]);
-	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
-	*VEC_PUSH(flows->items, flows->n, flows->cap) = (struct flow){
-		.from = client.ip, .to = server.ip, .protocol = server.protocol, .port = server.port
-	};
-}
-
-int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
-{
-	return dump_flows(IPS_OFFLOAD, decode_offloaded, flows, err);
-}
-
 /* ---- the pods with the most conntrack entries */
 
 struct census {

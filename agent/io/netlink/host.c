@@ -20,7 +20,6 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 #include <netinet/tcp.h>
-#include <sys/utsname.h>
 
 #include "base/text.h"
 
@@ -336,13 +335,6 @@ long host_read_number(const char *path, long absent)
 
 	read_line(path, line, sizeof(line));
 	return line[0] ? strtol(line + strcspn(line, "-0123456789"), NULL, 10) : absent;
-}
-
-bool host_kernel_is_at_least(const char *version)
-{
-	struct utsname system;
-
-	return uname(&system) == 0 && strverscmp(system.release, version) >= 0;
 }
 
 void host_facts(struct netlink *nl, struct host_facts *ret)

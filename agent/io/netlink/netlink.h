@@ -691,8 +691,6 @@ struct conntrack_flows {
 	size_t n_left_out;
 };
 
-/* Appends the connections that are offloaded to a flowtable. Reads the whole conntrack table. */
-int conntrack_offloaded(struct conntrack_flows *flows, struct err *err);
 /* Collects the established connections to or from the pod range, with one entry for each
  * combination of client, server, protocol and port. */
 int conntrack_running(struct prefix range, struct conntrack_flows *flows, struct err *err);
@@ -717,8 +715,9 @@ struct conntrack_entry {
 		CONNTRACK_RESET,
 	} phase;
 	bool is_answered;
-	/* IPVS, a conntrack helper, a SYN proxy or a flowtable has to process every packet of this
-	 * flow. The flow must therefore stay off the eBPF fast path, which bypasses them. */
+	/* IPVS, a conntrack helper, a SYN proxy or another program's flowtable has to process every
+	 * packet of this flow. The flow must therefore stay off the fast path, which bypasses
+	 * them. */
 	bool needs_each_packet;
 };
 
@@ -798,7 +797,6 @@ void host_facts(struct netlink *nl, struct host_facts *ret);
 /* Returns the first number in the file's first line, or `absent` if the file is empty or cannot be
  * read. */
 long host_read_number(const char *path, long absent);
-bool host_kernel_is_at_least(const char *version);
 
 /* Reads the sysctl net.ipv4.ip_forward. Weft enables forwarding only on individual devices, so if
  * this global switch is on, something else on the host needs it, such as a container engine or a

@@ -45,13 +45,8 @@ static const struct {
 	const char *expression;
 	enum nft_part part;
 } uses[] = {
-	{ "flow_offload", NFT_PART_FLOWTABLE },
-	{ "ct", NFT_PART_CONNTRACK },
-	{ "notrack", NFT_PART_CONNTRACK },
-	{ "masq", NFT_PART_NAT },
-	{ "nat", NFT_PART_NAT },
-	{ "nat", NFT_PART_ADDRESS_NAT },
-	{ "fib", NFT_PART_FIB },
+	{ "ct", NFT_PART_CONNTRACK }, { "notrack", NFT_PART_CONNTRACK }, { "masq", NFT_PART_NAT },
+	{ "nat", NFT_PART_NAT },      { "nat", NFT_PART_ADDRESS_NAT },   { "fib", NFT_PART_FIB },
 	{ "log", NFT_PART_LOG },
 };
 

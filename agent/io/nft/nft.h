@@ -115,7 +115,6 @@ enum { NFT_LOG_GROUP = 6785 };
 
 /* Optional nftables features. A rule is left out if it needs one that the kernel lacks. */
 enum nft_part {
-	NFT_PART_FLOWTABLE,
 	NFT_PART_CONNTRACK,
 	NFT_PART_NAT,
 	NFT_PART_ADDRESS_NAT, /* NAT to a specific address (module nft_nat) */

@@ -30,7 +30,6 @@ static const struct {
 } kinds[NFT_ITEM_KINDS] = {
 	[NFT_ITEM_SET] = { "set", NFT_MSG_DELSET },
 	[NFT_ITEM_CHAIN] = { "chain", NFT_MSG_DELCHAIN },
-	[NFT_ITEM_FLOWTABLE] = { "flowtable", NFT_MSG_DELFLOWTABLE },
 	[NFT_ITEM_OBJECT] = { "object", NFT_MSG_DELOBJ },
 	[NFT_ITEM_TABLE] = { "table", 0 },
 };
@@ -92,13 +91,6 @@ static void nft_items_add_rule(struct ruleset_items *items, const char *chain, c
 	struct ruleset_item *rule = add_item(items, NFT_ITEM_CHAIN, chain, "%s", comment);
 
 	rule->place = (uint32_t)items->n;
-}
-
-static void nft_items_add_flowtable(struct ruleset_items *items, const char *name,
-				    uint32_t priority, uint32_t flags)
-{
-	add_item(items, NFT_ITEM_FLOWTABLE, name, "priority %d, flags %u", (int32_t)priority,
-		 flags);
 }
 
 static int compare_name(const struct ruleset_item *item, enum ruleset_item_kind kind,
@@ -202,13 +194,6 @@ static void visit_item(void *arg, const struct nlmsghdr *message)
 	} else if (what == NFT_MSG_NEWRULE) {
 		nft_read_comment(nft_attr(message, NFTA_RULE_USERDATA), comment, sizeof(comment));
 		nft_items_add_rule(items, name, comment);
-	} else if (what == NFT_MSG_NEWFLOWTABLE) {
-		const struct nlattr *hook = nft_attr(message, NFTA_FLOWTABLE_HOOK);
-
-		nft_items_add_flowtable(
-			items, name,
-			attr_be32(netlink_attr_in(hook, NFTA_FLOWTABLE_HOOK_PRIORITY), 0),
-			attr_be32(nft_attr(message, NFTA_FLOWTABLE_FLAGS), 0));
 	}
 }
 
@@ -221,8 +206,8 @@ static void forget_items(void *arg)
 
 int ruleset_read_items(struct netlink *nl, struct ruleset_items *items, struct err *err)
 {
-	static const uint16_t dumps[] = { NFT_MSG_GETTABLE,     NFT_MSG_GETOBJ,   NFT_MSG_GETSET,
-					  NFT_MSG_GETFLOWTABLE, NFT_MSG_GETCHAIN, NFT_MSG_GETRULE };
+	static const uint16_t dumps[] = { NFT_MSG_GETTABLE, NFT_MSG_GETOBJ, NFT_MSG_GETSET,
+					  NFT_MSG_GETCHAIN, NFT_MSG_GETRULE };
 	int result = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(dumps); i++) {
@@ -343,8 +328,6 @@ void ruleset_items_want(struct ruleset_items *items, const struct ruleset_settin
 	for (const struct ruleset_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
 		if (ruleset_holds(settings, set->when))
 			ruleset_items_add_set(items, set);
-	if (ruleset_has_flowtable(settings))
-		nft_items_add_flowtable(items, NFT_FLOWTABLE, 0, NFT_FLOWTABLE_COUNTER);
 	nft_items_sort(items);
 }
 
@@ -563,28 +546,13 @@ void ruleset_put_chain(struct netlink_batch *batch, const char *table,
 	mnl_attr_nest_end(message, hook);
 }
 
-void ruleset_put_flowtable(struct netlink_batch *batch)
-{
-	struct nlmsghdr *message = nft_put_message(batch, NFT_MSG_NEWFLOWTABLE, CREATE,
-						   NFPROTO_INET, "flowtable " NFT_FLOWTABLE);
-	struct nlattr *hook;
-
-	nft_put_names(message, NFT_TABLE, NFT_FLOWTABLE);
-	/* Include offloaded packets in conntrack accounting, if the host has enabled it. */
-	attr_put_be32(message, NFTA_FLOWTABLE_FLAGS, NFT_FLOWTABLE_COUNTER);
-	hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
-	attr_put_be32(message, NFTA_FLOWTABLE_HOOK_NUM, NF_NETDEV_INGRESS);
-	attr_put_be32(message, NFTA_FLOWTABLE_HOOK_PRIORITY, 0);
-	mnl_attr_nest_end(message, hook);
-}
-
 /* ---- writing the difference */
 
 struct change {
 	struct netlink_batch *batch;
 	const struct ruleset_items *have, *want;
-	/* A set, counter or flowtable is being recreated. The kernel cannot delete it while a rule
-	 * uses it, and we do not track which rules do, so all rules must be rewritten. */
+	/* A set or counter is being recreated. The kernel cannot delete it while a rule uses it,
+	 * and we do not track which rules do, so all rules must be rewritten. */
 	bool all_rules;
 };
 
@@ -650,8 +618,6 @@ void ruleset_items_put(struct netlink_batch *batch, const struct ruleset_items *
 	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
 		if (is_due(&change, NFT_ITEM_SET, nft_sets[set].name))
 			ruleset_put_set(batch, &nft_sets[set]);
-	if (is_due(&change, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE))
-		ruleset_put_flowtable(batch);
 	for (const struct ruleset_chain_kind *chain = nft_chains; chain->name; chain++)
 		if (is_due(&change, NFT_ITEM_CHAIN, chain->name))
 			ruleset_put_chain(batch, NFT_TABLE, chain);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests which optional nftables features ("parts") the kernel has, such as NAT or the flowtable.
+ * Tests which optional nftables features ("parts") the kernel has, such as NAT or logging.
  * One unsupported expression makes the kernel reject a whole transaction, so rules that need a
  * missing feature must be left out.
  */
@@ -26,12 +26,7 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 						     .type = "nat",
 						     .hook = NF_INET_POST_ROUTING,
 						     .priority = NF_IP_PRI_NAT_SRC };
-	if (part == NFT_PART_FLOWTABLE) {
-		ruleset_put_flowtable(batch);
-		netlink_batch_tolerate(batch, EEXIST);
-		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
-				   NFT_FLOWTABLE);
-	} else if (part == NFT_PART_CONNTRACK) {
+	if (part == NFT_PART_CONNTRACK) {
 		nft_match_direction(rule, 0);
 	} else if (part == NFT_PART_NAT) {
 		nft_add_expr(rule, "masq");
@@ -73,20 +68,11 @@ static bool part_is_missing(struct netlink *nl, enum nft_part part)
 
 static bool part_is_used(const struct ruleset_settings *settings, enum nft_part part)
 {
-	switch (part) {
-	case NFT_PART_FLOWTABLE:
-		return settings->flowtable;
-	case NFT_PART_LOG:
-		return settings->filtering;
-	default:
-		return true;
-	}
+	return part != NFT_PART_LOG || settings->filtering;
 }
 
 /*
- * Tests each feature that the rules use. Tests are slow and the flowtable is usually the only
- * missing feature, so we stop if it is missing; the caller comes back if its transaction still
- * fails.
+ * Tests each feature that the rules use.
  *
  * If conntrack matches are missing, we disable NAT too. The rules that keep masqueraded pods away
  * from other nodes' agent and tunnel ports need those matches, and without them a pod could pose as
@@ -101,19 +87,17 @@ bool features_find_missing(struct netlink *nl, struct ruleset_settings *settings
 			continue;
 		lacks[part] = found = true;
 		lacks[NFT_PART_NAT] = lacks[NFT_PART_NAT] || lacks[NFT_PART_CONNTRACK];
-		if (part == NFT_PART_FLOWTABLE)
-			break;
 	}
 	return found;
 }
 
 /* Checks whether a missing feature has become available. We must poll, because loading a module
- * causes no notification. The flowtable is not tested again, since everything works without it. */
+ * causes no notification. */
 bool features_find_new(struct netlink *nl, struct ruleset_settings *settings)
 {
 	bool *lacks = settings->lacks, found = false;
 
-	for (enum nft_part part = NFT_PART_CONNTRACK; part < NFT_PARTS; part++) {
+	for (enum nft_part part = 0; part < NFT_PARTS; part++) {
 		if (!lacks[part] || (part == NFT_PART_NAT && lacks[NFT_PART_CONNTRACK]) ||
 		    part_is_missing(nl, part))
 			continue;

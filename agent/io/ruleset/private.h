@@ -67,7 +67,7 @@ struct policy_objects {
 	 * addresses stay in the sets, because we cannot yet tell which of those pods a policy still
 	 * selects. */
 	struct ruleset_keys unknown;
-	/* Addresses that were removed from a set or added to one, and whose flows on a fast path
+	/* Addresses that were removed from a set or added to one, and whose flows on the fast path
 	 * must be checked again. Even an addition can block a flow, if a Deny rule uses the set.
 	 * The caller clears this list. */
 	struct ruleset_doubts changed;

@@ -8,10 +8,8 @@
  * A member, or peer, is another node of the cluster. A node's overlay address is its own address in
  * the pod range. "The tunnel" is the VXLAN device. "Weft's ports" are those on which agents, VXLAN
  * and WireGuard listen. A host veth is the node's end of a pod's veth pair. A native route sends
- * pod traffic straight to a node on the same Ethernet segment, without a tunnel. The flowtable is
- * the nftables fast path: a flow that is offloaded to it bypasses routing and the firewall rules.
- * The mirror is a veth pair that stands in for a pod and reflects other nodes' TCP probes
- * (dataplane/mirror.c).
+ * pod traffic straight to a node on the same Ethernet segment, without a tunnel. The mirror is a
+ * veth pair that stands in for a pod and reflects other nodes' TCP probes (dataplane/mirror.c).
  */
 #include <netinet/in.h> /* must precede the kernel's headers */
 
@@ -43,8 +41,6 @@ enum {
 	IPV4_UNDERLAY = 1 << 3,
 	NATIVE_ROUTING = 1 << 4,
 	ENCRYPTION = 1 << 5,
-	FLOWTABLE = 1 << 6,
-	NO_FLOWTABLE = 1 << 7,
 	POLICY = 1 << 8,
 	HOST_PORTS = 1 << 9,
 	NAMES = 1 << 10,
@@ -60,11 +56,6 @@ enum {
 	GATEWAY = 1 << 22, /* this node is the gateway of a route to an outside network */
 };
 
-bool ruleset_has_flowtable(const struct ruleset_settings *settings)
-{
-	return settings->flowtable && !settings->ebpf && !settings->lacks[NFT_PART_FLOWTABLE];
-}
-
 bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 {
 	const struct config *config = settings->config;
@@ -76,7 +67,6 @@ bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
 	now |= settings->nic != 0 ? NATIVE_ROUTING : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
-	now |= ruleset_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
 	now |= settings->filtering ? POLICY : 0;
 	now |= settings->host_ports ? HOST_PORTS : 0;
 	now |= config->names ? NAMES : 0;
@@ -158,9 +148,6 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 				     32, ORDER_MIXED, NFT_EXTRA_ADOPTED, ALWAYS },
 	[NFT_WEFT_PORTS] = { "weft_ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
 			     NFT_EXTRA_REMOVED, ALWAYS },
-	[NFT_OFFLOAD_CANDIDATES] = { "offload_candidates", TYPE_PORT << TYPE_BITS | TYPE_PORT, 8,
-				     ORDER_NETWORK, NFT_EXTRA_REMOVED, FLOWTABLE, UINT16_MAX,
-				     NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_HOST_PORTS] = PORT_MAP("host_ports", TYPE_IPADDR, 4, HOST_PORTS),
 	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
@@ -325,11 +312,7 @@ enum keyword {
 	TCP_PROBE,
 	/* The destination is one of Weft's ports; this match is slow, so put it last. */
 	TO_WEFT_PORT,
-	/* A packet in the opposite direction has just been forwarded, as recorded by
-	 * NOTE_CANDIDATE. */
-	REVERSE_IS_CANDIDATE,
 	TCP_SYN,
-	TCP_BEGINS_OR_ENDS, /* the packet is an initial SYN, a FIN or a RST */
 	NEIGHBOUR_DISCOVERY,
 	ANY_DISCOVERY, /* neighbour discovery, router discovery or a redirect */
 	/* The packet is not a fragment. This must follow a match of UNDERLAY_IP, which checks the
@@ -357,8 +340,6 @@ enum keyword {
 	OIF_VMAP,
 	NOTRACK,
 	SET_PRIVILEGED,
-	NOTE_CANDIDATE,
-	OFFLOAD,
 	CLAMP_MSS,
 	MASQUERADE,
 	SNAT_TO_NODE, /* SNAT to the node's overlay address */
@@ -378,7 +359,7 @@ enum keyword {
 	SET_RELAY_TARGET, /* readdresses a relayed WireGuard packet to its target node */
 };
 
-enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, CANDIDATE_MS = 1000, NEW_FLOW_MS = 2000 };
+enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, NEW_FLOW_MS = 2000 };
 
 struct step {
 	uint8_t keyword, operand, op; /* `op` is IS (the default) or NOT, which negates a match */
@@ -578,8 +559,8 @@ static const struct row {
 	  { { UDP_DPORT, WG }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS6 }, { DROP } } },
 
 	/* A node must not pose as another node's pods, so the source address inside a VXLAN packet
-	 * must belong to the node that sent it. We check this before decapsulation. Afterwards the
-	 * outer header is gone, and the flowtable may bypass all chains. */
+	 * must belong to the node that sent it. We check this before decapsulation, because
+	 * afterwards the outer header is gone. */
 	{ "check_vxlan_source", "in a block of the sender", DUAL,
 	  { { MEMBER_OWNS, NFT_VXLAN_SOURCES }, { ACCEPT } } },
 	{ "check_vxlan_source", "in a block of the sender", DUAL,
@@ -611,30 +592,6 @@ static const struct row {
 
 	{ "forward", "only the first packet of a flow is judged", ALWAYS,
 	  { { CT_UNKNOWN }, { IIF, VETH, NOT }, { JUMP, .chain = "forward_new" } } },
-	{ "forward", "these packets never add a flow", FLOWTABLE,
-	  { { TCP_BEGINS_OR_ENDS }, { ACCEPT } } },
-	/*
-	 * Offloading covers both directions of a flow, and the kernel assumes that replies leave
-	 * through the device on which the triggering packet arrived. If a peer sends through the
-	 * tunnel while we reach it by a native route, that is wrong, and every reply would be lost.
-	 * Only packets from local pods may therefore trigger offloading.
-	 *
-	 * TCP probes are excluded, because our rules must see each of their packets to reflect it.
-	 * The kernel itself skips what it cannot offload, such as ICMP and connections with a
-	 * conntrack helper.
-	 */
-	{ "forward", "fast path to other nodes", FLOWTABLE,
-	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH },
-	    { IIF, MIRROR_PEER, NOT }, { REVERSE_IS_CANDIDATE }, { OFFLOAD }, { ACCEPT } } },
-	{ "forward", "fast path on this node", FLOWTABLE,
-	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH },
-	    { REVERSE_IS_CANDIDATE }, { OFFLOAD }, { ACCEPT } } },
-	/* Record that a packet to a pod has passed the host's firewall. The two rules above offload
-	 * a flow only if they find this record for its opposite direction. Otherwise, if the
-	 * firewall began to drop one direction, a packet in the other direction would offload the
-	 * flow again, and both would bypass the firewall. */
-	{ "forward", "the host's firewall passes this direction", FLOWTABLE | DUAL,
-	  { { OIF, VETH }, { SADDR, RANGE }, { NOTE_CANDIDATE } } },
 
 	/*
 	 * Weft forwards only its own traffic. A local pod may open any flow. Other new flows are
@@ -900,10 +857,8 @@ static const struct row {
 	  { { DROP } } },
 
 	/* To save time, TCP replies skip the policy check: dropping the client's packets is enough
-	 * to stall a denied connection. This shortcut is unsafe with a flowtable, where an accepted
-	 * reply would offload the flow, and the client's packets would then bypass the policy
-	 * too. */
-	{ "policy_reply", "TCP stalls without the client's packets", NO_FLOWTABLE,
+	 * to stall a denied connection. */
+	{ "policy_reply", "TCP stalls without the client's packets", ALWAYS,
 	  { { L4PROTO, IPPROTO_TCP }, { ACCEPT } } },
 	{ "policy_reply", "any pod can write an ICMP error", ALWAYS,
 	  { { CT_STATE, IP_CT_RELATED }, { GOTO, .chain = "policy_request" } } },
@@ -1162,12 +1117,6 @@ static void load_protocol_and_port(struct nftnl_rule *rule, uint32_t reg)
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, reg + 1);
 }
 
-static void load_ports(struct nftnl_rule *rule, uint32_t first, uint32_t second)
-{
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, first, 2, NFT_REG32_00);
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, second, 2, NFT_REG32_01);
-}
-
 /* Returns the number of one of Weft's ports. settings->wg_port is 0 on a node that does not
  * encrypt, yet such a node may relay other nodes' WireGuard packets. A relay therefore takes that
  * port from the configuration. */
@@ -1225,15 +1174,8 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		load_protocol_and_port(rule, NFT_REG32_00);
 		nft_look_up(rule, nft_sets[NFT_WEFT_PORTS].name, false);
 		break;
-	case REVERSE_IS_CANDIDATE:
-		load_ports(rule, DPORT, SPORT);
-		nft_look_up(rule, nft_sets[NFT_OFFLOAD_CANDIDATES].name, false);
-		break;
 	case TCP_SYN:
 		nft_match_tcp_flags(rule, TH_SYN | TH_RST, IS, TH_SYN);
-		break;
-	case TCP_BEGINS_OR_ENDS:
-		nft_match_tcp_flags(rule, TH_FIN | TH_RST | TH_ACK, NOT, TH_ACK);
 		break;
 	case NEIGHBOUR_DISCOVERY:
 		nft_match_icmp6(rule, ND_NEIGHBOR_SOLICIT, ND_NEIGHBOR_ADVERT);
@@ -1350,14 +1292,6 @@ static void add_statement(struct builder *b, const struct step *step)
 		break;
 	case SET_PRIVILEGED:
 		nft_set_privileged(rule);
-		break;
-	case NOTE_CANDIDATE:
-		load_ports(rule, SPORT, DPORT);
-		nft_remember(rule, nft_sets[NFT_OFFLOAD_CANDIDATES].name, CANDIDATE_MS);
-		break;
-	case OFFLOAD:
-		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
-				   NFT_FLOWTABLE);
 		break;
 	case CLAMP_MSS:
 		nft_clamp_mss(rule);

@@ -7,10 +7,6 @@
  * the kernel increments with every commit by any program. A tick is a call of ruleset_tick(), every
  * 10 seconds. A locked table is one that only our socket can change. "The previous agent" is the
  * agent process that ran on this node before the last restart.
- *
- * The flowtable is the nftables fast path: a flow that is offloaded to it bypasses routing and the
- * firewall rules. When the rules become stricter, we may replace ("renew") the flowtable, so that
- * its flows are evaluated again.
  */
 #include <netinet/in.h> /* must precede the kernel's headers */
 
@@ -78,9 +74,6 @@ static int nft_quiet_commit(struct netlink_batch *batch, struct netlink *monitor
 /* ---- struct ruleset: the desired table, and what we know of the kernel's */
 
 enum {
-	/* Limits how often the flowtable is replaced between two ticks, because each replacement
-	 * sends all flows through the slow path once. */
-	RENEWALS_MAX = 3,
 	/* The most repairs that are logged each time we read the table. The rest are summarised in
 	 * one line. */
 	REPAIRS_LOGGED = 10,
@@ -99,21 +92,13 @@ struct ruleset {
 	struct ruleset_filter filter;
 	struct ruleset_counts counts;
 	struct ruleset_doubts doubts;
-	/* `filter_due`: changes, for example to policies or hostPorts, are waiting for a pass.
-	 * `renew`: the next transaction must replace the flowtable. `narrowed`: the rules have
-	 * changed in a way that may deny a flow that is already offloaded. */
-	bool filter_due, renew, narrowed;
-	/* Since the last pass, we have read the table from the kernel or replaced its flowtable. In
-	 * both cases the flowtable's device list needs checking. */
-	bool read;
-	bool settled; /* a pass has succeeded, so later differences are another program's work */
-	bool differs; /* `want` may differ from `have` */
-	bool stale;   /* `have` may differ from the kernel */
-	bool missed;  /* notifications may have been lost during our commit */
-	bool cannot_lock; /* the kernel is too old for TABLE_LOCKED */
-	/* The host's firewall has changed, and may now block a flow that is on a fast path. */
-	bool host_changed;
-	uint8_t renewals;    /* flowtable replacements due to `host_changed` since the last tick */
+	bool filter_due; /* changes, for example to policies or hostPorts, are waiting for a pass */
+	bool settled;    /* a pass has succeeded, so later differences are another program's work */
+	bool differs;    /* `want` may differ from `have` */
+	bool stale;      /* `have` may differ from the kernel */
+	bool missed;     /* notifications may have been lost during our commit */
+	bool cannot_lock;    /* the kernel is too old for TABLE_LOCKED */
+	bool ebpf;           /* the fast path is running */
 	bool audit;          /* the next pass must read the table if the generation has changed */
 	uint32_t generation; /* the ruleset's generation just before we last read the table */
 	uint32_t reads;
@@ -418,11 +403,7 @@ void ruleset_want_router(struct ruleset *ruleset, bool is_router)
 
 void ruleset_want_ebpf(struct ruleset *ruleset, bool runs)
 {
-	bool ran = ruleset->settings.ebpf;
-
-	ruleset->settings.ebpf = runs;
-	if (runs != ran && ruleset->want.n > 0)
-		follow_settings(ruleset);
+	ruleset->ebpf = runs;
 }
 
 bool ruleset_want_services(struct ruleset *ruleset, const struct service_ranges *services)
@@ -446,11 +427,6 @@ bool ruleset_filter_is_due(const struct ruleset *ruleset)
 	return ruleset->filter_due;
 }
 
-void ruleset_renew_flowtable(struct ruleset *ruleset)
-{
-	ruleset->renew = ruleset->filter_due = true;
-}
-
 /* ---- changes made by other programs */
 
 /* We compare rules by their comments, so a rule that another program writes with one of our
@@ -469,9 +445,9 @@ static void note_touched(struct ruleset *ruleset, const struct nlmsghdr *message
 }
 
 /* Returns true if another program's nftables change could block an existing flow, so that flows on
- * a fast path must pass through the firewall again. Almost any change could, even removing a rule.
- * We exempt Weft's own tables, and kube-proxy, which writes constantly and does not intend to stop
- * existing flows. */
+ * the fast path must pass through the firewall again. Almost any change could, even removing a
+ * rule. We exempt Weft's own tables, and kube-proxy, which writes constantly and does not intend to
+ * stop existing flows. */
 static bool may_stop_flows(const struct nlmsghdr *message)
 {
 	char table[64], name[64];
@@ -490,7 +466,7 @@ static bool on_message(struct ruleset *ruleset, const struct nlmsghdr *message)
 	    message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWGEN))
 		return false;
 	if (may_stop_flows(message))
-		ruleset->host_changed = true;
+		ruleset->doubts.all = true;
 	if (!nft_is_ours(message))
 		return firewall_notify(ruleset->firewall, message);
 	if (message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWRULE))
@@ -505,12 +481,9 @@ static void invalidate_all(struct ruleset *ruleset)
 	firewall_invalidate(ruleset->firewall);
 }
 
-static bool is_renewal_due(const struct ruleset *ruleset)
+static bool has_urgent_doubts(const struct ruleset *ruleset)
 {
-	if (ruleset->settings.ebpf)
-		return ruleset->host_changed;
-	return ruleset->host_changed && ruleset->renewals < RENEWALS_MAX &&
-	       ruleset_has_flowtable(&ruleset->settings);
+	return ruleset->ebpf && ruleset->doubts.all;
 }
 
 bool ruleset_listen(struct ruleset *ruleset)
@@ -521,11 +494,11 @@ bool ruleset_listen(struct ruleset *ruleset)
 	while (ruleset->monitor && netlink_next(&cursor))
 		if (on_message(ruleset, cursor.message))
 			due = true;
-	if (cursor.error) /* notifications were lost */
+	if (cursor.error) { /* notifications were lost */
 		invalidate_all(ruleset);
-	if (cursor.error != 0)
-		ruleset->host_changed = true;
-	return due || cursor.error || is_renewal_due(ruleset);
+		ruleset->doubts.all = true;
+	}
+	return due || cursor.error || has_urgent_doubts(ruleset);
 }
 
 void ruleset_audit(struct ruleset *ruleset)
@@ -635,23 +608,15 @@ static int read_table(struct ruleset *ruleset, struct err *err)
 
 /* ---- a pass: writing the differences to the kernel */
 
-/* Adds the policies to the desired state. If the flowtable must be replaced, we erase our record of
- * its definition, so that it appears to differ and is deleted and created again. */
+/* Adds the policies to the desired state. */
 static void plan_table(struct ruleset *ruleset, bool recreate)
 {
-	struct ruleset_item *flowtable =
-		ruleset_items_find(&ruleset->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE);
-
 	if (recreate)
 		policy_objects_note_empty(&ruleset->filter.objects);
 	if (ruleset_filter_plan(&ruleset->filter) != ruleset->settings.filtering) {
 		ruleset->settings.filtering = !ruleset->settings.filtering;
 		ruleset_items_want(&ruleset->want, &ruleset->settings);
 		ruleset->differs = true;
-	}
-	if (ruleset->renew && flowtable) {
-		flowtable->shape[0] = '\0';
-		ruleset->differs = ruleset->read = true;
 	}
 }
 
@@ -673,8 +638,6 @@ static bool plan_lock(struct ruleset *ruleset)
 	settings->table_flags = wanted ? TABLE_LOCKED : 0;
 	follow_settings(ruleset);
 	plan_table(ruleset, true);
-	/* Recreating the table also creates a new flowtable, which needs its devices. */
-	ruleset->read = true;
 	return true;
 }
 
@@ -702,9 +665,6 @@ static void put_elements(struct ruleset *ruleset, enum ruleset_set set, bool rec
 		elements_note_empty(&ruleset->sets[set], keep);
 	if (!ruleset_items_find(&ruleset->want, NFT_ITEM_SET, nft_sets[set].name))
 		return;
-	if (set == NFT_OFFLOAD_CANDIDATES &&
-	    ruleset->renew) /* a deletion without elements flushes the set */
-		nft_put_ours(batch, NFT_MSG_DELSETELEM, 0, nft_sets[set].name);
 	/* Delete first in a map, because the same key may be added again with a new value. */
 	if (nft_sets[set].data_len > 0 && !keep)
 		elements_put(&ruleset->sets[set], batch, NFT_MSG_DELSETELEM);
@@ -713,14 +673,12 @@ static void put_elements(struct ruleset *ruleset, enum ruleset_set set, bool rec
 		elements_put(&ruleset->sets[set], batch, NFT_MSG_DELSETELEM);
 }
 
-/* After a commit, records which flows on a fast path must be checked against the new rules. */
+/* After a commit, records which flows on the fast path must be checked against the new rules. */
 static void note_doubts(struct ruleset *ruleset, bool all)
 {
 	struct ruleset_doubts *changed = &ruleset->filter.objects.changed;
 
-	if (all || changed->n > 0)
-		ruleset->narrowed = true;
-	if (all || changed->all || ruleset->renew)
+	if (all || changed->all)
 		ruleset->doubts.all = true;
 	for (size_t i = 0; i < changed->n; i++)
 		ruleset_doubts_add(&ruleset->doubts, changed->ips[i]);
@@ -760,10 +718,10 @@ static int write_table(struct ruleset *ruleset, bool recreate, struct ruleset_re
 		ruleset->rewrites++;
 	if (ruleset->differs)
 		ruleset_items_copy(&ruleset->have, &ruleset->want);
-	/* If we have just repaired the table, its damaged rules may have let forbidden flows onto a
-	 * fast path. All flows must then be checked again, as after a stricter policy. */
+	/* If we have just repaired the table, its damaged rules may have let forbidden flows onto
+	 * the fast path. All flows must then be checked again, as after a stricter policy. */
 	note_doubts(ruleset, ruleset->filter.narrowed || (ruleset->stale && report->sent > 0));
-	ruleset->differs = ruleset->stale = ruleset->renew = ruleset->filter.narrowed = false;
+	ruleset->differs = ruleset->stale = ruleset->filter.narrowed = false;
 	return 0;
 }
 
@@ -773,7 +731,6 @@ static int read_and_write(struct ruleset *ruleset, bool recreate, struct ruleset
 	int result;
 
 	*err = (struct err){ 0 };
-	ruleset->read = true;
 	ruleset->reads++;
 	result = read_table(ruleset, err);
 	report->added = !ruleset->settled && ruleset->have.n == 0;
@@ -792,10 +749,9 @@ bool ruleset_tick(struct ruleset *ruleset)
 	bool found = ruleset->settled &&
 		     follow_parts(ruleset, features_find_new(ruleset->nl, &ruleset->settings));
 
-	if (ruleset->settled && firewall_tick(ruleset->firewall, &ruleset->host_changed))
+	if (ruleset->settled && firewall_tick(ruleset->firewall, &ruleset->doubts.all))
 		found = true;
-	ruleset->renewals = 0;
-	return found || is_renewal_due(ruleset);
+	return found || has_urgent_doubts(ruleset);
 }
 
 /* Logs the missing kernel modules only when the list changes, rather than on every pass. */
@@ -824,10 +780,10 @@ static int change_table(struct ruleset *ruleset, struct ruleset_report *report, 
 	ruleset->filter_due = false;
 	if (!ruleset->stale && write_table(ruleset, false, report, err) == 0 && !ruleset->missed)
 		return 0;
-	if (ruleset->missed)
+	if (ruleset->missed) {
 		firewall_invalidate(ruleset->firewall);
-	if (ruleset->missed)
-		ruleset->host_changed = true;
+		ruleset->doubts.all = true;
+	}
 	ruleset->missed = false;
 	ruleset->stale = true;
 	do {
@@ -860,11 +816,6 @@ int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err
 			       generation != ruleset->generation))
 		invalidate_all(ruleset);
 	ruleset->audit = false;
-	if (is_renewal_due(ruleset)) {
-		ruleset->renew = true;
-		ruleset->host_changed = false;
-		ruleset->renewals++;
-	}
 	result = change_table(ruleset, ret, &refused);
 	if (result == 0 && ruleset->reads == reads)
 		result = ruleset_read_counters(ruleset->nl, ruleset->settings.filtering,
@@ -881,11 +832,7 @@ int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err
 		return err_set(err, refused.code, "table inet weft: %s", refused.text);
 	}
 	ret->added = ret->added ? ret->wanted : 0;
-	ret->flowtable = ruleset_items_find(&ruleset->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE) !=
-			 NULL;
 	ret->repaired = ruleset->repairs;
-	ret->read = ruleset->read;
-	ruleset->read = false;
 	ruleset->repairs = 0;
 	ruleset->settled = true;
 	log_missing_modules(ruleset);
@@ -921,14 +868,6 @@ struct ruleset_doubts ruleset_pop_doubts(struct ruleset *ruleset)
 	return doubts;
 }
 
-bool ruleset_has_narrowed(struct ruleset *ruleset)
-{
-	bool narrowed = ruleset->narrowed;
-
-	ruleset->narrowed = false;
-	return narrowed && ruleset->settings.filtering && ruleset_has_flowtable(&ruleset->settings);
-}
-
 int ruleset_policy_counters(struct ruleset *ruleset, struct ruleset_policy_counter **ret,
 			    size_t *ret_n, struct err *err)
 {
@@ -945,9 +884,6 @@ static int change_for_add(struct ruleset *ruleset, const char *what, const char 
 	if (change_table(ruleset, &(struct ruleset_report){ 0 }, &refused) < 0)
 		return err_set(err, refused.code, "install the %s of %s: %s", what, host_if,
 			       refused.text);
-	if (ruleset->read)
-		/* The flowtable may be new, in which case a pass must add its devices. */
-		ruleset->filter_due = true;
 	return 0;
 }
 

@@ -26,8 +26,7 @@
  * kernel's actual state. A host veth is the node's end of a pod's veth pair. Peers, or members, are
  * the cluster's other nodes. They are "known" once the agent has received the ledger after
  * starting. A node's overlay address is its own address in the pod range. A native route sends pod
- * traffic straight to a node on the same Ethernet segment, without a tunnel. The flowtable is the
- * nftables fast path: a flow that is offloaded to it bypasses routing and the firewall rules.
+ * traffic straight to a node on the same Ethernet segment, without a tunnel.
  *
  * The compiled policy, also called the filter, is the collection of chains and sets that the
  * agent's decision logic (the core) derives from all network policies. Policy rules are evaluated
@@ -56,8 +55,6 @@
  * Describes the objects of table inet weft and the settings that they depend on. rules.c defines
  * the fixed objects, and private.h covers those created for network policies.
  */
-
-#define NFT_FLOWTABLE "fastpath"
 
 enum ruleset_set {
 	NFT_MEMBERS, /* the underlay addresses of the nodes from which we accept VXLAN */
@@ -107,11 +104,6 @@ enum ruleset_set {
 	NFT_PODS, /* pairs of a host veth and the address that its pod may send from */
 	NFT_FORWARDING_ENABLED, /* devices whose forwarding we switched on */
 	NFT_WEFT_PORTS,         /* the protocols and ports on which agents and tunnels listen */
-	/* The source and destination ports of packets that were recently forwarded to pods. Our
-	 * rules fill this set, and offload a flow to the flowtable only if its opposite direction
-	 * is listed. Offloading bypasses the firewall in both directions, so both must have passed
-	 * it first. */
-	NFT_OFFLOAD_CANDIDATES,
 	/* Maps from the node's address . protocol . port to a pod's address . port. */
 	NFT_HOST_PORTS,
 	NFT_HOST_PORTS6,
@@ -166,14 +158,10 @@ struct ruleset_settings {
 	uint32_t nic;     /* ifindex of the interface that has native routes, or 0 */
 	bool transports;  /* the WireGuard device exists or is wanted */
 	uint16_t wg_port; /* WireGuard's UDP port, or 0 if WireGuard is not in use */
-	/* The fast path is enabled in the settings, and the kernel is recent enough for us to use
-	 * the flowtable (see ruleset_offload_is_safe()). */
-	bool flowtable;
-	bool ebpf;       /* the eBPF fast path is active, so the flowtable is not used */
-	bool filtering;  /* some pod has a policy chain; ruleset.c sets this */
-	bool host_ports; /* some pod has a hostPort; ruleset.c sets this */
-	bool is_gateway; /* this node is the gateway of a route to an outside network */
-	bool is_router;  /* net.ipv4.ip_forward is on; ruleset.c sets this */
+	bool filtering;   /* some pod has a policy chain; ruleset.c sets this */
+	bool host_ports;  /* some pod has a hostPort; ruleset.c sets this */
+	bool is_gateway;  /* this node is the gateway of a route to an outside network */
+	bool is_router;   /* net.ipv4.ip_forward is on; ruleset.c sets this */
 	/* TABLE_LOCKED if other programs must be kept from changing the table, or else 0. ruleset.c
 	 * sets this. */
 	uint32_t table_flags;
@@ -228,10 +216,6 @@ void ruleset_settings_fill(struct ruleset_settings *settings, const struct forwa
 
 /* Returns the IPv6 counterpart of an address in the pod range, or an empty address without IPv6. */
 struct ip ruleset_ip6_of(const struct ruleset_settings *settings, uint32_t ip);
-bool ruleset_has_flowtable(const struct ruleset_settings *settings);
-/* Returns true if we can use the flowtable on this kernel (Linux 5.14 or later). An older kernel
- * may keep sending an offloaded flow along its original route after that route has changed. */
-bool ruleset_offload_is_safe(void);
 
 /* ---- names of policy objects, and keys of set elements */
 
@@ -314,9 +298,8 @@ bool features_find_new(struct netlink *nl, struct ruleset_settings *settings);
 
 bool ruleset_can_lock(struct netlink *nl);
 
-/* Describes what does not work without the missing features, and which modules to load. A missing
- * flowtable is not reported, because it only affects speed. The text is empty if there is nothing
- * to report. */
+/* Describes what does not work without the missing features, and which modules to load. The text
+ * is empty if there is nothing to report. */
 void features_describe(const bool lacks[NFT_PARTS], struct hint *ret);
 
 /* ---- keeping the table up to date (ruleset.c) */
@@ -333,12 +316,6 @@ struct ruleset_report {
 	uint32_t sent;     /* the number of changes sent to the kernel */
 	uint32_t repaired; /* the number of changes by other programs that were undone */
 	uint32_t reopened; /* the number of other programs' chains where we restored our rules */
-	/* Since the last pass, we have read the table from the kernel or replaced its flowtable. In
-	 * both cases the flowtable's device list needs checking. */
-	bool read;
-	/* The flowtable exists. If `sent` is not 0, this pass may have just created it, in which
-	 * case it has no devices yet. */
-	bool flowtable;
 	uint64_t dropped[DROP_REASONS]; /* packets dropped since the table was first created */
 	uint64_t relayed_bytes;
 };
@@ -401,8 +378,8 @@ void ruleset_remember_opened(struct ruleset *ruleset, const char *dev);
 /* Sets whether the host is a router (net.ipv4.ip_forward). If it is not, devices on which we
  * enabled forwarding may forward only Weft's traffic. */
 void ruleset_want_router(struct ruleset *ruleset, bool is_router);
-/* Disables the flowtable while eBPF runs, because a flow must not be on two fast paths. Run an
- * audit after changing this. */
+/* Sets whether the eBPF fast path runs. Only then does a change to the host's firewall need a pass,
+ * after which the caller collects the doubts (ruleset_pop_doubts()). */
 void ruleset_want_ebpf(struct ruleset *ruleset, bool runs);
 /* Sets the Kubernetes Service ranges. Returns true if they have changed. */
 bool ruleset_want_services(struct ruleset *ruleset, const struct service_ranges *services);
@@ -413,10 +390,6 @@ bool ruleset_want_services(struct ruleset *ruleset, const struct service_ranges 
 void ruleset_want_filter(struct ruleset *ruleset, const struct filter *filter);
 /* Returns true while changes to policies or hostPorts are waiting for a transaction. */
 bool ruleset_filter_is_due(const struct ruleset *ruleset);
-
-/* Makes the next pass delete and recreate the flowtable. This takes all flows off that fast path,
- * so that their packets are checked against the current firewall rules again. */
-void ruleset_renew_flowtable(struct ruleset *ruleset);
 
 /* ---- watching and updating the kernel's table */
 
@@ -438,11 +411,7 @@ int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err
 
 uint32_t ruleset_table_flags(const struct ruleset *ruleset);
 
-/* Returns true if the policy rules have changed since the last call in a way that may deny a flow
- * that is already offloaded. */
-bool ruleset_has_narrowed(struct ruleset *ruleset);
-
-/* Flows on a fast path bypass the firewall, so they must be checked again when its rules change.
+/* Flows on the fast path bypass the firewall, so they must be checked again when its rules change.
  * This struct says which flows need that check: either all of them, or those to or from one of the
  * pod addresses in `ips`. */
 enum { RULESET_DOUBTS_MAX = 64 };
@@ -484,34 +453,6 @@ int ruleset_allow_pod(struct ruleset *ruleset, const char *host_if, uint32_t ip,
 /* Commits all pending changes without waiting for a pass, so that a new pod's hostPorts work as
  * soon as it is attached. Returns -EOPNOTSUPP if the kernel lacks the NAT modules. */
 int ruleset_open_ports(struct ruleset *ruleset, const char *host_if, struct err *err);
-
-/* ---- the flowtable's devices (flowtable.c) */
-
-/*
- * Reads and changes the list of devices whose traffic can use the flowtable `fastpath`. ruleset.c
- * creates the flowtable without devices, and they are added in a separate transaction. Otherwise a
- * single device that had just been deleted would make the kernel reject the whole table.
- */
-
-/* Limits the number of devices, because the kernel dumps a flowtable as one message of at most 32
- * KiB. It silently omits a larger flowtable, even from `nft list ruleset`. */
-enum { NFT_FLOW_DEVICES_MAX = 1500 };
-
-struct ruleset_devices {
-	size_t n, cap;
-	char (*names)[IFNAME_LEN_MAX + 1]; /* the device names; this struct owns the array */
-};
-
-void ruleset_devices_add(struct ruleset_devices *devices, const char *name);
-void ruleset_devices_done(struct ruleset_devices *devices);
-
-/* Reads the device names into an empty list, sorted. The caller frees it, even on failure. */
-int ruleset_flow_read(struct netlink *nl, struct ruleset_devices *ret, struct err *err);
-
-/* Adds and removes devices in one transaction. Adding a device that is already listed is not an
- * error. Returns -ENOENT if the flowtable or one of the devices no longer exists. */
-int ruleset_flow_change(struct netlink *nl, const struct ruleset_devices *added,
-			const struct ruleset_devices *removed, struct err *err);
 
 /* ---- refused packets (nflog.c) */
 
@@ -555,7 +496,6 @@ void nflog_receive(struct netlink *nl,
 enum ruleset_item_kind {
 	NFT_ITEM_SET,
 	NFT_ITEM_CHAIN,
-	NFT_ITEM_FLOWTABLE,
 	NFT_ITEM_OBJECT,
 	NFT_ITEM_TABLE,
 	NFT_ITEM_KINDS
@@ -640,8 +580,6 @@ void ruleset_put_counter(struct netlink_batch *batch, const char *name, uint64_t
 void ruleset_put_set(struct netlink_batch *batch, const struct ruleset_set_kind *set);
 void ruleset_put_chain(struct netlink_batch *batch, const char *table,
 		       const struct ruleset_chain_kind *chain);
-/* Appends a message that creates the flowtable. ruleset_flow_change() adds its devices later. */
-void ruleset_put_flowtable(struct netlink_batch *batch);
 
 /* ---- set elements (elements.c) */
 

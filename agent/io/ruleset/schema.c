@@ -11,15 +11,6 @@
 #include <linux/netfilter/nf_tables.h>
 #include <string.h>
 
-/* Once a flow is offloaded to the flowtable, Linux 5.10 keeps using its original route for as long
- * as it is active, even after the destination block has moved to another node. Later kernels
- * revalidate the route with dst_check(), and 5.14 is the oldest of those that distributions
- * ship. */
-bool ruleset_offload_is_safe(void)
-{
-	return host_kernel_is_at_least("5.14");
-}
-
 void ruleset_settings_fill(struct ruleset_settings *settings, const struct forward *forward)
 {
 	memcpy(settings->tunnel, forward->tunnel.name, sizeof(settings->tunnel));
@@ -36,7 +27,6 @@ void ruleset_settings_fill(struct ruleset_settings *settings, const struct forwa
 	settings->prefix6 = forward->prefix6;
 	settings->config = forward->config;
 	settings->peers_known = forward->peers_known;
-	settings->flowtable = forward->config->fast_path && ruleset_offload_is_safe();
 	settings->nic = forward->accepts_native ? forward->tunnel.dev_ifindex : 0;
 	settings->transports = forward->wg.wanted;
 	settings->wg_port = forward->wg.wanted ? forward->wg.port : 0;

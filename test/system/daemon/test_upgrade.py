@@ -29,8 +29,6 @@ def cluster():
         assert_all_answer(matrix(made, pods))
         for node in made.nodes:
             node.nft(DROP_INVALID)
-        for pod in pods:
-            pod.node.wait_in_flowtable(pod)
         yield made
 
 

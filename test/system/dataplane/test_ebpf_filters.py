@@ -41,6 +41,19 @@ def wait_fast_path(node, code):
     node.agent.wait_status(lambda status: status["kernel"]["fast_path"] == code, code)
 
 
+def test_old_kernel_is_named_and_is_no_fault(loaders, pods):
+    loader, node = loaders[0], loaders[0].node
+    loader.start(prefix=("setarch", "--uname-2.6"))
+    wait_fast_path(node, "old_kernel")
+    status = node.agent.status()
+    assert (status["faults"], status["warnings"]) == ([], [])
+    assert "Linux 6.1" in node.weftctl("status", "-v")
+    with Pair(*pods) as pair:
+        pair.echo()
+    loader.stop()
+    wait_fast_path(node, "not_loaded")
+
+
 def test_missing_capabilities_and_wrong_offers_are_named(loaders):
     loader, node = loaders[0], loaders[0].node
     loader.start(["net_admin"])

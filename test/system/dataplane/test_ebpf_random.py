@@ -12,7 +12,6 @@ import pytest
 from wefttest import ebpf, random_seed, step, traffic
 from wefttest.dual import DualCluster
 from wefttest.loader import Loader
-from wefttest.vm import guest
 
 pytestmark = [pytest.mark.ci, pytest.mark.cores(0.5)]
 
@@ -38,16 +37,9 @@ class Sender:
         self.hosts = {host: traffic.new_socket(host, False, socket.SOCK_DGRAM)
                       for host in (*cluster.nodes, cluster.router)}
         self.macs = {node: ebpf.tunnel_mac(node) for node in cluster.nodes}
-        # Both runs must send the same packets, although Weft uses the flowtable only in the second.
-        self.has_flowtable = guest.host_has("flowtable")
 
     def pick(self, usual, *odd):
         return self.random.choice(odd) if self.random.random() < self.odds else usual
-
-    def pick_mac(self, right):
-        """The kernel's routing drops a frame for another MAC address, but its flowtable forwards
-        it. So with a flowtable the kernel has no single answer to compare with."""
-        return self.pick(right, right if self.has_flowtable else b"\2other")
 
     def packet(self, addresses, ports, protocol, flags, size):
         pick, six = self.pick, ":" in addresses[0]
@@ -79,13 +71,13 @@ class Sender:
         packet = pick(packet, packet + b"padding", packet[:self.random.randrange(20, 40)])[:1450]
         if not may_wrap or self.random.random() > 7 * self.odds:
             self.taps[pick(source, *self.pods)].sendto(
-                packet, ("eth0", kind, 0, 0, self.pick_mac(HOST_MAC)))
+                packet, ("eth0", kind, 0, 0, self.pick(HOST_MAC, b"\2other")))
             return
         host = self.hosts[pick(source.node, *self.hosts)]
         host.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, self.random.randrange(4))
         traffic.as_tunnel(host)
         host.sendto(struct.pack("!II6s6sH", pick(8 << 24, 0, 9 << 24), pick(6785 << 8, 256),
-                                self.pick_mac(self.macs[target.node]), b"\2inner",
+                                self.pick(self.macs[target.node], b"\2other"), b"\2inner",
                                 pick(kind, 0x8100)) + packet, (target.node.address, 6785))
 
     def flow(self, number):

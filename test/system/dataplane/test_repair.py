@@ -267,7 +267,6 @@ def test_pods_peers_and_status_cause_no_audit(cluster, pod):
     """The agent has just restarted and finished its audits, so the next is a minute away."""
     node, trace = pod.node, Trace(pod.node)
     passing = node.pod("passing").attach()
-    node.wait_in_flowtable(passing)  # A DEL that overtakes this step does cause an audit.
     for _ in range(3):
         passing.ip("link set eth0 down\nlink set eth0 up")
     passing.remove()

@@ -70,7 +70,7 @@ def test_agents_and_reset_fit_the_platform_alike(reset):
 
 def test_only_ebpf_needs_these_rights():
     assert "add: [BPF, PERFMON, NET_ADMIN, DAC_OVERRIDE]}" in chart.render()
-    assert not re.search("BPF|PERFMON", chart.render("--set", "fastPath=flowtable"))
+    assert not re.search("BPF|PERFMON", chart.render("--set", "fastPath=off"))
 
 
 @pytest.mark.parametrize("value", [

@@ -16,7 +16,7 @@ from wefttest.kube.workloads import NAMESPACE, Workloads
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 
-@pytest.fixture(scope="module", params=["weft", "flowtable", "static"])
+@pytest.fixture(scope="module", params=["weft", "no_ebpf", "static"])
 def network(request):
     return request.param
 
@@ -28,7 +28,7 @@ def kube(network):
             networks.install_static(made)
             yield made
     else:
-        with weft.installed(3, fast_path=network if network == "flowtable" else None,
+        with weft.installed(3, fast_path="off" if network == "no_ebpf" else None,
                             control_plane_joins=True) as made:
             yield made
 

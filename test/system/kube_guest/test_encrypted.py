@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Kubernetes on a kernel with WireGuard and the flowtable, with WEFT_ENCRYPT=all."""
-
-import re
+"""Kubernetes on a kernel with WireGuard, with WEFT_ENCRYPT=all."""
 
 import pytest
 
-from wefttest import NotYet, policies, wait_until
+from wefttest import policies, wait_until
 from wefttest.kube import emulated, objects, pods, sample, weft
 from wefttest.kube.emulated import WAIT_S
 from wefttest.kube.kubernetes import Kubernetes
@@ -52,18 +50,16 @@ def wait_served(kube, pod):
 
 def test_nodes_become_ready(kube):
     line = '        - {name: WEFT_KUBE, value: "on"}\n'
-    manifest = weft.manifest(fast_path="flowtable")
+    manifest = weft.manifest(fast_path="off")
     assert line in manifest
     weft.install(kube, manifest.replace(
         line, line + "        - {name: WEFT_ENCRYPT, value: all}\n"), WAIT_S)
 
 
 def test_pods_start(kube):
-    """Each node also gets a pod of its name, through which the test reads its conntrack table."""
     kube.apply(*objects.namespace(NAMESPACE))
     for one in (*sample.database("n2"), sample.pod("web", "n1", {"app": "web"}, *IDLE),
-                sample.pod("other", "n1", {}, *IDLE),
-                *(sample.pod(name, name, {}, *IDLE, hostNetwork=True) for name in emulated.NAMES)):
+                sample.pod("other", "n1", {}, *IDLE)):
         kube.apply(one)  # All at once, they might miss the kubelet's deadline.
         kube.wait("condition=Ready", "-n", NAMESPACE, "pod", "--all", seconds=WAIT_S)
 
@@ -73,17 +69,6 @@ def test_policy_admits_only_web_through_the_service(kube, only_wireguard_on_the_
     kube.apply(sample.admits("from-web", "db", policies.pods(app="web")))
     wait_until(lambda: not source_seen(kube, "other"), WAIT_S, "other is refused", poll_s=1)
     wait_served(kube, "web")
-
-
-def test_both_nodes_offload_the_connection(kube, only_wireguard_on_the_cable):
-    def is_offloaded(node):
-        flows = shell(kube, node, "cat /proc/net/nf_conntrack")
-        return re.search(rf"src=.*dport={HTTP_PORT} .*\[OFFLOAD\]", flows) or NotYet(flows)
-    shell(kube, "web", r"(while printf 'GET / HTTP/1.1\r\nHost: db\r\n\r\n'; do busybox sleep 1; "
-          f"done | busybox nc {sample.service_address(kube)} {HTTP_PORT}) >/dev/null 2>&1 &")
-    for node in emulated.NAMES:
-        wait_until(lambda: is_offloaded(node), WAIT_S, f"the fast path of {node}", poll_s=2)
-    assert source_seen(kube, "other") == ""
 
 
 def test_status_is_well(kube):

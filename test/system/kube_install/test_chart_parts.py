@@ -54,14 +54,14 @@ def assert_rollout_stops(kube, app):
 
 def test_ebpf_goes_with_its_container(kube, app):
     weft.wait_ebpf(kube, True)
-    apply_chart(kube, "fastPath=flowtable")
+    apply_chart(kube, "fastPath=off")
     weft.wait_rolled_out(kube)
     weft.wait_ebpf(kube, False)
     sample.wait_served(app.web, app.db.address)
 
 
 def test_encryption_rolls_out_only_with_wireguard(kube, app):
-    apply_chart(kube, "fastPath=flowtable,encryption=all")
+    apply_chart(kube, "fastPath=off,encryption=all")
     if guest.host_has("wireguard"):
         weft.wait_rolled_out(kube)
         wait_pair(kube, "encrypted")

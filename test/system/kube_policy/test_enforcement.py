@@ -32,15 +32,15 @@ DIAL = """/bin/busybox nc -w $0 $1 $2 -e /bin/busybox true; code=$?
 /bin/busybox grep Tcp: /proc/net/snmp >/dev/termination-log; exit $code"""
 
 
-@pytest.fixture(scope="module", params=["iptables", "nftables", "flowtable"])
+@pytest.fixture(scope="module", params=["iptables", "nftables", "no_ebpf"])
 def variant(request):
-    """The mode of kube-proxy; or Weft's fast path, with iptables."""
+    """The mode of kube-proxy; or iptables without Weft's fast path."""
     return request.param
 
 
 @pytest.fixture(scope="module")
 def kube(variant):
-    proxy, fast_path = ("iptables", "flowtable") if variant == "flowtable" else (variant, None)
+    proxy, fast_path = ("iptables", "off") if variant == "no_ebpf" else (variant, None)
     with weft.installed(3, proxy, fast_path, control_plane_joins=True) as made:
         yield made
 
@@ -334,4 +334,4 @@ def test_no_pod_reaches_the_port_of_the_agents(kube, app):
 
 
 def test_ebpf_runs_by_default(kube, app, variant):
-    weft.wait_ebpf(kube, variant != "flowtable")
+    weft.wait_ebpf(kube, variant != "no_ebpf")

@@ -63,7 +63,6 @@ class Bench:
         """Notes what an ADD must leave, and the points of ADD and DEL."""
         self.points = {"ADD": self.rehearse("ADD")}
         self.pod.check_result(self.pod.result, self.config)
-        self.node.wait_in_flowtable(self.pod)
         self.attached = self.inventory.take()
         blind = {part for part in self.without if self.attached[part] == self.without[part]}
         # A plain pod has a qdisc only where the kernel has clsact.
@@ -139,7 +138,6 @@ def new_bench(name):
         if name == "full":
             skip_without_shaping(node)
         bystander = node.pod("bystander").attach()
-        node.wait_in_flowtable(bystander)
         stream = traffic.Stream(bystander, cluster.outside, OUTSIDE, rate=50)
         with contextlib.closing(stream):
             yield Bench(node, CONFIGS[name], bystander)

@@ -81,9 +81,7 @@ def at_node(pod, what):
 
 
 def policy_objects(node):
-    """The flowtable is none, although its hook is called "ingress"."""
-    return [item for item in node.weft_table()
-            if "flowtable" not in item and ("policy_" in str(item) or "gress" in str(item))]
+    return [item for item in node.weft_table() if "policy_" in str(item) or "gress" in str(item)]
 
 
 def selected_pods(node):

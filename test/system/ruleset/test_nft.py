@@ -15,7 +15,6 @@ pytestmark = pytest.mark.cores(0.25)
 T = "inet weft"
 COMMITS = 1000
 THEIR_NAMES = ("ip weft", "inet kube-proxy")
-# After a change of a table with any other name, the agent replaces its flowtable on purpose.
 THEIRS = """table ip weft { chain input { type filter hook input priority 0; counter; }; }
 table inet kube-proxy {
     set ips { type ipv4_addr; elements = { 192.0.2.1 }; }
@@ -56,9 +55,8 @@ DAMAGES = {
 @pytest.fixture(scope="module")
 def cluster():
     with Cluster(2) as made:
-        near = made.attach_pods(1)[1]
+        made.attach_pods(1)
         made.wait_connected()
-        near.node.wait_in_flowtable(near)
         yield made
 
 

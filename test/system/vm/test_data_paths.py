@@ -1,24 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Packets between the pods of two nodes take the flowtable, then eBPF, then WireGuard. The gate
-tests those that this kernel has. `test/run --ci` tests all three, if need be in one guest."""
+"""Packets between the pods of two nodes take eBPF, and then WireGuard. The gate tests those that
+this kernel has. `test/run --ci` tests both, if need be in one guest."""
 
 import pytest
 
-from wefttest import Cluster, NotYet, ebpf, wait_until
-from wefttest.ebpf import WAIT_S, Pair
+from wefttest import Cluster, ebpf
+from wefttest.ebpf import Pair
 from wefttest.loader import Loader
 from wefttest.routes import wait_device
-from wefttest.vm import fast, guest
+from wefttest.vm import guest
 
 pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 
-FEATURES = ("flowtable", "ebpf", "wireguard")
-# Counts the packets of pods that pass the rules.
-COUNTER = """table inet proxy {
-    counter slow {}
-    chain forward { type filter hook forward priority filter; counter name slow; }
-}
-"""
+FEATURES = ("ebpf", "wireguard")
 
 
 class SmallCluster(Cluster):
@@ -53,25 +47,6 @@ def skip_without(feature):
 def assert_probes_pass(flow):
     """A fast path that took the TCP probe past the mirror's rules would break it."""
     flow.nodes[0].weftctl("test", flow.nodes[1].name)
-
-
-def test_flowtable_bypasses_the_rules(flow):
-    def counts():
-        return [fast.count(node, "slow") for node in flow.nodes]
-
-    def bypassing():
-        nonlocal now
-        flow.echo()
-        before, now = now, counts()
-        return now == before or NotYet(f"the rules have seen {before} packets, and then {now}")
-    skip_without("flowtable")
-    for node in flow.nodes:
-        node.nft(COUNTER)
-    flow.echo(1)
-    now = counts()
-    assert all(now), "the rules did not see the first packets: is this test blind?"
-    wait_until(bypassing, WAIT_S, "the flow bypassing the rules")
-    assert_probes_pass(flow)
 
 
 def test_ebpf_carries_new_flows_and_the_old_one(flow):

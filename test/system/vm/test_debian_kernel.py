@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Repeats some tests of the gate on Debian's kernel. Unlike some hosts' kernels it has flowtables
-and announces FDB changes twice, and these tests notice the difference."""
+"""Repeats some tests of the gate on Debian's kernel. Unlike some hosts' kernels it announces FDB
+changes twice, and these tests notice the difference."""
 
 import pytest
 

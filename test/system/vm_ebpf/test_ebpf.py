@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The steps of dataplane/test_ebpf_flows.py beside the flowtable of Debian's kernels, and the move
-from eBPF to WireGuard."""
+"""The steps of dataplane/test_ebpf_flows.py on Debian's kernels, and the move from eBPF to
+WireGuard."""
 
 import select
 import socket
@@ -18,8 +18,8 @@ RTMGRP_IPV4_ROUTE = 0x40
 
 
 @pytest.fixture(scope="module", params=[
-    pytest.param("any-kernel", marks=pytest.mark.kernel("ebpf", "flowtable", "wireguard")),
-    pytest.param("6.1", marks=pytest.mark.guest(kernel="6.1"))])  # an older verifier and flowtable
+    pytest.param("any-kernel", marks=pytest.mark.kernel("ebpf", "wireguard")),
+    pytest.param("6.1", marks=pytest.mark.guest(kernel="6.1"))])  # an older verifier
 def scene():
     ebpf.skip_unless_built()
     with DualCluster(2, ebpf.FLAGS) as cluster:

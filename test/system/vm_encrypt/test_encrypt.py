@@ -11,17 +11,17 @@ from wefttest import traffic, wait_until
 from wefttest.dual import FLAGS, DualCluster
 from wefttest.layout import UNDERLAY, UNDERLAY6
 from wefttest.routes import wait_device
-from wefttest.vm import encrypted, fast
+from wefttest.vm import echoes, encrypted
 from wefttest.vm.encrypted import WAIT_S, lossless, nothing_readable, restart_with, wait_sealed
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900),
-              pytest.mark.kernel("wireguard", "flowtable")]
+              pytest.mark.kernel("wireguard")]
 
 NODE_PORT, TCP_PORT = 30080, 7200
 SERVICE = "10.96.0.9"
 
-# As kube-proxy's: port 7300 for fast.Echoes, and one for single connections. Without a clusterCIDR
-# it does not masquerade the node's own connections to a Service.
+# As kube-proxy's: port 7300 for Echoes, and one for single connections. Without a clusterCIDR it
+# does not masquerade the node's own connections to a Service.
 NODE_PORTS = """table ip ports {{
     chain in_ {{
         type nat hook prerouting priority dstnat
@@ -54,11 +54,11 @@ def pods(cluster):
     n1, _ = cluster.nodes
     near, far = cluster.attach_pods(1)
     wait_device(near, far, "eth0", WAIT_S)
-    n1.nft(NODE_PORTS.format(pod=far.address, flows=fast.PORT, port=NODE_PORT, target=TCP_PORT,
+    n1.nft(NODE_PORTS.format(pod=far.address, flows=echoes.PORT, port=NODE_PORT, target=TCP_PORT,
                              service=SERVICE))
     n1.ip(f"route add {SERVICE} dev eth0")
     traffic.start_server(far, "tcp", "far", TCP_PORT)
-    server = fast.Echoes(far)
+    server = echoes.Echoes(far)
     yield near, far
     server.stop()
 
@@ -76,7 +76,7 @@ def plain_rules(cluster, pods):
 @pytest.fixture(scope="module")
 def older_flows(cluster, pods):
     """From n1 itself to the Service."""
-    flows = fast.Echoes(cluster.nodes[0])
+    flows = echoes.Echoes(cluster.nodes[0])
     flows.open("service", SERVICE)
     flows.wait_more()
     return flows
@@ -85,7 +85,7 @@ def older_flows(cluster, pods):
 @pytest.fixture(scope="module")
 def visitor(cluster):
     """A client of the NodePort."""
-    return fast.Echoes(cluster.router)
+    return echoes.Echoes(cluster.router)
 
 
 @pytest.mark.usefixtures("plain_rules", "older_flows")
@@ -101,7 +101,6 @@ def test_switching_on_loses_no_packet(cluster, pods):
             stream.wait_more(100)
     for node in (n1, n2):
         assert int(node.run("wg", "show", "weft-wg", "latest-handshakes").split()[1])
-        assert "weft-wg" in fast.listed(node)
         assert node.agent.confinement()["CapEff"] == f"{1 << 12:016x}"
 
 

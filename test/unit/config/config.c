@@ -65,7 +65,7 @@ TEST(defaults)
 	CHECK_STR(o.run, "/run/weft");
 	CHECK(o.config.unmasqueraded.n == 0 && !o.config.allow_overlap && o.auth_none);
 	CHECK(o.config.open_forward);
-	CHECK(o.config.fast_path);
+	CHECK(o.ebpf);
 	CHECK_UINT(o.n_peers, 0);
 	CHECK_INT(o.log_level, LOG_INFO);
 	options_done(&o);

@@ -135,13 +135,19 @@ struct evaluation evaluate_flow(struct flow flow)
 	return evaluation;
 }
 
+bool chains_refuse(struct flow flow)
+{
+	return !ip_eq(&flow.from, &flow.to) &&
+	       (acl_refuse(policies, &flow, EGRESS) || acl_refuse(policies, &flow, INGRESS));
+}
+
 bool allows(struct ip from, struct ip to, uint8_t protocol, uint16_t port)
 {
 	struct flow flow = { from, to, protocol, port };
 	bool allowed = evaluate_flow(flow).allowed;
 
 	export_filter();
-	CHECK(filter.refuses(filter.state, &flow) != allowed);
+	CHECK(chains_refuse(flow) != allowed);
 	return allowed;
 }
 

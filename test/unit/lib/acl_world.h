@@ -33,6 +33,8 @@ struct ip pod4(uint32_t n);
 struct ip pod6(uint32_t n);
 void export_filter(void);
 struct evaluation evaluate_flow(struct flow flow);
+/* Whether the compiled chains are certain to deny the flow. */
+bool chains_refuse(struct flow flow);
 
 /* By the judge and by the filter, which must agree. */
 bool allows(struct ip from, struct ip to, uint8_t protocol, uint16_t port);

@@ -15,7 +15,6 @@ static const struct config default_config = {
 	.wg_port = 6786,
 	.open_forward = true,
 	.lock_table = true,
-	.fast_path = true,
 	.uses_relays = true,
 	.is_relay = true,
 };

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lib/enforcing.h"
 
+#include "core/acl/acl.h"
+
 /* A text that begins with '-' is gone. */
 static struct load_request decode_all(struct harness *h, const char *const *texts)
 {
@@ -154,7 +156,8 @@ bool filter_refuses(const struct harness *h, struct attach_pod from, struct atta
 {
 	struct flow flow = { ip_from4(from.ip), ip_from4(to.ip), PROTOCOL_TCP, 80 };
 
-	return h->filter.refuses(h->filter.state, &flow);
+	return acl_refuse(h->filter.state, &flow, EGRESS) ||
+	       acl_refuse(h->filter.state, &flow, INGRESS);
 }
 
 const Weft__Local__Status *status_of(struct harness *h)

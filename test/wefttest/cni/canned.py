@@ -19,7 +19,7 @@ NODE = {
                  {"name": "connections_opened", "value": 2}],
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "spoofed_packets": 4,
                "repairs": [{"name": "route", "value": 1}],
-               "not_node_packets": 1, "fast_path": "no_flowtable"},
+               "not_node_packets": 1, "fast_path": "not_loaded"},
 }
 PEERS = [
     {"name": "n1", "uid": UID, "state": "this node", "endpoint": "192.168.50.1:6785",
@@ -90,7 +90,7 @@ STATUS_JSON = {
                    "trouble": ""},
     "counters": {"pods_attached": 3, "pods_detached": 0, "connections_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
-               "repairs": {"route": 1}, "fast_path": "no_flowtable", "lacks_mirror": False,
+               "repairs": {"route": 1}, "fast_path": "not_loaded", "lacks_mirror": False,
                "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,
                "stranger_packets": 0, "loopback_packets": 0, "not_owner_packets": 0,
                "outsider_packets": 0, "transit_packets": 0},

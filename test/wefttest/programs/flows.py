@@ -4,7 +4,7 @@
 in a virtual machine without hardware help, Python takes a second to start.
 
 flows.py PORT     each line of stdin is an order, and gets a line of JSON: for each connection how
-                  many messages were sent and how many echoed; as "heard", the datagrams of others
+                  many messages were echoed
 
   open NAME tcp|udp ADDRESS    a message every 40 ms from now on
   pause, resume                of all connections
@@ -30,7 +30,6 @@ def background(work, *arguments):
 
 class Server:
     def __init__(self, port):
-        self.heard = 0
         background(self.accept, socket.create_server(("::", port), family=socket.AF_INET6,
                                                      dualstack_ipv6=True))
         udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
@@ -49,7 +48,6 @@ class Server:
     def echo_datagrams(self, sock):
         while True:
             data, sender = sock.recvfrom(2048)
-            self.heard += 1
             sock.sendto(data, sender)
 
 
@@ -59,11 +57,10 @@ class Flow:
                                   socket.SOCK_STREAM if protocol == "tcp" else socket.SOCK_DGRAM)
         self.sock.connect((address, port))
         self.size = SIZES[self.sock.type]
-        self.sent = self.bytes_echoed = 0
+        self.bytes_echoed = 0
         self.receiver = background(self.receive)
 
     def send(self):
-        self.sent += 1
         try:
             self.sock.send(bytes(self.size), socket.MSG_DONTWAIT)
         except OSError:
@@ -98,7 +95,8 @@ def keep_busy(flows, busy, lock):
 
 
 def main(port):
-    server, flows, busy, lock = Server(port), {}, threading.Event(), threading.Lock()
+    Server(port)
+    flows, busy, lock = {}, threading.Event(), threading.Lock()
     busy.set()
     background(keep_busy, flows, busy, lock)
     for verb, *words in map(str.split, sys.stdin):
@@ -109,9 +107,8 @@ def main(port):
                 flows.pop(words[0]).close()
             elif verb in ("pause", "resume"):
                 busy.clear() if verb == "pause" else busy.set()
-            counts = {name: [flow.sent, flow.bytes_echoed // flow.size]
-                      for name, flow in flows.items()}
-        print(json.dumps({"flows": counts, "heard": server.heard}), flush=True)
+            counts = {name: flow.bytes_echoed // flow.size for name, flow in flows.items()}
+        print(json.dumps(counts), flush=True)
 
 
 if __name__ == "__main__":

@@ -44,8 +44,6 @@ QUICK = ("Nehalem", "init_on_alloc=0 rodata=off audit=0 transparent_hugepage=nev
 # Shell commands that succeed in a new network namespace if the kernel has the feature.
 PROBES = {
     "wireguard": "ip link add probe type wireguard",
-    "flowtable": "nft 'table inet t { flowtable f { hook ingress priority 0; }; "
-                 "chain c { type filter hook forward priority 0; flow add @f; }; }'",
     "ebpf": "tc qdisc add dev lo clsact",
     "openvswitch": "genl ctrl get name ovs_datapath",
 }

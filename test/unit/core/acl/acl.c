@@ -373,7 +373,7 @@ static void check_flow(size_t seen[static 2])
 	evaluation = evaluate_flow(flow);
 	refused = (is_enforced(from) && !evaluation.sides[EGRESS].allowed) ||
 		  (is_enforced(to) && !evaluation.sides[INGRESS].allowed);
-	CHECK(filter.refuses(filter.state, &flow) == refused);
+	CHECK(chains_refuse(flow) == refused);
 	seen[0] += refused;
 	seen[1] += is_enforced(to) && evaluation.sides[INGRESS].reason == RULING_RULE;
 }

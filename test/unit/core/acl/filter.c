@@ -69,12 +69,12 @@ TEST(no_refusal_rests_on_what_is_not_known)
 	acl_set_known(policies, POD(64), false);
 	CHECK(acl_changed(policies));
 	export_filter();
-	CHECK(!filter.knows(filter.state, POD(127)) && !filter.refuses(filter.state, &flow));
+	CHECK(!filter.knows(filter.state, POD(127)) && !chains_refuse(flow));
 	CHECK(!allows(parse_address("10.48.0.64"), pod4(1), PROTOCOL_TCP, 80));
 	acl_set_known(policies, POD(64), true);
 	acl_set_local(policies, &(struct local_pod){ "we1", POD(1), "a", .held = true });
 	export_filter();
-	CHECK(!filter.refuses(filter.state, &flow));
+	CHECK(!chains_refuse(flow));
 	delete_policy("a", "p");
 	CHECK(chain_of(1, INGRESS).id == 0 && filter.needed);
 }

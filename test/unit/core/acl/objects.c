@@ -142,7 +142,7 @@ TEST(sets_that_grow_too_large_together_are_empty)
 	CHECK_UINT(count_elements(), 257 * 1024);
 	put_remotes(5, 1, "other", "");
 	CHECK_UINT(count_elements(), 1025);
-	CHECK(filter.too_many && filter.refuses(filter.state, &flow));
+	CHECK(filter.too_many && chains_refuse(flow));
 	text = acl_excess(policies, &arena);
 	CHECK(text && strstr(text, "tenant"));
 	check_victim();
@@ -166,8 +166,7 @@ static void check_warning(void)
 static bool is_tenant_closed(void)
 {
 	export_filter();
-	return filter.refuses(filter.state,
-			      &(struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 1 });
+	return chains_refuse((struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 1 });
 }
 
 TEST(the_rules_of_a_namespace_on_a_node_are_bounded)

@@ -116,7 +116,7 @@ TEST(only_an_unbroken_watch_proves_a_loss)
 }
 
 /* Only its tunnel packets pass a hook. */
-TEST(a_flow_on_the_fast_path_has_no_verdict)
+TEST(a_flow_that_bypasses_the_rules_has_no_verdict)
 {
 	struct capture_message news = { .step = CAPTURE_ENDED,
 					.tunnel = { PACKET_IS_LOCAL, .in = "eth0" } };

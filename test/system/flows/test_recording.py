@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Flows are recorded on each path that packets can take, also a connection that took its fast path
-before the recording began."""
+"""Flows are recorded with eBPF and with WireGuard, also a connection that was busy before the
+recording began."""
 
 import pytest
 
@@ -9,10 +9,11 @@ from wefttest.loader import Loader
 from wefttest.pod import cni_config
 from wefttest.traffic import Dial
 
-pytestmark = [pytest.mark.slow, pytest.mark.kernel("wireguard", "flowtable")]
+pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("flag", ["--fast-path=auto", "--fast-path=flowtable", "--encrypt=all"])
+@pytest.mark.parametrize("flag", [
+    "--fast-path=auto", pytest.param("--encrypt=all", marks=pytest.mark.kernel("wireguard"))])
 def test_old_and_new_flows_are_recorded(flag):
     with dual.DualCluster(2, [*dual.FLAGS, flag]) as cluster, traffic.Flows() as pool:
         web, db = (node.pod(name).attach(cni_config("shop"), CNI_ARGS=f"K8S_POD_NAME={name}")

@@ -27,7 +27,7 @@ jobs:
           apt-get upgrade -y
           apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
-      - run: deploy/install-packages build ebpf try deb rpm tarball cross push
+      - run: deploy/packaging/install-packages build ebpf try deb rpm tarball cross push
       - name: Build all files, and push the image
         env:
           TOKEN: ${{ github.token }}
@@ -36,7 +36,7 @@ jobs:
         run: |
           skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           (umask 077 && cat >/tmp/key <<<"$KEY")
-          deploy/release "$GITHUB_REF_NAME" --sign /tmp/key \
+          deploy/packaging/release "$GITHUB_REF_NAME" --sign /tmp/key \
             --push "ghcr.io/${GITHUB_REPOSITORY,,}" \
             --url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4

@@ -13,8 +13,8 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
-      - run: sudo deploy/install-packages docs
-      - run: mkdocs build --strict -f deploy/mkdocs.yml
+      - run: sudo deploy/packaging/install-packages docs
+      - run: mkdocs build --strict -f deploy/packaging/mkdocs.yml
       - uses: actions/upload-pages-artifact@v3
         with:
           path: build-site

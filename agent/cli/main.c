@@ -358,10 +358,10 @@ static char **options_read(int argc, char **argv, struct call *call)
 
 /* ---- tab completion for shells */
 
-/* `weftctl --complete WORD...` serves the scripts in deploy/completion. The words are the command
- * line after "weftctl"; the last one is still being typed and may be empty. Each output line is a
- * candidate, optionally followed by a tab and a description. The line ":files" tells the shell to
- * complete file names. Errors are never printed. */
+/* `weftctl --complete WORD...` serves the scripts in deploy/packaging/completion. The words are the
+ * command line after "weftctl"; the last one is still being typed and may be empty. Each output
+ * line is a candidate, optionally followed by a tab and a description. The line ":files" tells the
+ * shell to complete file names. Errors are never printed. */
 
 enum { ASK_MS = 2000 };
 

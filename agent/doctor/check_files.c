@@ -16,7 +16,7 @@ enum { DISK_FREE_MIN = 8 << 20, DISK_FULL = 32 << 10, PROGRAM_MAX = 16 << 20, RE
 
 /* ---- network managers */
 
-/* meson.build generates the *_LINES macros from the files in deploy/managers. */
+/* meson.build generates the *_LINES macros from the files in deploy/packaging/unmanaged. */
 static const struct manager {
 	const char *name;
 	/* A directory with one state file per ifindex, and the text that marks a managed link. */

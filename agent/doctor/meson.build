@@ -24,7 +24,7 @@ doctor_sources = files(
 manager_lines = []
 foreach name, file : {'NETWORKMANAGER': 'weft.conf', 'NETWORKD': '00-weft.network'}
 	words = []
-	foreach line : fs.read('../../deploy/managers' / file).split('\n')
+	foreach line : fs.read('../../deploy/packaging/unmanaged' / file).split('\n')
 		if line != '' and not line.startswith('#')
 			# Split the string after each '?', because clang rejects ??' as a trigraph.
 			words += '\'@0@\''.format(line.replace('?', '?""'))

@@ -1,6 +1,6 @@
 image:
-  # The name that you passed to deploy/image/push. The default is the name of an image that was
-  # imported on each node.
+  # The name that you passed to deploy/packaging/image/push. The default is the name of an image
+  # that was imported on each node.
   repository: localhost/weft
   # Defaults to the chart's version. To pin a digest, write TAG@sha256:...
   tag: ""

@@ -1,4 +1,4 @@
-# Written by deploy/render from deploy/chart.
+# Written by deploy/packaging/render from deploy/chart.
 #
 # Removes from every node what Weft left there when it was deleted: pods' links, tunnel, routes,
 # the nft table, the CNI program and configuration, and the node's state and identity. Removes from

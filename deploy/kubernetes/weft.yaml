@@ -1,4 +1,4 @@
-# Written by deploy/render from deploy/chart.
+# Written by deploy/packaging/render from deploy/chart.
 #
 # Weft for Kubernetes 1.30 or later: kubectl apply -f weft.yaml. Nothing to edit if the nodes have
 # their CNI directories at /etc/cni/net.d and /opt/cni/bin (volumes cni-conf and cni-bin below).

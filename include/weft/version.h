@@ -3,5 +3,5 @@
 
 #define WEFT_VERSION "0.2.0"
 
-/* The version for display, as in "0.2.0 (commit 0123456789ab)". deploy/commit generates it. */
+/* The version for display, as in "0.2.0 (commit 0123456789ab)". The build generates it. */
 extern const char weft_version_text[];

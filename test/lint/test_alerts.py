@@ -158,7 +158,7 @@ def case_of(story, nodes, minute, alerts):
 
 def promtool(*arguments):
     if not shutil.which("promtool"):
-        pytest.skip("promtool is not installed: run deploy/install-packages metrics")
+        pytest.skip("promtool is not installed: run deploy/packaging/install-packages metrics")
     lint.run("promtool", *arguments)
 
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`--version` names the true commit or none: deploy/commit, run by ninja as the build runs it, in a
-checkout that changes, in an archive, and in a copy inside another project's checkout."""
+"""`--version` names the true commit or none: deploy/packaging/commit, run by ninja as the build
+runs it, in a checkout that changes, in an archive, and in a copy inside another project's
+checkout."""
 
 import os
 import re
@@ -15,7 +16,7 @@ pytestmark = pytest.mark.ci
 GIT = ("git", "-c", "user.name=test", "-c", "user.email=test@example.org",
        "-c", "commit.gpgsign=no")
 NINJA = """rule commit
-  command = ../deploy/commit $out version.d "$$GIVEN"
+  command = ../deploy/packaging/commit $out version.d "$$GIVEN"
   depfile = version.d
   deps = gcc
   restat = 1
@@ -48,13 +49,13 @@ def cases(top):
         return lint.run(*GIT, "rev-parse", "HEAD", cwd=top)[:12]
 
     def copy(name):
-        os.makedirs(os.path.join(top, name, "deploy"))
-        for path in ("deploy/commit", ".gitattributes"):
+        os.makedirs(os.path.join(top, name, "deploy/packaging"))
+        for path in ("deploy/packaging/commit", ".gitattributes"):
             shutil.copy(os.path.join(SOURCE, path), os.path.join(top, name, path))
         # In an archive of this project the script is filled in already.
-        write(os.path.join(top, name, "deploy/commit"),
+        write(os.path.join(top, name, "deploy/packaging/commit"),
               re.sub(r'(?m)^ARCHIVED = "\w+"', 'ARCHIVED = "$Format:%H$"',
-                     lint.read("deploy/commit")))
+                     lint.read("deploy/packaging/commit")))
         return os.path.join(top, name)
 
     write(os.path.join(copy(""), "a file"), "one")

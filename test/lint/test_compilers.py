@@ -79,7 +79,7 @@ def complaints_of(compiler, build):
 @pytest.fixture(scope="module")
 def build(tmp_path_factory):
     if not shutil.which("clang"):
-        pytest.skip("clang is not installed: run deploy/install-packages ebpf")
+        pytest.skip("clang is not installed: run deploy/packaging/install-packages ebpf")
     build = str(tmp_path_factory.mktemp("build"))
     lint.run("env", "CC=clang", "meson", "setup", "--buildtype=release", "-Dwerror=true", *WITHOUT,
              build)

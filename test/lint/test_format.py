@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Every C file looks as .clang-format says, to the clang-format of deploy/packages."""
+"""Every C file looks as .clang-format says, to the clang-format of deploy/packaging/packages."""
 
 import os
 import shutil

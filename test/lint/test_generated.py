@@ -18,7 +18,7 @@ def stale(fresh, kept):
 
 
 def test_the_reference_is_current(tmp_path):
-    command = ["deploy/man/reference", build_directory()]
+    command = ["deploy/packaging/man/reference", build_directory()]
     lint.run(*command, "--out", tmp_path)
     assert_clean(stale(tmp_path, "docs/reference"), f"Run: {' '.join(command)}")
 

@@ -2,7 +2,7 @@
 """The release programs are what a distribution would ship: position independent, relocations
 read-only from the start, stack not executable, locals zeroed, branches protected, FORTIFY 3. The
 shim runs on hosts that we know nothing of, so it is static too; its musl has no FORTIFY.
-$WEFT_BUILD may also be the output of `deploy/deb/build --programs`."""
+$WEFT_BUILD may also be the output of `deploy/packaging/deb/build --programs`."""
 
 import os
 import re

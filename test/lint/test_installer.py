@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""deploy/install-packages lists and asks, removes no package and starts no server.
+"""deploy/packaging/install-packages lists and asks, removes no package and starts no server.
 
 apt and dpkg are real. They run in a mount namespace, with an empty database and a few packages made
 here. systemctl is a fake that writes down what it is asked."""
@@ -87,7 +87,7 @@ def machine():
     """Moves this process, which serves only this file, into a mount namespace of its own."""
     if not shutil.which("dpkg-scanpackages"):
         pytest.skip("they need Debian's apt and dpkg-dev")
-    script = lint.read("deploy/install-packages")
+    script = lint.read("deploy/packaging/install-packages")
     assert ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
     subprocess.run(["sh", "-ec", SETUP], input=script, text=True, check=True)

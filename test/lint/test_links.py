@@ -53,7 +53,7 @@ def unlisted(pages, index, menu):
         if page not in linked:
             yield f"docs/index.md lacks {page}"
         if f" {page.removeprefix('docs/')}\n" not in menu:
-            yield f"deploy/mkdocs.yml lacks {page}"
+            yield f"deploy/packaging/mkdocs.yml lacks {page}"
 
 
 def test_links_lead_somewhere():
@@ -63,7 +63,8 @@ def test_links_lead_somewhere():
 
 def test_index_and_menu_list_each_page():
     pages = [name for name in lint.project_files(".md") if name.startswith("docs/")]
-    assert list(unlisted(pages, lint.read("docs/index.md"), lint.read("deploy/mkdocs.yml"))) == []
+    site = lint.read("deploy/packaging/mkdocs.yml")
+    assert list(unlisted(pages, lint.read("docs/index.md"), site)) == []
 
 
 def test_readme_is_short():

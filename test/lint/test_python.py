@@ -25,7 +25,7 @@ def python_files():
 
 
 def test_ruff_accepts_all_python():
-    assert {"test/tools/guest", "deploy/commit"} <= set(python_files())
+    assert {"test/tools/guest", "deploy/packaging/commit"} <= set(python_files())
     assert_clean(complaints_about(python_files()), "'ruff rule CODE' explains a rule.")
 
 

@@ -22,7 +22,8 @@ def dead_anchors(pages):
 
 
 def test_the_site_builds(tmp_path):
-    lint.run("mkdocs", "build", "--strict", "-f", "deploy/mkdocs.yml", "--site-dir", tmp_path)
+    lint.run("mkdocs", "build", "--strict", "-f", "deploy/packaging/mkdocs.yml",
+             "--site-dir", tmp_path)
     pages = {str(path.relative_to(tmp_path)): lint.read(path) for path in tmp_path.rglob("*.html")}
     assert_clean(dead_anchors(pages), "Give the heading a name without punctuation.")
 

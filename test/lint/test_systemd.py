@@ -39,7 +39,7 @@ def setting_complaints(text):
                                         ("weft-docker", EXPOSURE), ("weft-fast", EXPOSURE),
                                         ("weft-dns", EXPOSURE)])
 def test_unit_is_confined(name, most):
-    unit = f"{build_directory()}/deploy/{name}.service"
+    unit = f"{build_directory()}/deploy/packaging/{name}.service"
     if name == "weft-fast" and not os.path.exists(unit):
         pytest.skip("weft-fast is not built")
     assert exposure_complaints(unit, most) == []
@@ -51,7 +51,7 @@ def test_an_open_unit_is_found(tmp_path):
 
 
 def test_weftd_accepts_the_example_settings():
-    assert setting_complaints(lint.read("deploy/systemd/weftd.conf")) == []
+    assert setting_complaints(lint.read("deploy/packaging/systemd/weftd.conf")) == []
 
 
 def test_a_wrong_example_is_found():

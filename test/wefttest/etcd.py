@@ -18,7 +18,7 @@ FULL = "database space exceeded"  # etcd's own words
 
 def find_program(name):
     if not (path := shutil.which(name)):
-        raise Skip(f"{name} is missing: run 'deploy/install-packages etcd'")
+        raise Skip(f"{name} is missing: run 'deploy/packaging/install-packages etcd'")
     return path
 
 

@@ -79,7 +79,7 @@ ufw logging off; ufw --force enable"""
 
 def need_ufw():
     if not shutil.which("ufw"):
-        raise Skip("ufw is not installed: run deploy/install-packages ufw once")
+        raise Skip("ufw is not installed: run deploy/packaging/install-packages ufw once")
 
 
 def enable_ufw(node, *open_ports):

@@ -14,7 +14,7 @@ import tarfile
 
 from wefttest import SOURCE, Skip, build_directory
 
-BUILD = os.path.join(SOURCE, "deploy", "image", "build")
+BUILD = os.path.join(SOURCE, "deploy/packaging/image/build")
 # With weft-kube's libcurl, all is 24 MB on Debian 12 and 28 MB on Debian 13.
 AGENT_LIMIT, ALL_LIMIT = 8_000_000, 30_000_000
 # The path of each program in the image, and in the build directory.
@@ -24,7 +24,7 @@ PROGRAMS = {"usr/sbin/weftd": "agent/weftd", "usr/bin/weftctl": "agent/cli/weftc
             "usr/sbin/weft-fast": "agent/fast/weft-fast"}
 TEXTS = ("etc/passwd", "etc/group")
 LICENCES = ("usr/share/doc/", "usr/share/common-licenses/")
-# A line of the list that deploy/image/build prints: size, part, path.
+# A line of the list that deploy/packaging/image/build prints: size, part, path.
 LISTED_FILE = re.compile(r"^ *([0-9,]+)  (agent|weft-kube) +/(\S+)", re.M)
 
 

@@ -13,7 +13,7 @@ from wefttest import SOURCE, Skip
 def command(*argv, cwd=SOURCE, text_in=None):
     """(exit code, output and errors together). Without the program, the check is skipped."""
     if "/" not in str(argv[0]) and not shutil.which(argv[0]):
-        raise Skip(f"{argv[0]} is not installed: run deploy/install-packages lint")
+        raise Skip(f"{argv[0]} is not installed: run deploy/packaging/install-packages lint")
     done = subprocess.run(argv, cwd=cwd, input=text_in, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, errors="replace", check=False)
     return done.returncode, done.stdout
@@ -27,12 +27,13 @@ def run(*argv, cwd=SOURCE):
 
 
 def pinned(program):
-    """The path of the version that deploy/packages names. Without it, the check is skipped: another
-    version would judge the same files differently."""
-    wanted = re.search(rf"(?m) {program}==(\S+)", read("deploy/packages"))[1]
+    """The path of the version that deploy/packaging/packages names. Without it, the check is
+    skipped: another version would judge the same files differently."""
+    wanted = re.search(rf"(?m) {program}==(\S+)", read("deploy/packaging/packages"))[1]
     path = shutil.which(program)
     if not path or wanted not in run(path, "--version").split():
-        raise Skip(f"{program} {wanted} is not installed: run deploy/install-packages lint")
+        raise Skip(f"{program} {wanted} is not installed: run "
+                   "deploy/packaging/install-packages lint")
     return path
 
 

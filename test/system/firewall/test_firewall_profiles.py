@@ -63,7 +63,7 @@ def assert_manual_opens_ports(cluster, node, words):
 def cluster():
     """The agents start last, because Weft's own table would stop some knocks."""
     if not all(shutil.which(name, path=PATH) for name in ("ufw", "firewalld")):
-        pytest.skip("ufw or firewalld is missing: deploy/install-packages ufw firewalld")
+        pytest.skip("ufw or firewalld is missing: deploy/packaging/install-packages ufw firewalld")
     with Cluster(2, start=False, default_via="eth0") as made:
         shutil.copytree(f"{SOURCE}/deploy/firewalls", f"{made.tools}/profiles")
         yield made
@@ -99,7 +99,7 @@ def test_pods_reach_each_other_through_both(cluster):
 def test_firewalld_still_loads_after_weft_is_removed(cluster):
     node = cluster.nodes[1]
     node.run("sh", "-s", "keep-firewalld-service",
-             stdin=pathlib.Path(SOURCE, "deploy/weft-host").read_text())
+             stdin=pathlib.Path(SOURCE, "deploy/packaging/weft-host").read_text())
     node.run("rm", "/usr/lib/firewalld/services/weft.xml")
     node.run("firewall-cmd", "--check-config")
     node.run("firewall-cmd", "--reload")

@@ -26,7 +26,7 @@ class Checkout:
 
     def __init__(self, top):
         self.top = top
-        for name in ("test/wefttest", "deploy/weftbuild", "include"):
+        for name in ("test/wefttest", "deploy/packaging/weftbuild", "include"):
             shutil.copytree(f"{SOURCE}/{name}", top / name)
         for name in (".pytest.ini", "test/conftest.py"):
             shutil.copy(f"{SOURCE}/{name}", top / name)

@@ -23,7 +23,7 @@ mkdir /run/image
 def host():
     """New namespaces in which containerd runs. An image can be mounted at /run/image."""
     if not (shutil.which("containerd") and shutil.which("ctr")):
-        pytest.skip("containerd is not installed: run deploy/install-packages image")
+        pytest.skip("containerd is not installed: run deploy/packaging/install-packages image")
     space = Space("containerd", f"weft-image{os.getpid()}-containerd", SETUP)
     space.run("tee", "/run/config.toml", stdin=containerd.config())
     with space.popen("containerd", "-c", "/run/config.toml", stderr=subprocess.DEVNULL) as server:

@@ -23,7 +23,7 @@ def build_from_copy(copy):
     shutil.copytree(SOURCE, copy, symlinks=True, ignore=not_sources)
     env = {name: value for name, value in os.environ.items() if name != "WEFT_BUILD"}
     archive = copy.with_suffix(".tar")
-    subprocess.run([copy / "deploy/image/build", "--out", archive], env=env, check=True)
+    subprocess.run([copy / "deploy/packaging/image/build", "--out", archive], env=env, check=True)
     return archive
 
 

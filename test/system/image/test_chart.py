@@ -47,11 +47,12 @@ def example():
 
 
 def test_manifests_are_what_the_chart_renders(tmp_path):
-    subprocess.run([DEPLOY / "render", "--out", tmp_path], check=True,
+    subprocess.run([DEPLOY / "packaging/render", "--out", tmp_path], check=True,
                    env={"PATH": f"{chart.helm_directory()}:{os.environ['PATH']}"})
     for name in ("weft.yaml", "reset.yaml"):
         assert (DEPLOY / "kubernetes" / name).read_text() == (tmp_path / name).read_text(), (
-            f"change deploy/chart, and run: PATH={chart.helm_directory()}:$PATH deploy/render")
+            "change deploy/chart, and run: "
+            f"PATH={chart.helm_directory()}:$PATH deploy/packaging/render")
 
 
 @pytest.mark.parametrize("value", CHANGES)

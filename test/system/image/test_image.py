@@ -93,7 +93,7 @@ def test_sbom_lists_every_file(built):
 
 def test_holds_the_licences_that_its_notice_names(built):
     notice = (built.tree / "usr/share/doc/weft/copyright").read_text()
-    assert notice == pathlib.Path(SOURCE, "deploy/deb/debian/copyright").read_text()
+    assert notice == pathlib.Path(SOURCE, "deploy/packaging/deb/debian/copyright").read_text()
     for name in ("Apache-2.0", "GPL-3"):
         path = f"usr/share/common-licenses/{name}"
         assert f"/{path}" in notice

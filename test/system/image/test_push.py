@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""deploy/image/push and deploy/release --push against Debian's registry, with TLS and a password.
-containerd then pulls by the printed name. The archive of the other architecture is a stand-in with
-one text file (vm_machines has the real one), and the release has fake builders."""
+"""deploy/packaging/image/push and deploy/packaging/release --push against Debian's registry, with
+TLS and a password. containerd then pulls by the printed name. The archive of the other architecture
+is a stand-in with one text file (vm_machines has the real one), and the release has fake
+builders."""
 
 import base64
 import json
@@ -20,7 +21,7 @@ from wefttest.kube.containerd import ctr
 
 pytestmark = [pytest.mark.root, pytest.mark.slow]
 
-PUSH = os.path.join(SOURCE, "deploy/image/push")
+PUSH = os.path.join(SOURCE, "deploy/packaging/image/push")
 # Not localhost: containerd would not use TLS there.
 REGISTRY, USER, PASSWORD = "192.0.2.1:5000", "releaser", "for-this-test"
 BCRYPT = "$2b$04$iF5WDjiLapO7vqt7vdPUrOLd2wHF6fVrEdQHldWtZNN1lkEjKW7ZW"  # of PASSWORD
@@ -43,7 +44,8 @@ WITHOUT_PASSWORD = {**LOGGED_IN, "HOME": "/nonexistent"}
 @pytest.fixture(scope="module", autouse=True)
 def registry(host):
     if not (shutil.which("skopeo") and shutil.which("docker-registry")):
-        pytest.skip("skopeo or the registry is missing: run deploy/install-packages push registry")
+        pytest.skip("skopeo or the registry is missing: run "
+                    "deploy/packaging/install-packages push registry")
     host.run("sh", "-ec", SETUP)
     secret = base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
     login = {"auths": {REGISTRY: {"auth": secret}}}
@@ -67,7 +69,7 @@ def archives(tmp_path_factory):
         write_image(str(directory / f"{name}.tar"), f"localhost/weft:{name}", {"/a": b"a"},
                     architecture=architecture)
     (directory / "damaged.tar").write_bytes(
-        (directory / "other.tar").read_bytes().replace(b"deploy/image", b"deploy/imago"))
+        (directory / "other.tar").read_bytes().replace(b"packaging/image", b"packaging/imago"))
     (directory / "text.tar").write_text("no archive\n")
     return directory
 
@@ -137,7 +139,7 @@ def test_containerd_pulls_by_the_printed_name(host, tmp_path):
 
 def test_release_refuses_an_unknown_ca_before_it_builds(host, repository):
     said = release(host, repository, WITHOUT_CA).stderr
-    assert " CA" in said and "deploy/deb/build" not in said
+    assert " CA" in said and "deploy/packaging/deb/build" not in said
 
 
 def test_release_without_a_password_leaves_no_files(host, repository):

@@ -96,7 +96,7 @@ def test_tarball_and_source_form_a_cluster(machines, manual, tarball):
     clone(m2)
     m1.put(tarball, "weft.tar.gz")
     m1.type(manual.take(PAGE, "mkdir"))
-    m2.type(manual.take(PAGE, "deploy/install-packages"))
+    m2.type(manual.take(PAGE, "deploy/packaging/install-packages"))
     m2.type(m1.type("weftctl init 192.168.2.11").splitlines()[-1])
     wait_ready(machines)
     m1.type("test -x /opt/cni/bin/weft")
@@ -149,7 +149,7 @@ def test_uninstall_from_source_leaves_nothing(machines, manual):
 
 def test_tarball_works_on_a_root_of_busybox(cable, machines, tarball, pods):
     if not (busybox := shutil.which("busybox")):
-        pytest.skip("there is no busybox here: run deploy/install-packages image once")
+        pytest.skip("there is no busybox here: run deploy/packaging/install-packages image once")
     machine = boot.NspawnHost(cable, "m3")
     machine.power_on()
     plug_in(machine)

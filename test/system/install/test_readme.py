@@ -38,7 +38,7 @@ NOT_TYPED = {  # how the block begins, and why not
     "firewall-cmd": "likewise",
     "kubectl apply -f reset.yaml": "it needs a cluster: see the suite 'kube'",
     "helm upgrade": "likewise",
-    "deploy/image/push": "it needs a registry and a cluster",
+    "deploy/packaging/image/push": "it needs a registry and a cluster",
 }
 # Of the Kubernetes page: without a cluster only the files can be looked at that they name.
 NEED_A_CLUSTER = ("ctr", "kubectl")
@@ -48,11 +48,11 @@ NEED_A_CLUSTER = ("ctr", "kubectl")
 def image(cable, manual):
     """A machine where a stranger has cloned, and built the package."""
     # The machines have no network, but they see this one's cache.
-    subprocess.run([f"{SOURCE}/deploy/image/build", "--download"], check=True)
+    subprocess.run([f"{SOURCE}/deploy/packaging/image/build", "--download"], check=True)
     made = boot.NspawnHost(cable, "image")
     made.power_on()
     clone(made)
-    made.type(manual.take(INSTALL, "deploy/install-packages"))
+    made.type(manual.take(INSTALL, "deploy/packaging/install-packages"))
     return made
 
 
@@ -80,7 +80,7 @@ def test_kubernetes_page_builds_an_image_and_names_real_files(image, manual):
     """The image is made of the programs that test/run has built: a second build takes a minute."""
     for name in PROGRAMS:
         image.put(os.path.join(build_directory(), name), f"build/{name}")
-    for words in ("deploy/image/build", "kubectl -n weft exec"):
+    for words in ("deploy/packaging/image/build", "kubectl -n weft exec"):
         for line in manual.take(KUBERNETES, words).splitlines():
             if line.startswith(NEED_A_CLUSTER):
                 files = [word for word in shlex.split(line, comments=True) if "deploy/" in word]

@@ -34,7 +34,7 @@ def put(machine, path, text=None, source=None):
 
 
 def install(machine, key):
-    with open(os.path.join(build_directory(), "deploy/weftd.service"), encoding="ascii") as f:
+    with open(f"{build_directory()}/deploy/packaging/weftd.service", encoding="ascii") as f:
         unit = f.read()
     put(machine, "/etc/systemd/system/weftd.service", unit)
     put(machine, "/etc/systemd/system/weftd.service.d/test.conf", DROP_IN)

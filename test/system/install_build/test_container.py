@@ -57,7 +57,8 @@ def base_image():
 
 def test_try_works_in_the_container(tmp_path):
     if lacking := [name for name in ("podman", "runc", "mmdebstrap") if not shutil.which(name)]:
-        pytest.skip(f"{', '.join(lacking)} not installed: run deploy/install-packages image podman")
+        pytest.skip(f"{', '.join(lacking)} not installed: run "
+                    "deploy/packaging/install-packages image podman")
     config = tmp_path / "containers.conf"
     config.write_text(CONFIG)
     outcome = json.loads(subprocess.check_output(

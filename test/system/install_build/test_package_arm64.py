@@ -33,8 +33,8 @@ def programs(tmp_path_factory):
 @pytest.fixture(scope="module")
 def deb(programs):
     if not all(map(shutil.which, ("aarch64-linux-gnu-gcc", "qemu-aarch64", "dh", "patchelf"))):
-        pytest.skip("no cross tools: run deploy/install-packages cross deb tarball once")
-    return output(f"{ROOT}/deploy/deb/build", "--arch", "arm64", "--out", programs.parent,
+        pytest.skip("no cross tools: run deploy/packaging/install-packages cross deb tarball once")
+    return output(f"{ROOT}/deploy/packaging/deb/build", "--arch", "arm64", "--out", programs.parent,
                   "--programs", programs)
 
 
@@ -54,7 +54,7 @@ def test_programs_are_hardened(programs, tmp_path):
 
 
 def test_programs_of_the_tarball_start(deb, tmp_path):
-    tarball = output(f"{ROOT}/deploy/tarball/build", "--deb", deb, "--out", tmp_path)
+    tarball = output(f"{ROOT}/deploy/packaging/tarball/build", "--deb", deb, "--out", tmp_path)
     usr = tmp_path / "root/usr"
     usr.mkdir(parents=True)
     output("tar", "-xf", tarball, "--strip-components=1", "-C", usr)
@@ -66,4 +66,4 @@ def test_programs_of_the_tarball_start(deb, tmp_path):
 
 @pytest.mark.usefixtures("deb")
 def test_programs_make_an_image(programs):
-    print(output(f"{ROOT}/deploy/image/build", "--arch", "arm64", "--programs", programs))
+    print(output(f"{ROOT}/deploy/packaging/image/build", "--arch", "arm64", "--programs", programs))

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What deploy/release refuses, and that its directory is complete or absent. The builders are
-fakes (tagged.py); the real ones have their own tests, and image/test_push.py tries --push."""
+"""What deploy/packaging/release refuses, and that its directory is complete or absent. The builders
+are fakes (tagged.py); the real ones have their own tests, and image/test_push.py tries --push."""
 
 import os
 import pathlib
@@ -76,7 +76,7 @@ def test_file_with_another_version_is_refused(repository, name, old, new):
 
 def test_failed_builder_leaves_no_release(repository):
     reason = refusal(repository, TAG, FAKE_FAILS="tarballarm64")
-    assert "deploy/tarball/build" in reason.partition("the fake fails")[2]
+    assert "deploy/packaging/tarball/build" in reason.partition("the fake fails")[2]
     assert os.listdir(os.path.dirname(repository.out)) == []
 
 

@@ -27,7 +27,7 @@ def copy_sources(to):
         os.makedirs(os.path.dirname(os.path.join(to, name)), exist_ok=True)
         shutil.copy(os.path.join(ROOT, name), os.path.join(to, name))
     os.utime(os.path.join(to, "meson.build"), (packing.source_time(),) * 2)
-    with open(os.path.join(to, "deploy/commit"), "r+", encoding="utf-8") as f:
+    with open(os.path.join(to, "deploy/packaging/commit"), "r+", encoding="utf-8") as f:
         text = f.read().replace("return ARCHIVED[:DIGITS]", f"return '{packing.commit()}'")
         f.seek(0)
         f.write(text.replace('ARCHIVED = "$', 'ARCHIVED = "#'))
@@ -50,7 +50,7 @@ def scratch():
 
 def test_lintian_finds_nothing():
     if not shutil.which("lintian"):
-        pytest.skip("there is no lintian here: deploy/install-packages lintian")
+        pytest.skip("there is no lintian here: deploy/packaging/install-packages lintian")
     done = subprocess.run(["lintian", "--fail-on", "error,warning,info", "--display-info",
                            built.deb()], text=True, stdout=subprocess.PIPE, check=False)
     assert (done.returncode, done.stdout) == (0, "")
@@ -58,12 +58,14 @@ def test_lintian_finds_nothing():
 
 def test_another_user_builds_the_same_bytes(scratch):
     deb = built.deb()
-    tarball = packing.output(f"{ROOT}/deploy/tarball/build", "--deb", deb, "--out", scratch)
+    tarball = packing.output(f"{ROOT}/deploy/packaging/tarball/build", "--deb", deb,
+                             "--out", scratch)
     copy_sources(f"{scratch}/other")
     os.mkdir(f"{scratch}/tmp")
     subprocess.run(["chown", "-R", str(NOBODY), scratch], check=True)
-    other_deb = build_as_another(scratch, "other/deploy/deb/build")
+    other_deb = build_as_another(scratch, "other/deploy/packaging/deb/build")
     assert filecmp.cmp(deb, other_deb, shallow=False)
-    other_tarball = build_as_another(scratch, "other/deploy/tarball/build", "--deb", other_deb)
+    other_tarball = build_as_another(scratch, "other/deploy/packaging/tarball/build",
+                                     "--deb", other_deb)
     assert filecmp.cmp(tarball, other_tarball, shallow=False)
     assert os.listdir(f"{scratch}/tmp") == []

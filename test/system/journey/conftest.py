@@ -32,7 +32,8 @@ def check_this_host():
     if os.geteuid() != 0 or not boot.group_parents() or not os.path.exists("/dev/loop-control"):
         pytest.skip("journeys need root, writable control groups and loop devices")
     if missing := [name for name in PROGRAMS if not shutil.which(name)]:
-        pytest.skip(f"{', '.join(missing)} not installed: run deploy/install-packages deb journey")
+        pytest.skip(f"{', '.join(missing)} not installed: run "
+                    "deploy/packaging/install-packages deb journey")
 
 
 def find_package():

@@ -95,7 +95,7 @@ def test_release_is_removed(shell):
 
 
 def test_tutorial_installs_weft(follow):
-    follow("deploy/image/push")
+    follow("deploy/packaging/image/push")
     follow("kubectl apply -f weft.yaml")
     assert follow("install").startswith("all is well")
 

@@ -58,7 +58,8 @@ class Prometheus:
 @pytest.fixture(scope="module")
 def cluster():
     if not shutil.which("prometheus"):
-        pytest.skip("prometheus is not installed: run deploy/install-packages metrics once")
+        pytest.skip("prometheus is not installed: run "
+                    "deploy/packaging/install-packages metrics once")
     with Cluster(3, flags=(metrics.OPEN, "--path-metrics=on")) as made:
         yield made
 

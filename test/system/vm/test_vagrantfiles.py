@@ -24,7 +24,8 @@ NODE_SCRIPT = pathlib.Path(SOURCE, "deploy/vagrant/kubernetes/node")
 
 def skip_without(program, purpose):
     if not shutil.which(program):
-        pytest.skip(f"{program} not installed: run deploy/install-packages {purpose} once")
+        pytest.skip(f"{program} not installed: run "
+                    f"deploy/packaging/install-packages {purpose} once")
 
 
 @pytest.fixture

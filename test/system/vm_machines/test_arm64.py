@@ -144,7 +144,8 @@ def built(tmp_path_factory):
     """The image, and the path of its bill of materials."""
     if lacking := [name for name in ("qemu-system-aarch64", "qemu-aarch64", "aarch64-linux-gnu-gcc")
                    if not shutil.which(name)]:
-        pytest.skip(f"{', '.join(lacking)} not installed: run deploy/install-packages vm cross")
+        pytest.skip(f"{', '.join(lacking)} not installed: run "
+                    "deploy/packaging/install-packages vm cross")
     directory = tmp_path_factory.mktemp("image")
     bill = f"{directory}/sbom.json"
     return image.build(f"{directory}/arm64.tar", "--arch", "arm64", "--sbom", bill,

@@ -25,7 +25,7 @@ def deb():
     with caches.locked(root):
         if not os.path.isdir(directory):
             with caches.appearing(directory) as fresh:
-                subprocess.run([os.path.join(caches.SOURCE, "deploy/deb/build"), "--out", fresh],
+                subprocess.run([f"{caches.SOURCE}/deploy/packaging/deb/build", "--out", fresh],
                                stdout=subprocess.DEVNULL, check=True)
         os.utime(directory)
         for old in sorted(glob.glob(os.path.join(root, "*/")), key=os.path.getmtime)[:-N_CACHED]:

@@ -60,7 +60,8 @@ def serve(place, directory):
 
 def build(directory):
     for arch in ("amd64", "arm64"):  # The registry's namespace has no way to Debian's mirror.
-        subprocess.run([f"{SOURCE}/deploy/image/build", "--download", "--arch", arch], check=True)
+        subprocess.run([f"{SOURCE}/deploy/packaging/image/build", "--download", "--arch", arch],
+                       check=True)
     space = Space("releaser", f"weft-releaser-{os.getpid()}", f"""
         mount -t tmpfs "$0" /run
         ip link set lo up

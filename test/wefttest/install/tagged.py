@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A scratch repository with a tag, for tests of deploy/release. Its four builders are fakes that
-compile nothing; deploy/release, the manifests and the files that name the version are real."""
+"""A scratch repository with a tag, for tests of deploy/packaging/release. Its four builders are
+fakes that compile nothing; deploy/packaging/release, the manifests and the files that name the
+version are real."""
 
 import glob
 import os
@@ -12,9 +13,10 @@ from wefttest import SOURCE
 
 VERSION = packing.version()
 TAG = f"v{VERSION}"
-COPIED = (".gitignore", "meson.build", "include/weft/version.h", "deploy/release",
-          "deploy/python", "deploy/weftbuild/*.py", "deploy/kubernetes/*.yaml",
-          "deploy/chart/*.*", "deploy/chart/*/*", "deploy/install.sh.in", "deploy/kubectl-weft")
+COPIED = (".gitignore", "meson.build", "include/weft/version.h", "deploy/packaging/release",
+          "deploy/packaging/python", "deploy/packaging/weftbuild/*.py", "deploy/kubernetes/*.yaml",
+          "deploy/chart/*.*", "deploy/chart/*/*", "deploy/packaging/install.sh.in",
+          "deploy/kubectl-weft")
 # $FAKE_WAIT names a FIFO. The fake writes its pid there, and then waits for a signal.
 FAKE = f"""#!/usr/bin/env -S sh -c 'exec "${{0%/*}}/../python" "$0" "$@"'
 import json, os, signal, sys
@@ -22,7 +24,7 @@ kind = os.path.basename(os.path.dirname(__file__))
 given = dict(zip(sys.argv[1::2], sys.argv[2::2]))
 arch, out = given["--arch"], given["--out"]
 assert "WEFT_BUILD" not in os.environ and "CFLAGS" not in os.environ
-assert not os.path.exists(os.path.dirname(__file__) + "/../../build"), "an ignored file is here"
+assert not os.path.exists(os.path.dirname(__file__) + "/../../../build"), "an ignored file is here"
 if os.environ.get("FAKE_FAILS") == kind + arch:
     sys.exit("the fake fails")
 if "FAKE_WAIT" in os.environ and kind == "deb":
@@ -44,7 +46,7 @@ print(out)
 
 class Repository:
     def __init__(self, top):
-        self.top, self.program = top, os.path.join(top, "deploy/release")
+        self.top, self.program = top, os.path.join(top, "deploy/packaging/release")
         self.out = os.path.join(top, "build-packages", f"weft-{VERSION}")
         self.fill()
         self.git("init", "--quiet")
@@ -54,7 +56,7 @@ class Repository:
         for name in (n for pattern in COPIED for n in glob.glob(pattern, root_dir=SOURCE)):
             shutil.copy(os.path.join(SOURCE, name), self.write(name, ""))
         for kind in ("image", "deb", "rpm", "tarball"):
-            os.chmod(self.write(f"deploy/{kind}/build", FAKE), 0o755)
+            os.chmod(self.write(f"deploy/packaging/{kind}/build", FAKE), 0o755)
         self.write("CHANGELOG.md", f"## Unreleased\n\n## {VERSION} - 2000-01-01\n\nAll.\n")
         self.write("build/ignored", "")
 

@@ -62,7 +62,7 @@ PEER_SOURCES = ("peers.py",)
 SUITE_SOURCES = ("programs.py", "judges.py", "src/*/*")
 JUDGE_SOURCES = ("programs.py", "foreign.py", "../../judge/foreign/*")
 E2E_SOURCES = ("programs.py", "sig_network.py", "src/netpol/main.go")
-# Programs that a cluster needs and a minimal Debian has not; deploy/packages, group kube.
+# Programs that a cluster needs and a minimal Debian has not; deploy/packaging/packages, group kube.
 NEEDED = ("etcd", "containerd", "ctr", "runc", "iptables", "nft", "conntrack", "curl", "openssl")
 
 

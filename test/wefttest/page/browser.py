@@ -25,7 +25,7 @@ FLAGS = ("--headless", "--no-sandbox", "--disable-gpu", "--no-zygote", "--hide-s
 
 def need_chromium():
     if not shutil.which("chromium"):
-        raise Skip("chromium is not installed: run deploy/install-packages page once")
+        raise Skip("chromium is not installed: run deploy/packaging/install-packages page once")
 
 
 class Browser:

@@ -64,7 +64,8 @@ def pytest_configure(config):
     for line in MARKS.strip().splitlines():
         config.addinivalue_line("markers", line)
     caches.use_tools()
-    os.environ["PYTHONPATH"] = f"{SOURCE}/test:{SOURCE}/deploy"  # for the programs that tests start
+    # For the programs that tests start.
+    os.environ["PYTHONPATH"] = f"{SOURCE}/test:{SOURCE}/deploy/packaging"
     if not config.option.report_lines:  # a guest inherits the host's choices
         os.environ["WEFT_TIER"] = selection.tier(config)
     if config.option.bless:

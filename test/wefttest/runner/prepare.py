@@ -40,7 +40,7 @@ def download(items, options):
     if options.guest:
         needs.add(suites.GUEST)
     if purposes := sorted({purpose for need in needs for purpose in need[0].split()}):
-        subprocess.run(["deploy/install-packages", *purposes], cwd=SOURCE, check=False)
+        subprocess.run(["deploy/packaging/install-packages", *purposes], cwd=SOURCE, check=False)
     for command in sorted({command for need in needs for command in need[1:]}):
         subprocess.run(command.split(), cwd=SOURCE, check=False)
 

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The suites. Each is a folder of tests, and a job of the nightly workflow.
 
-A suite's needs are purposes of deploy/packages, followed by commands that fill a cache. They are
-fetched before the first test, so that no test's time depends on the network.
+A suite's needs are purposes of deploy/packaging/packages, followed by commands that fill a cache.
+They are fetched before the first test, so that no test's time depends on the network.
 """
 
 import json
@@ -13,7 +13,7 @@ from wefttest import SOURCE
 TESTS = pathlib.Path(SOURCE, "test")
 GUEST = ("qemu", "test/tools/guest --fetch")
 KUBERNETES = ("kube", "test/tools/build-kube --peers --suites")
-IMAGE = ("image", "deploy/image/build --download")
+IMAGE = ("image", "deploy/packaging/image/build --download")
 
 # For the tests marked `ci` or `sanitized`.
 CI_NEEDS = {

@@ -45,5 +45,6 @@ def built(part):
 def installed(purpose, *programs):
     lacking = [name for name in programs if not shutil.which(name)]
     if lacking:
-        raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages {purpose} "
+        raise Skip(f"{', '.join(lacking)} not installed: run "
+                   f"deploy/packaging/install-packages {purpose} "
                    "once")

@@ -97,7 +97,8 @@ def start_containerd(node):
 def start_docker(node):
     """The node gets a `driver`, with the capabilities of its unit, and a `dockerd`. Only that of n2
     leaves its containers running when it ends."""
-    with open(f"{caches.SOURCE}/deploy/systemd/weft-docker.service.in", encoding="ascii") as unit:
+    path = f"{caches.SOURCE}/deploy/packaging/systemd/weft-docker.service.in"
+    with open(path, encoding="ascii") as unit:
         line = next(line for line in unit if line.startswith("CapabilityBoundingSet="))
     capabilities = "".join(f",+{name[4:].lower()}" for name in line.partition("=")[2].split())
     shell(node, "mkdir -p /run/docker .docker/cli-plugins; ln -s /run/netns /run/docker/netns\n"

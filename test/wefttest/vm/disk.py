@@ -46,7 +46,7 @@ def missing():
         return f"the machines are x86_64, and this is {os.uname().machine}"
     lacking = [name for name in NEEDED if not shutil.which(name)]
     if lacking:
-        return f"{', '.join(lacking)} not installed: run deploy/install-packages vm once"
+        return f"{', '.join(lacking)} not installed: run deploy/packaging/install-packages vm once"
     return ""
 
 

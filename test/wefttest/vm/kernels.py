@@ -101,7 +101,8 @@ class Kernel:
         if os.uname().machine != "x86_64":
             raise Skip(f"the virtual machine is x86_64, and this is {os.uname().machine}")
         if lacking := [program for program in NEEDED if not shutil.which(program)]:
-            raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages qemu once")
+            raise Skip(f"{', '.join(lacking)} not installed: run "
+                       "deploy/packaging/install-packages qemu once")
         if name not in NAMES and not os.path.isfile(name):
             raise Skip(f"kernel {name} is unknown: name {', '.join(NAMES)} or a .deb file")
         cache = os.path.join(caches.root("vm"), "kernels")

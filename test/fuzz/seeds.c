@@ -170,9 +170,12 @@ static void records(struct prng *prng)
 		enum store_file file;
 		enum record_type type;
 	} kinds[] = {
-		{ "node", STORE_NODE, RECORD_NODE },   { "leader", STORE_LEADER, RECORD_LEADER },
-		{ "alloc", STORE_PODS, RECORD_ALLOC }, { "free", STORE_PODS, RECORD_FREE },
-		{ "token", STORE_PODS, RECORD_TOKEN }, { "object", STORE_POLICY, RECORD_OBJECT },
+		{ "node", STORE_NODE, RECORD_NODE },
+		{ "leader", STORE_LEADER, RECORD_LEADER },
+		{ "alloc", STORE_PODS, RECORD_ALLOC },
+		{ "free", STORE_PODS, RECORD_FREE },
+		{ "checkpoint", STORE_PODS, RECORD_CHECKPOINT },
+		{ "object", STORE_POLICY, RECORD_OBJECT },
 		{ "wg", STORE_WG, RECORD_WG },
 	};
 
@@ -196,7 +199,7 @@ static void records(struct prng *prng)
 			object.source =
 				bytes_of("{\"kind\":\"Namespace\",\"metadata\":{\"name\":\"a\"}}");
 			record.object = &object;
-		} else if (store_is_in_run(kinds[i].file) && kinds[i].type != RECORD_TOKEN &&
+		} else if (store_is_in_run(kinds[i].file) && kinds[i].type != RECORD_CHECKPOINT &&
 			   kinds[i].type != RECORD_WG) {
 			strcpy(record.pod.container_id, "0123abcd");
 			strcpy(record.pod.ifname, "eth0");

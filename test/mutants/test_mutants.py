@@ -26,7 +26,7 @@ OBJECTION = re.compile(r"\w+ broken(?= at \d)|(?<=\d: )in \w+(?=: )|\w+: Asserti
 # The simulator itself must miss these rules: in this story, or in a random world.
 SIMULATED = {
     **dict.fromkeys(("answer_first", "reuse", "no_rest")),
-    "token_of_boot": "run-outlives-its-kernel",
+    "checkpoint_of_boot": "run-outlives-its-kernel",
     "rest_pressed": "the-last-address-rests",
     "answer_before_store": "first-pod",
     "cooling_expires": "the-leader-leaves",

@@ -177,7 +177,8 @@ static void tell_last_address_rests(struct world *world)
 }
 
 const struct story promises[] = {
-	{ "run-outlives-its-kernel", "its token gives no continuity", 2, tell_run_outlives_kernel },
+	{ "run-outlives-its-kernel", "its checkpoint gives no continuity", 2,
+	  tell_run_outlives_kernel },
 	{ "the-last-address-rests", "also while pods wait for it (V11)", 2,
 	  tell_last_address_rests },
 	{ "a-leave-on-its-way", "the next process does not use its blocks (V4)", 2,

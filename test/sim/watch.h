@@ -32,9 +32,9 @@ struct watch { /* what is known of one node from outside */
 	size_t n_blocks, cap_blocks;
 	struct watch_block *blocks; /* owned */
 	size_t n_records, cap_records;
-	struct pod_key *records;   /* owned; pods.log as a reader would find it now */
-	struct record_token token; /* likewise */
-	struct record_node node;   /* node.log, as durable */
+	struct pod_key *records;             /* owned; pods.log as a reader would find it now */
+	struct record_checkpoint checkpoint; /* likewise */
+	struct record_node node;             /* node.log, as durable */
 	size_t n_found;
 	struct host_veth *found; /* owned; at the start of this process; ip 0: freed since */
 	struct chosen_log leader_log;

@@ -47,7 +47,7 @@ enum record_type {
 	RECORD_LEADER = 2, /* ledger rows, to be applied on top of a base version */
 	RECORD_ALLOC = 3,
 	RECORD_FREE = 4,
-	RECORD_TOKEN = 5,  /* the copy of the node's state in /run; only the latest counts */
+	RECORD_CHECKPOINT = 5, /* the copy of the node's state in /run; only the latest counts */
 	RECORD_VIEW = 6,   /* the ledger version and IPv6 prefix in use; only the latest counts */
 	RECORD_OBJECT = 7, /* a namespace or a policy, or its deletion */
 	RECORD_POLICY = 8, /* the state of policy enforcement; only the latest one counts */
@@ -125,9 +125,9 @@ struct record_pod {
 	uint32_t groups[POD_GROUPS_MAX]; /* the multicast groups that the pod has joined */
 };
 
-/* The continuity token: a copy of the node's state in /run, unrelated to join tokens. If the agent
- * restarts without a reboot, it lets the new process resume at once (ipam/persist.c). */
-struct record_token {
+/* If the agent restarts without a reboot, the checkpoint lets the new process resume at once
+ * (ipam/persist.c). */
+struct record_checkpoint {
 	struct boot_id boot;
 	struct uid uid;
 	/* An agent that starts after this time must check with other nodes that it still owns its
@@ -156,7 +156,7 @@ struct record {
 		/* For RECORD_ALLOC and RECORD_FREE. The latter uses only container_id, ifname, ip
 		 * and freed_at. */
 		struct record_pod pod;
-		struct record_token token;
+		struct record_checkpoint checkpoint;
 		struct record_wg wg;
 		const struct object *object; /* for RECORD_OBJECT; borrowed */
 		struct record_policy policy;

@@ -175,7 +175,7 @@ bool ipv6_exceeds_mtu(const struct ipam_ctx *ctx);
 
 struct persist {
 	struct record_node node; /* the newest content of node.log */
-	struct record_token token;
+	struct record_checkpoint checkpoint;
 	bool changed; /* our blocks or command number have changed since `node` was built */
 	bool unsaved, writing;
 	uint64_t writing_seq, saved_seq;

@@ -4,9 +4,9 @@
  * (command) to the leader (protocol.md 3.6).
  *
  * This state is written to two places. node.log is on disk, and a command is sent only after its
- * number and our remaining blocks have been synced there. The continuity token, which is unrelated
- * to join tokens, is a copy in /run that is written immediately. It gives a restarted agent the
- * correct state even if the disk is full, or has been restored from a backup.
+ * number and our remaining blocks have been synced there. The checkpoint in /run is written
+ * immediately. It gives a restarted agent the correct state even if the disk is full, or has been
+ * restored from a backup.
  */
 #include "core/api/mutants.h"
 #include "core/ipam/private.h"
@@ -14,41 +14,43 @@
 enum {
 	NODE_LOG_REWRITE = 256,
 	DURABLE_RETRY_MS = 5000,
-	TOKEN_RENEW_MS = 60000,
-	/* How long a token lets a restarted agent assign addresses without first confirming that it
+	CHECKPOINT_RENEW_MS = 60000,
+	/* How long a checkpoint lets a restarted agent assign addresses without first confirming that it
 	 * still owns its blocks. The leader may have taken them away while the agent was down, but
 	 * then waits 10 minutes before it grants them to another node. This time must be shorter,
 	 * or two nodes could assign the same address. */
-	TOKEN_VALID_MS = 480000,
+	BLOCKS_TRUSTED_MS = 480000,
 };
 
 bool persist_start(struct ipam_ctx *ctx)
 {
 	struct persist *persist = &ctx->persist;
-	const struct record_token *token = &persist->token;
+	const struct record_checkpoint *checkpoint = &persist->checkpoint;
 	uint64_t admission = ctx->settings->admission.id;
 
 	persist->saved_seq = persist->node.seq;
-	/* `admission` identifies the occasion on which this node last joined a cluster. A token
+	/* `admission` identifies the occasion on which this node last joined a cluster. A checkpoint
 	 * from before then describes an earlier membership, so its blocks and its ledger version
 	 * must be ignored. The daemon has deleted the other old files, but not the one in /run. */
-	if (admission && !uid_is_zero(&token->uid) && token->node.admission != admission) {
+	if (admission && !uid_is_zero(&checkpoint->uid) &&
+	    checkpoint->node.admission != admission) {
 		ctx->replica->trust.least_version = 0;
 		return false;
 	}
-	if (RULE(token_of_boot, !boot_eq(&token->boot, &ctx->settings->boot)) ||
-	    !uid_eq(&token->uid, &ctx->settings->uid) ||
-	    RULE(token_not_behind, token->node.seq < persist->node.seq ||
-					   token->node.confirmed_in < persist->node.confirmed_in))
+	if (RULE(checkpoint_of_boot, !boot_eq(&checkpoint->boot, &ctx->settings->boot)) ||
+	    !uid_eq(&checkpoint->uid, &ctx->settings->uid) ||
+	    RULE(checkpoint_not_behind,
+		 checkpoint->node.seq < persist->node.seq ||
+			 checkpoint->node.confirmed_in < persist->node.confirmed_in))
 		return false;
-	persist->unsaved = token->node.seq != persist->node.seq ||
-			   token->node.term != persist->node.term ||
-			   token->node.managers.version != persist->node.managers.version ||
-			   token->node.floor.encrypt != persist->node.floor.encrypt ||
-			   token->node.floor.policies_in != persist->node.floor.policies_in ||
-			   token->node.confirmed_in != persist->node.confirmed_in;
-	persist->node = token->node;
-	return GUARD(token_is_recent, instant_after(token->valid_until, ctx->out->now));
+	persist->unsaved = checkpoint->node.seq != persist->node.seq ||
+			   checkpoint->node.term != persist->node.term ||
+			   checkpoint->node.managers.version != persist->node.managers.version ||
+			   checkpoint->node.floor.encrypt != persist->node.floor.encrypt ||
+			   checkpoint->node.floor.policies_in != persist->node.floor.policies_in ||
+			   checkpoint->node.confirmed_in != persist->node.confirmed_in;
+	persist->node = checkpoint->node;
+	return GUARD(checkpoint_is_recent, instant_after(checkpoint->valid_until, ctx->out->now));
 }
 
 static bool is_outdated(const struct ipam_ctx *ctx)
@@ -84,28 +86,28 @@ static void update_record(struct ipam_ctx *ctx)
 	ctx->persist.unsaved = true;
 }
 
-/* Returns when to rewrite the token, which is normally renewed once a minute. While our blocks or
- * identity are unconfirmed, address assignment is paused, and we replace the token with an expired
- * one at once. A valid token would let a restarted agent skip that confirmation. */
-static struct instant token_due_at(const struct ipam_ctx *ctx)
+/* Returns when to rewrite the checkpoint, which is normally renewed once a minute. While our blocks or
+ * identity are unconfirmed, address assignment is paused, and we replace the checkpoint with an expired
+ * one at once. A valid checkpoint would let a restarted agent skip that confirmation. */
+static struct instant checkpoint_due_at(const struct ipam_ctx *ctx)
 {
-	struct instant valid_until = ctx->persist.token.valid_until;
+	struct instant valid_until = ctx->persist.checkpoint.valid_until;
 
 	if (ctx->blocks.paused)
 		return instant_after(valid_until, ctx->out->now) ? ctx->out->now : instant_never();
-	return instant_add_ms(valid_until, TOKEN_RENEW_MS - TOKEN_VALID_MS);
+	return instant_add_ms(valid_until, CHECKPOINT_RENEW_MS - BLOCKS_TRUSTED_MS);
 }
 
-static void write_token(struct ipam_ctx *ctx)
+static void write_checkpoint(struct ipam_ctx *ctx)
 {
-	ctx->persist.token = (struct record_token){
+	ctx->persist.checkpoint = (struct record_checkpoint){
 		.boot = ctx->settings->boot,
 		.uid = ctx->settings->uid,
 		.valid_until =
-			instant_add_ms(ctx->out->now, ctx->blocks.paused ? 0 : TOKEN_VALID_MS),
+			instant_add_ms(ctx->out->now, ctx->blocks.paused ? 0 : BLOCKS_TRUSTED_MS),
 		.node = ctx->persist.node,
 	};
-	pods_log_append(ctx, RECORD_TOKEN, 0)->token = ctx->persist.token;
+	pods_log_append(ctx, RECORD_CHECKPOINT, 0)->checkpoint = ctx->persist.checkpoint;
 }
 
 static void write_node(struct ipam_ctx *ctx, uint64_t tag, bool replace)
@@ -137,8 +139,8 @@ void persist_run(struct ipam_ctx *ctx)
 		return;
 	if (outdated)
 		update_record(ctx);
-	if (outdated || instant_reached(ctx->out->now, token_due_at(ctx)))
-		write_token(ctx);
+	if (outdated || instant_reached(ctx->out->now, checkpoint_due_at(ctx)))
+		write_checkpoint(ctx);
 	if (!instant_reached(ctx->out->now, write_due_at(persist)))
 		return;
 	persist->unsaved = false;
@@ -151,7 +153,7 @@ struct instant persist_deadline(const struct ipam_ctx *ctx)
 {
 	if (!node_in_cluster(ctx->node))
 		return instant_never();
-	return instant_min(token_due_at(ctx), write_due_at(&ctx->persist));
+	return instant_min(checkpoint_due_at(ctx), write_due_at(&ctx->persist));
 }
 
 void persist_stored(struct ipam_ctx *ctx, int error, const char *text)

@@ -451,8 +451,8 @@ static void rewrite_log(struct ipam_ctx *ctx)
 	size_t total = 2 + n_marks + count_quarantined(ctx) + pods->n;
 
 	records = out_store(ctx->out, STORE_PODS, PODS_TAG | ++pods->next_tag, true, total);
-	records[n].type = RECORD_TOKEN;
-	records[n++].token = ctx->persist.token;
+	records[n].type = RECORD_CHECKPOINT;
+	records[n++].checkpoint = ctx->persist.checkpoint;
 	records[n].type = RECORD_VIEW;
 	records[n].view_prefix6 = ctx->ipv6.prefix;
 	records[n++].view_version = ctx->replica->trust.least_version;

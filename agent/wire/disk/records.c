@@ -41,7 +41,7 @@ static bool belongs(enum store_file file, uint8_t type)
 	static const enum store_file files[] = {
 		[RECORD_NODE] = STORE_NODE,        [RECORD_LEADER] = STORE_LEADER,
 		[RECORD_ALLOC] = STORE_PODS,       [RECORD_FREE] = STORE_PODS,
-		[RECORD_TOKEN] = STORE_PODS,       [RECORD_VIEW] = STORE_PODS,
+		[RECORD_CHECKPOINT] = STORE_PODS,  [RECORD_VIEW] = STORE_PODS,
 		[RECORD_OBJECT] = STORE_POLICY,    [RECORD_POLICY] = STORE_POLICY,
 		[RECORD_POLICY_MARK] = STORE_PODS, [RECORD_WG] = STORE_WG,
 	};
@@ -253,12 +253,12 @@ static void code_pod(struct codec *c, struct record_pod *pod, enum record_type t
 	code_groups(c, pod);
 }
 
-static void code_token(struct codec *c, struct record_token *token)
+static void code_checkpoint(struct codec *c, struct record_checkpoint *checkpoint)
 {
-	BYTES(c, token->boot.b);
-	BYTES(c, token->uid.b);
-	NUMBER(c, token->valid_until.ms, 8);
-	code_node(c, &token->node);
+	BYTES(c, checkpoint->boot.b);
+	BYTES(c, checkpoint->uid.b);
+	NUMBER(c, checkpoint->valid_until.ms, 8);
+	code_node(c, &checkpoint->node);
 }
 
 static void code_wg(struct codec *c, struct record_wg *wg)
@@ -309,8 +309,8 @@ static void code_body(struct codec *c, struct record *record)
 		NUMBER(c, record->view_version, 8);
 		BYTES(c, record->view_prefix6.b);
 		break;
-	case RECORD_TOKEN:
-		code_token(c, &record->token);
+	case RECORD_CHECKPOINT:
+		code_checkpoint(c, &record->checkpoint);
 		break;
 	case RECORD_WG:
 		code_wg(c, &record->wg);

@@ -29,7 +29,7 @@ static void restart_after(struct harness *h, int64_t ms)
 	harness_restart(h);
 }
 
-TEST(continuity_needs_a_mark_younger_than_eight_minutes)
+TEST(continuity_needs_a_checkpoint_younger_than_eight_minutes)
 {
 	struct cluster cluster;
 	struct harness *h = &cluster.harness;

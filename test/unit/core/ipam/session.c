@@ -200,8 +200,8 @@ TEST(a_command_from_before_a_restart_is_not_repeated)
 	harness_done(h);
 }
 
-/* Killed a moment earlier, when node.log had the number and the token had not. */
-TEST(a_token_behind_the_disk_is_ignored)
+/* Killed a moment earlier, when node.log had the number and the checkpoint had not. */
+TEST(a_checkpoint_behind_the_disk_is_ignored)
 {
 	struct cluster cluster;
 	struct harness *h = &cluster.harness;
@@ -209,8 +209,8 @@ TEST(a_token_behind_the_disk_is_ignored)
 	cluster_init(&cluster);
 	cluster_apply_command(&cluster);
 	for (size_t i = 0; i < h->n_saved; i++)
-		if (h->saved[i].type == RECORD_TOKEN)
-			h->saved[i].token.node.seq = 1;
+		if (h->saved[i].type == RECORD_CHECKPOINT)
+			h->saved[i].checkpoint.node.seq = 1;
 	harness_restart(h);
 	cluster_connect_leader(&cluster);
 	CHECK_UINT(cluster_last_command(&cluster).seq, 3);
@@ -253,8 +253,8 @@ TEST(an_address_rests_while_the_agent_asks)
 	b = harness_request(h, REQUEST_ADD, "pod-b").ip;
 	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
 	for (size_t i = 0; i < h->n_saved; i++)
-		if (h->saved[i].type == RECORD_TOKEN)
-			h->saved[i].token.valid_until = h->now;
+		if (h->saved[i].type == RECORD_CHECKPOINT)
+			h->saved[i].checkpoint.valid_until = h->now;
 	harness_restart(h);
 	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-b").code, ANSWER_OK);
 	cluster_connect_leader(&cluster);
@@ -396,7 +396,7 @@ TEST(pods_in_foreign_blocks_are_reported)
 	harness_done(h);
 }
 
-TEST(the_token_of_another_uid_continues_nothing)
+TEST(the_checkpoint_of_another_uid_continues_nothing)
 {
 	struct cluster cluster;
 

@@ -147,11 +147,11 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_POLICY_MARK:
 		record->policy = (struct record_policy){ prng_below(prng, 2), prng_below(prng, 2) };
 		break;
-	case RECORD_TOKEN:
-		random_bytes(prng, record->token.boot.b, 16);
-		random_bytes(prng, record->token.uid.b, 16);
-		record->token.valid_until.ms = (int64_t)random_u64(prng);
-		random_node(prng, &record->token.node);
+	case RECORD_CHECKPOINT:
+		random_bytes(prng, record->checkpoint.boot.b, 16);
+		random_bytes(prng, record->checkpoint.uid.b, 16);
+		record->checkpoint.valid_until.ms = (int64_t)random_u64(prng);
+		random_node(prng, &record->checkpoint.node);
 		break;
 	}
 }
@@ -209,9 +209,10 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_POLICY:
 	case RECORD_POLICY_MARK:
 		return SAME(policy.enforces) && SAME(policy.complete);
-	case RECORD_TOKEN:
-		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) &&
-		       SAME(token.valid_until.ms) && same_node(&a->token.node, &b->token.node);
+	case RECORD_CHECKPOINT:
+		return SAME_BYTES(checkpoint.boot) && SAME_BYTES(checkpoint.uid) &&
+		       SAME(checkpoint.valid_until.ms) &&
+		       same_node(&a->checkpoint.node, &b->checkpoint.node);
 	}
 	return false;
 }
@@ -406,7 +407,7 @@ static void expect_lost(enum store_file file, const void *data, size_t len)
 TEST(other_files_are_lost)
 {
 	uint8_t buf[256];
-	struct record record = { .type = RECORD_TOKEN };
+	struct record record = { .type = RECORD_CHECKPOINT };
 	size_t len = wire_records_header(STORE_PODS, buf, sizeof(buf));
 
 	expect_lost(STORE_NODE, buf, len);

@@ -10,17 +10,17 @@ enum {
 	NONCE_LEN = crypto_aead_chacha20poly1305_ietf_NPUBBYTES,
 };
 
-enum noise_token { TOKEN_END, TOKEN_PSK, TOKEN_E, TOKEN_S, TOKEN_EE, TOKEN_ES, TOKEN_SE };
+enum noise_step { STEP_END, STEP_PSK, STEP_E, STEP_S, STEP_EE, STEP_ES, STEP_SE };
 
 static const char suite[] = "Noise_XXpsk0_25519_ChaChaPoly_BLAKE2b";
 
 static const struct {
-	enum noise_token tokens[5];
+	enum noise_step steps[5];
 	size_t overhead;
 } pattern[NOISE_MESSAGES] = {
-	{ { TOKEN_PSK, TOKEN_E }, NOISE_KEY_LEN + TAG_LEN },
-	{ { TOKEN_E, TOKEN_EE, TOKEN_S, TOKEN_ES }, 2 * (NOISE_KEY_LEN + TAG_LEN) },
-	{ { TOKEN_S, TOKEN_SE }, NOISE_KEY_LEN + 2 * TAG_LEN },
+	{ { STEP_PSK, STEP_E }, NOISE_KEY_LEN + TAG_LEN },
+	{ { STEP_E, STEP_EE, STEP_S, STEP_ES }, 2 * (NOISE_KEY_LEN + TAG_LEN) },
+	{ { STEP_S, STEP_SE }, NOISE_KEY_LEN + 2 * TAG_LEN },
 };
 
 static struct bytes key_bytes(const uint8_t key[static NOISE_KEY_LEN])
@@ -142,15 +142,15 @@ static void mix_ephemeral(struct noise *noise, const uint8_t public[static NOISE
 	mix_key(noise, public, false);
 }
 
-/* Handles the tokens psk, ee, es and se, which mix a secret into the state but add no bytes to the
+/* Handles the steps psk, ee, es and se, which mix a secret into the state but add no bytes to the
  * message. In "es" and "se", the first letter refers to the initiator's key. */
-static bool mix_secret(struct noise *noise, enum noise_token token)
+static bool mix_secret(struct noise *noise, enum noise_step step)
 {
-	bool own_static = token == (noise->initiator ? TOKEN_SE : TOKEN_ES);
-	bool their_static = token == (noise->initiator ? TOKEN_ES : TOKEN_SE);
+	bool own_static = step == (noise->initiator ? STEP_SE : STEP_ES);
+	bool their_static = step == (noise->initiator ? STEP_ES : STEP_SE);
 	uint8_t shared[NOISE_KEY_LEN];
 
-	if (token == TOKEN_PSK) {
+	if (step == STEP_PSK) {
 		mix_key(noise, noise->own.psk, true);
 		return true;
 	}
@@ -163,16 +163,16 @@ static bool mix_secret(struct noise *noise, enum noise_token token)
 	return true;
 }
 
-static bool write_token(struct noise *noise, enum noise_token token, struct writer *to)
+static bool write_step(struct noise *noise, enum noise_step step, struct writer *to)
 {
 	uint8_t public[NOISE_KEY_LEN];
 
-	if (token == TOKEN_S) {
+	if (step == STEP_S) {
 		encrypt_and_hash(noise, key_bytes(noise->own.public), to);
 		return true;
 	}
-	if (token != TOKEN_E)
-		return mix_secret(noise, token);
+	if (step != STEP_E)
+		return mix_secret(noise, step);
 	noise->curve_operations++;
 	(void)crypto_scalarmult_base(public, noise->own.ephemeral);
 	writer_put(to, public, sizeof(public));
@@ -180,13 +180,13 @@ static bool write_token(struct noise *noise, enum noise_token token, struct writ
 	return true;
 }
 
-static bool read_token(struct noise *noise, enum noise_token token, struct reader *from)
+static bool read_step(struct noise *noise, enum noise_step step, struct reader *from)
 {
-	if (token == TOKEN_S)
+	if (step == STEP_S)
 		return decrypt_and_hash(noise, reader_bytes(from, NOISE_KEY_LEN + TAG_LEN),
 					noise->their_static);
-	if (token != TOKEN_E)
-		return mix_secret(noise, token);
+	if (step != STEP_E)
+		return mix_secret(noise, step);
 	reader_copy(from, noise->their_ephemeral, NOISE_KEY_LEN);
 	mix_ephemeral(noise, noise->their_ephemeral);
 	return true;
@@ -209,17 +209,17 @@ size_t noise_overhead(const struct noise *noise)
 	return pattern[noise->n_messages].overhead;
 }
 
-static const enum noise_token *next_tokens(struct noise *noise, bool writes)
+static const enum noise_step *next_steps(struct noise *noise, bool writes)
 {
 	assert(noise->n_messages < NOISE_MESSAGES);
 	assert(writes == (noise->initiator == (noise->n_messages % 2 == 0)));
-	return pattern[noise->n_messages++].tokens;
+	return pattern[noise->n_messages++].steps;
 }
 
 bool noise_write(struct noise *noise, struct bytes payload, struct writer *to)
 {
-	for (const enum noise_token *token = next_tokens(noise, true); *token; token++)
-		if (!write_token(noise, *token, to))
+	for (const enum noise_step *step = next_steps(noise, true); *step; step++)
+		if (!write_step(noise, *step, to))
 			return false;
 	encrypt_and_hash(noise, payload, to);
 	return true;
@@ -236,8 +236,8 @@ bool noise_read(struct noise *noise, struct bytes message, struct writer *payloa
 		plain = writer_reserve(payload, message.len - noise_overhead(noise));
 	if (payload->broken)
 		return false;
-	for (const enum noise_token *token = next_tokens(noise, false); *token; token++)
-		if (!read_token(noise, *token, &r))
+	for (const enum noise_step *step = next_steps(noise, false); *step; step++)
+		if (!read_step(noise, *step, &r))
 			return false;
 	return decrypt_and_hash(noise, reader_bytes(&r, r.left), plain);
 }

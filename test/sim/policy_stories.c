@@ -196,7 +196,7 @@ static void tell_first_policy(struct world *world)
 
 	begin_shop(world);
 	end_all_policies(world);
-	pass(world, SLICES_LEASE_MS + 5000);
+	pass(world, SLICES_DEMAND_MS + 5000);
 	web = &world->tenants->pods[0];
 	del(world, 1, web->name);
 	tenants_delete_pod(world, web);
@@ -336,9 +336,9 @@ static void tell_random_policies(struct world *world)
 	for (uint32_t i = 0; i < 8; i++)
 		add_any_pod(world, &world->nodes[i % world->n_nodes], 0);
 	for (int round = 0; round < 12 && !world->failed; round++) {
-		if (below(world, 5) == 0) { /* The lease ends before this round, or during it. */
+		if (below(world, 5) == 0) { /* The demand ends before this round, or during it. */
 			end_all_policies(world);
-			pass(world, SLICES_LEASE_MS - 10000 + below(world, 20000));
+			pass(world, SLICES_DEMAND_MS - 10000 + below(world, 20000));
 		}
 		rest(world);
 		for (uint32_t n = 4 + below(world, 12); n > 0 && !world->failed; n--) {

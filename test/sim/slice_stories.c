@@ -192,10 +192,10 @@ static void tell_demand(struct world *world)
 		node_feed(world, nth(world, WITNESS), &(struct event){ .type = EVENT_TIME });
 		pass(world, 200);
 		expect_app(world, VICTIM, FIRST + round, "web");
-		pass(world, 2 * SLICES_LEASE_MS);
+		pass(world, 2 * SLICES_DEMAND_MS);
 		expect_app(world, VICTIM, FIRST + round, "web");
 		nth(world, WITNESS)->core->node.settings.names = false;
-		pass(world, SLICES_LEASE_MS + 5000);
+		pass(world, SLICES_DEMAND_MS + 5000);
 		expect_no_slices(world);
 	}
 }

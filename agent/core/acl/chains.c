@@ -322,7 +322,7 @@ void chains_drop(struct policies *policies, struct local *local)
 {
 	for (size_t d = 0; d < DIRECTIONS; d++) {
 		release_chain(policies, local->chains[d]);
-		free(local->demands[d].sets);
+		free(local->needs[d].sets);
 	}
 }
 
@@ -371,16 +371,16 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 
 /* ---- the budget of a namespace on this node */
 
-static void note_demand(struct demand *demand, const struct chain *chain)
+static void note_need(struct need *need, const struct chain *chain)
 {
-	free(demand->sets);
-	*demand = (struct demand){ 0 };
+	free(need->sets);
+	*need = (struct need){ 0 };
 	if (!chain)
 		return;
-	*demand = (struct demand){ chain->id, chain->n_rules,
-				   xcalloc(chain->n_rules, sizeof(*demand->sets)) };
+	*need = (struct need){ chain->id, chain->n_rules,
+			       xcalloc(chain->n_rules, sizeof(*need->sets)) };
 	for (size_t i = 0; i < chain->n_rules; i++)
-		demand->sets[i] = chain->rules[i].set;
+		need->sets[i] = chain->rules[i].set;
 }
 
 static void make_chains(struct policies *policies, struct sorted *known, struct local *local,
@@ -398,7 +398,7 @@ static void make_chains(struct policies *policies, struct sorted *known, struct 
 		local->chains[d] = chain;
 		local->pod.chains[d] = chain ? chain->id : 0;
 		if (!closed)
-			note_demand(&local->demands[d], chain);
+			note_need(&local->needs[d], chain);
 	}
 	if (changed)
 		acl_filter_note_pod(policies, local);
@@ -406,17 +406,17 @@ static void make_chains(struct policies *policies, struct sorted *known, struct 
 	local->lent = true;
 }
 
-struct demand_sum {
+struct need_sum {
 	size_t n_rules, n_sets;
 	uint64_t sets[NS_SETS_MAX + 1]; /* the distinct set ids, in ascending order */
 };
 
 /* Adds one chain's rules and sets to its namespace's total. Returns false if the total then exceeds
  * the budget. */
-static bool add_demand(struct demand_sum *sum, const struct demand *demand)
+static bool add_need(struct need_sum *sum, const struct need *need)
 {
-	for (size_t r = 0; r < demand->n_rules && sum->n_sets <= NS_SETS_MAX; r++) {
-		uint64_t id = demand->sets[r];
+	for (size_t r = 0; r < need->n_rules && sum->n_sets <= NS_SETS_MAX; r++) {
+		uint64_t id = need->sets[r];
 		size_t at = VEC_LOWER_BOUND(sum->n_sets, i, sum->sets[i] < id);
 
 		if (id == 0 || (at < sum->n_sets && sum->sets[at] == id))
@@ -424,7 +424,7 @@ static bool add_demand(struct demand_sum *sum, const struct demand *demand)
 		memmove(&sum->sets[at + 1], &sum->sets[at], (sum->n_sets++ - at) * sizeof(id));
 		sum->sets[at] = id;
 	}
-	sum->n_rules += demand->n_rules;
+	sum->n_rules += need->n_rules;
 	return GUARD(policy_space_rules, sum->n_rules <= NS_RULES_MAX) &&
 	       GUARD(policy_space_sets, sum->n_sets <= NS_SETS_MAX);
 }
@@ -432,18 +432,17 @@ static bool add_demand(struct demand_sum *sum, const struct demand *demand)
 static bool is_counted(const struct local *first, const struct local *local, size_t direction)
 {
 	for (const struct local *other = first; other; other = other->sibling)
-		if (other->fits &&
-		    other->demands[direction].chain == local->demands[direction].chain)
+		if (other->fits && other->needs[direction].chain == local->needs[direction].chain)
 			return true;
 	return false;
 }
 
 /* Adds the pod's rules and sets to the total, counting shared ones once. Returns false, and adds
  * nothing, if the pod does not fit. */
-static bool add_pod_demands(struct demand_sum *sum, const struct local *first,
-			    const struct local *local)
+static bool add_pod_needs(struct need_sum *sum, const struct local *first,
+			  const struct local *local)
 {
-	struct demand_sum with;
+	struct need_sum with;
 
 	/* If the pod shares both chains with pods that are already counted, it adds nothing. Return
 	 * before copying the 4 KiB `sum`, since this is the usual case and we get here for every
@@ -452,7 +451,7 @@ static bool add_pod_demands(struct demand_sum *sum, const struct local *first,
 		return true;
 	with = *sum;
 	for (size_t d = 0; d < DIRECTIONS; d++)
-		if (!is_counted(first, local, d) && !add_demand(&with, &local->demands[d]))
+		if (!is_counted(first, local, d) && !add_need(&with, &local->needs[d]))
 			return false;
 	*sum = with;
 	return true;
@@ -462,7 +461,7 @@ static bool add_pod_demands(struct demand_sum *sum, const struct local *first,
  * first, so that a new pod cannot use up the budget and get a running pod blocked. */
 static void share_budget(struct local *first)
 {
-	struct demand_sum sum = { 0 };
+	struct need_sum sum = { 0 };
 
 	for (struct local *local = first; local; local = local->sibling) {
 		local->did_fit = local->fits;
@@ -471,7 +470,7 @@ static void share_budget(struct local *first)
 	for (int did_fit = 1; did_fit >= 0; did_fit--)
 		for (struct local *local = first; local; local = local->sibling)
 			if (local->did_fit == did_fit)
-				local->fits = add_pod_demands(&sum, first, local);
+				local->fits = add_pod_needs(&sum, first, local);
 }
 
 static void settle_namespaces(struct policies *policies, struct sorted *known)

@@ -137,11 +137,11 @@ struct local {
 	 * previous time that the namespace's rules were added up. Pods that did fit are counted
 	 * first, so that a new pod cannot push a running one over the budget. */
 	bool fits, did_fit;
-	struct demand {
+	struct need {
 		uint64_t chain;
 		size_t n_rules;
 		uint64_t *sets; /* owned; the set ID of each rule, or 0 */
-	} demands[DIRECTIONS];  /* the rules and sets it needs, remembered even while `closed` */
+	} needs[DIRECTIONS];    /* the rules and sets it needs, remembered even while `closed` */
 	bool leads;             /* the first pod of its namespace; set by acl_locals_group() */
 	struct local *sibling;  /* the next local pod in the same namespace, or NULL */
 };

@@ -115,9 +115,9 @@ struct ping {
 	uint32_t seq;
 	uint64_t members_digest, slices_digest;
 	/* Endpoint slices are distributed only while some node needs them, for example to enforce
-	 * policies. Such a node announces a lease, and every PING passes on the lease's remaining
+	 * policies. Such a node announces a demand, and every PING passes on the demand's remaining
 	 * time in this field. */
-	uint32_t slices_lease_ms;
+	uint32_t slices_demand_ms;
 	struct tree_place tree;
 	uint64_t ledger_version;
 	uint64_t ledger_digest;

@@ -9,7 +9,7 @@
  * identity can arrive later than the slice. Until it does, the pod's previous identity serves as a
  * "stand-in". An identity's "weight" is roughly its size in bytes.
  *
- * Slices are distributed only while some node has a "lease", a time-limited request for them.
+ * Slices are distributed only while there is demand for them.
  * Changes travel along a spanning tree of the agents' connections. "Anti-entropy" repairs losses:
  * connected agents compare digests, and fetch what differs in batches called "pages". A "member
  * record" is the signed description of itself that each node distributes by gossip.
@@ -86,8 +86,8 @@ struct slice_size {
 /* ---- slices_demand.c: distributing slices only while they are needed */
 
 enum {
-	SLICES_LEASE_MS = 120000,
-	SLICES_LEASE_STEP_MS = 15000,
+	SLICES_DEMAND_MS = 120000,
+	SLICES_DEMAND_STEP_MS = 15000,
 	SLICES_GATHER_MS = 2000, /* stop waiting if no missing slice arrives for this long */
 	SLICES_GATHER_MAX_MS = 20000,
 };
@@ -95,7 +95,7 @@ enum {
 /* Whether slice distribution has only just started, and more slices are expected. */
 bool slices_are_arriving(const struct policy_ctx *ctx);
 struct instant slices_demand_deadline(const struct policy_ctx *ctx);
-/* Renews this node's lease if it needs slices, and updates the spanning tree. Call this after
+/* Renews this node's demand if it needs slices, and updates the spanning tree. Call this after
  * installing new policies, which may create that need, and before admitting new pods, which may
  * have to wait for the slices. */
 void slices_demand_run(struct policy_ctx *ctx);
@@ -185,7 +185,7 @@ struct own_pod {
 	const struct held_identity *identity;
 };
 
-/* IDLE --a lease--> GATHERING --no more slices come--> SPREADING --the lease ends--> IDLE */
+/* IDLE --demand--> GATHERING --no more slices come--> SPREADING --the demand ends--> IDLE */
 enum slices_state {
 	SLICES_IDLE,      /* no node needs slices, so none is signed or kept */
 	SLICES_GATHERING, /* the first slices may still be on their way, and there is no tree yet */
@@ -207,7 +207,7 @@ struct slices {
 
 	/* State of slices_demand.c. */
 	enum slices_state state;
-	struct instant lease_until, began_at;
+	struct instant demand_until, began_at;
 	struct instant gained_at; /* when a missing slice last arrived */
 
 	/* State of slices_local.c. */

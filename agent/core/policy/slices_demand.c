@@ -3,8 +3,8 @@
  * Decides whether endpoint slices are distributed at all, and over which connections (protocol.md
  * 2.14). Both are negotiated in PING messages.
  *
- * A node that needs to know about remote pods takes out a lease, and every PING passes on the
- * lease's remaining time. Without a lease, no agent signs or stores slices. During a lease, changes
+ * A node that needs to know about remote pods announces its demand, and every PING passes on the
+ * remaining time. Without demand, no agent signs or stores slices. While there is demand, changes
  * travel along a spanning tree. The other connections are "lazy": they are used only to recover
  * what the tree has lost.
  *
@@ -17,11 +17,11 @@
 #include <assert.h>
 #include <sys/param.h>
 
-/* ---- the lease */
+/* ---- the demand */
 
-static int64_t lease_left_ms(const struct policy_ctx *ctx)
+static int64_t demand_left_ms(const struct policy_ctx *ctx)
 {
-	return MAX(instant_diff_ms(ctx->slices->lease_until, ctx->out->now), 0);
+	return MAX(instant_diff_ms(ctx->slices->demand_until, ctx->out->now), 0);
 }
 
 static void ping_neighbours_now(struct policy_ctx *ctx)
@@ -37,7 +37,7 @@ static void begin_gathering(struct policy_ctx *ctx)
 	bool is_new_node = !ctx->node->started_in_cluster &&
 			   !members_by_uid(&ctx->member->members, &ctx->settings->uid);
 
-	assert(slices->state == SLICES_IDLE && lease_left_ms(ctx) > 0);
+	assert(slices->state == SLICES_IDLE && demand_left_ms(ctx) > 0);
 	slices->state = SLICES_GATHERING;
 	slices->began_at = ctx->out->now;
 	slices->gained_at = ctx->out->now;
@@ -46,19 +46,19 @@ static void begin_gathering(struct policy_ctx *ctx)
 	slices_follow_all(ctx);
 }
 
-/* Extends the lease to `ms` from now. The remaining time in a PING is slightly too long when it
+/* Extends the demand to `ms` from now. The remaining time in a PING is slightly too long when it
  * arrives, because the transit time is not deducted, so agents could keep extending each other's
- * lease for ever. To let it run out, we ignore a lease that has nearly expired, and send extra
+ * demand for ever. To let it run out, we ignore a demand that has nearly expired, and send extra
  * PINGs only for a large extension. */
-static void extend_lease(struct policy_ctx *ctx, int64_t ms)
+static void extend_demand(struct policy_ctx *ctx, int64_t ms)
 {
 	struct slices *slices = ctx->slices;
-	int64_t gain_ms = ms - lease_left_ms(ctx);
+	int64_t gain_ms = ms - demand_left_ms(ctx);
 
-	if (gain_ms <= 0 || RULE(lease_ends, ms <= SLICES_LEASE_STEP_MS))
+	if (gain_ms <= 0 || RULE(demand_ends, ms <= SLICES_DEMAND_STEP_MS))
 		return;
-	slices->lease_until = instant_add_ms(ctx->out->now, ms);
-	if (gain_ms > SLICES_LEASE_STEP_MS)
+	slices->demand_until = instant_add_ms(ctx->out->now, ms);
+	if (gain_ms > SLICES_DEMAND_STEP_MS)
 		ping_neighbours_now(ctx);
 	if (slices->state == SLICES_IDLE)
 		begin_gathering(ctx);
@@ -72,7 +72,7 @@ bool slices_are_arriving(const struct policy_ctx *ctx)
 
 bool slices_demand(struct policy_ctx *ctx, uint32_t client)
 {
-	extend_lease(ctx, SLICES_LEASE_MS);
+	extend_demand(ctx, SLICES_DEMAND_MS);
 	if (!client || !slices_are_arriving(ctx))
 		return true;
 	answer_new(ctx->node, client)->code = ANSWER_AGAIN;
@@ -84,7 +84,7 @@ struct instant slices_demand_deadline(const struct policy_ctx *ctx)
 	if (ctx->slices->state == SLICES_GATHERING)
 		return instant_min(instant_add_ms(ctx->slices->gained_at, SLICES_GATHER_MS),
 				   instant_add_ms(ctx->slices->began_at, SLICES_GATHER_MAX_MS));
-	return ctx->slices->state != SLICES_IDLE ? ctx->slices->lease_until : instant_never();
+	return ctx->slices->state != SLICES_IDLE ? ctx->slices->demand_until : instant_never();
 }
 
 /* ---- building the spanning tree */
@@ -151,14 +151,14 @@ static void follow_tree(struct policy_ctx *ctx)
 void slices_complete_ping(const struct policy_ctx *ctx, const struct conn *conn, struct ping *ping)
 {
 	ping->slices_digest = ctx->slices->digest;
-	ping->slices_lease_ms = (uint32_t)lease_left_ms(ctx);
+	ping->slices_demand_ms = (uint32_t)demand_left_ms(ctx);
 	if (ctx->slices->state != SLICES_IDLE)
 		ping->tree = conn->slices.ours;
 }
 
 void slices_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	extend_lease(ctx, MIN(ping->slices_lease_ms, SLICES_LEASE_MS));
+	extend_demand(ctx, MIN(ping->slices_demand_ms, SLICES_DEMAND_MS));
 	slices_sync_ping(ctx, conn, ping);
 	conn->slices.theirs = ping->tree;
 }
@@ -169,10 +169,10 @@ void slices_demand_run(struct policy_ctx *ctx)
 
 	if (ctx->settings->names || enforce_has_work(ctx) || ctx->store.log.enforces ||
 	    acl_has_chains(ctx->policies))
-		extend_lease(ctx, SLICES_LEASE_MS);
+		extend_demand(ctx, SLICES_DEMAND_MS);
 	if (slices->state == SLICES_IDLE)
 		return;
-	if (lease_left_ms(ctx) == 0) {
+	if (demand_left_ms(ctx) == 0) {
 		slices->state = SLICES_IDLE;
 		slices_follow_all(ctx);
 		return;

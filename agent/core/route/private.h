@@ -269,7 +269,7 @@ void path_faults_run(struct route_ctx *ctx);
 
 /* ---- relay.c, relay_carry.c */
 
-enum { RELAY_LEASE_MS = 15000 };
+enum { RELAY_CARRY_MS = 15000 };
 
 /* Whether this node may reach `peer` through `relay`. A relay whose member record has not arrived
  * yet is assumed to be willing. */

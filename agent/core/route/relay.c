@@ -323,7 +323,7 @@ static void renew_relay(struct route_ctx *ctx, struct peer *peer, const struct p
 	if (!route_is_past(ctx, path->renew_at) &&
 	    !history_is_overdue(&path->history, ctx->out->now))
 		return;
-	path->renew_at = route_in_ms(ctx, RELAY_LEASE_MS / 3);
+	path->renew_at = route_in_ms(ctx, RELAY_CARRY_MS / 3);
 	ctx->peers.n_probes++;
 	send_through(ctx, ends, &path->relay,
 		     (struct datagram_relay){ RELAY_INSTALL, .number = peer->prober.number++ });

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Makes this node act as a relay for other pairs; relay.c is the requesting side. We forward a
- * pair's traffic for 15 seconds (RELAY_LEASE_MS) after each INSTALL datagram, by which one of its
+ * pair's traffic for 15 seconds (RELAY_CARRY_MS) after each INSTALL datagram, by which one of its
  * nodes requests relaying. We also do so for as long as either node lists us as its relay in its
  * member record, the signed message in which a node reports its addresses and status to the
  * cluster. Relaying therefore continues if the two agents stop, or if their records no longer reach
@@ -44,12 +44,12 @@ static void carry_pair(struct route_ctx *ctx, struct carried_pair pair)
 }
 
 /* Updates the relayed pairs from a node's new record. A pair that is no longer listed is relayed
- * for another 15 seconds (RELAY_LEASE_MS), so that packets in flight still arrive. */
+ * for another 15 seconds (RELAY_CARRY_MS), so that packets in flight still arrive. */
 void relay_carry_follow_record(struct route_ctx *ctx, const struct uid *uid,
 			       const struct member_body *body)
 {
 	struct relays *relays = &ctx->relays;
-	struct instant until = route_in_ms(ctx, RELAY_LEASE_MS);
+	struct instant until = route_in_ms(ctx, RELAY_CARRY_MS);
 	struct relay_entry entry;
 
 	for (size_t i = 0; i < relays->n_carried; i++) {
@@ -125,7 +125,7 @@ void relay_carry_pass_on(struct route_ctx *ctx, const struct path_ends *from,
 	if (message.step == RELAY_INSTALL)
 		carry_pair(ctx, (struct carried_pair){ message.far_end,
 						       path_ends_block_of(ctx, to->peer_ip),
-						       route_in_ms(ctx, RELAY_LEASE_MS) });
+						       route_in_ms(ctx, RELAY_CARRY_MS) });
 	channel_send(ctx, to, (struct datagram){ DATAGRAM_RELAY, .relay = message });
 }
 

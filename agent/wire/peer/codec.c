@@ -79,7 +79,7 @@ static const struct pb_field ping_fields[] = {
 	{ FIELD(PING, seq, seq), PB_NUMBER },
 	{ FIELD(PING, members, members_digest), PB_NUMBER },
 	{ FIELD(PING, slices, slices_digest), PB_NUMBER },
-	{ FIELD(PING, slices_lease_ms, slices_lease_ms), PB_NUMBER },
+	{ FIELD(PING, slices_demand_ms, slices_demand_ms), PB_NUMBER },
 	{ FIELD(PING, root, tree.root), PB_NUMBER },
 	{ FIELD(PING, rank, tree.rank), PB_NUMBER },
 	{ FIELD(PING, lazy, tree.lazy), PB_BOOL },

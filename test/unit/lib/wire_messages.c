@@ -77,7 +77,7 @@ static void random_ping(struct prng *prng, struct ping *ping)
 	ping->slices_digest = random_u64(prng);
 	ping->ledger_version = random_u64(prng);
 	ping->ledger_digest = random_u64(prng);
-	ping->slices_lease_ms = random_u32(prng);
+	ping->slices_demand_ms = random_u32(prng);
 	ping->tree.root = random_u64(prng);
 	ping->tree.rank = (uint8_t)random_u32(prng);
 	ping->tree.lazy = random_bool(prng);
@@ -383,7 +383,7 @@ static bool same_bye(const struct bye *a, const struct bye *b)
 static bool same_ping(const struct ping *a, const struct ping *b)
 {
 	return SAME(seq) && SAME(members_digest) && SAME(slices_digest) && SAME(ledger_version) &&
-	       SAME(ledger_digest) && SAME(want_low) && SAME(slices_lease_ms) && SAME(tree.root) &&
+	       SAME(ledger_digest) && SAME(want_low) && SAME(slices_demand_ms) && SAME(tree.root) &&
 	       SAME(tree.rank) && SAME(tree.lazy);
 }
 

@@ -239,21 +239,21 @@ TEST(a_connection_to_another_tree_is_not_lazy)
 	end_slices();
 }
 
-TEST(the_last_part_of_a_lease_starts_nothing)
+TEST(the_last_part_of_a_demand_starts_nothing)
 {
 	struct message ping = { .type = MESSAGE_PING };
 
 	begin_slices();
 	harness.core->node.settings.names = false;
-	harness.core->policy.slices->lease_until.ms = 0;
+	harness.core->policy.slices->demand_until.ms = 0;
 	run_timers();
-	ping.ping.slices_lease_ms = SLICES_LEASE_STEP_MS;
+	ping.ping.slices_demand_ms = SLICES_DEMAND_STEP_MS;
 	harness_receive(&harness, link_a, &ping);
 	CHECK(harness.core->policy.slices->state == SLICES_IDLE);
-	ping.ping.slices_lease_ms = UINT32_MAX;
+	ping.ping.slices_demand_ms = UINT32_MAX;
 	harness_receive(&harness, link_a, &ping);
 	CHECK(harness.core->policy.slices->state != SLICES_IDLE);
-	harness_wait(&harness, SLICES_LEASE_MS);
+	harness_wait(&harness, SLICES_DEMAND_MS);
 	CHECK(harness.core->policy.slices->state == SLICES_IDLE);
 	end_slices();
 }

@@ -10,7 +10,7 @@
  * catches up afterwards. Any other flow needs a lease, which the agent grants for a few seconds
  * after preparing the conntrack entry.
  *
- * A ticket records how a packet looked before it entered the kernel's normal path.
+ * A receipt records how a packet looked before it entered the kernel's normal path.
  */
 #include "fast/flow_table.bpf.h"
 
@@ -53,8 +53,8 @@ INLINE bool flow_is_admitted(const struct found *found, __u32 device, __u32 now)
 	const struct ebpf_way *way = way_of(found);
 
 	return ebpf_state_of(found->status) != EBPF_FREE && way->from_device == device &&
-	       now < tables.agent_until_s && way->epoch >= doubt_of(way->tuple.ips[0]) &&
-	       way->epoch >= doubt_of(way_back(found)->tuple.ips[0]);
+	       now < tables.agent_until_s && way->generation >= doubt_of(way->tuple.ips[0]) &&
+	       way->generation >= doubt_of(way_back(found)->tuple.ips[0]);
 }
 
 /* Returns true if the packet can take the fast path. *ret is then the addresses and ports that it
@@ -221,27 +221,27 @@ GLOBAL int flow_follow(const struct found *found, const struct packet *packet)
 /* Returns true if the flow is eligible for the fast path. UDP flows with NAT are not. When a
  * Service's backend goes away, kube-proxy redirects them by deleting their conntrack entries, and
  * we would keep sending to the old backend for several seconds. */
-INLINE bool is_for_us(const struct ebpf_ticket *ticket, const struct packet *packet, __u32 device)
+INLINE bool is_for_us(const struct ebpf_receipt *receipt, const struct packet *packet, __u32 device)
 {
-	const union ebpf_tuple *was = &ticket->tuple, *is = &packet->tuple;
+	const union ebpf_tuple *was = &receipt->tuple, *is = &packet->tuple;
 
 	return is_in_range(was, 0) && is_in_range(is, 1) && leads_through(is, device, 0) &&
 	       (pod_of(was->ips[0])->device || block_of(was->ips[0])->exit.device) &&
 	       (is->protocol == IPPROTO_TCP || tuple_eq(was, is));
 }
 
-/* Learns from a packet that has passed all of the kernel's rules. The ticket holds its original
+/* Learns from a packet that has passed all of the kernel's rules. The receipt holds its original
  * addresses and ports, so any difference is due to NAT. Returns false if the packet must be
  * dropped. */
-GLOBAL int flow_leaves_kernel(const struct ebpf_ticket *ticket, const struct packet *packet,
+GLOBAL int flow_leaves_kernel(const struct ebpf_receipt *receipt, const struct packet *packet,
 			      __u32 device)
 {
-	if (!ticket || !packet)
+	if (!receipt || !packet)
 		return true;
 
-	bool is_wanted = is_for_us(ticket, packet, device), opens = packet->flags == SYN;
+	bool is_wanted = is_for_us(receipt, packet, device), opens = packet->flags == SYN;
 	struct found found = { 0 };
-	bool is_known = flow_table_find(&ticket->tuple, &found);
+	bool is_known = flow_table_find(&receipt->tuple, &found);
 	bool is_ahead = ebpf_is_ahead(ebpf_state_of(found.status)), differs;
 	union ebpf_tuple back = { 0 };
 
@@ -258,7 +258,7 @@ GLOBAL int flow_leaves_kernel(const struct ebpf_ticket *ticket, const struct pac
 	}
 	if (!is_known &&
 	    (!is_wanted || (!opens && packet->flags != ACK) ||
-	     !flow_table_add(&ticket->tuple, &back, opens ? EBPF_OPENING : EBPF_WATCHED, &found)))
+	     !flow_table_add(&receipt->tuple, &back, opens ? EBPF_OPENING : EBPF_WATCHED, &found)))
 		return true;
 	/* Record that the current rules accept this direction of the flow. After the handshake,
 	 * only a packet without SYN, FIN or RST counts as proof, since a firewall may let those
@@ -266,9 +266,9 @@ GLOBAL int flow_leaves_kernel(const struct ebpf_ticket *ticket, const struct pac
 	if (is_wanted && (packet->flags == ACK || ebpf_state_of(found.status) == EBPF_OPENING)) {
 		struct ebpf_way *way = way_of(&found);
 
-		way->from_device = ticket->device;
+		way->from_device = receipt->device;
 		way->to_device = device;
-		way->epoch = ticket->epoch;
+		way->generation = receipt->generation;
 	}
 	flow_follow(&found, packet);
 	return true;

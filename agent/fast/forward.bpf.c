@@ -5,10 +5,10 @@
  *
  *                   +------------------ carried -----------------+
  *                   |                                            v
- *   ingress: weft_from_* -- ticket --> routes, NAT, rules --> weft_to_*: egress
+ *   ingress: weft_from_* -- receipt --> routes, NAT, rules --> weft_to_*: egress
  *
- * A packet that we leave to the kernel gets a ticket, which records how it looked at ingress. If
- * the packet reaches an egress filter, the firewall has accepted it, and the ticket reveals any
+ * A packet that we leave to the kernel gets a receipt, which records how it looked at ingress. If
+ * the packet reaches an egress filter, the firewall has accepted it, and the receipt reveals any
  * NAT. We can then treat the flow's later packets in the same way.
  *
  * A host veth is the node's end of a pod's veth pair. "The tunnel" is the VXLAN device. A native
@@ -18,12 +18,12 @@
 #include "fast/vxlan.bpf.h"
 
 enum {
-	/* A packet carries its ticket number through the kernel in skb->tc_index; 0 means none. The
+	/* A packet carries its receipt number through the kernel in skb->tc_index; 0 means none. The
 	 * number is shifted past the low four bits, which some qdiscs use to classify packets. */
-	TICKET_SHIFT = 4,
-	/* Each CPU needs many tickets, because the kernel may run the ingress filter on a whole
+	RECEIPT_SHIFT = 4,
+	/* Each CPU needs many receipts, because the kernel may run the ingress filter on a whole
 	 * batch of packets before it routes any of them. */
-	TICKETS_PER_CPU = 64,
+	RECEIPTS_PER_CPU = 64,
 };
 
 /* ---- forwarding a packet, or watching the kernel forward it */
@@ -61,58 +61,59 @@ GLOBAL int carry(struct __sk_buff *skb, struct packet *packet, const union ebpf_
 	return bpf_redirect(block->exit.device, 0);
 }
 
-/* Records a packet in a ticket and leaves it to the kernel. `at` is the offset of the IP header,
+/* Records a packet in a receipt and leaves it to the kernel. `at` is the offset of the IP header,
  * here and below. */
-GLOBAL int issue_ticket(struct __sk_buff *skb, __u32 at, const struct packet *packet,
-			const struct found *found)
+GLOBAL int issue_receipt(struct __sk_buff *skb, __u32 at, const struct packet *packet,
+			 const struct found *found)
 {
 	if (!packet || !found)
 		return TO_KERNEL;
 
-	__u32 number = bpf_get_smp_processor_id() * TICKETS_PER_CPU + 1 +
-		       count(EBPF_TICKETS_ISSUED, 1) % (TICKETS_PER_CPU - 1);
-	struct ebpf_ticket *ticket = &tables.tickets[number % EBPF_TICKETS];
+	__u32 number = bpf_get_smp_processor_id() * RECEIPTS_PER_CPU + 1 +
+		       count(EBPF_RECEIPTS_ISSUED, 1) % (RECEIPTS_PER_CPU - 1);
+	struct ebpf_receipt *receipt = &tables.receipts[number % EBPF_RECEIPTS];
 	bool is_admitted = flow_is_admitted(found, skb->ifindex, now_s());
 	__u32 seq = packet->seq, ack = packet->ack;
 
 	if (flow_hide_carried_bytes(found, packet, &seq, &ack))
 		packet_remove_sack(skb, at, packet);
 	flow_enters_kernel(found, packet, is_admitted);
-	ticket->tuple = packet->tuple;
-	ticket->device = skb->ifindex;
-	ticket->epoch = tables.epoch;
-	ticket->seq = packet->seq;
-	ticket->ack = packet->ack;
-	ticket->shown_seq = seq;
-	ticket->shown_ack = ack;
-	ticket->was_admitted = is_admitted && !(packet->flags & SYN);
+	receipt->tuple = packet->tuple;
+	receipt->device = skb->ifindex;
+	receipt->generation = tables.generation;
+	receipt->seq = packet->seq;
+	receipt->ack = packet->ack;
+	receipt->shown_seq = seq;
+	receipt->shown_ack = ack;
+	receipt->was_admitted = is_admitted && !(packet->flags & SYN);
 	packet_set_numbers(skb, at, packet, seq, ack);
-	skb->tc_index = number % EBPF_TICKETS << TICKET_SHIFT;
+	skb->tc_index = number % EBPF_RECEIPTS << RECEIPT_SHIFT;
 	return TO_KERNEL;
 }
 
-/* Compares a packet that the kernel has forwarded with the ticket that it got at ingress. The
- * ticket must be validated first, because other filters also write tc_index, and the ticket may
+/* Compares a packet that the kernel has forwarded with the receipt that it got at ingress. The
+ * receipt must be validated first, because other filters also write tc_index, and the receipt may
  * have been reused while the packet was queued. */
-INLINE int redeem_ticket(struct __sk_buff *skb, __u32 at)
+INLINE int redeem_receipt(struct __sk_buff *skb, __u32 at)
 {
-	struct ebpf_ticket ticket = tables.tickets[(skb->tc_index >> TICKET_SHIFT) % EBPF_TICKETS];
+	struct ebpf_receipt receipt =
+		tables.receipts[(skb->tc_index >> RECEIPT_SHIFT) % EBPF_RECEIPTS];
 	struct packet packet = { 0 };
 
 	skb->tc_index = 0;
-	if (!ticket.device || ticket.device != skb->ingress_ifindex ||
-	    !packet_read(skb, at, skb->protocol, &packet) || packet.seq != ticket.shown_seq ||
-	    packet.tuple.protocol != ticket.tuple.protocol ||
-	    packet.tuple.ipv6 != ticket.tuple.ipv6)
+	if (!receipt.device || receipt.device != skb->ingress_ifindex ||
+	    !packet_read(skb, at, skb->protocol, &packet) || packet.seq != receipt.shown_seq ||
+	    packet.tuple.protocol != receipt.tuple.protocol ||
+	    packet.tuple.ipv6 != receipt.tuple.ipv6)
 		return TO_KERNEL;
-	/* issue_ticket() may have lowered the TCP sequence and ACK numbers, to hide bytes that
+	/* issue_receipt() may have lowered the TCP sequence and ACK numbers, to hide bytes that
 	 * bypassed conntrack. Restore the real ones. For the ACK we add back the difference,
 	 * because copying the original would undo any adjustment that a NAT helper has made. */
-	packet_set_numbers(skb, at, &packet, ticket.seq,
-			   packet.ack + (ticket.ack - ticket.shown_ack));
-	if (!flow_leaves_kernel(&ticket, &packet, skb->ifindex))
+	packet_set_numbers(skb, at, &packet, receipt.seq,
+			   packet.ack + (receipt.ack - receipt.shown_ack));
+	if (!flow_leaves_kernel(&receipt, &packet, skb->ifindex))
 		return TC_ACT_SHOT;
-	if (at > 0 && ticket.was_admitted && skb->ifindex == tables.node.tunnel &&
+	if (at > 0 && receipt.was_admitted && skb->ifindex == tables.node.tunnel &&
 	    is_in_range(&packet.tuple, 1))
 		return vxlan_send(skb, &packet, block_of(packet.tuple.ips[1]));
 	return TO_KERNEL;
@@ -136,7 +137,7 @@ INLINE int receive(struct __sk_buff *skb, __u32 at)
 		return TO_KERNEL;
 	if (!flow_table_find(&packet.tuple, &found) ||
 	    !flow_claim(&found, &packet, skb->ifindex, &is))
-		return issue_ticket(skb, at, &packet, &found);
+		return issue_receipt(skb, at, &packet, &found);
 	if (at == 0 && bpf_skb_change_head(skb, ETH_HLEN, 0) != 0)
 		return TC_ACT_SHOT;
 	return carry(skb, &packet, &is);
@@ -218,7 +219,7 @@ SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
 SEC("tc") int weft_to_link(struct __sk_buff *skb)
 {
 	if (skb->tc_index)
-		return redeem_ticket(skb, ETH_HLEN);
+		return redeem_receipt(skb, ETH_HLEN);
 	if (skb->priority != EBPF_TEST_PRIORITY || skb->ifindex != tables.node.tunnel)
 		return TO_KERNEL;
 
@@ -232,7 +233,7 @@ SEC("tc") int weft_to_link(struct __sk_buff *skb)
 
 SEC("tc") int weft_to_wireguard(struct __sk_buff *skb)
 {
-	return skb->tc_index ? redeem_ticket(skb, 0) : TO_KERNEL;
+	return skb->tc_index ? redeem_receipt(skb, 0) : TO_KERNEL;
 }
 
 /* The programs call no GPL-only helpers, so the kernel accepts this licence. */

@@ -4,7 +4,7 @@
  * docs/internals/ebpf.md explains the design.
  *
  * The programs observe how the kernel filters and translates the first packets of a flow, and then
- * forward the rest in the same way themselves. What they learn is stamped with an "epoch", a
+ * forward the rest in the same way themselves. What they learn is stamped with a "generation", a
  * counter that the agent increments whenever the rules may have changed. A new ("young") TCP
  * connection may bypass the kernel for part of its initial window. Any other flow needs a "lease":
  * the agent's time-limited permission, for which it first adjusts the flow's conntrack entry.
@@ -30,7 +30,7 @@ enum {
 	EBPF_FLOWS = 16384,
 	EBPF_ALIASES = 65536,
 	EBPF_DOUBTS = 4096,
-	EBPF_TICKETS = 4096,
+	EBPF_RECEIPTS = 4096,
 	EBPF_CPUS = 1024,
 	/* The size in bytes of the ring buffer for lease requests. The kernel requires a multiple
 	 * of the memory page size, which is 64 KiB on some architectures. */
@@ -103,8 +103,8 @@ union ebpf_tuple {
 struct ebpf_way {
 	union ebpf_tuple tuple; /* the addresses and ports on arrival, before NAT */
 	/* The input and output interfaces of the last packet that the kernel forwarded in this
-	 * direction, and the epoch at that time. */
-	__u32 from_device, to_device, epoch;
+	 * direction, and the generation at that time. */
+	__u32 from_device, to_device, generation;
 	/* While eBPF forwards a young connection, conntrack misses its packets and falls behind.
 	 * `seen` is the next TCP sequence number that conntrack expects, and `sent` is the one that
 	 * the sender has really reached. */
@@ -181,9 +181,9 @@ static inline bool ebpf_is_ahead(enum ebpf_state state)
 
 /* A copy of a packet's header fields, taken before it enters the kernel's network stack. The egress
  * program compares the packet with this copy to see what NAT the kernel has applied. */
-struct ebpf_ticket {
+struct ebpf_receipt {
 	union ebpf_tuple tuple;
-	__u32 device, epoch;
+	__u32 device, generation;
 	__u32 seq, ack, shown_seq, shown_ack;
 	/* The firewall has already accepted an earlier packet in this direction, so the egress
 	 * program may add the VXLAN header itself. */
@@ -199,7 +199,7 @@ enum ebpf_counter {
 	EBPF_FULL,     /* packets whose flow did not fit into the table */
 	EBPF_BYTES_IN, /* bytes that bypassed the tunnel device */
 	EBPF_BYTES_OUT,
-	EBPF_TICKETS_ISSUED,
+	EBPF_RECEIPTS_ISSUED,
 	EBPF_COUNTERS = 8, /* rounded up so that each CPU's counters fill a cache line */
 };
 
@@ -211,12 +211,12 @@ struct ebpf_tables {
 	 * agent dies, nothing tells the programs about changes to the rules, so all flows must
 	 * return to the kernel. */
 	__u32 agent_until_s;
-	__u32 epoch;
+	__u32 generation;
 	/* Set when a flow becomes EBPF_YOUNG. The agent scans `flows` for young connections that
 	 * need a lease only if this is set. */
 	bool has_young;
 	__be16 test_port;
-	/* The oldest valid epoch for each IP address, indexed by the address modulo the array size.
+	/* The oldest valid generation for each IP address, indexed by the address modulo the array size.
 	 * When a policy change concerns only one address, the agent raises its entry. Flows of that
 	 * address that were learnt earlier must then pass through the kernel's firewall again,
 	 * while other flows stay on the fast path. */
@@ -229,7 +229,7 @@ struct ebpf_tables {
 	/* An index for finding a NATed flow by the hash of its reply direction, ways[1]. */
 	__u16 aliases[EBPF_ALIASES];
 	struct ebpf_flow flows[EBPF_FLOWS];
-	struct ebpf_ticket tickets[EBPF_TICKETS];
+	struct ebpf_receipt receipts[EBPF_RECEIPTS];
 	__u64 counts[EBPF_CPUS][EBPF_COUNTERS];
 };
 

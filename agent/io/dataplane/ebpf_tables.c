@@ -15,15 +15,15 @@ enum { ROUTES_PER_S = 32 };
 void ebpf_doubt_address(struct ebpf *ebpf, uint32_t ip)
 {
 	if (ebpf)
-		ebpf->tables->doubts[ip % EBPF_DOUBTS] = ++ebpf->tables->epoch;
+		ebpf->tables->doubts[ip % EBPF_DOUBTS] = ++ebpf->tables->generation;
 }
 
 void ebpf_doubt_all(struct ebpf *ebpf)
 {
-	uint32_t epoch = ebpf ? ++ebpf->tables->epoch : 0;
+	uint32_t generation = ebpf ? ++ebpf->tables->generation : 0;
 
 	for (size_t i = 0; ebpf && i < EBPF_DOUBTS; i++)
-		ebpf->tables->doubts[i] = epoch;
+		ebpf->tables->doubts[i] = generation;
 }
 
 static void follow_rules(struct ebpf *ebpf)

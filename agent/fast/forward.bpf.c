@@ -18,8 +18,9 @@
 #include "fast/vxlan.bpf.h"
 
 enum {
-	/* A packet carries its receipt number through the kernel in skb->tc_index; 0 means none. The
-	 * number is shifted past the low four bits, which some qdiscs use to classify packets. */
+	/* A packet carries its receipt number through the kernel in skb->tc_index; 0 means none.
+	 * The number is shifted past the low four bits, which some qdiscs use to classify
+	 * packets. */
 	RECEIPT_SHIFT = 4,
 	/* Each CPU needs many receipts, because the kernel may run the ingress filter on a whole
 	 * batch of packets before it routes any of them. */

@@ -216,10 +216,10 @@ struct ebpf_tables {
 	 * need a lease only if this is set. */
 	bool has_young;
 	__be16 test_port;
-	/* The oldest valid generation for each IP address, indexed by the address modulo the array size.
-	 * When a policy change concerns only one address, the agent raises its entry. Flows of that
-	 * address that were learnt earlier must then pass through the kernel's firewall again,
-	 * while other flows stay on the fast path. */
+	/* The oldest valid generation for each IP address, indexed by the address modulo the array
+	 * size. When a policy change concerns only one address, the agent raises its entry. Flows
+	 * of that address that were learnt earlier must then pass through the kernel's firewall
+	 * again, while other flows stay on the fast path. */
 	__u32 doubts[EBPF_DOUBTS];
 	__u8 pages[EBPF_BLOCKS];
 	struct ebpf_exit pods[EBPF_PAGES][EBPF_BLOCK_SIZE];

@@ -15,10 +15,10 @@ enum {
 	NODE_LOG_REWRITE = 256,
 	DURABLE_RETRY_MS = 5000,
 	CHECKPOINT_RENEW_MS = 60000,
-	/* How long a checkpoint lets a restarted agent assign addresses without first confirming that it
-	 * still owns its blocks. The leader may have taken them away while the agent was down, but
-	 * then waits 10 minutes before it grants them to another node. This time must be shorter,
-	 * or two nodes could assign the same address. */
+	/* How long a checkpoint lets a restarted agent assign addresses without first confirming
+	 * that it still owns its blocks. The leader may have taken them away while the agent was
+	 * down, but then waits 10 minutes before it grants them to another node. This time must be
+	 * shorter, or two nodes could assign the same address. */
 	BLOCKS_TRUSTED_MS = 480000,
 };
 
@@ -29,9 +29,10 @@ bool persist_start(struct ipam_ctx *ctx)
 	uint64_t admission = ctx->settings->admission.id;
 
 	persist->saved_seq = persist->node.seq;
-	/* `admission` identifies the occasion on which this node last joined a cluster. A checkpoint
-	 * from before then describes an earlier membership, so its blocks and its ledger version
-	 * must be ignored. The daemon has deleted the other old files, but not the one in /run. */
+	/* `admission` identifies the occasion on which this node last joined a cluster. A
+	 * checkpoint from before then describes an earlier membership, so its blocks and its ledger
+	 * version must be ignored. The daemon has deleted the other old files, but not the one in
+	 * /run. */
 	if (admission && !uid_is_zero(&checkpoint->uid) &&
 	    checkpoint->node.admission != admission) {
 		ctx->replica->trust.least_version = 0;
@@ -86,9 +87,9 @@ static void update_record(struct ipam_ctx *ctx)
 	ctx->persist.unsaved = true;
 }
 
-/* Returns when to rewrite the checkpoint, which is normally renewed once a minute. While our blocks or
- * identity are unconfirmed, address assignment is paused, and we replace the checkpoint with an expired
- * one at once. A valid checkpoint would let a restarted agent skip that confirmation. */
+/* Returns when to rewrite the checkpoint, which is normally renewed once a minute. While our blocks
+ * or identity are unconfirmed, address assignment is paused, and we replace the checkpoint with an
+ * expired one at once. A valid checkpoint would let a restarted agent skip that confirmation. */
 static struct instant checkpoint_due_at(const struct ipam_ctx *ctx)
 {
 	struct instant valid_until = ctx->persist.checkpoint.valid_until;

@@ -227,7 +227,7 @@ TEST(a_million_guests_leave_nothing)
 		CHECK_UINT(later.syncs, 0);
 		marks += later.marks;
 	}
-	CHECK(marks <= n / 60000); /* the token in /run, once a minute (protocol.md 3.6) */
+	CHECK(marks <= n / 60000); /* the checkpoint, once a minute (protocol.md 3.6) */
 	printf("%u guests: the heap has %zu bytes after the first round, %zu after the last\n", n,
 	       first.heap, later.heap);
 	CHECK_UINT(core_inspect_view(h.core)->n_peers, 2);

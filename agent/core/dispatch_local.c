@@ -12,7 +12,7 @@ static void dispatch_update(struct core *core, const struct request *request)
 	k8s_update(&core->node, request);
 	policy_store_update(&core->policy, request->k8s);
 	labels_update(&core->policy, request->k8s);
-	token_review_update(&core->leader, request->k8s);
+	jwt_review_update(&core->leader, request->k8s);
 	node_gc_update(&core->leader, request->k8s);
 	core->member.dial.changed = true;
 	report_to_kube(&core->status, request->client);

@@ -116,9 +116,9 @@ static const char *on_leader_obstacle(const struct core *core)
 	return catch_up_obstacle(&core->leader);
 }
 
-static bool on_own_token(struct core *core, const struct uid *to, struct bytes *ret)
+static bool on_own_jwt(struct core *core, const struct uid *to, struct bytes *ret)
 {
-	return token_review_own_token(&core->leader, to, ret);
+	return jwt_review_own_jwt(&core->leader, to, ret);
 }
 
 const struct ipam_hooks core_ipam_hooks = {
@@ -129,7 +129,7 @@ const struct ipam_hooks core_ipam_hooks = {
 	.policy_mark = on_policy_mark,
 	.submit = on_submit,
 	.leader_obstacle = on_leader_obstacle,
-	.own_token = on_own_token,
+	.own_jwt = on_own_jwt,
 };
 
 /* ---- hooks called by leader/ (changes to the ledger) */

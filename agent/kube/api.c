@@ -25,7 +25,7 @@
 
 enum {
 	CONNECT_MS = 5 * 1000,
-	TOKEN_MAX = 16 << 10, /* in bytes; a service account token usually has 1 to 2 KB */
+	BEARER_MAX = 16 << 10, /* in bytes; a service account token usually has 1 to 2 KB */
 	/* TCP keepalive settings, which detect a server that has disappeared. */
 	QUIET_S = 15,
 	ASK_AGAIN_S = 5,
@@ -248,7 +248,7 @@ bool api_has_client_cert(const struct context *context)
 
 /* The token is copied into the Authorization header, so it must be printable. A line break in the
  * file could otherwise inject another HTTP header. */
-int api_read_token(const char *path, char *ret, size_t size, struct err *err)
+int api_read_jwt(const char *path, char *ret, size_t size, struct err *err)
 {
 	ssize_t n = api_read_file(path, ret, size);
 
@@ -361,14 +361,14 @@ static void set_answer(struct api_call *call)
 void api_start(struct api *api, size_t slot, const struct request *request)
 {
 	struct api_call *call = &api->calls[slot];
-	char header[TOKEN_MAX] = "Authorization: Bearer ";
+	char header[BEARER_MAX] = "Authorization: Bearer ";
 	size_t skip = strlen(header);
 	struct err err = { 0 };
 
 	assert(!call->running);
 	if (api->context->token_file &&
-	    api_read_token(api->context->token_file, header + skip, TOKEN_MAX - skip, &err) < 0) {
-		struct reply reply = { .end = REPLY_NO_TOKEN };
+	    api_read_jwt(api->context->token_file, header + skip, BEARER_MAX - skip, &err) < 0) {
+		struct reply reply = { .end = REPLY_NO_JWT };
 
 		snprintf(reply.text, sizeof(reply.text), "%.*s", KUBE_TEXT_MAX, err.text);
 		api->owner->ended(api->arg, slot, &reply);

@@ -65,7 +65,7 @@ void api_stop(struct api *api, size_t slot);
 
 /* Reads a service account token from a file into `ret`. Returns a negative errno if the file is
  * unreadable, does not fit into size - 1 bytes, or does not look like a token. */
-int api_read_token(const char *path, char *ret, size_t size, struct err *err);
+int api_read_jwt(const char *path, char *ret, size_t size, struct err *err);
 /* Returns true if we should present a client certificate to etcd. The certificate is optional, so
  * this returns false if both it and its key file are absent. A single missing file or a dangling
  * link is probably a mistake, so we return true, and the request then fails with an error about

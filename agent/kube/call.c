@@ -191,11 +191,11 @@ static void answer_question(struct question *question, bool yes)
 				       : WEFT__LOCAL__FINDING__RESULT__NO;
 }
 
-static bool request_review(ProtobufCBinaryData token, struct arena *arena, struct request *ret)
+static bool request_review(ProtobufCBinaryData jwt, struct arena *arena, struct request *ret)
 {
-	char *text = memcpy(arena_alloc(arena, token.len + 1), token.data, token.len);
+	char *text = memcpy(arena_alloc(arena, jwt.len + 1), jwt.data, jwt.len);
 
-	if (strlen(text) != token.len || !text_is_name(text, WEFT_TOKEN_MAX))
+	if (strlen(text) != jwt.len || !text_is_name(text, WEFT_JWT_MAX))
 		return false;
 	ret->method = "POST";
 	ret->path = "/apis/authentication.k8s.io/v1/tokenreviews";
@@ -226,8 +226,8 @@ bool call_question_request(struct question *question, const Weft__Local__Questio
 		(struct question){ .state = QUESTION_OPEN, .finding = WEFT__LOCAL__FINDING__INIT };
 	question->finding.id = from->id;
 	*ret = (struct request){ .answer_max = KUBE_ANSWER_MAX, .limit_ms = REVIEW_MS };
-	if (from->token.len > 0 ? request_review(from->token, arena, ret)
-				: request_node(question, from->node, arena, ret))
+	if (from->jwt.len > 0 ? request_review(from->jwt, arena, ret)
+			      : request_node(question, from->node, arena, ret))
 		return true;
 	answer_question(question, false); /* The token or the name is malformed. */
 	return false;

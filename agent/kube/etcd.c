@@ -214,7 +214,7 @@ void etcd_serve(const struct context *context, const struct url_list *members, c
 {
 	static const struct push_owner push_owner = { .call = open_txn };
 	static const struct api_owner api_owner = { .ended = on_reply };
-	static const struct push_input no_news = { .common = { .failure = "", .token = "" } };
+	static const struct push_input no_news = { .common = { .failure = "", .jwt = "" } };
 	struct etcd etcd = {
 		.members = members,
 		.push = { socket, context->log, &push_owner, &etcd, .wait_fd = -1,

@@ -226,10 +226,10 @@ static size_t collect_findings(struct kube *kube, Weft__Local__Finding **ret)
 
 /* Reads the service account token with which the agent proves which node it runs on. It is not
  * cached, because the kubelet rotates it every few minutes. */
-static const char *read_proof(struct kube *kube, char buf[static WEFT_TOKEN_MAX + 1])
+static const char *read_proof(struct kube *kube, char buf[static WEFT_JWT_MAX + 1])
 {
 	struct err err = { 0 };
-	bool lacks = api_read_token(kube->options->proof_file, buf, WEFT_TOKEN_MAX + 1, &err) < 0;
+	bool lacks = api_read_jwt(kube->options->proof_file, buf, WEFT_JWT_MAX + 1, &err) < 0;
 
 	if (lacks && !kube->lacks_proof)
 		log_line(kube->log, LOG_ERR,
@@ -285,7 +285,7 @@ static void update_agent(struct kube *kube)
 	const struct cache_item *own =
 		cache_find(&kube->informers[KUBE_NODES].held, kube->context.node);
 	Weft__Local__Finding *findings[WEFT_QUESTIONS_MAX];
-	char token[WEFT_TOKEN_MAX + 1];
+	char jwt[WEFT_JWT_MAX + 1];
 	struct push_input news = {
 		.common = { .secret = secret_file(&kube->secret),
 			    .ledger_range = may_choose_range(kube) ? kube->ranges.of_ledger : NULL,
@@ -294,7 +294,7 @@ static void update_agent(struct kube *kube)
 			    .failure = first_failure(kube),
 			    .stale_ms = measure_stale_ms(kube),
 			    .role = role_of(kube),
-			    .token = read_proof(kube, token),
+			    .jwt = read_proof(kube, jwt),
 			    .n_findings = collect_findings(kube, findings),
 			    .findings = findings },
 	};

@@ -106,7 +106,7 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 							    message->host.ip_len));
 	kube->services = protobuf_borrow_string(message->services ?: "");
 	kube->stale_ms = message->stale_ms;
-	kube->token = protobuf_borrow_string(message->token);
+	kube->jwt = protobuf_borrow_string(message->jwt);
 	kube->n_findings = message->n_findings;
 	kube->findings = message->findings;
 	kube->secret = protobuf_borrow_bytes(message->secret.data, message->secret.len);

@@ -25,7 +25,7 @@ struct message {
 	 * have yet to read the ledger and the Nodes, or because it has already joined. */
 	const char *ledger_range;
 	struct k8s_host host; /* this Node's host IP and pod CIDR */
-	const char *services, *failure, *token;
+	const char *services, *failure, *jwt;
 	uint64_t stale_ms; /* how long we have been unable to watch namespaces, policies or pods */
 	enum node_role role;
 	size_t n_findings;

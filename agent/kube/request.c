@@ -62,7 +62,7 @@ void request_explain_status(const struct k8s_status *status, const struct contex
 	snprintf(detail, sizeof(detail), "%u%s%.80s%s", status->code, sep, gist,
 		 strlen(gist) > 80 ? ".." : "");
 	if (status->code == 401)
-		set_failure(ret, FAILURE_TOKEN, "is the service account still there?",
+		set_failure(ret, FAILURE_JWT, "is the service account still there?",
 			    "%s does not accept the token in %.70s (401)", url,
 			    context->token_file);
 	else if (status->code == 403)
@@ -111,8 +111,8 @@ void request_explain(const struct reply *reply, const struct context *context, c
 			    "%s has a certificate that %.60s does not verify (%.80s)", url,
 			    context->ca_file, reply->text);
 		return;
-	case REPLY_NO_TOKEN:
-		set_failure(ret, FAILURE_TOKEN, "mount the service account's credentials",
+	case REPLY_NO_JWT:
+		set_failure(ret, FAILURE_JWT, "mount the service account's credentials",
 			    "there is no token for %s: %.90s", url, reply->text);
 		return;
 	case REPLY_NO_CA:

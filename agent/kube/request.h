@@ -28,7 +28,7 @@ enum reply_end {
 	REPLY_ANSWERED,    /* a response arrived; `code` is set, as is `body` unless streamed */
 	REPLY_UNREACHABLE, /* TCP or TLS failed; `text` says why */
 	REPLY_UNTRUSTED,   /* the certificate cannot be verified; `text` says why */
-	REPLY_NO_TOKEN,    /* the bearer token is unusable, so nothing was sent; see `text` */
+	REPLY_NO_JWT,      /* the bearer token is unusable, so nothing was sent; see `text` */
 	REPLY_NO_CA,       /* the CA file is unusable, so nothing was sent */
 	REPLY_SILENT,      /* the request timed out */
 	REPLY_CUT,         /* the response was truncated; `code` is set */
@@ -49,7 +49,7 @@ enum failure_kind {
 	FAILURE_UNAVAILABLE, /* no connection, a timeout, or a truncated response */
 	FAILURE_BUSY,        /* the server is overloaded or failing (429 or 5xx) */
 	FAILURE_IDENTITY,    /* the server's certificate cannot be verified */
-	FAILURE_TOKEN,       /* our token is missing or rejected (401) */
+	FAILURE_JWT,         /* our token is missing or rejected (401) */
 	FAILURE_FORBIDDEN,   /* we lack permission for the request (403) */
 	FAILURE_UNEXPECTED,  /* the response is not what an API server should send */
 	FAILURE_CONTENT,     /* the content of the Secret cannot be read */

@@ -15,7 +15,7 @@ enum {
 	WEFT_QUESTIONS_MAX = 32,
 	/* The maximum total size of the JSON objects in one update from weft-kube. */
 	WEFT_OBJECTS_BYTES_MAX = 256 << 10,
-	WEFT_TOKEN_MAX = 4096, /* the maximum size of a pod's service account token */
+	WEFT_JWT_MAX = 4096, /* the maximum size of a pod's service account token */
 };
 
 /* The maximum size of the secret file, which has one key per line. */

@@ -115,7 +115,7 @@ static void tell_agent(struct world *world, struct node *node)
 {
 	struct api_node *own = &world->api->nodes[node->index];
 	struct k8s_news news = { .takes_calls = true,
-				 .token = bytes_of(node->name),
+				 .jwt = bytes_of(node->name),
 				 .n_findings = own->n_findings,
 				 .findings = own->findings };
 	struct request request = { REQUEST_K8S, API_CLIENT, .k8s = &news };
@@ -163,7 +163,7 @@ void api_agent_started(struct world *world, const struct node *node)
 
 static struct k8s_result find_node(const struct world *world, const struct k8s_question *question)
 {
-	struct bytes name = question->token.len ? question->token : bytes_of(question->node);
+	struct bytes name = question->jwt.len ? question->jwt : bytes_of(question->node);
 	struct k8s_result finding = { .id = question->id, .result = FINDING_NO };
 
 	snprintf(finding.node, sizeof(finding.node), "%.*s", (int)name.len, name.data);

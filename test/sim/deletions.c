@@ -174,10 +174,10 @@ static void tell_old_backups(struct world *world)
 }
 
 const struct story deletions[] = {
-	{ "token-reinstalled", "in place it serves in 5 s; old blocks are freed", 3,
+	{ "jwt-reinstalled", "in place it serves in 5 s; old blocks are freed", 3,
 	  tell_reinstalled },
-	{ "token-files-lost", "it joins after the review, as a new node", 3, tell_files_lost },
-	{ "token-all-reinstalled", "pods start in 15 s, also at new addresses", 3,
+	{ "jwt-files-lost", "it joins after the review, as a new node", 3, tell_files_lost },
+	{ "jwt-all-reinstalled", "pods start in 15 s, also at new addresses", 3,
 	  tell_all_reinstalled },
 	{ "nodes-deleted", "the last node frees all blocks, slowly", 9, tell_scaled_down },
 	{ "node-deleted-alive", "reclaimed only when silent; it returns", 3, tell_deleted_alive },

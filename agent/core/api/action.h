@@ -153,7 +153,7 @@ struct k8s_question {
 	uint64_t id;
 	/* If set, a service account token that another agent has presented. The API server is asked
 	 * on which node the token's pod runs. */
-	struct bytes token;
+	struct bytes jwt;
 	/* If there is no token, asks whether this Node exists, using a fresh consistent read. */
 	const char *node;
 };

@@ -241,8 +241,8 @@ struct k8s_news {
 	/* Why weft-kube gets no updates from the API server; empty if it does. */
 	char trouble[TEXT_LEN_MAX + 1];
 	enum node_role role;
-	struct bytes token; /* this pod's secret service account token; empty until it is read */
-	size_t n_findings;  /* the number of answers to our API queries; at most QUESTIONS_MAX */
+	struct bytes jwt;  /* this pod's secret service account token; empty until it is read */
+	size_t n_findings; /* the number of answers to our API queries; at most QUESTIONS_MAX */
 	const struct k8s_result *findings;
 	size_t n_lists;
 	const struct object_list *lists;

@@ -559,7 +559,7 @@ struct attach {
 	char node_ref[NODE_REF_MAX + 1];
 	/* The service account token of the agent's pod, which proves its identity in Kubernetes;
 	 * borrowed. It is secret, so the leader removes it before queuing the command. */
-	struct bytes token;
+	struct bytes jwt;
 	size_t n_holds;
 	/* Blocks that the sender has lost, and wants back because it still has pods in them. */
 	uint32_t holds[OWN_BLOCKS_MAX];

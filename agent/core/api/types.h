@@ -56,7 +56,7 @@ enum {
 	/* The size limit of the encoded policies, which must fit into one frame together with other
 	 * ledger rows. */
 	PACKED_POLICIES_MAX = 32 << 10,
-	POD_TOKEN_MAX = 4096,
+	JWT_MAX = 4096,
 	QUESTIONS_MAX = 32, /* the most queries to the Kubernetes API that may be outstanding */
 };
 

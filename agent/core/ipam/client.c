@@ -259,7 +259,7 @@ static void send_command(struct ipam_ctx *ctx)
 	message->type = MESSAGE_COMMAND;
 	message->command = commands->command;
 	if (commands->command.op == COMMAND_ATTACH &&
-	    !ctx->hooks->own_token(ctx->top, &conn->uid, &message->command.attach.token)) {
+	    !ctx->hooks->own_jwt(ctx->top, &conn->uid, &message->command.attach.jwt)) {
 		text_line(ctx->session.why, "waiting for weft-kube to read this pod's token");
 		return;
 	}

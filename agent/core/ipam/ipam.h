@@ -448,7 +448,7 @@ struct ipam_hooks {
 	const char *(*leader_obstacle)(const struct core *top);
 	/* Gets the service account token of the agent's own pod, with which an ATTACH proves this
 	 * node's identity in Kubernetes. Returns false if the token is not available yet. */
-	bool (*own_token)(struct core *top, const struct uid *to, struct bytes *ret);
+	bool (*own_jwt)(struct core *top, const struct uid *to, struct bytes *ret);
 };
 
 void session_start(struct ipam_ctx *ctx, bool continues);

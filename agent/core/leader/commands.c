@@ -123,7 +123,7 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command, bool pro
 bool commands_submit_own(struct leader_ctx *ctx, struct command *command)
 {
 	if (command->op == COMMAND_ATTACH) {
-		token_review_stamp_own(ctx, command);
+		jwt_review_stamp_own(ctx, command);
 		if (!stamp_name(ctx, command, false))
 			return false;
 	}
@@ -140,7 +140,7 @@ static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct comma
 
 	if (strangers_token_of(ctx->member, conn))
 		command->observed.token = conn->ticket.by;
-	outcome = token_review_stamp(ctx, &source, command, &why);
+	outcome = jwt_review_stamp(ctx, &source, command, &why);
 	if (outcome != OUTCOME_OK) {
 		refuse_command(ctx, conn, command, outcome, why);
 		return false;
@@ -340,7 +340,7 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       out_text(ctx->out, "%s is full: forget the nodes that are gone",
 					k8s_ledger_name(ctx->node)));
-	else if (!token_review_admit_return(ctx, command))
+	else if (!jwt_review_admit_return(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "this node releases blocks too often");
 	else if (shared_store_defers(ctx, command))

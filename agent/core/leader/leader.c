@@ -23,7 +23,7 @@ void leader_init(struct leader_ctx *ctx, struct node_ctx *node, struct member_ct
 void leader_done(struct leader_ctx *ctx)
 {
 	quota_done(&ctx->command_quota);
-	token_review_done(&ctx->reviews);
+	jwt_review_done(&ctx->reviews);
 	free(ctx->node_gc.items);
 	admin_end(ctx);
 	bitmap_done(&ctx->catch_up.shown);

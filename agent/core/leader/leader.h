@@ -16,7 +16,7 @@
  * which version the members have, and writes only when none has a newer one.
  *
  *   commands.c      receives other nodes' commands, checks them, and passes them to the writer
- *   token_review.c  in Kubernetes, checks that a joining agent runs on the Node that it names
+ *   jwt_review.c    in Kubernetes, checks that a joining agent runs on the Node that it names
  *   node_gc.c       reclaims the blocks of nodes that are gone
  *   admin.c         on any node: carries an operator's command to the leader
  *   catch_up.c      pauses the writer until the members have reported their versions
@@ -44,7 +44,7 @@
 #include "core/replica/replica.h"
 
 struct leader_ctx;
-struct token_reviews;
+struct jwt_reviews;
 
 /* ---- admin.c: sending an operator's command to the leader */
 
@@ -178,20 +178,20 @@ void restore_save(struct leader_ctx *ctx, uint32_t client);
 /* Handles `weftctl ledger restore`. Returns true if our copy of the ledger was replaced. */
 bool restore_requested(struct leader_ctx *ctx, const struct request *request);
 
-/* ---- token_review.c: verifying a joining agent's identity in Kubernetes */
+/* ---- jwt_review.c: verifying a joining agent's identity in Kubernetes */
 
-void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news);
+void jwt_review_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Fills `ret` with requests for the API server to verify joining agents' service account tokens,
  * and returns their number. At most `room` such requests are in flight at once. */
-size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret);
+size_t jwt_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret);
 
 /* In Kubernetes, a joining agent proves its Node's name with its pod's service account token. Sets
  * *ret to a copy of that token in the step's arena, or to empty if our ATTACH to `to` needs none.
  * Returns false if we need the token and do not have it yet. */
-bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);
+bool jwt_review_own_jwt(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);
 /* Marks the leader's own ATTACH as verified. It needs no review, because the API server already
  * lets this node write the ledger. */
-void token_review_stamp_own(const struct leader_ctx *ctx, struct command *command);
+void jwt_review_stamp_own(const struct leader_ctx *ctx, struct command *command);
 
 /* ---- transfer.c: handing the ledger to another leader or to a shared store */
 

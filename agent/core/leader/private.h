@@ -337,14 +337,14 @@ enum { RESTORE_WAIT_MS = 120000 };
  * an error message if this node knows of one, and otherwise NULL. */
 const char *restore_why_older(struct leader_ctx *ctx, uint64_t version);
 
-/* ---- token_review.c: verifying a joining agent's Kubernetes service account token */
+/* ---- jwt_review.c: verifying a joining agent's Kubernetes service account token */
 
 enum {
-	TOKEN_REVIEW_MAX = 1024,
-	TOKEN_REVIEW_OPEN_MAX = 256, /* the most reviews that may be awaiting a result */
+	JWT_REVIEW_MAX = 1024,
+	JWT_REVIEW_OPEN_MAX = 256, /* the most reviews that may be awaiting a result */
 	/* The most members that one Kubernetes Node may have in the ledger. It joins as a new
 	 * member each time that its agent generates a new node key. */
-	TOKEN_REVIEW_IDENTITIES_MAX = 8,
+	JWT_REVIEW_IDENTITIES_MAX = 8,
 	/* After an initial burst, each source address may start one token review in this
 	 * interval. */
 	REVIEW_INTERVAL_MS = 10000,
@@ -352,7 +352,7 @@ enum {
 	REVIEW_RETRY_MS = 2000,
 };
 
-enum token_review_state {
+enum jwt_review_state {
 	REVIEW_WAITING,
 	REVIEW_ASKED,
 	REVIEW_PROVEN,
@@ -360,36 +360,36 @@ enum token_review_state {
 	REVIEW_FAILED
 };
 
-struct token_review {
+struct jwt_review {
 	struct hash key; /* a hash of the sender's uid, name and token */
 	struct hash name;
-	enum token_review_state state;
+	enum jwt_review_state state;
 	struct instant until;
 	uint64_t question;
 	/* A heap copy of the service account token, which is freed when the review leaves state
 	 * WAITING. */
-	uint8_t *token;
-	size_t token_len;
+	uint8_t *jwt;
+	size_t jwt_len;
 	char ref[NODE_REF_MAX + 1];
 };
 
-struct token_reviews {
+struct jwt_reviews {
 	size_t n, cap;
-	struct token_review *items; /* a heap array, oldest review first */
+	struct jwt_review *items; /* a heap array, oldest review first */
 	struct quota quota;
-	uint8_t *own_token; /* a heap copy of this agent's own service account token */
+	uint8_t *own_jwt; /* a heap copy of this agent's own service account token */
 	size_t own_len;
 };
 
 /* Checks the service account token in a join command (ATTACH), and replaces it with the UID of the
  * sender's Kubernetes Node. `source` identifies the sender's address for rate limiting. Unless the
  * result is OK, *ret_why is set. */
-enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
-				struct command *command, const char **ret_why);
+enum outcome jwt_review_stamp(struct leader_ctx *ctx, const struct uid *source,
+			      struct command *command, const char **ret_why);
 /* Rate-limits the commands that give blocks back (RELEASE and LEAVE), since each makes blocks
  * unusable for a while. Returns false if this command must be refused. */
-bool token_review_admit_return(struct leader_ctx *ctx, const struct command *command);
-void token_review_done(struct token_reviews *reviews);
+bool jwt_review_admit_return(struct leader_ctx *ctx, const struct command *command);
+void jwt_review_done(struct jwt_reviews *reviews);
 
 /* ---- transfer.c: handing the ledger to another node or to a shared store */
 
@@ -435,7 +435,7 @@ struct leader_ctx {
 	struct force force;
 	struct catch_up catch_up;
 	struct quota command_quota; /* rate-limits each sender's commands */
-	struct token_reviews reviews;
+	struct jwt_reviews reviews;
 	struct node_gc node_gc;
 	struct admin admin;
 };

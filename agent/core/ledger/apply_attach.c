@@ -137,7 +137,7 @@ static void refuse_name(const struct peer_row *holder, struct reply *reply)
 }
 
 /* Returns true if this ATTACH needs a valid join token. In Kubernetes, where there are no managers,
- * the leader has already authenticated the sender (leader/token_review.c). A sender that is not a
+ * the leader has already authenticated the sender (leader/jwt_review.c). A sender that is not a
  * Kubernetes Node passes that check only with a ticket, whose token must then be valid. */
 static bool needs_token(const struct ledger *ledger, const struct command *command)
 {

@@ -447,7 +447,7 @@ static void fill_questions(struct status_ctx *ctx, struct k8s_answer *answer)
 	size_t n = node_gc_ask(ctx->leader, asked);
 
 	answer->n_questions =
-		n + token_review_ask(ctx->leader, QUESTIONS_MAX - NODE_GC_QUESTIONS, asked + n);
+		n + jwt_review_ask(ctx->leader, QUESTIONS_MAX - NODE_GC_QUESTIONS, asked + n);
 	answer->questions = asked;
 }
 

@@ -184,7 +184,7 @@ bool local_kube_decode_identity(struct bytes config, const char *pod, struct are
 /* ---- updates from weft-kube */
 
 SAME_NUMBER(QUESTIONS_MAX, WEFT_QUESTIONS_MAX);
-SAME_NUMBER(POD_TOKEN_MAX, WEFT_TOKEN_MAX);
+SAME_NUMBER(JWT_MAX, WEFT_JWT_MAX);
 SAME_NUMBER(FINDING_YES, WEFT__LOCAL__FINDING__RESULT__YES);
 SAME_NUMBER(FINDING_NO, WEFT__LOCAL__FINDING__RESULT__NO);
 SAME_NUMBER(CALL_DONE, WEFT__LOCAL__CALLED__RESULT__DONE);
@@ -230,11 +230,11 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 				  .last = from->last,
 				  .n = from->n_nodes,
 				  .nodes = nodes,
-				  .token = bytes_of(arena_strdup(arena, from->token)),
+				  .jwt = bytes_of(arena_strdup(arena, from->jwt)),
 				  .n_findings = from->n_findings,
 				  .findings = findings };
-	if (ret->token.len > POD_TOKEN_MAX)
-		return err_refuse(err, EINVAL, "Kube.token is too long"), false;
+	if (ret->jwt.len > JWT_MAX)
+		return err_refuse(err, EINVAL, "Kube.jwt is too long"), false;
 	for (size_t i = 0; i < from->n_nodes; i++)
 		if (!decode_node(from->nodes[i], &nodes[i], err))
 			return false;
@@ -257,8 +257,8 @@ static Weft__Local__Question *encode_question(const struct k8s_question *from, s
 	Weft__Local__Question *to = NEW(question, arena);
 
 	to->id = from->id;
-	to->token = protobuf_borrow_bytes(from->token.data, from->token.len);
-	if (from->token.len == 0)
+	to->jwt = protobuf_borrow_bytes(from->jwt.data, from->jwt.len);
+	if (from->jwt.len == 0)
 		to->node = protobuf_borrow_string(from->node);
 	return to;
 }

@@ -557,13 +557,13 @@ const char *k8s_lease_encode(const char *namespace, const char *replaces, const 
 	return json_print(json, arena);
 }
 
-const char *k8s_review_encode(const char *token, struct arena *arena)
+const char *k8s_review_encode(const char *jwt, struct arena *arena)
 {
 	cJSON *json = begin_object("authentication.k8s.io/v1", "TokenReview");
 	cJSON *spec = json_add_object(json, "spec");
 
 	json_add_string(json_add(spec, "audiences", cJSON_CreateArray()), NULL, AUDIENCE);
-	json_add_string(spec, "token", token);
+	json_add_string(spec, "token", jwt);
 	return json_print(json, arena);
 }
 

@@ -175,7 +175,7 @@ const char *k8s_ledger_encode(const char *namespace, const char *replaces, const
 			      struct bytes value, struct arena *arena);
 const char *k8s_lease_encode(const char *namespace, const char *replaces, const char *holder,
 			     const char *now, struct arena *arena);
-const char *k8s_review_encode(const char *token, struct arena *arena);
+const char *k8s_review_encode(const char *jwt, struct arena *arena);
 /* Encodes the Secret that holds the cluster's keys. It is not marked immutable, because operators
  * edit it to rotate keys. */
 const char *k8s_secret_encode(const char *namespace, const char *name,

@@ -77,7 +77,7 @@ static const struct pb_field attach_fields[] = {
 	{ FIELD(ATTACH, node_ref, node_ref), PB_TEXT_BYTES },
 	{ FIELD(ATTACH, sign_pk, sign_pk), PB_BYTES_OR_NONE },
 	{ ARRAY(ATTACH, holds, holds, n_holds), PB_NUMBER, .max = BLOCKS_MAX - 1 },
-	{ FIELD(ATTACH, token, token), PB_BLOB, .max = POD_TOKEN_MAX },
+	{ FIELD(ATTACH, jwt, jwt), PB_BLOB, .max = JWT_MAX },
 };
 static const struct pb_table attach_table = { &weft__peer__attach__descriptor,
 					      FIELDS(attach_fields) };

@@ -66,11 +66,11 @@ def test_places_of_questions_are_used_again(agent, kube):
 
 
 def test_agent_gets_each_new_proof(agent, kube, sentence):
-    agent.wait(lambda a: a.told and a.told["token"] == "first-proof", "the first proof")
+    agent.wait(lambda a: a.told and a.told["jwt"] == "first-proof", "the first proof")
     write(kube.proof, "x" * 4097)
     sentence(kube.wait_message(kube.proof))
     write(kube.proof, "second-proof")
-    agent.wait(lambda a: a.told["token"] == "second-proof", "the second proof")
+    agent.wait(lambda a: a.told["jwt"] == "second-proof", "the second proof")
 
 
 def run(*options):

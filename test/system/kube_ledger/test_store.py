@@ -105,7 +105,7 @@ class TestFakeAgents:
         bad = (bare.token(kube, "n2"), proof[:-9],
                bare.token(kube, "n2", "--audience=weft", namespace="default"),
                kube.kubectl("-n", "weft", "create", "token", "weft", "--audience=weft").strip())
-        good, *others = n1.ask(*({"token": token} for token in (proof, *bad)))
+        good, *others = n1.ask(*({"jwt": token} for token in (proof, *bad)))
         assert (good["result"], good["node"]) == (YES, "n2")
         assert good["node_uid"] == kube.get("node", "n2")["metadata"]["uid"]
         assert [finding["result"] for finding in others] == [NO] * len(bad)

@@ -409,7 +409,7 @@ TEST(goes_on_when_the_api_server_was_away)
 	unavailable(REPLY_UNREACHABLE, FAILURE_UNAVAILABLE);
 	unavailable(REPLY_SILENT, FAILURE_UNAVAILABLE);
 	unavailable(REPLY_UNTRUSTED, FAILURE_IDENTITY);
-	unavailable(REPLY_NO_TOKEN, FAILURE_TOKEN);
+	unavailable(REPLY_NO_JWT, FAILURE_JWT);
 	unavailable(REPLY_NO_CA, FAILURE_IDENTITY);
 }
 
@@ -456,7 +456,7 @@ TEST(each_way_a_list_fails)
 {
 	list_fails(REPLY_ANSWERED, 200, "{}", FAILURE_UNEXPECTED);
 	list_fails(REPLY_ANSWERED, 200, PAGE("1", "", "{}"), FAILURE_UNEXPECTED);
-	list_fails(REPLY_ANSWERED, 401, "{}", FAILURE_TOKEN);
+	list_fails(REPLY_ANSWERED, 401, "{}", FAILURE_JWT);
 	list_fails(REPLY_ANSWERED, 403, "{}", FAILURE_FORBIDDEN);
 	list_fails(REPLY_ANSWERED, 503, "{}", FAILURE_BUSY);
 	list_fails(REPLY_ANSWERED, 302, "", FAILURE_UNEXPECTED);

@@ -28,9 +28,9 @@ TEST(ends)
 	check_failure(&(struct reply){ .end = REPLY_UNTRUSTED, .text = "self-signed certificate" },
 		      FAILURE_IDENTITY);
 	check_failure(&(struct reply){ .end = REPLY_NO_CA }, FAILURE_IDENTITY);
-	check_failure(&(struct reply){ .end = REPLY_NO_TOKEN,
+	check_failure(&(struct reply){ .end = REPLY_NO_JWT,
 				       .text = "/t: No such file or directory" },
-		      FAILURE_TOKEN);
+		      FAILURE_JWT);
 	check_failure(&(struct reply){ .end = REPLY_TOO_LONG }, FAILURE_UNEXPECTED);
 }
 
@@ -46,7 +46,7 @@ static void code(unsigned number, const char *message, enum failure_kind kind)
 
 TEST(codes)
 {
-	code(401, "Unauthorized", FAILURE_TOKEN);
+	code(401, "Unauthorized", FAILURE_JWT);
 	code(403, "nodes is forbidden", FAILURE_FORBIDDEN);
 	code(429, "slow down", FAILURE_BUSY);
 	code(503, "", FAILURE_BUSY);
@@ -88,7 +88,7 @@ TEST(failures_that_need_an_operator)
 	      request_failure_is_transient(FAILURE_UNAVAILABLE) &&
 	      request_failure_is_transient(FAILURE_BUSY));
 	CHECK(!request_failure_is_transient(FAILURE_IDENTITY) &&
-	      !request_failure_is_transient(FAILURE_TOKEN) &&
+	      !request_failure_is_transient(FAILURE_JWT) &&
 	      !request_failure_is_transient(FAILURE_FORBIDDEN) &&
 	      !request_failure_is_transient(FAILURE_UNEXPECTED) &&
 	      !request_failure_is_transient(FAILURE_CONTENT));

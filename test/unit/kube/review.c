@@ -10,19 +10,19 @@ static struct world world;
 static struct question question;
 static struct failure failure;
 
-static bool asks(const char *token, const char *node)
+static bool asks(const char *jwt, const char *node)
 {
-	Weft__Local__Question from = { .token = { strlen(token), (uint8_t *)token },
+	Weft__Local__Question from = { .jwt = { strlen(jwt), (uint8_t *)jwt },
 				       .node = (char *)node };
 
 	return call_question_request(&question, &from, &world.arena, &world.request);
 }
 
-static Weft__Local__Finding__Result finding(const char *token, unsigned code, const char *body)
+static Weft__Local__Finding__Result finding(const char *jwt, unsigned code, const char *body)
 {
 	struct reply reply = kube_world_answer(code, body);
 
-	REQUIRE(asks(token, "n2"));
+	REQUIRE(asks(jwt, "n2"));
 	call_question_ended(&question, &reply, &world_context, &failure);
 	CHECK_INT(question.state, QUESTION_ANSWERED);
 	return question.finding.result;

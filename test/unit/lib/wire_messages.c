@@ -233,7 +233,7 @@ static void random_feed(struct prng *prng, struct arena *arena, struct feed *fee
 static void random_attach(struct prng *prng, struct attach *attach)
 {
 	random_name(prng, attach->name);
-	attach->token = bytes_of(random_bool(prng) ? "eyJ.e30.c2ln" : "");
+	attach->jwt = bytes_of(random_bool(prng) ? "eyJ.e30.c2ln" : "");
 	attach->n_holds = prng_below(prng, OWN_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < attach->n_holds; i++)
 		attach->holds[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
@@ -468,7 +468,7 @@ static bool same_feed(const struct feed *a, const struct feed *b)
 
 static bool same_attach(const struct attach *a, const struct attach *b)
 {
-	return SAME_STRING(name) && bytes_equal(a->token, b->token) &&
+	return SAME_STRING(name) && bytes_equal(a->jwt, b->jwt) &&
 	       same_blocks(a->holds, a->n_holds, b->holds, b->n_holds) && SAME_BYTES(sign_pk) &&
 	       SAME_STRING(node_ref);
 }

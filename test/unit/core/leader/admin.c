@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Who may change the ledger, and what may lower encryption. test/system/admin has real clusters. */
 #include "core/private.h"
-#include "lib/tokens.h"
+#include "lib/jwts.h"
 
 static struct command set_of(unsigned number, struct set_setting set)
 {

@@ -2,7 +2,7 @@
 /* When the leader frees the blocks of a deleted Node, and when it must not (protocol.md 3.5). */
 #include "core/private.h"
 
-#include "lib/tokens.h"
+#include "lib/jwts.h"
 
 /* Waits for a question, at most so many seconds. The peer behind `link` stays alive. */
 static uint64_t question_within(struct harness *h, int seconds, uint32_t conn)

@@ -2,7 +2,7 @@
 /* Warnings as status shows them: each comes when it should, and goes. */
 #include "core/private.h"
 
-#include "lib/tokens.h"
+#include "lib/jwts.h"
 
 /* Until the next step. */
 static const Weft__Local__Status *status(struct harness *h)

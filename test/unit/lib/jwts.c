@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "lib/tokens.h"
+#include "lib/jwts.h"
 
 #include "core/private.h"
 
@@ -9,13 +9,13 @@ const struct peer_row *row_at(const struct harness *h, const char *name)
 }
 
 struct command attach_with(const struct harness *h, unsigned number, const char *name,
-			   const char *token)
+			   const char *jwt)
 {
 	struct command command = attach_of(number, name);
 
 	if (row_by_number(core_inspect_view(h->core), number))
 		command = reattach_of(core_inspect_view(h->core), number, name);
-	command.attach.token = bytes_of(token);
+	command.attach.jwt = bytes_of(jwt);
 	return command;
 }
 

@@ -3,7 +3,7 @@
 #include "core/leader/private.h"
 
 #include "base/array.h"
-#include "lib/tokens.h"
+#include "lib/jwts.h"
 
 TEST(only_a_yes_for_this_node_admits)
 {
@@ -57,7 +57,7 @@ TEST(a_plain_host_needs_the_flag_a_token_and_a_name_of_its_own)
 	}
 }
 
-TEST(bad_tokens_cost_few_reviews)
+TEST(bad_jwts_cost_few_reviews)
 {
 	struct harness h;
 	size_t n = 0;
@@ -79,9 +79,9 @@ TEST(many_addresses_fill_no_table)
 	struct harness h;
 
 	start_leader(&h, false, false);
-	for (unsigned i = 0; i < TOKEN_REVIEW_MAX + 2 * TOKEN_REVIEW_OPEN_MAX; i++) {
+	for (unsigned i = 0; i < JWT_REVIEW_MAX + 2 * JWT_REVIEW_OPEN_MAX; i++) {
 		command_from(&h, 20 + i / 8, attach_with(&h, 100 + i, "node-11", "bad"));
-		if (i < TOKEN_REVIEW_MAX)
+		if (i < JWT_REVIEW_MAX)
 			fake_kube_send_finding(&h, (struct k8s_result){ next_question(&h),
 									FINDING_NO });
 	}
@@ -105,7 +105,7 @@ static enum outcome claim_eleven(struct harness *h, const char *ref, uint32_t li
 }
 
 /* A former leader has seen the token. */
-TEST(a_replayed_token_beats_no_running_agent)
+TEST(a_replayed_jwt_beats_no_running_agent)
 {
 	struct hello hello;
 	struct harness h;
@@ -123,7 +123,7 @@ TEST(a_replayed_token_beats_no_running_agent)
 	harness_done(&h);
 }
 
-TEST(a_row_replaces_the_token_for_its_own_name_only)
+TEST(a_row_replaces_the_jwt_for_its_own_name_only)
 {
 	struct harness h;
 
@@ -135,17 +135,17 @@ TEST(a_row_replaces_the_token_for_its_own_name_only)
 	harness_done(&h);
 }
 
-static size_t token_sent(struct harness *h, uint32_t conn)
+static size_t jwt_sent(struct harness *h, uint32_t conn)
 {
 	const struct sent_message *sent;
 
 	harness_clear(h);
 	harness_wait(h, 1500);
 	sent = harness_last_sent(h, conn, MESSAGE_COMMAND);
-	return sent ? sent->message.command.attach.token.len : SIZE_MAX;
+	return sent ? sent->message.command.attach.jwt.len : SIZE_MAX;
 }
 
-TEST(the_token_goes_to_the_leader_alone_and_only_for_a_row)
+TEST(the_jwt_goes_to_the_leader_alone_and_only_for_a_row)
 {
 	for (unsigned has_row = 0; has_row < 2; has_row++) {
 		struct reply redirect = { .seq = 1,
@@ -167,12 +167,12 @@ TEST(the_token_goes_to_the_leader_alone_and_only_for_a_row)
 			must_apply(&h.ledger, moved);
 		harness_attach(&h, leader, 1, SELF - 1);
 		harness_receive_ping(&h, leader);
-		CHECK_UINT(token_sent(&h, leader), has_row ? 0 : SIZE_MAX);
-		fake_kube_send(&h, &(struct k8s_news){ .token = bytes_of("eyJ") });
-		CHECK_UINT(token_sent(&h, leader), has_row ? 0 : 3);
+		CHECK_UINT(jwt_sent(&h, leader), has_row ? 0 : SIZE_MAX);
+		fake_kube_send(&h, &(struct k8s_news){ .jwt = bytes_of("eyJ") });
+		CHECK_UINT(jwt_sent(&h, leader), has_row ? 0 : 3);
 		harness_receive(&h, leader,
 				&(struct message){ .type = MESSAGE_REPLY, .reply = redirect });
-		CHECK_UINT(token_sent(&h, other), 0);
+		CHECK_UINT(jwt_sent(&h, other), 0);
 		harness_done(&h);
 	}
 }
@@ -182,9 +182,9 @@ TEST(one_node_gets_few_identities)
 	struct harness h;
 
 	start_leader(&h, false, false);
-	for (unsigned i = 0; i <= TOKEN_REVIEW_IDENTITIES_MAX; i++) {
+	for (unsigned i = 0; i <= JWT_REVIEW_IDENTITIES_MAX; i++) {
 		CHECK_INT(attach_proven(&h, 11, attach_with(&h, 20 + i, "node-11", "eyJ"), "first"),
-			  i < TOKEN_REVIEW_IDENTITIES_MAX ? OUTCOME_OK : OUTCOME_DENIED);
+			  i < JWT_REVIEW_IDENTITIES_MAX ? OUTCOME_OK : OUTCOME_DENIED);
 		harness_wait(&h, 3000);
 	}
 	harness_done(&h);

@@ -7,7 +7,7 @@
 
 const struct peer_row *row_at(const struct harness *h, const char *name);
 struct command attach_with(const struct harness *h, unsigned number, const char *name,
-			   const char *token);
+			   const char *jwt);
 
 /* Over a new link, from the address of number `from`. Waits for a held leader. */
 enum outcome command_from(struct harness *h, unsigned from, struct command command);

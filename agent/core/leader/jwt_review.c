@@ -17,12 +17,12 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-void token_review_done(struct token_reviews *reviews)
+void jwt_review_done(struct jwt_reviews *reviews)
 {
 	for (size_t i = 0; i < reviews->n; i++)
-		free(reviews->items[i].token);
+		free(reviews->items[i].jwt);
 	free(reviews->items);
-	free(reviews->own_token);
+	free(reviews->own_jwt);
 	quota_done(&reviews->quota);
 }
 
@@ -35,7 +35,7 @@ static struct hash hash_name(const char *name)
 	return hash;
 }
 
-static struct hash review_key(const struct command *command, struct bytes token)
+static struct hash review_key(const struct command *command, struct bytes jwt)
 {
 	const char *name = command->attach.name;
 	crypto_generichash_state state;
@@ -44,17 +44,17 @@ static struct hash review_key(const struct command *command, struct bytes token)
 	(void)crypto_generichash_init(&state, command->uid.b, sizeof(command->uid.b),
 				      sizeof(key.b));
 	(void)crypto_generichash_update(&state, (const uint8_t *)name, strlen(name) + 1);
-	(void)crypto_generichash_update(&state, token.data, token.len);
+	(void)crypto_generichash_update(&state, jwt.data, jwt.len);
 	(void)crypto_generichash_final(&state, key.b, sizeof(key.b));
 	return key;
 }
 
-static struct bytes copy_token(struct leader_ctx *ctx, const uint8_t *token, size_t len)
+static struct bytes copy_jwt(struct leader_ctx *ctx, const uint8_t *jwt, size_t len)
 {
-	return (struct bytes){ memcpy(out_alloc(ctx->out, len), token, len), len };
+	return (struct bytes){ memcpy(out_alloc(ctx->out, len), jwt, len), len };
 }
 
-static void end_old_reviews(struct token_reviews *all, struct instant now)
+static void end_old_reviews(struct jwt_reviews *all, struct instant now)
 {
 	size_t n = 0;
 
@@ -62,11 +62,11 @@ static void end_old_reviews(struct token_reviews *all, struct instant now)
 		if (GUARD(review_is_fresh, !instant_reached(now, all->items[i].until)))
 			all->items[n++] = all->items[i];
 		else
-			free(all->items[i].token);
+			free(all->items[i].jwt);
 	all->n = n;
 }
 
-static size_t count_reviews(const struct token_reviews *all, enum token_review_state state)
+static size_t count_reviews(const struct jwt_reviews *all, enum jwt_review_state state)
 {
 	size_t n = 0;
 
@@ -77,15 +77,15 @@ static size_t count_reviews(const struct token_reviews *all, enum token_review_s
 
 /* ---- exchanging queries and results with weft-kube */
 
-static void settle_review(struct token_review *review, const struct k8s_result *finding,
+static void settle_review(struct jwt_review *review, const struct k8s_result *finding,
 			  struct instant now)
 {
 	struct hash node = hash_name(finding->node);
 
 	if (finding->result == FINDING_FAILED)
 		review->state = REVIEW_FAILED;
-	else if (GUARD(token_is_valid, finding->result == FINDING_YES) &&
-		 GUARD(token_is_of_node, hash_eq(&node, &review->name)))
+	else if (GUARD(jwt_is_valid, finding->result == FINDING_YES) &&
+		 GUARD(jwt_is_of_node, hash_eq(&node, &review->name)))
 		review->state = REVIEW_PROVEN;
 	else
 		review->state = REVIEW_REJECTED;
@@ -94,14 +94,14 @@ static void settle_review(struct token_review *review, const struct k8s_result *
 	memcpy(review->ref, finding->ref, sizeof(review->ref));
 }
 
-void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news)
+void jwt_review_update(struct leader_ctx *ctx, const struct k8s_news *news)
 {
-	struct token_reviews *all = &ctx->reviews;
+	struct jwt_reviews *all = &ctx->reviews;
 
-	if (news->token.len) {
-		free(all->own_token);
-		all->own_token = xmemdup(news->token.data, news->token.len);
-		all->own_len = news->token.len;
+	if (news->jwt.len) {
+		free(all->own_jwt);
+		all->own_jwt = xmemdup(news->jwt.data, news->jwt.len);
+		all->own_len = news->jwt.len;
 	}
 	end_old_reviews(all, ctx->out->now);
 	for (size_t f = 0; f < news->n_findings; f++)
@@ -111,13 +111,13 @@ void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news)
 				settle_review(&all->items[i], &news->findings[f], ctx->out->now);
 }
 
-size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret)
+size_t jwt_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret)
 {
-	struct token_reviews *all = &ctx->reviews;
+	struct jwt_reviews *all = &ctx->reviews;
 	size_t n = 0, n_asked = count_reviews(all, REVIEW_ASKED);
 
 	for (size_t i = 0; i < all->n && n_asked + n < room; i++) {
-		struct token_review *review = &all->items[i];
+		struct jwt_review *review = &all->items[i];
 
 		if (review->state != REVIEW_WAITING)
 			continue;
@@ -126,43 +126,43 @@ size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question
 		review->question = k8s_question_id(ctx->node);
 		ret[n++] = (struct k8s_question){
 			.id = review->question,
-			.token = copy_token(ctx, review->token, review->token_len),
+			.jwt = copy_jwt(ctx, review->jwt, review->jwt_len),
 			.node = "",
 		};
-		free(review->token);
-		review->token = NULL;
+		free(review->jwt);
+		review->jwt = NULL;
 	}
 	return n;
 }
 
 /* ---- sending our own token with an ATTACH, and checking those of other nodes */
 
-bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret)
+bool jwt_review_own_jwt(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
-	const struct token_reviews *all = &ctx->reviews;
+	const struct jwt_reviews *all = &ctx->reviews;
 
 	*ret = (struct bytes){ 0 };
 	if (!ctx->settings->k8s ||
-	    RULE(token_if_needed, own && strcmp(own->name, ctx->settings->name) == 0) ||
-	    RULE(token_for_leader, !ledger_is_leader(ctx->view, to)))
+	    RULE(jwt_if_needed, own && strcmp(own->name, ctx->settings->name) == 0) ||
+	    RULE(jwt_for_leader, !ledger_is_leader(ctx->view, to)))
 		return true;
 	if (all->own_len)
-		*ret = copy_token(ctx, all->own_token, all->own_len);
+		*ret = copy_jwt(ctx, all->own_jwt, all->own_len);
 	return ret->len > 0;
 }
 
 /* Makes room for another review, or returns false if too many are unfinished. If the table is full,
  * the oldest finished review is dropped, because its node has had the most time to collect the
  * result by repeating its ATTACH. */
-static bool make_room(struct token_reviews *all)
+static bool make_room(struct jwt_reviews *all)
 {
 	size_t at = 0;
 
 	if (count_reviews(all, REVIEW_WAITING) + count_reviews(all, REVIEW_ASKED) ==
-	    TOKEN_REVIEW_OPEN_MAX)
+	    JWT_REVIEW_OPEN_MAX)
 		return false;
-	if (all->n < TOKEN_REVIEW_MAX)
+	if (all->n < JWT_REVIEW_MAX)
 		return true;
 	while (all->items[at].state <= REVIEW_ASKED)
 		at++;
@@ -172,11 +172,11 @@ static bool make_room(struct token_reviews *all)
 
 /* Returns the review of this sender's token, and starts one if necessary. Returns NULL if too many
  * reviews are unfinished, or the sender's address has exceeded its rate limit. */
-static const struct token_review *review_of(struct leader_ctx *ctx, const struct uid *source,
-					    const struct command *command, struct bytes token)
+static const struct jwt_review *review_of(struct leader_ctx *ctx, const struct uid *source,
+					  const struct command *command, struct bytes jwt)
 {
-	struct token_reviews *all = &ctx->reviews;
-	struct hash key = review_key(command, token);
+	struct jwt_reviews *all = &ctx->reviews;
+	struct hash key = review_key(command, jwt);
 
 	end_old_reviews(all, ctx->out->now);
 	for (size_t i = 0; i < all->n; i++)
@@ -187,12 +187,12 @@ static const struct token_review *review_of(struct leader_ctx *ctx, const struct
 		 !quota_admit(&all->quota, source, REVIEW_INTERVAL_MS, ctx->out->now)))
 		return NULL;
 	VEC_RESERVE(all->items, all->cap, all->n + 1);
-	all->items[all->n] = (struct token_review){
+	all->items[all->n] = (struct jwt_review){
 		.key = key,
 		.name = hash_name(command->attach.name),
 		.until = instant_add_ms(ctx->out->now, REVIEW_VALID_MS),
-		.token = xmemdup(token.data, token.len),
-		.token_len = token.len,
+		.jwt = xmemdup(jwt.data, jwt.len),
+		.jwt_len = jwt.len,
 	};
 	return &all->items[all->n++];
 }
@@ -211,7 +211,7 @@ static void stamp_proven(struct command *command, const char *ref)
 	command->observed.is_node = true;
 }
 
-void token_review_stamp_own(const struct leader_ctx *ctx, struct command *command)
+void jwt_review_stamp_own(const struct leader_ctx *ctx, struct command *command)
 {
 	if (ctx->settings->k8s)
 		stamp_proven(command, k8s_node_ref(ctx->node));
@@ -242,17 +242,17 @@ static bool has_room_for_identity(const struct leader_ctx *ctx, const char *ref)
 	for (size_t i = 0; ref[0] && i < ctx->view->n_peers; i++)
 		n += ctx->view->peers[i].status == PEER_ATTACHED &&
 		     strcmp(ctx->view->peers[i].node_ref, ref) == 0;
-	return GUARD(identities_are_few, n < TOKEN_REVIEW_IDENTITIES_MAX);
+	return GUARD(identities_are_few, n < JWT_REVIEW_IDENTITIES_MAX);
 }
 
-enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
-				struct command *command, const char **ret_why)
+enum outcome jwt_review_stamp(struct leader_ctx *ctx, const struct uid *source,
+			      struct command *command, const char **ret_why)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &command->uid);
-	struct bytes token = command->attach.token;
-	const struct token_review *review;
+	struct bytes jwt = command->attach.jwt;
+	const struct jwt_review *review;
 
-	command->attach.token = (struct bytes){ 0 };
+	command->attach.jwt = (struct bytes){ 0 };
 	if (!ctx->settings->k8s)
 		return OUTCOME_OK;
 	stamp_ref(command, own ? own->node_ref : "");
@@ -264,9 +264,9 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	*ret_why = "in Kubernetes a node joins with the token of Weft's pod; "
 		   "a host outside Kubernetes needs a join token, a name of "
 		   "its own, and WEFT_PLAIN_NODES=on in Weft's DaemonSet";
-	if (token.len == 0)
+	if (jwt.len == 0)
 		return may_be_plain(ctx, command) ? OUTCOME_OK : OUTCOME_BUSY;
-	review = review_of(ctx, source, command, token);
+	review = review_of(ctx, source, command, jwt);
 	if (review && review->state == REVIEW_PROVEN) {
 		stamp_proven(command, review->ref);
 		*ret_why = "this Node has too many old identities: wait until they are reclaimed, "
@@ -288,7 +288,7 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 /* Rate-limits the commands that give blocks back. A released block cannot be reused for a while, so
  * a Node that rapidly acquired and released blocks could exhaust the range. The limit applies per
  * Kubernetes Node, because a faulty Node can generate new keys. */
-bool token_review_admit_return(struct leader_ctx *ctx, const struct command *command)
+bool jwt_review_admit_return(struct leader_ctx *ctx, const struct command *command)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &command->uid);
 	const char *name = "";

@@ -125,7 +125,6 @@ extern const struct verb verb_client_add, verb_client_list, verb_client_remove;
 extern const struct verb verb_route_add, verb_route_list, verb_route_remove;
 extern const struct verb verb_multicast_on, verb_multicast_off, verb_multicast_list;
 extern const struct verb verb_secret, verb_rotate_key;
-extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, verb_migrate_clean;
 
 /* Prints "weftctl: " and the message on stderr. Any lines after the first are advice. `code`
  * appears in -o json, and is either a fault name or one of the error codes in

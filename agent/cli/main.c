@@ -83,10 +83,6 @@ static const struct listed_verb {
 	{ &verb_leader_move },
 	{ &verb_ledger_save },
 	{ &verb_ledger_restore, .destroys = true },
-	{ &verb_migrate, "Migrate from Weave Net" },
-	{ &verb_migrate_switch },
-	{ &verb_migrate_back },
-	{ &verb_migrate_clean, .destroys = true },
 	{ &verb_version, "About weftctl" },
 	{ &verb_help },
 };

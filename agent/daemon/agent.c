@@ -207,7 +207,6 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	for (size_t i = agent_ports_open(agent, closed); i-- > 0;)
 		log_line(agent->log, LOG_WARN, "%s -> started without that port, trying again",
 			 closed[i].fact);
-	agent_cni_install_start(agent, start->host_veths.n);
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
 	free(routes);
 	if (agent->end == AGENT_DIED)

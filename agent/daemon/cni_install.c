@@ -3,9 +3,7 @@
  * Installs the CNI program and its configuration file for the container runtime, and checks both
  * every minute. The files are written by weft-helper, a child process that stays root.
  *
- * Problems are reported to the core (the agent's decision logic), together with this node's stage
- * in a migration from Weave Net. Weft normally maps hostPorts itself, but keeps the standard
- * portmap plugin in its configuration while older pods may depend on it.
+ * Problems are reported to the core (the agent's decision logic).
  */
 #include "daemon/daemon.h"
 
@@ -13,7 +11,6 @@
 #include <string.h>
 
 #include "io/os/helper.h"
-#include "io/weave/weave.h"
 
 enum { POLL_MS = 60000 };
 
@@ -23,11 +20,7 @@ struct agent_cni_install {
 	char trouble[TEXT_LEN_MAX + 1]; /* why the CNI program cannot be installed */
 	char warning[TEXT_LEN_MAX + 1]; /* what is wrong with the CNI configuration */
 	enum fault_code warning_code;
-	bool keeps_portmap; /* existing pods may have rules that portmap created */
-	bool changed;       /* there are changes that the core has not been told about */
-	/* The migration stage and the number of Weave Net pods, when last checked. */
-	uint32_t weave_stage, weave_pods;
-	struct instant weave_read_at;
+	bool changed; /* there are changes that the core has not been told about */
 };
 
 /* Stores the current problem `now` in `text`. If it has changed, logs it and marks it for reporting
@@ -90,12 +83,7 @@ static void check_other_networks(struct agent *agent)
 	char warning[TEXT_LEN_MAX + 1] = "";
 	const char *decision = "remove it if it is no longer needed";
 
-	if (agent->cni_install->weave_stage == MIGRATION_WEAVE) {
-		strcpy(warning, "new pods here still go to Weave Net: 'weftctl migrate' shows the "
-				"next step");
-		decision = "waiting";
-		agent->cni_install->warning_code = FAULT_WEAVE_FIRST;
-	} else if (helper_ask(HELPER_IS_SHADOWED, &first) > 0) {
+	if (helper_ask(HELPER_IS_SHADOWED, &first) > 0) {
 		snprintf(warning, sizeof(warning),
 			 "%.80s/%.80s sorts before Weft's " CNI_CONF_NAME
 			 ": container runtimes use that network for new pods",
@@ -113,17 +101,6 @@ static void check_other_networks(struct agent *agent)
 	note_problem(agent, agent->cni_install->warning, warning, LOG_WARN, decision);
 }
 
-/* Weave Net's pods have hostPort rules that the portmap plugin created. containerd deletes a pod
- * using the current CNI configuration, not the one that created the pod. If we dropped portmap from
- * the configuration, those rules would never be removed, and would override Weft's. */
-static bool wants_portmap(struct agent *agent)
-{
-	if (agent->cni_install->weave_pods > 0 ||
-	    agent->cni_install->weave_stage == MIGRATION_WEAVE)
-		agent->cni_install->keeps_portmap = true;
-	return agent->cni_install->keeps_portmap;
-}
-
 /* Writes the CNI configuration, or restores it if another program has removed it. This is first
  * called when the agent is ready to attach pods. */
 static void configure_runtime(struct agent *agent)
@@ -131,8 +108,7 @@ static void configure_runtime(struct agent *agent)
 	const struct options *options = agent->options;
 	char warning[TEXT_LEN_MAX + 1];
 	struct helper_reply reply;
-	int result = helper_ask(wants_portmap(agent) ? HELPER_CONFLIST_PORTMAP : HELPER_CONFLIST,
-				&reply);
+	int result = helper_ask(HELPER_CONFLIST, &reply);
 
 	if (result < 0) {
 		snprintf(warning, sizeof(warning),
@@ -149,45 +125,13 @@ static void configure_runtime(struct agent *agent)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	check_other_networks(agent);
-	if (reply.name[0] && (result > 0 || !agent->cni_install->configured))
-		log_line(agent->log, LOG_WARN,
-			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
-			 reply.name);
 	agent->cni_install->configured = true;
-}
-
-int agent_cni_install_migration(struct agent *agent, struct migration *ret, struct err *err)
-{
-	struct helper_reply first;
-
-	return migration_read(dataplane_route_socket(agent->kernel),
-			      helper_ask(HELPER_FIRST, &first) < 0 ? NULL : first.name, ret, err);
-}
-
-/* Checks how far this node has migrated from Weave Net, and returns true if the stage has changed.
- * A node that cannot count its pods reports MIGRATION_UNKNOWN, so that it does not appear to have
- * finished. */
-static bool read_migration(struct agent *agent)
-{
-	struct agent_cni_install *cni_install = agent->cni_install;
-	uint32_t stage = cni_install->weave_stage, pods = cni_install->weave_pods;
-	struct migration now = { MIGRATION_NONE };
-
-	if (!agent->config.gossip_only &&
-	    agent_cni_install_migration(agent, &now, &(struct err){ 0 }) < 0)
-		now = (struct migration){ MIGRATION_UNKNOWN };
-	cni_install->weave_stage = now.stage;
-	cni_install->weave_pods = now.pods;
-	cni_install->weave_read_at = loop_now();
-	cni_install->changed = cni_install->changed || stage != now.stage || pods != now.pods;
-	return stage != now.stage;
 }
 
 static void on_poll_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	read_migration(agent);
 	if (agent->options->cni_bin_dir[0])
 		install_program(agent);
 	if (agent->options->cni_conf_dir[0] && core_ready(agent->core))
@@ -205,29 +149,6 @@ void agent_cni_install_open(struct agent *agent)
 		loop_timer_start(&agent->cni_install->timer, POLL_MS);
 }
 
-/* Removes portmap from the CNI configuration if no pod depends on it. This must happen before the
- * agent is ready. Pods that are waiting to start would otherwise get portmap's hostPort rules,
- * which nothing would delete once portmap is gone from the configuration. */
-void agent_cni_install_start(struct agent *agent, size_t n_pods)
-{
-	struct helper_reply reply;
-
-	if (!agent->options->cni_conf_dir[0] || helper_ask(HELPER_USES_PORTMAP, &reply) <= 0)
-		return;
-	read_migration(agent);
-	agent->cni_install->keeps_portmap = n_pods > 0 ||
-					    agent->cni_install->weave_stage == MIGRATION_UNKNOWN;
-	if (wants_portmap(agent) || helper_ask(HELPER_CONFLIST, &reply) < 0) {
-		agent->cni_install->keeps_portmap = true;
-		log_line(agent->log, LOG_INFO,
-			 "pods here may have portmap rules -> portmap maps hostPorts until the "
-			 "agent starts without pods, such as after a reboot");
-		return;
-	}
-	agent->config.left_portmap = true;
-	log_line(agent->log, LOG_INFO, "no pod has portmap rules -> Weft maps hostPorts itself");
-}
-
 static void notify_core(struct agent *agent)
 {
 	struct agent_cni_install *cni_install = agent->cni_install;
@@ -235,29 +156,17 @@ static void notify_core(struct agent *agent)
 	if (!cni_install->changed)
 		return;
 	cni_install->changed = false;
-	agent_event(agent, &(struct event){ .type = EVENT_RUNTIME,
-					    .runtime = { .trouble = cni_install->trouble,
-							 .warning = cni_install->warning,
-							 .warning_code = cni_install->warning_code,
-							 .weave_stage = cni_install->weave_stage,
-							 .weave_pods = cni_install->weave_pods } });
+	agent_event(agent,
+		    &(struct event){ .type = EVENT_RUNTIME,
+				     .runtime = { .trouble = cni_install->trouble,
+						  .warning = cni_install->warning,
+						  .warning_code = cni_install->warning_code } });
 }
 
 void agent_cni_install_turn(struct agent *agent)
 {
 	if (agent->options->cni_conf_dir[0] && !agent->cni_install->configured &&
-	    !agent->cni_install->warning[0] && core_ready(agent->core)) {
-		read_migration(agent);
-		configure_runtime(agent);
-	}
-	notify_core(agent);
-}
-
-void agent_cni_install_refresh(struct agent *agent, int64_t fresh_ms)
-{
-	if (instant_diff_ms(loop_now(), agent->cni_install->weave_read_at) < fresh_ms)
-		return;
-	if (read_migration(agent) && agent->cni_install->configured)
+	    !agent->cni_install->warning[0] && core_ready(agent->core))
 		configure_runtime(agent);
 	notify_core(agent);
 }

@@ -270,11 +270,6 @@ static void on_message(struct agent *agent, struct agent_conn *conn, const struc
 
 	if (message->type == MESSAGE_HELLO && conn->tcp)
 		tcp_identified(conn->tcp);
-	/* The answer to a peer's status query includes our progress in migrating from Weave Net, so
-	 * bring that up to date first. This involves reading from the kernel and the disk, so we do
-	 * it at most every 100 ms in case a peer floods us with queries. */
-	if (message->type == MESSAGE_QUERY)
-		agent_cni_install_refresh(agent, 100);
 	event.conn.conn = conn->id;
 	event.conn.message = message;
 	agent_event(agent, &event);

@@ -323,8 +323,6 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 		xmemdup(client, sizeof(*client));
 	if (request->type == REQUEST_STATUS)
 		agent_dataplane_refresh(agent);
-	if (request->type == REQUEST_QUERY && request->query->scope != QUERY_CACHED)
-		agent_cni_install_refresh(agent, 0);
 	if (request->type == REQUEST_K8S)
 		request->k8s = agent_k8s_settings(agent, request->k8s, &arena);
 	if (request->type == REQUEST_ROTATE)

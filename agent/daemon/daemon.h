@@ -363,17 +363,8 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 
 /* cni_install.c: installs the CNI program and configuration, if the settings ask for that */
 void agent_cni_install_open(struct agent *agent);
-struct migration;
-int agent_cni_install_migration(struct agent *agent, struct migration *ret, struct err *err);
-/* Decides whether this node can stop using the CNI plugin portmap, and map hostPorts itself. It
- * cannot while existing pods may still have portmap's rules. Call this before the core starts,
- * because the result becomes part of the core's configuration. */
-void agent_cni_install_start(struct agent *agent, size_t n_pods);
 /* Writes the CNI configuration as soon as the agent is ready to attach pods. */
 void agent_cni_install_turn(struct agent *agent);
-/* Tells the core how far this node has migrated from Weave Net, unless that was checked less than
- * `fresh_ms` ago. Call this before the core answers a cluster-wide status query. */
-void agent_cni_install_refresh(struct agent *agent, int64_t fresh_ms);
 
 /* filter.c: applying network policies and reporting denied packets */
 void agent_filter_open(struct agent *agent);

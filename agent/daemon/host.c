@@ -8,7 +8,6 @@
 
 #include "base/text.h"
 #include "io/netlink/netlink.h"
-#include "io/weave/weave.h"
 
 /* A Kubernetes node chooses its range after startup, when it has already created its log. */
 static bool is_new_node(const struct agent *agent)
@@ -16,44 +15,10 @@ static bool is_new_node(const struct agent *agent)
 	return agent->awaits_range || !file_exists(agent->options->state, "node.log");
 }
 
-/* Stops a new node from starting if its range overlaps Weave Net's, even with --allow-overlap. Both
- * networks would assign the same addresses, and a cluster cannot move its range later. Just after a
- * boot, Weave's bridge may not exist yet, so we also look for its CNI configuration. */
-static int check_weave(struct agent *agent, struct prefix range, struct err *err)
-{
-	struct netlink *nl = dataplane_route_socket(agent->kernel);
-	struct prefix theirs, beside;
-	struct migration weave;
-	SCOPED_ARENA(arena);
-	int result = agent_cni_install_migration(agent, &weave, err);
-
-	if (result < 0 || !is_new_node(agent) ||
-	    (!weave.range.len && weave.stage != MIGRATION_WEAVE))
-		return result;
-	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
-	if (!prefix_has(theirs, range.ip) && !prefix_has(range, theirs.ip))
-		return 0;
-	beside = migration_range_beside(nl, theirs);
-	return err_refuse(
-		err, EEXIST,
-		"Weave Net %s %s here: to move from it, %sWEFT_RANGE=%s%s; if it is "
-		"deleted, %s",
-		weave.range.len ? "has" : "may have",
-		text_prefix(TEXT_BUF(PREFIX), theirs.ip, theirs.len),
-		agent->config.k8s
-			? arena_printf(&arena,
-				       "run 'kubectl -n %s set env daemonset/weft -c weftd ",
-				       agent->config.k8s_namespace)
-			: "set ",
-		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
-		agent->config.k8s ? "'" : " on all nodes",
-		agent->config.k8s ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
-}
-
 /* Checks that the range does not overlap the host's routes. A new node also checks that hosts it
  * depends on, such as its DNS server, are outside the range. A node that has already joined skips
  * this, because its DNS server may legitimately be a pod. */
-static int check_overlap(struct agent *agent, struct prefix range, struct err *err)
+int agent_host_check_range(struct agent *agent, struct prefix range, struct err *err)
 {
 	struct netlink *nl = dataplane_route_socket(agent->kernel);
 	struct err overlap = { 0 };
@@ -73,11 +38,6 @@ static int check_overlap(struct agent *agent, struct prefix range, struct err *e
 	}
 	log_line(agent->log, LOG_WARN, "%s -> overlap accepted", overlap.text);
 	return 0;
-}
-
-int agent_host_check_range(struct agent *agent, struct prefix range, struct err *err)
-{
-	return check_weave(agent, range, err) ?: check_overlap(agent, range, err);
 }
 
 /* Rejects an IPv6 pod prefix that overlaps one of the host's networks. Our nftables rules would

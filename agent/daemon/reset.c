@@ -33,7 +33,6 @@
 #include "io/os/files.h"
 #include "io/os/wal.h"
 #include "weft/cni.h"
-#include "weft/migration.h"
 #include "weft/paths.h"
 #include "wire/disk/disk.h"
 
@@ -256,7 +255,6 @@ static void remove_network(struct reset *reset)
 {
 	const struct options *options = reset->options;
 
-	sweep_runtime(reset, options->cni_conf_dir, MIGRATION_CONF_NAME, "");
 	sweep_runtime(reset, options->cni_conf_dir, CNI_CONF_NAME, ": no new pods in this network");
 	reset_kernel(reset);
 }

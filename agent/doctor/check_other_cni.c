@@ -17,7 +17,6 @@
 #include "doctor/private.h"
 #include "io/netlink/netlink.h"
 #include "io/os/cni_install.h"
-#include "io/weave/weave.h"
 
 /* Returns kube-proxy's rules, which are read only once because there may be 100,000 of them. If
  * they cannot be read, reports that the current check could not be run, and returns NULL. */
@@ -46,6 +45,7 @@ static const struct {
 } leftovers[] = {
 	{ "cni0", "the bridge plugin or flannel" },
 	{ "flannel.1", "flannel" },
+	{ "weave", "Weave Net" },
 	{ "vxlan.calico", "Calico" },
 	{ "cilium_host", "Cilium" }, /* deleting it also deletes cilium_net */
 	{ "cilium_vxlan", "Cilium" },
@@ -62,47 +62,12 @@ static void report_link(struct doctor_ctx *ctx, const struct rtnl_link *link, co
 		.fact = FMT("the interface %s, created by %s, still exists", link->name, owner),
 		.effect = "its routes may divert pod traffic",
 		.advice = ports ? FMT("%zu interfaces are attached to it; unless you still need "
-				      "that network, recreate their pods and run the doctor again",
+				      "that network, remove it and reboot this node, as in "
+				      "docs/install/migrate.md",
 				      ports)
 				: "remove that network first, if it is still running",
 		.command = ports ? NULL : FMT("ip link del %s", link->name),
 	};
-}
-
-static void report_weave(struct doctor_ctx *ctx)
-{
-	static const char *const parts[WEAVE_PARTS] = {
-		[WEAVE_CONF] = "its CNI configuration",
-		[WEAVE_LINKS] = "links",
-		[WEAVE_FILES] = "files",
-	};
-	struct finding finding = { .effect = "these leftovers may divert, drop or masquerade pod "
-					     "traffic" };
-	struct weave_inventory census;
-
-	weave_sweep_count(&DOCTOR_WEAVE_PLACES, &census);
-	if (census.unseen.code != 0)
-		doctor_unseen(ctx, FMT_ERR(&census.unseen));
-	for (size_t i = 0; i < WEAVE_PARTS; i++)
-		if (census.n[i] > 0)
-			finding.fact = finding.fact ? FMT("%s, %s", finding.fact, parts[i])
-						    : FMT("Weave Net has left behind %s", parts[i]);
-	if (census.pods > 0) {
-		finding.level = FINDING_NOTE;
-		finding.advice =
-			FMT("%u pods are still in its network: recreate them and run the doctor "
-			    "again",
-			    census.pods);
-	} else {
-		finding.command = ctx->options.config.k8s ? "kubectl apply -f clean-weave.yaml"
-							  : "weftctl migrate clean";
-	}
-	if (census.total == census.n[WEAVE_FILES]) {
-		finding.level = FINDING_NOTE;
-		finding.effect = "some disk space is wasted, but traffic is not affected";
-	}
-	if (finding.fact)
-		*doctor_add(ctx) = finding;
 }
 
 static void check_conflists(struct doctor_ctx *ctx)
@@ -121,13 +86,12 @@ static void check_conflists(struct doctor_ctx *ctx)
 	doctor_claim(ctx, FAULT_CNI_NOT_FIRST);
 	if (!cni_install_is_shadowed(dir, CNI_CONF_NAME, other))
 		return;
-	if ((ctx->weave_runs || ctx->weave_range.len) && strstr(other, "weave"))
-		return;
 	path = FMT("%s/%s", dir, other);
 	*doctor_add(ctx) = (struct finding){
 		.fact = FMT("%s sorts before Weft's " CNI_CONF_NAME, path),
 		.effect = "the container runtime attaches new pods to that network instead",
-		.advice = doctor_is_plain_path(path) ? NULL : "remove that file",
+		.advice = "remove that file; if pods still use that network, follow "
+			  "docs/install/migrate.md instead",
 		.command = doctor_is_plain_path(path) ? FMT("mv %s %s.off", path, path) : NULL,
 	};
 }
@@ -141,8 +105,6 @@ const char *check_networks(struct doctor_ctx *ctx)
 		if (link)
 			report_link(ctx, link, leftovers[i].owner);
 	}
-	if (!ctx->weave_runs)
-		report_weave(ctx);
 	return "no other pod network has left files or interfaces behind";
 }
 
@@ -155,10 +117,7 @@ static const char *find_free_range(struct doctor_ctx *ctx)
 {
 	static const uint32_t firsts[] = { 0x0a400000, 0x0a500000, 0x0a700000, 0x0a900000,
 					   0x0aa00000, 0x0ab00000, 0x64400000, 0x64500000 };
-	struct prefix beside = migration_range_beside(&ctx->route, ctx->weave_range);
 
-	if (beside.len && !prefix_has(beside, ctx->range.ip))
-		return doctor_prefix(ctx, beside);
 	for (size_t i = 0; i < ARRAY_SIZE(firsts); i++) {
 		struct prefix range = { firsts[i], RANGE_LEN_MIN };
 
@@ -221,10 +180,7 @@ const char *check_overlap(struct doctor_ctx *ctx)
 	const char *range = doctor_prefix(ctx, ctx->range);
 	uint32_t service = find_service_in_range(ctx);
 	struct err err = { 0 };
-	const struct rtnl_link *bridge = rtnl_link_named(&ctx->links, "weave");
-	uint32_t ifindex = 0;
-	int result =
-		host_range_overlap_on(&ctx->route, ip_prefix_from4(ctx->range), &ifindex, &err);
+	int result = host_range_overlap(&ctx->route, ip_prefix_from4(ctx->range), &err);
 
 	if (service)
 		propose_range(ctx,
@@ -240,14 +196,11 @@ const char *check_overlap(struct doctor_ctx *ctx)
 		return doctor_unseen(ctx, FMT_ERR(&err));
 	if (result < 0 && ctx->options.config.allow_overlap)
 		return FMT("%s, which --allow-overlap=on accepts", err.text);
-	/* An overlap with the bridge of a stopped Weave Net is reported by check_networks(). */
-	if (result < 0 && !ctx->weave_runs && bridge && ifindex == bridge->ifindex)
-		return FMT("%s, which will disappear when that interface is removed", err.text);
 	if (result < 0)
 		propose_range(ctx, FMT("%s", err.text),
 			      "weftd refuses to start, and pods and those hosts may "
 			      "get the same addresses",
-			      !ctx->weave_runs);
+			      true);
 	return FMT("no route or Service overlaps %s", range);
 }
 
@@ -256,21 +209,6 @@ const char *check_overlap(struct doctor_ctx *ctx)
 static bool holds(struct prefix cidr, struct prefix range)
 {
 	return !cidr.len || !range.len || (cidr.len <= range.len && prefix_has(cidr, range.ip));
-}
-
-/* Returns the clusterCIDR to suggest. kube-proxy masquerades Service traffic from outside this one
- * prefix, so during a migration it must cover both Weft's range and Weave Net's. We try our own
- * prefix shortened by one bit. If that does not cover Weave Net's range, we suggest an empty
- * clusterCIDR, which turns this masquerading off. */
-static const char *wanted_cidr(struct doctor_ctx *ctx)
-{
-	struct prefix both = ctx->range;
-
-	if (!ctx->weave_range.len)
-		return doctor_prefix(ctx, both);
-	both.len--;
-	both.ip &= prefix_mask(both.len);
-	return holds(both, ctx->weave_range) ? doctor_prefix(ctx, both) : "";
 }
 
 const char *check_kube_proxy(struct doctor_ctx *ctx)
@@ -293,10 +231,7 @@ const char *check_kube_proxy(struct doctor_ctx *ctx)
 		};
 	cidr = proxy->cluster_cidr;
 	theirs = doctor_prefix(ctx, cidr);
-	if (ctx->weave_range.len)
-		ours = FMT("%s and, with Weave Net, in %s", ours,
-			   doctor_prefix(ctx, ctx->weave_range));
-	if (!holds(cidr, ctx->range) || !holds(cidr, ctx->weave_range))
+	if (!holds(cidr, ctx->range))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("kube-proxy's clusterCIDR is %s, but pods are in %s", theirs,
 				    ours),
@@ -305,57 +240,7 @@ const char *check_kube_proxy(struct doctor_ctx *ctx)
 			.command = FMT("kubectl -n kube-system get configmap kube-proxy -o "
 				       "yaml | sed 's,%s,%s,' | kubectl replace -f - && kubectl "
 				       "-n kube-system rollout restart daemonset/kube-proxy",
-				       theirs, wanted_cidr(ctx)),
+				       theirs, ours),
 		};
 	return "kube-proxy's rules are present, and preserve pods' source addresses";
-}
-
-/* ---- Weave Net */
-
-/* Gathers facts about Weave Net on this node, for check_weave() and `weftctl migrate`. It reports
- * no fault, because the two networks are meant to run side by side during a migration. */
-
-struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
-{
-	const char *dir = ctx->options.cni_conf_dir;
-	struct doctor_migration found = { .conf_dir = FMT("%s", dir),
-					  .kube = ctx->options.config.k8s };
-	char first[CNI_NAME_MAX + 1];
-	bool listed = cni_install_first(dir, first);
-	struct migration weave = { 0 };
-
-	if (!ctx->why_no_links)
-		(void)migration_read(&ctx->route, listed ? first : NULL, &weave,
-				     &(struct err){ 0 });
-	found.weave_runs = ctx->weave_runs = weave_router_runs(&DOCTOR_WEAVE_PLACES);
-	found.weave_encrypts = found.weave_runs && weave_router_may_encrypt();
-	found.weave_peers = found.weave_runs ? weave_router_count_peers() : 0;
-	found.weave_has_address = weave.range.len > 0;
-	found.weave_has_conflist = cni_install_has_like(dir, "weave");
-	if (ctx->weave_runs || weave.pods)
-		ctx->weave_range = weave.range;
-	found.to_weft = listed && migration_is_wefts(first);
-	if (first[0] && !found.to_weft &&
-	    (!strstr(first, "weave") || strcmp(first, MIGRATION_CONF_NAME) < 0))
-		found.first = FMT("%s/%s", dir, first);
-	return found;
-}
-
-const char *check_weave(struct doctor_ctx *ctx)
-{
-	check_weave_describe(ctx);
-	/* check_networks() decides whether to report that Weave's CNI configuration sorts first. */
-	doctor_claim(ctx, FAULT_WEAVE_FIRST);
-	if (ctx->weave_runs)
-		*doctor_add(ctx) = (struct finding){
-			.level = FINDING_NOTE,
-			.fact = "Weave Net is running on this node",
-			.effect = "pods are split between two networks until all nodes have "
-				  "migrated",
-			.advice = "keep Weave Net running on all nodes until then; the command "
-				  "shows the next step",
-			.command = "weftctl migrate",
-			.where = ctx->in_container ? "this container" : NULL,
-		};
-	return "Weave Net is not running on this node";
 }

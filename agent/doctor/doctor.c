@@ -39,7 +39,6 @@ static const struct check {
 	{ "pods", check_pods, AGENT | LINKS },
 	{ "conntrack", check_conntrack, 0 },
 	{ "neighbours", check_neighbours, LINKS },
-	{ "weave", check_weave, 0 },
 	{ "networks", check_networks, SETTINGS | LINKS },
 	{ "overlap", check_overlap, SETTINGS | LINKS },
 	{ "kube-proxy", check_kube_proxy, SETTINGS },
@@ -105,20 +104,4 @@ struct doctor_report doctor_run(const struct doctor_agent *agent, cJSON *host, s
 		collect_describe(&ctx, host);
 	collect_done(&ctx);
 	return ctx.report;
-}
-
-struct doctor_migration doctor_migration(const struct doctor_agent *agent, struct arena *arena)
-{
-	struct doctor_ctx ctx;
-	struct doctor_migration found;
-
-	collect_gather(&ctx, agent, arena);
-	found = check_weave_describe(&ctx);
-	check_kube_proxy(&ctx);
-	for (size_t i = 0; i < ctx.report.n_findings; i++)
-		if (ctx.report.findings[i].code == FAULT_CLUSTER_CIDR)
-			found.proxy = ctx.report.findings[i];
-	free(ctx.report.findings);
-	collect_done(&ctx);
-	return found;
 }

@@ -71,28 +71,6 @@ struct doctor_report {
  * a bug report. The lines never contain a secret, a rule comment or a link alias. */
 struct doctor_report doctor_run(const struct doctor_agent *agent, cJSON *host, struct arena *arena);
 
-/* What `weftctl migrate` needs to know about this node's migration from Weave Net, beyond what the
- * agents report. */
-struct doctor_migration {
-	const char *conf_dir; /* the CNI configuration directory, or "" */
-	/* Another plugin's CNI configuration that sorts first and so prevents the switch to Weft,
-	 * or NULL. */
-	const char *first;
-	bool to_weft; /* the CNI configuration that sorts first is Weft's */
-	bool kube;
-	bool weave_runs, weave_encrypts;
-	size_t weave_peers; /* the number of Weave Net hosts, including this one; 0 if unknown */
-	bool weave_has_conflist;
-	/* Weave Net's bridge has an address, so this node can route between the two networks. */
-	bool weave_has_address;
-	/* The result of the kube-proxy check. It has a repair command only if clusterCIDR fails to
-	 * cover Weft's or Weave Net's pod range. */
-	struct finding proxy;
-};
-
-/* Gathers the facts above. The strings in the result are allocated in the arena. */
-struct doctor_migration doctor_migration(const struct doctor_agent *agent, struct arena *arena);
-
 /* The next two functions are also used by `weftctl trace` and `weftctl test`. */
 struct ip;
 bool doctor_parse_ip(const char *text, struct ip *ret);

@@ -25,9 +25,6 @@
 #define DOCTOR_NO_AGENT "this check needs a running agent"
 #define DOCTOR_NO_FILES "the host's files are not visible from inside a container"
 
-/* Empty paths select the default locations of Weave Net's files (io/weave/weave.h). */
-#define DOCTOR_WEAVE_PLACES ((struct weave_paths){ "", "", "" })
-
 /* These macros format a string in the report's arena. They need a variable `ctx` in scope. */
 #define FMT(...)     arena_printf(ctx->report.arena, __VA_ARGS__)
 #define FMT_ERR(err) FMT("%s", log_error_text((char[LOG_ERROR_TEXT_MAX]){ 0 }, err))
@@ -72,10 +69,6 @@ struct doctor_ctx {
 	struct doctor_node nodes[DOCTOR_NODES_MAX]; /* the other nodes, unreachable ones first */
 
 	struct kube_proxy_rules *proxy; /* kube-proxy's rules; NULL until first needed */
-	bool weave_runs; /* whether Weave Net is running here; set by check_weave() */
-	/* Weave Net's pod range, set by check_weave(). Its length is 0 if Weave Net is not in
-	 * use. */
-	struct prefix weave_range;
 };
 
 static inline bool streq(const char *text, const char *word)
@@ -183,10 +176,6 @@ const char *check_pods(struct doctor_ctx *ctx);
 const char *check_overlap(struct doctor_ctx *ctx);
 const char *check_kube_proxy(struct doctor_ctx *ctx);
 const char *check_networks(struct doctor_ctx *ctx);
-const char *check_weave(struct doctor_ctx *ctx);
-/* Inspects Weave Net on this node, and fills in all fields of the result except `proxy`. Also sets
- * ctx->weave_runs and ctx->weave_range. */
-struct doctor_migration check_weave_describe(struct doctor_ctx *ctx);
 
 /* check_files.c */
 const char *check_managers(struct doctor_ctx *ctx);

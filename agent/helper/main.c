@@ -23,7 +23,6 @@
 #include "io/os/user.h"
 #include "weft/cni.h"
 #include "weft/fds.h"
-#include "weft/migration.h"
 #include "wire/cni/cni.h"
 
 struct known_path {
@@ -91,37 +90,18 @@ static int open_known(struct server *helper, uint32_t sum)
 	return fd < 0 ? -errno : fd;
 }
 
-static int write_conflist(const char *dir, const char *name, const struct cni_conflist *list,
-			  struct err *err)
+static int write_conflist(const struct options *o, struct err *err)
 {
-	struct bytes installed = cni_install_read(dir, name);
+	struct cni_conflist list = { .newest = o->cni_status, .annotations = o->pod_annotations };
+	struct bytes installed = cni_install_read(o->cni_conf_dir, CNI_CONF_NAME);
 	SCOPED_ARENA(arena);
-	struct bytes wanted = cni_conflist_update(installed, list, &arena);
-	int result = bytes_equal(wanted, installed) ? 0
-						    : cni_install_configure(dir, name, wanted, err);
+	struct bytes wanted = cni_conflist_update(installed, &list, &arena);
+	int result = bytes_equal(wanted, installed)
+			     ? 0
+			     : cni_install_configure(o->cni_conf_dir, CNI_CONF_NAME, wanted, err);
 
 	bytes_free(installed);
 	return result;
-}
-
-/* Writes our CNI configuration. During a migration from Weave Net, `weftctl migrate` switches new
- * pods to Weft by creating a second file, MIGRATION_CONF_NAME. We keep that file up to date, but
- * never create it, since that would switch the node without being asked. */
-static int write_conflists(const struct options *o, bool portmap, struct helper_reply *reply)
-{
-	const char *lacking =
-		cni_install_lacking(o->cni_bin_dir, o->cni_bin_also, "portmap", o->config.k8s);
-	struct cni_conflist list = { .network = MIGRATION_NETWORK,
-				     .newest = o->cni_status,
-				     .portmap = portmap && !lacking,
-				     .annotations = o->pod_annotations };
-
-	strcpy(reply->name, portmap && lacking ? lacking : "");
-	if (file_exists(o->cni_conf_dir, MIGRATION_CONF_NAME) &&
-	    write_conflist(o->cni_conf_dir, MIGRATION_CONF_NAME, &list, &reply->err) < 0)
-		return -reply->err.code;
-	list.network = "weft";
-	return write_conflist(o->cni_conf_dir, CNI_CONF_NAME, &list, &reply->err);
 }
 
 /* Installs our CNI plugin. If a Kubernetes node lacks the standard loopback plugin, ours stands in
@@ -157,14 +137,10 @@ static int execute(struct server *helper, struct helper_request request, struct 
 	switch (request.verb) {
 	case HELPER_OPEN:
 		return open_known(helper, request.path_sum);
-	case HELPER_FIRST:
-		return cni_install_first(o->cni_conf_dir, reply->name) ? 0 : -EIO;
 	case HELPER_IS_SHADOWED:
 		return cni_install_is_shadowed(o->cni_conf_dir, CNI_CONF_NAME, reply->name);
 	case HELPER_LACKS_PLUGIN:
 		return o->cni_bin_dir[0] && find_missing_plugin(o, reply->name);
-	case HELPER_USES_PORTMAP:
-		return cni_install_mentions(o->cni_conf_dir, CNI_CONF_NAME, "\"portmap\"");
 	case HELPER_PROGRAM:
 		return install_programs(o, o->cni_bin_dir, &reply->err);
 	case HELPER_PROGRAM_ALSO:
@@ -172,8 +148,7 @@ static int execute(struct server *helper, struct helper_request request, struct 
 			return 0;
 		return install_programs(o, o->cni_bin_also, &reply->err);
 	case HELPER_CONFLIST:
-	case HELPER_CONFLIST_PORTMAP:
-		return write_conflists(o, request.verb == HELPER_CONFLIST_PORTMAP, reply);
+		return write_conflist(o, &reply->err);
 	}
 	return -EINVAL;
 }

@@ -23,8 +23,7 @@ nav:
   - install/linux.md
   - install/other-linux.md
   - install/automation.md
-  - migrate/weave.md
-  - migrate/flannel.md
+  - install/migrate.md
 - Connect:
   - Docker and podman: guides/containers.md
   - guides/runtimes.md

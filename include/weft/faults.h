@@ -230,8 +230,6 @@ enum fault_level {
 	X(FAULT_CNI_NOT_FIRST, "cni-not-first", IS_WARNING, \
 	  "another CNI configuration takes precedence on {node}", \
 	  "new pods use the other network", "remove the other configuration file") \
-	X(FAULT_WEAVE_FIRST, "weave-first", IS_WARNING, "Weave Net takes precedence on {node}", \
-	  "new pods use Weave Net", "run 'weftctl migrate'") \
 	X(FAULT_OTHER_CLUSTER, "other-cluster", IS_WARNING, \
 	  "the stored ledger and {node} belong to different clusters", \
 	  "new pods cannot start on that node", "remove one of the two clusters") \

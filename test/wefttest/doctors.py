@@ -20,8 +20,7 @@ from wefttest.layout import SECRET
 CONF = "/etc/weft/weftd.conf"
 FAKES = "/tmp/fakes"
 FAKE_SOCKET = "/tmp/socket"  # a link, which a test may turn to the real agent
-FAKED = ("systemctl", "timedatectl", "networkctl", "journalctl", "modprobe", "apt-get", "weave",
-         "kubectl")
+FAKED = ("systemctl", "timedatectl", "networkctl", "journalctl", "modprobe", "apt-get", "kubectl")
 # It waits until the test has acted for it.
 FAKE = f'#!/bin/sh\necho "${{0##*/}} $*" >>{FAKES}/asked\nread -r _ <{FAKES}/go\n'
 OWN_ETC = f"""mkdir /tmp/etc /tmp/work {FAKES}; mkfifo {FAKES}/go; cp /etc/machine-id /tmp/etc

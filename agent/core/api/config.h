@@ -126,10 +126,6 @@ struct config {
 	 * secret yet. */
 	struct key_ids keys;
 	const char *unconfined; /* describes a sandboxing step that failed, or NULL */
-	/* This startup removed the portmap plugin from the CNI configuration, because Weft now maps
-	 * hostPorts itself. The runtime may use the old configuration for a little longer, so for a
-	 * short time the core refuses to attach pods that are requested with it. */
-	bool left_portmap;
 	size_t n_peers, n_missing;
 	const struct endpoint *peers; /* the --peer addresses that were resolved at startup */
 	const char *const *missing;   /* the --peer names that have not been resolved yet */

@@ -166,9 +166,6 @@ struct pod_request {
 	/* ADD: the requested MAC address, hostPorts and bandwidth limits; valid only during this
 	 * step. */
 	struct pod_caps caps;
-	/* ADD: the CNI configuration gives Weft the portMappings capability, so the runtime passes
-	 * the pod's hostPorts to us. */
-	bool declares_ports;
 	bool labels_follow; /* ADD: a later update will supply the pod's labels */
 	/* ADD: the pod is already attached, and the request changes either its name and labels, or
 	 * its published ports. */
@@ -476,8 +473,6 @@ struct event {
 		struct {
 			const char *trouble, *warning;
 			enum fault_code warning_code;
-			/* The progress of a migration from Weave Net. */
-			uint32_t weave_stage, weave_pods;
 		} runtime;
 		struct {
 			size_t n;

@@ -42,9 +42,6 @@ struct query_facts {
 	const char *detail;  /* why the node is not ready, or ""; may include a pod's name */
 	const char *warning; /* the node's first warning, or ""; may include a pod's name */
 	uint32_t n_warnings, pods, blocks, addresses_free;
-	/* The progress of the node's migration from Weave Net (weft/migration.h). `weave_stage` is
-	 * not validated on receipt, so it may be a number that matches no known stage. */
-	uint32_t weave_stage, weave_pods;
 	size_t n_paths; /* paths are sorted worst first; unmeasured peers have no entry */
 	struct query_path *paths;
 	size_t n_events; /* events are sorted newest first */

@@ -56,8 +56,6 @@ struct query_facts query_own_state(struct diag_ctx *ctx, const Weft__Local__Stat
 	facts.pods = status->pods_up;
 	facts.blocks = status->blocks_own;
 	facts.addresses_free = status->addresses_free;
-	facts.weave_stage = ctx->node->weave_stage;
-	facts.weave_pods = ctx->node->weave_pods;
 	if (status->n_warnings)
 		facts.warning = cut_text(ctx, status->warnings[0]->text);
 	for (size_t i = status->n_faults; i-- > 0;) {

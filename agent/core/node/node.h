@@ -163,7 +163,6 @@ struct node_ctx {
 	enum fault_code runtime_warning_code;
 	/* The error of a failed disk write, which the status shows until a write succeeds. */
 	char trouble[TEXT_LEN_MAX + 1];
-	uint32_t weave_stage, weave_pods; /* the progress of a migration from Weave Net */
 };
 
 void node_init(struct node_ctx *ctx);

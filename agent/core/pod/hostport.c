@@ -51,17 +51,6 @@ static void replace_ports(struct pod *pod, size_t n, const struct host_port *por
 
 /* ---- claiming hostPorts for a new pod */
 
-bool hostports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
-			   struct answer *ret_why)
-{
-	if (!ctx->settings->left_portmap || !asked->caps.network || asked->declares_ports ||
-	    instant_diff_ms(ctx->out->now, ctx->node->started_at) >= PORTS_SWITCH_MS)
-		return true;
-	answer_set(ret_why, ANSWER_TRY_LATER, "the runtime will retry",
-		   "the network's configuration has just changed: Weft now maps hostPorts itself");
-	return false;
-}
-
 const struct host_port *hostports_find_family(const struct pod_caps *caps, uint8_t ip_len)
 {
 	for (size_t i = 0; i < caps->n_ports; i++)

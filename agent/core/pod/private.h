@@ -4,8 +4,7 @@
  * Declarations shared by the files in pod/, which handle CNI requests such as ADD and DEL. No other
  * subsystem includes this header.
  *
- * A "host veth" is the node's end of a pod's veth pair. portmap is the standard CNI plugin for
- * hostPorts, which Weft can replace with its own implementation.
+ * A "host veth" is the node's end of a pod's veth pair.
  */
 #include "core/pod/pod.h"
 
@@ -29,17 +28,9 @@ struct instant pod_requests_deadline(const struct pod_ctx *ctx);
 
 /* ---- hostport.c: assigning hostPorts without conflicts */
 
-/* How long we allow the container runtime to reload its CNI configuration after we have removed
- * portmap from it. */
-enum { PORTS_SWITCH_MS = 30000 };
 /* The most hostPorts on one node. Each change sorts all of them, so this bounds its cost. */
 enum { PORTS_MAX = 16384 };
 
-/* Returns false if we have just removed portmap from the CNI configuration, and the runtime may
- * have sent this ADD with the old one. The ADD must then be retried. Otherwise portmap would
- * install rules for the pod, but would not be called at the DEL to remove them. */
-bool hostports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
-			   struct answer *ret_why);
 /* Checks that the requested hostPorts are available, and reclaims them from terminated pods.
  * Returns false, with the error in *ret_why, if a port is in use or this node cannot provide it.
  * Nothing is reserved, so call this immediately before the pod's record is written. */

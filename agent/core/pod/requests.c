@@ -426,8 +426,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 
 	if (pod && !ctx->node->stopping)
 		add_again(ctx, pod, request);
-	else if (!serves(ctx, &why) || !static_ip_ip6_fits(ctx, &request->pod, &why) ||
-		 !hostports_are_settled(ctx, &request->pod, &why))
+	else if (!serves(ctx, &why) || !static_ip_ip6_fits(ctx, &request->pod, &why))
 		answer_refuse_as(ctx->node, request->client, &why);
 	else if (ctx->ipam->session.leave_wanted || ctx->pod_requests.n_pending_adds ||
 		 lacks_policy_data(ctx, request, true) || !take_address(ctx, request, &ip))

@@ -79,37 +79,6 @@ bool cni_install_has_plugin(const char *bin_dir, const char *name, bool in_conta
 	return has;
 }
 
-/* Returns true if the directory holds plugins other than weft and its temporary file, which
- * suggests that the runtime uses it. A directory that exists but cannot be read counts too. */
-static bool may_have_others(const char *bin_dir, bool in_container)
-{
-	DIR *dir = opendir(bin_dir);
-	const struct dirent *entry;
-	bool has = false;
-
-	if (!dir)
-		return errno != ENOENT && errno != ENOTDIR;
-	while (!has && (entry = readdir(dir)))
-		has = entry->d_name[0] != '.' && strcmp(entry->d_name, "weft") != 0 &&
-		      strncmp(entry->d_name, "weft.", strlen("weft.")) != 0 &&
-		      cni_install_has_plugin(bin_dir, entry->d_name, in_container);
-	closedir(dir);
-	return has;
-}
-
-const char *cni_install_lacking(const char *bin_dir, const char *bin_also, const char *name,
-				bool in_container)
-{
-	bool first = cni_install_has_plugin(bin_dir, name, in_container);
-	bool second = cni_install_has_plugin(bin_also, name, in_container);
-
-	if (!first && may_have_others(bin_dir, in_container))
-		return bin_dir;
-	if (!second && may_have_others(bin_also, in_container))
-		return bin_also;
-	return first || second ? NULL : bin_dir;
-}
-
 static bool is_network(const char *name)
 {
 	const char *dot = strrchr(name, '.');
@@ -118,44 +87,31 @@ static bool is_network(const char *name)
 		       strcmp(dot, ".json") == 0);
 }
 
-bool cni_install_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1])
+/* Finds the configuration file that sorts first, which is the one that runtimes use. Returns false
+ * if there is none, or the directory cannot be read. */
+static bool find_first_network(const char *conf_dir, char ret[static CNI_NAME_MAX + 1])
 {
 	DIR *dir = opendir(conf_dir);
 	const struct dirent *entry;
-	bool whole;
 
 	ret[0] = '\0';
 	if (!dir)
-		return errno == ENOENT;
-	for (errno = 0; (entry = readdir(dir)); errno = 0)
+		return false;
+	while ((entry = readdir(dir)))
 		if (is_network(entry->d_name) && (!ret[0] || strcmp(entry->d_name, ret) < 0))
 			strcpy(ret, entry->d_name);
-	whole = errno == 0;
 	closedir(dir);
-	return whole;
+	return ret[0] != '\0';
 }
 
 bool cni_install_is_shadowed(const char *conf_dir, const char *name,
 			     char ret[static CNI_NAME_MAX + 1])
 {
-	if (!cni_install_first(conf_dir, ret) || !ret[0] || strcmp(ret, name) >= 0)
+	if (!find_first_network(conf_dir, ret) || strcmp(ret, name) >= 0)
 		return false;
 	if (strstr(ret, "multus") && !cni_install_mentions(conf_dir, ret, "\"delegates\""))
 		/* Without "delegates", Multus takes its default network from elsewhere. This file
 		 * cannot tell us whether that is Weft, so we do not report a conflict. */
 		return false;
 	return !cni_install_mentions(conf_dir, ret, "\"weft\"");
-}
-
-bool cni_install_has_like(const char *conf_dir, const char *word)
-{
-	DIR *dir = opendir(conf_dir);
-	const struct dirent *entry;
-	bool has = false;
-
-	while (dir && !has && (entry = readdir(dir)))
-		has = is_network(entry->d_name) && strstr(entry->d_name, word);
-	if (dir)
-		closedir(dir);
-	return has;
 }

@@ -21,16 +21,6 @@ int cni_install_program(const char *from, const char *bin_dir, const char *name,
  * counts, because its target may be visible only on the host. k3s and MicroK8s install plugins as
  * such links. */
 bool cni_install_has_plugin(const char *bin_dir, const char *name, bool in_container);
-/*
- * Checks that the container runtime will find the CNI plugin `name`. Returns NULL if so, or else
- * the directory that lacks it.
- *
- * We do not know which of the two directories the runtime uses, so both should have the plugin. As
- * an exception, one is enough if the other contains nothing but Weft's own plugin: we probably
- * created that directory ourselves, and the runtime does not use it.
- */
-const char *cni_install_lacking(const char *bin_dir, const char *bin_also, const char *name,
-				bool in_container);
 /* Writes the network configuration to `conf_dir`/`name`. Returns 1 if it was written, or 0 if it
  * was already up to date. */
 int cni_install_configure(const char *conf_dir, const char *name, struct bytes text,
@@ -39,12 +29,7 @@ int cni_install_configure(const char *conf_dir, const char *name, struct bytes t
 struct bytes cni_install_read(const char *dir, const char *name);
 /* Returns true if the file contains `word`. */
 bool cni_install_mentions(const char *dir, const char *name, const char *word);
-/* Finds the configuration file that sorts first, which is the one that runtimes use. The result is
- * "" if there is no such file or no directory. Returns false if the directory cannot be read. */
-bool cni_install_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1]);
 /* Returns true if another CNI configuration sorts before `name`, so that the runtime would use it
  * instead. A file that delegates to Weft does not count, such as one written by Multus or Istio. */
 bool cni_install_is_shadowed(const char *conf_dir, const char *name,
 			     char ret[static CNI_NAME_MAX + 1]);
-/* Returns true if the name of any CNI configuration file contains `word`. */
-bool cni_install_has_like(const char *conf_dir, const char *word);

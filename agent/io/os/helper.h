@@ -18,24 +18,17 @@
 enum helper_verb {
 	/* Opens a file for reading. Returns -ESRCH if the path is not one that the helper knows. */
 	HELPER_OPEN,
-	/* Sets the reply's `name` to the CNI configuration file that sorts first, which is the one
-	 * that container runtimes use. */
-	HELPER_FIRST,
 	/* Returns 1 if another network's CNI configuration sorts before Weft's, and so overrides
 	 * it. The reply's `name` is that file. */
 	HELPER_IS_SHADOWED,
 	/* Returns 1 if a CNI plugin that is chained after Weft is not installed. The reply's `name`
 	 * is that plugin. */
 	HELPER_LACKS_PLUGIN,
-	HELPER_USES_PORTMAP, /* returns 1 if Weft's CNI configuration chains the portmap plugin */
 	/* The remaining requests install Weft's CNI programs or its CNI configuration. They return
 	 * 1 if they wrote a file, or 0 if it was already up to date. */
 	HELPER_PROGRAM,
 	HELPER_PROGRAM_ALSO,
 	HELPER_CONFLIST,
-	/* Like HELPER_CONFLIST, but chains the portmap plugin. If a plugin directory lacks portmap,
-	 * it is left out, and the reply's `name` is set to that directory. */
-	HELPER_CONFLIST_PORTMAP,
 };
 
 struct helper_request {

@@ -261,8 +261,6 @@ enum device {
 	LO,
 	BRIDGE,
 	OPENED, /* the input device, if Weft enabled forwarding on it */
-	WEAVE_BRIDGE,
-	FLANNEL_BRIDGE,
 	MIRROR, /* this and MIRROR_PEER are the two ends of the mirror's veth pair */
 	MIRROR_PEER,
 };
@@ -644,10 +642,6 @@ static const struct row {
 	  { { SADDR_IN, NFT_MEMBERS }, { IIF, UNDERLAY }, { OIF, VETH }, { RETURN } } },
 	{ "outside_to_pods", "WEFT_ALLOW_FROM", ALWAYS,
 	  { { SADDR, EACH_ALLOWED }, { RETURN } } },
-	{ "outside_to_pods", "Weave Net's pods, during a migration", ALWAYS,
-	  { { IIF, WEAVE_BRIDGE }, { RETURN } } },
-	{ "outside_to_pods", "flannel's pods, during a migration", ALWAYS,
-	  { { IIF, FLANNEL_BRIDGE }, { RETURN } } },
 	{ "outside_to_pods", "a ClusterIP, and the source is not in WEFT_ALLOW_FROM", DUAL,
 	  { { TO_CLUSTER_IP }, { COUNT_DROP, DROP_OUTSIDER } } },
 	{ "outside_to_pods", "a published port or a Service", ALWAYS,
@@ -978,11 +972,10 @@ static void match_opened(struct builder *b, uint32_t name, uint32_t op)
 
 static void match_device(struct builder *b, bool in, enum device device, uint32_t op)
 {
-	static const char *const names[] = {
-		[WIREGUARD] = WEFT_WG_NAME,  [LO] = "lo",
-		[WEAVE_BRIDGE] = "weave",    [FLANNEL_BRIDGE] = "cni0",
-		[MIRROR] = WEFT_MIRROR_NAME, [MIRROR_PEER] = WEFT_MIRROR_PEER_NAME
-	};
+	static const char *const names[] = { [WIREGUARD] = WEFT_WG_NAME,
+					     [LO] = "lo",
+					     [MIRROR] = WEFT_MIRROR_NAME,
+					     [MIRROR_PEER] = WEFT_MIRROR_PEER_NAME };
 	uint32_t name = in ? NFT_META_IIFNAME : NFT_META_OIFNAME;
 	uint32_t ifindex = device == UNDERLAY ? b->settings->underlay : 0;
 

@@ -216,8 +216,6 @@ static bool decode_for_verb(const cJSON *config, enum cni_verb verb, const char 
 	switch (verb) {
 	case CNI_ADD:
 		decode_requested(config, ret);
-		ret->declares_ports = cJSON_IsTrue(
-			json_member(json_member(config, "capabilities"), "portMappings"));
 		ret->caps.network = arena_strdup(arena, ret->name);
 		return check_add(config, problem) &&
 		       cni_rates_decode(config, &ret->caps, problem) &&
@@ -382,7 +380,6 @@ bool cni_read_requested(const struct cni_config *config, const char *args, struc
 	struct cni_requested value = config->requested;
 
 	ret->caps = config->caps;
-	ret->declares_ports = config->declares_ports;
 	choose_requested(value.ip, args, "IP", config->annotated.ip);
 	choose_requested(value.mac, args, "MAC", config->annotated.mac);
 	if (*value.ip && !parse_requested_ips(value.ip, &ret->ip, &ret->ip6))

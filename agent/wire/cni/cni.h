@@ -60,7 +60,6 @@ struct cni_config {
 	/* The pod's options, such as port mappings and bandwidth limits. They are set only for ADD,
 	 * and point into the arena. */
 	struct pod_caps caps;
-	bool declares_ports;
 	char dns[CNI_DNS_MAX];        /* the DNS settings to return from an ADD, as JSON, or "" */
 	struct cni_previous previous; /* the expected addresses; set only for CHECK */
 	struct gc_request gc; /* the attachments that a GC must keep; points into the arena */
@@ -122,9 +121,7 @@ void cni_reword_not_found(char *text);
  */
 
 struct cni_conflist {
-	const char *network;
 	bool newest;      /* offer CNI 1.1.0, so that runtimes send STATUS and GC */
-	bool portmap;     /* chain the portmap plugin after Weft to provide hostPort */
 	bool annotations; /* pods may choose their address and MAC */
 };
 

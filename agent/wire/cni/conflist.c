@@ -9,37 +9,25 @@
 
 static const char *format_conflist(const struct cni_conflist *list, struct arena *arena)
 {
-	static const char portmap[] = ",\n    { \"type\": \"portmap\",\n"
-				      "      \"capabilities\": { \"portMappings\": true } }";
-	const char *plugins = arena_printf(
-		arena,
-		"    { \"type\": \"weft\",\n"
-		"      \"capabilities\": { \"bandwidth\": true, \"ips\": true, "
-		"\"mac\": true%s%s } }%s",
-		list->annotations ? ", \"" CNI_ANNOTATIONS "\": true" : "",
-		list->portmap ? "" : ", \"portMappings\": true", list->portmap ? portmap : "");
-	/* Do not offer CNI 1.1.0 with the portmap plugin, whose releases before 1.6 reject it. */
-	bool newest = list->newest && !list->portmap;
-
-	/* The base version is CNI 1.0.0, which every maintained runtime supports. If portmap is in
-	 * the chain, we disable the CHECK command: portmap would fail it for a healthy IPv4-only
-	 * pod by looking for IPv6 rules (containernetworking/plugins, issue 819). */
+	/* The base version is CNI 1.0.0, which every maintained runtime supports. */
 	return arena_printf(arena,
 			    "{\n"
 			    "  \"cniVersion\": \"1.0.0\",\n"
 			    "%s"
-			    "  \"name\": \"%s\",\n"
-			    "%s"
-			    "  \"plugins\": [\n%s\n  ]\n"
+			    "  \"name\": \"weft\",\n"
+			    "  \"plugins\": [\n"
+			    "    { \"type\": \"weft\",\n"
+			    "      \"capabilities\": { \"bandwidth\": true, \"ips\": true, "
+			    "\"mac\": true%s, \"portMappings\": true } }\n"
+			    "  ]\n"
 			    "}\n",
-			    newest ? "  \"cniVersions\": [\"1.0.0\", \"1.1.0\"],\n" : "",
-			    list->network, list->portmap ? "  \"disableCheck\": true,\n" : "",
-			    plugins);
+			    list->newest ? "  \"cniVersions\": [\"1.0.0\", \"1.1.0\"],\n" : "",
+			    list->annotations ? ", \"" CNI_ANNOTATIONS "\": true" : "");
 }
 
 /* Adds other programs' plugins from the old list to ours, and returns their number. Each keeps its
  * position before or after Weft: on reaching "weft" in the old list, our entries move to the
- * end. */
+ * end. portmap is left out, because Weft maps hostPorts itself. */
 static int copy_foreign_plugins(const cJSON *from, cJSON *to)
 {
 	int n_ours = cJSON_GetArraySize(to), to_move = n_ours;

@@ -99,8 +99,6 @@ static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, 
 	to->pods = facts->pods;
 	to->blocks = facts->blocks;
 	to->addresses_free = facts->addresses_free;
-	to->weave_stage = facts->weave_stage;
-	to->weave_pods = facts->weave_pods;
 	if (facts->n_clients > 0)
 		to->hub = encode_hub(facts, arena);
 	if (facts->flows.bytes.len > 0) {

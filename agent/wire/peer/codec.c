@@ -674,8 +674,6 @@ static const struct pb_field query_body_fields[] = {
 	{ FIELD(QUERY_BODY, pods, pods), PB_NUMBER },
 	{ FIELD(QUERY_BODY, blocks, blocks), PB_NUMBER },
 	{ FIELD(QUERY_BODY, addresses_free, addresses_free), PB_NUMBER },
-	{ FIELD(QUERY_BODY, weave_stage, weave_stage), PB_NUMBER },
-	{ FIELD(QUERY_BODY, weave_pods, weave_pods), PB_NUMBER },
 	{ FIELD(QUERY_BODY, flows, flows.bytes), PB_BLOB, .max = QUERY_BODY_MAX },
 	{ FIELD(QUERY_BODY, flows_total, flows.total), PB_NUMBER, .max = RECORDING_BYTES_MAX },
 	{ FIELD(QUERY_BODY, flows_checksum, flows.checksum), PB_NUMBER },

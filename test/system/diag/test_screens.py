@@ -22,7 +22,7 @@ POD = "kube-prometheus-stack-kube-state-metrics-7d9c6b5f48-"
 SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "pods --all",
            "events", "events --all", "doctor -v", "test {node}", "trace {pod}1 {pod}2", "test",
            "who {pod}2", "policy", "policy list", "policy explain {pod}1 {pod}2 80", "config",
-           "set", "reload", "secret", "ipam", "leader", "migrate", "version", "help", "names",
+           "set", "reload", "secret", "ipam", "leader", "version", "help", "names",
            "client list", "route list", "multicast list", "flows", "forget nobody-{node}{node}")
 # These print one sentence, or a command to paste.
 CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger",

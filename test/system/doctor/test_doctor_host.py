@@ -5,7 +5,6 @@ test's text says which breakage is faked; doctors.py says which programs are."""
 import os
 import re
 import signal
-import sys
 
 import pytest
 
@@ -27,13 +26,6 @@ from wefttest.layout import RANGE, TOOLS
 pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.5)]
 
 AGENT = ("agent",)
-WEAVE = """import socket
-with socket.create_server(("127.0.0.1", 6784)) as server:
-    while True:
-        with server.accept()[0] as client:
-            client.recv(999)
-            client.sendall(b"HTTP/1.0 200 OK\\r\\n\\r\\nVersion: 2.8.1\\n\\n  Service: router\\n")
-"""
 NFT_SERVICES = """table ip kube-proxy {{
     set cluster-ips {{ type ipv4_addr; elements = {{ {service} }}; }}
     chain mark-for-masquerade {{ meta mark set 0x4000; }}
@@ -244,17 +236,12 @@ def test_conntrack_and_neighbour_tables_above_80_percent(node):
     follow_hint(node, "neighbours", "9 of 10", "99-weft", place=place)
 
 
-def test_bridge_of_another_network_is_removed_only_if_unused(node):
-    node.ip("link add cni0 type bridge\nlink add port master cni0 type veth peer name pod")
-    assert wait_finding(node, "networks", "cni0")["command"] == ""
+@pytest.mark.parametrize("bridge", ["cni0", "weave"])
+def test_bridge_of_another_network_is_removed_only_if_unused(node, bridge):
+    node.ip(f"link add {bridge} type bridge\nlink add port master {bridge} type veth peer name pod")
+    assert wait_finding(node, "networks", bridge)["command"] == ""
     node.ip("link del port")
-    follow_hint(node, "networks", "cni0", "cni0")
-
-
-def test_bridge_of_weave_is_one_finding(node):
-    node.ip("link add weave type bridge\naddr add 10.40.0.0/12 dev weave\nlink set weave up")
-    assert [finding["check"] for finding in troubles(node)] == ["networks"]
-    follow_hint(node, "networks", "Weave Net", "weave")
+    follow_hint(node, "networks", bridge, bridge)
 
 
 def test_configuration_of_another_network_sorts_first(cluster, node):
@@ -263,16 +250,6 @@ def test_configuration_of_another_network_sorts_first(cluster, node):
     follow_hint(node, "networks", "05-cilium.conflist", "05-cilium")
     write(node, "/tmp/cni/conf/00-$(reboot).conf", "{}")
     assert wait_finding(node, "networks", "reboot")["command"] == ""
-
-
-def test_weave_runs(node):
-    """Faked: Weave's status page."""
-    server = node.popen(sys.executable, "-c", WEAVE)
-    finding = wait_finding(node, "weave")
-    assert (finding["level"], finding["command"]) == ("note", "weftctl migrate")
-    server.kill()
-    server.wait()
-    doctors.wait_healthy(node)
 
 
 def test_route_shadows_a_pod(node):

@@ -100,7 +100,7 @@ def test_holds_the_licences_that_its_notice_names(built):
         assert filecmp.cmp(built.tree / path, f"/{path}", False)
 
 
-@pytest.mark.parametrize("manifest", ["weft.yaml", "reset.yaml", "clean-weave.yaml"])
+@pytest.mark.parametrize("manifest", ["weft.yaml", "reset.yaml"])
 def test_manifest_names_it(built, manifest):
     text = pathlib.Path(SOURCE, "deploy", "kubernetes", manifest).read_text()
     assert set(re.findall(r"^ *image: (\S+)$", text, re.M)) == {built.name}

@@ -66,12 +66,6 @@ class TestUnfitRanges:
         bare.imitate_kube_proxy(node, KUBEADM_RANGE)
         assert_waits(node, "10.244.1.0/24")
 
-    def test_range_of_weave_net(self, node):
-        node.ip("link add weave type bridge\naddr add 10.244.0.1/16 dev weave")
-        node.agent.wait_status(lambda status: "WEFT_RANGE=10.245.0.0/16" in status["detail"],
-                               "the range beside Weave's")
-        node.ip("link del weave")
-
     def test_node_inside_the_range(self, kube, node):
         bare.create(kube, "Node", "misplaced",
                     status={"addresses": [{"type": "InternalIP", "address": "10.244.9.9"}]})

@@ -6,7 +6,6 @@ import json
 
 import pytest
 
-from wefttest import wait_until
 from wefttest.runtimes import engine, parts
 from wefttest.runtimes.consistency import RuntimePod, assert_consistent
 from wefttest.runtimes.engine import assert_fails
@@ -83,13 +82,3 @@ def test_status_tells_whether_the_agent_runs(node, full):
     cnitool("status", full)
     node.agent.kill()
     assert_fails(cnitool("status", full, check=False), engine.AGENT_IS_AWAY)
-
-
-def test_add_works_with_portmap_in_the_chain(node):
-    """Debian's portmap refuses 1.1.0, which would fail every ADD on a node that leaves Weave."""
-    weave = {"cniVersion": "0.3.0", "name": "weave", "plugins": [{"type": "weave-net"}]}
-    engine.write(node, f"{engine.CONF_DIR}/10-weave.conflist", json.dumps(weave))
-    node.agent.restart()
-    wait_until(lambda: '"portmap"' in engine.read(node, engine.CONFLIST), 60, "portmap is chained",
-               [node.agent.process])
-    assert json.loads(cnitool("add", node.add_netns("chained")))["cniVersion"] == "1.0.0"

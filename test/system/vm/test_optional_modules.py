@@ -125,7 +125,7 @@ def test_add_check_del_and_status_run_no_modprobe(node):
         assert pod.cni("CHECK", {**asked, "prevResult": pod.result}) == (0, None)
         pod.detach()
         pod.remove()
-    node.run("weftctl", "status", "--all")  # looks for Weave Net's bridge
+    node.run("weftctl", "status", "--all")
     with pytest.raises(OSError):  # shows that the spy works
         socket.if_nametoindex("control")
     with open(CALLS, encoding="utf-8") as f:

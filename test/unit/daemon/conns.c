@@ -13,12 +13,6 @@ static struct world {
 	enum event_type awaited; /* on an accepted link */
 } world;
 
-void agent_cni_install_refresh(struct agent *agent, int64_t fresh_ms)
-{
-	(void)agent;
-	(void)fresh_ms;
-}
-
 const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, struct bytes request,
 			      const struct endpoint *from, struct writer *to)
 {

@@ -16,7 +16,6 @@ from wefttest.kube.kubernetes import WAIT_S, Kubernetes
 MANIFESTS = os.path.join(SOURCE, "deploy", "kubernetes")
 MANIFEST = os.path.join(MANIFESTS, "weft.yaml")
 RESET = os.path.join(MANIFESTS, "reset.yaml")
-CLEAN_WEAVE = os.path.join(MANIFESTS, "clean-weave.yaml")
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 

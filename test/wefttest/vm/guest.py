@@ -45,7 +45,6 @@ QUICK = ("Nehalem", "init_on_alloc=0 rodata=off audit=0 transparent_hugepage=nev
 PROBES = {
     "wireguard": "ip link add probe type wireguard",
     "ebpf": "tc qdisc add dev lo clsact",
-    "openvswitch": "genl ctrl get name ovs_datapath",
 }
 OLDEST = (6, 1)  # no test has run on an older kernel
 

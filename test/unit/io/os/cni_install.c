@@ -98,35 +98,6 @@ TEST(program_is_copied_once)
 	fixture_remove(dir);
 }
 
-static void put_plugin(const char *dir, const char *name)
-{
-	char path[400];
-
-	put(dir, name, "a program");
-	snprintf(path, sizeof(path), "%s/%s", dir, name);
-	REQUIRE(chmod(path, 0755) == 0);
-}
-
-TEST(each_runtime_needs_the_plugin)
-{
-	char *bin = fixture_directory(), *also = fixture_directory();
-
-	put_plugin(bin, "weft");
-	CHECK(cni_install_lacking(bin, also, "portmap", false) == bin);
-	put_plugin(also, "loopback");
-	CHECK(cni_install_lacking(bin, also, "portmap", false) == also);
-	put_plugin(also, "portmap");
-	CHECK(!cni_install_lacking(bin, also, "portmap", false));
-	CHECK(!cni_install_lacking(also, "/nonexistent", "portmap", false));
-	put_plugin(bin, "loopback");
-	CHECK(cni_install_lacking(bin, also, "portmap", false) == bin);
-	CHECK(cni_install_lacking(also, bin, "portmap", false) == bin);
-	put_plugin(bin, "portmap");
-	CHECK(!cni_install_lacking(bin, also, "portmap", false));
-	fixture_remove(bin);
-	fixture_remove(also);
-}
-
 TEST(configuration_is_put_there)
 {
 	char *dir = fixture_directory(), path[400], other[CNI_NAME_MAX + 1];
@@ -146,8 +117,6 @@ TEST(configuration_is_put_there)
 	CHECK(cni_install_is_shadowed(dir, "10-weft.conflist", other));
 	CHECK_STR(other, "10-calico.conflist");
 	CHECK(!cni_install_is_shadowed("/nonexistent", "10-weft.conflist", other));
-	CHECK(cni_install_first("/nonexistent", other) && !other[0]);
-	CHECK(!cni_install_first(path, other));
 	fixture_remove(dir);
 }
 

@@ -1,2 +1,0 @@
-# SPDX-License-Identifier: Apache-2.0
-"""Weave Net, real or as a stand-in, and the move from it."""

@@ -352,12 +352,14 @@ static bool looks_like_address(const char *word)
  * the policy verdict. */
 static Weft__Local__Explanation *resolve(const struct call *call, const char *name, bool ask_nodes)
 {
-	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
+	Weft__Local__ExplainAsk ask = WEFT__LOCAL__EXPLAIN_ASK__INIT;
+	Weft__Local__FlowAsk flow = WEFT__LOCAL__FLOW_ASK__INIT;
 
 	flow.from = flow.to = name;
 	flow.protocol = IPPROTO_ICMP;
-	flow.ask_nodes = ask_nodes;
-	return client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_TRACE_MS)->explanation;
+	ask.flow = &flow;
+	ask.ask_nodes = ask_nodes;
+	return client_ask(call, REQUEST(EXPLAIN, .explain = &ask), CLIENT_TRACE_MS)->explanation;
 }
 
 /* Asks the node that owns `ip` which pod has it, and stores the name in address->pod. Returns false

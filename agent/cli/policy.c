@@ -245,9 +245,9 @@ static void print_explanation(const Weft__Local__Explanation *all)
 }
 
 /* Parses the arguments FROM TO [PORT]. */
-static Weft__Local__Explain parse_flow(const struct call *call)
+static Weft__Local__FlowAsk parse_flow(const struct call *call)
 {
-	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
+	Weft__Local__FlowAsk flow = WEFT__LOCAL__FLOW_ASK__INIT;
 	struct port port = { 0 };
 
 	if (call->args[2] && !policy_parse_port(call->args[2], &port))
@@ -263,11 +263,13 @@ static Weft__Local__Explain parse_flow(const struct call *call)
 
 static enum exit_status run_explain(const struct call *call)
 {
-	Weft__Local__Explain flow = parse_flow(call);
+	Weft__Local__FlowAsk flow = parse_flow(call);
+	Weft__Local__ExplainAsk ask = WEFT__LOCAL__EXPLAIN_ASK__INIT;
 	const Weft__Local__Explanation *all;
 
-	flow.ask_nodes = true;
-	all = client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_TRACE_MS)->explanation;
+	ask.flow = &flow;
+	ask.ask_nodes = true;
+	all = client_ask(call, REQUEST(EXPLAIN, .explain = &ask), CLIENT_TRACE_MS)->explanation;
 	if (!call->json)
 		print_explanation(all);
 	policy_end_output(call, call->json ? json_of(&all->base) : NULL);
@@ -380,10 +382,12 @@ static bool send_as_pod(const struct call *call, const Weft__Local__Explanation 
 }
 
 /* Arranges for the pod, or failing that its node, to send probes. Returns false if neither can. */
-static bool choose_sender(const struct call *call, Weft__Local__Explain *flow)
+static bool choose_sender(const struct call *call, Weft__Local__TraceAsk *trace)
 {
+	Weft__Local__ExplainAsk ask = WEFT__LOCAL__EXPLAIN_ASK__INIT;
+	Weft__Local__FlowAsk *flow = ask.flow = trace->flow;
 	const Weft__Local__Explanation *ends =
-		client_ask(call, REQUEST(EXPLAIN, .explain = flow), CLIENT_SHOW_MS)->explanation;
+		client_ask(call, REQUEST(EXPLAIN, .explain = &ask), CLIENT_SHOW_MS)->explanation;
 	struct port port;
 
 	if (!*ends->from->node || !policy_parse_port(call->args[2] ? ends->port : "tcp/9", &port) ||
@@ -395,15 +399,16 @@ static bool choose_sender(const struct call *call, Weft__Local__Explain *flow)
 		return true;
 	/* We cannot send from inside the pod, so ask the agent on its node to send the probes. It
 	 * cannot send ICMP, because it runs without CAP_NET_RAW. */
-	flow->send = port.protocol != IPPROTO_ICMP;
-	return flow->send;
+	trace->send = port.protocol != IPPROTO_ICMP;
+	return trace->send;
 }
 
 /* Traces the reply, or returns NULL if none is expected. We expect none to our own UDP probes,
  * because few servers answer an empty datagram. */
-static const Weft__Local__Trace *trace_answer(const struct call *call, Weft__Local__Explain flow,
+static const Weft__Local__Trace *trace_answer(const struct call *call, Weft__Local__TraceAsk ask,
 					      const Weft__Local__Trace *trace, bool sends)
 {
+	Weft__Local__FlowAsk flow = *ask.flow;
 	struct port port;
 
 	if (trace->verdict != HOP_OK || !policy_parse_port(trace->port, &port) ||
@@ -412,21 +417,25 @@ static const Weft__Local__Trace *trace_answer(const struct call *call, Weft__Loc
 	flow.from = trace->from->address;
 	flow.protocol = port.protocol;
 	flow.port = port.number;
-	flow.answer = true;
-	return client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS)->trace;
+	ask.flow = &flow;
+	ask.answer = true;
+	return client_ask(call, REQUEST(TRACE, .trace = &ask), CLIENT_TRACE_MS)->trace;
 }
 
 static enum exit_status run_trace(const struct call *call)
 {
-	Weft__Local__Explain flow = parse_flow(call);
-	bool sends = !call->watch && choose_sender(call, &flow);
+	Weft__Local__FlowAsk flow = parse_flow(call);
+	Weft__Local__TraceAsk ask = WEFT__LOCAL__TRACE_ASK__INIT;
 	const Weft__Local__Trace *trace, *answer, *last;
+	bool sends;
 
+	ask.flow = &flow;
+	sends = !call->watch && choose_sender(call, &ask);
 	if (!sends && !call->watch && !call->json)
 		show_line("note: Weft cannot send this kind of packet, so it is waiting for real "
 			  "traffic");
-	last = trace = client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS)->trace;
-	answer = trace_answer(call, flow, trace, sends);
+	last = trace = client_ask(call, REQUEST(TRACE, .trace = &ask), CLIENT_TRACE_MS)->trace;
+	answer = trace_answer(call, ask, trace, sends);
 	/* If we are tracing real traffic rather than our own probes, the sender may have stopped by
 	 * now. A missing reply then proves nothing, and only an observed drop changes the
 	 * verdict. */

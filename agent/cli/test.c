@@ -490,13 +490,15 @@ struct plan {
  * the reason and returns NULL. */
 static Weft__Local__Answer *ask_target(const struct plan *plan, const struct target *target)
 {
-	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
+	Weft__Local__ExplainAsk ask = WEFT__LOCAL__EXPLAIN_ASK__INIT;
+	Weft__Local__FlowAsk flow = WEFT__LOCAL__FLOW_ASK__INIT;
 
 	flow.from = (char *)(uintptr_t)target->from; /* safe: protobuf-c only reads the string */
 	flow.to = target->peer->overlay_ip;
 	flow.protocol = strchr(target->from, ':') ? (int)IPPROTO_ICMPV6 : IPPROTO_ICMP;
-	flow.any_pod = target->is_pod;
-	return client_try(plan->call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
+	ask.flow = &flow;
+	ask.any_pod = target->is_pod;
+	return client_try(plan->call, REQUEST(EXPLAIN, .explain = &ask), CLIENT_SHOW_MS);
 }
 
 static bool add_target(struct plan *plan, struct target target)

@@ -40,8 +40,6 @@ struct prefix core_range(const struct core *core);
  * A machine that tries to join from `except` is then told that its name is in use. */
 bool core_hears_name(const struct core *core, const char *name, const struct endpoint *except);
 
-/* Adds the samples for /metrics. It may be called between steps, and changes no state. */
-void core_metrics(struct core *core, struct scrape *scrape);
 /* The daemon periodically checks the host's configuration for causes of network faults. This
  * collects the input for those checks: the pod range, the local pods' addresses, and the peers that
  * we have trouble reaching. The findings come back as EVENT_HOST. */

@@ -3,7 +3,7 @@
  * that answers it. */
 #include "core/private.h"
 
-static void dispatch_update(struct core *core, const struct request *request)
+static void dispatch_k8s(struct core *core, const struct request *request)
 {
 	if (range_chosen(&core->ipam, request->k8s)) {
 		route_range_changed(&core->route);
@@ -18,90 +18,115 @@ static void dispatch_update(struct core *core, const struct request *request)
 	report_to_kube(&core->status, request->client);
 }
 
-static void dispatch_admin(struct core *core, const struct request *request)
+static void dispatch_load(struct core *core, const struct request *request)
 {
-	struct command command = { .op = COMMAND_SET, .set = request->set };
+	const struct load_request *load = request->load;
+	struct command command = { .op = COMMAND_POLICIES,
+				   .policies = { load->packed, load->merges, load->based_on } };
 
-	if (request->type == REQUEST_RANGE)
-		command = (struct command){ .op = COMMAND_RANGE, .range = request->range };
-	if (request->type == REQUEST_COMMAND)
-		command = *request->command;
-	if (request->type == REQUEST_LOAD)
-		command = (struct command){ .op = COMMAND_POLICIES,
-					    .policies = { request->load->packed,
-							  request->load->merges,
-							  request->load->based_on } };
-	admin_request(&core->leader, request->client, &command);
+	if (enforce_load_check(&core->policy, request))
+		admin_request(&core->leader, request->client, &command);
+}
+
+static void dispatch_status(struct core *core, const struct request *request)
+{
+	bool needs_pods = request->status.all_pods || request->status.with_containers;
+
+	if (!needs_pods || slices_demand(&core->policy, request->client))
+		report_status(&core->status, request);
+}
+
+static void dispatch_add(struct core *core, const struct request *request)
+{
+	if (labels_asked(&core->policy, request))
+		pod_requests_add(&core->pod, request);
+}
+
+static void dispatch_pod_update(struct core *core, const struct request *request)
+{
+	if (labels_asked(&core->policy, request))
+		pod_requests_update(&core->pod, request);
+}
+
+static void dispatch_range(struct core *core, const struct request *request)
+{
+	admin_request(&core->leader, request->client,
+		      &(struct command){ .op = COMMAND_RANGE, .range = request->range });
+}
+
+static void dispatch_set(struct core *core, const struct request *request)
+{
+	admin_request(&core->leader, request->client,
+		      &(struct command){ .op = COMMAND_SET, .set = request->set });
+}
+
+static void dispatch_restore(struct core *core, const struct request *request)
+{
+	if (restore_requested(&core->leader, request))
+		dispatch_ledger_changed(core);
+}
+
+static void dispatch_policies(struct core *core, const struct request *request)
+{
+	counters_update(&core->policy, request->counts);
+	counters_list_policies(&core->policy, request->client);
+}
+
+static void dispatch_metrics(struct core *core, const struct request *request)
+{
+	counters_update(&core->policy, request->counts);
+	report_metrics(&core->status, request->client);
 }
 
 void dispatch_local_request(struct core *core, const struct request *request)
 {
 	switch (request->type) {
 	case REQUEST_ADD:
-		if (!labels_asked(&core->policy, request))
-			break;
-		if (request->pod.update)
-			pod_requests_update(&core->pod, request);
-		else
-			pod_requests_add(&core->pod, request);
-		break;
+		return dispatch_add(core, request);
+	case REQUEST_UPDATE:
+		return dispatch_pod_update(core, request);
 	case REQUEST_DEL:
-		pod_requests_del(&core->pod, request);
-		break;
+		return pod_requests_del(&core->pod, request);
 	case REQUEST_CHECK:
-		pod_requests_check(&core->pod, request);
-		break;
+		return pod_requests_check(&core->pod, request);
 	case REQUEST_GC:
-		pod_gc_requested(&core->pod, request);
-		break;
+		return pod_gc_requested(&core->pod, request);
 	case REQUEST_STATUS:
-		if (!(request->all_pods || request->with_containers) ||
-		    slices_demand(&core->policy, request->client))
-			report_status(&core->status, request);
-		break;
-	case REQUEST_LEADER:
-		admin_move(&core->leader, request->client, request->leader);
-		break;
+		return dispatch_status(core, request);
 	case REQUEST_RANGE:
-	case REQUEST_COMMAND:
+		return dispatch_range(core, request);
 	case REQUEST_SET:
-		dispatch_admin(core, request);
-		break;
+		return dispatch_set(core, request);
 	case REQUEST_SAVE:
-		restore_save(&core->leader, request->client);
-		break;
+		return restore_save(&core->leader, request->client);
 	case REQUEST_RESTORE:
-		if (restore_requested(&core->leader, request))
-			dispatch_ledger_changed(core);
-		break;
+		return dispatch_restore(core, request);
 	case REQUEST_LEAVE:
-		session_leave(&core->ipam, request->client);
-		break;
+		return session_leave(&core->ipam, request->client);
+	case REQUEST_LEADER:
+		return admin_move(&core->leader, request->client, &request->leader);
+	case REQUEST_COMMAND:
+		return admin_request(&core->leader, request->client, request->command);
 	case REQUEST_READY:
-		report_ready(&core->status, request->client);
-		break;
+		return report_ready(&core->status, request->client);
 	case REQUEST_K8S:
-		dispatch_update(core, request);
-		break;
+		return dispatch_k8s(core, request);
 	case REQUEST_LOAD:
-		if (enforce_load_check(&core->policy, request))
-			dispatch_admin(core, request);
-		break;
+		return dispatch_load(core, request);
 	case REQUEST_POLICIES:
-		counters_requested(&core->policy, request);
-		break;
+		return dispatch_policies(core, request);
+	case REQUEST_METRICS:
+		return dispatch_metrics(core, request);
+	case REQUEST_OVERVIEW:
+		return query_overview_requested(&core->diag, request);
 	case REQUEST_EXPLAIN:
-		explain_requested(&core->diag, request);
-		break;
-	case REQUEST_QUERY:
-		query_requested(&core->diag, request);
-		break;
+		return explain_requested(&core->diag, request);
 	case REQUEST_TRACE:
-		trace_requested(&core->diag, request);
-		break;
+		return trace_requested(&core->diag, request);
+	case REQUEST_QUERY:
+		return query_requested(&core->diag, request);
 	case REQUEST_ROTATE:
-		wg_key_rotate(&core->route, request);
-		break;
+		return wg_key_rotate(&core->route, request);
 	}
 }
 

@@ -23,10 +23,7 @@
 #include "base/arena.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/api/explanation.h"
-#include "core/api/overview.h"
 #include "core/ledger/ledger.h"
-#include "core/api/query_result.h"
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
 #include "weft/paths.h"
@@ -191,15 +188,15 @@ static struct bytes agent_page_answer(struct agent *agent, const struct agent_cl
 	if (what->code != ANSWER_OK)
 		request.asked = PAGE_BUSY;
 	else if (request.asked == PAGE_STATUS)
-		json = page_json_status(what, arena);
+		json = page_json_status(what->overview, arena);
 	else if (request.asked == PAGE_NODES)
-		json = page_json_nodes(what, request.outline, arena);
+		json = page_json_nodes(what->overview, request.outline, arena);
 	else if (request.asked == PAGE_CONTAINERS)
-		json = page_json_containers(what, arena);
+		json = page_json_containers(what->overview, arena);
 	else if (request.asked == PAGE_ACCESS)
-		json = page_json_access(what, arena);
+		json = page_json_access(what->overview, arena);
 	else if (request.asked == PAGE_FLOWS)
-		json = page_json_flows(what, arena);
+		json = page_json_flows(what->message->query, arena);
 	else if (request.asked == PAGE_EVENTS)
 		json = page_json_events(agent->log->event_ring, loop_wall_offset_ms(), arena);
 	return page_http_encode(&request, bytes_of(json), client->http_body, arena);
@@ -211,9 +208,10 @@ static struct bytes http_answer(struct agent *agent, const struct agent_client *
 				const struct answer *what, struct arena *arena)
 {
 	bool good = what->code == ANSWER_OK;
-	const char *text = !good                          ? what->text
-			   : client->http == HTTP_METRICS ? agent_metrics_text(agent, what, arena)
-							  : "ok";
+	const char *text = !good ? what->text
+			   : client->http == HTTP_METRICS
+				   ? agent_metrics_text(agent, what->metrics, arena)
+				   : "ok";
 
 	if (client->page.asked != PAGE_NOTHING)
 		return agent_page_answer(agent, client, what, arena);
@@ -232,7 +230,7 @@ static void answer_client(struct agent *agent, const struct agent_client *client
 		   http ? http_answer(agent, client, what, &arena)
 			: local_answer_encode(&client->request, what, &arena));
 	arena_done(&arena);
-	if (what->query && !http)
+	if (what->type == ANSWER_WITH_MESSAGE && what->message->query && !http)
 		/* Return freed memory to the system: collecting the answers of 1,000 nodes leaves a
 		 * megabyte of unused heap. */
 		malloc_trim(0);
@@ -279,7 +277,8 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 	/* Attaching a pod needs two descriptors: its network namespace, and a netlink route socket
 	 * inside it. Reject a request without them here, before the core allocates an address for a
 	 * pod that cannot be attached. */
-	if (!client->request.wants_fds || (n == LOCAL_FDS_MAX && netlink_is_route(fds[1])))
+	if (client->request.request.type != REQUEST_ADD ||
+	    (n == LOCAL_FDS_MAX && netlink_is_route(fds[1])))
 		return true;
 	answer_client(agent, client, &no);
 	return false;
@@ -308,6 +307,31 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 	return arena_memdup(arena, &counts, sizeof(counts));
 }
 
+/* Does the I/O that some requests need before the core can answer them. */
+static void prepare_request(struct agent *agent, struct request *request, struct arena *arena)
+{
+	switch (request->type) {
+	case REQUEST_ADD:
+		request->pod.wall_s = (uint64_t)time(NULL);
+		break;
+	case REQUEST_STATUS:
+		agent_dataplane_refresh(agent);
+		break;
+	case REQUEST_K8S:
+		request->k8s = agent_k8s_settings(agent, request->k8s, arena);
+		break;
+	case REQUEST_ROTATE:
+		randombytes_buf(request->random, sizeof(request->random));
+		break;
+	case REQUEST_POLICIES:
+	case REQUEST_METRICS:
+		request->counts = read_counts(agent, listener_of(agent, request->client), arena);
+		break;
+	default:
+		break;
+	}
+}
+
 static void ask_core(struct agent *agent, struct agent_client *client)
 {
 	struct request *request = &client->request.request;
@@ -318,17 +342,9 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	if (!may_be_served(agent, client))
 		return;
 	request->client = client->id;
-	request->pod.wall_s = (uint64_t)time(NULL);
 	*VEC_PUSH(ctl->clients, ctl->n_clients, ctl->cap_clients) =
 		xmemdup(client, sizeof(*client));
-	if (request->type == REQUEST_STATUS)
-		agent_dataplane_refresh(agent);
-	if (request->type == REQUEST_K8S)
-		request->k8s = agent_k8s_settings(agent, request->k8s, &arena);
-	if (request->type == REQUEST_ROTATE)
-		randombytes_buf(request->random, sizeof(request->random));
-	if (request->type == REQUEST_POLICIES)
-		request->counts = read_counts(agent, listener_of(agent, client->id), &arena);
+	prepare_request(agent, request, &arena);
 	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = request });
 }
 
@@ -337,6 +353,43 @@ static enum local_socket socket_role(const struct agent_listener *listener)
 	if (listener->type == LISTENER_KUBE)
 		return listener->agent->config.etcd ? LOCAL_SOCKET_ETCD : LOCAL_SOCKET_KUBE;
 	return listener->agent->config.k8s ? LOCAL_SOCKET_ROOT_IN_KUBE : LOCAL_SOCKET_ROOT;
+}
+
+/* `answer` is the reply that the decoder has prepared for LOCAL_CALLED. */
+static void serve_client(struct agent *agent, struct agent_client *client, struct bytes answer)
+{
+	struct local_request *asked = &client->request;
+	const struct options *o = agent->options;
+	struct answer outcome = { 0 };
+
+	switch (asked->type) {
+	case LOCAL_FOR_CORE:
+		if (asked->request.type == REQUEST_STATUS && asked->request.status.with_peers)
+			asked->start = (struct status_start){ .n_arguments = o->n_arguments,
+							      .n_variables = o->n_variables,
+							      .arguments = o->arguments,
+							      .variables = o->variables,
+							      .origins = o->origins };
+		if (!agent->awaits_range)
+			agent_secret_received(agent, asked->secret);
+		ask_core(agent, client);
+		break;
+	case LOCAL_RELOAD:
+		agent_reload(agent, &outcome);
+		answer_client(agent, client, &outcome);
+		break;
+	case LOCAL_WAIT:
+		if (agent->ctl->kube_waiter)
+			send_reply(agent, agent->ctl->kube_waiter, (struct bytes){ 0 });
+		agent->ctl->kube_waiter = client->id;
+		hand_out_call(agent);
+		break;
+	case LOCAL_CALLED:
+		send_reply(agent, client->id, answer);
+		agent_event(agent,
+			    &(struct event){ .type = EVENT_CALLED, .called = asked->called });
+		break;
+	}
 }
 
 static void on_asked(void *arg, uint32_t id, struct bytes question)
@@ -359,58 +412,58 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 			log_limited(agent->log, LOG_OUTSIDER, LOG_PEER,
 				    "local client: %s -> rejected", err.text);
 		send_reply(agent, client->id, answer);
-	} else if (client->request.waits) {
-		if (agent->ctl->kube_waiter)
-			send_reply(agent, agent->ctl->kube_waiter, (struct bytes){ 0 });
-		agent->ctl->kube_waiter = client->id;
-		hand_out_call(agent);
-	} else if (client->request.reloads) {
-		struct answer outcome = { 0 };
-
-		agent_reload(agent, &outcome);
-		answer_client(agent, client, &outcome);
-	} else if (client->request.called) {
-		send_reply(agent, client->id, answer);
-		agent_event(agent, &(struct event){ .type = EVENT_CALLED,
-						    .called = client->request.called });
 	} else {
-		const struct options *o = agent->options;
-
-		if (client->request.request.with_peers)
-			client->request.start =
-				(struct status_start){ .n_arguments = o->n_arguments,
-						       .n_variables = o->n_variables,
-						       .arguments = o->arguments,
-						       .variables = o->variables,
-						       .origins = o->origins };
-		if (!agent->awaits_range)
-			agent_secret_received(agent, client->request.secret);
-		ask_core(agent, client);
+		serve_client(agent, client, answer);
 	}
 	arena_done(&arena);
 	free(client);
 }
 
-static void ask_for_page(struct agent *agent, struct agent_client *client)
+static struct request request_for_page(struct agent *agent, const struct page_request *page)
 {
-	struct query_request query = { .topic = QUERY_OF_STATE, .scope = QUERY_CACHED };
+	struct query_request flows = {
+		.topic = QUERY_OF_FLOWS,
+		.scope = core_snapshot(agent->core)->config.flows ? QUERY_ALL : QUERY_HERE,
+		.offset = page->first_row,
+	};
+	struct overview_request overview = {
+		.first_row = page->first_row,
+		.n_rows = page->asked == PAGE_NODES ? OVERVIEW_ROWS : 1,
+		/* Any local user can read the page, so it lists containers only with --names, when
+		 * the node's DNS server already makes their names available on the host. */
+		.with_containers = page->asked == PAGE_CONTAINERS && agent->config.names,
+	};
 
-	query.first_row = client->page.first_row;
-	query.n_rows = client->page.asked == PAGE_NODES ? OVERVIEW_ROWS : 1;
-	if (client->page.asked == PAGE_FLOWS)
-		query = (struct query_request){ QUERY_OF_FLOWS,
-						core_snapshot(agent->core)->config.flows
-							? QUERY_ALL
-							: QUERY_HERE,
-						.offset = client->page.first_row };
-	client->request.request.type = REQUEST_QUERY;
-	/* Any local user can read the page, so it lists containers only with --names, when the
-	 * node's DNS server already makes their names available on the host. */
-	client->request.request.with_containers = client->page.asked == PAGE_CONTAINERS &&
-						  agent->config.names;
-	client->request.request.query = &query;
-	ask_core(agent, client);
-	client->request.request.query = NULL;
+	if (page->asked == PAGE_FLOWS)
+		return (struct request){ REQUEST_QUERY, .query = flows };
+	return (struct request){ REQUEST_OVERVIEW, .overview = overview };
+}
+
+/* Finds what an HTTP client needs from the core. Returns false if the daemon answers by itself. */
+static bool find_http_request(struct agent *agent, const struct agent_client *client,
+			      struct request *ret)
+{
+	switch (client->page.asked) {
+	case PAGE_NOTHING:
+		if (client->http != HTTP_READYZ && client->http != HTTP_METRICS)
+			return false;
+		ret->type = client->http == HTTP_READYZ ? REQUEST_READY : REQUEST_METRICS;
+		return true;
+	case PAGE_STATUS:
+	case PAGE_NODES:
+	case PAGE_ACCESS:
+	case PAGE_FLOWS:
+	case PAGE_CONTAINERS:
+		*ret = request_for_page(agent, &client->page);
+		return true;
+	case PAGE_FILE:
+	case PAGE_EVENTS:
+	case PAGE_FOREIGN:
+	case PAGE_BAD_QUERY:
+	case PAGE_BUSY:
+		break;
+	}
+	return false;
 }
 
 static void on_http_asked(void *arg, uint32_t id, struct bytes head)
@@ -419,16 +472,11 @@ static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 	struct agent_client client = { .id = number_of(listener, id) };
 
 	client.http = http_decode(head, &client.http_body);
-	client.request.request.type = client.http == HTTP_METRICS ? REQUEST_POLICIES
-								  : REQUEST_READY;
-	client.request.request.brief = true;
 	if (client.http == HTTP_UNKNOWN || client.http == HTTP_METRICS)
 		client.page = agent_page_admit(listener, id, head);
 	if (client.page.asked != PAGE_NOTHING)
 		client.http = HTTP_UNKNOWN;
-	if (client.page.asked >= PAGE_STATUS && client.page.asked < PAGE_EVENTS)
-		ask_for_page(listener->agent, &client);
-	else if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
+	if (find_http_request(listener->agent, &client, &client.request.request))
 		ask_core(listener->agent, &client);
 	else
 		answer_client(listener->agent, &client, &(struct answer){ .code = ANSWER_OK });
@@ -490,13 +538,13 @@ void agent_ctl_answer(struct agent *agent, const struct answer *what)
 {
 	size_t i = client_index(agent, what->client);
 
-	if (what->client == AGENT_OWN_CLIENT && what->status)
-		agent_systemd_verdict(agent, what->status);
+	if (what->client == AGENT_OWN_CLIENT && what->type == ANSWER_WITH_MESSAGE)
+		agent_systemd_verdict(agent, what->message->status);
 	if (what->client == AGENT_LEAVE_CLIENT)
 		agent->leave.state = what->code == ANSWER_OK ? LEAVE_DONE : LEAVE_UNASKED;
 	if (i == agent->ctl->n_clients)
 		return; /* the client is gone */
-	if (what->check)
+	if (what->type == ANSWER_WITH_CHECK)
 		answer_check(agent, agent->ctl->clients[i], what->check);
 	else
 		answer_client(agent, agent->ctl->clients[i], what);

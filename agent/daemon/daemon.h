@@ -356,9 +356,8 @@ void agent_ctl_free(struct agent *agent);
 void agent_metrics_open(struct agent *agent);
 /* Records a request in the metrics, once its client has been answered or has disconnected. */
 void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded);
-/* Returns the text of the /metrics page. `policies` is the core's summary of the network policies,
- * that is, its answer to a REQUEST_POLICIES with `brief` set. */
-const char *agent_metrics_text(struct agent *agent, const struct answer *policies,
+/* Returns the text of the /metrics page, which has the core's samples and the daemon's own. */
+const char *agent_metrics_text(struct agent *agent, const struct scrape *of_core,
 			       struct arena *arena);
 
 /* cni_install.c: installs the CNI program and configuration, if the settings ask for that */

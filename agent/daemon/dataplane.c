@@ -373,7 +373,7 @@ int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
 	int fds[LOCAL_FDS_MAX];
 	size_t n;
 
-	if (asked->request.pod.update)
+	if (asked->request.type == REQUEST_UPDATE)
 		return asked->request.pod.caps.n_ports
 			       ? dataplane_open_ports(agent->kernel, pod, err)
 			       : 0;

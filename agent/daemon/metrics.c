@@ -6,7 +6,6 @@
  */
 #include "daemon/daemon.h"
 
-#include "core/api/explanation.h"
 #include "io/netlink/netlink.h"
 #include "wire/ctl/ctl.h"
 
@@ -17,7 +16,7 @@ void agent_metrics_open(struct agent *agent)
 
 void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded)
 {
-	if (client->asked_ns && !client->request.request.pod.update)
+	if (client->asked_ns)
 		metrics_count_request(agent->metrics, client->request.request.type, succeeded,
 				      (uv_hrtime() - client->asked_ns) / 1000);
 }
@@ -44,34 +43,16 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 			    labels[i], agent_ebpf_count(agent, i));
 }
 
-static void add_policies(const struct policy_report *report, struct scrape *scrape)
-{
-	metrics_add(scrape, METRIC_POLICIES, NULL, report->n_policies);
-	metrics_add(scrape, METRIC_DROPPED_PACKETS, "policy", report->refused);
-	for (size_t i = 0; i < report->n_rows; i++) {
-		const struct policy_row *row = &report->rows[i];
-		struct metric_sample sample = { .id = METRIC_POLICY_PACKETS,
-						.labels = { policy_scope(row->object),
-							    row->object->name, "allowed" },
-						.value = row->allowed };
-
-		metrics_add_sample(scrape, sample);
-		sample.labels[2] = "refused";
-		sample.value = row->refused;
-		metrics_add_sample(scrape, sample);
-	}
-}
-
-const char *agent_metrics_text(struct agent *agent, const struct answer *policies,
+const char *agent_metrics_text(struct agent *agent, const struct scrape *of_core,
 			       struct arena *arena)
 {
 	struct host_usage usage = host_usage();
 	struct scrape scrape = { 0 };
 	const char *text;
 
-	core_metrics(agent->core, &scrape);
+	for (size_t i = 0; i < of_core->n; i++)
+		metrics_add_sample(&scrape, of_core->items[i]);
 	add_traffic(agent, &scrape);
-	add_policies(policies->policies, &scrape);
 	metrics_add(&scrape, METRIC_CPU_SECONDS, NULL, usage.cpu_us);
 	if (usage.resident_bytes)
 		metrics_add(&scrape, METRIC_RESIDENT_MEMORY_BYTES, NULL, usage.resident_bytes);

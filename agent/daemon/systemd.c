@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "core/api/status.h"
 #include "io/os/sd_notify.h"
 
 /* The status changes more often while something is wrong, so it is then sent more often. */

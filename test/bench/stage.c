@@ -387,8 +387,7 @@ static void promote(struct stage *stage, const char *name)
 
 void stage_move_leader(struct stage *stage, const char *successor)
 {
-	struct request request = { .type = REQUEST_LEADER,
-				   .leader = &(struct leader_request){ .successor = successor } };
+	struct request request = { .type = REQUEST_LEADER, .leader.successor = successor };
 
 	promote(stage, successor); /* only a manager may lead */
 	step_core(stage, 0, (struct event){ .type = EVENT_REQUEST, .request = &request });

@@ -251,7 +251,7 @@ static void ignore_report(const struct answer *answer, void *context)
 static void begin_queries(struct world *world)
 {
 	struct query_request asked = { .topic = QUERY_OF_STATE };
-	struct request request = { REQUEST_QUERY, STORY_CLIENT, .query = &asked };
+	struct request request = { REQUEST_QUERY, STORY_CLIENT, .query = asked };
 
 	world->story_answered = ignore_report;
 	for (uint32_t n = 1; n <= LIAR; n++)

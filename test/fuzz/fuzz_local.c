@@ -44,10 +44,15 @@ static void check_answer(struct bytes framed)
 static void answer_it(const struct local_request *request, struct arena *arena)
 {
 	Weft__Local__Status report = WEFT__LOCAL__STATUS__INIT;
-	struct answer yes = { .host_if = "wf0", .ip = 1, .mtu = 1450, .status = &report };
+	Weft__Local__Answer message = WEFT__LOCAL__ANSWER__INIT;
+	struct answer added = { ANSWER_WITH_POD,
+				.pod = { .host_if = "wf0", .ip = 1, .mtu = 1450 } };
+	struct answer shown = { ANSWER_WITH_MESSAGE, .message = &message };
 	struct answer no = { .code = ANSWER_FAILED, .text = "x not found", .details = "\"\n\x7f" };
 
-	check_answer(local_answer_encode(request, &yes, arena));
+	message.status = &report;
+	check_answer(local_answer_encode(
+		request, request->request.type == REQUEST_ADD ? &added : &shown, arena));
 	check_answer(local_answer_encode(request, &no, arena));
 }
 

@@ -32,7 +32,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 				 &answer, &err) < 0) {
 		if (answer.len == 0)
 			abort();
-	} else if (request.called && request.called->result == CALL_DONE &&
+	} else if (request.type == LOCAL_CALLED && request.called->result == CALL_DONE &&
 		   request.called->rows.config) {
 		write_again(request.called, &arena);
 	}

@@ -161,9 +161,10 @@ void api_agent_started(struct world *world, const struct node *node)
 		tell_later(world, node, way_ms(world), true);
 }
 
-static struct k8s_result find_node(const struct world *world, const struct k8s_question *question)
+static struct k8s_result find_node(const struct world *world, const Weft__Local__Question *question)
 {
-	struct bytes name = question->jwt.len ? question->jwt : bytes_of(question->node);
+	struct bytes jwt = { question->jwt.data, question->jwt.len };
+	struct bytes name = jwt.len ? jwt : bytes_of(question->node);
 	struct k8s_result finding = { .id = question->id, .result = FINDING_NO };
 
 	snprintf(finding.node, sizeof(finding.node), "%.*s", (int)name.len, name.data);
@@ -177,14 +178,15 @@ static struct k8s_result find_node(const struct world *world, const struct k8s_q
 	return finding;
 }
 
-void api_answered(struct world *world, const struct node *node, const struct k8s_answer *answer)
+void api_answered(struct world *world, const struct node *node,
+		  const Weft__Local__KubeAnswer *answer)
 {
 	struct api_node *own = &world->api->nodes[node->index];
 
 	own->list = answer->list;
 	for (size_t i = 0; i < answer->n_questions; i++)
 		if (reaches_api(world, node) && !flakes(world, node))
-			own->findings[own->n_findings++] = find_node(world, &answer->questions[i]);
+			own->findings[own->n_findings++] = find_node(world, answer->questions[i]);
 	if (own->n_findings > 0)
 		tell_later(world, node, 2 * way_ms(world), false);
 }

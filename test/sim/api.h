@@ -59,7 +59,8 @@ void api_agent_started(struct world *world, const struct node *node);
 /* weft-kube has news, and does not wait for its tick. */
 void api_tell_once(struct world *world, const struct node *node, int64_t ms);
 void api_call(struct world *world, const struct node *node, const struct store_call *call);
-void api_answered(struct world *world, const struct node *node, const struct k8s_answer *answer);
+void api_answered(struct world *world, const struct node *node,
+		  const Weft__Local__KubeAnswer *answer);
 void api_task(struct world *world, const struct task *task);
 
 void api_backup(struct world *world);

@@ -105,7 +105,7 @@ static void move_ledger(struct world *world)
 {
 	struct leader_request move = { .successor = "n2" };
 
-	type_at_n1(world, (struct request){ .type = REQUEST_LEADER, .leader = &move });
+	type_at_n1(world, (struct request){ .type = REQUEST_LEADER, .leader = move });
 }
 
 static void grow_range(struct world *world)

@@ -6,7 +6,6 @@
 #include "base/array.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/api/status.h"
 #include "core/private.h"
 #include "links.h"
 #include "net_conn.h"

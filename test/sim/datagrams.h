@@ -5,7 +5,7 @@
  * cuts of TCP and have faults of their own. A stopped agent finds them in its socket.
  */
 #include "core/api/message.h"
-#include "core/api/status.h"
+#include "proto/local.pb-c.h"
 #include "wire/peer/peer.h"
 #include "relays.h"
 #include "world.h"

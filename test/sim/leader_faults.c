@@ -48,7 +48,7 @@ static void type_request(struct world *world, struct node *node, struct leader_r
 {
 	struct request request = { .type = REQUEST_LEADER,
 				   .client = STORY_CLIENT,
-				   .leader = &typed };
+				   .leader = typed };
 
 	world_say(world, node->index, "weftctl leader move %s",
 		  typed.force ? "--force" : typed.successor);

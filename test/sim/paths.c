@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "core/api/status.h"
 #include "core/private.h"
 #include "datagrams.h"
 #include "inspect.h"

@@ -23,25 +23,26 @@ struct seen {
 
 static void note_report(const struct answer *answer, void *context)
 {
-	const struct query_report *report = answer->query;
+	const Weft__Local__Query *report =
+		answer->type == ANSWER_WITH_MESSAGE ? answer->message->query : NULL;
 	struct seen *seen = context;
 
 	seen->done = true;
-	seen->n_rows = report ? report->n_rows : 0;
+	seen->n_rows = report ? report->n_nodes : 0;
 	for (size_t i = 0; i < seen->n_rows; i++) {
-		const struct query_facts *facts = report->rows[i].facts;
+		const Weft__Local__QueryNode *node = report->nodes[i];
 
-		seen->n_down += report->rows[i].liveness == LIVENESS_DOWN;
-		if (!facts)
-			continue;
-		seen->n_answered++;
-		for (size_t p = 0; p < facts->n_paths; p++) {
-			const struct query_path *path = &facts->paths[p];
-
-			seen->n_whole += path->state == QUERY_PATH_REACHABLE;
+		seen->n_down += node->liveness == LIVENESS_DOWN;
+		seen->n_answered += node->answered != 0;
+		for (size_t p = 0; p < node->n_path_peer; p++) {
+			seen->n_whole += node->path_state[p] == QUERY_PATH_REACHABLE;
 			if (i == 0 && seen->peer &&
-			    !strcmp(report->rows[path->peer].name, seen->peer))
-				seen->path = *path;
+			    !strcmp(report->nodes[node->path_peer[p]]->name, seen->peer))
+				seen->path = (struct query_path){
+					.size = (uint16_t)node->path_size[p],
+					.state = node->path_state[p],
+					.unsettled = node->path_unsettled[p],
+				};
 		}
 	}
 }
@@ -49,7 +50,7 @@ static void note_report(const struct answer *answer, void *context)
 static struct seen ask(struct world *world, uint32_t n, struct query_request asked,
 		       const char *peer)
 {
-	struct request request = { REQUEST_QUERY, STORY_CLIENT, .query = &asked };
+	struct request request = { REQUEST_QUERY, STORY_CLIENT, .query = asked };
 	struct counters before = world->counters;
 	struct seen seen = { .peer = peer };
 

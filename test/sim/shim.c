@@ -97,8 +97,10 @@ static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 
 	shim->client = ++node->runtime.next_client;
 	request.client = shim->client;
-	request.with_peers = request.with_blocks = request.with_pods = true;
-	if (shim->container_id[0]) {
+	if (shim->type == REQUEST_STATUS) {
+		request.status.with_peers = request.status.with_blocks = true;
+		request.status.with_pods = true;
+	} else if (shim->container_id[0]) {
 		snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s",
 			 shim->container_id);
 		snprintf(request.pod.ifname, sizeof(request.pod.ifname), "%s", shim->ifname);
@@ -256,7 +258,7 @@ void work_answered(struct world *world, struct node *node, const struct answer *
 	checker_answers(world, node, shim, answer);
 	shim->answered = true;
 	shim->code = answer->code;
-	shim->ip = answer->ip;
+	shim->ip = answer->type == ANSWER_WITH_POD ? answer->pod.ip : 0;
 	memcpy(shim->text, answer->text, sizeof(shim->text));
 	wake_shim(world, node, shim,
 		  world->options.story ? 0 : (int64_t)world_choose(world, RNG_WORK, 3),

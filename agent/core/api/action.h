@@ -126,11 +126,9 @@ struct attach_pod {
 
 /* ---- answers to local clients */
 
-struct Weft__Local__Status; /* declared in status.h */
-struct policy_report;
-struct explanation;
-struct trace_report;
-struct query_report;
+struct Weft__Local__Answer; /* generated from proto/local.proto */
+struct overview;
+struct scrape;
 
 /* Why a request failed. Where the CNI specification defines an error code, we use it. */
 enum answer_code {
@@ -147,48 +145,8 @@ enum answer_code {
 	ANSWER_AGAIN = 102,
 };
 
-/* A question that weft-kube passes to the API server, to verify a node. It is sent only once. If no
- * result arrives, the core asks again as a new question. */
-struct k8s_question {
-	uint64_t id;
-	/* If set, a service account token that another agent has presented. The API server is asked
-	 * on which node the token's pod runs. */
-	struct bytes jwt;
-	/* If there is no token, asks whether this Node exists, using a fresh consistent read. */
-	const char *node;
-};
-
-/* The agent's reply to each update from weft-kube (REQUEST_K8S). */
-struct k8s_answer {
-	struct uid uid;
-	char name[NAME_LEN_MAX + 1];
-	struct uuid cluster; /* zero until this node is in a cluster */
-	/* weft-kube sends the agent a full list of the cluster's Nodes, possibly in several parts,
-	 * and gives each such listing a number. This is the number of the last listing that arrived
-	 * completely, or 0 if none has. */
-	uint64_t list;
-	/* The number of the last complete listing of each other type: namespaces, policies and
-	 * pods. */
-	uint64_t object_lists[OBJECT_TYPES];
-	bool ready;
-	char detail[TEXT_LEN_MAX + 1]; /* why the agent is not ready */
-	/* A message about the local pods whose addresses are in blocks that this node no longer
-	 * owns; empty if there are none. */
-	char lost[TEXT_LEN_MAX + 1];
-	size_t n_questions; /* at most QUESTIONS_MAX */
-	const struct k8s_question *questions;
-};
-
-struct answer {
-	uint32_t client;
-	enum answer_code code;
-	enum fault_code cause;          /* the fault behind an error, for `weftctl status` */
-	char text[TEXT_LEN_MAX + 1];    /* the message for the user */
-	char details[TEXT_LEN_MAX + 1]; /* what to do about an error */
-	/* If the request must be made on another Kubernetes node, that node's name; otherwise
-	 * NULL. */
-	const char *run_on;
-	/* The following fields are the result of a successful ADD. */
+/* A pod's interface after a successful ADD. */
+struct added_pod {
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct ip ip6; /* empty if the pod has no IPv6 address */
 	uint32_t ip;   /* 0 if the pod has no IPv4 address */
@@ -199,19 +157,41 @@ struct answer {
 	/* The cluster's IPv4 and IPv6 pod ranges. A pod that gets no default route from Weft gets
 	 * routes to these instead. */
 	struct ip_prefix range, range6;
-	/* Set in the answer to a CNI CHECK if the core has found nothing wrong with the pod. The
-	 * core cannot read the kernel, so the daemon must still verify that the pod's veth has
-	 * these settings. */
-	const struct attach_pod *check;
-	const struct Weft__Local__Status *status; /* answers REQUEST_STATUS */
-	const struct feed *ledger;                /* answers REQUEST_SAVE */
-	const struct k8s_answer *k8s;             /* answers REQUEST_K8S */
-	const struct policy_report *policies;     /* answers REQUEST_POLICIES */
-	const struct explanation *explanation;    /* answers REQUEST_EXPLAIN */
-	const struct trace_report *trace;         /* answers REQUEST_TRACE */
-	/* The nodes' replies to a cluster-wide query (REQUEST_QUERY). If the query was made for the
-	 * status web page, `status` is set as well. */
-	const struct query_report *query;
+};
+
+/* Selects the member of the union in struct answer. A result for weftctl or weft-kube is a protobuf
+ * message, which the core fills in itself, so a new command needs nothing here. The types after
+ * ANSWER_WITH_MESSAGE are for results that leave the agent in some other format. */
+enum answer_type {
+	ANSWER_WITH_NOTHING, /* any error, or a success without a result */
+	ANSWER_WITH_MESSAGE,
+	ANSWER_WITH_POD,      /* becomes a CNI result */
+	ANSWER_WITH_CHECK,    /* becomes a success or an error, once the kernel has been read */
+	ANSWER_WITH_LEDGER,   /* becomes a backup file */
+	ANSWER_WITH_METRICS,  /* becomes the text of /metrics */
+	ANSWER_WITH_OVERVIEW, /* becomes the JSON of the web page */
+};
+
+struct answer {
+	enum answer_type type;
+	uint32_t client;
+	enum answer_code code;
+	enum fault_code cause;          /* the fault behind an error, for `weftctl status` */
+	char text[TEXT_LEN_MAX + 1];    /* the message for the user */
+	char details[TEXT_LEN_MAX + 1]; /* what to do about an error */
+	/* If the request must be made on another Kubernetes node, that node's name; otherwise
+	 * NULL. */
+	const char *run_on;
+	union {
+		const struct Weft__Local__Answer *message;
+		struct added_pod pod;
+		/* The core has found nothing wrong with this pod. It cannot read the kernel, so the
+		 * daemon must still verify that the pod's veth has these settings. */
+		const struct attach_pod *check;
+		const struct feed *ledger;
+		const struct scrape *metrics;
+		const struct overview *overview;
+	};
 };
 
 /* ---- the kernel state we want */

@@ -125,8 +125,13 @@ struct start {
 	bool store_lost[STORE_FILE_COUNT];
 };
 
+/* Selects the member of the union in struct request. docs/internals/house.md shows how to add
+ * one. */
 enum request_type {
 	REQUEST_ADD,
+	/* Changes either the name and labels of a pod that is already attached, or its published
+	 * ports. */
+	REQUEST_UPDATE,
 	REQUEST_DEL,
 	REQUEST_CHECK,
 	REQUEST_GC,
@@ -142,6 +147,8 @@ enum request_type {
 	REQUEST_K8S,      /* an update from weft-kube; the answer has this node's state */
 	REQUEST_LOAD,     /* replaces all namespaces and policies */
 	REQUEST_POLICIES, /* lists the policies */
+	REQUEST_METRICS,
+	REQUEST_OVERVIEW, /* the cluster's state for the web page, from the last query's answers */
 	REQUEST_EXPLAIN,
 	REQUEST_TRACE,
 	REQUEST_QUERY,
@@ -158,7 +165,7 @@ struct pod_request {
 	uint64_t number;
 	uint32_t ip;               /* ADD: the address that the pod must get, or 0 for any */
 	struct ip ip6;             /* ADD: a requested IPv6 address, whose last 32 bits are `ip` */
-	uint64_t wall_s;           /* the Unix time of the request */
+	uint64_t wall_s;           /* ADD: the Unix time of the request */
 	char uid[POD_UID_MAX + 1]; /* the pod's Kubernetes UID (K8S_POD_UID), or empty */
 	/* ADD: the pod's namespace, labels and named ports, or NULL. The data is freed after this
 	 * step, so a request that is saved for later must not use this pointer. */
@@ -167,9 +174,6 @@ struct pod_request {
 	 * step. */
 	struct pod_caps caps;
 	bool labels_follow; /* ADD: a later update will supply the pod's labels */
-	/* ADD: the pod is already attached, and the request changes either its name and labels, or
-	 * its published ports. */
-	bool update;
 };
 
 /* A node that Kubernetes lists. */
@@ -191,7 +195,7 @@ enum finding_result {
 };
 
 struct k8s_result {
-	uint64_t id; /* the id of the k8s_question that this answers */
+	uint64_t id; /* the id of the Question (local.proto) that this answers */
 	enum finding_result result;
 	char node[NAME_LEN_MAX + 1]; /* for a valid token: the Node on which its pod runs */
 	char ref[NODE_REF_MAX + 1];  /* the UID of `node`, or empty */
@@ -270,18 +274,58 @@ struct load_request { /* `weftctl policy apply` */
 	uint64_t based_on;
 };
 
-struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
+/* A flow as the user has named it. */
+struct flow_request {
 	const char *from, *to; /* each is a pod's name or an address */
 	uint8_t protocol;
 	uint16_t port;
 	/* A named port, or empty. It replaces `port`, and also `protocol` if that is 0. */
 	const char *port_name;
-	bool send;   /* TRACE: the node that hosts `from` sends test packets on its behalf */
-	bool answer; /* TRACE: follow the replies instead of the requests */
-	/* EXPLAIN: instead of `to` itself, use a pod on the same node as `to`. `weftctl test
-	 * --pods` finds its targets in this way. */
+};
+
+struct explain_request { /* `weftctl policy explain` */
+	struct flow_request flow;
+	/* Instead of `to` itself, use a pod on the same node as `to`. `weftctl test --pods` finds
+	 * its targets in this way. */
 	bool any_pod;
-	bool ask_nodes; /* EXPLAIN: ask the nodes at both ends for their verdicts */
+	bool ask_nodes; /* ask the nodes at both ends for their verdicts */
+};
+
+struct trace_request { /* `weftctl trace` */
+	struct flow_request flow;
+	bool send;   /* the node that hosts `from` sends test packets on its behalf */
+	bool answer; /* follow the replies instead of the requests */
+};
+
+struct status_request {
+	/* Which of the long lists to include. */
+	bool with_peers, with_blocks, with_pods, with_containers;
+	bool with_objects; /* the namespaces and policies */
+	/* The cluster's pods are returned in pages, ordered by address block. `first_block` is the
+	 * block at which the requested page starts. */
+	bool all_pods;
+	uint32_t first_block;
+	uint32_t address;   /* look up the owner of this IPv4 pod address */
+	struct ip address6; /* the address to look up, if it was given as IPv6 */
+};
+
+struct restore_request {          /* `weftctl ledger restore` */
+	const struct feed *saved; /* the complete ledger */
+	bool force;               /* continue even if some peers do not answer */
+};
+
+enum query_scope {
+	QUERY_ALL,  /* asks all nodes, and waits for them */
+	QUERY_HERE, /* returns only this node's answer, without waiting */
+};
+
+struct query_request {
+	enum query_topic topic;
+	enum query_scope scope;
+	/* The name of a node whose path should be probed now, or NULL. In a large cluster, only a
+	 * sample of the paths is probed otherwise. */
+	const char *measure;
+	uint32_t offset; /* for QUERY_OF_FLOWS: the byte offset into the recorded flows */
 };
 
 struct attachment {
@@ -300,43 +344,49 @@ struct gc_request {
 	const struct attachment *valid;
 };
 
-struct filter_counts;
-struct query_request;
+/* The kernel's counts of the packets that network policies have allowed or refused. A counter
+ * exists only while an nftables chain refers to it. */
+struct filter_counts {
+	size_t n;
+	const struct filter_count {
+		bool refused;
+		/* If `refused` is set, the id of the chain that dropped the packets. Otherwise, the
+		 * id of the policy that allowed them. */
+		uint64_t id;
+		uint64_t packets;
+	} * items;
+};
+
+struct overview_request {
+	size_t first_row, n_rows; /* the part of the list of nodes; at most OVERVIEW_ROWS */
+	bool with_containers;
+};
 
 struct request {
 	enum request_type type;
 	/* Identifies the local client's connection. Each request gets exactly one answer, unless
 	 * the client disconnects first. */
 	uint32_t client;
-	struct pod_request pod; /* for ADD, DEL and CHECK */
-	uint32_t address;       /* STATUS: look up the owner of this IPv4 pod address */
-	struct ip address6;     /* STATUS: the address to look up, if it was given as IPv6 */
-	/* STATUS with `all_pods`: the cluster's pods are returned in pages, ordered by address
-	 * block. This is the block at which the requested page starts. */
-	uint32_t first_block;
-	bool all_pods;
-	/* STATUS: which of the long lists to include. */
-	bool with_peers, with_blocks, with_pods, with_containers;
-	bool with_objects; /* STATUS: include the namespaces and policies */
-	/* POLICIES: list only the policies for which this node's kernel has a packet counter, and
-	 * leave out their pod selectors. */
-	bool brief;
-	bool force;         /* RESTORE: continue even if some peers do not answer */
-	uint8_t random[32]; /* ROTATE: secret random bytes for this node's new WireGuard key */
-	struct prefix range;
-	struct set_setting set;
-	const struct feed *saved;    /* RESTORE: the complete ledger to restore */
-	const struct gc_request *gc; /* GC: the pods that the runtime still uses */
-	/* COMMAND: the change that the operator wants the leader to make to the ledger, such as
-	 * promoting a manager or adding a join token. */
-	const struct command *command;
-	const struct leader_request *leader;   /* LEADER: which node should take over */
-	const struct k8s_news *k8s;            /* K8S: the update from weft-kube */
-	const struct load_request *load;       /* LOAD: the namespaces and policies to apply */
-	const struct explain_request *explain; /* EXPLAIN, TRACE: the flow to examine */
-	const struct query_request *query;     /* QUERY: what to ask the nodes */
-	/* POLICIES: the kernel's packet counts for the policies, or NULL if they were not read. */
-	const struct filter_counts *counts;
+	/* A request that has no arguments has no member here. */
+	union {
+		struct pod_request pod; /* for ADD, UPDATE, DEL and CHECK */
+		const struct gc_request *gc;
+		struct status_request status;
+		struct prefix range;
+		struct set_setting set;
+		struct restore_request restore;
+		struct leader_request leader;
+		const struct command *command;
+		const struct k8s_news *k8s;
+		const struct load_request *load;
+		/* POLICIES, METRICS: the kernel's packet counts, or NULL if they were not read. */
+		const struct filter_counts *counts;
+		struct overview_request overview;
+		struct explain_request explain;
+		struct trace_request trace;
+		struct query_request query;
+		uint8_t random[32]; /* ROTATE: secret random bytes for the new WireGuard key */
+	};
 };
 
 /* Reasons for dropping a packet that indicate an attack or a misconfigured network. */

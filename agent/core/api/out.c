@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "base/vec.h"
 
 enum { STEP_ARENA_MAX = 64 << 20, TEXT_MAX = 512 };
@@ -86,6 +87,33 @@ char *out_text(struct out *out, const char *fmt, ...)
 	text = text_va(out, fmt, args);
 	va_end(args);
 	return text;
+}
+
+void *out_message(struct out *out, const ProtobufCMessageDescriptor *type)
+{
+	void *message = out_alloc(out, type->sizeof_message);
+
+	type->message_init(message);
+	return message;
+}
+
+void *out_list(struct out *out, size_t n)
+{
+	return out_alloc(out, n * sizeof(void *));
+}
+
+ProtobufCBinaryData out_bytes(struct out *out, const void *data, size_t len)
+{
+	return (ProtobufCBinaryData){ len, memcpy(out_alloc(out, len), data, len) };
+}
+
+const char *out_printable(struct out *out, const char *text)
+{
+	size_t len = strnlen(text, TEXT_LEN_MAX);
+	char *copy = out_alloc(out, len + 1);
+
+	text_copy_printable(copy, text, len);
+	return copy;
 }
 
 struct action *out_add(struct out *out, enum action_type type)

@@ -9,6 +9,7 @@
 #include "base/instant.h"
 #include "core/api/action.h"
 #include "core/api/metrics.h"
+#include "proto/local.pb-c.h"
 
 struct out {
 	struct arena arena; /* memory that is freed when the next step begins */
@@ -38,6 +39,16 @@ struct instant out_lazy_deadline(const struct out *out, struct instant due);
  * NULL. */
 void *out_alloc(struct out *out, size_t size);
 char *out_text(struct out *out, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* These build the parts of a protobuf answer (proto/local.proto) in the step's arena. OUT_NEW(out,
+ * host_port) returns an empty Weft__Local__HostPort, and out_list() the array for a repeated field
+ * of up to n messages or strings. */
+#define OUT_NEW(out, type) out_message(out, &weft__local__##type##__descriptor)
+void *out_message(struct out *out, const ProtobufCMessageDescriptor *type);
+void *out_list(struct out *out, size_t n);
+ProtobufCBinaryData out_bytes(struct out *out, const void *data, size_t len);
+/* Copies at most TEXT_LEN_MAX characters, and replaces anything but printable ASCII with '?'. */
+const char *out_printable(struct out *out, const char *text);
 
 /* Formats into the caller's buffer, and truncates what does not fit. */
 void text_line(char buf[static TEXT_LEN_MAX + 1], const char *fmt, ...)

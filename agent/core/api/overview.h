@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Extra data for the agent's status web page: how each node's addresses are used, and a packet
- * trace of this node's worst path. It accompanies a query report, which has one row for each node
- * (query_result.h). wire/ctl/page_json.c converts it to JSON.
+ * The data for the agent's status web page: this node's status, a part of the list of nodes, and a
+ * packet trace of this node's worst path. wire/ctl/page_json.c converts it to JSON.
  */
 #include "core/api/types.h"
+#include "proto/local.pb-c.h"
 
 enum {
 	OVERVIEW_ROWS = 64, /* the most nodes in one response, however large the cluster is */
@@ -25,16 +25,34 @@ struct overview_block {
 };
 
 struct overview_node {
+	/* What gossip and the last query say of the node. Its paths refer to other nodes by their
+	 * rows in the whole list. */
+	const Weft__Local__QueryNode *queried;
+	enum encrypt_rule encrypt; /* from the node's member record; not set for this node */
 	uint32_t pods, n_blocks;
 	bool among_fullest;
 	const char *relay; /* the name of one relay that the node uses, or NULL */
 	struct overview_block blocks[OVERVIEW_BLOCKS]; /* the node's blocks, fullest first */
 };
 
+enum overview_progress {
+	OVERVIEW_PENDING, /* the first query has not finished yet */
+	OVERVIEW_DONE,
+	OVERVIEW_ISOLATED,  /* this node is not a member, or is not connected to one */
+	OVERVIEW_TOO_LARGE, /* the cluster is too large for the web page to query */
+};
+
 struct overview {
-	const struct trace_report *trace; /* the trace of the worst path, or NULL */
-	int64_t traced_s;                 /* the Unix time of that trace */
-	bool has_flows;                   /* flow recording is enabled in the cluster */
-	size_t first_row, n_rows;         /* the rows of the query report that `nodes` describes */
+	const Weft__Local__Status *status;
+	enum overview_progress progress;
+	const Weft__Local__Trace *trace; /* the trace of the worst path, or NULL */
+	int64_t traced_s;                /* the Unix time of that trace */
+	bool has_flows;                  /* flow recording is enabled in the cluster */
+	size_t n_all_rows;               /* the length of the whole list of nodes */
+	/* A checksum of all the names in that list. The page fetches the list in several requests.
+	 * If a node joins or leaves in between, the rows shift, and the changed checksum tells the
+	 * page that the parts do not fit together. */
+	uint32_t rows_sum;
+	size_t first_row, n_rows; /* the part of the list that `nodes` describes */
 	struct overview_node nodes[OVERVIEW_ROWS];
 };

@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The requests and results of cluster-wide queries (protocol.md 2.16). In a query, one agent asks
- * all the others, for example for their health or recent events, and collects the answers into a
- * report with one row for each node. Each node reports only on itself. Its strings are plain ASCII,
- * and must not be trusted.
- *
- * A member record is the signed description of itself that each node sends to all the others. The
- * step's arena is memory that stays valid until the core handles its next event.
+ * The results of cluster-wide queries (protocol.md 2.16). In a query, one agent asks
+ * all the others, for example for their health or recent events. Each node reports only on itself.
+ * Its strings are plain ASCII, and must not be trusted.
  */
 #include "base/event_ring.h"
 #include "core/api/flows.h"
@@ -24,15 +20,12 @@ _Static_assert((int)QUERY_PATH_UNREACHABLE_IN == UNREACHABLE_IN &&
 	       "a direction converts to a state");
 
 struct query_path {
-	/* The node at the other end of the path. Between agents it is identified by its address in
-	 * the pod range, and in a query_report by its row index. */
-	uint32_t peer;
+	uint32_t peer;   /* the node at the other end, by its address in the pod range */
 	uint32_t rtt_us; /* the round-trip time; 0 if probes get no answer */
 	uint16_t size;   /* the largest packet that reaches the peer; 0 if probes get no answer */
 	enum query_path_state state;
-	/* Packet loss. A bit field saves memory, because a report may hold 640,000 paths. */
-	uint8_t loss_percent : 7;
-	bool unsettled : 1; /* the path is being probed again, so `state` may soon change */
+	uint8_t loss_percent;
+	bool unsettled; /* the path is being probed again, so `state` may soon change */
 };
 
 /* What one node reports about itself. The strings are never NULL. */
@@ -79,54 +72,4 @@ struct query_codec {
 	bool (*decode)(struct bytes body, struct arena *arena, struct query_facts *ret,
 		       struct err *err);
 	struct bytes (*encode_recording)(const struct recording *recording, struct arena *arena);
-};
-
-/* ---- requests from weftctl and the status web page */
-
-enum query_scope {
-	QUERY_ALL, /* asks all nodes, and waits for them */
-	/* For the web page: returns the cached state at once, and may start a query to refresh
-	 * it. */
-	QUERY_CACHED,
-	QUERY_HERE, /* returns only this node's answer, without waiting */
-};
-
-struct query_request {
-	enum query_topic topic;
-	enum query_scope scope;
-	/* The name of a node whose path should be probed now, or NULL. In a large cluster, only a
-	 * sample of the paths is probed otherwise. */
-	const char *measure;
-	/* For QUERY_CACHED: the rows to return in full. The other rows contain only a name. If
-	 * n_rows is 0, all rows are returned in full. */
-	size_t first_row, n_rows;
-	uint32_t offset; /* for QUERY_OF_FLOWS: the byte offset into the recorded flows */
-};
-
-struct query_row {
-	const char *name; /* the node's name in the ledger */
-	enum liveness liveness;
-	uint64_t liveness_ms; /* how long ago this agent saw the node's `liveness` change */
-	const char *version;  /* the agent version in the node's member record, or "" */
-	struct ip underlay;   /* the underlay address in the node's member record, if known */
-	/* The encryption setting in the node's member record; not set in our own row. */
-	enum encrypt_rule encrypt;
-	/* The node's answer. It is NULL if the node did not answer, which need not mean that it is
-	 * unhealthy. */
-	const struct query_facts *facts;
-	uint64_t age_ms; /* how old `facts` is */
-};
-
-/* The result of a query, allocated in the step's arena. */
-struct query_report {
-	size_t n_rows; /* one row for this node, and one for each other member in the ledger */
-	struct query_row *rows;
-	/* The index of this node's row, which is 0. Its `facts` are gathered for each report, and
-	 * never come from the cache. */
-	size_t self;
-	bool sampled;   /* each node measures only some of its paths (protocol.md 2.13) */
-	bool pending;   /* QUERY_CACHED: the first query has not finished yet */
-	bool too_large; /* QUERY_CACHED: the cluster is too large for the web page to query */
-	bool isolated;  /* this node is not a member, or is not connected to one */
-	const struct overview *overview; /* extra data for the web page; only with QUERY_CACHED */
 };

@@ -15,7 +15,6 @@
 #include "base/firewall_hint.h"
 #include "base/instant.h"
 #include "core/api/event.h"
-#include "core/api/explanation.h"
 #include "core/api/message.h"
 #include "core/api/query_result.h"
 #include "core/api/types.h"
@@ -37,11 +36,15 @@ void explain_client_gone(struct diag_ctx *ctx, uint32_t client);
 /* ---- query.c: questions to all nodes */
 
 void query_requested(struct diag_ctx *ctx, const struct request *request);
+/* Answers the web page at once from cached answers, and may start a query to refresh them. */
+void query_overview_requested(struct diag_ctx *ctx, const struct request *request);
 void query_client_gone(struct diag_ctx *ctx, uint32_t client);
 /* Handles MESSAGE_QUERY and MESSAGE_QUERY_ANSWERS. */
 void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message *message);
 
 /* ---- trace.c: `weftctl trace` */
+
+enum { TRACE_HOPS_MAX = 20, TRACE_NOTES_MAX = 12 };
 
 void trace_requested(struct diag_ctx *ctx, const struct request *request);
 void trace_client_gone(struct diag_ctx *ctx, uint32_t client);
@@ -58,7 +61,7 @@ void trace_captured(struct diag_ctx *ctx, const struct event *event);
  * The report omits the text of firewall rules, because any local user can read the page. It is
  * valid until the core handles its next event.
  */
-const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms);
+const Weft__Local__Trace *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms);
 
 /* ---- diag.c: setup, teardown and the work after each event */
 

@@ -15,13 +15,43 @@
 
 enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4, PODS_TRIED_MAX = 256 };
 
-static void add_detail(struct explained_side *side, const char *line)
+static Weft__Local__Ruling *new_side(struct diag_ctx *ctx)
+{
+	Weft__Local__Ruling *side = OUT_NEW(ctx->out, ruling);
+
+	side->policies = out_list(ctx->out, POLICIES_SHOWN);
+	side->details = out_list(ctx->out, DETAILS_MAX);
+	return side;
+}
+
+/* Replaces all that has been said about one direction. */
+static void overrule(Weft__Local__Ruling *side, enum verdict verdict, enum ruling_reason reason,
+		     const char *text)
+{
+	side->verdict = verdict;
+	side->reason = reason;
+	side->text = text;
+	side->n_policies = side->n_details = 0;
+}
+
+static Weft__Local__Ruling *side_of(const Weft__Local__Explanation *all, enum direction direction)
+{
+	return direction == INGRESS ? all->ingress : all->egress;
+}
+
+/* Returns the end of the flow whose node enforces the policies for this direction. */
+static Weft__Local__FlowEnd *end_of(const Weft__Local__Explanation *all, enum direction direction)
+{
+	return direction == INGRESS ? all->to : all->from;
+}
+
+static void add_detail(Weft__Local__Ruling *side, char *line)
 {
 	assert(side->n_details < DETAILS_MAX);
 	side->details[side->n_details++] = line;
 }
 
-static const char *add_policy(struct diag_ctx *ctx, struct explained_side *side,
+static const char *add_policy(struct diag_ctx *ctx, Weft__Local__Ruling *side,
 			      const struct object *policy)
 {
 	return side->policies[side->n_policies++] =
@@ -29,7 +59,7 @@ static const char *add_policy(struct diag_ctx *ctx, struct explained_side *side,
 }
 
 static void format_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
-			     enum direction direction, struct explained_side *side)
+			     enum direction direction, Weft__Local__Ruling *side)
 {
 	struct out *out = ctx->out;
 
@@ -52,7 +82,7 @@ static void format_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
 }
 
 static void format_ruling(struct diag_ctx *ctx, const struct ruling *ruling,
-			  enum direction direction, struct explained_side *side)
+			  enum direction direction, Weft__Local__Ruling *side)
 {
 	static const char *const texts[RULING_ISOLATED + 1] = {
 		[RULING_NO_POD] = "policies isolate only pods",
@@ -76,19 +106,19 @@ static void format_ruling(struct diag_ctx *ctx, const struct ruling *ruling,
 								     .rules[ruling->rule])));
 }
 
-/* Explains the egress or ingress verdict for the flow. The node on which `end` runs enforces that
+/* Explains the egress or ingress verdict for the flow. The node at that end enforces the
  * verdict, so only for our own pods can we also say whether the kernel has the current rules. */
 static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
-			 enum direction direction, const struct flow_end *end,
-			 struct explained_side *side)
+			 enum direction direction, const struct flow *flow,
+			 Weft__Local__Explanation *all)
 {
-	const struct pod *own =
-		end->type == END_POD ? pods_by_ip(&ctx->ipam->pods, ip_last4(&end->ip)) : NULL;
+	const Weft__Local__FlowEnd *end = end_of(all, direction);
+	Weft__Local__Ruling *side = side_of(all, direction);
+	uint32_t ip = ip_last4(direction == INGRESS ? &flow->to : &flow->from);
+	const struct pod *own = end->type == END_POD ? pods_by_ip(&ctx->ipam->pods, ip) : NULL;
 	bool remote = (end->type == END_POD && !own) || end->type == END_UNKNOWN;
 	bool has_policies = acl_count(ctx->policy->policies, OBJECT_POLICY) > 0;
 
-	side->policies = out_alloc(ctx->out, POLICIES_SHOWN * sizeof(*side->policies));
-	side->details = out_alloc(ctx->out, DETAILS_MAX * sizeof(*side->details));
 	if (remote && ruling->reason == RULING_NO_POD && has_policies) {
 		side->verdict = VERDICT_UNKNOWN;
 		side->reason = RULING_UNKNOWN;
@@ -110,9 +140,9 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 
 /* Changes the verdict to "refused" when a rule allows the flow, but was left out of the kernel
  * because its namespace's policies match too many pods or ports. */
-static void format_over_budget(struct diag_ctx *ctx, struct explained_side *side)
+static void format_over_budget(struct diag_ctx *ctx, Weft__Local__Ruling *side)
 {
-	add_detail(side, "run 'weftctl status' to see what to shorten");
+	add_detail(side, out_text(ctx->out, "run 'weftctl status' to see what to shorten"));
 	side->verdict = VERDICT_REFUSED;
 	side->reason = RULING_BUDGET;
 	side->text = out_text(ctx->out,
@@ -137,7 +167,7 @@ static bool find_port(const struct pod_identity *kind, const char *name, struct 
 	return false;
 }
 
-static bool prefers_ipv6(const struct diag_ctx *ctx, const struct explain_request *asked)
+static bool prefers_ipv6(const struct diag_ctx *ctx, const struct flow_request *asked)
 {
 	uint32_t ip;
 	bool names_ipv4 = text_parse_ip4(asked->from, &ip, NULL) == 0 ||
@@ -150,15 +180,16 @@ static bool prefers_ipv6(const struct diag_ctx *ctx, const struct explain_reques
 /* Resolves the request's source and destination to addresses of one family. If the user gave an
  * address for either, that decides the family; for two names, the first family in --families does.
  * On failure, answers weftctl and returns false. */
-static bool find_addresses(struct diag_ctx *ctx, const struct request *request, struct flow *flow)
+static bool find_addresses(struct diag_ctx *ctx, uint32_t client, const struct flow_request *asked,
+			   struct flow *flow)
 {
-	const char *why_not = flow_end_find(ctx->policy, request->explain->from, &flow->from);
+	const char *why_not = flow_end_find(ctx->policy, asked->from, &flow->from);
 	uint8_t len;
 
 	if (!why_not)
-		why_not = flow_end_find(ctx->policy, request->explain->to, &flow->to);
+		why_not = flow_end_find(ctx->policy, asked->to, &flow->to);
 	if (why_not) {
-		answer_refuse(ctx->node, request->client, ANSWER_FAILED,
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      ctx->settings->names
 				      ? "give NAME.NETWORK or an address: see 'weftctl names'"
 				      : "give namespace/name or an address "
@@ -167,32 +198,31 @@ static bool find_addresses(struct diag_ctx *ctx, const struct request *request, 
 		return false;
 	}
 	len = flow->from.len > flow->to.len ? flow->from.len : flow->to.len;
-	if (prefers_ipv6(ctx, request->explain))
+	if (prefers_ipv6(ctx, asked))
 		len = 16;
 	flow->from = flow_end_twin(ctx->policy, &flow->from, len);
 	flow->to = flow_end_twin(ctx->policy, &flow->to, len);
 	if (flow->from.len && flow->to.len)
 		return true;
-	answer_refuse(ctx->node, request->client, ANSWER_FAILED,
-		      "use two addresses of the same family",
+	answer_refuse(ctx->node, client, ANSWER_FAILED, "use two addresses of the same family",
 		      "only one of the ends has an IPv6 address");
 	return false;
 }
 
-bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret)
+bool explain_find_flow(struct diag_ctx *ctx, uint32_t client, const struct flow_request *asked,
+		       struct flow *ret)
 {
-	const struct explain_request *asked = request->explain;
-	bool names_pod = asked->any_pod || flow_end_is_pod_name(ctx->policy, asked->from) ||
+	bool names_pod = flow_end_is_pod_name(ctx->policy, asked->from) ||
 			 flow_end_is_pod_name(ctx->policy, asked->to);
-	bool needs_pods = request->type == REQUEST_TRACE || names_pod || *asked->port_name;
+	bool needs_pods = names_pod || *asked->port_name;
 	struct flow_end to;
 
 	*ret = (struct flow){ .protocol = asked->protocol, .port = asked->port };
-	if ((needs_pods && !slices_demand(ctx->policy, request->client)) ||
-	    !find_addresses(ctx, request, ret))
+	if ((needs_pods && !slices_demand(ctx->policy, client)) ||
+	    !find_addresses(ctx, client, asked, ret))
 		return false;
 	if (ret->to.len == 4 && ip_to4(&ret->to) >> 28 == GROUP_ALL_HOSTS >> 28) {
-		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "weftctl multicast list",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "weftctl multicast list",
 			      "%.100s is a multicast group, to which no routes or policies apply",
 			      asked->to);
 		return false;
@@ -201,48 +231,60 @@ bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, stru
 	if (!*asked->port_name ||
 	    find_port(flow_end_identity(ctx->policy, &to), asked->port_name, ret))
 		return true;
-	answer_refuse(ctx->node, request->client, ANSWER_FAILED, "give the port's number",
+	answer_refuse(ctx->node, client, ANSWER_FAILED, "give the port's number",
 		      "%.100s has no port called '%s'", asked->to, asked->port_name);
 	return false;
 }
 
-struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
+Weft__Local__FlowEnd *explain_describe_end(struct diag_ctx *ctx, const struct ip *ip)
 {
-	struct explanation *ret = out_alloc(ctx->out, sizeof(*ret));
+	struct flow_end found = flow_end_at(ctx->policy, ip);
+	Weft__Local__FlowEnd *end = OUT_NEW(ctx->out, flow_end);
+
+	end->type = found.type;
+	end->name = found.name;
+	end->address = text_ip(out_alloc(ctx->out, TEXT_IP_MAX), ip->b, ip->len);
+	end->node = found.node;
+	end->ns = found.ns;
+	end->labels = found.labels;
+	end->labels_known = found.labels_known;
+	return end;
+}
+
+Weft__Local__Explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
+{
+	Weft__Local__Explanation *ret = OUT_NEW(ctx->out, explanation);
 	struct evaluation evaluation;
 
 	ret->kubernetes = ctx->settings->k8s;
-	ret->from = flow_end_at(ctx->policy, &flow->from);
-	ret->to = flow_end_at(ctx->policy, &flow->to);
+	ret->from = explain_describe_end(ctx, &flow->from);
+	ret->to = explain_describe_end(ctx, &flow->to);
 	ret->port = acl_format_port(ctx->out, flow);
+	ret->ingress = new_side(ctx);
+	ret->egress = new_side(ctx);
 	acl_evaluate(ctx->policy->policies, flow,
-		     ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
+		     ret->from->type == END_NODE && strcmp(ret->from->node, ret->to->node) == 0,
 		     &ctx->out->arena, &evaluation);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
-		explain_side(ctx, &evaluation.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
-			     &ret->sides[d]);
+		explain_side(ctx, &evaluation.sides[d], d, flow, ret);
 		if (evaluation.sides[d].allowed && evaluation.sides[d].reason == RULING_RULE &&
 		    acl_refuse(ctx->policy->policies, flow, d))
-			format_over_budget(ctx, &ret->sides[d]);
-		if (d == EGRESS && clients_refuse(ctx->access, flow))
-			ret->sides[d] = (struct explained_side){
-				.verdict = VERDICT_REFUSED,
-				.reason = RULING_OTHER_NETWORK,
-				.text = "a client reaches only its networks and their routes",
-			};
-		if (ret->sides[d].verdict > ret->verdict)
-			ret->verdict = ret->sides[d].verdict;
+			format_over_budget(ctx, side_of(ret, d));
 	}
+	if (clients_refuse(ctx->access, flow))
+		overrule(ret->egress, VERDICT_REFUSED, RULING_OTHER_NETWORK,
+			 "a client reaches only its networks and their routes");
+	ret->verdict = MAX(ret->ingress->verdict, ret->egress->verdict);
 	return ret;
 }
 
 /* Finds a target for `weftctl test --pods`: a pod on the same node as flow.to, preferably one that
  * the policies let the sender reach. Temporary pods of other tests are skipped, because they will
  * soon be deleted. */
-static struct explanation *explain_any_pod(struct diag_ctx *ctx, struct flow flow)
+static Weft__Local__Explanation *explain_any_pod(struct diag_ctx *ctx, struct flow flow)
 {
-	struct explanation *ret = explain_flow(ctx, &flow);
-	const struct peer_row *node = ledger_peer(ctx->view, ret->to.node);
+	Weft__Local__Explanation *ret = explain_flow(ctx, &flow);
+	const struct peer_row *node = ledger_peer(ctx->view, ret->to->node);
 	size_t tries = PODS_TRIED_MAX;
 
 	for (uint32_t block = 0; node && block < ctx->view->n_blocks; block++) {
@@ -271,14 +313,15 @@ void explain_requested(struct diag_ctx *ctx, const struct request *request)
 {
 	struct explain_waiter waiter = { request->client,
 					 .until = instant_add_ms(ctx->out->now, TRACE_ASK_MS) };
+	const struct explain_request *asked = &request->explain;
 	struct flow *flow = &waiter.flow;
 
-	if (!explain_find_flow(ctx, request, flow))
+	if ((asked->any_pod && !slices_demand(ctx->policy, request->client)) ||
+	    !explain_find_flow(ctx, request->client, &asked->flow, flow))
 		return;
-	if (!request->explain->ask_nodes) {
-		answer_new(ctx->node, request->client)->explanation =
-			request->explain->any_pod ? explain_any_pod(ctx, *flow)
-						  : explain_flow(ctx, flow);
+	if (!asked->ask_nodes) {
+		answer_message(ctx->node, request->client)->explanation =
+			asked->any_pod ? explain_any_pod(ctx, *flow) : explain_flow(ctx, flow);
 		return;
 	}
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
@@ -299,18 +342,18 @@ void explain_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture
 {
 	struct capture_message news = { ask->number, CAPTURE_JUDGED };
 	struct rate rate = rate_per_second(EXPLAIN_PER_SECOND, 10 * EXPLAIN_PER_SECOND);
-	const struct explanation *all;
+	const Weft__Local__Explanation *all;
 
 	if (!ledger_member(ctx->view, &conn->uid) || !instant_is_never(conn->blocked_since) ||
 	    !ratelimit_admit(&ctx->explain_limit, rate, ctx->out->now))
 		return;
 	all = explain_flow(ctx, &ask->flow);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
-		const char *pod = d == INGRESS ? all->to.name : all->from.name;
+		const Weft__Local__Ruling *side = side_of(all, d);
+		const char *pod = end_of(all, d)->name;
 
-		news.rulings[d] =
-			(struct peer_ruling){ all->sides[d].verdict, all->sides[d].reason };
-		capture_copy_text(news.rulings[d].text, all->sides[d].text);
+		news.rulings[d] = (struct peer_ruling){ side->verdict, side->reason };
+		capture_copy_text(news.rulings[d].text, side->text);
 		memcpy(news.rulings[d].pod, pod, strnlen(pod, POD_NAME_MAX));
 	}
 	conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = news;
@@ -332,30 +375,23 @@ void explain_answered(struct diag_ctx *ctx, struct conn *conn, const struct capt
 /* Merges in the verdict of the node that enforces this direction. That verdict overrides the one
  * that we computed, because our policies or labels may be out of date. Our more detailed
  * explanation is kept only if the two agree. */
-static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge, struct flow_end *end,
-			 struct explained_side *side)
+static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge, Weft__Local__FlowEnd *end,
+			 Weft__Local__Ruling *side)
 {
 	const char *node = node_name_of(ctx->node, &judge->uid);
 	const struct peer_ruling *ruling = &judge->ruling;
-	struct explained_side own = *side;
+	Weft__Local__Ruling own = *side;
 
 	if (!judge->awaited && end->type == END_UNKNOWN) {
 		end->type = *ruling->pod ? END_POD : END_UNUSED;
 		end->name = out_text(ctx->out, "%s", ruling->pod);
 	}
 	if (judge->awaited)
-		*side = (struct explained_side){
-			.verdict = VERDICT_UNKNOWN,
-			.reason = RULING_UNKNOWN,
-			.text = out_text(ctx->out, "%s decides, and its agent does not answer",
-					 node)
-		};
+		overrule(side, VERDICT_UNKNOWN, RULING_UNKNOWN,
+			 out_text(ctx->out, "%s decides, and its agent does not answer", node));
 	else if (ruling->verdict != own.verdict || strcmp(ruling->text, own.text) != 0)
-		*side = (struct explained_side){ .verdict = ruling->verdict,
-						 .reason = ruling->reason,
-						 .text = out_text(ctx->out, "%s says: %s", node,
-								  ruling->text) };
-	side->details = own.details;
+		overrule(side, ruling->verdict, ruling->reason,
+			 out_text(ctx->out, "%s says: %s", node, ruling->text));
 	add_detail(side, side->verdict == own.verdict
 				 ? out_text(ctx->out, "(%s was asked)", node)
 				 : out_text(ctx->out, "(%s was asked; this node would say: %s)",
@@ -367,7 +403,7 @@ static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge, struct
 static bool advance_waiter(struct diag_ctx *ctx, struct explain_waiter *waiter)
 {
 	struct judge *judges = waiter->judges;
-	struct explanation *all;
+	Weft__Local__Explanation *all;
 
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
 		struct conn *conn = conns_up_with(&ctx->member->conns, &judges[d].uid);
@@ -386,10 +422,9 @@ static bool advance_waiter(struct diag_ctx *ctx, struct explain_waiter *waiter)
 	all = explain_flow(ctx, &waiter->flow);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++)
 		if (!uid_is_zero(&judges[d].uid))
-			apply_ruling(ctx, &judges[d], d == INGRESS ? &all->to : &all->from,
-				     &all->sides[d]);
-	all->verdict = MAX(all->sides[INGRESS].verdict, all->sides[EGRESS].verdict);
-	answer_new(ctx->node, waiter->client)->explanation = all;
+			apply_ruling(ctx, &judges[d], end_of(all, d), side_of(all, d));
+	all->verdict = MAX(all->ingress->verdict, all->egress->verdict);
+	answer_message(ctx->node, waiter->client)->explanation = all;
 	return true;
 }
 

@@ -5,9 +5,10 @@
  */
 #include "core/diag/private.h"
 
-#include "core/api/overview.h"
-
 #include <assert.h>
+
+#include "base/crc32c.h"
+#include "core/api/overview.h"
 
 static struct overview_block read_block(const struct diag_ctx *ctx, uint32_t index)
 {
@@ -47,8 +48,21 @@ static bool is_among_fullest(const uint32_t *pods, size_t n, size_t at)
 	return n_fuller < OVERVIEW_FULLEST;
 }
 
-static void add_blocks(struct diag_ctx *ctx, const struct query_row *rows,
-		       struct overview *overview)
+static void describe_node(struct diag_ctx *ctx, const struct uid *uid, struct overview_node *node)
+{
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
+	struct relay_entry entry;
+	struct member_body body;
+
+	if (relay_find_entry(ctx->route, uid, NULL, &entry))
+		node->relay = node_name_of(ctx->node, &ctx->view->blocks[entry.relay].owner);
+	if (!member || uid_eq(uid, &ctx->settings->uid))
+		return;
+	gossip_body(ctx->member, member, &body);
+	node->encrypt = body.wg.rule;
+}
+
+static void describe_nodes(struct diag_ctx *ctx, struct overview *overview)
 {
 	const struct ledger *view = ctx->view;
 	/* Maps a peer's index in the ledger to 1 + its index in the overview; 0 if not shown. */
@@ -56,14 +70,12 @@ static void add_blocks(struct diag_ctx *ctx, const struct query_row *rows,
 	uint32_t *pods = out_alloc(ctx->out, (view->n_peers + 1) * sizeof(*pods));
 
 	for (size_t i = 0; i < overview->n_rows; i++) {
-		const struct peer_row *row = ledger_peer(view, rows[i].name);
-		struct relay_entry entry;
+		const struct peer_row *row = ledger_peer(view, overview->nodes[i].queried->name);
 
-		if (row && relay_find_entry(ctx->route, &row->uid, NULL, &entry))
-			overview->nodes[i].relay =
-				node_name_of(ctx->node, &view->blocks[entry.relay].owner);
-		if (row)
-			places[row - view->peers] = (uint8_t)(i + 1);
+		if (!row)
+			continue;
+		describe_node(ctx, &row->uid, &overview->nodes[i]);
+		places[row - view->peers] = (uint8_t)(i + 1);
 	}
 	for (uint32_t index = 0; index < view->n_blocks; index++) {
 		const struct block_row *block = &view->blocks[index];
@@ -85,22 +97,36 @@ static void add_blocks(struct diag_ctx *ctx, const struct query_row *rows,
 				is_among_fullest(pods, view->n_peers, i);
 }
 
-const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_request *asked,
-				       const struct query_report *query)
+static uint32_t sum_of_rows(const struct diag_ctx *ctx)
 {
-	struct overview *overview = out_alloc(ctx->out, sizeof(*overview));
-	size_t first_row = asked->first_row, n_rows = asked->n_rows;
-	size_t left = first_row < query->n_rows ? query->n_rows - first_row : 0;
+	uint32_t sum = crc32c(0, ctx->settings->name, strlen(ctx->settings->name) + 1);
+
+	for (size_t i = 0; i < ctx->view->n_peers; i++) {
+		const struct peer_row *peer = &ctx->view->peers[ctx->view->by_name[i]];
+
+		if (query_has_row_for(ctx, peer))
+			sum = crc32c(sum, peer->name, strlen(peer->name) + 1);
+	}
+	return sum;
+}
+
+void overview_gather(struct diag_ctx *ctx, const struct overview_request *asked,
+		     const Weft__Local__Query *query, struct overview *ret)
+{
+	size_t left = asked->first_row < query->n_nodes ? query->n_nodes - asked->first_row : 0;
 	int64_t age_ms = 0;
 
-	assert(n_rows <= OVERVIEW_ROWS);
+	assert(asked->n_rows <= OVERVIEW_ROWS);
 	(void)slices_demand(ctx->policy, 0);
-	overview->trace = trace_kept(ctx, &age_ms);
-	overview->traced_s = (ctx->out->now.ms - age_ms + ctx->out->wall_offset_ms) / 1000;
-	overview->has_flows = ctx->view->config.flows;
-	overview->first_row = first_row;
-	overview->n_rows = n_rows < left ? n_rows : left;
-	if (overview->n_rows > 0)
-		add_blocks(ctx, &query->rows[first_row], overview);
-	return overview;
+	ret->trace = trace_kept(ctx, &age_ms);
+	ret->traced_s = (ctx->out->now.ms - age_ms + ctx->out->wall_offset_ms) / 1000;
+	ret->has_flows = ctx->view->config.flows;
+	ret->n_all_rows = query->n_nodes;
+	ret->rows_sum = sum_of_rows(ctx);
+	ret->first_row = asked->first_row;
+	ret->n_rows = asked->n_rows < left ? asked->n_rows : left;
+	for (size_t i = 0; i < ret->n_rows; i++)
+		ret->nodes[i].queried = query->nodes[asked->first_row + i];
+	if (ret->n_rows > 0)
+		describe_nodes(ctx, ret);
 }

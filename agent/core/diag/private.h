@@ -83,10 +83,12 @@ void explain_answered(struct diag_ctx *ctx, struct conn *conn, const struct capt
 
 /* Resolves the source and destination that the user has named to the addresses of a flow. If that
  * fails, it sends the client an error and returns false. */
-bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret);
+bool explain_find_flow(struct diag_ctx *ctx, uint32_t client, const struct flow_request *asked,
+		       struct flow *ret);
 /* Works out which policies allow or deny the flow, without asking other nodes. The result is in the
  * step's arena. */
-struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow);
+Weft__Local__Explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow);
+Weft__Local__FlowEnd *explain_describe_end(struct diag_ctx *ctx, const struct ip *ip);
 void explain_run(struct diag_ctx *ctx);
 struct instant explain_deadline(const struct diag_ctx *ctx);
 
@@ -124,8 +126,12 @@ enum {
 	QUERY_PAGE_ROWS_MAX = 1024,
 };
 
-const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_request *asked,
-				       const struct query_report *query);
+/* Whether a report lists this node after our own row. The rows are in the order of their names. */
+bool query_has_row_for(const struct diag_ctx *ctx, const struct peer_row *peer);
+/* Completes an overview whose status and progress are set. `query` needs only the nodes in the part
+ * that was asked for. */
+void overview_gather(struct diag_ctx *ctx, const struct overview_request *asked,
+		     const Weft__Local__Query *query, struct overview *ret);
 
 /* Replay protection and rate limits for one node that sends queries. The entry is kept as long as
  * that node is a member. If we forgot its last query number, another node could resend its old
@@ -325,7 +331,7 @@ struct trace_facts {
 bool trace_hops_are_complete(const struct capture_message *news);
 /* Builds the result of a trace from both nodes' captures. The report is in the step's arena, and
  * stays valid when `facts` is freed. */
-const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts);
+Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts);
 
 struct diag_ctx {
 	struct node_ctx *node;

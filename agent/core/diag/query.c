@@ -26,6 +26,7 @@
 #include <stdlib.h>
 
 #include "base/fsm.h"
+#include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/overview.h"
@@ -209,31 +210,31 @@ static void query_store_done(struct query_store *store)
 /* ---- building the report from the stored answers */
 
 /* Returns a row with what we know about the node from gossip. Its answer is added later. */
-static struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
+static Weft__Local__QueryNode *query_row_of(struct diag_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(&ctx->member->members, uid);
-	struct query_row row = {
-		.name = ctx->settings->name,
-		.liveness = LIVENESS_SELF,
-		.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at),
-		.version = ctx->settings->facts.agent_version,
-		.underlay = node_underlay_ip(ctx->node),
-	};
+	Weft__Local__QueryNode *row = OUT_NEW(ctx->out, query_node);
+	struct ip underlay = { 0 };
 	struct member_body body;
 
-	if (uid_eq(uid, &ctx->settings->uid))
-		return row;
-	row.name = node_name_of(ctx->node, uid);
-	row.liveness = suspicions_presence(ctx->member, uid);
-	row.version = "";
-	row.underlay = (struct ip){ 0 };
-	if (!member)
-		return row;
-	gossip_body(ctx->member, member, &body);
-	row.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
-	row.version = out_text(ctx->out, "%s", body.facts.agent_version);
-	row.underlay = body.vtep_ip;
-	row.encrypt = body.wg.rule;
+	if (uid_eq(uid, &ctx->settings->uid)) {
+		row->name = ctx->settings->name;
+		row->liveness = LIVENESS_SELF;
+		row->liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at);
+		row->version = ctx->settings->facts.agent_version;
+		underlay = node_underlay_ip(ctx->node);
+	} else {
+		row->name = node_name_of(ctx->node, uid);
+		row->liveness = suspicions_presence(ctx->member, uid);
+		if (!member)
+			return row;
+		gossip_body(ctx->member, member, &body);
+		row->liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
+		row->version = out_text(ctx->out, "%s", body.facts.agent_version);
+		underlay = body.vtep_ip;
+	}
+	if (underlay.len)
+		row->underlay = text_ip(out_alloc(ctx->out, TEXT_IP_MAX), underlay.b, underlay.len);
 	return row;
 }
 
@@ -263,45 +264,107 @@ static const char *copy_text(struct diag_ctx *ctx, const char *text)
 	return *text ? out_text(ctx->out, "%s", text) : "";
 }
 
-/* Copies a node's decoded answer into the step's arena. In each path, the peer's address is
- * replaced by the index of its row in the report. Duplicate paths and paths to unknown nodes are
- * dropped. */
-static const struct query_facts *copy_facts(struct diag_ctx *ctx, struct rows_index *index,
-					    size_t row, const struct query_facts *from)
+/* In each path, the peer's address is replaced by the index of its row in the report. Duplicate
+ * paths and paths to unknown nodes are dropped. */
+static void fill_paths(struct diag_ctx *ctx, struct rows_index *index, size_t row,
+		       const struct query_facts *facts, Weft__Local__QueryNode *to)
 {
-	struct query_facts *to = out_alloc(ctx->out, sizeof(*to));
+	size_t n = 0;
 
-	*to = *from;
-	to->fault = copy_text(ctx, from->fault);
-	to->detail = copy_text(ctx, from->detail);
-	to->warning = copy_text(ctx, from->warning);
-	if (from->n_clients > 0)
-		to->clients = arena_memdup(&ctx->out->arena, from->clients,
-					   from->n_clients * sizeof(*from->clients));
-	if (from->flows.bytes.len > 0)
-		to->flows.bytes.data = arena_memdup(&ctx->out->arena, from->flows.bytes.data,
-						    from->flows.bytes.len);
-	to->events = out_alloc(ctx->out, from->n_events * sizeof(*to->events));
-	for (size_t i = 0; i < from->n_events; i++) {
-		to->events[i] = from->events[i];
-		to->events[i].text = copy_text(ctx, from->events[i].text);
-	}
-	to->paths = out_alloc(ctx->out, from->n_paths * sizeof(*to->paths));
-	to->n_paths = 0;
-	for (size_t i = 0; i < from->n_paths; i++) {
-		size_t peer = row_of_address(ctx, index, from->paths[i].peer);
+	to->path_peer = out_alloc(ctx->out, facts->n_paths * sizeof(*to->path_peer));
+	to->path_state = out_alloc(ctx->out, facts->n_paths * sizeof(*to->path_state));
+	to->path_size = out_alloc(ctx->out, facts->n_paths * sizeof(*to->path_size));
+	to->path_rtt_us = out_alloc(ctx->out, facts->n_paths * sizeof(*to->path_rtt_us));
+	to->path_loss = out_alloc(ctx->out, facts->n_paths * sizeof(*to->path_loss));
+	to->path_unsettled = out_alloc(ctx->out, facts->n_paths * sizeof(*to->path_unsettled));
+	for (size_t i = 0; i < facts->n_paths; i++) {
+		const struct query_path *path = &facts->paths[i];
+		size_t peer = row_of_address(ctx, index, path->peer);
 
 		if (peer == NO_ROW || peer == row || index->named_by[peer] == row + 1)
 			continue;
 		index->named_by[peer] = (uint16_t)(row + 1);
-		to->paths[to->n_paths] = from->paths[i];
-		to->paths[to->n_paths++].peer = (uint32_t)peer;
+		to->path_peer[n] = (uint32_t)peer;
+		to->path_state[n] = path->state;
+		to->path_size[n] = path->size;
+		to->path_rtt_us[n] = path->rtt_us;
+		to->path_loss[n] = path->loss_percent;
+		to->path_unsettled[n++] = path->unsettled;
 	}
-	return to;
+	to->n_path_peer = to->n_path_state = to->n_path_size = n;
+	to->n_path_rtt_us = to->n_path_loss = to->n_path_unsettled = n;
+}
+
+/* `age_ms` is the time since the node answered, by which its events have grown older. */
+static void fill_events(struct diag_ctx *ctx, const struct query_facts *facts, uint64_t age_ms,
+			Weft__Local__QueryNode *to)
+{
+	static const enum event_level levels[EVENT_RING_LEVELS] = { SEVERITY_INFO, SEVERITY_WARN,
+								    SEVERITY_ERR, SEVERITY_INFO };
+
+	if (facts->more_events_age_ms)
+		to->more_events_age_ms = facts->more_events_age_ms + age_ms;
+	to->n_events = facts->n_events;
+	to->events = out_list(ctx->out, facts->n_events);
+	for (size_t i = 0; i < facts->n_events; i++) {
+		Weft__Local__Event *event = to->events[i] = OUT_NEW(ctx->out, event);
+
+		event->age_ms = facts->events[i].age_ms + age_ms;
+		event->at_ms = (uint64_t)facts->events[i].at.ms;
+		event->count = facts->events[i].count;
+		event->level = levels[facts->events[i].level];
+		event->text = copy_text(ctx, facts->events[i].text);
+	}
+}
+
+static Weft__Local__Hub *describe_hub(struct diag_ctx *ctx, const struct query_facts *facts)
+{
+	Weft__Local__Hub *hub = OUT_NEW(ctx->out, hub);
+	size_t n = hub->n_client_ip = hub->n_client_handshake_s = facts->n_clients;
+
+	hub->key = out_bytes(ctx->out, facts->hub_key.b, sizeof(facts->hub_key.b));
+	hub->host = text_ip(out_alloc(ctx->out, TEXT_IP_MAX), facts->hub.ip, facts->hub.ip_len);
+	hub->has_names = facts->has_names;
+	hub->port = facts->hub.port;
+	hub->client_ip = out_alloc(ctx->out, n * sizeof(*hub->client_ip));
+	hub->client_handshake_s = out_alloc(ctx->out, n * sizeof(*hub->client_handshake_s));
+	for (size_t i = 0; i < n; i++) {
+		hub->client_ip[i] = facts->clients[i].ip;
+		hub->client_handshake_s[i] = facts->clients[i].at_s;
+	}
+	return hub;
+}
+
+/* Copies a node's answer into its row. */
+static void fill_row(struct diag_ctx *ctx, struct rows_index *index, Weft__Local__Query *report,
+		     size_t row, const struct query_facts *facts, uint64_t age_ms)
+{
+	Weft__Local__QueryNode *to = report->nodes[row];
+
+	to->answered = true;
+	to->state = facts->state;
+	to->fault = copy_text(ctx, facts->fault);
+	to->detail = copy_text(ctx, facts->detail);
+	to->warning = copy_text(ctx, facts->warning);
+	to->warnings = facts->n_warnings;
+	to->pods = facts->pods;
+	to->blocks = facts->blocks;
+	to->addresses_free = facts->addresses_free;
+	if (facts->n_clients > 0)
+		to->hub = describe_hub(ctx, facts);
+	if (facts->flows.bytes.len > 0) {
+		to->flows = OUT_NEW(ctx->out, recording_part);
+		to->flows->bytes =
+			out_bytes(ctx->out, facts->flows.bytes.data, facts->flows.bytes.len);
+		to->flows->total = facts->flows.total;
+		to->flows->checksum = facts->flows.checksum;
+	}
+	fill_paths(ctx, index, row, facts, to);
+	fill_events(ctx, facts, age_ms, to);
 }
 
 /* Decodes a stored answer into its row. If that fails, the node appears not to have answered. */
-static void add_answer(struct diag_ctx *ctx, struct rows_index *index, struct query_report *report,
+static void add_answer(struct diag_ctx *ctx, struct rows_index *index, Weft__Local__Query *report,
 		       size_t row, const struct query_kept *kept)
 {
 	struct query_facts facts;
@@ -310,8 +373,8 @@ static void add_answer(struct diag_ctx *ctx, struct rows_index *index, struct qu
 	arena_init(&arena, DECODED_MAX);
 	if (ctx->settings->query_codec->decode(kept->body, &arena, &facts, NULL)) {
 		query_trim(&facts, query_budget(ctx));
-		report->rows[row].facts = copy_facts(ctx, index, row, &facts);
-		report->rows[row].age_ms = (uint64_t)instant_diff_ms(ctx->out->now, kept->at);
+		fill_row(ctx, index, report, row, &facts,
+			 (uint64_t)instant_diff_ms(ctx->out->now, kept->at));
 	}
 	arena_done(&arena);
 }
@@ -326,38 +389,50 @@ static bool is_isolated(const struct diag_ctx *ctx)
 	return ctx->view->n_attached > 1;
 }
 
-static bool is_asked_for(const struct query_request *asked, size_t row)
+/* Says which nodes and which of their answers a report shows. */
+struct selection {
+	const struct query_store *store; /* the other nodes' answers; NULL shows only this node */
+	/* The query whose answers are shown. If it is 0, they are all answers since `since` from
+	 * members that are not suspected. */
+	uint64_t number;
+	struct instant since;
+	/* If set, the rows of other nodes outside this part of the list are left NULL. */
+	const struct overview_request *part;
+};
+
+static bool is_in_part(const struct overview_request *part, size_t row)
 {
-	return asked->n_rows == 0 ||
-	       (row >= asked->first_row && row - asked->first_row < asked->n_rows);
+	return !part || (row >= part->first_row && row - part->first_row < part->n_rows);
 }
 
-static bool is_shown(const struct diag_ctx *ctx, const struct query_kept *kept, uint64_t number,
-		     struct instant since)
+static bool is_shown(const struct diag_ctx *ctx, const struct query_kept *kept,
+		     const struct selection *shown)
 {
 	const struct member *member = members_by_uid(&ctx->member->members, &kept->uid);
 
-	if (number)
-		return kept->number == number;
-	return member && !member->suspicion && !instant_after(since, kept->at);
+	if (shown->number)
+		return kept->number == shown->number;
+	return member && !member->suspicion && !instant_after(shown->since, kept->at);
 }
 
-/* Builds a report with this node's row and, if `store` is given, a row for each other member. It
- * uses the answers to query `number`. If that is 0, it uses all answers since `since` from members
- * that are not suspected. */
-static struct query_report *query_rows(struct diag_ctx *ctx, const struct query_request *asked,
-				       const struct query_facts *own,
-				       const struct query_store *store, uint64_t number,
-				       struct instant since)
+bool query_has_row_for(const struct diag_ctx *ctx, const struct peer_row *peer)
 {
-	struct query_report *report = out_alloc(ctx->out, sizeof(*report));
+	return peer->status == PEER_ATTACHED && !uid_eq(&peer->uid, &ctx->settings->uid);
+}
+
+/* Builds a report whose first row is this node's, with the answer `own`. */
+static Weft__Local__Query *query_rows(struct diag_ctx *ctx, const struct query_facts *own,
+				      const struct selection *shown)
+{
+	Weft__Local__Query *report = OUT_NEW(ctx->out, query);
+	const struct query_store *store = shown->store;
 	const struct ledger *view = ctx->view;
 	size_t most = store ? view->n_peers + 1 : 1;
 	struct rows_index index = { out_alloc(ctx->out, view->n_peers * sizeof(uint16_t)),
 				    out_alloc(ctx->out, most * sizeof(uint16_t)) };
 
-	report->rows = out_alloc(ctx->out, most * sizeof(*report->rows));
-	report->rows[report->n_rows++] = query_row_of(ctx, &ctx->settings->uid);
+	report->nodes = out_list(ctx->out, most);
+	report->nodes[report->n_nodes++] = query_row_of(ctx, &ctx->settings->uid);
 	report->sampled = peers_are_sampled(ctx->route);
 	report->isolated = is_isolated(ctx);
 	for (size_t i = 0; i < view->n_peers; i++) {
@@ -365,20 +440,19 @@ static struct query_report *query_rows(struct diag_ctx *ctx, const struct query_
 		uint16_t *row = &index.row_of_peer[view->by_name[i]];
 
 		*row = uid_eq(&peer->uid, &ctx->settings->uid) ? 0 : NO_ROW;
-		if (*row == 0 || !store || peer->status != PEER_ATTACHED)
+		if (!store || !query_has_row_for(ctx, peer))
 			continue;
-		*row = (uint16_t)report->n_rows++;
-		report->rows[*row] = is_asked_for(asked, *row)
-					     ? query_row_of(ctx, &peer->uid)
-					     : (struct query_row){ .name = peer->name };
+		*row = (uint16_t)report->n_nodes++;
+		if (is_in_part(shown->part, *row))
+			report->nodes[*row] = query_row_of(ctx, &peer->uid);
 	}
-	report->rows[0].facts = copy_facts(ctx, &index, 0, own);
+	fill_row(ctx, &index, report, 0, own, 0);
 	for (size_t i = 0; store && i < store->n; i++) {
 		const struct query_kept *kept = &store->items[i];
-		const struct peer_row *peer = ledger_member(ctx->view, &kept->uid);
+		const struct peer_row *peer = ledger_member(view, &kept->uid);
 		size_t row = peer ? index.row_of_peer[peer - view->peers] : NO_ROW;
 
-		if (peer && is_asked_for(asked, row) && is_shown(ctx, kept, number, since))
+		if (row != NO_ROW && report->nodes[row] && is_shown(ctx, kept, shown))
 			add_answer(ctx, &index, report, row, kept);
 	}
 	return report;
@@ -422,29 +496,28 @@ static struct query_store *store_of_question(struct queries *queries)
 
 /* ---- requests from weftctl and the web page */
 
-/* Answers a request with a new report. `store`, `number` and `since` select the other nodes'
- * answers, and are passed on to query_rows(). */
-static struct query_report *answer_client(struct diag_ctx *ctx, const struct request *request,
-					  const struct query_store *store, uint64_t number,
-					  struct instant since)
+/* Builds the report for weftctl. Our own answer is gathered anew, and never comes from a store. */
+static Weft__Local__Query *build_report(struct diag_ctx *ctx, enum query_topic topic,
+					uint32_t offset, const struct selection *shown)
 {
-	struct answer *answer = answer_new(ctx->node, request->client);
-	struct query_report *report;
-	struct query_facts own;
+	struct query_facts own = query_no_facts();
 
-	if (request->query->topic == QUERY_OF_STATE) {
-		answer->status = report_gather(ctx->status, request);
-		own = query_own_state(ctx, answer->status);
-	} else if (request->query->topic == QUERY_OF_CLIENTS) {
-		own = query_no_facts();
-		clients_describe(ctx->access, &own);
-	} else if (request->query->topic == QUERY_OF_FLOWS) {
-		own = query_own_flows(ctx, request->query->offset);
-	} else {
+	switch (topic) {
+	case QUERY_OF_STATE:
+		own = query_own_state(ctx,
+				      report_gather(ctx->status, &(struct status_request){ 0 }));
+		break;
+	case QUERY_OF_EVENTS:
 		own = query_own_events(ctx, true);
+		break;
+	case QUERY_OF_CLIENTS:
+		clients_describe(ctx->access, &own);
+		break;
+	case QUERY_OF_FLOWS:
+		own = query_own_flows(ctx, offset);
+		break;
 	}
-	answer->query = report = query_rows(ctx, request->query, &own, store, number, since);
-	return report;
+	return query_rows(ctx, &own, shown);
 }
 
 static int64_t page_pause_ms(const struct diag_ctx *ctx)
@@ -454,20 +527,31 @@ static int64_t page_pause_ms(const struct diag_ctx *ctx)
 	return ms > QUERY_PAGE_PAUSE_MS ? ms : QUERY_PAGE_PAUSE_MS;
 }
 
-/* Serves the web page from cached answers, and schedules a query to refresh them. Busy nodes drop
- * the page's queries before any others. Answers are therefore shown for three query intervals, so
- * that one dropped query does not make healthy nodes look silent. */
-static void serve_page(struct diag_ctx *ctx, const struct request *request)
+/* Busy nodes drop the page's queries before any others. Answers are therefore shown for three query
+ * intervals, so that one dropped query does not make healthy nodes look silent. */
+void query_overview_requested(struct diag_ctx *ctx, const struct request *request)
 {
+	struct overview *overview = out_alloc(ctx->out, sizeof(*overview));
+	const struct overview_request *asked = &request->overview;
 	struct queries *queries = ctx->queries;
-	struct instant since = instant_add_ms(ctx->out->now, -3 * page_pause_ms(ctx));
-	struct query_report *report = answer_client(ctx, request, &queries->states, 0, since);
+	struct selection shown = { .store = &queries->states,
+				   .since = instant_add_ms(ctx->out->now, -3 * page_pause_ms(ctx)),
+				   .part = asked };
+	const Weft__Local__Query *report;
+	struct query_facts own;
 
-	report->overview = overview_gather(ctx, request->query, report);
-	report->too_large = ctx->view->n_attached > QUERY_PAGE_ROWS_MAX;
-	if (report->too_large)
+	overview->status = report_gather(
+		ctx->status, &(struct status_request){ .with_containers = asked->with_containers });
+	own = query_own_state(ctx, overview->status);
+	report = query_rows(ctx, &own, &shown);
+	overview->progress = ctx->view->n_attached > QUERY_PAGE_ROWS_MAX ? OVERVIEW_TOO_LARGE
+			     : report->isolated                          ? OVERVIEW_ISOLATED
+			     : queries->page_served                      ? OVERVIEW_DONE
+									 : OVERVIEW_PENDING;
+	overview_gather(ctx, asked, report, overview);
+	answer_new(ctx->node, request->client, ANSWER_WITH_OVERVIEW)->overview = overview;
+	if (overview->progress == OVERVIEW_TOO_LARGE)
 		return;
-	report->pending = !queries->page_served;
 	queries->page_until = instant_add_ms(ctx->out->now, QUERY_PAGE_KEEP_MS);
 	if (instant_reached(ctx->out->now, queries->page_at))
 		queries->page_wants = true;
@@ -475,21 +559,19 @@ static void serve_page(struct diag_ctx *ctx, const struct request *request)
 
 void query_requested(struct diag_ctx *ctx, const struct request *request)
 {
-	const struct query_request *asked = request->query;
+	const struct query_request *asked = &request->query;
 	struct queries *queries = ctx->queries;
 	const struct peer_row *peer = asked->measure ? ledger_peer(ctx->view, asked->measure)
 						     : NULL;
 
 	if (peer)
 		peers_measure(ctx->route, &peer->uid);
-	if (asked->scope == QUERY_CACHED) {
-		serve_page(ctx, request);
-	} else if (asked->scope == QUERY_HERE) {
-		(void)answer_client(ctx, request, NULL, 0, ctx->out->now);
-	} else {
+	if (asked->scope == QUERY_HERE)
+		answer_message(ctx->node, request->client)->query =
+			build_report(ctx, asked->topic, asked->offset, &(struct selection){ 0 });
+	else
 		*VEC_PUSH(queries->waiters, queries->n_waiters, queries->cap_waiters) =
 			(struct query_waiter){ request->client, asked->topic, asked->offset };
-	}
 }
 
 void query_client_gone(struct diag_ctx *ctx, uint32_t client)
@@ -506,24 +588,22 @@ void query_client_gone(struct diag_ctx *ctx, uint32_t client)
 static void answer_waiters(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
-	struct query_request asked = { .topic = queries->question.topic,
-				       .offset = queries->question.offset };
-	const struct query_report *report = NULL;
+	const struct query_question *question = &queries->question;
+	struct selection shown = { store_of_question(queries), question->id.number };
+	Weft__Local__Query *report = NULL;
 	size_t n = 0;
 
 	for (size_t i = 0; i < queries->n_waiters; i++) {
 		struct query_waiter waiter = queries->waiters[i];
-		struct request request = { .client = waiter.client, .query = &asked };
 
-		if (waiter.topic != asked.topic || waiter.offset != asked.offset ||
-		    queries->question.routine) {
+		if (waiter.topic != question->topic || waiter.offset != question->offset ||
+		    question->routine) {
 			queries->waiters[n++] = waiter;
-		} else if (report) {
-			answer_new(ctx->node, waiter.client)->query = report;
-		} else {
-			report = answer_client(ctx, &request, store_of_question(queries),
-					       queries->question.id.number, ctx->out->now);
+			continue;
 		}
+		if (!report)
+			report = build_report(ctx, waiter.topic, waiter.offset, &shown);
+		answer_message(ctx->node, waiter.client)->query = report;
 	}
 	queries->n_waiters = n;
 }

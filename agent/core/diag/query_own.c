@@ -16,7 +16,7 @@ static struct query_path query_path_to(const struct diag_ctx *ctx, const struct 
 	ret.unsettled = verdict_is_unsettled(ctx->route, peer);
 	if (ret.state > QUERY_PATH_SILENT) {
 		ret.size = path->size;
-		ret.loss_percent = path->loss_percent & 127U;
+		ret.loss_percent = path->loss_percent;
 		ret.rtt_us = path->rtt_us < QUERY_RTT_MAX_US ? path->rtt_us : QUERY_RTT_MAX_US;
 	}
 	return ret;
@@ -112,7 +112,8 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 	if (!row || !node_own_row(ctx->node))
 		return false;
 	if (question->topic == QUERY_OF_STATE) {
-		facts = query_own_state(ctx, report_gather(ctx->status, &(struct request){ 0 }));
+		facts = query_own_state(ctx,
+					report_gather(ctx->status, &(struct status_request){ 0 }));
 	} else if (question->topic == QUERY_OF_EVENTS) {
 		facts = query_own_events(ctx, false);
 	} else if (question->topic == QUERY_OF_CLIENTS) {

@@ -216,7 +216,7 @@ static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
 
 void trace_requested(struct diag_ctx *ctx, const struct request *request)
 {
-	struct trace trace = { .client = request->client, .facts.sent = request->explain->send };
+	struct trace trace = { .client = request->client, .facts.sent = request->trace.send };
 	struct flow *flow = &trace.facts.flow;
 
 	if (ctx->trace && !ctx->trace->for_page) {
@@ -225,7 +225,8 @@ void trace_requested(struct diag_ctx *ctx, const struct request *request)
 			      "another trace is running on this node");
 		return;
 	}
-	if (!explain_find_flow(ctx, request, flow))
+	if (!slices_demand(ctx->policy, request->client) ||
+	    !explain_find_flow(ctx, request->client, &request->trace.flow, flow))
 		return;
 	if (trace.facts.sent && routes_of_flow(ctx->access, flow)) {
 		answer_refuse(
@@ -236,7 +237,7 @@ void trace_requested(struct diag_ctx *ctx, const struct request *request)
 	}
 	if (trace.facts.sent)
 		replace_sender(ctx, &trace.facts);
-	trace.facts.answer = request->explain->answer;
+	trace.facts.answer = request->trace.answer;
 	*flow = flow_turned_if(trace.facts.answer, *flow);
 	if (flow->protocol == PROTOCOL_ICMP && flow->to.len == 16)
 		flow->protocol = PROTOCOL_ICMP6;
@@ -340,7 +341,7 @@ static void drop_stale_trace(struct diag_ctx *ctx)
 	}
 }
 
-const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
+const Weft__Local__Trace *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 {
 	bool is_idle = !ctx->trace && !ctx->capture->wanted;
 
@@ -426,7 +427,8 @@ void trace_run(struct diag_ctx *ctx)
 	if (trace->for_page)
 		keep_facts(ctx->trace_kept, &trace->facts);
 	else
-		answer_new(ctx->node, trace->client)->trace = trace_hops_report(ctx, &trace->facts);
+		answer_message(ctx->node, trace->client)->trace =
+			trace_hops_report(ctx, &trace->facts);
 	end_trace(ctx);
 }
 

@@ -16,7 +16,7 @@ struct hop_builder {
 	struct diag_ctx *ctx;
 	struct out *out;
 	const struct trace_facts *facts;
-	struct trace_report *report;
+	Weft__Local__Trace *report;
 	const char *node;      /* the node whose hops are being added */
 	bool silent;           /* no node has seen a packet so far */
 	size_t which;          /* SENDER or RECEIVER */
@@ -99,15 +99,20 @@ static const char *flow_command(struct hop_builder *t, const char *verb, struct 
 static void add_hop(struct hop_builder *t, enum hop_result result, const char *text,
 		    const char *detail)
 {
+	Weft__Local__Hop *hop = OUT_NEW(t->out, hop);
+
 	assert(t->report->n_hops < TRACE_HOPS_MAX);
-	t->report->hops[t->report->n_hops++] =
-		(struct hop){ .result = result, .node = t->node, .text = text, .detail = detail };
+	hop->result = result;
+	hop->node = t->node;
+	hop->text = out_printable(t->out, text);
+	hop->detail = out_printable(t->out, detail);
+	t->report->hops[t->report->n_hops++] = hop;
 }
 
 static void add_note(struct hop_builder *t, const char *text)
 {
 	assert(t->report->n_notes < TRACE_NOTES_MAX);
-	t->report->notes[t->report->n_notes++] = text;
+	t->report->notes[t->report->n_notes++] = out_text(t->out, "%s", text);
 }
 
 /* Sets the trace's verdict, its summary and the command to run next. HOP_UNKNOWN never replaces an
@@ -115,7 +120,7 @@ static void add_note(struct hop_builder *t, const char *text)
 static void conclude(struct hop_builder *t, enum hop_result verdict, const char *summary,
 		     const char *next)
 {
-	if (verdict == HOP_UNKNOWN && t->report->summary)
+	if (verdict == HOP_UNKNOWN && *t->report->summary)
 		return;
 	t->report->verdict = verdict;
 	t->report->summary = summary;
@@ -482,12 +487,12 @@ static bool has_receiver(const struct hop_builder *t)
 static void report_end(struct hop_builder *t, const struct packet_trace *seen, size_t which)
 {
 	bool last = which == RECEIVER || !has_receiver(t);
-	bool diverted = t->report->to.type != END_OUTSIDE && is_translated(seen) &&
+	bool diverted = t->report->to->type != END_OUTSIDE && is_translated(seen) &&
 			!ip_eq(&seen->last.to, &t->facts->flow.to);
 
 	if (!t->facts->flow.protocol && seen->first.protocol)
 		t->report->port = acl_format_port(t->out, &seen->first);
-	if (seen->verdict == PACKET_IS_LOCAL && t->report->to.type == END_POD && !diverted)
+	if (seen->verdict == PACKET_IS_LOCAL && t->report->to->type == END_POD && !diverted)
 		conclude(t, HOP_DROPPED,
 			 out_text(t->out, "is delivered to the host %s, not to the pod", t->node),
 			 "ip rule");
@@ -562,8 +567,8 @@ static bool report_side(struct hop_builder *t, size_t which)
 
 static void report_silence(struct hop_builder *t)
 {
-	t->node = *t->report->from.node ? t->report->from.node : t->ctx->settings->name;
-	if (t->report->from.type == END_POD)
+	t->node = *t->report->from->node ? t->report->from->node : t->ctx->settings->name;
+	if (t->report->from->type == END_POD)
 		add_note(t,
 			 "the fault may be inside the pod: its link, its routes or its firewall");
 	conclude(t, HOP_UNKNOWN, t->facts->answer ? "not seen" : "no packet was seen",
@@ -586,10 +591,10 @@ static void report_stand_in(struct hop_builder *t)
 			  "forward rules, and policies saw the node as the sender. To send as the "
 			  "pod, run this as root on that host; or add --watch while the pod "
 			  "connects",
-			  t->report->from.node));
+			  t->report->from->node));
 	if (refused ? t->report->verdict != HOP_OK : !t->refused)
 		return;
-	t->report->summary = NULL;
+	t->report->summary = "";
 	conclude(t, HOP_UNKNOWN,
 		 refused ? "arrives, but policies refuse the pod"
 			 : "policies refuse the node, but not the pod",
@@ -605,7 +610,7 @@ static void report_stray(struct hop_builder *t)
 	const struct ip *to = &t->facts->flow.to;
 	bool is_in_range = to->len == 4 && prefix_has(t->ctx->settings->range, ip_last4(to));
 	bool needs_tunnel = !t->ctx->settings->native_routing &&
-			    (t->report->to.type == END_POD || is_in_range);
+			    (t->report->to->type == END_POD || is_in_range);
 	bool bypassed_tunnel = seen->verdict == PACKET_IS_LEFT && !enters_tunnel(seen) &&
 			       !is_delivered(seen);
 
@@ -660,9 +665,9 @@ static void report_closed_route(struct hop_builder *t)
 				     entries_title(TEXT_BUF(ENTRY), route), route->scopes));
 }
 
-const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
+Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
-	struct trace_report *report = out_alloc(ctx->out, sizeof(*report));
+	Weft__Local__Trace *report = OUT_NEW(ctx->out, trace);
 	struct hop_builder t = { .ctx = ctx,
 				 .out = ctx->out,
 				 .facts = facts,
@@ -670,15 +675,17 @@ const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct 
 				 .node = "",
 				 .silent = true };
 
-	report->from = flow_end_at(ctx->policy, &facts->flow.from);
-	report->to = flow_end_at(ctx->policy, &facts->flow.to);
+	report->hops = out_list(ctx->out, TRACE_HOPS_MAX);
+	report->notes = out_list(ctx->out, TRACE_NOTES_MAX);
+	report->from = explain_describe_end(ctx, &facts->flow.from);
+	report->to = explain_describe_end(ctx, &facts->flow.to);
 	report->port = facts->flow.protocol ? acl_format_port(t.out, &facts->flow) : "any port";
 	if ((uid_is_zero(&facts->sides[SENDER].uid) || report_side(&t, SENDER)) && has_receiver(&t))
 		(void)report_side(&t, RECEIVER);
-	if (t.silent && !report->summary)
+	if (t.silent && !*report->summary)
 		report_silence(&t);
 	report_stray(&t);
-	if (!report->summary)
+	if (!*report->summary)
 		report_no_session(&t);
 	conclude(&t, HOP_UNKNOWN, "the outcome is unknown", "");
 	if (t.mtu && !facts->answer && report->verdict != HOP_DROPPED)

@@ -49,11 +49,6 @@ static struct hash review_key(const struct command *command, struct bytes jwt)
 	return key;
 }
 
-static struct bytes copy_jwt(struct leader_ctx *ctx, const uint8_t *jwt, size_t len)
-{
-	return (struct bytes){ memcpy(out_alloc(ctx->out, len), jwt, len), len };
-}
-
 static void end_old_reviews(struct jwt_reviews *all, struct instant now)
 {
 	size_t n = 0;
@@ -111,7 +106,7 @@ void jwt_review_update(struct leader_ctx *ctx, const struct k8s_news *news)
 				settle_review(&all->items[i], &news->findings[f], ctx->out->now);
 }
 
-size_t jwt_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret)
+size_t jwt_review_ask(struct leader_ctx *ctx, size_t room, Weft__Local__Question **ret)
 {
 	struct jwt_reviews *all = &ctx->reviews;
 	size_t n = 0, n_asked = count_reviews(all, REVIEW_ASKED);
@@ -124,11 +119,9 @@ size_t jwt_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *
 		review->state = REVIEW_ASKED;
 		review->until = instant_add_ms(ctx->out->now, K8S_QUESTION_MS);
 		review->question = k8s_question_id(ctx->node);
-		ret[n++] = (struct k8s_question){
-			.id = review->question,
-			.jwt = copy_jwt(ctx, review->jwt, review->jwt_len),
-			.node = "",
-		};
+		ret[n] = OUT_NEW(ctx->out, question);
+		ret[n]->id = review->question;
+		ret[n++]->jwt = out_bytes(ctx->out, review->jwt, review->jwt_len);
 		free(review->jwt);
 		review->jwt = NULL;
 	}
@@ -148,7 +141,8 @@ bool jwt_review_own_jwt(struct leader_ctx *ctx, const struct uid *to, struct byt
 	    RULE(jwt_for_leader, !ledger_is_leader(ctx->view, to)))
 		return true;
 	if (all->own_len)
-		*ret = copy_jwt(ctx, all->own_jwt, all->own_len);
+		*ret = (struct bytes){ out_bytes(ctx->out, all->own_jwt, all->own_len).data,
+				       all->own_len };
 	return ret->len > 0;
 }
 

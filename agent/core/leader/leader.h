@@ -167,7 +167,7 @@ enum {
 void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Scans for members whose Kubernetes Node seems to have been deleted, if a scan is due. Fills `ret`
  * with API server queries to confirm this, and returns their number. */
-size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_GC_QUESTIONS]);
+size_t node_gc_ask(struct leader_ctx *ctx, Weft__Local__Question *ret[static NODE_GC_QUESTIONS]);
 /* At most a fifth of the nodes are reclaimed in 10 minutes. If that limit is delaying the release
  * of deleted Nodes' blocks, returns a warning for `weftctl status`; otherwise NULL. */
 const char *node_gc_warning(struct leader_ctx *ctx);
@@ -183,7 +183,7 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request);
 void jwt_review_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Fills `ret` with requests for the API server to verify joining agents' service account tokens,
  * and returns their number. At most `room` such requests are in flight at once. */
-size_t jwt_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret);
+size_t jwt_review_ask(struct leader_ctx *ctx, size_t room, Weft__Local__Question **ret);
 
 /* In Kubernetes, a joining agent proves its Node's name with its pod's service account token. Sets
  * *ret to a copy of that token in the step's arena, or to empty if our ATTACH to `to` needs none.

@@ -150,7 +150,7 @@ static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 	(void)ledger_writer_submit(ctx->node->writer, 0, &command, ctx->out);
 }
 
-size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_GC_QUESTIONS])
+size_t node_gc_ask(struct leader_ctx *ctx, Weft__Local__Question *ret[static NODE_GC_QUESTIONS])
 {
 	struct node_gc *all = &ctx->node_gc;
 	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->scanned_at);
@@ -175,10 +175,9 @@ size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static NODE_G
 			continue;
 		}
 		unlisted->question = k8s_question_id(ctx->node);
-		ret[n++] = (struct k8s_question){
-			.id = unlisted->question,
-			.node = out_text(ctx->out, "%s", row_of(ctx, unlisted)->name),
-		};
+		ret[n] = OUT_NEW(ctx->out, question);
+		ret[n]->id = unlisted->question;
+		ret[n++]->node = out_text(ctx->out, "%s", row_of(ctx, unlisted)->name);
 	}
 	return n;
 }

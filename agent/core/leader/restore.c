@@ -20,7 +20,7 @@ void restore_save(struct leader_ctx *ctx, uint32_t client)
 	}
 	ledger_feed_next(ctx->view, 0, 0, 0, &ctx->out->arena, whole);
 	ledger_all_rows(ctx->view, &ctx->out->arena, &whole->rows);
-	answer_new(ctx->node, client)->ledger = whole;
+	answer_new(ctx->node, client, ANSWER_WITH_LEDGER)->ledger = whole;
 }
 
 const char *restore_why_older(struct leader_ctx *ctx, uint64_t version)
@@ -61,15 +61,15 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request)
 	_cleanup_(ledger_done) struct ledger saved = { 0 };
 	const char *why_not;
 
-	(void)receiver_feed(&receiver, &saved, request->saved);
-	why_not = why_not_restored(ctx, &saved, request->force);
+	(void)receiver_feed(&receiver, &saved, request->restore.saved);
+	why_not = why_not_restored(ctx, &saved, request->restore.force);
 	if (why_not) {
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "", "%s", why_not);
 		return false;
 	}
 	ctx->force = (struct force){ .client = request->client,
 				     .restored = saved.version,
-				     .needs_all = !request->force,
+				     .needs_all = !request->restore.force,
 				     .until = instant_add_ms(ctx->out->now, RESTORE_WAIT_MS) };
 	catch_up_begin(ctx);
 	if (saved.version == ctx->view->version)

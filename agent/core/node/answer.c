@@ -5,19 +5,28 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-struct answer *answer_new(struct node_ctx *ctx, uint32_t client)
+struct answer *answer_new(struct node_ctx *ctx, uint32_t client, enum answer_type type)
 {
 	struct answer *answer = out_alloc(&ctx->out, sizeof(*answer));
 
+	answer->type = type;
 	answer->client = client;
 	out_add(&ctx->out, ACTION_ANSWER)->answer = answer;
 	return answer;
 }
 
+Weft__Local__Answer *answer_message(struct node_ctx *ctx, uint32_t client)
+{
+	Weft__Local__Answer *message = OUT_NEW(&ctx->out, answer);
+
+	answer_new(ctx, client, ANSWER_WITH_MESSAGE)->message = message;
+	return message;
+}
+
 void answer_done(struct node_ctx *ctx, uint32_t client)
 {
 	if (client)
-		(void)answer_new(ctx, client);
+		(void)answer_new(ctx, client, ANSWER_WITH_NOTHING);
 }
 
 __attribute__((format(printf, 4, 0))) static void fill_answer(struct answer *ret,
@@ -46,7 +55,7 @@ void answer_refuse_as(struct node_ctx *ctx, uint32_t client, const struct answer
 
 	if (!client)
 		return;
-	no = answer_new(ctx, client);
+	no = answer_new(ctx, client, ANSWER_WITH_NOTHING);
 	*no = *why;
 	no->client = client;
 	ctx->out.counters[METRIC_REQUESTS_REFUSED]++;

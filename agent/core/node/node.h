@@ -207,7 +207,10 @@ bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32
 /* ---- answer.c: answers to weftctl and the CNI program */
 
 /* Queues a successful answer to a local program's request. The caller fills in the results. */
-struct answer *answer_new(struct node_ctx *ctx, uint32_t client);
+struct answer *answer_new(struct node_ctx *ctx, uint32_t client, enum answer_type type);
+/* Queues a successful answer to weftctl or weft-kube, and returns the protobuf message, in which
+ * the caller sets the field for its result. */
+Weft__Local__Answer *answer_message(struct node_ctx *ctx, uint32_t client);
 /* These three functions do nothing if `client` is 0, which means that nobody is waiting. */
 void answer_done(struct node_ctx *ctx, uint32_t client);
 void answer_refuse_as(struct node_ctx *ctx, uint32_t client, const struct answer *why);

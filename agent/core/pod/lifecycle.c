@@ -488,7 +488,7 @@ void lifecycle_run(struct pod_ctx *ctx)
 
 void lifecycle_answer(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
-	struct answer *ok = answer_new(ctx->node, client);
+	struct added_pod *ok = &answer_new(ctx->node, client, ANSWER_WITH_POD)->pod;
 	uint32_t overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks);
 
 	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));

@@ -443,7 +443,7 @@ static void answer_checked(struct pod_ctx *ctx, const struct pod *pod, uint32_t 
 
 	if (!pod->ipv6_only && !pod_is_under(pod, ctx->ipam->ipv6.prefix))
 		attach->ip6 = (struct ip){ 0 }; /* that prefix is no longer routed: skip IPv6 */
-	answer_new(ctx->node, client)->check = attach;
+	answer_new(ctx->node, client, ANSWER_WITH_CHECK)->check = attach;
 }
 
 void pod_requests_check(struct pod_ctx *ctx, const struct request *request)

@@ -12,7 +12,7 @@
 
 struct counter {
 	uint64_t policy, allowed, refused;
-	bool listed; /* the policy still exists; if not, this counter is removed after the report */
+	bool listed; /* the policy still exists; if not, this counter is removed */
 };
 
 struct counters {
@@ -20,6 +20,8 @@ struct counters {
 	/* A copy of the kernel's counters at the last request, sorted by compare_counts(). */
 	struct filter_count *seen;
 	struct counter *items; /* our running totals, sorted by policy id */
+	/* All refused packets. It can be less than the sum of `items`: if several policies restrict
+	 * the same pod, one refused packet is counted for each of them. */
 	uint64_t refused;
 };
 
@@ -106,34 +108,76 @@ static void forget_unlisted(struct counters *counters)
 	counters->n = n;
 }
 
-void counters_requested(struct policy_ctx *ctx, const struct request *request)
+static struct counter *counter_of(struct policy_ctx *ctx, const struct object *policy)
 {
-	struct policy_report *report = out_alloc(ctx->out, sizeof(*report));
-	size_t n = acl_count(ctx->policies, OBJECT_POLICY);
-	struct policy_row *rows = out_alloc(ctx->out, n * sizeof(*rows));
+	return find_counter(ctx->counters, acl_policy_id(policy), false);
+}
 
+void counters_update(struct policy_ctx *ctx, const struct filter_counts *counts)
+{
 	if (!ctx->counters)
 		ctx->counters = xcalloc(1, sizeof(*ctx->counters));
-	if (request->counts)
-		add_counts(ctx, request->counts);
-	*report = (struct policy_report){
-		.n_policies = n, .n_rows = 0, .rows = rows, .refused = ctx->counters->refused
-	};
-	for (size_t i = 0; i < n; i++) {
-		const struct object *object = acl_at(ctx->policies, OBJECT_POLICY, i);
-		struct counter *counter = find_counter(ctx->counters, acl_policy_id(object), false);
-		struct policy_row row = { .object = object, .selects = "" };
+	if (counts)
+		add_counts(ctx, counts);
+	for (size_t i = 0; i < acl_count(ctx->policies, OBJECT_POLICY); i++) {
+		struct counter *counter = counter_of(ctx, acl_at(ctx->policies, OBJECT_POLICY, i));
 
-		if (counter) {
+		if (counter)
 			counter->listed = true;
-			row.allowed = counter->allowed;
-			row.refused = counter->refused;
-		}
-		if (!request->brief)
-			row.selects = acl_format_subject(ctx->out, &object->policy.subject);
-		if (counter || !request->brief)
-			rows[report->n_rows++] = row;
 	}
 	forget_unlisted(ctx->counters);
-	answer_new(ctx->node, request->client)->policies = report;
+}
+
+static Weft__Local__Policy *describe_policy(struct policy_ctx *ctx, const struct object *object)
+{
+	const struct policy_side *sides = object->policy.sides;
+	const struct counter *counter = counter_of(ctx, object);
+	Weft__Local__Policy *policy = OUT_NEW(ctx->out, policy);
+
+	policy->ns = policy_scope(object);
+	policy->name = object->name;
+	policy->selects = acl_format_subject(ctx->out, &object->policy.subject);
+	policy->ingress = sides[INGRESS].applies;
+	policy->egress = sides[EGRESS].applies;
+	policy->ingress_rules = (uint32_t)sides[INGRESS].n_rules;
+	policy->egress_rules = (uint32_t)sides[EGRESS].n_rules;
+	policy->allowed_packets = counter ? counter->allowed : 0;
+	policy->refused_packets = counter ? counter->refused : 0;
+	/* This truncates the text, so that even the longest list fits into one answer. */
+	policy->trouble = out_printable(ctx->out, object->trouble);
+	return policy;
+}
+
+void counters_list_policies(struct policy_ctx *ctx, uint32_t client)
+{
+	Weft__Local__Policies *all = OUT_NEW(ctx->out, policies);
+
+	all->refused_packets = ctx->counters->refused;
+	all->n_policies = acl_count(ctx->policies, OBJECT_POLICY);
+	all->policies = out_list(ctx->out, all->n_policies);
+	for (size_t i = 0; i < all->n_policies; i++)
+		all->policies[i] = describe_policy(ctx, acl_at(ctx->policies, OBJECT_POLICY, i));
+	answer_message(ctx->node, client)->policies = all;
+}
+
+void counters_add_metrics(struct policy_ctx *ctx, struct scrape *scrape)
+{
+	size_t n = acl_count(ctx->policies, OBJECT_POLICY);
+
+	metrics_add(scrape, METRIC_POLICIES, NULL, n);
+	metrics_add(scrape, METRIC_DROPPED_PACKETS, "policy", ctx->counters->refused);
+	for (size_t i = 0; i < n; i++) {
+		const struct object *object = acl_at(ctx->policies, OBJECT_POLICY, i);
+		const struct counter *counter = counter_of(ctx, object);
+		struct metric_sample sample = { METRIC_POLICY_PACKETS,
+						{ policy_scope(object), object->name, "allowed" } };
+
+		if (!counter)
+			continue;
+		sample.value = counter->allowed;
+		metrics_add_sample(scrape, sample);
+		sample.labels[2] = "refused";
+		sample.value = counter->refused;
+		metrics_add_sample(scrape, sample);
+	}
 }

@@ -28,7 +28,6 @@
 #include "base/bitmap.h"
 #include "core/acl/acl.h"
 #include "core/api/event.h"
-#include "core/api/explanation.h"
 #include "core/api/message.h"
 #include "core/api/sign.h"
 #include "core/ipam/ipam.h"
@@ -54,7 +53,13 @@ int containers_one_off_len(const char *name);
 
 /* ---- counters.c: packet counts for each policy */
 
-void counters_requested(struct policy_ctx *ctx, const struct request *request);
+/* Brings our totals up to date with the kernel's counters, which are NULL if they were not read.
+ * Call this before either of the two functions below. */
+void counters_update(struct policy_ctx *ctx, const struct filter_counts *counts);
+/* Answers `weftctl policy` with all policies and their totals. */
+void counters_list_policies(struct policy_ctx *ctx, uint32_t client);
+/* Adds the totals of those policies for which this node's kernel has a counter. */
+void counters_add_metrics(struct policy_ctx *ctx, struct scrape *scrape);
 
 /* ---- deny_log.c: logging the packets that policies deny */
 
@@ -182,6 +187,13 @@ void enforce_load_await(struct policy_ctx *ctx, uint32_t client);
 void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client);
 
 /* ---- flow.c: the names and addresses of a flow's endpoints */
+
+struct flow_end {
+	enum end_type type;
+	struct ip ip;
+	const char *name, *node, *ns, *labels; /* never NULL */
+	bool labels_known;
+};
 
 /* Returns the node's own address in the pod range, or 0 if it is unknown. */
 uint32_t flow_node_address(const struct policy_ctx *ctx, const struct uid *uid);

@@ -75,7 +75,7 @@ bool slices_demand(struct policy_ctx *ctx, uint32_t client)
 	extend_demand(ctx, SLICES_DEMAND_MS);
 	if (!client || !slices_are_arriving(ctx))
 		return true;
-	answer_new(ctx->node, client)->code = ANSWER_AGAIN;
+	answer_new(ctx->node, client, ANSWER_WITH_NOTHING)->code = ANSWER_AGAIN;
 	return false;
 }
 

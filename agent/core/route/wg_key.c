@@ -199,7 +199,7 @@ static void follow_rotation(struct route_ctx *ctx)
 		wg->key_due = instant_min(wg->key_due, wg->answer_at);
 		return;
 	}
-	answer = answer_new(ctx->node, wg->client);
+	answer = answer_new(ctx->node, wg->client, ANSWER_WITH_NOTHING);
 	if (wg->n_unacked > 0)
 		text_line(answer->text,
 			  "the key is replaced, but these nodes may still accept the old key, and "

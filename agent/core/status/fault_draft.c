@@ -38,7 +38,7 @@ static const char *expand(struct status_ctx *ctx, const struct fault_draft *faul
 Weft__Local__Fault *fault_draft_complete(struct status_ctx *ctx, struct fault_draft fault)
 {
 	const struct fault_row *row = fault_row(fault.code);
-	Weft__Local__Fault *ret = REPORT_NEW(ctx, fault);
+	Weft__Local__Fault *ret = OUT_NEW(ctx->out, fault);
 	bool k8s = ctx->settings->k8s;
 
 	if (!fault.what)

@@ -147,7 +147,7 @@ void health_announce(struct status_ctx *ctx)
 		return;
 	health->announce_at =
 		instant_add_ms(ctx->out->now, HEALTH_ANNOUNCE_MS + (int64_t)ctx->member->members.n);
-	report = REPORT_NEW(ctx, status);
+	report = OUT_NEW(ctx->out, status);
 	report_causes(ctx, report);
 	if (report->n_faults) {
 		const struct peer_row *row = ledger_peer(ctx->view, report->faults[0]->node);

@@ -71,18 +71,12 @@ const char *report_text_endpoint(struct status_ctx *ctx, const struct endpoint *
 const char *report_text_mac(struct status_ctx *ctx, struct mac mac);
 const char *report_text_wg_key(struct status_ctx *ctx, const struct wg_pk *pk);
 
-/* ---- report.c: allocating the report and adding faults to it */
+/* ---- report.c: adding faults and counters to the report */
 
 enum { REPORT_MAX = 48 }; /* the limit on faults in a report, and also on warnings */
 
-/* Allocates an empty local.proto message in the step's arena, as in REPORT_NEW(ctx, peer). */
-#define REPORT_NEW(ctx, type) report_new_message(ctx, &weft__local__##type##__descriptor)
-void *report_new_message(struct status_ctx *ctx, const ProtobufCMessageDescriptor *type);
-/* Allocates the array for a repeated field of n messages. */
-void *report_new_list(struct status_ctx *ctx, size_t n);
 Weft__Local__Counter *report_new_counter(struct status_ctx *ctx, const char *name, uint32_t code,
 					 uint64_t value);
-ProtobufCBinaryData report_new_bytes(struct status_ctx *ctx, const void *data, size_t len);
 
 /* Returns the pod address range from the ledger, or from the settings until the ledger arrives. */
 struct prefix report_range(const struct status_ctx *ctx);
@@ -101,7 +95,8 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Returns a message that counts the pods whose addresses this node no longer owns, or NULL if there
  * are none. */
 const char *report_foreign_pods(struct status_ctx *ctx);
-Weft__Local__Address *report_ipam_address(struct status_ctx *ctx, const struct request *request);
+Weft__Local__Address *report_ipam_address(struct status_ctx *ctx,
+					  const struct status_request *asked);
 void report_leader(struct status_ctx *ctx, Weft__Local__Status *report);
 enum leader_state report_leader_state(const struct status_ctx *ctx);
 void report_policy(struct status_ctx *ctx, Weft__Local__Status *report);

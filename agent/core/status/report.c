@@ -5,33 +5,15 @@
 
 #include "base/text.h"
 
-void *report_new_message(struct status_ctx *ctx, const ProtobufCMessageDescriptor *type)
-{
-	void *message = out_alloc(ctx->out, type->sizeof_message);
-
-	protobuf_c_message_init(type, message);
-	return message;
-}
-
-void *report_new_list(struct status_ctx *ctx, size_t n)
-{
-	return out_alloc(ctx->out, n * sizeof(ProtobufCMessage *));
-}
-
 Weft__Local__Counter *report_new_counter(struct status_ctx *ctx, const char *name, uint32_t code,
 					 uint64_t value)
 {
-	Weft__Local__Counter *counter = REPORT_NEW(ctx, counter);
+	Weft__Local__Counter *counter = OUT_NEW(ctx->out, counter);
 
 	counter->name = name;
 	counter->code = code;
 	counter->value = value;
 	return counter;
-}
-
-ProtobufCBinaryData report_new_bytes(struct status_ctx *ctx, const void *data, size_t len)
-{
-	return (ProtobufCBinaryData){ len, memcpy(out_alloc(ctx->out, len), data, len) };
 }
 
 struct prefix report_range(const struct status_ctx *ctx)
@@ -49,8 +31,8 @@ static void add_warning(struct status_ctx *ctx, Weft__Local__Status *report,
 	if (report->n_warnings == REPORT_MAX)
 		return;
 	if (!report->warnings)
-		report->warnings = report_new_list(ctx, REPORT_MAX);
-	warning = report->warnings[report->n_warnings++] = REPORT_NEW(ctx, warning);
+		report->warnings = out_list(ctx->out, REPORT_MAX);
+	warning = report->warnings[report->n_warnings++] = OUT_NEW(ctx->out, warning);
 	warning->code = fault->code;
 	warning->text = text;
 	warning->what = fault->what;
@@ -92,7 +74,7 @@ void report_add(struct status_ctx *ctx, Weft__Local__Status *report, struct faul
 	if (at == REPORT_MAX || (row->level != IS_PATH && has_fault(report, fault)))
 		return;
 	if (!report->faults)
-		report->faults = report_new_list(ctx, REPORT_MAX);
+		report->faults = out_list(ctx->out, REPORT_MAX);
 	for (; at > 0 && fault_row(report->faults[at - 1]->code)->level > row->level; at--)
 		report->faults[at] = report->faults[at - 1];
 	report->faults[at] = fault;
@@ -140,9 +122,9 @@ static const char *underlay_warn_of_family(struct status_ctx *ctx)
 
 /* A pod may be older than this process, so its age is computed from its saved wall-clock creation
  * time. */
-static uint64_t pod_age_ms(const struct status_ctx *ctx, const struct pod *pod, uint64_t wall_s)
+static uint64_t pod_age_ms(const struct status_ctx *ctx, const struct pod *pod)
 {
-	uint64_t made_at_s = pod->made_at_s;
+	uint64_t made_at_s = pod->made_at_s, wall_s = ctx->out->wall_s;
 
 	if (made_at_s && wall_s >= made_at_s)
 		return (wall_s - made_at_s) * 1000;
@@ -172,10 +154,10 @@ const char *report_foreign_pods(struct status_ctx *ctx)
 static void fill_host_ports(struct status_ctx *ctx, const struct pod *pod, Weft__Local__Pod *ret)
 {
 	ret->n_ports = pod->caps.n_ports;
-	ret->ports = report_new_list(ctx, ret->n_ports);
+	ret->ports = out_list(ctx->out, ret->n_ports);
 	for (size_t i = 0; i < ret->n_ports; i++) {
 		const struct host_port *port = &pod->caps.ports[i];
-		Weft__Local__HostPort *shown = ret->ports[i] = REPORT_NEW(ctx, host_port);
+		Weft__Local__HostPort *shown = ret->ports[i] = OUT_NEW(ctx->out, host_port);
 
 		shown->host_ip = report_text_ip(ctx, port->host_ip);
 		shown->protocol = protocol_name(port->protocol) ?: "";
@@ -184,10 +166,9 @@ static void fill_host_ports(struct status_ctx *ctx, const struct pod *pod, Weft_
 	}
 }
 
-static Weft__Local__Pod *describe_pod(struct status_ctx *ctx, const struct pod *pod,
-				      uint64_t wall_s)
+static Weft__Local__Pod *describe_pod(struct status_ctx *ctx, const struct pod *pod)
 {
-	Weft__Local__Pod *ret = REPORT_NEW(ctx, pod);
+	Weft__Local__Pod *ret = OUT_NEW(ctx->out, pod);
 	bool has_old_prefix = !prefix48_is_none(pod->prefix6) &&
 			      !pod_is_under(pod, ctx->ipam->ipv6.prefix);
 
@@ -197,7 +178,7 @@ static Weft__Local__Pod *describe_pod(struct status_ctx *ctx, const struct pod *
 	ret->pod = pod->name;
 	ret->netns = pod->netns;
 	ret->state = is_foreign(ctx, pod) ? POD_IS_FOREIGN : pod_status_of(pod);
-	ret->since_ms = pod_age_ms(ctx, pod, wall_s);
+	ret->since_ms = pod_age_ms(ctx, pod);
 	ret->ip = report_text_ip4(ctx, pod->ipv6_only ? 0 : pod->ip);
 	ret->ip6 = report_text_ip(ctx, ipv6_of_pod(ctx->ipam, pod));
 	ret->ip6_routed = *ret->ip6 && !has_old_prefix;
@@ -210,12 +191,12 @@ static Weft__Local__Pod *describe_pod(struct status_ctx *ctx, const struct pod *
 	return ret;
 }
 
-static void fill_pods(struct status_ctx *ctx, Weft__Local__Status *report, uint64_t wall_s)
+static void fill_pods(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	report->n_pods = ctx->ipam->pods.n;
-	report->pods = report_new_list(ctx, report->n_pods);
+	report->pods = out_list(ctx->out, report->n_pods);
 	for (size_t i = 0; i < report->n_pods; i++)
-		report->pods[i] = describe_pod(ctx, ctx->ipam->pods.items[i], wall_s);
+		report->pods[i] = describe_pod(ctx, ctx->ipam->pods.items[i]);
 }
 
 /* Lists the keys of the cluster secret, and warns about any problems with them. */
@@ -231,9 +212,9 @@ static void fill_keys(struct status_ctx *ctx, Weft__Local__Status *report)
 			"weft-kube has not read the Secret weft yet: this node cannot connect to "
 			"other nodes");
 	report->n_keys = keys_report(ctx->member, &keys);
-	report->keys = report_new_list(ctx, report->n_keys);
+	report->keys = out_list(ctx->out, report->n_keys);
 	for (size_t i = 0; i < report->n_keys; i++) {
-		Weft__Local__Key *key = report->keys[i] = REPORT_NEW(ctx, key);
+		Weft__Local__Key *key = report->keys[i] = OUT_NEW(ctx->out, key);
 
 		key->id = text_key_id(out_alloc(ctx->out, TEXT_KEY_ID_MAX), keys[i].id);
 		key->here = keys[i].here;
@@ -285,7 +266,7 @@ static void fill_ledger(struct status_ctx *ctx, Weft__Local__Status *report)
 
 	if (!uuid_is_zero(&ctx->node->cluster))
 		report->cluster_uuid =
-			report_new_bytes(ctx, &ctx->node->cluster, sizeof(struct uuid));
+			out_bytes(ctx->out, &ctx->node->cluster, sizeof(struct uuid));
 	report->cluster_name = ctx->settings->cluster_name;
 	report->ledger_version = view->version;
 	report->leader = view->version ? node_name_of(ctx->node, ledger_leader(view)) : "";
@@ -301,7 +282,7 @@ static void fill_ledger(struct status_ctx *ctx, Weft__Local__Status *report)
 
 static void fill_counters(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	report->counters = report_new_list(ctx, METRIC_COUNT);
+	report->counters = out_list(ctx->out, METRIC_COUNT);
 	for (enum metric_id id = 0; id < METRIC_COUNT; id++)
 		if (metric_table[id].key)
 			report->counters[report->n_counters++] = report_new_counter(
@@ -311,10 +292,10 @@ static void fill_counters(struct status_ctx *ctx, Weft__Local__Status *report)
 static void fill_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct kernel_report *last_pass = &ctx->node->kernel;
-	Weft__Local__Kernel *kernel = report->kernel = REPORT_NEW(ctx, kernel);
+	Weft__Local__Kernel *kernel = report->kernel = OUT_NEW(ctx->out, kernel);
 
 	kernel->passes = ctx->node->kernel_passes;
-	kernel->repairs = report_new_list(ctx, DRIFT_KINDS);
+	kernel->repairs = out_list(ctx->out, DRIFT_KINDS);
 	for (enum drift_kind kind = 0; kind < DRIFT_KINDS; kind++) {
 		uint64_t n = ctx->node->kernel_repaired[kind];
 
@@ -366,7 +347,7 @@ static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
 
 	report->agent_version = ctx->settings->facts.agent_version;
 	report->name = ctx->settings->name;
-	report->uid = report_new_bytes(ctx, &ctx->settings->uid, sizeof(struct uid));
+	report->uid = out_bytes(ctx->out, &ctx->settings->uid, sizeof(struct uid));
 	report->ipv6_only = ctx->settings->ipv6_only;
 	report->names = ctx->settings->names;
 	report->auth_none = key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE);
@@ -402,9 +383,9 @@ static void add_objects(struct status_ctx *ctx, Weft__Local__Status *report)
 		}
 }
 
-const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct request *request)
+Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct status_request *asked)
 {
-	Weft__Local__Status *report = REPORT_NEW(ctx, status);
+	Weft__Local__Status *report = OUT_NEW(ctx->out, status);
 
 	fill_node(ctx, report);
 	fill_addresses(ctx, report);
@@ -418,40 +399,39 @@ const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct re
 	report_verdict(ctx, report);
 	fill_counters(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);
-	if (request->with_peers)
+	if (asked->with_peers)
 		report_peers(ctx, report);
-	if (request->with_blocks)
+	if (asked->with_blocks)
 		report_ipam_blocks(ctx, report);
-	if (request->with_pods)
-		fill_pods(ctx, report, request->pod.wall_s);
-	if (request->with_containers)
+	if (asked->with_pods)
+		fill_pods(ctx, report);
+	if (asked->with_containers)
 		report_containers(ctx, report);
-	if (request->with_objects)
+	if (asked->with_objects)
 		add_objects(ctx, report);
-	if (request->all_pods)
-		report_ipam_all_pods(ctx, report, request->first_block);
-	report->address = report_ipam_address(ctx, request);
+	if (asked->all_pods)
+		report_ipam_all_pods(ctx, report, asked->first_block);
+	report->address = report_ipam_address(ctx, asked);
 	return report;
 }
 
 void report_status(struct status_ctx *ctx, const struct request *request)
 {
-	const Weft__Local__Status *report = report_gather(ctx, request);
+	Weft__Local__Status *report = report_gather(ctx, &request->status);
 
-	answer_new(ctx->node, request->client)->status = report;
+	answer_message(ctx->node, request->client)->status = report;
 }
 
-static void fill_questions(struct status_ctx *ctx, struct k8s_answer *answer)
+static void fill_questions(struct status_ctx *ctx, Weft__Local__KubeAnswer *answer)
 {
-	struct k8s_question *asked = out_alloc(ctx->out, QUESTIONS_MAX * sizeof(*asked));
+	Weft__Local__Question **asked = answer->questions = out_list(ctx->out, QUESTIONS_MAX);
 	size_t n = node_gc_ask(ctx->leader, asked);
 
 	answer->n_questions =
 		n + jwt_review_ask(ctx->leader, QUESTIONS_MAX - NODE_GC_QUESTIONS, asked + n);
-	answer->questions = asked;
 }
 
-static void fill_lost(struct status_ctx *ctx, struct k8s_answer *answer)
+static const char *describe_lost(struct status_ctx *ctx)
 {
 	const char *names = "";
 	unsigned n = 0;
@@ -463,34 +443,36 @@ static void fill_lost(struct status_ctx *ctx, struct k8s_answer *answer)
 			names = out_text(ctx->out, "%s %s", names,
 					 *pod->name ? pod->name : pod->container_id);
 	}
-	if (n)
-		text_line(answer->lost,
-			  "recreate %u pod%s whose address this node has lost "
-			  "('weftctl pods' lists all):%s",
-			  n, plural(n), names);
+	if (n == 0)
+		return "";
+	return out_text(ctx->out,
+			"recreate %u pod%s whose address this node has lost "
+			"('weftctl pods' lists all):%s",
+			n, plural(n), names);
 }
 
 void report_to_kube(struct status_ctx *ctx, uint32_t client)
 {
-	struct k8s_answer *k8s = out_alloc(ctx->out, sizeof(*k8s));
+	Weft__Local__KubeAnswer *k8s = OUT_NEW(ctx->out, kube_answer);
 	struct answer why;
 
-	k8s->uid = ctx->settings->uid;
-	memcpy(k8s->name, ctx->settings->name, sizeof(k8s->name));
-	k8s->cluster = ctx->node->cluster;
+	k8s->uid = out_bytes(ctx->out, &ctx->settings->uid, sizeof(struct uid));
+	k8s->name = ctx->settings->name;
+	if (!uuid_is_zero(&ctx->node->cluster))
+		k8s->cluster = out_bytes(ctx->out, &ctx->node->cluster, sizeof(struct uuid));
 	k8s->list = k8s_list_held(ctx->node);
-	k8s->object_lists[OBJECT_NAMESPACE] = ctx->policy->store.lists[OBJECT_NAMESPACE].whole;
-	k8s->object_lists[OBJECT_POLICY] = ctx->policy->store.lists[OBJECT_POLICY].whole;
-	k8s->object_lists[OBJECT_POD] = ctx->policy->labelling.whole;
+	k8s->namespaces = ctx->policy->store.lists[OBJECT_NAMESPACE].whole;
+	k8s->policies = ctx->policy->store.lists[OBJECT_POLICY].whole;
+	k8s->pods = ctx->policy->labelling.whole;
 	/* A node that has run out of addresses still counts as ready. Otherwise weft-kube would
 	 * mark its Node as NetworkUnavailable, and load balancers would stop sending traffic to it
 	 * although its running pods work. */
 	k8s->ready = pod_requests_ready(ctx->pod, &why) || why.cause == FAULT_NO_ADDRESS;
 	if (!k8s->ready)
-		text_line(k8s->detail, "%s", health_detail(ctx, &why.cause));
+		k8s->detail = out_printable(ctx->out, health_detail(ctx, &why.cause));
 	fill_questions(ctx, k8s);
-	fill_lost(ctx, k8s);
-	answer_new(ctx->node, client)->k8s = k8s;
+	k8s->lost = out_printable(ctx->out, describe_lost(ctx));
+	answer_message(ctx->node, client)->kube = k8s;
 }
 
 void report_ready(struct status_ctx *ctx, uint32_t client)

@@ -15,7 +15,7 @@ static const char *node_text(struct status_ctx *ctx, const struct uid *uid)
 
 static Weft__Local__Client *client_of(struct status_ctx *ctx, const struct access_entry *entry)
 {
-	Weft__Local__Client *client = REPORT_NEW(ctx, client);
+	Weft__Local__Client *client = OUT_NEW(ctx->out, client);
 
 	client->name = out_text(ctx->out, "%s", entry->name);
 	client->address = report_text_ip4(ctx, entry->address);
@@ -27,16 +27,16 @@ static Weft__Local__Client *client_of(struct status_ctx *ctx, const struct acces
 static Weft__Local__Route *route_of(struct status_ctx *ctx, const struct access_entry *entry)
 {
 	const struct uid *through = routes_gateway(ctx->access, entry, &ctx->settings->uid);
-	Weft__Local__Route *route = REPORT_NEW(ctx, route);
+	Weft__Local__Route *route = OUT_NEW(ctx->out, route);
 
 	route->prefix = out_text(ctx->out, "%s/%u", report_text_ip(ctx, entry->prefix.ip),
 				 entry->prefix.len);
 	route->scopes = out_text(ctx->out, "%s", entry->scopes);
 	if (through && !routes_gateway_is_down(ctx->access, through))
 		route->through = node_text(ctx, through);
-	route->gateways = report_new_list(ctx, entry->n_nodes);
+	route->gateways = out_list(ctx->out, entry->n_nodes);
 	for (size_t i = 0; i < entry->n_nodes; i++) {
-		Weft__Local__Gateway *gateway = REPORT_NEW(ctx, gateway);
+		Weft__Local__Gateway *gateway = OUT_NEW(ctx->out, gateway);
 
 		gateway->node = node_text(ctx, &entry->nodes[i]);
 		gateway->down = routes_gateway_is_down(ctx->access, &entry->nodes[i]);
@@ -50,12 +50,12 @@ static Weft__Local__Multicast *multicast_of(struct status_ctx *ctx,
 					    const struct access_entry *entry)
 {
 	struct address_list joins = multicast_joins(ctx->access, entry, &ctx->out->arena);
-	Weft__Local__Multicast *multicast = REPORT_NEW(ctx, multicast);
+	Weft__Local__Multicast *multicast = OUT_NEW(ctx->out, multicast);
 
 	multicast->scope = out_text(ctx->out, "%s", entry->scopes);
-	multicast->groups = report_new_list(ctx, GROUPS_SHOWN);
+	multicast->groups = out_list(ctx->out, GROUPS_SHOWN);
 	for (size_t i = 0; i < joins.n && multicast->n_groups < GROUPS_SHOWN;) {
-		Weft__Local__Group *group = REPORT_NEW(ctx, group);
+		Weft__Local__Group *group = OUT_NEW(ctx->out, group);
 		uint32_t address = joins.items[i];
 
 		group->address = report_text_ip4(ctx, address);
@@ -70,9 +70,9 @@ static void list_entries(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct ledger_config *config = &ctx->view->config;
 
-	report->clients = report_new_list(ctx, config->n_access);
-	report->routes = report_new_list(ctx, config->n_access);
-	report->multicast = report_new_list(ctx, config->n_access);
+	report->clients = out_list(ctx->out, config->n_access);
+	report->routes = out_list(ctx->out, config->n_access);
+	report->multicast = out_list(ctx->out, config->n_access);
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == ACCESS_CLIENT)
 			report->clients[report->n_clients++] = client_of(ctx, entry);
@@ -136,7 +136,7 @@ void report_access(struct status_ctx *ctx, Weft__Local__Status *report)
 void report_access_metrics(struct status_ctx *ctx, struct scrape *scrape)
 {
 	const struct access_report *kernel = ctx->access->report;
-	Weft__Local__Status *all = REPORT_NEW(ctx, status);
+	Weft__Local__Status *all = OUT_NEW(ctx->out, status);
 
 	list_entries(ctx, all);
 	for (size_t i = 0; kernel && i < kernel->n_handshakes; i++) {

@@ -8,7 +8,7 @@ enum { LOST_SHOWN = 3 };
 
 static Weft__Local__Container *container_of(struct status_ctx *ctx, const struct named_pod *pod)
 {
-	Weft__Local__Container *ret = REPORT_NEW(ctx, container);
+	Weft__Local__Container *ret = OUT_NEW(ctx->out, container);
 	const char **names = names_of(pod, &ctx->out->arena);
 
 	ret->network = out_text(ctx->out, "%s", pod->network);

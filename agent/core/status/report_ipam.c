@@ -32,7 +32,7 @@ static Weft__Local__Block *describe_piece(struct status_ctx *ctx, uint32_t block
 	const struct own_block *own = blocks_find(&ctx->ipam->blocks, block);
 	struct prefix prefix = { .ip = ctx->view->config.range.ip + block * BLOCK_SIZE,
 				 .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) };
-	Weft__Local__Block *ret = REPORT_NEW(ctx, block);
+	Weft__Local__Block *ret = OUT_NEW(ctx->out, block);
 
 	ret->prefix = report_text_prefix(ctx, prefix);
 	ret->state = row->state;
@@ -45,7 +45,7 @@ static Weft__Local__Block *describe_piece(struct status_ctx *ctx, uint32_t block
 
 static Weft__Local__Block *describe_own(struct status_ctx *ctx, const struct own_block *own)
 {
-	Weft__Local__Block *ret = REPORT_NEW(ctx, block);
+	Weft__Local__Block *ret = OUT_NEW(ctx->out, block);
 
 	ret->prefix = report_text_prefix(ctx, (struct prefix){ own->base, BLOCK_LEN });
 	ret->state = BLOCK_OWNED;
@@ -73,7 +73,7 @@ static uint32_t piece_at(const struct status_ctx *ctx, uint32_t block)
 
 void report_ipam_blocks(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	report->blocks = report_new_list(ctx, ctx->view->n_blocks + ctx->ipam->blocks.n);
+	report->blocks = out_list(ctx->out, ctx->view->n_blocks + ctx->ipam->blocks.n);
 	for (uint32_t block = 0, piece; block < ctx->view->n_blocks; block += piece) {
 		piece = piece_at(ctx, block);
 		report->blocks[report->n_blocks++] = describe_piece(ctx, block, piece);
@@ -119,21 +119,21 @@ static enum address_state state_elsewhere(struct status_ctx *ctx, const struct u
 /* Returns the address given to `weftctl who` as IPv4. Each IPv6 pod address is derived from an IPv4
  * address in the range, and blocks are looked up by the latter. Returns 0 for an IPv6 address
  * outside the cluster's prefix. */
-static uint32_t address_asked(const struct status_ctx *ctx, const struct request *request)
+static uint32_t address_asked(const struct status_ctx *ctx, const struct status_request *asked)
 {
-	struct ip twin = ip6_of(ledger_prefix6(ctx->view), ctx->settings->range, request->address);
+	struct ip twin = ip6_of(ledger_prefix6(ctx->view), ctx->settings->range, asked->address);
 
-	return request->address6.len == 0 || ctx->view->version == 0 ||
-			       ip_eq(&request->address6, &twin)
-		       ? request->address
+	return asked->address6.len == 0 || ctx->view->version == 0 || ip_eq(&asked->address6, &twin)
+		       ? asked->address
 		       : 0;
 }
 
-Weft__Local__Address *report_ipam_address(struct status_ctx *ctx, const struct request *request)
+Weft__Local__Address *report_ipam_address(struct status_ctx *ctx,
+					  const struct status_request *asked)
 {
-	Weft__Local__Address *address = REPORT_NEW(ctx, address);
+	Weft__Local__Address *address = OUT_NEW(ctx->out, address);
 	struct prefix range = report_range(ctx);
-	uint32_t ip = address_asked(ctx, request), block = (ip - range.ip) / BLOCK_SIZE;
+	uint32_t ip = address_asked(ctx, asked), block = (ip - range.ip) / BLOCK_SIZE;
 	const struct block_row *row;
 	const struct own_block *own;
 
@@ -168,7 +168,7 @@ Weft__Local__Address *report_ipam_address(struct status_ctx *ctx, const struct r
 static Weft__Local__ClusterPod *add_cluster_pod(struct status_ctx *ctx, Weft__Local__Status *report,
 						uint32_t block)
 {
-	Weft__Local__ClusterPod *pod = REPORT_NEW(ctx, cluster_pod);
+	Weft__Local__ClusterPod *pod = OUT_NEW(ctx->out, cluster_pod);
 
 	pod->node = node_name_of(ctx->node, &ctx->view->blocks[block].owner);
 	report->all_pods[report->n_all_pods++] = pod;
@@ -204,7 +204,7 @@ void report_ipam_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, u
 {
 	enum { PAGE_BLOCKS = 32 };
 
-	report->all_pods = report_new_list(ctx, (size_t)PAGE_BLOCKS * BLOCK_SIZE);
+	report->all_pods = out_list(ctx->out, (size_t)PAGE_BLOCKS * BLOCK_SIZE);
 	for (size_t n = 0; block < ctx->view->n_blocks && n < PAGE_BLOCKS; block++)
 		if (ctx->view->blocks[block].state == BLOCK_OWNED) {
 			add_pods_of_block(ctx, report, block);

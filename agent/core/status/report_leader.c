@@ -52,7 +52,7 @@ enum leader_state report_leader_state(const struct status_ctx *ctx)
 
 void report_leader(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	Weft__Local__Election *ret = report->election = REPORT_NEW(ctx, election);
+	Weft__Local__Election *ret = report->election = OUT_NEW(ctx->out, election);
 	const struct ledger *value = newest_value(ctx);
 	const struct conn *rival = trust_rival(ctx->replica);
 	bool shared = value->version ? value->config.shared : ctx->settings->k8s;

@@ -2,6 +2,8 @@
 /* The core's metrics for /metrics. The number of series stays bounded as the cluster grows. */
 #include "core/status/private.h"
 
+#include <stdlib.h>
+
 /* Returns a node's state for the metrics. `weftctl status` calls a long-absent node "off", but the
  * metrics have no such label. They count it as "down", or as "unheard" if gossip has told us
  * nothing about it. */
@@ -56,7 +58,7 @@ static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
  * series must be unique. */
 static void add_faults(struct status_ctx *ctx, struct scrape *scrape)
 {
-	const Weft__Local__Status *report = report_gather(ctx, &(struct request){ 0 });
+	const Weft__Local__Status *report = report_gather(ctx, &(struct status_request){ 0 });
 
 	for (size_t i = 0; i < report->n_faults; i++) {
 		const Weft__Local__Fault *fault = report->faults[i];
@@ -187,7 +189,7 @@ static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape)
 		    unreachable * 100 * 1000000 / all);
 }
 
-void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
+static void add_samples(struct status_ctx *ctx, struct scrape *scrape)
 {
 	struct pair_counts pairs;
 
@@ -212,4 +214,18 @@ void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
 	for (enum metric_id id = 0; id < METRIC_COUNT; id++)
 		if (metric_table[id].key)
 			metrics_add(scrape, id, NULL, ctx->out->counters[id]);
+	counters_add_metrics(ctx->policy, scrape);
+}
+
+void report_metrics(struct status_ctx *ctx, uint32_t client)
+{
+	struct scrape *kept = out_alloc(ctx->out, sizeof(*kept)), scrape = { 0 };
+	size_t size;
+
+	add_samples(ctx, &scrape);
+	size = scrape.n * sizeof(*scrape.items);
+	kept->n = scrape.n;
+	kept->items = memcpy(out_alloc(ctx->out, size), scrape.items, size);
+	free(scrape.items);
+	answer_new(ctx->node, client, ANSWER_WITH_METRICS)->metrics = kept;
 }

@@ -164,7 +164,7 @@ static void fill_counts(struct status_ctx *ctx, Weft__Local__Encryption *ret)
 
 	if (!report_pairs_count(ctx, &counts))
 		counts.in_state[PAIR_IS_PLAIN] = count_others(ctx);
-	ret->pairs = report_new_list(ctx, PAIR_STATES);
+	ret->pairs = out_list(ctx->out, PAIR_STATES);
 	for (enum pair_state state = PAIR_IS_PLAIN; state < PAIR_STATES; state++)
 		ret->pairs[ret->n_pairs++] = report_new_counter(ctx, pair_state_name(state), state,
 								counts.in_state[state]);
@@ -173,7 +173,7 @@ static void fill_counts(struct status_ctx *ctx, Weft__Local__Encryption *ret)
 
 void report_pairs(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	Weft__Local__Encryption *ret = report->encryption = REPORT_NEW(ctx, encryption);
+	Weft__Local__Encryption *ret = report->encryption = OUT_NEW(ctx->out, encryption);
 	struct group groups[PAIR_STATES] = { 0 };
 
 	ret->rule = ctx->route->wg.rule;

@@ -5,7 +5,7 @@
 static void add_fact(struct status_ctx *ctx, Weft__Local__Peer *peer, const char *name,
 		     const char *value)
 {
-	Weft__Local__Fact *fact = peer->facts[peer->n_facts++] = REPORT_NEW(ctx, fact);
+	Weft__Local__Fact *fact = peer->facts[peer->n_facts++] = OUT_NEW(ctx->out, fact);
 
 	fact->name = name;
 	fact->value = out_text(ctx->out, "%s", value);
@@ -17,7 +17,7 @@ static void show_facts(struct status_ctx *ctx, const struct facts *facts, Weft__
 {
 	enum { FACTS = 2 };
 
-	peer->facts = report_new_list(ctx, FACTS);
+	peer->facts = out_list(ctx->out, FACTS);
 	add_fact(ctx, peer, "agent_version", facts->agent_version);
 	add_fact(ctx, peer, "kernel_version", facts->kernel_version);
 	assert(peer->n_facts == FACTS);
@@ -136,10 +136,10 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 static Weft__Local__Peer *peer_of(struct status_ctx *ctx, const struct uid *uid, const char *name)
 {
 	const struct member *member = members_by_uid(&ctx->member->members, uid);
-	Weft__Local__Peer *peer = REPORT_NEW(ctx, peer);
+	Weft__Local__Peer *peer = OUT_NEW(ctx->out, peer);
 
 	peer->name = name;
-	peer->uid = report_new_bytes(ctx, uid, sizeof(*uid));
+	peer->uid = out_bytes(ctx->out, uid, sizeof(*uid));
 	peer->since_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at);
 	if (uid_eq(uid, &ctx->settings->uid)) {
 		show_self(ctx, peer);
@@ -186,7 +186,7 @@ static uint32_t *count_blocks_of_rows(struct status_ctx *ctx)
 void report_peers(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct ledger *view = ctx->view;
-	Weft__Local__Peer **peers = report_new_list(ctx, view->n_peers + 1);
+	Weft__Local__Peer **peers = out_list(ctx->out, view->n_peers + 1);
 	const uint32_t *counts = count_blocks_of_rows(ctx);
 
 	for (size_t i = 0; i < view->n_peers; i++) {

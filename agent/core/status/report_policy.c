@@ -68,7 +68,7 @@ static uint32_t count_plain_machines(const struct status_ctx *ctx)
 
 void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	Weft__Local__Enforcing *ret = report->enforcing = REPORT_NEW(ctx, enforcing);
+	Weft__Local__Enforcing *ret = report->enforcing = OUT_NEW(ctx->out, enforcing);
 	const char *invalid = policy_store_trouble(ctx->policy, ctx->policy->policies);
 
 	ret->policies = (uint32_t)acl_count(ctx->policy->policies, OBJECT_POLICY);

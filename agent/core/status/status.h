@@ -24,7 +24,6 @@
 #include "base/instant.h"
 #include "core/access/access.h"
 #include "core/api/metrics.h"
-#include "core/api/status.h"
 #include "core/ipam/ipam.h"
 #include "core/leader/leader.h"
 #include "core/member/member.h"
@@ -43,16 +42,15 @@ void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fau
 
 /* ---- report*.c: answering status, readiness and metrics requests */
 
-/* Builds the status report, with the optional sections that `request` asks for. The result is valid
+/* Builds the status report, with the optional sections that `asked` names. The result is valid
  * until the next step. */
-const Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct request *request);
+Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct status_request *asked);
 void report_status(struct status_ctx *ctx, const struct request *request);
 /* Answers a readiness check with success, or with the error that an attempt to attach a pod would
  * get now. */
 void report_ready(struct status_ctx *ctx, uint32_t client);
-/* Adds the core's metrics to a scrape. It changes no state, so the daemon can call it between
- * steps. */
-void report_metrics(struct status_ctx *ctx, struct scrape *scrape);
+/* Answers a request for /metrics with the core's samples, to which the daemon adds its own. */
+void report_metrics(struct status_ctx *ctx, uint32_t client);
 /* Answers weft-kube with this node's readiness, and with the lookups that the agent wants it to
  * make in the API server. */
 void report_to_kube(struct status_ctx *ctx, uint32_t client);

@@ -52,7 +52,7 @@ bool targets_all_missed(const struct status_ctx *ctx)
 static Weft__Local__Target *describe_target(struct status_ctx *ctx,
 					    const struct dial_target *target)
 {
-	Weft__Local__Target *ret = REPORT_NEW(ctx, target);
+	Weft__Local__Target *ret = OUT_NEW(ctx->out, target);
 
 	ret->target = target_name(ctx, &target->endpoint);
 	ret->state = target->state;
@@ -80,11 +80,11 @@ static size_t add_targets(struct status_ctx *ctx, Weft__Local__Target **all, siz
 size_t targets_missed(struct status_ctx *ctx, Weft__Local__Target ***ret)
 {
 	const struct dial *dial = &ctx->member->dial;
-	Weft__Local__Target **all = report_new_list(ctx, dial->n + dial->n_missing);
+	Weft__Local__Target **all = out_list(ctx->out, dial->n + dial->n_missing);
 	size_t n = add_targets(ctx, all, 0, true);
 
 	for (size_t i = 0; i < dial->n_missing; i++) {
-		Weft__Local__Target *name = all[n++] = REPORT_NEW(ctx, target);
+		Weft__Local__Target *name = all[n++] = OUT_NEW(ctx->out, target);
 
 		name->target = out_text(ctx->out, "%s", dial->missing[i]);
 		name->state = TARGET_NO_ADDRESS;

@@ -7,10 +7,9 @@
  *
  * This folder has the codecs for all clients on the agent's own machine. None of them does I/O.
  *
- *   local.c       decodes each request, and frames its answer. The core fills the status itself
+ *   local.c       decodes each request, and frames the answer that the core has filled in
  *   local_cni.c   decodes a CNI call
  *   local_kube.c  the messages of weft-kube, and the Kubernetes objects in any request
- *   diagnosis.c   encodes the results of queries, traces and policy questions
  *   json.c        turns messages into JSON, for weftctl and for the page
  *   metrics.c     the text of /metrics
  *   page_*.c      the HTTP requests and the JSON documents of the status page
@@ -28,7 +27,7 @@
 #include "core/api/event.h"
 #include "core/api/k8s_objects.h"
 #include "core/api/metrics.h"
-#include "core/api/status.h"
+#include "core/api/overview.h"
 #include "weft/limits.h"
 #include "wire/cni/cni.h"
 
@@ -50,17 +49,28 @@ struct status_start {
 	const char *const *arguments, *const *variables, *const *origins;
 };
 
+/* Says who handles a request, and so which members of struct local_request are set. */
+enum local_type {
+	LOCAL_FOR_CORE, /* `request` */
+	LOCAL_RELOAD,   /* `weftctl reload`, which the daemon handles itself */
+	/* weft-kube's long poll, which the daemon answers when the core has an API call for it to
+	 * make. */
+	LOCAL_WAIT,
+	LOCAL_CALLED, /* `called`: weft-kube reports the result of that call */
+};
+
 /* A client's request. The agent keeps it until it is answered, because the form of the answer
  * depends on it. */
 struct local_request {
-	/* The part that is passed to the core. The daemon adds which client sent it (`client`) and
-	 * the current Unix time (`wall_s`). */
-	struct request request;
-	bool plain; /* the request comes from weftctl attach or detach, not from a runtime */
-	/* This ADD must be accompanied by descriptors for the pod's network namespace and a netlink
-	 * route socket. */
-	bool wants_fds;
-	bool reloads;              /* this is `weftctl reload`, which the daemon handles itself */
+	enum local_type type;
+	union {
+		/* The daemon adds which client sent it, and anything else that takes I/O to find
+		 * out. */
+		struct request request;
+		struct call_answer *called; /* allocated in the arena */
+	};
+	/* The client is a container runtime, which expects results and errors as CNI's JSON. */
+	bool from_runtime;
 	struct status_start start; /* set by the daemon if a status request asks for peers */
 	char cni_version[CNI_VERSION_MAX + 1]; /* the CNI version to use in the result */
 	char dns[CNI_DNS_MAX]; /* the DNS settings to return in the result of an ADD */
@@ -73,11 +83,6 @@ struct local_request {
 	 * data is in the arena, and is neither validated nor NUL-terminated. It is kept out of
 	 * `request` so that the core never sees it. */
 	struct bytes secret;
-	/* These two members replace `request` when weft-kube accesses the ledger or the lease for
-	 * us. `waits` marks a long poll, which we answer when we have an API call for weft-kube to
-	 * make. `called` is set when it reports back. */
-	bool waits;
-	struct call_answer *called; /* the result of the API call, allocated in the arena */
 };
 
 /* The socket on which a request arrived. Updates from weft-kube are accepted only on kube.sock. */
@@ -91,8 +96,8 @@ enum local_socket {
 	LOCAL_SOCKET_ETCD,
 };
 
-/* Decodes one request, given without its length prefix. Returns 0 if the request should be passed
- * to the core. Otherwise the caller sends *ret_answer, a complete reply frame, straight to the
+/* Decodes one request, given without its length prefix. Returns 0 if the daemon should handle it
+ * as ret->type says. Otherwise the caller sends *ret_answer, a complete reply frame, straight to the
  * client. That reply is normally an error, which `err` also describes. The exception is a DEL for a
  * pod that cannot exist: the reply then reports success, and err->code is 0. The reply and the
  * request's data are allocated in the arena. */
@@ -114,7 +119,7 @@ struct bytes local_call_encode(const struct store_call *call, struct arena *aren
  * request durations and round-trip times.
  */
 
-enum { METRICS_BUCKETS = 10 };
+enum { METRICS_BUCKETS = 10, METRICS_CNI_COMMANDS = 3 };
 
 struct metrics_histogram {
 	/* The number of observations in each bucket (not cumulative). The last bucket is +Inf. */
@@ -125,7 +130,7 @@ struct metrics_histogram {
 /* The histograms, which accumulate across scrapes. Initialise the struct with zeroes. */
 struct metrics {
 	/* Durations of CNI requests, indexed by command and then by success. */
-	struct metrics_histogram cni[REQUEST_CHECK + 1][2];
+	struct metrics_histogram cni[METRICS_CNI_COMMANDS][2];
 	struct metrics_histogram rtt;
 };
 
@@ -210,16 +215,14 @@ struct bytes page_http_encode(const struct page_request *request, struct bytes j
 
 enum { PAGE_EVENTS_MAX = 40 };
 
-/* Builds /status.json. `answer` must come from a query with the scope QUERY_CACHED, because only
- * that includes the overview data for the page. */
-const char *page_json_status(const struct answer *answer, struct arena *arena);
+const char *page_json_status(const struct overview *overview, struct arena *arena);
 /* Builds the list of nodes with their probe results. In a cluster of more than OVERVIEW_ROWS nodes,
  * `outline` selects an abridged form, which has all faulty paths, a sample of the healthy ones, and
  * the blocks of only the fullest nodes. */
-const char *page_json_nodes(const struct answer *answer, bool outline, struct arena *arena);
-const char *page_json_containers(const struct answer *answer, struct arena *arena);
-const char *page_json_access(const struct answer *answer, struct arena *arena);
-const char *page_json_flows(const struct answer *answer, struct arena *arena);
+const char *page_json_nodes(const struct overview *overview, bool outline, struct arena *arena);
+const char *page_json_containers(const struct overview *overview, struct arena *arena);
+const char *page_json_access(const struct overview *overview, struct arena *arena);
+const char *page_json_flows(const Weft__Local__Query *query, struct arena *arena);
 /* Builds /events.json from the agent's buffer of recent events, which may be NULL. `offset_ms` is
  * added to their monotonic timestamps to obtain Unix time. */
 const char *page_json_events(const struct event_ring *event_ring, int64_t offset_ms,

@@ -11,7 +11,6 @@
 
 #include "base/array.h"
 #include "base/text.h"
-#include "core/api/query_result.h"
 #include "proto/local.pb-c.h"
 #include "weft/net.h"
 #include "wire/ctl/private.h"
@@ -97,26 +96,26 @@ static struct bytes answer_done(const char *warning, struct arena *arena)
 	return frame_answer(&to, arena);
 }
 
-static struct bytes answer_result(const struct local_request *request, const struct answer *answer,
-				  struct arena *arena)
+static struct bytes answer_result(const struct local_request *request,
+				  const struct added_pod *added, struct arena *arena)
 {
 	struct cni_result result = {
 		.version = request->cni_version,
-		.host_if = answer->host_if,
+		.host_if = added->host_if,
 		.pod_if = request->request.pod.ifname,
 		.netns = request->request.pod.netns,
-		.host_mac = answer->host_mac,
-		.pod_mac = answer->pod_mac,
-		.ip = answer->ip,
-		.ip6 = answer->ip6,
-		.ipv6_first = answer->ipv6_first,
+		.host_mac = added->host_mac,
+		.pod_mac = added->pod_mac,
+		.ip = added->ip,
+		.ip6 = added->ip6,
+		.ipv6_first = added->ipv6_first,
 		.gateway = WEFT_POD_GATEWAY,
-		.mtu = answer->mtu,
-		.range = answer->range,
-		.range6 = answer->range6,
+		.mtu = added->mtu,
+		.range = added->range,
+		.range6 = added->range6,
 		.dns = request->dns,
 	};
-	const struct ip *server = &answer->name_server;
+	const struct ip *server = &added->name_server;
 
 	if (!*request->dns && server->len)
 		result.dns = arena_printf(arena, "{\"nameservers\":[\"%s\"]}",
@@ -140,8 +139,8 @@ static Weft__Local__Status *status_with_start(const Weft__Local__Status *of_core
 	return status;
 }
 
-static struct bytes lifecycle_answer(const struct local_request *request,
-				     const struct answer *answer, struct arena *arena)
+static struct bytes answer_pod(const struct local_request *request, const struct added_pod *added,
+			       struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 	Weft__Local__Pod pod = WEFT__LOCAL__POD__INIT;
@@ -153,13 +152,13 @@ static struct bytes lifecycle_answer(const struct local_request *request,
 	pod.ifname = protobuf_borrow_string(asked->ifname);
 	pod.netns = protobuf_borrow_string(asked->netns);
 	pod.pod = protobuf_borrow_string(asked->pod);
-	pod.ip = protobuf_borrow_string(answer->ip ? text_ip4(TEXT_BUF(IP4), answer->ip) : "");
-	if (answer->ip6.len)
-		pod.ip6 = protobuf_borrow_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
-	pod.host_if = protobuf_borrow_string(answer->host_if);
-	pod.mac = protobuf_borrow_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
-	pod.ip6_routed = answer->ip6.len > 0;
-	pod.mtu = answer->mtu;
+	pod.ip = protobuf_borrow_string(added->ip ? text_ip4(TEXT_BUF(IP4), added->ip) : "");
+	if (added->ip6.len)
+		pod.ip6 = protobuf_borrow_string(text_ip(ip6, added->ip6.b, added->ip6.len));
+	pod.host_if = protobuf_borrow_string(added->host_if);
+	pod.mac = protobuf_borrow_string(text_mac(TEXT_BUF(MAC), added->pod_mac.b));
+	pod.ip6_routed = added->ip6.len > 0;
+	pod.mtu = added->mtu;
 	pod.state = POD_IS_UP;
 	return frame_answer(&to, arena);
 }
@@ -172,47 +171,59 @@ struct bytes local_call_encode(const struct store_call *call, struct arena *aren
 	return frame_answer(&to, arena);
 }
 
-struct bytes local_answer_encode(const struct local_request *request, const struct answer *answer,
+static struct bytes answer_error(const struct local_request *request, const struct answer *answer,
 				 struct arena *arena)
 {
 	const struct pod_request *pod = &request->request.pod;
-	enum request_type type = request->request.type;
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 	const char *advice = answer->details;
 
 	/* The core's advice is meant for container runtimes. If the request came from `weftctl
 	 * attach`, suggest a weftctl command instead. */
-	if (answer->code == ANSWER_DUPLICATE && request->plain)
+	if (answer->code == ANSWER_DUPLICATE && !request->from_runtime)
 		advice = arena_printf(
 			arena, "'weftctl detach %s --ifname %s' removes it, --ifname adds another",
 			pod->container_id, pod->ifname);
 	assert(advice);
-	if (answer->code != ANSWER_OK && (request->plain || type > REQUEST_GC)) {
-		to.exit_code = 1;
-		to.error = arena_printf(arena, "%s%s%s", answer->text, *advice ? "; " : "", advice);
-		to.run_on = protobuf_borrow_string(answer->run_on ? answer->run_on : "");
-		to.fault = answer->code == ANSWER_IO ? FAULT_DISK : answer->cause;
-		to.try_later = answer->code == ANSWER_TRY_LATER;
-		to.again = answer->code == ANSWER_AGAIN;
-		return frame_answer(&to, arena);
-	}
-	if (answer->code != ANSWER_OK)
+	if (request->from_runtime)
 		return refuse_cni(request, answer->code, answer->text, advice, arena);
-	if (request->reloads || type == REQUEST_ROTATE)
-		return answer_done(answer->text, arena);
-	if (type == REQUEST_ADD)
-		return request->plain ? lifecycle_answer(request, answer, arena)
-				      : answer_result(request, answer, arena);
-	if (type == REQUEST_STATUS)
-		to.status = status_with_start(answer->status, &request->start, arena);
-	if (answer->ledger) {
-		struct bytes file = packed_ledger_encode(answer->ledger, arena);
+	to.exit_code = 1;
+	to.error = arena_printf(arena, "%s%s%s", answer->text, *advice ? "; " : "", advice);
+	to.run_on = protobuf_borrow_string(answer->run_on ? answer->run_on : "");
+	to.fault = answer->code == ANSWER_IO ? FAULT_DISK : answer->cause;
+	to.try_later = answer->code == ANSWER_TRY_LATER;
+	to.again = answer->code == ANSWER_AGAIN;
+	return frame_answer(&to, arena);
+}
 
+struct bytes local_answer_encode(const struct local_request *request, const struct answer *answer,
+				 struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+	struct bytes file;
+
+	if (answer->code != ANSWER_OK)
+		return answer_error(request, answer, arena);
+	switch (answer->type) {
+	case ANSWER_WITH_NOTHING:
+		return answer_done(answer->text, arena);
+	case ANSWER_WITH_MESSAGE:
+		to = *answer->message;
+		if (to.status)
+			to.status = status_with_start(to.status, &request->start, arena);
+		break;
+	case ANSWER_WITH_POD:
+		return request->from_runtime ? answer_result(request, &answer->pod, arena)
+					     : answer_pod(request, &answer->pod, arena);
+	case ANSWER_WITH_LEDGER:
+		file = packed_ledger_encode(answer->ledger, arena);
 		to.output = protobuf_borrow_bytes(file.data, file.len);
+		break;
+	case ANSWER_WITH_CHECK:
+	case ANSWER_WITH_METRICS:
+	case ANSWER_WITH_OVERVIEW:
+		assert(!"the daemon consumes these answers");
 	}
-	if (answer->k8s)
-		to.kube = local_kube_encode_answer(answer->k8s, arena);
-	diagnosis_encode(answer, &to, arena);
 	return frame_answer(&to, arena);
 }
 
@@ -241,6 +252,13 @@ static int reject(struct decoding *d, const char *text, const char *details)
 	return err_refuse(d->err, EINVAL, "%s", to.error);
 }
 
+/* Hands a request that has been validated to the core. Any strings in it must be in d->arena. */
+static int pass_on(struct decoding *d, struct request request)
+{
+	d->ret->request = request;
+	return 0;
+}
+
 static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 {
 	struct cni_problem problem = { 0 };
@@ -264,22 +282,21 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 	struct bytes json = { from->config.data, from->config.len };
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
+	struct status_request status = { .with_peers = from->peers,
+					 .with_blocks = from->blocks,
+					 .with_pods = from->pods,
+					 .with_containers = from->containers,
+					 .with_objects = from->objects,
+					 .all_pods = from->all_pods,
+					 .first_block = from->first_block,
+					 .address = from->address };
 
-	d->ret->request.type = REQUEST_STATUS;
-	d->ret->request.address = from->address;
 	if (from->address6.len == 16) {
-		memcpy(d->ret->request.address6.b, from->address6.data, 16);
-		d->ret->request.address6.len = 16;
+		memcpy(status.address6.b, from->address6.data, 16);
+		status.address6.len = 16;
 	}
-	d->ret->request.all_pods = from->all_pods;
-	d->ret->request.first_block = from->first_block;
-	d->ret->request.with_peers = from->peers;
-	d->ret->request.with_blocks = from->blocks;
-	d->ret->request.with_pods = from->pods;
-	d->ret->request.with_containers = from->containers;
-	d->ret->request.with_objects = from->objects;
 	if (json.len == 0 || cni_config_decode(json, CNI_STATUS, "", d->arena, &config, &problem))
-		return 0;
+		return pass_on(d, (struct request){ REQUEST_STATUS, .status = status });
 	strcpy(d->ret->cni_version, config.version);
 	*d->ret_answer = refuse_cni(d->ret, problem.code, problem.text, problem.details, d->arena);
 	return err_refuse(d->err, EINVAL, "%s", problem.text);
@@ -287,12 +304,11 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 
 static int decode_range(struct decoding *d, const char *text)
 {
-	struct prefix *range = &d->ret->request.range;
+	struct prefix range = { 0 };
 
-	d->ret->request.type = REQUEST_RANGE;
-	if (text_parse_prefix(text, &range->ip, &range->len, &d->why) == 0)
-		return 0;
-	return reject(d, "this is not a range", d->why.text);
+	if (text_parse_prefix(text, &range.ip, &range.len, &d->why) < 0)
+		return reject(d, "this is not a range", d->why.text);
+	return pass_on(d, (struct request){ REQUEST_RANGE, .range = range });
 }
 
 static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from)
@@ -313,14 +329,14 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	bool good = true;
 
 	if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_WAIT) {
-		d->ret->waits = true;
+		d->ret->type = LOCAL_WAIT;
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
 		*d->ret_answer = answer_done("", d->arena);
+		d->ret->type = LOCAL_CALLED;
 		d->ret->called = protobuf_encode_alloc(d->arena, 1, sizeof(*d->ret->called));
 		good = local_kube_decode_called(from->called, d->arena, d->ret->called, &d->why);
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
-		d->ret->request.type = REQUEST_K8S;
-		d->ret->request.k8s = news;
+		d->ret->request = (struct request){ REQUEST_K8S, .k8s = news };
 		if (d->listener == LOCAL_SOCKET_ETCD)
 			*news = (struct k8s_news){ .takes_calls = true };
 		else
@@ -338,14 +354,12 @@ static int decode_command(struct decoding *d, ProtobufCBinaryData from)
 {
 	struct command *command = protobuf_encode_alloc(d->arena, 1, sizeof(*command));
 
-	d->ret->request.type = REQUEST_COMMAND;
-	d->ret->request.command = command;
 	if (!pb_decode(&command_table, (struct bytes){ from.data, from.len }, d->arena, command,
 		       &d->why))
 		return reject(d, "the command cannot be read", d->why.text);
 	if (command->op == COMMAND_RECLAIM ||
 	    (command->op >= COMMAND_ROLE && command->op <= COMMAND_ACCESS))
-		return 0;
+		return pass_on(d, (struct request){ REQUEST_COMMAND, .command = command });
 	return reject(d, "this agent does not know the command",
 		      "agent and client should have the same version");
 }
@@ -354,11 +368,9 @@ static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 {
 	struct load_request *load = protobuf_encode_alloc(d->arena, 1, sizeof(*load));
 
-	d->ret->request.type = REQUEST_LOAD;
-	d->ret->request.load = load;
-	if (local_kube_decode_load(from, d->arena, load, &d->why))
-		return 0;
-	return reject(d, d->why.text, "nothing was changed");
+	if (!local_kube_decode_load(from, d->arena, load, &d->why))
+		return reject(d, d->why.text, "nothing was changed");
+	return pass_on(d, (struct request){ REQUEST_LOAD, .load = load });
 }
 
 static int decode_restore(struct decoding *d, const Weft__Local__Restore *from)
@@ -366,12 +378,9 @@ static int decode_restore(struct decoding *d, const Weft__Local__Restore *from)
 	struct feed *saved = protobuf_encode_alloc(d->arena, 1, sizeof(*saved));
 
 	d->arena->limit = ARENA_UNLIMITED;
-	d->ret->request.type = REQUEST_RESTORE;
-	d->ret->request.saved = saved;
-	d->ret->request.force = from->force;
-	if (packed_ledger_decode(pb_bytes_of(&from->file), d->arena, saved))
-		return 0;
-	return reject(d, "the file is damaged", "nothing was changed");
+	if (!packed_ledger_decode(pb_bytes_of(&from->file), d->arena, saved))
+		return reject(d, "the file is damaged", "nothing was changed");
+	return pass_on(d, (struct request){ REQUEST_RESTORE, .restore = { saved, from->force } });
 }
 
 /* Copies a node name. If we cut an overlong name at the maximum length, the result could be the
@@ -385,44 +394,58 @@ static const char *copy_name(const char *name, struct arena *arena)
 
 static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *from)
 {
-	struct leader_request *request = protobuf_encode_alloc(d->arena, 1, sizeof(*request));
+	struct leader_request leader = { copy_name(from->successor, d->arena), from->force };
 
-	*request = (struct leader_request){
-		.force = from->force,
-		.successor = copy_name(from->successor, d->arena),
-	};
-	d->ret->request.type = REQUEST_LEADER;
-	d->ret->request.leader = request;
-	return 0;
+	return pass_on(d, (struct request){ REQUEST_LEADER, .leader = leader });
 }
 
-static int decode_explain(struct decoding *d, enum request_type type,
-			  const Weft__Local__Explain *from)
+static int decode_leave(struct decoding *d, const Weft__Local__Leave *from)
 {
-	struct explain_request *ret = protobuf_encode_alloc(d->arena, 1, sizeof(*ret));
-	const char *help = type == REQUEST_TRACE ? "run 'weftctl help trace'"
-						 : "run 'weftctl help policy explain'";
-	bool has_bad_port_name = *from->port_name && !text_is_name(from->port_name, PORT_NAME_MAX);
+	if (!from->confirmed)
+		return reject(d, "leaving was not confirmed",
+			      "it permanently releases this node's addresses");
+	return pass_on(d, (struct request){ REQUEST_LEAVE });
+}
 
-	d->ret->request.type = type;
-	if (!text_is_name(from->from, POD_NAME_MAX) || !text_is_name(from->to, POD_NAME_MAX))
-		return reject(d, "each end must be one word: a pod, a node or an address", help);
-	if (from->protocol > UINT8_MAX || from->port > UINT16_MAX || has_bad_port_name)
-		return reject(d, "the port is not valid", help);
-	*ret = (struct explain_request){
-		.from = arena_strdup(d->arena, from->from),
-		.to = arena_strdup(d->arena, from->to),
+/* Returns NULL, or what is wrong with the flow. */
+static const char *decode_flow(const Weft__Local__FlowAsk *from, struct arena *arena,
+			       struct flow_request *ret)
+{
+	if (!from || !text_is_name(from->from, POD_NAME_MAX) ||
+	    !text_is_name(from->to, POD_NAME_MAX))
+		return "each end must be one word: a pod, a node or an address";
+	if (from->protocol > UINT8_MAX || from->port > UINT16_MAX ||
+	    (*from->port_name && !text_is_name(from->port_name, PORT_NAME_MAX)))
+		return "the port is not valid";
+	*ret = (struct flow_request){
+		.from = arena_strdup(arena, from->from),
+		.to = arena_strdup(arena, from->to),
 		.protocol = (uint8_t)from->protocol,
 		.port = (uint16_t)from->port,
-		.port_name = arena_strdup(d->arena, from->port_name),
-		.send = from->send,
-		.answer = from->answer,
-		.any_pod = from->any_pod,
-		.ask_nodes = from->ask_nodes,
+		.port_name = arena_strdup(arena, from->port_name),
 	};
 	assert(ret->from && ret->to && ret->port_name);
-	d->ret->request.explain = ret;
-	return 0;
+	return NULL;
+}
+
+static int decode_explain(struct decoding *d, const Weft__Local__ExplainAsk *from)
+{
+	struct explain_request explain = { .any_pod = from->any_pod, .ask_nodes = from->ask_nodes };
+	const char *why_not = decode_flow(from->flow, d->arena, &explain.flow);
+
+	if (why_not)
+		return reject(d, why_not, "run 'weftctl help policy explain'");
+	return pass_on(d, (struct request){ REQUEST_EXPLAIN, .explain = explain });
+}
+
+static int decode_trace(struct decoding *d, const Weft__Local__TraceAsk *from)
+{
+	struct trace_request trace = { .send = from->send, .answer = from->answer };
+	const char *why_not = decode_flow(from->flow, d->arena, &trace.flow);
+
+	if (why_not)
+		return reject(d, why_not, "run 'weftctl help trace'");
+	return pass_on(d, (struct request){ REQUEST_TRACE, .trace = trace });
 }
 
 SAME_NUMBER(QUERY_OF_STATE, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE);
@@ -432,22 +455,19 @@ SAME_NUMBER(QUERY_OF_FLOWS, WEFT__LOCAL__QUERY_ASK__TOPIC__FLOWS);
 
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
-	struct query_request *query = protobuf_encode_alloc(d->arena, 1, sizeof(*query));
+	struct query_request query = { .topic = (enum query_topic)from->topic,
+				       .scope = from->here ? QUERY_HERE : QUERY_ALL,
+				       .offset = from->offset };
 	char *node = protobuf_encode_alloc(d->arena, NAME_LEN_MAX + 1, 1);
 	unsigned topic = (unsigned)from->topic;
 
-	d->ret->request.type = REQUEST_QUERY;
 	if (topic < QUERY_OF_STATE || topic > QUERY_OF_FLOWS)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
 	if (*from->measure &&
 	    !protobuf_decode_text(from->measure, "the name", node, NAME_LEN_MAX, &d->why))
 		return reject(d, d->why.text, "run 'weftctl help'");
-	*query = (struct query_request){ .topic = (enum query_topic)topic,
-					 .scope = from->here ? QUERY_HERE : QUERY_ALL,
-					 .offset = from->offset,
-					 .measure = *node ? node : NULL };
-	d->ret->request.query = query;
-	return 0;
+	query.measure = *node ? node : NULL;
+	return pass_on(d, (struct request){ REQUEST_QUERY, .query = query });
 }
 
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
@@ -458,12 +478,10 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 	case WEFT__LOCAL__REQUEST__WHAT_CNI:
 		return decode_cni(d, from->cni);
 	case WEFT__LOCAL__REQUEST__WHAT_SET:
-		d->ret->request.type = REQUEST_SET;
-		d->ret->request.set = (struct set_setting){ from->set->setting, from->set->value };
-		return 0;
+		return pass_on(d, (struct request){ REQUEST_SET, .set = { from->set->setting,
+									  from->set->value } });
 	case WEFT__LOCAL__REQUEST__WHAT_SAVE:
-		d->ret->request.type = REQUEST_SAVE;
-		return 0;
+		return pass_on(d, (struct request){ REQUEST_SAVE });
 	case WEFT__LOCAL__REQUEST__WHAT_RESTORE:
 		return decode_restore(d, from->restore);
 	case WEFT__LOCAL__REQUEST__WHAT_RANGE:
@@ -471,22 +489,16 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return decode_status(d, from->status);
 	case WEFT__LOCAL__REQUEST__WHAT_POLICIES:
-		d->ret->request.type = REQUEST_POLICIES;
-		return 0;
+		return pass_on(d, (struct request){ REQUEST_POLICIES });
 	case WEFT__LOCAL__REQUEST__WHAT_RELOAD:
-		/* The daemon handles a reload without the core, so it has no request type of its
-		 * own. We borrow REQUEST_READY, whose answer is likewise just success or an error
-		 * message. */
-		d->ret->request.type = REQUEST_READY;
-		d->ret->reloads = true;
+		d->ret->type = LOCAL_RELOAD;
 		return 0;
 	case WEFT__LOCAL__REQUEST__WHAT_ROTATE_KEY:
-		d->ret->request.type = REQUEST_ROTATE;
-		return 0;
+		return pass_on(d, (struct request){ REQUEST_ROTATE });
 	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:
-		return decode_explain(d, REQUEST_EXPLAIN, from->explain);
+		return decode_explain(d, from->explain);
 	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
-		return decode_explain(d, REQUEST_TRACE, from->trace);
+		return decode_trace(d, from->trace);
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
 		return decode_query(d, from->query);
 	case WEFT__LOCAL__REQUEST__WHAT_COMMAND:
@@ -496,11 +508,7 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 	case WEFT__LOCAL__REQUEST__WHAT_LOAD:
 		return decode_load(d, from->load);
 	case WEFT__LOCAL__REQUEST__WHAT_LEAVE:
-		d->ret->request.type = REQUEST_LEAVE;
-		if (from->leave->confirmed)
-			return 0;
-		return reject(d, "leaving was not confirmed",
-			      "it permanently releases this node's addresses");
+		return decode_leave(d, from->leave);
 	default: /* The request is empty, or its type was added in a later release. */
 		return reject(d, "this agent does not know the request",
 			      "agent and client should have the same version");

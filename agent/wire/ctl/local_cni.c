@@ -2,10 +2,6 @@
 /* Decodes a request from the CNI plugin, `weftctl attach` or `weftctl detach`. */
 #include "wire/ctl/private.h"
 
-_Static_assert((int)CNI_ADD == (int)REQUEST_ADD && (int)CNI_DEL == (int)REQUEST_DEL &&
-		       (int)CNI_CHECK == (int)REQUEST_CHECK && (int)CNI_GC == (int)REQUEST_GC,
-	       "a verb is its request");
-
 /* Unknown commands need no handling here, because cni_check_env() rejects them. */
 static enum cni_verb verb_of(const char *command)
 {
@@ -14,6 +10,18 @@ static enum cni_verb verb_of(const char *command)
 	if (strcmp(command, "CHECK") == 0)
 		return CNI_CHECK;
 	return strcmp(command, "GC") == 0 ? CNI_GC : CNI_DEL;
+}
+
+static enum request_type type_of(enum cni_verb verb, bool update)
+{
+	static const enum request_type types[] = {
+		[CNI_ADD] = REQUEST_ADD,
+		[CNI_DEL] = REQUEST_DEL,
+		[CNI_CHECK] = REQUEST_CHECK,
+		[CNI_GC] = REQUEST_GC,
+	};
+
+	return verb == CNI_ADD && update ? REQUEST_UPDATE : types[verb];
 }
 
 static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
@@ -48,8 +56,8 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 	bool may_skip_config = has_no_config || (verb == CNI_DEL && cni->config_too_long);
 	bool good;
 
-	ret->plain = cni->plain;
-	ret->request.type = (enum request_type)verb;
+	ret->from_runtime = !cni->plain;
+	ret->request.type = type_of(verb, cni->update);
 	good = cni_check_env(&env, ret_problem) &&
 	       (may_skip_config ||
 		cni_config_decode(json, verb, cni->ifname, arena, &config, ret_problem));
@@ -66,8 +74,6 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 	ret->has_packet_socket = cni->has_packet_socket;
 	if (verb != CNI_ADD)
 		return true;
-	ret->wants_fds = !cni->update;
-	pod->update = cni->update;
 	pod->labels_follow = cni->plugin && !pod->pod[0];
 	strcpy(ret->dns, config.dns);
 	if (!cni_read_requested(&config, cni->args, pod, ret_problem))

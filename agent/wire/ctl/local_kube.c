@@ -252,36 +252,6 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 	return protobuf_decode_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }
 
-static Weft__Local__Question *encode_question(const struct k8s_question *from, struct arena *arena)
-{
-	Weft__Local__Question *to = NEW(question, arena);
-
-	to->id = from->id;
-	to->jwt = protobuf_borrow_bytes(from->jwt.data, from->jwt.len);
-	if (from->jwt.len == 0)
-		to->node = protobuf_borrow_string(from->node);
-	return to;
-}
-
-Weft__Local__KubeAnswer *local_kube_encode_answer(const struct k8s_answer *from,
-						  struct arena *arena)
-{
-	Weft__Local__KubeAnswer *to = NEW(kube_answer, arena);
-
-	to->uid = protobuf_borrow_bytes(&from->uid, sizeof(from->uid));
-	to->name = protobuf_borrow_string(from->name);
-	to->cluster = protobuf_encode_bytes_or_none(&from->cluster, sizeof(from->cluster));
-	to->list = from->list;
-	to->namespaces = from->object_lists[OBJECT_NAMESPACE];
-	to->policies = from->object_lists[OBJECT_POLICY];
-	to->pods = from->object_lists[OBJECT_POD];
-	to->ready = from->ready;
-	to->detail = protobuf_encode_text(from->detail, arena);
-	to->lost = protobuf_encode_text(from->lost, arena);
-	ENCODE_LIST(to, questions, from->questions, from->n_questions, encode_question, arena);
-	return to;
-}
-
 /* ---- API calls for the ledger in Kubernetes */
 
 Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct arena *arena)
@@ -293,8 +263,9 @@ Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct 
 		[CALL_READ_LEASE] = WEFT__LOCAL__CALL__TYPE__READ_LEASE,
 		[CALL_WRITE_LEASE] = WEFT__LOCAL__CALL__TYPE__WRITE_LEASE,
 	};
-	Weft__Local__Call *to = NEW(call, arena);
+	Weft__Local__Call *to = protobuf_encode_alloc(arena, 1, sizeof(*to));
 
+	weft__local__call__init(to);
 	to->id = from->id;
 	to->type = types[from->type];
 	to->replaces = protobuf_borrow_string(from->replaces.text);

@@ -9,7 +9,14 @@
 
 enum { MILLION = 1000000, DECIMAL_MAX = 32 };
 
-_Static_assert(REQUEST_ADD == 0 && REQUEST_DEL == 1 && REQUEST_CHECK == 2, "CNI's come first");
+static const struct {
+	enum request_type type;
+	const char *label;
+} cni_commands[METRICS_CNI_COMMANDS] = {
+	{ REQUEST_ADD, "add" },
+	{ REQUEST_DEL, "del" },
+	{ REQUEST_CHECK, "check" },
+};
 
 /* The upper bounds of the histogram buckets. Keep the one at 0.5 s, because the CniSlow alert in
  * the Helm chart depends on it. */
@@ -33,8 +40,9 @@ static void observe_time(struct metrics_histogram *histogram, const uint64_t *bo
 void metrics_count_request(struct metrics *metrics, enum request_type type, bool succeeded,
 			   uint64_t took_us)
 {
-	if (type <= REQUEST_CHECK)
-		observe_time(&metrics->cni[type][succeeded], cni_bounds_us, took_us);
+	for (size_t i = 0; i < METRICS_CNI_COMMANDS; i++)
+		if (cni_commands[i].type == type)
+			observe_time(&metrics->cni[i][succeeded], cni_bounds_us, took_us);
 }
 
 /* ---- writing label values, numbers and sample lines */
@@ -140,17 +148,13 @@ static void add_sample(struct body *body, const struct metric_sample *sample)
 
 static void add_cni(struct body *body, const struct metrics *metrics)
 {
-	static const char *const commands[] = {
-		[REQUEST_ADD] = "add", [REQUEST_DEL] = "del", [REQUEST_CHECK] = "check"
-	};
-
 	add_family(body, &metric_table[METRIC_CNI_SECONDS]);
-	for (size_t type = 0; type <= REQUEST_CHECK; type++)
+	for (size_t i = 0; i < METRICS_CNI_COMMANDS; i++)
 		for (size_t ok = 0; ok < 2; ok++)
 			add_histogram(body,
-				      (struct series){ { { "command", commands[type] },
+				      (struct series){ { { "command", cni_commands[i].label },
 							 { "result", ok ? "ok" : "error" } } },
-				      &metrics->cni[type][ok], cni_bounds_us);
+				      &metrics->cni[i][ok], cni_bounds_us);
 }
 
 const char *metrics_encode(struct metrics *metrics, const struct scrape *scrape, bool per_peer,

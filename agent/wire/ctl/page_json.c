@@ -13,11 +13,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "core/api/explanation.h"
-#include "core/api/overview.h"
 #include "core/api/query_result.h"
 #include "wire/ctl/json.h"
 
@@ -87,9 +84,9 @@ static cJSON *fault_of(const Weft__Local__Fault *fault)
 	return json;
 }
 
-static cJSON *trace_of(const struct overview *overview, struct arena *arena)
+static cJSON *trace_of(const struct overview *overview)
 {
-	const Weft__Local__Trace *trace = diagnosis_encode_trace(overview->trace, arena);
+	const Weft__Local__Trace *trace = overview->trace;
 	cJSON *json = json_with("from", trace->from->node);
 
 	json_text(json, "to", trace->to->node);
@@ -100,19 +97,15 @@ static cJSON *trace_of(const struct overview *overview, struct arena *arena)
 	return json;
 }
 
-static const char *progress_of(const struct query_report *query)
+const char *page_json_status(const struct overview *overview, struct arena *arena)
 {
-	if (query->too_large)
-		return "too large";
-	if (query->isolated)
-		return "isolated";
-	return query->pending ? "pending" : "done";
-}
-
-const char *page_json_status(const struct answer *answer, struct arena *arena)
-{
-	const Weft__Local__Status *status = answer->status;
-	const struct overview *overview = answer->query->overview;
+	static const char *const progress[] = {
+		[OVERVIEW_PENDING] = "pending",
+		[OVERVIEW_DONE] = "done",
+		[OVERVIEW_ISOLATED] = "isolated",
+		[OVERVIEW_TOO_LARGE] = "too large",
+	};
+	const Weft__Local__Status *status = overview->status;
 	cJSON *json = cJSON_CreateObject();
 	struct list faults = { cJSON_AddArrayToObject(json, "faults") };
 
@@ -128,10 +121,10 @@ const char *page_json_status(const struct answer *answer, struct arena *arena)
 	cJSON_AddBoolToObject(json, "flows", overview->has_flows);
 	/* Send only the number of warnings, because their text may contain pod names. */
 	json_u64(json, "n_warnings", status->n_warnings);
-	json_text(json, "query", progress_of(answer->query));
+	json_text(json, "query", progress[overview->progress]);
 	cJSON_AddItemToObject(json, "verdict", fault_of(status->verdict));
 	if (overview->trace)
-		cJSON_AddItemToObject(json, "trace", trace_of(overview, arena));
+		cJSON_AddItemToObject(json, "trace", trace_of(overview));
 	for (size_t i = 0; i < status->n_faults && has_room(&faults); i++)
 		add_item(&faults, fault_of(status->faults[i]));
 	return print_tree(json, arena);
@@ -165,21 +158,22 @@ static cJSON *block_of(const struct overview_block *block)
 }
 
 struct outline {
-	size_t reachable_max;             /* how many reachable paths to include per node */
-	const struct query_path *slowest; /* the slowest reachable path; always included */
+	size_t reachable_max; /* how many reachable paths to include per node */
+	/* The round-trip time of the slowest reachable path, which is always included. */
+	const uint32_t *slowest;
 };
 
-static struct outline plan_outline(const struct query_report *query)
+static struct outline plan_outline(const struct overview *overview)
 {
-	struct outline outline = { OUTLINE_PATHS / query->n_rows + 1 };
+	struct outline outline = { OUTLINE_PATHS / overview->n_all_rows + 1 };
 
-	for (size_t i = 0; i < query->overview->n_rows; i++) {
-		const struct query_facts *facts = query->rows[query->overview->first_row + i].facts;
+	for (size_t i = 0; i < overview->n_rows; i++) {
+		const Weft__Local__QueryNode *row = overview->nodes[i].queried;
 
-		for (size_t p = 0; facts && p < facts->n_paths; p++)
-			if (facts->paths[p].state == QUERY_PATH_REACHABLE &&
-			    (!outline.slowest || facts->paths[p].rtt_us > outline.slowest->rtt_us))
-				outline.slowest = &facts->paths[p];
+		for (size_t p = 0; p < row->n_path_peer; p++)
+			if (row->path_state[p] == QUERY_PATH_REACHABLE &&
+			    (!outline.slowest || row->path_rtt_us[p] > *outline.slowest))
+				outline.slowest = &row->path_rtt_us[p];
 	}
 	return outline;
 }
@@ -187,82 +181,79 @@ static struct outline plan_outline(const struct query_report *query)
 /* Encodes a path as [peer's row, round-trip time in microseconds]. The state, packet size and loss
  * are appended unless the path is reachable without loss. JSON objects, as in `weftctl status
  * --all`, would make the document ten times as large. */
-static cJSON *path_of(const struct query_path *path)
+static cJSON *path_of(const Weft__Local__QueryNode *row, size_t i)
 {
 	cJSON *json = cJSON_CreateArray();
 
-	push_number(json, path->peer);
-	push_number(json, path->rtt_us);
-	if (path->state != QUERY_PATH_REACHABLE || path->loss_percent) {
-		push_text(json, query_path_state_name(path->state));
-		push_number(json, path->size);
-		push_number(json, path->loss_percent);
+	push_number(json, row->path_peer[i]);
+	push_number(json, row->path_rtt_us[i]);
+	if (row->path_state[i] != QUERY_PATH_REACHABLE || row->path_loss[i]) {
+		push_text(json, query_path_state_name(row->path_state[i]));
+		push_number(json, row->path_size[i]);
+		push_number(json, row->path_loss[i]);
 	}
 	return json;
 }
 
 /* Adds a node's paths to the array, and returns how many reachable ones an outline has omitted. All
- * nodes list their peers in the same order, so the sample is offset by `row` to avoid always
- * picking the same peers. */
-static uint32_t add_paths(cJSON *array, const struct query_facts *facts, size_t row,
+ * nodes list their peers in the same order, so the sample is offset by `at`, the index of the row,
+ * to avoid always picking the same peers. */
+static uint32_t add_paths(cJSON *array, const Weft__Local__QueryNode *row, size_t at,
 			  const struct outline *outline)
 {
 	uint32_t n_reachable = 0, n_left_out = 0;
 
-	for (size_t i = 0; facts && i < facts->n_paths; i++)
-		n_reachable += facts->paths[i].state == QUERY_PATH_REACHABLE;
-	for (size_t i = 0; facts && i < facts->n_paths && i < QUERY_PATHS_MAX; i++) {
-		const struct query_path *path = &facts->paths[i];
-		bool is_optional = outline && path->state == QUERY_PATH_REACHABLE &&
-				   path != outline->slowest;
+	for (size_t i = 0; i < row->n_path_peer; i++)
+		n_reachable += row->path_state[i] == QUERY_PATH_REACHABLE;
+	for (size_t i = 0; i < row->n_path_peer && i < QUERY_PATHS_MAX; i++) {
+		bool is_optional = outline && row->path_state[i] == QUERY_PATH_REACHABLE &&
+				   &row->path_rtt_us[i] != outline->slowest;
 
-		if (outline && path->state == QUERY_PATH_UNKNOWN)
+		if (outline && row->path_state[i] == QUERY_PATH_UNKNOWN)
 			continue;
 		if (is_optional &&
-		    (row + i) * outline->reachable_max % n_reachable >= outline->reachable_max)
+		    (at + i) * outline->reachable_max % n_reachable >= outline->reachable_max)
 			n_left_out++;
 		else
-			cJSON_AddItemToArray(array, path_of(path));
+			cJSON_AddItemToArray(array, path_of(row, i));
 	}
 	return n_left_out;
 }
 
 /* An outline sends most nodes as [name, pods] or, if the node answered the query, as [name, pods,
  * paths, number of omitted paths]. */
-static cJSON *abridged_node_of(const struct query_row *row, const struct overview_node *node,
-			       size_t at, const struct outline *outline)
+static cJSON *abridged_node_of(const struct overview_node *node, size_t at,
+			       const struct outline *outline)
 {
 	cJSON *json = cJSON_CreateArray(), *paths;
 
-	push_text(json, row->name);
+	push_text(json, node->queried->name);
 	push_number(json, node->pods);
-	if (!row->facts)
+	if (!node->queried->answered)
 		return json;
 	paths = cJSON_CreateArray();
 	cJSON_AddItemToArray(json, paths);
-	push_number(json, add_paths(paths, row->facts, at, outline));
+	push_number(json, add_paths(paths, node->queried, at, outline));
 	return json;
 }
 
-static cJSON *node_of(const struct query_report *query, size_t at, const struct outline *outline)
+static cJSON *node_of(const struct overview_node *node, size_t at, const struct outline *outline)
 {
-	const struct overview_node *node = &query->overview->nodes[at - query->overview->first_row];
-	const struct query_row *row = &query->rows[at];
-	const struct ip *ip = &row->underlay;
+	const Weft__Local__QueryNode *row = node->queried;
 	bool is_notable = node->among_fullest || node->relay || row->liveness != LIVENESS_ALIVE;
 	cJSON *json, *blocks;
 
 	if (outline && !is_notable)
-		return abridged_node_of(row, node, at, outline);
+		return abridged_node_of(node, at, outline);
 	json = json_with("name", row->name);
 	json_text(json, "liveness", liveness_name(row->liveness));
-	json_text(json, "underlay", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
+	json_text(json, "underlay", row->underlay);
 	json_text(json, "agent_version", row->version);
-	json_text(json, "encrypt", encrypt_rule_name(row->encrypt));
+	json_text(json, "encrypt", encrypt_rule_name(node->encrypt));
 	json_text(json, "relay", node->relay);
-	cJSON_AddBoolToObject(json, "answered", row->facts != NULL);
+	cJSON_AddBoolToObject(json, "answered", row->answered);
 	json_u64(json, "left_out",
-		 add_paths(cJSON_AddArrayToObject(json, "paths"), row->facts, at, outline));
+		 add_paths(cJSON_AddArrayToObject(json, "paths"), row, at, outline));
 	json_u64(json, "pods", node->pods);
 	json_u64(json, "n_blocks", node->n_blocks);
 	blocks = cJSON_AddArrayToObject(json, "blocks");
@@ -271,36 +262,23 @@ static cJSON *node_of(const struct query_report *query, size_t at, const struct 
 	return json;
 }
 
-/* Returns a checksum of the node names in order. The page fetches the list in several requests, and
- * paths refer to nodes by row. If a node joins or leaves in between, the rows shift, and the
- * changed checksum tells the page that the parts do not fit together. */
-static uint32_t sum_of_rows(const struct query_report *query)
+const char *page_json_nodes(const struct overview *overview, bool outline, struct arena *arena)
 {
-	uint32_t sum = 0;
-
-	for (size_t i = 0; i < query->n_rows; i++)
-		sum = crc32c(sum, query->rows[i].name, strlen(query->rows[i].name) + 1);
-	return sum;
-}
-
-const char *page_json_nodes(const struct answer *answer, bool outline, struct arena *arena)
-{
-	const struct query_report *query = answer->query;
-	struct outline plan = plan_outline(query);
+	struct outline plan = plan_outline(overview);
 	cJSON *json = cJSON_CreateObject();
 	struct list nodes = { cJSON_AddArrayToObject(json, "nodes") };
 
-	if (query->n_rows <= OVERVIEW_ROWS)
+	if (overview->n_all_rows <= OVERVIEW_ROWS)
 		outline = false;
 	cJSON_AddBoolToObject(json, "outline", outline);
-	json_u64(json, "count", query->n_rows);
-	json_u64(json, "rows", sum_of_rows(query));
-	JSON_FIELD(json, answer->status, range);
-	JSON_FIELD(json, answer->status, blocks_total);
-	JSON_FIELD(json, answer->status, blocks_free);
-	for (size_t i = 0; i < query->overview->n_rows && has_room(&nodes); i++)
-		add_item(&nodes,
-			 node_of(query, query->overview->first_row + i, outline ? &plan : NULL));
+	json_u64(json, "count", overview->n_all_rows);
+	json_u64(json, "rows", overview->rows_sum);
+	JSON_FIELD(json, overview->status, range);
+	JSON_FIELD(json, overview->status, blocks_total);
+	JSON_FIELD(json, overview->status, blocks_free);
+	for (size_t i = 0; i < overview->n_rows && has_room(&nodes); i++)
+		add_item(&nodes, node_of(&overview->nodes[i], overview->first_row + i,
+					 outline ? &plan : NULL));
 	return print_tree(json, arena);
 }
 
@@ -330,9 +308,9 @@ const char *page_json_events(const struct event_ring *event_ring, int64_t offset
 	return print_tree(json, arena);
 }
 
-const char *page_json_access(const struct answer *answer, struct arena *arena)
+const char *page_json_access(const struct overview *overview, struct arena *arena)
 {
-	const Weft__Local__Status *status = answer->status;
+	const Weft__Local__Status *status = overview->status;
 	cJSON *json = cJSON_CreateObject();
 	struct list multicast = { cJSON_AddArrayToObject(json, "multicast") };
 
@@ -343,9 +321,9 @@ const char *page_json_access(const struct answer *answer, struct arena *arena)
 	return print_tree(json, arena);
 }
 
-const char *page_json_containers(const struct answer *answer, struct arena *arena)
+const char *page_json_containers(const struct overview *overview, struct arena *arena)
 {
-	const Weft__Local__Status *status = answer->status;
+	const Weft__Local__Status *status = overview->status;
 	cJSON *json = cJSON_CreateObject();
 	struct list containers = { cJSON_AddArrayToObject(json, "containers") };
 
@@ -355,20 +333,18 @@ const char *page_json_containers(const struct answer *answer, struct arena *aren
 	return print_tree(json, arena);
 }
 
-const char *page_json_flows(const struct answer *answer, struct arena *arena)
+const char *page_json_flows(const Weft__Local__Query *query, struct arena *arena)
 {
 	cJSON *json = cJSON_CreateObject(), *parts = cJSON_AddArrayToObject(json, "parts");
 
-	for (size_t i = 0; i < answer->query->n_rows; i++) {
-		const struct query_row *row = &answer->query->rows[i];
-		struct recording_part part = row->facts ? row->facts->flows
-							: (struct recording_part){ 0 };
-		cJSON *item = json_with("node", row->name);
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		const Weft__Local__RecordingPart *part = query->nodes[i]->flows;
+		struct bytes bytes = part ? pb_bytes_of(&part->bytes) : (struct bytes){ 0 };
+		cJSON *item = json_with("node", query->nodes[i]->name);
 
 		json_text(item, "hex",
-			  text_hex(arena_alloc(arena, 2 * part.bytes.len + 1), part.bytes.data,
-				   part.bytes.len));
-		json_u64(item, "total", part.total);
+			  text_hex(arena_alloc(arena, 2 * bytes.len + 1), bytes.data, bytes.len));
+		json_u64(item, "total", part ? part->total : 0);
 		cJSON_AddItemToArray(parts, item);
 	}
 	return print_tree(json, arena);

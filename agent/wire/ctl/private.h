@@ -7,30 +7,9 @@
 #include "base/arena.h"
 #include "base/err.h"
 #include "core/api/event.h"
-#include "core/api/status.h"
 #include "proto/local.pb-c.h"
 #include "wire/ctl/ctl.h"
 #include "wire/util/protobuf.h"
-
-static inline void *new_message(const ProtobufCMessageDescriptor *type, struct arena *arena)
-{
-	void *message = protobuf_encode_alloc(arena, 1, type->sizeof_message);
-
-	protobuf_c_message_init(type, message);
-	return message;
-}
-
-/* Allocates an empty local.proto message in the arena. */
-#define NEW(type, arena) new_message(&weft__local__##type##__descriptor, arena)
-
-/* Fills a repeated field by calling `encode_item` on each of `n` items. */
-#define ENCODE_LIST(to, field, items, n, encode_item, arena)                     \
-	do {                                                                     \
-		(to)->n_##field = (n);                                           \
-		(to)->field = protobuf_encode_alloc(arena, (n), sizeof(void *)); \
-		for (size_t i_ = 0; i_ < (n); i_++)                              \
-			(to)->field[i_] = encode_item(&(items)[i_], arena);      \
-	} while (0)
 
 /* Casts const away from an array of strings, because protobuf-c's generated structs have no const
  * members. This is safe, because serialising a message never modifies it. */
@@ -38,14 +17,6 @@ static inline char **protobuf_borrow_strings(const char *const *texts)
 {
 	return (char **)(uintptr_t)texts;
 }
-
-/* ---- diagnosis.c: answers to weftctl's diagnostic commands */
-
-/* Encodes the diagnostic report in an answer: a list of policies, the explanation of a policy
- * verdict, a packet trace, or the result of a cluster-wide query. `to` points into `from`
- * afterwards, so `from` must stay valid until `to` has been serialised. */
-void diagnosis_encode(const struct answer *from, Weft__Local__Answer *to, struct arena *arena);
-Weft__Local__Trace *diagnosis_encode_trace(const struct trace_report *from, struct arena *arena);
 
 /* ---- local_kube.c: weft-kube's messages and Kubernetes objects */
 
@@ -57,8 +28,6 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 			      struct k8s_news *ret, struct err *err);
 bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *arena,
 			      struct call_answer *ret, struct err *err);
-Weft__Local__KubeAnswer *local_kube_encode_answer(const struct k8s_answer *from,
-						  struct arena *arena);
 Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct arena *arena);
 
 /* These decode the Kubernetes objects in local requests (policy.md 4) into the arena. They remove

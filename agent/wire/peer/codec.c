@@ -711,7 +711,7 @@ static bool decode_query_body(struct pb_decoder *d, const void *pb, void *ours)
 							: QUERY_PATH_UNKNOWN;
 		if (path->state <= QUERY_PATH_SILENT)
 			continue;
-		path->loss_percent = (from->path_loss[i] < 100 ? from->path_loss[i] : 100) & 127;
+		path->loss_percent = (uint8_t)(from->path_loss[i] < 100 ? from->path_loss[i] : 100);
 		path->size = size < UINT16_MAX ? (uint16_t)size : UINT16_MAX;
 		path->rtt_us = rtt_us < QUERY_RTT_MAX_US ? rtt_us : QUERY_RTT_MAX_US;
 	}

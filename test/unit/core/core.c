@@ -5,7 +5,6 @@
  */
 #include "core/core.h"
 
-#include "core/api/status.h"
 #include "lib/harness.h"
 
 static void created(struct harness *h)
@@ -32,19 +31,19 @@ TEST(creates_and_serves)
 	first = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_UINT(h.n_answers, 1);
 	CHECK_INT(first.code, ANSWER_OK);
-	CHECK(prefix_has(h.settings.range, first.ip));
+	CHECK(prefix_has(h.settings.range, first.pod.ip));
 	CHECK_STR(h.wire.alias, "pod-a/eth0");
-	CHECK_UINT(h.wire.ip, first.ip);
+	CHECK_UINT(h.wire.ip, first.pod.ip);
 	CHECK_UINT(h.wire.mtu, 1450);
-	CHECK(h.wire.overlay_ip != 0 && h.wire.overlay_ip != first.ip);
+	CHECK(h.wire.overlay_ip != 0 && h.wire.overlay_ip != first.pod.ip);
 	again = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(again.code, ANSWER_OK);
-	CHECK_UINT(again.ip, first.ip);
+	CHECK_UINT(again.pod.ip, first.pod.ip);
 	CHECK_UINT(h.n_wires, 1);
 	other = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 2);
 	CHECK_INT(other.code, ANSWER_DUPLICATE);
 	other = harness_request_numbered(&h, REQUEST_ADD, "pod-b", 3);
-	CHECK(other.code == ANSWER_OK && other.ip != first.ip);
+	CHECK(other.code == ANSWER_OK && other.pod.ip != first.pod.ip);
 	harness_done(&h);
 }
 
@@ -61,7 +60,7 @@ TEST(del_frees_and_repeats)
 		CHECK_INT(gone.code, ANSWER_OK);
 	}
 	CHECK_UINT(h.n_unwires, 1);
-	CHECK(harness_request(&h, REQUEST_ADD, "pod-a").ip != added.ip);
+	CHECK(harness_request(&h, REQUEST_ADD, "pod-a").pod.ip != added.pod.ip);
 	harness_done(&h);
 }
 
@@ -132,10 +131,10 @@ TEST(goes_on_after_a_crash)
 	crash(&h);
 	again = harness_request_numbered(&h, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(again.code, ANSWER_OK);
-	CHECK_UINT(again.ip, added.ip);
+	CHECK_UINT(again.pod.ip, added.pod.ip);
 	CHECK(h.wire.replace);
 	again = harness_request(&h, REQUEST_ADD, "pod-b");
-	CHECK(again.code == ANSWER_OK && again.ip != added.ip);
+	CHECK(again.code == ANSWER_OK && again.pod.ip != added.pod.ip);
 	harness_done(&h);
 }
 
@@ -202,12 +201,13 @@ TEST(a_creator_waits_for_an_address)
 /* Status and probes say what an ADD would meet. */
 static void ready_is_what_an_add_meets(struct harness *h, bool ready, const char *why)
 {
-	struct answer status = harness_request(h, REQUEST_STATUS, ""), add;
+	const Weft__Local__Status *status = harness_status(h);
+	struct answer add;
 	static uint64_t number = 1000;
 	char id[16];
 
 	CHECK_UINT(h->n_answers, 1);
-	CHECK((status.status->state == AGENT_IS_READY) == ready);
+	CHECK((status->state == AGENT_IS_READY) == ready);
 	snprintf(id, sizeof(id), "pod-%u", (unsigned)++number);
 	add = harness_request_numbered(h, REQUEST_ADD, id, number);
 	CHECK_UINT(h->n_answers, 1);

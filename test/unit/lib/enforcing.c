@@ -162,5 +162,5 @@ bool filter_refuses(const struct harness *h, struct attach_pod from, struct atta
 
 const Weft__Local__Status *status_of(struct harness *h)
 {
-	return harness_request(h, REQUEST_STATUS, "").status;
+	return harness_status(h);
 }

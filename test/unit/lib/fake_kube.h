@@ -3,7 +3,6 @@
  * one and others from number 11 on, and its shared store. */
 #pragma once
 
-#include "core/api/status.h"
 #include "lib/harness.h"
 
 static const struct uuid kube_cluster = { { 7 } };

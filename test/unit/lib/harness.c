@@ -105,6 +105,23 @@ static void record_store(struct harness *h, const struct action *action)
 				record_copy(&h->saved_arena, action->store.records[i]);
 }
 
+static void record_answer(struct harness *h, const struct answer *answer)
+{
+	const Weft__Local__KubeAnswer *k8s;
+	_cleanup_(freep) uint8_t *packed = NULL;
+
+	h->answer = *answer;
+	h->n_answers++;
+	k8s = harness_message(h)->kube;
+	h->question = k8s && k8s->n_questions ? k8s->questions[0]->id : 0;
+	if (!k8s)
+		return;
+	packed = xmalloc(weft__local__kube_answer__get_packed_size(k8s));
+	weft__local__kube_answer__free_unpacked(h->k8s, NULL);
+	h->k8s = weft__local__kube_answer__unpack(NULL, weft__local__kube_answer__pack(k8s, packed),
+						  packed);
+}
+
 void record_action(struct harness *h, const struct action *action)
 {
 	size_t len = strlen(h->log);
@@ -125,14 +142,9 @@ void record_action(struct harness *h, const struct action *action)
 		h->n_errors += action->trace.level == TRACE_ERR;
 	} else if (action->type == ACTION_DIE)
 		snprintf(h->log + len, sizeof(h->log) - len, "dies: %s\n", action->die);
-	else if (action->type == ACTION_ANSWER) {
-		h->answer = *action->answer;
-		if (action->answer->k8s)
-			h->k8s = *action->answer->k8s;
-		h->question = action->answer->k8s && h->k8s.n_questions ? h->k8s.questions[0].id
-									: 0;
-		h->n_answers++;
-	} else if (action->type == ACTION_ATTACH)
+	else if (action->type == ACTION_ANSWER)
+		record_answer(h, action->answer);
+	else if (action->type == ACTION_ATTACH)
 		h->wire = *action->wire;
 	if (action->type == ACTION_ATTACH)
 		record_pod(h, action->wire->host_if, action->wire);
@@ -185,7 +197,7 @@ void harness_step(struct harness *h, struct event event)
 	for (size_t i = 0; i < actions->n; i++) {
 		record_action(h, &actions->items[i]);
 		wired |= actions->items[i].type == ACTION_ATTACH;
-		has_report |= actions->items[i].type == ACTION_ANSWER && h->answer.trace;
+		has_report |= actions->items[i].type == ACTION_ANSWER && harness_message(h)->trace;
 		if (actions->items[i].type == ACTION_FILTER) {
 			h->filter = *actions->items[i].filter;
 			h->wired_unfiltered |= wired;
@@ -253,6 +265,7 @@ void harness_done(struct harness *h)
 	harness_stop(h);
 	ledger_done(&h->ledger);
 	free(h->sent);
+	weft__local__kube_answer__free_unpacked(h->k8s, NULL);
 	arena_done(&h->saved_arena);
 	want_peers_done(&h->listed);
 	free((void *)(uintptr_t)h->pods.pods);
@@ -516,7 +529,7 @@ const char *harness_log_about(const struct harness *h, const char *value)
 
 bool harness_has_fault(struct harness *h, enum fault_code code)
 {
-	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_status(h);
 
 	for (size_t i = 0; i < status->n_warnings; i++)
 		if (status->warnings[i]->code == code)
@@ -529,7 +542,7 @@ bool harness_has_fault(struct harness *h, enum fault_code code)
 
 const char *harness_warnings(struct harness *h, enum fault_code code)
 {
-	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_status(h);
 	static char texts[4096];
 
 	texts[0] = '\0';
@@ -547,11 +560,16 @@ struct answer harness_request_numbered(struct harness *h, enum request_type type
 				       uint64_t number)
 {
 	static uint32_t client;
-	struct request request = { .type = type, .client = ++client, .pod.number = number };
+	struct request request = { .type = type, .client = ++client };
 
-	request.with_peers = request.with_blocks = request.with_pods = true;
-	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s", id);
-	snprintf(request.pod.ifname, sizeof(request.pod.ifname), "eth0");
+	if (type == REQUEST_STATUS) {
+		request.status.with_peers = request.status.with_blocks = true;
+		request.status.with_pods = true;
+	} else if (*id) {
+		request.pod.number = number;
+		snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s", id);
+		snprintf(request.pod.ifname, sizeof(request.pod.ifname), "eth0");
+	}
 	h->n_answers = 0;
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
 	return h->answer;
@@ -562,6 +580,19 @@ struct answer harness_request(struct harness *h, enum request_type type, const c
 	static uint64_t number = 1000;
 
 	return harness_request_numbered(h, type, id, ++number);
+}
+
+const Weft__Local__Answer *harness_message(const struct harness *h)
+{
+	static const Weft__Local__Answer none = WEFT__LOCAL__ANSWER__INIT;
+
+	return h->answer.type == ANSWER_WITH_MESSAGE ? h->answer.message : &none;
+}
+
+const Weft__Local__Status *harness_status(struct harness *h)
+{
+	(void)harness_request(h, REQUEST_STATUS, "");
+	return harness_message(h)->status;
 }
 
 enum answer_code harness_set(struct harness *h, enum setting_id id, uint32_t value)

@@ -10,7 +10,6 @@
 #pragma once
 
 #include "base/xalloc.h"
-#include "core/api/status.h"
 #include "core/core.h"
 #include "inspect.h"
 #include "lib/ledgers.h"
@@ -62,9 +61,9 @@ struct harness {
 	struct want_peers listed;   /* its peers */
 	struct forward pods;        /* only the wanted pods: their array is owned */
 	struct answer answer;       /* the last one; what it points to lives until the next step */
-	struct k8s_answer k8s;      /* the last that there was */
-	struct attach_pod wire;     /* likewise */
-	uint64_t question;          /* the first in the last answer; 0: none */
+	Weft__Local__KubeAnswer *k8s; /* the last that there was; owned */
+	struct attach_pod wire;       /* the last one */
+	uint64_t question;            /* the first in the last answer; 0: none */
 	uint32_t hung_up[64];
 	size_t n_hung_up, n_saved;
 	struct record saved[256]; /* of all logs but leader.log, for harness_restart() */
@@ -169,10 +168,17 @@ const char *harness_warnings(struct harness *h, enum fault_code code);
 
 /* ---- requests */
 
-/* A runtime that asks once more does so with the same number. */
+/* `id` is the container's, or "" for a request that is about no pod. A runtime that asks once more
+ * does so with the same number. */
 struct answer harness_request_numbered(struct harness *h, enum request_type type, const char *id,
 				       uint64_t number);
 struct answer harness_request(struct harness *h, enum request_type type, const char *id);
+
+/* The message in the last answer, or an empty one if that had none. Valid until the next step. */
+const Weft__Local__Answer *harness_message(const struct harness *h);
+
+/* Asks for the status with its peers, blocks and pods. Valid until the next step. */
+const Weft__Local__Status *harness_status(struct harness *h);
 
 /* `weftctl set`. The result is valid if the core is a leader that stores at once. */
 enum answer_code harness_set(struct harness *h, enum setting_id id, uint32_t value);

@@ -54,7 +54,7 @@ const struct member_update *sent_member(const struct harness *h, uint32_t conn, 
 
 uint64_t counter_value(struct harness *h, const char *name)
 {
-	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_status(h);
 
 	for (size_t i = 0; i < status->n_counters; i++)
 		if (strcmp(status->counters[i]->name, name) == 0)
@@ -64,7 +64,7 @@ uint64_t counter_value(struct harness *h, const char *name)
 
 const Weft__Local__Peer *peer_status(struct harness *h, unsigned number)
 {
-	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_status(h);
 	struct uid uid = uid_of(number);
 
 	for (size_t i = 0; i < status->n_peers; i++)

@@ -3,7 +3,6 @@
 #pragma once
 
 #include "base/text.h"
-#include "core/api/status.h"
 #include "lib/harness.h"
 
 uint32_t accept_peer(struct harness *h, unsigned number);

@@ -13,8 +13,7 @@ from wefttest.context import SOURCE
 MESSAGES = {
     "Request": {1: ("version", "uint"), 10: ("cni", "Cni"), 11: ("status", "StatusAsk"),
                 12: ("leave", "Leave"), 13: ("kube", "Kube"),
-                40: ("wait", "bool"), 41: ("called", "Called"), 70: ("query", "QueryAsk"),
-                52: ("explain", "Explain")},
+                40: ("wait", "bool"), 41: ("called", "Called"), 70: ("query", "QueryAsk")},
     "QueryAsk": {1: ("topic", "uint")},
     "Query": {1: ("nodes", "QueryNode*"), 2: ("sampled", "bool")},
     "QueryNode": {1: ("name", "string"), 2: ("liveness", "liveness"), 6: ("answered", "bool"),
@@ -53,8 +52,6 @@ MESSAGES = {
                6: ("fault", "fault_code"), 7: ("try_later", "bool"), 8: ("again", "bool"),
                12: ("kube", "KubeAnswer"), 40: ("call", "Call"), 70: ("query", "Query"),
                51: ("explanation", "Explanation"), 99: ("not_yet_invented", "string")},
-    "Explain": {1: ("from", "string"), 2: ("to", "string"), 3: ("protocol", "uint"),
-                9: ("ask_nodes", "bool")},
     "Explanation": {2: ("from", "FlowEnd"), 3: ("to", "FlowEnd"), 5: ("egress", "Ruling"),
                     6: ("ingress", "Ruling")},
     "FlowEnd": {1: ("type", "end_type")},

@@ -2,23 +2,22 @@
 /* What people are told of policies: explanations, the log of refusals, and counters. */
 #include "base/text.h"
 #include "core/acl/acl.h"
-#include "core/api/explanation.h"
 #include "core/private.h"
 #include "lib/enforcing.h"
 
-static const struct explanation *explain(struct harness *h, const char *from, const char *to)
+static const Weft__Local__Explanation *explain(struct harness *h, const char *from, const char *to)
 {
-	struct explain_request asked = { from, to, PROTOCOL_TCP, 80, "" };
+	struct explain_request asked = { { from, to, PROTOCOL_TCP, 80, "" } };
 
-	send_request(h, (struct request){ REQUEST_EXPLAIN, .explain = &asked });
-	return h->answer.explanation;
+	send_request(h, (struct request){ REQUEST_EXPLAIN, .explain = asked });
+	return harness_message(h)->explanation;
 }
 
 static const char *reason(struct harness *h, const char *from, const char *to)
 {
-	const struct explanation *all = explain(h, from, to);
+	const Weft__Local__Explanation *all = explain(h, from, to);
 
-	return all ? ruling_reason_name(all->sides[INGRESS].reason) : h->answer.text;
+	return all ? ruling_reason_name(all->ingress->reason) : h->answer.text;
 }
 
 TEST(finds_the_ends)
@@ -62,13 +61,13 @@ TEST(finds_a_bare_name_in_any_namespace)
 	start_plain(&h);
 	add_named(&h, "c1", "shop/db");
 	REQUIRE(explain(&h, "db", "db"));
-	CHECK_STR(h.answer.explanation->from.name, "shop/db");
+	CHECK_STR(harness_message(&h)->explanation->from->name, "shop/db");
 	CHECK_SCREEN(reason(&h, "b", "db"));
 	add_named(&h, "c2", "test/db");
 	CHECK_SCREEN(reason(&h, "db", "db"));
 	add_named(&h, "c3", "default/db");
 	REQUIRE(explain(&h, "db", "db"));
-	CHECK_STR(h.answer.explanation->from.name, "default/db");
+	CHECK_STR(harness_message(&h)->explanation->from->name, "default/db");
 	harness_done(&h);
 }
 
@@ -88,7 +87,7 @@ TEST(does_not_guess_of_an_unknown_block)
 	address = text_ip4(TEXT_BUF(IP4), h.ledger.config.range.ip + block * BLOCK_SIZE + 9);
 	CHECK_INT(explain(&h, "203.0.113.9", address)->verdict, VERDICT_ALLOWED);
 	receive_policies(&h, conn, OBJECTS(DENY_ALL));
-	CHECK_INT(explain(&h, "203.0.113.9", address)->to.type, END_UNKNOWN);
+	CHECK_INT(explain(&h, "203.0.113.9", address)->to->type, END_UNKNOWN);
 	CHECK_INT(explain(&h, "203.0.113.9", address)->verdict, VERDICT_UNKNOWN);
 	harness_done(&h);
 }
@@ -184,36 +183,43 @@ TEST(a_flood_hides_no_other_pod)
 	harness_done(&h);
 }
 
-static const struct policy_report *count(struct harness *h, size_t n,
-					 const struct filter_count *items)
+static const Weft__Local__Policies *count(struct harness *h, size_t n,
+					  const struct filter_count *items)
 {
 	send_request(h, (struct request){ REQUEST_POLICIES,
 					  .counts = &(struct filter_counts){ n, items } });
-	return h->answer.policies;
+	return harness_message(h)->policies;
 }
 
 TEST(counters_never_fall)
 {
 	struct filter_count kernel[2] = { { true, 0, 10 }, { false, 0, 7 } };
-	const struct policy_report *report;
+	const Weft__Local__Policies *report;
+	size_t n_series = 0;
 	struct harness h;
 
 	start_plain(&h);
 	load_objects(&h, OBJECTS(DENY_ALL, ALLOW_WEB));
 	kernel[0].id = filter_of_pod(&h, add_pod(&h, "db", "", "db")).chains[INGRESS];
-	kernel[1].id = acl_policy_id(count(&h, 0, NULL)->rows[1].object);
+	kernel[1].id = acl_policy_id(acl_at(h.core->policy.policies, OBJECT_POLICY, 1));
 	count(&h, 2, kernel);
 	kernel[0].packets = 12;
 	count(&h, 2, kernel);
 	kernel[0].packets = 3;
 	report = count(&h, 1, kernel);
-	CHECK_UINT(report->refused, 15);
-	CHECK(report->rows[0].refused == 15 && report->rows[0].allowed == 0);
-	CHECK(report->rows[1].refused == 15 && report->rows[1].allowed == 7);
+	CHECK_UINT(report->refused_packets, 15);
+	CHECK(report->policies[0]->refused_packets == 15 &&
+	      report->policies[0]->allowed_packets == 0);
+	CHECK(report->policies[1]->refused_packets == 15 &&
+	      report->policies[1]->allowed_packets == 7);
 	load_objects(&h, OBJECTS(DENY_ALL));
 	count(&h, 0, NULL);
 	load_objects(&h, OBJECTS(DENY_ALL, ALLOW_WEB));
-	send_request(&h, (struct request){ REQUEST_POLICIES, .brief = true });
-	CHECK(h.answer.policies->n_policies == 2 && h.answer.policies->n_rows == 1);
+	CHECK_UINT(count(&h, 0, NULL)->policies[1]->allowed_packets, 0);
+	send_request(&h, (struct request){ REQUEST_METRICS });
+	/* Only the policy that has stayed has a counter, and so a series. */
+	for (size_t i = 0; i < h.answer.metrics->n; i++)
+		n_series += h.answer.metrics->items[i].id == METRIC_POLICY_PACKETS;
+	CHECK_UINT(n_series, 2);
 	harness_done(&h);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The asker of a query, among members that are silent or lie. test/sim has whole clusters. */
+#include "core/api/overview.h"
 #include "core/private.h"
 #include "lib/queries.h"
 
@@ -8,10 +9,21 @@ enum { CLIENT = 70 };
 static void request_query(uint32_t client, enum query_topic topic, enum query_scope scope)
 {
 	struct query_request asked = { .topic = topic, .scope = scope };
-	struct request request = { REQUEST_QUERY, client, .query = &asked };
+	struct request request = { REQUEST_QUERY, client, .query = asked };
 
 	harness_clear(&harness);
 	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+/* The page's view of the nodes from row `first` on. It lives until the next step. */
+static const struct overview *request_overview(size_t first, size_t n_rows)
+{
+	struct request request = { REQUEST_OVERVIEW, CLIENT, .overview = { first, n_rows } };
+
+	harness_clear(&harness);
+	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	REQUIRE(harness.n_answers == 1 && harness.answer.type == ANSWER_WITH_OVERVIEW);
+	return harness.answer.overview;
 }
 
 static struct query_id flooded_id(void)
@@ -49,16 +61,16 @@ static void await_report(void)
 		harness.now = instant_add_ms(harness.now, 100);
 		harness_step(&harness, (struct event){ .type = EVENT_TIME });
 	}
-	REQUIRE(harness.n_answers > 0 && harness.answer.query);
+	REQUIRE(harness.n_answers > 0 && harness_message(&harness)->query);
 }
 
-static const struct query_row *row_of(unsigned number)
+static const Weft__Local__QueryNode *row_of(unsigned number)
 {
-	const struct query_report *report = harness.answer.query;
+	const Weft__Local__Query *report = harness_message(&harness)->query;
 
-	for (size_t i = 0; i < report->n_rows; i++)
-		if (strcmp(report->rows[i].name, harness_hello(&harness, number).name) == 0)
-			return &report->rows[i];
+	for (size_t i = 0; i < report->n_nodes; i++)
+		if (strcmp(report->nodes[i]->name, harness_hello(&harness, number).name) == 0)
+			return report->nodes[i];
 	abort();
 }
 
@@ -75,8 +87,8 @@ TEST(clients_share_a_query_that_ends_with_its_last_answer)
 	hear_members(&id, 2, 8);
 	CHECK_UINT(harness.n_answers + harness_count_sent(&harness, MESSAGE_QUERY), 0);
 	hear_members(&id, 9, 9);
-	REQUIRE(harness.n_answers == 2 && harness.answer.query->n_rows == 8);
-	CHECK(row_of(SELF) == harness.answer.query->rows && row_of(9)->facts->pods == 9);
+	REQUIRE(harness.n_answers == 2 && harness_message(&harness)->query->n_nodes == 8);
+	CHECK(row_of(SELF) == harness_message(&harness)->query->nodes[0] && row_of(9)->pods == 9);
 	CHECK(harness.core->diag.queries->states.n == 0 &&
 	      instant_is_never(query_deadline(&harness.core->diag)));
 	harness_done(&harness);
@@ -101,17 +113,19 @@ TEST(a_member_whose_slot_moves_is_still_awaited)
 	harness_done(&harness);
 }
 
-TEST(the_page_decodes_no_record_outside_its_part)
+TEST(the_page_gets_only_its_part)
 {
-	struct query_request asked = { QUERY_OF_STATE, QUERY_CACHED, .first_row = 2, .n_rows = 1 };
-	struct request request = { REQUEST_QUERY, CLIENT, .query = &asked };
+	const struct overview *overview;
+	uint32_t sum;
 
 	begin_cluster();
-	request_query(CLIENT, QUERY_OF_STATE, QUERY_CACHED); /* its flood takes further steps */
-	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	REQUIRE(harness.n_answers == 2 && harness.answer.query->n_rows == 8);
-	for (size_t i = 1; i < 8; i++)
-		CHECK((harness.answer.query->rows[i].version != NULL) == (i == 2));
+	sum = request_overview(0, OVERVIEW_ROWS)->rows_sum; /* its flood takes further steps */
+	overview = request_overview(2, 1);
+	CHECK(overview->n_all_rows == 8 && overview->n_rows == 1 && overview->rows_sum == sum);
+	CHECK_STR(overview->nodes[0].queried->name, harness_hello(&harness, 3).name);
+	CHECK_UINT(request_overview(8, 1)->n_rows, 0);
+	harness_attach(&harness, link_a, 10, 10);
+	CHECK(request_overview(2, 1)->rows_sum != sum);
 	harness_done(&harness);
 }
 
@@ -144,7 +158,7 @@ TEST(a_silent_node_is_asked_directly_and_not_blamed)
 	CHECK(sent && sent->message.query.unicast);
 	hear_members(&id, 2, 2);
 	await_report();
-	CHECK(row_of(2)->facts && !row_of(3)->facts);
+	CHECK(row_of(2)->answered && !row_of(3)->answered);
 	CHECK_INT(row_of(3)->liveness, LIVENESS_ALIVE);
 	harness_done(&harness);
 }
@@ -162,7 +176,7 @@ TEST(a_liar_speaks_only_for_itself)
 	receive_answer(link_b, &id, answer_of(&id, 9, 3, (struct bytes){ 0 }));
 	CHECK(!conn_is_up(link_b));
 	await_report();
-	CHECK(!row_of(7)->facts && row_of(8)->facts && !row_of(9)->facts);
+	CHECK(!row_of(7)->answered && row_of(8)->answered && !row_of(9)->answered);
 	harness_done(&harness);
 }
 
@@ -194,9 +208,9 @@ TEST(a_liar_has_one_path_to_each_other_node)
 	id = flooded_id();
 	hear_facts(&id, 7, facts);
 	await_report();
-	REQUIRE(row_of(7)->facts->n_paths == 1);
-	CHECK(&harness.answer.query->rows[row_of(7)->facts->paths->peer] == row_of(8));
-	CHECK_UINT(row_of(7)->facts->paths->rtt_us, 0);
+	REQUIRE(row_of(7)->n_path_peer == 1);
+	CHECK(harness_message(&harness)->query->nodes[row_of(7)->path_peer[0]] == row_of(8));
+	CHECK_UINT(row_of(7)->path_rtt_us[0], 0);
 	harness_done(&harness);
 }
 
@@ -206,8 +220,8 @@ TEST(the_page_causes_few_floods_and_is_forgotten)
 
 	begin_cluster();
 	for (int i = 0; i < 15; i++) {
-		request_query(CLIENT, QUERY_OF_STATE, QUERY_CACHED);
-		REQUIRE(harness.n_answers == 1);
+		const struct overview *overview = request_overview(6, 2); /* nodes 8 and 9 */
+
 		if (harness_last_sent(&harness, link_a, MESSAGE_QUERY)) {
 			struct query_id id = flooded_id();
 
@@ -216,8 +230,9 @@ TEST(the_page_causes_few_floods_and_is_forgotten)
 			hear_members(&id, 2, 8);
 			n_floods++;
 		} else {
-			CHECK(!harness.answer.query->pending && row_of(8)->facts &&
-			      !row_of(9)->facts);
+			CHECK_INT(overview->progress, OVERVIEW_DONE);
+			CHECK(overview->nodes[0].queried->answered &&
+			      !overview->nodes[1].queried->answered);
 		}
 		harness_clear(&harness);
 		pass_ms(2000);
@@ -235,14 +250,14 @@ TEST(a_client_does_not_share_the_flood_of_the_page)
 	struct query_id id;
 
 	begin_cluster();
-	request_query(CLIENT, QUERY_OF_STATE, QUERY_CACHED);
+	request_overview(0, 1);
 	id = flooded_id();
 	request_query(CLIENT + 1, QUERY_OF_STATE, QUERY_ALL);
 	hear_members(&id, 2, 9);
 	harness_wait(&harness, SPREAD_MS);
 	CHECK(harness.n_answers == 0 && flooded_id().number == id.number + 1);
 	await_report();
-	CHECK(!row_of(8)->facts);
+	CHECK(!row_of(8)->answered);
 	harness_done(&harness);
 }
 
@@ -267,7 +282,7 @@ TEST(an_answer_keeps_its_budget)
 	CHECK_INT((int64_t)facts.events[0].age_ms, harness.now.ms - 254);
 	CHECK(facts.more_events_age_ms > facts.events[facts.n_events - 1].age_ms);
 	request_query(CLIENT, QUERY_OF_EVENTS, QUERY_HERE);
-	CHECK_UINT(harness.answer.query->rows[0].facts->n_events, EVENT_RING_LINES);
+	CHECK_UINT(harness_message(&harness)->query->nodes[0]->n_events, EVENT_RING_LINES);
 	harness_done(&harness);
 	event_ring_done(&event_ring);
 }
@@ -278,6 +293,7 @@ TEST(a_node_without_a_cluster_answers_at_once)
 	harness_start(&harness);
 	request_query(CLIENT, QUERY_OF_STATE, QUERY_ALL);
 	REQUIRE(harness.n_answers == 1);
-	CHECK(harness.answer.query->isolated && harness.answer.query->n_rows == 1);
+	CHECK(harness_message(&harness)->query->isolated &&
+	      harness_message(&harness)->query->n_nodes == 1);
 	harness_done(&harness);
 }

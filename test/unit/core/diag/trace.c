@@ -3,7 +3,6 @@
  * with a kernel. */
 #include "base/firewall_hint.h"
 #include "base/text.h"
-#include "core/api/explanation.h"
 #include "core/private.h"
 #include "lib/neighbours.h"
 
@@ -27,9 +26,9 @@ static void begin(void)
 
 static void request_trace(uint32_t client, struct ip from, struct ip to)
 {
-	struct explain_request asked = { text_ip(TEXT_BUF(IP), from.b, from.len),
-					 text_ip(TEXT_BUF(IP), to.b, to.len), 0, 0, "" };
-	struct request request = { REQUEST_TRACE, client, .explain = &asked };
+	struct flow_request asked = { text_ip(TEXT_BUF(IP), from.b, from.len),
+				      text_ip(TEXT_BUF(IP), to.b, to.len), 0, 0, "" };
+	struct request request = { REQUEST_TRACE, client, .trace.flow = asked };
 
 	harness.n_answers = 0;
 	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
@@ -50,14 +49,14 @@ static void hear(uint32_t conn, struct capture_message watch)
 }
 
 /* The report lives until the next step. */
-static const struct trace_report *await_report(void)
+static const Weft__Local__Trace *await_report(void)
 {
 	while (harness.n_answers == 0) {
 		harness.now = instant_add_ms(harness.now, 100);
 		harness_step(&harness, (struct event){ .type = EVENT_TIME });
 	}
-	REQUIRE(harness.answer.trace);
-	return harness.answer.trace;
+	REQUIRE(harness_message(&harness)->trace);
+	return harness_message(&harness)->trace;
 }
 
 static struct capture_message left_by_tunnel(uint32_t number, enum capture_step step)
@@ -69,7 +68,7 @@ static struct capture_message left_by_tunnel(uint32_t number, enum capture_step 
 
 TEST(a_silent_node_is_not_blamed)
 {
-	const struct trace_report *report;
+	const Weft__Local__Trace *report;
 	uint32_t number;
 
 	begin();
@@ -83,7 +82,7 @@ TEST(a_silent_node_is_not_blamed)
 	CHECK(report->verdict == HOP_UNKNOWN);
 	CHECK_SCREEN(report->summary);
 	CHECK(strstr(report->next, "weftctl trace"));
-	CHECK_SCREEN(report->hops[report->n_hops - 1].detail);
+	CHECK_SCREEN(report->hops[report->n_hops - 1]->detail);
 	CHECK_UINT(conns_find(&harness.core->member.conns, link_b)->state, CONN_UP);
 	harness_done(&harness);
 }
@@ -120,7 +119,7 @@ TEST(a_flow_that_bypasses_the_rules_has_no_verdict)
 {
 	struct capture_message news = { .step = CAPTURE_ENDED,
 					.tunnel = { PACKET_IS_LOCAL, .in = "eth0" } };
-	const struct trace_report *report;
+	const Weft__Local__Trace *report;
 
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
@@ -128,7 +127,7 @@ TEST(a_flow_that_bypasses_the_rules_has_no_verdict)
 	hear(link_b, news);
 	report = await_report();
 	CHECK(report->verdict == HOP_UNKNOWN);
-	CHECK_SCREEN(report->hops[2].detail);
+	CHECK_SCREEN(report->hops[2]->detail);
 	harness_done(&harness);
 }
 
@@ -137,7 +136,7 @@ TEST(a_liar_speaks_only_for_itself)
 	struct capture_message lie = { .step = CAPTURE_ENDED,
 				       .packet = { PACKET_IS_DROPPED, .family = "ip",
 						   .table = "a; reboot", .chain = "b" } };
-	const struct trace_report *report;
+	const Weft__Local__Trace *report;
 
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
@@ -166,7 +165,7 @@ TEST(a_refusal_is_shown_with_its_reason)
 							 .conn = { link_b, .message = &refusal } });
 	for (size_t i = 0; i < actions->n; i++)
 		record_action(&harness, &actions->items[i]);
-	CHECK_SCREEN(await_report()->hops[0].detail);
+	CHECK_SCREEN(await_report()->hops[0]->detail);
 	harness_done(&harness);
 }
 
@@ -179,7 +178,7 @@ TEST(a_node_without_a_link_is_dialled)
 	CHECK_UINT(harness.answer.code, ANSWER_FAILED);
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(4));
 	CHECK(conns_to(&harness.core->member.conns, &control));
-	CHECK_SCREEN(await_report()->hops[0].detail);
+	CHECK_SCREEN(await_report()->hops[0]->detail);
 	harness_done(&harness);
 }
 
@@ -250,7 +249,7 @@ TEST(a_watch_ends_with_its_link)
 }
 
 /* harness_step() would follow with further steps, and they end the report's life. */
-static const struct trace_report *report_of(struct capture_message news)
+static const Weft__Local__Trace *report_of(struct capture_message news)
 {
 	struct message message = { .type = MESSAGE_CAPTURE, .capture = news };
 	struct event event = { .type = EVENT_CONN_MESSAGE };
@@ -269,8 +268,8 @@ static const struct trace_report *report_of(struct capture_message news)
 	return await_report();
 }
 
-static const struct trace_report *report_after(struct packet_trace packet,
-					       struct packet_trace tunnel)
+static const Weft__Local__Trace *report_after(struct packet_trace packet,
+					      struct packet_trace tunnel)
 {
 	return report_of((struct capture_message){ .packet = packet, .tunnel = tunnel });
 }
@@ -343,7 +342,7 @@ static bool advises_deletion(const char *table, const char *base_chain, enum por
 {
 	struct packet_trace drop = { PACKET_IS_DROPPED, .in = "eth0", .family = "ip", .chain = "c",
 				     .handle = 7 };
-	const struct trace_report *report;
+	const Weft__Local__Trace *report;
 	bool advised = false;
 
 	strcpy(drop.table, table);
@@ -401,7 +400,7 @@ TEST(a_drop_before_routing_has_a_hint)
 }
 
 /* It ends the report's life. */
-static void check_notes(const char *situation, const struct trace_report *report)
+static void check_notes(const char *situation, const Weft__Local__Trace *report)
 {
 	CHECK_SCREEN_FOR(situation, report->n_notes ? report->notes[0] : NULL);
 	for (size_t i = 1; i < report->n_notes; i++)
@@ -417,7 +416,7 @@ TEST(the_tunnels_hint_leads_to_doctor)
 }
 
 /* Without the core's part of a trace: node-2 and node-3 have watched. */
-static const struct trace_report *report_between(struct ip from, struct capture_message sender)
+static const Weft__Local__Trace *report_between(struct ip from, struct capture_message sender)
 {
 	struct trace_facts facts = {
 		.flow = { from, underlay_of(3) },
@@ -511,7 +510,7 @@ static void pass_pause(void)
 	(void)trace_kept(&harness.core->diag, &(int64_t){ 0 });
 }
 
-static const struct trace_report *kept_after(enum capture_step step)
+static const Weft__Local__Trace *kept_after(enum capture_step step)
 {
 	hear(link_b,
 	     (struct capture_message){ sent(link_b).number, step,
@@ -523,14 +522,14 @@ static const struct trace_report *kept_after(enum capture_step step)
 
 TEST(the_page_traces_the_worst_path_after_each_pause)
 {
-	const struct trace_report *report;
+	const Weft__Local__Trace *report;
 
 	begin_unreachable();
 	CHECK(!harness.core->diag.trace && look());
 	CHECK(sent(link_b).yields && sent(link_b).flow.port == 6787);
 	report = kept_after(CAPTURE_ENDED);
 	REQUIRE(report && report->verdict == HOP_DROPPED);
-	CHECK_STR(report->hops[report->n_hops - 1].detail, "");
+	CHECK_STR(report->hops[report->n_hops - 1]->detail, "");
 	CHECK(!look() && trace_kept(&harness.core->diag, &(int64_t){ 0 }));
 	pass_pause();
 	CHECK(harness.core->diag.trace);

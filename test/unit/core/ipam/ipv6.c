@@ -3,7 +3,6 @@
 #include "core/private.h"
 
 #include "base/text.h"
-#include "core/api/status.h"
 #include "lib/neighbours.h"
 
 static const struct prefix48 first = { { 0xfd, 0x12, 0, 0x34, 0, 0x56 } };
@@ -47,7 +46,7 @@ static void restart(struct harness *h, bool ipv6, struct prefix48 flag)
 /* The hint of the fault that says why new pods get no IPv6 address. */
 static const char *no_ipv6_hint(struct harness *h)
 {
-	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_status(h);
 
 	for (size_t i = 0; i < status->n_faults; i++)
 		if (status->faults[i]->code == FAULT_NO_IPV6)
@@ -60,8 +59,8 @@ static bool gets_ipv6(struct harness *h, const char *id)
 	struct answer answer = harness_request(h, REQUEST_ADD, id);
 
 	CHECK_INT(answer.code, ANSWER_OK);
-	CHECK(ip_eq(&answer.ip6, &h->wire.ip6));
-	return answer.ip6.len > 0;
+	CHECK(ip_eq(&answer.pod.ip6, &h->wire.ip6));
+	return answer.pod.ip6.len > 0;
 }
 
 TEST(the_prefix_is_the_creators_flag_or_made_of_the_uuid)
@@ -128,7 +127,7 @@ TEST(trouble_leaves_ipv4)
 	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(!gets_ipv6(&h, "b"));
 	CHECK_SCREEN(no_ipv6_hint(&h));
-	CHECK_SCREEN(harness_request(&h, REQUEST_STATUS, "").status->faults[0]->what);
+	CHECK_SCREEN(harness_status(&h)->faults[0]->what);
 	small.mtu++;
 	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(gets_ipv6(&h, "c"));
@@ -154,12 +153,12 @@ TEST(a_named_address_must_be_the_derived_one)
 	uint32_t ip;
 
 	start_alone(&h, true, first);
-	ip = harness_request(&h, REQUEST_ADD, "a").ip ^ 16;
+	ip = harness_request(&h, REQUEST_ADD, "a").pod.ip ^ 16;
 	wrong = right = ip6_of(first, h.settings.range, ip);
 	wrong.b[7] ^= 1;
 	CHECK_INT(add_exact(&h, ip, wrong), ANSWER_BAD_CONFIG);
 	CHECK_INT(add_exact(&h, ip, right), ANSWER_OK);
-	CHECK(ip_eq(&h.answer.ip6, &right));
+	CHECK(ip_eq(&h.answer.pod.ip6, &right));
 	harness_done(&h);
 }
 

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node.log and pods.log are compacted. The order of their records is in core/ipam/session.c. */
-#include "core/api/status.h"
 #include "lib/harness.h"
 
 static void ask_for_a_block_of_pods(struct harness *h, enum request_type type)
@@ -26,7 +25,7 @@ TEST(logs_do_not_grow_for_ever)
 		ask_for_a_block_of_pods(&h, REQUEST_DEL);
 		harness_wait(&h, 900000);
 	}
-	CHECK(harness_request(&h, REQUEST_STATUS, "").status->ledger_version > 300);
+	CHECK(harness_status(&h)->ledger_version > 300);
 	CHECK(h.n_records[STORE_NODE] <= 256);
 	CHECK(h.n_records[STORE_PODS] < 2000);
 	harness_done(&h);

@@ -133,7 +133,7 @@ TEST(a_pod_beyond_the_flag_keeps_its_address)
 	struct cluster cluster;
 	uint32_t ip = start_under_a_far_pod(&cluster);
 
-	CHECK_UINT(harness_request(&cluster.harness, REQUEST_ADD, "new").ip, ip + 1);
+	CHECK_UINT(harness_request(&cluster.harness, REQUEST_ADD, "new").pod.ip, ip + 1);
 	harness_done(&cluster.harness);
 }
 

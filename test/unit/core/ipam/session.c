@@ -3,7 +3,6 @@
  * leader is number 1, played here: it applies what it is sent and shows the ledger. */
 #include "core/ipam/ipam.h"
 
-#include "core/api/status.h"
 #include "lib/cluster.h"
 #include "weft/host_veth.h"
 
@@ -219,7 +218,7 @@ TEST(a_checkpoint_behind_the_disk_is_ignored)
 
 static uint32_t addresses_quarantined(struct harness *h)
 {
-	return harness_request(h, REQUEST_STATUS, "").status->addresses_quarantined;
+	return harness_status(h)->addresses_quarantined;
 }
 
 TEST(an_address_rests_once_however_often_the_agent_starts)
@@ -249,8 +248,8 @@ TEST(an_address_rests_while_the_agent_asks)
 	uint32_t a, b, next;
 
 	cluster_init_ready(&cluster);
-	a = harness_request(h, REQUEST_ADD, "pod-a").ip;
-	b = harness_request(h, REQUEST_ADD, "pod-b").ip;
+	a = harness_request(h, REQUEST_ADD, "pod-a").pod.ip;
+	b = harness_request(h, REQUEST_ADD, "pod-b").pod.ip;
 	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
 	for (size_t i = 0; i < h->n_saved; i++)
 		if (h->saved[i].type == RECORD_CHECKPOINT)
@@ -259,7 +258,7 @@ TEST(an_address_rests_while_the_agent_asks)
 	CHECK_INT(harness_request(h, REQUEST_DEL, "pod-b").code, ANSWER_OK);
 	cluster_connect_leader(&cluster);
 	CHECK_UINT(addresses_quarantined(h), 2);
-	next = harness_request(h, REQUEST_ADD, "pod-c").ip;
+	next = harness_request(h, REQUEST_ADD, "pod-c").pod.ip;
 	CHECK(next != 0 && next != a && next != b);
 	harness_done(h);
 }
@@ -304,7 +303,7 @@ TEST(a_node_leaves_without_pods_and_blocks)
 	cluster_apply_command(&cluster);
 	CHECK(h->n_answers == 1 && h->answer.code == ANSWER_OK);
 	CHECK_INT(harness_request(h, REQUEST_LEAVE, "").code, ANSWER_OK);
-	CHECK_INT(harness_request(h, REQUEST_STATUS, "").status->state, AGENT_IS_LEFT);
+	CHECK_INT(harness_status(h)->state, AGENT_IS_LEFT);
 	CHECK_UINT(core_inspect_epoch(h->core), 0);
 	CHECK_INT(harness_request(h, REQUEST_ADD, "pod-b").code, ANSWER_TRY_LATER);
 	harness_wait(h, 5000);
@@ -314,7 +313,7 @@ TEST(a_node_leaves_without_pods_and_blocks)
 
 static const Weft__Local__Peer *peer_named(struct harness *h, const char *name)
 {
-	const Weft__Local__Status *status = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *status = harness_status(h);
 
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (strcmp(status->peers[i]->name, name) == 0)
@@ -330,7 +329,7 @@ TEST(a_node_that_is_down_is_listed)
 	const Weft__Local__Peer *peer;
 
 	harness_init(h);
-	CHECK_UINT(harness_request(h, REQUEST_STATUS, "").status->blocks_total, 0);
+	CHECK_UINT(harness_status(h)->blocks_total, 0);
 	harness_done(h);
 	cluster_init(&cluster);
 	must_apply(&h->ledger, attach_of(9, "node-9"));
@@ -376,7 +375,7 @@ TEST(pods_in_foreign_blocks_are_reported)
 	must_apply(&h->ledger, rival);
 	harness_step(h, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	harness_step(h, (struct event){ .type = EVENT_START, .start = &start });
-	status = harness_request(h, REQUEST_STATUS, "").status;
+	status = harness_status(h);
 	/* it may be ours: the view will show */
 	CHECK_INT(status->pods[0]->state, POD_IS_UP);
 	CHECK_UINT(status->n_faults, 0);
@@ -385,14 +384,14 @@ TEST(pods_in_foreign_blocks_are_reported)
 	cluster_apply_command(&cluster);
 	cluster_apply_command(&cluster);
 	CHECK_INT(harness_request(h, REQUEST_ADD, "new").code, ANSWER_OK);
-	status = harness_request(h, REQUEST_STATUS, "").status;
+	status = harness_status(h);
 	REQUIRE(status->n_pods == 2);
 	CHECK_INT(status->pods[0]->state, POD_IS_UP);
 	CHECK_INT(status->pods[1]->state, POD_IS_FOREIGN);
 	REQUIRE(status->verdict->code == FAULT_FOREIGN_PODS);
 	CHECK_SCREEN(status->verdict->why);
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &news });
-	CHECK_SCREEN(h->k8s.lost);
+	CHECK_SCREEN(h->k8s->lost);
 	harness_done(h);
 }
 

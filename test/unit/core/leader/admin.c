@@ -132,7 +132,7 @@ TEST(a_manifest_raises_the_rule_and_only_the_verb_lowers_it)
 
 static enum answer_code restore(struct harness *h, const struct feed *saved, bool force)
 {
-	struct request request = { REQUEST_RESTORE, .client = 1, .saved = saved, .force = force };
+	struct request request = { REQUEST_RESTORE, .client = 1, .restore = { saved, force } };
 
 	h->n_answers = 0;
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });

@@ -303,7 +303,7 @@ TEST(a_leader_that_went_back_begins_on_the_newest)
 
 static void type(struct leader_request typed)
 {
-	struct request request = { .type = REQUEST_LEADER, .client = 9, .leader = &typed };
+	struct request request = { .type = REQUEST_LEADER, .client = 9, .leader = typed };
 
 	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }

@@ -85,7 +85,7 @@ TEST(many_addresses_fill_no_table)
 			fake_kube_send_finding(&h, (struct k8s_result){ next_question(&h),
 									FINDING_NO });
 	}
-	CHECK(next_question(&h) && h.k8s.n_questions <= QUESTIONS_MAX);
+	CHECK(next_question(&h) && h.k8s->n_questions <= QUESTIONS_MAX);
 	CHECK(!next_question(&h));
 	harness_wait(&h, REVIEW_VALID_MS);
 	join_proven(&h, 11);

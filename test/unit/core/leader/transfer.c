@@ -91,7 +91,7 @@ TEST(members_warn_of_a_move_that_lasts)
 static void move_to(const char *successor)
 {
 	struct leader_request typed = { .successor = successor };
-	struct request request = { .type = REQUEST_LEADER, .client = 9, .leader = &typed };
+	struct request request = { .type = REQUEST_LEADER, .client = 9, .leader = typed };
 
 	harness_step(&harness, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }

@@ -196,9 +196,7 @@ static void repair_between(struct two_cores *pair, unsigned gap)
 		step_pair(pair, i % 2, (struct event){ .type = EVENT_TIME });
 	}
 	for (int side = 0; side < 2; side++) {
-		CHECK_UINT(
-			harness_request(&pair->harnesses[side], REQUEST_STATUS, "").status->members,
-			702);
+		CHECK_UINT(harness_status(&pair->harnesses[side])->members, 702);
 		harness_done(&pair->harnesses[side]);
 	}
 }

@@ -2,7 +2,6 @@
 /* Whom a core dials and when. */
 #include "core/member/private.h"
 
-#include "core/api/status.h"
 #include "lib/harness.h"
 
 static size_t dials_at(const struct harness *h, struct endpoint to)
@@ -262,7 +261,7 @@ TEST(alternatives_are_bounded)
 
 static uint64_t count(struct harness *h, const char *name)
 {
-	const Weft__Local__Status *report = harness_request(h, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *report = harness_status(h);
 
 	for (size_t i = 0; i < report->n_counters; i++)
 		if (strcmp(report->counters[i]->name, name) == 0)
@@ -369,7 +368,7 @@ TEST(a_full_member_is_skipped_for_a_minute)
 		(void)start_refused(&h, displaced ? BYE_REBALANCE : BYE_FULL, true);
 		wait_linked(&h, 59);
 		CHECK_UINT(dials_to(&h, 1), 0);
-		CHECK_UINT(harness_request(&h, REQUEST_STATUS, "").status->n_targets, 0);
+		CHECK_UINT(harness_status(&h)->n_targets, 0);
 		wait_linked(&h, 2);
 		CHECK_UINT(dials_to(&h, 1), 1);
 		harness_done(&h);
@@ -512,11 +511,11 @@ TEST(a_peer_that_led_back_to_us_is_retried)
 	refuse_all(&h);
 	harness_wait(&h, DIAL_MISMATCH_MS - 1);
 	CHECK_UINT(dials_to(&h, 1), 1);
-	CHECK_UINT(harness_request(&h, REQUEST_STATUS, "").status->n_targets, 0);
+	CHECK_UINT(harness_status(&h)->n_targets, 0);
 	harness_wait(&h, 1);
 	CHECK_UINT(dials_to(&h, 1), 2);
 	refuse_all(&h);
-	CHECK_UINT(harness_request(&h, REQUEST_STATUS, "").status->n_targets, 1);
+	CHECK_UINT(harness_status(&h)->n_targets, 1);
 	harness_done(&h);
 }
 

@@ -2,7 +2,6 @@
 /* Doubts, help and suspicions of one core (protocol.md 2.6). */
 #include "core/member/private.h"
 
-#include "core/api/status.h"
 #include "lib/harness.h"
 
 /* The core has a link with X and with the members after it, and none with FAR. */
@@ -47,7 +46,7 @@ static void start_among(unsigned conns, unsigned last, int seconds)
 
 static Weft__Local__Peer shown(unsigned number)
 {
-	const Weft__Local__Status *report = harness_request(&harness, REQUEST_STATUS, "").status;
+	const Weft__Local__Status *report = harness_status(&harness);
 	struct uid uid = uid_of(number);
 	size_t i = 0;
 

@@ -68,7 +68,7 @@ TEST(a_node_that_is_not_heard_of_has_no_key)
 	harness_init(&h);
 	harness_start(&h);
 	harness_attach(&h, harness_accept(&h, harness_hello(&h, 1)), 1, 1);
-	status = harness_request(&h, REQUEST_STATUS, "").status;
+	status = harness_status(&h);
 	REQUIRE(status && status->n_keys == 1);
 	CHECK_UINT(status->keys[0]->nodes_without, 1);
 	CHECK_STR(status->keys[0]->differs_on, "node-1");

@@ -90,7 +90,7 @@ TEST(a_million_invented_identities_leave_nothing)
 	harness_wait(&h, 100);
 	CHECK_UINT(h.n_sent, 0);
 	CHECK_UINT(counter_value(&h, "records_verified"), 0);
-	CHECK_UINT(harness_request(&h, REQUEST_STATUS, "").status->members, 1);
+	CHECK_UINT(harness_status(&h)->members, 1);
 	harness_done(&h);
 }
 

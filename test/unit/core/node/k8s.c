@@ -8,7 +8,7 @@
 
 static const char *detail(struct harness *h)
 {
-	return harness_request(h, REQUEST_STATUS, "").status->detail;
+	return harness_status(h)->detail;
 }
 
 static void dials_fail(struct harness *h, size_t n)
@@ -36,20 +36,21 @@ TEST(alone_it_creates_at_once)
 
 	fake_kube_start(&h, 0);
 	fake_kube_send(&h, &(struct k8s_news){ .trouble = "the API server is away" });
-	CHECK_UINT(h.k8s.list, 0);
+	CHECK_UINT(h.k8s->list, 0);
 	CHECK_STR(detail(&h), "the API server is away");
 	fake_kube_send_nodes(&h, 5, 11, 0);
-	CHECK_UINT(h.k8s.list, 5);
-	CHECK(!h.k8s.ready && h.k8s.detail[0]);
-	CHECK_MEM(&h.k8s.uid, &self, sizeof(self));
+	CHECK_UINT(h.k8s->list, 5);
+	CHECK(!h.k8s->ready && h.k8s->detail[0]);
+	CHECK_MEM(h.k8s->uid.data, &self, sizeof(self));
+	CHECK_UINT(h.k8s->cluster.len, 0);
 	CHECK(!is_leader(&h));
 	fake_kube_offer_store(&h);
 	CHECK(is_leader(&h));
 	REQUIRE(core_inspect_view(h.core)->n_peers == 1);
 	CHECK_STR(core_inspect_view(h.core)->peers[0].node_ref, "ref-of-5");
 	fake_kube_wait(&h, 0);
-	CHECK(uuid_eq(&h.k8s.cluster, &kube_cluster));
-	CHECK(h.k8s.ready);
+	CHECK_MEM(h.k8s->cluster.data, &kube_cluster, sizeof(kube_cluster));
+	CHECK(h.k8s->ready);
 	harness_done(&h);
 }
 
@@ -79,22 +80,22 @@ TEST(another_cluster_stops_new_pods)
 
 	fake_kube_start_alone(&h);
 	fake_kube_wait(&h, 0);
-	CHECK(h.k8s.ready);
+	CHECK(h.k8s->ready);
 	api.ledger.head.cluster.b[0]++;
 	harness_wait(&h, LEASE_RENEW_MS);
 	api.n_calls[CALL_WRITE_LEASE] = 0;
 	harness_wait(&h, LEASE_DURATION_MS);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 0);
 	fake_kube_wait(&h, 0);
-	CHECK(!h.k8s.ready);
-	CHECK_SCREEN(h.k8s.detail);
+	CHECK(!h.k8s->ready);
+	CHECK_SCREEN(h.k8s->detail);
 	refused = harness_request(&h, REQUEST_ADD, "a");
 	CHECK_INT(refused.code, ANSWER_TRY_LATER);
 	CHECK_SCREEN(refused.text);
 	api.ledger.head.cluster = kube_cluster;
 	harness_wait(&h, LEASE_RENEW_MS);
 	fake_kube_wait(&h, 0);
-	CHECK(h.k8s.ready);
+	CHECK(h.k8s->ready);
 	harness_done(&h);
 }
 
@@ -128,11 +129,11 @@ TEST(an_unfit_host_is_not_ready)
 					 .runtime = { .trouble = "no room in /opt/cni/bin",
 						      .warning = "" } });
 	fake_kube_wait(&h, 0);
-	CHECK(!h.k8s.ready);
-	CHECK_STR(h.k8s.detail, "no room in /opt/cni/bin");
+	CHECK(!h.k8s->ready);
+	CHECK_STR(h.k8s->detail, "no room in /opt/cni/bin");
 	harness_step(&h, (struct event){ .type = EVENT_RUNTIME, .runtime = { "", "another" } });
 	fake_kube_wait(&h, 0);
-	CHECK(h.k8s.ready);
+	CHECK(h.k8s->ready);
 	harness_done(&h);
 }
 
@@ -176,20 +177,20 @@ TEST(lists_are_kept_apart)
 	fake_kube_start(&h, 0);
 	fake_kube_delete_node(&h, 5,
 			      "node-11"); /* of a list whose beginning went to an earlier life */
-	CHECK_UINT(h.k8s.list, 0);
+	CHECK_UINT(h.k8s->list, 0);
 	fake_kube_send_nodes(&h, 5, 11, 1);
-	CHECK_UINT(h.k8s.list, 5);
+	CHECK_UINT(h.k8s->list, 5);
 	fake_kube_delete_node(&h, 5, "node-11");
-	CHECK_UINT(h.k8s.list, 5);
+	CHECK_UINT(h.k8s->list, 5);
 	CHECK(dial_k8s_asked(&h.core->member)); /* nobody is left to be asked */
 	dials_fail(&h, SIZE_MAX);
 	fake_kube_send(&h, &part);
-	CHECK_UINT(h.k8s.list, 5);
+	CHECK_UINT(h.k8s->list, 5);
 	part.first = false;
 	part.last = true;
 	part.n = 0;
 	fake_kube_send(&h, &part);
-	CHECK_UINT(h.k8s.list, 6);
+	CHECK_UINT(h.k8s->list, 6);
 	harness_done(&h);
 }
 
@@ -203,7 +204,7 @@ TEST(a_list_that_was_cut_off_is_forgotten)
 	fake_kube_start(&h, 0);
 	fake_kube_send(&h, &part);
 	fake_kube_send_nodes(&h, 7, 11, 0);
-	CHECK_UINT(h.k8s.list, 7);
+	CHECK_UINT(h.k8s->list, 7);
 	CHECK(dial_k8s_asked(&h.core->member)); /* nobody is there to be asked */
 	CHECK_UINT(h.n_dials, 0);
 	harness_done(&h);

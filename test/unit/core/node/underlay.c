@@ -58,7 +58,7 @@ TEST(a_peers_mtu_has_a_floor)
 	CHECK_UINT(mtu_after_record(&scene, 65535), 65485);
 	CHECK_UINT(mtu_after_record(&scene, 68), 576);
 	CHECK_UINT(mtu_after_record(&scene, 1), 576);
-	CHECK_UINT(harness_request(&scene.harness, REQUEST_STATUS, "").status->mtu, 1450);
+	CHECK_UINT(harness_status(&scene.harness)->mtu, 1450);
 	CHECK_UINT(mtu_after_record(&scene, 0), 0);
 	scene.peer.body.vtep_ip = six;
 	CHECK_UINT(mtu_after_record(&scene, 1400), 1330);
@@ -77,7 +77,7 @@ TEST(a_peer_of_the_other_family_is_named)
 	CHECK_STR(peer_status(&scene.harness, 9)->underlay, text_ip(TEXT_BUF(IP), six.b, six.len));
 	set_underlay(&scene.harness, (struct ip){ { 0xfd, [15] = 5 }, 16 }, 1500);
 	CHECK(!harness_has_fault(&scene.harness, FAULT_UNDERLAY));
-	CHECK_UINT(harness_request(&scene.harness, REQUEST_STATUS, "").status->mtu, 1430);
+	CHECK_UINT(harness_status(&scene.harness)->mtu, 1430);
 	harness_done(&scene.harness);
 }
 
@@ -128,7 +128,7 @@ TEST(a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it)
 	struct scene scene;
 
 	begin_after_restart(&scene, 1500);
-	CHECK_UINT(harness_request(&scene.harness, REQUEST_STATUS, "").status->n_faults, 0);
+	CHECK_UINT(harness_status(&scene.harness)->n_faults, 0);
 	harness_wait(&scene.harness, 8000);
 	CHECK_UINT(route_mtu_to(&scene.harness.core->route, &scene.peer.uid), 1300);
 	harness_done(&scene.harness);

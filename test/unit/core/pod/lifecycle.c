@@ -174,7 +174,7 @@ static uint32_t start_alone_with_a_pod(struct harness *h)
 	harness_wait(h, 1000);
 	REQUIRE(harness_request(h, REQUEST_ADD, "first").code == ANSWER_OK && h->n_answers == 1);
 	harness_clear(h);
-	return h->answer.ip;
+	return h->answer.pod.ip;
 }
 
 TEST(an_adopted_address_is_not_given)
@@ -183,7 +183,7 @@ TEST(an_adopted_address_is_not_given)
 	struct host_veth end = end_of(1, start_alone_with_a_pod(&h) + 1);
 
 	found(&h, 1, &end);
-	CHECK_UINT(harness_request(&h, REQUEST_ADD, "next").ip, end.ip + 1);
+	CHECK_UINT(harness_request(&h, REQUEST_ADD, "next").pod.ip, end.ip + 1);
 	harness_done(&h);
 }
 

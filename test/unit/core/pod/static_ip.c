@@ -43,7 +43,7 @@ TEST(a_hopeless_request_is_refused_at_once_and_takes_no_block)
 	CHECK_INT(cluster_last_command(&cluster).op, COMMAND_UNKNOWN);
 	ask_for(h, prefix_last(h->settings.range) + 9);
 	CHECK(is_refused(h, ANSWER_BAD_CONFIG));
-	ask_for(h, harness_request(h, REQUEST_ADD, "first").ip);
+	ask_for(h, harness_request(h, REQUEST_ADD, "first").pod.ip);
 	CHECK(is_refused(h, ANSWER_TRY_LATER));
 	ask_for(h, base + 9);
 	must_apply(&h->ledger, exact_of(1, other)); /* the leader was faster */
@@ -65,7 +65,7 @@ TEST(a_waiting_request_holds_up_no_other_and_ends)
 	uint32_t other = cluster_init_ready(&cluster) ^ 1;
 
 	ask_for(h, h->settings.range.ip + other * BLOCK_SIZE + 9);
-	CHECK(harness_request(h, REQUEST_ADD, "any").ip != 0);
+	CHECK(harness_request(h, REQUEST_ADD, "any").pod.ip != 0);
 	harness_wait(h, 5000);
 	CHECK(is_refused(h, ANSWER_TRY_LATER));
 	harness_done(h);

@@ -133,7 +133,7 @@ TEST(it_can_be_switched_off)
 	pod = add_pod(&h, "a", "1", NULL);
 	h.settings.policy_off = true;
 	restart_kube(&h);
-	CHECK(pod_is_open(&h, pod) && !h.filter.needed && h.k8s.ready);
+	CHECK(pod_is_open(&h, pod) && !h.filter.needed && h.k8s->ready);
 	CHECK(strstr(harness_warnings(&h, FAULT_POLICY), "--policy=off"));
 	h.settings.policy_off = false;
 	restart_kube(&h);

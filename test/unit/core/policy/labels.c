@@ -102,7 +102,7 @@ TEST(a_new_list_ends_old_announcements)
 	start_with_db(&h);
 	export_pod(&h, POD("a", "1", "web"));
 	fake_kube_send_list(&h, OBJECT_POD, 2, WHOLE, NO_OBJECTS);
-	CHECK_UINT(h.k8s.object_lists[OBJECT_POD], 2);
+	CHECK_UINT(h.k8s->pods, 2);
 	add_pod(&h, "a", "", NULL);
 	CHECK_UINT(h.n_wires, 0);
 	harness_done(&h);

@@ -15,10 +15,10 @@ TEST(a_list_acts_when_it_is_whole)
 
 	start_kube_with(&h, OBJECTS(POLICY("old", "")));
 	fake_kube_send_list(&h, OBJECT_POLICY, 2, FIRST, OBJECTS(DENY_ALL, ALLOW_WEB));
-	CHECK_UINT(h.k8s.object_lists[OBJECT_POLICY], 1);
+	CHECK_UINT(h.k8s->policies, 1);
 	CHECK_UINT(n_policies(&h), 1);
 	fake_kube_send_list(&h, OBJECT_POLICY, 2, LAST, OBJECTS(POLICY("more", "")));
-	CHECK_UINT(h.k8s.object_lists[OBJECT_POLICY], 2);
+	CHECK_UINT(h.k8s->policies, 2);
 	CHECK_UINT(n_policies(&h), 3);
 	fake_kube_send_list(&h, OBJECT_POLICY, 7, LAST,
 			    OBJECTS("-" DENY_ALL)); /* without its beginning */
@@ -47,8 +47,8 @@ TEST(no_pod_starts_before_the_policies)
 
 	start_kube(&h);
 	fake_kube_send_stale(&h);
-	CHECK(!h.k8s.ready);
-	CHECK_SCREEN(h.k8s.detail);
+	CHECK(!h.k8s->ready);
+	CHECK_SCREEN(h.k8s->detail);
 	add_pod(&h, "a", "1", NULL);
 	harness_wait(&h, 5000);
 	CHECK(h.n_wires == 0);
@@ -91,15 +91,15 @@ TEST(a_full_disk_delays_nothing_and_is_not_believed)
 	CHECK_WARNING(&h, FAULT_POLICY);
 	restart_kube(&h);
 	fake_kube_send_stale(&h);
-	CHECK(!h.k8s.ready && filter_of_pod(&h, pod).held);
+	CHECK(!h.k8s->ready && filter_of_pod(&h, pod).held);
 	fake_kube_send_policies(&h, OBJECTS(DENY_ALL));
-	CHECK(h.k8s.ready);
+	CHECK(h.k8s->ready);
 	h.refused_stores = 0;
 	harness_wait(&h, POLICY_STORE_RETRY_MS);
 	CHECK(!strstr(harness_warnings(&h, FAULT_POLICY), "no space left"));
 	restart_kube(&h);
 	fake_kube_send_stale(&h);
-	CHECK(h.k8s.ready && n_policies(&h) == 1);
+	CHECK(h.k8s->ready && n_policies(&h) == 1);
 	harness_done(&h);
 }
 

@@ -160,7 +160,7 @@ static void move_to(enum transport transport)
 
 static Weft__Local__Encryption status(void)
 {
-	return *report_gather(&harness.core->status, &(struct request){ 0 })->encryption;
+	return *report_gather(&harness.core->status, &(struct status_request){ 0 })->encryption;
 }
 
 static bool hint_has(const Weft__Local__Fault *fault, const char *words)
@@ -209,7 +209,7 @@ TEST(a_transport_closes_when_both_kernels_have_left)
 	pass_with_kernel(300);
 	CHECK(way_of(PEER).sealed);
 	CHECK(instant_is_never(wg_deadline(&harness.core->route.wg)));
-	CHECK_UINT(harness_request(&harness, REQUEST_ADD, "pod").mtu, 1440);
+	CHECK_UINT(harness_request(&harness, REQUEST_ADD, "pod").pod.mtu, 1440);
 	harness_done(&harness);
 }
 
@@ -348,7 +348,7 @@ TEST(a_key_is_stored_before_it_is_used)
 	pass_with_kernel(6000);
 	CHECK(!harness.forward.wg.wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
 	      harness.n_errors == 1);
-	CHECK_SCREEN(harness_request(&harness, REQUEST_STATUS, "").status->faults[0]->next);
+	CHECK_SCREEN(harness_status(&harness)->faults[0]->next);
 	CHECK_INT(wg_own_part(&harness.core->route.wg).trouble, WG_REFUSED);
 	harness.refused_stores = 0;
 	pass_with_kernel(5000);
@@ -559,10 +559,8 @@ TEST(a_refused_table_blames_no_peer_and_breaks_no_seal)
 	harness_step(&harness, event);
 	harness_wait(&harness, 20000);
 	CHECK(pair_of(PEER)->n_probes <= 3);
-	CHECK(hint_has(harness_request(&harness, REQUEST_STATUS, "").status->faults[0],
-		       harness.settings.name));
-	CHECK(hint_has(harness_request(&harness, REQUEST_STATUS, "").status->faults[0],
-		       "weftctl doctor"));
+	CHECK(hint_has(harness_status(&harness)->faults[0], harness.settings.name));
+	CHECK(hint_has(harness_status(&harness)->faults[0], "weftctl doctor"));
 	move_to(TRANSPORT_WG);
 	restart_with_route(&route, PEER);
 	harness_receive_ledger(&harness, harness_accept(&harness, harness_hello(&harness, OTHER)),

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the core says about one address. */
-#include "core/api/status.h"
 #include "lib/neighbours.h"
 
 enum { RANGE = 0x0a200000, RANGE_SIZE = 4096 };
 
 static Weft__Local__Address who(struct harness *h, uint32_t ip)
 {
-	struct request request = { .type = REQUEST_STATUS, .client = 1, .address = ip };
+	struct request request = { .type = REQUEST_STATUS, .client = 1, .status.address = ip };
 
 	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	return *h->answer.status->address;
+	return *harness_message(h)->status->address;
 }
 
 TEST(an_address_of_this_node)

@@ -20,7 +20,7 @@ TEST(node_is_described)
 	const Weft__Local__Status *status;
 
 	start_with_pod_and_peer();
-	status = harness_request(&harness, REQUEST_STATUS, "").status;
+	status = harness_status(&harness);
 	CHECK_STR(status->name, "node-5");
 	CHECK_STR(status->leader, "node-5");
 	CHECK(status->is_leader && status->state == AGENT_IS_READY);
@@ -45,7 +45,7 @@ TEST(kernel_counters_keep_their_places)
 	harness.core->node.kernel_repaired[DRIFT_TABLE] = 2;
 	for (unsigned reason = 0; reason < DROP_REASONS; reason++)
 		harness.core->node.kernel.dropped[reason] = 40 + reason;
-	kernel = report_gather(&harness.core->status, &(struct request){ 0 })->kernel;
+	kernel = report_gather(&harness.core->status, &(struct status_request){ 0 })->kernel;
 	CHECK_UINT(kernel->repaired, 32);
 	CHECK_STR(kernel->repairs[DRIFT_ROUTE]->name, "route");
 	CHECK_UINT(kernel->repairs[DRIFT_ROUTE]->value, 30);
@@ -69,7 +69,7 @@ TEST(rows_are_described)
 	CHECK_STR(peer->underlay, "192.0.2.6");
 	CHECK_INT(peer->connection, PEER_CONN_ACCEPTED);
 	CHECK_STR(peer->facts[0]->name, "agent_version");
-	status = harness.answer.status;
+	status = harness_message(&harness)->status;
 	REQUIRE(status->n_pods == 1);
 	CHECK_STR(status->pods[0]->container_id, "abc");
 	CHECK_STR(status->pods[0]->ifname, "eth0");
@@ -84,9 +84,9 @@ TEST(each_list_is_filled_only_on_request)
 {
 	start_with_pod_and_peer();
 	for (unsigned bits = 0; bits < 8; bits++) {
-		struct request request = { .with_peers = bits & 1,
-					   .with_blocks = bits & 2,
-					   .with_pods = bits & 4 };
+		struct status_request request = { .with_peers = bits & 1,
+						  .with_blocks = bits & 2,
+						  .with_pods = bits & 4 };
 		const Weft__Local__Status *status = report_gather(&harness.core->status, &request);
 
 		CHECK((status->n_peers > 0) == request.with_peers);
@@ -102,7 +102,7 @@ TEST(new_agent_leaves_the_unknown_empty)
 
 	harness_init(&harness);
 	harness_start(&harness);
-	status = harness_request(&harness, REQUEST_STATUS, "").status;
+	status = harness_status(&harness);
 	CHECK_STR(status->overlay_ip, "");
 	CHECK_STR(status->leader, "");
 	CHECK_STR(status->kernel->last_error, "");

@@ -7,7 +7,7 @@
 /* Until the next step. */
 static const Weft__Local__Status *status(struct harness *h)
 {
-	return harness_request(h, REQUEST_STATUS, "").status;
+	return harness_status(h);
 }
 
 static const char *warning(struct harness *h)
@@ -37,7 +37,7 @@ TEST(trouble_is_shown_until_it_is_over)
 	CHECK_SCREEN(h.log);
 	CHECK_SCREEN(warning(&h));
 	CHECK_INT(status(&h)->state, AGENT_IS_READY);
-	CHECK(h.k8s.ready);
+	CHECK(h.k8s->ready);
 	h.log[0] = '\0';
 	fake_kube_wait(&h, 0);
 	CHECK_UINT(status(&h)->n_warnings, 0);
@@ -133,15 +133,15 @@ TEST(a_list_that_is_too_long_is_reported)
 	CHECK_STR(h.log, "");
 	tell_many(&h, 7, K8S_NODES_MAX + 3);
 	tell_many(&h, 8, K8S_NODES_MAX + 3);
-	CHECK_UINT(h.k8s.list, 8);
+	CHECK_UINT(h.k8s->list, 8);
 	CHECK_SCREEN(h.log);
 	CHECK_SCREEN(warning(&h));
 	/* There is room now: the list is asked for again. */
 	fake_kube_delete_node(&h, 8, "m0");
-	CHECK_UINT(h.k8s.list, 0);
+	CHECK_UINT(h.k8s->list, 0);
 	CHECK_UINT(status(&h)->n_warnings, 1);
 	tell_many(&h, 8, K8S_NODES_MAX - 1);
-	CHECK_UINT(h.k8s.list, 8);
+	CHECK_UINT(h.k8s->list, 8);
 	CHECK_UINT(status(&h)->n_warnings, 0);
 	harness_done(&h);
 }

@@ -10,15 +10,13 @@ static struct harness harness;
 
 static uint64_t sample(enum metric_id id, const char *label)
 {
-	struct scrape scrape = { 0 };
+	const struct scrape *scrape = harness_request(&harness, REQUEST_METRICS, "").metrics;
 	uint64_t value = NO_SAMPLE;
 
-	report_metrics(&harness.core->status, &scrape);
-	for (size_t i = 0; i < scrape.n; i++)
-		if (scrape.items[i].id == id &&
-		    (!label || strcmp(scrape.items[i].labels[0], label) == 0))
-			value = scrape.items[i].value;
-	free(scrape.items);
+	for (size_t i = 0; i < scrape->n; i++)
+		if (scrape->items[i].id == id &&
+		    (!label || strcmp(scrape->items[i].labels[0], label) == 0))
+			value = scrape->items[i].value;
 	return value;
 }
 

@@ -22,7 +22,7 @@ static void check_pair(struct wg_pair pair, enum pair_state state, enum health_s
 	peers_wake(&harness.core->route, &pair.uid, 0)->verdict.state = PATH_REACHABLE;
 	harness.core->node.settings.wg_port = 6786;
 	harness.core->route.wg = (struct wg){ .n = 1, .pairs = &pair, .shown = true };
-	report = report_gather(&harness.core->status, &(struct request){ .type = REQUEST_STATUS });
+	report = report_gather(&harness.core->status, &(struct status_request){ 0 });
 	CHECK_UINT(report->encryption->pairs[state - PAIR_IS_PLAIN]->value, 1);
 	CHECK_INT(report->health, health);
 	CHECK_SCREEN(report->verdict->what);

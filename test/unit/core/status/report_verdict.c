@@ -35,7 +35,7 @@ static void start_three(void)
 
 static const Weft__Local__Status *status(void)
 {
-	return harness_request(&harness, REQUEST_STATUS, "").status;
+	return harness_status(&harness);
 }
 
 static void check_verdict(enum health_state health, enum fault_code code, const char *node)
@@ -73,8 +73,9 @@ TEST(a_node_without_a_cluster_says_so_first)
 	harness_init(&harness);
 	harness_start(&harness);
 	check_verdict(HEALTH_BROKEN, FAULT_NOT_READY, "node-5");
-	CHECK(harness.answer.status->detail[0]);
-	CHECK_STR(harness.answer.status->verdict->why, harness.answer.status->detail);
+	CHECK(harness_message(&harness)->status->detail[0]);
+	CHECK_STR(harness_message(&harness)->status->verdict->why,
+		  harness_message(&harness)->status->detail);
 	harness_done(&harness);
 }
 

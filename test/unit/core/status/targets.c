@@ -6,7 +6,7 @@
 
 static const Weft__Local__Status *ask(struct harness *h)
 {
-	return harness_request(h, REQUEST_STATUS, "").status;
+	return harness_status(h);
 }
 
 static void start(struct harness *h, size_t n, const struct endpoint *peers)

@@ -107,17 +107,17 @@ TEST(add_is_decoded)
 	CHECK_STR(exchange.request.request.pod.pod, "default/web");
 	CHECK_UINT(exchange.request.request.pod.number, 0x1122334455667788);
 	CHECK_STR(exchange.request.cni_version, "1.0.0");
-	CHECK(exchange.request.wants_fds && !exchange.request.plain);
+	CHECK(exchange.request.from_runtime);
 	exchange_end(&exchange);
 }
 
 static struct answer good_answer(void)
 {
-	return (struct answer){ .host_if = "wf0123456789ab",
-				.ip = 0x0a200002,
-				.mtu = 1450,
-				.host_mac = { { 2, 0, 0, 0, 0, 1 } },
-				.pod_mac = { { 2, 0, 0, 0, 0, 2 } } };
+	return (struct answer){ ANSWER_WITH_POD, .pod = { .host_if = "wf0123456789ab",
+							  .ip = 0x0a200002,
+							  .mtu = 1450,
+							  .host_mac = { { 2, 0, 0, 0, 0, 1 } },
+							  .pod_mac = { { 2, 0, 0, 0, 0, 2 } } } };
 }
 
 TEST(add_is_answered)
@@ -148,7 +148,7 @@ TEST(plain_add_is_answered_with_a_pod)
 	call.plain = true;
 	call.config = "";
 	REQUIRE(exchange_call(&exchange, &call) == 0);
-	CHECK(exchange.request.plain && exchange.request.wants_fds);
+	CHECK(!exchange.request.from_runtime && exchange.request.request.type == REQUEST_ADD);
 	read = exchange_reply(&exchange, &answer);
 	CHECK_INT(read->exit_code, 0);
 	REQUIRE(read->pod);
@@ -184,7 +184,7 @@ static void add_is_refused(const struct answer *answer, const char *output)
 	read = exchange_reply(&exchange, answer);
 	CHECK_INT(read->exit_code, 1);
 	CHECK_STR(output_of(read), output);
-	exchange.request.plain = true;
+	exchange.request.from_runtime = false;
 	read = exchange_reply(&exchange, answer);
 	CHECK_INT(read->exit_code, 1);
 	CHECK_SCREEN(read->error);
@@ -218,7 +218,6 @@ TEST(del_is_careful_with_words)
 	call.config = containerd_del;
 	CHECK_INT(exchange_call(&exchange, &call), 0);
 	CHECK_INT(exchange.request.request.type, REQUEST_DEL);
-	CHECK(!exchange.request.wants_fds);
 	read = exchange_reply(&exchange, &answer);
 	CHECK_SCREEN(output_of(read));
 	answer = (struct answer){ 0 };
@@ -370,8 +369,9 @@ TEST(newer_clients_are_understood)
 	pb_string(&exchange.w, 60, "more news");
 	CHECK_INT(exchange_decode(&exchange), 0);
 	CHECK_INT(exchange.request.request.type, REQUEST_STATUS);
-	CHECK(exchange.request.request.with_peers && !exchange.request.request.with_blocks &&
-	      exchange.request.request.with_pods);
+	CHECK(exchange.request.request.status.with_peers &&
+	      !exchange.request.request.status.with_blocks &&
+	      exchange.request.request.status.with_pods);
 	exchange_end(&exchange);
 }
 
@@ -406,8 +406,9 @@ static void ask_status(const char *config, bool accepted)
 	pb_number(&exchange.w, 1, 1);
 	pb_message(&exchange.w, 11, &ask);
 	CHECK((exchange_decode(&exchange) == 0) == accepted);
-	CHECK_INT(exchange.request.request.type, REQUEST_STATUS);
-	if (!accepted) {
+	if (accepted) {
+		CHECK_INT(exchange.request.request.type, REQUEST_STATUS);
+	} else {
 		read = exchange_read(&exchange, exchange.answer_bytes);
 		CHECK_INT(read->exit_code, 1);
 		CHECK_SCREEN(output_of(read));
@@ -425,11 +426,13 @@ TEST(status_is_of_newer_configurations)
 TEST(status_is_answered)
 {
 	Weft__Local__Status report = WEFT__LOCAL__STATUS__INIT;
-	struct answer answer = { .status = &report };
+	Weft__Local__Answer message = WEFT__LOCAL__ANSWER__INIT;
+	struct answer answer = { ANSWER_WITH_MESSAGE, .message = &message };
 	const Weft__Local__Answer *read;
 	struct exchange exchange;
 
 	exchange_begin(&exchange);
+	message.status = &report;
 	report.name = "node-1";
 	report.state = AGENT_IS_READY;
 	exchange.request.request.type = REQUEST_STATUS;

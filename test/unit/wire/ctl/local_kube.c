@@ -168,30 +168,6 @@ TEST(etcd_brings_no_secret_and_no_nodes)
 	refused(&exchange, tell(&exchange, LOCAL_SOCKET_ETCD, &request));
 }
 
-TEST(state_is_answered)
-{
-	struct k8s_answer k8s = {
-		.uid = { { 1 } }, .name = "n1", .list = 5, .detail = "no block yet"
-	};
-	struct answer answer = { .k8s = &k8s };
-	Weft__Local__Answer *read;
-	struct bytes bytes;
-	struct exchange exchange;
-
-	arena_init(&exchange.arena, ARENA_UNLIMITED);
-	memset(&exchange.request, 0, sizeof(exchange.request));
-	exchange.request.request.type = REQUEST_K8S;
-	bytes = local_answer_encode(&exchange.request, &answer, &exchange.arena);
-	read = weft__local__answer__unpack(NULL, bytes.len - 4, bytes.data + 4);
-	REQUIRE(read && read->kube);
-	CHECK_MEM(read->kube->uid.data, &k8s.uid, 16);
-	CHECK_UINT(read->kube->cluster.len, 0);
-	CHECK(read->kube->list == 5 && !read->kube->ready);
-	CHECK_STR(read->kube->detail, "no block yet");
-	weft__local__answer__free_unpacked(read, NULL);
-	arena_done(&exchange.arena);
-}
-
 TEST(a_bad_value_is_never_absent)
 {
 	static const struct {

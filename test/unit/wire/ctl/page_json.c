@@ -5,10 +5,7 @@
 
 #include "base/xalloc.h"
 #include "lib/check.h"
-#include "core/api/explanation.h"
-#include "core/api/overview.h"
-#include "core/api/query_result.h"
-#include "core/api/status.h"
+#include "core/diag/diag.h"
 #include "wire/util/json.h"
 
 enum { ROWS = 1000, FAULTS = 48, DOCUMENT_MAX = 128 << 10 };
@@ -16,16 +13,16 @@ enum { ROWS = 1000, FAULTS = 48, DOCUMENT_MAX = 128 << 10 };
 /* The most that lying peers can make of each document. */
 struct worst {
 	char text[512]; /* as long as out_text() allows */
-	struct query_path paths[QUERY_PATHS_MAX];
-	struct query_facts facts;
-	struct query_row rows[ROWS];
-	struct query_report query;
+	uint32_t peers[QUERY_PATHS_MAX], states[QUERY_PATHS_MAX], sizes[QUERY_PATHS_MAX];
+	uint32_t rtts_us[QUERY_PATHS_MAX], losses[QUERY_PATHS_MAX];
+	Weft__Local__QueryNode row;
+	Weft__Local__FlowEnd end;
+	Weft__Local__Hop hop, *hops[TRACE_HOPS_MAX];
 	Weft__Local__Fault fault, *faults[FAULTS];
 	Weft__Local__Encryption encryption;
 	Weft__Local__Status status;
-	struct trace_report trace;
+	Weft__Local__Trace trace;
 	struct overview overview;
-	struct answer answer;
 };
 
 static struct worst *worst_new(void)
@@ -33,23 +30,37 @@ static struct worst *worst_new(void)
 	struct worst *w = xcalloc(1, sizeof(*w));
 	const char *t = memset(w->text, '"', sizeof(w->text) - 1);
 
-	for (size_t i = 0; i < QUERY_PATHS_MAX; i++)
-		w->paths[i] =
-			(struct query_path){ ROWS - 1, UINT32_MAX, UINT16_MAX, QUERY_PATH_UNKNOWN };
-	w->facts = (struct query_facts){ .n_paths = QUERY_PATHS_MAX, .paths = w->paths };
-	for (size_t i = 0; i < ROWS; i++)
-		w->rows[i] = (struct query_row){ .name = t,
-						 .liveness = LIVENESS_UNHEARD,
-						 .facts = &w->facts };
+	for (size_t i = 0; i < QUERY_PATHS_MAX; i++) {
+		w->peers[i] = ROWS - 1;
+		w->states[i] = QUERY_PATH_UNKNOWN;
+		w->sizes[i] = UINT16_MAX;
+		w->rtts_us[i] = UINT32_MAX;
+	}
+	weft__local__query_node__init(&w->row);
+	w->row.name = t;
+	w->row.liveness = LIVENESS_UNHEARD;
+	w->row.answered = true;
+	w->row.n_path_peer = QUERY_PATHS_MAX;
+	w->row.path_peer = w->peers;
+	w->row.path_state = w->states;
+	w->row.path_size = w->sizes;
+	w->row.path_rtt_us = w->rtts_us;
+	w->row.path_loss = w->losses;
 	weft__local__fault__init(&w->fault);
 	w->fault.node = w->fault.what = w->fault.next = w->fault.check = w->fault.witness = t;
 	w->fault.why = w->fault.detail = "pod shop/db";
 	for (size_t i = 0; i < FAULTS; i++)
 		w->faults[i] = &w->fault;
-	for (size_t i = 0; i < TRACE_HOPS_MAX; i++)
-		w->trace.hops[w->trace.n_hops++] = (struct hop){ HOP_DROPPED, t, t, t };
-	w->query =
-		(struct query_report){ .n_rows = ROWS, .rows = w->rows, .overview = &w->overview };
+	weft__local__flow_end__init(&w->end);
+	weft__local__hop__init(&w->hop);
+	w->hop.result = HOP_DROPPED;
+	w->hop.node = t;
+	w->hop.text = w->hop.detail = t + strlen(t) - TEXT_LEN_MAX; /* as out_printable() allows */
+	weft__local__trace__init(&w->trace);
+	w->trace.from = w->trace.to = &w->end;
+	w->trace.hops = w->hops;
+	while (w->trace.n_hops < TRACE_HOPS_MAX)
+		w->hops[w->trace.n_hops++] = &w->hop;
 	weft__local__encryption__init(&w->encryption);
 	weft__local__status__init(&w->status);
 	w->status.name = "a\\\"\n";
@@ -58,8 +69,12 @@ static struct worst *worst_new(void)
 	w->status.verdict = &w->fault;
 	w->status.n_faults = FAULTS;
 	w->status.faults = w->faults;
-	w->overview = (struct overview){ .trace = &w->trace, .n_rows = OVERVIEW_ROWS };
-	w->answer = (struct answer){ .status = &w->status, .query = &w->query };
+	w->overview = (struct overview){ .status = &w->status,
+					 .trace = &w->trace,
+					 .n_all_rows = ROWS,
+					 .n_rows = OVERVIEW_ROWS };
+	for (size_t i = 0; i < OVERVIEW_ROWS; i++)
+		w->overview.nodes[i].queried = &w->row;
 	return w;
 }
 
@@ -78,7 +93,7 @@ TEST(the_status_is_bounded_and_names_no_pod)
 	SCOPED_ARENA(arena);
 	cJSON *tree;
 
-	tree = parse_written(page_json_status(&w->answer, &arena));
+	tree = parse_written(page_json_status(&w->overview, &arena));
 	CHECK_STR(cJSON_GetStringValue(json_member(tree, "name")), w->status.name);
 	cJSON_Delete(tree);
 }
@@ -90,7 +105,7 @@ TEST(a_part_ends_with_a_whole_node)
 	cJSON *tree;
 	int n;
 
-	tree = parse_written(page_json_nodes(&w->answer, false, &arena));
+	tree = parse_written(page_json_nodes(&w->overview, false, &arena));
 	n = cJSON_GetArraySize(json_member(tree, "nodes"));
 	CHECK(n > 0 && n < OVERVIEW_ROWS);
 	cJSON_Delete(tree);
@@ -101,18 +116,23 @@ TEST(an_outline_keeps_faults_and_the_slowest_path)
 	_cleanup_(freep) struct worst *w = worst_new();
 	SCOPED_ARENA(arena);
 	const cJSON *nodes, *node, *path;
+	Weft__Local__QueryNode down;
 	uint64_t peers = 0;
 	cJSON *tree;
 
-	w->facts.n_paths = 31;
-	for (uint32_t i = 1; i <= 30; i++)
-		w->paths[i] = (struct query_path){ i, i == 9 ? 900 : 100, 0, QUERY_PATH_REACHABLE };
-	w->paths[0] = (struct query_path){ .state = QUERY_PATH_UNREACHABLE };
-	for (size_t i = 0; i < ROWS; i++)
-		w->rows[i] = (struct query_row){ "n", i ? LIVENESS_ALIVE : LIVENESS_DOWN,
-						 .facts = &w->facts };
+	w->row.name = "n";
+	w->row.liveness = LIVENESS_ALIVE;
+	w->row.n_path_peer = 31;
+	for (uint32_t i = 0; i <= 30; i++) {
+		w->peers[i] = i;
+		w->states[i] = i ? QUERY_PATH_REACHABLE : QUERY_PATH_UNREACHABLE;
+		w->rtts_us[i] = i == 9 ? 900 : 100;
+	}
+	down = w->row;
+	down.liveness = LIVENESS_DOWN;
+	w->overview.nodes[0].queried = &down;
 	w->overview.nodes[1].among_fullest = true;
-	tree = parse_written(page_json_nodes(&w->answer, true, &arena));
+	tree = parse_written(page_json_nodes(&w->overview, true, &arena));
 	nodes = json_member(tree, "nodes");
 	REQUIRE(cJSON_GetArraySize(nodes) == OVERVIEW_ROWS);
 	CHECK(cJSON_IsObject(nodes->child) && cJSON_IsObject(nodes->child->next));

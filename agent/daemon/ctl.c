@@ -169,7 +169,7 @@ static struct page_request agent_page_admit(struct agent_listener *listener, uin
 	struct page_request request =
 		page_http_decode(head, local_server_is_loopback(&listener->server, id), page_files);
 
-	if (request.asked == PAGE_NOTHING || request.asked >= PAGE_FOREIGN)
+	if (request.asked == PAGE_NOTHING || page_http_is_refused(request.asked))
 		return request;
 	if (local_server_answering(&listener->server) >= SLOW_READERS_MAX ||
 	    (request.asked != PAGE_FILE && !admit_document(listener)))

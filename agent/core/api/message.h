@@ -496,7 +496,7 @@ enum command_op {
 	 * can take over. */
 	COMMAND_LEADER,
 	COMMAND_PREFIX, /* sets the IPv6 prefix; issued by the leader itself, never sent */
-	COMMAND_RANGE,  /* this and all following commands come from operators */
+	COMMAND_RANGE,
 	COMMAND_RECLAIM,
 	COMMAND_SET,
 	COMMAND_POLICIES,

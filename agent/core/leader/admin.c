@@ -279,7 +279,7 @@ void admin_run(struct leader_ctx *ctx)
 		else
 			answer_done(ctx->node, admin->client);
 		admin_end(ctx);
-	} else if (admin_wants_lease(ctx) && ctx->node->k8s.role == ROLE_WORKER) {
+	} else if (admin_wants_lease(ctx) && !k8s_may_lead(ctx->node)) {
 		admin_not_allowed(ctx, "only control-plane nodes may do so");
 	} else if (instant_reached(ctx->out->now, admin->until)) {
 		fail_admin(ctx, shared_store_refusal(ctx) ? FAULT_STORE_REFUSES : FAULT_NONE,

@@ -20,7 +20,7 @@ static void k8s_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_
 	else if (!k8s->told)
 		text_line(text, "waiting for weft-kube, which runs beside this agent, to list "
 				"the cluster's nodes");
-	else if (k8s->role == ROLE_WORKER && !k8s->head.term)
+	else if (!k8s_may_lead(ctx->node) && !k8s->head.term)
 		text_line(text, "waiting for Weft's pods on the control-plane nodes");
 	else if (ctx->member->keys.ids.n == 0)
 		text_line(text, "%s",

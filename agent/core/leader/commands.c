@@ -9,10 +9,43 @@
  */
 #include "core/leader/private.h"
 
-/* Operators' commands come last in enum command_op. */
+/* Who may issue a command. */
+enum issuer {
+	ISSUER_NODE,     /* any node, about itself */
+	ISSUER_OPERATOR, /* weftctl, on a node that is allowed to manage the cluster */
+	ISSUER_LEADER,   /* only the leader itself */
+};
+
+static enum issuer issuer_of(enum command_op op)
+{
+	switch (op) {
+	case COMMAND_UNKNOWN: /* from a later release; the ledger denies it with a reason */
+	case COMMAND_ATTACH:
+	case COMMAND_ACQUIRE:
+	case COMMAND_RELEASE:
+	case COMMAND_LEAVE:
+		return ISSUER_NODE;
+	case COMMAND_RANGE:
+	case COMMAND_RECLAIM:
+	case COMMAND_SET:
+	case COMMAND_POLICIES:
+	case COMMAND_ROLE:
+	case COMMAND_TOKEN:
+	case COMMAND_REVOKE:
+	case COMMAND_ACCESS:
+	case COMMAND_MOVE:
+		return ISSUER_OPERATOR;
+	case COMMAND_EXPIRE:
+	case COMMAND_LEADER:
+	case COMMAND_PREFIX:
+		break;
+	}
+	return ISSUER_LEADER;
+}
+
 static bool is_from_operator(enum command_op op)
 {
-	return op >= COMMAND_RANGE;
+	return issuer_of(op) == ISSUER_OPERATOR;
 }
 
 static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct reply *reply)
@@ -299,10 +332,12 @@ static void receive_from_operator(struct leader_ctx *ctx, struct conn *conn,
 
 void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
 {
+	/* Between nodes, COMMAND_LEADER only asks whether the receiver could take over. */
+	bool is_reserved = issuer_of(command->op) == ISSUER_LEADER && command->op != COMMAND_LEADER;
 	struct command stamped = *command;
 
 	conn->n_unanswered++;
-	if (!uid_eq(&command->uid, &conn->uid) || command->op == COMMAND_EXPIRE) {
+	if (!uid_eq(&command->uid, &conn->uid) || is_reserved) {
 		out_log(ctx->out, TRACE_PEER,
 			"%s sent a command in another node's name -> connection closed",
 			conn->name);

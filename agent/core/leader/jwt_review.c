@@ -158,7 +158,7 @@ static bool make_room(struct jwt_reviews *all)
 		return false;
 	if (all->n < JWT_REVIEW_MAX)
 		return true;
-	while (all->items[at].state <= REVIEW_ASKED)
+	while (all->items[at].state == REVIEW_WAITING || all->items[at].state == REVIEW_ASKED)
 		at++;
 	VEC_REMOVE(all->items, all->n, at);
 	return true;

@@ -78,7 +78,7 @@ size_t shared_store_other_nodes(const struct leader_ctx *ctx)
 bool shared_store_may_lead(const struct leader_ctx *ctx)
 {
 	const struct k8s *k8s = &ctx->node->k8s;
-	bool is_eligible = (k8s->whole.has_self || ctx->settings->etcd) && k8s->role != ROLE_WORKER;
+	bool is_eligible = (k8s->whole.has_self || ctx->settings->etcd) && k8s_may_lead(ctx->node);
 	bool can_serve = k8s->head_read && ctx->node->underlay.have && ctx->member->keys.ids.n > 0;
 
 	if (ctx->ipam->session.state == SESSION_LEFT || ctx->node->id_state == ID_DUPLICATE)

@@ -255,12 +255,26 @@ static bool reclaim_command_place(struct member_ctx *ctx)
 	return true;
 }
 
+/* Returns how many of the slots in its class this connection may fill. */
+static size_t places_open_to(const struct conn *conn)
+{
+	switch (conn->want) {
+	case CONN_WANT_HIGH:
+	case CONN_WANT_COMMAND:
+		return places_of(conn);
+	case CONN_WANT_UNKNOWN:
+	case CONN_WANT_LOW:
+		break;
+	}
+	return CONN_ACCEPTED_SOFT;
+}
+
 /* Returns true if there is a slot for this incoming connection once `old` (which may be NULL) is
  * closed. If the peer has too few connections, another peer may be evicted to make room. */
 static bool find_place(struct member_ctx *ctx, const struct conn *conn, const struct conn *old)
 {
 	size_t taken = accepted(&ctx->conns, places_of(conn), old);
-	size_t places = conn->want >= CONN_WANT_HIGH ? places_of(conn) : CONN_ACCEPTED_SOFT;
+	size_t places = places_open_to(conn);
 	bool unjoined = unjoined_include(ctx, conn);
 
 	if (unjoined && !unjoined_claim_address(ctx, conn))

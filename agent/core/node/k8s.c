@@ -136,6 +136,32 @@ static void update_error(struct node_ctx *ctx, const char trouble[static TEXT_LE
 	memcpy(before, trouble, TEXT_LEN_MAX + 1);
 }
 
+bool k8s_may_lead(const struct node_ctx *ctx)
+{
+	switch (ctx->k8s.role) {
+	case ROLE_UNKNOWN:
+	case ROLE_ANY:
+	case ROLE_CONTROL_PLANE:
+		return true;
+	case ROLE_WORKER:
+		break;
+	}
+	return false;
+}
+
+bool k8s_has_control_plane(const struct node_ctx *ctx)
+{
+	switch (ctx->k8s.role) {
+	case ROLE_UNKNOWN:
+	case ROLE_ANY:
+		return false;
+	case ROLE_CONTROL_PLANE:
+	case ROLE_WORKER:
+		break;
+	}
+	return true;
+}
+
 void k8s_update(struct node_ctx *ctx, const struct request *request)
 {
 	const struct k8s_news *news = request->k8s;

@@ -82,6 +82,10 @@ struct k8s {
 void k8s_done(struct k8s *k8s);
 
 void k8s_update(struct node_ctx *ctx, const struct request *request);
+/* Whether this node's role in Kubernetes allows it to lead. Outside Kubernetes it always does. */
+bool k8s_may_lead(const struct node_ctx *ctx);
+/* Whether Kubernetes is known to have control-plane Nodes, which alone may lead. */
+bool k8s_has_control_plane(const struct node_ctx *ctx);
 uint64_t k8s_question_id(struct node_ctx *ctx);
 /* Returns this Node's UID, which goes into our ledger row to distinguish machines with the same
  * name. */

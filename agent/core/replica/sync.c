@@ -319,7 +319,7 @@ const char *sync_why_foreign(struct replica_ctx *ctx, const struct ledger_config
 	/* In Kubernetes, reject a ledger that is kept on some node's disk. Before the ledger's
 	 * ConfigMap exists, a compromised worker could otherwise take over by offering a ledger
 	 * with itself as leader. */
-	if (!cluster && !config->shared && ctx->node->k8s.role >= ROLE_CONTROL_PLANE &&
+	if (!cluster && !config->shared && k8s_has_control_plane(ctx->node) &&
 	    !ctx->settings->plain_nodes)
 		return "its ledger is stored outside Kubernetes: to "
 		       "join such a cluster, set WEFT_PLAIN_NODES to on";

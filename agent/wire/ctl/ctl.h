@@ -175,7 +175,6 @@ enum page_asked {
 	PAGE_FLOWS,
 	PAGE_CONTAINERS,
 	PAGE_EVENTS,
-	/* The remaining values are reasons for rejecting the request. */
 	PAGE_FOREIGN, /* the request comes from another host or another website */
 	PAGE_BAD_QUERY,
 	PAGE_BUSY,
@@ -196,6 +195,8 @@ struct page_request {
  * the request line and headers. `loopback` is true for a client on this host. */
 struct page_request page_http_decode(struct bytes head, bool loopback,
 				     const struct page_file *files);
+/* Whether the client gets an error in place of a file or a document. */
+bool page_http_is_refused(enum page_asked asked);
 /* Builds the response in the arena. `json` is the content if a document was requested. `body` is
  * false for HEAD. */
 struct bytes page_http_encode(const struct page_request *request, struct bytes json, bool body,

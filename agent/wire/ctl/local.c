@@ -350,6 +350,34 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	return reject(d, "the update from weft-kube cannot be read", d->why.text);
 }
 
+/* Whether weftctl may send this command ready-made. An operator's other commands have requests of
+ * their own, which the agent checks before it builds the command. */
+static bool command_is_from_weftctl(enum command_op op)
+{
+	switch (op) {
+	case COMMAND_RECLAIM:
+	case COMMAND_ROLE:
+	case COMMAND_TOKEN:
+	case COMMAND_REVOKE:
+	case COMMAND_ACCESS:
+		return true;
+	case COMMAND_UNKNOWN:
+	case COMMAND_ATTACH:
+	case COMMAND_ACQUIRE:
+	case COMMAND_RELEASE:
+	case COMMAND_LEAVE:
+	case COMMAND_EXPIRE:
+	case COMMAND_LEADER:
+	case COMMAND_PREFIX:
+	case COMMAND_RANGE:
+	case COMMAND_SET:
+	case COMMAND_POLICIES:
+	case COMMAND_MOVE:
+		break;
+	}
+	return false;
+}
+
 static int decode_command(struct decoding *d, ProtobufCBinaryData from)
 {
 	struct command *command = protobuf_encode_alloc(d->arena, 1, sizeof(*command));
@@ -357,8 +385,7 @@ static int decode_command(struct decoding *d, ProtobufCBinaryData from)
 	if (!pb_decode(&command_table, (struct bytes){ from.data, from.len }, d->arena, command,
 		       &d->why))
 		return reject(d, "the command cannot be read", d->why.text);
-	if (command->op == COMMAND_RECLAIM ||
-	    (command->op >= COMMAND_ROLE && command->op <= COMMAND_ACCESS))
+	if (command_is_from_weftctl(command->op))
 		return pass_on(d, (struct request){ REQUEST_COMMAND, .command = command });
 	return reject(d, "this agent does not know the command",
 		      "agent and client should have the same version");
@@ -453,15 +480,26 @@ SAME_NUMBER(QUERY_OF_EVENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS);
 SAME_NUMBER(QUERY_OF_CLIENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__CLIENTS);
 SAME_NUMBER(QUERY_OF_FLOWS, WEFT__LOCAL__QUERY_ASK__TOPIC__FLOWS);
 
+static bool is_topic(enum query_topic topic)
+{
+	switch (topic) {
+	case QUERY_OF_STATE:
+	case QUERY_OF_EVENTS:
+	case QUERY_OF_CLIENTS:
+	case QUERY_OF_FLOWS:
+		return true;
+	}
+	return false;
+}
+
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
 	struct query_request query = { .topic = (enum query_topic)from->topic,
 				       .scope = from->here ? QUERY_HERE : QUERY_ALL,
 				       .offset = from->offset };
 	char *node = protobuf_encode_alloc(d->arena, NAME_LEN_MAX + 1, 1);
-	unsigned topic = (unsigned)from->topic;
 
-	if (topic < QUERY_OF_STATE || topic > QUERY_OF_FLOWS)
+	if (!is_topic(query.topic))
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
 	if (*from->measure &&
 	    !protobuf_decode_text(from->measure, "the name", node, NAME_LEN_MAX, &d->why))
@@ -470,10 +508,8 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	return pass_on(d, (struct request){ REQUEST_QUERY, .query = query });
 }
 
-static int decode_what(struct decoding *d, const Weft__Local__Request *from)
+static int decode_from_root(struct decoding *d, const Weft__Local__Request *from)
 {
-	if (d->listener == LOCAL_SOCKET_KUBE || d->listener == LOCAL_SOCKET_ETCD)
-		return decode_kube(d, from);
 	switch (from->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_CNI:
 		return decode_cni(d, from->cni);
@@ -513,6 +549,20 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return reject(d, "this agent does not know the request",
 			      "agent and client should have the same version");
 	}
+}
+
+/* Each socket has its own list of the requests that it accepts. */
+static int decode_what(struct decoding *d, const Weft__Local__Request *from)
+{
+	switch (d->listener) {
+	case LOCAL_SOCKET_ROOT:
+	case LOCAL_SOCKET_ROOT_IN_KUBE:
+		return decode_from_root(d, from);
+	case LOCAL_SOCKET_KUBE:
+	case LOCAL_SOCKET_ETCD:
+		break;
+	}
+	return decode_kube(d, from);
 }
 
 int local_request_decode(enum local_socket listener, struct bytes frame, struct arena *arena,

@@ -190,6 +190,31 @@ SAME_NUMBER(FINDING_NO, WEFT__LOCAL__FINDING__RESULT__NO);
 SAME_NUMBER(CALL_DONE, WEFT__LOCAL__CALLED__RESULT__DONE);
 SAME_NUMBER(CALL_CHANGED, WEFT__LOCAL__CALLED__RESULT__CHANGED);
 
+/* An unknown role gets the fewest rights. */
+static enum node_role decode_role(enum node_role role)
+{
+	switch (role) {
+	case ROLE_UNKNOWN:
+	case ROLE_ANY:
+	case ROLE_CONTROL_PLANE:
+	case ROLE_WORKER:
+		return role;
+	}
+	return ROLE_WORKER;
+}
+
+/* An unknown result neither admits a node nor evicts one. */
+static enum finding_result decode_result(enum finding_result result)
+{
+	switch (result) {
+	case FINDING_FAILED:
+	case FINDING_YES:
+	case FINDING_NO:
+		return result;
+	}
+	return FINDING_FAILED;
+}
+
 static bool decode_node(const Weft__Local__KubeNode *from, struct k8s_node *ret, struct err *err)
 {
 	*ret = (struct k8s_node){ .advertised = from->advertised,
@@ -209,8 +234,7 @@ static bool decode_finding(const Weft__Local__Finding *from, struct k8s_result *
 			   struct err *err)
 {
 	ret->id = from->id;
-	ret->result = (unsigned)from->result <= FINDING_NO ? (enum finding_result)from->result
-							   : FINDING_FAILED;
+	ret->result = decode_result((enum finding_result)from->result);
 	return (!*from->node || protobuf_decode_name(from->node, "Finding.node", ret->node, err)) &&
 	       protobuf_decode_text(from->node_uid, "Finding.node_uid", ret->ref, NODE_REF_MAX,
 				    err);
@@ -224,7 +248,7 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 		protobuf_encode_alloc(arena, from->n_findings, sizeof(*findings));
 
 	*ret = (struct k8s_news){ .takes_calls = true,
-				  .role = from->role < ROLE_WORKER ? from->role : ROLE_WORKER,
+				  .role = decode_role((enum node_role)from->role),
 				  .list = from->list,
 				  .first = from->first,
 				  .last = from->last,
@@ -293,6 +317,19 @@ static void decode_ledger(const Weft__Local__Called *from, struct arena *arena,
 	snprintf(ret->text, sizeof(ret->text), "%.*s", TEXT_LEN_MAX, why.text);
 }
 
+static enum call_result decode_outcome(enum call_result result)
+{
+	switch (result) {
+	case CALL_DONE:
+	case CALL_CHANGED:
+		return result;
+	case CALL_FAILED:
+	case CALL_UNREADABLE: /* only decode_ledger() can tell */
+		break;
+	}
+	return CALL_FAILED;
+}
+
 bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *arena,
 			      struct call_answer *ret, struct err *err)
 {
@@ -300,8 +337,7 @@ bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *are
 			      from->type == WEFT__LOCAL__CALL__TYPE__READ_LEDGER;
 
 	*ret = (struct call_answer){ .id = from->id, .bytes = from->stored_bytes };
-	ret->result = (unsigned)from->result <= CALL_CHANGED ? (enum call_result)from->result
-							     : CALL_FAILED;
+	ret->result = decode_outcome((enum call_result)from->result);
 	if (!protobuf_decode_text(from->revision, "Called.revision", ret->revision.text,
 				  sizeof(ret->revision.text) - 1, err) ||
 	    !protobuf_decode_text(from->holder, "Called.holder", ret->holder, NAME_LEN_MAX, err) ||

@@ -121,6 +121,26 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 	return request;
 }
 
+bool page_http_is_refused(enum page_asked asked)
+{
+	switch (asked) {
+	case PAGE_NOTHING:
+	case PAGE_FILE:
+	case PAGE_STATUS:
+	case PAGE_NODES:
+	case PAGE_ACCESS:
+	case PAGE_FLOWS:
+	case PAGE_CONTAINERS:
+	case PAGE_EVENTS:
+		return false;
+	case PAGE_FOREIGN:
+	case PAGE_BAD_QUERY:
+	case PAGE_BUSY:
+		break;
+	}
+	return true;
+}
+
 /* `lines` holds the status and any extra headers, each ending in CRLF. */
 static struct bytes build_answer(const char *lines, const char *type, struct bytes content,
 				 bool body, struct arena *arena)
@@ -155,7 +175,7 @@ struct bytes page_http_encode(const struct page_request *request, struct bytes j
 	const struct page_file *file = request->asked == PAGE_FILE ? request->file : NULL;
 	uint32_t tag = file ? file->tag : crc32c(0, json.data, json.len);
 
-	if (request->asked >= PAGE_FOREIGN)
+	if (page_http_is_refused(request->asked))
 		return build_answer(refused[request->asked].lines, "text/plain",
 				    bytes_of(refused[request->asked].text), body, arena);
 	if (request->has_tag && request->tag == tag)

@@ -7,6 +7,7 @@
 #include "lib/check.h"
 #include "lib/cni_configs.h"
 #include "lib/protobuf.h"
+#include "wire/peer/peer.h"
 
 struct exchange {
 	uint8_t *room;
@@ -390,6 +391,35 @@ TEST(leave_needs_a_confirmation)
 	CHECK_INT(exchange_decode(&exchange), 0);
 	CHECK_INT(exchange.request.request.type, REQUEST_LEAVE);
 	exchange_end(&exchange);
+}
+
+/* Returns whether the command reaches the core. */
+static bool passes_command(struct command command)
+{
+	struct exchange exchange;
+	struct bytes packed;
+	bool passes;
+
+	exchange_begin(&exchange);
+	command.uid.b[0] = 1;
+	packed = peer_command_encode(&command, &exchange.arena);
+	pb_bytes(&exchange.w, WEFT__LOCAL__REQUEST__WHAT_COMMAND, packed.data, packed.len);
+	passes = exchange_decode(&exchange) == 0;
+	if (!passes)
+		CHECK_SCREEN(exchange.err.text);
+	exchange_end(&exchange);
+	return passes;
+}
+
+TEST(weftctl_sends_only_its_own_commands)
+{
+	CHECK(passes_command((struct command){ .op = COMMAND_REVOKE }));
+	CHECK(passes_command((struct command){ .op = COMMAND_ROLE, .role.name = "n2" }));
+	CHECK(!passes_command((struct command){ .op = COMMAND_LEAVE }));
+	CHECK(!passes_command((struct command){ .op = COMMAND_LEADER }));
+	/* These would skip the checks of their own requests. */
+	CHECK(!passes_command((struct command){ .op = COMMAND_SET }));
+	CHECK(!passes_command((struct command){ .op = COMMAND_MOVE, .move.name = "n2" }));
 }
 
 /* CFG7; `config` NULL: weftctl asks. */

@@ -13,8 +13,8 @@
  *
  * A verb that cannot continue calls die(). Most request functions also exit on failure.
  *
- * Related verbs share a file. A new verb needs a `struct verb` there, a declaration below, and a
- * row in the table in main.c. Help, the manual and shell completion are generated from that table.
+ * Related verbs share a file. A new verb needs a `struct verb` there, and a row in VERB_LIST below.
+ * Help, the manual and shell completion are generated from that list.
  *
  * A query is a request that the local agent sends to all nodes on weftctl's behalf. The verdict is
  * the first line of `weftctl status`, which sums up the cluster's health.
@@ -102,29 +102,66 @@ struct verb {
 	enum exit_status (*run)(const struct call *call);
 };
 
-extern const struct verb verb_init, verb_join, verb_recover;
-extern const struct verb verb_token, verb_token_list, verb_token_revoke;
-extern const struct verb verb_status;
-extern const struct verb verb_events, verb_test;
-extern const struct verb verb_peers, verb_config, verb_version;
-extern const struct verb verb_ipam;
-extern const struct verb verb_range, verb_set, verb_ledger_save, verb_ledger_restore, verb_reload;
-extern const struct verb verb_who;
-extern const struct verb verb_trace;
-extern const struct verb verb_doctor;
-extern const struct verb verb_pods;
-extern const struct verb verb_attach;
-extern const struct verb verb_detach;
-extern const struct verb verb_leave;
-extern const struct verb verb_forget, verb_promote, verb_demote;
-extern const struct verb verb_leader, verb_leader_move;
-extern const struct verb verb_policy, verb_policy_list, verb_policy_explain, verb_names;
-extern const struct verb verb_policy_apply, verb_policy_delete, verb_policy_show;
-extern const struct verb verb_flows, verb_policy_learn, verb_policy_try;
-extern const struct verb verb_client_add, verb_client_list, verb_client_remove;
-extern const struct verb verb_route_add, verb_route_list, verb_route_remove;
-extern const struct verb verb_multicast_on, verb_multicast_off, verb_multicast_list;
-extern const struct verb verb_secret, verb_rotate_key;
+/* All verbs, in the order of `weftctl help`. A heading begins a group. A verb that `destroys`
+ * something is never suggested as the correction of a typo. */
+/* clang-format off */
+#define VERB_LIST(X) \
+	X(status, "Inspect the cluster") \
+	X(peers) \
+	X(names) \
+	X(pods) \
+	X(events) \
+	X(doctor, "Troubleshoot") \
+	X(test) \
+	X(trace) \
+	X(who) \
+	X(init, "Add and remove nodes") \
+	X(token) \
+	X(token_list) \
+	X(token_revoke) \
+	X(join) \
+	X(leave, .destroys = true) \
+	X(forget, .destroys = true) \
+	X(promote, "Managers") \
+	X(demote) \
+	X(recover, .destroys = true) \
+	X(attach, "Pods and network policies") \
+	X(detach, .destroys = true) \
+	X(policy) \
+	X(policy_list) \
+	X(policy_apply) \
+	X(policy_delete, .destroys = true) \
+	X(policy_show) \
+	X(policy_explain) \
+	X(flows) \
+	X(policy_learn) \
+	X(policy_try) \
+	X(client_add, "Laptops, LANs and multicast") \
+	X(client_list) \
+	X(client_remove, .destroys = true) \
+	X(route_add) \
+	X(route_list) \
+	X(route_remove, .destroys = true) \
+	X(multicast_on) \
+	X(multicast_off, .destroys = true) \
+	X(multicast_list) \
+	X(config, "Settings and keys") \
+	X(set) \
+	X(reload) \
+	X(secret) \
+	X(rotate_key) \
+	X(ipam, "Addresses and the ledger") \
+	X(range) \
+	X(leader) \
+	X(leader_move) \
+	X(ledger_save) \
+	X(ledger_restore, .destroys = true) \
+	X(version, "About weftctl") \
+	X(help)
+/* clang-format on */
+
+#define VERB_DECLARATION(name, ...) extern const struct verb verb_##name;
+VERB_LIST(VERB_DECLARATION)
 
 /* Prints "weftctl: " and the message on stderr. Any lines after the first are advice. `code`
  * appears in -o json, and is either a fault name or one of the error codes in

@@ -152,6 +152,22 @@ static bool has_valid_columns(const Weft__Local__Query *query)
 	return query->n_nodes > 0;
 }
 
+/* A result is in the field of Answer that has the same name as the field of Request. Returns false
+ * if there is such a field, and the agent has not set it. */
+static bool has_result(const Weft__Local__Request *request, const Weft__Local__Answer *answer)
+{
+	const ProtobufCFieldDescriptor *asked = protobuf_c_message_descriptor_get_field(
+		request->base.descriptor, request->what_case);
+	const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(
+		answer->base.descriptor, asked->name);
+	const ProtobufCMessage *result;
+
+	if (!field || field->type != PROTOBUF_C_TYPE_MESSAGE)
+		return true;
+	memcpy(&result, (const char *)answer + field->offset, sizeof(void *));
+	return result != NULL;
+}
+
 /* Checks that the answer contains the submessages that the request calls for. Protobuf allows any
  * of them to be absent, and the commands would then dereference a NULL pointer. */
 static bool is_complete(const Weft__Local__Request *request, const Weft__Local__Answer *answer)
@@ -161,8 +177,6 @@ static bool is_complete(const Weft__Local__Request *request, const Weft__Local__
 	switch (request->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return answer->status && (answer->status->address || !request->status->address);
-	case WEFT__LOCAL__REQUEST__WHAT_POLICIES:
-		return answer->policies;
 	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:
 		return flow && flow->from && flow->to && flow->egress && flow->ingress;
 	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
@@ -170,7 +184,7 @@ static bool is_complete(const Weft__Local__Request *request, const Weft__Local__
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
 		return answer->query && has_valid_columns(answer->query);
 	default:
-		return true;
+		return has_result(request, answer);
 	}
 }
 

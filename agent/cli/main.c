@@ -19,7 +19,7 @@
 #include "weft/paths.h"
 #include "weft/version.h"
 
-static const struct verb verb_help = {
+const struct verb verb_help = {
 	.name = "help",
 	.arg = "[COMMAND]",
 	.summary = "list the commands, or explain one",
@@ -27,65 +27,12 @@ static const struct verb verb_help = {
 		"'weftctl COMMAND --help' does.\n",
 };
 
-/* --help lists the verbs in this order. A heading begins a group. */
+#define VERB_ROW(name, ...) { &verb_##name, __VA_ARGS__ },
 static const struct listed_verb {
 	const struct verb *verb;
 	const char *heading;
-	bool destroys; /* destructive verbs are never suggested as the correction of a typo */
-} verbs[] = {
-	{ &verb_status, "Inspect the cluster" },
-	{ &verb_peers },
-	{ &verb_names },
-	{ &verb_pods },
-	{ &verb_events },
-	{ &verb_doctor, "Troubleshoot" },
-	{ &verb_test },
-	{ &verb_trace },
-	{ &verb_who },
-	{ &verb_init, "Add and remove nodes" },
-	{ &verb_token },
-	{ &verb_token_list },
-	{ &verb_token_revoke },
-	{ &verb_join },
-	{ &verb_leave, .destroys = true },
-	{ &verb_forget, .destroys = true },
-	{ &verb_promote, "Managers" },
-	{ &verb_demote },
-	{ &verb_recover, .destroys = true },
-	{ &verb_attach, "Pods and network policies" },
-	{ &verb_detach, .destroys = true },
-	{ &verb_policy },
-	{ &verb_policy_list },
-	{ &verb_policy_apply },
-	{ &verb_policy_delete, .destroys = true },
-	{ &verb_policy_show },
-	{ &verb_policy_explain },
-	{ &verb_flows },
-	{ &verb_policy_learn },
-	{ &verb_policy_try },
-	{ &verb_client_add, "Laptops, LANs and multicast" },
-	{ &verb_client_list },
-	{ &verb_client_remove, .destroys = true },
-	{ &verb_route_add },
-	{ &verb_route_list },
-	{ &verb_route_remove, .destroys = true },
-	{ &verb_multicast_on },
-	{ &verb_multicast_off, .destroys = true },
-	{ &verb_multicast_list },
-	{ &verb_config, "Settings and keys" },
-	{ &verb_set },
-	{ &verb_reload },
-	{ &verb_secret },
-	{ &verb_rotate_key },
-	{ &verb_ipam, "Addresses and the ledger" },
-	{ &verb_range },
-	{ &verb_leader },
-	{ &verb_leader_move },
-	{ &verb_ledger_save },
-	{ &verb_ledger_restore, .destroys = true },
-	{ &verb_version, "About weftctl" },
-	{ &verb_help },
-};
+	bool destroys;
+} verbs[] = { VERB_LIST(VERB_ROW) };
 
 enum { N_VERBS = ARRAY_SIZE(verbs) };
 

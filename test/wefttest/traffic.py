@@ -571,6 +571,16 @@ def udp_packet(source, to, ports, text=""):
     return head + struct.pack("!H", checksum(head + ends)) + ends + udp + data
 
 
+def send_untracked(source, claimed, to, port):
+    """Sends a datagram that is padded beyond its UDP length. Applications receive it, but conntrack
+    finds its checksum wrong, and makes no entry."""
+    packet = bytearray(udp_packet(claimed, to, (40000, port)) + b"padding!")
+    if ":" in to:
+        packet[5] += 8  # the kernel corrects the length of an IPv4 packet by itself
+    with new_socket(source, ":" in to, socket.SOCK_RAW, socket.IPPROTO_RAW) as sock:
+        sock.sendto(packet, (to, 0))
+
+
 def send_half(source, claimed, to, number, half):
     """Fragment 0 or 1 of a UDP datagram for port 7, from the address `claimed`."""
     six = ":" in to

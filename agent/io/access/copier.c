@@ -399,38 +399,44 @@ static struct nftnl_rule *match_port(const struct table_draft *draft)
  * scope. The receiving node accepts only packets from a node's overlay address. A node's ordinary
  * programs and masqueraded containers can also send from that address, so the sending node has to
  * block those. */
-static void write_guards(struct access_pass *pass)
+void copier_add_guards(struct table_draft *draft)
 {
-	struct table_draft draft = table_begin(pass, &pass->io->copier_rules);
-	struct ip_prefix range = access_range(pass->want, 4);
+	struct ip_prefix range = access_range(draft->pass->want, 4);
 	struct nftnl_rule *rule;
 
-	table_add_hook(&draft, "receive", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER);
-	rule = match_port(&draft);
+	table_add_hook(draft, "receive", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER);
+	rule = match_port(draft);
 	table_match_node(rule, IP_SADDR, range);
 	table_match_node(rule, IP_DADDR, range);
 	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_NAT_MASK, false);
-	table_add_verdict(&draft, rule, NF_ACCEPT, "multicast between nodes");
-	table_add_verdict(&draft, match_port(&draft), NF_DROP, "closed to all others");
+	table_add_verdict(draft, rule, NF_ACCEPT, "multicast between nodes");
+	table_add_verdict(draft, match_port(draft), NF_DROP, "closed to all others");
 
-	table_add_hook(&draft, "send", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW);
-	rule = match_port(&draft);
+	table_add_hook(draft, "send", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW);
+	rule = match_port(draft);
 	table_match_node(rule, IP_DADDR, range);
 	nft_match_unprivileged(rule);
-	table_add_verdict(&draft, rule, NF_DROP, "closed to this host's programs");
+	table_add_verdict(draft, rule, NF_DROP, "closed to this host's programs");
 	/* Set the source port to the destination port. A stateful firewall then treats other nodes'
 	 * packets as replies to the IGMP queries that we send through this device. We need a rule
 	 * for this, because newer kernels give a VXLAN device at least two source ports. */
-	rule = match_port(&draft);
+	rule = match_port(draft);
 	table_match_node(rule, IP_DADDR, range);
 	set_bytes(rule, NFT_PAYLOAD_TRANSPORT_HEADER, 0,
-		  &(uint16_t){ htons(pass->want->multicast_port) }, 2);
-	table_add_rule(&draft, rule, "one source port");
+		  &(uint16_t){ htons(draft->pass->want->multicast_port) }, 2);
+	table_add_rule(draft, rule, "one source port");
 
-	table_add_hook(&draft, "pass_on", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER);
-	rule = match_port(&draft);
+	table_add_hook(draft, "pass_on", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER);
+	rule = match_port(draft);
 	table_match_node(rule, IP_DADDR, range);
-	table_add_verdict(&draft, rule, NF_DROP, "closed to forwarded packets");
+	table_add_verdict(draft, rule, NF_DROP, "closed to forwarded packets");
+}
+
+static void write_guards(struct access_pass *pass)
+{
+	struct table_draft draft = table_begin(pass, &pass->io->copier_rules);
+
+	copier_add_guards(&draft);
 	table_commit(&draft);
 }
 

@@ -296,9 +296,19 @@ static void add_refusal(struct table_draft *draft, struct ip_prefix prefix)
 
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, prefix);
 	nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, "weft-");
-	nft_match_direction(rule, IP_CT_DIR_ORIGINAL);
-	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, false);
 	table_add_verdict(draft, rule, NF_DROP, "this pod may no longer use the route");
+}
+
+/* Accepts the packets that need no route to reach the network behind a gateway. */
+static void add_exemptions(struct table_draft *draft)
+{
+	struct nftnl_rule *rule = table_new_rule(draft);
+
+	nft_match_direction(rule, IP_CT_DIR_REPLY);
+	table_add_verdict(draft, rule, NF_ACCEPT, "answers");
+	rule = table_new_rule(draft);
+	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
+	table_add_verdict(draft, rule, NF_ACCEPT, "a published port or a Service");
 }
 
 /* Chain `finish` runs after all other filters, and clears the marks. It first drops packets that
@@ -316,12 +326,19 @@ static void add_checks(struct table_draft *draft)
 	table_add_verdict(draft, rule, NF_DROP, "a route's packets leave only through its gateway");
 	add_unmarking(draft, MARK_TO_GATEWAY);
 	add_unmarking(draft, MARK_AT_GATEWAY);
+	add_exemptions(draft);
 	for (size_t i = 0; i < want->n_routes; i++)
 		if (want->routes[i].gateway.state == GATEWAY_HERE)
 			add_refusal(draft, want->routes[i].gateway.prefix);
 	table_add_hook(draft, "keep_out", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER);
 	table_add_verdict(draft, match_mark(draft, MARK_TO_GATEWAY), NF_DROP,
 			  "this node only has the same address");
+}
+
+void gateway_add_rules(struct table_draft *draft, const struct rtnl_addresses *own)
+{
+	add_markings(draft, own);
+	add_checks(draft);
 }
 
 void gateway_pass(struct access_pass *pass)
@@ -335,8 +352,7 @@ void gateway_pass(struct access_pass *pass)
 	} else if (rtnl_list_addresses(pass->io->route, &own, access_error(pass)) == 0) {
 		struct table_draft draft = table_begin(pass, table);
 
-		add_markings(&draft, &own);
-		add_checks(&draft);
+		gateway_add_rules(&draft, &own);
 		table_commit(&draft);
 	}
 	free(own.items);

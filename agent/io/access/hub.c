@@ -111,6 +111,8 @@ static void repair_hub(struct access_pass *pass, uint32_t hub, struct wg_entries
 
 /* ---- the destinations that a client may reach; Weft's main table then applies the policies */
 
+/* Only a query with a conntrack entry is redirected to weft-dns. Any other would reach whatever
+ * listens on the node's own port 53. */
 static struct nftnl_rule *match_query(const struct table_draft *draft,
 				      const struct want_client *client, uint8_t protocol)
 {
@@ -119,6 +121,7 @@ static struct nftnl_rule *match_query(const struct table_draft *draft,
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ,
 			 ip_prefix_of_host(ip_from4(access_name_server(client->ip))));
 	nft_match_dport(rule, protocol, 53);
+	nft_match_direction(rule, IP_CT_DIR_ORIGINAL);
 	return rule;
 }
 
@@ -165,26 +168,32 @@ static void add_dns(struct table_draft *draft, const struct want_client *client,
 /* Writes the rules that limit what each client can reach. They check the destination before DNAT.
  * Afterwards, a packet for a node's published port would look like one for a pod and be accepted,
  * which could let the client reach a container outside its own networks. */
-static void write_rules(struct access_pass *pass)
+void hub_add_rules(struct table_draft *draft)
 {
-	struct table_draft draft = table_begin(pass, &pass->io->hub_rules);
-	const struct want_access *want = pass->want;
+	const struct want_access *want = draft->pass->want;
 
 	for (size_t i = 0; i < want->n_clients; i++)
-		add_destinations(&draft, &want->clients[i]);
-	table_add_hook(&draft, "from_clients", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_MANGLE);
+		add_destinations(draft, &want->clients[i]);
+	table_add_hook(draft, "from_clients", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_MANGLE);
 	for (size_t i = 0; i < want->n_clients; i++) {
-		struct nftnl_rule *rule = table_new_rule(&draft);
+		struct nftnl_rule *rule = table_new_rule(draft);
 
 		nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, want->clients[i].host_if);
 		nft_verdict(rule, NFT_GOTO, want->clients[i].host_if);
-		table_add_rule(&draft, rule, "a client");
+		table_add_rule(draft, rule, "a client");
 	}
-	table_add_hook(&draft, "dns", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST - 10);
+	table_add_hook(draft, "dns", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST - 10);
 	for (size_t i = 0; i < want->n_clients; i++) {
-		add_dns(&draft, &want->clients[i], IPPROTO_UDP);
-		add_dns(&draft, &want->clients[i], IPPROTO_TCP);
+		add_dns(draft, &want->clients[i], IPPROTO_UDP);
+		add_dns(draft, &want->clients[i], IPPROTO_TCP);
 	}
+}
+
+static void write_rules(struct access_pass *pass)
+{
+	struct table_draft draft = table_begin(pass, &pass->io->hub_rules);
+
+	hub_add_rules(&draft);
 	table_commit(&draft);
 }
 

@@ -105,6 +105,11 @@ void table_add_verdict(struct table_draft *draft, struct nftnl_rule *rule, int v
 void table_commit(struct table_draft *draft);
 void table_remove(struct access_pass *pass, struct access_table *table);
 
+/* These fill the draft of a feature's table in the family inet. They do no I/O. */
+void hub_add_rules(struct table_draft *draft);
+void gateway_add_rules(struct table_draft *draft, const struct rtnl_addresses *own);
+void copier_add_guards(struct table_draft *draft);
+
 /* Matches if the address in `field` is one that a node uses for itself in the pod range. */
 void table_match_node(struct nftnl_rule *rule, uint32_t field, struct ip_prefix range);
 /* Matches IPv4 (`len` 4) or IPv6 (`len` 16) by EtherType, as tables of family netdev must. */

@@ -201,6 +201,7 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "outside_to_pods", NULL, 0, 0, ALWAYS },
 	{ "from_local_programs", NULL, 0, 0, ALWAYS },
 	{ "check_pod_icmp", NULL, 0, 0, ALWAYS },
+	{ "to_weft_dns", NULL, 0, 0, NAMES },
 	{ "input6", NULL, 0, 0, ALWAYS },
 	{ "relay_vxlan", NULL, 0, 0, RELAYING },
 	{ "policy_request", NULL, 0, 0, POLICY },
@@ -321,7 +322,9 @@ enum keyword {
 	/* The rules of io/access have marked the packet as allowed to reach a LAN behind this
 	 * node. */
 	ROUTE_MARK,
-	/* Conntrack matches. */
+	/* Conntrack matches. A sender can choose to have no conntrack entry, by making its packet
+	 * invalid, and then only CT_UNKNOWN matches, whatever NOT says. So never make a drop depend
+	 * on these: exempt in one rule, and drop in the next (test/unit/io/ruleset/drops.c). */
 	CT_STATUS,
 	CT_STATE,
 	CT_DIRECTION,
@@ -520,10 +523,10 @@ static const struct row {
 	 * from an agent. */
 	{ "input", "weft-dns serves only this node and its pods", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_UDP }, { IIF, VETH, NOT }, { IIF, LO, NOT },
-	    { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { COUNT_DROP, DROP_NOT_NODE } } },
+	    { JUMP, .chain = "to_weft_dns" } } },
 	{ "input", "weft-dns serves only this node and its pods", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_TCP }, { IIF, VETH, NOT }, { IIF, LO, NOT },
-	    { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { COUNT_DROP, DROP_NOT_NODE } } },
+	    { JUMP, .chain = "to_weft_dns" } } },
 	{ "input", "Weft's ports are closed to pods", ALWAYS,
 	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 	{ "input", "Weft's ports are closed to the tunnel", ALWAYS,
@@ -535,6 +538,11 @@ static const struct row {
 	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
 	{ "input", "the source inside a tunnel packet", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "check_vxlan_source" } } },
+
+	{ "to_weft_dns", "a client on this host uses the port as its source", ALWAYS,
+	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { RETURN } } },
+	{ "to_weft_dns", "weft-dns serves only this node and its pods", ALWAYS,
+	  { { COUNT_DROP, DROP_NOT_NODE } } },
 
 	/* This chain only decides whether we relay between the two nodes. A packet that passes
 	 * returns to chain `input`, which checks its inner source address. The tc filters of

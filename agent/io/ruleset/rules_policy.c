@@ -24,7 +24,7 @@ struct making {
 	nft_rule_visit visit;
 	void *arg;
 	/* The name of the pod's main chain. It is also used for the log prefix and drop counter of
-	 * the pod's second chain, in which Pass rules continue. */
+	 * the chains that it leads to. */
 	struct ruleset_name chain;
 	char chain_text[NFT_NAME_SIZE]; /* the chain that gets the rules */
 	bool reply;
@@ -71,8 +71,6 @@ static void match_beyond_boundary(struct nftnl_rule *rule, const struct making *
 	nft_load_address(rule, field, len, NFT_REG_1);
 	nft_mask(rule, NFT_REG_1, offset_bits, len);
 	nft_compare(rule, NFT_CMP_NEQ, of_node, len);
-	if (m->rule->boundary == BOUNDARY_PODS)
-		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, false);
 }
 
 /* Starts a rule with its matches, the cheapest first. */
@@ -169,9 +167,36 @@ static void make_passing(const struct making *m)
 	end_rule(m, rule, target);
 }
 
+/* Builds a rule that sends packets from beyond the boundary to a chain of their own. */
+static void make_boundary_jump(const struct making *m)
+{
+	struct nftnl_rule *rule = begin_rule(m);
+	struct ruleset_name beyond = { NFT_ROLE_BOUNDARY + m->chain.role, m->chain.id };
+	char target[NFT_NAME_SIZE];
+
+	nft_verdict(rule, NFT_JUMP, ruleset_name_text(target, beyond));
+	end_rule(m, rule, target);
+}
+
+/* Builds that chain. Published ports are exempted in a rule of their own, because adding `ct status
+ * ! dnat` to the drop would let every packet pass that has no conntrack entry. */
+static void make_boundary_chain(const struct making *m)
+{
+	if (m->rule->boundary == BOUNDARY_PODS) {
+		struct nftnl_rule *rule = begin_rule(m);
+
+		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
+		nft_verdict(rule, NFT_RETURN, NULL);
+		end_rule(m, rule, "a published port");
+	}
+	make_refusing(m);
+}
+
 static void make_rules(const struct making *m)
 {
-	if (m->rule->action == RULE_ALLOW)
+	if (m->rule->boundary != BOUNDARY_NONE)
+		make_boundary_jump(m);
+	else if (m->rule->action == RULE_ALLOW)
 		make_allowing(m);
 	else if (m->rule->action == RULE_PASS)
 		make_passing(m);
@@ -208,6 +233,12 @@ bool rules_policy_each(const struct filter *filter, struct ruleset_name name,
 	ruleset_name_text(m.chain_text, name);
 	m.chain.role %= NFT_ROLE_AFTER_PASS;
 	m.reply = m.chain.role >= NFT_ROLE_INGRESS_REPLY;
+	if (name.role >= NFT_ROLE_BOUNDARY) {
+		m.rule = &chain.rules[0];
+		assert(chain.n_rules > 0 && m.rule->boundary != BOUNDARY_NONE);
+		make_boundary_chain(&m);
+		return true;
+	}
 	for (size_t i = 0; i < chain.n_rules; i++) {
 		m.rule = &chain.rules[i];
 		m.set[0] = '\0';

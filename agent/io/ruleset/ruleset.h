@@ -235,8 +235,10 @@ enum ruleset_role {
 	/* Four more chain roles, like those above but without the rules of the Admin tier. A Pass
 	 * rule in that tier continues in one of these chains. */
 	NFT_ROLE_AFTER_PASS,
+	/* And four for the packets that a boundary rule has matched. */
+	NFT_ROLE_BOUNDARY = 2 * NFT_ROLE_AFTER_PASS,
 	/* The sets that policy rules match against. Each is followed by its IPv6 version. */
-	NFT_ROLE_SELECTED_PODS = 2 * NFT_ROLE_AFTER_PASS,
+	NFT_ROLE_SELECTED_PODS = 3 * NFT_ROLE_AFTER_PASS,
 	NFT_ROLE_SELECTED_PODS6,
 	NFT_ROLE_NAMED_PORTS,
 	NFT_ROLE_NAMED_PORTS6,
@@ -262,8 +264,8 @@ bool ruleset_name_parse(const char *text, struct ruleset_name *ret);
 bool ruleset_name_less(struct ruleset_name a, struct ruleset_name b);
 
 /* Ranks determine the order in which policy objects are created and removed: an object refers only
- * to objects of a higher rank. A pod's chains have rank 0, the chains in which Pass rules continue
- * have rank 1, and sets and counters have rank 2. */
+ * to objects of a higher rank. A pod's chains have rank 0, the chains that they lead to have
+ * rank 1, and sets and counters have rank 2. */
 enum { NFT_RANKS = 3 };
 unsigned ruleset_role_rank(enum ruleset_role role);
 

@@ -104,6 +104,13 @@ def test_other_machines_get_no_answer(cluster):
         assert sum(n1.drop_counters().values()) == before + 1
 
 
+def test_query_without_a_conntrack_entry_is_dropped_too(app):
+    node = app.web.node
+    before = sum(node.drop_counters().values())
+    traffic.send_untracked(app.db, app.db.address, node.overlay_address(), 785)
+    assert sum(node.drop_counters().values()) == before + 1
+
+
 def test_network_called_node_hides_no_node(app):
     node = app.web.node
     impostor = add_container(node, "n1", "node")

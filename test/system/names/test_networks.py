@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from wefttest import NotYet, dual, wait_until
+from wefttest import NotYet, dual, traffic, wait_until
 from wefttest.layout import OUTSIDE
 from wefttest.names import add_container, connect
 from wefttest.policies import assert_ruleset_parses, load_policies, pods, policy, rule
@@ -52,6 +52,18 @@ def assert_apart(app):
 def test_networks_are_apart(app):
     assert_apart(app)
     assert_ruleset_parses(app.db.node)
+
+
+@pytest.mark.parametrize("family", ["address", "address6"])
+@pytest.mark.parametrize("stranger", ["near", "far"])
+def test_packets_without_a_conntrack_entry_stay_apart(app, stranger, family):
+    """The same packet from the container's own network shows that it is able to arrive."""
+    with traffic.listen(app.db, family == "address6", "udp", 7) as server:
+        for source in (getattr(app, stranger), app.web):
+            traffic.send_untracked(source, getattr(source, family), getattr(app.db, family), 7)
+        assert traffic.receive(server, "web's packet")[1][0] == getattr(app.web, family)
+        traffic.assert_silent(server)
+    assert "dport=7 " not in app.db.node.run("conntrack", "-L")
 
 
 def test_nodes_and_the_outside_stay_in_reach(cluster, app):

@@ -112,6 +112,19 @@ def test_phone_of_another_network_gets_nothing_else(cluster, rig):
         traffic.assert_silent(server)
 
 
+def test_packets_without_a_conntrack_entry_get_no_further(rig):
+    """The last of them is allowed, and shows that the others have had their time."""
+    laptop = rig.laptop
+    with (traffic.listen(rig.blog, False, "udp", 7) as other_network,
+          traffic.listen(rig.n2, False, "udp", 53) as server_of_the_host,
+          traffic.listen(rig.db, False, "udp", 7) as own_network):
+        for to, port in ((rig.blog.address, 7), (laptop.name_server, 53), (rig.db.address, 7)):
+            traffic.send_untracked(laptop, laptop.address, to, port)
+        traffic.receive(own_network, "the allowed packet")
+        traffic.assert_silent(other_network)
+        traffic.assert_silent(server_of_the_host)
+
+
 def test_policy_selects_a_client(rig):
     from_clients = policies.rule([policies.pods(**{"weft/client": ""})], [policies.port(5432)])
     policies.load_policies([rig.n1], [policies.policy("db", {}, [from_clients], ns="default")])

@@ -43,3 +43,9 @@ def test_imports_stay_plain():
         assert not re.search(r"^\s*(from|import) .*\btest_\w+", text, re.M), name
         if name.startswith("deploy/"):
             assert not re.search(r"^\s*(from|import) wefttest", text, re.M), name
+
+
+def test_nothing_relies_on_the_internals_of_pytest():
+    """They differ between the versions in Debian 12, in Debian 13 and on PyPI."""
+    internals = r"\b_py[t]est\b|\b(item|session|config|request)\._|\.(unregister|get_?plugin)\("
+    assert [name for name in python_files() if re.search(internals, lint.read(name))] == []

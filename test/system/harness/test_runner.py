@@ -61,6 +61,9 @@ def checkout(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("body, said", [
     pytest.param("print('a clue'); assert False", "a clue", id="fails"),
+    pytest.param("os.system('echo another clue >&2'); assert False", "\nanother clue\n",
+                 id="starts a program"),
+    pytest.param("assert [1, 2] == [1, 3]", "At index 1 diff: 2 != 3", id="compares"),
     pytest.param("signal.pause()", "within 1 s", id="hangs"),
     pytest.param("os.kill(os.getpid(), signal.SIGKILL)", "SIGKILL", id="is killed"),
     pytest.param("subprocess.Popen(['setsid', 'tail', '-f', '/dev/null'])", "left behind",
@@ -74,6 +77,7 @@ def test_a_bad_test_fails_alone(checkout, body, said):
     checkout.add("good", "def test_good(): pass")
     assert checkout.run() == (1, 1, 0)
     assert said in checkout.said
+    assert checkout.said.count("test_good.py") == 1, "a worker has written to the terminal"
 
 
 def test_skips_are_named_and_can_be_forbidden(checkout):

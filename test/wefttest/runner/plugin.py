@@ -4,6 +4,7 @@
     selection.py  which tests run
     prepare.py    downloads and builds what they need, for test/run
     scheduler.py  runs several files at once, each in its own process
+    output.py     keeps the output of those processes apart
     guard.py      fails a file that leaves something behind, and removes that
     summary.py    the last lines
 """

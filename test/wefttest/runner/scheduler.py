@@ -24,6 +24,7 @@ import pytest
 from wefttest import SOURCE, Skip, owned
 from wefttest.place import why_no_namespaces
 from wefttest.runner import guard, selection
+from wefttest.runner.output import WorkerOutput
 from wefttest.vm import guest
 
 REPORT, PROBLEM = "weft-report ", "weft-problem "
@@ -74,7 +75,7 @@ def describe_position(interruption):
 
 
 class ReportWriter:
-    """The worker's only receiver of reports."""
+    """Sends the worker's reports to the process that shows them."""
 
     def __init__(self, config, pipe):
         self.config, self.pipe = config, pipe
@@ -112,7 +113,7 @@ def run_tests(items, writer=None):
 def redirect_reports(config, pipe):
     """From now on this process prints no results, and sends them to the pipe."""
     writer = ReportWriter(config, pipe)
-    config.pluginmanager.unregister(name="terminalreporter")
+    config.pluginmanager.register(WorkerOutput())
     config.pluginmanager.register(writer)
     return writer
 
@@ -138,10 +139,6 @@ class Job:
         """Runs in the worker."""
         for number in owned.INTERRUPTS:
             signal.signal(number, interrupt)
-        capture = self.config.pluginmanager.getplugin("capturemanager")
-        capture.stop_global_capturing()  # its files are shared with all other workers
-        capture.start_global_capturing()
-        capture.suspend_global_capture()
         writer = redirect_reports(self.config, pipe)
         try:
             if self.in_guest is None:
@@ -150,7 +147,8 @@ class Job:
                 self.run_in_guest(writer)
         except KeyboardInterrupt as interruption:
             writer.write(PROBLEM, describe_position(interruption))
-            self.items[0].session._setupstate.teardown_exact(None)  # ends the fixtures
+            last = self.items[-1]
+            last.ihook.pytest_runtest_teardown(item=last, nextitem=None)  # ends all fixtures
         except BaseException:
             writer.write(PROBLEM, traceback.format_exc())
         finally:
@@ -161,8 +159,8 @@ class Job:
         ids = [f"{self.config.rootpath}/{item.nodeid}" for item in self.items]
         try:
             self.items[0].ihook.pytest_before_guest(items=self.items)
-            guest.run(guest.pytest_command("--report-lines", f"-r{self.config.option.reportchars}",
-                                           *ids), stdout=writer.pipe, **self.in_guest)
+            options = ("--report-lines", "--no-summary", f"-r{self.config.option.reportchars}")
+            guest.run(guest.pytest_command(*options, *ids), stdout=writer.pipe, **self.in_guest)
         except (Skip, pytest.skip.Exception) as reason:
             for item in self.items:
                 writer.pytest_runtest_logreport(make_report(item, "skipped", str(reason)))
@@ -250,7 +248,7 @@ def run_jobs(session, waiting):
                     job.publish()
                     record_usage(session.config, job)
             if session.shouldfail:
-                raise session.Failed(session.shouldfail)
+                break
     finally:
         for job in running.values():
             os.kill(job.pid, signal.SIGTERM)

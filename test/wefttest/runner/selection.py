@@ -55,11 +55,14 @@ def is_in_tier(item, run):
 
 
 def shared_parameters(item):
-    """The variant of a story that a test belongs to: the parameters of its long-lived fixtures."""
+    """The variant of a story that a test belongs to: the parameters of its fixtures, as opposed
+    to those that a mark gives to this test alone."""
     if not hasattr(item, "callspec"):
         return {}
-    return {name: item.callspec.indices[name] for name in item.callspec.params
-            if item._fixtureinfo.name2fixturedefs[name][-1].scope != "function"}
+    own = set()
+    for names in (mark.args[0] for mark in item.iter_markers("parametrize")):
+        own.update(names.replace(",", " ").split() if isinstance(names, str) else names)
+    return {name: value for name, value in item.callspec.params.items() if name not in own}
 
 
 def is_same_story(one, other):

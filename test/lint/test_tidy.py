@@ -14,6 +14,7 @@ C = (".c", ".h")
 PRODUCT = (".h", ".c")  # the same outside test/, because tests do check sentences
 PYTHON = (".py",)
 SHELL = (".sh", "")  # files without an ending are shell or Python, by their first line
+PROTO = (".proto",)
 CODE = C + PYTHON + SHELL
 ALL = CODE + (".md", ".build", ".proto", ".yaml", ".yml", ".service")
 EXCUSE = "weft-tidy:"
@@ -41,6 +42,8 @@ RULES = [
      '\tif (strstr(fault->what, "has no tunnel"))'),
     (r'\b(strn?cmp|streq|begins_with)\([^",]*(state|health|verdict|liveness), "', PRODUCT,
      "a state is a code of include/weft/codes.h", '\tif (strcmp(status->state, "ready") == 0)'),
+    (r"^[^/]*(;\s*[^\s/]|\{\s*[^\s/}])", PROTO, "put each field or value on a line of its own",
+     "  bytes ip = 1; uint32 port = 2;"),
     (r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X)\b", ALL, "do it, or say in the issue what is missing",
      "/* TO" "DO: later */"),
     (r"^(<<<<<<<|>>>>>>>) ", ALL, "finish the merge", "<<<<<<" "< HEAD"),

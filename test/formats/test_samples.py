@@ -82,7 +82,7 @@ def test_damaged_wire_samples_are_not(samples):
     assert formats.wire_samples("check", damaged) == damaged
 
 
-@pytest.mark.parametrize("proto", ["peer", "local"])
+@pytest.mark.parametrize("proto", ["codes", "peer", "local"])
 def test_protobuf_fields_keep_their_numbers(samples, proto):
     frozen = set((samples / f"{proto}-fields").read_text().splitlines())
     assert frozen - formats.fields(pathlib.Path(SOURCE, f"proto/{proto}.proto")) == set()

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The generated pages of the manual say what the programs say today, and the plots show the
-saved benchmark results."""
+"""The generated pages of the manual say what the programs say today, the plots show the
+saved benchmark results, and codes.proto has the enums of the C headers."""
 
 import os
 
@@ -27,6 +27,11 @@ def test_the_plots_are_current(tmp_path):
     lint.run("test/bench/plot", "--out", tmp_path)
     assert_clean(stale(tmp_path / "images", "docs/images") +
                  stale(tmp_path / "reference", "docs/reference"), "Run: test/bench/plot")
+
+
+def test_the_enums_of_the_protocols_are_current():
+    fresh = lint.run("proto/list-codes") == lint.read("proto/codes.proto")
+    assert fresh, "Run: proto/list-codes > proto/codes.proto"
 
 
 def test_a_new_setting_is_noticed(tmp_path):

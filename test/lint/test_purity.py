@@ -54,8 +54,9 @@ def compile_room(directory, room, names):
                    os.path.join(view, os.path.basename(visible)))
     if room == "core":
         os.mkdir(os.path.join(view, "proto"))
-        with open(os.path.join(view, "proto", "local.pb-c.h"), "w", encoding="utf-8") as header:
-            header.write(lint.run("proto/generate", "protoc-c", "proto/local.proto", "h"))
+        for name in ("codes", "local"):
+            with open(os.path.join(view, f"proto/{name}.pb-c.h"), "w", encoding="utf-8") as header:
+                header.write(lint.run("proto/generate", "protoc-c", f"proto/{name}.proto", "h"))
     return compile_files(directory, room, names, ["-I", view])
 
 

@@ -50,7 +50,7 @@ enum route_lookup_state {
 	ROUTE_LOOKUP_REACHABLE,
 	ROUTE_LOOKUP_NO_ROUTE,
 	ROUTE_LOOKUP_REFUSED, /* a route exists, but not for packets from this source */
-	ROUTE_LOOKUP_DOWN,
+	ROUTE_LOOKUP_DOWN,    /* the link has no carrier */
 	ROUTE_LOOKUP_NO_NEIGHBOUR,
 	ROUTE_LOOKUP_NO_ENTRY,    /* the tunnel has no FDB entry for the peer */
 	ROUTE_LOOKUP_NO_UNDERLAY, /* the encapsulated packet has no route */
@@ -67,13 +67,13 @@ struct route_lookup {
 
 enum capture_step {
 	CAPTURE_UNKNOWN,
-	CAPTURE_ASK,
-	CAPTURE_STOP,
-	CAPTURE_RUNS,  /* the capture has started; sent again whenever there is a new result */
-	CAPTURE_ENDED, /* the reply to CAPTURE_STOP */
-	CAPTURE_REFUSED,
-	CAPTURE_JUDGE, /* requests the policy verdicts for `flow`, without capturing anything */
-	CAPTURE_JUDGED,
+	CAPTURE_ASK,     /* asks the receiver to start a capture */
+	CAPTURE_STOP,    /* asks the receiver to end it */
+	CAPTURE_RUNS,    /* the capture has started; sent again whenever there is a new result */
+	CAPTURE_ENDED,   /* the reply to CAPTURE_STOP */
+	CAPTURE_REFUSED, /* the reply to CAPTURE_ASK if the capture cannot start */
+	CAPTURE_JUDGE,   /* requests the policy verdicts for `flow`, without capturing anything */
+	CAPTURE_JUDGED,  /* the reply to CAPTURE_JUDGE */
 	CAPTURE_STEP_COUNT,
 };
 

@@ -55,7 +55,13 @@ enum message_type {
 
 /* ---- messages that open, keep alive, proxy and close connections */
 
-enum conn_want { CONN_WANT_UNKNOWN, CONN_WANT_LOW, CONN_WANT_HIGH, CONN_WANT_COMMAND };
+/* Why the dialler wants a connection. */
+enum conn_want {
+	CONN_WANT_UNKNOWN,
+	CONN_WANT_LOW,     /* for ordinary gossip */
+	CONN_WANT_HIGH,    /* it has too few connections, or dials its successor in the ring */
+	CONN_WANT_COMMAND, /* for a short exchange */
+};
 
 struct hello {
 	struct uuid cluster;    /* zero if the sender has not joined a cluster yet */
@@ -151,10 +157,10 @@ struct stream {
 enum { PATH_FAULTS_MAX = 16 }; /* the most faults that one member record lists */
 
 enum direction_test_result {
-	DIRECTION_TEST_NO_RESULT,
-	DIRECTION_TEST_HEARD,
-	DIRECTION_TEST_NOT_HEARD
-}; /* these values are part of the wire protocol */
+	DIRECTION_TEST_NO_RESULT, /* the test was inconclusive */
+	DIRECTION_TEST_HEARD,     /* probes arrived */
+	DIRECTION_TEST_NOT_HEARD, /* no probe arrived */
+};                                /* these values are part of the wire protocol */
 
 /* When probes go unanswered, this message finds out which direction is broken. It asks the peer
  * over TCP whether our probes reach it during the next few seconds, or answers that question. */
@@ -170,7 +176,12 @@ struct direction_test_message {
 };
 
 /* Bit flags for the directions in which a path fails. They are part of the wire protocol. */
-enum unreachable { UNREACHABLE_IN = 1, UNREACHABLE_OUT = 2, UNREACHABLE_BOTH = 3 };
+enum unreachable {
+	UNREACHABLE_NONE = 0,
+	UNREACHABLE_IN = 1,  /* packets from the peer do not reach the reporting node */
+	UNREACHABLE_OUT = 2, /* packets from the reporting node do not reach the peer */
+	UNREACHABLE_BOTH = 3,
+};
 
 /* A fault on the network path to a peer. The node that has measured it announces it in its member
  * record. */

@@ -48,8 +48,8 @@ enum {
 	SPREAD_MIN_MS = 200,
 	/* Upper bounds on the encoded size of an answer's fixed fields, of one path and of one
 	 * event, excluding their strings. */
-	FACTS_BYTES = 93,
-	PATH_BYTES = 13,
+	FACTS_BYTES = 97,
+	PATH_BYTES = 14,
 	EVENT_BYTES = 24,
 };
 

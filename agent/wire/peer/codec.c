@@ -18,20 +18,6 @@
 #include "core/api/config.h"
 #include "wire/peer/pb.h"
 
-SAME_NUMBER(CONN_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
-SAME_NUMBER(CONN_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
-SAME_NUMBER(CONN_WANT_COMMAND, WEFT__PEER__WANT__WANT_COMMAND);
-SAME_NUMBER(BYE_LEAVING, WEFT__PEER__BYE_REASON__BYE_LEAVING);
-SAME_NUMBER(BYE_FULL, WEFT__PEER__BYE_REASON__BYE_FULL);
-SAME_NUMBER(BYE_DUPLICATE, WEFT__PEER__BYE_REASON__BYE_DUPLICATE);
-SAME_NUMBER(BYE_REBALANCE, WEFT__PEER__BYE_REASON__BYE_REBALANCE);
-SAME_NUMBER(BYE_CLUSTER_MISMATCH, WEFT__PEER__BYE_REASON__BYE_CLUSTER_MISMATCH);
-SAME_NUMBER(BYE_SELF, WEFT__PEER__BYE_REASON__BYE_SELF);
-SAME_NUMBER(BYE_PROTOCOL, WEFT__PEER__BYE_REASON__BYE_PROTOCOL);
-SAME_NUMBER(BYE_SLOW, WEFT__PEER__BYE_REASON__BYE_SLOW);
-SAME_NUMBER(BYE_SUPERSEDED, WEFT__PEER__BYE_REASON__BYE_SUPERSEDED);
-SAME_NUMBER(BYE_STRANGER, WEFT__PEER__BYE_REASON__BYE_STRANGER);
-
 /* ---- messages that open, monitor, relay and close connections */
 
 #define HELLO Weft__Peer__Hello, struct hello
@@ -604,10 +590,6 @@ static const struct pb_table capture_table = { &weft__peer__capture__descriptor,
 
 /* ---- cluster-wide diagnostic queries (protocol.md 2.16) */
 
-/* A flag that is added to a value in QueryBody.path_state if the path to that peer is being probed
- * again, so that its state may soon change. */
-enum { UNSETTLED = 64 };
-
 #define AGE_MAX_MS (UINT64_C(3650) * 86400 * 1000)
 
 #define QUERY      Weft__Peer__Query, struct query_question
@@ -695,18 +677,18 @@ static bool decode_query_body(struct pb_decoder *d, const void *pb, void *ours)
 	size_t n = from->n_path_peer;
 
 	if (from->n_path_state != n || from->n_path_size != n || from->n_path_rtt_us != n ||
-	    from->n_path_loss != n)
+	    from->n_path_loss != n || from->n_path_unsettled != n)
 		return pb_refuse(d, "QueryBody has columns of different lengths");
 	ret->paths = pb_alloc(d, n, sizeof(*ret->paths));
 	if (!ret->paths)
 		return false;
 	for (size_t i = 0; i < n; i++) {
-		uint32_t state = from->path_state[i] & ~(uint32_t)UNSETTLED;
+		uint32_t state = from->path_state[i];
 		uint32_t size = from->path_size[i], rtt_us = from->path_rtt_us[i];
 		struct query_path *path = &ret->paths[ret->n_paths++];
 
 		path->peer = from->path_peer[i];
-		path->unsettled = from->path_state[i] & UNSETTLED;
+		path->unsettled = from->path_unsettled[i];
 		path->state = state < QUERY_PATH_STATES ? (enum query_path_state)state
 							: QUERY_PATH_UNKNOWN;
 		if (path->state <= QUERY_PATH_SILENT)
@@ -724,10 +706,11 @@ static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 	Weft__Peer__QueryBody *to = pb;
 	size_t n = from->n_paths;
 
-	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = to->n_path_loss =
-		n;
+	to->n_path_peer = to->n_path_state = to->n_path_unsettled = n;
+	to->n_path_size = to->n_path_rtt_us = to->n_path_loss = n;
 	to->path_peer = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
 	to->path_state = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_unsettled = protobuf_encode_alloc(arena, n, sizeof(protobuf_c_boolean));
 	to->path_size = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
 	to->path_rtt_us = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
 	to->path_loss = protobuf_encode_alloc(arena, n, sizeof(uint32_t));
@@ -735,7 +718,8 @@ static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 		const struct query_path *path = &from->paths[i];
 
 		to->path_peer[i] = path->peer;
-		to->path_state[i] = (uint32_t)path->state + (path->unsettled ? UNSETTLED : 0U);
+		to->path_state[i] = path->state;
+		to->path_unsettled[i] = path->unsettled;
 		to->path_size[i] = path->size;
 		to->path_rtt_us[i] = path->rtt_us;
 		to->path_loss[i] = path->loss_percent;

@@ -34,6 +34,7 @@ static const struct protobuf_count counts[] = {
 	{ &weft__peer__query_body__descriptor, 11, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 12, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 30, QUERY_PATHS_MAX },
+	{ &weft__peer__query_body__descriptor, 31, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 13, EVENT_RING_LINES },
 	{ &weft__peer__config__descriptor, 42, PROMOTIONS_MAX },
 	{ &weft__peer__config__descriptor, 43, TOKENS_MAX },

@@ -68,6 +68,15 @@ static const enum wire_type type_on_wire[] = {
 	[PROTOBUF_C_TYPE_MESSAGE] = DELIMITED,
 };
 
+/* A varint can hold 64 bits even if the field has 32, and protobuf-c would silently read 2^32 as 0.
+ * An enum is signed, so its values from 2^31 on are sent with all the upper bits set. */
+static bool would_be_truncated(const ProtobufCFieldDescriptor *field, uint64_t value)
+{
+	if (field->type == PROTOBUF_C_TYPE_ENUM)
+		return value > UINT32_MAX && value < (uint64_t)INT32_MIN;
+	return field->type == PROTOBUF_C_TYPE_UINT32 && value > UINT32_MAX;
+}
+
 static bool scan_scalar(const struct scan *scan, const ProtobufCFieldDescriptor *field,
 			enum wire_type type, struct reader *r)
 {
@@ -77,9 +86,7 @@ static bool scan_scalar(const struct scan *scan, const ProtobufCFieldDescriptor 
 		reader_bytes(r, type == FIXED64 ? 8 : 4);
 	if (r->broken || (type == VARINT && !read_varint(r, &value)))
 		return refuse_field(scan, field, "ends inside a number");
-	/* A varint can hold 64 bits even if the field is a uint32. Reject a value that does not
-	 * fit, because protobuf-c would silently truncate it, and read 2^32 as 0. */
-	if (field && field->type == PROTOBUF_C_TYPE_UINT32 && value > UINT32_MAX)
+	if (field && would_be_truncated(field, value))
 		return refuse_above_limit(scan, field, "is above", UINT32_MAX);
 	return true;
 }

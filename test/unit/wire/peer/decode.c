@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/text.h"
+#include "core/api/query_result.h"
 #include "lib/check.h"
 #include "lib/protobuf.h"
 
@@ -412,4 +413,49 @@ TEST(slices_are_bounded)
 	for (int i = 0; i <= FRAME_IDENTITIES_MAX; i++)
 		pb_bytes(&p.w, 4, ids, sizeof(struct identity_id));
 	refused(&p, MESSAGE_WANT_SLICES);
+}
+
+static void query_with_topic(struct probe *p, uint64_t topic)
+{
+	probe_begin(p);
+	pb_bytes(&p->w, 1, some_uid, sizeof(some_uid));
+	pb_number(&p->w, 5, topic);
+}
+
+/* Agents forward a query whatever its topic, so the next agent must accept what this one did. */
+TEST(an_unknown_value_of_an_enum_survives_forwarding)
+{
+	static struct probe p;
+	struct message next;
+
+	query_with_topic(&p, UINT32_MAX);
+	accepted(&p, MESSAGE_QUERY);
+	REQUIRE(peer_decode(MESSAGE_QUERY, peer_encode(&p.message, &p.arena), &p.arena, &next,
+			    &p.err));
+	CHECK_UINT(next.query.topic, UINT32_MAX);
+	arena_done(&p.arena);
+}
+
+TEST(an_enum_is_not_truncated_to_a_known_value)
+{
+	static struct probe p;
+
+	query_with_topic(&p, (UINT64_C(1) << 32) + QUERY_OF_STATE);
+	CHECK(!probe_decode(&p, MESSAGE_QUERY));
+	arena_done(&p.arena);
+}
+
+TEST(each_path_of_an_answer_says_whether_it_is_settled)
+{
+	struct query_path paths[] = { { 1, .state = QUERY_PATH_SMALL, .unsettled = true },
+				      { 2, .state = QUERY_PATH_REACHABLE } };
+	struct query_facts facts = query_no_facts(), back;
+	SCOPED_ARENA(arena);
+
+	facts.paths = paths;
+	facts.n_paths = ARRAY_SIZE(paths);
+	REQUIRE(query_codec.decode(query_codec.encode(&facts, &arena), &arena, &back, NULL));
+	REQUIRE(back.n_paths == 2);
+	CHECK(back.paths[0].state == QUERY_PATH_SMALL && back.paths[0].unsettled);
+	CHECK(back.paths[1].state == QUERY_PATH_REACHABLE && !back.paths[1].unsettled);
 }

@@ -137,10 +137,10 @@ TEST(peers_are_bounded)
 	arena_init(&arena, ARENA_UNLIMITED);
 	given = pb_build(&rows_table, &rows, &arena);
 	CHECK(read_rows(given, &arena, &back, &err));
-	given->peers[0]->status = (Weft__Peer__PeerStatus)4;
+	given->peers[0]->status = 4;
 	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_SCREEN(err.text);
-	given->peers[0]->status = WEFT__PEER__PEER_STATUS__PS_UNKNOWN;
+	given->peers[0]->status = PEER_STATUS_UNKNOWN;
 	CHECK(!read_rows(given, &arena, &back, &err));
 
 	given = pb_build(&rows_table, &rows, &arena);

@@ -44,6 +44,8 @@ RULES = [
      "a state is a code of include/weft/codes.h", '\tif (strcmp(status->state, "ready") == 0)'),
     (r"^[^/]*(;\s*[^\s/]|\{\s*[^\s/}])", PROTO, "put each field or value on a line of its own",
      "  bytes ip = 1; uint32 port = 2;"),
+    (r"\b(u?int32|fixed32) .*//.*\benum \w+_\w+", PROTO, "give it the type codes.NameOfTheEnum",
+     "  uint32 state = 7;  // enum agent_state"),
     (r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X)\b", ALL, "do it, or say in the issue what is missing",
      "/* TO" "DO: later */"),
     (r"^(<<<<<<<|>>>>>>>) ", ALL, "finish the merge", "<<<<<<" "< HEAD"),

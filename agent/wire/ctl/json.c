@@ -59,10 +59,28 @@ static const char *trace_verdict_name(uint32_t code)
 	return code == HOP_OK ? "arrives" : hop_result_name(code);
 }
 
+#define CODES(name)                                             \
+	{                                                       \
+		&weft__codes__##name##__descriptor, name##_name \
+	}
+
+/* The values of these enums are printed as names. Those of other enums are printed as numbers. */
+static const struct {
+	const ProtobufCEnumDescriptor *type;
+	const char *(*code_name)(uint32_t code);
+} named_enums[] = {
+	CODES(address_state), CODES(agent_state),  CODES(block_state),      CODES(encrypt_rule),
+	CODES(end_type),      CODES(event_level),  CODES(evidence),         CODES(fast_path),
+	CODES(fault_code),    CODES(health_state), CODES(hop_result),       CODES(leader_state),
+	CODES(ledger_store),  CODES(liveness),     CODES(pair_state),       CODES(peer_conn),
+	CODES(pod_status),    CODES(policy_state), CODES(query_path_state), CODES(ruling_reason),
+	CODES(target_state),  CODES(verdict),      CODES(wg_trouble),
+};
+
 #define FIELD(message, field) #message, offsetof(Weft__Local__##message, field)
 
-/* Rules for fields that are renamed, omitted, or printed as a name instead of a numeric code. Any
- * other field is printed unchanged, under its name in local.proto. */
+/* Rules for fields that are renamed or omitted, or that have names of their own for their codes.
+ * Any other field is printed under its name in local.proto. */
 static const struct field_rule {
 	const char *message;
 	size_t offset;
@@ -70,46 +88,24 @@ static const struct field_rule {
 	const char *key;
 	bool omitted; /* json_of() skips it; json_field() can still add it */
 } rules[] = {
-	{ FIELD(Address, state), .code_name = address_state_name },
-	{ FIELD(Address, evidence), .code_name = evidence_name },
 	{ FIELD(Address, pod), .key = "pod_name" },
-	{ FIELD(Block, state), .code_name = block_state_name },
-	{ FIELD(Encryption, rule), .code_name = encrypt_rule_name },
-	{ FIELD(Encryption, trouble), .code_name = wg_trouble_name },
 	{ FIELD(Encryption, trouble_text), .omitted = true },
-	{ FIELD(Enforcing, state), .code_name = policy_state_name },
-	{ FIELD(Event, level), .code_name = event_level_name },
 	{ FIELD(Event, at_ms), .omitted = true },
 	{ FIELD(Event, age_ms), .omitted = true },
-	{ FIELD(Explanation, verdict), .code_name = verdict_name },
 	{ FIELD(Explanation, kubernetes), .omitted = true },
 	{ FIELD(Encryption, trouble_command), .omitted = true },
-	{ FIELD(Fault, code), .code_name = fault_code_name },
 	{ FIELD(Fault, detail), .omitted = true },
 	{ FIELD(Fault, from), .omitted = true },
 	{ FIELD(Fault, to), .omitted = true },
-	{ FIELD(FlowEnd, type), .code_name = end_type_name },
 	{ FIELD(FlowEnd, ns), .key = "namespace" },
 	{ FIELD(Gateway, left), .omitted = true },
-	{ FIELD(Hop, result), .code_name = hop_result_name },
-	{ FIELD(Election, state), .code_name = leader_state_name },
-	{ FIELD(Election, store), .code_name = ledger_store_name },
-	{ FIELD(Kernel, fast_path), .code_name = fast_path_name },
-	{ FIELD(Peer, state), .code_name = liveness_name },
-	{ FIELD(Peer, connection), .code_name = peer_conn_name },
-	{ FIELD(Peer, path), .code_name = query_path_state_name },
-	{ FIELD(Peer, encryption), .code_name = pair_state_name },
 	{ FIELD(Peer, tcp_blocked), .omitted = true },
 	{ FIELD(Peer, clock_known), .omitted = true },
 	{ FIELD(Peer, clock_ahead_s), .omitted = true },
-	{ FIELD(Pod, state), .code_name = pod_status_name },
 	{ FIELD(Pod, ports), .key = "host_ports" },
 	{ FIELD(Pod, no_default_route), .omitted = true },
 	{ FIELD(Policy, ns), .key = "namespace" },
-	{ FIELD(Ruling, verdict), .code_name = verdict_name },
-	{ FIELD(Ruling, reason), .code_name = ruling_reason_name },
-	{ FIELD(Status, state), .code_name = agent_state_name },
-	{ FIELD(Status, health), .code_name = health_state_name, .omitted = true },
+	{ FIELD(Status, health), .omitted = true },
 	{ FIELD(Status, enforcing), .key = "policy" },
 	{ FIELD(Status, ipv6_only), .omitted = true },
 	{ FIELD(Status, names), .omitted = true },
@@ -130,8 +126,6 @@ static const struct field_rule {
 	{ FIELD(Status, arguments), .omitted = true },
 	{ FIELD(Status, origins), .omitted = true },
 	{ FIELD(Status, variables), .omitted = true },
-	{ FIELD(QueryNode, liveness), .code_name = liveness_name },
-	{ FIELD(QueryNode, state), .code_name = agent_state_name },
 	{ FIELD(QueryNode, version), .key = "agent_version" },
 	{ FIELD(QueryNode, path_peer), .omitted = true },
 	{ FIELD(QueryNode, path_state), .omitted = true },
@@ -143,9 +137,7 @@ static const struct field_rule {
 	{ FIELD(QueryNode, more_events_age_ms), .omitted = true },
 	{ FIELD(QueryNode, flows), .omitted = true },
 	{ FIELD(QueryNode, hub), .omitted = true },
-	{ FIELD(Target, state), .code_name = target_state_name },
 	{ FIELD(Trace, verdict), .code_name = trace_verdict_name },
-	{ FIELD(Warning, code), .code_name = fault_code_name },
 	{ FIELD(Warning, what), .omitted = true },
 };
 
@@ -217,6 +209,9 @@ static void add_field(cJSON *json, const ProtobufCMessage *message,
 	size_t n = 1;
 
 	rule.key = rule.key ? rule.key : field->name;
+	for (size_t i = 0; i < ARRAY_SIZE(named_enums) && !rule.code_name; i++)
+		if (field->descriptor == named_enums[i].type)
+			rule.code_name = named_enums[i].code_name;
 	if (field->label == PROTOBUF_C_LABEL_REPEATED) {
 		memcpy(&n, base + field->quantifier_offset, sizeof(n));
 		memcpy(&values, base + field->offset, sizeof(values));

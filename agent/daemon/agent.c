@@ -134,10 +134,13 @@ static void on_turn(void *arg)
 
 	agent_identity_pin_cluster(agent);
 	tcp_turn(&agent->tcp);
+	loop_begin_task(&agent->loop, "updating the kernel");
 	agent_dataplane_turn(agent);
 	agent_access_turn(agent);
 	agent_flows_turn(agent);
+	loop_begin_task(&agent->loop, "writing the CNI configuration");
 	agent_cni_install_turn(agent);
+	loop_begin_task(&agent->loop, "finishing a turn");
 	agent_names_turn(agent);
 	agent_snapshot_turn(agent);
 	log_flush(agent->log);
@@ -170,10 +173,20 @@ static void on_stop(void *arg, const char *signal)
 	begin_stop(agent);
 }
 
+static void on_slow(void *arg, const struct turn_time *time)
+{
+	struct agent *agent = arg;
+
+	log_line(agent->log, LOG_WARN,
+		 "the agent did not respond for %lld ms; for %lld ms it was %s -> continuing",
+		 (long long)time->total_ms, (long long)time->longest_ms, time->longest);
+}
+
 static const struct loop_owner loop_owner = {
 	.turn = on_turn,
 	.due = on_due,
 	.stop = on_stop,
+	.slow = on_slow,
 };
 
 /* ---- start and stop */

@@ -20,6 +20,7 @@ READY_S = 90  # a leader may wait 30 s for witnesses, and a denied node 30 s to 
 NET_ADMIN = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all,+net_admin")
 CONFINE = (*NET_ADMIN[:-1], NET_ADMIN[-1] + ",+chown,+dac_override,+setgid,+setuid,+setpcap")
 WEFTD_UID = 60785
+SLOW_TURN = "the agent did not respond for"
 
 
 def ask_weftctl(place, *argv, program="weftctl"):
@@ -32,9 +33,10 @@ def warnings_of(status, code=None):
 
 
 def log_messages(text, *levels):
-    """A reset's lines have no time."""
+    """A reset's lines have no time. Slow turns are left out, because they depend on the load."""
     lines = re.findall(r"^(?:\S+Z )?(bug|err|warn|peer|info|debug) (.*)", text, re.M)
-    return [message for level, message in lines if level in levels or not levels]
+    return [message for level, message in lines
+            if (level in levels or not levels) and not message.startswith(SLOW_TURN)]
 
 
 class StatusReader:

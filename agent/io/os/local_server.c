@@ -200,6 +200,7 @@ static void on_sweep(uv_timer_t *timer)
 	struct local_server *server = timer->data;
 	int64_t at_ms = now_ms(server);
 
+	loop_begin_task(server->loop, "closing slow local clients");
 	for (struct local_client *client = server->clients; client; client = client->next) {
 		if (client->state == CLIENT_READING && at_ms >= client->until_ms)
 			client_refuse(client, "no complete request in time");
@@ -319,6 +320,7 @@ static void on_connection(uv_poll_t *handle, int status, int events)
 	struct local_server *server = handle->data;
 	int fd;
 
+	loop_begin_task(server->loop, "accepting local clients");
 	(void)status;
 	(void)events;
 	if (!evict_if_full(server)) {
@@ -503,6 +505,7 @@ static void on_client(uv_poll_t *handle, int status, int events)
 
 	(void)status; /* the next read or write reports any error */
 	(void)events;
+	loop_begin_task(client->server->loop, "serving a local client");
 	if (client->state == CLIENT_READING)
 		read_request(client);
 	else if (client->state == CLIENT_ASKED)

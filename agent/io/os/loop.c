@@ -42,6 +42,29 @@ int64_t loop_wall_offset_ms(void)
 	return wall_ms - boot_ms;
 }
 
+/* Tasks are timed with CLOCK_MONOTONIC, which stands still while the machine is suspended. */
+void loop_begin_task(struct loop *loop, const char *task)
+{
+	int64_t now_ms = read_clock_ms(CLOCK_MONOTONIC);
+	int64_t took_ms = loop->task ? now_ms - loop->task_began_ms : 0;
+
+	loop->time.total_ms += took_ms;
+	if (took_ms > loop->time.longest_ms) {
+		loop->time.longest_ms = took_ms;
+		loop->time.longest = loop->task;
+	}
+	loop->task = task;
+	loop->task_began_ms = now_ms;
+}
+
+static void end_turn(struct loop *loop)
+{
+	loop_begin_task(loop, NULL);
+	if (loop->time.total_ms > LOOP_SLOW_MS && loop->owner->slow)
+		loop->owner->slow(loop->arg, &loop->time);
+	loop->time = (struct turn_time){ 0 };
+}
+
 /* Runs just before the loop waits for input. libuv decides how long to wait only afterwards, so it
  * takes account of any timer that the owner sets here. */
 static void on_turn(uv_prepare_t *handle)
@@ -50,9 +73,11 @@ static void on_turn(uv_prepare_t *handle)
 
 	loop->turns++;
 	loop->again = false;
+	loop_begin_task(loop, "finishing a turn");
 	loop->owner->turn(loop->arg);
 	if (!loop->again)
 		uv_idle_stop(&loop->soon);
+	end_turn(loop);
 }
 
 /* An active idle handle keeps libuv from blocking in poll. It has nothing else to do. */
@@ -66,6 +91,7 @@ static void on_wake(uv_timer_t *handle)
 	struct loop *loop = handle->data;
 
 	loop->wake_at = instant_never();
+	loop_begin_task(loop, "doing scheduled work");
 	loop->owner->due(loop->arg);
 }
 
@@ -73,6 +99,7 @@ static void on_signal(uv_signal_t *handle, int number)
 {
 	struct loop *loop = handle->data;
 
+	loop_begin_task(loop, "handling a signal");
 	loop->owner->stop(loop->arg, number == SIGTERM ? "SIGTERM" : "SIGINT");
 }
 
@@ -84,6 +111,7 @@ int loop_init(struct loop *loop, const struct loop_owner *owner, void *arg, stru
 	result = uv_loop_init(&loop->uv);
 	if (result < 0)
 		return err_set(err, -result, "start the event loop");
+	loop->uv.data = loop;
 	uv_prepare_init(&loop->uv, &loop->turn);
 	uv_idle_init(&loop->uv, &loop->soon);
 	uv_timer_init(&loop->uv, &loop->wake);
@@ -169,15 +197,17 @@ static void on_timer(uv_timer_t *handle)
 {
 	struct loop_timer *timer = handle->data;
 
+	loop_begin_task(handle->loop->data, timer->task);
 	timer->fired(timer->arg);
 }
 
-void loop_timer_init(struct loop *loop, struct loop_timer *timer, void (*fired)(void *arg),
-		     void *arg)
+void loop_timer_init_task(struct loop *loop, struct loop_timer *timer, void (*fired)(void *arg),
+			  const char *task, void *arg)
 {
 	uv_timer_init(&loop->uv, &timer->uv);
 	timer->uv.data = timer;
 	timer->fired = fired;
+	timer->task = task;
 	timer->arg = arg;
 }
 
@@ -200,11 +230,12 @@ static void on_readable(uv_poll_t *handle, int status, int events)
 	/* Errors need no handling here, because the owner sees them when it reads. */
 	(void)status;
 	(void)events;
+	loop_begin_task(handle->loop->data, watch->task);
 	watch->ready(watch->arg);
 }
 
-int loop_watch_init(struct loop *loop, struct loop_watch *watch, int fd, void (*ready)(void *arg),
-		    void *arg, struct err *err)
+int loop_watch_init_task(struct loop *loop, struct loop_watch *watch, int fd,
+			 void (*ready)(void *arg), const char *task, void *arg, struct err *err)
 {
 	int result = uv_poll_init(&loop->uv, &watch->uv, fd);
 
@@ -212,6 +243,7 @@ int loop_watch_init(struct loop *loop, struct loop_watch *watch, int fd, void (*
 		return err_set(err, -result, "watch a descriptor");
 	watch->uv.data = watch;
 	watch->ready = ready;
+	watch->task = task;
 	watch->arg = arg;
 	uv_poll_start(&watch->uv, UV_READABLE, on_readable);
 	return 0;
@@ -227,6 +259,7 @@ struct work {
 	struct loop *loop;
 	void (*run)(void *arg);
 	void (*done)(void *arg);
+	const char *task;
 	void *arg;
 };
 
@@ -243,16 +276,18 @@ static void on_worked(uv_work_t *request, int status)
 
 	(void)status; /* we never cancel work */
 	work->loop->working--;
+	loop_begin_task(work->loop, work->task);
 	work->done(work->arg);
 	free(work);
 }
 
-void loop_work(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg), void *arg)
+void loop_work_task(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg),
+		    const char *task, void *arg)
 {
 	struct work *work = xcalloc(1, sizeof(*work));
 	int result;
 
-	*work = (struct work){ .loop = loop, .run = run, .done = done, .arg = arg };
+	*work = (struct work){ .loop = loop, .run = run, .done = done, .task = task, .arg = arg };
 	work->uv.data = work;
 	loop->working++;
 	result = uv_queue_work(&loop->uv, &work->uv, on_work, on_worked);

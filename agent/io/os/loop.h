@@ -22,10 +22,20 @@
 #include "base/err.h"
 #include "base/instant.h"
 
+enum { LOOP_SLOW_MS = 1000 };
+
+/* How long a turn has taken, and which of its tasks (see loop_begin_task()) took the longest. */
+struct turn_time {
+	int64_t total_ms, longest_ms;
+	const char *longest;
+};
+
 struct loop_owner {
 	void (*turn)(void *arg); /* all input has been handled, and the loop is about to wait */
 	void (*due)(void *arg);  /* the deadline set by loop_wake_at() has arrived */
 	void (*stop)(void *arg, const char *signal); /* "SIGTERM" or "SIGINT" was received */
+	/* A turn has taken more than LOOP_SLOW_MS. This callback is optional. */
+	void (*slow)(void *arg, const struct turn_time *time);
 };
 
 struct loop {
@@ -40,6 +50,9 @@ struct loop {
 	uint32_t turns;
 	bool again; /* loop_soon() was called since the last turn */
 	uint32_t working;
+	const char *task;      /* the current task, or NULL while the loop waits for input */
+	int64_t task_began_ms; /* on CLOCK_MONOTONIC */
+	struct turn_time time; /* the tasks of this turn that have ended */
 };
 
 /* Reads CLOCK_BOOTTIME, which keeps counting while the machine is suspended. A timeout therefore
@@ -62,17 +75,27 @@ void loop_wake_at(struct loop *loop, struct instant at);
 /* Makes the loop run another iteration, and call owner->turn(), without waiting for input. */
 void loop_soon(struct loop *loop);
 
+/* Says what the loop is doing from now on, so that a slow turn can be explained. `task` is a string
+ * constant that continues the words "it was". Timers, watches and loop_work() name their own
+ * callbacks. Any other libuv callback that does real work must begin with this call, or its time
+ * counts as waiting. */
+void loop_begin_task(struct loop *loop, const char *task);
+#define LOOP_TASK(callback) "running " #callback "() of " __FILE__
+
 /* ---- timers, descriptor watches and worker threads */
 
 struct loop_timer {
 	uv_timer_t uv;
 	void (*fired)(void *arg);
+	const char *task;
 	void *arg;
 };
 
 /* The timer must live until loop_done(), which closes it. */
-void loop_timer_init(struct loop *loop, struct loop_timer *timer, void (*fired)(void *arg),
-		     void *arg);
+#define loop_timer_init(loop, timer, fired, arg) \
+	loop_timer_init_task(loop, timer, fired, LOOP_TASK(fired), arg)
+void loop_timer_init_task(struct loop *loop, struct loop_timer *timer, void (*fired)(void *arg),
+			  const char *task, void *arg);
 void loop_timer_start(struct loop_timer *timer, uint64_t ms); /* fires once, `ms` from now */
 /* Starts the timer unless it is already running, so that repeated calls cannot postpone it for
  * ever. */
@@ -81,16 +104,21 @@ void loop_timer_start_if_idle(struct loop_timer *timer, uint64_t ms);
 struct loop_watch {
 	uv_poll_t uv;
 	void (*ready)(void *arg);
+	const char *task;
 	void *arg;
 };
 
 /* Calls ready() whenever fd is readable. The caller keeps fd open until after
  * loop_watch_close(). */
-int loop_watch_init(struct loop *loop, struct loop_watch *watch, int fd, void (*ready)(void *arg),
-		    void *arg, struct err *err);
+#define loop_watch_init(loop, watch, fd, ready, arg, err) \
+	loop_watch_init_task(loop, watch, fd, ready, LOOP_TASK(ready), arg, err)
+int loop_watch_init_task(struct loop *loop, struct loop_watch *watch, int fd,
+			 void (*ready)(void *arg), const char *task, void *arg, struct err *err);
 void loop_watch_close(struct loop_watch *watch);
 
 /* Calls run() on a worker thread, and then done() on the loop's thread. */
-void loop_work(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg), void *arg);
+#define loop_work(loop, run, done, arg) loop_work_task(loop, run, done, LOOP_TASK(done), arg)
+void loop_work_task(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg),
+		    const char *task, void *arg);
 /* Returns the number of loop_work() jobs that have not finished. */
 uint32_t loop_working(const struct loop *loop);

@@ -227,6 +227,7 @@ static void on_closed(uv_handle_t *handle)
 
 	if (--conn->handles > 0)
 		return;
+	loop_begin_task(tcp->loop, "closing a connection to a peer");
 	if (!tcp->done && conn->reported)
 		tcp->owner->closed(tcp->arg, conn, conn->reason);
 	LIST_REMOVE(conn, list);
@@ -298,6 +299,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	struct tcp_conn *conn = stream->data;
 	struct tcp *tcp = conn->tcp;
 
+	loop_begin_task(tcp->loop, "handling messages from a peer");
 	if (n < 0) {
 		conn_close(conn, n == UV_EOF ? "closed by the other side" : uv_strerror((int)n));
 		return;
@@ -333,6 +335,7 @@ static void on_written(uv_write_t *request, int status)
 	struct tcp_conn *conn = request->handle->data;
 	size_t len = sending->bytes.len;
 
+	loop_begin_task(conn->tcp->loop, "sending to a peer");
 	free(sending->bytes.data);
 	free(sending);
 	if (status < 0)
@@ -463,6 +466,7 @@ static void on_connected(uv_connect_t *request, int status)
 {
 	struct tcp_conn *conn = request->handle->data;
 
+	loop_begin_task(conn->tcp->loop, "connecting to a peer");
 	if (conn->state != CONN_DIALLING)
 		return;
 	if (status < 0) {
@@ -556,6 +560,7 @@ static void on_connection(uv_poll_t *handle, int status, int events)
 	int fd = 0;
 
 	(void)status, (void)events;
+	loop_begin_task(tcp->loop, "accepting connections from peers");
 	while (tcp->listening && !share_is_spent(&tcp->accepting, tcp->loop, TCP_ACCEPT_MS) &&
 	       (fd = accept4(tcp->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0)
 		accept_conn(tcp, fd);

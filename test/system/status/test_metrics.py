@@ -96,7 +96,8 @@ def test_drops_repairs_and_warnings_are_counted(cluster, node):
     wait_samples(cluster, node, {
         SPOOFED: DATAGRAMS, "weft_dropped_packets_total{reason=forged}": 0,
         "weft_repairs_total{object=tunnel}": 1, BYTES_OUT: lambda n: n < 20000,
-        "weft_log_lines_total{level=warn}": lambda n: 0 < n == len(node.agent.messages("warn"))})
+        "weft_log_lines_total{level=warn}":
+            lambda n: 0 < n == node.agent.log_text(True).count("Z warn ")})
 
 
 def test_ended_connections_are_counted(cluster, node):

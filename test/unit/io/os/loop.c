@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/os/loop.h"
+
+#include <sys/syscall.h>
+#include <time.h>
+
+#include "lib/io_fixture.h"
+
+/* The clocks of this program can be put forward. A minute is far more than a busy machine could
+ * delay a test, so a shorter turn is no evidence either way. */
+enum { MINUTE_S = 60, MINUTE_MS = 60000 };
+static _Atomic time_t awake_s, suspended_s;
+
+int clock_gettime(clockid_t clock_id, struct timespec *tp)
+{
+	int result = (int)syscall(SYS_clock_gettime, clock_id, tp);
+
+	if (clock_id == CLOCK_MONOTONIC)
+		tp->tv_sec += awake_s;
+	if (clock_id == CLOCK_BOOTTIME || clock_id == CLOCK_REALTIME)
+		tp->tv_sec += awake_s + suspended_s;
+	return result;
+}
+
+struct world {
+	struct loop loop;
+	struct loop_timer timer;
+	bool is_over;
+	unsigned n_slow; /* the turns of a minute or more */
+	struct turn_time slow;
+};
+
+static void stop_if_over(void *arg)
+{
+	struct world *w = arg;
+
+	if (w->is_over)
+		loop_stop(&w->loop);
+}
+
+static void note_slow(void *arg, const struct turn_time *time)
+{
+	struct world *w = arg;
+
+	if (time->total_ms < MINUTE_MS)
+		return;
+	w->n_slow++;
+	w->slow = *time;
+}
+
+static void begin(struct world *w)
+{
+	static const struct loop_owner owner = { .turn = stop_if_over, .slow = note_slow };
+
+	*w = (struct world){ 0 };
+	REQUIRE(loop_init(&w->loop, &owner, w, NULL) == 0);
+}
+
+static void finish(void *arg)
+{
+	((struct world *)arg)->is_over = true;
+}
+
+/* Runs the timer, and then at least one more turn. */
+static void run_timer(struct world *w)
+{
+	loop_timer_start(&w->timer, 0);
+	for (int i = 0; i < 2; i++) {
+		loop_soon(&w->loop);
+		loop_run(&w->loop);
+	}
+	loop_done(&w->loop);
+}
+
+static void dawdle(void *arg)
+{
+	struct world *w = arg;
+
+	awake_s += 2 * MINUTE_S;
+	loop_begin_task(&w->loop, "doing something else");
+	awake_s += MINUTE_S;
+	finish(w);
+}
+
+TEST(a_slow_turn_is_reported_once_with_its_longest_task)
+{
+	struct world w;
+
+	begin(&w);
+	loop_timer_init(&w.loop, &w.timer, dawdle, &w);
+	run_timer(&w);
+	REQUIRE(w.n_slow == 1);
+	CHECK_INT(w.slow.total_ms / MINUTE_MS, 3);
+	CHECK_INT(w.slow.longest_ms / MINUTE_MS, 2);
+	CHECK(strstr(w.slow.longest, "dawdle() of ") && strstr(w.slow.longest, __FILE__));
+}
+
+static void suspend(void *arg)
+{
+	suspended_s += MINUTE_S;
+	finish(arg);
+}
+
+TEST(a_suspend_is_no_slow_turn)
+{
+	struct world w;
+
+	begin(&w);
+	loop_timer_init(&w.loop, &w.timer, suspend, &w);
+	run_timer(&w);
+	CHECK_UINT(w.n_slow, 0);
+}
+
+static void let_time_pass(uv_check_t *handle)
+{
+	(void)handle;
+	awake_s += MINUTE_S;
+}
+
+/* libuv runs a check handle after each wait for input, so this one makes the wait look long. */
+TEST(waiting_is_no_slow_turn)
+{
+	struct world w;
+	uv_check_t check;
+
+	begin(&w);
+	uv_check_init(&w.loop.uv, &check);
+	uv_check_start(&check, let_time_pass);
+	for (int i = 0; i < 3; i++) {
+		loop_soon(&w.loop);
+		uv_run(&w.loop.uv, UV_RUN_NOWAIT);
+	}
+	uv_close((uv_handle_t *)&check, NULL);
+	loop_done(&w.loop);
+	CHECK(awake_s >= 3 * MINUTE_S);
+	CHECK_UINT(w.n_slow, 0);
+}

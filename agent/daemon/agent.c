@@ -313,7 +313,7 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 int agent_run(struct agent *agent)
 {
 	loop_run(&agent->loop);
-	if (loop_working(&agent->loop) > 0) {
+	if (loop_working(&agent->loop) > 0 && !agent->has_new_identity) {
 		/* Exit without waiting for a worker thread that is stuck in I/O, because the next
 		 * agent cannot start until our locks are released. */
 		if (agent->end == AGENT_STOPPED)

@@ -67,6 +67,14 @@ static size_t client_index(const struct agent *agent, uint32_t id)
 	return i;
 }
 
+static void keep_client(struct agent *agent, const struct agent_client *client)
+{
+	struct agent_ctl *ctl = agent->ctl;
+
+	*VEC_PUSH(ctl->clients, ctl->n_clients, ctl->cap_clients) =
+		xmemdup(client, sizeof(*client));
+}
+
 static void drop_client(struct agent *agent, size_t i)
 {
 	free(agent->ctl->clients[i]);
@@ -335,15 +343,13 @@ static void prepare_request(struct agent *agent, struct request *request, struct
 static void ask_core(struct agent *agent, struct agent_client *client)
 {
 	struct request *request = &client->request.request;
-	struct agent_ctl *ctl = agent->ctl;
 	SCOPED_ARENA(arena);
 
 	client->asked_ns = uv_hrtime();
 	if (!may_be_served(agent, client))
 		return;
 	request->client = client->id;
-	*VEC_PUSH(ctl->clients, ctl->n_clients, ctl->cap_clients) =
-		xmemdup(client, sizeof(*client));
+	keep_client(agent, client);
 	prepare_request(agent, request, &arena);
 	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = request });
 }
@@ -360,7 +366,6 @@ static void serve_client(struct agent *agent, struct agent_client *client, struc
 {
 	struct local_request *asked = &client->request;
 	const struct options *o = agent->options;
-	struct answer outcome = { 0 };
 
 	switch (asked->type) {
 	case LOCAL_FOR_CORE:
@@ -375,8 +380,8 @@ static void serve_client(struct agent *agent, struct agent_client *client, struc
 		ask_core(agent, client);
 		break;
 	case LOCAL_RELOAD:
-		agent_reload(agent, &outcome);
-		answer_client(agent, client, &outcome);
+		keep_client(agent, client);
+		agent_reload(agent, agent_ctl_answer, client->id);
 		break;
 	case LOCAL_WAIT:
 		if (agent->ctl->kube_waiter)

@@ -13,6 +13,7 @@
  *   claim.c        the locks against a second weftd
  *   confine.c      drops root privileges
  *   events.c       passes events to the core, one at a time
+ *   save.c         replaces small files without waiting for the disk
  *   secret.c       the cluster's secret: from its file, or from weft-kube
  *   wal.c          the write-ahead logs that store the agent's state
  *   snapshot.c     this node's copy of the ledger on disk
@@ -149,8 +150,9 @@ struct agent {
 		AGENT_STOPPED,  /* the loop is exiting; further actions are dropped */
 		AGENT_DIED,     /* like AGENT_STOPPED, but after a fatal error */
 	} end;
-	struct err fatal; /* the reason for AGENT_DIED */
-	struct {          /* the state of agent_run_to_leave() */
+	struct err fatal;      /* the reason for AGENT_DIED */
+	bool has_new_identity; /* it must reach the disk before the agent exits */
+	struct {               /* the state of agent_run_to_leave() */
 		enum { LEAVE_UNASKED, LEAVE_ASKED, LEAVE_DONE } state;
 		struct instant until;
 		struct loop_timer timer;
@@ -245,12 +247,26 @@ void agent_events_log_decision(struct agent *agent, enum trace_level level, bool
  * must stay valid until it has been handled. */
 void agent_event(struct agent *agent, const struct event *event);
 
+/* save.c: replacing small files */
+struct saved_file {
+	const struct directory *dir;
+	const char *name; /* a string constant */
+	/* A function such as file_replace(). It runs on a worker thread. */
+	int (*write)(const struct directory *dir, const char *name, struct bytes content,
+		     struct err *err);
+	void (*done)(struct agent *agent, const struct err *err); /* receives the result; or NULL */
+};
+
+/* Copies `content`, and writes it once all earlier jobs for the disk have finished. */
+void agent_save(struct agent *agent, struct saved_file file, struct bytes content);
+
 /* reload.c: reading the settings again */
 int agent_reload_open(struct agent *agent, struct err *err);
 void agent_reload_close(struct agent *agent);
-/* Reloads the settings. *ret, which the caller must zero, receives the error if the reload fails,
- * and otherwise the first warning about the new settings. */
-void agent_reload(struct agent *agent, struct answer *ret);
+/* Begins to reload the settings. `done`, if not NULL, later gets an answer for `client`: the error
+ * if the reload has failed, and otherwise the first warning about the new settings. */
+typedef void (*agent_reload_done)(struct agent *agent, const struct answer *answer);
+void agent_reload(struct agent *agent, agent_reload_done done, uint32_t client);
 
 /* systemd.c: notifications to systemd */
 void agent_systemd_open(struct agent *agent);
@@ -314,8 +330,18 @@ void agent_snapshot_turn(struct agent *agent);
 
 /* secret.c: the cluster's shared secret */
 int agent_secret_read(struct agent *agent, struct err *err);
-/* Loads the secret file that `options` specifies. On failure the old secret stays in use. */
-int agent_secret_reload(struct agent *agent, const struct options *options, struct err *err);
+/* The result of reading a secret file: either its content or an error. */
+struct secret_file {
+	char path[OPTIONS_PATH_MAX + FILES_NAME_MAX];
+	struct bytes content;
+	struct err err;
+};
+
+/* Reads file->path, on any thread. The caller must call agent_secret_wipe() afterwards. */
+void agent_secret_fetch(struct secret_file *file);
+void agent_secret_wipe(struct secret_file *file);
+/* Switches to the secret in `file`. On failure the old secret stays in use. */
+int agent_secret_reload(struct agent *agent, const struct secret_file *file, struct err *err);
 void agent_secret_watch(struct agent *agent);
 /* Handles the content of the Kubernetes Secret, as delivered by weft-kube. */
 void agent_secret_received(struct agent *agent, struct bytes file);

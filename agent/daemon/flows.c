@@ -47,7 +47,8 @@ struct agent_flows {
 	struct instant dump_at, saved_at;
 	int64_t dump_pause_ms;
 	uint64_t saved_version;
-	struct flows_job { /* a dump or a save; the worker thread owns it while `is_busy` */
+	struct bytes inherited; /* the previous agent's file, until we know whether it is needed */
+	struct flows_job {      /* a dump or a save; the worker thread owns it while `is_busy` */
 		struct arena arena;
 		struct bytes file; /* the content to save; empty for a dump */
 		bool dumps;
@@ -202,24 +203,35 @@ static void begin_due_job(struct agent *agent)
 		flows->saved_at = loop_now();
 	}
 	flows->is_busy = true;
-	loop_work(&agent->loop, run_job, end_job, agent);
+	if (dumps)
+		loop_work(&agent->loop, run_job, end_job, agent);
+	else
+		loop_work_on_disk(&agent->loop, run_job, end_job, agent);
 }
 
-static void read_file(struct agent *agent)
+/* Offers the core the previous agent's recording. */
+static void pass_on_inherited(struct agent *agent, struct bytes file)
 {
 	struct recording saved;
-	struct bytes file;
 	SCOPED_ARENA(arena);
 
-	if (file_read(&agent->claim.state, FILE_NAME, RECORDING_BYTES_MAX, &file,
-		      &(struct err){ 0 }) < 0)
-		return;
 	if (recording_decode(file, &arena, &saved))
 		tell_core(agent, (struct flow_news){ .saved = &saved });
 	else
 		log_line(agent->log, LOG_WARN,
 			 "the recorded flows cannot be read -> starting a new recording");
-	bytes_free(file);
+}
+
+static void remove_file(void *arg)
+{
+	const struct agent *agent = arg;
+
+	unlinkat(agent->claim.state.fd, FILE_NAME, 0);
+}
+
+static void on_removed(void *arg)
+{
+	(void)arg; /* If the file stays, the core ignores it, because its recording has ended. */
 }
 
 /* ---- turning recording on and off */
@@ -255,15 +267,18 @@ void agent_flows_turn(struct agent *agent)
 	flows->is_on = ledger->config.flows;
 	flows->has_table = false;
 	flows->n_due = 0;
+	if (flows->is_on && flows->inherited.data)
+		pass_on_inherited(agent, flows->inherited);
+	bytes_free(flows->inherited);
+	flows->inherited = (struct bytes){ 0 };
 	if (!flows->is_on) {
 		(void)flows_table_remove(dataplane_filter_socket(agent->kernel),
 					 &(struct err){ 0 });
-		unlinkat(agent->claim.state.fd, FILE_NAME, 0);
+		loop_work_on_disk(&agent->loop, remove_file, on_removed, agent);
 		return;
 	}
 	flows->dump_pause_ms = TICK_MS;
 	flows->dump_at = instant_add_ms(loop_now(), TICK_MS / 2);
-	read_file(agent);
 	on_tick(agent);
 	loop_soon(&agent->loop);
 }
@@ -272,6 +287,8 @@ void agent_flows_open(struct agent *agent)
 {
 	agent->flows = arena_alloc(&agent->parts, sizeof(*agent->flows));
 	loop_timer_init(&agent->loop, &agent->flows->timer, on_tick, agent);
+	(void)file_read(&agent->claim.state, FILE_NAME, RECORDING_BYTES_MAX,
+			&agent->flows->inherited, &(struct err){ 0 });
 }
 
 void agent_flows_close(struct agent *agent)
@@ -279,9 +296,12 @@ void agent_flows_close(struct agent *agent)
 	struct agent_flows *flows = agent->flows;
 	SCOPED_ARENA(arena);
 
-	if (flows && flows->listens)
+	if (!flows)
+		return;
+	bytes_free(flows->inherited);
+	if (flows->listens)
 		netlink_close(&flows->log);
-	if (flows && flows->is_on && agent->end == AGENT_STOPPED)
+	if (flows->is_on && agent->end == AGENT_STOPPED)
 		(void)file_replace(&agent->claim.state, FILE_NAME,
 				   recording_encode(core_flows(agent->core), &arena),
 				   &(struct err){ 0 });

@@ -63,25 +63,42 @@ static int write_identity(struct agent *agent, struct err *err)
 			  : file_replace_sector(&agent->claim.run, IDENTITY_FILE, file, err);
 }
 
+/* Like write_identity(), for a running agent. `done` gets the result for the --state directory. */
+static void save_identity(struct agent *agent, void (*done)(struct agent *, const struct err *))
+{
+	uint8_t buf[IDENTITY_FILE_MAX];
+	struct bytes content = { buf, identity_encode(&agent->identity, buf) };
+	struct saved_file file = { &agent->claim.state, IDENTITY_FILE, file_replace_sector, done };
+
+	agent_save(agent, file, content);
+	agent_save(agent, (struct saved_file){ &agent->claim.run, file.name, file.write }, content);
+}
+
+static void on_renewed(struct agent *agent, const struct err *err)
+{
+	if (err->code)
+		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", ERR_TEXT(err));
+}
+
 void agent_identity_renew(struct agent *agent)
 {
-	struct err err = { 0 };
-
 	new_identity(agent);
-	if (write_identity(agent, &err) < 0)
-		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", err.text);
+	agent->has_new_identity = true;
+	save_identity(agent, on_renewed);
+}
+
+static void on_pinned(struct agent *agent, const struct err *err)
+{
+	if (err->code)
+		log_line(agent->log, LOG_WARN, "%s -> retrying at the next start", ERR_TEXT(err));
 }
 
 void agent_identity_pin_cluster(struct agent *agent)
 {
 	if (uuid_is_zero(&agent->identity.cluster) && !uuid_is_zero(core_cluster(agent->core))) {
-		struct err err = { 0 };
-
 		agent->identity.cluster = *core_cluster(agent->core);
 		agent->identity.creates = false;
-		if (write_identity(agent, &err) < 0)
-			log_line(agent->log, LOG_WARN, "%s -> retrying at the next start",
-				 ERR_TEXT(&err));
+		save_identity(agent, on_pinned);
 	}
 }
 

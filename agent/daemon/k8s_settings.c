@@ -23,8 +23,8 @@ static void read_saved(struct agent *agent, const char *file, void *to, size_t l
 
 static void save(struct agent *agent, const char *file, const void *from, size_t len)
 {
-	(void)file_replace(&agent->claim.state, file, (struct bytes){ from, len },
-			   &(struct err){ 0 });
+	agent_save(agent, (struct saved_file){ &agent->claim.state, file, file_replace },
+		   (struct bytes){ from, len });
 }
 
 static bool is_range_of(struct ip_prefix range, uint8_t ip_len)

@@ -30,6 +30,7 @@ daemon_sources = files(
 	'querier.c',
 	'reload.c',
 	'reset.c',
+	'save.c',
 	'secret.c',
 	'seeds.c',
 	'setup.c',

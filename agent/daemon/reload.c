@@ -8,9 +8,11 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "base/xalloc.h"
 #include "io/os/helper.h"
 
 struct agent_reload {
@@ -18,10 +20,33 @@ struct agent_reload {
 	struct loop_watch watch;
 };
 
-/* Applies the settings in *fresh. On success they are swapped with the old settings, which the
- * caller then frees. */
-static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err)
+/* One reload. A worker thread reads the files, and the event loop then applies them. */
+struct reloading {
+	struct agent *agent;
+	agent_reload_done done;
+	uint32_t client;
+	struct options_sources sources;
+	struct setup fresh;
+	struct secret_file secret; /* its path is empty if the new settings name no file */
+	struct err err;
+};
+
+static void read_files(void *arg)
 {
+	struct reloading *job = arg;
+
+	if (setup_read(&job->fresh, &job->sources, &job->err) < 0)
+		return;
+	strcpy(job->secret.path, job->fresh.options.secret_file);
+	if (job->secret.path[0])
+		agent_secret_fetch(&job->secret);
+}
+
+/* Applies the settings in job->fresh. On success they are swapped with the old settings, which the
+ * caller then frees. */
+static int apply_setup(struct agent *agent, struct reloading *job, struct err *err)
+{
+	struct setup *fresh = &job->fresh;
 	struct options_changes changes =
 		options_compare(agent->options, &fresh->options, &fresh->arena);
 	struct setup old = *agent->setup;
@@ -37,7 +62,7 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 				  "changing %.100s requires a restart: run 'systemctl restart "
 				  "weftd'",
 				  changes.for_restart);
-	result = agent_secret_reload(agent, &fresh->options, err);
+	result = job->secret.path[0] ? agent_secret_reload(agent, &job->secret, err) : 0;
 	if (result < 0)
 		return result;
 	*agent->setup = *fresh;
@@ -55,15 +80,12 @@ static const char *first_warning(const struct options *options)
 	return options->notes ? options->notes->text : "";
 }
 
-static void reload_setup(struct agent *agent, struct answer *ret)
+static void reload_setup(struct agent *agent, struct reloading *job, struct answer *ret)
 {
 	char refusal[TEXT_LEN_MAX + 1] = "";
-	struct err err = { 0 };
-	struct setup fresh;
+	struct err err = job->err;
 
-	agent_systemd_reloading(agent);
-	if (setup_read(&fresh, &agent->setup->sources, &err) < 0 ||
-	    apply_setup(agent, &fresh, &err) < 0) {
+	if (err.code || apply_setup(agent, job, &err) < 0) {
 		ret->code = ANSWER_FAILED;
 		snprintf(ret->text, sizeof(ret->text), "%.*s", TEXT_LEN_MAX, ERR_TEXT(&err));
 		strcpy(ret->details, "nothing was changed");
@@ -75,23 +97,51 @@ static void reload_setup(struct agent *agent, struct answer *ret)
 	} else {
 		snprintf(ret->text, sizeof(ret->text), "%s", first_warning(agent->options));
 	}
-	setup_done(&fresh);
 	agent_seeds_report(agent, refusal);
 	agent_systemd_reloaded(agent);
 }
 
-void agent_reload(struct agent *agent, struct answer *ret)
+static void refuse_reload(struct agent *agent, struct answer *ret)
 {
-	if (agent->options->conf[0] && agent->end == AGENT_RUNNING) {
-		reload_setup(agent, ret);
-		return;
-	}
 	ret->code = ANSWER_FAILED;
 	strcpy(ret->text, agent->end == AGENT_RUNNING
 				  ? "weftd was started without --conf, so it has no file to reload"
 				  : "the agent is stopping");
 	strcpy(ret->details, "restart it with the new settings");
 	log_line(agent->log, LOG_WARN, "%s -> reload refused", ret->text);
+}
+
+static void on_files_read(void *arg)
+{
+	struct reloading *job = arg;
+	struct agent *agent = job->agent;
+	struct answer answer = { .client = job->client };
+
+	if (agent->end == AGENT_RUNNING)
+		reload_setup(agent, job, &answer);
+	else
+		refuse_reload(agent, &answer);
+	if (job->done && agent->end < AGENT_STOPPED)
+		job->done(agent, &answer);
+	agent_secret_wipe(&job->secret);
+	setup_done(&job->fresh);
+	free(job);
+}
+
+void agent_reload(struct agent *agent, agent_reload_done done, uint32_t client)
+{
+	struct reloading job = { agent, done, client, agent->setup->sources };
+	struct answer answer = { .client = client };
+
+	if (agent->options->conf[0] && agent->end == AGENT_RUNNING) {
+		agent_systemd_reloading(agent);
+		loop_work_on_disk(&agent->loop, read_files, on_files_read,
+				  xmemdup(&job, sizeof(job)));
+		return;
+	}
+	refuse_reload(agent, &answer);
+	if (done)
+		done(agent, &answer);
 }
 
 /* ---- signals: SIGHUP, and SIGCHLD from our privileged child process, weft-helper */
@@ -119,7 +169,7 @@ static void on_signal(void *arg)
 	struct signalfd_siginfo info;
 
 	if (read(agent->reload->signal_fd, &info, sizeof(info)) > 0 && info.ssi_signo == SIGHUP)
-		agent_reload(agent, &(struct answer){ 0 });
+		agent_reload(agent, NULL, 0);
 	/* weft-helper performs file operations for us as root. We are no longer root ourselves, so
 	 * if it exits, only a restart of the agent can replace it. */
 	if (helper_is_gone()) {

@@ -26,9 +26,11 @@ struct agent_secret {
 	/* Hashes of the secret as it was last read (`seen`) and last processed (`handled`). If a
 	 * read fails, the error text is hashed instead. */
 	uint8_t seen[32], handled[32];
-	bool unsaved;      /* the secret from weft-kube is in use, but could not be saved */
+	bool unsaved;      /* the secret from weft-kube is in use, and must be saved again */
+	bool failing;      /* the core has been told that it could not be saved */
 	struct bytes file; /* our copy of the text from which agent->keyring was derived */
 	struct loop_timer timer;
+	struct secret_file polled; /* the worker owns it while the timer is stopped */
 };
 
 static void wipe_file(struct bytes file)
@@ -81,18 +83,40 @@ static void report_keys(struct agent *agent, const struct err *err, const char *
 					    .keys = { &agent->keyring.ids, trouble } });
 }
 
+void agent_secret_fetch(struct secret_file *file)
+{
+	(void)file_read_private(file->path, WEFT_SECRET_FILE_MAX, &file->content, &file->err);
+}
+
+void agent_secret_wipe(struct secret_file *file)
+{
+	wipe_file(file->content);
+	*file = (struct secret_file){ 0 };
+}
+
+static int use_secret_file(struct agent *agent, const struct secret_file *file, struct err *err)
+{
+	if (file->err.code) {
+		*err = file->err;
+		return -err->code;
+	}
+	if (use_secret(agent, file->content, file->path, err) < 0)
+		return -err->code;
+	(void)see_secret(agent->secret, file->content);
+	(void)consume_change(agent->secret);
+	return 0;
+}
+
+/* This waits for the disk, so it is only for the agent's start. */
 static int load_secret(struct agent *agent, const char *path, struct err *err)
 {
-	struct bytes file = { 0 };
-	int result = file_read_private(path, WEFT_SECRET_FILE_MAX, &file, err);
+	struct secret_file file = { 0 };
+	int result;
 
-	if (result == 0)
-		result = use_secret(agent, file, path, err);
-	if (result == 0) {
-		(void)see_secret(agent->secret, file);
-		(void)consume_change(agent->secret);
-	}
-	wipe_file(file);
+	snprintf(file.path, sizeof(file.path), "%s", path);
+	agent_secret_fetch(&file);
+	result = use_secret_file(agent, &file, err);
+	agent_secret_wipe(&file);
 	return result;
 }
 
@@ -124,58 +148,77 @@ int agent_secret_read(struct agent *agent, struct err *err)
 			  options->secret_file);
 }
 
-int agent_secret_reload(struct agent *agent, const struct options *options, struct err *err)
+int agent_secret_reload(struct agent *agent, const struct secret_file *file, struct err *err)
 {
-	int result;
+	int result = use_secret_file(agent, file, err);
 
-	if (!options->secret_file[0])
-		return 0;
-	result = load_secret(agent, options->secret_file, err);
 	if (result == 0)
 		report_keys(agent, &(struct err){ 0 }, "");
 	return result;
+}
+
+static void on_saved(struct agent *agent, const struct err *err)
+{
+	struct agent_secret *secret = agent->secret;
+
+	secret->unsaved = err->code != 0;
+	if (secret->failing != secret->unsaved)
+		report_keys(agent, err, "retrying; until then a restart needs the API server");
+	secret->failing = secret->unsaved;
 }
 
 void agent_secret_received(struct agent *agent, struct bytes file)
 {
 	struct agent_secret *secret = agent->secret;
 	struct err err = { 0 };
-	bool changed;
+	struct saved_file saved = { &agent->claim.state, SAVED, file_replace, on_saved };
 
 	if (file.len == 0 || agent->options->auth_none || agent->options->secret_file[0])
 		return;
 	(void)see_secret(secret, file);
-	changed = consume_change(secret);
-	if (changed && use_secret(agent, file, "the Secret weft", &err) < 0) {
-		secret->unsaved = false;
+	if (consume_change(secret)) {
+		secret->unsaved = use_secret(agent, file, "the Secret weft", &err) == 0;
+		secret->failing = false;
 		report_keys(agent, &err, "ignored; repair it with 'kubectl edit secret'");
-	} else if (changed || secret->unsaved) {
-		secret->unsaved = file_replace(&agent->claim.state, SAVED, file, &err) < 0;
-		if (changed || !secret->unsaved)
-			report_keys(agent, &err,
-				    "retrying; until then a restart needs the API server");
 	}
+	if (secret->unsaved)
+		agent_save(agent, saved, secret->file);
+	secret->unsaved = false;
+}
+
+static void read_polled(void *arg)
+{
+	struct agent *agent = arg;
+
+	agent_secret_fetch(&agent->secret->polled);
+}
+
+static void on_polled(void *arg)
+{
+	struct agent *agent = arg;
+	struct secret_file *file = &agent->secret->polled;
+
+	/* Use a changed file only once two consecutive reads agree. We might otherwise catch it
+	 * half-written, and drop a key that our peers still use. */
+	if (see_secret(agent->secret, file->err.code ? bytes_of(file->err.text) : file->content) &&
+	    consume_change(agent->secret)) {
+		if (!file->err.code)
+			(void)use_secret(agent, file->content, file->path, &file->err);
+		report_keys(agent, &file->err,
+			    "the old keys stay in use, but fix the file before weftd restarts");
+	}
+	agent_secret_wipe(file);
+	loop_timer_start(&agent->secret->timer, POLL_MS);
 }
 
 static void poll_file(void *arg)
 {
 	struct agent *agent = arg;
-	const char *path = agent->options->secret_file;
-	struct bytes file = { 0 };
-	struct err err = { 0 };
-	int result = file_read_private(path, WEFT_SECRET_FILE_MAX, &file, &err);
 
-	/* Use a changed file only once two consecutive reads agree. We might otherwise catch it
-	 * half-written, and drop a key that our peers still use. */
-	if (see_secret(agent->secret, result < 0 ? bytes_of(err.text) : file) &&
-	    consume_change(agent->secret)) {
-		if (result == 0)
-			(void)use_secret(agent, file, path, &err);
-		report_keys(agent, &err,
-			    "the old keys stay in use, but fix the file before weftd restarts");
-	}
-	wipe_file(file);
-	loop_timer_start(&agent->secret->timer, POLL_MS);
+	if (agent->end != AGENT_RUNNING)
+		return;
+	strcpy(agent->secret->polled.path, agent->options->secret_file);
+	loop_work_on_disk(&agent->loop, read_polled, on_polled, agent);
 }
 
 void agent_secret_watch(struct agent *agent)

@@ -43,7 +43,9 @@ struct agent_seeds {
 	size_t n_resolving;
 	char refusal[TEXT_LEN_MAX + 1]; /* why the last reload failed, or "" if it did not */
 	struct loop_timer cache_timer;
-	uint32_t cache_sum; /* checksum of the cache as last written */
+	uint32_t cache_sum;  /* checksum of the cache as last written */
+	uint32_t saving_sum; /* checksum of the cache that is being written */
+	bool is_saving;
 };
 
 static struct endpoint endpoint_of(const struct agent *agent, struct ip ip, uint16_t port)
@@ -240,6 +242,19 @@ void agent_seeds_reload(struct agent *agent, const struct options *old)
 
 enum { POLL_MS = 1000, SAVE_MS = 10000, CACHE_BYTES = PEER_CACHE_MAX * TEXT_ENDPOINT_MAX };
 
+static int write_cache(const struct directory *dir, const char *name, struct bytes content,
+		       struct err *err)
+{
+	return file_swap(dir, name, content, false, err);
+}
+
+static void on_cache_written(struct agent *agent, const struct err *err)
+{
+	agent->seeds->is_saving = false;
+	if (!err->code)
+		agent->seeds->cache_sum = agent->seeds->saving_sum;
+}
+
 /* Saves the addresses of recent peers if they have changed. There is no fsync, and errors are not
  * logged, because the agent also works without this cache. */
 static void save_cache(void *arg)
@@ -249,11 +264,13 @@ static void save_cache(void *arg)
 	char text[CACHE_BYTES];
 	struct bytes content = peer_cache_encode(cache->at, cache->n, text);
 	uint32_t sum = crc32c(0, content.data, content.len);
-	bool changed = sum != agent->seeds->cache_sum;
-	struct err err = { 0 };
+	struct saved_file file = { &agent->claim.state, CACHE, write_cache, on_cache_written };
 
-	if (changed && file_swap(&agent->claim.state, CACHE, content, false, &err) == 0)
-		agent->seeds->cache_sum = sum;
+	if (sum != agent->seeds->cache_sum && !agent->seeds->is_saving) {
+		agent->seeds->is_saving = true;
+		agent->seeds->saving_sum = sum;
+		agent_save(agent, file, content);
+	}
 	agent->cache_ip_len = cache->n > 0 ? cache->at[0].ip_len : 0;
 	loop_timer_start(&agent->seeds->cache_timer, cache->n > 0 ? SAVE_MS : POLL_MS);
 }

@@ -129,7 +129,7 @@ static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64
 	snapshot->first = after == 0;
 	snapshot->last = message.feed.complete;
 	snapshot->err = (struct err){ 0 };
-	loop_work(&agent->loop, write_frame, frame_written, agent);
+	loop_work_on_disk(&agent->loop, write_frame, frame_written, agent);
 }
 
 static void frame_written(void *arg)

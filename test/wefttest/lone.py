@@ -2,11 +2,14 @@
 """A weftd without a Cluster, for tests that need no second node and choose its file systems."""
 
 import json
+import socket
 import subprocess
 import tempfile
 
 from wefttest import keys
 from wefttest.agent import log_messages
+from wefttest.cni import localproto
+from wefttest.cni.fakeagent import LENGTH, frame
 from wefttest.context import build_directory
 from wefttest.place import sandbox
 from wefttest.wait import NotYet, wait_until
@@ -67,6 +70,15 @@ class LoneAgent:
     def status(self):
         done = self.weftctl("status", "-o", "json")
         return json.loads(done.stdout) if done.returncode in (0, 3) else NotYet(done.stderr)
+
+    def tell_kube_news(self, **fields):
+        """Sends an update as weft-kube does, and waits for the answer."""
+        with socket.socket(socket.AF_UNIX) as sock, sock.makefile("rb") as answer:
+            sock.settimeout(30)
+            sock.connect(self.host.root("/run/weft/kube.sock"))
+            sock.sendall(frame(localproto.encode("Request", {
+                "version": 1, "kube": {"list": 1, **fields}})))
+            answer.read(*LENGTH.unpack(answer.read(LENGTH.size)))
 
     def wait_listening(self):
         return wait_until(self.status, 60, "an answer of the agent", [self.process])

@@ -28,17 +28,14 @@ enum { TABLE_BYTES_MAX = 4 * 1024 * 1024 };
  * kernel create it if it did not exist. */
 bool firewall_legacy_has(size_t family, const char *prefix)
 {
-	int fd = helper_open(family == FIREWALL_V4 ? HELPER_TABLES4 : HELPER_TABLES6);
-	FILE *names = fd < 0 ? NULL : fdopen(fd, "r");
-	char line[XT_TABLE_MAXNAMELEN + 2];
-	bool found = false;
+	char names[512], *rest = NULL;
+	ssize_t len = helper_read_tables(family != FIREWALL_V4, names, sizeof(names) - 1);
 
-	if (!names)
-		return false;
-	while (!found && fgets(line, sizeof(line), names))
-		found = strncmp(line, prefix, strlen(prefix)) == 0;
-	fclose(names);
-	return found;
+	names[len > 0 ? len : 0] = '\0';
+	for (char *name = strtok_r(names, "\n", &rest); name; name = strtok_r(NULL, "\n", &rest))
+		if (strncmp(name, prefix, strlen(prefix)) == 0)
+			return true;
+	return false;
 }
 
 /* Reads a table's rules from the kernel. The caller frees *ret, even after a failure. This works

@@ -26,7 +26,9 @@
 static struct {
 	int socket; /* the connection to the helper, or -1; set before any thread starts */
 	pthread_mutex_t lock; /* held from a request until its reply */
-} helper = { .socket = -1, .lock = PTHREAD_MUTEX_INITIALIZER };
+	int tables[2];        /* HELPER_TABLES4 and HELPER_TABLES6, or -1 if they are not open */
+	pthread_mutex_t tables_lock;
+} helper = { -1, PTHREAD_MUTEX_INITIALIZER, { -1, -1 }, PTHREAD_MUTEX_INITIALIZER };
 
 /* The helper starts with all signals blocked. Terminals and systemd signal both processes, but the
  * helper must keep running until weftd exits. */
@@ -114,4 +116,26 @@ int helper_open(const char *path)
 		return open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	errno = fd < 0 ? -fd : 0;
 	return fd < 0 ? -1 : fd;
+}
+
+ssize_t helper_read_tables(bool ipv6, char *ret, size_t size)
+{
+	const char *path = ipv6 ? HELPER_TABLES6 : HELPER_TABLES4;
+	int *fd = &helper.tables[ipv6];
+	ssize_t len;
+
+	/* The file exists only while the kernel module is loaded. */
+	if (access(path, F_OK) < 0)
+		return -1;
+	pthread_mutex_lock(&helper.tables_lock);
+	if (*fd < 0)
+		*fd = helper_open(path);
+	len = pread(*fd, ret, size, 0);
+	/* A program without a helper may move to another network namespace. */
+	if (*fd >= 0 && (len < 0 || helper.socket < 0)) {
+		close(*fd);
+		*fd = -1;
+	}
+	pthread_mutex_unlock(&helper.tables_lock);
+	return len;
 }

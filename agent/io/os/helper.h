@@ -6,7 +6,9 @@
  * the configured paths, so a compromised weftd cannot supply its own path or file contents. A
  * process has at most one helper, which any thread may call.
  */
+#include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "base/err.h"
 #include "io/os/cni_install.h"
@@ -54,3 +56,6 @@ int helper_ask(enum helper_verb verb, struct helper_reply *ret);
  * root, so we ask the helper first. If there is no helper, or it does not know the path, we open
  * the file ourselves. */
 int helper_open(const char *path);
+/* Reads the file HELPER_TABLES4 or HELPER_TABLES6, and returns its length or -1. The helper may be
+ * waiting for a stalled disk, so it is asked only once, and the file then stays open. */
+ssize_t helper_read_tables(bool ipv6, char *ret, size_t size);

@@ -256,6 +256,7 @@ void loop_watch_close(struct loop_watch *watch)
 
 struct work {
 	uv_work_t uv;
+	struct work *next; /* the next job for the disk, if this is one too */
 	struct loop *loop;
 	void (*run)(void *arg);
 	void (*done)(void *arg);
@@ -270,28 +271,60 @@ static void on_work(uv_work_t *request)
 	work->run(work->arg);
 }
 
+static void on_worked(uv_work_t *request, int status);
+
+static void start_work(struct work *work)
+{
+	int result = uv_queue_work(&work->loop->uv, &work->uv, on_work, on_worked);
+
+	assert(result == 0); /* fails only without a callback */
+}
+
 static void on_worked(uv_work_t *request, int status)
 {
 	struct work *work = request->data;
+	struct loop *loop = work->loop;
 
 	(void)status; /* we never cancel work */
-	work->loop->working--;
-	loop_begin_task(work->loop, work->task);
+	loop->working--;
+	if (work == loop->disk_first)
+		loop->disk_first = work->next;
+	if (work->next)
+		start_work(work->next);
+	loop_begin_task(loop, work->task);
 	work->done(work->arg);
 	free(work);
+}
+
+static struct work *new_work(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg),
+			     const char *task, void *arg)
+{
+	struct work *work = xcalloc(1, sizeof(*work));
+
+	*work = (struct work){ .loop = loop, .run = run, .done = done, .task = task, .arg = arg };
+	work->uv.data = work;
+	loop->working++;
+	return work;
 }
 
 void loop_work_task(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg),
 		    const char *task, void *arg)
 {
-	struct work *work = xcalloc(1, sizeof(*work));
-	int result;
+	start_work(new_work(loop, run, done, task, arg));
+}
 
-	*work = (struct work){ .loop = loop, .run = run, .done = done, .task = task, .arg = arg };
-	work->uv.data = work;
-	loop->working++;
-	result = uv_queue_work(&loop->uv, &work->uv, on_work, on_worked);
-	assert(result == 0); /* fails only without a callback */
+void loop_work_on_disk_task(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg),
+			    const char *task, void *arg)
+{
+	struct work *work = new_work(loop, run, done, task, arg);
+
+	if (loop->disk_first) {
+		loop->disk_last->next = work;
+	} else {
+		loop->disk_first = work;
+		start_work(work);
+	}
+	loop->disk_last = work;
 }
 
 uint32_t loop_working(const struct loop *loop)

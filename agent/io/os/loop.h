@@ -50,6 +50,8 @@ struct loop {
 	uint32_t turns;
 	bool again; /* loop_soon() was called since the last turn */
 	uint32_t working;
+	/* The jobs of loop_work_on_disk(), oldest first. Only the first one has a worker. */
+	struct work *disk_first, *disk_last;
 	const char *task;      /* the current task, or NULL while the loop waits for input */
 	int64_t task_began_ms; /* on CLOCK_MONOTONIC */
 	struct turn_time time; /* the tasks of this turn that have ended */
@@ -120,5 +122,11 @@ void loop_watch_close(struct loop_watch *watch);
 #define loop_work(loop, run, done, arg) loop_work_task(loop, run, done, LOOP_TASK(done), arg)
 void loop_work_task(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg),
 		    const char *task, void *arg);
-/* Returns the number of loop_work() jobs that have not finished. */
+/* Like loop_work(), for anything that reads or writes a disk. These jobs run one at a time, in the
+ * order of the calls, so they occupy only one worker however long the disk stalls. */
+#define loop_work_on_disk(loop, run, done, arg) \
+	loop_work_on_disk_task(loop, run, done, LOOP_TASK(done), arg)
+void loop_work_on_disk_task(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg),
+			    const char *task, void *arg);
+/* Returns the number of jobs of either kind that have not finished. */
 uint32_t loop_working(const struct loop *loop);

@@ -258,7 +258,7 @@ static void next_batch(struct wal_file *log)
 	batch->jobs = dequeue_jobs(log);
 	if (log->on_disk) {
 		log->busy = true;
-		loop_work(log->store->loop, run_batch, batch_done, batch);
+		loop_work_on_disk(log->store->loop, run_batch, batch_done, batch);
 	} else {
 		run_batch(batch);
 		report_batch(batch);

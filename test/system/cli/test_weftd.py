@@ -3,13 +3,11 @@
 
 import pathlib
 import re
-import socket
 
 import pytest
 
+from wefttest import wait_until
 from wefttest.agent import log_messages, warnings_of
-from wefttest.cni import localproto
-from wefttest.cni.fakeagent import LENGTH, frame
 from wefttest.lone import LoneAgent, lone_host
 
 pytestmark = [pytest.mark.root, pytest.mark.sanitized, pytest.mark.cores(0.25)]
@@ -63,29 +61,26 @@ def test_full_disk_while_the_secret_is_saved(host, screen):
     """The new key serves at once, the saved one stays whole, and the next message retries."""
     old, new = "a" * 64, "b" * 64
 
-    def tell(secret):
-        """Returns the saved secret, and the warnings about that file."""
-        with socket.socket(socket.AF_UNIX) as sock, sock.makefile("rb") as answer:
-            sock.settimeout(30)
-            sock.connect(host.root("/run/weft/kube.sock"))
-            sock.sendall(frame(localproto.encode("Request", {
-                "version": 1, "kube": {"list": 1, "secret": secret.encode()}})))
-            answer.read(*LENGTH.unpack(answer.read(LENGTH.size)))
-        return (host.run("cat", "/run/small/state/kube-secret", check=False).stdout,
-                [text for text in warnings_of(weftd.status()) if "No space left" in text])
+    def tell(secret, saved, n_warnings):
+        """Waits for the saved secret and the warnings about that file, and returns the warnings."""
+        def settled():
+            now = host.run("cat", "/run/small/state/kube-secret", check=False).stdout
+            warnings[:] = [text for text in warnings_of(weftd.status()) if "No space left" in text]
+            return (now, len(warnings)) == (saved, n_warnings)
+        warnings = []
+        weftd.tell_kube_news(secret=secret.encode())
+        wait_until(settled, 60, "the attempt to save the secret", [weftd.process])
+        return warnings
 
     host.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m", "small", "/run/small")
     with LoneAgent(host, "--kube=on", "--range=10.32.0.0/12", state="/run/small/state") as weftd:
         weftd.wait_listening()
-        assert tell(old) == ("", [])  # The first message only settles the range.
-        assert tell(old) == (old, [])
+        tell(old, "", 0)  # The first message only settles the range.
+        tell(old, old, 0)
         old_keys = weftd.status()["keys"]
         host.run("cp", "/dev/zero", "/run/small/filler", check=False)
-        for _ in range(2):
-            saved, warnings = tell(new)
-            assert (saved, len(warnings)) == (old, 1)
-        screen(warnings[0])
+        screen(tell(new, old, 1)[0])
         assert len(weftd.status()["keys"]) == len(old_keys) == 1
         assert weftd.status()["keys"] != old_keys
         host.run("rm", "/run/small/filler")
-        assert tell(new) == (new, [])
+        tell(new, new, 0)

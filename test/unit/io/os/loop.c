@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "io/os/loop.h"
 
+#include <semaphore.h>
 #include <sys/syscall.h>
 #include <time.h>
 
@@ -134,4 +135,63 @@ TEST(waiting_is_no_slow_turn)
 	loop_done(&w.loop);
 	CHECK(awake_s >= 3 * MINUTE_S);
 	CHECK_UINT(w.n_slow, 0);
+}
+
+/* ---- a stalled disk */
+
+enum { DISK_JOBS = 200 }; /* more than the agent or this program has workers */
+
+struct stall {
+	struct fixture fixture;
+	sem_t disk;
+	size_t n_run, n_done;
+	struct disk_job {
+		struct stall *stall;
+		size_t ran_as;
+	} jobs[DISK_JOBS];
+};
+
+static void wait_for_disk(void *arg)
+{
+	struct disk_job *job = arg;
+
+	(void)TEMP_FAILURE_RETRY(sem_wait(&job->stall->disk));
+	job->ran_as = job->stall->n_run++;
+}
+
+static void count_disk_job(void *arg)
+{
+	struct disk_job *job = arg;
+
+	CHECK_UINT(job->ran_as, (size_t)(job - job->stall->jobs));
+	if (++job->stall->n_done == DISK_JOBS)
+		fixture_satisfy(&job->stall->fixture);
+}
+
+static void do_nothing(void *arg)
+{
+	(void)arg;
+}
+
+static void satisfy(void *arg)
+{
+	fixture_satisfy(arg);
+}
+
+TEST(a_stalled_disk_leaves_workers_for_other_jobs)
+{
+	static struct stall s;
+
+	fixture_init(&s.fixture);
+	sem_init(&s.disk, 0, 0);
+	for (size_t i = 0; i < DISK_JOBS; i++) {
+		s.jobs[i].stall = &s;
+		loop_work_on_disk(&s.fixture.loop, wait_for_disk, count_disk_job, &s.jobs[i]);
+	}
+	loop_work(&s.fixture.loop, do_nothing, satisfy, &s.fixture);
+	CHECK(fixture_wait(&s.fixture));
+	for (size_t i = 0; i < DISK_JOBS; i++)
+		sem_post(&s.disk);
+	CHECK(fixture_wait(&s.fixture));
+	fixture_done(&s.fixture);
 }

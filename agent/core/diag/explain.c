@@ -106,8 +106,8 @@ static void format_ruling(struct diag_ctx *ctx, const struct ruling *ruling,
 								     .rules[ruling->rule])));
 }
 
-/* Explains the egress or ingress verdict for the flow. The node at that end enforces the
- * verdict, so only for our own pods can we also say whether the kernel has the current rules. */
+/* Explains the egress or ingress verdict for the flow. The node at that end enforces the verdict,
+ * so only for our own pods can we also say whether the kernel has the current rules. */
 static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 			 enum direction direction, const struct flow *flow,
 			 Weft__Local__Explanation *all)

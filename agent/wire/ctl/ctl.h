@@ -96,8 +96,8 @@ enum local_socket {
 	LOCAL_SOCKET_ETCD,
 };
 
-/* Decodes one request, given without its length prefix. Returns 0 if the daemon should handle it
- * as ret->type says. Otherwise the caller sends *ret_answer, a complete reply frame, straight to the
+/* Decodes one request, given without its length prefix. Returns 0 if the daemon should handle it as
+ * ret->type says. Otherwise the caller sends *ret_answer, a complete reply frame, straight to the
  * client. That reply is normally an error, which `err` also describes. The exception is a DEL for a
  * pod that cannot exist: the reply then reports success, and err->code is 0. The reply and the
  * request's data are allocated in the arena. */

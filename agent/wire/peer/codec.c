@@ -174,14 +174,24 @@ size_t peer_wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_P
 	return w.len;
 }
 
-/* Decodes a member's WireGuard settings. An unknown encryption mode, which a later release might
- * send, is treated as the strictest one. */
+/* An unknown rule, which a later release might send, is treated as the strictest one. Rules are a
+ * scale, which the core compares with < and >, so a new one must be listed by its strictness. */
+static enum encrypt_rule decode_rule(enum encrypt_rule rule)
+{
+	switch (rule) {
+	case ENCRYPT_AUTO:
+	case ENCRYPT_ALL:
+		return rule;
+	}
+	return ENCRYPT_ALL;
+}
+
 struct member_wg peer_wg_part_decode(struct bytes bytes)
 {
 	struct reader r = reader_of(bytes);
 	uint8_t rule = reader_u8(&r), trouble = reader_u8(&r);
 	struct member_wg part = {
-		.rule = rule < ENCRYPT_ALL ? (enum encrypt_rule)rule : ENCRYPT_ALL,
+		.rule = decode_rule((enum encrypt_rule)rule),
 		.trouble = trouble < WG_REFUSED ? (enum wg_trouble)trouble : WG_REFUSED,
 	};
 

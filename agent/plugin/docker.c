@@ -39,15 +39,20 @@ static void write_note(const char *directory, const char *id, const char *text)
 }
 
 /* Reads the note for a network or endpoint ID into `ret`, or stores "" if there is none. */
-static void read_note(const char *directory, const char *id, bool remove,
-		      char ret[static NOTE_SIZE])
+static void read_note(const char *directory, const char *id, char ret[static NOTE_SIZE])
 {
 	int dir = open(directory, O_DIRECTORY | O_CLOEXEC);
 	ssize_t len = readlinkat(dir, id, ret, NOTE_SIZE - 1);
 
 	ret[len > 0 ? len : 0] = '\0';
-	if (remove)
-		(void)unlinkat(dir, id, 0);
+	close(dir);
+}
+
+static void remove_note(const char *directory, const char *id)
+{
+	int dir = open(directory, O_DIRECTORY | O_CLOEXEC);
+
+	(void)unlinkat(dir, id, 0);
 	close(dir);
 }
 
@@ -66,7 +71,7 @@ int docker_set_network(struct plugin_pod *pod, const struct docker_id *id, const
 			 json_text_of(network, "Name"));
 		write_note(DOCKER_NETWORK_NOTES, id->network, note);
 	} else {
-		read_note(DOCKER_NETWORK_NOTES, id->network, false, note);
+		read_note(DOCKER_NETWORK_NOTES, id->network, note);
 	}
 	name = strchr(note, ' ');
 	return plugin_set_network(pod, name ? name + 1 : id->network, !begins_with(note, "open "),
@@ -150,7 +155,8 @@ static int delete_endpoint(struct client *client, const struct docker_id *id,
 	int result = client_del(client, pod);
 	char sandbox[NOTE_SIZE];
 
-	read_note(DOCKER_ENDPOINT_NOTES, id->endpoint, true, sandbox);
+	read_note(DOCKER_ENDPOINT_NOTES, id->endpoint, sandbox);
+	remove_note(DOCKER_ENDPOINT_NOTES, id->endpoint);
 	sandbox_release(sandbox);
 	return result;
 }
@@ -160,7 +166,7 @@ static void delete_network(const cJSON *call)
 	struct docker_id id;
 
 	if (sscanf(json_text_of(call, "NetworkID"), "%12[0-9a-f]", id.network) == 1)
-		read_note(DOCKER_NETWORK_NOTES, id.network, true, (char[NOTE_SIZE]){ 0 });
+		remove_note(DOCKER_NETWORK_NOTES, id.network);
 }
 
 /* Rejects ports that are in use on the node, because a mapping would divert the clients of a server

@@ -30,14 +30,20 @@ static struct filter_range range_of(struct ip_prefix prefix)
 	return range;
 }
 
-/* Returns the next (step 1) or previous (step -1) address, and wraps around at the ends. */
-static struct ip ip_beside(struct ip ip, int step)
+/* This and ip_before() wrap around at the ends of the address space. */
+static struct ip ip_after(struct ip ip)
 {
-	for (size_t i = ip.len; i-- > 0;) {
-		ip.b[i] = (uint8_t)(ip.b[i] + step);
-		if (ip.b[i] != (step > 0 ? 0 : 0xff))
+	for (size_t i = ip.len; i-- > 0;)
+		if (ip.b[i]++ != 0xff)
 			break;
-	}
+	return ip;
+}
+
+static struct ip ip_before(struct ip ip)
+{
+	for (size_t i = ip.len; i-- > 0;)
+		if (ip.b[i]-- != 0)
+			break;
 	return ip;
 }
 
@@ -56,7 +62,7 @@ static void merge_ranges(struct range_list *list)
 	qsort(list->items, list->n, sizeof(*list->items), compare_ranges);
 	for (size_t i = 1; i < list->n; i++) {
 		struct filter_range *last = &list->items[n - 1], next = list->items[i];
-		struct ip behind = ip_beside(last->last, 1);
+		struct ip behind = ip_after(last->last);
 
 		if (ip_cmp(&next.first, &last->last) > 0 && !ip_eq(&next.first, &behind))
 			list->items[n++] = next;
@@ -82,9 +88,9 @@ static void add_block(struct range_list *list, const struct policy_peer *peer)
 			continue;
 		if (ip_cmp(&hole->first, &rest.first) > 0)
 			add_range(list,
-				  (struct filter_range){ rest.first, ip_beside(hole->first, -1) });
+				  (struct filter_range){ rest.first, ip_before(hole->first) });
 		left = ip_cmp(&hole->last, &rest.last) < 0;
-		rest.first = ip_beside(hole->last, 1);
+		rest.first = ip_after(hole->last);
 	}
 	if (left)
 		add_range(list, rest);

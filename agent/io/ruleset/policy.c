@@ -11,6 +11,7 @@
  */
 #include "io/ruleset/private.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -69,21 +70,45 @@ static struct nft_veth *get_veth(struct ruleset_filter *filter, const char *host
 	return veth;
 }
 
-static void want_chain(struct ruleset_filter *filter, const struct nft_veth *veth,
-		       enum ruleset_role map, bool wanted)
+static void want_element(struct ruleset_filter *filter, const struct nft_veth *veth,
+			 enum ruleset_role map, bool wanted)
 {
 	uint64_t chain = veth->chains[map];
 	uint8_t key[NFT_KEY_MAX];
 
-	if (chain != NFT_CHAIN_OPEN)
-		filter->n_closed = wanted ? filter->n_closed + 1 : filter->n_closed - 1;
-	if (chain == NFT_CHAIN_NONE)
-		return;
 	memcpy(key, &veth->name, sizeof(veth->name));
 	memcpy(key + sizeof(veth->name), &chain, sizeof(chain));
 	elements_want(&filter->maps[map], key, wanted);
+}
+
+static void use_chain(struct ruleset_filter *filter, const struct nft_veth *veth,
+		      enum ruleset_role map)
+{
+	uint64_t chain = veth->chains[map];
+
 	if (chain != NFT_CHAIN_OPEN)
-		policy_objects_use(&filter->objects, (struct ruleset_name){ map, chain }, wanted);
+		filter->n_closed++;
+	if (chain == NFT_CHAIN_NONE)
+		return;
+	want_element(filter, veth, map, true);
+	if (chain != NFT_CHAIN_OPEN)
+		policy_objects_use(&filter->objects, (struct ruleset_name){ map, chain });
+}
+
+static void release_chain(struct ruleset_filter *filter, const struct nft_veth *veth,
+			  enum ruleset_role map)
+{
+	uint64_t chain = veth->chains[map];
+
+	if (chain != NFT_CHAIN_OPEN) {
+		assert(filter->n_closed > 0);
+		filter->n_closed--;
+	}
+	if (chain == NFT_CHAIN_NONE)
+		return;
+	want_element(filter, veth, map, false);
+	if (chain != NFT_CHAIN_OPEN)
+		policy_objects_release(&filter->objects, (struct ruleset_name){ map, chain });
 }
 
 static void set_chain(struct ruleset_filter *filter, struct nft_veth *veth, enum ruleset_role map,
@@ -93,9 +118,9 @@ static void set_chain(struct ruleset_filter *filter, struct nft_veth *veth, enum
 		return;
 	if (veth->chains[map] != NFT_CHAIN_NONE && chain != NFT_CHAIN_NONE)
 		filter->narrowed = true;
-	want_chain(filter, veth, map, false);
+	release_chain(filter, veth, map);
 	veth->chains[map] = chain;
-	want_chain(filter, veth, map, true);
+	use_chain(filter, veth, map);
 }
 
 static bool keeps_chain(const struct ruleset_filter *filter, const struct nft_veth *veth,
@@ -231,8 +256,7 @@ void ruleset_filter_note_read(struct ruleset_filter *filter, struct elements *po
 			adopt_keys(filter, map, &pods->keys, true);
 	filter->n_closed = 0;
 	for (size_t i = 0; i < filter->n_veths * NFT_MAPS; i++)
-		want_chain(filter, &filter->veths[i / NFT_MAPS], (enum ruleset_role)(i % NFT_MAPS),
-			   true);
+		use_chain(filter, &filter->veths[i / NFT_MAPS], (enum ruleset_role)(i % NFT_MAPS));
 }
 
 static void review_all(struct ruleset_filter *filter)

@@ -12,6 +12,7 @@
 
 #include "io/ruleset/private.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -110,16 +111,23 @@ static void free_object(struct nft_object *object)
 	free(object);
 }
 
-static void use_object(struct policy_objects *objects, struct nft_object *object, bool used)
+static void use_object(struct policy_objects *objects, struct nft_object *object)
 {
-	if (used ? object->users++ == 0 : --object->users == 0)
+	if (object->users++ == 0)
+		make_due(objects, object, !object->present);
+}
+
+static void release_object(struct policy_objects *objects, struct nft_object *object)
+{
+	assert(object->users > 0);
+	if (--object->users == 0)
 		make_due(objects, object, !object->present);
 }
 
 static void drop_uses(struct policy_objects *objects, struct policy_object_list *uses)
 {
 	for (size_t i = 0; i < uses->n; i++)
-		use_object(objects, uses->items[i], false);
+		release_object(objects, uses->items[i]);
 	free(uses->items);
 	*uses = (struct policy_object_list){ 0 };
 }
@@ -137,7 +145,7 @@ static void add_uses(struct policy_objects *objects, struct nft_object *chain, c
 			struct nft_object *used = get_object(objects, name);
 
 			*VEC_PUSH(chain->uses.items, chain->uses.n, chain->uses.cap) = used;
-			use_object(objects, used, true);
+			use_object(objects, used);
 		}
 }
 
@@ -164,9 +172,14 @@ void policy_objects_done(struct policy_objects *objects)
 	ruleset_keys_done(&objects->unknown);
 }
 
-void policy_objects_use(struct policy_objects *objects, struct ruleset_name name, bool used)
+void policy_objects_use(struct policy_objects *objects, struct ruleset_name name)
 {
-	use_object(objects, get_object(objects, name), used);
+	use_object(objects, get_object(objects, name));
+}
+
+void policy_objects_release(struct policy_objects *objects, struct ruleset_name name)
+{
+	release_object(objects, get_object(objects, name));
 }
 
 bool policy_objects_intact(const struct policy_objects *objects, struct ruleset_name chain)

@@ -76,7 +76,8 @@ struct policy_objects {
 void policy_objects_init(struct policy_objects *objects, const struct ruleset_settings *settings);
 void policy_objects_done(struct policy_objects *objects);
 
-void policy_objects_use(struct policy_objects *objects, struct ruleset_name name, bool used);
+void policy_objects_use(struct policy_objects *objects, struct ruleset_name name);
+void policy_objects_release(struct policy_objects *objects, struct ruleset_name name);
 /* Returns true if the kernel has this chain exactly as we or the previous agent wrote it. */
 bool policy_objects_intact(const struct policy_objects *objects, struct ruleset_name chain);
 

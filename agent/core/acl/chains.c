@@ -82,14 +82,14 @@ static size_t add_sets_cost(struct policy_cost *cost, const struct policy_rule *
 	size_t n = list_set_specs(rule, direction, port, specs);
 
 	for (size_t i = 0; i < n; i++) {
-		cost->terms += times;
+		cost->comparisons += times;
 		for (size_t p = 0; p < specs[i].n_peers; p++) {
 			const struct policy_peer *peer = &specs[i].peers[p];
 
 			if (!set_spec_includes(&specs[i], peer))
 				continue;
 			if (peer->type == PEER_PODS)
-				cost->terms += times * match_peer_terms(peer);
+				cost->comparisons += times * match_peer_comparisons(peer);
 			else if (specs[i].type != FILTER_ADDRESSES)
 				cost->networks += times * (1 + peer->n_except);
 		}
@@ -120,7 +120,8 @@ static void add_rule_cost(struct policy_cost *cost, const struct policy_rule *ru
 
 struct policy_cost chains_cost_of(const struct policy *policy)
 {
-	struct policy_cost cost = { .subject_terms = match_selector_terms(&policy->subject.pods) };
+	struct policy_cost cost = { .subject_comparisons =
+					    match_selector_comparisons(&policy->subject.pods) };
 
 	for (enum direction d = 0; d < DIRECTIONS; d++)
 		for (size_t i = 0; policy->sides[d].applies && i < policy->sides[d].n_rules; i++)

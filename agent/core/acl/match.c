@@ -50,18 +50,19 @@ static enum selected selects_identity(const struct selector *selector,
 	return selected;
 }
 
-size_t match_selector_terms(const struct selector *selector)
+size_t match_selector_comparisons(const struct selector *selector)
 {
-	size_t terms = 0;
+	size_t comparisons = 0;
 
 	for (size_t i = 0; i < selector->n; i++)
-		terms += selector->items[i].n_values ? selector->items[i].n_values : 1;
-	return terms;
+		comparisons += selector->items[i].n_values ? selector->items[i].n_values : 1;
+	return comparisons;
 }
 
-size_t match_peer_terms(const struct policy_peer *peer)
+size_t match_peer_comparisons(const struct policy_peer *peer)
 {
-	return 1 + match_selector_terms(&peer->namespaces) + match_selector_terms(&peer->pods);
+	return 1 + match_selector_comparisons(&peer->namespaces) +
+	       match_selector_comparisons(&peer->pods);
 }
 
 bool match_peer_ns(const struct policies *policies, const struct policy_peer *peer,
@@ -134,20 +135,23 @@ static void choose_among(const struct policies *policies, size_t first, size_t e
 			 const struct held_identity *identity, enum direction direction,
 			 struct choices *ret)
 {
-	size_t subject_terms = 0, terms = 0, networks = 0, rules = 0;
+	size_t subject_comparisons = 0, comparisons = 0, networks = 0, rules = 0;
 
 	for (size_t i = first; i < end; i++) {
 		const struct stored_object *stored = policies->objects[OBJECT_POLICY].at[i];
 		const struct policy *policy = &stored->object.policy;
 		const struct policy_cost *cost = &stored->cost;
-		bool asked = GUARD(policy_subject_terms,
-				   subject_terms + cost->subject_terms <= NS_SUBJECT_TERMS_MAX);
-		bool fits = asked && GUARD(policy_terms, terms + cost->terms <= NS_TERMS_MAX) &&
+		bool asked = GUARD(policy_subject_comparisons,
+				   subject_comparisons + cost->subject_comparisons <=
+					   NS_SUBJECT_COMPARISONS_MAX);
+		bool fits = asked &&
+			    GUARD(policy_comparisons,
+				  comparisons + cost->comparisons <= NS_COMPARISONS_MAX) &&
 			    GUARD(policy_networks, networks + cost->networks <= NS_NETWORKS_MAX);
 		enum selected selected;
 
-		subject_terms += asked ? cost->subject_terms : 0;
-		terms += fits ? cost->terms : 0;
+		subject_comparisons += asked ? cost->subject_comparisons : 0;
+		comparisons += fits ? cost->comparisons : 0;
 		networks += fits ? cost->networks : 0;
 		if (!policy->sides[direction].applies)
 			continue;

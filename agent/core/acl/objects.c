@@ -267,7 +267,7 @@ bool acl_policy_can_fit(const struct object *policy)
 {
 	struct policy_cost cost = chains_cost_of(&policy->policy);
 
-	return cost.subject_terms <= NS_SUBJECT_TERMS_MAX && cost.terms <= NS_TERMS_MAX &&
-	       cost.networks <= NS_NETWORKS_MAX && cost.rules[INGRESS] <= CHAIN_RULES_MAX &&
-	       cost.rules[EGRESS] <= CHAIN_RULES_MAX;
+	return cost.subject_comparisons <= NS_SUBJECT_COMPARISONS_MAX &&
+	       cost.comparisons <= NS_COMPARISONS_MAX && cost.networks <= NS_NETWORKS_MAX &&
+	       cost.rules[INGRESS] <= CHAIN_RULES_MAX && cost.rules[EGRESS] <= CHAIN_RULES_MAX;
 }

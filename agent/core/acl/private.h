@@ -6,9 +6,9 @@
  *
  * The "filter" is the collection of chains and address sets that enforces the policies for this
  * node's pods. A pod's "identity" is its namespace, labels and named ports. As in NetworkPolicy, a
- * rule's "peers" are the selectors and ipBlocks in its `from` or `to` list. A "term" is one label
- * comparison. A "boundary" is the rule that keeps a container apart from the containers of other
- * networks. A node's "overlay address" is its own address in the pod range.
+ * rule's "peers" are the selectors and ipBlocks in its `from` or `to` list. A "boundary" is the
+ * rule that keeps a container apart from the containers of other networks. A node's "overlay
+ * address" is its own address in the pod range.
  *
  * Each namespace has a "budget", defined by the NS_*_MAX limits. One of them limits "effort", an
  * estimate of the CPU time needed to find the pods in the namespace's sets. After an expensive
@@ -36,16 +36,16 @@ enum { /* These limits are explained in policy.md 2.1. */
        /* The most address sets that one namespace may use on a node. It is low because the kernel
         * finds an nftables set by a linear search of the names. */
        NS_SETS_MAX = 512,
-       NS_SUBJECT_TERMS_MAX = 16384,
-       NS_TERMS_MAX = 16384,
+       NS_SUBJECT_COMPARISONS_MAX = 16384,
+       NS_COMPARISONS_MAX = 16384,
        NS_NETWORKS_MAX = 32768,
        /* The most addresses in all of a namespace's sets. This leaves room for the 150,000 pods
         * that Kubernetes supports. */
        NS_ELEMENTS_MAX = 1 << 18,
        /* The most work that we spend on finding the pods in a namespace's sets. Testing one pod's
-        * Bloom filter costs 1, and one label comparison costs TERM_EFFORT. */
+        * Bloom filter costs 1, and one label comparison costs COMPARISON_EFFORT. */
        NS_EFFORT_MAX = 1 << 24,
-       TERM_EFFORT = 8,
+       COMPARISON_EFFORT = 8,
 };
 
 struct sorted {
@@ -92,9 +92,9 @@ struct ns_state {
 	char name[];
 };
 
-/* Upper bounds for the size of a policy's sets and rules. A term is one comparison of labels. */
+/* Upper bounds for the size of a policy's sets and rules, and for its label comparisons. */
 struct policy_cost {
-	size_t subject_terms, terms, networks;
+	size_t subject_comparisons, comparisons, networks;
 	size_t rules[DIRECTIONS];
 };
 
@@ -198,7 +198,7 @@ struct set {
 	 * most pods without comparing strings. */
 	uint64_t needs[NEEDS_MAX];
 	/* The most label comparisons needed to test one pod; 0 for a set of ranges or nodes. */
-	size_t terms;
+	size_t comparisons;
 	uint64_t effort; /* the cost of finding its pods in the namespaces that it selects */
 	size_t size;     /* the number of elements that the set should have */
 	/* The set has been left empty, whatever `size` says, because its namespace is over
@@ -339,10 +339,10 @@ struct choices acl_choose(const struct policies *policies, const struct held_ide
 enum rule_effect acl_choice_effect(const struct choice *choice, const struct policy_rule *rule);
 size_t acl_choices_isolating(const struct choices *choices, struct arena *arena,
 			     const struct object *const **ret);
-size_t match_selector_terms(const struct selector *selector);
+size_t match_selector_comparisons(const struct selector *selector);
 /* Estimates how many label comparisons it takes to match a pod against one entry of a rule's `from`
  * or `to` list: one for the entry, plus one for each value in its selectors. */
-size_t match_peer_terms(const struct policy_peer *peer);
+size_t match_peer_comparisons(const struct policy_peer *peer);
 bool match_peer_ns(const struct policies *policies, const struct policy_peer *peer,
 		   const struct ns_state *home, const struct ns_state *space);
 bool match_peer_identity(const struct policies *policies, const struct policy_peer *peer,

@@ -163,9 +163,9 @@ struct set *set_make(struct policies *policies, const struct set_spec *spec)
 	memset(set->needs, spec->family ? 0 : 0xff, sizeof(set->needs));
 	for (size_t i = 0; i < n; i++)
 		set->needs[i % NEEDS_MAX] &= selector_bloom(&taken[i].pods);
-	set->terms = spec->type == FILTER_NAMED_PORT;
+	set->comparisons = spec->type == FILTER_NAMED_PORT;
 	for (size_t i = 0; i < set->spec.n_peers; i++)
-		set->terms += match_peer_terms(&peers[i]);
+		set->comparisons += match_peer_comparisons(&peers[i]);
 	set->ranges = cidr_make_ranges(taken, n, &set->n_ranges);
 	acl_sorted_insert(&policies->sets, set_index(policies, id), set);
 	return set;
@@ -197,37 +197,40 @@ void sets_remove_unused(struct policies *policies)
 
 /* Returns the most label comparisons needed to decide whether a pod of this namespace is in the
  * set, or 0 if the set does not select the namespace. */
-static size_t terms_in(const struct policies *policies, const struct set *set,
-		       const struct ns_state *space)
+static size_t comparisons_in(const struct policies *policies, const struct set *set,
+			     const struct ns_state *space)
 {
 	const struct set_spec *spec = &set->spec;
-	size_t terms = 0, named = spec->type == FILTER_NAMED_PORT;
+	size_t comparisons = 0, named = spec->type == FILTER_NAMED_PORT;
 
 	if (set->at_home)
-		return space == spec->home ? set->terms : 0;
+		return space == spec->home ? set->comparisons : 0;
 	for (size_t i = 0; i < spec->n_peers; i++)
 		if (match_peer_ns(policies, &spec->peers[i], spec->home, space))
-			terms += match_peer_terms(&spec->peers[i]);
-	return terms > 0 || spec->family != 0 ? terms + named : 0;
+			comparisons += match_peer_comparisons(&spec->peers[i]);
+	return comparisons > 0 || spec->family != 0 ? comparisons + named : 0;
 }
 
-static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t bloom)
+static uint64_t pod_effort(const struct set *set, size_t comparisons, uint64_t bloom)
 {
-	return 1 + (set_may_have(set, bloom) ? terms * TERM_EFFORT : 0);
+	return 1 + (set_may_have(set, bloom) ? comparisons * COMPARISON_EFFORT : 0);
 }
 
 static uint64_t holder_effort(const struct policies *policies, const struct set *set,
 			      struct holder holder)
 {
-	size_t terms = holder.identity ? terms_in(policies, set, holder.identity->space) : 0;
+	size_t comparisons = holder.identity ? comparisons_in(policies, set, holder.identity->space)
+					     : 0;
 
-	return terms > 0 ? pod_effort(set, terms, holder.identity->bloom) : 0;
+	return comparisons > 0 ? pod_effort(set, comparisons, holder.identity->bloom) : 0;
 }
 
 uint64_t set_effort(const struct policies *policies, const struct set *set)
 {
 	return (set->knowledge == SET_OUTDATED ? 0 : set->effort) +
-	       (set->at_home ? 0 : (uint64_t)policies->n_populated * set->terms * TERM_EFFORT);
+	       (set->at_home
+			? 0
+			: (uint64_t)policies->n_populated * set->comparisons * COMPARISON_EFFORT);
 }
 
 void set_estimate(const struct policies *policies, struct set *set)
@@ -237,13 +240,14 @@ void set_estimate(const struct policies *policies, struct set *set)
 
 	if (set->knowledge != SET_OUTDATED)
 		return;
-	for (size_t s = 0; set->terms > 0 && s < n; s++) {
+	for (size_t s = 0; set->comparisons > 0 && s < n; s++) {
 		const struct ns_state *space = set->at_home ? set->spec.home
 							    : policies->spaces.at[s];
-		size_t terms = space->n_ns_pods > 0 ? terms_in(policies, set, space) : 0;
+		size_t comparisons = space->n_ns_pods > 0 ? comparisons_in(policies, set, space)
+							  : 0;
 
-		for (size_t i = 0; terms > 0 && i < space->n_ns_pods; i++)
-			effort += pod_effort(set, terms, space->ns_pods[i].bloom);
+		for (size_t i = 0; comparisons > 0 && i < space->n_ns_pods; i++)
+			effort += pod_effort(set, comparisons, space->ns_pods[i].bloom);
 	}
 	set->effort = effort;
 	set->knowledge = SET_ESTIMATED;
@@ -397,7 +401,7 @@ static void collect_ns_pods(const struct policies *policies, const struct set *s
 	struct filter_element element = { 0 };
 	struct set narrow;
 
-	if (space->n_ns_pods == 0 || terms_in(policies, set, space) == 0)
+	if (space->n_ns_pods == 0 || comparisons_in(policies, set, space) == 0)
 		return;
 	narrow = *set;
 	narrow.spec.peers = peers = xcalloc(spec->n_peers, sizeof(*peers));

@@ -6,19 +6,21 @@
  *
  * A "member record" is the signed message in which a node announces its addresses, keys and status
  * to all other nodes. A node is "suspected" when another node has reported that it cannot reach
- * that node's agent. An "edge" is a fault on the path from one node to another. Edges that share a
- * node are grouped into one message. A fault is "unconfirmed" if only other nodes report it.
+ * that node's agent. A "symptom" is a fault on the path from one node to another. Symptoms that
+ * share a node are grouped into one message. A fault is "unconfirmed" if only other nodes report
+ * it.
  */
 #include "core/status/private.h"
 
-enum { FAULTS_SHOWN = 8, EDGES_MAX = 256 };
+enum { FAULTS_SHOWN = 8, SYMPTOMS_MAX = 256 };
 
 /* A fault of one path. The names point into the ledger, so `==` compares them. */
-struct edge {
+struct symptom {
 	const char *from, *to;
 	/* The reporting node, or NULL if we or several nodes report the fault. */
 	const char *witness;
-	enum fault_code code; /* set to FAULT_NONE once the edge has been merged into a message */
+	enum fault_code
+		code; /* set to FAULT_NONE once the symptom has been merged into a message */
 	uint32_t minute;
 	uint16_t mtu;
 	uint32_t loss_percent;
@@ -29,8 +31,8 @@ struct fault_list {
 	struct status_ctx *ctx;
 	Weft__Local__Status *report;
 	struct fault_draft *faults;
-	size_t n, n_edges;
-	struct edge *edges;
+	size_t n, n_symptoms;
+	struct symptom *symptoms;
 	size_t n_deaf, n_mute;
 	bool added_all_unreachable;
 	bool unconfirmed; /* whether the faults now being added are unconfirmed */
@@ -127,24 +129,24 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 
 /* ---- faults on the path between two nodes, and how they are grouped */
 
-static void add_edge(struct fault_list *found, struct edge edge)
+static void add_symptom(struct fault_list *found, struct symptom symptom)
 {
-	for (size_t i = 0; i < found->n_edges; i++) {
-		struct edge *known = &found->edges[i];
-		bool same = known->from == edge.from && known->to == edge.to;
-		bool reverse = known->from == edge.to && known->to == edge.from;
+	for (size_t i = 0; i < found->n_symptoms; i++) {
+		struct symptom *known = &found->symptoms[i];
+		bool same = known->from == symptom.from && known->to == symptom.to;
+		bool reverse = known->from == symptom.to && known->to == symptom.from;
 		bool same_pair = same || reverse;
 
-		if (!same_pair || known->code != edge.code || edge.mtu)
+		if (!same_pair || known->code != symptom.code || symptom.mtu)
 			continue;
-		known->witness = known->witness == edge.witness ? edge.witness : NULL;
+		known->witness = known->witness == symptom.witness ? symptom.witness : NULL;
 		if (reverse)
 			known->both_ways = true;
-		known->loss_percent = (known->loss_percent + edge.loss_percent) / 2;
+		known->loss_percent = (known->loss_percent + symptom.loss_percent) / 2;
 		return;
 	}
-	if (found->n_edges < EDGES_MAX)
-		found->edges[found->n_edges++] = edge;
+	if (found->n_symptoms < SYMPTOMS_MAX)
+		found->symptoms[found->n_symptoms++] = symptom;
 	else
 		found->report->more_faults = true;
 }
@@ -156,13 +158,13 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	const struct member *peer = members_by_uid(&ctx->member->members, &fault->peer);
 	bool ours = uid_eq(&origin->uid, &ctx->settings->uid);
 	const char *name = node_name_of(ctx->node, &origin->uid);
-	struct edge out = { .from = name,
-			    .witness = ours ? NULL : name,
-			    .minute = fault->minute,
-			    .ours = ours,
-			    .code = FAULT_UNREACHABLE,
-			    .no_tcp = fault->no_tcp };
-	struct edge in = out;
+	struct symptom out = { .from = name,
+			       .witness = ours ? NULL : name,
+			       .minute = fault->minute,
+			       .ours = ours,
+			       .code = FAULT_UNREACHABLE,
+			       .no_tcp = fault->no_tcp };
+	struct symptom in = out;
 	uint8_t near = unreachable_from_all(ctx, origin), far;
 
 	/* Probes are answered by the peer's agent. If the peer is suspected, its agent may simply
@@ -174,7 +176,7 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	in.to = name;
 	if (fault->unreachable & UNREACHABLE_IN && !(near & UNREACHABLE_IN) &&
 	    !(far & UNREACHABLE_OUT))
-		add_edge(found, in);
+		add_symptom(found, in);
 	if (!fault->unreachable) {
 		out.code = fault->mtu      ? FAULT_SMALL_PACKETS
 			   : fault->no_tcp ? FAULT_TCP_LOST
@@ -184,47 +186,47 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	}
 	if (fault->unreachable != UNREACHABLE_IN && !(near & UNREACHABLE_OUT) &&
 	    !(far & UNREACHABLE_IN))
-		add_edge(found, out);
+		add_symptom(found, out);
 }
 
-/* The edges of one kind that end at the same node (`inward`), or begin there. */
+/* The symptoms of one kind that end at the same node (`inward`), or begin there. */
 struct group {
-	const struct edge *first;
+	const struct symptom *first;
 	bool inward;
 };
 
-/* Returns the far end of the edge if it belongs to the group, or NULL. For packet loss and TCP
- * failures the edge's direction is ignored. The two directions are detected at different times, and
- * one fault would otherwise be split over several messages. */
-static const char *peer_in_group(struct group group, const struct edge *edge)
+/* Returns the far end of the symptom's path if it belongs to the group, or NULL. For packet loss
+ * and TCP failures the symptom's direction is ignored. The two directions are detected at different
+ * times, and one fault would otherwise be split over several messages. */
+static const char *peer_in_group(struct group group, const struct symptom *symptom)
 {
 	const char *node = group.inward ? group.first->to : group.first->from;
-	bool partial = edge->code == FAULT_PACKET_LOSS || edge->code == FAULT_TCP_LOST;
-	bool any_way = partial || edge->both_ways;
+	bool partial = symptom->code == FAULT_PACKET_LOSS || symptom->code == FAULT_TCP_LOST;
+	bool any_way = partial || symptom->both_ways;
 
-	if (edge->code != group.first->code ||
-	    (!partial && edge->both_ways != group.first->both_ways))
+	if (symptom->code != group.first->code ||
+	    (!partial && symptom->both_ways != group.first->both_ways))
 		return NULL;
-	if (edge->to == node && (any_way || group.inward))
-		return edge->from;
-	return edge->from == node && (any_way || !group.inward) ? edge->to : NULL;
+	if (symptom->to == node && (any_way || group.inward))
+		return symptom->from;
+	return symptom->from == node && (any_way || !group.inward) ? symptom->to : NULL;
 }
 
-/* Returns the group with the most edges. Groups that start with one of our own measurements take
+/* Returns the group with the most symptoms. Groups that start with one of our own measurements take
  * priority. In a tie, the receiving node is blamed. */
 static struct group largest_group(const struct fault_list *found)
 {
 	struct group largest = { 0 };
 	size_t most = 0;
 
-	for (size_t i = 0; i < 2 * found->n_edges; i++) {
-		struct group group = { &found->edges[i / 2], i % 2 == 0 };
-		size_t n = group.first->ours ? EDGES_MAX : 0;
+	for (size_t i = 0; i < 2 * found->n_symptoms; i++) {
+		struct group group = { &found->symptoms[i / 2], i % 2 == 0 };
+		size_t n = group.first->ours ? SYMPTOMS_MAX : 0;
 
 		if (group.first->code == FAULT_NONE)
 			continue;
-		for (size_t j = 0; j < found->n_edges; j++)
-			n += peer_in_group(group, &found->edges[j]) != NULL;
+		for (size_t j = 0; j < found->n_symptoms; j++)
+			n += peer_in_group(group, &found->symptoms[j]) != NULL;
 		if (n > most) {
 			most = n;
 			largest = group;
@@ -233,32 +235,32 @@ static struct group largest_group(const struct fault_list *found)
 	return largest;
 }
 
-/* Merges the group into one edge, from or to the shared node, whose other end is a list of names.
- * The original edges are marked as reported. */
-static struct edge merge_group(struct fault_list *found, struct group group)
+/* Merges the group into one symptom, from or to the shared node, whose other end is a list of
+ * names. The original symptoms are marked as reported. */
+static struct symptom merge_group(struct fault_list *found, struct group group)
 {
 	struct out *out = found->ctx->out;
-	struct edge first = *group.first, sum = first;
+	struct symptom first = *group.first, sum = first;
 	const char *names[3] = { "", "", "" }, **list = group.inward ? &sum.from : &sum.to;
 	size_t n = 0, percents = 0;
 
 	group.first = &first;
-	for (size_t i = 0; i < found->n_edges; i++) {
-		struct edge *edge = &found->edges[i];
-		const char *peer = peer_in_group(group, edge);
+	for (size_t i = 0; i < found->n_symptoms; i++) {
+		struct symptom *symptom = &found->symptoms[i];
+		const char *peer = peer_in_group(group, symptom);
 
 		if (!peer)
 			continue;
 		if (n++ < 3)
 			names[n - 1] = peer;
-		sum.minute = edge->minute < sum.minute ? edge->minute : sum.minute;
-		sum.mtu = edge->mtu < sum.mtu ? edge->mtu : sum.mtu;
-		sum.witness = edge->witness == sum.witness ? sum.witness : NULL;
-		if (edge->both_ways || (peer == edge->from) != group.inward)
+		sum.minute = symptom->minute < sum.minute ? symptom->minute : sum.minute;
+		sum.mtu = symptom->mtu < sum.mtu ? symptom->mtu : sum.mtu;
+		sum.witness = symptom->witness == sum.witness ? sum.witness : NULL;
+		if (symptom->both_ways || (peer == symptom->from) != group.inward)
 			sum.both_ways = true;
-		percents += edge->loss_percent;
+		percents += symptom->loss_percent;
 		sum.loss_percent = (uint32_t)(percents / n);
-		edge->code = FAULT_NONE;
+		symptom->code = FAULT_NONE;
 	}
 	if (n == 2)
 		*list = out_text(out, "%s and %s", names[0], names[1]);
@@ -281,7 +283,7 @@ static void add_group(struct fault_list *found, struct group group)
 {
 	struct status_ctx *ctx = found->ctx;
 	struct out *out = ctx->out;
-	struct edge sum = merge_group(found, group);
+	struct symptom sum = merge_group(found, group);
 	const char *node = group.inward ? sum.to : sum.from;
 	const char *others = group.inward ? sum.from : sum.to;
 	const char *where = sum.both_ways ? out_text(out, "between %s and %s", node, others)
@@ -381,7 +383,7 @@ void report_faults(struct status_ctx *ctx, Weft__Local__Status *report)
 		.ctx = ctx,
 		.report = report,
 		.faults = out_alloc(ctx->out, FAULTS_SHOWN * sizeof(struct fault_draft)),
-		.edges = out_alloc(ctx->out, EDGES_MAX * sizeof(struct edge)),
+		.symptoms = out_alloc(ctx->out, SYMPTOMS_MAX * sizeof(struct symptom)),
 	};
 
 	for (size_t i = 0; i < members->n; i++) {

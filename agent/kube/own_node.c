@@ -14,11 +14,13 @@
 
 enum { REQUEST_MS = 15 * 1000, UNREADY_MS = 60 * 1000 };
 
-/* Returns true if this Node's NetworkUnavailable condition must be written to match `up`. */
+/* Returns true if this Node's NetworkUnavailable condition must be written to match `up`. True only
+ * replaces a False that Weft has written. Otherwise another network may be serving the node, and
+ * the taint that follows True would keep pods off it even after Weft has been deleted. */
 static bool is_missing(struct condition *condition, const struct cache *nodes, bool up)
 {
 	const struct cache_item *node = cache_find(nodes, condition->context->node);
-	bool set = node && node->network_up == up && (up || node->network_ours);
+	bool set = node && (up ? node->network_up : !node->network_up || !node->network_ours);
 
 	if (!node)
 		return false;

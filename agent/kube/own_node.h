@@ -2,9 +2,9 @@
 #pragma once
 /*
  * Tells the Kubernetes scheduler whether pods on this node can get a network. The Node's
- * NetworkUnavailable condition is set to False when the agent is ready, and to True once the agent
- * has been unready for a minute. It is written again whenever our cached copy of the Node lacks it,
- * for example after the Node was deleted and registered again.
+ * NetworkUnavailable condition is set to False when the agent is ready, and that False is changed
+ * to True once the agent has been unready for a minute. False is written again whenever our cached
+ * copy of the Node lacks it, for example after the Node was deleted and registered again.
  *
  * In the same way, a control-plane node maintains its weft/leaders annotation, which lists the
  * nodes that may become the leader. The weft-leaders admission policy reads that list.

@@ -75,7 +75,9 @@ TEST(sets_it_when_the_agent_is_ready)
 TEST(a_minute_without_the_agent_makes_it_true)
 {
 	begin();
-	put("u", true);
+	cache_put(&nodes,
+		  &(struct k8s_item){
+			  .name = "n1", .uid = "u", .network_up = true, .network_ours = true });
 	CHECK(!asks());
 	ready = false;
 	kube_world_wait(&world, 59000);
@@ -91,6 +93,20 @@ TEST(a_minute_without_the_agent_makes_it_true)
 	REQUIRE(asks());
 	CHECK(strstr(world.request.body, "\"False\""));
 	end();
+}
+
+/* The Node has no condition, or another network's. The taint of True would outlast Weft. */
+TEST(only_its_own_false_becomes_true)
+{
+	for (int other_is_up = 0; other_is_up <= 1; other_is_up++) {
+		begin();
+		ready = false;
+		put("u", other_is_up);
+		CHECK(!asks());
+		kube_world_wait(&world, 1000000);
+		CHECK(!asks());
+		end();
+	}
 }
 
 TEST(leaves_it_alone_when_it_is_there)

@@ -217,6 +217,11 @@ void agent_dataplane_forward(struct agent *agent, const struct forward *forward)
 		return; /* Withhold the desired state, so that passes leave the kernel untouched. */
 	if (!prefix_eq(forward->range, agent->range))
 		follow_range(agent, forward->range);
+	/* A range that is free on this node may be in use on others, whose agents then never create
+	 * the cluster. Our route and rules for that range would cut this node off from their pods.
+	 * The first ledger brings a full update, so nothing that is withheld here gets lost. */
+	if (agent->config.k8s && uuid_is_zero(core_cluster(agent->core)))
+		return;
 	dataplane_want(agent->kernel, forward);
 	plan_pass(agent);
 }

@@ -18,6 +18,7 @@
 
 #include "base/text.h"
 #include "doctor/kube_proxy.h"
+#include "io/os/helper.h"
 
 #define RANGE_TEXT(range) text_prefix(TEXT_BUF(PREFIX), (range).ip, (range).len)
 
@@ -88,6 +89,20 @@ static bool overlaps_services(struct prefix range, struct ip_prefix known)
 	return services.len && (prefix_has(services, range.ip) || prefix_has(range, services.ip));
 }
 
+/* A range that Weft has found by itself probably belongs to the network that serves this node, if
+ * there is one. Just after a boot, that network has no routes yet, so we look for its CNI file. */
+static int check_no_other_network(const struct agent *agent, struct prefix range, struct err *err)
+{
+	struct helper_reply other;
+
+	if (helper_ask(HELPER_IS_SHADOWED, &other) <= 0)
+		return 0;
+	return err_refuse(err, EEXIST,
+			  "the pod network in %.80s/%.80s may be using the range %s: remove that "
+			  "file if the network is gone, or follow docs/install/migrate.md",
+			  agent->options->cni_conf_dir, other.name, RANGE_TEXT(range));
+}
+
 static int choose_range(struct agent *agent, const struct k8s_news *news, struct prefix *ret,
 			struct err *err)
 {
@@ -110,7 +125,9 @@ static int choose_range(struct agent *agent, const struct k8s_news *news, struct
 			"the range %s overlaps the Services: set WEFT_RANGE to a free one",
 			RANGE_TEXT(*ret));
 	}
-	return agent_host_check_range(agent, *ret, err);
+	if (agent_host_check_range(agent, *ret, err) < 0)
+		return -err->code;
+	return is_auto && !of_ledger.len ? check_no_other_network(agent, *ret, err) : 0;
 }
 
 /* Adds the chosen range to `news`, an update from Kubernetes on its way to the agent's decision

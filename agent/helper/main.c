@@ -104,15 +104,25 @@ static int write_conflist(const struct options *o, struct err *err)
 	return result;
 }
 
-/* Installs our CNI plugin. If a Kubernetes node lacks the standard loopback plugin, ours stands in
- * for that too. We install a copy rather than a link, because a later `cp` of the real loopback
- * plugin would follow the link and overwrite ours. */
-static int install_programs(const struct options *o, const char *dir, struct err *err)
+/* If a Kubernetes node lacks the standard loopback plugin, ours stands in for it. We install a copy
+ * rather than a link, because a later `cp` of the real loopback plugin would follow the link and
+ * overwrite ours. */
+static int install_loopback(const struct options *o, const char *dir, struct err *err)
 {
-	if (o->config.k8s && !cni_install_has_plugin(dir, CNI_LOOPBACK, true) &&
-	    cni_install_program(o->cni_shim, dir, CNI_LOOPBACK, err) < 0)
+	if (!o->config.k8s || access(dir, F_OK) < 0 ||
+	    cni_install_has_plugin(dir, CNI_LOOPBACK, true))
+		return 0;
+	return cni_install_program(o->cni_shim, dir, CNI_LOOPBACK, err);
+}
+
+/* Installs the files that affect other programs, which weftd requests only once it is ready. The
+ * runtime may never use the second directory, so a failure there is ignored. */
+static int configure_runtime(const struct options *o, struct err *err)
+{
+	(void)install_loopback(o, o->cni_bin_also, &(struct err){ 0 });
+	if (install_loopback(o, o->cni_bin_dir, err) < 0)
 		return -err->code;
-	return cni_install_program(o->cni_shim, dir, "weft", err);
+	return write_conflist(o, err);
 }
 
 static bool find_missing_plugin(const struct options *o, char ret[static CNI_NAME_MAX + 1])
@@ -142,13 +152,13 @@ static int execute(struct server *helper, struct helper_request request, struct 
 	case HELPER_LACKS_PLUGIN:
 		return o->cni_bin_dir[0] && find_missing_plugin(o, reply->name);
 	case HELPER_PROGRAM:
-		return install_programs(o, o->cni_bin_dir, &reply->err);
+		return cni_install_program(o->cni_shim, o->cni_bin_dir, "weft", &reply->err);
 	case HELPER_PROGRAM_ALSO:
 		if (access(o->cni_bin_also, F_OK) < 0)
 			return 0;
-		return install_programs(o, o->cni_bin_also, &reply->err);
+		return cni_install_program(o->cni_shim, o->cni_bin_also, "weft", &reply->err);
 	case HELPER_CONFLIST:
-		return write_conflist(o, &reply->err);
+		return configure_runtime(o, &reply->err);
 	}
 	return -EINVAL;
 }

@@ -43,6 +43,22 @@ def kernel_state(place):
     return {"links": links, "routes": routes, "neighbours": neighbours}
 
 
+# Leaves out what changes by itself: counters, link-local addresses, and kube-proxy's rules.
+SHARED_STATE = """
+ip -o link; ip -o addr; ip rule; ip route show table all; ip neigh show nud permanent; tc qdisc
+nft list tables; iptables-save | sed '/^#/d; /KUBE-/d; s/ \\[.*//'
+cd /proc/sys/net; grep -rs . ipv4/conf ipv6/conf ipv4/ip_* netfilter/*_timeout* netfilter/*_tcp_*
+find "$@" -type f -exec md5sum {} +
+"""
+
+
+def shared_state(place, *directories):
+    """All that Weft shares with other programs on a host, as a set of lines: the network's
+    configuration, and the files in these directories."""
+    lines = place.run("sh", "-c", SHARED_STATE, "-", *directories).splitlines()
+    return {line for line in lines if "fe80::" not in line and "ff00::" not in line}
+
+
 def has_ipv6():
     return os.path.exists("/proc/sys/net/ipv6")
 

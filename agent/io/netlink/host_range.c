@@ -64,8 +64,7 @@ static void forget_overlap(void *arg)
 	((struct overlap *)arg)->found = false;
 }
 
-int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *ret_ifindex,
-			  struct err *err)
+int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err)
 {
 	struct overlap overlap = { .range = range };
 	const struct rtnl_link *link;
@@ -75,7 +74,6 @@ int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *
 		result = rtnl_dump(nl, RTM_GETROUTE, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
 				   look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
-		*ret_ifindex = overlap.route.oif;
 		link = rtnl_link_at(&overlap.links, overlap.route.oif);
 		result = err_refuse(err, EEXIST,
 				    "the range %s/%u overlaps the route %s/%u%s%s of this host",
@@ -85,11 +83,6 @@ int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *
 	}
 	free(overlap.links.items);
 	return result;
-}
-
-int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err)
-{
-	return host_range_overlap_on(nl, range, &(uint32_t){ 0 }, err);
 }
 
 /* ---- finding gateways, DNS servers and connected hosts inside the pod range */

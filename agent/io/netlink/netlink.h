@@ -778,9 +778,6 @@ bool host_is_tunnel(const struct rtnl_link *link);
 /* Checks the pod range `range` for conflicts. Fails with -EEXIST if another program's route or
  * address lies inside it. */
 int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err);
-/* Like host_range_overlap(), but also returns the ifindex of the conflicting route. */
-int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *ret_ifindex,
-			  struct err *err);
 /* A stricter host_range_overlap(), for a pod range that this host is about to start using. It also
  * fails if the range contains one of the host's gateways or DNS servers, or the remote end of a TCP
  * connection. Routing the range to pods would make those machines unreachable. */

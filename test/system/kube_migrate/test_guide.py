@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """From the real flannel, and from the real Weave Net that WEAVER names, to Weft on a cluster of
-kubeadm, with the commands of the guide as they stand. One node also goes back."""
+kubeadm, with the commands of the guide as they stand. One node also goes back. But first somebody
+applies Weft without having read the guide."""
 
+import datetime
 import os
 import pathlib
 import re
+import time
 from ipaddress import ip_address, ip_network
 
 import pytest
@@ -15,14 +18,16 @@ from wefttest.kube import cache, networks, objects, pods, weave, weft
 from wefttest.kube.components import POD_RANGE
 from wefttest.kube.kubeadm import Kubeadm
 from wefttest.kube.kubernetes import WAIT_S
-from wefttest.kube.networks import CONFLISTS
+from wefttest.kube.networks import CNI_BIN, CONFLISTS
 from wefttest.kube.pods import HOST_PORT, HTTP_PORT
 from wefttest.kube.sample import Sample
+from wefttest.place import shared_state
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900)]
 
 GUIDE, NEW_RANGE = "docs/install/migrate.md", "10.48.0.0/12"
 BLOCKS = ("install", "label", "drain", "reboot", "uncordon", "remove", "finish", "back")
+UNREADY_S = 60  # After this, weft-kube marks the Node of an agent that used to be ready.
 # A drain leaves these pods behind, as it does those of an ingress controller.
 EDGE = objects.workload("DaemonSet", "default", "edge", objects.container(
     *objects.SERVE, ports=[{"containerPort": HTTP_PORT, "hostPort": HOST_PORT}]),
@@ -123,6 +128,45 @@ def move(kube, guide, name):
     kube.shell(guide.commands("uncordon", name))
     wait_edge(kube, name, NEW_RANGE)
     assert not re.search("(?i)flannel|cni0|weave", node.run("sh", "-c", "ip link; iptables-save"))
+
+
+def cluster_state(kube):
+    """Weft may leave its CNI program, and its annotation on the control plane's Node. Nothing but
+    Weft uses either."""
+    found = set()
+    for node in kube.nodes:
+        its = kube.get("node", node.name)
+        facts = [*shared_state(node, CONFLISTS, CNI_BIN), its["spec"], its["metadata"]["labels"],
+                 *its["metadata"]["annotations"].items(),
+                 *((one["type"], one["status"], one["reason"])
+                   for one in its["status"]["conditions"])]
+        found |= {f"{node.name}: {fact}" for fact in facts}
+    return {line for line in found if not re.search(f"{CNI_BIN}/weft$|'weft/leaders'", line)}
+
+
+def has_outlasted_its_minute(kube):
+    """Nothing may happen at the end of that minute, so there is no event to wait for."""
+    starts = [one["state"].get("running", {}).get("startedAt")
+              for pod in kube.get("pods", "-n", "weft")["items"]
+              for one in pod["status"].get("containerStatuses", ()) if one["name"] == "weft-kube"]
+    return (len(starts) == len(kube.nodes) and all(starts) and
+            time.time() - datetime.datetime.fromisoformat(max(starts)).timestamp() > UNREADY_S + 20)
+
+
+def test_weft_that_was_never_ready_has_changed_nothing(kube, guide):
+    kube.wait_rolled_out("kube-system", "deployment/coredns")
+    before = cluster_state(kube)
+    kube.kubectl("apply", "-f", weft.MANIFEST)
+    wait_until(lambda: has_outlasted_its_minute(kube), WAIT_S + UNREADY_S, "a minute of weft-kube",
+               poll_s=5)
+    for node in kube.nodes:
+        assert guide.values["OLD_RANGE"] in node.agent.status()["detail"]
+    assert cluster_state(kube) ^ before == set()
+    kube.kubectl("delete", "-f", weft.MANIFEST)
+    assert cluster_state(kube) ^ before == set()
+    kube.kubectl("run", "later", f"--image={objects.PAUSE}", "--image-pull-policy=Never")
+    kube.wait("condition=Ready", "pod/later")
+    kube.kubectl("delete", "pod/later")
 
 
 def test_installing_weft_moves_nothing(kube, guide):

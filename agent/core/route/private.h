@@ -314,11 +314,6 @@ struct wg_pair *wg_find_pair(const struct wg *wg, const struct uid *uid);
 int64_t wg_timeout_ms(const struct route_ctx *ctx);
 uint32_t wg_device_mtu(const struct route_ctx *ctx);
 
-static inline unsigned transport_bit(enum transport transport)
-{
-	return transport == TRANSPORT_NONE ? 0 : 1U << transport;
-}
-
 static inline bool wg_is_used(const struct route_ctx *ctx, const struct uid *uid)
 {
 	return wg_transport_to(ctx, uid) != TRANSPORT_TUNNEL;
@@ -346,14 +341,23 @@ bool wg_key_installed(const struct route_ctx *ctx);
 
 /* ---- wg_pair.c */
 
+static inline const struct wg_conduct *wg_pair_conduct(const struct wg_pair *pair)
+{
+	return wg_state_conduct(pair->state);
+}
+
 /* Returns the kernel configuration for this pair. A NULL pair means a peer that uses plain
  * VXLAN. */
 struct nexthop_transport wg_pair_nexthop(const struct wg_pair *pair);
 struct instant wg_pair_deadline(const struct wg_pair *pair);
 /* Whether the kernel has applied the pair's latest configuration. */
 bool wg_pair_is_installed(const struct route_ctx *ctx, const struct wg_pair *pair);
-/* Returns a bit mask of the transports on which we accept the peer's packets. */
-unsigned wg_pair_open_transports(const struct wg_pair *pair);
+bool wg_pair_must_encrypt(const struct wg *wg, const struct wg_pair *pair);
+/* Whether at least one of the two nodes has a public address. */
+bool wg_pair_is_public(const struct route_ctx *ctx, const struct wg_pair *pair);
+/* Whether we send on WireGuard and are waiting for an answer. After we have replaced our key, only
+ * that answer shows that traffic flows again. */
+bool wg_pair_may_lack_our_key(const struct wg_pair *pair);
 
 /* Restores the pair's state from a route that the previous process left in the kernel. */
 void wg_pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);

@@ -51,6 +51,7 @@
 #include "core/member/member.h"
 #include "core/node/node.h"
 #include "core/route/history.h"
+#include "core/route/wg_state.h"
 
 struct route_ctx;
 
@@ -582,26 +583,31 @@ struct wg_pair_key {
 	uint64_t claim;
 	/* The peer's verified WireGuard key and UDP port. The port is 0 if it has no valid key. */
 	struct want_wg_peer peer;
+	bool is_false; /* the peer publishes a key, but the key is not its own */
+};
+
+/* What the peer's member record says. */
+struct wg_pair_peer {
+	bool heard; /* we have a record with an address; if not, `rule` is the last one known */
+	bool is_public;
+	enum encrypt_rule rule;
+	enum wg_trouble trouble;
+	uint64_t nonce; /* identifies the peer's current agent process */
 };
 
 struct wg_pair {
 	struct uid uid;
-	bool must_encrypt;
-	enum wg_trouble trouble;
-	enum transport transport, wanted;
-	unsigned used; /* a bit for each transport on which the peer may send */
-	bool heard, false_key, warned;
-	bool was_on_wg;   /* the last transport that the routes used was WireGuard */
-	bool key_unacked; /* the peer has answered no probe since we replaced our WireGuard key */
-	bool has_rule;    /* the peer's encryption setting is not AUTO */
-	bool is_public;   /* at least one of the two nodes has a public address */
+	/* Determines where we send the pair's packets and where we accept them. */
+	enum wg_state state;
+	struct instant timeout; /* when ON_TIMEOUT happens */
+	struct wg_pair_peer peer;
+	struct wg_pair_key key;
+	bool warned; /* we have logged that the peer's key is false */
 	/* The pair must be evaluated again, because our underlay address, WireGuard key or
 	 * encryption settings have changed. */
 	bool stale;
-	bool is_new;      /* the entry was just created; commit_pair() clears this */
-	uint8_t n_probes; /* the number of probes sent since the pair last made progress */
-	struct wg_pair_key key;
-	uint64_t nonce; /* identifies the peer's current agent process */
+	uint8_t n_probes;   /* the number of probes sent since the pair last made progress */
+	struct instant due; /* when to send the next probe */
 	/* A value that our probes carry and the answers echo. It changes whenever the wanted
 	 * transport or a WireGuard key does, so that a late answer to an older probe is not taken
 	 * as proof that the new configuration works. */
@@ -610,9 +616,6 @@ struct wg_pair {
 	/* The serial of the ACTION_FORWARD that blocked unencrypted traffic; 0 if it was already
 	 * blocked when the agent started. */
 	uint64_t seal_serial;
-	struct instant due;    /* when to send the next probe */
-	struct instant closes; /* when to stop accepting packets on the peer's previous transport */
-	struct instant seals;  /* the deadline for a pair that must encrypt to stop using VXLAN */
 };
 
 struct wg_own_device {
@@ -633,8 +636,8 @@ struct wg {
 	size_t cursor; /* pairs are processed in batches; the next batch starts at this index */
 	struct instant due; /* the earliest deadline of any pair */
 	struct instant next_tick;
-	uint32_t n_asking;  /* the number of pairs whose rule asks for encryption */
-	uint32_t n_unacked; /* the number of peers yet to confirm our new WireGuard key */
+	uint32_t n_asking;  /* the number of pairs that do not want VXLAN */
+	uint32_t n_unacked; /* the number of pairs for which wg_pair_may_lack_our_key() holds */
 	size_t n_keys, cap_keys;
 	/* Sorted hashes of the peers' valid WireGuard public keys, used to reject a key that
 	 * another peer already has. */

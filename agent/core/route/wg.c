@@ -3,12 +3,10 @@
  * Decides whether each peer is reached over VXLAN or WireGuard (protocol.md 3.13). Both nodes of a
  * pair derive the wanted transport from their two member records, open it, and probe it. A node
  * answers only on the transport that it wants, and keeps that transport open once it has answered.
- * A switch from transport M to transport L therefore loses no packets:
+ * A switch therefore loses no packets.
  *
- *   on M --wants L--> opens L --an answer--> routes by L --an answer that names L--> closes M
- *
- * This file tracks the ledger, and sends and answers the probes. wg_pair.c has the state machine
- * of one pair, and wg_key.c has this node's key and device.
+ * This file tracks the ledger, and sends and answers the probes. wg_state.c has the state machine
+ * of one pair, wg_pair.c drives it, and wg_key.c has this node's key and device.
  *
  * A pair has no entry if neither node asks for encryption and it uses only VXLAN.
  *
@@ -202,13 +200,14 @@ static enum datagram_via via_of(enum transport transport)
 static bool is_in_kernel(const struct route_ctx *ctx, const struct wg_pair *pair)
 {
 	return GUARD(wg_kernel_first, wg_pair_is_installed(ctx, pair)) &&
-	       (pair->wanted != TRANSPORT_WG || wg_key_installed(ctx));
+	       (wg_pair_conduct(pair)->wanted != TRANSPORT_WG || wg_key_installed(ctx));
 }
 
 static void probe_pair(struct route_ctx *ctx, struct wg_pair *pair)
 {
 	int64_t wait_ms = pair->n_probes < PROBES_EAGER ? PROBE_AGAIN_MS * (1 + pair->n_probes / 2)
 							: wg_timeout_ms(ctx);
+	enum transport wanted = wg_pair_conduct(pair)->wanted;
 	struct path_ends ends;
 
 	pair->due = instant_add_ms(ctx->out->now, wait_ms);
@@ -219,8 +218,8 @@ static void probe_pair(struct route_ctx *ctx, struct wg_pair *pair)
 	if (path_ends_find(ctx, &pair->uid, &ends))
 		channel_send(ctx, &ends,
 			     (struct datagram){ DATAGRAM_TRANSPORT_ASK,
-						.transport = { pair->token, pair->wanted },
-						.via = via_of(pair->wanted) });
+						.transport = { pair->token, wanted },
+						.via = via_of(wanted) });
 }
 
 /* Whether to answer a probe on the transport `asked`. `pair` is NULL if neither node asks for
@@ -229,8 +228,10 @@ static bool agrees_to(const struct route_ctx *ctx, const struct wg_pair *pair, e
 {
 	if (!pair)
 		return asked == TRANSPORT_TUNNEL;
-	return pair->heard && !pair->stale && pair->wanted != TRANSPORT_NONE &&
-	       GUARD(wg_wanted_transport_only, asked == pair->wanted) && is_in_kernel(ctx, pair);
+	return pair->peer.heard && !pair->stale &&
+	       wg_pair_conduct(pair)->wanted != TRANSPORT_NONE &&
+	       GUARD(wg_wanted_transport_only, asked == wg_pair_conduct(pair)->wanted) &&
+	       is_in_kernel(ctx, pair);
 }
 
 void wg_received(struct route_ctx *ctx, const struct path_ends *ends,
@@ -243,7 +244,7 @@ void wg_received(struct route_ctx *ctx, const struct path_ends *ends,
 		return;
 	if (datagram->type == DATAGRAM_TRANSPORT_ANSWER) {
 		if (pair && !pair->stale && message.token == pair->token &&
-		    message.asked == pair->wanted)
+		    message.asked == wg_pair_conduct(pair)->wanted)
 			wg_pair_answered(ctx, pair, message.routed);
 	} else if (agrees_to(ctx, pair, message.asked)) {
 		message.routed = wg_transport_to(ctx, &ends->member->uid);
@@ -321,7 +322,7 @@ enum transport wg_transport_to(const struct route_ctx *ctx, const struct uid *ui
 {
 	const struct wg_pair *pair = wg_find_pair(&ctx->wg, uid);
 
-	return pair ? pair->transport : TRANSPORT_TUNNEL;
+	return pair ? wg_pair_conduct(pair)->routed : TRANSPORT_TUNNEL;
 }
 
 int64_t wg_timeout_ms(const struct route_ctx *ctx)
@@ -358,7 +359,8 @@ bool wg_is_needed_by_default(const struct route_ctx *ctx)
 	if (configured_rule(ctx) == ENCRYPT_ALL || node_is_behind_nat(ctx->node))
 		return false;
 	for (size_t i = 0; i < ctx->wg.n; i++)
-		if (ctx->wg.pairs[i].is_public && ctx->wg.pairs[i].must_encrypt)
+		if (wg_pair_is_public(ctx, &ctx->wg.pairs[i]) &&
+		    wg_pair_must_encrypt(&ctx->wg, &ctx->wg.pairs[i]))
 			return true;
 	return has_public_address(ctx);
 }
@@ -381,18 +383,18 @@ struct member_wg wg_own_part(const struct wg *wg)
 
 static enum wg_blocker blocker_of(const struct wg *wg, const struct wg_pair *pair)
 {
-	if (!pair->heard)
+	if (!pair->peer.heard)
 		return BLOCKER_UNHEARD;
-	if (pair->must_encrypt && pair->wanted != TRANSPORT_WG) {
+	if (wg_pair_conduct(pair)->wanted == TRANSPORT_NONE) {
 		if (wg->trouble)
 			return BLOCKER_OWN_ERROR;
-		if (pair->trouble)
+		if (pair->peer.trouble)
 			return BLOCKER_PEER_ERROR;
-		if (pair->false_key)
+		if (pair->key.is_false)
 			return BLOCKER_FALSE_KEY;
 		return wg->shown ? BLOCKER_NO_KEY : BLOCKER_MOVING;
 	}
-	if (wg_pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->key_unacked)
+	if (pair->state == PAIR_PLAIN || pair->state == PAIR_ENCRYPTED)
 		return BLOCKER_NONE;
 	return pair->n_probes > PROBES_UNANSWERED ? BLOCKER_NO_ANSWER : BLOCKER_MOVING;
 }
@@ -400,13 +402,13 @@ static enum wg_blocker blocker_of(const struct wg *wg, const struct wg_pair *pai
 static struct wg_facts facts_of(const struct wg *wg, const struct wg_pair *pair)
 {
 	return (struct wg_facts){
-		.transport = pair->transport,
-		.wanted = pair->wanted,
-		.sealed = !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL)),
-		.must_encrypt = pair->must_encrypt,
-		.key_unacked = pair->key_unacked,
+		.transport = wg_pair_conduct(pair)->routed,
+		.wanted = wg_pair_conduct(pair)->wanted,
+		.sealed = !wg_pair_conduct(pair)->accepts_vxlan,
+		.must_encrypt = wg_pair_must_encrypt(wg, pair),
+		.key_unacked = pair->state == PAIR_REKEYING,
 		.blocker = blocker_of(wg, pair),
-		.trouble = pair->trouble,
+		.trouble = pair->peer.trouble,
 		.pk = pair->key.peer.pk,
 	};
 }

@@ -145,7 +145,7 @@ static const char *name_unacked(struct route_ctx *ctx)
 	unsigned n = 0;
 
 	for (size_t i = 0; i < wg->n; i++)
-		if (wg->pairs[i].key_unacked && ++n <= NAMES_MAX)
+		if (wg_pair_may_lack_our_key(&wg->pairs[i]) && ++n <= NAMES_MAX)
 			names = out_text(ctx->out, "%s%s%.40s", names, n > 1 ? ", " : "",
 					 node_name_of(ctx->node, &wg->pairs[i].uid));
 	return n > NAMES_MAX ? out_text(ctx->out, "%s and %u more", names, n - NAMES_MAX) : names;

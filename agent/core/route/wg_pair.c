@@ -1,17 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The encryption state machine for one pair, which is this node and one peer (see wg.c). It derives
- * the pair's encryption rule, verifies the peer's key, and switches between the two "transports",
- * WireGuard and unencrypted VXLAN ("the tunnel"). A transport is "open" while we accept the peer's
- * packets on it. A pair normally switches only after the peer has answered a probe on the new
- * transport.
+ * Drives the state machine of one pair, which is this node and one peer. wg_state.c has the states
+ * and the transitions. This file turns member records, probes and timers into their events, and
+ * applies each new state to the nexthop table at once.
  *
- * A pair must encrypt if the rule of either node is "all". The peer's rule is in its member record.
- * route.c calls this file for each new record, and wg.c for timers and probes. Each change is
- * applied to the nexthop table at once.
+ * route.c calls this file for each new record, and wg.c for timers and probes.
  */
 #include "core/route/private.h"
 
+#include <assert.h>
 #include <sodium/crypto_sign_ed25519.h>
 #include <stdlib.h>
 
@@ -35,9 +32,31 @@ enum {
 
 /* ---- read-only queries about a pair */
 
-unsigned wg_pair_open_transports(const struct wg_pair *pair)
+bool wg_pair_must_encrypt(const struct wg *wg, const struct wg_pair *pair)
 {
-	return pair->used | transport_bit(pair->transport) | transport_bit(pair->wanted);
+	return wg->rule == ENCRYPT_ALL || (pair->peer.rule == ENCRYPT_ALL && !wg->ignores_rules);
+}
+
+bool wg_pair_is_public(const struct route_ctx *ctx, const struct wg_pair *pair)
+{
+	return pair->peer.is_public || wg_is_public(ctx->settings, ctx->wg.address);
+}
+
+bool wg_pair_needs_answer(const struct wg_pair *pair)
+{
+	return pair->peer.heard && wg_pair_conduct(pair)->probes;
+}
+
+bool wg_pair_may_lack_our_key(const struct wg_pair *pair)
+{
+	return wg_pair_conduct(pair)->routed == TRANSPORT_WG && wg_pair_conduct(pair)->probes;
+}
+
+/* Whether we send on WireGuard while we probe VXLAN, which takes an extra "standby" route. */
+static bool is_leaving_wg(const struct wg_pair *pair)
+{
+	return wg_pair_conduct(pair)->routed == TRANSPORT_WG &&
+	       wg_pair_conduct(pair)->wanted == TRANSPORT_TUNNEL;
 }
 
 bool wg_pair_is_installed(const struct route_ctx *ctx, const struct wg_pair *pair)
@@ -56,31 +75,17 @@ struct nexthop_transport wg_pair_nexthop(const struct wg_pair *pair)
 
 	if (!pair)
 		return nexthop;
-	nexthop.transport = pair->transport;
-	nexthop.sealed = !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL));
-	nexthop.standby = pair->wanted == TRANSPORT_TUNNEL && pair->transport != TRANSPORT_TUNNEL;
-	if (wg_pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
+	nexthop.transport = wg_pair_conduct(pair)->routed;
+	nexthop.sealed = !wg_pair_conduct(pair)->accepts_vxlan;
+	nexthop.standby = is_leaving_wg(pair);
+	if (wg_pair_conduct(pair)->accepts_wg)
 		nexthop.wg = pair->key.peer;
 	return nexthop;
 }
 
 struct instant wg_pair_deadline(const struct wg_pair *pair)
 {
-	return instant_min(pair->due, instant_min(pair->closes, pair->seals));
-}
-
-/* ---- the pair's encryption rule */
-
-/* Without a member record, the peer's last known rule stays in force. */
-static void evaluate_rule(const struct route_ctx *ctx, struct wg_pair *pair,
-			  const struct member_body *body)
-{
-	if (pair->heard) {
-		pair->has_rule = body->wg.rule != ENCRYPT_AUTO;
-		pair->trouble = body->wg.trouble;
-	}
-	pair->must_encrypt = ctx->wg.rule == ENCRYPT_ALL ||
-			     (pair->has_rule && !ctx->wg.ignores_rules);
+	return instant_min(pair->due, pair->timeout);
 }
 
 /* ---- verifying the peer's WireGuard key */
@@ -103,7 +108,7 @@ static bool reserve_key(struct route_ctx *ctx, const struct wg_pk *pk)
 	uint64_t sum = sum_of_key(ctx, pk);
 	size_t at = index_of_key(wg, sum);
 
-	if (!GUARD(wg_key_unique, at == wg->n_keys || wg->key_sums[at] != sum))
+	if (RULE(wg_key_unique, at < wg->n_keys && wg->key_sums[at] == sum))
 		return false;
 	*VEC_INSERT(wg->key_sums, wg->n_keys, wg->cap_keys, at) = sum;
 	return true;
@@ -150,6 +155,7 @@ static bool check_key(struct route_ctx *ctx, struct wg_pair *pair, const struct 
 	if (claim->port && GUARD(wg_key_proven, is_key_proven(&pair->uid, claim)) &&
 	    crypto_sign_ed25519_pk_to_curve25519(pk.b, claim->pk.b) == 0 && reserve_key(ctx, &pk))
 		key->peer = (struct want_wg_peer){ claim->port, pk };
+	key->is_false = claim->port && !key->peer.port;
 	return key->peer.port != 0;
 }
 
@@ -157,13 +163,12 @@ static bool check_key(struct route_ctx *ctx, struct wg_pair *pair, const struct 
  * peer's key until WireGuard is closed, because traffic still uses it during the switch. */
 static bool follow_key(struct route_ctx *ctx, struct wg_pair *pair, const struct member_body *body)
 {
-	bool is_needed = pair->must_encrypt || (pair->used & transport_bit(TRANSPORT_WG));
+	bool is_needed = wg_pair_must_encrypt(&ctx->wg, pair) || wg_pair_conduct(pair)->accepts_wg;
 	bool is_valid = is_needed && check_key(ctx, pair, &body->wg.key);
 
 	if (!is_needed)
 		forget_key(ctx, pair);
-	pair->false_key = is_needed && !is_valid && body->wg.key.port != 0;
-	if (pair->false_key && !pair->warned) {
+	if (pair->key.is_false && !pair->warned) {
 		pair->warned = true;
 		out_event(ctx->out, TRACE_WARN,
 			  "%s publishes a WireGuard key that is not its own -> key ignored; if you "
@@ -173,149 +178,87 @@ static bool follow_key(struct route_ctx *ctx, struct wg_pair *pair, const struct
 	return is_valid && ctx->wg.shown;
 }
 
-static void choose_transport(struct route_ctx *ctx, struct wg_pair *pair,
-			     const struct member_body *body)
-{
-	bool has_keys = follow_key(ctx, pair, body);
+/* ---- changing a pair's state, and applying it to the routes */
 
-	if (!has_keys)
-		pair->used &= ~transport_bit(TRANSPORT_WG);
-	if (has_keys && pair->must_encrypt)
-		pair->wanted = TRANSPORT_WG;
-	else
-		pair->wanted = pair->must_encrypt ? TRANSPORT_NONE : TRANSPORT_TUNNEL;
+static bool can_time_out(const struct wg_pair *pair)
+{
+	return wg_state_after(pair->state, ON_TIMEOUT) != pair->state;
 }
 
-/* ---- switching transports without waiting for an answer to a probe */
-
-/*
- * Whether the pair must switch transports without an answer, because the nodes cannot exchange
- * probes: one of them has probing off, or has no address block to probe from.
- *
- * Returning to the unencrypted tunnel needs more care. A record saying that the peer answers no
- * probes may be outdated, so we still probe for 30 s first. We also give up after 30 s if our
- * WireGuard device is down, because the extra "standby" route that takes probes into the tunnel is
- * then not installed.
- */
-static bool cannot_probe(const struct route_ctx *ctx, const struct wg_pair *pair,
-			 const struct member_body *body)
+/* Returns whether the state has changed. The timeout keeps running through all the steps towards
+ * WireGuard, so that a peer cannot extend it by withdrawing its key and publishing it again. */
+static bool raise_event(struct wg_pair *pair, enum wg_event event)
 {
-	const struct nexthops *nexthops = &ctx->forwarding.nexthops;
-	bool returns = pair->was_on_wg && pair->wanted == TRANSPORT_TUNNEL;
-	bool is_down = pair->transport == TRANSPORT_WG && !ctx->node->kernel.wg_up;
+	enum wg_state from = pair->state;
 
-	return !ctx->settings->probe_port ||
-	       (returns && is_down && pair->n_probes >= PROBES_GIVE_UP) ||
-	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_GIVE_UP)) ||
-	       nexthops_first_of(nexthops, &pair->uid) == NEXTHOPS_NO_BLOCK ||
-	       nexthops_first_of(nexthops, &ctx->settings->uid) == NEXTHOPS_NO_BLOCK;
+	pair->state = wg_state_after(from, event);
+	if (pair->state == from)
+		return false;
+	if (!can_time_out(pair) || wg_state_conduct(from)->wanted == TRANSPORT_TUNNEL)
+		pair->timeout = instant_never();
+	return true;
 }
 
-/* Makes the transport changes that need no answer to a probe. If a record alone could send a pair
- * back to the tunnel, a malicious member could switch encryption off
- * by replaying the peer's record from before it was enabled. */
-static void move_without_answer(const struct route_ctx *ctx, struct wg_pair *pair,
-				const struct member_body *body)
+static void count_pair(struct wg *wg, const struct wg_pair *pair)
 {
-	bool readable = pair->transport == TRANSPORT_TUNNEL;
-
-	/* The pair was encrypted, has no route now, and wants to return to the tunnel. Probing the
-	 * tunnel needs an extra "standby" route into it. Restore the main route over WireGuard
-	 * meanwhile, or pod traffic would take the unencrypted route before the peer has agreed. */
-	if (pair->transport == TRANSPORT_NONE && pair->was_on_wg &&
-	    pair->wanted == TRANSPORT_TUNNEL)
-		pair->transport = TRANSPORT_WG;
-	if (pair->transport == TRANSPORT_NONE) {
-		pair->transport = GUARD(wg_no_new_plain_route, !pair->must_encrypt)
-					  ? TRANSPORT_TUNNEL
-					  : pair->wanted;
-	} else if (!readable && pair->wanted == TRANSPORT_NONE) {
-		pair->transport = TRANSPORT_NONE;
-	} else if (cannot_probe(ctx, pair, body) || MUTANT(wg_move_without_answer)) {
-		pair->transport = pair->wanted;
-		pair->used = 0;
-		pair->key_unacked = false;
-	}
+	wg->n_asking += wg_pair_conduct(pair)->wanted != TRANSPORT_TUNNEL;
+	wg->n_unacked += wg_pair_may_lack_our_key(pair);
+	wg->device.n_open += wg_pair_conduct(pair)->accepts_wg;
 }
 
-/* Blocks unencrypted traffic for a pair that must encrypt. A pair that is already carrying traffic
- * gets some time to switch without loss, unless its packets would cross a public network in the
- * meantime. */
-static void seal_when_due(struct route_ctx *ctx, struct wg_pair *pair)
+static void count_down(uint32_t *n)
 {
-	bool may_wait = !pair->is_public && !nat_separates(ctx, &pair->uid);
-
-	if (!pair->must_encrypt ||
-	    !(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL))) {
-		pair->seals = instant_never();
-		return;
-	}
-	if (instant_is_never(pair->seals))
-		pair->seals = instant_add_ms(ctx->out->now, wg_timeout_ms(ctx));
-	if (MUTANT(wg_no_deadline) || (may_wait && !instant_reached(ctx->out->now, pair->seals)))
-		return;
-	if (pair->wanted == TRANSPORT_TUNNEL)
-		pair->wanted = TRANSPORT_NONE;
-	if (pair->transport == TRANSPORT_TUNNEL)
-		pair->transport = pair->wanted;
-	pair->used &= ~transport_bit(TRANSPORT_TUNNEL);
-	pair->seals = instant_never();
+	assert(*n > 0);
+	--*n;
 }
 
-/* ---- applying a pair's new state to the routes, and scheduling its probes */
-
-bool wg_pair_needs_answer(const struct wg_pair *pair)
+static void uncount_pair(struct wg *wg, const struct wg_pair *pair)
 {
-	return pair->heard && pair->wanted != TRANSPORT_NONE && instant_is_never(pair->closes) &&
-	       (pair->key_unacked || pair->transport != pair->wanted ||
-		wg_pair_open_transports(pair) != transport_bit(pair->wanted));
+	if (wg_pair_conduct(pair)->wanted != TRANSPORT_TUNNEL)
+		count_down(&wg->n_asking);
+	if (wg_pair_may_lack_our_key(pair))
+		count_down(&wg->n_unacked);
+	if (wg_pair_conduct(pair)->accepts_wg)
+		count_down(&wg->device.n_open);
 }
 
-static void count_pair(struct wg *wg, const struct wg_pair *pair, uint32_t step)
+static bool is_encrypted(const struct wg_pair *pair)
 {
-	wg->n_asking += pair->must_encrypt ? step : 0;
-	wg->n_unacked += pair->key_unacked ? step : 0;
-	if (wg_pair_open_transports(pair) & transport_bit(TRANSPORT_WG))
-		wg->device.n_open += step;
+	return pair->state == PAIR_ENCRYPTED || pair->state == PAIR_REKEYING;
 }
 
+/* A pair that goes straight from PAIR_PLAIN to having no route gets no warning. It is usually a new
+ * pair whose keys are about to be published. */
 static void log_pair(struct route_ctx *ctx, const struct wg_pair *pair, const struct wg_pair *was)
 {
 	enum trace_level level = ctx->view->n_peers > PEERS_AWAKE_MAX ? TRACE_DEBUG : TRACE_INFO;
+	enum transport from = wg_pair_conduct(was)->routed, to = wg_pair_conduct(pair)->routed;
 	const char *name = node_name_of(ctx->node, &pair->uid);
-	bool is_encrypted = pair->transport == TRANSPORT_WG && wg_pair_nexthop(pair).sealed;
-	bool was_encrypted = was->transport == TRANSPORT_WG && wg_pair_nexthop(was).sealed;
 
-	if (is_encrypted && !was_encrypted && pair->heard)
+	if (is_encrypted(pair) && !is_encrypted(was) && pair->peer.heard)
 		out_log(ctx->out, level,
 			"%s is reached by WireGuard -> unencrypted packets refused", name);
-	else if (pair->transport == TRANSPORT_TUNNEL && was->transport == TRANSPORT_WG)
+	else if (to == TRANSPORT_TUNNEL && from == TRANSPORT_WG)
 		out_log(ctx->out, level,
 			"%s no longer needs encryption -> back to the tunnel, unencrypted", name);
-	else if (pair->transport == TRANSPORT_NONE && was->transport != TRANSPORT_NONE &&
-		 !was->is_new)
+	else if (to == TRANSPORT_NONE && from != TRANSPORT_NONE && was->state != PAIR_PLAIN)
 		out_event(ctx->out, level == TRACE_INFO ? TRACE_WARN : level,
 			  "packets to %s must be encrypted, and cannot be -> route removed; run "
 			  "'weftctl status'",
 			  name);
 }
 
+/* Every change to a pair ends here. `was` is a copy of the pair from before the change. */
 static void commit_pair(struct route_ctx *ctx, struct wg_pair *pair, const struct wg_pair *was)
 {
-	struct nexthop_transport before = wg_pair_nexthop(was), after;
+	struct nexthop_transport before = wg_pair_nexthop(was), after = wg_pair_nexthop(pair);
 	struct peer *peer = peers_find(&ctx->peers, &pair->uid);
 	struct wg *wg = &ctx->wg;
 
-	pair->used |= transport_bit(pair->transport);
-	if (pair->transport != TRANSPORT_WG)
-		pair->key_unacked = false;
-	if (pair->transport != TRANSPORT_NONE)
-		pair->was_on_wg = pair->transport == TRANSPORT_WG;
-	pair->is_new = false;
-	count_pair(wg, was, (uint32_t)-1);
-	count_pair(wg, pair, 1);
+	assert(instant_is_never(pair->timeout) || can_time_out(pair));
+	uncount_pair(wg, was);
+	count_pair(wg, pair);
 	wg->due = instant_min(wg->due, wg_pair_deadline(pair));
-	after = wg_pair_nexthop(pair);
 	if (nexthop_transport_eq(&before, &after))
 		return;
 	log_pair(ctx, pair, was);
@@ -327,6 +270,8 @@ static void commit_pair(struct route_ctx *ctx, struct wg_pair *pair, const struc
 		pair->seal_serial = pair->serial;
 	route_member_changed(ctx, &pair->uid);
 }
+
+/* ---- scheduling a pair's probes */
 
 static void probe_within(const struct route_ctx *ctx, struct wg_pair *pair, int64_t wait_ms)
 {
@@ -342,45 +287,143 @@ static void begin_attempt(struct route_ctx *ctx, struct wg_pair *pair)
 	struct wg *wg = &ctx->wg;
 	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&ctx->node->prng, 2 * wg->n);
 
-	wg->n_tokens += !MUTANT(wg_same_token);
+	STEP(wg_new_token, wg->n_tokens++);
 	pair->token = siphash24(ctx->settings->term_seed, &wg->n_tokens, sizeof(wg->n_tokens));
 	pair->n_probes = 0;
-	pair->closes = instant_never();
-	if (pair->wanted == TRANSPORT_WG && uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
+	if (wg_pair_conduct(pair)->wanted == TRANSPORT_WG &&
+	    uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
 		wait_ms += SECOND_PROBER_MS;
 	pair->due = instant_add_ms(ctx->out->now, wait_ms);
 }
 
-/* ---- the table of pairs */
+/* ---- the events that follow from the peer's record and from the time */
 
-static struct wg_pair plain_pair(const struct uid *uid)
+/* Without a usable record, the peer's last known rule stays in force. */
+static void note_record(const struct route_ctx *ctx, struct wg_pair_peer *peer,
+			const struct member_body *body)
 {
-	return (struct wg_pair){ .uid = *uid,
-				 .used = transport_bit(TRANSPORT_TUNNEL),
-				 .due = instant_never(),
-				 .closes = instant_never(),
-				 .seals = instant_never() };
+	peer->heard = body && body->vtep_ip.len > 0;
+	peer->is_public = peer->heard && wg_is_public(ctx->settings, body->vtep_ip);
+	if (!peer->heard)
+		return;
+	peer->rule = body->wg.rule;
+	peer->trouble = body->wg.trouble;
 }
 
-/* Returns the peer's entry, which is created if necessary. *ret_was receives the pair's previous
- * state, for commit_pair() to compare against. */
-static struct wg_pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *uid,
-					struct wg_pair *ret_was)
+/*
+ * Whether the pair must switch transports without an answer, because the nodes cannot exchange
+ * probes: one of them has probing off, or has no address block to probe from.
+ *
+ * Leaving WireGuard needs more care. A record saying that the peer answers no probes may be
+ * outdated, so we still probe for 30 s first. We also give up after 30 s if our WireGuard device is
+ * down, because the standby route is then not installed.
+ */
+static bool cannot_probe(const struct route_ctx *ctx, const struct wg_pair *pair,
+			 const struct member_body *body)
 {
-	struct wg *wg = &ctx->wg;
-	struct wg_pair *pair = wg_find_pair(wg, uid);
-	size_t at = VEC_LOWER_BOUND(wg->n, i, uid_cmp(&wg->pairs[i].uid, uid) < 0);
+	const struct nexthops *nexthops = &ctx->forwarding.nexthops;
 
-	*ret_was = pair ? *pair : plain_pair(uid);
-	if (pair)
-		return pair;
-	ret_was->is_new = true;
-	pair = VEC_INSERT(wg->pairs, wg->n, wg->cap, at);
-	*pair = *ret_was;
-	if (!nexthops_was_routed(&ctx->forwarding.nexthops, uid)) {
-		pair->transport = pair->wanted = TRANSPORT_NONE;
-		pair->used = 0;
+	if (!ctx->settings->probe_port ||
+	    nexthops_first_of(nexthops, &pair->uid) == NEXTHOPS_NO_BLOCK ||
+	    nexthops_first_of(nexthops, &ctx->settings->uid) == NEXTHOPS_NO_BLOCK)
+		return true;
+	if (!is_leaving_wg(pair))
+		return !body->answers_probes;
+	return pair->n_probes >= PROBES_GIVE_UP &&
+	       (!body->answers_probes || !ctx->node->kernel.wg_up);
+}
+
+static void follow_record(struct route_ctx *ctx, struct wg_pair *pair, const struct wg_pair *was,
+			  const struct member_body *body)
+{
+	bool has_keys = follow_key(ctx, pair, body);
+	enum transport wanted;
+
+	if (wg_pair_must_encrypt(&ctx->wg, pair))
+		raise_event(pair, has_keys ? ON_ENCRYPT : ON_NO_KEY);
+	else
+		raise_event(pair, ON_RELAX);
+	wanted = wg_pair_conduct(pair)->wanted;
+	assert(wanted != TRANSPORT_WG || pair->key.peer.port);
+	if (wanted != wg_pair_conduct(was)->wanted || !was->peer.heard ||
+	    (wanted == TRANSPORT_WG && pair->key.claim != was->key.claim))
+		begin_attempt(ctx, pair);
+	/* The peer cannot be sending on WireGuard if a key is gone, so we need not ask. */
+	if (pair->state == PAIR_VXLAN_ROUTED && !has_keys)
+		raise_event(pair, ON_NO_PROBES);
+	if (cannot_probe(ctx, pair, body) || MUTANT(wg_move_without_answer))
+		raise_event(pair, ON_NO_PROBES);
+	/* A new nonce means that the peer's agent has restarted. Our probes may have backed off to
+	 * a long interval while it was down, so send the next one soon. */
+	if (pair->peer.nonce != body->nonce)
+		probe_within(ctx, pair, FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)ctx->wg.n);
+	pair->peer.nonce = body->nonce;
+}
+
+/* Without the peer's record we cannot tell whether it asks for encryption, so we relax only a pair
+ * whose traffic is unencrypted anyway. If WireGuard is open, the kernel still has the keys. */
+static void follow_without_record(const struct route_ctx *ctx, struct wg_pair *pair)
+{
+	if (wg_pair_must_encrypt(&ctx->wg, pair))
+		raise_event(pair, wg_pair_conduct(pair)->accepts_wg ? ON_ENCRYPT : ON_NO_KEY);
+	else if (wg_pair_conduct(pair)->routed == TRANSPORT_TUNNEL)
+		raise_event(pair, ON_RELAX);
+}
+
+static bool is_exposed(const struct route_ctx *ctx, const struct wg_pair *pair)
+{
+	return wg_pair_must_encrypt(&ctx->wg, pair) && wg_pair_conduct(pair)->accepts_vxlan;
+}
+
+/* A pair that must encrypt but is carrying unencrypted traffic gets some time to switch without
+ * loss, unless its packets would cross a public network in the meantime. */
+static void follow_timeout(struct route_ctx *ctx, struct wg_pair *pair)
+{
+	struct instant now = ctx->out->now;
+
+	if (RULE(wg_deadline, is_exposed(ctx, pair))) {
+		bool is_private = !wg_pair_is_public(ctx, pair) && !nat_separates(ctx, &pair->uid);
+		int64_t grace_ms = is_private ? wg_timeout_ms(ctx) : 0;
+
+		pair->timeout = instant_min(pair->timeout, instant_add_ms(now, grace_ms));
 	}
+	if (!instant_reached(now, pair->timeout))
+		return;
+	/* A new route over WireGuard needs the key from the peer's record. */
+	if (is_exposed(ctx, pair) && !pair->peer.heard &&
+	    wg_pair_conduct(pair)->routed == TRANSPORT_TUNNEL)
+		raise_event(pair, ON_NO_KEY);
+	raise_event(pair, ON_TIMEOUT);
+	assert(!is_exposed(ctx, pair));
+}
+
+static void follow_pair(struct route_ctx *ctx, struct wg_pair *pair, const struct wg_pair *was,
+			const struct member_body *body)
+{
+	pair->stale = false;
+	note_record(ctx, &pair->peer, body);
+	if (pair->peer.heard)
+		follow_record(ctx, pair, was, body);
+	else
+		follow_without_record(ctx, pair);
+	follow_timeout(ctx, pair);
+	if (!wg_pair_needs_answer(pair))
+		pair->due = instant_never();
+	probe_within(ctx, pair, wg_timeout_ms(ctx));
+}
+
+/* ---- the table of pairs */
+
+/* A new entry is in PAIR_PLAIN, which is how we treat a peer that has none. */
+static struct wg_pair *add_pair(struct wg *wg, const struct uid *uid)
+{
+	size_t at = VEC_LOWER_BOUND(wg->n, i, uid_cmp(&wg->pairs[i].uid, uid) < 0);
+	struct wg_pair *pair = VEC_INSERT(wg->pairs, wg->n, wg->cap, at);
+
+	*pair = (struct wg_pair){
+		.uid = *uid, .state = PAIR_PLAIN, .due = instant_never(), .timeout = instant_never()
+	};
+	count_pair(wg, pair);
 	return pair;
 }
 
@@ -389,7 +432,7 @@ static void remove_pair(struct route_ctx *ctx, struct wg_pair *pair)
 	struct wg *wg = &ctx->wg;
 	struct uid uid = pair->uid;
 
-	count_pair(wg, pair, (uint32_t)-1);
+	uncount_pair(wg, pair);
 	forget_key(ctx, pair);
 	VEC_REMOVE(wg->pairs, wg->n, (size_t)(pair - wg->pairs));
 	if (wg->n == 0) {
@@ -405,8 +448,7 @@ static void remove_pair(struct route_ctx *ctx, struct wg_pair *pair)
  * kernel. */
 static void remove_if_plain(struct route_ctx *ctx, struct wg_pair *pair)
 {
-	if (ctx->wg.rule != ENCRYPT_AUTO || pair->has_rule ||
-	    wg_pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
+	if (pair->state != PAIR_PLAIN || pair->peer.rule != ENCRYPT_AUTO)
 		return;
 	if (wg_pair_is_installed(ctx, pair)) {
 		remove_pair(ctx, pair);
@@ -416,40 +458,10 @@ static void remove_if_plain(struct route_ctx *ctx, struct wg_pair *pair)
 	ctx->wg.due = instant_min(ctx->wg.due, pair->due);
 }
 
-static void follow_pair(struct route_ctx *ctx, struct wg_pair *pair, const struct wg_pair *was,
-			const struct peer_row *row, const struct member_body *body)
-{
-	pair->stale = false;
-	pair->heard = body && body->vtep_ip.len > 0;
-	pair->is_public = wg_is_public(ctx->settings, ctx->wg.address) ||
-			  (pair->heard && wg_is_public(ctx->settings, body->vtep_ip));
-	evaluate_rule(ctx, pair, body);
-	if (pair->heard)
-		choose_transport(ctx, pair, body);
-	else
-		pair->wanted = pair->transport;
-	if (pair->wanted != was->wanted || pair->heard != was->heard ||
-	    (pair->wanted == TRANSPORT_WG && pair->key.claim != was->key.claim))
-		begin_attempt(ctx, pair);
-	if (instant_reached(ctx->out->now, pair->closes)) {
-		pair->closes = instant_never();
-		pair->used = 0;
-	}
-	if (pair->heard)
-		move_without_answer(ctx, pair, body);
-	seal_when_due(ctx, pair);
-	if (!wg_pair_needs_answer(pair))
-		pair->due = instant_never();
-	probe_within(ctx, pair, wg_timeout_ms(ctx));
-	/* The entry of a departed node is removed once it owns no blocks. We must poll for that,
-	 * because freeing a block does not change the node's own ledger row. */
-	if (row->status != PEER_ATTACHED)
-		pair->due = instant_add_ms(ctx->out->now, wg_timeout_ms(ctx));
-}
-
 void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
 	struct wg_pair *pair = wg_find_pair(&ctx->wg, uid), was;
+	bool is_first_route = !pair && !nexthops_was_routed(&ctx->forwarding.nexthops, uid);
 	const struct peer_row *row;
 
 	if ((!pair && ctx->wg.rule == ENCRYPT_AUTO && (!body || body->wg.rule == ENCRYPT_AUTO)) ||
@@ -462,14 +474,16 @@ void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct 
 			remove_pair(ctx, pair);
 		return;
 	}
-	pair = find_or_add_pair(ctx, uid, &was);
-	follow_pair(ctx, pair, &was, row, body);
-	/* A new nonce in the peer's record means that its agent has restarted. Our probes may have
-	 * backed off to a long interval while it was down, so send the next one soon. */
-	if (pair->heard && pair->nonce != body->nonce) {
-		pair->nonce = body->nonce;
-		probe_within(ctx, pair, FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)ctx->wg.n);
-	}
+	pair = pair ?: add_pair(&ctx->wg, uid);
+	was = *pair;
+	/* Only traffic that is already flowing unencrypted gets time to switch. */
+	if (RULE(wg_no_new_plain_route, is_first_route))
+		pair->state = PAIR_BLOCKED;
+	follow_pair(ctx, pair, &was, body);
+	/* The entry of a departed node is removed once it owns no blocks. We must poll for that,
+	 * because freeing a block does not change the node's own ledger row. */
+	if (row->status != PEER_ATTACHED)
+		pair->due = instant_add_ms(ctx->out->now, wg_timeout_ms(ctx));
 	commit_pair(ctx, pair, &was);
 	remove_if_plain(ctx, pair);
 }
@@ -479,24 +493,25 @@ void wg_pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct 
  * one. */
 void wg_pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route)
 {
-	unsigned open = route->sealed ? 0 : transport_bit(TRANSPORT_TUNNEL);
-	struct wg_pair *pair, was;
+	struct wg_pair *pair = wg_find_pair(&ctx->wg, uid), was;
+	bool on_wg = route->transport == TRANSPORT_WG || (route->sealed && route->wg);
+	bool accepts_vxlan = !route->sealed;
 
-	if (route->wg)
-		open |= transport_bit(TRANSPORT_WG);
-	if (route->transport == TRANSPORT_TUNNEL && open == transport_bit(TRANSPORT_TUNNEL)) {
+	if (route->transport == TRANSPORT_TUNNEL && !route->sealed && !route->wg) {
 		nexthops_note_routed(&ctx->forwarding.nexthops, uid, true);
 		return;
 	}
-	pair = find_or_add_pair(ctx, uid, &was);
-	if (was.is_new)
-		pair->used = 0;
-	if (was.is_new || route->transport == TRANSPORT_WG)
-		pair->transport = route->sealed && route->transport == TRANSPORT_TUNNEL
-					  ? TRANSPORT_NONE
-					  : route->transport;
-	pair->wanted = pair->transport;
-	pair->used |= open;
+	if (pair) {
+		on_wg |= wg_pair_conduct(pair)->routed == TRANSPORT_WG;
+		accepts_vxlan |= wg_pair_conduct(pair)->accepts_vxlan;
+	}
+	pair = pair ?: add_pair(&ctx->wg, uid);
+	was = *pair;
+	if (on_wg)
+		pair->state = accepts_vxlan ? PAIR_WG_ROUTED : PAIR_ENCRYPTED;
+	else
+		pair->state = accepts_vxlan ? PAIR_VXLAN_ROUTED : PAIR_BLOCKED;
+	pair->timeout = instant_never();
 	commit_pair(ctx, pair, &was);
 	pair->seal_serial = 0;
 }
@@ -514,9 +529,9 @@ void wg_pairs_key_replaced(struct route_ctx *ctx)
 	for (size_t i = 0; i < ctx->wg.n; i++) {
 		struct wg_pair *pair = &ctx->wg.pairs[i], was = *pair;
 
-		if (!(wg_pair_open_transports(pair) & transport_bit(TRANSPORT_WG)))
+		if (!wg_pair_conduct(pair)->accepts_wg)
 			continue;
-		pair->key_unacked = pair->transport == TRANSPORT_WG;
+		raise_event(pair, ON_NEW_KEY);
 		begin_attempt(ctx, pair);
 		commit_pair(ctx, pair, &was);
 	}
@@ -528,8 +543,7 @@ void wg_pair_probed(struct route_ctx *ctx, struct wg_pair *pair)
 {
 	struct wg_pair was = *pair;
 
-	if (!MUTANT(wg_answer_binds_not))
-		pair->used |= transport_bit(pair->wanted);
+	STEP(wg_answer_binds, raise_event(pair, ON_PROBED));
 	probe_within(ctx, pair, NEXT_STEP_MS);
 	commit_pair(ctx, pair, &was);
 }
@@ -542,14 +556,13 @@ void wg_pair_answered(struct route_ctx *ctx, struct wg_pair *pair, enum transpor
 
 	if (!wg_pair_needs_answer(pair))
 		return;
-	pair->key_unacked = false;
-	if (pair->transport != pair->wanted) {
-		pair->transport = pair->wanted;
+	if (raise_event(pair, ON_ANSWER)) {
 		pair->n_probes = 0;
 		probe_within(ctx, pair, NEXT_STEP_MS);
-	} else if (GUARD(wg_peer_has_left, theirs == pair->wanted) &&
+	} else if (GUARD(wg_peer_has_left, theirs == wg_pair_conduct(pair)->wanted) &&
 		   GUARD(wg_we_have_left, wg_pair_is_installed(ctx, pair))) {
-		pair->closes = instant_add_ms(ctx->out->now, CLOSE_MS);
+		raise_event(pair, ON_BOTH_MOVED);
+		pair->timeout = instant_min(pair->timeout, instant_add_ms(ctx->out->now, CLOSE_MS));
 		pair->due = instant_never();
 		pair->n_probes = 0;
 	}

@@ -309,6 +309,17 @@ TEST(a_silent_pair_is_sealed_at_its_deadline)
 	harness_done(&harness);
 }
 
+TEST(a_peer_cannot_postpone_the_deadline)
+{
+	begin_move();
+	for (int i = 0; i * FIRST_PROBE < PATIENCE; i++) {
+		tell(PEER, part_of(PEER, ENCRYPT_ALL, i % 2 ? 100 : 0));
+		pass_with_kernel(FIRST_PROBE);
+	}
+	CHECK(way_of(PEER).sealed);
+	harness_done(&harness);
+}
+
 TEST(a_lost_device_gets_time_to_return)
 {
 	begin(ENCRYPT_ALL, 1);
@@ -481,8 +492,7 @@ TEST(a_route_of_the_last_owner_counts_for_nothing)
 		restart_with_route(&route, owner);
 		harness_receive_ledger(&harness,
 				       harness_accept(&harness, harness_hello(&harness, OTHER)), 0);
-		CHECK_INT(pair_of(PEER)->transport,
-			  owner == PEER ? TRANSPORT_TUNNEL : TRANSPORT_NONE);
+		CHECK_INT(pair_of(PEER)->state, owner == PEER ? PAIR_AWAITING_KEYS : PAIR_BLOCKED);
 		harness_done(&harness);
 	}
 }
@@ -567,5 +577,44 @@ TEST(a_refused_table_blames_no_peer_and_breaks_no_seal)
 			       0);
 	harness_step(&harness, event);
 	CHECK_UINT(status().pairs[PAIR_IS_ENCRYPTED - PAIR_IS_PLAIN]->value, 1);
+	harness_done(&harness);
+}
+
+/* The assertions of wg_pair.c are part of the check. */
+TEST(no_sequence_of_records_and_probes_exposes_a_pair)
+{
+	struct prng prng;
+	unsigned seen = 0;
+
+	prng_seed(&prng, 1);
+	begin_move();
+	for (int i = 0; i < 3000; i++) {
+		struct uid uid = uid_of(PEER);
+		const struct wg_pair *pair = wg_find_pair(&harness.core->route.wg, &uid);
+		bool was_sealed = way_of(PEER).sealed;
+		enum transport transport = prng_below(&prng, 2) ? TRANSPORT_WG : TRANSPORT_TUNNEL;
+		uint64_t what = prng_below(&prng, 40);
+		struct path_ends ends;
+		bool has_path = path_ends_find(&harness.core->route, &uid, &ends);
+
+		seen |= 1U << (pair ? pair->state : PAIR_PLAIN);
+		peers_are_deaf = what == 0;
+		if (what < 8)
+			tell(PEER, part_of(PEER, prng_below(&prng, 2) ? ENCRYPT_ALL : ENCRYPT_AUTO,
+					   100 * (unsigned)prng_below(&prng, 4)));
+		else if (what < 12 && has_path)
+			probe(transport);
+		else if (what < 28 && has_path && pair)
+			answer(transport, (enum transport)prng_below(&prng, 3));
+		else if (what == 28)
+			rotate();
+		else
+			pass_with_kernel(what == 29 ? 2000 : 100);
+		pair = wg_find_pair(&harness.core->route.wg, &uid);
+		if (was_sealed && pair && pair->peer.rule == ENCRYPT_ALL)
+			REQUIRE(way_of(PEER).sealed && way_of(PEER).transport != TRANSPORT_TUNNEL);
+	}
+	peers_are_deaf = false;
+	CHECK_UINT(seen, (1U << WG_STATE_COUNT) - (1U << PAIR_PLAIN));
 	harness_done(&harness);
 }

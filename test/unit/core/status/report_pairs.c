@@ -18,7 +18,9 @@ static void check_pair(struct wg_pair pair, enum pair_state state, enum health_s
 	harness_receive_member(&harness, harness_join(&harness, 6), member_update_of(6, 1, 1));
 	before = harness.core->route.wg;
 	pair.uid = uid_of(6);
-	pair.heard = true;
+	pair.peer.heard = true;
+	if (wg_state_conduct(pair.state)->wanted != TRANSPORT_TUNNEL)
+		pair.peer.rule = ENCRYPT_ALL;
 	peers_wake(&harness.core->route, &pair.uid, 0)->verdict.state = PATH_REACHABLE;
 	harness.core->node.settings.wg_port = 6786;
 	harness.core->route.wg = (struct wg){ .n = 1, .pairs = &pair, .shown = true };
@@ -35,12 +37,10 @@ static void check_pair(struct wg_pair pair, enum pair_state state, enum health_s
 
 TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 {
-	struct wg_pair pair = { .must_encrypt = true,
-				.transport = TRANSPORT_WG,
-				.wanted = TRANSPORT_WG };
+	struct wg_pair pair = { .state = PAIR_ENCRYPTED };
 
 	check_pair(pair, PAIR_IS_ENCRYPTED, HEALTH_WELL);
-	pair.used = (uint8_t)transport_bit(TRANSPORT_TUNNEL);
+	pair.state = PAIR_WG_ROUTED;
 	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 	pair.n_probes = LONG_UNANSWERED;
 	check_pair(pair, PAIR_IS_EXPOSED, HEALTH_BROKEN);
@@ -48,32 +48,25 @@ TEST(a_pair_is_encrypted_only_when_the_tunnel_is_closed)
 
 TEST(a_cut_pair_is_a_fault_with_its_reason)
 {
-	struct wg_pair pair = { .must_encrypt = true,
-				.transport = TRANSPORT_NONE,
-				.wanted = TRANSPORT_NONE };
+	struct wg_pair pair = { .state = PAIR_CUT };
 
 	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
-	pair.false_key = true;
+	pair.key.is_false = true;
 	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
-	pair.trouble = WG_PORT_TAKEN;
+	pair.peer.trouble = WG_PORT_TAKEN;
 	check_pair(pair, PAIR_IS_CUT, HEALTH_BROKEN);
 }
 
 TEST(a_change_that_hangs_names_its_port)
 {
-	struct wg_pair pair = { .transport = TRANSPORT_WG,
-				.wanted = TRANSPORT_TUNNEL,
-				.n_probes = LONG_UNANSWERED };
+	struct wg_pair pair = { .state = PAIR_VXLAN_OFFERED, .n_probes = LONG_UNANSWERED };
 
 	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 }
 
 TEST(a_peer_that_does_not_learn_our_key_is_cut_off)
 {
-	struct wg_pair pair = { .must_encrypt = true,
-				.transport = TRANSPORT_WG,
-				.wanted = TRANSPORT_WG,
-				.key_unacked = true };
+	struct wg_pair pair = { .state = PAIR_REKEYING };
 
 	check_pair(pair, PAIR_IS_CHANGING, HEALTH_UNSURE);
 	pair.n_probes = LONG_UNANSWERED;

@@ -74,7 +74,7 @@ struct datagram_relay {
 /* Tests a transport (VXLAN or WireGuard) when a pair of nodes switches from one to the other
  * (protocol.md 3.13). */
 struct datagram_transport {
-	uint64_t token;
+	uint64_t attempt_id;
 	enum transport asked;  /* the transport on which this datagram must arrive */
 	enum transport routed; /* in an answer: the transport that the sender's routes use */
 };

@@ -611,7 +611,7 @@ struct wg_pair {
 	/* A value that our probes carry and the answers echo. It changes whenever the wanted
 	 * transport or a WireGuard key does, so that a late answer to an older probe is not taken
 	 * as proof that the new configuration works. */
-	uint64_t token;
+	uint64_t attempt_id;
 	uint64_t serial; /* the serial of the ACTION_FORWARD with the pair's last change */
 	/* The serial of the ACTION_FORWARD that blocked unencrypted traffic; 0 if it was already
 	 * blocked when the agent started. */
@@ -642,7 +642,7 @@ struct wg {
 	/* Sorted hashes of the peers' valid WireGuard public keys, used to reject a key that
 	 * another peer already has. */
 	uint64_t *key_sums;
-	uint64_t n_tokens;
+	uint64_t n_attempts;
 	uint64_t view_version, view_generation, n_rowless;
 	enum encrypt_rule rule; /* the rule that this node publishes; see strictest_rule() */
 	struct ip address;      /* our underlay address, or the last known one if we have none */

@@ -218,7 +218,7 @@ static void probe_pair(struct route_ctx *ctx, struct wg_pair *pair)
 	if (path_ends_find(ctx, &pair->uid, &ends))
 		channel_send(ctx, &ends,
 			     (struct datagram){ DATAGRAM_TRANSPORT_ASK,
-						.transport = { pair->token, wanted },
+						.transport = { pair->attempt_id, wanted },
 						.via = via_of(wanted) });
 }
 
@@ -243,7 +243,7 @@ void wg_received(struct route_ctx *ctx, const struct path_ends *ends,
 	if (RULE(wg_came_by, via_of(message.asked) != datagram->via))
 		return;
 	if (datagram->type == DATAGRAM_TRANSPORT_ANSWER) {
-		if (pair && !pair->stale && message.token == pair->token &&
+		if (pair && !pair->stale && message.attempt_id == pair->attempt_id &&
 		    message.asked == wg_pair_conduct(pair)->wanted)
 			wg_pair_answered(ctx, pair, message.routed);
 	} else if (agrees_to(ctx, pair, message.asked)) {

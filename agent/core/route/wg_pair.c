@@ -279,7 +279,7 @@ static void probe_within(const struct route_ctx *ctx, struct wg_pair *pair, int6
 		pair->due = instant_min(pair->due, instant_add_ms(ctx->out->now, wait_ms));
 }
 
-/* Starts probing afresh. Answers must echo `token`, so changing it invalidates the answers to
+/* Starts probing afresh. Answers must echo `attempt_id`, so changing it invalidates the answers to
  * earlier probes. The first probe has a random delay, because a change in one node's record can
  * make all other nodes probe it at once. */
 static void begin_attempt(struct route_ctx *ctx, struct wg_pair *pair)
@@ -287,8 +287,9 @@ static void begin_attempt(struct route_ctx *ctx, struct wg_pair *pair)
 	struct wg *wg = &ctx->wg;
 	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&ctx->node->prng, 2 * wg->n);
 
-	STEP(wg_new_token, wg->n_tokens++);
-	pair->token = siphash24(ctx->settings->term_seed, &wg->n_tokens, sizeof(wg->n_tokens));
+	STEP(wg_new_attempt, wg->n_attempts++);
+	pair->attempt_id =
+		siphash24(ctx->settings->term_seed, &wg->n_attempts, sizeof(wg->n_attempts));
 	pair->n_probes = 0;
 	if (wg_pair_conduct(pair)->wanted == TRANSPORT_WG &&
 	    uid_cmp(&ctx->settings->uid, &pair->uid) > 0)

@@ -52,7 +52,7 @@ static void write_body(struct writer *w, const struct datagram *d)
 		break;
 	case DATAGRAM_TRANSPORT_ASK:
 	case DATAGRAM_TRANSPORT_ANSWER:
-		writer_be64(w, d->transport.token);
+		writer_be64(w, d->transport.attempt_id);
 		writer_u8(w, (uint8_t)d->transport.asked);
 		writer_u8(w, (uint8_t)d->transport.routed);
 		break;
@@ -131,7 +131,7 @@ static void read_body(struct reader *r, struct datagram *d)
 		break;
 	case DATAGRAM_TRANSPORT_ASK:
 	case DATAGRAM_TRANSPORT_ANSWER:
-		d->transport.token = reader_be64(r);
+		d->transport.attempt_id = reader_be64(r);
 		d->transport.asked = read_below(r, TRANSPORT_NONE);
 		d->transport.routed = read_below(r, TRANSPORT_NONE);
 		break;

@@ -145,7 +145,7 @@ static struct datagram probe(enum transport transport)
 static void answer(enum transport transport, enum transport theirs)
 {
 	receive((struct datagram){ DATAGRAM_TRANSPORT_ANSWER,
-				   .transport = { pair_of(PEER)->token, transport, theirs },
+				   .transport = { pair_of(PEER)->attempt_id, transport, theirs },
 				   .via = via_of(transport) });
 }
 
@@ -219,7 +219,7 @@ TEST(only_a_fresh_answer_on_the_transport_counts)
 				.transport = { 0, TRANSPORT_WG, TRANSPORT_WG }, .via = VIA_TUNNEL };
 
 	begin_move();
-	old.transport.token = pair_of(PEER)->token;
+	old.transport.attempt_id = pair_of(PEER)->attempt_id;
 	receive(old);
 	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
 	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 100));
@@ -457,7 +457,7 @@ TEST(only_an_answer_to_the_new_key_ends_a_rotation)
 
 	begin_move();
 	move_to(TRANSPORT_WG);
-	old.transport.token = pair_of(PEER)->token;
+	old.transport.attempt_id = pair_of(PEER)->attempt_id;
 	rotate();
 	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_TRY_LATER);
 	harness_wait(&harness, FIRST_PROBE);

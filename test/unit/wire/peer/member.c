@@ -29,7 +29,7 @@ static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor
 	else if (strcmp(field->name, "nic") == 0)
 		pb_string(writer, field->id, "tuvwxy");
 	else if (strcmp(field->name, "wg") == 0)
-		pb_string(writer, field->id, "\x02\x18\x01");
+		pb_string(writer, field->id, "\x01\x01");
 	else if (strcmp(field->name, "vtep_ip6") == 0)
 		pb_string(writer, field->id, "klmnopqrstuvwxyz");
 	else if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES)

@@ -13,7 +13,10 @@ from wefttest.context import SOURCE
 MESSAGES = {
     "Request": {1: ("version", "uint"), 10: ("cni", "Cni"), 11: ("status", "StatusAsk"),
                 12: ("leave", "Leave"), 13: ("kube", "Kube"),
-                40: ("wait", "bool"), 41: ("called", "Called"), 70: ("query", "QueryAsk")},
+                40: ("wait", "bool"), 41: ("called", "Called"), 70: ("query", "QueryAsk"),
+                52: ("explain", "ExplainAsk")},
+    "ExplainAsk": {1: ("flow", "FlowAsk"), 2: ("ask_nodes", "bool")},
+    "FlowAsk": {1: ("from", "string"), 2: ("to", "string"), 3: ("protocol", "uint")},
     "QueryAsk": {1: ("topic", "uint")},
     "Query": {1: ("nodes", "QueryNode*"), 2: ("sampled", "bool")},
     "QueryNode": {1: ("name", "string"), 2: ("liveness", "liveness"), 6: ("answered", "bool"),

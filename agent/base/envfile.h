@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Parses a file of variables in the syntax of systemd's EnvironmentFile= (man systemd.exec). weftd
- * and `weftctl doctor` use this to read weftd.conf. The file may contain a password, so errors give
+ * and `weftctl doctor` use this to read weftd.conf. The file may contain a secret, so errors give
  * the line number but never quote the line.
  */
 #pragma once

@@ -149,7 +149,7 @@ const char *text_key_id(char buf[static TEXT_KEY_ID_MAX], uint64_t id)
 	const uint8_t first[] = { (uint8_t)(id >> 56), (uint8_t)(id >> 48), (uint8_t)(id >> 40),
 				  (uint8_t)(id >> 32) };
 
-	return id ? text_hex(buf, first, sizeof(first)) : memcpy(buf, "none", sizeof("none"));
+	return text_hex(buf, first, sizeof(first));
 }
 
 const char *text_uuid(char buf[static TEXT_UUID_MAX], const uint8_t uuid[static 16])

@@ -41,8 +41,7 @@ const char *text_endpoint(char buf[static TEXT_ENDPOINT_MAX], const uint8_t *ip,
 const char *text_mac(char buf[static TEXT_MAC_MAX], const uint8_t mac[static 6]);
 /* Formats a UUID in the usual groups of 8-4-4-4-12 hex digits. */
 const char *text_uuid(char buf[static TEXT_UUID_MAX], const uint8_t uuid[static 16]);
-/* Abbreviates the ID of one of the cluster secret's keys to its first 8 hex digits. Returns "none"
- * if the ID is 0. */
+/* Abbreviates the ID of one of the cluster secret's keys to its first 8 hex digits. */
 const char *text_key_id(char buf[static TEXT_KEY_ID_MAX], uint64_t id);
 /* Formats bytes as hex digits. `buf` must have room for 2 * len + 1 characters. */
 const char *text_hex(char *buf, const void *data, size_t len);

@@ -139,8 +139,7 @@ void enrol_set_address(struct enrolment *e, const char *address)
 bool enrol_keyring(const struct enrolment *e, struct keyring *ret)
 {
 	const struct options *o = &e->options;
-	struct bytes file = o->auth_none ? bytes_of(KEYRING_NONE)
-					 : read_if_present(e, o->secret_file, true);
+	struct bytes file = read_if_present(e, o->secret_file, true);
 	struct err err = { 0 };
 
 	if (file.data && keyring_decode(file, o->config.cluster_name, ret, &err) < 0)

@@ -238,6 +238,7 @@ static struct peer_name add_member(struct enrolment *e, const char *address)
 static void accept_offer(struct enrolment *e, const struct join_offer *offer)
 {
 	struct keyring ours, theirs;
+	struct err err = { 0 };
 	struct envfile file;
 
 	if (envfile_decode(bytes_of(offer->settings), e->arena, &file, NULL) < 0)
@@ -245,14 +246,12 @@ static void accept_offer(struct enrolment *e, const struct join_offer *offer)
 		    "the cluster's settings cannot be read: install the same version");
 	for (const char *const *name = options_agreed; *name; name++)
 		enrol_set(e, *name, flags_look_up(file.variables, *name));
-	if (keyring_decode(bytes_of(offer->secret), e->options.config.cluster_name, &theirs, NULL) <
+	if (keyring_decode(bytes_of(offer->secret), e->options.config.cluster_name, &theirs, &err) <
 	    0)
-		die(e->call, EXIT_FAILED,
-		    "the cluster's secret cannot be read: install the same version");
+		die(e->call, EXIT_FAILED, "the other node offers an invalid secret: %s",
+		    ERR_TEXT(&err));
 	if (!enrol_keyring(e, &ours) || !key_ids_have(&ours.ids, theirs.ids.id[0]))
 		e->new_secret = arena_printf(e->arena, "%s\n", offer->secret);
-	if (e->new_secret && e->options.auth_none)
-		die(e->call, EXIT_FAILED, "the cluster has a secret: remove WEFT_SECRET_FILE=none");
 	e->identity.cluster = e->admission.cluster = offer->cluster;
 	e->admission.managers = join_managers_decode(&offer->managers);
 }

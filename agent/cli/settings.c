@@ -68,8 +68,7 @@ static struct origin find_in_force(struct arena *arena, const Weft__Local__Statu
 				   const char *flag, struct origin given)
 {
 	const Weft__Local__Encryption *wg = status->encryption;
-	bool has_file = !status->auth_none &&
-			strcmp(find_given(arena, status, "kube", "WEFT_KUBE").value, "on") != 0;
+	bool has_file = strcmp(find_given(arena, status, "kube", "WEFT_KUBE").value, "on") != 0;
 	const struct {
 		const char *flag;
 		bool overrules;

@@ -67,9 +67,7 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 	if (health == HEALTH_BROKEN)
 		print_colour(SHOW_BAD);
 	else
-		print_colour(health == HEALTH_UNSURE || status->n_warnings || status->auth_none
-				     ? SHOW_WARN
-				     : SHOW_GOOD);
+		print_colour(health == HEALTH_UNSURE || status->n_warnings ? SHOW_WARN : SHOW_GOOD);
 	show_sentence("%s", format_fault(TEXT_BUF(SENTENCE), verdict));
 	print_colour(SHOW_PLAIN);
 	print_advice(verdict, health == HEALTH_BROKEN);
@@ -465,8 +463,7 @@ static void print_brief(const Weft__Local__Status *status)
 
 static void print_node(const Weft__Local__Status *status)
 {
-	print_paragraph("this node", "%s: %s%s", status->name, agent_state_name(status->state),
-			status->auth_none ? ", NO SECRET" : "");
+	print_paragraph("this node", "%s: %s", status->name, agent_state_name(status->state));
 	print_paragraph("agent", "weftd %s, pid %u, up %s", status->agent_version, status->pid,
 			print_format_age(TEXT_BUF(AGE), status->uptime_ms));
 	if (*status->overlay_ip)
@@ -648,9 +645,6 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	access_print_status(arena, status);
 	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);
-	if (status->auth_none)
-		print_paragraph("WARNING", "any host that reaches TCP %u can join: for labs only",
-				status->port);
 	for (size_t i = 0; i < status->n_warnings; i++) {
 		print_colour(SHOW_WARN);
 		print_paragraph("WARNING", "%s", status->warnings[i]->text);
@@ -664,7 +658,6 @@ static void print_status_json(const struct call *call, const Weft__Local__Status
 	char uuid[TEXT_UUID_MAX];
 
 	faults_add_json(json, status);
-	json_text(json, "auth", status->auth_none ? "none" : "secret");
 	json_text(json, "cluster_uuid", uuid_text(uuid, &status->cluster_uuid));
 	json_end(call, json);
 }

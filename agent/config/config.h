@@ -51,9 +51,7 @@ struct options {
 	/* `config` above holds the settings for the agent's decision logic (core/), and is copied
 	 * to agent->config at startup. The core never sees the fields below. */
 	char conf[OPTIONS_PATH_MAX + 1]; /* the path of the settings file, or empty */
-	bool auth_none;
-	/* The path of the cluster's secret. It is empty with --secret-file=none, and when the
-	 * secret comes from Kubernetes. */
+	/* The path of the cluster's secret. It is empty if the secret comes from Kubernetes. */
 	char secret_file[OPTIONS_PATH_MAX + 1];
 	size_t n_peers, cap_peers;
 	struct peer_name *peers;      /* the values of --peer; freed by options_done() */

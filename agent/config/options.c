@@ -45,11 +45,11 @@ static int set_cluster(struct options *o, const char *text, struct err *err)
 static int set_secret_file(struct options *o, const char *text, struct err *err)
 {
 	memset(o->secret_file, 0, sizeof(o->secret_file));
-	o->auth_none = strcmp(text, "none") == 0;
-	if (o->auth_none || text_parse_path(text, o->secret_file, OPTIONS_PATH_MAX, NULL) == 0)
+	if (text_parse_path(text, o->secret_file, OPTIONS_PATH_MAX, NULL) == 0)
 		return 0;
 	return err_refuse(err, EINVAL,
-			  "expected an absolute path, like " SECRET_FILE ", or 'none'");
+			  "expected an absolute path, like " SECRET_FILE ", of a file with a key "
+			  "from 'weftctl secret'");
 }
 
 static int set_range(struct options *o, const char *text, struct err *err)
@@ -344,11 +344,6 @@ static int check_ports(struct options *o, struct err *err)
  * port. */
 static int check_encrypt(struct options *o, struct err *err)
 {
-	if (o->config.encrypt && o->auth_none)
-		return err_refuse(
-			err, EINVAL,
-			"--encrypt and --secret-file=none: any host could join and bring its "
-			"own key; give the cluster a secret, see 'weftctl help secret'");
 	if (o->config.encrypt && o->config.gossip_only)
 		return err_refuse(err, EINVAL,
 				  "--encrypt and --data-plane=off: there are no packets to "
@@ -370,8 +365,7 @@ static const struct flag all_flags[] = {
 	  "to. A few are enough to discover the rest. Separate" NEXT_LINE "several with commas." },
 	{ "secret-file", "FILE", set_secret_file,
 	  "The file that holds the cluster's secret; see" NEXT_LINE
-	  "'weftctl help secret'. The value 'none' lets any" NEXT_LINE
-	  "host join, so use it only in a lab." NEXT_LINE "(" SECRET_FILE
+	  "'weftctl help secret'." NEXT_LINE "(" SECRET_FILE
 	  ", or in Kubernetes the Secret weft)" },
 	{ "encrypt", "RULE", set_encrypt,
 	  "Which pod traffic between nodes to encrypt with" NEXT_LINE
@@ -598,7 +592,7 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 		return err_refuse(
 			err, EINVAL,
 			"--store and --kube=on: Kubernetes keeps the ledger; remove --store");
-	if (!o->auth_none && !o->config.k8s && !o->secret_file[0])
+	if (!o->config.k8s && !o->secret_file[0])
 		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->config.name[0] && set_name(o, hostname, NULL) < 0)
 		return err_refuse(

@@ -59,22 +59,14 @@ static const char *value_in_effect(const struct agent *agent, const char *variab
 	return options_value(agent->options, variable);
 }
 
-/* The cluster's secret has several keys while it is being rotated. A joining node gets only the
- * newest. */
-static size_t newest_key(const struct key_ids *ids)
-{
-	size_t last = ids->n - 1;
-
-	return last > 0 && ids->id[last] == KEY_ID_NONE ? last - 1 : last;
-}
-
 static void fill_offer(const struct agent *agent, const struct token *token,
 		       struct join_offer *offer)
 {
 	struct manager_keys managers =
 		managers_in_version(&core_snapshot(agent->core)->config, token->made_in);
 	struct writer settings = writer_to(offer->settings, sizeof(offer->settings) - 1);
-	struct bytes line = agent_secret_line(agent, newest_key(&agent->keyring.ids));
+	/* The secret has several keys while it is being rotated. We offer only the newest. */
+	struct bytes line = agent_secret_line(agent, agent->keyring.ids.n - 1);
 	SCOPED_ARENA(arena);
 
 	offer->cluster = *core_cluster(agent->core);

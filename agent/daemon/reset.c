@@ -279,8 +279,7 @@ static bool read_agent_setup(const struct setup *ours, struct arena *arena, stru
 	o->config.encrypt = ENCRYPT_AUTO;
 	o->ebpf = false;
 	o->cni_conf_dir[0] = o->cni_bin_dir[0] = o->cni_bin_also[0] = '\0';
-	return !o->config.k8s && agent_identity_exists(o) &&
-	       (o->auth_none || access(o->secret_file, F_OK) == 0);
+	return !o->config.k8s && agent_identity_exists(o) && access(o->secret_file, F_OK) == 0;
 }
 
 /* Leaves the cluster by running a temporary agent. Leaving frees our address blocks for other

@@ -53,8 +53,7 @@ static bool see_secret(struct agent_secret *secret, struct bytes content)
 }
 
 /* Returns true if the secret has changed since the last call. We read the secret every second, but
- * process each version only once: deriving keys from a password is slow, and an invalid secret
- * would fill the log. */
+ * process each version only once, or an invalid secret would fill the log. */
 static bool consume_change(struct agent_secret *secret)
 {
 	bool changed = memcmp(secret->handled, secret->seen, sizeof(secret->seen)) != 0;
@@ -136,8 +135,6 @@ int agent_secret_read(struct agent *agent, struct err *err)
 	int result;
 
 	agent->secret = arena_alloc(&agent->parts, sizeof(*agent->secret));
-	if (options->auth_none)
-		return use_secret(agent, bytes_of(KEYRING_NONE), "--secret-file", err);
 	if (!options->secret_file[0])
 		return 0;
 	result = load_secret(agent, options->secret_file, err);
@@ -173,7 +170,7 @@ void agent_secret_received(struct agent *agent, struct bytes file)
 	struct err err = { 0 };
 	struct saved_file saved = { &agent->claim.state, SAVED, file_replace, on_saved };
 
-	if (file.len == 0 || agent->options->auth_none || agent->options->secret_file[0])
+	if (file.len == 0 || agent->options->secret_file[0])
 		return;
 	(void)see_secret(secret, file);
 	if (consume_change(secret)) {
@@ -226,7 +223,7 @@ void agent_secret_watch(struct agent *agent)
 	loop_timer_init(&agent->loop, &agent->secret->timer, poll_file, agent);
 	if (agent->options->secret_file[0])
 		loop_timer_start(&agent->secret->timer, POLL_MS);
-	else if (!agent->options->auth_none)
+	else
 		/* The saved secret is read only now that we have dropped privileges, because root
 		 * must not parse a file that weftd's user can write. */
 		load_saved_secret(agent);
@@ -235,7 +232,7 @@ void agent_secret_watch(struct agent *agent)
 struct bytes agent_secret_line(const struct agent *agent, size_t key)
 {
 	return (struct bytes){ agent->secret->file.data + agent->keyring.keys[key].line_at,
-			       agent->keyring.keys[key].line_len };
+			       KEYRING_LINE_LEN };
 }
 
 void agent_secret_free(struct agent *agent)

@@ -236,9 +236,6 @@ enum fault_level {
 	X(FAULT_SECRET, "secret", IS_WARNING, "{node} cannot read the cluster's secret", \
 	  "it keeps using the previous secret, if it has one", "repair the secret file", \
 	  "check the log of weft-kube") \
-	X(FAULT_NO_AUTH, "no-auth", IS_WARNING, \
-	  "{node} accepts connections without authentication", \
-	  "any host can join through that node", "remove the line 'none' from its secret") \
 	X(FAULT_NO_WIREGUARD, "no-wireguard", IS_WARNING, "{node} cannot set up WireGuard", \
 	  "its traffic with other nodes cannot be encrypted", "run 'weftctl doctor'") \
 	X(FAULT_ENCRYPTION, "encryption", IS_WARNING, \

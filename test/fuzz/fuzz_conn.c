@@ -2,7 +2,8 @@
 /* A connection, fed whatever comes in pieces of any size: the pieces change nothing, memory stays
  * bounded, broken stays broken.
  *
- * Input: u8 how | u8 size of pieces | the stream. Odd `how`: a good preamble has come already. */
+ * Input: u8 how | u8 size of pieces | the stream. Odd `how`: the handshake is over, and the
+ * stream's frames are encrypted before they are fed, so that they get as far as the decoder. */
 #include "wire/peer/peer.h"
 
 #include <stdlib.h>
@@ -24,8 +25,8 @@ static void must(bool held)
 
 static void check_bounds(const struct framing *conn)
 {
-	must(conn->in_len <= WIRE_FRAME_MAX + 4);
-	must(conn->in_cap <= 2 * (WIRE_FRAME_MAX + 4));
+	must(conn->in_len <= WIRE_ENCODED_MAX);
+	must(conn->in_cap <= 2 * WIRE_ENCODED_MAX);
 	must(conn->arena.used <= WIRE_FRAME_ARENA_MAX);
 }
 
@@ -66,17 +67,42 @@ static void feed(struct framing *conn, struct bytes stream, size_t piece_max, st
 		at += taken;
 		check_bounds(conn);
 		drain(conn, course);
+		(void)framing_output(conn);
 	}
+}
+
+/* Whatever follows the last whole frame stays as it is. */
+static struct bytes seal_frames(struct framing *conn, struct bytes stream, struct arena *arena)
+{
+	size_t most = stream.len + stream.len / 4 * WIRE_SEAL_LEN + 1;
+	struct writer w = writer_to(arena_alloc(arena, most), most);
+	struct reader r = reader_of(stream);
+
+	for (;;) {
+		struct reader next = r;
+		struct bytes frame = reader_bytes(&next, reader_be32(&next));
+
+		if (next.broken)
+			break;
+		conn_seal(conn, frame, &w);
+		r = next;
+	}
+	writer_put(&w, stream.data + stream.len - r.left, r.left);
+	return writer_bytes(&w);
 }
 
 static struct course run(struct bytes stream, bool open, size_t piece_max)
 {
 	struct framing conn;
-	struct course course = { 0 };
+	struct course course = { .secured = open };
+	SCOPED_ARENA(arena);
 
-	conn_begin_clear(&conn, "weft");
-	if (open)
-		feed(&conn, conn_preamble(&conn), SIZE_MAX, &course);
+	if (open) {
+		conn_begin_open(&conn);
+		stream = seal_frames(&conn, stream, &arena);
+	} else {
+		conn_begin(&conn, "weft");
+	}
 	feed(&conn, stream, piece_max, &course);
 	framing_done(&conn);
 	return course;

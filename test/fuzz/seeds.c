@@ -133,7 +133,7 @@ static void peers(struct prng *prng)
 	struct framing conn;
 	struct arena arena;
 
-	conn_begin_clear(&conn, "weft");
+	conn_begin(&conn, "weft");
 	writer_be16(&w, 7); /* preamble and all, in pieces of eight */
 	writer_put(&w, conn_preamble(&conn).data, WIRE_PREAMBLE_LEN);
 	framing_done(&conn);
@@ -144,7 +144,8 @@ static void peers(struct prng *prng)
 		body[0] = (uint8_t)i;
 		memcpy(body + 1, packed.data, packed.len);
 		save("peer_decode", type_name(all_types[i]), body, packed.len + 1);
-		if (packed.len > 400)
+		/* A HELLO would end the connection, because its uid has not been proved. */
+		if (packed.len > 400 || all_types[i] == MESSAGE_HELLO)
 			continue;
 		writer_be32(&w, (uint32_t)packed.len + 2);
 		writer_u8(&w, (uint8_t)all_types[i]);
@@ -158,7 +159,7 @@ static void peers(struct prng *prng)
 	stream[0] = 1;
 	save("conn", "after-it", stream, w.len - WIRE_PREAMBLE_LEN);
 	save("handshake", "noise", "\x60\0" KEY_A, 2 + sizeof(KEY_A));
-	save("keyring", "keys", "# old\n" KEY_A "none\npassword:short", 24 + sizeof(KEY_A));
+	save("keyring", "keys", "# old\n" KEY_A KEY_B, 6 + 2 * strlen(KEY_A));
 	save("conn", "http", "\0\xffGET / HTTP/1.1\r\nHost: a\r\n\r\n", 29);
 	arena_done(&arena);
 }

@@ -173,20 +173,13 @@ static void boot_elsewhere(struct world *world)
 	power_on_n3(world);
 }
 
-/* Without a secret a uid needs no key; two keys with one MAC take minutes to find. */
-static void lose_n3_and_secret(struct world *world)
-{
-	lose_n3(world);
-	for (uint32_t n = 1; n <= 4; n++)
-		node_set_secret(world, nth(world, n), "none\n");
-}
-
 /* Both ask at once: an agent that sees its rival in the ledger sends no ATTACH. */
 static void start_with_one_mac(struct world *world)
 {
 	lose_disk(world);
 	nth(world, 4)->uid = nth(world, 3)->uid;
 	nth(world, 4)->uid.b[15]++;
+	nth(world, 4)->has_made_up_uid = true;
 	start(world, 4);
 }
 
@@ -208,7 +201,7 @@ static const struct row command_rows[] = {
 static const struct row attach_rows[] = {
 	{ "its token is revoked", power_on_n3, "", .prepare = steal_n3 },
 	{ "MAC is another row's", start_with_one_mac, "sessions+1 attached+1 owned+1 ",
-	  .prepare = lose_n3_and_secret },
+	  .prepare = lose_n3 },
 	{ "no row", start_n4, "sessions+1 attached+1 owned+1 " },
 	{ "no row, token", start_n4, "sessions+1 attached+1 owned+1 ", .shared = true },
 	{ "LEFT", restart_n3, "sessions+1 attached+1 owned+1 cooling-1 ", .prepare = ask_leave },

@@ -197,6 +197,7 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 {
 	struct net_end *end = &conn->end[side];
 	struct node *node = &world->nodes[end->node];
+	const struct node *far = &world->nodes[conn->end[!side].node];
 	uint32_t slot = conn->slot;
 	uint64_t serial = conn->serial;
 	struct message message;
@@ -220,6 +221,8 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 						node->index + 1, end->wire.err.text);
 				return;
 			}
+			if (result == FRAMING_SECURED && far->has_made_up_uid)
+				end->wire.proven = far->uid;
 			flow_handshake(world, conn, side);
 			feed_link(world, node,
 				  result == FRAMING_SECURED ? EVENT_CONN_SECURED

@@ -49,6 +49,9 @@ struct node {
 	/* the disk */
 	struct uid uid;
 	struct identity identity; /* its keys */
+	/* Handshakes count as proof of `uid`, although it is not the hash of the key. Two keys with
+	 * one MAC would take minutes to find. */
+	bool has_made_up_uid;
 	struct keyring keyring;
 	uint32_t n_upgrades; /* that have reached this node */
 	uint32_t key_stage;  /* of rotations (faults.c) */

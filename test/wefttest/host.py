@@ -18,7 +18,7 @@ from wefttest.context import build_directory, has_coverage
 from wefttest.layout import CONF, OWN_SECRET, SECRET, TOOLS, UNDERLAY
 from wefttest.place import Space, kernel_state
 from wefttest.pod import Pod, cni_config
-from wefttest.wait import NotYet, RigError, wait_until
+from wefttest.wait import NotYet, RigError
 
 # $0 tag, $1 name, $2 disk, $3 tools, $4 machine id, $5 a build that stays writable for its coverage
 # counters. A new network inherits the host's IPv4 settings, hence ip_forward=0 by hand: forwarding
@@ -94,8 +94,7 @@ class Host(Space):
             f.write(secrets.token_hex(16) + "\n")
 
     def start_agent(self, peers, init=False, extra=()):
-        options = ["--name", self.name, "--node-ip", self.address]
-        options += [] if "--secret-file=none" in extra else ["--secret-file", SECRET]
+        options = ["--name", self.name, "--node-ip", self.address, "--secret-file", SECRET]
         options += [word for peer in peers for word in ("--peer", peer.address)]
         self.agent.creates, self.agent.peers = init, peers
         self.agent.start(*options, *extra)

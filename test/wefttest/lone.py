@@ -2,9 +2,11 @@
 """A weftd without a Cluster, for tests that need no second node and choose its file systems."""
 
 import json
+import secrets
 import socket
 import subprocess
 import tempfile
+from pathlib import Path
 
 from wefttest import keys
 from wefttest.agent import log_messages
@@ -14,6 +16,7 @@ from wefttest.context import build_directory
 from wefttest.place import sandbox
 from wefttest.wait import NotYet, wait_until
 
+SECRET = "/run/secret"
 UPLINK = """
 ip link add uplink type veth peer name cable
 ip addr add 192.168.2.1/24 dev uplink
@@ -33,7 +36,8 @@ class LoneAgent:
         self.host = host
         if "--kube=on" not in options:
             keys.provide(host.root(state))
-            options = ("--secret-file=none", *options)
+            keys.write_private(Path(host.root(SECRET)), secrets.token_hex(32).encode())
+            options = (f"--secret-file={SECRET}", *options)
         self.file = tempfile.NamedTemporaryFile("a")
         self.process = host.popen(f"{build_directory()}/agent/weftd", "--name=n1",
                                   "--metrics-address=off", f"--state={state}", *options,

@@ -181,8 +181,6 @@ struct key_ids {
 	uint64_t id[KEY_IDS_MAX];
 };
 
-#define KEY_ID_NONE UINT64_C(0) /* the key id of an unauthenticated connection */
-
 /* Why a connection was refused or closed. Each reason has a counter. */
 enum conn_fault {
 	CONN_FAULT_NONE,

@@ -233,9 +233,6 @@ static const char *setting_objection(struct leader_ctx *ctx, const struct set_se
 		       "free a node's blocks, run 'weftctl forget NODE'";
 	if (set->setting != SETTING_ENCRYPT || set->raise)
 		return NULL;
-	if (set->value && key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE))
-		return "encryption needs a secret without the "
-		       "key 'none'; see 'weftctl help secret'";
 	if (ctx->settings->k8s && set->value < ctx->settings->encrypt)
 		return "the DaemonSet would raise the rule again; remove its WEFT_ENCRYPT first";
 	return NULL;

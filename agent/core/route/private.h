@@ -352,7 +352,7 @@ struct nexthop_transport wg_pair_nexthop(const struct wg_pair *pair);
 struct instant wg_pair_deadline(const struct wg_pair *pair);
 /* Whether the kernel has applied the pair's latest configuration. */
 bool wg_pair_is_installed(const struct route_ctx *ctx, const struct wg_pair *pair);
-bool wg_pair_must_encrypt(const struct wg *wg, const struct wg_pair *pair);
+bool wg_pair_must_encrypt(const struct route_ctx *ctx, const struct wg_pair *pair);
 /* Whether at least one of the two nodes has a public address. */
 bool wg_pair_is_public(const struct route_ctx *ctx, const struct wg_pair *pair);
 /* Whether we send on WireGuard and are waiting for an answer. After we have replaced our key, only

@@ -646,9 +646,6 @@ struct wg {
 	uint64_t view_version, view_generation, n_rowless;
 	enum encrypt_rule rule; /* the rule that this node publishes; see strictest_rule() */
 	struct ip address;      /* our underlay address, or the last known one if we have none */
-	/* We ignore the peers' --encrypt settings, for example because the cluster does not
-	 * authenticate its nodes and any host could pose as a peer. */
-	bool ignores_rules;
 
 	/* Our WireGuard key, as stored in the file wg.log. Its uid is zero if there is no key
 	 * yet. */

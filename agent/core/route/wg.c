@@ -38,13 +38,8 @@ void wg_done(struct wg *wg)
 
 /* ---- this node's own address and encryption rule */
 
-/* Updates our underlay address, and whether we obey the peers' --encrypt settings. We ignore those
- * settings if the cluster does not authenticate its nodes. Any host could otherwise pose as a peer
- * and switch encryption on, with keys of its choice. */
 static void follow_self(struct route_ctx *ctx)
 {
-	bool ignores_rules = ctx->settings->gossip_only ||
-			     key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE);
 	struct wg *wg = &ctx->wg;
 	struct ip address = node_underlay_ip(ctx->node);
 
@@ -52,9 +47,6 @@ static void follow_self(struct route_ctx *ctx)
 		wg->address = address;
 		wg_pairs_review(ctx);
 	}
-	if (ignores_rules != wg->ignores_rules)
-		wg_pairs_review(ctx);
-	wg->ignores_rules = ignores_rules;
 }
 
 /* The carrier-grade NAT range 100.64.0.0/10 counts as public, because a provider shares it among
@@ -360,7 +352,7 @@ bool wg_is_needed_by_default(const struct route_ctx *ctx)
 		return false;
 	for (size_t i = 0; i < ctx->wg.n; i++)
 		if (wg_pair_is_public(ctx, &ctx->wg.pairs[i]) &&
-		    wg_pair_must_encrypt(&ctx->wg, &ctx->wg.pairs[i]))
+		    wg_pair_must_encrypt(ctx, &ctx->wg.pairs[i]))
 			return true;
 	return has_public_address(ctx);
 }
@@ -399,15 +391,15 @@ static enum wg_blocker blocker_of(const struct wg *wg, const struct wg_pair *pai
 	return pair->n_probes > PROBES_UNANSWERED ? BLOCKER_NO_ANSWER : BLOCKER_MOVING;
 }
 
-static struct wg_facts facts_of(const struct wg *wg, const struct wg_pair *pair)
+static struct wg_facts facts_of(const struct route_ctx *ctx, const struct wg_pair *pair)
 {
 	return (struct wg_facts){
 		.transport = wg_pair_conduct(pair)->routed,
 		.wanted = wg_pair_conduct(pair)->wanted,
 		.sealed = !wg_pair_conduct(pair)->accepts_vxlan,
-		.must_encrypt = wg_pair_must_encrypt(wg, pair),
+		.must_encrypt = wg_pair_must_encrypt(ctx, pair),
 		.key_unacked = pair->state == PAIR_REKEYING,
-		.blocker = blocker_of(wg, pair),
+		.blocker = blocker_of(&ctx->wg, pair),
 		.trouble = pair->peer.trouble,
 		.pk = pair->key.peer.pk,
 	};
@@ -417,7 +409,7 @@ void wg_facts(const struct route_ctx *ctx, const struct uid *uid, struct wg_fact
 {
 	const struct wg_pair *pair = wg_find_pair(&ctx->wg, uid);
 
-	*ret = pair ? facts_of(&ctx->wg, pair) : (struct wg_facts){ 0 };
+	*ret = pair ? facts_of(ctx, pair) : (struct wg_facts){ 0 };
 	if (!pair || wg_pair_is_installed(ctx, pair))
 		return;
 	/* `sealed` tells the user that the peer's unencrypted packets are dropped, which is the job

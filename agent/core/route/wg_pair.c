@@ -32,9 +32,10 @@ enum {
 
 /* ---- read-only queries about a pair */
 
-bool wg_pair_must_encrypt(const struct wg *wg, const struct wg_pair *pair)
+bool wg_pair_must_encrypt(const struct route_ctx *ctx, const struct wg_pair *pair)
 {
-	return wg->rule == ENCRYPT_ALL || (pair->peer.rule == ENCRYPT_ALL && !wg->ignores_rules);
+	return ctx->wg.rule == ENCRYPT_ALL ||
+	       (pair->peer.rule == ENCRYPT_ALL && !ctx->settings->gossip_only);
 }
 
 bool wg_pair_is_public(const struct route_ctx *ctx, const struct wg_pair *pair)
@@ -163,7 +164,7 @@ static bool check_key(struct route_ctx *ctx, struct wg_pair *pair, const struct 
  * peer's key until WireGuard is closed, because traffic still uses it during the switch. */
 static bool follow_key(struct route_ctx *ctx, struct wg_pair *pair, const struct member_body *body)
 {
-	bool is_needed = wg_pair_must_encrypt(&ctx->wg, pair) || wg_pair_conduct(pair)->accepts_wg;
+	bool is_needed = wg_pair_must_encrypt(ctx, pair) || wg_pair_conduct(pair)->accepts_wg;
 	bool is_valid = is_needed && check_key(ctx, pair, &body->wg.key);
 
 	if (!is_needed)
@@ -340,7 +341,7 @@ static void follow_record(struct route_ctx *ctx, struct wg_pair *pair, const str
 	bool has_keys = follow_key(ctx, pair, body);
 	enum transport wanted;
 
-	if (wg_pair_must_encrypt(&ctx->wg, pair))
+	if (wg_pair_must_encrypt(ctx, pair))
 		raise_event(pair, has_keys ? ON_ENCRYPT : ON_NO_KEY);
 	else
 		raise_event(pair, ON_RELAX);
@@ -365,7 +366,7 @@ static void follow_record(struct route_ctx *ctx, struct wg_pair *pair, const str
  * whose traffic is unencrypted anyway. If WireGuard is open, the kernel still has the keys. */
 static void follow_without_record(const struct route_ctx *ctx, struct wg_pair *pair)
 {
-	if (wg_pair_must_encrypt(&ctx->wg, pair))
+	if (wg_pair_must_encrypt(ctx, pair))
 		raise_event(pair, wg_pair_conduct(pair)->accepts_wg ? ON_ENCRYPT : ON_NO_KEY);
 	else if (wg_pair_conduct(pair)->routed == TRANSPORT_TUNNEL)
 		raise_event(pair, ON_RELAX);
@@ -373,7 +374,7 @@ static void follow_without_record(const struct route_ctx *ctx, struct wg_pair *p
 
 static bool is_exposed(const struct route_ctx *ctx, const struct wg_pair *pair)
 {
-	return wg_pair_must_encrypt(&ctx->wg, pair) && wg_pair_conduct(pair)->accepts_vxlan;
+	return wg_pair_must_encrypt(ctx, pair) && wg_pair_conduct(pair)->accepts_vxlan;
 }
 
 /* A pair that must encrypt but is carrying unencrypted traffic gets some time to switch without

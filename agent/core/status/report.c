@@ -221,9 +221,6 @@ static void fill_keys(struct status_ctx *ctx, Weft__Local__Status *report)
 		key->nodes_with = keys[i].nodes_with;
 		key->nodes_without = keys[i].nodes_without;
 		key->differs_on = keys[i].differs_on ?: "";
-		if (keys[i].id == KEY_ID_NONE && !keys[i].here)
-			report_add(ctx, report,
-				   (struct fault_draft){ FAULT_NO_AUTH, keys[i].differs_on });
 	}
 }
 
@@ -350,7 +347,6 @@ static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->uid = out_bytes(ctx->out, &ctx->settings->uid, sizeof(struct uid));
 	report->ipv6_only = ctx->settings->ipv6_only;
 	report->names = ctx->settings->names;
-	report->auth_none = key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE);
 	report->port = ctx->settings->port;
 	report->pid = ctx->settings->pid;
 	report->state = health_agent_state(ctx);

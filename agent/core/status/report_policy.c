@@ -96,11 +96,6 @@ void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 				 "%s: policies are enforced, but a restart would lose their latest "
 				 "changes",
 				 ctx->policy->store.log.trouble));
-	if (ret->policies && key_ids_have(&ctx->member->keys.ids, KEY_ID_NONE))
-		report_warn(
-			ctx, report, FAULT_POLICY,
-			"without a secret any host on the underlay can pose as any pod, whatever "
-			"the network policies say: configure a cluster secret");
 	if (ret->policies && ctx->node->kernel.ipvs)
 		report_warn(ctx, report, FAULT_POLICY,
 			    "kube-ipvs0 exists: with kube-proxy in IPVS mode, network policies "

@@ -341,11 +341,7 @@ static struct fault_draft verdict_of_well(struct status_ctx *ctx, const Weft__Lo
 				     : out_text(ctx->out, "%s, the only node", report->name);
 	struct fault_draft well = { .code = FAULT_NONE, .next = "" };
 
-	if (report->auth_none)
-		well.what = out_text(ctx->out,
-				     "nothing is broken on %s, but any host can join (no secret)",
-				     nodes);
-	else if (report->n_warnings == 0)
+	if (report->n_warnings == 0)
 		well.what =
 			out_text(ctx->out, "all is well on %s%s", nodes,
 				 peers_are_sampled(ctx->route) ? " (idle paths are sampled)" : "");

@@ -109,7 +109,6 @@ static const struct field_rule {
 	{ FIELD(Status, enforcing), .key = "policy" },
 	{ FIELD(Status, ipv6_only), .omitted = true },
 	{ FIELD(Status, names), .omitted = true },
-	{ FIELD(Status, auth_none), .omitted = true },
 	{ FIELD(Status, cluster_uuid), .omitted = true },
 	{ FIELD(Status, election), .omitted = true },
 	{ FIELD(Status, detail_code), .omitted = true },

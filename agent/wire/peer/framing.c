@@ -4,9 +4,9 @@
  *
  * u32 length of the rest, big-endian | u8 type | u8 flags | protobuf
  *
- * The only flag is FLAG_CRITICAL; other bits are sent as 0 and ignored on receipt. On an encrypted
- * connection, everything after the length is one libsodium secretstream message, and the length is
- * authenticated as its associated data.
+ * The only flag is FLAG_CRITICAL; other bits are sent as 0 and ignored on receipt. Everything after
+ * the length is one libsodium secretstream message, and the length is authenticated as its
+ * associated data.
  */
 #include "wire/peer/peer.h"
 
@@ -55,11 +55,6 @@ enum conn_fault framing_fault(const struct framing *conn)
 	return conn->in_len > 0 ? CONN_FAULT_TRUNCATED : conn->fault;
 }
 
-static size_t seal_len(const struct framing *conn)
-{
-	return conn->key_id == KEY_ID_NONE ? 0 : WIRE_SEAL_LEN;
-}
-
 /* ---- buffering received bytes */
 
 static size_t frame_len(const struct framing *conn)
@@ -71,12 +66,12 @@ static size_t frame_len(const struct framing *conn)
 
 static size_t frame_len_max(const struct framing *conn)
 {
-	return (size_t)(conn->greeted ? WIRE_FRAME_MAX : WIRE_GREETING_MAX) + seal_len(conn);
+	return (size_t)(conn->greeted ? WIRE_FRAME_MAX : WIRE_GREETING_MAX) + WIRE_SEAL_LEN;
 }
 
 static bool frame_len_is_good(const struct framing *conn)
 {
-	return frame_len(conn) >= FRAME_HEAD_LEN + seal_len(conn) &&
+	return frame_len(conn) >= FRAME_HEAD_LEN + WIRE_SEAL_LEN &&
 	       frame_len(conn) <= frame_len_max(conn);
 }
 
@@ -168,8 +163,7 @@ static enum framing_result next_handshake(struct framing *conn)
 	if (!conn->handshake.done)
 		return FRAMING_MORE;
 	conn->key_id = conn->handshake.key_id;
-	if (seal_len(conn))
-		begin_streams(conn);
+	begin_streams(conn);
 	sodium_memzero(&conn->handshake, sizeof(conn->handshake));
 	conn->state = WIRE_OPEN;
 	return FRAMING_SECURED;
@@ -213,7 +207,7 @@ static enum framing_result decode_frame(struct framing *conn, struct bytes frame
 	if (!peer_decode((enum message_type)type, reader_bytes(&r, r.left), &conn->arena, ret,
 			 &conn->err))
 		return fail_conn(conn, CONN_FAULT_MALFORMED);
-	if (type == MESSAGE_HELLO && seal_len(conn) && !uid_eq(&ret->hello.uid, &conn->proven)) {
+	if (type == MESSAGE_HELLO && !uid_eq(&ret->hello.uid, &conn->proven)) {
 		err_refuse(&conn->err, EACCES,
 			   "the peer claims an identity that does not match its key");
 		return fail_conn(conn, CONN_FAULT_FORGED);
@@ -233,13 +227,13 @@ static enum framing_result next_frame(struct framing *conn, struct message *ret)
 	if (!frame_len_is_good(conn)) {
 		err_refuse(&conn->err, EMSGSIZE,
 			   "received a frame of %zu bytes, expected %zu to %zu", frame_len(conn),
-			   FRAME_HEAD_LEN + seal_len(conn), frame_len_max(conn));
+			   (size_t)FRAME_HEAD_LEN + WIRE_SEAL_LEN, frame_len_max(conn));
 		return fail_conn(conn, CONN_FAULT_LENGTH);
 	}
 	if (conn->in_len < LENGTH_LEN + frame_len(conn))
 		return FRAMING_MORE;
 	frame = (struct bytes){ conn->in + LENGTH_LEN, frame_len(conn) };
-	if (seal_len(conn) && !open_frame(conn, &frame)) {
+	if (!open_frame(conn, &frame)) {
 		err_refuse(&conn->err, EBADMSG,
 			   "a frame failed authentication: it was replayed or altered in transit");
 		return fail_conn(conn, CONN_FAULT_FORGED);
@@ -291,11 +285,8 @@ size_t framing_encode(struct framing *conn, const struct message *message, uint8
 	writer_u8(&frame, (uint8_t)message->type);
 	writer_u8(&frame, peer_is_critical(message->type) ? FLAG_CRITICAL : 0);
 	writer_put(&frame, body.data, body.len);
-	writer_be32(&w, (uint32_t)(frame.len + seal_len(conn)));
-	if (seal_len(conn))
-		seal_frame(conn, writer_bytes(&frame), &w);
-	else
-		writer_put(&w, frame.data, frame.len);
+	writer_be32(&w, (uint32_t)(frame.len + WIRE_SEAL_LEN));
+	seal_frame(conn, writer_bytes(&frame), &w);
 	assert(!w.broken);
 	return w.len;
 }

@@ -73,17 +73,15 @@ static int check_protocol(struct reader *r, struct err *err)
 }
 
 /* Chooses the shared key for this connection. Both sides pick the first key in the connecting
- * side's list that the listening side also has. They fall back to `none` (no authentication) only
- * if they share no real key and both allow it. */
+ * side's list that the listening side also has. */
 static bool choose_key(const struct key_ids *dialler, const struct key_ids *listener, uint64_t *ret)
 {
 	for (size_t i = 0; i < dialler->n; i++) {
 		*ret = dialler->id[i];
-		if (*ret != KEY_ID_NONE && key_ids_have(listener, *ret))
+		if (key_ids_have(listener, *ret))
 			return true;
 	}
-	*ret = KEY_ID_NONE;
-	return key_ids_have(dialler, KEY_ID_NONE) && key_ids_have(listener, KEY_ID_NONE);
+	return false;
 }
 
 static enum conn_fault agree_on_key(struct handshake *handshake, struct reader *r, struct err *err)
@@ -145,8 +143,7 @@ static enum conn_fault read_preamble(struct handshake *handshake, struct bytes a
 	if (arrived.len < WIRE_PREAMBLE_LEN)
 		return CONN_FAULT_NONE;
 	fault = agree_on_key(handshake, &r, err);
-	handshake->done = !fault && handshake->key_id == KEY_ID_NONE;
-	if (fault || handshake->done)
+	if (fault)
 		return fault;
 	memcpy(handshake->preambles[handshake->dialled], arrived.data, WIRE_PREAMBLE_LEN);
 	noise_init(&handshake->noise, handshake->dialled, &handshake->own,

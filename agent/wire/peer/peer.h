@@ -18,7 +18,7 @@
  * The "core" is the decision-making part of the agent. A "member" is an agent that has joined the
  * cluster, and its "member record" is the signed description of itself that it publishes. A "uid"
  * identifies a node, and is a hash of its public key. HELLO is the first message after the
- * handshake. The special key `none` selects a connection without authentication or encryption.
+ * handshake.
  */
 #include <sodium.h>
 
@@ -78,15 +78,14 @@ int identity_decode(struct bytes file, struct identity *ret, struct err *err);
 
 /*
  * Derives the handshake keys from the cluster's secret file (protocol.md 2.3). The file has one key
- * per line, with the preferred key first:
- *
- *   64 hex digits           random bytes, as `weftctl secret` prints them
- *   password:TEXT           12 characters or more; hashing it takes 64 MiB of memory and 0.1 s
- *   none                    allows connections without authentication
+ * per line, with the preferred key first. A key is 32 random bytes in hex, as `weftctl secret`
+ * prints them.
  *
  * Empty lines and lines that begin with '#' are ignored. Error messages give the line number but
  * never quote the line, which may contain a key.
  */
+
+enum { KEYRING_LINE_LEN = 64 };
 
 struct keyring {
 	struct key_ids ids;
@@ -95,13 +94,9 @@ struct keyring {
 		/* A hash of the cluster's name, keyed with `psk`. The handshake compares it to
 		 * detect a peer that has the same key but a different --cluster. */
 		uint64_t cluster_tag;
-		/* The offset and length of the key's line in the file. */
-		uint32_t line_at, line_len;
-	} keys[KEY_IDS_MAX]; /* keys[i] has the ID ids.id[i] */
+		uint32_t line_at; /* the offset of the key's line in the file */
+	} keys[KEY_IDS_MAX];      /* keys[i] has the ID ids.id[i] */
 };
-
-/* With --secret-file=none, this text is used as the contents of the secret file. */
-#define KEYRING_NONE "none"
 
 /* Parses the secret file, and derives a key from each line. On failure, *ret is unchanged. */
 int keyring_decode(struct bytes file, const char *cluster_name, struct keyring *ret,
@@ -222,10 +217,9 @@ enum conn_fault handshake_read(struct handshake *handshake, struct bytes arrived
 /* ---- framing.c: messages on a byte stream */
 
 /*
- * The byte stream between two agents: first the handshake, then frames, which are encrypted
- * unless both sides chose `none`. This module does no I/O: bytes go in, messages and bytes to send
- * come out. The agent feeds it from a socket, the simulator from its network, the fuzzers from
- * random data.
+ * The byte stream between two agents: first the handshake, then encrypted frames. This module
+ * does no I/O: bytes go in, messages and bytes to send come out. The agent feeds it from a socket,
+ * the simulator from its network, the fuzzers from random data.
  *
  * Call framing_init(), then framing_feed() and framing_next() as data arrives, and finally
  * framing_done(). After an error, framing_next() keeps returning FRAMING_BROKEN.
@@ -257,10 +251,9 @@ struct framing {
 	struct handshake handshake;     /* contains keys, so it is wiped after the handshake */
 	uint8_t out[WIRE_PREAMBLE_LEN]; /* handshake bytes that are waiting to be sent */
 	size_t out_len;
-	uint64_t key_id; /* ID of the cluster key in use; valid after FRAMING_SECURED */
-	/* The peer's uid, as proved by the handshake. Not set on an unauthenticated connection. */
-	struct uid proven;
-	bool greeted; /* the peer's HELLO has arrived */
+	uint64_t key_id;   /* ID of the cluster key in use; valid after FRAMING_SECURED */
+	struct uid proven; /* the peer's uid, as proved by the handshake */
+	bool greeted;      /* the peer's HELLO has arrived */
 	crypto_secretstream_xchacha20poly1305_state send, receive;
 	uint32_t n_sent;
 	/* The input buffer, which framing_done() frees. It holds at most one frame, and grows as
@@ -438,7 +431,7 @@ struct join_offer {
 		uint8_t version[8], n;
 		struct sign_pk keys[MANAGERS_MAX];
 	} managers;
-	char secret[WEFT_SECRET_FILE_MAX + 1]; /* the cluster's key, as a secret file line */
+	char secret[KEYRING_LINE_LEN + 1]; /* the cluster's key, as a secret file line */
 	char settings[4096]; /* settings for the new node, in the format of weftd.conf */
 };
 

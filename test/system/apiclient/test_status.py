@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.root, pytest.mark.sanitized, pytest.mark.cores(0.1)]
 
 def test_warning_while_the_api_server_is_away(api, start, screen):
     del api.nodes["n2"], api.nodes["n3"]
-    with lone_host() as host, LoneAgent(host, "--kube=on", "--secret-file=none") as weftd:
+    with lone_host() as host, LoneAgent(host, "--kube=on") as weftd:
         def state():
             status = weftd.status()
             return status["state"], warnings_of(status)

@@ -12,7 +12,7 @@ from wefttest.cni.fakeagent import answers, hangs_up
 pytestmark = [pytest.mark.sanitized, pytest.mark.cores(0.15)]
 
 ALL_WELL = "all is well on 3 nodes"
-WELL = {**NODE, "auth_none": False, "health": "well", "verdict": {"code": "well", "what": ALL_WELL}}
+WELL = {**NODE, "health": "well", "verdict": {"code": "well", "what": ALL_WELL}}
 UNSURE = {**WELL, "health": "unsure", "verdict": {"code": "measuring", "what": "n1 measures"}}
 DOWN = {"code": "down", "what": "n3 is down", "next": "start it", "check": "run 'weftctl doctor'"}
 BROKEN = {**WELL, "health": "broken", "verdict": DOWN, "faults": [DOWN]}

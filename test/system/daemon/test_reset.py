@@ -236,7 +236,7 @@ def test_watch_tells_when_weft_is_back_and_removes_nothing(cluster, screen):
 
 def test_leader_that_nobody_needs_goes_without_force(cluster, screen):
     n1 = cluster.nodes[0]
-    n1.start_agent([], init=True, extra=["--secret-file=none"])
+    n1.start_agent([], init=True)
     n1.agent.wait_ready()
     n1.agent.stop()
     screen(as_screen(reset(n1)))

@@ -9,7 +9,7 @@ import pytest
 
 from wefttest import Cluster, addresses, keys, traffic, wait_until
 from wefttest.agent import CONFINE, log_messages
-from wefttest.layout import RANGE, TOOLS, UNDERLAY
+from wefttest.layout import RANGE, SECRET, TOOLS, UNDERLAY
 from wefttest.screens import masked
 
 pytestmark = pytest.mark.cores(0.25)
@@ -62,7 +62,7 @@ def start(node, *options):
 def refusal_of(node, *options, env=None, rights=CONFINE):
     """Starts an agent that must not start, and returns its errors."""
     keys.provide(node.state_directory, creates=True)
-    done = node.run(*rights, f"{TOOLS}/weftd", "--name", node.name, "--secret-file=none",
+    done = node.run(*rights, f"{TOOLS}/weftd", "--name", node.name, "--secret-file", SECRET,
                     "--node-ip", node.address, *options, env=env, check=False)
     assert done.returncode > 0
     return "\n".join(log_messages(done.stderr, "err")) or done.stderr
@@ -113,8 +113,7 @@ def test_run_directory_on_a_disk_is_refused(idle):
     assert "/run/weft" in refusal
 
 
-def test_lone_agent_knows_its_secret_and_its_kernel(serving):
-    assert serving.agent.status()["auth"] == "secret"
+def test_lone_agent_knows_its_kernel(serving):
     assert os.uname().release in serving.weftctl("peers", "-v")
 
 

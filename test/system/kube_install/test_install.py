@@ -84,7 +84,7 @@ def test_token_reaches_no_other_secret(kube):
 def test_agents_demand_a_secret_that_no_log_shows(kube):
     secret = weft.secret(kube)
     assert re.fullmatch(r"[0-9a-f]{64}\n", secret)
-    assert [node.agent.status()["auth"] for node in kube.nodes] == ["secret"] * 2
+    assert [len(node.agent.status()["keys"]) for node in kube.nodes] == [1, 1]
     for container in ("weftd", "weft-kube"):
         logs = weft.logs(kube, container)
         for node in kube.nodes:

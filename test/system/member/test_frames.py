@@ -15,8 +15,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from wefttest import Cluster, RigError, keys, random_seed, step, traffic, wait_until
-from wefttest.layout import BEYOND, SOCKET
+from wefttest import Cluster, RigError, insider, keys, random_seed, step, traffic, wait_until
+from wefttest.layout import BEYOND, SECRET, SOCKET
+from wefttest.programs import noise
 
 pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1),
               pytest.mark.time_limit(600)]
@@ -29,7 +30,6 @@ LINES_A_SECOND = 10
 SOURCES = [f"{BEYOND}.{number}" for number in range(50, 250)]
 SPEAKERS = 500  # who greets; a second connection of one ends its first
 PORT = 6785
-PREAMBLE = 96
 
 
 @dataclass
@@ -49,8 +49,7 @@ def sizes(request):
 
 @pytest.fixture(scope="module")
 def cluster(sizes):
-    """With a secret, no damaged frame would get as far as the decoder."""
-    with Cluster(3, ["--secret-file=none"], default_via="eth0") as made:
+    with Cluster(3, default_via="eth0") as made:
         for node in made.nodes[:2]:
             node.add_pod("old")
         made.wait_connected()
@@ -74,12 +73,13 @@ def recording(place, *arguments):
 @pytest.fixture(scope="module")
 def at_port(cluster):
     """The order to throw frames at the port of n1. They are recorded while n3 joins, which is then
-    gone for ever. The uids of n1 and n2 are replaced: without a secret, a sender that claims to be
-    one of them is believed, and would do harm without any damage to a frame."""
+    gone for ever. The uids of n1 and n2 are replaced, so that no frame is about them. The thrower
+    has the secret, or no damaged frame would get as far as the decoder."""
     n1, _, n3 = cluster.nodes
     cluster.power_off(n3)
     cluster.power_on(n3)
-    with recording(cluster.underlay, "capture", n3.name, PORT) as heard:
+    key = n1.run("cat", SECRET).strip()
+    with insider.overhearing(n3, cluster.nodes, key) as sides:
         cluster.start_agent(n3, (*cluster.flags, "--blocks", 5))  # so that it sends a command
         n3.agent.wait_status(lambda status: status["blocks_own"] == 5, "the fifth block")
         n3.agent.wait_ready()
@@ -87,15 +87,17 @@ def at_port(cluster):
         n3.agent.wait_status(lambda status: status["connections_up"] > 1, "two links")
     uids = [node.agent.status()["uid"] for node in cluster.nodes]
     cluster.power_off(cluster.nodes.pop())
-    assert len(heard) >= 4 and all(len(one["hex"]) > 2 * PREAMBLE for one in heard), heard
-    for one in heard:
-        one["hex"] = one["hex"].replace(uids[0], "a5" * 16).replace(uids[1], "a6" * 16)
+    assert len(sides) >= 4, sides
+    stories = [[frame.hex().replace(uids[0], "a5" * 16).replace(uids[1], "a6" * 16)
+                for frame in frames] for _, frames in sides]
     dice = random.Random(0)
-    speakers = [bytes.fromhex(uids[2]), *(dice.randbytes(16) for _ in range(SPEAKERS))]
-    return {"tcp": [n1.address, PORT], "sources": SOURCES, "seed": random_seed(),
-            "tickets": {uid.hex(): keys.ticket_for(uid)[1].hex() for uid in speakers},
-            "seeds": [one["hex"] for one in heard], "preamble": PREAMBLE, "speaker": uids[2],
-            "speaks": [one["hex"] for one in heard if one["from"] == n3.address]}
+    speakers = {noise.uid_of(secret).hex(): secret.hex()
+                for secret in (dice.randbytes(noise.KEY) for _ in range(SPEAKERS))}
+    return {"tcp": [n1.address, PORT], "sources": SOURCES, "seed": random_seed(), "key": key,
+            "tickets": {uid: keys.ticket_for(bytes.fromhex(uid))[1].hex()
+                        for uid in (uids[2], *speakers)},
+            "secret_keys": speakers, "seeds": stories, "speaker": uids[2],
+            "speaks": [story for story, (sender, _) in zip(stories, sides) if sender == n3.address]}
 
 
 @pytest.fixture(scope="module")

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from wefttest import Cluster, is_long, traffic, wait_until
-from wefttest.layout import CONF, OWN_SECRET
+from wefttest import Cluster, insider, is_long, traffic, wait_until
+from wefttest.layout import CONF, OWN_SECRET, UNDERLAY
 from wefttest.screens import masked
 
 pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
@@ -93,6 +93,17 @@ class TestWithTokens:
         join = n1.invitation()
         n1.weftctl("token", "revoke", n1.weftctl_json("token", "list")["tokens"][-1]["id"])
         refusal_of(n2, *join)
+
+    @pytest.mark.parametrize("line", ["none", "password:chosen by the liar"])
+    def test_offer_without_a_real_key_is_refused(self, cluster, screen, line):
+        def edit(offer):
+            assert key in offer
+            return offer.replace(key, line.encode().ljust(len(key), b"\0"))
+        n1, n2, _ = cluster.nodes
+        liar, token = f"{UNDERLAY}.1", n1.invitation()[2]
+        key = n1.run("cat", OWN_SECRET).strip().encode()
+        with insider.editing_offer(cluster.router, liar, n1, 7000, token, edit):
+            screen(refusal_of(n2, "join", f"{liar}:7000", token))
 
     def test_wrong_port_is_named(self, cluster, screen):
         n1, n2, _ = cluster.nodes

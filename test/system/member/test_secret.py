@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from wefttest import Cluster, step, traffic
+from wefttest import Cluster, insider, step, traffic
 from wefttest.agent import log_messages, warnings_of
 from wefttest.layout import UNDERLAY
 from wefttest.screens import masked
@@ -23,7 +23,7 @@ FIRST_FRAME = PREAMBLE + 48 + 64  # of the dialler
 FILE = "/var/lib/secret"
 CLUSTER = "planted-cluster"
 KEY = "5e" + "c2e7" * 15 + "00"
-WRONG_PASSWORD = "not the right one"
+WRONG_KEY = "bad0" * 16
 
 
 def write_secret(node, *lines):
@@ -67,17 +67,18 @@ def counted(node, counter):
     node.agent.wait_status(lambda status: status["counters"][counter] > before, f"more {counter}")
 
 
-def record_n2(cluster, key):
-    """The streams of a node that starts again, and hears all members and the ledger."""
+def stop_n2(cluster):
+    """At its next start, it will hear all members and the ledger."""
     n2 = cluster.nodes[1]
     n2.agent.stop()
     (n2.state_directory / "ledger-backup").unlink(missing_ok=True)
-    capture = run_program(cluster.underlay, "frames", "capture", n2.name, 6785)
-    traffic.wait_line(capture, 60, "the capture")
-    start(cluster, n2, key, "--log-level=debug")
-    n2.agent.wait_status(lambda status: status["members"] == 5 and status["ledger_version"],
-                         "members and ledger")
-    return [bytes.fromhex(stream["hex"]) for stream in result_of(capture)]
+    return n2
+
+
+def start_and_catch_up(cluster, node):
+    start(cluster, node, KEY, "--log-level=debug")
+    node.agent.wait_status(lambda status: status["members"] == 5 and status["ledger_version"],
+                           "members and ledger")
 
 
 @pytest.fixture(scope="module")
@@ -91,7 +92,11 @@ def facts(cluster):
 @pytest.fixture(scope="module")
 def streams(cluster):
     """What a listener hears when n2 starts with the secret."""
-    return record_n2(cluster, KEY)
+    n2 = stop_n2(cluster)
+    capture = run_program(cluster.underlay, "frames", "capture", n2.name, 6785)
+    traffic.wait_line(capture, 60, "the capture")
+    start_and_catch_up(cluster, n2)
+    return [bytes.fromhex(stream["hex"]) for stream in result_of(capture)]
 
 
 def wait_spread(node, *wanted):
@@ -109,27 +114,23 @@ def warnings_about_the_file(status):
     return [text for text in warnings_of(status, "secret") if FILE in text]
 
 
-def test_without_a_key_everything_is_readable(cluster, facts):
+def test_with_all_keys_everything_is_readable(cluster, facts):
     """This shows that the next test could find what it looks for."""
-    n1, n2, *_ = cluster.nodes
-    write_secret(n1, KEY, "none")
-    n1.agent.wait_status(lambda status: status["auth"] == "none", "no authentication")
-    assert "NO SECRET" in n1.weftctl("status", "-v", check=False).stdout
-    assert "planted-n1" in str(n2.agent.wait_code("no-auth")["warnings"])
-    heard = b"".join(record_n2(cluster, "none"))
+    n2 = stop_n2(cluster)
+    with insider.overhearing(n2, cluster.nodes[:-1], KEY) as sides:
+        start_and_catch_up(cluster, n2)
+    heard = b"".join(frame for _, frames in sides for frame in frames)
     assert [fact for fact in facts if fact not in heard] == []
-    write_secret(n1, KEY)
-    n1.agent.wait_status(lambda status: status["auth"] == "secret", "authentication")
 
 
-def test_with_a_key_nothing_is_readable(facts, streams):
+def test_without_the_keys_nothing_is_readable(facts, streams):
     assert [fact for fact in (*facts, CLUSTER.encode()) if fact in b"".join(streams)] == []
     assert max(map(len, streams)) > 1000
 
 
 @pytest.mark.parametrize(("counter", "make", "then"), [
     pytest.param("foreign_connections", lambda _: b"GET / HTTP/1.1\r\n\r\n", [], id="HTTP"),
-    pytest.param("wrong_secrets", lambda heard: heard[:16] + bytes(80), [], id="offers none"),
+    pytest.param("wrong_secrets", lambda heard: heard[:16] + bytes(80), [], id="another key"),
     pytest.param("false_handshakes", lambda heard: heard, [], id="replay"),
     pytest.param("truncated_connections", lambda heard: heard[:PREAMBLE + 9], [], id="truncated"),
     pytest.param("slow_greetings", lambda heard: heard[:9], ["open"], id="slow")])
@@ -162,7 +163,7 @@ def test_host_between_two_agents_flips_no_bit_unnoticed(cluster, counter, offset
 
 def test_newcomer_with_another_key_learns_nothing(cluster, screen):
     n6 = cluster.nodes[-1]
-    start(cluster, n6, f"password:{WRONG_PASSWORD}")
+    start(cluster, n6, WRONG_KEY)
     status = n6.agent.wait_code("wrong-secret")
     assert (status["cluster_uuid"], status["members"]) == ("", 1)
     screen(wait_spread(n6, 1))
@@ -188,7 +189,7 @@ def stream(cluster):
         yield running
 
 
-@pytest.mark.parametrize("mistake", ["chmod 660", "chmod 604", "chown 9", "echo x >>", "rm"])
+@pytest.mark.parametrize("mistake", ["chmod 660", "chmod 604", "chown 9", "echo none >", "rm"])
 def test_mistake_with_the_file_is_named_and_the_key_stays(cluster, stream, screen, mistake):
     n2 = cluster.nodes[1]
     n2.run("sh", "-c", f"{mistake} {FILE}")
@@ -220,4 +221,4 @@ def test_new_key_shuts_out_the_node_that_lacks_it(cluster, stream, screen):
     stream.assert_no_loss()
     for node in cluster.nodes:
         shown = node.agent.log_text() + json.dumps(node.agent.status())
-        assert [key for key in (KEY, new, WRONG_PASSWORD) if key[:12] in shown] == []
+        assert [key for key in (KEY, new, WRONG_KEY) if key[:12] in shown] == []

@@ -47,7 +47,7 @@ def test_agents_have_only_net_admin(cluster):
 def test_status_is_well(cluster, screen):
     for node in cluster.nodes:
         status = node.agent.status()
-        assert (status["auth"], status["cluster_name"]) == ("secret", "weft")
+        assert status["cluster_name"] == "weft"
         assert (status["underlay"], status["underlay_dev"]) == (node.address, "eth0")
         assert status["kernel"]["failed"] == 0
     text = cluster.nodes[0].weftctl("status", "--wait", "60", timeout_s=90)

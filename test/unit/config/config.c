@@ -54,7 +54,7 @@ static struct options accepted(const char *arguments, const char *environment)
 
 TEST(defaults)
 {
-	struct options o = accepted("--secret-file=none", "");
+	struct options o = accepted("", "");
 
 	CHECK_STR(o.config.name, "host.example");
 	CHECK_STR(o.config.cluster_name, "weft");
@@ -63,7 +63,7 @@ TEST(defaults)
 	CHECK_UINT(o.config.vxlan_port, 6785);
 	CHECK_STR(o.state, "/var/lib/weft");
 	CHECK_STR(o.run, "/run/weft");
-	CHECK(o.config.unmasqueraded.n == 0 && !o.config.allow_overlap && o.auth_none);
+	CHECK(o.config.unmasqueraded.n == 0 && !o.config.allow_overlap);
 	CHECK(o.config.open_forward);
 	CHECK(o.ebpf);
 	CHECK_UINT(o.n_peers, 0);
@@ -86,7 +86,7 @@ TEST(the_simulator_has_the_defaults)
 TEST(every_flag)
 {
 	struct options o =
-		accepted("--secret-file=none --name n1 --cluster=c --range 10.64.0.0/16 --blocks 3 "
+		accepted("--secret-file=/s --name n1 --cluster=c --range 10.64.0.0/16 --blocks 3 "
 			 "--port=7000 --vxlan-port 7001",
 			 "");
 
@@ -130,7 +130,6 @@ TEST(encryption)
 	CHECK(o.config.trusted.items[1].ip.len == 16 && o.config.trusted.items[1].len == 9 &&
 	      o.config.trusted.items[2].len == 32);
 	refused("--encrypt=on", "");
-	refused("--encrypt=all --secret-file=none", "");
 	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=auto").config.encrypt ==
 	      ENCRYPT_AUTO);
 	refused("--trusted-network=10.128.0.0/8", "");
@@ -140,9 +139,9 @@ TEST(encryption)
 
 TEST(in_a_platform)
 {
-	struct options o = accepted("--secret-file=none", "WEFT_KUBE=on WEFT_KUBE_GROUP=6786 "
-							  "WEFT_CNI_BIN_DIR=/opt/cni/bin "
-							  "WEFT_CNI_CONF_DIR=/etc/cni/net.d/");
+	struct options o = accepted("--secret-file=/s", "WEFT_KUBE=on WEFT_KUBE_GROUP=6786 "
+							"WEFT_CNI_BIN_DIR=/opt/cni/bin "
+							"WEFT_CNI_CONF_DIR=/etc/cni/net.d/");
 
 	CHECK(o.config.k8s && o.kube_group == 6786);
 	CHECK_STR(o.cni_bin_dir, "/opt/cni/bin");
@@ -151,11 +150,11 @@ TEST(in_a_platform)
 	CHECK(o.metrics.ip_len == 4 && o.metrics.ip[0] == 127 && o.metrics.port == 6786);
 	CHECK_INT(o.reset, RESET_NO);
 	options_done(&o);
-	o = accepted("--secret-file=none --metrics-address off --cni-shim /x", "");
+	o = accepted("--secret-file=/s --metrics-address off --cni-shim /x", "");
 	CHECK(!o.config.k8s && o.metrics.ip_len == 0 && !o.cni_bin_dir[0]);
 	CHECK_STR(o.cni_shim, "/x");
 	options_done(&o);
-	o = accepted("--secret-file=none --metrics-address [::1]:99", "");
+	o = accepted("--secret-file=/s --metrics-address [::1]:99", "");
 	CHECK(o.metrics.ip_len == 16 && o.metrics.port == 99);
 	options_done(&o);
 	o = accepted("--cni-bin-dir=/a/,/b", "");
@@ -170,7 +169,7 @@ TEST(in_a_platform)
 TEST(environment_counts_less)
 {
 	struct options o = accepted("--port 1 --peer 192.0.2.1",
-				    "WEFT_PORT=2 WEFT_SECRET_FILE=none WEFT_PEER=192.0.2.2,n3:99 "
+				    "WEFT_PORT=2 WEFT_SECRET_FILE=/s WEFT_PEER=192.0.2.2,n3:99 "
 				    "WEFT_PATH_METRICS=on WEFT_NAME=");
 
 	CHECK_UINT(o.config.port, 1);
@@ -240,17 +239,16 @@ TEST(wrong_flags)
 	refused("--", "");
 }
 
-TEST(no_authentication_must_be_asked_for)
+TEST(there_is_always_a_secret)
 {
 	struct options o = accepted("", "");
 
-	CHECK(!o.auth_none);
 	CHECK_STR(o.secret_file, "/etc/weft/secret");
 	o = accepted("--kube=on", "");
-	CHECK(!o.auth_none && !o.secret_file[0]);
+	CHECK(!o.secret_file[0]);
 	refused("--secret-file=hunter2", "");
-	o = accepted("--secret-file=/s", "WEFT_SECRET_FILE=none");
-	CHECK(!o.auth_none);
+	refused("--secret-file=none", "");
+	o = accepted("--secret-file=/s", "WEFT_SECRET_FILE=/t");
 	CHECK_STR(o.secret_file, "/s");
 }
 
@@ -272,7 +270,7 @@ TEST(too_many_peers)
 
 TEST(host_name_may_not_do)
 {
-	char *argv[] = { (char[]){ "weftd" }, (char[]){ "--secret-file=none" }, NULL };
+	char *argv[] = { (char[]){ "weftd" }, (char[]){ "--secret-file=/s" }, NULL };
 	struct options options;
 	struct err err = { 0 };
 
@@ -313,7 +311,7 @@ TEST(addresses_of_both_families)
 						"224.0.0.1", "::",
 						"::1",       "fe80::1",
 						"ff02::1",   "::ffff:c000:201" };
-	struct options o = accepted("--secret-file=none --node-ip fd00::7 --advertise 2001:db8::7 "
+	struct options o = accepted("--secret-file=/s --node-ip fd00::7 --advertise 2001:db8::7 "
 				    "--peer [2001:DB8::1]:8,2001:db8::2",
 				    "");
 	char flag[64];

@@ -146,7 +146,6 @@ TEST(a_reload_compares_effects)
 	changes("", "", "WEFT_METRICS_ADDRESS=127.0.0.1\nWEFT_NAME=host", "", "");
 	changes("--port=5", "WEFT_PORT=1", "WEFT_PORT=2", "", "");
 	changes("--kube=on", "", "WEFT_SECRET_FILE=/s", "", "WEFT_SECRET_FILE");
-	changes("", "WEFT_SECRET_FILE=none", "", "", "WEFT_SECRET_FILE");
 	changes("", "", "WEFT_ENCRYPT=auto\nWEFT_WIREGUARD_PORT=6786", "", "");
 	changes("", "WEFT_TRUSTED_NETWORK=10.0.0.0/8,::/0", "WEFT_TRUSTED_NETWORK=10.0.0.0/8", "",
 		"WEFT_TRUSTED_NETWORK");

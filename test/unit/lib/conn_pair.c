@@ -76,20 +76,43 @@ void ends_done(struct end ends[2])
 	framing_done(&ends[1].conn);
 }
 
-void conn_begin_clear(struct framing *conn, const char *cluster)
+void conn_begin(struct framing *conn, const char *cluster)
 {
 	static const struct identity nobody;
 	struct keyring keyring;
 
-	if (keyring_decode(bytes_of(KEYRING_NONE), cluster, &keyring, NULL) < 0)
+	if (keyring_decode(bytes_of(KEY_A), cluster, &keyring, NULL) < 0)
 		abort();
 	framing_init(conn, &(struct handshake_settings){ true, &keyring, &nobody,
 							 .random.preamble = { 1, 2, 3 } });
 	(void)framing_output(conn);
-	conn->greeted = true; /* frames of any size may follow */
 }
 
 struct bytes conn_preamble(const struct framing *conn)
 {
 	return (struct bytes){ conn->out, WIRE_PREAMBLE_LEN };
+}
+
+void conn_begin_open(struct framing *conn)
+{
+	static const uint8_t key[NOISE_KEY_LEN];
+
+	conn_begin(conn, "weft");
+	(void)crypto_secretstream_xchacha20poly1305_init_pull(&conn->send, key, key);
+	conn->receive = conn->send;
+	conn->state = WIRE_OPEN;
+	conn->greeted = true; /* frames of any size may follow */
+}
+
+void conn_seal(struct framing *conn, struct bytes frame, struct writer *to)
+{
+	const uint8_t *length = to->data + to->len;
+	uint8_t *sealed;
+
+	writer_be32(to, (uint32_t)frame.len + WIRE_SEAL_LEN);
+	sealed = writer_reserve(to, frame.len + WIRE_SEAL_LEN);
+	if (!sealed)
+		abort();
+	(void)crypto_secretstream_xchacha20poly1305_push(&conn->send, sealed, NULL, frame.data,
+							 frame.len, length, 4, 0);
 }

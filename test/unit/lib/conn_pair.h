@@ -31,6 +31,11 @@ void ends_begin(struct end ends[2], const char *diallers, const char *listeners)
 void ends_exchange(struct end ends[2]);
 void ends_done(struct end ends[2]);
 
-/* With --secret-file=none. Its own preamble, which is sent already, serves as the other side's. */
-void conn_begin_clear(struct framing *conn, const char *cluster);
+/* A dialler with KEY_A, which has sent its preamble. */
+void conn_begin(struct framing *conn, const char *cluster);
 struct bytes conn_preamble(const struct framing *conn);
+/* Skips the handshake and the greeting. All such connections use one key for both directions, so
+ * each can read what it or another one has encoded. */
+void conn_begin_open(struct framing *conn);
+/* Appends any bytes as the connection's next frame, with their length. */
+void conn_seal(struct framing *conn, struct bytes frame, struct writer *to);

@@ -237,7 +237,7 @@ void harness_init(struct harness *h)
 		.vxlan_port = 6785,
 		.first_blocks = 1,
 		.policy_off = true, /* enforcing.h and slices.h switch it on */
-		.keys = { 1, { KEY_ID_NONE } },
+		.keys = { 1, { 0 } },
 	};
 }
 
@@ -363,7 +363,7 @@ struct hello harness_hello(const struct harness *h, unsigned number)
 
 void harness_handshake(struct harness *h, uint32_t conn, struct hello hello)
 {
-	struct event event = { EVENT_CONN_SECURED, .conn = { conn, .key_id = h->key_id } };
+	struct event event = { EVENT_CONN_SECURED, .conn = { conn } };
 
 	harness_step(h, event);
 	if (h->settings.init && sign_pk_is_zero(&hello.ticket.by))

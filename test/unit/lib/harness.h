@@ -39,7 +39,6 @@ struct harness {
 	struct config settings;
 	struct ledger ledger;    /* what the peers show */
 	uint32_t accepted;       /* the last link that a peer dialled */
-	uint64_t key_id;         /* of the peers' handshakes */
 	unsigned refused_stores; /* a bit for each store_file whose disk is full */
 	unsigned lost_stores;    /* likewise for each that cannot be read at the start */
 	bool refuse_wires, refuse_unwires;

@@ -6,7 +6,7 @@ import ipaddress
 UID = bytes(range(1, 17))
 
 NODE = {
-    "agent_version": "0.1.0", "name": "n1", "uid": UID, "auth_none": True, "port": 6785,
+    "agent_version": "0.1.0", "name": "n1", "uid": UID, "port": 6785,
     "vxlan_port": 6785,
     "cluster_uuid": bytes(range(16, 32)), "state": "ready", "uptime_ms": 185_000, "pid": 4711,
     "range": "10.32.0.0/12", "block_len": 26, "epoch": 3, "overlay_ip": "10.32.0.1",
@@ -79,8 +79,8 @@ POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "ho
             "netns": "", "pod": "", "state": "", "since_ms": 0, "ip6": "", "ip6_routed": False}
 STATUS_JSON = {
     "clients": [], "routes": [], "multicast": [],
-    **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
-    "uid": UID.hex(), "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
+    **{k: v for k, v in NODE.items() if k not in ("uid", "cluster_uuid", "counters")},
+    "uid": UID.hex(), "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
     "verdict": "", "code": "", "health": "well", "faults": [], "more_faults": False,
     "range6": "", "overlay_ip6": "", "containers": [],

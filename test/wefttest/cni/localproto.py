@@ -65,7 +65,7 @@ MESSAGES = {
                    10: ("namespaces", "fixed64"), 11: ("policies", "fixed64"),
                    12: ("pods", "fixed64")},
     "Status": {1: ("agent_version", "string"), 2: ("name", "string"), 3: ("uid", "bytes"),
-               4: ("auth_none", "bool"), 5: ("cluster_uuid", "bytes"),
+               5: ("cluster_uuid", "bytes"),
                6: ("cluster_name", "string"), 7: ("state", "agent_state"), 8: ("detail", "string"),
                9: ("uptime_ms", "uint"), 10: ("pid", "uint"), 11: ("range", "string"),
                12: ("block_len", "uint"), 13: ("epoch", "uint"), 14: ("overlay_ip", "string"),

@@ -8,11 +8,13 @@ frames.py sink PATH          accept on a unix socket, read what comes, hang up, 
                              prints a JSON list of it in hex
 frames.py throw              reads a JSON order from stdin:
     {"unix": PATH, "seeds": [HEX...], "count": N, "seed": N}
-    {"tcp": [ADDRESS, PORT], "seeds": [HEX...], "preamble": BYTES, "speaks": [HEX...],
-     "speaker": HEX, "tickets": {UID: HEX}, "sources": [ADDRESS...], "count": N, "seed": N}
-  and prints {"frames", "connections", "hung_up", "refused", "seconds"}. `seeds` are recordings: a
-  preamble of that many bytes, then frames of u32 length | bytes. Connections greet as in
-  `speaks`, with other uids of `tickets` in place of `speaker`.
+    {"tcp": [ADDRESS, PORT], "seeds": [[HEX...]...], "speaks": [[HEX...]...], "speaker": UID,
+     "key": HEX, "tickets": {UID: HEX}, "secret_keys": {UID: HEX}, "sources": [ADDRESS...],
+     "count": N, "seed": N}
+  and prints {"frames", "connections", "hung_up", "refused", "seconds"}. `seeds` are recordings: of
+  the local socket's bytes, or of the decrypted frames of one side of a connection. Connections use
+  `key` of the cluster's secret, and greet as in `speaks`, with a uid of `secret_keys` in place of
+  `speaker`.
   "connections" and "connects_a_second" make it a
   flood, whose connections say a word or two each. With "deaf" they say the recorded frames again
   and again, and read nothing.
@@ -30,6 +32,9 @@ import socket
 import struct
 import sys
 import time
+
+sys.path.insert(0, os.path.dirname(__file__))
+import noise as secure  # noqa: E402
 
 LENGTH = struct.Struct("!I")
 FRAME_MAX = 65536
@@ -126,7 +131,16 @@ def read_frame(sock):
 # ---- damaging
 
 def other_speakers(order):
-    return [bytes.fromhex(uid) for uid in order["tickets"] if uid != order["speaker"]]
+    return [bytes.fromhex(uid) for uid in order["secret_keys"]]
+
+
+def frames_of(stories):
+    return [list(map(bytes.fromhex, story)) for story in stories]
+
+
+def shake_hands(order, sock, uid):
+    return secure.Link(sock, True, secure.psk_of(order["key"]),
+                       bytes.fromhex(order["secret_keys"][uid.hex()]))
 
 
 def as_said_by(order, uid, recorded):
@@ -134,8 +148,8 @@ def as_said_by(order, uid, recorded):
     return recorded.replace(bytes.fromhex(order["speaker"]), uid).replace(old, new)
 
 
-def split(recording, preamble):
-    frames, at = [], preamble
+def split(recording):
+    frames, at = [], 0
     while at + 4 <= len(recording):
         length = LENGTH.unpack_from(recording, at)[0]
         frames.append(recording[at + 4:at + 4 + length])
@@ -274,11 +288,13 @@ class Thrower:
     def damaged(self, frames):
         return self.dice.choice(DAMAGES)(self.dice, self.dice.choice(frames))[:FRAME_MAX]
 
-    def with_length(self, body):
+    def with_length(self, body, link=None):
         """Now and then the length is a lie."""
+        body = link.seal(body)[LENGTH.size:] if link else body
         length, dice = len(body), self.dice
         if dice.random() < 0.02:
-            length = dice.choice((0, 1, length + 1, FRAME_MAX, FRAME_MAX + 1, 0xffffffff,
+            most = FRAME_MAX + (secure.SEAL if link else 0)
+            length = dice.choice((0, 1, length + 1, most, most + 1, 0xffffffff,
                                   dice.getrandbits(32)))
         return LENGTH.pack(length) + body
 
@@ -287,7 +303,7 @@ class LocalThrower(Thrower):
     """A conversation of one question each: read the answer, or hang up first."""
 
     def throw(self):
-        frames = [frame for seed in self.order["seeds"] for frame in split(bytes.fromhex(seed), 0)]
+        frames = [frame for seed in self.order["seeds"] for frame in split(bytes.fromhex(seed))]
         while self.tally["frames"] < self.order["count"]:
             sock = self.connect(socket.AF_UNIX, self.order["unix"])
             if sock is None:
@@ -317,11 +333,11 @@ class LocalThrower(Thrower):
 
 
 class Talk:
-    """One connection with an agent: what is due to be said, and whether anybody listens."""
+    """One connection with an agent, and what is due to be said. `link` is None if there was
+    no handshake."""
 
-    def __init__(self, sock, due, frames, harsh, left):
-        self.sock, self.due, self.frames, self.harsh = sock, due, frames, harsh
-        self.heard = 0  # bytes; an agent that takes a connection says its preamble at once
+    def __init__(self, sock, link, due, frames, harsh, left):
+        self.sock, self.link, self.due, self.frames, self.harsh = sock, link, due, frames, harsh
         self.left = left
 
 
@@ -332,11 +348,8 @@ class PeerThrower(Thrower):
 
     def throw(self):
         order = self.order
-        recordings = [bytes.fromhex(text) for text in order["seeds"]]
-        self.preambles = [r[:order["preamble"]] for r in recordings]
-        self.stories = [split(r, order["preamble"]) for r in recordings]
-        self.greetings = [split(bytes.fromhex(text), order["preamble"])[0]
-                          for text in order["speaks"]]
+        self.stories = frames_of(order["seeds"])
+        self.greetings = [story[0] for story in frames_of(order["speaks"])]
         self.speaker = bytes.fromhex(order["speaker"])
         self.uids = other_speakers(order)
         self.selector = selectors.DefaultSelector()
@@ -361,64 +374,63 @@ class PeerThrower(Thrower):
         sock = self.connect(socket.AF_INET, tuple(self.order["tcp"]))
         if sock is None:
             return
+        uid = self.dice.choice(self.uids)
+        try:
+            link, due, greeted = self.opening(sock, uid)
+        except OSError:
+            self.tally["turned_away"] += 1
+            sock.close()
+            return
         sock.setblocking(False)
         # Frames that are unread when the agent hangs up were thrown for nothing.
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
-        uid = self.dice.choice(self.uids)
         frames = [frame.replace(self.speaker, uid) for story in self.stories for frame in story]
         gentle = [frame for frame in frames if frame[:1] not in CLOSING]
-        due, greeted = self.opening(uid)
-        talk = Talk(sock, due, gentle if greeted else frames, not greeted, self.words)
+        talk = Talk(sock, link, due, gentle if greeted else frames, not greeted, self.words)
         self.selector.register(sock, selectors.EVENT_READ | selectors.EVENT_WRITE, talk)
 
-    def opening(self, uid):
-        """How a connection begins, and whether the other side listens to what follows."""
+    def opening(self, sock, uid):
+        """The link, what to say first, and whether the other side listens to what follows."""
         dice, kind = self.dice, self.dice.random()
         if kind < 0.05:
-            return dice.randbytes(dice.randint(0, 200)), False
-        preamble = dice.choice(self.preambles)
+            return None, dice.randbytes(dice.randint(0, 200)), False
         if kind < 0.1:
-            return flip(dice, preamble), False
+            return None, flip(dice, secure.receive(sock, secure.PREAMBLE)), False
+        link = shake_hands(self.order, sock, uid)
         if kind < 0.2:
-            return preamble, False
+            return link, b"", False
         greeting = as_said_by(self.order, uid, dice.choice(self.greetings))
         if kind < 0.3:
-            return preamble + self.with_length(self.damaged([greeting])), False
-        return preamble + LENGTH.pack(len(greeting)) + greeting, True
+            return link, self.with_length(self.damaged([greeting]), link), False
+        return link, link.seal(greeting), True
 
     def next_frame(self, talk):
         dice, kind = self.dice, self.dice.random()
         if talk.harsh or kind < HARSH:
-            return self.with_length(self.damaged(talk.frames))
+            return self.with_length(self.damaged(talk.frames), talk.link)
         body = dice.choice(talk.frames)
         if kind < 0.8:
             body = bend(dice, body, kind > BENT_AT_WILL)
         elif kind < 0.9:  # of a type that nobody knows, and that may be skipped
             body = bytes([dice.randint(100, 255), 0]) + dice.randbytes(dice.randint(0, 300))
-        return LENGTH.pack(len(body)) + body
+        return talk.link.seal(body)
 
     def go_on(self, talk, events):
         """A few more frames on an open connection. False when it is over."""
         try:
-            if events & selectors.EVENT_READ:
-                data = talk.sock.recv(65536)
-                talk.heard += len(data)
-                if not data:
-                    raise ConnectionResetError
-            if events & selectors.EVENT_WRITE and (talk.heard or talk.left == self.words):
+            if events & selectors.EVENT_READ and not talk.sock.recv(65536):
+                raise ConnectionResetError
+            if events & selectors.EVENT_WRITE:
                 self.say(talk)
         except BlockingIOError:
             pass
         except OSError:
-            self.tally["hung_up" if talk.heard else "turned_away"] += 1
+            self.tally["hung_up"] += 1
             return False
         return talk.left > 0
 
     def say(self, talk):
-        """Nothing beyond the opening before the agent has shown that it reads."""
         if not talk.due:
-            if not talk.heard:
-                return
             talk.due = b"".join(self.next_frame(talk) for _ in range(BATCH))
             self.tally["frames"] += BATCH
             talk.left -= BATCH
@@ -430,24 +442,22 @@ class DeafThrower(Thrower):
 
     def throw(self):
         order, due = self.order, {}
-        recorded = max(map(bytes.fromhex, order["speaks"]), key=lambda text: any(
-            frame[:1] == COMMAND for frame in split(text, order["preamble"])))
+        recorded = max(frames_of(order["speaks"]),
+                       key=lambda story: any(frame[:1] == COMMAND for frame in story))
         for uid in other_speakers(order)[:len(order["sources"])]:
-            own = as_said_by(order, uid, recorded)
-            hello, *rest = split(own, order["preamble"])
-            command = next(frame for frame in rest if frame[:1] == COMMAND)
-            hello = WANT.sub(b"\x60\x03", hello)  # WANT_COMMAND
+            hello, *rest = (as_said_by(order, uid, frame) for frame in recorded)
             if sock := self.connect(socket.AF_INET, tuple(order["tcp"])):
-                sock.sendall(own[:order["preamble"]] + LENGTH.pack(len(hello)) + hello)
-                due[sock] = (LENGTH.pack(len(command)) + command) * 100
+                link = shake_hands(order, sock, uid)
+                sock.sendall(link.seal(WANT.sub(b"\x60\x03", hello)))  # WANT_COMMAND
+                due[sock] = link, next(frame for frame in rest if frame[:1] == COMMAND)
         # On a slow machine the flood would delay the last greetings beyond their time limit.
         for sock in due:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, order["preamble"] + 1)
             select.select([sock], [], [])
         while due:
             for sock in select.select([], list(due), [])[1]:
+                link, command = due[sock]
                 try:
-                    sock.sendall(due[sock])
+                    sock.sendall(b"".join(link.seal(command) for _ in range(100)))
                     self.tally["frames"] += 100
                 except OSError:
                     self.tally["hung_up"] += 1

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The harness's links and its first secret are those of --secret-file=none. */
+/* The harness's first secret has one key, with the id 0, and all its links use that key. */
 #include "core/member/private.h"
 
 #include "lib/harness.h"
 
-static const struct key_ids both = { 2, { KEY_ID_NONE, 7 } }, new_alone = { 1, { 7 } };
+static const struct key_ids both = { 2, { 0, 7 } }, new_alone = { 1, { 7 } };
 
 static void set_keys(struct harness *h, const struct key_ids *ids)
 {

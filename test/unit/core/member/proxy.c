@@ -43,7 +43,6 @@ static uint32_t dial(struct harness *h, unsigned number, struct ip seen, bool at
 	conns_add(&h->core->member.conns, conn, true, &hello.hello.listen, h->now);
 	harness_step(h, (struct event){ EVENT_CONN_CONNECTED, .conn.conn = conn });
 	secured.conn.conn = conn;
-	secured.conn.key_id = h->key_id;
 	harness_step(h, secured);
 	hello.hello.seen = seen;
 	hello.hello.behind_nat = at_home;

@@ -93,14 +93,13 @@ static void join(unsigned number)
 					   .command = acquire_of(number, 1, 1) });
 }
 
-static void begin(enum encrypt_rule rule, uint64_t key_id)
+static void begin(enum encrypt_rule rule)
 {
 	harness_init_alone(&harness);
 	harness.settings.encrypt = rule;
 	harness.settings.native_routing = true;
 	harness.settings.probe_port = 6787;
 	harness.settings.wg_port = 6786;
-	harness.settings.keys.id[0] = harness.key_id = key_id;
 	harness_start(&harness);
 	pass_with_kernel(100);
 	join(OTHER);
@@ -170,23 +169,18 @@ static bool hint_has(const Weft__Local__Fault *fault, const char *words)
 
 static void begin_move(void)
 {
-	begin(ENCRYPT_AUTO, 1);
+	begin(ENCRYPT_AUTO);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(FIRST_PROBE);
 }
 
 TEST(without_a_rule_nothing_is_made)
 {
-	begin(ENCRYPT_AUTO, 1);
+	begin(ENCRYPT_AUTO);
 	pass_with_kernel(1000);
 	CHECK(!harness.core->route.wg.pairs && !harness.core->route.forwarding.nexthops.transports);
 	CHECK(!harness.forward.wg.wanted && !harness.n_records[STORE_WG]);
 	CHECK(instant_is_never(wg_deadline(&harness.core->route.wg)));
-	harness_done(&harness);
-	begin(ENCRYPT_AUTO, KEY_ID_NONE);
-	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
-	pass_with_kernel(1000);
-	CHECK(!harness.forward.wg.wanted && !way_of(PEER).sealed);
 	harness_done(&harness);
 }
 
@@ -281,7 +275,7 @@ TEST(a_native_route_ends_but_its_mac_is_accepted_until_sealed)
 
 TEST(a_key_counts_for_one_member)
 {
-	begin(ENCRYPT_ALL, 1);
+	begin(ENCRYPT_ALL);
 	harness_clear(&harness);
 	tell(OTHER, part_of(PEER, ENCRYPT_ALL, 100));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
@@ -322,7 +316,7 @@ TEST(a_peer_cannot_postpone_the_deadline)
 
 TEST(a_lost_device_gets_time_to_return)
 {
-	begin(ENCRYPT_ALL, 1);
+	begin(ENCRYPT_ALL);
 	tell(PEER, part_of(PEER, ENCRYPT_AUTO, 100));
 	move_to(TRANSPORT_WG);
 	report(WG_PORT_TAKEN);
@@ -338,7 +332,7 @@ TEST(a_flapping_rule_costs_few_records)
 {
 	uint64_t before;
 
-	begin(ENCRYPT_AUTO, 1);
+	begin(ENCRYPT_AUTO);
 	before = harness.core->member.gossip.version;
 	for (int i = 0; i < 20; i++) {
 		tell(PEER, part_of(PEER, i % 2 ? ENCRYPT_AUTO : ENCRYPT_ALL, 0));
@@ -352,7 +346,7 @@ TEST(a_key_is_stored_before_it_is_used)
 {
 	struct want_wg_device before;
 
-	begin(ENCRYPT_AUTO, 1);
+	begin(ENCRYPT_AUTO);
 	CHECK_INT(harness_request(&harness, REQUEST_ROTATE, "").code, ANSWER_FAILED);
 	harness.refused_stores = 1u << STORE_WG;
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
@@ -488,7 +482,7 @@ TEST(a_route_of_the_last_owner_counts_for_nothing)
 	for (unsigned owner = PEER; owner <= OTHER; owner++) {
 		struct found_route route = { .transport = TRANSPORT_TUNNEL };
 
-		begin(ENCRYPT_ALL, 1);
+		begin(ENCRYPT_ALL);
 		restart_with_route(&route, owner);
 		harness_receive_ledger(&harness,
 				       harness_accept(&harness, harness_hello(&harness, OTHER)), 0);

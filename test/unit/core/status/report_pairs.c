@@ -29,8 +29,7 @@ static void check_pair(struct wg_pair pair, enum pair_state state, enum health_s
 	CHECK_INT(report->health, health);
 	CHECK_SCREEN(report->verdict->what);
 	for (size_t i = 0; i < report->n_warnings; i++)
-		if (report->warnings[i]->code != FAULT_NO_AUTH)
-			CHECK_SCREEN(report->warnings[i]->text);
+		CHECK_SCREEN(report->warnings[i]->text);
 	harness.core->route.wg = before;
 	harness_done(&harness);
 }

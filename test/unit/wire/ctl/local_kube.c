@@ -157,7 +157,7 @@ TEST(etcd_brings_no_secret_and_no_nodes)
 	struct exchange exchange;
 
 	kube.list = 5;
-	kube.secret = (ProtobufCBinaryData){ 4, (uint8_t *)"none" };
+	kube.secret = (ProtobufCBinaryData){ 4, (uint8_t *)"keys" };
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = &kube;
 	REQUIRE(tell(&exchange, LOCAL_SOCKET_ETCD, &request) == 0);

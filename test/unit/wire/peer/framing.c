@@ -10,7 +10,7 @@ static const uint64_t seed = 424242;
 
 static void begin(struct framing *conn)
 {
-	conn_begin_clear(conn, "weft");
+	conn_begin(conn, "weft");
 }
 
 static enum framing_result feed_all(struct framing *conn, const void *data, size_t len)
@@ -22,15 +22,14 @@ static enum framing_result feed_all(struct framing *conn, const void *data, size
 	return framing_next(conn, &message);
 }
 
-/* Past the preambles. */
-static void begin_open(struct framing *conn)
+/* The result is valid until the next call. */
+static struct bytes sealed(struct framing *conn, const void *frame, size_t len)
 {
-	struct framing other;
+	static uint8_t buf[WIRE_ENCODED_MAX];
+	struct writer w = writer_to(buf, sizeof(buf));
 
-	begin(conn);
-	begin(&other);
-	CHECK_INT(feed_all(conn, conn_preamble(&other).data, WIRE_PREAMBLE_LEN), FRAMING_SECURED);
-	framing_done(&other);
+	conn_seal(conn, (struct bytes){ frame, len }, &w);
+	return writer_bytes(&w);
 }
 
 static void broken(struct framing *conn, const void *data, size_t len)
@@ -58,8 +57,9 @@ TEST(preamble_is_the_protocol)
 	static const uint8_t head[] = {
 		0x8b, 'w', 'e', 'f', 't', 13, 10, 0, 0, 0, 0, 2, 0, 0, 0, 2
 	};
-	/* id 0, and BLAKE2b-64 of "weft" under a key of zeroes, by Python's hashlib */
-	static const uint8_t key[16] = { [8] = 0x1a, 0x16, 0xf9, 0x33, 0xc8, 0xa3, 0x24, 0x6a };
+	/* The id and the cluster tag of KEY_A, by Python's hashlib. */
+	static const uint8_t key[16] = { 0x61, 0x4f, 0xda, 0x3d, 0xec, 0x4d, 0x0f, 0x1e,
+					 0xe5, 0x63, 0x17, 0x8f, 0x2e, 0x19, 0x38, 0x5e };
 	static const uint8_t random[16] = { 1, 2, 3 };
 	struct framing conn;
 	struct bytes preamble;
@@ -81,9 +81,11 @@ TEST(preamble_byte_by_byte)
 
 	begin(&conn);
 	begin(&other);
-	for (size_t i = 0; i < WIRE_PREAMBLE_LEN; i++)
-		CHECK_INT(feed_all(&conn, conn_preamble(&other).data + i, 1),
-			  i < WIRE_PREAMBLE_LEN - 1 ? FRAMING_MORE : FRAMING_SECURED);
+	for (size_t i = 0; i < WIRE_PREAMBLE_LEN; i++) {
+		CHECK(!conn.handshake.agreed);
+		CHECK_INT(feed_all(&conn, conn_preamble(&other).data + i, 1), FRAMING_MORE);
+	}
+	CHECK(conn.handshake.agreed && framing_output(&conn).len > 0);
 	CHECK_INT(framing_next(&conn, &message), FRAMING_MORE);
 	framing_done(&conn);
 	framing_done(&other);
@@ -143,7 +145,7 @@ TEST(other_settings_are_reported)
 	struct framing conn, other;
 
 	begin(&conn);
-	conn_begin_clear(&other, "other");
+	conn_begin(&other, "other");
 	broken(&conn, conn_preamble(&other).data, WIRE_PREAMBLE_LEN);
 	framing_done(&other);
 }
@@ -157,7 +159,8 @@ TEST(newer_versions_may_reach_down)
 	begin(&conn);
 	good_preamble(preamble);
 	preamble[15] = 9;
-	CHECK_INT(feed_all(&conn, preamble, sizeof(preamble)), FRAMING_SECURED);
+	CHECK_INT(feed_all(&conn, preamble, sizeof(preamble)), FRAMING_MORE);
+	CHECK(conn.handshake.agreed);
 	framing_done(&conn);
 }
 
@@ -165,89 +168,91 @@ TEST(bad_lengths_break)
 {
 	struct framing conn;
 
-	begin_open(&conn);
-	broken(&conn, "\0\0\0\1", 4);
-	begin_open(&conn);
-	broken(&conn, "\0\1\0\1", 4);
-	begin_open(&conn);
+	conn_begin_open(&conn);
+	broken(&conn, "\0\0\0\x12", 4);
+	conn_begin_open(&conn);
+	broken(&conn, "\0\1\0\x12", 4);
+	conn_begin_open(&conn);
 	broken(&conn, "\xff\xff\xff\xff", 4);
 }
 
 TEST(only_critical_unknown_frames_end_the_connection)
 {
-	static const uint8_t frames[] = { 0, 0, 0, 5, 200, 0, 1, 2, 3, 0, 0, 0, 2, 0, 0xfe };
 	struct framing conn;
-	struct message message;
-	size_t at = 0;
+	struct bytes frame;
 
-	begin_open(&conn);
-	while (at < sizeof(frames)) {
-		at += framing_feed(&conn, (struct bytes){ frames + at, sizeof(frames) - at });
-		CHECK_INT(framing_next(&conn, &message), FRAMING_MORE);
-	}
+	conn_begin_open(&conn);
+	frame = sealed(&conn, "\xc8\0\1\2\3", 5);
+	CHECK_INT(feed_all(&conn, frame.data, frame.len), FRAMING_MORE);
+	frame = sealed(&conn, "\0\xfe", 2);
+	CHECK_INT(feed_all(&conn, frame.data, frame.len), FRAMING_MORE);
 	CHECK_UINT(conn.in_len, 0);
-	broken(&conn, "\0\0\0\2\xc8\1", 6);
+	frame = sealed(&conn, "\xc8\1", 2);
+	broken(&conn, frame.data, frame.len);
 }
 
 TEST(bad_bodies_break)
 {
 	struct framing conn;
+	struct bytes frame;
 
-	begin_open(&conn);
-	broken(&conn, "\0\0\0\4\1\1\x1a\x05", 8);
+	conn_begin_open(&conn);
+	frame = sealed(&conn, "\1\1\x1a\x05", 4);
+	broken(&conn, frame.data, frame.len);
 }
 
 /* A length alone costs no memory; a frame's memory goes when it is done. */
 TEST(memory_follows_bytes)
 {
-	static const uint8_t head[] = { 0, 1, 0, 0, 200, 0 };
-	static const uint8_t kilobyte[1024];
+	static const uint8_t unknown[WIRE_FRAME_MAX] = { 200 };
 	struct framing conn;
 	struct message message;
-	size_t left = 65536 - 2;
+	struct reader r;
 
-	begin_open(&conn);
-	CHECK_INT(feed_all(&conn, head, sizeof(head)), FRAMING_MORE);
+	conn_begin_open(&conn);
+	r = reader_of(sealed(&conn, unknown, sizeof(unknown)));
+	CHECK_INT(feed_all(&conn, reader_bytes(&r, 6).data, 6), FRAMING_MORE);
 	CHECK(conn.in_cap < 128);
-	while (left > 0) {
-		size_t n = left < sizeof(kilobyte) ? left : sizeof(kilobyte);
+	while (r.left > 0) {
+		struct bytes piece = reader_bytes(&r, r.left < 1024 ? r.left : 1024);
 
-		CHECK_INT(feed_all(&conn, kilobyte, n), FRAMING_MORE);
-		CHECK(conn.in_cap <= 2 * 65540);
-		left -= n;
+		CHECK_INT(feed_all(&conn, piece.data, piece.len), FRAMING_MORE);
+		CHECK(conn.in_cap <= 2 * WIRE_ENCODED_MAX);
 	}
 	CHECK_INT(framing_next(&conn, &message), FRAMING_MORE);
 	CHECK_UINT(conn.in_cap, 0);
 	framing_done(&conn);
 }
 
-/* Preamble and messages, all kinds, in pieces of any size. */
+/* Messages of all kinds, in pieces of any size. */
 TEST(any_segmentation)
 {
 	enum { N = 60, STREAM = 2 << 20 };
+	static const struct uid peer = { { 1 } };
 	struct message *sent = calloc(N, sizeof(*sent)), message;
 	uint8_t *stream = malloc(STREAM);
 	struct framing conn, other;
 	struct arena arena;
 	struct prng prng;
-	size_t len = WIRE_PREAMBLE_LEN;
+	size_t len = 0;
 
 	prng_seed(&prng, seed);
 	arena_init(&arena, ARENA_UNLIMITED);
-	good_preamble(stream);
-	begin_open(&other);
+	conn_begin_open(&other);
 	for (size_t i = 0; i < N; i++) {
 		random_message(&prng, &arena, all_types[prng_below(&prng, N_TYPES)], &sent[i]);
-		REQUIRE(len + WIRE_FRAME_MAX + 4 < STREAM);
-		len += framing_encode(&other, &sent[i], stream + len, WIRE_FRAME_MAX + 4);
+		if (sent[i].type == MESSAGE_HELLO)
+			sent[i].hello.uid = peer;
+		REQUIRE(len + WIRE_ENCODED_MAX < STREAM);
+		len += framing_encode(&other, &sent[i], stream + len, WIRE_ENCODED_MAX);
 	}
 	framing_done(&other);
 	printf("seed %" PRIu64 ", %zu bytes\n", seed, len);
 	for (int run = 0; run < 40; run++) {
 		size_t at = 0, got = 0, piece_max = (size_t)1 << prng_below(&prng, 18);
-		bool secured = false;
 
-		begin(&conn);
+		conn_begin_open(&conn);
+		conn.proven = peer;
 		while (at < len) {
 			size_t piece = run == 0 ? 1 : 1 + prng_below(&prng, piece_max);
 			enum framing_result result;
@@ -256,17 +261,11 @@ TEST(any_segmentation)
 				piece = len - at;
 			at += framing_feed(&conn, (struct bytes){ stream + at, piece });
 			while ((result = framing_next(&conn, &message)) != FRAMING_MORE) {
-				REQUIRE(result != FRAMING_BROKEN);
-				if (result == FRAMING_SECURED) {
-					CHECK(!secured && got == 0);
-					secured = true;
-					continue;
-				}
+				REQUIRE(result == FRAMING_MESSAGE);
 				REQUIRE(got < N);
 				CHECK(same_message(&sent[got++], &message));
 			}
 		}
-		CHECK(secured);
 		CHECK_UINT(got, N);
 		framing_done(&conn);
 	}
@@ -279,7 +278,7 @@ TEST(member_bodies_are_what_a_delta_carries)
 {
 	struct message message = { .type = MESSAGE_DELTA }, back;
 	struct member_update update = { .uid.b = { 1 } };
-	uint8_t frame[WIRE_FRAME_MAX + 4];
+	uint8_t frame[WIRE_ENCODED_MAX];
 	struct framing conn;
 	struct arena arena;
 	struct prng prng;
@@ -290,7 +289,7 @@ TEST(member_bodies_are_what_a_delta_carries)
 	arena_init(&arena, ARENA_UNLIMITED);
 	update.raw = member_codec.encode(&update.body, &arena);
 	message.delta = (struct delta){ 1, &update };
-	begin_open(&conn);
+	conn_begin_open(&conn);
 	len = framing_encode(&conn, &message, frame, sizeof(frame));
 	CHECK_UINT(framing_feed(&conn, (struct bytes){ frame, len }), len);
 	REQUIRE(framing_next(&conn, &back) == FRAMING_MESSAGE);

@@ -37,16 +37,13 @@ TEST(any_shared_key_serves)
 	check_choice(KEY_A, KEY_A, KEY_A);
 	check_choice(KEY_A KEY_B, KEY_B KEY_A, KEY_A);
 	check_choice(KEY_A KEY_B, KEY_C KEY_B, KEY_B);
-	check_choice("none\n" KEY_A, "none\n" KEY_A, KEY_A);
-	check_choice(KEY_A "none", "none", "none");
 }
 
 TEST(another_key_gets_the_preamble_alone)
 {
 	static const char *const pairs[][2] = {
 		{ KEY_A, KEY_B },
-		{ "none", KEY_A },
-		{ KEY_A, KEY_B "none" },
+		{ KEY_A, KEY_B KEY_C },
 	};
 
 	for (size_t p = 0; p < ARRAY_SIZE(pairs); p++) {

@@ -126,7 +126,7 @@ static struct bytes sample_datagram(enum datagram_type type, uint8_t ret[static 
 		d.relay =
 			(struct datagram_relay){ .far_end = 1, .number = 2, .mtu = 3, .proof = 4 };
 	else if (type == DATAGRAM_TRANSPORT_ASK || type == DATAGRAM_TRANSPORT_ANSWER)
-		d.transport = (struct datagram_transport){ .token = 2, .asked = 1 };
+		d.transport = (struct datagram_transport){ .attempt_id = 2, .asked = 1 };
 	else
 		d.seen_at = endpoint_at(ip_from4(1), 2);
 	return (struct bytes){ ret, peer_datagram_encode(&d, ret) };

@@ -111,9 +111,10 @@ class Kubeadm(Kubernetes):
         self.trim_corefile()
 
     def trim_corefile(self):
-        """The CoreDNS of test/tools/build-kube lacks these two plugins."""
+        """The CoreDNS of test/tools/build-kube lacks these two plugins, and that of conda-forge
+        lacks the cache's option `disable`."""
         text = self.get("-n", "kube-system", "configmap", "coredns")["data"]["Corefile"]
-        text = re.sub(r"\bloop\b|forward [^}]*}", "", text)
+        text = re.sub(r"\bloop\b|forward [^}]*}|disable .*", "", text)
         self.kubectl("-n", "kube-system", "patch", "configmap", "coredns", "-p",
                      json.dumps({"data": {"Corefile": text}}))
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks and deletes a host veth, the node's end of a pod's veth pair, using raw netlink. The CNI
- * plugin needs this when the agent is not running. */
+/* Checks and deletes a host veth using raw netlink. The CNI plugin needs this when the agent is not
+ * running. */
 #include "host_veth.h"
 
 #include <errno.h>

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets the CNI plugin handle DEL and CHECK while the agent is not running. A host veth is the
- * node's end of a pod's veth pair. */
+/* Lets the CNI plugin handle DEL and CHECK while the agent is not running. */
 #pragma once
 
 #include <stdbool.h>

@@ -7,8 +7,6 @@
  * The plugin itself implements only what must work without the agent: VERSION, DEL, a basic CHECK
  * and validation of the environment. It parses no JSON and starts no processes. Runtimes kill a
  * plugin that takes too long, and any cleanup is then the agent's job.
- *
- * A host veth is the node's end of a pod's veth pair.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An instant is a point in time, in milliseconds. Nothing here reads a clock. The agent's decision
- * logic (agent/core) receives the current time with each event, so that tests can run it on a
- * simulated clock. */
+/* An instant is a point in time, in milliseconds. Nothing here reads a clock. The core receives the
+ * current time with each event, so that tests can run it on a simulated clock. */
 #pragma once
 
 #include <stdbool.h>

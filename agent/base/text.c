@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Formats and parses addresses and numbers. The agent's decision logic (agent/core) uses this
- * module and must be deterministic, so nothing here may depend on the locale, on I/O or on DNS. */
+/* Formats and parses addresses and numbers. The core uses this module and must be deterministic, so
+ * nothing here may depend on the locale, on I/O or on DNS. */
 #include "base/text.h"
 
 #include <assert.h>

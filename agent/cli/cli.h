@@ -15,9 +15,6 @@
  *
  * Related verbs share a file. A new verb needs a `struct verb` there, and a row in VERB_LIST below.
  * Help, the manual and shell completion are generated from that list.
- *
- * A query is a request that the local agent sends to all nodes on weftctl's behalf. The verdict is
- * the first line of `weftctl status`, which sums up the cluster's health.
  */
 #include <cJSON.h>
 #include <limits.h>

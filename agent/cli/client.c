@@ -1,9 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Sends weftctl's requests to the agent. If no answer comes, it prints why and what to do next.
- *
- * A query is a request that the local agent sends to all nodes on weftctl's behalf.
- */
+/* Sends weftctl's requests to the agent. If no answer comes, it prints why and what to do next. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,10 +3,7 @@
 /*
  * The recorded flows of the whole cluster, for `weftctl flows`, `policy learn` and `policy try`.
  *
- * A workload is a group of pods that do the same job, such as a Deployment. A recorded flow, or
- * edge, stands for all connections from one workload to one port of another. A party is either end
- * of a flow, and can also be a node or an external address. A pod's identity is what policies can
- * match: its namespace, labels and named ports.
+ * A party is either end of a flow: a workload, a node or an external address.
  */
 #include "cli/cli.h"
 #include "core/flows/flows.h"

@@ -2,9 +2,6 @@
 /*
  * Downloads every node's recording of flows, and combines them into one list. Recordings arrive in
  * chunks: each request fetches the chunk at one offset from all nodes.
- *
- * A workload is a group of pods that do the same job, such as a Deployment. A recorded flow, or
- * edge, stands for all connections from one workload to one port of another.
  */
 #include "cli/flows.h"
 

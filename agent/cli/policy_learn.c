@@ -3,9 +3,7 @@
  * `weftctl policy learn` generates a default-deny NetworkPolicy for a namespace or network, and one
  * policy per workload that allows its recorded flows.
  *
- * A workload is a group of pods that do the same job, such as a Deployment. A recorded flow, or
- * edge, stands for all connections from one workload to one port of another. In this file, a peer
- * is the other end of a workload's flow, as in a NetworkPolicy rule.
+ * In this file, a peer is the other end of a workload's flow, as in a NetworkPolicy rule.
  */
 #include <ctype.h>
 #include <stdlib.h>
@@ -170,9 +168,9 @@ static cJSON *pods_in(const char *ns, cJSON *selector)
 	return peer;
 }
 
-/* Builds one entry of a rule's `from` or `to` list. A node sends to pods from its own address in
- * the pod range, but Weft also matches that traffic against ingress rules for the node's underlay
- * address. We put the underlay address in the rule, because it is less likely to change. */
+/* Builds one entry of a rule's `from` or `to` list. A node sends to pods from its overlay address,
+ * but Weft also matches that traffic against ingress rules for the node's underlay address. We put
+ * the underlay address in the rule, because it is less likely to change. */
 static cJSON *peer_of(const struct lesson *lesson, const struct flow_party *peer, const char *ns,
 		      enum direction direction)
 {

@@ -31,8 +31,7 @@ void print_colour(enum print_colour colour);
 
 /* Formats an age as "3 min", "2 h 5 min" or "4 d 3 h". */
 const char *print_format_age(char text[static TEXT_AGE_MAX], uint64_t age_ms);
-/* Formats a ledger version as "7" or "4 of term 8". A term is a series of versions that one leader
- * signs with the same key. The first term's number is omitted. */
+/* Formats a ledger version as "7" or "4 of term 8". The first term's number is omitted. */
 const char *print_format_version(char text[static TEXT_VERSION_MAX], uint64_t version);
 /* Shortens a node name to 24 columns. */
 const char *print_format_node(char text[static TEXT_NODE_MAX], const char *name);

@@ -48,8 +48,8 @@ struct options_note {
 struct options {
 	struct config config;
 
-	/* `config` above holds the settings for the agent's decision logic (core/), and is copied
-	 * to agent->config at startup. The core never sees the fields below. */
+	/* `config` above holds the settings for the core, and is copied to agent->config at
+	 * startup. The core never sees the fields below. */
 	char conf[OPTIONS_PATH_MAX + 1]; /* the path of the settings file, or empty */
 	/* The path of the cluster's secret. It is empty if the secret comes from Kubernetes. */
 	char secret_file[OPTIONS_PATH_MAX + 1];

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The interface of the core, the part of the agent that makes decisions. The core works in steps:
- * each step takes one event, and returns a list of actions for the caller to carry out.
+ * The interface of the core. The core works in steps: each step takes one event, and returns a list
+ * of actions for the caller to carry out.
  *
  * The core has no clock, socket, file or log, so the same seed, settings and events always lead to
  * the same decisions. The agent's event loop (daemon/agent.c) drives one core; the simulator drives

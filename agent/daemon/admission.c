@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads the admission file, in which weftctl stores what this node needs to join a cluster: the
- * keys of the managers to trust initially, and a ticket. The ticket is the node's identifier,
- * signed with the join token.
+ * keys of the managers to trust initially, and a ticket.
  *
  * When a node rejoins or is recovered, weftctl writes a new file while the agent is running. That
  * file has a different name until the next start, at which the agent discards everything that it

@@ -2,8 +2,7 @@
 /*
  * Starts and stops the modules of the agent, and runs its event loop.
  *
- * The core (core/) is the part of the agent that makes decisions: it takes events and returns
- * actions, and does no I/O. This file passes each action to the module that executes it.
+ * Each action of the core is passed to the module that executes it.
  */
 #include "daemon/daemon.h"
 

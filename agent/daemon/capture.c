@@ -2,8 +2,6 @@
 /*
  * Starts and stops captures for `weftctl trace`, and reports their results to the core. During a
  * capture, temporary nftables rules make the kernel report how it handles the packets of one flow.
- * The core (core/) is the part of the agent that makes decisions: it takes events and returns
- * actions, and does no I/O.
  *
  * The work is done from a timer for two reasons. First, EVENT_CAPTURED cannot be queued while an
  * action is being executed. Second, a timer reads a bounded number of reports at a time, even if

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Installs the CNI program and its configuration file for the container runtime, and checks both
- * every minute. The files are written by weft-helper, a child process that stays root.
+ * every minute. The files are written by weft-helper.
  *
- * Problems are reported to the core (the agent's decision logic).
+ * Problems are reported to the core.
  */
 #include "daemon/daemon.h"
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Manages the TCP connections to other agents. It decodes received bytes into events for the core
- * (the agent's decision logic), and encodes the messages that the core sends. The core refers to a
- * connection only by its id.
+ * Manages the TCP connections to other agents. It decodes received bytes into events for the core,
+ * and encodes the messages that the core sends. The core refers to a connection only by its id.
  *
  * If two agents cannot connect directly, their connection is proxied: a third agent forwards its
  * bytes, in STREAM messages on the TCP connections that it has with both (core/member/proxy.c).

@@ -3,14 +3,11 @@
 /*
  * The state of conns.c, which manages the connections to other agents. It is declared in a header
  * only so that the unit test can inspect it.
- *
- * If two agents cannot connect directly, their connection is proxied: a third agent, the proxy,
- * forwards its bytes over the TCP connections that it has with both.
  */
 #include "daemon/daemon.h"
 #include "wire/peer/peer.h"
 
-/* A connection to another agent. The agent's decision logic (core/) refers to it by `id`. */
+/* A connection to another agent. The core refers to it by `id`. */
 struct agent_conn {
 	uint32_t id;
 	struct tcp_conn *tcp; /* owned by io/os/tcp.c; NULL if the connection is proxied */

@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serves local programs ("clients") on three listeners: weft.sock for weftctl and the CNI program,
- * kube.sock for weft-kube, and HTTP for health checks, metrics and the status web page. Most
- * requests are passed to the core, the agent's decision logic. The client then waits in a table
- * until the core answers or the client disconnects.
+ * Serves local clients on three listeners: weft.sock for weftctl and the CNI program, kube.sock for
+ * weft-kube, and HTTP for health checks, metrics and the status web page. Most requests are passed
+ * to the core. The client then waits in a table until the core answers or the client disconnects.
  *
- * weft-kube is the companion process that talks to the Kubernetes API server for the agent. It
- * keeps a request open, and the agent replies with the next "call" to make: a read or write of the
- * ledger, or of the Lease object that elects the leader.
+ * weft-kube keeps a request open, and the agent replies with the next call to make.
  */
 #include "daemon/daemon.h"
 

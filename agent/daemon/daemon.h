@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * This folder connects the core (core/), which makes the agent's decisions but does no I/O, with
- * io/, which does the I/O. It turns input into events, passes them to the core, and executes the
- * resulting actions in order. Everything runs on one thread, except for slow calls to the disk, the
- * kernel and DNS, which run on worker threads.
+ * This folder connects the core with io/. It turns input into events, passes them to the core, and
+ * executes the resulting actions in order. Everything runs on one thread, except for slow calls to
+ * the disk, the kernel and DNS, which run on worker threads.
  *
  * Each file is one part: NAME.c keeps its state in a private `struct agent_NAME`, and its functions
  * begin with agent_NAME. A part calls only those above it in this list:
@@ -44,13 +43,9 @@
  *   standby.c      in Kubernetes: waits and retries while the agent cannot start
  *   main.c         reads the flags, and runs the agent
  *
- * Three other processes work with the agent. weft-kube is the companion process that talks to the
- * Kubernetes API server for the agent. weft-helper is a child process that stays root to perform a
- * few file operations for the agent. weft-fast loads the eBPF programs of the fast path.
+ * Three other processes work with the agent: weft-kube, weft-helper and weft-fast.
  *
- * A pass is one round of writing pending changes to the kernel. In this file, a client is a local
- * program that sends the agent a request, unless it is called a VPN client. A pointer marked
- * "owned" is freed together with its struct, whereas a "borrowed" one is not.
+ * In this file, a client is a local client, unless it is called a VPN client.
  */
 #include "config/config.h"
 #include "core/core.h"

@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides when io/dataplane updates the kernel. A pass writes the pending changes. An audit is a
- * pass that also reads the kernel's state, to repair drift: changes that other programs have made.
- * Audits run every minute, after a failure, and when netlink reports drift.
+ * Decides when io/dataplane updates the kernel. Audits run every minute, after a failure, and when
+ * netlink reports drift.
  *
  * This file also attaches, checks and detaches the interfaces of pods.
  *
- * The desired state comes from the core, the agent's decision logic, in ACTION_FORWARD. A host veth
- * is the node's end of a pod's veth pair. ADD and DEL are the CNI requests to attach and detach a
- * pod. A pod with a bandwidth limit may also have an ifb device for traffic shaping.
+ * The desired state comes from the core in ACTION_FORWARD. A pod with a bandwidth limit may also
+ * have an ifb device for traffic shaping.
  */
 #include "daemon/daemon.h"
 

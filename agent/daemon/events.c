@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Passes events to the core, one at a time. The core (core/) is the part of the agent that makes
- * decisions: it takes events and returns actions, and does no I/O.
+ * Passes events to the core, one at a time.
  *
  * Executing an action may cause another event. That event is queued until the remaining actions
  * have been executed, so the core is never re-entered.

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Passes the filter to nftables, and reports denied packets, which arrive over NFLOG, to the core.
- * The core is the agent's decision logic, and the filter is the set of rules that it compiles from
- * the network policies.
  */
 #include "daemon/daemon.h"
 

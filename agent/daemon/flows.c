@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Collects the data for `weftctl flows`. While recording is on, an nftables table makes the kernel
  * report each new flow over NFLOG, and periodic conntrack dumps find connections that are already
- * open. Both go to the core (the agent's decision logic), which keeps the recording. This file also
- * saves the recording to disk. */
+ * open. Both go to the core, which keeps the recording. This file also saves the recording to
+ * disk. */
 #include "daemon/daemon.h"
 
 #include <errno.h>

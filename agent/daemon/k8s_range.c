@@ -130,9 +130,9 @@ static int choose_range(struct agent *agent, const struct k8s_news *news, struct
 	return is_auto && !of_ledger.len ? check_no_other_network(agent, *ret, err) : 0;
 }
 
-/* Adds the chosen range to `news`, an update from Kubernetes on its way to the agent's decision
- * logic (core/). The core ignores the range while it is trying to create a cluster, and would miss
- * a range that was sent only once. We therefore repeat it in every update. */
+/* Adds the chosen range to `news`, an update from Kubernetes on its way to the core. The core
+ * ignores the range while it is trying to create a cluster, and would miss a range that was sent
+ * only once. We therefore repeat it in every update. */
 void agent_k8s_range_offer(struct agent *agent, struct k8s_news *news, struct arena *arena)
 {
 	struct prefix *chosen = &agent->chosen_range;

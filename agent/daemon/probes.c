@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Provides the UDP and TCP sockets with which the core (the agent's decision logic) probes the
- * paths to other nodes. A large cluster cannot probe every path, so this file also finds the paths
- * that carry pod traffic, from periodic conntrack dumps. */
+/* Provides the UDP and TCP sockets with which the core probes the paths to other nodes. A large
+ * cluster cannot probe every path, so this file also finds the paths that carry pod traffic, from
+ * periodic conntrack dumps. */
 #include "daemon/daemon.h"
 
 #include "io/netlink/netlink.h"

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sends IGMP queries to pods, as a multicast router would, and passes their membership reports to
- * the agent's decision logic (core/). It also fragments multicast packets that are too large for a
- * receiver. */
+ * the core. It also fragments multicast packets that are too large for a receiver. */
 #include "daemon/daemon.h"
 
 #include <errno.h>

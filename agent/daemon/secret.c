@@ -4,8 +4,7 @@
  * the shared keys that a host needs to connect to the agents. If a new secret is invalid, the old
  * keys stay in use.
  *
- * The secret comes from a file or from weft-kube, the companion process that talks to the
- * Kubernetes API server.
+ * The secret comes from a file or from weft-kube.
  */
 #include "daemon/daemon.h"
 

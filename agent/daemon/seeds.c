@@ -2,7 +2,7 @@
 /*
  * Collects the addresses that the agent connects to in order to find its cluster: those given with
  * --peer, and those of recent peers, which are cached on disk. A worker thread resolves host names
- * periodically. Changes are reported to the agent's decision logic (core/) as EVENT_PEERS.
+ * periodically. Changes are reported to the core as EVENT_PEERS.
  */
 #include "daemon/daemon.h"
 

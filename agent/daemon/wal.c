@@ -4,8 +4,8 @@
  * the files and wire/disk/disk.h for the record format. A damaged log is renamed, and the agent
  * starts without it.
  *
- * At startup, each record is replayed to the core (the agent's decision logic) as EVENT_SAVED.
- * Later, the core has new records written by returning ACTION_STORE.
+ * At startup, each record is replayed to the core as EVENT_SAVED. Later, the core has new records
+ * written by returning ACTION_STORE.
  */
 #include "daemon/daemon.h"
 

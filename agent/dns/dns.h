@@ -12,8 +12,8 @@
  * A single process answers UDP queries from the table (server.c). It forks for anything that may
  * block: a TCP connection, or a query to another server.
  *
- * That text file is called the table. Each line has a key, a scope and a value, such as the name,
- * network and address in "db shop 10.32.0.2". A client here is whoever sent a query.
+ * Each line of the table has a key, a scope and a value, such as the name, network and address in
+ * "db shop 10.32.0.2". A client here is whoever sent a query.
  */
 #include "base/bytes.h"
 #include "core/api/types.h"

@@ -17,8 +17,8 @@
 
 enum { NOBODY = 65534 };
 
-/* Queries arrive at the node's own address in the pod range. That address may change, so we listen
- * on all addresses. Both the agent's nftables rules and answer_serves() reject queries from outside
+/* Queries arrive at the node's overlay address. That address may change, so we listen on all
+ * addresses. Both the agent's nftables rules and answer_serves() reject queries from outside
  * hosts. */
 static int open_socket(int type)
 {

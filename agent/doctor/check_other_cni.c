@@ -4,8 +4,7 @@
  * Weave Net.
  *
  * Each check adds findings to the doctor's report, and returns the text to show if it found
- * nothing. A check "claims" a fault that the agent also reports, so that the fault is not listed
- * twice.
+ * nothing.
  */
 #include <errno.h>
 #include <netinet/in.h>

@@ -4,8 +4,6 @@
  * Declares what the checks of `weftctl doctor` share: the agent's status and settings, the host's
  * interfaces, and the functions that report findings. weftd also runs some of the checks itself
  * (watch.h).
- *
- * A check "claims" a fault that the agent also reports, so that the fault is not listed twice.
  */
 #include <stdio.h>
 #include <string.h>

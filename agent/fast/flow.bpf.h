@@ -5,18 +5,14 @@
  * weft/ebpf.h has a diagram of the flow states, and docs/internals/ebpf.md explains them. A "way"
  * is one direction of a flow.
  *
- * Packets on the fast path bypass conntrack, which is allowed in two cases. A new ("young") TCP
- * connection may do so for as long as it stays within the window of its handshake, and conntrack
- * catches up afterwards. Any other flow needs a lease, which the agent grants for a few seconds
- * after preparing the conntrack entry.
- *
- * A receipt records how a packet looked before it entered the kernel's normal path.
+ * Packets on the fast path bypass conntrack, which is allowed in two cases: for a young TCP
+ * connection, for as long as it stays within the window of its handshake, and for a flow with a
+ * lease.
  */
 #include "fast/flow_table.bpf.h"
 
-/* We ask the agent for a lease (permission to bypass conntrack) only after this many packets.
- * Granting one costs about as much as forwarding that many through the kernel, so it would not pay
- * off for a shorter flow. */
+/* We ask the agent for a lease only after this many packets. Granting one costs about as much as
+ * forwarding that many through the kernel, so it would not pay off for a shorter flow. */
 enum { PACKETS_BEFORE_LEASE = 8 };
 enum { CONNTRACK_MAX_RETRANS = 3 };
 

@@ -10,9 +10,6 @@
  * A packet that we leave to the kernel gets a receipt, which records how it looked at ingress. If
  * the packet reaches an egress filter, the firewall has accepted it, and the receipt reveals any
  * NAT. We can then treat the flow's later packets in the same way.
- *
- * A host veth is the node's end of a pod's veth pair. "The tunnel" is the VXLAN device. A native
- * route sends pod traffic straight to a node on the same Ethernet segment, without a tunnel.
  */
 #include "fast/flow.bpf.h"
 #include "fast/vxlan.bpf.h"

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Builds the Kubernetes API requests that weft-kube makes on the agent's behalf, and translates the
- * responses. A "call" reads or writes the ledger's ConfigMap or the Lease that elects the leader. A
- * "question" verifies another node's service account token, or looks up a Node.
+ * Builds the Kubernetes API requests that weft-kube makes for the agent's calls and questions, and
+ * translates the responses.
  */
 #include "base/text.h"
 #include "kube/call.h"

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A "call" is the agent's request to read or write the `weft-ledger` ConfigMap or the `weft-leader`
- * Lease (protocol.md 3.2). This module translates each call into one Kubernetes API request, and
- * translates the response back. Retrying is left to the agent. The ledger is compressed with gzip,
- * because with 5,000 nodes it would otherwise exceed the 1 MiB limit of a ConfigMap.
+ * Carries out the agent's calls, which read or write the `weft-ledger` ConfigMap or the
+ * `weft-leader` Lease (protocol.md 3.2). This module translates each call into one Kubernetes API
+ * request, and translates the response back. Retrying is left to the agent. The ledger is
+ * compressed with gzip, because with 5,000 nodes it would otherwise exceed the 1 MiB limit of a
+ * ConfigMap.
  */
 #include <time.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The main loop of weft-etcd, which reads and writes the ledger and the leader's lease on the
- * agent's behalf. Each request from the agent (a "call") becomes one etcd transaction. If an etcd
- * server (a "member") fails or is slow, the transaction is also sent to the next one.
+ * agent's behalf. Each call from the agent becomes one etcd transaction. If an etcd server (a
+ * "member") fails or is slow, the transaction is also sent to the next one.
  */
 #include "kube/etcd.h"
 

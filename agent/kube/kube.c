@@ -2,12 +2,11 @@
 /*
  * The event loop of weft-kube, which talks to the Kubernetes API server on the agent's behalf. It
  * starts the requests that are due and dispatches the responses. It sends the agent an update after
- * each change, and on a periodic timer (the "tick").
+ * each change, and at each tick.
  *
  * A "task" is one of weft-kube's own jobs, such as reading the Secret, or running an informer that
- * lists and watches one resource type. The agent can also request a "call", which reads or writes
- * the ledger or the leader's Lease, and ask a "question", which verifies a token or looks up a
- * Node. Each request in progress occupies a numbered slot of the HTTP client.
+ * lists and watches one resource type. Each request in progress occupies a numbered slot of the
+ * HTTP client.
  */
 #include "kube/kube.h"
 

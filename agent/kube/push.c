@@ -2,7 +2,7 @@
 /*
  * Sends Kubernetes objects to the agent over its Unix socket, either as a complete list of one
  * resource type or as changes to that list. It also keeps a long poll open, which the agent answers
- * when it has a "call": a request to read or write the ledger or the leader's lease.
+ * when it has a call.
  */
 #include "kube/push.h"
 

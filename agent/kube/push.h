@@ -7,7 +7,7 @@
  * is sent again. Each update blocks until the reply arrives, which takes about a millisecond.
  *
  * The agent cannot connect to us, so we keep another request open as a long poll. The agent answers
- * it when it has a "call": a request to read or write the ledger or the leader's lease.
+ * it when it has a call.
  */
 #include "cni-shim/talk.h"
 #include "kube/message.h"

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Handles the HTTP calls that dockerd makes to its network driver, such as CreateEndpoint and Join
- * (see docker.h). An "endpoint" is a container's interface on one network, which the agent treats
- * as a pod. After each call, a separate process runs a "sweep", which reconciles the agent's pods
- * with Docker's API. */
+ * (see docker.h). The agent treats each of Docker's endpoints, a container's interface on one
+ * network, as a pod. After each call, a separate process runs a sweep. */
 #include "plugin/docker.h"
 
 #include <arpa/inet.h>

@@ -12,8 +12,8 @@
  *   after the start              Docker's API now shows the aliases and labels, so we pass them on.
  *
  * A starting dockerd runs its containers before it serves its API, and any process may be killed
- * between two steps. A reconciliation, the "sweep", therefore follows each call. It finishes
- * setting up the pods that Docker knows, and removes the others.
+ * between two steps. A sweep therefore follows each call. It finishes setting up the pods that
+ * Docker knows, and removes the others.
  */
 #include "log/log.h"
 #include "plugin/sandbox.h"

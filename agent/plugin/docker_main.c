@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Starts weft-docker, the network driver for Docker. The main process accepts dockerd's
- * connections, and forks a child for each call. A separate "sweep" process reconciles the agent's
- * pods with Docker's containers (docker_sweep.c). */
+ * connections, and forks a child for each call. A separate process runs the sweeps
+ * (docker_sweep.c). */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The "sweep" reconciles the agent's pods with Docker's endpoints (its containers' interfaces)
- * after each driver call and each Docker event. It gives the agent each container's labels and
- * aliases, which Docker reveals only after the start, and removes the pods that Docker no longer
- * has. */
+/* The sweep reconciles the agent's pods with Docker's endpoints after each driver call and each
+ * Docker event. It gives the agent each container's labels and aliases, which Docker reveals only
+ * after the start, and removes the pods that Docker no longer has. */
 #include "plugin/docker.h"
 
 #include <errno.h>

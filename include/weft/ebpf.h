@@ -4,10 +4,10 @@
  * docs/internals/ebpf.md explains the design.
  *
  * The programs observe how the kernel filters and translates the first packets of a flow, and then
- * forward the rest in the same way themselves. What they learn is stamped with a "generation", a
- * counter that the agent increments whenever the rules may have changed. A new ("young") TCP
- * connection may bypass the kernel for part of its initial window. Any other flow needs a "lease":
- * the agent's time-limited permission, for which it first adjusts the flow's conntrack entry.
+ * forward the rest in the same way themselves. What they learn is stamped with a generation. A new
+ * ("young") TCP connection may bypass the kernel for part of its initial window. Any other flow
+ * needs a "lease": the agent's time-limited permission, for which it first adjusts the flow's
+ * conntrack entry.
  *
  * Pods are looked up by their IPv4 address in host byte order, even for IPv6 traffic. Times are in
  * seconds of CLOCK_MONOTONIC.

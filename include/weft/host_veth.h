@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A "host veth" is the node's end of a pod's veth pair. Its name is derived from the container ID
- * and the interface name, so it can be found without any stored state. The agent creates the veth,
- * and the CNI plugin removes it if the agent is not running.
+ * A host veth's name is derived from the container ID and the interface name, so it can be found
+ * without any stored state. The agent creates the veth, and the CNI plugin removes it if the agent
+ * is not running.
  */
 #pragma once
 

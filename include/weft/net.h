@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Addresses, interface names and tunnel overheads that are the same on every node. A "host veth" is
- * the node's end of a pod's veth pair.
- */
+/* Addresses, interface names and tunnel overheads that are the same on every node. */
 #pragma once
 
 /* The default gateway of every pod, 169.254.1.1. No real host has this address. Instead, each pod

@@ -3,8 +3,7 @@
 /*
  * Three features that go beyond unicast between pods: WireGuard clients, routes to external
  * networks, and multicast (docs/internals/access.md). An operator enables each with an entry in the
- * ledger, which lists the networks or namespaces ("scopes") that may use it. Without entries, this
- * folder does nothing.
+ * ledger, which lists the scopes that may use it. Without entries, this folder does nothing.
  *
  *   clients.c    a WireGuard client is a pod that the agent attaches by itself
  *   routes.c     chooses the gateway of each route, and lists the pods that may use it
@@ -13,9 +12,6 @@
  *
  * The features are independent of each other. Each fills in its part of a struct want_access, which
  * access.c rebuilds after any change and the daemon passes to io/access.
- *
- * struct want_access describes the kernel configuration that the features need. A pointer marked
- * "owned" is freed together with its struct.
  */
 #include "core/policy/policy.h"
 

@@ -3,8 +3,6 @@
  * Tracks which pods have joined which multicast groups. Local pods report this by IGMP. Their
  * groups are saved in /run, to survive an agent restart. They are also published with the pod's
  * labels, so that other nodes know which groups' packets to copy to this node.
- *
- * Multicast is enabled for a "scope", which is a container network or a namespace.
  */
 #include "core/access/private.h"
 

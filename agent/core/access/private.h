@@ -4,9 +4,6 @@
  * Declarations shared by the files in access/, which implement WireGuard clients, external routes
  * and multicast. Each *_want() function fills in its part of ctx->want, the desired kernel
  * configuration.
- *
- * A "scope" is a container network or a namespace that may use one of these features. A pod's
- * "identity" is its namespace, labels and named ports.
  */
 #include "base/vec.h"
 #include "core/access/access.h"

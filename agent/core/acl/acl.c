@@ -3,9 +3,6 @@
  * Tracks the owner of each address for the policy compiler: a local pod, a remote pod or a node. If
  * several claim one address, they take precedence in that order. A change of owner immediately
  * updates the address sets that policy rules match against.
- *
- * A pod's "identity" is its namespace, labels and named ports. The "filter" is the collection of
- * chains and address sets that enforces the policies for this node's pods.
  */
 #include "core/acl/private.h"
 

@@ -6,17 +6,13 @@
  * updated. The result does not depend on the order of the inputs. This folder does not know where
  * an input came from, or whether more will follow.
  *
- * objects.c keeps the namespaces and policies. Pods with the same namespace, labels and named ports
- * share one identity, as in Cilium (identity.c), so a selector is matched once for all of them
- * (match.c). The peers of a rule become a set of addresses (sets.c). The rules that apply to a
- * local pod become its chains (chains.c). budget.c limits the size of each namespace's sets.
- * boundary.c keeps the containers of different networks apart.
+ * objects.c keeps the namespaces and policies. Pods that look alike to policies share one identity,
+ * as in Cilium (identity.c), so a selector is matched once for all of them (match.c). The peers of
+ * a rule become a set of addresses (sets.c). The rules that apply to a local pod become its chains
+ * (chains.c). budget.c limits the size of each namespace's sets. boundary.c keeps the containers of
+ * different networks apart.
  *
- * acl_export() returns the chains and sets, and io/ruleset writes them to nftables.
- *
- * Together, these chains and sets are called the "filter". As in NetworkPolicy, a rule's "peers"
- * are the selectors and ipBlocks in its `from` or `to` list. A node's "overlay address" is its own
- * address in the pod range.
+ * acl_export() returns the resulting filter, and io/ruleset writes it to nftables.
  */
 #include <sodium/crypto_generichash.h>
 

@@ -4,9 +4,7 @@
  * policy's cost before it is compiled. Pods with the same policies and port numbers share their
  * chains.
  *
- * As in NetworkPolicy, a rule's "peers" are the selectors and ipBlocks in its `from` or `to` list.
- * They are compiled into address sets. A namespace's "budget" is the number of rules and sets that
- * its pods may use on this node. A pod that does not fit gets chains that allow nothing.
+ * A pod that does not fit into its namespace's budget gets chains that allow nothing.
  */
 #include "core/acl/private.h"
 

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A pod's "identity" is what policies can match: its namespace, labels and named ports.
- *
- * Stores each identity and each namespace once, with reference counts. Encoded identities come from
- * peers and from /run, so only the canonical form that identity_pack() produces is accepted. Each
- * string in it is NUL-terminated:
+ * Stores each pod identity and each namespace once, with reference counts. Encoded identities come
+ * from peers and from /run, so only the canonical form that identity_pack() produces is accepted.
+ * Each string in it is NUL-terminated:
  *
  * namespace, be16 n, n * (key, value) by key, be16 m, m * (name, protocol, be16 number)
  *

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Maps the nodes' own addresses in the pod range (overlay addresses) to their underlay addresses. A
- * policy's ipBlock lists a node by its underlay address, but the node's packets to pods come from
- * an overlay address, so we must translate between the two.
+ * Maps the nodes' overlay addresses to their underlay addresses. A policy's ipBlock lists a node by
+ * its underlay address, but the node's packets to pods come from an overlay address, so we must
+ * translate between the two.
  *
  * Each block that a node owns contains one such address, and has one entry here. To save memory,
  * each address family has a packed table, in which the overlay address is followed by the 4 or 16

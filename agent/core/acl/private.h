@@ -4,16 +4,9 @@
  * The state and declarations shared by the files in acl/, which compile network policies. No other
  * subsystem includes this header.
  *
- * The "filter" is the collection of chains and address sets that enforces the policies for this
- * node's pods. A pod's "identity" is its namespace, labels and named ports. As in NetworkPolicy, a
- * rule's "peers" are the selectors and ipBlocks in its `from` or `to` list. A "boundary" is the
- * rule that keeps a container apart from the containers of other networks. A node's "overlay
- * address" is its own address in the pod range.
- *
- * Each namespace has a "budget", defined by the NS_*_MAX limits. One of them limits "effort", an
+ * Each namespace has a budget, defined by the NS_*_MAX limits. One of them limits "effort", an
  * estimate of the CPU time needed to find the pods in the namespace's sets. After an expensive
- * change, a namespace is also paused: its pods are not recompiled for a while. A pointer marked
- * "owned" is freed together with its struct.
+ * change, a namespace is also paused: its pods are not recompiled for a while.
  */
 #include "core/acl/acl.h"
 

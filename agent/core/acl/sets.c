@@ -4,10 +4,6 @@
  * a kind, so the kernel needs a rule for each port rather than for each combination of peer and
  * port. When an address changes owner, it is tested once against each set. A new set is tested once
  * against each identity in the namespaces that it selects.
- *
- * As in NetworkPolicy, a rule's "peers" are the selectors and ipBlocks in its `from` or `to` list.
- * A pod's "identity" is its namespace, labels and named ports. A set's "effort" is an estimate of
- * the CPU time needed to find its pods, which budget.c limits.
  */
 #include "core/acl/private.h"
 

@@ -4,9 +4,8 @@
  * The types for WireGuard clients, routes to a LAN behind a node, and multicast.
  * core/access/access.h explains the three features.
  *
- * Each feature applies to a scope, which is the set of pods in one network or one Kubernetes
- * namespace. The want_* structs describe the desired state of this node's kernel. A node's overlay
- * address is its own address in the pod range.
+ * Each feature applies to a scope. The want_* structs describe the desired state of this node's
+ * kernel.
  */
 #include "core/api/transport.h"
 

@@ -1,19 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The actions that the core (the part of the agent that makes decisions) can request from the
- * daemon (the part that does the I/O). The core handles one event at a time, which is called a
- * step. The daemon carries out the step's actions in order after core_step() has returned, so the
- * core is never re-entered. Everything that an action points to is valid until the next step.
+ * The actions that the core can request from the daemon. The daemon carries out a step's actions in
+ * order after core_step() has returned, so the core is never re-entered. Everything that an action
+ * points to is valid until the next step.
  *
- * The want_* structs describe the desired state of the kernel. A nexthop holds what the kernel
- * needs in order to route to one other node (a peer). A node's overlay address is its own address
- * in the pod range. A host veth is the node's end of a pod's veth pair.
- *
- * A local client is a program that sends requests to the agent, such as weftctl or the CNI plugin,
- * whose ADD request attaches a pod. weft-kube is the helper process that talks to the Kubernetes
- * API server for the agent. The shared store is etcd or the Kubernetes API server, if the ledger is
- * kept there. The lease is the object in that store that determines which node leads.
+ * The want_* structs describe the desired state of the kernel.
  */
 #include "core/api/config.h"
 #include "core/api/message.h"
@@ -201,8 +193,7 @@ struct answer {
  * insert many routes with equal metrics. */
 enum { NEXTHOP_METRIC_STEP = 32 };
 
-/* Describes either a peer, or one "run" of the peer's blocks: consecutive blocks that form a single
- * prefix, and so need only one route. */
+/* Describes either a peer, or one aligned run of the peer's blocks. */
 struct want_nexthop {
 	/* A small index, unique among all peers and runs, from which the data plane numbers this
 	 * entry's kernel objects. It may differ after the nexthops have changed. */

@@ -3,13 +3,12 @@
 /*
  * The types that control who may join a cluster, and who may change it (protocol.md 2.11 and 3.7).
  *
- * A manager is a node that may lead and administer the cluster. The ledger records each promotion
- * to manager, signed by the leader at the time. A node that has been offline can follow this chain
- * of signatures from the managers that it knew to the current ones.
+ * The ledger records each promotion to manager, signed by the leader at the time. A node that has
+ * been offline can follow this chain of signatures from the managers that it knew to the current
+ * ones.
  *
  * A token is a signing key, of which the ledger has only the public half. `weftctl join` uses it
- * once, to sign the new node's id (its uid). That signature is the node's ticket, and is useless to
- * any other node.
+ * once, to sign the new node's uid. The resulting ticket is useless to any other node.
  *
  * A ledger in Kubernetes has no managers, because there the API server decides.
  */

@@ -4,8 +4,7 @@
  * The messages between peers for `weftctl trace` (protocol.md 2.15), included by message.h. The
  * enum values are part of the wire protocol.
  *
- * A capture is the few seconds during which a node's kernel reports how it handles the packets of
- * one flow. The requesting node starts it with CAPTURE_ASK and ends it with CAPTURE_STOP. A comment
+ * The requesting node starts a capture with CAPTURE_ASK and ends it with CAPTURE_STOP. A comment
  * such as "ASK: ..." applies only to messages with that `step`.
  */
 #include "core/api/k8s_objects.h"

@@ -3,13 +3,10 @@
 /*
  * The configuration of one agent. The table in config/options.c writes the operator's settings
  * straight into this struct, and the daemon adds what it detects on the machine. EVENT_START passes
- * the struct to the core (the agent's decision logic), and each ACTION_FORWARD passes it on to the
- * code that configures the kernel.
+ * the struct to the core, and each ACTION_FORWARD passes it on to the code that configures the
+ * kernel.
  *
  * A new setting needs a field here, a row in that table, and the code that reads it.
- *
- * weft-kube is the helper process that talks to the Kubernetes API server for the agent. The
- * cluster secret holds the shared keys that authenticate connections between agents.
  */
 #include "core/api/message.h"
 #include "core/api/record.h"

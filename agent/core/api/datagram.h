@@ -4,9 +4,6 @@
  * The UDP datagrams with which agents measure and choose paths (protocol.md 2.13). To save space, a
  * node is identified by the number of the block that contains its overlay address. The enum values
  * are part of the wire protocol.
- *
- * A node's overlay address is its own address in the pod range. The core is the part of the agent
- * that makes decisions; the daemon around it does all the I/O.
  */
 #include "base/bytes.h"
 #include "core/api/transport.h"
@@ -71,8 +68,7 @@ struct datagram_relay {
 	uint64_t proof;
 };
 
-/* Tests a transport (VXLAN or WireGuard) when a pair of nodes switches from one to the other
- * (protocol.md 3.13). */
+/* Tests a transport when a pair of nodes switches from one to the other (protocol.md 3.13). */
 struct datagram_transport {
 	uint64_t attempt_id;
 	enum transport asked;  /* the transport on which this datagram must arrive */

@@ -1,16 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The events that the daemon (the part of the agent that does the I/O) passes to the core (the part
- * that makes decisions). Each call of core_step(), called a step, takes one event and returns
- * actions (action.h). The event and everything it points to are valid only during that step, so the
- * core copies what it needs to keep.
- *
- * A local client is a program that sends requests to the agent, such as weftctl or the CNI plugin.
- * ADD and DEL are the CNI requests with which a container runtime attaches and detaches a pod.
- * weft-kube is the helper process that talks to the Kubernetes API server for the agent. A host
- * veth is the node's end of a pod's veth pair. The cluster secret holds the shared keys that
- * authenticate connections between agents.
+ * The events that the daemon passes to the core. Each call of core_step() takes one event and
+ * returns actions (action.h). The event and everything it points to are valid only during that
+ * step, so the core copies what it needs to keep.
  *
  * A comment that begins with a type, such as "STATUS: ...", describes a field that is used only
  * with that type of event, request or call.

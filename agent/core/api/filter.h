@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The filter describes the policy rules that the kernel should enforce for this node's pods
- * (policy.md 3). The core passes it with ACTION_FILTER, and io/ updates the kernel to match.
+ * The types that describe the filter (policy.md 3). The core passes the filter with ACTION_FILTER,
+ * and io/ updates the kernel to match.
  *
  *   pod (host veth) --per direction--> chain --rule--> set of addresses
  *
@@ -10,12 +10,6 @@
  * agent therefore arrives at the same names as are in the kernel, and a named object never changes,
  * except for the elements of a set. Pod addresses are IPv4; io/ derives the matching IPv6
  * addresses.
- *
- * The core is the part of the agent that makes decisions; the daemon around it does all the I/O. A
- * step is the handling of one event by the core. A host veth is the node's end of a pod's veth
- * pair. A pod is "held" if a restarted agent leaves its existing rules in place because it does not
- * yet have the data to rebuild them. Rules are grouped into tiers, which are evaluated in order:
- * admin, namespace and baseline.
  */
 #include "core/api/k8s_objects.h"
 

@@ -4,9 +4,7 @@
  * The types for `weftctl flows`, which records which workloads talk to each other
  * (docs/internals/flows.md).
  *
- * A workload is a group of pods that do the same job, such as a Deployment, or else a node or an
- * outside host. Each node's recording is a graph, whose edges stand for the connections from one
- * workload to one port of another.
+ * Each node's recording is a graph of workloads and edges.
  */
 #include "core/api/k8s_objects.h"
 #include "weft/codes.h"

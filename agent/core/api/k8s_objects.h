@@ -79,8 +79,7 @@ struct selector {
 	const struct requirement *items;
 };
 
-/* A peer is one entry in a policy rule's `from` or `to` list. If we understand none of the entry's
- * fields, it becomes PEER_NOBODY, which matches nothing. */
+/* If we understand none of the entry's fields, it becomes PEER_NOBODY, which matches nothing. */
 enum peer_type { PEER_NOBODY, PEER_PODS, PEER_BLOCK };
 
 struct policy_peer {

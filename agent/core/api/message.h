@@ -3,21 +3,9 @@
 /*
  * The messages between agents, in decoded form and host byte order. Each message travels in one
  * frame on a TCP connection. wire/ encodes and decodes them, and validates only their sizes, so
- * their content is still untrusted. A "borrowed" field points to memory that the struct does not
- * own.
+ * their content is still untrusted.
  *
- * A member is a node that has joined the cluster, and its record is the signed description of
- * itself (addresses, MTU, keys) that it sends to all the others. A uid identifies a node, and is a
- * hash of its public key. A node's incarnation increases each time its agent starts. A neighbour is
- * an agent to which we have a TCP connection. A node's overlay address is its own address in the
- * pod range. An endpoint slice is the signed list of the pods in one block, with their names and
- * labels.
- *
- * The ledger's entries, called rows, are defined here too: one config row, one row for each node,
- * and one for each block. A term is a numbered period in which one leader signs the ledger with one
- * key, the term key. A freed block "cools" for a while before another node may get it. Nodes change
- * the ledger by sending commands to the leader: ATTACH joins the cluster, ACQUIRE and RELEASE
- * request and return blocks, and EXPIRE ends their cooling.
+ * The ledger's rows are defined here too, and so are the commands that change them.
  */
 #include "base/arena.h"
 #include "base/err.h"
@@ -331,13 +319,11 @@ struct want_members {
 /* ---- endpoint slices (protocol.md 2.14). In each mask, bit i stands for address i of the
  * block. */
 
-/* The most slices and pod identities (namespace, labels and named ports) that one message may
- * contain or request. */
+/* The most slices and pod identities that one message may contain or request. */
 enum { FRAME_SLICES_MAX = 64, FRAME_IDENTITIES_MAX = 128 };
 
-/* The signed header of an endpoint slice, which lists the pods in one block. The block's owner
- * signs it. Of two slices for the same block, the newer has the higher `incarnation` or, if those
- * are equal, the higher `version`. */
+/* The signed header of an endpoint slice. The block's owner signs it. Of two slices for the same
+ * block, the newer has the higher `incarnation` or, if those are equal, the higher `version`. */
 struct slice_head {
 	uint32_t block;
 	struct uid owner;

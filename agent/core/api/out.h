@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Collects the output of one step, which is the handling of one event by the core (the agent's
- * decision logic). The output is a list of actions for the daemon to carry out, and an arena that
- * holds the data they point to. Only the core uses this header.
+ * Collects the output of one step. The output is a list of actions for the daemon to carry out, and
+ * an arena that holds the data they point to. Only the core uses this header.
  */
 #include "base/arena.h"
 #include "base/instant.h"

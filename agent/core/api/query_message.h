@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/*
- * The messages for cluster-wide queries (protocol.md 2.16), included by message.h.
- *
- * In a query, one agent (the asker) sends a question that the others forward through the cluster,
- * and each node returns a signed answer about itself.
- */
+/* The messages for cluster-wide queries (protocol.md 2.16), included by message.h. */
 #include "core/api/types.h"
 
 /* The size limit of one node's answer, and the most answers in one message. */

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The results of cluster-wide queries (protocol.md 2.16). In a query, one agent asks
- * all the others, for example for their health or recent events. Each node reports only on itself.
- * Its strings are plain ASCII, and must not be trusted.
+ * The results of cluster-wide queries (protocol.md 2.16). Each node reports only on itself. Its
+ * strings are plain ASCII, and must not be trusted.
  */
 #include "base/event_ring.h"
 #include "core/api/flows.h"

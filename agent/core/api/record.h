@@ -5,9 +5,6 @@
  * files, called logs. wire/disk/records.c encodes each record with a length, a type and a CRC, and
  * io/os/wal.c does the file I/O. At startup, each record is replayed as an EVENT_SAVED, oldest
  * first.
- *
- * A command is a numbered request to the leader to change the ledger. The ledger's entries are
- * called rows. A "borrowed" field points to memory that the record does not own.
  */
 #include "base/instant.h"
 #include "core/api/k8s_objects.h"
@@ -84,8 +81,8 @@ struct record_node {
 	uint64_t seq;
 	uint64_t confirmed_in; /* the ledger version that confirmed that we own `blocks`, or 0 */
 	size_t n_blocks;
-	/* Our blocks, in the order in which they were granted. The first contains the node's own
-	 * address in the pod range. */
+	/* Our blocks, in the order in which they were granted. The first contains the node's
+	 * overlay address. */
 	uint32_t blocks[OWN_BLOCKS_MAX];
 };
 

@@ -4,9 +4,8 @@
  * The types for relaying pod traffic through a third node (protocol.md 3.15). The want_* structs
  * describe the desired state of the kernel.
  *
- * A member record is the signed description of itself that each node sends to all the others. It
- * may list many relayed peers, so to save space each node is identified by the number of the block
- * that contains its overlay address, which is its own address in the pod range.
+ * A member record may list many relayed peers, so to save space each node is identified by the
+ * number of the block that contains its overlay address.
  */
 #include "base/bytes.h"
 #include "core/api/types.h"

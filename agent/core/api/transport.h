@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The types for encryption between nodes (protocol.md 3.13), which all layers share. A transport is
- * the device through which pod traffic goes to a peer. Zeroed values mean no encryption.
- *
- * A member record is the signed description of itself that each node sends to all the others.
+ * The types for encryption between nodes (protocol.md 3.13), which all layers share. Zeroed values
+ * mean no encryption.
  */
 #include "core/api/types.h"
 

@@ -3,11 +3,6 @@
 /*
  * The basic types that core/, wire/ and io/ share: identities, addresses and limits. They are plain
  * values, with small functions to compare and convert them.
- *
- * A uid identifies a node, and is a hash of its public key. A member record is the signed
- * description of itself that each node sends to all the others. A frame is one message between
- * agents, and a row is one entry of the ledger. The cluster secret holds the shared keys that
- * authenticate connections between agents.
  */
 #include <stdbool.h>
 #include <stddef.h>
@@ -82,8 +77,7 @@ struct hash {
 	uint8_t b[32]; /* a BLAKE2b-256 digest */
 };
 
-/* The BLAKE2b-128 hash of a pod's identity: its namespace, labels and named ports (acl/acl.h). It
- * is zero if the labels are not known. */
+/* The BLAKE2b-128 hash of a pod's identity (acl/acl.h). It is zero if the labels are not known. */
 struct identity_id {
 	uint8_t b[16];
 };

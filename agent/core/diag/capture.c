@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * This node's part in `weftctl trace` (protocol.md 2.15). During a "capture", the kernel reports
- * what it does with the packets of one flow, and we pass the reports to the node that runs the
- * trace. Only one capture runs at a time. This node's own has the highest priority, and an
- * automatic one for the status web page (`yields`) has the lowest.
+ * This node's part in `weftctl trace` (protocol.md 2.15). During a capture, we pass the kernel's
+ * reports to the node that runs the trace. Only one capture runs at a time. This node's own has the
+ * highest priority, and an automatic one for the status web page (`yields`) has the lowest.
  *
  * Any member can request a capture. It can also ask this node to send packets, but only empty ones,
  * from the node's own address to an address in the cluster.

@@ -4,18 +4,10 @@
  * The state and declarations shared by the diagnostics in diag/. No other subsystem includes this
  * header.
  *
- * A "trace" follows a packet for `weftctl trace`, using a capture at each end. During a "capture",
- * a node's kernel reports what it does with the packets of one flow.
+ * A "trace" follows a packet for `weftctl trace`, using a capture at each end.
  *
- * A "query" collects an answer from every node, for weftctl or the status web page. The "asker"
- * floods it: each node forwards it over its other connections, and the answers return the same way.
- * Each node answers at a random time within query_spread_ms(). A node that does not answer may then
- * get a direct ("unicast") query.
- *
- * A uid identifies a node, and a member's "slot" is its index in the member table. A "client" is a
- * local program, such as weftctl or the CNI plugin, that has sent the agent a request. A "step" is
- * the core's handling of one event. Memory in the step's arena stays valid until the next step
- * begins. A pointer marked "owned" is freed together with its struct.
+ * The asker floods a query, and the answers return the same way. Each node answers at a random time
+ * within query_spread_ms(). A node that does not answer may then get a direct ("unicast") query.
  */
 #include "core/diag/diag.h"
 #include "base/ratelimit.h"

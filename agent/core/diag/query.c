@@ -11,14 +11,9 @@
  *   IDLE --> FLOOD --some are silent--> UNICAST --> IDLE
  *              +--all have answered, or only the page asks---^
  *
- * To "flood" a query, each node forwards it over its other connections. Each node then answers at a
- * random moment within the "spread time", so that the answers do not all arrive at once. The
- * "budget" is the size limit of one answer, and its "facts" are its decoded contents. The report
- * has one row for each node.
- *
- * A node is "suspected" when another node has reported that it cannot reach that node's agent. A
- * "step" is the core's handling of one event. Memory in the step's arena stays valid until the next
- * step begins.
+ * Each node answers at a random moment within the "spread time", so that the answers do not all
+ * arrive at once. The "budget" is the size limit of one answer, and its "facts" are its decoded
+ * contents. The report has one row for each node.
  */
 #include "core/diag/private.h"
 
@@ -124,8 +119,7 @@ void query_answer_statement(const struct query_id *id, const struct query_answer
 
 /* Checks an answer's author, size and signature. Only a bad signature gets the forwarding node
  * banned. An honest node with a different ledger version may forward an answer that exceeds our
- * budget, or whose epoch (the ledger version at which its author joined) differs from the one we
- * know. */
+ * budget, or whose epoch differs from the one we know. */
 bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answer)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Forwards and answers the cluster-wide queries of other nodes, such as that of `weftctl status
- * --all`. The "asker" is the node that started the query. It normally floods the query through the
- * cluster, but can also send it directly to one node ("unicast").
+ * --all`. The asker normally floods the query through the cluster, but can also send it directly to
+ * one node ("unicast").
  *
  * For each flooded query we keep a "route": the connection on which it first arrived, and a queue
  * of verified answers to send back on it. Routes do not share a queue, so an asker that stops

@@ -11,8 +11,6 @@
  *
  * While the web page is open, the agent traces its own probes on an unreachable path. That trace
  * sends no extra packets, and an operator's trace on either node takes priority over it.
- *
- * During a "capture", a node's kernel reports what it does with the packets of one flow.
  */
 #include "core/diag/private.h"
 

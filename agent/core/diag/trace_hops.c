@@ -4,9 +4,8 @@
  * trace.c). Another node may lie, so each hop is attributed to the node that reported it, and a
  * name goes into a command only if it contains no special characters.
  *
- * The result is the output of `weftctl trace`. During a "capture", a node's kernel reports what it
- * does with the packets of one flow. It covers both the flow's own ("inner") packet and the VXLAN
- * or WireGuard "tunnel packet" that carries it.
+ * The result is the output of `weftctl trace`. A capture covers both the flow's own ("inner")
+ * packet and the VXLAN or WireGuard "tunnel packet" that carries it.
  */
 #include "core/diag/private.h"
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The size-limited table behind `weftctl flows`. An "edge" records that one workload, such as a
- * Deployment or a Compose service, has connected to a port of another. An edge has "failed" if it
- * was refused or got no reply. A workload that creates too many edges evicts its own, not those of
- * other workloads. */
+/* The size-limited table behind `weftctl flows`. An edge has "failed" if it was refused or got no
+ * reply. A workload that creates too many edges evicts its own, not those of other workloads. */
 #include "core/flows/flows.h"
 
 #include <stdlib.h>

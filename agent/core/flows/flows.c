@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records the connections that the kernel has seen, for `weftctl flows`. Each becomes an "edge": a
- * source workload, a destination workload, a protocol and a port. This node's list of edges is its
- * "recording", which other nodes can fetch. */
+/* Records the connections that the kernel has seen, for `weftctl flows`. Each becomes an edge in
+ * this node's recording, which other nodes can fetch. */
 #include "core/flows/flows.h"
 
 #include <stdlib.h>

@@ -5,12 +5,8 @@
  *
  * The daemon reports flows by address. Addresses are soon reused, so flows.c immediately resolves
  * both ends to workloads (workload.c) and gets the policy verdict from core/acl. The result is an
- * "edge": two workloads, a protocol and a port. edges.c keeps the edges in a table of limited size,
- * which other nodes fetch with a query (core/diag).
- *
- * A "workload" is a group of pods that do the same job, such as a Deployment or a Compose service.
- * The "recording" is this node's list of workloads and edges. A pointer marked "owned" is freed
- * together with its struct.
+ * edge. edges.c keeps the edges in a table of limited size, which other nodes fetch with a query
+ * (core/diag).
  */
 #include "core/api/flows.h"
 #include "core/policy/policy.h"

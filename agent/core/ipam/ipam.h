@@ -4,25 +4,16 @@
  * Address management on one node: which blocks it owns, and which pod has which address
  * (protocol.md 3).
  *
- * The ledger divides the range into blocks of 64 addresses. A node asks the leader for a block
- * before it needs one, so a new pod normally gets its address without any message to another node:
- * blocks.c takes the next free address, and pods.c records it in pods.log, a file in /run. A freed
- * address is quarantined, which means that it is not reused for a while.
+ * A node asks the leader for a block before it needs one, so a new pod normally gets its address
+ * without any message to another node: blocks.c takes the next free address, and pods.c records it
+ * in pods.log, a file in /run.
  *
  * A block is ours from the ledger version that grants it, until we release it or a later version
- * takes it away (session.c). client.c sends our numbered requests, called commands, to the leader.
- * For example, ATTACH creates or updates this node's entry (its row) in the ledger, and LEAVE ends
- * its membership. persist.c saves the list of blocks on disk in node.log, so that a rebooted node
- * can start pods without a leader.
+ * takes it away (session.c). client.c sends our commands to the leader. persist.c saves the list of
+ * blocks on disk in node.log, so that a rebooted node can start pods without a leader.
  *
  * range.c tracks the range when it grows. ipv6.c chooses the prefix from which a pod's IPv6 address
  * is derived.
- *
- * ADD and DEL are the CNI requests with which a container runtime attaches and detaches a pod. A
- * local client is a program that is waiting for the answer to a request. A host veth is the node's
- * end of a pod's veth pair. The shared store is etcd or the Kubernetes API server, if the ledger is
- * kept there. A step is the handling of one event by the core. A pointer marked "owned" is freed
- * together with the struct that contains it.
  */
 #include "base/arena.h"
 #include "base/instant.h"
@@ -106,8 +97,8 @@ struct blocks_counts {
 };
 struct blocks_counts blocks_count(const struct blocks *blocks);
 
-/* Returns the node's own address in the pod range, which is offset 1 of our oldest block. Returns 0
- * if we have no block. */
+/* Returns the node's overlay address, which is offset 1 of our oldest block. Returns 0 if we have
+ * no block. */
 uint32_t blocks_overlay_ip(const struct blocks *blocks);
 /* Returns the time at which the next address leaves quarantine. */
 struct instant blocks_quarantine_deadline(const struct blocks *blocks);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Saves this node's blocks, the leader key that it trusts, and the number of its last request
- * (command) to the leader (protocol.md 3.6).
+ * Saves this node's blocks, the leader key that it trusts, and the number of its last command to
+ * the leader (protocol.md 3.6).
  *
  * This state is written to two places. node.log is on disk, and a command is sent only after its
  * number and our remaining blocks have been synced there. The checkpoint in /run is written

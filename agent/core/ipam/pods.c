@@ -12,11 +12,8 @@
  *
  *   (recorded by an earlier process, or adopted from its host veth) -> UP
  *
- * ADD and DEL are the CNI requests with which a container runtime attaches and detaches a pod. The
- * log has an ALLOC record for each assigned address and a FREE record for each freed one, and is
- * compacted by rewriting it. A freed address is quarantined, which means that it is not reused for
- * a while. A pod is "adopted" if the log has no record of it, and the agent reconstructs it from
- * its veth in the kernel.
+ * The log has an ALLOC record for each assigned address and a FREE record for each freed one, and
+ * is compacted by rewriting it.
  */
 #include "core/ipam/private.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /* Declarations shared by the files of ipam/, which manages this node's blocks and pod addresses. No
- * other subsystem includes this. A command is a request to the leader to change the ledger. */
+ * other subsystem includes this. */
 #include "core/ipam/ipam.h"
 
 /* ---- blocks.c: the address blocks that this node owns */

@@ -7,11 +7,6 @@
  * - We drop a block as soon as a ledger does not give it to us, and isolate its pods.
  * - We add a block only if the ledger also shows our last command. In an earlier version a RELEASE
  *   may still be on its way.
- *
- * Our row is this node's entry in the ledger. A command is a numbered request to the leader:
- * RELEASE returns blocks, and LEAVE leaves the cluster. To isolate a pod is to cut it off from the
- * network, because another node may now assign its address. The shared store is etcd or the
- * Kubernetes API server, if the ledger is kept there.
  */
 #include "core/ipam/private.h"
 

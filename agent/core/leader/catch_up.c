@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes a leader "catch up", that is, learn the members' ledger versions before it writes
- * (protocol.md 3.2). Its stored ledger may have been restored from a backup, in which case it would
- * grant blocks that other nodes already own.
+ * Makes a leader learn the members' ledger versions before it writes (protocol.md 3.2). Its stored
+ * ledger may have been restored from a backup, in which case it would grant blocks that other nodes
+ * already own.
  *
  * No request is needed: connected agents exchange PING messages that carry their ledger version,
  * and pass on any newer version automatically. The wait ends when every member has reported a

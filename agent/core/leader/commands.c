@@ -4,8 +4,6 @@
  * what it observes about the sender, such as its address, and submits it to the writer
  * (ledger/writer.c), which applies and stores it. Any other agent redirects the sender to the
  * leader. Every command gets exactly one reply.
- *
- * ATTACH is the command by which a node joins, and a uid is a node's ID.
  */
 #include "core/leader/private.h"
 

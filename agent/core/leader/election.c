@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides when this node begins a term, that is, a period as leader (protocol.md 3.2). Each term
- * has a new signing key and a higher number than the last. Despite the file's name, there is no
- * vote.
+ * Decides when this node begins a term (protocol.md 3.2). Each term has a new signing key and a
+ * higher number than the last. Despite the file's name, there is no vote.
  *
- * Without a shared store (etcd or a ConfigMap) there is one rule: if our copy of the ledger names
- * this node as leader but it is not acting as one, the node "catches up" by checking that no member
- * has a newer ledger, and then begins the next term. This covers a transfer from another node, and
- * a leader whose ledger file, leader.log, was lost or restored from a backup.
+ * Without a shared store there is one rule: if our copy of the ledger names this node as leader but
+ * it is not acting as one, the node catches up, and then begins the next term. This covers a
+ * transfer from another node, and a leader whose ledger file, leader.log, was lost or restored from
+ * a backup.
  *
  * force.c and shared_store.c begin their terms here too. replica/trust.c decides whether the
- * members follow a new term. A "rival" is a competing leader that a connected peer follows, but
- * that we reject.
+ * members follow a new term.
  */
 #include "core/leader/private.h"
 

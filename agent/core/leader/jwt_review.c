@@ -5,8 +5,7 @@
  * commands.c answers BUSY, and the repeated ATTACH finds the result here. A token is kept only
  * until weft-kube has it, and is never printed.
  *
- * ATTACH is the ledger command by which a node joins, and weft-kube is the helper process that
- * talks to the API server. A review passes through these states:
+ * A review passes through these states:
  *
  *   WAITING --given to weft-kube--> ASKED --its answer--> PROVEN, REJECTED or FAILED
  */

@@ -3,16 +3,15 @@
 /*
  * Everything that an agent does to become the leader, and while it is the leader (protocol.md 3.2).
  *
- * The leader is the one agent that changes the ledger (see core/ledger/ledger.h), and its time in
- * office is called a term. It is needed for a node to join or to get another block, but not by
- * running pods. There is no voting: the store in which the ledger is kept decides who leads.
+ * The leader is needed for a node to join or to get another block, but not by running pods. There
+ * is no voting: the store in which the ledger is kept decides who leads.
  *
  * On plain Linux the store is a file on the leader's disk, and the role moves only when an operator
- * says so or the leader leaves. In Kubernetes it is a ConfigMap, and elsewhere it may be etcd.
- * These two are called shared stores, and the holder of a lease is the leader.
+ * says so or the leader leaves. In Kubernetes it is a ConfigMap, and elsewhere it may be etcd. With
+ * these two, the holder of a lease is the leader.
  *
  * Any store can be restored from an old backup, and a leader cannot tell that from the store. But
- * every member has a signed copy of the ledger. A leader therefore first "catches up": it learns
+ * every member has a signed copy of the ledger. A leader therefore first catches up: it learns
  * which version the members have, and writes only when none has a newer one.
  *
  *   commands.c      receives other nodes' commands, checks them, and passes them to the writer
@@ -29,9 +28,7 @@
  *   lease.c         takes and renews that store's lease
  *   shared_call.c   one call to that store, with its timeout
  *
- * The "writer" (ledger/writer.c) applies commands to the ledger and stores the result. ATTACH is
- * the command by which a node joins. A "step" is the handling of one event, and memory in the
- * step's arena is freed afterwards. A `client` parameter identifies a weftctl request.
+ * A `client` parameter identifies a weftctl request.
  */
 #include "base/bitmap.h"
 #include "core/api/event.h"

@@ -3,9 +3,8 @@
  * Runs on the leader, and reclaims the blocks of Nodes that have been deleted from Kubernetes
  * (protocol.md 3.5). Our list of Nodes may be out of date, so a member that is missing from it
  * ("unlisted") is only a candidate. Once a candidate has been silent for five minutes, a consistent
- * read from the API server decides. Scans are triggered by updates from weft-kube, the helper
- * process that talks to the API server. A leader that is new, or was suspended, restarts the five
- * minutes.
+ * read from the API server decides. Scans are triggered by updates from weft-kube. A leader that is
+ * new, or was suspended, restarts the five minutes.
  *
  * With etcd there is no list of Nodes. If the operator has set reclaim-after, a node is reclaimed
  * once it has been silent for that long.

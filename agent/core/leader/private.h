@@ -4,14 +4,8 @@
  * Declarations shared by the files of leader/. No other subsystem includes this header. leader.h
  * gives an overview.
  *
- * A term is one leader's time in office, and has its own number and signing key. The writer applies
- * commands to the ledger. Before it writes, a leader "catches up": it waits for the members to
- * report their ledger versions, in case one of them has a newer copy.
- *
- * A shared store is etcd or a Kubernetes ConfigMap, and the holder of its lease is the leader. A
- * "call" is one request to that store. A "revision" is the store's own version marker for a value,
- * and is unrelated to ledger versions. The "head" is a short summary that is stored with the
- * ledger.
+ * A "revision" is a shared store's own version marker for a value, and is unrelated to ledger
+ * versions.
  */
 #include "core/leader/leader.h"
 
@@ -214,8 +208,8 @@ enum {
 	/* The base retry delay, which doubles with each call that makes no progress. */
 	SHARED_STORE_RETRY_MS = 250,
 	SHARED_STORE_RETRY_MAX_MS = 2000,
-	/* How often we read the stored ledger's summary (its head) while that matches our own copy
-	 * of the ledger. */
+	/* How often we read the stored ledger's head while that matches our own copy of the
+	 * ledger. */
 	SHARED_STORE_HEAD_MS = 60000,
 	/* To limit the load on the store, polling intervals are multiplied by 1 + (number of nodes
 	 * / this value). */
@@ -381,9 +375,9 @@ struct jwt_reviews {
 	size_t own_len;
 };
 
-/* Checks the service account token in a join command (ATTACH), and replaces it with the UID of the
- * sender's Kubernetes Node. `source` identifies the sender's address for rate limiting. Unless the
- * result is OK, *ret_why is set. */
+/* Checks the service account token in an ATTACH, and replaces it with the UID of the sender's
+ * Kubernetes Node. `source` identifies the sender's address for rate limiting. Unless the result is
+ * OK, *ret_why is set. */
 enum outcome jwt_review_stamp(struct leader_ctx *ctx, const struct uid *source,
 			      struct command *command, const char **ret_why);
 /* Rate-limits the commands that give blocks back (RELEASE and LEAVE), since each makes blocks

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks one request ("call") to the Kubernetes API server or etcd, such as renewing the leader's
- * lease or storing the ledger. The helper process weft-kube or weft-etcd carries it out. Each call
- * completes exactly once: with its first answer, or as FAILED when it times out.
+ * Tracks one call to the Kubernetes API server or etcd, such as renewing the leader's lease or
+ * storing the ledger. weft-kube or weft-etcd carries it out. Each call completes exactly once: with
+ * its first answer, or as FAILED when it times out.
  */
 #include "core/leader/private.h"
 

@@ -4,16 +4,14 @@
  * and 3.7). Both offer the same calls, and replace a value only if it is still the one that was
  * read. etcd has no list of Nodes, so there the ledger's members stand in for that.
  *
- * A term is one leader's time in office, and has its own number and signing key. The "view" is this
- * node's copy of the ledger, and the writer (ledger/writer.c) produces new versions of it. To
- * "catch up" is to wait for the members to report whether they have a newer copy. A store that is
- * restored from a backup can lose the latest terms. A node that follows such a lost term is
- * "stranded" if the new leader does not bring the term back, and then takes the lease itself.
+ * A store that is restored from a backup can lose the latest terms. A node that follows such a lost
+ * term is "stranded" if the new leader does not bring the term back, and then takes the lease
+ * itself.
  *
- * A member reads only the head, a short summary that names the leader, its key and the version. It
- * learns from that whom to follow, and gets the rows by gossip. The holder of the lease writes each
- * version of its writer to the store. Whatever goes wrong, it recovers in one way: it reads the
- * stored ledger, catches up with the members, and continues on the newer of the two.
+ * A member reads only the head, which names the leader, its key and the version. It learns from
+ * that whom to follow, and gets the rows by gossip. The holder of the lease writes each version of
+ * its writer to the store. Whatever goes wrong, it recovers in one way: it reads the stored ledger,
+ * catches up with the members, and continues on the newer of the two.
  *
  *   FOLLOWING --lease taken--> READING --read--> ASKING --caught up--> LEADING
  *       ^                         ^                 |                     |

@@ -5,8 +5,7 @@
  * cluster. The leader asks the successor for its consent, and then ends its term with a last
  * version that names the successor.
  *
- * A shared store is etcd or a Kubernetes ConfigMap, and a term is one leader's time in office. A
- * transfer passes through these states:
+ * A transfer passes through these states:
  *
  *   NONE --move, leave--> ASKING --the successor agrees--> ENDING --a later term arrives--> NONE
  *                         ASKING <--the write is refused-- ENDING      after a timeout: NONE

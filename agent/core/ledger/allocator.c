@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the FREE blocks that a node gets (protocol.md 3.4). An "aligned run" is a sequence of
- * adjacent blocks that form one CIDR prefix. Other nodes need only a single route for such a run,
- * so the aim is to keep each node's blocks in one or two runs. Three strategies are tried in turn:
+ * Chooses the FREE blocks that a node gets (protocol.md 3.4). Other nodes need only a single route
+ * for an aligned run, so the aim is to keep each node's blocks in one or two runs. Three strategies
+ * are tried in turn:
  *
  *   near   a block beside the node's own, in the smallest aligned run that no other node uses
  *   home   the start of an unused aligned run with room to grow. The search begins at a hash of

@@ -9,9 +9,8 @@
  * later one. The leader's own commands have no sequence number; each is checked against the rows
  * that it changes.
  *
- * A block that is given up "cools" for a while, so that old routes and connections disappear,
- * before EXPIRE frees it. RECLAIM removes a node and takes its blocks without its consent. A term
- * is one leader's time in office.
+ * A block that is given up cools for a while, so that old routes and connections disappear, before
+ * EXPIRE frees it.
  */
 #include "core/ledger/private.h"
 

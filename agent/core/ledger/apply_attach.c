@@ -5,8 +5,7 @@
  * which its uid is derived. Blocks belong to the key and not to the name, so ATTACH may take a name
  * from another node, but never a block.
  *
- * A joining node proves that it has a join token by presenting a "ticket": its uid, signed with the
- * token.
+ * A joining node proves that it has a join token by presenting its ticket.
  */
 #include "core/ledger/private.h"
 

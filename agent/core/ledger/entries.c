@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Maintains the ledger's list of access entries (docs/internals/access.md). An entry describes a
- * WireGuard client, a route to a LAN, or a scope in which multicast is enabled. A scope is a
- * network or a Kubernetes namespace. */
+ * WireGuard client, a route to a LAN, or a scope in which multicast is enabled. */
 #include "core/ledger/private.h"
 
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads and writes leader.log, the file in which the leader stores the ledger. The file begins with
- * a snapshot of the whole ledger and the signing key for this term (the leader's time in office).
- * Each later write appends the rows that have changed, in one or more records. When these have
- * grown too large, or a new term begins, a new snapshot replaces the file.
+ * a snapshot of the whole ledger and the signing key for this term. Each later write appends the
+ * rows that have changed, in one or more records. When these have grown too large, or a new term
+ * begins, a new snapshot replaces the file.
  *
  * Reading is strict. Only this agent writes the file, so a sequence that it would not have written
  * means that the file was edited or restored, and the agent must not lead from it. A write that was

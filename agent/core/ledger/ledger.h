@@ -5,20 +5,17 @@
  * (protocol.md 3). It is a small replicated database with three kinds of rows: one config, one row
  * for each node's name, and one for each block.
  *
- * A node is identified by its uid, which is derived from its key. It is a member while its row has
- * the status ATTACHED. To reclaim a node is to remove it and take its blocks without its consent.
- * The leader stores the ledger in the file leader.log, and also in etcd or a Kubernetes ConfigMap
- * if the cluster has such a "shared store". The code that does this is called the writer.
+ * A node is a member while its row has the status ATTACHED. The leader stores the ledger in the
+ * file leader.log, and also in etcd or a Kubernetes ConfigMap if the cluster has a shared store.
  *
- * Every agent has a complete copy, called its view. Only one agent, the leader, changes the ledger.
- * It applies commands such as "give me a block", stores the result, and signs it. Each change makes
- * a new version, and each row records the version that last changed it. So "all rows changed after
+ * Every agent has a complete copy. Only one agent, the leader, changes the ledger. It applies
+ * commands such as "give me a block", stores the result, and signs it. Each change makes a new
+ * version, and each row records the version that last changed it. So "all rows changed after
  * version N" is enough to bring any copy up to date. That stream of rows is the change feed, and
  * neighbours pass it on to each other. The signature covers a hash of all rows, so a copy can be
  * verified whoever sent it.
  *
- * One leader's time in office is a term. Each term has its own signing key, and its versions are
- * higher than those of all earlier terms.
+ * Each term has its own signing key, and its versions are higher than those of all earlier terms.
  *
  * A block is FREE, OWNED or COOLING. A block that its owner has given up cools before it is free
  * again, so that the old routes and connections are gone when another node gets it.

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Maintains the ledger's list of managers (protocol.md 2.11). Each entry is a "promotion", signed
- * by the manager that was leader at the time. A manager also signs the start of its term, that is,
- * its time as leader. By following these signatures, a node can verify that a new leader is a
- * manager. test/model/managers.pml is a model of these rules.
+ * by the manager that was leader at the time. A manager also signs the start of its term. By
+ * following these signatures, a node can verify that a new leader is a manager.
+ * test/model/managers.pml is a model of these rules.
  */
 #include "core/ledger/private.h"
 

@@ -3,11 +3,9 @@
 /*
  * Declarations shared by the files of ledger/. No other subsystem includes this header.
  *
- * The ledger consists of rows: the config, one row per node and one per block. Each change creates
- * a new version, and the "root" is the Merkle hash of all rows. On the leader, the writer applies
- * commands in batches called rounds. It stores each result in the file leader.log, and first in the
- * shared store (etcd or a ConfigMap) if there is one. A term is one leader's time in office, and
- * has its own signing key. A released block is COOLING for a while before it becomes FREE.
+ * Each change creates a new version, and the "root" is the Merkle hash of all rows. On the leader,
+ * the writer applies commands in batches called rounds. It stores each result in the file
+ * leader.log, and first in the shared store if there is one.
  */
 #include "core/ledger/ledger.h"
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Maintains the ledger's list of join tokens (protocol.md 3.7). A token is a signing key, of which
- * the ledger stores only the public half. A joining node proves that it has the token by signing
- * its own node ID (uid) with it. That signature is called a ticket. */
+/* Maintains the ledger's list of join tokens (protocol.md 3.7). The ledger stores only the public
+ * half of a token. A joining node proves that it has the token by signing its ticket with it. */
 #include "core/ledger/private.h"
 
 #include <assert.h>

@@ -7,13 +7,12 @@
  * the changed rows, and rolls back. Only when those rows are stored are they applied permanently,
  * signed and answered. No node therefore ever sees a version that a crash could undo.
  *
- * The rows are stored in the file leader.log, and first in the shared store (etcd or a ConfigMap)
- * if there is one. If the disk is full, the round's commands are refused, and the next write
- * replaces the whole file. After any other disk error the process exits, because the content of the
- * file is unknown.
+ * The rows are stored in the file leader.log, and first in the shared store if there is one. If the
+ * disk is full, the round's commands are refused, and the next write replaces the whole file. After
+ * any other disk error the process exits, because the content of the file is unknown.
  *
- * The writer also times the "cooling" period for which a released block must stay unused, and then
- * frees the block with an EXPIRE command. A term is one leader's time in office.
+ * The writer also times the cooling period for which a released block must stay unused, and then
+ * frees the block with an EXPIRE command.
  */
 #include "core/ledger/private.h"
 

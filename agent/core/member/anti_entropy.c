@@ -11,11 +11,6 @@
  *
  * This file decides when each message is sent, and to whom. records_sync.c fills the messages for
  * the member records, and policy/slices_sync.c for the endpoint slices.
- *
- * A neighbour is an agent to which we have a TCP connection. PING is the periodic heartbeat, and a
- * page is one message's worth of entries. A member record is the signed message in which a node
- * announces its addresses, keys and status to all other nodes. An endpoint slice is the signed list
- * of the pods in one block, with their names and labels.
  */
 #include "core/member/private.h"
 

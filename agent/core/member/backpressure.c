@@ -4,12 +4,6 @@
  * the --peer nodes run out of slots for incoming connections, and the leader and other nodes run
  * short of CPU. The code that dials peers and spreads updates checks here whether it should wait.
  * In a small cluster it never has to.
- *
- * A member is a node that has joined the cluster, and its record is the signed description of
- * itself (addresses, MTU, keys) that it sends to all the others. A neighbour is an agent to which
- * we have a TCP connection. To flood an update is to send it to all neighbours, which forward it in
- * turn. A command connection is a short-lived connection for a request, usually to the leader, as
- * opposed to the long-lived connections that carry gossip.
  */
 #include "core/member/private.h"
 
@@ -40,9 +34,9 @@ bool backpressure_awaits_admission(const struct member_ctx *ctx)
 	return false;
 }
 
-/* A node's record includes its own address in the pod range, which comes from its first block.
- * Delaying the record until that block arrives saves a second record, whose signature every other
- * agent would have to verify. */
+/* A node's record includes its overlay address, which comes from its first block. Delaying the
+ * record until that block arrives saves a second record, whose signature every other agent would
+ * have to verify. */
 bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *row)
 {
 	struct instant *until = &ctx->backpressure.block_until;

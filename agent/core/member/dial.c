@@ -2,20 +2,14 @@
 /*
  * Chooses which agents to connect to, and when (protocol.md 2.2).
  *
- * The cluster's members form a ring, ordered by their ids (uids). An agent dials its successor in
- * the ring, which keeps the cluster connected, and two random members, which lets gossip spread in
- * few hops. The agents that it is connected to are its neighbours. While it has a request (a
- * command) for the leader, it also opens a short-lived command connection to the leader.
+ * The cluster's members form a ring, ordered by their uids. An agent dials its successor in the
+ * ring, which keeps the cluster connected, and two random members, which lets gossip spread in few
+ * hops. While it has a command for the leader, it also opens a short-lived command connection to
+ * the leader.
  *
  * To find the cluster in the first place, it tries the --peer addresses, the peers that it had
  * before it restarted, the Kubernetes Nodes, and the addresses suggested by peers that had no free
  * slot for another connection. Each address, called a target, has its own back-off.
- *
- * A member record is the signed message in which a node announces its addresses, keys and status to
- * all other nodes. A node's row is its entry in the ledger. A member is suspected if some node has
- * reported that it seems to be down. An indirect ping asks a neighbour to check whether it can
- * reach a given node. HELLO is the first message on a connection, PING is the periodic heartbeat,
- * and BYE gives the reason for closing.
  */
 #include "core/member/private.h"
 

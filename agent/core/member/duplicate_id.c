@@ -9,11 +9,6 @@
  * this machine's previous boot. If it has a different address, we raise a suspicion against it,
  * which only a running agent can refute. If both agents are running, the one with the oldest pod
  * keeps the identity. In a tie, the author of the newest record keeps it.
- *
- * A neighbour is an agent to which we have a TCP connection. A member is a node that has joined the
- * cluster, and its record is the signed description of itself (addresses, MTU, keys) that it sends
- * to all the others. A suspicion is a signed report that a member seems to be down, which the
- * member can refute by publishing a newer record.
  */
 #include "base/text.h"
 #include "core/api/mutants.h"

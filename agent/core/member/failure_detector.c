@@ -9,11 +9,7 @@
  *      ^               | yes
  *      +-- 30 s -- PATH_FAULT
  *
- * A neighbour is an agent to which we have a TCP connection. Asking one to try a peer is called an
- * indirect ping. A member is a node that has joined the cluster, and its record is the signed
- * description of itself (addresses, MTU, keys) that it sends to all the others. A suspicion is a
- * signed report that a member seems to be down, which the member can refute by publishing a newer
- * record. PATH_FAULT means that a neighbour can reach the peer although we cannot.
+ * PATH_FAULT means that a neighbour can reach the peer although we cannot.
  */
 #include "core/member/private.h"
 

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides which member records to keep, and floods them (protocol.md 2.5, 2.11). A member record is
- * the signed message in which a node announces its addresses, keys and status to all other nodes.
- * Flooding means that each agent forwards a new record to its neighbours, the agents that it is
- * connected to. A record is kept while the ledger lists its node, and is verified once with the key
- * from the ledger.
+ * Decides which member records to keep, and floods them (protocol.md 2.5, 2.11). A record is kept
+ * while the ledger lists its node, and is verified once with the key from the ledger.
  *
  * There are no send queues. Each connection has a dirty bit for each member, and when it is ready
  * to send, it sends the current records of the marked members. Receiving a newer record sets the

@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends and checks HELLO, the message in which each agent introduces itself on a new connection
- * (protocol.md 2.2). We accept the connection if the peer is in our cluster or in none yet, is not
- * this agent itself, and has no better connection with us.
+ * Sends and checks HELLO (protocol.md 2.2). We accept a connection if the peer is in our cluster or
+ * in none yet, is not this agent itself, and has no better connection with us.
  *
  * An incoming connection also needs a free slot. There are separate pools of slots for three
- * classes: ordinary gossip connections, connections from peers behind NAT, and short-lived command
- * connections, which carry requests to the leader. A uid identifies a node, and is a hash of its
- * public key.
+ * classes: ordinary gossip connections, connections from peers behind NAT, and command connections.
  */
 #include "core/member/private.h"
 

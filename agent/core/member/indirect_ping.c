@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles indirect pings, in which a connected agent (a neighbour) asks us to check whether we can
- * reach node X (protocol.md 2.6). If we are connected to X, we forward the request to it; otherwise
- * we dial X. Only a message from X that arrives after the request counts as success, because our
- * own connection may have just died. Requests that exceed the rate limits are not answered.
+ * Handles indirect pings, in which a neighbour asks us to check whether we can reach node X
+ * (protocol.md 2.6). If we are connected to X, we forward the request to it; otherwise we dial X.
+ * Only a message from X that arrives after the request counts as success, because our own
+ * connection may have just died. Requests that exceed the rate limits are not answered.
  */
 #include "core/member/private.h"
 

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks the cluster secret, the set of shared keys that authenticate connections between agents
- * (protocol.md 2.3). This code sees only the keys' public ids. It closes the connections that use a
- * removed key, and counts for `weftctl status` how many nodes have each key. Nodes announce their
- * key ids in their member records, which are gossiped to all the others.
+ * Tracks the cluster secret's keys (protocol.md 2.3). This code sees only the keys' public ids. It
+ * closes the connections that use a removed key, and counts for `weftctl status` how many nodes
+ * have each key. Nodes announce their key ids in their member records.
  */
 #include "core/member/private.h"
 

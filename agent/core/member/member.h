@@ -2,34 +2,22 @@
 #pragma once
 /*
  * Membership: which agents exist, how to reach them, and which of them seem to be down (protocol.md
- * 2). A member is a node that has an entry (a row) in the ledger. It is identified by its uid, a
- * hash of its public key.
+ * 2).
  *
- * An agent keeps only a few TCP connections, however large the cluster is, and the agents at their
- * other ends are its neighbours. It dials its successor in the ring, which is the circular list of
- * members in uid order, and some random members (dial.c). It has a limited number of slots for
- * incoming connections, and is "full" when they are all taken (hello.c). HELLO is the first message
- * on a connection, PING is the periodic heartbeat, and BYE gives the reason for closing. A command
- * connection is a short-lived connection for a request, usually to the leader, as opposed to the
- * long-lived connections that carry gossip. The cluster secret holds the shared keys that
- * authenticate connections between agents.
+ * An agent keeps only a few TCP connections, however large the cluster is. It dials its successor
+ * in the ring and some random members (dial.c). It has a limited number of slots for incoming
+ * connections, and is "full" when they are all taken (hello.c).
  *
  * Each agent signs one record about itself, with its addresses, MTU and keys. members.c stores the
- * newest record of each member, at an array index called the member's slot. gossip.c floods a new
- * record, which means that every agent forwards it to its neighbours. Pending updates are sent in
- * batches, called flushes. To recover missed updates, neighbours compare digests (sums of hashes)
- * for each of 256 buckets of records, and fetch the differences one page at a time. This is called
- * anti-entropy. Endpoint slices, which list the pods in each block, spread in a similar way.
+ * newest record of each member, in the member's slot. gossip.c floods a new record. Pending updates
+ * are sent in batches, called flushes. To recover missed updates by anti-entropy, neighbours
+ * compare digests (sums of hashes) for each of 256 buckets of records, and fetch the differences
+ * one page at a time. Endpoint slices spread in a similar way.
  *
  * failure_detector.c detects dead peers much as the SWIM protocol does. If a peer is silent, we ask
- * neighbours to try to reach it, which is an indirect ping. If they fail too, we flood a suspicion:
- * a signed report that the peer seems to be down, which the peer can refute with a newer record. A
- * suspicion changes no route, because the peer's kernel may still forward packets while its agent
- * restarts.
- *
- * A step is the handling of one event by the core. A term is a numbered period in which one leader
- * signs the ledger with one key, the term key. A pointer marked "owned" is freed together with the
- * struct that contains it.
+ * neighbours to try to reach it with an indirect ping. If they fail too, we flood a suspicion,
+ * which the peer can refute with a newer record. A suspicion changes no route, because the peer's
+ * kernel may still forward packets while its agent restarts.
  */
 #include "base/bitmap.h"
 #include "base/instant.h"

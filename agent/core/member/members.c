@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of the cluster's members. It holds each member's latest record, the signed message in
- * which a node announces its addresses, keys and status to all other nodes. A record's body is
+ * The table of the cluster's members. It holds each member's latest record. A record's body is
  * preserved byte for byte, so that we can forward fields that we do not understand. The ring is an
- * index of the members, sorted by node id (uid). The digest is the sum of the records' hashes, with
- * which two agents compare their tables. gossip.c decides what enters and leaves the table.
+ * index of the members, sorted by uid. The digest is the sum of the records' hashes, with which two
+ * agents compare their tables. gossip.c decides what enters and leaves the table.
  *
  * To save memory, bodies are compressed. Bodies of the same length mostly have the same versions,
  * keys and address prefixes, so the first one is kept as a pattern, and each member stores only the

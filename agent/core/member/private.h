@@ -3,20 +3,6 @@
 /*
  * Declarations shared by the files of member/, which manages the connections between agents and
  * tracks the cluster's members. No other subsystem includes this.
- *
- * A member is a node that has joined the cluster, and its record is the signed description of
- * itself (addresses, MTU, keys) that it sends to all the others. A uid identifies a node, and is a
- * hash of its public key. A member's slot is its index in the table of records, and the ring lists
- * the members in uid order. A suspicion is a signed report that a member seems to be down, which
- * the member can refute by publishing a newer record.
- *
- * A neighbour is an agent to which we have a TCP connection. To flood an update is to send it to
- * all neighbours, which forward it in turn. An indirect ping asks a neighbour to check whether it
- * can reach a given node. HELLO is the first message on a connection, PING is the periodic
- * heartbeat, and BYE gives the reason for closing. A command connection is a short-lived connection
- * for a request, usually to the leader, as opposed to the long-lived connections that carry gossip.
- * An agent has a limited number of slots for incoming connections. An unjoined agent is one that
- * the ledger does not list yet.
  */
 #include "core/member/member.h"
 

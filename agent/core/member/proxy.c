@@ -5,9 +5,6 @@
  * neighbour can neither read nor forge a command. daemon/conns.c implements the two ends.
  *
  * A proxied connection is used only for commands and queries, and is closed when it is idle.
- *
- * A neighbour is an agent to which we have a TCP connection. A command is a request to the leader,
- * and a query asks a node for its state.
  */
 #include "core/member/private.h"
 

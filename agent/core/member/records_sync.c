@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fetches the member records that gossip failed to deliver (protocol.md 2.5). A member record is
- * the signed message in which a node announces its addresses, keys and status to all other nodes.
+ * Fetches the member records that gossip failed to deliver (protocol.md 2.5).
  *
- * Records are grouped into buckets by the first byte of the node's id (uid). Connected agents
- * (neighbours) exchange digests, which contain the sum of the record hashes in each bucket. A
- * request (WANT_MEMBERS) specifies the buckets that differ and a range of uids. The reply (DELTA)
- * has one page of records, and the uid at which the next request should continue. anti_entropy.c
- * decides when these messages are sent.
+ * Records are grouped into buckets by the first byte of the node's uid. Neighbours exchange
+ * digests, which contain the sum of the record hashes in each bucket. A request (WANT_MEMBERS)
+ * specifies the buckets that differ and a range of uids. The reply (DELTA) has one page of records,
+ * and the uid at which the next request should continue. anti_entropy.c decides when these messages
+ * are sent.
  */
 #include "core/member/private.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rejects strangers: peers whose keys the ledger has not admitted (protocol.md 2.3). Knowing the
- * cluster's shared secret is not enough, because it can be stolen from any node. A peer must also
- * be a member, or present a ticket, which is its node id signed with a valid join token.
+ * Rejects strangers (protocol.md 2.3). Knowing the cluster's shared secret is not enough, because
+ * it can be stolen from any node. A peer must also be a member, or present a ticket from a valid
+ * join token.
  *
  * Our own ledger may be too old to list the peer, so a stranger that claims to have a newer ledger
  * gets a short time to deliver it. Meanwhile we send it no cluster data, and ignore its other

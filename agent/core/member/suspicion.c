@@ -1,16 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A suspicion is a signed report that a member appears to be down (protocol.md 2.6).
- * failure_detector.c raises our own, and gossip.c delivers those of other nodes. A suspicion
- * applies to one record of the member, and lapses when that record is replaced. It never changes a
- * route.
+ * Keeps the suspicions against members (protocol.md 2.6). failure_detector.c raises our own, and
+ * gossip.c delivers those of other nodes. A suspicion applies to one record of the member, and
+ * lapses when that record is replaced. It never changes a route.
  *
  *   ALIVE --suspected--> SUSPECT --time--> DOWN
  *     ^-------------------+---------------+  a newer record, or the reporter leaves
  *
- * A member is a node that has joined the cluster, and its record is the signed description of
- * itself (addresses, MTU, keys) that it sends to all the others. The reporter is the node that
- * raised the suspicion. A node's row is its entry in the ledger.
+ * The reporter is the node that raised the suspicion.
  */
 #include "core/member/private.h"
 

@@ -4,8 +4,8 @@
  * which to dial other agents. A node that has its blocks works without it, so an error here is only
  * a warning.
  *
- * weft-kube is the helper process that talks to the Kubernetes API server for the agent. It sends a
- * numbered full listing, possibly in several parts, and then the changes to that listing.
+ * weft-kube sends a numbered full listing, possibly in several parts, and then the changes to that
+ * listing.
  */
 #include "core/node/node.h"
 

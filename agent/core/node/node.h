@@ -8,11 +8,6 @@
  * underlay.c follows the address and the MTU of the interface that carries the tunnel. k8s.c
  * keeps the list of Nodes that weft-kube reports. answer.c builds the answers to weftctl and to the
  * CNI program.
- *
- * A step is the handling of one event by the core. weft-kube is the helper process that talks to
- * the Kubernetes API server for the agent. The shared store is etcd or the Kubernetes API server,
- * if the ledger is kept there. A node's row is its entry in the ledger. A uid identifies a node,
- * and is a hash of its public key.
  */
 #include "base/prng.h"
 #include "core/acl/acl.h"
@@ -204,8 +199,8 @@ const struct peer_row *node_own_row(const struct node_ctx *ctx);
  * no row for it. */
 const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid);
 /* Returns true if the address is in a block that node `uid` owns. We check this when a node
- * announces its own address in the pod range, so that it cannot claim an address that belongs to
- * another node (protocol.md 2.7). */
+ * announces its overlay address, so that it cannot claim an address that belongs to another node
+ * (protocol.md 2.7). */
 bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
 
 /* ---- answer.c: answers to weftctl and the CNI program */

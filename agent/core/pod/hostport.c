@@ -4,10 +4,6 @@
  * pod's CNI capabilities. A pod that has lost its host veth keeps its ports in its record, but they
  * are no longer forwarded, and the next pod to request them gets them, because the DEL may never
  * come. io/dataplane/hostport.c installs the mappings.
- *
- * "Capabilities" are the optional features that a runtime requests in a CNI ADD. A "host veth" is
- * the node's end of a pod's veth pair. A pod's "record" is its entry in pods.log, the file in /run
- * that a restarted agent reads.
  */
 #include "core/pod/private.h"
 

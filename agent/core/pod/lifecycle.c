@@ -5,10 +5,8 @@
  * and core.c for results.
  *
  * Pods are saved in pods.log in /run, with an ALLOC record when they get an address and a FREE
- * record when they release it. A "host veth" is the node's end of a pod's veth pair. Its interface
- * alias identifies the pod, so we can "adopt" a pod whose record was lost by rebuilding the record
- * from the veth. A veth that we cannot adopt, for example because its address is outside our range,
- * is "foreign".
+ * record when they release it. The host veth's interface alias identifies the pod, so we can adopt
+ * a pod whose record was lost.
  */
 #include "core/pod/private.h"
 

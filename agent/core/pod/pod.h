@@ -10,13 +10,6 @@
  *
  * static_ip.c handles an ADD that requests a specific address, hostport.c prevents hostPort
  * conflicts, and gc.c removes the pods that the runtime no longer has.
- *
- * A "foreign" veth is one that belongs to a pod which we have no record of and cannot adopt, for
- * example because its address is outside our range.
- *
- * To "adopt" a pod is to rebuild its lost record from its veth. A "host veth" is the node's end of
- * a pod's veth pair. A "client" is a local program, such as weftctl or the CNI plugin, that has
- * sent the agent a request.
  */
 #include "core/api/action.h"
 #include "core/api/event.h"

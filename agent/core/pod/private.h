@@ -3,8 +3,6 @@
 /*
  * Declarations shared by the files in pod/, which handle CNI requests such as ADD and DEL. No other
  * subsystem includes this header.
- *
- * A "host veth" is the node's end of a pod's veth pair.
  */
 #include "core/pod/pod.h"
 

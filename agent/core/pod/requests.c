@@ -3,11 +3,6 @@
  * Handles CNI's ADD, CHECK and DEL: decides whether a request must wait, and what the answer is.
  * Every request gets exactly one answer. An ADD waits at most five seconds (POD_WAIT_MS), and only
  * for a new block, for the end of an address's quarantine, or for network policy data.
- *
- * A freed address is "quarantined": it is not reused for a while. The "client" is the program that
- * sent the request. "Capabilities" are the optional features in an ADD, such as hostPorts. A "step"
- * is the core's handling of one event. Memory in the step's arena stays valid until the next step
- * begins.
  */
 #include "core/pod/private.h"
 

@@ -7,8 +7,7 @@
  * from the first. Each of these pods therefore carries the networks, names and labels of all of
  * them. Pods belong to the same container if they share a network namespace.
  *
- * A pod's "identity" is its namespace, labels and named ports. Network memberships and names are
- * stored in it as reserved labels.
+ * Network memberships and names are stored in a pod's identity as reserved labels.
  */
 #include "core/policy/private.h"
 

@@ -5,16 +5,14 @@
  * when the first policy arrives, is "kept" as it is until all inputs are known. Rules built from
  * partial information could break connections that the policies allow.
  *
- * If this node has enforced policies before, a kept pod is "held": it retains the chains that it
- * has in the kernel. Otherwise it is "open", and no policy applies to it.
+ * If this node has enforced policies before, a kept pod is held: it retains the chains that it has
+ * in the kernel. Otherwise it is "open", and no policy applies to it.
  *
  * core.c, pod/lifecycle.c and labels.c call this module. status/report_policy.c reports what it is
  * waiting for.
  *
- * The "filter" is the collection of chains and address sets that enforces the policies for this
- * node's pods. Its inputs are the policies, the labels of local pods, and the other nodes' endpoint
- * slices. An endpoint slice lists the name and identity (namespace, labels and named ports) of each
- * pod in one block, and is signed by the block's owner.
+ * The filter's inputs are the policies, the labels of local pods, and the other nodes' endpoint
+ * slices.
  */
 #include "core/policy/private.h"
 

@@ -4,10 +4,6 @@
  * pod, usually before its ADD. Elsewhere the labels come with the ADD. A pod keeps its identity
  * until its DEL, even if the API server has already deleted it. pod/requests.c and core.c call this
  * module.
- *
- * A pod's "identity" is its namespace, labels and named ports. weft-kube is the helper process that
- * talks to the Kubernetes API server for the agent. ADD and DEL are the container runtime's CNI
- * requests.
  */
 #include "core/policy/private.h"
 
@@ -48,8 +44,7 @@ static const struct held_identity *hold_identity(struct policy_ctx *ctx,
 	return bytes.len ? identity_hold(ctx->policies, bytes) : NULL;
 }
 
-/* Whether the pod was "adopted": we found its veth in the kernel but had no record of it, so its
- * name is unknown. */
+/* Whether the pod was adopted, so that its name is unknown. */
 static bool was_adopted(const struct pod *pod)
 {
 	return pod->number == 0 && pod->made_at_s == 0 && !pod->name[0];

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lists the DNS names of all pods and nodes for weft-dns, the node's DNS server
- * (weft/containers.h). Pod names come from the endpoint slices, the signed lists of pods that each
- * node publishes. A container's aliases are carried in those lists as labels.
+ * Lists the DNS names of all pods and nodes for weft-dns (weft/containers.h). Pod names come from
+ * the endpoint slices. A container's aliases are carried in them as labels.
  */
 #include "core/policy/private.h"
 

@@ -8,9 +8,6 @@
  *
  * core.c calls this module after each listing of the host veths, which happens at least once a
  * minute.
- *
- * DEL is the CNI request with which the runtime removes a pod. A "host veth" is the node's end of a
- * pod's veth pair.
  */
 #include "core/policy/private.h"
 

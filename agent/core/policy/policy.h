@@ -4,24 +4,16 @@
  * Network policy on this node: collects the inputs, and decides when they take effect (policy.md).
  *
  * There are three kinds of input. store.c keeps the namespaces and the NetworkPolicy objects.
- * labels.c keeps the identity (namespace, labels and named ports) of each local pod. slices.c
- * learns the addresses and identities of all other pods by gossip: the owner of each address block
- * signs an "endpoint slice" that lists the pods in it. As a result, no agent has to watch every pod
- * in the API server, and policies also work without Kubernetes.
+ * labels.c keeps the identity of each local pod. slices.c learns the addresses and identities of
+ * all other pods by gossip: the owner of each address block signs an endpoint slice for it. As a
+ * result, no agent has to watch every pod in the API server, and policies also work without
+ * Kubernetes.
  *
  * core/acl compiles these inputs into chains and sets. enforce.c emits the result, and io/ruleset
  * writes it to nftables. A new pod has its rules before its first packet. After the agent restarts,
  * running pods keep their old rules until all inputs are known again.
  *
  * deny_log.c and counters.c report what the rules have dropped.
- *
- * weft-kube is the helper process that talks to the Kubernetes API server for the agent. A
- * "neighbour" is an agent to which we have a control connection. "Anti-entropy" repairs lost
- * updates: neighbours compare digests of their slices, and fetch the ones that differ. A "client"
- * is a local program, such as weftctl or the CNI plugin, that has sent the agent a request.
- *
- * A "step" is the core's handling of one event. Memory in the step's arena stays valid until the
- * next step begins. A pointer marked "owned" is freed together with its struct.
  */
 #include <stdint.h>
 
@@ -195,7 +187,7 @@ struct flow_end {
 	bool labels_known;
 };
 
-/* Returns the node's own address in the pod range, or 0 if it is unknown. */
+/* Returns the node's overlay address, or 0 if it is unknown. */
 uint32_t flow_node_address(const struct policy_ctx *ctx, const struct uid *uid);
 /* Looks up the pod or node with this address. This can be slow, because an address outside the pod
  * range may be compared with every member's. The strings in the result are valid until the next
@@ -244,8 +236,8 @@ bool labels_asked(struct policy_ctx *ctx, const struct request *request);
 /* Whether an ADD should wait for the pod's labels: they are needed, weft-kube has not sent them
  * yet, and it can reach the API server. */
 bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *asked);
-/* Fills in the Kubernetes UID and the identity (namespace, labels and named ports) in a new pod's
- * record. The identity's memory is valid only during this step. */
+/* Fills in the Kubernetes UID and the identity in a new pod's record. The identity's memory is
+ * valid only during this step. */
 void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 		       struct record_pod *ret);
 

@@ -4,18 +4,12 @@
  * Declarations shared by the files in policy/, which gather the inputs for network policy. No other
  * subsystem includes this header.
  *
- * An endpoint slice lists the name and identity (namespace, labels and named ports) of each pod in
- * one block, and is signed by the block's owner. A slice refers to identities by hash, so an
- * identity can arrive later than the slice. Until it does, the pod's previous identity serves as a
- * "stand-in". An identity's "weight" is roughly its size in bytes.
+ * A slice refers to identities by hash, so an identity can arrive later than the slice. Until it
+ * does, the pod's previous identity serves as a "stand-in". An identity's "weight" is roughly its
+ * size in bytes.
  *
- * Slices are distributed only while there is demand for them.
- * Changes travel along a spanning tree of the agents' connections. "Anti-entropy" repairs losses:
- * connected agents compare digests, and fetch what differs in batches called "pages". A "member
- * record" is the signed description of itself that each node distributes by gossip.
- *
- * A "step" is the core's handling of one event. Memory in the step's arena stays valid until the
- * next step begins. A pointer marked "owned" is freed together with its struct.
+ * Slices are distributed only while there is demand for them. Changes travel along a spanning tree
+ * of the agents' connections. Anti-entropy repairs losses.
  */
 #include "core/policy/policy.h"
 #include "base/ratelimit.h"

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The in-memory form of an endpoint slice (protocol.md 2.14). An endpoint slice lists the name and
- * identity (namespace, labels and named ports) of each pod in one block, and is signed by the
- * block's owner.
+ * The in-memory form of an endpoint slice (protocol.md 2.14).
  *
  * The signed entries refer to identities by hash, so we may have to fetch a new identity after the
  * slice has arrived. The pod's identity from the previous slice stands in meanwhile, so that

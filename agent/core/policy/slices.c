@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tells every agent which pod has which address (protocol.md 2.14). The owner of each block signs
- * an endpoint slice with the name and identity of every pod in the block. This module passes the
- * remote pods to core/acl, along with the address range, the nodes' addresses, and which blocks are
- * fully known.
+ * an endpoint slice for it. This module passes the remote pods to core/acl, along with the address
+ * range, the nodes' addresses, and which blocks are fully known.
  *
  *   slice.c     one slice
  *   slices.c          stores the slices, and follows the ledger
@@ -12,11 +11,6 @@
  *   slices_send.c     sends changes along the tree
  *   slices_receive.c  checks what neighbours send
  *   slices_sync.c     fetches what the tree has missed
- *
- * A pod's "identity" is its namespace, labels and named ports. A "member record" is the signed
- * message in which a node announces its addresses, keys and status to all other nodes. A node's
- * "overlay address" is its own address in the pod range. The "tree" is a spanning tree of the
- * connections between agents.
  */
 #include "core/policy/private.h"
 

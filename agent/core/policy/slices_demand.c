@@ -5,12 +5,7 @@
  *
  * A node that needs to know about remote pods announces its demand, and every PING passes on the
  * remaining time. Without demand, no agent signs or stores slices. While there is demand, changes
- * travel along a spanning tree. The other connections are "lazy": they are used only to recover
- * what the tree has lost.
- *
- * An endpoint slice lists the name and identity (namespace, labels and named ports) of each pod in
- * one block, and is signed by the block's owner. A "neighbour" is an agent to which we have a
- * control connection.
+ * travel along a spanning tree. The other connections are lazy.
  */
 #include "core/policy/private.h"
 
@@ -90,8 +85,8 @@ struct instant slices_demand_deadline(const struct policy_ctx *ctx)
 /* ---- building the spanning tree */
 
 /* Returns the neighbour that is closest to a root of the tree, or NULL. A root is a node that has
- * no neighbour with a higher uid (node ID). Agents connect to each other in a ring ordered by uid,
- * so there is only one root as long as that ring is intact. */
+ * no neighbour with a higher uid. Agents connect to each other in a ring ordered by uid, so there
+ * is only one root as long as that ring is intact. */
 static const struct conn *find_parent(const struct policy_ctx *ctx, struct tree_place *ret)
 {
 	const struct conn *parent = NULL;

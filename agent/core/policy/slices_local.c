@@ -3,11 +3,7 @@
  * Keeps the table of this node's pods, and publishes a new endpoint slice whenever one of them
  * changes.
  *
- * An endpoint slice lists the name and identity (namespace, labels and named ports) of each pod in
- * one block, and is signed by the block's owner. An identity's "weight" is roughly its size in
- * bytes, and the total weight in a slice is limited to 64 KiB (SLICE_WEIGHT_MAX). A "member record"
- * is the signed message in which a node announces its addresses, keys and status to all other
- * nodes.
+ * The total weight of the identities in a slice is limited to 64 KiB (SLICE_WEIGHT_MAX).
  */
 #include "core/policy/private.h"
 

@@ -3,10 +3,7 @@
  * Verifies the endpoint slices and identities that a neighbour sends, and stores those that are
  * newer than ours.
  *
- * An endpoint slice lists the name and identity (namespace, labels and named ports) of each pod in
- * one block, and is signed by the block's owner. It refers to identities by hash, and is incomplete
- * until we have them all. A "neighbour" is an agent to which we have a control connection. A "page"
- * is a batch of slices that we requested, as opposed to an unsolicited update.
+ * A slice refers to identities by hash, and is incomplete until we have them all.
  */
 #include "core/policy/private.h"
 

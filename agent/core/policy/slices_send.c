@@ -1,12 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends changed endpoint slices to our neighbours. A message ("frame") carries only the entries
- * that have changed, and each owner's changes are forwarded at a limited rate.
- *
- * An endpoint slice lists the name and identity (namespace, labels and named ports) of each pod in
- * one block, and is signed by the block's owner. A "neighbour" is an agent to which we have a
- * control connection. Changed slices travel along a spanning tree of the control connections, and
- * the connections outside that tree are called "lazy".
+ * Sends changed endpoint slices to our neighbours. A frame carries only the entries that have
+ * changed, and each owner's changes are forwarded at a limited rate.
  */
 #include "core/policy/private.h"
 

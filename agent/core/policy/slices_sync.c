@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Anti-entropy for endpoint slices (protocol.md 2.14), built on member/anti_entropy.c. A request
- * (WANT_SLICES) lists the blocks and identities that we need, and is answered with a "page" of
+ * (WANT_SLICES) lists the blocks and identities that we need, and is answered with a page of
  * slices. Requests usually follow a digest comparison. We also send one when an incremental update
  * does not apply to our copy of the slice, or refers to an unknown identity.
  *
- * An endpoint slice lists the name and identity (namespace, labels and named ports) of each pod in
- * one block, and is signed by the block's owner. A "neighbour" is an agent to which we have a
- * control connection. Changed slices travel along a spanning tree of the control connections, and
- * the connections outside that tree are called "lazy". "Anti-entropy" repairs what the tree has
- * lost. The blocks are divided into buckets, and neighbours exchange a digest with one checksum per
+ * The blocks are divided into buckets, and neighbours exchange a digest with one checksum per
  * bucket.
  */
 #include "core/policy/private.h"

@@ -5,9 +5,8 @@
  * it is complete, because a policy that isolates a pod must not apply before the policy that allows
  * its traffic.
  *
- * weft-kube is the helper process that talks to the Kubernetes API server for the agent. It sends
- * each list of objects in several parts. policy.log is this node's copy on disk, which it reads
- * after a restart.
+ * weft-kube sends each list of objects in several parts. policy.log is this node's copy on disk,
+ * which it reads after a restart.
  */
 #include "core/policy/private.h"
 

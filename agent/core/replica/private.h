@@ -3,10 +3,6 @@
 /*
  * Declarations shared by the files of replica/, which keeps this node's copy of the ledger up to
  * date. No other subsystem includes this.
- *
- * A neighbour is an agent to which we have a TCP connection. A term is a numbered period in which
- * one leader signs the ledger with one key, the term key. The ledger's entries are called rows, and
- * its config row identifies the leader and term.
  */
 #include "core/replica/replica.h"
 

@@ -4,15 +4,12 @@
  * Keeps this node's copy of the ledger up to date (protocol.md 2.5 and 2.11).
  *
  * Only the leader writes the ledger, and it signs each version. Most agents have no connection to
- * the leader, so they get the changed entries (rows) from a neighbour, which is any agent that they
- * are connected to (sync.c). An update may take several messages (frames). The copy moves to a new
- * version only when all its rows have arrived and the signature is valid. A neighbour can therefore
- * delay the ledger, but cannot forge it.
+ * the leader, so they get the changed rows from a neighbour (sync.c). An update may take several
+ * frames. The copy moves to a new version only when all its rows have arrived and the signature is
+ * valid. A neighbour can therefore delay the ledger, but cannot forge it.
  *
- * A term is a numbered period in which one leader signs the ledger with one key, the term key.
  * trust.c decides which key this node trusts ("follows"), when it joins and when the leader
- * changes. snapshot.c loads the copy on this node's disk at startup. The shared store is etcd or
- * the Kubernetes API server, if the ledger is kept there.
+ * changes. snapshot.c loads the copy on this node's disk at startup.
  */
 #include "core/ledger/ledger.h"
 #include "core/member/member.h"

@@ -7,9 +7,7 @@
  * receiver asks for it. The receiver asks one neighbour at a time, so that it holds only one set of
  * unverified rows in memory.
  *
- * A neighbour is an agent to which we have a TCP connection. A frame is one message, and PING is
- * the periodic heartbeat, which includes the sender's ledger version. The ledger's entries are
- * called rows; its config row identifies the cluster and the leader.
+ * Each PING includes the sender's ledger version.
  */
 #include "core/replica/private.h"
 

@@ -2,13 +2,11 @@
 /*
  * Decides which leader's signature this node trusts, or "follows" (protocol.md 2.11).
  *
- * A term is a numbered period in which one leader signs the ledger with one key. Only a manager may
- * begin a term, and if two terms compete, the higher number wins. If the ledger is in a shared
- * store (etcd or Kubernetes) that this node can read, it follows only a term that it has read
- * there.
+ * Only a manager may begin a term, and if two terms compete, the higher number wins. If the ledger
+ * is in a shared store that this node can read, it follows only a term that it has read there.
  *
- * We switch to a new leader key only on receiving a complete ledger signed with it. A connected
- * agent (a neighbour) therefore cannot disrupt the cluster merely by claiming a later term.
+ * We switch to a new leader key only on receiving a complete ledger signed with it. A neighbour
+ * therefore cannot disrupt the cluster merely by claiming a later term.
  */
 #include "core/replica/private.h"
 

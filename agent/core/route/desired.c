@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Computes the desired kernel state: one FDB entry and one neighbour entry for each peer, routes to
- * its blocks, unreachable routes for the range and our own blocks, this node's "overlay address" in
- * the pod range, and what each pod needs. The result is emitted as an ACTION_FORWARD, which
- * io/dataplane compares with the kernel.
+ * its blocks, unreachable routes for the range and our own blocks, this node's overlay address, and
+ * what each pod needs. The result is emitted as an ACTION_FORWARD, which io/dataplane compares with
+ * the kernel.
  *
  * Other modules call a route_*_changed() function when an input changes. If a peer's nexthop stays
  * the same, no action is emitted. Most updates cover only the peers; a "full update" also lists all
- * pods. A pod is "isolated", and gets no route, if this node has lost the block that contains its
- * address.
+ * pods.
  */
 #include "core/route/private.h"
 

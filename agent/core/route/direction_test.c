@@ -6,10 +6,6 @@
  * arrived. A test has no result if either process stalls, is behind with reading its datagrams, or
  * lacks the other's newest record.
  *
- * A beacon is a UDP datagram that takes the same route as pod traffic, and needs no answer. A
- * record is the description that each node publishes about itself, and our neighbours are the
- * agents to which we are connected.
- *
  * If TCP fails too, we ask neighbours. The link is broken if one of them reaches the peer's agent
  * while we cannot even connect to its host.
  *

@@ -2,8 +2,7 @@
 /*
  * The table of nexthops (protocol.md 3.10). For each peer it holds the underlay address, the peer's
  * blocks, and a "nexthop address": an artificial gateway address for the routes to those blocks,
- * derived from a hash of the peer's ID (uid). Adjacent blocks of one peer that form a CIDR prefix
- * are called an aligned run, and share one route.
+ * derived from a hash of the peer's uid. The blocks of an aligned run share one route.
  *
  * desired.c sets one peer or block at a time, and the io/ layer looks them up to configure the
  * kernel. The table never depends on the order of the updates, so a restarted agent computes the

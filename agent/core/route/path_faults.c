@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the faults that this node announces in its member record, the signed message in which a
- * node reports its addresses and status to the cluster (protocol.md 2.13). Each new record is
- * flooded to all nodes, so a path fault is left out if either node already reports that all its
- * paths are broken, or if many records already list faults.
+ * Chooses the faults that this node announces in its member record (protocol.md 2.13). Each new
+ * record is flooded to all nodes, so a path fault is left out if either node already reports that
+ * all its paths are broken, or if many records already list faults.
  *
  * A peer is "silent" if it does not answer probes. That alone is not a fault, because its agent may
  * simply be stopped.

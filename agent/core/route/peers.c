@@ -4,9 +4,6 @@
  * we probe a random sample, plus the peers with traffic and those with a fault. Any other peer
  * either uses its default path and has no entry, or is "resting": it keeps its entry, but is probed
  * only rarely.
- *
- * Each node has an ID (uid), and publishes a "record" with its addresses and faults. A peer's
- * "verdict" is the state of the path to it, as shown in the status.
  */
 #include "core/route/private.h"
 

@@ -4,11 +4,9 @@
  * Declarations shared by the files in route/. No other subsystem includes this header. route.h
  * gives an overview.
  *
- * Each peer has several candidate paths, each kept in a "slot". "The route" is the kernel route
- * that pod traffic takes, over whichever path is chosen. We probe these in rounds, and the
- * "verdict" summarises the results. A large cluster probes only a sample of the peers. A pair's
- * "transport" is either VXLAN ("the tunnel") or WireGuard. A "record" is the description that each
- * node publishes about itself to the cluster. The io/ layer applies our decisions to the kernel.
+ * Each peer has several candidate paths, each kept in a "slot". We probe these and the route in
+ * rounds, and the verdict summarises the results. A large cluster probes only a sample of the
+ * peers. The io/ layer applies our decisions to the kernel.
  */
 #include "core/route/route.h"
 
@@ -361,8 +359,8 @@ bool wg_pair_may_lack_our_key(const struct wg_pair *pair);
 
 /* Restores the pair's state from a route that the previous process left in the kernel. */
 void wg_pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);
-/* Call this after answering a probe that arrived on the transport (VXLAN or WireGuard) that the
- * pair should use. It records that the peer may now send pod traffic on that transport. */
+/* Call this after answering a probe that arrived on the transport that the pair should use. It
+ * records that the peer may now send pod traffic on that transport. */
 void wg_pair_probed(struct route_ctx *ctx, struct wg_pair *pair);
 /* Handles the answer to our probe. `theirs` is the transport of the peer's routes to us. */
 void wg_pair_answered(struct route_ctx *ctx, struct wg_pair *pair, enum transport theirs);

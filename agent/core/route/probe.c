@@ -4,10 +4,9 @@
  * round sends one probe over the route and one over each path of interest. While a decision is
  * pending, rounds are "hurried": they follow each other quickly and send a burst on each path.
  *
- * "The route" is the kernel route that pod traffic takes. The paths are the candidates for it:
- * native (without encapsulation), direct, or through a relay. One node of each pair chooses among
- * them, and the other follows. The route is "silent" once its probes have gone unanswered for three
- * seconds (SILENT_MS).
+ * The paths are the candidates for the route: native, direct, or through a relay. One node of each
+ * pair chooses among them, and the other follows. The route is "silent" once its probes have gone
+ * unanswered for three seconds (SILENT_MS).
  *
  * As in TCP's RACK (RFC 8985), a probe counts as lost only once a later one has been answered. All
  * probes of a pair queue in the same sockets, so a stalled agent delays them but causes no loss.

@@ -14,10 +14,8 @@
  *
  * Each datagram has an end-to-end MAC, so a node trusts a relay only if its peer has agreed to it.
  *
- * One node of each pair chooses the path, and the other follows. "The route" is the kernel route
- * that pod traffic takes, and is probed separately from the candidate paths. The "spare" is a
- * relayed path that is set up but not in use. A path is "flawed" if its probes pass, but TCP or
- * WireGuard has failed on it.
+ * One node of each pair chooses the path, and the other follows. The "spare" is a relayed path that
+ * is set up but not in use.
  */
 #include "core/route/private.h"
 

@@ -3,9 +3,8 @@
  * Makes this node act as a relay for other pairs; relay.c is the requesting side. We forward a
  * pair's traffic for 15 seconds (RELAY_CARRY_MS) after each INSTALL datagram, by which one of its
  * nodes requests relaying. We also do so for as long as either node lists us as its relay in its
- * member record, the signed message in which a node reports its addresses and status to the
- * cluster. Relaying therefore continues if the two agents stop, or if their records no longer reach
- * us.
+ * member record. Relaying therefore continues if the two agents stop, or if their records no longer
+ * reach us.
  */
 #include "core/route/private.h"
 

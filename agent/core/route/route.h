@@ -3,25 +3,21 @@
 /*
  * Decides how packets reach the pods of each peer, and measures whether they do (protocol.md 3.10).
  *
- * TERMS. A uid is a node's ID. A member record (or "record") is the description that each node
- * publishes about itself to the cluster. A node's overlay address is its own address in the pod
- * range. A step is the handling of one event. ACTION_FORWARD passes the desired kernel state to
- * io/, and has a serial number by which we learn when it has been applied. ACTION_ATTACH and
- * ACTION_DETACH connect and disconnect a single pod.
+ * ACTION_FORWARD passes the desired kernel state to io/, and has a serial number by which we learn
+ * when it has been applied. ACTION_ATTACH and ACTION_DETACH connect and disconnect a single pod.
  *
  * The ledger says which peer owns an address block, and the peer's member record gives its underlay
  * address. desired.c combines the two into a nexthop table (nexthop.c), and emits the table at the
  * end of a step. Nothing here changes the kernel: io/dataplane compares the table with the kernel's
  * routes and applies the difference.
  *
- * TRANSPORT. wg.c decides whether a pair of nodes uses VXLAN ("the tunnel") or WireGuard, and lan.c
- * blocks VXLAN while the node may be on an untrusted network. Both follow fixed rules, which no
- * measurement overrides.
+ * TRANSPORT. wg.c decides whether a pair of nodes uses VXLAN or WireGuard, and lan.c blocks VXLAN
+ * while the node may be on an untrusted network. Both follow fixed rules, which no measurement
+ * overrides.
  *
  * PATHS. Each peer (peers.c) has a few candidate paths (paths.c): native (without encapsulation),
  * direct to each of its endpoints (nat.c), and through a relay. We can probe any of them without
- * moving pod traffic. In this folder, "the route" means the kernel route that pod traffic takes,
- * whichever path it currently uses.
+ * moving pod traffic.
  *
  * PROBES. probe.c probes the route about once a second. If the route is in trouble, it probes the
  * individual paths as well, and it keeps probing any path that it would prefer. A probe counts as
@@ -548,8 +544,7 @@ bool nat_separates(const struct route_ctx *ctx, const struct uid *peer);
 
 /* ---- wg.c */
 
-/* Why a pair of nodes does not use the transport (VXLAN or WireGuard) that its encryption rule
- * demands. */
+/* Why a pair of nodes does not use the transport that its encryption rule demands. */
 enum wg_blocker {
 	BLOCKER_NONE,
 	BLOCKER_MOVING, /* the switch is in progress, which takes a few seconds */

@@ -10,9 +10,7 @@
  *
  * A pair has no entry if neither node asks for encryption and it uses only VXLAN.
  *
- * VXLAN and WireGuard are called transports, and a transport is "open" while we accept the peer's
- * packets on it. A member record is the description that each node publishes about itself,
- * including its encryption rule and key. A uid is a node's ID.
+ * A transport is "open" while we accept the peer's packets on it.
  */
 #include "core/route/private.h"
 

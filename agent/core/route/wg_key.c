@@ -4,8 +4,7 @@
  * kernel or any peer sees it, so a restarted agent continues with the newest key. The log is in
  * /run, so a key never survives a reboot.
  *
- * Peers learn the public key from our member record, the description that this node publishes about
- * itself.
+ * Peers learn the public key from our member record.
  *
  * `weftctl rotate-key` replaces the key in place. Routes and nftables rules do not change, so until
  * a peer has learnt the new key, packets are lost rather than sent unencrypted.

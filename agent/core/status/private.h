@@ -4,10 +4,7 @@
  * The state and declarations shared by the files in status/, which build the report for `weftctl
  * status`. No other subsystem includes this header.
  *
- * A "fault" means that pods are losing packets or protection, and a "warning" is a lesser problem.
- * A "hint" tells the user what to do next. A "member record" is the signed description of itself
- * that each node distributes by gossip. A "step" is the core's handling of one event. Memory in the
- * step's arena stays valid until the next step begins.
+ * A "hint" tells the user what to do next.
  */
 #include "core/status/status.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Assembles the report for `weftctl status` and its warnings. It also answers readiness checks and
- * weft-kube, the helper process that talks to the Kubernetes API server. */
+ * weft-kube. */
 #include "core/status/private.h"
 
 #include "base/text.h"

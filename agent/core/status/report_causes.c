@@ -3,9 +3,6 @@
  * Reports the faults whose root cause this node can see for itself: in its kernel, in the host
  * checks of `weftctl doctor`, and in its connections. The most serious one is published in our
  * member record, so that other nodes can explain the symptoms that they measure.
- *
- * A "member record" is the signed message in which a node announces its addresses, keys and status
- * to all other nodes.
  */
 #include "core/status/private.h"
 

@@ -4,11 +4,8 @@
  * record describes only its own node's paths, so a report that n3 receives nothing comes from n3
  * itself.
  *
- * A "member record" is the signed message in which a node announces its addresses, keys and status
- * to all other nodes. A node is "suspected" when another node has reported that it cannot reach
- * that node's agent. A "symptom" is a fault on the path from one node to another. Symptoms that
- * share a node are grouped into one message. A fault is "unconfirmed" if only other nodes report
- * it.
+ * A "symptom" is a fault on the path from one node to another. Symptoms that share a node are
+ * grouped into one message. A fault is "unconfirmed" if only other nodes report it.
  */
 #include "core/status/private.h"
 

@@ -2,8 +2,6 @@
 /*
  * Warnings about Kubernetes. They are computed for each report, so a warning disappears as soon as
  * its cause does. None of them affects the node's readiness.
- *
- * weft-kube is the helper process that talks to the Kubernetes API server for the agent.
  */
 #include "core/status/private.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the verdict: the one-sentence summary at the top of `weftctl status` and the web page.
- * report_faults.c has already found the faults that lose packets. This file adds the nodes that are
- * absent, suggests commands for further diagnosis, and picks the most important message. It reports
- * "all is well" only once the paths have been measured.
+ * Chooses the verdict for the top of `weftctl status` and the web page. report_faults.c has already
+ * found the faults that lose packets. This file adds the nodes that are absent, suggests commands
+ * for further diagnosis, and picks the most important message. It reports "all is well" only once
+ * the paths have been measured.
  */
 #include "core/status/private.h"
 

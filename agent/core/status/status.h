@@ -10,13 +10,8 @@
  *
  * report.c fills in the report in this order: the node's state (health.c), known root causes
  * (report_causes.c), warnings, faults of paths and other nodes (report_faults.c), and a
- * one-sentence summary (report_verdict.c). A fault means that pods are losing packets or
- * protection. A warning needs attention, but may be doing no harm yet. Both are defined in the
- * table in weft/faults.h. The other files each report on one subject.
- *
- * A "step" is the core's handling of one event. Memory in the step's arena stays valid until the
- * next step begins. weft-kube is the helper process that talks to the Kubernetes API server for the
- * agent.
+ * one-sentence summary (report_verdict.c). Faults and warnings are defined in the table in
+ * weft/faults.h. The other files each report on one subject.
  */
 #include <assert.h>
 #include <stdint.h>

@@ -13,8 +13,6 @@
  *   gateway.c  marks the packets of routes, and sends them to the gateway
  *   copier.c   copies multicast packets to pods and to other nodes
  *   table.c    writes a small nftables table as a whole
- *
- * The core (agent/core) is the part of the agent that makes the decisions and does no I/O.
  */
 #include "core/api/access.h"
 #include "io/netlink/netlink.h"

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Delivers multicast packets by copying them to each listener. Each scope (a network or namespace
- * with multicast enabled) has its own VXLAN device, which runs between the nodes' overlay addresses
- * and so inherits encryption and relaying. The device's FDB lists the nodes that listen to each
- * group. nftables rules at the ingress of each link make the copies:
+ * Delivers multicast packets by copying them to each listener. Each scope has its own VXLAN device,
+ * which runs between the nodes' overlay addresses and so inherits encryption and relaying. The
+ * device's FDB lists the nodes that listen to each group. nftables rules at the ingress of each
+ * link make the copies:
  *
  *   a pod's host veth --+--> wf-mcast-VNI ==> other nodes ==> wf-mcast-VNI --+
  *                       +--> listeners here             listeners there <----+
  *
  * Nothing is routed, so a TTL of 1 is enough. Packets from another node are only delivered locally.
  *
- * A listener is a pod that has joined a multicast group. A host veth is the node's end of a pod's
- * veth pair. A node's overlay address is its own address in the pod range. Table inet weft is
- * Weft's main nftables table.
+ * A listener is a pod that has joined a multicast group.
  */
 #include "io/access/private.h"
 

@@ -10,8 +10,6 @@
  *
  * Only a flow's original direction is marked, so replies from a published port return the way the
  * request came. The mark is cleared before a tunnel can copy it to the outer packet.
- *
- * Table inet weft is Weft's main nftables table. The overlay is the pod network.
  */
 #include "io/access/private.h"
 

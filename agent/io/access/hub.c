@@ -10,8 +10,7 @@
  * A client's packets thus enter the node through a host veth, exactly like a pod's. A network
  * namespace would achieve the same, but creating one needs CAP_SYS_ADMIN.
  *
- * A host veth is the node's end of a pod's veth pair. The far end is the one that would normally be
- * inside the pod.
+ * The far end is the one that would normally be inside the pod.
  */
 #include "io/access/private.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Installs and checks the token bucket (tbf) qdiscs that limit one pod's bandwidth. A qdisc can
- * only shape the traffic that leaves a device. Traffic to the pod is therefore limited on the
- * node's end of its veth pair, while traffic from the pod is redirected through a helper device, an
- * ifb, and limited there. dataplane.h has a diagram.
+ * only shape the traffic that leaves a device. Traffic to the pod is therefore limited on its host
+ * veth, while traffic from the pod is redirected through a helper device, an ifb, and limited
+ * there. dataplane.h has a diagram.
  */
 #include "io/dataplane/dataplane.h"
 

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Restores the bandwidth limits of pods, and removes ifb devices that belong to no pod. This is
- * part of an audit, the agent's full comparison of the kernel with the desired state. An ifb is a
- * helper device through which a pod's outgoing packets are redirected, so that a qdisc can limit
- * their rate.
+ * part of an audit. An ifb is a helper device through which a pod's outgoing packets are
+ * redirected, so that a qdisc can limit their rate.
  *
  * Limits that are not in the desired state are left alone, because the agent may have lost its
  * record of the pod, or another CNI plugin may have set them.

@@ -2,11 +2,6 @@
 /*
  * Owns the dataplane's netlink sockets, and keeps the kernel's network configuration in sync with
  * the desired state. Start reading at dataplane_pass().
- *
- * A pass is one round of updating the kernel to match the desired state, and an audit is a pass
- * that first reads the kernel's actual state. An item is an address, route, neighbour entry or
- * VXLAN forwarding (FDB) entry. A host veth is the node's end of a pod's veth pair. ADD and DEL are
- * the CNI requests that attach and detach a pod.
  */
 #include "io/dataplane/dataplane.h"
 

@@ -8,11 +8,10 @@
  *
  * The work is done in passes. A pass sends the difference between the desired state (`want`) and
  * the kernel's state (`have`), and sends nothing if they match. If only peers have changed, it
- * assumes that the kernel still has the previous desired state. An audit is a pass that reads
- * everything from the kernel first. Audits run at startup and repair drift, meaning changes made by
- * other programs. To avoid interrupting traffic, a pass adds and replaces before it removes. It
- * touches only Weft's objects: routes with protocol 87, everything on weft-vx, weft-wg and the wf*
- * and wb* links, and table inet weft.
+ * assumes that the kernel still has the previous desired state. An audit reads everything from the
+ * kernel first. Audits run at startup and repair drift. To avoid interrupting traffic, a pass adds
+ * and replaces before it removes. It touches only Weft's objects: routes with protocol 87,
+ * everything on weft-vx, weft-wg and the wf* and wb* links, and table inet weft.
  *
  *   desired.c    says which routes, neighbours and addresses the node, a peer and a pod need
  *   items.c      reads, compares and writes each kind of these objects
@@ -25,13 +24,6 @@
  *
  * Runs on the event loop's thread and needs only CAP_NET_ADMIN. A failed pass is reported, not
  * returned as an error: the caller informs the core and tries again.
- *
- * The core (agent/core) is the part of the agent that decides what the desired state is. "The
- * tunnel" is the VXLAN device. A host veth is the node's end of a pod's veth pair. A nexthop
- * describes how to reach either a peer (another node) or one run of its blocks, meaning adjacent
- * blocks that share a single route. A transport is the kind of device that carries traffic to a
- * peer: VXLAN or WireGuard. "The previous agent" is the agent process that ran on this node before
- * the last restart.
  */
 #include <stdbool.h>
 #include <stdint.h>
@@ -383,9 +375,9 @@ uint32_t bandwidth_find_ifb(struct netlink *route, const char *host_if);
 /* ---- ebpf.c, ebpf_tables.c and ebpf_leases.c */
 
 /*
- * Attaches the eBPF fast path programs, which the helper process weft-fast has loaded, and fills
- * their tables from the desired state (docs/internals/ebpf.md). Called by daemon/ebpf.c. This needs
- * CAP_NET_ADMIN, but never calls bpf().
+ * Attaches the eBPF fast path programs, which weft-fast has loaded, and fills their tables from the
+ * desired state (docs/internals/ebpf.md). Called by daemon/ebpf.c. This needs CAP_NET_ADMIN, but
+ * never calls bpf().
  *
  * Our tc filters run after those of other programs. We never remove the clsact qdisc, because the
  * device would briefly drop packets, and other programs may be using it.

@@ -1,14 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Computes the items that the kernel should have for this node, its peers and its pods. An item is
- * an address, route, neighbour entry or VXLAN forwarding (FDB) entry. Items are recomputed whenever
- * they are needed and passed ("emitted") to a callback, because storing the items of 10,000 peers
- * would take 2.5 MB.
- *
- * A nexthop describes how to reach either a peer (another node) or one run of its blocks, meaning
- * adjacent blocks that share a single route. "The tunnel" is the VXLAN device. A native route sends
- * pod traffic straight to a node on the same Ethernet segment, without a tunnel. A host veth is the
- * node's end of a pod's veth pair.
+ * Computes the items that the kernel should have for this node, its peers and its pods. Items are
+ * recomputed whenever they are needed and passed ("emitted") to a callback, because storing the
+ * items of 10,000 peers would take 2.5 MB.
  */
 #include "io/dataplane/private.h"
 

@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends the kernel the difference between the desired items and the existing ones. An item is an
- * address, route, neighbour entry or VXLAN forwarding (FDB) entry. Its key is the set of fields by
- * which the kernel identifies it.
+ * Sends the kernel the difference between the desired items and the existing ones.
  *
- * Each round of updates is called a pass. An audit is a pass that dumps the kernel's state to find
- * out what exists, whereas an incremental pass assumes that the kernel still has the previous
- * desired state. A host veth is the node's end of a pod's veth pair.
+ * An audit dumps the kernel's state to find out what exists, whereas an incremental pass assumes
+ * that the kernel still has the previous desired state.
  */
 #include "io/dataplane/private.h"
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the kernel's links and items for an audit, the full comparison of the kernel with the
- * desired state. An item is an address, route, neighbour entry or VXLAN forwarding (FDB) entry.
- * Each item is compared as it arrives, and only those that must change are stored. "The tunnel" is
- * the VXLAN device. A host veth is the node's end of a pod's veth pair.
+ * Reads the kernel's links and items for an audit. Each item is compared as it arrives, and only
+ * those that must change are stored.
  *
  * After a restart, the agent may know a peer's blocks before it has received the peer's underlay
  * address. Until the address arrives, the peer's existing kernel entries are retained, so that

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Attaches the eBPF fast path programs to the node's links as tc filters, and maps their tables
- * into the agent's memory. A helper process, weft-fast, loads the programs and passes us their
- * descriptors.
+ * into the agent's memory. weft-fast loads the programs and passes us their descriptors.
  *
- * A tick is a call of ebpf_tick(), once a second. It restores missing filters and tells the
- * programs that the agent is still running. A native route sends pod traffic straight to a node on
- * the same Ethernet segment, without a tunnel.
+ * ebpf_tick() is called once a second. It restores missing filters and tells the programs that the
+ * agent is still running.
  */
 #include "io/dataplane/private.h"
 

@@ -2,10 +2,6 @@
 /*
  * Combines the pods' hostPorts with the node's addresses to produce the elements of the nftables
  * port maps. Every change rebuilds the whole list. None of this runs unless a pod has a hostPort.
- *
- * A hostPort is a port of the node that is forwarded to a pod, like a published port in Docker. A
- * host veth is the node's end of a pod's veth pair. A pass is one round of updating the kernel to
- * match the desired state, and an audit is a pass that first reads the kernel's actual state.
  */
 #include "io/dataplane/private.h"
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Defines how to read, compare, describe and write each kind of item, and sends batches of changes
- * to the kernel. An item is an address, route, neighbour entry or VXLAN forwarding (FDB) entry. A
- * pass is one round of updating the kernel to match the desired state.
+ * to the kernel.
  *
  * To add a kind of item, write its netlink messages (netlink/netlink.h and rtnl.c), add it to the
  * enum in private.h and to the table here, and generate the desired items in desired.c.
@@ -247,7 +246,7 @@ void dataplane_state_done(struct dataplane_state *state)
 	*state = (struct dataplane_state){ 0 };
 }
 
-/* ---- the device for each transport (VXLAN or WireGuard) */
+/* ---- the device for each transport */
 
 const struct dataplane_wg_device *dataplane_wg_of_transport(const struct dataplane *dp,
 							    enum transport transport)

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Creates and repairs the VXLAN device ("the tunnel"), repairs the node's end of each pod's veth
- * pair ("the host veth"), and enables forwarding on the host's interfaces.
+ * Creates and repairs the VXLAN device, repairs the host veths, and enables forwarding on the
+ * host's interfaces.
  *
- * A pass is one round of updating the kernel to match the desired state. This code runs only in
- * passes that first read the kernel's actual state.
+ * This code runs only in audits.
  */
 #include "io/dataplane/private.h"
 

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compares rtnetlink notifications with the desired state to detect drift, that is, changes made by
- * other programs. Drift triggers a full audit even if a later notification looks right, because the
- * kernel silently removes routes and neighbours when their link goes down or their source address
- * is removed. Only a pod's neighbour entry is restored without an audit.
+ * Compares rtnetlink notifications with the desired state to detect drift. Drift triggers a full
+ * audit even if a later notification looks right, because the kernel silently removes routes and
+ * neighbours when their link goes down or their source address is removed. Only a pod's neighbour
+ * entry is restored without an audit.
  *
- * An audit reads the kernel's whole network configuration and corrects any difference from the
- * desired state. One also runs every minute. An item is an address, route, neighbour entry or VXLAN
- * forwarding (FDB) entry. A host veth is the node's end of a pod's veth pair.
+ * An audit also runs every minute, whatever the notifications say.
  */
 #include "io/dataplane/private.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Holds the pods that should exist on this node. There are three sorted indexes, because a pod is
- * identified in three ways. The rest of the agent uses the name of the node's end of its veth pair,
- * routes use its address, and other netlink notifications use the ifindex.
+ * identified in three ways. The rest of the agent uses the name of its host veth, routes use its
+ * address, and other netlink notifications use the ifindex.
  */
 #include "io/dataplane/private.h"
 

@@ -2,23 +2,12 @@
 #pragma once
 /*
  * Internal declarations for the dataplane, which keeps the kernel's network configuration in sync
- * with the desired ("wanted") state. dataplane.h gives an overview. The core (agent/core) is the
- * part of the agent that decides what the desired state is.
+ * with the desired ("wanted") state. dataplane.h gives an overview.
  *
- * A pass is one round of updating the kernel to match the desired state, and an audit is a pass
- * that first reads the kernel's actual state. Drift is a change that another program has made to
- * Weft's kernel objects. A repair undoes such a change.
+ * Desired items and those read from the kernel use the same struct, so that they can be compared.
+ * Links and WireGuard peers are handled by separate code.
  *
- * An item is an address, route, neighbour entry or VXLAN forwarding (FDB) entry. Desired items and
- * those read from the kernel use the same struct, so that they can be compared. An item's key is
- * the set of fields by which the kernel identifies it. Links and WireGuard peers are handled by
- * separate code.
- *
- * "The tunnel" is the VXLAN device, and weft-wg is the WireGuard device. A host veth is the node's
- * end of a pod's veth pair. A nexthop describes how to reach either a peer (another node) or one
- * run of its blocks, meaning adjacent blocks that share a single route. A peer's `hop` is the
- * gateway address of the routes to it. A native route sends pod traffic straight to a node on the
- * same Ethernet segment, without a tunnel.
+ * A peer's `hop` is the gateway address of the routes to it.
  *
  * After a restart, the agent may know a peer's blocks before it has received the peer's underlay
  * address. Until the address arrives, the peer's existing kernel entries are retained, so that

@@ -111,9 +111,9 @@ static bool has_route(const struct dataplane_have *have, uint32_t ifindex)
 	return false;
 }
 
-/* Returns true if the link is the node's end of a Weft pod's veth pair. Going by the name alone, we
- * could delete another program's link that happens to be named like ours. We therefore also require
- * the link alias that Weft sets or, in case the alias was lost, one of our routes. */
+/* Returns true if the link is a host veth. Going by the name alone, we could delete another
+ * program's link that happens to be named like ours. We therefore also require the link alias that
+ * Weft sets or, in case the alias was lost, one of our routes. */
 static bool is_pods(const struct dataplane_have *have, const struct rtnl_link *link)
 {
 	/* Weft's aliases have the form "container id/interface name". */

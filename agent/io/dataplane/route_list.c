@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * At startup, lists the routes to other nodes that the previous agent process left in the kernel.
- * For each route it finds the transport (VXLAN or WireGuard) and the underlay destination, so that
- * the new agent can continue on the same paths.
+ * For each route it finds the transport and the underlay destination, so that the new agent can
+ * continue on the same paths.
  */
 #include "io/dataplane/private.h"
 

@@ -3,12 +3,9 @@
  * Fills the sets of Weft's nftables table (ruleset/ruleset.h) from the desired nexthops and pods,
  * and writes the table as part of each pass.
  *
- * A pass is one round of updating the kernel to match the desired state, and an audit is a pass
- * that first reads the kernel's actual state. A nexthop describes how to reach either a peer
- * (another node) or one run of its blocks, meaning adjacent blocks that share a single route. After
- * a restart, the agent may know a peer's blocks before it has received the peer's underlay address.
- * Until the address arrives, the peer's existing kernel entries are retained, so that traffic keeps
- * flowing.
+ * After a restart, the agent may know a peer's blocks before it has received the peer's underlay
+ * address. Until the address arrives, the peer's existing kernel entries are retained, so that
+ * traffic keeps flowing.
  */
 #include "io/dataplane/private.h"
 

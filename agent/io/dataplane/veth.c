@@ -2,9 +2,9 @@
 /*
  * Creates and removes a pod's veth pair, with the addresses and routes at both ends.
  *
- * The node's end is called the host veth. All pods route through the same gateway address, for
- * which the host veth answers. A pod may have several interfaces. Each additional one gets a source
- * routing rule and its own routing table, so that replies leave through the right interface.
+ * All pods route through the same gateway address, for which the host veth answers. A pod may have
+ * several interfaces. Each additional one gets a source routing rule and its own routing table, so
+ * that replies leave through the right interface.
  */
 #include "io/dataplane/dataplane.h"
 

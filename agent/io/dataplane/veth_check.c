@@ -1,9 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Checks the link, addresses and routes of an attached pod, for CNI CHECK and `weftctl doctor`.
- *
- * A host veth is the node's end of a pod's veth pair.
- */
+/* Checks the link, addresses and routes of an attached pod, for CNI CHECK and `weftctl doctor`. */
 #include "io/dataplane/dataplane.h"
 
 #include <errno.h>

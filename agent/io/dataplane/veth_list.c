@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lists the host veths in the kernel, so that the agent can tell which pods still exist. It does
- * this at startup, and after a host veth has vanished. A host veth is the node's end of a pod's
- * veth pair.
+ * this at startup, and after a host veth has vanished.
  */
 #include "io/dataplane/private.h"
 

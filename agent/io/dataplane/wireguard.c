@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps the WireGuard device and its peers in sync with the desired state. The core (agent/core) is
- * the part of the agent that decides what the desired state is.
+ * Keeps the WireGuard device and its peers in sync with the desired state.
  *
- * A pass is one round of updating the kernel to match the desired state, and an audit is a pass
- * that first reads the kernel's actual state. A nexthop describes how to reach either a peer
- * (another node) or one run of its blocks, meaning adjacent blocks that share a single route. An
- * entry is a WireGuard peer or one of its allowed prefixes, and a candidate is an entry that may
+ * An entry is a WireGuard peer or one of its allowed prefixes, and a candidate is an entry that may
  * need updating.
  *
  * After a restart, the agent may know a peer's blocks before it has received the peer's underlay

@@ -4,8 +4,8 @@
  * pod traffic ("our rules"). If a simulated pod packet is still dropped, we log the problem with a
  * hint on how to fix it.
  *
- * firewall_pass() updates our rules after a change. Slower checks wait for the next tick, which is
- * a periodic call to firewall_tick().
+ * firewall_pass() updates our rules after a change. Slower checks wait for the next
+ * firewall_tick().
  */
 #include <netinet/in.h> /* must precede the kernel's headers */
 

@@ -13,8 +13,7 @@
  *
  * ruleset/ runs the passes. trace/ uses this folder to read rules.
  *
- * A pass, firewall_pass(), checks the rules that we have appended and repairs them. A tick is the
- * periodic call to firewall_tick().
+ * A pass, firewall_pass(), checks the rules that we have appended and repairs them.
  */
 #include <netinet/in.h>
 

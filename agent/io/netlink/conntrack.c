@@ -3,8 +3,6 @@
  * Reads and changes the kernel's connection tracking table. We delete entries that have become
  * stale (a "purge"), such as those of a removed pod, and collect traffic statistics. We also adjust
  * the entries of flows on the eBPF fast path, whose packets bypass conntrack.
- *
- * A flow's client is the side that opened it, and its server is the other side.
  */
 #include "io/netlink/netlink.h"
 

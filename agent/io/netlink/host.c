@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses the underlay address, which is the host address that this node's tunnels use. Also reads
- * other facts about the host, such as its sysctls and which user has a port open. */
+/* Chooses the underlay address. Also reads other facts about the host, such as its sysctls and
+ * which user has a port open. */
 #include "io/netlink/netlink.h"
 
 #include <errno.h>

@@ -9,10 +9,6 @@
  * nfnetlink requests inside sendmsg(), so all replies are already queued when that call returns. We
  * therefore never wait for a reply: a missing one was lost to a queue overflow. The event loop and
  * each worker thread use separate sockets.
- *
- * A batch is a list of netlink requests that are sent together. Running a batch sends it and
- * collects the errors. A host veth is the node's end of a pod's veth pair. A flow's client is the
- * side that opened it, and its server is the other side.
  */
 #include <endian.h>
 #include <libmnl/libmnl.h>

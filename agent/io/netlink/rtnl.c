@@ -100,9 +100,8 @@ static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 	ret->ipv6_is_on = !values[DEVCONF_DISABLE_IPV6];
 }
 
-/* Another program may rename the node's end of a pod's veth pair. We recognise such a link by the
- * fixed MAC address that we give to all of them, and compute its original name from its alias
- * ("container id/ifname"). */
+/* Another program may rename a host veth. We recognise such a link by the fixed MAC address that we
+ * give to all of them, and compute its original name from its alias ("container id/ifname"). */
 static void find_right_name(struct rtnl_link *link)
 {
 	static const uint8_t mac[] = { WEFT_HOST_MAC };

@@ -15,9 +15,6 @@
  * A unix socket is restricted to root and, optionally, one group. Both the file mode and the peer's
  * credentials enforce this. We use plain sockets with uv_poll, because libuv's pipes cannot receive
  * every kind of descriptor.
- *
- * Clients here are programs such as weftctl and the CNI plugin. The owner is the module that opened
- * the server and supplied the callbacks in struct local_owner.
  */
 #include <stdbool.h>
 #include <stddef.h>

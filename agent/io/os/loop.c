@@ -1,10 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Wraps libuv's loop, timers, polling and worker threads.
- *
- * A turn is one iteration of the event loop. The owner of a loop or a watch is the module that
- * supplied its callbacks.
- */
+/* Wraps libuv's loop, timers, polling and worker threads. */
 #include "io/os/loop.h"
 
 #include <assert.h>

@@ -2,13 +2,11 @@
 /*
  * Manages the TCP connections between agents. tcp.h has a diagram of their states.
  *
- * The owner is the module that supplied our callbacks and interprets the data. A peer identifies
- * itself with a HELLO message; until then, its connection is in the backlog, a limited list from
- * which new connections can evict it. A draining connection is sending its remaining data before it
- * closes.
+ * Until a peer has sent its HELLO, its connection is in the backlog, a limited list from which new
+ * connections can evict it. A draining connection is sending its remaining data before it closes.
  *
- * A turn is one iteration of the event loop. Accepting, and reading from each connection, get a
- * short time slice in each turn, so that no peer can monopolise the agent.
+ * Accepting, and reading from each connection, get a short time slice in each turn, so that no peer
+ * can monopolise the agent.
  */
 #include "io/os/tcp.h"
 

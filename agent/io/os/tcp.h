@@ -14,9 +14,6 @@
  *
  * A conn belongs to this module and lives until owner->closed() has returned. closed() is called
  * exactly once for each, and never from within another call.
- *
- * The owner is the module that supplied the callbacks in struct tcp_owner. A peer identifies itself
- * with a HELLO message; until then, its connection is in a limited list called the backlog.
  */
 #include <sys/queue.h>
 

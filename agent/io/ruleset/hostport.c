@@ -1,9 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Converts between hostPort mappings and the elements of their nftables maps.
- *
- * A hostPort is a port of the node that is forwarded to a pod, like a published port in Docker.
- */
+/* Converts between hostPort mappings and the elements of their nftables maps. */
 #include <netinet/in.h> /* must precede the kernel's headers */
 
 #include "io/ruleset/ruleset.h"

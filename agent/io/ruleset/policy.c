@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Maintains the four nftables verdict maps that lead from each pod's host veth to its policy
- * chains: ingress and egress, each for a flow's original direction and for replies. A host veth is
- * the node's end of a pod's veth pair.
+ * chains: ingress and egress, each for a flow's original direction and for replies.
  *
- * The compiled policy, also called the filter, is the collection of chains and sets that the
- * agent's decision logic (the core) derives from all network policies. After a restart, pods
- * inherit the chains that the previous agent process left in the kernel. A pod is "held", and keeps
- * those chains, for as long as the core lacks the data to compile its policies.
+ * After a restart, pods inherit the chains that the previous agent process left in the kernel. A
+ * pod is held, and keeps those chains, for as long as the core lacks the data to compile its
+ * policies.
  */
 #include "io/ruleset/private.h"
 

@@ -4,9 +4,7 @@
  * are reference counted. A pod uses chains, and a chain uses sets, counters and other chains. An
  * object stays in the kernel for as long as it has a user.
  *
- * The compiled policy, also called the filter, is the collection of chains and sets that the
- * agent's decision logic (the core) derives from all network policies. To review an object is to
- * compare its contents with the compiled policy.
+ * To review an object is to compare its contents with the compiled policy.
  */
 #include <netinet/in.h> /* must precede the kernel's headers */
 

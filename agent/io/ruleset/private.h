@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Installs network policies in Weft's nftables table (policy.md 3). The compiled policy, also
- * called the filter, is the collection of chains and sets that the agent's decision logic (the
- * core) derives from all network policies. Policy rules are evaluated in tiers (Admin, namespace,
- * Baseline), and a Pass rule skips the rest of its tier.
+ * Installs network policies in Weft's nftables table (policy.md 3).
  *
- * A host veth is the node's end of a pod's veth pair. Four verdict maps lead from it to the pod's
- * policy chains: ingress and egress, each for a flow's original direction and for replies. policy.c
- * fills these maps, and policy_objects.c provides the objects behind them: the chains, and the sets
- * and counters that they use. An object is identified by its role, such as "ingress chain", and an
- * id.
+ * Four verdict maps lead from a pod's host veth to its policy chains: ingress and egress, each for
+ * a flow's original direction and for replies. policy.c fills these maps, and policy_objects.c
+ * provides the objects behind them: the chains, and the sets and counters that they use. An object
+ * is identified by its role, such as "ingress chain", and an id.
  *
  * After a restart, we take over the chains that the previous agent process left in the kernel.
  * Every pod keeps them until the core sends a filter. After that, a pod keeps them only while the

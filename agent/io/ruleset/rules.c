@@ -5,11 +5,8 @@
  * nft's own syntax: matches from left to right, then a statement. Only the chains of individual
  * network policies are built elsewhere, in rules_policy.c.
  *
- * A member, or peer, is another node of the cluster. A node's overlay address is its own address in
- * the pod range. "The tunnel" is the VXLAN device. "Weft's ports" are those on which agents, VXLAN
- * and WireGuard listen. A host veth is the node's end of a pod's veth pair. A native route sends
- * pod traffic straight to a node on the same Ethernet segment, without a tunnel. The mirror is a
- * veth pair that stands in for a pod and reflects other nodes' TCP probes (dataplane/mirror.c).
+ * "Weft's ports" are those on which agents, VXLAN and WireGuard listen. The mirror is a veth pair
+ * that stands in for a pod and reflects other nodes' TCP probes (dataplane/mirror.c).
  */
 #include <netinet/in.h> /* must precede the kernel's headers */
 

@@ -1,13 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Turns a chain of the compiled policy into nftables rules. The compiled policy, also called the
- * filter, is the collection of chains and sets that the agent's decision logic (the core) derives
- * from all network policies.
- *
- * Policy rules are evaluated in tiers (Admin, namespace, Baseline), and a Pass rule skips the rest
- * of its tier. A peer is the other end of a pod's connection. A boundary rule separates named
- * networks, by denying the peers that do not share a network with the pod.
- */
+/* Turns a chain of the compiled policy into nftables rules. */
 #include <netinet/in.h> /* must precede the kernel's headers */
 
 #include "io/ruleset/private.h"

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps Weft's nftables table (inet weft) in sync with the desired state. Each round of updates is
- * called a pass, and sends the difference as one transaction. Start reading at change_table().
+ * Keeps Weft's nftables table (inet weft) in sync with the desired state. Each pass sends the
+ * difference as one transaction. Start reading at change_table().
  *
  * The monitor is the socket that receives nftables notifications. The generation is a number that
- * the kernel increments with every commit by any program. A tick is a call of ruleset_tick(), every
- * 10 seconds. A locked table is one that only our socket can change. "The previous agent" is the
- * agent process that ran on this node before the last restart.
+ * the kernel increments with every commit by any program. ruleset_tick() is called every 10
+ * seconds. A locked table is one that only our socket can change.
  */
 #include <netinet/in.h> /* must precede the kernel's headers */
 

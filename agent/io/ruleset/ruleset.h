@@ -22,17 +22,10 @@
  *
  * A pass also maintains our rules in other programs' forward chains (firewall/firewall.h).
  *
- * A pass is one round of updating the kernel, and an audit is a periodic pass that also checks the
- * kernel's actual state. A host veth is the node's end of a pod's veth pair. Peers, or members, are
- * the cluster's other nodes. They are "known" once the agent has received the ledger after
- * starting. A node's overlay address is its own address in the pod range. A native route sends pod
- * traffic straight to a node on the same Ethernet segment, without a tunnel.
+ * Peers are "known" once the agent has received the ledger after starting.
  *
- * The compiled policy, also called the filter, is the collection of chains and sets that the
- * agent's decision logic (the core) derives from all network policies. Policy rules are evaluated
- * in tiers (Admin, namespace, Baseline), and a Pass rule skips the rest of its tier. The "fixed"
- * objects of the table are those that do not come from a policy. As in nft's syntax, "a . b" is a
- * set key that concatenates a and b.
+ * The "fixed" objects of the table are those that do not come from a policy. As in nft's syntax, "a
+ * . b" is a set key that concatenates a and b.
  */
 #include <stdbool.h>
 #include <stddef.h>

@@ -5,9 +5,6 @@
  * on this node. A temporary nftables table marks a few packets of one flow, and the kernel then
  * reports each rule that they match, in the tables of all programs. A route lookup shows where they
  * go next. daemon/capture.c passes the results to the core, which compares those of both nodes.
- *
- * The core (agent/core) is the part of the agent that makes the decisions and does no I/O. A
- * capture is one such observation of a flow.
  */
 #include "base/bytes.h"
 #include "base/err.h"

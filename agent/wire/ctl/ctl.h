@@ -14,10 +14,6 @@
  *   metrics.c     the text of /metrics
  *   page_*.c      the HTTP requests and the JSON documents of the status page
  *   packet.c      the kernel's reports of packets that a policy has refused
- *
- * The "core" is the part of the agent that makes decisions, and the "daemon" is the part that
- * performs I/O for it. ADD, DEL and CHECK are CNI commands. weft-kube and weft-etcd are helper
- * processes that talk to Kubernetes and etcd on the agent's behalf.
  */
 #include "base/arena.h"
 #include "base/bytes.h"

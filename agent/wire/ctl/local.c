@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decodes requests from the programs on this node, such as the CNI plugin, weftctl and weft-kube,
- * for the agent's decision-making core. It then encodes the core's answer in the form that the
- * requesting program expects.
+ * for the core. It then encodes the core's answer in the form that the requesting program expects.
  */
 #include "wire/ctl/ctl.h"
 

@@ -2,8 +2,8 @@
 /*
  * Encodes and decodes the ledger as it is stored in a Kubernetes ConfigMap or in etcd.
  *
- * The "head" is a one-line summary that includes the ledger's version and leader. The "value" holds
- * the ledger's rows: the settings, a row for each node, and the rows of the address blocks.
+ * Besides the head, there is the "value", which holds the ledger's rows: the settings, a row for
+ * each node, and the rows of the address blocks.
  */
 #include "wire/disk/disk.h"
 

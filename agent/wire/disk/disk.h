@@ -68,8 +68,8 @@ enum wire_records_result wire_records_next(struct wire_records *reader, struct r
  * verifies the decoded value against a hash in the head.
  */
 
-/* These encode the ledger's one-line summary (the head) and its node and block rows (the value).
- * The results are allocated in the arena. */
+/* These encode the ledger's head and its node and block rows (the value). The results are allocated
+ * in the arena. */
 char *configmap_head_encode(const struct ledger_head *head, struct arena *arena);
 struct bytes configmap_value_encode(const struct rows *rows, struct arena *arena);
 

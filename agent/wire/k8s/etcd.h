@@ -3,7 +3,7 @@
 /*
  * Encodes weft-etcd's transactions for etcd's v3 JSON gateway. The ledger and the leader's lease
  * are each stored as up to three keys under one prefix, which are read and written together: a
- * revision, a one-line summary (the "head"), and the data itself.
+ * revision, the head, and the data itself.
  *
  * Here, a "revision" is a random string that the writer chooses for each write, for use in
  * compare-and-swap. We do not use etcd's built-in counters, because they can repeat after etcd is

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Decodes a Kubernetes network policy, Namespace or Pod from JSON. As in the Kubernetes API, a
- * "peer" here is an entry in a rule's "from" or "to" list.
- */
+/* Decodes a Kubernetes network policy, Namespace or Pod from JSON. */
 #include "wire/k8s/objects.h"
 
 #include <errno.h>
@@ -289,8 +286,8 @@ static void read_namespace(const struct field *root, const struct field *metadat
 	ret->labels = (struct labels){ n, labels };
 }
 
-/* A pod's namespace, labels and named ports (its "identity") must fit into IDENTITY_BYTES_MAX bytes
- * when encoded, which limits the number of ports. */
+/* A pod's identity must fit into IDENTITY_BYTES_MAX bytes when encoded, which limits the number of
+ * ports. */
 enum { NAMED_PORTS_MAX = IDENTITY_BYTES_MAX / 4 };
 
 struct named_ports {

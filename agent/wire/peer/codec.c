@@ -2,12 +2,6 @@
 /*
  * Field tables for encoding and decoding the messages between agents. pb.h explains the table
  * format. The messages that concern the ledger are in ledger.c.
- *
- * A "member" is an agent in the cluster. Each member publishes a signed record of its addresses,
- * settings and faults, which the other agents forward to each other. An endpoint "slice" is a
- * node's signed list of the pods in one address block, and a pod's "identity" is its namespace,
- * labels and named ports. The "core" is the decision-making part of the agent, which receives the
- * decoded messages.
  */
 #include "wire/peer/peer.h"
 
@@ -334,7 +328,7 @@ static const struct pb_field member_fields[] = {
 
 /* An invalid member record does not close the connection, because the sender may only be forwarding
  * it, and may run a release that considers it valid. We zero the body instead. The core then
- * ignores the record, since its epoch (the ledger version at which the member joined) is 0. */
+ * ignores the record, since its epoch is 0. */
 static bool decode_member(struct pb_decoder *d, const void *pb, void *ours)
 {
 	struct member_update *ret = ours;

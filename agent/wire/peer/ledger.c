@@ -4,10 +4,6 @@
  * the bounds of each field are checked here; core/ledger checks that the rows are consistent. A row
  * with an unknown status or state is rejected, because an agent cannot verify or use a ledger that
  * it does not fully understand.
- *
- * The ledger consists of the cluster's settings (the "config"), a row for each node ("peer"), and
- * rows for the address blocks. A "command" is an agent's request to the leader to change it. A
- * "uid" is a node's unique ID.
  */
 #include <assert.h>
 

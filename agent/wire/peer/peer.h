@@ -14,11 +14,6 @@
  *
  * identity, keyring and peer_cache read the files that an agent needs before it can connect. join
  * is the exchange by which a new machine gets them.
- *
- * The "core" is the decision-making part of the agent. A "member" is an agent that has joined the
- * cluster, and its "member record" is the signed description of itself that it publishes. A "uid"
- * identifies a node, and is a hash of its public key. HELLO is the first message after the
- * handshake.
  */
 #include <sodium.h>
 
@@ -383,10 +378,10 @@ bool peer_datagram_decode(struct bytes head, size_t len, struct datagram *ret);
  *   <- Noise's second message, with a struct join_offer
  *
  * A signing key pair is derived from the token. Its public key, which only members and the token's
- * holder know, serves as Noise's pre-shared key. The request contains a "ticket", a signature that
- * proves that the sender has the token itself. Any member may reply, and could lie about who the
- * managers are, so the token includes a hash of their keys. The node becomes a member only later,
- * when its agent presents the ticket to the leader.
+ * holder know, serves as Noise's pre-shared key. The request contains a ticket, which proves that
+ * the sender has the token itself. Any member may reply, and could lie about who the managers are,
+ * so the token includes a hash of their keys. The node becomes a member only later, when its agent
+ * presents the ticket to the leader.
  */
 
 /* The files in the state directory in which weftctl leaves the result of a join for the agent

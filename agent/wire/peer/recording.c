@@ -8,9 +8,6 @@
  *   workload  u8 type, scope, name, identity, ip, underlay
  *   edge      u16 from, u16 to, u8 protocol, u16 port, u8 state, u8 is_from_own_node, policy,
  *             u32 first_s, u32 last_s
- *
- * A "workload" is a group of pods that do the same job, and an "edge" records that one workload
- * connected to a port of another.
  */
 #include "wire/peer/peer.h"
 

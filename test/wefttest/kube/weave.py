@@ -45,6 +45,8 @@ def load_image(kube):
                 "/weaveutil": os.path.join(os.path.dirname(weaver()), "weaveutil")}
     files = {**programs, **{path: path for path in libraries.needed_by(programs.values())},
              **peers.iptables(), "/bin/busybox": shutil.which("busybox")}
+    libm, = (path.replace("/libc.", "/libm.") for path in files if "/libc.so" in path)
+    files[libm] = libm  # iptables loads it to read kube-proxy's rules.
     links = {f"/usr/sbin/{name}": os.path.realpath(shutil.which("iptables"))
              for name in peers.IPTABLES}
     archive.write_image(kube.path("weave.tar"), IMAGE, files, links)

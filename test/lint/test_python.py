@@ -47,5 +47,5 @@ def test_imports_stay_plain():
 
 def test_nothing_relies_on_the_internals_of_pytest():
     """They differ between the versions in Debian 12, in Debian 13 and on PyPI."""
-    internals = r"\b_py[t]est\b|\b(item|session|config|request)\._|\.(unregister|get_?plugin)\("
+    internals = r"\b_py[t]est\b|\b(item|session|config|request)\._|pluginmanager\.(unreg|get)"
     assert [name for name in python_files() if re.search(internals, lint.read(name))] == []

@@ -40,7 +40,7 @@ PING_S = 5               # an answer ends the wait; a loaded machine may take it
 
 def python(program):
     """The command that runs a script of wefttest/programs in a place."""
-    return sys.executable, "-B", "-I", f"{TOOLS}/{program}.py"
+    return sys.executable, "-B", "-E", "-s", f"{TOOLS}/{program}.py"
 
 
 def ping(place, address, seconds=PING_S, *options):

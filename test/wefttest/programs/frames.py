@@ -33,8 +33,7 @@ import struct
 import sys
 import time
 
-sys.path.insert(0, os.path.dirname(__file__))
-import noise as secure  # noqa: E402
+import noise as secure
 
 LENGTH = struct.Struct("!I")
 FRAME_MAX = 65536

@@ -3,6 +3,7 @@
  * and n4 a spare machine. */
 #include <string.h>
 
+#include "base/array.h"
 #include "checker.h"
 #include "core/private.h"
 #include "inspect.h"
@@ -77,6 +78,59 @@ static void tell_alone_after_boot(struct world *world)
 		expect_serves(world, n, SERVES_MS);
 		node_step_clock(world, nth(world, n), 3600000);
 		expect_serves(world, n, 0);
+	}
+}
+
+static void no_address(struct world *world, uint32_t n)
+{
+	nth(world, n)->no_underlay = true;
+	cut_node(world, n);
+}
+
+static void new_address(struct world *world, uint32_t n)
+{
+	net_mend_all(world);
+	nth(world, n)->no_underlay = false;
+	new_lease(world, n);
+}
+
+/* Docker and podman start their containers as soon as the agent runs, and never try again. */
+static void boot_alone_with_pod(struct world *world, uint32_t n, int64_t address_after_ms)
+{
+	uint64_t failed = world->counters.adds_failed;
+
+	for (uint32_t i = 1; i <= 3; i++)
+		host_off(world, i);
+	if (address_after_ms > 0)
+		no_address(world, n);
+	host_on(world, n);
+	add(world, n, "always");
+	for (int64_t ms = 100; ms <= SERVES_MS + 200 || ms <= address_after_ms; ms += 100) {
+		pass(world, 100);
+		if (ms == SERVES_MS + 200)
+			expect_up(world, n, "always", true);
+		if (ms == address_after_ms)
+			new_address(world, n);
+	}
+	expect(world, world->counters.adds_failed == failed, "the first ADD has failed");
+	for (uint32_t i = 1; i <= 3; i++)
+		if (i != n)
+			host_on(world, i);
+	pass(world, 60000);
+	expect_route(world, n, 2);
+	expect_route(world, 2, n);
+	expect(world, nth(world, n)->kernel.n_isolated == 0, "the pod is isolated");
+}
+
+/* The longest wait is for an address that arrives just before the agent would do without. */
+static void tell_first_add(struct world *world)
+{
+	static const int64_t address_after_ms[] = { 0, 4900, 120000 };
+
+	(void)start_three(world, 3);
+	for (size_t i = 0; i < ARRAY_SIZE(address_after_ms); i++) {
+		boot_alone_with_pod(world, 3, address_after_ms[i]);
+		boot_alone_with_pod(world, 1, address_after_ms[i]);
 	}
 }
 
@@ -219,6 +273,32 @@ static void copy_stopped(struct world *world, uint32_t n)
 	expect_original_wins(world, n);
 }
 
+/* The copy cannot ask anyone, and starts a pod. Neither the time that passes nor a restart of its
+ * agent may spare it the question once it has an address. */
+static void tell_copy_without_address(struct world *world)
+{
+	(void)start_three(world, 3);
+	price_copy(nth(world, SPARE), nth(world, 3));
+	no_address(world, SPARE);
+	boot_copy(world, 3);
+	add(world, SPARE, "young");
+	pass(world, 120000);
+	expect_up(world, SPARE, "young", true);
+	node_stop(world, nth(world, SPARE));
+	pass(world, 2000);
+	start(world, SPARE);
+	pass(world, SERVES_MS);
+	new_address(world, SPARE);
+	for (int i = 0; i < 3000 && !world->failed; i++) {
+		pass(world, 10);
+		expect(world, nth(world, SPARE)->core->node.id_state != ID_OURS,
+		       "the copy uses the identity");
+	}
+	price_end(world);
+	expect(world, nth(world, SPARE)->kernel.n_isolated == 1, "the copy's pod is not isolated");
+	expect_original_wins(world, 3);
+}
+
 static void tell_member_copied(struct world *world)
 {
 	copy_running(world, 3);
@@ -339,6 +419,8 @@ const struct story lives[] = {
 	  tell_any_one_stays_off },
 	{ "alone-after-a-boot", "it serves in 15 s, also if its clock steps", 3,
 	  tell_alone_after_boot },
+	{ "the-first-add-after-a-boot", "it succeeds, also alone and without an address", 3,
+	  tell_first_add },
 	{ "a-long-stop", "the agent asks first, and needs no leader", 3, tell_long_stop },
 	{ "all-reboot-elsewhere", "they find each other", 3, tell_all_move },
 	{ "a-new-host-name", "neither leader nor member waits", 3, tell_renamed },
@@ -347,6 +429,8 @@ const struct story lives[] = {
 	{ "a-name-in-use", "a node that is heard keeps it", 4, tell_name_in_use },
 	{ "a-copied-member", "the copy never serves", 4, tell_member_copied },
 	{ "a-copied-leader", "... nor leads", 4, tell_leader_copied },
+	{ "a-copy-without-an-address", "it still asks first, and then yields", 4,
+	  tell_copy_without_address },
 	{ "a-copy-of-a-stopped-member", "the oldest pod wins", 4, tell_stopped_member_copied },
 	{ "a-copy-of-a-stopped-leader", "the same", 4, tell_stopped_leader_copied },
 	{ "a-disk-in-a-new-machine", "it is the same leader", 4, tell_disk_in_new_machine },

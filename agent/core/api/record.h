@@ -72,7 +72,8 @@ struct record_node {
 	 * that state left in /run by an earlier membership is recognised and ignored. */
 	uint64_t admission;
 	bool obeys_store;
-	bool nat_seen; /* a trusted peer has reported that this node is behind NAT */
+	bool nat_seen;       /* a trusted peer has reported that this node is behind NAT */
+	uint32_t tunnel_mtu; /* for pods that start after a reboot, before there is an underlay */
 	struct floor floor;
 	struct prefix range;
 	uint8_t block_len;

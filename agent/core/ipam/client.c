@@ -283,12 +283,12 @@ static bool may_begin(const struct ipam_ctx *ctx)
 {
 	if (ctx->session.state == SESSION_LEFT || ctx->node->stopping)
 		return false;
-	return !ctx->commands.pending && !ctx->blocks.paused && session_has_ledger(ctx);
+	return !ctx->commands.pending && session_is_confirmed(ctx) && session_has_ledger(ctx);
 }
 
 static bool may_send(const struct ipam_ctx *ctx)
 {
-	return ctx->commands.pending && !ctx->blocks.paused &&
+	return ctx->commands.pending && session_is_confirmed(ctx) &&
 	       GUARD(saved_before_sent, ctx->persist.saved_seq >= ctx->commands.command.seq);
 }
 

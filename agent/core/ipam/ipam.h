@@ -445,6 +445,9 @@ struct ipam_hooks {
 void session_start(struct ipam_ctx *ctx, bool continues);
 /* Returns why this node cannot assign pod addresses at present, or NULL if it can. */
 const char *session_obstacle(const struct ipam_ctx *ctx);
+/* Whether the checks of our identity and blocks after a boot are over. A node without an underlay
+ * address assigns pod addresses before then, but must do nothing that affects other nodes. */
+bool session_is_confirmed(const struct ipam_ctx *ctx);
 void session_view_changed(struct ipam_ctx *ctx);
 /* Handles the first ledger that we read from etcd or Kubernetes after startup, and drops any blocks
  * that it shows were taken from us. The stored ledger lacks the leader's signature, so it does not

@@ -65,7 +65,7 @@ static bool flag_differs(const struct ipam_ctx *ctx)
 
 static bool mtu_fits(const struct ipam_ctx *ctx)
 {
-	return node_pod_mtu(&ctx->node->underlay) >= IP6_MTU_MIN;
+	return ctx->node->last_mtu >= IP6_MTU_MIN;
 }
 
 bool ipv6_exceeds_mtu(const struct ipam_ctx *ctx)

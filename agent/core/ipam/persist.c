@@ -61,7 +61,8 @@ static bool is_outdated(const struct ipam_ctx *ctx)
 	return ctx->persist.changed || node->term != ctx->replica->trust.term ||
 	       node->managers.version != ctx->replica->trust.managers.version ||
 	       node->obeys_store != ctx->replica->trust.obeys_store ||
-	       node->nat_seen != ctx->node->nat_seen || node->range.len != ctx->settings->range.len;
+	       node->tunnel_mtu != ctx->node->last_mtu || node->nat_seen != ctx->node->nat_seen ||
+	       node->range.len != ctx->settings->range.len;
 }
 
 static void update_record(struct ipam_ctx *ctx)
@@ -74,6 +75,7 @@ static void update_record(struct ipam_ctx *ctx)
 		.admission = ctx->settings->admission.id,
 		.obeys_store = ctx->replica->trust.obeys_store,
 		.nat_seen = ctx->node->nat_seen,
+		.tunnel_mtu = ctx->node->last_mtu,
 		.floor = ctx->node->floor,
 		.range = ctx->settings->range,
 		.block_len = ctx->settings->block_len,
@@ -88,13 +90,13 @@ static void update_record(struct ipam_ctx *ctx)
 }
 
 /* Returns when to rewrite the checkpoint, which is normally renewed once a minute. While our blocks
- * or identity are unconfirmed, address assignment is paused, and we replace the checkpoint with an
- * expired one at once. A valid checkpoint would let a restarted agent skip that confirmation. */
+ * or identity are unconfirmed, we replace the checkpoint with an expired one at once. A valid
+ * checkpoint would let a restarted agent skip that confirmation. */
 static struct instant checkpoint_due_at(const struct ipam_ctx *ctx)
 {
 	struct instant valid_until = ctx->persist.checkpoint.valid_until;
 
-	if (ctx->blocks.paused)
+	if (!session_is_confirmed(ctx))
 		return instant_after(valid_until, ctx->out->now) ? ctx->out->now : instant_never();
 	return instant_add_ms(valid_until, CHECKPOINT_RENEW_MS - BLOCKS_TRUSTED_MS);
 }
@@ -104,8 +106,8 @@ static void write_checkpoint(struct ipam_ctx *ctx)
 	ctx->persist.checkpoint = (struct record_checkpoint){
 		.boot = ctx->settings->boot,
 		.uid = ctx->settings->uid,
-		.valid_until =
-			instant_add_ms(ctx->out->now, ctx->blocks.paused ? 0 : BLOCKS_TRUSTED_MS),
+		.valid_until = instant_add_ms(ctx->out->now,
+					      session_is_confirmed(ctx) ? BLOCKS_TRUSTED_MS : 0),
 		.node = ctx->persist.node,
 	};
 	pods_log_append(ctx, RECORD_CHECKPOINT, 0)->checkpoint = ctx->persist.checkpoint;

@@ -89,6 +89,11 @@ const char *session_obstacle(const struct ipam_ctx *ctx)
 	return NULL;
 }
 
+bool session_is_confirmed(const struct ipam_ctx *ctx)
+{
+	return !ctx->blocks.paused && ctx->node->id_state != ID_UNCHECKED;
+}
+
 /* ---- updating our blocks and membership from the ledger */
 
 bool session_has_ledger(const struct ipam_ctx *ctx)
@@ -296,7 +301,7 @@ void session_run(struct ipam_ctx *ctx)
 	if (ctx->node->k8s.head_read && ctx->view->version >= ctx->node->k8s.head.version)
 		session->store_read = true;
 	ctx->blocks.paused = session_obstacle(ctx) != NULL;
-	if (!session->is_current && !ctx->blocks.paused && session_has_ledger(ctx))
+	if (!session->is_current && session_is_confirmed(ctx) && session_has_ledger(ctx))
 		ledger_has_spoken(ctx);
 	if (session->leave_wanted && session->state != SESSION_LEFT)
 		reconsider_leave(ctx);

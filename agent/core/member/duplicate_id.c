@@ -9,13 +9,16 @@
  * this machine's previous boot. If it has a different address, we raise a suspicion against it,
  * which only a running agent can refute. If both agents are running, the one with the oldest pod
  * keeps the identity. In a tie, the author of the newest record keeps it.
+ *
+ * A machine that boots without an address cannot ask anyone. Its pods start nevertheless, because
+ * Docker and podman never retry a start that failed at boot. The check is only postponed: other
+ * nodes accept no packets from a clone's pods until it has published its record.
  */
 #include "base/text.h"
 #include "core/api/mutants.h"
 #include "core/member/private.h"
 
 enum {
-	ASK_MS = 10000, /* after a boot, the longest wait for neighbours to confirm our identity */
 	ASK_DIALS_MS = CONN_CONNECT_MS + 1000,
 	/* How often an agent that has yielded its identity checks whether the other agent is still
 	 * running. */
@@ -27,10 +30,26 @@ enum {
 	WARN_MS = 2 * CHALLENGE_MS,
 };
 
+static struct instant address_is_late_at(const struct member_ctx *ctx)
+{
+	return instant_add_ms(ctx->node->started_at, DUPLICATE_ID_ADDRESS_MS);
+}
+
+static enum id_state current_state(const struct member_ctx *ctx)
+{
+	const struct duplicate_id *id = &ctx->duplicate_id;
+
+	if (!id->asking || id->contest != ID_OURS)
+		return id->contest;
+	if (node_in_cluster(ctx->node) && !ctx->node->underlay.have &&
+	    instant_reached(ctx->out->now, address_is_late_at(ctx)))
+		return ID_UNCHECKED;
+	return ID_TENTATIVE;
+}
+
 static void update_state(struct member_ctx *ctx)
 {
-	struct duplicate_id *id = &ctx->duplicate_id;
-	enum id_state state = id->asking && id->contest == ID_OURS ? ID_TENTATIVE : id->contest;
+	enum id_state state = current_state(ctx);
 
 	if (state == ctx->node->id_state)
 		return;
@@ -79,7 +98,7 @@ static bool has_asked_enough(const struct member_ctx *ctx)
 	bool is_member = ledger_member(ctx->view, &ctx->settings->uid) != NULL;
 	bool shown = false;
 
-	if (asked_ms >= ASK_MS)
+	if (asked_ms >= DUPLICATE_ID_ASK_MS)
 		return true;
 	if (ctx->view->version == 0)
 		return false;
@@ -107,12 +126,16 @@ static bool has_older_pod(const struct member_body *a, const struct member_body 
 bool duplicate_id_yields_to(struct member_ctx *ctx, const struct member_body *theirs)
 {
 	struct duplicate_id *id = &ctx->duplicate_id;
-	bool starting = id->asking || instant_diff_ms(ctx->out->now, id->asking_since) < ASK_MS;
+	bool starting = id->asking ||
+			instant_diff_ms(ctx->out->now, id->asking_since) < DUPLICATE_ID_ASK_MS;
+	/* A record may predate its author's pods. A clone that has started pods without asking
+	 * would then seem to have the oldest, so we first let the author publish a fresh record. */
+	bool may_be_stale = id->asking && id->contest == ID_OURS;
 	struct member_body ours;
 
 	gossip_own_body(ctx, &ours);
 	if ((starting && endpoint_eq(&ours.control, &theirs->control)) ||
-	    GUARD(oldest_pod_wins, has_older_pod(&ours, theirs))) {
+	    (!may_be_stale && GUARD(oldest_pod_wins, has_older_pod(&ours, theirs)))) {
 		id->contest = ID_OURS;
 	} else {
 		id->contest = id->contest == ID_OURS ? ID_TENTATIVE : ID_DUPLICATE;
@@ -182,8 +205,11 @@ struct instant duplicate_id_deadline(const struct member_ctx *ctx)
 		struct instant dials_end_at = instant_add_ms(id->asking_since, ASK_DIALS_MS);
 
 		at = instant_min(out_lazy_deadline(ctx->out, dials_end_at),
-				 instant_add_ms(id->asking_since, ASK_MS));
+				 instant_add_ms(id->asking_since, DUPLICATE_ID_ASK_MS));
 	}
+	if (id->asking && !ctx->node->underlay.have &&
+	    !instant_reached(ctx->out->now, address_is_late_at(ctx)))
+		at = instant_min(at, address_is_late_at(ctx));
 	if (id->contest != ID_OURS) {
 		at = instant_min(at, out_lazy_deadline(ctx->out, id->challenge_at));
 		at = instant_min(at, contest_ends_at(id));

@@ -594,6 +594,13 @@ void dial_back_end(struct member_ctx *ctx, struct conn *conn, bool reached);
 
 /* ---- duplicate_id.c: detecting cloned machines, which share one identity */
 
+enum {
+	/* After a boot, the longest time for which new pods wait for an underlay address, without
+	 * which we cannot ask the neighbours. */
+	DUPLICATE_ID_ADDRESS_MS = 5000,
+	DUPLICATE_ID_ASK_MS = 10000, /* the longest wait for neighbours to confirm our identity */
+};
+
 struct duplicate_id {
 	bool asking, can_ask;
 	struct instant asking_since;

@@ -116,6 +116,7 @@ const char *k8s_ledger_name(const struct node_ctx *ctx);
 enum id_state {
 	ID_OURS,
 	ID_TENTATIVE, /* still checking whether another agent has our node key */
+	ID_UNCHECKED, /* that check must wait for an underlay address, but new pods need not */
 	ID_DUPLICATE, /* another agent has our node key, and takes precedence */
 };
 
@@ -131,7 +132,9 @@ struct node_ctx {
 	struct underlay underlay;
 	struct ip last_ip;    /* the last underlay address, kept while the node has none */
 	uint8_t underlay_len; /* the length of `last_ip`, which gives the tunnel's address family */
-	uint32_t last_mtu; /* the tunnel's last MTU, kept while there is no underlay; initially 0 */
+	/* The tunnel's last MTU, from which new pods get theirs. It is kept while there is no
+	 * underlay, even across a reboot, and is 0 if this node has never had one. */
+	uint32_t last_mtu;
 
 	bool nat_seen; /* a trusted peer has seen our connection come from a translated address */
 	/* We have had a connection to a member without NAT, which shows that we are on the

@@ -12,7 +12,6 @@
 void underlay_start(struct node_ctx *ctx, const struct underlay *underlay)
 {
 	ctx->underlay_len = 4;
-	ctx->last_mtu = node_pod_mtu(underlay);
 	(void)underlay_update(ctx, underlay);
 }
 

@@ -30,7 +30,7 @@ struct pod_requests {
 	size_t n_pending_adds, cap_pending_adds;
 	struct pending_add {
 		struct request request;
-		struct instant until;
+		struct instant since, until;
 	} * pending_add; /* a heap array, oldest first */
 
 	/* How many blocks we had when we ran out of addresses, or 0 if addresses are available. The

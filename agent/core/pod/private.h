@@ -10,6 +10,9 @@
 
 enum {
 	POD_WAIT_MS = 5000,
+	/* How long an ADD waits while the node checks its identity after a boot. Docker and podman
+	 * never retry a start that failed at boot. Their plugins give up after 20 s. */
+	POD_BOOT_WAIT_MS = 18000,
 	LABELS_WAIT_MS = 1000, /* how long an ADD waits for its pod's labels */
 	POD_WAITERS_MAX = 8,   /* the most requests that may be queued for one pod */
 };

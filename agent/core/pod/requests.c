@@ -2,7 +2,8 @@
 /*
  * Handles CNI's ADD, CHECK and DEL: decides whether a request must wait, and what the answer is.
  * Every request gets exactly one answer. An ADD waits at most five seconds (POD_WAIT_MS), and only
- * for a new block, for the end of an address's quarantine, or for network policy data.
+ * for a new block, for the end of an address's quarantine, or for network policy data. After a
+ * boot, it also waits until the node has checked its identity (POD_BOOT_WAIT_MS).
  */
 #include "core/pod/private.h"
 
@@ -160,6 +161,14 @@ static void explain_no_address(const struct pod_ctx *ctx, struct answer *ret)
 			   plural(counts.confirmed), why);
 }
 
+static void explain_no_underlay(const struct pod_ctx *ctx, struct answer *ret)
+{
+	answer_set(ret, ANSWER_TRY_LATER,
+		   "a pod would reach only this node; the agent retries by itself",
+		   "this node has no address that other nodes can reach: %s",
+		   ctx->node->underlay.text);
+}
+
 /* Returns false if an ADD must fail at once, because waiting for an address would not help. */
 static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 {
@@ -169,11 +178,8 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 	else if (ctx->settings->gossip_only)
 		answer_set(ret_why, ANSWER_FAILED, "start weftd without this flag",
 			   "weftd runs with --data-plane=off: this node serves no pods");
-	else if (!ctx->node->underlay.have)
-		answer_set(ret_why, ANSWER_TRY_LATER,
-			   "a pod would reach only this node; the agent retries by itself",
-			   "this node has no address that other nodes can reach: %s",
-			   ctx->node->underlay.text);
+	else if (!ctx->node->underlay.have && ctx->node->last_mtu == 0)
+		explain_no_underlay(ctx, ret_why);
 	else if (k8s_is_another(ctx->node))
 		answer_set(
 			ret_why, ANSWER_TRY_LATER, "run 'weftctl status' on this node for more",
@@ -243,6 +249,11 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 	ret_why->cause = FAULT_NONE;
 	if (!serves(ctx, ret_why)) {
 		ret_why->cause = ctx->node->underlay.have ? FAULT_NONE : FAULT_NO_UNDERLAY;
+	} else if (!ctx->node->underlay.have) {
+		/* We report "not ready", so that a scheduler prefers other nodes, but still attach
+		 * pods. As on a bridge, they reach each other until the address arrives. */
+		explain_no_underlay(ctx, ret_why);
+		ret_why->cause = FAULT_NO_UNDERLAY;
 	} else if (ctx->node->runtime_error[0]) {
 		answer_set(ret_why, ANSWER_TRY_LATER,
 			   "the runtime sends no ADD until this is fixed", "%s",
@@ -323,7 +334,7 @@ static bool lacks_policy_data(const struct pod_ctx *ctx, const struct request *r
 
 static struct instant labels_deadline(const struct pending_add *pending_add)
 {
-	return instant_add_ms(pending_add->until, LABELS_WAIT_MS - POD_WAIT_MS);
+	return instant_add_ms(pending_add->since, LABELS_WAIT_MS);
 }
 
 static bool take_address(struct pod_ctx *ctx, const struct request *request, uint32_t *ret_ip)
@@ -333,6 +344,16 @@ static bool take_address(struct pod_ctx *ctx, const struct request *request, uin
 		return false;
 	return *ret_ip ? blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, *ret_ip)
 		       : blocks_alloc(&ctx->ipam->blocks, ctx->out->now, ret_ip);
+}
+
+_Static_assert(DUPLICATE_ID_ADDRESS_MS + DUPLICATE_ID_ASK_MS < POD_BOOT_WAIT_MS,
+	       "an ADD can wait out the check after a boot");
+
+static int64_t longest_wait_ms(const struct pod_ctx *ctx)
+{
+	bool is_checking = ctx->node->id_state == ID_TENTATIVE && ctx->ipam->blocks.n > 0;
+
+	return is_checking ? POD_BOOT_WAIT_MS : POD_WAIT_MS;
 }
 
 static void wait_for_address(struct pod_ctx *ctx, const struct request *request)
@@ -346,7 +367,9 @@ static void wait_for_address(struct pod_ctx *ctx, const struct request *request)
 	}
 	*VEC_PUSH(all->pending_add, all->n_pending_adds, all->cap_pending_adds) =
 		(struct pending_add){ .request = hold_request(request),
-				      .until = instant_add_ms(ctx->out->now, POD_WAIT_MS) };
+				      .since = ctx->out->now,
+				      .until =
+					      instant_add_ms(ctx->out->now, longest_wait_ms(ctx)) };
 }
 
 static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request *request)
@@ -553,8 +576,7 @@ static void retry_pending_adds(struct pod_ctx *ctx)
 			pods_find(&ctx->ipam->pods, request.pod.container_id, request.pod.ifname);
 		bool patient =
 			!instant_reached(ctx->out->now, labels_deadline(&all->pending_add[i]));
-		bool may_add = !known && !ctx->ipam->session.leave_wanted &&
-			       ctx->node->underlay.have;
+		bool may_add = !known && !ctx->ipam->session.leave_wanted;
 		uint32_t ip;
 		bool has = may_add && !lacks_policy_data(ctx, &request, patient) &&
 			   take_address(ctx, &request, &ip);

@@ -262,7 +262,7 @@ static void want_tunnel(const struct route_ctx *ctx, struct forward *forward)
 		.vni = TUNNEL_VNI,
 		.port = ctx->settings->vxlan_port,
 		.mac = ctx->settings->vtep_mac,
-		.mtu = node_pod_mtu(underlay),
+		.mtu = ctx->node->last_mtu,
 		.local_ip = underlay->ip,
 		.dev_ifindex = underlay->ifindex,
 	};

@@ -18,6 +18,7 @@
 
 #include "base/array.h"
 #include "base/vec.h"
+#include "weft/net.h"
 
 enum {
 	TICK_MS = 50,
@@ -322,9 +323,9 @@ int64_t wg_timeout_ms(const struct route_ctx *ctx)
 
 uint32_t wg_device_mtu(const struct route_ctx *ctx)
 {
-	const struct underlay *underlay = &ctx->node->underlay;
-	uint32_t mtu = node_transport_mtu(underlay->mtu, underlay->ip.len, TRANSPORT_WG);
-	bool has_ipv6 = ctx->settings->ipv6 && node_pod_mtu(underlay) >= IP6_MTU_MIN;
+	uint32_t tunnel_mtu = ctx->node->last_mtu, extra = WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD;
+	uint32_t mtu = tunnel_mtu > extra ? tunnel_mtu - extra : 0;
+	bool has_ipv6 = ctx->settings->ipv6 && tunnel_mtu >= IP6_MTU_MIN;
 
 	/* The kernel disables IPv6 on a device whose MTU is below IP6_MTU_MIN. If WireGuard's
 	 * overhead takes us below that, we keep the minimum anyway, and accept that the largest
@@ -334,7 +335,7 @@ uint32_t wg_device_mtu(const struct route_ctx *ctx)
 
 uint32_t wg_pod_mtu(const struct route_ctx *ctx)
 {
-	return ctx->wg.device.wanted ? wg_device_mtu(ctx) : node_pod_mtu(&ctx->node->underlay);
+	return ctx->wg.device.wanted ? wg_device_mtu(ctx) : ctx->node->last_mtu;
 }
 
 const char *wg_trouble_text(const struct route_ctx *ctx)

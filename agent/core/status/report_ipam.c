@@ -13,7 +13,7 @@ static void fill_own(const struct status_ctx *ctx, const struct own_block *own,
 		     Weft__Local__Block *ret)
 {
 	ret->own = true;
-	ret->confirmed = !ctx->ipam->blocks.paused;
+	ret->confirmed = session_is_confirmed(ctx->ipam);
 	ret->used = (uint32_t)__builtin_popcountll(own->used);
 	ret->quarantined = (uint32_t)__builtin_popcountll(own->quarantined);
 	ret->free = (uint32_t)__builtin_popcountll(~(own->used | own->quarantined | own->reserved));

@@ -292,11 +292,13 @@ static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
 static struct fault_draft verdict_of_unready(struct status_ctx *ctx,
 					     const Weft__Local__Status *report)
 {
+	enum fault_code code = (enum fault_code)report->detail_code;
+
 	return (struct fault_draft){
-		.code = report->detail_code == FAULT_NO_ADDRESS ? FAULT_NO_ADDRESS
-								: FAULT_NOT_READY,
+		.code = code == FAULT_NO_ADDRESS || code == FAULT_NO_UNDERLAY ? code
+									      : FAULT_NOT_READY,
 		.node = report->name,
-		.why = report->detail,
+		.why = code == FAULT_NO_UNDERLAY ? ctx->node->underlay.text : report->detail,
 		.check = "run 'weftctl doctor'",
 		.since_s = wall_s_of(ctx, ctx->health.since),
 	};

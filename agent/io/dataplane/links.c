@@ -56,8 +56,10 @@ static void put_vxlan(struct nlmsghdr *message, const struct want_tunnel *want, 
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, "vxlan");
 	data = mnl_attr_nest_start(message, IFLA_INFO_DATA);
 	mnl_attr_put_u32(message, IFLA_VXLAN_ID, want->vni);
-	attr_put_ip(message, want->local_ip.len == 16 ? IFLA_VXLAN_LOCAL6 : IFLA_VXLAN_LOCAL,
-		    &want->local_ip);
+	if (want->local_ip.len > 0)
+		attr_put_ip(message,
+			    want->local_ip.len == 16 ? IFLA_VXLAN_LOCAL6 : IFLA_VXLAN_LOCAL,
+			    &want->local_ip);
 	mnl_attr_put_u32(message, IFLA_VXLAN_LINK, want->dev_ifindex);
 	mnl_attr_put_u8(message, IFLA_VXLAN_LEARNING, 0);
 	if (create)
@@ -245,8 +247,15 @@ void dataplane_repair_tunnel(struct dataplane_pass *pass)
 	const struct want_tunnel *want = &dp->want.tunnel;
 	const struct rtnl_link *have = dataplane_link_named(&pass->have, want->name);
 
-	if (!dp->want.have_tunnel)
+	if (!dp->want.have_tunnel) {
+		/* The tunnel holds the node's overlay address, at which local pods reach weft-dns.
+		 * They need it even while the tunnel leads nowhere. */
+		if (!have && dp->want.overlay_ip && want->mtu) {
+			create_tunnel(pass);
+			pass->added++;
+		}
 		return;
+	}
 	pass->wanted++;
 	if (have && strcmp(have->kind, "vxlan") != 0) {
 		struct err err = { 0 };

@@ -84,6 +84,13 @@ static bool in_range(const struct choice *choice, const struct ip *ip)
 	return choice->config->range.len > 0 && prefix_has(choice->config->range, ip_to4(ip));
 }
 
+/* A DHCP client that gets no answer falls back to 169.254.0.0/16 (RFC 3927). dhcpcd gives such an
+ * address global scope, so the scope does not identify it. */
+static bool is_dhcp_fallback(const struct ip *ip)
+{
+	return ip->len == 4 && prefix_has((struct prefix){ 0xa9fe0000, 16 }, ip_to4(ip));
+}
+
 /* Returns true if the address can serve as the underlay address. That excludes loopback,
  * link-local, pod and tunnel addresses, as well as IPv6 addresses that are temporary, deprecated or
  * still tentative. */
@@ -96,12 +103,31 @@ static bool is_usable(const struct choice *choice, const struct rtnl_address *ad
 		return false;
 	return link && !(link->flags & IFF_LOOPBACK) && (link->flags & IFF_UP) &&
 	       address->ip.len == choice->ip_len && address->scope == RT_SCOPE_UNIVERSE &&
-	       !host_is_tunnel(link) && !in_range(choice, &address->ip);
+	       !is_dhcp_fallback(&address->ip) && !host_is_tunnel(link) &&
+	       !in_range(choice, &address->ip);
 }
 
-/* Returns the first usable address on a device, or on any device if ifindex is 0. For IPv6 we
- * prefer the current underlay address. The kernel lists the newest address first, so our choice
- * would otherwise change whenever one is added. */
+/* Whether the device is a bridge that connects only this host's containers or virtual machines,
+ * such as docker0. It has an address even while the host has none that other hosts can reach. */
+static bool is_local_bridge(const struct rtnl_links *links, uint32_t ifindex)
+{
+	const struct rtnl_link *bridge = rtnl_link_at(links, ifindex);
+
+	if (!bridge || strcmp(bridge->kind, "bridge") != 0)
+		return false;
+	for (size_t i = 0; i < links->n; i++) {
+		const struct rtnl_link *port = &links->items[i];
+
+		if (port->master == ifindex && strcmp(port->kind, "veth") != 0 &&
+		    strcmp(port->kind, "tun") != 0)
+			return false;
+	}
+	return true;
+}
+
+/* Returns the first usable address on a device, or on any device that may lead to other
+ * hosts if ifindex is 0. For IPv6 we prefer the current underlay address. The kernel lists the
+ * newest address first, so our choice would otherwise change whenever one is added. */
 static const struct rtnl_address *first_usable(const struct choice *choice, uint32_t ifindex)
 {
 	const struct rtnl_address *first = NULL;
@@ -110,6 +136,8 @@ static const struct rtnl_address *first_usable(const struct choice *choice, uint
 		const struct rtnl_address *address = &choice->addresses.items[i];
 
 		if ((ifindex != 0 && address->ifindex != ifindex) || !is_usable(choice, address))
+			continue;
+		if (ifindex == 0 && is_local_bridge(&choice->links, address->ifindex))
 			continue;
 		if (!first ||
 		    (address->ip.len == 16 && ip_eq(&address->ip, &choice->config->present)))

@@ -151,6 +151,7 @@ static void code_node(struct codec *c, struct record_node *node)
 	for (size_t i = 0; i < node->managers.n; i++)
 		BYTES(c, node->managers.keys[i].b);
 	code_flags(c, 2, (bool *const[]){ &node->obeys_store, &node->nat_seen });
+	NUMBER(c, node->tunnel_mtu, 4);
 	NUMBER(c, node->floor.encrypt, 1);
 	require(c, node->floor.encrypt <= ENCRYPT_ALL);
 	NUMBER(c, node->floor.encrypt_in, 8);

@@ -153,7 +153,7 @@ TEST(a_failed_repeat_leaves_nothing)
 	harness_done(&h);
 }
 
-/* The same records in another boot: no address is given on the word of the disk. */
+/* The same records in another boot: an ADD waits until the neighbours have had time to answer. */
 TEST(a_reboot_asks_first)
 {
 	struct harness h;
@@ -164,9 +164,11 @@ TEST(a_reboot_asks_first)
 	CHECK_UINT(core_inspect_epoch(h.core), 0);
 	harness_request(&h, REQUEST_ADD, "pod-b");
 	CHECK_UINT(h.n_answers, 0);
-	harness_wait(&h, 5000);
+	harness_wait(&h, 9999);
+	CHECK_UINT(h.n_answers, 0);
+	harness_wait(&h, 1);
 	CHECK_UINT(h.n_answers, 1);
-	CHECK_INT(h.answer.code, ANSWER_TRY_LATER);
+	CHECK_INT(h.answer.code, ANSWER_OK);
 	harness_done(&h);
 }
 
@@ -215,16 +217,40 @@ static void ready_is_what_an_add_meets(struct harness *h, bool ready, const char
 	CHECK(strstr(add.text, why) != NULL);
 }
 
-TEST(no_pod_without_an_underlay)
+TEST(no_pod_before_the_first_underlay)
+{
+	struct harness h;
+
+	harness_init_alone(&h);
+	h.no_address = true;
+	harness_start(&h);
+	underlay(&h, false);
+	ready_is_what_an_add_meets(&h, false, "eth0 has no address");
+	harness_done(&h);
+}
+
+/* The node is not ready, so that a scheduler avoids it. Docker does not ask, and never retries. */
+TEST(pods_start_while_the_underlay_is_away)
 {
 	struct harness h;
 
 	created(&h);
-	ready_is_what_an_add_meets(&h, true, "");
 	underlay(&h, false);
-	ready_is_what_an_add_meets(&h, false, "eth0 has no address");
-	CHECK_INT(harness_request(&h, REQUEST_DEL, "pod-1001").code, ANSWER_OK);
+	CHECK_INT(harness_request(&h, REQUEST_READY, "").code, ANSWER_TRY_LATER);
+	CHECK_INT(harness_status(&h)->verdict->code, FAULT_NO_UNDERLAY);
+	CHECK_INT(harness_request(&h, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	CHECK_UINT(h.wire.mtu, 1450);
+	CHECK_INT(harness_request(&h, REQUEST_DEL, "pod-a").code, ANSWER_OK);
 	underlay(&h, true);
+	ready_is_what_an_add_meets(&h, true, "");
+	harness_done(&h);
+}
+
+TEST(no_pod_without_its_record)
+{
+	struct harness h;
+
+	created(&h);
 	ready_is_what_an_add_meets(&h, true, "");
 	h.refused_stores = 1 << STORE_PODS;
 	CHECK_INT(harness_request(&h, REQUEST_ADD, "pod-x").code, ANSWER_IO);

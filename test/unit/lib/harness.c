@@ -280,6 +280,7 @@ void harness_was_member(struct harness *h)
 	record.node.term_pk = h->ledger.config.term_pk;
 	record.node.range = h->settings.range;
 	record.node.block_len = BLOCK_LEN;
+	record.node.tunnel_mtu = 1450;
 	harness_step(h, (struct event){ .type = EVENT_SAVED, .saved = &record });
 }
 

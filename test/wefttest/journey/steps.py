@@ -52,10 +52,10 @@ def wait_all_is_well(hosts):
 
 
 class Container(Place):
-    """A running container of Docker. Its `run` starts this host's programs in its network."""
+    """A running container. Its `run` starts this host's programs in its network."""
 
-    def __init__(self, host, name, network="weft"):
-        found, = host.json("docker", "inspect", name)
+    def __init__(self, host, name, network="weft", runtime="docker"):
+        found, = host.json(runtime, "inspect", name)
         assert found["State"]["Running"], found["State"]
         self.name = f"{name} on {host.name}"
         self.address = found["NetworkSettings"]["Networks"][network]["IPAddress"]

@@ -17,6 +17,7 @@ static void random_node(struct prng *prng, struct record_node *node)
 {
 	random_bytes(prng, node->term_pk.b, sizeof(node->term_pk.b));
 	node->obeys_store = prng_below(prng, 2);
+	node->tunnel_mtu = (uint32_t)prng_below(prng, 65536);
 	node->term = prng_u64(prng);
 	random_bytes(prng, node->cluster.b, sizeof(node->cluster.b));
 	node->range = random_prefix(prng);
@@ -159,8 +160,9 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 static bool same_node(const struct record_node *a, const struct record_node *b)
 {
 	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && SAME(term) && SAME(obeys_store) &&
-	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(seq) &&
-	       SAME(confirmed_in) && same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
+	       SAME(tunnel_mtu) && same_prefix(a->range, b->range) && SAME(block_len) &&
+	       SAME(seq) && SAME(confirmed_in) &&
+	       same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
 }
 
 static bool same_leader(const struct record_leader *a, const struct record_leader *b)

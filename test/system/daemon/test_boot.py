@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A member boots into surroundings that have changed, and a container runtime that never retries
+starts its containers at once. test/system/journey/test_power_cut.py does so with real runtimes."""
+
+import pytest
+
+from wefttest import Cluster, names
+from wefttest.addresses import assert_unique, reach
+from wefttest.layout import SECRET
+
+pytestmark = pytest.mark.cores(0.25)
+
+# What a Docker host has when its DHCP client gets no answer.
+NO_LEASE = """addr flush dev eth0
+              addr flush dev eth1
+              addr add 169.254.7.7/16 dev eth0 scope global
+              route add default dev eth0
+              link add docker0 up type bridge
+              addr add 172.17.0.1/16 dev docker0"""
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(2, ["--names=on"]) as made:
+        made.wait_connected()
+        yield made
+
+
+def boot(cluster, node, commands):
+    """The agent has to find its address by itself."""
+    node.agent.stop()
+    cluster.power_off(node)
+    cluster.power_on(node)
+    node.ip(commands)
+    node.agent.start("--name", node.name, "--secret-file", SECRET, "--names=on",
+                     "--peer", cluster.nodes[0].address)
+    node.agent.wait_listening()
+
+
+def test_containers_start_without_an_address(cluster):
+    n1, n2 = cluster.nodes
+    far = names.add_container(n1, "far", "shop")
+    n2.ip("link set eth0 mtu 1400")
+    n2.agent.wait_status(lambda status: status["mtu"] == 1350, "the new MTU")
+    boot(cluster, n2, f"link set eth0 mtu 1400\n{NO_LEASE}")
+    web, db = (names.add_container(n2, name, "shop") for name in ("web", "db"))
+    assert web.link("eth0")["mtu"] == 1350
+    names.start_server(n1)
+    names.start_server(n2)
+    names.wait_answer(web, "db", [db.address])
+    reach(web, db)
+    assert n2.agent.status()["code"] == "no-underlay"
+
+    n2.ip(f"addr flush dev eth0\naddr add {n2.address}/24 dev eth0")
+    names.wait_answer(far, "db", [db.address])
+    reach(far, db)
+    reach(web, far)
+    n2.agent.wait_code("well")
+    assert_unique(cluster.nodes)

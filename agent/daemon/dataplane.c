@@ -192,18 +192,10 @@ void agent_dataplane_refresh(struct agent *agent)
 		run_pass(agent);
 }
 
-/* Handles a change of the cluster's pod range. This node cannot refuse the change, so an overlap
- * with the host's routes is only logged. */
+/* Handles a change of the cluster's pod range. The underlay address must lie outside it. */
 static void follow_range(struct agent *agent, struct prefix range)
 {
-	struct err overlap = { 0 };
-
 	agent->range = range;
-	if (host_range_overlap(dataplane_route_socket(agent->kernel), ip_prefix_from4(range),
-			       &overlap) == -EEXIST)
-		log_line(agent->log, LOG_WARN,
-			 "%s -> pods and hosts with such addresses may be unreachable from here",
-			 overlap.text);
 	agent->dataplane->news.underlay = true;
 	loop_timer_start(&agent->dataplane->debounce_timer, DEBOUNCE_MS);
 }

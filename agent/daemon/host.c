@@ -15,15 +15,14 @@ static bool is_new_node(const struct agent *agent)
 	return agent->awaits_range || !file_exists(agent->options->state, "node.log");
 }
 
-/* Checks that the range does not overlap the host's routes. A new node also checks that hosts it
- * depends on, such as its DNS server, are outside the range. A node that has already joined skips
- * this, because its DNS server may legitimately be a pod. */
+/* Stops a new node from starting if the range overlaps the host's routes, or contains a host that
+ * it depends on, such as its DNS server. A member cannot choose another range, and its pods need
+ * the agent, so it starts in any case. Its audits report an overlap (io/dataplane/dump.c). */
 int agent_host_check_range(struct agent *agent, struct prefix range, struct err *err)
 {
 	struct netlink *nl = dataplane_route_socket(agent->kernel);
 	struct err overlap = { 0 };
-	int result = is_new_node(agent) ? host_range_check(nl, range, &overlap)
-					: host_range_overlap(nl, ip_prefix_from4(range), &overlap);
+	int result = is_new_node(agent) ? host_range_check(nl, range, &overlap) : 0;
 
 	if (result == 0)
 		return 0;

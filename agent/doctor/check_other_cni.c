@@ -181,6 +181,7 @@ const char *check_overlap(struct doctor_ctx *ctx)
 	struct err err = { 0 };
 	int result = host_range_overlap(&ctx->route, ip_prefix_from4(ctx->range), &err);
 
+	doctor_claim(ctx, FAULT_OVERLAP);
 	if (service)
 		propose_range(ctx,
 			      FMT("the Service address %s is in the pods' range %s",
@@ -197,8 +198,8 @@ const char *check_overlap(struct doctor_ctx *ctx)
 		return FMT("%s, which --allow-overlap=on accepts", err.text);
 	if (result < 0)
 		propose_range(ctx, FMT("%s", err.text),
-			      "weftd refuses to start, and pods and those hosts may "
-			      "get the same addresses",
+			      "pods and those hosts may get the same addresses, and weftd "
+			      "refuses to start on a new node",
 			      true);
 	return FMT("no route or Service overlaps %s", range);
 }

@@ -318,7 +318,11 @@ enum fault_level {
 	  "another gateway serves its routes", "start the gateway, or see 'weftctl route list'") \
 	X(FAULT_ACCESS, "access", IS_NODE, "{node} cannot serve a client, a route or multicast", \
 	  "the affected traffic is lost", \
-	  "fix the reported cause; the agent retries automatically")
+	  "fix the reported cause; the agent retries automatically") \
+	X(FAULT_OVERLAP, "overlap", IS_WARNING, \
+	  "another network on {node} is inside the pod range", \
+	  "pods may get the same addresses, and one or the other is then unreachable", \
+	  "give that network a subnet outside the pod range, or remove it")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -410,6 +410,7 @@ struct kernel_report {
 	char text[TEXT_LEN_MAX + 1];     /* the first error message, or empty */
 	enum fault_code cause;           /* the fault code for `text` */
 	struct hint conflict;            /* the details, if `cause` is FAULT_ROUTE_CONFLICT */
+	struct hint overlap;             /* which other network lies inside the pod range */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table could not be set up, or empty */
 	struct hint no_ipv6;             /* why IPv6 cannot work, and how to fix it */
 	struct hint firewall;            /* which chain drops pod traffic, and how to fix it */

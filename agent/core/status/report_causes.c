@@ -39,6 +39,7 @@ static void add_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 		add_own(ctx, report, kernel->cause ?: FAULT_KERNEL,
 			*kernel->conflict.fact ? kernel->conflict.fact : kernel->text,
 			kernel->conflict.command);
+	add_own(ctx, report, FAULT_OVERLAP, kernel->overlap.fact, NULL);
 	add_own(ctx, report, FAULT_FIREWALL, kernel->firewall.fact, kernel->firewall.command);
 	add_own(ctx, report, FAULT_NO_MODULE, kernel->lacks.fact, kernel->lacks.command);
 	/* IPv6 cannot work until the ledger has arrived with the cluster's prefix. The status

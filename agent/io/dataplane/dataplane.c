@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "io/dataplane/private.h"
 
@@ -116,6 +117,8 @@ void dataplane_want(struct dataplane *dp, const struct forward *forward)
 			blocks = true;
 	if (blocks)
 		dataplane_note_node(dp, true);
+	if (!prefix_eq(was->range, forward->range))
+		dp->has_foreign_routes = true; /* We have not looked inside the new range yet. */
 	dataplane_wg_note_want(dp, forward);
 	dataplane_want_relays(dp, &forward->relays);
 	dp->want = *forward;
@@ -314,6 +317,22 @@ static uint32_t count_of_pods(const struct dataplane *dp)
 	return (uint32_t)dp->pods.n * (prefix48_is_none(dp->want.prefix6) ? 3 : 6);
 }
 
+static void note_overlap(struct dataplane *dp, const struct dataplane_have *have)
+{
+	const struct ip_prefix *dst = &have->overlap.dst;
+	const struct rtnl_link *link = rtnl_link_at(&have->links, have->overlap.oif);
+	struct hint overlap = { 0 };
+
+	if (link && !dp->want.config->allow_overlap)
+		hint_set(&overlap, "", "%s/%u on %s is inside the pod range",
+			 text_ip(TEXT_BUF(IP), dst->ip.b, dst->ip.len), dst->len, link->name);
+	if (overlap.fact[0] && strcmp(overlap.fact, dp->overlap.fact) != 0)
+		log_line(dp->log, LOG_WARN,
+			 "%s -> pods and hosts with such addresses may be unreachable from here",
+			 overlap.fact);
+	dp->overlap = overlap;
+}
+
 static void run_audit(struct dataplane_pass *pass)
 {
 	struct dataplane *dp = pass->dp;
@@ -335,6 +354,7 @@ static void run_audit(struct dataplane_pass *pass)
 		dataplane_fail(pass, &err);
 		dataplane_wg_forget_peers(&dp->wg.device);
 	} else {
+		note_overlap(dp, &pass->have);
 		if (pass->have.shadowing.code)
 			dataplane_fail(pass, &pass->have.shadowing);
 		dataplane_wg_audit_peers(pass);
@@ -409,6 +429,7 @@ static void fill_report(const struct dataplane_pass *pass, struct kernel_report 
 		ret->cause = FAULT_ROUTE_CONFLICT;
 	if (ret->cause == FAULT_ROUTE_CONFLICT)
 		ret->conflict = dp->conflict;
+	ret->overlap = dp->overlap;
 	dataplane_wg_report(dp, ret);
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
 	ruleset_report_errors(dp->ruleset, ret);

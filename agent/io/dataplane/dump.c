@@ -226,6 +226,9 @@ static void note_foreign_route(struct dataplane_have *have, const struct datapla
 	if (!dp || !dataplane_in_range(dp, route))
 		return;
 	have->has_foreign_routes = true;
+	if (!have->overlap.oif && route->type == RTN_UNICAST &&
+	    !dataplane_is_our_link(dp, route->oif))
+		have->overlap = *route;
 	len = dataplane_dst4(dp, route).len;
 	if (dataplane_nexthop_of(dp, item, &nexthop) &&
 	    (len > nexthop.run.len || (len == nexthop.run.len && route->metric <= nexthop.metric)))
@@ -324,6 +327,7 @@ int dump_state(struct netlink *nl, struct dataplane_have *have, struct err *err)
 		have->reading = DATAPLANE_ROUTES;
 		have->state.n = have->n_retained = 0;
 		have->shadowing.code = 0;
+		have->overlap = (struct rtnl_route){ 0 };
 		have->retains_wg = false;
 		if (have->expected)
 			bitmap_done(&have->expected->retained);

@@ -127,7 +127,7 @@ static void note_drift(struct dataplane *dp, struct dataplane_notices *news)
 	news->drift = true;
 }
 
-static bool is_our_link(const struct dataplane *dp, uint32_t ifindex)
+bool dataplane_is_our_link(const struct dataplane *dp, uint32_t ifindex)
 {
 	return ifindex != 0 && (ifindex == dp->tunnel || pod_table_on(&dp->pods, ifindex) ||
 				dataplane_transport_of(dp, ifindex) != TRANSPORT_TUNNEL);
@@ -196,6 +196,9 @@ static void on_link(struct dataplane *dp, const struct nlmsghdr *message,
 		if (is_nic(dp, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
 		    link.vxlan.port == tunnel->port)
 			note_drift(dp, news);
+		/* The kernel does not announce that a link's IPv4 routes have gone with it. */
+		if (dp->overlap.fact[0] && (gone || !(link.flags & IFF_UP)))
+			note_drift(dp, news);
 	}
 }
 
@@ -246,7 +249,7 @@ static bool is_drift(struct dataplane *dp, const struct dataplane_item *item, bo
 		/* Neither the removal of an unwanted item nor a neighbour entry that the kernel
 		 * manages by itself needs a repair. */
 		return false;
-	return item->kind == DATAPLANE_ROUTES || is_our_link(dp, item_link(item));
+	return item->kind == DATAPLANE_ROUTES || dataplane_is_our_link(dp, item_link(item));
 }
 
 static void on_item(struct dataplane *dp, const struct nlmsghdr *message,
@@ -269,7 +272,7 @@ static void on_item(struct dataplane *dp, const struct nlmsghdr *message,
 	if (item.kind == DATAPLANE_NEIGHS && message->nlmsg_pid == 0 &&
 	    kernel_filter_drops(dp, &item.neigh))
 		return;
-	if (item.kind == DATAPLANE_ADDRESSES && !is_our_link(dp, item.address.ifindex) &&
+	if (item.kind == DATAPLANE_ADDRESSES && !dataplane_is_our_link(dp, item.address.ifindex) &&
 	    item.address.scope == RT_SCOPE_UNIVERSE)
 		news->underlay = true;
 	if (item.kind == DATAPLANE_ADDRESSES)
@@ -326,12 +329,12 @@ static void on_setting(struct dataplane *dp, const struct nlmsghdr *message,
 	if (at[NETCONFA_FORWARDING] && ifindex == (uint32_t)NETCONFA_IFINDEX_ALL)
 		note_drift(dp, news); /* net.ipv4.ip_forward has changed */
 	if (attr_u32(at[NETCONFA_FORWARDING], 1) == 0 &&
-	    (is_our_link(dp, ifindex) || is_nic(dp, ifindex)))
+	    (dataplane_is_our_link(dp, ifindex) || is_nic(dp, ifindex)))
 		note_drift(dp, news);
 	/* Newer kernels also announce the sysctls that we set ourselves, without identifying the
 	 * sender. To avoid an audit after each of our own changes, we react only to a wrong
 	 * value. */
-	if (!is_our_link(dp, ifindex))
+	if (!dataplane_is_our_link(dp, ifindex))
 		return;
 	if (at[NETCONFA_RP_FILTER] &&
 	    dataplane_setting_differs(dp, ifindex, IPV4_DEVCONF_RP_FILTER,

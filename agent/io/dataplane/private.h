@@ -208,7 +208,8 @@ struct dataplane_have {
 	struct dataplane *expected;
 	struct bitmap as_wanted[DATAPLANE_KINDS];
 	enum dataplane_kind reading;
-	bool has_foreign_routes; /* another program has a route inside the pod range */
+	bool has_foreign_routes;   /* another program has a route inside the pod range */
+	struct rtnl_route overlap; /* the first of those that leads to another network, if any */
 	size_t n_retained, cap_retained;
 	struct dataplane_retained {
 		uint32_t hop;
@@ -352,6 +353,7 @@ struct dataplane {
 	uint32_t failed;  /* the number of rtnetlink failures */
 	struct err failure;   /* the first rtnetlink failure */
 	struct hint conflict; /* text and suggested command for the latest route conflict */
+	struct hint overlap;  /* which other network the latest audit found inside the pod range */
 	uint32_t n_wanted, sent;
 	char error[TEXT_LEN_MAX + 1]; /* the failure that was logged last */
 
@@ -546,6 +548,7 @@ void dataplane_ports_find(struct dataplane *dp, size_t n, struct host_veth *ends
 
 /* ---- the socket filter for netlink notifications (monitor.c) */
 
+bool dataplane_is_our_link(const struct dataplane *dp, uint32_t ifindex);
 void dataplane_filter_install(struct dataplane *dp);
 /* We ignore the neighbour notifications of a pod that floods us with ARP. This starts accepting
  * them again for all pods. An audit must follow, to pick up what we missed. */

@@ -57,3 +57,22 @@ def test_containers_start_without_an_address(cluster):
     reach(web, far)
     n2.agent.wait_code("well")
     assert_unique(cluster.nodes)
+
+
+def test_member_runs_beside_a_bridge_in_the_range(cluster, screen):
+    n1, n2 = cluster.nodes
+    # The nodes' blocks lie at random in the range.
+    used = {node.overlay_address().split(".")[1] for node in cluster.nodes}
+    prefix = "10.{}.42.".format(min({"40", "41", "42"} - used))
+    bridge = f"link add br-vpn up type bridge\naddr add {prefix}1/24 dev br-vpn"
+    n2.ip(bridge)
+    screen(n2.agent.wait_warning("overlap", "br-vpn").replace(prefix, "10.42.42."))
+    n2.agent.restart()
+    n2.agent.wait_warning("overlap", "br-vpn")
+    boot(cluster, n2, bridge)
+    reach(n2.add_pod("beside"), n1.add_pod("other"))
+    n2.agent.wait_warning("overlap", "br-vpn")
+    n2.agent.wait_log(f"{prefix}0/24 on br-vpn")
+    n2.ip("link del br-vpn")
+    n2.agent.wait_status(lambda _: not n2.agent.warnings("overlap"), "the warning to go",
+                         seconds=30)  # sooner than the periodic audit

@@ -150,7 +150,7 @@ static void assert_safe(const struct wg_conduct *from, enum wg_event event,
 		assert(!to->accepts_vxlan || from->accepts_vxlan);
 	}
 	/* A record alone never takes traffic off WireGuard, because it may be an old one that a
-	 * malicious member has replayed. */
+	 * malicious member has replayed. A pair that cannot probe has nothing else to go by. */
 	if (from->routed == WG && to->routed == VXLAN)
 		assert(event == ON_ANSWER || event == ON_NO_PROBES);
 	/* We accept packets wherever we send packets or probes. */

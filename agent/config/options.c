@@ -450,8 +450,8 @@ static const struct flag all_flags[] = {
 	  "installed with Weft turns it on.",
 	  .by_default = "off" },
 	{ "allow-overlap", "on|off", FLAG_SWITCH(config.allow_overlap),
-	  "Whether to accept other networks within the pod range." NEXT_LINE
-	  "If not, a new node refuses to start, and a member warns.",
+	  "Whether to accept other networks within the pod" NEXT_LINE
+	  "range. If not, a new node refuses to start, and a" NEXT_LINE "member warns.",
 	  .by_default = "off" },
 	{ "data-plane", "on|off", FLAG_INVERTED(config.gossip_only),
 	  "For testing only. With 'off', the agent joins the" NEXT_LINE

@@ -119,7 +119,8 @@ TEST(the_page_gets_only_its_part)
 	uint32_t sum;
 
 	begin_cluster();
-	sum = request_overview(0, OVERVIEW_ROWS)->rows_sum; /* its flood takes further steps */
+	request_overview(0, OVERVIEW_ROWS); /* its flood takes further steps, which free it */
+	sum = request_overview(0, OVERVIEW_ROWS)->rows_sum;
 	overview = request_overview(2, 1);
 	CHECK(overview->n_all_rows == 8 && overview->n_rows == 1 && overview->rows_sum == sum);
 	CHECK_STR(overview->nodes[0].queried->name, harness_hello(&harness, 3).name);

@@ -14,13 +14,18 @@
 
 enum { REQUEST_MS = 15 * 1000, UNREADY_MS = 60 * 1000 };
 
-/* Returns true if this Node's NetworkUnavailable condition must be written to match `up`. True only
- * replaces a False that Weft has written. Otherwise another network may be serving the node, and
- * the taint that follows True would keep pods off it even after Weft has been deleted. */
+/* True only replaces a False that Weft has written. Otherwise another network may be serving the
+ * node, and the taint that follows True would keep pods off it even after Weft has been deleted. */
+static bool needs_writing(const struct cache_item *node, bool up)
+{
+	return up ? !node->network_up : node->network_up && node->network_ours;
+}
+
+/* Returns true if this Node's NetworkUnavailable condition must be written to match `up`. */
 static bool is_missing(struct condition *condition, const struct cache *nodes, bool up)
 {
 	const struct cache_item *node = cache_find(nodes, condition->context->node);
-	bool set = node && (up ? node->network_up : !node->network_up || !node->network_ours);
+	bool set = node && !needs_writing(node, up);
 
 	if (!node)
 		return false;

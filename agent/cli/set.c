@@ -49,13 +49,21 @@ static void send_setting(const struct call *call, Weft__Local__Set set, uint32_t
 	client_ask(call, REQUEST(SET, .set = &set), CLIENT_CHANGE_MS);
 }
 
-static const Weft__Local__Status *fetch_status(const struct call *call)
+/* Returns NULL if the agent does not answer. */
+static const Weft__Local__Status *poll_status(const struct call *call)
 {
 	const Weft__Local__Status *status;
 
 	client_free_answers(call);
 	status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
-	if (!status || !status->encryption)
+	return status && status->encryption ? status : NULL;
+}
+
+static const Weft__Local__Status *fetch_status(const struct call *call)
+{
+	const Weft__Local__Status *status = poll_status(call);
+
+	if (!status)
 		die(call, EXIT_FAILED,
 		    "weftd does not answer; when it does, check the rule with 'weftctl set'");
 	return status;
@@ -80,10 +88,14 @@ static const char *await_encryption(const struct call *call, const sigset_t *int
 	int64_t start_ms = talk_now_ms();
 
 	while (sigtimedwait(interrupts, NULL, &pause) < 0) {
-		const Weft__Local__Status *status = fetch_status(call);
-		const Weft__Local__Encryption *now = status->encryption;
-		int64_t n_pairs = (int64_t)status_count_pairs(now, PAIR_STATES);
+		const Weft__Local__Status *status = poll_status(call);
+		const Weft__Local__Encryption *now;
+		int64_t n_pairs;
 
+		if (!status)
+			return "weftd stopped answering";
+		now = status->encryption;
+		n_pairs = (int64_t)status_count_pairs(now, PAIR_STATES);
 		if (*now->key && (int64_t)status_count_pairs(now, PAIR_IS_ENCRYPTED) == n_pairs)
 			return NULL;
 		if (now->trouble || now->unable_peers ||
@@ -91,6 +103,20 @@ static const char *await_encryption(const struct call *call, const sigset_t *int
 			return why_unencrypted(call->arena, status);
 	}
 	return "the command was interrupted";
+}
+
+static void take_back(const struct call *call, Weft__Local__Set set, const char *failure)
+{
+	set.value = ENCRYPT_AUTO;
+	if (!client_try(call, REQUEST(SET, .set = &set), CLIENT_CHANGE_MS))
+		die(call, EXIT_FAILED,
+		    "encrypt is still 'all', although its test failed (%s); run 'weftctl set "
+		    "encrypt auto' on a manager, or nodes that cannot encrypt will be cut off",
+		    failure);
+	die(call, EXIT_FAILED,
+	    "cannot encrypt all traffic (%s), so the rule is back at 'auto'; try again when all "
+	    "nodes can encrypt, or add --force",
+	    failure);
 }
 
 /* Sets the rule "all", and takes it back unless encryption works with every peer. No packet is
@@ -108,13 +134,8 @@ static void try_encryption(const struct call *call, Weft__Local__Set set)
 	sigprocmask(SIG_BLOCK, &interrupts, &before);
 	send_setting(call, set, ENCRYPT_ALL);
 	failure = await_encryption(call, &interrupts);
-	if (failure) {
-		send_setting(call, set, ENCRYPT_AUTO);
-		die(call, EXIT_FAILED,
-		    "the rule is back at 'auto', because the test of 'all' did not pass (%s); "
-		    "try again when all nodes can encrypt, or add --force",
-		    failure);
-	}
+	if (failure)
+		take_back(call, set, failure);
 	sigprocmask(SIG_SETMASK, &before, NULL);
 }
 

@@ -98,6 +98,26 @@ def test_interrupted_test_of_encryption_is_taken_back(cluster):
     wait_encrypt_rule([n1, n2], "auto")
 
 
+def set_encrypt_all_unanswered(node, connections):
+    """The first three connections read the ledger and the status, and set the rule."""
+    return node.run("strace", "-qq", "-o", "/dev/null", "-e",
+                    f"inject=connect:error=EACCES:when={connections}",
+                    "weftctl", "set", "encrypt", "all", check=False).stderr
+
+
+def test_unanswered_test_of_encryption_is_taken_back(cluster):
+    n1, n2, *_ = cluster.nodes
+    assert "back at 'auto'" in set_encrypt_all_unanswered(n2, "4")
+    wait_encrypt_rule([n1, n2], "auto")
+
+
+def test_rule_that_cannot_be_taken_back_is_reported(cluster):
+    n1, n2, *_ = cluster.nodes
+    assert "weftctl set encrypt auto" in set_encrypt_all_unanswered(n2, "4+")
+    n2.weftctl("set", "encrypt", "auto")
+    wait_encrypt_rule([n1, n2], "auto")
+
+
 def test_member_raises_encryption_and_loads_policies(cluster):
     n1, n2, *_ = cluster.nodes
     n2.weftctl("set", "encrypt", "all", "--force")

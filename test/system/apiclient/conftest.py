@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The real weft-kube between a fake API server and a fake agent. These tests are for what a real
-API server cannot be made to do; the folders kube* have the real one."""
+API server cannot be made to do; the folder kube has the real one."""
 
 import contextlib
 import re

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Other programs write to the runtime's CNI directories too. Their files are imitated here; the
-suite kube_neighbours has real ones."""
+"""Other programs write to the runtime's CNI directories too. Their files are imitated here;
+kube/test_neighbours.py has real ones."""
 
 import json
 import pathlib

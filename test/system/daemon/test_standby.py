@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """In Weft's pod an agent that cannot start stays up, says why, and recovers. The pod is imitated by
-its directory; kube_install/test_platforms.py has a real one."""
+its directory; kube/test_platforms.py has a real one."""
 
 import json
 import os

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """deploy/packaging/image/push and deploy/packaging/release --push against Debian's registry, with
 TLS and a password. containerd then pulls by the printed name. The archive of the other architecture
-is a stand-in with one text file (vm_machines has the real one), and the release has fake
+is a stand-in with one text file (kernel/test_arm64.py has the real one), and the release has fake
 builders."""
 
 import base64

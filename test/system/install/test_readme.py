@@ -32,7 +32,7 @@ NOT_TYPED = {  # how the block begins, and why not
     "curl": "release/test_machines.py does",
     "podman network": "likewise",
     "podman": "these machines have no registry to get a base image from",
-    "weftctl set encrypt": "vm_encrypt_admin/test_guide.py does",
+    "weftctl set encrypt": "encrypt/test_guide.py does",
     "weftctl rotate-key": "likewise",
     "ufw allow": "firewall/test_firewall_profiles.py does",
     "firewall-cmd": "likewise",

@@ -2,7 +2,7 @@
 """hostPorts lead to their pod from everywhere and at the right addresses only, follow the node's
 addresses, are repaired, outlive the agent and its records, and leave nothing behind.
 
-kube-ipvs0 is faked by a bridge. vm/test_optional_modules.py sends SCTP.
+kube-ipvs0 is faked by a bridge. kernel/test_optional_modules.py sends SCTP.
 """
 
 import json

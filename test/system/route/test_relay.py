@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """n1 and n2 are cut from each other, and their pods go on through a third node. The simulator has
-the times and the random cuts (test/sim/relay_stories.c), and vm_nat has WireGuard."""
+the times and the random cuts (test/sim/relay_stories.c), and encrypt/ has WireGuard."""
 
 import select
 import struct

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How often the Event about lost pods is written. The suite kube_ledger reads a real one. */
+/* How often the Event about lost pods is written. system/kube reads a real one. */
 #include "kube/own_node.h"
 
 #include "lib/kube_world.h"

@@ -23,9 +23,9 @@ OPTIONS = {
 
 
 def needs_of(item):
-    suite = suites.family(suites.of(item.path))
+    suite = suites.of(item.path)
     if selection.has_mark(item, "slow", "soak"):
-        own = suites.SLOW_NEEDS.get(suites.of(item.path)) or suites.SLOW_NEEDS.get(suite, [])
+        own = suites.SLOW_NEEDS.get(suite, [])
         return sum(suites.CI_NEEDS.values(), []) + own
     if selection.tier(item.config) != "gate" or selection.has_mark(item, "ci"):
         return suites.CI_NEEDS.get(suite, [])

@@ -42,7 +42,7 @@ def build_for(item):
         return release_build() + "-coverage"
     run = tier(item.config)
     by_mark = run != "gate" and has_mark(item, "sanitized")
-    by_suite = run == "long" and suites.family(suites.of(item.path)) in suites.SANITIZED_IF_LONG
+    by_suite = run == "long" and suites.of(item.path) in suites.SANITIZED_IF_LONG
     return release_build() + ("-sanitized" if by_mark or by_suite else "")
 
 

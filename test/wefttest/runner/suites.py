@@ -18,12 +18,12 @@ IMAGE = ("image", "deploy/packaging/image/build --download")
 # For the tests marked `ci` or `sanitized`.
 CI_NEEDS = {
     "cli": [("shells",)],
+    "encrypt": [GUEST],
     "image": [IMAGE],
     "journey": [("deb journey",)],
+    "kernel": [GUEST],
     "lint": [("lint",)],
-    "route": [GUEST],
     "runtimes": [("image",)],
-    "vm": [GUEST],
 }
 # Slow tests need all of the above, and these.
 SLOW_NEEDS = {
@@ -38,8 +38,6 @@ SLOW_NEEDS = {
     "install": [("deb boot cross tarball lintian podman",)],
     "journey": [("compose",)],
     "kube": [KUBERNETES, ("compose",)],
-    "kube_neighbours": [("kube", "test/tools/build-kube --neighbours",
-                         "test/tools/build-runtimes --only multus")],
     "leader": [("etcd",)],
     "lint": [("metrics",)],
     "model": [("model",)],
@@ -64,11 +62,6 @@ def of(path):
 def names():
     files = [*TESTS.glob("*/test_*.py"), *TESTS.glob("*/*/test_*.py")]
     return sorted({"unit", *map(of, files)})
-
-
-def family(suite):
-    """A folder such as kube_policy exists to keep each suite short, and has the needs of kube."""
-    return suite.partition("_")[0]
 
 
 if __name__ == "__main__":

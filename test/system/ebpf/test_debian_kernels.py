@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The steps of dataplane/test_ebpf_flows.py on Debian's kernels, and the move from eBPF to
+"""The steps of ebpf/test_flows.py on Debian's kernels, and the move from eBPF to
 WireGuard."""
 
 import select

@@ -63,7 +63,7 @@ def load_image(kube, name, files):
 
 
 def manifest(name):
-    return pathlib.Path(__file__).with_name(f"{name}.yaml")
+    return pathlib.Path(__file__).with_name("neighbours") / f"{name}.yaml"
 
 
 def start_pod(kube, name, container, annotations):
@@ -98,7 +98,7 @@ def assert_healthy(kube):
 class TestK3s:
     """Imitated: neither Debian nor conda-forge has k3s, and it needs Go modules that we cannot get.
     As there, kube-proxy and the Nodes have the pods' range, and no ConfigMap names it.
-    kube_install/test_presets.py imitates its directories."""
+    test_distributions.py imitates its directories."""
 
     def test_weft_finds_the_range(self, app):
         app.assert_in_range(components.POD_RANGE)

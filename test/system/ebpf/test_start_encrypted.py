@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A device drops packets for a moment when it gets a qdisc, so that must precede its traffic.
-dataplane/test_ebpf_start.py checks the devices that need no WireGuard."""
+ebpf/test_start.py checks the devices that need no WireGuard."""
 
 import pytest
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """cyclonus generates policies, computes who may reach whom among nine pods, and tries it. The
 prober is ours: wefttest/kube/src/cyclonus. kube-proxy is in nftables mode, because Kubernetes' own
-tests (kube_netpol) have the other."""
+tests (test_netpol.py) have the other."""
 
 from xml.etree import ElementTree
 

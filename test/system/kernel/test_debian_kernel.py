@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(900)]
     "dataplane/test_kernel.py",
     "dataplane/test_kernel_drift.py",
     "dataplane/test_repair.py",
-    "dataplane/test_ebpf_random.py",
+    "ebpf/test_random.py",
     "policy/test_policy.py",
     "ruleset/test_nft.py",
 ])

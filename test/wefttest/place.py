@@ -23,7 +23,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 from weftbuild import caches
-from wefttest.wait import EMULATED, NotYet, RigError, wait_until
+from wefttest.wait import EMULATED, NotYet, Process, RigError, wait_until
 
 
 def kernel_state(place):
@@ -131,8 +131,8 @@ class Place:
         kwargs.update(env=environment(env), start_new_session=True, cwd="/")
         argv = list(map(str, argv))
         if EMULATED and self.namespaces:  # nsenter would double the cost
-            return call_inside(self.namespaces, lambda: subprocess.Popen(argv, **kwargs))
-        return subprocess.Popen(self.entering(argv), **kwargs)
+            return call_inside(self.namespaces, lambda: Process(argv, **kwargs))
+        return Process(self.entering(argv), **kwargs)
 
     def run(self, *argv, check=True, stdin=None, timeout_s=60, env=None):
         """Run to the end. Returns the output; with check=False the CompletedProcess."""

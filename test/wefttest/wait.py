@@ -1,13 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Waiting for events. A limit only ends a test that hangs, so choose it generously: a time that
-Weft promises is checked in the simulator or in test/bench."""
+Weft promises is checked in the simulator or in test/bench.
+
+A test that hangs leaves the machine idle, and a test that is merely slow does not. So a limit
+counts only the time in which the processors had nothing to do.
+"""
 
 import os
 import select
+import subprocess
 import sys
 import time
 
 POLL_S = 0.02
+SLOWEST = 5  # a limit ends after this multiple at the latest, because a program may hang in a loop
 CLOSE_CALL = 0.7  # a wait that needs more of its limit is logged: it may race with a timer
 # In a guest kernel, each start of a program costs the host a tenth of a CPU second.
 EMULATED = "WEFT_GUEST" in os.environ
@@ -27,20 +33,53 @@ class NotYet(str):
         raise RigError(f"no '{key}': {self}")
 
 
+def idle_s():
+    """How long our processors have been idle since the boot, on average."""
+    ours = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    with open("/proc/stat", encoding="ascii") as f:
+        ticks = [int(line.split()[4]) for line in f if line.partition(" ")[0] in ours]
+    return sum(ticks) / len(ours) / os.sysconf("SC_CLK_TCK")
+
+
 class Deadline:
     def __init__(self, seconds):
-        self.end = time.monotonic() + seconds
+        self.seconds, self.begun, self.idle_before_s = seconds, time.monotonic(), idle_s()
 
     @property
     def left_s(self):
-        return max(0, self.end - time.monotonic())
+        """At least. After sleeping for so long, ask again."""
+        used_s = max(idle_s() - self.idle_before_s, (time.monotonic() - self.begun) / SLOWEST)
+        return max(0, self.seconds - used_s)
 
     def is_over(self):
         return self.left_s == 0
 
     def wait_readable(self, fd):
         """Returns False if there is nothing to read by the deadline."""
-        return bool(select.select([fd], [], [], self.left_s)[0])
+        while not select.select([fd], [], [], self.left_s)[0]:
+            if self.is_over():
+                return False
+        return True
+
+
+class Process(subprocess.Popen):
+    """Its time-outs are Deadlines."""
+
+    def patiently(self, wait, seconds):
+        deadline = seconds and Deadline(seconds)
+        while True:
+            try:
+                return wait(timeout=deadline.left_s if deadline else seconds)
+            except subprocess.TimeoutExpired:
+                if not deadline or deadline.is_over():
+                    raise subprocess.TimeoutExpired(self.args, seconds) from None
+
+    def wait(self, timeout=None):
+        return self.patiently(super().wait, timeout)
+
+    def communicate(self, input=None, timeout=None):
+        once, communicate = iter([input]), super().communicate
+        return self.patiently(lambda timeout: communicate(next(once, None), timeout), timeout)
 
 
 def wait_until(condition, seconds, what, processes=(), poll_s=None):
@@ -57,7 +96,7 @@ def wait_until(condition, seconds, what, processes=(), poll_s=None):
             value = condition()
             waited_s = time.monotonic() - begun
             if value:
-                if waited_s > CLOSE_CALL * seconds:
+                if deadline.left_s < (1 - CLOSE_CALL) * seconds:
                     print(f"close call: {what}: {waited_s:.1f} of {seconds} s", file=sys.stderr)
                 return value
             for process in processes:

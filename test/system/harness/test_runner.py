@@ -80,6 +80,18 @@ def test_a_bad_test_fails_alone(checkout, body, said):
     assert checkout.said.count("test_good.py") == 1, "a worker has written to the terminal"
 
 
+def test_a_limit_does_not_count_the_time_in_which_the_machine_is_busy(checkout):
+    checkout.add("slow", """
+        @pytest.mark.time_limit(2)
+        def test_slow():
+            for loop in [subprocess.Popen(["taskset", "-c", str(core), "timeout", "4", "sh", "-c",
+                                           "while :; do :; done"])
+                         for core in os.sched_getaffinity(0)]:
+                loop.wait()
+        """)
+    assert checkout.run() == (1, 0, 0)
+
+
 def test_skips_are_named_and_can_be_forbidden(checkout):
     checkout.add("some", "def test_good(): pass\ndef test_absent(): pytest.skip('no vxlan')")
     assert checkout.run() == (1, 0, 1)

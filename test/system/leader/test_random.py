@@ -9,10 +9,11 @@ connected."""
 import itertools
 import random
 import shutil
+import time
 
 import pytest
 
-from wefttest import Cluster, Deadline, NotYet, addresses, random_seed, step, traffic, wait_until
+from wefttest import Cluster, NotYet, addresses, random_seed, step, traffic, wait_until
 from wefttest.layout import UNDERLAY
 from wefttest.pod import CniRefused
 from wefttest.preload import preload
@@ -172,11 +173,11 @@ class Chaos:
         self.cut_off = self.random.sample(self.nodes, self.random.choice((1, 2)))
         step(f"cut off: {[node.name for node in self.cut_off]}")
         self.cluster.cut(self.cut_off)
-        end = Deadline(cut_s / SPEED)
+        end = time.monotonic() + cut_s / SPEED
         for fault in self.random.choices([self.kill, self.reboot, self.reboot_elsewhere,
                                           self.power_cut, self.ask_for_one_address], k=2):
             self.strike(fault, self.random.choice(self.nodes))
-        wait_until(end.is_over, cut_s + 1, "the end of the cut")
+        wait_until(lambda: time.monotonic() > end, cut_s + 1, "the end of the cut")
         self.assert_pods_reachable()
         self.cluster.heal()
         self.cut_off = []

@@ -9,11 +9,12 @@ import itertools
 import os
 import random
 import signal
+import time
 from ipaddress import ip_interface
 
 import pytest
 
-from wefttest import Deadline, NotYet, random_seed, step, traffic
+from wefttest import NotYet, random_seed, step, traffic
 from wefttest.many import Many
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
@@ -133,14 +134,14 @@ def test_agents_agree_after_faults_and_leak_nothing(nodes, seconds):
         cluster.attach_pods(1)
         wait_agreed(cluster)
         descriptors = {node: count_other_descriptors(node.agent) for node in cluster.nodes}
-        end = Deadline(seconds)
+        end = time.monotonic() + seconds
         play_round(cluster, chance, cluster.nodes[:VICTIMS], until_noticed=False)
 
         # Growth shows only in a process that lives on: half of them, after the first round.
         lasting, mortal = cluster.nodes[::2], cluster.nodes[1::2]
         rss_kib = {node: node.agent.rss_kib() for node in lasting}
         rounds = 1
-        while rounds < ROUNDS or not end.is_over():
+        while rounds < ROUNDS or time.monotonic() < end:
             play_round(cluster, chance, chance.sample(mortal, VICTIMS), rounds % 2 == 1)
             rounds += 1
 

@@ -6,10 +6,11 @@ import json
 import resource
 import socket
 import subprocess
+import time
 
 import pytest
 
-from wefttest import Deadline, wait_until
+from wefttest import wait_until
 from wefttest.drill import ANY, Expected, drill
 from wefttest.layout import UNDERLAY
 from wefttest.policies import policy, port, rule
@@ -68,9 +69,9 @@ def open_flows(lab, source, target, side):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
         sock.bind(("", number))
     send(source, target)
-    youth = Deadline(2)
+    grown_at = time.monotonic() + 2
     send(target, source)
-    wait_until(youth.is_over, 10, "the flows to be streams")
+    wait_until(lambda: time.monotonic() > grown_at, 10, "the flows to be streams")
     send(source, target)
 
 

@@ -8,10 +8,11 @@ import os
 import random
 import re
 import statistics
+import time
 
 import pytest
 
-from wefttest import Deadline, random_seed, step, wait_until, web
+from wefttest import random_seed, step, wait_until, web
 from wefttest.downloads import downloads, serving, sockets_in
 from wefttest.many import Many
 
@@ -46,7 +47,7 @@ def replace_pod(node, other):
 
 def test_healthy_agents_raise_no_alarm(cluster):
     chance, codes, loads = random.Random(random_seed()), collections.Counter(), []
-    end = Deadline(60 * MINUTES)
+    end = time.monotonic() + 60 * MINUTES
 
     def run_round():
         for node in cluster.nodes:
@@ -55,7 +56,7 @@ def test_healthy_agents_raise_no_alarm(cluster):
                 step(f"{node.name} says {code}: {node.agent.status()['verdict']}")
         replace_pod(chance.choice(cluster.nodes), chance.choice(cluster.nodes))
         loads.append(os.getloadavg()[0])
-        return end.is_over()
+        return time.monotonic() > end
 
     wait_until(run_round, 120 * MINUTES, "the end", [node.agent.process for node in cluster.nodes],
                ROUND_S)

@@ -75,7 +75,7 @@ def wait(pid, seconds, signals=()):
     deadline = Deadline(seconds)
     while (status := reap().get(pid)) is None:
         came = signal.sigtimedwait([signal.SIGCHLD, *signals], deadline.left_s)
-        if not came or came.si_signo in signals:
+        if came.si_signo in signals if came else deadline.is_over():
             return None
     return os.waitstatus_to_exitcode(status)
 

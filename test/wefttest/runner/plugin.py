@@ -15,7 +15,7 @@ import signal
 import pytest
 
 from weftbuild import caches
-from wefttest import SOURCE, owned
+from wefttest import SOURCE, Deadline, owned
 from wefttest.place import why_no_namespaces
 from wefttest.runner import prepare, scheduler, selection, suites
 from wefttest.runner.summary import Summary
@@ -98,9 +98,12 @@ def pytest_runtest_setup(item):
 def pytest_runtest_protocol(item):
     def expire(*_):
         __tracebackhide__ = True
-        pytest.fail(f"not finished within {seconds} s")
+        if deadline.is_over():
+            pytest.fail(f"not finished within {seconds} s")
+        signal.alarm(int(deadline.left_s) + 1)
 
     seconds = selection.time_limit_s(item)
+    deadline = Deadline(seconds)
     signal.signal(signal.SIGALRM, expire)
     signal.alarm(0 if item.config.option.usepdb else seconds)
     yield

@@ -9,7 +9,7 @@ import pytest
 
 from wefttest import build_directory
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(1200)]
+pytestmark = [pytest.mark.search("bench"), pytest.mark.time_limit(1200)]
 
 
 @pytest.mark.root

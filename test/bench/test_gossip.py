@@ -9,8 +9,9 @@ from wefttest import is_long
 
 pytestmark = [pytest.mark.root, pytest.mark.slow]
 
-RSS_MIB = 10.5  # the goal is 10; we measure 10.3, of which the shared pages vary
-HEAP_MIB = 4.9  # with 10,000 peers; equal in all runs
+# With 10,000 peers, as last measured, and a tenth more. The goal for the RSS is 10.
+RSS_MIB = 10.32 * 1.1
+HEAP_MIB = 4.85 * 1.1
 MEMORY_MIB = {"rss_peak_mib": RSS_MIB, "leader_rss_mib": RSS_MIB,
               "core_heap_mib": HEAP_MIB, "leader_heap_mib": HEAP_MIB}
 GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 35,

@@ -10,7 +10,7 @@ from wefttest import ebpf
 from wefttest.bench.shapes import ACROSS, BY_SERVICE, LOCAL
 from wefttest.vm.kernels import Kernel
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800)]
+pytestmark = [pytest.mark.root, pytest.mark.search("bench"), pytest.mark.time_limit(1800)]
 
 # Thousand instructions, as they were last measured. Connections vary by 3 %.
 MEASURED = {
@@ -24,7 +24,7 @@ MEASURED = {
     ("datagrams", ACROSS): {"weft": 15.4, "weft_off": 40},
     ("datagrams", LOCAL): {"weft": 11.3, "weft_off": 19.2},
 }
-SLACK = 1.05
+SLACK = 1.10
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ import pytest
 from wefttest import build_directory, random_seed
 from wefttest.kube import cache
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.search("conformance")
 
 WORLDS, FLOWS = 500, 100
 NAME = "kubernetes.io/metadata.name"

@@ -20,7 +20,7 @@ from weftbuild import caches
 from wefttest import lint, step
 from wefttest.lint import assert_clean
 
-pytestmark = [pytest.mark.slow, pytest.mark.exclusive, pytest.mark.time_limit(1500)]
+pytestmark = [pytest.mark.search("builds"), pytest.mark.exclusive, pytest.mark.time_limit(1500)]
 
 WITHOUT = ("-Dpage=disabled", "-Dstatic_cni=disabled")
 WARNS = "int f(void) { int unused; return 0; }\n"

@@ -71,9 +71,6 @@ def test_worlds(tmp_path):
     assert world_complaints(tmp_path) == []
 
 
-@pytest.mark.parametrize("kind, has_soaks", [("system", False), ("soak", True)])
-def test_hunt_tries_a_file_of_soaks_only_among_the_soaks(monkeypatch, kind, has_soaks):
-    """pytest fails if it selects no test, and the hunt would report that as a defect."""
-    monkeypatch.setattr(hunt.prepare, "build", lambda screen: None)
-    names = [one.args[0].name for one in hunt.tries_of(kind, None, None)]
-    assert names and ("test_quiet.py" in names) == has_soaks
+def test_hunt_tries_no_file_of_soaks_for_some_minutes():
+    names = [one.args[0].name for one in hunt.system_tries()]
+    assert names and "test_quiet.py" not in names

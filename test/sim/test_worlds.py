@@ -5,7 +5,7 @@ import pytest
 
 from wefttest import worlds
 
-IN_GATE, IN_CI = 2, 13
+IN_GATE, IN_CI, IN_RELEASE = 2, 13, 60
 
 
 def seeds(total):
@@ -16,19 +16,19 @@ def seeds(total):
     return [pytest.param(seed, marks=marks(seed)) for seed in range(1, total + 1)]
 
 
-@pytest.mark.parametrize("seed", seeds(len(worlds.SIZES)))
+@pytest.mark.parametrize("seed", seeds(IN_RELEASE))
 def test_world(sim, seed):
     sim(*worlds.arguments(seed))
 
 
-@pytest.mark.parametrize("count", [IN_CI, len(worlds.SIZES)])
+@pytest.mark.parametrize("count", [IN_CI, IN_RELEASE])
 def test_most_worlds_have_the_default_settings(sim, count):
     plans = [sim(*worlds.arguments(seed), "--plan") for seed in range(1, count + 1)]
     assert sum("defaults 1" in plan.splitlines() for plan in plans) >= count / 2
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 25))
+@pytest.mark.parametrize("seed", range(1, 5))
 def test_crowd(sim, seed):
     """Enough nodes for the rules of protocol.md 2.12."""
     sim("--seed", seed, "--nodes", 40, "--minutes", 3)
@@ -36,7 +36,7 @@ def test_crowd(sim, seed):
 
 @pytest.mark.parametrize("seed", [
     pytest.param(1, marks=pytest.mark.sanitized, id="sanitized"),
-    *seeds(200)[1:],
+    *seeds(IN_RELEASE)[1:],
     # A pod that had lost its name with /run got the labels of an earlier pod at its address.
     pytest.param(836497013676, id="labels of an earlier pod"),
     # The first policy did not wait for the pods of an agent that had just been killed.

@@ -46,8 +46,8 @@ def has_coverage():
 
 
 def is_long():
-    """Whether a random test should do more rounds, as with --long and --suite."""
-    return os.environ.get("WEFT_TIER") == "long"
+    """Whether a random test should do more rounds, as in the release check and the searches."""
+    return os.environ.get("WEFT_TIER") in ("release", "search")
 
 
 def run_tool(main):

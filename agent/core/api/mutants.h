@@ -11,7 +11,7 @@
  *	MUTANT(name)		is true only in its mutant, for a bug that needs code of its own
  *
  * A name is used once, except that a MUTANT may share its name with the STEP that it replaces.
- * Names need not be registered: `test/run --suite mutants` finds them in the source. Only the
+ * Names need not be registered: `test/run test/mutants` finds them in the source. Only the
  * tests' own build of the core has mutants.
  */
 #include <stdbool.h>

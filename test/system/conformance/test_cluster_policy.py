@@ -13,7 +13,7 @@ import pytest
 from weftbuild.archive import write_image
 from wefttest.kube import cache, networks, suites, weft
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(3600)]
+pytestmark = [pytest.mark.search("conformance"), pytest.mark.time_limit(3600)]
 
 LEAST = 24
 

@@ -9,7 +9,7 @@ import pytest
 
 from wefttest.kube import cache, suites, weft
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(1800)]
+pytestmark = [pytest.mark.search("conformance"), pytest.mark.time_limit(1800)]
 
 # With its other tags, cyclonus misreads NotIn and empty label values.
 TAGS = "conflict,end-port,peer-ipblock,named-port,pathological"

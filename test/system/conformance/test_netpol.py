@@ -12,7 +12,7 @@ from wefttest import step
 from wefttest.kube import cache, suites, weft
 from wefttest.place import Place
 
-pytestmark = [pytest.mark.slow, pytest.mark.cores(2), pytest.mark.time_limit(3000)]
+pytestmark = [pytest.mark.search("conformance"), pytest.mark.cores(2), pytest.mark.time_limit(3000)]
 
 AT_ONCE = 4  # each is a process of its own, and mostly waits
 LEAST = 45   # in Kubernetes 1.35

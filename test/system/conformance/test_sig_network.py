@@ -18,7 +18,7 @@ from wefttest.kube import cache, containerd, networks, suites, weft, workloads
 from wefttest.place import Place
 from wefttest.runtimes import parts
 
-pytestmark = [pytest.mark.slow, pytest.mark.cores(2), pytest.mark.time_limit(1800)]
+pytestmark = [pytest.mark.search("conformance"), pytest.mark.cores(2), pytest.mark.time_limit(1800)]
 
 AT_ONCE = 8  # each is a process of its own, and mostly waits
 LEAST = 45   # Kubernetes 1.35 has 47

@@ -15,7 +15,7 @@ from wefttest.agent import CONFINE, READY_S, WEFTD_UID
 from wefttest.layout import TOOLS
 from wefttest.screens import masked
 
-pytestmark = [pytest.mark.release, pytest.mark.story, pytest.mark.cores(0.5)]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.story, pytest.mark.cores(0.5)]
 
 CONF_DIR, BIN_DIR = "/var/lib/cni/net.d", "/var/lib/cni/bin"
 RUNTIME = ("--cni-conf-dir", CONF_DIR, "--cni-bin-dir", BIN_DIR, "--cni-shim", f"{TOOLS}/weft")

@@ -15,7 +15,7 @@ import pytest
 from wefttest import Cluster, NotYet, is_long, policies, random_seed, step, traffic, wait_until
 from wefttest.policies import load_policies
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(1),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(1),
               pytest.mark.time_limit(900)]
 
 REPAIR_S = 20  # an audit comes every 60 s

@@ -13,7 +13,7 @@ import pytest
 from wefttest import Cluster, NotYet, metrics, wait_until, web
 from wefttest.agent import stopped
 
-pytestmark = [pytest.mark.release, pytest.mark.cores(0.15)]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.cores(0.15)]
 
 GROWTH_KIB = 1024
 CLIENTS = 300  # more than the agent has places

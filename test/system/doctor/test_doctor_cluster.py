@@ -14,7 +14,7 @@ from wefttest.layout import SOCKET
 from wefttest.mtu import HOLE, HOLE_MTU
 from wefttest.preload import preload
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.25),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.25),
               pytest.mark.time_limit(600)]
 
 # ufw would set the whole host's sysctls and load modules.

@@ -23,7 +23,7 @@ from wefttest.doctors import (
 from wefttest.firewalls import DOCKER, REJECT, load, temporary_chain
 from wefttest.layout import RANGE, TOOLS
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.5)]
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.5)]
 
 AGENT = ("agent",)
 NFT_SERVICES = """table ip kube-proxy {{

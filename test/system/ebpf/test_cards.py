@@ -6,7 +6,7 @@ import pytest
 from wefttest import SOURCE, Cluster, build_directory, ebpf, traffic
 from wefttest.vm import guest
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.search("variants"), pytest.mark.time_limit(900)]
 
 
 @pytest.mark.parametrize("model, module, kernel", [

@@ -36,8 +36,9 @@ CASES = {
 
 
 @pytest.fixture(scope="module", params=[
-    "this-kernel", *(pytest.param(kernel, marks=pytest.mark.guest(kernel=kernel))
-                     for kernel in ("6.1", "6.12"))])
+    "this-kernel",
+    *(pytest.param(kernel, marks=[pytest.mark.search("variants"), pytest.mark.guest(kernel=kernel)])
+      for kernel in ("6.1", "6.12"))])
 def node():
     with Cluster(1, start=False) as cluster:
         cluster.nodes[0].nft(RULES)

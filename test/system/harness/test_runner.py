@@ -14,6 +14,7 @@ import pytest
 
 from wefttest import SOURCE, build_directory, wait_until
 from wefttest.cluster import leftovers
+from wefttest.runner import record
 
 pytestmark = pytest.mark.ci
 
@@ -28,7 +29,8 @@ class Checkout:
         self.top = top
         for name in ("test/wefttest", "deploy/packaging/weftbuild", "include"):
             shutil.copytree(f"{SOURCE}/{name}", top / name)
-        for name in (".pytest.ini", "test/conftest.py"):
+        (top / "docs/reference").mkdir(parents=True)
+        for name in (".pytest.ini", "test/conftest.py", record.PAGE):
             shutil.copy(f"{SOURCE}/{name}", top / name)
 
     def add(self, name, text):
@@ -99,7 +101,7 @@ def test_skips_are_named_and_can_be_forbidden(checkout):
     assert checkout.run("--no-skips") == (1, 1, 0)
 
 
-def test_tiers_and_suites(checkout):
+def test_levels(checkout):
     checkout.add("one/tiers", """
         def test_gate(): pass
         @pytest.mark.sanitized
@@ -108,17 +110,17 @@ def test_tiers_and_suites(checkout):
         def test_heavy(): pass
         @pytest.mark.slow
         def test_late(): pass
-        @pytest.mark.soak
-        def test_endless(): assert False
+        @pytest.mark.search("soak")
+        def test_endless(): pass
         """)
     checkout.add("two/other", "def test_other(): pass")
-    for arguments, passed in (("", 3), ("--ci", 2), ("--long", 5), ("--suite one", 4),
-                              ("-k late", 1)):
+    for arguments, passed in (("", 3), ("--ci", 2), ("--release", 5),
+                              ("--release test/one", 4), ("--search soak", 1), ("-k late", 1)):
         assert checkout.run(*arguments.split()) == (passed, 0, 0), arguments
     assert checkout.run("-k", "misspelt") == (0, 1, 0)
 
 
-def test_a_story_brings_its_earlier_steps(checkout):
+def test_a_story_brings_its_earlier_steps_and_goes_on_after_a_failure(checkout):
     checkout.add("story", """
         pytestmark = pytest.mark.story
         @pytest.fixture(scope="module", params=["red", "blue"])
@@ -127,9 +129,42 @@ def test_a_story_brings_its_earlier_steps(checkout):
         def test_second(done): assert done == [1] and os.path.exists("repaired")
         def test_third(done): pass
         """)
-    assert checkout.run("-k", "third and red") == (1, 1, 1)
+    assert checkout.run("-k", "third and red") == (2, 1, 0)
     (checkout.top / "repaired").touch()
     assert checkout.run("--last-failed") == (2, 0, 0)
+
+
+def test_files_with_one_mark_share_their_fixtures(checkout):
+    for name in ("one", "two"):
+        checkout.add(name, """
+            @pytest.mark.shares("something")
+            def test_uses(tmp_path_factory):
+                pathlib.Path(f"used {os.getpid()} {id(tmp_path_factory)}").touch()
+            """)
+    assert checkout.run() == (2, 0, 0)
+    assert len(list(checkout.top.glob("used *"))) == 1
+
+
+def test_a_release_check_resumes_and_writes_its_results(checkout):
+    checkout.add("first/bad", "def test_bad(): assert os.path.exists('waits')")
+    checkout.add("second/waits", """
+        def test_waits():
+            if not os.path.exists("waits"):
+                pathlib.Path("waits").touch()
+                signal.pause()
+        """)
+    page, process = checkout.top / record.PAGE, checkout.start("--release", "--cores=1")
+    before = page.read_text()
+    wait_until((checkout.top / "waits").exists, 120, "the second file", [process])
+    process.terminate()
+    process.communicate()
+    assert page.read_text() == before
+    assert checkout.run("--release") == (1, 1, 0), "the failure counts, although it would pass now"
+    for part in ("| `first` | 0 | 1 | 0 |", "- `test/first/test_bad.py::test_bad`"):
+        assert part in page.read_text()
+    assert checkout.run("--release") == (2, 0, 0), "a finished check is not resumed"
+    assert "test_bad" not in page.read_text()
+    assert page.read_text().endswith(before.partition(record.END)[2])
 
 
 def test_files_share_the_cores(checkout):

@@ -16,7 +16,7 @@ import pytest
 from wefttest import Cluster, cluster, step
 from wefttest.tour import TRY, read_until, start
 
-pytestmark = [pytest.mark.root, pytest.mark.ci, pytest.mark.release, pytest.mark.cores(0.5)]
+pytestmark = [pytest.mark.root, pytest.mark.ci, pytest.mark.unsanitized, pytest.mark.cores(0.5)]
 
 KEYS = {"pings_ok", "pings_failed", "lost_on_kill", "seconds"}
 

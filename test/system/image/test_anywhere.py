@@ -10,7 +10,8 @@ import pytest
 
 from wefttest import SOURCE
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.cores(2), pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.cores(2),
+              pytest.mark.time_limit(900)]
 
 
 def not_sources(directory, names):

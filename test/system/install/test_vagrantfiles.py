@@ -16,7 +16,7 @@ import pytest
 from wefttest import SOURCE
 from wefttest.layout import RANGE
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.search("vagrant")
 
 PAGE = "docs/install/linux.md"
 NODE_SCRIPT = pathlib.Path(SOURCE, "deploy/vagrant/kubernetes/node")
@@ -38,7 +38,7 @@ def validate(tmp_path):
             env={"PATH": f"{tmp_path}:{os.environ['PATH']}", "HOME": tmp_path,
                  "VAGRANT_DEFAULT_PROVIDER": "virtualbox", **settings}, check=False)
         return done.stdout + done.stderr if done.returncode else ""
-    skip_without("vagrant", "vagrantfile")
+    skip_without("vagrant", "vagrant")
     top = tmp_path / "deploy/vagrant"
     shutil.copytree(f"{SOURCE}/deploy/vagrant", top, ignore=shutil.ignore_patterns(".vagrant"))
     (tmp_path / PAGE).parent.mkdir(parents=True)

@@ -15,7 +15,7 @@ from wefttest.install.blocks import UNINSTALL
 from wefttest.layout import NAT_ADDRESS
 from wefttest.vm.machines import SLOW_S, VmCluster, at_once, from_manual, wait_all_reach
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.exclusive,
+pytestmark = [pytest.mark.search("vagrant"), pytest.mark.story, pytest.mark.exclusive,
               pytest.mark.time_limit(1800)]
 
 NO_TUNNEL = "/etc/modprobe.d/hardening.conf"

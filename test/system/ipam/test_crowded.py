@@ -12,7 +12,7 @@ from wefttest.addresses import reach
 from wefttest.layout import TOOLS
 from wefttest.pod import CONFIG
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.story, pytest.mark.cores(1),
               pytest.mark.time_limit(900)]
 
 PODS = 1100

@@ -10,7 +10,7 @@ from wefttest import Cluster, addresses
 from wefttest.ledger import wait_leader
 from wefttest.preload import preload
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(0.15)]
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.story, pytest.mark.cores(0.15)]
 
 DISK = ("/var/lib/weft/identity", "/var/lib/weft/node.log")
 LEADER_LOG, PODS_LOG = "/var/lib/weft/leader.log", "/run/weft/pods.log"

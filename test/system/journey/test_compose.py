@@ -10,8 +10,7 @@ from wefttest import SOURCE, NotYet, wait_until
 from wefttest.journey import steps
 from wefttest.journey.images import IMAGES, write_image
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.exclusive,
-              pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(900)]
 
 PORTS = {"shop": 8080, "blog": 8081}
 

@@ -10,7 +10,7 @@ from wefttest import names, step
 from wefttest.journey import steps
 from wefttest.journey.hosts import ROUTER
 
-pytestmark = [pytest.mark.story, pytest.mark.ci, pytest.mark.exclusive, pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.story, pytest.mark.ci, pytest.mark.time_limit(900)]
 
 
 def test_new_machine_says_init_or_join(hosts):

@@ -14,8 +14,8 @@ from wefttest.journey import debian, images, steps
 from wefttest.journey.hosts import NETWORKD_AND_RESOLVED, STATIC_ADDRESS, UFW, DebianHost, Lan
 from wefttest.place import Space
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.exclusive,
-              pytest.mark.time_limit(3000), pytest.mark.kernel("wireguard")]
+pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(3000),
+              pytest.mark.kernel("wireguard")]
 
 CLOUD, NAS = "203.0.113.10", "192.168.1.5"
 MACHINES = {

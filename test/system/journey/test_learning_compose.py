@@ -10,7 +10,7 @@ import pytest
 from wefttest import names
 from wefttest.journey import steps, store
 
-pytestmark = [pytest.mark.slow, pytest.mark.exclusive, pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
 
 GUIDE = "docs/guides/flows.md"
 COMPOSE = {

@@ -12,8 +12,7 @@ from wefttest.addresses import reach
 from wefttest.journey import steps
 from wefttest.journey.hosts import LAN
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.exclusive,
-              pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(900)]
 
 DHCP_LATE_S = 120
 DHCP_RETRY_S = 65  # the longest pause between a client's requests (RFC 2131 section 4.1)

@@ -22,7 +22,8 @@ from wefttest import NotYet, random_seed, step, traffic, wait_until
 from wefttest.journey import images, steps, store, usage
 
 DURATION_S = 60 * int(os.environ.get("WEFT_SOAK_MINUTES", 120))
-pytestmark = [pytest.mark.soak, pytest.mark.story, pytest.mark.time_limit(DURATION_S + 1800)]
+pytestmark = [pytest.mark.search("soak"), pytest.mark.story,
+              pytest.mark.time_limit(DURATION_S + 1800)]
 
 NETWORKS = ("shop", "blog")
 WORKER = """while :; do

@@ -23,7 +23,8 @@ from wefttest.policies import pods, policy, rule
 from wefttest.vm import initramfs
 from wefttest.vm.kernels import Kernel, read_file
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(1500)]
+pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.story,
+              pytest.mark.time_limit(1500)]
 
 ADDRESS = f"{UNDERLAY}.64"
 SLOW_S = 400

@@ -8,7 +8,8 @@ from wefttest.kube import objects
 from wefttest.kube.kubernetes import Kubernetes
 from wefttest.vm import cgroup2
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(2400), pytest.mark.guest(boot=cgroup2.BOOT)]
+pytestmark = [pytest.mark.search("variants"), pytest.mark.time_limit(2400),
+              pytest.mark.guest(boot=cgroup2.BOOT)]
 
 
 def test_pod_runs():

@@ -11,8 +11,7 @@ from wefttest.kube.pods import HTTP_PORT
 from wefttest.kube.sample import NAMESPACE
 from wefttest.vm.encrypted import Tcpdump
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.exclusive,
-              pytest.mark.time_limit(1800)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(1800)]
 
 IDLE = ("/bin/busybox", "sleep", "1d")
 WIREGUARD_DATA = "udp[8:4] = 0x04000000"

@@ -32,14 +32,20 @@ DIAL = """/bin/busybox nc -w $0 $1 $2 -e /bin/busybox true; code=$?
 /bin/busybox grep Tcp: /proc/net/snmp >/dev/termination-log; exit $code"""
 
 
-@pytest.fixture(scope="module", params=["iptables", "nftables", "no_ebpf"])
+@pytest.fixture(scope="module", params=[
+    pytest.param("iptables", marks=pytest.mark.shares("kube")),
+    *(pytest.param(name, marks=pytest.mark.search("variants"))
+      for name in ("nftables", "no_ebpf"))])
 def variant(request):
     """The mode of kube-proxy; or iptables without Weft's fast path."""
     return request.param
 
 
 @pytest.fixture(scope="module")
-def kube(variant):
+def kube(request, variant):
+    if variant == "iptables":
+        yield request.getfixturevalue("shared_kube")
+        return
     proxy, fast_path = ("iptables", "off") if variant == "no_ebpf" else (variant, None)
     with weft.installed(3, proxy, fast_path, control_plane_joins=True) as made:
         yield made

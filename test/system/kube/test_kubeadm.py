@@ -12,8 +12,9 @@ from wefttest.layout import RANGE
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
 
 
-@pytest.fixture(scope="module", params=[("1.34.3", "10.244.0.0/16"), ("1.30.3", "")],
-                ids=lambda param: param[0])
+@pytest.fixture(scope="module", ids=lambda param: param[0], params=[
+    ("1.34.3", "10.244.0.0/16"),
+    pytest.param(("1.30.3", ""), marks=pytest.mark.search("variants"))])
 def kube(request):
     with Kubeadm(*request.param) as made:
         weft.load_image(made)

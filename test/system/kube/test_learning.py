@@ -7,9 +7,9 @@ import pytest
 
 from wefttest import wait_until
 from wefttest.journey import store
-from wefttest.kube import chart, networks, objects, pods, weft, workloads
+from wefttest.kube import chart, networks, objects, pods, workloads
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.shares("kube"), pytest.mark.time_limit(900)]
 
 
 def start_store(kube):
@@ -31,29 +31,29 @@ def places(kube):
     return {pod.name.partition("-")[0]: pod for pod in pods.running(kube, "shop")}
 
 
-def test_learn_apply_and_replace_every_pod():
+def test_learn_apply_and_replace_every_pod(shared_kube):
     def read_flows(more=""):
         return json.loads(shell.type(f"kubectl weft flows -n shop -o json {more}"))["flows"]
 
-    chart.helm_directory()  # Without helm, skip before a cluster starts.
-    with weft.installed(2) as kube:
-        shell = chart.HelmShell(kube)
-        start_store(kube)
-        front = (pods.wait_running(kube, "town")["visitor"],
-                 kube.get("service", "proxy", "-n", "shop")["spec"]["clusterIP"], 80)
-        store.wait_working(front, places(kube)["replica"])
-        with store.no_visit_fails(front):
-            shell.type("kubectl weft set flows on")
-            store.wait_recorded(read_flows)
-            print(shell.type("""kubectl weft flows
-                                kubectl weft policy learn shop >shop.yaml
-                                kubectl weft policy try shop.yaml
-                                kubectl apply -f shop.yaml"""))
-        for name in store.SERVICES:
-            kube.kubectl("-n", "shop", "rollout", "restart", f"deploy/{name}")
-            kube.wait_rolled_out("shop", f"deploy/{name}")
-        wait_until(lambda: len(kube.get("pods", "-n", "shop")["items"]) == 5, 60, "old pods to end")
-        store.wait_working(front, places(kube)["replica"])
-        assert read_flows("--verdict=refused") == []
-        with store.no_visit_fails(front):
-            assert store.open_pairs(places(kube)) == store.NEEDED
+    kube = shared_kube
+    shell = chart.HelmShell(kube)
+    start_store(kube)
+    front = (pods.wait_running(kube, "town")["visitor"],
+             kube.get("service", "proxy", "-n", "shop")["spec"]["clusterIP"], 80)
+    store.wait_working(front, places(kube)["replica"])
+    with store.no_visit_fails(front):
+        shell.type("kubectl weft set flows on")
+        store.wait_recorded(read_flows)
+        print(shell.type("""kubectl weft flows
+                            kubectl weft policy learn shop >shop.yaml
+                            kubectl weft policy try shop.yaml
+                            kubectl apply -f shop.yaml"""))
+    for name in store.SERVICES:
+        kube.kubectl("-n", "shop", "rollout", "restart", f"deploy/{name}")
+        kube.wait_rolled_out("shop", f"deploy/{name}")
+    wait_until(lambda: len(kube.get("pods", "-n", "shop")["items"]) == 5, 60, "old pods to end")
+    store.wait_working(front, places(kube)["replica"])
+    assert read_flows("--verdict=refused") == []
+    with store.no_visit_fails(front):
+        assert store.open_pairs(places(kube)) == store.NEEDED
+    shell.type("kubectl weft set flows off")

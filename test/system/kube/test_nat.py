@@ -11,8 +11,7 @@ from wefttest.kube.kubernetes import UNDERLAY, Kubernetes, gateway
 from wefttest.kube.pods import HTTP_PORT
 from wefttest.kube.sample import NAMESPACE
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.exclusive,
-              pytest.mark.time_limit(1800)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(1800)]
 
 INNER = {"n1": "172.31.0.5", "n2": "192.168.1.10"}
 OUTER = {"n1": f"{UNDERLAY}.1", "n2": f"{UNDERLAY}.2"}

@@ -20,7 +20,7 @@ from wefttest.kube.pods import HTTP_PORT
 from wefttest.kube.sample import NAMESPACE
 from wefttest.runtimes import parts
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.search("variants"), pytest.mark.time_limit(900)]
 
 TRAEFIK = "3.7.1"
 CONFLIST = f"{CONFLISTS}/10-weft.conflist"

@@ -16,20 +16,23 @@ from wefttest.kube.workloads import NAMESPACE, Workloads
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 
-@pytest.fixture(scope="module", params=["weft", "no_ebpf", "static"])
+@pytest.fixture(scope="module", params=[
+    pytest.param("weft", marks=pytest.mark.shares("kube")),
+    *(pytest.param(name, marks=pytest.mark.search("variants")) for name in ("no_ebpf", "static"))])
 def network(request):
     return request.param
 
 
 @pytest.fixture(scope="module")
-def kube(network):
-    if network == "static":
+def kube(request, network):
+    if network == "weft":
+        yield request.getfixturevalue("shared_kube")
+    elif network == "static":
         with Kubernetes(3, pod_range=components.POD_RANGE) as made:
             networks.install_static(made)
             yield made
     else:
-        with weft.installed(3, fast_path="off" if network == "no_ebpf" else None,
-                            control_plane_joins=True) as made:
+        with weft.installed(3, fast_path="off", control_plane_joins=True) as made:
             yield made
 
 

@@ -13,7 +13,7 @@ import pytest
 from wefttest import NotYet, step, traffic, wait_until
 from wefttest.kube import nodes, weft
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.5),
+pytestmark = [pytest.mark.search("soak"), pytest.mark.story, pytest.mark.cores(0.5),
               pytest.mark.time_limit(900)]
 
 

@@ -18,7 +18,7 @@ import pytest
 from wefttest import Agent, Cluster, NotYet, step, traffic, wait_until
 from wefttest.layout import SECRET, SOCKET
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1)]
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.story, pytest.mark.cores(1)]
 
 AGREE_S = 120
 SIGNATURES_S = 50  # how long the signatures of one wave of agents may occupy all processors
@@ -135,7 +135,8 @@ def test_node_with_pods_refuses_the_flag(cluster):
 
 
 @pytest.mark.parametrize("size", [
-    100, pytest.param(1000, marks=[pytest.mark.exclusive, pytest.mark.time_limit(900)])])
+    100, pytest.param(1000, marks=[pytest.mark.search("bench"), pytest.mark.exclusive,
+                                   pytest.mark.time_limit(900)])])
 def test_crowd_agrees_and_leaves_the_kernel_alone(cluster, size):
     node, = cluster.nodes
     node.ip("\n".join(f"addr replace {address_of(i)}/32 dev eth0" for i in range(size)))

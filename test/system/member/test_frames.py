@@ -19,7 +19,7 @@ from wefttest import Cluster, RigError, insider, keys, random_seed, step, traffi
 from wefttest.layout import BEYOND, SECRET, SOCKET
 from wefttest.programs import noise
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.story, pytest.mark.cores(1),
               pytest.mark.time_limit(600)]
 
 ROUND = 10_000   # frames, after which the thrower starts again
@@ -42,7 +42,7 @@ class Sizes:
 @pytest.fixture(scope="module", params=[
     pytest.param(Sizes(frames=100_000, warm_up=20_000, connections=5_000), id="tenth"),
     pytest.param(Sizes(frames=1_000_000, warm_up=50_000, connections=50_000), id="million",
-                 marks=[pytest.mark.soak, pytest.mark.time_limit(1500)])])
+                 marks=[pytest.mark.search("soak"), pytest.mark.time_limit(1500)])])
 def sizes(request):
     return request.param
 

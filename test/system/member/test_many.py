@@ -17,7 +17,7 @@ import pytest
 from wefttest import NotYet, random_seed, step, traffic
 from wefttest.many import Many
 
-pytestmark = [pytest.mark.slow, pytest.mark.release]
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized]
 
 VICTIMS = 4  # of each fault in each round
 ROUNDS = 3   # at least
@@ -127,7 +127,7 @@ def wait_usual_descriptors(cluster, usual):
 @pytest.mark.parametrize(("nodes", "seconds"), [
     pytest.param(50, 0, id="three rounds"),
     pytest.param(60, 600, id="ten minutes",
-                 marks=[pytest.mark.soak, pytest.mark.time_limit(1200)])])
+                 marks=[pytest.mark.search("soak"), pytest.mark.time_limit(1200)])])
 def test_agents_agree_after_faults_and_leak_nothing(nodes, seconds):
     chance = random.Random(random_seed())
     with Many(nodes) as cluster:

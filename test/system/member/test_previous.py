@@ -11,7 +11,7 @@ from wefttest.ledger import wait_leader
 from wefttest.previous import OLD, build_previous
 from wefttest.verdicts import TUNNEL, firewall, path_of
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story, pytest.mark.cores(1),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.story, pytest.mark.cores(1),
               pytest.mark.time_limit(900)]
 
 IPV6 = ("--families", "v4,v6", "--v6-prefix", "fd12:3456:789a::/48")

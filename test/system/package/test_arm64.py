@@ -13,7 +13,7 @@ from weftbuild.building import ROOT
 from weftbuild.packing import output, version
 from wefttest.install import built
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500)]
+pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.time_limit(1500)]
 
 
 def names(deb):

@@ -13,7 +13,7 @@ import pytest
 from weftbuild import building, packing
 from wefttest.install import built
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1200)]
+pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.time_limit(1200)]
 
 NOBODY = 65534
 ROOT = building.ROOT

@@ -15,7 +15,7 @@ from wefttest.cluster import PROGRAM_SOURCES
 from wefttest.layout import TOOLS
 from wefttest.pod import CONFIG, CniCall
 
-pytestmark = [pytest.mark.release, pytest.mark.cores(0.25)]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.cores(0.25)]
 
 PORT, WAIT_S = 7300, 30
 IN, OUT = 8_000_000, 24_000_000

@@ -11,7 +11,7 @@ import pytest
 
 from wefttest.pod import NEWEST, CniCall
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(1)]
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(1)]
 
 PODS, AT_ONCE, ASKERS = 500, 100, 3
 

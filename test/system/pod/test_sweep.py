@@ -22,7 +22,7 @@ from wefttest.place import has_ipv6
 from wefttest.pod import CONFIG
 from wefttest.tracer import Traced
 
-pytestmark = [pytest.mark.ci, pytest.mark.release]
+pytestmark = [pytest.mark.ci, pytest.mark.unsanitized]
 
 TRY_LATER, DUPLICATE, KILLED = 11, 101, 137
 

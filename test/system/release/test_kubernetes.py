@@ -16,8 +16,7 @@ from wefttest.kube import chart, networks, weft
 from wefttest.kube.kubeadm import Kubeadm
 from wefttest.kube.sample import NAMESPACE, Sample
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.exclusive,
-              pytest.mark.time_limit(3000)]
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(3000)]
 
 APPLETS = ("httpd", "sleep", "timeout", "wget")
 TUTORIAL = "docs/tutorials/kubernetes.md"

@@ -20,8 +20,7 @@ from wefttest.journey.hosts import LAN, STATIC_ADDRESS, DebianHost, Lan
 from wefttest.journey.images import write_busybox
 from wefttest.kube.kubernetes import OUTSIDE
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.exclusive,
-              pytest.mark.time_limit(3000)]
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(3000)]
 
 OTHER = "docs/install/other-linux.md"
 # The database of Debian's rpm is empty, so it has to be told that there is a shell.

@@ -23,7 +23,7 @@ from wefttest.verdicts import (
     wait_path,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.story]
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.story]
 
 NODES = 60
 AWAY_S = (0.3, 0.7, 1.5, 2.5, 3.5, 5, 8, 13, 25)  # around each timer of a round and a trial

@@ -10,7 +10,7 @@ from wefttest.relays import both, cut, under_stream, wait_relays
 from wefttest.routes import wait_device
 from wefttest.verdicts import path_of, wait_whole
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.5)]
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.5)]
 
 
 @pytest.mark.parametrize("options", [{"ipv6_lan": True}, {"flags": ["--native-routing=auto"]}],

@@ -162,7 +162,8 @@ def test_attack_before_each_system_call(attack):
 
 @pytest.mark.parametrize("adds", [
     50,
-    pytest.param(1000, marks=[pytest.mark.slow, pytest.mark.release, pytest.mark.time_limit(600)])])
+    pytest.param(1000, marks=[pytest.mark.slow, pytest.mark.unsanitized,
+                              pytest.mark.time_limit(600)])])
 def test_attack_at_full_speed(attack, adds):
     """This can also hit the time between two messages of one netlink batch."""
     attack.counts.clear()

@@ -206,7 +206,7 @@ def assert_node_has(cluster, node, pods):
     pytest.param(Size(6, 100, 2, 5), id="short",
                  marks=[pytest.mark.slow, pytest.mark.time_limit(900)]),
     pytest.param(Size(200, 1200, 2, 10), id="long",
-                 marks=[pytest.mark.soak, pytest.mark.time_limit(3000)])])
+                 marks=[pytest.mark.search("soak"), pytest.mark.time_limit(3000)])])
 def test_churn_leaves_everything_consistent(size):
     churn = Churn(size)
     threads = max(1, min(AT_ONCE, size.slots // SLOTS_OF_A_THREAD))

@@ -22,7 +22,7 @@ HOST_PORT, MAC = 8080, "02:11:22:33:44:55"
 
 @pytest.fixture(scope="module", params=[
     pytest.param("1", marks=pytest.mark.ci), pytest.param("2", marks=pytest.mark.slow),
-    pytest.param("cgroup2", marks=[pytest.mark.slow, pytest.mark.time_limit(1200),
+    pytest.param("cgroup2", marks=[pytest.mark.search("variants"), pytest.mark.time_limit(1200),
                                    pytest.mark.guest(boot=cgroup2.BOOT)])])
 def cluster(request):
     major = 2 if request.param == "2" else 1

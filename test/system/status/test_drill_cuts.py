@@ -7,7 +7,7 @@ from wefttest.drill import ANY, Expected, drill
 from wefttest.drill_lab import in_pair, on_cable
 from wefttest.verdicts import TUNNEL
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.15),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.15),
               pytest.mark.time_limit(600)]
 
 ROWS = {

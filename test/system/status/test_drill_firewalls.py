@@ -5,7 +5,7 @@ import pytest
 
 from wefttest.drill import ANY, Expected, drill
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.15),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.15),
               pytest.mark.time_limit(600)]
 
 DROPS = {

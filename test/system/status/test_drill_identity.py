@@ -11,7 +11,7 @@ from wefttest.drill import ANY, Expected, drill
 from wefttest.layout import BEYOND, NAT_ADDRESS, OWN_SECRET, SECRET, UNDERLAY
 from wefttest.place import Netns
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.15),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.15),
               pytest.mark.time_limit(600)]
 
 

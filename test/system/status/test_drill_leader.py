@@ -6,7 +6,7 @@ import pytest
 from wefttest import etcd
 from wefttest.drill import Expected, drill
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.15),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.15),
               pytest.mark.time_limit(600)]
 
 OF_STORE = "leader-missing|store|leader"

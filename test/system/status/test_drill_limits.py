@@ -15,7 +15,7 @@ from wefttest.drill import ANY, Expected, drill
 from wefttest.layout import UNDERLAY
 from wefttest.policies import policy, port, rule
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.15),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.15),
               pytest.mark.time_limit(600)]
 
 

@@ -7,7 +7,7 @@ from wefttest import wait_until
 from wefttest.drill import ANY, Expected, drill
 from wefttest.layout import UNDERLAY
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.cores(0.15),
+pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.15),
               pytest.mark.time_limit(600)]
 
 # A script, what undoes it if the hint has no command, and what the nodes say.

@@ -11,7 +11,7 @@ from wefttest import SOURCE, Cluster, traffic
 from wefttest.firewalls import temporary_chain
 from wefttest.metrics import OPEN, scrape, wait_samples
 
-pytestmark = [pytest.mark.story, pytest.mark.release, pytest.mark.cores(0.15)]
+pytestmark = [pytest.mark.story, pytest.mark.unsanitized, pytest.mark.cores(0.15)]
 
 FOREIGN = "172.30.0.9"
 DATAGRAMS = 7

@@ -16,7 +16,7 @@ from wefttest import random_seed, step, wait_until, web
 from wefttest.downloads import downloads, serving, sockets_in
 from wefttest.many import Many
 
-pytestmark = [pytest.mark.soak, pytest.mark.release, pytest.mark.cores(0.25),
+pytestmark = [pytest.mark.search("soak"), pytest.mark.unsanitized, pytest.mark.cores(0.25),
               pytest.mark.time_limit(2400)]
 
 NODES, MINUTES = 60, 30

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Looks for new defects with fresh seeds and with fuzzers. It shrinks a failing world into
-test/sim/cases and a failing input into test/fuzz/corpus, where test/run replays them: commit that
-file with the fix. For a failing test with real agents it prints the command that repeats it.
-The exit code is 1 if it found something."""
+"""Runs the searches, which look for new defects and gate nothing. The kinds sim, fuzz and system
+try fresh seeds for some minutes. A failing world is shrunk into test/sim/cases and a failing input
+into test/fuzz/corpus, where test/run replays them: commit that file with the fix. The other kinds
+run their tests once, which takes up to three hours each. For a failing test with real agents it
+prints the command that repeats it. The exit code is 1 if it found something."""
 
 import argparse
 import collections
@@ -20,9 +21,10 @@ from weftbuild import building
 from wefttest import fuzzer, worlds
 from wefttest.context import release_build
 from wefttest.runner import prepare
-from wefttest.runner.suites import TESTS
+from wefttest.runner.suites import SEARCHES, TESTS
 
-KINDS = ("sim", "fuzz", "system", "soak")
+RANDOM = ("sim", "fuzz", "system")
+KINDS = (*RANDOM, *SEARCHES)
 FUZZ = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dfuzz=true", "-Doptimization=1")
 FUZZ_S = 20
 
@@ -55,18 +57,25 @@ def try_fuzzer(build, module, seed):
                       f"test/run --ci test/fuzz -k {module}")
 
 
-def try_system_test(path, marks, seed):
-    said = failure(sys.executable, "-m", "pytest", "-m", marks, path, env={"WEFT_SEED": str(seed)})
-    return said and f"{said}\nrepeat it with: WEFT_SEED={seed} test/run -m '{marks}' {path}"
+def try_system_test(path, seed):
+    said = failure(sys.executable, "-m", "pytest", "--release", path, env={"WEFT_SEED": str(seed)})
+    return said and f"{said}\nrepeat it with: WEFT_SEED={seed} test/run --release {path}"
 
 
-def system_tries(word, marks):
-    """One try for each file that contains the word, and has a test with these marks."""
-    paths = [path for path in sorted(TESTS.glob("system/*/test_*.py")) if word in path.read_text()]
+def system_tries():
+    """One try for each file that makes random choices, unless it has only searches."""
+    paths = [path for path in sorted(TESTS.glob("system/*/test_*.py"))
+             if "random_seed()" in path.read_text()]
     listed = subprocess.check_output([sys.executable, "-m", "pytest", "--collect-only", "-qq",
-                                      "--long", "-m", marks, *paths], text=True)
-    return [functools.partial(try_system_test, path, marks) for path in paths
+                                      "--release", *paths], text=True)
+    return [functools.partial(try_system_test, path) for path in paths
             if f"{path.relative_to(TESTS)}:" in listed]
+
+
+def search(kind):
+    """Returns whether it has found something."""
+    env = {**os.environ, "WEFT_SEED": str(secrets.randbits(40))}
+    return subprocess.run([TESTS / "run", f"--search={kind}"], env=env, check=False).returncode != 0
 
 
 def tries_of(kind, screen, build):
@@ -78,9 +87,8 @@ def tries_of(kind, screen, build):
                 for path in sorted(TESTS.glob("fuzz/fuzz_*.c"))]
     prepare.build(screen)
     if kind == "system":
-        return system_tries("random_seed()", "not soak")
-    if kind == "soak":
-        return system_tries("mark.soak", "soak")
+        prepare.build(screen, "-sanitized")
+        return system_tries()
     sim = f"{build}/test/sim/sim"
     return [functools.partial(try_command, sim, "--story", "random-policies"),
             functools.partial(try_command, sim, "--story", "random-cuts"),
@@ -121,20 +129,25 @@ def hunt(tries, seeds, seconds, jobs):
 
 def main():
     parser = argparse.ArgumentParser(prog="test/hunt", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=10, help="after the build (10)")
-    parser.add_argument("--only", choices=KINDS, action="append",
-                        help="system and soak need root. soak runs only if it is named: each of "
-                             "its tests takes between 10 minutes and two hours")
+    parser.add_argument("kinds", nargs="*", metavar="KIND",
+                        help=f"{', '.join(KINDS)}, or all (by default the first three)")
+    parser.add_argument("--minutes", type=float, default=10, help="for the fresh seeds (10)")
     parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N")
     options, screen = parser.parse_args(), building.Screen(sys.stdout)
-    kinds = options.only or ["sim", "fuzz", *["system"] * (os.geteuid() == 0)]
-    if {"system", "soak"} & set(kinds) and os.geteuid() != 0:
-        parser.error("system and soak make network namespaces, which only root may do")
+    kinds = options.kinds or ["sim", "fuzz", *["system"] * (os.geteuid() == 0)]
+    kinds = KINDS if "all" in kinds else kinds
+    if unknown := set(kinds) - set(KINDS):
+        parser.error(f"there is no search '{min(unknown)}'; choose from {', '.join(KINDS)}")
+    if set(kinds) - {"sim", "fuzz", "builds"} and os.geteuid() != 0:
+        parser.error("these searches make network namespaces, which only root may do")
     try:
-        tries = {kind: tries_of(kind, screen, release_build()) for kind in kinds}
-        screen.step(f"hunting for {options.minutes:g} minutes")
+        tries = {kind: tries_of(kind, screen, release_build()) for kind in kinds if kind in RANDOM}
+        if tries:
+            screen.step(f"hunting for {options.minutes:g} minutes")
         found, runs = hunt(tries, itertools.count(secrets.randbits(40)), options.minutes * 60,
                            options.jobs)
+        for kind in filter(SEARCHES.__contains__, kinds):
+            found, runs[kind] = found + search(kind), 1
     except (building.BuildError, OSError) as error:
         print(error)
         return 2

@@ -7,6 +7,7 @@
     output.py     keeps the output of those processes apart
     guard.py      fails a file that leaves something behind, and removes that
     summary.py    the last lines
+    record.py     lets a release check resume, and writes its results into the manual
 """
 
 import os
@@ -18,19 +19,21 @@ from weftbuild import caches
 from wefttest import SOURCE, Deadline, owned
 from wefttest.place import why_no_namespaces
 from wefttest.runner import prepare, scheduler, selection, suites
+from wefttest.runner.record import Record, is_whole_check
 from wefttest.runner.summary import Summary
 
 MARKS = """
 ci: too heavy for the gate; --ci runs it
-slow: only --long and --suite run it
-soak: a random test of ten minutes or more; test/hunt --only soak runs it
-sanitized: --ci and --long run it with the sanitized build
-release: it never gets the sanitized build, for example because it measures memory
+slow: only --release runs it
+search(kind): it gates nothing, and only test/hunt runs it; suites.py lists the kinds
+sanitized: --ci and --release run it with the sanitized build
+unsanitized: it never gets the sanitized build, for example because it measures memory
 root: it makes namespaces without a Cluster, and is skipped where that is not allowed
 cores(n): the average number of cores that it keeps busy, such as 0.25; the default is 1
 exclusive: nothing else runs beside it
 time_limit(seconds): it fails after this time, which includes its fixtures; the default is 300
-story: the tests of this file or class depend on those before them
+story: the tests of this file or class may depend on those before them
+shares(name): all tests with this name run in one process, and so share its session's fixtures
 kernel(*features, without=module): it runs in a guest kernel unless this one fits (vm/guest.py)
 guest(**options): it always runs in a guest kernel, with these options of vm.guest.run()
 """
@@ -48,9 +51,8 @@ def pytest_addhooks(pluginmanager):
 def pytest_addoption(parser):
     add = parser.getgroup("weft").addoption
     add("--ci", action="store_true", help="what .ci/run adds to the gate")
-    add("--long", action="store_true", help="all tests, with more rounds; this takes hours")
-    add("--suite", action="append", default=[], choices=suites.names(), metavar="NAME",
-        help=f"one part of --long: {', '.join(suites.names())}")
+    add("--release", action="store_true", help="all that must hold; this takes up to two hours")
+    add("--search", choices=suites.SEARCHES, metavar="KIND", help="internal: for test/hunt")
     add("--no-skips", action="store_true", help="count a skipped test as failed")
     add("--bless", action="store_true", help="rewrite the files in test/screens")
     add("--cores", type=float, default=len(os.sched_getaffinity(0)), metavar="N",
@@ -75,7 +77,7 @@ def pytest_configure(config):
         if signal.getsignal(number) != signal.SIG_IGN:  # as nohup wants it
             signal.signal(number, scheduler.interrupt)
     config.pluginmanager.register(selection.Selection(config))
-    config.pluginmanager.register(Summary(config))
+    config.pluginmanager.register(Summary(config), "summary")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -84,8 +86,11 @@ def pytest_runtestloop(session):
     if options.collectonly or session.testsfailed or not session.items:
         return None  # pytest's own loop reports these cases
     if options.prepare:
-        prepare.download_and_build(session)
-    scheduler.run(session)
+        prepare.download(session.items, options)
+    record = Record(session.config) if is_whole_check(session.config) else None
+    if options.prepare:
+        prepare.build_for(session)
+    scheduler.run(session, record)
     return True
 
 

@@ -24,9 +24,9 @@ OPTIONS = {
 
 def needs_of(item):
     suite = suites.of(item.path)
-    if selection.has_mark(item, "slow", "soak"):
-        own = suites.SLOW_NEEDS.get(suite, [])
-        return sum(suites.CI_NEEDS.values(), []) + own
+    if selection.has_mark(item, "slow", "search"):
+        return (sum(suites.CI_NEEDS.values(), []) + suites.SLOW_NEEDS.get(suite, []) +
+                suites.SEARCHES.get(selection.mark_value(item, "search", None), []))
     if selection.tier(item.config) != "gate" or selection.has_mark(item, "ci"):
         return suites.CI_NEEDS.get(suite, [])
     return []
@@ -65,8 +65,7 @@ def reset_counters(directory):
             os.fchmod(counters.fileno(), 0o666)
 
 
-def download_and_build(session):
-    download(session.items, session.config.option)
+def build_for(session):
     screen = building.Screen(sys.stdout)
     directories = {release_build(), *map(selection.build_for, session.items)}
     only_gate = all(selection.is_in_tier(item, "gate") for item in session.items)

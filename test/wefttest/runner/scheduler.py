@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs several test files at once, but only as many as the machine has cores for.
 
-A job is the tests of one file that share a build and a kernel. Each job has a guard (guard.py),
-which forks the worker that runs the tests. The worker writes pytest's reports to a pipe, one line
-each, and this process hands them to pytest as if the tests had run here. So the usual options work,
-and no test can change the process of another file. If the job needs a guest kernel, the worker is a
-pytest in that guest, and writes the same lines.
+A job is the tests of one file, or of one mark `shares`, that need the same build and kernel. Each
+job has a guard (guard.py), which forks the worker that runs the tests. The worker writes pytest's
+reports to a pipe, one line each, and this process hands them to pytest as if the tests had run
+here. So the usual options work, and no test can change the process of another job. If the job needs
+a guest kernel, the worker is a pytest in that guest, and writes the same lines.
 
 With --pdb or --setup-show the tests run in this process, one after another and without a guard.
 """
@@ -26,9 +26,12 @@ from wefttest.place import why_no_namespaces
 from wefttest.runner import guard, selection
 from wefttest.runner.output import WorkerOutput
 from wefttest.vm import guest
+from wefttest.wait import idle_s
 
 REPORT, PROBLEM = "weft-report ", "weft-problem "
 GRACE_S = 60  # beyond the limits of a job's tests, for a worker that does not react to them
+LOOK_S = 2  # between two looks at how busy the machine is
+OVERBOOKED = 2  # the most that may be booked, as a multiple of the cores
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1",
     "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
@@ -79,7 +82,6 @@ class ReportWriter:
 
     def __init__(self, config, pipe):
         self.config, self.pipe = config, pipe
-        self.failed = []  # the ids of tests
 
     def write(self, kind, data):
         # The first line break ends whatever a guest's programs have left unfinished.
@@ -87,25 +89,19 @@ class ReportWriter:
         self.pipe.flush()
 
     def pytest_runtest_logreport(self, report):
-        if report.failed:
-            self.failed.append(report.nodeid)
         if report.passed and not self.config.option.reportchars.strip("N"):
             report.sections = []  # nobody reads this output
         self.write(REPORT, self.config.hook.pytest_report_to_serializable(config=self.config,
                                                                           report=report))
 
 
-def run_tests(items, writer=None):
-    """Runs them in this process. A story ends at its first failed step."""
-    failed_steps = []
+def run_tests(items):
+    """Runs them in this process. A story goes on after a failed step, because many of the later
+    steps do not depend on it."""
     for item, following in zip(items, [*items[1:], None]):
-        if any(selection.is_same_story(step, item) for step in failed_steps):
-            item.add_marker(pytest.mark.skip(reason="an earlier step of their story has failed"))
         if not guest.EMULATED:
             os.environ["WEFT_TEST_BUILD"] = selection.build_for(item)
         item.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
-        if writer and item.nodeid in writer.failed and selection.has_mark(item, "story"):
-            failed_steps.append(item)
         if item.session.shouldfail or item.session.shouldstop:
             break
 
@@ -126,6 +122,8 @@ class Job:
         if in_guest is not None:
             self.cores = max(self.cores, min(1, self.config.option.cores))  # for QEMU
         self.limit_s = sum(map(selection.time_limit_s, items))
+        self.is_exclusive = any(selection.has_mark(item, "exclusive") for item in items)
+        self.name = items[0].nodeid
         self.received = b""
 
     def start(self):
@@ -142,7 +140,7 @@ class Job:
         writer = redirect_reports(self.config, pipe)
         try:
             if self.in_guest is None:
-                run_tests(self.items, writer)
+                run_tests(self.items)
             else:
                 self.run_in_guest(writer)
         except KeyboardInterrupt as interruption:
@@ -216,7 +214,8 @@ def make_jobs(items):
     """Tests that mostly wait for timers come first, so that the others fill the gaps."""
     groups = {}
     for item in items:
-        key = (item.path, selection.build_for(item), json.dumps(guest_options(item)))
+        key = (selection.mark_value(item, "shares", item.path), selection.build_for(item),
+               json.dumps(guest_options(item)))
         groups.setdefault(key, []).append(item)
     jobs = [Job(some, guest_options(some[0])) for some in groups.values()]
     return sorted(jobs, key=lambda job: (job.cores, -job.limit_s))
@@ -225,28 +224,72 @@ def make_jobs(items):
 def record_usage(config, job):
     """For choosing the mark `cores`: see test/README.md."""
     line = (f"{job.wall_s:6.1f} s, {job.cpu_s / job.wall_s:.2f} of {job.cores:.2f} cores  "
-            f"{job.items[0].nodeid.partition('::')[0]}\n")
+            f"{job.name}\n")
     with open(config.cache.mkdir("weft") / "usage.txt", "a", encoding="utf-8") as f:
         f.write(line)
 
 
-def run_jobs(session, waiting):
-    running = {}
+class Idleness:
+    """A job seldom uses all that it has booked, and the rest would be wasted."""
+
+    def __init__(self):
+        self.looked_at, self.idle_before_s = time.monotonic(), idle_s()
+
+    def has_room(self):
+        """Whether a third of the machine was idle since the last look. It says so only once."""
+        passed_s, idle_before_s = time.monotonic() - self.looked_at, self.idle_before_s
+        if passed_s < LOOK_S:
+            return False
+        self.looked_at, self.idle_before_s = time.monotonic(), idle_s()
+        return self.idle_before_s - idle_before_s > passed_s / 3
+
+
+def next_job(waiting, running, cores):
+    """The first job that fits, or None."""
+    if any(job.is_exclusive for job in running):
+        return None
+    free = cores - sum(job.cores for job in running) + 1e-9
+    return next((job for job in waiting
+                 if job.cores <= free and not (job.is_exclusive and running)), None)
+
+
+def resume(jobs, record):
+    """Publishes the jobs that an interrupted check has finished, and returns the others."""
+    waiting = [job for job in jobs if not record.restore(job)]
+    if len(waiting) < len(jobs):
+        print(f"Going on with the check that was interrupted after {record.earlier_s / 60:.0f} "
+              f"minutes. To begin anew, delete {os.path.relpath(record.path)}.")
+    for job in jobs:
+        if job not in waiting:
+            job.publish()
+    return waiting
+
+
+def run_jobs(session, jobs, record):
+    def start(job):
+        with owned.interrupts_blocked():
+            job.start()
+            running[job.fd] = job
+        waiting.remove(job)
+
+    waiting, running, idleness = list(jobs), {}, Idleness()
+    cores = session.config.option.cores
+    may_overbook = cores == len(os.sched_getaffinity(0))
     try:
         while waiting or running:
-            for job in list(waiting):
-                booked = sum(other.cores for other in running.values())
-                if booked + job.cores <= session.config.option.cores + 1e-9:
-                    with owned.interrupts_blocked():
-                        job.start()
-                        running[job.fd] = job
-                    waiting.remove(job)
-            for fd in select.select(list(running), [], [])[0]:
+            while job := next_job(waiting, running.values(), cores):
+                start(job)
+            if may_overbook and idleness.has_room() and (
+                    job := next_job(waiting, running.values(), OVERBOOKED * cores)):
+                start(job)
+            for fd in select.select(list(running), [], [], LOOK_S)[0]:
                 if not running[fd].receive():
                     job = running.pop(fd)
                     job.finish()
                     job.publish()
                     record_usage(session.config, job)
+                    if record:
+                        record.add(job)
             if session.shouldfail:
                 break
     finally:
@@ -259,14 +302,18 @@ def run_jobs(session, waiting):
             print(*job.parse()[1][:1], end="")
 
 
-def run(session):
+def run(session, record):
     config = session.config
     os.environ.update({**SANITIZER_OPTIONS, **os.environ})
     if config.option.report_lines:
-        run_tests(session.items, redirect_reports(config, open(os.dup(1), "wb")))
+        redirect_reports(config, open(os.dup(1), "wb"))
+        run_tests(session.items)
     elif config.option.usepdb or config.option.trace or config.option.setupshow:
         run_tests(session.items)
     else:
         (config.cache.mkdir("weft") / "usage.txt").write_text("")
         gc.freeze()  # or each worker would copy all pages that hold the collected tests
-        run_jobs(session, make_jobs(session.items))
+        jobs = make_jobs(session.items)
+        run_jobs(session, resume(jobs, record) if record else jobs, record)
+        if record:
+            record.finish(jobs, config.pluginmanager.get_plugin("summary"))

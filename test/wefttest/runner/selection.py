@@ -11,7 +11,7 @@ DEFAULT_LIMIT_S = 300
 
 def tier(config):
     options = config.option
-    return "long" if options.long or options.suite else "ci" if options.ci else "gate"
+    return next((name for name in ("search", "release", "ci") if getattr(options, name)), "gate")
 
 
 def has_mark(item, *names):
@@ -36,22 +36,25 @@ def cores(item):
 
 def build_for(item):
     """The directory of the programs that this test runs."""
-    if has_mark(item, "release"):
+    if has_mark(item, "unsanitized"):
         return release_build()
     if item.config.option.coverage:
         return release_build() + "-coverage"
     run = tier(item.config)
     by_mark = run != "gate" and has_mark(item, "sanitized")
-    by_suite = run == "long" and suites.of(item.path) in suites.SANITIZED_IF_LONG
+    by_suite = (run == "release" and suites.of(item.path) in suites.SANITIZED_IN_RELEASE and
+                not has_mark(item, "kernel", "guest"))  # an emulated sanitizer is too slow
     return release_build() + ("-sanitized" if by_mark or by_suite else "")
 
 
 def is_in_tier(item, run):
     if run == "gate":
-        return not has_mark(item, "ci", "slow", "soak")
+        return not has_mark(item, "ci", "slow", "search")
     if run == "ci":
-        return has_mark(item, "ci", "sanitized") and not has_mark(item, "slow", "soak")
-    return not has_mark(item, "soak")
+        return has_mark(item, "ci", "sanitized") and not has_mark(item, "slow", "search")
+    if run == "search":
+        return mark_value(item, "search", None) == item.config.option.search
+    return not has_mark(item, "search")
 
 
 def shared_parameters(item):
@@ -85,14 +88,12 @@ class Selection:
         """Runs after -k, -m and --last-failed have made their choice."""
         yield
         options = self.config.option
-        named = [item for item in items
-                 if not options.suite or suites.of(item.path) in options.suite]
-        chosen = [item for item in named if is_in_tier(item, tier(self.config))]
+        chosen = [item for item in items if is_in_tier(item, tier(self.config))]
         # Tests outside the tier run if they have failed, or if the user asks for no others.
         # In a guest, the host has already chosen.
         repeats_failures = options.lf and self.config.cache.get("cache/lastfailed", None)
         if not chosen or repeats_failures or options.report_lines:
-            chosen = named
+            chosen = items
         chosen = self.with_earlier_steps(chosen)
         kept = set(chosen)
         self.config.hook.pytest_deselected(items=[item for item in items if item not in kept])
@@ -113,4 +114,6 @@ class Selection:
     def is_needed_by(self, step, later):
         """A slow step in the middle of a story is optional for the faster steps after it."""
         run = tier(self.config)
-        return is_in_tier(step, run) or is_in_tier(step, "gate") or not is_in_tier(later, run)
+        if run == "search" or not is_in_tier(later, run):
+            return True
+        return is_in_tier(step, run) or is_in_tier(step, "gate")

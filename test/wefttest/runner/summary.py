@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Names the skipped and failed tests, and ends the output with "N passed, N failed, N skipped"."""
 
+import collections
 import os
 import shlex
 import textwrap
@@ -17,10 +18,12 @@ class Summary:
         self.config = config
         self.chosen, self.passed, self.failed = [], set(), set()
         self.skipped = {}  # the reason, by test
+        self.steps = []  # of stories
         self.exit_code = None
 
     def pytest_collection_finish(self, session):
         self.chosen = [item.nodeid for item in session.items]
+        self.steps = [item for item in session.items if selection.has_mark(item, "story")]
 
     def pytest_runtest_logreport(self, report):
         if report.failed:
@@ -34,6 +37,18 @@ class Summary:
         if self.config.option.no_skips and self.skipped:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
         self.exit_code = session.exitstatus
+
+    def outcome(self, test):
+        if test in self.failed:
+            return "failed"
+        if test in self.skipped and not self.config.option.no_skips:
+            return "skipped"
+        return "passed" if test in self.passed else "failed"
+
+    def last_line(self):
+        counts = collections.Counter(map(self.outcome, self.chosen))
+        failed = max(counts["failed"], int(bool(self.exit_code)))
+        return f"{counts['passed']} passed, {failed} failed, {counts['skipped']} skipped"
 
     def print_skips(self):
         """A file is named instead of its tests if they are all skipped for the same reason."""
@@ -49,14 +64,19 @@ class Summary:
                                 break_long_words=False))
 
     def print_failures(self):
-        for test in sorted(self.failed):
-            print(f"failed {test}")
+        steps = [step for step in self.steps if step.nodeid in self.failed]
+        causes = {step.nodeid: first for step in steps if step is not (
+            first := next(one for one in steps if selection.is_same_story(one, step)))}
+        for test in filter(self.failed.__contains__, self.chosen):
+            print(f"failed {test}" + (f", perhaps because {causes[test].name} did"
+                                      if test in causes else ""))
         words = ["sudo"] * ("SUDO_UID" in os.environ)
         words += [f"{name}={shlex.quote(os.environ[name])}" for name in ("WEFT_SEED", "CC")
                   if name in os.environ]
         tier = selection.tier(self.config)
         program = "test/run" if self.config.option.prepare else "pytest"
-        words += [program, *[f"--{tier}"] * (tier != "gate"), "--last-failed"]
+        level = f"--search={self.config.option.search}" if tier == "search" else f"--{tier}"
+        words += [program, *[level] * (tier != "gate"), "--last-failed"]
         print(f"To repeat the failed tests, run: {' '.join(words)}")
 
     def pytest_unconfigure(self):
@@ -70,7 +90,4 @@ class Summary:
         unfinished = set(self.chosen) - self.passed - self.failed - set(self.skipped)
         if unfinished:
             print(f"{len(unfinished)} tests did not run to their end, and count as failed")
-        passed = len(self.passed - self.failed)
-        skipped = 0 if options.no_skips else len(set(self.skipped) - self.failed)
-        failed = max(len(self.chosen) - passed - skipped, int(self.exit_code != 0))
-        print(f"{passed} passed, {failed} failed, {skipped} skipped")
+        print(self.last_line())

@@ -131,7 +131,7 @@ static void send_again(struct watch *watch)
 /* In a debugger no tier is set, and the test must reach whichever seed has failed. */
 static uint64_t seeds_for_tier(const char *tier)
 {
-	if (!tier || strcmp(tier, "long") == 0)
+	if (!tier || strcmp(tier, "release") == 0)
 		return LONG_SEEDS;
 	return strcmp(tier, "ci") == 0 ? CI_SEEDS : GATE_SEEDS;
 }

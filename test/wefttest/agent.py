@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The weftd of a host: starting and stopping it, and reading its status and its log."""
+"""The weftd of a host: starting and stopping it, and reading its status and its log.
+
+It runs as the package runs it: beside weft-fast and weft-dns, and with the package's settings."""
 
 import contextlib
 import json
@@ -20,7 +22,13 @@ READY_S = 90  # a leader may wait 30 s for witnesses, and a denied node 30 s to 
 NET_ADMIN = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all,+net_admin")
 CONFINE = (*NET_ADMIN[:-1], NET_ADMIN[-1] + ",+chown,+dac_override,+setgid,+setuid,+setpcap")
 WEFTD_UID = 60785
+WANTS = ("weft-fast", "weft-dns")  # as weftd.service does
+AS_PACKAGED = {"WEFT_NAMES": "on", "GLIBC_TUNABLES": "glibc.malloc.tcache_count=0"}
 SLOW_TURN = "the agent did not respond for"
+
+
+def is_alive(process):
+    return process is not None and process.poll() is None
 
 
 def ask_weftctl(place, *argv, program="weftctl"):
@@ -105,7 +113,8 @@ class Agent(StatusReader):
         self.env = {}
         self.rights, self.prefix, self.program = CONFINE, (), "weftd"
         self.creates, self.peers, self.token = False, [], keys.TOKEN
-        self.loader = None
+        self.makes_managers = False  # of that token
+        self.wants, self.fast, self.dns = WANTS, Loader(node), None
 
     def directory(self, name, default):
         words = [part for option in self.options for part in option.split("=", 1)]
@@ -114,22 +123,29 @@ class Agent(StatusReader):
 
     def provide_key(self):
         """As the manual's recipes do, this creates only if no peer has a cluster."""
-        if "--kube=on" in self.options or os.path.exists(
+        if self.is_in_kubernetes() or os.path.exists(
                 self.directory("run", "/run/weft") + "/identity"):
             return
         keys.provide(self.directory("state", "/var/lib/weft"), self.creates and not any(
-            keys.has_cluster(f"{peer.directory}/var-lib/weft") for peer in self.peers), self.token)
+            keys.has_cluster(f"{peer.directory}/var-lib/weft") for peer in self.peers), self.token,
+            self.makes_managers)
 
     def start(self, *options):
         """Start with these options, or with those of the last start."""
         self.options = list(map(str, options)) or self.options
         self.provide_key()
+        env = self.env if self.is_in_kubernetes() else AS_PACKAGED | self.env
         self.last_start = os.path.getsize(self.log) if os.path.exists(self.log) else 0
         with open(self.log, "ab") as log:
             self.process = self.node.popen(*self.rights, *self.prefix, f"{TOOLS}/{self.program}",
-                                           *self.options, env=self.env, stdout=log, stderr=log)
-        if os.environ.get("WEFT_RIG_EBPF") and not self.loader:
-            self.loader = Loader(self.node).start()
+                                           *self.options, env=env, stdout=log, stderr=log)
+        if "weft-fast" in self.wants and self.fast.is_built() and not is_alive(self.fast.process):
+            self.fast.start()
+        if "weft-dns" in self.wants and not self.is_in_kubernetes() and not is_alive(self.dns):
+            self.dns = self.node.popen("weft-dns", stdout=subprocess.DEVNULL)
+
+    def is_in_kubernetes(self):
+        return "--kube=on" in self.options
 
     @property
     def pid(self):
@@ -137,7 +153,7 @@ class Agent(StatusReader):
 
     @property
     def alive(self):
-        return self.process is not None and self.process.poll() is None
+        return is_alive(self.process)
 
     def kill(self):
         """kill -9; returns when the process is gone."""
@@ -180,6 +196,12 @@ class Agent(StatusReader):
                 return status
             return NotYet(f"{status.get('state')}: {status.get('detail')}")
         return wait_until(ready, seconds, f"agent on {self.node.name} ready", [self.process])
+
+    def wait_fast_path(self):
+        """Until it uses eBPF, or knows why it cannot."""
+        if is_alive(self.fast.process):
+            self.wait_status(lambda status: status["kernel"]["fast_path"] not in ("", "not_loaded"),
+                             "an answer of weft-fast", seconds=READY_S)
 
     def wait_listening(self, seconds=READY_S):
         """Until the local socket is there; says nothing about the cluster."""

@@ -24,6 +24,7 @@ import sys
 
 from wefttest import loader
 from wefttest import place as space
+from wefttest.agent import WANTS
 from wefttest.context import Skip, build_directory, has_coverage, is_sanitized
 from wefttest.host import Host
 from wefttest.layout import BEYOND, NAT_ADDRESS, NAT_ROUTER, OUTSIDE, TOOLS, UNDERLAY, UNDERLAY6
@@ -122,14 +123,17 @@ class Cluster(Owned):
     """Use it as a context manager. On entry the nodes run, and their agents are ready."""
 
     def __init__(self, nodes=3, flags=(), start=True, build=None, default_via="eth1",
-                 ipv6_lan=False):
+                 ipv6_lan=False, wants=WANTS, managers=False):
         """`flags`: more options of each weftd. `start`: if false, the test starts the agents.
         `build`: the directory of the programs, if it is not that of the current test.
         `default_via`: the card of the nodes' default route.
-        `ipv6_lan`: eth0 has IPv6 only, which is then the node's address; eth1 keeps IPv4."""
+        `ipv6_lan`: eth0 has IPv6 only, which is then the node's address; eth1 keeps IPv4.
+        `wants`: the programs that start with each agent.
+        `managers`: the first seven nodes are managers, and not just n1."""
         self.size, self.flags, self.starts_agents = nodes, flags, start
         self.build = build or build_directory()
         self.default_via, self.ipv6_lan = default_via, ipv6_lan
+        self.wants, self.managers = wants, managers
         self.id = secrets.token_hex(4)
         self.tag = f"weft-{self.id}"
         self.nodes = []
@@ -236,6 +240,7 @@ class Cluster(Owned):
                     self.logs)
         if self.ipv6_lan:
             node.address = f"{UNDERLAY6}:{10 + number}"
+        node.agent.wants, node.agent.makes_managers = self.wants, self.managers
         self.nodes.append(node)
         self.make_nat(node)
         self.plug_node(node)
@@ -278,6 +283,8 @@ class Cluster(Owned):
             self.start_agent(node, extra)
         for node in self.nodes:
             node.agent.wait_ready()
+        for node in self.nodes:
+            node.agent.wait_fast_path()
 
     def start_agent(self, node, extra=()):
         """n1 is the one that begins the cluster."""

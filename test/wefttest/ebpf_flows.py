@@ -12,7 +12,7 @@ import types
 
 from wefttest import NotYet, ebpf, step, traffic, wait_until
 from wefttest.ebpf import SERVICE, SERVICE6, WAIT_S, wait_open
-from wefttest.loader import Loader, programs
+from wefttest.loader import programs
 from wefttest.pod import CONFIG
 from wefttest.policies import load_policies, policy, port, rule
 from wefttest.traffic import Dial
@@ -498,7 +498,7 @@ def check_router(cluster, client, near, far):
 
 
 def prepare(cluster):
-    """Three pods and a Service on two nodes. The programs are not loaded yet."""
+    """Three pods and a Service on two nodes, on which the test starts weft-fast."""
     n1, n2 = nodes = cluster.nodes
     client, near, far = pods = (n1.add_pod("client"), n1.add_pod("near", app="server"),
                                 n2.add_pod("far", app="server"))
@@ -509,7 +509,7 @@ def prepare(cluster):
         node.nft(ebpf.PROXY)
     ebpf.serve(n1, far)
     return types.SimpleNamespace(cluster=cluster, nodes=nodes, pods=pods, client=client, far=far,
-                                 loaders=[Loader(node) for node in nodes])
+                                 loaders=[node.agent.fast for node in nodes])
 
 
 # In this order, each on the result of prepare().

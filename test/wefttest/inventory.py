@@ -89,7 +89,8 @@ def shaping(node):
     lines = [f"qdisc {words(qdisc, 'refcnt', 'handle')}" for qdisc in qdiscs]
     for link in (q["dev"] for q in qdiscs if q["kind"] in ("ingress", "clsact")):
         text = node.run("tc", "filter", "show", "dev", link, "ingress")
-        lines.append(f"filters {link} " + " ".join(re.sub(r"index \d+", "", text).split()))
+        text = re.sub(r"index \d+|filter .* bpf .*", "", text)  # eBPF comes a second after its pod
+        lines.append(f"filters {link} " + " ".join(text.split()))
     return lines
 
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Writes a node's key and its ticket (agent/wire/peer/peer.h), so that a test can start agents in
-any order and with any flags. Their token makes managers, so the first seven nodes of such a cluster
-can change it. Host.enrol() uses `weftctl init` and `join` instead, which make ordinary nodes."""
+any order and with any flags. The result is that of `weftctl init` and `join`, which Host.enrol()
+uses instead: the first node is the manager, and the others join by a token."""
 
 import ctypes.util
 import functools
@@ -43,14 +43,13 @@ def ticket_for(uid, token=TOKEN):
     return signer.raw, signature.raw
 
 
-def admission_of(secret_key, token):
+def admission_of(secret_key, token, makes_managers):
     """The message Admission of peer.proto."""
     public = ctypes.create_string_buffer(32)
     libsodium().crypto_scalarmult_base(public, secret_key)
     signer, signature = ticket_for(hashlib.blake2b(public.raw, digest_size=16).digest(), token)
-    makes_manager = b"\x30\1"
     return (field(3, field(1, signer) + field(2, signature)) +
-            field(6, field(1, signer) + makes_manager))
+            field(6, field(1, signer) + b"\x30\1" * makes_managers))
 
 
 def write_private(path, content):
@@ -59,19 +58,19 @@ def write_private(path, content):
     path.write_bytes(content)
 
 
-def give_ticket(state, token):
+def give_ticket(state, token, makes_managers=False):
     """The agent reads it at its next start."""
     secret_key = Path(state, "identity").read_bytes()[8:40]
-    write_private(Path(state, "admission"), admission_of(secret_key, token))
+    write_private(Path(state, "admission"), admission_of(secret_key, token, makes_managers))
 
 
-def provide(state, creates=False, token=TOKEN):
+def provide(state, creates=False, token=TOKEN, makes_managers=False):
     """Unless that directory has a key."""
     path = Path(state, "identity")
     if not path.exists():
         body = b"weft-id\1" + os.urandom(32) + bytes(32) + bytes([creates])
         write_private(path, body + crc32c(body).to_bytes(4, "big"))
-        give_ticket(state, token)
+        give_ticket(state, token, makes_managers)
 
 
 def has_cluster(state):

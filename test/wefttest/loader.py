@@ -24,7 +24,13 @@ class Loader:
 
     def __init__(self, node):
         self.node, self.process = node, None
-        self.log = os.path.join(node.directory, "weft-fast.log")
+
+    @property
+    def log(self):
+        return os.path.join(self.node.directory, "weft-fast.log")
+
+    def is_built(self):
+        return os.path.exists(os.path.join(self.node.tools, "weft-fast"))
 
     def start(self, capabilities=CAPABILITIES, prefix=()):
         allowed = "".join(f",+{name}" for name in (*capabilities, "dac_override"))

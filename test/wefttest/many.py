@@ -7,6 +7,10 @@ SETTLE_S = 90
 
 
 class Many(Cluster):
+    def __init__(self, *arguments, **options):
+        """Without eBPF, because weft-fast would load its programs for minutes."""
+        super().__init__(*arguments, wants=["weft-dns"], **options)
+
     def start_agents(self, extra=()):
         for node in self.nodes:
             # All namespaces share the host's limit of learnt neighbours (gc_thresh3, usually

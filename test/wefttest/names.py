@@ -4,7 +4,6 @@
 import ipaddress
 import socket
 import struct
-import subprocess
 
 from wefttest import NotYet, traffic, wait_until
 from wefttest.pod import cni_config
@@ -32,13 +31,6 @@ def connect(pod, network, *flags):
                            CNI_ARGS=f"K8S_POD_NAME={pod.name}")
     assert code == 0, result
     return result["ips"][0]["address"].partition("/")[0]
-
-
-def start_server(node):
-    """It ends with the node."""
-    process = node.popen("weft-dns", stdout=subprocess.DEVNULL)
-    wait_until(lambda: node.run("ss", "-Hltn", "sport", "785"), 30, "weft-dns", [process])
-    return process
 
 
 def query_for(name, kind="A"):

@@ -47,11 +47,16 @@ def pod(ns="rig", **labels):
 
 
 def load_policies(nodes, objects):
-    """Returns when the kernels have them."""
-    for node in nodes:
-        with open(node.root("/tmp/policies.json"), "w", encoding="utf-8") as f:
-            json.dump({"apiVersion": "v1", "kind": "List", "items": objects}, f)
-        node.run("weftctl", "policy", "apply", "--prune", "--yes", "/tmp/policies.json")
+    """The first node must be a manager. Returns when the kernels of all have the policies."""
+    manager, *others = nodes
+    with open(manager.root("/tmp/policies.json"), "w", encoding="utf-8") as f:
+        json.dump({"apiVersion": "v1", "kind": "List", "items": objects}, f)
+    manager.run("weftctl", "policy", "apply", "--prune", "--yes", "/tmp/policies.json")
+    version = others and manager.agent.count("ledger_version")
+    for node in others:
+        node.agent.wait_status(lambda status: status["ledger_version"] >= version and
+                               status["policy"]["state"] != "waiting", "the policies")
+        node.agent.status()  # It updates the kernel before it reads another request.
 
 
 def wait_enforcement(node, state="enforcing"):

@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900),
 @pytest.fixture(scope="module")
 def cluster():
     encrypted.skip_without_wg()
-    with dual.DualCluster(3, [*dual.FLAGS, "--names=on", "--encrypt=all", metrics.OPEN]) as made:
+    with dual.DualCluster(3, [*dual.FLAGS, "--encrypt=all", metrics.OPEN]) as made:
         yield made
 
 
@@ -38,7 +38,6 @@ def rig(cluster):
     for number, name in enumerate(("laptop", "phone")):
         setattr(made, name, place := cluster.underlay.add_netns(name))
         cluster.plug(place, "lan", name, "eth0", f"{UNDERLAY}.{100 + number}/24")
-    names.start_server(n2)
     encrypted.wait_sealed([made.db, made.web, made.blog])
     for prefix in (LAN, LAN6):
         n1.weftctl("route", "add", prefix, "via", "n1", "--network=shop")

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.ci, pytest.mark.cores(0.25)]
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3, ["--names=on", metrics.OPEN]) as made:
+    with Cluster(3, [metrics.OPEN]) as made:
         yield made
 
 

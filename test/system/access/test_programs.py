@@ -25,7 +25,7 @@ exec "$@"
 
 @pytest.fixture(scope="module")
 def pods():
-    with Cluster(3, ["--names=on"]) as cluster:
+    with Cluster(3) as cluster:
         cluster.nodes[0].weftctl("multicast", "on", "--network=robot,other")
         yield [*(add_container(node, f"robot{node.number}", "robot") for node in cluster.nodes),
                add_container(cluster.nodes[1], "stranger", "other")]

@@ -29,7 +29,7 @@ WATCH = f"""table inet watch {{
 
 @pytest.fixture(scope="module")
 def cluster():
-    with dual.DualCluster(3, [*dual.FLAGS, "--names=on", metrics.OPEN]) as made:
+    with dual.DualCluster(3, [*dual.FLAGS, metrics.OPEN]) as made:
         yield made
 
 

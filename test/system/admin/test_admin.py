@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Any member changes the ledger: settings, range, policies and the leader. A ledger that goes back
+"""Any manager changes the ledger: settings, range, policies and the leader. A ledger that goes back
 lowers neither encryption nor policies."""
 
 import json
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3, ("--range", "10.32.0.0/16")) as made:
+    with Cluster(3, ("--range", "10.32.0.0/16"), managers=True) as made:
         yield made
 
 

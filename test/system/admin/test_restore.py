@@ -44,7 +44,7 @@ def lose_copies(node):
 class TestLedgerInFile:
     @pytest.fixture(scope="class")
     def cluster(self):
-        with Cluster(2, ("--range", "10.64.0.0/16")) as made:
+        with Cluster(2, ("--range", "10.64.0.0/16"), managers=True) as made:
             yield made
 
     @pytest.fixture(scope="class")
@@ -99,7 +99,7 @@ class TestLedgerInFile:
 class TestLedgerInEtcd:
     @pytest.fixture(scope="class")
     def cluster(self):
-        with Cluster(2) as made:
+        with Cluster(2, managers=True) as made:
             yield made
 
     @pytest.fixture(scope="class")

@@ -21,7 +21,7 @@ NO_LEASE = """addr flush dev eth0
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(2, ["--names=on"]) as made:
+    with Cluster(2) as made:
         made.wait_connected()
         yield made
 
@@ -32,7 +32,7 @@ def boot(cluster, node, commands):
     cluster.power_off(node)
     cluster.power_on(node)
     node.ip(commands)
-    node.agent.start("--name", node.name, "--secret-file", SECRET, "--names=on",
+    node.agent.start("--name", node.name, "--secret-file", SECRET,
                      "--peer", cluster.nodes[0].address)
     node.agent.wait_listening()
 
@@ -45,8 +45,6 @@ def test_containers_start_without_an_address(cluster):
     boot(cluster, n2, f"link set eth0 mtu 1400\n{NO_LEASE}")
     web, db = (names.add_container(n2, name, "shop") for name in ("web", "db"))
     assert web.link("eth0")["mtu"] == 1350
-    names.start_server(n1)
-    names.start_server(n2)
     names.wait_answer(web, "db", [db.address])
     reach(web, db)
     assert n2.agent.status()["code"] == "no-underlay"

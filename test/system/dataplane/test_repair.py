@@ -257,6 +257,7 @@ def test_restart_changes_nothing(pod):
     node.agent.wait_adopted_unchanged()
     # The agent adopts the peer's objects in a second audit, once it has the peer's address.
     wait_until(lambda: managed_objects(node) == objects, REPAIR_S, "the peer's objects")
+    node.agent.wait_fast_path()  # That takes a third.
     node.ip("route add 192.0.2.2 dev eth1 table 9")
     while "192.0.2.2" not in (line := traffic.wait_line(monitor, REPAIR_S, "ip monitor")):
         assert "table 9" in line or "dev eth" in line, f"the monitor heard: {line}"

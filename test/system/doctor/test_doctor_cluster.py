@@ -61,7 +61,7 @@ def test_tcp_port_is_closed_inbound(cluster):
 
 def test_tcp_port_is_closed_outbound(cluster):
     n2 = cluster.nodes[1]
-    verdicts.firewall(n2, "iif eth0 accept; iif weft-vx accept", policy="drop")
+    verdicts.firewall(n2, "iif { lo, eth0, weft-vx } accept", policy="drop")
     wait_healthy(n2)
     verdicts.firewall(n2)
     load(n2, "iptables-legacy", "*filter\n-A OUTPUT -p tcp -m multiport --dports 6785 -j DROP\n"

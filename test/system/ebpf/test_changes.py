@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 @pytest.fixture(scope="module")
 def scene():
     ebpf.skip_unless_built()
-    with DualCluster(2, ebpf.FLAGS) as cluster:
+    with DualCluster(2, ebpf.FLAGS, wants=["weft-dns"]) as cluster:
         made = ebpf_flows.prepare(cluster)
         for loader in made.loaders:
             loader.start()

@@ -22,7 +22,7 @@ RTMGRP_IPV4_ROUTE = 0x40
     pytest.param("6.1", marks=pytest.mark.guest(kernel="6.1"))])  # an older verifier
 def scene():
     ebpf.skip_unless_built()
-    with DualCluster(2, ebpf.FLAGS) as cluster:
+    with DualCluster(2, ebpf.FLAGS, wants=["weft-dns"]) as cluster:
         yield ebpf_flows.prepare(cluster)
 
 

@@ -12,7 +12,7 @@ from wefttest import Cluster, NotYet, ebpf, traffic, wait_until
 from wefttest.agent import CONFINE, stopped
 from wefttest.ebpf import WAIT_S, Pair, on_tunnel
 from wefttest.ebpf_flows import is_stopped
-from wefttest.loader import Loader, programs
+from wefttest.loader import programs
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
@@ -23,7 +23,7 @@ FOREIGN = "filter add dev eth0 ingress prio 7 protocol ip u32 match ip dst 203.0
 @pytest.fixture(scope="module")
 def pods():
     ebpf.skip_unless_built()
-    with Cluster(2) as cluster:
+    with Cluster(2, wants=["weft-dns"]) as cluster:
         if cluster.nodes[1].run("tc", "-batch", "-", check=False,
                                 stdin=f"qdisc replace dev eth0 clsact\n{FOREIGN}\n").returncode:
             pytest.skip("this kernel lacks sch_ingress or cls_u32")
@@ -34,7 +34,7 @@ def pods():
 
 @pytest.fixture(scope="module")
 def loaders(pods):
-    return [Loader(pod.node) for pod in pods]
+    return [pod.node.agent.fast for pod in pods]
 
 
 def wait_fast_path(node, code):
@@ -193,7 +193,6 @@ def test_node_whose_packets_get_lost_falls_back(cluster):
     client, far = n1.add_pod("client"), n2.add_pod("far")
     cluster.underlay.nft("table bridge picky { chain c { type filter hook forward priority 0; "
                          "udp dport 6785 udp checksum 0 @th,312,8 6 drop; }; }")
-    Loader(n1).start()
     ebpf.wait_open(client, far, nodes=[n1])
     ebpf.transfer(client, far, bytes(1 << 20))
     wait_fast_path(n1, "ebpf_failed")

@@ -22,7 +22,6 @@ from wefttest.ebpf_flows import (
     services,
     wait_bypassing,
 )
-from wefttest.loader import Loader
 from wefttest.policies import load_policies, pods, policy, rule
 from wefttest.routes import wait_device
 from wefttest.traffic import Dial
@@ -45,7 +44,7 @@ def cluster(request):
 class TestSharedFlows:
     @pytest.fixture(scope="class")
     def scene(self):
-        with DualCluster(2, ebpf.FLAGS) as cluster:
+        with DualCluster(2, ebpf.FLAGS, wants=["weft-dns"]) as cluster:
             yield ebpf_flows.prepare(cluster)
 
     @pytest.mark.parametrize("name", ebpf_flows.STEPS)
@@ -104,8 +103,6 @@ class TestSharedFlows:
 def test_flow_ends_when_its_client_leaves_the_policy(cluster):
     """The server's rules stay, and only a set changes."""
     n1, n2 = nodes = cluster.nodes
-    for node in nodes:
-        Loader(node).start()
     load_policies(nodes, [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
     client, server = n1.add_pod("client", app="web"), n2.add_pod("server", app="db")
     wait_open(client, server)
@@ -122,8 +119,6 @@ def test_flow_ends_when_its_client_leaves_the_policy(cluster):
 @pytest.mark.parametrize("cluster", [("--families", "v6")], indirect=True)
 def test_pod_with_ipv6_alone_cannot_use_its_key(cluster):
     sixes = [node.pod("six").attach() for node in cluster.nodes]
-    for node in cluster.nodes:
-        Loader(node).start()
     data = bytes(1 << 20)
     ebpf.wait_carried(cluster.nodes, lambda: ebpf.transfer(*sixes, data, True), "of IPv6")
     for pod in sixes:

@@ -11,7 +11,6 @@ import pytest
 
 from wefttest import ebpf, random_seed, step, traffic
 from wefttest.dual import DualCluster
-from wefttest.loader import Loader
 
 pytestmark = [pytest.mark.ci, pytest.mark.cores(0.5)]
 
@@ -139,7 +138,7 @@ def test_both_paths_deliver_the_same():
         for node in (n1, n2):
             node.nft(ebpf.PROXY + "flush chain inet proxy forward")
             ebpf.serve(node, pods[0])
-        loaders = [Loader(node).start() for node in (n1, n2)]
+        loaders = [node.agent.fast for node in (n1, n2)]
         ebpf.wait_open(*pods)
         for pod in pods:
             pod.nft(MUTE)

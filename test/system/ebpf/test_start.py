@@ -6,7 +6,7 @@ from wefttest.capabilities import skip_without_shaping
 
 
 def test_ready_node_has_its_qdiscs_before_the_programs_come():
-    with Cluster(1) as cluster:
+    with Cluster(1, wants=["weft-dns"]) as cluster:
         node, = cluster.nodes
         skip_without_shaping(node)
         for device in ("eth0", "weft-vx"):

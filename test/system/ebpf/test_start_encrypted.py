@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.kernel("ebpf", "wireguard")]
 
 
 def test_wireguard_device_has_its_qdisc_before_the_programs_come():
-    with Cluster(2, ["--encrypt=all"]) as cluster:
+    with Cluster(2, ["--encrypt=all"], wants=["weft-dns"]) as cluster:
         wait_device(*cluster.attach_pods(1), "weft-wg")
         for node in cluster.nodes:
             assert "clsact" in node.run("tc", "qdisc", "show", "dev", "weft-wg")

@@ -73,7 +73,7 @@ def test_required_pair_is_exposed_and_then_cut_off(cluster, pods, screen):
     screen(status["verdict"], "verdict")
     text = node.weftctl("status", code=3)
     assert "0 of 1" in text and "1 cut" in text
-    assert f"cut {pods[1].node.address} manager {reason}" in " ".join(node.weftctl("peers").split())
+    assert f"cut {pods[1].node.address} - {reason}" in " ".join(node.weftctl("peers").split())
     metrics = scrape(cluster, node)
     assert (metrics["weft_encryption_pairs{state=cut}"], metrics["weft_ready"]) == (1, 0)
     assert traffic.ping(pods[0], pods[1].address, 1), "the pods reach each other"

@@ -48,9 +48,9 @@ def trace_flow(node, pods, verdict):
 
 @pytest.mark.usefixtures("pods")
 def test_commands_of_the_guide_encrypt_all_pairs(cluster):
-    _, n2, n3 = cluster.nodes
-    doctors.run_command(n2, Manual().take(ENCRYPTION, "weftctl set encrypt"))
-    assert encrypted.pairs(n2) == {"encrypted": 2}, "'status --wait' has returned too early"
+    n1, _, n3 = cluster.nodes
+    doctors.run_command(n1, Manual().take(ENCRYPTION, "weftctl set encrypt"))
+    assert encrypted.pairs(n1) == {"encrypted": 2}, "'status --wait' has returned too early"
     wait_pairs(n3, encrypted=2)
     assert "encrypted 2 of 2 pairs with this node" in shown(n3, "status"), "the guide quotes this"
     assert shown(n3, "peers").count(" encrypted") == 2
@@ -89,13 +89,13 @@ def test_metrics_count_what_wireguard_carries(cluster, pods):
     assert scrape(cluster, web.node)[sent] >= before[sent] + BULK
 
 
-def test_policy_refuses_what_wireguard_carries(pods):
+def test_policy_refuses_what_wireguard_carries(cluster, pods):
     web, db = pods
-    load_policies([db.node], [policy("closed", {"app": "db"}, ingress=[])])
+    load_policies(cluster.nodes, [policy("closed", {"app": "db"}, ingress=[])])
     assert_dropped_at(trace_flow(web.node, pods, "dropped"), db.node, "rig/closed")
     assert "refused" in shown(db.node, "policy", "explain", web.address, db.address, "53")
     assert db.node.agent.status("policy")["refused_packets"]
-    load_policies([db.node], [])
+    load_policies(cluster.nodes, [])
 
 
 def test_trace_follows_a_packet_through_wireguard(cluster, pods):
@@ -131,7 +131,7 @@ def test_only_pairs_of_a_stricter_node_stay_encrypted(cluster):
     n1, n2, n3 = cluster.nodes
     doctors.configure(cluster, n1, ENCRYPT="all")
     doctors.restart(n1)
-    n3.run("weftctl", "set", "encrypt", "auto")
+    cluster.nodes[0].weftctl("set", "encrypt", "auto")
     for node in (n2, n3):
         wait_pairs(node, encrypted=1, plain=1)
     assert encrypted.pairs(n1) == {"encrypted": 2}

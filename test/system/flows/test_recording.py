@@ -5,7 +5,6 @@ recording began."""
 import pytest
 
 from wefttest import dual, ebpf, flows, traffic, wait_until
-from wefttest.loader import Loader
 from wefttest.pod import cni_config
 from wefttest.traffic import Dial
 
@@ -20,8 +19,6 @@ def test_old_and_new_flows_are_recorded(flag):
                    for node, name in zip(cluster.nodes, ("web", "db")))
         if "auto" in flag:
             ebpf.skip_unless_built()
-            for node in cluster.nodes:
-                Loader(node).start().wait_attached()
             ebpf.wait_open(web, db)
         traffic.wait_open(Dial(web, db))
         pool.open(Dial(web, db, "tcp/1"))

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1)]
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(2) as made:
+    with Cluster(2, managers=True) as made:
         made.wait_connected()
         yield made
 

@@ -6,7 +6,6 @@ import pytest
 
 from wefttest import Cluster, ebpf
 from wefttest.ebpf import Pair
-from wefttest.loader import Loader
 from wefttest.routes import wait_device
 from wefttest.vm import guest
 
@@ -32,7 +31,7 @@ class SmallCluster(Cluster):
     pytest.param("all-features", marks=[pytest.mark.ci, pytest.mark.kernel(*FEATURES)])])
 def flow():
     """Between two nodes that would use eBPF, but on which weft-fast does not run yet."""
-    with SmallCluster(2) as cluster:
+    with SmallCluster(2, wants=["weft-dns"]) as cluster:
         pods = cluster.attach_pods(1)
         cluster.wait_connected()
         with Pair(*pods) as pair:
@@ -53,7 +52,7 @@ def test_ebpf_carries_new_flows_and_the_old_one(flow):
     skip_without("ebpf")
     ebpf.skip_unless_built()
     ebpf.assert_carries_none(flow.nodes, flow.echo, "without weft-fast")
-    for loader in [Loader(node).start() for node in flow.nodes]:
+    for loader in [node.agent.fast.start() for node in flow.nodes]:
         loader.wait_attached()
     ebpf.wait_open(*flow.pods)
     flow.warm()

@@ -16,7 +16,7 @@ LEASE = "/weft/weft/lease"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3) as made:
+    with Cluster(3, managers=True) as made:
         yield made
 
 

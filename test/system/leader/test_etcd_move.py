@@ -24,7 +24,7 @@ NO_PEERS = """table inet firewall {
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3) as made:
+    with Cluster(3, managers=True) as made:
         yield made
 
 

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.story, pytest.mark.cores(0.25)]
 @pytest.fixture(scope="module")
 def cluster():
     """The disk of n3 is small."""
-    with Cluster(4, start=False) as made:
+    with Cluster(4, start=False, managers=True) as made:
         made.nodes[2].run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=256k,mode=700",
                           "weft-small", "/var/lib/weft")
         made.start_agents()

@@ -14,7 +14,7 @@ CONTESTED = addresses.asking_for("10.40.0.9")
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3) as made:
+    with Cluster(3, managers=True) as made:
         made.attach_pods(1)
         addresses.assert_working(made.nodes)
         yield made

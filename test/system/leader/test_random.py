@@ -189,7 +189,7 @@ class Chaos:
     pytest.param([0] * 10 + [900] + [30] * 9, id="long",
                  marks=[pytest.mark.slow, pytest.mark.time_limit(1500)])])
 def test_random_faults(cuts_s):
-    with Cluster(4, start=False) as cluster:
+    with Cluster(4, start=False, managers=True) as cluster:
         for node in cluster.nodes:
             speed_up(node)
         cluster.start_agents(FLAGS)

@@ -62,7 +62,8 @@ def test_member_that_loses_everybody_says_so(cluster, screen):
     n2.agent.wait_ready()
     assert n2.agent.status()["targets"] == []
     n1.agent.kill()
-    status = n2.agent.wait_status(lambda status: "6785" in str(status["targets"]), "a closed port")
+    status = n2.agent.wait_status(
+        lambda status: any("6785" in one["why"] for one in status["targets"]), "a closed port")
     why = status["targets"][0]["why"]
     screen(wait_until(lambda: [line for line in n2.agent.messages() if N1 in line and why in line
                                and n2.agent.status()["detail"] in line], 30, "a line of log")[0])

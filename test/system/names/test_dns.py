@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from wefttest import dual, names, traffic
+from wefttest import dual, traffic
 from wefttest.names import FOR_HOSTS, add_container, ask, connect, wait_answer
 from wefttest.policies import block, load_policies, pods, policy, rule
 
@@ -24,12 +24,11 @@ DB = "alias.weft/db"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with dual.DualCluster(2, [*dual.FLAGS, "--names=on"]) as made:
+    with dual.DualCluster(2, dual.FLAGS) as made:
         for node in made.nodes:
             node.run("sh", "-ec", """mkdir /run/over /run/spare
                 mount -t overlay -o lowerdir=/etc,upperdir=/run/over,workdir=/run/spare x /etc
                 rm -f /etc/resolv.conf""")
-            names.start_server(node)
         yield made
 
 

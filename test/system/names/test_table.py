@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The file in which the agent lists the names for weft-dns."""
+"""The file in which the agent lists the names for weft-dns, which does not run here."""
 
 import os
 import pathlib
@@ -16,7 +16,7 @@ NAMES = "/run/weft/names"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(2, ["--names=on"]) as made:
+    with Cluster(2, wants=["weft-fast"]) as made:
         yield made
 
 

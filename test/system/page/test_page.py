@@ -144,7 +144,7 @@ def test_containers_are_shown_as_a_real_agent_lists_them(browser, show):
     def listed():
         document = json.loads(web.get(cluster.nodes[0], "/containers.json").body)
         return document["count"] and document
-    with Cluster(1, [metrics.OPEN, "--names=on"]) as cluster:
+    with Cluster(1, [metrics.OPEN]) as cluster:
         db = add_container(cluster.nodes[0], "shop-db-1", "shop", "alias.weft/db", runtimeConfig={
             "portMappings": [{"hostPort": 8080, "containerPort": 80}]})
         show(5, DESKTOP, containers=wait_until(listed, 30, "the container"))
@@ -153,7 +153,7 @@ def test_containers_are_shown_as_a_real_agent_lists_them(browser, show):
 
 def test_routes_and_groups_are_shown_as_a_real_agent_lists_them(browser, show):
     """The client is made up, because this kernel may lack WireGuard."""
-    with Cluster(2, [metrics.OPEN, "--names=on"]) as cluster:
+    with Cluster(2, [metrics.OPEN]) as cluster:
         n1, n2 = cluster.nodes
         n1.weftctl("route", "add", "192.168.1.0/24", "via", "n2,n1", "--network=shop")
         n1.weftctl("multicast", "on", "--network=shop")

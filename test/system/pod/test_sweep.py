@@ -131,8 +131,10 @@ class Bench:
 
 @contextlib.contextmanager
 def new_bench(name):
-    """Its node is a cluster of its own, so that no gossip adds system calls."""
-    with (DualCluster if name == "full" and has_ipv6() else Cluster)(1) as cluster:
+    """Its node is a cluster of its own, and has no eBPF, so that neither gossip nor a timer adds
+    system calls."""
+    kind = DualCluster if name == "full" and has_ipv6() else Cluster
+    with kind(1, wants=["weft-dns"]) as cluster:
         node, = cluster.nodes
         tracer.install(cluster)
         if name == "full":

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the start or end of a pod costs the other seven nodes: nothing without policies, and at most
-1 KB on the wire with them."""
+1 KB on the wire with them. Names are off, as in Kubernetes, because they need that news too."""
 
 import statistics
 import time
@@ -25,7 +25,7 @@ COUNT = """table ip count { counter gossip {}
 @pytest.fixture(scope="module")
 def cluster():
     """The pods come and go on the last node."""
-    with Cluster(8) as made:
+    with Cluster(8, ["--names=off"]) as made:
         made.nodes[0].add_pod("db", app="db")
         made.nodes[-1].add_pod("web", app="web")
         made.wait_connected()
@@ -87,10 +87,12 @@ def test_who_asks_the_owner(cluster, screen):
 
 
 def test_first_policy_waits_for_a_silent_node(cluster):
-    """That node has the allowed client, which must lose nothing."""
-    node, owner = cluster.nodes[0], cluster.nodes[-1]
+    """That node has the allowed client, which must lose nothing. The policy is applied on n2,
+    which has no pod and so need not wait."""
+    node, second, *_, owner = cluster.nodes
+    node.weftctl("promote", second.name)
     with traffic.Stream(owner.pods["web"], node.pods["db"]) as stream:
-        load_policies([cluster.nodes[1]], [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
+        load_policies([second], [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
         node.agent.wait_status(lambda status: f"pods of {owner.name}" in str(status),
                                "it names the node that it waits for")
         stream.wait_more(200)

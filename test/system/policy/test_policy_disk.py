@@ -17,7 +17,7 @@ STATE = "/var/lib/small"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(2, start=False) as made:
+    with Cluster(2, start=False, managers=True) as made:
         for node in made.nodes:
             node.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m,mode=700", "weft-d", STATE)
         made.start_agents(("--state", STATE))
@@ -26,7 +26,7 @@ def cluster():
 
 @pytest.fixture(scope="module")
 def node(cluster):
-    """It is not the leader. Its pod `db` admits `web`, and not `job`."""
+    """A manager that is not the leader. Its pod `db` admits `web`, and not `job`."""
     node = cluster.nodes[1]
     load_policies([node], admit("web"))
     for app in ("db", "web", "job"):

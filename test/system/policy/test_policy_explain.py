@@ -67,8 +67,7 @@ print(urllib.request.urlopen("http://127.0.0.1:6786/metrics").read().decode())""
 @pytest.fixture(scope="module")
 def cluster():
     with Cluster(2) as made:
-        for node in made.nodes:
-            weftctl(node, "policy", "apply", "--prune", "-", stdin=POLICIES)
+        weftctl(made.nodes[0], "policy", "apply", "--prune", "-", stdin=POLICIES)
         yield made
 
 

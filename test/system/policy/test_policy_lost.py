@@ -22,7 +22,7 @@ LOSSES = {
 @pytest.fixture(scope="module")
 def cluster():
     with Cluster(2) as made:
-        load_policies([made.nodes[1]], [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
+        load_policies(made.nodes, [policy("db", {"app": "db"}, [rule([pods(app="web")])])])
         yield made
 
 

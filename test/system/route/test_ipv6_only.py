@@ -22,7 +22,7 @@ def asking(**runtime):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with dual.DualCluster(2, ("--families", "v6", "--names=on"), ipv6_lan=True) as made:
+    with dual.DualCluster(2, ("--families", "v6"), ipv6_lan=True) as made:
         yield made
 
 

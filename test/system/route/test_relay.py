@@ -147,6 +147,7 @@ def test_joins_commands_and_traces_pass_through_a_neighbour(cluster, web, db, re
     """n1 is the leader. Neither n2 nor a new node can dial it."""
     def join_and_leave():
         n1, n2, new = web.node, db.node, cluster.add_node(5)
+        n1.weftctl("promote", "n2")
         cut(cluster, *both(n1, n2), *both(n1, new))
         cluster.start_agent(new, dual.FLAGS)
         new.agent.wait_ready()

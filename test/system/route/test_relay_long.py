@@ -4,7 +4,6 @@
 import pytest
 
 from wefttest import Cluster, dual, ebpf, traffic, wait_until
-from wefttest.loader import Loader
 from wefttest.policies import assert_ruleset_parses
 from wefttest.relays import both, cut, under_stream, wait_relays
 from wefttest.routes import wait_device
@@ -41,7 +40,6 @@ def test_cut_under_ebpf(with_ebpf):
     a, b = n1.pod("from").attach(), n2.pod("to").attach()
     for node in with_ebpf.nodes:
         node.nft(ebpf.PROXY)
-        Loader(node).start().wait_attached()
     wait_whole(with_ebpf.nodes)
     for directions in (both(n1, n2), [(n2, n1)]):
         ebpf.wait_open(a, b)

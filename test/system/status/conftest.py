@@ -7,12 +7,6 @@ import pytest
 from wefttest.drill_lab import Lab
 
 
-@pytest.fixture(autouse=True)
-def with_ebpf(monkeypatch):
-    """As in the package."""
-    monkeypatch.setenv("WEFT_RIG_EBPF", "yes")
-
-
 @pytest.fixture
 def lab():
     with Lab() as made:

@@ -36,6 +36,9 @@ def test_etcd_down(lab, store):
 
 
 def test_leader_off(lab):
+    """The hint lets another manager take over."""
+    for name in ("n2", "n3"):
+        lab.n1.weftctl("promote", name)
     lab.age()
     lab.power_off(lab.n1)
     drill(lab, Expected("leader-missing", also="down", within_s=30, culprit="n1",

@@ -51,7 +51,7 @@ def test_policy_budget(lab):
     def load(*firsts):
         items = [policy(f"p{first}", {}, [rule(ports=map(port, range(first, first + 1200, 2)))])
                  for first in firsts]
-        lab.n2.weftctl("policy", "apply", "--prune", "-", check=False,
+        lab.n1.weftctl("policy", "apply", "--prune", "-", check=False,
                        stdin=json.dumps({"kind": "List", "items": items}))
     load(2000, 8080)
     drill(lab, Expected("policy-budget", culprit="", evidence="rig"), lambda: load(8080))

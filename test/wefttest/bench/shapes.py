@@ -8,7 +8,6 @@ import dataclasses
 import subprocess
 
 from wefttest import Cluster, NotYet, RigError, access, ebpf, names, wait_until
-from wefttest.loader import Loader
 from wefttest.policies import load_policies, pods, policy, rule
 
 PLACES = ACROSS, BY_SERVICE, LOCAL = "across nodes", "through a Service", "on one node"
@@ -143,7 +142,7 @@ class Pairs(Cluster):
     """Each method that adds a network returns its paths, by where they lead."""
 
     def __init__(self, build):
-        super().__init__(0, start=False, build=build)
+        super().__init__(0, start=False, build=build, wants=["weft-dns"])
         self.with_ebpf = []
 
     def make_underlay(self):
@@ -186,7 +185,7 @@ class Pairs(Cluster):
         if "--encrypt=all" in flags:  # the first packet waits for a handshake
             first.run("weftctl", "status", "--wait", "50")
         if ebpf.is_built(self.build) and not any("--fast-path" in flag for flag in flags):
-            for loader in [Loader(node).start() for node in (first, second)]:
+            for loader in [node.agent.fast.start() for node in (first, second)]:
                 loader.wait_attached()
             ebpf.wait_open(client, beside, remote)
             self.with_ebpf += [first, second]
@@ -195,12 +194,12 @@ class Pairs(Cluster):
     def add_client(self):
         """From a laptop with wg-quick to a container of its node."""
         laptop, node = self.add_pair()
-        node.start_agent([], True, ["--names=on"])
+        node.start_agent([], True)
         node.agent.wait_ready()
         server = names.add_container(node, "db", "shop")
         access.start_client(laptop, node.weftctl("client", "add", "laptop", "--network=shop"))
         if ebpf.is_built(self.build):
-            Loader(node).start().wait_attached()
+            node.agent.fast.start().wait_attached()
             self.with_ebpf.append(node)
         laptop.run("ping", "-c1", "-w30", server.address)
         return {ACROSS: Path(laptop.namespaces[0], node.root(server.path), server.address)}

@@ -54,14 +54,15 @@ class PluginCluster(engine.EngineCluster):
         write_image(f"{self.tools}/busybox.tar", "docker.io/library/busybox:latest",
                     {"/bin/busybox": shutil.which("busybox")},
                     {f"/bin/{name}": "busybox" for name in APPLETS})
+        for node in self.nodes:
+            node.agent.wants = ["weft-fast"]
         super().start_agents(extra)
         for node in self.nodes:
             node.engine.run("sh", "-ec", SETUP)
             shell(node, Manual().take(GUIDE, "sed -i"))
             shell(node, "sysctl net.ipv6.conf.all.forwarding=1")
-            node.agent.env["WEFT_NAMES"] = "on"  # as in the installed weftd.conf
             node.agent.restart()
-            Server(node, "weft-dns")
+            Server(node, "weft-dns")  # in the engine, which has the host's resolv.conf
             Server(node, "dnsmasq", "-k", "-R", "-C", "/dev/null", "--local=/#/",
                    f"--host-record=example.org,{EXAMPLE}")
         self.wait_connected()

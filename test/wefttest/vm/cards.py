@@ -8,7 +8,6 @@ import sys
 
 from wefttest import ebpf, step
 from wefttest.dual import DualCluster
-from wefttest.loader import Loader
 
 # ETHTOOL_SRXCSUM, STXCSUM, SSG, STSO, SGSO and SGRO
 OFFLOADS = (0x15, 0x17, 0x19, 0x1f, 0x24, 0x2c)
@@ -44,8 +43,6 @@ def main(module):
     subprocess.run(["modprobe", module], check=True)
     with CardCluster(2, ebpf.FLAGS) as cluster:
         pods = cluster.attach_pods(1)
-        for loader in [Loader(node).start() for node in cluster.nodes]:
-            loader.wait_attached()
         ebpf.wait_open(*pods)
         check_streams(pods)
         for node in cluster.nodes:

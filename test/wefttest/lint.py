@@ -45,8 +45,7 @@ def global_symbols(objects):
         yield os.path.basename(path).split(".")[0], kind, name
 
 
-def project_files(*endings):
-    """Files of the project with one of these endings ("" for files without any), by name."""
+def all_files():
     # safe.directory: a checkout of somebody else's, tested by root, is still only read.
     code, listed = command("env", "git", "-c", "safe.directory=*", "ls-files", "-z")
     if code == 0:
@@ -55,9 +54,13 @@ def project_files(*endings):
         names = [os.path.relpath(os.path.join(where, name), SOURCE)
                  for where, _, found in os.walk(SOURCE) for name in found]
         names = [name for name in names if not name.startswith(("build", ".git/"))]
-    return sorted(name for name in names if os.path.splitext(name)[1] in endings
-                  and not re.match(r"test/formats/\d", name)  # frozen samples, partly binary
-                  and os.path.isfile(os.path.join(SOURCE, name)))
+    return sorted(name for name in names if os.path.isfile(os.path.join(SOURCE, name)))
+
+
+def project_files(*endings):
+    """Files of the project with one of these endings ("" for files without any), by name."""
+    return [name for name in all_files() if os.path.splitext(name)[1] in endings
+            and not re.match(r"test/formats/\d", name)]  # frozen samples, partly binary
 
 
 def system_tests():

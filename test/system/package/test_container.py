@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""podman builds deploy/Containerfile and runs deploy/try in it. So this also shows that deploy/try
-works on a fresh Debian 13.
-
-No image registry is used: mmdebstrap makes the base image, which is kept in
-$XDG_CACHE_HOME/weft-container. podman has a storage of its own, in a mount namespace."""
+"""podman builds deploy/Containerfile and runs deploy/try in it. No image registry is used, and
+podman has a storage of its own, in a mount namespace."""
 
 import json
 import os
@@ -13,10 +10,10 @@ import subprocess
 import pytest
 
 from weftbuild import caches
+from wefttest.install import fresh
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1800)]
+pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.time_limit(1800)]
 
-RELEASE = "trixie"
 # crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
 CONFIG = """
 [containers]
@@ -42,27 +39,14 @@ podman run --rm --privileged --network=none weft-dev deploy/try --once --json
 """
 
 
-def base_image():
-    """It reaches Debian's packages as this machine does, for example through a proxy."""
-    top = os.path.join(caches.root("container"), RELEASE)
-    with caches.locked(caches.root("container")):
-        if not os.path.isdir(top):
-            with caches.appearing(top) as out:
-                settings = subprocess.check_output(["apt-config", "dump", "--no-empty", "Acquire"],
-                                                   text=True)
-                subprocess.run(["mmdebstrap", "--variant=minbase", f"--aptopt={settings}", RELEASE,
-                                f"{out}/base.tar"], stdin=subprocess.DEVNULL, check=True)
-    return f"{top}/base.tar"
-
-
 def test_try_works_in_the_container(tmp_path):
-    if lacking := [name for name in ("podman", "runc", "mmdebstrap") if not shutil.which(name)]:
+    if lacking := [name for name in ("podman", "runc") if not shutil.which(name)]:
         pytest.skip(f"{', '.join(lacking)} not installed: run "
                     "deploy/packaging/install-packages image podman")
     config = tmp_path / "containers.conf"
     config.write_text(CONFIG)
     outcome = json.loads(subprocess.check_output(
-        ["unshare", "--mount", "sh", "-ec", SCRIPT, tmp_path, base_image()], cwd=caches.SOURCE,
-        env={**os.environ, "CONTAINERS_CONF": config}, stdin=subprocess.DEVNULL))
+        ["unshare", "--mount", "sh", "-ec", SCRIPT, tmp_path, fresh.archive("trixie")],
+        cwd=caches.SOURCE, env={**os.environ, "CONTAINERS_CONF": config}, stdin=subprocess.DEVNULL))
     assert outcome["pings_ok"] >= 100
     assert outcome["pings_failed"] == 0

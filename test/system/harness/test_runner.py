@@ -66,7 +66,7 @@ def checkout(tmp_path, monkeypatch):
     pytest.param("os.system('echo another clue >&2'); assert False", "\nanother clue\n",
                  id="starts a program"),
     pytest.param("assert [1, 2] == [1, 3]", "At index 1 diff: 2 != 3", id="compares"),
-    pytest.param("signal.pause()", "within 1 s", id="hangs"),
+    pytest.param("os.read(os.pipe()[0], 1)", "within 1 s", id="hangs"),
     pytest.param("os.kill(os.getpid(), signal.SIGKILL)", "SIGKILL", id="is killed"),
     pytest.param("subprocess.Popen(['setsid', 'tail', '-f', '/dev/null'])", "left behind",
                  id="leaves a process"),
@@ -74,7 +74,7 @@ def checkout(tmp_path, monkeypatch):
                  marks=pytest.mark.root),
 ])
 def test_a_bad_test_fails_alone(checkout, body, said):
-    limit = 1 if "pause" in body else 60
+    limit = 1 if "within" in said else 60
     checkout.add("bad", f"@pytest.mark.time_limit({limit})\ndef test_bad(): {body}")
     checkout.add("good", "def test_good(): pass")
     assert checkout.run() == (1, 1, 0)

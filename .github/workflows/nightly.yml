@@ -1,4 +1,4 @@
-# Runs each long suite as a job of its own. A release needs all of them green on one commit.
+# Runs the release check, and each search as a job of its own. The searches block no change.
 # Checked with actionlint only: this workflow has not run yet.
 name: nightly
 on:
@@ -9,25 +9,22 @@ permissions:
   contents: read
 
 jobs:
-  list:
+  test:
+    name: ${{ matrix.command }}
     runs-on: ubuntu-24.04
-    outputs:
-      suites: ${{ steps.list.outputs.suites }}
-    steps:
-      - uses: actions/checkout@v4
-      - id: list
-        run: echo "suites=$(test/python -m wefttest.runner.suites)" >>"$GITHUB_OUTPUT"
-
-  suite:
-    name: ${{ matrix.suite }}
-    needs: list
-    runs-on: ubuntu-24.04
-    # A suite's tests get 30 minutes. The rest is for packages, Weft's builds and Kubernetes'.
-    timeout-minutes: 75
+    timeout-minutes: 300
     strategy:
       fail-fast: false
       matrix:
-        suite: ${{ fromJSON(needs.list.outputs.suites) }}
+        command:
+          - test/run --release
+          - test/hunt sim fuzz system --minutes 120
+          - test/hunt soak
+          - test/hunt bench
+          - test/hunt conformance
+          - test/hunt builds
+          - test/hunt variants
+          - test/hunt vagrant
     container:
       image: debian:13
       # The journeys' disks are loop devices, with their images in /dev/shm.
@@ -37,14 +34,20 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # some tests build the previous release
+      - run: git config --global safe.directory "$PWD"
       - uses: mamba-org/setup-micromamba@v2
       - uses: actions/setup-go@v5
         with:
           go-version: stable
           cache: false
-      - run: test/run --suite ${{ matrix.suite }} --junitxml=results.xml
+      - run: ${{ matrix.command }}
+      - name: Collect the results and the new cases, for git apply
+        if: ${{ !cancelled() }}
+        run: |
+          git add docs/reference/tested.md test/sim/cases test/fuzz/corpus
+          git diff --cached --binary >nightly.patch
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.suite }}-${{ github.sha }}
-          path: results.xml
+          name: nightly-${{ strategy.job-index }}
+          path: nightly.patch

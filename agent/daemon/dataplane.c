@@ -97,8 +97,6 @@ static void run_pass(struct agent *agent)
 	struct agent_dataplane *k = agent->dataplane;
 	struct kernel_report report = { 0 };
 	struct instant begin = loop_now();
-	uint32_t old_tunnel = dataplane_transport_index(agent->kernel, TRANSPORT_TUNNEL);
-	uint32_t old_wireguard = dataplane_transport_index(agent->kernel, TRANSPORT_WG);
 	bool audited;
 
 	/* When the underlay device is deleted, the kernel deletes our tunnel with it. Handle the
@@ -113,9 +111,7 @@ static void run_pass(struct agent *agent)
 	k->pass_due = false;
 	agent_ebpf_before_pass(agent);
 	audited = dataplane_pass(agent->kernel, &report);
-	if (agent->options->ebpf &&
-	    (dataplane_transport_index(agent->kernel, TRANSPORT_TUNNEL) != old_tunnel ||
-	     dataplane_transport_index(agent->kernel, TRANSPORT_WG) != old_wireguard))
+	if (agent->options->ebpf)
 		ebpf_prepare_devices(agent->kernel);
 	agent_access_follow_paths(agent);
 	/* The eBPF fast path skips the firewall for flows that were accepted before. An audit may

@@ -394,7 +394,8 @@ int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_
 void ebpf_free(struct ebpf *ebpf);
 
 /* Adds a clsact qdisc to the tunnel, the WireGuard device and the underlay interface. A device
- * briefly drops packets when it gets a qdisc, so call this as soon as we have created one. */
+ * briefly drops packets when it gets a qdisc, so call this after each pass. It does nothing
+ * unless one of the devices is new. */
 void ebpf_prepare_devices(struct dataplane *dp);
 /* Keeps the eBPF programs attached and their tables up to date. Call this once a second. Returns
  * false while they are not attached to the tunnel, and so cannot forward any traffic. */

@@ -19,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/xalloc.h"
 #include "weft/net.h"
 
@@ -60,11 +61,16 @@ static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *e
 /* Failures are ignored here. They are reported when we try to attach the filters. */
 void ebpf_prepare_devices(struct dataplane *dp)
 {
-	(void)require_clsact(&dp->route, dp->tunnel, &(struct err){ 0 });
-	if (dp->wg.device.ifindex)
-		(void)require_clsact(&dp->route, dp->wg.device.ifindex, &(struct err){ 0 });
-	if (dp->want.tunnel.local_ip.len == 4)
-		(void)require_clsact(&dp->route, dp->want.tunnel.dev_ifindex, &(struct err){ 0 });
+	const struct want_tunnel *tunnel = &dp->want.tunnel;
+	uint32_t links[] = { dp->tunnel, dp->wg.device.ifindex,
+			     dp->tunnel && tunnel->local_ip.len == 4 ? tunnel->dev_ifindex : 0 };
+
+	_Static_assert(sizeof(links) == sizeof(dp->prepared), "one for each link");
+	for (size_t i = 0; i < ARRAY_SIZE(links); i++) {
+		if (links[i] && links[i] != dp->prepared[i])
+			(void)require_clsact(&dp->route, links[i], &(struct err){ 0 });
+		dp->prepared[i] = links[i];
+	}
 }
 
 static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd program,

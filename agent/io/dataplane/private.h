@@ -302,6 +302,7 @@ struct dataplane {
 	struct ruleset *ruleset;
 	struct dataplane_ports ports;
 	struct dataplane_wg wg;
+	uint32_t prepared[3]; /* the ifindexes that ebpf_prepare_devices() has seen last */
 
 	bool wanting;        /* a desired state has been set with dataplane_want() */
 	struct forward want; /* the desired state, without its lists of pods and changes */

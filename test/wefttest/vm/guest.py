@@ -37,9 +37,10 @@ MEMORY_MIB = 2048
 BOOT = "console=ttyS0 quiet mitigations=off cryptomgr.notests norandmaps nokaslr no_timer_check"
 OWN_CLOCK = "nolapic_timer tsc=reliable tsc_early_khz=1000000"
 # (processor, more boot options): those for which the tests' counts of instructions hold, and
-# those that are emulated fastest.
+# those that are emulated fastest. After cmpxchg16b, QEMU 7.2 once handed the kernel a register in
+# place of its flags.
 COUNTING = ("max", "")
-QUICK = ("Nehalem", "init_on_alloc=0 rodata=off audit=0 transparent_hugepage=never")
+QUICK = ("Nehalem,-cx16", "init_on_alloc=0 rodata=off audit=0 transparent_hugepage=never")
 
 # Shell commands that succeed in a new network namespace if the kernel has the feature.
 PROBES = {

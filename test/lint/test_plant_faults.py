@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """test/tools/plant-faults tells caught faults from survivors, in a project of one file."""
 
+import contextlib
+import io
 import runpy
 import types
 
@@ -34,10 +36,11 @@ def trial_of(tree, text):
     return tool.Trial(tree, [tool.Test("program", ("all",))])
 
 
-def test_each_fault_gets_its_verdict(tmp_path, capsys):
+def test_each_fault_gets_its_verdict(tmp_path):
     """5 -> 10 does not compile, and the comment, the string and the assert have no faults."""
-    tool.plant(trial_of(tmp_path, PROGRAM), tool.faults_in("program.c", PROGRAM), 60)
-    assert capsys.readouterr().out.splitlines() == [
+    with contextlib.redirect_stdout(io.StringIO()) as output:
+        tool.plant(trial_of(tmp_path, PROGRAM), tool.faults_in("program.c", PROGRAM), 60)
+    assert output.getvalue().splitlines() == [
         "program.c:7:5  (argv[argc]) -> (!(argv[argc]))  caught by program all",
         'program.c:6:2  untested = sizeof("3") + 4 -> (void)0  survived',
         "program.c:8:3  return argc -> (void)0  survived",
@@ -48,9 +51,9 @@ def test_each_fault_gets_its_verdict(tmp_path, capsys):
 
 
 def test_a_loop_is_caught(tmp_path):
-    text = "int main(void) { while (0); }"
-    fault = next(tool.faults_in("program.c", text))
-    assert trial_of(tmp_path, text).verdict(fault) == "caught by program all (it loops or hangs)"
+    lint.compile_c(tmp_path / "program", "int main(void) { for (;;); }")
+    failed, _ = tool.run(tmp_path, tool.Test("program", ()), seconds=1)
+    assert failed == "program (it loops or hangs)"
 
 
 def test_tests_that_fail_anyway_catch_nothing(tmp_path):

@@ -105,14 +105,19 @@ bool is_leader(const struct harness *h)
 	return ledger_is_leader(core_inspect_view(h->core), &h->settings.uid);
 }
 
-void fake_kube_start(struct harness *h, unsigned lost_stores)
+void fake_kube_serve_store(struct harness *h)
 {
 	ledger_done(&api.value);
 	arena_done(&api.arena);
 	api = (struct fake_api){ 0 };
 	arena_init(&api.arena, ARENA_UNLIMITED);
-	harness_init(h);
 	h->serve = api_serve;
+}
+
+void fake_kube_start(struct harness *h, unsigned lost_stores)
+{
+	harness_init(h);
+	fake_kube_serve_store(h);
 	h->settings.new_cluster = kube_cluster;
 	h->settings.k8s = true;
 	h->lost_stores = lost_stores;

@@ -30,6 +30,9 @@ extern struct fake_api api;
 
 void api_touch(struct call_answer *object);
 enum call_result api_write(struct call_answer *object, const struct store_call *call);
+
+/* An empty store answers the core's calls. To the core, etcd looks the same as the API server. */
+void fake_kube_serve_store(struct harness *h);
 void fake_kube_offer_store(struct harness *h);
 
 /* Number 11 has the Lease, and keeps a ledger of this cluster there. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What leader, successor and members say when a disk is full (protocol.md 3.2). */
+/* Moving the ledger, and what the nodes say if a disk is full meanwhile (protocol.md 3.2). */
 #include "core/private.h"
+#include "lib/fake_kube.h"
 #include "lib/neighbours.h"
 
 static struct harness harness;
@@ -115,5 +116,42 @@ TEST(a_leader_says_how_far_the_move_is)
 	harness_receive(&harness, other, &yes);
 	pass_seconds(26);
 	CHECK_SCREEN(harness.answer.text);
+	harness_done(&harness);
+}
+
+TEST(another_node_is_told_why_its_move_is_refused)
+{
+	struct message move = { .type = MESSAGE_COMMAND,
+				.command = { .uid = uid_of(2), .seq = 7, .op = COMMAND_MOVE } };
+	const struct sent_message *sent;
+
+	strcpy(move.command.move.name, "misspelt");
+	harness_init_alone(&harness);
+	harness_start(&harness);
+	other = harness_join(&harness, 2);
+	pass_seconds(1);
+	harness_receive(&harness, other, &move);
+	sent = harness_last_sent(&harness, other, MESSAGE_REPLY);
+	REQUIRE(sent && sent->message.reply.seq == move.command.seq);
+	CHECK_INT(sent->message.reply.outcome, OUTCOME_DENIED);
+	CHECK(strstr(sent->message.reply.text, "misspelt"));
+	CHECK(ledger_writer_is_active(harness.core->node.writer));
+	harness_done(&harness);
+}
+
+TEST(the_ledger_moves_to_an_empty_etcd)
+{
+	harness_init_alone(&harness);
+	harness_start(&harness);
+	harness.core->node.settings.etcd = true; /* as after a restart with --store */
+	fake_kube_serve_store(&harness);
+	fake_kube_offer_store(&harness);
+	harness_wait(&harness, 10000);
+	REQUIRE(is_leader(&harness) && !api.ledger.revision.text[0]);
+	harness_clear(&harness);
+	move_to("store:etcd");
+	harness_wait(&harness, 10000);
+	CHECK(harness.n_answers == 1 && harness.answer.code == ANSWER_OK);
+	CHECK(api.value.config.shared && row_by_number(&api.value, SELF));
 	harness_done(&harness);
 }

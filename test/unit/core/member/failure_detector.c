@@ -190,6 +190,16 @@ TEST(silent_helpers_prove_nothing)
 	}
 }
 
+TEST(one_helper_suffices_in_a_large_cluster)
+{
+	start_among(2, X + DETECTOR_ALONE_MAX, 60);
+	lose_x();
+	hear_helper(link_of(A), X, true, false);
+	wait_s(1);
+	CHECK_INT(shown(X).state, LIVENESS_SUSPECT);
+	harness_done(&harness);
+}
+
 TEST(a_newer_record_ends_the_check)
 {
 	start_among(2, A, 60);

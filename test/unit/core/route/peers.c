@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two rules that the simulator's stories seldom need. */
+/* Rules that the simulator's stories seldom need. */
 #include "base/xalloc.h"
 #include "core/private.h"
 #include "core/route/private.h"
@@ -68,5 +68,17 @@ TEST(an_overtaken_probe_gets_another_round_trip)
 	CHECK(!peer->prober.unanswered->is_lost);
 	answer_probe(peer, probe_after(peer, 100));
 	CHECK(peer->prober.unanswered->is_lost);
+	harness_done(&cluster.harness);
+}
+
+/* An earlier probe would be lost before the kernels have their routes, and count as a fault. */
+TEST(the_first_probe_waits_for_the_routes)
+{
+	struct uid uid = uid_of(2);
+	struct peer *peer;
+
+	begin();
+	peer = peers_wake(ctx, &uid, PROBE_FIRST_MS);
+	CHECK_INT(instant_diff_ms(peer->prober.due, ctx->out->now), PROBE_FIRST_MS);
 	harness_done(&cluster.harness);
 }

@@ -158,3 +158,15 @@ TEST(status_says_what_weakens_policies)
 	CHECK_WARNING(&h, FAULT_POLICY);
 	harness_done(&h);
 }
+
+TEST(a_second_change_at_the_same_time_is_told_to_try_again)
+{
+	struct harness h;
+
+	start_plain(&h);
+	begin_load(&h, OBJECTS(DENY_ALL));
+	REQUIRE(h.n_answers == 0);
+	begin_load(&h, OBJECTS(ALLOW_WEB));
+	CHECK(h.n_answers == 1 && h.answer.code == ANSWER_TRY_LATER);
+	harness_done(&h);
+}

@@ -86,3 +86,39 @@ TEST(a_node_without_a_cluster)
 	CHECK_UINT(sample(METRIC_WEAVE_PENDING_ALLOCATES, NULL), 0);
 	harness_done(&harness);
 }
+
+/* An alert picks the most likely root cause with `weft_fault == 1`. */
+TEST(the_first_fault_has_the_value_one)
+{
+	const Weft__Local__Status *status;
+	const char *name;
+	uint32_t conn;
+
+	harness_init(&harness);
+	harness_start(&harness);
+	conn = accept_peer(&harness, 2);
+	harness_attach(&harness, conn, 2, 3);
+	harness_receive_member(&harness, conn, member_update_of(3, 1, 1));
+	suspect(conn, 3, 2);
+	harness_wait(&harness, 6000);
+	status = harness_status(&harness);
+	REQUIRE(status->n_faults > 0);
+	name = fault_code_name(status->faults[0]->code);
+	CHECK_UINT(sample(METRIC_FAULT, name), 1);
+	harness_done(&harness);
+}
+
+TEST(a_refused_connection_is_counted)
+{
+	struct hello stranger;
+
+	harness_init_alone(&harness);
+	harness_start(&harness);
+	harness_join(&harness, 2);
+	CHECK_UINT(sample(METRIC_CONNS_REFUSED, NULL), 0);
+	stranger = harness_hello(&harness, 3);
+	stranger.cluster.b[0] ^= 1;
+	harness_accept(&harness, stranger);
+	CHECK_UINT(sample(METRIC_CONNS_REFUSED, NULL), 1);
+	harness_done(&harness);
+}

@@ -220,7 +220,8 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	out_log(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s",
 		ipv6_pod_address_text(ctx->ipam, pod), pod->container_id, pod->name[0] ? " " : "",
 		pod->name, pod->host_if);
-	STEP(answer_first, lifecycle_answer(ctx, pod, pod->client));
+	if (!pod_is_client(pod)) /* no runtime has asked for a WireGuard client's pod */
+		STEP(answer_first, lifecycle_answer(ctx, pod, pod->client));
 	pod->client = 0;
 	pod_requests_wake(ctx, pod, false);
 }

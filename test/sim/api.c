@@ -110,8 +110,31 @@ static void tell_objects(struct k8s_news *news, bool lacks_them)
 	news->lists = lists;
 }
 
+static void list_pods(const struct world *world, struct node *node, struct arena *arena,
+		      struct k8s_news *news)
+{
+	struct object *pods = arena_array(arena, node->kernel.n_ends + 1, sizeof(*pods));
+	struct object_list list = { OBJECT_POD, 1, true, true, .objects = pods };
+
+	for (size_t i = 0; i < node->kernel.n_ends; i++) {
+		struct kernel_end *end = &node->kernel.ends[i];
+		struct pod_identity identity = { work_namespace(world, end->seen.container_id) };
+
+		end->is_listed = true;
+		pods[list.n++] = (struct object){
+			.type = OBJECT_POD,
+			.ns = identity.ns,
+			.name = arena_printf(arena, "%.8s", end->seen.container_id),
+			.pod = { .uid = "",
+				 .identity = arena_memdup(arena, &identity, sizeof(identity)) },
+		};
+	}
+	news->lists = arena_memdup(arena, &list, sizeof(list));
+	news->n_lists = 1;
+}
+
 /* A pod's token is the name of its node. */
-static void tell_agent(struct world *world, struct node *node)
+static void tell_agent(struct world *world, struct node *node, bool with_pods)
 {
 	struct api_node *own = &world->api->nodes[node->index];
 	struct k8s_news news = { .takes_calls = true,
@@ -131,10 +154,18 @@ static void tell_agent(struct world *world, struct node *node)
 	tell_objects(&news, !world->tenants && own->list != world->api->list);
 	if (world->tenants && !news.stale_ms)
 		tenants_tell(world, node, &arena, &news);
+	if (with_pods)
+		list_pods(world, node, &arena, &news);
 	own->n_findings = 0;
 	node_feed(world, node, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	free(nodes);
 	arena_done(&arena);
+}
+
+void api_list_pods(struct world *world)
+{
+	for (uint32_t i = 0; i < world->n_nodes; i++)
+		tell_agent(world, &world->nodes[i], true);
 }
 
 static void tell_later(struct world *world, const struct node *node, int64_t ms, bool repeat)
@@ -360,6 +391,6 @@ void api_task(struct world *world, const struct task *task)
 	} else if (task->life == node->life && node->core) {
 		if (task->a)
 			tell_later(world, node, TICK_MS, true);
-		tell_agent(world, node);
+		tell_agent(world, node, false);
 	}
 }

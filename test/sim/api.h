@@ -57,6 +57,8 @@ void api_free(struct api *api);
 
 void api_agent_started(struct world *world, const struct node *node);
 /* weft-kube has news, and does not wait for its tick. */
+/* Tells each agent the labels of the pods that run on its node now. */
+void api_list_pods(struct world *world);
 void api_tell_once(struct world *world, const struct node *node, int64_t ms);
 void api_call(struct world *world, const struct node *node, const struct store_call *call);
 void api_answered(struct world *world, const struct node *node,

@@ -54,6 +54,17 @@ static void hash_text(struct siphash *hash, const char *text)
 	siphash_update(hash, text, strlen(text) + 1);
 }
 
+static void hash_entry(struct siphash *hash, const struct access_entry *entry)
+{
+	hash_text(hash, entry->name);
+	hash_text(hash, entry->scopes);
+	siphash_update(hash, entry->nodes, entry->n_nodes * sizeof(entry->nodes[0]));
+	siphash_update(hash, &entry->key, sizeof(entry->key));
+	siphash_update(hash, entry->prefix.ip.b, entry->prefix.ip.len);
+	siphash_u64(hash, (uint64_t)entry->address << 32 | (uint64_t)entry->vni << 16 |
+				  (uint64_t)entry->prefix.len << 8 | entry->kind);
+}
+
 static void hash_config(struct siphash *hash, const struct ledger_config *config)
 {
 	siphash_u64(hash, config->number);
@@ -66,6 +77,9 @@ static void hash_config(struct siphash *hash, const struct ledger_config *config
 	siphash_update(hash, config->ula48, sizeof(config->ula48));
 	siphash_u64(hash, config->changed);
 	siphash_u64(hash, config->term << 1 | config->ended);
+	siphash_u64(hash, config->flows_in << 1 | config->flows);
+	FOR_EACH_ENTRY (entry, config)
+		hash_entry(hash, entry);
 }
 
 static void hash_peer(struct siphash *hash, const struct peer_row *row)
@@ -155,6 +169,10 @@ static void set_rows(struct chosen_value *value, struct arena *texts, const stru
 			value->n_blocks = n;
 		}
 		value->config = *rows->config;
+		if (value->config.n_access > 0)
+			value->config.access =
+				arena_memdup(texts, value->config.access,
+					     value->config.n_access * sizeof(struct access_entry));
 	}
 	for (size_t i = 0; i < rows->n_peers; i++)
 		set_peer(value, texts, &rows->peers[i]);

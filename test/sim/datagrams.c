@@ -12,6 +12,7 @@
 #include "node.h"
 #include "plan.h"
 #include "relays.h"
+#include "watch.h"
 #include "wire/peer/peer.h"
 #include "wireguard.h"
 
@@ -55,6 +56,8 @@ void datagrams_lose(struct world *world, struct node *node, const struct step *s
 {
 	uint16_t largest = step->value & 1 ? 0 : (uint16_t)(step->value % 1400);
 
+	if (world->checker->udp_lost_ms < world->now_ms + step->value)
+		world->checker->udp_lost_ms = world->now_ms + step->value;
 	for (uint32_t from = 0; step->value & 2 && from < world->n_nodes; from++)
 		datagrams_limit(world, from, node->index, largest);
 	datagrams_limit(world, node->index, step->other, largest);

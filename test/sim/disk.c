@@ -40,6 +40,7 @@ static void queue_clear(struct disk_queue *queue)
 void disk_done(struct disk *disk)
 {
 	ledger_done(&disk->backup);
+	bytes_free(disk->flows);
 	for (size_t i = 0; i < STORE_FILE_COUNT; i++) {
 		file_clear(&disk->file[i]);
 		queue_clear(&disk->queue[i]);
@@ -323,6 +324,14 @@ void disk_save_backup(struct world *world, struct node *node)
 	ledger_copy(&disk->backup, view);
 }
 
+void disk_save_flows(struct disk *disk, struct bytes recording)
+{
+	bytes_free(disk->flows);
+	disk->flows = recording;
+	if (recording.len > 0)
+		disk->flows.data = xmemdup(recording.data, recording.len);
+}
+
 /* ---- deaths */
 
 static void interrupt(struct world *world, struct node *node, enum store_file at)
@@ -395,6 +404,7 @@ void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at
 void disk_copy(struct disk *to, const struct disk *from)
 {
 	ledger_copy(&to->backup, &from->backup);
+	disk_save_flows(to, from->flows);
 	for (enum store_file at = 0; at < STORE_FILE_COUNT; at++)
 		if (!store_is_in_run(at))
 			disk_copy_file(to, from, at);

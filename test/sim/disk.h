@@ -36,6 +36,7 @@ struct disk_queue {
 struct disk {
 	struct disk_file file[STORE_FILE_COUNT];
 	struct disk_queue queue[STORE_FILE_COUNT];
+	struct bytes flows; /* owned; the recording of `weftctl flows` */
 	struct ledger backup;
 	int64_t backup_at_ms;
 	bool is_behind;            /* the backup waits for its turn, or for the disk */
@@ -53,6 +54,7 @@ void disk_task(struct world *world, const struct task *task);
 /* As daemon/snapshot.c does, but at once. Large worlds save none: it would double their memory. */
 void disk_save_backup(struct world *world, struct node *node);
 void disk_read_backup(struct world *world, struct node *node);
+void disk_save_flows(struct disk *disk, struct bytes recording);
 /* The process is gone: what was under way may have happened, in part or not at all. */
 void disk_process_died(struct world *world, struct node *node);
 /* The kernel is gone: unsynced bytes too, or not, or in part. keep_run: only the network namespace

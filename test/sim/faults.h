@@ -11,7 +11,8 @@ enum fault_value {
 	VALUE_CUT_MS,
 	VALUE_ACTIONS,
 	VALUE_MTU,
-	VALUE_PODS
+	VALUE_PODS,
+	VALUE_CHOICE, /* the verb says what it chooses */
 };
 
 struct fault {
@@ -28,7 +29,9 @@ struct fault {
 void request_one_address(struct world *world, struct node *node, const struct step *step);
 void double_range(struct world *world, struct node *node, const struct step *step);
 
-extern const struct fault faults[]; /* ends with an empty row */
+/* Both end with an empty row. The features are the verbs for clients, routes, multicast and flows.
+ * They break nothing, so none of them has to be healed. */
+extern const struct fault faults[], features[];
 
 void faults_strike(struct world *world, const struct step *step);
 void faults_task(struct world *world, const struct task *task);

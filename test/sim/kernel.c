@@ -64,7 +64,9 @@ static void end_remove(struct dataplane *kernel, const char *host_if)
 
 static struct kernel_end *end_add(struct dataplane *kernel, const struct attach_pod *wire)
 {
-	struct kernel_end end = { .seen.ip = wire->ip, .seen.mtu = wire->mtu };
+	struct kernel_end end = { .seen.ip = wire->ip,
+				  .seen.mtu = wire->mtu,
+				  .is_client = wire->is_client };
 	const char *slash = strchr(wire->alias, '/');
 
 	assert(slash);
@@ -90,6 +92,11 @@ void kernel_end_goes(struct world *world, struct node *node, const char *contain
 	checker_use_changed(world, node);
 }
 
+bool kernel_has_labels(const struct world *world, const struct kernel_end *end)
+{
+	return !end->unreachable && !end->is_adopted && (end->is_listed || !world->climate.shared);
+}
+
 struct host_veths kernel_dump(const struct node *node)
 {
 	struct host_veths ret = { .n = node->kernel.n_ends };
@@ -107,7 +114,7 @@ static int wire_error(struct world *world, struct node *node, const struct kerne
 		      const char **ret_text)
 {
 	*ret_text = "";
-	if (!op->detach && !work_client_here(world, node, op->wire.client)) {
+	if (!op->detach && !op->wire.is_client && !work_client_here(world, node, op->wire.client)) {
 		*ret_text = "the client is gone and its namespace with it";
 		return EBADF;
 	}
@@ -450,13 +457,20 @@ void kernel_process_died(struct world *world, struct node *node)
 	kernel->pass_wanted = kernel->want_waits = kernel->want_moved = kernel->has_want = false;
 }
 
+void kernel_run_lost(struct node *node)
+{
+	for (size_t i = 0; i < node->kernel.n_ends; i++)
+		node->kernel.ends[i].is_adopted = true;
+	node->kernel.n_clients = 0; /* they are attached anew */
+}
+
 void kernel_host_died(struct node *node)
 {
 	struct dataplane *kernel = &node->kernel;
 
 	kernel->n_ends = kernel->n_ops = kernel->n_fdb = kernel->n_neigh = kernel->n_routes =
 		kernel->n_members = 0;
-	kernel->n_isolated = 0;
+	kernel->n_isolated = kernel->n_clients = 0;
 	kernel->overlay_ip = 0;
 	sieve_clear(&kernel->sieve);
 	kernel->pass_wanted = false;

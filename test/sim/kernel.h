@@ -10,11 +10,17 @@
 #include "lib/want_lists.h"
 #include "world.h"
 
+enum { KERNEL_CLIENTS_MAX = 3 };
+
 struct kernel_end {
 	struct host_veth seen; /* as a dump shows it */
 	bool unreachable;      /* made, but its alias was not set any more */
 	bool isolated;
 	bool lost; /* the checker has allowed that */
+	bool is_client;
+	bool is_adopted; /* its record was lost with /run, and so were its name and labels */
+	bool is_listed;  /* the API server has told the agent its labels */
+	uint32_t groups; /* bits: the multicast groups that the pod has joined (access.h) */
 };
 
 struct kernel_op { /* a wiring or unwiring that the agent waits for */
@@ -34,6 +40,8 @@ struct dataplane {
 	uint32_t next_op;
 	size_t n_isolated; /* pods */
 	struct sieve sieve;
+	size_t n_clients;
+	struct wg_pk clients[KERNEL_CLIENTS_MAX]; /* those that are connected */
 	bool pass_wanted, want_waits;
 	bool agent_is_loading; /* weftd changes no route until it has read all of its files */
 	bool has_want;         /* of the running process */
@@ -64,6 +72,9 @@ void kernel_install(struct world *world, struct node *node, const struct want_pe
 void kernel_pass_later(struct world *world, struct node *node, int64_t delay_ms);
 void kernel_process_died(struct world *world, struct node *node);
 void kernel_host_died(struct node *node);
+void kernel_run_lost(struct node *node);
+/* Whether the pod's agent can know its labels. */
+bool kernel_has_labels(const struct world *world, const struct kernel_end *end);
 struct kernel_end *kernel_find(struct node *node, const char *container_id, const char *ifname);
 /* A host veth, if there is one, is removed by another than the agent. */
 void kernel_end_goes(struct world *world, struct node *node, const char *container_id,

@@ -82,6 +82,7 @@ static void process_gone(struct world *world, struct node *node)
 	kernel_process_died(world, node);
 	disk_process_died(world, node);
 	node->life++;
+	node->stopped_ms = world->now_ms;
 	node->price.named = node->price.heard = 0;
 	node->kill_after = 0;
 	node->dying = false;
@@ -155,6 +156,7 @@ void node_lose_run(struct world *world, struct node *node)
 {
 	node_kill(world, node, "killed with -9, and /run is emptied");
 	disk_run_lost(node);
+	kernel_run_lost(node);
 	world_random_bytes(world, RNG_IDS, &node->boot_id, sizeof(node->boot_id));
 	checker_run_lost(world, node);
 }

@@ -68,7 +68,7 @@ struct node {
 	struct core *core; /* owned; NULL: not running */
 	uint32_t life;     /* counts processes: what was meant for an earlier one is dropped */
 	uint64_t nonce;
-	int64_t started_ms;
+	int64_t started_ms, stopped_ms;
 	uint32_t accepted;    /* links accepted so far */
 	uint32_t kill_after;  /* kill -9 after so many more actions; 0: not planned */
 	bool dying;           /* the core asked for its end */
@@ -76,6 +76,8 @@ struct node {
 	uint64_t alarms;      /* set so far: only the last one counts */
 	uint32_t spins;       /* deadlines without time passing */
 	bool wants_leave, left;
+	uint64_t flows_in;    /* the ledger's flows_in, as recordings_follow() last saw it */
+	uint64_t flows_saved; /* the version of the recording that is on the disk */
 };
 
 void nodes_init(struct world *world);
@@ -83,6 +85,9 @@ void nodes_done(struct world *world);
 void node_task(struct world *world, const struct task *task);
 /* A stopped process runs no task: put it back for later. */
 bool node_postpones(struct world *world, const struct task *task);
+
+/* Its agent runs, and is not frozen. */
+bool node_is_awake(const struct world *world, const struct node *node);
 
 void node_start(struct world *world, struct node *node);
 void node_start_later(struct world *world, struct node *node, int64_t delay_ms);

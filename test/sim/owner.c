@@ -28,6 +28,14 @@ static void type_command(struct world *world, struct node *node, struct command 
 			  &(struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
+void owner_type(struct world *world, struct node *node, struct command command)
+{
+	bool is_manager = node->core && !world->climate.shared &&
+			  managers_include(&node->core->node.view.config, &node->uid);
+
+	type_command(world, is_manager ? node : leader_of(world), command);
+}
+
 void owner_renew_token(struct world *world, struct node *node)
 {
 	const struct core *core = node->core;

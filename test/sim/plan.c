@@ -60,12 +60,17 @@ static void step_add(struct plan *plan, struct step step)
 	plan->steps[at] = step;
 }
 
-static const struct fault *fault_named(const char *name)
+static const struct fault *find_verb(const struct fault *table, const char *name)
 {
-	for (const struct fault *fault = faults; fault->name; fault++)
+	for (const struct fault *fault = table; fault->name; fault++)
 		if (strcmp(fault->name, name) == 0)
 			return fault;
 	return NULL;
+}
+
+static const struct fault *fault_named(const char *name)
+{
+	return find_verb(faults, name) ?: find_verb(features, name);
 }
 
 void plan_done(struct plan *plan)
@@ -104,6 +109,8 @@ static uint32_t draw_value(struct choices *choices, enum fault_value value)
 		return 1280 + below(choices, 8000);
 	case VALUE_PODS:
 		return below(choices, shape < 5 ? 12 : shape < 8 ? 70 : 180);
+	case VALUE_CHOICE:
+		return below(choices, 6);
 	case VALUE_NONE:
 		break;
 	}
@@ -143,14 +150,15 @@ static void draw_agent_settings(struct plan *plan, struct choices *choices, uint
 	climate->encrypt = sometimes(choices, 50, 1);
 }
 
-/* Each fault of this world, once for each point of its weight. */
-static const struct fault **draw_lots(struct choices *choices, uint32_t *ret_n)
+/* Each verb of the table that this world has, once for each point of its weight. */
+static const struct fault **draw_lots(struct choices *choices, const struct fault *table,
+				      uint32_t *ret_n)
 {
 	const struct fault **lots = NULL;
 	size_t cap = 0;
 
 	*ret_n = 0;
-	for (const struct fault *fault = faults; fault->name; fault++)
+	for (const struct fault *fault = table; fault->name; fault++)
 		for (uint32_t n = sometimes(choices, fault->percent, 10); n > 0; n--) {
 			lots = vec_reserve(lots, &cap, *ret_n + 1, sizeof(struct fault *));
 			lots[(*ret_n)++] = fault;
@@ -158,11 +166,11 @@ static const struct fault **draw_lots(struct choices *choices, uint32_t *ret_n)
 	return lots;
 }
 
-static void draw_faults(struct plan *plan, struct choices *choices, uint64_t end_ms, bool stormy)
+static void draw_steps(struct plan *plan, struct choices *choices, const struct fault *table,
+		       uint64_t end_ms, uint32_t pause_ms)
 {
-	uint32_t n_lots,
-		pause_ms = stormy ? 500 + below(choices, 4000) : 2000 + below(choices, 80000);
-	const struct fault **lots = draw_lots(choices, &n_lots);
+	uint32_t n_lots;
+	const struct fault **lots = draw_lots(choices, table, &n_lots);
 	struct step step = { .at_ms = below(choices, pause_ms) };
 
 	for (; n_lots && step.at_ms < end_ms; step.at_ms += below(choices, pause_ms)) {
@@ -208,11 +216,15 @@ void plan_draw(struct plan *ret, const struct world_options *options)
 		end_ms -= HEALING_MS;
 	}
 	step_add(ret, (struct step){ .at_ms = end_ms });
-	draw_faults(ret, &choices, end_ms, stormy);
+	draw_steps(ret, &choices, faults, end_ms,
+		   stormy ? 500 + below(&choices, 4000) : 2000 + below(&choices, 80000));
 	for (uint32_t node = stormy ? ret->nodes - 1 : 0; node < ret->nodes; node++)
 		for (at_ms = 0; at_ms < end_ms; at_ms += 30000 + below(&choices, 600000))
 			step_add(ret, (struct step){ at_ms, fault_named("pods"), node, 0,
 						     draw_value(&choices, VALUE_PODS) });
+	/* The features about double the cost of a world, so only two in seven use them. */
+	if (ret->nodes <= PROBING_NODES_MAX && (options->seed % 7 == 2 || options->seed % 7 == 5))
+		draw_steps(ret, &choices, features, end_ms, 2000 + below(&choices, 20000));
 	choices_done(&choices);
 }
 

@@ -35,7 +35,7 @@ int64_t reach_clear_ms(const struct world *world, const struct node *a, const st
 }
 
 /* The model of WireGuard knows a peer only by its routes. */
-static bool has_old_pod(const struct world *world, const struct node *node)
+bool reach_has_old_pod(const struct world *world, const struct node *node)
 {
 	const struct watch *watch = watch_of(world, node);
 
@@ -78,7 +78,7 @@ static void check_block(struct world *world, const struct node *from, const stru
 	    world->now_ms - block->reachable_ms > LEARN_MS &&
 	    world->now_ms - watch_of(world, from)->joined_ms > LEARN_MS &&
 	    reach_clear_ms(world, from, to) > learn_ms(world, from) &&
-	    (!routed || (has_old_pod(world, from) &&
+	    (!routed || (reach_has_old_pod(world, from) &&
 			 wireguard_carries(world, from, to, VIA_ROUTE) == TRANSPORT_NONE)))
 		world_violation(world, "R3", "n%u has no %s to the pods of n%u in block %u",
 				from->index + 1, routed ? "transport" : "route", to->index + 1,

@@ -18,5 +18,7 @@ void reach_check(struct world *world, const struct node *from);
 void reach_host_died(struct world *world, const struct node *node);
 /* Notes which paths are clear, checks R3, and repeats that each second. */
 void reach_poll(struct world *world);
+/* The node has had a pod for long enough that the others must have routes to it. */
+bool reach_has_old_pod(const struct world *world, const struct node *node);
 /* For so long no injected fault has stood between the two agents. */
 int64_t reach_clear_ms(const struct world *world, const struct node *a, const struct node *b);

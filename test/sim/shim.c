@@ -106,8 +106,8 @@ static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 		snprintf(request.pod.ifname, sizeof(request.pod.ifname), "%s", shim->ifname);
 		snprintf(request.pod.netns, sizeof(request.pod.netns), "/run/netns/%.32s",
 			 shim->container_id);
-		snprintf(request.pod.pod, sizeof(request.pod.pod), "default/%.8s",
-			 shim->container_id);
+		snprintf(request.pod.pod, sizeof(request.pod.pod), "%s/%.8s",
+			 work_namespace(world, shim->container_id), shim->container_id);
 		if (world->tenants)
 			tenants_name_pod(world->tenants, &request.pod);
 		request.pod.number = shim->number;

@@ -55,6 +55,7 @@ struct checker {
 	struct price price;
 	struct watch *watch; /* owned; per node */
 	uint64_t steps;
+	int64_t udp_lost_ms; /* when the last fault of the probes ends at the latest */
 };
 
 static inline struct watch *watch_of(const struct world *world, const struct node *node)

@@ -41,6 +41,13 @@ const struct sandbox *work_find(const struct node *node, const char *container_i
 	return sandbox_by_container(node, container_id);
 }
 
+const char *work_namespace(const struct world *world, const char *container_id)
+{
+	if (world->options.story)
+		return "default";
+	return container_id[0] < '8' ? "staging" : "testing";
+}
+
 static void sandbox_remove(struct node *node, struct sandbox *sandbox)
 {
 	struct runtime *runtime = &node->runtime;

@@ -21,15 +21,26 @@ static bool is_our_client(const struct access_ctx *ctx, const struct access_entr
 	       blocks_of_ip(&ctx->ipam->blocks, entry->address);
 }
 
+static bool has_client(const struct access_ctx *ctx, const struct own_block *block)
+{
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (is_our_client(ctx, entry) &&
+		    blocks_of_ip(&ctx->ipam->blocks, entry->address) == block)
+			return true;
+	return false;
+}
+
+/* The reservations are saved with our list of blocks. After a reboot, our saved copy of the ledger
+ * may be older than that list and lack the newest client, so it must not undo them. */
 void clients_reserve_blocks(struct access_ctx *ctx)
 {
-	struct blocks *blocks = &ctx->ipam->blocks;
+	for (size_t i = 0; session_has_ledger(ctx->ipam) && i < ctx->ipam->blocks.n; i++) {
+		struct own_block *block = ctx->ipam->blocks.own[i];
+		bool is_for_clients = has_client(ctx, block);
 
-	for (size_t i = 0; i < blocks->n; i++)
-		blocks->own[i]->is_for_clients = false;
-	FOR_EACH_ENTRY (entry, &ctx->view->config)
-		if (is_our_client(ctx, entry))
-			blocks_of_ip(blocks, entry->address)->is_for_clients = true;
+		ctx->ipam->persist.changed |= block->is_for_clients != is_for_clients;
+		block->is_for_clients = is_for_clients;
+	}
 }
 
 /* ---- the clients' pods */

@@ -85,6 +85,7 @@ struct record_node {
 	/* Our blocks, in the order in which they were granted. The first contains the node's
 	 * overlay address. */
 	uint32_t blocks[OWN_BLOCKS_MAX];
+	uint64_t for_clients; /* bit i: blocks[i] is reserved for WireGuard clients */
 };
 
 struct record_leader {

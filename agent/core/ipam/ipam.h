@@ -443,6 +443,9 @@ struct ipam_hooks {
 };
 
 void session_start(struct ipam_ctx *ctx, bool continues);
+/* Returns true if our copy of the ledger is recent enough to say which blocks are ours. A version
+ * from before our last grant is not, since it would make us drop the granted blocks. */
+bool session_has_ledger(const struct ipam_ctx *ctx);
 /* Returns why this node cannot assign pod addresses at present, or NULL if it can. */
 const char *session_obstacle(const struct ipam_ctx *ctx);
 /* Whether the checks of our identity and blocks after a boot are over. A node without an underlay

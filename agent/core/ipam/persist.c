@@ -65,6 +65,8 @@ static bool is_outdated(const struct ipam_ctx *ctx)
 	       node->range.len != ctx->settings->range.len;
 }
 
+_Static_assert(OWN_BLOCKS_MAX <= 64, "for_clients has a bit for each block");
+
 static void update_record(struct ipam_ctx *ctx)
 {
 	ctx->persist.node = (struct record_node){
@@ -83,8 +85,10 @@ static void update_record(struct ipam_ctx *ctx)
 		.confirmed_in = ctx->session.version,
 		.n_blocks = ctx->blocks.n,
 	};
-	for (size_t i = 0; i < ctx->blocks.n; i++)
+	for (size_t i = 0; i < ctx->blocks.n; i++) {
 		ctx->persist.node.blocks[i] = ctx->blocks.own[i]->index;
+		ctx->persist.node.for_clients |= (uint64_t)ctx->blocks.own[i]->is_for_clients << i;
+	}
 	ctx->persist.changed = false;
 	ctx->persist.unsaved = true;
 }

@@ -51,9 +51,6 @@ enum { SESSION_LEAVE_WAIT_MS = 10000 };
 void session_stay(struct ipam_ctx *ctx, const char *why); /* cancels leaving the cluster */
 
 void session_drop_block(struct ipam_ctx *ctx, uint32_t index);
-/* Returns true if our copy of the ledger is recent enough to say which blocks are ours. A version
- * from before our last grant is not, since it would make us drop the granted blocks. */
-bool session_has_ledger(const struct ipam_ctx *ctx);
 void session_run(struct ipam_ctx *ctx); /* joins the cluster, and gets or returns blocks */
 struct instant session_deadline(const struct ipam_ctx *ctx);
 

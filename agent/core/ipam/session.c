@@ -56,9 +56,12 @@ void session_start(struct ipam_ctx *ctx, bool continues)
 		.is_current = continues,
 		.store_read = continues || !node->obeys_store,
 	};
-	for (size_t i = 0; i < node->n_blocks; i++)
+	for (size_t i = 0; i < node->n_blocks; i++) {
 		if (!blocks_find(&ctx->blocks, node->blocks[i]))
 			add_block(ctx, node->blocks[i]);
+		blocks_find(&ctx->blocks, node->blocks[i])->is_for_clients =
+			node->for_clients >> i & 1;
+	}
 	ctx->persist.changed = false;
 	if (node->n_blocks > 0)
 		out_log(ctx->out, TRACE_INFO, "this node has %zu block%s -> %s", node->n_blocks,

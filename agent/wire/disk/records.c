@@ -169,6 +169,9 @@ static void code_node(struct codec *c, struct record_node *node)
 		NUMBER(c, node->blocks[i], 4);
 		require(c, node->blocks[i] < BLOCKS_MAX);
 	}
+	/* This field comes last in the record, and a node without clients leaves it out. */
+	if (c->r ? c->r->left > 0 : node->for_clients != 0)
+		require(c, NUMBER(c, node->for_clients, 8) != 0);
 }
 
 static void code_leader(struct codec *c, struct record_leader *leader)

@@ -27,6 +27,7 @@ static void random_node(struct prng *prng, struct record_node *node)
 	node->n_blocks = prng_below(prng, prng_below(prng, 4) ? 4 : OWN_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < node->n_blocks; i++)
 		node->blocks[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
+	node->for_clients = random_bool(prng) ? random_u64(prng) : 0;
 }
 
 static void random_leader(struct prng *prng, struct arena *arena, struct record_leader *leader)
@@ -161,7 +162,7 @@ static bool same_node(const struct record_node *a, const struct record_node *b)
 {
 	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && SAME(term) && SAME(obeys_store) &&
 	       SAME(tunnel_mtu) && same_prefix(a->range, b->range) && SAME(block_len) &&
-	       SAME(seq) && SAME(confirmed_in) &&
+	       SAME(seq) && SAME(confirmed_in) && SAME(for_clients) &&
 	       same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
 }
 

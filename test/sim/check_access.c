@@ -6,6 +6,7 @@
 #include "access.h"
 #include "api.h"
 #include "base/vec.h"
+#include "core/private.h"
 #include "inspect.h"
 #include "reach.h"
 #include "watch.h"
@@ -121,10 +122,18 @@ static bool uses_gateway(const struct node *node, const struct want_access_route
 	       want->gateway.ip == gateway->kernel.overlay_ip;
 }
 
+/* A node that has been behind NAT encrypts all its packets. In a world that does not simulate
+ * WireGuard, its probes and its answers are then lost for good. */
+static bool cannot_probe(const struct world *world, const struct node *node)
+{
+	return !world->wireguard && node->core && node->core->node.nat_seen;
+}
+
 static bool surely_responds(struct world *world, const struct node *node,
 			    const struct node *gateway)
 {
-	return reach_clear_ms(world, node, gateway) > CLEAR_MS &&
+	return reach_clear_ms(world, node, gateway) > CLEAR_MS && !cannot_probe(world, node) &&
+	       !cannot_probe(world, gateway) &&
 	       world->now_ms - world->checker->udp_lost_ms > CLEAR_MS &&
 	       reach_has_old_pod(world, node) && reach_has_old_pod(world, gateway);
 }
@@ -292,7 +301,8 @@ static const char *judge_route(struct world *world, const struct node *node,
 	if (!want)
 		return "lacks a route";
 	/* A node without a block has no address from which to probe. */
-	if (node->kernel.overlay_ip && !uses_gateway(node, want, gateway))
+	if (node->kernel.overlay_ip && !cannot_probe(world, node) &&
+	    !(gateway && cannot_probe(world, gateway)) && !uses_gateway(node, want, gateway))
 		return "does not use the first gateway that responds";
 	FOR_EACH_RESIDENT(it, census)
 	{

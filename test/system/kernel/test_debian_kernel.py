@@ -7,16 +7,11 @@ import pytest
 from wefttest import SOURCE
 from wefttest.vm import guest
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(900)]
+pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.time_limit(1500)]
+
+FILES = ("dataplane/test_kernel.py", "dataplane/test_kernel_drift.py", "dataplane/test_repair.py",
+         "ebpf/test_random.py", "policy/test_policy.py", "ruleset/test_nft.py")
 
 
-@pytest.mark.parametrize("file", [
-    "dataplane/test_kernel.py",
-    "dataplane/test_kernel_drift.py",
-    "dataplane/test_repair.py",
-    "ebpf/test_random.py",
-    "policy/test_policy.py",
-    "ruleset/test_nft.py",
-])
-def test_passes_on_debian_kernel(file):
-    assert guest.run(guest.pytest_command(f"{SOURCE}/test/system/{file}")) == 0
+def test_gate_tests_pass_on_debian_kernel():
+    assert guest.run(guest.pytest_command(*(f"{SOURCE}/test/system/{file}" for file in FILES))) == 0

@@ -40,8 +40,8 @@ guest(**options): it always runs in a guest kernel, with these options of vm.gue
 
 
 class Hooks:
-    def pytest_before_guest(self, items):
-        """Lets a conftest.py make, on the host, what these tests could not make in their guest."""
+    def pytest_before_guest(self):
+        """Lets a conftest.py make, on the host, what its tests could not make in their guest."""
 
 
 def pytest_addhooks(pluginmanager):

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs several test files at once, but only as many as the machine has cores for.
 
-A job is the tests of one file, or of one mark `shares`, that need the same build and kernel. Each
-job has a guard (guard.py), which forks the worker that runs the tests. The worker writes pytest's
-reports to a pipe, one line each, and this process hands them to pytest as if the tests had run
-here. So the usual options work, and no test can change the process of another job. If the job needs
-a guest kernel, the worker is a pytest in that guest, and writes the same lines.
+A job is the tests of one file, or of one mark `shares`, that need the same build. Each job has a
+guard (guard.py), which forks the worker that runs the tests. The worker writes pytest's reports to
+a pipe, one line each, and this process hands them to pytest as if the tests had run here. So the
+usual options work, and no test can change the process of another job.
+
+All tests that need the same guest kernel are one job too, so that it boots once. Their worker is a
+pytest in that guest, and writes the same lines.
 
 With --pdb or --setup-show the tests run in this process, one after another and without a guard.
 """
@@ -61,7 +63,7 @@ def guest_options(item):
     unwanted = [mark.kwargs["without"]] if mark.kwargs else []
     if all(map(guest.host_has, mark.args)) and not any(map(guest.host_has, unwanted)):
         return None
-    return {"without": unwanted}
+    return {"without": unwanted} if unwanted else {}
 
 
 def make_report(item, outcome, text):
@@ -156,7 +158,8 @@ class Job:
         os.environ["WEFT_TEST_BUILD"] = selection.build_for(self.items[0])
         ids = [f"{self.config.rootpath}/{item.nodeid}" for item in self.items]
         try:
-            self.items[0].ihook.pytest_before_guest(items=self.items)
+            for item in {item.path: item for item in self.items}.values():
+                item.ihook.pytest_before_guest()
             options = ("--report-lines", "--no-summary", f"-r{self.config.option.reportchars}")
             guest.run(guest.pytest_command(*options, *ids), stdout=writer.pipe, **self.in_guest)
         except (Skip, pytest.skip.Exception) as reason:
@@ -214,8 +217,9 @@ def make_jobs(items):
     """Tests that mostly wait for timers come first, so that the others fill the gaps."""
     groups = {}
     for item in items:
-        key = (selection.mark_value(item, "shares", item.path), selection.build_for(item),
-               json.dumps(guest_options(item)))
+        in_guest = guest_options(item)
+        key = (selection.mark_value(item, "shares", item.path if in_guest is None else None),
+               selection.build_for(item), json.dumps(in_guest))
         groups.setdefault(key, []).append(item)
     jobs = [Job(some, guest_options(some[0])) for some in groups.values()]
     return sorted(jobs, key=lambda job: (job.cores, -job.limit_s))

@@ -8,8 +8,8 @@ from wefttest.journey import steps
 from wefttest.layout import RANGE
 from wefttest.vm import encrypted
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(3000),
-              pytest.mark.kernel("wireguard")]
+pytestmark = [pytest.mark.story, pytest.mark.search("variants"), pytest.mark.time_limit(3000),
+              pytest.mark.kernel("wireguard"), pytest.mark.shares("internet")]
 
 PUBLIC = {"static": "203.0.113.10", "resolved": "192.0.2.10"}
 

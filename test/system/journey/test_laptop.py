@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows docs/tutorials/homes.md. A laptop in a cafe connects to a cloud machine. It
 queries Redis in one home, and fetches a file from a NAS in another. Both homes are behind NAT, and
-the cloud machine and the NAS's gateway have ufw."""
+the cloud machine and the NAS's gateway have ufw. Nobody changes a setting, and the router between
+them captures from before the installation."""
 
 import pathlib
 import shutil
@@ -12,10 +13,13 @@ import pytest
 from wefttest import NotYet, wait_until
 from wefttest.journey import debian, images, steps
 from wefttest.journey.hosts import NETWORKD_AND_RESOLVED, STATIC_ADDRESS, UFW, DebianHost, Lan
+from wefttest.layout import RANGE
 from wefttest.place import Space
+from wefttest.vm import encrypted
 
+# The machines fill the memory of a guest, so they share it with no other test.
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(3000),
-              pytest.mark.kernel("wireguard")]
+              pytest.mark.kernel("wireguard"), pytest.mark.shares("laptop")]
 
 CLOUD, NAS = "203.0.113.10", "192.168.1.5"
 MACHINES = {
@@ -39,22 +43,35 @@ def start_nas(lan):
 
 
 @pytest.fixture(scope="module")
-def hosts(package):
-    with Lan() as lan:
-        lan.start_router()
-        lan.connect_internet([MACHINES[name][0] for name in ("cloud", "home1", "laptop")])
-        lan.hide("192.168.1", "198.51.100.8")
-        nas = start_nas(lan)
-        made = [DebianHost(lan, name, debian.root(package)) for name in MACHINES]
-        steps.on_each(made, lambda host: host.set_up(*MACHINES[host.name]))
-        for node in made[:3]:
-            node.put(package, "weft.deb")
-        steps.on_each(made[:3], steps.install)
-        token = made[0].type(tutorial("weftctl init")).split()[-1]
-        for home in made[1:3]:
-            print(home.type(tutorial("weftctl join", PUBLIC_ADDRESS=CLOUD, TOKEN=token)))
+def lan():
+    with Lan() as made:
+        made.start_router()
+        made.connect_internet([MACHINES[name][0] for name in ("cloud", "home1", "laptop")])
+        made.hide("192.168.1", "198.51.100.8")
+        nas = start_nas(made)
         yield made
         nas.destroy()
+
+
+@pytest.fixture(scope="module")
+def readable(lan):
+    """The NAS has no Weft, so its own LAN carries its packets in the clear."""
+    match = f"{encrypted.VXLAN} or (ip and net {RANGE} and not host {NAS})"
+    with encrypted.Tcpdump(lan.lan, match, card="lan") as tcpdump:
+        yield tcpdump
+
+
+@pytest.fixture(scope="module")
+def hosts(package, lan, readable):
+    made = [DebianHost(lan, name, debian.root(package)) for name in MACHINES]
+    steps.on_each(made, lambda host: host.set_up(*MACHINES[host.name]))
+    for node in made[:3]:
+        node.put(package, "weft.deb")
+    steps.on_each(made[:3], steps.install)
+    token = made[0].type(tutorial("weftctl init")).split()[-1]
+    for home in made[1:3]:
+        print(home.type(tutorial("weftctl join", PUBLIC_ADDRESS=CLOUD, TOKEN=token)))
+    return made
 
 
 def ask(laptop, host, port, request):
@@ -133,3 +150,7 @@ def test_clean_up(hosts):
     for node in (home1, home2, cloud):
         node.type(tutorial("apt purge"))
         assert "weft" not in node.type("docker network ls")
+
+
+def test_router_has_seen_nothing_readable(readable):
+    readable.assert_empty()

@@ -153,7 +153,8 @@ def bench(request):
         yield made
 
 
-@pytest.fixture(scope="module", params=CONFIGS)
+@pytest.fixture(scope="module", params=[
+    "full", pytest.param("plain", marks=pytest.mark.search("variants"))])  # makes fewer calls
 def benches(request):
     """Most of a trial is waiting, so several run side by side."""
     with contextlib.ExitStack() as stack:

@@ -4,6 +4,7 @@
 import contextlib
 import os
 import shutil
+import socket
 
 from wefttest import NotYet, Skip, traffic, wait_until
 from wefttest.layout import RANGE
@@ -123,8 +124,10 @@ def lets_stranger_in(stranger, pod):
 
 def passes(source, target, address=None, port=PORT):
     """For what must not pass. What must pass gets more time with traffic.ask()."""
-    return source.run("timeout", "0.5", *traffic.python("tcp"), "ask", address or target.address,
-                      port, check=False).returncode == 0
+    with contextlib.suppress(OSError), traffic.inside(source), \
+            socket.create_connection((address or target.address, port), 0.5) as sock:
+        return bool(sock.recv(1))
+    return False
 
 
 def own_fault(node):

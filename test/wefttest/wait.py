@@ -3,7 +3,7 @@
 Weft promises is checked in the simulator or in test/bench.
 
 A test that hangs leaves the machine idle, and a test that is merely slow does not. So a limit
-counts only the time in which the processors had nothing to do.
+counts only the time in which no processor had anything to do.
 """
 
 import os
@@ -48,18 +48,18 @@ class Deadline:
     @property
     def left_s(self):
         """At least. After sleeping for so long, ask again."""
-        used_s = max(idle_s() - self.idle_before_s, (time.monotonic() - self.begun) / SLOWEST)
-        return max(0, self.seconds - used_s)
+        passed_s = time.monotonic() - self.begun
+        busy_s = (passed_s - (idle_s() - self.idle_before_s)) * len(os.sched_getaffinity(0))
+        return max(0, self.seconds - max(passed_s - max(0, busy_s), passed_s / SLOWEST))
 
     def is_over(self):
         return self.left_s == 0
 
-    def wait_readable(self, fd):
-        """Returns False if there is nothing to read by the deadline."""
-        while not select.select([fd], [], [], self.left_s)[0]:
-            if self.is_over():
-                return False
-        return True
+    def wait_readable(self, *fds):
+        """Returns those that have something to read, which is none if the deadline has passed."""
+        while not (ready := select.select(fds, [], [], self.left_s)[0]) and not self.is_over():
+            pass
+        return ready
 
 
 class Process(subprocess.Popen):
@@ -78,8 +78,9 @@ class Process(subprocess.Popen):
         return self.patiently(super().wait, timeout)
 
     def communicate(self, input=None, timeout=None):
-        once, communicate = iter([input]), super().communicate
-        return self.patiently(lambda timeout: communicate(next(once, None), timeout), timeout)
+        if input is not None:  # after a time-out, Popen would not send the rest of it
+            return super().communicate(input, timeout and SLOWEST * timeout)
+        return self.patiently(super().communicate, timeout)
 
 
 def wait_until(condition, seconds, what, processes=(), poll_s=None):

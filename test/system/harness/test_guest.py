@@ -31,3 +31,8 @@ def test_guest_returns_its_result_and_changes_no_file(kernel, tmp_path):
 def test_panic_fails_and_shows_the_console():
     with pytest.raises(RigError, match="Kernel panic"):
         guest.run(["sh", "-c", "echo c >/proc/sysrq-trigger"])
+
+
+def test_silent_guest_fails():
+    with pytest.raises(RigError, match="stopped before"):
+        guest.run(["sleep", "infinity"], silence_s=1)

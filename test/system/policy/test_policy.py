@@ -90,7 +90,7 @@ def selected_pods(node):
 
 
 def is_readable(sock):
-    return Deadline(WAIT_S).wait_readable(sock.fileno())
+    return bool(Deadline(WAIT_S).wait_readable(sock.fileno()))
 
 
 def test_no_policy_no_rules(db):

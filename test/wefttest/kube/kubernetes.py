@@ -27,6 +27,7 @@ from wefttest.kube import cache, components, containerd, groups, kubectl, runs
 from wefttest.kube.host import KubeHost
 from wefttest.kube.pki import Pki
 from wefttest.place import Place, why_no_namespaces
+from wefttest.wait import SLOWEST
 
 UNDERLAY = "10.99.0"
 API_ADDRESS = f"{UNDERLAY}.100"
@@ -294,8 +295,8 @@ class Kubernetes(owned.Owned):
     # ---- kubectl
 
     def kubectl(self, *argv, seconds=WAIT_S, user="admin", **how):
-        """As Place.run(). The extra time lets kubectl report its own --timeout."""
-        return kubectl.place(self, user).run(*argv, timeout_s=seconds + 10, **how)
+        """As Place.run()."""
+        return kubectl.place(self, user).run(*argv, timeout_s=seconds, **how)
 
     def get(self, *argv):
         return json.loads(self.kubectl("get", *argv, "-o", "json"))
@@ -306,13 +307,14 @@ class Kubernetes(owned.Owned):
             {"apiVersion": "v1", "kind": "List", "items": objects}))
 
     def wait(self, condition, *what, seconds=WAIT_S):
-        self.kubectl("wait", f"--for={condition}", *what, f"--timeout={seconds}s", seconds=seconds)
+        self.kubectl("wait", f"--for={condition}", *what, f"--timeout={SLOWEST * seconds}s",
+                     seconds=seconds)
 
     def wait_nodes_ready(self, seconds=WAIT_S):
         self.wait("condition=Ready", "node", "--all", seconds=seconds)
 
     def wait_rolled_out(self, namespace, name, seconds=WAIT_S):
-        self.kubectl("-n", namespace, "rollout", "status", name, f"--timeout={seconds}s",
+        self.kubectl("-n", namespace, "rollout", "status", name, f"--timeout={SLOWEST * seconds}s",
                      seconds=seconds)
 
     def conditions(self, node):

@@ -15,7 +15,6 @@ import functools
 import os
 import re
 import secrets
-import select
 import shlex
 import shutil
 import socket
@@ -26,12 +25,13 @@ from wefttest import RigError
 from wefttest.place import PATH, Place
 from wefttest.vm import initramfs
 from wefttest.vm.kernels import DEFAULT, Kernel, read_file
-from wefttest.wait import EMULATED
+from wefttest.wait import EMULATED, Deadline
 
 WITHHELD = "/etc/modprobe.d/withheld.conf"  # in the guest; remove it, and the modules load
 FIRST_MODULES = ("virtio_pci", "virtio_console", "virtio_rng", "9pnet_virtio", "9p", "overlay")
 PASSED_ON = ("WEFT_", "ASAN_", "UBSAN_", "LSAN_", "PYTHON", "LANG", "HOME")
 MEMORY_MIB = 2048
+DAY_S = 24 * 3600
 # With fixed addresses QEMU can use again what it has translated for another process. The settings
 # of the clocks spare their calibration: a busy wait is the slowest thing to emulate.
 BOOT = "console=ttyS0 quiet mitigations=off cryptomgr.notests norandmaps nokaslr no_timer_check"
@@ -136,12 +136,14 @@ def qemu_command(kernel, archive, console, ports, counting, boot, taps):
     return argv
 
 
-def relay(targets, token):
+def relay(targets, token, silence_s):
     """Copies lines from each socket to its file until the token comes. Returns the exit code, or
-    None if the guest ended before."""
+    None if the guest ended or fell silent before."""
     code, pending = None, dict.fromkeys(targets, b"")
     while pending:
-        for source in select.select(list(pending), [], [])[0]:
+        if not (ready := Deadline(silence_s).wait_readable(*pending)):
+            return None
+        for source in ready:
             if not (data := source.recv(65536)):
                 return None
             lines, newline, pending[source] = (pending[source] + data).rpartition(b"\n")
@@ -154,11 +156,12 @@ def relay(targets, token):
     return code
 
 
-def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot="", taps=()):
+def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot="", taps=(),
+        silence_s=DAY_S):
     """Returns the program's exit code. `without`: modules that do not load. `stdout`: a binary file
     in place of ours. `boot`: more of the kernel's command line. `counting`: the program counts
-    instructions. `taps`: devices that become its cards, as NAME or NAME:MODEL. Raises Skip if this
-    machine cannot start a guest."""
+    instructions. `taps`: devices that become its cards, as NAME or NAME:MODEL. `silence_s`: a guest
+    that prints nothing for so long has frozen. Raises Skip if this machine cannot start one."""
     kernel, token = Kernel(kernel), secrets.token_hex(16)
     (out, guest_out), (err, guest_err) = socket.socketpair(), socket.socketpair()
     sys.stdout.flush()
@@ -170,13 +173,14 @@ def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot="", 
             qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], counting, boot, taps),
                                     pass_fds=fds, stdin=subprocess.DEVNULL)
         try:
-            code = relay({out: stdout or sys.stdout.buffer, err: sys.stderr.buffer}, token)
+            code = relay({out: stdout or sys.stdout.buffer, err: sys.stderr.buffer}, token,
+                         silence_s)
         finally:
             qemu.kill()
             qemu.wait()
         if code is None:
-            raise RigError(f"the guest with Linux {kernel.version} ended before its program. Its "
-                           f"console:\n{console.read()[-6000:]}")
+            raise RigError(f"the guest with Linux {kernel.version} stopped before its "
+                           f"program ended. Its console:\n{console.read()[-6000:]}")
     return code
 
 

@@ -208,7 +208,7 @@ def test_sysctl_rp_filter_matters_only_with_two_ways(cluster, node):
 
 
 def test_module_is_missing(node):
-    """Faked: the list of a kernel's modules. The suite `vm` has real ones."""
+    """Faked: the list of a kernel's modules. kernel/test_modules.py has real ones."""
     where = f"/tmp/lib/modules/{os.uname().release}"
     write(node, f"{where}/modules.builtin", "kernel/net/netfilter/nf_tables.ko\n")
     write(node, f"{where}/modules.dep", "kernel/net/netfilter/nf_conntrack.ko.xz:\n")

@@ -86,10 +86,7 @@ def test_a_limit_does_not_count_the_time_in_which_the_machine_is_busy(checkout):
     checkout.add("slow", """
         @pytest.mark.time_limit(2)
         def test_slow():
-            for loop in [subprocess.Popen(["taskset", "-c", str(core), "timeout", "4", "sh", "-c",
-                                           "while :; do :; done"])
-                         for core in os.sched_getaffinity(0)]:
-                loop.wait()
+            subprocess.run(["timeout", "6", "sh", "-c", "while :; do :; done"])
         """)
     assert checkout.run() == (1, 0, 0)
 
@@ -117,7 +114,8 @@ def test_levels(checkout):
     for arguments, passed in (("", 3), ("--ci", 2), ("--release", 5),
                               ("--release test/one", 4), ("--search soak", 1), ("-k late", 1)):
         assert checkout.run(*arguments.split()) == (passed, 0, 0), arguments
-    assert checkout.run("-k", "misspelt") == (0, 1, 0)
+    for arguments in ("-k misspelt", "--release -k endless", "--search soak test/two"):
+        assert checkout.run(*arguments.split()) == (0, 1, 0), arguments
 
 
 def test_a_story_brings_its_earlier_steps_and_goes_on_after_a_failure(checkout):
@@ -145,7 +143,8 @@ def test_files_with_one_mark_share_their_fixtures(checkout):
     assert len(list(checkout.top.glob("used *"))) == 1
 
 
-def test_a_release_check_resumes_and_writes_its_results(checkout):
+def interrupt_release_check(checkout):
+    """The first file has failed by then, although it would pass afterwards."""
     checkout.add("first/bad", "def test_bad(): assert os.path.exists('waits')")
     checkout.add("second/waits", """
         def test_waits():
@@ -153,18 +152,30 @@ def test_a_release_check_resumes_and_writes_its_results(checkout):
                 pathlib.Path("waits").touch()
                 signal.pause()
         """)
-    page, process = checkout.top / record.PAGE, checkout.start("--release", "--cores=1")
-    before = page.read_text()
+    process = checkout.start("--release", "--cores=1")
     wait_until((checkout.top / "waits").exists, 120, "the second file", [process])
     process.terminate()
-    process.communicate()
-    assert page.read_text() == before
-    assert checkout.run("--release") == (1, 1, 0), "the failure counts, although it would pass now"
+    assert "run the same command again" in process.communicate()[0]
+
+
+def test_a_release_check_resumes_and_writes_its_results(checkout):
+    page = checkout.top / record.PAGE
+    before = page.read_text()
+    interrupt_release_check(checkout)
+    assert checkout.run("--release", "--ignore=test/first") == (1, 0, 0)
+    assert page.read_text() == before, "neither of these runs was a whole check"
+    assert checkout.run("--release") == (1, 1, 0), "the failure still counts"
     for part in ("| `first` | 0 | 1 | 0 |", "- `test/first/test_bad.py::test_bad`"):
         assert part in page.read_text()
     assert checkout.run("--release") == (2, 0, 0), "a finished check is not resumed"
     assert "test_bad" not in page.read_text()
     assert page.read_text().endswith(before.partition(record.END)[2])
+
+
+def test_a_release_check_begins_anew_if_a_test_has_changed(checkout):
+    interrupt_release_check(checkout)
+    checkout.add("first/bad", "def test_bad(): pass")
+    assert checkout.run("--release") == (2, 0, 0)
 
 
 def test_files_share_the_cores(checkout):

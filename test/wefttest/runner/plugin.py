@@ -22,6 +22,7 @@ from wefttest.runner import prepare, scheduler, selection, suites
 from wefttest.runner.record import Record, is_whole_check
 from wefttest.runner.summary import Summary
 
+SUMMARY = pytest.StashKey()
 MARKS = """
 ci: too heavy for the gate; --ci runs it
 slow: only --release runs it
@@ -77,17 +78,19 @@ def pytest_configure(config):
         if signal.getsignal(number) != signal.SIG_IGN:  # as nohup wants it
             signal.signal(number, scheduler.interrupt)
     config.pluginmanager.register(selection.Selection(config))
-    config.pluginmanager.register(Summary(config), "summary")
+    config.pluginmanager.register(config.stash.setdefault(SUMMARY, Summary(config)))
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session):
-    options = session.config.option
+    config, options = session.config, session.config.option
     if options.collectonly or session.testsfailed or not session.items:
         return None  # pytest's own loop reports these cases
-    if options.prepare:
-        prepare.download(session.items, options)
-    record = Record(session.config) if is_whole_check(session.config) else None
+    if options.prepare and not prepare.download(session.items, options) and (
+            options.release or options.search):
+        print("A tool is missing, so the tests that are skipped will count as failed.")
+        options.no_skips = True
+    record = Record(config, config.stash[SUMMARY]) if is_whole_check(config) else None
     if options.prepare:
         prepare.build_for(session)
     scheduler.run(session, record)

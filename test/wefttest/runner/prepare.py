@@ -33,16 +33,17 @@ def needs_of(item):
 
 
 def download(items, options):
-    """If one of these commands fails, it says why, and the tests that need it are skipped."""
+    """Returns whether all went well. A command that fails says why, and the tests that need it are
+    skipped."""
     needs = {need for item in items for need in needs_of(item)}
     if options.coverage:
         needs.add(("coverage",))
     if options.guest:
         needs.add(suites.GUEST)
-    if purposes := sorted({purpose for need in needs for purpose in need[0].split()}):
-        subprocess.run(["deploy/packaging/install-packages", *purposes], cwd=SOURCE, check=False)
-    for command in sorted({command for need in needs for command in need[1:]}):
-        subprocess.run(command.split(), cwd=SOURCE, check=False)
+    purposes = sorted({purpose for need in needs for purpose in need[0].split()})
+    commands = [["deploy/packaging/install-packages", *purposes]] * bool(purposes)
+    commands += sorted(map(str.split, {command for need in needs for command in need[1:]}))
+    return not any([subprocess.run(argv, cwd=SOURCE, check=False).returncode for argv in commands])
 
 
 def discovered_sources():

@@ -161,7 +161,8 @@ class Job:
             for item in {item.path: item for item in self.items}.values():
                 item.ihook.pytest_before_guest()
             options = ("--report-lines", "--no-summary", f"-r{self.config.option.reportchars}")
-            guest.run(guest.pytest_command(*options, *ids), stdout=writer.pipe, **self.in_guest)
+            guest.run(guest.pytest_command(*options, *ids), stdout=writer.pipe, **self.in_guest,
+                      silence_s=max(map(selection.time_limit_s, self.items)) + GRACE_S)
         except (Skip, pytest.skip.Exception) as reason:
             for item in self.items:
                 writer.pytest_runtest_logreport(make_report(item, "skipped", str(reason)))
@@ -320,4 +321,4 @@ def run(session, record):
         jobs = make_jobs(session.items)
         run_jobs(session, resume(jobs, record) if record else jobs, record)
         if record:
-            record.finish(jobs, config.pluginmanager.get_plugin("summary"))
+            record.finish(jobs)

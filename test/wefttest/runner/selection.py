@@ -89,10 +89,11 @@ class Selection:
         yield
         options = self.config.option
         chosen = [item for item in items if is_in_tier(item, tier(self.config))]
-        # Tests outside the tier run if they have failed, or if the user asks for no others.
-        # In a guest, the host has already chosen.
+        # Tests of another level run if they have failed, or if the user asks for no others and
+        # names no level. In a guest, the host has already chosen.
         repeats_failures = options.lf and self.config.cache.get("cache/lastfailed", None)
-        if not chosen or repeats_failures or options.report_lines:
+        names_level = options.release or options.search
+        if not (chosen or names_level) or repeats_failures or options.report_lines:
             chosen = items
         chosen = self.with_earlier_steps(chosen)
         kept = set(chosen)

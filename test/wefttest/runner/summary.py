@@ -8,7 +8,7 @@ import textwrap
 
 import pytest
 
-from wefttest.runner import selection
+from wefttest.runner import record, selection
 
 WIDTH = 90
 
@@ -90,4 +90,6 @@ class Summary:
         unfinished = set(self.chosen) - self.passed - self.failed - set(self.skipped)
         if unfinished:
             print(f"{len(unfinished)} tests did not run to their end, and count as failed")
+            if record.is_whole_check(self.config):
+                print("To go on with this check, run the same command again.")
         print(self.last_line())

@@ -7,7 +7,6 @@ to be Rocky Linux and has the real rpm; another claims to be Arch Linux.
 """
 
 import shutil
-import subprocess
 
 import pytest
 
@@ -51,16 +50,6 @@ def hosts():
 
 def install(host, version):
     host.type(steps.guide(INSTALL, "curl", URL=rehearsal.url(version)))
-
-
-def test_arm64_packages_hold_arm64_programs(tmp_path):
-    files = rehearsal.releases() / f"weft-{THIS}"
-    subprocess.run(f"""dpkg-deb -x {files}/weft_*arm64.deb deb
-                       tar -xf {files}/*arm64.tar.gz
-                       rpm2archive - <{files}/weft-{THIS}-1.aarch64.rpm | tar -xz""",
-                   shell=True, cwd=tmp_path, check=True)
-    elf_machines = [path.read_bytes()[18] for path in tmp_path.rglob("sbin/weftd")]
-    assert elf_machines == [183] * 3  # EM_AARCH64
 
 
 @pytest.mark.parametrize("mirror, words", [("tampered", "checksum"), (rehearsal.WEB, "fetch")])

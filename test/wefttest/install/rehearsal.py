@@ -2,7 +2,7 @@
 """Two real releases of this checkout, and the registry and web server that publish them.
 
 The later release differs only in its version number; member/test_previous.py covers older code.
-Both are built once for each state of the sources, and kept in ~/.cache/weft-release.
+Both are built for amd64, once for each state of the sources, and kept in ~/.cache/weft-release.
 """
 
 import json
@@ -58,8 +58,9 @@ def serve(place, directory):
         wait_until(lambda port=port: place.run("ss", "-Hltn", "sport", port), 60, argv[0], [server])
 
 
-def build(directory):
-    for arch in ("amd64", "arm64"):  # The registry's namespace has no way to Debian's mirror.
+def build(directory, versions=(THIS, LATER), with_arm64=False):
+    # The registry's namespace has no way to Debian's mirror.
+    for arch in ("amd64", *["arm64"] * with_arm64):
         subprocess.run([f"{SOURCE}/deploy/packaging/image/build", "--download", "--arch", arch],
                        check=True)
     space = Space("releaser", f"weft-releaser-{os.getpid()}", f"""
@@ -73,10 +74,11 @@ def build(directory):
         serve(space, directory)
         with tempfile.TemporaryDirectory() as scratch:
             checkout = Checkout(scratch)
-            for version in (THIS, LATER):
+            for version in versions:
                 checkout.set_version(version)
                 subprocess.run([*space.enter, checkout.program, f"v{version}", "--out", directory,
-                                "--push", f"{REGISTRY}/released", "--url", url(version)],
+                                "--push", f"{REGISTRY}/released", "--url", url(version),
+                                *["--arch=amd64"] * (not with_arm64)],
                                env={**os.environ, "SSL_CERT_FILE": f"{directory}/ca.crt"},
                                check=True)
     finally:

@@ -57,14 +57,17 @@ def test_newcomer_says_why_it_misses_its_peer(cluster, screen, peer, verdict, op
 
 
 def test_member_that_loses_everybody_says_so(cluster, screen):
+    def line_and_reason():
+        """The first dial may meet the dying agent, and fail for another reason than later ones."""
+        status = n2.agent.status()
+        return [(line, target["why"]) for target in status["targets"] if "6785" in target["why"]
+                for line in n2.agent.messages()
+                if N1 in line and target["why"] in line and status["detail"] in line]
     n1, n2 = cluster.nodes
     n2.start_agent([n1])
     n2.agent.wait_ready()
     assert n2.agent.status()["targets"] == []
     n1.agent.kill()
-    status = n2.agent.wait_status(
-        lambda status: any("6785" in one["why"] for one in status["targets"]), "a closed port")
-    why = status["targets"][0]["why"]
-    screen(wait_until(lambda: [line for line in n2.agent.messages() if N1 in line and why in line
-                               and n2.agent.status()["detail"] in line], 30, "a line of log")[0])
+    line, why = wait_until(line_and_reason, 30, "a line of log with the reason of status")[0]
+    screen(line)
     assert is_in_one_line(n2.weftctl("status", check=False).stdout, N1, why[:30])

@@ -73,8 +73,8 @@ def test_the_next_run_removes_a_killed_one():
     read_until(process, "agents ready", lines)
     # Before the kill, because after it any test that starts a rig removes the remains.
     assert cluster.leftovers(run_id), "kill -9 would leave nothing: what is tested here?"
-    process.kill()
-    process.communicate()
+    with process:  # what it leaves behind may hold its output open, so we do not read to the end
+        process.kill()
     with Cluster(1, start=False):
         assert cluster.leftovers(run_id) == [], "left of a killed run"
 

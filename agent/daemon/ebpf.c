@@ -198,6 +198,8 @@ static void follow_programs(struct agent *agent)
 		ebpf->logged = (struct err){ 0 };
 	}
 	ebpf->state = runs ? FAST_PATH_EBPF : FAST_PATH_NOT_LOADED;
+	if (ebpf_is_refused(agent->ebpf_programs))
+		ebpf->state = FAST_PATH_EBPF_REFUSED;
 	agent_ebpf_check_tick(agent);
 }
 

@@ -400,6 +400,8 @@ void ebpf_prepare_devices(struct dataplane *dp);
 /* Keeps the eBPF programs attached and their tables up to date. Call this once a second. Returns
  * false while they are not attached to the tunnel, and so cannot forward any traffic. */
 bool ebpf_tick(struct ebpf *ebpf, bool ethernet);
+/* Returns true if the kernel has refused to attach the programs to the tunnel. */
+bool ebpf_is_refused(const struct ebpf *ebpf);
 /* Handles the eBPF programs' requests for permission to forward a flow without conntrack. Call it
  * when the EBPF_REQUESTS descriptor is readable. */
 void ebpf_leases_grant(struct ebpf *ebpf);

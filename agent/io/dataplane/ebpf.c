@@ -304,6 +304,11 @@ bool ebpf_tick(struct ebpf *ebpf, bool ethernet)
 	return ebpf->tunnel.attached;
 }
 
+bool ebpf_is_refused(const struct ebpf *ebpf)
+{
+	return ebpf->tunnel.error != 0 && ebpf->tunnel.error != ENODEV;
+}
+
 /* ---- setup and teardown */
 
 /* Maps an eBPF map into memory. Ordinary files are rejected: the kernel checks that an eBPF map is

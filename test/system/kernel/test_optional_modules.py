@@ -49,6 +49,10 @@ def near(node):
     return node.pods["near"]
 
 
+def test_status_blames_the_kernel_for_the_missing_fast_path(node):
+    assert node.agent.status()["kernel"]["fast_path"] == "ebpf_refused"
+
+
 def test_refused_add_names_the_missing_modules(node):
     """An operator types each command that a refused ADD prints, and the runtime tries again."""
     pod, before, missing = node.pod("needy"), node.weft_links(), set(MODULES)

@@ -9,8 +9,9 @@ from wefttest import is_long
 
 pytestmark = [pytest.mark.root, pytest.mark.slow]
 
-# With 10,000 peers, as last measured, and a tenth more. The goal for the RSS is 10.
-RSS_MIB = 10.32 * 1.1
+# With 10,000 peers, as last measured, and a tenth more. The goal for the RSS is 10, without the
+# 3.6 MiB of the eBPF tables.
+RSS_MIB = 14.23 * 1.1
 HEAP_MIB = 4.85 * 1.1
 MEMORY_MIB = {"rss_peak_mib": RSS_MIB, "leader_rss_mib": RSS_MIB,
               "core_heap_mib": HEAP_MIB, "leader_heap_mib": HEAP_MIB}

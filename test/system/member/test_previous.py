@@ -77,6 +77,7 @@ def old_and_new(cluster):
 
 def test_ledger_moves_to_the_other_version(cluster):
     n1, n2, _ = cluster.nodes
+    n1.weftctl("promote", "n2")
     n1.weftctl("leader", "move", "n2")
     wait_leader([n2], is_leader=True)
 

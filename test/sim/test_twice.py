@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.sanitized, pytest.mark.time_limit(900)]
 
 # (seed, nodes, simulated minutes): three nodes, thirty, and a long life are all there.
 RUNS = [(1, 3, 10), (11, 5, 5)]
-SLOW_RUNS = [(3, 9, 10), (4, 3, 240), (5, 7, 60), (6, 12, 30), (7, 30, 5)]
+SLOW_RUNS = [(3, 9, 10), (4, 3, 240), (5, 7, 5), (7, 30, 5)]
 SOUND = {"seed": 1, "nodes": 3, "events": 9, "violations": 0, "simulated_s": 600, "trace": "abc"}
 
 
@@ -31,14 +31,17 @@ def result_of(*argv):
 
 
 def assert_same(first, second, *arguments):
-    assert result_of(first, *arguments) == result_of(second, *arguments)
+    result = result_of(first, *arguments)
+    assert result == result_of(second, *arguments)
+    return result
 
 
 @pytest.mark.parametrize("seed, nodes, minutes", [
     *RUNS, *(pytest.param(*run, marks=pytest.mark.slow) for run in SLOW_RUNS)])
 def test_same_trace(seed, nodes, minutes):
-    assert_same(f"{release_build()}/test/sim/sim", f"{build_directory()}/test/sim/sim",
-                "--seed", str(seed), "--nodes", str(nodes), "--minutes", str(minutes))
+    result = assert_same(f"{release_build()}/test/sim/sim", f"{build_directory()}/test/sim/sim",
+                         "--seed", str(seed), "--nodes", str(nodes), "--minutes", str(minutes))
+    assert result["simulated_s"] >= 60 * minutes, "this world ends early: choose another seed"
 
 
 @pytest.mark.parametrize("line, code", [

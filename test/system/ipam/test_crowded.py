@@ -65,7 +65,7 @@ def test_full_node_names_the_setting(crowd):
 
 
 def test_higher_limit_makes_room(crowd):
-    crowd.node.weftctl("set", "max-blocks", "64")
+    crowd.witness.node.weftctl("set", "max-blocks", "64")
     crowd.node.agent.wait_status(lambda status: status["blocks_own"] > 16, "a 17th block")
     assert crowd.grow_to(PODS) is None
     crowd.assert_working()

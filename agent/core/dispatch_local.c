@@ -30,7 +30,7 @@ static void dispatch_load(struct core *core, const struct request *request)
 
 static void dispatch_status(struct core *core, const struct request *request)
 {
-	bool needs_pods = request->status.all_pods || request->status.with_containers;
+	bool needs_pods = request->status.all_pods || request->status.containers_max > 0;
 
 	if (!needs_pods || slices_demand(&core->policy, request->client))
 		report_status(&core->status, request);

@@ -12,9 +12,9 @@ function fillRow({ network, names, address, node, down, ports }) {
   ]);
 }
 
-export function showContainers({ count, containers }) {
-  d3.select("#containers-part").attr("hidden", count ? null : "");
-  setText("#containers-of", containers.length < count
+export function showContainers({ more, containers }) {
+  d3.select("#containers-part").attr("hidden", containers.length ? null : "");
+  setText("#containers-of", more
     ? `${containers.length} shown; weftctl names lists them all` : "by network");
   d3.select("#containers").selectAll("tr").data(containers).join("tr")
     .attr("title", container => container.names.join(", ")).each(fillRow);

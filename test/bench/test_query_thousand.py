@@ -17,13 +17,14 @@ import pytest
 
 from wefttest import Cluster, NotYet, port_forward, step, wait_until
 from wefttest.layout import RANGE, TOOLS
-from wefttest.page.browser import WIRE_MAX, Browser, need_chromium
+from wefttest.page.browser import Browser, need_chromium
 
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 NODES, PLAYED = 1000, 998
 LEADER, SECRET = "172.18.0.1", "1" * 64  # as in stage.c
 DEAF = "worker-00400.example"
+WIRE_MAX = 200_000  # bytes of one visit of the page
 GROWTH_KIB = 1024
 PEAK_KIB = 6 * 1024  # for the moment in which weftctl's answer is made
 PATIENCE_S = 180
@@ -123,6 +124,7 @@ def test_page_is_small_and_shows_the_fault(node, growth):
         assert (browser.value("[...document.querySelectorAll('#blocks svg')].map("
                               "svg => +svg.ariaLabel.match(/: (\\d+) pods/)[1]).sort()") ==
                 [29] * 9 + [30] * 33), "pods of the fullest nodes"
+        browser.wait_text("#containers-of", "200 shown")
         browser.press("Tab", "Enter")
         browser.wait_text("#cell-info", "nothing arrives")
         browser.wait_text("#hops", " at 172.18.1.145")  # the outline lacks the address

@@ -292,8 +292,9 @@ struct trace_request { /* `weftctl trace` */
 
 struct status_request {
 	/* Which of the long lists to include. */
-	bool with_peers, with_blocks, with_pods, with_containers;
+	bool with_peers, with_blocks, with_pods;
 	bool with_objects; /* the namespaces and policies */
+	size_t containers_max;
 	/* The cluster's pods are returned in pages, ordered by address block. `first_block` is the
 	 * block at which the requested page starts. */
 	bool all_pods;
@@ -352,7 +353,7 @@ struct filter_counts {
 
 struct overview_request {
 	size_t first_row, n_rows; /* the part of the list of nodes; at most OVERVIEW_ROWS */
-	bool with_containers;
+	size_t containers_max;
 };
 
 struct request {

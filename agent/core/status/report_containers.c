@@ -32,14 +32,17 @@ static int compare_containers(const void *a, const void *b)
 	return order ?: strcmp(x->node, y->node);
 }
 
-void report_containers(struct status_ctx *ctx, Weft__Local__Status *report)
+void report_containers(struct status_ctx *ctx, size_t max, Weft__Local__Status *report)
 {
 	size_t n = 0;
 
-	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+	for (struct named_pod pod = { 0 }; n < max && names_next_pod(ctx->policy, &pod);)
 		n++;
-	report->containers = out_alloc(ctx->out, (n + 1) * sizeof(void *));
-	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+	if (n == 0)
+		return;
+	report->containers = out_alloc(ctx->out, n * sizeof(void *));
+	for (struct named_pod pod = { 0 };
+	     report->n_containers < n && names_next_pod(ctx->policy, &pod);)
 		report->containers[report->n_containers++] = container_of(ctx, &pod);
 	qsort(report->containers, n, sizeof(void *), compare_containers);
 }

@@ -326,10 +326,11 @@ const char *page_json_containers(const struct overview *overview, struct arena *
 	const Weft__Local__Status *status = overview->status;
 	cJSON *json = cJSON_CreateObject();
 	struct list containers = { cJSON_AddArrayToObject(json, "containers") };
+	size_t n = 0;
 
-	json_u64(json, "count", status->n_containers);
-	for (size_t i = 0; i < status->n_containers && has_room(&containers); i++)
-		add_item(&containers, json_of(&status->containers[i]->base));
+	for (; n < status->n_containers && n < PAGE_CONTAINERS_MAX && has_room(&containers); n++)
+		add_item(&containers, json_of(&status->containers[n]->base));
+	cJSON_AddBoolToObject(json, "more", n < status->n_containers);
 	return print_tree(json, arena);
 }
 

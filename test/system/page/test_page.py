@@ -143,7 +143,7 @@ def test_diagonal_cell_describes_its_node(browser, show):
 def test_containers_are_shown_as_a_real_agent_lists_them(browser, show):
     def listed():
         document = json.loads(web.get(cluster.nodes[0], "/containers.json").body)
-        return document["count"] and document
+        return document["containers"] and document
     with Cluster(1, [metrics.OPEN]) as cluster:
         db = add_container(cluster.nodes[0], "shop-db-1", "shop", "alias.weft/db", runtimeConfig={
             "portMappings": [{"hostPort": 8080, "containerPort": 80}]})

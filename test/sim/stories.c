@@ -112,7 +112,7 @@ static const struct story *const tables[] = {
 	policy_stories, query_stories, relay_stories, twins,         transport_stories,
 };
 
-enum { N_TABLES = ARRAY_SIZE(tables), SMALL = 4, LARGE = 100 };
+enum { N_TABLES = ARRAY_SIZE(tables), SMALL = 4, LARGE = 200 };
 
 /* ---- telling and comparing */
 

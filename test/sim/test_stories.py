@@ -9,16 +9,16 @@ import pytest
 
 from wefttest import build_directory
 
-THOUSAND_NODES = """\
-nodes 1000
+CROWD = """\
+nodes {nodes}
 blocks 2048
 same-peers 1
 latency-ms 3
-0 pods n500 70
-20000 partition n901 n940 15000
+0 pods n50 70
+20000 partition n101 n140 15000
 21000 power-off n7 5000
 22000 kill n1
-23000 freeze n300 12000
+23000 freeze n30 12000
 35000 heal
 """
 
@@ -31,8 +31,8 @@ def test_the_invariants_can_fail(sim):
 @pytest.mark.parametrize("size", [
     pytest.param("small", marks=pytest.mark.ci),
     pytest.param("small", marks=[pytest.mark.slow, pytest.mark.sanitized], id="small-sanitized"),
-    pytest.param("all", marks=pytest.mark.slow, id="below-100-nodes"),
-    pytest.param("large", marks=pytest.mark.slow),
+    pytest.param("all", marks=pytest.mark.slow, id="below-200-nodes"),
+    pytest.param("large", marks=pytest.mark.search("variants")),
 ])
 def test_stories(sim, size):
     sim("--story", size)
@@ -48,11 +48,12 @@ def test_the_search_for_a_relay_does_not_depend_on_luck():
         assert max(map(int, re.findall(r"relayed in (\d+) ms", said))) < 2000, f"seed {seed}"
 
 
-@pytest.mark.slow
 @pytest.mark.time_limit(1500)
-def test_a_thousand_nodes(sim):
+@pytest.mark.parametrize("nodes", [pytest.param(200, marks=pytest.mark.slow),
+                                   pytest.param(1000, marks=pytest.mark.search("variants"))])
+def test_a_crowd_of_nodes(sim, nodes):
     """They start at once with the same three --peer, lose their leader and a rack, and heal."""
-    sim("--replay", "/dev/stdin", plan=THOUSAND_NODES)
+    sim("--replay", "/dev/stdin", plan=CROWD.format(nodes=nodes))
 
 
 @pytest.mark.slow

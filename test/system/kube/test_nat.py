@@ -5,7 +5,7 @@ plane's node, behind a cloud's one-to-one NAT. n2 is behind a home router that f
 import pytest
 
 from wefttest import NotYet, wait_until
-from wefttest.kube import emulated, objects, sample, weft
+from wefttest.kube import emulated, sample, weft
 from wefttest.kube.emulated import WAIT_S
 from wefttest.kube.kubernetes import UNDERLAY, Kubernetes, gateway
 from wefttest.kube.pods import HTTP_PORT
@@ -56,11 +56,6 @@ def wait_n2(kube):
     return n2_in(answer)[0]["overlay_ip"]
 
 
-def start_pod(kube, name, node, *command, **spec):
-    kube.apply(sample.pod(name, node, {}, *command, **spec))
-    kube.wait("condition=Ready", "-n", NAMESPACE, f"pod/{name}", seconds=WAIT_S)
-
-
 def wait_prints(kube, text, *argv):
     def prints():
         done = kube.kubectl("-n", NAMESPACE, *argv, check=False)
@@ -76,13 +71,12 @@ def test_nodes_connect(kube):
 
 
 def test_kubectl_logs_fails_without_the_steps_of_the_guide(kube):
-    kube.apply(*objects.namespace(NAMESPACE))
-    for name in INNER:
-        start_pod(kube, name, name, *objects.SERVE)
+    emulated.start_servers(kube)
     # A real API server runs on n1. Ours is outside the guest, so n1 dials in its place.
     address = wait_n2(kube)
-    start_pod(kube, "forwarder", "n1", "/bin/busybox", "nc", "-ll", "-p", str(FORWARDER_PORT),
-              "-e", "/bin/busybox", "nc", address, str(KUBELET_PORT), hostNetwork=True)
+    emulated.start_pod(kube, sample.pod(
+        "forwarder", "n1", {}, "/bin/busybox", "nc", "-ll", "-p", str(FORWARDER_PORT),
+        "-e", "/bin/busybox", "nc", address, str(KUBELET_PORT), hostNetwork=True))
     kube.control.nft(f"""table ip forwarder {{ chain out {{ type nat hook output priority -100
         ip daddr {address} tcp dport {KUBELET_PORT} dnat to {INNER['n1']}:{FORWARDER_PORT}
     }}; }}""")
@@ -100,6 +94,10 @@ def test_logs_exec_and_pods_work_after_these_steps(kube):
         wait_prints(kube, f"{address[client]}:", "exec", client, "--", "busybox", "timeout", "10",
                     "wget", "-qO-", f"http://{address[target]}:{HTTP_PORT}/clientip")
         wait_prints(kube, "GET /clientip", "logs", target)
+
+
+def test_service_is_encrypted_and_filtered(kube):
+    emulated.assert_service_is_encrypted_and_filtered(kube)
 
 
 def test_status_is_well(kube):

@@ -13,16 +13,19 @@ import subprocess
 import sys
 import tempfile
 
-from wefttest import SOURCE, Skip, image, step, traffic
+from wefttest import SOURCE, Skip, image, policies, step, traffic, wait_until
 from wefttest.context import SKIP
-from wefttest.kube import networks
+from wefttest.kube import networks, objects, pods, sample
 from wefttest.kube.kubernetes import Kubernetes
 from wefttest.kube.pki import Pki
+from wefttest.kube.sample import NAMESPACE
 from wefttest.place import Place
+from wefttest.vm.encrypted import Tcpdump
 
 NAMES = ("n1", "n2")
 WAIT_S = 600  # for anything that the guest does
 STARTED = "the nodes have Weft's image"
+WIREGUARD_DATA = "udp[8:4] = 0x04000000"
 
 
 @contextlib.contextmanager
@@ -58,6 +61,40 @@ def nodes(kube, bridge_of=lambda name: "lan"):
             guest.send_signal(signal.SIGINT)  # It then ends QEMU and waits for it.
             guest.wait()
             traffic.stop(guest)
+
+
+def start_pod(kube, pod):
+    """Several at once might miss the kubelet's deadline."""
+    kube.apply(pod)
+    kube.wait("condition=Ready", "-n", NAMESPACE, f"pod/{pod['metadata']['name']}", seconds=WAIT_S)
+
+
+def start_servers(kube):
+    """One on each node, with that node's name. The Service db leads to n2."""
+    kube.apply(*objects.namespace(NAMESPACE),
+               objects.service(NAMESPACE, "db", [objects.port(pods.HTTP_PORT)]))
+    for name, app in zip(NAMES, ("other", "db")):
+        start_pod(kube, sample.pod(name, name, {"app": app}, *objects.SERVE))
+
+
+def assert_service_is_encrypted_and_filtered(kube):
+    url = f"http://{sample.service_address(kube)}:{pods.HTTP_PORT}/clientip"
+    client = kube.get("pod", "n1", "-n", NAMESPACE)["status"]["podIP"]
+
+    def is_served():
+        return client == pods.client_of(kube.kubectl(
+            "-n", NAMESPACE, "exec", "n1", "--", "sh", "-c",
+            f"busybox timeout 10 wget -qO- {url} || true"))
+
+    with Tcpdump(kube.underlay, card="n1") as readable, \
+            Tcpdump(kube.underlay, WIREGUARD_DATA, "n1") as encrypted:
+        wait_until(is_served, WAIT_S, "db sees the client's address", poll_s=1)
+        kube.apply(sample.admits("from-web", "db", policies.pods(app="web")))
+        wait_until(lambda: not is_served(), WAIT_S, "the client is refused", poll_s=1)
+        kube.kubectl("-n", NAMESPACE, "label", "--overwrite", "pod", "n1", "app=web")
+        wait_until(is_served, WAIT_S, "the client is served under its new label", poll_s=1)
+        encrypted.assert_sees("WireGuard's data")
+        readable.assert_empty()
 
 
 class Nodes(Kubernetes):

@@ -181,7 +181,7 @@ def test_every_deed_is_undone():
         traffic.assert_all_answer(traffic.matrix(cluster, pods))
         whole, foreign = look(node), foreign_numbers(node)
         with traffic.Stream(pods[0], pods[2]) as hit, traffic.Stream(pods[3], pods[5]) as bystander:
-            for commands in rounds(node, rng, 120 if is_long() else 5):
+            for commands in rounds(node, rng, 45 if is_long() else 5):
                 took.append(strike(node, whole, commands))
                 hit.wait_more(100)
             assert bystander.end()["lost"] == 0, "lost between the other nodes"

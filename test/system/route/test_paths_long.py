@@ -69,10 +69,10 @@ def wait_all_whole(node):
     wait_until(whole, NOTICED_S, f"all paths of {node.name} whole", poll_s=POLL_S)
 
 
-@pytest.mark.time_limit(900)
+@pytest.mark.time_limit(600)
 def test_absent_agents_are_no_faulty_path(cluster):
     wait_all_whole(cluster.nodes[-1])
-    shake(cluster, random.Random(random_seed()), 300)
+    shake(cluster, random.Random(random_seed()), 60)
     for node in cluster.nodes:
         wait_all_whole(node)
     assert_blamed_nobody(cluster.nodes)

@@ -11,6 +11,7 @@ import signal
 import subprocess
 
 from wefttest import keys
+from wefttest.context import is_sanitized
 from wefttest.layout import TOOLS
 from wefttest.loader import Loader
 from wefttest.wait import NotYet, RigError, wait_until
@@ -24,6 +25,7 @@ CONFINE = (*NET_ADMIN[:-1], NET_ADMIN[-1] + ",+chown,+dac_override,+setgid,+setu
 WEFTD_UID = 60785
 WANTS = ("weft-fast", "weft-dns")  # as weftd.service does
 AS_PACKAGED = {"WEFT_NAMES": "on", "GLIBC_TUNABLES": "glibc.malloc.tcache_count=0"}
+PLAIN_WEFTCTL = "weftctl-plain"
 SLOW_TURN = "the agent did not respond for"
 
 
@@ -31,8 +33,10 @@ def is_alive(process):
     return process is not None and process.poll() is None
 
 
-def ask_weftctl(place, *argv, program="weftctl"):
-    return place.run(program, *argv, "-o", "json", check=False)
+def ask_weftctl(place, *argv):
+    """Tests wait by asking often, and a sanitized program takes ten times as long to start."""
+    return place.run(PLAIN_WEFTCTL if is_sanitized() else "weftctl", *argv, "-o", "json",
+                     check=False)
 
 
 def warnings_of(status, code=None):

@@ -24,8 +24,8 @@ import sys
 
 from wefttest import loader
 from wefttest import place as space
-from wefttest.agent import WANTS
-from wefttest.context import Skip, build_directory, has_coverage, is_sanitized
+from wefttest.agent import PLAIN_WEFTCTL, WANTS
+from wefttest.context import Skip, build_directory, has_coverage, is_sanitized, release_build
 from wefttest.host import Host
 from wefttest.layout import BEYOND, NAT_ADDRESS, NAT_ROUTER, OUTSIDE, TOOLS, UNDERLAY, UNDERLAY6
 from wefttest.owned import Owned
@@ -102,6 +102,8 @@ def fill_tools(directory, build):
         target = os.path.join(directory, os.path.basename(source))
         shutil.copyfile(source, target)
         os.chmod(target, 0o755)
+    if build and is_sanitized():
+        shutil.copy(f"{release_build()}/agent/cli/weftctl", f"{directory}/{PLAIN_WEFTCTL}")
     with open(os.open(os.path.join(directory, "secret"), os.O_WRONLY | os.O_CREAT, 0o600),
               "w") as f:
         print(secrets.token_hex(32), file=f)

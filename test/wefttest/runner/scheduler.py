@@ -33,7 +33,7 @@ from wefttest.wait import idle_s
 REPORT, PROBLEM = "weft-report ", "weft-problem "
 GRACE_S = 60  # beyond the limits of a job's tests, for a worker that does not react to them
 LOOK_S = 2  # between two looks at how busy the machine is
-OVERBOOKED = 2  # the most that may be booked, as a multiple of the cores
+OVERBOOKED = 3  # the most that may be booked, as a multiple of the cores
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1",
     "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
@@ -215,7 +215,8 @@ class Job:
 
 
 def make_jobs(items):
-    """Tests that mostly wait for timers come first, so that the others fill the gaps."""
+    """Tests that mostly wait for timers come first, so that the others fill the gaps. Among the
+    others the longest come first, so that none runs alone at the end."""
     groups = {}
     for item in items:
         in_guest = guest_options(item)
@@ -223,7 +224,7 @@ def make_jobs(items):
                selection.build_for(item), json.dumps(in_guest))
         groups.setdefault(key, []).append(item)
     jobs = [Job(some, guest_options(some[0])) for some in groups.values()]
-    return sorted(jobs, key=lambda job: (job.cores, -job.limit_s))
+    return sorted(jobs, key=lambda job: (job.is_exclusive, min(job.cores, 1), -job.limit_s))
 
 
 def record_usage(config, job):
@@ -241,12 +242,12 @@ class Idleness:
         self.looked_at, self.idle_before_s = time.monotonic(), idle_s()
 
     def has_room(self):
-        """Whether a third of the machine was idle since the last look. It says so only once."""
+        """Whether an eighth of the machine was idle since the last look. It says so only once."""
         passed_s, idle_before_s = time.monotonic() - self.looked_at, self.idle_before_s
         if passed_s < LOOK_S:
             return False
         self.looked_at, self.idle_before_s = time.monotonic(), idle_s()
-        return self.idle_before_s - idle_before_s > passed_s / 3
+        return self.idle_before_s - idle_before_s > passed_s / 8
 
 
 def next_job(waiting, running, cores):

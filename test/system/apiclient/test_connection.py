@@ -29,7 +29,7 @@ def test_slow_server_is_given_up(pki, api, agent, start, sentence):
         begun = time.monotonic()
         start()
         start(url=silent.url, socket=other.path)
-        sentence(agent.wait_trouble())
+        sentence(agent.wait_trouble("nodes"))
         assert time.monotonic() - begun > 14
         other.wait_trouble(silent.url)
         agent.wait_nodes(TOLD_THREE)

@@ -34,6 +34,7 @@ REPORT, PROBLEM = "weft-report ", "weft-problem "
 GRACE_S = 60  # beyond the limits of a job's tests, for a worker that does not react to them
 LOOK_S = 2  # between two looks at how busy the machine is
 OVERBOOKED = 3  # the most that may be booked, as a multiple of the cores
+CROWDED = 3  # runnable threads for each processor
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1",
     "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
@@ -250,9 +251,17 @@ class Idleness:
         return self.idle_before_s - idle_before_s > passed_s / 8
 
 
+def is_crowded():
+    """Jobs are busiest when they begin. Twenty at once would starve each other for seconds, and
+    Weft's own time-outs would expire."""
+    with open("/proc/loadavg", encoding="ascii") as f:
+        runnable = int(f.read().split()[3].partition("/")[0])
+    return runnable > CROWDED * os.cpu_count()
+
+
 def next_job(waiting, running, cores):
     """The first job that fits, or None."""
-    if any(job.is_exclusive for job in running):
+    if any(job.is_exclusive for job in running) or (running and is_crowded()):
         return None
     free = cores - sum(job.cores for job in running) + 1e-9
     return next((job for job in waiting

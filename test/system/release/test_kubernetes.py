@@ -8,12 +8,13 @@ import shutil
 import pytest
 
 from weftbuild import archive, caches
-from wefttest import build_directory, traffic
+from wefttest import build_directory, traffic, wait_until
 from wefttest.install import rehearsal
 from wefttest.install.blocks import Manual
 from wefttest.install.rehearsal import LATER, THIS
 from wefttest.kube import chart, networks, weft
 from wefttest.kube.kubeadm import Kubeadm
+from wefttest.kube.kubernetes import WAIT_S
 from wefttest.kube.sample import NAMESPACE, Sample
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(3000)]
@@ -101,7 +102,10 @@ def test_tutorial_installs_weft(follow):
 
 def test_tutorial_connects_pods(kube, follow):
     follow("kubectl run")
-    kube.wait_rolled_out("kube-system", "deployment/coredns")
+    # CoreDNS is new, and kube-proxy learns of it some time after it is ready.
+    wait_until(lambda: kube.kubectl("exec", "friend", "--", "timeout", "5", "wget", "-qO-",
+                                    "http://web/hostname", check=False).stdout,
+               WAIT_S, "the name of the Service", poll_s=1)
     assert follow("kubectl exec friend -- wget -qO-").split() == ["web", "web"]
 
 

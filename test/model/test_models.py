@@ -73,6 +73,8 @@ RUNS = [
     ("copy", "REACH", BROKEN),
     ("copy", "boot_asks_first", BROKEN),
     ("copy", "oldest_pod_wins", BROKEN),
+]
+LARGER_RUNS = [
     ("terms", "V=6", SOUND),
     ("holds", "V=10", SOUND),
     ("store", "V=5 SLEEPER", SOUND),
@@ -111,7 +113,7 @@ def search(model, defined, expected):
 
 def untried():
     """Rules that a model can be without and no run takes out."""
-    tried = {(model, name) for model, defined, _ in RUNS for name in defined.split()}
+    tried = {(model, name) for model, defined, _ in RUNS + LARGER_RUNS for name in defined.split()}
     for model in MODELS:
         knobs = set(re.findall(r"(?:#ifn?def |defined\()(\w+)", read_model(model))) - SIZES
         knobs |= rules_of(model)
@@ -119,7 +121,8 @@ def untried():
 
 
 @pytest.mark.time_limit(900)
-@pytest.mark.parametrize("model, defined, expected", RUNS)
+@pytest.mark.parametrize("model, defined, expected", [
+    *RUNS, *(pytest.param(*run, marks=pytest.mark.search("variants")) for run in LARGER_RUNS)])
 def test_search(model, defined, expected):
     found, states = search(model, defined, expected)
     assert found == expected, f"after {states} states"

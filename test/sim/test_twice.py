@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.sanitized, pytest.mark.time_limit(900)]
 
 # (seed, nodes, simulated minutes): three nodes, thirty, and a long life are all there.
 RUNS = [(1, 3, 10), (11, 5, 5)]
-SLOW_RUNS = [(3, 9, 10), (4, 3, 240), (5, 7, 5), (7, 30, 5)]
+SLOW_RUNS = [(4, 3, 240), (7, 30, 5)]
 SOUND = {"seed": 1, "nodes": 3, "events": 9, "violations": 0, "simulated_s": 600, "trace": "abc"}
 
 

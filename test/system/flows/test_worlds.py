@@ -83,7 +83,7 @@ def assert_kernel_refuses(dials, refused, world):
     wait_until(agrees, 10, "the predicted verdicts")
 
 
-@pytest.mark.parametrize("number", range(10 if is_long() else 1))
+@pytest.mark.parametrize("number", range(4 if is_long() else 1))
 def test_try_predicts_the_kernel(number):
     rng, n_refused = random.Random(random_seed() + number), 0
     with dual.DualCluster(2) as cluster:

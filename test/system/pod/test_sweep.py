@@ -3,7 +3,8 @@
 both. Then the runtime does what runtimes do, and the node must be exactly as after an undisturbed
 ADD or DEL. A pod beside it loses no packet.
 
-The gate tries one call for each case, which WEFT_SEED chooses. The slow test tries every call.
+For each case the gate tries one call, and the release check a third of them. WEFT_SEED chooses
+which. The searches try every call.
 """
 
 import collections
@@ -179,9 +180,10 @@ def test_one_call(bench, command, ending):
 @pytest.mark.slow
 @pytest.mark.cores(1)
 @pytest.mark.time_limit(900)
+@pytest.mark.parametrize("nth", [3, pytest.param(1, marks=pytest.mark.search("variants"))])
 @pytest.mark.parametrize("command, ending", CASES)
-def test_every_call(benches, command, ending):
-    trials = trials_of(benches, command, ending)
+def test_every_nth_call(benches, command, ending, nth):
+    trials = trials_of(benches, command, ending)[random_seed() % nth::nth]
     waiting, missed = trials.copy(), []
     shared = iter(waiting)
 

@@ -14,8 +14,9 @@ import tempfile
 
 from weftbuild import caches
 
+# Python is for ufw. An emulated machine would take minutes to install it.
 INSTALLED = ("systemd-sysv", "dbus", "ifupdown", "iproute2", "iputils-ping", "nftables", "procps",
-             "docker.io", "docker-cli", "docker-compose", "podman", "aardvark-dns")
+             "docker.io", "docker-cli", "docker-compose", "podman", "aardvark-dns", "python3")
 # Besides Weft's dependencies, a machine can `apt install` these.
 AVAILABLE = ("dhcpcd-base", "dnsmasq", "systemd-resolved", "ufw", "wireguard-tools", "curl", "rpm")
 

@@ -5,7 +5,6 @@ test_nat.py asks the same of the default settings."""
 import pytest
 
 from wefttest.kube import emulated, weft
-from wefttest.kube.emulated import WAIT_S
 from wefttest.kube.kubernetes import Kubernetes
 
 pytestmark = [pytest.mark.search("variants"), pytest.mark.story, pytest.mark.time_limit(1800)]
@@ -21,8 +20,8 @@ def test_nodes_become_ready(kube):
     line = '        - {name: WEFT_KUBE, value: "on"}\n'
     manifest = weft.manifest(fast_path="off")
     assert line in manifest
-    weft.install(kube, manifest.replace(
-        line, line + "        - {name: WEFT_ENCRYPT, value: all}\n"), WAIT_S)
+    emulated.install(kube, manifest.replace(
+        line, line + "        - {name: WEFT_ENCRYPT, value: all}\n"))
 
 
 def test_service_is_encrypted_and_filtered(kube):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The section "Kubernetes" of docs/guides/homes.md, with the manifest as it is. n1 is the control
+"""The section "Kubernetes" of docs/guides/homes.md, with the default settings. n1 is the control
 plane's node, behind a cloud's one-to-one NAT. n2 is behind a home router that forwards no port."""
 
 import pytest
@@ -66,7 +66,7 @@ def wait_prints(kube, text, *argv):
 def test_nodes_connect(kube):
     weft.name_leaders(kube, "n1")
     kube.kubectl("annotate", "node", "n1", f"weft/advertise={OUTER['n1']}")
-    weft.install(kube, seconds=WAIT_S)
+    emulated.install(kube, weft.manifest())
     wait_n2(kube)
 
 

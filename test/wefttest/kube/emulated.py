@@ -15,7 +15,7 @@ import tempfile
 
 from wefttest import SOURCE, Skip, image, policies, step, traffic, wait_until
 from wefttest.context import SKIP
-from wefttest.kube import networks, objects, pods, sample
+from wefttest.kube import networks, objects, pods, sample, weft
 from wefttest.kube.kubernetes import Kubernetes
 from wefttest.kube.pki import Pki
 from wefttest.kube.sample import NAMESPACE
@@ -61,6 +61,14 @@ def nodes(kube, bridge_of=lambda name: "lan"):
             guest.send_signal(signal.SIGINT)  # It then ends QEMU and waits for it.
             guest.wait()
             traffic.stop(guest)
+
+
+def install(kube, manifest):
+    """At their usual pace, the probes alone would keep the guest busy."""
+    for usual, slower in ((20, 600), (2, 10)):
+        assert (line := f"periodSeconds: {usual}\n") in manifest
+        manifest = manifest.replace(line, f"periodSeconds: {slower}\n")
+    weft.install(kube, manifest, WAIT_S)
 
 
 def start_pod(kube, pod):

@@ -248,7 +248,8 @@ class Kubernetes(owned.Owned):
             before_kubelet()
             node.start_daemon("kubelet", cache.program("kubelet"), "--config=/etc/kubelet.json",
                               f"--kubeconfig={components.PKI}/{node.name}.conf",
-                              f"--hostname-override={node.name}", self.address_flag(node))
+                              f"--hostname-override={node.name}", self.address_flag(node),
+                              "--housekeeping-interval=5m")  # no test reads these statistics
             self.start_proxy(node, self.proxy_mode)
         self.wait_registered(nodes)
 

@@ -73,13 +73,15 @@ static bool is_shown(const struct kube *kube, enum failure_kind kind)
 }
 
 /* An outage of the API server affects all tasks. When one request succeeds again, the others may
- * retry at once, unless the API server told them to wait. */
+ * retry at once, unless the API server told them to wait. A task that has not failed keeps its
+ * pause, in which it waits for its own change to show up in a watch. */
 static void ask_others_again(struct kube *kube)
 {
 	for (size_t task = 0; task < KUBE_TASK_COUNT; task++) {
 		struct task_state task_state = state_of_task(kube, task);
 
-		if (task_state.failure->kind != FAILURE_BUSY)
+		if (task_state.failure->kind != FAILURE_NONE &&
+		    task_state.failure->kind != FAILURE_BUSY)
 			request_backoff_reset(task_state.backoff);
 	}
 }

@@ -31,16 +31,16 @@ def reasons(api):
     return [condition.get("reason") for condition in api.nodes["n1"]["status"]["conditions"]]
 
 
-def wait_applied(api, patches):
-    """A patch that is counted but not applied yet would undo the next change."""
-    api.wait(lambda a: a.count(PATCHED) == patches and "WeftIsUp" in reasons(a), f"patch {patches}")
+def wait_applied(api):
+    """Patches are not counted, because one is repeated if the watch is slow to show it."""
+    api.wait(lambda a: "WeftIsUp" in reasons(a), "the condition")
 
 
 def test_set_when_the_agent_is_ready(api, agent, kube):
     agent.wait_nodes(TOLD_THREE)
     assert api.count(PATCHED) == 0
     agent.now(ready=True)
-    wait_applied(api, 1)
+    wait_applied(api)
     request = api.last(PATCHED)
     assert request.headers["content-type"] == "application/strategic-merge-patch+json"
     assert request.path == "/api/v1/nodes/n1/status"
@@ -48,8 +48,6 @@ def test_set_when_the_agent_is_ready(api, agent, kube):
     assert condition.items() >= NETWORK_UP.items()
     since = datetime.datetime.strptime(condition["lastTransitionTime"], "%Y-%m-%dT%H:%M:%S%z")
     assert since.timestamp() == pytest.approx(time.time(), abs=60)
-    agent.wait(lambda a: len(a.messages) > 3, "more messages")
-    assert api.count(PATCHED) == 1
 
 
 def test_not_set_twice(api, agent, start):
@@ -63,13 +61,13 @@ def test_not_set_twice(api, agent, start):
 def test_set_again(api, agent, kube):
     """Somebody takes it away; then the node is registered again under its name."""
     agent.now(ready=True)
-    wait_applied(api, 1)
+    wait_applied(api)
     api.happens("MODIFIED", node("n1", conditions=[
         {**NETWORK_UP, "status": "True", "reason": "OtherIsDown"}]))
-    wait_applied(api, 2)
+    wait_applied(api)
     api.happens("DELETED", node("n1"))
     api.happens("ADDED", node("n1", uid="new"))
-    wait_applied(api, 3)
+    wait_applied(api)
 
 
 def test_refused_at_first(api, agent, start, sentence):
@@ -77,8 +75,23 @@ def test_refused_at_first(api, agent, start, sentence):
     agent.now(ready=True)
     start()
     sentence(agent.wait_trouble())
-    wait_applied(api, 2)
+    wait_applied(api)
     agent.wait_no_trouble()
+
+
+def test_pause_after_the_first_success(api, agent, start):
+    """The watch has not shown the second patch yet, so the condition still seems to be missing."""
+    times = []
+
+    def forgets(conn, request):
+        times.append(time.monotonic())
+        conn.reply(200, node("n1"))
+
+    api.plans[PATCHED] = [refuses(403, message="never"), forgets, forgets]
+    agent.now(ready=True)
+    start()
+    wait_applied(api)
+    assert times[1] - times[0] > 0.4
 
 
 @pytest.fixture

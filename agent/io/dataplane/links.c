@@ -201,6 +201,14 @@ static bool must_be_another(const struct rtnl_link *have, const struct want_tunn
 	       have->vxlan.foreign || (have->vxlan.local.len == 16) != (want->local_ip.len == 16);
 }
 
+/* The kernel lets us change these in place, but each FDB entry would go on using the source address
+ * and the device that it has cached, until some route of the host happens to change. */
+static bool sends_from_elsewhere(const struct rtnl_link *have, const struct want_tunnel *want)
+{
+	return have->vxlan.local.len > 0 && (!ip_eq(&have->vxlan.local, &want->local_ip) ||
+					     have->vxlan.link != want->dev_ifindex);
+}
+
 bool dataplane_tunnel_differs(const struct dataplane *dp, const struct rtnl_link *link)
 {
 	const struct want_tunnel *want = &dp->want.tunnel;
@@ -218,11 +226,12 @@ static void renew_tunnel(struct dataplane_pass *pass, const struct rtnl_link *ha
 	struct dataplane *dp = pass->dp;
 	const struct want_tunnel *want = &dp->want.tunnel;
 
-	if (have) {
+	if (have && must_be_another(have, want))
 		log_line(dp->log, LOG_WARN,
 			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or a family or "
 			 "modes that Weft does not use -> recreated",
 			 want->name, have->vxlan.vni, have->vxlan.port, want->vni, want->port);
+	if (have) {
 		rtnl_put_link(&pass->batch, RTM_DELLINK, have->ifindex, NULL, 0, 0, want->name);
 	} else if (!dp->settled_tunnel.name[0] && dp->failed == 0) {
 		log_line(dp->log, LOG_INFO,
@@ -267,7 +276,7 @@ void dataplane_repair_tunnel(struct dataplane_pass *pass)
 		dataplane_fail(pass, &err);
 		return;
 	}
-	if (have && !must_be_another(have, want))
+	if (have && !must_be_another(have, want) && !sends_from_elsewhere(have, want))
 		change_tunnel(pass, have);
 	else
 		renew_tunnel(pass, have);

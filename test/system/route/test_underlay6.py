@@ -2,11 +2,13 @@
 """The nodes share a lan that has IPv6 only; the way outside is IPv4, through each node's NAT."""
 
 import contextlib
+import os
 import socket
 
 import pytest
 
 from wefttest import Cluster, NotYet, dual, mtu, traffic, wait_until
+from wefttest.agent import stopped
 from wefttest.layout import NAT_ADDRESS, SECRET, UNDERLAY, UNDERLAY6
 from wefttest.place import has_ipv6
 from wefttest.traffic import Capture
@@ -151,6 +153,19 @@ def test_node_follows_its_address(cluster, pods):
     wait_underlay(node, moved)
     wait_answers(pods)
     assert NAT_ADDRESS not in node.agent.log_text(), "it has tried IPv4"
+
+
+def test_packets_in_flight_do_not_pin_the_old_address(cluster, pods):
+    """The kernel remembers the source address with which it last sent to each peer."""
+    node, moved = cluster.nodes[1], f"{UNDERLAY6}:98"
+    old = underlay_of(node)
+    with stopped(node.agent):
+        node.ip(f"""addr del {old}/64 dev eth0
+                    addr add {moved}/64 dev eth0 nodad""")
+        for cpu in os.sched_getaffinity(0):
+            node.run("taskset", "-c", cpu, "ping", "-c1", "-W0.2", pods[0].address, check=False)
+    wait_underlay(node, moved)
+    wait_answers(pods)
 
 
 def first_bytes(source, target):

@@ -26,7 +26,7 @@ FAKE = f'#!/bin/sh\necho "${{0##*/}} $*" >>{FAKES}/asked\nread -r _ <{FAKES}/go\
 OWN_ETC = f"""mkdir /tmp/etc /tmp/work {FAKES}; mkfifo {FAKES}/go; cp /etc/machine-id /tmp/etc
 mount -t overlay -o lowerdir=/etc,upperdir=/tmp/etc,workdir=/tmp/work etc /etc
 mkdir -p /etc/weft /etc/sysctl.d; rm -f /etc/sysctl.conf /etc/sysctl.d/*"""
-STATE = """ip -o addr | grep -v fe80:: | sed 's/ *valid_lft.*//'
+STATE = """ip -o addr | grep -v fe80:: | sed 's/^[0-9]*: //; s/ *valid_lft.*//'
 ip -o link | cut -d' ' -f2,4,5; ip route
 nft -s list ruleset 2>&1 | sed '/^table inet weft/,/^}/d; /chain .* {/d; /hook.*policy accept/d'
 [ -z "$(cat /proc/net/ip_tables_names)" ] || iptables-legacy-save | sed '/^#/d; s/ \\[.*//'

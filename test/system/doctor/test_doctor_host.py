@@ -117,7 +117,8 @@ def test_routing_table_of_a_vpn(node):
         node.ip(harmless)
         assert troubles(node) == [], harmless
     node.ip("rule del pref 40")
-    follow_hint(node, "routing", "pref 50 lookup 7777")
+    # The agent may notice only now that the default route leads through eth1.
+    follow_hint(node, "routing", "pref 50 lookup 7777", "eth1/forwarding")
     assert pod.host_end in node.run("ip", "route", "get", pod.address)
 
 
@@ -125,6 +126,7 @@ def test_nic_without_gro(node):
     """A bridge stands for the NIC. No driver here has a receive hash, or is vmxnet3."""
     node.ip("link add br0 up type bridge\naddr flush dev eth0\nlink set eth0 master br0\n"
             f"addr add {node.address}/24 dev br0")
+    node.agent.wait_log("the underlay interface or address has changed")
     doctors.wait_healthy(node)
     node.run("ethtool", "-K", "br0", "gro", "off")
     assert "br0" in follow_hint(node, "nic", "rx-gro")["what"]

@@ -128,6 +128,7 @@ def test_each_refusal_has_a_name():
     assert guards.complaints() == []
 
 
+@pytest.mark.search("variants")
 def test_unit_tests_and_stories_kill_their_mutants():
     assert_clean(hunt(set(guards.names()) - set(SIMULATED), units() + stories()),
                  "Write a unit test or a story that fails with WEFT_MUTANT=NAME.")

@@ -14,8 +14,8 @@ from wefttest.context import release_build
 pytestmark = [pytest.mark.sanitized, pytest.mark.time_limit(900)]
 
 # (seed, nodes, simulated minutes): three nodes, thirty, and a long life are all there.
-RUNS = [(1, 3, 10), (11, 5, 5)]
-SLOW_RUNS = [(4, 3, 240), (7, 30, 5)]
+RUNS = [(1, 3, 10), (11, 5, 5), pytest.param(7, 30, 5, marks=pytest.mark.slow),
+        pytest.param(4, 3, 240, marks=pytest.mark.search("variants"))]
 SOUND = {"seed": 1, "nodes": 3, "events": 9, "violations": 0, "simulated_s": 600, "trace": "abc"}
 
 
@@ -36,8 +36,7 @@ def assert_same(first, second, *arguments):
     return result
 
 
-@pytest.mark.parametrize("seed, nodes, minutes", [
-    *RUNS, *(pytest.param(*run, marks=pytest.mark.slow) for run in SLOW_RUNS)])
+@pytest.mark.parametrize("seed, nodes, minutes", RUNS)
 def test_same_trace(seed, nodes, minutes):
     result = assert_same(f"{release_build()}/test/sim/sim", f"{build_directory()}/test/sim/sim",
                          "--seed", str(seed), "--nodes", str(nodes), "--minutes", str(minutes))

@@ -15,10 +15,12 @@ from wefttest.journey import debian, images, steps
 from wefttest.journey.hosts import NETWORKD_AND_RESOLVED, STATIC_ADDRESS, UFW, DebianHost, Lan
 from wefttest.layout import RANGE
 from wefttest.place import Space
-from wefttest.vm import encrypted
+from wefttest.vm import encrypted, guest
 
 # The machines fill the memory of a guest, so they share it with no other test.
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(3000),
+# Emulating them takes half an hour, for which the release check has no room.
+pytestmark = [pytest.mark.story, pytest.mark.time_limit(3000),
+              pytest.mark.slow if guest.host_has("wireguard") else pytest.mark.search("variants"),
               pytest.mark.kernel("wireguard"), pytest.mark.shares("laptop")]
 
 CLOUD, NAS = "203.0.113.10", "192.168.1.5"

@@ -15,7 +15,7 @@ import tempfile
 
 from weftbuild import caches, packing
 from wefttest import SOURCE, wait_until
-from wefttest.install import built, tagged
+from wefttest.install import boot, built, tagged
 from wefttest.kube.kubernetes import OUTSIDE
 from wefttest.place import Space
 
@@ -63,6 +63,9 @@ def build(directory, versions=(THIS, LATER), with_arm64=False):
     for arch in ("amd64", *["arm64"] * with_arm64):
         subprocess.run([f"{SOURCE}/deploy/packaging/image/build", "--download", "--arch", arch],
                        check=True)
+    # With ccache, the later release compiles only the files that name the version.
+    env = {**os.environ, "SSL_CERT_FILE": f"{directory}/ca.crt",
+           "PATH": f"{boot.CCACHE}:{os.environ['PATH']}"}
     space = Space("releaser", f"weft-releaser-{os.getpid()}", f"""
         mount -t tmpfs "$0" /run
         ip link set lo up
@@ -79,8 +82,7 @@ def build(directory, versions=(THIS, LATER), with_arm64=False):
                 subprocess.run([*space.enter, checkout.program, f"v{version}", "--out", directory,
                                 "--push", f"{REGISTRY}/released", "--url", url(version),
                                 *["--arch=amd64"] * (not with_arm64)],
-                               env={**os.environ, "SSL_CERT_FILE": f"{directory}/ca.crt"},
-                               check=True)
+                               env=env, check=True)
     finally:
         space.destroy()
 

@@ -41,7 +41,7 @@ SLOW_NEEDS = {
     "model": [("model",)],
     "package": [("deb cross tarball lintian podman",)],
     "page": [("page",)],
-    "release": [KUBERNETES, ("cross tarball rpm push registry",)],
+    "release": [KUBERNETES, ("cross tarball rpm push registry ccache",)],
     "route": [("wireguard",)],
     "runtimes": [("podman", "test/tools/build-runtimes")],
     "status": [("etcd metrics",)],

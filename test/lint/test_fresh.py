@@ -7,7 +7,7 @@ import pytest
 
 from wefttest import SOURCE, lint
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.search("builds")
 
 TARGET = "agent/cli/weftctl"
 

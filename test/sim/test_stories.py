@@ -30,7 +30,8 @@ def test_the_invariants_can_fail(sim):
 @pytest.mark.time_limit(900)
 @pytest.mark.parametrize("size", [
     pytest.param("small", marks=pytest.mark.ci),
-    pytest.param("small", marks=[pytest.mark.slow, pytest.mark.sanitized], id="small-sanitized"),
+    pytest.param("small", marks=[pytest.mark.search("variants"), pytest.mark.sanitized],
+                 id="small-sanitized"),
     pytest.param("all", marks=pytest.mark.slow, id="below-200-nodes"),
     pytest.param("large", marks=pytest.mark.search("variants")),
 ])

@@ -6,7 +6,7 @@ import pytest
 from wefttest import build_directory
 
 
-@pytest.mark.slow
+@pytest.mark.search("variants")
 @pytest.mark.time_limit(600)
 def test_a_million_guests(monkeypatch):
     """core/member/unjoined.c at its full size."""

@@ -17,7 +17,7 @@ from wefttest.kube.components import POD_RANGE
 from wefttest.kube.kubernetes import Kubernetes
 from wefttest.records import Records
 
-pytestmark = [pytest.mark.slow, pytest.mark.exclusive, pytest.mark.story]
+pytestmark = [pytest.mark.search("variants"), pytest.mark.exclusive, pytest.mark.story]
 
 # Sysctls that change by themselves, or belong to links.
 VOLATILE = re.compile(r"^(fs/(dentry-state|file-nr|inode-.*|aio-nr|quota/.*|epoll/.*)|"

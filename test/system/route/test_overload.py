@@ -11,7 +11,7 @@ from wefttest.many import Many
 from wefttest.relays import count_moves, starve
 from wefttest.verdicts import wait_no_fault
 
-pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.exclusive,
+pytestmark = [pytest.mark.search("variants"), pytest.mark.unsanitized, pytest.mark.exclusive,
               pytest.mark.time_limit(600)]
 
 

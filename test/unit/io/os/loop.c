@@ -2,26 +2,13 @@
 #include "io/os/loop.h"
 
 #include <semaphore.h>
-#include <sys/syscall.h>
-#include <time.h>
 
+#include "lib/clocks.h"
 #include "lib/io_fixture.h"
 
-/* The clocks of this program can be put forward. A minute is far more than a busy machine could
- * delay a test, so a shorter turn is no evidence either way. */
+/* A minute is far more than a busy machine could delay a test, so a shorter turn is no evidence
+ * either way. */
 enum { MINUTE_S = 60, MINUTE_MS = 60000 };
-static _Atomic time_t awake_s, suspended_s;
-
-int clock_gettime(clockid_t clock_id, struct timespec *tp)
-{
-	int result = (int)syscall(SYS_clock_gettime, clock_id, tp);
-
-	if (clock_id == CLOCK_MONOTONIC)
-		tp->tv_sec += awake_s;
-	if (clock_id == CLOCK_BOOTTIME || clock_id == CLOCK_REALTIME)
-		tp->tv_sec += awake_s + suspended_s;
-	return result;
-}
 
 struct world {
 	struct loop loop;
@@ -77,9 +64,9 @@ static void dawdle(void *arg)
 {
 	struct world *w = arg;
 
-	awake_s += 2 * MINUTE_S;
+	clocks_pass(2 * MINUTE_S);
 	loop_begin_task(&w->loop, "doing something else");
-	awake_s += MINUTE_S;
+	clocks_pass(MINUTE_S);
 	finish(w);
 }
 
@@ -98,7 +85,7 @@ TEST(a_slow_turn_is_reported_once_with_its_longest_task)
 
 static void suspend(void *arg)
 {
-	suspended_s += MINUTE_S;
+	clocks_suspend(MINUTE_S);
 	finish(arg);
 }
 
@@ -115,13 +102,14 @@ TEST(a_suspend_is_no_slow_turn)
 static void let_time_pass(uv_check_t *handle)
 {
 	(void)handle;
-	awake_s += MINUTE_S;
+	clocks_pass(MINUTE_S);
 }
 
 /* libuv runs a check handle after each wait for input, so this one makes the wait look long. */
 TEST(waiting_is_no_slow_turn)
 {
 	struct world w;
+	struct instant begun = loop_now();
 	uv_check_t check;
 
 	begin(&w);
@@ -133,7 +121,7 @@ TEST(waiting_is_no_slow_turn)
 	}
 	uv_close((uv_handle_t *)&check, NULL);
 	loop_done(&w.loop);
-	CHECK(awake_s >= 3 * MINUTE_S);
+	CHECK(instant_diff_ms(loop_now(), begun) >= 3 * MINUTE_MS);
 	CHECK_UINT(w.n_slow, 0);
 }
 

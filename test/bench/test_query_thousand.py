@@ -26,7 +26,6 @@ LEADER, SECRET = "172.18.0.1", "1" * 64  # as in stage.c
 DEAF = "worker-00400.example"
 WIRE_MAX = 200_000  # bytes of one visit of the page
 GROWTH_KIB = 1024
-KEPT_KIB = (720 + 512) * 1.1  # as measured, plus what malloc may keep at the top of the heap
 PEAK_KIB = 6 * 1024  # for the moment in which weftctl's answer is made
 PATIENCE_S = 180
 
@@ -141,7 +140,8 @@ def ask_within_memory(node, growth, code, *argv):
     begun = time.monotonic()
     said = node.weftctl(*argv, code=code, timeout_s=PATIENCE_S)
     seconds = time.monotonic() - begun
-    node.agent.status()  # the next step frees the report
+    # The next step frees the report, and the next query returns the free heap to the system.
+    node.weftctl("events")
     peak = growth.peak()
     lines = said.splitlines()
     if "json" not in argv:
@@ -149,7 +149,7 @@ def ask_within_memory(node, growth, code, *argv):
     step(f"{' '.join(argv)}: {seconds:.1f} s; the agent has grown by {growth.now()} KiB, at most "
          f"by {peak} KiB")
     assert peak <= PEAK_KIB, "the answer takes too much memory"
-    assert growth.now() <= KEPT_KIB, "the answer's memory is not returned"
+    assert growth.now() <= GROWTH_KIB, "the answer's memory is not returned"
     return said
 
 

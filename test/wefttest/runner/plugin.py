@@ -52,7 +52,7 @@ def pytest_addhooks(pluginmanager):
 def pytest_addoption(parser):
     add = parser.getgroup("weft").addoption
     add("--ci", action="store_true", help="what .ci/run adds to the gate")
-    add("--release", action="store_true", help="all that must hold; this takes about two hours")
+    add("--release", action="store_true", help="all that must hold; this takes up to two hours")
     add("--search", choices=suites.SEARCHES, metavar="KIND", help="internal: for test/hunt")
     add("--no-skips", action="store_true", help="count a skipped test as failed")
     add("--bless", action="store_true", help="rewrite the files in test/screens")

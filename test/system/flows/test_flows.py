@@ -120,6 +120,18 @@ def test_learned_policy_survives_a_rollout(cluster, rig):
                    "shop/web shop/db tcp/5432 allowed shop/learned-db")
 
 
+def test_deleted_pod_is_listed_by_its_address(rig):
+    """In a rollout, kube-proxy sends a Service's clients to the old pod a moment too long."""
+    policies.load_policies([rig.n1], [policies.policy(
+        "web", {"app": "web"}, egress=[policies.rule([policies.pods(app="db")])], ns="shop")])
+    old = deploy(rig.n1, "db", "dd")
+    address = old.address
+    wait_open(Dial(rig.web, old))
+    old.detach()
+    traffic.send_datagrams(rig.web, address, [9])
+    flows.wait_for(rig.n1, f"shop/web {address} udp/9 refused shop/web")
+
+
 def test_new_policy_is_named_at_once(rig):
     """Both replicas' flows usually fall into the same second, which was a tie."""
     assert_verdicts([Dial(rig.web, rig.db)])

@@ -41,7 +41,8 @@ def test_learn_apply_and_replace_every_container(cluster):
         pathlib.Path(host.path("compose.yaml")).write_text(json.dumps(COMPOSE))
         host.type("docker load -i store.tar")
     front = (manager.cable.lan, cluster[1].run("hostname", "-I").split()[0], 8080)
-    store.wait_working(front, start_store(cluster)["replica"])
+    first = start_store(cluster)
+    store.wait_working(front, first["replica"])
     with store.no_visit_fails(front):
         manager.type(steps.guide(GUIDE, "weftctl set flows on"))
         store.wait_recorded(lambda: manager.weftctl_json("flows")["flows"])
@@ -50,6 +51,6 @@ def test_learn_apply_and_replace_every_container(cluster):
             print(manager.type(steps.guide(GUIDE, f"weftctl policy {verb}")))
     places = start_store(cluster)
     store.wait_working(front, places["replica"])
-    assert manager.weftctl_json("flows", "--verdict=refused")["flows"] == []
+    store.assert_none_refused(manager.weftctl_json("flows", "--verdict=refused")["flows"], first)
     with store.no_visit_fails(front):
         assert store.open_pairs(places) == store.NEEDED

@@ -40,7 +40,8 @@ def test_learn_apply_and_replace_every_pod(shared_kube):
     start_store(kube)
     front = (pods.wait_running(kube, "town")["visitor"],
              kube.get("service", "proxy", "-n", "shop")["spec"]["clusterIP"], 80)
-    store.wait_working(front, places(kube)["replica"])
+    first = places(kube)
+    store.wait_working(front, first["replica"])
     with store.no_visit_fails(front):
         shell.type("kubectl weft set flows on")
         store.wait_recorded(read_flows)
@@ -53,7 +54,7 @@ def test_learn_apply_and_replace_every_pod(shared_kube):
         kube.wait_rolled_out("shop", f"deploy/{name}")
     wait_until(lambda: len(kube.get("pods", "-n", "shop")["items"]) == 5, 60, "old pods to end")
     store.wait_working(front, places(kube)["replica"])
-    assert read_flows("--verdict=refused") == []
+    store.assert_none_refused(read_flows("--verdict=refused"), first)
     with store.no_visit_fails(front):
         assert store.open_pairs(places(kube)) == store.NEEDED
     shell.type("kubectl weft set flows off")

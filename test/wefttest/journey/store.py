@@ -94,6 +94,14 @@ def wait_recorded(read_flows):
     wait_until(has_all, 60, "the store's flows")
 
 
+def assert_none_refused(refused, replaced):
+    """For a moment, a client or kube-proxy may still use the address of a place in `replaced`.
+    Nobody has that address any more, so the policies are right to refuse it."""
+    gone = {place.address for place in replaced.values()}
+    wrong = [flow for flow in refused if flow["to"] not in gone]
+    assert not wrong, json.dumps(wrong)
+
+
 def open_pairs(places):
     """Tries each service from each other one."""
     with contextlib.ExitStack() as stack:

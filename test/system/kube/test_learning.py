@@ -31,6 +31,15 @@ def places(kube):
     return {pod.name.partition("-")[0]: pod for pod in pods.running(kube, "shop")}
 
 
+def wait_services_forget(kube, gone):
+    """A visit that kube-proxy sends to a deleted pod stays in conntrack for two minutes. A later
+    visit that happened to get the same port would follow it there."""
+    def are_forgotten():
+        rules = "".join(node.run("iptables-save", "-t", "nat") for node in kube.nodes)
+        return not any(f" {pod.address}:" in rules for pod in gone.values())
+    wait_until(are_forgotten, 60, "kube-proxy to forget the old pods")
+
+
 def test_learn_apply_and_replace_every_pod(shared_kube):
     def read_flows(more=""):
         return json.loads(shell.type(f"kubectl weft flows -n shop -o json {more}"))["flows"]
@@ -53,6 +62,7 @@ def test_learn_apply_and_replace_every_pod(shared_kube):
         kube.kubectl("-n", "shop", "rollout", "restart", f"deploy/{name}")
         kube.wait_rolled_out("shop", f"deploy/{name}")
     wait_until(lambda: len(kube.get("pods", "-n", "shop")["items"]) == 5, 60, "old pods to end")
+    wait_services_forget(kube, first)
     store.wait_working(front, places(kube)["replica"])
     store.assert_none_refused(read_flows("--verdict=refused"), first)
     with store.no_visit_fails(front):

@@ -83,7 +83,8 @@ def no_visit_fails(front):
     finally:
         over.set()
         thread.join()
-    assert [str(result) for result in results if not result] == []
+    failed = [f"visit {number}: {result!r}" for number, result in enumerate(results) if not result]
+    assert not failed, "\n".join(failed)
 
 
 def wait_recorded(read_flows):

@@ -123,6 +123,15 @@ static int create_endpoint(struct client *client, const cJSON *call, const struc
 	return move_link(&pod, id->link, node_fd, &client->err);
 }
 
+static struct sandbox find_sandbox(const Weft__Local__Status *status, const struct docker_id *id,
+				   const char *path)
+{
+	for (size_t i = 0; i < status->n_pods; i++)
+		if (strcmp(status->pods[i]->container_id, id->pod) == 0)
+			return sandbox_of(status, status->pods[i], path);
+	return (struct sandbox){ 0 };
+}
+
 static int join_endpoint(struct client *client, const char *api, const cJSON *call,
 			 const struct docker_id *id, struct sandbox *ret)
 {
@@ -138,14 +147,27 @@ static int join_endpoint(struct client *client, const char *api, const cJSON *ca
 		return -EIO;
 	pod.name = name ?: id->pod;
 	pod.netns = json_text_of(call, "SandboxKey");
-	for (size_t i = 0; i < status->n_pods; i++)
-		if (strcmp(status->pods[i]->container_id, id->pod) == 0)
-			*ret = sandbox_of(status, status->pods[i], pod.netns);
+	*ret = find_sandbox(status, id, pod.netns);
 	plugin_add_label(&pod, LABEL_INCOMPLETE, "");
 	if (docker_set_network(&pod, id, network, ret->host_ifindex, &client->err) < 0)
 		return -EINVAL;
 	write_note(DOCKER_ENDPOINT_NOTES, id->endpoint, pod.netns);
 	return client_update(client, &pod);
+}
+
+/* Docker waits for this call before it starts the container's program, but not for the process that
+ * answered Join. If the namespace is not there yet, or the agent is away, we rely on that one. */
+static void finish_endpoint(struct client *client, const struct docker_id *id, struct log *log)
+{
+	const Weft__Local__Status *status;
+	struct sandbox sandbox;
+	char path[NOTE_SIZE];
+
+	read_note(DOCKER_ENDPOINT_NOTES, id->endpoint, path);
+	if (access(path, F_OK) < 0 || !(status = client_status(client)))
+		return;
+	sandbox = find_sandbox(status, id, path);
+	docker_set_up(&sandbox, 0, log);
 }
 
 static int delete_endpoint(struct client *client, const struct docker_id *id,
@@ -191,7 +213,7 @@ static int publish_ports(struct client *client, const struct plugin_pod *pod)
 /* Dispatches a driver call by its URL path, such as /NetworkDriver.Join. Calls that are not handled
  * here, such as Leave, need no action and succeed with an empty response. */
 static int run_call(struct client *client, const char *api, const char *path, const cJSON *call,
-		    cJSON *ret, struct sandbox *ret_joined)
+		    struct log *log, cJSON *ret, struct sandbox *ret_joined)
 {
 	const char *verb = path + strcspn(path, ".");
 	bool revoke = strcmp(verb, ".RevokeExternalConnectivity") == 0;
@@ -219,6 +241,8 @@ static int run_call(struct client *client, const char *api, const char *path, co
 		docker_encode_join(&id, sandbox_gateway(ret_joined),
 				   ret_joined->addresses[1].len > 0, ret);
 	}
+	if (strcmp(verb, ".EndpointOperInfo") == 0)
+		finish_endpoint(client, &id, log);
 	if (strcmp(verb, ".DeleteEndpoint") == 0)
 		return delete_endpoint(client, &id, &pod);
 	if (strcmp(verb, ".ProgramExternalConnectivity") == 0 &&
@@ -235,7 +259,7 @@ void docker_serve(int fd, int wake_fd, const char *api, struct log *log)
 	SCOPED_CLIENT(client);
 	SCOPED_ARENA(arena);
 	SCOPED_JSON(call, docker_api_read(fd, &arena, &path));
-	int result = run_call(&client, api, path, call, answer, &joined);
+	int result = run_call(&client, api, path, call, log, answer, &joined);
 
 	if (result < 0)
 		json_add_string(answer, "Err", ERR_TEXT(&client.err));

@@ -9,6 +9,7 @@
  *                                still unknown, so any policy that might select it isolates it.
  *   ProgramExternalConnectivity  We publish its ports, if Weft provides its default route.
  *   when the link is moved       We set up routes and DNS inside the container (sandbox.h).
+ *   EndpointOperInfo             If the link has been moved, we answer only when that is done.
  *   after the start              Docker's API now shows the aliases and labels, so we pass them on.
  *
  * A starting dockerd runs its containers before it serves its API, and any process may be killed

@@ -8,7 +8,8 @@
  * answered Join therefore keeps running, and acts as soon as the kernel reports first the namespace
  * and then the link. It needs a millisecond, whereas Docker needs tens of milliseconds to start the
  * container's program. If it is ever late, a first lookup or connection may fail. Isolation between
- * networks is not at risk, because it is enforced outside the container.
+ * networks is not at risk, because it is enforced outside the container. From Docker 28 on, the
+ * last call sets the sandbox up as well, so the program cannot start too early.
  *
  * These functions leave the process in the sandbox.
  */

@@ -96,10 +96,11 @@ def wait_recorded(read_flows):
 
 
 def assert_none_refused(refused, replaced):
-    """For a moment, a client or kube-proxy may still use the address of a place in `replaced`.
-    Nobody has that address any more, so the policies are right to refuse it."""
-    gone = {place.address for place in replaced.values()}
-    wrong = [flow for flow in refused if flow["to"] not in gone]
+    """For a moment, kube-proxy or a client that has cached a name may still use the address of a
+    server in `replaced`. Nobody has it any more, so the policies are right to refuse it."""
+    late = {(client, replaced[server].address, SERVICES[server][0]) for client, server in NEEDED}
+    wrong = [flow for flow in refused
+             if (flow["from"].partition("/")[2], flow["to"], flow["port"]) not in late]
     assert not wrong, json.dumps(wrong)
 
 

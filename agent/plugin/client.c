@@ -56,7 +56,7 @@ static int ask_cni(struct client *client, Weft__Local__Cni cni, int reach_ms, co
 	return ask_agent(client, &request, reach_ms, fds);
 }
 
-const Weft__Local__Status *client_status(struct client *client)
+static const Weft__Local__Status *ask_status(struct client *client, int reach_ms)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
@@ -64,7 +64,17 @@ const Weft__Local__Status *client_status(struct client *client)
 	ask.pods = true;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
-	return ask_agent(client, &request, REACH_MS, NULL) < 0 ? NULL : client->answer->status;
+	return ask_agent(client, &request, reach_ms, NULL) < 0 ? NULL : client->answer->status;
+}
+
+const Weft__Local__Status *client_status(struct client *client)
+{
+	return ask_status(client, REACH_MS);
+}
+
+const Weft__Local__Status *client_status_if_running(struct client *client)
+{
+	return ask_status(client, 0);
 }
 
 const Weft__Local__Pod *client_add(struct client *client, const struct plugin_pod *pod)

@@ -155,8 +155,9 @@ static int join_endpoint(struct client *client, const char *api, const cJSON *ca
 	return client_update(client, &pod);
 }
 
-/* Docker waits for this call before it starts the container's program, but not for the process that
- * answered Join. If the namespace is not there yet, or the agent is away, we rely on that one. */
+/* Docker waits for EndpointOperInfo before it starts the container's program, but not for the work
+ * that follows our answer to Join. It also makes this call for running containers, one after
+ * another when dockerd restarts, so we must not wait for an agent that is away. */
 static void finish_endpoint(struct client *client, const struct docker_id *id, struct log *log)
 {
 	const Weft__Local__Status *status;
@@ -164,7 +165,7 @@ static void finish_endpoint(struct client *client, const struct docker_id *id, s
 	char path[NOTE_SIZE];
 
 	read_note(DOCKER_ENDPOINT_NOTES, id->endpoint, path);
-	if (access(path, F_OK) < 0 || !(status = client_status(client)))
+	if (access(path, F_OK) < 0 || !(status = client_status_if_running(client)))
 		return;
 	sandbox = find_sandbox(status, id, path);
 	docker_set_up(&sandbox, 0, log);

@@ -31,7 +31,7 @@ struct sweep {
 };
 
 /* Returns true if dockerd has restarted, judging by its pid file. With Docker's live-restore
- * option, containers keep running and the new dockerd does not call the driver. We must still
+ * option, containers keep running and the new dockerd may not call the driver. We must still
  * notice, because their DNS rules point to the ports of the old dockerd's resolver. */
 static bool notice_new_dockerd(struct sweep *sweep)
 {

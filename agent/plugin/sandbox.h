@@ -9,7 +9,7 @@
  * and then the link. It needs a millisecond, whereas Docker needs tens of milliseconds to start the
  * container's program. If it is ever late, a first lookup or connection may fail. Isolation between
  * networks is not at risk, because it is enforced outside the container. From Docker 28 on, the
- * last call sets the sandbox up as well, so the program cannot start too early.
+ * last call sets the sandbox up as well, and Docker waits for it.
  *
  * These functions leave the process in the sandbox.
  */

@@ -3,6 +3,8 @@
 
 
 RANGE = "10.32.0.0/12"
+# A node's first four blocks are the first /24 of a random /22, so this address is in none of them.
+UNOWNED = "10.40.3.9"
 UNDERLAY = "192.168.56"      # .1 is the router, .11 n1, .12 n2 ...
 UNDERLAY6 = "fd00:56:"       # the same with ipv6_lan: ::1, ::11, ::12 ...
 NAT_ADDRESS = "10.0.2.15"    # of every node's eth1

@@ -15,7 +15,7 @@ import pytest
 
 from wefttest import Cluster, wait_until
 from wefttest.cni.lab import Lab, on_node
-from wefttest.layout import TOOLS
+from wefttest.layout import TOOLS, UNOWNED
 from wefttest.place import sandbox
 
 MARKS = """
@@ -71,7 +71,7 @@ def weft():
         assert declared >= {"ips", "mac", "portMappings", "bandwidth"}
         conf["capabilities"]["dns"] = True
         with on_node(node):
-            lab = Lab(f"{TOOLS}/weft", conf, "10.40.0.40", lambda: subprocess.check_output(
+            lab = Lab(f"{TOOLS}/weft", conf, UNOWNED, lambda: subprocess.check_output(
                 [f"{TOOLS}/weftctl", "pods", "-o", "json"], text=True))
         yield node, lab
         assert node.agent.status("pods")["pods"] == []

@@ -7,11 +7,12 @@ import socket
 import pytest
 
 from wefttest import Cluster, traffic
+from wefttest.layout import UNOWNED
 from wefttest.traffic import Dial, wait_open
 
 pytestmark = pytest.mark.cores(0.25)
 
-WIDER_ROUTE, INSIDE = "route add 10.0.0.0/8 dev eth0", "10.40.0.9"
+WIDER_ROUTE, INSIDE = "route add 10.0.0.0/8 dev eth0", UNOWNED
 
 
 @pytest.fixture(scope="module")

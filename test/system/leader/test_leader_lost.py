@@ -4,12 +4,12 @@
 import pytest
 
 from wefttest import Cluster, NotYet, addresses, wait_until
-from wefttest.layout import UNDERLAY
+from wefttest.layout import UNDERLAY, UNOWNED
 from wefttest.ledger import wait_leader
 
 pytestmark = [pytest.mark.story, pytest.mark.cores(0.1)]
 
-CONTESTED = addresses.asking_for("10.40.0.9")
+CONTESTED = addresses.asking_for(UNOWNED)
 
 
 @pytest.fixture(scope="module")

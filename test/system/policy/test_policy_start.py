@@ -9,6 +9,7 @@ import pytest
 
 from wefttest import Cluster, traffic
 from wefttest.agent import stopped
+from wefttest.layout import UNOWNED
 from wefttest.pod import cni_config
 from wefttest.policies import load_policies, pods, policy, rule
 from wefttest.traffic import Dial, Hammer, assert_silent, assert_verdicts, listen
@@ -45,7 +46,7 @@ def handles(node):
 
 def test_new_server_hears_nothing_from_a_stranger(cluster):
     """It is the first isolated pod of its node."""
-    node, address = cluster.nodes[1], "10.32.9.9"
+    node, address = cluster.nodes[1], UNOWNED
     pod = node.pod("new-db")
     with (listen(pod, False, "udp", 80) as server,
           Hammer(node.pods["stranger"], address, 80) as hammer):

@@ -240,6 +240,15 @@ static void store_records(struct stage_host *host, const struct action *action)
 	}
 }
 
+/* Nobody dials a real weftd, so after a while it asks to be dialled back. If that failed, it would
+ * rightly report that its port is closed. */
+static bool is_dial_back(struct stage *stage, struct end near)
+{
+	const struct conn *conn = conns_find(&stage->cores[near.number]->member.conns, near.conn);
+
+	return conn && conn->dialled_for;
+}
+
 static void carry_out(struct stage *stage, uint32_t number, const struct action *action)
 {
 	assert(action->type != ACTION_DIE);
@@ -250,6 +259,8 @@ static void carry_out(struct stage *stage, uint32_t number, const struct action 
 
 		if (ip[0] == 172 && is_reachable(stage, number) && is_reachable(stage, to))
 			(void)tie_rope(stage, near, stage_endpoint(number), to);
+		else if (ip[0] != 172 && is_dial_back(stage, near))
+			queue_event(stage, near, EVENT_CONN_CONNECTED);
 		else
 			cut_rope(stage, near);
 	} else if (action->type == ACTION_SEND) {

@@ -241,7 +241,8 @@ static void store_records(struct stage_host *host, const struct action *action)
 }
 
 /* Nobody dials a real weftd, so after a while it asks to be dialled back. If that failed, it would
- * rightly report that its port is closed. */
+ * rightly report that its port is closed. The stage fakes this dial: it reports success, and opens
+ * no socket. status/test_drill_cuts.py tests a port that is really closed. */
 static bool is_dial_back(struct stage *stage, struct end near)
 {
 	const struct conn *conn = conns_find(&stage->cores[near.number]->member.conns, near.conn);

@@ -24,6 +24,8 @@ SYMPTOMS = ("well|late|unheard|measuring|not-ready|alone|silent|unreachable|unre
             "unreachable-out|cut-off|all-unreachable|packet-loss|tcp-lost|flapping")
 # Below the first line, these are its consequences.
 CONSEQUENCES = "down|leader-missing"
+# Where these are true at all, they are about the leader or the reporting node, not the faulty one.
+WITHOUT_CULPRIT = "leader-missing|encrypting"
 
 
 @dataclasses.dataclass
@@ -69,7 +71,7 @@ class Watch:
         blamed = [(fault["code"], fault["what"]) for fault in status["faults"]
                   if not among(fault["code"], CONSEQUENCES)]
         for code, text in (status["code"], status["verdict"]), *blamed:
-            needs_culprit = not among(code, SYMPTOMS, "leader-missing")
+            needs_culprit = not among(code, SYMPTOMS, WITHOUT_CULPRIT)
             if not among(code, SYMPTOMS, expected.code, expected.others, expected.also):
                 self.complain(node, f"blames {code}")
             elif needs_culprit and not re.search(expected.culprit, text):

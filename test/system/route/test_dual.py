@@ -189,7 +189,11 @@ class TestOverIPv4(AnyUnderlay):
         traffic.assert_all_answer([(far, fresh.address6, fresh.name)])
 
     def test_flood_of_arp_silences_only_its_pod(self, fresh):
+        """Each audit gives the pod another chance, and a stopped agent cannot end that again. The
+        fast path's arrival causes an audit, and the next one is then a minute away."""
         node, macs = fresh.node, ("02:11:22:33:44:0a", "02:11:22:33:44:0b")
+        node.agent.restart()
+        node.agent.wait_fast_path()
         pod = node.pod("flood").attach()
 
         def flood():

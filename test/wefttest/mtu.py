@@ -18,9 +18,10 @@ HOLE = f"""table bridge hole {{
 
 
 def cut_into_frames(cluster):
-    """A veth passes a whole batch of segments as one packet, whatever its MTU; a cable does not."""
+    """A veth passes a whole batch of segments as one packet, whatever its MTU; a cable does not.
+    gso_max_segs is not enough: many kernels do not count the segments of what eBPF has wrapped."""
     for node in cluster.nodes:
-        node.ip("link set eth0 gso_max_segs 1")
+        node.run("ethtool", "-K", "eth0", "tso", "off", "tx-udp-segmentation", "off")
 
 
 def set_card(cluster, node, mtu):

@@ -190,6 +190,8 @@ const char *const nft_counters[NFT_COUNTERS] = {
  */
 const struct ruleset_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, ALWAYS },
+	{ "outside_to_range", NULL, 0, 0, ALWAYS },
+	{ "overlay_to_host", NULL, 0, 0, PLAIN_MACHINE },
 	{ "check_nat", NULL, 0, 0, ALWAYS },
 	{ "check_vxlan_source", NULL, 0, 0, ALWAYS },
 	{ "check_foreign_source", NULL, 0, 0, ALWAYS },
@@ -297,6 +299,9 @@ enum keyword {
 	L4PROTO, /* the transport protocol; can be negated */
 	ICMP,
 	TOO_BIG, /* the ICMP error that lowers a path MTU */
+	PING,
+	/* Follows ICMP: the message quotes a packet that was addressed to the pod range. */
+	QUOTES_RANGE,
 	/* A local program sent the packet, with an SO_PRIORITY that any user may set. The agent's
 	 * probes use a higher priority, and do not match. */
 	UNPRIVILEGED,
@@ -431,6 +436,22 @@ static const struct row {
 	{ "prerouting", "the host's firewall sees all probes of a peer as one flow", ALWAYS,
 	  { { UDP_DPORT, PROBES }, { DADDR, OVERLAY_IP }, { IIF, OVERLAY }, { FROM_OVERLAY_IP },
 	    { RESTORE_PROBE_PORT } } },
+	/* Linux accepts a packet for any of its addresses on any interface. We check before DNAT,
+	 * so that a port that is published on the overlay address is closed too. */
+	{ "prerouting", "the node's address in the range is as closed as its pods", DUAL,
+	  { { DADDR, OVERLAY_IP }, { IIF, OVERLAY, NOT }, { IIF, LO, NOT },
+	    { GOTO, .chain = "outside_to_range" } } },
+
+	{ "outside_to_range", "chain antispoof checks this source", DUAL,
+	  { { SADDR, RANGE }, { RETURN } } },
+	{ "outside_to_range", "a node on a native route", NATIVE_ROUTING,
+	  { { SADDR_IN, NFT_MEMBERS }, { IIF, UNDERLAY }, { RETURN } } },
+	{ "outside_to_range", "WEFT_ALLOW_FROM", ALWAYS,
+	  { { SADDR, EACH_ALLOWED }, { RETURN } } },
+	{ "outside_to_range", "WEFT_NO_MASQUERADE_TO", ALWAYS,
+	  { { SADDR, EACH_UNMASQUERADED }, { RETURN } } },
+	{ "outside_to_range", "the source is not in WEFT_ALLOW_FROM", ALWAYS,
+	  { { COUNT_DROP, DROP_OUTSIDER } } },
 
 	/* Each node that we relay for has a port on this node. A packet from A to B's port is
 	 * rewritten into a packet to B from A's port. Its source address must become ours, but
@@ -440,6 +461,11 @@ static const struct row {
 	  { { UDP_SPORT, WG }, { IIF, OVERLAY }, { DADDR, OVERLAY_IP }, { SET_RELAY_TARGET },
 	    { SET_DPORT, WG }, { NOTRACK }, { COUNT_RELAYED } } },
 
+	/* A member's source address proves nothing on a link where anybody can write it, such as a
+	 * public link or Docker's bridge. Before reassembly, fragments could hide the port. */
+	{ "antispoof", "a member's tunnel packets come from its direction", ALWAYS,
+	  { { IIF, UNDERLAY, NOT }, { UDP_DPORT, VXLAN }, { NO_REVERSE_PATH },
+	    { COUNT_DROP, DROP_STRANGER } } },
 	{ "antispoof", "a pod lowers a path MTU", DUAL,
 	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "check_pod_icmp" } } },
 	{ "antispoof", "members use native routes", NATIVE_ROUTING,
@@ -595,6 +621,11 @@ static const struct row {
 
 	{ "forward", "only the first packet of a flow is judged", ALWAYS,
 	  { { CT_UNKNOWN }, { IIF, VETH, NOT }, { JUMP, .chain = "forward_new" } } },
+	/* Conntrack relates an error to the flow that it quotes, whoever has sent it. No router
+	 * outside ever sees the packets between two pods. */
+	{ "forward", "an error about a packet between pods", DUAL,
+	  { { ICMP }, { CT_STATE, IP_CT_RELATED }, { QUOTES_RANGE }, { DADDR, RANGE },
+	    { IIF, OVERLAY, NOT }, { GOTO, .chain = "outside_to_range" } } },
 
 	/*
 	 * Weft forwards only its own traffic. A local pod may open any flow. Other new flows are
@@ -1129,6 +1160,28 @@ static uint16_t port_of(struct builder *b, enum port which)
 	return which == PROBES ? probe_port_beside(port) : port;
 }
 
+static void match_icmp(struct builder *b, enum keyword keyword)
+{
+	enum { ECHO_REQUEST = 8, QUOTED_PACKET = 8 };
+	struct ip_prefix range = b->six ? b->settings->range6 : b->settings->range;
+
+	if (keyword == QUOTES_RANGE) {
+		nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER,
+				 QUOTED_PACKET + (b->six ? IP6_DADDR : IP_DADDR), range.ip.len,
+				 NFT_REG_1);
+		nft_compare_prefix(b->rule, IS, range);
+		return;
+	}
+	if (keyword == PING)
+		nft_match_meta_u8(b->rule, NFT_META_NFPROTO, IS,
+				  b->six ? NFPROTO_IPV6 : NFPROTO_IPV4);
+	nft_match_meta_u8(b->rule, NFT_META_L4PROTO, IS, b->six ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
+	if (keyword != PING)
+		return;
+	nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1, NFT_REG_1);
+	nft_compare(b->rule, IS, &(uint8_t){ b->six ? ICMP6_ECHO_REQUEST : ECHO_REQUEST }, 1);
+}
+
 static void add_protocol_match(struct builder *b, const struct step *step)
 {
 	const struct ruleset_settings *settings = b->settings;
@@ -1142,8 +1195,9 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, step->op, step->operand);
 		break;
 	case ICMP:
-		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS,
-				  b->six ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
+	case PING:
+	case QUOTES_RANGE:
+		match_icmp(b, step->keyword);
 		break;
 	case TOO_BIG:
 		nft_match_too_big(rule, b->six);
@@ -1421,11 +1475,11 @@ static const struct networks *networks_of(const struct row *row, const struct co
 {
 	const struct step *first = &row->steps[0];
 
-	if (first->keyword == DADDR && first->operand == EACH_UNMASQUERADED)
+	if (first->keyword != SADDR && first->keyword != DADDR)
+		return NULL;
+	if (first->operand == EACH_UNMASQUERADED)
 		return &config->unmasqueraded;
-	if (first->keyword == SADDR && first->operand == EACH_ALLOWED)
-		return &config->allowed;
-	return NULL;
+	return first->operand == EACH_ALLOWED ? &config->allowed : NULL;
 }
 
 void rules_each(const struct ruleset_settings *settings, nft_rule_visit visit, void *arg)

@@ -21,6 +21,7 @@ static const char *const for_translated_packets[] = {
 
 /* A packet that fails these matches is treated as a new connection. */
 static const char *const for_known_connections[] = {
+	"forward: an error about a packet between pods",
 	"policy_forward: answers",
 	"policy_reply: any pod can write an ICMP error",
 	"policy_exceptions: a pod's ICMP errors",

@@ -114,6 +114,8 @@ void access_print_status(struct arena *arena, const Weft__Local__Status *status)
 					*route->through ? "through " : "without a gateway",
 					route->through);
 	}
+	for (size_t i = 0; i < status->n_open_hosts; i++)
+		routes = print_list_add(arena, routes, "the host %s", status->open_hosts[i]->node);
 	for (size_t i = 0; i < status->n_multicast; i++) {
 		const Weft__Local__Multicast *multicast = status->multicast[i];
 

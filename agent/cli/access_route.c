@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `weftctl route add`, `list` and `remove`, which manage routes to the LAN behind a node. */
+/* `weftctl route add`, `list` and `remove`, which manage routes to a host or to the LAN behind
+ * it. */
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "core/ledger/ledger.h"
@@ -19,6 +20,19 @@ static struct access_entry read_prefix(const struct call *call)
 		die(call, EXIT_USAGE, "%s has host bits; did you mean %s/%u?", call->arg,
 		    text_ip(TEXT_BUF(IP), first.b, first.len), prefix.len);
 	return (struct access_entry){ ACCESS_ROUTE, .prefix = prefix };
+}
+
+/* A node's name has a letter, and neither a slash nor a colon. */
+static bool names_host(const struct call *call)
+{
+	return !call->args[1] && text_is_node_name(call->arg, NAME_LEN_MAX) &&
+	       call->arg[strspn(call->arg, "0123456789.")];
+}
+
+static struct access_entry read_host(const struct call *call, const struct rows *rows)
+{
+	return (struct access_entry){ ACCESS_HOST, .n_nodes = 1,
+				      .nodes = { access_find_node(call, rows, call->arg) } };
 }
 
 static void read_gateways(const struct call *call, const struct rows *rows,
@@ -63,14 +77,34 @@ static void name_losers(const struct access_entry *old, const struct access_entr
 			show_sentence("it is no longer open to %s", one.scopes);
 }
 
+static enum exit_status open_host(const struct call *call)
+{
+	struct rows rows = ledger_fetch(call);
+	struct access_entry host = read_host(call, &rows);
+
+	access_read_scopes(call, &host);
+	access_add(call, &host);
+	if (call->json) {
+		json_end(call, json_with("added", call->arg));
+		return EXIT_OK;
+	}
+	show_sentence("%s can reach every service of the host %s, as %s.node.weft", host.scopes,
+		      call->arg, call->arg);
+	name_losers(entries_find(rows.config, &host), &host);
+	access_note_empty_networks(call, &host);
+	return EXIT_OK;
+}
+
 static enum exit_status run_add(const struct call *call)
 {
-	struct access_entry route = read_prefix(call);
+	struct access_entry route;
 	struct rows rows;
 
-	if (strcmp(call->args[1], "via") != 0)
-		die(call, EXIT_USAGE, "usage: weftctl route add %s --network NAME",
-		    call->verb->arg);
+	if (names_host(call))
+		return open_host(call);
+	route = read_prefix(call);
+	if (!call->args[1] || !call->args[2] || strcmp(call->args[1], "via") != 0)
+		die(call, EXIT_USAGE, "usage: weftctl route add PREFIX via NODES --network NAME");
 	access_read_scopes(call, &route);
 	rows = ledger_fetch(call);
 	read_gateways(call, &rows, &route);
@@ -90,15 +124,18 @@ static enum exit_status run_add(const struct call *call)
 
 const struct verb verb_route_add = {
 	.name = "route add",
-	.arg = "PREFIX via NODES",
+	.arg = "NODE|PREFIX [via NODES]",
 	.options = { "network", "namespace" },
-	.summary = "let containers and clients reach a LAN behind a node",
-	.help = "Routes traffic for PREFIX through a gateway node. Run this on a manager. NODES\n"
-		"is a comma-separated list of up to four gateways, and the first one that\n"
+	.summary = "let containers and clients reach a host or its LAN",
+	.help = "'route add NODE' opens the services of that host, such as SSH, which containers\n"
+		"on other nodes and clients cannot otherwise reach.\n\n"
+		"'route add PREFIX via NODES' routes traffic for PREFIX through a gateway node.\n"
+		"NODES is a comma-separated list of up to four gateways, and the first one that\n"
 		"responds is used. The gateway masquerades the traffic, so hosts on the LAN see\n"
 		"the gateway's own address.\n\n"
-		"Use at least one of the options below to say who may use the route. Both accept\n"
-		"a comma-separated list. An existing route for the same prefix is replaced.\n\n"
+		"Run this on a manager. Use at least one of the options below to say who may use\n"
+		"the route. Both accept a comma-separated list. An existing route for the same\n"
+		"host or prefix is replaced.\n\n"
 		"Options:\n"
 		"  --network NAME  Allow the containers and clients of this network.\n"
 		"  --namespace NS  Allow the pods of this Kubernetes namespace.\n",
@@ -119,12 +156,20 @@ static void add_row(struct table *table, const Weft__Local__Route *route)
 	for (size_t i = 0; i < route->n_gateways; i++)
 		via = print_list_add(table->arena, via, "%s%s", route->gateways[i]->node,
 				     gateway_remark(route->gateways[i]));
-	print_table_cell(table, "PREFIX", "%s", route->prefix);
+	print_table_cell(table, "TO", "%s", route->prefix);
 	print_table_cell(table, "VIA", "%s", via ?: "-");
 	print_table_cell(table, "FOR", "%s", route->scopes);
 	print_table_cell(table, "STATE", "%s%s", *route->through ? "through " : "no gateway",
 			 route->through)
 		->colour = *route->through ? SHOW_PLAIN : SHOW_BAD;
+}
+
+static void add_host_row(struct table *table, const Weft__Local__OpenHost *host)
+{
+	print_table_cell(table, "TO", "%s", host->node);
+	print_table_cell(table, "VIA", "-");
+	print_table_cell(table, "FOR", "%s", host->scopes);
+	print_table_cell(table, "STATE", "the host is open");
 }
 
 static enum exit_status run_list(const struct call *call)
@@ -133,12 +178,15 @@ static enum exit_status run_list(const struct call *call)
 	struct table table = { call->arena };
 
 	if (call->json) {
-		json_end(call, JSON_FIELD(cJSON_CreateObject(), status, routes));
-	} else if (status->n_routes == 0) {
+		json_end(call, JSON_FIELD(JSON_FIELD(cJSON_CreateObject(), status, routes), status,
+					  open_hosts));
+	} else if (status->n_routes + status->n_open_hosts == 0) {
 		show_line("there are no routes; see 'weftctl route add --help'");
 	} else {
 		for (size_t i = 0; i < status->n_routes; i++)
 			add_row(&table, status->routes[i]);
+		for (size_t i = 0; i < status->n_open_hosts; i++)
+			add_host_row(&table, status->open_hosts[i]);
 		print_table_end(&table);
 	}
 	return EXIT_OK;
@@ -156,7 +204,8 @@ const struct verb verb_route_list = {
 
 static enum exit_status run_remove(const struct call *call)
 {
-	struct access_entry route = read_prefix(call);
+	struct rows rows = names_host(call) ? ledger_fetch(call) : (struct rows){ 0 };
+	struct access_entry route = names_host(call) ? read_host(call, &rows) : read_prefix(call);
 
 	access_remove(call, &route);
 	if (call->json)
@@ -168,10 +217,10 @@ static enum exit_status run_remove(const struct call *call)
 
 const struct verb verb_route_remove = {
 	.name = "route remove",
-	.arg = "PREFIX",
+	.arg = "NODE|PREFIX",
 	.summary = "remove a route",
 	.help = "Removes a route that was created with 'weftctl route add'. Run this on a\n"
-		"manager. Afterwards, traffic for PREFIX leaves through the sender's own node,\n"
-		"like any other external traffic.\n",
+		"manager. Afterwards, the host NODE is closed again, or traffic for PREFIX leaves\n"
+		"through the sender's own node, like any other external traffic.\n",
 	.run = run_remove,
 };

@@ -84,6 +84,8 @@ int echo_all(struct echo *echoes, size_t n)
 				     .port = DISCARD_PORT };
 		int fd, result;
 
+		if (i % EACH >= ECHO_PINGS && echo->only_pings)
+			continue;
 		if (i % EACH >= ECHO_PINGS)
 			flow.protocol = i % EACH < EACH - 1 ? PROTOCOL_TCP : PROTOCOL_UDP;
 		count_answer(flight);

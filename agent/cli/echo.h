@@ -13,6 +13,7 @@ enum { ECHO_PINGS = 10, ECHO_SEGMENTS = 50 };
 struct echo {
 	struct ip from, to;
 	uint16_t len; /* the payload size of a ping */
+	bool only_pings;
 	/* How many packets of each kind were answered without being retransmitted. */
 	unsigned pings, segments, datagrams;
 };

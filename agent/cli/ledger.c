@@ -54,6 +54,8 @@ void ledger_print_access(const struct ledger_config *config, const char *heading
 			print_line(stderr, "  route %s/%u for %s",
 				   text_ip(TEXT_BUF(IP), to->ip.b, to->ip.len), to->len,
 				   entry->scopes);
+		else if (entry->kind == ACCESS_HOST)
+			print_line(stderr, "  route to a host for %s", entry->scopes);
 		else
 			print_line(stderr, "  multicast for %s", entry->scopes);
 	}

@@ -610,7 +610,8 @@ static void check_call(const struct verb *verb, const struct call *call)
 		n_args++;
 	for (const char *c = verb->arg; c && *c; c++) {
 		n_wanted += *c == ' ';
-		n_optional += *c == '[';
+		/* Both words of "[via NODE]" are optional. */
+		n_optional += *c == '[' || (*c == ' ' && c[1] != '[' && n_optional > 0);
 	}
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
 		if ((call->given & UINT64_C(1) << (option - options)) && !has_option(verb, option))

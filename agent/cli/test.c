@@ -519,6 +519,8 @@ static bool add_target(struct plan *plan, struct target target)
 		target.address = result->to->address;
 		echo->len = (uint16_t)(plan->pod->mtu -
 				       (echo->to.len == 16 ? PING6_HEADERS : PING_HEADERS));
+		/* A plain machine is closed to other nodes' pods, except for pings. */
+		echo->only_pings = !target.is_pod && !plan->kubernetes;
 		plan->targets[plan->n++] = target;
 	}
 	return true;
@@ -585,15 +587,16 @@ static void evaluate_target(struct plan *plan, size_t index, bool all_silent)
 	const struct echo *echo = &plan->echoes[index];
 	const char *what = target->is_pod ? "a pod on " : "", *node = plan->status->name;
 	const char *next = all_silent ? "weftctl doctor" : trace_command(plan, echo, target);
-	unsigned lost = ECHO_SEGMENTS - echo->segments;
+	unsigned lost = echo->only_pings ? 0 : ECHO_SEGMENTS - echo->segments;
+	size_t checks = echo->only_pings ? 1 : CHECKS;
 
 	if (echo->pings && lost <= SEGMENTS_LOST_MAX) {
-		plan->score->passed += CHECKS;
+		plan->score->passed += checks;
 	} else if (target->is_pod && has_vanished(plan, target)) {
 		test_skip(plan->score, CHECKS, "pod %s was removed during the test",
 			  target->address);
 	} else if (!echo->pings) {
-		test_fail(plan->score, CHECKS, node, next,
+		test_fail(plan->score, checks, node, next,
 			  "%s%s (%s) does not answer %u bytes from a pod on %s", what,
 			  target->peer->name, target->address, plan->pod->mtu, node);
 	} else if (!target->is_pod && !echo->datagrams && echo->segments <= SEGMENTS_REJECTED_MAX) {
@@ -847,9 +850,10 @@ const struct verb verb_test = {
 		"Options:\n"
 		"  --pods  Also test from a temporary pod. It sends full-size pings and 50 TCP\n"
 		"          segments (to port 9) to every other node and to one pod on each. At\n"
-		"          most two segments may be lost. In Kubernetes, a Service and DNS are\n"
-		"          tested too. The agent's container may not create a pod, so if you run\n"
-		"          the test there, it prints a kubectl command that does.\n",
+		"          most two segments may be lost. A node outside Kubernetes gets only\n"
+		"          the pings. In Kubernetes, a Service and DNS are tested too. The\n"
+		"          agent's container may not create a pod, so if you run the test there,\n"
+		"          it prints a kubectl command that does.\n",
 	.options = { "pods" },
 	.run = run_test,
 };

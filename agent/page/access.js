@@ -11,6 +11,8 @@ function ofRoute({ prefix, scopes, gateways, through }) {
   return { kind: "route", what: prefix, scopes, state, bad: dead.length > 0 };
 }
 
+const ofHost = ({ node, scopes }) => ({ kind: "route", what: node, scopes, state: "the host" });
+
 const ofMulticast = ({ scope, groups }) =>
   (groups.length ? groups : [{ address: "no group", listeners: 0 }]).map(group => (
     { kind: "multicast", what: group.address, scopes: scope, state: `${group.listeners} joined` }));
@@ -20,8 +22,9 @@ function fillRow({ kind, what, scopes, state, bad }) {
                   ["td", shorten(state, 60), bad ? "bad" : null]]);
 }
 
-export function showAccess({ clients = [], routes = [], multicast = [] }) {
-  const rows = [clients.map(ofClient), routes.map(ofRoute), multicast.flatMap(ofMulticast)].flat();
+export function showAccess({ clients = [], routes = [], open_hosts = [], multicast = [] }) {
+  const rows = [clients.map(ofClient), routes.map(ofRoute), open_hosts.map(ofHost),
+                multicast.flatMap(ofMulticast)].flat();
   d3.select("#access-part").attr("hidden", rows.length ? null : "");
   d3.select("#access").selectAll("tr").data(rows).join("tr").each(fillRow);
 }

@@ -64,6 +64,12 @@ def wait_source(pod, host, wanted, address=None):
         assert traffic.connect(pod, address, 445, server, 20000) == wanted
 
 
+def open_host(manager, node, pod):
+    """Opens the node to pods that are on no network, and waits until it is open to this one."""
+    manager.weftctl("route", "add", node.name, "--network=weft")
+    traffic.wait_open(traffic.Dial(pod, node, "tcp/9", node.overlay_address()))
+
+
 # ---- multicast
 
 def join(place, group=GROUP):

@@ -66,6 +66,7 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	};
 	clients_want(ctx);
 	routes_want(ctx);
+	hosts_want(ctx);
 	multicast_want(ctx);
 	ctx->local_version = local_version_of(ctx);
 	ctx->remote_version = names_version(ctx->policy);

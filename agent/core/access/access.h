@@ -7,6 +7,7 @@
  *
  *   clients.c    a WireGuard client is a pod that the agent attaches by itself
  *   routes.c     chooses the gateway of each route, and lists the pods that may use it
+ *   hosts.c      the routes that lead to a host itself
  *   multicast.c  follows which pods have joined which groups
  *   scope.c      says whether a pod is in a network or a namespace
  *
@@ -70,7 +71,7 @@ void clients_reserve_blocks(struct access_ctx *ctx);
 struct query_facts;
 void clients_describe(struct access_ctx *ctx, struct query_facts *ret);
 /* Returns true if the flow comes from a client and is forbidden. A client may reach only pods, and
- * the external routes with which it shares a scope. */
+ * the routes and open hosts with which it shares a scope. */
 bool clients_refuse(struct access_ctx *ctx, const struct flow *flow);
 
 /* ---- routes.c: routes to external networks */
@@ -84,6 +85,13 @@ const struct uid *routes_gateway(const struct access_ctx *ctx, const struct acce
 /* Returns an external route that covers the flow's destination and that its sender may use, or NULL
  * if no route meets both conditions. */
 const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const struct flow *flow);
+
+/* ---- hosts.c: routes to the hosts' own services */
+
+/* Returns the entry that opens this host, or NULL. */
+const struct access_entry *hosts_entry(const struct access_ctx *ctx, const struct uid *node);
+/* If the flow leads from a pod to a host that refuses it, returns that host. */
+const struct peer_row *hosts_closed_to(struct access_ctx *ctx, const struct flow *flow);
 
 /* ---- multicast.c: group membership */
 

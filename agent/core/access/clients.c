@@ -154,17 +154,33 @@ static void derive_hub_key(const struct access_ctx *ctx, uint8_t ret[static 32])
 	crypto_generichash(ret, 32, purpose, sizeof(purpose), own->seed, sizeof(own->seed));
 }
 
+/* Stores the node's addresses in the pod range, and returns their number. */
+static size_t list_host(const struct access_ctx *ctx, const struct uid *node,
+			struct ip_prefix ret[static 2])
+{
+	struct ip ip = ip_from4_or_none(flow_node_address(ctx->policy, node));
+
+	if (ip.len == 0)
+		return 0;
+	ret[0] = ip_prefix_of_host(ip);
+	ret[1] = ip_prefix_of_host(flow_end_twin(ctx->policy, &ip, 16));
+	return ret[1].ip.len > 0 ? 2 : 1;
+}
+
 static struct want_client want_client(struct access_ctx *ctx, const struct access_entry *client,
 				      const struct pod *pod)
 {
 	const struct ledger_config *config = &ctx->view->config;
-	struct ip_prefix *routes = arena_array(&ctx->arena, config->n_access, sizeof(*routes));
+	struct ip_prefix *routes = arena_array(&ctx->arena, 2 * config->n_access, sizeof(*routes));
 	struct want_client want = { .ip = pod->ip, .key = client->key, .routes = routes };
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
-	FOR_EACH_ENTRY (entry, config)
+	FOR_EACH_ENTRY (entry, config) {
 		if (entry->kind == ACCESS_ROUTE && entries_share_scope(entry, client))
 			routes[want.n_routes++] = entry->prefix;
+		if (entry->kind == ACCESS_HOST && entries_share_scope(entry, client))
+			want.n_routes += list_host(ctx, &entry->nodes[0], routes + want.n_routes);
+	}
 	return want;
 }
 
@@ -223,6 +239,13 @@ bool clients_refuse(struct access_ctx *ctx, const struct flow *flow)
 	FOR_EACH_ENTRY (entry, config)
 		if (ip_prefix_has(entry->prefix, &flow->to) && entries_share_scope(entry, client))
 			return false;
-	return !prefix_has(config->range, ip_to4(&to)) ||
-	       ip_to4(&to) % BLOCK_SIZE == BLOCK_NODE_OFFSET;
+	if (!prefix_has(config->range, ip_to4(&to)))
+		return true;
+	if (ip_to4(&to) % BLOCK_SIZE != BLOCK_NODE_OFFSET)
+		return false;
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == ACCESS_HOST && entries_share_scope(entry, client) &&
+		    flow_node_address(ctx->policy, &entry->nodes[0]) == ip_to4(&to))
+			return false;
+	return true;
 }

@@ -20,6 +20,10 @@ bool scope_has_container(const char *scopes, const struct held_identity *identit
 /* Whether the pod itself is in the scope. Each of a container's interfaces is a separate pod, and
  * unlike scope_has_container(), this ignores the networks of the other interfaces. */
 bool scope_has_interface(const char *scope, const struct held_identity *identity);
+/* Whether the pod may use a route or an open host. Its identity may be unknown (NULL). */
+bool scope_may_use(const struct access_entry *route, const struct held_identity *identity);
+/* Lists the pods of all nodes that may. */
+struct address_list scope_list_cluster(struct access_ctx *ctx, const struct access_entry *route);
 /* Returns a local pod's identity, or NULL if the identity is unknown or the pod has no veth. */
 const struct held_identity *scope_identity_of(const struct access_ctx *ctx, const struct pod *pod);
 
@@ -39,6 +43,8 @@ void clients_want(struct access_ctx *ctx);
 /* Chooses a gateway node for each route. Returns true if any choice has changed. */
 bool routes_run(struct access_ctx *ctx);
 void routes_want(struct access_ctx *ctx);
+
+void hosts_want(struct access_ctx *ctx);
 
 void multicast_run(struct access_ctx *ctx);
 void multicast_want(struct access_ctx *ctx);

@@ -163,19 +163,13 @@ bool routes_run(struct access_ctx *ctx)
 
 /* ---- who may use a route */
 
-static bool may_use(const struct access_entry *route, const struct held_identity *identity)
-{
-	return identity && !identity_label(identity, LABEL_INTERNAL) &&
-	       scope_has_container(route->scopes, identity);
-}
-
 const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const struct flow *flow)
 {
 	struct ip from = flow_end_twin(ctx->policy, &flow->from, 4);
 
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
 		if (entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->prefix, &flow->to) &&
-		    may_use(entry, acl_identity_at(ctx->policy->policies, ip_to4(&from))))
+		    scope_may_use(entry, acl_identity_at(ctx->policy->policies, ip_to4(&from))))
 			return entry;
 	return NULL;
 }
@@ -185,15 +179,11 @@ static struct address_list list_pods(struct access_ctx *ctx, const struct access
 	const struct pods *local = &ctx->ipam->pods;
 	struct scope_addresses found = { 0 };
 
-	if (access_has_node(route, &ctx->settings->uid)) {
-		for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
-			if (may_use(route, pod.identity))
-				*VEC_PUSH(found.items, found.n, found.cap) = pod.ip;
-	} else {
-		for (size_t i = 0; i < local->n; i++)
-			if (may_use(route, scope_identity_of(ctx, local->items[i])))
-				*VEC_PUSH(found.items, found.n, found.cap) = local->items[i]->ip;
-	}
+	if (access_has_node(route, &ctx->settings->uid))
+		return scope_list_cluster(ctx, route);
+	for (size_t i = 0; i < local->n; i++)
+		if (scope_may_use(route, scope_identity_of(ctx, local->items[i])))
+			*VEC_PUSH(found.items, found.n, found.cap) = local->items[i]->ip;
 	return scope_finish_list(&found, &ctx->arena);
 }
 

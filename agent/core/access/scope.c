@@ -30,6 +30,22 @@ bool scope_has_container(const char *scopes, const struct held_identity *identit
 	return false;
 }
 
+bool scope_may_use(const struct access_entry *route, const struct held_identity *identity)
+{
+	return identity && !identity_label(identity, LABEL_INTERNAL) &&
+	       scope_has_container(route->scopes, identity);
+}
+
+struct address_list scope_list_cluster(struct access_ctx *ctx, const struct access_entry *route)
+{
+	struct scope_addresses found = { 0 };
+
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+		if (scope_may_use(route, pod.identity))
+			*VEC_PUSH(found.items, found.n, found.cap) = pod.ip;
+	return scope_finish_list(&found, &ctx->arena);
+}
+
 const struct held_identity *scope_identity_of(const struct access_ctx *ctx, const struct pod *pod)
 {
 	bool has_veth = pod->state == POD_ATTACHING || (pod->state == POD_UP && pod->has_veth);

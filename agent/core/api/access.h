@@ -29,19 +29,19 @@ enum { MARK_TO_GATEWAY = 0x57, MARK_AT_GATEWAY = 0x58 };
 
 /* The feature that a ledger entry configures. The numbers are sent between nodes, so they must not
  * change. */
-enum access_kind { ACCESS_CLIENT, ACCESS_ROUTE, ACCESS_MULTICAST };
+enum access_kind { ACCESS_CLIENT, ACCESS_ROUTE, ACCESS_MULTICAST, ACCESS_HOST };
 
 /* A scope is a set of pods. It is written either as the name of a network, or as this prefix
  * followed by the name of a namespace. */
 #define SCOPE_NAMESPACE "namespace/"
 
-/* One client, route or multicast setting. A client is identified by its name, a route by its
- * prefix, and a multicast entry by its scope. */
+/* One client, route, multicast setting or open host. A client is identified by its name, a route by
+ * its prefix, a multicast entry by its scope, and an open host by its node. */
 struct access_entry {
 	enum access_kind kind;
 	char scopes[NAME_LEN_MAX + 1]; /* a comma-separated list of scopes */
 	size_t n_nodes;
-	struct uid nodes[ACCESS_GATEWAYS_MAX]; /* a client's node, or a route's gateways */
+	struct uid nodes[ACCESS_GATEWAYS_MAX]; /* a client's node, gateways, or the open host */
 	char name[ACCESS_NAME_MAX + 1];        /* a client's name */
 	struct wg_pk key;                      /* a client's WireGuard public key */
 	uint32_t address;                      /* a client's address, chosen by the leader */
@@ -93,7 +93,7 @@ struct want_client {
 	uint32_t ip;
 	struct wg_pk key;
 	size_t n_routes;
-	const struct ip_prefix *routes; /* the routed subnets that this client may reach */
+	const struct ip_prefix *routes; /* the subnets and open hosts that this client may reach */
 };
 
 enum gateway_state {
@@ -163,6 +163,10 @@ struct want_access {
 	struct address_list client_addresses;
 	const struct want_access_route *routes;
 	const struct want_multicast *multicasts;
+	/* A manager has opened this host, and `visitors` are the pods of all nodes that may
+	 * connect to it. */
+	bool is_host_open;
+	struct address_list visitors;
 };
 
 /* ---- what the kernel reports */
@@ -174,7 +178,7 @@ struct client_handshake {
 
 struct access_report {
 	/* The error message for each feature, indexed by enum access_kind; empty if the feature
-	 * works. */
+	 * works. An open host counts as a route. */
 	char error[ACCESS_MULTICAST + 1][TEXT_LEN_MAX + 1];
 	size_t n_handshakes; /* there is one entry for each client of this node */
 	struct client_handshake handshakes[ACCESS_ENTRIES_MAX];

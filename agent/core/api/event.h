@@ -398,6 +398,7 @@ enum drop_reason {
 	/* Came from a host on the local link or through the tunnel, but is addressed neither to
 	 * this node nor to its pods. */
 	DROP_TRANSIT,
+	DROP_HOST_CLOSED, /* sent to this host by another node's pod that has no route to it */
 	DROP_REASONS,
 };
 

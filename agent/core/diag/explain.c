@@ -274,6 +274,9 @@ Weft__Local__Explanation *explain_flow(struct diag_ctx *ctx, const struct flow *
 	if (clients_refuse(ctx->access, flow))
 		overrule(ret->egress, VERDICT_REFUSED, RULING_OTHER_NETWORK,
 			 "a client reaches only its networks and their routes");
+	if (hosts_closed_to(ctx->access, flow))
+		overrule(ret->ingress, VERDICT_REFUSED, RULING_OTHER_NETWORK,
+			 "only published ports are open; see 'weftctl route add --help'");
 	ret->verdict = MAX(ret->ingress->verdict, ret->egress->verdict);
 	return ret;
 }

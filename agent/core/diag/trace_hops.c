@@ -22,6 +22,7 @@ struct hop_builder {
 	uint32_t mtu;          /* the smallest MTU seen so far, or 0 */
 	const char *narrowest; /* the device with that MTU */
 	bool refused;          /* a network policy refused the packet */
+	bool met_closed_host;  /* the rules that close hosts to pods or to clients dropped it */
 };
 
 static bool is_final(const struct packet_trace *seen)
@@ -208,11 +209,13 @@ static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 		*seen->comment ? out_text(t->out, "%s%scomment \"%.120s\"", seen->rule,
 					  *seen->rule ? " " : "", seen->comment)
 			       : out_text(t->out, "%s", seen->rule));
-	if (ours && strcmp(seen->chain, "outside_to_pods") == 0)
+	if (ours && begins_with(seen->chain, "outside_to_"))
 		add_note(t, out_text(t->out,
 				     "to let %s connect to pods, add its network to "
 				     "WEFT_ALLOW_FROM on %s",
 				     address_text(t, &seen->last.from), t->node));
+	t->met_closed_host = ours && (strcmp(seen->chain, "overlay_to_host") == 0 ||
+				      strcmp(seen->table, "weft-clients") == 0);
 	if (hint && is_rule_cut)
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
 	if (has_no_advice && plain && may_be_deleted(seen))
@@ -664,6 +667,52 @@ static void report_closed_route(struct hop_builder *t)
 				     entries_title(TEXT_BUF(ENTRY), route), route->scopes));
 }
 
+/* Returns the options of `weftctl route add` for a list of scopes. */
+static const char *scope_options(struct hop_builder *t, const char *list)
+{
+	const char *networks = "", *namespaces = "";
+	char scope[NAME_LEN_MAX + 1];
+
+	while (access_next_scope(&list, scope))
+		if (begins_with(scope, SCOPE_NAMESPACE))
+			namespaces = out_text(t->out, "%s%s%s", namespaces,
+					      *namespaces ? "," : " --namespace ",
+					      scope + strlen(SCOPE_NAMESPACE));
+		else
+			networks = out_text(t->out, "%s%s%s", networks,
+					    *networks ? "," : " --network ", scope);
+	return out_text(t->out, "%s%s", networks, namespaces);
+}
+
+/* The command repeats the host's present scopes, because it replaces them. */
+static void report_closed_host(struct hop_builder *t)
+{
+	/* A node that sends in place of its pod gets through where the pod would not. */
+	bool may_be_closed = t->met_closed_host ||
+			     (t->facts->pod.len && t->report->verdict == HOP_OK);
+	struct flow flow = t->facts->flow;
+	const struct held_identity *sender;
+	const struct access_entry *entry;
+	const struct peer_row *host;
+	const char *network, *options;
+
+	flow.from = t->facts->pod.len ? t->facts->pod : flow.from;
+	host = !t->facts->answer && may_be_closed ? hosts_closed_to(t->ctx->access, &flow) : NULL;
+	sender = host ? acl_identity_at(t->ctx->policy->policies, ip_last4(&flow.from)) : NULL;
+	if (!sender)
+		return;
+	network = identity_label(sender, LABEL_NETWORK) ?: WEFT_NETWORK;
+	entry = hosts_entry(t->ctx->access, &host->uid);
+	options = scope_options(t, out_text(t->out, "%.*s,%s", ACCESS_NAME_MAX, network,
+					    entry ? entry->scopes : ""));
+	if (!text_is_node_name(network, ACCESS_NAME_MAX) || !firewall_hint_is_plain(host->name))
+		return;
+	t->node = out_text(t->out, "%s", node_name_of(t->ctx->node, &t->ctx->view->config.leader));
+	conclude(t, HOP_DROPPED,
+		 out_text(t->out, "the host %s is closed to %s", host->name, network),
+		 out_text(t->out, "weftctl route add %s%s", host->name, options));
+}
+
 Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
 	Weft__Local__Trace *report = OUT_NEW(ctx->out, trace);
@@ -689,6 +738,7 @@ Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_f
 	conclude(&t, HOP_UNKNOWN, "the outcome is unknown", "");
 	if (t.mtu && !facts->answer && report->verdict != HOP_DROPPED)
 		report_size(&t);
+	report_closed_host(&t);
 	if (facts->pod.len)
 		report_stand_in(&t);
 	report_closed_route(&t);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Maintains the ledger's list of access entries (docs/internals/access.md). An entry describes a
- * WireGuard client, a route to a LAN, or a scope in which multicast is enabled. */
+ * WireGuard client, a route to a LAN, a scope in which multicast is enabled, or an open host. */
 #include "core/ledger/private.h"
 
 #include <stdlib.h>
@@ -34,7 +34,8 @@ const struct access_entry *entries_find(const struct ledger_config *config,
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == like->kind && strcmp(entry->name, like->name) == 0 &&
 		    ip_prefix_eq(entry->prefix, like->prefix) &&
-		    (entry->kind != ACCESS_MULTICAST || strcmp(entry->scopes, like->scopes) == 0))
+		    (entry->kind != ACCESS_MULTICAST || strcmp(entry->scopes, like->scopes) == 0) &&
+		    (entry->kind != ACCESS_HOST || access_has_node(entry, &like->nodes[0])))
 			return entry;
 	return NULL;
 }
@@ -67,6 +68,8 @@ const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_
 	else if (entry->kind == ACCESS_ROUTE)
 		text_line(text, "route to %s/%u",
 			  text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len), prefix->len);
+	else if (entry->kind == ACCESS_HOST)
+		text_line(text, "route to that host");
 	else
 		text_line(text, "multicast for %s", entry->scopes);
 	return text;
@@ -111,12 +114,17 @@ static bool is_client_of(const struct access_entry *entry, const void *uid)
 	return entry->kind == ACCESS_CLIENT && access_has_node(entry, uid);
 }
 
-/* Removes the WireGuard clients of a node that is leaving the cluster. Routes for which it was the
- * gateway are kept. Without the route, packets for that LAN would be treated as ordinary external
- * traffic, and leave through the sender's own node. */
+static bool goes_with_node(const struct access_entry *entry, const void *uid)
+{
+	return entry->kind != ACCESS_ROUTE && access_has_node(entry, uid);
+}
+
+/* Removes the entries of a node that is leaving the cluster. Routes for which it was the gateway
+ * are kept. Without the route, packets for that LAN would be treated as ordinary external traffic,
+ * and leave through the sender's own node. */
 void entries_remove_node(struct ledger *ledger, const struct uid *uid)
 {
-	put_list(ledger, is_client_of, uid, NULL);
+	put_list(ledger, goes_with_node, uid, NULL);
 }
 
 /* ---- validating new entries */
@@ -242,6 +250,19 @@ static void prepare_route(const struct ledger *ledger, const struct access_entry
 			     "a route cannot include loopback, link-local or multicast addresses");
 }
 
+static void prepare_host(const struct ledger *ledger, const struct access_entry *host,
+			 struct reply *reply)
+{
+	const struct peer_row *node = ledger_member(ledger, &host->nodes[0]);
+
+	if (!node || host->n_nodes != 1 || host->prefix.ip.len > 0)
+		ledger_reply(reply, OUTCOME_DENIED, "that node is not in the cluster");
+	else if (*node->node_ref)
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "%s is a Kubernetes Node, which all pods can reach already",
+			     node->name);
+}
+
 static bool has_vni(const struct ledger_config *config, uint16_t vni)
 {
 	FOR_EACH_ENTRY (entry, config)
@@ -279,6 +300,8 @@ static void prepare_entry(const struct ledger *ledger, struct access_entry *entr
 		prepare_client(ledger, entry, reply);
 	else if (entry->kind == ACCESS_ROUTE)
 		prepare_route(ledger, entry, reply);
+	else if (entry->kind == ACCESS_HOST)
+		prepare_host(ledger, entry, reply);
 	else
 		prepare_multicast(ledger, entry);
 }

@@ -187,6 +187,9 @@ struct flow_end {
 	bool labels_known;
 };
 
+/* Returns the node that owns the block containing this address. Returns NULL if the block has no
+ * owner, or the address is outside the pod range. */
+const struct uid *flow_owner_of(const struct policy_ctx *ctx, uint32_t ip);
 /* Returns the node's overlay address, or 0 if it is unknown. */
 uint32_t flow_node_address(const struct policy_ctx *ctx, const struct uid *uid);
 /* Looks up the pod or node with this address. This can be slow, because an address outside the pod

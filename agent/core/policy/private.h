@@ -120,12 +120,6 @@ const struct held_identity *containers_hold_identity(struct policy_ctx *ctx, con
  * second pod has the same name, its address is stored in *ret_other. */
 uint32_t names_find(const struct policy_ctx *ctx, const char *word, uint32_t *ret_other);
 
-/* ---- flow.c: the names and addresses of a flow's endpoints */
-
-/* Returns the node that owns the block containing this address. Returns NULL if the block has no
- * owner, or the address is outside the pod range. */
-const struct uid *flow_owner_of(const struct policy_ctx *ctx, uint32_t ip);
-
 /* ---- slices.c: the table of all blocks' slices */
 
 /*

@@ -46,6 +46,15 @@ static Weft__Local__Route *route_of(struct status_ctx *ctx, const struct access_
 	return route;
 }
 
+static Weft__Local__OpenHost *host_of(struct status_ctx *ctx, const struct access_entry *entry)
+{
+	Weft__Local__OpenHost *host = OUT_NEW(ctx->out, open_host);
+
+	host->node = node_text(ctx, &entry->nodes[0]);
+	host->scopes = out_text(ctx->out, "%s", entry->scopes);
+	return host;
+}
+
 static Weft__Local__Multicast *multicast_of(struct status_ctx *ctx,
 					    const struct access_entry *entry)
 {
@@ -72,12 +81,15 @@ static void list_entries(struct status_ctx *ctx, Weft__Local__Status *report)
 
 	report->clients = out_list(ctx->out, config->n_access);
 	report->routes = out_list(ctx->out, config->n_access);
+	report->open_hosts = out_list(ctx->out, config->n_access);
 	report->multicast = out_list(ctx->out, config->n_access);
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == ACCESS_CLIENT)
 			report->clients[report->n_clients++] = client_of(ctx, entry);
 		else if (entry->kind == ACCESS_ROUTE)
 			report->routes[report->n_routes++] = route_of(ctx, entry);
+		else if (entry->kind == ACCESS_HOST)
+			report->open_hosts[report->n_open_hosts++] = host_of(ctx, entry);
 		else
 			report->multicast[report->n_multicast++] = multicast_of(ctx, entry);
 }

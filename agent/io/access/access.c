@@ -52,7 +52,8 @@ static bool read_links(struct access_pass *pass)
 void access_io_pass(struct access_io *io, const struct want_access *want, uint32_t table_flags,
 		    struct access_report *ret)
 {
-	const size_t n_wanted[] = { want->n_clients, want->n_routes, want->n_multicasts };
+	const size_t n_wanted[] = { want->n_clients, want->n_routes + want->is_host_open,
+				    want->n_multicasts };
 	SCOPED_ARENA(arena);
 	struct access_pass pass = { io, want, .arena = &arena };
 

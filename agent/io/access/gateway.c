@@ -6,7 +6,7 @@
  *   MARK_TO_GATEWAY  on the pod's node. An ip rule sends it to our routing table, whose routes copy
  *                    the node's current path to each gateway, with its encryption and its MTU.
  *   MARK_AT_GATEWAY  on the gateway. Table inet weft and the host's firewall let only such packets
- *                    pass from the overlay to the outside.
+ *                    pass from the overlay to the outside, or to the host itself.
  *
  * Only a flow's original direction is marked, so replies from a published port return the way the
  * request came. The mark is cleared before a tunnel can copy it to the outer packet.
@@ -260,6 +260,22 @@ static void add_route_rules(struct table_draft *draft, const struct want_access_
 	add_marking(draft, route, pods, "wf");
 }
 
+/* The sender's node needs no mark, because this host's address is in the pod range. */
+static void add_visitors(struct table_draft *draft, uint8_t len)
+{
+	const struct want_access *want = draft->pass->want;
+	const char *visitors = len == 4 ? "visitors" : "visitors6";
+	struct nftnl_rule *rule = table_new_rule(draft);
+
+	table_add_set(draft, visitors, want->visitors, len);
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ,
+			 ip_prefix_of_host(access_pod_address(want, want->overlay_ip, len)));
+	nft_load_address(rule, IP_SADDR, len, NFT_REG_1);
+	nft_look_up(rule, visitors, false);
+	set_mark(rule, MARK_AT_GATEWAY);
+	table_add_verdict(draft, rule, NF_ACCEPT, "this pod may connect to the host");
+}
+
 /* Adds the chain that marks packets. It runs after DNAT, so that it sees a Service's real backend
  * address. A backend in the outside network is then reached through the gateway too. */
 static void add_markings(struct table_draft *draft, const struct rtnl_addresses *own)
@@ -276,6 +292,9 @@ static void add_markings(struct table_draft *draft, const struct rtnl_addresses 
 	for (size_t i = 0; i < want->n_routes; i++)
 		if (is_served(want, &want->routes[i]))
 			add_route_rules(draft, &want->routes[i], own);
+	FOR_EACH_FAMILY (len, want)
+		if (want->is_host_open && want->overlay_ip != 0)
+			add_visitors(draft, len);
 }
 
 static void add_unmarking(struct table_draft *draft, uint32_t mark)
@@ -345,7 +364,7 @@ void gateway_pass(struct access_pass *pass)
 	struct rtnl_addresses own = { 0 };
 
 	gateway_follow_paths(pass);
-	if (pass->want->n_routes == 0) {
+	if (pass->want->n_routes == 0 && !pass->want->is_host_open) {
 		table_remove(pass, table);
 	} else if (rtnl_list_addresses(pass->io->route, &own, access_error(pass)) == 0) {
 		struct table_draft draft = table_begin(pass, table);

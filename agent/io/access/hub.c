@@ -143,14 +143,14 @@ static void add_destinations(struct table_draft *draft, const struct want_client
 	table_add_verdict(draft, rule, NF_ACCEPT, "answers");
 	table_add_verdict(draft, match_query(draft, client, IPPROTO_UDP), NF_ACCEPT, "DNS");
 	table_add_verdict(draft, match_query(draft, client, IPPROTO_TCP), NF_ACCEPT, "DNS");
+	for (size_t i = 0; i < client->n_routes; i++)
+		allow_prefix(draft, client->routes[i], "a route of its networks");
 	FOR_EACH_FAMILY (len, want) {
 		rule = table_new_rule(draft);
 		table_match_node(rule, IP_DADDR, access_range(want, len));
 		table_add_verdict(draft, rule, NF_DROP, "a client does not reach nodes");
 		allow_prefix(draft, access_range(want, len), "pods");
 	}
-	for (size_t i = 0; i < client->n_routes; i++)
-		allow_prefix(draft, client->routes[i], "a route of its networks");
 	table_add_verdict(draft, table_new_rule(draft), NF_DROP,
 			  "a client reaches only its networks and their routes");
 }

@@ -38,6 +38,7 @@ enum {
 	IPV4_UNDERLAY = 1 << 3,
 	NATIVE_ROUTING = 1 << 4,
 	ENCRYPTION = 1 << 5,
+	PLAIN_MACHINE = 1 << 6, /* this host is not a Kubernetes Node */
 	POLICY = 1 << 8,
 	HOST_PORTS = 1 << 9,
 	NAMES = 1 << 10,
@@ -64,6 +65,7 @@ bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
 	now |= settings->nic != 0 ? NATIVE_ROUTING : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
+	now |= !config->k8s ? PLAIN_MACHINE : 0;
 	now |= settings->filtering ? POLICY : 0;
 	now |= settings->host_ports ? HOST_PORTS : 0;
 	now |= config->names ? NAMES : 0;
@@ -164,6 +166,7 @@ const char *const nft_counters[NFT_COUNTERS] = {
 	[DROP_NOT_OWNER] = "drop_vxlan_not_owner",
 	[DROP_OUTSIDER] = "drop_outsider_to_pod",
 	[DROP_TRANSIT] = "drop_transit",
+	[DROP_HOST_CLOSED] = "drop_pod_to_host",
 	[NFT_RELAYED] = "relayed",
 };
 
@@ -228,6 +231,7 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "record_new_flows", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
 	  NOTING_FLOWS | NAT },
 	{ "record_asked_pods", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20, POLICY | NAT },
+	{ "no_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, PLAIN_MACHINE | NAT },
 	{ "wg_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, NAT },
 	{ "postrouting_filter", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
@@ -321,8 +325,8 @@ enum keyword {
 	UNFRAGMENTED,
 	/* Packet mark matches. */
 	KUBE_MARK, /* kube-proxy will masquerade the packet */
-	/* The rules of io/access have marked the packet as allowed to reach a LAN behind this
-	 * node. */
+	/* The rules of io/access have marked the packet as allowed to reach this host, or a LAN
+	 * behind it. */
 	ROUTE_MARK,
 	/* Conntrack matches. A sender can choose to have no conntrack entry, by making its packet
 	 * invalid, and then only CT_UNKNOWN matches, whatever NOT says. So never make a drop depend
@@ -346,6 +350,7 @@ enum keyword {
 	CLAMP_MSS,
 	MASQUERADE,
 	SNAT_TO_NODE, /* SNAT to the node's overlay address */
+	KEEP_SOURCE,  /* SNAT to the packet's own source, so that no later rule can change it */
 	DNAT_HOST_PORT,
 	DNAT_TO_WEFT_DNS, /* takes OVERLAY_IP or LOOPBACK as the new destination */
 	/* Statements for relays and probes. REFLECT, RESTORE_PROBE_PORT and SET_... edit each
@@ -554,6 +559,11 @@ static const struct row {
 	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 	{ "input", "Weft's ports are closed to the tunnel", ALWAYS,
 	  { { IIF, OVERLAY }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
+	{ "input", "from another node or its pods", PLAIN_MACHINE,
+	  { { IIF, OVERLAY }, { JUMP, .chain = "overlay_to_host" } } },
+	{ "input", "from another node or its pods", PLAIN_MACHINE | NATIVE_ROUTING,
+	  { { DADDR, OVERLAY_IP }, { IIF, UNDERLAY }, { SADDR, RANGE },
+	    { JUMP, .chain = "overlay_to_host" } } },
 	{ "input", "only members send through the tunnel", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MEMBERS, NOT }, { COUNT_DROP, DROP_STRANGER } } },
 	/* With a separate chain, IPv4 packets skip all IPv6 rules in one comparison. */
@@ -561,6 +571,19 @@ static const struct row {
 	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
 	{ "input", "the source inside a tunnel packet", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "check_vxlan_source" } } },
+
+	/* The tunnel leads past the provider's firewall and the home's router, on which this host's
+	 * services may rely. A published port is forwarded, and does not come here. */
+	{ "overlay_to_host", "another node", DUAL,
+	  { { SADDR, RANGE }, { FROM_OVERLAY_IP }, { RETURN } } },
+	{ "overlay_to_host", "answers", ALWAYS,
+	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { RETURN } } },
+	{ "overlay_to_host", "a route to this host", ALWAYS,
+	  { { ROUTE_MARK }, { RETURN } } },
+	{ "overlay_to_host", "ping", DUAL,
+	  { { PING }, { RETURN } } },
+	{ "overlay_to_host", "this host is closed to other nodes' pods", ALWAYS,
+	  { { COUNT_DROP, DROP_HOST_CLOSED } } },
 
 	{ "to_weft_dns", "a client on this host uses the port as its source", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { RETURN } } },
@@ -704,6 +727,13 @@ static const struct row {
 	{ "native_snat", "containers come from the node's address", ALWAYS,
 	  { { SADDR, RANGE, NOT }, { IIF, BRIDGE }, { IIF, UNDERLAY, NOT }, { OIF, UNDERLAY },
 	    { DADDR, RANGE }, { SNAT_TO_NODE } } },
+
+	/* Some hosts masquerade all that they forward. A pod would then arrive with the node's
+	 * address, which other hosts and their containers trust. */
+	{ "no_snat", "kube-proxy decides about these", ALWAYS,
+	  { { KUBE_MARK }, { ACCEPT } } },
+	{ "no_snat", "a pod does not pass for its node", DUAL,
+	  { { DADDR, RANGE }, { IIF, VETH }, { OIF, VETH, NOT }, { KEEP_SOURCE } } },
 
 	/* We use SNAT instead of kube-proxy's masquerading, because the kernel drops a masqueraded
 	 * connection when its output device changes. That happens when a peer moves between VXLAN
@@ -1065,6 +1095,18 @@ static void match_cluster_ip(struct builder *b)
 	nft_compare_prefix(b->rule, IS, range);
 }
 
+/* This works for IPv6 too, because Weft's IPv6 addresses end with the IPv4 address. */
+static void match_node_offset(struct builder *b)
+{
+	uint8_t offset_bits[16] = { 0 }, of_node[16] = { 0 }, len = b->six ? 16 : 4;
+
+	offset_bits[len - 1] = BLOCK_SIZE - 1;
+	of_node[len - 1] = BLOCK_NODE_OFFSET;
+	nft_load_ip(b->rule, IP_SADDR, len);
+	nft_mask(b->rule, NFT_REG_1, offset_bits, len);
+	nft_compare(b->rule, IS, of_node, len);
+}
+
 /* Loads the source address, and a field of the transport header, as a key of this set. */
 static const char *load_source_and(struct builder *b, enum ruleset_set set, uint32_t field,
 				   uint32_t len)
@@ -1117,9 +1159,7 @@ static void add_address_match(struct builder *b, const struct step *step)
 		nft_look_up(b->rule, load_source_and(b, step->operand, SPORT, 2), false);
 		break;
 	case FROM_OVERLAY_IP:
-		nft_load_ip(b->rule, IP_SADDR, 4);
-		nft_mask(b->rule, NFT_REG_1, ip_from4(BLOCK_SIZE - 1).b, 4);
-		nft_compare(b->rule, IS, ip_from4(1).b, 4);
+		match_node_offset(b);
 		break;
 	case SENDER_OWNS:
 	case RECEIVER_OWNS:
@@ -1356,6 +1396,10 @@ static void add_statement(struct builder *b, const struct step *step)
 		if (settings->overlay_ip == 0)
 			b->incomplete = true;
 		nft_translate_source(rule, overlay_ip_of(b));
+		break;
+	case KEEP_SOURCE:
+		nft_load_address(rule, IP_SADDR, b->six ? 16 : 4, NFT_REG_1);
+		(void)nft_nat(rule, NFT_NAT_SNAT, b->six);
 		break;
 	case DNAT_TO_WEFT_DNS:
 		translate_to_weft_dns(b, step->operand);

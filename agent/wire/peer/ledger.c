@@ -128,7 +128,7 @@ static const struct pb_table revoke_table = { &weft__peer__revoke__descriptor,
 
 #define ENTRY Weft__Peer__AccessEntry, struct access_entry
 static const struct pb_field entry_fields[] = {
-	{ FIELD(ENTRY, kind, kind), PB_NUMBER, .max = ACCESS_MULTICAST },
+	{ FIELD(ENTRY, kind, kind), PB_NUMBER, .max = ACCESS_HOST },
 	{ FIELD(ENTRY, scopes, scopes), PB_TEXT },
 	{ ARRAY(ENTRY, nodes, nodes, n_nodes), PB_UID },
 	{ FIELD(ENTRY, name, name), PB_TEXT },

@@ -115,7 +115,7 @@ def test_sources(bare_cluster, kernel, other):
     with traffic.serving([far, other.node, bare_cluster.outside], 7080):
         assert seen(pod, far.address) == pod.address
         assert seen(kernel.node, far.address) == kernel.overlay
-        assert seen(pod, other.overlay) == pod.address
+        assert seen(far, other.overlay) == far.address
         assert seen(pod, other.address) == kernel.address
         assert seen(pod, OUTSIDE) == "198.51.100.21"
 
@@ -546,7 +546,7 @@ def test_messages_grow_only_with_the_peers(bare_cluster, count):
     kernel = KernelNode(bare_cluster.add_node(len(bare_cluster.nodes) + 1), bare_cluster.logs)
     # A peer is a route, a neighbour and a forwarding entry; a thousand members are a message.
     fixed = kernel.apply(f"peers {count}")["sent"] - 3 * count - count // 1000
-    assert 0 < fixed < 115
+    assert 0 < fixed < 140
     kernel.quiet_pass(f"with {count} peers")
     report = kernel.change("leave 98:00:00:00:07:00")
     assert (report["sent"], report["audited"]) == (5, False)

@@ -63,7 +63,7 @@ def test_ipv6_is_tested_and_traced():
         n1, n2 = cluster.nodes
         near, far = cluster.attach_pods(1)
         dual.reach(near, far.address6)
-        wait_score(n1, 6 + 8, 0)
+        wait_score(n1, 6 + 6, 0)
         for node, port, sender in (n1, "9", "pod"), (n1, "icmp", "pod"), (n2, "9", "node"):
             report = trace(node, [near.address6, far.address6, port], "arrives")
             assert report["from"]["type"] == sender
@@ -83,7 +83,7 @@ def db(nodes):
     n2.add_pod("shut", app="shut")
     pod = n2.add_pod("db", app="db")
     load_policies(nodes, [policy("shut", {"app": "shut"}, [])])
-    wait_score(n1, OF_NODES + 6, 2)
+    wait_score(n1, OF_NODES + 4, 2)
     return pod
 
 
@@ -95,7 +95,7 @@ def web(nodes, db):
 
 
 def test_nodes_without_pods_are_reached(nodes):
-    wait_score(nodes[0], OF_NODES + 4, 4)
+    wait_score(nodes[0], OF_NODES + 2, 4)
     assert addresses(nodes[0]) == []
 
 
@@ -127,7 +127,7 @@ def test_host_without_the_right_to_make_a_pod_is_told_sudo(nodes):
 
 
 def test_pod_needs_neither_sys_admin_nor_net_raw(web):
-    assert run_test(web, *CONFINE)["passed"] == OF_NODES + 6
+    assert run_test(web, *CONFINE)["passed"] == OF_NODES + 4
 
 
 def test_service_and_its_name_are_tried(web, db, screen):
@@ -138,7 +138,7 @@ def test_service_and_its_name_are_tried(web, db, screen):
                         f"KUBERNETES_SERVICE_HOST={db.address}", f"KUBERNETES_SERVICE_PORT={port}",
                         "RES_OPTIONS=timeout:1 attempts:1")
     with listening(db, 443):
-        assert in_kubernetes(443, f"{db.address} kubernetes.default.svc")["passed"] == OF_NODES + 8
+        assert in_kubernetes(443, f"{db.address} kubernetes.default.svc")["passed"] == OF_NODES + 6
         texts = failures(in_kubernetes(444, ""))
     screen("\n".join(masked_pods(text.rpartition(":")[0]) for text in texts))  # without libc's part
 
@@ -178,19 +178,18 @@ def unreached(score, nodes, db):
                   for address in re.findall(r"\((10\.[\d.]+)\)", text))
 
 
-def test_firewall_of_a_host_is_no_failure(nodes, db, screen):
+def test_firewall_of_a_host_is_no_failure(nodes, db):
     n1, n2, n3 = nodes
     with (temporary_chain(n2, "input", "tcp dport 9 drop; udp dport 9 drop"),
           temporary_chain(n3, "input", "tcp dport 9 reject; udp dport 9 reject"), listening(db, 9)):
         score = run_test(n1)
     assert unreached(score, nodes, db) == []
-    screen("\n".join(score["notes"]))
 
 
 @pytest.mark.parametrize(("number", "hook", "rule", "targets"), [
     pytest.param(2, "forward", "meta l4proto tcp meta length > 1400 drop", ["db"], id="tcp_data"),
-    pytest.param(1, "input", TCP_IN_TUNNEL, ["db", "n2", "n3"], id="all_tcp"),
-    pytest.param(2, "input", "udp dport 6785 numgen random mod 100 < 30 drop", ["db", "n2"],
+    pytest.param(1, "input", TCP_IN_TUNNEL, ["db"], id="all_tcp"),
+    pytest.param(2, "input", "udp dport 6785 numgen random mod 100 < 30 drop", ["db"],
                  id="30_percent")])
 def test_loss_is_found(nodes, db, number, hook, rule, targets):
     with temporary_chain(nodes[number - 1], hook, rule):

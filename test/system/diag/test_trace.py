@@ -195,7 +195,7 @@ def test_packet_arrives_on_one_node_and_at_a_node(nodes, web, job):
     n1, n2, n3 = nodes
     trace(n3, ["n1", "n2", "udp/53"], "arrives", (n1, n2.overlay_address()))
     trace(n3, [web.address, job.address, "udp/53"], "arrives", (web, job.address))
-    trace(n1, [web.address, "n2", "udp/53"], "arrives", (web, n2.overlay_address()))
+    trace(n1, [web.address, "n1", "udp/7"], "arrives", (web, n1.overlay_address(), 7))
 
 
 def test_masqueraded_packet_is_not_taken_for_lost(nodes, web, screen):

@@ -259,6 +259,6 @@ def test_node_without_enforcement_says_so(db, job):
     wait_open(Dial(job, db, "tcp/5432"))
     wait_explained(job.node, *words)
     assert explain(job.node, *words, code=ALLOWED)["ingress"]["reason"] == "not enforced"
-    said = explain(job.node, db.address, "n2", "80", code=ALLOWED)
+    said = explain(job.node, db.address, db.node.name, "80", code=ALLOWED)
     assert said["egress"]["reason"] == "not enforced"
     weftctl(job.node, "policy", "explain", *words)

@@ -7,6 +7,7 @@ filters."""
 import pytest
 
 from wefttest import Cluster, NotYet, mtu, verdicts, wait_until
+from wefttest.access import open_host
 from wefttest.layout import RANGE
 from wefttest.monitor import Monitor
 from wefttest.routes import device, wait_device
@@ -133,8 +134,12 @@ def test_no_stranger_gets_in(cluster, pods):
     spoof(b, "vxlan", node.overlay_address(), 6785, 6785, tunnel, plain.address, a.address, PORT,
           COUNT)
     assert capture.end().tokens == 0, "VXLAN from a pod, over the native route"
+    open_host(node, node, b)
     with serving([node], 7787):
         assert b.json(*python("tcp"), "knock", f"{node.overlay_address()},6785,7787") == []
+    node.weftctl("route", "remove", node.name)
+    wait_until(lambda: "weft-routes" not in node.run("nft", "list", "tables"), 30,
+               "the host to close")
     node.agent.stop()
     rule = next(item["rule"] for item in node.weft_table()
                 if GUARD in item.get("rule", {}).get("comment", ""))

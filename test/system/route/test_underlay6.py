@@ -8,6 +8,7 @@ import socket
 import pytest
 
 from wefttest import Cluster, NotYet, dual, mtu, traffic, wait_until
+from wefttest.access import open_host
 from wefttest.agent import stopped
 from wefttest.layout import NAT_ADDRESS, SECRET, UNDERLAY, UNDERLAY6
 from wefttest.place import has_ipv6
@@ -120,6 +121,8 @@ def test_only_members_use_the_tunnel(cluster, pods):
 
 
 def test_pod_reaches_no_port_of_a_node(pods):
+    """Even on a host that a manager has opened."""
+    open_host(pods[0].node, pods[1].node, pods[0])
     for node in (pods[0].node, pods[1].node):
         with traffic.serving([node], 8080):
             assert pods[0].json(*traffic.python("tcp"), "knock",

@@ -8,6 +8,7 @@ import ipaddress
 import pytest
 
 from wefttest import dual, traffic, wait_until
+from wefttest.access import open_host
 from wefttest.dual import GATEWAY, DualCluster
 
 pytestmark = pytest.mark.cores(0.5)
@@ -112,6 +113,8 @@ def scene():
 
 
 def test_agents_port_is_open_only_to_hosts(scene):
+    """Even on a host that a manager has opened."""
+    open_host(scene.n1, scene.n1, scene.far)
     for pod in (scene.attacker, scene.far):
         for address in (dual.node_address(scene.n1), dual.card_of(scene.n1)):
             assert not scene.reaches_agent(pod, address)

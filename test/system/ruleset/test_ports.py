@@ -8,6 +8,7 @@ must get through: else the rule is of no use, or this test cannot see."""
 import pytest
 
 from wefttest import Cluster, NotYet, traffic, wait_until
+from wefttest.access import open_host
 from wefttest.layout import NAT_ADDRESS, UNDERLAY
 from wefttest.place import has_ipv6
 from wefttest.services import ENGINE, add_engine
@@ -39,6 +40,11 @@ RULES = {
         "TCP pod n2", "TCP pod n2's second", "TCP engine n2", "TCP pod n2's Service for n3",
         "VXLAN pod n2", "VXLAN engine n2", "VXLAN engine n2's Service for n3",
         "VXLAN in an answer"},
+}
+# Rules with another purpose that stop the same attack, and have to go too.
+OVERLAPS = {
+    "Weft's ports are closed to the tunnel": ["a member's tunnel packets come from its direction",
+                                              "this host is closed to other nodes' pods"],
 }
 
 
@@ -195,8 +201,8 @@ class Scene:
 
 @pytest.fixture(scope="module")
 def cluster():
-    """All hosts may reach pods, so the rules under test are the only defence. The default is
-    stricter: see test_forwarding.py."""
+    """All hosts and pods may reach each other, so the rules under test are the only defence. The
+    default is stricter: see test_forwarding.py."""
     with Cluster(3, (f"--port={PORT}", f"--vxlan-port={TUNNEL_PORT}",
                      "--allow-from=0.0.0.0/0")) as made:
         yield made
@@ -211,6 +217,8 @@ def pods(cluster):
 
 @pytest.fixture(scope="module")
 def scene(cluster, pods):
+    for node in cluster.nodes[1:]:
+        open_host(cluster.nodes[0], node, pods[0])
     accomplice = traffic.start_server(cluster.nodes[1].pods["n2-a"], "stream", ECHO)
     with traffic.serving(cluster.nodes, OPEN):
         yield Scene(cluster)
@@ -280,7 +288,8 @@ def test_each_rule_is_needed(cluster, scene, comment):
         return not missing or NotYet(f"still stopped: {sorted(missing)}")
     whole = {node: node.run("nft", "list", "table", "inet", "weft") for node in cluster.nodes}
     for node in cluster.nodes:
-        delete_rules(node, comment)
+        for each in comment, *OVERLAPS.get(comment, ()):
+            delete_rules(node, each)
     wait_until(gets_through, 60, "the attacks")
     for node, rules in whole.items():
         node.nft(f"delete table inet weft\n{rules}")

@@ -37,6 +37,26 @@ static struct command add_route(uint8_t len, unsigned gateway)
 	return command;
 }
 
+TEST(an_open_host_is_one_entry_that_goes_with_its_node)
+{
+	struct command open = command_of(1, 0, COMMAND_ACCESS), of_stranger;
+	struct ledger ledger = ledger_with_node();
+
+	open.access.entry = (struct access_entry){ ACCESS_HOST, "shop", 1, { uid_of(NODE) } };
+	of_stranger = open;
+	of_stranger.access.entry.nodes[0] = uid_of(99);
+	CHECK_INT(apply_command(&ledger, of_stranger, false).outcome, OUTCOME_DENIED);
+	must_apply(&ledger, open);
+	strcpy(open.access.entry.scopes, "blog");
+	must_apply(&ledger, open);
+	REQUIRE(ledger.config.n_access == 1);
+	CHECK_STR(ledger.config.access->scopes, "blog");
+	CHECK(!entries_find(&ledger.config, &of_stranger.access.entry));
+	forget_node(&ledger, NODE);
+	CHECK_UINT(ledger.config.n_access, 0);
+	ledger_done(&ledger);
+}
+
 TEST(clients_share_no_address_and_no_block_with_pods)
 {
 	struct ledger ledger = ledger_with_node();

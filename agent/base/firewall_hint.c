@@ -204,6 +204,20 @@ bool firewall_hint_open_port(char ret[static HINT_MAX], const struct firewall_hi
 	return end_command(&command);
 }
 
+/* The trusted zone would open all of the host's own ports too. firewall-cmd makes one change at a
+ * time. The first fails if the policy exists, as it does when the range has grown. */
+static void add_firewalld_policy(struct command *command)
+{
+	append_text(command, " --new-policy=weft; firewall-cmd --permanent");
+	append_text(command, " --policy=weft --add-ingress-zone=ANY");
+	begin_rule(command);
+	append_text(command, " --policy=weft --add-egress-zone=ANY");
+	begin_rule(command);
+	append_text(command,
+		    " --policy=weft --add-rich-rule=\"rule family=ipv%s source address=%s accept\"",
+		    *command->six ? "6" : "4", command->net);
+}
+
 /* With nft and iptables we add two rules: one for packets from the pod range, and one for replies
  * and port-forwarded packets to it. ufw and firewalld accept replies by default, so they need only
  * the first rule. */
@@ -218,7 +232,7 @@ bool firewall_hint_open_range(char ret[static HINT_MAX], const struct firewall_h
 	if (chain->tool == HINT_UFW) {
 		append_text(&command, " route prepend allow from %s", command.net);
 	} else if (chain->tool == HINT_FIREWALLD) {
-		append_text(&command, " --zone=trusted --add-source=%s", command.net);
+		add_firewalld_policy(&command);
 	} else if (chain->tool == HINT_NFT) {
 		append_text(&command, " saddr %s accept", command.net);
 		begin_rule(&command);

@@ -137,11 +137,13 @@ def own_fault(node):
 
 
 def wait_own_fault(node, value):
-    """Until the reason or the command has this value, such as a chain. Returns the command."""
+    """Until the reason or the command has this value, such as a chain. Returns the command, or
+    the reason if there is none."""
     def named():
         fault = own_fault(node)
         return fault if fault and value in f"{fault['why']} {fault['command']}" else NotYet(fault)
-    command = wait_until(named, NOTICED_S, f"{node.name} names {value}", poll_s=0.3)["command"]
+    fault = wait_until(named, NOTICED_S, f"{node.name} names {value}", poll_s=0.3)
+    command = fault["command"] or fault["why"]
     node.weftctl("status", code=3)
     assert RANGE in command or "::/" in command, f"no range in: {command}"
     return command

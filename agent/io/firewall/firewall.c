@@ -168,8 +168,15 @@ static void describe_drop(struct hint *hint, const struct firewall *firewall,
 	if (fixed && (hint_set(hint, command, "chain %s drops pods' packets", title) ||
 		      hint_set(hint, command, "a chain drops pods' packets")))
 		return;
-	hint_set(hint, "", "chain %s drops pods' packets: accept packets from %s and their replies",
-		 title, range);
+	if (chain && strcmp(chain->table, "firewalld") == 0)
+		hint_set(hint, "",
+			 "chain %s drops pods' packets: add a firewalld policy that accepts "
+			 "packets from %s; 'weftctl trace' prints the commands",
+			 title, range);
+	else
+		hint_set(hint, "",
+			 "chain %s drops pods' packets: accept packets from %s and their replies",
+			 title, range);
 }
 
 /* Simulates pod traffic in both directions through `chain`, or through the `legacy` table if

@@ -9,10 +9,11 @@ import shutil
 import pytest
 
 from wefttest import SOURCE, Cluster, step, traffic, wait_until
-from wefttest.firewalls import enable_ufw
+from wefttest.firewalls import enable_ufw, wait_no_own_fault, wait_own_fault
 from wefttest.install.blocks import Manual
 from wefttest.layout import TOOLS
 from wefttest.place import PATH
+from wefttest.tracing import trace
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
@@ -86,14 +87,30 @@ def test_firewalld(cluster):
     assert_manual_opens_ports(cluster, node, "firewall-cmd")
 
 
-def test_pods_reach_each_other_through_both(cluster):
-    cluster.start_agents()
-    cluster.wait_connected()
-    pods = [node.pod("web").attach() for node in cluster.nodes]
+def assert_pods_reach_each_other(cluster):
+    pods = [node.pods["web"] for node in cluster.nodes]
     with traffic.serving(pods, 80):
         for pod, other in (pods, reversed(pods)):
             traffic.ask(pod, other.address, 80)
             pod.node.weftctl("status", "--wait", 60, timeout_s=90)
+
+
+def test_pods_reach_each_other_through_both(cluster):
+    cluster.start_agents()
+    cluster.wait_connected()
+    for node in cluster.nodes:
+        node.pod("web").attach()
+    assert_pods_reach_each_other(cluster)
+
+
+def test_command_from_trace_restores_the_policy(cluster):
+    node = cluster.nodes[1]
+    node.run("sh", "-ec", "firewall-cmd --permanent --delete-policy=weft; firewall-cmd --reload")
+    wait_own_fault(node, "firewalld policy")
+    pod, other = node.pods["web"], cluster.nodes[0].pods["web"]
+    node.run("sh", "-c", trace(node, [pod.address, other.address, "80"], "dropped")["next"])
+    wait_no_own_fault(node)
+    assert_pods_reach_each_other(cluster)
 
 
 def test_firewalld_still_loads_after_weft_is_removed(cluster):

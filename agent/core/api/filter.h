@@ -101,9 +101,9 @@ struct filter_change {
  * start with *cursor set to 0. */
 struct filter {
 	const void *state;
-	/* True if policies must be enforced on this node, because some pod has a chain or keeps its
-	 * rules from before a restart (`held`). Traffic on a host veth that belongs to no known pod
-	 * is then blocked. */
+	/* True if policies must be enforced on this node, because some pod has a chain, keeps its
+	 * rules from before a restart (`held`), or has lost its address. Traffic on a host veth
+	 * that belongs to no known pod is then blocked. */
 	bool needed;
 	bool (*set)(const void *state, uint64_t id, struct filter_set *ret);
 	bool (*chain)(const void *state, uint64_t id, struct filter_chain *ret);

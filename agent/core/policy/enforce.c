@@ -346,6 +346,14 @@ struct instant enforce_deadline(const struct policy_ctx *ctx)
 			   looks ? enforcing->slices_until : instant_never());
 }
 
+static bool has_isolated_pod(const struct policy_ctx *ctx)
+{
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		if (!ipam_may_own(ctx->ipam, ctx->ipam->pods.items[i]->ip))
+			return true;
+	return false;
+}
+
 void enforce_emit(struct policy_ctx *ctx)
 {
 	struct actions *actions = &ctx->out->actions;
@@ -362,6 +370,9 @@ void enforce_emit(struct policy_ctx *ctx)
 	ctx->enforcing.n_filters++;
 	filter = out_alloc(ctx->out, sizeof(*filter));
 	acl_export(ctx->policies, &ctx->out->arena, filter);
+	/* An isolated pod has left the filter, but loses its routes only later. The filter closes a
+	 * pod that it does not know, so it must stay even if that was its last one. */
+	filter->needed = filter->needed || has_isolated_pod(ctx);
 	while (at < actions->n &&
 	       GUARD(filter_before_wire, actions->items[at].type != ACTION_ATTACH))
 		at++;

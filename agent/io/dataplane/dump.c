@@ -205,6 +205,9 @@ static void note_item(struct dataplane_have *have, const struct dataplane_item *
 	struct dataplane_wanted wanted;
 	bool is_wanted = have->expected && dataplane_wanted_find(have->expected, item, &wanted);
 
+	if (item->kind == DATAPLANE_ADDRESSES && item->address.ifindex == have->tunnel &&
+	    item->address.ip.len == 4)
+		have->overlay_ip = ip_to4(&item->address.ip);
 	if (is_wanted && item_same(&wanted.item, item))
 		bitmap_set(&have->as_wanted[item->kind], wanted.slot);
 	else if (is_wanted || !have->expected || !keep_item(have, item))

@@ -196,6 +196,7 @@ struct dataplane_have {
 	size_t n_ours, cap_ours;
 	uint32_t *ours;       /* sorted ifindexes of the tunnel, weft-wg and the host veths */
 	uint32_t tunnel;      /* the tunnel's ifindex, or 0 */
+	uint32_t overlay_ip;  /* the tunnel's IPv4 address, or 0 */
 	uint32_t default_oif; /* the default route's ifindex, or 0 */
 	/* The host has a route, other than the default route, that covers the pods' gateway
 	 * address. Without one, desired.c adds a route so that proxy ARP answers for that

@@ -54,8 +54,9 @@ void dataplane_ruleset_note_nexthops(struct dataplane *dp, size_t n,
 /* Passes the node-wide settings to the nftables code. We ask for the WireGuard rules even if the
  * device is not wanted, as long as it still exists or a peer requires encryption. Otherwise the
  * device's traffic would go unchecked, or that peer's unencrypted packets would be let through. */
-static void want_settings(struct dataplane *dp)
+static void want_settings(struct dataplane_pass *pass)
 {
+	struct dataplane *dp = pass->dp;
 	const struct want_nexthops *nexthops = &dp->want.nexthops;
 	struct forward want = dp->want;
 	struct want_nexthop nexthop;
@@ -65,6 +66,8 @@ static void want_settings(struct dataplane *dp)
 	     !in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
 		in_use = nexthop.sealed;
 	dp->wg.in_use = want.wg.wanted = in_use;
+	/* The rules that guard the node's address must stay for as long as the kernel has it. */
+	want.overlay_ip = want.overlay_ip ?: pass->have.overlay_ip;
 	ruleset_want(dp->ruleset, &want);
 }
 
@@ -105,7 +108,7 @@ void dataplane_ruleset_want_all(struct dataplane_pass *pass)
 	struct dataplane *dp = pass->dp;
 	struct want_nexthop nexthop;
 
-	want_settings(dp);
+	want_settings(pass);
 	ruleset_forget_peers_and_pods(dp->ruleset);
 	for (size_t cursor = 0; next_nexthop(pass, &cursor, &nexthop);)
 		if (nexthop.run.len)

@@ -304,5 +304,6 @@ bool ruleset_filter_plan(struct ruleset_filter *filter)
 	filter->review = false;
 	forget_former_pod(filter);
 	policy_objects_plan(&filter->objects);
-	return filter->n_closed > 0;
+	return filter->n_closed > 0 ||
+	       (filter->objects.settings->filtering && filter->objects.filter.needed);
 }

@@ -148,8 +148,8 @@ void ruleset_filter_note_read(struct ruleset_filter *filter, struct elements *po
 /* Call this before the transaction that admits a new pod (CNI ADD). That transaction then also
  * removes any policy set elements that are left from an earlier pod with the same address. */
 void ruleset_filter_note_add(struct ruleset_filter *filter, const char *host_if);
-/* Call this before each transaction. Returns true if any pod is restricted, so that the fixed
- * policy chains of rules.c are needed. */
+/* Call this before each transaction. Returns true if the fixed policy chains of rules.c are needed,
+ * because a pod is restricted, or because they still close one that has lost its address. */
 bool ruleset_filter_plan(struct ruleset_filter *filter);
 
 bool ruleset_filter_isolates(const struct ruleset_filter *filter, const char *host_if);

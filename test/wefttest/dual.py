@@ -25,7 +25,7 @@ class DualCluster(Cluster):
         self.settings = settings
         super().__init__(nodes, flags, **options)
 
-    def start_agents(self, extra=()):
+    def add_ipv6(self):
         self.router.sysctl(FORWARDING, 1)
         self.router.ip(f"""addr replace {LAN}:1/64 dev eth0 nodad
                            addr add {BEYOND}:1/64 dev eth1 nodad""")
@@ -36,6 +36,9 @@ class DualCluster(Cluster):
                         route add {BEYOND}:/64 via {LAN}:1""")
             for key, value in self.settings:
                 node.sysctl(key, value)
+
+    def start_agents(self, extra=()):
+        self.add_ipv6()
         super().start_agents(extra)
 
 

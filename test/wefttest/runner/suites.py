@@ -28,6 +28,7 @@ CI_NEEDS = {
 SLOW_NEEDS = {
     "access": [("multicast wireguard",)],
     "admin": [("etcd",)],
+    "boundary": [("scapy wireguard",)],
     "diag": [("ufw",)],
     "doctor": [("ufw",)],
     "encrypt": [("wireguard",)],

@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Who may reach whom, as SECURITY.md promises it. This file knows nothing of Weft's rules, and
+nothing of a packet but its sender and its destination: being ugly must gain a packet nothing."""
+
+from dataclasses import dataclass, field
+
+AGENTS_PORTS = {("tcp", 6785), ("udp", 6785)}
+PING = ("ping", 0)
+DNS_PORTS = {("tcp", 785), ("udp", 785)}
+
+
+@dataclass(eq=False)
+class Party:
+    """The role is one of: host, container, internal (a container that is only on an internal
+    network), client (of WireGuard), stranger (a machine or container that Weft does not know)."""
+
+    place: object
+    role: str
+    network: str = None
+    host: "Party" = None  # of a container or a client
+    published: set = field(default_factory=set)  # a container's (address, port) on its host
+    overlay: set = field(default_factory=set)  # a host's addresses in the pod range
+    open_to: set = field(default_factory=set)  # the networks to which a manager has opened a host
+
+
+def may_reach_container(sender, container, address, port):
+    if sender.network == container.network:
+        return True
+    return (address, port) in container.published and may_address(sender, container.host, address)
+
+
+def may_address(sender, host, address):
+    """Whether the sender can use this address of the host at all."""
+    if sender.role == "client":
+        return address in host.overlay and sender.network in host.open_to
+    return sender.role == "container" or sender.role == "stranger" and address not in host.overlay
+
+
+def may_reach_host(sender, host, address, service):
+    """`service` is a protocol and a port."""
+    if service in DNS_PORTS:
+        return sender.host is host
+    if sender.role == "container" and service == PING:
+        return True
+    if sender.role == "stranger":
+        return address not in host.overlay
+    if service in AGENTS_PORTS or not may_address(sender, host, address):
+        return False
+    # The host's other addresses are reached as they would be without Weft.
+    return address not in host.overlay or sender.host is host or sender.network in host.open_to
+
+
+def may_arrive(shot, receiver, address, service):
+    """`address` and `service` are the packet's destination as the receiver sees it."""
+    if receiver is shot.sender:  # in an error message that quotes it
+        return True
+    if shot.is_forged:
+        return False
+    if receiver.role == "host":
+        return may_reach_host(shot.sender, receiver, address, service)
+    if receiver.role == "stranger":
+        return shot.sender.role in ("container", "stranger")
+    return may_reach_container(shot.sender, receiver, shot.address, shot.port)

@@ -52,7 +52,7 @@ const struct verb verb_leave = {
 		"other nodes. Stop or detach its pods first: the agent refuses to leave while any\n"
 		"are attached, because they would lose their addresses.\n\n"
 		"The command returns once the cluster has recorded the change, and you can then\n"
-		"switch the machine off. To join again, it needs a valid token.\n\n"
+		"switch the machine off. To join again, it needs a new token.\n\n"
 		"Options:\n"
 		"  --yes  Do not ask for confirmation.\n",
 	.run = run_leave,
@@ -198,7 +198,9 @@ static enum exit_status run_role(const struct call *call)
 		json_end(call, json_with(command.role.manager ? "promoted" : "demoted", call->arg));
 	else
 		show_line("%s is %s", call->arg,
-			  command.role.manager ? "a manager" : "an ordinary node");
+			  command.role.manager
+				  ? "a manager"
+				  : "an ordinary node, and the tokens that it made are revoked");
 	return EXIT_OK;
 }
 
@@ -217,8 +219,9 @@ const struct verb verb_demote = {
 	.name = "demote",
 	.arg = "NODE",
 	.summary = "make a manager an ordinary node",
-	.help = "Takes the manager role away from NODE, without affecting its pods. To demote the\n"
-		"current leader, first run 'weftctl leader move' on another manager. If a manager\n"
-		"has been stolen, demoting it is not enough; use 'weftctl recover' instead.\n",
+	.help = "Takes the manager role away from NODE, and revokes the tokens that were created\n"
+		"there. Its pods are not affected. To demote the current leader, first run\n"
+		"'weftctl leader move' on another manager. If a manager has been stolen, demoting\n"
+		"it is not enough; use 'weftctl recover' instead.\n",
 	.run = run_role,
 };

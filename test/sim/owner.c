@@ -36,19 +36,29 @@ void owner_type(struct world *world, struct node *node, struct command command)
 	type_command(world, is_manager ? node : leader_of(world), command);
 }
 
+/* A node that has left needs a token that was made afterwards. */
+static bool has_token_for_all(const struct ledger *ledger)
+{
+	for (size_t i = 0; ledger->config.n_tokens > 0 && i < ledger->n_peers; i++)
+		if (tokens_predate_leave(ledger, &ledger->config.tokens[0], &ledger->peers[i].uid))
+			return false;
+	return ledger->config.n_tokens > 0;
+}
+
 void owner_renew_token(struct world *world, struct node *node)
 {
 	const struct core *core = node->core;
 	struct command command = { .op = COMMAND_TOKEN };
 
 	if (!core || world->climate.shared || world->withholds_token ||
-	    core->node.view.config.n_tokens)
+	    has_token_for_all(&core->node.view))
 		return;
 	if (!ledger_writer_is_active(core->node.writer) || core->leader.admin.command.op ||
 	    world->now_ms < world->token_typed_ms + TYPING_MS)
 		return;
 	world->token_typed_ms = world->now_ms;
 	command.token.key = token_key().pk;
+	command.token.expires_s = UINT32_MAX;
 	command.token.makes_manager = managers_count(&core->node.view.config) < MANAGERS_MAX;
 	type_command(world, node, command);
 }

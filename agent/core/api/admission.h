@@ -54,6 +54,10 @@ struct token {
 	uint32_t max_uses;
 	uint32_t n_uses;
 	bool makes_manager;
+	struct uid maker; /* the manager on which the token was created */
+	/* A hash of the cluster's settings and secret, as the maker had them. A joining machine
+	 * accepts no others. */
+	struct hash terms;
 };
 
 /* Returns the short id by which users and the ledger refer to a join token. It is the first four

@@ -610,8 +610,9 @@ struct observed {
 	 * version may have begun a new waiting period, so EXPIRE skips it. */
 	uint64_t cooled;
 	uint32_t minute, wall_s;
-	bool is_node;         /* ATTACH: Kubernetes has confirmed the sender's identity */
-	struct sign_pk token; /* ATTACH: the public key of the sender's join token, or zero */
+	bool is_node;             /* ATTACH: Kubernetes has confirmed the sender's identity */
+	struct sign_pk token;     /* ATTACH: the public key of the sender's join token, or zero */
+	struct uid operator_node; /* for an operator's command: the node on which weftctl ran */
 	/* The leader's long-term key, with which it signs new terms and promotions to manager. */
 	const struct sign_key *leader_key;
 };

@@ -108,6 +108,7 @@ static void create_cluster(struct leader_ctx *ctx, const char *why)
 	config.promotions = &own;
 	config.n_promotions = ctx->settings->k8s ? 0 : 1;
 	token.made_in = 1;
+	token.maker = ctx->settings->uid;
 	config.tokens = &token;
 	config.n_tokens = sign_pk_is_zero(&token.key) ? 0 : 1;
 	if (ctx->settings->predecessor)

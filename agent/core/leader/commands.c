@@ -260,6 +260,8 @@ static const char *token_objection(const struct leader_ctx *ctx, const struct to
 		       "DaemonSet";
 	if (token->makes_manager && n_managers == 0)
 		return "in Kubernetes the API server decides which nodes may lead";
+	if (token->makes_manager && token->expires_s == 0)
+		return "a token for a manager must expire: give --ttl a time, such as 1h";
 	if (token->makes_manager && n_managers == MANAGERS_MAX)
 		return "the cluster already has the maximum number of managers; demote one first";
 	return NULL;
@@ -287,6 +289,7 @@ bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct com
 	struct command own = *command;
 
 	own.uid = ctx->settings->uid;
+	own.observed.operator_node = command->uid;
 	*ret = (struct reply){ .seq = command->seq, .ledger_version = ctx->view->version };
 	if (objection)
 		ledger_reply(ret, OUTCOME_DENIED, "%s", objection);

@@ -192,6 +192,10 @@ void transfer_requested(struct leader_ctx *ctx, const struct command *command, s
 		return;
 	}
 	if (ctx->transfer.request != command->seq && !is_moving(ctx)) {
+		const struct peer_row *manager = ledger_peer_by_uid(ctx->view, &command->uid);
+
+		out_event(ctx->out, TRACE_AUDIT, "weftctl leader move on %s -> to %s",
+			  manager ? manager->name : "this node", name);
 		ctx->transfer.request = command->seq;
 		if (strcmp(name, "store:etcd") == 0)
 			check_etcd(ctx);

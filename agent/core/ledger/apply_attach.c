@@ -149,7 +149,7 @@ static bool needs_token(const struct ledger *ledger, const struct command *comma
 
 static const struct token *token_of(const struct ledger *ledger, const struct command *command)
 {
-	return tokens_find_valid(&ledger->config, &command->observed.token,
+	return tokens_find_valid(ledger, &command->observed.token, &command->uid,
 				 command->observed.wall_s);
 }
 

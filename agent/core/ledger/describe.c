@@ -46,41 +46,54 @@ static void log_acquire(struct out *out, const struct ledger *ledger, const char
 			first, reply->n_blocks - 1);
 }
 
-static const char *reclaim_reason(const struct ledger *ledger, const struct command *command)
+static const char *node_name(const struct ledger *ledger, const struct uid *uid)
+{
+	const struct peer_row *row = ledger_peer_by_uid(ledger, uid);
+
+	return row ? row->name : "a node unknown to the ledger";
+}
+
+static const char *reclaim_reason(struct out *out, const struct ledger *ledger,
+				  const struct command *command)
 {
 	if (!command->reclaim.node_gone)
-		return "was removed by the operator";
+		return out_text(out, "was removed by the operator on %s",
+				node_name(ledger, &command->observed.operator_node));
 	if (ledger->config.reclaim_after_s)
 		return "has been down for too long";
 	return "has no Node in Kubernetes, and was silent for 5 min";
 }
 
-static void log_rights(struct out *out, const struct command *command)
+static void log_rights(struct out *out, const struct command *command, const char *manager)
 {
 	if (command->op == COMMAND_TOKEN)
-		out_event(out, TRACE_AUDIT, "weftctl token -> token %08x admits %s",
+		out_event(out, TRACE_AUDIT, "weftctl token on %s -> token %08x admits %s", manager,
 			  token_id(&command->token.key),
 			  command->token.makes_manager ? "a manager" : "nodes");
 	else if (command->op == COMMAND_REVOKE)
-		out_event(out, TRACE_AUDIT, "weftctl token revoke -> token %08x is revoked",
-			  command->revoke.token);
+		out_event(out, TRACE_AUDIT, "weftctl token revoke on %s -> token %08x is revoked",
+			  manager, command->revoke.token);
 	else if (command->op == COMMAND_ACCESS)
-		out_event(out, TRACE_AUDIT, "weftctl -> %s is %s",
+		out_event(out, TRACE_AUDIT, "weftctl on %s -> %s is %s", manager,
 			  entries_title(TEXT_BUF(ENTRY), &command->access.entry),
 			  command->access.removes ? "removed" : "added");
+	else if (command->op == COMMAND_RANGE || command->op == COMMAND_POLICIES)
+		out_event(out, TRACE_AUDIT, "weftctl on %s -> the cluster has %s", manager,
+			  command->op == COMMAND_RANGE ? "a new range" : "new policies");
 	else if (command->role.manager)
-		out_event(out, TRACE_AUDIT, "weftctl promote -> %s is a manager",
+		out_event(out, TRACE_AUDIT, "weftctl promote on %s -> %s is a manager", manager,
 			  command->role.name);
 	else
-		out_event(out, TRACE_AUDIT, "weftctl demote -> %s is an ordinary node",
-			  command->role.name);
+		out_event(out, TRACE_AUDIT,
+			  "weftctl demote on %s -> %s is an ordinary node; its tokens are revoked",
+			  manager, command->role.name);
 }
 
 void describe_command(struct out *out, const struct ledger *ledger, const struct command *command,
 		      const struct reply *reply)
 {
-	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
-	const char *name = row ? row->name : "a node unknown to the ledger";
+	const char *name = node_name(ledger, &command->uid);
+	const char *manager = node_name(ledger, &command->observed.operator_node);
 
 	switch (command->op) {
 	case COMMAND_ATTACH:
@@ -96,7 +109,8 @@ void describe_command(struct out *out, const struct ledger *ledger, const struct
 		break;
 	case COMMAND_SET:
 		out_log(out, TRACE_INFO, "%s -> the cluster's setting %s is changed",
-			command->set.raise ? "a node has a stricter rule" : "weftctl set",
+			command->set.raise ? "a node has a stricter rule"
+					   : out_text(out, "weftctl set on %s", manager),
 			ledger_settings[command->set.setting].name);
 		break;
 	case COMMAND_RELEASE:
@@ -115,16 +129,16 @@ void describe_command(struct out *out, const struct ledger *ledger, const struct
 	case COMMAND_RECLAIM:
 		out_log(out, TRACE_WARN,
 			"%s %s -> its name is free, its blocks can be reused in 10 min",
-			command->reclaim.name, reclaim_reason(ledger, command));
+			command->reclaim.name, reclaim_reason(out, ledger, command));
 		break;
 	case COMMAND_ROLE:
 	case COMMAND_TOKEN:
 	case COMMAND_REVOKE:
 	case COMMAND_ACCESS:
-		log_rights(out, command);
-		break;
-	case COMMAND_RANGE: /* every agent logs a new range itself, in ipam/range.c */
+	case COMMAND_RANGE:
 	case COMMAND_POLICIES:
+		log_rights(out, command, manager);
+		break;
 	case COMMAND_MOVE:
 	case COMMAND_EXPIRE:
 	case COMMAND_UNKNOWN:

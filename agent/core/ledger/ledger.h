@@ -192,10 +192,13 @@ enum token_state { TOKEN_VALID, TOKEN_EXPIRED, TOKEN_USED_UP };
 
 enum token_state tokens_state(const struct token *token, uint32_t wall_s);
 /* These look up a join token by its id or its public key, and return NULL if there is none.
- * tokens_find_valid() also returns NULL if the token has expired or is used up. */
+ * tokens_find_valid() also returns NULL if the token has expired, is used up, or was
+ * made before the node `uid` left the cluster. */
 const struct token *tokens_find(const struct ledger_config *config, uint32_t id);
-const struct token *tokens_find_valid(const struct ledger_config *config, const struct sign_pk *key,
-				      uint32_t wall_s);
+const struct token *tokens_find_valid(const struct ledger *ledger, const struct sign_pk *key,
+				      const struct uid *uid, uint32_t wall_s);
+bool tokens_predate_leave(const struct ledger *ledger, const struct token *token,
+			  const struct uid *uid);
 struct endorsement tokens_sign_ticket(const struct sign_key *token, const struct uid *uid);
 bool tokens_verify_ticket(const struct endorsement *ticket, const struct uid *uid);
 

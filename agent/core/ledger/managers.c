@@ -162,13 +162,15 @@ static void demote(struct ledger *ledger, const struct uid *uid)
 	config.promotions = all;
 	config.changed = ledger->version;
 	ledger_put_config(ledger, &config);
+	tokens_revoke_made_by(ledger, uid);
 }
 
 void managers_remove(struct ledger *ledger, const struct uid *uid)
 {
 	/* Never remove the last manager, because an empty list would let any node lead. */
-	if (managers_include(&ledger->config, uid) && managers_count(&ledger->config) > 1)
-		demote(ledger, uid);
+	if (!managers_include(&ledger->config, uid) || managers_count(&ledger->config) == 1)
+		return;
+	demote(ledger, uid);
 }
 
 void managers_resign(struct ledger *ledger, const struct sign_key *leader)

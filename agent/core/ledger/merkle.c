@@ -161,6 +161,8 @@ static void hash_token(struct hasher *hash, const struct token *token)
 	hash_u64(hash, token->max_uses);
 	hash_u64(hash, token->n_uses);
 	hash_u64(hash, token->makes_manager);
+	hash_bytes(hash, token->maker.b, sizeof(token->maker.b));
+	hash_bytes(hash, token->terms.b, sizeof(token->terms.b));
 }
 
 static void hash_entry(struct hasher *hash, const struct access_entry *entry)

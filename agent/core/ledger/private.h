@@ -75,6 +75,8 @@ void managers_sign_term(struct ledger_config *config, const struct sign_key *lea
 bool tokens_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
 void tokens_count_use(struct ledger *ledger, struct token token);
 void tokens_revoke(struct ledger *ledger, uint32_t id);
+/* Revokes all tokens if `maker` is NULL. */
+void tokens_revoke_made_by(struct ledger *ledger, const struct uid *maker);
 
 /* ---- ledger.c: changing and copying the rows in memory */
 

@@ -25,20 +25,30 @@ enum token_state tokens_state(const struct token *token, uint32_t wall_s)
 	return TOKEN_VALID;
 }
 
-const struct token *tokens_find_valid(const struct ledger_config *config, const struct sign_pk *key,
-				      uint32_t wall_s)
+/* A node keeps its ticket on its disk. Without this rule, a node that has left would return at its
+ * next start, or in the hands of the machine's next owner. */
+bool tokens_predate_leave(const struct ledger *ledger, const struct token *token,
+			  const struct uid *uid)
 {
-	const struct token *token = tokens_find(config, token_id(key));
+	const struct peer_row *row = ledger_peer_by_uid(ledger, uid);
 
-	if (!token || !sign_pk_eq(&token->key, key))
+	return row && row->status == PEER_LEFT && token->made_in < row->changed;
+}
+
+const struct token *tokens_find_valid(const struct ledger *ledger, const struct sign_pk *key,
+				      const struct uid *uid, uint32_t wall_s)
+{
+	const struct token *token = tokens_find(&ledger->config, token_id(key));
+
+	if (!token || !sign_pk_eq(&token->key, key) || tokens_predate_leave(ledger, token, uid))
 		return NULL;
 	return tokens_state(token, wall_s) == TOKEN_VALID ? token : NULL;
 }
 
 /* ---- signing and verifying tickets */
 
-/* Builds the data that a ticket signs. The cluster ID is left as zero, because an operator may
- * choose the token before the cluster exists. */
+/* Builds the data that a ticket signs. The cluster ID is left as zero, because `weftctl join`
+ * signs before it has learnt that ID. */
 static void state_ticket(const struct uid *uid, struct statement *ret)
 {
 	sign_statement_begin(ret, "weft ticket 1", &(struct uuid){ 0 });
@@ -63,8 +73,8 @@ bool tokens_verify_ticket(const struct endorsement *ticket, const struct uid *ui
 
 /* ---- adding, using and revoking tokens */
 
-/* tokens_apply() increments the ledger's version. Other callers of tokens_revoke() and
- * tokens_count_use() must do that themselves. */
+/* tokens_apply() increments the ledger's version. Callers of the other functions must do
+ * that themselves. */
 
 struct token_list {
 	size_t n;
@@ -95,6 +105,17 @@ void tokens_revoke(struct ledger *ledger, uint32_t id)
 {
 	struct token_list list = list_without(ledger, id);
 
+	if (list.n < ledger->config.n_tokens)
+		put_list(ledger, &list);
+}
+
+void tokens_revoke_made_by(struct ledger *ledger, const struct uid *maker)
+{
+	struct token_list list = { 0 };
+
+	for (size_t i = 0; i < ledger->config.n_tokens; i++)
+		if (maker && !uid_eq(&ledger->config.tokens[i].maker, maker))
+			list.items[list.n++] = ledger->config.tokens[i];
 	if (list.n < ledger->config.n_tokens)
 		put_list(ledger, &list);
 }
@@ -130,7 +151,13 @@ static bool add_token(struct ledger *ledger, const struct command *command, stru
 			     TOKENS_MAX);
 		return false;
 	}
+	/* The maker may have been demoted while its command was waiting. */
+	if (!managers_allow(&ledger->config, &command->observed.operator_node)) {
+		ledger_reply(reply, OUTCOME_DENIED, "only a manager may do this");
+		return false;
+	}
 	assert(list.n < TOKENS_MAX);
+	token.maker = command->observed.operator_node;
 	token.made_in = ++ledger->version;
 	list.items[list.n++] = token;
 	put_list(ledger, &list);

@@ -24,7 +24,7 @@ bool strangers_may_exchange(enum message_type type)
 const struct token *strangers_token_of(const struct member_ctx *ctx, struct conn *conn)
 {
 	const struct token *token =
-		tokens_find_valid(&ctx->view->config, &conn->ticket.by, ctx->out->wall_s);
+		tokens_find_valid(ctx->view, &conn->ticket.by, &conn->uid, ctx->out->wall_s);
 
 	if (!token || conn->ticket_is_verified)
 		return token;

@@ -46,6 +46,8 @@ static const struct pb_field token_fields[] = {
 	{ FIELD(TOKEN, max_uses, max_uses), PB_NUMBER },
 	{ FIELD(TOKEN, uses, n_uses), PB_NUMBER },
 	{ FIELD(TOKEN, makes_manager, makes_manager), PB_BOOL },
+	{ FIELD(TOKEN, maker, maker), PB_BYTES_OR_NONE },
+	{ FIELD(TOKEN, terms, terms), PB_BYTES_OR_NONE },
 };
 const struct pb_table token_table = { &weft__peer__token__descriptor, FIELDS(token_fields) };
 

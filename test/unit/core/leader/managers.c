@@ -30,6 +30,7 @@ static enum outcome apply_as(unsigned leader, struct ledger *ledger, struct comm
 	struct reply reply;
 
 	command.observed.leader_key = &key;
+	command.observed.operator_node = uid_of(leader);
 	(void)ledger_apply(ledger, &command, &reply);
 	return reply.outcome;
 }
@@ -203,7 +204,9 @@ TEST(a_node_that_was_off_follows_the_ledger_into_kubernetes)
 	later = copy_of(&h.ledger);
 	end.term =
 		(struct term_change){ .leader = uid_of(1), .shared = true, .to_kubernetes = true };
+	CHECK(later.config.n_tokens > 0);
 	CHECK_INT(apply_as(1, &later, end), OUTCOME_OK);
+	CHECK_UINT(later.config.n_tokens, 0); /* their makers are no longer managers */
 	CHECK_INT(begin_term(&later, 2, 2), OUTCOME_OK);
 	CHECK(follows(&later, 2));
 	harness_done(&h);
@@ -362,6 +365,41 @@ TEST(a_token_has_a_time_and_a_number_of_uses)
 	CHECK(is_manager(&h.ledger, 20) && !is_manager(&h.ledger, 2));
 	forget_node(&h.ledger, 20);
 	CHECK(!is_manager(&h.ledger, 20));
+	harness_done(&h);
+}
+
+static enum outcome make_token(unsigned manager, unsigned key)
+{
+	return apply_as(manager, &h.ledger,
+			(struct command){ .op = COMMAND_TOKEN, .token.key = sign_key_of(key).pk });
+}
+
+TEST(tokens_end_with_the_role_of_their_maker)
+{
+	for (int is_forgotten = 0; is_forgotten < 2; is_forgotten++) {
+		create_ledger();
+		set_role(1, &h.ledger, THIEF, true);
+		CHECK_INT(make_token(THIEF, NEW_KEY), OUTCOME_OK);
+		CHECK_INT(make_token(1, NEW_KEY + 1), OUTCOME_OK);
+		CHECK_INT(join(20, NEW_KEY, 0), OUTCOME_OK);
+		if (is_forgotten)
+			forget_node(&h.ledger, THIEF);
+		else
+			set_role(1, &h.ledger, THIEF, false);
+		CHECK_INT(join(21, NEW_KEY, 0), OUTCOME_DENIED);
+		CHECK_INT(make_token(THIEF, NEW_KEY), OUTCOME_DENIED);
+		CHECK_INT(join(21, NEW_KEY + 1, 0), OUTCOME_OK);
+		harness_done(&h);
+	}
+}
+
+TEST(a_node_that_has_left_needs_a_later_token)
+{
+	create_ledger();
+	must_apply(&h.ledger, command_of(THIEF, h.ledger.version, COMMAND_LEAVE));
+	CHECK_INT(join(THIEF, TOKEN_KEY, 0), OUTCOME_DENIED);
+	CHECK_INT(make_token(1, NEW_KEY), OUTCOME_OK);
+	CHECK_INT(join(THIEF, NEW_KEY, 0), OUTCOME_OK);
 	harness_done(&h);
 }
 
